@@ -165,7 +165,8 @@ func TestLog(t *testing.T) {
 	s := start(t, peregrine.Options{Log: &log, Config: "port: -1, host: 127.0.0.1, http: 127.0.0.1:-1"})
 	s.Shutdown()
 	start(t, peregrine.Options{Log: &log, Host: "127.0.0.1", Port: -1, Config: "# nothing yet\n"}).Shutdown()
-	for _, want := range []string{"Starting http monitor on 127.0.0.1:", "Server is ready", "Server Exiting..", "[WRN] Options.Config: config has no values or is empty"} {
+	for _, want := range []string{"Starting http monitor on 127.0.0.1:", "Server is ready", "Server Exiting..",
+		"[WRN] Options.Config: config has no values or is empty"} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("no %q in the log:\n%s", want, &log)
 		}

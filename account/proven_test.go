@@ -43,7 +43,8 @@ func TestProvenPasswords(t *testing.T) {
 	late := directory(t, users(h))
 	d = directory(t, users(h))
 	late.Follow(d)
-	if outcome(d, said("secret")); late.Decide(said("secret")).Hashes {
+	outcome(d, said("secret"))
+	if late.Decide(said("secret")).Hashes {
 		t.Error("a hash that was computed during a reload is computed again")
 	}
 	if got := outcome(changed, said("secret")); got != "refused" {
@@ -65,7 +66,8 @@ func TestRefusalsCostTheSame(t *testing.T) {
 	defer func() { computed = nil }()
 	for _, name := range []string{"dear", "cheap", "plain", "mqtt", "proxied", "broken", "nobody"} {
 		spent = 0
-		if got := outcome(d, &Client{Type: Standard, Credentials: Credentials{User: name, Pass: "wrong"}}); got != "refused" && got != "proxy required" {
+		if got := outcome(d, &Client{Type: Standard, Credentials: Credentials{User: name, Pass: "wrong"}}); got != "refused" &&
+			got != "proxy required" {
 			t.Fatalf("%s: %s", name, got)
 		}
 		if spent != 1<<dearest {
@@ -89,7 +91,8 @@ func TestWhatIsShown(t *testing.T) {
 	}
 	token := "eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5LW5rZXkifQ.e30.c2ln"
 	for _, c := range []struct{ name, want string }{
-		{"me", "me"}, {"SUPPORT", "SUPPORT"}, {"SERVICE-OF-THE-DEPARTMENT-FOR-LONG-NAMES-IN-CAPITALS", "SERVICE-OF-THE-DEPARTMENT-FOR-LONG-NAMES-IN-CAPITALS"},
+		{"me", "me"}, {"SUPPORT", "SUPPORT"},
+		{"SERVICE-OF-THE-DEPARTMENT-FOR-LONG-NAMES-IN-CAPITALS", "SERVICE-OF-THE-DEPARTMENT-FOR-LONG-NAMES-IN-CAPITALS"},
 		{"CN=ann,OU=x", "CN=ann,OU=x"}, {k.id, k.id}, {"eyJ", "eyJ"},
 		{string(seed), redacted}, {" " + string(seed) + "\n", redacted}, {string(seed[:50]), redacted}, {token, redacted},
 		{"-----BEGIN USER NKEY SEED-----", redacted},

@@ -39,7 +39,8 @@ func runExtensions(t *testing.T, set, duration, scale string) {
 		t.Fatalf("the report has %d of %d scenarios (%v)", len(r.Scenarios), len(all), err)
 	}
 	for i, s := range all {
-		if got := r.Scenarios[i]; len(got.A[s.Main]) != 1 || (len(got.B) > 0) != (s.Name == "queue-serial" || strings.HasPrefix(s.Name, "everyday")) {
+		if got := r.Scenarios[i]; len(got.A[s.Main]) != 1 ||
+			(len(got.B) > 0) != (s.Name == "queue-serial" || strings.HasPrefix(s.Name, "everyday")) {
 			t.Errorf("%s has no figure %s, or the wrong servers\n%s", s.Name, s.Main, &out)
 		}
 	}

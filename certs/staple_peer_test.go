@@ -15,7 +15,8 @@ func TestStapledPeer(t *testing.T) {
 	a, other := newAuthority(t, "authority"), newAuthority(t, "other")
 	leaf, now := a.issue("server", asked).Leaf, time.Now()
 	answer := func(status int, until time.Time) *ocsp.Response {
-		return &ocsp.Response{Status: status, SerialNumber: leaf.SerialNumber, ThisUpdate: now.Add(-2 * time.Hour), NextUpdate: until, RevokedAt: now.Add(-3 * time.Hour)}
+		return &ocsp.Response{Status: status, SerialNumber: leaf.SerialNumber, ThisUpdate: now.Add(-2 * time.Hour), NextUpdate: until,
+			RevokedAt: now.Add(-3 * time.Hour)}
 	}
 	soon := now.Add(time.Hour)
 	for name, c := range map[string]struct {

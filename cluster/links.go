@@ -47,7 +47,8 @@ func (s *Links) ListenLeafNodes(o LeafOptions, group *loop.Group) (*LeafNodes, e
 // server. A server with routes or gateways first calls it before it opens their ports, and again only after stop.
 func (s *Links) Peers(group *loop.Group, at peers.Place) (c *peers.Cluster, stop func()) {
 	near := peer.New(s.registry, group)
-	all := peer.NewDomain(near, s.registry.Router().NewNetwork(relay.Endpoint{ClusterName: at.Cluster, Domain: at.Domain, Routed: at.Routes}), at.Joined)
+	all := peer.NewDomain(near, s.registry.Router().NewNetwork(relay.Endpoint{ClusterName: at.Cluster, Domain: at.Domain, Routed: at.Routes}),
+		at.Joined)
 	c = &peers.Cluster{Network: all, CountServers: near.CountServers, Suspect: s.registry.Suspect}
 	if at.Routes {
 		s.useRoutes(c, near)

@@ -42,8 +42,10 @@ func TestAhead(t *testing.T) {
 		}
 	}
 	for _, text := range []string{
-		"PUB a b 1\r\nx\r\nPING\r\n", "PUB  a 1\r\nx\r\nPING\r\n", "PUB a 1 \r\nx\r\nPING\r\n", "PUB a 1\r\nxy\r\nPING\r\n", "PUB a 1\nx\r\nPING\r\n",
-		"PUB a 99999999\r\nx\r\n", "PUB a 1x\r\nx\r\nPING\r\n", "PUB a -1\r\nx\r\nPING\r\n", "PUB a \xb01\r\nx\r\nPING\r\n", "PUB a\t1\r\nx\r\nPING\r\n",
+		"PUB a b 1\r\nx\r\nPING\r\n", "PUB  a 1\r\nx\r\nPING\r\n", "PUB a 1 \r\nx\r\nPING\r\n", "PUB a 1\r\nxy\r\nPING\r\n",
+		"PUB a 1\nx\r\nPING\r\n",
+		"PUB a 99999999\r\nx\r\n", "PUB a 1x\r\nx\r\nPING\r\n", "PUB a -1\r\nx\r\nPING\r\n", "PUB a \xb01\r\nx\r\nPING\r\n",
+		"PUB a\t1\r\nx\r\nPING\r\n",
 	} {
 		if a := p.Ahead([]byte(text)); a.End != 0 {
 			t.Errorf("%q taken for a plain publish", text)

@@ -74,26 +74,34 @@ var linkTranscripts = []struct {
 	{name: "route", parser: LinkParser{Dialect: Route}, in: "INFO {\"a\":1} \r\nCONNECT {}\r\nPING\r\npong\r\n" +
 		"RS+ ACC foo.*\r\nRS+ ACC foo q 3\r\nRS- ACC foo.*\r\nRS- ACC foo q\r\nLS+ LC ACC bar q 2\r\nLS- LC ACC bar q\r\n" +
 		"RMSG ACC foo 2\r\nhi\r\nRMSG ACC foo rep.1 2\r\nhi\r\nRMSG ACC foo | q1 q2 2\r\nhi\r\nRMSG ACC foo + rep.2 q1 q2 0\r\n\r\n" +
-		"HMSG ACC foo + r q 12 14\r\nNATS/1.0\r\n\r\nhi\r\nHMSG ACC foo r 12 14\r\nNATS/1.0\r\n\r\nhi\r\nLMSG LC ACC up + r.1 q 0 1\r\nx\r\nLMSG LC ACC up 0 1\r\nx\r\n" +
+		"HMSG ACC foo + r q 12 14\r\nNATS/1.0\r\n\r\nhi\r\nHMSG ACC foo r 12 14\r\nNATS/1.0\r\n\r\nhi\r\nLMSG LC ACC up + r.1 q 0 1\r\n" +
+		"x\r\nLMSG LC ACC up 0 1\r\nx\r\n" +
 		"RMSG ACC  foo\t1\r\nx\r\n-ERR 'Stale Connection'\r\n",
 		want: []string{
 			`info arg={"a":1}`, "connect arg={}", "ping", "pong",
-			"sub account=ACC subject=foo.*", "sub account=ACC subject=foo queue=q weight=3", "unsub account=ACC subject=foo.*", "unsub account=ACC subject=foo queue=q",
+			"sub account=ACC subject=foo.*", "sub account=ACC subject=foo queue=q weight=3", "unsub account=ACC subject=foo.*",
+			"unsub account=ACC subject=foo queue=q",
 			"sub origin=LC account=ACC subject=bar queue=q weight=2", "unsub origin=LC account=ACC subject=bar queue=q",
 			"msg account=ACC subject=foo body=hi canonical", "msg account=ACC subject=foo reply=rep.1 body=hi canonical",
 			"msg account=ACC subject=foo group=q1 group=q2 body=hi", "msg account=ACC subject=foo reply=rep.2 group=q1 group=q2 body=",
-			"msg account=ACC subject=foo reply=r group=q header=NATS/1.0\r\n\r\n body=hi", "msg account=ACC subject=foo reply=r header=NATS/1.0\r\n\r\n body=hi canonical",
+			"msg account=ACC subject=foo reply=r group=q header=NATS/1.0\r\n\r\n body=hi",
+			"msg account=ACC subject=foo reply=r header=NATS/1.0\r\n\r\n body=hi canonical",
 			"msg origin=LC account=ACC subject=up reply=r.1 group=q body=x", "msg origin=LC account=ACC subject=up body=x",
 			"msg account=ACC subject=foo body=x", "err arg='Stale Connection'",
 		}},
-	{name: "route of one account", parser: LinkParser{Dialect: Route, OneAccount: true}, in: "RS+ foo q 1\r\nRMSG foo r 1\r\nx\r\nLS+ LC foo\r\n",
+	{name: "route of one account", parser: LinkParser{Dialect: Route, OneAccount: true},
+		in:   "RS+ foo q 1\r\nRMSG foo r 1\r\nx\r\nLS+ LC foo\r\n",
 		want: []string{"sub subject=foo queue=q weight=1", "msg subject=foo reply=r body=x canonical", "sub origin=LC subject=foo"}},
-	{name: "gateway", parser: LinkParser{Dialect: Gateway}, in: "A+ ACC\r\nA- ACC\r\nRS+ ACC foo q 1\r\nRS- ACC foo\r\nHMSG ACC bar | q 12 13\r\nNATS/1.0\r\n\r\nx\r\n",
-		want: []string{"on account=ACC", "off account=ACC", "sub account=ACC subject=foo queue=q weight=1", "unsub account=ACC subject=foo", "msg account=ACC subject=bar group=q header=NATS/1.0\r\n\r\n body=x"}},
+	{name: "gateway", parser: LinkParser{Dialect: Gateway},
+		in: "A+ ACC\r\nA- ACC\r\nRS+ ACC foo q 1\r\nRS- ACC foo\r\nHMSG ACC bar | q 12 13\r\nNATS/1.0\r\n\r\nx\r\n",
+		want: []string{"on account=ACC", "off account=ACC", "sub account=ACC subject=foo queue=q weight=1", "unsub account=ACC subject=foo",
+			"msg account=ACC subject=bar group=q header=NATS/1.0\r\n\r\n body=x"}},
 	{name: "gateway, from a leaf node", parser: LinkParser{Dialect: Gateway}, in: "LMSG _ ACC up + r.1 q 0 1\r\nx\r\n",
 		want: []string{"msg origin=_ account=ACC subject=up reply=r.1 group=q body=x"}},
-	{name: "leaf node", parser: LinkParser{Dialect: LeafNode}, in: "LS+ foo\r\nLS+ foo q 2\r\nLS- foo q\r\nLMSG bar + r.3 q 1\r\nx\r\nHMSG bar 12 12\r\nNATS/1.0\r\n\r\n\r\n",
-		want: []string{"sub subject=foo", "sub subject=foo queue=q weight=2", "unsub subject=foo queue=q", "msg subject=bar reply=r.3 group=q body=x", "msg subject=bar header=NATS/1.0\r\n\r\n body= canonical"}},
+	{name: "leaf node", parser: LinkParser{Dialect: LeafNode},
+		in: "LS+ foo\r\nLS+ foo q 2\r\nLS- foo q\r\nLMSG bar + r.3 q 1\r\nx\r\nHMSG bar 12 12\r\nNATS/1.0\r\n\r\n\r\n",
+		want: []string{"sub subject=foo", "sub subject=foo queue=q weight=2", "unsub subject=foo queue=q",
+			"msg subject=bar reply=r.3 group=q body=x", "msg subject=bar header=NATS/1.0\r\n\r\n body= canonical"}},
 	{name: "group without weight", in: "RS+ ACC foo q\r\n", refused: true},
 	{name: "weight 0", in: "RS+ ACC foo q 0\r\n", refused: true},
 	{name: "wrong sign", in: "RMSG ACC foo * r q 2\r\nhi\r\n", refused: true},

@@ -32,12 +32,13 @@ func TestAdvertisedAddresses(t *testing.T) {
 // Wrong options of leaf nodes are refused, and passwords in addresses are not shown.
 func TestLeafNodeMistakes(t *testing.T) {
 	for text, want := range map[string]string{
-		`remotes: [{url: "nats://127.0.0.1:1", dial_timeout: soon}]`:                               "error parsing dial_timeout: ",
-		`remotes: [{url: "nats://127.0.0.1:1", account: LOST}]`:                                    `cannot find local account "LOST"`,
-		`port: -1, min_version: new`:                                                               "invalid semver",
-		`port: -1, min_version: "2.7.9"`:                                                           "the minimum version should be at least 2.8.0",
-		`remotes: [{url: "ws://127.0.0.1:1", proxy { url: "ftp://127.0.0.1:2" }}]`:                 "proxy URL scheme must be http or https",
-		`remotes: [{url: "nats://u:secret@127.0.0.1:1"}, {url: "nats://u:secret@127.0.0.1:1"}]`:    `duplicate remote urls=["nats://u:xxxxx@127.0.0.1:1"]`,
+		`remotes: [{url: "nats://127.0.0.1:1", dial_timeout: soon}]`:               "error parsing dial_timeout: ",
+		`remotes: [{url: "nats://127.0.0.1:1", account: LOST}]`:                    `cannot find local account "LOST"`,
+		`port: -1, min_version: new`:                                               "invalid semver",
+		`port: -1, min_version: "2.7.9"`:                                           "the minimum version should be at least 2.8.0",
+		`remotes: [{url: "ws://127.0.0.1:1", proxy { url: "ftp://127.0.0.1:2" }}]`: "proxy URL scheme must be http or https",
+		`remotes: [{url: "nats://u:secret@127.0.0.1:1"}, {url: ` +
+			`"nats://u:secret@127.0.0.1:1"}]`: `duplicate remote urls=["nats://u:xxxxx@127.0.0.1:1"]`,
 		`remotes: [{url: "nats://127.0.0.1:1", dial_timeout: "-1s"}, {url: "nats://127.0.0.1:2"}]`: "",
 	} {
 		file := filepath.Join(t.TempDir(), "test.conf")

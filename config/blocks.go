@@ -9,7 +9,8 @@ import (
 
 // blockList makes a live option for a list of blocks. One block without brackets counts as a list. check runs for each block that
 // was read without errors, with the blocks before it.
-func blockList[T, B any](name string, at func(T) *[]B, b *block[B], check func(r *reader, v *grammar.Value, item B, earlier []B), s Spec) entry[T] {
+func blockList[T, B any](name string, at func(T) *[]B, b *block[B], check func(r *reader, v *grammar.Value, item B, earlier []B),
+	s Spec) entry[T] {
 	s.Reload = Live
 	read := func(r *reader, k key, into T) {
 		items := k.List
@@ -23,7 +24,8 @@ func blockList[T, B any](name string, at func(T) *[]B, b *block[B], check func(r
 				continue
 			}
 			item, before := reflect.New(b.keys().owner).Interface().(B), len(r.Errors)
-			if b.read(r, v.Map, "", item); len(r.Errors) == before {
+			b.read(r, v.Map, "", item)
+			if len(r.Errors) == before {
 				b.keys().complete(r, "", item)
 				check(r, v, item, *at(into))
 			}

@@ -56,7 +56,8 @@ func TestMistakesInDoorsAreFoundWithTheirPlace(t *testing.T) {
 		}
 	}
 	const operator = "trusted: OCW5ZSP5V6XOGLJVFHLQ2HTVZUN7QO5LNX7OHEC5HWZSY2NV3PFOCZXB\n"
-	if _, _, err := Parse(operator+"peregrine { oidc { "+issuer+", rules: {} } }", "f.conf", env); !strings.Contains(fmt.Sprint(err), "oidc cannot be used together with operators") {
+	if _, _, err := Parse(operator+"peregrine { oidc { "+issuer+", rules: {} } }", "f.conf", env); !strings.Contains(fmt.Sprint(err),
+		"oidc cannot be used together with operators") {
 		t.Errorf("with an operator: %v", err)
 	}
 }

@@ -18,7 +18,8 @@ type HTTPAPI struct {
 
 var httpTLSBlock = block[*TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsClients, "")}
 
-var httpAPIOption = nested("http_api", "expected http_api to be a map, got %s", func(p *Peregrine) **HTTPAPI { return &p.HTTPAPI }, &httpAPIBlock,
+var httpAPIOption = nested("http_api", "expected http_api to be a map, got %s", func(p *Peregrine) **HTTPAPI { return &p.HTTPAPI },
+	&httpAPIBlock,
 	Spec{Unset: "none", Doc: "A listener for HTTP requests and server-sent events. See [http.md](http.md)."})
 
 var httpAPIBlock = block[*HTTPAPI]{entries: []entry[*HTTPAPI]{
@@ -41,8 +42,10 @@ var httpAPIBlock = block[*HTTPAPI]{entries: []entry[*HTTPAPI]{
 func readOrigins(r *reader, k key, h *HTTPAPI) {
 	for i, origin := range h.AllowedOrigins {
 		u, err := url.Parse(strings.ToLower(origin))
-		if err != nil || u.Scheme == "" || u.Host == "" || u.User != nil || strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment != "" || strings.Contains(origin, "*") {
-			r.errorf(k.Value, `%q is no origin: write the scheme and the host without a path or a wildcard, such as "https://shop.example.com"`, origin)
+		if err != nil || u.Scheme == "" || u.Host == "" || u.User != nil || strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment != "" ||
+			strings.Contains(origin, "*") {
+			r.errorf(k.Value, `%q is no origin: write the scheme and the host without a path or a wildcard, such as "https://shop.example.com"`,
+				origin)
 			continue
 		}
 		standardPort := map[string]string{"http": ":80", "https": ":443"}[u.Scheme]

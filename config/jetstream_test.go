@@ -36,7 +36,8 @@ func TestJetStreamOptions(t *testing.T) {
 	check("jetstream: {}", func(*JetStream) {})
 	check("jetstream: disabled", func(j *JetStream) { j.Enabled = false })
 	check("jetstream { request_queue_limit: 5 }", func(j *JetStream) { j.RequestQueue, j.InfoQueue = 5, 5 })
-	check(`jetstream { store_dir: "/d/jetstream", max_mem: 10M, max_file: "1G", domain: hub, strict: false, sync_interval: "3s", unique_tag: " AZ:" }`, func(j *JetStream) {
+	check(`jetstream { store_dir: "/d/jetstream", max_mem: 10M, max_file: "1G", domain: hub, strict: false, sync_interval: "3s", `+
+		`unique_tag: " AZ:" }`, func(j *JetStream) {
 		j.StoreDir, j.MaxMemory, j.MaxStore, j.Domain = "/d/jetstream/jetstream", 10_000_000, 1<<30, "hub"
 		j.Strict, j.SyncAlways, j.SyncInterval, j.UniqueTag = false, false, 3*time.Second, "az:"
 	})
@@ -97,7 +98,8 @@ func TestMissingJetStream(t *testing.T) {
 	check(gateway)
 	check("cluster { name: c, port: -1 }\njetstream: false")
 	withMissing(t, PartTPM)
-	check("jetstream { tpm { keys_file: f, pcr: 5 } }", "jetstream.tpm (test.conf:1:12) needs keys in a trusted platform module, which this version does not have yet")
+	check("jetstream { tpm { keys_file: f, pcr: 5 } }",
+		"jetstream.tpm (test.conf:1:12) needs keys in a trusted platform module, which this version does not have yet")
 	withMissing(t)
 	check(cluster)
 }

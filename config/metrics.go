@@ -12,7 +12,8 @@ var metricsPrefixOption = func() entry[*Peregrine] {
 	read := e.read
 	e.read = func(r *reader, k key, into any) {
 		p := into.(*Peregrine)
-		if read(r, k, p); p.MetricsPrefix != "" && !metricsPrefix.MatchString(p.MetricsPrefix) {
+		read(r, k, p)
+		if p.MetricsPrefix != "" && !metricsPrefix.MatchString(p.MetricsPrefix) {
 			r.errorf(k.Value, "metrics_prefix may have only letters, digits and _, with no digit first, not %q", p.MetricsPrefix)
 		}
 	}

@@ -30,11 +30,13 @@ type OIDCRule struct {
 }
 
 var oidcOption = blockList("oidc", func(p *Peregrine) *[]*OIDC { return &p.OIDC }, &oidcBlock, checkOIDC,
-	Spec{Unset: "none", Log: "oidc", Doc: "Issuers of OpenID Connect tokens with which clients log in. See [security.md](security.md#openid-connect-and-kubernetes)."})
+	Spec{Unset: "none", Log: "oidc",
+		Doc: "Issuers of OpenID Connect tokens with which clients log in. See [security.md](security.md#openid-connect-and-kubernetes)."})
 
 var oidcBlock = block[*OIDC]{entries: []entry[*OIDC]{
 	text("issuer", func(i *OIDC) *string { return &i.Issuer },
-		Spec{Unset: "required", Range: "an https URL, exactly as in the claim `iss`", Reload: Live, Doc: "Issuer of the tokens. The server finds its keys by discovery."}),
+		Spec{Unset: "required", Range: "an https URL, exactly as in the claim `iss`", Reload: Live,
+			Doc: "Issuer of the tokens. The server finds its keys by discovery."}),
 	texts("audience", "audience", func(i *OIDC) *[]string { return &i.Audience },
 		Spec{Unset: "required", Reload: Live, Doc: "The claim `aud` must contain one of these."}),
 	text("user_claim", func(i *OIDC) *string { return &i.UserClaim },
@@ -51,7 +53,8 @@ var oidcBlock = block[*OIDC]{entries: []entry[*OIDC]{
 
 var oidcRuleBlock = block[*OIDCRule]{entries: []entry[*OIDCRule]{
 	custom("claims", "map of values", readClaims, func(u *OIDCRule) any { return u.Claims },
-		Spec{Unset: "every token matches", Range: "names or JSON pointers, each with a string, an integer or a boolean", Reload: Live, Use: "Claims",
+		Spec{Unset: "every token matches", Range: "names or JSON pointers, each with a string, an integer or a boolean", Reload: Live,
+			Use: "Claims",
 			Doc: "Claims that a token must have. A claim that is a list matches if it contains the value."}),
 	accountKey(func(u *OIDCRule) *string { return &u.Account }, "Account of the client."),
 	permissions("permissions", nil, func(u *OIDCRule) **Permissions { return &u.Permissions },
@@ -73,7 +76,8 @@ func readClaims(r *reader, k key, u *OIDCRule) {
 		case grammar.Bool:
 			u.Claims[name] = strconv.FormatBool(v.Bool)
 		default:
-			r.errorf(v, `claim %q needs one string, integer or boolean: write a rule for each value, and a pointer such as "/a/b" for a nested claim`, name)
+			r.errorf(v,
+				`claim %q needs one string, integer or boolean: write a rule for each value, and a pointer such as "/a/b" for a nested claim`, name)
 		}
 	}
 }
@@ -139,7 +143,8 @@ func checkOIDC(r *reader, v *grammar.Value, i *OIDC, earlier []*OIDC) {
 // discoverable reports whether keys can be fetched safely from an issuer.
 func discoverable(issuer string) bool {
 	u, err := url.Parse(issuer)
-	return err == nil && u.Host != "" && u.User == nil && u.RawQuery+u.Fragment == "" && (u.Scheme == "https" || u.Scheme == "http" && isLoopback(u.Hostname()))
+	return err == nil && u.Host != "" && u.User == nil && u.RawQuery+u.Fragment == "" &&
+		(u.Scheme == "https" || u.Scheme == "http" && isLoopback(u.Hostname()))
 }
 
 func (r *reader) readOIDCFiles(v *grammar.Value, i *OIDC) {

@@ -53,7 +53,8 @@ func (o *Options) adviseTLS(t *TLS) {
 	case pinned:
 		o.advise(pos, "pinned_certs is empty, so it excludes no certificate")
 	case t.CAFile == "":
-		o.advise(o.where["tls"], "tls verifies clients without a ca_file: it accepts the certificates of every authority that this machine trusts")
+		o.advise(o.where["tls"],
+			"tls verifies clients without a ca_file: it accepts the certificates of every authority that this machine trusts")
 	}
 }
 

@@ -70,7 +70,8 @@ func TestProxyAddresses(t *testing.T) {
 		t.Errorf("read as %v", got)
 	}
 	for _, wrong := range []string{`["balancer"]`, `1`, `"10.0.0.0/33"`} {
-		if _, _, err := Parse(`peregrine { proxy_addresses: `+wrong+` }`, "n.conf", Env{}); err == nil || !strings.Contains(err.Error(), "n.conf:1:") {
+		if _, _, err := Parse(`peregrine { proxy_addresses: `+wrong+` }`, "n.conf", Env{}); err == nil ||
+			!strings.Contains(err.Error(), "n.conf:1:") {
 			t.Errorf("%s: %v", wrong, err)
 		}
 	}

@@ -36,7 +36,8 @@ var rateLimitBlock = block[*RateLimit]{entries: []entry[*RateLimit]{
 	bounded(size("bytes", func(l *RateLimit) *int64 { return &l.Bytes },
 		Spec{Unset: "unlimited", Range: "1 to 1TB", Reload: Live, Doc: "Published bytes of headers and payloads in a second."}), 1, byteRateMax),
 	duration("burst", "", func(l *RateLimit) *time.Duration { return &l.Burst },
-		Spec{Default: `"1s"`, Range: `"10ms" to "24h"`, Reload: Live, Doc: "After a pause, clients may publish the messages of this time at once."}),
+		Spec{Default: `"1s"`, Range: `"10ms" to "24h"`, Reload: Live,
+			Doc: "After a pause, clients may publish the messages of this time at once."}),
 	bounded(integer("connections", func(l *RateLimit) *int { return &l.Connections },
 		Spec{Unset: "unlimited", Range: "1 or more", Reload: Live, Doc: "Connections at a time."}), 1, 1<<30),
 }}

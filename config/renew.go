@@ -71,7 +71,8 @@ func (o *Options) withTLS(replace func(*TLS) *TLS) *Options {
 	if own(&o.LeafNode) {
 		swap(&o.LeafNode.TLS)
 		for _, m := range ownAll(&o.LeafNode.Remotes) {
-			if swap(&m.TLS); own(&m.Proxy) {
+			swap(&m.TLS)
+			if own(&m.Proxy) {
 				swap(&m.Proxy.TLS)
 			}
 		}

@@ -8,8 +8,10 @@ type SenderInfo struct {
 	Subjects []string
 }
 
-var senderInfoOption = blockList("sender_info", func(p *Peregrine) *[]*SenderInfo { return &p.SenderInfo }, &senderInfoBlock, checkSenderInfo,
-	Spec{Unset: "none", Log: "sender_info", Doc: "Subjects on which the server sets the header `Nats-Request-Info`. See [security.md](security.md#who-sent-a-message)."})
+var senderInfoOption = blockList("sender_info", func(p *Peregrine) *[]*SenderInfo { return &p.SenderInfo }, &senderInfoBlock,
+	checkSenderInfo,
+	Spec{Unset: "none", Log: "sender_info",
+		Doc: "Subjects on which the server sets the header `Nats-Request-Info`. See [security.md](security.md#who-sent-a-message)."})
 
 var senderInfoBlock = block[*SenderInfo]{entries: []entry[*SenderInfo]{
 	accountKey(func(s *SenderInfo) *string { return &s.Account }, "Account of the subjects."),

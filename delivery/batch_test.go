@@ -76,7 +76,8 @@ func TestBatchOfNeighbours(t *testing.T) {
 		batch.Add(&Outgoing{Account: acc, Subject: []byte("x"), As: []byte("orders"), Reply: []byte("r"), Payload: fmt.Append(nil, i)})
 	}
 	for i := range 3 {
-		batch.Add(&Outgoing{Account: acc, Subject: []byte("y"), Reply: []byte("r"), Header: []byte("NATS/1.0\r\nA: b\r\n\r\n"), Payload: fmt.Append(nil, i)})
+		batch.Add(&Outgoing{Account: acc, Subject: []byte("y"), Reply: []byte("r"), Header: []byte("NATS/1.0\r\nA: b\r\n\r\n"),
+			Payload: fmt.Append(nil, i)})
 	}
 	done := make(chan bool)
 	h.hub.Dispatchers()[0].Deliver(&batch, func() { close(done) })

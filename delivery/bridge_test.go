@@ -44,8 +44,8 @@ func (p *passage) take() []string {
 	return sent
 }
 
-// A message of a stream import crosses a link once, although several subscriptions of the other server match it. The exporting account knows
-// how many subscribers there are.
+// A message of a stream import crosses a link once, although several subscriptions of the other server match it. The exporting account
+// knows how many subscribers there are.
 func TestBridge(t *testing.T) {
 	from, to := account.NewDefinition("A"), account.NewDefinition("B")
 	from.Exports = []account.Export{{Subject: "s.>"}}
@@ -57,7 +57,9 @@ func TestBridge(t *testing.T) {
 		d.Loop.Post(func() { f(); close(done) })
 		recv(t, done)
 	}
-	b := NewBridge(d, h.accounts["B"], link, func(acc *Account, subject, queue string, weight int32) { told[acc.Name+" "+subject+" "+queue] = weight })
+	b := NewBridge(d, h.accounts["B"], link, func(acc *Account, subject, queue string, weight int32) {
+		told[acc.Name+" "+subject+" "+queue] = weight
+	})
 	interest := []struct {
 		subject, queue string
 		weight         int32

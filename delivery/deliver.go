@@ -318,7 +318,8 @@ func (d *Dispatcher) queueOnce(q *loop.Queue, m *Message, sub *Subscription) boo
 	if m.shared != nil || len(m.Tail) >= lendMin && !q.FarBehind() {
 		return false
 	}
-	if d.plainHead(m, sub); len(d.head)+len(m.Tail) > pageShare {
+	d.plainHead(m, sub)
+	if len(d.head)+len(m.Tail) > pageShare {
 		return false
 	}
 	o := &d.once

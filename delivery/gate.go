@@ -122,7 +122,8 @@ func (d *Dispatcher) rescue(acc *Account, m *Message, noResponders bool) bool {
 		g.Answered(peers.OwnServer, m.Reply)
 	}
 	m.marking = nil
-	if d.ask(g, acc, m, noResponders); m.Ticket() != nil {
+	d.ask(g, acc, m, noResponders)
+	if m.Ticket() != nil {
 		g.Answered(peers.OwnServer, m.Reply) // "no responders" is its answer
 	}
 	return m.marking == keptMarking

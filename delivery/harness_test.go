@@ -64,7 +64,8 @@ func newHouse(t testing.TB, defs ...*account.Definition) *house {
 	}
 	quit := make(chan struct{})
 	h.hub = NewHub(HubConfig{
-		Options: HubOptions{ServerName: "test", SystemAccount: "$SYS"}, Loops: 2, Log: h.log, Quit: quit, ServerInfo: func() any { return "test" },
+		Options: HubOptions{ServerName: "test", SystemAccount: "$SYS"}, Loops: 2, Log: h.log, Quit: quit,
+		ServerInfo: func() any { return "test" },
 	})
 	book := account.NewBook(nil)
 	if problems := book.Set(defs...); len(problems) > 0 {

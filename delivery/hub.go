@@ -83,7 +83,8 @@ type Hub struct {
 // dispatchers.
 func NewHub(c HubConfig) *Hub {
 	h := &Hub{
-		log: c.Log, quit: c.Quit, serverInfo: c.ServerInfo, newLedger: c.NewLedger, sendBack: c.SendBack, find: c.Find, node: sublist.Hash(c.Options.ServerName),
+		log: c.Log, quit: c.Quit, serverInfo: c.ServerInfo, newLedger: c.NewLedger, sendBack: c.SendBack, find: c.Find,
+		node:        sublist.Hash(c.Options.ServerName),
 		dispatchers: make([]*Dispatcher, c.Loops), counters: make([]account.Counters, c.Loops),
 	}
 	h.dormant.Store(c.Dormant)

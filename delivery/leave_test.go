@@ -40,7 +40,8 @@ func TestGroupLeavesAtOnce(t *testing.T) {
 	from.Exports = []account.Export{{Subject: "s.>"}}
 	to.Imports = []account.Import{{Account: "A", Subject: "s.>"}}
 	h := newHouse(t, from, to)
-	exporter, importer := &notebook{left: map[string][]int32{}, done: make(chan struct{}, 1)}, &notebook{left: map[string][]int32{}, done: make(chan struct{}, 1)}
+	exporter, importer := &notebook{left: map[string][]int32{}, done: make(chan struct{}, 1)},
+		&notebook{left: map[string][]int32{}, done: make(chan struct{}, 1)}
 	ExchangeOf(h.accounts["A"]).ledger, ExchangeOf(h.accounts["B"]).ledger = exporter, importer
 	for _, d := range h.hub.Dispatchers() {
 		d.Loop.Post(func() {}) // the race detector sees no order in a socket

@@ -29,7 +29,8 @@ func (x *Exchange) counts() bool { return x.ledger != nil && !x.hub.dormant.Load
 
 // joined tells the ledger of the account that a subscription has begun. It is in the account's interest already.
 func (x *Exchange) joined(d *Dispatcher, sub *Subscription) {
-	if sub.inLedger.Store(ledgerDue); x.counts() {
+	sub.inLedger.Store(ledgerDue)
+	if x.counts() {
 		x.count(d, sub)
 	}
 }

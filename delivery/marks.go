@@ -104,7 +104,8 @@ func findMark(groups codec.Names) (mark byte, t peers.IdempotencyKey) {
 			var raw [idempotencyKeyBytes]byte
 			if _, err := hex.Decode(raw[:], rest[1:]); err == nil {
 				le := binary.LittleEndian
-				return rest[0], peers.IdempotencyKey{Origin: le.Uint64(raw[:]), Number: le.Uint64(raw[8:]), Term: le.Uint64(raw[16:]), Again: raw[24] != 0}
+				return rest[0], peers.IdempotencyKey{Origin: le.Uint64(raw[:]), Number: le.Uint64(raw[8:]), Term: le.Uint64(raw[16:]),
+					Again: raw[24] != 0}
 			}
 		}
 	}

@@ -33,7 +33,8 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	if sh == nil && f.Tail == nil && len(f.Payload) >= shareMin && len(r.Plain)+len(r.Groups) > 1 {
 		m.share()
 	}
-	if m.Trace == nil && m.Tail != nil && sh == nil && len(f.Payload) <= copyMax && len(f.Reply) == 0 && len(groups) == 0 && !acknowledges && onlyClients(r) {
+	if m.Trace == nil && m.Tail != nil && sh == nil && len(f.Payload) <= copyMax && len(f.Reply) == 0 && len(groups) == 0 && !acknowledges &&
+		onlyClients(r) {
 		if repeats := d.repeats(m, in); repeats > 0 {
 			d.publishRun(m, r, in, repeats+1)
 			return d.countRepeats(m, repeats)

@@ -108,7 +108,8 @@ func sampledTrace(d *Dispatcher, percent int) bool {
 // mayTraceTo reports whether the client may have traces sent to dest. Permissions to
 // answer requests do not count.
 func (c *Client) mayTraceTo(dest []byte) bool {
-	return c.mayReach(dest) && (c.perms.rules == nil || !c.perms.rules.LimitsPublish() || c.Dispatcher.verdicts.mayPublish(c.perms.rules, dest))
+	return c.mayReach(dest) && (c.perms.rules == nil || !c.perms.rules.LimitsPublish() ||
+		c.Dispatcher.verdicts.mayPublish(c.perms.rules, dest))
 }
 
 // WithoutTrace returns a copy of f with a header that turns tracing off on other

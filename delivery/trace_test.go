@@ -37,9 +37,12 @@ func TestTracesOfAccountsKeepTheirOrder(t *testing.T) {
 
 func FuzzTraceHeaders(f *testing.F) {
 	for _, text := range []string{
-		"", "Nats-Trace-Dest: a\r\n", "Nats-Trace-Dest:a\r\n", "Nats-Trace-Dest:\r\n", "Nats-Trace-Dest: \t a \t\r\n", "x\r\nNats-Trace-Dest: a\r\n",
-		"Nats-Trace-Dest : a\r\n", "nats-trace-Dest: a\r\n", "Nats-Trace-Dest: trace disabled\r\n", "a: b\r\nNats-Trace-Dest: a\r\nNats-Trace-Dest: b\r\n",
-		"traceparent: a-b-c-01\r\n", "TRACEPARENT:a-b-c-01\r\n", "traceparent: a-b-c-00\r\n", "traceparent: 01\r\n", "a: b\nNats-Trace-Dest: a\r\n",
+		"", "Nats-Trace-Dest: a\r\n", "Nats-Trace-Dest:a\r\n", "Nats-Trace-Dest:\r\n", "Nats-Trace-Dest: \t a \t\r\n",
+		"x\r\nNats-Trace-Dest: a\r\n",
+		"Nats-Trace-Dest : a\r\n", "nats-trace-Dest: a\r\n", "Nats-Trace-Dest: trace disabled\r\n",
+		"a: b\r\nNats-Trace-Dest: a\r\nNats-Trace-Dest: b\r\n",
+		"traceparent: a-b-c-01\r\n", "TRACEPARENT:a-b-c-01\r\n", "traceparent: a-b-c-00\r\n", "traceparent: 01\r\n",
+		"a: b\nNats-Trace-Dest: a\r\n",
 		": a\r\nNats-Trace-Dest: a\r\n", "Nats-Trace-Dest: a", "Nats-Trace-Dest: a\n", "Nats-Trace-Only: 1\r\n",
 	} {
 		f.Add([]byte("NATS/1.0\r\n" + text + "\r\n"))

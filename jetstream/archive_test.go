@@ -75,7 +75,8 @@ func TestSnapshotAndRestore(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if err := c.call("CONSUMER.CREATE.S.C", &api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit}}, nil); err != nil {
+			if err := c.call("CONSUMER.CREATE.S.C",
+				&api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit}}, nil); err != nil {
 				t.Fatal(err)
 			}
 			c.ask("$JS.API.CONSUMER.MSG.NEXT.S.C", "")
@@ -114,7 +115,8 @@ func TestRestoreRefused(t *testing.T) {
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	c.ask("s", strings.Repeat("x", 5000))
 	archive := c.backup("S")
-	if err := c.call("STREAM.RESTORE.S", &api.StreamRestoreRequest{Config: api.StreamConfig{Name: "S"}}, nil); err == nil || err.Code != api.ErrStreamNameExistRestoreFailed {
+	if err := c.call("STREAM.RESTORE.S", &api.StreamRestoreRequest{Config: api.StreamConfig{Name: "S"}}, nil); err == nil ||
+		err.Code != api.ErrStreamNameExistRestoreFailed {
 		t.Errorf("restore of a stream that exists: %v", err)
 	}
 	for name, bad := range map[string][]byte{"CUT": archive[:len(archive)/2], "TEXT": []byte("hello"), "EMPTY": nil} {

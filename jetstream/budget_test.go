@@ -96,7 +96,8 @@ func (c *coldCore) pull(name string, size int, seqs []int) {
 func (c *coldCore) await(what string, done func(*engine.StreamAsset) bool) {
 	c.t.Helper()
 	for ok, end := false, time.Now().Add(patience); !ok; time.Sleep(5 * time.Millisecond) {
-		if c.withAsset("S", func(a *engine.StreamAsset) { ok = done(a) }); !ok && time.Now().After(end) {
+		c.withAsset("S", func(a *engine.StreamAsset) { ok = done(a) })
+		if !ok && time.Now().After(end) {
 			c.t.Fatalf("%s does not happen", what)
 		}
 	}
@@ -270,7 +271,8 @@ func TestStreamsShareMemory(t *testing.T) {
 	for i := range streams {
 		var r api.MsgGetResponse
 		seq := 1 + i%each
-		if err := c.call(fmt.Sprint("STREAM.MSG.GET.N", i), map[string]any{"seq": seq}, &r); err != nil || string(r.Message.Data) != valueOf(seq, size) {
+		if err := c.call(fmt.Sprint("STREAM.MSG.GET.N", i), map[string]any{"seq": seq}, &r); err != nil ||
+			string(r.Message.Data) != valueOf(seq, size) {
 			t.Fatalf("message %d of stream %d is wrong: %v", seq, i, err)
 		}
 	}

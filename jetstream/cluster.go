@@ -57,7 +57,8 @@ func clusterOf(core Core) *peers.Cluster {
 }
 
 var errImportedMember = errors.New("this folder was imported from a member of a JetStream cluster, and other members may have more. " +
-	"Start the server with its cluster block, or take only this member's replicas with `peregrine store import --again --alone`; nothing was changed")
+	"Start the server with its cluster block, or take only this member's replicas with `peregrine store import --again --alone`; " +
+	"nothing was changed")
 
 // checkMembership refuses the directory of a member for a single server. It changes nothing, and returns whether the
 // directory belongs to a cluster.
@@ -103,7 +104,8 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 		return nil, err
 	}
 	js.health.OnFailure = func() { js.run.Go(m.standAside) }
-	m.mover = catchup.New(catchup.Options{Fabric: m.fabric, Shards: shards, Clock: js.run.monotonic, Log: js.env.Log, OutstandingBytes: js.options.CatchUpBytes})
+	m.mover = catchup.New(catchup.Options{Fabric: m.fabric, Shards: shards, Clock: js.run.monotonic, Log: js.env.Log,
+		OutstandingBytes: js.options.CatchUpBytes})
 	return m, nil
 }
 
@@ -155,10 +157,11 @@ func (m *member) startGate(view *assignment.View) {
 func (m *member) startRouter(view *assignment.View, writes *written.Table) {
 	js := m.js
 	m.router = js.front.Join(forward.Config{
-		Env: js.env, Clock: js.run.monotonic, Network: m.fabric, View: view, Sync: m.node.Sync, Current: m.currentOn, RoundTrip: m.fabric.RoundTrip,
-		Changed: writes.Changed,
-		Prepare: func(c *call.Call) bool { return c.Prepare(js.health) },
-		Wake:    func() { m.routing.wake() }, RequestsMax: js.options.RequestsMax, BytesMax: js.requestBytes(),
+		Env: js.env, Clock: js.run.monotonic, Network: m.fabric, View: view, Sync: m.node.Sync, Current: m.currentOn,
+		RoundTrip: m.fabric.RoundTrip,
+		Changed:   writes.Changed,
+		Prepare:   func(c *call.Call) bool { return c.Prepare(js.health) },
+		Wake:      func() { m.routing.wake() }, RequestsMax: js.options.RequestsMax, BytesMax: js.requestBytes(),
 	}, js.directory, m.LoadAccount)
 	m.routing = js.run.newStepper(m.router.Step)
 	m.node.Notify(m.router.Notify)

@@ -244,7 +244,8 @@ func (m *member) currentOn(server string, done func([]assignment.ID)) {
 func (m *member) awaitsOthers(s *lifecycle.Status, server string) bool {
 	view := m.node.View()
 	a := view.ByID(s.ID)
-	if a == nil || a.Transition == nil || slices.ContainsFunc(s.Raft.Members.Voters, func(id raft.ReplicaID) bool { return !slices.Contains(a.Replicas(), id) }) {
+	if a == nil || a.Transition == nil ||
+		slices.ContainsFunc(s.Raft.Members.Voters, func(id raft.ReplicaID) bool { return !slices.Contains(a.Replicas(), id) }) {
 		return false
 	}
 	var ready, others bool

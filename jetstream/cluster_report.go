@@ -184,9 +184,10 @@ func (m *member) describeGroup(s raft.Status) *survey.Group {
 	g := &survey.Group{
 		ID: api.Hash(m.js.env.ServerName), State: roleNames[s.Role], Size: len(voters), Quorum: len(voters)/2 + 1,
 		Observer: !slices.Contains(voters, s.Replica), CatchingUp: s.Installing || s.Reloading, EverHadLeader: s.Leader != 0 || s.Commit > 0,
-		Term: uint64(s.Term), Committed: uint64(s.Commit), Applied: uint64(s.Applied), LastIndex: uint64(s.Last), SystemAccount: true, TrafficAccount: m.SystemAccount,
-		Window: survey.Window{Entries: uint64(s.Last + 1 - s.First), First: uint64(s.First), Last: uint64(s.Last)},
-		Peers:  map[string]survey.GroupPeer{},
+		Term: uint64(s.Term), Committed: uint64(s.Commit), Applied: uint64(s.Applied), LastIndex: uint64(s.Last), SystemAccount: true,
+		TrafficAccount: m.SystemAccount,
+		Window:         survey.Window{Entries: uint64(s.Last + 1 - s.First), First: uint64(s.First), Last: uint64(s.Last)},
+		Peers:          map[string]survey.GroupPeer{},
 	}
 	if s.Leader != 0 {
 		g.Leader = view.Peer(s.Leader.Server()).Peer
@@ -218,7 +219,8 @@ func (m *member) describePeer(server peers.ServerID) (id string, peer survey.Gro
 
 // completeSurvey adds the figures of the cluster to a survey.
 func (m *member) completeSurvey(s *survey.JetStream) {
-	view, r := m.node.View(), &survey.Replication{Meta: m.Meta(), Elections: m.host.Elections(), Repairs: m.host.Repairs(), Led: map[string]int{}}
+	view, r := m.node.View(), &survey.Replication{Meta: m.Meta(), Elections: m.host.Elections(), Repairs: m.host.Repairs(),
+		Led: map[string]int{}}
 	s.Replication, s.Cluster, s.MetaLeader = r, r.Meta.Name, r.Meta.Leader
 	for _, a := range view.All() {
 		if leader := view.Server(view.Leader(a.ID)); leader != nil {
@@ -240,8 +242,9 @@ func (m *member) completeSurvey(s *survey.JetStream) {
 func surveyCopy(c *lifecycle.Copy) survey.Stream {
 	cfg, state := c.Config, &c.State
 	return survey.Stream{
-		Account: c.Account, Name: cfg.Name, Subjects: cfg.Subjects, InMemory: cfg.Storage == api.StorageMemory, MaxMsgs: cfg.MaxMsgs, MaxBytes: cfg.MaxBytes,
-		Leader: c.Cluster.Leader, Group: c.Cluster.RaftGroup, Follows: true,
+		Account: c.Account, Name: cfg.Name, Subjects: cfg.Subjects, InMemory: cfg.Storage == api.StorageMemory, MaxMsgs: cfg.MaxMsgs,
+		MaxBytes: cfg.MaxBytes,
+		Leader:   c.Cluster.Leader, Group: c.Cluster.RaftGroup, Follows: true,
 		Msgs: state.Msgs, Bytes: state.Bytes, FirstSeq: state.FirstSeq, LastSeq: state.LastSeq, NumSubjects: state.NumSubjects,
 	}
 }

@@ -34,7 +34,8 @@ func (m *member) routed() bool {
 	complete := ask(m.js, func(answer func(bool)) { m.CheckRoutes(servers, answer) })
 	passed, gaveUp := c.note(complete, m.js.run.monotonic())
 	if gaveUp {
-		m.js.env.Log.Warnf("JetStream lacks some routes to the servers %q, so messages of clients may not reach all streams (see docs/operations.md#a-peer-or-link-is-lost)", servers)
+		m.js.env.Log.Warnf("JetStream lacks some routes to the servers %q, "+
+			"so messages of clients may not reach all streams (see docs/operations.md#a-peer-or-link-is-lost)", servers)
 	}
 	return passed
 }

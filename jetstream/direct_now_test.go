@@ -26,7 +26,8 @@ func TestGetsOnLoops(t *testing.T) {
 		return <-taken
 	}
 	for n := range 20 {
-		for i, get := range [][2]string{{"$JS.API.DIRECT.GET.S", fmt.Sprintf(`{"seq":%d}`, n+1)}, {fmt.Sprintf("$JS.API.DIRECT.GET.S.s.%d", n), ""}} {
+		for i, get := range [][2]string{{"$JS.API.DIRECT.GET.S", fmt.Sprintf(`{"seq":%d}`, n+1)},
+			{fmt.Sprintf("$JS.API.DIRECT.GET.S.s.%d", n), ""}} {
 			for end := time.Now().Add(patience); !onLoop(get[0], get[1]); { // the shard may not be asleep yet
 				if time.Now().After(end) {
 					t.Fatalf("%s %s is left to the shard", get[0], get[1])
@@ -40,8 +41,10 @@ func TestGetsOnLoops(t *testing.T) {
 		}
 	}
 	for _, get := range [][2]string{
-		{"$JS.API.DIRECT.GET.S.none", ""}, {"$JS.API.DIRECT.GET.S.s.*", ""}, {"$JS.API.DIRECT.GET.S", `{"seq":0}`}, {"$JS.API.DIRECT.GET.S", `{"seq":21}`},
-		{"$JS.API.DIRECT.GET.S", `{"seq":1,"batch":2}`}, {"$JS.API.DIRECT.GET.S", `{"seq":-1}`}, {"$JS.API.DIRECT.GET.S", `{"seq":1`}, {"$JS.API.DIRECT.GET.S.s.1", `{}`},
+		{"$JS.API.DIRECT.GET.S.none", ""}, {"$JS.API.DIRECT.GET.S.s.*", ""}, {"$JS.API.DIRECT.GET.S", `{"seq":0}`},
+		{"$JS.API.DIRECT.GET.S", `{"seq":21}`},
+		{"$JS.API.DIRECT.GET.S", `{"seq":1,"batch":2}`}, {"$JS.API.DIRECT.GET.S", `{"seq":-1}`}, {"$JS.API.DIRECT.GET.S", `{"seq":1`},
+		{"$JS.API.DIRECT.GET.S.s.1", `{}`},
 	} {
 		if onLoop(get[0], get[1]) {
 			t.Errorf("the loop answers %s %s: %+v", get[0], get[1], in.next())

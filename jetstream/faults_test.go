@@ -165,7 +165,8 @@ func verify(t *testing.T, disk vfs.FS, k *told, when string) {
 		}
 	}
 	var b api.StreamInfoResponse
-	if err := c.call("STREAM.INFO.B", nil, &b); err == nil && (b.State.Msgs%3 != 0 || b.State.Msgs < uint64(3*k.batches)) || err != nil && k.batches > 0 {
+	if err := c.call("STREAM.INFO.B", nil, &b); err == nil && (b.State.Msgs%3 != 0 || b.State.Msgs < uint64(3*k.batches)) ||
+		err != nil && k.batches > 0 {
 		t.Fatalf("%s: %d messages of batches, %d were committed; %v", when, b.State.Msgs, k.batches, err)
 	}
 	if k.count > 0 {
@@ -232,7 +233,8 @@ func TestCrashAtEveryCall(t *testing.T) {
 			case p := <-points:
 				crashes++
 				for _, survive := range []float64{0, 0.5, 1} {
-					verify(t, p.disk.Clone().Crash(random, vfs.CrashOptions{Survive: survive}), p.told, fmt.Sprintf("crash in call %d, %v %s", p.call.Number, p.call.Op, p.call.Name))
+					verify(t, p.disk.Clone().Crash(random, vfs.CrashOptions{Survive: survive}), p.told,
+						fmt.Sprintf("crash in call %d, %v %s", p.call.Number, p.call.Op, p.call.Name))
 				}
 				close(p.done)
 				continue

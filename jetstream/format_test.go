@@ -162,7 +162,8 @@ func (c *testCore) read(stream, consumer string, verbs ...string) {
 
 // furnish makes streams of all sorts.
 func (c *testCore) furnish(large int) {
-	c.create(api.StreamConfig{Name: "LIMITS", Subjects: []string{"l.>"}, MaxMsgsPerSubject: 5, AllowMsgTTL: true, AllowDirect: true, Metadata: map[string]string{"owner": "tests"}})
+	c.create(api.StreamConfig{Name: "LIMITS", Subjects: []string{"l.>"}, MaxMsgsPerSubject: 5, AllowMsgTTL: true, AllowDirect: true,
+		Metadata: map[string]string{"owner": "tests"}})
 	for i := range 40 {
 		c.stored(fmt.Sprintf("l.%d", i%9), fmt.Sprintf("message %d", i), fmt.Sprintf("Number: %d", i))
 	}
@@ -192,7 +193,8 @@ func (c *testCore) furnish(large int) {
 	c.read("INTEREST", "A", "+ACK", "+ACK", "+ACK")
 	c.read("INTEREST", "B", "+ACK", "", "+ACK")
 
-	c.create(api.StreamConfig{Name: "KV_bucket", Subjects: []string{"$KV.bucket.>"}, MaxMsgsPerSubject: 3, Discard: api.DiscardNew, AllowRollup: true, DenyDelete: true, AllowDirect: true})
+	c.create(api.StreamConfig{Name: "KV_bucket", Subjects: []string{"$KV.bucket.>"}, MaxMsgsPerSubject: 3, Discard: api.DiscardNew,
+		AllowRollup: true, DenyDelete: true, AllowDirect: true})
 	for i := range 5 {
 		c.stored("$KV.bucket.one", fmt.Sprint("value ", i))
 		c.stored(fmt.Sprint("$KV.bucket.key", i), fmt.Sprint("value ", i))
@@ -219,7 +221,8 @@ func (c *testCore) furnishLater() {
 	c.create(api.StreamConfig{Name: "BATCHES", Subjects: []string{"b"}, AllowAtomic: true})
 	c.publish(0, "b", "", "first", "Nats-Batch-Id: x", "Nats-Batch-Sequence: 1")
 	c.stored("b", "second", "Nats-Batch-Id: x", "Nats-Batch-Sequence: 2", "Nats-Batch-Commit: 1")
-	c.create(api.StreamConfig{Name: "MARKERS", Subjects: []string{"m.*"}, AllowMsgTTL: true, SubjectDeleteMarkerTTL: longTime, MaxMsgsPerSubject: 1, AllowRollup: true})
+	c.create(api.StreamConfig{Name: "MARKERS", Subjects: []string{"m.*"}, AllowMsgTTL: true, SubjectDeleteMarkerTTL: longTime,
+		MaxMsgsPerSubject: 1, AllowRollup: true})
 	c.stored("m.1", "stays")
 	c.stored("m.2", "expires", "Nats-TTL: 1s")
 	c.until("MARKERS", func(i *api.StreamInfo) bool { return i.State.LastSeq == 3 })
@@ -227,9 +230,12 @@ func (c *testCore) furnishLater() {
 
 	paused := time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
 	c.consumer("MARKERS", "PAUSED", api.ConsumerConfig{AckPolicy: api.AckExplicit, PauseUntil: &paused})
-	c.consumer("MARKERS", "PUSH", api.ConsumerConfig{AckPolicy: api.AckNone, DeliverSubject: "pushed", DeliverGroup: "g", Heartbeat: time.Minute, FlowControl: true})
-	c.consumer("MARKERS", "GROUPS", api.ConsumerConfig{AckPolicy: api.AckExplicit, PriorityGroups: []string{"a"}, PriorityPolicy: api.PriorityOverflow})
-	c.consumer("MARKERS", "SLOWER", api.ConsumerConfig{AckPolicy: api.AckExplicit, MaxDeliver: 3, Backoff: []time.Duration{longTime, 2 * longTime}})
+	c.consumer("MARKERS", "PUSH", api.ConsumerConfig{AckPolicy: api.AckNone, DeliverSubject: "pushed", DeliverGroup: "g",
+		Heartbeat: time.Minute, FlowControl: true})
+	c.consumer("MARKERS", "GROUPS", api.ConsumerConfig{AckPolicy: api.AckExplicit, PriorityGroups: []string{"a"},
+		PriorityPolicy: api.PriorityOverflow})
+	c.consumer("MARKERS", "SLOWER", api.ConsumerConfig{AckPolicy: api.AckExplicit, MaxDeliver: 3,
+		Backoff: []time.Duration{longTime, 2 * longTime}})
 	c.read("MARKERS", "SLOWER", "-NAK", "")
 }
 
@@ -246,7 +252,8 @@ func (c *testCore) goOn(large int) {
 	c.read("WORK", "EVEN", "+ACK", "")
 	c.read("WORK", "ODD", "", "+ACK")
 	c.read("LIMITS", "ALL", "+ACK", "", "")
-	c.consumer("LIMITS", "LATER", api.ConsumerConfig{AckPolicy: api.AckExplicit, FilterSubjects: []string{"l.1", "l.2"}, DeliverPolicy: api.DeliverLastPerSubject})
+	c.consumer("LIMITS", "LATER", api.ConsumerConfig{AckPolicy: api.AckExplicit, FilterSubjects: []string{"l.1", "l.2"},
+		DeliverPolicy: api.DeliverLastPerSubject})
 	c.read("LIMITS", "LATER", "")
 	c.must("STREAM.MSG.DELETE.LIMITS", &api.MsgDeleteRequest{Seq: 30, NoErase: true})
 	c.stored("large", strings.Repeat("5", large))
@@ -311,7 +318,8 @@ func describeStream(t *testing.T, l *leader.Stream, asset *engine.StreamAsset) s
 	slices.SortFunc(consumers, func(a, b *api.ConsumerInfo) int { return strings.Compare(a.Name, b.Name) })
 	for _, c := range consumers {
 		s := states["A > "+r.Name+" > "+c.Name]
-		line("consumer %s, made %v\n%s\ndelivered %+v, floor %+v, %d to come", c.Name, c.Created, text(c.Config), s.Delivered(), s.AckFloor(), c.NumPending)
+		line("consumer %s, made %v\n%s\ndelivered %+v, floor %+v, %d to come", c.Name, c.Created, text(c.Config), s.Delivered(), s.AckFloor(),
+			c.NumPending)
 		for _, p := range s.AllPending(nil) {
 			line("pending %+v", p)
 		}

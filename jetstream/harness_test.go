@@ -223,7 +223,8 @@ func (l testLog) Debugf(format string, args ...any)      {}
 func (c *testCore) start(disk vfs.FS) {
 	c.t.Helper()
 	if c.options == nil {
-		c.options, c.limits = &Options{Shards: 2, Strict: true, ServerName: "server", MaxPayload: 1 << 20, MaxPending: 64 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30}, Unlimited()
+		c.options, c.limits = &Options{Shards: 2, Strict: true, ServerName: "server", MaxPayload: 1 << 20, MaxPending: 64 << 20,
+			MaxMemory: 1 << 30, MaxStorage: 1 << 30}, Unlimited()
 	}
 	js, err := open(*c.options, c, testLog{c.t}, disk)
 	if err != nil {

@@ -52,7 +52,8 @@ type JetStream struct {
 var ErrForeign = storedir.ErrForeign
 
 // ErrKey says that the data directory was encrypted with a key that is not configured.
-var ErrKey = errors.New("wrong encryption key, or none: set encryption_key, and prev_encryption_key if it has just changed; nothing was changed")
+var ErrKey = errors.New(
+	"wrong encryption key, or none: set encryption_key, and prev_encryption_key if it has just changed; nothing was changed")
 
 // folder is the name of the data folder inside the configured directory, as with
 // nats-server.
@@ -144,7 +145,8 @@ func (js *JetStream) EndTurn(loop int) { js.front.EndTurn(loop) }
 // have their origins. Any goroutine may call it.
 func (js *JetStream) Linked(account string) {
 	js.controller.Do(func() {
-		if js.controller.Linked(account); js.member != nil {
+		js.controller.Linked(account)
+		if js.member != nil {
 			js.member.host.Linked(account)
 		}
 	})

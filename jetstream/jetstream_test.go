@@ -23,7 +23,8 @@ func TestPublishAndPull(t *testing.T) {
 				}
 			}
 			var created api.ConsumerInfoResponse
-			if err := c.call("CONSUMER.CREATE.S.C", &api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit}}, &created); err != nil {
+			if err := c.call("CONSUMER.CREATE.S.C",
+				&api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit}}, &created); err != nil {
 				t.Fatal(err)
 			}
 			if created.NumPending != 3 || created.Config.AckWait == 0 {
@@ -57,7 +58,8 @@ func TestRestart(t *testing.T) {
 	c.start(disk)
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	c.ask("s", "one", "Nats-Msg-Id: 1")
-	if err := c.call("CONSUMER.CREATE.S.C", &api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit}}, nil); err != nil {
+	if err := c.call("CONSUMER.CREATE.S.C",
+		&api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit}}, nil); err != nil {
 		t.Fatal(err)
 	}
 	c.stop()
@@ -86,7 +88,8 @@ func TestUnknownAssets(t *testing.T) {
 // Publishers wait while more messages than allowed wait for a shard, and nothing is lost.
 func TestPublishersWait(t *testing.T) {
 	c := newTestCore(t, 1)
-	c.options, c.limits = &Options{Shards: 1, Strict: true, ServerName: "server", MaxPayload: 1 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30, BufferedMsgs: 10}, Unlimited()
+	c.options, c.limits = &Options{Shards: 1, Strict: true, ServerName: "server", MaxPayload: 1 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30,
+		BufferedMsgs: 10}, Unlimited()
 	c.start(vfs.NewMem())
 	defer c.stop()
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})

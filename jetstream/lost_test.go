@@ -66,7 +66,8 @@ func (c *testCore) spoil(disk *vfs.Mem, entry bool) string {
 	dir, spoilt := "streams/"+streams[0].Name+"/consumers", 0
 	files, _ := disk.List(dir)
 	for _, f := range files {
-		if bytes.Contains([]byte(f.Name), []byte(id)) && disk.Corrupt(dir+"/"+f.Name, func(b []byte) []byte { return make([]byte, len(b)) }) == nil {
+		if bytes.Contains([]byte(f.Name), []byte(id)) &&
+			disk.Corrupt(dir+"/"+f.Name, func(b []byte) []byte { return make([]byte, len(b)) }) == nil {
 			spoilt++
 		}
 	}

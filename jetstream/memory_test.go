@@ -63,11 +63,13 @@ func TestIdleMemory(t *testing.T) {
 	}
 	none := heapBytes()
 	each("a stream", streamMax, func(i int) (string, string) {
-		return fmt.Sprintf("$JS.API.STREAM.CREATE.S%d", i), fmt.Sprintf(`{"name":"S%d","subjects":["s.%d"],"retention":"limits","storage":"file","num_replicas":1}`, i, i)
+		return fmt.Sprintf("$JS.API.STREAM.CREATE.S%d", i),
+			fmt.Sprintf(`{"name":"S%d","subjects":["s.%d"],"retention":"limits","storage":"file","num_replicas":1}`, i, i)
 	})
 	each("its first message", streamMax, func(i int) (string, string) { return fmt.Sprintf("s.%d", i), "hello" })
 	each("a consumer", consumerMax/8*7, func(i int) (string, string) {
-		return fmt.Sprintf("$JS.API.CONSUMER.CREATE.S0.C%d", i), fmt.Sprintf(`{"stream_name":"S0","config":{"durable_name":"C%d","ack_policy":"explicit"}}`, i)
+		return fmt.Sprintf("$JS.API.CONSUMER.CREATE.S0.C%d", i),
+			fmt.Sprintf(`{"stream_name":"S0","config":{"durable_name":"C%d","ack_policy":"explicit"}}`, i)
 	})
 	each("its first message", consumerMax/8, func(i int) (string, string) { return fmt.Sprintf("$JS.API.CONSUMER.MSG.NEXT.S0.C%d", i), "" })
 	c.stop()

@@ -51,7 +51,8 @@ func (c *testCore) withConsumer() {
 	for range 3 {
 		c.ask("s", "x")
 	}
-	if err := c.call("CONSUMER.CREATE.S.C", &api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit}}, nil); err != nil {
+	if err := c.call("CONSUMER.CREATE.S.C",
+		&api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit}}, nil); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -77,7 +78,8 @@ func TestOfflineStream(t *testing.T) {
 			t.Errorf("names %+v, %v", names, err)
 		}
 		var list api.StreamListResponse
-		if err := c.call("STREAM.LIST", nil, &list); err != nil || len(list.Streams) != 0 || len(list.Missing) != 1 || list.Offline["S"] != reason {
+		if err := c.call("STREAM.LIST", nil, &list); err != nil || len(list.Streams) != 0 || len(list.Missing) != 1 ||
+			list.Offline["S"] != reason {
 			t.Errorf("list %+v, %v", list, err)
 		}
 		same := &api.StreamConfig{Name: "S", Subjects: []string{"s"}}
@@ -86,7 +88,8 @@ func TestOfflineStream(t *testing.T) {
 			t.Error("an offline stream was made anew")
 		}
 		c.refuses("STREAM.CREATE.T", &api.StreamConfig{Name: "T", Subjects: []string{"s"}}, api.ErrStreamSubjectOverlap, "")
-		c.refuses("CONSUMER.CREATE.S.D", &api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "D", AckPolicy: api.AckExplicit}}, api.ErrStreamOfflineReason, reason)
+		c.refuses("CONSUMER.CREATE.S.D", &api.CreateConsumerRequest{Stream: "S",
+			Config: api.ConsumerConfig{Durable: "D", AckPolicy: api.AckExplicit}}, api.ErrStreamOfflineReason, reason)
 		if m := c.ask("s", "x"); !strings.Contains(m.Header, "503") {
 			t.Errorf("a message was taken: %+v", m)
 		}
@@ -284,11 +287,13 @@ func TestLostConsumer(t *testing.T) {
 			t.Errorf("the stream answers %s", got)
 		}
 		c.refuses("CONSUMER.INFO.S.C", nil, api.ErrConsumerNotFound, "")
-		if found := c.js.Load().Troubles("", "", ""); len(found) != 1 || found[0].Text != "JetStream consumer 'A > S > C' could not be recovered" {
+		if found := c.js.Load().Troubles("", "", ""); len(found) != 1 ||
+			found[0].Text != "JetStream consumer 'A > S > C' could not be recovered" {
 			t.Errorf("troubles %+v", found)
 		}
 		if again {
-			err := c.call("CONSUMER.CREATE.S.C", &api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit}}, nil)
+			err := c.call("CONSUMER.CREATE.S.C",
+				&api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit}}, nil)
 			if err != nil {
 				t.Error(err)
 			}
@@ -364,7 +369,8 @@ func TestRequestsWaitForRecovery(t *testing.T) {
 	for _, inbox := range []*testInbox{creation, update} {
 		var answer api.StreamCreateResponse
 		text := inbox.next().Payload
-		if err := json.Unmarshal([]byte(text), &answer); err != nil || answer.Error != nil || !answer.Created.Equal(created) || answer.State.Msgs != 1 {
+		if err := json.Unmarshal([]byte(text), &answer); err != nil || answer.Error != nil || !answer.Created.Equal(created) ||
+			answer.State.Msgs != 1 {
 			t.Errorf("the %s is answered by %s", inbox.subject, text)
 		}
 	}

@@ -58,7 +58,8 @@ func TestMirror(t *testing.T) {
 	c.ask("o.last", "y")
 	c.until("M", last(6))
 	for _, seq := range []uint64{1, 6} {
-		if a, b := c.message("O", seq), c.message("M", seq); a.Subject != b.Subject || !a.Time.Equal(b.Time) || string(a.Header) != string(b.Header) {
+		if a, b := c.message("O", seq), c.message("M", seq); a.Subject != b.Subject || !a.Time.Equal(b.Time) ||
+			string(a.Header) != string(b.Header) {
 			t.Errorf("message %d is %+v, mirrored %+v", seq, a, b)
 		}
 	}

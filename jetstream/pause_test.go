@@ -35,7 +35,8 @@ type bigTest struct {
 
 func newBigTest(t *testing.T, cfg api.StreamConfig) *bigTest {
 	c := &bigTest{newTestCore(t, 2), vfs.NewMem()}
-	c.options, c.limits = &Options{Shards: 1, ServerName: "server", MaxPayload: 1 << 20, MaxPending: 64 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30}, Unlimited()
+	c.options, c.limits = &Options{Shards: 1, ServerName: "server", MaxPayload: 1 << 20, MaxPending: 64 << 20, MaxMemory: 1 << 30,
+		MaxStorage: 1 << 30}, Unlimited()
 	c.start(c.disk)
 	t.Cleanup(func() {
 		c.stop()
@@ -174,7 +175,8 @@ func TestOrderAroundAPause(t *testing.T) {
 		testMessage{To: "OTHER", Reply: "answer.other"},
 		testMessage{To: "S.late.a.b", Reply: "answer.second", Payload: "two"},
 	)
-	for _, want := range [][2]string{{"other", `"seq":1`}, {"other", `"seq":2`}, {"purge", `"purged":40000`}, {"first", `"seq":40001`}, {"get", "one"}, {"second", `"seq":40002`}} {
+	for _, want := range [][2]string{{"other", `"seq":1`}, {"other", `"seq":2`}, {"purge", `"purged":40000`}, {"first", `"seq":40001`},
+		{"get", "one"}, {"second", `"seq":40002`}} {
 		if m := answers.next(); m.To != "answer."+want[0] || !strings.Contains(m.Payload, want[1]) {
 			t.Fatalf("got %+v, want %q", m, want)
 		}
@@ -196,11 +198,13 @@ func TestPausesChangeNoAnswer(t *testing.T) {
 			c.start(c.disk)
 			defer c.place.listen(testListener{pattern: "watch", client: func(*testMessage) {}})()
 			for _, filter := range []string{"S.*.*.t7", "S.>"} {
-				c.ask(apiPrefix+"CONSUMER.CREATE.BIG", `{"stream_name":"BIG","config":{"deliver_subject":"watch","deliver_policy":"last_per_subject","filter_subject":"`+filter+`"}}`)
+				c.ask(apiPrefix+"CONSUMER.CREATE.BIG",
+					`{"stream_name":"BIG","config":{"deliver_subject":"watch","deliver_policy":"last_per_subject","filter_subject":"`+filter+`"}}`)
 			}
 			in := c.inbox("answer.*")
 			for i := range script {
-				if c.together(script[i]); !piled {
+				c.together(script[i])
+				if !piled {
 					answers = append(answers, summary(in.next()))
 				}
 			}
@@ -291,7 +295,8 @@ func TestTooManyDeletedDetails(t *testing.T) {
 		}
 		var r api.StreamInfoResponse
 		err := c.call("STREAM.INFO.BIG", &api.StreamInfoRequest{DeletedDetails: true}, &r)
-		if last == 1<<40 && (err == nil || !strings.Contains(err.Description, "too many deleted")) || last < 1<<40 && (err != nil || len(r.State.Deleted) != 20_000) {
+		if last == 1<<40 && (err == nil || !strings.Contains(err.Description, "too many deleted")) ||
+			last < 1<<40 && (err != nil || len(r.State.Deleted) != 20_000) {
 			t.Errorf("up to %d: error %v", last, err)
 		}
 	}
@@ -341,7 +346,8 @@ func TestExpiryBetweenPauses(t *testing.T) {
 	request := testMessage{To: apiPrefix + "STREAM.INFO.BIG", Reply: "info", Payload: longRequest}
 	c.together(slices.Repeat([]testMessage{request}, 20)...)
 	for !strings.Contains(in.next().Payload, `"messages":0,`) {
-		if c.together(request); time.Now().After(late) {
+		c.together(request)
+		if time.Now().After(late) {
 			t.Fatal("the messages are still there")
 		}
 	}
@@ -352,7 +358,8 @@ func TestAckInABacklog(t *testing.T) {
 	const wait = time.Second
 	c := newBigTest(t, api.StreamConfig{})
 	c.fill()
-	c.ask(apiPrefix+"CONSUMER.CREATE.BIG.c", fmt.Sprintf(`{"stream_name":"BIG","config":{"ack_policy":"explicit","max_ack_pending":1,"ack_wait":%d}}`, wait))
+	c.ask(apiPrefix+"CONSUMER.CREATE.BIG.c",
+		fmt.Sprintf(`{"stream_name":"BIG","config":{"ack_policy":"explicit","max_ack_pending":1,"ack_wait":%d}}`, wait))
 	begun := time.Now()
 	first := c.ask(apiPrefix+"CONSUMER.MSG.NEXT.BIG.c", "1")
 	second := c.inbox("second")
@@ -472,7 +479,8 @@ func TestStopDuringAPause(t *testing.T) {
 func TestWatcherBesideRemovals(t *testing.T) {
 	c := newBigTest(t, api.StreamConfig{MaxMsgsPerSubject: 1})
 	c.fill()
-	m := c.ask(apiPrefix+"CONSUMER.CREATE.BIG.w", `{"stream_name":"BIG","config":{"ack_policy":"none","filter_subject":"S.>","deliver_policy":"last_per_subject"}}`)
+	m := c.ask(apiPrefix+"CONSUMER.CREATE.BIG.w",
+		`{"stream_name":"BIG","config":{"ack_policy":"none","filter_subject":"S.>","deliver_policy":"last_per_subject"}}`)
 	if !strings.Contains(m.Payload, `"num_pending":40000,`) {
 		t.Fatal(m.Payload)
 	}

@@ -73,7 +73,8 @@ func TestAcknowledgedWhileDiskHangs(t *testing.T) {
 		published += c.untilOnLoop(fmt.Sprint("s.", n%10))
 	}
 	var info api.StreamInfoResponse
-	if err := newTestOn(t, mem.Clone()).call("STREAM.INFO.S", nil, &info); err != nil || info.State.LastSeq != uint64(published) || info.State.Msgs != 10 {
+	if err := newTestOn(t, mem.Clone()).call("STREAM.INFO.S", nil, &info); err != nil || info.State.LastSeq != uint64(published) ||
+		info.State.Msgs != 10 {
 		t.Errorf("after %d messages: %+v, %v", published, info.State, err)
 	}
 }
@@ -91,7 +92,8 @@ func TestPublishOnLoops(t *testing.T) {
 				subject := fmt.Sprint("s.", r.IntN(9))
 				turn[i] = &testMessage{To: subject, Subject: subject, Reply: "me", Payload: "m"}
 				if h := r.IntN(8); h < 3 {
-					turn[i].Header = "NATS/1.0\r\n" + []string{"Nats-Rollup: sub", fmt.Sprint("Nats-Msg-Id: ", r.IntN(40)), "Nats-Expected-Last-Subject-Sequence: 0"}[h] + "\r\n\r\n"
+					turn[i].Header = "NATS/1.0\r\n" +
+						[]string{"Nats-Rollup: sub", fmt.Sprint("Nats-Msg-Id: ", r.IntN(40)), "Nats-Expected-Last-Subject-Sequence: 0"}[h] + "\r\n\r\n"
 				}
 			}
 			c.loops[0] <- func() {
@@ -119,7 +121,8 @@ func TestLoopWakesShard(t *testing.T) {
 	c := newIntervalTest(t, vfs.NewMem())
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	in := c.inbox("deliveries")
-	if m := c.ask(apiPrefix+"CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"name":"C","deliver_subject":"deliveries","ack_policy":"none"}}`); strings.Contains(m.Payload, `"error"`) {
+	if m := c.ask(apiPrefix+"CONSUMER.CREATE.S.C",
+		`{"stream_name":"S","config":{"name":"C","deliver_subject":"deliveries","ack_policy":"none"}}`); strings.Contains(m.Payload, `"error"`) {
 		t.Fatal(m.Payload)
 	}
 	for range 50 { // without a wake-up, each takes a second or more

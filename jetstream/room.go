@@ -70,7 +70,8 @@ func (m *member) tellShards(server peers.ServerID) {
 func (js *JetStream) checkVolume(limit int64) {
 	const fixed = 16 << 20
 	if disk := js.options.diskBytes; disk > 0 && limit > 0 && float64(limit)*1.2+fixed > float64(disk) {
-		js.env.Log.Warnf("JetStream max_file_store of %s does not fit the disk of %s, which is full before the streams reach their limits: use at most %s (see docs/operations.md#sizing)",
+		js.env.Log.Warnf("JetStream max_file_store of %s does not fit the disk of %s, which is full before the streams reach their limits: "+
+			"use at most %s (see docs/operations.md#sizing)",
 			port.FormatSize(limit), port.FormatSize(disk), port.FormatSize(max(disk-fixed, 0)/13*10))
 	}
 }

@@ -78,7 +78,8 @@ func TestRefusedUpdateLeavesNothingBehind(t *testing.T) {
 	c := newTest(t)
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"old"}, Storage: api.StorageMemory})
 	c.withAsset("S", func(asset *engine.StreamAsset) { asset.Messages.Stop(errors.New("broken")) })
-	c.refuses("STREAM.UPDATE.S", &api.StreamConfig{Name: "S", Subjects: []string{"new"}, Storage: api.StorageMemory, MaxMsgs: 1}, api.ErrStreamUpdate, "")
+	c.refuses("STREAM.UPDATE.S", &api.StreamConfig{Name: "S", Subjects: []string{"new"}, Storage: api.StorageMemory, MaxMsgs: 1},
+		api.ErrStreamUpdate, "")
 	c.takes("new", false)
 	c.reserves("old")
 	c.create(api.StreamConfig{Name: "T", Subjects: []string{"new"}})
@@ -133,7 +134,8 @@ func TestOutputWaitsForItsOwnStream(t *testing.T) {
 	if got := c.ask(apiPrefix+"CONSUMER.MSG.NEXT.OLD.C", "").Payload; got != "old" {
 		t.Errorf("the other stream delivers %q", got)
 	}
-	if c.ask("MEM", "third"); len(held.got) > 0 {
+	c.ask("MEM", "third")
+	if len(held.got) > 0 {
 		t.Fatalf("%+v has left before its sync", <-held.got)
 	}
 	release()
@@ -145,7 +147,8 @@ func TestOutputWaitsForItsOwnStream(t *testing.T) {
 // The open batches of a deleted stream no longer count for the limit of the server.
 func TestDeletionFreesBatchSlots(t *testing.T) {
 	c := newTestCore(t, 1)
-	c.options, c.limits = &Options{Shards: 1, MaxPayload: 1 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30, Batches: BatchLimits{Total: 1}}, Unlimited()
+	c.options, c.limits = &Options{Shards: 1, MaxPayload: 1 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30,
+		Batches: BatchLimits{Total: 1}}, Unlimited()
 	c.start(vfs.NewMem())
 	defer c.stop()
 	for range 2 {

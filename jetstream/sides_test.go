@@ -144,7 +144,8 @@ func TestEitherSideCrashes(t *testing.T) {
 		for seq := uint64(1); seq <= end; seq++ {
 			want, m, s := hub.message("O", seq), leaf.message("M", seq), leaf.message("S", seq)
 			if string(m.Data) != string(want.Data) || string(s.Data) != string(want.Data) || m.Subject != want.Subject || s.Subject != want.Subject {
-				t.Fatalf("message %d is %s %s, in the mirror %s %s, from the source %s %s", seq, want.Subject, want.Data, m.Subject, m.Data, s.Subject, s.Data)
+				t.Fatalf("message %d is %s %s, in the mirror %s %s, from the source %s %s", seq, want.Subject, want.Data, m.Subject, m.Data,
+					s.Subject, s.Data)
 			}
 		}
 		t.Logf("%d crashes, %d messages, %d others were lost before anybody was told that they are stored", crashes, end, sent+1-int(end))

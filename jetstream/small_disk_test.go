@@ -136,12 +136,14 @@ func TestFullDiskRecovers(t *testing.T) {
 func TestDirectoryFollowsLimit(t *testing.T) {
 	c, disk := onSizedDisk(t, 1<<40, 10<<20)
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxBytes: 5 << 20})
-	if refusal := c.flood(400, 100_000, func() string { return "s" }); refusal != "" || disk.peak.Load() > 5<<20*12/10+16<<20 { // the formula of docs/storage.md
+	// the formula of docs/storage.md
+	if refusal := c.flood(400, 100_000, func() string { return "s" }); refusal != "" || disk.peak.Load() > 5<<20*12/10+16<<20 {
 		t.Errorf("%d bytes for a limit of 10 MiB; %s", disk.peak.Load(), refusal)
 	}
 	c, disk = onSizedDisk(t, 1<<40, 0)
 	c.create(api.StreamConfig{Name: "M", Subjects: []string{"m"}, Storage: api.StorageMemory})
-	if c.ask("m", "x"); disk.peak.Load() > 256<<10 {
+	c.ask("m", "x")
+	if disk.peak.Load() > 256<<10 {
 		t.Errorf("%d bytes for streams in memory", disk.peak.Load())
 	}
 }

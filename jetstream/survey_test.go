@@ -27,7 +27,8 @@ func TestSurveyAgreesWithReport(t *testing.T) {
 		}
 	}
 	for _, s := range js.Report(ReportQuery{Accounts: true, Streams: true, Consumers: true})[0].Streams {
-		want = append(want, fmt.Sprint(s.Name, s.State.Msgs, s.State.Bytes, s.State.FirstSeq, s.State.LastSeq, s.State.NumSubjects, s.Mirror != nil))
+		want = append(want, fmt.Sprint(s.Name, s.State.Msgs, s.State.Bytes, s.State.FirstSeq, s.State.LastSeq, s.State.NumSubjects,
+			s.Mirror != nil))
 		for _, c := range s.Consumers {
 			want = append(want, fmt.Sprint(c.Name, " ", c.NumPending, c.Delivered.Stream))
 		}

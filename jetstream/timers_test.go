@@ -32,7 +32,8 @@ func (c *testCore) armed() (n int) {
 // withTimers starts each kind of timer with the duration d, or the shortest one that the rules allow.
 func (c *testCore) withTimers(d time.Duration) (consumers []string) {
 	beat, until := max(d, 100*time.Millisecond), time.Now().Add(d)
-	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s.*"}, DuplicateWindow: beat, AllowMsgTTL: true, AllowMsgSchedules: true, AllowAtomic: true})
+	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s.*"}, DuplicateWindow: beat, AllowMsgTTL: true, AllowMsgSchedules: true,
+		AllowAtomic: true})
 	c.create(api.StreamConfig{Name: "M", Mirror: &api.StreamSource{Name: "S"}, MaxAge: beat})
 	c.ask("s.id", "", "Nats-Msg-Id: x")
 	c.ask("s.ttl", "", fmt.Sprint("Nats-TTL: ", max(d, time.Second)))
@@ -51,7 +52,8 @@ func (c *testCore) withTimers(d time.Duration) (consumers []string) {
 	} {
 		cfg.Durable = name
 		c.succeeds(c.call("CONSUMER.CREATE.S."+name, &api.CreateConsumerRequest{Stream: "S", Config: cfg}, nil))
-		c.publish(0, "$JS.API.CONSUMER.MSG.NEXT.S."+name, "out", fmt.Sprintf(`{"batch":99,"group":"g","expires":%d,"idle_heartbeat":%d}`, beat, beat/2))
+		c.publish(0, "$JS.API.CONSUMER.MSG.NEXT.S."+name, "out",
+			fmt.Sprintf(`{"batch":99,"group":"g","expires":%d,"idle_heartbeat":%d}`, beat, beat/2))
 		consumers = append(consumers, name)
 	}
 	return consumers
@@ -87,7 +89,8 @@ func TestTimersInEveryState(t *testing.T) {
 				change(c, c.withTimers(d))
 				// A pull that expires later than the short timers shows that their time has come.
 				c.create(api.StreamConfig{Name: "CLOCK", Storage: api.StorageMemory})
-				c.succeeds(c.call("CONSUMER.CREATE.CLOCK.C", &api.CreateConsumerRequest{Stream: "CLOCK", Config: api.ConsumerConfig{Durable: "C"}}, nil))
+				c.succeeds(c.call("CONSUMER.CREATE.CLOCK.C",
+					&api.CreateConsumerRequest{Stream: "CLOCK", Config: api.ConsumerConfig{Durable: "C"}}, nil))
 				c.ask("$JS.API.CONSUMER.MSG.NEXT.CLOCK.C", fmt.Sprintf(`{"expires":%d}`, 110*time.Millisecond))
 				c.armed()
 				for _, name := range []string{"M", "S", "CLOCK"} {

@@ -89,7 +89,8 @@ func TestFullDisk(t *testing.T) {
 	if err := c.call("STREAM.CREATE.T", &api.StreamConfig{Name: "T"}, nil); err == nil || err.Code != api.ErrStorageResourcesExceeded {
 		t.Errorf("a new stream: %v", err)
 	}
-	if err := c.call("CONSUMER.CREATE.S.C", &api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit}}, nil); err != nil {
+	if err := c.call("CONSUMER.CREATE.S.C",
+		&api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit}}, nil); err != nil {
 		t.Error(err)
 	}
 	if m := c.ask(c.ask("$JS.API.CONSUMER.MSG.NEXT.S.C", "").Reply, "+ACK"); m.Payload+m.Header != "" {
@@ -119,7 +120,8 @@ func TestFailingStream(t *testing.T) {
 	disk.fails.Store(&part)
 	big := strings.Repeat("x", 28<<10) // larger messages may go to their block with the log, which then fails too
 	c.eventually("messages are refused", func() bool { return strings.Contains(c.ask("s", big).Payload, `"err_code":10077`) })
-	if found := c.js.Load().Troubles("A", "S", ""); len(found) != 1 || !strings.HasPrefix(found[0].Text, "JetStream stream 'A > S' write error: ") {
+	if found := c.js.Load().Troubles("A", "S", ""); len(found) != 1 ||
+		!strings.HasPrefix(found[0].Text, "JetStream stream 'A > S' write error: ") {
 		t.Errorf("troubles %+v", found)
 	}
 	if found := c.js.Load().Troubles("A", "T", ""); len(found) != 0 {

@@ -22,7 +22,8 @@ func TestRequestersWait(t *testing.T) {
 	} {
 		t.Run(subject, func(t *testing.T) {
 			c := newTestCore(t, 1)
-			c.options, c.limits = &Options{Shards: 1, MaxPayload: 1 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30, BufferedBytes: limit}, Unlimited()
+			c.options, c.limits = &Options{Shards: 1, MaxPayload: 1 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30,
+				BufferedBytes: limit}, Unlimited()
 			c.start(vfs.NewMem())
 			defer c.stop()
 			c.create(api.StreamConfig{Name: "S", AllowDirect: true})

@@ -141,7 +141,8 @@ func TestListsGrowBetweenMessages(t *testing.T) {
 				room = append(room[:0], byte(n), byte(n>>8))
 				want = append(want, room...)
 				size := cap(k.conn.out.segs)
-				if l.AppendShared(l.Queue(k.conn, len(room)), sh, room); n > 0 && cap(k.conn.out.segs) != size {
+				l.AppendShared(l.Queue(k.conn, len(room)), sh, room)
+				if n > 0 && cap(k.conn.out.segs) != size {
 					t.Errorf("the list grows with message %d", n)
 				}
 				l.end()

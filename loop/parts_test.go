@@ -85,11 +85,13 @@ func TestAfterMail(t *testing.T) {
 			ran := false
 			s.g.loops[1].mailLoad.Add(load)
 			s.g.loops[0].AfterMail(func() { ran = true })
-			if s.wake(0); ran != (load < 1<<20) {
+			s.wake(0)
+			if ran != (load < 1<<20) {
 				t.Errorf("load %d: has run at once: %v", load, ran)
 			}
 			s.g.loops[1].mailLoad.Add(-load)
-			if s.settle(); !ran {
+			s.settle()
+			if !ran {
 				t.Errorf("load %d: has never run", load)
 			}
 		}

@@ -20,7 +20,8 @@ func TestPostedFromDrainWaits(t *testing.T) {
 		}
 		l.Post(step)
 		for turn := 1; turn <= 5; turn++ {
-			if s.wake(0); steps != turn {
+			s.wake(0)
+			if steps != turn {
 				t.Fatalf("%d steps after %d turns", steps, turn)
 			}
 		}
@@ -48,7 +49,8 @@ func TestTasksTakeTurns(t *testing.T) {
 		}
 		for s.canWake(0) {
 			before := len(ran)
-			if s.wake(0); len(ran) > before+2 {
+			s.wake(0)
+			if len(ran) > before+2 {
 				t.Errorf("a turn runs %v", ran[before:])
 			}
 		}
@@ -85,7 +87,8 @@ func TestTasksSkipALateTurn(t *testing.T) {
 		l.PostTask(func() { ran = true })
 		for turn := range 2 {
 			l.Post(func() { s.sleep(parseTime) })
-			if s.wake(0); ran != (turn == 1) {
+			s.wake(0)
+			if ran != (turn == 1) {
 				t.Errorf("after late turn %d, the task has run: %v", turn, ran)
 			}
 		}

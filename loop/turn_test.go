@@ -196,7 +196,8 @@ func TestCostlyInputIsSetAside(t *testing.T) {
 		p.in = f
 		arrived := func(want uint32) {
 			t.Helper()
-			if p.read(len(p.in)); len(p.in) == 0 {
+			p.read(len(p.in))
+			if len(p.in) == 0 {
 				t.Fatal("read while a part of the input before waits")
 			}
 			if sub.next[0] != want {
@@ -392,10 +393,12 @@ func TestResumedInputTakesTurns(t *testing.T) {
 				c.PauseReading(false)
 			}
 		})
-		if s.wake(0); !to.arrived() || to.next[0] > 2 {
+		s.wake(0)
+		if !to.arrived() || to.next[0] > 2 {
 			t.Errorf("%d messages in one round", to.next[0])
 		}
-		if s.settle(); !to.arrived() || to.next[0] != publishers {
+		s.settle()
+		if !to.arrived() || to.next[0] != publishers {
 			t.Errorf("%d of %d messages in the end", to.next[0], publishers)
 		}
 	})
@@ -419,7 +422,8 @@ func TestBacklogTurnsAreShorter(t *testing.T) {
 		}
 		p.feed(frame(0, 10, to...))
 		first := writes
-		if s.wake(0); first != 8 || writes-first != 4 {
+		s.wake(0)
+		if first != 8 || writes-first != 4 {
 			t.Errorf("%d writes in the publisher's turn, %d in the next one", first, writes-first)
 		}
 	})

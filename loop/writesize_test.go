@@ -14,26 +14,31 @@ func TestWriteSizeFollowsCost(t *testing.T) {
 	longest := func(perKiB time.Duration) (most time.Duration) {
 		for turn := range 100 {
 			took := time.Duration(w.limit()>>10) * perKiB
-			if w.adapt(w.limit(), took); turn > 1 {
+			w.adapt(w.limit(), took)
+			if turn > 1 {
 				most = max(most, took)
 			}
 		}
 		return most
 	}
-	if longest(500 * time.Nanosecond); w.limit() != writeMax {
+	longest(500 * time.Nanosecond)
+	if w.limit() != writeMax {
 		t.Errorf("fast writes are limited to %d bytes", w.limit())
 	}
 	if took := longest(5 * time.Microsecond); took >= slowTurn {
 		t.Errorf("slow writes take %v", took)
 	}
-	if longest(time.Millisecond); w.limit() != writeMin {
+	longest(time.Millisecond)
+	if w.limit() != writeMin {
 		t.Errorf("very slow writes are limited to %d bytes", w.limit())
 	}
-	if longest(500 * time.Nanosecond); w.limit() != writeMax {
+	longest(500 * time.Nanosecond)
+	if w.limit() != writeMax {
 		t.Errorf("writes stay limited to %d bytes", w.limit())
 	}
 	w.adapt(100, time.Second) // without a large write
-	if w.adapt(writeMax, time.Second); w.limit() != writeMax {
+	w.adapt(writeMax, time.Second)
+	if w.limit() != writeMax {
 		t.Errorf("one slow write limits writes to %d bytes", w.limit())
 	}
 }
@@ -49,7 +54,8 @@ func TestWritesKeepTheirLimit(t *testing.T) {
 		writes, largest := 0, 0
 		s.onWrite = func(int, *simSock) { writes, largest = writes+1, max(largest, l.turn.largest) }
 		p.feed(frame(0, writeMin/2, to.index, to.index, to.index, to.index, to.index, to.index))
-		if s.settle(); writes < 3 || largest != writeMin {
+		s.settle()
+		if writes < 3 || largest != writeMin {
 			t.Errorf("%d writes for three times the limit, the largest is noted with %d bytes", writes, largest)
 		}
 	})

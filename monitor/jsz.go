@@ -129,7 +129,8 @@ func (r *jszRequest) answer(m *Monitor) (any, error) {
 		}
 	}
 	t := js.Totals()
-	body.JetStreamStats, body.Streams, body.Consumers, body.Messages, body.Bytes = t.JetStreamStats, t.Streams, t.Consumers, t.Messages, t.Bytes
+	body.JetStreamStats, body.Streams, body.Consumers, body.Messages, body.Bytes = t.JetStreamStats, t.Streams, t.Consumers,
+		t.Messages, t.Bytes
 	body.Config, body.Limits, body.Total = js.Config(true), js.Limits(), t.Accounts
 	if r.RaftGroups && member != nil {
 		body.Led, body.LedToo = member.Led()

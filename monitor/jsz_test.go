@@ -49,13 +49,14 @@ func TestJsz(t *testing.T) {
 	streams := &fakeStreams{}
 	m, _ := startMonitor(t, &fakeServer{streams: streams})
 	for path, want := range map[string][]string{
-		"/jsz":                            {`"storage": 70`, `"streams": 1`, `"messages": 2`, `"total": 1`, `"max_memory": 10`, `"max_request_batch": 5`},
-		"/jsz?accounts=1":                 {`"name": "A"`},
-		"/jsz?acc=A&consumers=1&config=1": {`"name": "A"`},
-		"/varz":                           {`"storage": 70`, `"max_memory": 10`},
-		"/healthz?account=A&stream=S":     {`{"status":"ok"}`},
-		"/healthz?account=B":              {`"unavailable"`, "no such account"},
-		"/healthz?account=A&stream=T":     {"no such stream"},
+		"/jsz": {`"storage": 70`, `"streams": 1`, `"messages": 2`, `"total": 1`, `"max_memory": 10`,
+			`"max_request_batch": 5`},
+		"/jsz?accounts=1":                                  {`"name": "A"`},
+		"/jsz?acc=A&consumers=1&config=1":                  {`"name": "A"`},
+		"/varz":                                            {`"storage": 70`, `"max_memory": 10`},
+		"/healthz?account=A&stream=S":                      {`{"status":"ok"}`},
+		"/healthz?account=B":                               {`"unavailable"`, "no such account"},
+		"/healthz?account=A&stream=T":                      {"no such stream"},
 		"/healthz?account=A&details=1&stream=S&consumer=D": {`"type":"CONSUMER"`, `"consumer":"D"`},
 	} {
 		_, body, _ := get(t, m, path)

@@ -88,7 +88,8 @@ func (r *leafzRequest) answer(m *Monitor) (any, error) {
 		}
 		entries = append(entries, leafzEntry{
 			ID: x.ID, Name: x.RemoteName, Spoke: x.Spoke, Isolated: x.Isolated, Account: x.Account, IP: x.IP, Port: x.Port, RTT: rttText(x.RTT),
-			InMsgs: x.InMsgs, OutMsgs: x.OutMsgs, InBytes: x.InBytes, OutBytes: x.OutBytes, NumSubs: x.NumSubs, Subs: x.Subs, Compression: x.Compression, WebSocket: x.WebSocket,
+			InMsgs: x.InMsgs, OutMsgs: x.OutMsgs, InBytes: x.InBytes, OutBytes: x.OutBytes, NumSubs: x.NumSubs, Subs: x.Subs,
+			Compression: x.Compression, WebSocket: x.WebSocket,
 		})
 	}
 	return struct {

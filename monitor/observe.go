@@ -24,7 +24,8 @@ func (m *Monitor) withObservers(pages http.Handler) http.Handler {
 	o, sampler := m.options, sample.New(surveyor{m})
 	metricsPath, dashboardPath := path.Join(m.basePath(), "metrics"), m.dashboardPath()
 	metricsPage := sync.OnceValue(func() http.Handler {
-		return metrics.Handler(sampler, metrics.Options{Limit: cmp.Or(max(o.MetricsLimit, 0), metricsLimitDefault), Prefix: o.MetricsPrefix, Connections: o.MetricsConnections})
+		return metrics.Handler(sampler, metrics.Options{Limit: cmp.Or(max(o.MetricsLimit, 0), metricsLimitDefault), Prefix: o.MetricsPrefix,
+			Connections: o.MetricsConnections})
 	})
 	dashboardPages := sync.OnceValue(func() http.Handler { return http.StripPrefix(dashboardPath, dashboard.Handler(sampler)) })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

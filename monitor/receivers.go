@@ -39,7 +39,8 @@ func (s surveyor) Receivers(ctx context.Context, account, subject string) ([]sur
 	for _, c := range s.m.collect(Query{Account: account, Subscriptions: true}, ctx.Done()) {
 		for _, sub := range c.Subs {
 			if c.Kind == "" { // leaf nodes follow below
-				q.add(survey.Receiver{Kind: "client", Account: cmp.Or(c.Account, globalAccount), Name: c.Name, Subject: sub.Subject, Queue: sub.Queue, Conn: c.ID})
+				q.add(survey.Receiver{Kind: "client", Account: cmp.Or(c.Account, globalAccount), Name: c.Name, Subject: sub.Subject, Queue: sub.Queue,
+					Conn: c.ID})
 			}
 		}
 	}
@@ -90,7 +91,8 @@ func (s *search) addExchange(a *AccountInfo) {
 	}
 	for _, im := range a.Imports {
 		if im.Type == "service" {
-			s.add(survey.Receiver{Kind: "service of account", Account: a.Name, Name: cmp.Or(s.names[im.Account], im.Account), Subject: cmp.Or(im.Local, im.Subject)})
+			s.add(survey.Receiver{Kind: "service of account", Account: a.Name, Name: cmp.Or(s.names[im.Account], im.Account),
+				Subject: cmp.Or(im.Local, im.Subject)})
 		} else {
 			s.add(survey.Receiver{Kind: "importing account", Account: im.Account, Name: s.names[a.Name], Subject: im.Subject})
 		}

@@ -115,14 +115,16 @@ func (r *routezRequest) answer(m *Monitor) (any, error) {
 func (r *routezRequest) entry(x *Route, now time.Time) routezEntry {
 	e := routezEntry{
 		ID: x.ID, RemoteID: x.RemoteID, RemoteName: x.RemoteName, Solicited: x.Solicited, Configured: x.Configured, IP: x.IP, Port: x.Port,
-		Start: x.Start.UTC(), LastActivity: x.LastActivity.UTC(), RTT: rttText(x.RTT), Uptime: uptime(now.Sub(x.Start)), Idle: uptime(now.Sub(x.LastActivity)),
+		Start: x.Start.UTC(), LastActivity: x.LastActivity.UTC(), RTT: rttText(x.RTT), Uptime: uptime(now.Sub(x.Start)),
+		Idle:   uptime(now.Sub(x.LastActivity)),
 		Import: x.Import, Export: x.Export, Pending: x.Pending, InMsgs: x.InMsgs, OutMsgs: x.OutMsgs, InBytes: x.InBytes, OutBytes: x.OutBytes,
 		NumSubs: x.NumSubs, Account: x.Account, Compression: x.Compression,
 	}
 	for _, sub := range x.Subs {
 		if r.Detail {
 			e.Details = append(e.Details, subInfo{
-				Subject: sub.Subject, Queue: sub.Queue, CID: x.ID, SID: strings.TrimSpace(fmt.Sprintf("R %s %s %s", sub.Account, sub.Subject, sub.Queue)),
+				Subject: sub.Subject, Queue: sub.Queue, CID: x.ID,
+				SID: strings.TrimSpace(fmt.Sprintf("R %s %s %s", sub.Account, sub.Subject, sub.Queue)),
 			})
 		} else {
 			e.Subs = append(e.Subs, sub.Subject)
@@ -146,7 +148,8 @@ func (m *Monitor) routeStats() (all []routeStats, servers int) {
 	for _, r := range m.source.Routes(false) {
 		seen[r.RemoteID] = true
 		all = append(all, routeStats{
-			ID: r.ID, Name: r.RemoteName, Sent: DataStats{Msgs: r.OutMsgs, Bytes: r.OutBytes}, Received: DataStats{Msgs: r.InMsgs, Bytes: r.InBytes}, Pending: r.Pending,
+			ID: r.ID, Name: r.RemoteName, Sent: DataStats{Msgs: r.OutMsgs, Bytes: r.OutBytes}, Received: DataStats{Msgs: r.InMsgs, Bytes: r.InBytes},
+			Pending: r.Pending,
 		})
 	}
 	return all, len(seen)

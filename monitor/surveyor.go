@@ -34,12 +34,14 @@ func (s surveyor) Server() *survey.Server {
 	setOptions(reflect.ValueOf(v).Elem(), id.options())
 	v.setTotals(totals)
 	out := &survey.Server{
-		ID: id.ID, Name: id.Name, Version: id.OwnVersion, NATSVersion: id.Version, Engine: id.Engine, Cluster: id.Cluster.Name, Gateway: id.Gateways.Name,
-		Port: id.Port, Start: id.Start, Now: time.Now(), JetStream: source.JetStream() != nil, MemoryLimit: memoryLimit(),
+		ID: id.ID, Name: id.Name, Version: id.OwnVersion, NATSVersion: id.Version, Engine: id.Engine, Cluster: id.Cluster.Name,
+		Gateway: id.Gateways.Name,
+		Port:    id.Port, Start: id.Start, Now: time.Now(), JetStream: source.JetStream() != nil, MemoryLimit: memoryLimit(),
 		Connections: int64(v.Connections), ConnectionsMax: int64(v.MaxConnections), Subscriptions: v.Subscriptions,
 		Traffic:       survey.Traffic{InMsgs: v.InMsgs, InBytes: v.InBytes, OutMsgs: v.OutMsgs, OutBytes: v.OutBytes},
-		SlowConsumers: v.SlowConsumers, FailedLogins: figures.FailedLogins, Outbound: figures.OutboundBytes, OutboundLimit: figures.OutboundLimit, PendingMax: v.MaxPending,
-		MQTT: id.MQTT.Port != 0, MQTTSessions: figures.MQTTSessions,
+		SlowConsumers: v.SlowConsumers, FailedLogins: figures.FailedLogins, Outbound: figures.OutboundBytes, OutboundLimit: figures.OutboundLimit,
+		PendingMax: v.MaxPending,
+		MQTT:       id.MQTT.Port != 0, MQTTSessions: figures.MQTTSessions,
 		Loops: []survey.Worker{}, Shards: []survey.Worker{},
 		Health: s.health(), Links: s.links(), LostHubs: source.LostHubs(), Certificates: certificates(&id),
 		RouteURLs: len(slices.Compact(slices.Sorted(slices.Values(id.Cluster.URLs)))),
@@ -55,7 +57,8 @@ func (s surveyor) Server() *survey.Server {
 	}
 	for _, l := range figures.Loops {
 		out.Loops = append(out.Loops, survey.Worker{
-			ID: l.ID, Longest: l.LongestTurn, Turns: turnHistogram(l.TurnTimes, l.Busy), CPU: l.CPU, Connections: l.Connections, Stalls: l.Stalls, Stalled: l.StalledTime,
+			ID: l.ID, Longest: l.LongestTurn, Turns: turnHistogram(l.TurnTimes, l.Busy), CPU: l.CPU, Connections: l.Connections, Stalls: l.Stalls,
+			Stalled: l.StalledTime,
 		})
 	}
 	for _, sh := range figures.Shards {
@@ -151,8 +154,9 @@ func (s surveyor) Accounts() []survey.Account {
 	all := make([]survey.Account, len(stats))
 	for i, a := range stats {
 		all[i] = survey.Account{
-			ID: a.Account, Name: cmp.Or(a.Name, a.Account), Connections: a.Conns, LeafNodes: a.LeafNodes, Subscriptions: int64(a.NumSubs), SlowConsumers: a.SlowConsumers,
-			Traffic: survey.Traffic{InMsgs: a.Received.Msgs, InBytes: a.Received.Bytes, OutMsgs: a.Sent.Msgs, OutBytes: a.Sent.Bytes},
+			ID: a.Account, Name: cmp.Or(a.Name, a.Account), Connections: a.Conns, LeafNodes: a.LeafNodes, Subscriptions: int64(a.NumSubs),
+			SlowConsumers: a.SlowConsumers,
+			Traffic:       survey.Traffic{InMsgs: a.Received.Msgs, InBytes: a.Received.Bytes, OutMsgs: a.Sent.Msgs, OutBytes: a.Sent.Bytes},
 		}
 	}
 	return all
@@ -180,8 +184,9 @@ func (s surveyor) Pages(js *survey.JetStream) map[string]any {
 	}
 	if js != nil {
 		stats := &JetStreamStats{
-			Memory: uint64(js.Memory), Storage: uint64(js.Storage), ReservedMemory: uint64(js.MemoryReserved), ReservedStorage: uint64(js.StorageReserved),
-			Accounts: len(js.Accounts),
+			Memory: uint64(js.Memory), Storage: uint64(js.Storage), ReservedMemory: uint64(js.MemoryReserved),
+			ReservedStorage: uint64(js.StorageReserved),
+			Accounts:        len(js.Accounts),
 		}
 		stats.API.Level, stats.API.Total, stats.API.Errors = js.APILevel, js.APIRequests, js.APIErrors
 		v.JetStream.Stats = stats

@@ -184,7 +184,8 @@ type realLog struct {
 func (l *realLog) open() {
 	d := l.disk
 	d.records = nil
-	options := commitlog.Options{Identity: uint64(d.id), SegmentBytesMin: 64 << 10, SegmentBytesMax: 64 << 10, QueueBytes: 64 << 10, PressureBytes: 512 << 10}
+	options := commitlog.Options{Identity: uint64(d.id), SegmentBytesMin: 64 << 10, SegmentBytesMax: 64 << 10, QueueBytes: 64 << 10,
+		PressureBytes: 512 << 10}
 	var err error
 	l.log, _, err = commitlog.Open(l.files, "log", options, commitlog.Replay{Record: func(r commitlog.Record) error {
 		d.records = append(d.records, record{Mark(binary.LittleEndian.Uint64(r.Data)), uint64(r.Owner), slices.Clone(r.Data[8:]), r.Position})

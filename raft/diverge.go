@@ -75,6 +75,7 @@ func (r *Replica) meets(leader ReplicaID, at position) (stopped bool) {
 	if fits || !slices.Contains(r.members.all(), leader) { // a former member may not have heard of a rescue
 		return false
 	}
-	r.Diverge(fmt.Sprintf("%v has entry %d in term %d, and this replica has committed entry %d in term %d", leader, at.index, at.term, r.commit, committed))
+	r.Diverge(fmt.Sprintf("%v has entry %d in term %d, and this replica has committed entry %d in term %d", leader, at.index, at.term,
+		r.commit, committed))
 	return true
 }

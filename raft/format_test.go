@@ -49,7 +49,8 @@ func replayed(checkpoint []byte, records [][]byte, damageAt int) (string, error)
 		rec.Damage()
 	}
 	err := rec.Finish()
-	fmt.Fprintf(&text, "replica %v, term %d, vote %v, commit %d of %d, %v", rec.id, rec.term, rec.vote, rec.commit, rec.tail.last(), rec.members)
+	fmt.Fprintf(&text, "replica %v, term %d, vote %v, commit %d of %d, %v", rec.id, rec.term, rec.vote, rec.commit, rec.tail.last(),
+		rec.members)
 	return text.String(), err
 }
 
@@ -86,7 +87,8 @@ func TestSavedRecords(t *testing.T) {
 // everyKind returns a message of each kind from replica 1.2 to replica 2.3.
 func everyKind() (all []body) {
 	for k := kindAppend; k <= kindMax; k++ {
-		b := body{kind: k, flag: k%2 == 1, from: NewReplicaID(1, 2), to: NewReplicaID(2, 3), term: 300, index: 70_000, logTerm: 7, commit: 69_999, extra: 5}
+		b := body{kind: k, flag: k%2 == 1, from: NewReplicaID(1, 2), to: NewReplicaID(2, 3), term: 300, index: 70_000, logTerm: 7,
+			commit: 69_999, extra: 5}
 		switch k {
 		case kindAppend:
 			b.entries = []*pb.Entry{newEntry(70_001, 7, false, []byte("data")), newEntry(70_002, 300, true, nil)}
@@ -131,7 +133,8 @@ func TestImpossibleMessagesAreMalformed(t *testing.T) {
 	id := NewReplicaID(1, 0)
 	for i, b := range []body{
 		{term: 1}, {kind: kindMax + 1, term: 1}, {kind: kindVote}, {kind: kindVote, term: counterMax + 1}, {kind: kindVote, term: 1, logTerm: 2},
-		{kind: kindAppend, term: 2, entries: entry(3)}, {kind: kindAppend, term: 2, entries: entry(0)}, {kind: kindAppend, term: 2, logTerm: 2, entries: entry(1)},
+		{kind: kindAppend, term: 2, entries: entry(3)}, {kind: kindAppend, term: 2, entries: entry(0)},
+		{kind: kindAppend, term: 2, logTerm: 2, entries: entry(1)},
 		{kind: kindAppend, term: 1, entries: slices.Repeat(entry(1), appendEntriesMax+1)},
 		{kind: kindOffer, term: 1, index: 1, logTerm: 1}, {kind: kindOffer, term: 1, members: Members{Voters: []ReplicaID{id}}},
 		{kind: kindOffer, term: 1, index: 1, logTerm: 1, members: Members{Voters: []ReplicaID{id, id}}},

@@ -58,7 +58,8 @@ func newTrio(t testing.TB, groups int) *trio {
 			c.replicas[i] = append(c.replicas[i], r)
 		}
 	}
-	if c.run(50 * ms); c.leaders != groups {
+	c.run(50 * ms)
+	if c.leaders != groups {
 		t.Fatalf("%d leaders", c.leaders)
 	}
 	return c
@@ -131,7 +132,8 @@ func TestIdleGroupsCostNothing(t *testing.T) {
 		if allocations > 0 || after.Ticks != before.Ticks || after.Records != before.Records || after.Busy+after.WindowBytes+after.OpenBytes > 0 {
 			t.Errorf("%v allocations, before %+v, after %+v", allocations, before, after)
 		}
-		t.Logf("%d groups: a server sends %d frames a second; those of its shard have %d bytes", after.Replicas, (c.members[0].frames-sent)/20, (after.Bytes-before.Bytes)/20)
+		t.Logf("%d groups: a server sends %d frames a second; those of its shard have %d bytes", after.Replicas, (c.members[0].frames-sent)/20,
+			(after.Bytes-before.Bytes)/20)
 		return c.members[0].frames - sent
 	}
 	few := newTrio(t, 3)
@@ -148,7 +150,8 @@ func TestIdleGroupsCostNothing(t *testing.T) {
 		t.Errorf("%d frames for 3 groups, %d for %d", a, b, groups)
 	}
 	each := (liveBytes() - empty) / (3 * groups)
-	if t.Logf("an idle replica has %d bytes", each); each > 3000 {
+	t.Logf("an idle replica has %d bytes", each)
+	if each > 3000 {
 		t.Error("that is too much")
 	}
 

@@ -276,7 +276,8 @@ func (s *storage) Snapshot() (*pb.Snapshot, error) {
 }
 
 func snapshotOf(at position, members Members) *pb.Snapshot {
-	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(uint64(at.index)), Term: new(uint64(at.term)), ConfState: members.toLibrary()}}
+	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(uint64(at.index)), Term: new(uint64(at.term)),
+		ConfState: members.toLibrary()}}
 }
 
 // discardLogger drops the library's log lines, which thousands of groups would make useless. Status.Cause replaces them.

@@ -37,7 +37,8 @@ func (s *Shard) mayLinger(b *body) bool {
 func (s *Shard) flush() {
 	due, kept := s.prompt || s.sendBy != 0 && s.now >= s.sendBy, s.unsent[:0]
 	for _, p := range s.unsent {
-		if s.sendFrame(p, LaneControl); due {
+		s.sendFrame(p, LaneControl)
+		if due {
 			s.sendFrame(p, LaneEntries)
 		}
 		if p.unsent = len(p.frames[LaneEntries]) > 0; p.unsent {

@@ -28,7 +28,8 @@ func TestLazyEntriesShareAFrame(t *testing.T) {
 		end()
 		step(2)
 	}
-	if c.run(10 * ms); r.commit != r.Tip() || c.replicas[1][0].commit != r.commit {
+	c.run(10 * ms)
+	if r.commit != r.Tip() || c.replicas[1][0].commit != r.commit {
 		t.Errorf("%d of %d entries are committed, and a follower knows %d", r.commit, r.Tip(), c.replicas[1][0].commit)
 	}
 }

@@ -226,7 +226,8 @@ func (l *Liveness) Step(now time.Duration) (next time.Duration) {
 		} else {
 			c.heard = false
 		}
-		if l.report(c); all || c.due {
+		l.report(c)
+		if all || c.due {
 			l.beat(now, c)
 		}
 	}
@@ -274,7 +275,8 @@ func (l *Liveness) beat(now time.Duration, c *peerLiveness) {
 }
 
 func (l *Liveness) report(c *peerLiveness) {
-	state := PeerState{c.state.Server, c.known.Run, c.heard && c.willing && !l.stuck && l.err == nil, c.trips.value().Truncate(defaultHeartbeat)}
+	state := PeerState{c.state.Server, c.known.Run, c.heard && c.willing && !l.stuck && l.err == nil,
+		c.trips.value().Truncate(defaultHeartbeat)}
 	if state != c.state {
 		c.state = state
 		l.options.Changed(state)

@@ -81,7 +81,8 @@ func TestTimeoutFollowsRecentDelays(t *testing.T) {
 func TestPauseIsNoSignOfStuckShards(t *testing.T) {
 	l := newListener(t)
 	l.now += time.Minute
-	if l.Step(l.now); !l.up[2] || !l.up[3] {
+	l.Step(l.now)
+	if !l.up[2] || !l.up[3] {
 		t.Errorf("peers after a pause of this process: %v", l.up)
 	}
 }

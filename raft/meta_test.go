@@ -104,7 +104,8 @@ func (s *server) reconcile() {
 			m.logf("is deleted")
 			m.delete()
 		}
-		if s.create(g); s.registers[g.id] != nil {
+		s.create(g)
+		if s.registers[g.id] != nil {
 			s.registers[g.id].steer()
 		}
 	}
@@ -148,7 +149,8 @@ func (s *server) recover(g *group, st *stored) {
 		m.delete()
 		return
 	}
-	if m.verify(); err == nil && !s.disk.restored {
+	m.verify()
+	if err == nil && !s.disk.restored {
 		m.keeps(g.promises[st.id], &m.replica.durable)
 	}
 	m.opened(err)
@@ -272,7 +274,8 @@ func (g *group) check() {
 	}
 	for _, s := range g.servers {
 		if m := s.registers[g.id]; m != nil {
-			if m.verify(); !slices.Equal(m.values, final) {
+			m.verify()
+			if !slices.Equal(m.values, final) {
 				g.violate("replicas of group %d differ", g.id)
 			}
 		}

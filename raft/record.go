@@ -88,7 +88,8 @@ func (rec *Recovery) readState(r *reader) error {
 		rec.tail.put(e)
 	}
 	empty := at.index == 0
-	if !r.done() || rec.id == 0 || rec.term == 0 || rec.commit > rec.tail.last() || empty != (at.term == 0) || empty != (len(rec.members.Voters) == 0) {
+	if !r.done() || rec.id == 0 || rec.term == 0 || rec.commit > rec.tail.last() || empty != (at.term == 0) ||
+		empty != (len(rec.members.Voters) == 0) {
 		return damaged("its stored state")
 	}
 	rec.begun = true

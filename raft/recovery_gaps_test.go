@@ -10,7 +10,8 @@ import (
 // logOf turns words into the records of a replica: v3 is a vote in term 3, e5/3 the entry 5 of term 3, which commits the one
 // before it, and u5/3 one that commits nothing. ! is the record of Vouch. A word after - is missing.
 func logOf(words string) (records [][]byte) {
-	first := appendMembers(appendNumbers(nil, recordFirst, 1, stateVersion, 1, uint64(NewReplicaID(1, 0)), 1, 1, 0, 1, 1, 1), Members{Voters: []ReplicaID{NewReplicaID(1, 0)}})
+	first := appendMembers(appendNumbers(nil, recordFirst, 1, stateVersion, 1, uint64(NewReplicaID(1, 0)), 1, 1, 0, 1, 1, 1),
+		Members{Voters: []ReplicaID{NewReplicaID(1, 0)}})
 	records, serial := append(records, appendEntries(first, nil)), uint64(1)
 	for word := range strings.FieldsSeq(words) {
 		word, missing := strings.CutPrefix(word, "-")
@@ -47,7 +48,8 @@ func TestRecoveryPassesGaps(t *testing.T) {
 			}
 		}
 		err := rec.Finish()
-		if rec.Salvage(); !errors.Is(err, wantErr) || strings.Join(got, " ") != want {
+		rec.Salvage()
+		if !errors.Is(err, wantErr) || strings.Join(got, " ") != want {
 			t.Errorf("%s: got %q, %v; want %q, %v", words, got, err, want, wantErr)
 		}
 	}

@@ -142,7 +142,8 @@ func TestPanicStopsOnlyItsReplica(t *testing.T) {
 	wantError(t, m.replica.MayPropose(), ErrNotLeader)
 	wantError(t, second(m.replica.BeginCheckpoint()), ErrFailed)
 	op := w.at(0, 2).request(opWrite, 0)
-	if w.run(50 * ms); m.leading || op.returned == 0 || len(w.at(2, 2).values) != 1 {
+	w.run(50 * ms)
+	if m.leading || op.returned == 0 || len(w.at(2, 2).values) != 1 {
 		t.Error(w.groups[1].describe())
 	}
 	m.do(func() { m.replica.Close(); m.server.recover(m.group, m.stored) })
@@ -170,7 +171,8 @@ func TestCommitBeyondTheLogIsLostState(t *testing.T) {
 		}
 		w.servers[2].crash(true)
 		w.servers[2].start()
-		if w.run(time.Second); w.at(2, 1) != nil {
+		w.run(time.Second)
+		if w.at(2, 1) != nil {
 			t.Error("a restart has brought it back")
 		}
 	}
@@ -184,7 +186,8 @@ func TestImpossibleAnswerIsDropped(t *testing.T) {
 	}
 	w.isolate(m.server)
 	op := m.request(opWrite, 0)
-	if w.run(300 * ms); op.returned != 0 {
+	w.run(300 * ms)
+	if op.returned != 0 {
 		t.Error("a write was acknowledged without a quorum")
 	}
 }
@@ -193,7 +196,8 @@ func TestMessagesOfOtherRunsAreDropped(t *testing.T) {
 	w := led(t, 1, Options{})
 	m, run := w.at(2, 1), w.servers[0].shards[0].options.Identity.Run
 	frame := appendMessage(nil, 1, &body{kind: kindBeat, from: w.at(0, 1).stored.id, to: m.stored.id, term: 9})
-	for _, message := range []Message{{From: 1, Run: run + 1}, {From: 2, Run: run}, {From: 3, Run: run}, {From: 77, Run: run}, {From: 1, Run: run}} {
+	for _, message := range []Message{{From: 1, Run: run + 1}, {From: 2, Run: run}, {From: 3, Run: run}, {From: 77, Run: run},
+		{From: 1, Run: run}} {
 		if m.replica.term != 2 {
 			t.Fatal("a message was accepted")
 		}
@@ -217,7 +221,8 @@ func TestRefusedProposalCausesAReload(t *testing.T) {
 		wantError(t, second(m.replica.Confirm()), ErrNotLeader)
 		wantError(t, second(m.replica.BeginCheckpoint()), ErrBusy)
 	})
-	if w.run(200 * ms); !m.leading || !slices.Equal(m.values, []uint64{1}) || op.returned != 0 || m.replica.term != 2 {
+	w.run(200 * ms)
+	if !m.leading || !slices.Equal(m.values, []uint64{1}) || op.returned != 0 || m.replica.term != 2 {
 		t.Error(m.values, w.groups[0].describe())
 	}
 }
@@ -235,7 +240,8 @@ func TestLimitsOfProposals(t *testing.T) {
 		t.Errorf("the groups have proposed %v entries", got)
 	}
 	w.filter = nil
-	if w.run(time.Second); w.seen["answer"] != 30 {
+	w.run(time.Second)
+	if w.seen["answer"] != 30 {
 		t.Errorf("%d answers", w.seen["answer"])
 	}
 }
@@ -252,7 +258,8 @@ func TestFollowerThatCannotApplyStaysBounded(t *testing.T) {
 		t.Errorf("%d bytes are open, %d answers", open, w.seen["answer"])
 	}
 	m.frozen = false
-	if m.do(m.replica.Resume); !w.await(2*time.Second, func() bool { return len(m.values) == 100 && w.quiet() }) {
+	m.do(m.replica.Resume)
+	if !w.await(2*time.Second, func() bool { return len(m.values) == 100 && w.quiet() }) {
 		t.Error(w.groups[0].describe())
 	}
 }
@@ -264,7 +271,8 @@ func TestWindowBudgetCutsTheLargestWindow(t *testing.T) {
 	w.at(0, 2).request(opWrite, 1000)
 	for range 200 {
 		w.at(0, 1).request(opWrite, 1000)
-		if w.run(5 * ms); w.servers[0].shards[0].Stats().WindowBytes > budget {
+		w.run(5 * ms)
+		if w.servers[0].shards[0].Stats().WindowBytes > budget {
 			t.Fatalf("%+v", w.servers[0].shards[0].Stats())
 		}
 	}
@@ -272,7 +280,8 @@ func TestWindowBudgetCutsTheLargestWindow(t *testing.T) {
 		t.Errorf("the busy group keeps only %d bytes", kept)
 	}
 	w.servers[2].start()
-	if w.run(2 * time.Second); w.seen["snapshot"] != 1 || len(w.at(2, 1).values) != 200 || len(w.at(2, 2).values) != 1 || !w.quiet() {
+	w.run(2 * time.Second)
+	if w.seen["snapshot"] != 1 || len(w.at(2, 1).values) != 200 || len(w.at(2, 2).values) != 1 || !w.quiet() {
 		t.Errorf("%d snapshots\n%s", w.seen["snapshot"], w.groups[0].describe())
 	}
 }
@@ -291,7 +300,8 @@ func TestLargestAndSmallestEntries(t *testing.T) {
 	w.filter = nil
 	w.run(500 * ms)
 	m.request(opWrite, EntryBytesMax-8)
-	if w.run(500 * ms); w.seen["answer"] != n+1 || len(w.at(1, 1).values) != n+1 {
+	w.run(500 * ms)
+	if w.seen["answer"] != n+1 || len(w.at(1, 1).values) != n+1 {
 		t.Errorf("%d answers\n%s", w.seen["answer"], w.groups[0].describe())
 	}
 }
@@ -322,7 +332,8 @@ func TestLearnersStay(t *testing.T) {
 	g.place(w.servers...)
 	m, ids := w.at(0, 1), g.wanted
 	w.servers[3].do(func() { w.servers[3].create(g) }) // server e never creates its replica
-	for _, want := range []Members{{Voters: ids[:3], Learners: ids[3:]}, {Voters: []ReplicaID{ids[0], ids[1], ids[3]}, Learners: []ReplicaID{ids[2], ids[4]}}} {
+	for _, want := range []Members{{Voters: ids[:3], Learners: ids[3:]},
+		{Voters: []ReplicaID{ids[0], ids[1], ids[3]}, Learners: []ReplicaID{ids[2], ids[4]}}} {
 		m.do(func() { w.must(m.replica.SetMembers(want.Voters, want.Learners)) })
 		w.run(time.Second)
 		m.request(opWrite, 0)
@@ -386,7 +397,8 @@ func TestGroupWithoutALeaderDoesNotLimitOthers(t *testing.T) {
 	for range 10 {
 		w.at(0, 1).request(opWrite, 1000)
 	}
-	if w.run(50 * ms); len(w.at(0, 1).values) != 4 || len(w.at(0, stuck.id).values) != 5 {
+	w.run(50 * ms)
+	if len(w.at(0, 1).values) != 4 || len(w.at(0, stuck.id).values) != 5 {
 		t.Errorf("the groups have proposed %d and %d entries", len(w.at(0, 1).values), len(w.at(0, stuck.id).values))
 	}
 }

@@ -46,7 +46,8 @@ func (g *group) mustConverge(t *testing.T, values int) {
 	if !g.await(convergeTime, func() bool { return g.converged() && g.quiet() }) || len(g.leading()[0].values) != values {
 		t.Fatalf("want %d values: %v\n%s", values, g.violation, g.describe())
 	}
-	if g.check(); g.violation != nil {
+	g.check()
+	if g.violation != nil {
 		t.Fatal(g.violation)
 	}
 }
@@ -133,7 +134,8 @@ func TestLearnerRescuesItsGroup(t *testing.T) {
 	a, b, c := g.servers[0], g.servers[1], g.servers[2]
 	g.filter = func(from, _ *server, m *body) bool { return from != c || m.kind != kindAppendAnswer || m.flag }
 	g.renew(c)
-	if !g.await(time.Second, func() bool { return c.registers[1] != nil && len(c.registers[1].values) == 3 }) || c.registers[1].replica.members.votes(g.on(c)) {
+	if !g.await(time.Second, func() bool { return c.registers[1] != nil && len(c.registers[1].values) == 3 }) ||
+		c.registers[1].replica.members.votes(g.on(c)) {
 		t.Fatal(g.describe())
 	}
 	g.renew(a)
@@ -194,7 +196,8 @@ func TestRescueSimulation(t *testing.T) {
 	seeds.Each(t, seedCount(24), func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 5))
 		s := &simulation{random: random, plot: plotRealLog, faulty: true, loaded: true} // that plot loses no state by itself
-		s.world = newWorld(seed, pick(random, 2, 3, 3, 4, 5), settings{options: Options{WindowBytes: pick(random, 1, 1<<20), StepBytes: pick(random, 1, 1<<20)}})
+		s.world = newWorld(seed, pick(random, 2, 3, 3, 4, 5),
+			settings{options: Options{WindowBytes: pick(random, 1, 1<<20), StepBytes: pick(random, 1, 1<<20)}})
 		if *story {
 			s.lines = &bytes.Buffer{}
 		}
@@ -212,7 +215,8 @@ func TestRescueSimulation(t *testing.T) {
 		}
 		s.heal()
 		s.await(3*healTime, func() bool { return len(g.leading()) > 0 && g.stable })
-		if s.finish(); s.lines != nil {
+		s.finish()
+		if s.lines != nil {
 			t.Logf("\n%s", s.lines)
 		}
 		if rescues += s.seen["rescued"]; s.violation != nil {
@@ -227,7 +231,8 @@ func (g *group) hasCopyBeside(victim *server) bool {
 	last := func(s *server) (at position) {
 		if st := s.disk.replicas[g.id]; st != nil && slices.Contains(g.wanted, st.id) {
 			rec := NewRecovery(st.data, func(Entry) {})
-			if s.disk.replay(st, rec); rec.Finish() == nil {
+			s.disk.replay(st, rec)
+			if rec.Finish() == nil {
 				at = position{rec.tail.last(), rec.tail.term(rec.tail.last())}
 			}
 		}

@@ -61,14 +61,17 @@ func TestSilenceFollowsTheRoundTrip(t *testing.T) {
 		t.Fatalf("round trip %v, state %+v", got, p.states[0])
 	}
 	p.cut = true
-	if p.run(t, time.Second); !p.states[0].Up {
+	p.run(t, time.Second)
+	if !p.states[0].Up {
 		t.Error("the peer is down after a second")
 	}
-	if p.run(t, time.Second); p.states[0].Up {
+	p.run(t, time.Second)
+	if p.states[0].Up {
 		t.Error("the peer is up after two seconds")
 	}
 	p.cut, p.delay = false, 200*ms
-	if p.run(t, 3*roundTripPeriod); p.ends[0].RoundTrip(2) != 400*ms {
+	p.run(t, 3*roundTripPeriod)
+	if p.ends[0].RoundTrip(2) != 400*ms {
 		t.Errorf("round trip %v on a longer way", p.ends[0].RoundTrip(2))
 	}
 }

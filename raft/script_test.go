@@ -54,7 +54,8 @@ type script struct {
 	open    []*operation // without an answer so far
 }
 
-var kindNames = map[string]kind{"append": kindAppend, "answer": kindAppendAnswer, "prevote": kindPreVote, "vote": kindVote, "beat": kindBeat,
+var kindNames = map[string]kind{"append": kindAppend, "answer": kindAppendAnswer, "prevote": kindPreVote, "vote": kindVote,
+	"beat":     kindBeat,
 	"takeover": kindTakeOver, "resign": kindResign, "wake": kindWake}
 
 func (s *script) play(commands string) string {
@@ -159,7 +160,8 @@ func (s *script) status() {
 			continue
 		}
 		st := m.replica.Status()
-		fmt.Fprintf(s.lines, "%v: %v %v, term %d, leader %v, commit %d of %d, values %v", a, st.Replica, st.Role, st.Term, st.Leader, st.Commit, st.Last, m.values)
+		fmt.Fprintf(s.lines, "%v: %v %v, term %d, leader %v, commit %d of %d, values %v", a, st.Replica, st.Role, st.Term, st.Leader,
+			st.Commit, st.Last, m.values)
 		if st.Ahead {
 			s.lines.WriteString(", ahead")
 		}

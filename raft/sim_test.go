@@ -56,8 +56,9 @@ func simulate(seed uint64, trap trap) *world {
 	} else if trap != noTrap {
 		s.plot = plotMembers
 	}
-	options := Options{WindowBytes: pick(random, 1, 4<<10, 1<<20), GroupBytes: pick(random, 1<<10, 1<<20), ShardBytes: pick(random, 2<<10, 1<<20),
-		StepBytes: pick(random, 1, 1<<20)}
+	options := Options{WindowBytes: pick(random, 1, 4<<10, 1<<20), GroupBytes: pick(random, 1<<10, 1<<20),
+		ShardBytes: pick(random, 2<<10, 1<<20),
+		StepBytes:  pick(random, 1, 1<<20)}
 	s.world = newWorld(seed, pick(random, 3, 5), settings{options: options, realLog: s.plot == plotRealLog, trap: trap})
 	if *story {
 		s.lines = &bytes.Buffer{}
@@ -132,7 +133,8 @@ func (s *simulation) fault() {
 		{"cut one way", func() { s.cut[[2]int{a.slot, b.slot}] = true }, func() { delete(s.cut, [2]int{a.slot, b.slot}) }},
 		{"lose frames", func() { s.loss = pick(s.random, 0.05, 0.3) }, func() { s.loss = 0 }},
 		{"lose messages", func() { s.filter = s.randomFilter(a) }, func() { s.filter = nil }},
-		{"delay", func() { s.delay, s.reorder = pick(s.random, 20*ms, 150*ms), s.random.IntN(2) == 0 }, func() { s.delay, s.reorder = ms, false }},
+		{"delay", func() { s.delay, s.reorder = pick(s.random, 20*ms, 150*ms), s.random.IntN(2) == 0 },
+			func() { s.delay, s.reorder = ms, false }},
 		{"pause", func() { a.paused = a.up }, a.resume},
 		{"slow disk", func() { d.latency = pick(s.random, 20*ms, 100*ms) }, func() { d.latency = 2 * ms }},
 		{"stall disk", func() { d.stalled = true }, func() { d.stalled = false }},
@@ -337,7 +339,8 @@ func TestSimulation(t *testing.T) {
 		}
 	})
 	t.Logf("%d seeds: %v", runs, seen)
-	for _, what := range []string{"answer", "busy", "checkpoint", "checkpoint for the log", "joint", "lost state", "outdated directory", "reload",
+	for _, what := range []string{"answer", "busy", "checkpoint", "checkpoint for the log", "joint", "lost state",
+		"outdated directory", "reload",
 		"replaced", "snapshot", "transfer", "wiped"} {
 		if runs >= 48 && seen[what] == 0 {
 			t.Errorf("no seed has reached %q", what)

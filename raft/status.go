@@ -17,7 +17,8 @@ const (
 	Stopped
 )
 
-var roles = [...]Role{etcd.StateFollower: Follower, etcd.StatePreCandidate: PreCandidate, etcd.StateCandidate: Candidate, etcd.StateLeader: Leader}
+var roles = [...]Role{etcd.StateFollower: Follower, etcd.StatePreCandidate: PreCandidate, etcd.StateCandidate: Candidate,
+	etcd.StateLeader: Leader}
 
 func (r Role) String() string {
 	return [...]string{"follower", "pre-candidate", "candidate", "leader", "stopped"}[r]

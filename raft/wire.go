@@ -37,24 +37,25 @@ const (
 type kind uint8
 
 const (
-	kindAppend       kind = 1  // flag: it only tells the commit index, and needs no answer; extra: the floor
-	kindAppendAnswer kind = 2  // flag: rejected; extra: the hint; commit: the sender's
-	kindPreVote      kind = 3  // extra: 0, or the digest of the living replicas in a rescue
-	kindPreVoted     kind = 4  // flag: rejected; otherwise commit: the sender's, and logTerm: the term at commit
-	kindVote         kind = 5  // flag: the leader has asked for this campaign; extra: as in kindPreVote
-	kindVoted        kind = 6  // as kindPreVoted
-	kindBeat         kind = 7  // index: the receiver lags if it lacks this entry; logTerm: the term at commit, or 0; extra: the library's count of reads
-	kindBeatAnswer   kind = 8  // commit: the sender's; extra: as in the beat
-	kindTakeOver     kind = 9  // the last step of a transfer
-	kindOffer        kind = 10 // describes a snapshot; only Replica.Restore accepts it
-	kindLeading      kind = 11 // slow exchange: the sender leads in term; extra: the floor
-	kindFollowing    kind = 12 // slow exchange: the sender follows the receiver in term
-	kindResign       kind = 13 // the sender does not lead in term or before
-	kindWake         kind = 14 // the sender wants to hear from its leader
-	kindAbsent       kind = 15 // the server does not run the replica that is named as the sender
-	kindAskCommit    kind = 16 // extra: the number of the question; needs peers.LevelFailover
-	kindCommit       kind = 17 // commit: the answer; extra: the number of the question
-	kindMax               = kindCommit
+	kindAppend       kind = 1 // flag: it only tells the commit index, and needs no answer; extra: the floor
+	kindAppendAnswer kind = 2 // flag: rejected; extra: the hint; commit: the sender's
+	kindPreVote      kind = 3 // extra: 0, or the digest of the living replicas in a rescue
+	kindPreVoted     kind = 4 // flag: rejected; otherwise commit: the sender's, and logTerm: the term at commit
+	kindVote         kind = 5 // flag: the leader has asked for this campaign; extra: as in kindPreVote
+	kindVoted        kind = 6 // as kindPreVoted
+	// index: the receiver lags if it lacks this entry; logTerm: the term at commit, or 0; extra: the library's count of reads
+	kindBeat       kind = 7
+	kindBeatAnswer kind = 8  // commit: the sender's; extra: as in the beat
+	kindTakeOver   kind = 9  // the last step of a transfer
+	kindOffer      kind = 10 // describes a snapshot; only Replica.Restore accepts it
+	kindLeading    kind = 11 // slow exchange: the sender leads in term; extra: the floor
+	kindFollowing  kind = 12 // slow exchange: the sender follows the receiver in term
+	kindResign     kind = 13 // the sender does not lead in term or before
+	kindWake       kind = 14 // the sender wants to hear from its leader
+	kindAbsent     kind = 15 // the server does not run the replica that is named as the sender
+	kindAskCommit  kind = 16 // extra: the number of the question; needs peers.LevelFailover
+	kindCommit     kind = 17 // commit: the answer; extra: the number of the question
+	kindMax             = kindCommit
 )
 
 // libraryTypes has the library's type for each kind that the library handles.

@@ -191,7 +191,8 @@ func (s *server) do(f func()) {
 	case s.paused:
 		s.backlog = append(s.backlog, f)
 	default:
-		if f(); s.up {
+		f()
+		if s.up {
 			s.step()
 		}
 	}
@@ -261,11 +262,12 @@ func (s *server) start() {
 		o.Seed++
 	}
 	var err error
-	s.liveness, err = NewLiveness(LivenessOptions{Identity: o.Identity, Transport: s, Heartbeat: o.Heartbeat, Stuck: time.Second, Changed: func(p PeerState) {
-		for _, shard := range s.shards {
-			shard.SetPeer(p)
-		}
-	}})
+	s.liveness, err = NewLiveness(LivenessOptions{Identity: o.Identity, Transport: s, Heartbeat: o.Heartbeat, Stuck: time.Second,
+		Changed: func(p PeerState) {
+			for _, shard := range s.shards {
+				shard.SetPeer(p)
+			}
+		}})
 	s.must(err)
 	for _, other := range s.servers {
 		s.liveness.Add(other.disk.id, s.disk.known[other.disk.id])

@@ -119,10 +119,11 @@ func TestResponsesToOneselfDoNotOpenDeniedSubjects(t *testing.T) {
 // published.
 func TestReloadShutsAnswers(t *testing.T) {
 	user := func(deny, hear string) account.Contents {
-		return account.Contents{Users: []*account.User{{Name: "other", Password: "x"}, {Name: "svc", Password: "x", Permissions: &account.Permissions{
-			Publish: &account.SubjectPermission{Deny: []string{deny}}, Subscribe: &account.SubjectPermission{Allow: []string{"svc", hear}},
-			Responses: &account.ResponsePermission{MaxMsgs: account.NoLimit, Expires: account.NoLimit},
-		}}}}
+		return account.Contents{Users: []*account.User{{Name: "other", Password: "x"},
+			{Name: "svc", Password: "x", Permissions: &account.Permissions{
+				Publish: &account.SubjectPermission{Deny: []string{deny}}, Subscribe: &account.SubjectPermission{Allow: []string{"svc", hear}},
+				Responses: &account.ResponsePermission{MaxMsgs: account.NoLimit, Expires: account.NoLimit},
+			}}}}
 	}
 	s, _ := startServer(t, withUsers(t, user("secret", "a")))
 	server, asker := dialRaw(t, s).as("svc"), dialRaw(t, s).as("other")
@@ -150,7 +151,8 @@ func TestReloadShutsAnswers(t *testing.T) {
 // A name that leads to JetStream's API through an import is no subject for answers.
 func TestAnswersDoNotCommandJetStream(t *testing.T) {
 	a, b := account.NewDefinition("A"), account.NewDefinition("B")
-	for _, x := range []struct{ subject, local string }{{"$JS.API.X", "api"}, {"$JS.hub.API.X", "hub"}, {"$JS.ACK.X", "$JS.ACK.X"}, {"$JS.other", "other"}} {
+	for _, x := range []struct{ subject, local string }{{"$JS.API.X", "api"}, {"$JS.hub.API.X", "hub"}, {"$JS.ACK.X", "$JS.ACK.X"},
+		{"$JS.other", "other"}} {
 		a.Exports = append(a.Exports, account.Export{Service: true, Subject: x.subject})
 		b.Imports = append(b.Imports, account.Import{Service: true, Account: "A", Subject: x.subject, Local: x.local})
 	}
@@ -159,7 +161,8 @@ func TestAnswersDoNotCommandJetStream(t *testing.T) {
 		Responses: &account.ResponsePermission{MaxMsgs: 1, Expires: account.NoLimit},
 	}
 	s, _ := startServer(t, withUsers(t, account.Contents{Accounts: []*account.Definition{a, b}, Users: []*account.User{
-		{Name: "a", Password: "x", Account: "A"}, {Name: "svc", Password: "x", Account: "B", Permissions: responses}, {Name: "b", Password: "x", Account: "B"},
+		{Name: "a", Password: "x", Account: "A"}, {Name: "svc", Password: "x", Account: "B", Permissions: responses},
+		{Name: "b", Password: "x", Account: "B"},
 	}}))
 	api, server, asker := dialRaw(t, s).as("a"), dialRaw(t, s).as("svc"), dialRaw(t, s).as("b")
 	api.send("SUB > 1\r\n")
@@ -187,7 +190,8 @@ func TestAnswersToOtherServersDoNotCommandJetStream(t *testing.T) {
 	server := dialRaw(t, s).as("me")
 	server.send("SUB svc 1\r\n")
 	server.sync()
-	for reply, open := range map[string]bool{"$JS.API.STREAM.PURGE.S": false, "$JS.hub.API.STREAM.PURGE.S": false, "$JS.ACK.S.C.1": true, "in.box": true} {
+	for reply, open := range map[string]bool{"$JS.API.STREAM.PURGE.S": false, "$JS.hub.API.STREAM.PURGE.S": false, "$JS.ACK.S.C.1": true,
+		"in.box": true} {
 		if err := s.hub.Publish(s.global, &delivery.OwnedMessage{Subject: "svc", Reply: reply}, nil); err != nil {
 			t.Fatal(err)
 		}

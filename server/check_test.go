@@ -55,7 +55,8 @@ func TestCheckPreload(t *testing.T) {
 
 	check := func(preload map[string]string, warnings, refusal string) {
 		t.Helper()
-		d, err := account.NewDirectory(account.Contents{System: sys, AuthorizationGiven: true, Accounts: []*account.Definition{account.NewDefinition(sys)}})
+		d, err := account.NewDirectory(account.Contents{System: sys, AuthorizationGiven: true,
+			Accounts: []*account.Definition{account.NewDefinition(sys)}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +76,8 @@ func TestCheckPreload(t *testing.T) {
 	check(map[string]string{sys: sysToken, app: appToken}, "", "")
 	check(map[string]string{app: appToken}, "", "error resolving system account: account missing")
 	check(map[string]string{sys: sysToken, late: lateToken}, "Account ["+late+"] has validation issues:\n  - claim is expired", "")
-	check(map[string]string{sys: sysToken, odd: oddToken}, "Account ["+odd+"] has validation issues:\n  - its issuer "+public[1]+" is no trusted operator", "")
+	check(map[string]string{sys: sysToken, odd: oddToken},
+		"Account ["+odd+"] has validation issues:\n  - its issuer "+public[1]+" is no trusted operator", "")
 	swapped := "\n  - this is the token of account " + app + " (APP)"
 	check(map[string]string{sys: appToken}, "Account ["+sys+"] has validation issues:"+swapped,
 		"error resolving system account: account validation failed"+swapped)

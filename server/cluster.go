@@ -81,8 +81,9 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 	o := s.options()
 	c := o.Cluster
 	info := cluster.RouteInfo{
-		ServerInfo: s.linkInfo(), LeafOrigin: true, LeafOriginEnds: true, ConnectURLs: s.info.clientURLs(s.info.Load()), WSConnectURLs: s.info.webSocketURLs(),
-		Import: infoRule(c.Import), Export: infoRule(c.Export),
+		ServerInfo: s.linkInfo(), LeafOrigin: true, LeafOriginEnds: true, ConnectURLs: s.info.clientURLs(s.info.Load()),
+		WSConnectURLs: s.info.webSocketURLs(),
+		Import:        infoRule(c.Import), Export: infoRule(c.Export),
 	}
 	info.Host, info.FlushesAway = c.Host, o.Gateway.used() || o.LeafNode != nil || o.MQTT != nil
 	if o.replicates() {
@@ -91,7 +92,8 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 	r := cluster.RouteOptions{
 		MeshOptions: cluster.MeshOptions{
 			Self: info, Name: o.ClusterName, Dynamic: c.Name == "", User: c.User, Password: c.Password, Routes: c.Routes, PoolSize: c.PoolSize,
-			Accounts: c.Accounts, ConnectRetries: c.ConnectRetries, Backoff: c.ConnectBackoff, NoAdvertise: c.NoAdvertise, Advertise: hostPort(c.Advertise),
+			Accounts: c.Accounts, ConnectRetries: c.ConnectRetries, Backoff: c.ConnectBackoff, NoAdvertise: c.NoAdvertise,
+			Advertise:   hostPort(c.Advertise),
 			Compression: c.Compression,
 		},
 		Host: c.Host, Port: c.Port, AuthTimeout: c.AuthTimeout, PingInterval: c.PingInterval, MaxPingsOut: c.MaxPingsOut,
@@ -127,7 +129,8 @@ func (o *Options) ownCluster() string {
 func (s *Server) linkInfo() cluster.ServerInfo {
 	o := s.options()
 	return cluster.ServerInfo{
-		ID: s.id, Name: o.ServerName, Version: Version, Proto: linkProtocol, Go: runtime.Version(), Headers: !o.NoHeaders, MaxPayload: o.MaxPayload,
+		ID: s.id, Name: o.ServerName, Version: Version, Proto: linkProtocol, Go: runtime.Version(), Headers: !o.NoHeaders,
+		MaxPayload: o.MaxPayload,
 	}
 }
 

@@ -18,8 +18,9 @@ func (s *Server) RouteInfos(subs bool) []monitor.Route {
 		m := monitor.Route{
 			ID: x.ID, RemoteID: x.RemoteID, RemoteName: x.RemoteName, Solicited: x.Solicited, Configured: x.Configured,
 			IP: x.Peer.Addr().String(), Port: int(x.Peer.Port()), Start: x.Opened, LastActivity: x.Active, RTT: x.RTT,
-			Import: peerRule(x.Import), Export: peerRule(x.Export), Pending: x.Pending, InMsgs: x.InMsgs, OutMsgs: x.OutMsgs, InBytes: x.InBytes, OutBytes: x.OutBytes,
-			NumSubs: x.NumSubs, Account: x.Account, Compression: x.Compression,
+			Import: peerRule(x.Import), Export: peerRule(x.Export), Pending: x.Pending, InMsgs: x.InMsgs, OutMsgs: x.OutMsgs, InBytes: x.InBytes,
+			OutBytes: x.OutBytes,
+			NumSubs:  x.NumSubs, Account: x.Account, Compression: x.Compression,
 		}
 		for _, sub := range x.Subs {
 			m.Subs = append(m.Subs, monitor.RouteSub(sub))

@@ -69,7 +69,8 @@ func (s *Server) gatewayOptions() cluster.GatewayOptions {
 	g := o.Gateway
 	c := cluster.GatewayOptions{
 		Self: cluster.GatewayInfo{ServerInfo: s.linkInfo()},
-		Name: g.Name, Host: g.Host, Port: g.Port, Advertise: hostPort(g.Advertise), User: g.User, Password: g.Password, AuthTimeout: g.AuthTimeout,
+		Name: g.Name, Host: g.Host, Port: g.Port, Advertise: hostPort(g.Advertise), User: g.User, Password: g.Password,
+		AuthTimeout:  g.AuthTimeout,
 		PingInterval: g.PingInterval, MaxPingsOut: g.MaxPingsOut, WriteDeadline: g.WriteDeadline, CloseSlow: g.CloseSlow,
 		ConnectRetries: g.ConnectRetries, Backoff: g.ConnectBackoff, RejectUnknown: g.RejectUnknown,
 		ErrorReports: o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,

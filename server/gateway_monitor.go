@@ -19,7 +19,8 @@ func (s *Server) GatewayInfos(accounts bool) []monitor.Gateway {
 			Name: x.Gateway, Outbound: x.Solicited, Configured: x.Configured,
 			Conn: monitor.Conn{
 				ID: x.ID, Peer: x.Peer, Opened: x.Opened, LastActivity: x.Active, RTT: x.RTT, Pending: x.Pending,
-				InMsgs: x.InMsgs, OutMsgs: x.OutMsgs, InBytes: x.InBytes, OutBytes: x.OutBytes, NumSubs: int(x.NumSubs), Name: x.RemoteID, TLS: describeLinkTLS(x.TLS),
+				InMsgs: x.InMsgs, OutMsgs: x.OutMsgs, InBytes: x.InBytes, OutBytes: x.OutBytes, NumSubs: int(x.NumSubs), Name: x.RemoteID,
+				TLS: describeLinkTLS(x.TLS),
 			},
 		}
 		for _, a := range x.Accounts {

@@ -74,7 +74,8 @@ func (s *Server) startJetStream() error {
 		return errOnAccounts(err)
 	}
 	for _, name := range j.js.Stored() {
-		s.log.Warnf("JetStream account '%s' has streams that are not served: the account is unknown, or has no JetStream. Their data is kept (see docs/operations.md#data-is-kept-and-not-served)", name)
+		s.log.Warnf("JetStream account '%s' has streams that are not served: the account is unknown, or has no JetStream. "+
+			"Their data is kept (see docs/operations.md#data-is-kept-and-not-served)", name)
 	}
 	return nil
 }

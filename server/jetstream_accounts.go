@@ -136,7 +136,8 @@ func limitsOf(def *account.Definition, byDefault bool) *jetstream.AccountLimits 
 
 func limitsIn(l *account.JetStreamLimits) api.AccountLimits {
 	return api.AccountLimits{
-		MaxMemory: l.MaxMemory, MaxStorage: l.MaxStore, MaxStreams: int(min(l.MaxStreams, math.MaxInt)), MaxConsumers: int(min(l.MaxConsumers, math.MaxInt)), MaxAckPending: int(min(l.MaxAckPending, math.MaxInt)),
+		MaxMemory: l.MaxMemory, MaxStorage: l.MaxStore, MaxStreams: int(min(l.MaxStreams, math.MaxInt)),
+		MaxConsumers: int(min(l.MaxConsumers, math.MaxInt)), MaxAckPending: int(min(l.MaxAckPending, math.MaxInt)),
 		MemoryMaxStreamBytes: l.MemoryMaxStreamBytes, StorageMaxStreamBytes: l.StoreMaxStreamBytes, MaxBytesRequired: l.MaxBytesRequired,
 	}
 }
@@ -190,7 +191,8 @@ func withMappings(full *account.Definition, mappings []api.DomainMapping) *accou
 }
 
 // errSystemStreams refuses JetStream for the system account.
-var errSystemStreams = errors.New("Not allowed to enable JetStream on the system account") //nolint:staticcheck // the text is the reference's
+// nolint:staticcheck // the text is the reference's
+var errSystemStreams = errors.New("Not allowed to enable JetStream on the system account")
 
 // checkJetStream finds what is wrong with the JetStream of the accounts.
 func (o *Options) checkJetStream() error {
@@ -201,5 +203,6 @@ func (o *Options) checkJetStream() error {
 }
 
 func errOnAccounts(err error) error {
-	return fmt.Errorf("Can't start JetStream: Error enabling jetstream on configured accounts: %w", err) //nolint:staticcheck // the text is the reference's
+	// nolint:staticcheck // the text is the reference's
+	return fmt.Errorf("Can't start JetStream: Error enabling jetstream on configured accounts: %w", err)
 }

@@ -30,7 +30,8 @@ func (j *jetStream) joinCluster() error {
 	case o.routed() && o.Cluster.Name == "" && !o.Gateway.used():
 		return errors.New("Can't start JetStream: JetStream cluster requires cluster name") //nolint:staticcheck // the text is the reference's
 	case o.routed() && len(o.Cluster.Routes) == 0 && len(s.extension.remotes()) == 0:
-		return errors.New("Can't start JetStream: JetStream cluster requires configured routes or solicited leafnode for the system account") //nolint:staticcheck // the same
+		// nolint:staticcheck // the same
+		return errors.New("Can't start JetStream: JetStream cluster requires configured routes or solicited leafnode for the system account")
 	}
 	j.cluster, j.closeLanes = s.links.Peers(s.group, peers.Place{
 		Cluster: o.memberCluster(), Domain: o.domain(), Routes: o.routed(), Gateways: o.Gateway.used(), Joined: s.extension.joined,

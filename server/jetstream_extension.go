@@ -111,12 +111,14 @@ func (e *extension) Accept(offer peers.Offer) error {
 	case len(o.LeafNode.PlainStreams) > 0:
 		return errors.New("the hub has an empty domain in default_js_domain")
 	case offer.Cluster != 0 && offer.Cluster != own && (own != 0 || !e.replicating()):
-		return errors.New("the leaf node belongs to another JetStream cluster, and clusters never merge. Give it a domain of its own, or an empty store_dir")
+		return errors.New(
+			"the leaf node belongs to another JetStream cluster, and clusters never merge. Give it a domain of its own, or an empty store_dir")
 	case e.replicating():
 	case o.hint() == noExtend:
 		return errors.New("the hub is a single server with extension_hint: no_extend. Give each server a domain of its own")
 	case o.hint() != willExtend && !e.withoutStreams():
-		return errors.New("the hub is a single server with streams. Set extension_hint: will_extend on the hub, or give each server a domain of its own")
+		return errors.New(
+			"the hub is a single server with streams. Set extension_hint: will_extend on the hub, or give each server a domain of its own")
 	}
 	e.hosts.Store(true)
 	return e.become(true)
@@ -216,7 +218,8 @@ func (e *extension) watchHubs() {
 // startWatchingHubs starts watchHubs when the first remote needs it.
 func (e *extension) startWatchingHubs() {
 	s := e.srv
-	if l := s.options().LeafNode; l != nil && s.leafNodes.Load() != nil && slices.ContainsFunc(l.Remotes, func(r *cluster.LeafRemote) bool { return r.Migrate }) {
+	if l := s.options().LeafNode; l != nil && s.leafNodes.Load() != nil &&
+		slices.ContainsFunc(l.Remotes, func(r *cluster.LeafRemote) bool { return r.Migrate }) {
 		e.hubWatch.Do(func() { s.hub.Go(e.watchHubs) })
 	}
 }

@@ -69,7 +69,8 @@ func nameGroups(a *jetstream.AccountReport, configs bool) *groupedAccount {
 		}
 		for _, c := range s.Consumers {
 			inMemory := stream.Storage == api.StorageMemory || c.Config.MemoryStorage
-			s.ConsumerGroups = append(s.ConsumerGroups, consumerGroup{c.Name, groupName('C', c.Config.ReplicasOn(stream), inMemory, a.ID, s.Name, c.Name)})
+			s.ConsumerGroups = append(s.ConsumerGroups,
+				consumerGroup{c.Name, groupName('C', c.Config.ReplicasOn(stream), inMemory, a.ID, s.Name, c.Name)})
 		}
 		if !configs {
 			s.Config = nil

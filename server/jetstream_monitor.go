@@ -41,7 +41,8 @@ type streamMonitor struct{ j *jetStream }
 // Totals implements monitor.JetStream.
 func (m streamMonitor) Totals() (t monitor.JetStreamTotals) {
 	of := m.j.js.Totals()
-	t.Memory, t.Storage, t.ReservedMemory, t.ReservedStorage, t.Accounts = of.Memory, of.Storage, of.ReservedMemory, of.ReservedStorage, of.Accounts
+	t.Memory, t.Storage, t.ReservedMemory, t.ReservedStorage, t.Accounts = of.Memory, of.Storage, of.ReservedMemory,
+		of.ReservedStorage, of.Accounts
 	t.HAAssets = of.HAAssets
 	t.API.Level, t.API.Total, t.API.Errors = of.API.Level, of.API.Total, of.API.Errors
 	t.Streams, t.Consumers, t.Messages, t.Bytes = of.Streams, of.Consumers, of.Messages, of.Bytes
@@ -122,7 +123,8 @@ type jetStreamLimits struct {
 func (m streamMonitor) Limits() any {
 	o := m.j.js.Options()
 	return &jetStreamLimits{
-		MaxRequestBatch: o.Limits.MaxRequestBatch, MaxAckPending: o.Limits.MaxAckPending, MaxHAAssets: o.MaxHAAssets, DuplicateWindow: o.Limits.DuplicateWindow,
+		MaxRequestBatch: o.Limits.MaxRequestBatch, MaxAckPending: o.Limits.MaxAckPending, MaxHAAssets: o.MaxHAAssets,
+		DuplicateWindow:  o.Limits.DuplicateWindow,
 		BatchesPerStream: o.Batches.PerStream, Batches: o.Batches.Total, BatchSize: o.Batches.MaxMsgs, BatchTimeout: o.Batches.Timeout,
 		DefaultMaxConsumers: o.Limits.MaxConsumers,
 	}

@@ -54,7 +54,8 @@ func TestLateConnectionsInShutdown(t *testing.T) {
 					first.Do(func() { close(some) })
 					_ = nc.SetDeadline(time.Now().Add(clientTimeout))
 					_, err = io.Copy(io.Discard, nc) // a reset is an end, too
-					if nc.Close(); err != nil && strings.Contains(err.Error(), "timeout") {
+					nc.Close()
+					if err != nil && strings.Contains(err.Error(), "timeout") {
 						t.Error("a client is left alone")
 					}
 				}

@@ -154,7 +154,8 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 	l := o.LeafNode
 	c := cluster.LeafOptions{
 		Self: cluster.LeafInfo{ServerInfo: s.linkInfo(), APILevel: jsAPILevel},
-		Host: l.Host, Port: l.Port, Advertise: hostPort(l.Advertise), NoAdvertise: l.NoAdvertise, AuthTimeout: l.AuthTimeout, PingInterval: l.PingInterval, MaxPingsOut: l.MaxPingsOut,
+		Host: l.Host, Port: l.Port, Advertise: hostPort(l.Advertise), NoAdvertise: l.NoAdvertise, AuthTimeout: l.AuthTimeout,
+		PingInterval: l.PingInterval, MaxPingsOut: l.MaxPingsOut,
 		WriteDeadline: l.WriteDeadline, CloseSlow: l.CloseSlow, Compression: l.Compression, Thresholds: l.Thresholds,
 		MinVersion: l.MinVersion, Isolate: l.Isolate, Reconnect: l.Reconnect, Remotes: s.linkTLS.Load().hubs, PlainStreams: l.PlainStreams,
 		TrustedProxies: o.TrustedProxies,

@@ -77,7 +77,8 @@ func (s *Server) tellLeafRefused(c *account.Client, d *account.Denial) {
 func (s *Server) leafNodeInfo(x *cluster.Status, o *delivery.Origin) *delivery.ClientInfo {
 	opened := x.Opened.UTC()
 	v := &delivery.ClientInfo{
-		Start: &opened, Host: x.Peer.Addr().String(), ID: x.ID, Account: x.Account, IssuerKey: o.Issuer(), NameTag: s.tokens.Tag(x.Account), Kind: "Leafnode",
+		Start: &opened, Host: x.Peer.Addr().String(), ID: x.ID, Account: x.Account, IssuerKey: o.Issuer(), NameTag: s.tokens.Tag(x.Account),
+		Kind: "Leafnode",
 	}
 	if !x.Solicited {
 		v.Name, v.Version = x.RemoteName, x.Version

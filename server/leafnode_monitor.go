@@ -18,8 +18,10 @@ func (s *Server) LeafNodeInfos(subs bool) []monitor.LeafNode {
 	var all []monitor.LeafNode
 	for _, x := range n.Status(subs) {
 		m := monitor.LeafNode{
-			ID: x.ID, RemoteName: x.RemoteName, Spoke: x.Spoke, Isolated: x.Isolated, Account: x.Account, IP: x.Peer.Addr().String(), Port: int(x.Peer.Port()),
-			RTT: x.RTT, InMsgs: x.InMsgs, OutMsgs: x.OutMsgs, InBytes: x.InBytes, OutBytes: x.OutBytes, NumSubs: x.NumSubs, Compression: x.Compression, WebSocket: x.WebSocket,
+			ID: x.ID, RemoteName: x.RemoteName, Spoke: x.Spoke, Isolated: x.Isolated, Account: x.Account, IP: x.Peer.Addr().String(),
+			Port: int(x.Peer.Port()),
+			RTT:  x.RTT, InMsgs: x.InMsgs, OutMsgs: x.OutMsgs, InBytes: x.InBytes, OutBytes: x.OutBytes, NumSubs: x.NumSubs,
+			Compression: x.Compression, WebSocket: x.WebSocket,
 		}
 		for _, sub := range x.Subs {
 			m.Subs = append(m.Subs, sub.Subject)

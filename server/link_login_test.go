@@ -23,7 +23,8 @@ func TestServersThatHaveLeftCostNothing(t *testing.T) {
 			o.Gateway = &GatewayOptions{Name: "A", Host: "127.0.0.1", Port: -1, User: "u", Password: hash, AuthTimeout: clientTimeout}
 		}, func(s *Server) *net.TCPAddr { return s.gateways.Load().Addr() }, `,"gateway":"B"`},
 		"leaf node": {func(o *Options) {
-			o.LeafNode = &LeafNodeOptions{Used: true, Host: "127.0.0.1", Port: -1, Users: []*account.User{{Name: "u", Password: hash}}, AuthTimeout: clientTimeout}
+			o.LeafNode = &LeafNodeOptions{Used: true, Host: "127.0.0.1", Port: -1, Users: []*account.User{{Name: "u", Password: hash}},
+				AuthTimeout: clientTimeout}
 		}, func(s *Server) *net.TCPAddr { return s.LeafNodes().Addr() }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -90,12 +90,14 @@ func TestRemoteNameIncludesItself(t *testing.T) {
 	// The first attempt reaches the server itself.
 	urls := []*url.URL{{Scheme: "nats", Host: net.JoinHostPort(own, strconv.Itoa(port))}, nameAt(port)[0]}
 	_, log := startNamed(t, n, func(o *Options) {
-		o.LeafNode = &LeafNodeOptions{Used: true, Host: own, Port: port, AuthTimeout: clientTimeout, Reconnect: time.Millisecond, Remotes: []*cluster.LeafRemote{
-			{URLs: urls, NoRandomize: true, DialTimeout: clientTimeout, FirstInfoTimeout: clientTimeout},
-		}}
+		o.LeafNode = &LeafNodeOptions{Used: true, Host: own, Port: port, AuthTimeout: clientTimeout, Reconnect: time.Millisecond,
+			Remotes: []*cluster.LeafRemote{
+				{URLs: urls, NoRandomize: true, DialTimeout: clientTimeout, FirstInfoTimeout: clientTimeout},
+			}}
 	})
 	looks := 0 // 30 s are the pause after a loop
-	eventually(t, "the hub has its leaf node", func() { looks++; time.Sleep(10 * time.Millisecond) }, func() bool { return len(hub.LeafNodeInfos(false)) == 1 })
+	eventually(t, "the hub has its leaf node", func() { looks++; time.Sleep(10 * time.Millisecond) },
+		func() bool { return len(hub.LeafNodeInfos(false)) == 1 })
 	if !log.has("same cluster name") || looks > 2000 {
 		t.Errorf("after %d looks: %q", looks, log.lines)
 	}

@@ -16,7 +16,8 @@ var listenerTable = []listenerSpec{
 	{name: "Client", create: newNATSListener, settings: natsSettings, order: startsLast},
 	{name: "Websocket", create: newWebSocketListener, settings: webSocketSettings, complete: completeWebSocket, order: startsBeforeLinks},
 	{name: "MQTT", create: newMQTTListener, settings: mqttSettings, complete: completeMQTT, checkReload: checkMQTTReload},
-	{name: "HTTP", create: newHTTPListener, settings: httpSettings, complete: completeHTTP, checkReload: checkHTTPReload, adaptTLS: adaptHTTPTLS},
+	{name: "HTTP", create: newHTTPListener, settings: httpSettings, complete: completeHTTP, checkReload: checkHTTPReload,
+		adaptTLS: adaptHTTPTLS},
 }
 
 // listenerSpec ties a listener to its block of Options. Its functions also run if the options turn the listener off.

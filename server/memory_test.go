@@ -10,7 +10,8 @@ func TestDefaultOutboundLimit(t *testing.T) {
 	check := func(streams *jetstream.Options, usable, physical, limit, least int64) {
 		t.Helper()
 		o := Options{JetStream: streams, MaxPending: 64 << 20}
-		if o.chooseOutbound(usable<<20, physical<<20); o.OutboundLimit != limit<<20 || o.outboundLeast != least<<20 {
+		o.chooseOutbound(usable<<20, physical<<20)
+		if o.OutboundLimit != limit<<20 || o.outboundLeast != least<<20 {
 			t.Errorf("limit %d MiB, least %d MiB", o.OutboundLimit>>20, o.outboundLeast>>20)
 		}
 	}

@@ -60,7 +60,8 @@ func completeMQTT(o *Options) (err error) {
 	m := new(*o.MQTT)
 	o.MQTT = m
 	if m.AckWait < 0 || m.APITimeout < 0 || m.MaxAckPending < 0 || m.MaxAckPending > 0xffff {
-		return fmt.Errorf("mqtt: ack_wait (%v), js_api_timeout (%v) or max_ack_pending (%d) is out of range", m.AckWait, m.APITimeout, m.MaxAckPending)
+		return fmt.Errorf("mqtt: ack_wait (%v), js_api_timeout (%v) or max_ack_pending (%d) is out of range", m.AckWait, m.APITimeout,
+			m.MaxAckPending)
 	}
 	m.AckWait, m.MaxAckPending = cmp.Or(m.AckWait, mqttAckWait), cmp.Or(m.MaxAckPending, mqttMaxAckPending)
 	m.APITimeout = cmp.Or(m.APITimeout, mqttAPITimeout)

@@ -59,8 +59,10 @@ func (s *Server) logPolling() {
 		polling = o.Loops
 	}
 	if cpuQuota > 0 && float64(polling) >= cpuQuota {
-		s.log.Warnf("Polling loops can use up the CPU quota (loops: %d, quota: %.3g), and the kernel then stops the server for a while", polling, cpuQuota)
+		s.log.Warnf("Polling loops can use up the CPU quota (loops: %d, quota: %.3g), and the kernel then stops the server for a while",
+			polling, cpuQuota)
 	} else if cpus := runtime.NumCPU(); polling >= cpus {
-		s.log.Warnf("Polling loops can occupy all usable CPUs (loops: %d, CPUs: %d), so other threads and local clients wait: use fewer loops", polling, cpus)
+		s.log.Warnf("Polling loops can occupy all usable CPUs (loops: %d, CPUs: %d), so other threads and local clients wait: use fewer loops",
+			polling, cpus)
 	}
 }

@@ -61,7 +61,8 @@ func (c *session) reviewRates() {
 func (c *session) endThrottle() {
 	t := c.throttle
 	if c.throttle = nil; t != nil && t.timer.Armed() {
-		if c.w.Loop.Cancel(&t.timer); !c.stage.closing {
+		c.w.Loop.Cancel(&t.timer)
+		if !c.stage.closing {
 			c.Release()
 		}
 	}

@@ -33,7 +33,8 @@ func TestRoomBeforeHold(t *testing.T) {
 // A client that has filled a queue of one element is read again when the queue is empty.
 func TestSmallestQueues(t *testing.T) {
 	s, _ := startServer(t, func(o *Options) {
-		o.JetStream = &jetstream.Options{Dir: t.TempDir(), MaxMemory: 1 << 30, MaxStorage: 1 << 30, RequestsMax: 1, BufferedMsgs: 1, BufferedBytes: 1}
+		o.JetStream = &jetstream.Options{Dir: t.TempDir(), MaxMemory: 1 << 30, MaxStorage: 1 << 30, RequestsMax: 1, BufferedMsgs: 1,
+			BufferedBytes: 1}
 	})
 	c := connect(t, s)
 	answer := func(want string) {

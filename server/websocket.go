@@ -221,7 +221,8 @@ func closeStatus(r Reason) websocket.Status {
 	case ClientClosed:
 		return websocket.StatusNormal
 	case AuthenticationTimeout, AuthenticationFailure, AuthenticationExpired, SlowConsumerPendingBytes, SlowConsumerWriteDeadline,
-		MaxConnectionsExceeded, MaxAccountConnectionsExceeded, MaxControlLineExceeded, MaxSubscriptionsExceeded, MissingAccount, CredentialsRevoked:
+		MaxConnectionsExceeded, MaxAccountConnectionsExceeded, MaxControlLineExceeded, MaxSubscriptionsExceeded, MissingAccount,
+		CredentialsRevoked:
 		return websocket.StatusPolicy
 	case TLSHandshakeError:
 		return websocket.StatusTLSHandshake

@@ -15,7 +15,8 @@ import (
 func TestStems(t *testing.T) {
 	r := seeds.Rand(t, 1)
 	l, c := New[sub](Options{}), NewCache[sub](CacheOptions{Entries: 64})
-	patterns := []string{"a.b.*", "a.b.>", "a.>", "a.*.>", "*.b.*", ">", "a.b.*.c", "a.b.c.>", "a.b.c", "a.b.c.d", "a.*.c", "x.y.*", "x.y.>", "*.*.c", "a.b"}
+	patterns := []string{"a.b.*", "a.b.>", "a.>", "a.*.>", "*.b.*", ">", "a.b.*.c", "a.b.c.>", "a.b.c", "a.b.c.d", "a.*.c", "x.y.*",
+		"x.y.>", "*.*.c", "a.b"}
 	var there []*sub
 	var scratch, want Result[sub]
 	stems, siblings, n := 0, 0, 0
@@ -118,7 +119,8 @@ func TestFamilies(t *testing.T) {
 			if g := &coreOf(c).family; unsafe.Pointer(got) == unsafe.Pointer(g.res) && g.seen == (*list)(l.core).changes.Load() {
 				related++
 			}
-			if l.Match([]byte(subject), &want); !slices.Equal(sorted(got.Plain), sorted(want.Plain)) {
+			l.Match([]byte(subject), &want)
+			if !slices.Equal(sorted(got.Plain), sorted(want.Plain)) {
 				t.Fatalf("%s: %d receivers instead of %d", subject, len(got.Plain), len(want.Plain))
 			}
 		}

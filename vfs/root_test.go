@@ -23,7 +23,8 @@ func TestNewRoot(t *testing.T) {
 		if err := makeRoot(root, 0o750, note); err != nil {
 			t.Fatal(err)
 		}
-		for _, dir := range []string{filepath.Join(top, "a", "b"), filepath.Join(top, "a"), top, filepath.VolumeName(top) + string(filepath.Separator)} {
+		for _, dir := range []string{filepath.Join(top, "a", "b"), filepath.Join(top, "a"), top,
+			filepath.VolumeName(top) + string(filepath.Separator)} {
 			if !slices.Contains(synced, dir) {
 				t.Errorf("%s is not synced: %v", dir, synced)
 			}

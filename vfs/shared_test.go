@@ -36,12 +36,14 @@ func TestShared(t *testing.T) {
 	put := func() {
 		t.Helper()
 		for tries := 0; !s.Put(text, BlockSize-4); tries++ { // the system may write the pages back at any time
-			if check(s.Reset(0, 0, size)); tries == 100 {
+			check(s.Reset(0, 0, size))
+			if tries == 100 {
 				t.Fatal("the pages are never ready")
 			}
 		}
 	}
-	if put(); !holds(text) {
+	put()
+	if !holds(text) {
 		t.Error("the file lacks the bytes")
 	}
 	check(s.Reset(0, 2*BlockSize, size))

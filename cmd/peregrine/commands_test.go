@@ -18,7 +18,8 @@ func (fullDisk) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
 func TestLostOutputIsAFailure(t *testing.T) {
 	for _, args := range []string{"config show --all", "config explain max_payload", "passwd --generate --cost 4", "--version"} {
 		var stderr bytes.Buffer
-		if status := runTold(strings.Fields(args), fullDisk{}, &stderr); status != 1 || !strings.Contains(stderr.String(), "no space left on device") {
+		if status := runTold(strings.Fields(args), fullDisk{}, &stderr); status != 1 ||
+			!strings.Contains(stderr.String(), "no space left on device") {
 			t.Errorf("%s: status %d, %q", args, status, stderr.String())
 		}
 	}
@@ -82,7 +83,8 @@ func TestCommandsCalledWrongly(t *testing.T) {
 			t.Errorf("%s: status %d, want %d; %q, want %q; standard output %q", c.args, status, c.status, stderr.String(), c.why, stdout.String())
 		}
 	}
-	for _, args := range []string{"store help", "store check --help", "store -h", "store bench --help", "config show -h", "healthcheck help", "help store", "help config", "passwd -h"} {
+	for _, args := range []string{"store help", "store check --help", "store -h", "store bench --help", "config show -h", "healthcheck help",
+		"help store", "help config", "passwd -h"} {
 		expect(t, args, 0, "\nUsage: peregrine ", "")
 	}
 }

@@ -39,7 +39,8 @@ func startWithoutIOUring(t *testing.T, args ...string) *child {
 		setNoNewPrivs           = 38
 		filterMode              = 2
 		refuse, allow           = 0x00050000 | uint32(syscall.EPERM), 0x7fff0000
-		load, jumpEqual, answer = syscall.BPF_LD | syscall.BPF_W | syscall.BPF_ABS, syscall.BPF_JMP | syscall.BPF_JEQ | syscall.BPF_K, syscall.BPF_RET | syscall.BPF_K
+		load, jumpEqual, answer = syscall.BPF_LD | syscall.BPF_W | syscall.BPF_ABS, syscall.BPF_JMP | syscall.BPF_JEQ | syscall.BPF_K,
+			syscall.BPF_RET | syscall.BPF_K
 	)
 	program := []syscall.SockFilter{{Code: load}, {Code: jumpEqual, Jf: 1, K: setup}, {Code: answer, K: refuse}, {Code: answer, K: allow}}
 	filter := &syscall.SockFprog{Len: uint16(len(program)), Filter: &program[0]}

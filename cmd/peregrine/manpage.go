@@ -122,7 +122,8 @@ func manualCommands(b *strings.Builder) {
 // manualKeys writes the keys of the configuration file, block by block. A block with
 // the same keys as an earlier one only refers to it.
 func manualKeys(b *strings.Builder) {
-	b.WriteString(".SH CONFIGURATION\nThe file has the language of nats\\-server. In the name of a block, [] stands for each item of a list.\n")
+	b.WriteString(
+		".SH CONFIGURATION\nThe file has the language of nats\\-server. In the name of a block, [] stands for each item of a list.\n")
 	var blocks []string
 	keys := make(map[string]string) // the text of each block, by its path
 	for _, o := range config.Table() {

@@ -147,7 +147,8 @@ func printMigrated(w io.Writer, results []migrate.Result) (status int) {
 	if status == migrateDiffers {
 		fmt.Fprintln(w, "The two sides differ. If clients still use the source, stop them and run the command again.")
 	} else {
-		fmt.Fprintf(w, "Both sides are equal at %s; streams: %d. Later changes of the source are not copied.\n", time.Now().Format(time.TimeOnly), len(results))
+		fmt.Fprintf(w, "Both sides are equal at %s; streams: %d. Later changes of the source are not copied.\n", time.Now().Format(time.TimeOnly),
+			len(results))
 	}
 	return status
 }

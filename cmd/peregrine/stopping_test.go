@@ -33,7 +33,8 @@ func TestStopEndsAtItsDeadline(t *testing.T) {
 	t.Parallel()
 	c := startDeaf(t, `peregrine { stop_timeout: "1ms" }`)
 	c.signal(syscall.SIGTERM)
-	if status, log := c.waitEnd(); status != 1 || !strings.Contains(log, "has not stopped in time") || !strings.Contains(log, "(*process).reload") {
+	if status, log := c.waitEnd(); status != 1 || !strings.Contains(log, "has not stopped in time") ||
+		!strings.Contains(log, "(*process).reload") {
 		t.Errorf("status %d\n%s", status, log)
 	}
 }

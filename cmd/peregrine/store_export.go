@@ -62,7 +62,8 @@ func storeExport(args []string, stdout, stderr io.Writer) int {
 		r.print(stdout, report)
 		return storeSound
 	case errors.Is(err, storeimport.ErrLoss):
-		status, err = storeDamaged, errors.New("a part of the data is damaged, see the lines with LOST. Nothing was exported; --accept-loss exports the rest")
+		status, err = storeDamaged,
+			errors.New("a part of the data is damaged, see the lines with LOST. Nothing was exported; --accept-loss exports the rest")
 	case errors.Is(err, storeimport.ErrInUse):
 		status = storeHeld
 	case errors.Is(err, vfs.ErrLocked):
@@ -104,14 +105,16 @@ func (r *exportRun) run(ctx context.Context) (*storeimport.Report, error) {
 		return nil, err
 	}
 	defer locked.Close()
-	return storeimport.Export(ctx, storeimport.ExportOptions{Options: r.Options, Source: disk, SourcePath: source, Target: r.target, Quarantine: r.quarantine})
+	return storeimport.Export(ctx, storeimport.ExportOptions{Options: r.Options, Source: disk, SourcePath: source, Target: r.target,
+		Quarantine: r.quarantine})
 }
 
 func (r *exportRun) print(w io.Writer, report *storeimport.Report) {
 	if totals := printStreams(w, report.Streams); r.DryRun {
 		fmt.Fprintf(w, "Dry run, nothing was written. To export: %s.\n", totals)
 	} else {
-		fmt.Fprintf(w, "Exported and verified: %s.\nThe data for a single server is in %s. The member's files are unchanged.\n", totals, report.Data)
+		fmt.Fprintf(w, "Exported and verified: %s.\nThe data for a single server is in %s. The member's files are unchanged.\n", totals,
+			report.Data)
 	}
 	if report.Losses > 0 {
 		fmt.Fprintln(w, "The data in the lines with LOST is left out.")

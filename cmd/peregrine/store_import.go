@@ -194,8 +194,9 @@ func (r *importRun) print(w io.Writer, report *storeimport.Report, took time.Dur
 		return
 	}
 	if len(r.Without) > 0 && !r.DryRun {
-		fmt.Fprintf(w, "From the next start of this server, the cluster does not wait for %q. What only those members have is lost: their streams "+
-			"with one replica, the positions of their consumers, and perhaps the last acknowledged messages of other streams.\n", r.Without)
+		fmt.Fprintf(w,
+			"From the next start of this server, the cluster does not wait for %q. What only those members have is lost: their streams "+
+				"with one replica, the positions of their consumers, and perhaps the last acknowledged messages of other streams.\n", r.Without)
 	}
 	if report.Amended {
 		return
@@ -209,7 +210,8 @@ func (r *importRun) print(w io.Writer, report *storeimport.Report, took time.Dur
 			took.Round(time.Millisecond), totals, report.Data)
 	}
 	if report.Member {
-		fmt.Fprintln(w, "This is one member of a cluster. Import and start all members; each stream then continues from its most advanced replica.")
+		fmt.Fprintln(w,
+			"This is one member of a cluster. Import and start all members; each stream then continues from its most advanced replica.")
 	}
 	if report.Losses > 0 {
 		fmt.Fprintln(w, "The data in the lines with LOST is left out.")
@@ -232,7 +234,8 @@ func printStreams(w io.Writer, streams []storeimport.Summary) (totals string) {
 		fmt.Fprintln(table, "ACCOUNT\tSTREAM\tMESSAGES\tSIZE\tLAST SEQUENCE\tCONSUMERS")
 	}
 	for _, s := range streams {
-		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%d\t%d\n", printable(s.Account), printable(s.Name), s.Msgs, bytesText(int64(s.Bytes)), s.Last, s.Consumers)
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%d\t%d\n", printable(s.Account), printable(s.Name), s.Msgs, bytesText(int64(s.Bytes)), s.Last,
+			s.Consumers)
 		all.Msgs, all.Bytes, all.Consumers = all.Msgs+s.Msgs, all.Bytes+s.Bytes, all.Consumers+s.Consumers
 	}
 	table.Flush()

@@ -24,7 +24,8 @@ func (a *Ask) Request(host, path string) []byte {
 	var raw [keyLen]byte
 	_, _ = rand.Read(raw[:]) // never returns an error
 	a.key = base64.StdEncoding.EncodeToString(raw[:])
-	b := fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: %s\r\nSec-WebSocket-Version: 13\r\n",
+	b := fmt.Appendf(nil,
+		"GET %s HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: %s\r\nSec-WebSocket-Version: 13\r\n",
 		path, host, a.key)
 	if a.Packs {
 		b = append(b, "Sec-WebSocket-Extensions: "+deflateTerms+"\r\n"...)

@@ -35,7 +35,8 @@ func TestAnswersToOffers(t *testing.T) {
 	ask := &Ask{Packs: true}
 	good := string((&Terms{Packs: true}).Answer(ask.Request("h", "/leafnode"), now).Answer)
 	for more, want := range map[string]bool{
-		"": true, "; server_max_window_bits=10": true, "; client_max_window_bits=10": false, "; bogus": false, ", other": false, ", " + deflateTerms: false,
+		"": true, "; server_max_window_bits=10": true, "; client_max_window_bits=10": false, "; bogus": false, ", other": false,
+		", " + deflateTerms: false,
 	} {
 		p, _, err := ask.Answer([]byte(strings.Replace(good, deflateTerms, deflateTerms+more, 1)))
 		if got := err == nil && p.Packs; got != want {

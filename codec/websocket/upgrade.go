@@ -272,7 +272,8 @@ func acceptKey(key string) string {
 
 // accept is the answer to a request that meets the terms.
 func (t *Terms) accept(r *http.Request, p *Peer) []byte {
-	b := append(make([]byte, 0, 192), "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: "...)
+	b := append(make([]byte, 0, 192),
+		"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: "...)
 	b = append(append(b, acceptKey(r.Header.Get("Sec-Websocket-Key"))...), "\r\n"...)
 	if p.Packs {
 		b = fmt.Appendf(b, "Sec-WebSocket-Extensions: %s\r\n", deflateAnswer(r.Header))
@@ -315,7 +316,8 @@ func respond(r *http.Request, end, status int, headers, body string, now time.Ti
 }
 
 func refuse(r *http.Request, end, status int, err error, now time.Time) Reply {
-	reply := respond(r, end, status, "Content-Type: text/plain; charset=utf-8\r\nSec-Websocket-Version: 13\r\nX-Content-Type-Options: nosniff\r\n",
+	reply := respond(r, end, status,
+		"Content-Type: text/plain; charset=utf-8\r\nSec-Websocket-Version: 13\r\nX-Content-Type-Options: nosniff\r\n",
 		http.StatusText(status)+"\n", now)
 	reply.Reason = err.Error()
 	return reply

@@ -17,7 +17,8 @@ var now = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 // request is a good request with some header lines replaced or, if empty, removed.
 func request(first string, changed ...string) string {
-	lines := []string{"Host: localhost", "Upgrade: websocket", "Connection: Upgrade", "Sec-WebSocket-Key: " + testKey, "Sec-WebSocket-Version: 13"}
+	lines := []string{"Host: localhost", "Upgrade: websocket", "Connection: Upgrade", "Sec-WebSocket-Key: " + testKey,
+		"Sec-WebSocket-Version: 13"}
 	for _, c := range changed {
 		name, value, _ := strings.Cut(c, ":")
 		at := len(lines)
@@ -115,7 +116,8 @@ func TestRefused(t *testing.T) {
 	} {
 		r := (&Terms{SameOrigin: true}).Answer([]byte(c.in), now)
 		text := strings.SplitN(c.status, " ", 2)[1] + "\n"
-		want := "HTTP/1.1 " + c.status + "\r\nContent-Type: text/plain; charset=utf-8\r\nSec-Websocket-Version: 13\r\nX-Content-Type-Options: nosniff\r\n"
+		want := "HTTP/1.1 " + c.status +
+			"\r\nContent-Type: text/plain; charset=utf-8\r\nSec-Websocket-Version: 13\r\nX-Content-Type-Options: nosniff\r\n"
 		if r.Close {
 			want += "Connection: close\r\n"
 		}
@@ -148,7 +150,8 @@ func TestMalformed(t *testing.T) {
 			}
 			continue
 		}
-		if !strings.HasPrefix(string(r.Answer), "HTTP/1.1 "+status+"\r\n") || !strings.HasSuffix(string(r.Answer), status) || !r.Close || r.Used != len(in) {
+		if !strings.HasPrefix(string(r.Answer), "HTTP/1.1 "+status+"\r\n") || !strings.HasSuffix(string(r.Answer), status) || !r.Close ||
+			r.Used != len(in) {
 			t.Errorf("%.60q is answered with %q, close %v", in, r.Answer, r.Close)
 		}
 	}
@@ -179,7 +182,8 @@ func TestRedirects(t *testing.T) {
 		"//leafnode": "/leafnode", "/a/./b": "/a/b", "/a/../b/": "/b/", "/../x?y=/../z": "/x?y=/../z",
 	} {
 		r := new(Terms).Answer([]byte(request("GET "+from+" HTTP/1.1")), now)
-		if !strings.HasPrefix(string(r.Answer), "HTTP/1.1 307 Temporary Redirect\r\n") || !strings.Contains(string(r.Answer), "\r\nLocation: "+to+"\r\n") {
+		if !strings.HasPrefix(string(r.Answer), "HTTP/1.1 307 Temporary Redirect\r\n") ||
+			!strings.Contains(string(r.Answer), "\r\nLocation: "+to+"\r\n") {
 			t.Errorf("%s: %q", from, r.Answer)
 		}
 	}

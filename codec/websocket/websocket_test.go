@@ -110,20 +110,27 @@ var conversations = []conversation{
 		stream: "PING\r\n", answers: "\x8a\x01a"},
 	{name: "packed", raw: join(masked(0xc2, deflated("PING\r\n")), masked(0x82, "plain"), masked(0xc1, deflated(strings.Repeat("z", 900)))),
 		unpacks: true, stream: "PING\r\nplain" + strings.Repeat("z", 900)},
-	{name: "packed in fragments", raw: join(masked(0x42, deflated("PING\r\n")[:3]), masked(0x89, ""), masked(0x00, deflated("PING\r\n")[3:]), masked(0x80, ""), masked(0x82, "!")),
+	{name: "packed in fragments", raw: join(masked(0x42, deflated("PING\r\n")[:3]), masked(0x89, ""), masked(0x00, deflated("PING\r\n")[3:]),
+		masked(0x80, ""), masked(0x82, "!")),
 		unpacks: true, stream: "PING\r\n!", answers: "\x8a\x00"},
-	{name: "packed message at the limit", raw: join(masked(0xc2, deflated(strings.Repeat("a", limit))), masked(0x82, "b")), unpacks: true, stream: strings.Repeat("a", limit) + "b"},
+	{name: "packed message at the limit", raw: join(masked(0xc2, deflated(strings.Repeat("a", limit))), masked(0x82, "b")), unpacks: true,
+		stream: strings.Repeat("a", limit) + "b"},
 	{name: "packed message over the limit", raw: masked(0xc2, deflated(strings.Repeat("a", limit+1))), unpacks: true,
 		stream: strings.Repeat("a", limit), err: "maximum payload exceeded", closing: tooLong},
-	{name: "packed message that is too long itself", raw: masked(0xc2, strings.Repeat("a", packedMultiple*limit+1)), unpacks: true, err: "maximum payload exceeded", closing: tooLong},
-	{name: "packed message over a lower limit", raw: masked(0xc2, strings.Repeat("a", 101)), unpacks: true, packedMax: 100, err: "maximum payload exceeded", closing: tooLong},
-	{name: "damaged packed message", raw: join(masked(0x82, "ok"), masked(0xc2, "\xff\xff\xff")), unpacks: true, stream: "ok", err: "flate: corrupt input before offset 1",
+	{name: "packed message that is too long itself", raw: masked(0xc2, strings.Repeat("a", packedMultiple*limit+1)), unpacks: true,
+		err: "maximum payload exceeded", closing: tooLong},
+	{name: "packed message over a lower limit", raw: masked(0xc2, strings.Repeat("a", 101)), unpacks: true, packedMax: 100,
+		err: "maximum payload exceeded", closing: tooLong},
+	{name: "damaged packed message", raw: join(masked(0x82, "ok"), masked(0xc2, "\xff\xff\xff")), unpacks: true, stream: "ok",
+		err:     "flate: corrupt input before offset 1",
 		closing: string(AppendClose(nil, StatusInvalidData, "flate: corrupt input before offset 1"))},
 
-	{name: "close", raw: join(masked(0x82, "x"), masked(0x88, "\x03\xe8bye"), masked(0x82, "late")), stream: "x", err: "EOF", closing: "\x88\x05\x03\xe8bye"},
+	{name: "close", raw: join(masked(0x82, "x"), masked(0x88, "\x03\xe8bye"), masked(0x82, "late")), stream: "x", err: "EOF",
+		closing: "\x88\x05\x03\xe8bye"},
 	{name: "empty close", raw: masked(0x88, ""), err: "EOF", closing: "\x88\x00"},
 	{name: "close without text", raw: masked(0x88, "\x0f\xa0"), err: "EOF", closing: "\x88\x02\x0f\xa0"},
-	{name: "close with a text that is no UTF-8", raw: masked(0x88, "\x03\xe8\xff"), err: "EOF", closing: "\x88\x22\x03\xefinvalid utf8 body in close frame"},
+	{name: "close with a text that is no UTF-8", raw: masked(0x88, "\x03\xe8\xff"), err: "EOF",
+		closing: "\x88\x22\x03\xefinvalid utf8 body in close frame"},
 	violates("close of one byte", masked(0x88, "a"), "close frame payload cannot be 1 byte"),
 	violates("close with a reserved status", masked(0x88, "\x03\xed"), "invalid close status code 1005"),
 	violates("close with a status of nobody", masked(0x88, "\x04\x00"), "invalid close status code 1024"),
@@ -134,14 +141,17 @@ var conversations = []conversation{
 	violates("no mask", []byte("\x82\x01x"), "mask bit missing"),
 	violates("long control frame", masked(0x89, strings.Repeat("a", 126)), "control frame length bigger than maximum allowed of 125 bytes"),
 	violates("control frame in fragments", masked(0x09, ""), "control frame does not have final bit set"),
-	violates("message in a message", join(masked(0x02, ""), masked(0x82, "")), "new message started before final frame for previous message was received"),
+	violates("message in a message", join(masked(0x02, ""), masked(0x82, "")),
+		"new message started before final frame for previous message was received"),
 	violates("continuation of nothing", masked(0x80, "x"), "invalid continuation frame"),
 	violates("unknown opcode", masked(0x83, "x"), "unknown opcode 3"),
 	violates("unknown control opcode", masked(0x8b, "x"), "unknown opcode 11"),
 	violates("length of 2^63", []byte("\x82\xff\x80\x00\x00\x00\x00\x00\x00\x00aaaa"), "invalid 64-bit payload length"),
 	violates("length of 2^64-1", []byte("\x82\xff\xff\xff\xff\xff\xff\xff\xff\xffaaaa"), "invalid 64-bit payload length"),
-	{name: "packed control frame", raw: masked(0xc9, "x"), unpacks: true, err: "control frame must not be compressed", closing: protocolError("control frame must not be compressed")},
-	{name: "packed continuation", raw: join(masked(0x42, ""), masked(0xc0, "")), unpacks: true, err: "invalid continuation frame", closing: protocolError("invalid continuation frame")},
+	{name: "packed control frame", raw: masked(0xc9, "x"), unpacks: true, err: "control frame must not be compressed",
+		closing: protocolError("control frame must not be compressed")},
+	{name: "packed continuation", raw: join(masked(0x42, ""), masked(0xc0, "")), unpacks: true, err: "invalid continuation frame",
+		closing: protocolError("invalid continuation frame")},
 }
 
 // violates is a conversation that ends with an error behind a good frame.
@@ -167,7 +177,8 @@ func (c *conversation) check(t *testing.T, o outcome) {
 		text = o.err.Error()
 	}
 	if o.stream != c.stream || o.answers != c.answers || text != c.err || o.closing != c.closing {
-		t.Errorf("%s:\n got %.80q, %q, %q, %q\nwant %.80q, %q, %q, %q", c.name, o.stream, o.answers, text, o.closing, c.stream, c.answers, c.err, c.closing)
+		t.Errorf("%s:\n got %.80q, %q, %q, %q\nwant %.80q, %q, %q, %q", c.name, o.stream, o.answers, text, o.closing, c.stream, c.answers,
+			c.err, c.closing)
 	}
 }
 
@@ -367,7 +378,8 @@ func FuzzReader(f *testing.F) {
 			list, b = append(list, b[:n]), b[n:]
 		}
 		cut := readAll(&Reader{Unpacks: unpacks, MaxPayload: limit}, list, 1+random.IntN(100))
-		if whole.stream != cut.stream || whole.answers != cut.answers && len(whole.answers) < answersMax/2 || fmt.Sprint(whole.err) != fmt.Sprint(cut.err) || whole.closing != cut.closing {
+		if whole.stream != cut.stream || whole.answers != cut.answers && len(whole.answers) < answersMax/2 ||
+			fmt.Sprint(whole.err) != fmt.Sprint(cut.err) || whole.closing != cut.closing {
 			t.Errorf("whole: %+v\ncut: %+v", whole, cut)
 		}
 	})

@@ -83,7 +83,8 @@ func TestAtomicBatchCountsWholeAgainstTheAccount(t *testing.T) {
 			no_auth_user: a`, t.TempDir())))
 		nc := connect(t, s)
 		for _, storage := range []string{"memory", "file"} {
-			expectAnswer(t, nc, "$JS.API.STREAM.CREATE."+storage, fmt.Sprintf(`{"name":%q,"storage":%[1]q,"allow_atomic":true}`, storage), `"created"`)
+			expectAnswer(t, nc, "$JS.API.STREAM.CREATE."+storage, fmt.Sprintf(`{"name":%q,"storage":%[1]q,"allow_atomic":true}`, storage),
+				`"created"`)
 			var answer string
 			for seq := 1; seq <= 3; seq++ {
 				m := &nats.Msg{Subject: storage, Data: make([]byte, 1000), Header: nats.Header{"Nats-Batch-Id": {"b"}}}

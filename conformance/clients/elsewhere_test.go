@@ -27,7 +27,8 @@ accounts { SYS { users: [ {user: sys, password: sys} ] }, A { users: [ {user: a,
 		}
 		var out strings.Builder
 		for elsewhere := range 4 {
-			event := fmt.Sprintf(`{"server":{"name":"other","id":"NOTHER"},"acc":"A","conns":%d,"leafnodes":0,"total_conns":%d}`, elsewhere, elsewhere)
+			event := fmt.Sprintf(`{"server":{"name":"other","id":"NOTHER"},"acc":"A","conns":%d,"leafnodes":0,"total_conns":%d}`,
+				elsewhere, elsewhere)
 			publish(t, sys, "$SYS.SERVER.ACCOUNT.A.CONNS", event)
 			if elsewhere > 0 {
 				fmt.Fprintln(&out, await(t, closed, "the end of a client"))

@@ -51,7 +51,8 @@ func TestFIPS(t *testing.T) {
 				if err == nil {
 					ws.Close()
 				}
-				refused := fips(t, seat, mode, fmt.Sprintf("authorization { users: [ {user: a, password: b} ], auth_callout { issuer: %s, auth_users: [a] } }", issuer))
+				refused := fips(t, seat, mode,
+					fmt.Sprintf("authorization { users: [ {user: a, password: b} ], auth_callout { issuer: %s, auth_users: [a] } }", issuer))
 				return out + fmt.Sprintln(refused.Exit(), strings.TrimSpace(strings.Join(refused.Log.Lines(), "\n")))
 			})
 		})
@@ -66,9 +67,11 @@ func TestOperatorCalloutInFIPSMode(t *testing.T) {
 	_, r.account.Authorization.XKey = key(t, nkeys.CreateCurveKeys)
 	user := r.user(r.acc, func(u *jwt.UserClaims) { u.BearerToken = true })
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
-		s := fips(t, seat, "on", fmt.Sprintf("operator: %q\nsystem_account: %s\nauthorization { timeout: 60 }\nresolver: MEMORY\nresolver_preload { %s: %q, %s: %q }",
-			r.opToken, r.sysKey, r.sysKey, r.sysToken, r.accKey, r.accountToken()))
+		s := fips(t, seat, "on",
+			fmt.Sprintf("operator: %q\nsystem_account: %s\nauthorization { timeout: 60 }\nresolver: MEMORY\nresolver_preload { %s: %q, %s: %q }",
+				r.opToken, r.sysKey, r.sysKey, r.sysToken, r.accKey, r.accountToken()))
 		s.Addr = s.Await(`Listening for client connections on (\S+:\d+)$`)[1]
-		return fmt.Sprintln("service", outcome(s, serviceUser), "client", outcome(s, user), s.Await(`(auth callout not available for account .*)$`)[1])
+		return fmt.Sprintln("service", outcome(s, serviceUser), "client", outcome(s, user),
+			s.Await(`(auth callout not available for account .*)$`)[1])
 	})
 }

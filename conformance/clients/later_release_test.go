@@ -19,7 +19,8 @@ import (
 
 func startWithStreams(t *testing.T, seat harness.Seat) (*harness.Server, *nats.Conn) {
 	t.Helper()
-	s := harness.Start(t, seat, "-c", harness.File(t, "server", fmt.Sprintf("jetstream { store_dir: %q }\nfeature_flags { js_ack_fc_v2: false }", t.TempDir())))
+	s := harness.Start(t, seat, "-c",
+		harness.File(t, "server", fmt.Sprintf("jetstream { store_dir: %q }\nfeature_flags { js_ack_fc_v2: false }", t.TempDir())))
 	return s, connect(t, s)
 }
 
@@ -27,9 +28,11 @@ func startWithStreams(t *testing.T, seat harness.Seat) (*harness.Server, *nats.C
 func TestRequestsOfLaterRelease(t *testing.T) {
 	t.Parallel()
 	consumer := func(stream, name, config string) [2]string {
-		return [2]string{"CONSUMER.CREATE." + stream + "." + name, fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":%q,%s}}`, stream, name, config)}
+		return [2]string{"CONSUMER.CREATE." + stream + "." + name,
+			fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":%q,%s}}`, stream, name, config)}
 	}
-	const explicit, flow, created = `"ack_policy":"explicit"`, `"ack_policy":"flow_control","deliver_subject":"d","idle_heartbeat":`, `"created"`
+	const explicit, flow, created = `"ack_policy":"explicit"`,
+		`"ack_policy":"flow_control","deliver_subject":"d","idle_heartbeat":`, `"created"`
 	const outside = "heartbeat needs to be between 1s and 1m0s"
 	pedantic := consumer("S", "P", `"flow_control":true,"max_ack_pending":5,`+flow+"2000000000")
 	pedantic[1] = `{"pedantic":true,` + pedantic[1][1:]
@@ -68,7 +71,8 @@ func TestFeatureFlagsFollowReload(t *testing.T) {
 	t.Parallel()
 	s, nc := startWithStreams(t, harness.Peregrine)
 	expectAnswer(t, nc, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`, `"created"`)
-	expectAnswer(t, nc, "$JS.API.CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"}}`, `"created"`)
+	expectAnswer(t, nc, "$JS.API.CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"}}`,
+		`"created"`)
 	var acks []string
 	fetch := func(tokens int) {
 		t.Helper()
@@ -142,7 +146,8 @@ func resigned(t *testing.T, token string, signer nkeys.KeyPair, algorithm string
 		t.Fatal(err)
 	}
 	part := base64.RawURLEncoding.EncodeToString
-	head, body := part([]byte(`{"typ":"JWT","alg":"`+algorithm+`"}`))+".", part([]byte(strings.NewReplacer(replace...).Replace(string(claims))))
+	head, body := part([]byte(`{"typ":"JWT","alg":"`+algorithm+`"}`))+".",
+		part([]byte(strings.NewReplacer(replace...).Replace(string(claims))))
 	signed := head + body
 	if algorithm == jwt.AlgorithmNkeyOld {
 		signed = body
@@ -159,7 +164,8 @@ func TestAccountClaimsOfLaterRelease(t *testing.T) {
 	r := newRealm(t)
 	old, strict, moved := r.tenant(nil), r.tenant(nil), r.tenant(nil)
 	config := "resolver: MEMORY\n" + r.preload(map[string]string{
-		old.key:    resigned(t, old.token(), r.op, jwt.AlgorithmNkeyOld, `"type":"account","version":2`, `"exports":[]`, `"nats":`, `"type":"account","nats":`),
+		old.key: resigned(t, old.token(), r.op, jwt.AlgorithmNkeyOld, `"type":"account","version":2`, `"exports":[]`, `"nats":`,
+			`"type":"account","nats":`),
 		strict.key: resigned(t, strict.token(), r.op, jwt.AlgorithmNkey, `"nats":{`, `"nats":{"strict_signing_key_usage":true,`),
 	})
 	s := r.start(t, harness.Peregrine, config+"allowed_algorithms: ed25519")

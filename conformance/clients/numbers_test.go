@@ -10,7 +10,8 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// A request for a connection by its number finds it only if all other conditions hold, too. Users find connections of their own account alone.
+// A request for a connection by its number finds it only if all other conditions hold, too. Users find connections of their own account
+// alone.
 func TestConnectionByNumber(t *testing.T) {
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
 		_, sys, app, other, a := systemServer(t, seat)
@@ -37,7 +38,8 @@ func TestConnectionByNumber(t *testing.T) {
 			}
 			a.note(who, subject, conditions, fmt.Sprint(answer.Data))
 		}
-		for _, conditions := range []string{"", `,"acc":"APP"`, `,"acc":"OTHER"`, `,"auth":true,"user":"app"`, `,"auth":true,"user":"other"`, `,"mqtt_client":"x"`} {
+		for _, conditions := range []string{"", `,"acc":"APP"`, `,"acc":"OTHER"`, `,"auth":true,"user":"app"`, `,"auth":true,"user":"other"`,
+			`,"mqtt_client":"x"`} {
 			ask("sys", sys, "$SYS.REQ.SERVER.PING.CONNZ", conditions, number(app))
 		}
 		ask("its account", app, "$SYS.REQ.ACCOUNT.PING.CONNZ", "", number(app))

@@ -182,7 +182,8 @@ func TestDeletedAccountStaysDeleted(t *testing.T) {
 func TestTombstones(t *testing.T) {
 	t.Parallel()
 	r := newRealm(t)
-	earlier, later, reissued, forged, unlisted, deleted := r.tenant(nil), r.tenant(nil), r.tenant(nil), r.tenant(nil), r.tenant(nil), r.tenant(nil)
+	earlier, later, reissued, forged, unlisted, deleted := r.tenant(nil), r.tenant(nil), r.tenant(nil), r.tenant(nil), r.tenant(nil),
+		r.tenant(nil)
 	dir := t.TempDir()
 	rewrite(t, filepath.Join(dir, earlier.key+".jwt.deleted"), earlier.issued(5))       // from an earlier release
 	rewrite(t, filepath.Join(dir, later.key+".jwt.deleted"), r.deletion(10, later.key)) // from nats-server 2.15.4
@@ -190,7 +191,8 @@ func TestTombstones(t *testing.T) {
 		rewrite(t, filepath.Join(dir, a.key+".jwt"), a.issued(0))
 	}
 	rewrite(t, filepath.Join(dir, reissued.key+".jwt"), reissued.issued(20))
-	s := r.start(t, harness.Peregrine, fmt.Sprintf("resolver { type: full, dir: %q, allow_delete: true, interval: 100ms, timeout: 50ms }\n%s", dir, r.preload(nil)))
+	s := r.start(t, harness.Peregrine, fmt.Sprintf("resolver { type: full, dir: %q, allow_delete: true, interval: 100ms, timeout: 50ms }\n%s",
+		dir, r.preload(nil)))
 	sys := connect(t, s, r.user(r.sys, nil))
 	expectAnswer(t, sys, updateSubject, earlier.issued(5), wasDeleted)
 	expectAnswer(t, sys, updateSubject, later.issued(10), wasDeleted)
@@ -210,7 +212,8 @@ func TestTombstones(t *testing.T) {
 		expectAdmitted(t, s, a.user(nil), want)
 	}
 	got := packed(t, sys)
-	if strings.Count(got, "-") != 2 || !strings.Contains(got, fmt.Sprintf("-%s:%d", deleted.key, len(request))) || !strings.Contains(got, "-"+later.key) {
+	if strings.Count(got, "-") != 2 || !strings.Contains(got, fmt.Sprintf("-%s:%d", deleted.key, len(request))) ||
+		!strings.Contains(got, "-"+later.key) {
 		t.Errorf("the server sends %s", got)
 	}
 }

@@ -26,7 +26,8 @@ func TestSubscriptionWiderThanAllowed(t *testing.T) {
 	var clients []*nats.Conn
 	for way, url := range map[string]string{"tcp": s.URL(), "web": web} {
 		for _, user := range []string{"narrow", "holed", "later"} {
-			nc, err := nats.Connect(url, nats.UserInfo(user, "x"), nats.Timeout(harness.Patience), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+			nc, err := nats.Connect(url, nats.UserInfo(user, "x"), nats.Timeout(harness.Patience),
+				nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -189,7 +189,8 @@ system_account: SYS
 				if err := json.Unmarshal(m.Data, &e); err != nil {
 					t.Fatal(err)
 				}
-				fmt.Fprintln(&out, e.Status, e.Requestor["acc"], e.Responder["acc"], e.Responder["name"], e.Responder["server"], e.Total > 0 && e.Total >= e.Service)
+				fmt.Fprintln(&out, e.Status, e.Requestor["acc"], e.Responder["acc"], e.Responder["name"], e.Responder["server"],
+					e.Total > 0 && e.Total >= e.Service)
 			}
 			if m, err := results.NextMsg(harness.Quiet); err == nil {
 				t.Errorf("one more result: %s", m.Data)

@@ -13,8 +13,8 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// A server may keep the addresses for clients to itself. Then clients at the port for routes find no way, and those of other servers do not hear of
-// it. A reload changes this.
+// A server may keep the addresses for clients to itself. Then clients at the port for routes find no way, and those of other servers do not
+// hear of it. A reload changes this.
 func TestNoAdvertise(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {

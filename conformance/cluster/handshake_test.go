@@ -50,7 +50,8 @@ func TestFirstLines(t *testing.T) {
 		}
 		p = harness.NewPeer(t, c)
 		line := p.Next()
-		fmt.Fprintln(&out, "accepts:", shape(t, line), strings.Contains(line, fmt.Sprintf(`"port":%s`, n.route[strings.LastIndexByte(n.route, ':')+1:])))
+		fmt.Fprintln(&out, "accepts:", shape(t, line),
+			strings.Contains(line, fmt.Sprintf(`"port":%s`, n.route[strings.LastIndexByte(n.route, ':')+1:])))
 		fmt.Fprintln(&out, "then:", p.Next(), harness.Page(t, n.Server, "/routez")["num_routes"])
 		return out.String()
 	})

@@ -20,7 +20,8 @@ import (
 // The handshakes of all modes of compression end as those of two reference servers do.
 func TestCompression(t *testing.T) {
 	t.Parallel()
-	for _, modes := range [][2]string{{"off", "s2_fast"}, {"accept", "accept"}, {"accept", "s2_auto"}, {"s2_better", "accept"}, {"s2_auto", "s2_best"}} {
+	for _, modes := range [][2]string{{"off", "s2_fast"}, {"accept", "accept"}, {"accept", "s2_auto"}, {"s2_better", "accept"},
+		{"s2_auto", "s2_best"}} {
 		near, far := modes[0], modes[1]
 		t.Run(near+"-"+far, func(t *testing.T) {
 			t.Parallel()
@@ -38,7 +39,8 @@ func TestCompression(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				if got := harness.Take(t, sub); len(got) != 2 || !strings.Contains(got[1], fmt.Sprintf("%d bytes, %x", len(text), crc32.ChecksumIEEE([]byte(text)))) {
+				if got := harness.Take(t, sub); len(got) != 2 ||
+					!strings.Contains(got[1], fmt.Sprintf("%d bytes, %x", len(text), crc32.ChecksumIEEE([]byte(text)))) {
 					t.Errorf("%v: %v", seats, got)
 				}
 				got := fmt.Sprint(modesOf(t, a, near), modesOf(t, b, far))
@@ -182,7 +184,8 @@ func TestHostilePeers(t *testing.T) {
 	n := start(t, harness.Peregrine, "a", settings{})
 	const connect1 = `CONNECT {"name":"NX","cluster":"town"}` + "\r\n"
 	const info = `INFO {"server_id":"NX","server_name":"x","cluster":"town","port":1}` + "\r\n"
-	valid := connect1 + info + "RS+ $G foo.*\r\nRS+ $G foo q 2\r\nRMSG $G foo r 2\r\nhi\r\nHMSG $G foo | q 12 14\r\nNATS/1.0\r\n\r\nhi\r\nRS- $G foo q\r\nPING\r\n"
+	valid := connect1 + info +
+		"RS+ $G foo.*\r\nRS+ $G foo q 2\r\nRMSG $G foo r 2\r\nhi\r\nHMSG $G foo | q 12 14\r\nNATS/1.0\r\n\r\nhi\r\nRS- $G foo q\r\nPING\r\n"
 	send := func(text string) {
 		c, err := net.DialTimeout("tcp", n.route, harness.Patience)
 		if err != nil {
@@ -196,9 +199,11 @@ func TestHostilePeers(t *testing.T) {
 	}
 	for _, text := range []string{
 		info, "RS+ $G foo\r\n", "RMSG $G foo 0\r\n\r\n", "GET / HTTP/1.1\r\n\r\n", strings.Repeat("a", 100_000), `CONNECT {"lang":"go"}` + "\r\n",
-		`CONNECT {"gateway":"x"}` + "\r\n", "CONNECT {\r\n", connect1 + "INFO {\r\n", connect1 + info + "RMSG $G foo 999999999\r\nabc", connect1 + info + "HMSG $G foo 9 5\r\n",
+		`CONNECT {"gateway":"x"}` + "\r\n", "CONNECT {\r\n", connect1 + "INFO {\r\n", connect1 + info + "RMSG $G foo 999999999\r\nabc",
+		connect1 + info + "HMSG $G foo 9 5\r\n",
 		connect1 + info + "RS+ $G " + strings.Repeat("a.", 40_000) + "a\r\n", connect1 + info + "RMSG nobody foo 2\r\nhi\r\nRS+ nobody foo\r\n",
-		connect1 + strings.Replace(info, "NX", "", 1), connect1 + strings.Replace(info, `"port"`, `"route_pool_idx":99,"route_pool_size":3,"port"`, 1),
+		connect1 + strings.Replace(info, "NX", "", 1),
+		connect1 + strings.Replace(info, `"port"`, `"route_pool_idx":99,"route_pool_size":3,"port"`, 1),
 	} {
 		send(text)
 	}
@@ -221,7 +226,8 @@ func TestPeerStopsReading(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := c.Write([]byte(`CONNECT {"name":"NX","cluster":"town"}` + "\r\n" + `INFO {"server_id":"NX","server_name":"x","cluster":"town","port":1}` + "\r\nRS+ $G flood\r\n")); err != nil {
+	if _, err := c.Write([]byte(`CONNECT {"name":"NX","cluster":"town"}` + "\r\n" +
+		`INFO {"server_id":"NX","server_name":"x","cluster":"town","port":1}` + "\r\nRS+ $G flood\r\n")); err != nil {
 		t.Fatal(err)
 	}
 	nc := connect(t, n)

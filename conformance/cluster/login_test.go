@@ -65,19 +65,20 @@ func TestRoutePassword(t *testing.T) {
 // Permissions of a route select the interest that crosses it.
 func TestRoutePermissions(t *testing.T) {
 	t.Parallel()
-	compare(t, settings{cluster: `permissions { import: { deny: "in.>" }, export: { deny: "out.>" } }`}, func(t *testing.T, a, b *node) string {
-		x, y := connect(t, a), connect(t, b)
-		for _, subject := range []string{"in.a", "out.a", "free.a"} {
-			if _, err := y.Subscribe(subject, func(m *nats.Msg) { _ = m.Respond(nil) }); err != nil {
-				t.Fatal(err)
+	compare(t, settings{cluster: `permissions { import: { deny: "in.>" }, export: { deny: "out.>" } }`},
+		func(t *testing.T, a, b *node) string {
+			x, y := connect(t, a), connect(t, b)
+			for _, subject := range []string{"in.a", "out.a", "free.a"} {
+				if _, err := y.Subscribe(subject, func(m *nats.Msg) { _ = m.Respond(nil) }); err != nil {
+					t.Fatal(err)
+				}
 			}
-		}
-		harness.Heard(t, x, y)
-		var out strings.Builder
-		for _, subject := range []string{"in.a", "out.a", "free.a"} {
-			_, err := x.Request(subject, nil, harness.Patience)
-			fmt.Fprintln(&out, subject, err)
-		}
-		return out.String()
-	})
+			harness.Heard(t, x, y)
+			var out strings.Builder
+			for _, subject := range []string{"in.a", "out.a", "free.a"} {
+				_, err := x.Request(subject, nil, harness.Patience)
+				fmt.Fprintln(&out, subject, err)
+			}
+			return out.String()
+		})
 }

@@ -119,7 +119,8 @@ func TestOneRouteBreaks(t *testing.T) {
 			}
 			harness.Poll(t, "all routes are there", func() bool { return len(routesOf(t, a)) == 4 && len(routesOf(t, b)) == 4 })
 			for _, r := range routesOf(t, b) {
-				if r["did_solicit"] != true || r["is_configured"] != true || r["last_activity"] == nil || strings.HasPrefix(r["last_activity"].(string), "0001") {
+				if r["did_solicit"] != true || r["is_configured"] != true || r["last_activity"] == nil ||
+					strings.HasPrefix(r["last_activity"].(string), "0001") {
 					t.Errorf("the server that dials shows %v", r)
 				}
 			}

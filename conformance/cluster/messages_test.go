@@ -19,17 +19,20 @@ func TestMessages(t *testing.T) {
 			near, far := connect(t, way[0]), connect(t, way[1])
 			var subs []*nats.Subscription
 			// The groups have other names for the way back: the members of the first ones may not have left yet.
-			for _, s := range [][2]string{{"s.*", ""}, {"s.one", ""}, {"s.>", fmt.Sprint("q", i)}, {"s.>", fmt.Sprint("r", i)}, {">", ""}, {"*.>", ""}} {
+			for _, s := range [][2]string{{"s.*", ""}, {"s.one", ""}, {"s.>", fmt.Sprint("q", i)}, {"s.>", fmt.Sprint("r", i)}, {">", ""},
+				{"*.>", ""}} {
 				subs = append(subs, harness.Subscribe(t, far, s[0], s[1]))
 			}
 			harness.Heard(t, near, far)
 			messages := []*nats.Msg{
 				{Subject: "s.one", Data: []byte("plain")}, {Subject: "s.one", Reply: "back", Data: []byte("reply")}, {Subject: "s.one"},
-				{Subject: "s.two", Header: nats.Header{"K": {"v", "w"}}, Data: []byte("header")}, {Subject: "s.two", Reply: "back", Header: nats.Header{"K": {"v"}}},
+				{Subject: "s.two", Header: nats.Header{"K": {"v", "w"}}, Data: []byte("header")},
+				{Subject: "s.two", Reply: "back", Header: nats.Header{"K": {"v"}}},
 				{Subject: "s.one", Data: []byte(strings.Repeat("as large as it may be, ", 1<<20/23+1)[:1<<20])},
 			}
 			for i := range 200 {
-				messages = append(messages, &nats.Msg{Subject: "s.one", Data: fmt.Append(nil, i)}, &nats.Msg{Subject: "s.three", Data: fmt.Append(nil, i)})
+				messages = append(messages, &nats.Msg{Subject: "s.one", Data: fmt.Append(nil, i)},
+					&nats.Msg{Subject: "s.three", Data: fmt.Append(nil, i)})
 			}
 			for _, m := range append(messages, &nats.Msg{Subject: "s.one", Data: []byte("end")}) {
 				if err := near.PublishMsg(m); err != nil {

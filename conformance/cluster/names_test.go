@@ -50,7 +50,8 @@ func TestNames(t *testing.T) {
 			same.Stop()
 
 			run := func(seat harness.Seat, name, cluster string, to *node) *node {
-				text := fmt.Sprintf("server_name: %s\nhttp: \"127.0.0.1:-1\"\ncluster { %s\n listen: \"127.0.0.1:-1\"\n routes: [\"nats://%s\"] }", name, cluster, to.route)
+				text := fmt.Sprintf("server_name: %s\nhttp: \"127.0.0.1:-1\"\ncluster { %s\n listen: \"127.0.0.1:-1\"\n routes: [\"nats://%s\"] }",
+					name, cluster, to.route)
 				n := &node{Server: harness.Start(t, seat, "-c", harness.File(t, name, text))}
 				n.route = n.Await(`Listening for route connections on (\S+)$`)[1]
 				return n
@@ -84,7 +85,8 @@ func TestRouteToItself(t *testing.T) {
 			t.Fatal(err)
 		}
 		other := start(t, seat, "b", settings{cluster: "authorization { user: u, password: hidden }"}, &node{route: "u:hidden@" + n.route})
-		reload(t, n.Server, "routes: []", fmt.Sprintf("routes: [\"nats://u:hidden@localhost:%s\", \"nats://u:hidden@%s\", \"nats://u:hidden@%s\"]", port, n.route, other.route))
+		reload(t, n.Server, "routes: []",
+			fmt.Sprintf("routes: [\"nats://u:hidden@localhost:%s\", \"nats://u:hidden@%s\", \"nats://u:hidden@%s\"]", port, n.route, other.route))
 		harness.Heard(t, connect(t, n), connect(t, other))
 		harness.Poll(t, "one other server", func() bool { return harness.Page(t, n.Server, "/varz")["remotes"] == 1.0 })
 		for _, line := range n.Log.Lines() {
@@ -101,7 +103,8 @@ func TestRoutePortTaken(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		n := start(t, harness.Peregrine, "a", settings{})
-		second := harness.Launch(t, seat, "-a", "127.0.0.1", "-p", "-1", "-c", harness.File(t, "b", fmt.Sprintf("cluster { name: town, listen: %q }", n.route)))
+		second := harness.Launch(t, seat, "-a", "127.0.0.1", "-p", "-1", "-c",
+			harness.File(t, "b", fmt.Sprintf("cluster { name: town, listen: %q }", n.route)))
 		second.Await(`Error listening on router port: \d+ - listen tcp 127.0.0.1:\d+: bind: address already in use`)
 		if code := second.Exit(); code != 1 {
 			t.Errorf("exit code %d", code)

@@ -57,7 +57,8 @@ func (h *house) account(name string) (public, token string, login nats.Option) {
 func TestOperators(t *testing.T) {
 	t.Parallel()
 	h := newHouse(t)
-	top := fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver { type: full, dir: \"STORE\", interval: \"1s\" }\nresolver_preload { %[2]s: %s }\n",
+	top := fmt.Sprintf(
+		"operator: %s\nsystem_account: %s\nresolver { type: full, dir: \"STORE\", interval: \"1s\" }\nresolver_preload { %[2]s: %s }\n",
 		h.operator, h.system, h.sysToken)
 	compare(t, settings{top: top}, func(t *testing.T, a, b *node) string {
 		name, token, login := h.account("late")

@@ -24,7 +24,9 @@ func names(v any) (all []string) {
 // What the pages of both servers, and the system account, tell about routes.
 func TestPages(t *testing.T) {
 	t.Parallel()
-	s := settings{top: accounts, cluster: "ping_interval: \"200ms\", ping_max: 1000\n  authorization { user: u, password: hidden }\n  permissions { import: { deny: \"no.>\" } }"}
+	s := settings{top: accounts,
+		cluster: "ping_interval: \"200ms\", ping_max: 1000\n  authorization { user: u, password: hidden }\n" +
+			"  permissions { import: { deny: \"no.>\" } }"}
 	harness.ComparePairs(t, func(t *testing.T, seats [2]harness.Seat) string {
 		a := start(t, seats[0], "a", s)
 		b := start(t, seats[1], "b", s, &node{route: "u:hidden@" + a.route})

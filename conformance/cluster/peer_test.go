@@ -13,12 +13,14 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// Permissions of routes may name only one direction, and allow or deny. Each has its effect on what the other server is told, and on what it is sent.
+// Permissions of routes may name only one direction, and allow or deny. Each has its effect on what the other server is told, and on what
+// it is sent.
 func TestKindsOfPermissions(t *testing.T) {
 	t.Parallel()
 	for name, rule := range map[string]string{
-		"import": `import: ["a.>", "mark1", "mark2"]`, "export": `export: ["a.>"]`, "deny import": `import: { deny: "a.>" }`, "allow export": `export: { allow: "a.>" }`,
-		"both": `import: { allow: [">"], deny: ["a.b"] }, export: { allow: ["a.>"], deny: ["a.b"] }`,
+		"import": `import: ["a.>", "mark1", "mark2"]`, "export": `export: ["a.>"]`, "deny import": `import: { deny: "a.>" }`,
+		"allow export": `export: { allow: "a.>" }`,
+		"both":         `import: { allow: [">"], deny: ["a.b"] }, export: { allow: ["a.>"], deny: ["a.b"] }`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -46,8 +48,8 @@ func TestKindsOfPermissions(t *testing.T) {
 	}
 }
 
-// What a server of another make may do: write verbs in small letters, put blanks and unknown fields into its lines, and talk about other clusters to
-// a server that has no links to any, or about unknown accounts.
+// What a server of another make may do: write verbs in small letters, put blanks and unknown fields into its lines, and talk about other
+// clusters to a server that has no links to any, or about unknown accounts.
 func TestTolerance(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
@@ -106,7 +108,8 @@ func TestSharedImport(t *testing.T) {
 // The first server decides whether a message is traced. The others trace the same ones.
 func TestSampledTraces(t *testing.T) {
 	t.Parallel()
-	const top = "accounts { A { users: [{user: a, password: x}], msg_trace: {dest: traces, sampling: 50} }, SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS"
+	const top = "accounts { A { users: [{user: a, password: x}], msg_trace: {dest: traces, sampling: 50} }, SYS { users: [{user: " +
+		"sys, password: x}] } }\nsystem_account: SYS"
 	for _, seats := range pairs {
 		t.Run(seats[0].String()+"-"+seats[1].String(), func(t *testing.T) {
 			t.Parallel()
@@ -120,7 +123,8 @@ func TestSampledTraces(t *testing.T) {
 			harness.Heard(t, y, x)
 			const n = 200
 			for range n {
-				if err := x.PublishMsg(&nats.Msg{Subject: "s", Header: nats.Header{"traceparent": {"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"}}}); err != nil {
+				if err := x.PublishMsg(&nats.Msg{Subject: "s",
+					Header: nats.Header{"traceparent": {"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"}}}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -146,7 +150,8 @@ func TestSampledTraces(t *testing.T) {
 	}
 }
 
-// A client that does not read is disconnected. The record of its connection has the reason and its subscriptions, and no server remembers its interest.
+// A client that does not read is disconnected. The record of its connection has the reason and its subscriptions, and no server remembers
+// its interest.
 func TestSlowClient(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {
@@ -203,10 +208,12 @@ func TestTools(t *testing.T) {
 		connect(t, b, as("imp"), nats.Name("guest"))
 		var out strings.Builder
 		for _, args := range [][]string{
-			{"server", "list", "2"}, {"server", "ping", "2"}, {"server", "report", "connections", "--account", "IMP"}, {"server", "report", "routes"}, {"server", "report", "accounts"}, {"server", "request", "variables", "2"},
+			{"server", "list", "2"}, {"server", "ping", "2"}, {"server", "report", "connections", "--account", "IMP"},
+			{"server", "report", "routes"}, {"server", "report", "accounts"}, {"server", "request", "variables", "2"},
 		} {
 			text := harness.Nats(t, a.Server, append([]string{"--user", "sys", "--password", "x"}, args...)...)
-			fmt.Fprintln(&out, args, strings.Contains(text, "town") || strings.Contains(text, "IMP"), strings.Contains(text, "guest"), strings.Contains(text, "rror"))
+			fmt.Fprintln(&out, args, strings.Contains(text, "town") || strings.Contains(text, "IMP"), strings.Contains(text, "guest"),
+				strings.Contains(text, "rror"))
 		}
 		return out.String()
 	})
@@ -288,7 +295,8 @@ func TestOldServersAndTraces(t *testing.T) {
 		v.told(nc)
 		var out strings.Builder
 		for _, only := range []string{"false", "true"} {
-			if err := nc.PublishMsg(&nats.Msg{Subject: "s", Header: nats.Header{"Nats-Trace-Dest": {"traces"}, "Nats-Trace-Only": {only}}}); err != nil {
+			if err := nc.PublishMsg(&nats.Msg{Subject: "s",
+				Header: nats.Header{"Nats-Trace-Dest": {"traces"}, "Nats-Trace-Only": {only}}}); err != nil {
 				t.Fatal(err)
 			}
 			m, err := traces.NextMsg(harness.Patience)

@@ -16,7 +16,8 @@ import (
 func TestReloads(t *testing.T) {
 	t.Parallel()
 	const top = "accounts { A { users: [{user: exp, password: x}] } }"
-	s := settings{cluster: "authorization { user: u, password: old }\n  compression: off\n  permissions { export: { deny: \"no.>\" } }", top: top}
+	s := settings{cluster: "authorization { user: u, password: old }\n  compression: off\n  permissions { export: { deny: \"no.>\" } }",
+		top: top}
 	compare(t, s, func(t *testing.T, a, b *node) string {
 		// compare has given no password, so both servers are apart.
 		b.Await(`Authorization Violation`)

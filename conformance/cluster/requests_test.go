@@ -130,7 +130,8 @@ accounts {
 	compare(t, settings{top: top}, func(t *testing.T, a, b *node) string {
 		var out strings.Builder
 		for _, way := range [][2]*node{{a, b}, {b, a}} {
-			asker, service, curious := connect(t, way[0], as("b"), nats.UseOldRequestStyle()), connect(t, way[1], as("a")), connect(t, way[1], as("b"))
+			asker, service, curious := connect(t, way[0], as("b"), nats.UseOldRequestStyle()), connect(t, way[1], as("a")),
+				connect(t, way[1], as("b"))
 			plain, group := harness.Subscribe(t, service, "a.ask", ""), harness.Subscribe(t, service, "a.*", "q")
 			seen := harness.Subscribe(t, curious, "from.a.ask", "")
 			harness.Heard(t, connect(t, way[0], as("a")), service)

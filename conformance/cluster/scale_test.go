@@ -104,7 +104,9 @@ func TestCompressionFollowsDelay(t *testing.T) {
 	for _, seats := range pairs[1:] {
 		t.Run(fmt.Sprint(seats), func(t *testing.T) {
 			t.Parallel()
-			s := settings{cluster: "ping_interval: \"1s\", ping_max: 100\n  compression { mode: s2_auto, rtt_thresholds: [\"100ms\", \"200ms\", \"300ms\"] }"}
+			s := settings{
+				cluster: "ping_interval: \"1s\", ping_max: 100\n  compression { mode: s2_auto, rtt_thresholds: [\"100ms\", \"200ms\", \"300ms\"] }",
+			}
 			a := start(t, seats[0], "a", s)
 			wire := harness.NewWire(t, a.route, false)
 			b := start(t, seats[1], "b", s, &node{route: wire.Addr})

@@ -14,7 +14,8 @@ func TestStrangersGetNoMemory(t *testing.T) {
 	t.Parallel()
 	const login = "authorization { user: u, password: p, timeout: 3600 }"
 	n := start(t, harness.Peregrine, "a", settings{cluster: login, top: fmt.Sprintf(
-		"write_deadline: \"1h\"\ngateway { name: town, listen: \"127.0.0.1:-1\", %s }\nleafnodes { listen: \"127.0.0.1:-1\", %[1]s }\naccounts { SYS {} }\nsystem_account: SYS", login)})
+		"write_deadline: \"1h\"\ngateway { name: town, listen: \"127.0.0.1:-1\", %s }\nleafnodes { listen: \"127.0.0.1:-1\", %[1]s }\n"+
+			"accounts { SYS {} }\nsystem_account: SYS", login)})
 	for address, line := range map[string]string{
 		n.route: "RMSG $G big",
 		n.Await(`Listening for gateways connections on (\S+)$`)[1]: "RMSG $G big",
@@ -40,7 +41,8 @@ func TestStrangersGetNoMemory(t *testing.T) {
 // The name of a leaf node's cluster becomes a part of lines for other servers.
 func TestClusterNamesOfLeafNodes(t *testing.T) {
 	t.Parallel()
-	n := start(t, harness.Peregrine, "a", settings{top: `leafnodes { listen: "127.0.0.1:-1", compression: off, authorization { timeout: 60 } }`})
+	n := start(t, harness.Peregrine, "a",
+		settings{top: `leafnodes { listen: "127.0.0.1:-1", compression: off, authorization { timeout: 60 } }`})
 	port := n.Await(`Listening for leafnode connections on (\S+)$`)[1]
 	v := visit(t, n, "NX", `,"lnoc":true`)
 	long := strings.Repeat("c", 20_000)

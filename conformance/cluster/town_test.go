@@ -29,7 +29,8 @@ func start(t *testing.T, seat harness.Seat, name string, s settings, others ...*
 	for _, o := range others {
 		urls = append(urls, fmt.Sprintf("%q", "nats://"+o.route))
 	}
-	text := fmt.Sprintf("server_name: %s\nhttp: \"127.0.0.1:-1\"\ncluster {\n  name: town\n  listen: \"127.0.0.1:-1\"\n  routes: [%s]\n  %s\n}\n%s\n",
+	text := fmt.Sprintf(
+		"server_name: %s\nhttp: \"127.0.0.1:-1\"\ncluster {\n  name: town\n  listen: \"127.0.0.1:-1\"\n  routes: [%s]\n  %s\n}\n%s\n",
 		name, strings.Join(urls, ", "), s.cluster, s.top)
 	n := &node{Server: harness.Start(t, seat, "-c", harness.File(t, name, text))}
 	n.route = n.Await(`Listening for route connections on (\S+)$`)[1]

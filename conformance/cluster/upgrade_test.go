@@ -16,8 +16,9 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// Three nats-servers become three Peregrines, one by one, with the commands in docs/migrating.md: each keeps its file and its ports. The files are those
-// in packaging/, and a leaf node of the cluster works on meanwhile. No request fails, except those that are under way while their connection closes.
+// Three nats-servers become three Peregrines, one by one, with the commands in docs/migrating.md: each keeps its file and its ports. The
+// files are those in packaging/, and a leaf node of the cluster works on meanwhile. No request fails, except those that are under way while
+// their connection closes.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	example := func(name string) string {
@@ -48,7 +49,8 @@ func TestUpgrade(t *testing.T) {
 	for _, name := range []string{"a", "b", "c"} {
 		text := replace(example("cluster.conf"), "$NAME", name, "port: 4222", listen, "127.0.0.1:8222", own+":-1", "port: 6222", listen)
 		text = list.ReplaceAllString(text, "routes: ["+strings.Join(routes, ", ")+"]")
-		text += "\nleafnodes { " + listen + ", authorization { user: shop, password: change-me } }\nlame_duck_grace_period: 1s\nlame_duck_duration: 30s\n"
+		text += "\nleafnodes { " + listen +
+			", authorization { user: shop, password: change-me } }\nlame_duck_grace_period: 1s\nlame_duck_duration: 30s\n"
 		m := &member{pid: filepath.Join(t.TempDir(), "nats.pid")}
 		m.Server = harness.Launch(t, harness.Reference, "-P", m.pid, "-c", harness.File(t, name, text))
 		m.Await(`Server is ready$`)
@@ -65,7 +67,8 @@ func TestUpgrade(t *testing.T) {
 	leafs := regexp.MustCompile(`(?s)urls: \[.*?\]`)
 	hub := members[0].Await(`Listening for leafnode connections on (\S+)$`)[1]
 	shop := harness.Start(t, harness.Peregrine, "-c", harness.File(t, "shop", replace(
-		leafs.ReplaceAllString(example("leafnode.conf"), fmt.Sprintf("urls: [%q]", "nats://shop:change-me@"+hub)), "port: 4222", `listen: "127.0.0.1:-1"`, "/var/lib/peregrine", t.TempDir())))
+		leafs.ReplaceAllString(example("leafnode.conf"), fmt.Sprintf("urls: [%q]", "nats://shop:change-me@"+hub)), "port: 4222",
+		`listen: "127.0.0.1:-1"`, "/var/lib/peregrine", t.TempDir())))
 
 	options := []nats.Option{nats.MaxReconnects(-1), nats.ReconnectWait(10 * time.Millisecond), nats.ReconnectJitter(0, 0)}
 	responder, asker := connect(t, &node{Server: members[0].Server}, options...), connect(t, &node{Server: members[1].Server}, options...)

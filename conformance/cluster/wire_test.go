@@ -39,7 +39,8 @@ func visit(t *testing.T, n *node, id, more string) *visitor {
 	v := &visitor{Peer: harness.NewPeer(t, c), t: t, last: map[string]string{}}
 	v.first = v.Next()
 	v.Send("CONNECT {\"name\":%q,\"cluster\":\"town\",\"headers\":true}\r\n", id)
-	v.Send("INFO {\"server_id\":%q,\"server_name\":%[1]q,\"cluster\":\"town\",\"port\":%d,\"proto\":1,\"headers\":true%s}\r\nPING\r\n", id, ln.Addr().(*net.TCPAddr).Port, more)
+	v.Send("INFO {\"server_id\":%q,\"server_name\":%[1]q,\"cluster\":\"town\",\"port\":%d,\"proto\":1,\"headers\":true%s}\r\nPING\r\n",
+		id, ln.Addr().(*net.TCPAddr).Port, more)
 	for line := ""; line != "PONG"; { // the server has accepted the route
 		line = v.Next()
 		v.early = append(v.early, line)
@@ -200,10 +201,12 @@ func TestInterestLines(t *testing.T) {
 	})
 }
 
-// A server that joins is told all interest, whatever the limit for the output of clients is. When it leaves, only its own interest is forgotten.
+// A server that joins is told all interest, whatever the limit for the output of clients is. When it leaves, only its own interest is
+// forgotten.
 func TestInterestOfNewServers(t *testing.T) {
 	t.Parallel()
-	const top = "max_payload: 512\nmax_pending: 1024\naccounts { A { users: [{user: a, password: x}] }, B { users: [{user: b, password: x}] } }"
+	const top = "max_payload: 512\nmax_pending: 1024\naccounts { A { users: [{user: a, password: x}] }, B { users: [{user: b, " +
+		"password: x}] } }"
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
 		n := start(t, seat, "a", settings{top: top})
 		a, b := connect(t, n, as("a")), connect(t, n, as("b"))
@@ -320,7 +323,8 @@ func TestMessageLines(t *testing.T) {
 		v.heard()
 		old.heard()
 		for _, m := range []*nats.Msg{
-			{Subject: "m", Data: []byte("plain")}, {Subject: "m", Reply: "r", Data: []byte("reply")}, {Subject: "m", Header: nats.Header{"K": {"v"}}, Data: []byte("header")},
+			{Subject: "m", Data: []byte("plain")}, {Subject: "m", Reply: "r", Data: []byte("reply")},
+			{Subject: "m", Header: nats.Header{"K": {"v"}}, Data: []byte("header")},
 			{Subject: "m", Reply: "r", Header: nats.Header{"K": {"v"}}}, {Subject: "m.x"},
 		} {
 			if err := nc.PublishMsg(m); err != nil {

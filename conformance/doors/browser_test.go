@@ -64,7 +64,8 @@ func TestPageMissesAndRepeatsNothingWhileServersDie(t *testing.T) {
 	c := harness.StartCluster(t, harness.ClusterOptions{Size: 3, Config: fmt.Sprintf(`authorization { token: secret, timeout: 50 }
 		websocket { listen: "127.0.0.1:-1", no_tls: true, token_cookie: t }
 		peregrine { no_leader_balancing: true, http_api { listen: "127.0.0.1:-1", no_tls: true, allowed_origins: [%q] } }`, pages.URL)})
-	nc := must(nats.Connect(c.URL(c.All()...), nats.Token("secret"), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond), nats.Timeout(harness.Patience)))
+	nc := must(nats.Connect(c.URL(c.All()...), nats.Token("secret"), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond),
+		nats.Timeout(harness.Patience)))
 	t.Cleanup(nc.Close)
 	js, config := must(jetstream.New(nc)), streamS
 	config.Replicas = 3

@@ -22,7 +22,8 @@ func TestKeys(t *testing.T) {
 	same(t, "created", revision(s.want(204, "PUT"+key, "<b>", "If-None-Match: *")), `"1"1`)
 	s.want(412, "PUT"+key, "x", "If-None-Match: *")
 	r := s.want(200, "GET"+key, "")
-	same(t, "value", fmt.Sprint(r.body, revision(r), r.Header["Content-Type"], r.Header["X-Content-Type-Options"]), `<b>"1"1[application/octet-stream] [nosniff]`)
+	same(t, "value", fmt.Sprint(r.body, revision(r), r.Header["Content-Type"], r.Header["X-Content-Type-Options"]),
+		`<b>"1"1[application/octet-stream] [nosniff]`)
 	s.want(304, "GET"+key, "", `If-None-Match: "1"`)
 
 	s.want(204, "PUT"+key, "two", `If-Match: "1"`)
@@ -43,7 +44,8 @@ func TestKeys(t *testing.T) {
 	same(t, "without direct gets", s.want(200, "GET"+key, "").body, "again")
 	s.want(404, "GET /v1/kv/b/other", "")
 
-	for _, request := range []string{"GET /v1/kv/none/k", "PUT /v1/kv/none/k", "DELETE /v1/kv/none/k", "GET /v1/kvm/buckets/none/keys", "GET /v1/kvm/buckets/none/watch"} {
+	for _, request := range []string{"GET /v1/kv/none/k", "PUT /v1/kv/none/k", "DELETE /v1/kv/none/k", "GET /v1/kvm/buckets/none/keys",
+		"GET /v1/kvm/buckets/none/watch"} {
 		contains(t, s.want(404, request, "").body, "not found")
 	}
 }

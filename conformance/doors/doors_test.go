@@ -78,7 +78,8 @@ func natsDoor(address func(*site) string) door {
 			got := make(chan string, 100)
 			sub := must(nc.Subscribe(filter, func(m *nats.Msg) { got <- string(m.Data) }))
 			sub.SetClosedHandler(func(string) { close(got) })
-			if harness.Flush(s.t, nc); errors.Is(nc.LastError(), nats.ErrPermissionViolation) {
+			harness.Flush(s.t, nc)
+			if errors.Is(nc.LastError(), nats.ErrPermissionViolation) {
 				return nil, errDenied
 			}
 			return got, nil
@@ -122,7 +123,8 @@ func mqttSubscribe(s *site, l login, filter string) (<-chan string, error) {
 		return nil, err
 	}
 	done := c.Subscribe(topicOf(filter), 0, func(_ paho.Client, m paho.Message) { got <- string(m.Payload()) }).(*paho.SubscribeToken)
-	if done.Wait(); done.Error() != nil || done.Result()[topicOf(filter)] != 0 {
+	done.Wait()
+	if done.Error() != nil || done.Result()[topicOf(filter)] != 0 {
 		return nil, errDenied
 	}
 	return got, nil

@@ -38,7 +38,8 @@ func (p *provider) start(keys ...jose.JSONWebKey) {
 
 func (p *provider) token(client, audience string) login {
 	p.t.Helper()
-	response, err := http.PostForm("http://"+client+":secret@"+p.address+"/token", url.Values{"grant_type": {"client_credentials"}, "resource": {"urn:" + audience}})
+	response, err := http.PostForm("http://"+client+":secret@"+p.address+"/token",
+		url.Values{"grant_type": {"client_credentials"}, "resource": {"urn:" + audience}})
 	check(p.t, err)
 	defer response.Body.Close()
 	var v map[string]any
@@ -54,7 +55,8 @@ func TestProviderRotatesItsKeysAndStops(t *testing.T) {
 	t.Parallel()
 	p, one, two := newProvider(t), newRSA("one"), newRSA("two")
 	config := otherDoors + example(t, "provider.conf", "https://login.example.com", "http://"+p.address,
-		"OPS {}", "OPS { jetstream: true, users: [ { user: o, password: p } ] }", "SHOP {}", "SHOP { jetstream: true, users: [ { user: s, password: p } ] }")
+		"OPS {}", "OPS { jetstream: true, users: [ { user: o, password: p } ] }", "SHOP {}",
+		"SHOP { jetstream: true, users: [ { user: s, password: p } ] }")
 	p.start(one)
 	s := start(t, config)
 	alice, bob, stranger := p.token("alice", "nats"), p.token("bob", "nats"), p.token("alice", "other")

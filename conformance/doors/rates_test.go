@@ -131,7 +131,8 @@ func TestLinksHaveNoLimit(t *testing.T) {
 
 // leafOf starts a leaf node that logs in at the hub as a user.
 func leafOf(hub *site, user string) *site {
-	return start(hub.t, onlyAPI+fmt.Sprintf(`leafnodes { remotes: [ { url: "nats://%s:p@%s" } ] }`, user, hub.Await(`Listening for leafnode connections on (\S+)`)[1]))
+	return start(hub.t, onlyAPI+fmt.Sprintf(`leafnodes { remotes: [ { url: "nats://%s:p@%s" } ] }`, user,
+		hub.Await(`Listening for leafnode connections on (\S+)`)[1]))
 }
 
 func TestExamplesOfRatesAndSenders(t *testing.T) {

@@ -106,7 +106,8 @@ func TestOriginsAndCookies(t *testing.T) {
 		}
 	}
 	r := s.want(204, "OPTIONS "+subjects+"a", "", shop, "Access-Control-Request-Headers: authorization,natsh-k")
-	same(t, "preflight", r.Header.Get("Access-Control-Allow-Origin")+" "+r.Header.Get("Access-Control-Allow-Headers"), "https://shop.example.com authorization,natsh-k")
+	same(t, "preflight", r.Header.Get("Access-Control-Allow-Origin")+" "+r.Header.Get("Access-Control-Allow-Headers"),
+		"https://shop.example.com authorization,natsh-k")
 	s.want(204, put, "", bearer("secret"), shop)
 
 	s.want(200, "GET "+subjects+"a", "", "Cookie: t=secret", shop)

@@ -66,7 +66,8 @@ func TestWhoMayDoWhat(t *testing.T) {
 			{as("wide"), "private.a", nil, true},
 		} {
 			what := fmt.Sprint(c.who, " publishes ", c.subject)
-			if same(t, what, d.publish(s, c.who, c.subject, what), c.err); c.arrives {
+			same(t, what, d.publish(s, c.who, c.subject, what), c.err)
+			if c.arrives {
 				same(t, "the next message", string(next(t, seen).Data), what)
 			}
 		}
@@ -84,7 +85,8 @@ func TestWhoMayDoWhat(t *testing.T) {
 			{"leaf", "open.*", errLogin, ""},
 		} {
 			got, err := d.subscribe(s, as(c.who), c.filter)
-			if same(t, c.who+" subscribes to "+c.filter, err, c.err); err != nil {
+			same(t, c.who+" subscribes to "+c.filter, err, c.err)
+			if err != nil {
 				continue
 			}
 			for _, subject := range []string{"open.a", "open.secret", "private.a", "open.shared"} {
@@ -151,12 +153,15 @@ func TestEventsOfARemovedUserGetAnEnd(t *testing.T) {
 
 func TestUsersOfAnOperatorAreRevokedAndExpire(t *testing.T) {
 	t.Parallel()
-	operator, system, account := harness.NewKey(t, nkeys.PrefixByteOperator), harness.NewKey(t, nkeys.PrefixByteAccount), harness.NewKey(t, nkeys.PrefixByteAccount)
+	operator, system, account := harness.NewKey(t, nkeys.PrefixByteOperator), harness.NewKey(t, nkeys.PrefixByteAccount),
+		harness.NewKey(t, nkeys.PrefixByteAccount)
 	claims := jwt.NewAccountClaims(account.ID)
 	claims.Limits.DiskStorage, claims.Limits.MemoryStorage = -1, -1
 	accountJWT := operator.Issue(claims)
-	s := start(t, onlyAPI+otherDoors+fmt.Sprintf("operator: %q\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %s: %q, %s: %q }\nauthorization { timeout: 50 }",
-		operator.Issue(jwt.NewOperatorClaims(operator.ID)), system.ID, system.ID, operator.Issue(jwt.NewAccountClaims(system.ID)), account.ID, accountJWT))
+	s := start(t, onlyAPI+otherDoors+
+		fmt.Sprintf("operator: %q\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %s: %q, %s: %q }\nauthorization { timeout: 50 }",
+			operator.Issue(jwt.NewOperatorClaims(operator.ID)), system.ID, system.ID, operator.Issue(jwt.NewAccountClaims(system.ID)), account.ID,
+			accountJWT))
 	user := func(change func(*jwt.UserClaims)) (login, string) {
 		c := jwt.NewUserClaims(harness.NewKey(t, nkeys.PrefixByteUser).ID)
 		c.BearerToken = true

@@ -43,7 +43,8 @@ func sender(t *testing.T, h nats.Header) string {
 }
 
 func forged(subject string) *nats.Msg {
-	return &nats.Msg{Subject: subject, Header: nats.Header{info: {forgery, forgery}, "nats-request-info": {forgery}, "NATS-REQUEST-INFO": {forgery}, "Kept": {"1"}}}
+	return &nats.Msg{Subject: subject,
+		Header: nats.Header{info: {forgery, forgery}, "nats-request-info": {forgery}, "NATS-REQUEST-INFO": {forgery}, "Kept": {"1"}}}
 }
 
 func TestServerTellsTheSender(t *testing.T) {
@@ -72,7 +73,8 @@ func TestServerTellsTheSender(t *testing.T) {
 
 	raw := harness.Dial(t, s.Addr)
 	raw.Send(`CONNECT {"user":"clerk","pass":"p","headers":true,"verbose":false}` + "\r\n")
-	for _, lines := range []string{info + " : %s", " " + info + ":%s", "A: 1\n" + info + ": %s", "A: 1\r\n\r\n" + info + ": %s", "no colon\r\n" + info + ": %s"} {
+	for _, lines := range []string{info + " : %s", " " + info + ":%s", "A: 1\n" + info + ": %s", "A: 1\r\n\r\n" + info + ": %s",
+		"no colon\r\n" + info + ": %s"} {
 		block := "NATS/1.0\r\n" + fmt.Sprintf(lines, forgery) + "\r\n\r\n"
 		raw.Send("HPUB orders.new %d %[1]d\r\n%s\r\n", len(block), block)
 		expect(lines, "SHOP/clerk")
@@ -97,11 +99,13 @@ func TestStreamsKeepOnlyAVerifiedSender(t *testing.T) {
 	js, clerk := jetStream(s.connect(nats.UserInfo("admin", "p"))), s.connect(nats.UserInfo("clerk", "p"))
 	service := subscribe(t, s.connect(nats.UserInfo("other", "p")), "service.>")
 	stream := must(js.CreateStream(t.Context(), jetstream.StreamConfig{
-		Name: "O", Subjects: []string{"orders.*", "free"}, AllowAtomicPublish: true, RePublish: &jetstream.RePublish{Source: ">", Destination: "service.>"},
+		Name: "O", Subjects: []string{"orders.*", "free"}, AllowAtomicPublish: true,
+		RePublish: &jetstream.RePublish{Source: ">", Destination: "service.>"},
 	}))
 	copies := must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "C", Sources: []*jetstream.StreamSource{{Name: "O"}}}))
 	batch := forged("orders.batch")
-	maps.Copy(batch.Header, nats.Header{"Nats-Batch-Id": {"b"}, "Nats-Batch-Sequence": {"1"}, "Nats-Batch-Commit": {"1"}, "Nats-Required-Api-Level": {"1"}})
+	maps.Copy(batch.Header, nats.Header{"Nats-Batch-Id": {"b"}, "Nats-Batch-Sequence": {"1"}, "Nats-Batch-Commit": {"1"},
+		"Nats-Required-Api-Level": {"1"}})
 	for i, c := range []struct {
 		m    *nats.Msg
 		want string
@@ -125,9 +129,12 @@ func TestSenderCrossesLinks(t *testing.T) {
 	config = strings.Replace(config, "accounts {", `accounts { "$SYS" {}`+"\n", 1)
 	const cluster, gateway = `cluster { name: A, listen: "127.0.0.1:-1"%s }` + "\n", `gateway { name: %s, listen: "127.0.0.1:-1"%s }` + "\n"
 	hub := start(t, config+fmt.Sprintf(cluster+gateway, "", "A", "")+`leafnodes { listen: "127.0.0.1:-1" }`)
-	routed := start(t, config+fmt.Sprintf(cluster+gateway, `, routes: ["nats://`+hub.Await(`Listening for route connections on (\S+)`)[1]+`"]`, "A", ""))
-	far := start(t, config+fmt.Sprintf(gateway, "B", `, gateways: [ { name: A, url: "nats://`+hub.Await(`Listening for gateways connections on (\S+)`)[1]+`" } ]`))
-	for want, from := range map[string]*nats.Conn{"SHOP/clerk": hub.connect(nats.UserInfo("clerk", "p")), "SHOP/branch": leafOf(hub, "branch").connect()} {
+	routed := start(t, config+fmt.Sprintf(cluster+gateway,
+		`, routes: ["nats://`+hub.Await(`Listening for route connections on (\S+)`)[1]+`"]`, "A", ""))
+	far := start(t, config+fmt.Sprintf(gateway, "B",
+		`, gateways: [ { name: A, url: "nats://`+hub.Await(`Listening for gateways connections on (\S+)`)[1]+`" } ]`))
+	for want, from := range map[string]*nats.Conn{"SHOP/clerk": hub.connect(nats.UserInfo("clerk", "p")),
+		"SHOP/branch": leafOf(hub, "branch").connect()} {
 		for name, to := range map[string]*site{"the hub": hub, "a route": routed, "a gateway": far} {
 			nc := to.connect(nats.UserInfo("admin", "p"))
 			sub := subscribe(t, nc, "orders.*")

@@ -146,7 +146,8 @@ func (s *site) want(status int, request, body string, headers ...string) reply {
 		s.t.Fatalf("%.200s: status %d, want %d: %s", request, r.StatusCode, status, r.body)
 	}
 	var v struct{ Error struct{ Description string } }
-	if status >= 400 && (json.Unmarshal([]byte(r.body), &v) != nil || v.Error.Description == "" || r.Header.Get("Content-Type") != "application/json") {
+	if status >= 400 && (json.Unmarshal([]byte(r.body), &v) != nil || v.Error.Description == "" ||
+		r.Header.Get("Content-Type") != "application/json") {
 		s.t.Errorf("%.200s: the error has no cause in JSON: %s", request, r.body)
 	}
 	return r

@@ -81,7 +81,8 @@ func TestReturningReaderGoesOnOrIsToldOfTheGap(t *testing.T) {
 		}
 		check(t, js.DeleteStream(t.Context(), "S"))
 		must(js.CreateStream(t.Context(), streamS))
-		if fill(t, js, 1, 9); away {
+		fill(t, js, 1, 9)
+		if away {
 			again()
 		}
 		e.expect(`gap {"reason":"recreated"}`, "msg 1", "msg 2", "msg 3", "msg 4", "msg 5", "msg 6", "msg 7", "msg 8", "msg 9")

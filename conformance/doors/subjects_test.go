@@ -25,9 +25,11 @@ func TestPublish(t *testing.T) {
 	s := start(t, onlyAPI+`mappings { "old.name": "new.name" }`)
 	sub := subscribe(t, s.connect(), ">")
 
-	s.want(204, "PUT "+subjects+"a.b?reply=back.here", "\x00\xff\r\n", "NatsH-Colour: red", "NatsH-Colour: blue", "Idempotency-Key: 7", "Cookie: secret=1")
+	s.want(204, "PUT "+subjects+"a.b?reply=back.here", "\x00\xff\r\n", "NatsH-Colour: red", "NatsH-Colour: blue", "Idempotency-Key: 7",
+		"Cookie: secret=1")
 	m := next(t, sub)
-	same(t, "message", fmt.Sprint(m.Subject, " ", m.Reply, " ", m.Header, m.Data), "a.b back.here map[Colour:[red blue] Nats-Msg-Id:[7]] [0 255 13 10]")
+	same(t, "message", fmt.Sprint(m.Subject, " ", m.Reply, " ", m.Header, m.Data),
+		"a.b back.here map[Colour:[red blue] Nats-Msg-Id:[7]] [0 255 13 10]")
 
 	s.want(204, "PUT "+subjects+"old.name", "")
 	same(t, "mapped subject", next(t, sub).Subject, "new.name")
@@ -76,13 +78,15 @@ func TestRequest(t *testing.T) {
 
 	r := s.want(200, "POST "+subjects+"page?timeout=2m", "why")
 	same(t, "answer", r.body, "<script>")
-	same(t, "headers", fmt.Sprint(r.Header["Content-Type"], r.Header["X-Content-Type-Options"], r.Header["Natsh-Asked"], r.Header["Natsh-Content-Type"]),
+	same(t, "headers", fmt.Sprint(r.Header["Content-Type"], r.Header["X-Content-Type-Options"], r.Header["Natsh-Asked"],
+		r.Header["Natsh-Content-Type"]),
 		"[application/octet-stream] [nosniff] [why] [text/html]")
 	s.want(503, "POST "+subjects+"nobody", "")
 	s.want(504, "POST "+subjects+"silent?timeout=50ms", "")
 	s.want(504, "POST "+subjects+"silent", "")
 
-	must(jetStream(nc).CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxMsgs: 1, Discard: jetstream.DiscardNew}))
+	must(jetStream(nc).CreateStream(t.Context(),
+		jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxMsgs: 1, Discard: jetstream.DiscardNew}))
 	const store = "POST " + subjects + "s?timeout=2m"
 	contains(t, s.want(200, store, "1", "Idempotency-Key: k").body, `"stream":"S"`, `"seq":1`)
 	contains(t, s.want(200, store, "1", "Idempotency-Key: k").body, `"seq":1`, `"duplicate"`)
@@ -170,7 +174,8 @@ func TestCurlWithTLSAndHTTP2(t *testing.T) {
 	s := start(t, fmt.Sprintf(`authorization { token: secret, timeout: 50 }
 		peregrine { http_api { listen: "127.0.0.1:-1", tls { cert_file: %q, key_file: %q } } }`, cert, key))
 	sub := subscribe(t, s.connect(nats.Token("secret")), "a")
-	out, err := exec.CommandContext(t.Context(), "curl", "-sS", "--noproxy", "*", "--cacert", cert, "-X", "PUT", "-d", "hello", "-H", bearer("secret"),
+	out, err := exec.CommandContext(t.Context(), "curl", "-sS", "--noproxy", "*", "--cacert", cert, "-X", "PUT", "-d", "hello", "-H",
+		bearer("secret"),
 		"-w", "%{http_version} %{http_code}", s.url+subjects+"a").CombinedOutput()
 	same(t, "curl", fmt.Sprint(string(out), err), "2 204<nil>")
 	same(t, "message", string(next(t, sub).Data), "hello")

@@ -54,7 +54,8 @@ func newAPIServer(t *testing.T) *apiServer {
 		}
 	}))
 	t.Cleanup(a.Close)
-	check(t, os.WriteFile(filepath.Join(a.files, "ca.crt"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.Certificate().Raw}), 0o600))
+	check(t, os.WriteFile(filepath.Join(a.files, "ca.crt"),
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.Certificate().Raw}), 0o600))
 	check(t, os.WriteFile(filepath.Join(a.files, "token"), []byte("own-token"), 0o600))
 	return a
 }
@@ -69,7 +70,8 @@ func (a *apiServer) start(t *testing.T, replacements ...string) *site {
 type claims = map[string]any
 
 func pod(namespace string, name any) claims {
-	return claims{"kubernetes.io": claims{"namespace": namespace, "pod": claims{"name": "web-0", "uid": "1"}, "serviceaccount": claims{"name": name, "uid": "2"}}}
+	return claims{"kubernetes.io": claims{"namespace": namespace, "pod": claims{"name": "web-0", "uid": "1"},
+		"serviceaccount": claims{"name": name, "uid": "2"}}}
 }
 
 // sign returns a token of the service account "web" in the namespace "shop". Changes replace its claims; nil removes one.
@@ -112,8 +114,10 @@ func TestRefusedTokensAreLoggedWithTheirReason(t *testing.T) {
 		{a.token(pod("shop", nil)), "which is missing"},
 		{a.sign(forger, nil, nil), "its signature is wrong"},
 		{a.sign(forger, pointing, nil), "OIDC token refused"},
-		{a.sign(jose.SigningKey{Algorithm: jose.HS256, Key: must(json.Marshal(a.key.Public()))}, nil, nil), `its algorithm "HS256" is not asymmetric`},
-		{login{token: base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`)) + "." + parts[1] + "."}, `its algorithm "none" is not asymmetric`},
+		{a.sign(jose.SigningKey{Algorithm: jose.HS256, Key: must(json.Marshal(a.key.Public()))}, nil, nil),
+			`its algorithm "HS256" is not asymmetric`},
+		{login{token: base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`)) + "." + parts[1] + "."},
+			`its algorithm "none" is not asymmetric`},
 		{login{token: parts[0] + ".e30." + parts[2]}, "its issuer is not configured"},
 	}
 	seen := subscribe(t, s.connect(nats.UserInfo("admin", "p")), "open.*")

@@ -148,7 +148,8 @@ func TestKillEitherSide(t *testing.T) {
 		"copies":  fmt.Sprintf("leafnodes { reconnect: \"50ms\", remotes: [{url: \"nats://%s\"}] }", relay.Addr),
 	}
 	for name, config := range configs { // each keeps its folder
-		configs[name] = harness.File(t, name, fmt.Sprintf("server_name: %s\njetstream { domain: %s, store_dir: \"STORE\" }\n%s\n", name, name, config))
+		configs[name] = harness.File(t, name,
+			fmt.Sprintf("server_name: %s\njetstream { domain: %s, store_dir: \"STORE\" }\n%s\n", name, name, config))
 	}
 	startOrigins := func() *harness.Server {
 		s := harness.Start(t, harness.Peregrine, "-c", configs["origins"])

@@ -75,7 +75,8 @@ func TestFullDisk(t *testing.T) {
 	nc := open(t, s)
 	must(t, api(nc, "STREAM.CREATE.BIG", object{"name": "BIG", "subjects": []string{"big"}}, nil))
 	must(t, api(nc, "STREAM.CREATE.WORK", object{"name": "WORK", "subjects": []string{"work"}, "retention": "workqueue"}, nil))
-	must(t, api(nc, "CONSUMER.CREATE.WORK.C", object{"stream_name": "WORK", "config": object{"durable_name": "C", "ack_policy": "explicit"}}, nil))
+	must(t, api(nc, "CONSUMER.CREATE.WORK.C", object{"stream_name": "WORK", "config": object{"durable_name": "C", "ack_policy": "explicit"}},
+		nil))
 	for i := range 100 {
 		must(t, ask(nc, "work", fmt.Append(nil, i), nil))
 	}

@@ -22,7 +22,8 @@ func newFrailDisk(t *testing.T) *frailDisk {
 
 // launch starts a server on the disk. ready is false if it ended instead.
 func (d *frailDisk) launch(t *testing.T) (s *harness.Server, ready bool) {
-	command := append(append(d.Enter(), d.launcher(t)...), harness.Binary(t, harness.Peregrine), "-a", "127.0.0.1", "-p", "-1", "-m", "-1", "-js", "-sd", d.Dir)
+	command := append(append(d.Enter(), d.launcher(t)...), harness.Binary(t, harness.Peregrine), "-a", "127.0.0.1", "-p", "-1", "-m",
+		"-1", "-js", "-sd", d.Dir)
 	s = harness.Run(t, harness.Peregrine, command...)
 	harness.Poll(t, "the server is ready or has ended", func() bool {
 		select {

@@ -20,8 +20,10 @@ func TestFloodBesideOthers(t *testing.T) {
 	w := newWitness(t, s)
 	nc := open(t, s)
 	must(t, api(nc, "STREAM.CREATE.FLOOD", object{"name": "FLOOD", "subjects": []string{"flood.*"}}, nil))
-	must(t, api(nc, "STREAM.CREATE.QUIET", object{"name": "QUIET", "subjects": []string{"quiet"}, "retention": "workqueue", "allow_direct": true}, nil))
-	must(t, api(nc, "CONSUMER.CREATE.QUIET.C", object{"stream_name": "QUIET", "config": object{"durable_name": "C", "ack_policy": "explicit"}}, nil))
+	must(t, api(nc, "STREAM.CREATE.QUIET",
+		object{"name": "QUIET", "subjects": []string{"quiet"}, "retention": "workqueue", "allow_direct": true}, nil))
+	must(t, api(nc, "CONSUMER.CREATE.QUIET.C",
+		object{"stream_name": "QUIET", "config": object{"durable_name": "C", "ack_policy": "explicit"}}, nil))
 
 	stop := make(chan struct{})
 	var quiet, floods sync.WaitGroup

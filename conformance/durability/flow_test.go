@@ -61,7 +61,8 @@ func flows(n int) (list []*flow) {
 		}
 		for k := range readers {
 			f.readers = append(f.readers, &reader{
-				flow: f, name: fmt.Sprintf("R%d", k), all: f.retention == "limits" && i%2 == 1, settled: map[uint64]bool{}, got: map[uint64]uint64{}, came: map[uint64]bool{},
+				flow: f, name: fmt.Sprintf("R%d", k), all: f.retention == "limits" && i%2 == 1, settled: map[uint64]bool{}, got: map[uint64]uint64{},
+				came: map[uint64]bool{},
 			})
 		}
 		list = append(list, f)
@@ -380,7 +381,8 @@ func each(nc *nats.Conn, stream string, from, to uint64, visit func(seq uint64, 
 	}
 	defer func() { _ = sub.Unsubscribe() }()
 	for from <= to {
-		if err := nc.PublishRequest("$JS.API.DIRECT.GET."+stream, inbox, fmt.Appendf(nil, `{"seq":%d,"batch":500,"max_bytes":4000000}`, from)); err != nil {
+		if err := nc.PublishRequest("$JS.API.DIRECT.GET."+stream, inbox,
+			fmt.Appendf(nil, `{"seq":%d,"batch":500,"max_bytes":4000000}`, from)); err != nil {
 			return err
 		}
 		for {

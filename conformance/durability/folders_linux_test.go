@@ -15,9 +15,11 @@ func TestNewFolders(t *testing.T) {
 	must(t, err)
 	store := filepath.Join(top, "a", "b", "c")
 	disk := newSyncs(t)
-	server := harness.Run(t, harness.Peregrine, append(disk.launcher(t), harness.Binary(t, harness.Peregrine), "-a", "127.0.0.1", "-p", "-1", "-js", "-sd", store)...)
+	server := harness.Run(t, harness.Peregrine,
+		append(disk.launcher(t), harness.Binary(t, harness.Peregrine), "-a", "127.0.0.1", "-p", "-1", "-js", "-sd", store)...)
 	next(t, server, 1)
-	server.Await(`The commit log writes on a thread of its own: (io_setup|the file system)`) // it has tried the other way, which the launcher forbids
+	// it has tried the other way, which the launcher forbids
+	server.Await(`The commit log writes on a thread of its own: (io_setup|the file system)`)
 	nc := open(t, server)
 	must(t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}, nil))
 	must(t, ask(nc, "s", []byte("hello"), nil))

@@ -115,7 +115,8 @@ func TestStagingFileAfterKill(t *testing.T) {
 				t.Fatal("the staging file stays empty")
 			}
 		}
-		if s.Kill(); err != nil {
+		s.Kill()
+		if err != nil {
 			t.Fatal(err)
 		}
 		if plain := bytes.Contains(content, []byte(secret)); plain != (key == "") {
@@ -126,7 +127,8 @@ func TestStagingFileAfterKill(t *testing.T) {
 		}
 		for _, command := range []string{"check", "dump"} {
 			out, err := exec.Command(harness.Binary(t, harness.Peregrine), "store", command, dir).CombinedOutput()
-			if err != nil || bytes.Contains(out, []byte("staging")) || command == "dump" && bytes.Count(out, []byte("payload 12 bytes")) < bytes.Count(content, []byte(secret)) {
+			if err != nil || bytes.Contains(out, []byte("staging")) ||
+				command == "dump" && bytes.Count(out, []byte("payload 12 bytes")) < bytes.Count(content, []byte(secret)) {
 				t.Errorf("store %v: %v\n%s", command, err, out)
 			}
 		}

@@ -209,7 +209,8 @@ func TestDeletedWhileRead(t *testing.T) {
 			}
 			for k := range 3 {
 				name := fmt.Sprintf("C%d", k)
-				must(t, api(nc, "CONSUMER.CREATE.S."+name, object{"stream_name": "S", "config": object{"durable_name": name, "ack_policy": "explicit"}}, nil))
+				must(t, api(nc, "CONSUMER.CREATE.S."+name,
+					object{"stream_name": "S", "config": object{"durable_name": name, "ack_policy": "explicit"}}, nil))
 				client(func(nc *nats.Conn) error { _, err := pull(nc, "S", name, 100, 50*time.Millisecond); return err })
 			}
 			client(func(nc *nats.Conn) error { return each(nc, "S", 1, 1000, func(uint64, *nats.Msg) error { return nil }) })
@@ -268,10 +269,12 @@ func TestCyclesTakeNoMemory(t *testing.T) {
 	cycle := func() {
 		for _, request := range []func(i int) (string, string){
 			func(i int) (string, string) {
-				return fmt.Sprintf("$JS.API.STREAM.CREATE.S%d", i), fmt.Sprintf(`{"name":"S%d","subjects":["s.%d.*"],"retention":%q}`, i, i, [...]string{"limits", "interest", "workqueue"}[i%3])
+				return fmt.Sprintf("$JS.API.STREAM.CREATE.S%d", i),
+					fmt.Sprintf(`{"name":"S%d","subjects":["s.%d.*"],"retention":%q}`, i, i, [...]string{"limits", "interest", "workqueue"}[i%3])
 			},
 			func(i int) (string, string) {
-				return fmt.Sprintf("$JS.API.CONSUMER.CREATE.S%d.C", i), fmt.Sprintf(`{"stream_name":"S%d","config":{"durable_name":"C","ack_policy":"explicit","filter_subject":"s.%d.x"}}`, i, i)
+				return fmt.Sprintf("$JS.API.CONSUMER.CREATE.S%d.C", i),
+					fmt.Sprintf(`{"stream_name":"S%d","config":{"durable_name":"C","ack_policy":"explicit","filter_subject":"s.%d.x"}}`, i, i)
 			},
 			func(i int) (string, string) {
 				return fmt.Sprintf("$JS.API.STREAM.CREATE.M%d", i), fmt.Sprintf(`{"name":"M%d","mirror":{"name":"S%d"}}`, i, 3*(i/3))

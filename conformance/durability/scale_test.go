@@ -163,7 +163,8 @@ func TestManyAssets(t *testing.T) {
 		t.Errorf("%d streams are there", all.Streams)
 	}
 	w = newWitness(t, s)
-	must(t, flood(nc, consumers/2, 500, func(i int) (string, []byte) { return fmt.Sprintf("$JS.API.CONSUMER.DELETE.S0.C%d", i), nil }, noError))
+	must(t, flood(nc, consumers/2, 500, func(i int) (string, []byte) { return fmt.Sprintf("$JS.API.CONSUMER.DELETE.S0.C%d", i), nil },
+		noError))
 	step("half of the consumers deleted")
 	must(t, flood(nc, streams, 500, func(i int) (string, []byte) { return fmt.Sprintf("$JS.API.STREAM.DELETE.S%d", i), nil }, noError))
 	step("all streams deleted")
@@ -189,15 +190,18 @@ func TestTooMuch(t *testing.T) {
 		{"arrays without end", "STREAM.CREATE.T", fill("", "[", ""), false},
 		{"objects without end", "STREAM.CREATE.T", fill("", `{"a":`, ""), false},
 		{"nested in a member that nobody knows", "STREAM.CREATE.T", fill(`{"name":"T","x":`, "[", ""), false},
-		{"a nested request that is whole", "STREAM.CREATE.T", []byte(`{"name":"T","metadata":` + strings.Repeat("[", 500_000) + strings.Repeat("]", 500_000) + `}`), false},
+		{"a nested request that is whole", "STREAM.CREATE.T",
+			[]byte(`{"name":"T","metadata":` + strings.Repeat("[", 500_000) + strings.Repeat("]", 500_000) + `}`), false},
 		{"no JSON", "STREAM.CREATE.T", fill("", "x", ""), false},
 		{"a name without end", "STREAM.CREATE.T", fill(`{"name":"`, "x", `"}`), false},
 		{"a description without end", "STREAM.CREATE.T", fill(`{"name":"T","description":"`, "x", `"}`), false},
 		{"metadata without end", "STREAM.CREATE.T", fill(`{"name":"T","metadata":{"a":"`, "x", `"}}`), false},
 		{"the same subject again and again", "STREAM.CREATE.T", fill(`{"name":"T","subjects":["t"`, `,"t"`, `]}`), false},
 		{"sources without end", "STREAM.CREATE.T", fill(`{"name":"T","sources":[{"name":"S"}`, `,{"name":"S"}`, `]}`), false},
-		{"a filter without end", "CONSUMER.CREATE.S.C", fill(`{"stream_name":"S","config":{"durable_name":"C","filter_subject":"s.`, "x", `"}}`), true},
-		{"filters without end", "CONSUMER.CREATE.S.C", fill(`{"stream_name":"S","config":{"durable_name":"C","filter_subjects":["s.1"`, `,"s.1"`, `]}}`), false},
+		{"a filter without end", "CONSUMER.CREATE.S.C",
+			fill(`{"stream_name":"S","config":{"durable_name":"C","filter_subject":"s.`, "x", `"}}`), true},
+		{"filters without end", "CONSUMER.CREATE.S.C",
+			fill(`{"stream_name":"S","config":{"durable_name":"C","filter_subjects":["s.1"`, `,"s.1"`, `]}}`), false},
 		{"a backoff without end", "CONSUMER.CREATE.S.C", fill(`{"stream_name":"S","config":{"durable_name":"C","backoff":[1`, `,1`, `]}}`), true},
 		{"a purge filter without end", "STREAM.PURGE.S", fill(`{"filter":"`, "x.", `"}`), true},
 		{"a number without end", "STREAM.MSG.GET.S", fill(`{"seq":`, "9", `}`), false},
@@ -265,7 +269,8 @@ func TestLongestNames(t *testing.T) {
 	name, subject := strings.Repeat("n", 255), strings.Repeat("s.", 1000)+"s"
 	must(t, api(nc, "STREAM.CREATE."+name, object{"name": name, "subjects": []string{subject}}, nil))
 	must(t, ask(nc, subject, []byte("far"), nil))
-	must(t, api(nc, "CONSUMER.CREATE."+name+"."+name, object{"stream_name": name, "config": object{"durable_name": name, "ack_policy": "explicit", "filter_subject": subject}}, nil))
+	must(t, api(nc, "CONSUMER.CREATE."+name+"."+name,
+		object{"stream_name": name, "config": object{"durable_name": name, "ack_policy": "explicit", "filter_subject": subject}}, nil))
 	list, err := pull(nc, name, name, 1, 0)
 	if err != nil || len(list) != 1 || string(list[0].Data) != "far" {
 		t.Fatalf("%d messages, %v", len(list), err)
@@ -277,7 +282,8 @@ func TestLongestNames(t *testing.T) {
 	if err := api(nc, "STREAM.CREATE."+name+"n", object{"name": name + "n"}, nil); !errors.As(err, &refused) {
 		t.Errorf("a longer stream name: %v", err)
 	}
-	if err := api(nc, "CONSUMER.CREATE."+name+"."+name+"n", object{"stream_name": name, "config": object{"durable_name": name + "n"}}, nil); !errors.As(err, &refused) {
+	if err := api(nc, "CONSUMER.CREATE."+name+"."+name+"n", object{"stream_name": name, "config": object{"durable_name": name + "n"}},
+		nil); !errors.As(err, &refused) {
 		t.Errorf("a longer consumer name: %v", err)
 	}
 	s.Kill()

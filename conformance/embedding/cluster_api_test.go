@@ -71,7 +71,8 @@ func (c watchedTrio) shows(i int, path string, status int, parts ...string) stri
 	c.await(fmt.Sprintf("n%d%s", i, path), func() error {
 		var code int
 		code, body = c.page(i, path)
-		if missing := slices.DeleteFunc(slices.Clone(parts), func(p string) bool { return strings.Contains(body, p) }); code != status || len(missing) > 0 {
+		if missing := slices.DeleteFunc(slices.Clone(parts), func(p string) bool { return strings.Contains(body, p) }); code != status ||
+			len(missing) > 0 {
 			return fmt.Errorf("status %d, without %q: %.3000s", code, missing, body)
 		}
 		return nil
@@ -141,7 +142,8 @@ func TestAnyServerAnswersOnce(t *testing.T) {
 	for i := range c.servers {
 		c.user(i, "a").once("$JS.API.", lifeOfAStream...)
 		c.user(i, "plain").once("$JS.API.", "INFO", `"err_code":10039`, "STREAM.NAMES", `"err_code":10039`)
-		c.user(i, "sys").once("$JS.API.", "INFO", `"err_code":10039`, "STREAM.CREATE.S {}", `"err_code":10039`, `SERVER.REMOVE {"peer":"nobody"}`, `"err_code":10044`)
+		c.user(i, "sys").once("$JS.API.", "INFO", `"err_code":10039`, "STREAM.CREATE.S {}", `"err_code":10039`, `SERVER.REMOVE {"peer":"nobody"}`,
+			`"err_code":10044`)
 	}
 	c.user(0, "a").once("$JS.hub.API.", lifeOfAStream...)
 	c.user(1, "importer").once("$JS.API.", lifeOfAStream...)
@@ -237,7 +239,8 @@ func TestMonitoringOfReplicas(t *testing.T) {
 	}
 	metaLeaders := 0
 	for i := range c.servers {
-		c.shows(i, "/jsz?consumers=1&raft=1", 200, `"ha_assets":2`, `"consumers":1,`, `"messages":1,`, `"ack_floor":{"consumer_seq":1,"stream_seq":1`,
+		c.shows(i, "/jsz?consumers=1&raft=1", 200, `"ha_assets":2`, `"consumers":1,`, `"messages":1,`,
+			`"ack_floor":{"consumer_seq":1,"stream_seq":1`,
 			`"stream_raft_group":"S-R3F-`, `"consumer_raft_groups":[{"name":"C","raft_group":"C-R3F-`, `"meta_cluster":{"name":"C","leader":"n`)
 		if _, body := c.page(i, "/jsz?streams=1&raft=1&stream-leader-only=1"); strings.Contains(body, `"name":"S"`) != (i == leader) ||
 			strings.Contains(body, `"consumers_leader":1`) != (i == leader) {
@@ -257,7 +260,8 @@ func TestMonitoringOfReplicas(t *testing.T) {
 	if metaLeaders != 1 {
 		t.Errorf("%d servers answer as the meta leader", metaLeaders)
 	}
-	if m, err := c.user(1, "sys").nc.Request("$SYS.REQ.SERVER.PING", nil, time.Minute); err != nil || !strings.Contains(string(m.Data), `"cluster_size":3`) {
+	if m, err := c.user(1, "sys").nc.Request("$SYS.REQ.SERVER.PING", nil, time.Minute); err != nil ||
+		!strings.Contains(string(m.Data), `"cluster_size":3`) {
 		t.Errorf("statistics %v, %v", m, err)
 	}
 	follower := (leader + 1) % 3

@@ -71,7 +71,8 @@ func TestLeaderMoves(t *testing.T) {
 	const config = `{"name":"S","subjects":["s.*"],"num_replicas":3,"allow_direct":true,"allow_batched":true%s}`
 	m.expect("$JS.API.STREAM.CREATE.S", fmt.Sprintf(config, ""), `"did_create":true`)
 	m.expect("$JS.API.STREAM.CREATE.M", `{"name":"M","mirror":{"name":"S"},"num_replicas":3,"storage":"memory"}`, `"did_create":true`)
-	m.expect("$JS.API.CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","max_ack_pending":100}}`, `"raft_group":"S-R3F-`)
+	m.expect("$JS.API.CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","max_ack_pending":100}}`,
+		`"raft_group":"S-R3F-`)
 	m.lead("S", 0)
 
 	batch, pulls, elected := m.subscribe("batch.>"), m.subscribe("pulls"), m.subscribe("$JS.EVENT.ADVISORY.*.LEADER_ELECTED.S.C")

@@ -167,9 +167,11 @@ func TestRequestsInFlightCount(t *testing.T) {
 		return u.create(fmt.Sprint("S", i), `"subjects":["x.%s"]`, []string{"*", ">"}[i%2])
 	}), "map[0:1 10065:8]")
 	want(c.together("a", 9, func(u user, i int) reply {
-		return u.request(fmt.Sprint("$JS.API.CONSUMER.CREATE.SAME.C", i), fmt.Sprintf(`{"stream_name":"SAME","config":{"durable_name":"C%d"}}`, i))
+		return u.request(fmt.Sprint("$JS.API.CONSUMER.CREATE.SAME.C", i),
+			fmt.Sprintf(`{"stream_name":"SAME","config":{"durable_name":"C%d"}}`, i))
 	}), "map[0:1 10026:8]")
-	want(c.together("limited", 6, func(u user, i int) reply { return u.create(fmt.Sprint("S", i), `"num_replicas":3,"max_bytes":6000`) }), "map[0:1 10047:5]")
+	want(c.together("limited", 6, func(u user, i int) reply { return u.create(fmt.Sprint("S", i), `"num_replicas":3,"max_bytes":6000`) }),
+		"map[0:1 10047:5]")
 	want(c.together("limited", 6, func(u user, i int) reply { return u.create(fmt.Sprint("T", i), `"num_replicas":3`) }), "map[0:1 10027:5]")
 	want(c.together("a", 6, func(u user, _ int) reply { return u.request("$JS.API.STREAM.DELETE.ONE", "") }), "map[0:1 10059:5]")
 }
@@ -265,7 +267,9 @@ func TestMetaLeaderStepsDown(t *testing.T) {
 	}
 	const stepDown = "$JS.API.META.LEADER.STEPDOWN"
 	for _, name := range []string{"n1", "n2"} {
-		c.eventually(u, stepDown, fmt.Sprintf(`{"placement":{"preferred":%q}}`, name), func(r reply) bool { return strings.Contains(r.Error.Description, "already leader") })
+		c.eventually(u, stepDown, fmt.Sprintf(`{"placement":{"preferred":%q}}`, name), func(r reply) bool {
+			return strings.Contains(r.Error.Description, "already leader")
+		})
 	}
 	if _, err := elections.NextMsg(time.Minute); err != nil {
 		t.Fatal(err)

@@ -53,27 +53,35 @@ func newCrossing(t *testing.T, seat harness.Seat, tuned bool, cert, key string) 
 	if tuned {
 		tls = fmt.Sprintf("tls { cert_file: %q, key_file: %q, ca_file: %[1]q, timeout: 51 }\n", cert, key)
 		link = tls + "write_deadline: \"71s\", write_timeout: close, authorization { timeout: 52 }\n"
-		route = `pool_size: 2, accounts: [B], compression: s2_fast, connect_retries: 3, permissions { import: { deny: unwanted }, export: { deny: never } }`
+		route = `pool_size: 2, accounts: [B], compression: s2_fast, connect_retries: 3, permissions { import: { deny: unwanted }, ` +
+			`export: { deny: never } }`
 		gateway = `connect_retries: 4, reject_unknown_cluster: true`
 		leaf = `compression: s2_better, isolate_leafnode_interest: true`
 		remote = tls + `deny_imports: [unwanted], deny_exports: [never], ws_compression: true`
-		web, scheme = tls+`compression: true, same_origin: true, allowed_origins: ["https://a.example"], handshake_timeout: "63s", jwt_cookie: "", no_auth_user: a`, "wss"
+		web, scheme = tls+`compression: true, same_origin: true, allowed_origins: ["https://a.example"], handshake_timeout: "63s", `+
+			`jwt_cookie: "", no_auth_user: a`, "wss"
 	}
 	member := fmt.Sprintf("leafnodes { %s%s%s }\nwebsocket { %[1]s%[4]s }\n", listen, link, leaf, web)
 	c.start(t, seat, "hub", "leafnodes { "+listen+link+" }")
 	c.start(t, seat, "far", fmt.Sprintf("gateway { name: F\n%s%s }", listen, link))
-	gateways := fmt.Sprintf("gateway { name: C\n%s%s%s\ngateways: [{name: F, url: \"nats://%s\"\n%s}] }\n", listen, link, gateway, c.port("far", "gateways"), tls)
+	gateways := fmt.Sprintf("gateway { name: C\n%s%s%s\ngateways: [{name: F, url: \"nats://%s\"\n%s}] }\n", listen, link, gateway,
+		c.port("far", "gateways"), tls)
 	c.start(t, seat, "a", fmt.Sprintf("cluster { name: C\n%s%s%s }\n", listen, link, route)+gateways+
-		strings.Replace(member, "leafnodes {", fmt.Sprintf("leafnodes { remotes: [{url: \"nats://b:x@%s\", account: B\n%s}]\n", c.port("hub", "leafnode"), remote), 1))
+		strings.Replace(member, "leafnodes {",
+			fmt.Sprintf("leafnodes { remotes: [{url: \"nats://b:x@%s\", account: B\n%s}]\n", c.port("hub", "leafnode"), remote), 1))
 	c.servers["far"].Await("Outbound gateway connection .* registered") // it could choose between two servers later
-	c.start(t, seat, "b", fmt.Sprintf("cluster { name: C\n%s%s%s\nroutes: [\"nats://%s\"] }\n", listen, link, route, c.port("a", "route"))+gateways+member)
+	c.start(t, seat, "b", fmt.Sprintf("cluster { name: C\n%s%s%s\nroutes: [\"nats://%s\"] }\n", listen, link, route,
+		c.port("a", "route"))+gateways+member)
 	for _, kind := range []string{"gateways", "leafnode", "websocket"} {
 		c.port("b", kind)
 		c.port("a", kind)
 	}
 	const only = "ignore_discovered_servers: true, account: A\n"
-	c.start(t, seat, "leaf", fmt.Sprintf("jetstream { domain: edge, store_dir: \"STORE\", max_mem: 1M, max_file: 1G }\nleafnodes { remotes: [{url: \"nats://a:x@%s\", %s%s}] }", c.port("a", "leafnode"), only, remote))
-	c.start(t, seat, "web", fmt.Sprintf("jetstream { enabled: false, domain: idle }\nleafnodes { remotes: [{url: \"%s://a:x@%s\", %s%s}] }", scheme, c.port("a", "websocket"), only, remote))
+	c.start(t, seat, "leaf",
+		fmt.Sprintf("jetstream { domain: edge, store_dir: \"STORE\", max_mem: 1M, max_file: 1G }\n"+
+			"leafnodes { remotes: [{url: \"nats://a:x@%s\", %s%s}] }", c.port("a", "leafnode"), only, remote))
+	c.start(t, seat, "web", fmt.Sprintf("jetstream { enabled: false, domain: idle }\nleafnodes { remotes: [{url: \"%s://a:x@%s\", %s%s}] }",
+		scheme, c.port("a", "websocket"), only, remote))
 
 	login := nats.UserInfo("a", "x")
 	options := []nats.Option{login, nats.Name("browser"), nats.Timeout(harness.Patience), nats.Compression(true)}
@@ -96,7 +104,8 @@ func newCrossing(t *testing.T, seat harness.Seat, tuned bool, cert, key string) 
 		}
 		harness.Take(t, sub)
 	}
-	near, hub := harness.Connect(t, c.servers["a"], nats.UserInfo("b", "x"), nats.Name("b")), harness.Connect(t, c.servers["hub"], nats.UserInfo("b", "x"))
+	near, hub := harness.Connect(t, c.servers["a"], nats.UserInfo("b", "x"), nats.Name("b")),
+		harness.Connect(t, c.servers["hub"], nats.UserInfo("b", "x"))
 	sub := harness.Subscribe(t, hub, "to.hub", "")
 	harness.Heard(t, near, hub)
 	harness.Heard(t, hub, near)
@@ -115,8 +124,10 @@ func (c *crossing) fields(t *testing.T) map[string]bool {
 		flatten(name, page, func(line string) { lines[labels.Replace(line)] = true })
 	}
 	for _, page := range []string{
-		"a/varz", "a/routez?subs=detail", "a/gatewayz?accs=1&subs=detail", "a/leafz?subs=1", "a/connz?auth=1&subs=detail", "a/accountz", "a/accountz?acc=A",
-		"a/accountz?acc=B", "a/accstatz?unused=1", "a/subsz?subs=1&acc=A", "a/healthz", "a/jsz", "b/varz", "b/routez?subs=1", "far/varz", "far/gatewayz?accs=1&subs=1",
+		"a/varz", "a/routez?subs=detail", "a/gatewayz?accs=1&subs=detail", "a/leafz?subs=1", "a/connz?auth=1&subs=detail", "a/accountz",
+		"a/accountz?acc=A",
+		"a/accountz?acc=B", "a/accstatz?unused=1", "a/subsz?subs=1&acc=A", "a/healthz", "a/jsz", "b/varz", "b/routez?subs=1", "far/varz",
+		"far/gatewayz?accs=1&subs=1",
 		"hub/varz", "hub/leafz?subs=1", "leaf/varz", "leaf/leafz?subs=1", "web/varz", "web/leafz", "web/jsz",
 	} {
 		name, path, _ := strings.Cut(page, "/")
@@ -148,7 +159,9 @@ func (c *crossing) fields(t *testing.T) map[string]bool {
 
 var (
 	// varying are fields whose values differ from run to run. It only counts whether they are zero.
-	varying = regexp.MustCompile(`^(now|time|start|last_activity|update_time|config_load_time|config_digest|store_dir|rtt|mem|id|cid|rid|gwid|seq|port|\w+_port|sid|xkey|client_id|go|git_commit|gomaxprocs|total_connections|(in|out)_(client_)?(msgs|bytes)|msgs|bytes)$`)
+	varying = regexp.MustCompile(
+		`^(now|time|start|last_activity|update_time|config_load_time|config_digest|store_dir|rtt|mem|id|cid|rid|gwid|seq|port|\w+_port|` +
+			`sid|xkey|client_id|go|git_commit|gomaxprocs|total_connections|(in|out)_(client_)?(msgs|bytes)|msgs|bytes)$`)
 	// unsteady are fields that may be zero or not.
 	unsteady = regexp.MustCompile(`^(cpu|uptime|idle|pending|pending_size|pending_bytes)$`)
 	// ownSubject matches the subjects that servers use for themselves.

@@ -56,7 +56,8 @@ func TestRefused(t *testing.T) {
 		name, guard, guest, says string
 		cluster, server          string
 	}{
-		{name: "password", guard: "authorization { user: g, password: right }", guest: "authorization { user: g, password: wrong }", says: "Authorization Violation"},
+		{name: "password", guard: "authorization { user: g, password: right }", guest: "authorization { user: g, password: wrong }",
+			says: "Authorization Violation"},
 		{name: "unknown", guard: "reject_unknown_cluster: true", says: `Connection to gateway "A" rejected`},
 		{name: "duplicate server", server: "a", says: `Remote server has a duplicate name: "a"`},
 		{name: "wrong cluster", cluster: "X", says: `Failing connection to gateway "X", remote gateway name is "A"`},
@@ -121,7 +122,8 @@ func TestLeafNode(t *testing.T) {
 			a := start(t, seats[0], "A", "a", settings{top: top})
 			b := start(t, seats[1], "B", "b", settings{top: top}, a)
 			hub := a.Await(`Listening for leafnode connections on (\S+)$`)[1]
-			leaf := harness.Start(t, seats[2], "-c", harness.File(t, "leaf", fmt.Sprintf("server_name: leaf\nleafnodes { remotes: [{url: \"nats://%s\"}] }", hub)))
+			leaf := harness.Start(t, seats[2], "-c",
+				harness.File(t, "leaf", fmt.Sprintf("server_name: leaf\nleafnodes { remotes: [{url: \"nats://%s\"}] }", hub)))
 			x, y := harness.Connect(t, leaf, nats.UseOldRequestStyle()), connect(t, b, nats.UseOldRequestStyle())
 			for _, way := range [][2]*nats.Conn{{x, y}, {y, x}} {
 				if _, err := way[1].Subscribe("echo", func(m *nats.Msg) { _ = m.Respond(m.Data) }); err != nil {

@@ -20,10 +20,12 @@ func TestPages(t *testing.T) {
 		harness.Subscribe(t, x, "jobs", "workers")
 		harness.Heard(t, y, x)
 		harness.Heard(t, x, y)
-		ids := strings.NewReplacer(harness.Page(t, a.Server, "/varz")["server_id"].(string), "A", harness.Page(t, b.Server, "/varz")["server_id"].(string), "B")
+		ids := strings.NewReplacer(harness.Page(t, a.Server, "/varz")["server_id"].(string), "A",
+			harness.Page(t, b.Server, "/varz")["server_id"].(string), "B")
 		var out strings.Builder
 		for _, n := range []*node{a, b} {
-			for _, query := range []string{"", "?gw_name=A", "?gw_name=none", "?accs=1", "?acc_name=$G&subs=1", "?acc_name=$G&subs=detail", "?acc_name=none"} {
+			for _, query := range []string{"", "?gw_name=A", "?gw_name=none", "?accs=1", "?acc_name=$G&subs=1", "?acc_name=$G&subs=detail",
+				"?acc_name=none"} {
 				page := harness.Page(t, n.Server, "/gatewayz"+query)
 				fmt.Fprintln(&out, n.cluster, query, keys(page))
 				for _, direction := range []string{"outbound_gateways", "inbound_gateways"} {
@@ -40,7 +42,8 @@ func TestPages(t *testing.T) {
 							for _, v := range accounts {
 								if account := v.(map[string]any); account["name"] == "$G" {
 									text := fmt.Sprint(account["subscriptions_list"], account["subscriptions_list_detail"])
-									fmt.Fprintln(&out, keys(account), account["interest_mode"], account["num_queue_subs"], strings.Contains(text, "news"), strings.Contains(text, "workers"))
+									fmt.Fprintln(&out, keys(account), account["interest_mode"], account["num_queue_subs"], strings.Contains(text, "news"),
+										strings.Contains(text, "workers"))
 								}
 							}
 						}
@@ -89,7 +92,8 @@ func TestListOfClusters(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			text := strings.Replace(string(file), "gateways: [", fmt.Sprintf("gateways: [{name: B, url: %q}, ", "nats://u:hidden@"+own.Addr().String()), 1)
+			text := strings.Replace(string(file), "gateways: [",
+				fmt.Sprintf("gateways: [{name: B, url: %q}, ", "nats://u:hidden@"+own.Addr().String()), 1)
 			b.Stop()
 			again := harness.Start(t, seats[1], "-c", harness.File(t, "again", text))
 			harness.Poll(t, "the clusters are linked", func() bool {
@@ -115,7 +119,8 @@ func TestStopWhileDialling(t *testing.T) {
 		nobody.Close()
 		for _, address := range []string{silent, nobody.Addr().String()} {
 			n := start(t, seat, "A", "a", settings{
-				top: fmt.Sprintf("accounts { SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS\nleafnodes { remotes: [{url: \"nats://%s\"}] }", address),
+				top: fmt.Sprintf(
+					"accounts { SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS\nleafnodes { remotes: [{url: \"nats://%s\"}] }", address),
 			}, &node{cluster: "B", gateway: address}, &node{cluster: "A", route: address})
 			n.Stop()
 		}

@@ -20,7 +20,8 @@ func TestStrangers(t *testing.T) {
 		n := start(t, seat, "A", "a", settings{})
 		var out strings.Builder
 		for _, first := range []string{
-			"", "SUB foo 1\r\n", "PUB foo 0\r\n\r\n", "RS+ $G foo\r\n", "RMSG $G foo 0\r\n\r\n", "INFO {\"gateway\":\"B\"}\r\n", "CONNECT {}\r\n", "CONNECT {\r\n",
+			"", "SUB foo 1\r\n", "PUB foo 0\r\n\r\n", "RS+ $G foo\r\n", "RMSG $G foo 0\r\n\r\n", "INFO {\"gateway\":\"B\"}\r\n", "CONNECT {}\r\n",
+			"CONNECT {\r\n",
 			"garbage that is no verb\r\n", strings.Repeat("x", 100_000),
 		} {
 			c, err := net.Dial("tcp", n.gateway)
@@ -112,7 +113,8 @@ func TestOldCluster(t *testing.T) {
 		publish("a", "b.c", "b.d")
 		// From now on, the old server tells all of its interest.
 		command := func(n int) string {
-			return fmt.Sprintf("INFO {\"gateway\":\"OLD\",\"gateway_cmd\":%d,\"gateway_cmd_payload\":%q}\r\n", n, base64.StdEncoding.EncodeToString([]byte("$G")))
+			return fmt.Sprintf("INFO {\"gateway\":\"OLD\",\"gateway_cmd\":%d,\"gateway_cmd_payload\":%q}\r\n", n,
+				base64.StdEncoding.EncodeToString([]byte("$G")))
 		}
 		tell("%s", command(2)+"RS+ $G x.*\r\nRS+ $G end\r\n"+command(3))
 		publish("a", "b.c", "x.y")

@@ -31,7 +31,8 @@ func (l *listener) matches(subject string) bool {
 	return len(want) == len(have)
 }
 
-// Two clusters with a leaf node each behave like one server, whatever clients subscribe to and wherever they publish. Links break between the rounds.
+// Two clusters with a leaf node each behave like one server, whatever clients subscribe to and wherever they publish. Links break between
+// the rounds.
 func TestRandomWorld(t *testing.T) {
 	t.Parallel()
 	for _, seats := range [][6]harness.Seat{{p, p, p, p, p, p}, {p, r, r, p, p, r}, {r, p, p, r, r, p}} {

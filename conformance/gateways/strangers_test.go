@@ -18,8 +18,8 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// An address in the list of clusters may lead to a port for clients or for servers of the same cluster, or to another cluster. The server tries
-// again and again, and is linked when the right cluster answers.
+// An address in the list of clusters may lead to a port for clients or for servers of the same cluster, or to another cluster. The server
+// tries again and again, and is linked when the right cluster answers.
 func TestWrongAddress(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
@@ -83,7 +83,8 @@ func TestSilentCluster(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		ln := listen(t)
-		n := start(t, seat, "A", "a", settings{gateway: "ping_interval: \"300ms\", ping_max: 1"}, &node{cluster: "B", gateway: ln.Addr().String()})
+		n := start(t, seat, "A", "a", settings{gateway: "ping_interval: \"300ms\", ping_max: 1"},
+			&node{cluster: "B", gateway: ln.Addr().String()})
 		said := func(c net.Conn) string {
 			all, err := io.ReadAll(harness.NewPeer(t, c))
 			if err != nil && harness.Ending(err) != io.EOF.Error() {
@@ -106,8 +107,8 @@ func TestSilentCluster(t *testing.T) {
 	})
 }
 
-// A name can belong to servers of two clusters that have no link with each other. It is found when one of them has a link with another server of
-// the first one's cluster.
+// A name can belong to servers of two clusters that have no link with each other. It is found when one of them has a link with another
+// server of the first one's cluster.
 func TestSameNameElsewhere(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {
@@ -120,11 +121,16 @@ func TestSameNameElsewhere(t *testing.T) {
 			awaitLinks(t, b, "A")
 			bad := start(t, seats[1], "B", "same", settings{}, b)
 			harness.Poll(t, "a server complains", func() bool {
-				return slices.ContainsFunc([]*node{a, same, b, bad}, func(n *node) bool { return n.Log.Count(`Remote server has a duplicate name: "same"`) > 0 })
+				return slices.ContainsFunc([]*node{a, same, b, bad}, func(n *node) bool {
+					return n.Log.Count(`Remote server has a duplicate name: "same"`) > 0
+				})
 			})
 			bad.Stop()
 			good := start(t, seats[1], "B", "good", settings{}, b)
-			harness.Poll(t, "the server with another name is linked", func() bool { out, _ := linked(t, good); return slices.Equal(out, []string{"A"}) })
+			harness.Poll(t, "the server with another name is linked", func() bool {
+				out, _ := linked(t, good)
+				return slices.Equal(out, []string{"A"})
+			})
 		})
 	}
 }
@@ -135,15 +141,16 @@ func join(t *testing.T, n *node, id, more string) *harness.Peer {
 	p := harness.Dial(t, n.route)
 	p.Next()
 	p.Send("CONNECT {\"name\":%q,\"cluster\":%q,\"headers\":true}\r\n", id, n.cluster)
-	p.Send("INFO {\"server_id\":%q,\"server_name\":%[1]q,\"cluster\":%q,\"port\":1,\"proto\":1,\"headers\":true%s}\r\nPING\r\n", id, n.cluster, more)
+	p.Send("INFO {\"server_id\":%q,\"server_name\":%[1]q,\"cluster\":%q,\"port\":1,\"proto\":1,\"headers\":true%s}\r\nPING\r\n",
+		id, n.cluster, more)
 	for line := ""; line != "PONG" && line != io.EOF.Error() && !strings.Contains(line, "read tcp"); {
 		line = p.Next()
 	}
 	return p
 }
 
-// Two servers of a cluster can advertise the same address. Other clusters are told it once, and lose it when both have gone. A second route of a
-// server, which is refused, changes nothing.
+// Two servers of a cluster can advertise the same address. Other clusters are told it once, and lose it when both have gone. A second route
+// of a server, which is refused, changes nothing.
 func TestSharedAddress(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {

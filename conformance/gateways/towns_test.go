@@ -30,8 +30,8 @@ func urlsOf(t *testing.T, n *node, cluster string) (all []string) {
 	return all
 }
 
-// A server follows the addresses of another cluster, and goes on to the next server when the one that it is linked with ends. Interest on any
-// server counts, until the last one has gone.
+// A server follows the addresses of another cluster, and goes on to the next server when the one that it is linked with ends. Interest on
+// any server counts, until the last one has gone.
 func TestServersOfCluster(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {
@@ -206,7 +206,8 @@ func TestNearestCluster(t *testing.T) {
 // Users and operators hear of the connections in all clusters.
 func TestConnectionsEverywhere(t *testing.T) {
 	t.Parallel()
-	const top = "accounts { A { users: [{user: a, password: x}] }, B { users: [{user: b, password: x}] }, SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS"
+	const top = "accounts { A { users: [{user: a, password: x}] }, B { users: [{user: b, password: x}] }, SYS { users: [{user: " +
+		"sys, password: x}] } }\nsystem_account: SYS"
 	compare(t, settings{top: top}, func(t *testing.T, a, b *node) string {
 		second := start(t, b.Seat, "B", "second", settings{top: top}, b)
 		as := func(user string) nats.Option { return nats.UserInfo(user, "x") }

@@ -41,7 +41,8 @@ func call(t *testing.T, n *node, own string) *caller {
 	v := &caller{Peer: harness.NewPeer(t, c), t: t}
 	v.Next()
 	v.Send("CONNECT {\"name\":\"NX\",\"gateway\":\"B\"}\r\n")
-	v.Send("INFO {\"server_id\":\"NX\",\"server_name\":\"x\",\"version\":\"2.15.3\",\"proto\":1,\"headers\":true,\"gateway\":\"B\",\"gateway_urls\":[%q],\"gateway_url\":%[1]q,\"gateway_nrp\":true,\"gateway_iom\":true}\r\n", own)
+	v.Send("INFO {\"server_id\":\"NX\",\"server_name\":\"x\",\"version\":\"2.15.3\",\"proto\":1,\"headers\":true,\"gateway\":\"B\","+
+		"\"gateway_urls\":[%q],\"gateway_url\":%[1]q,\"gateway_nrp\":true,\"gateway_iom\":true}\r\n", own)
 	for !strings.Contains(v.note(), `"gateway_cmd":3,"gateway_cmd_payload":"JEc="`) { // the interest of the account $G is complete
 	}
 	return v
@@ -192,7 +193,9 @@ func TestAnswers(t *testing.T) {
 			}
 			got := harness.Take(t, all)
 			slices.Sort(got) // the messages have two publishers, so they have no order
-			fmt.Fprintln(&out, slices.DeleteFunc(got, func(s string) bool { return strings.HasPrefix(s, "probe") || strings.HasPrefix(s, "_INBOX") }))
+			fmt.Fprintln(&out, slices.DeleteFunc(got, func(s string) bool {
+				return strings.HasPrefix(s, "probe") || strings.HasPrefix(s, "_INBOX")
+			}))
 			fmt.Fprintln(&out, harness.Take(t, same))
 			asker.Close()
 			service.Close()
@@ -210,20 +213,22 @@ func accept(t *testing.T, ln net.Listener) *harness.Peer {
 		t.Fatal(err)
 	}
 	far := harness.NewPeer(t, c)
-	far.Send("INFO {\"server_id\":\"NX\",\"server_name\":\"x\",\"version\":\"2.15.3\",\"proto\":1,\"headers\":true,\"gateway\":\"B\",\"gateway_urls\":[%q],\"gateway_url\":%[1]q,\"gateway_nrp\":true,\"gateway_iom\":true}\r\n", ln.Addr())
+	far.Send("INFO {\"server_id\":\"NX\",\"server_name\":\"x\",\"version\":\"2.15.3\",\"proto\":1,\"headers\":true,\"gateway\":\"B\","+
+		"\"gateway_urls\":[%q],\"gateway_url\":%[1]q,\"gateway_nrp\":true,\"gateway_iom\":true}\r\n", ln.Addr())
 	far.Await("INFO")
 	return far
 }
 
-// The subject for the answer to a request names this server while other clusters may not know the inbox. That of an old inbox crosses as it is.
-// Nothing else crosses. A server that was dialled and sends a message loses its link.
+// The subject for the answer to a request names this server while other clusters may not know the inbox. That of an old inbox crosses as it
+// is. Nothing else crosses. A server that was dialled and sends a message loses its link.
 func TestReplySubjects(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		ln := listen(t)
 		n := start(t, seat, "A", "a", settings{}, &node{cluster: "B", gateway: ln.Addr().String()})
 		far := accept(t, ln)
-		far.Send("INFO {\"gateway\":\"B\",\"gateway_cmd\":2,\"gateway_cmd_payload\":\"JEc=\"}\r\nRS+ $G ask\r\nINFO {\"gateway\":\"B\",\"gateway_cmd\":3,\"gateway_cmd_payload\":\"JEc=\"}\r\nPING\r\n")
+		far.Send("INFO {\"gateway\":\"B\",\"gateway_cmd\":2,\"gateway_cmd_payload\":\"JEc=\"}\r\nRS+ $G ask\r\n" +
+			"INFO {\"gateway\":\"B\",\"gateway_cmd\":3,\"gateway_cmd_payload\":\"JEc=\"}\r\nPING\r\n")
 		far.Await("PONG")
 		nc := connect(t, n)
 		harness.Subscribe(t, nc, "inbox", "")

@@ -21,7 +21,8 @@ func Browser() (string, error) {
 			return path, nil
 		}
 	}
-	return "", errors.New("this test needs Chromium: install it (on Debian: apt-get install chromium), or set CHROMIUM to the path of its executable")
+	return "",
+		errors.New("this test needs Chromium: install it (on Debian: apt-get install chromium), or set CHROMIUM to the path of its executable")
 }
 
 // Browse opens a page in a headless Chromium with an empty profile. The browser ends with the

@@ -17,13 +17,15 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// Connect connects a client until the test ends. On a busy machine, the login may come too late for the server; then the client tries again.
+// Connect connects a client until the test ends. On a busy machine, the login may come too late for the server; then the client tries
+// again.
 func Connect(t *testing.T, s *Server, options ...nats.Option) *nats.Conn {
 	t.Helper()
 	options = append([]nats.Option{nats.Timeout(Patience)}, options...)
 	begin := time.Now()
 	nc, err := nats.Connect(s.URL(), options...)
-	for err != nil && (Ending(err) == io.EOF.Error() || strings.Contains(err.Error(), "Authentication Timeout")) && time.Since(begin) < Patience {
+	for err != nil && (Ending(err) == io.EOF.Error() || strings.Contains(err.Error(), "Authentication Timeout")) &&
+		time.Since(begin) < Patience {
 		nc, err = nats.Connect(s.URL(), options...)
 	}
 	if err != nil {

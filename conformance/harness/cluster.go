@@ -62,7 +62,8 @@ func StartCluster(t *testing.T, o ClusterOptions) *Cluster {
 	t.Helper()
 	c := NewCluster(t, o)
 	c.Start(c.All()...)
-	if c.AwaitHealth(c.All()...); c.Seat == Reference {
+	c.AwaitHealth(c.All()...)
+	if c.Seat == Reference {
 		c.awaitRoutes()
 	}
 	return c

@@ -71,7 +71,8 @@ func (d *Disk) Restart() {
 }
 
 func (d *Disk) mount() error {
-	holder := exec.Command("unshare", "-m", "setpriv", "--pdeathsig", "KILL", "sh", "-c", `mount -o loop "$0" "$1" && echo mounted && exec cat`, d.image, d.Dir)
+	holder := exec.Command("unshare", "-m", "setpriv", "--pdeathsig", "KILL", "sh", "-c",
+		`mount -o loop "$0" "$1" && echo mounted && exec cat`, d.image, d.Dir)
 	if _, err := holder.StdinPipe(); err != nil { // the holder ends with it
 		return err
 	}

@@ -13,7 +13,8 @@ import (
 const PreviousRelease = "3b144cf8"
 
 // PreviousBinary returns the program of PreviousRelease: the file that PREVIOUS_BIN names, or else a build from the history of
-// this checkout. PREVIOUS_REVISION names another revision. A checkout builds it once. ok is false if the checkout has no history with that revision.
+// this checkout. PREVIOUS_REVISION names another revision. A checkout builds it once. ok is false if the checkout has no history with that
+// revision.
 func PreviousBinary(tb testing.TB) (path string, ok bool) {
 	tb.Helper()
 	const env = "PREVIOUS_BIN"

@@ -21,7 +21,8 @@ type Volume struct {
 // NewVolume mounts an empty file system of size bytes at a folder. It skips the test without the right to do that.
 func NewVolume(t *testing.T, dir string, size int) *Volume {
 	t.Helper()
-	holder := exec.Command("unshare", "-rm", "sh", "-c", `mkdir -p "$1" && mount -t tmpfs -o size="$0" tmpfs "$1" && echo mounted && exec cat`, strconv.Itoa(size), dir)
+	holder := exec.Command("unshare", "-rm", "sh", "-c", `mkdir -p "$1" && mount -t tmpfs -o size="$0" tmpfs "$1" && echo mounted && exec cat`,
+		strconv.Itoa(size), dir)
 	in, inErr := holder.StdinPipe() // the holder ends with it
 	out, outErr := holder.StdoutPipe()
 	if err := errors.Join(inErr, outErr, startProcess(holder)); err != nil {

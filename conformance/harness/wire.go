@@ -119,8 +119,11 @@ func (w *Wire) copy(e *wireEnds, to, from net.Conn) {
 		if delay := time.Duration(w.Delay.Load()); delay > 0 {
 			underWay.Add(1)
 			late <- lateBytes{slices.Clone(b[:n]), time.Now().Add(delay)}
-		} else if underWay.Wait(); w.write(to, b[:n], &size) != nil {
-			return
+		} else {
+			underWay.Wait()
+			if w.write(to, b[:n], &size) != nil {
+				return
+			}
 		}
 		if err != nil {
 			return

@@ -63,7 +63,8 @@ func TestAccounts(t *testing.T) {
 		{"what accounts may use together has to fit the server", func(p *player) {
 			p.refused(accounts(room, "{ max_mem: 2M }"))
 			p.refused(accounts(room, "{ max_file: 11M }"))
-			p.refused(strings.Replace(accounts(room, "{ max_file: 6M }"), "{user: b, password: x}] }", "{user: b, password: x}], jetstream { max_file: 6M } }", 1))
+			p.refused(strings.Replace(accounts(room, "{ max_file: 6M }"), "{user: b, password: x}] }",
+				"{user: b, password: x}], jetstream { max_file: 6M } }", 1))
 			p.start(accounts(room, "{ max_mem: 1M, max_file: 10M }"))
 			p.api("a", "INFO", "")
 		}},

@@ -32,16 +32,19 @@ func TestMonitoring(t *testing.T) {
 	compare(t, []example{
 		{"details of accounts, streams and consumers on request", func(p *player) {
 			busy(p, "")
-			for _, query := range []string{"", "?accounts=true", "?streams=true", "?consumers=true", "?config=true", "?consumers=true&config=true", "?acc=A", "?acc=A&streams=true",
+			for _, query := range []string{"", "?accounts=true", "?streams=true", "?consumers=true", "?config=true", "?consumers=true&config=true",
+				"?acc=A", "?acc=A&streams=true",
 				"?acc=A&consumers=true", "?acc=A&consumers=true&config=true", "?acc=Z", "?acc=S", "?raft=true", "?acc=A&consumers=true&raft=true",
-				"?accounts=true&limit=1", "?accounts=true&limit=1&offset=1", "?accounts=true&limit=1&offset=1", "?accounts=true&offset=9", "?accounts=true&limit=-1", "?accounts=true&limit=0",
+				"?accounts=true&limit=1", "?accounts=true&limit=1&offset=1", "?accounts=true&limit=1&offset=1", "?accounts=true&offset=9",
+				"?accounts=true&limit=-1", "?accounts=true&limit=0",
 				"?stream-leader-only=true&streams=true", "?leader-only=true", "?accounts=x", "?limit=x"} {
 				p.page("/jsz" + query)
 			}
 		}},
 		{"jsz over NATS", func(p *player) {
 			busy(p, "")
-			for _, body := range []string{"", `{"accounts":true}`, `{"account":"A","streams":true}`, `{"account":"A","consumer":true,"config":true}`, `{"accounts":true,"limit":1,"offset":1}`, `{"account":"Z"}`} {
+			for _, body := range []string{"", `{"accounts":true}`, `{"account":"A","streams":true}`, `{"account":"A","consumer":true,"config":true}`,
+				`{"accounts":true,"limit":1,"offset":1}`, `{"account":"Z"}`} {
 				p.ask("s", "$SYS.REQ.SERVER.PING.JSZ", body)
 			}
 			for _, body := range []string{"", `{"streams":true}`, `{"consumer":true,"config":true}`} {
@@ -61,7 +64,8 @@ func TestMonitoring(t *testing.T) {
 			p.ask("s", "$JS.API.INFO", "")
 		}},
 		{"configuration, use and limits in varz", func(p *player) {
-			busy(p, `, sync_interval: "3s", domain: hub, unique_tag: "az:", limits { max_ack_pending: 5000, max_request_batch: 6, max_ha_assets: 7, duplicate_window: "1h", batch { max_msgs: 8 } }`)
+			busy(p, `, sync_interval: "3s", domain: hub, unique_tag: "az:", limits { max_ack_pending: 5000, max_request_batch: 6, max_ha_assets: `+
+				`7, duplicate_window: "1h", batch { max_msgs: 8 } }`)
 			p.page("/varz", "jetstream")
 			p.page("/jsz")
 			p.part("s", "$SYS.REQ.SERVER.PING.VARZ", "data", "jetstream")
@@ -103,12 +107,15 @@ func TestMonitoring(t *testing.T) {
 		}},
 		{"what a check names has to be there", func(p *player) {
 			busy(p, "")
-			for _, query := range []string{"", "account=A", "account=A&stream=S", "account=A&stream=S&consumer=C", "stream=S", "account=A&consumer=C", "account=Z", "account=S", "account=A&stream=Z",
-				"account=A&stream=S&consumer=Z", "js-enabled-only=true", "js-server-only=true", "js-meta-only=true", "js-enabled=true", "js-server-only=x"} {
+			for _, query := range []string{"", "account=A", "account=A&stream=S", "account=A&stream=S&consumer=C", "stream=S",
+				"account=A&consumer=C", "account=Z", "account=S", "account=A&stream=Z",
+				"account=A&stream=S&consumer=Z", "js-enabled-only=true", "js-server-only=true", "js-meta-only=true", "js-enabled=true",
+				"js-server-only=x"} {
 				p.page("/healthz?" + query)
 				p.page("/healthz?details=true&" + query)
 			}
-			for _, body := range []string{"", `{"account":"A","stream":"S"}`, `{"account":"A","stream":"Z"}`, `{"stream":"S"}`, `{"account":"A","stream":"S","consumer":"Z","details":true}`} {
+			for _, body := range []string{"", `{"account":"A","stream":"S"}`, `{"account":"A","stream":"Z"}`, `{"stream":"S"}`,
+				`{"account":"A","stream":"S","consumer":"Z","details":true}`} {
 				p.ask("s", "$SYS.REQ.SERVER.PING.HEALTHZ", body)
 			}
 		}},
@@ -139,7 +146,8 @@ func TestMonitoring(t *testing.T) {
 				p.make("", fmt.Sprint("STREAM.CREATE.S", i), fmt.Sprintf(`{"name":"S%d","subjects":[%q]}`, i, subject))
 			}
 			p.ask("", "$JS.API.INFO", `{"what":"ever"}`, "Some: header")
-			for _, body := range []string{"", `{"subject":"*.22"}`, `{"subject":">"}`, `{"subject":"bar.x"}`, `{"offset":3}`, `{"offset":9}`, `{"offset":-1}`} {
+			for _, body := range []string{"", `{"subject":"*.22"}`, `{"subject":">"}`, `{"subject":"bar.x"}`, `{"offset":3}`, `{"offset":9}`,
+				`{"offset":-1}`} {
 				p.api("", "STREAM.NAMES", body)
 				m := p.request("", "$JS.API.STREAM.LIST", body)
 				p.note("%d streams", strings.Count(string(m.Data), `"config"`))
@@ -208,9 +216,11 @@ func TestHiddenConsumers(t *testing.T) {
 	p.publish("", "s.1", 1)
 	p.make("", "STREAM.CREATE.COPY", `{"name":"COPY","mirror":{"name":"S"}}`)
 	p.eventually("", "STREAM.INFO.COPY", "", `"messages": 1`)
-	for query, lists := range map[string][2]bool{"streams": {}, "direct-consumers=1&streams": {false, true}, "consumers": {}, "direct-consumers=1&consumers": {false, true}} {
+	for query, lists := range map[string][2]bool{"streams": {}, "direct-consumers=1&streams": {false, true}, "consumers": {},
+		"direct-consumers=1&consumers": {false, true}} {
 		_, body := p.get("/jsz?acc=$G&" + query + "=1")
-		if have := [2]bool{strings.Contains(string(body), `"consumer_detail"`), strings.Contains(string(body), `"direct_consumer_detail"`)}; have != lists {
+		if have := [2]bool{strings.Contains(string(body), `"consumer_detail"`),
+			strings.Contains(string(body), `"direct_consumer_detail"`)}; have != lists {
 			t.Errorf("%s: lists %v, not %v", query, have, lists)
 		}
 	}

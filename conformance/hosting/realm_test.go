@@ -100,7 +100,8 @@ func (p *player) drop(account string) {
 	_, operator := keyOf(p, nkeys.PrefixByteOperator, "O")
 	g := jwt.NewGenericClaims(operator)
 	g.Data["accounts"] = []string{p.id(account)}
-	if m := p.request("sys", "$SYS.REQ.CLAIMS.DELETE", p.signed(g, nkeys.PrefixByteOperator, "O")); !strings.Contains(string(m.Data), `"code":200`) {
+	if m := p.request("sys", "$SYS.REQ.CLAIMS.DELETE", p.signed(g, nkeys.PrefixByteOperator, "O")); !strings.Contains(string(m.Data),
+		`"code":200`) {
 		p.t.Fatalf("deletion of %s: %s", account, m.Data)
 	}
 	harness.Poll(p.t, "a new token is newer than the deletion", func() bool { return time.Now().Unix() > g.IssuedAt })

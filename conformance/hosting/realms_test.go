@@ -105,7 +105,8 @@ func TestRealms(t *testing.T) {
 		}},
 		{"another account pulls and acknowledges through imports", func(p *player) {
 			p.start(shared(`{service: "$JS.API.>", response: stream}, {service: "$JS.ACK.>"}, {stream: "deliver.>"}`,
-				`{service: {account: A, subject: "$JS.API.>"}, to: "js.A.>"}, {service: {account: A, subject: "$JS.ACK.>"}}, {stream: {account: A, subject: "deliver.>"}}`))
+				`{service: {account: A, subject: "$JS.API.>"}, to: "js.A.>"}, {service: {account: A, subject: "$JS.ACK.>"}}, {stream: {account: `+
+					`A, subject: "deliver.>"}}`))
 			p.make("a", "STREAM.CREATE.S", stream)
 			p.make("a", "CONSUMER.CREATE.S.C", durable("C"))
 			p.publish("a", "s.1", 3)

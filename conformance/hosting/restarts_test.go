@@ -56,7 +56,8 @@ func TestRestarts(t *testing.T) {
 			p.start(plain)
 			p.make("", "STREAM.CREATE.S", stream)
 			p.subscribe("", "d")
-			p.make("", "CONSUMER.CREATE.S.E", `{"stream_name":"S","config":{"name":"E","deliver_subject":"d","ack_policy":"explicit","inactive_threshold":60000000000}}`)
+			p.make("", "CONSUMER.CREATE.S.E",
+				`{"stream_name":"S","config":{"name":"E","deliver_subject":"d","ack_policy":"explicit","inactive_threshold":60000000000}}`)
 			p.publish("", "s.1", 1)
 			p.stop()
 			p.start(plain)
@@ -149,7 +150,8 @@ func TestKeys(t *testing.T) {
 	p.stop()
 	p.start(locked("key: one"))
 	want := show()
-	for _, keys := range []string{"key: one, cipher: aes", "key: two, prev_key: one, cipher: aes", "key: two, cipher: aes", "key: three, prev_key: two", "key: three"} {
+	for _, keys := range []string{"key: one, cipher: aes", "key: two, prev_key: one, cipher: aes", "key: two, cipher: aes",
+		"key: three, prev_key: two", "key: three"} {
 		p.stop()
 		for _, wrong := range []string{plain, locked("key: wrong")} {
 			p.transcript.Reset()

@@ -9,8 +9,10 @@ import (
 
 // unsteady are members of answers that differ between two runs.
 var unsteady = map[string]string{
-	"now": "time", "time": "time", "ts": "time", "created": "time", "first_ts": "time", "last_ts": "time", "last_active": "time", "timestamp": "time",
-	"start": "time", "last_time": "time", "update_time": "time", "pause_remaining": "duration", "last_duration": "duration", "active": "duration",
+	"now": "time", "time": "time", "ts": "time", "created": "time", "first_ts": "time", "last_ts": "time", "last_active": "time",
+	"timestamp": "time",
+	"start":     "time", "last_time": "time", "update_time": "time", "pause_remaining": "duration", "last_duration": "duration",
+	"active":    "duration",
 	"server_id": "id", "id": "id", "rtt": "duration", "host": "host", "jwt": "token", "seq": "number",
 	"_nats.ver": "version",
 }

@@ -19,7 +19,8 @@ func TestStoreCommand(t *testing.T) {
 		for args, want := range map[string]string{
 			"stats": "$G > S > C", "check": "sound", "dump": `live '$G > S' 7 `, "dump --json": `"title":"$G \u003e S"`, "stats --part=S": "$G > S ",
 		} {
-			s := harness.Launch(t, harness.Peregrine, append(append([]string{"store"}, strings.Fields(args)...), p.dir, "-c", p.dir+"/server.conf")...)
+			s := harness.Launch(t, harness.Peregrine,
+				append(append([]string{"store"}, strings.Fields(args)...), p.dir, "-c", p.dir+"/server.conf")...)
 			if code, out := s.Exit(), strings.Join(s.Output.Lines(), "\n"); code != 0 || !strings.Contains(out, want) {
 				t.Errorf("store %s: status %d, no %q in\n%.3000s", args, code, want, out)
 			}

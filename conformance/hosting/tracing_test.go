@@ -59,7 +59,8 @@ func TestTracing(t *testing.T) {
 			p.request("", "s.1", "hello", "Nats-Msg-Id: one")
 			answers := p.subscribe("", "answers")
 			p.trace("s.1", "answers", "hello", only)
-			for _, header := range []string{"Nats-Msg-Id: one", "Nats-Msg-Id: two", "Nats-Expected-Stream: T", "Nats-Expected-Last-Sequence: 9", "Nats-Expected-Last-Msg-Id: x", "Nats-Rollup: all", "Nats-Expected-Last-Subject-Sequence: 7"} {
+			for _, header := range []string{"Nats-Msg-Id: one", "Nats-Msg-Id: two", "Nats-Expected-Stream: T", "Nats-Expected-Last-Sequence: 9",
+				"Nats-Expected-Last-Msg-Id: x", "Nats-Rollup: all", "Nats-Expected-Last-Subject-Sequence: 7"} {
 				p.trace("s.1", "answers", "hello", only, header)
 			}
 			p.trace("s.1", "answers", string(make([]byte, 600)), only)

@@ -146,7 +146,8 @@ func fill(t *testing.T, nc *nats.Conn) {
 		api(t, nc, "STREAM.MSG.DELETE.S", object{"seq": seq}, nil)
 	}
 	api(t, nc, "CONSUMER.CREATE.S.C", object{
-		"stream_name": "S", "config": object{"name": "C", "durable_name": "C", "ack_policy": "explicit", "deliver_policy": "all", "replay_policy": "instant", "filter_subject": "s.3"},
+		"stream_name": "S", "config": object{"name": "C", "durable_name": "C", "ack_policy": "explicit", "deliver_policy": "all",
+			"replay_policy": "instant", "filter_subject": "s.3"},
 	}, nil)
 	for i := range 5 {
 		m, err := nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.C", nil, harness.Patience)

@@ -40,8 +40,9 @@ func TestCopies(t *testing.T) {
 			"MIRROR":   {object{"mirror": object{"name": "A"}}, 19},
 			"FILTERED": {object{"mirror": object{"name": "A", "filter_subject": "A.2.*"}}, 4},
 			"LATER":    {object{"mirror": object{"name": "A", "opt_start_seq": 10}}, 11},
-			"MOVED":    {object{"mirror": object{"name": "B", "subject_transforms": []object{{"src": "B.1.*", "dest": "m.{{wildcard(1)}}"}, {"src": "B.3.>", "dest": ""}}}}, 10},
-			"ONE":      {object{"sources": []object{{"name": "B", "opt_start_seq": 15}}}, 6},
+			"MOVED": {object{"mirror": object{"name": "B",
+				"subject_transforms": []object{{"src": "B.1.*", "dest": "m.{{wildcard(1)}}"}, {"src": "B.3.>", "dest": ""}}}}, 10},
+			"ONE": {object{"sources": []object{{"name": "B", "opt_start_seq": 15}}}, 6},
 			"TWO": {object{"subjects": []string{"own"}, "sources": []object{
 				{"name": "A", "filter_subject": "A.1.>"},
 				{"name": "B", "subject_transforms": []object{{"src": "B.0.*", "dest": "b.{{wildcard(1)}}"}}},

@@ -41,7 +41,8 @@ func TestEvents(t *testing.T) {
 		l.await("METRIC.CONSUMER.ACK.S.c")
 		l.api("CONSUMER.UNPIN.S.c", `{"group":"g"}`, "ADVISORY.CONSUMER.UNPINNED.S.c")
 		l.api("CONSUMER.DELETE.S.c", ``, "ADVISORY.CONSUMER.DELETED.S.c")
-		l.api("CONSUMER.CREATE.S.m", `{"stream_name":"S","config":{"durable_name":"m","ack_policy":"explicit","ack_wait":50000000,"max_deliver":1}}`,
+		l.api("CONSUMER.CREATE.S.m",
+			`{"stream_name":"S","config":{"durable_name":"m","ack_policy":"explicit","ack_wait":50000000,"max_deliver":1}}`,
 			"ADVISORY.CONSUMER.CREATED.S.m")
 		l.ask("$JS.API.CONSUMER.MSG.NEXT.S.m", ``)
 		l.await("ADVISORY.CONSUMER.MAX_DELIVERIES.S.m")

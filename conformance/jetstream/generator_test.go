@@ -55,7 +55,8 @@ func (g *generator) sequence() []string {
 	}
 	if g.retention == "limits" { // other streams lose what is copied
 		g.add("create C %s", choose(g, `{"mirror":{"name":"A"}}`, `{"sources":[{"name":"A"}]}`,
-			`{"mirror":{"name":"A","subject_transforms":[{"src":"a.>","dest":"c.>"}]}}`, `{"sources":[{"name":"A","subject_transforms":[{"src":"a.>","dest":"c.>"}]}]}`))
+			`{"mirror":{"name":"A","subject_transforms":[{"src":"a.>","dest":"c.>"}]}}`,
+			`{"sources":[{"name":"A","subject_transforms":[{"src":"a.>","dest":"c.>"}]}]}`))
 		g.add("copied C A")
 	}
 	return g.steps
@@ -96,9 +97,11 @@ func (g *generator) step() {
 		g.add(`loose consumer %s %s`, s, choose(g,
 			`c {"ack_policy":"explicit"}`, `c {"ack_policy":"explicit","max_ack_pending":2}`,
 			`p {"ack_policy":"explicit","priority_policy":"prioritized","priority_groups":["g"]}`,
-			`d {"ack_policy":"all","filter_subject":"`+strings.ToLower(s)+`.1"}`, `e {"ack_policy":"none","filter_subject":"`+strings.ToLower(s)+`.*"}`))
+			`d {"ack_policy":"all","filter_subject":"`+strings.ToLower(s)+`.1"}`,
+			`e {"ack_policy":"none","filter_subject":"`+strings.ToLower(s)+`.*"}`))
 	case 17, 18:
-		g.add(`pull %s.%s`, s, choose(g, `c {"no_wait":true}`, `c {"no_wait":true}`, `d {"no_wait":true}`, `e {"no_wait":true}`, `p {"no_wait":true,"group":"g","priority":1}`))
+		g.add(`pull %s.%s`, s, choose(g, `c {"no_wait":true}`, `c {"no_wait":true}`, `d {"no_wait":true}`, `e {"no_wait":true}`,
+			`p {"no_wait":true,"group":"g","priority":1}`))
 		if g.one(2) {
 			g.add("settle")
 		}
@@ -203,7 +206,8 @@ func (g *generator) get(s string) string {
 // config is a configuration of a stream on subjects of its own.
 func (g *generator) config(s string) string {
 	lower := strings.ToLower(s)
-	c := object{"subjects": choose(g, []string{lower + ".>"}, []string{lower + ".>"}, []string{lower + ".*"}, []string{lower + ".1", lower + ".2"})}
+	c := object{"subjects": choose(g, []string{lower + ".>"}, []string{lower + ".>"}, []string{lower + ".*"},
+		[]string{lower + ".1", lower + ".2"})}
 	if s == "A" { // the same storage and retention, or no update would succeed
 		c["storage"], c["retention"] = "file", g.retention
 	} else {

@@ -434,7 +434,8 @@ func (p *player) messages(stream string, state streamState) {
 			p.t.Fatal(err)
 		}
 		if found := answer.Message; found != nil {
-			p.note("%d %s [%s] %s %s", seq, found.Subject, p.steady.text("hdrs", found.Hdrs), p.steady.text("data", found.Data), p.steady.time(found.Time))
+			p.note("%d %s [%s] %s %s", seq, found.Subject, p.steady.text("hdrs", found.Hdrs), p.steady.text("data", found.Data),
+				p.steady.time(found.Time))
 		}
 	}
 }

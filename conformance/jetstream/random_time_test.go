@@ -47,7 +47,8 @@ func TestRandomConsumersOverTime(t *testing.T) {
 						if wrong == "" {
 							return
 						}
-						if t.Logf("attempt %d:\n%s", attempt, wrong); attempt == attempts {
+						t.Logf("attempt %d:\n%s", attempt, wrong)
+						if attempt == attempts {
 							t.FailNow()
 						}
 					}
@@ -120,7 +121,8 @@ func timedSteps(r *rand.Rand, n int) (steps []timedStep) {
 		hangUp := r.IntN(2) == 0
 		add(fmt.Sprint("client ", which, " leaves, hangs up: ", hangUp), func(s *timedSide) { s.leave(which, hangUp) })
 	}
-	request("$JS.API.STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["s.*"],"retention":%q,"storage":%q}`, retention, pick("file", "memory")))
+	request("$JS.API.STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["s.*"],"retention":%q,"storage":%q}`, retention,
+		pick("file", "memory")))
 	configure(hour)
 	for paused := false; n > 0; n-- {
 		which := r.IntN(3)
@@ -234,7 +236,8 @@ func (s *timedSide) join(which int, body string, waits bool) {
 			c.seen = append(c.seen, "nothing")
 			return
 		}
-		if c.take(f); isBeat(f) {
+		c.take(f)
+		if isBeat(f) {
 			c.seen = append(c.seen, lastStream.ReplaceAllString(f.header, ""))
 		}
 		if f.reply == "" {
@@ -312,7 +315,8 @@ func (s *timedSide) answer(number int, body string) {
 	if len(replies) == 0 {
 		return
 	}
-	if s.ask(replies[number%len(replies)], body); strings.Contains(body, "delay") {
+	s.ask(replies[number%len(replies)], body)
+	if strings.Contains(body, "delay") {
 		time.Sleep(10 * brief)
 	}
 }

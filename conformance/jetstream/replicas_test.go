@@ -183,7 +183,8 @@ func TestThreeReplicas(t *testing.T) {
 }
 
 // clusterMembers are the members of answers that tell a cluster from a single server.
-var clusterMembers = regexp.MustCompile(`,"cluster":\{[^{}]*(\{[^{}]*\}[^{}]*)*\}|,"num_replicas":\d|"server":"\w+",|,"leader":"n\d","replicas":\[.*?\]`)
+var clusterMembers = regexp.MustCompile(
+	`,"cluster":\{[^{}]*(\{[^{}]*\}[^{}]*)*\}|,"num_replicas":\d|"server":"\w+",|,"leader":"n\d","replicas":\[.*?\]`)
 
 // TestThreeReplicasOfConsumers takes the steps of testdata/consumers with streams of three replicas.
 func TestThreeReplicasOfConsumers(t *testing.T) {
@@ -243,8 +244,14 @@ var ownAnswers = []string{
 	// Only the system account has these subjects. nats-server stays silent.
 	"ACCOUNT.PURGE.A\n< status 503", "ACCOUNT.STREAM.MOVE.A.S {}\n< status 503", `SERVER.REMOVE {"peer":"x"}` + "\n< status 503",
 	// nats-server gives no reason.
-	`STREAM.CREATE.Z {"name":"Z","placement":{"cluster":"x","tags":["a"]}}` + "\n" + `{"error":{"code":400,"description":"no suitable peers for placement, jetstream not enabled in cluster","err_code":10005},"type":"io.nats.jetstream.api.v1.stream_create_response"}`,
+	`STREAM.CREATE.Z {"name":"Z","placement":{"cluster":"x","tags":["a"]}}` + "\n" +
+		`{"error":{"code":400,"description":"no suitable peers for placement, ` +
+		`jetstream not enabled in cluster","err_code":10005},"type":"io.nats.jetstream.api.v1.stream_create_response"}`,
 	// These requests have two faults, and nats-server names the other one.
-	"STREAM.LEADER.STEPDOWN.S\n" + `{"error":{"code":412,"description":"JetStream minimum api level required","err_code":10185},"type":"io.nats.jetstream.api.v1.stream_leader_stepdown_response"}`,
-	`STREAM.RESTORE.T {"config":{"name":"T","max_bytes":2000000000}}` + "\n" + `{"deliver_subject":"","error":{"code":400,"description":"no suitable peers for placement, insufficient storage","err_code":10005},"type":"io.nats.jetstream.api.v1.stream_restore_response"}`,
+	"STREAM.LEADER.STEPDOWN.S\n" +
+		`{"error":{"code":412,"description":"JetStream minimum api level ` +
+		`required","err_code":10185},"type":"io.nats.jetstream.api.v1.stream_leader_stepdown_response"}`,
+	`STREAM.RESTORE.T {"config":{"name":"T","max_bytes":2000000000}}` + "\n" +
+		`{"deliver_subject":"","error":{"code":400,"description":"no suitable peers for placement, ` +
+		`insufficient storage","err_code":10005},"type":"io.nats.jetstream.api.v1.stream_restore_response"}`,
 }

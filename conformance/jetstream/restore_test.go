@@ -61,7 +61,8 @@ func TestRestoreRules(t *testing.T) {
 		send(t, from, name, payloads...)
 		for _, consumer := range []string{"C", "D"} {
 			if name == "CONSUMED" {
-				api(t, from, "CONSUMER.CREATE.CONSUMED."+consumer, object{"stream_name": name, "config": object{"durable_name": consumer, "ack_policy": "explicit", "max_ack_pending": 50}}, nil)
+				api(t, from, "CONSUMER.CREATE.CONSUMED."+consumer,
+					object{"stream_name": name, "config": object{"durable_name": consumer, "ack_policy": "explicit", "max_ack_pending": 50}}, nil)
 			}
 		}
 		_, archives[name] = backup(t, from, name)

@@ -29,7 +29,8 @@ type stepper struct {
 }
 
 func newStepper(user string) *stepper {
-	return &stepper{user: user, patience: *patience, wires: map[string]*wire{}, boxes: map[string]*box{}, ids: map[string]string{"account": accountHash(user)}}
+	return &stepper{user: user, patience: *patience, wires: map[string]*wire{}, boxes: map[string]*box{},
+		ids: map[string]string{"account": accountHash(user)}}
 }
 
 func (s *stepper) close() {

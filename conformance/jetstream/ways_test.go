@@ -103,7 +103,8 @@ var ways = map[string]func(c *cell){
 		_, archive := backup(c.t, c.nc, c.name)
 		c.request("STREAM.DELETE.NAME", "")
 		refused := tryRestore(c.t, c.nc, c.name, c.named(config("NAME", ownSubjects, c.rule.config)), archive)
-		if c.note(refused); refused != "" {
+		c.note(refused)
+		if refused != "" {
 			c.ask("STREAM.DELETE.NAME", "") // nats-server keeps what it has restored so far
 			return
 		}
@@ -242,7 +243,8 @@ func (c *cell) create(first func(), members ...string) bool {
 	if !c.request("STREAM.CREATE.NAME", strings.Replace(whole, `"sealed":true`, `"sealed":false`, 1)) {
 		return false
 	}
-	if first(); sealed {
+	first()
+	if sealed {
 		c.request("STREAM.UPDATE.NAME", whole)
 	}
 	return true

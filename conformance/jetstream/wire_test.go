@@ -41,7 +41,8 @@ func dialWire(addr, user string) (*wire, error) {
 	}
 	w := &wire{conn: conn, pongs: make(chan struct{}, 1), errors: make(chan string, 16)}
 	go w.read()
-	w.say("CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true,\"user\":%q,\"pass\":%q,\"lang\":\"wire\",\"version\":\"1\"}\r\n", user, user)
+	w.say("CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true,\"user\":%q,\"pass\":%q,\"lang\":\"wire\","+
+		"\"version\":\"1\"}\r\n", user, user)
 	w.answers = w.subscribe("I.answers", "")
 	return w, w.sync()
 }

@@ -28,11 +28,12 @@ func TestLoopOfTwo(t *testing.T) {
 	})
 }
 
-// Interest follows all changes: a server of the hub ends and returns, a route breaks, a leaf node comes late, members and subscribers leave. In the
-// end, none is left. The names of a cluster, an account, a group and a subject may be equal.
+// Interest follows all changes: a server of the hub ends and returns, a route breaks, a leaf node comes late, members and subscribers
+// leave. In the end, none is left. The names of a cluster, an account, a group and a subject may be equal.
 func TestInterestFollowsChanges(t *testing.T) {
 	t.Parallel()
-	const top = "accounts { same { users: [{user: u, password: x}] }, SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS\nno_auth_user: u"
+	const top = "accounts { same { users: [{user: u, password: x}] }, SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS\n" +
+		"no_auth_user: u"
 	compareMixes(t, func(t *testing.T, seat mix) string {
 		a := open(t, seat(0), "a", plan{cluster: "H", gateway: true, top: top})
 		wire := harness.NewWire(t, a.route, false)
@@ -49,7 +50,8 @@ func TestInterestFollowsChanges(t *testing.T) {
 		settled(t, clients)
 		var out strings.Builder
 		plain := []*nats.Subscription{harness.Subscribe(t, clients[3], "same", ""), harness.Subscribe(t, clients[4], "same", "")}
-		groups := []*nats.Subscription{harness.Subscribe(t, clients[3], "same", "same"), harness.Subscribe(t, clients[4], "same", "same"), harness.Subscribe(t, clients[4], "same", "same")}
+		groups := []*nats.Subscription{harness.Subscribe(t, clients[3], "same", "same"), harness.Subscribe(t, clients[4], "same", "same"),
+			harness.Subscribe(t, clients[4], "same", "same")}
 		settled(t, clients)
 		everybody := func(when string) {
 			t.Helper()
@@ -149,7 +151,8 @@ func TestDenied(t *testing.T) {
 	t.Parallel()
 	const users = `authorization { users: [{user: u, password: x, permissions: %s}, {user: a, password: x}] }`
 	for name, s := range map[string]settings{
-		"lists":   {hub: fmt.Sprintf(users, "{}"), remote: `url: "nats://u:x@HUB", deny_exports: ["export", "export.*"], deny_imports: ["import", "import.*"]`},
+		"lists": {hub: fmt.Sprintf(users, "{}"),
+			remote: `url: "nats://u:x@HUB", deny_exports: ["export", "export.*"], deny_imports: ["import", "import.*"]`},
 		"subject": {hub: fmt.Sprintf(users, `{subscribe: {allow: ["import.this", "probe.>", "_INBOX.>"]}}`), remote: `url: "nats://u:x@HUB"`},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -199,7 +202,8 @@ func TestAnswersOfLeafNodes(t *testing.T) {
 	t.Parallel()
 	const users = `authorization { users: [{user: u, password: x, permissions: {publish: ["export.>", "end"]}}, {user: a, password: x}] }`
 	for name, s := range map[string]settings{
-		"nothing goes out": {remote: `deny_exports: [">"]`}, "no inbox comes in": {remote: `deny_imports: ["_INBOX.>"]`}, "no permission": {hub: users, remote: `url: "nats://u:x@HUB"`},
+		"nothing goes out": {remote: `deny_exports: [">"]`}, "no inbox comes in": {remote: `deny_imports: ["_INBOX.>"]`},
+		"no permission": {hub: users, remote: `url: "nats://u:x@HUB"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

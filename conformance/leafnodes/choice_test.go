@@ -115,7 +115,8 @@ func TestTwoAccountsOfOneHub(t *testing.T) {
 			}
 		}
 		// Messages of one account reach the other one if somebody between them wants them, and do not come back.
-		subs := []*nats.Subscription{harness.Subscribe(t, a, "news", ""), harness.Subscribe(t, b, "news", ""), harness.Subscribe(t, at, "news", "")}
+		subs := []*nats.Subscription{harness.Subscribe(t, a, "news", ""), harness.Subscribe(t, b, "news", ""),
+			harness.Subscribe(t, at, "news", "")}
 		settled(t, []*nats.Conn{at, a})
 		settled(t, []*nats.Conn{at, b})
 		out := fmt.Sprintln(received(t, at, "news", 10, 30, subs), received(t, a, "news", 10, 30, subs), received(t, b, "news", 10, 30, subs))
@@ -198,7 +199,8 @@ func TestIsolation(t *testing.T) {
 		compareMixes(t, func(t *testing.T, seat mix) string {
 			x, y := open(t, seat(0), "x", plan{}), open(t, seat(1), "y", plan{})
 			other := open(t, seat(2), "other", plan{cluster: "H"})
-			hub := open(t, seat(3), "hub", plan{cluster: "H", to: []*site{other}, hubs: []string{x.remote(", hub: true, isolate: true"), y.remote(", hub: true, isolate: true")}})
+			hub := open(t, seat(3), "hub",
+				plan{cluster: "H", to: []*site{other}, hubs: []string{x.remote(", hub: true, isolate: true"), y.remote(", hub: true, isolate: true")}})
 			clients := clientsAt(t, []*site{hub, other, x, y})
 			settled(t, clients[:3])
 			harness.Heard(t, clients[3], clients[0])

@@ -14,7 +14,8 @@ import (
 func TestDefaultDomainHasBuckets(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{
-		hub:    `jetstream { domain: hub, store_dir: "STORE" }` + "\naccounts { A { jetstream: enabled, users: [{user: a, password: x}] } }\nno_auth_user: a",
+		hub: `jetstream { domain: hub, store_dir: "STORE" }` +
+			"\naccounts { A { jetstream: enabled, users: [{user: a, password: x}] } }\nno_auth_user: a",
 		remote: `account: A`,
 		leaf:   "accounts { A { users: [{user: a, password: x}] } }\nno_auth_user: a\ndefault_js_domain { A: hub }",
 	}, func(t *testing.T, p *pair) string {
@@ -54,7 +55,8 @@ func TestSharedDomainWarns(t *testing.T) {
 			h, port := startHub(t, harness.Peregrine, s)
 			for _, server := range []*harness.Server{h, startLeaf(t, harness.Peregrine, "leaf", s, port)} {
 				server.Await("JetStream using domains")
-				if server.Stop(); server.Log.Count(`\[WRN\].*JetStream is not extended`) != want {
+				server.Stop()
+				if server.Log.Count(`\[WRN\].*JetStream is not extended`) != want {
 					t.Errorf("want %d warnings:\n%s", want, server.Log.Tail(30))
 				}
 			}

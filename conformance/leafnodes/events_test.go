@@ -26,7 +26,8 @@ func TestConnections(t *testing.T) {
 			harness.Flush(t, sys)
 			entry := leafEntry(t, s, "open")
 			fmt.Fprintln(&out, describe(entry))
-			answer, err := sys.Request("$SYS.REQ.SERVER."+harness.Page(t, s, "/varz")["server_id"].(string)+".KICK", fmt.Appendf(nil, `{"cid":%v}`, entry["cid"]), harness.Patience)
+			answer, err := sys.Request("$SYS.REQ.SERVER."+harness.Page(t, s, "/varz")["server_id"].(string)+".KICK",
+				fmt.Appendf(nil, `{"cid":%v}`, entry["cid"]), harness.Patience)
 			if err != nil || strings.Contains(string(answer.Data), "error") {
 				t.Errorf("kick: %v, %s", err, answer.Data)
 			}
@@ -72,7 +73,8 @@ func describe(m map[string]any) string {
 	var all []string
 	for key, v := range m {
 		switch key {
-		case "cid", "id", "port", "start", "stop", "last_activity", "uptime", "idle", "rtt", "in_msgs", "out_msgs", "in_bytes", "out_bytes", "subscriptions", "pending_bytes":
+		case "cid", "id", "port", "start", "stop", "last_activity", "uptime", "idle", "rtt", "in_msgs", "out_msgs", "in_bytes", "out_bytes",
+			"subscriptions", "pending_bytes":
 			v = "…"
 		}
 		all = append(all, fmt.Sprint(key, "=", v))

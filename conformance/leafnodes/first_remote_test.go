@@ -24,7 +24,8 @@ accounts {
 #LATER`))
 		hub, a, b := harness.Connect(t, h), harness.Connect(t, edge, nats.UserInfo("a", "x")), harness.Connect(t, edge, nats.UserInfo("b", "x"))
 		api(t, a, "STREAM.CREATE.S", `{"name":"S","subjects":["stored"]}`)
-		subs := []*nats.Subscription{harness.Subscribe(t, a, "old", ""), harness.Subscribe(t, a, "group", "g"), harness.Subscribe(t, b, "shared", "")}
+		subs := []*nats.Subscription{harness.Subscribe(t, a, "old", ""), harness.Subscribe(t, a, "group", "g"),
+			harness.Subscribe(t, b, "shared", "")}
 		ends := harness.Subscribe(t, a, "ends", "")
 		harness.Flush(t, a)
 		harness.Flush(t, b)
@@ -56,9 +57,11 @@ func TestFirstRemoteOfAClusterMember(t *testing.T) {
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		far, port := startHub(t, seat, settings{})
 		first := harness.Start(t, seat, "-c", harness.File(t, "first", "cluster { name: c, listen: \"127.0.0.1:-1\" }\n#LATER"))
-		second := harness.Start(t, seat, "-cluster_name", "c", "-cluster", "nats://127.0.0.1:-1", "-routes", "nats://"+first.Await(`route connections on (\S+)$`)[1])
+		second := harness.Start(t, seat, "-cluster_name", "c", "-cluster", "nats://127.0.0.1:-1", "-routes",
+			"nats://"+first.Await(`route connections on (\S+)$`)[1])
 		nc := harness.Connect(t, second)
-		subs := []*nats.Subscription{harness.Subscribe(t, nc, "old", ""), harness.Subscribe(t, nc, "wild.*", ""), harness.Subscribe(t, nc, "group", "g")}
+		subs := []*nats.Subscription{harness.Subscribe(t, nc, "old", ""), harness.Subscribe(t, nc, "wild.*", ""),
+			harness.Subscribe(t, nc, "group", "g")}
 		harness.Subscribe(t, nc, "group", "g")
 		harness.Heard(t, harness.Connect(t, first), nc)
 		harness.Reload(t, first, "#LATER", fmt.Sprintf(`leafnodes { remotes: [ { url: "nats://%s", hub: true } ] }`, port))

@@ -24,7 +24,8 @@ accounts {
 }`,
 		remote: `url: "nats://y:x@HUB"`,
 	}, func(t *testing.T, p *pair) string {
-		x, y, leaf := harness.Connect(t, p.hub, nats.UserInfo("x", "x")), harness.Connect(t, p.hub, nats.UserInfo("y", "x")), harness.Connect(t, p.leaf)
+		x, y, leaf := harness.Connect(t, p.hub, nats.UserInfo("x", "x")), harness.Connect(t, p.hub, nats.UserInfo("y", "x")),
+			harness.Connect(t, p.leaf)
 		events := harness.Subscribe(t, x, "events", "")
 		harness.Flush(t, x)
 		var out strings.Builder
@@ -81,7 +82,8 @@ accounts {
   Y { users: [{user: y, password: x}], imports: [{stream: {account: X, subject: "s.closed"}}, {stream: {account: X, subject: "s.open"}, allow_trace: true}] }
 }`})
 	leaf := open(t, harness.Peregrine, "leaf", plan{hubs: []string{hub.remote("y:x@")}})
-	x, y, at := harness.Connect(t, hub.Server, nats.UserInfo("x", "x")), harness.Connect(t, hub.Server, nats.UserInfo("y", "x")), harness.Connect(t, leaf.Server)
+	x, y, at := harness.Connect(t, hub.Server, nats.UserInfo("x", "x")), harness.Connect(t, hub.Server, nats.UserInfo("y", "x")),
+		harness.Connect(t, leaf.Server)
 	sub := harness.Subscribe(t, at, "s.*", "")
 	harness.Heard(t, y, at)
 	for subject, want := range map[string]string{"s.closed": "trace disabled", "s.open": "events"} {

@@ -67,7 +67,8 @@ func TestImportsEverywhere(t *testing.T) {
 						own++
 					}
 				}
-				_ = m.Respond(fmt.Appendf(nil, "%s for %v, %v, %v, %d headers, reply %t", m.Subject, info["acc"], info["user"], info["host"], own, strings.HasPrefix(m.Reply, "_R_.")))
+				_ = m.Respond(fmt.Appendf(nil, "%s for %v, %v, %v, %d headers, reply %t", m.Subject, info["acc"], info["user"], info["host"],
+					own, strings.HasPrefix(m.Reply, "_R_.")))
 			}); err != nil {
 				t.Fatal(err)
 			}
@@ -145,7 +146,8 @@ func TestLatencyEverywhere(t *testing.T) {
 					if err := json.Unmarshal(m.Data, &e); err != nil {
 						t.Fatal(err)
 					}
-					fmt.Fprintln(&out, from.name, at.name, e.Status, e.Requestor["acc"], e.Requestor["name"], e.Responder["acc"], e.Responder["name"], e.Responder["server"],
+					fmt.Fprintln(&out, from.name, at.name, e.Status, e.Requestor["acc"], e.Requestor["name"], e.Responder["acc"], e.Responder["name"],
+						e.Responder["server"],
 						e.Total > 0 && e.Total >= e.Service, e.Service >= 0 && e.System >= 0)
 				}
 				if m, err := results.NextMsg(harness.Quiet); err == nil {
@@ -219,7 +221,8 @@ func TestTracesEverywhere(t *testing.T) {
 						}
 					}
 				}
-				lines = append(lines, fmt.Sprintf("%s has it from %s, account %s, kind %d, sent on %d times", e.Server.Name, before, e.Events[0].Acc, e.Events[0].Kind, e.Hops))
+				lines = append(lines, fmt.Sprintf("%s has it from %s, account %s, kind %d, sent on %d times", e.Server.Name, before, e.Events[0].Acc,
+					e.Events[0].Kind, e.Hops))
 			}
 			slices.Sort(lines)
 			fmt.Fprintf(&out, "from %s\n%s\n", sites[from].name, strings.Join(lines, "\n"))
@@ -238,8 +241,8 @@ accounts {
   Y { users: [{user: y, password: x}], exports: [{stream: "t.>"}], imports: [{stream: {account: X, subject: "s.>"}}] }
 }`
 
-// Two clusters that are connected in one account, in different ones, or in both, exchange streams between their accounts. Each subscriber has
-// one copy of a message. With nats-server, two links bring some messages twice.
+// Two clusters that are connected in one account, in different ones, or in both, exchange streams between their accounts. Each subscriber
+// has one copy of a message. With nats-server, two links bring some messages twice.
 func TestStreamsOverSeveralLinks(t *testing.T) {
 	t.Parallel()
 	script := func(t *testing.T, seat mix, want [4][4]int, remotes ...string) string {
@@ -296,7 +299,8 @@ func TestStreamsOverSeveralLinks(t *testing.T) {
 		})
 	})
 	t.Run("both accounts", func(t *testing.T) {
-		script(t, func(int) harness.Seat { return harness.Peregrine }, [4][4]int{{1, 1, 1, 1}, {0, 1, 0, 1}, {1, 1, 1, 1}, {0, 1, 0, 1}}, "y:x@, account: Y", "x:x@, account: X")
+		script(t, func(int) harness.Seat { return harness.Peregrine }, [4][4]int{{1, 1, 1, 1}, {0, 1, 0, 1}, {1, 1, 1, 1}, {0, 1, 0, 1}},
+			"y:x@, account: Y", "x:x@, account: X")
 	})
 }
 
@@ -315,7 +319,8 @@ func TestImportedStreams(t *testing.T) {
 		harness.Heard(t, near, far)
 		harness.Heard(t, far, near)
 		for _, subject := range []string{"s.a", "s.b"} {
-			fmt.Fprintln(&out, steady(t, publisher, subject, 10, map[string]int{"s.a": 20, "s.b": 10}[subject], []*nats.Subscription{plain, group, other}))
+			fmt.Fprintln(&out, steady(t, publisher, subject, 10, map[string]int{"s.a": 20, "s.b": 10}[subject],
+				[]*nats.Subscription{plain, group, other}))
 		}
 		if err := group.Unsubscribe(); err != nil {
 			t.Fatal(err)

@@ -22,7 +22,8 @@ var hubLayouts = map[string]func(t *testing.T, top string) []*site{
 	},
 	"route": func(t *testing.T, top string) []*site {
 		first := open(t, harness.Peregrine, "h0", plan{cluster: "H", leaf: isolate + ", no_advertise: true", top: top})
-		return []*site{first, open(t, harness.Peregrine, "h1", plan{cluster: "H", to: []*site{first}, leaf: isolate + ", no_advertise: true", top: top})}
+		return []*site{first, open(t, harness.Peregrine, "h1",
+			plan{cluster: "H", to: []*site{first}, leaf: isolate + ", no_advertise: true", top: top})}
 	},
 	"gateway and route": func(t *testing.T, top string) []*site {
 		with := func(name, cluster string, to ...*site) *site {

@@ -56,7 +56,9 @@ func TestScopedSubjects(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		api(t, hub, "CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"name":"C","ack_policy":"explicit","deliver_subject":"pushed","flow_control":true,"idle_heartbeat":60000000000}}`)
+		api(t, hub, "CONSUMER.CREATE.S.C",
+			`{"stream_name":"S","config":{"name":"C","ack_policy":"explicit","deliver_subject":"pushed","flow_control":true,`+
+				`"idle_heartbeat":60000000000}}`)
 		var ack, flow string
 		for got := 0; got < messages; {
 			m := next(pushed)

@@ -22,7 +22,8 @@ func TestRulesOfHub(t *testing.T) {
 		picky := open(t, seat(0), "picky", plan{leaf: `min_version: "99.0.0"`})
 		open(t, seat(1), "old", plan{hubs: []string{picky.remote("")}}).Await(`connection rejected since minimum version required is .?"99.0.0`)
 
-		const top = "max_payload: 1000\nauthorization { users: [{user: a, password: x}, {user: u, password: x, permissions: {publish: [\"old.>\", \"probe.>\", \"_INBOX.>\"]}}] }"
+		const top = "max_payload: 1000\nauthorization { users: [{user: a, password: x}, {user: u, password: x, permissions: {publish: " +
+			"[\"old.>\", \"probe.>\", \"_INBOX.>\"]}}] }"
 		hub := open(t, seat(0), "hub", plan{top: top})
 		leaf := open(t, seat(1), "leaf", plan{hubs: []string{hub.remote("u:x@")}})
 		x, y := harness.Connect(t, hub.Server, nats.UserInfo("a", "x")), harness.Connect(t, leaf.Server)
@@ -153,11 +154,12 @@ func TestOrder(t *testing.T) {
 	})
 }
 
-// A cluster whose servers are leaf nodes of two clusters that are linked gets one answer to a request. A member that may not have the subject does
-// not keep it from others.
+// A cluster whose servers are leaf nodes of two clusters that are linked gets one answer to a request. A member that may not have the
+// subject does not keep it from others.
 func TestTwoWays(t *testing.T) {
 	t.Parallel()
-	const top = "accounts { A { users: [{user: a, password: x}, {user: deaf, password: x, permissions: {subscribe: {deny: work}}}] }, SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS\nno_auth_user: a"
+	const top = "accounts { A { users: [{user: a, password: x}, {user: deaf, password: x, permissions: {subscribe: {deny: work}}}] }, " +
+		"SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS\nno_auth_user: a"
 	compareMixes(t, func(t *testing.T, seat mix) string {
 		hub := open(t, seat(0), "hub", plan{cluster: "H", gateway: true, top: top})
 		far := open(t, seat(1), "far", plan{cluster: "F", gateway: true, to: []*site{hub}, top: top})
@@ -293,7 +295,8 @@ func TestLogOfLinks(t *testing.T) {
 		far := open(t, seat(0), "far", plan{cluster: "F", gateway: true, to: []*site{a}})
 		leaf := open(t, seat(0), "leaf", plan{hubs: []string{a.remote(", ignore_discovered_servers: true")}})
 		settled(t, clientsAt(t, []*site{a, b, far, leaf}))
-		names := strings.NewReplacer(a.route, "ROUTE-A", b.route, "ROUTE-B", a.gateway, "GATEWAY-A", b.gateway, "GATEWAY-B", far.gateway, "GATEWAY-FAR", a.leaf, "LEAF-A")
+		names := strings.NewReplacer(a.route, "ROUTE-A", b.route, "ROUTE-B", a.gateway, "GATEWAY-A", b.gateway, "GATEWAY-B", far.gateway,
+			"GATEWAY-FAR", a.leaf, "LEAF-A")
 		about := regexp.MustCompile(`\[(?:INF|ERR|WRN)\] (.*(?:connection created|connection closed|gateway connection|Connecting to).*)$`)
 		reason := regexp.MustCompile(`closed: \w+ \w+`) // who notices first that a server ends differs from run to run
 		secret := regexp.MustCompile(`127\.0\.0\.1:\d+|\bN[A-Z2-7]{55}\b|id:\d+|\(attempt \d+\)`)
@@ -311,7 +314,8 @@ func TestLogOfLinks(t *testing.T) {
 					continue // nats-server sometimes dials back the server that has joined it
 				}
 				// A handshake that takes too long is repeated.
-				if m := about.FindStringSubmatch(line); m != nil && (!strings.Contains(line, "connection closed") || strings.Contains(line, " - Remote: ")) {
+				if m := about.FindStringSubmatch(line); m != nil &&
+					(!strings.Contains(line, "connection closed") || strings.Contains(line, " - Remote: ")) {
 					out = append(out, s.name+": "+reason.ReplaceAllString(secret.ReplaceAllString(names.Replace(m[1]), "…"), "closed"))
 				}
 			}

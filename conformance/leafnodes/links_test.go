@@ -20,7 +20,8 @@ import (
 // Every agreement about compression carries messages.
 func TestCompression(t *testing.T) {
 	t.Parallel()
-	for _, modes := range [][2]string{{"off", "s2_auto"}, {"accept", "s2_best"}, {"s2_fast", "accept"}, {"accept", "accept"}, {"s2_better", "off"}} {
+	for _, modes := range [][2]string{{"off", "s2_auto"}, {"accept", "s2_best"}, {"s2_fast", "accept"}, {"accept", "accept"},
+		{"s2_better", "off"}} {
 		t.Run(modes[0]+"-"+modes[1], func(t *testing.T) {
 			t.Parallel()
 			compare(t, settings{hubLeafNodes: "compression: " + modes[0], remote: "compression: " + modes[1]}, echo)

@@ -57,7 +57,8 @@ func TestLogins(t *testing.T) {
 				server, port := startHub(t, of[0], hub)
 				var out strings.Builder
 				for _, remote := range []string{
-					`url: "nats://HUB"`, `url: "nats://a:x@HUB"`, `url: "nats://a:y@HUB"`, `url: "nats://l:x@HUB"`, `url: "nats://secret@HUB"`, fmt.Sprintf("nkey: %s", seed),
+					`url: "nats://HUB"`, `url: "nats://a:x@HUB"`, `url: "nats://a:y@HUB"`, `url: "nats://l:x@HUB"`, `url: "nats://secret@HUB"`,
+					fmt.Sprintf("nkey: %s", seed),
 				} {
 					fmt.Fprintln(&out, strings.ReplaceAll(remote, string(seed), "seed"), attempt(t, of[1], server, port, remote, ""))
 					harness.Poll(t, "the leaf node has left", func() bool { return harness.Page(t, server, "/varz")["leafnodes"] == 0.0 })
@@ -74,8 +75,8 @@ func TestLogins(t *testing.T) {
 	}
 }
 
-// With operators, a leaf node has a file with credentials, whatever ends its lines. A leaf node whose own account cannot be found tries again
-// and again.
+// With operators, a leaf node has a file with credentials, whatever ends its lines. A leaf node whose own account cannot be found tries
+// again and again.
 func TestCredentials(t *testing.T) {
 	t.Parallel()
 	check := func(err error) {
@@ -113,7 +114,8 @@ func TestCredentials(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "leaf.creds")
 	check(os.WriteFile(file, []byte(strings.ReplaceAll(strings.ReplaceAll(string(creds), "\r", ""), "\n", "\r\n")), 0o600))
 	trust := fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %[2]s: %[3]s, %s: %s }\n",
-		encode(jwt.NewOperatorClaims(operatorName), operator), systemName, encode(jwt.NewAccountClaims(systemName), operator), accountName, encode(a, operator))
+		encode(jwt.NewOperatorClaims(operatorName), operator), systemName, encode(jwt.NewAccountClaims(systemName), operator), accountName,
+		encode(a, operator))
 	for _, of := range seats {
 		t.Run(of[0].String()+"-"+of[1].String(), func(t *testing.T) {
 			t.Parallel()
@@ -127,8 +129,8 @@ func TestCredentials(t *testing.T) {
 	}
 }
 
-// A leaf node learns the other servers of its hub, and goes there when the first one ends, but not to a server with another password, and not
-// if it may not use what it has learned. No log has the password.
+// A leaf node learns the other servers of its hub, and goes there when the first one ends, but not to a server with another password, and
+// not if it may not use what it has learned. No log has the password.
 func TestHubServerLost(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -178,7 +180,8 @@ func TestHubServerLost(t *testing.T) {
 func TestLeafLimit(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
-		hub, port := startHub(t, seat, settings{hub: "accounts { A { users: [{user: a, password: x}], limits { max_leafnodes: 2, max_conn: 3 } } }"})
+		hub, port := startHub(t, seat,
+			settings{hub: "accounts { A { users: [{user: a, password: x}], limits { max_leafnodes: 2, max_conn: 3 } } }"})
 		var leafs []*harness.Server
 		for i := range 2 {
 			leafs = append(leafs, startLeaf(t, seat, fmt.Sprint("leaf", i), settings{remote: `url: "nats://a:x@HUB"`}, port))

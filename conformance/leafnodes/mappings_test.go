@@ -13,8 +13,8 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// A reload of the hub changes which subjects it maps. Messages of the leaf node follow: those to the old subject stay at home, those to the new
-// one cross the link, and another target holds at once.
+// A reload of the hub changes which subjects it maps. Messages of the leaf node follow: those to the old subject stay at home, those to the
+// new one cross the link, and another target holds at once.
 func TestMappingsOfHub(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{hub: "mappings { \"old.*\": \"first.$1\" }"}, func(t *testing.T, p *pair) string {
@@ -56,7 +56,8 @@ func TestCountedMembers(t *testing.T) {
 			harness.Subscribe(t, leaf, "work", "")
 		}
 		harness.Heard(t, hub, leaf)
-		m, err := harness.Connect(t, p.hub, nats.UserInfo("sys", "x")).Request("$SYS.DEBUG.SUBSCRIBERS", []byte(`{"acc":"$G","subject":"work"}`), harness.Patience)
+		m, err := harness.Connect(t, p.hub, nats.UserInfo("sys", "x")).Request("$SYS.DEBUG.SUBSCRIBERS", []byte(`{"acc":"$G","subject":"work"}`),
+			harness.Patience)
 		if err != nil {
 			t.Fatal(err)
 		}

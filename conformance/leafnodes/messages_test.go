@@ -24,11 +24,13 @@ func TestMessages(t *testing.T) {
 			harness.Heard(t, near, far)
 			messages := []*nats.Msg{
 				{Subject: "s.one", Data: []byte("plain")}, {Subject: "s.one", Reply: "back", Data: []byte("reply")}, {Subject: "s.one"},
-				{Subject: "s.two", Header: nats.Header{"K": {"v", "w"}}, Data: []byte("header")}, {Subject: "s.two", Reply: "back", Header: nats.Header{"K": {"v"}}},
+				{Subject: "s.two", Header: nats.Header{"K": {"v", "w"}}, Data: []byte("header")},
+				{Subject: "s.two", Reply: "back", Header: nats.Header{"K": {"v"}}},
 				{Subject: "s.one", Data: []byte(strings.Repeat("large", 100_000))},
 			}
 			for i := range 200 {
-				messages = append(messages, &nats.Msg{Subject: "s.one", Data: fmt.Append(nil, i)}, &nats.Msg{Subject: "s.three", Data: fmt.Append(nil, i)})
+				messages = append(messages, &nats.Msg{Subject: "s.one", Data: fmt.Append(nil, i)},
+					&nats.Msg{Subject: "s.three", Data: fmt.Append(nil, i)})
 			}
 			for _, m := range append(messages, &nats.Msg{Subject: "s.one", Data: []byte("end")}) {
 				if err := near.PublishMsg(m); err != nil {

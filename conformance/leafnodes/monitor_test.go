@@ -44,7 +44,8 @@ func TestMonitoring(t *testing.T) {
 				keys = append(keys, key)
 			}
 			slices.Sort(keys)
-			fmt.Fprintf(&out, "%v %v %v %v %v %v\n%v\n", page["leafnodes"], link["name"], link["is_spoke"], link["account"], compression, subjects, keys)
+			fmt.Fprintf(&out, "%v %v %v %v %v %v\n%v\n", page["leafnodes"], link["name"], link["is_spoke"], link["account"], compression,
+				subjects, keys)
 			varz := harness.Page(t, s, "/varz")
 			options := varz["leaf"].(map[string]any)
 			delete(options, "port")

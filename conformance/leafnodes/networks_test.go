@@ -16,9 +16,11 @@ func TestCompressedBurstWithSmallPayloads(t *testing.T) {
 		t.Run(of[0].String()+"-"+of[1].String(), func(t *testing.T) {
 			t.Parallel()
 			p := &pair{}
-			p.hub, _ = startHub(t, of[0], settings{hub: "max_payload: 16KB\nwebsocket { listen: \"127.0.0.1:-1\", no_tls: true, compression: true }"})
+			p.hub, _ = startHub(t, of[0],
+				settings{hub: "max_payload: 16KB\nwebsocket { listen: \"127.0.0.1:-1\", no_tls: true, compression: true }"})
 			web := p.hub.Await(`Listening for websocket clients on ws://(\S+)$`)[1]
-			p.leaf = startLeaf(t, of[1], "leaf", settings{remote: fmt.Sprintf("url: \"ws://%s\", ws_compression: true", web), leaf: "max_payload: 16KB"}, "")
+			p.leaf = startLeaf(t, of[1], "leaf",
+				settings{remote: fmt.Sprintf("url: \"ws://%s\", ws_compression: true", web), leaf: "max_payload: 16KB"}, "")
 			for _, way := range [][2]*harness.Server{{p.hub, p.leaf}, {p.leaf, p.hub}} {
 				from, to := harness.Connect(t, way[0]), harness.Connect(t, way[1])
 				sub := harness.Subscribe(t, to, "burst", "")
@@ -47,9 +49,12 @@ func TestWebSocketInFIPSMode(t *testing.T) {
 	t.Parallel()
 	cert, key := harness.Certificate(t)
 	p := &pair{}
-	p.hub, _ = startHub(t, harness.Peregrine, settings{hub: fmt.Sprintf("websocket { listen: \"127.0.0.1:-1\", tls { cert_file: %q, key_file: %q } }", cert, key)})
-	file := harness.File(t, "leaf", fmt.Sprintf("leafnodes { remotes: [ { url: %q, tls { ca_file: %q } } ] }", p.hub.Await(`websocket clients on (\S+)$`)[1], cert))
-	p.leaf = harness.Run(t, harness.Peregrine, "env", "GODEBUG=fips140=only", harness.Binary(t, harness.Peregrine), "-a", "127.0.0.1", "-p", "-1", "-c", file)
+	p.hub, _ = startHub(t, harness.Peregrine,
+		settings{hub: fmt.Sprintf("websocket { listen: \"127.0.0.1:-1\", tls { cert_file: %q, key_file: %q } }", cert, key)})
+	file := harness.File(t, "leaf", fmt.Sprintf("leafnodes { remotes: [ { url: %q, tls { ca_file: %q } } ] }",
+		p.hub.Await(`websocket clients on (\S+)$`)[1], cert))
+	p.leaf = harness.Run(t, harness.Peregrine, "env", "GODEBUG=fips140=only", harness.Binary(t, harness.Peregrine), "-a", "127.0.0.1",
+		"-p", "-1", "-c", file)
 	p.leaf.Addr = p.leaf.Await(`Listening for client connections on (\S+:\d+)$`)[1]
 	echo(t, p)
 }
@@ -62,7 +67,9 @@ func TestHandshakeOnASlowLine(t *testing.T) {
 		hub, port := startHub(t, seat, settings{hubLeafNodes: fmt.Sprintf("tls { cert_file: %q, key_file: %q, timeout: 60 }", cert, key)})
 		line := harness.NewWire(t, port, false)
 		line.Delay.Store(int64(200 * time.Millisecond))
-		startLeaf(t, seat, "leaf", settings{remote: fmt.Sprintf("ignore_discovered_servers: true, first_info_timeout: \"500ms\", tls { ca_file: %q, timeout: 60 }", cert)}, line.Addr)
+		startLeaf(t, seat, "leaf",
+			settings{remote: fmt.Sprintf("ignore_discovered_servers: true, first_info_timeout: \"500ms\", tls { ca_file: %q, timeout: 60 }", cert)},
+			line.Addr)
 		harness.Poll(t, "the hub has a leaf node", func() bool { return harness.Page(t, hub, "/varz")["leafnodes"] == 1.0 })
 	})
 }

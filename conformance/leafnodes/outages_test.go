@@ -25,7 +25,8 @@ func TestQueueOverBrokenLine(t *testing.T) {
 		lines, outages, longest = 10, 20, 5*time.Second
 	}
 	seed := harness.Seed(t)
-	for n, of := range [][2]harness.Seat{{harness.Peregrine, harness.Peregrine}, {harness.Peregrine, harness.Reference}, {harness.Reference, harness.Peregrine}} {
+	for n, of := range [][2]harness.Seat{{harness.Peregrine, harness.Peregrine}, {harness.Peregrine, harness.Reference},
+		{harness.Reference, harness.Peregrine}} {
 		for line := range lines {
 			t.Run(fmt.Sprintf("hub %s edge %s %d", of[0], of[1], line), func(t *testing.T) {
 				t.Parallel()
@@ -137,9 +138,11 @@ func TestInterestPrecedesJetStream(t *testing.T) {
 	api(t, hub, "STREAM.CREATE.S", `{"name":"S","storage":"memory"}`)
 	const streams = 100
 	for n := range streams {
-		api(t, edge, fmt.Sprint("STREAM.CREATE.M", n), fmt.Sprintf(`{"name":"M%d","storage":"memory","mirror":{"name":"S","external":{"api":"$JS.hub.API"}}}`, n))
+		api(t, edge, fmt.Sprint("STREAM.CREATE.M", n),
+			fmt.Sprintf(`{"name":"M%d","storage":"memory","mirror":{"name":"S","external":{"api":"$JS.hub.API"}}}`, n))
 		name := fmt.Sprint("N", n)
-		if _, err := hub.Request("$JS.edge.API.STREAM.CREATE."+name, fmt.Appendf(nil, `{"name":%q,"storage":"memory"}`, name), harness.Patience); err != nil {
+		if _, err := hub.Request("$JS.edge.API.STREAM.CREATE."+name, fmt.Appendf(nil, `{"name":%q,"storage":"memory"}`, name),
+			harness.Patience); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := hub.Request(name, nil, harness.Patience); err != nil {

@@ -15,7 +15,8 @@ import (
 // Both ends of a link show the same messages, and the options of remotes without secrets.
 func TestPages(t *testing.T) {
 	t.Parallel()
-	const top = "accounts { A { users: [{user: a, password: hidden}] }, B { users: [{user: b, password: x}] }, SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS"
+	const top = "accounts { A { users: [{user: a, password: hidden}] }, B { users: [{user: b, password: x}] }, SYS { users: [{user: " +
+		"sys, password: x}] } }\nsystem_account: SYS"
 	compare(t, settings{hub: top, leaf: top, remote: `url: "nats://a:hidden@HUB", account: B`}, func(t *testing.T, p *pair) string {
 		var out strings.Builder
 		for _, s := range []*harness.Server{p.hub, p.leaf} {
@@ -118,10 +119,12 @@ func TestReloadOfRemotes(t *testing.T) {
 		first, second := hub.remote("a:x@, account: A"), hub.remote("b:x@, account: B")
 		reload(t, leaf.Server, "remotes: [ "+first, "remotes: [ "+second+", "+first)
 		harness.Poll(t, "the second link is there", func() bool { return harness.Page(t, hub.Server, "/varz")["leafnodes"] == 2.0 })
-		settled(t, []*nats.Conn{harness.Connect(t, hub.Server, nats.UserInfo("b", "x")), harness.Connect(t, leaf.Server, nats.UserInfo("b", "x"))})
+		settled(t, []*nats.Conn{harness.Connect(t, hub.Server, nats.UserInfo("b", "x")),
+			harness.Connect(t, leaf.Server, nats.UserInfo("b", "x"))})
 		both := state(hub)
 		reload(t, leaf.Server, second+", "+first, first+", "+second)
-		fmt.Fprintln(&out, "another order changes nothing:", state(hub) == both, len(harness.Page(t, leaf.Server, "/varz")["leaf"].(map[string]any)["remotes"].([]any)))
+		fmt.Fprintln(&out, "another order changes nothing:", state(hub) == both,
+			len(harness.Page(t, leaf.Server, "/varz")["leaf"].(map[string]any)["remotes"].([]any)))
 		reload(t, leaf.Server, second, second+", "+second)
 		leaf.Await(`Failed to reload server configuration: .*duplicate remote urls=\["nats://b:xxxxx@`)
 		reload(t, leaf.Server, ", "+second+", "+second, "")

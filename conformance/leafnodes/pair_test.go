@@ -49,7 +49,8 @@ func compare(t *testing.T, s settings, script func(t *testing.T, p *pair) string
 
 func startHub(t *testing.T, seat harness.Seat, s settings) (*harness.Server, string) {
 	t.Helper()
-	hub := harness.Start(t, seat, "-c", harness.File(t, "hub", fmt.Sprintf("server_name: hub\nhttp: \"127.0.0.1:-1\"\nleafnodes {\n  listen: \"127.0.0.1:-1\"\n  %s\n}\n%s\n", s.hubLeafNodes, s.hub)))
+	hub := harness.Start(t, seat, "-c", harness.File(t, "hub",
+		fmt.Sprintf("server_name: hub\nhttp: \"127.0.0.1:-1\"\nleafnodes {\n  listen: \"127.0.0.1:-1\"\n  %s\n}\n%s\n", s.hubLeafNodes, s.hub)))
 	return hub, hub.Await(`Listening for leafnode connections on (\S+)$`)[1]
 }
 
@@ -59,7 +60,8 @@ func startLeaf(t *testing.T, seat harness.Seat, name string, s settings, port st
 	if !strings.Contains(remote, "url") {
 		remote = "url: \"nats://HUB\"\n" + remote
 	}
-	text := fmt.Sprintf("server_name: %s\nhttp: \"127.0.0.1:-1\"\nleafnodes {\n  reconnect: \"50ms\"\n  remotes: [ {\n%s\n} %s ]\n  %s\n}\n%s\n", name, remote, s.others, s.leafNodes, s.leaf)
+	text := fmt.Sprintf("server_name: %s\nhttp: \"127.0.0.1:-1\"\nleafnodes {\n  reconnect: \"50ms\"\n  remotes: [ {\n%s\n} %s ]\n"+
+		"  %s\n}\n%s\n", name, remote, s.others, s.leafNodes, s.leaf)
 	text = strings.NewReplacer("//HUB", "//"+port, "@HUB", "@"+port).Replace(text) // a random key may contain HUB
 	return harness.Start(t, seat, "-c", harness.File(t, name, text))
 }

@@ -90,8 +90,10 @@ func TestLoginsOfLeafNodesEnd(t *testing.T) {
 				account, signing := newKeyHolder(t, nkeys.PrefixByteAccount), newKeyHolder(t, nkeys.PrefixByteAccount)
 				claims := jwt.NewAccountClaims(account.name)
 				claims.SigningKeys.Add(signing.name)
-				hub, port := startHub(t, of[0], settings{hub: fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %[2]s: %[3]s, %s: %s }\n",
-					operator.sign(jwt.NewOperatorClaims(operator.name)), system.name, operator.sign(jwt.NewAccountClaims(system.name)), account.name, operator.sign(claims))})
+				hub, port := startHub(t, of[0],
+					settings{hub: fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %[2]s: %[3]s, %s: %s }\n",
+						operator.sign(jwt.NewOperatorClaims(operator.name)), system.name, operator.sign(jwt.NewAccountClaims(system.name)), account.name,
+						operator.sign(claims))})
 				leafNodes := func(n float64) func() bool {
 					return func() bool { return harness.Page(t, hub, "/varz")["leafnodes"] == n }
 				}

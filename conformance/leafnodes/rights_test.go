@@ -26,7 +26,8 @@ func TestRightsOfGroups(t *testing.T) {
 				hub, leaf := harness.Connect(t, p.hub, nats.UserInfo("a", "x")), harness.Connect(t, p.leaf)
 				var subs []*nats.Subscription
 				for _, s := range [][2]string{
-					{"one.secret", "workers"}, {"one.secret", "others"}, {"one.secret", ""}, {"two.*", "workers"}, {"two.*", "others"}, {"my.subject", "workers"}, {"my.subject", ""},
+					{"one.secret", "workers"}, {"one.secret", "others"}, {"one.secret", ""}, {"two.*", "workers"}, {"two.*", "others"},
+					{"my.subject", "workers"}, {"my.subject", ""},
 				} {
 					subs = append(subs, harness.Subscribe(t, leaf, s[0], s[1]))
 				}
@@ -74,8 +75,8 @@ func TestEmptyDefaultDomain(t *testing.T) {
 	}
 }
 
-// A leaf node without any permission to publish may still answer requests, if its user is allowed to, and those of another cluster, too. Other
-// messages do not leave it.
+// A leaf node without any permission to publish may still answer requests, if its user is allowed to, and those of another cluster, too.
+// Other messages do not leave it.
 func TestAnswersToOtherClusters(t *testing.T) {
 	t.Parallel()
 	const users = `
@@ -119,13 +120,15 @@ func TestViolationsAtDiallingHub(t *testing.T) {
 		nc := harness.Connect(t, hub)
 		all := harness.Subscribe(t, nc, "*", "")
 		harness.Flush(t, nc)
-		hello := fmt.Sprintf("INFO {\"server_id\":\"NL\",\"server_name\":\"l\",\"client_id\":5,\"headers\":true,\"info_on_connect\":true,\"leafnode_urls\":[%q]", ln.Addr())
+		hello := fmt.Sprintf("INFO {\"server_id\":\"NL\",\"server_name\":\"l\",\"client_id\":5,\"headers\":true,\"info_on_connect\":true,"+
+			"\"leafnode_urls\":[%q]", ln.Addr())
 		out := ""
 		for !strings.HasPrefix(out, "-ERR") { // the hub dials again if the test is slow to answer
 			leaf := accept(t, ln)
 			leaf.Send("%s,\"nonce\":\"abc\"}\r\n", hello)
 			leaf.Await("CONNECT {")
-			_, _ = fmt.Fprintf(leaf, "%s,\"connect_info\":true,\"remote_account\":\"$G\",\"import\":{\"allow\":[\"free\"]},\"export\":{\"allow\":[\"free\"]}}\r\n", hello)
+			_, _ = fmt.Fprintf(leaf,
+				"%s,\"connect_info\":true,\"remote_account\":\"$G\",\"import\":{\"allow\":[\"free\"]},\"export\":{\"allow\":[\"free\"]}}\r\n", hello)
 			_, _ = io.WriteString(leaf, "LMSG free 2\r\nhi\r\nLMSG blocked 2\r\nhi\r\n")
 			for out = leaf.Next(); strings.HasPrefix(out, "L"); {
 				out = leaf.Next()

@@ -28,7 +28,8 @@ no_auth_user: app
 		leaf := open(t, seat(2), "leaf", plan{hubs: []string{hub.remote("")}})
 		clients := clientsAt(t, []*site{hub, other, leaf})
 		settled(t, clients)
-		numbers := map[string][]int{"a.b": {6, 12, 18}, "a.b one": {3, 6, 9}, "a.b two": {1, 2, 3}, "a.*": {5, 10, 13}} // a group of a leaf node counts once within wildcards
+		// a group of a leaf node counts once within wildcards
+		numbers := map[string][]int{"a.b": {6, 12, 18}, "a.b one": {3, 6, 9}, "a.b two": {1, 2, 3}, "a.*": {5, 10, 13}}
 		for i, nc := range clients {
 			for _, s := range [][2]string{{"a.b", ""}, {"a.*", ""}, {"a.b", "one"}, {"a.b", "one"}, {"a.b", "one"}, {"a.>", "two"}} {
 				harness.Subscribe(t, nc, s[0], s[1])
@@ -50,8 +51,8 @@ no_auth_user: app
 	})
 }
 
-// A service learns which account asks. Behind a link to a leaf node, that is the account of the leaf node. What a client writes about itself does
-// not cross an account boundary.
+// A service learns which account asks. Behind a link to a leaf node, that is the account of the leaf node. What a client writes about
+// itself does not cross an account boundary.
 func TestRequestInfoOfLeafNodes(t *testing.T) {
 	t.Parallel()
 	const accounts = `
@@ -69,7 +70,8 @@ accounts {
 				if s.leaf != "" {
 					near, far = far, near
 				}
-				exp, imp, service := harness.Connect(t, near, nats.UserInfo("exp", "x")), harness.Connect(t, near, nats.UserInfo("imp", "x"), nats.Name("asker")), harness.Connect(t, far)
+				exp, imp, service := harness.Connect(t, near, nats.UserInfo("exp", "x")), harness.Connect(t, near, nats.UserInfo("imp", "x"),
+					nats.Name("asker")), harness.Connect(t, far)
 				sub := harness.Subscribe(t, service, "*", "")
 				harness.Heard(t, exp, service)
 				var out strings.Builder
@@ -118,7 +120,8 @@ accounts {
 	compare(t, s, func(t *testing.T, p *pair) string {
 		ask := func(when string) {
 			t.Helper()
-			exp, imp, leaf := harness.Connect(t, p.hub, nats.UserInfo("exp", "x")), harness.Connect(t, p.hub, nats.UserInfo("imp", "x")), harness.Connect(t, p.leaf)
+			exp, imp, leaf := harness.Connect(t, p.hub, nats.UserInfo("exp", "x")), harness.Connect(t, p.hub, nats.UserInfo("imp", "x")),
+				harness.Connect(t, p.leaf)
 			for name, nc := range map[string]*nats.Conn{"hub": exp, "leaf": leaf} {
 				if _, err := nc.Subscribe("on."+name, func(m *nats.Msg) { _ = m.Respond([]byte(m.Subject)) }); err != nil {
 					t.Fatal(err)

@@ -61,7 +61,8 @@ func open(t *testing.T, seat harness.Seat, name string, p plan) *site {
 	if p.top == "" {
 		p.top = systemAccount
 	}
-	fmt.Fprintf(&b, "leafnodes { listen: \"127.0.0.1:-1\", reconnect: \"100ms\", remotes: [ %s ]\n%s }\n%s\n", strings.Join(p.hubs, ", "), p.leaf, p.top)
+	fmt.Fprintf(&b, "leafnodes { listen: \"127.0.0.1:-1\", reconnect: \"100ms\", remotes: [ %s ]\n%s }\n%s\n", strings.Join(p.hubs, ", "),
+		p.leaf, p.top)
 	s := &site{Server: harness.Start(t, seat, "-c", harness.File(t, name, b.String())), name: name, cluster: p.cluster}
 	s.leaf = s.Await(`Listening for leafnode connections on (\S+)$`)[1]
 	if p.cluster != "" {

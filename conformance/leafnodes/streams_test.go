@@ -57,7 +57,9 @@ func TestBrokenLink(t *testing.T) {
 		}
 		have := func(stream string, n int) {
 			t.Helper()
-			harness.Poll(t, fmt.Sprintf("%s has %d messages", stream, n), func() bool { return api(t, leaf, "STREAM.INFO."+stream, "").State.Messages >= n })
+			harness.Poll(t, fmt.Sprintf("%s has %d messages", stream, n), func() bool {
+				return api(t, leaf, "STREAM.INFO."+stream, "").State.Messages >= n
+			})
 		}
 		publish()
 		have("FARCOPY", sent)
@@ -124,7 +126,8 @@ accounts { SYS { users: [{user: sys, password: x}] }, A { users: [{user: a, pass
 		api(t, a, "STREAM.CREATE.S", `{"name":"S"}`)
 		api(t, a, "CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"}}`)
 		out := ""
-		for _, request := range []string{``, `{"account":"A","stream":"S"}`, `{"account":"A","stream":"S","consumer":"C"}`, `{"account":"A","stream":"T"}`} {
+		for _, request := range []string{``, `{"account":"A","stream":"S"}`, `{"account":"A","stream":"S","consumer":"C"}`,
+			`{"account":"A","stream":"T"}`} {
 			answers := harness.Subscribe(t, sys, nats.NewInbox(), "")
 			if err := sys.PublishRequest("$SYS.REQ.SERVER.PING.HEALTHZ", answers.Subject, []byte(request)); err != nil {
 				t.Fatal(err)

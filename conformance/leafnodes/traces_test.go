@@ -87,7 +87,8 @@ func hops(t *testing.T, seats [2]harness.Seat) string {
 	}
 	run("a1", "cluster { name: A, listen: ANY }\ngateway { name: A, listen: ANY }\nleafnodes { listen: ANY }")
 	run("a2", "cluster { name: A, listen: ANY, routes: [<a1 cluster>] }\ngateway { name: A, listen: ANY }")
-	run("b1", "cluster { name: B, listen: ANY }\ngateway { name: B, listen: ANY, gateways: [{name: A, url: <a1 gateway>}] }\nleafnodes { listen: ANY }")
+	run("b1", "cluster { name: B, listen: ANY }\ngateway { name: B, listen: ANY, gateways: [{name: A, url: <a1 gateway>}] }\n"+
+		"leafnodes { listen: ANY }")
 	for _, leaf := range [][2]string{{"l1", "a1"}, {"l2", "l1"}, {"l3", "l1"}, {"l4", "l3"}, {"l5", "b1"}} {
 		run(leaf[0], `leafnodes { listen: ANY, remotes: [{url: <`+leaf[1]+` leafnodes>}] }`)
 	}

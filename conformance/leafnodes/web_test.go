@@ -48,16 +48,19 @@ func TestProxy(t *testing.T) {
 			p := &pair{}
 			p.hub, p.port = startHub(t, of[0], settings{hub: `websocket { listen: "127.0.0.1:-1", no_tls: true }`})
 			for _, address := range []string{"nats://" + p.port, "ws://" + p.hub.Await(`Listening for websocket clients on ws://(\S+)$`)[1]} {
-				p.leaf = startLeaf(t, of[1], "leaf", settings{remote: fmt.Sprintf("url: %q\nproxy { url: \"http://%s\", username: u, password: p }", address, proxy)}, "")
+				p.leaf = startLeaf(t, of[1], "leaf",
+					settings{remote: fmt.Sprintf("url: %q\nproxy { url: \"http://%s\", username: u, password: p }", address, proxy)}, "")
 				echo(t, p)
 				p.leaf.Stop()
 			}
-			refused := startLeaf(t, of[1], "refused", settings{remote: fmt.Sprintf("url: \"nats://HUB\"\nproxy { url: \"http://%s\", username: u, password: wrong }", proxy)}, p.port)
+			refused := startLeaf(t, of[1], "refused",
+				settings{remote: fmt.Sprintf("url: \"nats://HUB\"\nproxy { url: \"http://%s\", username: u, password: wrong }", proxy)}, p.port)
 			refused.Await(`proxy CONNECT failed: 407`)
 
 			cert, key := harness.Certificate(t)
 			_, secure := startHub(t, of[0], settings{hubLeafNodes: fmt.Sprintf("tls { cert_file: %q, key_file: %q }", cert, key)})
-			plain := startLeaf(t, of[1], "plain", settings{remote: fmt.Sprintf("url: \"nats://HUB\"\nproxy { url: \"http://%s\", username: u, password: p }", proxy)}, secure)
+			plain := startLeaf(t, of[1], "plain",
+				settings{remote: fmt.Sprintf("url: \"nats://HUB\"\nproxy { url: \"http://%s\", username: u, password: p }", proxy)}, secure)
 			plain.Await(`TLS configuration mismatch`)
 		})
 	}

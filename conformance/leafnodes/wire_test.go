@@ -48,8 +48,10 @@ func TestStrangers(t *testing.T) {
 				_, port := startHub(t, seat, settings{hubLeafNodes: "compression: off", hub: top + "\ncluster { name: H, listen: \"127.0.0.1:-1\" }"})
 				var out strings.Builder
 				for _, first := range []string{
-					"LS+ foo\r\n", "LS- foo\r\n", "LMSG foo 0\r\n\r\n", "INFO {}\r\n", "INFO {\"cluster\":\"a b\"}\r\n", "-ERR 'Loop detected for leafnode account=\"$G\"'\r\n", "SUB foo 1\r\n",
-					"CONNECT {\"lang\":\"go\"}\r\n", "CONNECT {\"gateway\":\"B\"}\r\n", "CONNECT {\"cluster\":\"a b\"}\r\n", "CONNECT {\"cluster\":\"H\"}\r\n", "CONNECT {\r\n", "GET / HTTP/1.1\r\n\r\n",
+					"LS+ foo\r\n", "LS- foo\r\n", "LMSG foo 0\r\n\r\n", "INFO {}\r\n", "INFO {\"cluster\":\"a b\"}\r\n",
+					"-ERR 'Loop detected for leafnode account=\"$G\"'\r\n", "SUB foo 1\r\n",
+					"CONNECT {\"lang\":\"go\"}\r\n", "CONNECT {\"gateway\":\"B\"}\r\n", "CONNECT {\"cluster\":\"a b\"}\r\n",
+					"CONNECT {\"cluster\":\"H\"}\r\n", "CONNECT {\r\n", "GET / HTTP/1.1\r\n\r\n",
 				} {
 					p := harness.Dial(t, port)
 					p.Next()
@@ -178,7 +180,8 @@ func TestLines(t *testing.T) {
 			m.Send("LS+ work\r\nLS+ work r 1\r\nLS+ work s 2\r\n")
 			m.heard()
 			fmt.Fprintf(&out, "%q\n", m.told(nc))
-			for _, line := range []string{"work 3\r\nend\r\n", "work | r 5\r\ngroup\r\n", "work + back r s 5\r\ngroup\r\n", "work back 3\r\nend\r\n"} {
+			for _, line := range []string{"work 3\r\nend\r\n", "work | r 5\r\ngroup\r\n", "work + back r s 5\r\ngroup\r\n",
+				"work back 3\r\nend\r\n"} {
 				for _, c := range []byte("LMSG " + line) { // each byte comes alone
 					m.Send("%c", c)
 				}
@@ -198,7 +201,8 @@ func TestLines(t *testing.T) {
 				}
 			}
 			fmt.Fprintf(&out, "returns: %q\n", m.told(nc))
-			for _, msg := range []*nats.Msg{{Subject: "work", Data: []byte("x")}, {Subject: "work", Reply: "back", Header: nats.Header{"K": {"v"}}}} {
+			for _, msg := range []*nats.Msg{{Subject: "work", Data: []byte("x")},
+				{Subject: "work", Reply: "back", Header: nats.Header{"K": {"v"}}}} {
 				if err := nc.PublishMsg(msg); err != nil {
 					t.Fatal(err)
 				}
@@ -232,8 +236,10 @@ accounts { A {
 		harness.Flush(t, nc)
 		var out strings.Builder
 		for _, line := range []string{
-			"LMSG up.a 2\r\nhi\r\n", "LMSG pub.mapped 2\r\nhi\r\n", "LMSG blocked 2\r\nhi\r\n", "LMSG $JS.ACK.S.C.1.1.1.1.0 2\r\nhi\r\n", "LMSG $JS.ACK.S.C.1.1.1.1.1.0 2\r\nhi\r\n",
-			"LMSG _INBOX.x 2\r\nhi\r\n", "HMSG up.a 38 40\r\nNATS/1.0\r\nNats-Trace-Dest: blocked\r\n\r\nhi\r\n", "LS+ down.a\r\n", "LS+ blocked\r\n", "LS+ >\r\n",
+			"LMSG up.a 2\r\nhi\r\n", "LMSG pub.mapped 2\r\nhi\r\n", "LMSG blocked 2\r\nhi\r\n", "LMSG $JS.ACK.S.C.1.1.1.1.0 2\r\nhi\r\n",
+			"LMSG $JS.ACK.S.C.1.1.1.1.1.0 2\r\nhi\r\n",
+			"LMSG _INBOX.x 2\r\nhi\r\n", "HMSG up.a 38 40\r\nNATS/1.0\r\nNats-Trace-Dest: blocked\r\n\r\nhi\r\n", "LS+ down.a\r\n",
+			"LS+ blocked\r\n", "LS+ >\r\n",
 		} {
 			m := join(t, port, `,"user":"some","pass":"x"`)
 			m.prefix = "up."
@@ -292,8 +298,8 @@ func accept(t *testing.T, ln net.Listener) *harness.Peer {
 	return harness.NewPeer(t, c)
 }
 
-// A hub that is slow to greet is waited for as long as the configuration says, over WebSocket, too. One that never does is dialled again, and so
-// is a server that is no hub.
+// A hub that is slow to greet is waited for as long as the configuration says, over WebSocket, too. One that never does is dialled again,
+// and so is a server that is no hub.
 func TestSlowHub(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
@@ -316,7 +322,8 @@ func TestSlowHub(t *testing.T) {
 			p.End()
 		}
 
-		info := "INFO {\"server_id\":\"NH\",\"server_name\":\"h\",\"client_id\":5,\"nonce\":\"abc\",\"headers\":true,\"leafnode_urls\":[\"127.0.0.1:1\"]}\r\n"
+		info := "INFO {\"server_id\":\"NH\",\"server_name\":\"h\",\"client_id\":5,\"nonce\":\"abc\",\"headers\":true," +
+			"\"leafnode_urls\":[\"127.0.0.1:1\"]}\r\n"
 		slow["plain"].Send("%s", info)
 		if line := slow["plain"].Next(); !strings.HasPrefix(line, "CONNECT {") {
 			t.Errorf("%q instead of CONNECT", line)
@@ -328,7 +335,8 @@ func TestSlowHub(t *testing.T) {
 				t.Fatal(err)
 			}
 			sum := sha1.Sum([]byte(request.Header.Get("Sec-WebSocket-Key") + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"))
-			p.Send("HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n%s\r\n", base64.StdEncoding.EncodeToString(sum[:]), answer)
+			p.Send("HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n%s\r\n",
+				base64.StdEncoding.EncodeToString(sum[:]), answer)
 			p.Send("%s%s", []byte{0x82, 126, 0, byte(len(info))}, info)
 			frame := make([]byte, 2)
 			if _, err := io.ReadFull(p.In, frame); err != nil {

@@ -90,7 +90,8 @@ func (l *limited) holds(name string, count int) {
 func (l *limited) below(most int64) {
 	l.t.Helper()
 	peak := l.PeakRSS()
-	if l.t.Logf("peak resident memory: %d MiB", peak>>20); peak > most {
+	l.t.Logf("peak resident memory: %d MiB", peak>>20)
+	if peak > most {
 		l.t.Errorf("that is more than %d MiB", most>>20)
 	}
 }
@@ -162,7 +163,8 @@ func TestLimitOfMemoryStream(t *testing.T) {
 			l.below(memoryLimit)
 			info, err := s.Info(l.ctx)
 			l.must(err)
-			if t.Logf("%d messages, %d MiB", info.State.Msgs, info.State.Bytes>>20); info.State.Bytes < memoryLimit/8 {
+			t.Logf("%d messages, %d MiB", info.State.Msgs, info.State.Bytes>>20)
+			if info.State.Bytes < memoryLimit/8 {
 				t.Error("that is too little")
 			}
 			l.must(s.Purge(l.ctx))
@@ -190,7 +192,8 @@ func TestMemoryOfLaggingConsumers(t *testing.T) {
 		for range batch.Messages() {
 			n++
 		}
-		if l.must(batch.Error()); n != 500 {
+		l.must(batch.Error())
+		if n != 500 {
 			t.Fatalf("%d messages came", n)
 		}
 	}

@@ -135,8 +135,10 @@ func TestWebIdleConnections(t *testing.T) {
 
 // unfinishedWeb are the beginnings of conversations that nobody continues.
 var unfinishedWeb = []string{
-	"", "GET / HT", webRequest, webRequest + "\r\n", webRequest + "\r\n\x82", webRequest + "\r\n\x82\xff\x00\x00", webRequest + "\r\n\x82\x85\x00\x00\x00\x00PI",
-	webRequest + "\r\n\x02\x82\x00\x00\x00\x00PI", webRequest + "\r\n\x89\x85\x00\x00\x00\x00a", webRequest + webPacks + "\r\n\xc2\x85\x00\x00\x00\x00abc",
+	"", "GET / HT", webRequest, webRequest + "\r\n", webRequest + "\r\n\x82", webRequest + "\r\n\x82\xff\x00\x00",
+	webRequest + "\r\n\x82\x85\x00\x00\x00\x00PI",
+	webRequest + "\r\n\x02\x82\x00\x00\x00\x00PI", webRequest + "\r\n\x89\x85\x00\x00\x00\x00a",
+	webRequest + webPacks + "\r\n\xc2\x85\x00\x00\x00\x00abc",
 	webRequest + "Cookie: a=b",
 }
 

@@ -60,7 +60,8 @@ func start(t *testing.T, k *keys, c *setting, seat harness.Seat, embedded bool) 
 }
 
 func (s *site) check(err error) {
-	if s.t.Helper(); err != nil {
+	s.t.Helper()
+	if err != nil {
 		s.t.Fatal(err)
 	}
 }

@@ -46,13 +46,15 @@ func TestRecipesForChangesOfACluster(t *testing.T) {
 		t.Helper()
 		for _, placement := range []string{fmt.Sprintf(`{"tags":["!%s","!%s"]}`, a, b), "{}"} {
 			harness.Poll(t, "an update", func() bool {
-				m, err := nc.Request("$JS.API.STREAM.UPDATE.ORDERS", []byte(`{"name":"ORDERS","subjects":["orders.>"],"num_replicas":3,"placement":`+placement+"}"), 5*time.Second)
+				m, err := nc.Request("$JS.API.STREAM.UPDATE.ORDERS",
+					[]byte(`{"name":"ORDERS","subjects":["orders.>"],"num_replicas":3,"placement":`+placement+"}"), 5*time.Second)
 				return err == nil && !bytes.Contains(m.Data, []byte(`"error"`))
 			})
 			rests("n1", a, b)
 		}
 	}
-	p.Shell("nats stream add ORDERS --subjects 'orders.>' --tag hdd --defaults && nats consumer add ORDERS C --pull --defaults && nats pub --jetstream orders.new first")
+	p.Shell("nats stream add ORDERS --subjects 'orders.>' --tag hdd --defaults && nats consumer add ORDERS C --pull --defaults " +
+		"&& nats pub --jetstream orders.new first")
 
 	p.Retry("--replicas 3")
 	rests("n0 n1 n4")

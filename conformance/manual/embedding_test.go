@@ -27,7 +27,8 @@ func TestEmbeddingPage(t *testing.T) {
 	p.Shell(`git init -q --bare -b main peregrine.git && export GIT_DIR="$PWD/peregrine.git" GIT_WORK_TREE=` + quote(root) +
 		` && cd "$GIT_WORK_TREE" && git add -A && git commit -qm snapshot`)
 	// The snapshot must not stay in the user's module cache. That cache serves the other modules.
-	p.Shell(`export GOPROXY="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)" GOMODCACHE="$PWD/modules" GOFLAGS="${GOFLAGS:-} -modcacherw" GOSUMDB=off`)
+	p.Shell(`export GOPROXY="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)" GOMODCACHE="$PWD/modules" GOFLAGS="${GOFLAGS:-} ` +
+		`-modcacherw" GOSUMDB=off`)
 	p.Shell("cd app")
 	const source = `go list -deps -f '{{if eq .ImportPath "peregrine"}}{{.Dir}}{{end}}' .`
 

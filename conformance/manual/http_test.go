@@ -23,7 +23,8 @@ func TestHTTPPage(t *testing.T) {
 	awaitOutput(t, p.Start("curl -N"), "data: one tea")
 
 	// The test adds a script to the page, which reports what the list shows.
-	const reporter = `<script>new MutationObserver(() => fetch("/", { method: "POST", body: orders.textContent })).observe(orders, { childList: true })</script>`
+	const reporter = `<script>new MutationObserver(() => fetch("/", { method: "POST", body: orders.textContent })).observe(orders, ` +
+		`{ childList: true })</script>`
 	page, err := os.ReadFile(filepath.Join(p.Dir, "index.html"))
 	if err != nil {
 		t.Fatal(err)

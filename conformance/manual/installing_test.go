@@ -31,7 +31,8 @@ func TestInstall(t *testing.T) {
 	}
 
 	p.Shell(`make install DESTDIR="$PWD/a b"`)
-	hasLine(t, p.Dir+"/a b/usr/local/lib/systemd/system/peregrine.service", "ExecStart=/usr/local/bin/peregrine -c /etc/peregrine/peregrine.conf")
+	hasLine(t, p.Dir+"/a b/usr/local/lib/systemd/system/peregrine.service",
+		"ExecStart=/usr/local/bin/peregrine -c /etc/peregrine/peregrine.conf")
 	hasLine(t, p.Dir+"/a b/etc/peregrine/peregrine.conf", "port: 4222")
 	p.Shell(`! make install DESTDIR="$PWD/" PREFIX=relative # prints: must be absolute`)
 	p.Shell(`! make install DESTDIR="$PWD" PREFIX='/a|b' # prints: must not contain`)
@@ -64,7 +65,8 @@ func TestPackages(t *testing.T) {
 	hasLine(t, p.Dir+"/root/usr/lib/systemd/system/peregrine.service", "ExecStart=/usr/bin/peregrine -c /etc/peregrine/peregrine.conf")
 	hasLine(t, p.Dir+"/root/usr/share/man/man1/peregrine.1", `.TH PEREGRINE 1 "" "Peregrine `+version[1]+`" "User Commands"`)
 	for _, docs := range []string{"root/usr/share/doc/peregrine/", "local/share/doc/peregrine/"} {
-		p.Shell("grep 'go.etcd.io/raft/v3 v.*: LICENSE' " + docs + "THIRD-PARTY-LICENSES.txt && grep -c 'The Go Authors' " + docs + "THIRD-PARTY-LICENSES.txt")
+		p.Shell("grep 'go.etcd.io/raft/v3 v.*: LICENSE' " + docs + "THIRD-PARTY-LICENSES.txt && grep -c 'The Go Authors' " + docs +
+			"THIRD-PARTY-LICENSES.txt")
 	}
 	p.Shell("test ! -e root/var") // a removal would take it away
 

@@ -75,7 +75,8 @@ func TestMigratingACluster(t *testing.T) {
 	for _, port := range []int{4222, 4223, 6222, 6223} {
 		p.Port(port)
 	}
-	p.Write("a.conf", "port: 4222\nhttp_port: 8222\npid_file: a.pid\ncluster { name: c, listen: 127.0.0.1:6222, routes: [nats://127.0.0.1:6223] }\n")
+	p.Write("a.conf",
+		"port: 4222\nhttp_port: 8222\npid_file: a.pid\ncluster { name: c, listen: 127.0.0.1:6222, routes: [nats://127.0.0.1:6223] }\n")
 	p.Write("b.conf", "port: 4223\ncluster { name: c, listen: 127.0.0.1:6223, routes: [nats://127.0.0.1:6222] }\n")
 	old := p.Launch("nats-server -c a.conf")
 	p.Launch("nats-server -c b.conf")
@@ -105,10 +106,12 @@ func TestMigratingFromARunningServer(t *testing.T) {
 	p := Open(t, migrating, migratingSections.running)
 	p.Replace("old:4222", harness.Start(t, harness.Reference, "-js", "-sd", t.TempDir()).Addr)
 	p.Replace("new:4222", harness.Start(t, harness.Peregrine, "-js", "-sd", t.TempDir()).Addr)
-	p.Shell("nats -s old:4222 stream add ORDERS --subjects orders --storage memory --max-msgs 7 --max-age 5h --defaults && nats -s old:4222 req orders first")
+	p.Shell("nats -s old:4222 stream add ORDERS --subjects orders --storage memory --max-msgs 7 --max-age 5h --defaults && nats " +
+		"-s old:4222 req orders first")
 	p.RunRest()
 	expectText(t, p.Shell("nats -s new:4222 req orders second"), `"seq":2`)
-	const summary = `nats -s new:4222 stream info ORDERS --json | jq -c '[.config.max_msgs, .config.max_age, .config.subjects, .state.last_seq]'`
+	const summary = `nats -s new:4222 stream info ORDERS --json | jq -c '[.config.max_msgs, .config.max_age, .config.subjects, ` +
+		`.state.last_seq]'`
 	expectText(t, p.Shell(summary), `[7,18000000000000,["orders"],2]`)
 	p.Done()
 }
@@ -124,8 +127,9 @@ func TestMigratingAClusterWithJetStream(t *testing.T) {
 	}
 	var servers []*harness.Server
 	for i, p := range pages {
-		p.Write("nats-server.conf", fmt.Sprintf("server_name: n%d\nport: 4222\nhttp_port: 8222\npid_file: nats.pid\njetstream { store_dir: data }\n"+
-			"cluster { name: c, listen: 127.0.0.1:6222, routes: [%s] }\n", i+1, strings.Join(routes, ", ")))
+		p.Write("nats-server.conf",
+			fmt.Sprintf("server_name: n%d\nport: 4222\nhttp_port: 8222\npid_file: nats.pid\njetstream { store_dir: data }\n"+
+				"cluster { name: c, listen: 127.0.0.1:6222, routes: [%s] }\n", i+1, strings.Join(routes, ", ")))
 		servers = append(servers, p.Launch("nats-server -c nats-server.conf"))
 	}
 	for _, server := range servers {

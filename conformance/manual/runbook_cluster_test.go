@@ -124,7 +124,8 @@ func damagedReplicas(d *drill) {
 
 // A single server loses an account. Then it joins a cluster that has another stream ORDERS.
 func unservedData(d *drill) {
-	d.Write("peregrine.conf", strings.Replace(d.config, "accounts {", "accounts { OLD { jetstream: true, users: [{user: old, password: old}] },", 1))
+	d.Write("peregrine.conf", strings.Replace(d.config, "accounts {",
+		"accounts { OLD { jetstream: true, users: [{user: old, password: old}] },", 1))
 	d.start(1)
 	d.Shell("nats --user old --password old stream add FORGOTTEN --subjects forgotten --defaults")
 	d.servers[1].Stop()

@@ -9,7 +9,8 @@ func TestSeveralClusters(t *testing.T) {
 	east := p.Start("NAME=east")
 	p.Start("NAME=west").Await("metadata leader")
 	east.Await("metadata leader")
-	for _, command := range []string{"stream add ORDERS", "pub --jetstream", "stream add COPY", "stream get", "stream info", "stream edit", "--json"} {
+	for _, command := range []string{"stream add ORDERS", "pub --jetstream", "stream add COPY", "stream get", "stream info",
+		"stream edit", "--json"} {
 		p.Retry(command)
 	}
 	p.Done()

@@ -43,7 +43,8 @@ func startBrowser(t *testing.T) *browser {
 	check(t, err)
 	profile, err := os.MkdirTemp("", "chromium")
 	check(t, err)
-	cmd := exec.Command(path, "--headless", "--remote-debugging-pipe", "--user-data-dir="+profile, "--disable-gpu", "--no-first-run", "--hide-scrollbars",
+	cmd := exec.Command(path, "--headless", "--remote-debugging-pipe", "--user-data-dir="+profile, "--disable-gpu", "--no-first-run",
+		"--hide-scrollbars",
 		"--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-extensions", "--no-proxy-server",
 		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*", "--ignore-certificate-errors", "about:blank")
 	if os.Geteuid() == 0 {
@@ -168,7 +169,8 @@ func (b *browser) awaitText(selector string, texts ...string) {
 }
 
 func hasText(selector string, texts []string) string {
-	return fmt.Sprintf("[...document.querySelectorAll(%s)].some((e) => %s.every((text) => e.textContent.includes(text)))", quote(selector), quote(texts))
+	return fmt.Sprintf("[...document.querySelectorAll(%s)].some((e) => %s.every((text) => e.textContent.includes(text)))", quote(selector),
+		quote(texts))
 }
 
 // quote returns a value as JavaScript.
@@ -188,7 +190,8 @@ func (b *browser) open(url string) {
 // show changes to another page of the dashboard.
 func (b *browser) show(fragment string) {
 	b.t.Helper()
-	b.value(fmt.Sprintf("new Promise((done) => { addEventListener('hashchange', () => setTimeout(done), {once: true}); if (location.hash === %[1]s) done(); location.hash = %[1]s })", quote(fragment)))
+	b.value(fmt.Sprintf("new Promise((done) => { addEventListener('hashchange', () => setTimeout(done), {once: true}); "+
+		"if (location.hash === %[1]s) done(); location.hash = %[1]s })", quote(fragment)))
 }
 
 // press presses a key: "Enter", "Tab" or a character.
@@ -207,7 +210,9 @@ func (b *browser) write(text string) { b.call("Input.insertText", object{"text":
 // activate uses a link or button with the keyboard.
 func (b *browser) activate(selector, text string) {
 	b.t.Helper()
-	b.await(fmt.Sprintf("(e => (e?.focus(), e === document.activeElement))([...document.querySelectorAll(%s)].find((e) => e.textContent.includes(%s)))", quote(selector), quote(text)))
+	b.await(fmt.Sprintf("(e => (e?.focus(), "+
+		"e === document.activeElement))([...document.querySelectorAll(%s)].find((e) => e.textContent.includes(%s)))", quote(selector),
+		quote(text)))
 	b.press("Enter")
 }
 

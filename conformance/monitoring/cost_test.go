@@ -16,7 +16,8 @@ import (
 
 // overviewTables are the requests that the dashboard's first page makes every two seconds. No other
 // page makes as many.
-var overviewTables = []string{"connections?sort=-in_rate&limit=5", "connections?sort=-pending&limit=5", "consumers?sort=-lag&limit=5", "streams?sort=-bytes&limit=5"}
+var overviewTables = []string{"connections?sort=-in_rate&limit=5", "connections?sort=-pending&limit=5", "consumers?sort=-lag&limit=5",
+	"streams?sort=-bytes&limit=5"}
 
 // usage is what a server has used so far.
 type usage struct {

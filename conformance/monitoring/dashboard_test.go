@@ -20,7 +20,8 @@ import (
 )
 
 // pages are the fragments of all pages.
-var pages = []string{"", "connections", "closed", "streams", "consumers", "cluster", "loops", "accounts", "subjects?subject=orders.eu.created"}
+var pages = []string{"", "connections", "closed", "streams", "consumers", "cluster", "loops", "accounts",
+	"subjects?subject=orders.eu.created"}
 
 func dashboardOf(s *harness.Server) string { return "http://" + s.Monitor + "/dashboard/" }
 
@@ -145,7 +146,8 @@ func testHostileNames(t *testing.T, b *browser, r *region) {
 		t.Helper()
 		b.await("!window.attacked && document.querySelectorAll('main :is(img, script, b, [onerror], [onclick])').length === 0")
 	}
-	for _, page := range []string{"connections?q=onerror", "closed", "subjects?subject=" + url.QueryEscape(hostileStream), "connections?is.name=" + url.QueryEscape(hostile)} {
+	for _, page := range []string{"connections?q=onerror", "closed", "subjects?subject=" + url.QueryEscape(hostileStream),
+		"connections?is.name=" + url.QueryEscape(hostile)} {
 		b.show("#/" + page)
 		b.awaitText("tbody", hostile)
 		unharmed()
@@ -200,7 +202,8 @@ func testThemesAndPhone(t *testing.T, b *browser, _ *region) {
 // testProxy also sees the empty states.
 func testProxy(t *testing.T, b *browser, _ *region) {
 	cert, key := harness.Certificate(t)
-	s := harness.Start(t, harness.Peregrine, "-c", harness.File(t, "secure", fmt.Sprintf("https: \"127.0.0.1:-1\"\nhttp_base_path: /nats\ntls { cert_file: %q, key_file: %q }", cert, key)))
+	s := harness.Start(t, harness.Peregrine, "-c",
+		harness.File(t, "secure", fmt.Sprintf("https: \"127.0.0.1:-1\"\nhttp_base_path: /nats\ntls { cert_file: %q, key_file: %q }", cert, key)))
 	b.open(s.Await(`Dashboard at (https://\S+/nats/dashboard/)$`)[1])
 	b.awaitText(".empty", "Nobody is publishing", "pub hello")
 
@@ -212,8 +215,9 @@ func testProxy(t *testing.T, b *browser, _ *region) {
 	b.awaitText(".findings", "Everything is in order")
 	b.awaitText("#health", "Healthy")
 	for page, text := range map[string]string{
-		"connections": "No client is connected", "closed": "No connection was closed", "streams": "JetStream is off", "consumers": "JetStream is off",
-		"cluster": "No other server is connected", "nothing": "no such page",
+		"connections": "No client is connected", "closed": "No connection was closed", "streams": "JetStream is off",
+		"consumers": "JetStream is off",
+		"cluster":   "No other server is connected", "nothing": "no such page",
 	} {
 		b.show("#/" + page)
 		b.awaitText(".empty", text)

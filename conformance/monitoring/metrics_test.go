@@ -49,7 +49,8 @@ func scrape(t *testing.T, address string) scraped {
 			if _, twice := s.series[key]; twice {
 				t.Errorf("%s appears twice", key)
 			}
-			s.series[key] = m.GetGauge().GetValue() + m.GetCounter().GetValue() + m.GetUntyped().GetValue() + float64(m.GetHistogram().GetSampleCount())
+			s.series[key] = m.GetGauge().GetValue() + m.GetCounter().GetValue() + m.GetUntyped().GetValue() +
+				float64(m.GetHistogram().GetSampleCount())
 		}
 	}
 	return s
@@ -89,7 +90,8 @@ func fill(t *testing.T, s *harness.Server) {
 	js.stream(jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}, MaxMsgs: 1000})
 	js.stream(jetstream.StreamConfig{Name: hostileStream, Subjects: []string{"cache.*"}, Storage: jetstream.MemoryStorage, MaxBytes: 1 << 20})
 	js.stream(jetstream.StreamConfig{Name: "COPY", Mirror: &jetstream.StreamSource{Name: "ORDERS"}})
-	js.stream(jetstream.StreamConfig{Name: "ALL", Sources: []*jetstream.StreamSource{{Name: "ORDERS"}, {Name: "FAR", External: &jetstream.ExternalStream{APIPrefix: "far.api", DeliverPrefix: "far.in"}}}})
+	js.stream(jetstream.StreamConfig{Name: "ALL", Sources: []*jetstream.StreamSource{{Name: "ORDERS"},
+		{Name: "FAR", External: &jetstream.ExternalStream{APIPrefix: "far.api", DeliverPrefix: "far.in"}}}})
 	js.publish("orders.new", 20, 100)
 	js.publish("orders.paid", 10, 100)
 	js.publish("cache.a", 3, 10)
@@ -118,13 +120,16 @@ func TestMetricsUnderKnownTraffic(t *testing.T) {
 		want := func(name string, kind dto.MetricType, value any, labels ...string) {
 			sum, n := got.sum(name, labels...)
 			if n == 0 || got.types[name] != kind || fmt.Sprint(sum) != fmt.Sprint(value) && (value != positive || sum <= 0) {
-				wrong = append(wrong, fmt.Sprintf("%s%v: %d series of type %v with the sum %v, want %v of type %v", name, labels, n, got.types[name], sum, value, kind))
+				wrong = append(wrong, fmt.Sprintf("%s%v: %d series of type %v with the sum %v, want %v of type %v", name, labels, n, got.types[name],
+					sum, value, kind))
 			}
 		}
-		for _, field := range []string{"connections", "total_connections", "subscriptions", "in_msgs", "in_bytes", "out_msgs", "out_bytes", "slow_consumers", "max_payload"} {
+		for _, field := range []string{"connections", "total_connections", "subscriptions", "in_msgs", "in_bytes", "out_msgs", "out_bytes",
+			"slow_consumers", "max_payload"} {
 			want("gnatsd_varz_"+field, gauge, varz[field], fmt.Sprintf("server_id=%q", varz["server_id"]))
 		}
-		for field, name := range map[string]string{"streams": "total_streams", "consumers": "total_consumers", "messages": "total_messages", "bytes": "total_message_bytes"} {
+		for field, name := range map[string]string{"streams": "total_streams", "consumers": "total_consumers", "messages": "total_messages",
+			"bytes": "total_message_bytes"} {
 			want("jetstream_server_"+name, gauge, jsz[field], `server_name="one"`)
 		}
 		want("gnatsd_varz_jetstream_stats_storage", gauge, jsz["storage"])
@@ -143,13 +148,16 @@ func TestMetricsUnderKnownTraffic(t *testing.T) {
 		want("peregrine_loop_connections", gauge, 2)
 		want("peregrine_metrics_left_out", gauge, 0)
 		want("peregrine_survey_overdue", gauge, 0)
-		for _, name := range []string{"peregrine_loop_busy_seconds_total", "peregrine_shard_busy_seconds_total", "peregrine_log_written_bytes_total", "process_cpu_seconds_total"} {
+		for _, name := range []string{"peregrine_loop_busy_seconds_total", "peregrine_shard_busy_seconds_total",
+			"peregrine_log_written_bytes_total", "process_cpu_seconds_total"} {
 			want(name, counter, positive)
 		}
-		for _, name := range []string{"peregrine_loop_turn_seconds", "peregrine_shard_turn_seconds", "peregrine_log_sync_seconds", "peregrine_log_commit_seconds"} {
+		for _, name := range []string{"peregrine_loop_turn_seconds", "peregrine_shard_turn_seconds", "peregrine_log_sync_seconds",
+			"peregrine_log_commit_seconds"} {
 			want(name, histogram, positive)
 		}
-		for _, name := range []string{"peregrine_disk_size_bytes", "peregrine_disk_free_bytes", "peregrine_log_size_bytes", "peregrine_shard_longest_turn_seconds", "go_goroutines"} {
+		for _, name := range []string{"peregrine_disk_size_bytes", "peregrine_disk_free_bytes", "peregrine_log_size_bytes",
+			"peregrine_shard_longest_turn_seconds", "go_goroutines"} {
 			want(name, gauge, positive)
 		}
 		return wrong
@@ -171,7 +179,8 @@ func TestMQTTSessions(t *testing.T) {
 }
 
 // moving matches the names of figures that change from one request to the next, or that the pages round.
-var moving = regexp.MustCompile(`^gnatsd_varz_(cpu|mem|http_req_stats\w*)\{|^\w+_(seconds|duration_ns|uptime|idle|last_activity|conn_rtt)\{`)
+var moving = regexp.MustCompile(
+	`^gnatsd_varz_(cpu|mem|http_req_stats\w*)\{|^\w+_(seconds|duration_ns|uptime|idle|last_activity|conn_rtt)\{`)
 
 // TestMetricsOfTheExporter: every series that prometheus-nats-exporter makes of a server is in the
 // server's own metrics, with the same labels and the same value.
@@ -213,7 +222,8 @@ func TestMetricsOfTheExporter(t *testing.T) {
 func startExporter(t *testing.T, s *harness.Server) string {
 	address := harness.FreeAddress(t, "127.0.0.1")
 	host, port, _ := net.SplitHostPort(address)
-	harness.Run(t, harness.Peregrine, harness.Tool(t, "github.com/nats-io/prometheus-nats-exporter"), "-addr", host, "-port", port, "-use_internal_server_id",
+	harness.Run(t, harness.Peregrine, harness.Tool(t, "github.com/nats-io/prometheus-nats-exporter"), "-addr", host, "-port", port,
+		"-use_internal_server_id",
 		"-varz", "-subz", "-routez", "-connz_detailed", "-gatewayz", "-leafz", "-accstatz", "-accountz", "-jsz", "all",
 		"-healthz", "-healthz_js_enabled_only", "-healthz_js_server_only", "http://"+s.Monitor)
 	harness.Poll(t, "the exporter listens", func() bool {
@@ -237,7 +247,8 @@ func TestMetricsAreBounded(t *testing.T) {
 	eventually(t, func() (wrong []string) {
 		got := scrape(t, s.Monitor)
 		for query, want := range map[[2]string][2]float64{
-			{"nats_stream_total_messages"}: {80, 2}, {"nats_consumer_num_pending"}: {80, 2}, {"nats_server_total_streams"}: {5, 1}, {"nats_varz_connections"}: {1, 1},
+			{"nats_stream_total_messages"}: {80, 2}, {"nats_consumer_num_pending"}: {80, 2}, {"nats_server_total_streams"}: {5, 1},
+			{"nats_varz_connections"}:   {1, 1},
 			{"gnatsd_varz_connections"}: {}, {"peregrine_consumers_lag_messages"}: {85, 1},
 			{"peregrine_metrics_left_out", `kind="streams"`}: {3, 1}, {"peregrine_metrics_left_out", `kind="consumers"`}: {3, 1},
 		} {
@@ -252,7 +263,8 @@ func TestMetricsAreBounded(t *testing.T) {
 // TestKeysTurnPagesOff also checks the line in the log.
 func TestKeysTurnPagesOff(t *testing.T) {
 	t.Parallel()
-	for key, want := range map[string]string{"loops: 1": "200 200 200 1", "no_metrics: true": "404 200 200 1", "no_dashboard: true": "200 404 404 0"} {
+	for key, want := range map[string]string{"loops: 1": "200 200 200 1", "no_metrics: true": "404 200 200 1",
+		"no_dashboard: true": "200 404 404 0"} {
 		s := start(t, "one", "http_base_path: /nats\nperegrine { %s }", key)
 		got := ""
 		for _, path := range []string{"/metrics", "/dashboard", "/dashboard/api/status"} {

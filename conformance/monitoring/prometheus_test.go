@@ -59,7 +59,8 @@ func TestPrometheus(t *testing.T) {
 	address, config := harness.FreeAddress(t, "127.0.0.1"), harness.File(t, "prometheus", fmt.Sprintf(
 		"global: {scrape_interval: 1s}\nrule_files: [%q]\nscrape_configs: [{job_name: peregrine, static_configs: [{targets: [%q, %q, %q, %q]}]}]",
 		rules, r.store.Monitor, r.east[0].Monitor, limited.Monitor, trio.Servers[0].Monitor))
-	harness.Run(t, harness.Peregrine, program(t, "prometheus"), "--config.file", config, "--storage.tsdb.path", t.TempDir(), "--web.listen-address", address).Await("Server is ready")
+	harness.Run(t, harness.Peregrine, program(t, "prometheus"), "--config.file", config, "--storage.tsdb.path", t.TempDir(),
+		"--web.listen-address", address).Await("Server is ready")
 
 	text, err := os.ReadFile("../../packaging/grafana.json")
 	check(t, err)

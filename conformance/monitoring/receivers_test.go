@@ -60,12 +60,14 @@ func TestReceiversInAccounts(t *testing.T) {
 	for _, query := range []string{"subject=events.*", "subject=x&account=C", ""} {
 		r, err := http.Get(dashboardOf(s) + "api/table/receivers?" + query)
 		check(t, err)
-		if r.Body.Close(); r.StatusCode != http.StatusBadRequest {
+		r.Body.Close()
+		if r.StatusCode != http.StatusBadRequest {
 			t.Errorf("%q: %s", query, r.Status)
 		}
 	}
 
-	for _, path := range []string{"../metrics", "api/status", "api/table/connections", "api/table/closed", "api/table/accounts", "api/table/streams", "api/table/consumers", "api/table/links"} {
+	for _, path := range []string{"../metrics", "api/status", "api/table/connections", "api/table/closed", "api/table/accounts",
+		"api/table/streams", "api/table/consumers", "api/table/links"} {
 		if page := get(t, dashboardOf(s)+path); bytes.Contains(page, []byte("top-secret")) {
 			t.Errorf("%s shows a secret: %s", path, page)
 		}

@@ -176,7 +176,8 @@ func (c *client) stream(name, more string) {
 func (c *client) consumer(stream, name, more string) {
 	c.t.Helper()
 	c.api("CONSUMER.CREATE."+stream+"."+name,
-		fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":%q,"ack_policy":"explicit","ack_wait":3153600000000000000%s}}`, stream, name, more))
+		fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":%q,"ack_policy":"explicit","ack_wait":3153600000000000000%s}}`, stream,
+			name, more))
 }
 
 // fetch returns up to n messages that are ready now.
@@ -185,7 +186,8 @@ func (c *client) fetch(stream, consumer string, n int) (msgs []*nats.Msg) {
 	sub, err := c.SubscribeSync(c.NewInbox())
 	must(c.t, err)
 	defer sub.Unsubscribe()
-	must(c.t, c.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+consumer, sub.Subject, fmt.Appendf(nil, `{"batch":%d,"no_wait":true}`, n)))
+	must(c.t, c.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+consumer, sub.Subject,
+		fmt.Appendf(nil, `{"batch":%d,"no_wait":true}`, n)))
 	for len(msgs) < n {
 		m, err := sub.NextMsg(harness.Patience)
 		must(c.t, err)
@@ -264,7 +266,8 @@ func reportPart(t *testing.T, s *harness.Server, wanted func(path string) bool) 
 			flatten(facts, at, object{"config": info["config"], "created": info["created"], "state": state})
 			for seq, left := number(state["first_seq"]), number(state["messages"]); left > 0; left-- {
 				m := c.api("STREAM.MSG.GET."+stream, fmt.Sprintf(`{"seq":%d,"next_by_subj":">"}`, seq))["message"].(object)
-				facts[fmt.Sprint(at, "/", m["seq"])] = fmt.Sprintf("%v %v %v %.6x", m["subject"], m["time"], m["hdrs"], sha256.Sum256(fmt.Append(nil, m["data"])))
+				facts[fmt.Sprint(at, "/", m["seq"])] = fmt.Sprintf("%v %v %v %.6x", m["subject"], m["time"], m["hdrs"],
+					sha256.Sum256(fmt.Append(nil, m["data"])))
 				seq = number(m["seq"]) + 1
 			}
 			consumers := c.names("CONSUMER.NAMES."+stream, "consumers")

@@ -29,7 +29,8 @@ type members struct {
 }
 
 func newMembers(t *testing.T, seat harness.Seat, keys string) *members {
-	c := harness.NewCluster(t, harness.ClusterOptions{Seat: seat, Size: 3, JetStream: keys, Config: clusterAccounts + "\nmqtt { host: 127.0.0.1, port: -1 }"})
+	c := harness.NewCluster(t, harness.ClusterOptions{Seat: seat, Size: 3, JetStream: keys,
+		Config: clusterAccounts + "\nmqtt { host: 127.0.0.1, port: -1 }"})
 	c.Edit = func(i int, config string) string { return config + fmt.Sprintf("server_tags: [n%d]\n", i) }
 	return &members{Cluster: c, t: t}
 }
@@ -78,7 +79,8 @@ func writeCluster(t *testing.T, version, keys string) {
 	// The cluster places a consumer with one replica at random. Each server gets one, which has its number in the name.
 	for i := range 3 {
 		name := fmt.Sprint("only", i)
-		for c.consumer("ORDERS", name, `,"num_replicas":1`); c.api("CONSUMER.INFO.ORDERS."+name, "")["cluster"].(object)["leader"] != fmt.Sprint("n", i); {
+		for c.consumer("ORDERS", name,
+			`,"num_replicas":1`); c.api("CONSUMER.INFO.ORDERS."+name, "")["cluster"].(object)["leader"] != fmt.Sprint("n", i); {
 			c.api("CONSUMER.DELETE.ORDERS."+name, "")
 			c.consumer("ORDERS", name, `,"num_replicas":1`)
 		}
@@ -231,7 +233,8 @@ func (c *client) awaitReplicas(stream string, n int) {
 	harness.Poll(c.t, "the replicas of "+stream, func() bool {
 		info := c.api("STREAM.INFO."+stream, "")["cluster"].(object)
 		replicas, _ := info["replicas"].([]any)
-		return info["desired"] == nil && len(replicas) == n-1 && !slices.ContainsFunc(replicas, func(r any) bool { return r.(object)["current"] != true })
+		return info["desired"] == nil && len(replicas) == n-1 &&
+			!slices.ContainsFunc(replicas, func(r any) bool { return r.(object)["current"] != true })
 	})
 }
 
@@ -260,7 +263,8 @@ func TestStoppedCluster(t *testing.T) {
 				answer, err := c.Request("$JS.API.STREAM.CREATE.LOCAL1", []byte(`{"name":"LOCAL1"}`), time.Second)
 				return err == nil && bytes.Contains(answer.Data, []byte("waits for the imported streams"))
 			})
-			if names := c.names("STREAM.NAMES", "streams"); slices.Contains(names, "ORDERS") || harness.Page(t, m.Servers[0], "/healthz")["status"] == "ok" {
+			if names := c.names("STREAM.NAMES", "streams"); slices.Contains(names, "ORDERS") ||
+				harness.Page(t, m.Servers[0], "/healthz")["status"] == "ok" {
 				t.Fatalf("the cluster does not wait for n1; it has %q", names)
 			}
 			m.Start(1)
@@ -274,7 +278,8 @@ func TestStoppedCluster(t *testing.T) {
 			awaitUnserved(t, m.Servers[0], nil)
 			deleteUnserved(t, m.Servers[2], "n2", "GONE")
 			awaitUnserved(t, m.Servers[2], map[string]string{"AGAIN": deleted, "LOST2": deleted})
-			for stream, n := range map[string]int{"ORDERS": 3, "INTEREST": 3, "PURGED": 3, "AGAIN": 2, "$MQTT_peregrine_sess": 3, "$MQTT_peregrine_msgs": 3} {
+			for stream, n := range map[string]int{"ORDERS": 3, "INTEREST": 3, "PURGED": 3, "AGAIN": 2, "$MQTT_peregrine_sess": 3,
+				"$MQTT_peregrine_msgs": 3} {
 				c.awaitReplicas(stream, n)
 			}
 			same(t, m.want, reportPart(t, m.Servers[2], func(path string) bool { return !strings.Contains(path, "MQTT") }))

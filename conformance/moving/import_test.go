@@ -28,7 +28,8 @@ func (s *site) move(want map[string]string) (output string) {
 	ours := s.start(harness.Peregrine)
 	got := report(t, ours)
 	gotLater := goOn(t, ours)
-	if ours.Stop(); ours.Log.Count(`\[(WRN|ERR)\].*(JetStream|nats-server)`) > 0 {
+	ours.Stop()
+	if ours.Log.Count(`\[(WRN|ERR)\].*(JetStream|nats-server)`) > 0 {
 		t.Errorf("Peregrine complains:\n%s", ours.Log.Tail(60))
 	}
 	s.peregrine(0, "store check "+s.dir)
@@ -141,7 +142,8 @@ func TestTimersGoOn(t *testing.T) {
 	c.send("TIMED.work", "a")
 	c.take("TIMED", "again", 1)
 	c.send("TIMED.brief", "b", "Nats-TTL", "2s")
-	c.send("TIMED.plan", "c", "Nats-Schedule", "@at "+time.Now().Add(2*time.Second).UTC().Format(time.RFC3339), "Nats-Schedule-Target", "TIMED.due")
+	c.send("TIMED.plan", "c", "Nats-Schedule", "@at "+time.Now().Add(2*time.Second).UTC().Format(time.RFC3339), "Nats-Schedule-Target",
+		"TIMED.due")
 	old.Stop()
 	s.peregrine(0, "store import")
 	c = connect(t, s.start(harness.Peregrine), accounts[0])
@@ -189,7 +191,8 @@ func recordFolder(t *testing.T, keys, saved, version string, kill bool) {
 	s := newSite(t, keys)
 	old := s.startProgram(*record)
 	old.Await(`Version: +` + version)
-	if fill(t, old); version >= "2.12" && !kill {
+	fill(t, old)
+	if version >= "2.12" && !kill {
 		fillNewer(t, old)
 	}
 	want := report(t, old)

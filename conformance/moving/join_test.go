@@ -21,10 +21,12 @@ func TestSingleServerJoinsACluster(t *testing.T) {
 	must(t, err)
 	defer archive.Close()
 	// The directory's account gets the user of the first account.
-	const config = `accounts { A { jetstream: enabled, users: [{user: APP, password: x}] }, log { jetstream: enabled, users: [{user: log, password: x}] } }`
+	const config = `accounts { A { jetstream: enabled, users: [{user: APP, password: x}] }, log { jetstream: enabled, users: [{user: ` +
+		`log, password: x}] } }`
 	cluster := harness.NewCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3, Config: config})
 	must(t, os.CopyFS(filepath.Join(cluster.Dir(0), "jetstream"), archive))
-	single := &site{t: t, dir: cluster.Dir(0), config: harness.File(t, "single", fmt.Sprintf("jetstream { store_dir: %q }\n%s", cluster.Dir(0), config))}
+	single := &site{t: t, dir: cluster.Dir(0),
+		config: harness.File(t, "single", fmt.Sprintf("jetstream { store_dir: %q }\n%s", cluster.Dir(0), config))}
 	alone := single.start(harness.Peregrine)
 	c := connect(t, alone, accounts[0])
 	harness.Poll(t, "the mirror", func() bool { return c.state("MIRROR")["last_seq"] == c.state("LIMITS")["last_seq"] })
@@ -36,7 +38,8 @@ func TestSingleServerJoinsACluster(t *testing.T) {
 	c = connect(t, cluster.Servers[1], accounts[0])
 	c.stream("WORK", "")
 	c.api("STREAM.CREATE.OTHER", `{"name":"OTHER","subjects":["c.x"]}`)
-	for _, step := range []string{"brings .* streams into its cluster", "has joined cluster|metadata leader", "new metadata leader", "has joined the cluster|stays on the disk"} {
+	for _, step := range []string{"brings .* streams into its cluster", "has joined cluster|metadata leader", "new metadata leader",
+		"has joined the cluster|stays on the disk"} {
 		cluster.Launch(0).Await(step)
 		cluster.Kill(0)
 	}

@@ -69,11 +69,13 @@ func TestMigrateCopiesEverythingAndOnlyReads(t *testing.T) {
 	want := report(t, old)
 	ours := newSite(t, "").start(harness.Peregrine)
 	for _, account := range accounts {
-		if out := finish(t, startMigrate(t, login(old, account), login(ours, account), "--quiet", quietFor(account)), 0, "Both sides are equal"); strings.Contains(out, "note:") {
+		if out := finish(t, startMigrate(t, login(old, account), login(ours, account), "--quiet", quietFor(account)), 0,
+			"Both sides are equal"); strings.Contains(out, "note:") {
 			t.Errorf("an exact copy has notes:\n%s", out)
 		}
 	}
-	if again := finish(t, startMigrate(t, login(old, accounts[0]), login(ours, accounts[0]), "--compare-all"), 0, "equal already"); strings.Contains(again, "copied\n") {
+	if again := finish(t, startMigrate(t, login(old, accounts[0]), login(ours, accounts[0]), "--compare-all"), 0,
+		"equal already"); strings.Contains(again, "copied\n") {
 		t.Errorf("the second run has copied something:\n%s", again)
 	}
 	if after := report(t, old); !maps.Equal(want, after) {
@@ -83,7 +85,8 @@ func TestMigrateCopiesEverythingAndOnlyReads(t *testing.T) {
 	delete(want, "APP/SPENT/once/num_redelivered") // see TestAfterARegularStop
 	same(t, want, report(t, ours))
 	same(t, goOn(t, old), goOn(t, ours))
-	if ours.Stop(); ours.Log.Count(`\[(WRN|ERR)\].*JetStream`) > 0 {
+	ours.Stop()
+	if ours.Log.Count(`\[(WRN|ERR)\].*JetStream`) > 0 {
 		t.Errorf("Peregrine complains:\n%s", ours.Log.Tail(60))
 	}
 }
@@ -214,9 +217,11 @@ func TestMigrateGuardsTheTarget(t *testing.T) {
 
 	// The clients had not paused for good.
 	source.send("ORDERS.x", "late")
-	finish(t, startMigrate(t, from, to, "--compare-all"), 0, "replacing the stream of the target (last sequence: 2001 on the source, 2000 on the target)", "1          2001 ")
+	finish(t, startMigrate(t, from, to, "--compare-all"), 0,
+		"replacing the stream of the target (last sequence: 2001 on the source, 2000 on the target)", "1          2001 ")
 	source.answer(source.take("ORDERS", "worker", 1)[0], "+ACK")
-	finish(t, startMigrate(t, from, to), 0, `replacing the stream of the target (consumer "worker", deliveries: 1 on the source, 0 on the target)`)
+	finish(t, startMigrate(t, from, to), 0,
+		`replacing the stream of the target (consumer "worker", deliveries: 1 on the source, 0 on the target)`)
 
 	// Clients use both sides.
 	target.take("ORDERS", "worker", 1)
@@ -277,10 +282,12 @@ authorization { timeout: 30, users: [{user: admin, password: x}, {user: blind, p
 	fillOrders(c)
 	to := login(newSite(t, "").start(harness.Peregrine), accounts[0])
 	secure := []string{"--from-tlsca", cert, "--from-tlscert", cert, "--from-tlskey", key}
-	for url, why := range map[string]string{"tls://admin:hidden@": "Authorization Violation", "tls://admin:hidden\x7f@": "URL is invalid", "tls://blind:x@": "Permissions Violation"} {
+	for url, why := range map[string]string{"tls://admin:hidden@": "Authorization Violation", "tls://admin:hidden\x7f@": "URL is invalid",
+		"tls://blind:x@": "Permissions Violation"} {
 		if out := finish(t, startMigrate(t, url+old.Addr, to, secure...), 3, why); strings.Contains(out, "hidden") {
 			t.Errorf("the output has the password:\n%s", out)
 		}
 	}
-	finish(t, startMigrate(t, "tls://"+old.Addr, to, append(secure, "--from-nkey", harness.File(t, "seed", string(seed)), "--from-inbox-prefix", "moving")...), 0, "ORDERS")
+	finish(t, startMigrate(t, "tls://"+old.Addr, to,
+		append(secure, "--from-nkey", harness.File(t, "seed", string(seed)), "--from-inbox-prefix", "moving")...), 0, "ORDERS")
 }

@@ -43,7 +43,8 @@ func fillOrders(c *client) {
 	c.answer(c.take("ORDERS", "all", 6)[3], "+ACK")
 	c.consumer("ORDERS", "none", `,"ack_policy":"none"`)
 	c.take("ORDERS", "none", 7)
-	c.api("CONSUMER.CREATE.ORDERS.passing", `{"stream_name":"ORDERS","config":{"name":"passing","ack_policy":"explicit","inactive_threshold":3600000000000}}`)
+	c.api("CONSUMER.CREATE.ORDERS.passing",
+		`{"stream_name":"ORDERS","config":{"name":"passing","ack_policy":"explicit","inactive_threshold":3600000000000}}`)
 }
 
 // fill makes streams of every kind that nats-server 2.10 has.

@@ -23,7 +23,8 @@ const (
 
 // propertySizes has the size of each integer property; 0 is a variable byte integer.
 var propertySizes = map[int]int{
-	0x01: 1, 0x02: 4, 0x0b: 0, 0x11: 4, 0x13: 2, 0x17: 1, 0x18: 4, 0x19: 1, 0x21: 2, 0x22: 2, 0x23: 2, 0x24: 1, 0x25: 1, 0x27: 4, 0x28: 1, 0x29: 1, 0x2a: 1,
+	0x01: 1, 0x02: 4, 0x0b: 0, 0x11: 4, 0x13: 2, 0x17: 1, 0x18: 4, 0x19: 1, 0x21: 2, 0x22: 2, 0x23: 2, 0x24: 1, 0x25: 1, 0x27: 4,
+	0x28: 1, 0x29: 1, 0x2a: 1,
 }
 
 // props are pairs of an id and its value. The value of a user property is "name=value".
@@ -230,7 +231,8 @@ func (c *client) body() []byte {
 	return body
 }
 
-var names = [16]string{2: "CONNACK", 3: "PUBLISH", 4: "PUBACK", 5: "PUBREC", 6: "PUBREL", 7: "PUBCOMP", 9: "SUBACK", 11: "UNSUBACK", 13: "PINGRESP", 14: "DISCONNECT"}
+var names = [16]string{2: "CONNACK", 3: "PUBLISH", 4: "PUBACK", 5: "PUBREC", 6: "PUBREL", 7: "PUBCOMP", 9: "SUBACK", 11: "UNSUBACK",
+	13: "PINGRESP", 14: "DISCONNECT"}
 
 func (c *client) decode(first byte, body []byte) (p packet) {
 	r := &fields{rest: body, v5: c.version == 5}

@@ -56,7 +56,8 @@ func (x *stage) insist(l login) (c *client) {
 // TestCluster has three servers with JetStream, a fourth one without, and a leaf node without JetStream.
 func TestCluster(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, harness.ClusterOptions{Size: 4, Without: []int{3}, JetStream: "domain: HUB", Config: `leafnodes { listen: "127.0.0.1:-1" }`}, "")
+	c := startCluster(t, harness.ClusterOptions{Size: 4, Without: []int{3}, JetStream: "domain: HUB",
+		Config: `leafnodes { listen: "127.0.0.1:-1" }`}, "")
 	leaf := run(t, harness.Peregrine, "server_name: leaf\n"+fmt.Sprintf(mqttBlock, ", js_domain: HUB")+remote(leafPort(c.server(1))))
 	heard(t, leaf, c.server(0))
 	stages := func(t *testing.T, version byte) []*stage {
@@ -108,7 +109,8 @@ func subscribeWithoutMeta(x []*stage) {
 	harness.Flush(t, nc)
 	left, _, _ := calls.Pending()
 	for range left {
-		if subject := strings.TrimPrefix(next(t, calls).Subject, "$JS.API."); !strings.HasPrefix(subject, "DIRECT.GET.") && !strings.Contains(subject, "INFO") {
+		if subject := strings.TrimPrefix(next(t, calls).Subject, "$JS.API."); !strings.HasPrefix(subject, "DIRECT.GET.") &&
+			!strings.Contains(subject, "INFO") {
 			t.Errorf("a SUBSCRIBE calls %s", subject)
 		}
 	}
@@ -250,7 +252,8 @@ var clusterScripts = map[string]func(x []*stage){
 		}
 		old := x[0].connect(login{id: "a", keep: true, will: &msg{topic: "~/taken", qos: 1}})
 		c := x[2].resume("a")
-		if x[0].closed(old, "DISCONNECT 8e"); c.version == 5 {
+		x[0].closed(old, "DISCONNECT 8e")
+		if c.version == 5 {
 			w.receive("~/taken q1: ")
 			// A delayed will is dropped if the session continues, and is due if it ends.
 			for _, id := range []string{"continues", "ends"} {
@@ -267,7 +270,8 @@ var clusterScripts = map[string]func(x []*stage){
 	"shared subscriptions": func(x []*stage) {
 		for _, clean := range []bool{false, true} {
 			group := fmt.Sprint("$share/~", clean, "/~/", clean)
-			members := []*client{x[0].kept(fmt.Sprint("a", clean)), x[1].kept(fmt.Sprint("b", clean)), x[2].connect(login{id: fmt.Sprint("c", clean), keep: !clean})}
+			members := []*client{x[0].kept(fmt.Sprint("a", clean)), x[1].kept(fmt.Sprint("b", clean)),
+				x[2].connect(login{id: fmt.Sprint("c", clean), keep: !clean})}
 			for i, c := range members {
 				c.sub(group, 1)
 				heard(c.t, x[3].server, x[i].server)

@@ -79,7 +79,8 @@ func (r *receiver) run(c *client, end string) {
 		n, err := strconv.Atoi(p.payload)
 		switch kind := strings.Fields(p.text)[0]; {
 		case kind == "PUBLISH" && err != nil:
-			if c.send(pubAck(p.id)); p.payload == end {
+			c.send(pubAck(p.id))
+			if p.payload == end {
 				return
 			}
 		case kind == "PUBLISH" && p.qos == 1:
@@ -152,10 +153,12 @@ func TestKill(t *testing.T) {
 					})
 				})
 			}
-			if sending.Wait(); last {
+			sending.Wait()
+			if last {
 				x.clean("").pub("end", 1, "end")
 			}
-			if receiving.Wait(); !last {
+			receiving.Wait()
+			if !last {
 				x = x.at(x.again(t))
 			}
 		}
@@ -211,7 +214,8 @@ func TestStorageLimit(t *testing.T) {
 		large, p := strings.Repeat("x", 60_000), x.kept("p")
 		p.pub("a", 1, large)
 		p.send(p.publishPacket(msg{topic: "a", qos: 1, id: 5, payload: large}))
-		if p.expect(p.by("EOF", "PUBACK 5 97")); x.version == 4 {
+		p.expect(p.by("EOF", "PUBACK 5 97"))
+		if x.version == 4 {
 			p = x.resume("p")
 		}
 		// The refused message must not count as a duplicate when it comes again.
@@ -238,7 +242,8 @@ func TestDamagedRecords(t *testing.T) {
 	x.kept("c").sub("a", 1).disconnect()
 	nc := x.nats()
 	subject := strings.TrimSuffix(describe(t, nc, "$MQTT_sess").Config.Subjects[0], "*")
-	for i, body := range []string{"", "null", "{", `{"id":"x","cons":{"y":null}}`, `{"id":"y","filters":[null,{"filter":"a/#/b"},{"filter":"a","qos":9},{"filter":"a","off":9}]}`} {
+	for i, body := range []string{"", "null", "{", `{"id":"x","cons":{"y":null}}`,
+		`{"id":"y","filters":[null,{"filter":"a/#/b"},{"filter":"a","qos":9},{"filter":"a","off":9}]}`} {
 		must(nc.Request(fmt.Sprint(subject, i), []byte(body), harness.Patience))
 	}
 	x.Stop()
@@ -271,7 +276,8 @@ func TestSourcedRetained(t *testing.T) {
 	api(t, nc, "STREAM.CREATE.$MQTT_rmsgs", `{"name":"$MQTT_rmsgs","subjects":["$MQTT.rmsgs.>"],"max_msgs_per_subject":1,
 		"sources":[{"name":"FAR","subject_transforms":[{"src":"far.>","dest":"$MQTT.rmsgs.near.>"}]}]}`)
 	for i, m := range [][3]string{{"a", "1", "m"}, {"b", "1", "m"}, {"a", "-1", ""}} {
-		must(nc.RequestMsg(&nats.Msg{Subject: "far." + m[0], Header: nats.Header{"Nmqtt-RTopic": {m[0]}, "Nmqtt-RFlags": {m[1]}}, Data: []byte(m[2])}, harness.Patience))
+		must(nc.RequestMsg(&nats.Msg{Subject: "far." + m[0], Header: nats.Header{"Nmqtt-RTopic": {m[0]}, "Nmqtt-RFlags": {m[1]}},
+			Data: []byte(m[2])}, harness.Patience))
 		harness.Poll(t, "the message is copied", func() bool { return describe(t, nc, "$MQTT_rmsgs").State.Last == i+1 })
 	}
 	x.clean("c").sub("#", 0).receive("near/b q0 retain: m")

@@ -30,7 +30,8 @@ var _ = add(
 		topics := []string{"~", "~/", "~/a", "~/a/", "~/a/b", "/~", "~//b", "~/A", "~/a.b", "~/\ufeffé"}
 		p := x.clean("p")
 		for i, c := range []struct{ filter, matches string }{
-			{"~/+", "12789"}, {"~/#", "012346789"}, {"~/a/#", "234"}, {"+/~", "5"}, {"~/+/b", "46"}, {"~/a", "2"}, {"~/+/", "3"}, {"~/a.b", "8"}, {"~/\ufeffé", "9"},
+			{"~/+", "12789"}, {"~/#", "012346789"}, {"~/a/#", "234"}, {"+/~", "5"}, {"~/+/b", "46"}, {"~/a", "2"}, {"~/+/", "3"}, {"~/a.b", "8"},
+			{"~/\ufeffé", "9"},
 		} {
 			s := x.clean(fmt.Sprint("s", i)).sub(c.filter, 0).sub("end/of/~", 0)
 			for _, topic := range topics {
@@ -68,7 +69,8 @@ var _ = add(
 	}},
 	script{name: "invalid filters", notMosquitto: "closes the connection", play: func(x *stage) {
 		c := x.clean("a")
-		for _, filter := range []string{"~/#/b", "~/a\tb", "~/a\nb", "~/a\rb", "~/a\fb", "$MQTT/#", "$MQTT/msgs/#", "$MQTT/sub/x", "$MQTT/deliver/pubrel/+"} {
+		for _, filter := range []string{"~/#/b", "~/a\tb", "~/a\nb", "~/a\rb", "~/a\fb", "$MQTT/#", "$MQTT/msgs/#", "$MQTT/sub/x",
+			"$MQTT/deliver/pubrel/+"} {
 			c.subscribe(c.by("SUBACK 01 80 02", "SUBACK 01 8f 02"), "~/a", 1, filter, 1, "~/b", 2)
 		}
 	}},
@@ -149,11 +151,13 @@ var _ = add(
 			var publishes, releases [][]byte
 			var want, acks, completions []string
 			for i := 1; i <= n; i++ {
-				publishes, releases = append(publishes, p.publishPacket(msg{topic: topic, qos: qos, id: i, payload: fmt.Sprint(i)})), append(releases, pubRel(i))
+				publishes, releases = append(publishes, p.publishPacket(msg{topic: topic, qos: qos, id: i, payload: fmt.Sprint(i)})),
+					append(releases, pubRel(i))
 				want, completions = append(want, fmt.Sprintf("%s q%d: %d", topic, qos, i)), append(completions, fmt.Sprint("PUBCOMP ", i))
 				acks = append(acks, fmt.Sprint([]string{"", "PUBACK ", "PUBREC "}[qos], i))
 			}
-			if p.send(publishes...); qos > 0 {
+			p.send(publishes...)
+			if qos > 0 {
 				p.expect(acks...)
 			}
 			if qos == 2 {
@@ -246,21 +250,23 @@ var _ = add(
 			}
 		}
 	}},
-	script{name: "shared subscriptions without a connection", notNATS: "has none", notMosquitto: "gives absent members their share", play: func(x *stage) {
-		p := x.clean("p")
-		p.retain("~/a", 1, "old")
-		x.kept("absent").sub("$share/~/~/a", 1).disconnect()
-		p.pub("~/a", 1, "queued")
-		present := x.clean("present").sub("$share/~/~/a", 1)
-		for i := range 10 {
-			p.pub("~/a", 1, fmt.Sprint(i))
-			present.receive(fmt.Sprint("~/a q1: ", i))
-		}
-		absent := x.resume("absent")
-		absent.receive("~/a q1: queued")
-		absent.ping()
-		present.subscribe(present.by("SUBACK 80 80 80 80", "SUBACK 8f 8f 8f 8f"), "$share//a", 0, "$share/g", 0, "$share/g+/a", 0, "$share/g/", 0)
-	}},
+	script{name: "shared subscriptions without a connection", notNATS: "has none", notMosquitto: "gives absent members their share",
+		play: func(x *stage) {
+			p := x.clean("p")
+			p.retain("~/a", 1, "old")
+			x.kept("absent").sub("$share/~/~/a", 1).disconnect()
+			p.pub("~/a", 1, "queued")
+			present := x.clean("present").sub("$share/~/~/a", 1)
+			for i := range 10 {
+				p.pub("~/a", 1, fmt.Sprint(i))
+				present.receive(fmt.Sprint("~/a q1: ", i))
+			}
+			absent := x.resume("absent")
+			absent.receive("~/a q1: queued")
+			absent.ping()
+			present.subscribe(present.by("SUBACK 80 80 80 80", "SUBACK 8f 8f 8f 8f"), "$share//a", 0, "$share/g", 0, "$share/g+/a", 0,
+				"$share/g/", 0)
+		}},
 
 	script{name: "retained", play: func(x *stage) {
 		live, p := x.clean("live").sub("~/#", 0), x.clean("p")

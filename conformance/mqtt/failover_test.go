@@ -62,12 +62,14 @@ func TestKillInCluster(t *testing.T) {
 				}
 			})
 		}
-		if within(t, due); !last {
+		within(t, due)
+		if !last {
 			c.Kill(victim)
 		}
 		sending.Wait()
 		resume((victim+1)%3, "end").pub("end", 1, end) // a new client connects while a server is down
-		if receiving.Wait(); !last {
+		receiving.Wait()
+		if !last {
 			c.Start(victim)
 			c.AwaitHealth(c.All()...)
 		}

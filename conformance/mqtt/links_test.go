@@ -67,11 +67,13 @@ func both(t *testing.T, a, b *server) {
 // TestLeafWithOwnStreams has MQTT and JetStream on both sides of a link.
 func TestLeafWithOwnStreams(t *testing.T) {
 	t.Parallel()
-	for _, seats := range [][2]harness.Seat{{harness.Peregrine, harness.Peregrine}, {harness.Reference, harness.Peregrine}, {harness.Peregrine, harness.Reference}} {
+	for _, seats := range [][2]harness.Seat{{harness.Peregrine, harness.Peregrine}, {harness.Reference, harness.Peregrine},
+		{harness.Peregrine, harness.Reference}} {
 		t.Run(fmt.Sprint(seats[0], "-", seats[1]), func(t *testing.T) {
 			t.Parallel()
 			hub := run(t, seats[0], hubBlock+fmt.Sprintf(mqttBlock, ""))
-			leaf := run(t, seats[1], "server_name: leaf, jetstream { store_dir: STORE, domain: LEAF }\n"+fmt.Sprintf(mqttBlock, "")+remote(leafPort(hub)))
+			leaf := run(t, seats[1], "server_name: leaf, jetstream { store_dir: STORE, domain: LEAF }\n"+fmt.Sprintf(mqttBlock,
+				"")+remote(leafPort(hub)))
 			heard(t, hub, leaf)
 			x := hub.on(t, 4)
 			first, second := x.kept("same"), x.at(leaf).kept("same")
@@ -165,7 +167,8 @@ func TestLeafPermissions(t *testing.T) {
 // TestRetainedOfOtherServers takes a permission away on one of two servers. Only the retained messages that this server has stored vanish.
 func TestRetainedOfOtherServers(t *testing.T) {
 	t.Parallel()
-	const users = `no_auth_user: all, authorization { ` + slowLogin + `, users: [{user: all, password: p}, {user: u, password: p, permissions { publish: "r.*" }}] }` + "\n"
+	const users = `no_auth_user: all, authorization { ` + slowLogin +
+		`, users: [{user: all, password: p}, {user: u, password: p, permissions { publish: "r.*" }}] }` + "\n"
 	hub := run(t, harness.Peregrine, hubBlock+users+fmt.Sprintf(mqttBlock, ""))
 	leaf := run(t, harness.Peregrine, "server_name: leaf\n"+users+fmt.Sprintf(mqttBlock, ", js_domain: HUB")+remote("all:p@"+leafPort(hub)))
 	heard(t, leaf, hub)
@@ -183,7 +186,8 @@ func TestBrokenLink(t *testing.T) {
 	t.Parallel()
 	hub := run(t, harness.Peregrine, hubBlock+fmt.Sprintf(mqttBlock, ""))
 	wire := harness.NewWire(t, leafPort(hub), false)
-	leaf := run(t, harness.Peregrine, "server_name: leaf\nmqtt { listen: \"127.0.0.1:-1\", js_domain: HUB, js_api_timeout: \"3s\" }\n"+remote(wire.Addr))
+	leaf := run(t, harness.Peregrine,
+		"server_name: leaf\nmqtt { listen: \"127.0.0.1:-1\", js_domain: HUB, js_api_timeout: \"3s\" }\n"+remote(wire.Addr))
 	heard(t, leaf, hub)
 	x := leaf.plain(t, 5)
 	c, near, far := x.kept("c").sub("a", 1), x.clean("near"), x.at(hub).clean("far")
@@ -203,15 +207,17 @@ func TestBrokenLink(t *testing.T) {
 func TestRoutesAndGateways(t *testing.T) {
 	t.Parallel()
 	for kind, blocks := range map[string][2]string{
-		"route":   {`cluster { name: c, listen: "127.0.0.1:-1" }`, `cluster { name: c, listen: "127.0.0.1:-1", routes: ["nats://%s"] }`},
-		"gateway": {`gateway { name: a, listen: "127.0.0.1:-1" }`, `gateway { name: b, listen: "127.0.0.1:-1", gateways: [{name: a, url: "nats://%s"}] }`},
+		"route": {`cluster { name: c, listen: "127.0.0.1:-1" }`, `cluster { name: c, listen: "127.0.0.1:-1", routes: ["nats://%s"] }`},
+		"gateway": {`gateway { name: a, listen: "127.0.0.1:-1" }`,
+			`gateway { name: b, listen: "127.0.0.1:-1", gateways: [{name: a, url: "nats://%s"}] }`},
 	} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			const system = "\naccounts { SYS {} }, system_account: SYS\n"
 			hub, other := run(t, harness.Peregrine, hubBlock), run(t, harness.Reference, "server_name: other\n"+blocks[0]+system)
 			addr := other.Await(`Listening for (?:route|gateways) connections on (\S+)$`)[1]
-			own := run(t, harness.Peregrine, "server_name: own\n"+fmt.Sprintf(mqttBlock, ", js_domain: HUB")+fmt.Sprintf(blocks[1], addr)+system+remote(leafPort(hub)))
+			own := run(t, harness.Peregrine, "server_name: own\n"+fmt.Sprintf(mqttBlock, ", js_domain: HUB")+fmt.Sprintf(blocks[1],
+				addr)+system+remote(leafPort(hub)))
 			heard(t, own, hub)
 			x, nc := own.plain(t, 5), harness.Connect(t, other.Server)
 			c, sub := x.kept("c").sub("down/#", 1), harness.Subscribe(t, nc, "up.>", "")

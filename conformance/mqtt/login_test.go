@@ -122,8 +122,11 @@ func TestUsersAndAccounts(t *testing.T) {
 		for user, v5 := range map[string]string{"none": "CONNACK 88", "one": "CONNACK 97"} {
 			if c := x.dial(); x.ours() {
 				c.login(login{user: user, password: "p"}, c.by("CONNACK 03", v5), "EOF")
-			} else if c.send(c.connectPacket(login{user: user, password: "p"})); c.read().text == "CONNACK 00" {
-				t.Errorf("%s is accepted", user)
+			} else {
+				c.send(c.connectPacket(login{user: user, password: "p"}))
+				if c.read().text == "CONNACK 00" {
+					t.Errorf("%s is accepted", user)
+				}
 			}
 		}
 	})
@@ -204,7 +207,8 @@ func TestTLS(t *testing.T) {
 		dial(own).login(login{}, "CONNACK 00").pub("a", 1, "m")
 		c.receive("a q1: m")
 		for _, stranger := range []*client{dial(), x.dial()} {
-			if stranger.send(stranger.connectPacket(login{})); strings.HasPrefix(stranger.read().text, "CONNACK") {
+			stranger.send(stranger.connectPacket(login{}))
+			if strings.HasPrefix(stranger.read().text, "CONNACK") {
 				t.Error("a client without a certificate gets a CONNACK")
 			}
 		}
@@ -242,24 +246,25 @@ func TestOperator(t *testing.T) {
 		change(u)
 		return login{user: "ignored", password: must(u.Encode(account))}
 	}
-	each(t, "authorization { "+slowLogin+" }", fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %s: %s, %s: %s }",
-		must(jwt.NewOperatorClaims(must(operator.PublicKey())).Encode(operator)), system,
-		name, must(claims.Encode(operator)), system, must(jwt.NewAccountClaims(system).Encode(operator))), func(t *testing.T, x *stage) {
-		x.connect(user(func(u *jwt.UserClaims) { u.AllowedConnectionTypes.Add("MQTT", "SomeNewType") })).pub("a", 1, "m")
-		x.denied(user(func(u *jwt.UserClaims) { u.BearerToken = false }))
-		x.denied(user(func(u *jwt.UserClaims) { u.AllowedConnectionTypes.Add("STANDARD") }))
-		x.denied(login{user: "u", password: "no token"})
-		c := x.connect(user(func(u *jwt.UserClaims) { u.Limits.Subs, u.Limits.Payload = 1, 200 }))
-		c.subscribe(c.by("SUBACK 00 80", "SUBACK 00 97"), "a", 0, "b", 0)
-		c.send(c.publishPacket(msg{topic: "a", payload: strings.Repeat("x", 200)}))
-		x.closed(c, "DISCONNECT 95")
-		harness.Poll(t, "a login is in time", func() bool {
-			c = x.dial()
-			c.send(c.connectPacket(user(func(u *jwt.UserClaims) { u.Expires = time.Now().Unix() + 2 })))
-			return c.read().text == "CONNACK 00"
+	each(t, "authorization { "+slowLogin+" }",
+		fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %s: %s, %s: %s }",
+			must(jwt.NewOperatorClaims(must(operator.PublicKey())).Encode(operator)), system,
+			name, must(claims.Encode(operator)), system, must(jwt.NewAccountClaims(system).Encode(operator))), func(t *testing.T, x *stage) {
+			x.connect(user(func(u *jwt.UserClaims) { u.AllowedConnectionTypes.Add("MQTT", "SomeNewType") })).pub("a", 1, "m")
+			x.denied(user(func(u *jwt.UserClaims) { u.BearerToken = false }))
+			x.denied(user(func(u *jwt.UserClaims) { u.AllowedConnectionTypes.Add("STANDARD") }))
+			x.denied(login{user: "u", password: "no token"})
+			c := x.connect(user(func(u *jwt.UserClaims) { u.Limits.Subs, u.Limits.Payload = 1, 200 }))
+			c.subscribe(c.by("SUBACK 00 80", "SUBACK 00 97"), "a", 0, "b", 0)
+			c.send(c.publishPacket(msg{topic: "a", payload: strings.Repeat("x", 200)}))
+			x.closed(c, "DISCONNECT 95")
+			harness.Poll(t, "a login is in time", func() bool {
+				c = x.dial()
+				c.send(c.connectPacket(user(func(u *jwt.UserClaims) { u.Expires = time.Now().Unix() + 2 })))
+				return c.read().text == "CONNACK 00"
+			})
+			x.closed(c, "DISCONNECT a0")
 		})
-		x.closed(c, "DISCONNECT a0")
-	})
 }
 
 func TestCallout(t *testing.T) {
@@ -369,7 +374,8 @@ func TestPermissionsOfSessions(t *testing.T) {
 		c.publish(msg{topic: "foo/kept", payload: "m", retain: true})
 		c.receive("foo/kept q0: m")
 
-		harness.Reload(t, x.Server, `allow: ["foo.*", "bar", "bar.>"], deny: "foo.baz" }, publish: ["foo.*", "old.*"]`, `allow: ["bar", "bar.>"] }, publish: ["foo.*"]`)
+		harness.Reload(t, x.Server, `allow: ["foo.*", "bar", "bar.>"], deny: "foo.baz" }, publish: ["foo.*", "old.*"]`,
+			`allow: ["bar", "bar.>"] }, publish: ["foo.*"]`)
 		all.pub("foo/a", 1, "no")
 		all.pub("foo/a", 0, "no")
 		all.pub("bar/a", 1, "m")
@@ -386,7 +392,8 @@ func TestPermissionsOfSessions(t *testing.T) {
 // TestSuspendedFilters resumes a session with a user who may not have one of its filters. The session keeps the filter and its queue.
 func TestSuspendedFilters(t *testing.T) {
 	ours(t, "", restricted, func(t *testing.T, x *stage) {
-		all, full, less := x.as("all"), login{id: "s", keep: true, user: "all", password: "p"}, login{id: "s", keep: true, user: "foo", password: "p"}
+		all, full, less := x.as("all"), login{id: "s", keep: true, user: "all", password: "p"},
+			login{id: "s", keep: true, user: "foo", password: "p"}
 		c := x.connect(full).sub("private", 2).sub("dropped", 1).sub("foo/+", 1)
 		all.pub("private", 1, "sent")
 		c.expect("PUBLISH private q1: sent")

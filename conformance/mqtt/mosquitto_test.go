@@ -144,8 +144,10 @@ func TestStatusTopics(t *testing.T) {
 		everything := x.as("a").sub("#", 0)
 		everything.receive("r/1 q0 retain: m", "r/2 q0 retain: m")
 		a.sub("$SYS/#", 1)
-		for _, want := range []string{`version: peregrine .*`, `uptime: \d+ seconds`, `clients/connected: 2`, `clients/disconnected: 0`, `clients/total: 2`,
-			`messages/received: [1-9]\d*`, `messages/sent: [1-9]\d*`, `bytes/received: [1-9]\d*`, `bytes/sent: [1-9]\d*`, `retained messages/count: 2`} {
+		for _, want := range []string{`version: peregrine .*`, `uptime: \d+ seconds`, `clients/connected: 2`, `clients/disconnected: 0`,
+			`clients/total: 2`,
+			`messages/received: [1-9]\d*`, `messages/sent: [1-9]\d*`, `bytes/received: [1-9]\d*`, `bytes/sent: [1-9]\d*`,
+			`retained messages/count: 2`} {
 			want = `^PUBLISH \$SYS/broker/` + strings.Replace(want, ": ", " q0 retain: ", 1) + "$"
 			if got := a.read().text; !regexp.MustCompile(want).MatchString(got) {
 				t.Fatalf("got %q, want %s", got, want)

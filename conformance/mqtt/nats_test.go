@@ -111,7 +111,8 @@ var _ = add(
 			pResponseTopic, "~/answers", pCorrelation, "42", pUser, "Trace=a b", pUser, "Nats-Rollup=all", pUser, "x=1\r\nNats-Msg-Id: 1",
 		}})
 		m := next(x.t, service)
-		want := nats.Header{"Nmqtt-Pub": {"1"}, "Nmqtt-Correlation": {"NDI="}, "Trace": {"a b"}, "Nmqtt-Property": {"Nats-Rollup=all", "x=1%0D%0ANats-Msg-Id%3A+1"}}
+		want := nats.Header{"Nmqtt-Pub": {"1"}, "Nmqtt-Correlation": {"NDI="}, "Trace": {"a b"},
+			"Nmqtt-Property": {"Nats-Rollup=all", "x=1%0D%0ANats-Msg-Id%3A+1"}}
 		if !reflect.DeepEqual(m.Header, want) {
 			x.t.Fatalf("header %v", m.Header)
 		}
@@ -129,29 +130,31 @@ var _ = add(
 			c.expect("PUBACK 9 87")
 		}
 	}},
-	script{name: "queue groups with NATS clients", notNATS: "has no shared subscriptions", notMosquitto: "has no NATS clients", play: func(x *stage) {
-		const n = 100
-		nc, p := x.nats(), x.clean("p")
-		member, c := harness.Subscribe(x.t, nc, x.prefix+".a", "g"), x.kept("c").sub("$share/g/~/a", 1).sub("~/end", 1)
-		harness.Flush(x.t, nc)
-		for range n {
-			p.pub("~/a", 1, "m")
-		}
-		p.pub("~/end", 1, "end")
-		got := 0
-		for c.read().payload == "m" {
-			got++
-		}
-		if got == 0 || got == n {
-			x.t.Fatalf("the MQTT member got %d of %d", got, n)
-		}
-		for range n - got {
-			next(x.t, member)
-		}
-		if harness.Flush(x.t, nc); must(func() (int, error) { left, _, err := member.Pending(); return left, err }()) > 0 {
-			x.t.Fatal("the group got a message twice")
-		}
-	}},
+	script{name: "queue groups with NATS clients", notNATS: "has no shared subscriptions", notMosquitto: "has no NATS clients",
+		play: func(x *stage) {
+			const n = 100
+			nc, p := x.nats(), x.clean("p")
+			member, c := harness.Subscribe(x.t, nc, x.prefix+".a", "g"), x.kept("c").sub("$share/g/~/a", 1).sub("~/end", 1)
+			harness.Flush(x.t, nc)
+			for range n {
+				p.pub("~/a", 1, "m")
+			}
+			p.pub("~/end", 1, "end")
+			got := 0
+			for c.read().payload == "m" {
+				got++
+			}
+			if got == 0 || got == n {
+				x.t.Fatalf("the MQTT member got %d of %d", got, n)
+			}
+			for range n - got {
+				next(x.t, member)
+			}
+			harness.Flush(x.t, nc)
+			if must(func() (int, error) { left, _, err := member.Pending(); return left, err }()) > 0 {
+				x.t.Fatal("the group got a message twice")
+			}
+		}},
 )
 
 func TestMappingsAndImports(t *testing.T) {

@@ -76,7 +76,8 @@ func TestSessionsResumeWithAFullStore(t *testing.T) {
 	})
 	t.Run("limit of an account in a cluster", func(t *testing.T) {
 		t.Parallel()
-		c := startCluster(t, harness.ClusterOptions{Size: 3, Config: `no_auth_user: a, accounts { A { jetstream { max_file: 1MB }, users: [{user: a}] } }`}, ", stream_replicas: 3")
+		c := startCluster(t, harness.ClusterOptions{Size: 3,
+			Config: `no_auth_user: a, accounts { A { jetstream { max_file: 1MB }, users: [{user: a}] } }`}, ", stream_replicas: 3")
 		resumeWithFullStore(c.server(0).plain(t, 5), c.server(1).plain(t, 5))
 	})
 }
@@ -198,10 +199,12 @@ func overlappingShares(x []*stage) {
 	}
 }
 
-var _ = add(script{name: "one share name with two filters", notNATS: "has no shared subscriptions", play: func(x *stage) { overlappingShares([]*stage{x}) }})
+var _ = add(script{name: "one share name with two filters", notNATS: "has no shared subscriptions",
+	play: func(x *stage) { overlappingShares([]*stage{x}) }})
 
 func TestPermissionsSeeTheShareName(t *testing.T) {
-	ours(t, "", `no_auth_user: a, authorization { users: [{user: a, permissions: {subscribe: {allow: ["jobs.* g", "$MQTT.sub.>"], deny: ["jobs.secret g"]}}}] }`, func(t *testing.T, x *stage) {
+	ours(t, "", `no_auth_user: a, authorization { users: [{user: a, permissions: {subscribe: {allow: ["jobs.* g", "$MQTT.sub.>"], `+
+		`deny: ["jobs.secret g"]}}}] }`, func(t *testing.T, x *stage) {
 		c, p := x.clean("c"), x.clean("p")
 		c.subscribe(c.by("SUBACK 00 80", "SUBACK 00 87"), "$share/g/jobs/+", 0, "$share/other/jobs/+", 0)
 		p.pub("jobs/secret", 0, "m")
@@ -210,7 +213,8 @@ func TestPermissionsSeeTheShareName(t *testing.T) {
 	})
 }
 
-// TestAnnouncedPacketSize fills the Maximum Packet Size with properties that grow as headers. A leaf node link, which has a limit, stays open.
+// TestAnnouncedPacketSize fills the Maximum Packet Size with properties that grow as headers. A leaf node link, which has a limit, stays
+// open.
 func TestAnnouncedPacketSize(t *testing.T) {
 	t.Parallel()
 	hub := run(t, harness.Peregrine, "max_payload: 16KB\n"+hubBlock+fmt.Sprintf(mqttBlock, ""))
@@ -229,7 +233,8 @@ func TestAnnouncedPacketSize(t *testing.T) {
 		x.sameProps(c.receive(fmt.Sprint("a q", m.qos, ": ", m.payload)).props, ps)
 	}
 	p.pub("a", 0, "small")
-	if m := next(t, far); string(m.Data) != "small" || hub.Log.Count("exceeds max_payload") != 3 || hub.Log.Count("Leafnode connection closed") > 0 {
+	if m := next(t, far); string(m.Data) != "small" || hub.Log.Count("exceeds max_payload") != 3 ||
+		hub.Log.Count("Leafnode connection closed") > 0 {
 		t.Errorf("the leaf node gets %.20q, and its hub logs:\n%s", m.Data, hub.Log.Tail(10))
 	}
 }

@@ -127,7 +127,8 @@ func TestMaxPayload(t *testing.T) {
 
 func TestOwnOptions(t *testing.T) {
 	t.Parallel()
-	x := start(t, harness.Peregrine, `consumer_inactive_threshold: "1s"`, "peregrine { mqtt_will_on_takeover: true }\nproxy_protocol: true").plain(t, 4)
+	x := start(t, harness.Peregrine, `consumer_inactive_threshold: "1s"`,
+		"peregrine { mqtt_will_on_takeover: true }\nproxy_protocol: true").plain(t, 4)
 	w := x.dial()
 	w.send([]byte("PROXY TCP4 192.0.2.1 192.0.2.2 1234 1883\r\n"))
 	w.login(login{id: "w"}, "CONNACK 00").sub("will", 0)
@@ -147,13 +148,15 @@ func TestWithoutJetStream(t *testing.T) {
 	s := run(t, harness.Peregrine, fmt.Sprintf(mqttBlock, "")+"peregrine { mqtt_without_jetstream: true }")
 	bothVersions(t, func(t *testing.T, version byte) {
 		x := s.on(t, version)
-		c, p := x.kept("c"), x.connect(login{id: "p", keep: true, will: &msg{topic: "~/a", payload: "will", qos: 1, props: props{pWillDelay, 1000}}})
+		c, p := x.kept("c"), x.connect(login{id: "p", keep: true,
+			will: &msg{topic: "~/a", payload: "will", qos: 1, props: props{pWillDelay, 1000}}})
 		c.subscribe("SUBACK 00", "~/a", 2)
 		for qos := range 3 {
 			p.pub("~/a", qos, "m")
 			c.receive("~/a q0: m")
 		}
-		if p.send(p.publishPacket(msg{topic: "~/a", payload: "retained", retain: true})); version == 5 {
+		p.send(p.publishPacket(msg{topic: "~/a", payload: "retained", retain: true}))
+		if version == 5 {
 			x.closed(p, "DISCONNECT 9a")
 			x.try(login{will: &msg{topic: "a", retain: true}}, "CONNACK 9a", "EOF")
 			if c.connAck.get(pSessionExpiry) != 0 || c.connAck.get(0x25) != 0 {
@@ -181,7 +184,8 @@ func TestStreamsCannotBeMade(t *testing.T) {
 func TestPortInUse(t *testing.T) {
 	t.Parallel()
 	first := start(t, harness.Peregrine, "", "")
-	second := harness.Launch(t, harness.Peregrine, "-a", "127.0.0.1", "-p", "-1", "-c", harness.File(t, "second", `jetstream { store_dir: STORE }, mqtt { listen: "`+first.mqtt+`" }`))
+	second := harness.Launch(t, harness.Peregrine, "-a", "127.0.0.1", "-p", "-1", "-c",
+		harness.File(t, "second", `jetstream { store_dir: STORE }, mqtt { listen: "`+first.mqtt+`" }`))
 	if second.Exit() != 1 || second.Log.Count("Unable to listen for MQTT connections") != 1 {
 		t.Errorf("the second server says\n%s", second.Log.Tail(10))
 	}
@@ -211,7 +215,8 @@ func TestMonitoring(t *testing.T) {
 				}
 			}
 		}
-		connected, gone := expectEvent("$SYS.ACCOUNT.A.CONNECT", "dev", ""), expectEvent("$SYS.ACCOUNT.A.DISCONNECT", "dev", "Duplicate Client ID")
+		connected, gone := expectEvent("$SYS.ACCOUNT.A.CONNECT", "dev", ""), expectEvent("$SYS.ACCOUNT.A.DISCONNECT", "dev",
+			"Duplicate Client ID")
 		refused := expectEvent("$SYS.SERVER.*.CLIENT.AUTH.ERR", "stranger", "Authentication Failure")
 		c := x.connect(login{id: "dev", user: "a", password: "p"}).sub("a/+", 0)
 		c.pub("a/b", 0, "hello")
@@ -233,7 +238,8 @@ func TestMonitoring(t *testing.T) {
 			}
 			return conn
 		}
-		listed("mqtt_client=dev", map[string]any{"kind": "Client", "type": "mqtt", "mqtt_client": "dev", "in_msgs": 1, "subscriptions_list": "[a.*]"})
+		listed("mqtt_client=dev", map[string]any{"kind": "Client", "type": "mqtt", "mqtt_client": "dev", "in_msgs": 1,
+			"subscriptions_list": "[a.*]"})
 		c = x.connect(login{id: "dev", user: "a", password: "p"})
 		gone()
 		listed("mqtt_client=dev&state=closed", map[string]any{"reason": "Duplicate Client ID"})
@@ -247,7 +253,8 @@ func TestMonitoring(t *testing.T) {
 
 		varz := harness.Page(t, x.Server, "/varz")["mqtt"].(map[string]any)
 		delete(varz, "port")
-		if want := (map[string]any{"host": "127.0.0.1", "ack_wait": 7e9, "max_ack_pending": 9.0, "tls_timeout": 2.0}); !reflect.DeepEqual(varz, want) {
+		if want := (map[string]any{"host": "127.0.0.1", "ack_wait": 7e9, "max_ack_pending": 9.0, "tls_timeout": 2.0}); !reflect.DeepEqual(varz,
+			want) {
 			t.Errorf("/varz has %v, want %v", varz, want)
 		}
 	})
@@ -261,7 +268,8 @@ func TestStop(t *testing.T) {
 			c := x.connect(login{id: signal.String(), keep: true, will: &msg{topic: "will", payload: "m", qos: 1, props: props{pWillDelay, 1000}}})
 			x.Signal(signal)
 			x.closed(c, "DISCONNECT 8b")
-			if x.Exit(); x.Log.Count("Timed out|ERR") > 0 {
+			x.Exit()
+			if x.Log.Count("Timed out|ERR") > 0 {
 				t.Error("the stop has an error")
 			}
 			x = x.at(x.again(t))

@@ -63,13 +63,14 @@ var _ = add(
 			x.closed(c, "CONNACK 81")
 		}
 	}},
-	script{name: "CONNECT with too much", notNATS: "ignores bytes after the last field", notMosquitto: "ignores will retain without a will", play: func(x *stage) {
-		for flags, rest := range map[byte][][]byte{0x02: {str(x.prefix), str("user")}, 0x22: {str(x.prefix)}} {
-			c := x.dial()
-			c.send(rawConnect(c, "MQTT", x.version, flags, rest...))
-			x.closed(c, "CONNACK 81")
-		}
-	}},
+	script{name: "CONNECT with too much", notNATS: "ignores bytes after the last field", notMosquitto: "ignores will retain without a will",
+		play: func(x *stage) {
+			for flags, rest := range map[byte][][]byte{0x02: {str(x.prefix), str("user")}, 0x22: {str(x.prefix)}} {
+				c := x.dial()
+				c.send(rawConnect(c, "MQTT", x.version, flags, rest...))
+				x.closed(c, "CONNACK 81")
+			}
+		}},
 	script{name: "password without user", play: func(x *stage) {
 		x.try(login{id: "a", password: "p"}, x.dial().by("EOF", "CONNACK 00"))
 	}},
@@ -86,7 +87,8 @@ var _ = add(
 				{"", "CONNACK 81"}:           {id: "a", will: &msg{topic: bad}},
 			} {
 				c := x.dial()
-				if c.send(c.connectPacket(l)); x.version == 4 && want[0] != "" {
+				c.send(c.connectPacket(l))
+				if x.version == 4 && want[0] != "" {
 					c.expect(want[0])
 				}
 				x.closed(c, want[1])
@@ -218,7 +220,8 @@ var _ = add(
 	}},
 	script{name: "packet above the limit", notMosquitto: "has no limit by default", play: func(x *stage) {
 		x.refuses("DISCONNECT 95", func(*client) [][]byte {
-			return [][]byte{{0x30, 0xff, 0xff, 0xff, 0x7f}, {0x82, 0x80, 0x80, 0x80, 0x01}, {0xa2, 0x80, 0x80, 0x80, 0x01}, {0x40, 0xff, 0xff, 0xff, 0x7f}}
+			return [][]byte{{0x30, 0xff, 0xff, 0xff, 0x7f}, {0x82, 0x80, 0x80, 0x80, 0x01}, {0xa2, 0x80, 0x80, 0x80, 0x01},
+				{0x40, 0xff, 0xff, 0xff, 0x7f}}
 		})
 		c := x.dial()
 		c.send([]byte{0x10, 0x80, 0x80, 0x80, 0x01})

@@ -111,7 +111,8 @@ func TestRetainedMessagesBelongToTheSession(t *testing.T) {
 			x.clean("p").retain("end", 0, "end")
 			c.send(c.subscribePacket(2, nil, "end", 0))
 			for m := c.read(); m.payload != "end"; m = c.read() {
-				if c.send(pubAck(max(m.id, 1))); m.payload == "later" || m.text == "EOF" {
+				c.send(pubAck(max(m.id, 1)))
+				if m.payload == "later" || m.text == "EOF" {
 					t.Fatalf("got %q", m.text)
 				}
 			}

@@ -70,8 +70,10 @@ func startMosquitto(t *testing.T, more ...string) *server {
 	t.Helper()
 	addr := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: harness.FreePort(t)} // mosquitto cannot choose a port itself
 	// As root, mosquitto would change its user, and then it would not end with a test process that is killed.
-	text := fmt.Sprintf("listener %d %s\nallow_anonymous true\nset_tcp_nodelay true\nmax_inflight_messages 1024\nuser root\n", addr.Port, addr.IP)
-	s := harness.Run(t, harness.Reference, program(t, "mosquitto", "mosquitto"), "-c", harness.File(t, "mosquitto.conf", text+strings.Join(more, "\n")+"\n"))
+	text := fmt.Sprintf("listener %d %s\nallow_anonymous true\nset_tcp_nodelay true\nmax_inflight_messages 1024\nuser root\n",
+		addr.Port, addr.IP)
+	s := harness.Run(t, harness.Reference, program(t, "mosquitto", "mosquitto"), "-c",
+		harness.File(t, "mosquitto.conf", text+strings.Join(more, "\n")+"\n"))
 	s.Await(`mosquitto version \S+ running`)
 	return &server{Server: s, mqtt: addr.String(), mosquitto: true}
 }
@@ -201,7 +203,8 @@ func TestScripts(t *testing.T) {
 			server  *server
 			version byte
 			differs string
-		}{{"peregrine-3.1.1", ours, 4, ""}, {"peregrine-5", ours, 5, ""}, {"nats-server", reference, 4, s.notNATS}, {"mosquitto", mosquitto, 5, s.notMosquitto}} {
+		}{{"peregrine-3.1.1", ours, 4, ""}, {"peregrine-5", ours, 5, ""}, {"nats-server", reference, 4, s.notNATS},
+			{"mosquitto", mosquitto, 5, s.notMosquitto}} {
 			if seat.differs == "" && (s.only == 0 || s.only == seat.version) {
 				t.Run(s.name+"/"+seat.name, func(t *testing.T) {
 					t.Parallel()

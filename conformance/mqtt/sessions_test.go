@@ -110,7 +110,8 @@ var _ = add(
 		var all [][]byte
 		var want []string
 		for i := 1; i <= 50; i++ {
-			all, want = append(all, p.publishPacket(msg{topic: "~/a", qos: 1, id: i, payload: fmt.Sprint(i)})), append(want, fmt.Sprint("~/a q1: ", i))
+			all, want = append(all, p.publishPacket(msg{topic: "~/a", qos: 1, id: i, payload: fmt.Sprint(i)})),
+				append(want, fmt.Sprint("~/a q1: ", i))
 		}
 		p.send(all...)
 		p.cut()
@@ -140,12 +141,13 @@ var _ = add(
 		x.clean("b").ping()
 		x.closed(old, "DISCONNECT 8e")
 	}},
-	script{name: "takeover of a clean session", notNATS: "keeps the subscriptions", notMosquitto: "keeps the subscriptions", play: func(x *stage) {
-		x.clean("a").sub("~/a", 1)
-		c := x.kept("a")
-		x.clean("p").pub("~/a", 1, "no")
-		c.ping()
-	}},
+	script{name: "takeover of a clean session", notNATS: "keeps the subscriptions", notMosquitto: "keeps the subscriptions",
+		play: func(x *stage) {
+			x.clean("a").sub("~/a", 1)
+			c := x.kept("a")
+			x.clean("p").pub("~/a", 1, "no")
+			c.ping()
+		}},
 	script{name: "flapping", notMosquitto: "has no such guard", play: func(x *stage) {
 		for attempt := 0; ; attempt++ { // the three connections have to come within a second
 			id, begun := fmt.Sprint("a", attempt), time.Now()
@@ -183,7 +185,8 @@ var _ = add(
 		w := x.clean("w").sub("~/a", 1)
 		old := x.connect(login{id: "a", will: &msg{topic: "~/a", payload: "will", qos: 1}})
 		c := x.clean("a")
-		if x.closed(old, "DISCONNECT 8e"); x.version == 5 {
+		x.closed(old, "DISCONNECT 8e")
+		if x.version == 5 {
 			w.receive("~/a q1: will")
 		}
 		c.pub("~/a", 1, "end")
@@ -204,7 +207,8 @@ var _ = add(
 	script{name: "Sparkplug death", notMosquitto: "is not aware of Sparkplug", play: func(x *stage) {
 		c, p := x.clean("c").sub("spBv1.0/~/#", 0), x.clean("p")
 		const metric, old = "\x12\x03abc", "\x08\x01"
-		for payload, want := range map[string]string{metric: metric + "T", old + metric: "T" + metric, metric + old: metric + "T", "\x12\x7f": "\x12\x7f"} {
+		for payload, want := range map[string]string{metric: metric + "T", old + metric: "T" + metric, metric + old: metric + "T",
+			"\x12\x7f": "\x12\x7f"} {
 			p.pub("spBv1.0/~/NDEATH/node", 0, payload)
 			got := c.read().payload
 			if at := strings.Index(want, "T"); at >= 0 && len(got) == len(want)+6 && got[at] == 8 { // the time takes six bytes

@@ -40,7 +40,8 @@ func TestStatements(t *testing.T) {
 			listed = append(listed, strings.Fields(cells[0])...)
 		}
 		for name := range strings.SplitSeq(cells[3], "; ") {
-			if !slices.ContainsFunc(scripts, func(s script) bool { return s.name == name }) && !strings.Contains(source.String(), "\nfunc "+name+"(") {
+			if !slices.ContainsFunc(scripts, func(s script) bool { return s.name == name }) &&
+				!strings.Contains(source.String(), "\nfunc "+name+"(") {
 				t.Errorf("%s: no script or test %q", cells[2], name)
 			}
 		}

@@ -41,10 +41,11 @@ func TestPaho(t *testing.T) {
 		for i, url := range []string{"tcp://" + s.mqtt, s.webURL()} {
 			got, topic := make(chan string, 10), fmt.Sprint("t", i)
 			connect := func(id string) paho3.Client {
-				c := paho3.NewClient(paho3.NewClientOptions().AddBroker(url).SetClientID(fmt.Sprint(id, i)).SetCleanSession(false).SetProtocolVersion(4).
-					SetDefaultPublishHandler(func(_ paho3.Client, m paho3.Message) {
-						got <- fmt.Sprint(m.Topic(), m.Qos(), m.Retained(), " ", string(m.Payload()))
-					}))
+				c := paho3.NewClient(
+					paho3.NewClientOptions().AddBroker(url).SetClientID(fmt.Sprint(id, i)).SetCleanSession(false).SetProtocolVersion(4).
+						SetDefaultPublishHandler(func(_ paho3.Client, m paho3.Message) {
+							got <- fmt.Sprint(m.Topic(), m.Qos(), m.Retained(), " ", string(m.Payload()))
+						}))
 				done(t, c.Connect())
 				t.Cleanup(func() { c.Disconnect(0) })
 				return c
@@ -81,17 +82,21 @@ func TestPaho5(t *testing.T) {
 						got <- r.Packet
 						return true, nil
 					}}})
-				ack := must(c.Connect(ctx, &paho.Connect{ClientID: id, KeepAlive: 600, Properties: &paho.ConnectProperties{SessionExpiryInterval: &hour}}))
-				if t.Cleanup(func() { _ = c.Disconnect(&paho.Disconnect{}) }); ack.SessionPresent != present {
+				ack := must(c.Connect(ctx, &paho.Connect{ClientID: id, KeepAlive: 600,
+					Properties: &paho.ConnectProperties{SessionExpiryInterval: &hour}}))
+				t.Cleanup(func() { _ = c.Disconnect(&paho.Disconnect{}) })
+				if ack.SessionPresent != present {
 					t.Fatalf("session present: %v", ack.SessionPresent)
 				}
 				return c
 			}
 			c, id := connect("c", false), 42
-			must(c.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: "$share/g/a b/+", QoS: 2}}, Properties: &paho.SubscribeProperties{SubscriptionIdentifier: &id}}))
+			must(c.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: "$share/g/a b/+", QoS: 2}},
+				Properties: &paho.SubscribeProperties{SubscriptionIdentifier: &id}}))
 			_ = c.Disconnect(&paho.Disconnect{})
 			sent := paho.PublishProperties{
-				ResponseTopic: "answer", CorrelationData: []byte{0, 1}, ContentType: "text/plain", User: paho.UserProperties{{Key: "b", Value: "1"}, {Key: "a", Value: "2"}},
+				ResponseTopic: "answer", CorrelationData: []byte{0, 1}, ContentType: "text/plain",
+				User: paho.UserProperties{{Key: "b", Value: "1"}, {Key: "a", Value: "2"}},
 			}
 			p := connect("p", false)
 			for _, qos := range []byte{1, 2, 0} {
@@ -101,7 +106,8 @@ func TestPaho5(t *testing.T) {
 				}
 				m := within(t, got)
 				if ps := m.Properties; m.Topic != "a b/c" || m.QoS != qos || ps.SubscriptionIdentifier == nil || *ps.SubscriptionIdentifier != id ||
-					ps.ResponseTopic != sent.ResponseTopic || ps.ContentType != sent.ContentType || !slices.Equal(ps.CorrelationData, sent.CorrelationData) || !slices.Equal(ps.User, sent.User) {
+					ps.ResponseTopic != sent.ResponseTopic || ps.ContentType != sent.ContentType ||
+					!slices.Equal(ps.CorrelationData, sent.CorrelationData) || !slices.Equal(ps.User, sent.User) {
 					t.Fatalf("got %v", m)
 				}
 			}
@@ -115,7 +121,8 @@ func (s *server) tool(t *testing.T, name, version string, args ...string) string
 	host, port, _ := net.SplitHostPort(s.mqtt)
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, program(t, name, "mosquitto-clients"), append([]string{"-h", host, "-p", port, "-V", version}, args...)...).CombinedOutput()
+	out, err := exec.CommandContext(ctx, program(t, name, "mosquitto-clients"),
+		append([]string{"-h", host, "-p", port, "-V", version}, args...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s %v: %v\n%s", name, args, err, out)
 	}
@@ -146,7 +153,8 @@ func mosquittoClients(t *testing.T, a, b, c *server) {
 		}
 	}
 	for i, version := range versions {
-		if got := c.tool(t, "mosquitto_sub", version, "-c", "-i", version, "-q", "2", "-t", "home/#", "-C", "2", "-F", "%t %q %p"); got != "home/a b 1 mqttv311\nhome/a b 2 mqttv5" {
+		if got := c.tool(t, "mosquitto_sub", version, "-c", "-i", version, "-q", "2", "-t", "home/#", "-C", "2", "-F",
+			"%t %q %p"); got != "home/a b 1 mqttv311\nhome/a b 2 mqttv5" {
 			t.Errorf("%s: got %q", version, got)
 		}
 		b.tool(t, "mosquitto_pub", version, "-q", "1", "-r", "-t", "state", "-m", version)

@@ -14,7 +14,8 @@ import (
 // patient returns a server whose time limits no busy machine reaches.
 func patient(t *testing.T, rest string) *stage {
 	t.Parallel()
-	return start(t, harness.Peregrine, `js_api_timeout: "2m", ack_wait: "1h", authorization { timeout: 120 }`, "peregrine { memory_limit: 256MiB }\n"+rest).plain(t, 5)
+	return start(t, harness.Peregrine, `js_api_timeout: "2m", ack_wait: "1h", authorization { timeout: 120 }`,
+		"peregrine { memory_limit: 256MiB }\n"+rest).plain(t, 5)
 }
 
 // bounded checks the memory of the server, and that it serves other clients.
@@ -24,7 +25,8 @@ func (x *stage) bounded(mib int64) {
 	x.clean("").pub("other", 1, "m")
 	c.receive("other q1: m")
 	peak := x.PeakRSS() >> 20
-	if x.t.Logf("peak memory: %d MiB", peak); peak > mib && !harness.IsRaceBuild(x.t, harness.Peregrine) {
+	x.t.Logf("peak memory: %d MiB", peak)
+	if peak > mib && !harness.IsRaceBuild(x.t, harness.Peregrine) {
 		x.t.Errorf("the server has taken %d MiB, more than %d", peak, mib)
 	}
 }

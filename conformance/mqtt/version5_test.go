@@ -63,7 +63,8 @@ var _ = add(
 			return append(all, c.subscribePacket(1, props{pSubscriptionID, 0}, "a", 0), frame(0xe0, []byte{0}, c.encode(props{pSessionExpiry, 5})))
 		})
 		x.refuses("DISCONNECT 81", func(c *client) [][]byte {
-			return [][]byte{c.publishPacket(msg{topic: "a", props: props{pUser, "a=\xff"}}), frame(0x30, str("a"), []byte{2, 0x7f, 0}), frame(0x30, str("a"), []byte{9, 1, 1})}
+			return [][]byte{c.publishPacket(msg{topic: "a", props: props{pUser, "a=\xff"}}), frame(0x30, str("a"), []byte{2, 0x7f, 0}),
+				frame(0x30, str("a"), []byte{9, 1, 1})}
 		})
 		for _, ps := range []props{{pReceiveMax, 0}, {pPacketMax, 0}, {pRequestResponse, 2}, {pSessionExpiry, 1, pSessionExpiry, 1}} {
 			c := x.dial()
@@ -74,7 +75,8 @@ var _ = add(
 	script{name: "strict version 5", only: 5, notMosquitto: "accepts these", play: func(x *stage) {
 		x.refuses("DISCONNECT 82", func(c *client) [][]byte {
 			return [][]byte{
-				c.publishPacket(msg{topic: "a", props: props{pResponseTopic, "a/#"}}), c.publishPacket(msg{topic: "a", props: props{pSubscriptionID, 1}}),
+				c.publishPacket(msg{topic: "a", props: props{pResponseTopic, "a/#"}}),
+				c.publishPacket(msg{topic: "a", props: props{pSubscriptionID, 1}}),
 				c.publishPacket(msg{topic: "a", props: props{pFormat, 2}}), c.subscribePacket(1, nil, "$share/g/a", 4),
 				frame(0x62, u16(1), []byte{0x80}), frame(0xf0, []byte{0x19}, c.encode(props{pAuthMethod, "x"})),
 			}
@@ -88,7 +90,8 @@ var _ = add(
 	}},
 	script{name: "CONNACK properties", only: 5, notMosquitto: "has other limits", play: func(x *stage) {
 		x.sameProps(x.clean("a").connAck.props, props{pReceiveMax, 1024, pPacketMax, 1<<20 - 25, pAliasMax, 128})
-		if inbox, _ := x.connect(login{id: "b", props: props{pRequestResponse, 1}}).connAck.get(pResponseInfo).(string); !strings.HasPrefix(inbox, "_INBOX/") {
+		if inbox, _ := x.connect(login{id: "b", props: props{pRequestResponse, 1}}).connAck.get(pResponseInfo).(string); !strings.HasPrefix(inbox,
+			"_INBOX/") {
 			x.t.Fatalf("response information %q", inbox)
 		}
 		c := x.connect(login{id: "c", props: props{pPacketMax, 12}})
@@ -112,7 +115,8 @@ var _ = add(
 		p.send(p.publishPacket(msg{props: props{pAlias, highest}}))
 		x.closed(p, "DISCONNECT 82")
 		x.refuses("DISCONNECT 94", func(c *client) [][]byte {
-			return [][]byte{c.publishPacket(msg{topic: "a", props: props{pAlias, 0}}), c.publishPacket(msg{topic: "a", props: props{pAlias, highest + 1}})}
+			return [][]byte{c.publishPacket(msg{topic: "a", props: props{pAlias, 0}}),
+				c.publishPacket(msg{topic: "a", props: props{pAlias, highest + 1}})}
 		})
 	}},
 	script{name: "subscription identifiers", only: 5, play: func(x *stage) {
@@ -128,7 +132,8 @@ var _ = add(
 		c = x.resume("c")
 		p.pub("~/a", 1, "m")
 		got := c.expectAny("PUBLISH ~/a q0: m", "PUBLISH ~/a q1: m")
-		x.sameProps(append(got["PUBLISH ~/a q0: m"].props, got["PUBLISH ~/a q1: m"].props...), props{pSubscriptionID, 7, pSubscriptionID, 268_435_455})
+		x.sameProps(append(got["PUBLISH ~/a q0: m"].props, got["PUBLISH ~/a q1: m"].props...),
+			props{pSubscriptionID, 7, pSubscriptionID, 268_435_455})
 		c.sub("~/+", 0x20)
 		p.pub("~/b", 0, "m")
 		x.sameProps(c.receive("~/b q0: m").props, nil)
@@ -238,7 +243,8 @@ var _ = add(
 		p.publish(msg{topic: "~/two", qos: 2, payload: "m", props: props{pExpiry, 1}})
 		p.publish(msg{topic: "~/long", qos: 1, payload: "m", retain: true, props: props{pExpiry, 1000}})
 		x.await(2)
-		for _, got := range []packet{x.resume("c").receive("~/long q1: m"), x.clean("late").sub("~/short", 0).sub("~/long", 0).receive("~/long q0 retain: m")} {
+		for _, got := range []packet{x.resume("c").receive("~/long q1: m"),
+			x.clean("late").sub("~/short", 0).sub("~/long", 0).receive("~/long q0 retain: m")} {
 			if left, _ := got.get(pExpiry).(int); left >= 1000 || left < 500 {
 				x.t.Fatalf("%d seconds are left", left)
 			}
@@ -269,7 +275,8 @@ var _ = add(
 		x.resume("back").disconnect()
 		begun := time.Now()
 		x.connect(login{id: "late", keep: true, will: will("late", 2)}).cut()
-		if w.receive("~/late q0: "); time.Since(begun) < time.Second {
+		w.receive("~/late q0: ")
+		if time.Since(begun) < time.Second {
 			x.t.Fatal("the will was not delayed")
 		}
 		x.clean("back").ping()

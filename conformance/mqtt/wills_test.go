@@ -92,7 +92,8 @@ func checkSavedWills(x *stage) {
 }
 
 func TestStoredWillObeysPermissions(t *testing.T) {
-	ours(t, "", `no_auth_user: a, authorization { users: [{user: a}, {user: b, password: b, permissions: {publish: {deny: [status.never, status.x]}}}] }`, func(t *testing.T, x *stage) {
+	ours(t, "", `no_auth_user: a, authorization { users: [{user: a}, {user: b, password: b, permissions: {publish: {deny: [status.never, `+
+		`status.x]}}}] }`, func(t *testing.T, x *stage) {
 		ids := []string{"never", "later", "allowed"}
 		for _, id := range ids {
 			l := device(id, false)
@@ -190,7 +191,8 @@ func TestWillsInACluster(t *testing.T) {
 		}
 		_, conns := four(1, fault.name)
 		x.awaitOffline(stayed...)
-		if end(); waiting != nil {
+		end()
+		if waiting != nil {
 			waiting.expect("CONNACK 88", "EOF")
 		}
 		c.AwaitHealth(c.All()...)
@@ -245,8 +247,10 @@ func TestWillsInARollingUpdate(t *testing.T) {
 // TestWillOnALeafNodeWithoutItsHub expects the will at once on the leaf node, and on the hub when that is back.
 func TestWillOnALeafNodeWithoutItsHub(t *testing.T) {
 	t.Parallel()
-	hub := run(t, harness.Peregrine, strings.Replace(hubBlock, "127.0.0.1:-1", harness.FreeAddress(t, "127.0.0.1"), 1)+fmt.Sprintf(mqttBlock, ""))
-	leaf := run(t, harness.Peregrine, "server_name: leaf\n"+strings.Replace(fmt.Sprintf(mqttBlock, ", js_domain: HUB"), `"2m"`, `"3s"`, 1)+remote(leafPort(hub)))
+	hub := run(t, harness.Peregrine, strings.Replace(hubBlock, "127.0.0.1:-1", harness.FreeAddress(t, "127.0.0.1"),
+		1)+fmt.Sprintf(mqttBlock, ""))
+	leaf := run(t, harness.Peregrine, "server_name: leaf\n"+strings.Replace(fmt.Sprintf(mqttBlock, ", js_domain: HUB"), `"2m"`, `"3s"`,
+		1)+remote(leafPort(hub)))
 	heard(t, leaf, hub)
 	x := leaf.plain(t, 5)
 	c, w := x.online(device("c", false)), x.clean("w").sub("status/c", 0)

@@ -82,7 +82,8 @@ func TestMonitorPaths(t *testing.T) {
 		var out strings.Builder
 		for _, path := range []string{
 			"//varz", "//connz?limit=1", "/./healthz", "/x/../varz", "//", "/varz/", "/varz//", "//nope", "/nope", "/debug//vars",
-			"/healthz", "/healthz?leaf-remotes-connected=1", "/healthz?leaf-remotes-connected=foo", "/healthz?js-enabled=true", "/healthz?js-enabled=foo",
+			"/healthz", "/healthz?leaf-remotes-connected=1", "/healthz?leaf-remotes-connected=foo", "/healthz?js-enabled=true",
+			"/healthz?js-enabled=foo",
 		} {
 			response, err := client.Get("http://" + server.Monitor + path)
 			if err != nil {

@@ -157,7 +157,8 @@ func TestWindowsRefusals(t *testing.T) {
 	f("no service name", "--signal", "stop=")
 	f(`unknown signal "halt"`, "--signal", "halt")
 	f("cert_store is not supported", "-c", harness.File(t, "store", `tls { cert_store: WindowsCurrentUser, cert_match: a }`))
-	f("trusted platform module", "-c", harness.File(t, "tpm", `jetstream { store_dir: "STORE", tpm { keys_file: k, encryption_password: p } }`))
+	f("trusted platform module", "-c",
+		harness.File(t, "tpm", `jetstream { store_dir: "STORE", tpm { keys_file: k, encryption_password: p } }`))
 	dir := t.TempDir()
 	harness.Start(t, harness.Peregrine, "-js", "-sd", dir)
 	f("is locked by process", "-a", "127.0.0.1", "-p", "-1", "-js", "-sd", dir)
@@ -174,7 +175,8 @@ func TestWindowsRotatesItsLog(t *testing.T) {
 
 func TestWindowsRunsTheBenchmark(t *testing.T) {
 	s := harness.Start(t, harness.Peregrine)
-	out, err := wine(t, os.Getenv("PEREGRINE_EXE"), "bench", "--url", s.URL(), "--scenario", "1to1-128,rr1-64", "--pairs", "1", "--duration", "200ms", "--no-ceiling")
+	out, err := wine(t, os.Getenv("PEREGRINE_EXE"), "bench", "--url", s.URL(), "--scenario", "1to1-128,rr1-64", "--pairs", "1", "--duration",
+		"200ms", "--no-ceiling")
 	if err != nil || strings.Count(out, "msg/s") < 1 {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -30,7 +30,8 @@ func (s *site) letter(seq uint64) (m *jetstream.RawStreamMsg) {
 func (s *site) reasonOf(seq uint64) string {
 	s.Helper()
 	m := s.letter(seq)
-	return fmt.Sprintln(m.Subject, string(m.Data), m.Header.Get("Peregrine-Reason"), m.Header.Get("Peregrine-Deliveries"), m.Header.Get("Peregrine-Detail"))
+	return fmt.Sprintln(m.Subject, string(m.Data), m.Header.Get("Peregrine-Reason"), m.Header.Get("Peregrine-Deliveries"),
+		m.Header.Get("Peregrine-Detail"))
 }
 
 func TestWhenAMessageBecomesALetter(t *testing.T) {
@@ -83,11 +84,12 @@ func TestContentThereAndBack(t *testing.T) {
 
 		m, stored := s.letter(1), must(first.Metadata()).Timestamp.UTC().Format(time.RFC3339Nano)
 		delete(m.Header, "Nats-Msg-Id")
-		s.same("letter", fmt.Sprintln(m.Subject, string(m.Data) == payload, m.Header), "$DLQ.S.C.s.a.b true map[Nats-Sequence:[1] Nats-Stream:[S] "+
-			"Nats-Subject:[s.a.b] Nats-Time-Stamp:["+stored+"] Own:[1 2] Peregrine-Consumer:[C] Peregrine-Deliveries:[1] "+
-			"Peregrine-Original-Nats-Expected-Stream:[S] Peregrine-Original-Nats-Msg-Id:[id] Peregrine-Original-Nats-Rollup:[all] "+
-			"Peregrine-Original-Nats-Sequence:[77] Peregrine-Original-Nats-TTL:[1h] Peregrine-Original-Peregrine-Original-X:[x] "+
-			"Peregrine-Original-Peregrine-Reason:[forged] Peregrine-Reason:[terminated]]\n")
+		s.same("letter", fmt.Sprintln(m.Subject, string(m.Data) == payload, m.Header),
+			"$DLQ.S.C.s.a.b true map[Nats-Sequence:[1] Nats-Stream:[S] "+
+				"Nats-Subject:[s.a.b] Nats-Time-Stamp:["+stored+"] Own:[1 2] Peregrine-Consumer:[C] Peregrine-Deliveries:[1] "+
+				"Peregrine-Original-Nats-Expected-Stream:[S] Peregrine-Original-Nats-Msg-Id:[id] Peregrine-Original-Nats-Rollup:[all] "+
+				"Peregrine-Original-Nats-Sequence:[77] Peregrine-Original-Nats-TTL:[1h] Peregrine-Original-Peregrine-Original-X:[x] "+
+				"Peregrine-Original-Peregrine-Reason:[forged] Peregrine-Reason:[terminated]]\n")
 
 		s.api("STREAM.PURGE.S", "")
 		for try := range 2 {
@@ -95,7 +97,8 @@ func TestContentThereAndBack(t *testing.T) {
 			s.same("redrive", s.redrive("")+" "+s.holds("DLQ")(), fmt.Sprint("1 0 0 ", try+1))
 			again := s.take(payload)[payload]
 			meta := must(again.Metadata())
-			s.same("second try", fmt.Sprintln(again.Subject, again.Header, meta.NumDelivered, meta.Sequence.Stream, meta.Timestamp.UTC().Format(time.RFC3339Nano)),
+			s.same("second try", fmt.Sprintln(again.Subject, again.Header, meta.NumDelivered, meta.Sequence.Stream,
+				meta.Timestamp.UTC().Format(time.RFC3339Nano)),
 				fmt.Sprintln("s.a.b", header, 1, 1, stored))
 			s.ack(first) // belongs to the first try
 			s.same("state", s.stands(), "0 0 1 1")

@@ -72,7 +72,8 @@ func TestBadSettings(t *testing.T) {
 		}
 		field := func(entries, reason string) {
 			s.Helper()
-			bad(`"max_ack_pending_per_subject":[`+entries+`]`, 10230, "consumer max ack pending per subject is invalid: ", reason, `"wildcards": [1]`)
+			bad(`"max_ack_pending_per_subject":[`+entries+`]`, 10230, "consumer max ack pending per subject is invalid: ", reason,
+				`"wildcards": [1]`)
 		}
 		bad(byKey+`,"ack_policy":"all"`, 10229, "consumer max ack pending per subject requires explicit ack policy")
 		field(`{"filter_subject":"s.*","max_ack_pending":1},{"filter_subject":"*.a","max_ack_pending":1}`, "overlaps")
@@ -182,7 +183,8 @@ func TestLimitOfWaitingKeys(t *testing.T) {
 			s.Helper()
 			var event map[string]any
 			s.check(json.Unmarshal(must(sub.NextMsg(harness.Patience)).Data, &event))
-			s.same("advisory", fmt.Sprintln(event["type"], event["account"], event["stream"], event["consumer"], event["stream_seq"], event["limit"]),
+			s.same("advisory", fmt.Sprintln(event["type"], event["account"], event["stream"], event["consumer"], event["stream_seq"],
+				event["limit"]),
 				fmt.Sprintf("io.nats.jetstream.advisory.v1.consumer_deferred_limit_reached $G S C %d 3\n", seq))
 		}
 		s.stream("")
@@ -206,7 +208,8 @@ func TestWorkers(t *testing.T) {
 		const messages, keys = 3000, 40
 		random := rand.New(rand.NewPCG(harness.Seed(s.T), 0))
 		s.stream(`"retention":"workqueue"`)
-		c := must(s.js.CreateConsumer(s.Context(), "S", jetstream.ConsumerConfig{Durable: "C", AckWait: time.Hour, Metadata: map[string]string{"peregrine.order_by": "s.*"}}))
+		c := must(s.js.CreateConsumer(s.Context(), "S",
+			jetstream.ConsumerConfig{Durable: "C", AckWait: time.Hour, Metadata: map[string]string{"peregrine.order_by": "s.*"}}))
 		var mu sync.Mutex
 		due, done := map[string][]string{}, 0
 		for range 8 {
@@ -251,7 +254,8 @@ func TestDashboardNamesTheStuckKey(t *testing.T) {
 	s.take("secret1")
 	s.publish("b1 b2")
 	s.take("b1")
-	s.becomes("finding", s.pages("/dashboard/api/status", `(Key \S+ is stuck in consumer C of stream S|secret\d)`), "Key s.secret is stuck in consumer C of stream S")
+	s.becomes("finding", s.pages("/dashboard/api/status", `(Key \S+ is stuck in consumer C of stream S|secret\d)`),
+		"Key s.secret is stuck in consumer C of stream S")
 	if seconds, _ := strconv.ParseFloat(s.metric("key_stuck_seconds")(), 64); seconds <= 0 {
 		t.Errorf("the key is stuck for %v s", seconds)
 	}

@@ -184,7 +184,8 @@ const (
 func (s *site) tryConsumer(path, more string) answer {
 	s.Helper()
 	stream, name, _ := strings.Cut(path, ".")
-	config := map[string]any{"durable_name": name, "ack_policy": "explicit", "ack_wait": 100 * 365 * 24 * time.Hour} // for the saved directories
+	// for the saved directories
+	config := map[string]any{"durable_name": name, "ack_policy": "explicit", "ack_wait": 100 * 365 * 24 * time.Hour}
 	s.check(json.Unmarshal([]byte("{"+more+"}"), &config))
 	return s.ask("CONSUMER.CREATE."+path, string(must(json.Marshal(map[string]any{"stream_name": stream, "config": config}))))
 }
@@ -218,7 +219,8 @@ func (s *site) pull(path, options, words string) batch {
 	got, order := batch{}, []string{}
 	for {
 		m, err := sub.NextMsg(harness.Patience)
-		if s.check(err); m.Header.Get("Status") != "" {
+		s.check(err)
+		if m.Header.Get("Status") != "" {
 			s.same("deliveries", strings.Join(order, " "), words)
 			return got
 		}

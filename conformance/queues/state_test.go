@@ -127,7 +127,8 @@ func (s *site) peregrine(args ...string) {
 // A cluster with a server of an earlier release refuses the settings, and names that server.
 func TestSettingsWaitForAllServers(t *testing.T) {
 	previous, ok := harness.PreviousBinary(t)
-	if t.Parallel(); !ok {
+	t.Parallel()
+	if !ok {
 		t.Skip("git does not have the previous release, and PREVIOUS_BIN is not set: only the simulation tests feature levels")
 	}
 	program := previous

@@ -164,8 +164,10 @@ var consuming = []behaviour{
 		for _, change := range []string{`"deliver_policy":"new"`, `"ack_policy":"all"`, `"replay_policy":"original"`, `"max_waiting":7`} {
 			c.says(c.expect(10012, c.consumer("C", change)), "can not be updated")
 		}
-		c.expect(10148, c.call("CONSUMER.CREATE.§.C", `{"stream_name":"§","action":"create","config":{"durable_name":"C","ack_policy":"explicit"}}`))
-		c.expect(10149, c.call("CONSUMER.CREATE.§.D", `{"stream_name":"§","action":"update","config":{"durable_name":"D","ack_policy":"explicit"}}`))
+		c.expect(10148, c.call("CONSUMER.CREATE.§.C",
+			`{"stream_name":"§","action":"create","config":{"durable_name":"C","ack_policy":"explicit"}}`))
+		c.expect(10149, c.call("CONSUMER.CREATE.§.D",
+			`{"stream_name":"§","action":"update","config":{"durable_name":"D","ack_policy":"explicit"}}`))
 	}},
 	{"the next leader keeps a pause", func(c *client) {
 		c.create("")

@@ -180,7 +180,9 @@ var copying = []behaviour{
 	}},
 	{"a source uses the consumer that it names, and leaves it (ADR-60)", func(c *client) {
 		c.create(`"retention":"interest"`)
-		c.durable("C", `"deliver_subject":"push.§","ack_policy":"flow_control","ack_wait":0,"flow_control":true,"idle_heartbeat":1000000000,"max_ack_pending":100`)
+		c.durable("C",
+			`"deliver_subject":"push.§","ack_policy":"flow_control","ack_wait":0,"flow_control":true,"idle_heartbeat":1000000000,`+
+				`"max_ack_pending":100`)
 		target := c.sibling("s")
 		target.create(c.expand(`"sources":[{"name":"§","consumer":{"name":"C","deliver_subject":"push.§"}}]`))
 		c.fill(2, "a")

@@ -174,7 +174,8 @@ func (w *world) pullsOnce(c *client, consumer string, seqs ...uint64) {
 	for _, seq := range seqs {
 		var m *nats.Msg
 		c.await("a message", func() (err error) {
-			if m, err = c.nc.RequestMsg(c.message("$JS.shop.API.CONSUMER.MSG.NEXT.§."+consumer, `{"batch":1,"expires":500000000}`), attempt); err == nil && m.Reply == "" {
+			if m, err = c.nc.RequestMsg(c.message("$JS.shop.API.CONSUMER.MSG.NEXT.§."+consumer, `{"batch":1,"expires":500000000}`),
+				attempt); err == nil && m.Reply == "" {
 				err = fmt.Errorf("status %v", m.Header)
 			}
 			return err
@@ -311,7 +312,8 @@ func TestLeafClusterExtendsItsHub(t *testing.T) {
 
 // pairOfSingles returns a single hub (n0) and a single leaf node (n1) with the system account bound.
 func pairOfSingles(t *testing.T, hub, leaf string) *world {
-	return newWorld(t, &site{name: "hub", size: 1, jetStream: hub}, &site{name: "edge", size: 1, hub: "hub", accounts: "SYS A", jetStream: leaf})
+	return newWorld(t, &site{name: "hub", size: 1, jetStream: hub},
+		&site{name: "edge", size: 1, hub: "hub", accounts: "SYS A", jetStream: leaf})
 }
 
 func TestSingleLeafExtendsSingleHub(t *testing.T) {
@@ -370,7 +372,8 @@ func TestSingleServersWithStreamsStayApart(t *testing.T) {
 			w.site("hub").jetStream, w.site("edge").jetStream, w.site("edge").accounts = c.hub, c.leaf, "SYS A"
 			w.Start(0, 1)
 			for i, server := range w.Servers {
-				if server.Await("JetStream is not extended.*" + c.warning); !slices.Contains(c.with, i) {
+				server.Await("JetStream is not extended.*" + c.warning)
+				if !slices.Contains(c.with, i) {
 					fill(i)
 				}
 				first.via(i).holds(fmt.Sprint(1+i, 1, 1+i))
@@ -413,7 +416,8 @@ func TestSingleServersExtendWithTheirStreams(t *testing.T) {
 // An account without JetStream on one side uses the other side through default_js_domain.
 func TestDefaultDomainOfAClusterWithoutJetStream(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, &site{name: "hub", size: 1, without: []int{0}}, &site{name: "shop", size: 2, hub: "hub", accounts: "SYS A", jetStream: "domain: shop"})
+	w := newWorld(t, &site{name: "hub", size: 1, without: []int{0}},
+		&site{name: "shop", size: 2, hub: "hub", accounts: "SYS A", jetStream: "domain: shop"})
 	defer w.showLogs()
 	plain := func(i int, config string) string {
 		if config = w.configure(i, config); i == 0 {

@@ -185,7 +185,8 @@ func newTrust(t *testing.T) *trust {
 			t.Fatal(err)
 		}
 	}
-	o.config = fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver_preload { %s }\n", operator.Issue(jwt.NewOperatorClaims(operator.ID)), o.ids["SYS"], preload)
+	o.config = fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver_preload { %s }\n", operator.Issue(jwt.NewOperatorClaims(operator.ID)),
+		o.ids["SYS"], preload)
 	return o
 }
 
@@ -218,7 +219,8 @@ func TestExtensionInOperatorMode(t *testing.T) {
 	w.run("edge")
 	hub, edge := at("hub"), at("edge")
 	hub.await("a bucket on the leaf node", func() error {
-		kv, err := hub.js().CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: hub.name, Placement: &jetstream.Placement{Cluster: "edge"}})
+		kv, err := hub.js().CreateKeyValue(t.Context(),
+			jetstream.KeyValueConfig{Bucket: hub.name, Placement: &jetstream.Placement{Cluster: "edge"}})
 		if err == nil {
 			_, err = kv.PutString(t.Context(), "key", "value")
 		}
@@ -230,7 +232,8 @@ func TestExtensionInOperatorMode(t *testing.T) {
 // Three clusters of three and three leaf nodes of their domain are twelve peers, and fewer when the leaf nodes are removed.
 func TestTwelvePeers(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, &site{name: "a", size: 3, gateway: true}, &site{name: "b", size: 3, gateway: true}, &site{name: "c", size: 3, gateway: true},
+	w := newWorld(t, &site{name: "a", size: 3, gateway: true}, &site{name: "b", size: 3, gateway: true},
+		&site{name: "c", size: 3, gateway: true},
 		&site{name: "shop", size: 3, hub: "b", accounts: "SYS A"})
 	defer w.showLogs()
 	w.Start(w.All()...)

@@ -62,7 +62,8 @@ func TestLeafIgnoresAnExtensionByAnotherDomain(t *testing.T) {
 // acceptAnyOffer plays a hub with the domain "hub", until the leaf node closes the connection.
 func acceptAnyOffer(conn net.Conn) {
 	defer conn.Close()
-	const info = `INFO {"server_id":"HUB","server_name":"hub","client_id":1,"headers":true,"max_payload":1048576,"domain":"hub","jetstream":true,"info_on_connect":true%s}` + "\r\n"
+	const info = `INFO {"server_id":"HUB","server_name":"hub","client_id":1,"headers":true,"max_payload":1048576,"domain":"hub",` +
+		`"jetstream":true,"info_on_connect":true%s}` + "\r\n"
 	fmt.Fprintf(conn, info, "")
 	for lines := bufio.NewScanner(conn); lines.Scan(); {
 		if strings.HasPrefix(lines.Text(), "CONNECT") {

@@ -52,7 +52,8 @@ func onVolumes(t *testing.T, size, small int, limits string) (*harness.Cluster, 
 func (c *client) offer() bool {
 	c.Helper()
 	a, err := c.request(c.entry("a", bulk))
-	if c.must(err); a.Error.Code != 0 && a.Error.Code != noResources {
+	c.must(err)
+	if a.Error.Code != 0 && a.Error.Code != noResources {
 		c.Fatal(a.Error)
 	}
 	return a.Error.Code == 0
@@ -104,7 +105,8 @@ func fullDisks(t *testing.T, size, small int, foreign, restart bool) {
 		s.durable("C", `"ack_wait":5000000000`) // a route that is still being set up may lose a delivery
 		s.fill(4, "a")
 	}
-	if c.awaitRoom(120); size > 1 {
+	c.awaitRoom(120)
+	if size > 1 {
 		c.lead(theStream, 0)
 	}
 	for _, v := range volumes {

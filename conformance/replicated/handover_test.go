@@ -107,7 +107,8 @@ func startTrafficEvery(period time.Duration, c *client, servers ...int) *traffic
 	js := c.via(servers[0]).js()
 	c.await("the consumer", func() (err error) { consumer, err = js.Consumer(c.Context(), c.name, "C"); return err })
 	// With these times, a pull request that gets no answer stops the consumer for longer than the test waits.
-	consuming, err := consumer.Consume(w.receive, jetstream.PullExpiry(time.Hour), jetstream.PullHeartbeat(30*time.Second), jetstream.PullMaxMessages(50))
+	consuming, err := consumer.Consume(w.receive, jetstream.PullExpiry(time.Hour), jetstream.PullHeartbeat(30*time.Second),
+		jetstream.PullMaxMessages(50))
 	c.must(err)
 	c.Cleanup(consuming.Stop)
 	return w
@@ -213,7 +214,8 @@ func (w *traffic) losses() (text string) {
 		}
 		if len(lost) > 0 {
 			s.mu.Lock()
-			text += fmt.Sprintf("\n%s: %d of %d are missing, from %d to %d; first refusal: %s", s.subject, len(lost), s.sent, lost[0], lost[len(lost)-1], s.failed[:min(1, len(s.failed))])
+			text += fmt.Sprintf("\n%s: %d of %d are missing, from %d to %d; first refusal: %s", s.subject, len(lost), s.sent, lost[0],
+				lost[len(lost)-1], s.failed[:min(1, len(s.failed))])
 			s.mu.Unlock()
 		}
 	}
@@ -374,7 +376,8 @@ func TestRollingUpdate(t *testing.T) {
 				for attempts := 0; ; attempts++ {
 					limited, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond<<min(attempts, 4))
 					_, err := js.PublishMsg(limited, m)
-					if cancel(); err == nil {
+					cancel()
+					if err == nil {
 						break
 					} else if time.Since(began) > *patience {
 						t.Errorf("%s: %v", s.name, err)

@@ -62,7 +62,8 @@ func (j *trial) run(usualRounds int, fault func(round int)) {
 		fault(round)
 		j.hurry.Store(false)
 		j.AwaitHealth(j.All()...)
-		if j.goesOn(2, fmt.Sprint("after round ", round+1)); j.t.Failed() {
+		j.goesOn(2, fmt.Sprint("after round ", round+1))
+		if j.t.Failed() {
 			return
 		}
 	}

@@ -64,7 +64,8 @@ func (c *client) measure(what string, work func()) {
 	}
 	before, begun := used(), time.Now()
 	work()
-	c.Logf("%s: %v, with %v of CPU time in all servers", what, time.Since(begun).Round(time.Millisecond), (used() - before).Round(time.Millisecond))
+	c.Logf("%s: %v, with %v of CPU time in all servers", what, time.Since(begun).Round(time.Millisecond),
+		(used() - before).Round(time.Millisecond))
 }
 
 func TestEvacuationOfManyStreams(t *testing.T) {

@@ -95,11 +95,12 @@ var streamRows = []limitRow{
 		targetTier: "10120 10120 10120 10120 10120 10120 10120",
 		otherTier:  "ok    ok    ok    ok    ok    ok    ok",
 	}},
-	{name: "streams", lower: func(l *jwt.JetStreamLimits, _ int64) { l.Streams = 1 }, neighbor: unbounded, always: true, cells: map[scope]string{
-		wholeAccount: "10027 ok    10027 ok    ok    ok    10027",
-		targetTier:   "10027 ok    10027 ok    ok    ok    10027",
-		otherTier:    "ok    ok    ok    ok    ok    ok    ok",
-	}},
+	{name: "streams", lower: func(l *jwt.JetStreamLimits, _ int64) { l.Streams = 1 }, neighbor: unbounded, always: true,
+		cells: map[scope]string{
+			wholeAccount: "10027 ok    10027 ok    ok    ok    10027",
+			targetTier:   "10027 ok    10027 ok    ok    ok    10027",
+			otherTier:    "ok    ok    ok    ok    ok    ok    ok",
+		}},
 	{name: "storage that just fits", lower: storageOf(20_000), stream: reserving, content: 5000, neighbor: reserving, cells: map[scope]string{
 		wholeAccount: "ok    ok    ok    ok    ok    ok    ok",
 		targetTier:   "ok    ok    ok    ok    ok    ok    ok",
@@ -133,14 +134,16 @@ var streamRows = []limitRow{
 		wholeAccount: "10028 ok    10028 ok    ok    ok    10028",
 		targetTier:   "10028 ok    10028 ok    ok    ok    10028",
 	}},
-	{name: "bytes of a stream in files", lower: func(l *jwt.JetStreamLimits, _ int64) { l.DiskMaxStreamBytes = 9999 }, stream: reserving, cells: map[scope]string{
-		wholeAccount: "10122 10122 10122 10122 10122 10122 10122",
-		targetTier:   "10122 10122 10122 10122 10122 10122 10122",
-	}},
-	{name: "bytes of a stream in memory", lower: func(l *jwt.JetStreamLimits, _ int64) { l.MemoryMaxStreamBytes = 9999 }, stream: reservesMemory, cells: map[scope]string{
-		wholeAccount: "10122 10122 10122 10122 10122 10122 10122",
-		targetTier:   "10122 10122 10122 10122 10122 10122 10122",
-	}},
+	{name: "bytes of a stream in files", lower: func(l *jwt.JetStreamLimits, _ int64) { l.DiskMaxStreamBytes = 9999 }, stream: reserving,
+		cells: map[scope]string{
+			wholeAccount: "10122 10122 10122 10122 10122 10122 10122",
+			targetTier:   "10122 10122 10122 10122 10122 10122 10122",
+		}},
+	{name: "bytes of a stream in memory", lower: func(l *jwt.JetStreamLimits, _ int64) { l.MemoryMaxStreamBytes = 9999 },
+		stream: reservesMemory, cells: map[scope]string{
+			wholeAccount: "10122 10122 10122 10122 10122 10122 10122",
+			targetTier:   "10122 10122 10122 10122 10122 10122 10122",
+		}},
 	{name: "max_bytes required", lower: func(l *jwt.JetStreamLimits, _ int64) { l.MaxBytesRequired = true }, cells: map[scope]string{
 		wholeAccount: "10113 10113 10113 10113 10113 10113 10113",
 		targetTier:   "10113 10113 10113 10113 10113 10113 10113",
@@ -353,7 +356,8 @@ func (c *limitCell) restored() string {
 func (p probe) code(m *nats.Msg) string {
 	p.Helper()
 	a, err := p.request(m)
-	if p.must(err); a.Error.Code == 0 {
+	p.must(err)
+	if a.Error.Code == 0 {
 		return "ok"
 	}
 	p.Log(a.Error.Description)
@@ -362,7 +366,8 @@ func (p probe) code(m *nats.Msg) string {
 
 // store publishes a message of that size, unless it is 0.
 func (p probe) store(bytes int) {
-	if p.Helper(); bytes > 0 {
+	p.Helper()
+	if bytes > 0 {
 		p.publish("a", strings.Repeat("x", bytes))
 		p.current() // a follower counts the bytes when it has stored them
 	}

@@ -85,7 +85,8 @@ func (p probe) showsMirrors() {
 			page := p.page(i, p.detailsOf("consumers=1&direct-consumers=1"))
 			direct, lag := map[bool]string{true: "§", false: "-"}[i == origin], map[bool]string{true: "0", false: "-"}[i == copier]
 			err = errors.Join(err, p.differs("§ - "+direct+" "+lag,
-				page.get(firstStream+"name", firstStream+"consumer_detail", firstStream+"direct_consumer_detail.0.stream_name", secondStream+"mirror.lag")))
+				page.get(firstStream+"name", firstStream+"consumer_detail", firstStream+"direct_consumer_detail.0.stream_name",
+					secondStream+"mirror.lag")))
 		}
 		return err
 	})

@@ -112,7 +112,8 @@ var publishing = []behaviour{
 		c.holds("0 0 0")
 		c.equal("5", c.expect(0, c.commit("whole", 5)).Count)
 		c.batch("refused", 1, 2)
-		c.expect(10071, c.commit("refused", 3, "Nats-Msg-Id: free", "Nats-Expected-Last-Subject-Sequence: 9", "Nats-Expected-Last-Subject-Sequence-Subject: §.b"))
+		c.expect(10071, c.commit("refused", 3, "Nats-Msg-Id: free", "Nats-Expected-Last-Subject-Sequence: 9",
+			"Nats-Expected-Last-Subject-Sequence-Subject: §.b"))
 		c.batch("torn", 1, 2)
 		c.move(theStream)
 		c.expect(10176, c.commit("torn", 3))

@@ -36,7 +36,8 @@ func TestReadersOutliveTheirLeader(t *testing.T) {
 			var store jetstream.ObjectStore
 			data := bytes.Repeat([]byte("0123456789"), 400_000)
 			objects.await("an object", func() (err error) {
-				if store, err = objects.js().CreateObjectStore(t.Context(), jetstream.ObjectStoreConfig{Bucket: objects.name, Replicas: 3}); err == nil {
+				if store, err = objects.js().CreateObjectStore(t.Context(),
+					jetstream.ObjectStoreConfig{Bucket: objects.name, Replicas: 3}); err == nil {
 					_, err = store.PutBytes(t.Context(), "large", data)
 				}
 				return err

@@ -104,7 +104,8 @@ func TestChangeWaitsForItsTarget(t *testing.T) {
 			if d == nil || d.Cluster.Desired == nil {
 				return errors.New("a server shows no move")
 			}
-			err = errors.Join(err, c.differs(fmt.Sprintf("n3 map[tags:[!%s !%s]]", origin[0], origin[1]), d.Cluster.Desired.Replicas[1].Name, d.Config["placement"]))
+			err = errors.Join(err, c.differs(fmt.Sprintf("n3 map[tags:[!%s !%s]]", origin[0], origin[1]), d.Cluster.Desired.Replicas[1].Name,
+				d.Config["placement"]))
 			last := d.Cluster.Replicas[len(d.Cluster.Replicas)-1]
 			err = errors.Join(err, c.differs("n3 true unavailable", last.Name, last.Pending, d.Cluster.Desired.Status.Type))
 			for _, r := range d.Cluster.Replicas {

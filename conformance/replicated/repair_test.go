@@ -97,7 +97,8 @@ func nextDamage(c *client, sub *nats.Subscription) (a damageAdvisory) {
 // all messages, and the operator is told. Afterwards the files are sound.
 func TestRepairFromPeers(t *testing.T) {
 	t.Parallel()
-	for name, config := range map[string][2]string{"plain": {}, "encrypted and compressed": {", key: a-key-for-this-test", `"compression":"s2"`}} {
+	for name, config := range map[string][2]string{"plain": {},
+		"encrypted and compressed": {", key: a-key-for-this-test", `"compression":"s2"`}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			o := options(3)

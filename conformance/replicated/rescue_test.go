@@ -18,7 +18,8 @@ func damageBlocksWith(c *client, server int, text string, change func(path strin
 	damaged := 0
 	for path := range files(c.cluster.Dir(server)) {
 		content, err := os.ReadFile(path)
-		if c.must(err); filepath.Ext(path) == ".blk" && bytes.Contains(content, []byte(text)) {
+		c.must(err)
+		if filepath.Ext(path) == ".blk" && bytes.Contains(content, []byte(text)) {
 			c.must(change(path, content))
 			damaged++
 		}
@@ -115,7 +116,8 @@ func TestExportOfAMember(t *testing.T) {
 	o.JetStream += ", " + key
 	cluster := harness.StartCluster(t, o)
 	c := connect(t, cluster, 0)
-	one, elsewhere, memory, copied, removed := c.sibling("one"), c.sibling("elsewhere"), c.sibling("memory"), c.sibling("copied"), c.sibling("removed")
+	one, elsewhere, memory, copied, removed := c.sibling("one"), c.sibling("elsewhere"), c.sibling("memory"), c.sibling("copied"),
+		c.sibling("removed")
 	memory.storage = "memory"
 	c.create(placed("left") + `,"compression":"s2"`)
 	one.create(`"num_replicas":1,` + placed("n0"))

@@ -246,7 +246,8 @@ var creationRules = []apiRule{
 	{"a client that does not answer the chunks of a snapshot", "", false, func(p probe) {
 		p.create("")
 		for range 20 {
-			p.publish("a", strings.Join([]string{rand.Text(), rand.Text(), rand.Text(), rand.Text(), rand.Text(), rand.Text(), rand.Text(), rand.Text()}, ""))
+			p.publish("a",
+				strings.Join([]string{rand.Text(), rand.Text(), rand.Text(), rand.Text(), rand.Text(), rand.Text(), rand.Text(), rand.Text()}, ""))
 		}
 		p.await("the end of the snapshot", func() error {
 			chunks := p.hear(nats.NewInbox())
@@ -393,7 +394,8 @@ var answerRules = []apiRule{
 		for _, other := range p.everywhere() {
 			other.await("three errors", func() error {
 				var total, failed int
-				if fmt.Sscan(other.ask("INFO", "").get("api.total", "api.errors"), &total, &failed); failed < 3 || total < failed {
+				fmt.Sscan(other.ask("INFO", "").get("api.total", "api.errors"), &total, &failed)
+				if failed < 3 || total < failed {
 					return fmt.Errorf("%d requests, %d errors", total, failed)
 				}
 				return nil
@@ -411,7 +413,8 @@ var answerRules = []apiRule{
 		stored := 0
 		p.await("a refusal", func() error {
 			a, err := p.request(p.entry("a", strings.Repeat("x", 4000)))
-			if p.must(err); a.Error.Code == 0 {
+			p.must(err)
+			if a.Error.Code == 0 {
 				stored++
 			}
 			return p.differs("10002", a.Error.Code)

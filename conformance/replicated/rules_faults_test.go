@@ -199,7 +199,8 @@ var outageRules = []clusterRule{
 		cluster, p := startProbed(t, nil)
 		count := func() (all []any) { // the meta group gets its folder at its first checkpoint
 			for i := range cluster.Size {
-				all = append(all, p.page(i, "/subsz?acc=A").get("num_subscriptions"), max(len(p.streamFolders(i)), 1), string(p.page(i, "/raftz?acc=A")),
+				all = append(all, p.page(i, "/subsz?acc=A").get("num_subscriptions"), max(len(p.streamFolders(i)), 1),
+					string(p.page(i, "/raftz?acc=A")),
 					p.page(i, "/jsz").get("streams", "consumers", "ha_assets", "storage", "memory", "meta_cluster.pending", "meta_cluster.unassigned"))
 			}
 			return all

@@ -67,7 +67,8 @@ func (p probe) at(servers ...int) probe {
 	c := *p.client
 	c.await("a connection", func() (err error) {
 		c.nc, err = nats.Connect(c.cluster.URL(servers...), append(slices.Clone(p.login), nats.Timeout(attempt), nats.MaxReconnects(-1),
-			nats.IgnoreDiscoveredServers(), nats.ReconnectWait(100*time.Millisecond), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)
+			nats.IgnoreDiscoveredServers(), nats.ReconnectWait(100*time.Millisecond),
+			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)
 		return err
 	})
 	c.Cleanup(c.nc.Close)
@@ -90,7 +91,8 @@ type jsonText []byte
 func (j jsonText) get(paths ...string) string {
 	var root any
 	d := json.NewDecoder(bytes.NewReader(j))
-	if d.UseNumber(); d.Decode(&root) != nil {
+	d.UseNumber()
+	if d.Decode(&root) != nil {
 		return fmt.Sprintf("no JSON: %.100q", j)
 	}
 	var values []string

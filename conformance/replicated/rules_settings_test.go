@@ -91,7 +91,8 @@ var settingRules = []clusterRule{
 	{"replication needs the login and the certificate of routes", func(t *testing.T) {
 		cert, key := harness.Certificate(t)
 		foreignCert, foreignKey := harness.Certificate(t)
-		const security = "cluster { authorization { user: route, password: secret }, tls { cert_file: %q, key_file: %q, ca_file: %q, insecure: true }\n"
+		const security = "cluster { authorization { user: route, password: secret }, tls { cert_file: %q, key_file: %q, ca_file: " +
+			"%q, insecure: true }\n"
 		var third *strings.Replacer
 		cluster, p := startProbed(t, func(o *harness.ClusterOptions) {
 			o.Edit = func(i int, config string) string {

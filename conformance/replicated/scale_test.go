@@ -200,7 +200,8 @@ var changing = []behaviour{
 				groups, err = append(groups, w.RaftGroup), errors.Join(err, c.differs(leader, w.Leader))
 			}
 			kind := strings.ToUpper(c.storage[:1])
-			c.equal(fmt.Sprintf("S-R3%s- true true true S-R2%[1]s-", kind), groups[0][:6], groups[1] == groups[0], groups[2] == groups[0], groups[3] == "", groups[4][:6])
+			c.equal(fmt.Sprintf("S-R3%s- true true true S-R2%[1]s-", kind), groups[0][:6], groups[1] == groups[0], groups[2] == groups[0],
+				groups[3] == "", groups[4][:6])
 			return err
 		})
 	}},
@@ -262,7 +263,8 @@ var changing = []behaviour{
 			w.flows()
 			c.equal("[n0 n1 n2]", c.scale(3, placed("left")))
 			w.flows()
-			if c.scale(1, placed("left")); w.verify() || round == 1 {
+			c.scale(1, placed("left"))
+			if w.verify() || round == 1 {
 				return
 			}
 		}
@@ -286,7 +288,8 @@ var changing = []behaviour{
 		for i := range 6 {
 			target := fmt.Sprint("n", (i+1)%6)
 			a, err := c.request(c.stream("UPDATE", `"num_replicas":1,`+placed(target)))
-			if c.must(err); a.Error.Code == 0 {
+			c.must(err)
+			if a.Error.Code == 0 {
 				last = target
 			} else {
 				c.equal("10124", a.Error.Code)

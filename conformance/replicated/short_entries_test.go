@@ -23,7 +23,8 @@ func TestKillAfterAFloodOfLargeMessages(t *testing.T) {
 	c.publish("key", "first")
 	c.await("the folders of the stream", func() error {
 		for _, i := range cluster.All() {
-			if found, _ := filepath.Glob(filepath.Join(cluster.Dir(i), "jetstream", "streams", "*", "messages")); len(found) < 2 { // one has the meta state
+			// one has the meta state
+			if found, _ := filepath.Glob(filepath.Join(cluster.Dir(i), "jetstream", "streams", "*", "messages")); len(found) < 2 {
 				return errors.New("a folder is missing")
 			}
 		}

@@ -121,7 +121,8 @@ func (w *world) configure(i int, usual string) string {
 		text += "peregrine { no_leader_balancing: true }\n"
 	}
 	if s.size > 1 {
-		text += fmt.Sprintf("cluster { name: %s, listen: %q, pool_size: 1, routes: [%s] }\n", s.name, w.routes[i], list(s, func(k int) string { return w.routes[k] }))
+		text += fmt.Sprintf("cluster { name: %s, listen: %q, pool_size: 1, routes: [%s] }\n", s.name, w.routes[i],
+			list(s, func(k int) string { return w.routes[k] }))
 	}
 	if s.gateway {
 		text += fmt.Sprintf("gateway { name: %s, listen: %q, advertise: %q, gateways: [\n", s.name, w.gateways[i], w.inbound[i].Addr)
@@ -154,7 +155,8 @@ func (w *world) leafNodes(i int) (text string) {
 		more += fmt.Sprintf("\ntls { ca_file: %q, timeout: 30 }", w.cert)
 	}
 	for name := range strings.FieldsSeq(s.accounts) {
-		text += fmt.Sprintf("{url: \"%s://%s:x@%s\", account: %[2]s, first_info_timeout: 30s\n%[4]s }\n", cmp.Or(s.scheme, "nats"), name, w.uplinks[i].Addr, more)
+		text += fmt.Sprintf("{url: \"%s://%s:x@%s\", account: %[2]s, first_info_timeout: 30s\n%[4]s }\n", cmp.Or(s.scheme, "nats"),
+			name, w.uplinks[i].Addr, more)
 	}
 	return text + "] }\n"
 }
@@ -263,7 +265,8 @@ func (w *world) meta(t *testing.T, server int) (m metaReport) {
 func (w *world) leadMeta(admin *client, name string) (server int) {
 	admin.Helper()
 	admin.await("a meta leader in "+name, func() (err error) {
-		if server, err = strconv.Atoi(strings.TrimPrefix(w.meta(admin.T, w.site(name).servers[0]).Leader, "n")); err != nil || w.siteOf(server).name == name {
+		if server, err = strconv.Atoi(strings.TrimPrefix(w.meta(admin.T, w.site(name).servers[0]).Leader, "n")); err != nil ||
+			w.siteOf(server).name == name {
 			return err
 		}
 		a, err := admin.once(admin.call("META.LEADER.STEPDOWN", fmt.Sprintf(`{"placement":{"cluster":%q}}`, name)), attempt)

@@ -152,7 +152,8 @@ var storing = []behaviour{
 		c.agree(fmt.Sprint(taken, 1, taken))
 	}},
 	{"a record above the limit of the store", func(c *client) {
-		if c.create(""); c.storage == "file" {
+		c.create("")
+		if c.storage == "file" {
 			c.expect(10077, c.entry("a", strings.Repeat("x", 32<<20)))
 		}
 		c.fill(1, "a")

@@ -25,11 +25,14 @@ func TestSupercluster(t *testing.T) {
 		&site{name: "east", size: 3, gateway: true, jetStream: "max_file_store: 100MB, domain: all"},
 		&site{name: "west", size: 3, gateway: true, jetStream: large},
 		&site{name: "far", size: 1, gateway: true, jetStream: large},
-		&site{name: "edge", size: 1, hub: "east", accounts: "SYS A", config: "cluster { name: edge }", jetStream: large + ", extension_hint: will_extend"})
+		&site{name: "edge", size: 1, hub: "east", accounts: "SYS A", config: "cluster { name: edge }",
+			jetStream: large + ", extension_hint: will_extend"})
 	defer w.showLogs()
 	w.run("east", "west", "far", "edge")
 	admin := w.at(t, "east").as("SYS", 0)
-	admin.await("one meta group of all servers", func() error { return admin.differs("8 1", w.meta(t, 3).Size, w.logged("has founded cluster")) })
+	admin.await("one meta group of all servers", func() error {
+		return admin.differs("8 1", w.meta(t, 3).Size, w.logged("has founded cluster"))
+	})
 	t.Run("together", func(t *testing.T) {
 		for name, f := range map[string]func(*world, *testing.T){
 			"a create lands in the cluster of its client, or in the one that it names":   (*world).placesByCluster,
@@ -74,7 +77,8 @@ func (w *world) placesByCluster(t *testing.T) {
 func (w *world) overflows(t *testing.T) {
 	c := w.at(t, "east")
 	const size = `"max_bytes":200000000`
-	if a := c.expect(10005, c.stream("CREATE", size+`,"placement":{"cluster":"east"}`)); !strings.Contains(a.Error.Description, "insufficient storage") {
+	if a := c.expect(10005, c.stream("CREATE", size+`,"placement":{"cluster":"east"}`)); !strings.Contains(a.Error.Description,
+		"insufficient storage") {
 		t.Errorf("the refusal is %q", a.Error.Description)
 	}
 	streams, answers, errs := []*client{c, c.sibling("b")}, [2]answer{}, make(chan error)
@@ -184,7 +188,9 @@ func (w *world) listsAlternates(t *testing.T) {
 	c.fill(3, "a")
 	for _, name := range []string{"west", "far"} {
 		mirror := c.sibling(name)
-		mirror.create(fmt.Sprintf(`"subjects":null,"num_replicas":1,"mirror":{"name":%q},"mirror_direct":true,"allow_direct":true,"placement":{"cluster":%q}`, c.name, name))
+		mirror.create(
+			fmt.Sprintf(`"subjects":null,"num_replicas":1,"mirror":{"name":%q},"mirror_direct":true,"allow_direct":true,"placement":{"cluster":%q}`,
+				c.name, name))
 		mirror.holds("3 1 3")
 	}
 	for site, stream := range map[string]string{"east": c.name, "west": c.name + "west", "far": c.name + "far"} {
@@ -232,7 +238,8 @@ func (w *world) answersOnce(t *testing.T) {
 		}
 		const update = `{"name":"§west","subjects":["§.west"],"num_replicas":%d,"placement":{"cluster":"west"}}`
 		c.equal("1 1 1", other.answers("$JS.API.STREAM.UPDATE.§west", fmt.Sprintf(update, 1)),
-			other.answersWith(10005, "$JS.API.STREAM.UPDATE.§west", fmt.Sprintf(update, 5)), other.answersWith(10059, "$JS.API.STREAM.INFO.§nowhere", ""))
+			other.answersWith(10005, "$JS.API.STREAM.UPDATE.§west", fmt.Sprintf(update, 5)),
+			other.answersWith(10059, "$JS.API.STREAM.INFO.§nowhere", ""))
 		var list struct{ Streams []answer }
 		other.ask("$JS.API.STREAM.LIST", `{"subject":"§.*"}`, &list, func() error {
 			var homes []string
@@ -278,7 +285,8 @@ func (w *world) hidesFrames(t *testing.T) {
 		c.must(forger.nc.Publish(subject, []byte(packet)))
 	}
 	for m := c.receive(sub); m.Subject != "end"; m = c.receive(sub) {
-		if string(m.Data) != packet && !slices.Contains([]string{"$SYS", "$JS", "_INBOX", "probe"}, strings.Split(m.Subject, ".")[0]) && len(m.Data) > 0 {
+		if string(m.Data) != packet && !slices.Contains([]string{"$SYS", "$JS", "_INBOX", "probe"}, strings.Split(m.Subject, ".")[0]) &&
+			len(m.Data) > 0 {
 			t.Errorf("the system account sees %q: %q", m.Subject, m.Data)
 		}
 	}
@@ -397,7 +405,8 @@ func TestGatewayToOtherJetStreamIsRefused(t *testing.T) {
 
 func TestGatewayToOtherDomainIsRefused(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, &site{name: "east", size: 1, gateway: true, jetStream: "domain: e"}, &site{name: "west", size: 1, gateway: true, jetStream: "domain: w"})
+	w := newWorld(t, &site{name: "east", size: 1, gateway: true, jetStream: "domain: e"},
+		&site{name: "west", size: 1, gateway: true, jetStream: "domain: w"})
 	w.Start(0, 1)
 	w.Servers[0].Await(`Rejecting gateway, server "n1" has the JetStream domain "w".*give both clusters the same domain`)
 }
@@ -548,7 +557,8 @@ func (c *client) consumesFromAfar(cluster string) {
 	c.wantDelivery(d.Msg, "§.a")
 	c.settle(d, "+ACK")
 	c.durable("small", `"max_batch":1`)
-	for _, pull := range [][3]string{{"pull", `{"no_wait":true}`, "404"}, {"pull", `{"expires":50000000}`, "408"}, {"small", `{"batch":2}`, "409"}} {
+	for _, pull := range [][3]string{{"pull", `{"no_wait":true}`, "404"}, {"pull", `{"expires":50000000}`, "408"},
+		{"small", `{"batch":2}`, "409"}} {
 		c.await("status "+pull[2], func() error { // a request can overtake the interest in its answer
 			m, err := c.pull(pull[0], pull[1]).NextMsg(attempt)
 			if err != nil {
@@ -577,7 +587,8 @@ func (c *client) consumesFromAfar(cluster string) {
 // Servers of Peregrine without JetStream serve the streams of nats-servers, over a route (n2) and over a gateway (n3).
 func TestStreamsOfNATSServerBehindLinks(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, &site{name: "theirs", size: 3, gateway: true, without: []int{2}, reference: true}, &site{name: "ours", size: 1, gateway: true, without: []int{0}})
+	w := newWorld(t, &site{name: "theirs", size: 3, gateway: true, without: []int{2}, reference: true},
+		&site{name: "ours", size: 1, gateway: true, without: []int{0}})
 	defer w.showLogs()
 	w.Other = []int{0, 1}
 	w.run("theirs", "ours")

@@ -38,7 +38,8 @@ type tenant struct {
 }
 
 func (c *operated) newTenant(t *testing.T, limits jwt.OperatorLimits) *tenant {
-	a := &tenant{admin: probeWith(t, c.Cluster, c.system.NewUser(), 0), operator: c.operator, account: harness.NewKey(t, nkeys.PrefixByteAccount)}
+	a := &tenant{admin: probeWith(t, c.Cluster, c.system.NewUser(), 0), operator: c.operator,
+		account: harness.NewKey(t, nkeys.PrefixByteAccount)}
 	a.setLimits(limits)
 	a.probe = probeWith(t, c.Cluster, a.account.NewUser(), 0)
 	for _, p := range a.everywhere() { // a nats-server refuses a stream while it loads the account

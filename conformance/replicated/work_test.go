@@ -139,7 +139,8 @@ func diskUse(dir string) (size int64) {
 
 func footprint(cluster *harness.Cluster) (text string) {
 	for i, s := range cluster.Servers {
-		text += fmt.Sprintf("n%d has %d MiB of files, and %d MiB of memory (peak %d); ", i, diskUse(cluster.Dir(i))>>20, s.RSS()>>20, s.PeakRSS()>>20)
+		text += fmt.Sprintf("n%d has %d MiB of files, and %d MiB of memory (peak %d); ", i, diskUse(cluster.Dir(i))>>20, s.RSS()>>20,
+			s.PeakRSS()>>20)
 	}
 	return text
 }
@@ -147,7 +148,9 @@ func footprint(cluster *harness.Cluster) (text string) {
 func manyKeys(c *client) {
 	kv, keys := c.bucket(), sized(5000, 1_000_000)
 	write := func(n int) {
-		c.equal(fmt.Sprint(map[int]int{0: n}), c.publishMany(n, func(i int) *nats.Msg { return c.message(fmt.Sprintf("$KV.%s.%d.%d", kv.Bucket(), i%100, i), "value") }))
+		c.equal(fmt.Sprint(map[int]int{0: n}), c.publishMany(n, func(i int) *nats.Msg {
+			return c.message(fmt.Sprintf("$KV.%s.%d.%d", kv.Bucket(), i%100, i), "value")
+		}))
 	}
 	write(keys)
 	var watchers []jetstream.KeyWatcher

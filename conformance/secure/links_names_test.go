@@ -18,21 +18,23 @@ func forHost(name string) func(c *x509.Certificate) {
 func TestKnownHosts(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")
-	server, known, other := ca.issue(t, "server", nil), ca.issue(t, "known", func(c *x509.Certificate) { c.DNSNames = []string{"localhost"} }), ca.issue(t, "other", func(c *x509.Certificate) { c.DNSNames = []string{"other.example"} })
+	server, known, other := ca.issue(t, "server", nil), ca.issue(t, "known", func(c *x509.Certificate) { c.DNSNames = []string{"localhost"} }),
+		ca.issue(t, "other", func(c *x509.Certificate) { c.DNSNames = []string{"other.example"} })
 	nobody := map[string]string{ // nobody listens there
 		"route": "\nroutes: [\"nats://localhost:1\"]", "gateway": "\ngateways: [{name: X, url: \"nats://localhost:1\"}]",
 	}
 	for _, kind := range linkKinds[:2] {
 		t.Run(kind.name, func(t *testing.T) {
 			t.Parallel()
-			eachLink(t, []linkKind{kind}, block(ca, server, "timeout: 20", "verify_cert_and_check_known_urls: true")+nobody[kind.name], func(p *parts) string {
-				p.dial("B", block(ca, known, "timeout: 20"))
-				p.await("B")
-				refused := p.dial("C", block(ca, other, "timeout: 20"))
-				refused.Await(`(?i)Authorization Violation|connection closed`)
-				p.await("B")
-				return ""
-			})
+			eachLink(t, []linkKind{kind}, block(ca, server, "timeout: 20", "verify_cert_and_check_known_urls: true")+nobody[kind.name],
+				func(p *parts) string {
+					p.dial("B", block(ca, known, "timeout: 20"))
+					p.await("B")
+					refused := p.dial("C", block(ca, other, "timeout: 20"))
+					refused.Await(`(?i)Authorization Violation|connection closed`)
+					p.await("B")
+					return ""
+				})
 		})
 	}
 }
@@ -82,8 +84,10 @@ func TestNamesOfLearnedServers(t *testing.T) {
 		for _, s := range []*seat{a, b, c} {
 			harness.Poll(t, "each server knows the others", func() bool { return s.get("/varz")["remotes"] == 2.0 })
 		}
-		away := start(t, which, fmt.Sprintf("gateway { name: B, listen: \"127.0.0.1:-1\", %s\ngateways: [{name: A, url: \"nats://localhost%s\"}] }", secure, port(a, "gateways")))
-		leaf := start(t, which, fmt.Sprintf("leafnodes { reconnect: \"100ms\", remotes: [{%s\nurl: \"nats://localhost%s\"}] }", secure, port(a, "leafnode")))
+		away := start(t, which, fmt.Sprintf(
+			"gateway { name: B, listen: \"127.0.0.1:-1\", %s\ngateways: [{name: A, url: \"nats://localhost%s\"}] }", secure, port(a, "gateways")))
+		leaf := start(t, which, fmt.Sprintf("leafnodes { reconnect: \"100ms\", remotes: [{%s\nurl: \"nats://localhost%s\"}] }", secure,
+			port(a, "leafnode")))
 		linked := func() bool {
 			return len(away.get("/gatewayz")["outbound_gateways"].(map[string]any)) == 1 && len(leaf.get("/leafz")["leafs"].([]any)) == 1
 		}
@@ -100,13 +104,16 @@ func TestNamesOfLearnedServers(t *testing.T) {
 func TestUsersOfLeafNodes(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")
-	server, known, other := ca.issue(t, "server", nil), ca.issue(t, "known", func(c *x509.Certificate) { c.DNSNames = []string{"leaf.example"} }), ca.issue(t, "other", nil)
-	listen := "authorization { users: [{user: leaf.example, account: A}, {user: u, password: x, account: B}] }\n" + block(ca, server, "timeout: 20", "verify_and_map: true")
+	server, known, other := ca.issue(t, "server", nil),
+		ca.issue(t, "known", func(c *x509.Certificate) { c.DNSNames = []string{"leaf.example"} }), ca.issue(t, "other", nil)
+	listen := "authorization { users: [{user: leaf.example, account: A}, {user: u, password: x, account: B}] }\n" + block(ca, server,
+		"timeout: 20", "verify_and_map: true")
 	harness.Compare(t, func(t *testing.T, which harness.Seat) string {
 		hub := start(t, which, "accounts { A {}, B {} }\nleafnodes { listen: \"127.0.0.1:-1\"\n"+listen+" }")
 		address, out := hub.Await(`Listening for leafnode connections on (\S+)$`)[1], ""
 		for _, id := range []identity{known, other} {
-			leaf := start(t, which, fmt.Sprintf("leafnodes { reconnect: \"100ms\", remotes: [{url: \"nats://u:x@%s\"\n%s}] }", address, block(ca, id, "timeout: 20")))
+			leaf := start(t, which, fmt.Sprintf("leafnodes { reconnect: \"100ms\", remotes: [{url: \"nats://u:x@%s\"\n%s}] }", address,
+				block(ca, id, "timeout: 20")))
 			harness.Poll(t, "the leaf node is accepted or refused", func() bool {
 				for _, l := range hub.get("/leafz")["leafs"].([]any) {
 					out += fmt.Sprintln("in account", l.(map[string]any)["account"])
@@ -125,8 +132,8 @@ func TestUsersOfLeafNodes(t *testing.T) {
 	})
 }
 
-// A reload changes the settings of TLS that a server dials another cluster with: those of all clusters, and those of a single one. However often
-// the server has tried in vain, there is one link in the end.
+// A reload changes the settings of TLS that a server dials another cluster with: those of all clusters, and those of a single one. However
+// often the server has tried in vain, there is one link in the end.
 func TestGatewayReload(t *testing.T) {
 	t.Parallel()
 	ours, theirs := newAuthority(t, "ours"), newAuthority(t, "theirs")
@@ -159,12 +166,14 @@ func TestAuthoritiesOfMachine(t *testing.T) {
 	ca := newAuthority(t, "authority")
 	server := ca.issue(t, "server", nil)
 	harness.Each(t, func(t *testing.T, which harness.Seat) {
-		hub := start(t, which, fmt.Sprintf("leafnodes { listen: \"127.0.0.1:-1\"\n%s }\nwebsocket { listen: \"127.0.0.1:-1\"\n%[1]s }", block(ca, server, "timeout: 20")))
+		hub := start(t, which, fmt.Sprintf("leafnodes { listen: \"127.0.0.1:-1\"\n%s }\nwebsocket { listen: \"127.0.0.1:-1\"\n%[1]s }",
+			block(ca, server, "timeout: 20")))
 		port := hub.Await(`Listening for leafnode connections on (\S+)$`)[1]
 		web := hub.Await(`Listening for websocket clients on wss://(\S+)$`)[1]
 		for _, url := range []string{"nats://" + port, "tls://" + port, "wss://" + web} {
 			for _, trusts := range []bool{true, false} {
-				command := []string{harness.Binary(t, which), "-a", "127.0.0.1", "-p", "-1", "-c", harness.File(t, "leaf", fmt.Sprintf("leafnodes { reconnect: \"100ms\", remotes: [{url: %q}] }", url))}
+				command := []string{harness.Binary(t, which), "-a", "127.0.0.1", "-p", "-1", "-c",
+					harness.File(t, "leaf", fmt.Sprintf("leafnodes { reconnect: \"100ms\", remotes: [{url: %q}] }", url))}
 				if trusts {
 					command = append([]string{"env", "SSL_CERT_FILE=" + ca.file}, command...)
 				}
@@ -181,8 +190,8 @@ func TestAuthoritiesOfMachine(t *testing.T) {
 	})
 }
 
-// Hubs may begin with the handshake, and so may leaf nodes. If only one side does, there is no link, unless the hub waits for a moment. A reload
-// changes how the hub begins.
+// Hubs may begin with the handshake, and so may leaf nodes. If only one side does, there is no link, unless the hub waits for a moment. A
+// reload changes how the hub begins.
 func TestFirstHandshakeOfLeafNodes(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")
@@ -196,12 +205,17 @@ func TestFirstHandshakeOfLeafNodes(t *testing.T) {
 				now = first
 			}
 			for _, remote := range []string{"false", "true"} {
-				leaf := start(t, which, fmt.Sprintf("leafnodes { reconnect: \"100ms\", remotes: [{url: \"nats://%s\", first_info_timeout: \"1s\"\ntls { ca_file: %q, timeout: 2, handshake_first: %s }}] }", address, ca.file, remote))
+				leaf := start(t, which,
+					fmt.Sprintf("leafnodes { reconnect: \"100ms\", remotes: [{url: \"nats://%s\", first_info_timeout: \"1s\"\n"+
+						"tls { ca_file: %q, timeout: 2, handshake_first: %s }}] }", address, ca.file, remote))
 				linked := func() bool { return hub.get("/varz")["leafnodes"] == 1.0 }
 				if first == remote || strings.HasPrefix(first, `"`) {
 					harness.Poll(t, fmt.Sprintf("the leaf node is connected, hub %s, leaf node %s", first, remote), linked)
-				} else if leaf.AwaitCount(`connection closed`, 2); linked() {
-					t.Errorf("the leaf node is connected, hub %s, leaf node %s", first, remote)
+				} else {
+					leaf.AwaitCount(`connection closed`, 2)
+					if linked() {
+						t.Errorf("the leaf node is connected, hub %s, leaf node %s", first, remote)
+					}
 				}
 				leaf.Stop()
 				harness.Poll(t, "the leaf node has left", func() bool { return hub.get("/varz")["leafnodes"] == 0.0 })

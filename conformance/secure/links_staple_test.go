@@ -22,8 +22,8 @@ func firstError(s *seat) string {
 	return ""
 }
 
-// Servers show each other that their certificates were not revoked, if a certificate must do so or the configuration says it. Then they want the
-// same from the others. A reload with another certificate renews what they show.
+// Servers show each other that their certificates were not revoked, if a certificate must do so or the configuration says it. Then they
+// want the same from the others. A reload with another certificate renews what they show.
 func TestStaplesOfLinks(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")
@@ -44,7 +44,8 @@ func TestStaplesOfLinks(t *testing.T) {
 			t.Parallel()
 			mode := fmt.Sprintf("\n}\nocsp { mode: %s ", c.mode) // the rest of the file begins within the block of the links
 			eachLink(t, linkKinds[:2], block(ca, c.a, "timeout: 20")+mode, func(p *parts) string {
-				b := start(p.t, p.a.Seat, fmt.Sprintf(p.kind.dial, "B", block(ca, c.b, "timeout: 20"), p.a.Await(p.kind.listening)[1])+"\nocsp { mode: "+c.mode+" }\n")
+				b := start(p.t, p.a.Seat, fmt.Sprintf(p.kind.dial, "B", block(ca, c.b, "timeout: 20"),
+					p.a.Await(p.kind.listening)[1])+"\nocsp { mode: "+c.mode+" }\n")
 				p.all = append(p.all, b)
 				out := p.outcome()
 				if out != "linked" {

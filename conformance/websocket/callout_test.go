@@ -67,7 +67,8 @@ func TestCallout(t *testing.T) {
 		check(s.t, err)
 		s.note("%s", text)
 	})
-	s := start(t, harness.Peregrine, "user_cookie: u", fmt.Sprintf(calloutConfig, key)+"peregrine { callout_headers: [cookie, AUTHORIZATION, X-None] }")
+	s := start(t, harness.Peregrine, "user_cookie: u",
+		fmt.Sprintf(calloutConfig, key)+"peregrine { callout_headers: [cookie, AUTHORIZATION, X-None] }")
 	requests := s.asked(issuer)
 	s.enter("browser", "", lines...)
 	c, err := jwt.DecodeGeneric(<-requests)

@@ -19,7 +19,8 @@ func member(t *testing.T, which harness.Seat, name, block string, others ...*sea
 	for _, o := range others {
 		routes = append(routes, fmt.Sprintf("%q", "nats://"+o.Await(`Listening for route connections on (\S+)$`)[1]))
 	}
-	return start(t, which, block, fmt.Sprintf("server_name: %s\ncluster { name: c, listen: \"127.0.0.1:-1\", routes: [%s] }", name, strings.Join(routes, ", ")))
+	return start(t, which, block, fmt.Sprintf("server_name: %s\ncluster { name: c, listen: \"127.0.0.1:-1\", routes: [%s] }", name,
+		strings.Join(routes, ", ")))
 }
 
 // awaitURLs reads until an INFO lists these servers.

@@ -36,10 +36,13 @@ func TestRequests(t *testing.T) {
 		for _, r := range []string{
 			request("/"), request("/any/path?a=b"), request("/mqtt"), request("//leafnode"), request("/a/../b/"), request("/./"),
 			without("Host"), without("Upgrade"), without("Connection"), without("Sec-WebSocket-Key"), without("Sec-WebSocket-Version"),
-			replaced("Connection: Upgrade", "Connection: keep-alive, upgrade"), replaced("websocket", "h2c"), replaced(testKey, "x"), replaced(testKey, "AAAA"),
+			replaced("Connection: Upgrade", "Connection: keep-alive, upgrade"), replaced("websocket", "h2c"), replaced(testKey, "x"),
+			replaced(testKey, "AAAA"),
 			replaced("Version: 13", "Version: 12"), replaced("GET", "POST"), replaced("HTTP/1.1", "HTTP/1.0"), replaced("HTTP/1.1", "HTTP/9"),
-			request("/", "Origin: http://localhost"), request("/", "Origin: http://localhost:81"), request("/", "Origin: http://other"), request("/", "Origin: null"),
-			request("/", "Nats-No-Masking: true"), request("/", "Sec-WebSocket-Protocol: nats"), request("/", "Sec-WebSocket-Extensions: permessage-deflate"),
+			request("/", "Origin: http://localhost"), request("/", "Origin: http://localhost:81"), request("/", "Origin: http://other"),
+			request("/", "Origin: null"),
+			request("/", "Nats-No-Masking: true"), request("/", "Sec-WebSocket-Protocol: nats"),
+			request("/", "Sec-WebSocket-Extensions: permessage-deflate"),
 			"INFO\r\n", "HELLO\r\n\r\n", "GET / HTTP/1.1\r\n\r\n",
 			replaced("Host: localhost", "Host: a:b:c\r\nOrigin: http://localhost"),
 		} {
@@ -64,7 +67,8 @@ func TestRequests(t *testing.T) {
 // TestOrigins: the list of origins may have a host twice, with different schemes.
 func TestOrigins(t *testing.T) {
 	compare(t, `allowed_origins: ["http://a", "https://a", "http://b:1234"]`, "", func(s *seat) {
-		for _, origin := range []string{"http://a", "https://a", "http://A/path", "http://a:81", "http://b", "http://b:1234", "https://b:1234", "http://c", "a"} {
+		for _, origin := range []string{"http://a", "https://a", "http://A/path", "http://a:81", "http://b", "http://b:1234", "https://b:1234",
+			"http://c", "a"} {
 			_, answer := s.open(request("/", "Origin: "+origin))
 			s.note("%s: %s", origin, answer)
 		}
@@ -96,7 +100,8 @@ func TestFrames(t *testing.T) {
 			{"verbose", [][]byte{frame(0x82, "CONNECT {\"verbose\":true}\r\nPING\r\n")}},
 			{"fragments with a ping between", [][]byte{frame(0x02, "PI"), frame(0x89, "a"), frame(0x8a, "x"), frame(0x80, "NG\r\n")}},
 			{"empty fragments", [][]byte{frame(0x02, ""), frame(0x00, "PING\r\n"), frame(0x80, ""), frame(0x82, "")}},
-			{"larger than the largest payload", [][]byte{frame(0x82, hello+"SUB a 1\r\n"+strings.Repeat("PUB a 1000\r\n"+strings.Repeat("x", 1000)+"\r\n", 6)+"PING\r\n")}},
+			{"larger than the largest payload",
+				[][]byte{frame(0x82, hello+"SUB a 1\r\n"+strings.Repeat("PUB a 1000\r\n"+strings.Repeat("x", 1000)+"\r\n", 6)+"PING\r\n")}},
 			{"too large", [][]byte{frame(0x82, "PUB foo 99999999\r\n")}},
 			{"close", [][]byte{frame(0x88, "\x03\xe8bye")}},
 			{"empty close", [][]byte{frame(0x88, "")}},
@@ -123,8 +128,9 @@ func TestViolations(t *testing.T) {
 		for what, raw := range map[string][]byte{
 			"RSV2": frame(0xa2, "x"), "packed": frame(0xc2, "x"), "no mask": []byte("\x82\x01x"), "long ping": frame(0x89, strings.Repeat("a", 126)),
 			"ping in fragments": frame(0x09, ""), "continuation first": frame(0x80, "x"), "opcode 3": frame(0x83, ""),
-			"message in a message": append(frame(0x02, ""), frame(0x82, "")...), "long length": []byte("\x82\xff\xff\xff\xff\xff\xff\xff\xff\xffaaaa"),
-			"close of one byte": frame(0x88, "a"), "status 1005": frame(0x88, "\x03\xed"), "no operation": frame(0x82, "XXXX\r\n"),
+			"message in a message": append(frame(0x02, ""), frame(0x82, "")...),
+			"long length":          []byte("\x82\xff\xff\xff\xff\xff\xff\xff\xff\xffaaaa"),
+			"close of one byte":    frame(0x88, "a"), "status 1005": frame(0x88, "\x03\xed"), "no operation": frame(0x82, "XXXX\r\n"),
 		} {
 			k, _ := s.open(request("/"))
 			_, err := k.Write(append(frame(0x82, hello+"PUB a 1\r\n1\r\n"), raw...))

@@ -48,7 +48,8 @@ func breakListener(t *testing.T, pid int, address string) {
 func TestListenerDies(t *testing.T) {
 	compare(t, "", "", func(s *seat) {
 		breakListener(s.t, s.PID(), s.web)
-		s.note("%s, status %d", s.Await(`\[FTL\] (websocket listener error: accept tcp) ` + regexpQuote(s.web) + `: .*invalid argument$`)[1], s.Exit())
+		s.note("%s, status %d", s.Await(`\[FTL\] (websocket listener error: accept tcp) ` + regexpQuote(s.web) + `: .*invalid argument$`)[1],
+			s.Exit())
 	})
 	s := start(t, harness.Peregrine, "", "")
 	breakListener(t, s.PID(), s.Addr)

@@ -52,7 +52,8 @@ func TestSecrets(t *testing.T) {
 		webUser     = "authorization { user: alice, password: secret }"
 		webToken    = "authorization { token: wrong }"
 	)
-	for _, c := range [][2]string{{"", serverUser}, {webUser, ""}, {webUser, serverUser}, {"", serverToken}, {webToken, ""}, {webToken, serverToken}, {webToken, serverUser}} {
+	for _, c := range [][2]string{{"", serverUser}, {webUser, ""}, {webUser, serverUser}, {"", serverToken}, {webToken, ""},
+		{webToken, serverToken}, {webToken, serverUser}} {
 		compare(t, c[0], c[1], func(s *seat) {
 			for what, fields := range map[string]string{"bob": bob, "alice": alice, "right": right, "wrong": wrong, "nobody": ""} {
 				s.t.Run(what, func(t *testing.T) { s.enter(what, fields) })
@@ -83,7 +84,8 @@ const users = `accounts {
 
 // TestUsers: kinds of connections, and whom the listener makes of those who say nothing.
 func TestUsers(t *testing.T) {
-	for _, c := range [][2]string{{"", users}, {"no_auth_user: bob", users}, {"no_auth_user: alice", users + "no_auth_user: bob"}, {"", users + "no_auth_user: bob"}} {
+	for _, c := range [][2]string{{"", users}, {"no_auth_user: bob", users}, {"no_auth_user: alice", users + "no_auth_user: bob"},
+		{"", users + "no_auth_user: bob"}} {
 		compare(t, c[0], c[1], func(s *seat) {
 			s.enter("bob", bob)
 			s.enter("alice", alice)
@@ -143,7 +145,8 @@ func TestTokensOfOperators(t *testing.T) {
 		return token
 	}
 	bearer, plain := user(true), user(false)
-	compare(t, "jwt_cookie: j", fmt.Sprintf("operator: %s\nresolver: MEMORY\nresolver_preload { %s: %s }", operatorToken, accKey, accountToken), func(s *seat) {
+	compare(t, "jwt_cookie: j", fmt.Sprintf("operator: %s\nresolver: MEMORY\nresolver_preload { %s: %s }", operatorToken, accKey,
+		accountToken), func(s *seat) {
 		s.enter("bearer", "", "Cookie: j="+bearer)
 		s.enter("without a signature", "", "Cookie: j="+plain)
 		s.enter("its own token counts", fmt.Sprintf("%q:%q", "jwt", bearer), "Cookie: j="+plain)
@@ -235,7 +238,8 @@ func TestTLS(t *testing.T) {
 
 // TestMonitoring: what the pages and the log show of the listener and its clients.
 func TestMonitoring(t *testing.T) {
-	compare(t, `compression: true, handshake_timeout: "5s", same_origin: true, allowed_origins: ["http://a", "https://b:1"], advertise: "example:99"`, "", func(s *seat) {
+	compare(t, `compression: true, handshake_timeout: "5s", same_origin: true, allowed_origins: ["http://a", "https://b:1"], advertise: `+
+		`"example:99"`, "", func(s *seat) {
 		page := func(path string) map[string]any {
 			r, err := http.Get("http://" + s.Await(`Starting http monitor on (\S+)$`)[1] + path)
 			check(t, err)
@@ -262,7 +266,8 @@ func TestMonitoring(t *testing.T) {
 		k2, _ := s.open(request("/", "X-Forwarded-For: ::1"))
 		s.Await(`\[::1\]/127\.0\.0\.1:\d+ - wid:\d+ - Client connection created`)
 		_ = k2.Close()
-		for _, lines := range [][]string{{"X-Forwarded-For: 1.1.1.1", "x-forwarded-for: 2.2.2.2"}, {"X-Forwarded-For: 1.1.1.1, 2.2.2.2"}, {"X-Forwarded-For: here"}, {"X-Forwarded-For:"}} {
+		for _, lines := range [][]string{{"X-Forwarded-For: 1.1.1.1", "x-forwarded-for: 2.2.2.2"}, {"X-Forwarded-For: 1.1.1.1, 2.2.2.2"},
+			{"X-Forwarded-For: here"}, {"X-Forwarded-For:"}} {
 			k, _ := s.open(request("/", lines...))
 			s.note("%q: %q", lines, s.Await(`\] (\S*)` + regexpQuote(k.LocalAddr().String()) + ` - wid:\d+ - Client connection created`)[1])
 		}

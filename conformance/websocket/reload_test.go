@@ -67,7 +67,8 @@ func TestReloadWithoutTLS(t *testing.T) {
 		s.secure = client
 		for _, instead := range []string{"", "no_tls: true", "compression: true\n" + block, "same_origin: true\n" + block} {
 			s.reload(block, instead+"\n# end")
-			s.note("%s: %v", strings.ReplaceAll(instead, block, "tls"), s.Log.Count(`Failed to reload server configuration: .*(not supported for Websocket|TLS configuration)`))
+			s.note("%s: %v", strings.ReplaceAll(instead, block, "tls"),
+				s.Log.Count(`Failed to reload server configuration: .*(not supported for Websocket|TLS configuration)`))
 			s.enter("after it", "")
 			s.reload(instead+"\n# end", block)
 		}

@@ -202,7 +202,8 @@ func (c *client) any() (first byte, payload []byte, err error) {
 
 // unpacked is the content of a compressed message, without a PING.
 func unpacked(b []byte) string {
-	out, _ := io.ReadAll(flate.NewReader(io.MultiReader(strings.NewReader(string(b)), strings.NewReader("\x00\x00\xff\xff\x01\x00\x00\xff\xff"))))
+	out, _ := io.ReadAll(flate.NewReader(io.MultiReader(strings.NewReader(string(b)),
+		strings.NewReader("\x00\x00\xff\xff\x01\x00\x00\xff\xff"))))
 	return strings.ReplaceAll(string(out), serverPing, "")
 }
 
@@ -278,9 +279,11 @@ func certificate(t *testing.T) (block string, client *tls.Config) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	check(t, err)
 	c := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "web", OrganizationalUnit: []string{"NATS.io"}}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"},
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "web", OrganizationalUnit: []string{"NATS.io"}},
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+		KeyUsage:    x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, c, &key.PublicKey, key)
 	check(t, err)

@@ -18,7 +18,8 @@ func JetStreamOptions(o *config.Options) *jetstream.Options {
 	j, batches := o.JetStream.InForce(), o.JetStream.Limits.Batch
 	options := &jetstream.Options{
 		Dir: o.StoreDir, MaxMemory: j.MaxMemory, MaxStorage: j.MaxStore, Domain: j.Domain, Strict: j.Strict,
-		RequestsMax: int(min(max(j.RequestQueue, j.InfoQueue), math.MaxInt)), BufferedBytes: o.JetStream.MaxBufferedSize, BufferedMsgs: int64(j.MaxBufferedMsgs), ReadersMax: j.MaxConcurrentIO, Key: j.EncryptionKey, PreviousKey: j.PrevKey, Cipher: store.ChaCha,
+		RequestsMax: int(min(max(j.RequestQueue, j.InfoQueue), math.MaxInt)), BufferedBytes: o.JetStream.MaxBufferedSize,
+		BufferedMsgs: int64(j.MaxBufferedMsgs), ReadersMax: j.MaxConcurrentIO, Key: j.EncryptionKey, PreviousKey: j.PrevKey, Cipher: store.ChaCha,
 		Limits: api.ServerLimits{
 			DuplicateWindow: j.Limits.DuplicateWindow, MaxAckPending: j.Limits.MaxAckPending, MaxRequestBatch: j.Limits.MaxRequestBatch,
 			MaxConsumers: j.Limits.DefaultMaxConsumers,

@@ -26,7 +26,8 @@ func leafNodeOptions(o *config.Options) (*server.LeafNodeOptions, error) {
 	out := &server.LeafNodeOptions{
 		Used: l.Port != 0 || len(l.Remotes) > 0,
 		Host: l.Host, Port: l.Port, Advertise: l.Advertise, NoAdvertise: l.NoAdvertise, PingInterval: l.PingInterval, MaxPingsOut: l.MaxPingsOut,
-		WriteDeadline: l.WriteDeadline, CloseSlow: l.WriteTimeout == config.WriteTimeoutClose, MinVersion: l.MinVersion, Isolate: l.Isolate, Reconnect: l.Reconnect,
+		WriteDeadline: l.WriteDeadline, CloseSlow: l.WriteTimeout == config.WriteTimeoutClose, MinVersion: l.MinVersion, Isolate: l.Isolate,
+		Reconnect: l.Reconnect,
 	}
 	if o.JetStream != nil {
 		out.ExtensionHint = o.JetStream.ExtensionHint
@@ -36,12 +37,14 @@ func leafNodeOptions(o *config.Options) (*server.LeafNodeOptions, error) {
 	if a := l.Authorization; a != nil {
 		out.Account, out.AuthTimeout = a.Account, a.Timeout
 		if a.User != "" { // as in nats-server, an nkey beside it has no effect
-			out.Users, out.NeedsName = []*account.User{{Name: a.User, Password: a.Password, Account: a.Account, ProxyRequired: a.ProxyRequired}}, true
+			out.Users, out.NeedsName = []*account.User{{Name: a.User, Password: a.Password, Account: a.Account, ProxyRequired: a.ProxyRequired}},
+				true
 		} else if a.Nkey != "" {
 			out.Users = []*account.User{{Nkey: a.Nkey, Account: a.Account, ProxyRequired: a.ProxyRequired}}
 		}
 		for _, u := range a.Users {
-			out.Users = append(out.Users, &account.User{Name: u.Name, Password: u.Password, Account: u.Account, ProxyRequired: u.ProxyRequired || a.ProxyRequired})
+			out.Users = append(out.Users, &account.User{Name: u.Name, Password: u.Password, Account: u.Account,
+				ProxyRequired: u.ProxyRequired || a.ProxyRequired})
 		}
 	}
 	if t := l.TLS; t != nil {
@@ -49,7 +52,8 @@ func leafNodeOptions(o *config.Options) (*server.LeafNodeOptions, error) {
 		if err != nil {
 			return nil, err
 		}
-		out.TLS = &server.TLSOptions{Options: of, Timeout: t.Timeout, HandshakeFirst: t.HandshakeFirst, HandshakeFallback: t.HandshakeFallback, Map: t.Map}
+		out.TLS = &server.TLSOptions{Options: of, Timeout: t.Timeout, HandshakeFirst: t.HandshakeFirst,
+			HandshakeFallback: t.HandshakeFallback, Map: t.Map}
 	}
 	for name, domain := range o.DefaultJSDomain {
 		if domain == "" {

@@ -80,7 +80,8 @@ func (s Source) webSocket(o *config.Options) (v monitor.WebSocket) {
 	}
 	v = monitor.WebSocket{
 		Host: w.Host, Port: port, Advertise: w.Advertise, NoAuthUser: w.NoAuthUser, JWTCookie: w.JWTCookie,
-		HandshakeTimeout: w.HandshakeTimeout, NoTLS: w.NoTLS, SameOrigin: w.SameOrigin, AllowedOrigins: w.AllowedOrigins, Compression: w.Compression,
+		HandshakeTimeout: w.HandshakeTimeout, NoTLS: w.NoTLS, SameOrigin: w.SameOrigin, AllowedOrigins: w.AllowedOrigins,
+		Compression: w.Compression,
 	}
 	if a := w.Authorization; a != nil {
 		v.AuthTimeout = a.Timeout.Seconds()

@@ -17,7 +17,8 @@ func certOptions(t *config.TLS) (certs.Options, error) {
 		return certs.Options{}, err
 	}
 	o := certs.Options{
-		Certificates: all, CertFile: t.CertFile, Authorities: t.AuthorityList(), Verify: t.Verify, IfGiven: t.VerifyOptional, Insecure: t.Insecure,
+		Certificates: all, CertFile: t.CertFile, Authorities: t.AuthorityList(), Verify: t.Verify, IfGiven: t.VerifyOptional,
+		Insecure:   t.Insecure,
 		MinVersion: t.MinVersion, Ciphers: t.Ciphers, Curves: t.Curves, Pinned: t.PinnedCerts,
 	}
 	if len(t.Certs) > 0 {

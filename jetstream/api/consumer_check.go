@@ -107,9 +107,12 @@ func (k *consumerCheck) defaults() *Error {
 	}
 	if err := judge(
 		rule{k.pedantic && len(c.Backoff) > 0 && c.AckWait != c.Backoff[0], ErrPedantic, "first backoff value has to equal batch AckWait"},
-		rule{k.pedantic && c.MaxAckPending == 0 && of.MaxAckPending > 0, ErrPedantic, "max_ack_pending must be set if it's configured in stream limits"},
-		rule{k.pedantic && c.InactiveThreshold == 0 && of.InactiveThreshold > 0, ErrPedantic, "inactive_threshold must be set if it's configured in stream limits"},
-		rule{k.pedantic && pull && c.MaxRequestBatch == 0 && k.server.MaxRequestBatch > 0, ErrPedantic, "max_request_batch must be set if it's JetStream limits are set"},
+		rule{k.pedantic && c.MaxAckPending == 0 && of.MaxAckPending > 0, ErrPedantic,
+			"max_ack_pending must be set if it's configured in stream limits"},
+		rule{k.pedantic && c.InactiveThreshold == 0 && of.InactiveThreshold > 0, ErrPedantic,
+			"inactive_threshold must be set if it's configured in stream limits"},
+		rule{k.pedantic && pull && c.MaxRequestBatch == 0 && k.server.MaxRequestBatch > 0, ErrPedantic,
+			"max_request_batch must be set if it's JetStream limits are set"},
 	); err != nil {
 		return err
 	}
@@ -173,7 +176,8 @@ func (k *consumerCheck) flowControl() *Error {
 		if err := judge(
 			rule{!c.IsPush(), ErrConsumerAckFCRequiresPush, ""},
 			rule{!c.FlowControl, ErrConsumerAckFCRequiresFC, ""},
-			rule{c.Heartbeat < SourceHeartbeat || c.Heartbeat > time.Minute, ErrStreamInvalidConfig, "flow control ack policy heartbeat needs to be between 1s and 1m0s"},
+			rule{c.Heartbeat < SourceHeartbeat || c.Heartbeat > time.Minute, ErrStreamInvalidConfig,
+				"flow control ack policy heartbeat needs to be between 1s and 1m0s"},
 			rule{c.MaxAckPending <= 0, ErrConsumerAckFCRequiresMaxAckPending, ""},
 			rule{c.AckWait != 0 || len(c.Backoff) > 0, ErrConsumerAckFCRequiresNoAckWait, ""},
 			rule{c.MaxDeliver > 0, ErrConsumerAckFCRequiresNoMaxDeliver, ""},
@@ -227,7 +231,8 @@ func (k *consumerCheck) limits() *Error {
 		}
 	}
 	return judge(
-		rule{of.InactiveThreshold > 0 && c.InactiveThreshold > of.InactiveThreshold, ErrConsumerInactiveThresholdExcess, of.InactiveThreshold.String()},
+		rule{of.InactiveThreshold > 0 && c.InactiveThreshold > of.InactiveThreshold, ErrConsumerInactiveThresholdExcess,
+			of.InactiveThreshold.String()},
 		rule{c.Direct && !c.IsPush(), ErrConsumerDirectRequiresPush, ""},
 		rule{c.Direct && c.Durable != "", ErrConsumerDirectRequiresEphemeral, ""},
 	)

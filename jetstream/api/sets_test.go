@@ -107,8 +107,9 @@ func TestLargeConfigurations(t *testing.T) {
 	}{
 		"subjects": {StreamConfig{Name: "S", Subjects: many("a.%d.x", 50000)}, ""},
 		"crossed":  {StreamConfig{Name: "S", Subjects: crossed, NoAck: true}, `subject "a0.*" overlaps with "*.b0"`},
-		"apart":    {StreamConfig{Name: "S", Subjects: append(many("a%d.x", 10000), many("*.b%d", 10000)...), NoAck: true}, "subjects have too many wildcards to be compared"},
-		"sources":  {StreamConfig{Name: "S", Subjects: many("t.%d", 20000), Sources: sources}, ""},
+		"apart": {StreamConfig{Name: "S", Subjects: append(many("a%d.x", 10000), many("*.b%d", 10000)...), NoAck: true},
+			"subjects have too many wildcards to be compared"},
+		"sources": {StreamConfig{Name: "S", Subjects: many("t.%d", 20000), Sources: sources}, ""},
 	} {
 		got := ""
 		if err := rules.CheckStream(&c.config, false); err != nil {
@@ -191,7 +192,8 @@ func TestOffline(t *testing.T) {
 	s := &StreamSet{}
 	rules := Rules{Server: serverLimits(1e9), Account: map[string]AccountLimits{"": unlimitedAccount}, Streams: s}
 	s.Put(&StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 1}, time.Unix(7, 0), "too new")
-	if _, err := rules.UpdateStream("S", &StreamConfigRequest{StreamConfig: StreamConfig{Name: "S"}}); err == nil || err.Description != "stream is offline: too new" {
+	if _, err := rules.UpdateStream("S", &StreamConfigRequest{StreamConfig: StreamConfig{Name: "S"}}); err == nil ||
+		err.Description != "stream is offline: too new" {
 		t.Error(err)
 	}
 	s.Put(s.Stream("S"), time.Unix(7, 0), "")
@@ -206,7 +208,8 @@ func TestOffline(t *testing.T) {
 	if err := ask(Target{Stream: "S", Consumer: "d"}, StreamIdentity(time.Unix(7, 0))); err != nil {
 		t.Error(err)
 	}
-	if err := ask(Target{Stream: "S", Consumer: "d"}, StreamIdentity(time.Unix(8, 0))); err == nil || err.Code != ErrConsumerStreamIdentityMismatch {
+	if err := ask(Target{Stream: "S", Consumer: "d"}, StreamIdentity(time.Unix(8, 0))); err == nil ||
+		err.Code != ErrConsumerStreamIdentityMismatch {
 		t.Error(err)
 	}
 }

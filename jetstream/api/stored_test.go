@@ -9,7 +9,8 @@ import (
 
 func TestReadStored(t *testing.T) {
 	at := time.Date(2026, 5, 1, 2, 3, 4, 5, time.UTC)
-	want := &StreamConfig{Name: "S", Subjects: []string{"s.>"}, AllowMsgTTL: true, Mirror: &StreamSource{Name: "O", OptStartTime: &at}, Metadata: map[string]string{metadataRequired: "5"}}
+	want := &StreamConfig{Name: "S", Subjects: []string{"s.>"}, AllowMsgTTL: true, Mirror: &StreamSource{Name: "O", OptStartTime: &at},
+		Metadata: map[string]string{metadataRequired: "5"}}
 	text, err := json.Marshal(want)
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +34,8 @@ func TestReadStoredByLaterVersion(t *testing.T) {
 	check(`{"name":"S","warp":1}`, `unsupported - config error: json: unknown field "warp"`)
 	check(`{"retention":"eternal","name":"S","warp":1}`, `unsupported - config error: invalid value "eternal" for field "retention"`)
 	check(`{"name":"S","sources":{"a":1},"metadata":{"_nats.req.level":"9"}}`, "unsupported - required API level: 9, current API level: 5")
-	if c, reason, err := ReadStored[ConsumerConfig]([]byte(`{"name":"C","ack_policy":"maybe"}`)); err != nil || c.Name != "C" || reason != `unsupported - config error: invalid value "maybe" for field "ack_policy"` {
+	if c, reason, err := ReadStored[ConsumerConfig]([]byte(`{"name":"C","ack_policy":"maybe"}`)); err != nil || c.Name != "C" ||
+		reason != `unsupported - config error: invalid value "maybe" for field "ack_policy"` {
 		t.Errorf("consumer: %+v, %q, %v", c, reason, err)
 	}
 	if _, _, err := ReadStored[StreamConfig]([]byte("x")); err == nil {

@@ -152,13 +152,15 @@ func (r *Rules) checkChange(old, c *StreamConfig) *Error {
 	return judge(
 		rule{c.Replicas > 1 && !r.Server.Clustered, ErrStreamReplicasNotSupported, ""},
 		rule{c.Storage != old.Storage, ErrStreamInvalidConfig, "stream configuration update can not change storage type"},
-		rule{c.Retention != old.Retention && queue, ErrStreamInvalidConfig, "stream configuration update can not change retention policy to/from workqueue"},
+		rule{c.Retention != old.Retention && queue, ErrStreamInvalidConfig,
+			"stream configuration update can not change retention policy to/from workqueue"},
 		rule{old.Sealed && !c.Sealed, ErrStreamInvalidConfig, "stream configuration update can not unseal a sealed stream"},
 		rule{old.DenyDelete && !c.DenyDelete, ErrStreamInvalidConfig, "stream configuration update can not cancel deny message deletes"},
 		rule{old.DenyPurge && !c.DenyPurge, ErrStreamInvalidConfig, "stream configuration update can not cancel deny purge"},
 		rule{c.Mirror != nil && !sameSource(c.Mirror, old.Mirror), ErrStreamMirrorNotUpdatable, ""},
 		rule{old.AllowMsgTTL && !c.AllowMsgTTL, ErrStreamInvalidConfig, "message TTL status can not be disabled"},
-		rule{c.AllowMsgCounter != old.AllowMsgCounter, ErrStreamInvalidConfig, "stream configuration update can not change message counter setting"},
+		rule{c.AllowMsgCounter != old.AllowMsgCounter, ErrStreamInvalidConfig,
+			"stream configuration update can not change message counter setting"},
 		rule{old.AllowMsgSchedules && !c.AllowMsgSchedules, ErrStreamInvalidConfig, "message schedules can not be disabled"},
 		rule{c.PersistMode != old.PersistMode, ErrStreamInvalidConfig, "stream configuration update can not change persist mode"},
 	)

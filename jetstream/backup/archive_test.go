@@ -24,7 +24,8 @@ var testConsumer = &Consumer{
 
 func messages(n int) (all []store.Message) {
 	for i := range n {
-		m := store.Message{Seq: store.Seq(3 * (i + 1)), Time: 1e18 + int64(i), Subject: fmt.Appendf(nil, "a.%d", i%3), Payload: bytes.Repeat([]byte{'x'}, i*7%100)}
+		m := store.Message{Seq: store.Seq(3 * (i + 1)), Time: 1e18 + int64(i), Subject: fmt.Appendf(nil, "a.%d", i%3),
+			Payload: bytes.Repeat([]byte{'x'}, i*7%100)}
 		if i%2 == 0 {
 			m.Header = []byte("NATS/1.0\r\nA: b\r\n\r\n")
 		}
@@ -58,7 +59,8 @@ func TestArchive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.State.LastSeq != 155 || len(r.Consumers) != 1 || fmt.Sprint(r.Consumers[0].State, r.Consumers[0].Config) != fmt.Sprint(testConsumer.State, testConsumer.Config) {
+	if r.State.LastSeq != 155 || len(r.Consumers) != 1 ||
+		fmt.Sprint(r.Consumers[0].State, r.Consumers[0].Config) != fmt.Sprint(testConsumer.State, testConsumer.Config) {
 		t.Errorf("%+v, %+v", r.State, r.Consumers)
 	}
 	for i := range want {
@@ -158,7 +160,8 @@ func TestBadArchives(t *testing.T) {
 		w.addJSON(consumerPrefix+"c", Consumer{Config: testConsumer.Config}, 0)
 	})
 	for _, st := range []api.StreamState{
-		{Consumers: -1}, {LastSeq: 5}, {FirstSeq: 9, LastSeq: 5}, {Msgs: 6, FirstSeq: 1, LastSeq: 5}, {FirstSeq: 1, LastSeq: 1<<64 - 1}, {Msgs: 1},
+		{Consumers: -1}, {LastSeq: 5}, {FirstSeq: 9, LastSeq: 5}, {Msgs: 6, FirstSeq: 1, LastSeq: 5},
+		{FirstSeq: 1, LastSeq: 1<<64 - 1}, {Msgs: 1},
 	} {
 		refused(fmt.Sprintf("%+v", st), func(w *Writer, _ []store.Message) { w.addJSON(stateName, st, 0) })
 	}

@@ -50,7 +50,8 @@ func TestOldArchives(t *testing.T) {
 			if i%3 == 0 {
 				header = fmt.Sprintf("NATS/1.0\r\nNumber: %d\r\n\r\n", i)
 			}
-			if string(m.Subject) != fmt.Sprint("a.", i%7) || string(m.Payload) != strings.Repeat(fmt.Sprint(i, " "), 5) || string(m.Header) != header {
+			if string(m.Subject) != fmt.Sprint("a.", i%7) || string(m.Payload) != strings.Repeat(fmt.Sprint(i, " "), 5) ||
+				string(m.Header) != header {
 				t.Fatalf("%s: %+v", name, m)
 			}
 			if err := s.AppendAt(&m); err != nil {

@@ -22,15 +22,18 @@ func TestSender(t *testing.T) {
 		t.Error("the window has no end")
 	}
 	now += int64(4 * time.Second)
-	if s.Tick(now); s.Failed() != "" {
+	s.Tick(now)
+	if s.Failed() != "" {
 		t.Error("too early:", s.Failed())
 	}
-	if s.Answered(now); !s.Ready() || s.End() != api.StatusSnapshotEnd {
+	s.Answered(now)
+	if !s.Ready() || s.End() != api.StatusSnapshotEnd {
 		t.Error("an answer makes no room")
 	}
 	s.Chunk(now)
 	now += int64(5 * time.Second)
-	if s.Tick(now); s.Failed() != api.StatusSnapshotUnclaimed || s.Ready() {
+	s.Tick(now)
+	if s.Failed() != api.StatusSnapshotUnclaimed || s.Ready() {
 		t.Errorf("%q", s.Failed())
 	}
 }
@@ -40,17 +43,21 @@ func TestSenderAlone(t *testing.T) {
 	if s.ChunkSize() != chunkDefault || s.window != 64 {
 		t.Error(s.ChunkSize(), s.window)
 	}
-	if s.Tick(int64(time.Second)); s.Ready() {
+	s.Tick(int64(time.Second))
+	if s.Ready() {
 		t.Error("does not wait for somebody to listen")
 	}
-	if s.Tick(int64(2 * time.Second)); !s.Ready() {
+	s.Tick(int64(2 * time.Second))
+	if !s.Ready() {
 		t.Error("waits for ever")
 	}
 	s.Listening(true, 0)
-	if s.Listening(false, 0); !strings.Contains(s.Failed(), "No Interest") || s.NextTick() != 1<<63-1 {
+	s.Listening(false, 0)
+	if !strings.Contains(s.Failed(), "No Interest") || s.NextTick() != 1<<63-1 {
 		t.Errorf("%q", s.Failed())
 	}
-	if s = NewSender(&api.StreamSnapshotRequest{ChunkSize: 1 << 30, WindowSize: 5}, "x.", true, 0); s.ChunkSize() != chunkMost || s.window != 1 {
+	if s = NewSender(&api.StreamSnapshotRequest{ChunkSize: 1 << 30, WindowSize: 5}, "x.", true, 0); s.ChunkSize() != chunkMost ||
+		s.window != 1 {
 		t.Error(s.ChunkSize(), s.window)
 	}
 }

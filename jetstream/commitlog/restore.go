@@ -97,7 +97,8 @@ func (r *recovery) staged(slot []byte) *stagedBatch {
 			break
 		}
 		h := recordHeadOf(rest)
-		if h.length < 0 || h.length > len(rest) || recordSize(h.length) > len(rest) || h.chain != chain || !checkRecord(rest, s.bind, b.off+int64(n)) {
+		if h.length < 0 || h.length > len(rest) || recordSize(h.length) > len(rest) || h.chain != chain ||
+			!checkRecord(rest, s.bind, b.off+int64(n)) {
 			break
 		}
 		n, chain = n+recordSize(h.length), h.sum

@@ -226,7 +226,8 @@ func FuzzStaging(f *testing.F) {
 		mem := vfs.NewMem()
 		w := stagedWorld(t, mem, stagingOptions())
 		for i := range 12 {
-			if w.put(t, fmt.Appendf(nil, "%50d", i)); i == 3 {
+			w.put(t, fmt.Appendf(nil, "%50d", i))
+			if i == 3 {
 				w.log.Sync()
 				must(t, w.step())
 			} else if i == 7 { // the batch is closed, but the process ends before its write

@@ -42,7 +42,8 @@ func TestRecordShortensTheTimer(t *testing.T) {
 	}
 	timer = nil
 	write()
-	if write(); !slices.Equal(timer, notedTimer{interval}) {
+	write()
+	if !slices.Equal(timer, notedTimer{interval}) {
 		t.Errorf("the timer was set to %v", timer)
 	}
 }

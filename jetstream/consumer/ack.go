@@ -120,7 +120,8 @@ func (c *Consumer) settleTo(seq store.Seq) {
 
 // settle settles one message and moves the ack floor if possible.
 func (c *Consumer) settle(p store.PendingMessage) {
-	if c.forget(p); p.Stream < returnedFirst {
+	c.forget(p)
+	if p.Stream < returnedFirst {
 		c.port.Settled(p.Stream)
 	}
 	if p.Time != spentTime {

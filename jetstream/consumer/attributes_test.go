@@ -21,7 +21,8 @@ func TestWholeStateLosesOnlyItsDeliveriesWhenRewound(t *testing.T) {
 
 // A restore brings any attributes and positions. The consumer must come to rest, and still deliver a new message.
 func FuzzRestoredAttributes(f *testing.F) {
-	for _, key := range []string{"ks.0.*", "k", "k..>", "b", numberedKey(attrPage, 0), numberedKey(attrFailure, 2), numberedKey(attrReturned, returnedFirst)} {
+	for _, key := range []string{"ks.0.*", "k", "k..>", "b", numberedKey(attrPage, 0), numberedKey(attrFailure, 2),
+		numberedKey(attrReturned, returnedFirst)} {
 		f.Add(key, []byte{2, 1, 1, 1, 0, 's'}, "b", []byte{4, 1}, uint64(2), uint8(3), uint8(0))
 	}
 	f.Fuzz(func(t *testing.T, key1 string, value1 []byte, key2 string, value2 []byte, pending uint64, delivered, keys uint8) {
@@ -44,7 +45,8 @@ func FuzzRestoredAttributes(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		cfg := &Config{Stream: "S", Ack: AckExplicit, AckWait: time.Second, MaxAckPending: 100, MaxWaiting: 10, DeadLetters: true, Keys: modelKeys[int(keys)%len(modelKeys)]}
+		cfg := &Config{Stream: "S", Ack: AckExplicit, AckWait: time.Second, MaxAckPending: 100, MaxWaiting: 10, DeadLetters: true,
+			Keys: modelKeys[int(keys)%len(modelKeys)]}
 		port, now := new(subjectPort), int64(time.Hour)
 		c := New(Options{Name: "C", Config: cfg, Start: Start{Next: 1}, Messages: msgs, State: state, Port: port}, now)
 		c.Stored(publish("t.new"), now)

@@ -17,7 +17,8 @@ func (c *Consumer) Shift(by int64) {
 		return
 	}
 	for _, p := range c.state.AllPending(nil) {
-		if c.msgs.Spend(2); p.Time != spentTime {
+		c.msgs.Spend(2)
+		if p.Time != spentTime {
 			p.Time = min(nanos.Add(p.Time, by), spentTime-1)
 			c.state.Put(p)
 		}

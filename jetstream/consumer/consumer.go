@@ -336,7 +336,8 @@ func (c *Consumer) Purged(now int64) {
 	c.uncount()
 	for _, p := range c.state.AllPending(nil) {
 		if p.Stream < returnedFirst && c.msgs.Missing(p.Stream) {
-			if c.msgs.Spend(3); c.hasFailed(p.Stream) {
+			c.msgs.Spend(3)
+			if c.hasFailed(p.Stream) {
 				c.port.Advise(&Advisory{Event: LetterLost, Stream: p.Stream})
 			}
 			c.forget(p)
@@ -488,7 +489,8 @@ func (c *Consumer) repeatAll() {
 // message after the ack floor. Deliveries are numbered from 1 again. Reset
 // returns the sequence at which it continues.
 func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
-	if c.raiseFloor(); seq == 0 {
+	c.raiseFloor()
+	if seq == 0 {
 		seq = c.state.AckFloor().Stream + 1
 	}
 	for _, p := range c.state.AllPending(nil) {

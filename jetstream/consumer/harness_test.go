@@ -34,7 +34,8 @@ type delivery struct {
 }
 
 func newBench(t *testing.T, cfg Config, subjects ...string) *bench {
-	b := &bench{t: t, msgs: store.NewMemory(store.Options{}), state: store.NewMemoryConsumer(nil), now: int64(time.Hour), silent: map[string]bool{}}
+	b := &bench{t: t, msgs: store.NewMemory(store.Options{}), state: store.NewMemoryConsumer(nil), now: int64(time.Hour),
+		silent: map[string]bool{}}
 	for _, subject := range subjects {
 		b.publish(subject)
 	}
@@ -133,7 +134,8 @@ func (b *bench) ack(kind AckKind, seq store.Seq) {
 	for _, d := range slices.Backward(b.got) {
 		if d.seq == seq {
 			var deliveries, sseq, cseq, at, rest uint64
-			if _, err := fmt.Sscanf(strings.ReplaceAll(strings.TrimPrefix(d.ack, "$JS.ACK.S.C."), ".", " "), "%d %d %d %d %d", &deliveries, &sseq, &cseq, &at, &rest); err != nil {
+			if _, err := fmt.Sscanf(strings.ReplaceAll(strings.TrimPrefix(d.ack, "$JS.ACK.S.C."), ".", " "), "%d %d %d %d %d", &deliveries,
+				&sseq, &cseq, &at, &rest); err != nil {
 				b.t.Fatalf("ack subject %q: %v", d.ack, err)
 			}
 			b.answer(Ack{Kind: kind, Seq: seq, Delivery: store.DeliverySeq(cseq), Deliveries: uint32(deliveries)})
@@ -166,7 +168,8 @@ func (b *bench) say(format string, args ...any) { b.log = append(b.log, fmt.Spri
 
 func (b *bench) Deliver(d *Delivery) {
 	ack := string(d.Ack)
-	got := delivery{to: d.To, ack: ack, subject: string(d.Message.Subject), seq: d.Message.Seq, count: d.Count, rest: ack[strings.LastIndex(ack, ".")+1:]}
+	got := delivery{to: d.To, ack: ack, subject: string(d.Message.Subject), seq: d.Message.Seq, count: d.Count,
+		rest: ack[strings.LastIndex(ack, ".")+1:]}
 	b.got = append(b.got, got)
 	pin := ""
 	if d.Pinned {

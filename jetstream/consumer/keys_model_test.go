@@ -344,12 +344,14 @@ func TestKeysAndLettersAgainstAModel(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := &keyModel{cold: cold{t: t}, rnd: rand.New(rand.NewPCG(seed, 42)), msgs: msgs, copied: store.NewMemoryConsumer(nil), now: int64(time.Hour),
+		m := &keyModel{cold: cold{t: t}, rnd: rand.New(rand.NewPCG(seed, 42)), msgs: msgs, copied: store.NewMemoryConsumer(nil),
+			now:      int64(time.Hour),
 			subjects: map[store.Seq]string{}, pending: map[store.Seq]*held{}}
 		m.state = store.NewMemoryConsumer(m)
 		m.c = New(Options{Name: "C", Config: m.drawConfig(), Start: Start{Next: 1}, Messages: msgs, State: m.state, Port: m, Fresh: true}, m.now)
 		for range 1000 {
-			if m.step(); m.rnd.IntN(4) == 0 {
+			m.step()
+			if m.rnd.IntN(4) == 0 {
 				m.c.Run(m.now, 2) // may leave a read under way
 			} else {
 				m.settle()

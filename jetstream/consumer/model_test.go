@@ -15,7 +15,8 @@ import (
 func TestRandomClients(t *testing.T) {
 	seeds.Each(t, 300, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		cfg := Config{Ack: AckExplicit, AckWait: time.Duration(1+r.IntN(5)) * time.Second, MaxDeliver: r.IntN(4), MaxAckPending: r.IntN(3) * 5, HoldsSpent: r.IntN(2) == 0}
+		cfg := Config{Ack: AckExplicit, AckWait: time.Duration(1+r.IntN(5)) * time.Second, MaxDeliver: r.IntN(4), MaxAckPending: r.IntN(3) * 5,
+			HoldsSpent: r.IntN(2) == 0}
 		if r.IntN(3) == 0 {
 			cfg.Ack = AckAll
 		}

@@ -319,7 +319,8 @@ func (n *naive) state() string {
 			repeated++
 		}
 	}
-	return fmt.Sprintf("pending=%d repeated=%d waiting=%d rest=%d delivered=%d", len(n.pending), repeated, len(n.requests), len(n.rest()), n.delivered)
+	return fmt.Sprintf("pending=%d repeated=%d waiting=%d rest=%d delivered=%d", len(n.pending), repeated, len(n.requests), len(n.rest()),
+		n.delivered)
 }
 
 func (n *naive) told() string {

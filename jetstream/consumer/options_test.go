@@ -81,7 +81,8 @@ func compareWithModel(t *testing.T, cfg Config, start DeliverPolicy, r *rand.Ran
 		step := randomStep(r, b, n, publish)
 		steps = append(steps, step)
 		info := b.c.Info(b.now)
-		got := b.told() + fmt.Sprintf("\npending=%d repeated=%d waiting=%d rest=%d delivered=%d", info.AckPending, b.c.repeated, info.Waiting, info.Rest, info.Delivered.Delivery)
+		got := b.told() + fmt.Sprintf("\npending=%d repeated=%d waiting=%d rest=%d delivered=%d", info.AckPending, b.c.repeated, info.Waiting,
+			info.Rest, info.Delivered.Delivery)
 		if want := n.told() + "\n" + n.state(); got != want {
 			t.Fatalf("%+v, begins with %d\n%s\nsent\n%s\nwant\n%s", cfg, start, strings.Join(steps, "\n"), got, want)
 		}
@@ -142,7 +143,8 @@ func randomStep(r *rand.Rand, b *bench, n *naive, publish func()) string {
 		if n.cfg.Push() {
 			return "nothing"
 		}
-		q := Request{To: fmt.Sprint("r", r.IntN(9)), Batch: 1 + r.IntN(4), NoWait: r.IntN(4) == 0, Expires: time.Duration(r.IntN(4)) * time.Second, Group: "g"}
+		q := Request{To: fmt.Sprint("r", r.IntN(9)), Batch: 1 + r.IntN(4), NoWait: r.IntN(4) == 0,
+			Expires: time.Duration(r.IntN(4)) * time.Second, Group: "g"}
 		if n.cfg.Priority == PriorityNone {
 			q.Group = ""
 		}

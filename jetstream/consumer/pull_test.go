@@ -163,7 +163,8 @@ func TestOverflow(t *testing.T) {
 }
 
 func TestPinned(t *testing.T) {
-	b := newBench(t, Config{Ack: AckExplicit, AckWait: time.Hour, Priority: PriorityPinned, Groups: []string{"g"}, PriorityTimeout: time.Minute}, subjects(2)...)
+	b := newBench(t, Config{Ack: AckExplicit, AckWait: time.Hour, Priority: PriorityPinned, Groups: []string{"g"},
+		PriorityTimeout: time.Minute}, subjects(2)...)
 	b.pull("a", Request{Batch: 1, Group: "g"})
 	b.want("a: 1 s #1 rest=1 pin=id1")
 	b.pull("b", Request{Batch: 1, Group: "g"})

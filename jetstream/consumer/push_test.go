@@ -92,7 +92,8 @@ func TestHigherRateLimitCountsAtOnce(t *testing.T) {
 	faster.RateBits = 1 << 20
 	b.c.Update(&faster, b.c.Start(), b.now)
 	b.run()
-	if b.pass(time.Second); before != 1 || len(b.got) != 3 {
+	b.pass(time.Second)
+	if before != 1 || len(b.got) != 3 {
 		t.Fatalf("%d messages before the update, and %d after it", before, len(b.got))
 	}
 }

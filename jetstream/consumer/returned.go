@@ -38,7 +38,8 @@ func (l *Letters) mayShow(seq store.Seq) bool {
 // Shape, uvarints: shown sequence | sequence | time | length of the subject | length of the header; then subject, header, payload.
 func (l *Letters) saveReturned(id, shown store.Seq, m *store.Message) int {
 	size := len(m.Subject) + len(m.Header) + len(m.Payload)
-	value := appendNumbers(make([]byte, 0, 32+size), uint64(shown), uint64(m.Seq), uint64(m.Time), uint64(len(m.Subject)), uint64(len(m.Header)))
+	value := appendNumbers(make([]byte, 0, 32+size), uint64(shown), uint64(m.Seq), uint64(m.Time), uint64(len(m.Subject)),
+		uint64(len(m.Header)))
 	l.c.state.SetAttribute(numberedKey(attrReturned, id), append(append(append(value, m.Subject...), m.Header...), m.Payload...))
 	return size + returnedOverhead
 }
@@ -105,7 +106,8 @@ func (l *Letters) dropReturned(id store.Seq) {
 	if m, ok := l.c.returnedMessage(id); ok {
 		l.bytes -= m.memory()
 		l.c.state.SetAttribute(numberedKey(attrReturned, id), nil)
-		if delete(l.ids, m.shown); len(l.ids) == 0 {
+		delete(l.ids, m.shown)
+		if len(l.ids) == 0 {
 			l.ids = nil // maps do not shrink
 		}
 	}

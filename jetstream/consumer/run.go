@@ -223,7 +223,8 @@ func (c *Consumer) appendAck(next *candidate) {
 		rest--
 	}
 	c.buffer.ack = c.buffer.acks.Append(c.buffer.ack[:0], c.buffer.prefix, &api.Ack{
-		Deliveries: uint64(next.pending.Deliveries) + 1, StreamSeq: uint64(c.shown(next.seq)), ConsumerSeq: uint64(delivery), Time: c.buffer.message.Time, Pending: rest,
+		Deliveries: uint64(next.pending.Deliveries) + 1, StreamSeq: uint64(c.shown(next.seq)), ConsumerSeq: uint64(delivery),
+		Time: c.buffer.message.Time, Pending: rest,
 	})
 }
 

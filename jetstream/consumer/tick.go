@@ -27,7 +27,8 @@ func (c *Consumer) Tick(now int64) {
 	c.pin.tick(c, now)
 	if p := &c.push; p.beat != 0 && p.beat <= now {
 		if p.active {
-			c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.place(), Stalled: p.asked})
+			c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.place(),
+				Stalled: p.asked})
 			if c.cfg.Ack == AckFlow && c.pending > 0 { // its answer is the acknowledgement
 				p.ask(c)
 			}

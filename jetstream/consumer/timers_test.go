@@ -157,10 +157,12 @@ func TestNoWaitEndsWithTheTimer(t *testing.T) {
 func TestExpiryCountsAsUse(t *testing.T) {
 	b := newBench(t, Config{Inactive: 3 * time.Second})
 	b.pull("a", Request{Batch: 1, Expires: 11 * time.Second})
-	if b.pass(13 * time.Second); len(b.events) > 0 {
+	b.pass(13 * time.Second)
+	if len(b.events) > 0 {
 		t.Errorf("too early: %+v", b.events)
 	}
-	if b.pass(time.Second); len(b.events) != 1 || b.events[0].Event != Ended {
+	b.pass(time.Second)
+	if len(b.events) != 1 || b.events[0].Event != Ended {
 		t.Errorf("events %+v", b.events)
 	}
 }

@@ -132,8 +132,9 @@ func (noApp) Changed()                    {}
 func (noApp) Stopped(error)               {}
 
 func (g *Group) raftSpec() raft.Spec {
-	return raft.Spec{Group: g.spec.Group, Replica: g.spec.Replica, Machine: (*groupMachine)(g), Log: (*groupLog)(g), OnlyInStart: g.spec.OnlyInStart,
-		Borrows: !g.options.Memory} // a stream in memory keeps its records
+	return raft.Spec{Group: g.spec.Group, Replica: g.spec.Replica, Machine: (*groupMachine)(g), Log: (*groupLog)(g),
+		OnlyInStart: g.spec.OnlyInStart,
+		Borrows:     !g.options.Memory} // a stream in memory keeps its records
 }
 
 // bootstrap starts a replica that has never had durable raft state.
@@ -230,7 +231,8 @@ func lostState(cause error) error { return fmt.Errorf("%w: %w", raft.ErrLostStat
 
 // failure returns the error with which a group stops whose store has returned err.
 func failure(err error) error {
-	for _, damage := range []error{store.ErrCorrupt, store.ErrNotFound, store.ErrSequence, ErrCorrupt, commitlog.ErrCorrupt, commitlog.ErrDamaged} {
+	for _, damage := range []error{store.ErrCorrupt, store.ErrNotFound, store.ErrSequence, ErrCorrupt, commitlog.ErrCorrupt,
+		commitlog.ErrDamaged} {
 		if errors.Is(err, damage) && !errors.Is(err, raft.ErrLostState) {
 			return lostState(err)
 		}

@@ -91,7 +91,8 @@ func (g *Group) advance(now int64) {
 	if len(g.examining.suspects) > 0 {
 		g.examine()
 	}
-	if len(g.examining.suspects) > 0 || g.Incomplete() || g.stalled || g.captured != nil || g.wanted || len(g.snapshots) > 0 || g.snapshotInstall != nil {
+	if len(g.examining.suspects) > 0 || g.Incomplete() || g.stalled || g.captured != nil || g.wanted || len(g.snapshots) > 0 ||
+		g.snapshotInstall != nil {
 		g.touch()
 	}
 }

@@ -73,7 +73,8 @@ func (g *Group) exceedsBacklog() bool {
 	if g.flooded() {
 		scale = 2
 	}
-	return len(g.open) >= scale*burstBytes || int64(b.uncommitted/(scale*uncommittedMax)) > b.quickest/commitTime || st.busy && st.Messages.Footprint().Recent > most
+	return len(g.open) >= scale*burstBytes || int64(b.uncommitted/(scale*uncommittedMax)) > b.quickest/commitTime ||
+		st.busy && st.Messages.Footprint().Recent > most
 }
 
 // watchBacklog ends the wait of the application.

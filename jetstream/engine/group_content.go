@@ -340,7 +340,8 @@ func (c *groupContent) replayConsumer(key uint64, kind uint8, data []byte) error
 		c.removeConsumer(i)
 	case kind == recordActivity:
 		f := fields{rest: data}
-		if c.consumers[i].setActivity(int64(f.number()), int64(f.number())); !f.done() {
+		c.consumers[i].setActivity(int64(f.number()), int64(f.number()))
+		if !f.done() {
 			return errEntry
 		}
 		return nil

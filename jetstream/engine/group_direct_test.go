@@ -114,10 +114,12 @@ func TestFloodIsWrittenOnceOnEachReplica(t *testing.T) {
 						}
 					}
 				})
-				if c.commit(1, c.publish(w.count, w.size)); round == rounds/2 {
+				c.commit(1, c.publish(w.count, w.size))
+				if round == rounds/2 {
 					want := c.agree(1)
 					logged()
-					if c.restartAll(); c.agree(1) != want {
+					c.restartAll()
+					if c.agree(1) != want {
 						t.Fatal(difference(want, c.agree(1)))
 					}
 				}
@@ -219,7 +221,8 @@ func TestDamagedChunkOfAShortEntryIsLostState(t *testing.T) {
 			n := c.follower(1).n
 			n.crash(0)
 			damage(n)
-			if n.open(); !errors.Is(n.replicas[1].g.Err(), raft.ErrLostState) {
+			n.open()
+			if !errors.Is(n.replicas[1].g.Err(), raft.ErrLostState) {
 				t.Errorf("%s, %d later entries: %v", name, later, n.replicas[1].g.Err())
 			}
 		}
@@ -244,7 +247,8 @@ func TestErasureReachesAnUnusedChunk(t *testing.T) {
 	leader.open()
 	c.commit(1, c.publish(1, 10))
 	holder.isolate(false)
-	if c.agree(1); copiesOf(t, holder, streamsDir, secret) != 1 {
+	c.agree(1)
+	if copiesOf(t, holder, streamsDir, secret) != 1 {
 		t.Fatal("the overwritten entry has left no chunk")
 	}
 	for range 3 {
@@ -282,7 +286,8 @@ func TestReplacedShortEntryNeedsNoChunk(t *testing.T) {
 		must(t, err)
 		g.wantCheckpoint()
 	})
-	if c.run(time.Second); copiesOf(t, m.n, streamsDir, "purged") > 0 {
+	c.run(time.Second)
+	if copiesOf(t, m.n, streamsDir, "purged") > 0 {
 		t.Fatal("the chunk is still there")
 	}
 	content, _, state, err := m.g.openContent(false, nil)
@@ -298,7 +303,8 @@ func TestReloadWaitsForShortEntries(t *testing.T) {
 	m.n.frozen = true
 	m.write(c.publish(1, 300))
 	m.n.do(m.g.reload)
-	if c.run(10 * time.Millisecond); m.g.state != reloadDue {
+	c.run(10 * time.Millisecond)
+	if m.g.state != reloadDue {
 		t.Errorf("the state is %v", m.g.state)
 	}
 	m.n.frozen = false
@@ -342,7 +348,8 @@ func FuzzShortEntry(f *testing.F) {
 		content, _, state, err := m.g.openContent(false, nil)
 		must(t, err)
 		defer content.messages.Close()
-		if _, err := content.recoverShort(raft.NewRecovery(state, content.apply), record); err != nil && !errors.Is(failure(err), raft.ErrLostState) {
+		if _, err := content.recoverShort(raft.NewRecovery(state, content.apply), record); err != nil &&
+			!errors.Is(failure(err), raft.ErrLostState) {
 			t.Fatal(err)
 		}
 	})

@@ -47,7 +47,8 @@ func groupCrashAtEveryCall(t *testing.T, change func(*cluster)) {
 			t.Fatalf("node %d leads", m.n.id)
 		}
 		for i := range 20 {
-			if c.commit(1, c.anything); i%7 == 6 {
+			c.commit(1, c.anything)
+			if i%7 == 6 {
 				m.n.do(m.g.wantCheckpoint)
 			}
 		}
@@ -57,7 +58,8 @@ func groupCrashAtEveryCall(t *testing.T, change func(*cluster)) {
 			c.commit(1, c.anything)
 		}
 		m.n.isolate(false)
-		if c.agree(1); m.snapshots == 0 || crashes < 100/int(stride) {
+		c.agree(1)
+		if m.snapshots == 0 || crashes < 100/int(stride) {
 			t.Fatalf("%d snapshots, %d crashes", m.snapshots, crashes)
 		}
 	})
@@ -103,7 +105,8 @@ func flip(t *testing.T, disk *vfs.Mem, dir, text string) {
 
 func publishText(t *testing.T, text string) func(*Group) {
 	return func(g *Group) {
-		_, err := g.Stream().Messages.Append(&store.Message{Subject: []byte("s"), Payload: append([]byte(text), bytes.Repeat([]byte("."), 300)...)})
+		_, err := g.Stream().Messages.Append(&store.Message{Subject: []byte("s"),
+			Payload: append([]byte(text), bytes.Repeat([]byte("."), 300)...)})
 		must(t, err)
 	}
 }
@@ -256,7 +259,8 @@ func TestStoppedGroupKeepsItsRecords(t *testing.T) {
 	broken = ""
 	n.crash(0)
 	n.open()
-	if must(t, n.replicas[1].g.Err()); n.replicas[1].g.Raft().Status().Last < last {
+	must(t, n.replicas[1].g.Err())
+	if n.replicas[1].g.Raft().Status().Last < last {
 		t.Fatalf("its log ends before %d", last)
 	}
 	c.commit(1, c.anything)
@@ -279,7 +283,8 @@ func TestGroupWithoutQuorumFreesTheLog(t *testing.T) {
 		other.write(func(g *Group) { c.publish(1, 4000)(g); g.Stream().Messages.Purge(store.Purge{}) })
 	}
 	n.crash(0)
-	if n.open(); m.replaced != 1 || n.replicas[1].g.Raft().Status().Last != last {
+	n.open()
+	if m.replaced != 1 || n.replicas[1].g.Raft().Status().Last != last {
 		t.Fatalf("%d reloads; the log ends at %d, not %d", m.replaced, n.replicas[1].g.Raft().Status().Last, last)
 	}
 	n.isolate(false)
@@ -322,7 +327,8 @@ func TestFullLogsDoNotBlockEachOther(t *testing.T) {
 	}
 	c.run(2 * time.Duration(fullLogTimeout))
 	for _, m := range leaders {
-		if c.agree(m.g.Spec().Group); m.replaced > 0 {
+		c.agree(m.g.Spec().Group)
+		if m.replaced > 0 {
 			t.Errorf("node %d has reloaded", m.n.id)
 		}
 	}

@@ -34,7 +34,8 @@ func TestEntriesLingerUntilOutputNeedsThem(t *testing.T) {
 			t.Errorf("before %s: marks %d to %d, safe %d; %d records written", name, safe, g.Mark(), g.Safe(), s.handed-handed)
 		}
 		end()
-		if c.run(0); g.Safe() != g.Mark() || s.handed != s.mark {
+		c.run(0)
+		if g.Safe() != g.Mark() || s.handed != s.mark {
 			t.Errorf("after %s: safe %d of %d; %d records are not written", name, g.Safe(), g.Mark(), s.mark-s.handed)
 		}
 	}

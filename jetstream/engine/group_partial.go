@@ -67,7 +67,8 @@ func (in *Intake) unsavedMax() int {
 // saveProgress requests a partial state, if one is due.
 func (in *Intake) saveProgress() {
 	g, st := in.group, in.group.stream
-	if in.unsaved == 0 || in.state != installReceiving || in.complete || in.err != nil || g.long != nil || st.paused() || st.Messages.SavingPartial() {
+	if in.unsaved == 0 || in.state != installReceiving || in.complete || in.err != nil || g.long != nil || st.paused() ||
+		st.Messages.SavingPartial() {
 		return
 	}
 	_, held := st.Messages.Held()

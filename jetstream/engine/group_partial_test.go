@@ -28,7 +28,8 @@ func TestBrokenSnapshotGoesOnBehindItsMessages(t *testing.T) {
 		})
 		c.slow, c.moved = false, 0
 		m.n.isolate(false)
-		if c.agree(1); c.moved > 35_000 || m.g.hasPartial() {
+		c.agree(1)
+		if c.moved > 35_000 || m.g.hasPartial() {
 			t.Fatalf("%d bytes were moved after sequence %d; the partial state stays: %t", c.moved, reached, m.g.hasPartial())
 		}
 	})

@@ -271,7 +271,8 @@ const (
 // without a checkpoint.
 func (g *Group) planRetry(err error) {
 	r := &g.retry
-	if errors.Is(failure(err), raft.ErrLostState) || errors.Is(err, ErrVersion) || r.failures == retriesMax || g.stream.keepsLog() && g.host.logWaits(g.stream) {
+	if errors.Is(failure(err), raft.ErrLostState) || errors.Is(err, ErrVersion) || r.failures == retriesMax ||
+		g.stream.keepsLog() && g.host.logWaits(g.stream) {
 		return
 	}
 	if r.failures == 0 {
@@ -299,7 +300,8 @@ func (g *Group) awaitRetry(now int64) {
 
 // openContent opens the checkpoint of a group in files. After an error, the content has its messages
 // only if these could be opened. Any goroutine may call it.
-func (g *Group) openContent(tolerant bool, copies map[store.Seq][]byte) (c *groupContent, report *store.Report, raftState []byte, err error) {
+func (g *Group) openContent(tolerant bool,
+	copies map[store.Seq][]byte) (c *groupContent, report *store.Report, raftState []byte, err error) {
 	c, o := g.emptyContent()
 	files := g.host.files(g.stream.id, &o)
 	if there, err := store.Exists(files); err != nil {

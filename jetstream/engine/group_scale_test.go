@@ -50,11 +50,13 @@ func (n *node) createAlone(id raft.GroupID) {
 func addConsumers(t *testing.T, n int) func(*Group) {
 	return func(g *Group) {
 		for i := range n {
-			meta := fmt.Appendf(nil, `{"config":{"name":"worker-%d","filter_subject":"orders.%d",%s}}`, i, i, strings.Repeat(`"ack_policy":"explicit",`, 12))
+			meta := fmt.Appendf(nil, `{"config":{"name":"worker-%d","filter_subject":"orders.%d",%s}}`, i, i,
+				strings.Repeat(`"ack_policy":"explicit",`, 12))
 			x, err := g.Stream().Shard().CreateConsumer(g.Stream(), meta)
 			must(t, err)
 			for k := range 10 {
-				x.State.Put(store.PendingMessage{Stream: store.Seq(1 + i + k), Delivery: store.DeliverySeq(k), Time: 1e18 + int64(i)*1234567, Deliveries: 1})
+				x.State.Put(store.PendingMessage{Stream: store.Seq(1 + i + k), Delivery: store.DeliverySeq(k), Time: 1e18 + int64(i)*1234567,
+					Deliveries: 1})
 			}
 			must(t, x.State.Commit())
 		}
@@ -71,7 +73,8 @@ func timed(t *testing.T, what string, f func()) {
 	t.Helper()
 	begun, used := time.Now(), processorTime(t)
 	f()
-	t.Logf("%s: %v of processor time, %v elapsed", what, (processorTime(t) - used).Round(100*time.Microsecond), time.Since(begun).Round(time.Millisecond))
+	t.Logf("%s: %v of processor time, %v elapsed", what, (processorTime(t) - used).Round(100*time.Microsecond),
+		time.Since(begun).Round(time.Millisecond))
 }
 
 func TestScaleOfOneGroup(t *testing.T) {
@@ -134,7 +137,8 @@ func TestScaleOfManyGroups(t *testing.T) {
 		c.run(time.Second)
 		for id := range raft.GroupID(groups) {
 			m := n.replicas[id+1]
-			if m.write(func(g *Group) { addConsumers(t, 10)(g); c.publish(1, 128)(g) }); id%100 == 99 {
+			m.write(func(g *Group) { addConsumers(t, 10)(g); c.publish(1, 128)(g) })
+			if id%100 == 99 {
 				c.run(0)
 			}
 		}

@@ -79,7 +79,8 @@ func (sn *Snapshot) offer(k *groupCheckpoint) {
 		sn.fail(err)
 		return
 	}
-	sn.out = appendRecord(nil, 0, recordOffer, appendNumbers(nil, sn.source.messages.Identity(), uint64(k.raft.Index), k.content.erasures), offer)
+	sn.out = appendRecord(nil, 0, recordOffer,
+		appendNumbers(nil, sn.source.messages.Identity(), uint64(k.raft.Index), k.content.erasures), offer)
 	ready := sn.ready
 	sn.ready = nil
 	ready(sn, nil)

@@ -122,7 +122,8 @@ func TestGroupCatchesUpBySnapshot(t *testing.T) {
 				c.commit(1, c.anything)
 			}
 			m.n.isolate(false)
-			if c.agree(1); m.snapshots == before || m.stopped != nil {
+			c.agree(1)
+			if m.snapshots == before || m.stopped != nil {
 				t.Fatalf("round %d: no snapshot, or stopped by %v", round, m.stopped)
 			}
 		}
@@ -150,7 +151,8 @@ func TestSnapshotCarriesOnlyWhatTheReceiverLacks(t *testing.T) {
 	c.commit(1, c.publish(5, 1000))
 	c.commit(1, func(g *Group) { must(t, g.Stream().Messages.Remove(7)) })
 	m.n.isolate(false)
-	if c.agree(1); c.moved < 5000 || c.moved > 7000 {
+	c.agree(1)
+	if c.moved < 5000 || c.moved > 7000 {
 		t.Fatalf("%d bytes were moved for 5 messages of 1000 bytes", c.moved)
 	}
 }
@@ -174,7 +176,8 @@ func TestSnapshotKeepsItsFiles(t *testing.T) {
 	})
 	c.run(5 * time.Second)
 	c.slow, c.moved = false, 0
-	if c.agree(1); c.moved < 60_000 || leader.stopped != nil {
+	c.agree(1)
+	if c.moved < 60_000 || leader.stopped != nil {
 		t.Fatalf("%d bytes were moved; the leader has stopped with %v", c.moved, leader.stopped)
 	}
 	c.run(10 * time.Second)

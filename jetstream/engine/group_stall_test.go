@@ -122,19 +122,22 @@ func withoutDescriptors(t *testing.T) (c *cluster, m *member, mend func()) {
 func TestReloadIsRepeatedAfterAFailure(t *testing.T) {
 	c, m, mend := withoutDescriptors(t)
 	begun := c.now
-	if c.commit(1, c.publish(1, 10)); c.now-begun > int64(time.Second) {
+	c.commit(1, c.publish(1, 10))
+	if c.now-begun > int64(time.Second) {
 		t.Errorf("the group had no leader for %v", time.Duration(c.now-begun))
 	}
 	c.run(20 * time.Second)
 	mend()
-	if c.agree(1); m.g.Err() != nil || m.replaced != 1 {
+	c.agree(1)
+	if m.g.Err() != nil || m.replaced != 1 {
 		t.Fatalf("%d reloads, stopped by %v", m.replaced, m.g.Err())
 	}
 }
 
 func TestFailingReloadEndsInAStop(t *testing.T) {
 	c, m, _ := withoutDescriptors(t)
-	if c.run(2 * time.Minute); !errors.Is(m.stopped, syscall.EMFILE) || errors.Is(m.stopped, raft.ErrLostState) {
+	c.run(2 * time.Minute)
+	if !errors.Is(m.stopped, syscall.EMFILE) || errors.Is(m.stopped, raft.ErrLostState) {
 		t.Fatal(m.stopped)
 	}
 }
@@ -152,7 +155,8 @@ func TestGroupThatIsAheadCausesNoWork(t *testing.T) {
 	}
 	m.write(c.publish(1, 10))
 	c.until("the end of the leadership", func() bool { return !m.g.Leads() })
-	if c.run(time.Second); m.g.role != roleAhead || len(m.n.s.groups.dirty) > 0 {
+	c.run(time.Second)
+	if m.g.role != roleAhead || len(m.n.s.groups.dirty) > 0 {
 		t.Fatalf("ahead: %v; %d groups have work", m.g.role == roleAhead, len(m.n.s.groups.dirty))
 	}
 
@@ -170,7 +174,8 @@ func TestGroupThatIsAheadCausesNoWork(t *testing.T) {
 	m.n.isolate(true)
 	c.commit(1, func(*Group) {})
 	m.n.isolate(false)
-	if c.run(5 * time.Second); m.g.role != roleAhead {
+	c.run(5 * time.Second)
+	if m.g.role != roleAhead {
 		t.Fatal("the former leader is not ahead")
 	}
 	m.n.frozen = false

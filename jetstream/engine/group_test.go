@@ -86,7 +86,8 @@ func TestGroupReloadsWhenItsEntriesAreOverwritten(t *testing.T) {
 			}
 			c.commit(1, c.anything)
 			old.n.isolate(false)
-			if c.agree(1); old.replaced != before+1 || old.stopped != nil {
+			c.agree(1)
+			if old.replaced != before+1 || old.stopped != nil {
 				t.Fatalf("%d reloads, stopped by %v", old.replaced-before, old.stopped)
 			}
 		}
@@ -110,7 +111,8 @@ func TestGroupSurvivesRestartsOfAll(t *testing.T) {
 			}
 		}
 		for _, n := range c.nodes {
-			if n.open(); !n.report.Clustered {
+			n.open()
+			if !n.report.Clustered {
 				t.Fatal("the report does not say that the directory has groups")
 			}
 		}
@@ -160,16 +162,19 @@ func TestRunOfEntries(t *testing.T) {
 	restored, _ := g.newContent()
 	_, err := restored.replay(store.Origin{}, x.freeze().records())
 	must(t, err)
-	if restored.apply(raft.Entry{Index: 6, Term: 2, Data: series(large)[1]}); restored.err != nil || !bytes.Equal(restored.values["v"], large) {
+	restored.apply(raft.Entry{Index: 6, Term: 2, Data: series(large)[1]})
+	if restored.err != nil || !bytes.Equal(restored.values["v"], large) {
 		t.Fatalf("after a checkpoint: %d bytes, %v", len(restored.values["v"]), restored.err)
 	}
 	if x.values != nil {
 		t.Fatal("the beginning of a run was applied")
 	}
-	if x.apply(raft.Entry{Index: 7, Term: 3, Data: series([]byte("new"))[0]}); x.err != nil || string(x.values["v"]) != "new" || x.run.series != nil {
+	x.apply(raft.Entry{Index: 7, Term: 3, Data: series([]byte("new"))[0]})
+	if x.err != nil || string(x.values["v"]) != "new" || x.run.series != nil {
 		t.Fatalf("after a cut run: %v", x.err)
 	}
-	if x.apply(raft.Entry{Index: 8, Term: 3, Data: series(large)[1]}); !errors.Is(x.err, ErrCorrupt) {
+	x.apply(raft.Entry{Index: 8, Term: 3, Data: series(large)[1]})
+	if !errors.Is(x.err, ErrCorrupt) {
 		t.Fatalf("the end of a run alone: %v", x.err)
 	}
 }
@@ -184,7 +189,8 @@ func TestGroupPausesLongChanges(t *testing.T) {
 	tip, pauses := m.g.Raft().Tip(), 0
 	m.g.Stream().Messages.Pace(func(int) {
 		m.g.wantCheckpoint()
-		if c.run(time.Millisecond); m.g.Raft().Tip() != tip {
+		c.run(time.Millisecond)
+		if m.g.Raft().Tip() != tip {
 			t.Fatal("an entry was proposed during a pause")
 		}
 		pauses++
@@ -199,7 +205,8 @@ func TestGroupPausesLongChanges(t *testing.T) {
 			steps++
 		}
 	}
-	if c.agree(1); pauses < 10 || steps < 5 {
+	c.agree(1)
+	if pauses < 10 || steps < 5 {
 		t.Fatalf("the leader has paused %d times, a follower for %d steps", pauses, steps)
 	}
 }
@@ -275,7 +282,8 @@ func TestFirstGroupRaisesTheVersion(t *testing.T) {
 	n.do(func() { n.s.CreateStream([]byte("alone"), StreamOptions{}, func(*StreamAsset, error) {}) })
 	c.run(time.Second)
 	n.close()
-	if n.open(); version(n.disk) != 1 || n.report.Clustered {
+	n.open()
+	if version(n.disk) != 1 || n.report.Clustered {
 		t.Fatalf("version %d without a group", version(n.disk))
 	}
 	c.create(1)
@@ -335,7 +343,8 @@ func TestGroupInMemoryKeepsOnlyItsConsumers(t *testing.T) {
 		n.do(func() { n.s.DeleteGroup(g, true) })
 		c.run(time.Second)
 		n.close()
-		if n.open(); n.e.catalog.len() != 0 {
+		n.open()
+		if n.e.catalog.len() != 0 {
 			t.Fatalf("%d entries after the deletion", n.e.catalog.len())
 		}
 	}
@@ -358,7 +367,8 @@ func TestGroupInQuarantineCanBeOpened(t *testing.T) {
 	m := c.commit(1, c.publish(3, 100))
 	n, want := m.n, dumpGroup(t, m.g)
 	n.do(func() { n.s.DeleteGroup(m.g, true) })
-	if c.run(5 * time.Second); n.e.catalog.len() != 1 {
+	c.run(5 * time.Second)
+	if n.e.catalog.len() != 1 {
 		t.Fatal("the group has left the catalog without its tail")
 	}
 	full = false
@@ -505,7 +515,8 @@ func TestGroupWaitsForTheDisksOfAMajority(t *testing.T) {
 		_, err := g.Raft().Confirm()
 		must(t, err)
 	})
-	if c.run(300 * time.Millisecond); m.confirmed == 0 || m.g.Safe() != safe {
+	c.run(300 * time.Millisecond)
+	if m.confirmed == 0 || m.g.Safe() != safe {
 		t.Fatalf("round %d is confirmed; safe %d after %d", m.confirmed, m.g.Safe(), safe)
 	}
 	c.nodes[int(m.n.id)%3].frozen = false

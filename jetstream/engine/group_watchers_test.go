@@ -55,16 +55,19 @@ func TestLateNoteNeedsNoFrameForItsCommit(t *testing.T) {
 		follower := c.follower(1)
 		follower.told = nil
 		leader.write(func(g *Group) {
-			if c.publish(1, 10)(g); late {
+			c.publish(1, 10)(g)
+			if late {
 				g.TellLate([]byte("note"))
 			} else {
 				g.Tell([]byte("note"))
 			}
 		})
-		if c.run(0); leader.g.Safe() != leader.g.Mark() || (len(follower.told) == 0) != late {
+		c.run(0)
+		if leader.g.Safe() != leader.g.Mark() || (len(follower.told) == 0) != late {
 			t.Errorf("late: %v; %d of %d records are safe, and a follower has %q", late, leader.g.Safe(), leader.g.Mark(), follower.told)
 		}
-		if c.run(time.Second); len(follower.told) != 1 {
+		c.run(time.Second)
+		if len(follower.told) != 1 {
 			t.Errorf("late: %v; in the end a follower has %q", late, follower.told)
 		}
 	}

@@ -131,7 +131,8 @@ func (n *node) open() {
 		}
 	}
 	n.start++
-	r, err := raft.NewShard(raft.Options{Identity: raft.Identity{Server: n.id, Start: n.start, Run: n.start}, Transport: n, WindowBytes: c.windowBytes, Seed: c.r.Uint64()})
+	r, err := raft.NewShard(raft.Options{Identity: raft.Identity{Server: n.id, Start: n.start, Run: n.start}, Transport: n,
+		WindowBytes: c.windowBytes, Seed: c.r.Uint64()})
 	must(c.t, err)
 	n.e, n.s, n.report, n.inbox, n.work, n.replicas = e, e.shards[0], report, nil, nil, map[raft.GroupID]*member{}
 	n.s.app, n.actor = n, n.s.actor()
@@ -288,7 +289,8 @@ func (c *cluster) run(d time.Duration) {
 func (c *cluster) until(what string, done func() bool) {
 	c.t.Helper()
 	for range 3000 {
-		if c.run(10 * time.Millisecond); done() {
+		c.run(10 * time.Millisecond)
+		if done() {
 			return
 		}
 	}
@@ -394,7 +396,8 @@ func (m *member) changed() {
 		return
 	}
 	dump := dumpGroup(m.n.c.t, m.g)
-	if m.g.proposeAll(); m.g.content.live {
+	m.g.proposeAll()
+	if m.g.content.live {
 		m.n.c.shortened = m.n.c.shortened || m.g.direct.marked > 0
 		index := m.g.Raft().Tip()
 		h.proposed[index] = append(h.proposed[index], dump)
@@ -497,7 +500,8 @@ func dumpGroup(t testing.TB, g *Group) string {
 func (c *cluster) publish(n, size int) func(*Group) {
 	return func(g *Group) {
 		for range n {
-			m := store.Message{Time: c.now, Subject: fmt.Appendf(nil, "s.%d", c.r.IntN(6)), Payload: fmt.Appendf(make([]byte, size), "%d", c.r.Uint32())}
+			m := store.Message{Time: c.now, Subject: fmt.Appendf(nil, "s.%d", c.r.IntN(6)),
+				Payload: fmt.Appendf(make([]byte, size), "%d", c.r.Uint32())}
 			_, err := g.Stream().Messages.Append(&m)
 			must(c.t, err)
 		}
@@ -530,7 +534,8 @@ func (c *cluster) changeMessages(g *Group) {
 	case 3:
 		err = msgs.Skip(last+2, c.now)
 	case 4:
-		err = msgs.SetLimits(store.Limits{MaxMsgs: int64(10 + r.IntN(30)), MaxMsgsPerSubject: int64(r.IntN(8)), MaxAge: time.Duration(r.IntN(3)) * time.Second})
+		err = msgs.SetLimits(store.Limits{MaxMsgs: int64(10 + r.IntN(30)), MaxMsgsPerSubject: int64(r.IntN(8)),
+			MaxAge: time.Duration(r.IntN(3)) * time.Second})
 	case 5:
 		must(c.t, msgs.Together(3))
 		c.publish(3, 20)(g)

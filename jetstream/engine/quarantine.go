@@ -145,7 +145,8 @@ func (p *opening) revive() error {
 			return err
 		}
 		for _, x := range entries {
-			if e.catalog.put(x); x.stream == 0 {
+			e.catalog.put(x)
+			if x.stream == 0 {
 				p.openStream(x, 1) // a group may have only its tail
 			} else {
 				p.openConsumer(x)

@@ -203,7 +203,8 @@ func TestChunksAreWrittenOnce(t *testing.T) {
 		payload := make([]byte, size)
 		for i := range 128 {
 			_, err := st.Messages.Append(&store.Message{Time: w.now, Subject: []byte("a"), Payload: payload})
-			if must(t, err); i%32 == 31 {
+			must(t, err)
+			if i%32 == 31 {
 				must(t, w.settle())
 			}
 		}
@@ -241,7 +242,8 @@ func TestCrashWhileReclaiming(t *testing.T) {
 			payload := make([]byte, 1500)
 			seeds.Bytes{R: w.r}.Read(payload)
 			_, err := st.Messages.Append(&store.Message{Time: w.now, Subject: []byte("a"), Payload: payload})
-			if must(t, err); i%3 == 2 {
+			must(t, err)
+			if i%3 == 2 {
 				must(t, st.Messages.Remove(store.Seq(i)))
 			}
 			must(t, w.settle())

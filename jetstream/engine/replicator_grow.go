@@ -163,7 +163,8 @@ func (w *growth) finish() {
 		s.groups.takeIntoGroup(x)
 	}
 	st.Messages.Relog(c)
-	if g.install(c); o.Memory {
+	g.install(c)
+	if o.Memory {
 		g.last = &groupCheckpoint{content: c.freeze(), thaw: st.Messages.Freeze()}
 	}
 	if err := g.bootstrap(); err != nil {
@@ -189,7 +190,8 @@ func (p *opening) regroup(x *entry) {
 	if x.group == nil || x.doomed || a != nil && a.groupOf() != nil {
 		return
 	}
-	if p.mend(x.id); a != nil {
+	p.mend(x.id)
+	if a != nil {
 		p.leave(a)
 	}
 	p.openGroup(x, 0)

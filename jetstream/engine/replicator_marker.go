@@ -19,7 +19,8 @@ func (r *replicator) writeEndMarker(now int64) {
 	v := &r.endMarker
 	g := v.group
 	s := r.shard
-	if now >= v.at && now < v.at+endMarkerEvery || g.raft == nil || !g.content.live || g.snapshotInstall != nil || g.stream.removed || s.closing || g.host.logWaits(g.stream) {
+	if now >= v.at && now < v.at+endMarkerEvery || g.raft == nil || !g.content.live || g.snapshotInstall != nil || g.stream.removed ||
+		s.closing || g.host.logWaits(g.stream) {
 		return
 	}
 	others := Mark(0)

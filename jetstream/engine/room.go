@@ -195,7 +195,8 @@ func (e *Engine) measure() (freed bool) {
 	// The next measurement comes after a quarter of the room: each byte is written twice.
 	overdue := e.room.left.Swap(max((soon-reserve)/8, reserve/8, 1<<20)) < 0
 	// Until that measurement holds publishers, their messages can take twice the least reserve in the log and in blocks.
-	if e.room.low.Store(soon < 4*reserve || e.room.low.Load() && soon < 5*reserve); e.tight() {
+	e.room.low.Store(soon < 4*reserve || e.room.low.Load() && soon < 5*reserve)
+	if e.tight() {
 		e.room.alarms.Add(1)
 	}
 	if overdue || e.tight() {
@@ -217,7 +218,8 @@ func (e *Engine) measured(free, reserve int64, short bool) {
 	}
 	e.room.full.Store(is)
 	if is {
-		e.options.Logf("Disk is almost full: %d bytes are free, new messages are refused below %d (see docs/operations.md#disk-full)", free, reserve)
+		e.options.Logf("Disk is almost full: %d bytes are free, new messages are refused below %d (see docs/operations.md#disk-full)",
+			free, reserve)
 	} else {
 		e.options.Logf("Disk has room again: %d bytes are free, new messages are accepted", free)
 	}

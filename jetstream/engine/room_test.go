@@ -155,7 +155,8 @@ func TestFullDiskEndsTheRest(t *testing.T) {
 		t.Error("the shard sleeps on")
 	}
 	for begun := now; s.DiskFull(); now += int64(s.sleep(now)) {
-		if run(now); now-begun > 3*trimEvery {
+		run(now)
+		if now-begun > 3*trimEvery {
 			t.Fatal("the disk counts as full three seconds after it had room")
 		}
 	}
@@ -175,7 +176,8 @@ func TestCloseBesideAFailedShardAndAFullLog(t *testing.T) {
 	w.e.closing.Store(true)
 	s.closing, s.refused = true, true
 	for steps := 0; s.failed == nil; steps++ {
-		if s.watch(w.now); steps > 2*erasePolled {
+		s.watch(w.now)
+		if steps > 2*erasePolled {
 			t.Fatal("the shard goes on waiting for the log")
 		}
 	}

@@ -42,7 +42,8 @@ func TestMember(t *testing.T) {
 	}
 	must(t, disk.FlipBit("identity.a", 100))
 	must(t, disk.FlipBit("identity.b", 100))
-	if r = check(t, disk, Options{}); !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Text == bootstrap.ErrDamaged.Error() }) {
+	if r = check(t, disk, Options{}); !slices.ContainsFunc(r.Findings,
+		func(f Finding) bool { return f.Text == bootstrap.ErrDamaged.Error() }) {
 		t.Fatalf("after damage of the identity: %+v", r.Findings)
 	}
 }

@@ -131,7 +131,8 @@ const (
 // New returns a link. It will send its first request soon after now. Errors: invalid
 // transforms.
 func New(o Options, now int64) (*Link, error) {
-	l := &Link{o: o, index: IndexName(o.Source), seq: o.Seq, identity: o.Identity, bookmark: bookmark.Bookmark{Seq: o.BookmarkSeq, Time: o.BookmarkTime}}
+	l := &Link{o: o, index: IndexName(o.Source), seq: o.Seq, identity: o.Identity,
+		bookmark: bookmark.Bookmark{Seq: o.BookmarkSeq, Time: o.BookmarkTime}}
 	for _, t := range o.Source.SubjectTransforms {
 		if t.Destination == "" { // only a filter; the subjects stay the same
 			continue
@@ -171,7 +172,8 @@ func (l *Link) again(now int64) {
 // interrupted is like again, after a loss that a change of the origin's leader can cause. The next leader is there
 // by then, so the link asks at once unless that has happened too often.
 func (l *Link) interrupted(now int64) {
-	if l.again(now); l.stage == resting && l.mayAskEarly(now) {
+	l.again(now)
+	if l.stage == resting && l.mayAskEarly(now) {
 		l.earlyUntil = max(l.earlyUntil, now) + earlyInterval
 		l.at = now + 1 + int64(l.o.Random()%uint64(earlySpread))
 	}

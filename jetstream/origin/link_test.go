@@ -64,7 +64,8 @@ func TestSourceHeader(t *testing.T) {
 
 // A transform without a destination only chooses messages.
 func TestFilters(t *testing.T) {
-	w := newWorld(t, 1, &api.StreamSource{Name: "O", SubjectTransforms: []api.SubjectTransform{{Source: "a"}, {Source: "b.*", Destination: "c.$1"}}}, false)
+	w := newWorld(t, 1, &api.StreamSource{Name: "O",
+		SubjectTransforms: []api.SubjectTransform{{Source: "a"}, {Source: "b.*", Destination: "c.$1"}}}, false)
 	for _, subject := range []string{"a", "b.x", "other"} {
 		w.publish(subject)
 	}
@@ -189,13 +190,15 @@ func TestLinked(t *testing.T) {
 		w.loss = 0
 		w.publish("a")
 		w.link.Linked(w.now)
-		if w.run(6 * time.Second); !w.link.Caught() {
+		w.run(6 * time.Second)
+		if !w.link.Caught() {
 			t.Errorf("after %v: %+v", away, w.link.Info(w.now))
 		}
 		w.whole()
 		before := len(w.requests)
 		w.link.Linked(w.now)
-		if w.run(time.Minute); len(w.requests) != before {
+		w.run(time.Minute)
+		if len(w.requests) != before {
 			t.Errorf("after %v: a consumer that works was replaced", away)
 		}
 	}
@@ -228,7 +231,8 @@ func TestClose(t *testing.T) {
 	w.link.Close(true)
 	w.link.Close(true)
 	w.run(time.Minute)
-	if last := w.requests[len(w.requests)-1]; len(w.requests) != 2 || last.subject != "$JS.hub.API.CONSUMER.DELETE.O."+name || w.listens != "" {
+	if last := w.requests[len(w.requests)-1]; len(w.requests) != 2 || last.subject != "$JS.hub.API.CONSUMER.DELETE.O."+name ||
+		w.listens != "" {
 		t.Errorf("%+v, listens on %q", w.requests, w.listens)
 	}
 }

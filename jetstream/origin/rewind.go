@@ -50,7 +50,8 @@ func (l *Link) rewind(header []byte, now int64) bool {
 	}
 	if l.o.Mirror {
 		l.diverged = true
-		l.failed(l.setupFailed(fmt.Sprintf("the origin has gone back to sequence %d and uses sequences of this mirror again; create the mirror again", kept)), now)
+		l.failed(l.setupFailed(
+			fmt.Sprintf("the origin has gone back to sequence %d and uses sequences of this mirror again; create the mirror again", kept)), now)
 		return true
 	}
 	l.seq, l.bookmark = kept, bookmark.Bookmark{Seq: kept, Time: max(l.bookmark.Time, 1)}

@@ -144,7 +144,8 @@ func (w *world) answer(r request) {
 		a.Error = api.ErrStreamNotFound.Err()
 	case asked > w.level:
 		a.Error = api.ErrRequiredApiLevel.Err()
-	case strings.Contains(r.header, "Identity: ") && !strings.Contains(r.header, "Identity: \r") && !strings.Contains(r.header, "Identity: "+w.identity):
+	case strings.Contains(r.header, "Identity: ") && !strings.Contains(r.header, "Identity: \r") &&
+		!strings.Contains(r.header, "Identity: "+w.identity):
 		a.Error = api.ErrConsumerStreamIdentityMismatch.With("x")
 	default:
 		from := max(c.OptStartSeq, 1)

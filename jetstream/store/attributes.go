@@ -76,8 +76,11 @@ func (c *ConsumerState) setAttribute(key string, value []byte) bool {
 	}
 	if value != nil {
 		t.values[key], t.bytes = value, t.bytes+len(key)+len(value)+attributeOverhead
-	} else if delete(t.values, key); len(t.values) == 0 {
-		c.attributes = nil // maps do not shrink
+	} else {
+		delete(t.values, key)
+		if len(t.values) == 0 {
+			c.attributes = nil // maps do not shrink
+		}
 	}
 	return true
 }

@@ -30,7 +30,8 @@ func TestCheckpointWaitsForTheChunksOfEntries(t *testing.T) {
 		}
 		return s.Pending()
 	}
-	if s.Checkpoint(); !work() {
+	s.Checkpoint()
+	if !work() {
 		t.Error("the checkpoint has not waited")
 	}
 	if chunk.Write() != nil || chunk.Sync() != nil || work() {

@@ -40,7 +40,8 @@ func (b *block) frozen() block {
 	ix := b.ix
 	c := block{id: b.id, first: b.first, slots: b.slots, end: b.end, minTime: b.minTime, maxTime: b.maxTime, ordered: b.ordered,
 		chunks: make([]*chunk, len(b.chunks)),
-		ix:     &columns{offset: slices.Clip(ix.offset), subject: slices.Clip(ix.subject), back: slices.Clip(ix.back), names: slices.Clip(ix.names)}}
+		ix: &columns{offset: slices.Clip(ix.offset), subject: slices.Clip(ix.subject), back: slices.Clip(ix.back),
+			names: slices.Clip(ix.names)}}
 	c.sealed = true
 	chunks := make([]chunk, len(b.chunks))
 	for i, from := range b.chunks {

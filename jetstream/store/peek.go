@@ -86,7 +86,8 @@ func (cc *chunkCache) prefetch(most int64) func() {
 		return nil
 	}
 	s := cc.stream
-	if s.options.Limits.MaxMsgsPerSubject <= 0 || s.bytes > uint64(most) || s.bytes > s.msgs*peekMax || s.placed == cc.prefetched || s.busy != nil {
+	if s.options.Limits.MaxMsgsPerSubject <= 0 || s.bytes > uint64(most) || s.bytes > s.msgs*peekMax || s.placed == cc.prefetched ||
+		s.busy != nil {
 		return nil
 	}
 	type span struct {

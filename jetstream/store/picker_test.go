@@ -238,7 +238,8 @@ func TestPeek(t *testing.T) {
 		}
 		return ok
 	}
-	if peek(1); !s.blocks[0].readCached(make([]byte, 1), 0) {
+	peek(1)
+	if !s.blocks[0].readCached(make([]byte, 1), 0) {
 		t.Skip("this file system cannot read without waiting")
 	}
 	for seq := Seq(1); seq <= n/2; seq += 50 {

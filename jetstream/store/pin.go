@@ -113,7 +113,8 @@ func (p *Pin) Suspect() Seq {
 
 // Release ends a pin. The stream's owner calls it once, while no call of Next is running.
 func (p *Pin) Release() {
-	if p.closeFile(); p.pages != nil {
+	p.closeFile()
+	if p.pages != nil {
 		spareWrites.Put(p.pages)
 		p.pages = nil
 	}

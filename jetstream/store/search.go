@@ -136,7 +136,8 @@ func (se *searcher) followLinks(subjects []*subject, from Seq, budget uint64, fo
 	for _, v := range subjects {
 		s.spend(stepsLink)
 		for seq, n := v.last, uint64(1); seq >= from; n++ {
-			if found(seq); s.steps > end {
+			found(seq)
+			if s.steps > end {
 				return false, nil
 			}
 			if n == v.count {

@@ -270,7 +270,8 @@ func TestBatchRewritesHeaders(t *testing.T) {
 	h := begin(t, func(c *api.StreamConfig) { atomicStream(c); c.SubjectDeleteMarkerTTL = 20 * time.Second })
 	h.part("empty", "a", 1, "Nats-TTL: 5s", "Nats-Msg-Id: one", "X: a long line that moves everything behind it")
 	h.part(`"seq":1`, "a", 2, eob)
-	h.holds("1 a [Nats-Batch-Id: b] [Nats-Batch-Sequence: 1] [Nats-Msg-Id: one] [X: a long line that moves everything behind it] [Nats-TTL: 20] [Nats-Batch-Commit: 1] m1")
+	h.holds("1 a [Nats-Batch-Id: b] [Nats-Batch-Sequence: 1] [Nats-Msg-Id: one] [X: a long line that moves everything behind it] [Nats-TTL: " +
+		"20] [Nats-Batch-Commit: 1] m1")
 	h.pub(`{"seq":1,"duplicate": true}`, "a", "", "Nats-Msg-Id: one")
 	h.pub(`"seq":2`, "a", "", "Nats-Expected-Last-Msg-Id: one")
 }
@@ -280,7 +281,8 @@ func TestBatchesInTurn(t *testing.T) {
 	h := begin(t, atomicStream)
 	part := func(want, batch string, seq int, lines ...string) {
 		t.Helper()
-		h.pub(want, "a", fmt.Sprint(batch, seq), append([]string{"Nats-Batch-Id: " + batch, fmt.Sprint("Nats-Batch-Sequence: ", seq)}, lines...)...)
+		h.pub(want, "a", fmt.Sprint(batch, seq),
+			append([]string{"Nats-Batch-Id: " + batch, fmt.Sprint("Nats-Batch-Sequence: ", seq)}, lines...)...)
 	}
 	part("empty", "b", 1)
 	part("empty", "c", 1)
@@ -300,7 +302,8 @@ func TestBatchesInTurn(t *testing.T) {
 
 // BenchmarkAtomicBatch stores batches of 1,000 messages. A round is one message.
 func BenchmarkAtomicBatch(b *testing.B) {
-	c := &api.StreamConfig{Name: "S", Subjects: []string{">"}, MaxMsgs: 100_000, MaxBytes: -1, MaxMsgsPerSubject: -1, MaxMsgSize: -1, AllowAtomic: true}
+	c := &api.StreamConfig{Name: "S", Subjects: []string{">"}, MaxMsgs: 100_000, MaxBytes: -1, MaxMsgsPerSubject: -1, MaxMsgSize: -1,
+		AllowAtomic: true}
 	s := newStream(b, c, 0)
 	const size = 1000
 	var messages [size]Message

@@ -65,7 +65,8 @@ func TestSourcedCounter(t *testing.T) {
 	sourced := func(origin, total string) {
 		t.Helper()
 		header := block("Nats-Incr: 1", "Nats-Stream-Source: "+origin)
-		ack, _ := h.s.Publish(&Message{Subject: []byte("a"), Header: []byte(header), Payload: []byte(`{"val":"` + total + `"}`), Sourced: true}, h.now, &h.out)
+		ack, _ := h.s.Publish(&Message{Subject: []byte("a"), Header: []byte(header), Payload: []byte(`{"val":"` + total + `"}`), Sourced: true},
+			h.now, &h.out)
 		if ack.Error != nil {
 			t.Fatal(ack.Error)
 		}

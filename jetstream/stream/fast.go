@@ -120,7 +120,8 @@ func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, A
 	}
 	b.deadline = nanos.Add(now, s.options.Batches.Timeout)
 	s.batches.expect(b.deadline)
-	if s.noteFast(b); s.options.IDs != nil {
+	s.noteFast(b)
+	if s.options.IDs != nil {
 		b.reply = append(b.reply[:0], m.Reply...)
 	}
 	msg := *m

@@ -35,7 +35,8 @@ func TestFastIngestWithAnotherLeader(t *testing.T) {
 		h.s.SaveBatches()
 		h.s.Close()
 		var err error
-		if h.s, err = New(Options{Config: h.s.config, Messages: h.s.messages, IDs: kept, Batches: BatchLimits{FastSlots: slots}}, h.now); err != nil {
+		if h.s, err = New(Options{Config: h.s.config, Messages: h.s.messages, IDs: kept, Batches: BatchLimits{FastSlots: slots}},
+			h.now); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -46,13 +47,15 @@ func TestFastIngestWithAnotherLeader(t *testing.T) {
 	nextLeader()
 	h.fast(`{"type":"ack","seq":2,"msgs":2}`, 2, "fail", 3, fastPing)
 	h.fast(`{"seq":4,"batch":"u","count":4}`, 2, "fail", 4, fastCommit)
-	if nextLeader(); len(kept) > 0 {
+	nextLeader()
+	if len(kept) > 0 {
 		t.Errorf("values after the commit: %q", kept)
 	}
 	h.fast(`{"type":"ack","seq":0,"msgs":2}`, 2, "fail", 1, fastStart)
 	nextLeader()
 	h.pass(time.Minute, time.Second)
-	if h.s.SaveBatches(); len(kept) > 0 || !slots.take(1) {
+	h.s.SaveBatches()
+	if len(kept) > 0 || !slots.take(1) {
 		t.Errorf("an abandoned batch keeps its slot, or the values %q", kept)
 	}
 }

@@ -197,7 +197,8 @@ func (s *Stream) directMulti(g *Get, r *api.MsgGetRequest) (*Get, string) {
 		g.Pending--
 		g.views = append(g.views, Found{v, g.Pending, before})
 		before = seq
-		if g.spend(&v); g.done() {
+		g.spend(&v)
+		if g.done() {
 			break
 		}
 	}
@@ -241,7 +242,8 @@ func (s *Stream) Next(g *Get, out []Found) (_ []Found, more bool) {
 			g.Pending -= min(g.Pending, 1)
 			out = append(out, Found{views[i], g.Pending, g.Last})
 			g.Last = views[i].Seq()
-			if g.spend(&views[i]); g.done() {
+			g.spend(&views[i])
+			if g.done() {
 				g.next = g.Last + 1
 				break
 			}

@@ -17,7 +17,8 @@ func (s *Stream) Light(m *Message) bool {
 	if s.forbidden.Has(fastpath.OnLoop) || s.Removals() || isFast(m.Reply) {
 		return false
 	}
-	if s.read(m.Header); s.header.Set.Any(^lightHeaders) {
+	s.read(m.Header)
+	if s.header.Set.Any(^lightHeaders) {
 		return false
 	}
 	if s.header.Has(api.HeaderExpectedLastSubjectSeq) && bytes.ContainsAny(m.Subject, "*>") {

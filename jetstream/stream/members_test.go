@@ -45,7 +45,8 @@ func TestMembersMatch(t *testing.T) {
 	check("c", every)
 	ms.remove(star)
 	ms.remove(both)
-	if check("a.b", every); ms.list != nil {
+	check("a.b", every)
+	if ms.list != nil {
 		t.Error("the list of filters stays")
 	}
 	if err := ms.add(&Member{consumer: &quietConsumer{}, filters: []string{"a", "b..c"}}); err == nil {

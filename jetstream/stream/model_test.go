@@ -225,7 +225,8 @@ func (r *rig) purge() {
 		return
 	}
 	match := func(m *naiveMsg) bool {
-		return q.Subject == "" || len(r.w.on(q.Subject)) > 0 && slices.ContainsFunc(r.w.on(q.Subject), func(o naiveMsg) bool { return o.seq == m.seq })
+		return q.Subject == "" || len(r.w.on(q.Subject)) > 0 &&
+			slices.ContainsFunc(r.w.on(q.Subject), func(o naiveMsg) bool { return o.seq == m.seq })
 	}
 	var doomed []uint64
 	for _, m := range r.w.msgs {

@@ -275,7 +275,8 @@ func (w *naive) expire(now int64) {
 	}
 	slices.SortStableFunc(gone, func(a, b naiveMsg) int { return cmp.Compare(a.time+a.ttl*1e9, b.time+b.ttl*1e9) })
 	for _, m := range w.msgs {
-		if age := int64(w.c.MaxAge); age > 0 && m.ttl != -1 && m.time+age <= now && !slices.ContainsFunc(gone, func(o naiveMsg) bool { return o.seq == m.seq }) {
+		if age := int64(w.c.MaxAge); age > 0 && m.ttl != -1 && m.time+age <= now &&
+			!slices.ContainsFunc(gone, func(o naiveMsg) bool { return o.seq == m.seq }) {
 			gone = append(gone, m)
 		}
 	}

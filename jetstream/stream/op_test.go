@@ -10,7 +10,8 @@ import (
 
 func TestOpEncoding(t *testing.T) {
 	ops := []Op{
-		{Kind: OpStore, Time: 5, Subject: []byte("a"), Header: []byte("h"), Payload: []byte("p"), ID: []byte("id"), TTL: store.TTLNever, Rollup: api.RollupAll, Scheduler: []byte("s")},
+		{Kind: OpStore, Time: 5, Subject: []byte("a"), Header: []byte("h"), Payload: []byte("p"), ID: []byte("id"), TTL: store.TTLNever,
+			Rollup: api.RollupAll, Scheduler: []byte("s")},
 		{Kind: OpSkip, Time: -1, Subject: []byte("a"), ID: []byte("id")},
 		{Kind: OpRemove, Seq: 1 << 60, Erase: true},
 		{Kind: OpRemoveSet, Payload: []byte{1}},

@@ -91,7 +91,8 @@ func TestRepublish(t *testing.T) {
 		}
 	}
 	line := func(to string, seq, last int, more, body string) string {
-		return to + fmt.Sprintf(` "NATS/1.0\r\nX: 1\r\nNats-Stream: S\r\nNats-Subject: a.1\r\nNats-Sequence: %d\r\nNats-Time-Stamp: 2026-12-18T12:00:00Z\r\nNats-Last-Sequence: %d\r\n%s\r\n" %s`, seq, last, more, body)
+		return to + fmt.Sprintf(` "NATS/1.0\r\nX: 1\r\nNats-Stream: S\r\nNats-Subject: a.1\r\nNats-Sequence: %d\r\n`+
+			`Nats-Time-Stamp: 2026-12-18T12:00:00Z\r\nNats-Last-Sequence: %d\r\n%s\r\n" %s`, seq, last, more, body)
 	}
 	try(api.Republish{Source: "a.*", Destination: "r.$1"}, line("r.1", 1, 0, "", "body"), line("r.1", 3, 1, "", "body"))
 	try(api.Republish{Source: "a.*", Destination: "r.$1", HeadersOnly: true},
@@ -151,7 +152,8 @@ func TestStateAndDetails(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if st, err = h.s.State(); err != nil || st.Msgs != 3 || st.LastSeq != 4 || st.NumDeleted != 1 || st.NumSubjects != 2 || st.Consumers != 1 ||
+	if st, err = h.s.State(); err != nil || st.Msgs != 3 || st.LastSeq != 4 || st.NumDeleted != 1 || st.NumSubjects != 2 ||
+		st.Consumers != 1 ||
 		st.LastTime.UnixNano() != h.now {
 		t.Errorf("%+v, %v", st, err)
 	}

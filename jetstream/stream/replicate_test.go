@@ -67,7 +67,8 @@ func TestReplicateKeepsOnlyTheNewestIDs(t *testing.T) {
 	for seq := range store.Seq(n) {
 		h.s.ids.add(fmt.Append(id, seq), seq+1, h.now)
 	}
-	if h.s.Replicate(k); len(k.ids) > n-100 || len(k.ids) < n-102 || k.ids[len(k.ids)-1].seq != n {
+	h.s.Replicate(k)
+	if len(k.ids) > n-100 || len(k.ids) < n-102 || k.ids[len(k.ids)-1].seq != n {
 		t.Errorf("%d of %d ids are kept", len(k.ids), n)
 	}
 }

@@ -30,7 +30,8 @@ const toTarget = "Nats-Schedule-Target: target"
 
 func TestScheduleOnce(t *testing.T) {
 	h := begin(t, scheduling)
-	h.pub(`"seq":1`, "s", "body", toTarget, h.at(5*time.Second), "Own: 1", "Nats-Schedule-TTL: 10s", "Nats-Msg-Id: x", "Nats-Expected-Last-Sequence: 0")
+	h.pub(`"seq":1`, "s", "body", toTarget, h.at(5*time.Second), "Own: 1", "Nats-Schedule-TTL: 10s", "Nats-Msg-Id: x",
+		"Nats-Expected-Last-Sequence: 0")
 	if got := h.stored()[0]; !strings.HasSuffix(got, "[Nats-Rollup: sub] body") {
 		t.Error("the schedule:", got)
 	}
@@ -188,7 +189,8 @@ func TestScheduleMemory(t *testing.T) {
 		q.add(dueAt{at: i})
 	}
 	each := float64(cap(q.heap)) * float64(unsafe.Sizeof(dueAt{})) / n
-	if t.Logf("%.1f bytes each", each); each > 32 {
+	t.Logf("%.1f bytes each", each)
+	if each > 32 {
 		t.Fail()
 	}
 }

@@ -39,7 +39,8 @@ func TestSchedulesAtTheEndsOfTime(t *testing.T) {
 			h := begin(t, scheduling)
 			h.pub(`"seq":1`, "s", "body", toTarget, "Nats-Schedule: "+pattern)
 			for range 2 {
-				if h.rests(); h.count("target") != want {
+				h.rests()
+				if h.count("target") != want {
 					t.Errorf("fired %d times, want %d", h.count("target"), want)
 				}
 				h.restart()
@@ -75,7 +76,8 @@ func TestCopyFromTheEndOfTime(t *testing.T) {
 	if err := h.s.Copy(&m, &h.out); err != nil {
 		t.Fatal(err)
 	}
-	if h.rests(); len(h.stored()) != 1 {
+	h.rests()
+	if len(h.stored()) != 1 {
 		t.Error("the message has expired")
 	}
 }

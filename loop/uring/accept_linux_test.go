@@ -43,7 +43,8 @@ func BenchmarkAccept(b *testing.B) {
 					q.op, q.fd, q.ioprio, q.opFlags = opAccept, int32(listener), acceptMultishot, unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC
 					armed = true
 				}
-				if r.enter(1, enterGetEvents, nil); r.err != nil {
+				r.enter(1, enterGetEvents, nil)
+				if r.err != nil {
 					b.Fatal(r.err)
 				}
 				results = r.take(results[:0])

@@ -150,13 +150,15 @@ func (e *Engine) wait() {
 	}
 	if e.busy > 0 {
 		e.busy--
-		if r.enter(1, enterGetEvents, &e.tick); e.collect() {
+		r.enter(1, enterGetEvents, &e.tick)
+		if e.collect() {
 			return
 		}
 		e.busy = 0
 	}
 	for {
-		if r.sleep(); e.collect() {
+		r.sleep()
+		if e.collect() {
 			return
 		}
 	}

@@ -122,7 +122,8 @@ var (
 
 // openRing makes a ring that takes requests after enable.
 func openRing(requests, results uint32) (*ring, error) {
-	p := params{results: results, flags: setupCQSize | setupClamp | setupDisabled | setupSubmitAll | setupTaskrunFlag | setupSingleIssuer | setupDeferTaskrun}
+	p := params{results: results,
+		flags: setupCQSize | setupClamp | setupDisabled | setupSubmitAll | setupTaskrunFlag | setupSingleIssuer | setupDeferTaskrun}
 	fd, _, errno := unix.Syscall(unix.SYS_IO_URING_SETUP, uintptr(requests), uintptr(unsafe.Pointer(&p)), 0)
 	runtime.KeepAlive(&p)
 	if errno != 0 {
@@ -136,7 +137,8 @@ func openRing(requests, results uint32) (*ring, error) {
 	size := max(int(p.sq.array+p.requests*4), int(p.cq.results)+int(p.results)*int(unsafe.Sizeof(result{})))
 	var err error
 	if r.memory, err = unix.Mmap(r.fd, offsetQueues, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_POPULATE); err == nil {
-		r.entries, err = unix.Mmap(r.fd, offsetRequests, int(p.requests)*int(unsafe.Sizeof(request{})), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_POPULATE)
+		r.entries, err = unix.Mmap(r.fd, offsetRequests, int(p.requests)*int(unsafe.Sizeof(request{})), unix.PROT_READ|unix.PROT_WRITE,
+			unix.MAP_SHARED|unix.MAP_POPULATE)
 	}
 	if err != nil {
 		r.close()
@@ -252,7 +254,8 @@ func (r *ring) enter(least, flags uint32, arg *waitArg) {
 		size = unsafe.Sizeof(*arg)
 	}
 	atomic.StoreUint32(r.sqTail, r.tail)
-	_, _, errno := unix.RawSyscall6(unix.SYS_IO_URING_ENTER, uintptr(r.fd), uintptr(r.waiting()), uintptr(least), uintptr(flags), uintptr(unsafe.Pointer(arg)), size)
+	_, _, errno := unix.RawSyscall6(unix.SYS_IO_URING_ENTER, uintptr(r.fd), uintptr(r.waiting()), uintptr(least), uintptr(flags),
+		uintptr(unsafe.Pointer(arg)), size)
 	r.entered(errno)
 }
 

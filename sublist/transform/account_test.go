@@ -10,7 +10,8 @@ func TestAccountHashes(t *testing.T) {
 		{"a.{{ Account-Hash ( ) }}", "a." + own}, {"{{account-hash()}}.{{wildcard(1)}}", own + ".{{wildcard(1)}}"},
 		{"x{{account-hash()}}", "x{{account-hash()}}"}, {"{{ACCOUNT-HASH()}}", "{{ACCOUNT-HASH()}}"},
 		{"{{account-hash(1)}}", "invalid mapping destination: too many arguments passed to the function in {{account-hash(1)}}"},
-		{"{{account-hash-leaf-remote()}}", "invalid mapping destination: function is not available in this context in {{account-hash-leaf-remote()}}"},
+		{"{{account-hash-leaf-remote()}}",
+			"invalid mapping destination: function is not available in this context in {{account-hash-leaf-remote()}}"},
 	} {
 		got, err := a.Fill(c.in)
 		if err != nil {

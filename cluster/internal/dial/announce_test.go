@@ -12,7 +12,8 @@ func TestAnnounced(t *testing.T) {
 		want            string // "": some address of this machine
 		port            int
 	}{
-		{"127.0.0.1", "", "127.0.0.1", 5}, {"127.0.0.1", "a.example:7", "a.example", 7}, {"0.0.0.0", "a.example:0", "a.example", 5}, {"0.0.0.0", "", "", 5},
+		{"127.0.0.1", "", "127.0.0.1", 5}, {"127.0.0.1", "a.example:7", "a.example", 7}, {"0.0.0.0", "a.example:0", "a.example", 5},
+		{"0.0.0.0", "", "", 5},
 		{"0.0.0.0", "0.0.0.0:7", "", 7},
 	} {
 		host, port := Announced(c.host, 5, c.advertise)

@@ -12,5 +12,6 @@ const (
 // Backoff returns a pause that doubles with each failed attempt.
 func Backoff(attempts int) time.Duration { return min(Pause<<min(attempts, 5), pauseMax) }
 
-// ReportDue reports whether a failed attempt to connect is an error in the log: the first one, and each one of a number. attempt begins with 1.
+// ReportDue reports whether a failed attempt to connect is an error in the log: the first one, and each one of a number. attempt begins
+// with 1.
 func ReportDue(attempt, each int) bool { return attempt == 1 || attempt%max(each, 1) == 0 }

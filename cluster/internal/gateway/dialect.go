@@ -35,13 +35,14 @@ type dialect struct {
 	joined atomic.Pointer[session]
 
 	// Owned by the loop.
-	timer              loop.Timer                               // ends a handshake that takes too long
-	encrypted          bool                                     // TLS has begun
-	login              *wire.Connect                            // of a server that has dialled; nil before its CONNECT
-	connected          bool                                     // CONNECT has arrived
-	checking           bool                                     // the password of a CONNECT is being checked
-	optimistic         bool                                     // the other server does not send all of its interest
-	modes              map[string]string                        // the interest mode of each account; the other server sets the modes of an outbound link
+	timer      loop.Timer    // ends a handshake that takes too long
+	encrypted  bool          // TLS has begun
+	login      *wire.Connect // of a server that has dialled; nil before its CONNECT
+	connected  bool          // CONNECT has arrived
+	checking   bool          // the password of a CONNECT is being checked
+	optimistic bool          // the other server does not send all of its interest
+	// the interest mode of each account; the other server sets the modes of an outbound link
+	modes              map[string]string
 	optimisticAccounts map[*delivery.Account]*optimisticAccount // accounts in optimistic mode
 }
 
@@ -313,7 +314,8 @@ func (t *dialect) handleFirstInfo(l *link.Link, i *Info) {
 	own := t.g.info()
 	l.Send(append(c.Line(), own.Line()...))
 	l.Debugf("Gateway connect protocol sent to %q", d.name)
-	t.joined.Store(&session{name: d.name, id: i.ID, headers: i.Headers, replicates: i.PeerProtocol != 0, leafOrigin: i.LeafOrigin, replyPrefix: t.g.replyPrefix})
+	t.joined.Store(&session{name: d.name, id: i.ID, headers: i.Headers, replicates: i.PeerProtocol != 0, leafOrigin: i.LeafOrigin,
+		replyPrefix: t.g.replyPrefix})
 	t.modes, t.optimisticAccounts = make(map[string]string), make(map[*delivery.Account]*optimisticAccount)
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindGateway, Name: i.Name, Traces: i.Proto >= wire.ProtoTracing}
 	l.OnMessage = t.refuseMessage

@@ -22,7 +22,8 @@ func address(t *testing.T, text string) *url.URL {
 // A cluster in the configuration keeps its addresses there, and follows what its servers tell.
 func TestNeighbourAddresses(t *testing.T) {
 	all := make(neighbours)
-	all.configure([]*Remote{{Name: "B", URLs: []*url.URL{address(t, "nats://u:p@b.example:1"), address(t, "nats://10.0.0.1:1"), address(t, "nats://noport")}}})
+	all.configure([]*Remote{{Name: "B",
+		URLs: []*url.URL{address(t, "nats://u:p@b.example:1"), address(t, "nats://10.0.0.1:1"), address(t, "nats://noport")}}})
 	b := all["B"]
 	if want := []string{"b.example:1", "10.0.0.1:1"}; !slices.Equal(b.urls, want) {
 		t.Errorf("addresses %v, want %v", b.urls, want)
@@ -31,7 +32,8 @@ func TestNeighbourAddresses(t *testing.T) {
 	if want := []string{"b.example:1", "10.0.0.1:1", "10.0.0.2:1"}; !slices.Equal(b.urls, want) {
 		t.Errorf("addresses %v, want %v", b.urls, want)
 	}
-	if b.replace([]string{"10.0.0.3:1"}); slices.Contains(b.urls, "10.0.0.2:1") || !slices.Contains(b.urls, "10.0.0.3:1") {
+	b.replace([]string{"10.0.0.3:1"})
+	if slices.Contains(b.urls, "10.0.0.2:1") || !slices.Contains(b.urls, "10.0.0.3:1") {
 		t.Errorf("addresses %v, after the cluster has told others", b.urls)
 	}
 	if host := b.hostOf("10.0.0.3:1"); host != "b.example" {
@@ -44,7 +46,8 @@ func TestNeighbourAddresses(t *testing.T) {
 	for i := range many {
 		many[i] = time.Duration(i).String() + ":1"
 	}
-	if b.learn(many); len(b.urls) != addressesMax {
+	b.learn(many)
+	if len(b.urls) != addressesMax {
 		t.Errorf("%d addresses", len(b.urls))
 	}
 }
@@ -102,13 +105,14 @@ func TestNoAnswerDuringHandshake(t *testing.T) {
 	if g.linkTo(cluster) != nil {
 		t.Error("a link in its handshake carries answers")
 	}
-	if d.joined.Store(&session{name: "B"}); g.linkTo(cluster) != l {
+	d.joined.Store(&session{name: "B"})
+	if g.linkTo(cluster) != l {
 		t.Error("a link that is ready carries no answers")
 	}
 }
 
-// While an attempt to connect to a cluster lasts, its servers may come and others may tell of it: there is no second attempt, and one link in
-// the end.
+// While an attempt to connect to a cluster lasts, its servers may come and others may tell of it: there is no second attempt, and one link
+// in the end.
 func TestOneAttemptAtATime(t *testing.T) {
 	m := NewMesh(&Options{Name: "A", Self: Info{URL: "a:1"}}, 1)
 	dials := func(out []Effect) (n int) {

@@ -140,7 +140,8 @@ func (m *Mesh) broadcast(out []Effect) []Effect {
 	var lines []byte
 	for _, name := range slices.Sorted(maps.Keys(m.neighbours)) {
 		if n := m.neighbours[name]; n.out != 0 {
-			update := wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "GW" + self.ID, Name: self.Name}, Gateway: name, GatewayURLs: n.urls, GatewayCommand: CommandGossip}
+			update := wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "GW" + self.ID, Name: self.Name}, Gateway: name, GatewayURLs: n.urls,
+				GatewayCommand: CommandGossip}
 			lines = append(lines, update.Line()...)
 		}
 	}

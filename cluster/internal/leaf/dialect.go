@@ -157,7 +157,8 @@ func (t *dialect) AppendInterest(dst []byte, _ *link.Link, _ string, i link.Inte
 		return dst
 	case weight > 0:
 		return codec.AppendLeafSub(dst, i.Subject, i.Queue, weight)
-	case i.Queue == "" && slices.Contains(t.extras, i.Subject), i.Queue == peers.RequestQueue && slices.Contains(t.extras, i.Subject+" "+i.Queue): // only the link's loop ends interest
+	case i.Queue == "" && slices.Contains(t.extras, i.Subject),
+		i.Queue == peers.RequestQueue && slices.Contains(t.extras, i.Subject+" "+i.Queue): // only the link's loop ends interest
 		return dst
 	}
 	return codec.AppendLeafUnsub(dst, i.Subject, i.Queue)

@@ -77,7 +77,8 @@ func (t *dialect) decide(l *link.Link, c *Connect, id *account.Identity, acc *de
 		go func() {
 			a := answerOf(o.Extender.Accept(*c.Offer))
 			l.Dispatcher.Loop.Post(func() {
-				if l.Release(); !l.IsClosing() {
+				l.Release()
+				if !l.IsClosing() {
 					done(a)
 				}
 			})
@@ -170,7 +171,8 @@ func (t *dialect) extend(l *link.Link, j *session, domain string, streams bool) 
 	}
 	switch {
 	case a.Extends:
-		l.Noticef("Extending JetStream domain %q as System Account connected %s server %s", domain, map[bool]string{true: "to", false: "from"}[t.dial != nil], j.name)
+		l.Noticef("Extending JetStream domain %q as System Account connected %s server %s", domain,
+			map[bool]string{true: "to", false: "from"}[t.dial != nil], j.name)
 		l.StartRelay(link.CostLeafNode, true)
 		t.recheckExtension(l) // a reload may have overtaken the handshake
 	case a.Refusal != "":

@@ -48,7 +48,8 @@ func TestLeafPeers(t *testing.T) {
 		t.Error("a loop with links that have ended")
 	}
 	p.remove(5)
-	if p.remove(8); len(p.links)+len(p.newest)+len(p.accepted) != 0 {
+	p.remove(8)
+	if len(p.links)+len(p.newest)+len(p.accepted) != 0 {
 		t.Errorf("left: %+v", p)
 	}
 }
@@ -117,7 +118,8 @@ func TestOlderThan(t *testing.T) {
 		version, than string
 		want          bool
 	}{
-		{"2.9.9", "2.10.0", true}, {"2.10.0", "2.10.0", false}, {"2.11.0-beta.1", "2.10.9", false}, {"", "2.8.0", true}, {"v3.0.0", "2.15.3", false},
+		{"2.9.9", "2.10.0", true}, {"2.10.0", "2.10.0", false}, {"2.11.0-beta.1", "2.10.9", false}, {"", "2.8.0", true},
+		{"v3.0.0", "2.15.3", false},
 	} {
 		if got := olderThan(c.version, c.than); got != c.want {
 			t.Errorf("%q older than %q: %v", c.version, c.than, got)
@@ -131,7 +133,8 @@ func TestLeafRules(t *testing.T) {
 	subscribe := &account.SubjectPermission{Allow: []string{"down.>"}, Deny: []string{"down.no"}}
 	r := newLeafRules(subscribe, publish, streamSubjects, []string{"$JS.D.API.>"}, true)
 	for subject, want := range map[string][4]bool{ // sent, admitted, asked for, granted
-		"up.a": {false, true, true, false}, "up.no": {false, false, false, false}, "up.>": {false, true, true, true}, ">": {false, false, true, true},
+		"up.a": {false, true, true, false}, "up.no": {false, false, false, false}, "up.>": {false, true, true, true},
+		">":      {false, false, true, true},
 		"down.a": {true, false, false, true}, "down.no": {false, false, false, false}, "$JS.API.INFO": {false, false, false, false},
 		"$LDS.x": {false, false, true, true}, "_R_.x": {false, true, false, false}, "$JS.ACK.x": {false, false, false, false},
 	} {
@@ -140,11 +143,13 @@ func TestLeafRules(t *testing.T) {
 		}
 	}
 	one := newLeafRules(&account.SubjectPermission{Deny: []string{"a.b workers"}}, nil, nil, nil, true)
-	if !one.sends([]byte("a.b")) || !one.grants("a.b") || one.groups.MayReceive([]byte("a.b"), "workers") || !one.groups.MayReceive([]byte("a.b"), "others") {
+	if !one.sends([]byte("a.b")) || !one.grants("a.b") || one.groups.MayReceive([]byte("a.b"), "workers") ||
+		!one.groups.MayReceive([]byte("a.b"), "others") {
 		t.Error("a denied queue group does not concern others")
 	}
 	open := newLeafRules(nil, nil, streamSubjects, nil, false)
-	if !open.sends([]byte("a")) || open.sends([]byte("$KV.b.k")) || !open.admits([]byte("$KV.b.k")) || open.asks("$KV.b.>") || !open.asks("a") {
+	if !open.sends([]byte("a")) || open.sends([]byte("$KV.b.k")) || !open.admits([]byte("$KV.b.k")) || open.asks("$KV.b.>") ||
+		!open.asks("a") {
 		t.Error("without permissions, only subjects of JetStream stay on their side")
 	}
 	hub := newLeafRules(nil, nil, streamSubjects, nil, true)

@@ -13,7 +13,8 @@ import (
 func (t *dialect) importStreams(l *link.Link) {
 	j := t.joined.Load()
 	t.bridge = delivery.NewBridge(l.Dispatcher, j.acc, l.Forwarder(j.acc), func(acc *delivery.Account, subject, queue string, weight int32) {
-		link.TableOf(acc).SetBehind(l.Dispatcher, link.Interest{Subject: subject, Queue: queue}, link.Behind{Link: l, Cluster: l.LeafOrigin(), Weight: weight})
+		link.TableOf(acc).SetBehind(l.Dispatcher, link.Interest{Subject: subject, Queue: queue},
+			link.Behind{Link: l, Cluster: l.LeafOrigin(), Weight: weight})
 	})
 	t.renewStreams(l)
 }
@@ -54,7 +55,8 @@ func (*dialect) ImportsItself(l *link.Link, from *delivery.Account, sub *deliver
 		if other == l || other.Traits.Type != link.TypeLeafNode {
 			continue
 		}
-		if other.Neighbour.Name == l.Neighbour.Name && other.Cluster == l.Cluster && table.WeightBehind(other, link.Interest{Subject: sub.Subject}) > 0 {
+		if other.Neighbour.Name == l.Neighbour.Name && other.Cluster == l.Cluster &&
+			table.WeightBehind(other, link.Interest{Subject: sub.Subject}) > 0 {
 			return true
 		}
 	}

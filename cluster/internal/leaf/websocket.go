@@ -58,7 +58,8 @@ func (n *Nodes) AdoptWeb(c *loop.Conn, peer netip.AddrPort, p *websocket.Peer) b
 		return false
 	}
 	t := &dialect{n: n, web: true, frames: &webFrames{
-		websocket.Reader{Unmasked: p.Unmasked, Unpacks: p.Packs, MaxPayload: preLoginMessageMax, PackedMax: preLoginMessageMax}, websocket.Writer{Packs: p.Packs},
+		websocket.Reader{Unmasked: p.Unmasked, Unpacks: p.Packs, MaxPayload: preLoginMessageMax, PackedMax: preLoginMessageMax},
+		websocket.Writer{Packs: p.Packs},
 	}}
 	t.frames.limit(n.o().Self.MaxPayload) // a leaf node does not announce its own limit
 	c.StartFraming(t.frames)

@@ -55,7 +55,8 @@ func (n *trieNode) get(hash uint64, i Interest) Entry {
 func (n *trieNode) set(hash uint64, i Interest, e Entry) {
 	n, _, depth := n.leaf(hash)
 	if e.Own == 0 && len(e.Behind) == 0 {
-		if delete(n.entries, i); len(n.entries) == 0 {
+		delete(n.entries, i)
+		if len(n.entries) == 0 {
 			n.entries = nil
 		}
 		return

@@ -71,5 +71,6 @@ func (fw *Forwarder) envelopeFor(m *delivery.Message, t *forwarderTurn) *deliver
 
 func (fw *Forwarder) setOrigin(t *forwarderTurn, cluster string) {
 	prefix := fw.rules.LeafPrefix(cluster)
-	t.cluster, t.origin = cluster, delivery.Envelope{Msg: prefix, HMsg: prefix, Sized: true, Plain: t.env.Plain, Account: t.env.Account, Kind: t.env.Kind}
+	t.cluster, t.origin = cluster, delivery.Envelope{Msg: prefix, HMsg: prefix, Sized: true, Plain: t.env.Plain, Account: t.env.Account,
+		Kind: t.env.Kind}
 }

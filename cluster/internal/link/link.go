@@ -79,7 +79,8 @@ type pingState struct {
 // NewLink returns the handler of a new connection, on its loop.
 func (s *Registry) NewLink(c *loop.Conn, peer netip.AddrPort, kind *Kind, of codec.Dialect, d Dialect) *Link {
 	l := &Link{Registry: s, dialect: d, Traits: kind, lastCheck: make([]int, len(s.rechecks()))}
-	l.Dispatcher, l.Conn, l.Peer, l.Opened, l.Door, l.Relays = s.Config.Hub.Dispatchers()[c.Loop().Index()], c, peer, time.Now(), &kind.Door, true
+	l.Dispatcher, l.Conn, l.Peer, l.Opened, l.Door, l.Relays = s.Config.Hub.Dispatchers()[c.Loop().Index()], c, peer, time.Now(),
+		&kind.Door, true
 	l.Owner, l.Kind, l.parser.Dialect = l, kind.Type, of
 	l.parser.MaxControlLine = s.Config.MaxControlLine
 	l.accounts, l.forwarders = map[string]*delivery.Account{}, map[*delivery.Account]*Forwarder{}
@@ -233,7 +234,8 @@ func (l *Link) CheckPassword(configured, given string, done func(ok bool)) {
 	l.Hold()
 	l.Registry.Config.CheckPassword(l.Conn, l.Peer, configured, given, func(ok bool) {
 		l.Dispatcher.Loop.Post(func() {
-			if l.Release(); !l.closing {
+			l.Release()
+			if !l.closing {
 				done(ok)
 			}
 		})
@@ -397,7 +399,8 @@ func (l *Link) Late(*loop.Conn) {
 	pieces, bytes := l.Conn.Backlog()
 	l.late = true
 	l.Registry.slow[l.Traits.Type].Add(1)
-	l.Noticef("Slow Consumer Detected: WriteDeadline of %v exceeded with %d chunks of %d total bytes.", l.Registry.Config.WriteDeadline, pieces, bytes)
+	l.Noticef("Slow Consumer Detected: WriteDeadline of %v exceeded with %d chunks of %d total bytes.", l.Registry.Config.WriteDeadline,
+		pieces, bytes)
 }
 
 // Recovered implements loop.Lagging.

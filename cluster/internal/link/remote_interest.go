@@ -158,7 +158,8 @@ func (fw *Forwarder) subscription(queue, origin string) *delivery.Subscription {
 	if origin != "" {
 		distance = delivery.ViaLeaf
 	}
-	if s := fw.interest.latest; s != nil && s.Queue == queue && s.SID == origin && s.Distance == distance && (s.Began == began || distance != delivery.ViaLeaf) {
+	if s := fw.interest.latest; s != nil && s.Queue == queue && s.SID == origin && s.Distance == distance &&
+		(s.Began == began || distance != delivery.ViaLeaf) {
 		return s
 	}
 	// SID is free in a subscription that belongs to no client.
@@ -180,7 +181,8 @@ func (fw *Forwarder) remove(key string, sub *delivery.Subscription) {
 func (l *Link) handleUnknownAccount(f *codec.LinkFrame) {
 	name, key := string(f.Account), string(appendInterestKey(nil, f.Subject, f.Queue, f.Origin))
 	if f.Verb == codec.LinkUnsub {
-		if delete(l.unknownAccounts[name], key); len(l.unknownAccounts[name]) == 0 {
+		delete(l.unknownAccounts[name], key)
+		if len(l.unknownAccounts[name]) == 0 {
 			delete(l.unknownAccounts, name)
 		}
 		return

@@ -40,7 +40,8 @@ func (s *Registry) Suspect(server string, down func() bool) {
 
 func (l *Link) suspect(down func() bool) {
 	l.Dispatcher.Loop.Cancel(&l.flush.watch.timer)
-	if l.SetSilent(!l.closing); !l.closing {
+	l.SetSilent(!l.closing)
+	if !l.closing {
 		l.probe()
 		l.flush.end()
 		l.watch(down)

@@ -67,7 +67,8 @@ func (l *Link) Status() Status {
 	own := l.Conn.Loop()
 	out, bytes := l.Conn.Sent()
 	return Status{
-		ID: l.Conn.ID(), Peer: l.Peer, Opened: l.Opened, Active: time.Now().Add(-time.Duration(own.Clock() - l.lastSeen.Load())), RTT: time.Duration(l.RTT.Load()),
+		ID: l.Conn.ID(), Peer: l.Peer, Opened: l.Opened, Active: time.Now().Add(-time.Duration(own.Clock() - l.lastSeen.Load())),
+		RTT:     time.Duration(l.RTT.Load()),
 		Pending: l.Conn.Pending(), InMsgs: l.InMsgs.Load(), InBytes: l.InBytes.Load(), OutMsgs: out, OutBytes: bytes,
 		NumSubs: l.numSubs.Load(), Compression: l.Compression(), TLS: l.tls.Load(),
 	}

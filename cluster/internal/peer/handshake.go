@@ -46,8 +46,9 @@ var errCrossed = errors.New("both servers have dialled")
 // hello describes this end of a lane. The caller holds the lock.
 func (n *Network) hello(s *session, lane peers.Lane) hello {
 	process, _ := n.routes.Process()
-	return hello{Protocol: wire.PeerProtocol, Process: process, To: s.process, Server: n.self.Server, Cluster: peers.ClusterID(n.cluster.Load()),
-		Name: n.self.Name, Session: s.number, Lane: lane, Standing: peers.Standing(n.standing.Load())}
+	return hello{Protocol: wire.PeerProtocol, Process: process, To: s.process, Server: n.self.Server,
+		Cluster: peers.ClusterID(n.cluster.Load()),
+		Name:    n.self.Name, Session: s.number, Lane: lane, Standing: peers.Standing(n.standing.Load())}
 }
 
 // check returns why this server cannot have a lane with the sender of h. The caller holds the lock.
@@ -68,7 +69,8 @@ func (n *Network) check(h *hello) error {
 
 func (n *Network) checkCluster(id peers.ClusterID) error {
 	if own := peers.ClusterID(n.cluster.Load()); own != 0 && id != 0 && id != own {
-		return fmt.Errorf("the data directories belong to the different JetStream clusters %016x and %016x, which never merge", min(own, id), max(own, id))
+		return fmt.Errorf("the data directories belong to the different JetStream clusters %016x and %016x, which never merge", min(own, id),
+			max(own, id))
 	}
 	return nil
 }

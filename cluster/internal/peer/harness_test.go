@@ -68,8 +68,9 @@ func start(t *testing.T, s setup) *node {
 	n.self.Name = fmt.Sprintf("n%03d", processes.Add(1))
 	quit := make(chan struct{})
 	hub := delivery.NewHub(delivery.HubConfig{Loops: 2, Log: n, Quit: quit})
-	group, err := loop.NewGroup(loop.Config{Loops: 2, NewEngine: gnet.New, NoPolling: true, PartialMax: int(codec.LinkControlLineFor(4096)) + 1<<10,
-		Start: func(l *loop.Loop) { hub.NewDispatcher(l) }})
+	group, err := loop.NewGroup(loop.Config{Loops: 2, NewEngine: gnet.New, NoPolling: true,
+		PartialMax: int(codec.LinkControlLineFor(4096)) + 1<<10,
+		Start:      func(l *loop.Loop) { hub.NewDispatcher(l) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,9 +87,11 @@ func start(t *testing.T, s setup) *node {
 			n.network.Attach(n.self, n)
 		}
 	}
-	n.options = route.Options{Host: "127.0.0.1", Port: -1, AuthTimeout: patience, PingInterval: patience, MaxPingsOut: 2, WriteDeadline: patience,
-		Servers: func([]string) {}, URLs: func(_, _ []string) {}, Renamed: func(string) {},
-		MeshOptions: route.MeshOptions{Name: "C", PoolSize: 2, Self: wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "P" + n.self.Name, Name: n.self.Name}}}}
+	n.options = route.Options{Host: "127.0.0.1", Port: -1, AuthTimeout: patience, PingInterval: patience, MaxPingsOut: 2,
+		WriteDeadline: patience,
+		Servers:       func([]string) {}, URLs: func(_, _ []string) {}, Renamed: func(string) {},
+		MeshOptions: route.MeshOptions{Name: "C", PoolSize: 2,
+			Self: wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "P" + n.self.Name, Name: n.self.Name}}}}
 	if s.change != nil {
 		s.change(&n.options)
 	}
@@ -107,7 +110,8 @@ func start(t *testing.T, s setup) *node {
 		group.Stop()
 	})
 	t.Cleanup(func() {
-		if n.stop(); t.Failed() {
+		n.stop()
+		if t.Failed() {
 			t.Logf("log of %s:\n%s", n.self.Name, n.log.String())
 		}
 	})
@@ -184,7 +188,8 @@ func (n *node) Receive(from peers.ServerID, lane peers.Lane, frame []byte) (err 
 func (n *node) await(what string, done func() bool) {
 	n.t.Helper()
 	for deadline, ok := time.Now().Add(patience), false; ; time.Sleep(time.Millisecond) {
-		if n.with(func() { ok = done() }); ok {
+		n.with(func() { ok = done() })
+		if ok {
 			return
 		}
 		if time.Now().After(deadline) {
@@ -279,7 +284,8 @@ func secured(t *testing.T) func(*route.Options) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, NotAfter: time.Now().Add(time.Hour)}
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		NotAfter: time.Now().Add(time.Hour)}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
 		t.Fatal(err)

@@ -58,7 +58,8 @@ const (
 )
 
 // queueBytes bounds the bytes that wait for the socket of each lane.
-var queueBytes = [peers.Lanes]int{peers.LaneControl: 4 << 20, peers.LaneEntries: 32 << 20, peers.LaneSnapshots: 4 << 20, peers.LaneRequests: 16 << 20}
+var queueBytes = [peers.Lanes]int{peers.LaneControl: 4 << 20, peers.LaneEntries: 32 << 20, peers.LaneSnapshots: 4 << 20,
+	peers.LaneRequests: 16 << 20}
 
 // laneLimits has no write deadline. A receiver may pause a lane for long, and its signs of life show that it is there.
 var laneLimits = &loop.Limits{NeverStalled: true}

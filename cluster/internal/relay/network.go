@@ -95,7 +95,8 @@ func (n *Network) Close() {
 // Send implements peers.Sender.
 func (n *Network) Send(to peers.ServerID, lane peers.Lane, frame []byte) bool {
 	s := (*n.active.Load())[to]
-	if s == nil || lane >= peers.Lanes || len(frame) < frameMin || len(frame) > peers.FrameBytesMax || !s.out[lane].add(frame, queueBytes[lane]) {
+	if s == nil || lane >= peers.Lanes || len(frame) < frameMin || len(frame) > peers.FrameBytesMax ||
+		!s.out[lane].add(frame, queueBytes[lane]) {
 		return false
 	}
 	s.due.Store(true)
@@ -185,7 +186,8 @@ func (n *Network) wants(node nodeID, e *Endpoint) (_ bool, reason error) {
 		reason = fmt.Errorf("it has the domain %q, and this server has %q", e.Domain, own.Domain)
 	case e.Cluster != 0 && own.Cluster != 0 && e.Cluster != own.Cluster:
 		reason = fmt.Errorf("%w %016x and %016x, which never merge: "+
-			"give the servers of one side empty directories, or a domain of their own and leaf nodes instead of gateways", errRival, e.Cluster, own.Cluster)
+			"give the servers of one side empty directories, or a domain of their own and leaf nodes instead of gateways", errRival, e.Cluster,
+			own.Cluster)
 	default:
 		return true, errRestart
 	}

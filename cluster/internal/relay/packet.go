@@ -68,7 +68,8 @@ func parseAdvert(packet []byte) (*advert, error) {
 		return nil, fmt.Errorf("%w: %w", errMalformed, err)
 	}
 	e := a.Endpoint
-	if a.Node == 0 || len(a.Hears) > nodesMax || e != nil && (!e.Server.Valid() || max(len(e.Name), len(e.ClusterName), len(e.Domain)) > nameMax) {
+	if a.Node == 0 || len(a.Hears) > nodesMax ||
+		e != nil && (!e.Server.Valid() || max(len(e.Name), len(e.ClusterName), len(e.Domain)) > nameMax) {
 		return nil, errMalformed
 	}
 	return a, nil

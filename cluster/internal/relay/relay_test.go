@@ -67,7 +67,8 @@ func (w *world) Errorf(format string, args ...any)  { w.Noticef(format, args...)
 
 // add adds a node, which has an endpoint if e has a ClusterName.
 func (w *world) add(e Endpoint) *node {
-	n := &node{world: w, id: peers.ServerID(len(w.nodes) + 1), connected: map[peers.ServerID]peers.Peer{}, sent: map[laneOf]uint32{}, got: map[laneOf]uint32{}}
+	n := &node{world: w, id: peers.ServerID(len(w.nodes) + 1), connected: map[peers.ServerID]peers.Peer{}, sent: map[laneOf]uint32{},
+		got: map[laneOf]uint32{}}
 	n.Router = NewRouter(Options{Node: uint64(n.id), Clock: func() time.Duration { return w.now }, Wake: func() { n.stepAt = 1 }, Log: w})
 	if e.ClusterName != "" {
 		n.network = n.NewNetwork(e)
@@ -186,7 +187,8 @@ func pair(t *testing.T) (w *world, a, b *node, there *wire, cut func()) {
 	w = &world{t: t, now: time.Second}
 	a, b = w.add(Endpoint{ClusterName: "A"}), w.add(Endpoint{ClusterName: "B"})
 	there, cut = w.link(a, b, outer, 75*ms)
-	if w.run(time.Second, nil); len(a.connected) != 1 || len(b.connected) != 1 {
+	w.run(time.Second, nil)
+	if len(a.connected) != 1 || len(b.connected) != 1 {
 		t.Fatalf("no session\n%s", &w.log)
 	}
 	return w, a, b, there, cut
@@ -196,12 +198,14 @@ func TestRoutesAloneCarryNoPacket(t *testing.T) {
 	w := &world{t: t, now: time.Second}
 	a1, a2 := w.add(Endpoint{ClusterName: "A", Routed: true}), w.add(Endpoint{ClusterName: "A", Routed: true})
 	route, _ := w.link(a1, a2, inner, ms)
-	if w.run(time.Second, nil); route.bytes != 0 || a1.stepAt != 0 {
+	w.run(time.Second, nil)
+	if route.bytes != 0 || a1.stepAt != 0 {
 		t.Errorf("%d bytes on a route, next step at %v", route.bytes, a1.stepAt)
 	}
 	leaf := w.add(Endpoint{ClusterName: "L"})
 	w.link(leaf, a2, outer, 20*ms)
-	if w.run(time.Second, nil); len(leaf.connected) != 2 || len(a1.connected) != 1 {
+	w.run(time.Second, nil)
+	if len(leaf.connected) != 2 || len(a1.connected) != 1 {
 		t.Errorf("the leaf node has the sessions %v, and a server of the cluster %v", leaf.connected, a1.connected)
 	}
 }
@@ -225,10 +229,11 @@ func TestLanesOutliveTheirPath(t *testing.T) {
 		for range 3 {
 			next := path()
 			for i := range 2 {
-				if w.run(500*ms, func() {
+				w.run(500*ms, func() {
 					a.send(b, peers.Lane(random.IntN(4)), 6+random.IntN(1<<random.IntN(16)))
 					b.send(a, peers.Lane(random.IntN(4)), 6)
-				}); i == 0 {
+				})
+				if i == 0 {
 					cut()
 				}
 			}
@@ -237,7 +242,8 @@ func TestLanesOutliveTheirPath(t *testing.T) {
 		}
 		w.run(5*time.Second, nil)
 		w.wantAll(a, b)
-		if w.wantAll(b, a); a.closed+b.closed != 0 || a.sent[laneOf{b.id, 1}] == 0 {
+		w.wantAll(b, a)
+		if a.closed+b.closed != 0 || a.sent[laneOf{b.id, 1}] == 0 {
 			t.Fatalf("seed %d: the session has ended\n%s", seed, &w.log)
 		}
 	}
@@ -269,7 +275,8 @@ func TestFullReceiverStopsTheSender(t *testing.T) {
 	for a.send(b, peers.LaneSnapshots, 256<<10) {
 	}
 	b.full, a.rooms = false, 0
-	if w.run(5*time.Second, nil); a.rooms != 1 || !a.send(b, peers.LaneSnapshots, peers.FrameBytesMax) {
+	w.run(5*time.Second, nil)
+	if a.rooms != 1 || !a.send(b, peers.LaneSnapshots, peers.FrameBytesMax) {
 		t.Errorf("%d calls of Room, or an empty lane refuses the largest frame", a.rooms)
 	}
 	w.run(5*time.Second, nil)
@@ -319,12 +326,14 @@ func TestSessionsEndAndBeginAgain(t *testing.T) {
 	want("with a new link", 2, 1)
 
 	a.network.SetCluster(7)
-	if w.run(100*ms, nil); b.connected[a.id].Cluster != 7 {
+	w.run(100*ms, nil)
+	if b.connected[a.id].Cluster != 7 {
 		t.Errorf("the peer is %+v", b.connected[a.id])
 	}
 	b.network.SetCluster(8)
 	w.run(time.Second, nil)
-	if want("in different clusters", 3, 0); strings.Count(w.log.String(), "cannot connect") != 2 {
+	want("in different clusters", 3, 0)
+	if strings.Count(w.log.String(), "cannot connect") != 2 {
 		t.Errorf("the log is\n%s", &w.log)
 	}
 }
@@ -333,7 +342,8 @@ func TestOtherDomainGetsNoSession(t *testing.T) {
 	w := &world{t: t, now: time.Second}
 	a, b := w.add(Endpoint{ClusterName: "A", Domain: "a"}), w.add(Endpoint{ClusterName: "B"})
 	w.link(a, b, outer, ms)
-	if w.run(time.Second, nil); len(a.connected)+len(b.connected) != 0 || !strings.Contains(w.log.String(), `it has the domain "a"`) {
+	w.run(time.Second, nil)
+	if len(a.connected)+len(b.connected) != 0 || !strings.Contains(w.log.String(), `it has the domain "a"`) {
 		t.Errorf("the log is\n%s", &w.log)
 	}
 }

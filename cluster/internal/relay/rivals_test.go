@@ -21,7 +21,8 @@ func TestRivalsLastAsLongAsTheirPath(t *testing.T) {
 		}
 	}
 	cut()
-	if w.run(time.Second, nil); len(b.network.Rivals()) > 0 {
+	w.run(time.Second, nil)
+	if len(b.network.Rivals()) > 0 {
 		t.Errorf("the rivals without a link are %v", b.network.Rivals())
 	}
 }

@@ -58,13 +58,15 @@ const (
 	smallBytes = 1 << 10
 )
 
-var queueBytes = [peers.Lanes]int{peers.LaneControl: 4 << 20, peers.LaneEntries: 32 << 20, peers.LaneSnapshots: 8 << 20, peers.LaneRequests: 16 << 20}
+var queueBytes = [peers.Lanes]int{peers.LaneControl: 4 << 20, peers.LaneEntries: 32 << 20, peers.LaneSnapshots: 8 << 20,
+	peers.LaneRequests: 16 << 20}
 
 var errPosition = errors.New("the position of a lane is impossible")
 
 func (n *Network) newSession(node nodeID, peer peers.Peer, theirEpoch uint64) *session {
 	n.router.epoch++
-	s := &session{network: n, node: node, peer: peer, epoch: n.router.epoch, theirEpoch: theirEpoch, window: congestionWindow{bytes: windowFirst}, answerDue: true}
+	s := &session{network: n, node: node, peer: peer, epoch: n.router.epoch, theirEpoch: theirEpoch,
+		window: congestionWindow{bytes: windowFirst}, answerDue: true}
 	for i := range s.in {
 		s.in[i].credit = creditBytes
 	}

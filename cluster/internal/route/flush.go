@@ -36,7 +36,8 @@ type flushRequests struct {
 // may run on any goroutine.
 func (r *Routes) Flush(account string, done func()) { Flush(r, account, false, done) }
 
-// Flush is Routes.Flush. With otherClusters, each round trip includes link.Registry.FlushOtherClusters on the other server, if that server can do it.
+// Flush is Routes.Flush. With otherClusters, each round trip includes link.Registry.FlushOtherClusters on the other server, if that server
+// can do it.
 func Flush(r *Routes, account string, otherClusters bool, done func()) {
 	r.flush(flushRequest{Account: account}, otherClusters, done)
 }
@@ -97,7 +98,8 @@ func (f *flushRequests) take(l *link.Link, arg []byte) bool {
 	s := l.Registry
 	s.AfterTurns(func() {
 		b := link.NewBarrier(func() { s.AfterTurns(func() { l.Dispatcher.Loop.Post(answer) }) })
-		if s.FlushOtherClusters(line.Account, b.Add()); line.Retained && s.Config.AwaitRetained != nil {
+		s.FlushOtherClusters(line.Account, b.Add())
+		if line.Retained && s.Config.AwaitRetained != nil {
 			s.Config.AwaitRetained(line.Account, b.Add())
 		}
 		b.End()

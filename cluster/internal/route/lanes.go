@@ -28,7 +28,8 @@ func (m *Mesh) foreignStreams(i *wire.RouteInfo) string {
 	case m.self.PeerProtocol == 0 || !i.JetStream || i.PeerProtocol != 0 && i.Domain == m.self.Domain:
 		return ""
 	case i.PeerProtocol != 0:
-		return fmt.Sprintf("Rejecting route, server %q has the JetStream domain %q and server %q has %q: the servers of a cluster need the same domain",
+		return fmt.Sprintf(
+			"Rejecting route, server %q has the JetStream domain %q and server %q has %q: the servers of a cluster need the same domain",
 			i.Name, i.Domain, m.self.Name, m.self.Domain)
 	}
 	return fmt.Sprintf("Rejecting route, server %q runs the JetStream of nats-server, which cannot share a cluster with that of Peregrine: "+

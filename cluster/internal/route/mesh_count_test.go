@@ -52,7 +52,8 @@ func TestServerCountGivesUpAddressesThatNeverAnswer(t *testing.T) {
 		if c, silent := s.mesh.countServers(addressPatience - 1); c.Configured != 6 || silent != nil {
 			t.Errorf("early: %+v without %v", c, silent)
 		}
-		if c, silent := s.mesh.countServers(addressPatience); c.Configured != 3 || !slices.Equal(silent, slices.Sorted(slices.Values(addresses[3:]))) {
+		if c, silent := s.mesh.countServers(addressPatience); c.Configured != 3 ||
+			!slices.Equal(silent, slices.Sorted(slices.Values(addresses[3:]))) {
 			t.Errorf("late: %+v without %v", c, silent)
 		}
 	}

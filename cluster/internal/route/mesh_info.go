@@ -36,7 +36,8 @@ func (m *Mesh) Connect(id link.ID, arg []byte, matches *bool, out []Effect) []Ef
 		return m.refuse(r, link.WrongPort, "attempted to connect to route port", out)
 	case c.Gateway != "":
 		return m.refuse(r, link.WrongGateway, fmt.Sprintf("Rejecting connection from gateway %q on the Route port", c.Gateway), out)
-	case m.o.User != "" && !m.o.ByCertificate && (c.User != m.o.User || matches == nil && !account.SamePassword(m.o.Password, c.Password) || matches != nil && !*matches):
+	case m.o.User != "" && !m.o.ByCertificate &&
+		(c.User != m.o.User || matches == nil && !account.SamePassword(m.o.Password, c.Password) || matches != nil && !*matches):
 		return m.refuse(r, link.AuthenticationFailure, "Authorization Violation", out)
 	}
 	out, ok := m.reconcileName(r, c.Cluster, c.Dynamic, true, out)
@@ -191,7 +192,8 @@ func (m *Mesh) register(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
 			delete(m.dialling, r.dial.key())
 			r.dial = nil
 		}
-		return m.refuse(r, link.ProtocolViolation, fmt.Sprintf("Not possible to have a dedicated route for account %q between those servers", r.account), out)
+		return m.refuse(r, link.ProtocolViolation,
+			fmt.Sprintf("Not possible to have a dedicated route for account %q between those servers", r.account), out)
 	case r.account != "":
 		if !slices.Contains(m.o.Accounts, r.account) {
 			return m.refuse(r, link.ProtocolViolation, fmt.Sprintf("No route for account %q", r.account), out)
@@ -345,7 +347,8 @@ func (m *Mesh) handleUpdate(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
 	case i.Gateway != "" && m.o.Gateways:
 		return append(out, Effect{Do: Neighbour, Text: i.Gateway, URLs: i.GatewayURLs})
 	case i.Gateway != "":
-		return append(out, Effect{Do: LogError, Link: r.id, Text: fmt.Sprintf("Received information about gateway %q from %s, but gateway is not configured", i.Gateway, r.peer.info.ID)})
+		return append(out, Effect{Do: LogError, Link: r.id,
+			Text: fmt.Sprintf("Received information about gateway %q from %s, but gateway is not configured", i.Gateway, r.peer.info.ID)})
 	case i.ID != r.peer.info.ID:
 		return m.discover(i, r.peer.single != nil, out)
 	}

@@ -162,7 +162,8 @@ func TestRemovedRoute(t *testing.T) {
 // The next route of a pool is opened when the other server has answered on the one before, and not because of an earlier PONG.
 func TestEarlyPong(t *testing.T) {
 	u := &url.URL{Scheme: "nats", Host: "127.0.0.1:1"}
-	m := NewMesh(MeshOptions{Self: wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "NA", Name: "a"}}, Name: "c", PoolSize: 3, Routes: []*url.URL{u}}, 1)
+	m := NewMesh(MeshOptions{Self: wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "NA", Name: "a"}}, Name: "c", PoolSize: 3,
+		Routes: []*url.URL{u}}, 1)
 	dials := func(out []Effect) (n int) {
 		for _, e := range out {
 			if e.Do == Connect {
@@ -207,7 +208,8 @@ func TestWrongPassword(t *testing.T) {
 	w.check("with the right password")
 }
 
-// An account that a reload gives a route of its own has it as soon as both servers want it, whichever is first. It loses it in the same way.
+// An account that a reload gives a route of its own has it as soon as both servers want it, whichever is first. It loses it in the same
+// way.
 func TestAccountRoutesFollowReloads(t *testing.T) {
 	for _, order := range [][2]int{{0, 1}, {1, 0}} {
 		w := scene(t, 2, func(i, j int) bool { return i == 0 && j == 1 })

@@ -73,7 +73,8 @@ func (r *Routes) roundTrip(selects func(*Joined) bool, done func(inTime bool)) {
 		if j := t.joined.Load(); j != nil && !selects(j) { // other routes may be about to join on their loops
 			continue
 		}
-		if left.Add(1); !l.Dispatcher.Loop.Post(func() { flush(l, t) }) {
+		left.Add(1)
+		if !l.Dispatcher.Loop.Post(func() { flush(l, t) }) {
 			finish()
 		}
 	}

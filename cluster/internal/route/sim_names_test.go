@@ -142,7 +142,8 @@ func TestAddressLeavesItsName(t *testing.T) {
 	b.stop()
 	w.run(w.now + 10*time.Second)
 	dials := w.dials
-	if w.run(w.now + time.Minute); w.dials != dials {
+	w.run(w.now + time.Minute)
+	if w.dials != dials {
 		t.Errorf("%d attempts at an address that the name has lost", w.dials-dials)
 	}
 }
@@ -161,7 +162,8 @@ func TestNamesFollowReloads(t *testing.T) {
 		s.o.Accounts = []string{"$SYS", "A"}
 		s.carryOut(s.mesh.Reload(s.o, nil, true, false, nil))
 	}
-	if w.run(30 * time.Second); a.routes() != 10 {
+	w.run(30 * time.Second)
+	if a.routes() != 10 {
 		t.Errorf("%d routes", a.routes())
 	}
 	routes := a.o.Routes
@@ -172,12 +174,14 @@ func TestNamesFollowReloads(t *testing.T) {
 	w.run(40 * time.Second)
 	w.servers[1].start()
 	lookups := w.lookups
-	if w.run(60 * time.Second); w.lookups != lookups || a.routes() != 0 {
+	w.run(60 * time.Second)
+	if w.lookups != lookups || a.routes() != 0 {
 		t.Errorf("%d lookups and %d routes without the name", w.lookups-lookups, a.routes())
 	}
 	a.o.Routes = routes
 	a.carryOut(a.mesh.Reload(a.o, nil, false, false, nil))
-	if w.run(70 * time.Second); a.routes() != 5 {
+	w.run(70 * time.Second)
+	if a.routes() != 5 {
 		t.Errorf("%d routes with the name again", a.routes())
 	}
 }

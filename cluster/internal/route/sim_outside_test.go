@@ -322,7 +322,8 @@ func newCountry(t *testing.T, rng *rand.Rand) *world {
 		s := &simServer{w: w, name: fmt.Sprint(cluster, i), address: fmt.Sprintf("127.0.0.1:%d", 100+i), cut: map[*simServer]bool{}}
 		s.o = MeshOptions{
 			Self: wire.RouteInfo{ServerInfo: wire.ServerInfo{Name: s.name, Host: "127.0.0.1", Port: 100 + i, Headers: true}}, Name: cluster,
-			PoolSize: 3, Accounts: []string{"$SYS"}, ConnectRetries: 1000, Routes: []*url.URL{{Scheme: "nats", Host: fmt.Sprintf("127.0.0.1:%d", 100+first)}},
+			PoolSize: 3, Accounts: []string{"$SYS"}, ConnectRetries: 1000,
+			Routes: []*url.URL{{Scheme: "nats", Host: fmt.Sprintf("127.0.0.1:%d", 100+first)}},
 		}
 		s.wants = rng.IntN(2) == 0
 		w.servers = append(w.servers, s)

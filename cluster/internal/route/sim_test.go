@@ -209,7 +209,8 @@ func (e *simEnd) close() {
 	o := e.other
 	o.latest = max(o.latest, e.of.w.now+e.of.w.delay())
 	e.of.w.at(o.latest-e.of.w.now, o.close)
-	if e.closeOutside(); e.parser.Dialect != codec.Route {
+	e.closeOutside()
+	if e.parser.Dialect != codec.Route {
 		return
 	}
 	if m := e.of.mesh; m != nil {

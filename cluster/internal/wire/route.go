@@ -32,8 +32,9 @@ type RouteInfo struct {
 	Account        string `json:"route_account,omitempty"`
 	AccountRequest string `json:"route_acc_add_reqid,omitempty"`
 	GossipMode     byte   `json:"gossip_mode,omitempty"`
-	PeerProtocol   int    `json:"peregrine_lanes,omitempty"`   // 0: the server replicates no streams
-	FlushesAway    bool   `json:"peregrine_flushes,omitempty"` // the server flushes its links to other clusters, and its retained messages, on request
+	PeerProtocol   int    `json:"peregrine_lanes,omitempty"` // 0: the server replicates no streams
+	// the server flushes its links to other clusters, and its retained messages, on request
+	FlushesAway bool `json:"peregrine_flushes,omitempty"`
 
 	// These fields belong to gateways and leaf nodes of the sender's cluster.
 	GatewayURL     string   `json:"gateway_url,omitempty"`

@@ -173,7 +173,8 @@ func watched(t *testing.T, w jetstream.KeyWatcher, n int) (got []string) {
 				got = append(got, "|")
 				continue
 			}
-			got = append(got, fmt.Sprint(e.Key(), "=", string(e.Value()), map[jetstream.KeyValueOp]string{jetstream.KeyValueDelete: "-", jetstream.KeyValuePurge: "--"}[e.Operation()]))
+			got = append(got, fmt.Sprint(e.Key(), "=", string(e.Value()),
+				map[jetstream.KeyValueOp]string{jetstream.KeyValueDelete: "-", jetstream.KeyValuePurge: "--"}[e.Operation()]))
 		case <-time.After(harness.Patience):
 			t.Fatalf("the watcher told only %v", got)
 		}
@@ -252,7 +253,8 @@ func TestBucketSourced(t *testing.T) {
 	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
 		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas(t)})
-		stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: replicas(t), Retention: jetstream.InterestPolicy, Sources: []*jetstream.StreamSource{{Name: "KV_B"}}})
+		stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: replicas(t), Retention: jetstream.InterestPolicy,
+			Sources: []*jetstream.StreamSource{{Name: "KV_B"}}})
 		check(t, err)
 		c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy})
 		check(t, err)

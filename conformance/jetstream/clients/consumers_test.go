@@ -165,7 +165,8 @@ func TestPriorityGroupsPauseAndReset(t *testing.T) {
 		ctx, js := open(t, seat)
 		stream := fill(ctx, t, js, 10)
 		c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
-			Durable: "pin", AckPolicy: jetstream.AckExplicitPolicy, PriorityPolicy: jetstream.PriorityPolicyPinned, PriorityGroups: []string{"g"}, PinnedTTL: time.Minute,
+			Durable: "pin", AckPolicy: jetstream.AckExplicitPolicy, PriorityPolicy: jetstream.PriorityPolicyPinned, PriorityGroups: []string{"g"},
+			PinnedTTL: time.Minute,
 		})
 		check(t, err)
 		first, err := c.Messages(jetstream.PullPriorityGroup("g"), jetstream.PullMaxMessages(3))

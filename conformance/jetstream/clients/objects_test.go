@@ -22,7 +22,8 @@ func TestObjects(t *testing.T) {
 		large := make([]byte, 5<<20+17)
 		random := rand.NewChaCha8([32]byte{1})
 		_, _ = random.Read(large)
-		info, err := store.Put(ctx, jetstream.ObjectMeta{Name: "large", Description: "random", Headers: map[string][]string{"A": {"b"}}}, bytes.NewReader(large))
+		info, err := store.Put(ctx, jetstream.ObjectMeta{Name: "large", Description: "random", Headers: map[string][]string{"A": {"b"}}},
+			bytes.NewReader(large))
 		check(t, err)
 		if info.Chunks != 41 || info.Size != uint64(len(large)) {
 			t.Errorf("info %+v", info)

@@ -127,7 +127,8 @@ server check kv --bucket B
 
 // passing is what the nats tool prints of times, of this connection and of consumers that end by
 // themselves.
-var passing = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)?( \+0000 UTC)?|\d\d:\d\d:\d\d|\b(\d+(\.\d+)?(ns|µs|ms|[smh]))+\b|\bN[A-Z2-7]{55}\b|127\.0\.0\.1:\d+|(Client ID|Consumers): \d+| +│|─+`)
+var passing = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)?( \+0000 ` +
+	`UTC)?|\d\d:\d\d:\d\d|\b(\d+(\.\d+)?(ns|µs|ms|[smh]))+\b|\bN[A-Z2-7]{55}\b|127\.0\.0\.1:\d+|(Client ID|Consumers): \d+| +│|─+`)
 
 // play runs commands of the nats tool and returns what they print.
 func play(t *testing.T, tool, url, commands string) string {

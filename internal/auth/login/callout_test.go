@@ -27,7 +27,8 @@ func TestCalloutAfterShutdown(t *testing.T) {
 	close(quit)
 	s := &Service{quit: quit, log: log}
 	answer := make(chan error, 1)
-	s.callout(&operator.Callout{Account: account.Global}, new(account.Client), finding{}, func(_ *account.Identity, err error) { answer <- err })
+	s.callout(&operator.Callout{Account: account.Global}, new(account.Client), finding{},
+		func(_ *account.Identity, err error) { answer <- err })
 	const text = "Authorization callout not available, eventing shut down"
 	if d, ok := errors.AsType[*account.Denial](<-answer); !ok || d.Reason != text || !slices.Contains(log.lines, text) {
 		t.Errorf("refused with %+v; log %q", d, log.lines)

@@ -126,7 +126,8 @@ func TestAuthUsersAreThoseOfTheListener(t *testing.T) {
 	h.settings.Directory = directoryOf(t, account.Contents{User: "auth", Password: "x"})
 	c := named(account.WebSocket, "auth", "")
 	c.Token = "web"
-	if h.decide(directoryOf(t, account.Contents{Token: "web"}), c); h.asked == nil {
+	h.decide(directoryOf(t, account.Contents{Token: "web"}), c)
+	if h.asked == nil {
 		t.Error("the name of the service avoids the callout at a listener that does not know it")
 	}
 }
@@ -137,10 +138,12 @@ func TestCalloutDecidesAboutLeafNodesOfAllAccounts(t *testing.T) {
 	d := directoryOf(t, account.Contents{
 		Accounts: []*account.Definition{account.NewDefinition("OTHER")}, Users: []*account.User{{Name: "u", Password: "x", Account: "OTHER"}},
 	})
-	if h.decide(d, named(account.Standard, "u", "x")); h.asked != nil {
+	h.decide(d, named(account.Standard, "u", "x"))
+	if h.asked != nil {
 		t.Error("the service is asked about a client of another account")
 	}
-	if h.decide(d, named(account.LeafNode, "u", "x")); h.asked == nil || h.asked.ClientInformation.Kind != "Leafnode" {
+	h.decide(d, named(account.LeafNode, "u", "x"))
+	if h.asked == nil || h.asked.ClientInformation.Kind != "Leafnode" {
 		t.Errorf("question about a leaf node: %v", h.asked)
 	}
 }

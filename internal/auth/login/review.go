@@ -165,7 +165,8 @@ func FollowDefaults(id *account.Identity, to *operator.Account) *account.Identit
 		return nil
 	}
 	next := *id
-	if next.SetPermissions(to.Definition.DefaultPermissions); next.Permissions == id.Permissions {
+	next.SetPermissions(to.Definition.DefaultPermissions)
+	if next.Permissions == id.Permissions {
 		return nil
 	}
 	return &next

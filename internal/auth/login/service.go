@@ -58,7 +58,8 @@ func (o Settings) Required(d *account.Directory) bool {
 // Anonymous reports whether a client is certain to become account.Anybody: it gives no credentials,
 // and its listener needs none. The caller may then skip Begin, which allocates memory.
 func (o Settings) Anonymous(d *account.Directory, k *account.Credentials) bool {
-	return !o.Required(d) && o.Callout == nil && k.User == "" && k.Pass == "" && k.Token == "" && k.Nkey == "" && k.JWT == "" && k.ProxySig == ""
+	return !o.Required(d) && o.Callout == nil && k.User == "" && k.Pass == "" && k.Token == "" && k.Nkey == "" && k.JWT == "" &&
+		k.ProxySig == ""
 }
 
 // Host is the server that clients log in to. Any goroutine may call its methods, and none of them waits.

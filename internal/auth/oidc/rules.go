@@ -162,7 +162,8 @@ func expand(template string, value func(name string, first bool) (string, error)
 		if strings.Contains(before, "}}") || found && (!closed || name == "" || strings.Contains(name, "{")) {
 			return "", errors.New("a placeholder has the form {{name}}")
 		}
-		if subject.WriteString(before); !found {
+		subject.WriteString(before)
+		if !found {
 			return subject.String(), nil
 		}
 		text, err := value(name, subject.Len() == 0)

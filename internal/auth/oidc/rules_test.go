@@ -66,7 +66,8 @@ func FuzzClaimNeverWidensASubject(f *testing.F) {
 			return
 		}
 		subject, err := expand("x.{{"+name+"}}.y", c.token)
-		if tokens := strings.Split(subject, "."); err == nil && (len(tokens) != 3 || tokens[1] == "" || strings.ContainsAny(subject, "*> \t\r\n")) {
+		if tokens := strings.Split(subject, "."); err == nil &&
+			(len(tokens) != 3 || tokens[1] == "" || strings.ContainsAny(subject, "*> \t\r\n")) {
 			t.Errorf("subject %q", subject)
 		}
 	})

@@ -36,13 +36,15 @@ func setOf(t testing.TB, key jose.JSONWebKey) string {
 // verifier returns a Verifier and a token for it.
 func verifier(t testing.TB) (*Verifier, string) {
 	v := new(Verifier)
-	v.Configure([]*Issuer{{Source: Source{URL: "i", File: "unused", Keys: setOf(t, testKey.Public())}, Audience: []string{"nats"}, UserClaim: "sub", Rules: []Rule{{}}}}, silent{})
+	v.Configure([]*Issuer{{Source: Source{URL: "i", File: "unused", Keys: setOf(t, testKey.Public())}, Audience: []string{"nats"},
+		UserClaim: "sub", Rules: []Rule{{}}}}, silent{})
 	t.Cleanup(func() { v.Configure(nil, silent{}) })
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: testKey}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	token, err := jwt.Signed(signer).Claims(jwt.Claims{Issuer: "i", Subject: "ann", Audience: jwt.Audience{"nats"}, Expiry: jwt.NewNumericDate(testEnd)}).Serialize()
+	token, err := jwt.Signed(signer).Claims(jwt.Claims{Issuer: "i", Subject: "ann", Audience: jwt.Audience{"nats"},
+		Expiry: jwt.NewNumericDate(testEnd)}).Serialize()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +89,8 @@ func FuzzToken(f *testing.F) {
 func TestKeysThatCannotVerifyAreLeftOut(t *testing.T) {
 	forEncryption := testKey.Public()
 	forEncryption.Use = "enc"
-	for _, set := range []string{setOf(t, testKey), setOf(t, forEncryption), setOf(t, jose.JSONWebKey{Key: []byte("shared secret")}), `{"keys":[{"kty":"new"}]}`, `[]`} {
+	for _, set := range []string{setOf(t, testKey), setOf(t, forEncryption), setOf(t, jose.JSONWebKey{Key: []byte("shared secret")}),
+		`{"keys":[{"kty":"new"}]}`, `[]`} {
 		if CheckKeys(set) == nil {
 			t.Errorf("accepts %s", set)
 		}

@@ -88,7 +88,8 @@ func TestConnections(t *testing.T) {
 func TestHugeDebtDoesNotOverflow(t *testing.T) {
 	s, _ := tableOf(Rule{Bytes: 1, Burst: time.Second}).Join("", "", 0)
 	for range 100 {
-		if s.Spend(1<<31-1, 0); s.Pause(0) <= 0 {
+		s.Spend(1<<31-1, 0)
+		if s.Pause(0) <= 0 {
 			t.Fatal("no pause")
 		}
 	}

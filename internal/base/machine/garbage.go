@@ -48,7 +48,8 @@ func (j janitor) run(stop <-chan struct{}) {
 			calm = j.cpu()-before < calmCPU
 		}
 		if live, unused := j.heap(); unused >= max(garbageLeast, live/4) {
-			if j.release(); !j.sleep(releasePause, stop) {
+			j.release()
+			if !j.sleep(releasePause, stop) {
 				return
 			}
 		}
@@ -75,7 +76,8 @@ func nextCollection() <-chan struct{} {
 // readHeap returns the bytes that the last collection has found in use. unused is the free memory that the process
 // keeps, and all that was allocated since then.
 func readHeap() (live, unused uint64) {
-	s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"}}
+	s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"}}
 	metrics.Read(s)
 	live = s[0].Value.Uint64()
 	return live, max(s[1].Value.Uint64(), live) - live + s[2].Value.Uint64()

@@ -31,7 +31,8 @@ func TestContainerMemory(t *testing.T) {
 	f(500, "nonsense\n0::/app\n", top+"app/memory.max", "500\n", top+"app/memory.high", "-3\n")
 
 	// Version 1.
-	f(800, "5:cpu,cpuacct:/a\n4:memory:/a/b\n1:name=systemd:/a\n", top+"memory/a/b/memory.limit_in_bytes", "800\n", top+"memory/memory.limit_in_bytes", none)
+	f(800, "5:cpu,cpuacct:/a\n4:memory:/a/b\n1:name=systemd:/a\n", top+"memory/a/b/memory.limit_in_bytes", "800\n",
+		top+"memory/memory.limit_in_bytes", none)
 	f(900, "4:memory:/docker/0123\n0::/\n", top+"memory/memory.limit_in_bytes", "900\n")
 	f(NoLimit, "4:cpu:/old\n", top+"memory/old/memory.limit_in_bytes", "300\n")
 	f(600, "4:memory:/\n", top+"memory/memory.limit_in_bytes", none, top+"memory/memory.stat", "cache 0\nhierarchical_memory_limit 600\n")

@@ -101,7 +101,8 @@ func TestABellWorksAfterRun(t *testing.T) {
 	b.Run(func() { b.WaitFor(time.Microsecond) })
 	var rang atomic.Bool
 	go func() { rang.Store(true); b.Ring() }()
-	if b.Wait(); !rang.Load() || b.Rung() {
+	b.Wait()
+	if !rang.Load() || b.Rung() {
 		t.Errorf("rang %v, still rung %v", rang.Load(), b.Rung())
 	}
 }

@@ -32,7 +32,8 @@ func FuzzIsToken(f *testing.F) {
 		token(classical, `{"name":"`+key("UPQ2Q", 60)+`","nats":"no object"}`): false,
 		"eyJ.": false,
 	} {
-		if f.Add(text); IsToken(text) != want {
+		f.Add(text)
+		if IsToken(text) != want {
 			f.Errorf("%.80s: %v", text, !want)
 		}
 	}

@@ -32,9 +32,10 @@ var doorScenarios = []*Scenario{
 	{Name: "oidc-storm", Title: "requests beside 5,000 logins with tokens", Main: "beside_p99_factor", Group: groupDoors,
 		Doc: "5,000 clients connect as fast as they can, each with a token of its own (ES256), beside quiet pairs.",
 		run: tokenStorm{5000}.run},
-	{Name: "rate-flood", Title: "requests beside a flood that is held at 10,000 msg/s", Main: "rate_error_pct", Group: groupDoors, AtLeast: 2 * time.Second,
-		Doc: "A publisher writes 128 B as fast as it is read, beside quiet pairs: its rate against its limit, and their latency.",
-		run: heldFlood},
+	{Name: "rate-flood", Title: "requests beside a flood that is held at 10,000 msg/s", Main: "rate_error_pct", Group: groupDoors,
+		AtLeast: 2 * time.Second,
+		Doc:     "A publisher writes 128 B as fast as it is read, beside quiet pairs: its rate against its limit, and their latency.",
+		run:     heldFlood},
 }
 
 const (
@@ -54,7 +55,8 @@ type doors struct {
 // token returns a token for the user with a number.
 func (d *doors) token(user int) (string, error) {
 	return jwt.Signed(d.signer).Claims(jwt.Claims{
-		Issuer: doorIssuer, Subject: "user-" + strconv.Itoa(user), Audience: jwt.Audience{"nats"}, Expiry: jwt.NewNumericDate(time.Now().Add(time.Hour)),
+		Issuer: doorIssuer, Subject: "user-" + strconv.Itoa(user), Audience: jwt.Audience{"nats"},
+		Expiry: jwt.NewNumericDate(time.Now().Add(time.Hour)),
 	}).Serialize()
 }
 

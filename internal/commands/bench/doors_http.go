@@ -26,7 +26,8 @@ func bareMain(args []string, stderr io.Writer) int {
 	if f.Parse(args) != nil {
 		return exitUsage
 	}
-	err := http.ListenAndServe(net.JoinHostPort(*host, *port), http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
+	err := http.ListenAndServe(net.JoinHostPort(*host, *port),
+		http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
 	fmt.Fprintln(stderr, "bare handler:", err)
 	return exitFailed
 }
@@ -88,7 +89,8 @@ func (h httpPublishers) run(r *run) error {
 		}
 		secret = "Bearer " + token
 	}
-	request := fmt.Appendf(nil, "PUT /v1/nats/subjects/users.user-0 HTTP/1.1\r\nHost: bench\r\nAuthorization: %s\r\nContent-Length: %d\r\n\r\n%s",
+	request := fmt.Appendf(nil,
+		"PUT /v1/nats/subjects/users.user-0 HTTP/1.1\r\nHost: bench\r\nAuthorization: %s\r\nContent-Length: %d\r\n\r\n%s",
 		secret, h.payload, strings.Repeat("x", h.payload))
 	own, err := h.load(r, d.http, request)
 	if err != nil {
@@ -151,7 +153,8 @@ func (i idleEvents) run(r *run) error {
 		if err != nil {
 			return err
 		}
-		return c.ask(fmt.Appendf(nil, "GET /v1/nats/subjects/idle.%d HTTP/1.1\r\nHost: bench\r\nAuthorization: %s\r\n\r\n", k, basicLogin("quiet")), "HTTP/1.1 200")
+		return c.ask(fmt.Appendf(nil, "GET /v1/nats/subjects/idle.%d HTTP/1.1\r\nHost: bench\r\nAuthorization: %s\r\n\r\n", k,
+			basicLogin("quiet")), "HTTP/1.1 200")
 	}
 	if err := listen(n); err != nil { // includes memory that the server allocates only once
 		return err

@@ -30,12 +30,14 @@ const (
 
 var everydayScenarios = concat(
 	onOneAndThree("publish", "100 publishes/s", "Each message comes alone.", func(d *day) { d.publish(1, 100) }),
-	onOneAndThree("streams", "1,500 publishes/s over 100 streams", "Each message goes to a random stream.", func(d *day) { d.publish(100, 1500) }),
+	onOneAndThree("streams", "1,500 publishes/s over 100 streams", "Each message goes to a random stream.",
+		func(d *day) { d.publish(100, 1500) }),
 	onOneAndThree("jobs", "work queue, 1,500 jobs/s, nine workers", "The latency is that from the publish to the delivery.", (*day).jobs),
 	onOneAndThree("bucket", "bucket with 300 watchers, 500 puts and 1,000 gets a second", "Each watcher has a key of its own.", (*day).bucket),
 	onOneAndThree("watchers", "120 short-lived watchers a second", "A watcher gets the value of one key, and stops.", (*day).watchers),
 	onOneAndThree("requests", "300 core requests/s", "With three servers, the responder is on the next server.", (*day).requests),
-	onOneAndThree("16k", "16 KiB at full speed through max_bytes of 128 MiB", "One publisher sends 512 MiB, with 256 messages under way.", (*day).middleSizes),
+	onOneAndThree("16k", "16 KiB at full speed through max_bytes of 128 MiB", "One publisher sends 512 MiB, with 256 messages under way.",
+		(*day).middleSizes),
 	onOneAndThree("rest", "at rest with one stream", "The stream has 100 messages.", (*day).rest),
 )
 

@@ -75,7 +75,8 @@ func failoverMetrics() []Metric {
 
 // config returns the settings that a server needs beside those of all replicated scenarios.
 func (f *fault) config(mqtt string) string {
-	return fmt.Sprintf("accounts { $SYS { users: [{user: bench, password: bench}] } }\nmqtt { listen: %q, stream_replicas: %d }\n", mqtt, clusterSize)
+	return fmt.Sprintf("accounts { $SYS { users: [{user: bench, password: bench}] } }\nmqtt { listen: %q, stream_replicas: %d }\n",
+		mqtt, clusterSize)
 }
 
 const (

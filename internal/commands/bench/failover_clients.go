@@ -48,7 +48,8 @@ var (
 // newStockClients connects, and creates all streams and durable consumers.
 func newStockClients(r *run) (c *stockClients, err error) {
 	c = &stockClients{run: r, durables: []string{"consume", "messages", "next", "fetch", "push"}}
-	if c.conn, err = nats.Connect(r.target.Addr, nats.Timeout(r.Patience), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})); err != nil {
+	if c.conn, err = nats.Connect(r.target.Addr, nats.Timeout(r.Patience),
+		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})); err != nil {
 		return nil, err
 	}
 	c.ctx, c.cancel = context.WithCancel(r.ctx)
@@ -98,7 +99,8 @@ func (c *stockClients) create() (err error) {
 	if c.bucket, err = c.js.CreateOrUpdateKeyValue(c.ctx, jetstream.KeyValueConfig{Bucket: "KEYS", Replicas: clusterSize}); err != nil {
 		return err
 	}
-	if c.objects, err = c.js.CreateOrUpdateObjectStore(c.ctx, jetstream.ObjectStoreConfig{Bucket: "OBJECTS", Replicas: clusterSize}); err != nil {
+	if c.objects, err = c.js.CreateOrUpdateObjectStore(c.ctx,
+		jetstream.ObjectStoreConfig{Bucket: "OBJECTS", Replicas: clusterSize}); err != nil {
 		return err
 	}
 	if _, err := c.bucket.Put(c.ctx, "read", []byte("value")); err != nil {
@@ -218,7 +220,8 @@ func (c *stockClients) reader(kind string, acks bool) jetstream.MessageHandler {
 			t.seen[seq], t.highest = true, max(t.highest, seq)
 			p.progress(time.Now())
 		}
-		if t.mu.Unlock(); acks {
+		t.mu.Unlock()
+		if acks {
 			_ = m.Ack() // fails only after close
 		}
 	}
@@ -347,7 +350,8 @@ func (c *stockClients) startMQTT() {
 	c.every(requestEvery, func() {
 		if m := writer.Load(); m != nil {
 			id = id%0xffff + 1
-			_, _ = m.Write(mqttPacket(mqttPublish|2, mqttString(feedTopic), binary.BigEndian.AppendUint16(nil, id), make([]byte, 128))) // the session notices an error
+			// the session notices an error
+			_, _ = m.Write(mqttPacket(mqttPublish|2, mqttString(feedTopic), binary.BigEndian.AppendUint16(nil, id), make([]byte, 128)))
 		}
 	})
 }

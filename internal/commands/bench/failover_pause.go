@@ -71,7 +71,8 @@ func (p *pauseMeter) end(request int, err error, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	start := p.open[request]
-	if delete(p.open, request); start.Before(p.since) {
+	delete(p.open, request)
+	if start.Before(p.since) {
 		start = p.since
 	}
 	switch {

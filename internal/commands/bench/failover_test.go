@@ -14,7 +14,8 @@ func TestPauseMeter(t *testing.T) {
 	expect := func(now, longest, timeouts, failed int, calm bool) {
 		t.Helper()
 		d, gotTimeouts, gotFailed := p.result(at(now))
-		if got := p.calm(time.Second, at(now)); d != time.Duration(longest)*time.Millisecond || gotTimeouts != timeouts || gotFailed != failed || got != calm {
+		if got := p.calm(time.Second, at(now)); d != time.Duration(longest)*time.Millisecond || gotTimeouts != timeouts || gotFailed != failed ||
+			got != calm {
 			t.Fatalf("got %v, %d timeouts, %d errors, calm %v", d, gotTimeouts, gotFailed, got)
 		}
 	}

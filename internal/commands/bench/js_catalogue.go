@@ -18,11 +18,14 @@ var streams = []*Scenario{
 	stored("js-streams1000", "async publish to 1,000 streams in turn", false, syncDefaults,
 		"One publisher whose messages go to a thousand streams in turn.", storing{pubs: 1, window: 1000, payload: 128, streams: 1000}),
 	read("js-pull", "pull with explicit acks, 128 B", true,
-		"One client reads a full stream in batches of 500 and acknowledges each message.", consuming{messages: 400_000, payload: 128, acks: true}),
+		"One client reads a full stream in batches of 500 and acknowledges each message.",
+		consuming{messages: 400_000, payload: 128, acks: true}),
 	read("js-push", "push with explicit acks, 128 B", false,
-		"A consumer pushes a full stream to one client, which acknowledges each message.", consuming{messages: 400_000, payload: 128, push: true, acks: true}),
+		"A consumer pushes a full stream to one client, which acknowledges each message.",
+		consuming{messages: 400_000, payload: 128, push: true, acks: true}),
 	read("js-ordered", "ordered consumer, 128 B", true,
-		"A full stream is read in order, with flow control and without acknowledgements.", consuming{messages: 1_000_000, payload: 128, push: true, ordered: true}),
+		"A full stream is read in order, with flow control and without acknowledgements.",
+		consuming{messages: 1_000_000, payload: 128, push: true, ordered: true}),
 	{Name: "js-kv", Title: "key-value get, 128 B", Main: "lat_p50_us", Group: groupStreams, Quick: true, Sync: syncDefaults,
 		Doc: "One client gets random ones of 10,000 keys, one after the other.", run: getting{keys: 10_000, payload: 128}.run},
 	{Name: "js-direct", Title: "direct get by sequence, 128 B", Main: "lat_p50_us", Group: groupStreams, Sync: syncDefaults,
@@ -36,7 +39,8 @@ var streams = []*Scenario{
 		Doc: "What a durable consumer costs in memory that nobody uses.", run: keeping{consumers: 10_000}.run},
 	resting{messages: 1_000_000, header: "Nats-TTL: 24h\r\n"}.scenario("js-idle-expiring", "1,000,000 messages that expire tomorrow",
 		"What the server does while it waits for the end of a million messages."),
-	resting{messages: 1_000_000, header: "Nats-Schedule: @at 2100-01-01T00:00:00Z\r\nNats-Schedule-Target: bench.due\r\n", numbered: true}.scenario(
+	resting{messages: 1_000_000, header: "Nats-Schedule: @at 2100-01-01T00:00:00Z\r\nNats-Schedule-Target: bench.due\r\n",
+		numbered: true}.scenario(
 		"js-idle-scheduled", "1,000,000 scheduled messages", "What the server does while it waits for the time of a million schedules."),
 	{Name: "js-batch1000", Title: "atomic batches of 1,000, 128 B", Main: "msgs_per_s", Group: groupStreams, Sync: syncDefaults,
 		Doc: "One publisher stores a thousand messages at once, and waits for that before it sends the next thousand.",
@@ -48,7 +52,8 @@ var streams = []*Scenario{
 	{Name: "js-backup-restore", Title: "restore of 1 GiB", Main: "of_disk", Group: groupStreams, Process: true, Sync: syncDefaults,
 		Doc: "The stream is made again from the archive.", run: transferring{messages: 1 << 20, payload: 1 << 10, restore: true}.run},
 	restarted("js-restart", "start with 1,000,000 messages in 1,000 streams", restarting{messages: 1_000_000, streams: 1000, payload: 128}),
-	restarted("js-restart10m", "start with 10,000,000 messages in 1,000 streams", restarting{messages: 10_000_000, streams: 1000, payload: 128, together: 10}),
+	restarted("js-restart10m", "start with 10,000,000 messages in 1,000 streams",
+		restarting{messages: 10_000_000, streams: 1000, payload: 128, together: 10}),
 }
 
 func stored(name, title string, quick bool, sync syncing, doc string, s storing) *Scenario {

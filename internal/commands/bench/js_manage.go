@@ -127,7 +127,8 @@ func (m *manager) streams(n int, subject func(i int) string, extra string) error
 	err := m.each(n, func(i int) (string, string) {
 		name := m.streamName(i, n)
 		return "$JS.API.STREAM.CREATE." + name, fmt.Sprintf(
-			`{"name":%q,"subjects":[%q],"retention":"limits","max_consumers":100000,"max_msgs":-1,"max_bytes":-1,"max_age":0,"storage":"file","num_replicas":%d%s}`,
+			`{"name":%q,"subjects":[%q],"retention":"limits","max_consumers":100000,"max_msgs":-1,"max_bytes":-1,"max_age":0,"storage":"file",`+
+				`"num_replicas":%d%s}`,
 			name, subject(i), replicas, extra)
 	})
 	if err != nil || n > 1 {

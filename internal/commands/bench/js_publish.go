@@ -112,7 +112,8 @@ func (s storing) listen(r *run, m *manager, subjects []string, f *flow) error {
 		return err
 	}
 	err := m.consumers(s.consumers, func(i int) string {
-		return fmt.Sprintf(`"deliver_subject":"pushed.%05d","deliver_policy":"all","ack_policy":"none","replay_policy":"instant","filter_subject":%q`, i, subjects[i])
+		return fmt.Sprintf(`"deliver_subject":"pushed.%05d","deliver_policy":"all","ack_policy":"none","replay_policy":"instant",`+
+			`"filter_subject":%q`, i, subjects[i])
 	})
 	if err != nil {
 		return fmt.Errorf("make %d consumers: %w", s.consumers, err)

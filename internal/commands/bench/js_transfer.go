@@ -144,7 +144,8 @@ func (t *transfer) backup() error {
 	if _, err := t.archive.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	about, err := t.m.ask("$JS.API.STREAM.SNAPSHOT."+t.m.name, fmt.Sprintf(`{"deliver_subject":%q,"no_consumers":true,"chunk_size":%d}`, transferInbox, transferChunk))
+	about, err := t.m.ask("$JS.API.STREAM.SNAPSHOT."+t.m.name,
+		fmt.Sprintf(`{"deliver_subject":%q,"no_consumers":true,"chunk_size":%d}`, transferInbox, transferChunk))
 	if err != nil {
 		return err
 	}

@@ -140,8 +140,10 @@ func dialLeaf(address string, n int, patience time.Duration) (net.Conn, error) {
 	in := bufio.NewReaderSize(c, 4<<10)
 	_, err = in.ReadString('\n') // INFO
 	if err == nil {
-		_, err = fmt.Fprintf(c, "CONNECT {\"name\":\"leaf%d\",\"server_id\":\"LEAF%[1]d\",\"version\":\"2.15.3\",\"headers\":true,\"protocol\":3,\"remote_account\":\"$G\"}\r\n"+
-			"LS+ leaf.%[1]d\r\nPING\r\n", n)
+		_, err = fmt.Fprintf(c,
+			"CONNECT {\"name\":\"leaf%d\",\"server_id\":\"LEAF%[1]d\",\"version\":\"2.15.3\",\"headers\":true,\"protocol\":3,"+
+				"\"remote_account\":\"$G\"}\r\n"+
+				"LS+ leaf.%[1]d\r\nPING\r\n", n)
 	}
 	for line := ""; err == nil && line != "PONG\r\n"; {
 		line, err = in.ReadString('\n')

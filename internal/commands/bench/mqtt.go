@@ -14,16 +14,23 @@ const groupMQTT = "MQTT"
 var mqttScenarios = []*Scenario{
 	{Name: "mqtt-qos0", Title: "MQTT, QoS 0, 1 → 1, 128 B", Main: ofFaster, Group: groupMQTT, Sync: syncDefaults, AtLeast: time.Second,
 		Doc: "One publisher, one subscriber.", run: mqttFlood{0}.run},
-	{Name: "mqtt-qos1", Title: "MQTT, QoS 1 to a kept session, 128 B", Main: ofFaster, Group: groupMQTT, Sync: syncDefaults, AtLeast: 2 * time.Second,
-		Doc: "One publisher with up to 1,000 unacknowledged messages, and one subscriber that acknowledges each. mosquitto stores nothing.", run: mqttFlood{1}.run},
-	{Name: "mqtt-idle", Title: "MQTT, 9,000 kept sessions", Main: "kib_per_conn", Group: groupMQTT, Sync: syncDefaults, takes: 15 * time.Second,
-		Doc: "Clients connect, 64 at a time, subscribe to one filter with QoS 1, and stay silent for 3 s.", run: mqttIdle{clients: 9000}.run},
-	{Name: "mqtt-wills", Title: "MQTT, 9,000 kept sessions with wills", Main: "time_s", Group: groupMQTT, Sync: syncDefaults, takes: 15 * time.Second,
-		Doc: "As mqtt-idle, and each client has a retained will.", run: mqttIdle{clients: 9000, wills: true}.run},
-	{Name: "mqtt-retained", Title: "MQTT, retained values for 5,000 exact filters", Main: "time_s", Group: groupMQTT, Sync: syncDefaults, takes: 5 * time.Second,
-		Doc: "A clean session subscribes with QoS 0, 500 filters in a packet, and gets one value of 128 B for each. The mean of five such clients.", run: mqttRetained{5000}.run},
-	{Name: "mqtt-retained-cluster", Title: "MQTT, the same with three replicas", Main: "time_s", Group: groupMQTT, Sync: syncDefaults, takes: 15 * time.Second,
-		Doc: "As mqtt-retained, on one of three servers. mosquitto is a single server.", replicas: true, run: mqttRetained{5000}.run},
+	{Name: "mqtt-qos1", Title: "MQTT, QoS 1 to a kept session, 128 B", Main: ofFaster, Group: groupMQTT, Sync: syncDefaults,
+		AtLeast: 2 * time.Second,
+		Doc:     "One publisher with up to 1,000 unacknowledged messages, and one subscriber that acknowledges each. mosquitto stores nothing.",
+		run:     mqttFlood{1}.run},
+	{Name: "mqtt-idle", Title: "MQTT, 9,000 kept sessions", Main: "kib_per_conn", Group: groupMQTT, Sync: syncDefaults,
+		takes: 15 * time.Second,
+		Doc:   "Clients connect, 64 at a time, subscribe to one filter with QoS 1, and stay silent for 3 s.", run: mqttIdle{clients: 9000}.run},
+	{Name: "mqtt-wills", Title: "MQTT, 9,000 kept sessions with wills", Main: "time_s", Group: groupMQTT, Sync: syncDefaults,
+		takes: 15 * time.Second,
+		Doc:   "As mqtt-idle, and each client has a retained will.", run: mqttIdle{clients: 9000, wills: true}.run},
+	{Name: "mqtt-retained", Title: "MQTT, retained values for 5,000 exact filters", Main: "time_s", Group: groupMQTT, Sync: syncDefaults,
+		takes: 5 * time.Second,
+		Doc: "A clean session subscribes with QoS 0, 500 filters in a packet, and gets one value of 128 B for each. " +
+			"The mean of five such clients.", run: mqttRetained{5000}.run},
+	{Name: "mqtt-retained-cluster", Title: "MQTT, the same with three replicas", Main: "time_s", Group: groupMQTT, Sync: syncDefaults,
+		takes: 15 * time.Second,
+		Doc:   "As mqtt-retained, on one of three servers. mosquitto is a single server.", replicas: true, run: mqttRetained{5000}.run},
 }
 
 // mqttFlood measures messages from one publisher to one subscriber.
@@ -58,7 +65,8 @@ func (m mqttFlood) run(r *run) error {
 	delivered, acknowledged := r.newFlow(mqttUnderWay), r.newFlow(mqttUnacknowledged)
 	var readers sync.WaitGroup
 	var over atomic.Bool
-	for _, read := range []func() error{func() error { return m.receive(sub, delivered) }, func() error { return countAcks(pub, acknowledged) }} {
+	for _, read := range []func() error{func() error { return m.receive(sub, delivered) },
+		func() error { return countAcks(pub, acknowledged) }} {
 		readers.Go(func() {
 			if err := read(); !over.Load() {
 				r.fail(err)
@@ -89,7 +97,8 @@ func (m mqttFlood) publish(r *run, c *mqttClient, delivered, acknowledged *flow)
 	for n := uint64(0); !r.stop.Load() && delivered.claim(mqttBlock) && (m.qos == 0 || acknowledged.claim(mqttBlock)); {
 		for block = block[:0]; len(block) < cap(block); n++ {
 			payload := len(one) - mqttPayload
-			if binary.LittleEndian.PutUint64(one[payload:], n); m.qos > 0 {
+			binary.LittleEndian.PutUint64(one[payload:], n)
+			if m.qos > 0 {
 				binary.BigEndian.PutUint16(one[payload-2:], uint16(n%0xffff+1))
 			}
 			block = append(block, one...)

@@ -55,7 +55,8 @@ func (r *run) retainStates(n int) error {
 		var block []byte
 		count := min(mqttBlock, n-from)
 		for k := range count {
-			block = append(block, mqttPacket(mqttPublish|mqttQoS1|mqttRetain, mqttString(stateTopic(from+k)), []byte{1, byte(k)}, make([]byte, mqttPayload))...)
+			block = append(block, mqttPacket(mqttPublish|mqttQoS1|mqttRetain, mqttString(stateTopic(from+k)), []byte{1, byte(k)},
+				make([]byte, mqttPayload))...)
 		}
 		for k := range count {
 			if err := c.ask(r.Patience, block, mqttPubAck, 1, byte(k)); err != nil {

@@ -82,7 +82,8 @@ func findMosquitto() (path string, found bool) {
 
 // mosquittoConfig gives mosquitto the window of the other servers, and keeps it from dropping messages. As root, it would
 // change its user without the last line, and would then not end with the benchmark.
-const mosquittoConfig = "listener %d 127.0.0.1\nallow_anonymous true\nmax_inflight_messages 1024\nmax_queued_messages 0\nlog_type error\nuser root\n"
+const mosquittoConfig = "listener %d 127.0.0.1\nallow_anonymous true\nmax_inflight_messages 1024\nmax_queued_messages 0\n" +
+	"log_type error\nuser root\n"
 
 func onMosquitto(ctx context.Context, s *Scenario, c Command, o Options) (Result, error) {
 	port, err := freePort()

@@ -26,7 +26,8 @@ func placeApart(serverCPUs []int) (placement, error) {
 	for _, cpu := range slices.Backward(allowed) {
 		if cpu != p.server {
 			p.clients = cpu
-			p.note = fmt.Sprintf("Peregrine with --loops 1 --pin-cpus %d --busy-poll always, and its clients on CPU %d; nats-server and its clients on all CPUs",
+			p.note = fmt.Sprintf(
+				"Peregrine with --loops 1 --pin-cpus %d --busy-poll always, and its clients on CPU %d; nats-server and its clients on all CPUs",
 				p.server, p.clients)
 			return p, nil
 		}

@@ -77,7 +77,8 @@ func keyOf(m jetstream.Msg) int {
 
 // fill makes a stream with n messages. Each payload begins with its number.
 func (q *queue) fill(name string, n int, key func(i int) int) {
-	_, err := q.js.CreateStream(q.ctx, jetstream.StreamConfig{Name: name, Subjects: []string{"jobs.*"}, Replicas: max(len(q.target.members), 1)})
+	_, err := q.js.CreateStream(q.ctx,
+		jetstream.StreamConfig{Name: name, Subjects: []string{"jobs.*"}, Replicas: max(len(q.target.members), 1)})
 	q.check(err)
 	m, err := q.manager()
 	q.check(err)
@@ -85,7 +86,8 @@ func (q *queue) fill(name string, n int, key func(i int) int) {
 	payload := make([]byte, queuePayload)
 	for i := range n {
 		subject := "jobs." + strconv.Itoa(key(i))
-		if binary.BigEndian.PutUint32(payload, uint32(i+1)); i%2000 == 1999 || i == n-1 {
+		binary.BigEndian.PutUint32(payload, uint32(i+1))
+		if i%2000 == 1999 || i == n-1 {
 			_, err = q.js.Publish(q.ctx, subject, payload)
 		} else {
 			err = q.js.Conn().Publish(subject, payload)

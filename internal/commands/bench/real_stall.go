@@ -123,7 +123,8 @@ func (f *fleet) removeRest(messages int) error {
 
 // tryConsumer creates a consumer, checks its number of pending messages, and deletes it.
 func (f *fleet) tryConsumer(name, filter, policy string, pending int) error {
-	a, err := f.createConsumer(name, fmt.Sprintf(`"durable_name":%q,"ack_policy":"explicit","filter_subject":%q,"deliver_policy":%q`, name, filter, policy))
+	a, err := f.createConsumer(name, fmt.Sprintf(`"durable_name":%q,"ack_policy":"explicit","filter_subject":%q,"deliver_policy":%q`,
+		name, filter, policy))
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,8 @@ func scripted(t testing.TB, answers ...string) *client {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { null.Close() })
-	return &client{c: &conn{fd: rawsock.Socket(null.Fd())}, in: bufio.NewReader(strings.NewReader(strings.Join(answers, ""))), inbox: "in", patience: time.Minute}
+	return &client{c: &conn{fd: rawsock.Socket(null.Fd())}, in: bufio.NewReader(strings.NewReader(strings.Join(answers, ""))), inbox: "in",
+		patience: time.Minute}
 }
 
 func answerTo(subject, body string) string {
@@ -69,8 +70,10 @@ func TestWrongAnswersFail(t *testing.T) {
 	follows := func(s *stream, payload int) *follower { return &follower{client: s.client, of: s, payload: payload} }
 	checks(func(s *stream) error { return follows(s, 16).expect(7, []byte("a")) },
 		heartbeat+strings.Replace(delivered("a", 7, 7), "ACK.", "ACK.domain.account.", 1),
-		delivered("b", 7, 7), delivered("a", 8, 7), delivered("a", 7, 6), strings.Replace(delivered("a", 7, 7), string(filler()[8:16]), "12345678", 1))
-	checks(func(s *stream) error { return follows(s, 0).expect(7, []byte("a")) }, "MSG a 1 $JS.ACK.S.C.1.7.1.1.0 0\r\n\r\n", delivered("a", 7, 7))
+		delivered("b", 7, 7), delivered("a", 8, 7), delivered("a", 7, 6),
+		strings.Replace(delivered("a", 7, 7), string(filler()[8:16]), "12345678", 1))
+	checks(func(s *stream) error { return follows(s, 0).expect(7, []byte("a")) }, "MSG a 1 $JS.ACK.S.C.1.7.1.1.0 0\r\n\r\n",
+		delivered("a", 7, 7))
 	checks(func(s *stream) error { return follows(s, 0).end(5) },
 		says(`{"delivered":{"consumer_seq":5}}`)+says(`{}`),
 		says(`{"delivered":{"consumer_seq":6}}`), says(`{"delivered":{"consumer_seq":5},"num_pending":1}`))
@@ -80,11 +83,13 @@ func TestWrongAnswersFail(t *testing.T) {
 		pages, err := (&fleet{stream: s}).subjectPages(1)
 		return errors.Join(err, checkPages(pages, 2))
 	}, says(`{"total":2,"state":{"subjects":{"S.r1.d11.t1":1}}}`),
-		says(`{"total":2}`), says(`{"total":3,"state":{"subjects":{"S.r1.d11.t1":1}}}`), says(`{"total":2,"state":{"subjects":{"S.r1.d11.t2":1}}}`))
+		says(`{"total":2}`), says(`{"total":3,"state":{"subjects":{"S.r1.d11.t1":1}}}`),
+		says(`{"total":2,"state":{"subjects":{"S.r1.d11.t2":1}}}`))
 }
 
 func FuzzClient(f *testing.F) {
-	for _, seed := range []string{delivered("a", 1, 1), "HMSG \r\n", "MSG \r\n", "HMSG a 1 9 3\r\nabc\r\n", "MSG a 1 99999999999999999999\r\n"} {
+	for _, seed := range []string{delivered("a", 1, 1), "HMSG \r\n", "MSG \r\n", "HMSG a 1 9 3\r\nabc\r\n",
+		"MSG a 1 99999999999999999999\r\n"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, input string) {
@@ -119,7 +124,8 @@ func TestSharedRunsFollowTheCatalogue(t *testing.T) {
 // sharedBench runs two scenarios together on the fake server. It returns their comparisons.
 func sharedBench(t *testing.T, how *sharing, first, second func(*run) error) []Comparison {
 	b := &Bench{A: fakeCommand(t), Pairs: 1, Options: quick(), Progress: func(string) {}}
-	return b.compareTogether(context.Background(), []*Scenario{{Name: "first", sharing: how, run: first}, {Name: "second", sharing: how, run: second}})
+	return b.compareTogether(context.Background(),
+		[]*Scenario{{Name: "first", sharing: how, run: first}, {Name: "second", sharing: how, run: second}})
 }
 
 func TestSharedServerIsFilledOnce(t *testing.T) {

@@ -25,31 +25,38 @@ const (
 // replicated are the scenarios with three servers and file streams of three replicas. Clients use the first server.
 // A single stream and its consumer have their leader there, unless the scenario is about its failure.
 var replicated = []*Scenario{
-	{Name: "replicated-async", Title: "three replicas: async publish, 128 B, window 1,000", Main: "msgs_per_s", Group: groupReplicated, Sync: syncDefaults,
-		Doc: "One publisher with up to 1,000 messages that are not acknowledged. CPU is that of all servers.",
-		run: storing{pubs: 1, window: 1000, payload: 128, streams: 1}.run},
-	{Name: "replicated-sync1", Title: "three replicas: 1 synchronous publisher, both synced", Main: "lat_p50_us", Group: groupReplicated, Sync: syncAlways,
-		Doc: "Each message waits for the acknowledgement of the one before.",
-		run: storing{pubs: 1, window: 1, payload: 128, streams: 1}.run},
-	{Name: "replicated-pull", Title: "three replicas: pull with explicit acks, 128 B", Main: "msgs_per_s", Group: groupReplicated, Sync: syncDefaults,
-		Doc: "One client reads a full stream in batches of 500 and acknowledges each message.",
-		run: consuming{messages: 400_000, payload: 128, acks: true}.run},
+	{Name: "replicated-async", Title: "three replicas: async publish, 128 B, window 1,000", Main: "msgs_per_s", Group: groupReplicated,
+		Sync: syncDefaults,
+		Doc:  "One publisher with up to 1,000 messages that are not acknowledged. CPU is that of all servers.",
+		run:  storing{pubs: 1, window: 1000, payload: 128, streams: 1}.run},
+	{Name: "replicated-sync1", Title: "three replicas: 1 synchronous publisher, both synced", Main: "lat_p50_us", Group: groupReplicated,
+		Sync: syncAlways,
+		Doc:  "Each message waits for the acknowledgement of the one before.",
+		run:  storing{pubs: 1, window: 1, payload: 128, streams: 1}.run},
+	{Name: "replicated-pull", Title: "three replicas: pull with explicit acks, 128 B", Main: "msgs_per_s", Group: groupReplicated,
+		Sync: syncDefaults,
+		Doc:  "One client reads a full stream in batches of 500 and acknowledges each message.",
+		run:  consuming{messages: 400_000, payload: 128, acks: true}.run},
 	{Name: "replicated-kill", Title: "three replicas: the leader is killed", Main: "failover_s", Group: groupReplicated, Sync: syncDefaults,
 		Doc: "From SIGKILL to the next acknowledgement. A client of another server publishes every 10 ms.",
 		run: failing{streams: 1, signal: os.Kill}.run},
 	{Name: "replicated-pause", Title: "three replicas: the leader is paused", Main: "failover_s", Group: groupReplicated, Sync: syncDefaults,
 		Doc: "The same with SIGSTOP. The other servers see the same as with a leader that is cut off: silence on open connections.",
 		run: failing{streams: 1, signal: probe.Freeze}.run},
-	{Name: "replicated-stepdown", Title: "three replicas: the leader steps down", Main: "publish_max_ms", Group: groupReplicated, Sync: syncDefaults,
-		Doc:   "Two servers hand the leadership to each other six times. A client of the third one publishes every millisecond, and repeats a message after 250 ms.",
+	{Name: "replicated-stepdown", Title: "three replicas: the leader steps down", Main: "publish_max_ms", Group: groupReplicated,
+		Sync: syncDefaults,
+		Doc: "Two servers hand the leadership to each other six times. A client of the third one publishes every millisecond, " +
+			"and repeats a message after 250 ms.",
 		takes: 5 * time.Second, run: stepDown},
-	{Name: "replicated-catchup", Title: "three replicas: a replica catches up with 1 GiB", Main: "time_s", Group: groupReplicated, Sync: syncDefaults,
+	{Name: "replicated-catchup", Title: "three replicas: a replica catches up with 1 GiB", Main: "time_s", Group: groupReplicated,
+		Sync:    syncDefaults,
 		Doc:     "A server that has missed 65,536 messages of 16 KiB starts again. A client of the leader publishes every millisecond.",
 		AtLeast: 3 * time.Second, takes: 20 * time.Second, run: catchUp},
 	{Name: "replicated-idle", Title: "three replicas: 1,000 idle streams", Main: "idle_cpu_pct", Group: groupReplicated, Sync: syncDefaults,
 		Doc:     "CPU of all servers and memory of the largest one. Then a server is killed: the time until all streams acknowledge again.",
 		AtLeast: 5 * time.Second, run: failing{streams: 1000, signal: os.Kill}.run},
-	{Name: replicatedMany, Title: "three replicas: 10,000 streams with 100,000 consumers", Main: "rss_server_mb", Group: groupReplicated, Sync: syncDefaults,
+	{Name: replicatedMany, Title: "three replicas: 10,000 streams with 100,000 consumers", Main: "rss_server_mb", Group: groupReplicated,
+		Sync:    syncDefaults,
 		Doc:     "The same with ten consumers for each stream. It is far beyond the advice for nats-server, and not part of a set.",
 		AtLeast: 5 * time.Second, run: failing{streams: 10_000, consumers: 10, signal: os.Kill}.run},
 }
@@ -136,7 +143,8 @@ func (p *process) awaitHealth(ctx context.Context, address string) error {
 	client := http.Client{Timeout: startTimeout}
 	for end := time.Now().Add(startTimeout); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
 		if r, err := client.Get("http://" + address + "/healthz"); err == nil {
-			if r.Body.Close(); r.StatusCode == http.StatusOK {
+			r.Body.Close()
+			if r.StatusCode == http.StatusOK {
 				return nil
 			}
 		}
@@ -162,7 +170,8 @@ func (r *run) askBriefly(subject, body string) ([]byte, error) {
 	defer c.close()
 	c.setTimeouts(2 * time.Second)
 	r.probes++
-	if err := c.write(fmt.Appendf(nil, "SUB _INBOX.brief%d 1\r\nPUB %s _INBOX.brief%[1]d %[3]d\r\n%s\r\n", r.probes, subject, len(body), body)); err != nil {
+	if err := c.write(fmt.Appendf(nil, "SUB _INBOX.brief%d 1\r\nPUB %s _INBOX.brief%[1]d %[3]d\r\n%s\r\n", r.probes, subject, len(body),
+		body)); err != nil {
 		return nil, err
 	}
 	return (&manager{c: c}).answer()
@@ -190,7 +199,8 @@ func (m *manager) lead(kind, name string, server int) error {
 		if err != nil || bytes.Contains(info, fmt.Appendf(nil, `"leader":"n%d"`, server)) {
 			return err
 		}
-		if _, err = m.cluster.askBriefly("$JS.API."+kind+".LEADER.STEPDOWN."+name, fmt.Sprintf(`{"placement":{"preferred":"n%d"}}`, server)); err != nil {
+		if _, err = m.cluster.askBriefly("$JS.API."+kind+".LEADER.STEPDOWN."+name,
+			fmt.Sprintf(`{"placement":{"preferred":"n%d"}}`, server)); err != nil {
 			return err
 		}
 		return fmt.Errorf("%w that n%d does not lead %s", errAnswered, server, name)

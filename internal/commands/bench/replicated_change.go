@@ -118,7 +118,8 @@ func (r *run) changingStream() (*manager, error) {
 // fillLarge stores n large messages. It then empties the system's queue of writes, which would disturb later syncs.
 func fillLarge(r *run, n int) error {
 	f := r.newFlow(1 << 30)
-	p, err := r.newStorer(0, contents{subjects: []string{changeSubject}, payload: catchUpPayload, noise: true}, min(catchUpWindow, n), []*flow{f})
+	p, err := r.newStorer(0, contents{subjects: []string{changeSubject}, payload: catchUpPayload, noise: true},
+		min(catchUpWindow, n), []*flow{f})
 	if err != nil {
 		return err
 	}

@@ -53,7 +53,8 @@ func TestSteadyPublisherRepeats(t *testing.T) {
 			return err
 		}
 		if waits.TotalCount() != int64(messages-1) || min(p.waits[ignored], p.waits[refused], waits.Max()) < int64(steadyRetry) {
-			t.Errorf("%d of %d waits are recorded, up to %d ns; the first ones are %v", waits.TotalCount(), messages, waits.Max(), p.waits[:refused+1])
+			t.Errorf("%d of %d waits are recorded, up to %d ns; the first ones are %v", waits.TotalCount(), messages, waits.Max(),
+				p.waits[:refused+1])
 		}
 		return nil
 	})

@@ -36,9 +36,12 @@ var Metrics = append(failoverMetrics(), []Metric{
 	{Name: "of_bare", Title: "requests against a bare handler", Short: "against a bare handler", Unit: "×", Difference: true},
 	{Name: "bare_per_s", Title: "· requests of the bare handler", Unit: "req/s", Neutral: true},
 	{Name: "rate_error_pct", Title: "distance from the limit of rate", Short: "error of the rate", Unit: "%", Lower: true, Difference: true},
-	{Name: "beside_p50_factor", Title: "latency p50 beside the load, against none", Short: "p50 against calm", Unit: "×", Lower: true, Difference: true},
-	{Name: "beside_p99_factor", Title: "latency p99 beside the load, against none", Short: "p99 against calm", Unit: "×", Lower: true, Difference: true},
-	{Name: "password_p99_factor", Title: "· against as many logins with a password", Short: "p99 against passwords", Unit: "×", Lower: true, Difference: true},
+	{Name: "beside_p50_factor", Title: "latency p50 beside the load, against none", Short: "p50 against calm", Unit: "×", Lower: true,
+		Difference: true},
+	{Name: "beside_p99_factor", Title: "latency p99 beside the load, against none", Short: "p99 against calm", Unit: "×", Lower: true,
+		Difference: true},
+	{Name: "password_p99_factor", Title: "· against as many logins with a password", Short: "p99 against passwords", Unit: "×", Lower: true,
+		Difference: true},
 	{Name: "watcher_factor", Title: "CPU of a put beside a watcher, against none", Unit: "×", Lower: true, Difference: true},
 	{Name: "put_watched_us", Title: "· beside the watcher", Unit: "µs", Lower: true},
 	{Name: "put_alone_us", Title: "· without a watcher", Unit: "µs", Lower: true},
@@ -65,7 +68,8 @@ var Metrics = append(failoverMetrics(), []Metric{
 	{Name: "mb_per_s", Title: "payload and frames", Unit: "MB/s"},
 	{Name: "conns_per_s", Title: "connections", Unit: "conn/s"},
 	{Name: "cpu_us_per_msg", Title: "server CPU per message", Short: "CPU per message", Unit: "µs", Lower: true},
-	{Name: "machine_us_per_msg", Title: "CPU of the whole machine per message, with the clients", Short: "machine's CPU per message", Unit: "µs", Lower: true},
+	{Name: "machine_us_per_msg", Title: "CPU of the whole machine per message, with the clients", Short: "machine's CPU per message",
+		Unit: "µs", Lower: true},
 	{Name: "switches_per_msg", Title: "context switches per message", Short: "switches per message", Unit: "switches", Lower: true},
 	{Name: "written_kib_per_msg", Title: "bytes written per message", Short: "written per message", Unit: "KiB", Lower: true},
 	{Name: "own_all_mb", Title: "private memory of all servers", Short: "private memory", Unit: "MiB", Lower: true},
@@ -88,7 +92,8 @@ var Metrics = append(failoverMetrics(), []Metric{
 	{Name: "start_s", Title: "start until all messages are served", Short: "time to start", Unit: "s", Lower: true},
 	{Name: "failover_s", Title: "fault until all streams acknowledge again", Short: "failover", Unit: "s", Lower: true},
 	{Name: "publish_max_ms", Title: "longest wait of a publisher", Short: "longest wait", Unit: "ms", Lower: true},
-	{Name: "p99_factor", Title: "latency p99 beside the catch-up, against none", Short: "p99 against calm", Unit: "×", Lower: true, Difference: true},
+	{Name: "p99_factor", Title: "latency p99 beside the catch-up, against none", Short: "p99 against calm", Unit: "×", Lower: true,
+		Difference: true},
 	{Name: "calm_p99_us", Title: "· latency p99 without a catch-up", Short: "p99 when calm", Unit: "µs", Lower: true},
 	{Name: "own_receiver_mb", Title: "peak private memory of the receiver", Short: "memory of the receiver", Unit: "MiB", Lower: true},
 	{Name: "own_sender_mb", Title: "peak private memory of the sender", Short: "memory of the sender", Unit: "MiB", Lower: true},
@@ -174,7 +179,8 @@ func FindScenarios(list string) ([]*Scenario, error) {
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupEveryday }), nil
 	case "full", "all":
 		return selectScenarios(func(s *Scenario) bool {
-			return s.Group != groupReplicated && s.Group != groupFailover && s.Group != groupDoors && s.Group != groupQueues && s.Group != groupEveryday
+			return s.Group != groupReplicated && s.Group != groupFailover && s.Group != groupDoors && s.Group != groupQueues &&
+				s.Group != groupEveryday
 		}), nil
 	}
 	var found []*Scenario

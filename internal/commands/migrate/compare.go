@@ -80,7 +80,8 @@ func (c *streamCopy) compareConsumer(f *findings, source, target *api.ConsumerIn
 		return
 	}
 	// The counts of nats-server can be wrong. A consumer that goes on at its ack floor has more to deliver.
-	same(&f.remarks, title+", unacknowledged and new messages", uint64(source.NumAckPending)+source.NumPending, uint64(target.NumAckPending)+target.NumPending)
+	same(&f.remarks, title+", unacknowledged and new messages", uint64(source.NumAckPending)+source.NumPending,
+		uint64(target.NumAckPending)+target.NumPending)
 }
 
 // These are the sizes of the comparison of messages: a stream is read in spans, and a sample has some of them.
@@ -184,7 +185,8 @@ func due(expiry time.Time) bool { return !expiry.IsZero() && time.Until(expiry) 
 func (st *stream) expiry(m *api.StoredMsg) time.Time {
 	life := st.Config.MaxAge
 	var h api.Headers
-	if h.Parse(m.Header); st.Config.AllowMsgTTL && h.Has(api.HeaderTTL) {
+	h.Parse(m.Header)
+	if st.Config.AllowMsgTTL && h.Has(api.HeaderTTL) {
 		if ttl, ok := api.ParseTTL(h.Value(m.Header, api.HeaderTTL)); ok && ttl > 0 && (life <= 0 || ttl.Duration() < life) {
 			life = ttl.Duration()
 		}

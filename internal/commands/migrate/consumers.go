@@ -41,7 +41,8 @@ func (c *streamCopy) stateOf(info *api.ConsumerInfo, snapshot func() map[string]
 	switch {
 	case exact != nil && exact.Whole != nil:
 		return exact
-	case info.NumDeferred == 0 && exact != nil && exact.Delivered.Consumer == info.Delivered.Consumer && countPending(exact) == info.NumAckPending:
+	case info.NumDeferred == 0 && exact != nil && exact.Delivered.Consumer == info.Delivered.Consumer &&
+		countPending(exact) == info.NumAckPending:
 		state.Pending, state.Redelivered = exact.Pending, exact.Redelivered
 	case info.NumAckPending > 0 || info.NumDeferred > 0:
 		state.AckFloor.Stream = max(state.AckFloor.Stream, max(info.Config.OptStartSeq, 1)-1)

@@ -244,7 +244,8 @@ func (c *streamCopy) sourcePositions(all map[string]*stream) map[string]uint64 {
 		reported := *config
 		reported.Consumer = nil // the info does not name it
 		for _, s := range c.source.Sources {
-			if origin.IndexName(&reported) != origin.IndexName(&api.StreamSource{Name: s.Name, External: s.External, FilterSubject: s.FilterSubject, SubjectTransforms: s.SubjectTransforms}) {
+			if origin.IndexName(&reported) != origin.IndexName(&api.StreamSource{Name: s.Name, External: s.External, FilterSubject: s.FilterSubject,
+				SubjectTransforms: s.SubjectTransforms}) {
 				continue
 			}
 			if from := all[s.Name]; s.Seq > 0 {

@@ -283,7 +283,8 @@ func (s *side) listConsumers(st *stream) error {
 	st.consumers, st.listed = nil, true
 	for i, d := range all {
 		if _, unknown, err := api.ReadStored[api.ConsumerConfig](d.config); err != nil || unknown != "" || d.info.Config == nil {
-			return fmt.Errorf("the %s: this version cannot copy the consumer %q: %s", s.name, d.info.Name, cmp.Or(unknown, "its configuration is invalid"))
+			return fmt.Errorf("the %s: this version cannot copy the consumer %q: %s", s.name, d.info.Name,
+				cmp.Or(unknown, "its configuration is invalid"))
 		}
 		all[i].info.Config.Name = d.info.Name
 		st.consumers = append(st.consumers, &all[i].info)

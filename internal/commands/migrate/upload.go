@@ -41,7 +41,8 @@ func openUpload(to *side, name string, config json.RawMessage) (*upload, error) 
 		return nil, err
 	}
 	u := &upload{to: to, subject: r.DeliverSubject, records: []byte(feed.Hello)}
-	if u.flush(); u.err != nil {
+	u.flush()
+	if u.err != nil {
 		return nil, u.err
 	}
 	ended := make(chan struct{})
@@ -112,7 +113,8 @@ func (u *upload) complete(records []byte) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.records = append(u.records, records...)
-	if u.flush(); u.err != nil {
+	u.flush()
+	if u.err != nil {
 		return u.err
 	}
 	u.err = errors.New("the copy is complete")

@@ -90,7 +90,8 @@ func describe(t *testing.T, disk vfs.FS) string {
 		}
 		lines = append(lines, fmt.Sprint(jetstream.Title(st.Meta(), nil), " ", all.msgs, all.sum, st.Messages.Limits()))
 		st.Consumers(func(c *engine.ConsumerAsset) {
-			lines = append(lines, fmt.Sprint(jetstream.Title(c.Meta(), st.Meta()), " ", c.State.Delivered(), c.State.AckFloor(), c.State.AllPending(nil)))
+			lines = append(lines, fmt.Sprint(jetstream.Title(c.Meta(), st.Meta()), " ", c.State.Delivered(), c.State.AckFloor(),
+				c.State.AllPending(nil)))
 		})
 	})
 	slices.Sort(lines)
@@ -200,7 +201,8 @@ func TestVerifyWithSeveralReaders(t *testing.T) {
 		must(t, msgs.AppendAt(&m))
 	}
 	var done int64
-	if must(t, verify(msgs, written, 1000, func(n int64) error { done += n; return nil })); done != 1000 {
+	must(t, verify(msgs, written, 1000, func(n int64) error { done += n; return nil }))
+	if done != 1000 {
 		t.Errorf("the progress ends at %d of 1000", done)
 	}
 	if err := verify(msgs, written, 1000, func(int64) error { return context.Canceled }); !errors.Is(err, context.Canceled) {
@@ -221,7 +223,8 @@ func TestRoomIsCheckedFirst(t *testing.T) {
 			return vfs.Fault{}
 		})}, new(string))
 		c.DryRun = dry
-		if err := c.run(context.Background()); err == nil || !strings.Contains(err.Error(), "needs up to 17 MiB beside the files of nats-server, and 3 MiB are free") {
+		if err := c.run(context.Background()); err == nil ||
+			!strings.Contains(err.Error(), "needs up to 17 MiB beside the files of nats-server, and 3 MiB are free") {
 			t.Errorf("dry run %v: %v", dry, err)
 		}
 	}
@@ -250,7 +253,8 @@ func TestOneImportAtATime(t *testing.T) {
 			t.Error("a second import is not refused")
 		}
 	}
-	if must(t, c.run(context.Background())); done == 0 || done != total {
+	must(t, c.run(context.Background()))
+	if done == 0 || done != total {
 		t.Errorf("the progress ends at %d of %d", done, total)
 	}
 }

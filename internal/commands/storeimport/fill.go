@@ -104,7 +104,8 @@ func (c *conversion) fill(ctx context.Context, target vfs.FS, p *plan) error {
 // removed a message without a tombstone before the rollup removed the others, and that message must not
 // come back. A copy of another stream's message may have the header without its effect.
 func (p *plan) noteRollup(m *store.Message, rollups map[string]store.Seq) {
-	if c := p.config; uint64(m.Seq) <= p.Indexed || len(m.Header) == 0 || p.offline || c.MaxMsgsPerSubject <= 0 || c.Mirror != nil || len(c.Sources) > 0 {
+	if c := p.config; uint64(m.Seq) <= p.Indexed || len(m.Header) == 0 || p.offline || c.MaxMsgsPerSubject <= 0 || c.Mirror != nil ||
+		len(c.Sources) > 0 {
 		return
 	}
 	switch string(codec.HeaderGet(m.Header, "Nats-Rollup")) {

@@ -85,7 +85,8 @@ func (c *conversion) planMember() error {
 		c.member.Streams = append(c.member.Streams, placed)
 	}
 	if crashed {
-		c.note(cluster.Dir, "nats-server did not stop regularly, so consumers may deliver messages again that were acknowledged in its last moments")
+		c.note(cluster.Dir,
+			"nats-server did not stop regularly, so consumers may deliver messages again that were acknowledged in its last moments")
 	}
 	c.placeMQTT(plans)
 	c.report.Member = true
@@ -94,7 +95,8 @@ func (c *conversion) planMember() error {
 
 // place describes one stream. p is nil if the member has no replica.
 func (c *conversion) place(name natsstore.StreamName, a *natsstore.Assignment, p *plan) (*storedir.Placed, error) {
-	placed := &storedir.Placed{Account: name.Account, Name: name.Name, Origin: "nats-server " + api.Hash(a.Sync), Servers: a.Group.Peers, Consumers: map[string]time.Time{}}
+	placed := &storedir.Placed{Account: name.Account, Name: name.Name, Origin: "nats-server " + api.Hash(a.Sync), Servers: a.Group.Peers,
+		Consumers: map[string]time.Time{}}
 	for name, consumer := range a.Consumers {
 		placed.Consumers[name] = consumer.Created
 	}
@@ -145,7 +147,8 @@ func (c *conversion) placeMQTT(plans map[natsstore.StreamName]*plan) {
 					rank.Index += uint64(consumer.state.AckFloor.Delivery)
 				}
 			} else if p := plans[of(made[0])]; p != nil && c.cluster.Streams[of(stream)] != nil {
-				c.loss(p.Dir, "this member has the MQTT sessions without the stream %s. Move the MQTT streams to the same servers, and import again", stream)
+				c.loss(p.Dir, "this member has the MQTT sessions without the stream %s. Move the MQTT streams to the same servers, and import again",
+					stream)
 			}
 		}
 		for _, stream := range made {

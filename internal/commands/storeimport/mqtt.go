@@ -79,7 +79,8 @@ func (c *conversion) planMQTT(ctx context.Context) error {
 		}
 		// A backup of Peregrine may have brought streams in its own layout.
 		sessions := a.from["$MQTT_sess"]
-		if sessions == nil || !slices.ContainsFunc(sessions.config.Subjects, func(s string) bool { return strings.HasPrefix(s, "$MQTT.sess.") }) ||
+		if sessions == nil || !slices.ContainsFunc(sessions.config.Subjects,
+			func(s string) bool { return strings.HasPrefix(s, "$MQTT.sess.") }) ||
 			a.from[a.seed.Sessions.Name] != nil || a.from[a.seed.Messages.Name] != nil {
 			continue
 		}
@@ -138,7 +139,8 @@ func (a *mqttAccount) plan(ctx context.Context, account string) error {
 			a.plans = append(a.plans, p)
 		}
 	}
-	a.note(a.dir, "MQTT sessions: %d. Peregrine has them in the streams %s and %s, and does not use this stream, $MQTT_msgs, $MQTT_qos2in and $MQTT_out",
+	a.note(a.dir,
+		"MQTT sessions: %d. Peregrine has them in the streams %s and %s, and does not use this stream, $MQTT_msgs, $MQTT_qos2in and $MQTT_out",
 		len(a.clients), a.seed.Sessions.Name, a.seed.Messages.Name)
 	return nil
 }
@@ -225,7 +227,8 @@ func (a *mqttAccount) readPacketIDs(ctx context.Context) error {
 		if client, id := a.senderOf(m); client != nil {
 			client.received[id] = true
 			a.note(a.dir, "a message of QoS 2 from the MQTT client %.100q to the subject %.200q had no PUBREL yet: "+
-				"stored sessions get it, but NATS subscribers and streams do not, and it is not retained", client.ID, codec.HeaderGet(m.Header, "Nmqtt-Subject"))
+				"stored sessions get it, but NATS subscribers and streams do not, and it is not retained", client.ID,
+				codec.HeaderGet(m.Header, "Nmqtt-Subject"))
 		}
 		return nil
 	})
@@ -284,7 +287,8 @@ func (a *mqttAccount) entries(ctx context.Context, emit emit) error {
 		if client, _ := a.senderOf(m); client == nil || len(subject) == 0 {
 			return nil
 		}
-		return queue(&message.Message{Subject: subject, Header: []byte("NATS/1.0\r\nNmqtt-Pub:2\r\n\r\n"), Payload: m.Payload}, func(*mqttQueue) bool { return true })
+		return queue(&message.Message{Subject: subject, Header: []byte("NATS/1.0\r\nNmqtt-Pub:2\r\n\r\n"), Payload: m.Payload},
+			func(*mqttQueue) bool { return true })
 	})
 	for _, id := range slices.Sorted(maps.Keys(a.clients)) {
 		if ids := a.clients[id].received; err == nil && len(ids) > 0 {
@@ -302,6 +306,7 @@ func (q *mqttQueue) needs(seq store.Seq) bool {
 	if q.state == nil {
 		return false
 	}
-	_, pending := slices.BinarySearchFunc(q.state.Pending, seq, func(p store.PendingMessage, seq store.Seq) int { return cmp.Compare(p.Stream, seq) })
+	_, pending := slices.BinarySearchFunc(q.state.Pending, seq,
+		func(p store.PendingMessage, seq store.Seq) int { return cmp.Compare(p.Stream, seq) })
 	return pending || seq > q.state.Delivered.Stream
 }

@@ -114,7 +114,8 @@ func unlimited() *api.Rules {
 
 // readConfig returns a configuration and its text for the catalog. check completes the configuration. One
 // with members that this version does not know keeps its text, and offline is the reason.
-func readConfig[T api.StreamConfig | api.ConsumerConfig](m *natsstore.Meta, check func(*T) *api.Error) (config *T, text []byte, offline string, err error) {
+func readConfig[T api.StreamConfig | api.ConsumerConfig](m *natsstore.Meta,
+	check func(*T) *api.Error) (config *T, text []byte, offline string, err error) {
 	if m.Created.IsZero() {
 		m.Created = time.Now().UTC()
 	}

@@ -54,7 +54,8 @@ func verify(msgs *store.Messages, written digest, total int64, progress func(int
 	for from := first; from <= last; from += step {
 		group.Go(func() { v.read(from, from+step) })
 	}
-	if group.Wait(); v.err == nil && v.found != written {
+	group.Wait()
+	if v.err == nil && v.found != written {
 		v.err = errVerify
 	}
 	if v.err != nil {

@@ -21,7 +21,8 @@ func StoredTTL(header []byte) uint32 {
 
 // StartOf returns the start of another server's consumer, if its position alone does not tell what it delivers next. The
 // messages up to the consumer's creation stand for the stream as it was then. unplaced means that it has no position.
-func StartOf(msgs *store.Messages, config *api.ConsumerConfig, created time.Time, delivered store.Position, unplaced bool) (start consumer.Start, err error) {
+func StartOf(msgs *store.Messages, config *api.ConsumerConfig, created time.Time, delivered store.Position,
+	unplaced bool) (start consumer.Start, err error) {
 	if config.DeliverPolicy != api.DeliverLastPerSubject && !unplaced {
 		// A position beyond the end of the stream would otherwise count as damage.
 		if _, last := msgs.Bounds(); config.OptStartSeq > uint64(last)+1 && delivered.Delivery == 0 {

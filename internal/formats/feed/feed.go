@@ -120,7 +120,8 @@ func (r *Reader) Next() (Kind, error) {
 }
 
 func (r *Reader) read() (Kind, error) {
-	if r.body.Reset(); r.body.Cap() > 64<<10 { // a feed may rest for a long time
+	r.body.Reset()
+	if r.body.Cap() > 64<<10 { // a feed may rest for a long time
 		r.body = bytes.Buffer{}
 	}
 	kind, err := r.in.ReadByte()
@@ -151,7 +152,8 @@ func (r *Reader) parse(kind Kind, body []byte) bool {
 		return json.Unmarshal(body, r.Consumer) == nil && r.Consumer.Config != nil && r.Consumer.State != nil
 	case KindEnd:
 		state := &r.End.State
-		return json.Unmarshal(body, &r.End) == nil && !r.End.Created.IsZero() && state.LastSeq >= uint64(r.Message.Seq) && state.LastSeq <= math.MaxInt64
+		return json.Unmarshal(body, &r.End) == nil && !r.End.Created.IsZero() && state.LastSeq >= uint64(r.Message.Seq) &&
+			state.LastSeq <= math.MaxInt64
 	}
 	return kind == KindIdle && len(body) == 0
 }
@@ -171,6 +173,7 @@ func (r *Reader) parseMessage(body []byte) bool {
 		return false
 	}
 	end := subject + header
-	r.Message = store.Message{Seq: store.Seq(seq), Time: at, Subject: body[:subject:subject], Header: body[subject:end:end], Payload: body[end:]}
+	r.Message = store.Message{Seq: store.Seq(seq), Time: at, Subject: body[:subject:subject], Header: body[subject:end:end],
+		Payload: body[end:]}
 	return true
 }

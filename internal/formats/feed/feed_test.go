@@ -15,7 +15,8 @@ import (
 func sample(t testing.TB) []byte {
 	var gone seqset.Set
 	gone.Add(2, 5)
-	b := AppendMessage([]byte(Hello), &api.StoredMsg{Subject: "a.b", Sequence: 7, Time: time.Unix(0, 99), Header: []byte("h"), Data: []byte("data")})
+	b := AppendMessage([]byte(Hello), &api.StoredMsg{Subject: "a.b", Sequence: 7, Time: time.Unix(0, 99), Header: []byte("h"),
+		Data: []byte("data")})
 	b = append(AppendIdle(AppendRemoval(b, &gone)), "C\x18"+`{"config":{},"state":{}}`...)
 	b, err := AppendJSON(b, KindEnd, &End{Created: time.Unix(1, 0), State: api.StreamState{LastSeq: 9}})
 	if err != nil {

@@ -120,7 +120,8 @@ func (c *Cluster) read(dir string) (err error) {
 
 // load replaces the state by that of a snapshot.
 func (c *Cluster) load(state []byte) error {
-	if clear(c.Streams); len(state) == 0 {
+	clear(c.Streams)
+	if len(state) == 0 {
 		return nil
 	}
 	var streams []struct {

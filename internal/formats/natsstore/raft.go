@@ -111,7 +111,8 @@ func (f *Folder) readSnapshot(dir string) (term, index uint64, state []byte, err
 	const head = 20
 	file, err := f.read(path.Join(dir, "snapshots", newest), stateMax, nil)
 	end := len(file) - sumBytes
-	if err == nil && (end < head || !bytes.Equal(checksum(path.Base(dir), file[:end]), file[end:]) || int64(little.Uint32(file[16:])) > int64(end-head)) {
+	if err == nil && (end < head || !bytes.Equal(checksum(path.Base(dir), file[:end]), file[end:]) ||
+		int64(little.Uint32(file[16:])) > int64(end-head)) {
 		err = errors.New("its checksum is wrong")
 	}
 	if err != nil {

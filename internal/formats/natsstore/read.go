@@ -83,7 +83,8 @@ func (s *Stream) loadAll(blocks []block) iter.Seq2[block, *content] {
 			c := <-ahead[0]
 			ahead = ahead[1:]
 			more := yield(b, c)
-			if c.release(); !more {
+			c.release()
+			if !more {
 				return
 			}
 		}
@@ -174,7 +175,8 @@ func (r *reading) report() {
 		return
 	}
 	// Only the age of messages removes a whole block without any write.
-	ages := string(r.Config["allow_msg_ttl"]) == "true" || r.Config["max_age"] != nil && string(r.Config["max_age"]) != "0" && r.missing.CountIn(r.oldest, seqMax) == 0
+	ages := string(r.Config["allow_msg_ttl"]) == "true" ||
+		r.Config["max_age"] != nil && string(r.Config["max_age"]) != "0" && r.missing.CountIn(r.oldest, seqMax) == 0
 	if list := ranges(&r.missing, 1, seqMax); r.newer || ages {
 		f.note(r.Dir, "no block has these messages of the index: %s. That is normal if nats-server removed them shortly before a crash", list)
 	} else {
@@ -224,7 +226,8 @@ func (r *reading) completeBatch() error {
 	}
 	last, endsEmpty, ok := r.checkBatch(blocks, done)
 	if !ok {
-		r.folder.loss(dir, "the stream has only %d messages of the atomic batch %.64q: start and stop nats-server once, which completes it", done, id)
+		r.folder.loss(dir, "the stream has only %d messages of the atomic batch %.64q: start and stop nats-server once, which completes it",
+			done, id)
 		return nil
 	}
 	var m store.Message

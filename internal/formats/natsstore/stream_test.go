@@ -137,7 +137,8 @@ func TestTracesOfCrashes(t *testing.T) {
 	}
 	expect(t, made("msgs/1.blk", append(one, make([]byte, 5000)...)), "[1 2 3]", false, "did not finish its last write")
 	expect(t, made("msgs/1.blk", slices.Concat(one[:len(one)-10], make([]byte, 99))), "[1 2]", false, "did not finish its last write")
-	expect(t, made("msgs/1.blk", one, "msgs/1.blk.tmp", one[:9], "msgs/1.new", one), "[1 2 3]", false, "1.new: a file that nats-server did not finish")
+	expect(t, made("msgs/1.blk", one, "msgs/1.blk.tmp", one[:9], "msgs/1.new", one), "[1 2 3]", false,
+		"1.new: a file that nats-server did not finish")
 
 	// A payload that looks like a tombstone is not one.
 	forged := record("ORDERS-1", 4, "", string(records("ORDERS-1", 1|tombstoneBit, 2|tombstoneBit, 9))+"rest")
@@ -218,7 +219,8 @@ func TestMissingBlock(t *testing.T) {
 	without := func(block string, lost bool, change func(fstest.MapFS)) {
 		t.Helper()
 		files := saved(t, "stopped", orders)
-		if delete(files, orders+"msgs/"+block); change != nil {
+		delete(files, orders+"msgs/"+block)
+		if change != nil {
 			change(files)
 		}
 		if o := readFolder(t, files); o.lost != lost || !strings.Contains(o.findings, " messages") {

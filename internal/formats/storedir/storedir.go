@@ -88,8 +88,9 @@ func (c *Contents) Check() (warning string, err error) {
 	case c.Imported && c.Foreign:
 		return c.Outdated(), nil
 	case c.Foreign:
-		return "", fmt.Errorf("%w. Stop nats-server and convert them with `peregrine store import -c FILE`, where FILE is the server's configuration, "+
-			"or with `peregrine store import %s`. The files of nats-server stay as they are (docs/migrating.md)", ErrForeign, c.dir)
+		return "",
+			fmt.Errorf("%w. Stop nats-server and convert them with `peregrine store import -c FILE`, where FILE is the server's configuration, "+
+				"or with `peregrine store import %s`. The files of nats-server stay as they are (docs/migrating.md)", ErrForeign, c.dir)
 	}
 	return "", nil
 }
@@ -117,7 +118,8 @@ func (c *Contents) Outdated() string {
 		return ""
 	}
 	return fmt.Sprintf("nats-server has changed its data in %s since the import of %s, and Peregrine does not have these changes: %s. "+
-		"`peregrine store import --again` takes the data of nats-server instead of Peregrine's; removing the files of nats-server ends this warning (docs/migrating.md)",
+		"`peregrine store import --again` takes the data of nats-server instead of Peregrine's; "+
+		"removing the files of nats-server ends this warning (docs/migrating.md)",
 		native, r.Time.UTC().Format(time.RFC3339), listNames(changed))
 }
 

@@ -56,7 +56,8 @@ func (x *exchange) load(k key) (e entry, err error) {
 		var v struct {
 			Message entry `json:"message"`
 		}
-		m, err = x.ask(message{subject: "$JS.API.STREAM.MSG.GET." + k.stream, data: encode(map[string]string{"last_by_subj": k.subject})}, answerTimeout)
+		m, err = x.ask(message{subject: "$JS.API.STREAM.MSG.GET." + k.stream, data: encode(map[string]string{"last_by_subj": k.subject})},
+			answerTimeout)
 		if err = decodeAnswer(m, err, &v); hasCode(err, codeNoMessage) {
 			return e, nil
 		}
@@ -164,7 +165,8 @@ func (x *exchange) change(k key, m message) error {
 	case isRevision && unless == "":
 		revision, err = x.storeAfter(k, m, expected)
 	default:
-		err = failf(http.StatusBadRequest, `a change takes one condition: If-Match with one revision, such as "7", or with *, or If-None-Match: *`)
+		err = failf(http.StatusBadRequest,
+			`a change takes one condition: If-Match with one revision, such as "7", or with *, or If-None-Match: *`)
 	}
 	if err != nil {
 		return err

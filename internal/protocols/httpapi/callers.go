@@ -74,7 +74,8 @@ func (cs *callers) start(a *API, key loginKey, l Login) *caller {
 	go func() {
 		c.pipe, c.loginErr = a.openPipe(ctx, &l)
 		c.ended.Store(c.loginErr != nil)
-		if close(c.ready); c.loginErr == nil {
+		close(c.ready)
+		if c.loginErr == nil {
 			c.run(ctx)
 		}
 	}()

@@ -44,7 +44,8 @@ func encode(v any) []byte {
 }
 
 var (
-	errSessionEnded = failf(http.StatusServiceUnavailable, "the server has ended the session; it is unknown whether the request has taken effect")
+	errSessionEnded = failf(http.StatusServiceUnavailable,
+		"the server has ended the session; it is unknown whether the request has taken effect")
 	errNotSent      = failf(http.StatusServiceUnavailable, "the server has ended the session before the request was sent")
 	errLeaving      = failf(http.StatusServiceUnavailable, "the server is stopping")
 	errNoResponders = failf(http.StatusServiceUnavailable, "nobody listens on the subject")
@@ -107,7 +108,8 @@ func refusalIn(answer []byte) *failure {
 	var v struct {
 		Error *failure `json:"error"`
 	}
-	if len(answer) > refusalMax || len(answer) == 0 || answer[0] != '{' || json.Unmarshal(answer, &v) != nil || v.Error == nil || v.Error.ErrCode == 0 {
+	if len(answer) > refusalMax || len(answer) == 0 || answer[0] != '{' || json.Unmarshal(answer, &v) != nil || v.Error == nil ||
+		v.Error.ErrCode == 0 {
 		return nil
 	}
 	if v.Error.Code < http.StatusBadRequest || v.Error.Code >= statusMax {

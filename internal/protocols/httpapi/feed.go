@@ -216,7 +216,8 @@ func (f *feed) createRequest(name, deliver string, from start) []byte {
 	}
 	return encode(map[string]any{"stream_name": f.stream, "config": config{
 		Name: name, Description: "HTTP", Deliver: deliver, Filter: f.filter, Policy: from.policy, Sequence: from.sequence, Time: from.time,
-		AckPolicy: "none", MaxDeliver: 1, FlowControl: true, Heartbeat: heartbeat, Inactive: consumerLinger, HeadersOnly: f.listing, Replicas: 1, InMemory: true,
+		AckPolicy: "none", MaxDeliver: 1, FlowControl: true, Heartbeat: heartbeat, Inactive: consumerLinger, HeadersOnly: f.listing,
+		Replicas: 1, InMemory: true,
 	}})
 }
 

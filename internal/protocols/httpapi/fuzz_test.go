@@ -117,7 +117,8 @@ func FuzzAnswer(f *testing.F) {
 		h := make(http.Header)
 		addHeaders(h, header)
 		for name, values := range h {
-			if !strings.HasPrefix(name, "NatsH-") || strings.ContainsAny(name, ": \r\n") || strings.ContainsAny(strings.Join(values, ""), "\r\n\x00") {
+			if !strings.HasPrefix(name, "NatsH-") || strings.ContainsAny(name, ": \r\n") ||
+				strings.ContainsAny(strings.Join(values, ""), "\r\n\x00") {
 				t.Errorf("header %q: %q", name, values)
 			}
 		}

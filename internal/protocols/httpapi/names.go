@@ -14,7 +14,9 @@ const nameMax = 255
 
 // plain reports whether text can stand in a protocol line as one argument.
 func plain(text string) bool {
-	return text != "" && utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) })
+	return text != "" && utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool {
+		return unicode.IsSpace(r) || unicode.IsControl(r)
+	})
 }
 
 // checkFilter returns an error unless text is a subject, with wildcards or without. what names it in the error.

@@ -106,7 +106,8 @@ func (s *streaming) relay(subject string, queue []byte) error {
 		if err != nil {
 			return err
 		}
-		if s.begin(); isMessage(f) {
+		s.begin()
+		if isMessage(f) {
 			s.message(f, "", messageEvent{Reply: string(f.Reply)})
 		}
 	}

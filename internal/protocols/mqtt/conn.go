@@ -124,7 +124,8 @@ func (c *Conn) Data(b []byte) (consumed, need int) {
 			break
 		}
 		consumed, c.lastPacket = consumed+size, d.Loop.Now()
-		if c.handle(p); d.Loop.Spent() {
+		c.handle(p)
+		if d.Loop.Spent() {
 			break
 		}
 	}
@@ -175,7 +176,8 @@ func (c *Conn) trace(p *mqtt.Packet) {
 	case mqtt.Publish:
 		c.client.Tracef("<<- [PUBLISH %q QoS=%d dup=%t retain=%t pi=%d size=%d]", p.Topic, p.QoS, p.Dup, p.Retain, p.ID, len(p.Payload))
 	case mqtt.Connect:
-		c.client.Tracef("<<- [CONNECT level=%d clientID=%q clean=%t keepAlive=%d]", c.parser.Version, p.Login.ClientID, p.Login.CleanStart, p.Login.KeepAlive)
+		c.client.Tracef("<<- [CONNECT level=%d clientID=%q clean=%t keepAlive=%d]", c.parser.Version, p.Login.ClientID, p.Login.CleanStart,
+			p.Login.KeepAlive)
 	default:
 		c.client.Tracef("<<- [%s pi=%d]", p.Type, p.ID)
 	}
@@ -188,7 +190,8 @@ func (c *Conn) post(e event, cost int) {
 	c.runner.post(e)
 	if c.cost.Load() > connCostMax && !c.throttled.Swap(true) {
 		// The broker may have finished everything before it could see the flag.
-		if c.client.Hold(); c.cost.Load() < connCostMax/2 && c.throttled.Swap(false) {
+		c.client.Hold()
+		if c.cost.Load() < connCostMax/2 && c.throttled.Swap(false) {
 			c.client.Release()
 		}
 	}
@@ -302,7 +305,8 @@ func (c *Conn) Closed() {
 	if c.status != nil {
 		c.loop().Cancel(&c.status.timer)
 	}
-	if c.loop().Cancel(&c.timer); !c.parsing {
+	c.loop().Cancel(&c.timer)
+	if !c.parsing {
 		c.leave()
 	}
 }

@@ -127,7 +127,8 @@ func (c *Conn) accepted(r broker.Resumed) {
 		return
 	}
 	c.stage, c.received, c.fencingToken, c.limits = connected, r.Received, r.FencingToken, c.session.Limits()
-	if c.send(mqtt.AppendConnAck(c.scratch().out, c.version, r.Present && !c.v31, mqtt.Success, c.connAckProperties())); c.closing {
+	c.send(mqtt.AppendConnAck(c.scratch().out, c.version, r.Present && !c.v31, mqtt.Success, c.connAckProperties()))
+	if c.closing {
 		return
 	}
 	if r.Unrecorded {

@@ -75,7 +75,8 @@ func (r *runner) newBatch() *batch {
 				r.unlockAndRing()
 			}
 		}
-		if b.Reset(); len(o.spare) < spareBatches && len(b.requests) <= spareMessages {
+		b.Reset()
+		if len(o.spare) < spareBatches && len(b.requests) <= spareMessages {
 			b.requests, o.spare = b.requests[:0], append(o.spare, b)
 		}
 	}
@@ -214,7 +215,8 @@ func (r *runner) pick(d *delivery.Dispatcher, m *delivery.Message, sub *delivery
 	borrowed := message.Message{Subject: m.Subject, Reply: m.Reply, Header: header, Payload: payload}
 	j := &broker.Job{Message: borrowed.Clone(), QoS: qos, Picks: []broker.Pick{pick}, Cost: jobCost + borrowed.Size()}
 	r.cost.Add(int64(j.Cost))
-	if r.post(event{kind: publishEvent, job: j}); isClient(m.From) {
+	r.post(event{kind: publishEvent, job: j})
+	if isClient(m.From) {
 		r.throttle(m.From)
 	}
 	return true
@@ -229,7 +231,8 @@ func (r *runner) admits(from *delivery.Origin) bool {
 		return true
 	}
 	if n := r.dropped.Add(1); n&(n-1) == 0 {
-		r.service.Log.Warnf("MQTT in account %q cannot keep up; %d messages of other servers or of streams were dropped so far", r.account.Name, n)
+		r.service.Log.Warnf("MQTT in account %q cannot keep up; %d messages of other servers or of streams were dropped so far",
+			r.account.Name, n)
 	}
 	return false
 }

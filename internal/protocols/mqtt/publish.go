@@ -131,7 +131,8 @@ func (c *Conn) publish(p *mqtt.Packet, subject, reply []byte, answer mqtt.Type) 
 		mark = *c.runner.mark.Load()
 	}
 	f := c.frame(p, subject, reply, mark)
-	announced := c.version == mqtt.V5                            // the parser has checked the Maximum Packet Size, and headers may be larger than properties
+	// the parser has checked the Maximum Packet Size, and headers may be larger than properties
+	announced := c.version == mqtt.V5
 	if c.tooLarge(f) && p.QoS == 1 && mark != "" && !announced { // without the mark, a session on another server gets the message twice
 		f = c.frame(p, subject, reply, "")
 	}
@@ -146,16 +147,19 @@ func (c *Conn) publish(p *mqtt.Packet, subject, reply []byte, answer mqtt.Type) 
 		}
 		return mqtt.Success
 	}
-	if topic.Reserved(f.Subject) || !c.client.MayPublish(f.Subject) || len(reply) > 0 && (delivery.ReservedReply(reply) || topic.Reserved(reply)) {
+	if topic.Reserved(f.Subject) || !c.client.MayPublish(f.Subject) ||
+		len(reply) > 0 && (delivery.ReservedReply(reply) || topic.Reserved(reply)) {
 		c.client.Errorf("Publish Violation - Subject %q", f.Subject)
 		return mqtt.NotAuthorized
 	}
 	if c.client.Dispatcher.TellsSenders() {
-		if f, _ = c.client.WithSender(c.client.Account, f, subject); c.limits.ServerPayload >= 0 && f.Size > c.limits.ServerPayload && !announced {
+		if f, _ = c.client.WithSender(c.client.Account, f, subject); c.limits.ServerPayload >= 0 && f.Size > c.limits.ServerPayload &&
+			!announced {
 			return mqtt.PacketTooLarge
 		}
 	}
-	if c.pass(f, p, answer, mark); certify {
+	c.pass(f, p, answer, mark)
+	if certify {
 		certificate := append([]byte(message.CertificatePrefix), f.Subject...)
 		p.QoS, p.Retain = 0, true
 		c.pass(c.frame(p, certificate, nil, ""), p, 0, "")

@@ -88,7 +88,8 @@ func (h host) WillMessage(w *broker.Will, kept string) (m message.Message, ok bo
 	if message.Sparkplug(m.Subject) == message.Death {
 		p.Payload = message.Stamped(p.Payload, unixMillis())
 	}
-	if m.Reply, ok = replyOf(nil, w.Properties, m.Subject); !ok || len(m.Reply) > 0 && (delivery.ReservedReply(m.Reply) || topic.Reserved(m.Reply)) {
+	if m.Reply, ok = replyOf(nil, w.Properties, m.Subject); !ok ||
+		len(m.Reply) > 0 && (delivery.ReservedReply(m.Reply) || topic.Reserved(m.Reply)) {
 		return m, false
 	}
 	if ms := h.account.Mappings.Load(); ms != nil {

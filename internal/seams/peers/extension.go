@@ -4,7 +4,8 @@ import "errors"
 
 // ErrMember means that the directory of a member of a cluster was opened by a single server.
 var ErrMember = errors.New("this folder belongs to a member of a JetStream cluster, and a single server cannot use it. " +
-	"Start the server with its cluster, gateway or leafnodes block, give it another store_dir, or copy its streams with `peregrine store export`; nothing was changed")
+	"Start the server with its cluster, gateway or leafnodes block, give it another store_dir, " +
+	"or copy its streams with `peregrine store export`; nothing was changed")
 
 // An Offer is the wish of a leaf node to extend the JetStream of its hub. It is part of the CONNECT of each of its links.
 type Offer struct {

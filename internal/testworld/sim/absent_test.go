@@ -72,7 +72,8 @@ func TestLostReplicaIsReplacedWhileAMoveWaits(t *testing.T) {
 		c.call("STREAM.INFO.S", "", &info)
 		c.require(info.Cluster.Desired != nil, "the move has ended")
 		for _, n := range spare {
-			if n.Disarm(); slices.ContainsFunc(info.Cluster.Desired.Replicas, func(p *api.DesiredPeer) bool { return p.Name == n.Name() }) {
+			n.Disarm()
+			if slices.ContainsFunc(info.Cluster.Desired.Replicas, func(p *api.DesiredPeer) bool { return p.Name == n.Name() }) {
 				n.Outage(node.Kill, 30*time.Second)
 			}
 		}

@@ -89,7 +89,8 @@ func contradict(c *scene, more int, early bool) {
 	backup := restored.Backup()
 	blind.Outage(node.Kill, 20*time.Second)
 	c.via = good
-	if c.publish("S", 6, 6); !early {
+	c.publish("S", 6, 6)
+	if !early {
 		c.Sleep(time.Second)
 		backup = restored.Backup()
 	}
@@ -154,6 +155,7 @@ func TestCountersOfLossesOnASingleServer(t *testing.T) {
 		var info struct{ State struct{ Messages uint64 } }
 		c.call("STREAM.INFO.S", "", &info)
 		messages, _ = n.Losses()
-		c.require(messages > 0 && messages == 99-info.State.Messages, "%d lost messages after a start, and %d are left", messages, info.State.Messages)
+		c.require(messages > 0 && messages == 99-info.State.Messages, "%d lost messages after a start, and %d are left", messages,
+			info.State.Messages)
 	}, searchable)
 }

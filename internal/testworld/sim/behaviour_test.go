@@ -33,7 +33,8 @@ func (c *scene) ear(n *node.Node, pattern string) ear {
 // hears checks that the next message comes in time and has a text.
 func (e ear) hears(limit time.Duration, text string) {
 	m, err := e.Next(limit)
-	e.scene.require(err == nil && strings.Contains(string(m.Header)+string(m.Payload), text), "got %s%s, %v; want %s", m.Header, m.Payload, err, text)
+	e.scene.require(err == nil && strings.Contains(string(m.Header)+string(m.Payload), text), "got %s%s, %v; want %s", m.Header,
+		m.Payload, err, text)
 }
 
 // refuses waits until a request gets an error with a code.
@@ -76,7 +77,8 @@ func TestDirectGetShowsTheLastPublish(t *testing.T) {
 			}
 			c.publish("S", number, number)
 			m, problem := c.try(lastOf("S"), nil)
-			if c.require(problem == "" || number == 1, "%s", problem); !bytes.Equal(m.Payload, numbered("S", number).Payload) {
+			c.require(problem == "" || number == 1, "%s", problem)
+			if !bytes.Equal(m.Payload, numbered("S", number).Payload) {
 				stale++
 			}
 			if c.nodes[m.From] != members[0] {
@@ -217,7 +219,8 @@ func TestIDsOfRemovedMessagesSurviveARestart(t *testing.T) {
 // A group may elect its leader before that server has opened the stream.
 func TestMessageThatExpiresWhileAllServersAreDownGetsItsMarker(t *testing.T) {
 	play(t, 3, 4, func(c *scene) {
-		c.call("STREAM.CREATE.S", `{"name":"S","num_replicas":3,"allow_msg_ttl":true,"subject_delete_marker_ttl":3600000000000,"max_msgs_per_subject":1}`, nil)
+		c.call("STREAM.CREATE.S",
+			`{"name":"S","num_replicas":3,"allow_msg_ttl":true,"subject_delete_marker_ttl":3600000000000,"max_msgs_per_subject":1}`, nil)
 		c.settle("S")
 		c.send(node.Message{To: "S", Header: []byte("NATS/1.0\r\nNats-TTL: 1s\r\n\r\n")})
 		for _, n := range c.nodes {
@@ -275,7 +278,8 @@ func batched(stream, id string, number int, more string) node.Message {
 }
 
 func (c *scene) createForBatches(name, storage string) {
-	c.call("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"storage":%q,"num_replicas":3,"allow_direct":true,"allow_atomic":true,"allow_batched":true}`, name, storage), nil)
+	c.call("STREAM.CREATE."+name, fmt.Sprintf(
+		`{"name":%q,"storage":%q,"num_replicas":3,"allow_direct":true,"allow_atomic":true,"allow_batched":true}`, name, storage), nil)
 }
 
 func (c *scene) send(m node.Message) {
@@ -290,7 +294,8 @@ func TestAtomicBatchIsWholeOnAFollowerThatWasKilled(t *testing.T) {
 		_, members := c.settle("S")
 		c.via = members[0]
 		for number := 1; number < 100; number++ {
-			if c.send(batched("S", "b", number, "")); number == 10 {
+			c.send(batched("S", "b", number, ""))
+			if number == 10 {
 				members[2].End(node.Kill)
 			}
 			c.Sleep(50 * time.Millisecond)
@@ -342,7 +347,8 @@ func TestCommitOfAFastBatchCanBeRepeatedWithTheNextLeader(t *testing.T) {
 }
 
 func (c *scene) putConsumer(stream, name, config string) {
-	c.call("CONSUMER.CREATE."+stream+"."+name, fmt.Sprintf(`{"stream_name":%q,"config":{"name":%q,"ack_policy":"explicit",%s}}`, stream, name, config), nil)
+	c.call("CONSUMER.CREATE."+stream+"."+name,
+		fmt.Sprintf(`{"stream_name":%q,"config":{"name":%q,"ack_policy":"explicit",%s}}`, stream, name, config), nil)
 }
 
 func TestInactiveConsumersEndAfterTheirThreshold(t *testing.T) {

@@ -80,7 +80,8 @@ func removeMember(w *world, r virtual.Random, n *node.Node, _ node.Backup) {
 		w.clients.RemoveServer(n.Name(), done)
 	}
 	w.s.Wait(virtual.Patience, func() bool { return answered })
-	if w.order(); !sure && kind != 0 {
+	w.order()
+	if !sure && kind != 0 {
 		w.s.Sleep(lateTime)
 	}
 	if kind == 2 {

@@ -59,7 +59,8 @@ func TestTimeoutsOfASingleServerIgnoreAJumpOfItsClock(t *testing.T) {
 	eachJump(t, 1, func(c *scene, jump time.Duration) {
 		c.create("S", "file", 1)
 		c.publish("S", 1, 1)
-		c.call("CONSUMER.CREATE.S.E", `{"stream_name":"S","config":{"name":"E","ack_policy":"explicit","ack_wait":3000000000,"inactive_threshold":10000000000}}`, nil)
+		c.call("CONSUMER.CREATE.S.E",
+			`{"stream_name":"S","config":{"name":"E","ack_policy":"explicit","ack_wait":3000000000,"inactive_threshold":10000000000}}`, nil)
 		reader := c.nodes[0].Dial(false)
 		reader.Subscribe("in")
 		reader.Publish(node.Message{To: "$JS.API.CONSUMER.MSG.NEXT.S.E", Reply: "in", Payload: []byte(`{"batch":9,"expires":5000000000}`)})

@@ -35,7 +35,8 @@ func TestReplicaThatWasAwayCanLead(t *testing.T) {
 		c.consume("S", 11)
 		c.call("STREAM.DELETE.OLD", "", nil)
 		for i := range 10 {
-			c.call("STREAM.UPDATE.S", fmt.Sprintf(`{"name":"S","subjects":["S"],"storage":%q,"num_replicas":3,"allow_direct":true,"description":"%04000d"}`, storage, i), nil)
+			c.call("STREAM.UPDATE.S", fmt.Sprintf(
+				`{"name":"S","subjects":["S"],"storage":%q,"num_replicas":3,"allow_direct":true,"description":"%04000d"}`, storage, i), nil)
 		}
 		c.Sleep(time.Minute)
 		c.lead("S", members[2])

@@ -14,7 +14,8 @@ func (c *scene) copied(stream string, n int) time.Duration {
 	c.await(func() string {
 		var info api.StreamInfo
 		c.call("STREAM.INFO."+stream, "", &info)
-		if c.require(int(info.State.Msgs) <= n, "%s has %+v", stream, info.State); int(info.State.Msgs) < n {
+		c.require(int(info.State.Msgs) <= n, "%s has %+v", stream, info.State)
+		if int(info.State.Msgs) < n {
 			return stream + " lacks messages"
 		}
 		return ""

@@ -105,7 +105,8 @@ func TestPublishesOutliveTheirLeader(t *testing.T) {
 					f.listen(away)
 					for number, m := range f.answers {
 						var ack struct{ Seq int }
-						c.require(json.Unmarshal(m.Payload, &ack) == nil && ack.Seq == number+1, "message %d has the answer %q %q", number, m.Header, m.Payload)
+						c.require(json.Unmarshal(m.Payload, &ack) == nil && ack.Seq == number+1, "message %d has the answer %q %q", number,
+							m.Header, m.Payload)
 					}
 					c.require(f.longest < fault.floor, "a publish has waited for %v", f.longest)
 					t.Log(f.longest)

@@ -153,7 +153,8 @@ func (w *world) injectFaults(bursts []int64) {
 	}
 	for _, at := range bursts {
 		for r.Percent(rate) {
-			offset := virtual.Pick(r, -time.Millisecond, r.Duration(100*time.Microsecond, 30*time.Millisecond), r.Duration(30*time.Millisecond, time.Second))
+			offset := virtual.Pick(r, -time.Millisecond, r.Duration(100*time.Microsecond, 30*time.Millisecond),
+				r.Duration(30*time.Millisecond, time.Second))
 			f := virtual.Pick(r, enabled...)
 			w.s.At(at+int64(offset), func() {
 				if w.s.Now() >= w.sparedUntil {

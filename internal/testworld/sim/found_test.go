@@ -18,7 +18,8 @@ func TestScheduleFiresAfterARestart(t *testing.T) {
 		play(t, servers, 1, func(c *scene) {
 			c.call("STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["S.*"],"num_replicas":%d,"allow_msg_schedules":true}`, servers), nil)
 			at := time.Unix(0, c.Now()).UTC().Add(20 * time.Second).Format(time.RFC3339)
-			_, problem := c.try(node.Message{To: "S.schedule", Header: []byte("NATS/1.0\r\nNats-Schedule: @at " + at + "\r\nNats-Schedule-Target: S.target\r\n\r\n")}, nil)
+			_, problem := c.try(node.Message{To: "S.schedule",
+				Header: []byte("NATS/1.0\r\nNats-Schedule: @at " + at + "\r\nNats-Schedule-Target: S.target\r\n\r\n")}, nil)
 			c.require(problem == "", "%s", problem)
 			for _, n := range c.nodes {
 				n.End(node.Stop)
@@ -113,10 +114,12 @@ func TestTornUpdateLeavesNoHiddenLimit(t *testing.T) {
 		c.call("STREAM.CREATE.S", `{"name":"S"}`, nil)
 		c.Sleep(time.Second)
 		c.nodes[0].EndAt(node.Trigger{Nth: 1, Name: "log/seg", Changes: true}, node.PowerCut)
-		c.try(node.Message{To: "$JS.API.STREAM.UPDATE.S", Payload: fmt.Appendf(nil, `{"name":"S","max_msgs":1,"description":%q}`, strings.Repeat("x", 4000))}, nil)
+		c.try(node.Message{To: "$JS.API.STREAM.UPDATE.S",
+			Payload: fmt.Appendf(nil, `{"name":"S","max_msgs":1,"description":%q}`, strings.Repeat("x", 4000))}, nil)
 		c.publish("S", 1, 2)
 		info := c.infoOf("S")
-		c.require(info.State.Msgs == 2 || info.Config.MaxMsgs == 1, "the stream has %d of 2 messages with max_msgs %d", info.State.Msgs, info.Config.MaxMsgs)
+		c.require(info.State.Msgs == 2 || info.Config.MaxMsgs == 1, "the stream has %d of 2 messages with max_msgs %d", info.State.Msgs,
+			info.Config.MaxMsgs)
 	})
 }
 

@@ -16,7 +16,8 @@ func fillDisks(w *world, r virtual.Random, _ *node.Node) {
 	r.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	d := r.Duration(load.FailoverTime, 3*load.FailoverTime)
 	for _, n := range nodes[:r.Between(1, len(nodes))] {
-		if n.FillDisk(virtual.Pick(r, 0, 0, 50, 110, 150), d); !r.Percent(30) {
+		n.FillDisk(virtual.Pick(r, 0, 0, 50, 110, 150), d)
+		if !r.Percent(30) {
 			continue
 		}
 		how := drawEnding(r)

@@ -106,7 +106,8 @@ func TestFullDisks(t *testing.T) {
 					if os.Getenv("SOAK") != "" {
 						count = 20
 					}
-					play(t, size[0], count, func(c *scene) { fullDisks(c, size[1], foreign, restart) }, tightLog, func(s *node.Settings) { s.SyncInterval = 0 })
+					play(t, size[0], count, func(c *scene) { fullDisks(c, size[1], foreign, restart) }, tightLog,
+						func(s *node.Settings) { s.SyncInterval = 0 })
 				})
 			}
 		}
@@ -127,7 +128,8 @@ func fullDisks(c *scene, count int, foreign, restart bool) {
 	for _, name := range []string{"GONE", "AGED", "WORK"} {
 		c.publish(name, 1, 4)
 	}
-	if c.storeFiller("BIG", 64); replicas > 1 {
+	c.storeFiller("BIG", 64)
+	if replicas > 1 {
 		c.lead("BIG", full[0])
 	}
 	c.Sleep(5 * time.Second)

@@ -52,7 +52,8 @@ func TestJepsenDamagedBlocksOfAMinority(t *testing.T) {
 
 func TestJepsenDamagedMetaStateOfAMinority(t *testing.T) {
 	damage := func(w *world, r virtual.Random, n *node.Node, backup node.Backup) {
-		if w.damageStream(r, n, virtual.Pick(r, node.Flipped, node.Truncated), n.MetaFolder(), backup); w.hiddenUntil > w.s.Now() {
+		w.damageStream(r, n, virtual.Pick(r, node.Flipped, node.Truncated), n.MetaFolder(), backup)
+		if w.hiddenUntil > w.s.Now() {
 			w.s.Count("damage of the meta state")
 		}
 	}

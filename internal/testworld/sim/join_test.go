@@ -72,7 +72,8 @@ func (c *scene) joinAndCrash(nth int) (crashed bool) {
 	}
 	var names struct{ Streams []string }
 	c.call("STREAM.NAMES", "", &names)
-	c.require(slices.Equal(names.Streams, []string{"NAME", "S", "SUBJECT"}) && folders(single, "quarantine/") == 0, "%v, files %v", names, single.Files())
+	c.require(slices.Equal(names.Streams, []string{"NAME", "S", "SUBJECT"}) && folders(single, "quarantine/") == 0, "%v, files %v",
+		names, single.Files())
 	c.demand("SERVER.UNASSIGNED.LIST", "", 3, `"streams":[]`)
 	return crashed
 }

@@ -19,7 +19,8 @@ func searchable(s *node.Settings) {
 
 // removeOnlyReplica gives a new stream some messages, and lets the operator remove its only replica. It returns that node.
 func (c *scene) removeOnlyReplica(grouped bool, last int) (home *node.Node) {
-	if c.create("S", "file", 1); grouped {
+	c.create("S", "file", 1)
+	if grouped {
 		c.insist(node.Message{To: "$JS.API.STREAM.PEER.EVACUATE.S", Payload: []byte(peer(c.name(c.rest("S")[0])))})
 		c.Sleep(node.RecoveryTime)
 	}
@@ -162,7 +163,8 @@ func TestStatusOfAChangeNamesTheFullDiskOfItsTarget(t *testing.T) {
 		c.await(func() string {
 			var info api.StreamInfo
 			answer := c.call("STREAM.INFO.S", "", &info)
-			if d := info.Cluster.Desired; d == nil || !strings.Contains(d.Status.Err, "disk is full") || !strings.Contains(d.Status.Description, c.name(target)) {
+			if d := info.Cluster.Desired; d == nil || !strings.Contains(d.Status.Err, "disk is full") ||
+				!strings.Contains(d.Status.Description, c.name(target)) {
 				return string(answer.Payload)
 			}
 			return ""

@@ -18,7 +18,8 @@ func (w *world) loseMajority(r virtual.Random) (complete bool) {
 	kept, last := nodes[:r.Between(1, len(nodes)/2)], time.Duration(0)
 	for _, n := range nodes {
 		d := r.Duration(time.Millisecond, 10*time.Second)
-		if n.Outage(node.Kill, d); !slices.Contains(kept, n) {
+		n.Outage(node.Kill, d)
+		if !slices.Contains(kept, n) {
 			n.Wipe()
 			n.ExpectRemoval() // it may found a second cluster, and give that up
 		}

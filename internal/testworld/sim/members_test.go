@@ -21,7 +21,8 @@ func TestGrowthPrefersServersThatAreUp(t *testing.T) {
 		}
 		c.Sleep(node.RecoveryTime)
 		c.insist(scaling("S", "file", 3))
-		c.require(!slices.ContainsFunc(c.rest("S"), func(n *node.Node) bool { return slices.Contains(down, n) }), "a server that is down was chosen")
+		c.require(!slices.ContainsFunc(c.rest("S"), func(n *node.Node) bool { return slices.Contains(down, n) }),
+			"a server that is down was chosen")
 		c.Sleep(3 * time.Minute)
 	})
 }
@@ -135,7 +136,8 @@ func TestAllReplicasButOneLoseTheirData(t *testing.T) {
 			for _, n := range members[1:] {
 				n.End(node.Stop) // writes the blocks
 			}
-			if c.Sleep(node.RecoveryTime); storage == "file" {
+			c.Sleep(node.RecoveryTime)
+			if storage == "file" {
 				for _, n := range members[1:] {
 					n.End(node.Kill)
 					c.require(n.RemoveBlockWith(numbered("S", 50).Payload), "files %v", n.Files())

@@ -56,7 +56,9 @@ func TestFindsAnswerBeforeSync(t *testing.T) {
 }
 
 func TestFindsDiskThatLiesAboutSyncsOfTheLog(t *testing.T) {
-	finds(t, virtual.Lost, node.Plants{SkipCall: func(c vfs.Call) bool { return c.Op == vfs.OpWriteSync && strings.HasSuffix(c.Name, ".log") }})
+	finds(t, virtual.Lost, node.Plants{SkipCall: func(c vfs.Call) bool {
+		return c.Op == vfs.OpWriteSync && strings.HasSuffix(c.Name, ".log")
+	}})
 }
 
 func TestFindsDiskThatLiesAboutSyncsOfBlocks(t *testing.T) {
@@ -99,7 +101,8 @@ func TestFindsForgottenAcknowledgement(t *testing.T) {
 
 func TestFindsSkippedMessage(t *testing.T) {
 	finds(t, virtual.Skipped, rewrite("$JS.API.CONSUMER.CREATE.FEED", func(m node.Message) []node.Message {
-		m.Payload = bytes.Replace(m.Payload, []byte(`"deliver_policy":"all"`), []byte(`"deliver_policy":"by_start_sequence","opt_start_seq":9`), 1)
+		m.Payload = bytes.Replace(m.Payload, []byte(`"deliver_policy":"all"`),
+			[]byte(`"deliver_policy":"by_start_sequence","opt_start_seq":9`), 1)
 		return []node.Message{m}
 	}))
 }

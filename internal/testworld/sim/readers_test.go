@@ -227,7 +227,8 @@ func TestConsumerGoesOnWhoseAcknowledgementsWereLost(t *testing.T) {
 		_, members := c.settle("S")
 		c.via = members[1]
 		e := c.ear(c.via, "pushed")
-		c.call("CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","max_ack_pending":1,"deliver_subject":"pushed"}}`, nil)
+		c.call("CONSUMER.CREATE.S.C",
+			`{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","max_ack_pending":1,"deliver_subject":"pushed"}}`, nil)
 		e.Publish(node.Message{To: e.delivers(time.Second, 1, nil).Reply})
 		second := e.delivers(time.Second, 2, nil)
 		c.Sleep(20 * time.Millisecond)
@@ -265,7 +266,8 @@ func TestIdlePushConsumerGetsAHeartbeatFromTheNextLeader(t *testing.T) {
 		_, members := c.settle("S")
 		c.via = members[1]
 		e := c.ear(c.via, "pushed")
-		c.call("CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"name":"C","ack_policy":"none","deliver_subject":"pushed","idle_heartbeat":5000000000}}`, nil)
+		c.call("CONSUMER.CREATE.S.C",
+			`{"stream_name":"S","config":{"name":"C","ack_policy":"none","deliver_subject":"pushed","idle_heartbeat":5000000000}}`, nil)
 		fail(members[0])
 		e.hears(limit, "Idle Heartbeat")
 	})
@@ -277,9 +279,11 @@ func TestMirrorsAndSourcesGoOnAfterTheLeaderFails(t *testing.T) {
 		c.create("S", "file", 3)
 		_, members := c.settle("S")
 		c.via = members[1]
-		for i, origin := range []string{`"mirror":{"name":"S"}`, `"sources":[{"name":"S"}]`, `"mirror":{"name":"S"}`, `"sources":[{"name":"S"}]`} {
+		for i, origin := range []string{`"mirror":{"name":"S"}`, `"sources":[{"name":"S"}]`, `"mirror":{"name":"S"}`,
+			`"sources":[{"name":"S"}]`} {
 			name := fmt.Sprint("COPY", i)
-			c.call("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"num_replicas":3,%s,"republish":{"src":"S","dest":"copied.%[1]s"}}`, name, origin), nil)
+			c.call("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"num_replicas":3,%s,"republish":{"src":"S","dest":"copied.%[1]s"}}`, name, origin),
+				nil)
 			c.lead(name, members[i/2])
 		}
 		e := c.ear(c.via, "copied.*")
@@ -343,5 +347,6 @@ func TestWaitingPullsUnderRandomFaults(t *testing.T) {
 	}
 	end := func(_ *world, r virtual.Random, n *node.Node) { n.End(drawEnding(r)) }
 	freeze := func(_ *world, r virtual.Random, n *node.Node) { n.Pause(drawOutage(r)) }
-	focus(t, "pull answered after a change of the leader", Options{Servers: 3, faults: []fault{alone(end), alone(freeze), alone(isolate), stepDown}})
+	focus(t, "pull answered after a change of the leader",
+		Options{Servers: 3, faults: []fault{alone(end), alone(freeze), alone(isolate), stepDown}})
 }

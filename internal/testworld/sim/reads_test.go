@@ -50,7 +50,8 @@ func TestAGetAfterAPutNeedsNoLeader(t *testing.T) {
 		members[0].Pause(2 * time.Second)
 		begun := c.Now()
 		m, found := c.last("S")
-		c.require(found && c.nodes[m.From] == c.via && c.Now() < begun+int64(200*time.Millisecond), "the get takes %v: %s", time.Duration(c.Now()-begun), m.Header)
+		c.require(found && c.nodes[m.From] == c.via && c.Now() < begun+int64(200*time.Millisecond), "the get takes %v: %s",
+			time.Duration(c.Now()-begun), m.Header)
 	})
 }
 

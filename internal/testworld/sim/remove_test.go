@@ -72,7 +72,8 @@ func TestMovesGoOnAfterFaults(t *testing.T) {
 				c.Sleep(3 * time.Second) // the sync interval of a stream without a group
 				c.insist(node.Message{To: "$JS.API.STREAM.PEER.EVACUATE.S", Payload: []byte(peer(c.name(from)))})
 				cancels := i%2 == 1
-				if c.upset(r); cancels {
+				c.upset(r)
+				if cancels {
 					c.try(node.Message{To: "$JS.API.STREAM.CANCEL_MOVE.S"}, nil)
 				}
 				members := c.rest("S")
@@ -133,7 +134,8 @@ func TestEvacuationGoesOnAfterFaults(t *testing.T) {
 			c.require(round < 5, "files %v", evacuated.Files())
 			conn := c.nodes[0].DialSystem()
 			conn.Publish(node.Message{To: "$JS.API.SERVER.EVACUATE", Reply: "_INBOX.nobody", Payload: []byte(peer(c.name(evacuated)))})
-			if c.Sleep(r.Duration(time.Millisecond, 50*time.Millisecond)); round == 0 {
+			c.Sleep(r.Duration(time.Millisecond, 50*time.Millisecond))
+			if round == 0 {
 				for _, n := range c.nodes {
 					n.End(node.PowerCut)
 				}
@@ -164,7 +166,8 @@ func TestStreamWithoutAQuorumGoesOnAfterItsServersAreRemoved(t *testing.T) {
 		}
 		c.Sleep(node.RecoveryTime)
 		answers := strings.Join(c.operate("SERVER.REMOVE", peer(c.name(dead[0])), peer(c.name(dead[0]))), "")
-		c.require(strings.Contains(answers, succeeded) && strings.Contains(answers, "10202") && !strings.Contains(answers, "warnings"), "%s", answers)
+		c.require(strings.Contains(answers, succeeded) && strings.Contains(answers, "10202") && !strings.Contains(answers, "warnings"),
+			"%s", answers)
 		c.demand("SERVER.REMOVE", peer(c.name(dead[0])), 1, "10044")
 		c.demand("SERVER.REMOVE", peer(c.name(dead[1])), 1, "may lose acknowledged changes that have not reached "+c.name(survivor))
 		survivor.End(virtual.Pick(r, node.Kill, node.PowerCut))
@@ -292,7 +295,8 @@ func TestRescueOfTheMetaGroup(t *testing.T) {
 			c.demand("META.RESCUE", fmt.Sprintf(`{"quorum_needed":%d}`, len(living)+1), len(living), "10224")
 			living[0].EndAt(node.Trigger{Nth: r.Between(8, 30), Changes: true}, node.PowerCut)
 			c.await(func() string {
-				if c.operate("META.RESCUE", quorum); c.logged("rescues the meta group") < len(living) {
+				c.operate("META.RESCUE", quorum)
+				if c.logged("rescues the meta group") < len(living) {
 					return "no rescue"
 				}
 				return ""

@@ -37,7 +37,8 @@ func (c *scene) checkpoint(stream string) {
 // expectEach checks that each replica has exactly these of the messages up to last.
 func (c *scene) expectEach(stream string, last int, absent ...int) {
 	info, members := c.settle(stream)
-	c.require(int(info.State.Msgs) == last-len(absent) && int(info.State.LastSeq) == last, "%s has %+v, want %d without %v", stream, info.State, last, absent)
+	c.require(int(info.State.Msgs) == last-len(absent) && int(info.State.LastSeq) == last, "%s has %+v, want %d without %v", stream,
+		info.State, last, absent)
 	for _, c.via = range members {
 		for number := 1; number <= last; number++ {
 			c.await(func() string {

@@ -26,7 +26,8 @@ func TestChangesOfStreamsOutliveTheMetaLeader(t *testing.T) {
 		play(t, 3, 2, func(c *scene) {
 			r := c.Random(fmt.Sprint("script ", kind))
 			for _, step := range []struct{ verb, event, body string }{
-				{"CREATE", "CREATED", `{"name":"S%d","num_replicas":3}`}, {"UPDATE", "UPDATED", `{"name":"S%d","num_replicas":3,"max_msgs":5}`}, {"DELETE", "DELETED", ""},
+				{"CREATE", "CREATED", `{"name":"S%d","num_replicas":3}`}, {"UPDATE", "UPDATED", `{"name":"S%d","num_replicas":3,"max_msgs":5}`},
+				{"DELETE", "DELETED", ""},
 			} {
 				c.awaitHealthy(c.nodes...)
 				leader := c.nodes[slices.IndexFunc(c.nodes, (*node.Node).LeadsMeta)]
@@ -55,7 +56,8 @@ func TestChangesOfStreamsOutliveTheMetaLeader(t *testing.T) {
 				for i := range streams {
 					answers, advisories := seen[fmt.Sprint("_INBOX.changes.", i)], seen[fmt.Sprint("$JS.EVENT.ADVISORY.STREAM.", step.event, ".S", i)]
 					// A server that fails between an advisory and its message to the others may lose or repeat that advisory.
-					c.require(answers == 1 && (advisories == 1 || kind < 3 && advisories <= 2), "%s of S%d has %d answers and %d advisories", step.verb, i, answers, advisories)
+					c.require(answers == 1 && (advisories == 1 || kind < 3 && advisories <= 2), "%s of S%d has %d answers and %d advisories",
+						step.verb, i, answers, advisories)
 				}
 				total := -streams // a leader that is cut off cannot know in time that its advisories are held back
 				for _, n := range seen {

@@ -146,7 +146,9 @@ func TestAnswersThatWaitForNoTimeout(t *testing.T) {
 		var list api.StreamListResponse
 		c.within(100*time.Millisecond, "a list with an offline stream", func() { c.call("STREAM.LIST", "", &list) })
 		c.require(slices.Equal(list.Missing, []string{"ONE"}), "missing: %v", list.Missing)
-		c.within(100*time.Millisecond, "the consumers of an offline stream", func() { c.refuses(node.Message{To: "$JS.API.CONSUMER.LIST.ONE"}, 10118) })
+		c.within(100*time.Millisecond, "the consumers of an offline stream", func() {
+			c.refuses(node.Message{To: "$JS.API.CONSUMER.LIST.ONE"}, 10118)
+		})
 		c.Sleep(10 * time.Second)
 	})
 }
@@ -230,7 +232,8 @@ func TestFailedLookupIsNoMissingMessage(t *testing.T) {
 			c.Sleep(30 * time.Second)
 			c.nodes[0].FailAt(node.Trigger{Nth: 1, Name: ".blk", Reads: true}, node.Stop, time.Second)
 			_, problem := c.try(node.Message{To: "$JS.API." + get[0], Payload: []byte(body + get[1])}, nil)
-			c.require(strings.Contains(problem, "cannot be read") || strings.Contains(problem, "500 Message Unreadable"), "%s: the answer is %q", get, problem)
+			c.require(strings.Contains(problem, "cannot be read") || strings.Contains(problem, "500 Message Unreadable"), "%s: the answer is %q",
+				get, problem)
 		}
 	})
 }

@@ -14,7 +14,8 @@ import (
 // scaling is the request that gives a stream of create another number of replicas.
 func scaling(name, storage string, replicas int) node.Message {
 	return node.Message{To: "$JS.API.STREAM.UPDATE." + name, Payload: fmt.Appendf(nil,
-		`{"name":%q,"subjects":[%[1]q],"storage":%q,"num_replicas":%d,"allow_direct":true,"duplicate_window":3600000000000}`, name, storage, replicas)}
+		`{"name":%q,"subjects":[%[1]q],"storage":%q,"num_replicas":%d,"allow_direct":true,"duplicate_window":3600000000000}`, name,
+		storage, replicas)}
 }
 
 // insist repeats a request until it succeeds.
@@ -80,7 +81,8 @@ func TestPowerCutWhileAStreamBecomesAGroup(t *testing.T) {
 		c.expect("S", 1, 28)
 		var names struct{ Consumers []string }
 		c.call("CONSUMER.NAMES.S", "", &names)
-		c.require(slices.Equal(names.Consumers, []string{"D"}) && folders(members[0], "/consumers/") == 0 && c.logged("replaces the replica") == 0,
+		c.require(slices.Equal(names.Consumers, []string{"D"}) && folders(members[0], "/consumers/") == 0 &&
+			c.logged("replaces the replica") == 0,
 			"%v, files %v", names, members[0].Files())
 		c.onlyOn(c.nodes)
 	})
@@ -108,7 +110,8 @@ func TestScalingGoesOnAfterFaults(t *testing.T) {
 			c.consume("S", 1+i)
 			c.Sleep(3 * time.Second) // the sync interval of a stream without a group
 			c.insist(scaling("S", "file", replicas))
-			if c.upset(r); r.Between(0, 2) > 0 { // else the next change overtakes this one
+			c.upset(r)
+			if r.Between(0, 2) > 0 { // else the next change overtakes this one
 				c.onlyOn(c.rest("S"))
 			}
 		}

@@ -145,17 +145,20 @@ func (c *scene) call(endpoint, body string, result any) (answer node.Message) {
 
 // create creates a stream for the subject with its name, and the durable consumer D.
 func (c *scene) create(name, storage string, replicas int) {
-	c.call("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":[%[1]q],"storage":%q,"num_replicas":%d,"allow_direct":true,"duplicate_window":3600000000000}`,
-		name, storage, replicas), nil)
+	c.call("STREAM.CREATE."+name,
+		fmt.Sprintf(`{"name":%q,"subjects":[%[1]q],"storage":%q,"num_replicas":%d,"allow_direct":true,"duplicate_window":3600000000000}`,
+			name, storage, replicas), nil)
 	c.addConsumer(name, "D")
 }
 
 func (c *scene) addConsumer(stream, name string) {
-	c.call("CONSUMER.CREATE."+stream+"."+name, fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":%q,"ack_policy":"explicit"}}`, stream, name), nil)
+	c.call("CONSUMER.CREATE."+stream+"."+name,
+		fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":%q,"ack_policy":"explicit"}}`, stream, name), nil)
 }
 
 func numbered(stream string, number int) node.Message {
-	return node.Message{To: stream, Header: fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", number), Payload: fmt.Appendf(nil, "#%0300d", number)}
+	return node.Message{To: stream, Header: fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", number),
+		Payload: fmt.Appendf(nil, "#%0300d", number)}
 }
 
 // publish stores the messages with some numbers, which must become their sequences.
@@ -206,7 +209,8 @@ func (c *scene) lead(stream string, n *node.Node) {
 		if _, members := c.settle(stream); members[0] == n {
 			return ""
 		}
-		c.try(node.Message{To: "$JS.API.STREAM.LEADER.STEPDOWN." + stream, Payload: fmt.Appendf(nil, `{"placement":{"preferred":"n%d"}}`, slices.Index(c.nodes, n)+1)}, nil)
+		c.try(node.Message{To: "$JS.API.STREAM.LEADER.STEPDOWN." + stream,
+			Payload: fmt.Appendf(nil, `{"placement":{"preferred":"n%d"}}`, slices.Index(c.nodes, n)+1)}, nil)
 		return "another node leads"
 	})
 }
@@ -214,13 +218,15 @@ func (c *scene) lead(stream string, n *node.Node) {
 // expect checks that each replica has the messages from first to last, by their number and by both ends.
 func (c *scene) expect(stream string, first, last int) {
 	info, members := c.settle(stream)
-	c.require(int(info.State.Msgs) == last-first+1 && int(info.State.LastSeq) == last, "%s has %+v, want %d to %d", stream, info.State, first, last)
+	c.require(int(info.State.Msgs) == last-first+1 && int(info.State.LastSeq) == last, "%s has %+v, want %d to %d", stream, info.State,
+		first, last)
 	before := c.via
 	for _, c.via = range members {
 		for _, number := range []int{first, last}[:2*min(last, 1)] {
 			c.await(func() string {
 				m := c.call("DIRECT.GET."+stream, fmt.Sprintf(`{"seq":%d}`, number), nil)
-				if c.require(bytes.Equal(m.Payload, numbered(stream, number).Payload), "message %d is %s", number, m.Payload); c.nodes[m.From] != c.via {
+				c.require(bytes.Equal(m.Payload, numbered(stream, number).Payload), "message %d is %s", number, m.Payload)
+				if c.nodes[m.From] != c.via {
 					return "a replica answers no gets"
 				}
 				return ""

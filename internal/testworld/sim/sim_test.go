@@ -57,7 +57,8 @@ func check(t *testing.T, o Options) Result {
 	r := Run(o)
 	if r.Failure != nil {
 		t.Errorf("seed %d: %v\nsettings: %+v\nrepeat it with: make sim SERVERS=%d SEED=%d%s TRACE=trace.txt",
-			o.Seed, r.Failure, r.Settings, r.Settings.Servers, o.Seed, map[bool]string{true: " QUEUES=1"}[o.queues]+map[bool]string{true: " MQTT=1"}[o.mqtt]+
+			o.Seed, r.Failure, r.Settings, r.Settings.Servers, o.Seed,
+			map[bool]string{true: " QUEUES=1"}[o.queues]+map[bool]string{true: " MQTT=1"}[o.mqtt]+
 				map[bool]string{true: " DIRECT=1"}[o.direct])
 	}
 	return r
@@ -93,9 +94,11 @@ var covered = []string{
 	"power cut in write", "power cut in writesync", "power cut in syncdata", "power cut in syncdir", "power cut in rename",
 	"power cut in remove", "power cut in open", "kill in write", "torn log", "replayed record", "broken connection", "held publisher",
 	"acknowledged message", "audited message", "duplicate", "atomic batch", "fast batch", "message with a TTL", "get",
-	"pull delivery", "push delivery", "redelivery", "confirmed acknowledgement", "pause", "clock jump", "linearized operation", "compare-and-set", "refused compare-and-set",
+	"pull delivery", "push delivery", "redelivery", "confirmed acknowledgement", "pause", "clock jump", "linearized operation",
+	"compare-and-set", "refused compare-and-set",
 	"mirrored message", "sourced message", "snapshot", "restore", "publish", "rollup", "batch under limits", "refusal of a full stream",
-	"purge", "message deletion", "stream creation", "stream update", "stream deletion", "consumer creation", "consumer update", "consumer deletion",
+	"purge", "message deletion", "stream creation", "stream update", "stream deletion", "consumer creation", "consumer update",
+	"consumer deletion",
 	"delivery by key", "dead letter", "second try",
 }
 
@@ -106,7 +109,8 @@ func TestClusterSeeds(t *testing.T) {
 		"equal replica state", "compared replica", "linearized operation", "mirrored message", "restore", "long outage", "failed read",
 		"outdated disk", "restart of an outdated server", "loss after a loss", "damaged block", "damaged log", "damaged state", "flipped bit",
 		"truncated file", "stale file", "joining server", "step-down of the meta leader", "work of a majority", "increment", "ordered delivery",
-		"get after an own write", "fired schedule", "scaling", "move", "cancelled change", "evacuation of a peer", "removal of a server", "move to a cluster",
+		"get after an own write", "fired schedule", "scaling", "move", "cancelled change", "evacuation of a peer", "removal of a server",
+		"move to a cluster",
 		"delivery by key", "dead letter", "second try", "strong get"} {
 		if !t.Failed() && counts[name] == 0 {
 			t.Errorf("no run has any %q", name)
@@ -177,7 +181,8 @@ func runSeeds(t *testing.T, sizes string, first, n uint64) map[string]int {
 }
 
 func traceSeed(t *testing.T, seed uint64) {
-	r := check(t, Options{Seed: seed, Servers: serversOf(t, *sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT, direct: *onlyDirect, Trace: traceFile(t)})
+	r := check(t, Options{Seed: seed, Servers: serversOf(t, *sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT, direct: *onlyDirect,
+		Trace: traceFile(t)})
 	t.Logf("digest %016x, settings %+v", r.Digest, r.Settings)
 }
 
@@ -209,7 +214,8 @@ func TestKeptSeeds(t *testing.T) {
 		if strings.TrimSpace(line) == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
-		o := Options{kept: true, queues: strings.Contains(line, " queues"), mqtt: strings.Contains(line, " mqtt"), direct: strings.Contains(line, " direct")}
+		o := Options{kept: true, queues: strings.Contains(line, " queues"), mqtt: strings.Contains(line, " mqtt"),
+			direct: strings.Contains(line, " direct")}
 		if _, err := fmt.Sscan(line, &o.Servers, &o.Seed); err != nil {
 			t.Fatalf("testdata/seeds.txt: %v", err)
 		}

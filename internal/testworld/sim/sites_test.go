@@ -26,7 +26,8 @@ func (c *scene) addSite(name string, servers int) []*node.Node {
 // placing is the request that creates or moves a stream of create with three replicas.
 func placing(verb, name, cluster string) node.Message {
 	return node.Message{To: "$JS.API.STREAM." + verb + "." + name, Payload: fmt.Appendf(nil,
-		`{"name":%q,"subjects":[%[1]q],"num_replicas":3,"allow_direct":true,"duplicate_window":3600000000000,"placement":{"cluster":%q}}`, name, cluster)}
+		`{"name":%q,"subjects":[%[1]q],"num_replicas":3,"allow_direct":true,"duplicate_window":3600000000000,"placement":{"cluster":%q}}`,
+		name, cluster)}
 }
 
 const (
@@ -106,12 +107,15 @@ func TestMoveBetweenSites(t *testing.T) {
 					c.publish("S", last+1, last+5)
 					last += 5
 					c.Sleep(r.Duration(100*time.Millisecond, time.Second))
-					virtual.Pick(r, func() { virtual.Pick(r, c.nodes...).End(node.PowerCut) }, func() { c.network.BreakLinks(virtual.Pick(r, c.nodes...)) })()
+					virtual.Pick(r, func() { virtual.Pick(r, c.nodes...).End(node.PowerCut) }, func() {
+						c.network.BreakLinks(virtual.Pick(r, c.nodes...))
+					})()
 				}
 			}
 			members := c.rest("S")
 			info, _ := c.settle("S")
-			c.require(info.Cluster.Name == name && !slices.ContainsFunc(members, func(n *node.Node) bool { return !slices.Contains(sites[name], n) }),
+			c.require(info.Cluster.Name == name && !slices.ContainsFunc(members,
+				func(n *node.Node) bool { return !slices.Contains(sites[name], n) }),
 				"want the cluster %s, got %+v", name, info.Cluster)
 			c.expect("S", 1, last)
 		}

@@ -12,7 +12,8 @@ import (
 // pull takes messages without an acknowledgement until there are no more, and returns the subjects for their acknowledgements.
 func (c *scene) pull(stream, consumer string) (replies []string) {
 	for {
-		m, problem := c.try(node.Message{To: "$JS.API.CONSUMER.MSG.NEXT." + stream + "." + consumer, Payload: []byte(`{"batch":1,"expires":100000000}`)}, nil)
+		m, problem := c.try(node.Message{To: "$JS.API.CONSUMER.MSG.NEXT." + stream + "." + consumer,
+			Payload: []byte(`{"batch":1,"expires":100000000}`)}, nil)
 		if problem != "" {
 			return replies
 		}

@@ -32,7 +32,8 @@ var trapEdits = []edit{
 
 	{"raft/library.go", "r.held[0].mark <= r.shard.synced {", "(r.held[0].mark <= r.shard.synced || trap(4)) {"},
 
-	{"jetstream/engine/replicator_open.go", "case o.Memory:", "case o.Memory && trap(5):\nc, err = g.newContent()\nreport = &store.Report{}\ncase o.Memory:"},
+	{"jetstream/engine/replicator_open.go", "case o.Memory:",
+		"case o.Memory && trap(5):\nc, err = g.newContent()\nreport = &store.Report{}\ncase o.Memory:"},
 	{"raft/replica.go", "func (r *Replica) lose(why string) {", "func (r *Replica) lose(why string) { if trap(5) { return };"},
 
 	{"jetstream/engine/group.go", "unreadable(err error, damaged bool) {", "unreadable(err error, damaged bool) { if trap(6) { return };"},
@@ -49,7 +50,8 @@ var trapEdits = []edit{
 
 	{"jetstream/engine/group_checkpoint.go", "= st.marked, 0\n", "= st.marked, 0\nif trap(8) { st.owner.Need(st.shard.end) }\n"},
 
-	{"jetstream/engine/group_install.go", "content: g.content.freeze()}\n", "content: g.content.freeze()}\nif trap(9) { g.raft.Restored() }\n"},
+	{"jetstream/engine/group_install.go", "content: g.content.freeze()}\n",
+		"content: g.content.freeze()}\nif trap(9) { g.raft.Restored() }\n"},
 
 	{"jetstream/internal/metagroup/node.go", "n.local.findStored()\n", `n.local.findStored()
 		for _, id := range sortedKeys(n.local.streams) {
@@ -65,7 +67,8 @@ var trapEdits = []edit{
 			r.step(changeCommitted{a.Revision}, nil)
 		}
 		`},
-	{"jetstream/internal/growth/change.go", "func leaves(", "func (c *Change) ForceSettled(a *assignment.Stream) { if trap(11) { c.settled = a } }\nfunc leaves("},
+	{"jetstream/internal/growth/change.go", "func leaves(",
+		"func (c *Change) ForceSettled(a *assignment.Stream) { if trap(11) { c.settled = a } }\nfunc leaves("},
 
 	{"jetstream/internal/lifecycle/retired.go", "r.wanted.Replicas()\n", "r.wanted.Replicas()\nif trap(12) { living = r.wanted.Voters() }\n"},
 
@@ -122,11 +125,13 @@ var trapEdits = []edit{
 
 	{"internal/protocols/mqtt/broker/scan.go", "f.Scan != 0 && f.State != suspended {", "f.Scan != 0 && f.State != suspended && !trap(29) {"},
 
-	{"internal/protocols/mqtt/broker/flush.go", "	if fl.settings.Linked {\n		fl.await(done)", "	if fl.settings.Linked && !trap(30) {\n		fl.await(done)"},
+	{"internal/protocols/mqtt/broker/flush.go", "	if fl.settings.Linked {\n		fl.await(done)",
+		"	if fl.settings.Linked && !trap(30) {\n		fl.await(done)"},
 
 	{"internal/protocols/mqtt/broker/scan.go", "return c.watching &&", "return !trap(31) && c.watching &&"},
 
-	{"internal/protocols/mqtt/broker/directory.go", "		b.filters.keepOnly(s, rec.Filters)\n", "if trap(32) { b.filters.dropAll(s) }\nb.filters.keepOnly(s, rec.Filters)\n"},
+	{"internal/protocols/mqtt/broker/directory.go", "		b.filters.keepOnly(s, rec.Filters)\n",
+		"if trap(32) { b.filters.dropAll(s) }\nb.filters.keepOnly(s, rec.Filters)\n"},
 
 	{"internal/protocols/mqtt/broker/retained.go", "if j.lease.hasRecord() &&", "if !trap(33) && j.lease.hasRecord() &&"},
 
@@ -174,7 +179,8 @@ func TestTraps(t *testing.T) {
 		return
 	}
 	program := filepath.Join(t.TempDir(), "planted.test")
-	if out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-c", "-o", program, "-overlay", writeOverlay(t, root, files), ".").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-c", "-o", program, "-overlay", writeOverlay(t, root, files),
+		".").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	chosen := regexp.MustCompile("^(" + cmp.Or(os.Getenv("TRAPS"), ".*") + ")$")
@@ -191,8 +197,10 @@ const trapCount = 35
 // findTrap starts a process, because one variable selects the trap.
 func findTrap(t *testing.T, program, name string) {
 	t.Parallel()
-	out, err := exec.CommandContext(t.Context(), program, "-test.v", "-test.timeout=1h", "-test.run=^TestPlantedTraps$/^"+name+"$").CombinedOutput()
-	if t.Logf("%s", out); err != nil || !bytes.Contains(out, []byte("found by seed")) {
+	out, err := exec.CommandContext(t.Context(), program, "-test.v", "-test.timeout=1h",
+		"-test.run=^TestPlantedTraps$/^"+name+"$").CombinedOutput()
+	t.Logf("%s", out)
+	if err != nil || !bytes.Contains(out, []byte("found by seed")) {
 		t.Errorf("the trap is not found: %v", err)
 	}
 }

@@ -154,7 +154,8 @@ func (w *world) heal() {
 		n.Disarm()
 	}
 	for end := w.s.Now() + int64(virtual.Patience); w.Troubled(w.s.Now()) || w.lacking || slices.ContainsFunc(w.nodes, (*node.Node).Unwell); {
-		if w.s.Sleep(100 * time.Millisecond); w.s.Now() > end {
+		w.s.Sleep(100 * time.Millisecond)
+		if w.s.Now() > end {
 			w.s.Abort(virtual.Stalled, "a server is not serving, or a replica is missing, %v after the last fault", virtual.Patience)
 		}
 	}

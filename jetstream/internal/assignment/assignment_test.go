@@ -13,8 +13,10 @@ import (
 var saved = []Change{
 	{"head", []byte("\x01" + `{"revision":7,"last_id":27}`)},
 	{"server.3", []byte("\x01" + `{"replica":50331649,"name":"n1","joined":1,"former":[2],"tags":["az:1"],"max_memory":10,"max_storage":20}`)},
-	{"stream.1a", []byte("\x01" + `{"id":26,"account":"A","created":"2026-01-02T03:04:05Z","config":{"name":"S","subjects":["s"],"num_replicas":2},` +
-		`"revision":2,"group":26,"members":[{"replica":50331648},{"replica":67108865,"start":4}],"founders":[50331648,67108864],"generation":1}`)},
+	{"stream.1a",
+		[]byte("\x01" + `{"id":26,"account":"A","created":"2026-01-02T03:04:05Z","config":{"name":"S","subjects":["s"],"num_replicas":2},` +
+			`"revision":2,"group":26,"members":[{"replica":50331648},{"replica":67108865,"start":4}],"founders":[50331648,67108864],` +
+			`"generation":1}`)},
 	{"deleted.1b", []byte("\x01" + `{"id":27,"servers":[3]}`)},
 }
 
@@ -34,7 +36,8 @@ func edited(c Change, from, to string) Change {
 func TestVersionOneStaysReadable(t *testing.T) {
 	d := mustDecode(t, saved...)
 	s, server := d.Streams[26], d.Servers[3]
-	if m, _ := s.On(4); *d.Head != (Head{Revision: 7, LastID: 27}) || s.Name() != "S" || s.Created.Year() != 2026 || m.Start != 4 || m.Replica.Generation() != 1 ||
+	if m, _ := s.On(4); *d.Head != (Head{Revision: 7, LastID: 27}) || s.Name() != "S" || s.Created.Year() != 2026 || m.Start != 4 ||
+		m.Replica.Generation() != 1 ||
 		s.Unsupported != "" || server.MaxStorage != 20 || server.Former[0] != 2 || d.Tombstones[27].Servers[0] != 3 {
 		t.Fatalf("%+v %+v %+v", d, s, server)
 	}
@@ -62,7 +65,8 @@ func TestMalformedRecordsAreLeftOut(t *testing.T) {
 		edited(saved[2], `"group":26,`, ""), edited(saved[2], `"config"`, `"x"`), {"server.x", saved[1].Value}, {"stream.1a", []byte{}},
 		{"stream.1a", make([]byte, ValueBytesMax+1)},
 	} {
-		if d, err := Decode([]Change{c, saved[0]}); !errors.Is(err, ErrMalformed) || d.Head == nil || len(d.Streams)+len(d.Servers)+len(d.Tombstones) > 0 {
+		if d, err := Decode([]Change{c, saved[0]}); !errors.Is(err, ErrMalformed) || d.Head == nil ||
+			len(d.Streams)+len(d.Servers)+len(d.Tombstones) > 0 {
 			t.Errorf("%.200q: %+v, %v", c.Value, d, err)
 		}
 	}

@@ -49,7 +49,8 @@ func (v *View) indexMirror(s *Stream, present bool) {
 	}
 	key := origin{s.Account, m.Name}
 	if !present {
-		if delete(v.mirrors[key], s.ID); len(v.mirrors[key]) == 0 {
+		delete(v.mirrors[key], s.ID)
+		if len(v.mirrors[key]) == 0 {
 			delete(v.mirrors, key)
 		}
 		return

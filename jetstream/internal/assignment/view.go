@@ -248,7 +248,8 @@ func (v *View) Observe(f func(ID, *Stream)) { v.observer = f }
 
 // Apply applies committed changes. Readers see all of them at once.
 func (v *View) Apply(d Delta) {
-	if v.apply(d); v.observer == nil {
+	v.apply(d)
+	if v.observer == nil {
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(d.Streams)) {
@@ -265,7 +266,8 @@ func (v *View) apply(d Delta) {
 	for id, s := range d.Streams { // first, because another stream may take over a name
 		if old := v.streams[id]; old != nil {
 			v.indexMirror(old, false)
-			if delete(v.names[old.Account], old.Name()); len(v.names[old.Account]) == 0 {
+			delete(v.names[old.Account], old.Name())
+			if len(v.names[old.Account]) == 0 {
 				delete(v.names, old.Account)
 			}
 		}
@@ -286,7 +288,8 @@ func (v *View) apply(d Delta) {
 	merge(v.streams, d.Streams)
 	merge(v.servers, d.Servers)
 	for id, s := range d.Servers {
-		if delete(v.removed, id); s != nil && s.Removed {
+		delete(v.removed, id)
+		if s != nil && s.Removed {
 			v.removed[id] = s
 			delete(v.servers, id)
 		}

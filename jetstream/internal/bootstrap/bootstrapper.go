@@ -97,7 +97,8 @@ func (b *Bootstrapper) Statement() Statement {
 		return Statement{Name: b.options.Name, Cluster: b.id.Cluster, InitialVoters: b.id.InitialVoters, Standing: b.standing,
 			Site: b.options.Site, Expected: b.expected, Leaf: b.leaf}
 	}
-	return Statement{Name: b.options.Name, Site: b.options.Site, Expected: b.expected, Leaf: b.leaf, Ready: b.ready, Attempt: b.attempt, Promised: b.id.Promise.Attempt}
+	return Statement{Name: b.options.Name, Site: b.options.Site, Expected: b.expected, Leaf: b.leaf, Ready: b.ready, Attempt: b.attempt,
+		Promised: b.id.Promise.Attempt}
 }
 
 // Hear takes a valid statement of a peer. Statements of one peer must come in order. Step must follow.

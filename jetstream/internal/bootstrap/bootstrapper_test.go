@@ -31,7 +31,8 @@ type server struct {
 }
 
 func newWorld(t *testing.T, seed uint64, n int) *world {
-	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), links: map[[2]int][]Statement{}, count: peers.ServerCount{Configured: n, Routed: 1}}
+	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), links: map[[2]int][]Statement{},
+		count: peers.ServerCount{Configured: n, Routed: 1}}
 	for i := range n {
 		w.servers = append(w.servers, &server{disk: vfs.NewMem()})
 		w.start(i)

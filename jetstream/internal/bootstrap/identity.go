@@ -118,7 +118,8 @@ func Read(disk vfs.FS) (best Identity, err error) {
 }
 
 func decode(b []byte) (id Identity, err error) {
-	if len(b) < headBytes || string(b[:len(magic)]) != magic || binary.LittleEndian.Uint32(b[6:]) != crc32.Checksum(b[headBytes:], castagnoli) {
+	if len(b) < headBytes || string(b[:len(magic)]) != magic ||
+		binary.LittleEndian.Uint32(b[6:]) != crc32.Checksum(b[headBytes:], castagnoli) {
 		return id, ErrDamaged
 	}
 	if binary.LittleEndian.Uint16(b[4:]) > fileVersion {

@@ -81,13 +81,15 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-const savedIdentity = `{"serial":7,"server":11,"start":3,"cluster":5,"founders":[12,11],"generation":2,"known":{"12":{"Start":4,"Run":8,"Position":99}}}`
+const savedIdentity = `{"serial":7,"server":11,"start":3,"cluster":5,"founders":[12,11],"generation":2,"known":{"12":{"Start":4,` +
+	`"Run":8,"Position":99}}}`
 
 func TestVersionOneStaysReadable(t *testing.T) {
 	want := Identity{Serial: 7, Server: 11, Start: 3, Cluster: 5, InitialVoters: []peers.ServerID{12, 11}, Generation: 2,
 		Known: map[peers.ServerID]raft.Known{12: {Start: 4, Run: 8, Position: 99}}}
 	b := encode(&want)
-	if id, err := decode(b); err != nil || !reflect.DeepEqual(id, want) || string(b[:6])+string(b[headBytes:]) != "PGID\x01\x00"+savedIdentity {
+	if id, err := decode(b); err != nil || !reflect.DeepEqual(id, want) ||
+		string(b[:6])+string(b[headBytes:]) != "PGID\x01\x00"+savedIdentity {
 		t.Fatalf("%q: %+v, %v", b, id, err)
 	}
 }

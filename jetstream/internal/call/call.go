@@ -231,6 +231,7 @@ const invalidLoggedMax = 10
 // logInvalid logs that the body of a request is not valid, in the words of nats-server.
 func (c *Call) logInvalid(err *api.Error) {
 	if c.Account.CountInvalid(c.env.Now()/int64(time.Second)) <= invalidLoggedMax {
-		c.env.Log.Warnf("Invalid JetStream request '%s > %s': %s", c.Account.Name, c.Subject, strings.TrimPrefix(err.Description, "invalid JSON: "))
+		c.env.Log.Warnf("Invalid JetStream request '%s > %s': %s", c.Account.Name, c.Subject,
+			strings.TrimPrefix(err.Description, "invalid JSON: "))
 	}
 }

@@ -207,7 +207,8 @@ func (s *server) turn() {
 			in.end(nil)
 		}
 	}
-	if s.step(); s.outstanding > s.budget {
+	s.step()
+	if s.outstanding > s.budget {
 		s.w.t.Fatalf("%d bytes are outstanding, with a budget of %d", s.outstanding, s.budget)
 	}
 	if s.w.cut {
@@ -237,7 +238,8 @@ func (w *world) expectClean() {
 	w.t.Helper()
 	w.run(2 * rememberTime)
 	for _, s := range w.servers[1:] {
-		if !s.idle() || s.outstanding != 0 || s.used != [classes]int{} || len(s.sendings)+len(s.numbered)+len(s.unsent)+w.open != 0 || s.disconnected {
+		if !s.idle() || s.outstanding != 0 || s.used != [classes]int{} || len(s.sendings)+len(s.numbered)+len(s.unsent)+w.open != 0 ||
+			s.disconnected {
 			w.t.Fatalf("server %d, with %d open snapshots: %+v %+v", s.id, w.open, s.sender, s.receiver)
 		}
 	}
@@ -295,7 +297,8 @@ func TestSlowDiskStopsTheSender(t *testing.T) {
 	_, large := w.add(2, 5*windowBytes)
 	_, small := w.add(3, 100)
 	large.slow, small.slow = true, true
-	if w.run(5 * time.Second); len(large.install.got) != windowLeast || len(small.install.got) != 100 {
+	w.run(5 * time.Second)
+	if len(large.install.got) != windowLeast || len(small.install.got) != 100 {
 		t.Fatalf("%d and %d bytes have arrived", len(large.install.got), len(small.install.got))
 	}
 	w.expect(3) // I1
@@ -311,7 +314,8 @@ func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 	w.roundTrip = 3 * windowTime
 	_, follower := w.add(2, 5*windowBytes)
 	follower.slow = true
-	if w.run(5 * time.Second); len(follower.install.got) != 4*windowBytes {
+	w.run(5 * time.Second)
+	if len(follower.install.got) != 4*windowBytes {
 		t.Fatalf("%d bytes have arrived", len(follower.install.got))
 	}
 	follower.slow = false
@@ -429,7 +433,8 @@ func TestOldLeaderAndOldReplicaAreRefused(t *testing.T) {
 		w.servers[2].post(event{from: 1, message: m})
 	}
 	w.run(time.Second)
-	if w.expect(2, true); follower.installs != 1 {
+	w.expect(2, true)
+	if follower.installs != 1 {
 		t.Fatalf("%d intakes", follower.installs)
 	}
 }

@@ -59,7 +59,8 @@ func (e extent) beyond(after store.Seq) uint64 {
 }
 
 func (m *message) numbers() [8]*uint64 {
-	return [...]*uint64{(*uint64)(&m.group), &m.transfer, (*uint64)(&m.replica), (*uint64)(&m.term), (*uint64)(&m.last), &m.messages, &m.bytes, &m.offset}
+	return [...]*uint64{(*uint64)(&m.group), &m.transfer, (*uint64)(&m.replica), (*uint64)(&m.term), (*uint64)(&m.last), &m.messages,
+		&m.bytes, &m.offset}
 }
 
 func (m *message) appendTo(frame []byte) []byte {

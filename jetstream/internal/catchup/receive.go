@@ -174,7 +174,8 @@ func (x *receiving) finished(r replica, err error) {
 		x.refuse(err)
 		return
 	}
-	s.log.Noticef("JetStream %s has caught up with a snapshot of %s in %v", r.Title(), port.FormatSize(int64(x.written)), (s.clock() - x.began).Round(time.Millisecond))
+	s.log.Noticef("JetStream %s has caught up with a snapshot of %s in %v", r.Title(), port.FormatSize(int64(x.written)),
+		(s.clock() - x.began).Round(time.Millisecond))
 	if !x.ended {
 		x.tell(message{kind: kindDone})
 		x.end()

@@ -246,7 +246,8 @@ func (x *sending) pause(err error) {
 	}
 	x.stage, x.deadline = sendPausing, s.clock()+pauseFirst<<min(x.failures, pauseDoubles)
 	if x.failures++; x.failures > failuresQuiet {
-		s.log.Warnf("JetStream cannot bring the replica %v of %s up to date, and tries again: %v (see docs/operations.md#a-replica-lags)", x.to, x.replica.Title(), err)
+		s.log.Warnf("JetStream cannot bring the replica %v of %s up to date, and tries again: %v (see docs/operations.md#a-replica-lags)",
+			x.to, x.replica.Title(), err)
 	}
 }
 

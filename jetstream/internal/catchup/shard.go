@@ -205,7 +205,8 @@ func (s *shard) peerGone(peer peers.ServerID, closed bool) {
 			x.refuse(errPeerGone)
 		}
 	}
-	if s.flush(peer); closed {
+	s.flush(peer)
+	if closed {
 		delete(s.unsent, peer)
 		delete(s.full, peer)
 	}

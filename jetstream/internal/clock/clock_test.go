@@ -10,7 +10,8 @@ func TestOnlyAMajorityCorrectsTheWallClock(t *testing.T) {
 	f := func(own, want int64, others ...int64) {
 		t.Helper()
 		c := New(func() (steady, wall int64) { return 5 * h, 5*h + own })
-		if c.SetOthers(others); c.Offset() != want {
+		c.SetOthers(others)
+		if c.Offset() != want {
 			t.Errorf("the offset is %v, want %v", time.Duration(c.Offset()), time.Duration(want))
 		}
 	}

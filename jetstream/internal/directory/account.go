@@ -163,7 +163,8 @@ func (a *Account) AddFollower(origin string, f Follower) {
 func (a *Account) RemoveFollower(origin string, f Follower) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if delete(a.followers[origin], f); len(a.followers[origin]) == 0 {
+	delete(a.followers[origin], f)
+	if len(a.followers[origin]) == 0 {
 		delete(a.followers, origin)
 	}
 }

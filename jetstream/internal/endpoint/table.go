@@ -36,7 +36,9 @@ var Accounts = newTable([]Endpoint{
 	}},
 	{Name: "STREAM.LIST", By: metaLeader(meta.ListStreams), Kind: call.Kind{
 		Parse:    call.Optional[api.StreamListRequest],
-		Response: "stream_list_response", Empty: func(r api.Response) any { return &api.StreamListResponse{Response: r, Streams: []*api.StreamInfo{}} },
+		Response: "stream_list_response", Empty: func(r api.Response) any {
+			return &api.StreamListResponse{Response: r, Streams: []*api.StreamInfo{}}
+		},
 	}},
 	{Name: "STREAM.INFO", Args: 1, By: streamLeader(leader.StreamInfo), Kind: call.Kind{
 		Reads: true, Parse: call.Optional[api.StreamInfoRequest],
@@ -73,7 +75,9 @@ var Accounts = newTable([]Endpoint{
 	}},
 	{Name: "CONSUMER.NAMES", Args: 1, By: streamLeader(leader.ConsumerNames).orOffline(meta.OfflineConsumerNames), Kind: call.Kind{
 		Reads: true, Parse: call.Optional[api.ConsumersRequest],
-		Response: "consumer_names_response", Empty: func(r api.Response) any { return &api.ConsumerNamesResponse{Response: r, Consumers: []string{}} },
+		Response: "consumer_names_response", Empty: func(r api.Response) any {
+			return &api.ConsumerNamesResponse{Response: r, Consumers: []string{}}
+		},
 	}},
 	{Name: "CONSUMER.LIST", Args: 1, By: streamLeader(leader.ListConsumers).orOffline(meta.ListOfflineConsumers), Kind: call.Kind{
 		Reads: true, Parse: call.Optional[api.ConsumersRequest],

@@ -94,7 +94,8 @@ func New(o Options) (*Fabric, error) {
 	}
 	var err error
 	beat := cmp.Or(o.Raft.Heartbeat, heartbeat)
-	f.liveness, err = raft.NewLiveness(raft.LivenessOptions{Identity: o.Identity, Transport: o.Network, Heartbeat: beat, Silence: 3 * beat, Changed: f.changed})
+	f.liveness, err = raft.NewLiveness(raft.LivenessOptions{Identity: o.Identity, Transport: o.Network, Heartbeat: beat, Silence: 3 * beat,
+		Changed: f.changed})
 	return f, err
 }
 

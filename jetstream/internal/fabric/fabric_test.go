@@ -94,7 +94,8 @@ func (p *pair) start(id peers.ServerID, start uint64, cluster peers.ClusterID, p
 	for _, h := range parts {
 		n.Handle(peers.PartMeta, h)
 	}
-	if n.Start(); n.other() != nil {
+	n.Start()
+	if n.other() != nil {
 		n.Connected(n.other().Self())
 		n.other().Connected(n.Self())
 	}
@@ -209,7 +210,8 @@ func TestOutdatedDirectory(t *testing.T) {
 		a.Closed(2) // it remembers the peer all the same
 		a.inbox = nil
 		b = p.start(2, start, 7)
-		if p.run(time.Second); !slices.Equal(b.events, want) {
+		p.run(time.Second)
+		if !slices.Equal(b.events, want) {
 			t.Errorf("events %q, want %q", b.events, want)
 		}
 	}
@@ -220,7 +222,8 @@ func TestOutdatedDirectory(t *testing.T) {
 
 func TestFullInbox(t *testing.T) {
 	p, a, b := connected(t)
-	message := slices.Concat([]byte{byte(peers.PartRaft), raft.WireVersion, 1, 0, 0, 0, 0, 0, 0, 0}, []byte{1, 0, 16, 0, 3}, make([]byte, 1<<20))
+	message := slices.Concat([]byte{byte(peers.PartRaft), raft.WireVersion, 1, 0, 0, 0, 0, 0, 0, 0}, []byte{1, 0, 16, 0, 3},
+		make([]byte, 1<<20))
 	taken := 0
 	for ; a.Receive(2, peers.LaneEntries, message) == nil && taken < 100; taken++ {
 	}
@@ -233,7 +236,8 @@ func TestFullInbox(t *testing.T) {
 		t.Errorf("%d frames taken, %d bytes", taken, size)
 	}
 	a.events, b.events = nil, nil
-	if p.run(ms); len(a.events) != 32 || a.Receive(2, peers.LaneEntries, message) != nil { // the messages are malformed
+	p.run(ms)
+	if len(a.events) != 32 || a.Receive(2, peers.LaneEntries, message) != nil { // the messages are malformed
 		t.Errorf("events %q", a.events)
 	}
 }
@@ -264,7 +268,8 @@ func TestOtherParts(t *testing.T) {
 	}
 	a.Room(2, peers.LaneRequests)
 	a.Closed(2)
-	if a.Stop(); !slices.Equal(h.calls, []string{"connected n2", "x", "room", "closed"}) || a.timer != nil {
+	a.Stop()
+	if !slices.Equal(h.calls, []string{"connected n2", "x", "room", "closed"}) || a.timer != nil {
 		t.Errorf("calls %q", h.calls)
 	}
 }

@@ -45,7 +45,8 @@ func (r *Router) AskCurrent(done func(Confirmations)) {
 					all.Current[assignment.ID(binary.LittleEndian.Uint64(ids))] = true
 				}
 				all.From[server] = answer.outcome == call.Succeeded
-				if delete(open, server); len(open) == 0 {
+				delete(open, server)
+				if len(open) == 0 {
 					finish()
 				}
 			})

@@ -275,7 +275,8 @@ func TestSlowStreamFillsOnlyItsOwnQueue(t *testing.T) {
 	for _, done := range requester.undeliver {
 		done()
 	}
-	if requester.expect(0, want[window:]...); requester.rooms != 1 {
+	requester.expect(0, want[window:]...)
+	if requester.rooms != 1 {
 		t.Fatalf("clients were released %d times", requester.rooms)
 	}
 	w.idle()
@@ -394,7 +395,8 @@ func TestAskCurrent(t *testing.T) {
 				t.Errorf("answers from %v", c.From)
 			}
 		})
-		if w.run(d); len(got) != 1 || !slices.Equal(got[0], want) {
+		w.run(d)
+		if len(got) != 1 || !slices.Equal(got[0], want) {
 			t.Fatalf("got %v, want %v", got, want)
 		}
 	}

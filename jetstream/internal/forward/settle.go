@@ -33,7 +33,8 @@ func (r *Router) leave(q *request, answer *message) {
 }
 
 func (s settling) deliver() {
-	if q, changed := s.request, s.request.queue.router.config.Changed; changed != nil && s.answer.outcome == call.Succeeded && q.changesMessages() {
+	if q, changed := s.request, s.request.queue.router.config.Changed; changed != nil && s.answer.outcome == call.Succeeded &&
+		q.changesMessages() {
 		changed(q.Account.Name, q.Args[0])
 	}
 	s.request.deliver(call.Result{Header: s.answer.Header, Body: s.request.withAlternates(s.answer)})
@@ -41,7 +42,8 @@ func (s settling) deliver() {
 
 // changesMessages reports whether a request may change the messages that a stream has had before.
 func (q *request) changesMessages() bool {
-	return q.Kind.Changes && strings.HasPrefix(q.Subject, "$JS.API.STREAM.") && !strings.HasPrefix(q.Subject, "$JS.API.STREAM.CREATE.") && len(q.Args) > 0
+	return q.Kind.Changes && strings.HasPrefix(q.Subject, "$JS.API.STREAM.") && !strings.HasPrefix(q.Subject, "$JS.API.STREAM.CREATE.") &&
+		len(q.Args) > 0
 }
 
 func (r *Router) settle() {

@@ -45,7 +45,8 @@ func (m *message) encode() []byte {
 	le := binary.LittleEndian
 	b := make([]byte, 0, 64+len(m.account)+len(m.Subject)+len(m.Client)+len(m.Header)+len(m.Body))
 	b = le.AppendUint64(le.AppendUint64(append(b, byte(m.kind), byte(m.outcome)), m.id), m.revision)
-	for _, field := range [...][]byte{[]byte(m.account), []byte(m.Subject), m.Client, m.Header, m.Body, []byte(strings.Join(m.Clusters, " "))} {
+	for _, field := range [...][]byte{[]byte(m.account), []byte(m.Subject), m.Client, m.Header, m.Body,
+		[]byte(strings.Join(m.Clusters, " "))} {
 		b = append(le.AppendUint32(b, uint32(len(field))), field...)
 	}
 	if m.Number != 0 {

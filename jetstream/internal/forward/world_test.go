@@ -79,7 +79,8 @@ func newWorld(t *testing.T) *world {
 func (w *world) link(a, b peers.ServerID, up bool) {
 	for _, pair := range [][2]peers.ServerID{{a, b}, {b, a}} {
 		s := w.servers[pair[0]]
-		if s.view.SetUp(pair[1], up); up {
+		s.view.SetUp(pair[1], up)
+		if up {
 			s.router.Connected(peers.Peer{Server: pair[1], Cluster: 1})
 		} else {
 			s.router.Closed(pair[1])
@@ -138,7 +139,8 @@ func (s *server) ask(subject, body string) port.Verdict {
 // expect lets d pass, and compares the new answers to the server's clients. An error appears as its code.
 func (s *server) expect(d time.Duration, want ...string) {
 	s.w.t.Helper()
-	if s.w.run(d); !slices.Equal(s.answers, want) {
+	s.w.run(d)
+	if !slices.Equal(s.answers, want) {
 		s.w.t.Fatalf("server %d has answered %.200q, want %.200q", s.id, s.answers, want)
 	}
 	s.answers = nil
@@ -149,8 +151,10 @@ func (w *world) idle() {
 	w.t.Helper()
 	for _, s := range w.servers[1:] {
 		s.expect(2 * answerTime)
-		if r := s.router; r.Pending() != 0 || r.bytes != 0 || len(r.queues)+len(r.changing)+len(r.ordered)+len(r.attempts)+len(r.settling)+len(w.timers) != 0 {
-			w.t.Fatalf("server %d keeps %d requests, %d queues, %d attempts, %d timers", s.id, r.Pending(), len(r.queues), len(r.attempts), len(w.timers))
+		if r := s.router; r.Pending() != 0 || r.bytes != 0 ||
+			len(r.queues)+len(r.changing)+len(r.ordered)+len(r.attempts)+len(r.settling)+len(w.timers) != 0 {
+			w.t.Fatalf("server %d keeps %d requests, %d queues, %d attempts, %d timers", s.id, r.Pending(), len(r.queues), len(r.attempts),
+				len(w.timers))
 		}
 	}
 }

@@ -11,8 +11,8 @@
 //
 // A direct get shows each write that was acknowledged through the server of its client. Package written says what such a
 // get needs. A replica that has the needed sequence answers at once. Otherwise it asks its leader for the commit index
-// (raft's ReadIndex), and one answer serves all gets that wait. A replica also asks if it has not heard lately from its leader, or from a quorum
-// if it leads: the other servers may have a new leader by then.
+// (raft's ReadIndex), and one answer serves all gets that wait. A replica also asks if it has not heard lately from its leader, or from a
+// quorum if it leads: the other servers may have a new leader by then.
 //
 // The stream's shard owns all state.
 package freshness

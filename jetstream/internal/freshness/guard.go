@@ -297,7 +297,8 @@ func (g *Guard) lags(verdict getVerdict, now time.Duration) bool {
 // PassOn publishes a direct get again that this replica took and cannot answer, so that another replica gets it. It
 // returns false if there may be no such replica.
 func (g *Guard) PassOn(i *host.Item) bool {
-	if g.group == nil || g.replica.Closed() || g.group.Raft() == nil || g.group.Raft().Leader() == 0 && !g.replica.Failed() || g.replica.Elected() {
+	if g.group == nil || g.replica.Closed() || g.group.Raft() == nil || g.group.Raft().Leader() == 0 && !g.replica.Failed() ||
+		g.replica.Elected() {
 		return false
 	}
 	g.replica.Resubscribe() // else the get could return to this replica

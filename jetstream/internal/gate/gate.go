@@ -127,7 +127,8 @@ func (g *Gate) Admit(index int, core peers.Loop, p *peers.Publish) peers.Admissi
 	defer l.arm()
 	now := g.clock()
 	q.usedAt = now
-	if q.observe(l.leaders, now); q.state == waiting {
+	q.observe(l.leaders, now)
+	if q.state == waiting {
 		return q.keep(s, p)
 	}
 	if q.state != refusing && routed(l.leaders) && g.env.Levels.AllHave(peers.LevelFailover) {

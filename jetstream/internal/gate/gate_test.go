@@ -73,7 +73,8 @@ func (b *bench) pass(d time.Duration) {
 
 func (b *bench) expect(t *testing.T, want ...string) {
 	t.Helper()
-	if b.pass(2 * resendTime); !slices.Equal(b.replayed, want) {
+	b.pass(2 * resendTime)
+	if !slices.Equal(b.replayed, want) {
 		t.Errorf("replayed %q, want %q", b.replayed, want)
 	}
 	if l := &b.loops[0]; len(b.due) > 0 || len(l.queues) > 0 || l.kept+l.keptBytes+l.copyBytes != 0 || b.alert.Load() != 0 {
@@ -135,7 +136,8 @@ func TestLeaderThatComesEarlyGetsUnansweredPublishes(t *testing.T) {
 			b.pass(2 * (suspectTime + suspicionLeast))
 			b.leaders = []peers.LinkID{1, 2}
 			b.publish("second", 1)
-			if b.pass(waitMax / 2); len(b.replayed) > 0 {
+			b.pass(waitMax / 2)
+			if len(b.replayed) > 0 {
 				t.Errorf("%q has overtaken the first publish", b.replayed)
 			}
 			c.then(b)
@@ -168,7 +170,8 @@ func TestPublishesAreForTheLeaderThatOwesAnswers(t *testing.T) {
 	b := newBench(1)
 	for _, reply := range []string{"first", ""} {
 		p := peers.Publish{Account: "A", Subject: []byte("s.a"), Reply: []byte(reply)}
-		if b.Admit(0, b, &p); p.Leader != 1 {
+		b.Admit(0, b, &p)
+		if p.Leader != 1 {
 			t.Errorf("the publish with the reply subject %q is for leader %d", reply, p.Leader)
 		}
 	}
@@ -178,11 +181,13 @@ func TestAnswersEndTheDoubt(t *testing.T) {
 	b := newBench(1)
 	b.publish("first", 1)
 	b.publish("second", 1)
-	if b.pass(2 * suspectTime); b.alert.Load() == 0 {
+	b.pass(2 * suspectTime)
+	if b.alert.Load() == 0 {
 		t.Error("the gate does not see all publishes")
 	}
 	b.Answered(1, []byte("first"))
-	if b.pass(suspectTime / 2); b.alert.Load() != 0 {
+	b.pass(suspectTime / 2)
+	if b.alert.Load() != 0 {
 		t.Error("the gate doubts a leader that answers")
 	}
 	b.expect(t)
@@ -206,7 +211,8 @@ func TestFullGateStopsPublishers(t *testing.T) {
 			t.Fatalf("publishes of %d bytes: %v", size, counts)
 		}
 		b.leaders = []peers.LinkID{peers.OwnServer}
-		if b.pass(time.Second); !b.resumed || len(b.replayed) != counts[peers.Kept]+counts[peers.KeptFull] {
+		b.pass(time.Second)
+		if !b.resumed || len(b.replayed) != counts[peers.Kept]+counts[peers.KeptFull] {
 			t.Fatalf("publishes of %d bytes: %v, %d are replayed, resumed: %v", size, counts, len(b.replayed), b.resumed)
 		}
 	}

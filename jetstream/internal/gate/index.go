@@ -56,7 +56,8 @@ func (x *index) find(account string, subject []byte, scratch *sublist.Result[str
 	if list == nil {
 		return nil
 	}
-	if list.Match(subject, scratch); len(scratch.Plain) == 0 {
+	list.Match(subject, scratch)
+	if len(scratch.Plain) == 0 {
 		return nil
 	}
 	return scratch.Plain[0]

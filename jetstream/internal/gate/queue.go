@@ -205,7 +205,8 @@ func (q *queue) forgetSent() {
 // review ends a wait if it can. It replays at most budget kept publishes, and returns the rest of the budget.
 func (q *queue) review(leaders []peers.LinkID, now time.Duration, budget int) int {
 	q.prune(now)
-	if q.observe(leaders, now); q.state != waiting {
+	q.observe(leaders, now)
+	if q.state != waiting {
 		q.suspect(now)
 		return budget
 	}

@@ -68,7 +68,8 @@ func (p Progress) awaited() *api.DesiredStatus {
 		case !view.Up(id.Server()):
 			return &api.DesiredStatus{Type: "unavailable", Description: fmt.Sprintf("waiting for peer '%s' to come online", name)}
 		case view.Obstacle(p.Wanted, id.Server()) != "":
-			return &api.DesiredStatus{Type: "catchup", Description: fmt.Sprintf("waiting for peer '%s' to catch up", name), Err: view.Obstacle(p.Wanted, id.Server())}
+			return &api.DesiredStatus{Type: "catchup", Description: fmt.Sprintf("waiting for peer '%s' to catch up", name),
+				Err: view.Obstacle(p.Wanted, id.Server())}
 		case i >= 0 && !p.Status.Followers[i].Reachable:
 			result = &api.DesiredStatus{Type: "unavailable", Description: fmt.Sprintf("waiting for peer '%s' to start its replica", name)}
 		case result == nil:

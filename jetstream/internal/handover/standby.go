@@ -80,7 +80,8 @@ func (h *Handover) Hear(note []byte) {
 }
 
 func (h *Handover) standBy(leader raft.ReplicaID, term raft.Term) {
-	s := &standby{Handover: h, state: awaitingFlush, from: leader, fromTerm: term, far: leader != 0 && h.replica.IsFar(leader), taken: map[uint64]int{}, pulls: map[string]bool{}}
+	s := &standby{Handover: h, state: awaitingFlush, from: leader, fromTerm: term, far: leader != 0 && h.replica.IsFar(leader),
+		taken: map[uint64]int{}, pulls: map[string]bool{}}
 	h.standby, s.expiry = s, timers.New(s)
 	h.stream.ArmIn(&s.expiry, readyTimeout(s.far)+standbyTimeout)
 	s.subscribe()

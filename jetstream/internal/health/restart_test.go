@@ -23,7 +23,8 @@ func TestHalted(t *testing.T) {
 	check := func(want bool, event func(*Registry)) {
 		t.Helper()
 		r := New(e, report, silentLog{})
-		if event(r); (r.Halted() != nil) != want {
+		event(r)
+		if (r.Halted() != nil) != want {
 			t.Errorf("Halted is %v", r.Halted())
 		}
 	}

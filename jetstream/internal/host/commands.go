@@ -40,7 +40,8 @@ func (st *Stream) Create(done func(created time.Time, err error)) {
 
 // newEntry returns the entry of a stream that is created now.
 func (st *Stream) newEntry() *replica.StreamEntry {
-	return &replica.StreamEntry{Account: st.handle.Account.Name, Created: time.Unix(0, st.shard.leaders.Wall()).UTC(), Config: *st.handle.Config()}
+	return &replica.StreamEntry{Account: st.handle.Account.Name, Created: time.Unix(0, st.shard.leaders.Wall()).UTC(),
+		Config: *st.handle.Config()}
 }
 
 // CreateStore creates and attaches an empty store. done runs on the shard.
@@ -109,7 +110,8 @@ func (st *Stream) Suspend(entry *replica.StreamEntry) *replica.Stored {
 // Answer passes a prepared call to the leader. The shard owns the call from now on.
 func (st *Stream) Answer(c *call.Call, h leader.Handler) {
 	st.Do(func() {
-		if c.AnswerThrough(st.out); st.Leads() {
+		c.AnswerThrough(st.out)
+		if st.Leads() {
 			st.leader.Serve(c, h)
 		} else if st.replica != nil {
 			c.Fail(api.ErrClusterNotLeader.Err())

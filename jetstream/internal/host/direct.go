@@ -80,7 +80,8 @@ func parseDirect(subject, body []byte) (*api.MsgGetRequest, string) {
 	if !named {
 		return r, ""
 	}
-	if r.Seq != 0 || r.LastFor != "" || r.NextFor != "" || r.Batch != 0 || r.MaxBytes != 0 || r.StartTime != nil || len(r.MultiLast) > 0 || r.UpToSeq != 0 || r.UpToTime != nil {
+	if r.Seq != 0 || r.LastFor != "" || r.NextFor != "" || r.Batch != 0 || r.MaxBytes != 0 || r.StartTime != nil || len(r.MultiLast) > 0 ||
+		r.UpToSeq != 0 || r.UpToTime != nil {
 		return nil, api.StatusBadRequest
 	}
 	return &api.MsgGetRequest{NoHeaders: r.NoHeaders, LastFor: string(key)}, ""

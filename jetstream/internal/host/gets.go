@@ -113,7 +113,8 @@ func (st *Stream) ReadForGet(views []store.View, done func([]store.Message, erro
 	messages := st.asset.Messages
 	if len(views) == 1 {
 		var m [1]store.Message
-		if messages.Attach(&views[0]); messages.Peek(views[0].Seq(), &m[0]) {
+		messages.Attach(&views[0])
+		if messages.Peek(views[0].Seq(), &m[0]) {
 			done(m[:], nil)
 			return
 		}

@@ -24,7 +24,8 @@ func (s *Shard) atRest() bool {
 // Submit is Post for the last batch of a loop's turn. The loop may store the first messages itself.
 // The result is true if it has stored all of them.
 func (b *Batch) Submit() (stored bool) {
-	if b.shard.publishNow(b); len(b.items) > 0 {
+	b.shard.publishNow(b)
+	if len(b.items) > 0 {
 		b.Post()
 		return false
 	}

@@ -189,7 +189,8 @@ func (st *Stream) proceed(c *coroutine) (more bool) {
 func (st *Stream) resume() {
 	c := st.pause.suspended
 	if o := c.offloaded; o != nil {
-		if o.run(); c.blocked() {
+		o.run()
+		if c.blocked() {
 			st.shard.config.Env.Wait(o.done)
 		}
 		c.offloaded = nil

@@ -47,7 +47,8 @@ func refuse(items []Item, out *output.Queue) {
 func (st *Stream) RefuseBacklog() {
 	out := st.shard.output.Queue(nil)
 	st.pause.backlog = slices.DeleteFunc(st.pause.backlog, func(t task) bool {
-		if refuse(t.items, &out); len(t.items) > 0 {
+		refuse(t.items, &out)
+		if len(t.items) > 0 {
 			st.shrinkBacklog(t.bytes)
 		}
 		return len(t.items) > 0

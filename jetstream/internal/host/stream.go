@@ -257,7 +257,8 @@ const repairTimeout = 5 * time.Second
 // readMoved reads those of msgs again that are missing because they have moved, and then calls done.
 // failure has the reason why other messages are missing. A group waits for their repair, at most for repairTimeout
 // after the time since, and then hears that they cannot be read. anyway also reads those that have not moved.
-func (st *Stream) readMoved(views []store.View, msgs []store.Message, failure *error, since int64, anyway bool, done func([]store.Message)) {
+func (st *Stream) readMoved(views []store.View, msgs []store.Message, failure *error, since int64, anyway bool,
+	done func([]store.Message)) {
 	var moved []store.View
 	var at []int
 	for i := range msgs {

@@ -47,7 +47,8 @@ func TestOutcomes(t *testing.T) {
 	check(Wait, "[c][]", nil, inventory("a", 1, 9), inventory("b", 1, 9))
 	check(Offer, "[][c]", []string{"c"}, inventory("a", 1, 9), inventory("b", 1, 8))
 	check(Yield, "[]c[]", []string{"c"}, inventory("a", 1, 9), inventory("b", 1, 8), inventory("c", 1, 10))
-	check(Wait, "[c][]", nil, inventory("a", 1, 9), inventory("b", 1, 8), inventory("c", 1, 10).with(func(r *Inventory) { r.Broken, r.Config = true, nil }))
+	check(Wait, "[c][]", nil, inventory("a", 1, 9), inventory("b", 1, 8),
+		inventory("c", 1, 10).with(func(r *Inventory) { r.Broken, r.Config = true, nil }))
 
 	// The longer raft log has a purge. Between equal logs, no message is given up.
 	purged := func(r *Inventory) { r.Stream.Copy.Index = 5 }
@@ -62,7 +63,9 @@ func TestOutcomes(t *testing.T) {
 	check(Deleted, "[][]", nil, inventory("a", 1, 9).with(alone), inventory("b", 2, 0).with(func(r *Inventory) { r.Stream = nil }))
 	check(Deleted, "[][]", nil, inventory("a", 1, 9), inventory("b", 2, 1).with(func(r *Inventory) { r.Stream.Origin = "second" }))
 	check(Deleted, "[][]", nil, inventory("a", 1, 9), inventory("b", 1, 1).with(func(r *Inventory) { r.Taken = true }))
-	check(Stray, "[][]", nil, inventory("a", 1, 9), inventory("b", 2, 0).with(func(r *Inventory) { r.Stream.Servers, r.Stream.Copy = []string{"b"}, nil }))
+	check(Stray, "[][]", nil, inventory("a", 1, 9), inventory("b", 2, 0).with(func(r *Inventory) {
+		r.Stream.Servers, r.Stream.Copy = []string{"b"}, nil
+	}))
 }
 
 func TestExactlyOneOfEqualCopiesIsOffered(t *testing.T) {
@@ -79,7 +82,8 @@ func TestExactlyOneOfEqualCopiesIsOffered(t *testing.T) {
 
 func TestConsumersComeFromAllServers(t *testing.T) {
 	a := inventory("a", 1, 9).consumer("ahead", 1, 7, 0).consumer("acked", 1, 5, 3).consumer("deleted", 1, 1, 0).consumer("renewed", 1, 9, 0)
-	b := inventory("b", 3, 8).consumer("ahead", 1, 6, 0).consumer("acked", 1, 5, 2).consumer("renewed", 2, 1, 0).consumer("single", 1, 0, 0).consumer("unplaced", 1, 0, 0)
+	b := inventory("b", 3, 8).consumer("ahead", 1, 6, 0).consumer("acked", 1, 5, 2).consumer("renewed", 2, 1, 0).consumer("single",
+		1, 0, 0).consumer("unplaced", 1, 0, 0)
 	c := inventory("c", 2, 8).consumer("acked", 1, 5, 1).consumer("single", 1, 4, 0)
 	b.Stream.Copy.Unplaced = []string{"single", "unplaced"}
 	v := Decide(a, []*Inventory{a, b, c}, nil)

@@ -43,7 +43,8 @@ func (c *Consumer) advisePause() {
 	env := c.stream.env
 	c.advise(api.EventConsumerPause, func() any {
 		e := &api.PauseEvent{
-			Event: env.Event(api.TypeConsumerPause), Stream: c.stream.handle.Name, Consumer: c.handle.Name, Paused: c.rules.Paused() > c.set.now, Domain: env.Domain,
+			Event: env.Event(api.TypeConsumerPause), Stream: c.stream.handle.Name, Consumer: c.handle.Name, Paused: c.rules.Paused() > c.set.now,
+			Domain: env.Domain,
 		}
 		if until := c.config.PauseUntil; until != nil {
 			e.PauseUntil = *until
@@ -149,6 +150,7 @@ type deferredLimitEvent struct {
 func (c *Consumer) adviseDeferredLimit(a *consumer.Advisory) {
 	env, of := c.stream.env, c.stream.handle
 	c.advise(eventDeferredLimit, func() any {
-		return &deferredLimitEvent{env.Event(typeDeferredLimit), of.Account.Name, of.Name, c.handle.Name, env.Domain, uint64(a.Stream), c.config.MaxAckPending}
+		return &deferredLimitEvent{env.Event(typeDeferredLimit), of.Account.Name, of.Name, c.handle.Name, env.Domain, uint64(a.Stream),
+			c.config.MaxAckPending}
 	})
 }

@@ -34,7 +34,8 @@ func PutConsumer(d api.ConsumerDecision, old *api.ConsumerConfig) Handler {
 			return
 		}
 		if s.cluster != nil {
-			if s.consumerChanged(d.Name, d.Config); old == nil {
+			s.consumerChanged(d.Name, d.Config)
+			if old == nil {
 				consumer.adviseElected()
 			}
 		}
@@ -78,7 +79,8 @@ func (s *Stream) withConsumer(c *call.Call, serve func(*Consumer)) {
 		c.NotFound(api.ErrConsumerNotFound)
 		return
 	}
-	if serve(consumer); !consumer.gone {
+	serve(consumer)
+	if !consumer.gone {
 		consumer.afterEvent()
 	}
 }

@@ -42,7 +42,8 @@ func (s *Stream) consumerChanged(name string, cfg *api.ConsumerConfig) {
 
 // consumerDeleted tells the rules and the controller the end of a consumer.
 func (s *Stream) consumerDeleted(cfg *api.ConsumerConfig) {
-	if s.set.shared.Meta.ConsumerDeleted(s.handle, cfg); s.configs != nil {
+	s.set.shared.Meta.ConsumerDeleted(s.handle, cfg)
+	if s.configs != nil {
 		s.configs.ConsumerSet(s.handle.Name).Remove(cfg.Name)
 	}
 }

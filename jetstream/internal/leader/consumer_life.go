@@ -64,7 +64,8 @@ func (s *Stream) defineConsumer(cfg *api.ConsumerConfig, entry replica.ConsumerE
 	if cfg.OptStartTime != nil {
 		at = nanos.Of(*cfg.OptStartTime)
 	}
-	start, err := consumer.Begin(s.rules.Messages(), s.settings(cfg).Filter, deliverPolicies[cfg.DeliverPolicy], store.Seq(cfg.OptStartSeq), at)
+	start, err := consumer.Begin(s.rules.Messages(), s.settings(cfg).Filter, deliverPolicies[cfg.DeliverPolicy],
+		store.Seq(cfg.OptStartSeq), at)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +92,8 @@ func (s *Stream) Inherit(entries []*replica.ConsumerEntry) {
 
 // startConsumer serves a consumer that is new, or from an earlier run. cfg equals entry.Config; the
 // consumer keeps only cfg.
-func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.ConsumerEntry, cfg *api.ConsumerConfig, isNew bool) (*Consumer, error) {
+func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.ConsumerEntry, cfg *api.ConsumerConfig,
+	isNew bool) (*Consumer, error) {
 	c := &Consumer{set: s.set, stream: s, asset: asset, config: cfg, created: entry.Created}
 	c.handle = &directory.Consumer{Name: cfg.Name, Hidden: cfg.Direct, Acks: cfg.AckPolicy != api.AckNone, State: c}
 	c.timer = timers.New(c)
@@ -197,7 +199,8 @@ func (c *Consumer) reset(seq store.Seq) store.Seq {
 }
 
 func (c *Consumer) saveEntry() {
-	c.stream.journal.RedefineConsumer(c.asset, &replica.ConsumerEntry{Created: c.created, Config: *c.config, Start: c.rules.Start(), Level: c.level()})
+	c.stream.journal.RedefineConsumer(c.asset,
+		&replica.ConsumerEntry{Created: c.created, Config: *c.config, Start: c.rules.Start(), Level: c.level()})
 }
 
 // pause stops deliveries until a time. nil, or a time in the past, ends the pause.

@@ -23,8 +23,9 @@ func (s *Stream) settings(c *api.ConsumerConfig) *consumer.Config {
 		Original:       c.ReplayPolicy == api.ReplayOriginal,
 		DeliverSubject: c.DeliverSubject, DeliverGroup: c.DeliverGroup, Heartbeat: c.Heartbeat, FlowControl: c.FlowControl,
 		RateBits: c.RateLimit, BurstBytes: s.burst(),
-		MaxWaiting: c.MaxWaiting, MaxRequestBatch: c.MaxRequestBatch, MaxRequestExpires: c.MaxRequestExpires, MaxRequestMaxBytes: c.MaxRequestMaxBytes,
-		Groups: c.PriorityGroups, PriorityTimeout: c.PinnedTTL,
+		MaxWaiting: c.MaxWaiting, MaxRequestBatch: c.MaxRequestBatch, MaxRequestExpires: c.MaxRequestExpires,
+		MaxRequestMaxBytes: c.MaxRequestMaxBytes,
+		Groups:             c.PriorityGroups, PriorityTimeout: c.PinnedTTL,
 	}
 	if s.env.ScopedAcks.Load() { // the permissions of a leaf node can then name one consumer
 		out.Domain, out.AccountHash = s.env.Domain, api.Hash(s.handle.Account.Name)

@@ -119,7 +119,8 @@ func (e *exchange) cancel() (answers [][]byte, missing int) {
 }
 
 func (e *exchange) close() {
-	if e.cancel(); e.leave != nil {
+	e.cancel()
+	if e.leave != nil {
 		e.leave()
 		e.leave = nil
 	}

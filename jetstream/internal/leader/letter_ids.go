@@ -51,7 +51,8 @@ func (s *Stream) keepLetterID(id []byte, seq store.Seq, at int64) {
 		if s.env.Levels.Require(peers.LevelQueues, queues.DeadLetters) != nil {
 			return // a client has written this message
 		}
-		asset, err := s.journal.DefineConsumer(&replica.ConsumerEntry{Source: &replica.SourceEntry{Index: letterIDsIndex}, Level: uint32(peers.LevelQueues)})
+		asset, err := s.journal.DefineConsumer(&replica.ConsumerEntry{Source: &replica.SourceEntry{Index: letterIDsIndex},
+			Level: uint32(peers.LevelQueues)})
 		if err != nil {
 			return // the engine reports a shard that has failed
 		}

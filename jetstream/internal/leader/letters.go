@@ -328,7 +328,8 @@ func (l *letterSender) recovered() {
 func (l *letterSender) logRefusal() {
 	if c := l.c; l.failures > 1 && c.set.now >= l.quiet {
 		l.quiet = c.set.now + letterLogEvery
-		c.stream.env.Log.Warnf("JetStream %s has %d dead letters that wait: %s (see docs/operations.md#dead-letters-wait)", c.Title(), len(l.refused), l.reason)
+		c.stream.env.Log.Warnf("JetStream %s has %d dead letters that wait: %s (see docs/operations.md#dead-letters-wait)", c.Title(),
+			len(l.refused), l.reason)
 	}
 }
 
@@ -363,7 +364,8 @@ func (l *letterSender) count(stored, lost uint64) {
 // logLosses runs once for all losses of a turn.
 func (l *letterSender) logLosses() {
 	if l.unlogged > 0 {
-		l.c.stream.env.Log.Warnf("JetStream %s has lost %d dead letters: the stream has removed their messages while they waited (see docs/operations.md#dead-letters-wait)", l.c.Title(), l.unlogged)
+		l.c.stream.env.Log.Warnf("JetStream %s has lost %d dead letters: "+
+			"the stream has removed their messages while they waited (see docs/operations.md#dead-letters-wait)", l.c.Title(), l.unlogged)
 		l.unlogged = 0
 	}
 }

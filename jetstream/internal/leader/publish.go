@@ -104,7 +104,8 @@ func (s *Stream) logRefused(err *api.Error) {
 		kind = "memory"
 	}
 	if j, ok := s.journal.(replicatedJournal); ok && code == api.ErrInsufficientResources && j.PeersLackRoom() {
-		s.env.Log.Warnf("JetStream stream '%s > %s' refuses messages: too many of its other servers are full (see docs/operations.md#disk-full)", s.handle.Account.Name, s.handle.Name)
+		s.env.Log.Warnf("JetStream stream '%s > %s' refuses messages: too many of its other servers are full (see docs/operations.md#disk-full)",
+			s.handle.Account.Name, s.handle.Name)
 		return
 	}
 	if code == api.ErrInsufficientResources {

@@ -40,7 +40,8 @@ func (s *Stream) checkQueueing(cfg *api.ConsumerConfig, old *Consumer) *api.Erro
 		return err
 	}
 	if keys := queues.UnknownOfConsumer(cfg.Metadata); len(keys) > 0 {
-		s.env.Log.Warnf("JetStream consumer '%s > %s > %s' has unknown metadata, which has no effect: %.80q", s.handle.Account.Name, s.handle.Name, cfg.Name, keys)
+		s.env.Log.Warnf("JetStream consumer '%s > %s > %s' has unknown metadata, which has no effect: %.80q", s.handle.Account.Name,
+			s.handle.Name, cfg.Name, keys)
 	}
 	if feature := settings.Feature(); feature != "" {
 		if err := s.env.Levels.Require(peers.LevelQueues, feature); err != nil {

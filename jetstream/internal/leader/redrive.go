@@ -108,7 +108,8 @@ func (r *redriver) proceed() {
 	case r.c.cannotStore() || round.removal == nil && round.call == nil:
 	case len(r.calls) == 0 && r.pause == 0: // a new leader lets its server start first
 		r.retryLater()
-	case round.removal != nil && (len(r.calls) > 0 || r.pause == pauseLast) && r.c.set.shared.Streams.Stream(r.c.stream.handle.Account, round.remover) == nil:
+	case round.removal != nil && (len(r.calls) > 0 || r.pause == pauseLast) &&
+		r.c.set.shared.Streams.Stream(r.c.stream.handle.Account, round.remover) == nil:
 		r.removed()
 	default:
 		r.send(round)
@@ -147,7 +148,8 @@ func (r *redriver) prepareList(round *redriveRound) {
 			round.call = nil // the count follows the removal
 		}
 	default:
-		round.list = queues.ListRequest{Filter: d.filter, First: max(d.seq, d.next), Last: d.last, Limit: d.limit - d.redriven, MaxBytes: r.room()}
+		round.list = queues.ListRequest{Filter: d.filter, First: max(d.seq, d.next), Last: d.last, Limit: d.limit - d.redriven,
+			MaxBytes: r.room()}
 	}
 }
 

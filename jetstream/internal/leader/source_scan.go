@@ -142,5 +142,6 @@ func (src *Source) Compare(number int, want origin.Position, m *api.StoredMsg) {
 // Recreated implements origin.Historian.
 func (src *Source) Recreated() {
 	of := src.stream.handle
-	src.stream.env.Log.Warnf("JetStream source stream %q for stream '%s > %s' was recreated, resetting source state", src.config.Name, of.Account.Name, of.Name)
+	src.stream.env.Log.Warnf("JetStream source stream %q for stream '%s > %s' was recreated, resetting source state", src.config.Name,
+		of.Account.Name, of.Name)
 }

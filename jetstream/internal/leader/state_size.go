@@ -63,7 +63,8 @@ func (s *Stream) tooManyPending() bool {
 	if !s.warnedOfPending {
 		s.warnedOfPending = true
 		s.env.Log.Warnf("JetStream stream '%s > %s' has reached its limit of %d unacknowledged messages in all consumers. "+
-			"A consumer gets a new message only when it has none pending (see docs/operations.md#a-consumer-is-stuck)", s.handle.Account.Name, s.handle.Name, limit)
+			"A consumer gets a new message only when it has none pending (see docs/operations.md#a-consumer-is-stuck)", s.handle.Account.Name,
+			s.handle.Name, limit)
 	}
 	return true
 }

@@ -39,7 +39,8 @@ func (s *Stream) Survey() survey.Stream {
 		out.Origins = s.appendOrigin(out.Origins, source, false)
 	}
 	for _, c := range s.consumers {
-		if messages.Spend(surveyCost); !c.handle.Hidden {
+		messages.Spend(surveyCost)
+		if !c.handle.Hidden {
 			out.Consumers = append(out.Consumers, c.survey())
 		}
 	}

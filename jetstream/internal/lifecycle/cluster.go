@@ -87,7 +87,8 @@ func NewCluster(config Config, stored []*replica.Stored) *Cluster {
 		}
 		id, s := assignment.ID(found.Entry.ID), c.shards[found.Shard]
 		unused := func() {
-			s.Env().Log.Errorf("JetStream has two replicas of stream '%s > %s': the files of %016x are not used", found.Entry.Account, found.Entry.Config.Name, uint64(found.ID))
+			s.Env().Log.Errorf("JetStream has two replicas of stream '%s > %s': the files of %016x are not used", found.Entry.Account,
+				found.Entry.Config.Name, uint64(found.ID))
 		}
 		earlier := c.homes[id]
 		if earlier != nil && earlier != s {

@@ -132,7 +132,8 @@ func (d *streamData) openGroup(spec engine.GroupSpec, entry *replica.StreamEntry
 		d.asset = nil
 	}
 	if d.asset != nil {
-		d.shard.Env().Log.Warnf("JetStream moves the old data of stream '%s > %s' to quarantine, because the stream has begun again without it", entry.Account, entry.Config.Name)
+		d.shard.Env().Log.Warnf("JetStream moves the old data of stream '%s > %s' to quarantine, because the stream has begun again without it",
+			entry.Account, entry.Config.Name)
 		d.setAside(func() { d.openGroup(spec, entry, limits, done) })
 		return
 	}

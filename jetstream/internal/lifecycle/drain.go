@@ -56,7 +56,8 @@ func (s *shard) canHandOver() bool {
 		}
 		status := l.group.Raft().Status()
 		if slices.ContainsFunc(status.Followers, func(f raft.FollowerStatus) bool {
-			return f.Reachable && slices.Contains(status.Members.Voters, f.Replica) && !l.cluster.config.View.Unwilling(f.Replica.Server(), l.account)
+			return f.Reachable && slices.Contains(status.Members.Voters, f.Replica) &&
+				!l.cluster.config.View.Unwilling(f.Replica.Server(), l.account)
 		}) {
 			return true
 		}

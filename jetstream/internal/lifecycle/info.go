@@ -66,7 +66,8 @@ func (r leaderPort) groupName() string {
 	if r.stream.InMemory() {
 		storage = 'M'
 	}
-	return fmt.Sprintf("S-R%d%c-%s", cmp.Or(r.wanted.NamedFor, len(r.wanted.Assigned)), storage, api.Hash(strconv.FormatUint(uint64(r.wanted.Group), 10)))
+	return fmt.Sprintf("S-R%d%c-%s", cmp.Or(r.wanted.NamedFor, len(r.wanted.Assigned)), storage,
+		api.Hash(strconv.FormatUint(uint64(r.wanted.Group), 10)))
 }
 
 // currentLag is the number of committed entries that a current follower may lack. A majority does not wait
@@ -137,7 +138,8 @@ func (r leaderPort) chooseSuccessor(p *api.Placement) (raft.ReplicaID, *api.Erro
 		}
 		known = true
 		fits := p.Preferred != "" || (p.Cluster == "" || p.Cluster == server.Cluster) && hasTags(server.Tags, p.Tags)
-		if fits && !r.losesRoom(server.ID()) && f.Reachable && !r.cluster.config.View.Unwilling(server.ID(), r.account) && slices.Contains(status.Members.Voters, f.Replica) && (best.Replica == 0 || f.Match > best.Match) {
+		if fits && !r.losesRoom(server.ID()) && f.Reachable && !r.cluster.config.View.Unwilling(server.ID(), r.account) &&
+			slices.Contains(status.Members.Voters, f.Replica) && (best.Replica == 0 || f.Match > best.Match) {
 			best = f
 		}
 	}

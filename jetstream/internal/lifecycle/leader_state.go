@@ -68,7 +68,8 @@ func (l *leaderState) bestSuccessor() raft.ReplicaID {
 	status := l.group.Raft().Status()
 	var best raft.FollowerStatus
 	for _, f := range status.Followers {
-		if f.Reachable && f.Match > best.Match && slices.Contains(status.Members.Voters, f.Replica) && !l.cluster.config.View.Unwilling(f.Replica.Server(), l.account) {
+		if f.Reachable && f.Match > best.Match && slices.Contains(status.Members.Voters, f.Replica) &&
+			!l.cluster.config.View.Unwilling(f.Replica.Server(), l.account) {
 			best = f
 		}
 	}

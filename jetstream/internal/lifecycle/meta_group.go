@@ -53,10 +53,11 @@ func (g *MetaGroup) Open(self raft.ReplicaID, initialVoters, others []raft.Repli
 			}
 			r, entry := &metaReplica{leaderState: leaderState{cluster: g.cluster, shard: s}, events: events}, metaEntry()
 			g.replica, d.leaderState = r, &r.leaderState
-			d.openGroup(groupSpec(assignment.MetaGroup, self, initialVoters, others), entry, entry.Options(nil).Options.Limits, func(opened *engine.Group, err error) {
-				r.opened(opened, err)
-				g.tellLiving()
-			})
+			d.openGroup(groupSpec(assignment.MetaGroup, self, initialVoters, others), entry, entry.Options(nil).Options.Limits,
+				func(opened *engine.Group, err error) {
+					r.opened(opened, err)
+					g.tellLiving()
+				})
 		})
 	})
 }

@@ -37,14 +37,16 @@ func (c *Cluster) ReadConsumers(stored *replica.Stored, done func([]joining.Cons
 	s.Do(func() {
 		var list []joining.Consumer
 		for _, found := range s.consumersOf(stored) {
-			list = append(list, joining.Consumer{Name: found.Entry.Config.Name, Entry: slices.Clone(found.Asset.Meta()), State: found.Asset.State.Whole()})
+			list = append(list, joining.Consumer{Name: found.Entry.Config.Name, Entry: slices.Clone(found.Asset.Meta()),
+				State: found.Asset.State.Whole()})
 		}
 		s.toController(func() { done(list) })
 	})
 }
 
 func (s *shard) consumersOf(stored *replica.Stored) []replica.StoredConsumer {
-	list := slices.DeleteFunc(replica.ReadConsumers(stored.Asset, s.Env()), func(c replica.StoredConsumer) bool { return c.Err != nil || c.Entry.Source != nil })
+	list := slices.DeleteFunc(replica.ReadConsumers(stored.Asset, s.Env()),
+		func(c replica.StoredConsumer) bool { return c.Err != nil || c.Entry.Source != nil })
 	slices.SortFunc(list, func(a, b replica.StoredConsumer) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }

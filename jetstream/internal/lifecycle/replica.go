@@ -202,7 +202,8 @@ func (r *Replica) reportToController(f func()) {
 // entry returns the entry for a new store.
 func (r *Replica) entry(revision uint64) *replica.StreamEntry {
 	a := r.wanted
-	return &replica.StreamEntry{Account: a.Account, Created: a.Created, Config: *a.Config, ID: uint64(a.ID), Revision: revision, Restoring: a.Restoring}
+	return &replica.StreamEntry{Account: a.Account, Created: a.Created, Config: *a.Config, ID: uint64(a.ID), Revision: revision,
+		Restoring: a.Restoring}
 }
 
 // bootstrapEntry returns the entry for a new replica of a group. The initial voters may know different revisions, but need

@@ -143,7 +143,8 @@ func (c *Cluster) Survey(done func([]Status)) {
 // status describes the replica for Survey.
 func (r *Replica) status() Status {
 	st := r.stream
-	s := Status{ID: r.wanted.ID, Account: r.wanted.Account, Name: st.Handle().Name, Leads: st.Leads(), Err: r.err, Cluster: leaderPort{r}.Info()}
+	s := Status{ID: r.wanted.ID, Account: r.wanted.Account, Name: st.Handle().Name, Leads: st.Leads(), Err: r.err,
+		Cluster: leaderPort{r}.Info()}
 	s.Current = s.Leads
 	if r.group != nil && r.group.Raft() != nil {
 		s.Raft, s.Current = r.group.Raft().Status(), s.Leads || r.group.Readable()

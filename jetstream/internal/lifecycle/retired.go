@@ -65,7 +65,8 @@ func (d *streamData) reportDiverged(g *engine.Group) {
 		fate = "It was in memory, so these are lost"
 	}
 	env.Losses.Rescues.Add(1)
-	env.Log.Errorf("JetStream replica of %s has committed changes that its leader contradicts, perhaps because a server has returned on a backup. %s (see docs/operations.md#messages-are-lost)", title, fate)
+	env.Log.Errorf("JetStream replica of %s has committed changes that its leader contradicts, "+
+		"perhaps because a server has returned on a backup. %s (see docs/operations.md#messages-are-lost)", title, fate)
 }
 
 // dropRetired ends the retired replicas. With keep, their files move to quarantine.
@@ -118,10 +119,12 @@ func (d *streamData) makeRoom() {
 			switch {
 			case len(d.retired) == 0:
 			case d.mayBeLast():
-				s.Env().Log.Warnf("JetStream may lack the room for a new replica of stream '%s > %s'. The old one is kept, because it may be the last copy of some messages (see docs/operations.md#disk-full)",
+				s.Env().Log.Warnf("JetStream may lack the room for a new replica of stream '%s > %s'. The old one is kept, "+
+					"because it may be the last copy of some messages (see docs/operations.md#disk-full)",
 					entry.Account, entry.Config.Name)
 			default:
-				s.Env().Log.Warnf("JetStream deletes the damaged replica of stream '%s > %s' early, to make room for the new one", entry.Account, entry.Config.Name)
+				s.Env().Log.Warnf("JetStream deletes the damaged replica of stream '%s > %s' early, to make room for the new one", entry.Account,
+					entry.Config.Name)
 				d.dropRetired(false)
 			}
 		})
@@ -150,7 +153,9 @@ func (r *Replica) tellLiving() {
 	node := r.group.Raft()
 	r.data.removal = r.wanted.Removal
 	r.data.salvaged = r.wanted.Salvaged && r.self.Replica.Generation() == r.wanted.InitialVoters[0].Generation()
-	if err := node.SetLiving(living, func(id raft.ReplicaID) bool { return id.Generation() <= generation && !slices.Contains(living, id) }); err != nil {
+	if err := node.SetLiving(living, func(id raft.ReplicaID) bool {
+		return id.Generation() <= generation && !slices.Contains(living, id)
+	}); err != nil {
 		r.shard.Env().Log.Errorf("JetStream %s cannot change its members: %v", r.stream.Title(), err)
 		return
 	}
@@ -180,7 +185,8 @@ func (r *Replica) begun() {
 	st := r.stream
 	if r.group.Raft().Status().Rescued {
 		r.shard.Env().Losses.Rescues.Add(1)
-		r.shard.Env().Log.Warnf("JetStream %s had lost the majority of its replicas. It goes on with the best one that was left, which may lack the newest changes (see docs/operations.md#messages-are-lost)", r.stream.Title())
+		r.shard.Env().Log.Warnf("JetStream %s had lost the majority of its replicas. It goes on with the best one that was left, "+
+			"which may lack the newest changes (see docs/operations.md#messages-are-lost)", r.stream.Title())
 		st.Leader().AdviseQuorumLost()
 	}
 	if r.bootstrapped && r.wanted.Salvaged {

@@ -69,7 +69,8 @@ func (d *streamData) reviewStopped() {
 // stopForConsumer stops a replica that has been elected, and has found a consumer of a later version.
 func (r *Replica) stopForConsumer() {
 	asset := r.data.asset
-	r.data.stored = &replica.Stored{Shard: r.shard.Index(), ID: asset.ID(), Asset: asset, Entry: r.entry(r.revision), Consumers: map[string]string{}}
+	r.data.stored = &replica.Stored{Shard: r.shard.Index(), ID: asset.ID(), Asset: asset, Entry: r.entry(r.revision),
+		Consumers: map[string]string{}}
 	r.reportToController(r.handle.reopen)
 }
 

@@ -131,7 +131,8 @@ func (m *Controller) LeaveAPI() {
 // Unsubscribe ends all subscriptions. The caller must own the controller: no Step runs any more.
 func (m *Controller) Unsubscribe() {
 	for _, a := range byName(m.accounts) {
-		if a.unsubscribeData(); a.unsubscribeAPI != nil {
+		a.unsubscribeData()
+		if a.unsubscribeAPI != nil {
 			a.unsubscribeAPI()
 		}
 	}

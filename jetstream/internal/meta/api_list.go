@@ -28,7 +28,8 @@ func (a *Account) info() *api.AccountInfo {
 		t := api.Tier{Memory: uint64(used.Memory), Storage: uint64(used.Storage), Streams: streams, Consumers: used.Consumers,
 			ReservedMemory: uint64(memory), ReservedStorage: uint64(storage)}
 		tiers[i] = t
-		info.Memory, info.Storage, info.Streams, info.Consumers = info.Memory+t.Memory, info.Storage+t.Storage, info.Streams+t.Streams, info.Consumers+t.Consumers
+		info.Memory, info.Storage, info.Streams, info.Consumers = info.Memory+t.Memory, info.Storage+t.Storage, info.Streams+t.Streams,
+			info.Consumers+t.Consumers
 	}
 	info.ReservedMemory, info.ReservedStorage = uint64(a.reserved.memory), uint64(a.reserved.storage)
 	if len(limits.Tiers) == 0 {

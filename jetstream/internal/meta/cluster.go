@@ -150,7 +150,8 @@ func (a *Account) adopt(name string) {
 	old, s := a.configs.Stream(name), a.m.node.Decided(a.shared.Name, name)
 	switch {
 	case s != nil && old != nil:
-		if a.reserveSize(old, -1); old.Replicas != s.Config.Replicas || old.Retention != s.Config.Retention {
+		a.reserveSize(old, -1)
+		if old.Replicas != s.Config.Replicas || old.Retention != s.Config.Retention {
 			a.consumers.change(name) // they count in another tier
 			a.shareConsumers()
 		}

@@ -59,7 +59,8 @@ func (c clustered) checkQuorums(before map[assignment.ID]int) map[assignment.ID]
 func (c clustered) logStalled(streams []*assignment.Stream) {
 	const named = 3
 	for _, s := range streams[:min(len(streams), named)] {
-		c.env.Log.Warnf("JetStream stream '%s > %s' has no quorum: %s (see docs/operations.md#a-stream-has-no-quorum)", s.Account, s.Name(), c.node.View().Awaited(s))
+		c.env.Log.Warnf("JetStream stream '%s > %s' has no quorum: %s (see docs/operations.md#a-stream-has-no-quorum)", s.Account, s.Name(),
+			c.node.View().Awaited(s))
 	}
 	if len(streams) > named {
 		c.env.Log.Warnf("JetStream has %d more streams without a quorum", len(streams)-named)

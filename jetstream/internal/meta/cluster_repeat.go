@@ -11,7 +11,8 @@ func (m *Controller) answerRepeated(r *Request, answer func(*Request, *api.Strea
 	}
 	m.countDeferred(r, 1)
 	repeated := m.node.Repeated(r.Number, func(info *api.StreamInfo, err *api.Error) {
-		if m.countDeferred(r, -1); !m.passOn(r, err) {
+		m.countDeferred(r, -1)
+		if !m.passOn(r, err) {
 			answer(r, info, err)
 		}
 	})

@@ -115,14 +115,17 @@ func (c clustered) BeginRestore(s *assignment.Stream, replica assignment.Replica
 // answer ends a restore in a cluster with the answer to the archive.
 func (r *restoration) answer(result transfer.Result, info *api.StreamInfo, refusal *api.Error) {
 	env := r.account.m.env
-	if r.reportEnd(result.Bytes, refusal); len(result.Reply) == 0 {
+	r.reportEnd(result.Bytes, refusal)
+	if len(result.Reply) == 0 {
 		return
 	}
 	if info != nil {
 		info.Domain = ""                     // as in the answer to a creation
 		info.Mirror, info.Sources = nil, nil // as on a single server
 	}
-	body, err := json.Marshal(&api.StreamCreateResponse{Response: api.Response{Type: call.ResponsePrefix + "stream_create_response", Error: refusal}, StreamInfo: info})
+	body, err := json.Marshal(&api.StreamCreateResponse{
+		Response: api.Response{Type: call.ResponsePrefix + "stream_create_response", Error: refusal}, StreamInfo: info,
+	})
 	if err != nil {
 		env.Log.Errorf("JetStream response to a restored stream: %v", err)
 		return

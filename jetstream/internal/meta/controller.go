@@ -89,7 +89,8 @@ type Request struct {
 
 // New returns a controller. The caller must call Attach before the first Step.
 func New(config Config) *Controller {
-	return &Controller{config: config, env: config.Env, accounts: map[string]*Account{}, stored: map[string][]*replica.Stored{}, executor: alone{}}
+	return &Controller{config: config, env: config.Env, accounts: map[string]*Account{}, stored: map[string][]*replica.Stored{},
+		executor: alone{}}
 }
 
 // Attach gives the controller the shards, the receivers for loops, and the streams of earlier runs.

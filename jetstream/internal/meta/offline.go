@@ -19,7 +19,8 @@ func (a *Account) addOffline(s *replica.Stored) {
 	cfg := &s.Entry.Config
 	a.offline[cfg.Name] = s
 	a.reserve(cfg, s.Entry.Created, s.Offline)
-	a.m.env.Log.Warnf("JetStream stream '%s > %s' is offline: %s (see docs/operations.md#a-stream-is-offline)", a.shared.Name, cfg.Name, s.Offline)
+	a.m.env.Log.Warnf("JetStream stream '%s > %s' is offline: %s (see docs/operations.md#a-stream-is-offline)", a.shared.Name,
+		cfg.Name, s.Offline)
 }
 
 // removeOffline undoes addOffline, unless that has happened already.

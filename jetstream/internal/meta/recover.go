@@ -79,7 +79,8 @@ func (s *stream) recover(stored *replica.Stored, done func()) {
 			a.addOffline(stored)
 			return
 		}
-		env.Log.Noticef("  Restored %d messages for stream '%s > %s' in %s", r.Messages, a.shared.Name, s.name, env.Time().Sub(begun).Round(time.Millisecond))
+		env.Log.Noticef("  Restored %d messages for stream '%s > %s' in %s", r.Messages, a.shared.Name, s.name,
+			env.Time().Sub(begun).Round(time.Millisecond))
 		if len(r.Consumers) > 0 {
 			env.Log.Noticef("  Recovering %d consumers for stream - '%s > %s'", len(r.Consumers), a.shared.Name, s.name)
 		}
@@ -94,7 +95,8 @@ func (s *stream) recover(stored *replica.Stored, done func()) {
 func (a *Account) withdraw() {
 	a.unsubscribeData()
 	if len(a.streams)+len(a.offline) > 0 {
-		a.m.env.Log.Warnf("JetStream account '%s' has streams that are not served any more: the account is gone, or has no JetStream. Their data is kept (see docs/operations.md#data-is-kept-and-not-served)", a.shared.Name)
+		a.m.env.Log.Warnf("JetStream account '%s' has streams that are not served any more: the account is gone, or has no JetStream. "+
+			"Their data is kept (see docs/operations.md#data-is-kept-and-not-served)", a.shared.Name)
 	}
 	for _, s := range byName(a.streams) {
 		if a.changing[s.name] == nil { // else endChange suspends the stream

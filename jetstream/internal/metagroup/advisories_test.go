@@ -39,7 +39,8 @@ func TestOneAdvisoryWhateverBecomesOfTheMetaLeader(t *testing.T) {
 		change("create S", func() { w.create(streamConfig("S", 3)) }, func() bool { return w.stream("S") != nil })
 		w.await(w.update(refused), api.ErrStreamUpdate)
 		change("modify S", func() { w.update(next) }, func() bool { return w.stream("S").Config.Description == "new" })
-		change("delete S", func() { w.leader.node.DeleteAndAdvise(w.stream("S").ID, 0, func(*api.Error) {}) }, func() bool { return w.stream("S") == nil })
+		change("delete S", func() { w.leader.node.DeleteAndAdvise(w.stream("S").ID, 0, func(*api.Error) {}) },
+			func() bool { return w.stream("S") == nil })
 		w.run(2 * advisoryTime)
 		for _, r := range w.runs() {
 			if n := r.node.advisories; len(n.pending)+len(n.answered)+len(n.recent) > 0 {

@@ -99,7 +99,8 @@ func (cs *clockState) compare(id peers.ServerID) {
 	far := n.env.Clock.Contradicts(p.clock.offset)
 	switch {
 	case far && !p.clock.warned:
-		n.env.Log.Warnf("JetStream cluster: the clock of this server is %s the clock of server %q. Synchronize the clocks of all servers (see docs/operations.md#clocks-differ)", distance(own-p.clock.offset), p.statement.Name)
+		n.env.Log.Warnf("JetStream cluster: the clock of this server is %s the clock of server %q. "+
+			"Synchronize the clocks of all servers (see docs/operations.md#clocks-differ)", distance(own-p.clock.offset), p.statement.Name)
 	case !far && p.clock.warned:
 		n.env.Log.Noticef("JetStream cluster: the clocks of this server and of server %q agree again", p.statement.Name)
 	}
@@ -122,7 +123,8 @@ func (cs *clockState) passOn() {
 	}
 	corrected := c.Contradicts(c.Offset())
 	if corrected && !cs.corrected {
-		n.env.Log.Warnf("JetStream cluster: the clock of this server is %s the clocks of most servers. JetStream uses their time until the clock is right (see docs/operations.md#clocks-differ)", distance(c.Own()-c.Offset()))
+		n.env.Log.Warnf("JetStream cluster: the clock of this server is %s the clocks of most servers. "+
+			"JetStream uses their time until the clock is right (see docs/operations.md#clocks-differ)", distance(c.Own()-c.Offset()))
 	}
 	cs.agreed, cs.corrected = agreed, corrected
 }

@@ -33,7 +33,8 @@ func (n *Node) watchDuplicateNames() {
 func (n *Node) refuseDuplicate(p *peer) {
 	if !p.duplicate {
 		p.duplicate = true
-		n.env.Log.Errorf("JetStream ignores a second server with the name %q, in cluster %q. Give it a server_name of its own, or remove the first server (see docs/clustering.md#replacing-and-removing-servers)",
+		n.env.Log.Errorf("JetStream ignores a second server with the name %q, in cluster %q. Give it a server_name of its own, "+
+			"or remove the first server (see docs/clustering.md#replacing-and-removing-servers)",
 			p.statement.Name, p.status.Cluster)
 	}
 }

@@ -281,8 +281,10 @@ func (n *Node) greet(id peers.ServerID) {
 
 func (n *Node) ownStatus() nodeStatus {
 	c := n.owner.Capacity()
-	f := nodeStatus{Replica: n.identity.Replica(), Start: n.identity.Start, Level: n.level, Draining: n.draining, Memory: c.Memory, Storage: c.Storage,
-		Resources: assignment.Resources{Cluster: n.env.ClusterName, Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory, MaxStorage: c.MaxStorage}}
+	f := nodeStatus{Replica: n.identity.Replica(), Start: n.identity.Start, Level: n.level, Draining: n.draining, Memory: c.Memory,
+		Storage: c.Storage,
+		Resources: assignment.Resources{Cluster: n.env.ClusterName, Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory,
+			MaxStorage: c.MaxStorage}}
 	if most := n.config.MaxHAAssets; most != nil {
 		f.MaxHAAssets = most()
 	}
@@ -299,7 +301,8 @@ func (n *Node) ownStatus() nodeStatus {
 // shareStatus tells all members the status of this server, if it has changed.
 func (n *Node) shareStatus() {
 	own, f := n.peers[n.self], n.ownStatus()
-	if old := own.status; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining && slices.Equal(old.Avoids, f.Avoids) &&
+	if old := own.status; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining &&
+		slices.Equal(old.Avoids, f.Avoids) &&
 		old.Joining == f.Joining && old.Stall == f.Stall && old.DiskFull == f.DiskFull &&
 		(old.Rescue == nil) == (f.Rescue == nil) && (f.Rescue == nil || old.Rescue.Floor == f.Rescue.Floor) &&
 		old.Memory == f.Memory && old.Storage == f.Storage && old.Equal(f.Resources) {

@@ -90,14 +90,16 @@ func (pre *preexistingState) startImported() {
 		return
 	}
 	pre.peer, pre.complete = api.Hash(n.env.ServerName), n.identity.Gathered
-	pre.placed, pre.gatherings, pre.sending = map[streamName]*storedir.Placed{}, map[uint64]*preexistingStream{}, map[inventoryKey]*sentInventory{}
+	pre.placed, pre.gatherings, pre.sending = map[streamName]*storedir.Placed{}, map[uint64]*preexistingStream{},
+		map[inventoryKey]*sentInventory{}
 	for _, s := range m.Streams {
 		pre.placed[streamName{s.Account, s.Name}] = s
 		pre.holders = append(pre.holders, s.Servers...)
 	}
 	pre.holders, pre.without = sortedSet(pre.holders), sortedSet(m.Without)
 	if !pre.complete && len(m.Servers) > 0 && !slices.Contains(m.Servers, pre.peer) {
-		n.env.Log.Warnf("JetStream has the replicas of a nats-server that was not named %q. The cluster uses them only under the former server_name", n.env.ServerName)
+		n.env.Log.Warnf("JetStream has the replicas of a nats-server that was not named %q. "+
+			"The cluster uses them only under the former server_name", n.env.ServerName)
 	}
 }
 
@@ -114,7 +116,9 @@ func (pre *preexistingState) status() joiningStatus {
 // importedMembers returns the connected members that have imported a folder, with this server.
 func (pre *preexistingState) importedMembers() []peers.ServerID {
 	n := pre.node
-	return slices.DeleteFunc(sortedKeys(n.peers), func(id peers.ServerID) bool { return !n.peers[id].member() || !n.peers[id].status.Joining.Imported })
+	return slices.DeleteFunc(sortedKeys(n.peers), func(id peers.ServerID) bool {
+		return !n.peers[id].member() || !n.peers[id].status.Joining.Imported
+	})
 }
 
 // awaitedServers returns the old servers whose streams the cluster may lack, and which are not there.
@@ -262,7 +266,8 @@ func (pre *preexistingState) sendChunk(key inventoryKey, text []byte, offset int
 	if end < len(text) {
 		pre.sending[key] = &sentInventory{text, pre.node.config.Clock() + answerTime}
 	}
-	pre.node.send(key.to, &message{Inventory: &inventoryChunk{Number: key.number, Offset: offset, Data: text[offset:end], Last: end == len(text)}})
+	pre.node.send(key.to,
+		&message{Inventory: &inventoryChunk{Number: key.number, Offset: offset, Data: text[offset:end], Last: end == len(text)}})
 }
 
 // hearInventory takes a chunk of an inventory. A gathering that fails ends at its deadline.
@@ -347,11 +352,13 @@ func (pre *preexistingState) offerBest(b *preexistingStream, v *joining.Verdict)
 			return
 		}
 		if len(v.Skipped) > 0 {
-			n.env.Log.Warnf("JetStream stream '%s > %s' goes on at sequence %d without the replicas of the nats-server peers %q, which may have had later messages",
+			n.env.Log.Warnf(
+				"JetStream stream '%s > %s' goes on at sequence %d without the replicas of the nats-server peers %q, which may have had later messages",
 				b.account, b.name, b.placed.Copy.Progress, v.Skipped)
 		}
 		if len(v.Unplaced) > 0 {
-			n.env.Log.Warnf("JetStream has no position of the consumers %.100q of stream '%s > %s', so they begin again", v.Unplaced, b.account, b.name)
+			n.env.Log.Warnf("JetStream has no position of the consumers %.100q of stream '%s > %s', so they begin again", v.Unplaced,
+				b.account, b.name)
 		}
 		b.offered, b.skipped = v.Config, v.Skipped
 		pre.sendOffer(b, n.config.Clock())

@@ -172,7 +172,8 @@ func (local *localStreams) match(id assignment.ID) {
 		}
 	case s.Unsupported != "":
 		l.close()
-		n.env.Log.Warnf("JetStream stream '%s > %s' is offline: %s (see docs/operations.md#a-stream-is-offline)", s.Account, s.Name(), s.Unsupported)
+		n.env.Log.Warnf("JetStream stream '%s > %s' is offline: %s (see docs/operations.md#a-stream-is-offline)", s.Account, s.Name(),
+			s.Unsupported)
 	case !n.owner.Enabled(s.Account):
 		l.close()
 		if s.Group != 0 {
@@ -264,7 +265,8 @@ func (l *localStream) keepUnassigned() {
 		delete(l.node.local.streams, l.id)
 	} else if l.state != dataUnassigned {
 		dataTransitions.Enter(&l.state, dataUnassigned)
-		l.node.env.Log.Warnf("JetStream has data of stream '%s > %s' (id %d) that the cluster does not assign to this server. It is kept, and not served (see docs/operations.md#data-is-kept-and-not-served)",
+		l.node.env.Log.Warnf("JetStream has data of stream '%s > %s' (id %d) that the cluster does not assign to this server. It is kept, "+
+			"and not served (see docs/operations.md#data-is-kept-and-not-served)",
 			l.account, l.name, l.id)
 	}
 }
@@ -441,7 +443,8 @@ func (e *replicaEvents) Failed(err *api.Error) {
 		return
 	}
 	n := e.node
-	n.env.Log.Errorf("JetStream stream '%s > %s' is offline on this server: %s (see docs/operations.md#a-stream-is-offline)", e.account, e.name, err.Description)
+	n.env.Log.Errorf("JetStream stream '%s > %s' is offline on this server: %s (see docs/operations.md#a-stream-is-offline)", e.account,
+		e.name, err.Description)
 	e.follow()
 	if e.assigned.Group != 0 {
 		e.tellFailure(err.Description)
@@ -468,6 +471,7 @@ func (local *localStreams) warnUnknown(name string) {
 	n := local.node
 	if n.config.LoadAccount == nil && !local.warned[name] && n.AccountUnknown(name) {
 		local.warned[name] = true
-		n.env.Log.Warnf("JetStream account '%s' has streams that are not served: the account is unknown. Their data is kept (see docs/operations.md#data-is-kept-and-not-served)", name)
+		n.env.Log.Warnf("JetStream account '%s' has streams that are not served: the account is unknown. "+
+			"Their data is kept (see docs/operations.md#data-is-kept-and-not-served)", name)
 	}
 }

@@ -25,7 +25,8 @@ func TestCreateUpdateDelete(t *testing.T) {
 			t.Fatalf("the answer has %+v", info.Config)
 		}
 		w.await(w.delete("S"), 0)
-		if w.checkSettled(); w.now != begun {
+		w.checkSettled()
+		if w.now != begun {
 			t.Errorf("the requests have waited for timers: %v", w.now-begun)
 		}
 	}
@@ -42,7 +43,8 @@ func TestNothingHappensBeforeTheCommit(t *testing.T) {
 	w.stalled = false
 	w.await(created, api.ErrClusterNotAvail)
 	w.await(deleted, api.ErrClusterNotAvail)
-	if w.checkSettled(); w.stream("OLD") == nil || w.stream("NEW") != nil {
+	w.checkSettled()
+	if w.stream("OLD") == nil || w.stream("NEW") != nil {
 		t.Fatal("a lost proposal has had an effect")
 	}
 }
@@ -67,7 +69,8 @@ func TestRefusedUpdateIsTakenBack(t *testing.T) {
 	bad.Description = "refuse"
 	o := new(outcome)
 	w.leader.node.Update(w.stream("S").ID, bad, 0, func(info *api.StreamInfo, err *api.Error) {
-		if o.set(info, err); w.stream("S").Config.Description != "" {
+		o.set(info, err)
+		if w.stream("S").Config.Description != "" {
 			t.Error("the answer leaves before the old configuration is back")
 		}
 	})
@@ -83,7 +86,8 @@ func TestNewPlacementMovesOnlyAStreamThatDoesNotMatch(t *testing.T) {
 	w.await(w.update(moved), api.ErrClusterNoPeers)
 	w.leaders[w.stream("S").ID].tags = []string{"ssd"} // a reload
 	w.run(time.Second)
-	if w.await(w.update(moved), 0); w.stream("S").Group != 0 {
+	w.await(w.update(moved), 0)
+	if w.stream("S").Group != 0 {
 		t.Errorf("the stream moves: %+v", w.stream("S"))
 	}
 }
@@ -96,7 +100,8 @@ func TestServerThatWasDownDeletesOnlyTheOldStream(t *testing.T) {
 	w.await(w.delete("S"), 0)
 	w.await(w.create(streamConfig("S", 3)), 0)
 	w.depose()
-	if w.run(time.Minute); w.leader.node.view.Tombstone(old) == nil {
+	w.run(time.Minute)
+	if w.leader.node.view.Tombstone(old) == nil {
 		t.Fatal("the tombstone is gone before its last server has seen it")
 	}
 	w.start(down)
@@ -121,7 +126,8 @@ func TestStreamOnAStoppedServer(t *testing.T) {
 	w.await(w.update(cfg), api.ErrStreamOffline)
 	w.start(down)
 	w.run(time.Second)
-	if w.checkSettled(); down.data[w.stream("S").ID] != kept {
+	w.checkSettled()
+	if down.data[w.stream("S").ID] != kept {
 		t.Fatal("the stream was created again")
 	}
 }
@@ -142,7 +148,8 @@ func TestMinorityOpensAndDeletesNothing(t *testing.T) {
 		}
 	})
 	w.await(synced, api.ErrClusterNotAvail)
-	if w.run(time.Hour / 10); len(s.data) != 1 || len(s.replicas) != 0 || len(s.node.Unassigned()) != 0 || s.node.view.Meta().Current {
+	w.run(time.Hour / 10)
+	if len(s.data) != 1 || len(s.replicas) != 0 || len(s.node.Unassigned()) != 0 || s.node.view.Meta().Current {
 		t.Fatalf("%d stored, %d open, %+v", len(s.data), len(s.replicas), s.node.view.Meta())
 	}
 }
@@ -155,7 +162,8 @@ func TestMalformedRecordIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	groupEvents{s.node}.Committed([]assignment.Change{{Key: "stream.63", Value: []byte("\x01{")}})
-	if w.await(w.create(streamConfig("S", 3)), 0); !errors.Is(s.node.Malformed(), assignment.ErrMalformed) {
+	w.await(w.create(streamConfig("S", 3)), 0)
+	if !errors.Is(s.node.Malformed(), assignment.ErrMalformed) {
 		t.Fatalf("got %v", s.node.Malformed())
 	}
 }
@@ -168,7 +176,8 @@ func TestUnknownDataIsKeptAndReported(t *testing.T) {
 	w.start(s)
 	w.await(w.create(streamConfig("S", 3)), 0)
 	w.await(w.delete("S"), 0)
-	if w.run(time.Minute); s.data[99] == nil || len(s.node.Unassigned()) != 1 || !s.logged("'A > S' (id 99)") {
+	w.run(time.Minute)
+	if s.data[99] == nil || len(s.node.Unassigned()) != 1 || !s.logged("'A > S' (id 99)") {
 		t.Fatalf("%v, %q", s.data, s.lines)
 	}
 }
@@ -185,7 +194,8 @@ func TestWipedServerTakesItsPlaceAgain(t *testing.T) {
 	w.start(s)
 	w.run(time.Second)
 	w.checkSettled()
-	if m, _ := w.stream("S3").On(s.node.self); m.Replica.Generation() != 1 || len(w.members.Voters) != 3 || !w.leader.logged("had its only replica") {
+	if m, _ := w.stream("S3").On(s.node.self); m.Replica.Generation() != 1 || len(w.members.Voters) != 3 ||
+		!w.leader.logged("had its only replica") {
 		t.Fatalf("member %+v, voters %v", m, w.members.Voters)
 	}
 }
@@ -205,7 +215,8 @@ func TestLostReplicasGetNewGenerations(t *testing.T) {
 	s.group.Lost(errors.New("damaged"))
 	w.run(time.Second)
 	m, _ := s.replicas[id].assigned.On(s.node.self)
-	if w.checkSettled(); old.Start != 1 || m.Start != 2 || m.Replica.Generation() != 1 || s.node.config.File.Identity().Generation != 1 {
+	w.checkSettled()
+	if old.Start != 1 || m.Start != 2 || m.Replica.Generation() != 1 || s.node.config.File.Identity().Generation != 1 {
 		t.Fatalf("member %+v after %+v", m, old)
 	}
 }
@@ -222,7 +233,8 @@ func TestGroupIsBootstrappedAgainOnlyIfAllAreEmpty(t *testing.T) {
 	report := func(server int, e assignment.Emptiness, generation uint32) {
 		t.Helper()
 		w.servers[server].replicas[id].events.Empty(e)
-		if w.run(time.Second); w.stream("S").BootstrapGeneration() != generation {
+		w.run(time.Second)
+		if w.stream("S").BootstrapGeneration() != generation {
 			t.Fatalf("%+v", w.stream("S"))
 		}
 	}
@@ -252,7 +264,8 @@ func TestSevenServersVote(t *testing.T) {
 	w.stop(w.servers[8])
 	w.stop(w.follower())
 	w.depose()
-	if w.run(time.Second); len(w.members.Voters) != 7 || len(w.members.Learners) != 2 {
+	w.run(time.Second)
+	if len(w.members.Voters) != 7 || len(w.members.Learners) != 2 {
 		t.Fatalf("%+v", w.members)
 	}
 }
@@ -261,7 +274,8 @@ func TestStepDownAndDrain(t *testing.T) {
 	w := newWorld(t, 1, 3)
 	next, o := w.follower(), new(outcome)
 	w.leader.node.StepDown(&api.Placement{Preferred: next.name}, o.setError)
-	if w.await(o, 0); w.leader != next.run {
+	w.await(o, 0)
+	if w.leader != next.run {
 		t.Fatal("the preferred server does not lead")
 	}
 	next.node.Drain()
@@ -279,7 +293,8 @@ func TestFullDisk(t *testing.T) {
 	for _, r := range w.runs() {
 		r.diskFull = true
 	}
-	if w.await(w.create(streamConfig("ONE", 1)), api.ErrStorageResourcesExceeded); w.stream("ONE") != nil {
+	w.await(w.create(streamConfig("ONE", 1)), api.ErrStorageResourcesExceeded)
+	if w.stream("ONE") != nil {
 		t.Fatal("a stream that nobody has keeps its name")
 	}
 	w.servers[0].diskFull, w.servers[1].diskFull = false, false
@@ -295,7 +310,8 @@ func TestAccountWithoutJetStreamKeepsItsData(t *testing.T) {
 	s := w.follower()
 	s.disabled = true
 	s.node.AccountChanged("A")
-	if w.run(time.Second); len(s.replicas) != 0 || len(s.data) != 1 || !slices.Equal(s.loaded, []string{"A"}) {
+	w.run(time.Second)
+	if len(s.replicas) != 0 || len(s.data) != 1 || !slices.Equal(s.loaded, []string{"A"}) {
 		t.Fatalf("%d open, %d stored, loaded %v", len(s.replicas), len(s.data), s.loaded)
 	}
 	s.disabled = false
@@ -357,13 +373,15 @@ func TestRestore(t *testing.T) {
 		id, receiver := begin(name)
 		var served []*assignment.Stream
 		receiver.node.EndRestore(id, complete, func(s *assignment.Stream) { served = append(served, s) })
-		if w.run(0); len(served) != 1 || (served[0] != nil) != complete || (w.stream(name) != nil) != complete || complete && w.stream(name).Restoring {
+		w.run(0)
+		if len(served) != 1 || (served[0] != nil) != complete || (w.stream(name) != nil) != complete || complete && w.stream(name).Restoring {
 			t.Fatalf("complete: %t, served: %v, assigned: %+v", complete, served, w.stream(name))
 		}
 	}
 	_, receiver := begin("CUT")
 	w.stop(receiver)
-	if w.run(time.Minute); w.stream("CUT") != nil || w.stream("true") == nil {
+	w.run(time.Minute)
+	if w.stream("CUT") != nil || w.stream("true") == nil {
 		t.Fatal("the wrong stream is gone after the loss of a leader")
 	}
 }
@@ -385,7 +403,8 @@ func TestCostIsProportional(t *testing.T) {
 	frames, batches = w.frames, len(w.log)
 	w.depose()
 	w.run(time.Second)
-	if w.checkSettled(); w.frames-frames > 20 || len(w.log) != batches {
+	w.checkSettled()
+	if w.frames-frames > 20 || len(w.log) != batches {
 		t.Errorf("%d frames and %d batches for a new meta leader", w.frames-frames, len(w.log)-batches)
 	}
 }
@@ -452,7 +471,8 @@ func (w *world) request(name string) *outcome {
 
 func FuzzFrames(f *testing.F) {
 	for _, text := range []string{
-		`{"statement":{"name":"n1","cluster":5,"founders":[1]}}`, `{"greeting":true,"usage":{"A":{"tiers":[{"memory":1}]}},"leads":[{"id":2,"term":9}],"follows":2}`,
+		`{"statement":{"name":"n1","cluster":5,"founders":[1]}}`,
+		`{"greeting":true,"usage":{"A":{"tiers":[{"memory":1}]}},"leads":[{"id":2,"term":9}],"follows":2}`,
 		`{"reports":[{"id":2,"deleted":true,"refused":1,"kept":{"name":"S"},"abandoned":true}],"sync":1}`, `{"synced":{"round":1,"revision":99}}`,
 		`{"ask":{"number":1,"id":2,"restore":{}},"answer":{"number":1}}`, `{"facts":{"replica":1}}`, `[`,
 		`{"consumers":[{"id":2,"term":9,"count":[1,0,3],"relayed":true},{"id":99,"count":[-1]}]}`,
@@ -466,7 +486,8 @@ func FuzzFrames(f *testing.F) {
 		if err := w.leader.node.Receive(from, peers.LaneControl, append([]byte{byte(peers.PartMeta), frameVersion}, text...)); err != nil {
 			t.Fatal(err)
 		}
-		if w.run(time.Second); w.stream("S") == nil {
+		w.run(time.Second)
+		if w.stream("S") == nil {
 			t.Fatal("a frame has deleted a stream")
 		}
 	})
@@ -475,12 +496,14 @@ func FuzzFrames(f *testing.F) {
 func TestBadFramesCloseTheConnection(t *testing.T) {
 	w := newWorld(t, 1, 3)
 	r, from := w.leader, w.follower().node.self
-	for _, frame := range []string{"\x03\x02{}", "\x03\x01{", "\x03\x01" + `{"facts":{"replica":1}}`, "\x03\x01" + `{"statement":{"name":"n","cluster":1}}`} {
+	for _, frame := range []string{"\x03\x02{}", "\x03\x01{", "\x03\x01" + `{"facts":{"replica":1}}`,
+		"\x03\x01" + `{"statement":{"name":"n","cluster":1}}`} {
 		r.lines = nil
 		if err := r.node.Receive(from, peers.LaneControl, []byte(frame)); err != nil {
 			t.Fatal(err)
 		}
-		if w.run(0); !r.logged("disconnect") {
+		w.run(0)
+		if !r.logged("disconnect") {
 			t.Errorf("%q was accepted", frame)
 		}
 	}

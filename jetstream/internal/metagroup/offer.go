@@ -126,7 +126,8 @@ func (pre *preexistingState) isFor(b *preexistingStream, s *assignment.Stream) b
 	n := pre.node
 	m, hasReplica := s.On(n.self)
 	l := n.local.streams[s.ID]
-	return b.is(s) && b.stored.Offline == "" && s.Offer.Server == n.env.ServerName && hasReplica && (l == nil || !l.hasData && l.replica == nil) &&
+	return b.is(s) && b.stored.Offline == "" && s.Offer.Server == n.env.ServerName && hasReplica &&
+		(l == nil || !l.hasData && l.replica == nil) &&
 		(s.Group == 0 || len(s.InitialVoters) == 1 && s.InitialVoters[0] == m.Replica)
 }
 
@@ -184,8 +185,9 @@ func (pre *preexistingState) yield(b *preexistingStream, s *assignment.Stream) {
 	case b.placed == nil:
 		pre.keep(b, fmt.Sprintf("the cluster has another copy of this stream, from server %q", s.Offer.Server))
 	case b.placed.Copy.Progress > s.Offer.Progress:
-		pre.keep(b, fmt.Sprintf("the cluster went on without this server from sequence %d, and lacks the later messages of this replica, up to %d",
-			s.Offer.Progress, b.placed.Copy.Progress))
+		pre.keep(b,
+			fmt.Sprintf("the cluster went on without this server from sequence %d, and lacks the later messages of this replica, up to %d",
+				s.Offer.Progress, b.placed.Copy.Progress))
 	case slices.Contains(s.Offer.Skipped, pre.peer) && b.placed.Copy.Progress > 0 && len(b.placed.Consumers) > 0:
 		pre.keep(b, "the cluster went on without this server, and has all messages of this replica, but not the positions of its consumers")
 	case pre.node.view.Leader(s.ID) != 0:
@@ -228,7 +230,8 @@ func (ls *leaderState) hearOffer(from peers.ServerID, m *offer) {
 	if ls.servers[from] == nil || m.Config == nil || !api.ValidName(m.Config.Name) || n.config.Reserve == nil {
 		return
 	}
-	if s := n.Decided(m.Account, m.Config.Name); s != nil && s.Offer != nil && s.Offer.Origin == m.Origin && (m.Origin != "" || s.Created.Equal(m.Created)) {
+	if s := n.Decided(m.Account, m.Config.Name); s != nil && s.Offer != nil && s.Offer.Origin == m.Origin &&
+		(m.Origin != "" || s.Created.Equal(m.Created)) {
 		return // the sender will see the assignment
 	}
 	refuse := func(err *api.Error) {
@@ -267,7 +270,9 @@ func (pre *preexistingState) hearRefusal(m *refusal) {
 		case api.ErrStreamNameExist:
 			pre.keep(b, "the cluster has another stream of this name. This one is served as soon as that stream is deleted")
 		case api.ErrStreamSubjectOverlap:
-			pre.keep(b, fmt.Sprintf("another stream of the cluster has some of its subjects %q. This one is served as soon as that stream is changed or deleted", b.offered.Subjects))
+			pre.keep(b,
+				fmt.Sprintf("another stream of the cluster has some of its subjects %q. "+
+					"This one is served as soon as that stream is changed or deleted", b.offered.Subjects))
 		default:
 			pre.keep(b, m.Error.Description)
 		}
@@ -279,7 +284,8 @@ func (pre *preexistingState) keep(b *preexistingStream, reason string) {
 	b.kept = true
 	if b.reason != reason {
 		b.reason = reason
-		pre.node.env.Log.Warnf("JetStream stream '%s > %s' stays on the disk of this server, and is not served: %s (see docs/operations.md#data-is-kept-and-not-served)", b.account, b.name, reason)
+		pre.node.env.Log.Warnf("JetStream stream '%s > %s' stays on the disk of this server, and is not served: "+
+			"%s (see docs/operations.md#data-is-kept-and-not-served)", b.account, b.name, reason)
 	}
 }
 
@@ -287,7 +293,8 @@ func (pre *preexistingState) keep(b *preexistingStream, reason string) {
 func (pre *preexistingState) unserved() (list []assignment.Stored) {
 	for _, b := range pre.all {
 		if !b.gone {
-			list = append(list, assignment.Stored{ID: b.id(), Account: b.account, Name: b.name, Reason: cmp.Or(b.reason, "it is being offered to the cluster")})
+			list = append(list, assignment.Stored{ID: b.id(), Account: b.account, Name: b.name,
+				Reason: cmp.Or(b.reason, "it is being offered to the cluster")})
 		}
 	}
 	return list

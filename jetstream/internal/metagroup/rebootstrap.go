@@ -38,10 +38,12 @@ func (ls *leaderState) hearEmpty(s *assignment.Stream, from peers.ServerID, e as
 	}
 	log := ls.node.env.Log
 	if slices.ContainsFunc(servers, func(id peers.ServerID) bool { return reports[id].Files }) {
-		log.Errorf("JetStream stream '%s > %s' is offline, because all its replicas are damaged. Their files stay until the stream is rescued or deleted (see docs/operations.md#a-stream-is-offline)", s.Account, s.Name())
+		log.Errorf("JetStream stream '%s > %s' is offline, because all its replicas are damaged. "+
+			"Their files stay until the stream is rescued or deleted (see docs/operations.md#a-stream-is-offline)", s.Account, s.Name())
 		return
 	}
-	log.Warnf("JetStream stream '%s > %s' has lost the messages of all its replicas, and begins again without messages (see docs/operations.md#messages-are-lost)", s.Account, s.Name())
+	log.Warnf("JetStream stream '%s > %s' has lost the messages of all its replicas, "+
+		"and begins again without messages (see docs/operations.md#messages-are-lost)", s.Account, s.Name())
 	ls.node.env.Losses.Rescues.Add(1)
 	// Any initial voter may win the first election. So each one must know the newest consumer, and then the most deletions.
 	behind := func(a, b peers.ServerID) int {
@@ -62,7 +64,8 @@ func (n *Node) Salvage(id assignment.ID, force bool, done func(warning string, e
 	}
 	ls := n.lead
 	reports, servers := ls.empty[id], s.Servers()
-	if silent := slices.DeleteFunc(slices.Clone(servers), func(id peers.ServerID) bool { return reports[id].Generation != 0 }); len(silent) > 0 {
+	if silent := slices.DeleteFunc(slices.Clone(servers),
+		func(id peers.ServerID) bool { return reports[id].Generation != 0 }); len(silent) > 0 {
 		done("", api.ErrClusterRescue.With("the replicas on these servers are sound or down: "+ls.names(silent)))
 		return
 	}
@@ -86,7 +89,8 @@ func (n *Node) Salvage(id assignment.ID, force bool, done func(warning string, e
 
 // rankCopies returns the server with the best damaged copy, the others that can fill its gaps, and their last sequence.
 // As in an election, the newest log is the best one: an older one can have more messages, which were never committed.
-func rankCopies(servers []peers.ServerID, reports map[peers.ServerID]assignment.Emptiness) (best peers.ServerID, donors []peers.ServerID, last uint64) {
+func rankCopies(servers []peers.ServerID,
+	reports map[peers.ServerID]assignment.Emptiness) (best peers.ServerID, donors []peers.ServerID, last uint64) {
 	byLog := !slices.ContainsFunc(servers, func(id peers.ServerID) bool { return reports[id].LastSeq > 0 && !reports[id].Donor })
 	rank := func(id peers.ServerID) []uint64 {
 		r, whole := reports[id], uint64(1)

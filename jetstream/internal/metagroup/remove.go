@@ -195,7 +195,8 @@ func (ls *leaderState) remove(s assignment.Server) {
 // The record is committed, so after a while the answer leaves in any case.
 func (ls *leaderState) watchRemoval() {
 	members := ls.node.members
-	if r := ls.removal; r != nil && r.deadline != 0 && (ls.voterOn(r.server) == 0 && len(members.Outgoing) == 0 || ls.node.config.Clock() >= r.deadline) {
+	if r := ls.removal; r != nil && r.deadline != 0 &&
+		(ls.voterOn(r.server) == 0 && len(members.Outgoing) == 0 || ls.node.config.Clock() >= r.deadline) {
 		ls.endRemoval(nil)
 	}
 }
@@ -266,7 +267,8 @@ func (ls *leaderState) reconcile(id assignment.ID) (warnings []string) {
 		case len(servers) == 0 && evacuates:
 			warnings = append(warnings, fmt.Sprintf("stream '%s > %s' stays, because no other server suits it", s.Account, s.Name()))
 		case len(servers) == 0:
-			warnings = append(warnings, fmt.Sprintf("stream '%s > %s' loses all messages and consumers when another server suits it", s.Account, s.Name()))
+			warnings = append(warnings, fmt.Sprintf("stream '%s > %s' loses all messages and consumers when another server suits it",
+				s.Account, s.Name()))
 			ls.underReplicated[id] = true
 		case evacuates:
 			s = ls.evacuated(s, from, servers)

@@ -35,7 +35,8 @@ type rescueState struct {
 // them get the request. before is the size of the group's quorum so far.
 func (n *Node) Rescue(quorum int, done func(before int, err error)) {
 	living, members := n.livingReplicas(), n.members
-	lost := slices.DeleteFunc(slices.Concat(members.Voters, members.Outgoing, members.Learners), func(id raft.ReplicaID) bool { return slices.Contains(living, id) })
+	lost := slices.DeleteFunc(slices.Concat(members.Voters, members.Outgoing, members.Learners),
+		func(id raft.ReplicaID) bool { return slices.Contains(living, id) })
 	suffice := func(voters []raft.ReplicaID) bool {
 		return 2*len(slices.DeleteFunc(slices.Clone(voters), func(id raft.ReplicaID) bool { return slices.Contains(lost, id) })) > len(voters)
 	}
@@ -56,7 +57,8 @@ func (n *Node) Rescue(quorum int, done func(before int, err error)) {
 	default:
 		n.rescue.store(&bootstrap.Rescue{After: n.rescue.floor(), Living: living, Lost: lost}, func(err error) {
 			if err == nil {
-				n.env.Log.Warnf("JetStream rescues the meta group with %d servers, without %d others. The newest changes of streams may be lost", len(living), len(lost))
+				n.env.Log.Warnf("JetStream rescues the meta group with %d servers, without %d others. The newest changes of streams may be lost",
+					len(living), len(lost))
 				n.rescue.fenceLost()
 			}
 			done(before, err)
@@ -149,7 +151,8 @@ func (rs *rescueState) checkPeers() {
 	n := rs.node
 	for _, id := range sortedKeys(n.peers) {
 		r := n.peers[id].status.Rescue
-		if r == nil || r.Floor <= max(rs.floor(), rs.fenced) || len(n.members.Voters) == 0 || slices.Contains(r.Living, n.identity.Replica()) || n.lacksReplica() {
+		if r == nil || r.Floor <= max(rs.floor(), rs.fenced) || len(n.members.Voters) == 0 || slices.Contains(r.Living, n.identity.Replica()) ||
+			n.lacksReplica() {
 			continue
 		}
 		rs.fenced = r.Floor
@@ -166,7 +169,8 @@ func (ls *leaderState) completeRescue() {
 	}
 	const margin = 1 << 32
 	floor := max(uint64(ls.head.LastID), ls.head.Revision, uint64(max(ls.node.env.Time().Unix(), 0))<<16) + margin
-	ls.head = assignment.Head{Revision: floor, LastID: assignment.ID(floor), Rescue: &assignment.Rescue{Floor: floor, Living: r.Living, Lost: r.Lost}}
+	ls.head = assignment.Head{Revision: floor, LastID: assignment.ID(floor),
+		Rescue: &assignment.Rescue{Floor: floor, Living: r.Living, Lost: r.Lost}}
 	ls.node.env.Log.Warnf("JetStream meta group is rescued. Remove the servers that will not return (see docs/operations.md#no-meta-leader)")
 	ls.node.env.Losses.Rescues.Add(1)
 	ls.propose(batch{}, nil)

@@ -24,7 +24,8 @@ type restoreState struct {
 
 // Restore places a stream that a client fills from an archive, and returns the subject for that archive. It is for the
 // meta leader, like Create. client describes the client for advisories.
-func (n *Node) Restore(account string, cfg *api.StreamConfig, near []string, client json.RawMessage, done func(subject string, err *api.Error)) {
+func (n *Node) Restore(account string, cfg *api.StreamConfig, near []string, client json.RawMessage,
+	done func(subject string, err *api.Error)) {
 	s, err := n.newStream(account, cfg, near)
 	if err != nil {
 		done("", err)

@@ -35,7 +35,8 @@ func (ls *leaderState) retarget(old *assignment.Stream, servers []peers.ServerID
 		s.InitialVoters = s.Voters()
 	}
 	if s.Transition == nil {
-		s.Transition = &assignment.Transition{Created: ls.node.env.Time(), Replicas: s.Config.Replicas, Placement: s.Config.Placement, Servers: old.Wanted()}
+		s.Transition = &assignment.Transition{Created: ls.node.env.Time(), Replicas: s.Config.Replicas, Placement: s.Config.Placement,
+			Servers: old.Wanted()}
 	}
 	if s.NamedFor = cmp.Or(s.NamedFor, len(old.Assigned)); s.NamedFor == 1 || len(servers) == 1 {
 		s.NamedFor = len(servers)
@@ -115,7 +116,8 @@ func (ls *leaderState) updated(s *assignment.Stream, cfg *api.StreamConfig) (*as
 
 // candidates describes all servers for placement, except for some.
 func (ls *leaderState) candidates(except ...peers.ServerID) *placement.Cluster {
-	return ls.cluster(slices.DeleteFunc(without(sortedKeys(ls.servers), except...), func(id peers.ServerID) bool { return ls.servers[id].Evacuating }))
+	return ls.cluster(slices.DeleteFunc(without(sortedKeys(ls.servers), except...),
+		func(id peers.ServerID) bool { return ls.servers[id].Evacuating }))
 }
 
 // down returns the servers that are down, without those in kept.
@@ -208,7 +210,8 @@ func (n *Node) Move(id assignment.ID, r *api.StreamMoveRequest, done func(*api.S
 			if kept = ls.matching(s, &wish); len(kept) == len(s.Assigned) && r.Cluster == "" {
 				kept = kept[1:]
 			}
-		} else if server := ls.named(r.Server); server == nil || r.Cluster != "" && r.Cluster != server.Cluster || r.Domain != "" && r.Domain != n.env.Domain {
+		} else if server := ls.named(r.Server); server == nil || r.Cluster != "" && r.Cluster != server.Cluster ||
+			r.Domain != "" && r.Domain != n.env.Domain {
 			return nil, api.ErrClusterServerNotMember.Err()
 		} else if kept = without(kept, server.ID()); len(kept) == len(s.Assigned) {
 			return nil, api.ErrClusterPeerNotMember.Err()
@@ -270,7 +273,8 @@ func (ls *leaderState) refused(s *assignment.Stream, kept *api.StreamConfig) *as
 func (ls *leaderState) settle(s *assignment.Stream) {
 	leaving := without(s.Servers(), s.Wanted()...)
 	s = s.Clone()
-	s.Released = slices.DeleteFunc(append(without(s.Released, leaving...), leaving...), func(id peers.ServerID) bool { return ls.servers[id] == nil })
+	s.Released = slices.DeleteFunc(append(without(s.Released, leaving...), leaving...),
+		func(id peers.ServerID) bool { return ls.servers[id] == nil })
 	s.Transition, s.Leaving = nil, nil
 	if len(s.Assigned) >= s.Config.Replicas {
 		s.Avoided = nil

@@ -39,7 +39,8 @@ func (ls *leaderState) record(id peers.ServerID, p *peer) {
 	}
 	old, sameName := ls.servers[id], ls.named(s.Name)
 	switch {
-	case old != nil && old.Replica == s.Replica && old.Name == s.Name && old.Level == s.Level && old.LevelIn == s.LevelIn && old.Equal(s.Resources):
+	case old != nil && old.Replica == s.Replica && old.Name == s.Name && old.Level == s.Level && old.LevelIn == s.LevelIn &&
+		old.Equal(s.Resources):
 		return
 	case old != nil:
 		s.Joined, s.Former, s.Evacuating = old.Joined, old.Former, old.Evacuating
@@ -79,7 +80,8 @@ func (ls *leaderState) replace(old, s *assignment.Server) {
 			continue
 		}
 		if stream.Group == 0 {
-			n.env.Log.Warnf("JetStream stream '%s > %s' had its only replica in the former directory of server %q (see docs/operations.md#a-volume-is-lost)", stream.Account, stream.Name(), s.Name)
+			n.env.Log.Warnf("JetStream stream '%s > %s' had its only replica in the former directory of server %q (see "+
+				"docs/operations.md#a-volume-is-lost)", stream.Account, stream.Name(), s.Name)
 			n.env.Losses.Rescues.Add(1)
 		}
 		ls.put(ls.withReplica(stream, old.ID(), s.ID()), nil)

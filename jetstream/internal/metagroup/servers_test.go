@@ -53,7 +53,8 @@ func TestDuplicateNameDoesNotReplaceAServerThatIsDown(t *testing.T) {
 			}
 			o := new(outcome)
 			w.leader.node.RemoveServer(first.name, false, func(_ []string, err *api.Error) { o.setError(err) })
-			if w.await(o, 0); w.leader.node.view.Server(twin.node.self) == nil {
+			w.await(o, 0)
+			if w.leader.node.view.Server(twin.node.self) == nil {
 				t.Error("the removal has not freed the name")
 			}
 		})
@@ -68,7 +69,8 @@ func TestUsageOfAServerEndsWithItsRecord(t *testing.T) {
 		s.usage = map[string]Usage{"A": {Calls: 2}}
 		w.run(time.Second)
 		w.stop(s)
-		if w.run(time.Second); told.last.Calls != 2 {
+		w.run(time.Second)
+		if told.last.Calls != 2 {
 			t.Fatalf("a server that is down counts with %+v", told.last)
 		}
 		if wiped {
@@ -77,7 +79,8 @@ func TestUsageOfAServerEndsWithItsRecord(t *testing.T) {
 		} else {
 			w.leader.node.RemoveServer(s.name, false, func([]string, *api.Error) {})
 		}
-		if w.run(time.Second); told.last.Calls != 0 {
+		w.run(time.Second)
+		if told.last.Calls != 0 {
 			t.Errorf("wiped: %t; the server still counts with %+v", wiped, told.last)
 		}
 	}
@@ -101,7 +104,8 @@ func TestChangeOfAStreamWithoutAMajorityIsAnsweredAtOnce(t *testing.T) {
 	w.run(time.Second)
 	begun, next := w.now, streamConfig("S", 3)
 	next.Description = "new"
-	if w.await(w.update(next), api.ErrClusterNotAvail); w.now != begun || w.stream("S").Config.Description != "new" {
+	w.await(w.update(next), api.ErrClusterNotAvail)
+	if w.now != begun || w.stream("S").Config.Description != "new" {
 		t.Fatalf("after %v the stream has %+v", w.now-begun, w.stream("S").Config)
 	}
 }
@@ -116,7 +120,8 @@ func TestRescueCountsVotersThatWaitForAHub(t *testing.T) {
 	w.run(time.Second)
 	result := errors.New("no answer")
 	survivor.node.Rescue(1, func(_ int, err error) { result = err })
-	if w.run(0); result != nil {
+	w.run(0)
+	if result != nil {
 		t.Fatal(result)
 	}
 }
@@ -128,11 +133,13 @@ func TestInitialVoterThatIsNeverHeardLosesItsVoteToANewServer(t *testing.T) {
 	w.members.Voters = append(slices.Clone(w.members.Voters), unheard)
 	w.leader.node.identity.InitialVoters = append(slices.Clone(w.leader.node.identity.InitialVoters), unheard.Server())
 	w.leader.changed()
-	if w.run(time.Minute); !slices.Contains(w.members.Voters, unheard) {
+	w.run(time.Minute)
+	if !slices.Contains(w.members.Voters, unheard) {
 		t.Fatalf("the founder has lost its vote to nobody: %v", w.members.Voters)
 	}
 	w.add()
-	if w.run(time.Second); len(w.members.Voters) != 3 || slices.Contains(w.members.Voters, unheard) {
+	w.run(time.Second)
+	if len(w.members.Voters) != 3 || slices.Contains(w.members.Voters, unheard) {
 		t.Fatalf("voters: %v", w.members.Voters)
 	}
 }

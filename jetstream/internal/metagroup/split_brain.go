@@ -101,7 +101,8 @@ func (sb *splitBrain) tick(now time.Duration) {
 	var text string
 	if len(equal) > 0 {
 		text = fmt.Sprintf("is split into two clusters that both have streams, and clusters never merge. The other one has %s. Choose one side. "+
-			"Delete all its streams; or stop its servers, save what you need with `peregrine store export`, and start them with empty directories", listNames(equal))
+			"Delete all its streams; or stop its servers, save what you need with `peregrine store export`, and start them with empty directories",
+			listNames(equal))
 	}
 	if sb.split.due(text, now) {
 		n.env.Log.Errorf("JetStream %s (see docs/operations.md#two-clusters)", text)

@@ -119,7 +119,8 @@ func (st *stallState) missingState(attendance string) string {
 	if len(n.local.streams) > 0 {
 		return text + "If none of them has the meta state, save the streams with `peregrine store export`"
 	}
-	return text + "If none of them has any state, they begin again. If some are gone for good, stop the others, and then start them with empty directories"
+	return text +
+		"If none of them has any state, they begin again. If some are gone for good, stop the others, and then start them with empty directories"
 }
 
 // voterNames has the names of the voters of the meta group.
@@ -206,7 +207,8 @@ func (e voterNames) diagnose(hasFiles func() bool) (text string, futile bool) {
 	} else if !hasFiles() {
 		return text + "No stream is in files, so the cluster goes on with that state. If it does not, " + rescueCommand, true
 	}
-	return text + "If the lost directories still exist, start their servers on them. To go on without them and their newest changes, " + rescueCommand, false
+	return text + "If the lost directories still exist, start their servers on them. To go on without them and their newest changes, " +
+		rescueCommand, false
 }
 
 // resume rescues the meta group if all living servers agree, and one of them has the state.

@@ -131,7 +131,8 @@ func (n *Node) Update(id assignment.ID, cfg *api.StreamConfig, request uint64, d
 }
 
 // change proposes the result of decide, and answers like Update.
-func (n *Node) change(id assignment.ID, done func(*api.StreamInfo, *api.Error), decide func(*leaderState, *assignment.Stream) (*assignment.Stream, *api.Error)) {
+func (n *Node) change(id assignment.ID, done func(*api.StreamInfo, *api.Error),
+	decide func(*leaderState, *assignment.Stream) (*assignment.Stream, *api.Error)) {
 	s, err := n.changeable(id)
 	if err == nil && n.view.Offline(s) {
 		err = api.ErrStreamOffline.Err()
@@ -269,7 +270,8 @@ func (ls *leaderState) watchTombstones() {
 		}
 	}
 	if down := slices.DeleteFunc(sortedKeys(awaited), ls.node.view.Up); len(down) > 0 {
-		ls.node.env.Log.Warnf("JetStream remembers %d deleted streams for servers that have not confirmed the deletion: %s. Start or remove these servers (see docs/clustering.md#replacing-and-removing-servers)",
+		ls.node.env.Log.Warnf("JetStream remembers %d deleted streams for servers that have not confirmed the deletion: %s. "+
+			"Start or remove these servers (see docs/clustering.md#replacing-and-removing-servers)",
 			len(ls.deletions), ls.names(down))
 	}
 }

@@ -494,9 +494,11 @@ func (w *world) checkSettled() {
 				w.t.Fatalf("%s knows leader %x of %+v", r.server.name, r.node.view.Leader(s.ID), s)
 			}
 		}
-		if len(r.server.data) != want || len(r.replicas) != want || len(r.node.local.streams) != want || w.leader.node.lead.load(r.node.self).Streams != want ||
+		if len(r.server.data) != want || len(r.replicas) != want || len(r.node.local.streams) != want ||
+			w.leader.node.lead.load(r.node.self).Streams != want ||
 			!r.isMember() || r.node.view.Meta().Leader != w.leader.node.self || r.logged("disconnect") {
-			w.t.Fatalf("%s stores %d streams and runs %d, want %d; %+v; %q", r.server.name, len(r.server.data), len(r.replicas), want, r.node.view.Meta(), r.lines)
+			w.t.Fatalf("%s stores %d streams and runs %d, want %d; %+v; %q", r.server.name, len(r.server.data), len(r.replicas), want,
+				r.node.view.Meta(), r.lines)
 		}
 	}
 }

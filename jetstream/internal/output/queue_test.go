@@ -104,7 +104,8 @@ func TestQueuesShareBatches(t *testing.T) {
 		q := c.set.Queue(c.set.Local())
 		q.Answer(0, nil, []byte("ack"), nil)
 	}
-	if c.set.Seal(); c.batches != 1 || len(c.sent) != 1000 {
+	c.set.Seal()
+	if c.batches != 1 || len(c.sent) != 1000 {
 		t.Errorf("%d messages in %d batches", len(c.sent), c.batches)
 	}
 }

@@ -17,12 +17,14 @@ func TestStreamStaysInOneCluster(t *testing.T) {
 		if name == "small" {
 			room = 10
 		}
-		c.Servers = append(c.Servers, Server{ID: peers.ServerID(i + 1), Up: true, Resources: assignment.Resources{Cluster: name, MaxStorage: room}})
+		c.Servers = append(c.Servers,
+			Server{ID: peers.ServerID(i + 1), Up: true, Resources: assignment.Resources{Cluster: name, MaxStorage: room}})
 	}
 	place := func(replicas int, size int64, cluster, refusal string, want ...peers.ServerID) {
 		t.Helper()
 		got, err := c.Place(&api.StreamConfig{Replicas: replicas, MaxBytes: size, Placement: &api.Placement{Cluster: cluster}})
-		if slices.Sort(got); !slices.Equal(got, want) || err != nil && !strings.Contains(err.Description, refusal) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) || err != nil && !strings.Contains(err.Description, refusal) {
 			t.Errorf("got %v, %v; want %v, %q", got, err, want, refusal)
 		}
 	}

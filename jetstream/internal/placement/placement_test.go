@@ -24,7 +24,8 @@ func cluster(tags ...string) *Cluster {
 
 // place counts the stream on its servers, and returns them in order, or the error.
 func (c *Cluster) place(replicas int, maxBytes int64, tags ...string) string {
-	s := &assignment.Stream{Config: &api.StreamConfig{Replicas: replicas, MaxBytes: maxBytes, Storage: api.StorageFile, Placement: &api.Placement{Tags: tags}}}
+	s := &assignment.Stream{Config: &api.StreamConfig{Replicas: replicas, MaxBytes: maxBytes, Storage: api.StorageFile,
+		Placement: &api.Placement{Tags: tags}}}
 	ids, err := c.Place(s.Config)
 	if err != nil {
 		return strings.TrimPrefix(err.Description, "no suitable peers for placement")

@@ -33,7 +33,8 @@ const (
 	originalPrefix = "Peregrine-Original-"
 )
 
-var ownHeaders = []string{headerID, headerStream, headerSubject, headerSequence, headerTime, headerConsumer, headerDeliveries, headerReason, headerDetail}
+var ownHeaders = []string{headerID, headerStream, headerSubject, headerSequence, headerTime, headerConsumer, headerDeliveries,
+	headerReason, headerDetail}
 
 // renamed has the beginnings of the header lines that get originalPrefix: those that act on a stream, and those that a letter has, too.
 var renamed = append([]string{

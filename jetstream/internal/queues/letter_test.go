@@ -14,7 +14,8 @@ import (
 
 // A message comes out of its letter as it went in, and none of its headers acts on the target.
 func FuzzLetter(f *testing.F) {
-	for _, name := range []string{"Colour", "Nats-Msg-Id", "Nats-TTL", "Nats-Expected-Stream", "Nats-Sequence", "Peregrine-Reason", "Peregrine-Original-Nats-TTL"} {
+	for _, name := range []string{"Colour", "Nats-Msg-Id", "Nats-TTL", "Nats-Expected-Stream", "Nats-Sequence", "Peregrine-Reason",
+		"Peregrine-Original-Nats-TTL"} {
 		f.Add(name, "7", []byte("payload"))
 	}
 	f.Fuzz(func(t *testing.T, name, value string, payload []byte) {
@@ -25,8 +26,10 @@ func FuzzLetter(f *testing.F) {
 		header := codec.AppendHeaderEnd(codec.AppendHeaderLine(codec.AppendHeaderStart(nil), name, value))
 		m := store.Message{Seq: 3, Time: 1e18 + 1, Subject: []byte("a.b"), Header: header, Payload: payload}
 		f := consumer.Failure{Seq: 3, Delivery: 9, Time: 2e18}
-		letter := store.Message{Seq: 1, Time: 3e18, Subject: []byte(prefix + "a.b"), Header: AppendHeader(nil, "S", "c", &f, &m), Payload: payload}
-		for key, want := range map[string]int{"Nats-Msg-Id": 1, "Nats-Sequence": 1, "Peregrine-Reason": 1, "Nats-TTL": 0, "Nats-Expected-Stream": 0} {
+		letter := store.Message{Seq: 1, Time: 3e18, Subject: []byte(prefix + "a.b"), Header: AppendHeader(nil, "S", "c", &f, &m),
+			Payload: payload}
+		for key, want := range map[string]int{"Nats-Msg-Id": 1, "Nats-Sequence": 1, "Peregrine-Reason": 1, "Nats-TTL": 0,
+			"Nats-Expected-Stream": 0} {
 			if n := bytes.Count(letter.Header, []byte("\n"+key+":")); n != want {
 				t.Errorf("the letter has %s %d times: %q", key, n, letter.Header)
 			}

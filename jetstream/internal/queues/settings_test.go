@@ -12,7 +12,8 @@ import (
 )
 
 func TestKeysOfTheShortForm(t *testing.T) {
-	s, err := Parse(&api.ConsumerConfig{AckPolicy: api.AckExplicit, MaxAckPending: 9, Metadata: map[string]string{OrderBy: "a.*.x.*.>, b.>,c.*"}})
+	s, err := Parse(&api.ConsumerConfig{AckPolicy: api.AckExplicit, MaxAckPending: 9,
+		Metadata: map[string]string{OrderBy: "a.*.x.*.>, b.>,c.*"}})
 	want := []consumer.KeyLimit{{Filter: "a.*.x.*.>", Tokens: []int{1, 3}, Max: 1}, {Filter: "b.>", Max: 1}, {Filter: "c.*", Max: 1}}
 	if err != nil || !reflect.DeepEqual(s.Keys, want) {
 		t.Errorf("got %+v and %v, want %+v", s.Keys, err, want)

@@ -27,7 +27,8 @@ func Takes(target, origin *api.StreamConfig, c *api.ConsumerConfig) bool {
 
 // NoTarget returns the reason for a consumer whose letters no stream takes.
 func NoTarget(prefix string) string {
-	return fmt.Sprintf("no stream takes the subject %s>. Make one: nats stream add DLQ --subjects '%s>' --discard new --defaults", prefix, Space)
+	return fmt.Sprintf("no stream takes the subject %s>. Make one: nats stream add DLQ --subjects '%s>' --discard new --defaults",
+		prefix, Space)
 }
 
 // Unsuitable returns the reason why a target could lose the letters that begin with prefix, or "".
@@ -48,7 +49,8 @@ func Unsuitable(target *api.StreamConfig, prefix string) string {
 
 // Evicts reports whether a full target removes old letters for new ones.
 func Evicts(target *api.StreamConfig) bool {
-	return target.Discard != api.DiscardNew && (target.MaxMsgs > 0 || target.MaxBytes > 0) || target.MaxMsgsPerSubject > 0 && !target.DiscardNewPerSubject
+	return target.Discard != api.DiscardNew && (target.MaxMsgs > 0 || target.MaxBytes > 0) ||
+		target.MaxMsgsPerSubject > 0 && !target.DiscardNewPerSubject
 }
 
 // Circles reports whether a message of holder is a letter whose own letter would go to holder, or that has been in holder before.

@@ -203,7 +203,8 @@ func (r *repair) giveUp() {
 		}
 	}
 	if len(lost) > 0 {
-		r.stream.Log().Errorf("JetStream %s has lost %d messages between the sequences %d and %d: they are damaged on all replicas (see docs/operations.md#messages-are-lost)",
+		r.stream.Log().Errorf("JetStream %s has lost %d messages between the sequences %d and %d: "+
+			"they are damaged on all replicas (see docs/operations.md#messages-are-lost)",
 			r.stream.Title(), len(lost), lost[0], lost[len(lost)-1])
 		r.replica.Remove(lost)
 		r.resumeReads()
@@ -245,7 +246,8 @@ func (r *repair) review() {
 		r.replica.SetDamaged(false)
 	}
 	if r.patched > 0 && working {
-		r.stream.Log().Warnf("JetStream %s has repaired %d damaged messages with copies from other servers (see docs/operations.md#damaged-data)", r.stream.Title(), r.patched)
+		r.stream.Log().Warnf("JetStream %s has repaired %d damaged messages with copies from other servers (see docs/operations.md#damaged-data)",
+			r.stream.Title(), r.patched)
 		r.replica.Repaired(r.patched)
 	}
 }

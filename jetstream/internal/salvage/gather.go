@@ -60,7 +60,8 @@ func (g *gathering) ask() {
 	for _, server := range g.silent() {
 		g.replica.Send(server, frame)
 		if g.waited == gatherQuiet {
-			g.shard.Env().Log.Warnf("JetStream %s waits for the messages of server %s. Start that server, or remove it (see docs/operations.md#a-stream-is-offline)", g.stream.Title(), g.replica.Name(server))
+			g.shard.Env().Log.Warnf("JetStream %s waits for the messages of server %s. Start that server, "+
+				"or remove it (see docs/operations.md#a-stream-is-offline)", g.stream.Title(), g.replica.Name(server))
 		}
 	}
 	g.shard.ArmIn(&g.retry, repair.Retry)
@@ -151,7 +152,8 @@ func (s *Salvage) reportLost(lost *seqset.Set) {
 		return
 	}
 	env, out := s.shard.Env(), s.shard.Output().Queue(nil)
-	env.Log.Errorf("JetStream %s has lost %d messages between the sequences %d and %d: they are damaged on all replicas (see docs/operations.md#messages-are-lost)", s.stream.Title(), lost.Len(), listed[0], last)
+	env.Log.Errorf("JetStream %s has lost %d messages between the sequences %d and %d: "+
+		"they are damaged on all replicas (see docs/operations.md#messages-are-lost)", s.stream.Title(), lost.Len(), listed[0], last)
 	for _, advisory := range leader.LossAdvisories(env, s.stream.Handle(), int(min(lost.Len(), math.MaxInt)), listed) {
 		out.Add(0, advisory)
 	}

@@ -43,7 +43,8 @@ type Snapshot struct {
 
 // NewSnapshot prepares the archive that a call asks for. state and consumers describe the stream at
 // the moment of the call.
-func (all *Jobs) NewSnapshot(c *call.Call, r *api.StreamSnapshotRequest, source Source, state api.StreamState, consumers []*backup.Consumer) *Snapshot {
+func (all *Jobs) NewSnapshot(c *call.Call, r *api.StreamSnapshotRequest, source Source, state api.StreamState,
+	consumers []*backup.Consumer) *Snapshot {
 	env := all.env
 	s := &Snapshot{
 		job: all.newJob(), env: env, call: c, source: source, stream: c.Args[0], to: r.DeliverSubject,
@@ -184,7 +185,8 @@ func (s *Snapshot) awaitWindow() error {
 			stop = s.env.After(time.Duration(next-now), s.wake)
 		}
 		err := s.sleep()
-		if stop(); err != nil {
+		stop()
+		if err != nil {
 			return err
 		}
 	}
@@ -219,7 +221,8 @@ func (s *Snapshot) finish(err error) {
 	if err != nil {
 		s.env.Log.Warnf("Snapshot for stream '%s > %s' failed after %v: %s", account, s.stream, end.Sub(s.begun), err)
 	} else {
-		s.env.Log.Noticef("Completed snapshot of %s for stream '%s > %s' in %v", port.FormatSize(int64(s.state.Bytes)), account, s.stream, end.Sub(s.begun))
+		s.env.Log.Noticef("Completed snapshot of %s for stream '%s > %s' in %v", port.FormatSize(int64(s.state.Bytes)), account, s.stream,
+			end.Sub(s.begun))
 	}
 	s.call.AdviseTransfer(api.EventSnapshotComplete, api.TypeSnapshotComplete, func(e *api.TransferEvent) {
 		e.Start, e.End = &s.begun, &end

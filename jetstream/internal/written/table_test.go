@@ -114,7 +114,8 @@ func TestAWitnessReplacesTheStampWhileAFollowerHasOne(t *testing.T) {
 		t.Helper()
 		header := f.AppendHeader(nil, "A", subject, nil)
 		got, witnessed := Witnessed(header)
-		if _, parsed := ParseWatermark(header, f.now); witnessed != want || parsed == want || !OnlyOwnHeader(header) || want && got != raft.Witness(*replica) {
+		if _, parsed := ParseWatermark(header, f.now); witnessed != want || parsed == want || !OnlyOwnHeader(header) ||
+			want && got != raft.Witness(*replica) {
 			t.Errorf("the header is %q", header)
 		}
 	}
@@ -130,7 +131,8 @@ func TestAWitnessReplacesTheStampWhileAFollowerHasOne(t *testing.T) {
 
 func TestAcknowledgementsAndStampsAllocateNothing(t *testing.T) {
 	f := begin("S", "T")
-	s, u, subject, room := []byte(`{"stream":"S","seq":1}`), []byte(`{"stream":"T","seq":1}`), []byte("$JS.API.DIRECT.GET.S"), make([]byte, 0, 100)
+	s, u, subject, room := []byte(`{"stream":"S","seq":1}`), []byte(`{"stream":"T","seq":1}`), []byte("$JS.API.DIRECT.GET.S"),
+		make([]byte, 0, 100)
 	if n := testing.AllocsPerRun(10, func() {
 		f.Acknowledged("A", s)
 		f.Acknowledged("A", u)
@@ -141,7 +143,8 @@ func TestAcknowledgementsAndStampsAllocateNothing(t *testing.T) {
 }
 
 func FuzzAcknowledgementsAndStamps(f *testing.F) {
-	for _, seed := range []string{`{"stream":"S","seq":1}`, `{"stream":"\"`, `{"stream":"S","seq":`, watermarkHead + "1 99999999999999999999 3\r\n\r\n", watermarkHead, witnessHead + "1 2 3\r\n\r\n"} {
+	for _, seed := range []string{`{"stream":"S","seq":1}`, `{"stream":"\"`, `{"stream":"S","seq":`,
+		watermarkHead + "1 99999999999999999999 3\r\n\r\n", watermarkHead, witnessHead + "1 2 3\r\n\r\n"} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -57,7 +57,8 @@ func appendLines(dst, header []byte) []byte {
 
 // OnlyOwnHeader reports whether a header block has a watermark or a witness, and no other line.
 func OnlyOwnHeader(header []byte) bool {
-	return (bytes.HasPrefix(header, []byte(watermarkHead)) || bytes.HasPrefix(header, []byte(witnessHead))) && bytes.Count(header, []byte{'\n'}) == 3
+	return (bytes.HasPrefix(header, []byte(watermarkHead)) || bytes.HasPrefix(header, []byte(witnessHead))) &&
+		bytes.Count(header, []byte{'\n'}) == 3
 }
 
 // ParseWatermark returns the watermark of a get that has come from another server at the time now. Without a valid watermark, ok is

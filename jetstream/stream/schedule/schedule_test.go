@@ -54,7 +54,8 @@ func TestZones(t *testing.T) {
 	// Half past two does not exist on that day.
 	due(t, "0 30 2 * * *", "Europe/Berlin", "2026-03-28T12:00:00Z", "2026-03-30T02:30:00+02:00")
 	// Every hour, also of the two that have the same name.
-	due(t, "@hourly", "Europe/Berlin", "2026-10-24T23:30:00Z", "2026-10-25T02:00:00+02:00", "2026-10-25T02:00:00+01:00", "2026-10-25T03:00:00+01:00")
+	due(t, "@hourly", "Europe/Berlin", "2026-10-24T23:30:00Z", "2026-10-25T02:00:00+02:00", "2026-10-25T02:00:00+01:00",
+		"2026-10-25T03:00:00+01:00")
 	// The clocks change by half an hour.
 	due(t, "0 0 3 * * *", "Australia/Lord_Howe", "2026-04-04T00:00:00Z", "2026-04-05T03:00:00+10:30")
 }

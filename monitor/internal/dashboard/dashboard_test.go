@@ -54,7 +54,8 @@ func request(h http.Handler, method, target string, header ...string) *httptest.
 func tenThousand() http.Handler {
 	s := new(source)
 	for i := range 10_000 {
-		s.conns = append(s.conns, survey.Conn{ID: uint64(i + 1), Name: fmt.Sprint("App-", i%100), User: fmt.Sprint("u", i%3), Pending: int64(i % 1000)})
+		s.conns = append(s.conns, survey.Conn{ID: uint64(i + 1), Name: fmt.Sprint("App-", i%100), User: fmt.Sprint("u", i%3),
+			Pending: int64(i % 1000)})
 	}
 	return Handler(sample.New(s))
 }
@@ -118,8 +119,9 @@ func BenchmarkTable(b *testing.B) {
 func TestFiles(t *testing.T) {
 	h := Handler(sample.New(new(source)))
 	for target, want := range map[string]string{
-		"GET ": "200 text/html", "GET pages/loops.js": "200 text/javascript", "HEAD style.css": "200 text/css", "GET icon.svg": "200 image/svg+xml",
-		"GET pages": "404", "GET ../handler.go": "404", "GET api/table/secrets": "404", "POST api/status": "405", "DELETE ": "405",
+		"GET ": "200 text/html", "GET pages/loops.js": "200 text/javascript", "HEAD style.css": "200 text/css",
+		"GET icon.svg": "200 image/svg+xml",
+		"GET pages":    "404", "GET ../handler.go": "404", "GET api/table/secrets": "404", "POST api/status": "405", "DELETE ": "405",
 	} {
 		method, path, _ := strings.Cut(target, " ")
 		w := request(h, method, path)
@@ -130,7 +132,8 @@ func TestFiles(t *testing.T) {
 			t.Errorf("%s: %v", target, w.Header())
 		}
 	}
-	if w := request(h, "GET", "main.js", "If-None-Match", request(h, "GET", "main.js").Header().Get("ETag")); w.Code != http.StatusNotModified {
+	if w := request(h, "GET", "main.js", "If-None-Match",
+		request(h, "GET", "main.js").Header().Get("ETag")); w.Code != http.StatusNotModified {
 		t.Errorf("an unchanged file has status %d", w.Code)
 	}
 }
@@ -152,8 +155,9 @@ func TestFindings(t *testing.T) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
 			s := &source{
-				server: survey.Server{ConnectionsMax: 10, PendingMax: 100, OutboundLimit: 100, RouteURLs: 3, Links: []survey.Link{route("b"), route(serverID(t))}, Loops: []survey.Worker{{}}},
-				js:     survey.JetStream{StorageMax: 100, MemoryMax: 100, Disk: &survey.Disk{Size: 100, Free: 50}},
+				server: survey.Server{ConnectionsMax: 10, PendingMax: 100, OutboundLimit: 100, RouteURLs: 3,
+					Links: []survey.Link{route("b"), route(serverID(t))}, Loops: []survey.Worker{{}}},
+				js: survey.JetStream{StorageMax: 100, MemoryMax: 100, Disk: &survey.Disk{Size: 100, Free: 50}},
 			}
 			h := Handler(sample.New(s)).(*handler)
 			if found := h.status(t.Context()).Findings; len(found) > 0 {
@@ -178,27 +182,38 @@ func TestFindings(t *testing.T) {
 		s.js.Replication = &survey.Replication{Leaderless: []string{"A > S", "A > T"}}
 	})
 	finds("Stream T has a replica that is not current;", func(s *source) {
-		s.js.Streams = []survey.Stream{{Name: "S", Replicas: []survey.Replica{{Current: true}}}, {Name: "T", Replicas: []survey.Replica{{Current: true}, {}}}}
+		s.js.Streams = []survey.Stream{{Name: "S", Replicas: []survey.Replica{{Current: true}}},
+			{Name: "T", Replicas: []survey.Replica{{Current: true}, {}}}}
 	})
 	finds("", func(s *source) { s.server.Links[1] = route(serverID(t)) }) // a restart without a server_name
 	finds("Server b has left the cluster;", func(s *source) { s.server.Links = s.server.Links[1:] })
 	finds("Server a has left the cluster;", func(s *source) { // before the first request; b only hangs
-		s.js.Replication = &survey.Replication{Meta: &survey.Meta{Replicas: []survey.Replica{{Name: "a", Offline: true}, {Name: "b", Offline: true}, {Name: "c"}}}}
+		s.js.Replication = &survey.Replication{
+			Meta: &survey.Meta{Replicas: []survey.Replica{{Name: "a", Offline: true}, {Name: "b", Offline: true}, {Name: "c"}}},
+		}
 	})
 	finds("The cluster has 3 of the 5 servers in its configured routes;", func(s *source) { s.server.RouteURLs = 5 })
-	finds("!The disk hangs;JetStream does not answer;", func(s *source) { s.server.Health.Errors, s.hang = []string{"The disk hangs"}, make(chan struct{}) })
+	finds("!The disk hangs;JetStream does not answer;", func(s *source) {
+		s.server.Health.Errors, s.hang = []string{"The disk hangs"}, make(chan struct{})
+	})
 	finds("The disk is 95 % full;", func(s *source) { s.js.Disk = &survey.Disk{Size: 100, Free: 5} })
 	finds("Streams use 91 % of max_file_store;Streams use 92 % of max_memory_store;", func(s *source) { s.js.Storage, s.js.Memory = 91, 92 })
 	finds("Stream M hears nothing from its origin;", func(s *source) {
 		s.js.Streams = []survey.Stream{{Name: "M", Origins: []survey.Origin{{Silent: time.Minute}}}}
 	})
-	finds("Client #4 reads too slowly: its queue is at 30 % of max_pending;", func(s *source) { s.conns = []survey.Conn{{ID: 3}, {ID: 4, Pending: 30}} })
-	finds("!The server has reached max_connections;There was a slow consumer in the last minutes;", func(s *source) { s.server.SlowConsumers, s.server.Connections = 1, 10 })
+	finds("Client #4 reads too slowly: its queue is at 30 % of max_pending;", func(s *source) {
+		s.conns = []survey.Conn{{ID: 3}, {ID: 4, Pending: 30}}
+	})
+	finds("!The server has reached max_connections;There was a slow consumer in the last minutes;", func(s *source) {
+		s.server.SlowConsumers, s.server.Connections = 1, 10
+	})
 	finds("Waiting messages use 80 % of outbound_limit;", func(s *source) { s.server.Outbound = 80 })
 	finds("Publishers are being slowed down;An event loop is busy 100 % of the time;", func(s *source) {
 		s.server.Loops = []survey.Worker{{Stalls: 1, Turns: survey.Histogram{Sum: useSpan}}}
 	})
-	finds("!The certificate for cluster connections has expired;The certificate for client connections expires on 2000-01-03;", func(s *source) {
-		s.server.Certificates = []survey.Certificate{{Listener: "client", NotAfter: time.Now().AddDate(0, 0, 2)}, {Listener: "cluster", NotAfter: time.Now()}, {Listener: "gateway", NotAfter: time.Now().AddDate(1, 0, 0)}}
-	})
+	finds("!The certificate for cluster connections has expired;The certificate for client connections expires on 2000-01-03;",
+		func(s *source) {
+			s.server.Certificates = []survey.Certificate{{Listener: "client", NotAfter: time.Now().AddDate(0, 0, 2)},
+				{Listener: "cluster", NotAfter: time.Now()}, {Listener: "gateway", NotAfter: time.Now().AddDate(1, 0, 0)}}
+		})
 }

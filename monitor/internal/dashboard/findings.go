@@ -131,10 +131,12 @@ func (c *checkup) checkSpace() {
 		c.warn("#/streams", "Enlarge the disk, or give streams lower limits."+cause, "The disk is %s full", percent(share(d.Size-d.Free, d.Size)))
 	}
 	if used := share(js.Storage, js.StorageMax); used >= nearLimit {
-		c.warn("#/streams", "At the limit, publishes are refused. Raise the limit, or give streams lower limits."+cause, "Streams use %s of max_file_store", percent(used))
+		c.warn("#/streams", "At the limit, publishes are refused. Raise the limit, or give streams lower limits."+cause,
+			"Streams use %s of max_file_store", percent(used))
 	}
 	if used := share(js.Memory, js.MemoryMax); used >= nearLimit {
-		c.warn("#/streams?is.storage=memory", "At the limit, publishes are refused. Raise the limit, or give streams lower limits.", "Streams use %s of max_memory_store", percent(used))
+		c.warn("#/streams?is.storage=memory", "At the limit, publishes are refused. Raise the limit, or give streams lower limits.",
+			"Streams use %s of max_memory_store", percent(used))
 	}
 }
 
@@ -149,7 +151,8 @@ func (c *checkup) checkConsumers() {
 		if js.worst.AckPending > 0 {
 			advice = "Its application has received messages and does not acknowledge them."
 		}
-		c.warn("#/consumers?is.state=stalled", fmt.Sprintf("%d messages wait, and there was no progress for at least %v. %s", js.worst.Lag(), js.worst.stalled.Truncate(time.Second), advice),
+		c.warn("#/consumers?is.state=stalled", fmt.Sprintf("%d messages wait, and there was no progress for at least %v. %s", js.worst.Lag(),
+			js.worst.stalled.Truncate(time.Second), advice),
 			"Consumer %s of stream %s is stalled%s", js.worst.Name, js.worst.stream.Name, others)
 	}
 	if s := js.silent; s != nil {
@@ -162,7 +165,8 @@ func (c *checkup) checkQueues() {
 	link := func(r consumerRow) string { return "#/consumers?" + url.Values{"is.name": {r.Name}}.Encode() }
 	if r := c.jetStream.stuck; r.stalled >= keyStuck {
 		advice := "Its pending message is not acknowledged. Look at the worker, or set max_deliver and dead letters."
-		c.warn(link(r), fmt.Sprintf("It has not moved for %v, and the consumer defers %d messages. %s", r.stalled.Truncate(time.Second), r.Queue.Deferred, advice),
+		c.warn(link(r), fmt.Sprintf("It has not moved for %v, and the consumer defers %d messages. %s", r.stalled.Truncate(time.Second),
+			r.Queue.Deferred, advice),
 			"Key %s is stuck in consumer %s of stream %s", sample.Text(r.Queue.StuckKey), r.Name, r.stream.Name)
 	}
 	for _, r := range first(c.jetStream.refused) {
@@ -180,14 +184,18 @@ func (c *checkup) checkClients() {
 		}
 	}
 	if slowest != nil && share(slowest.Pending, s.PendingMax) >= pendingNoticed {
-		c.warn("#/connections?sort=-pending", "At max_pending the server closes the connection. Make the client faster, or spread its work over a queue group.",
-			"Client %s reads too slowly: its queue is at %s of max_pending", cmp.Or(sample.Text(slowest.Name), fmt.Sprint("#", slowest.ID)), percent(share(slowest.Pending, s.PendingMax)))
+		c.warn("#/connections?sort=-pending",
+			"At max_pending the server closes the connection. Make the client faster, or spread its work over a queue group.",
+			"Client %s reads too slowly: its queue is at %s of max_pending", cmp.Or(sample.Text(slowest.Name), fmt.Sprint("#", slowest.ID)),
+			percent(share(slowest.Pending, s.PendingMax)))
 	}
 	if s.Now.Sub(c.slowAt) < slowShown {
-		c.warn("#/closed?q=slow", "A client or link did not read its messages in time, and may have lost some.", "There was a slow consumer in the last minutes")
+		c.warn("#/closed?q=slow", "A client or link did not read its messages in time, and may have lost some.",
+			"There was a slow consumer in the last minutes")
 	}
 	if s.Now.Sub(c.stalledAt) < stallShown {
-		c.warn("#/connections?sort=-pending", "A receiver cannot keep up. The connections with the most waiting bytes are the cause.", "Publishers are being slowed down")
+		c.warn("#/connections?sort=-pending", "A receiver cannot keep up. The connections with the most waiting bytes are the cause.",
+			"Publishers are being slowed down")
 	}
 }
 
@@ -206,18 +214,23 @@ func (c *checkup) checkMQTT() {
 func (c *checkup) checkLimits() {
 	s := c.server
 	if used := share(s.Connections, s.ConnectionsMax); used >= 1 {
-		c.alarm("#/connections", "New clients are refused. Raise max_connections, or find the application that opens too many.", "The server has reached max_connections")
+		c.alarm("#/connections", "New clients are refused. Raise max_connections, or find the application that opens too many.",
+			"The server has reached max_connections")
 	} else if used >= nearLimit {
-		c.warn("#/connections", "Raise the limit, or find the application that opens too many.", "Clients use %s of max_connections", percent(used))
+		c.warn("#/connections", "Raise the limit, or find the application that opens too many.", "Clients use %s of max_connections",
+			percent(used))
 	}
 	if used := share(s.Outbound, s.OutboundLimit); used >= outboundSlowing {
-		c.warn("#/connections?sort=-pending", "At the limit, the client with the most waiting bytes is closed.", "Waiting messages use %s of outbound_limit", percent(used))
+		c.warn("#/connections?sort=-pending", "At the limit, the client with the most waiting bytes is closed.",
+			"Waiting messages use %s of outbound_limit", percent(used))
 	}
 	if c.loopUse >= nearLimit {
-		c.warn("#/loops", "If other loops are idle, spread the traffic over more connections. Otherwise the server needs more CPUs.", "An event loop is busy %s of the time", percent(min(c.loopUse, 1)))
+		c.warn("#/loops", "If other loops are idle, spread the traffic over more connections. Otherwise the server needs more CPUs.",
+			"An event loop is busy %s of the time", percent(min(c.loopUse, 1)))
 	}
 	if c.shardUse >= nearLimit {
-		c.warn("#/loops", "One stream runs on one shard. Spread the traffic over more streams, or add CPUs.", "A shard of JetStream is busy %s of the time", percent(min(c.shardUse, 1)))
+		c.warn("#/loops", "One stream runs on one shard. Spread the traffic over more streams, or add CPUs.",
+			"A shard of JetStream is busy %s of the time", percent(min(c.shardUse, 1)))
 	}
 	for _, cert := range s.Certificates {
 		const advice = "Replace the certificate and reload the configuration."

@@ -121,11 +121,17 @@ var connMetrics = group[*survey.Conn]{
 		untyped("gnatsd_connz_in_bytes", "Bytes received.", func(c *survey.Conn) float64 { return float64(c.InBytes) }),
 		untyped("gnatsd_connz_out_msgs", "Messages sent.", func(c *survey.Conn) float64 { return float64(c.OutMsgs) }),
 		untyped("gnatsd_connz_out_bytes", "Bytes sent.", func(c *survey.Conn) float64 { return float64(c.OutBytes) }),
-		untyped("gnatsd_connz_start", "Unix time of the opening, in milliseconds.", func(c *survey.Conn) float64 { return float64(c.Opened / 1e6) }),
-		untyped("gnatsd_connz_last_activity", "Unix time of the last activity, in milliseconds.", func(c *survey.Conn) float64 { return float64(c.LastActivity / 1e6) }),
+		untyped("gnatsd_connz_start", "Unix time of the opening, in milliseconds.",
+			func(c *survey.Conn) float64 { return float64(c.Opened / 1e6) }),
+		untyped("gnatsd_connz_last_activity", "Unix time of the last activity, in milliseconds.",
+			func(c *survey.Conn) float64 { return float64(c.LastActivity / 1e6) }),
 		gauge("gnatsd_connz_rtt", "Round trip in microseconds.", func(c *survey.Conn) float64 { return float64(c.RTT.Microseconds()) }),
-		untyped("gnatsd_connz_uptime", "Milliseconds since the opening.", func(c *survey.Conn) float64 { return float64(wholeSeconds(c.Opened).Milliseconds()) }),
-		gauge("gnatsd_connz_idle", "Milliseconds since the last activity.", func(c *survey.Conn) float64 { return float64(wholeSeconds(c.LastActivity).Milliseconds()) }),
+		untyped("gnatsd_connz_uptime", "Milliseconds since the opening.", func(c *survey.Conn) float64 {
+			return float64(wholeSeconds(c.Opened).Milliseconds())
+		}),
+		gauge("gnatsd_connz_idle", "Milliseconds since the last activity.", func(c *survey.Conn) float64 {
+			return float64(wholeSeconds(c.LastActivity).Milliseconds())
+		}),
 	},
 }
 
@@ -139,13 +145,16 @@ var accountMetrics = group[*survey.Account]{
 	metrics: []metric[*survey.Account]{
 		gauge("gnatsd_accstatz_current_connections", "Client connections.", func(a *survey.Account) float64 { return float64(a.Connections) }),
 		gauge("gnatsd_accstatz_leaf_nodes", "Leaf node connections.", func(a *survey.Account) float64 { return float64(a.LeafNodes) }),
-		gauge("gnatsd_accstatz_total_connections", "Client and leaf node connections.", func(a *survey.Account) float64 { return float64(a.Connections + a.LeafNodes) }),
+		gauge("gnatsd_accstatz_total_connections", "Client and leaf node connections.",
+			func(a *survey.Account) float64 { return float64(a.Connections + a.LeafNodes) }),
 		gauge("gnatsd_accstatz_subscriptions", "Subscriptions.", func(a *survey.Account) float64 { return float64(a.Subscriptions) }),
-		gauge("gnatsd_accstatz_received_messages", "Messages received since the start.", func(a *survey.Account) float64 { return float64(a.InMsgs) }),
+		gauge("gnatsd_accstatz_received_messages", "Messages received since the start.",
+			func(a *survey.Account) float64 { return float64(a.InMsgs) }),
 		gauge("gnatsd_accstatz_received_bytes", "Bytes received since the start.", func(a *survey.Account) float64 { return float64(a.InBytes) }),
 		gauge("gnatsd_accstatz_sent_messages", "Messages sent since the start.", func(a *survey.Account) float64 { return float64(a.OutMsgs) }),
 		gauge("gnatsd_accstatz_sent_bytes", "Bytes sent since the start.", func(a *survey.Account) float64 { return float64(a.OutBytes) }),
-		gauge("gnatsd_accstatz_slow_consumers", "Slow consumers since the start.", func(a *survey.Account) float64 { return float64(a.SlowConsumers) }),
+		gauge("gnatsd_accstatz_slow_consumers", "Slow consumers since the start.",
+			func(a *survey.Account) float64 { return float64(a.SlowConsumers) }),
 	},
 }
 
@@ -156,7 +165,8 @@ type accountRow struct {
 }
 
 var accountDetailMetrics = group[*accountRow]{
-	title: "State and limits of each account; the limits are those of its JWT, and 0 without one", labels: []string{"server_id", "account_id", "account_name"},
+	title:  "State and limits of each account; the limits are those of its JWT, and 0 without one",
+	labels: []string{"server_id", "account_id", "account_name"},
 	rows: func(s *scrape, add func(*accountRow, ...string)) {
 		for _, a := range s.accounts {
 			if detail, ok := s.sampler.AccountDetail(a.ID); ok {
@@ -166,11 +176,13 @@ var accountDetailMetrics = group[*accountRow]{
 	},
 	metrics: []metric[*accountRow]{
 		gauge("gnatsd_accountz_client_connections", "Client connections.", func(a *accountRow) float64 { return float64(a.counts.Connections) }),
-		gauge("gnatsd_accountz_leafnode_connections", "Leaf node connections.", func(a *accountRow) float64 { return float64(a.counts.LeafNodes) }),
+		gauge("gnatsd_accountz_leafnode_connections", "Leaf node connections.",
+			func(a *accountRow) float64 { return float64(a.counts.LeafNodes) }),
 		gauge("gnatsd_accountz_subscriptions", "Subscriptions.", func(a *accountRow) float64 { return float64(a.counts.Subscriptions) }),
 		gauge("gnatsd_accountz_is_system", "1 for the system account.", func(a *accountRow) float64 { return truth(a.System) }),
 		gauge("gnatsd_accountz_expired", "1 if its JWT has expired.", func(a *accountRow) float64 { return truth(a.Expired) }),
-		gauge("gnatsd_accountz_complete", "1 if all accounts from which it imports are loaded.", func(a *accountRow) float64 { return truth(a.Complete) }),
+		gauge("gnatsd_accountz_complete", "1 if all accounts from which it imports are loaded.",
+			func(a *accountRow) float64 { return truth(a.Complete) }),
 		gauge("gnatsd_accountz_jetstream_enabled", "1 if it has JetStream.", func(a *accountRow) float64 { return truth(a.JetStream) }),
 		gauge("gnatsd_accountz_limit_conn", "Limit of client connections.", func(a *accountRow) float64 { return float64(a.Conns) }),
 		gauge("gnatsd_accountz_limit_leaf", "Limit of leaf node connections.", func(a *accountRow) float64 { return float64(a.LeafNodes) }),
@@ -206,9 +218,14 @@ func gatewayMetrics(direction string) section {
 		metrics: []metric[*survey.Link]{
 			gauge(name+"configured", "1 if the other cluster is in the configuration.", func(l *survey.Link) float64 { return truth(l.Configured) }),
 			gauge(name+"conn_start_time_seconds", "Unix time of the opening.", func(l *survey.Link) float64 { return float64(l.Start.Unix()) }),
-			gauge(name+"conn_last_activity_seconds", "Unix time of the last activity.", func(l *survey.Link) float64 { return float64(l.LastActivity.Unix()) }),
-			gauge(name+"conn_uptime_seconds", "Time since the opening.", func(l *survey.Link) float64 { return wholeSeconds(l.Start.UnixNano()).Seconds() }),
-			gauge(name+"conn_idle_seconds", "Time since the last activity.", func(l *survey.Link) float64 { return wholeSeconds(l.LastActivity.UnixNano()).Seconds() }),
+			gauge(name+"conn_last_activity_seconds", "Unix time of the last activity.",
+				func(l *survey.Link) float64 { return float64(l.LastActivity.Unix()) }),
+			gauge(name+"conn_uptime_seconds", "Time since the opening.", func(l *survey.Link) float64 {
+				return wholeSeconds(l.Start.UnixNano()).Seconds()
+			}),
+			gauge(name+"conn_idle_seconds", "Time since the last activity.", func(l *survey.Link) float64 {
+				return wholeSeconds(l.LastActivity.UnixNano()).Seconds()
+			}),
 			gauge(name+"conn_rtt", "Round trip in seconds.", linkRTT),
 			gauge(name+"conn_pending_bytes", "Bytes that wait to be sent.", linkPending),
 			gauge(name+"conn_in_msgs", "Messages received.", linkInMsgs),

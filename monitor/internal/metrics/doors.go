@@ -44,6 +44,7 @@ var certificateFileMetrics = group[time.Time]{
 		}
 	},
 	metrics: []metric[time.Time]{
-		gauge("peregrine_certificate_file_expiry_timestamp_seconds", "Unix time at which the certificate expires.", func(end time.Time) float64 { return float64(end.Unix()) }),
+		gauge("peregrine_certificate_file_expiry_timestamp_seconds", "Unix time at which the certificate expires.",
+			func(end time.Time) float64 { return float64(end.Unix()) }),
 	},
 }

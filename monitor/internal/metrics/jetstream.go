@@ -57,8 +57,10 @@ var jetStreamMetrics = group[*survey.JetStream]{
 		gauge("jetstream_server_max_storage", "max_file_store.", func(j *survey.JetStream) float64 { return float64(j.StorageMax) }),
 		gauge("jetstream_server_total_streams", "Streams.", func(j *survey.JetStream) float64 { return float64(len(j.Streams)) }),
 		gauge("jetstream_server_total_consumers", "Consumers.", func(j *survey.JetStream) float64 { return float64(j.NumConsumers()) }),
-		gauge("jetstream_server_total_messages", "Messages of all streams.", func(j *survey.JetStream) float64 { msgs, _ := j.Stored(); return float64(msgs) }),
-		gauge("jetstream_server_total_message_bytes", "Bytes of all streams.", func(j *survey.JetStream) float64 { _, bytes := j.Stored(); return float64(bytes) }),
+		gauge("jetstream_server_total_messages", "Messages of all streams.",
+			func(j *survey.JetStream) float64 { msgs, _ := j.Stored(); return float64(msgs) }),
+		gauge("jetstream_server_total_message_bytes", "Bytes of all streams.",
+			func(j *survey.JetStream) float64 { _, bytes := j.Stored(); return float64(bytes) }),
 	},
 }
 
@@ -73,10 +75,14 @@ var jetStreamAccountMetrics = group[*survey.JetStreamAccount]{
 		}
 	},
 	metrics: []metric[*survey.JetStreamAccount]{
-		gauge("jetstream_account_memory_used", "Bytes of its streams in memory.", func(a *survey.JetStreamAccount) float64 { return float64(a.Memory) }),
-		gauge("jetstream_account_storage_used", "Bytes of its streams in files.", func(a *survey.JetStreamAccount) float64 { return float64(a.Storage) }),
-		gauge("jetstream_account_max_memory", "Its limit for streams in memory; 2^64 is none.", func(a *survey.JetStreamAccount) float64 { return accountLimit(a.MemoryMax) }),
-		gauge("jetstream_account_max_storage", "Its limit for streams in files; 2^64 is none.", func(a *survey.JetStreamAccount) float64 { return accountLimit(a.StorageMax) }),
+		gauge("jetstream_account_memory_used", "Bytes of its streams in memory.",
+			func(a *survey.JetStreamAccount) float64 { return float64(a.Memory) }),
+		gauge("jetstream_account_storage_used", "Bytes of its streams in files.",
+			func(a *survey.JetStreamAccount) float64 { return float64(a.Storage) }),
+		gauge("jetstream_account_max_memory", "Its limit for streams in memory; 2^64 is none.",
+			func(a *survey.JetStreamAccount) float64 { return accountLimit(a.MemoryMax) }),
+		gauge("jetstream_account_max_storage", "Its limit for streams in files; 2^64 is none.",
+			func(a *survey.JetStreamAccount) float64 { return accountLimit(a.StorageMax) }),
 	},
 }
 
@@ -111,8 +117,10 @@ func originMetrics(kind string) section {
 			}
 		},
 		metrics: []metric[originRow]{
-			gauge("jetstream_stream_"+kind+"_lag", "Messages of the origin that are not copied yet.", func(o originRow) float64 { return float64(o.Lag) }),
-			gauge("jetstream_stream_"+kind+"_active_duration_ns", "Nanoseconds since the origin was last heard; -1 is never.", func(o originRow) float64 { return float64(o.Silent) }),
+			gauge("jetstream_stream_"+kind+"_lag", "Messages of the origin that are not copied yet.",
+				func(o originRow) float64 { return float64(o.Lag) }),
+			gauge("jetstream_stream_"+kind+"_active_duration_ns", "Nanoseconds since the origin was last heard; -1 is never.",
+				func(o originRow) float64 { return float64(o.Silent) }),
 		},
 	}
 }
@@ -134,20 +142,31 @@ var consumerMetrics = group[consumerRow]{
 		}
 	},
 	metrics: []metric[consumerRow]{
-		gauge("jetstream_consumer_num_pending", "Messages that wait for their first delivery.", func(c consumerRow) float64 { return float64(c.Pending) }),
-		gauge("jetstream_consumer_num_ack_pending", "Messages that wait for their acknowledgement.", func(c consumerRow) float64 { return float64(c.AckPending) }),
-		gauge("jetstream_consumer_num_redelivered", "Messages that were delivered more than once and are not acknowledged.", func(c consumerRow) float64 { return float64(c.Redelivered) }),
-		gauge("jetstream_consumer_num_waiting", "Pull requests that wait for messages.", func(c consumerRow) float64 { return float64(c.Waiting) }),
-		gauge("jetstream_consumer_delivered_consumer_seq", "Number of the last delivery.", func(c consumerRow) float64 { return float64(c.Delivered.Consumer) }),
-		gauge("jetstream_consumer_delivered_stream_seq", "Sequence of the newest delivered message.", func(c consumerRow) float64 { return float64(c.Delivered.Stream) }),
-		gauge("jetstream_consumer_ack_floor_consumer_seq", "Delivery up to which all are acknowledged.", func(c consumerRow) float64 { return float64(c.AckFloor.Consumer) }),
-		gauge("jetstream_consumer_ack_floor_stream_seq", "Sequence up to which all messages are acknowledged.", func(c consumerRow) float64 { return float64(c.AckFloor.Stream) }),
-		gauge("jetstream_consumer_last_delivery_seconds", "Time since the last delivery. Absent before the first one.", func(c consumerRow) float64 { return c.since(c.LastDelivery) }),
-		gauge("jetstream_consumer_last_ack_seconds", "Time since the last acknowledgement. Absent before the first one.", func(c consumerRow) float64 { return c.since(c.LastAck) }),
-		gauge("peregrine_consumer_stalled_seconds", "Time for which the consumer has had work and made no progress. Absent below 5 seconds.", func(c consumerRow) float64 {
-			d := sample.Stalled(c.Consumer, *c.at)
-			return when(d > 0, d.Seconds())
-		}),
+		gauge("jetstream_consumer_num_pending", "Messages that wait for their first delivery.",
+			func(c consumerRow) float64 { return float64(c.Pending) }),
+		gauge("jetstream_consumer_num_ack_pending", "Messages that wait for their acknowledgement.",
+			func(c consumerRow) float64 { return float64(c.AckPending) }),
+		gauge("jetstream_consumer_num_redelivered", "Messages that were delivered more than once and are not acknowledged.",
+			func(c consumerRow) float64 { return float64(c.Redelivered) }),
+		gauge("jetstream_consumer_num_waiting", "Pull requests that wait for messages.",
+			func(c consumerRow) float64 { return float64(c.Waiting) }),
+		gauge("jetstream_consumer_delivered_consumer_seq", "Number of the last delivery.",
+			func(c consumerRow) float64 { return float64(c.Delivered.Consumer) }),
+		gauge("jetstream_consumer_delivered_stream_seq", "Sequence of the newest delivered message.",
+			func(c consumerRow) float64 { return float64(c.Delivered.Stream) }),
+		gauge("jetstream_consumer_ack_floor_consumer_seq", "Delivery up to which all are acknowledged.",
+			func(c consumerRow) float64 { return float64(c.AckFloor.Consumer) }),
+		gauge("jetstream_consumer_ack_floor_stream_seq", "Sequence up to which all messages are acknowledged.",
+			func(c consumerRow) float64 { return float64(c.AckFloor.Stream) }),
+		gauge("jetstream_consumer_last_delivery_seconds", "Time since the last delivery. Absent before the first one.",
+			func(c consumerRow) float64 { return c.since(c.LastDelivery) }),
+		gauge("jetstream_consumer_last_ack_seconds", "Time since the last acknowledgement. Absent before the first one.",
+			func(c consumerRow) float64 { return c.since(c.LastAck) }),
+		gauge("peregrine_consumer_stalled_seconds", "Time for which the consumer has had work and made no progress. Absent below 5 seconds.",
+			func(c consumerRow) float64 {
+				d := sample.Stalled(c.Consumer, *c.at)
+				return when(d > 0, d.Seconds())
+			}),
 		gauge("peregrine_consumer_deferred_messages", "Messages that wait for an earlier message of their key. Absent without order by key.",
 			ofKeys(func(c consumerRow) float64 { return float64(c.Queue.Deferred) })),
 		gauge("peregrine_consumer_key_stuck_seconds", "Longest time for which a key with deferred messages has not moved.",

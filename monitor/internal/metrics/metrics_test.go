@@ -14,7 +14,8 @@ var update = flag.Bool("update", false, "write the list of metrics into docs/mon
 
 // TestDocumentation: the manual ends with the list that the table yields.
 func TestDocumentation(t *testing.T) {
-	const path, mark = "../../../docs/monitoring.md", "<!-- The rest is written by: go test ./monitor/internal/metrics -run Documentation -update -->\n"
+	const path, mark = "../../../docs/monitoring.md",
+		"<!-- The rest is written by: go test ./monitor/internal/metrics -run Documentation -update -->\n"
 	page, err := os.ReadFile(path)
 	head, list, found := strings.Cut(string(page), mark)
 	switch {

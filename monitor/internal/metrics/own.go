@@ -14,18 +14,32 @@ var serverMetrics = group[*survey.Server]{
 	title: "The server",
 	rows:  func(s *scrape, add func(*survey.Server, ...string)) { add(s.server) },
 	metrics: []metric[*survey.Server]{
-		gauge("peregrine_healthy", "1 if /healthz answers with 200, otherwise 0.", func(s *survey.Server) float64 { return truth(len(s.Health.Errors) == 0) }),
-		counter("peregrine_slow_consumers_total", "Clients and links that did not read their messages in time.", func(s *survey.Server) float64 { return float64(s.SlowConsumers) }),
+		gauge("peregrine_healthy", "1 if /healthz answers with 200, otherwise 0.",
+			func(s *survey.Server) float64 { return truth(len(s.Health.Errors) == 0) }),
+		counter("peregrine_slow_consumers_total", "Clients and links that did not read their messages in time.",
+			func(s *survey.Server) float64 { return float64(s.SlowConsumers) }),
 		counter("peregrine_failed_logins_total", "Refused logins.", func(s *survey.Server) float64 { return float64(s.FailedLogins) }),
-		gauge("peregrine_outbound_bytes", "Memory of the messages that wait for clients.", func(s *survey.Server) float64 { return float64(s.Outbound) }),
-		gauge("peregrine_outbound_limit_bytes", "Limit of that memory. Absent without a limit.", func(s *survey.Server) float64 { return when(s.OutboundLimit > 0, float64(s.OutboundLimit)) }),
-		gauge("peregrine_memory_limit_bytes", "Memory limit of the process. Absent without a limit.", func(s *survey.Server) float64 { return when(s.MemoryLimit > 0, float64(s.MemoryLimit)) }),
-		gauge("peregrine_mqtt_sessions", "MQTT sessions of this server, with or without a connection. Absent without MQTT.", func(s *survey.Server) float64 { return when(s.MQTT, float64(s.MQTTSessions)) }),
-		gauge("peregrine_mqtt_longest_queue_messages", "Messages in the longest queue of an MQTT session, from 1,000 on. Absent without MQTT.", func(s *survey.Server) float64 { return when(s.MQTT, float64(s.MQTTQueues.Longest.Messages)) }),
-		counter("peregrine_mqtt_dropped_messages_total", "Messages that the limits of a session's queue have dropped. Absent without MQTT.", func(s *survey.Server) float64 { return when(s.MQTT, float64(s.MQTTQueues.Dropped)) }),
-		gauge("peregrine_cluster_peers", "Other servers of the cluster with a route. Absent without a cluster.", func(s *survey.Server) float64 { return when(s.Cluster != "", float64(len(peers(s)))) }),
-		gauge("peregrine_lost_gateways", "Configured clusters without an outbound gateway connection.", func(s *survey.Server) float64 { return float64(len(s.LostGateways)) }),
-		gauge("peregrine_lost_hubs", "Remotes of this leaf node that are not connected.", func(s *survey.Server) float64 { return float64(len(s.LostHubs)) }),
+		gauge("peregrine_outbound_bytes", "Memory of the messages that wait for clients.",
+			func(s *survey.Server) float64 { return float64(s.Outbound) }),
+		gauge("peregrine_outbound_limit_bytes", "Limit of that memory. Absent without a limit.", func(s *survey.Server) float64 {
+			return when(s.OutboundLimit > 0, float64(s.OutboundLimit))
+		}),
+		gauge("peregrine_memory_limit_bytes", "Memory limit of the process. Absent without a limit.", func(s *survey.Server) float64 {
+			return when(s.MemoryLimit > 0, float64(s.MemoryLimit))
+		}),
+		gauge("peregrine_mqtt_sessions", "MQTT sessions of this server, with or without a connection. Absent without MQTT.",
+			func(s *survey.Server) float64 { return when(s.MQTT, float64(s.MQTTSessions)) }),
+		gauge("peregrine_mqtt_longest_queue_messages", "Messages in the longest queue of an MQTT session, from 1,000 on. Absent without MQTT.",
+			func(s *survey.Server) float64 { return when(s.MQTT, float64(s.MQTTQueues.Longest.Messages)) }),
+		counter("peregrine_mqtt_dropped_messages_total", "Messages that the limits of a session's queue have dropped. Absent without MQTT.",
+			func(s *survey.Server) float64 { return when(s.MQTT, float64(s.MQTTQueues.Dropped)) }),
+		gauge("peregrine_cluster_peers", "Other servers of the cluster with a route. Absent without a cluster.", func(s *survey.Server) float64 {
+			return when(s.Cluster != "", float64(len(peers(s))))
+		}),
+		gauge("peregrine_lost_gateways", "Configured clusters without an outbound gateway connection.",
+			func(s *survey.Server) float64 { return float64(len(s.LostGateways)) }),
+		gauge("peregrine_lost_hubs", "Remotes of this leaf node that are not connected.",
+			func(s *survey.Server) float64 { return float64(len(s.LostHubs)) }),
 	},
 }
 
@@ -47,7 +61,8 @@ var certificateMetrics = group[survey.Certificate]{
 		}
 	},
 	metrics: []metric[survey.Certificate]{
-		gauge("peregrine_certificate_expiry_timestamp_seconds", "Unix time at which the certificate expires.", func(c survey.Certificate) float64 { return float64(c.NotAfter.Unix()) }),
+		gauge("peregrine_certificate_expiry_timestamp_seconds", "Unix time at which the certificate expires.",
+			func(c survey.Certificate) float64 { return float64(c.NotAfter.Unix()) }),
 	},
 }
 
@@ -70,9 +85,12 @@ var loopMetrics = group[*survey.Worker]{
 		gauge("peregrine_loop_longest_turn_seconds", "CPU time of the longest turn since the start.", longestTurn),
 		histogram("peregrine_loop_turn_seconds", "Turns by their CPU time. The sum is the elapsed time.", turns),
 		gauge("peregrine_loop_connections", "Connections of the loop.", func(w *survey.Worker) float64 { return float64(w.Connections) }),
-		gauge("peregrine_loop_cpu", "The CPU that the loop is pinned to. Absent if the loop is not pinned.", func(w *survey.Worker) float64 { return when(w.CPU >= 0, float64(w.CPU)) }),
-		counter("peregrine_loop_stalls_total", "Times that a publisher was not read because a receiver was slow.", func(w *survey.Worker) float64 { return float64(w.Stalls) }),
-		counter("peregrine_loop_stalled_seconds_total", "Duration of these stalls.", func(w *survey.Worker) float64 { return w.Stalled.Seconds() }),
+		gauge("peregrine_loop_cpu", "The CPU that the loop is pinned to. Absent if the loop is not pinned.",
+			func(w *survey.Worker) float64 { return when(w.CPU >= 0, float64(w.CPU)) }),
+		counter("peregrine_loop_stalls_total", "Times that a publisher was not read because a receiver was slow.",
+			func(w *survey.Worker) float64 { return float64(w.Stalls) }),
+		counter("peregrine_loop_stalled_seconds_total", "Duration of these stalls.",
+			func(w *survey.Worker) float64 { return w.Stalled.Seconds() }),
 	},
 }
 
@@ -156,21 +174,31 @@ var storageMetrics = group[storage]{
 		}
 	},
 	metrics: []metric[storage]{
-		gauge("peregrine_storage_used_bytes", "Size of all streams in files, as counted against max_file_store.", func(s storage) float64 { return float64(s.Value.Storage) }),
+		gauge("peregrine_storage_used_bytes", "Size of all streams in files, as counted against max_file_store.",
+			func(s storage) float64 { return float64(s.Value.Storage) }),
 		gauge("peregrine_storage_limit_bytes", "max_file_store.", func(s storage) float64 { return float64(s.Value.StorageMax) }),
-		gauge("peregrine_disk_size_bytes", "Size of the file system of the data directory.", ofDisk(func(d *survey.Disk) float64 { return float64(d.Size) })),
+		gauge("peregrine_disk_size_bytes", "Size of the file system of the data directory.",
+			ofDisk(func(d *survey.Disk) float64 { return float64(d.Size) })),
 		gauge("peregrine_disk_free_bytes", "Free space of that file system.", ofDisk(func(d *survey.Disk) float64 { return float64(d.Free) })),
-		gauge("peregrine_disk_full", "1 while JetStream refuses new messages for lack of space.", ofDisk(func(d *survey.Disk) float64 { return truth(d.Full) })),
-		counter("peregrine_messages_lost_total", "Stored messages that the server has given up, because they are damaged in all copies.", func(s storage) float64 { return float64(s.Value.LostMessages) }),
-		counter("peregrine_rescues_total", "Times that a stream or the meta group has gone on without an unknown part of its data: after a rescue, the loss of most replicas or of the only one, damage in the log, or a contradiction between replicas.",
+		gauge("peregrine_disk_full", "1 while JetStream refuses new messages for lack of space.",
+			ofDisk(func(d *survey.Disk) float64 { return truth(d.Full) })),
+		counter("peregrine_messages_lost_total", "Stored messages that the server has given up, because they are damaged in all copies.",
+			func(s storage) float64 { return float64(s.Value.LostMessages) }),
+		counter("peregrine_rescues_total", "Times that a stream or the meta group has gone on without an unknown part of its data: "+
+			"after a rescue, the loss of most replicas or of the only one, damage in the log, or a contradiction between replicas.",
 			func(s storage) float64 { return float64(s.Value.Rescues) }),
-		gauge("peregrine_log_size_bytes", "Size of the segments of the commit log that are in use.", func(s storage) float64 { return float64(s.Value.Log.Size) }),
-		counter("peregrine_log_written_bytes_total", "Bytes written to the commit log.", func(s storage) float64 { return float64(s.Value.Log.Written) }),
-		histogram("peregrine_log_sync_seconds", "Time to write and sync a batch of the commit log.", func(s storage) *survey.Histogram { return &s.Value.Log.Syncs }),
-		histogram("peregrine_log_commit_seconds", "Time from the first record of a batch until the batch is on disk. Empty with a sync interval.", func(s storage) *survey.Histogram { return &s.Value.Log.Commits }),
+		gauge("peregrine_log_size_bytes", "Size of the segments of the commit log that are in use.",
+			func(s storage) float64 { return float64(s.Value.Log.Size) }),
+		counter("peregrine_log_written_bytes_total", "Bytes written to the commit log.",
+			func(s storage) float64 { return float64(s.Value.Log.Written) }),
+		histogram("peregrine_log_sync_seconds", "Time to write and sync a batch of the commit log.",
+			func(s storage) *survey.Histogram { return &s.Value.Log.Syncs }),
+		histogram("peregrine_log_commit_seconds", "Time from the first record of a batch until the batch is on disk. Empty with a sync interval.",
+			func(s storage) *survey.Histogram { return &s.Value.Log.Commits }),
 		gauge("peregrine_consumers_lag_messages", "Undelivered and unacknowledged messages of all consumers, also of those without series.",
 			overConsumers(func(sum float64, c *survey.Consumer, _ time.Time) float64 { return sum + float64(c.Lag()) })),
-		gauge("peregrine_consumers_stalled", "Consumers that have work and have made no progress for 5 seconds or more, also those without series.",
+		gauge("peregrine_consumers_stalled",
+			"Consumers that have work and have made no progress for 5 seconds or more, also those without series.",
 			overConsumers(func(sum float64, c *survey.Consumer, at time.Time) float64 {
 				return sum + truth(sample.Stalled(c, at) > 0)
 			})),
@@ -193,8 +221,11 @@ var surveyMetrics = group[surveyState]{
 		}
 	},
 	metrics: []metric[surveyState]{
-		gauge("peregrine_survey_age_seconds", "Age of the figures.", func(s surveyState) float64 { return when(!s.at.IsZero(), time.Since(s.at).Seconds()) }),
-		gauge("peregrine_survey_overdue", "1 if a loop or shard has not answered for 2 seconds. The figures are then the last known ones.", func(s surveyState) float64 { return truth(s.overdue) }),
+		gauge("peregrine_survey_age_seconds", "Age of the figures.", func(s surveyState) float64 {
+			return when(!s.at.IsZero(), time.Since(s.at).Seconds())
+		}),
+		gauge("peregrine_survey_overdue", "1 if a loop or shard has not answered for 2 seconds. The figures are then the last known ones.",
+			func(s surveyState) float64 { return truth(s.overdue) }),
 	},
 }
 
@@ -207,6 +238,7 @@ var leftOutMetrics = group[leftOut]{
 		}
 	},
 	metrics: []metric[leftOut]{
-		gauge("peregrine_metrics_left_out", "Streams, consumers and others that have no series because of metrics_limit.", func(l leftOut) float64 { return float64(l.rows) }),
+		gauge("peregrine_metrics_left_out", "Streams, consumers and others that have no series because of metrics_limit.",
+			func(l leftOut) float64 { return float64(l.rows) }),
 	},
 }

@@ -26,31 +26,40 @@ var memberMetrics = group[*survey.JetStream]{
 		}
 	},
 	metrics: []metric[*survey.JetStream]{
-		gauge("peregrine_meta_has_leader", "1 if the server knows a meta leader.", func(j *survey.JetStream) float64 { return truth(j.MetaLeader != "") }),
-		gauge("peregrine_meta_term", "Term of the meta group. It grows with each election.", func(j *survey.JetStream) float64 { return float64(j.Replication.Meta.Term) }),
-		gauge("peregrine_meta_servers", "Servers of the cluster with JetStream.", func(j *survey.JetStream) float64 { return float64(j.Replication.Meta.Size) }),
-		gauge("peregrine_meta_servers_offline", "Servers of the cluster with JetStream that are down or cut off.", func(j *survey.JetStream) float64 {
-			return float64(len(j.Replication.Meta.Offline()))
-		}),
-		gauge("peregrine_api_pending_requests", "Requests of the server's clients that wait for a leader's answer.", func(j *survey.JetStream) float64 {
-			return float64(j.Replication.Meta.Pending)
-		}),
-		counter("peregrine_elections_won_total", "Elections that the server has won, in all groups.", func(j *survey.JetStream) float64 { return float64(j.Replication.Elections) }),
-		counter("peregrine_repairs_total", "Times that the server has fetched damaged data of a stream from its peers.", func(j *survey.JetStream) float64 {
-			return float64(j.Replication.Repairs)
-		}),
-		gauge("peregrine_streams_leaderless", "Streams of the whole cluster for which the server knows no leader.", func(j *survey.JetStream) float64 {
-			return float64(len(j.Replication.Leaderless))
-		}),
+		gauge("peregrine_meta_has_leader", "1 if the server knows a meta leader.",
+			func(j *survey.JetStream) float64 { return truth(j.MetaLeader != "") }),
+		gauge("peregrine_meta_term", "Term of the meta group. It grows with each election.",
+			func(j *survey.JetStream) float64 { return float64(j.Replication.Meta.Term) }),
+		gauge("peregrine_meta_servers", "Servers of the cluster with JetStream.",
+			func(j *survey.JetStream) float64 { return float64(j.Replication.Meta.Size) }),
+		gauge("peregrine_meta_servers_offline", "Servers of the cluster with JetStream that are down or cut off.",
+			func(j *survey.JetStream) float64 {
+				return float64(len(j.Replication.Meta.Offline()))
+			}),
+		gauge("peregrine_api_pending_requests", "Requests of the server's clients that wait for a leader's answer.",
+			func(j *survey.JetStream) float64 {
+				return float64(j.Replication.Meta.Pending)
+			}),
+		counter("peregrine_elections_won_total", "Elections that the server has won, in all groups.",
+			func(j *survey.JetStream) float64 { return float64(j.Replication.Elections) }),
+		counter("peregrine_repairs_total", "Times that the server has fetched damaged data of a stream from its peers.",
+			func(j *survey.JetStream) float64 {
+				return float64(j.Replication.Repairs)
+			}),
+		gauge("peregrine_streams_leaderless", "Streams of the whole cluster for which the server knows no leader.",
+			func(j *survey.JetStream) float64 {
+				return float64(len(j.Replication.Leaderless))
+			}),
 		gauge("peregrine_replicated_streams", "Replicated streams with a replica on the server.", func(j *survey.JetStream) float64 {
 			return countStreams(j, func(*survey.Stream) bool { return true })
 		}),
 		gauge("peregrine_replicated_streams_led", "Replicated streams that the server leads.", func(j *survey.JetStream) float64 {
 			return countStreams(j, func(s *survey.Stream) bool { return !s.Follows })
 		}),
-		gauge("peregrine_replicated_streams_degraded", "Streams that the server leads, and that have a replica which is not current.", func(j *survey.JetStream) float64 {
-			return countStreams(j, (*survey.Stream).Degraded)
-		}),
+		gauge("peregrine_replicated_streams_degraded", "Streams that the server leads, and that have a replica which is not current.",
+			func(j *survey.JetStream) float64 {
+				return countStreams(j, (*survey.Stream).Degraded)
+			}),
 	},
 }
 
@@ -65,7 +74,8 @@ var groupMetrics = group[*survey.Stream]{
 	},
 	metrics: []metric[*survey.Stream]{
 		gauge("peregrine_stream_is_leader", "1 if this server leads the stream.", func(s *survey.Stream) float64 { return truth(!s.Follows) }),
-		gauge("peregrine_stream_term", "Term of its last leader. It grows with each election.", func(s *survey.Stream) float64 { return float64(s.Term) }),
+		gauge("peregrine_stream_term", "Term of its last leader. It grows with each election.",
+			func(s *survey.Stream) float64 { return float64(s.Term) }),
 	},
 }
 
@@ -80,6 +90,7 @@ var replicaMetrics = group[*survey.Replica]{
 	},
 	metrics: []metric[*survey.Replica]{
 		gauge("peregrine_replica_current", "1 if it votes and has caught up.", func(r *survey.Replica) float64 { return truth(r.Current) }),
-		gauge("peregrine_replica_lag_entries", "Committed entries that it lacks. One entry has all changes of one turn.", func(r *survey.Replica) float64 { return float64(r.Lag) }),
+		gauge("peregrine_replica_lag_entries", "Committed entries that it lacks. One entry has all changes of one turn.",
+			func(r *survey.Replica) float64 { return float64(r.Lag) }),
 	},
 }

@@ -47,7 +47,8 @@ type leftOut struct {
 func newScrape(ctx context.Context, sampler *sample.Sampler, o Options) *scrape {
 	s := &scrape{sampler: sampler, open: sampler.Open(ctx, 0), js: sampler.Streams(ctx, 0)}
 	s.server = sampler.Server()
-	s.accounts = choose(s, "accounts", o.Limit, pointers(sampler.Accounts()), func(a *survey.Account) uint64 { return uint64(a.Connections + a.LeafNodes) })
+	s.accounts = choose(s, "accounts", o.Limit, pointers(sampler.Accounts()),
+		func(a *survey.Account) uint64 { return uint64(a.Connections + a.LeafNodes) })
 	s.leafNodes = choose(s, "leaf_nodes", o.Limit, func(yield func(*survey.Link)) {
 		for i := range s.server.Links {
 			if l := &s.server.Links[i]; l.Kind.OfLeafNodes() {
@@ -65,7 +66,8 @@ func newScrape(ctx context.Context, sampler *sample.Sampler, o Options) *scrape 
 }
 
 func (s *scrape) chooseStreams(js *survey.JetStream, limit int) {
-	s.jsAccounts = choose(s, "jetstream_accounts", limit, pointers(js.Accounts), func(a *survey.JetStreamAccount) uint64 { return uint64(a.Storage + a.Memory) })
+	s.jsAccounts = choose(s, "jetstream_accounts", limit, pointers(js.Accounts),
+		func(a *survey.JetStreamAccount) uint64 { return uint64(a.Storage + a.Memory) })
 	s.streams = choose(s, "streams", limit, pointers(js.Streams), func(s *survey.Stream) uint64 { return s.Bytes })
 	s.consumers = choose(s, "consumers", limit, func(yield func(consumerRow)) {
 		for i := range js.Streams {

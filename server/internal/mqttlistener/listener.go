@@ -94,7 +94,8 @@ func (l *Listener) Reload(before, after *account.Directory) {
 		if is != nil && is.AccountName() != name {
 			is = nil
 		}
-		if is == nil || is.Permissions.Rules() != nil && (was.Permissions.Rules() == nil || !is.Permissions.Rules().PublishesLike(was.Permissions.Rules())) {
+		if is == nil || is.Permissions.Rules() != nil &&
+			(was.Permissions.Rules() == nil || !is.Permissions.Rules().PublishesLike(was.Permissions.Rules())) {
 			if changed[name] == nil {
 				changed[name] = make(map[string]*account.User)
 			}

@@ -134,7 +134,8 @@ func (w *Writer) reap() (ended bool, errno syscall.Errno) {
 // fetch is reap with a system call.
 func (w *Writer) fetch() (ended bool, errno syscall.Errno) {
 	var now unix.Timespec
-	n, _, errno := unix.RawSyscall6(unix.SYS_IO_GETEVENTS, uintptr(unsafe.Pointer(w.context)), 0, 1, uintptr(unsafe.Pointer(&w.event)), uintptr(unsafe.Pointer(&now)), 0)
+	n, _, errno := unix.RawSyscall6(unix.SYS_IO_GETEVENTS, uintptr(unsafe.Pointer(w.context)), 0, 1, uintptr(unsafe.Pointer(&w.event)),
+		uintptr(unsafe.Pointer(&now)), 0)
 	if errno == unix.EINTR {
 		return w.fetch()
 	}

@@ -173,7 +173,8 @@ func (b *Broker) End() (next int64) {
 	if len(b.scheduler.timers) > 0 {
 		next = b.scheduler.timers[0].due
 	}
-	for _, at := range [...]int64{b.requests.deadline(), b.requests.repeatAt, b.streams.checkAt, b.directory.pollAt, b.liveness.tickAt, b.flushes.deadline} {
+	for _, at := range [...]int64{b.requests.deadline(), b.requests.repeatAt, b.streams.checkAt, b.directory.pollAt, b.liveness.tickAt,
+		b.flushes.deadline} {
 		next = earlier(next, at)
 	}
 	return earlier(next, b.leases.reviewAt)

@@ -215,7 +215,8 @@ func (b *Broker) expiryOf(c *Conn, seconds uint32) uint32 {
 // detach separates a session from its connection.
 func (b *Broker) detach(s *session) {
 	s.conn.session, s.conn, s.scans = nil, nil, nil
-	if b.filters.markAll(s); s.stopPushes != nil {
+	b.filters.markAll(s)
+	if s.stopPushes != nil {
 		s.stopPushes()
 		s.stopPushes = nil
 	}

@@ -182,7 +182,8 @@ func (b *Broker) apply(seq uint64, body []byte) {
 	}
 	s.expiry, s.left, s.crashed = rec.Expiry, rec.Left, rec.Left == 0
 	own := b.directory.inherits(&rec)
-	if b.setForeign(s, !own); !own {
+	b.setForeign(s, !own)
+	if !own {
 		s.owner = r
 	} else if s.left == 0 {
 		s.left = b.now.UnixMillis
@@ -302,26 +303,28 @@ func (b *Broker) sortedSessions() []*session {
 // record of another server has been applied since.
 func (dir *directory) replaceRecord(key string, known *uint64, rec *record, body []byte, unchanged func() bool, done func(error)) {
 	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Expected-Last-Subject-Sequence", strconv.FormatUint(*known, 10))
-	dir.requests.write([]byte(dir.streams.sessions.stored+key), codec.AppendHeaderEnd(appendRecordLines(header, rec)), body, func(seq uint64, err error) {
-		last, conflict := conflictAt(err)
-		if *known = max(*known, seq); !conflict || !unchanged() {
-			done(err)
-			return
-		}
-		dir.sync(func(syncErr error) {
-			if syncErr != nil || !unchanged() {
+	dir.requests.write([]byte(dir.streams.sessions.stored+key), codec.AppendHeaderEnd(appendRecordLines(header, rec)), body,
+		func(seq uint64, err error) {
+			last, conflict := conflictAt(err)
+			if *known = max(*known, seq); !conflict || !unchanged() {
 				done(err)
 				return
 			}
-			if last <= dir.synced { // otherwise a replica of nats-server has answered that lacks the record
-				*known = last
-			}
-			done(errOutdated)
+			dir.sync(func(syncErr error) {
+				if syncErr != nil || !unchanged() {
+					done(err)
+					return
+				}
+				if last <= dir.synced { // otherwise a replica of nats-server has answered that lacks the record
+					*known = last
+				}
+				done(errOutdated)
+			})
 		})
-	})
 }
 
 // overwriteRecord stores rec whatever the last record of its subject is.
 func (dir *directory) overwriteRecord(key string, rec *record, body []byte, done func(seq uint64, err error)) {
-	dir.requests.write([]byte(dir.streams.sessions.stored+key), codec.AppendHeaderEnd(appendRecordLines(codec.AppendHeaderStart(nil), rec)), body, done)
+	dir.requests.write([]byte(dir.streams.sessions.stored+key),
+		codec.AppendHeaderEnd(appendRecordLines(codec.AppendHeaderStart(nil), rec)), body, done)
 }

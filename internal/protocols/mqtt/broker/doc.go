@@ -74,9 +74,11 @@
 //	I8  The stream takes the progress of a session only from the connection with the last claim.
 //	I9  A record replaces only the record that its writer knows, and the end of a session removes no message of the next one.
 //	I10 A connection gets its CONNACK after the will of an earlier one, unless that will is dropped.
-//	I11 A broker that has lost a client id publishes no will for it, repeats none of its writes, and reads no more of its packets after a pause.
+//	I11 A broker that has lost a client id publishes no will for it, repeats none of its writes, and reads no more of its packets
+//	    after a pause.
 //	I12 A subscription gets each retained message live or from the stream, and no stored value after a newer one.
-//	I13 A message with RETAIN, or on the topic of the will, does not replace or follow the value of a later connection of its client, or its will.
+//	I13 A message with RETAIN, or on the topic of the will, does not replace or follow the value of a later connection of its
+//	    client, or its will.
 //
 // # Format
 //

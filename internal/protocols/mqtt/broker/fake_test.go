@@ -121,7 +121,8 @@ func (j *fakeJetStream) store(m message.Message) {
 		all, id := []fakeMessage{{0, m}}, string(codec.HeaderGet(m.Header, "Nats-Batch-Id"))
 		if id != "" {
 			all = append(j.batches[id], all...)
-			if delete(j.batches, id); len(all) != int(headerNumber(m.Header, "Nats-Batch-Sequence")) {
+			delete(j.batches, id)
+			if len(all) != int(headerNumber(m.Header, "Nats-Batch-Sequence")) {
 				j.answer(&m, `{"error":{"code":400,"err_code":10176}}`)
 				return
 			}
@@ -172,7 +173,8 @@ func (s *fakeStream) refuses(m *message.Message, before []fakeMessage, batch boo
 
 func (j *fakeJetStream) append(s *fakeStream, m message.Message) {
 	// Other subjects use up sequences, so that packet ids meet again soon.
-	if s.last++; s.config.AllowAtomic && (j.replicated || m.Reply != nil && codec.HeaderGet(m.Header, "Nats-Batch-Id") == nil) && s.last%7 == 0 {
+	if s.last++; s.config.AllowAtomic && (j.replicated || m.Reply != nil && codec.HeaderGet(m.Header, "Nats-Batch-Id") == nil) &&
+		s.last%7 == 0 {
 		s.last += 0xffff - 5
 	}
 	if id := codec.HeaderGet(m.Header, "Nats-Msg-Id"); id != nil {
@@ -197,7 +199,8 @@ func (j *fakeJetStream) get(s fakeStream, m message.Message) {
 		send = func(m message.Message) { j.held = append(j.held, m) }
 	}
 	for _, found := range s.messages {
-		if found.seq < r.Seq || r.NextFor != "" && !sublist.SubsetMatch(found.Subject, r.NextFor) || r.MultiLast != nil && !slices.Contains(r.MultiLast, string(found.Subject)) {
+		if found.seq < r.Seq || r.NextFor != "" && !sublist.SubsetMatch(found.Subject, r.NextFor) ||
+			r.MultiLast != nil && !slices.Contains(r.MultiLast, string(found.Subject)) {
 			continue
 		}
 		if r.Batch > 0 && sent == r.Batch {

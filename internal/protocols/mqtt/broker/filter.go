@@ -269,10 +269,12 @@ func (fs *filterIndex) leaveTargets(f *filter) {
 				moved.places[i].index = p.index
 			}
 		}
-		if fs.count(t, f.session.foreign, -1); end > 0 {
+		fs.count(t, f.session.foreign, -1)
+		if end > 0 {
 			continue
 		}
-		if delete(fs.targets, t.Pick); t.indexed() {
+		delete(fs.targets, t.Pick)
+		if t.indexed() {
 			fs.index.Remove(t.Subject, t.Group, t)
 		}
 	}

@@ -15,13 +15,15 @@ func TestLayout(t *testing.T) {
 	for _, id := range []uint16{1, 2, 0xffff} {
 		ids.Add(id)
 	}
-	f := inflight{floor: 5, window: []delivery{{seq: 6, qos: 1, phase: sent}, {seq: 8, qos: 2, phase: received}, {seq: 9, qos: 2, phase: completed}}}
+	f := inflight{floor: 5, window: []delivery{{seq: 6, qos: 1, phase: sent}, {seq: 8, qos: 2, phase: received},
+		{seq: 9, qos: 2, phase: completed}}}
 	e := entry{filter: "a/+", subscriptionID: 300, qos: 2, retain: true}
 	for got, want := range map[string]string{
 		keyOf("device"):             "EBU1Piu5UHPYLK3kzSFn5M",
 		string(ids.appendTo(nil)):   "\x01\x00\x01\x00\x02\xff\xff\xff\xff",
 		string(f.appendWindow(nil)): "\x01\x05\x01\x05\x02\x0e\x01\x02",
-		string(e.appendTo(nil, &message.Message{Subject: []byte("a.b"), Reply: []byte("r"), Payload: []byte("m")})): "\x01\x06\xac\x02\x03a/+\x03a.b\x01r\x00m",
+		string(e.appendTo(nil, &message.Message{Subject: []byte("a.b"), Reply: []byte("r"),
+			Payload: []byte("m")})): "\x01\x06\xac\x02\x03a/+\x03a.b\x01r\x00m",
 	} {
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -72,7 +74,8 @@ func TestIDSet(t *testing.T) {
 }
 
 func TestCostBoundsRecords(t *testing.T) {
-	for _, s := range []Subscription{{Filter: "a"}, {Filter: "\x01\"\\\u2028<é", QoS: 2}, {Filter: strings.Repeat("\x1f", 100), ID: 1<<28 - 1, NoLocal: true, RetainAsPublished: true}} {
+	for _, s := range []Subscription{{Filter: "a"}, {Filter: "\x01\"\\\u2028<é", QoS: 2},
+		{Filter: strings.Repeat("\x1f", 100), ID: 1<<28 - 1, NoLocal: true, RetainAsPublished: true}} {
 		if size := len(encoded(s)) + 1; size > s.Cost() {
 			t.Errorf("%+v takes %d bytes, but costs %d", s, size, s.Cost())
 		}

@@ -80,7 +80,8 @@ func (b *Broker) finish(j *Job, err error) {
 		return
 	}
 	if j.Answer == 0 {
-		if b.host.Finished(j); j.Conn != nil {
+		b.host.Finished(j)
+		if j.Conn != nil {
 			j.Conn.unanswered--
 			b.wills.jobFinished(j.Conn, j.err)
 			b.leases.release(j.Conn.lease)

@@ -193,7 +193,8 @@ func (b *Broker) readProgress(s *session, claim uint64, done func(error)) {
 	f, c := new(inflight), s.conn
 	var ids IDSet
 	var last uint64
-	request := api.MsgGetRequest{MultiLast: []string{b.streams.subjectOf(s, receivedToken), b.streams.subjectOf(s, windowToken), b.streams.subjectOf(s, claimToken)}}
+	request := api.MsgGetRequest{MultiLast: []string{b.streams.subjectOf(s, receivedToken), b.streams.subjectOf(s, windowToken),
+		b.streams.subjectOf(s, claimToken)}}
 	b.requests.fetch(b.streams.messages.name, request, func(seq uint64, m *message.Message) {
 		ok := true
 		if bytes.HasSuffix(m.Subject, []byte(claimToken)) {
@@ -230,12 +231,13 @@ func (b *Broker) claim(s *session, done func(seq uint64, err error)) {
 	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Rollup", "sub")
 	header = codec.AppendHeaderLine(header, "Nats-Msg-Id", b.newMessageID())
 	s.writes++
-	b.requests.write([]byte(b.streams.subjectOf(s, claimToken)), codec.AppendHeaderEnd(header), []byte{formatVersion}, func(seq uint64, err error) {
-		b.streams.noteDurable(seq)
-		s.writes--
-		done(seq, err)
-		b.advance(s)
-	})
+	b.requests.write([]byte(b.streams.subjectOf(s, claimToken)), codec.AppendHeaderEnd(header), []byte{formatVersion},
+		func(seq uint64, err error) {
+			b.streams.noteDurable(seq)
+			s.writes--
+			done(seq, err)
+			b.advance(s)
+		})
 }
 
 // lose gives up progress that may differ from the stream. The next connection claims the session and reads its progress.

@@ -76,7 +76,8 @@ func (fan *fanOut) match(j *Job, err error) {
 		}
 		fan.copyForNATSServers(j)
 		if s := c.session; s != nil && j.Answer == mqtt.PubRec {
-			if s.inflight.received.Add(j.ID); s.stored {
+			s.inflight.received.Add(j.ID)
+			if s.stored {
 				fan.publisher = s
 			}
 		}
@@ -287,13 +288,14 @@ func (b *Broker) writeReceived(s *session, j *Job, batch *atomicBatch) {
 		header = codec.AppendHeaderLine(batch.appendLines(header), "Nats-Batch-Commit", "1")
 	}
 	b.header = codec.AppendHeaderEnd(header)
-	b.requests.ask([]byte(b.streams.subjectOf(s, receivedToken)), b.header, b.payload, request{size: batch.bytes, stored: func(seq uint64, err error) {
-		b.streams.noteDurable(seq)
-		for i := 0; err == nil && i < len(entries); i++ { // the messages of a batch have consecutive sequences
-			b.sender.handOver(&entries[i], seq-uint64(len(entries)-i))
-		}
-		b.receivedWritten(s, f, j, err)
-	}})
+	b.requests.ask([]byte(b.streams.subjectOf(s, receivedToken)), b.header, b.payload,
+		request{size: batch.bytes, stored: func(seq uint64, err error) {
+			b.streams.noteDurable(seq)
+			for i := 0; err == nil && i < len(entries); i++ { // the messages of a batch have consecutive sequences
+				b.sender.handOver(&entries[i], seq-uint64(len(entries)-i))
+			}
+			b.receivedWritten(s, f, j, err)
+		}})
 }
 
 func (b *Broker) receivedWritten(s *session, f *inflight, j *Job, err error) {
@@ -332,5 +334,6 @@ func (b *Broker) storeForKept(j *Job) {
 }
 
 func entryFor(j *Job, f *filter) entry {
-	return entry{job: j, filter: f.Filter, subscriptionID: f.ID, qos: min(j.QoS, f.QoS), retain: f.RetainAsPublished && message.Retain(j.Message.Header)}
+	return entry{job: j, filter: f.Filter, subscriptionID: f.ID, qos: min(j.QoS, f.QoS),
+		retain: f.RetainAsPublished && message.Retain(j.Message.Header)}
 }

@@ -87,9 +87,11 @@ func (ql *queueLimits) limitMemory(s *session) {
 
 func (ql *queueLimits) dropped(s *session, n int64) {
 	q := &ql.figures
-	if q.Dropped, q.Dropping, q.DroppedAt = q.Dropped+n, s.id, ql.now.UnixMillis; q.loggedAt == 0 || ql.now.Nanos-q.loggedAt >= int64(reportInterval) {
+	if q.Dropped, q.Dropping, q.DroppedAt = q.Dropped+n, s.id, ql.now.UnixMillis; q.loggedAt == 0 ||
+		ql.now.Nanos-q.loggedAt >= int64(reportInterval) {
 		q.loggedAt = ql.now.Nanos
-		ql.host.Warnf("MQTT in account %q: the queue of client %q is full, and its oldest messages are dropped; %d messages of the account so far",
+		ql.host.Warnf(
+			"MQTT in account %q: the queue of client %q is full, and its oldest messages are dropped; %d messages of the account so far",
 			ql.settings.Account, s.id, q.Dropped)
 	}
 }
@@ -156,23 +158,25 @@ func (ql *queueLimits) measure(s *session) {
 	qs.busy, qs.at, qs.added, qs.addedBytes = true, 0, 0, 0
 	first := uint64(0)
 	request := api.MsgGetRequest{Seq: waitingAfter(s) + 1, NextFor: ql.streams.subjectOf(s, queueToken), Batch: 1}
-	ql.requests.fetch(ql.streams.messages.name, request, func(seq uint64, _ *message.Message) { first = seq }, func(pending uint64, err error) {
-		count := int64(pending + min(first, 1))
-		if err != nil || s.queueSize != qs {
-			ql.measured(s, qs, err)
-			return
-		}
-		ql.noteLength(s, count)
-		if qs.forget(first); count < int64(len(qs.sizes)) || !ql.settings.limited() { // some have expired, or have been read
-			qs.sizes, qs.bytes, qs.last = nil, 0, 0
-		}
-		if count == 0 || !ql.settings.limited() {
-			ql.measured(s, qs, nil)
-			return
-		}
-		qs.last = max(qs.last, first-1)
-		ql.readSizes(s, qs)
-	})
+	ql.requests.fetch(ql.streams.messages.name, request, func(seq uint64, _ *message.Message) { first = seq },
+		func(pending uint64, err error) {
+			count := int64(pending + min(first, 1))
+			if err != nil || s.queueSize != qs {
+				ql.measured(s, qs, err)
+				return
+			}
+			ql.noteLength(s, count)
+			qs.forget(first)
+			if count < int64(len(qs.sizes)) || !ql.settings.limited() { // some have expired, or have been read
+				qs.sizes, qs.bytes, qs.last = nil, 0, 0
+			}
+			if count == 0 || !ql.settings.limited() {
+				ql.measured(s, qs, nil)
+				return
+			}
+			qs.last = max(qs.last, first-1)
+			ql.readSizes(s, qs)
+		})
 }
 
 // forget drops the sizes of the entries before a sequence.
@@ -197,27 +201,28 @@ func (ql *queueLimits) noteLength(s *session, count int64) {
 // readSizes reads the next entries, and removes the oldest ones beyond the limits.
 func (ql *queueLimits) readSizes(s *session, qs *queueSize) {
 	subject := ql.streams.subjectOf(s, queueToken)
-	ql.requests.fetch(ql.streams.messages.name, api.MsgGetRequest{Seq: qs.last + 1, NextFor: subject, Batch: readEntries}, func(seq uint64, m *message.Message) {
-		qs.sizes, qs.bytes, qs.last = append(qs.sizes, sized{seq, int64(len(m.Payload))}), qs.bytes+int64(len(m.Payload)), seq
-	}, func(pending uint64, err error) {
-		if err != nil || s.queueSize != qs {
-			ql.measured(s, qs, err)
-			return
-		}
-		qs.forget(waitingAfter(s) + 1)
-		n := int64(0)
-		for ; ql.settings.exceeds(int64(len(qs.sizes)), qs.bytes); n++ {
-			qs.forget(qs.sizes[1].seq)
-		}
-		if n > 0 {
-			ql.dropOldest(s, qs, n)
-		}
-		if pending > 0 && !ql.broker.leaving {
-			ql.readSizes(s, qs)
-		} else {
-			ql.measured(s, qs, nil)
-		}
-	})
+	ql.requests.fetch(ql.streams.messages.name, api.MsgGetRequest{Seq: qs.last + 1, NextFor: subject, Batch: readEntries},
+		func(seq uint64, m *message.Message) {
+			qs.sizes, qs.bytes, qs.last = append(qs.sizes, sized{seq, int64(len(m.Payload))}), qs.bytes+int64(len(m.Payload)), seq
+		}, func(pending uint64, err error) {
+			if err != nil || s.queueSize != qs {
+				ql.measured(s, qs, err)
+				return
+			}
+			qs.forget(waitingAfter(s) + 1)
+			n := int64(0)
+			for ; ql.settings.exceeds(int64(len(qs.sizes)), qs.bytes); n++ {
+				qs.forget(qs.sizes[1].seq)
+			}
+			if n > 0 {
+				ql.dropOldest(s, qs, n)
+			}
+			if pending > 0 && !ql.broker.leaving {
+				ql.readSizes(s, qs)
+			} else {
+				ql.measured(s, qs, nil)
+			}
+		})
 }
 
 // dropOldest removes the n entries that have just left qs.sizes. Another broker may have removed and counted some.

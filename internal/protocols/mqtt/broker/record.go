@@ -144,7 +144,8 @@ func conflictAt(err error) (last uint64, ok bool) {
 }
 
 func (b *Broker) recordOf(s *session) *record {
-	rec := &record{ID: s.id, Writer: b.boot, Server: b.settings.ServerName, Expiry: s.expiry, Left: s.left, Denied: s.deniedSubjects(), Clean: s.clean}
+	rec := &record{ID: s.id, Writer: b.boot, Server: b.settings.ServerName, Expiry: s.expiry, Left: s.left, Denied: s.deniedSubjects(),
+		Clean: s.clean}
 	texts := s.saving.changed
 	if rec.Change = s.saving.credit > 0 && len(texts) < len(s.filters)/2; !rec.Change {
 		texts = slices.Collect(maps.Keys(s.filters))

@@ -332,43 +332,45 @@ const (
 
 // fetch reads messages from a stream. each gets them in order, with their stored subjects; they are borrowed.
 // done gets the number of matching messages behind them.
-func (rq *requests) fetch(stream string, r api.MsgGetRequest, each func(seq uint64, m *message.Message), done func(pending uint64, err error)) {
+func (rq *requests) fetch(stream string, r api.MsgGetRequest, each func(seq uint64, m *message.Message),
+	done func(pending uint64, err error)) {
 	rq.fetches++
 	r.MaxBytes = cmp.Or(r.MaxBytes, fetchBytes)
 	previous, kind := uint64(0), sessionRequest
 	if stream == rq.streams.sessions.name {
 		kind = syncRequest
 	}
-	rq.ask([]byte(rq.settings.APIPrefix+"DIRECT.GET."+stream), nil, encoded(&r), request{kind: kind, handle: func(m *message.Message, err error) error {
-		pending := uint64(0)
-		if err == nil {
-			status, text := codec.HeaderStatus(m.Header)
-			switch string(status) {
-			case "":
-				// Messages may be lost when a link to another server breaks (I6).
-				seq, before, subject := origin(m.Header)
-				if seq > previous && (before == previous || previous == 0 && before < max(r.Seq, 1) || r.MultiLast != nil) {
-					previous, m.Subject = seq, subject
-					each(seq, m)
-					return errMore
+	rq.ask([]byte(rq.settings.APIPrefix+"DIRECT.GET."+stream), nil, encoded(&r),
+		request{kind: kind, handle: func(m *message.Message, err error) error {
+			pending := uint64(0)
+			if err == nil {
+				status, text := codec.HeaderStatus(m.Header)
+				switch string(status) {
+				case "":
+					// Messages may be lost when a link to another server breaks (I6).
+					seq, before, subject := origin(m.Header)
+					if seq > previous && (before == previous || previous == 0 && before < max(r.Seq, 1) || r.MultiLast != nil) {
+						previous, m.Subject = seq, subject
+						each(seq, m)
+						return errMore
+					}
+					if seq != 0 && seq <= previous { // the answer to a second attempt
+						return errMore
+					}
+					err = errAnswer
+				case "204":
+					if pending = headerNumber(m.Header, "Nats-Num-Pending"); headerNumber(m.Header, "Nats-Last-Sequence") != previous {
+						pending++
+					}
+				case "404":
+				default:
+					err = fmt.Errorf("direct get: %s %s", status, text)
 				}
-				if seq != 0 && seq <= previous { // the answer to a second attempt
-					return errMore
-				}
-				err = errAnswer
-			case "204":
-				if pending = headerNumber(m.Header, "Nats-Num-Pending"); headerNumber(m.Header, "Nats-Last-Sequence") != previous {
-					pending++
-				}
-			case "404":
-			default:
-				err = fmt.Errorf("direct get: %s %s", status, text)
 			}
-		}
-		rq.fetches--
-		done(pending, err)
-		return err
-	}})
+			rq.fetches--
+			done(pending, err)
+			return err
+		}})
 }
 
 // origin reads the lines that JetStream adds to a stored message. before is the sequence of the previous message.

@@ -37,7 +37,8 @@ func NewSeed() *Seed {
 // Record returns the message of Seed.Sessions for a client that has disconnected at the time left, in Unix
 // milliseconds. expiry is in seconds, or Forever.
 func (s *Seed) Record(client string, filters []Subscription, expiry uint32, left int64) (subject string, payload []byte) {
-	return s.streams.sessions.stored + keyOf(client), encoded(&record{ID: client, Writer: "import", Expiry: expiry, Left: left, Filters: filters})
+	return s.streams.sessions.stored + keyOf(client),
+		encoded(&record{ID: client, Writer: "import", Expiry: expiry, Left: left, Filters: filters})
 }
 
 func (s *Seed) subject(client, token string) string {

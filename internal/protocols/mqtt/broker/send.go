@@ -36,7 +36,8 @@ func (b *Broker) pump(s *session) {
 	if f == nil {
 		return
 	}
-	if f.trim(); s.online() {
+	f.trim()
+	if s.online() {
 		b.sender.sendMemory(s)
 		b.scanner.proceed(s)
 		f.trim()
@@ -289,7 +290,8 @@ func (sd *sender) dropMissing(s *session, seq uint64) {
 	f := s.inflight
 	for i := 0; f.repeats > 0 && i < len(f.window); i++ {
 		if d := &f.window[i]; d.repeat && d.seq != 0 && d.seq < seq {
-			if sd.finishDelivery(s, d); d.seq < f.cut {
+			sd.finishDelivery(s, d)
+			if d.seq < f.cut {
 				sd.limits.dropped(s, 1)
 			}
 		}

@@ -119,7 +119,8 @@ func (b *Broker) attach(s *session, c *Conn) {
 	present := s.exists
 	s.conn, s.next, s.exists = c, nil, true
 	s.expiry, s.left = b.expiryOf(c, c.Expiry), 0
-	if b.setForeign(s, false); !present {
+	b.setForeign(s, false)
+	if !present {
 		s.inflight, s.crashed, s.clean, s.denied = new(inflight), false, false, nil
 	}
 	if s.stored = s.stored || s.expiry > 0; !s.stored {

@@ -118,7 +118,8 @@ func (s *server) do(event func(*Broker)) {
 func (s *server) step(answer *message.Message) {
 	b, settings := s.broker, s.settings
 	settings.ServerName = s.name
-	if b.Begin(s.now, &settings); answer != nil {
+	b.Begin(s.now, &settings)
+	if answer != nil {
 		b.Receive(answer)
 	}
 	for !b.Waits() {
@@ -140,7 +141,8 @@ func (s *server) step(answer *message.Message) {
 
 // restart replaces the broker. A single server loses all that is not on disk.
 func (s *server) restart() {
-	if s.note("%s: restart", s.name); !s.js.replicated {
+	s.note("%s: restart", s.name)
+	if !s.js.replicated {
 		s.js.crash()
 	}
 	for _, d := range s.devices {
@@ -155,7 +157,8 @@ func (s *server) restart() {
 
 // loseLeader ends the leader of the streams. Its last changes may be committed, and some of its messages never leave.
 func (w *world) loseLeader() {
-	if w.note("the leader is lost"); w.random.IntN(2) == 0 {
+	w.note("the leader is lost")
+	if w.random.IntN(2) == 0 {
 		w.js.sync()
 	}
 	w.js.crash()
@@ -430,7 +433,8 @@ func simulate(t *testing.T, seed uint64, servers int) {
 		APIPrefix: "$JS.API.", Linked: seed%2 == 0, Timeout: time.Hour, AckWait: time.Duration(1+seed%3*20) * time.Second, MaxAckPending: 8,
 	}}
 	w.js.send, w.js.replicated = w.send, servers > 1
-	if w.js.crash(); servers > 1 {
+	w.js.crash()
+	if servers > 1 {
 		w.settings.Linked, w.settings.Local, w.settings.Replicated, w.settings.Timeout = true, true, true, time.Duration(1+seed%2*4)*time.Second
 	}
 	for id := range 3 {
@@ -447,7 +451,8 @@ func simulate(t *testing.T, seed uint64, servers int) {
 		w.act(true)
 	}
 	for n := 0; !w.complete(); n++ {
-		if w.act(false); n == 200_000 {
+		w.act(false)
+		if n == 200_000 {
 			w.fail("messages are lost, or stay in the stream")
 		}
 	}
@@ -466,7 +471,8 @@ func TestSimulation(t *testing.T) {
 	}
 	for seed := first; seed < first+runs && !t.Failed(); seed++ {
 		t.Run(fmt.Sprint("SEED=", seed), func(t *testing.T) {
-			if simulate(t, seed, 1); seed-first <= runs/4 {
+			simulate(t, seed, 1)
+			if seed-first <= runs/4 {
 				simulate(t, seed, 3)
 			}
 		})

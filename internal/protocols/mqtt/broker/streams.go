@@ -130,7 +130,8 @@ func (st *streams) learnDomain(then func()) {
 func (st *streams) adopt(sessions, messages stream, setBack bool) {
 	if sessions.id != st.sessions.id || messages.id != st.messages.id || setBack {
 		if st.sessions.id != "" {
-			st.host.Warnf("MQTT in account %q: a stream of the sessions was deleted or restored; all clients have to connect again", st.settings.Account)
+			st.host.Warnf("MQTT in account %q: a stream of the sessions was deleted or restored; all clients have to connect again",
+				st.settings.Account)
 		}
 		st.ready = false
 		st.broker.forgetAll()

@@ -113,7 +113,8 @@ func (ws *wills) exchange(s *session, c *Conn) bool {
 		if w == nil {
 			w = new(willState)
 		}
-		if w.drop(); c.Will != nil {
+		w.drop()
+		if c.Will != nil {
 			c.Will.Quiet = c.Version != mqtt.V5 && !ws.settings.WillOnTakeover
 			w.will, w.phase = c.Will, armed
 		}

@@ -240,7 +240,8 @@ const settleDelay = 250 * time.Millisecond
 // tickWindow does the timed work of a window.
 func (b *Broker) tickWindow(s *session) {
 	f := s.inflight
-	if b.settle(s); len(f.window) == 0 {
+	b.settle(s)
+	if len(f.window) == 0 {
 		f.byID = nil
 	}
 	if !s.online() {

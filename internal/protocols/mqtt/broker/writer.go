@@ -178,7 +178,8 @@ func (wr *writer) finish(n int, seq uint64, err error) {
 	if wr.queue = wr.queue[n:]; len(wr.queue) == 0 {
 		wr.queue = nil
 	}
-	if wr.streams.noteDurable(seq); err != nil {
+	wr.streams.noteDurable(seq)
+	if err != nil {
 		wr.complain("store a message or the progress of a session", err)
 	}
 	for i := range done {

@@ -39,7 +39,8 @@ func FuzzProperties(f *testing.F) {
 			Append(mqtt.Property{ID: mqtt.UserProperty, Name: name, Value: value}).Append(mqtt.Property{ID: mqtt.ContentType, Value: value}).
 			Append(mqtt.Property{ID: mqtt.CorrelationData, Value: name}).Append(mqtt.Property{ID: mqtt.UserProperty, Name: value, Value: name})
 		m := Message{Subject: []byte("a"), Payload: []byte("m"), Header: AppendHeader(nil, &mqtt.Packet{QoS: 2, Properties: ps}, "", clock)}
-		if codec.HeaderCheck(m.Header) != nil || bytes.Contains(bytes.ToLower(m.Header), []byte("\nnats-")) || QoS(m.Header) != 2 || Retain(m.Header) {
+		if codec.HeaderCheck(m.Header) != nil || bytes.Contains(bytes.ToLower(m.Header), []byte("\nnats-")) || QoS(m.Header) != 2 ||
+			Retain(m.Header) {
 			t.Fatalf("header %q", m.Header)
 		}
 		r, ok := ParseRetained(m.Subject, (&Retained{Message: m, QoS: 2}).AppendHeader(nil), m.Payload)
@@ -51,7 +52,8 @@ func FuzzProperties(f *testing.F) {
 
 // FuzzHeaders checks that no message of a NATS client becomes a malformed packet.
 func FuzzHeaders(f *testing.F) {
-	for _, lines := range []string{"Nmqtt-Format: 7\r\nNmqtt-Format: 1", "a: \xff", "Nmqtt-Expires: 9223372036854775807", "Nmqtt-Property: %00=", "Nmqtt-RFlags: -1"} {
+	for _, lines := range []string{"Nmqtt-Format: 7\r\nNmqtt-Format: 1", "a: \xff", "Nmqtt-Expires: 9223372036854775807",
+		"Nmqtt-Property: %00=", "Nmqtt-RFlags: -1"} {
 		f.Add([]byte("a"), []byte("b+"), []byte("NATS/1.0\r\n"+lines+"\r\n\r\n"))
 	}
 	f.Fuzz(func(t *testing.T, subject, reply, header []byte) {
@@ -68,16 +70,19 @@ func FuzzHeaders(f *testing.F) {
 func TestFormsOfNATSServer(t *testing.T) {
 	header := AppendHeader(nil, &mqtt.Packet{QoS: 1}, "", clock)
 	r := Retained{Message: Message{Subject: []byte("q2.x"), Header: header, Payload: []byte("m")}, QoS: 2, Origin: "XFAhgJ51"}
-	if string(header) != "NATS/1.0\r\nNmqtt-Pub:1\r\n\r\n" || string(r.AppendHeader(nil)) != "NATS/1.0\r\nNmqtt-RTopic: q2/x\r\nNmqtt-RFlags: 5\r\nNmqtt-ROrigin: XFAhgJ51\r\n\r\n" {
+	if string(header) != "NATS/1.0\r\nNmqtt-Pub:1\r\n\r\n" ||
+		string(r.AppendHeader(nil)) != "NATS/1.0\r\nNmqtt-RTopic: q2/x\r\nNmqtt-RFlags: 5\r\nNmqtt-ROrigin: XFAhgJ51\r\n\r\n" {
 		t.Errorf("headers %q and %q", header, r.AppendHeader(nil))
 	}
-	if got, ok := ParseRetained(r.Subject, []byte("NATS/1.0\r\nNmqtt-RFlags : 3 \r\nNmqtt-RSource:u\r\n\r\n"), r.Payload); !ok || got.QoS != 1 || got.User != "u" {
+	if got, ok := ParseRetained(r.Subject, []byte("NATS/1.0\r\nNmqtt-RFlags : 3 \r\nNmqtt-RSource:u\r\n\r\n"), r.Payload); !ok ||
+		got.QoS != 1 || got.User != "u" {
 		t.Errorf("got %+v", got)
 	}
 }
 
 func TestExpiry(t *testing.T) {
-	m := &Message{Subject: []byte("a"), Header: AppendHeader(nil, &mqtt.Packet{Properties: mqtt.Properties(nil).Append(mqtt.Property{ID: mqtt.MessageExpiry, Number: 2})}, "", clock)}
+	m := &Message{Subject: []byte("a"), Header: AppendHeader(nil,
+		&mqtt.Packet{Properties: mqtt.Properties(nil).Append(mqtt.Property{ID: mqtt.MessageExpiry, Number: 2})}, "", clock)}
 	late := &Encoder{Clock: func() int64 { return clock() + 2000 }}
 	if late.Head(m, &Delivery{Version: mqtt.V311}) != nil || late.Head(m, &Delivery{Version: mqtt.V5, QoS: 1, ID: 1, Dup: true}) == nil {
 		t.Error("an expired message is sent, or its repetition is not")

@@ -10,8 +10,10 @@ import (
 )
 
 var subjects = map[string]string{
-	"foo": "foo", "/": "/./", "//": "/././", "/foo": "/.foo", "//foo": "/./.foo", "foo/": "foo./", "bar//": "bar././", "/foo/bar/": "/.foo.bar./",
-	"///foo///": "/././.foo./././", "foo//bar": "foo./.bar", "foo///bar": "foo././.bar", ".": "//", "..": "////", "./": "//./", ".foo.": "//foo//",
+	"foo": "foo", "/": "/./", "//": "/././", "/foo": "/.foo", "//foo": "/./.foo", "foo/": "foo./", "bar//": "bar././",
+	"/foo/bar/": "/.foo.bar./",
+	"///foo///": "/././.foo./././", "foo//bar": "foo./.bar", "foo///bar": "foo././.bar", ".": "//", "..": "////", "./": "//./",
+	".foo.":       "//foo//",
 	"foo.bar/baz": "foo//bar.baz", "foo../bar/.": "foo////.bar.//", "//.foo.//": "/././/foo//././", "spBv1.0/x": "spBv1//0.x",
 	"a b": "a/20b", " ": "/20", ".20": "//20", "/20": "/.20", "*/>": "/2A./3E", "a*/>b": "a*.>b",
 }
@@ -38,7 +40,8 @@ func TestNames(t *testing.T) {
 func TestFilters(t *testing.T) {
 	for text, want := range map[string]string{
 		"+": "*", "#": ">", "/+": "/.*", "/#": "/.>", "+/": "*./", "foo/#": "foo.> foo", "foo/+/bar": "foo.*.bar", "foo//#": "foo./.> foo./",
-		"foo//+//bar": "foo./.*./.bar", "foo/bar.baz/#": "foo.bar//baz.> foo.bar//baz", "foo/+/": "foo.*./", "foo/>": "foo.> foo", "*/>/a": "*./3E.a",
+		"foo//+//bar": "foo./.*./.bar", "foo/bar.baz/#": "foo.bar//baz.> foo.bar//baz", "foo/+/": "foo.*./", "foo/>": "foo.> foo",
+		"*/>/a":          "*./3E.a",
 		"$share/g h/a/+": "a.* g/20h#mqtt-9919aa164e8d3371", "$share": "$share",
 		"": "", "a/#/b": "", "a#": "", "+a": "", "$MQTT/#": "", "$share/g/$MQTT/a": "", "$share/g": "", "$share//a": "", "$share/+/a": "",
 	} {

@@ -30,7 +30,8 @@ func newFeed(l *Load, name string) *feed {
 	cfg.Retention = virtual.Pick(r, api.RetentionLimits, api.RetentionLimits, api.RetentionInterest, api.RetentionWorkQueue)
 	// A copy on another server would keep what its origin loses.
 	copyable := cfg.Storage == api.StorageFile && (!l.clustered() || cfg.Replicas > 1)
-	f := &feed{history: newHistory(l, storageOf(&cfg)), name: name, stream: l.newStream(&cfg), large: r.Percent(30) && (!l.clustered() || r.Percent(40))}
+	f := &feed{history: newHistory(l, storageOf(&cfg)), name: name, stream: l.newStream(&cfg),
+		large: r.Percent(30) && (!l.clustered() || r.Percent(40))}
 	if cfg.Retention == api.RetentionLimits && r.Percent(25) {
 		if cfg.AllowMsgTTL = r.Percent(60); !cfg.AllowMsgTTL {
 			cfg.MaxAge, cfg.DuplicateWindow = ttlMost*time.Second, time.Second

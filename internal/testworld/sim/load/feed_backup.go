@@ -162,7 +162,8 @@ func (b *backups) verify(c *client) error {
 		return nil
 	}
 	if state.Msgs != a.state.Msgs || state.LastSeq != a.state.LastSeq || uint64(len(all)) != state.Msgs {
-		c.fail(virtual.Lost, "%s has %d messages up to sequence %d, but its archive has %d up to %d", b.name(), len(all), state.LastSeq, a.state.Msgs, a.state.LastSeq)
+		c.fail(virtual.Lost, "%s has %d messages up to sequence %d, but its archive has %d up to %d", b.name(), len(all), state.LastSeq,
+			a.state.Msgs, a.state.LastSeq)
 	}
 	if a.consumers && state.Consumers != a.state.Consumers {
 		c.fail(virtual.Lost, "%s has %d of %d consumers", b.name(), state.Consumers, a.state.Consumers)

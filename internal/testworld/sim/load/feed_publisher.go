@@ -159,7 +159,8 @@ func (p *publisher) fastBatch(c *client, list []*message) error {
 			operation = 2 // commit
 		}
 		m.tries, c.sent = 1, subjectOf(p.name, m.subject)
-		c.conn.Publish(node.Message{To: c.sent, Reply: fmt.Sprintf("%s64.fail.%d.%d.$FI", prefix, i+1, operation), Payload: p.payload(m.number, m.size)})
+		c.conn.Publish(node.Message{To: c.sent, Reply: fmt.Sprintf("%s64.fail.%d.%d.$FI", prefix, i+1, operation),
+			Payload: p.payload(m.number, m.size)})
 	}
 	for {
 		answer, err := c.next()

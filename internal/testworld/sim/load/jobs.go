@@ -70,8 +70,9 @@ func (k *jobs) prepare(c *client) error {
 	if err := c.ensure(k.dlq, "STREAM", &k.target); err != nil {
 		return err
 	}
-	cfg := api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit, AckWait: k.ackWait, MaxDeliver: 3, MaxAckPending: virtual.Pick(c.random, 3, 100),
-		Metadata: map[string]string{"peregrine.dead_letters": "true"}}
+	cfg := api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit, AckWait: k.ackWait, MaxDeliver: 3,
+		MaxAckPending: virtual.Pick(c.random, 3, 100),
+		Metadata:      map[string]string{"peregrine.dead_letters": "true"}}
 	if k.limit == 1 && c.random.Percent(50) {
 		cfg.Metadata["peregrine.order_by"] = k.config.Name + ".*"
 	} else {
@@ -112,7 +113,8 @@ func (k *jobs) add(c *client) error {
 		k.all = append(k.all, &job{number: len(k.all) + 1, key: c.random.IntN(subjects)})
 	}
 	j := k.all[len(k.all)-1]
-	ack, _, err := c.publish(subjectOf(k.config.Name, j.key), header("Nats-Msg-Id", strconv.Itoa(j.number)), k.payload(j.number, 20+j.number*97%900))
+	ack, _, err := c.publish(subjectOf(k.config.Name, j.key), header("Nats-Msg-Id", strconv.Itoa(j.number)),
+		k.payload(j.number, 20+j.number*97%900))
 	j.seq, k.open = ack.Seq, err != nil
 	return err
 }
@@ -211,7 +213,8 @@ func (k *jobs) record(c *client, m *api.StoredMsg) {
 	first, _ := strconv.ParseUint(id[3], 10, 64)
 	l := &letter{first, k.s.Now()}
 	k.letters[m.Sequence], j.letters = l, append(j.letters, l)
-	if k.s.Count("dead letter"); j.triedAt == 0 {
+	k.s.Count("dead letter")
+	if j.triedAt == 0 {
 		j.triedAt = l.triedAt
 	}
 }

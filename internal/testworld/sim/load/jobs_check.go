@@ -93,6 +93,7 @@ func (k *jobs) checkTries(c *client, j *job) {
 		c.fail(virtual.Twice, "job %d has had %d tries and %d letters", j.number, len(tries), len(j.letters))
 	}
 	if !slices.ContainsFunc(j.deliveries, func(d jobDelivery) bool { return d.acked != 0 && d.sent >= last }) {
-		c.fail(virtual.Lost, "job %d has neither an acknowledgement nor a letter; it has had %d letters and the deliveries %+v", j.number, len(j.letters), j.deliveries)
+		c.fail(virtual.Lost, "job %d has neither an acknowledgement nor a letter; it has had %d letters and the deliveries %+v", j.number,
+			len(j.letters), j.deliveries)
 	}
 }

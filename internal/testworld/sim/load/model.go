@@ -159,7 +159,8 @@ func (m *model) read(c *client) (s state, err error) {
 		s.entries = append(s.entries, entry{e.seq, e.subject, e.number, m.sizes[e.number-1]})
 	}
 	if info.State.Msgs != uint64(len(all)) || info.State.Bytes != uint64(s.bytes()) {
-		c.fail(virtual.Differs, "the info has %d messages of %d bytes, a read finds %d bytes: %v", info.State.Msgs, info.State.Bytes, s.bytes(), &s)
+		c.fail(virtual.Differs, "the info has %d messages of %d bytes, a read finds %d bytes: %v", info.State.Msgs, info.State.Bytes,
+			s.bytes(), &s)
 	}
 	var list api.ConsumerListResponse
 	_, err = c.call("CONSUMER.LIST."+m.name, nil, &list)

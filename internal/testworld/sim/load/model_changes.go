@@ -193,11 +193,14 @@ func (m *model) changeConsumer(c *client) error {
 		kind = "consumer creation: "
 	} else if c.random.Percent(50) {
 		next.consumers[i] = ""
-		return m.change(c, "consumer deletion: "+name, next, func() (int64, error) { return c.call("CONSUMER.DELETE."+m.name+"."+name, nil, nil) })
+		return m.change(c, "consumer deletion: "+name, next, func() (int64, error) {
+			return c.call("CONSUMER.DELETE."+m.name+"."+name, nil, nil)
+		})
 	}
 	m.updates++
 	next.consumers[i] = strconv.Itoa(m.updates)
-	request := api.CreateConsumerRequest{Stream: m.name, Config: api.ConsumerConfig{Durable: name, Description: next.consumers[i], AckPolicy: api.AckExplicit}}
+	request := api.CreateConsumerRequest{Stream: m.name,
+		Config: api.ConsumerConfig{Durable: name, Description: next.consumers[i], AckPolicy: api.AckExplicit}}
 	return m.change(c, kind+name, next, func() (int64, error) { return c.call("CONSUMER.CREATE."+m.name+"."+name, &request, nil) })
 }
 

@@ -83,7 +83,8 @@ func (p *probe) try(c *client, server int, since int64) {
 				break
 			}
 			if from := max(begun, lastFault); p.s.Now() > from+int64(FailoverTime) {
-				c.fail(virtual.Stalled, "%s through n%d has failed since %v, although the servers %v (from 0) are sound: %v", m.To, server+1, virtual.Elapsed(from), sound, problem)
+				c.fail(virtual.Stalled, "%s through n%d has failed since %v, although the servers %v (from 0) are sound: %v", m.To, server+1,
+					virtual.Elapsed(from), sound, problem)
 			}
 		}
 	}

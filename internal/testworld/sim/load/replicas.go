@@ -47,7 +47,8 @@ func (l *Load) difference(a *asset, replicas int) string {
 			first = all
 		}
 		if !slices.EqualFunc(first, all, func(a, b stored) bool { return a.seq == b.seq && a.number == b.number && a.subject == b.subject }) {
-			return fmt.Sprintf("%s has %d messages through the first server, and %d partly different ones on n%d", a.path, len(first), len(all), c.last.From+1)
+			return fmt.Sprintf("%s has %d messages through the first server, and %d partly different ones on n%d", a.path, len(first),
+				len(all), c.last.From+1)
 		}
 	}
 	if len(answering) < replicas {

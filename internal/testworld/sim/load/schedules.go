@@ -43,7 +43,8 @@ func (k *schedules) add(c *client) error {
 		k.times = append(k.times, time.Unix(0, k.s.Now()).UTC().Add(c.random.Duration(100*time.Millisecond, 6*time.Second)).Truncate(time.Second))
 	}
 	number := len(k.times)
-	head := header("Nats-Msg-Id", strconv.Itoa(number), "Nats-Schedule", "@at "+k.times[number-1].Format(time.RFC3339), "Nats-Schedule-Target", subjectOf(k.config.Name, 0))
+	head := header("Nats-Msg-Id", strconv.Itoa(number), "Nats-Schedule", "@at "+k.times[number-1].Format(time.RFC3339), "Nats-Schedule-Target",
+		subjectOf(k.config.Name, 0))
 	_, _, err := c.publish(fmt.Sprintf("%s.schedule.%d", k.config.Name, number), head, k.payload(number, 20))
 	k.open = err != nil
 	return err

@@ -88,7 +88,8 @@ func (w *waiter) try(c *client, server int, since int64) {
 			return
 		}
 		if len(open) > info.NumWaiting {
-			c.fail(virtual.Stalled, "%d pull requests through n%d have no answer after n%d has replaced n%d, where %d wait", len(open), server+1, now.server+1, first.server+1, info.NumWaiting)
+			c.fail(virtual.Stalled, "%d pull requests through n%d have no answer after n%d has replaced n%d, where %d wait", len(open),
+				server+1, now.server+1, first.server+1, info.NumWaiting)
 		}
 		w.s.Count("pull answered after a change of the leader")
 	}
@@ -121,7 +122,8 @@ func (w *waiter) info(conn *node.Conn, inbox string, open map[string]bool, info 
 	return json.Unmarshal(answer, info) == nil && info.ConsumerInfo != nil && info.Cluster != nil && info.Cluster.LeaderSince != nil
 }
 
-// collect removes the answered requests from open for a time, or until a message to a subject comes. It returns the payload of that message.
+// collect removes the answered requests from open for a time, or until a message to a subject comes. It returns the payload of that
+// message.
 func (w *waiter) collect(conn *node.Conn, open map[string]bool, d time.Duration, until string) []byte {
 	for end := w.s.Now() + int64(d); ; {
 		m, err := conn.Next(time.Duration(end - w.s.Now()))

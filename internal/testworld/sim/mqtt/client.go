@@ -44,7 +44,8 @@ const (
 )
 
 func (r *Run) newClient(id string, kept bool) *client {
-	return &client{Run: r, id: id, version: virtual.Pick(r.random, mqtt.V311, mqtt.V5), kept: kept, held: map[uint16]bool{}, take: func(*mqtt.Packet) {}}
+	return &client{Run: r, id: id, version: virtual.Pick(r.random, mqtt.V311, mqtt.V5), kept: kept, held: map[uint16]bool{},
+		take: func(*mqtt.Packet) {}}
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
@@ -95,7 +96,8 @@ func (c *client) try() bool {
 		c.cut(false)
 		return false
 	}
-	if c.note("is accepted, present %t", x.present); c.exists && !c.fresh && !x.present {
+	c.note("is accepted, present %t", x.present)
+	if c.exists && !c.fresh && !x.present {
 		c.s.Abort(virtual.Lost, "the session of %s is gone", c.id)
 	}
 	if c.exists, c.fresh = c.kept, false; !x.present {
@@ -113,7 +115,8 @@ func (c *client) cut(silent bool) {
 	if c.conn = nil; x == nil {
 		return
 	}
-	if c.note("cuts its connection, silent %t", silent); silent {
+	c.note("cuts its connection, silent %t", silent)
+	if silent {
 		x.silent = true
 		c.s.After(keepAlive, func() { x.onLoop(x.end) })
 	} else {
@@ -125,7 +128,8 @@ func (c *client) cut(silent bool) {
 func (c *client) await(done func() bool) (once bool) {
 	for once = true; ; once = false {
 		c.connect()
-		if c.s.Wait(clientPatience, func() bool { return done() || !c.online() }); done() {
+		c.s.Wait(clientPatience, func() bool { return done() || !c.online() })
+		if done() {
 			return once
 		}
 		c.cut(c.random.Percent(50))
@@ -140,7 +144,8 @@ func (c *client) nextID() uint16 {
 // publish begins to publish a message. The client has to be online for QoS 0.
 func (c *client) publish(topic, payload string, qos uint8, retain bool) {
 	o := &outgoing{Packet: mqtt.Packet{Topic: []byte(topic), Payload: []byte(payload), QoS: qos, Retain: retain, ID: c.nextID()}}
-	if c.note("publishes %s %s", topic, payload); qos > 0 {
+	c.note("publishes %s %s", topic, payload)
+	if qos > 0 {
 		c.open = append(c.open, o)
 	}
 	if c.online() {
@@ -211,7 +216,8 @@ func (c *client) handle(x *conn, packet []byte) {
 			c.s.Fail(virtual.Altered, "%s gets % x: %v", c.id, packet, err)
 			return
 		}
-		if c.note("gets %s %s, QoS %d, id %d, retain %t", p.Topic, p.Payload, p.QoS, p.ID, p.Retain); p.QoS < 2 || !c.held[p.ID] {
+		c.note("gets %s %s, QoS %d, id %d, retain %t", p.Topic, p.Payload, p.QoS, p.ID, p.Retain)
+		if p.QoS < 2 || !c.held[p.ID] {
 			c.take(&p)
 		}
 		if p.QoS == 2 {

@@ -74,7 +74,8 @@ func (h *hub) round(random virtual.Random) {
 		c.cut(random.Percent(50))
 	}
 	h.s.Wait(time.Second, func() bool { return updates == 0 })
-	if h.device.flush(); granted {
+	h.device.flush()
+	if granted {
 		h.judge(c, got, began, lasting)
 	}
 	c.cut(false)
@@ -93,7 +94,8 @@ func (h *hub) judge(c *client, got map[string]int, began int64, lasting bool) {
 		}
 		return ""
 	}
-	if h.s.Sleep(100 * time.Millisecond); lasting && !h.troubled(began, h.s.Now()) {
+	h.s.Sleep(100 * time.Millisecond)
+	if lasting && !h.troubled(began, h.s.Now()) {
 		h.eventually(virtual.Outdated, func() string {
 			c.connect()
 			return problem()

@@ -172,7 +172,8 @@ func (s *server) Warnf(format string, args ...any) { s.log(format, args) }
 
 // Errorf fails the run unless a fault explains the error.
 func (s *server) Errorf(format string, args ...any) {
-	if s.log(format, args); strings.Contains(fmt.Sprint(args...), "insufficient resources") {
+	s.log(format, args)
+	if strings.Contains(fmt.Sprint(args...), "insufficient resources") {
 		for _, f := range s.run.onRefusal {
 			f()
 		}

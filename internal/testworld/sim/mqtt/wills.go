@@ -55,7 +55,8 @@ func (r *Run) startWills() {
 
 func (d *device) nextWill() *broker.Will {
 	d.attempts = append(d.attempts, &attempt{conn: d.conn})
-	return &broker.Will{Subject: string(subjectOf([]byte(d.topic))), Payload: fmt.Append(nil, "offline ", len(d.attempts)-1), QoS: 1, Retain: true, Delay: d.delay}
+	return &broker.Will{Subject: string(subjectOf([]byte(d.topic))), Payload: fmt.Append(nil, "offline ", len(d.attempts)-1), QoS: 1,
+		Retain: true, Delay: d.delay}
 }
 
 // round ends the connection in some way, and mostly begins the next one at once.

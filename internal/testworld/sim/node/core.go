@@ -193,7 +193,8 @@ func (c *core) take(l *loop, s *subscription, m *Message, from source) bool {
 	if strings.HasPrefix(s.pattern, "$JS.API.") {
 		subject = m.To
 	}
-	in := jetstream.Incoming{Loop: l.index, Subject: []byte(subject), Reply: []byte(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)}
+	in := jetstream.Incoming{Loop: l.index, Subject: []byte(subject), Reply: []byte(m.Reply), Header: bytes.Clone(m.Header),
+		Payload: bytes.Clone(m.Payload)}
 	if from.conn != nil {
 		in.Client = ownClient{}
 	}

@@ -108,7 +108,8 @@ func (n *Node) DamageAt(how Decay, suffix string, text []byte) bool {
 		case Stale:
 			clear(content[vfs.AlignDown(int64(at)):])
 		}
-		return n.change(name, how, func([]byte) []byte { return content }) && (how != Missing || n.disk.mem.Remove(name) == nil && n.disk.mem.SyncDir(path.Dir(name)) == nil)
+		return n.change(name, how, func([]byte) []byte { return content }) &&
+			(how != Missing || n.disk.mem.Remove(name) == nil && n.disk.mem.SyncDir(path.Dir(name)) == nil)
 	}
 	return false
 }

@@ -130,7 +130,8 @@ func (l gateLoop) Replay(p *peers.Publish, pattern string) {
 	if c.process.dead {
 		return
 	}
-	m := &Message{To: string(p.Subject), Reply: string(p.Reply), Header: bytes.Clone(p.Header), Payload: bytes.Clone(p.Payload), mark: markReplay, key: p.IdempotencyKey}
+	m := &Message{To: string(p.Subject), Reply: string(p.Reply), Header: bytes.Clone(p.Header), Payload: bytes.Clone(p.Payload),
+		mark: markReplay, key: p.IdempotencyKey}
 	if p.IdempotencyKey.Again {
 		c.process.node.s.Count("publish that is sent again")
 	}

@@ -119,7 +119,8 @@ func (n *Network) mayLink(p pair) bool {
 }
 
 func (n *Network) dial(p pair) {
-	if delete(n.dialing, p); !n.mayLink(p) {
+	delete(n.dialing, p)
+	if !n.mayLink(p) {
 		return
 	}
 	l := &link{pair: p}

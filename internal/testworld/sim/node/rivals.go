@@ -16,7 +16,8 @@ func (l *lanes) Rivals() (list []peers.Rival) {
 			continue
 		}
 		if n.links.passes(n, other) && n.links.passes(other, n) {
-			list = append(list, peers.Rival{Name: other.name, Cluster: p.lanes.self.Cluster, Standing: max(p.lanes.standing, peers.StandingStarting)})
+			list = append(list, peers.Rival{Name: other.name, Cluster: p.lanes.self.Cluster,
+				Standing: max(p.lanes.standing, peers.StandingStarting)})
 		}
 	}
 	return list

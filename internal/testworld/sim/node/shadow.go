@@ -84,7 +84,8 @@ func (n *Network) ExpectTwoHistories() { n.shadows = nil }
 // checkStop fails the run if a replica in files has lost state without a wiped or damaged disk.
 func (p *process) checkStop(g *engine.Group) {
 	n := p.node
-	replaced := n.removed && (strings.Contains(g.Err().Error(), "the cluster has replaced it") || strings.Contains(g.Err().Error(), "an earlier run has noticed"))
+	replaced := n.removed && (strings.Contains(g.Err().Error(), "the cluster has replaced it") ||
+		strings.Contains(g.Err().Error(), "an earlier run has noticed"))
 	if errors.Is(g.Err(), engine.ErrNoRoom) && n.fullDisk.overlap(0) { // it has made room for a new replica
 		n.removed, replaced = true, true
 	}
@@ -109,7 +110,8 @@ func (p *process) compareReplica(g *engine.Group) {
 	case !seen:
 		n.links.shadows[at] = own
 	case first.state.streamState != own.state.streamState || !slices.Equal(first.state.consumers, own.state.consumers):
-		n.s.Fail(virtual.Diverged, "group %d at index %d:\n\t%s has %+v\n\t%s has %+v", at.group, at.index, first.node, first.state, own.node, own.state)
+		n.s.Fail(virtual.Diverged, "group %d at index %d:\n\t%s has %+v\n\t%s has %+v", at.group, at.index, first.node, first.state,
+			own.node, own.state)
 	default:
 		n.s.Count("equal replica state")
 	}
