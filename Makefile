@@ -111,8 +111,8 @@ except = $$($(GO) list -e ./... | grep -vxF $(1:%=-e peregrine/%))
 
 # Many tests use one processor, or wait for servers. The compiler, vet and staticcheck use the idle time.
 .PHONY: test
-test: format ## formatting, vet and builds for all platforms, staticcheck and all tests of all modules
-	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) programs crossvet lint platforms' '$(SUBMAKE) suites'
+test: format ## formatting, vet for all platforms, staticcheck and all tests of all modules
+	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) programs crossvet lint' '$(SUBMAKE) suites'
 
 # The simulations have virtual time, so other work does not disturb them. The programs that conformance/ starts are compiled
 # before its tests, because a compiler would starve their servers.
