@@ -45,6 +45,9 @@ func start(t *testing.T, k *keys, c *setting, seat harness.Seat, embedded bool) 
 	case !embedded:
 		_, port, _ := net.SplitHostPort(s.address["client"])
 		s.process = harness.Start(t, seat, "-c", s.path, "-a", host, "-p", port)
+		if c.ways[0] != byClient { // nats-server may be ready before it opens this port
+			s.process.Await("Listening for route connections")
+		}
 	case seat == harness.Peregrine:
 		server, err := peregrine.Start(peregrine.Options{ConfigFile: s.path})
 		s.check(err)
