@@ -333,6 +333,7 @@ compare-api: build reference ## ask both servers about streams at random, for MI
 .PHONY: soak
 soak: ## the long variants of the load tests, and ten times the usual streams and consumers, up to two hours
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./load -timeout 1h
+	cd conformance && SOAK=1 $(GO) test -count=1 -v ./logins -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./durability -run 'TestManyAssets|TestTooMuch|TestCycles' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestRulesWithOwnClusters/^no_direct_get|TestRulesOfTheAPI/^(creates_that_wait|a_slow_info)|TestRollingWipe' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -parallel 1 -run 'OfManyStreams|WithManyConsumers|LongRoundTrip|TestSupercluster' -timeout 1h
