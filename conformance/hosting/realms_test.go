@@ -45,6 +45,19 @@ func TestRealms(t *testing.T) {
 			p.api("a", "CONSUMER.CREATE.S.D", durable("D"))
 			p.page("/jsz?acc=" + p.id("A"))
 		}},
+		{"a stream whose tier is gone refuses messages", func(p *player) {
+			p.start(p.realm(room))
+			for _, name := range []string{"R1", "R3"} {
+				p.push("A", func(c *jwt.AccountClaims) {
+					c.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{name: {DiskStorage: 2000}}
+				})
+				if name == "R1" {
+					p.eventually("a", "STREAM.CREATE.S", stream, `"did_create": true`)
+				}
+			}
+			p.eventually("a", "INFO", "", `"R3"`)
+			p.ask("a", "s.1", "")
+		}},
 		{"a token changes limits at once, also back", func(p *player) {
 			p.start(p.realm(room))
 			p.push("A", storage(1000, 1000))

@@ -150,7 +150,7 @@ func (r *Rules) checkRoom(l *AccountLimits, tier string, c *StreamConfig, add, t
 	if c.Storage == StorageMemory {
 		limit, server, code = l.MaxMemory, r.Server.MaxMemory-r.Server.ReservedMemory, ErrMemoryResourcesExceeded
 	}
-	if limit >= 0 && plus(taken, footprint(tier, c.Replicas, add)) > limit || add > server {
+	if limit >= 0 && footprint(tier, c.Replicas, add) > limit-taken || add > server {
 		return code.Err()
 	}
 	return nil

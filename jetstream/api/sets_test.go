@@ -129,6 +129,19 @@ func TestLargeConfigurations(t *testing.T) {
 	}
 }
 
+// A sum that stops at the largest number must not fit into a limit of that number.
+func TestFullAccountWithTheLargestLimit(t *testing.T) {
+	r := &Rules{}
+	r.Server.MaxStorage = math.MaxInt64
+	limits, c := &AccountLimits{MaxStorage: math.MaxInt64}, &StreamConfig{Storage: StorageFile, Replicas: 3}
+	if err := r.checkRoom(limits, "", c, 1, math.MaxInt64-3); err != nil {
+		t.Errorf("the last three bytes: %v", err)
+	}
+	if err := r.checkRoom(limits, "", c, 1, math.MaxInt64-2); err == nil {
+		t.Error("three bytes fit into two")
+	}
+}
+
 func TestStreamSetReserved(t *testing.T) {
 	s := &StreamSet{}
 	check := func(storage Storage, replicas int, except string, streams int, bytes int64) {

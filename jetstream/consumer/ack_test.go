@@ -179,6 +179,22 @@ func TestLastPerSubject(t *testing.T) {
 	b.want("r: 5 b #1 rest=1", "r: 6 a #1 rest=0")
 }
 
+// A reset leaves out the messages that newer ones have replaced meanwhile, also if the consumer began on an empty stream.
+func TestResetOfLastPerSubject(t *testing.T) {
+	for early := range 2 {
+		b := newBench(t, Config{Ack: AckNone}, []string{"a"}[:early]...)
+		b.state = store.NewMemoryConsumer(nil)
+		b.start(Config{Ack: AckExplicit, LastPerSubject: true}, DeliverLastPerSubject)
+		for _, subject := range []string{"a", "b", "c", "b"}[early:] {
+			b.publish(subject)
+		}
+		b.c.Reset(2, b.now)
+		b.restart()
+		b.pull("r", Request{Batch: 9})
+		b.want("r: 3 c #1 rest=1", "r: 4 b #1 rest=0")
+	}
+}
+
 func TestPause(t *testing.T) {
 	b := newBench(t, Config{Ack: AckExplicit}, subjects(1)...)
 	b.c.Pause(b.now+int64(time.Minute), b.now)

@@ -54,6 +54,8 @@ type Config struct {
 	// Original delivers messages with the same time between them as when they
 	// were stored.
 	Original bool
+	// LastPerSubject makes Reset continue with the newest message of each subject, as DeliverLastPerSubject begins.
+	LastPerSubject bool
 
 	// Keys defer a message while its key has too many pending ones. Their filters must not overlap. Keys and DeadLetters need AckExplicit.
 	Keys []KeyLimit
@@ -125,7 +127,7 @@ const (
 type Start struct {
 	// Next is the first sequence that the consumer may deliver.
 	Next store.Seq
-	// Bound, if not 0, is the stream's last sequence when the consumer was created. Up
+	// Bound, if not 0, is the stream's last sequence when the consumer was created or reset. Up
 	// to Bound, the consumer delivers only the newest message of each subject.
 	Bound store.Seq
 }

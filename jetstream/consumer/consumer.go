@@ -510,6 +510,9 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	if c.keys != nil {
 		c.keys = &keyOrder{cache: c.keys.cache}
 	}
+	if c.cfg.LastPerSubject { // a subject may have got a newer message since
+		c.start.Bound = c.lastStored()
+	}
 	c.findSkipped(seq - 1)
 	c.arrange(now)
 	c.lastActive, c.lastAck, c.used = 0, 0, now

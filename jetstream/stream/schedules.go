@@ -247,7 +247,8 @@ func (s *Stream) fire(due dueAt, now int64, out *Effects) bool {
 	}
 	header := producedHeader(content.Header, scheduler, next, ttl, rollup)
 	ack, _ := s.Publish(&Message{Subject: target, Header: header, Payload: content.Payload, Sourced: true}, now, out)
-	if ack.Error != nil && (ack.Error.Code == api.ErrInsufficientResources || ack.Error.Code == api.ErrAccountResourcesExceeded) {
+	if e := ack.Error; e != nil && (e.Code == api.ErrInsufficientResources || e.Code == api.ErrAccountResourcesExceeded ||
+		e.Code == api.ErrNoLimits) {
 		return false
 	}
 	if sch.Repeats() {

@@ -81,6 +81,8 @@ func (m *Meter) AdmitWithin(bytes uint64, reserve int64) *api.Error {
 	switch {
 	case server >= 0 && total-reserve > server:
 		return api.ErrInsufficientResources.Err()
+	case !ok && all != nil: // the account has lost the tier of the stream
+		return api.ErrNoLimits.Err()
 	case !ok || limit >= 0 && used+size-reserve > limit:
 		return api.ErrAccountResourcesExceeded.Err()
 	}

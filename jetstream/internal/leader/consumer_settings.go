@@ -21,6 +21,7 @@ func (s *Stream) settings(c *api.ConsumerConfig) *consumer.Config {
 		AckWait: c.AckWait, Backoff: c.Backoff, MaxDeliver: max(c.MaxDeliver, 0), MaxAckPending: max(c.MaxAckPending, 0),
 		HeadersOnly: c.HeadersOnly, Inactive: inactiveThreshold(c), HoldsSpent: stream.Retention != api.RetentionLimits,
 		Original:       c.ReplayPolicy == api.ReplayOriginal,
+		LastPerSubject: deliverPolicies[c.DeliverPolicy] == consumer.DeliverLastPerSubject,
 		DeliverSubject: c.DeliverSubject, DeliverGroup: c.DeliverGroup, Heartbeat: c.Heartbeat, FlowControl: c.FlowControl,
 		RateBits: c.RateLimit, BurstBytes: s.burst(),
 		MaxWaiting: c.MaxWaiting, MaxRequestBatch: c.MaxRequestBatch, MaxRequestExpires: c.MaxRequestExpires,

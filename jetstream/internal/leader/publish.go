@@ -95,7 +95,7 @@ type replicatedJournal interface {
 // of nats-server, because operators search for them.
 func (s *Stream) logRefused(err *api.Error) {
 	code := err.Code
-	if code != api.ErrAccountResourcesExceeded && code != api.ErrInsufficientResources || s.set.now < s.quiet {
+	if code != api.ErrAccountResourcesExceeded && code != api.ErrInsufficientResources && code != api.ErrNoLimits || s.set.now < s.quiet {
 		return
 	}
 	s.quiet = s.set.now + int64(refusedEvery)
