@@ -2,6 +2,8 @@ package route
 
 import (
 	"cmp"
+	"net"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -41,6 +43,9 @@ func (m *Mesh) countServers(age time.Duration) (c peers.ServerCount, silent []st
 	if c.Configured = max(c.Configured, 1+len(others)); withSilent <= c.Configured {
 		silent = nil
 	}
+	named := func(u *url.URL) bool { return net.ParseIP(u.Hostname()) == nil }
+	c.OnlyItself = len(m.o.Routes) > 0 && c.Configured == 1 && c.Routed == 1 &&
+		(age >= addressPatience || !slices.ContainsFunc(m.o.Routes, named))
 	for id, p := range m.peers {
 		if p.info.PeerProtocol == 0 {
 			if c.WithoutJetStream++; !listed[id] {

@@ -75,3 +75,16 @@ func TestServerCountKnowsTheListedServers(t *testing.T) {
 		}
 	})
 }
+
+func TestServerCountKnowsAServerWhoseRoutesLeadToItself(t *testing.T) {
+	w := scene(t, 4, func(from, to int) bool { return from == to && from != 1 || from == 2 && to == 3 })
+	for _, s := range w.servers[:3] {
+		s.start()
+	}
+	w.run(time.Second)
+	for i, want := range []bool{true, false, false} { // the second has no route, and the third misses a server
+		if c, _ := w.servers[i].mesh.countServers(time.Second); c.OnlyItself != want {
+			t.Errorf("server %d: %+v", i, c)
+		}
+	}
+}

@@ -163,6 +163,8 @@ type ServerCount struct {
 	Unlisted int
 	// Alone is set for a server without a port for routes.
 	Alone bool
+	// OnlyItself is set if the configuration has routes, and all of them lead to this server. A name counts only a while after the start.
+	OnlyItself bool
 }
 
 // A Gateway is another cluster, for the founding.

@@ -184,7 +184,7 @@ func (b *Bootstrapper) decide(others []peers.ServerID) {
 func (b *Bootstrapper) expect() peers.ServerCount {
 	c := b.options.CountServers()
 	b.expected = max(2, max(c.Configured+c.Unlisted, c.Routed)-c.WithoutJetStream)
-	if c.Alone {
+	if c.Alone || c.OnlyItself && b.options.Gateways != nil {
 		b.expected = 1
 	}
 	b.leaf = b.options.Leaf != nil && b.options.Leaf()

@@ -234,3 +234,19 @@ func TestOneClusterDespiteFaults(t *testing.T) {
 		})
 	}
 }
+
+func TestClustersOfOneServerBootstrapOnlyWithGateways(t *testing.T) {
+	for _, members := range []int{0, 3} {
+		w := newWorld(t, 1, 3)
+		w.count = peers.ServerCount{Configured: 1, Routed: 1, OnlyItself: true}
+		for i, s := range w.servers {
+			s.bootstrapper.options.Site = fmt.Sprint("C", i)
+			if members > 0 {
+				s.bootstrapper.options.Gateways = func() []peers.Gateway { return []peers.Gateway{{Name: "C0"}, {Name: "C1"}, {Name: "C2"}} }
+			}
+		}
+		w.connect(0, 1, 2)
+		w.run(15 * time.Second)
+		w.want(members, members)
+	}
+}

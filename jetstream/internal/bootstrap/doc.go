@@ -23,7 +23,8 @@
 // attempt is over, or returns with another data directory.
 //
 // The expected servers are those of the configured routes, or all routed servers if they are more, without those that
-// run no JetStream. At least two are expected, unless the server has no port for routes.
+// run no JetStream. At least two are expected, unless the server has no port for routes, or has gateways
+// and routes that lead only to itself.
 //
 // With gateways, a majority is a majority of the expected servers in a majority of the clusters. A cluster does not count if
 // it has no JetStream. Leaf nodes that extend the domain do not count, make no promise, and join later.
