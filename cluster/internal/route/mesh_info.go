@@ -127,6 +127,9 @@ func (m *Mesh) Info(id link.ID, arg []byte, out []Effect) []Effect {
 	case i.PoolSize > poolMax:
 		return m.refuse(r, link.ProtocolViolation, fmt.Sprintf("Invalid route pool size: %d", i.PoolSize), out)
 	case i.Name == m.self.Name:
+		if r.solicited { // so that the other server logs the reason, too
+			out = append(out, Effect{Do: Send, Link: id, Bytes: m.info(r).Line()})
+		}
 		out = append(out, Effect{Do: LogError, Link: id, Text: fmt.Sprintf("Remote server has a duplicate name: %q", i.Name)})
 		return m.refuse(r, link.DuplicateServerName, "", out)
 	}
@@ -185,7 +188,7 @@ func (m *Mesh) register(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
 	var slot **conn
 	var other *conn
 	switch {
-	case r.solicited && i.PoolIndex != 0:
+	case i.PoolIndex != 0 && (r.solicited || !pooling && r.account == ""):
 		return m.refuse(r, link.ProtocolViolation, fmt.Sprintf("Route pool index should not be set but is set to %d", i.PoolIndex), out)
 	case r.account != "" && !pooling:
 		if r.dial != nil {
