@@ -20,6 +20,7 @@ type LeafNode struct {
 	Subs              []string // interest of the other server; only on request
 	Compression       string
 	WebSocket         bool
+	ProxyKey          string // key of the trusted proxy in front of the leaf node
 }
 
 // LeafNodes describes the options of leaf nodes in /varz; the zero value is none.
@@ -62,22 +63,23 @@ func (r *leafzRequest) restrict(account string) { r.Account = account }
 
 // leafzEntry is one link in /leafz. The fields have nats-server's order.
 type leafzEntry struct {
-	ID          uint64   `json:"id"`
-	Name        string   `json:"name"`
-	Spoke       bool     `json:"is_spoke"`
-	Isolated    bool     `json:"is_isolated,omitempty"`
-	Account     string   `json:"account"`
-	IP          string   `json:"ip"`
-	Port        int      `json:"port"`
-	RTT         string   `json:"rtt,omitempty"`
-	InMsgs      int64    `json:"in_msgs"`
-	OutMsgs     int64    `json:"out_msgs"`
-	InBytes     int64    `json:"in_bytes"`
-	OutBytes    int64    `json:"out_bytes"`
-	NumSubs     int64    `json:"subscriptions"`
-	Subs        []string `json:"subscriptions_list,omitempty"`
-	Compression string   `json:"compression,omitempty"`
-	WebSocket   bool     `json:"websocket,omitempty"`
+	ID          uint64    `json:"id"`
+	Name        string    `json:"name"`
+	Spoke       bool      `json:"is_spoke"`
+	Isolated    bool      `json:"is_isolated,omitempty"`
+	Account     string    `json:"account"`
+	IP          string    `json:"ip"`
+	Port        int       `json:"port"`
+	RTT         string    `json:"rtt,omitempty"`
+	InMsgs      int64     `json:"in_msgs"`
+	OutMsgs     int64     `json:"out_msgs"`
+	InBytes     int64     `json:"in_bytes"`
+	OutBytes    int64     `json:"out_bytes"`
+	NumSubs     int64     `json:"subscriptions"`
+	Subs        []string  `json:"subscriptions_list,omitempty"`
+	Compression string    `json:"compression,omitempty"`
+	WebSocket   bool      `json:"websocket,omitempty"`
+	Proxy       *proxyKey `json:"proxy,omitempty"`
 }
 
 func (r *leafzRequest) answer(m *Monitor) (any, error) {
@@ -91,6 +93,9 @@ func (r *leafzRequest) answer(m *Monitor) (any, error) {
 			InMsgs: x.InMsgs, OutMsgs: x.OutMsgs, InBytes: x.InBytes, OutBytes: x.OutBytes, NumSubs: x.NumSubs, Subs: x.Subs,
 			Compression: x.Compression, WebSocket: x.WebSocket,
 		})
+		if x.ProxyKey != "" {
+			entries[len(entries)-1].Proxy = &proxyKey{x.ProxyKey}
+		}
 	}
 	return struct {
 		ID     string       `json:"server_id"`

@@ -21,7 +21,7 @@ func (s *Server) LeafNodeInfos(subs bool) []monitor.LeafNode {
 			ID: x.ID, RemoteName: x.RemoteName, Spoke: x.Spoke, Isolated: x.Isolated, Account: x.Account, IP: x.Peer.Addr().String(),
 			Port: int(x.Peer.Port()),
 			RTT:  x.RTT, InMsgs: x.InMsgs, OutMsgs: x.OutMsgs, InBytes: x.InBytes, OutBytes: x.OutBytes, NumSubs: x.NumSubs,
-			Compression: x.Compression, WebSocket: x.WebSocket,
+			Compression: x.Compression, WebSocket: x.WebSocket, ProxyKey: x.ProxyKey,
 		}
 		for _, sub := range x.Subs {
 			m.Subs = append(m.Subs, sub.Subject)

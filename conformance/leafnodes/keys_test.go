@@ -114,7 +114,9 @@ func TestLeafNodeBehindTrustedProxy(t *testing.T) {
 			out += peer.Next()[:4] + "\n"
 		}
 		harness.Poll(t, "the link is there", func() bool { return harness.Page(t, hub, "/varz")["leafnodes"] == 1.0 })
-		out += fmt.Sprint(strings.Contains(fmt.Sprint(harness.Page(t, hub, "/connz?acc=$G")), keys[0]))
+		for _, page := range []string{"/connz?acc=$G", "/leafz"} {
+			out += fmt.Sprint(strings.Contains(fmt.Sprint(harness.Page(t, hub, page)), keys[0]))
+		}
 		harness.Reload(t, hub, keys[0], keys[1])
 		peer.End()
 		return out
