@@ -227,6 +227,9 @@ func (d *Dispatcher) RelayAnswer(o *Origin, acc *Account, f *codec.Frame, subjec
 // account here, or is an answer that another cluster has sent back.
 func (m *Message) Anew() bool { return m.crossed() || m.returned }
 
+// IsRequest reports whether a service import of this server has made the message a request in another account.
+func (m *Message) IsRequest() bool { return m.asks() }
+
 // Returned reports whether another cluster has sent the message back as an answer.
 func (m *Message) Returned() bool { return m.returned }
 

@@ -72,7 +72,7 @@ func (t *dialect) Accepts(l *link.Link, acc *delivery.Account, f *codec.LinkFram
 	case j.rules.grants(subject):
 		return true
 	case j.rules.strict:
-		t.violated(l, fmt.Sprintf("Permissions Violation for Subscription to %q", subject))
+		t.violated(l, "Subscription", subject)
 	default:
 		return true // its messages are not sent
 	}
@@ -87,9 +87,11 @@ func (t *dialect) refuse(l *link.Link, why link.Reason, text string) {
 
 // violated ends the link because the other server has used a subject without permission. A hub that has
 // dialled does not do so again soon.
-func (t *dialect) violated(l *link.Link, text string) {
+func (t *dialect) violated(l *link.Link, action, subject string) {
 	t.pause = leafPause
-	l.Refuse(link.ProtocolViolation, text)
+	l.Send(codec.AppendErr(nil, fmt.Sprintf("Permissions Violation for %s to %q", action, subject)))
+	l.Errorf("%s Violation on %q - Check other side configuration", action, subject)
+	l.Close(link.ProtocolViolation)
 }
 
 func loopText(account string) string {
@@ -164,7 +166,8 @@ func (t *dialect) AppendInterest(dst []byte, _ *link.Link, _ string, i link.Inte
 	return codec.AppendLeafUnsub(dst, i.Subject, i.Queue)
 }
 
-// Passes implements link.Dialect. A message that came from the cluster of a leaf node does not return to it.
+// Passes implements link.Dialect. A message that came from the cluster of a leaf node does not return to it,
+// except in another account.
 func (t *dialect) Passes(l *link.Link, m *delivery.Message) bool {
 	j := t.joined.Load()
 	if !j.rules.sends(m.Subject) || j.isolated && link.WithholdFromIsolated(m) {
@@ -178,6 +181,9 @@ func (t *dialect) Passes(l *link.Link, m *delivery.Message) bool {
 		l.Errorf("Message on %q dropped: it exceeds the max_payload of the remote, %d", m.Subject, j.farPayload) // it would close the link
 		return false
 	}
+	if !j.hub && circles(l, m, j.headers) {
+		return false
+	}
 	if m.From == nil || m.From == &l.Origin {
 		return m.From == nil || m.Anew()
 	}
@@ -185,13 +191,27 @@ func (t *dialect) Passes(l *link.Link, m *delivery.Message) bool {
 	if from == nil || m.Anew() {
 		return true
 	}
-	if from.FromCluster(l.Cluster) {
+	if from.FromCluster(l.Cluster) && !(j.hub && m.Imported()) {
 		return false
 	}
 	if from.Traits.Type == link.TypeLeafNode {
 		return true
 	}
 	return j.hub || from.Traits.Type == link.TypeGateway || link.HasPrefix(m.Subject, "_R_.")
+}
+
+// circles reports whether m would return over l to the hub that has sent it, after an import there and another one here. Two such
+// imports can pass a message to each other for ever. A hub without a cluster name may be any hub. Only the header of a request shows
+// whether a message has passed an import there.
+func circles(l *link.Link, m *delivery.Message, headers bool) bool {
+	if !m.Imported() || m.Anew() && !m.IsRequest() { // an answer is passed on once
+		return false
+	}
+	from := link.Of(m.From)
+	if from == nil || !from.Traits.ToHub || from.Cluster != l.Cluster && from.Cluster != "" && l.Cluster != "" {
+		return false
+	}
+	return !m.IsRequest() || !headers || m.HeaderLen > 0 && codec.HeaderGet(m.Header(), delivery.RequestInfoHeader) != nil
 }
 
 // CarriesReplies implements link.Dialect.
@@ -217,8 +237,7 @@ func (t *dialect) handleMessage(l *link.Link, acc *delivery.Account, f *codec.Li
 	r := j.rules
 	if len(subject) > 0 && !r.admits(subject) && !j.answers.Take(subject, l.Dispatcher.Loop.Now()) {
 		if r.strict {
-			l.Errorf("Publish Violation on %q", subject)
-			t.violated(l, fmt.Sprintf("Permissions Violation for Publish to %q", subject))
+			t.violated(l, "Publish", string(subject))
 		}
 		return true
 	}

@@ -12,9 +12,14 @@ import (
 // importStreams connects the link with the stream imports of its account.
 func (t *dialect) importStreams(l *link.Link) {
 	j := t.joined.Load()
+	// The cluster of the subscribers gets this interest, too: it may have publishers in the exporting account, and lack the import.
+	origin := ""
+	if !j.hub || j.isolated {
+		origin = l.LeafOrigin()
+	}
 	t.bridge = delivery.NewBridge(l.Dispatcher, j.acc, l.Forwarder(j.acc), func(acc *delivery.Account, subject, queue string, weight int32) {
-		link.TableOf(acc).SetBehind(l.Dispatcher, link.Interest{Subject: subject, Queue: queue},
-			link.Behind{Link: l, Cluster: l.LeafOrigin(), Weight: weight})
+		b := link.Behind{Link: l, Cluster: origin, Weight: weight}
+		link.TableOf(acc).SetBehind(l.Dispatcher, link.Interest{Subject: subject, Queue: queue}, b)
 	})
 	t.renewStreams(l)
 }

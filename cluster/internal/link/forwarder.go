@@ -29,7 +29,7 @@ func (l *Link) message(f *codec.LinkFrame, sh *loop.Shared, in []byte) (more int
 	if f.HeaderLen > 0 && !l.dialect.MayTrace(l, f) {
 		return 0
 	}
-	l.origin, l.withheld = f.Origin, false
+	l.origin, l.withheld, l.grouped = f.Origin, false, len(f.Groups) > 0
 	if l.OnMessage != nil && l.OnMessage(l, acc, f, sh) {
 		return 0
 	}
@@ -164,7 +164,8 @@ func (fw *Forwarder) send(d *delivery.Dispatcher, t *forwarderTurn) {
 
 // Admits implements delivery.Passage.
 func (fw *Forwarder) Admits(m *delivery.Message, from *delivery.Account, sub *delivery.Subscription) bool {
-	return !fw.l.Conn.Gone() && fw.l.dialect.Passes(fw.l, m) && !fw.l.dialect.ImportsItself(fw.l, from, sub)
+	return !fw.l.Conn.Gone() && fw.l.dialect.Passes(fw.l, m) && !fw.l.dialect.ImportsItself(fw.l, from, sub) &&
+		!fw.l.importedAtOrigin(m, from, sub)
 }
 
 // Repeats implements delivery.RunReceiver. Receive got a message with this control line just

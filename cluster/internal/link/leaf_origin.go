@@ -2,6 +2,7 @@ package link
 
 import (
 	"cmp"
+	"slices"
 
 	"peregrine/delivery"
 )
@@ -40,13 +41,14 @@ func WithholdFromIsolated(m *delivery.Message) bool {
 }
 
 // avoids reports whether m must not go to the leaf nodes of a cluster, which another server has announced. They may
-// have sent m. Or the members of a queue group here are isolated: if those of the other server are too, m would circle for ever.
+// have sent m in this account. Or the members of a queue group here are isolated:
+// if those of the other server are too, m would circle for ever.
 func avoids(m *delivery.Message, cluster string) bool {
 	if cluster == "" {
 		return false
 	}
 	from := Of(m.From)
-	return from != nil && (from.FromCluster(cluster) || from.withheld && m.Stray())
+	return from != nil && (from.FromCluster(cluster) && !m.Imported() || from.withheld && m.Stray())
 }
 
 // envelopeFor returns the envelope of a message, with its origin if it has one. t keeps the result for the next message.
@@ -73,4 +75,28 @@ func (fw *Forwarder) setOrigin(t *forwarderTurn, cluster string) {
 	prefix := fw.rules.LeafPrefix(cluster)
 	t.cluster, t.origin = cluster, delivery.Envelope{Msg: prefix, HMsg: prefix, Sized: true, Plain: t.env.Plain, Account: t.env.Account,
 		Kind: t.env.Kind}
+}
+
+// AskedOfAll reports whether m is an imported request that a hub has sent to each server of this cluster. Each server asks its hub
+// for the subjects of the account's imports, so the hub chooses one server only for a queue group.
+func AskedOfAll(m *delivery.Message) bool {
+	if !m.IsRequest() {
+		return false
+	}
+	from := Of(m.From)
+	return from != nil && from.Traits.ToHub && !from.grouped
+}
+
+// importedAtOrigin reports whether m comes from the cluster behind l, and that cluster has subscribed to it in the exporting account.
+// The cluster then probably has the same import, and has delivered m by itself. Its links may end at different servers of the hub.
+func (l *Link) importedAtOrigin(m *delivery.Message, exporter *delivery.Account, sub *delivery.Subscription) bool {
+	from := Of(m.From)
+	if from == nil || sub.Queue != "" || !from.FromCluster(l.Cluster) {
+		return false
+	}
+	i := Interest{Subject: sub.Subject}
+	s, hash := TableOf(exporter).at(i)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.get(hash, i).Behind, func(b Behind) bool { return b.Cluster == l.Cluster })
 }

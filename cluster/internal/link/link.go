@@ -34,6 +34,8 @@ type Link struct {
 	origin []byte
 	// withheld is set if an isolated leaf node did not get the present message. Owned by the loop.
 	withheld bool
+	// grouped is set if the present message names a queue group. Owned by the loop.
+	grouped bool
 
 	lastSeen atomic.Int64 // loop time of the last line
 	numSubs  atomic.Int64

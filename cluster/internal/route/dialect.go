@@ -168,7 +168,7 @@ func (t *dialect) interestLine(dst []byte, name string, i link.Interest, origin 
 // all connected. Answers to requests between accounts begin a new way, and so do messages for a queue group whose last
 // member has just left.
 func (t *dialect) Passes(_ *link.Link, m *delivery.Message) bool {
-	if !t.r.exports.Load().passes(m.Subject) {
+	if !t.r.exports.Load().passes(m.Subject) || link.AskedOfAll(m) {
 		return false
 	}
 	if m.From == nil || m.Anew() || m.Stray() {
