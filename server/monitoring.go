@@ -52,12 +52,15 @@ func (s *Server) listenForRequests(sys *liveAccount) {
 		s.remote.listen(sys)
 	}
 	q := &s.queues
-	listen(q.users, system.Subject(system.UserInfoOf, "*"), s.onUserInfo)
+	listenHere := func(q *delivery.HandlerQueue, subject string, handle func(*delivery.OwnedMessage)) {
+		if _, err := q.ListenHere(sys, subject, "", handle); err != nil {
+			s.log.Errorf("Error listening on %s: %v", subject, err)
+		}
+	}
+	listenHere(q.users, system.Subject(system.UserInfoOf, "*"), s.onUserInfo) // no other server knows the user
 	listen(q.info, accountRequest+"*.CONNS", s.onConnsRequest)
 	listen(q.accounts, accountRequest+"NSUBS", s.onSubscriptionsRequest)
-	if _, err := q.counts.ListenHere(sys, system.SubscribersSubject, "", s.onSubscribersRequest); err != nil {
-		s.log.Errorf("Error listening on %s: %v", system.SubscribersSubject, err)
-	}
+	listenHere(q.counts, system.SubscribersSubject, s.onSubscribersRequest)
 	for _, server := range []string{everyServer, s.id} {
 		listen(q.info, serverRequest+server+".IDZ", s.onIdentityRequest)
 	}
@@ -91,8 +94,8 @@ func (s *Server) listenForRequests(sys *liveAccount) {
 // onPageRequest answers with the body of a monitoring page; about one account, unless
 // account is empty.
 func (s *Server) onPageRequest(m *delivery.OwnedMessage, service, account string) {
-	if account == system.EveryAccount && codec.HeaderGet(m.Header, delivery.RequestInfoHeader) != nil {
-		return // the request comes from an account with this name, which may not ask about others
+	if account == system.EveryAccount && askedBy(m, account) {
+		return // an account with this name may not ask about others
 	}
 	s.sys.Respond(m, func() (any, error) {
 		body, err := s.options().Program.Answer(service, account, m.Payload)
@@ -101,6 +104,13 @@ func (s *Server) onPageRequest(m *delivery.OwnedMessage, service, account string
 		}
 		return body, err
 	})
+}
+
+// askedBy reports whether a request may have come through an import of an account.
+func askedBy(m *delivery.OwnedMessage, account string) bool {
+	value := codec.HeaderGet(m.Header, delivery.RequestInfoHeader)
+	var info delivery.ClientInfo
+	return value != nil && (json.Unmarshal(value, &info) != nil || info.Account == account || info.Service == account)
 }
 
 // serverID is the answer to an IDZ request.

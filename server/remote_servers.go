@@ -161,6 +161,18 @@ func (rs *remoteServers) servers() int {
 	return n
 }
 
+// serving returns how many other servers have a connection of an account.
+func (rs *remoteServers) serving(account string) (n int) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for _, accounts := range rs.byServer {
+		if accounts[account].all > 0 {
+			n++
+		}
+	}
+	return n
+}
+
 // silenceMax is how long a server may say nothing about its connections, which it does each connsInterval.
 const silenceMax = 5 * connsInterval
 

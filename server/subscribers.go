@@ -35,7 +35,7 @@ func (s *Server) onSubscribersRequest(m *delivery.OwnedMessage) {
 	subject, queue, grouped := strings.Cut(strings.TrimSpace(string(m.Payload)), " ")
 	queue, _, _ = strings.Cut(queue, " ")
 	n := s.subscribers(acc, subject, queue, grouped)
-	if others := s.remote.servers(); others > 0 {
+	if others := s.remote.serving(acc.Name); others > 0 {
 		request := subscriptionsRequest{Account: acc.Name, Subject: subject}
 		if grouped {
 			request.Queue = []byte(queue)
@@ -115,7 +115,16 @@ func (s *Server) subscribers(acc *liveAccount, subject, queue string, grouped bo
 	n := 0
 	if sublist.HasWildcard(subject) {
 		conns := s.OpenConnections(ConnQuery{Account: acc.Name, Subs: true})
+		toHub := map[uint64]bool{} // a hub counts its subscribers itself
+		if nodes := s.leafNodes.Load(); nodes != nil {
+			for _, x := range nodes.Status(false) {
+				toHub[x.ID] = x.Spoke
+			}
+		}
 		for i := range conns {
+			if toHub[conns[i].ID] {
+				continue
+			}
 			for _, sub := range conns[i].Subs {
 				if (!grouped || sub.Queue == queue) && sublist.SubsetMatch(sub.Subject, subject) {
 					n++

@@ -63,6 +63,13 @@ func (h resolverHost) Mode() *resolver.Mode  { return h.srv.options().Operator }
 func (h resolverHost) SystemAccount() string { return h.srv.directory().System() }
 func (h resolverHost) OtherServers() int     { return h.srv.remote.servers() }
 
+// fetch loads an account for a link. The link reports an account that stays unknown.
+func (h resolverHost) fetch(name string) {
+	if h.srv.tokens != nil {
+		_, _ = h.srv.tokens.Lookup(name)
+	}
+}
+
 func (h resolverHost) GatewayCluster() string {
 	if o := h.srv.options(); o.Gateway.used() {
 		return o.ClusterName

@@ -109,7 +109,10 @@ func underOperators(o *config.Options, c *account.Contents) {
 	}
 	c.AuthorizationGiven = true
 	if c.System == "" {
-		c.NoSystem = true // no operator has signed the default system account
+		c.NoSystem = true       // no operator has signed the default system account
+		if !o.NoSystemAccount { // servers still dial a route for it
+			c.Accounts = append(c.Accounts, account.NewDefinition(account.System))
+		}
 	} else {
 		c.Accounts = append(c.Accounts, account.NewDefinition(c.System))
 	}

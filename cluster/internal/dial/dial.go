@@ -22,6 +22,7 @@ type Dialer struct {
 	mu       sync.Mutex        // guards the rest
 	failures map[string]uint64 // by "ip:port": the number of the failure, if the last attempt there has failed
 	count    uint64            // of all failures
+	unnamed  map[string]bool   // by "ip:port": the certificate there has lacked the name that was expected
 }
 
 const (
@@ -44,7 +45,7 @@ func New() *Dialer {
 		LookupHost: func(ctx context.Context, host string) ([]string, error) {
 			return net.DefaultResolver.LookupHost(ctx, host)
 		},
-		connect: new(net.Dialer).DialContext, failures: make(map[string]uint64),
+		connect: new(net.Dialer).DialContext, failures: make(map[string]uint64), unnamed: make(map[string]bool),
 	}
 }
 
@@ -134,4 +135,25 @@ func (d *Dialer) Worked(at string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.failures, at)
+}
+
+// CertificateName returns the name that the certificate at address, "host:port", must have. A server that is known by its IP address
+// alone is expected to have name, which another server of its cluster has. If its certificate lacks that, it needs the address instead.
+func (d *Dialer) CertificateName(address, name string) string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if host, _, err := net.SplitHostPort(address); err == nil && d.unnamed[address] {
+		return host
+	}
+	return name
+}
+
+// WrongName records that the certificate at "ip:port" is not valid for name. CertificateName then returns the other choice.
+func (d *Dialer) WrongName(at, name string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.unnamed) >= failuresMax {
+		clear(d.unnamed)
+	}
+	d.unnamed[at] = net.ParseIP(name) == nil
 }

@@ -113,3 +113,19 @@ func TestProxyHasItsTimeout(t *testing.T) {
 	f(0, "302 Found", false)
 	f(0, "407 Proxy Authentication Required", false)
 }
+
+func TestCertificateNameChangesAfterEachMismatch(t *testing.T) {
+	d := New()
+	for _, want := range []string{"hub.example", "127.0.0.1", "hub.example"} {
+		got := d.CertificateName("127.0.0.1:7", "hub.example")
+		if got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+		d.WrongName("127.0.0.1:7", got)
+		for _, other := range []string{"hub.example:7", "127.0.0.1:8"} {
+			if got := d.CertificateName(other, "hub.example"); got != "hub.example" {
+				t.Errorf("%s needs %q", other, got)
+			}
+		}
+	}
+}

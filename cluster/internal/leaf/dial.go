@@ -38,7 +38,7 @@ func (n *Nodes) dial(r *Remote, pause time.Duration, reports int) {
 		}
 		n.conns.Mu.Lock()
 		u := r.addresses.next()
-		d := &dialAttempt{remote: r, url: u, address: u.Host, name: r.addresses.serverName(u)}
+		d := &dialAttempt{remote: r, url: u, address: u.Host, name: n.registry.Dialer.CertificateName(u.Host, r.addresses.serverName(u))}
 		n.conns.Mu.Unlock()
 		log.Debugf("Trying to connect as leafnode to remote server on %q", d.address)
 		fd, peer, err := n.connect(d)
@@ -56,6 +56,7 @@ func (n *Nodes) dial(r *Remote, pause time.Duration, reports int) {
 }
 
 func (n *Nodes) connect(d *dialAttempt) (fd int, peer netip.AddrPort, err error) {
+	n.registry.FetchAccount(d.remote.Account)
 	if f := d.remote.Credentials; f != nil {
 		if d.jwt, d.key, err = f(); err != nil {
 			return 0, peer, err

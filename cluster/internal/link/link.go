@@ -1,6 +1,7 @@
 package link
 
 import (
+	"crypto/x509"
 	"errors"
 	"net/netip"
 	"strings"
@@ -390,6 +391,9 @@ func (l *Link) Compression() string {
 func (l *Link) Secured(_ *loop.Conn, err error) {
 	if err != nil {
 		l.Errorf("TLS %s handshake error: %v", strings.ToLower(l.Traits.Name), err)
+		if wrong, ok := errors.AsType[x509.HostnameError](err); ok {
+			l.Registry.Dialer.WrongName(l.Peer.String(), wrong.Host)
+		}
 		l.Close(TLSHandshakeError)
 		return
 	}

@@ -19,6 +19,8 @@ type Config struct {
 	Log delivery.Log
 	// Account returns the account with that name, nil if the server does not know it.
 	Account func(name string) *delivery.Account
+	// Fetch asks the resolver for an account that no client has used yet. It may wait, and it may be nil.
+	Fetch func(name string)
 	// Accounts returns all accounts.
 	Accounts func() []*delivery.Account
 	// System returns the name of the system account. It may be nil.
@@ -75,6 +77,13 @@ func (s *Registry) SystemAccount() string {
 		return ""
 	}
 	return s.Config.System()
+}
+
+// FetchAccount makes Config.Account know the account that a link is to carry, if the resolver has it. It may wait.
+func (s *Registry) FetchAccount(name string) {
+	if name != "" && s.Config.Fetch != nil && s.Config.Account(name) == nil {
+		s.Config.Fetch(name)
+	}
 }
 
 // NewInterestTable makes the interest table of a new account, for delivery.HubConfig.

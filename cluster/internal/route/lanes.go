@@ -137,6 +137,6 @@ func (r *Routes) clientTLS(d *Dial) *loop.TLS {
 	}
 	side := &loop.TLS{Config: own.Config.Clone(), Client: true, Timeout: own.Timeout, Verify: own.Verify}
 	host, _, _ := net.SplitHostPort(d.Address)
-	side.Config.ServerName = r.serverName(host)
+	side.Config.ServerName = r.registry.Dialer.CertificateName(d.Address, r.serverName(host))
 	return side
 }

@@ -279,6 +279,7 @@ func (r *Routes) join(l *link.Link, t *dialect, j *Joined) {
 	if j.Account != "" {
 		acc := r.registry.Config.Account(j.Account)
 		if acc == nil {
+			r.conns.Attempt(func() { r.registry.FetchAccount(j.Account) }) // the other server dials again
 			l.Refuse(link.MissingAccount, fmt.Sprintf("Unable to lookup account %q: account missing", j.Account))
 			return
 		}
@@ -352,6 +353,7 @@ func (r *Routes) dial(d *Dial, after time.Duration) {
 	if !wanted {
 		return
 	}
+	r.registry.FetchAccount(d.Account)
 	r.registry.Config.Log.Debugf("Trying to connect to route on %s (%s)", d.Address, d.target())
 	c, where, err := r.registry.Dialer.Dial(r.conns.Life, d.target(), dial.Timeout, itself...)
 	if err == nil {
