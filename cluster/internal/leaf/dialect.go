@@ -244,6 +244,7 @@ func (t *dialect) handleMessage(l *link.Link, acc *delivery.Account, f *codec.Li
 	// A client chooses the destination of a trace, and its server does not check it against the link's permissions. So the link stays.
 	if dest := delivery.TraceDest(&f.Frame); dest != "" && !r.admits([]byte(dest)) {
 		if r.strict {
+			l.Send(codec.AppendErr(nil, fmt.Sprintf("Permissions Violation for Publish to %q", dest)))
 			l.Errorf("Publish Violation - Subject %q", dest)
 		}
 		return true
