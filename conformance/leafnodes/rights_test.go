@@ -142,3 +142,20 @@ func TestViolationsAtDiallingHub(t *testing.T) {
 		return fmt.Sprint(out, slices.Compact(harness.Take(t, all)))
 	})
 }
+
+// A reply to another cluster that the permissions refuse is dropped, and the link stays.
+func TestRefusedReplyKeepsTheLink(t *testing.T) {
+	t.Parallel()
+	hub, port := startHub(t, harness.Peregrine, settings{hubLeafNodes: "compression: off",
+		hub: `accounts { A { users: [{user: u, password: x, permissions: { publish: "up", allow_responses: true }}] } }`})
+	m := join(t, port, `,"user":"u","pass":"x"`)
+	m.Send("LMSG _GR_.abcdef.ghijkl._INBOX.x 2\r\nhi\r\nPING\r\n")
+	line := m.Next()
+	for strings.HasPrefix(line, "LS") || strings.HasPrefix(line, "INFO") {
+		line = m.Next()
+	}
+	if !strings.HasPrefix(line, "PONG") {
+		t.Errorf("the hub answers %q", line)
+	}
+	hub.Await(`Publish Violation on "_INBOX.x"`)
+}

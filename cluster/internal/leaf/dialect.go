@@ -231,12 +231,15 @@ func (t *dialect) Envelope(*link.Link, string) delivery.Envelope {
 // handleMessage handles a message of the other server that Relay must not get. It is the link's OnMessage.
 func (t *dialect) handleMessage(l *link.Link, acc *delivery.Account, f *codec.LinkFrame, sh *loop.Shared) bool {
 	j, subject := t.joined.Load(), f.Subject
-	if _, _, reply, ok := delivery.CutReturn(subject); ok {
+	_, _, reply, returns := delivery.CutReturn(subject)
+	if returns {
 		subject = reply
 	}
 	r := j.rules
 	if len(subject) > 0 && !r.admits(subject) && !j.answers.Take(subject, l.Dispatcher.Loop.Now()) {
-		if r.strict {
+		if r.strict && returns { // a leaf node passes on its clients' replies to other clusters unchecked, so the link stays
+			l.Errorf("Publish Violation on %q", subject)
+		} else if r.strict {
 			t.violated(l, "Publish", string(subject))
 		}
 		return true
