@@ -192,7 +192,7 @@ func (s *bridgeImport) send(d *Dispatcher, t *bridgeTurn) {
 		return
 	}
 	if trace := w.m.Trace; trace != nil {
-		trace.record.StreamImport(s.b.into.Name, string(h.subject))
+		trace.record.StreamImportOnce(s.b.into.Name, string(h.subject))
 		if !s.source.im.AllowTrace {
 			h.msg.Trace = nil
 			h.setTraceDest(tracing.Off)

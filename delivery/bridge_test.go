@@ -3,6 +3,7 @@ package delivery
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -105,5 +106,29 @@ func TestBridge(t *testing.T) {
 		if n != 0 {
 			t.Errorf("%d subscribers to %s remain", n, what)
 		}
+	}
+}
+
+// A trace names a stream import once, although the importing account has a client and a link.
+func TestBridgeRepeatsNoTraceEvent(t *testing.T) {
+	from, to := account.NewDefinition("A"), account.NewDefinition("B")
+	from.Exports = []account.Export{{Subject: "s"}}
+	to.Imports = []account.Import{{Account: "A", Subject: "s"}}
+	h := newHouse(t, from, to)
+	d, done := h.hub.Dispatchers()[0], make(chan struct{})
+	b := NewBridge(d, h.accounts["B"], new(passage), func(*Account, string, string, int32) {})
+	d.Loop.Post(func() {
+		b.Renew(d, func(set func(string, string, int32)) { set("s", "", 1) })
+		close(done)
+	})
+	recv(t, done)
+	c, p := h.connect("B"), h.connect("A")
+	c.send("SUB s 1\r\n")
+	c.sync()
+	const header = "NATS/1.0\r\nNats-Trace-Dest: t\r\n\r\n"
+	p.send(fmt.Sprintf("SUB t 1\r\nHPUB s %d %[1]d\r\n%s\r\n", len(header), header))
+	p.line() // MSG
+	if report := p.line(); strings.Count(report, `"type":"se"`) != 1 {
+		t.Errorf("the trace is %s", report)
 	}
 }

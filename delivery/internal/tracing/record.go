@@ -58,6 +58,16 @@ func (r *Record) Mapping(to string) { r.note(&mapping{happens("sm"), to}) }
 // StreamImport notes that the message enters an account that imports it, with the subject to.
 func (r *Record) StreamImport(account, to string) { r.note(&streamImport{happens("se"), account, to}) }
 
+// StreamImportOnce is StreamImport, unless the record has that event already.
+func (r *Record) StreamImportOnce(account, to string) {
+	for _, event := range r.events {
+		if e, ok := event.(*streamImport); ok && e.Account == account && e.To == to {
+			return
+		}
+	}
+	r.StreamImport(account, to)
+}
+
 // ServiceImport notes that a request or its answer enters an account, and how its subject changes.
 func (r *Record) ServiceImport(account, from, to string) {
 	r.note(&serviceImport{happens("si"), account, from, to})
