@@ -84,6 +84,7 @@ func (x *Exchange) streams() []streamSource {
 // account. Not safe for concurrent use.
 func (x *Exchange) Connect(links *account.Links, of func(name string) *Exchange) (streamsChanged bool) {
 	x.links.Store(links)
+	x.hub.connects.Add(1)
 	x.Account.Mappings.Store(links.Mappings)
 	x.connectServices(links, of)
 
@@ -104,6 +105,9 @@ func (x *Exchange) Connect(links *account.Links, of func(name string) *Exchange)
 	}
 	return streamsChanged
 }
+
+// ImportsVersion returns a number that grows after each change of the result of an exchange's Links.
+func (h *Hub) ImportsVersion() uint64 { return h.connects.Load() }
 
 func sameSources(a, b []streamSource) bool {
 	if len(a) != len(b) {

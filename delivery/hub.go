@@ -49,6 +49,8 @@ type HubConfig struct {
 // Hub delivers the messages of one server. It has a Dispatcher for each loop, and
 // publishes the server's own messages.
 type Hub struct {
+	connects atomic.Uint64 // calls of Exchange.Connect
+
 	log        Log
 	quit       <-chan struct{}
 	serverInfo func() any

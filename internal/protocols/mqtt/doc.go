@@ -14,6 +14,8 @@
 //
 //	NATS client, link, import ─▶ picker.Receive: Nmqtt-Pub is 1 or 2 ─▶ event ─▶ runner.step ─▶ broker
 //
+// On a server with links, a Conn also posts a copy to the brokers of importing accounts, see imports.go.
+//
 // The topics below $SYS/broker take none of these paths, see status.go.
 //
 // # Ownership

@@ -169,6 +169,9 @@ func (h host) Finished(j *broker.Job) {
 	if j.Retains {
 		h.retaining.Add(-1)
 	}
+	if j.Copied != nil {
+		j.Copied()
+	}
 	var c *Conn
 	if j.Conn != nil {
 		c = (*Conn)(j.Conn.Peer.(*peer))

@@ -216,13 +216,18 @@ func (c *Conn) pass(f *codec.Frame, p *mqtt.Packet, answer mqtt.Type, mark strin
 		return
 	}
 	s, d, kind := c.scratch(), c.client.Dispatcher, answerEvent
+	var copies []importedCopy
 	if mark != "" {
 		message.Seal(f.Header(), f.Subject)
+		f, copies = c.markImports(f)
 		s.groups.begin(c, mark)
 	}
 	borrowed := message.Message{Subject: f.Subject, Reply: f.Reply, Header: f.Header(), Payload: f.Body()}
 	cost := jobCost + borrowed.Size()
-	j := &broker.Job{Conn: &c.brokerConn, Answer: answer, ID: p.ID, Message: borrowed.Clone(), QoS: p.QoS, Chooses: mark != "", Cost: cost}
+	own := borrowed.Clone()
+	j := &broker.Job{
+		Conn: &c.brokerConn, Answer: answer, ID: p.ID, Message: own, QoS: p.QoS, Chooses: mark != "", Copies: len(copies), Cost: cost,
+	}
 	if retain {
 		j.Retains = true
 		c.runner.retaining.Add(1)
@@ -237,6 +242,7 @@ func (c *Conn) pass(f *codec.Frame, p *mqtt.Packet, answer mqtt.Type, mark strin
 	c.client.Publish(f, nil, nil, nil)
 	s.job, s.groups.conn, d.Groups = nil, nil, nil
 	c.post(event{kind: kind, job: j}, cost)
+	c.postCopies(copies, j, own, p.QoS)
 }
 
 // certificate reports whether a message is the retained copy of a Sparkplug birth. It keeps RETAIN for all subscribers, as in nats-server.

@@ -23,10 +23,12 @@ type runner struct {
 	// Any goroutine.
 	settings     atomic.Pointer[broker.Settings]
 	mark         atomic.Pointer[string] // see broker.Broker.KeptMark
+	recovering   atomic.Bool            // see broker.Broker.Recovering
+	importers    atomic.Pointer[importers]
 	sessions     atomic.Int64
 	cost         atomic.Int64 // of the unfinished events
 	work         atomic.Int64 // events and wills that wait, plus 1 if the broker is not idle
-	retired      atomic.Bool  // the account is gone, so timers do not run any more
+	retired      atomic.Bool  // the account is gone, so timers run only for unfinished events
 	dropped      atomic.Int64 // messages of other servers
 	retaining    atomic.Int64 // unfinished messages with RETAIN
 	readDeadline atomic.Int64 // see broker.Broker.ReadDeadline
@@ -234,6 +236,7 @@ func (r *runner) report(handled int) {
 		own := mark // mark itself would be allocated in each step
 		r.mark.Store(&own)
 	}
+	r.recovering.Store(b.Recovering())
 	if queues := b.Queues(); queues != *r.queues.Load() {
 		own := queues
 		r.queues.Store(&own)
@@ -258,7 +261,7 @@ func (r *runner) schedule(next int64, more bool) {
 	switch wait := time.Duration(next - l.Clock()); {
 	case more, next != 0 && wait <= 0:
 		r.ring()
-	case next == 0 || r.retired.Load():
+	case next == 0 || r.retired.Load() && r.cost.Load() == 0: // an exporter may wait for an unfinished copy
 		l.Cancel(&r.timer)
 	case !r.timer.Armed() || next < r.due:
 		r.due = next

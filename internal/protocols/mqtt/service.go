@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"peregrine/account"
@@ -41,6 +42,7 @@ type Service struct {
 	Config
 	scratch []*scratch // by loop
 	started time.Time
+	changes atomic.Uint64 // of runners
 
 	mu      sync.Mutex // guards the rest
 	runners map[*delivery.Account]*runner
@@ -82,6 +84,7 @@ func (s *Service) runner(acc *delivery.Account) *runner {
 	r := s.runners[acc]
 	if r == nil {
 		r = newRunner(s, acc)
+		s.changes.Add(1)
 		if s.runners[acc] = r; s.leaving {
 			r.run((*broker.Broker).Leave)
 		}
@@ -97,7 +100,13 @@ func (s *Service) all() []*runner {
 }
 
 // Recover revives the stored sessions of an account before any of its clients connects.
-func (s *Service) Recover(acc *delivery.Account) { s.runner(acc).run((*broker.Broker).Recover) }
+func (s *Service) Recover(acc *delivery.Account) {
+	if len(streamImports(acc)) > 0 {
+		s.runner(acc).run((*broker.Broker).RecoverImporter)
+	} else {
+		s.runner(acc).run((*broker.Broker).Recover)
+	}
+}
 
 // Reload applies new settings. It forgets the accounts for which exists is false.
 func (s *Service) Reload(exists func(*delivery.Account) bool) {
@@ -110,6 +119,7 @@ func (s *Service) Reload(exists func(*delivery.Account) bool) {
 		} else {
 			r.retired.Store(true)
 			delete(s.runners, acc)
+			s.changes.Add(1)
 		}
 	}
 }

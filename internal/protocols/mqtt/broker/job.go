@@ -32,6 +32,11 @@ type Job struct {
 	Picks []Pick
 	// Routed names the queue groups that have taken the message from the messaging core.
 	Routed []string
+	// Copies is the number of calls of Broker.CopyStored that the answer waits for.
+	Copies int
+	// Copied is set for the copy of a message that a client of this server has published in an exporting account. Such a job
+	// goes to all kept sessions, and to no others. The host calls Copied when the job is finished.
+	Copied func()
 	// Cost is for the host.
 	Cost int
 

@@ -40,15 +40,24 @@ type fanOut struct {
 func (b *Broker) Publish(j *Job) {
 	b.begin(j)
 	b.fan.job = j
+	j.waits += j.Copies
+	if j.Copied != nil && b.streams.recovering {
+		b.streams.whenRecovered(func() { b.fan.match(j, nil) })
+		return
+	}
 	if c := j.Conn; c != nil && c.Will != nil && c.lease != nil && message.HasFencingToken(j.Message.Header) {
 		j.lease = c.lease
 	}
-	if j.Conn != nil && b.directory.outdated() {
+	if (j.Conn != nil || j.Copied != nil) && b.directory.outdated() {
 		b.directory.whenCurrent(func(err error) { b.fan.match(j, err) })
 		return
 	}
 	b.fan.match(j, nil)
 }
+
+// CopyStored reports that the broker of an importing account has finished its copy of j. A failure there does not fail j,
+// because an importer must not be able to refuse the exporter's messages.
+func (b *Broker) CopyStored(j *Job) { b.finish(j, nil) }
 
 // match finds the filters for a message. err says why the directory may lack some.
 func (fan *fanOut) match(j *Job, err error) {
@@ -63,7 +72,7 @@ func (fan *fanOut) match(j *Job, err error) {
 		j.err = errFenced
 		return
 	}
-	if c := j.Conn; c != nil {
+	if j.Conn != nil || j.Copied != nil {
 		if t := fan.filters.targets[Pick{Subject: string(j.Message.Subject)}]; t != nil && !t.indexed() {
 			fan.addMembers(t, j)
 		}
@@ -71,6 +80,8 @@ func (fan *fanOut) match(j *Job, err error) {
 		for _, t := range fan.matched.Plain {
 			fan.addMembers(t, j)
 		}
+	}
+	if c := j.Conn; c != nil {
 		if j.Chooses {
 			fan.addUnrouted(j)
 		}
@@ -100,6 +111,14 @@ func (fan *fanOut) copyForNATSServers(j *Job) {
 
 func (fan *fanOut) addMembers(t *target, j *Job) {
 	if topic.Hides(t.Subject, j.Message.Subject) {
+		return
+	}
+	if j.Copied != nil {
+		for _, f := range t.members {
+			if f.session.kept() {
+				fan.chosen = append(fan.chosen, f)
+			}
+		}
 		return
 	}
 	elsewhere := j.Conn == nil

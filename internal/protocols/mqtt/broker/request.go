@@ -191,6 +191,8 @@ func (b *Broker) Receive(m *message.Message) {
 		b.announced(m.Payload)
 	} else if _, ok := cutPrefix(m.Subject, electedPrefix); ok {
 		b.streams.elected()
+	} else if _, ok := cutPrefix(m.Subject, createdPrefix); ok {
+		b.streams.elected()
 	}
 }
 

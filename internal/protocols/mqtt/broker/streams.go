@@ -58,6 +58,10 @@ type streams struct {
 	early   []*Conn // wait for ready
 	earlyAt int64   // when the first of them has come
 	checkAt int64   // when the streams are looked up again; 0: never
+
+	recovering bool   // Broker.RecoverImporter has no result yet
+	held       func() // continues the event that waits for that result; nil: none
+	heldAt     int64
 }
 
 // streamKind describes the stream of sessions or of messages.
@@ -94,6 +98,44 @@ var errNoStreams = errors.New("the account has no MQTT streams")
 // Recover reads the sessions of earlier runs, if the account has any. They get the messages of other servers
 // and of NATS clients from then on, and they expire.
 func (b *Broker) Recover() { b.streams.open() }
+
+// RecoverImporter is Recover for an account with stream imports. The broker also opens streams that another server creates later,
+// because it stores the imported messages of this server's clients.
+func (b *Broker) RecoverImporter() {
+	if st := &b.streams; b.settings.Linked && !st.ready && st.elections == nil {
+		st.recovering = true
+		for _, name := range [...]string{"$MQTT_msgs", "$MQTT_peregrine_msgs", retainedStream} {
+			st.elections = append(st.elections, b.host.Listen(electedPrefix+name), b.host.Listen(createdPrefix+name))
+		}
+	}
+	if !b.streams.ready {
+		b.streams.open()
+	}
+}
+
+// Recovering reports whether the broker does not know yet whether an importing account has sessions.
+func (b *Broker) Recovering() bool { return b.streams.recovering }
+
+// whenRecovered continues the present event with f when the recovery has ended. Later events wait.
+func (st *streams) whenRecovered(f func()) {
+	st.held, st.heldAt, st.directory.awaited = f, st.now.Nanos, true
+	st.open()
+}
+
+// continueRecovery takes the result of open. Only one event waits in vain, so an importer without JetStream delays its exporter once.
+func (st *streams) continueRecovery(err error) {
+	held := st.held
+	switch {
+	case err == nil || err == errNoStreams || held != nil && st.now.Nanos-st.heldAt >= int64(st.settings.Timeout):
+		st.recovering, st.held = false, nil
+		if held != nil {
+			st.directory.awaited = false
+			held()
+		}
+	case held != nil:
+		st.checkAt = st.now.Nanos + int64(openDelay)
+	}
+}
 
 // open looks the streams up, and reads all records unless they are known. It creates streams only for clients.
 func (st *streams) open() {
@@ -164,6 +206,9 @@ func (b *Broker) readAllAgain() {
 // electedPrefix precedes the name of a stream in the subject of the advisory about its new leader.
 const electedPrefix = "$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED."
 
+// createdPrefix is the same for a new stream.
+const createdPrefix = "$JS.EVENT.ADVISORY.STREAM.CREATED."
+
 func (st *streams) followElections() {
 	old := st.elections
 	st.elections = nil
@@ -184,6 +229,7 @@ func (st *streams) elected() {
 
 // opened ends open.
 func (st *streams) opened(err error) {
+	defer st.continueRecovery(err)
 	early := st.early
 	st.opening, st.early, st.ready = false, nil, st.ready || err == nil
 	switch {

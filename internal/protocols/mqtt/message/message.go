@@ -160,8 +160,26 @@ func sumOf(subject []byte) (digits [8]byte) {
 	return digits
 }
 
+// keyRelayed lists the importing accounts for which the publisher's server stores the message. It begins like keyFencingToken,
+// for the same reason.
+const keyRelayed = "Nmqtt-Relayed"
+
+// AppendImportMark appends the mark for the streams with that id, in whose account the message has that subject.
+func AppendImportMark(marks []byte, id string, subject []byte) []byte {
+	sum := sumOf(append([]byte(id), subject...))
+	return append(append(marks, sum[:]...), ';')
+}
+
+// WithImportMarks appends the results of AppendImportMark to a header block.
+func WithImportMarks(header, marks []byte) []byte {
+	return codec.AppendHeaderEnd(appendLine(header[:len(header)-len("\r\n")], keyRelayed, marks))
+}
+
 // KeptIn reports whether the publisher's server has stored the message in the streams with that id.
 func KeptIn(m *Message, id string) bool {
+	if marks := codec.HeaderGet(m.Header, keyRelayed); marks != nil && bytes.Contains(marks, AppendImportMark(nil, id, m.Subject)) {
+		return true
+	}
 	if plain(m.Header) || string(codec.HeaderGet(m.Header, keyKept)) != id {
 		return false
 	}
