@@ -122,7 +122,7 @@ type handler struct {
 	q      *HandlerQueue
 	l      *Listener
 	others bool // messages of this server itself are for other receivers
-	here   bool // messages of other servers of the cluster are for receivers there
+	here   bool // messages that another server has handled are not for it; see handledElsewhere
 	handle func(m *OwnedMessage)
 }
 
@@ -142,7 +142,7 @@ func (q *HandlerQueue) ListenToOthers(acc *Account, subject, group string, handl
 }
 
 // ListenHere is Listen for messages that no other server of the cluster, and of clusters that it is connected with, has got
-// before. So a request has one answer if all servers listen.
+// before. Nor does it receive those of a hub, or of a leaf node in acc itself. So a request has one answer if all servers listen.
 func (q *HandlerQueue) ListenHere(acc *Account, subject, group string, handle func(m *OwnedMessage)) (*Listener, error) {
 	return q.listen(acc, subject, group, &handler{handle: handle, here: true})
 }
@@ -157,7 +157,7 @@ func (q *HandlerQueue) listen(acc *Account, subject, group string, h *handler) (
 
 // Receive implements Receiver.
 func (h *handler) Receive(_ *Dispatcher, m *Message, sub *Subscription) bool {
-	if sub.closed.Load() || h.others && m.From == nil || h.here && m.From != nil && m.From.Relays {
+	if sub.closed.Load() || h.others && m.From == nil || h.here && handledElsewhere(m.From, h.l.acc) {
 		return false
 	}
 	q, acc := h.q, h.l.acc
@@ -179,6 +179,16 @@ func (h *handler) Receive(_ *Dispatcher, m *Message, sub *Subscription) bool {
 		return q.full(size, m)
 	}
 	return true
+}
+
+// handledElsewhere reports whether a message comes from a server that has its own listeners in acc. A leaf node that is linked in
+// another account may rely on the imports of its hub.
+func handledElsewhere(from *Origin, acc *Account) bool {
+	if from == nil {
+		return false
+	}
+	link, ok := from.Owner.(interface{ LeadsToHub() bool })
+	return from.Relays || ok && (from.Account == acc || link.LeadsToHub())
 }
 
 func (q *HandlerQueue) full(size int64, m *Message) bool {

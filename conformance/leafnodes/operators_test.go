@@ -122,6 +122,45 @@ func TestSubscribersOfAHubCountOnce(t *testing.T) {
 	})
 }
 
+// Only the asker's server adds up the subscribers. Across a link, another one may know fewer servers, and so answer first.
+func TestOneServerAddsUpSubscribers(t *testing.T) {
+	t.Parallel()
+	const subject = "$SYS.DEBUG.SUBSCRIBERS"
+	compare(t, settings{
+		hub: counting, leaf: counting, remote: `url: "nats://app:x@HUB", account: APP`, others: `, {url: "nats://sys:x@HUB", account: SYS}`,
+	}, func(t *testing.T, p *pair) string {
+		both := func(user string) []*nats.Conn {
+			return []*nats.Conn{harness.Connect(t, p.hub, nats.UserInfo(user, "x")), harness.Connect(t, p.leaf, nats.UserInfo(user, "x"))}
+		}
+		apps, admins := both("app"), both("sys")
+		settle := func() {
+			settled(t, apps)
+			settled(t, admins)
+		}
+		for who, nc := range map[string]*nats.Conn{"APP on the hub": apps[0], "SYS on the hub": admins[0], "SYS on the leaf node": admins[1]} {
+			answers := harness.Subscribe(t, nc, nats.NewInbox(), "")
+			settle()
+			if err := nc.PublishRequest(subject, answers.Subject, []byte("a")); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := answers.NextMsg(harness.Patience); err != nil {
+				t.Fatalf("%s: %v", who, err)
+			}
+			settle()
+			for _, admin := range admins { // a server answers in order
+				if _, err := admin.Request(subject, []byte("a"), harness.Patience); err != nil {
+					t.Fatal(err)
+				}
+			}
+			settle()
+			if n, _, _ := answers.Pending(); n > 0 {
+				t.Errorf("%s has got %d answers", who, 1+n)
+			}
+		}
+		return ""
+	})
+}
+
 // A server without a connection of the account does not tell its subscribers, so nobody waits half a second for it.
 func TestCountOfSubscribersSkipsIdleServers(t *testing.T) {
 	t.Parallel()

@@ -62,6 +62,9 @@ func OfLeafNode(sub *delivery.Subscription) bool {
 	return ok && fw.l.Traits.Type == TypeLeafNode && !fw.l.Traits.ToHub
 }
 
+// LeadsToHub reports whether the other server is the hub of this one. Package delivery asks the owner of an origin for it.
+func (l *Link) LeadsToHub() bool { return l.Traits.ToHub }
+
 // Status returns the fields that all kinds of links have.
 func (l *Link) Status() Status {
 	own := l.Conn.Loop()
