@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -57,6 +58,8 @@ func trimmedLines(text string) []string {
 	return slices.DeleteFunc(lines, func(line string) bool { return line == "" })
 }
 
+const unparsedKey = "tls: failed to parse private key"
+
 // explainPair adds the cause to Go's error about a certificate and its key, if
 // the content of the files shows the cause.
 func explainPair(files CertPair, cert, secret []byte, err error) error {
@@ -67,6 +70,10 @@ func explainPair(files CertPair, cert, secret []byte, err error) error {
 	switch {
 	case why != "":
 	case hasPassword(secret):
+		// Since Go 1.27, the error goes on with a dump of the ASN.1 parser, which would hide the cause.
+		if strings.HasPrefix(err.Error(), unparsedKey) {
+			err = errors.New(unparsedKey)
+		}
 		why = fmt.Sprintf("%s has a password, and a server cannot be asked for it: remove it with openssl pkey -in %[1]s", files.KeyFile)
 	default:
 		if n := ownerOf(secret, cert); n > 1 {
