@@ -993,6 +993,9 @@ var edges = map[string]string{
 
 // testEdges lists imports that only the tests of a package may have.
 var testEdges = map[string]string{
+	"jetstream → internal/testworld/recorded":     "compares with the answers of nats-server",
+	"jetstream/api → internal/testworld/recorded": "compares with the answers of nats-server",
+
 	"internal/base/park → " + unix:                "ids of threads, and pipes",
 	"jetstream/commitlog → internal/base/machine": "the CPU time of benchmarks",
 	"internal/commands/bench → " + unix:           "raises the peak of memory",

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/recorded"
 	"peregrine/jetstream/api"
 	"peregrine/vfs"
 )
@@ -83,7 +84,7 @@ func (r *recording) play(text string) {
 			}
 			r.ask(subject, body, silences[line])
 		case "<":
-			if got := r.told(); got != rest {
+			if got := r.told(); !recorded.Same(got, rest) {
 				r.c.t.Errorf("%s\n got %.300s\nwant %.300s", r.place, got, rest)
 			}
 		case "=":

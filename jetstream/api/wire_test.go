@@ -40,13 +40,18 @@ func TestErrors(t *testing.T) {
 
 // TestAppendJSON compares with encoding/json.
 func TestAppendJSON(t *testing.T) {
+	// Since Go 1.27, the character that replaces invalid UTF-8 is not escaped.
+	marshal := func(v any) []byte {
+		text, _ := json.Marshal(v)
+		return bytes.ReplaceAll(text, []byte("\ufffd"), []byte(`\ufffd`))
+	}
 	for _, text := range []string{"", "plain", "<a> & \"b\" \\ \b\f\n\r\t\x01\x7f", "ü€\u2028\u2029😀", "\xff\xc3", "a\xe2\x82"} {
-		want, _ := json.Marshal(text)
+		want := marshal(text)
 		if got := appendString(nil, text); string(got) != string(want) {
 			t.Errorf("%q: %s, not %s", text, got, want)
 		}
 		e := &Error{Status: 400, Code: 10025, Description: text}
-		want, _ = json.Marshal(e)
+		want = marshal(e)
 		if got := e.AppendJSON(nil); string(got) != string(want) {
 			t.Errorf("%s, not %s", got, want)
 		}

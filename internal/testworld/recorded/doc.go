@@ -1,0 +1,2 @@
+// Package recorded compares answers with those that were recorded from nats-server.
+package recorded
