@@ -119,7 +119,8 @@ test: format ## formatting, vet for all platforms, staticcheck and all tests of 
 .PHONY: suites
 suites: ## all tests of all modules, without formatting, vet and staticcheck
 	tools/beside 0 '$(SUBMAKE) browser mosquitto' '$(TEST) $(call except,$(SIM) raft)'
-	tools/beside 5 '$(TEST) -tags invariants ./$(SIM) ./raft $(TAGGED)' 'cd tools && $(TEST) ./promise && cd ../benchmarks && $(TEST) -count=1 ./...'
+	tools/beside 5 '$(TEST) -tags invariants ./$(SIM) ./raft $(TAGGED); $(TEST) -tags invariants -run Invariants ./jetstream/store' \
+		'cd tools; $(TEST) ./promise; cd ../benchmarks; $(TEST) -count=1 ./...'
 	$(SUBMAKE) programs
 	$(FEW_COLLECTIONS) GO=$(GO) conformance/run $(TEST_FLAGS)
 
