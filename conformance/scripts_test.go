@@ -63,11 +63,24 @@ var widerFilters = map[string]string{
 	"auth_perm_queue_wildcards": "bar", "auth_perm_sub_deny": "b", "auth_perm_sub_list": "b", "config_permissions": "foo",
 }
 
+// laterAnswers turns answers of nats-server 2.15.4 into those of 2.15.3 and Peregrine. docs/compatibility.md lists these differences.
+var laterAnswers = strings.NewReplacer(
+	`-ERR 'Permissions Violation for Subscription to "a.>.c"'`, `-ERR 'Invalid Subject'`,
+	" <n>\r\n{\"type\":\"io.nats.server.metric", "  <n>\r\n{\"type\":\"io.nats.server.metric",
+)
+
 // expected returns the reference's transcript of a script.
 func expected(t *testing.T, s *script.Script, name, path string) script.Transcript {
 	t.Helper()
+	if harness.Since(t, harness.Reference, "2.15.4") {
+		want := play(t, s, harness.Reference)
+		for i := range want {
+			want[i].Data = []byte(laterAnswers.Replace(string(want[i].Data)))
+		}
+		return want
+	}
 	x, ok := widerFilters[name]
-	if !ok || !harness.Before(t, harness.Reference, "2.15.4") {
+	if !ok {
 		return play(t, s, harness.Reference)
 	}
 	text, err := os.ReadFile(path)

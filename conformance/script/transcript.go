@@ -37,6 +37,8 @@ var volatile = []struct {
 	{regexp.MustCompile(`127\.0\.0\.1:[0-9]{4,5}\b`), `127.0.0.1:<port>`},
 	{regexp.MustCompile(`^\[[0-9]+\] [0-9]{4}/[0-9]{2}/[0-9]{2} [0-9:.]{15} `), `[<pid>] <time> `},
 	{regexp.MustCompile(`\b(cid):[0-9]+\b`), `$1:<n>`},
+	// The size of an event depends on the digits of its times and ports.
+	{regexp.MustCompile(`(\[PUB \$SYS\.\S+ +)[0-9]+\]`), `$1<n>]`},
 	// Requests to services of other accounts, and their duration.
 	{regexp.MustCompile(`_R_\.[0-9A-Za-z]{6}\.[0-9A-Za-z]{6}\b`), `_R_.<reply>`},
 	{regexp.MustCompile(`(_R_\.<reply>)\.[0-9A-Za-z]{8}\.T`), `$1.<node>.T`},
