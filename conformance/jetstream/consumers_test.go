@@ -88,6 +88,7 @@ func playBoth(t *testing.T, cases []stepCase) {
 		var again []stepCase
 		for i, c := range cases {
 			want, got := outcomes[harness.Reference][i], c.ours.counted(outcomes[harness.Peregrine][i])
+			want, got = harness.SameVersion(want), harness.SameVersion(got)
 			if (want != got || strings.Contains(want, broken)) && attempt < attempts { // a pause of the machine can break a script on both
 				again = append(again, c)
 				continue

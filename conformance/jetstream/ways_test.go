@@ -123,6 +123,9 @@ func TestWays(t *testing.T) {
 		for title, r := range rules {
 			all.Go(func() {
 				t.Run(way+"/"+title, func(t *testing.T) {
+					if way == "fast" && title == "wrong id" {
+						harness.SkipSince(t, "2.15.4", "has another error for a wrong id in a fast batch")
+					}
 					name := regexp.MustCompile(`\W+`).ReplaceAllString(way+"_"+title, "_")
 					want, got := &cell{t: t, nc: reference, name: name, rule: r}, &cell{t: t, nc: peregrine, name: name, rule: r}
 					for _, c := range []*cell{want, got} {
