@@ -56,6 +56,34 @@ func oppositeImports(t *testing.T, kind string) {
 	})
 }
 
+// The hub and its leaf node have the same import. The hub serves its client's request, and the leaf node does not send it back.
+func TestRequestDoesNotReturnToTheHub(t *testing.T) {
+	t.Parallel()
+	top := importing("service", "B", "A")
+	compare(t, settings{
+		hub: top, leaf: top, remote: `url: "nats://A:x@HUB", account: A`, others: `, {url: "nats://B:x@HUB", account: B}`,
+	}, func(t *testing.T, p *pair) string {
+		both := func(user string) []*nats.Conn {
+			return []*nats.Conn{harness.Connect(t, p.hub, nats.UserInfo(user, "x")), harness.Connect(t, p.leaf, nats.UserInfo(user, "x"))}
+		}
+		exporters, importers := both("A"), both("B")
+		plain, member := harness.Subscribe(t, exporters[0], "svc", ""), harness.Subscribe(t, exporters[0], "svc", "workers")
+		settled(t, exporters)
+		settled(t, importers)
+		if err := importers[0].PublishRequest("svc", "reply", nil); err != nil {
+			t.Fatal(err)
+		}
+		settled(t, importers)
+		settled(t, exporters)
+		copies, _, _ := plain.Pending()
+		runs, _, _ := member.Pending()
+		if copies != 1 || runs != 1 {
+			t.Errorf("%d copies for the subscriber and %d for the queue group, want 1 each", copies, runs)
+		}
+		return ""
+	})
+}
+
 // A stream import of the hub connects two accounts of one leaf node. If the leaf node has the import, too, Peregrine still delivers once.
 func TestImportOfHubReturnsToTheLeafNode(t *testing.T) {
 	t.Parallel()

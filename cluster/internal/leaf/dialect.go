@@ -181,7 +181,7 @@ func (t *dialect) Passes(l *link.Link, m *delivery.Message) bool {
 		l.Errorf("Message on %q dropped: it exceeds the max_payload of the remote, %d", m.Subject, j.farPayload) // it would close the link
 		return false
 	}
-	if !j.hub && circles(l, m, j.headers) {
+	if !j.hub && circles(l, m) {
 		return false
 	}
 	if m.From == nil || m.From == &l.Origin {
@@ -200,18 +200,14 @@ func (t *dialect) Passes(l *link.Link, m *delivery.Message) bool {
 	return j.hub || from.Traits.Type == link.TypeGateway || link.HasPrefix(m.Subject, "_R_.")
 }
 
-// circles reports whether m would return over l to the hub that has sent it, after an import there and another one here. Two such
-// imports can pass a message to each other for ever. A hub without a cluster name may be any hub. Only the header of a request shows
-// whether a message has passed an import there.
-func circles(l *link.Link, m *delivery.Message, headers bool) bool {
+// circles reports whether m would return over l to the hub that has sent it, after an import here. If the hub has the same import, it has
+// delivered m already. If it has the opposite one, the two pass m to each other for ever. A hub without a cluster name may be any hub.
+func circles(l *link.Link, m *delivery.Message) bool {
 	if !m.Imported() || m.Anew() && !m.IsRequest() { // an answer is passed on once
 		return false
 	}
 	from := link.Of(m.From)
-	if from == nil || !from.Traits.ToHub || from.Cluster != l.Cluster && from.Cluster != "" && l.Cluster != "" {
-		return false
-	}
-	return !m.IsRequest() || !headers || m.HeaderLen > 0 && codec.HeaderGet(m.Header(), delivery.RequestInfoHeader) != nil
+	return from != nil && from.Traits.ToHub && (from.Cluster == l.Cluster || from.Cluster == "" || l.Cluster == "")
 }
 
 // CarriesReplies implements link.Dialect.
