@@ -45,12 +45,10 @@ func credentials(r *http.Request, cookies Cookies) (c Credentials, err error) {
 	return c, nil
 }
 
+// cookie returns the value of the last cookie with the name, which is also the one that logs in a WebSocket client.
 func cookie(r *http.Request, name string) string {
-	if name == "" {
-		return ""
-	}
-	if c, err := r.Cookie(name); err == nil {
-		return c.Value
+	if all := r.CookiesNamed(name); len(all) > 0 {
+		return all[len(all)-1].Value
 	}
 	return ""
 }
