@@ -59,25 +59,29 @@ func (r *runner) presentImporters() []importer {
 	return found.all
 }
 
-// markImports returns the copies that this server stores of a message, and the message with their marks.
-func (c *Conn) markImports(f *codec.Frame) (*codec.Frame, []importedCopy) {
-	if c.client.Dispatcher.TellsSenders() { // the header would tell an importer who has published
-		return f, nil
+// copiesOf returns the copies that this server stores of a message on subject, and their marks. It runs on the loop of d.
+func (r *runner) copiesOf(d *delivery.Dispatcher, subject []byte) (copies []importedCopy, marks []byte) {
+	if d.TellsSenders() { // the header would tell an importer who has published
+		return nil, nil
 	}
-	var copies []importedCopy
-	var marks []byte
-	for _, to := range c.runner.presentImporters() {
+	for _, to := range r.presentImporters() {
 		recovering := to.runner.recovering.Load() // before the mark, as the runner stores them in the other order
 		mark := *to.runner.mark.Load()
-		if mark == "" && !recovering || len(copies) == copiesMax || !sublist.SubsetMatch(f.Subject, to.im.Subject) {
+		if mark == "" && !recovering || len(copies) == copiesMax || !sublist.SubsetMatch(subject, to.im.Subject) {
 			continue
 		}
-		subject := to.im.AppendLocal(nil, f.Subject)
-		copies = append(copies, importedCopy{to.runner, subject})
+		local := to.im.AppendLocal(nil, subject)
+		copies = append(copies, importedCopy{to.runner, local})
 		if mark != "" { // otherwise the owner may store the message, too
-			marks = message.AppendImportMark(marks, mark, subject)
+			marks = message.AppendImportMark(marks, mark, local)
 		}
 	}
+	return copies, marks
+}
+
+// markImports returns the copies that this server stores of a message, and the message with their marks.
+func (c *Conn) markImports(f *codec.Frame) (*codec.Frame, []importedCopy) {
+	copies, marks := c.runner.copiesOf(c.client.Dispatcher, f.Subject)
 	if marks == nil {
 		return f, copies
 	}
@@ -92,13 +96,25 @@ func (c *Conn) markImports(f *codec.Frame) (*codec.Frame, []importedCopy) {
 	return &marked, copies
 }
 
-// postCopies gives the importers' brokers their copies of m. The job j has been posted, and waits for them.
-func (c *Conn) postCopies(copies []importedCopy, j *broker.Job, m message.Message, qos uint8) {
+func (h host) CopyWill(j *broker.Job) {
+	m := j.Message
+	copies, marks := h.copiesOf(h.d, m.Subject)
+	if marks != nil {
+		m.Header = message.WithImportMarks(bytes.Clone(m.Header), marks)
+		if limit := h.settings.Load().StoredMax; limit > 0 && len(m.Header)+len(m.Payload) > limit {
+			return
+		}
+	}
+	j.Message, j.Copies = m, len(copies)
+	h.postCopies(copies, j, m, j.QoS)
+}
+
+// postCopies gives the importers' brokers their copies of m. The broker of r gets j first, and j waits for them.
+func (r *runner) postCopies(copies []importedCopy, j *broker.Job, m message.Message, qos uint8) {
 	if len(copies) == 0 {
 		return
 	}
-	exporter := c.runner
-	copied := func() { exporter.run(func(b *broker.Broker) { b.CopyStored(j) }) }
+	copied := func() { r.run(func(b *broker.Broker) { b.CopyStored(j) }) }
 	for _, to := range copies {
 		m.Subject = to.subject
 		cost := jobCost + m.Size()

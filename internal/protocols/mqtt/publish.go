@@ -242,7 +242,7 @@ func (c *Conn) pass(f *codec.Frame, p *mqtt.Packet, answer mqtt.Type, mark strin
 	c.client.Publish(f, nil, nil, nil)
 	s.job, s.groups.conn, d.Groups = nil, nil, nil
 	c.post(event{kind: kind, job: j}, cost)
-	c.postCopies(copies, j, own, p.QoS)
+	c.runner.postCopies(copies, j, own, p.QoS)
 }
 
 // certificate reports whether a message is the retained copy of a Sparkplug birth. It keeps RETAIN for all subscribers, as in nats-server.

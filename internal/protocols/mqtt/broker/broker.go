@@ -33,6 +33,9 @@ type Host interface {
 	// WillMessage returns the message for a will whose connection is not on this server. kept is the value of
 	// Nmqtt-Kept. The result owns its memory. ok is false if the will must not be published.
 	WillMessage(w *Will, kept string) (m message.Message, ok bool)
+	// CopyWill passes the message of j, a result of WillMessage, to the brokers of importing accounts. It sets j.Copies, and marks
+	// j.Message. The calls of Broker.CopyStored follow in later steps.
+	CopyWill(j *Job)
 	// Interested reports whether a message on subject would have a receiver.
 	Interested(subject []byte) bool
 	// Finished reports that the broker needs j no more.

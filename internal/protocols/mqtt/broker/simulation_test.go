@@ -62,6 +62,8 @@ func (w *world) WillMessage(*Will, string) (m message.Message, ok bool) {
 	return m, false
 }
 
+func (w *world) CopyWill(*Job) { w.fail("there is no will") }
+
 func (s *server) Flush(done func())       { s.post(func(*Broker) { done() }) }
 func (s *server) Finished(*Job)           { s.jobs-- }
 func (s *server) Replicas(done func(int)) { s.post(func(*Broker) { done(3) }) }

@@ -97,20 +97,26 @@ var errNoStreams = errors.New("the account has no MQTT streams")
 
 // Recover reads the sessions of earlier runs, if the account has any. They get the messages of other servers
 // and of NATS clients from then on, and they expire.
-func (b *Broker) Recover() { b.streams.open() }
-
-// RecoverImporter is Recover for an account with stream imports. The broker also opens streams that another server creates later,
-// because it stores the imported messages of this server's clients.
-func (b *Broker) RecoverImporter() {
-	if st := &b.streams; b.settings.Linked && !st.ready && st.elections == nil {
-		st.recovering = true
+// With links, the broker also opens streams that another server creates later, because it publishes that server's wills after a crash.
+func (b *Broker) Recover() {
+	st := &b.streams
+	if st.ready {
+		return
+	}
+	if b.settings.Linked && st.elections == nil {
 		for _, name := range [...]string{"$MQTT_msgs", "$MQTT_peregrine_msgs", retainedStream} {
 			st.elections = append(st.elections, b.host.Listen(electedPrefix+name), b.host.Listen(createdPrefix+name))
 		}
 	}
-	if !b.streams.ready {
-		b.streams.open()
+	st.open()
+}
+
+// RecoverImporter is Recover for an account with stream imports. The imported messages of this server's clients wait for the result.
+func (b *Broker) RecoverImporter() {
+	if st := &b.streams; b.settings.Linked && !st.ready && st.elections == nil {
+		st.recovering = true
 	}
+	b.Recover()
 }
 
 // Recovering reports whether the broker does not know yet whether an importing account has sessions.

@@ -311,6 +311,10 @@ func (ws *wills) publishNow(s *session, w *willState) {
 	var ok bool
 	if j.Message, ok = ws.host.WillMessage(will, ws.streams.messages.id); ok {
 		j.lease, j.Message.Header = c.lease, message.WithFencingToken(j.Message.Header, ws.leases.tokenOf(c.lease))
+		if will.QoS > 0 {
+			ws.host.CopyWill(j)
+			j.waits += j.Copies
+		}
 		if will.Retain {
 			ws.retention.retain(j, c)
 		}
