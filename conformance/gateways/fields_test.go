@@ -203,7 +203,7 @@ func flatten(path string, v any, line func(string)) {
 		case varying.MatchString(name) && text != "0" && text != "":
 			line(path + " is set")
 		default:
-			line(path + " = " + text)
+			line(path + " = " + harness.SameVersion(text))
 		}
 	}
 }

@@ -28,6 +28,7 @@ func TestHubWithoutAdvertisement(t *testing.T) {
 
 // Feature flags put the domain and the account into the subjects of acknowledgements, of flow control, and of the answers to a mirror.
 func TestScopedSubjects(t *testing.T) {
+	harness.SkipSince(t, "2.15.4", "puts no domain into the reply subject of a mirror's request to its hub")
 	t.Parallel()
 	const flags = "\nfeature_flags { js_ack_fc_v2: true, js_api_reply_v2: true, js_raft_delete_range: false, other: true }"
 	compare(t, settings{
