@@ -217,6 +217,7 @@ func TestStapleAnswers(t *testing.T) {
 				// Which URL and HTTP status are told in words of their own.
 				out, _, _ = strings.Cut(out, ": non-ok http status")
 				out, _, _ = strings.Cut(out, ": bad OCSP responder http status")
+				out, _, _ = strings.Cut(out, " (now ") // nats-server 2.15.4 adds its clock
 				return urls.ReplaceAllString(out, "URL")
 			})
 		})
