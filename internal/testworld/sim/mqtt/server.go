@@ -144,6 +144,9 @@ func (s *server) WillMessage(w *broker.Will, kept string) (message.Message, bool
 	return s.compose(&mqtt.Packet{Topic: []byte(w.Subject), Payload: w.Payload, QoS: w.QoS, Retain: w.Retain}, kept), true
 }
 
+// CopyWill makes no copy, because a simulated run has one account.
+func (s *server) CopyWill(*broker.Job) {}
+
 // compose returns the message for a PUBLISH. The clients use topics that are their own subjects, except for the separator.
 func (s *server) compose(p *mqtt.Packet, kept string) message.Message {
 	m := message.Message{Subject: subjectOf(p.Topic), Header: message.AppendHeader(nil, p, kept, s.unixMillis), Payload: p.Payload}
