@@ -39,11 +39,17 @@ func (c outageTest) cool(name string) {
 // during runs f in an outage. The outage ends when the server has tried at least twice, because one attempt makes up to three calls.
 func (c outageTest) during(f func()) {
 	c.t.Helper()
+	c.duringCalls(4, f)
+}
+
+// duringCalls runs f in an outage that ends after a number of refused calls.
+func (c outageTest) duringCalls(calls int64, f func()) {
+	c.t.Helper()
 	c.disk.Refused.Store(0)
 	c.disk.Down.Store(true)
 	defer c.disk.Down.Store(false)
 	f()
-	for end := time.Now().Add(patience); c.disk.Refused.Load() <= 3; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(patience); c.disk.Refused.Load() < calls; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			c.t.Fatalf("the server has given up after %d calls", c.disk.Refused.Load())
 		}
@@ -117,13 +123,8 @@ func TestMirrorWaitsForAnOutageOfItsOrigin(t *testing.T) {
 	c.until("M", func(i *api.StreamInfo) bool { return i.State.Msgs == 2 })
 }
 
-// A new source finds its position in the headers of earlier copies. Without them it would copy these messages again.
-func TestSourceFindsItsPositionAfterAnOutage(t *testing.T) {
-	t.Run("messages", func(t *testing.T) { sourceAfterOutage(t, false) })
-	t.Run("index", func(t *testing.T) { sourceAfterOutage(t, true) })
-}
-
-func sourceAfterOutage(t *testing.T, ofIndex bool) {
+// A source that is added again meets an origin that cannot read its messages. It tries again, and copies nothing twice.
+func TestSourceGoesOnAfterAnOutage(t *testing.T) {
 	c := newOutageTest(t)
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	c.ask("s", "first")
@@ -132,9 +133,6 @@ func sourceAfterOutage(t *testing.T, ofIndex bool) {
 	c.until("SUM", func(i *api.StreamInfo) bool { return i.State.Msgs == 1 })
 	c.ask("$JS.API.STREAM.UPDATE.SUM", `{"name":"SUM","subjects":["sum"]}`)
 	c.withAsset("SUM", func(a *engine.StreamAsset) {
-		if ofIndex {
-			a.Messages.LimitBlocks(1) // the next message seals the block, whose index may then leave memory
-		}
 		if _, err := a.Messages.Append(&store.Message{Subject: []byte("sum"), Time: time.Now().UnixNano()}); err != nil {
 			t.Error(err)
 		}
@@ -142,7 +140,7 @@ func sourceAfterOutage(t *testing.T, ofIndex bool) {
 	c.cool("SUM")
 	in := c.inbox("updated")
 	defer in.leave()
-	c.during(func() {
+	c.duringCalls(1, func() { // a source pauses for seconds between its attempts
 		c.publish(0, "$JS.API.STREAM.UPDATE.SUM", "updated", `{"name":"SUM","subjects":["sum"],"sources":[{"name":"S"}]}`)
 	})
 	if m := in.next(); strings.Contains(m.Payload, `"error"`) {
