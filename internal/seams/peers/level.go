@@ -28,9 +28,11 @@ const (
 	LevelWatchers Level = 5
 	// LevelShortEntries adds the log records that refer to the messages of an entry. A clean stop leaves none to replay.
 	LevelShortEntries Level = 6
+	// LevelVersion02 has the frames and records that version 0.2 adds.
+	LevelVersion02 Level = 7
 
 	// LevelLatest is the level of this program.
-	LevelLatest = LevelShortEntries
+	LevelLatest = LevelVersion02
 )
 
 // Levels tells which frames and records a server may use now. The meta group writes it, and any goroutine may read it. A nil
