@@ -22,6 +22,16 @@ func TestMistakesInDoorsAreFoundWithTheirPlace(t *testing.T) {
 		`http_api { port: 1, no_tls: true, allowed_origins: "https://a/page" }`: "is no origin",
 		`http_api { port: 1, no_tls: true, origins: "https://a" }`:              "origins",
 
+		`http_api { port: 1, no_tls: true, allowed_hosts: [] }`:                       "needs a host",
+		`http_api { port: 1, no_tls: true, allowed_hosts: "https://a" }`:              "is no host",
+		`http_api { port: 1, no_tls: true, allowed_hosts: "*.a" }`:                    "is no host",
+		`http_api { port: 1, no_tls: true, allowed_hosts: "a:70000" }`:                "above 65535",
+		`http_api { port: 1, no_tls: true, pass_headers: "X-*" }`:                     "no name of a header",
+		`http_api { port: 1, no_tls: true, pass_headers: [A, COOKIE] }`:               "logs in",
+		`http_api { port: 1, no_tls: true, pass_headers: authorization }`:             "logs in",
+		`http_api { port: 1, no_tls: true, pass_headers: nats-rollup }`:               "acts on",
+		`http_api { port: 1, no_tls: true, pass_headers: Key }, callout_headers: key`: "callout_headers",
+
 		`oidc { audience: nats, ` + rule + ` }`:                                      "needs an issuer",
 		`oidc { issuer: "http://i", audience: nats, ` + rule + ` }`:                  "must be an https URL",
 		`oidc { issuer: "https://i", ` + rule + ` }`:                                 "needs an audience",

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"net"
 	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -14,6 +17,8 @@ type HTTPAPI struct {
 	NoTLS          bool
 	TLS            *TLS
 	AllowedOrigins []string // as browsers send them
+	AllowedHosts   []string // in small letters, with a port or without; nil: all
+	PassHeaders    []string // in the spelling that messages get
 }
 
 var httpTLSBlock = block[*TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsClients, "")}
@@ -36,7 +41,50 @@ var httpAPIBlock = block[*HTTPAPI]{entries: []entry[*HTTPAPI]{
 	then(texts("allowed_origins", "allowed origins", func(h *HTTPAPI) *[]string { return &h.AllowedOrigins },
 		Spec{Unset: "none", Range: `origins such as "https://shop.example.com"`, Reload: Live, Log: "http_api allowed_origins = %v",
 			Doc: "Web pages that may send requests."}), readOrigins),
+	then(texts("allowed_hosts", "allowed hosts", func(h *HTTPAPI) *[]string { return &h.AllowedHosts },
+		Spec{Unset: "all", Range: `hosts such as "api.example.com" or "10.0.0.5:8080"`, Reload: Live, Log: "http_api allowed_hosts = %v",
+			Doc: "Values of the header `Host` that are served. An entry without a port stands for all ports."}), readHosts),
+	then(texts("pass_headers", "headers to pass", func(h *HTTPAPI) *[]string { return &h.PassHeaders },
+		Spec{Unset: "none", Range: "names of headers, such as `X-Hub-Signature-256`", Reload: Live, Log: "http_api pass_headers = %v",
+			Doc: "Headers of a request that its message gets without the prefix `NatsH-`, for [webhooks](http.md#webhooks)."}), readPassHeaders),
 }}
+
+// readHosts gives each host the form in which requests are compared with it.
+func readHosts(r *reader, k key, h *HTTPAPI) {
+	if len(h.AllowedHosts) == 0 {
+		r.errorf(k.Value, "allowed_hosts needs a host; leave the key out to serve all")
+	}
+	form := regexp.MustCompile(`^([a-z0-9_-]+(?:\.[a-z0-9_-]+)*|\[[0-9a-f:.]+\])\.?(?::([1-9][0-9]*))?$`)
+	for i, host := range h.AllowedHosts {
+		parts := form.FindStringSubmatch(strings.ToLower(host))
+		if parts == nil {
+			r.errorf(k.Value, `%q is no host: write it without a scheme or a wildcard, such as "api.example.com" or "[::1]:8080"`, host)
+		} else if parts[2] == "" {
+			h.AllowedHosts[i] = parts[1]
+		} else if _, err := strconv.ParseUint(parts[2], 10, 16); err != nil {
+			r.errorf(k.Value, "the port of %q is above 65535", host)
+		} else {
+			h.AllowedHosts[i] = parts[1] + ":" + parts[2]
+		}
+	}
+}
+
+// readPassHeaders refuses the headers that would show credentials to subscribers, or let a sender instruct the server.
+func readPassHeaders(r *reader, k key, h *HTTPAPI) {
+	form := regexp.MustCompile("^[a-z0-9!#$%&'+.^_`|~-]+$")
+	for _, name := range h.PassHeaders {
+		small := strings.ToLower(name)
+		first, _, _ := strings.Cut(small, "-")
+		switch {
+		case !form.MatchString(small):
+			r.errorf(k.Value, "%q is no name of a header: write each name in full, such as X-Hub-Signature-256", name)
+		case small == "authorization", small == "proxy-authorization", small == "cookie":
+			r.errorf(k.Value, "pass_headers cannot have %q, because that header logs in", name)
+		case first == "nats", first == "natsh", first == "nmqtt", small == "kv-operation":
+			r.errorf(k.Value, "pass_headers cannot have %q, because the server acts on that header", name)
+		}
+	}
+}
 
 // readOrigins gives each origin the form in which browsers send it.
 func readOrigins(r *reader, k key, h *HTTPAPI) {
@@ -62,6 +110,13 @@ func (o *Options) checkHTTPAPI() error {
 		return o.problemAt("peregrine.http_api", "http_api needs a block tls, or no_tls: true")
 	case h.TLS != nil && len(h.TLS.pairs) == 0:
 		return o.problemAt("peregrine.http_api.tls", "the block tls of http_api needs cert_file and key_file")
+	default:
+		for _, name := range o.peregrine().CalloutHeaders {
+			if slices.ContainsFunc(h.PassHeaders, func(passed string) bool { return strings.EqualFold(passed, name) }) {
+				return o.problemAt("peregrine.http_api.pass_headers",
+					"pass_headers cannot have "+strconv.Quote(name)+", because that header logs in through callout_headers")
+			}
+		}
 	}
 	return nil
 }

@@ -21,6 +21,8 @@ type HTTPOptions struct {
 	Host           string      `option:"peregrine.http_api.host"`
 	Port           int         `option:"peregrine.http_api.port"` // -1 is any free one
 	AllowedOrigins []string    `option:"peregrine.http_api.allowed_origins"`
+	AllowedHosts   []string    `option:"peregrine.http_api.allowed_hosts"` // in small letters; nil is all
+	PassHeaders    []string    `option:"peregrine.http_api.pass_headers"`
 	TLS            *TLSOptions // nil is without
 
 	directory *account.Directory // the users that may log in here
@@ -91,7 +93,8 @@ func (l *httpListener) Open() error {
 	if err != nil {
 		return fmt.Errorf("cannot listen for HTTP requests: %w", err)
 	}
-	l.open.Store(&openHTTP{ln, httpapi.New(httpHost{l.endpoint}, s.log)})
+	healthy := func() bool { return s.Ready() && len(s.Stuck()) == 0 }
+	l.open.Store(&openHTTP{ln, httpapi.New(httpHost{l.endpoint}, healthy, s.log)})
 	scheme := "http"
 	if o.TLS != nil {
 		scheme = "https"
@@ -154,7 +157,8 @@ type httpHost struct{ *endpoint }
 func (h httpHost) Settings() httpapi.Settings {
 	o := h.srv.options()
 	s := httpapi.Settings{
-		AllowedOrigins: o.HTTP.AllowedOrigins, CalloutHeaders: o.CalloutHeaders,
+		AllowedOrigins: o.HTTP.AllowedOrigins, AllowedHosts: o.HTTP.AllowedHosts,
+		PassHeaders: o.HTTP.PassHeaders, CalloutHeaders: o.CalloutHeaders,
 		MaxConnections: o.MaxConn, MaxControlLine: int(o.MaxControlLine), WriteDeadline: o.WriteDeadline,
 	}
 	if w := o.WebSocket; w != nil {

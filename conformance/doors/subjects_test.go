@@ -212,5 +212,5 @@ func TestOpenAPIDescribesWhatIsServed(t *testing.T) {
 			}
 		}
 	}
-	same(t, "operations", served, 10)
+	same(t, "operations", served, 11)
 }

@@ -50,5 +50,7 @@ func TestHTTPPage(t *testing.T) {
 	await("two coffeesone tea")
 	p.Shell("nats pub orders.3 '<b>cake'")
 	await("two coffeesone tea<b>cake")
+	p.Run("orders.hook")
+	p.Run("wait=false")
 	p.Done()
 }

@@ -23,6 +23,8 @@ type Host interface {
 // Settings are the present options of the server.
 type Settings struct {
 	AllowedOrigins []string
+	AllowedHosts   []string // in small letters, with a port or without; none: all
+	PassHeaders    []string
 	Cookies        Cookies
 	CalloutHeaders []string
 	MaxConnections int
@@ -52,6 +54,7 @@ const (
 // API is the HTTP server.
 type API struct {
 	host    Host
+	healthy func() bool
 	server  *http.Server
 	conns   connections
 	callers callers
@@ -63,9 +66,9 @@ type API struct {
 
 const statusMax = 600
 
-// New returns an API that does not serve yet.
-func New(host Host, logger logging.DebugLog) *API {
-	a := &API{host: host}
+// New returns an API that does not serve yet. healthy reports whether the server is ready and makes progress; nil stands for always.
+func New(host Host, healthy func() bool, logger logging.DebugLog) *API {
+	a := &API{host: host, healthy: healthy}
 	a.server = &http.Server{
 		Handler: a, MaxHeaderBytes: headerBytesMax, ErrorLog: log.New(debugWriter{logger}, "", 0),
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: bodyTimeout, WriteTimeout: exchangeTimeout, IdleTimeout: idleTimeout,

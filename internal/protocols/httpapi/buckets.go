@@ -69,13 +69,15 @@ func (x *exchange) load(k key) (e entry, err error) {
 	if len(sequences) > 0 {
 		e.Revision, _ = strconv.ParseUint(sequences[len(sequences)-1], 10, 64)
 	}
-	switch code, description := codec.HeaderStatus(m.header); {
+	switch f := statusIn(m); {
 	case e.Revision != 0:
 		e.Header, e.Data = m.header, m.data
-	case code == nil:
+	case f == nil:
 		return e, errBadAnswer
-	case string(code) != "404":
-		return e, failf(http.StatusServiceUnavailable, "the bucket cannot be read: %s %s", code, description)
+	case f.busy:
+		return e, f
+	case f.Code != http.StatusNotFound:
+		return e, failf(http.StatusServiceUnavailable, "the bucket cannot be read: %s", f.Description)
 	}
 	return e, nil
 }
@@ -92,6 +94,25 @@ func parseETag(tag string) (revision uint64, ok bool) {
 	return revision, err == nil
 }
 
+// condition returns all lines of a conditional header as one list. A header without a value gives a list that matches nothing.
+func (x *exchange) condition(name string) string {
+	lines := x.r.Header[name]
+	if lines == nil {
+		return ""
+	}
+	return cmp.Or(strings.Join(lines, ","), ",")
+}
+
+// lists reports whether a list of entity tags has a revision, or is "*".
+func lists(tags string, revision uint64) bool {
+	for tag := range strings.SplitSeq(tags, ",") {
+		if listed, ok := parseETag(strings.TrimSpace(tag)); ok && listed == revision {
+			return true
+		}
+	}
+	return tags == "*"
+}
+
 func (x *exchange) getKey(path string) error {
 	k, err := parseKey(path)
 	if err != nil {
@@ -104,12 +125,11 @@ func (x *exchange) getKey(path string) error {
 		return failf(http.StatusNotFound, "key not found")
 	}
 	x.setRevision(e.Revision)
-	match, unless := x.r.Header.Get("If-Match"), x.r.Header.Get("If-None-Match")
-	is := func(tag string) bool { revision, _ := parseETag(tag); return tag == "*" || revision == e.Revision }
+	match, unless := x.condition("If-Match"), x.condition("If-None-Match")
 	switch {
-	case match != "" && !is(match):
+	case match != "" && !lists(match, e.Revision):
 		return errCondition
-	case is(unless):
+	case lists(unless, e.Revision):
 		x.status(http.StatusNotModified)
 	default:
 		addHeaders(x.w.Header(), e.Header)
@@ -135,7 +155,7 @@ func (x *exchange) deleteKey(path string) error {
 	if err != nil {
 		return err
 	}
-	header, err := messageHeader(x.r.Header)
+	header, err := messageHeader(x.r, x.settings.PassHeaders)
 	if err != nil {
 		return err
 	}
@@ -147,7 +167,7 @@ var errCondition = failf(http.StatusPreconditionFailed, "the key has another rev
 // change stores a message for a key if the conditions of the request hold.
 func (x *exchange) change(k key, m message) error {
 	m.subject = k.subject
-	match, unless := x.r.Header.Get("If-Match"), x.r.Header.Get("If-None-Match")
+	match, unless := x.condition("If-Match"), x.condition("If-None-Match")
 	expected, isRevision := parseETag(match)
 	var revision uint64
 	var err error

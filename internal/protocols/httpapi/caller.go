@@ -247,6 +247,9 @@ func (c *caller) refused(arg []byte) *failure {
 }
 
 func (c *caller) answered(f *codec.Frame) {
+	if code, _ := statusOf(f.Header()); code == http.StatusContinue { // a heartbeat; the answer follows
+		return
+	}
 	c.mu.Lock()
 	to := c.answers[string(f.Subject)]
 	delete(c.answers, string(f.Subject))

@@ -25,9 +25,11 @@
 //	I3  Text of a message cannot end an event or a header early.
 //	I4  A publish is sent again only if it has certainly not reached the server.
 //	I5  A feed gives each sequence at most once and in order, or reports a gap.
+//	I6  Each exchange writes a status or breaks its connection, because net/http answers 200 for a handler that writes nothing.
+//	I7  No form in which NATS reports an error becomes a status below 400. answers.go and errors.go have the forms.
 //
 // # Sources
 //
 // RFC 9110 (status codes, conditional requests), the HTML standard section 9.2 (server-sent events), the Fetch standard (CORS),
-// ADR-8 (buckets), ADR-9 (heartbeats), ADR-31 (direct gets).
+// ADR-8 (buckets), ADR-9 (heartbeats), ADR-31 (direct gets), ADR-32 (errors of services).
 package httpapi

@@ -14,7 +14,10 @@ type failure struct {
 	Code        int    `json:"code"`
 	ErrCode     int    `json:"err_code,omitempty"` // of JetStream
 	Description string `json:"description"`
+	Data        []byte `json:"data,omitempty"` // the payload of a service's error
 	retryAfter  time.Duration
+	answer      []byte // the error as the server has written it, if that is JSON of this form
+	busy        bool   // JetStream may have room later
 }
 
 func (f *failure) Error() string { return f.Description }
@@ -51,14 +54,20 @@ var (
 	errNoResponders = failf(http.StatusServiceUnavailable, "nobody listens on the subject")
 	errNoJetStream  = failf(http.StatusServiceUnavailable, "JetStream is not enabled, or does not answer")
 	errTimeout      = failf(http.StatusGatewayTimeout, "no answer has come in time; the request may have taken effect")
-	errBadAnswer    = failf(http.StatusBadGateway, "the answer does not come from JetStream")
+	errUnhealthy    = failf(http.StatusServiceUnavailable, "the server is not ready, or makes no progress")
+	errAbandoned    = failf(http.StatusServiceUnavailable,
+		"the client has closed its side, so the server has stopped waiting; the request may have taken effect")
+	errBadAnswer = failf(http.StatusBadGateway, "the answer does not come from JetStream")
 )
 
 // Error codes of JetStream.
 const (
+	codeConsumersMax   = 10026
 	codeNoMessage      = 10037
 	codeNoStream       = 10059
 	codeWrongSequence  = 10071
+	codeDeliverCycle   = 10081
+	codeNoLimits       = 10120 // the account has no tier for that number of replicas
 	codeWrongSequence2 = 10164 // in a cluster, while another message for the subject is under way
 )
 
@@ -98,38 +107,4 @@ func refusal(arg []byte) *failure {
 		f.retryAfter, _ = time.ParseDuration(wait) // 0 stands for a second
 	}
 	return f
-}
-
-// refusalMax bounds the answers that may be errors of JetStream, in bytes.
-const refusalMax = 16 << 10
-
-// refusalIn returns the error in an answer of JetStream; nil for other answers.
-func refusalIn(answer []byte) *failure {
-	var v struct {
-		Error *failure `json:"error"`
-	}
-	if len(answer) > refusalMax || len(answer) == 0 || answer[0] != '{' || json.Unmarshal(answer, &v) != nil || v.Error == nil ||
-		v.Error.ErrCode == 0 {
-		return nil
-	}
-	if v.Error.Code < http.StatusBadRequest || v.Error.Code >= statusMax {
-		v.Error.Code = http.StatusInternalServerError
-	}
-	return v.Error
-}
-
-// decodeAnswer reads an answer of JetStream into v. m and err are the results of the request.
-func decodeAnswer(m *message, err error, v any) error {
-	if errors.Is(err, errNoResponders) {
-		return errNoJetStream
-	} else if err != nil {
-		return err
-	}
-	if f := refusalIn(m.data); f != nil {
-		return f
-	}
-	if json.Unmarshal(m.data, v) != nil {
-		return errBadAnswer
-	}
-	return nil
 }

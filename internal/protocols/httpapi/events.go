@@ -23,8 +23,9 @@ const (
 type streaming struct {
 	*exchange
 	pipe     *pipe
-	detach   func() bool // keeps the end of the request from interrupting the pipe
-	text     bool        // the data of an event is the payload itself
+	reader   context.Context // its end interrupts the pipe
+	detach   func() bool     // keeps it from doing that
+	text     bool            // the data of an event is the payload itself
 	begun    bool
 	events   bool    // the response is server-sent events
 	gathered *[]byte // nil: nothing
@@ -42,7 +43,7 @@ func (x *exchange) openEvents() (*streaming, error) {
 	s, err := x.openStreaming(x.settings.Cookies)
 	if err == nil {
 		s.text, s.events = format == "text", true
-	} else if x.api.leaving.Load() {
+	} else if x.api.leaving.Load() || x.r.Header.Get(lastEventHeader) != "" && failureOf(err).Code >= http.StatusInternalServerError {
 		panic(http.ErrAbortHandler) // an EventSource tries again after a broken connection, but never after a status
 	}
 	return s, err
@@ -53,8 +54,11 @@ func (x *exchange) openStreaming(cookies Cookies) (*streaming, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &streaming{exchange: x, pipe: p, detach: context.AfterFunc(x.r.Context(), p.interrupt)}, nil
+	return &streaming{exchange: x, pipe: p, reader: x.ctx, detach: context.AfterFunc(x.ctx, p.interrupt)}, nil
 }
+
+// headOnly reports whether the client wants only the status and the headers.
+func (s *streaming) headOnly() bool { return s.r.Method == http.MethodHead }
 
 // begin sends the status, once.
 func (s *streaming) begin() {
@@ -72,10 +76,17 @@ func (s *streaming) begin() {
 	s.status(http.StatusOK)
 	s.api.openEvents.Add(1)
 	s.add("retry: 500\n\n")
+	// From here on, only the end of the input tells that the reader has left. A member of a queue group must leave at once.
+	s.detach()
+	s.reader = s.r.Context()
+	s.detach = context.AfterFunc(s.reader, s.pipe.interrupt)
 }
 
 // end closes the session. It returns the error for the response if that has not begun.
 func (s *streaming) end(why error) error {
+	if why == nil {
+		s.begin() // for HEAD
+	}
 	s.detach()
 	s.pipe.Close()
 	switch {
@@ -83,7 +94,9 @@ func (s *streaming) end(why error) error {
 		return why
 	case s.events:
 		s.api.openEvents.Add(-1)
-		if f := failureOf(why); f != errSessionEnded {
+		if why != nil && s.reader.Err() != nil {
+			s.hangUp() // a reader with a half-closed connection must not take the events for complete
+		} else if f := failureOf(why); f != errSessionEnded {
 			s.event("end", "", f.body())
 		}
 	case why != nil:
@@ -199,7 +212,7 @@ func (s *streaming) next(until time.Time) (*codec.Frame, error) {
 				return nil, err
 			}
 		}
-		f, err := s.pipe.nextUntil(s.r.Context(), deadline, s.flush)
+		f, err := s.pipe.nextUntil(s.reader, deadline, s.flush)
 		if f != nil || err != nil || !until.IsZero() && !time.Now().Before(until) {
 			return f, err
 		}

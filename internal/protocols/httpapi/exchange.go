@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -17,6 +18,7 @@ type exchange struct {
 	api      *API
 	w        http.ResponseWriter
 	r        *http.Request
+	ctx      context.Context // ends when nobody waits for the response; see outlastInput
 	settings Settings
 	query    url.Values
 
@@ -30,10 +32,36 @@ const (
 	typeBytes = "application/octet-stream"
 )
 
+// halfCloseGrace is the time for which an exchange goes on after the end of its connection's input.
+const halfCloseGrace = 2 * answerTimeout
+
+// outlastInput sets x.ctx. With HTTP/1, net/http cancels a request at the end of the input, but the client may have closed only its
+// sending side, and wait for the response (RFC 9112 section 9.6). The exchange has to call the result at its end.
+func (x *exchange) outlastInput() (stop func()) {
+	if x.ctx = x.r.Context(); x.r.ProtoMajor != 1 {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	detach := context.AfterFunc(x.r.Context(), func() {
+		select {
+		case <-time.After(halfCloseGrace):
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	x.ctx = ctx
+	return func() {
+		detach()
+		cancel()
+	}
+}
+
 // status begins the response.
 func (x *exchange) status(code int) {
 	exposeHeaders(x.w.Header())
-	x.api.responses[code].Add(1)
+	if x.ctx.Err() == nil { // a client that has left is no failure of the server
+		x.api.responses[code].Add(1)
+	}
 	x.w.WriteHeader(code)
 }
 
@@ -54,9 +82,10 @@ func (x *exchange) respond(code int, contentType string, body []byte) {
 	_, _ = x.w.Write(body)
 }
 
+// fail sends the response for an error, also if the client seems to have gone (I6).
 func (x *exchange) fail(err error) {
-	if x.r.Context().Err() != nil && !errors.Is(err, errSlowBody) {
-		return
+	if x.ctx.Err() != nil {
+		err = errAbandoned
 	}
 	f, h := failureOf(err), x.w.Header()
 	switch f.Code {
@@ -71,13 +100,24 @@ func (x *exchange) fail(err error) {
 	if x.r.ProtoMajor == 1 && x.r.ContentLength != 0 && !x.bodyRead {
 		h.Set("Connection", "close") // otherwise net/http waits for the body before it answers
 	}
-	x.respond(f.Code, typeJSON, append(f.body(), '\n'))
+	body := f.answer
+	if body == nil {
+		body = append(f.body(), '\n')
+	}
+	x.respond(f.Code, typeJSON, body)
 }
 
 // trust notes that the login has succeeded.
 func (x *exchange) trust() {
 	if c, ok := x.r.Context().Value(connectionKey{}).(*connection); ok {
 		x.api.conns.trust(c)
+	}
+}
+
+// hangUp breaks a connection of HTTP/1.
+func (x *exchange) hangUp() {
+	if c, ok := x.r.Context().Value(connectionKey{}).(*connection); ok && x.r.ProtoMajor == 1 {
+		c.socket.Close()
 	}
 }
 
@@ -88,7 +128,7 @@ func (x *exchange) logIn() error {
 		return err
 	}
 	l.Shared = true
-	if x.caller, err = x.api.callers.acquire(x.r.Context(), x.api, l); err == nil {
+	if x.caller, err = x.api.callers.acquire(x.ctx, x.api, l); err == nil {
 		x.trust()
 	}
 	return err
@@ -115,7 +155,7 @@ func (x *exchange) openPipe(cookies Cookies) (*pipe, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := x.api.openPipe(x.r.Context(), &l)
+	p, err := x.api.openPipe(x.ctx, &l)
 	if err == nil {
 		x.trust()
 	}
@@ -162,7 +202,10 @@ var errSlowBody = failf(http.StatusRequestTimeout, "the body has not arrived wit
 
 // readMessage logs in, and returns the message of the request without its subjects (I1).
 func (x *exchange) readMessage() (m message, err error) {
-	if m.header, err = messageHeader(x.r.Header); err != nil {
+	if x.r.Header["Content-Range"] != nil { // RFC 9110 section 14.5
+		return m, failf(http.StatusBadRequest, "Content-Range is not supported: the body must be the whole message or value")
+	}
+	if m.header, err = messageHeader(x.r, x.settings.PassHeaders); err != nil {
 		return m, err
 	}
 	if err := x.logIn(); err != nil {
@@ -208,8 +251,8 @@ func (x *exchange) readLarge(limit int64) ([]byte, error) {
 	select {
 	case x.caller.largeBodies <- struct{}{}:
 		x.slots = x.caller.largeBodies
-	case <-x.r.Context().Done():
-		return nil, x.r.Context().Err()
+	case <-x.ctx.Done():
+		return nil, x.ctx.Err()
 	case <-time.After(bodyTimeout / 3):
 		return nil, failf(http.StatusTooManyRequests, "this client sends more than %d large bodies at a time", largeBodiesMax)
 	}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/rand"
 	"errors"
@@ -39,9 +40,11 @@ type feed struct {
 	valuesUpTo uint64 // with startValues: the messages up to here were written before the reader began
 	present    uint64 // the stream's last sequence when the consumer was made
 	behind     bool   // caughtUp is still due
+	replicated bool   // the account allows no consumer with fewer replicas than the stream has
 
 	sid       string // of the consumer's deliveries; "": there is no consumer
 	delivered uint64
+	early     []codec.Frame // deliveries that have come during createConsumer; flow control bounds them
 }
 
 // prepare checks what depends on the limits of the server.
@@ -61,7 +64,9 @@ func (f *feed) createSubject(consumer string) string {
 
 var (
 	errConsumerLost = failf(http.StatusServiceUnavailable, "the stream does not deliver")
-	errComplete     = errors.New("the list is complete")
+	errComplete     = errors.New("the response is complete")
+	errWorkQueue    = failf(http.StatusBadRequest,
+		"a work queue cannot be followed, because each of its messages goes to one worker; let it republish to another stream, and follow that")
 )
 
 // run returns when the reader has gone, or nothing can be read any more.
@@ -84,7 +89,7 @@ func (f *feed) run() error {
 			return nil
 		case !f.passes(err):
 			return err
-		case f.events && f.at.created != 0:
+		case f.events && f.at.created != 0 && !f.headOnly():
 			f.begin() // an EventSource that returns would give up at any other status
 		case time.Since(workedAt) > answerTimeout || !f.begun && errors.Is(err, errNoJetStream):
 			return err
@@ -100,7 +105,7 @@ func (f *feed) run() error {
 // passes reports whether an error may be over at the next attempt.
 func (f *feed) passes(err error) bool {
 	e, ok := errors.AsType[*failure](err)
-	return ok && (e.Code >= http.StatusInternalServerError || e.ErrCode == codeNoStream && f.begun && f.events)
+	return ok && (e.Code >= http.StatusInternalServerError || f.begun && (e.busy || e.ErrCode == codeNoStream && f.events))
 }
 
 func (f *feed) wait(d time.Duration) error {
@@ -131,6 +136,11 @@ func (f *feed) ask(subject string, body []byte, v any) error {
 		case isMessage(m) && string(m.Subject) == reply:
 			answer, err := answerIn(m)
 			return decodeAnswer(answer, err, v)
+		case isMessage(m) && string(m.SID) == f.sid:
+			f.early = append(f.early, codec.Frame{
+				Op: m.Op, Subject: bytes.Clone(m.Subject), SID: []byte(f.sid), Reply: bytes.Clone(m.Reply),
+				Payload: bytes.Clone(m.Payload), HeaderLen: m.HeaderLen, Size: m.Size,
+			})
 		}
 	}
 }
@@ -140,7 +150,15 @@ func (f *feed) dropConsumer() {
 	if f.sid != "" {
 		_, _ = f.pipe.Write(codec.AppendUnsub(nil, []byte(f.sid), 0))
 	}
-	f.sid = ""
+	f.sid, f.early = "", nil
+}
+
+// listenTo subscribes to the deliveries of a consumer, once.
+func (f *feed) listenTo(deliver string) {
+	if f.sid == "" {
+		f.sid = strconv.FormatUint(f.asked, 10)
+		_, _ = f.pipe.Write(codec.AppendSub(nil, []byte(deliver), nil, []byte(f.sid)))
+	}
 }
 
 // createConsumer makes a consumer at the feed's position, and subscribes to it. The stream's state before and after shows whether
@@ -150,6 +168,11 @@ func (f *feed) createConsumer() error {
 	if err := f.ask(streamInfo+f.stream, nil, &before); err != nil {
 		return err
 	}
+	if before.Config.Retention == "workqueue" {
+		return errWorkQueue
+	} else if f.headOnly() {
+		return errComplete
+	}
 	from := f.resumeAt(&before)
 	name, deliver := rand.Text(), f.inbox+"to."+strconv.FormatUint(f.asked, 10)
 	var created struct {
@@ -158,8 +181,16 @@ func (f *feed) createConsumer() error {
 			Sequence uint64 `json:"stream_seq"`
 		} `json:"delivered"`
 	}
-	if err := f.ask(f.createSubject(name), f.createRequest(name, deliver, from), &created); err != nil {
-		return err
+	if limit := before.Config.Limits.Inactive; limit > 0 && limit < 2*answerTimeout {
+		f.listenTo(deliver) // otherwise the consumer may be removed before the next two answers have come
+	}
+	err := f.ask(f.createSubject(name), f.createRequest(name, deliver, from, &before), &created)
+	if hasCode(err, codeNoLimits) && !f.replicated {
+		f.replicated = true
+		f.dropConsumer()
+		return f.createConsumer()
+	} else if err != nil {
+		return explainRefusal(err)
 	}
 	if err := f.ask(streamInfo+f.stream, nil, &after); err != nil {
 		return err
@@ -170,14 +201,27 @@ func (f *feed) createConsumer() error {
 	if f.listing && after.isOther(f.at) {
 		return failf(http.StatusConflict, "the bucket was created again")
 	}
-	f.sid, f.delivered, f.present = strconv.FormatUint(f.asked, 10), 0, after.State.Last
-	_, _ = f.pipe.Write(codec.AppendSub(nil, []byte(deliver), nil, []byte(f.sid)))
+	f.delivered, f.present = 0, after.State.Last
+	f.listenTo(deliver)
 	f.begin()
 	f.moveTo(from, &before, &after, created.Delivered.Sequence)
 	if created.Pending == 0 {
 		return f.reachedPresent()
 	}
 	return nil
+}
+
+// explainRefusal words the errors about a consumer for the reader, who has asked for none.
+func explainRefusal(err error) error {
+	switch {
+	case hasCode(err, codeConsumersMax):
+		return &failure{Code: http.StatusTooManyRequests, ErrCode: codeConsumersMax, busy: true,
+			Description: "the stream has no room for another reader: each one counts against max_consumers of the stream and its account"}
+	case hasCode(err, codeDeliverCycle):
+		return &failure{Code: http.StatusBadRequest, ErrCode: codeDeliverCycle,
+			Description: "the stream would store its own deliveries: choose an " + inboxPrefix + " outside its subjects"}
+	}
+	return err
 }
 
 // resumeAt returns the start of the next consumer.
@@ -196,7 +240,8 @@ func (f *feed) resumeAt(s *streamState) start {
 	return f.start
 }
 
-func (f *feed) createRequest(name, deliver string, from start) []byte {
+// createRequest describes a consumer that fits the stream.
+func (f *feed) createRequest(name, deliver string, from start, s *streamState) []byte {
 	type config struct {
 		Name        string        `json:"name"`
 		Description string        `json:"description"`
@@ -207,6 +252,7 @@ func (f *feed) createRequest(name, deliver string, from start) []byte {
 		Time        time.Time     `json:"opt_start_time,omitzero"`
 		AckPolicy   string        `json:"ack_policy"`
 		MaxDeliver  int           `json:"max_deliver"`
+		MaxPending  int           `json:"max_ack_pending"`
 		FlowControl bool          `json:"flow_control"`
 		Heartbeat   time.Duration `json:"idle_heartbeat"`
 		Inactive    time.Duration `json:"inactive_threshold"`
@@ -214,10 +260,18 @@ func (f *feed) createRequest(name, deliver string, from start) []byte {
 		Replicas    int           `json:"num_replicas"`
 		InMemory    bool          `json:"mem_storage"`
 	}
+	linger, replicas := consumerLinger, 1
+	if limit := s.Config.Limits.Inactive; limit > 0 {
+		linger = min(linger, limit)
+	}
+	if f.replicated || s.Config.Retention == "interest" {
+		replicas = s.Config.Replicas
+	}
 	return encode(map[string]any{"stream_name": f.stream, "config": config{
 		Name: name, Description: "HTTP", Deliver: deliver, Filter: f.filter, Policy: from.policy, Sequence: from.sequence, Time: from.time,
-		AckPolicy: "none", MaxDeliver: 1, FlowControl: true, Heartbeat: heartbeat, Inactive: consumerLinger, HeadersOnly: f.listing,
-		Replicas: 1, InMemory: true,
+		AckPolicy: "none", MaxDeliver: 1, FlowControl: true, Heartbeat: heartbeat, Inactive: linger, HeadersOnly: f.listing,
+		Replicas: replicas, InMemory: true,
+		MaxPending: -1, // 0 would inherit the stream's limit, which needs acknowledgements
 	}})
 }
 
@@ -275,7 +329,7 @@ func (f *feed) reachedPresent() error {
 // read passes on the deliveries of the consumer until that is lost.
 func (f *feed) read() error {
 	for {
-		m, err := f.next(time.Now().Add(silenceMax))
+		m, err := f.nextDelivery()
 		switch {
 		case err != nil:
 		case m == nil:
@@ -291,6 +345,17 @@ func (f *feed) read() error {
 			return err
 		}
 	}
+}
+
+// nextDelivery returns the next frame; nil after silenceMax.
+func (f *feed) nextDelivery() (*codec.Frame, error) {
+	if len(f.early) == 0 {
+		f.early = nil
+		return f.next(time.Now().Add(silenceMax))
+	}
+	m := &f.early[0]
+	f.early = f.early[1:]
+	return m, nil
 }
 
 func (f *feed) deliver(m *codec.Frame, d delivery) error {

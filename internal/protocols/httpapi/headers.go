@@ -23,9 +23,11 @@ const (
 	msgID          = "Nats-Msg-Id"
 )
 
-// messageHeader returns the header block for the message of a request; nil if it has no headers.
-func messageHeader(h http.Header) ([]byte, error) {
+// messageHeader returns the header block for the message of a request; nil if it has no headers. The headers in pass need no
+// prefix, and get the spelling that they have there.
+func messageHeader(r *http.Request, pass []string) ([]byte, error) {
 	var lines map[string][]string
+	h := r.Header
 	for field, values := range h {
 		name, ok := strings.CutPrefix(field, headerPrefix)
 		if field == idempotencyKey {
@@ -43,6 +45,20 @@ func messageHeader(h http.Header) ([]byte, error) {
 		if lines == nil {
 			lines = make(map[string][]string)
 		}
+		lines[name] = values
+	}
+	for _, name := range pass {
+		values := h.Values(name)
+		if strings.EqualFold(name, "Host") { // net/http keeps it apart
+			values = []string{r.Host}
+		}
+		if values == nil {
+			continue
+		} else if lines == nil {
+			lines = make(map[string][]string)
+		}
+		// A proxy may have set the header, so the sender's twin with the prefix must not stand beside it.
+		maps.DeleteFunc(lines, func(other string, _ []string) bool { return strings.EqualFold(other, name) })
 		lines[name] = values
 	}
 	if lines == nil {

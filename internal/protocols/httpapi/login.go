@@ -1,11 +1,9 @@
 package httpapi
 
 import (
-	"cmp"
 	"crypto/tls"
 	"net/http"
 	"net/netip"
-	"slices"
 	"strings"
 )
 
@@ -87,47 +85,4 @@ func (l *Login) key() loginKey {
 		k.headers = string(encode(l.Headers))
 	}
 	return k
-}
-
-// preflightAge is the time in seconds for which a browser may remember the answer to a preflight request.
-const preflightAge = "600"
-
-// checkOrigin refuses the requests of foreign pages, and lets browsers show the responses to allowed ones.
-func (x *exchange) checkOrigin() error {
-	origin := x.r.Header.Get("Origin")
-	if origin == "" {
-		// An image or a link of a foreign page sends cookies but no origin, and could take the messages of a queue group.
-		if site := x.r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
-			return failf(http.StatusForbidden, "a request from a page of another origin needs the header Origin")
-		}
-		return nil
-	}
-	h := x.w.Header()
-	h.Set("Vary", "Origin")
-	if !slices.Contains(x.settings.AllowedOrigins, strings.ToLower(origin)) {
-		return failf(http.StatusForbidden, "origin %.200q is not in allowed_origins of the block http_api", origin)
-	}
-	h.Set("Access-Control-Allow-Origin", origin)
-	h.Set("Access-Control-Allow-Credentials", "true")
-	if x.r.Method == http.MethodOptions {
-		h.Set("Access-Control-Allow-Methods", "GET, PUT, POST, DELETE")
-		h.Set("Access-Control-Allow-Headers", cmp.Or(x.r.Header.Get("Access-Control-Request-Headers"), "Authorization"))
-		h.Set("Access-Control-Max-Age", preflightAge)
-	}
-	return nil
-}
-
-// exposeHeaders lets the scripts of an allowed page read the headers of the response. With credentials, "*" would not do that.
-func exposeHeaders(h http.Header) {
-	if h["Access-Control-Allow-Origin"] == nil {
-		return
-	}
-	var names []string
-	for name := range h {
-		if !strings.HasPrefix(name, "Access-Control-") {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	h.Set("Access-Control-Expose-Headers", strings.Join(names, ", "))
 }

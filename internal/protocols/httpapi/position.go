@@ -27,7 +27,14 @@ func parsePosition(id string) (p position, ok bool) {
 // streamState is the part of a stream's info that a feed needs.
 type streamState struct {
 	Created time.Time `json:"created"`
-	State   struct {
+	Config  struct {
+		Retention string `json:"retention"`
+		Replicas  int    `json:"num_replicas"`
+		Limits    struct {
+			Inactive time.Duration `json:"inactive_threshold"`
+		} `json:"consumer_limits"`
+	} `json:"config"`
+	State struct {
 		First uint64 `json:"first_seq"`
 		Last  uint64 `json:"last_seq"`
 	} `json:"state"`

@@ -22,24 +22,30 @@ const (
 	keyPath      = "/v1/kv/"
 	bucketsPath  = "/v1/kvm/buckets/"
 	inboxPrefix  = "inbox_prefix"
+
+	lastEventID     = "lastEventId"
+	lastEventHeader = "Last-Event-ID"
 )
 
 var routes = []route{
 	{http.MethodPut, subjectsPath, "", []string{"reply"}, (*exchange).publish},
-	{http.MethodPost, subjectsPath, "", []string{"timeout", inboxPrefix}, (*exchange).request},
-	{http.MethodGet, subjectsPath, "", []string{"queue", "format"}, (*exchange).subscribe},
-	{http.MethodGet, "/v1/streams/", "/messages", []string{"filter", "from", "format", inboxPrefix}, (*exchange).followStream},
+	{http.MethodPost, subjectsPath, "", []string{"timeout", "wait", "reply", inboxPrefix}, (*exchange).post},
+	{http.MethodGet, subjectsPath, "", []string{"queue", "format", lastEventID}, (*exchange).subscribe},
+	{http.MethodGet, "/v1/streams/", "/messages", []string{"filter", "from", "format", lastEventID, inboxPrefix}, (*exchange).followStream},
 	{http.MethodGet, keyPath, "", []string{inboxPrefix}, (*exchange).getKey},
 	{http.MethodPut, keyPath, "", []string{inboxPrefix}, (*exchange).putKey},
 	{http.MethodDelete, keyPath, "", []string{inboxPrefix}, (*exchange).deleteKey},
 	{http.MethodGet, bucketsPath, "/keys", []string{"filter", inboxPrefix}, (*exchange).listKeys},
-	{http.MethodGet, bucketsPath, "/watch", []string{"filter", "format", inboxPrefix}, (*exchange).watchKeys},
+	{http.MethodGet, bucketsPath, "/watch", []string{"filter", "format", lastEventID, inboxPrefix}, (*exchange).watchKeys},
 	{http.MethodGet, "/v1/openapi.json", "", nil, (*exchange).describe},
+	{http.MethodGet, "/v1/health", "", nil, (*exchange).health},
 }
 
 // ServeHTTP implements http.Handler.
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := &exchange{api: a, w: w, r: r, settings: a.host.Settings()}
+	stop := x.outlastInput()
+	defer stop()
 	defer x.release()
 	if err := x.serve(); err != nil {
 		x.fail(err)
@@ -47,6 +53,9 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (x *exchange) serve() error {
+	if err := x.checkHost(); err != nil {
+		return err
+	}
 	if err := x.checkOrigin(); err != nil {
 		return err
 	}
@@ -83,8 +92,10 @@ func (x *exchange) findRoute() (*route, string, error) {
 		if !begins || !ends {
 			continue
 		}
-		if r.method != x.r.Method {
-			allowed = append(allowed, r.method)
+		if r.method != x.r.Method && (r.method != http.MethodGet || x.r.Method != http.MethodHead) {
+			if allowed = append(allowed, r.method); r.method == http.MethodGet {
+				allowed = append(allowed, http.MethodHead)
+			}
 			continue
 		}
 		if bucket, _, _ := strings.Cut(name, "/"); r.prefix == keyPath && strings.Contains(bucket, "%") {
@@ -131,5 +142,19 @@ func (x *exchange) describe(rest string) error {
 		return errNoRoute
 	}
 	x.respond(http.StatusOK, typeJSON, openAPI)
+	return nil
+}
+
+// health tells a load balancer whether this server takes requests.
+func (x *exchange) health(rest string) error {
+	switch a := x.api; {
+	case rest != "":
+		return errNoRoute
+	case a.leaving.Load():
+		return errLeaving
+	case a.healthy != nil && !a.healthy():
+		return errUnhealthy
+	}
+	x.respond(http.StatusOK, typeJSON, []byte(`{"status":"ok"}`+"\n"))
 	return nil
 }

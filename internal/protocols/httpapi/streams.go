@@ -121,10 +121,11 @@ func (x *exchange) listKeys(bucket string) error {
 }
 
 func (f *feed) serveEvents(x *exchange) (err error) {
-	if id := x.r.Header.Get("Last-Event-ID"); id != "" {
+	// The header wins, because an EventSource returns with its first URL.
+	if id := cmp.Or(x.r.Header.Get(lastEventHeader), x.query.Get(lastEventID)); id != "" {
 		var ok bool
 		if f.at, ok = parsePosition(id); !ok {
-			return failf(http.StatusBadRequest, "Last-Event-ID is not the id of an event of a stream")
+			return failf(http.StatusBadRequest, "%s or %s is not the id of an event of a stream", lastEventHeader, lastEventID)
 		}
 	}
 	if err := f.prepare(x); err != nil {

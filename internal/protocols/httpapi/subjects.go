@@ -14,7 +14,7 @@ const (
 	answerTimeoutMax = 2 * time.Minute
 )
 
-// publish serves PUT on a subject.
+// publish serves PUT on a subject, and POST with wait=false.
 func (x *exchange) publish(subject string) error {
 	reply := x.query.Get("reply")
 	if err := cmp.Or(checkLiteral("subject", subject), x.checkLength(subject, reply)); err != nil {
@@ -30,14 +30,29 @@ func (x *exchange) publish(subject string) error {
 		return err
 	}
 	m.subject, m.reply = subject, reply
-	if err := x.call(func(c *caller) error { return c.publish(x.r.Context(), &m) }); err != nil {
+	if err := x.call(func(c *caller) error { return c.publish(x.ctx, &m) }); err != nil {
 		return err
 	}
 	x.status(http.StatusNoContent)
 	return nil
 }
 
-// request serves POST on a subject.
+// post serves POST on a subject. Senders of webhooks know no other method, so it can also be a plain publish.
+func (x *exchange) post(subject string) error {
+	switch wait := x.query.Get("wait"); {
+	case wait == "false" && x.query.Has("timeout"):
+		return failf(http.StatusBadRequest, "timeout has no effect with wait=false")
+	case wait == "false":
+		return x.publish(subject)
+	case wait != "true" && x.query.Has("wait"):
+		return failf(http.StatusBadRequest, "wait must be true or false")
+	case x.query.Has("reply"):
+		return failf(http.StatusBadRequest, "reply needs wait=false, because a request has a reply subject of its own")
+	}
+	return x.request(subject)
+}
+
+// request responds with the first answer to a message.
 func (x *exchange) request(subject string) error {
 	timeout := answerTimeout
 	if x.query.Has("timeout") {
@@ -59,11 +74,10 @@ func (x *exchange) request(subject string) error {
 		return err
 	}
 	addHeaders(x.w.Header(), answer.header)
-	if f := refusalIn(answer.data); f != nil {
-		x.respond(f.Code, typeJSON, answer.data)
-	} else {
-		x.respond(http.StatusOK, typeBytes, answer.data)
+	if f := failureIn(subject, answer); f != nil {
+		return f
 	}
+	x.respond(http.StatusOK, typeBytes, answer.data)
 	return nil
 }
 
@@ -74,7 +88,7 @@ func (x *exchange) ask(m message, timeout time.Duration) (answer *message, err e
 		return nil, err
 	}
 	err = x.call(func(c *caller) (err error) {
-		answer, err = c.request(x.r.Context(), m, prefix, timeout)
+		answer, err = c.request(x.ctx, m, prefix, timeout)
 		return err
 	})
 	return answer, err
@@ -88,7 +102,7 @@ func (x *exchange) subscribe(subject string) error {
 			return failf(http.StatusBadRequest, "queue must be a name without blanks")
 		}
 	}
-	if err := cmp.Or(checkFilter("subject", subject), x.checkLength(subject, string(queue))); err != nil {
+	if err := cmp.Or(checkFilter("subject", subject), x.checkLength(subject, string(queue)), x.checkSubscriber()); err != nil {
 		return err
 	}
 	s, err := x.openEvents()
@@ -100,10 +114,13 @@ func (x *exchange) subscribe(subject string) error {
 
 // relay turns the messages of a subscription into events. The response begins when the subscription exists.
 func (s *streaming) relay(subject string, queue []byte) error {
+	if s.headOnly() && queue != nil { // a member would take messages from the others
+		return nil
+	}
 	_, _ = s.pipe.Write(codec.AppendPing(codec.AppendSub(nil, []byte(subject), queue, []byte("1")))) // an error shows at the next read
 	for {
 		f, err := s.next(time.Time{})
-		if err != nil {
+		if err != nil || s.headOnly() {
 			return err
 		}
 		s.begin()
