@@ -203,12 +203,16 @@ func TestRefusalOfABacklog(t *testing.T) {
 			in := shardtest.Incoming("k", "p", "")
 			in.Ticket = &peers.IdempotencyKey{Origin: 1, Number: 1, Again: again}
 			s.Post(func(b *host.Batch) port.Verdict { return b.AddPublish(st, in) })
-			s.Pull(st, "pull", "")
+			s.Pull(st, "pull", `{"batch":7,"max_bytes":900}`)
 			s.Get(st, "get")
 			s.Call(st, leader.StreamInfo, call.Optional[api.StreamInfoRequest], "")
 			s.Do(st, func() { s.Record("task") })
 			s.Host.Post(st.RefuseBacklog)
 			s.Want(append(want, "get: 429 Too Many Requests", "api: error 10008")...)
+			const rest = "NATS/1.0 408 Request Timeout\r\nNats-Pending-Messages: 7\r\nNats-Pending-Bytes: 900\r\n\r\n"
+			if end, ok := s.Last["pull"]; ok && end.Header != rest {
+				t.Errorf("the pull ends with %q", end.Header)
+			}
 			r.Busy = false
 			s.Host.Engine().Ring()
 			s.Want("task")
@@ -217,10 +221,10 @@ func TestRefusalOfABacklog(t *testing.T) {
 			}
 		})
 	}
-	const pull = "pull: 429 Too Many Requests"
-	f("only leader", func(*shardtest.Replica) {}, false, "p: error 10167", pull)
-	f("sent again", func(*shardtest.Replica) {}, true, pull)
-	f("contested", func(r *shardtest.Replica) { r.Contested = true }, false, pull)
+	const pull, end = "pull: 429 Too Many Requests", "pull: 408 Request Timeout"
+	f("only leader", func(*shardtest.Replica) {}, false, "p: error 10167", pull, end)
+	f("sent again", func(*shardtest.Replica) {}, true, pull, end)
+	f("contested", func(r *shardtest.Replica) { r.Contested = true }, false, pull, end)
 	f("hand-over", func(r *shardtest.Replica) { r.Overlapping = true }, false)
 }
 

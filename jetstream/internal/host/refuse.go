@@ -2,8 +2,10 @@ package host
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
+	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/port"
@@ -22,7 +24,7 @@ func refuse(items []Item, out *output.Queue) {
 		i := &items[k]
 		st := i.stream
 		refusal := api.PubAck{Error: api.ErrStreamTooManyRequests.Err(), Stream: st.handle.Name, Domain: st.shard.config.Env.Domain}
-		switch _, reply, _, _ := i.Parts(); {
+		switch _, reply, _, payload := i.Parts(); {
 		case i.Kind == ItemCall:
 			i.request.call.AnswerThrough(out)
 			i.request.call.Fail(api.ErrClusterNotAvail.Err())
@@ -36,11 +38,23 @@ func refuse(items []Item, out *output.Queue) {
 			st.shard.scratch.Return(body)
 		case i.Kind == ItemPull || i.Kind == ItemDirect:
 			out.Add(int(i.Loop), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: []byte(api.StatusTooManyRequests)})
+			if i.Kind == ItemPull {
+				out.Add(int(i.Loop), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: pullEnd(payload)})
+			}
 		}
 		if i.Traced != nil {
 			i.Traced(port.Traced{Error: refusal.Error.Description})
 		}
 	}
+}
+
+// pullEnd returns the status that ends a refused pull. Client libraries report a 429, but go on waiting for the messages of the
+// request. Only this status makes them pull again.
+func pullEnd(request []byte) []byte {
+	r, _ := api.ParsePull(request) // the client of a malformed request gets the error when it asks again
+	end := codec.AppendHeaderStatus(nil, 408, "Request Timeout")
+	end = codec.AppendHeaderLine(end, "Nats-Pending-Messages", strconv.Itoa(max(r.Batch, 1)))
+	return codec.AppendHeaderEnd(codec.AppendHeaderLine(end, "Nats-Pending-Bytes", strconv.Itoa(max(r.MaxBytes, 0))))
 }
 
 // RefuseBacklog refuses the messages of clients in the stream's backlog.
