@@ -58,24 +58,26 @@ func (r *run) compareQuiet(begin, work func() error) error {
 }
 
 // tokenStorm lets many clients log in with tokens, and before that with a password. The latter shows what the connections alone cost.
-type tokenStorm struct{ clients int }
+// The clients of a wave leave before the next one comes, because all together would need too many ports and descriptors.
+type tokenStorm struct{ clients, waves int }
 
 func (s tokenStorm) run(r *run) error {
-	n := r.scaled(s.clients, dialers)
-	if err := r.allowFiles(2 * n); err != nil {
+	wave := r.scaled(s.clients, dialers)
+	if err := r.allowFiles(2 * wave); err != nil {
 		return err
 	}
+	n := wave * s.waves
 	logins := slices.Repeat([]login{r.target.login}, n)
 	var plain *hdrhistogram.Histogram
 	prepare := func() (err error) {
-		plain, err = r.quietDuring(2, func() error { return r.logInAll(logins) })
+		plain, err = r.quietDuring(2, func() error { return r.logInAll(logins[:wave], wave) })
 		for i := 0; i < n && err == nil; i++ {
 			logins[i] = login{}
 			logins[i].token, err = r.target.doors.token(i)
 		}
 		return err
 	}
-	err := r.compareQuiet(prepare, func() error { return r.logInAll(logins) })
+	err := r.compareQuiet(prepare, func() error { return r.logInAll(logins, wave) })
 	if err == nil && r.hist != nil && plain.TotalCount() > 0 {
 		r.values["password_p99_factor"] = float64(r.hist.ValueAtPercentile(99)) / float64(plain.ValueAtPercentile(99))
 	}
@@ -84,18 +86,23 @@ func (s tokenStorm) run(r *run) error {
 
 // logInAll connects clients as fast as one thread can; none waits for the login of another. That thread gives way to all others, so
 // that it delays the quiet clients no more than clients on other machines would.
-func (r *run) logInAll(logins []login) error {
+func (r *run) logInAll(logins []login, wave int) error {
 	done, began := make(chan error), time.Now()
 	go func() {
 		probe.GiveWay()
-		done <- r.connectAll(logins)
+		var err error
+		for rest := logins; len(rest) > 0 && err == nil; rest = rest[wave:] {
+			err = r.connectAll(rest[:wave], len(rest) > wave)
+		}
+		done <- err
 	}()
 	err := <-done
 	r.values["conns_per_s"] = float64(len(logins)) / time.Since(began).Seconds()
 	return err
 }
 
-func (r *run) connectAll(logins []login) (err error) {
+// connectAll returns when all clients have logged in. With leave, it closes their connections then.
+func (r *run) connectAll(logins []login, leave bool) (err error) {
 	conns := make([]*conn, len(logins))
 	for i, l := range logins {
 		if conns[i], err = open(r.target); err != nil {
@@ -110,6 +117,9 @@ func (r *run) connectAll(logins []login) (err error) {
 		if err := c.awaitPong(); err != nil {
 			return err
 		}
+	}
+	for i := 0; leave && i < len(conns); i++ {
+		conns[i].close()
 	}
 	return nil
 }
