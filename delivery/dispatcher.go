@@ -58,7 +58,7 @@ type Receivers = sublist.Result[Subscription]
 
 // Current returns the connection whose input the loop is handling, or nil if there is none or it is closing.
 func (d *Dispatcher) Current() *Origin {
-	if o := d.Sender; o != nil && o.Conn == d.Loop.Current() && !o.Conn.Gone() {
+	if o := d.Sender; o != nil && o.Conn == d.Loop.Current() && !o.Conn.Closing() {
 		return o
 	}
 	return nil

@@ -90,7 +90,7 @@ type Conn struct {
 	queued     atomic.Int64 // bytes in out, updated by the owner
 	progressAt atomic.Int64 // loop time at which the socket last took bytes
 	limit      atomic.Pointer[Limits]
-	gone       atomic.Bool // closing or closed, so nothing can be queued any more
+	gone       atomic.Bool // draining, closing or closed, so nothing can be queued any more
 	outMsgs    atomic.Int64
 	outBytes   atomic.Int64
 
@@ -120,7 +120,7 @@ type Conn struct {
 	inEngine bool
 	closing  bool
 	aborted  bool
-	ending   *ending // nil until the connection is closed
+	ending   *ending // nil until the connection drains or is closed
 	stall    stallState
 	waiters  []*Conn // producers that wait for this queue to drain
 }
@@ -167,8 +167,11 @@ func (c *Conn) Backlog() (segments, bytes int) {
 // l is shared, so it must not change afterwards.
 func (c *Conn) SetLimits(l *Limits) { c.limit.Store(l) }
 
-// Gone reports whether the connection is closing or closed. Then nothing can be
-// queued for it. Any goroutine may call it.
+// Closing reports whether the handler gets no more input. Only the owner may call it.
+func (c *Conn) Closing() bool { return c.closing }
+
+// Gone reports whether the connection drains, is closing or is closed.
+// Then nothing can be queued for it. Any goroutine may call it.
 func (c *Conn) Gone() bool { return c.gone.Load() }
 
 // These are the reasons for not reading a connection.
@@ -262,7 +265,19 @@ const lingerMax = 2 * time.Second
 type ending struct {
 	err             error
 	segments, bytes int // what was queued when the close began
+	fd              int // during Handler.Closed
 	linger          Timer
+}
+
+// endWith records the reason for the end, unless there is one, and admits no more output.
+func (c *Conn) endWith(err error) *ending {
+	if c.ending == nil {
+		e := &ending{err: err}
+		e.segments, e.bytes = c.Backlog()
+		c.ending = e
+		c.gone.Store(true)
+	}
+	return c.ending
 }
 
 func (c *Conn) startClose(err error, flush bool) {
@@ -274,10 +289,8 @@ func (c *Conn) startClose(err error, flush bool) {
 		}
 		return
 	}
-	e := &ending{err: err}
-	e.segments, e.bytes = c.Backlog()
-	c.closing, c.ending = true, e
-	c.gone.Store(true)
+	e := c.endWith(err)
+	c.closing = true
 	c.pause(pauseClosing)
 	l := c.loop
 	l.wakeWaiters(c, true)
@@ -308,7 +321,7 @@ func (l *Loop) finishClose(c *Conn) {
 		return
 	}
 	fd := c.fd
-	c.fd = -1
+	c.fd, c.ending.fd = -1, fd
 	l.byFD[fd] = nil
 	if c.inEngine {
 		_ = l.engine.Remove(fd)

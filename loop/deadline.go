@@ -34,7 +34,7 @@ func (c *Conn) checkDeadline() {
 	}
 	h, ok := c.h.(Lagging)
 	if lim := c.limit.Load(); !ok || lim == nil || !lim.RetryWrites || c.sent == c.wait.from {
-		c.Abort(ErrWriteDeadline)
+		c.failOutput(ErrWriteDeadline)
 		return
 	}
 	c.wait.late = true

@@ -34,7 +34,8 @@
 //	I3  The outbound queue of a connection is empty or its baton is held.
 //	I4  A descriptor is closed only by the holder of the baton, who is the owner.
 //	I5  At most one write per destination and turn.
-//	I6  A producer over a limit stops being read; nothing it sent is dropped.
+//	I6  A producer over a limit stops being read; nothing it sent is dropped. If its
+//	    output ends meanwhile, its handler can still have the input (drain.go).
 //
 // # Limits and what full means
 //

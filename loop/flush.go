@@ -126,8 +126,8 @@ func (l *Loop) writeOut(c *Conn) {
 	case err == nil:
 		c.dropBaton()
 		c.unblock()
-		if c.closing {
-			l.finishClose(c)
+		if c.ending != nil {
+			c.outputDone(nil)
 		}
 	case err == ErrAgain:
 		c.block()
@@ -135,11 +135,7 @@ func (l *Loop) writeOut(c *Conn) {
 	default:
 		q.drop(l)
 		c.queued.Store(0)
-		if c.closing {
-			l.finishClose(c)
-		} else {
-			c.Abort(err)
-		}
+		c.outputDone(err)
 	}
 }
 

@@ -217,12 +217,12 @@ func (l *Loop) admit(c *Conn, pending int64) bool {
 // overflow closes a connection that exceeds its limit.
 func (l *Loop) overflow(c *Conn) {
 	if c.loop == l {
-		c.Abort(ErrPendingExceeded)
+		c.failOutput(ErrPendingExceeded)
 		return
 	}
 	c.gone.Store(true)
 	n := l.post(c.loop)
-	n.items = append(n.items, item{kind: itemCall, fn: func() { c.Abort(ErrPendingExceeded) }})
+	n.items = append(n.items, item{kind: itemCall, fn: func() { c.failOutput(ErrPendingExceeded) }})
 }
 
 func (l *Loop) stage(slot uint32) *Queue {

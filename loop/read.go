@@ -8,6 +8,8 @@ func (l *Loop) ReadBuffer(fd int) []byte {
 	switch {
 	case c == nil || c.aside:
 		return nil
+	case c.pauses&pauseHandler != 0 && !c.closing && (c.partial != nil || c.tls != nil):
+		return nil // engines also ask for a paused socket that is broken, whose end must not overtake the kept input
 	case c.tls != nil:
 		return l.rbuf.buf[:c.readSize()]
 	case c.fill != nil:

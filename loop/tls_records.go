@@ -143,7 +143,7 @@ func (l *Loop) writeTLS(c *Conn) {
 			return
 		}
 		if s.open && !s.mute {
-			if err = s.seal(l, q); err != nil && c.closing {
+			if err = s.seal(l, q); err != nil && c.ending != nil {
 				// After an alert nothing can be encrypted, but the alert itself
 				// must still be sent.
 				s.mute, err = true, nil
@@ -154,7 +154,7 @@ func (l *Loop) writeTLS(c *Conn) {
 			}
 		}
 		if s.out.empty() {
-			if !c.closing || !s.open || s.bye {
+			if c.ending == nil || !s.open || s.bye {
 				break
 			}
 			if s.sayLast(l) {
@@ -174,9 +174,7 @@ func (l *Loop) writeTLS(c *Conn) {
 	switch {
 	case err == nil:
 		c.unblock()
-		if c.closing {
-			l.finishClose(c)
-		}
+		c.outputDone(nil)
 	case err == ErrAgain:
 		c.block()
 		l.wakeWaiters(c, false)
@@ -184,11 +182,7 @@ func (l *Loop) writeTLS(c *Conn) {
 		q.drop(l)
 		s.out.drop(l)
 		c.queued.Store(0)
-		if c.closing {
-			l.finishClose(c)
-		} else {
-			c.Abort(err)
-		}
+		c.outputDone(err)
 	}
 }
 
