@@ -2,9 +2,11 @@ package config
 
 import (
 	"crypto/x509"
+	"fmt"
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"peregrine/config/grammar"
 	"peregrine/internal/auth/oidc"
@@ -12,11 +14,14 @@ import (
 
 // OIDC has the options of one issuer of OpenID Connect tokens. Its files are read together with the configuration.
 type OIDC struct {
-	Issuer                      string
-	Audience                    []string
-	UserClaim                   string
-	JWKSFile, CAFile, TokenFile string
-	Rules                       []*OIDCRule
+	Issuer                         string
+	Audience                       []string
+	UserClaim                      string
+	JWKSFile, CAFile, TokenFile    string
+	JWKSURL                        string
+	OnlyAudience, AllowBoundTokens bool
+	TokenOnlyToIssuer              bool
+	Rules                          []*OIDCRule
 
 	Keys        string // content of JWKSFile
 	Authorities string // content of CAFile
@@ -24,9 +29,16 @@ type OIDC struct {
 
 // OIDCRule admits the tokens that have certain claims.
 type OIDCRule struct {
-	Claims      map[string]string
+	Claims      map[string]string // those with one whole value
+	Conditions  []OIDCCondition   // the others, ordered by claim
 	Account     string
 	Permissions *Permissions // subjects may contain {{claim}}
+}
+
+// OIDCCondition is one value that a claim must have.
+type OIDCCondition struct {
+	Claim, Value string
+	Prefix       bool // Value is only the beginning
 }
 
 var oidcOption = blockList("oidc", func(p *Peregrine) *[]*OIDC { return &p.OIDC }, &oidcBlock, checkOIDC,
@@ -36,26 +48,38 @@ var oidcOption = blockList("oidc", func(p *Peregrine) *[]*OIDC { return &p.OIDC 
 var oidcBlock = block[*OIDC]{entries: []entry[*OIDC]{
 	text("issuer", func(i *OIDC) *string { return &i.Issuer },
 		Spec{Unset: "required", Range: "an https URL, exactly as in the claim `iss`", Reload: Live,
-			Doc: "Issuer of the tokens. The server finds its keys by discovery."}),
+			Doc: "Issuer of the tokens. The server finds its keys by discovery, unless `jwks_url` or `jwks_file` is set."}),
 	texts("audience", "audience", func(i *OIDC) *[]string { return &i.Audience },
 		Spec{Unset: "required", Reload: Live, Doc: "The claim `aud` must contain one of these."}),
+	boolean("only_audience", func(i *OIDC) *bool { return &i.OnlyAudience },
+		Spec{Default: "false", Reload: Live, Doc: "Refuse a token whose claim `aud` also has a value that `audience` lacks. Recommended."}),
+	boolean("allow_bound_tokens", func(i *OIDC) *bool { return &i.AllowBoundTokens },
+		Spec{Default: "false", Reload: Live, Doc: "Accept a token that the claim `cnf` binds to a key, without a proof of that key."}),
 	text("user_claim", func(i *OIDC) *string { return &i.UserClaim },
 		Spec{Default: `"sub"`, Range: "the name of a claim, or a JSON pointer", Reload: Live, Doc: "Claim with the name of the user."}),
+	text("jwks_url", func(i *OIDC) *string { return &i.JWKSURL },
+		Spec{Unset: "discovery", Range: "an https URL", Reload: Live, Doc: "Address of the issuer's public keys, as a JSON Web Key Set."}),
 	filePath("jwks_file", func(i *OIDC) *string { return &i.JWKSFile },
 		Spec{Unset: "discovery", Reload: Live, Doc: "File with the issuer's public keys, as a JSON Web Key Set."}),
 	filePath("ca_file", func(i *OIDC) *string { return &i.CAFile },
-		Spec{Unset: "the system's", Reload: Live, Use: "Authorities", Doc: "Certificate authorities for the issuer's web server."}),
+		Spec{Unset: "the system's", Reload: Live, Use: "Authorities",
+			Doc: "Certificate authorities for the web server with the keys. They replace those of the system."}),
 	filePath("token_file", func(i *OIDC) *string { return &i.TokenFile },
-		Spec{Unset: "none", Reload: Live, Doc: "File with a bearer token for the issuer's web server. It is read for each request."}),
+		Spec{Unset: "none", Reload: Live,
+			Doc: "File with a bearer token for the web servers with the discovery document and the keys. It is read for each request."}),
+	boolean("token_only_to_issuer", func(i *OIDC) *bool { return &i.TokenOnlyToIssuer },
+		Spec{Default: "false", Reload: Live,
+			Doc: "Send the token of `token_file` only to the host and port of `jwks_url`, or else of `issuer`. Recommended."}),
 	blockList("rules", func(i *OIDC) *[]*OIDCRule { return &i.Rules }, &oidcRuleBlock, checkOIDCRule,
 		Spec{Unset: "required", Doc: "The first rule that matches a token decides. A token without a rule is refused."}),
 }}
 
 var oidcRuleBlock = block[*OIDCRule]{entries: []entry[*OIDCRule]{
-	custom("claims", "map of values", readClaims, func(u *OIDCRule) any { return u.Claims },
-		Spec{Unset: "every token matches", Range: "names or JSON pointers, each with a string, an integer or a boolean", Reload: Live,
-			Use: "Claims",
-			Doc: "Claims that a token must have. A claim that is a list matches if it contains the value."}),
+	custom("claims", "map of values", readClaims, func(u *OIDCRule) any { return []any{u.Claims, u.Conditions} },
+		Spec{Unset: "every token matches", Reload: Live, Use: "Claims",
+			Range: "names or JSON pointers, each with a string, an integer, a boolean, `{prefix: \"…\"}` or a list of these",
+			Doc: "Claims that a token must have, each with all listed values. A claim that is a list has its elements as values, " +
+				"a map its keys, and `scope` and `scp` their words."}),
 	accountKey(func(u *OIDCRule) *string { return &u.Account }, "Account of the client."),
 	permissions("permissions", nil, func(u *OIDCRule) **Permissions { return &u.Permissions },
 		"Permissions of the client instead of the account's `default_permissions`. `{{name}}` in a subject stands for that claim."),
@@ -68,23 +92,62 @@ func readClaims(r *reader, k key, u *OIDCRule) {
 	}
 	u.Claims = make(map[string]string)
 	for name, v := range k.Map.All() {
-		switch v.Kind {
-		case grammar.String:
-			u.Claims[name] = v.Str
-		case grammar.Int:
-			u.Claims[name] = strconv.FormatInt(v.Int, 10)
-		case grammar.Bool:
-			u.Claims[name] = strconv.FormatBool(v.Bool)
-		default:
-			r.errorf(v,
-				`claim %q needs one string, integer or boolean: write a rule for each value, and a pointer such as "/a/b" for a nested claim`, name)
+		values := []*grammar.Value{v}
+		if v.Kind == grammar.List {
+			values = v.List
+		}
+		if len(values) == 0 {
+			r.errorf(v, "claim %q has an empty list, which every token would match", name)
+		}
+		for _, value := range values {
+			if c := readCondition(r, name, value); c.Prefix || len(values) > 1 {
+				u.Conditions = append(u.Conditions, c)
+			} else {
+				u.Claims[name] = c.Value
+			}
 		}
 	}
+	slices.SortStableFunc(u.Conditions, func(a, b OIDCCondition) int { return strings.Compare(a.Claim, b.Claim) })
+}
+
+func readCondition(r *reader, claim string, v *grammar.Value) OIDCCondition {
+	c := OIDCCondition{Claim: claim}
+	switch v.Kind {
+	case grammar.String:
+		c.Value = v.Str
+		if start := strings.TrimSuffix(v.Str, "*"); start != v.Str && start != "" {
+			r.opts.advise(v.Pos, fmt.Sprintf("the * in %q matches only itself; {prefix: %q} matches a beginning", v.Str, start))
+		}
+	case grammar.Int:
+		c.Value = strconv.FormatInt(v.Int, 10)
+	case grammar.Bool:
+		c.Value = strconv.FormatBool(v.Bool)
+	default:
+		if c.Value, c.Prefix = prefixIn(v), true; c.Value == "" {
+			r.errorf(v, `claim %q needs a string, an integer, a boolean, a beginning such as {prefix: "repo:org/"}, or a list of these; `+
+				`a pointer such as "/a/b" names a nested claim`, claim)
+		}
+	}
+	return c
+}
+
+// prefixIn returns the text of a value of the form {prefix: "text"}, and "" for any other.
+func prefixIn(v *grammar.Value) (prefix string) {
+	if v.Kind != grammar.Map {
+		return ""
+	}
+	for name, text := range v.Map.All() {
+		if !strings.EqualFold(name, "prefix") || text.Kind != grammar.String {
+			return ""
+		}
+		prefix = text.Str
+	}
+	return prefix
 }
 
 func checkOIDCRule(r *reader, v *grammar.Value, u *OIDCRule, earlier []*OIDCRule) {
 	r.needAccount(v, u.Account)
-	if slices.ContainsFunc(earlier, func(e *OIDCRule) bool { return len(e.Claims) == 0 }) {
+	if slices.ContainsFunc(earlier, func(e *OIDCRule) bool { return len(e.Claims)+len(e.Conditions) == 0 }) {
 		r.opts.advise(v.Pos, "no token reaches this rule: an earlier one has no claims, so it matches all")
 	}
 	if u.Permissions == nil {
@@ -120,8 +183,12 @@ func checkOIDC(r *reader, v *grammar.Value, i *OIDC, earlier []*OIDC) {
 	switch {
 	case i.Issuer == "":
 		r.errorf(v, `this entry of oidc needs an issuer, such as issuer: "https://login.example.com"`)
-	case i.JWKSFile == "" && !discoverable(i.Issuer):
-		r.errorf(v, "issuer %q must be an https URL without a query, because the keys come from there; or set jwks_file", i.Issuer)
+	case i.JWKSFile != "" && i.JWKSURL != "":
+		r.errorf(v, "issuer %q has both jwks_file and jwks_url; keep one", i.Issuer)
+	case i.JWKSURL != "" && !fetchable(i.JWKSURL):
+		r.errorf(v, `jwks_url must be an https URL without a user, such as "https://keycloak.auth.svc/realms/shop/protocol/openid-connect/certs"`)
+	case i.JWKSFile+i.JWKSURL == "" && !discoverable(i.Issuer):
+		r.errorf(v, "issuer %q must be an https URL without a query, because the keys come from there; or set jwks_url or jwks_file", i.Issuer)
 	case slices.ContainsFunc(earlier, func(e *OIDC) bool { return e.Issuer == i.Issuer }):
 		r.errorf(v, "oidc has two entries for issuer %q", i.Issuer)
 	case len(i.Audience) == 0 || slices.Contains(i.Audience, ""):
@@ -129,9 +196,13 @@ func checkOIDC(r *reader, v *grammar.Value, i *OIDC, earlier []*OIDC) {
 	case len(i.Rules) == 0:
 		r.errorf(v, "issuer %q needs rules, such as rules: [ { claims: { groups: ops }, account: OPS } ]", i.Issuer)
 	case i.JWKSFile != "" && i.CAFile+i.TokenFile != "":
-		r.errorf(v, "ca_file and token_file are for discovery, which jwks_file replaces")
+		r.errorf(v, "ca_file and token_file are for fetching keys, which jwks_file replaces")
 	default:
 		r.readOIDCFiles(v, i)
+	}
+	if i.TokenFile != "" && i.CAFile == "" {
+		r.opts.advise(v.Pos, "the token of token_file goes to a web server with a public certificate; "+
+			"the token of a pod belongs only to its API server, which jwks_url and ca_file can name")
 	}
 	r.later = append(r.later, func() {
 		if r.opts.hasOperators() {
@@ -141,10 +212,12 @@ func checkOIDC(r *reader, v *grammar.Value, i *OIDC, earlier []*OIDC) {
 }
 
 // discoverable reports whether keys can be fetched safely from an issuer.
-func discoverable(issuer string) bool {
-	u, err := url.Parse(issuer)
-	return err == nil && u.Host != "" && u.User == nil && u.RawQuery+u.Fragment == "" &&
-		(u.Scheme == "https" || u.Scheme == "http" && isLoopback(u.Hostname()))
+func discoverable(issuer string) bool { return fetchable(issuer) && !strings.ContainsAny(issuer, "?#") }
+
+// fetchable reports whether nobody in the network can change the answer from an address.
+func fetchable(address string) bool {
+	u, err := url.Parse(address)
+	return err == nil && u.Host != "" && u.User == nil && (u.Scheme == "https" || u.Scheme == "http" && isLoopback(u.Hostname()))
 }
 
 func (r *reader) readOIDCFiles(v *grammar.Value, i *OIDC) {

@@ -38,6 +38,8 @@ type connInfo struct {
 	InBytes       int64      `json:"in_bytes"`
 	OutBytes      int64      `json:"out_bytes"`
 	Stalls        int64      `json:"stalls,omitempty"`
+	Slowed        bool       `json:"slowed,omitempty"`
+	RatePauses    int64      `json:"rate_pauses,omitempty"`
 	Subscriptions int        `json:"subscriptions"`
 	Name          string     `json:"name,omitempty"`
 	Lang          string     `json:"lang,omitempty"`
@@ -210,7 +212,7 @@ func newConnInfo(c *Conn, now time.Time) connInfo {
 		Start: c.Opened.UTC(), LastActivity: c.LastActivity.UTC(), Reason: c.Reason,
 		RTT: rttText(c.RTT), Uptime: uptime(end.Sub(c.Opened)), Idle: uptime(end.Sub(c.LastActivity)),
 		PendingBytes: c.Pending, InMsgs: c.InMsgs, OutMsgs: c.OutMsgs,
-		InBytes: c.InBytes, OutBytes: c.OutBytes, Stalls: c.Stalls,
+		InBytes: c.InBytes, OutBytes: c.OutBytes, Stalls: c.Stalls, Slowed: c.Slowed, RatePauses: c.RatePauses,
 		Subscriptions: c.NumSubs, Name: c.Name, Lang: c.Lang, Version: c.Version,
 	}
 }

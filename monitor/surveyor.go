@@ -209,7 +209,7 @@ func (s surveyor) Conns(closed bool) []survey.Conn {
 			ID: c.ID, Peer: c.Peer, Kind: c.Kind, Name: cmp.Or(c.Name, c.MQTTClient), Lang: c.Lang, Version: c.Version, User: c.User,
 			Account: c.Account, AccountTag: cmp.Or(c.AccountTag, c.Account), Reason: c.Reason,
 			Opened: c.Opened.UnixNano(), LastActivity: c.LastActivity.UnixNano(), RTT: c.RTT, Pending: c.Pending, Stalls: c.Stalls,
-			Loop: int32(c.Loop), Subscriptions: int32(c.NumSubs), Traffic: traffic(c),
+			Loop: int32(c.Loop), Subscriptions: int32(c.NumSubs), Traffic: traffic(c), Slowed: c.Slowed, RatePauses: c.RatePauses,
 		}
 		if c.Kind == "" {
 			all[i].Kind, all[i].Type = "Client", cmp.Or(c.Type, "nats")

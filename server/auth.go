@@ -11,7 +11,9 @@ import (
 	"peregrine/codec"
 	"peregrine/internal/auth/login"
 	"peregrine/internal/base/nonce"
+	"peregrine/internal/protocols/httpapi"
 	"peregrine/loop"
+	"peregrine/server/internal/listener"
 )
 
 // authState is the state of a session's login.
@@ -157,6 +159,10 @@ func (c *session) decided(id *account.Identity, err error, after func()) {
 		c.close(ClientClosed) // the subscriptions belong to the old account
 		return
 	}
+	if login.Postponed(err) {
+		postponeLogin(c, err)
+		return
+	}
 	if err == nil {
 		err = c.become(id)
 	}
@@ -169,6 +175,16 @@ func (c *session) decided(id *account.Identity, err error, after func()) {
 	if c.auth.maxSubs == 0 && !c.stage.closing {
 		c.tooManySubs() // no subscription is allowed
 	}
+}
+
+// postponeLogin closes a session whose login cannot be judged now. A NATS client gets no error, because libraries take
+// errors that they do not know for final.
+func postponeLogin(c *session, err error) {
+	c.debugf("%v", err)
+	if c.pipe() != nil {
+		c.sendErr(httpapi.LoginUnavailable)
+	}
+	c.close(listener.LoginUnavailable)
 }
 
 // become gives the session an identity. If it returns an error, the session is
@@ -184,7 +200,7 @@ func (c *session) become(id *account.Identity) error {
 	if err := c.w.srv.logins.Check(id); err != nil {
 		return err
 	}
-	if !c.joinRates(a, id.User) || !c.moveTo(a) {
+	if !c.joinRates(a, rateUser(id)) || !c.moveTo(a) {
 		return &account.Denial{Kind: account.TooManyConnections}
 	}
 	c.tellJWT(id)

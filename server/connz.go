@@ -77,6 +77,9 @@ func (c *session) describe() ConnInfo {
 		NumSubs: len(c.Subs), Account: c.Account.Name, Stalls: c.Conn.Stalls(), MQTTClient: c.protocol.ClientID(),
 	}
 	info.TLS, info.AccountTag = c.describeTLS(), c.w.srv.tokens.Tag(c.Account.Name)
+	if t := c.throttle; t != nil {
+		info.Slowed, info.RatePauses = !c.stage.closing && t.slows(c.w.Loop.Now()), t.pauses
+	}
 	info.LastActivity = c.Opened
 	if seen := c.lastSeen.Load(); seen > 0 {
 		info.LastActivity = time.Now().Add(-time.Duration(c.w.Loop.Now() - seen))

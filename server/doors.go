@@ -7,7 +7,10 @@ func (s *Server) Doors() survey.Doors {
 	o := s.options()
 	d := survey.Doors{
 		HTTP: o.HTTP != nil, OIDC: len(o.OIDC) > 0, RateLimits: len(o.RateLimits) > 0,
-		RefusedTokens: s.logins.RefusedTokens(), SlowedClients: s.slowedClients.Load(),
+		RefusedTokens: s.logins.RefusedTokens(), SlowedClients: s.slowedClients.Load(), LostInput: s.drains.lostBytes.Load(),
+	}
+	for _, i := range s.logins.Issuers() {
+		d.Issuers = append(d.Issuers, survey.Issuer(i))
 	}
 	if h := listenerOf[*httpListener](s).open.Load(); h != nil {
 		d.Responses, d.OpenEvents = h.api.Stats()

@@ -128,7 +128,9 @@ func (s *Server) closeOne() {
 	posted := w.Loop.Post(func() {
 		defer close(done)
 		for c := w.sessions; c != nil; c = c.next {
-			if !c.stage.closing {
+			if c.stage.draining {
+				c.leaveRates()
+			} else if !c.stage.closing {
 				c.close(ServerShutdown)
 				return
 			}

@@ -105,4 +105,4 @@ func (c adaptedSession) Limits() listener.Limits {
 func (c adaptedSession) Delivery() *delivery.Client { return &c.Client }
 func (c adaptedSession) User() string               { return c.whoText() }
 func (c adaptedSession) Spend(size int)             { c.spend(size) }
-func (c adaptedSession) Close(r Reason)             { c.close(r) }
+func (c adaptedSession) Close(r Reason)             { c.closeNow(r) }

@@ -3,7 +3,9 @@ package server
 import (
 	"time"
 
+	"peregrine/account"
 	"peregrine/codec"
+	"peregrine/internal/auth/oidc"
 	"peregrine/internal/auth/ratelimit"
 	"peregrine/internal/protocols/httpapi"
 	"peregrine/loop"
@@ -11,9 +13,29 @@ import (
 
 // throttle is the state of a session that has limits of rate. The loop owns it.
 type throttle struct {
-	share  ratelimit.Share
-	timer  loop.Timer // armed while the session is held
-	slowed bool       // the session has been over its rate
+	share    ratelimit.Share
+	timer    loop.Timer // armed while the session is held
+	pauses   int64      // times that the session was held, or a message refused
+	pausedAt int64      // loop time of the last of them
+}
+
+// slowedSpan is the time after a pause for which a client still counts as slowed. It bridges the moments in which the client is read.
+const slowedSpan = 5 * time.Second
+
+// slows reports whether the client is being slowed. t may be nil.
+func (t *throttle) slows(now int64) bool {
+	return t.hasSlowed() && (t.timer.Armed() || now-t.pausedAt < int64(slowedSpan))
+}
+
+// hasSlowed reports whether the client has ever been over its rate. t may be nil.
+func (t *throttle) hasSlowed() bool { return t != nil && t.pauses > 0 }
+
+func (t *throttle) notePause(c *session) {
+	if t.pauses == 0 {
+		c.w.srv.slowedClients.Add(1)
+		c.noticef("Client is over its limit of rate and is slowed down")
+	}
+	t.pauses, t.pausedAt = t.pauses+1, c.w.Loop.Now()
 }
 
 // pauseMin is the usual least time for which a client is not read. Shorter pauses would only cost wake-ups.
@@ -21,7 +43,7 @@ const pauseMin = 20 * time.Millisecond
 
 // joinRates gives the session the budgets of a user in place of its present ones. It returns false if a new login exceeds a limit
 // of connections; the caller then closes the session. A client that has logged in as that user before stays in any case.
-func (c *session) joinRates(a *liveAccount, user string) bool {
+func (c *session) joinRates(a *liveAccount, user ratelimit.User) bool {
 	s, now := c.w.srv, c.w.Loop.Now()
 	old := c.throttle
 	if old != nil {
@@ -42,7 +64,11 @@ func (c *session) joinRates(a *liveAccount, user string) bool {
 			c.w.Loop.AfterFunc(&old.timer, share.Pause(now), c.Release)
 		}
 	}
-	return !full || c.Who != nil && c.Account == a && c.Who.User == user
+	return !full || c.Who != nil && c.Account == a && rateUser(c.Who) == user
+}
+
+func rateUser(id *account.Identity) ratelimit.User {
+	return ratelimit.User{Name: id.User, Issuer: oidc.IssuerURL(id)}
 }
 
 // reviewRates applies the present limits to a session that may publish. Without a login it is nobody's, and only its CONNECT is
@@ -51,9 +77,9 @@ func (c *session) reviewRates() {
 	switch {
 	case c.stage.closing:
 	case c.Who != nil:
-		c.joinRates(c.Account, c.Who.User)
+		c.joinRates(c.Account, rateUser(c.Who))
 	case !c.auth.awaiting && !c.auth.held() && c.preface.phase == speaking:
-		c.joinRates(c.Account, "")
+		c.joinRates(c.Account, ratelimit.User{})
 	}
 }
 
@@ -68,7 +94,7 @@ func (c *session) endThrottle() {
 	}
 }
 
-// leaveRates runs when the session ends.
+// leaveRates runs when the session ends, or has to hurry because the server stops.
 func (c *session) leaveRates() {
 	if t := c.throttle; t != nil {
 		c.w.srv.rates.Leave(t.share, c.w.Loop.Now())
@@ -84,7 +110,7 @@ func (c *session) spend(size int) {
 	}
 	t.share.Spend(size, now)
 	if pause := t.share.Pause(now); pause > 0 && !t.timer.Armed() {
-		c.noteSlowed()
+		t.notePause(c)
 		c.pinging.outstanding = 0 // its PONGs wait behind its messages
 		c.Hold()
 		c.w.Loop.AfterFunc(&t.timer, max(pause, min(pauseMin, t.share.Slack())), c.Release)
@@ -92,10 +118,10 @@ func (c *session) spend(size int) {
 }
 
 // withinRate is spend for a session that serves several HTTP requests. It refuses the message instead of pausing.
-func (c *session) withinRate(size int) bool {
-	t, now := c.throttle, c.w.Loop.Now()
+func (t *throttle) withinRate(c *session, size int) bool {
+	now := c.w.Loop.Now()
 	if pause := t.share.Pause(now); pause > 0 {
-		c.noteSlowed()
+		t.notePause(c)
 		c.sendErr(httpapi.RateExceeded + (pause.Truncate(time.Millisecond) + time.Millisecond).String())
 		return false
 	}
@@ -103,18 +129,10 @@ func (c *session) withinRate(size int) bool {
 	return true
 }
 
-func (c *session) noteSlowed() {
-	if t := c.throttle; !t.slowed {
-		t.slowed = true
-		c.w.srv.slowedClients.Add(1)
-		c.noticef("Client is over its limit of rate and is slowed down")
-	}
-}
-
 // admitRate applies the limits of rate to a publish. It returns false if the message is refused.
 func (c *session) admitRate(f *codec.Frame) bool {
 	if p := c.pipe(); p != nil && p.shared {
-		return c.withinRate(f.Size)
+		return c.throttle.withinRate(c, f.Size)
 	}
 	c.spend(f.Size)
 	return true

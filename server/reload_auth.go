@@ -48,6 +48,9 @@ func (c *session) reviewLogin(before, after *Options) {
 		c.explainToHTTP(after)
 		c.close(ClientClosed)
 	case login.Reauthenticate:
+		if c.stage.draining { // its messages have arrived under the old login
+			return
+		}
 		c.auth.again = true
 		c.authenticate(c.protocol.ReviewSubscriptions)
 	case login.Update:

@@ -56,6 +56,7 @@ type Server struct {
 	staleConns    atomic.Int64
 	failedLogins  atomic.Int64
 	slowedClients atomic.Int64
+	drains        drains
 
 	ready     atomic.Bool // Start has succeeded
 	leaving   atomic.Bool // LameDuck or Shutdown has begun: no new clients

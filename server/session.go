@@ -46,6 +46,7 @@ type session struct {
 type stage struct {
 	connected bool // CONNECT was accepted
 	ponged    bool // the server has answered a PING since
+	draining  bool // see drain.go
 	closing   bool
 }
 
@@ -168,7 +169,9 @@ func (c *session) handle(f *codec.Frame) {
 	case codec.OpPong:
 		c.onPong()
 	case codec.OpSub:
-		c.subscribe(f)
+		if !c.stage.draining {
+			c.subscribe(f)
+		}
 	case codec.OpUnsub:
 		c.unsubscribe(f)
 	case codec.OpConnect:
@@ -214,8 +217,15 @@ func (c *session) refuse(err error, b []byte) {
 	}
 }
 
-// close closes the connection after all queued output was written.
+// close closes the connection after all queued output was written. A slowed client's waiting messages may be published first.
 func (c *session) close(r Reason) {
+	if !c.w.srv.drains.instead(c, r) {
+		c.closeNow(r)
+	}
+}
+
+// closeNow is close without a wait for input.
+func (c *session) closeNow(r Reason) {
 	if c.stage.closing {
 		return
 	}
@@ -227,8 +237,9 @@ func (c *session) close(r Reason) {
 // Closed implements loop.Handler.
 func (c *session) Closed(_ *loop.Conn, err error) {
 	c.protocol.Ended()
-	c.stage.closing = true
 	w := c.w
+	w.srv.drains.end(c, reasonOf(err, false))
+	c.stage.closing = true
 	r := c.closedEarly(reasonOf(err, false), err)
 	w.Loop.Cancel(&c.pinging.timer)
 	w.Loop.Cancel(&c.auth.timer)

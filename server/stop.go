@@ -48,6 +48,7 @@ func (s *Server) Abandoned() bool { return s.abandoned.Load() }
 func (s *Server) stopParts(running bool) {
 	if running {
 		<-s.prepared
+		s.drains.finish(s)
 		s.drainJetStream(true)
 		s.eachListener(listener.Listener.Drain)
 		s.sys.Farewell(system.Subject(shutdownEventOf, s.id), shutdownFlush)
@@ -88,7 +89,7 @@ const shutdownFlush = time.Second
 // their output is written, at most for shutdownFlush.
 func (s *Server) closeAll() {
 	for _, w := range s.workers {
-		w.Loop.PostTask(func() { w.each(func(c *session) { c.close(ServerShutdown) }) })
+		w.Loop.PostTask(func() { w.each(func(c *session) { c.closeNow(ServerShutdown) }) })
 	}
 	deadline := time.Now().Add(shutdownFlush)
 	for s.connections.Load() > 0 && time.Now().Before(deadline) {

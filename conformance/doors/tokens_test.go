@@ -107,6 +107,8 @@ func TestRefusedTokensAreLoggedWithTheirReason(t *testing.T) {
 		{a.token(claims{"exp": nil}), "it has no claim exp"},
 		{a.token(claims{"nbf": now + 1200}), "it is not valid before"},
 		{a.token(claims{"sub": nil}), "its claim sub is missing"},
+		{a.token(claims{"aud": []string{"other", "nats"}}), "it has the further audience"},
+		{a.sign(jose.SigningKey{Algorithm: jose.ES256, Key: a.key}, new(jose.SignerOptions).WithType("logout+jwt"), nil), "its type"},
 		{a.token(pod("other", "web")), "no rule matches"},
 		{a.token(pod("shop", "a.b")), "which has a dot, a blank or a wildcard"},
 		{a.token(pod("shop", "*")), "which has a dot, a blank or a wildcard"},
@@ -185,4 +187,26 @@ func TestKeysFromAFile(t *testing.T) {
 	write(a.key)
 	s.want(204, "PUT "+subjects+"open.web", "", a.token(nil).header())
 	same(t, "fetches", a.fetches.Load(), 0)
+}
+
+func TestUsersOfTwoIssuersHaveTheirOwnBudgets(t *testing.T) {
+	t.Parallel()
+	a, b := newAPIServer(t), newAPIServer(t)
+	second := fmt.Sprintf(`rate_limits: [ { account: SHOP, user: "*", %s } ]
+		oidc: [ { issuer: %q, audience: nats, ca_file: "%s/ca.crt", token_file: "%[3]s/token", rules: { account: SHOP } }, {`,
+		tiny, b.URL, b.files)
+	s := a.start(t, "oidc: [ {", second)
+	for _, issuer := range []*apiServer{a, b} {
+		s.want(204, "PUT "+subjects+"open.web", large, issuer.token(nil).header())
+		s.want(429, "PUT "+subjects+"open.web", "", issuer.token(nil).header())
+	}
+}
+
+func TestKeysFromTheAPIServerOfAManagedCluster(t *testing.T) {
+	t.Parallel()
+	a := newAPIServer(t)
+	const public = "https://issuer.invalid/id/1"
+	s := start(t, example(t, "managed.conf", "https://oidc.cloud.example.com/id/1234", public, "https://kubernetes.default.svc", a.URL,
+		"/var/run/secrets/kubernetes.io/serviceaccount", a.files))
+	s.want(204, "PUT "+subjects+"a", "", a.token(claims{"iss": public, "aud": []string{"nats", "other"}}).header())
 }

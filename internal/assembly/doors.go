@@ -45,12 +45,19 @@ func setDoors(s *server.Options, o *config.Options) error {
 
 func issuer(i *config.OIDC) *oidc.Issuer {
 	out := &oidc.Issuer{
-		Source:   oidc.Source{URL: i.Issuer, File: i.JWKSFile, Keys: i.Keys, Authorities: i.Authorities, TokenFile: i.TokenFile},
-		Audience: i.Audience, UserClaim: i.UserClaim,
+		Source: oidc.Source{
+			URL: i.Issuer, KeysURL: i.JWKSURL, File: i.JWKSFile, Keys: i.Keys,
+			Authorities: i.Authorities, TokenFile: i.TokenFile, TokenStays: i.TokenOnlyToIssuer,
+		},
+		Audience: i.Audience, OnlyAudience: i.OnlyAudience, AllowBound: i.AllowBoundTokens, UserClaim: i.UserClaim,
 	}
 	shared := make(map[*config.Permissions]*account.Permissions)
 	for _, r := range i.Rules {
-		out.Rules = append(out.Rules, oidc.Rule{Claims: r.Claims, Account: r.Account, Permissions: permissions(r.Permissions, shared)})
+		rule := oidc.Rule{Claims: r.Claims, Account: r.Account, Permissions: permissions(r.Permissions, shared)}
+		for _, c := range r.Conditions {
+			rule.Conditions = append(rule.Conditions, oidc.Condition(c))
+		}
+		out.Rules = append(out.Rules, rule)
 	}
 	return out
 }

@@ -24,7 +24,11 @@ const provider = new Provider(`http://${address}`, {
     clientCredentials: { enabled: true },
     resourceIndicators: {
       enabled: true,
-      getResourceServerInfo: (_, resource) => ({ scope: "", audience: resource.replace("urn:", ""), accessTokenFormat: "jwt" }),
+      getResourceServerInfo: (_, resource) => ({
+        scope: "orders:read orders:write",
+        audience: resource.replace("urn:", ""),
+        accessTokenFormat: "jwt",
+      }),
     },
   },
 });

@@ -7,7 +7,7 @@
 // the way of one login through the rules: trusted proxies, then the directory (passwords, tokens,
 // nkeys, certificates) or the tokens of operator mode, then an auth callout service. A token of a
 // configured OpenID Connect issuer takes the place of directory and service. The result is
-// an account.Identity or an *account.Denial. The Host is the server.
+// an account.Identity, an *account.Denial, or an error that is Postponed. The Host is the server.
 //
 // # Use
 //

@@ -16,6 +16,13 @@ func (s *Service) ConfigureIssuers(issuers []*oidc.Issuer) { s.verifier.Configur
 // RefusedTokens returns the number of OpenID Connect tokens that have not logged in.
 func (s *Service) RefusedTokens() int64 { return s.refusedTokens.Load() }
 
+// Issuers returns the state of each issuer's keys.
+func (s *Service) Issuers() []oidc.State { return s.verifier.States() }
+
+// Postponed reports whether a login has failed because the server cannot judge it now. The client must not be told that its
+// credentials are wrong, because libraries then stop reconnecting.
+func Postponed(err error) bool { return errors.Is(err, oidc.ErrNoJudgement) }
+
 // token returns the secret of a client if that may be an OpenID Connect token. Leaf nodes cannot log in with one, because a link
 // has rights that no rule can limit.
 func (l *decision) token() string {
@@ -43,7 +50,7 @@ func (l *decision) judgeToken(secret string) {
 	l.service.proofs.yield() // the signature is the longest step
 	id, err := token.Verify(time.Now())
 	l.service.proofs.yield()
-	if !errors.Is(err, oidc.ErrUnknownKey) {
+	if !errors.Is(err, oidc.ErrUnknownKey) && !Postponed(err) {
 		l.judgedToken(token, id, err)
 		return
 	}
@@ -58,6 +65,10 @@ func (l *decision) judgeToken(secret string) {
 // judgedToken ends the login. An auth callout service is not asked.
 func (l *decision) judgedToken(token *oidc.Token, id *account.Identity, err error) {
 	s := l.service
+	if Postponed(err) {
+		l.answer(nil, fmt.Errorf("OIDC token of issuer %q: %w", token.Issuer(), err)) // no failure of the client
+		return
+	}
 	if err != nil {
 		l.done(nil, s.refuseToken(fmt.Errorf("%w (issuer %q)", err, token.Issuer())))
 		return

@@ -17,6 +17,8 @@ import (
 const (
 	// fetchPause is the least time between two fetches that tokens cause, and the time from a failed fetch to the next one.
 	fetchPause = 10 * time.Second
+	// firstKeysPause replaces fetchPause after a failed fetch while no fetch has ever worked, because no token can log in then.
+	firstKeysPause = time.Second
 	// refreshInterval is the longest time for which a key works after its issuer has withdrawn it.
 	refreshInterval = 5 * time.Minute
 	// keysMax bounds the work for a token without a key id.
@@ -33,6 +35,7 @@ type keySet struct {
 
 	mu          sync.Mutex // guards the rest
 	keys        []jose.JSONWebKey
+	fetched     bool      // keys is an answer of the issuer, which may be empty
 	err         error     // of the last fetch
 	busy        bool      // a fetch is under way or about to begin
 	waiting     []func()  // for the end of that fetch; at most one for each connection
@@ -45,6 +48,7 @@ func newKeySet(source Source, log logging.NoticeLog) *keySet {
 	s := &keySet{source: source, log: log, wake: make(chan struct{}, 1), close: cancel}
 	if source.File != "" {
 		s.keys, s.err = parseKeys([]byte(source.Keys))
+		s.fetched = s.err == nil
 	} else {
 		s.busy = true
 		s.wake <- struct{}{}
@@ -53,7 +57,9 @@ func newKeySet(source Source, log logging.NoticeLog) *keySet {
 	return s
 }
 
-// find returns the keys that may have signed a token with this header, and the error of the last fetch.
+var errNotFetched = errors.New("the first fetch has not ended")
+
+// find returns the keys that may have signed a token with this header. lastErr is set if the issuer may have others.
 func (s *keySet) find(id, algorithm string) (keys []jose.JSONWebKey, lastErr error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,7 +68,16 @@ func (s *keySet) find(id, algorithm string) (keys []jose.JSONWebKey, lastErr err
 			keys = append(keys, key)
 		}
 	}
+	if s.err == nil && !s.fetched {
+		return keys, errNotFetched
+	}
 	return keys, s.err
+}
+
+func (s *keySet) state() State {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return State{URL: s.source.URL, Keys: len(s.keys), Up: s.fetched && s.err == nil}
 }
 
 // request calls done after the fetch that is under way, or after a new one, or at once.
@@ -96,37 +111,42 @@ func (s *keySet) run(ctx context.Context) {
 		case <-timer.C:
 		case <-s.wake:
 		}
-		if s.refresh(ctx) {
-			timer.Reset(refreshInterval)
-		} else {
-			timer.Reset(fetchPause)
-		}
+		timer.Reset(s.refresh(ctx))
 	}
 }
 
-// refresh fetches the keys, and reports whether that has worked. It logs only changes between success and failure.
-func (s *keySet) refresh(ctx context.Context) bool {
+// refresh fetches the keys, and returns the time until the next fetch. It logs only changes.
+func (s *keySet) refresh(ctx context.Context) time.Duration {
 	var keys []jose.JSONWebKey
 	text, err := s.source.fetch(ctx)
 	if err == nil {
 		keys, err = parseKeys(text)
 	}
-	var failedBefore bool
+	var failedBefore, fetchedBefore bool
 	var known int
 	s.finish(func() {
-		if failedBefore, s.err = s.err != nil, err; err == nil {
-			s.keys = keys
+		failedBefore, fetchedBefore, known = s.err != nil, s.fetched, len(s.keys)
+		if s.err = err; err == nil {
+			s.keys, s.fetched = keys, true
 		}
-		known = len(s.keys)
 	})
 	switch {
 	case ctx.Err() != nil:
 	case err != nil && !failedBefore:
 		s.log.Warnf("Cannot get the keys of OIDC issuer %q, %d known keys stay in use: %v", s.source.URL, known, err)
-	case err == nil && failedBefore:
+	case err != nil:
+	case len(keys) == 0 && (known > 0 || !fetchedBefore):
+		s.log.Warnf("All tokens of OIDC issuer %q are refused: %v", s.source.URL, errNoUsableKey)
+	case len(keys) > 0 && (failedBefore || fetchedBefore && known == 0):
 		s.log.Noticef("Got the keys of OIDC issuer %q", s.source.URL)
 	}
-	return err == nil
+	switch {
+	case err != nil && !fetchedBefore:
+		return firstKeysPause
+	case len(keys) == 0:
+		return fetchPause
+	}
+	return refreshInterval
 }
 
 // finish runs change under the lock, and lets the waiting logins go on.
@@ -147,22 +167,32 @@ func (s *keySet) finish(change func()) {
 
 // CheckKeys returns an error unless text is a JSON Web Key Set with a key that can verify tokens.
 func CheckKeys(text string) error {
-	_, err := parseKeys([]byte(text))
+	keys, err := parseKeys([]byte(text))
+	if err == nil && len(keys) == 0 {
+		return errNoUsableKey
+	}
 	return err
 }
 
-// parseKeys leaves out the keys that cannot verify tokens, as RFC 7517 section 5 asks for unknown types.
+var errNoUsableKey = fmt.Errorf("the key set has no public key for signatures (RSA with %d bits or more, ECDSA or Ed25519)", rsaBitsMin)
+
+// parseKeys leaves out the keys that cannot verify tokens, as RFC 7517 section 5 asks for unknown types. A set without
+// any other key is no error: the issuer has withdrawn all keys.
 func parseKeys(text []byte) (keys []jose.JSONWebKey, err error) {
 	var set struct {
-		Keys []json.RawMessage `json:"keys"`
+		Keys json.RawMessage `json:"keys"`
 	}
-	if json.Unmarshal(text, &set) != nil {
+	var list []json.RawMessage // an issuer that is written in Go may send null for an empty list
+	if err = json.Unmarshal(text, &set); err == nil && set.Keys == nil {
+		return nil, errNoUsableKey // any other object, such as the error of a proxy
+	}
+	if err != nil || json.Unmarshal(set.Keys, &list) != nil {
 		return nil, errors.New(`not a JSON Web Key Set, which has the form {"keys": [ … ]}`)
 	}
-	if len(set.Keys) > keysMax {
+	if len(list) > keysMax {
 		return nil, fmt.Errorf("the key set has more than %d keys", keysMax)
 	}
-	for _, raw := range set.Keys {
+	for _, raw := range list {
 		var key jose.JSONWebKey
 		if key.UnmarshalJSON(raw) != nil || !key.IsPublic() || !key.Valid() || key.Use != "" && key.Use != "sig" {
 			continue
@@ -170,9 +200,6 @@ func parseKeys(text []byte) (keys []jose.JSONWebKey, err error) {
 		if public, ok := key.Key.(*rsa.PublicKey); !ok || public.N.BitLen() >= rsaBitsMin {
 			keys = append(keys, key)
 		}
-	}
-	if len(keys) == 0 {
-		return nil, fmt.Errorf("the key set has no public key for signatures (RSA with %d bits or more, ECDSA or Ed25519)", rsaBitsMin)
 	}
 	return keys, nil
 }

@@ -14,15 +14,24 @@ import (
 	"peregrine/account"
 )
 
-// Rule admits the tokens that have all of its Claims.
+// Rule admits the tokens that have all of its Claims and meet all of its Conditions.
 type Rule struct {
-	Claims      map[string]string // by name or JSON pointer
+	Claims      map[string]string // by name or JSON pointer; the short form of conditions without Prefix
+	Conditions  []Condition
 	Account     string
 	Permissions *account.Permissions // subjects are templates; nil allows all
 }
 
+// Condition is met if a claim has a value.
+type Condition struct {
+	Claim  string // a name or a JSON pointer
+	Value  string
+	Prefix bool // Value is only the beginning
+}
+
 func (r Rule) equal(o Rule) bool {
-	return maps.Equal(r.Claims, o.Claims) && r.Account == o.Account && r.Permissions.Equal(o.Permissions)
+	return maps.Equal(r.Claims, o.Claims) && slices.Equal(r.Conditions, o.Conditions) &&
+		r.Account == o.Account && r.Permissions.Equal(o.Permissions)
 }
 
 // valueMax bounds a claim that names a user or fills a placeholder, in bytes.
@@ -98,15 +107,46 @@ func scalar(value any) (text string, ok bool) {
 
 func (c claims) match(r Rule) bool {
 	for name, want := range r.Claims {
-		values, isList := c.find(name).([]any)
-		if !isList {
-			values = []any{c.find(name)}
-		}
-		if !slices.ContainsFunc(values, func(v any) bool { text, ok := scalar(v); return ok && text == want }) {
+		if c.fails(Condition{Claim: name, Value: want}) {
 			return false
 		}
 	}
-	return true
+	return !slices.ContainsFunc(r.Conditions, c.fails)
+}
+
+func (c claims) fails(want Condition) bool {
+	return !slices.ContainsFunc(c.values(want.Claim), func(v string) bool {
+		return v == want.Value || want.Prefix && strings.HasPrefix(v, want.Value)
+	})
+}
+
+// values returns the texts that a rule can find in a claim: its value, the elements of a list, the keys of a map, or the words of
+// a scope (RFC 9068 section 2.2.3).
+func (c claims) values(name string) (all []string) {
+	switch claim := c.find(name).(type) {
+	case []any:
+		for _, element := range claim {
+			if text, ok := scalar(element); ok {
+				all = append(all, text)
+			}
+		}
+	case map[string]any:
+		for key, value := range claim {
+			if value != nil && value != false {
+				all = append(all, key)
+			}
+		}
+	default:
+		text, ok := scalar(claim)
+		if !ok {
+			return nil
+		}
+		if name = strings.TrimPrefix(name, "/"); name == "scope" || name == "scp" {
+			all = strings.FieldsFunc(text, func(r rune) bool { return r == ' ' })
+		}
+		all = append(all, text)
+	}
+	return all
 }
 
 // fill returns p with claims in place of its placeholders.

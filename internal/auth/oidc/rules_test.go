@@ -34,6 +34,31 @@ func TestMatch(t *testing.T) {
 	}
 }
 
+func TestConditions(t *testing.T) {
+	c := claimsOf(t, `{"scope":"openid orders:write","scp":["a b"],"name":"Ann Lee","sub":"repo:org/x","groups":["a","b"],
+		"roles":{"admin":{"1":"org"},"off":false}}`)
+	f := func(want bool, all ...Condition) {
+		t.Helper()
+		if c.match(Rule{Conditions: all}) != want {
+			t.Errorf("%v: want %v", all, want)
+		}
+	}
+	f(true, Condition{"scope", "orders:write", false})
+	f(true, Condition{"/scope", "openid", false})
+	f(true, Condition{"scope", "openid orders:write", false})
+	f(false, Condition{"scope", "orders", false})
+	f(true, Condition{"scope", "orders:", true})
+	f(false, Condition{"scp", "a", false})
+	f(false, Condition{"name", "Ann", false})
+	f(true, Condition{"sub", "repo:org/", true})
+	f(false, Condition{"sub", "org/", true})
+	f(true, Condition{"groups", "a", false}, Condition{"groups", "b", false})
+	f(false, Condition{"groups", "a", false}, Condition{"groups", "c", false})
+	f(true, Condition{"roles", "admin", false})
+	f(false, Condition{"roles", "off", false})
+	f(false, Condition{"roles", "org", false})
+}
+
 func TestTemplates(t *testing.T) {
 	c := claimsOf(t, sample)
 	for template, want := range map[string]string{

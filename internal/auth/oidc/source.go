@@ -1,6 +1,7 @@
 package oidc
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -9,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -19,11 +21,30 @@ import (
 type Source struct {
 	URL string // the claim iss
 
-	File string // with the keys; "": they are found by discovery
-	Keys string // content of File when the configuration was read
+	// Without KeysURL and File, the keys are found by discovery.
+	KeysURL string
+	File    string
+	Keys    string // content of File when the configuration was read
 
 	Authorities string // certificates in PEM form; "": those of the machine
 	TokenFile   string // with a bearer token for the issuer; "": none
+	TokenStays  bool   // that token goes only to the host of KeysURL, or else of URL
+}
+
+// configured returns the address that the configuration names.
+func (s Source) configured() string { return cmp.Or(s.KeysURL, s.URL) }
+
+// getsToken reports whether a request for an address may have the token of TokenFile.
+func (s Source) getsToken(address *url.URL) bool {
+	if !s.TokenStays {
+		return true
+	}
+	own, err := url.Parse(s.configured())
+	return err == nil && origin(own) == origin(address)
+}
+
+func origin(u *url.URL) [3]string {
+	return [3]string{u.Scheme, strings.ToLower(u.Hostname()), cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])}
 }
 
 const (
@@ -43,6 +64,9 @@ func (s Source) fetch(ctx context.Context) ([]byte, error) {
 	defer cancel()
 	client := s.client()
 	defer client.CloseIdleConnections()
+	if s.KeysURL != "" {
+		return s.get(ctx, client, s.KeysURL)
+	}
 	address := strings.TrimSuffix(s.URL, "/") + "/.well-known/openid-configuration"
 	text, err := s.get(ctx, client, address)
 	if err != nil {
@@ -63,9 +87,9 @@ func (s Source) fetch(ctx context.Context) ([]byte, error) {
 	return s.get(ctx, client, discovery.Keys)
 }
 
-// mayAsk reports whether an address is as safe as the issuer's own. Only issuers on this machine use http.
+// mayAsk reports whether an address is as safe as the configured one. Only issuers on this machine use http.
 func (s Source) mayAsk(address string) bool {
-	return strings.HasPrefix(address, "https://") || strings.HasPrefix(address, "http://") && strings.HasPrefix(s.URL, "http://")
+	return strings.HasPrefix(address, "https://") || strings.HasPrefix(address, "http://") && strings.HasPrefix(s.configured(), "http://")
 }
 
 func (s Source) client() *http.Client {
@@ -80,6 +104,9 @@ func (s Source) client() *http.Client {
 			if len(via) > redirectsMax || !s.mayAsk(r.URL.String()) {
 				return errors.New("too many redirects, or one without https")
 			}
+			if !s.getsToken(r.URL) {
+				r.Header.Del("Authorization") // net/http keeps it for other ports and for subdomains
+			}
 			return nil
 		},
 	}
@@ -90,7 +117,7 @@ func (s Source) get(ctx context.Context, client *http.Client, address string) ([
 	if err != nil {
 		return nil, err
 	}
-	if s.TokenFile != "" {
+	if s.TokenFile != "" && s.getsToken(request.URL) {
 		token, err := readText(s.TokenFile) // Kubernetes replaces it every hour
 		if err != nil {
 			return nil, err

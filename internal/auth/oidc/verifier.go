@@ -18,14 +18,17 @@ import (
 // Issuer has the settings for the tokens of one issuer. It is immutable.
 type Issuer struct {
 	Source
-	Audience  []string
-	UserClaim string
-	Rules     []Rule
+	Audience     []string
+	OnlyAudience bool // a token with a further audience is refused
+	AllowBound   bool // a token that is bound to a key counts as a bearer token
+	UserClaim    string
+	Rules        []Rule
 }
 
 // SameLogins reports whether both issuers give each token the same identity. o may be nil.
 func (i *Issuer) SameLogins(o *Issuer) bool {
-	return o != nil && slices.Equal(i.Audience, o.Audience) && i.UserClaim == o.UserClaim && slices.EqualFunc(i.Rules, o.Rules, Rule.equal)
+	return o != nil && slices.Equal(i.Audience, o.Audience) && i.OnlyAudience == o.OnlyAudience && i.AllowBound == o.AllowBound &&
+		i.UserClaim == o.UserClaim && slices.EqualFunc(i.Rules, o.Rules, Rule.equal)
 }
 
 // IssuerOf returns the issuer whose token has given a client its identity. ok is false for other logins. The issuer is nil if it is
@@ -40,6 +43,14 @@ func IssuerOf(id *account.Identity, all []*Issuer) (issuer *Issuer, ok bool) {
 		}
 	}
 	return nil, true
+}
+
+// IssuerURL returns the issuer whose token has given a client its identity; "" for other logins.
+func IssuerURL(id *account.Identity) string {
+	if !strings.HasPrefix(id.Label, labelPrefix) {
+		return ""
+	}
+	return id.IssuedBy
 }
 
 const (
@@ -62,6 +73,8 @@ var (
 	ErrOtherIssuer = errors.New("its issuer is not configured")
 	// ErrUnknownKey means that the key set lacks the key of a token.
 	ErrUnknownKey = errors.New("the issuer has no such key")
+	// ErrNoJudgement replaces ErrUnknownKey if the issuer cannot be asked. The token may be valid.
+	ErrNoJudgement = errors.New("its key is not known, and the keys cannot be fetched")
 )
 
 // Verifier checks tokens. The zero value has no issuers.
@@ -99,6 +112,22 @@ func (v *Verifier) all() map[string]trusted {
 		return *all
 	}
 	return nil
+}
+
+// State describes the keys of an issuer.
+type State struct {
+	URL  string
+	Keys int  // that can verify tokens
+	Up   bool // the last fetch has worked
+}
+
+// States returns the state of each issuer, ordered by URL.
+func (v *Verifier) States() (all []State) {
+	for _, t := range v.all() {
+		all = append(all, t.keys.state())
+	}
+	slices.SortFunc(all, func(a, b State) int { return strings.Compare(a.URL, b.URL) })
+	return all
 }
 
 // LooksLikeToken reports whether a secret has the form of a signed JWT.
@@ -148,6 +177,9 @@ func (t *Token) Verify(now time.Time) (*account.Identity, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := t.issuer.checkKind(t.signed.Headers[0], all); err != nil {
+		return nil, err
+	}
 	end, err := t.validUntil(registered, now)
 	if err != nil {
 		return nil, err
@@ -174,7 +206,7 @@ func (t *Token) claims() (registered jwt.Claims, all claims, err error) {
 	case len(keys) > 0 && header.KeyID != "":
 		err = errors.New("its signature is wrong")
 	case lastErr != nil:
-		err = fmt.Errorf("%w: %.80q; the last fetch has failed: %w", ErrUnknownKey, header.KeyID, lastErr)
+		err = fmt.Errorf("%w: %w", ErrNoJudgement, lastErr)
 	default:
 		err = fmt.Errorf("%w: %.80q for %s", ErrUnknownKey, header.KeyID, header.Algorithm)
 	}
@@ -199,6 +231,11 @@ func (t *Token) validUntil(c jwt.Claims, now time.Time) (end time.Time, err erro
 		return end, fmt.Errorf("it was issued in the future, at %s", at(c.IssuedAt))
 	case err != nil:
 		return end, err
+	}
+	for _, audience := range c.Audience {
+		if t.issuer.OnlyAudience && !slices.Contains(t.issuer.Audience, audience) {
+			return end, fmt.Errorf("it has the further audience %.200q, and only_audience is set", audience)
+		}
 	}
 	if end = c.Expiry.Time(); !end.After(now) {
 		return end.Add(clockSkew), nil

@@ -18,6 +18,7 @@
 //
 //	I1  Neither a new connection nor a reload renews a budget whose rule is unchanged.
 //	I2  A budget without connections is forgotten soon after it is paid up.
+//	I3  Users of different issuers never share the budget of a user, although their names may be equal.
 //
 // # Sources
 //

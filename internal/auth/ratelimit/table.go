@@ -29,10 +29,16 @@ type Table struct {
 // subject is the part of a Rule that says for whom it is.
 type subject struct{ account, user string }
 
+// User identifies the user of a connection. Rules name users without their issuers.
+type User struct {
+	Name   string
+	Issuer string // of an OpenID Connect token; "" for other logins
+}
+
 // owner identifies a budget. A changed rule has new budgets.
 type owner struct {
 	rule Rule
-	user string // "" in the budget of an account
+	user User // zero in the budget of an account
 }
 
 type budget struct {
@@ -56,7 +62,7 @@ func (t *Table) Configure(rules []Rule) {
 }
 
 // owners returns the budgets that apply to a user.
-func (t *Table) owners(account, user string) (all []owner) {
+func (t *Table) owners(account string, user User) (all []owner) {
 	rules := t.rules.Load()
 	if rules == nil {
 		return nil
@@ -64,7 +70,7 @@ func (t *Table) owners(account, user string) (all []owner) {
 	if r, ok := (*rules)[subject{account, ""}]; ok {
 		all = append(all, owner{rule: r})
 	}
-	if r, ok := (*rules)[subject{account, user}]; ok && user != "" {
+	if r, ok := (*rules)[subject{account, user.Name}]; ok && user.Name != "" {
 		return append(all, owner{r, user})
 	}
 	if r, ok := (*rules)[subject{account, EachUser}]; ok {
@@ -78,7 +84,7 @@ type Share []*budget
 
 // Join returns the share of a connection. full reports that the connection exceeds a limit of connections; it counts nevertheless.
 // The caller must pass the share to Leave. now is the loop time.
-func (t *Table) Join(account, user string, now int64) (s Share, full bool) {
+func (t *Table) Join(account string, user User, now int64) (s Share, full bool) {
 	owners := t.owners(account, user)
 	if len(owners) == 0 {
 		return nil, false

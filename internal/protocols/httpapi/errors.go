@@ -77,6 +77,9 @@ func hasCode(err error, code int) bool { return err != nil && failureOf(err).Err
 // RateExceeded begins the -ERR text with which a session refuses a message beyond its rate. The time to wait follows.
 const RateExceeded = "Rate Limit Exceeded, retry after "
 
+// LoginUnavailable is the -ERR text of a session that cannot judge its login now.
+const LoginUnavailable = "the keys of the token's issuer cannot be fetched now"
+
 // refusals has the status for each beginning of an -ERR text, in small letters.
 var refusals = []struct {
 	prefix string

@@ -43,7 +43,8 @@ func (x *exchange) openEvents() (*streaming, error) {
 	s, err := x.openStreaming(x.settings.Cookies)
 	if err == nil {
 		s.text, s.events = format == "text", true
-	} else if x.api.leaving.Load() || x.r.Header.Get(lastEventHeader) != "" && failureOf(err).Code >= http.StatusInternalServerError {
+	} else if f := failureOf(err); x.api.leaving.Load() || f.Description == LoginUnavailable ||
+		x.r.Header.Get(lastEventHeader) != "" && f.Code >= http.StatusInternalServerError {
 		panic(http.ErrAbortHandler) // an EventSource tries again after a broken connection, but never after a status
 	}
 	return s, err

@@ -62,9 +62,18 @@ type Doors struct {
 	OpenEvents    int64         `json:"open_events"`
 	RefusedTokens int64         `json:"refused_tokens"`
 	SlowedClients int64         `json:"slowed_clients"` // connections that have been over their rate
+	LostInput     int64         `json:"-"`              // bytes of slowed clients that were received but never read
+	Issuers       []Issuer      `json:"-"`
 
 	HTTPCertificate  time.Time            `json:"-"` // its end; zero: there is none
 	CertificateFiles map[string]time.Time `json:"-"` // the end of each certificate in use; shared, so it does not change
+}
+
+// Issuer is the state of the keys of an issuer of OpenID Connect tokens.
+type Issuer struct {
+	URL  string
+	Keys int  // that can verify tokens
+	Up   bool // the last fetch has worked
 }
 
 // Traffic counts messages, as the server sees them: In is what it has received.
@@ -173,6 +182,8 @@ type Conn struct {
 	Opened, LastActivity, Closed int64
 	RTT                          time.Duration
 	Pending, Stalls              int64
+	RatePauses                   int64
+	Slowed                       bool // by a limit of rate, now
 	Loop, Subscriptions          int32
 	Traffic
 

@@ -207,6 +207,12 @@ func TestFindings(t *testing.T) {
 	finds("!The server has reached max_connections;There was a slow consumer in the last minutes;", func(s *source) {
 		s.server.SlowConsumers, s.server.Connections = 1, 10
 	})
+	finds("Client shop of user ann is slowed by a limit of rate;", func(s *source) {
+		s.conns = []survey.Conn{{ID: 3, RatePauses: 9}, {ID: 4, Name: "shop", User: "ann", Slowed: true}}
+	})
+	finds("!There are no keys of OIDC issuer a;The keys of OIDC issuer b cannot be fetched;", func(s *source) {
+		s.server.Doors.Issuers = []survey.Issuer{{URL: "a"}, {URL: "b", Keys: 1}, {URL: "c", Keys: 1, Up: true}}
+	})
 	finds("Waiting messages use 80 % of outbound_limit;", func(s *source) { s.server.Outbound = 80 })
 	finds("Publishers are being slowed down;An event loop is busy 100 % of the time;", func(s *source) {
 		s.server.Loops = []survey.Worker{{Stalls: 1, Turns: survey.Histogram{Sum: useSpan}}}

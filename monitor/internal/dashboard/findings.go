@@ -53,6 +53,8 @@ func (c *checkup) run() []finding {
 		c.checkQueues()
 	}
 	c.checkClients()
+	c.checkIssuers()
+	c.checkSlowed()
 	c.checkMQTT()
 	c.checkLimits()
 	rank := map[bool]int{true: 0, false: 1}

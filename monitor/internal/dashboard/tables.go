@@ -62,6 +62,7 @@ var connColumns = []column[survey.Conn]{
 	number("subscriptions", func(c *survey.Conn) int32 { return c.Subscriptions }),
 	number("pending", func(c *survey.Conn) int64 { return c.Pending }),
 	number("stalls", func(c *survey.Conn) int64 { return c.Stalls }),
+	number("rate_pauses", func(c *survey.Conn) int64 { return c.RatePauses }),
 	number("rtt", func(c *survey.Conn) time.Duration { return c.RTT }),
 	number("opened", func(c *survey.Conn) int64 { return c.Opened }),
 	number("closed", func(c *survey.Conn) int64 { return c.Closed }),

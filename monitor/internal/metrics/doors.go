@@ -19,6 +19,42 @@ var doorMetrics = group[*survey.Doors]{
 			func(d *survey.Doors) float64 { return when(d.OIDC, float64(d.RefusedTokens)) }),
 		counter("peregrine_slowed_clients_total", "Connections that have been over a limit of rate. Absent without rate_limits.",
 			func(d *survey.Doors) float64 { return when(d.RateLimits, float64(d.SlowedClients)) }),
+		counter("peregrine_lost_input_bytes_total", "Bytes of slowed clients that arrived but were never read. Absent without rate_limits.",
+			func(d *survey.Doors) float64 { return when(d.RateLimits, float64(d.LostInput)) }),
+	},
+}
+
+var issuerMetrics = group[survey.Issuer]{
+	title:  "Each issuer of OpenID Connect tokens",
+	labels: []string{"issuer"},
+	rows: func(s *scrape, add func(survey.Issuer, ...string)) {
+		for _, i := range s.server.Doors.Issuers {
+			add(i, i.URL)
+		}
+	},
+	metrics: []metric[survey.Issuer]{
+		gauge("peregrine_oidc_keys", "Known keys. With 0, no token of the issuer logs in.",
+			func(i survey.Issuer) float64 { return float64(i.Keys) }),
+		gauge("peregrine_oidc_issuer_up", "1 if the last fetch of the keys has worked.", func(i survey.Issuer) float64 {
+			if i.Up {
+				return 1
+			}
+			return 0
+		}),
+	},
+}
+
+var slowedMetrics = group[*survey.Conn]{
+	title:  "Each client that a limit of rate slows now",
+	labels: []string{"cid", "name", "account", "user"},
+	rows: func(s *scrape, add func(*survey.Conn, ...string)) {
+		for _, c := range s.slowed {
+			add(c, strconv.FormatUint(c.ID, 10), c.Name, c.Account, c.User)
+		}
+	},
+	metrics: []metric[*survey.Conn]{
+		counter("peregrine_slowed_client_pauses_total", "Times that the client was paused, or got status 429.",
+			func(c *survey.Conn) float64 { return float64(c.RatePauses) }),
 	},
 }
 

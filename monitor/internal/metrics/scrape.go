@@ -19,6 +19,7 @@ type scrape struct {
 	accounts   []*survey.Account
 	leafNodes  []*survey.Link
 	conns      []*survey.Conn
+	slowed     []*survey.Conn
 	jsAccounts []*survey.JetStreamAccount
 	streams    []*survey.Stream
 	consumers  []consumerRow
@@ -58,6 +59,15 @@ func newScrape(ctx context.Context, sampler *sample.Sampler, o Options) *scrape 
 	}, func(l *survey.Link) uint64 { return uint64(l.InBytes + l.OutBytes) })
 	if o.Connections {
 		s.conns = choose(s, "connections", o.Limit, pointers(s.open.Value), func(c *survey.Conn) uint64 { return uint64(c.InBytes + c.OutBytes) })
+	}
+	if s.server.Doors.RateLimits {
+		s.slowed = choose(s, "slowed_clients", o.Limit, func(yield func(*survey.Conn)) {
+			for i := range s.open.Value {
+				if c := &s.open.Value[i]; c.Slowed {
+					yield(c)
+				}
+			}
+		}, func(c *survey.Conn) uint64 { return uint64(c.RatePauses) })
 	}
 	if js := s.js.Value; js != nil {
 		s.chooseStreams(js, o.Limit)

@@ -9,6 +9,7 @@ import (
 // table lists all metrics, in the order of the documentation.
 var table = []section{
 	&serverMetrics, &infoMetrics, &certificateMetrics, &certificateFileMetrics, &doorMetrics, &responseMetrics,
+	&issuerMetrics, &slowedMetrics,
 	&loopMetrics, &shardMetrics, &routeMetrics,
 	&storageMetrics, &memberMetrics, &groupMetrics, &replicaMetrics, &surveyMetrics, &leftOutMetrics,
 

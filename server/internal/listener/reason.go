@@ -32,6 +32,7 @@ const (
 	NoRespondersRequiresHeaders
 	Kicked
 	DuplicateClientID
+	LoginUnavailable // the server cannot judge the credentials now
 )
 
 var reasonTexts = [...]string{
@@ -60,6 +61,7 @@ var reasonTexts = [...]string{
 	ServerShutdown:                "Server Shutdown",
 	Kicked:                        "Kicked",
 	DuplicateClientID:             "Duplicate Client ID",
+	LoginUnavailable:              "Login Unavailable",
 	NoRespondersRequiresHeaders:   "No Responders Requires Headers",
 }
 

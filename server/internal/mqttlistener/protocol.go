@@ -85,7 +85,7 @@ func codeOf(r listener.Reason) packet.Code {
 		return packet.MaximumConnectTime
 	case listener.MaxConnectionsExceeded, listener.MaxAccountConnectionsExceeded, listener.MaxSubscriptionsExceeded:
 		return packet.QuotaExceeded
-	case listener.ServerShutdown:
+	case listener.ServerShutdown, listener.LoginUnavailable: // a CONNACK says "server unavailable"
 		return packet.ServerShuttingDown
 	case listener.Kicked, listener.ClientClosed: // a reload closes clients for the second reason
 		return packet.AdministrativeAction
