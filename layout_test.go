@@ -52,7 +52,7 @@ var order = []string{
 	"jetstream/internal/output", "jetstream/internal/timers", "jetstream/internal/budget", "jetstream/internal/port",
 	"jetstream/internal/queues", "internal/formats/catalog", "internal/formats/feed",
 	"jetstream/stream", "jetstream/stream/schedule", "jetstream/consumer", "jetstream/origin", "jetstream/backup", "internal/formats/natsstore",
-	"jetstream/internal/notes", "jetstream/internal/fastpath", "jetstream/api",
+	"jetstream/internal/progress", "jetstream/internal/added", "jetstream/internal/notes", "jetstream/internal/fastpath", "jetstream/api",
 	"jetstream/engine", "jetstream/store", "jetstream/store/seqset", "jetstream/store/subjecttree", "jetstream/store/timewheel",
 	"jetstream/commitlog", "jetstream/internal/clock", "jetstream/internal/nanos", "jetstream/internal/bookmark",
 	// Messages: from a publisher to its receivers.
@@ -706,6 +706,16 @@ var edges = map[string]string{
 
 	"jetstream/origin → jetstream/internal/bookmark":          "tells the origin the last copied message",
 	"jetstream/internal/leader → jetstream/internal/bookmark": "checks the last copied message of a mirror or source",
+
+	"jetstream/origin → jetstream/internal/progress":            "keeps what a source has copied",
+	"jetstream/internal/leader → jetstream/internal/progress":   "stores and shows what a source has copied",
+	"jetstream/internal/progress → jetstream/api":               "configurations of sources",
+	"jetstream/internal/progress → jetstream/internal/bookmark": "the last copied message",
+	"jetstream/internal/progress → jetstream/internal/nanos":    "times that do not overflow",
+	"jetstream/internal/added → jetstream/api":                  "names of headers",
+	"jetstream/stream → jetstream/internal/added":               "limits leave out the headers of servers",
+	"jetstream/internal/transfer → jetstream/internal/added":    "limits leave out the headers of servers",
+	"jetstream/internal/progress → sublist":                     "compares filters",
 
 	"jetstream/origin → codec":             "headers of requests and copies",
 	"jetstream/origin → jetstream/api":     "requests to the API of the origin",

@@ -11,7 +11,7 @@ func (c *Consumer) Shift(by int64) {
 	nanos.Shift(by, &c.used, &c.lastActive, &c.lastAck, &c.requests.soonest)
 	c.requests.each(func(r *request) { nanos.Shift(by, &r.expires, &r.beat) })
 	if c.modeState != &emptyModeState {
-		nanos.Shift(by, &c.push.since, &c.push.beat, &c.push.free, &c.pin.at, &c.pin.until, &c.replay.wake, &c.replay.sent)
+		nanos.Shift(by, &c.push.since, &c.push.beat, &c.push.free, &c.push.askedAt, &c.pin.at, &c.pin.until, &c.replay.wake, &c.replay.sent)
 	}
 	if c.pending == 0 {
 		return

@@ -70,6 +70,7 @@ type Config struct {
 	DeliverGroup   string
 	Heartbeat      time.Duration
 	FlowControl    bool
+	Paced          bool   // the window of flow control follows the speed of the line, see pace.go
 	RateBits       uint64 // bits per second
 	BurstBytes     int    // bytes that the rate limit allows at once
 

@@ -24,6 +24,8 @@ type pushState struct {
 	underWay  int
 	asked     string // the flow control request that has no answer yet
 	askedSize int
+	askedAt   int64
+	quickest  int64 // the shortest time for an answer; 0: none yet
 
 	free int64 // time at which the rate limit allows the next message
 	beat int64 // time of the next heartbeat; 0: none
@@ -31,9 +33,7 @@ type pushState struct {
 
 func (p *pushState) init(cfg *Config, now int64) {
 	*p = pushState{since: now}
-	if cfg.FlowControl {
-		p.window = windowFirst
-	}
+	p.openWindow(cfg)
 	p.planHeartbeat(cfg, now)
 }
 
@@ -79,9 +79,7 @@ func (c *Consumer) Interest(up bool, tag int, now int64) {
 	p.active, p.since, c.used = up, now, now
 	if up {
 		p.underWay, p.asked, p.askedSize = 0, "", 0
-		if c.cfg.FlowControl {
-			p.window = windowFirst
-		}
+		p.openWindow(c.cfg)
 		p.planHeartbeat(c.cfg, now)
 	}
 }
@@ -116,17 +114,17 @@ func (p *pushState) sent(c *Consumer, size int, now int64) {
 	p.underWay += size
 	full := c.cfg.Ack == AckFlow && c.cfg.MaxAckPending > 0 && c.pending >= c.cfg.MaxAckPending
 	if p.underWay > p.window/2 || full {
-		p.ask(c)
+		p.ask(c, now)
 	}
 }
 
 // ask sends a flow control request, unless one waits for its answer.
-func (p *pushState) ask(c *Consumer) {
+func (p *pushState) ask(c *Consumer, now int64) {
 	if p.asked != "" {
 		return
 	}
 	prefix := api.AppendFlowControlPrefix(nil, c.cfg.Domain, c.cfg.AccountHash, c.cfg.Stream, c.name)
-	p.asked, p.askedSize = string(prefix)+c.port.NewID(), p.underWay
+	p.asked, p.askedSize, p.askedAt = string(prefix)+c.port.NewID(), p.underWay, now
 	c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "FlowControl Request", Reply: p.asked})
 }
 
@@ -139,7 +137,7 @@ func (c *Consumer) FlowControl(subject string, upTo uint64, now int64) {
 		return
 	}
 	c.used = now
-	p.window = min(2*p.window, windowMax)
+	p.window = p.nextWindow(c.cfg, now)
 	if l, ok := c.port.(Limiter); ok {
 		p.window = min(p.window, l.WindowBytes())
 	}

@@ -30,13 +30,13 @@ func (c *Consumer) Tick(now int64) {
 			c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.place(),
 				Stalled: p.asked})
 			if c.cfg.Ack == AckFlow && c.pending > 0 { // its answer is the acknowledgement
-				p.ask(c)
+				p.ask(c, now)
 			}
 		}
 		p.planHeartbeat(c.cfg, now)
 	}
 	if at := c.push.burstEnd(c); at != 0 && at <= now {
-		c.push.ask(c)
+		c.push.ask(c, now)
 		c.push.planHeartbeat(c.cfg, now)
 	}
 	if at := c.endsAt(now); at != 0 && at <= now {

@@ -9,6 +9,7 @@ import (
 	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/bookmark"
+	"peregrine/jetstream/internal/progress"
 )
 
 // These are API levels that a request to the origin may require. If the origin has a lower
@@ -28,12 +29,13 @@ func (l *Link) ask(now int64) {
 		l.level = levelMirror
 	}
 	l.plain = false
+	l.window.restart()
 	l.send(now)
 }
 
 func (l *Link) send(now int64) {
 	l.number++
-	l.stage, l.asked, l.at = asking, now, now+requestLate
+	l.stage, l.asked, l.at, l.open = asking, now, now+requestLate, true
 	var header []byte
 	if l.level > 0 {
 		header = codec.AppendHeaderAdd(nil, nil, headerLevel, strconv.Itoa(l.level))
@@ -45,7 +47,7 @@ func (l *Link) send(now int64) {
 		header = codec.AppendHeaderAdd(nil, header, bookmark.Header, l.bookmark.String())
 	}
 	if c := l.o.Source.Consumer; c != nil {
-		l.at = now + resetLate
+		l.at = now + resetLate + l.patience
 		l.o.Port.Ask(l.number, l.subject("CONSUMER.RESET."+l.o.Source.Name+"."+c.Name), header, nil)
 		return
 	}
@@ -74,12 +76,14 @@ func (l *Link) request() *api.CreateConsumerRequest {
 	}
 	c := api.ConsumerConfig{
 		Name: l.name(), DeliverSubject: deliver + l.id(), AckPolicy: api.AckNone, AckWait: ackWaitForced, MaxDeliver: 1,
-		Heartbeat: heartbeat, FlowControl: true, Direct: true, Sourcing: !l.plain, InactiveThreshold: time.Duration(silenceMost),
-		Metadata: map[string]string{"_nats." + kind + ".stream": l.o.Stream, "_nats." + kind + ".acc": l.o.Account},
+		Heartbeat: heartbeat, FlowControl: true, Direct: true, Sourcing: !l.plain,
+		InactiveThreshold: time.Duration(min(max(silenceMost, 3*l.took), patienceMost)), // nobody listens before the answer has arrived
+		Metadata:          map[string]string{"_nats." + kind + ".stream": l.o.Stream, "_nats." + kind + ".acc": l.o.Account},
 	}
 	if l.o.Domain != "" {
 		c.Metadata["_nats."+kind+".domain"] = l.o.Domain
 	}
+	l.window.apply(&c)
 	if l.plain {
 		c.Name += "_" + l.id() // so that it does not replace the previous consumer
 	}
@@ -115,11 +119,10 @@ func (l *Link) startMirror(c *api.ConsumerConfig) {
 }
 
 // startSource makes the consumer begin after the last message that was copied from this
-// origin. If there is none, the configured start counts, but not before the stream's
-// newest message, because older messages may have been copied and removed.
+// origin. If there is none, the configured start counts.
 func (l *Link) startSource(c *api.ConsumerConfig) {
 	s := l.o.Source
-	if l.seq > 0 || l.bookmark.Time != 0 { // the origin may have gone back to its beginning
+	if l.seq > 0 || l.bookmark.Seq == 0 && l.bookmark.Time != 0 { // the origin may have gone back to its beginning
 		c.DeliverPolicy, c.OptStartSeq = api.DeliverByStartSequence, l.seq+1
 		return
 	}
@@ -127,13 +130,9 @@ func (l *Link) startSource(c *api.ConsumerConfig) {
 		c.DeliverPolicy, c.OptStartSeq = api.DeliverByStartSequence, s.OptStartSeq
 		return
 	}
-	st := l.before
-	if l.recreated || l.o.Seq != 0 {
-		st = l.o.Port.State()
-	}
 	from := s.OptStartTime
-	if !st.LastTime.IsZero() && (from != nil && from.Before(st.LastTime) || from == nil && st.FirstSeq > 1 && !l.recreated) {
-		from = &st.LastTime
+	if guess := time.Unix(0, l.progress.Guess).UTC(); l.progress.Guess != 0 && (from == nil || from.Before(guess)) {
+		from = &guess
 	}
 	if from != nil {
 		c.DeliverPolicy, c.OptStartTime = api.DeliverByStartTime, from
@@ -154,9 +153,10 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 		l.compare(body, now)
 		return
 	}
-	if l.stage != asking || number != l.number {
+	if !l.open || l.stage == closed || number != l.number {
 		return
 	}
+	l.open, l.took = false, max(now-l.asked, 1)
 	var r api.ConsumerInfoResponse
 	if err := json.Unmarshal(body, &r); err != nil {
 		l.failed(api.ErrInvalidJSON.With(err.Error()), now)
@@ -168,13 +168,21 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 		l.changed(now)
 	case r.Error != nil && l.level > 0 && (r.Error.Code == api.ErrRequiredApiLevel || r.Error.Code == api.ErrInvalidJSON):
 		if l.level--; l.level < sourceLevelOf {
-			l.level, l.plain = 0, true
+			l.level, l.plain, l.window.size = 0, true, 0
 		}
 		l.send(now)
 	case r.Error != nil && r.Error.Code == api.ErrClusterNotAvail && l.mayAskEarly(now):
-		l.problem = r.Error
+		l.setProblem(r.Error, now)
 		l.interrupted(now)
+	case r.Error != nil && r.Error.Code == api.ErrConsumerNameExist && l.mayAskEarly(now): // the origin still sees the last subscription
+		l.window.resized = true
+		l.interrupted(now)
+		l.at += int64(100 * time.Millisecond)
+	case r.Error != nil && l.window.size > 0: // a limit of the origin may forbid the window
+		l.window.size, l.window.declined = 0, true
+		l.send(now)
 	case r.Error != nil:
+		l.window.declined = false
 		l.failed(r.Error, now)
 	case r.ConsumerInfo == nil || r.Config == nil:
 		l.failed(l.setupFailed("invalid consumer create response"), now)
@@ -184,23 +192,41 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 			problem = api.ErrMirrorConsumerRequiresAckFC
 		}
 		l.failed(problem.Err(), now)
+	case l.mayPace() && !l.window.needed && codec.HeaderGet(header, progress.PaceHeader) == nil:
+		l.window.needed, l.window.size = true, windowFirst
+		l.send(now) // the consumer has sent nothing, because nobody listens
 	default:
-		l.begin(r.ConsumerInfo, string(codec.HeaderGet(header, headerStream)), now)
+		l.window.needed = l.mayPace() && codec.HeaderGet(header, progress.PaceHeader) == nil
+		if identity := string(codec.HeaderGet(header, headerStream)); !l.doubts(identity, now) {
+			l.begin(r.ConsumerInfo, identity, now)
+		}
 	}
 }
 
 // begin starts following a consumer of the origin.
 func (l *Link) begin(c *api.ConsumerInfo, identity string, now int64) {
-	start := passed(c)
+	start, p := passed(c), l.progress
+	// Without a position, only an origin that was known while it was empty can have removed something unseen.
+	placed := l.seq > 0 || (p.Reached || l.identity != "") && progress.StartOf(l.o.Source) == progress.Start{} && p.Guess == 0
 	if !l.o.Mirror {
 		if l.recreated || identity != "" && l.identity != "" && identity != l.identity {
 			l.forget()
+			placed = false
 		}
 		l.identity, l.recreated = identity, false
 	} else if start > l.seq {
 		l.o.Port.Advance(start)
 	}
-	l.stage, l.problem, l.fails, l.diverged = following, nil, 0, false
+	p.Reached, p.Durable, p.Filters = true, c.Config.Durable != "", progress.Narrow(c.Config.Filters())
+	if placed && start > l.seq && (len(p.Filters) == 0 || !p.Durable) { // a durable consumer also passes what its filter leaves out
+		p.Miss(l.seq+1, start)
+	}
+	l.stage, l.fails, l.diverged, l.window.declined = following, 0, false, false
+	l.window.inUse, l.window.pending = l.window.size, c.NumPending
+	l.window.beginRound(now)
+	if l.problem != l.block.reason || c.NumPending == 0 { // else the refused message is likely to come again
+		l.setProblem(nil, now)
+	}
 	l.noteSkipped(c, start)
 	l.seq = max(l.seq, start)
 	l.consumer, l.delivered, l.counted, l.heard = c.Name, 0, start, now

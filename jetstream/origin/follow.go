@@ -14,57 +14,100 @@ type Message struct {
 	Subject, Reply, Header, Payload []byte
 }
 
+func (m *Message) isControl() bool {
+	return len(m.Payload) == 0 && bytes.HasPrefix(m.Header, []byte("NATS/1.0 100 "))
+}
+
 // Received handles a message on the subject on which the link listens.
 func (l *Link) Received(m *Message, now int64) {
-	switch l.stage {
-	case resting: // a sign of life from the consumer that is to be reset
-		if l.fails > 0 {
-			l.Retry(now)
-		}
-		return
-	case following:
-	default:
+	if l.stage == resting || l.stage == asking {
+		l.resume(m, now)
+	}
+	if l.stage == following && !l.follow(m, now) {
+		l.refused(now)
+	}
+	if l.stage == holding {
+		l.hold(m, now)
+	}
+}
+
+// resume follows a consumer again that was silent, if m shows that nothing is missing. The answer to the request for another
+// consumer then does not count. The origin refuses that request for a durable consumer, and any other one ends unused.
+func (l *Link) resume(m *Message, now int64) {
+	ack, ok := api.ParseAck(m.Reply)
+	own := l.consumer != "" && (m.isControl() || ok && string(ack.Consumer) == l.consumer)
+	if own && (!ok || ack.ConsumerSeq == l.delivered+1) {
+		l.stage, l.open, l.fails, l.window.size = following, false, 0, l.window.inUse
+		l.setProblem(nil, now)
 		return
 	}
-	if len(m.Payload) == 0 && bytes.HasPrefix(m.Header, []byte("NATS/1.0 100 ")) {
+	if own { // an origin moves a durable consumer only if nobody listens
+		l.o.Port.Listen("")
+		l.consumer = ""
+	}
+	if l.fails > 0 { // a sign of life
+		l.Retry(now)
+	}
+}
+
+// follow handles a message of the consumer. It returns false if the stream has refused the copy.
+func (l *Link) follow(m *Message, now int64) bool {
+	if m.isControl() {
 		l.heard = now
 		l.control(m, now)
-		return
+		return true
 	}
 	ack, ok := api.ParseAck(m.Reply)
 	if !ok || string(ack.Consumer) != l.consumer || ack.Deliveries > 1 {
-		return // from the previous consumer
+		return true // from the previous consumer
 	}
 	l.heard = now
 	next := ack.ConsumerSeq == l.delivered+1
-	if l.suspectsRewind(&ack) {
+	switch {
+	case l.suspectsRewind(&ack):
 		l.again(now)
-		return
-	}
-	if ack.StreamSeq <= l.seq {
+	case ack.StreamSeq <= l.seq:
 		if next && ack.StreamSeq > l.counted {
 			l.delivered, l.counted = ack.ConsumerSeq, ack.StreamSeq
+			l.window.delivered(ack.Pending, now)
 		}
-		return
-	}
-	if !next && !(l.o.Mirror && ack.StreamSeq == l.seq+1) {
+	case !next && !(l.o.Mirror && ack.StreamSeq == l.seq+1):
 		l.interrupted(now) // a message is missing
-		return
+	case l.progress.Copied(m.Subject, ack.StreamSeq, ack.Time) || l.store(m, &ack):
+		l.advance(&ack, now)
+		l.window.delivered(ack.Pending, now)
+	default:
+		return false
 	}
-	if l.o.Port.Copy(l.copyOf(m, &ack)) == Refused {
-		l.again(now)
-		return
+	return true
+}
+
+// store reports whether the stream has the message now.
+func (l *Link) store(m *Message, ack *api.Ack) bool {
+	result := l.o.Port.Copy(l.copyOf(m, ack))
+	l.copy = Copy{} // it refers to borrowed memory
+	return result != Refused
+}
+
+// advance moves the position behind a delivery.
+func (l *Link) advance(ack *api.Ack, now int64) {
+	if ack.StreamSeq > l.seq+1 && l.seq > 0 && len(l.progress.Filters) == 0 {
+		l.progress.Miss(l.seq+1, ack.StreamSeq-1)
 	}
 	l.seq, l.delivered, l.counted = ack.StreamSeq, ack.ConsumerSeq, ack.StreamSeq
-	l.bookmark = bookmark.Bookmark{Seq: ack.StreamSeq, Time: max(ack.Time, 0)}
+	if ack.StreamSeq >= l.bookmark.Seq || len(l.progress.Spans) == 0 { // else a span reaches further
+		l.bookmark = bookmark.Bookmark{Seq: ack.StreamSeq, Time: max(ack.Time, 0)}
+	}
 	l.lag = max(ack.Pending, 1) - 1
-	l.unstalled()
+	l.unstalled(now)
+	l.unblocked(now)
 }
 
 // copyOf returns the copy to store. It leaves out headers such as a message id,
 // because the origin has acted on them already.
 func (l *Link) copyOf(m *Message, ack *api.Ack) *Copy {
-	c := &Copy{Subject: m.Subject, Header: m.Header, Payload: m.Payload, Seq: ack.StreamSeq, Time: ack.Time}
+	c := &l.copy
+	*c = Copy{Subject: m.Subject, Header: m.Header, Payload: m.Payload, Seq: ack.StreamSeq, Time: ack.Time}
 	if len(m.Header) > 0 && (bytes.Contains(m.Header, []byte("Nats-Expected-")) || bytes.Contains(m.Header, []byte("Nats-Batch-"))) {
 		l.buffer.plain = append(l.buffer.plain[:0], m.Header...)
 		c.Header = codec.HeaderDeletePrefix(codec.HeaderDeletePrefix(l.buffer.plain, "Nats-Expected-"), "Nats-Batch-")
@@ -92,7 +135,7 @@ func (l *Link) below(n uint32) uint32 { return uint32(l.o.Random() % uint64(n)) 
 func (l *Link) control(m *Message, now int64) {
 	if len(m.Reply) > 0 {
 		if isFlowControl(m.Reply) {
-			l.o.Port.Send(string(m.Reply), l.progress())
+			l.answerFlow(string(m.Reply), now)
 		}
 		return
 	}
@@ -101,17 +144,21 @@ func (l *Link) control(m *Message, now int64) {
 		l.interrupted(now)
 		return
 	}
+	l.unblocked(now)
 	stalled := codec.HeaderGet(m.Header, "Nats-Consumer-Stalled")
 	if !isFlowControl(stalled) {
-		l.unstalled()
+		l.unstalled(now)
+		if l.lag == 0 {
+			l.patience = 0
+		}
 		return
 	}
 	if l.stalled != string(stalled) {
-		l.stalled, l.stalls = string(stalled), 0
+		l.stalled, l.stalls, l.stalledAt = string(stalled), 0, now
 	}
 	const enough = 3 // from then on the answers do not seem to arrive
-	if l.stalls++; l.stalls == enough {
-		l.problem = api.ErrConsumerSourceStalled.Err()
+	if l.stalls++; l.stalls >= enough && now >= l.stalledAt+stallLeast {
+		l.setProblem(api.ErrConsumerSourceStalled.Err(), now)
 	}
 	l.o.Port.Send(l.stalled, nil)
 }
@@ -123,21 +170,25 @@ func isFlowControl(subject []byte) bool {
 }
 
 // unstalled records that the consumer delivers again.
-func (l *Link) unstalled() {
+func (l *Link) unstalled(now int64) {
 	if l.stalled == "" {
 		return
 	}
 	l.stalled, l.stalls = "", 0
 	if l.problem != nil && l.problem.Code == api.ErrConsumerSourceStalled {
-		l.problem = nil
+		l.setProblem(nil, now)
 	}
 }
 
-// progress returns the header that tells the consumer how far the link is. For consumers
+// acknowledgement returns the header that tells the consumer how far the link is. For consumers
 // that need acknowledgements, this header is the acknowledgement.
-func (l *Link) progress() []byte {
+func (l *Link) acknowledgement() []byte {
+	seq := l.seq
+	if l.window.size > 0 { // a reset may have moved the consumer back by more than its window
+		seq = min(seq, l.counted)
+	}
 	h := codec.AppendHeaderStart(nil)
 	h = codec.AppendHeaderLine(h, "Nats-Last-Consumer", strconv.FormatUint(l.delivered, 10))
-	h = codec.AppendHeaderLine(h, "Nats-Last-Stream", strconv.FormatUint(l.seq, 10))
+	h = codec.AppendHeaderLine(h, "Nats-Last-Stream", strconv.FormatUint(seq, 10))
 	return codec.AppendHeaderEnd(h)
 }

@@ -6,6 +6,7 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/bookmark"
+	"peregrine/jetstream/internal/progress"
 )
 
 // A stream gets a new identity when it is restored from a backup, although it keeps its messages.
@@ -29,15 +30,52 @@ func (l *Link) changed(now int64) {
 		l.restart(now)
 		return
 	}
+	l.get(l.seq, now)
+}
+
+// get asks the origin for a message.
+func (l *Link) get(seq uint64, now int64) {
+	l.again(now)
 	l.number++
-	l.stage, l.at = comparing, now+resetLate
-	l.o.Port.Ask(l.number, l.subject("STREAM.MSG.GET."+l.o.Source.Name), nil, []byte(`{"seq":`+strconv.FormatUint(l.seq, 10)+`}`))
+	l.stage, l.at = comparing, now+resetLate+l.took
+	l.o.Port.Ask(l.number, l.subject("STREAM.MSG.GET."+l.o.Source.Name), nil, []byte(`{"seq":`+strconv.FormatUint(seq, 10)+`}`))
+}
+
+// doubts reports whether the link first has to find out if its new API prefix leads to its former origin.
+func (l *Link) doubts(identity string, now int64) bool {
+	d := l.progress.Doubt
+	if d == (progress.Doubt{}) {
+		return false
+	}
+	if identity != d.Identity {
+		l.progress.Cut(0)
+		return false
+	}
+	l.get(d.Message.Seq, now)
+	return true
+}
+
+// settleDoubt keeps the spans from the former API prefix if the origin has the message that was copied last.
+func (l *Link) settleDoubt(m *api.StoredMsg, now int64) {
+	p := l.progress
+	if d := p.Doubt; m != nil && d.Message == (bookmark.Bookmark{Seq: m.Sequence, Time: m.Time.UnixNano()}) {
+		p.Doubt, p.Changed = progress.Doubt{}, true
+		l.seq, l.identity, l.bookmark = p.Resume(progress.FiltersOf(l.o.Source)), d.Identity, d.Message
+	} else {
+		p.Cut(0)
+	}
+	l.replace(now)
 }
 
 // compare handles the origin's answer with the message that was copied last.
 func (l *Link) compare(body []byte, now int64) {
 	var r api.MsgGetResponse
-	if json.Unmarshal(body, &r) != nil || r.Message == nil || r.Message.Sequence != l.seq {
+	err := json.Unmarshal(body, &r)
+	if l.progress.Doubt != (progress.Doubt{}) {
+		l.settleDoubt(r.Message, now)
+		return
+	}
+	if err != nil || r.Message == nil || r.Message.Sequence != l.seq {
 		l.restart(now)
 		return
 	}
@@ -69,5 +107,6 @@ func (l *Link) forget() {
 	if h, ok := l.o.Port.(Historian); ok && l.seq > 0 {
 		h.Recreated()
 	}
+	l.progress.Cut(0)
 	l.seq, l.bookmark = 0, bookmark.Bookmark{}
 }

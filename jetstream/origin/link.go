@@ -6,6 +6,7 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/bookmark"
+	"peregrine/jetstream/internal/progress"
 	"peregrine/sublist/transform"
 )
 
@@ -61,8 +62,10 @@ type Options struct {
 	// BookmarkSeq and BookmarkTime are the result of Link.Bookmark before a restart. Either may be 0 if it is unknown.
 	BookmarkSeq  uint64
 	BookmarkTime int64
-	Port         Port
-	Random       func() uint64
+	// Progress is the state that the link shares with its stream. With nil, the link has its own.
+	Progress *progress.State
+	Port     Port
+	Random   func() uint64
 }
 
 type stage uint8
@@ -72,6 +75,7 @@ const (
 	asking
 	comparing // see Historian
 	following
+	holding // see hold.go
 	closed
 )
 
@@ -80,8 +84,7 @@ type Link struct {
 	o          Options
 	transforms []*transform.Transform
 	index      string // name of the source in headers, see IndexName
-	// before is the stream's state when a source without a position began. Other sources may add messages before its request.
-	before api.StreamState
+	progress   *progress.State
 
 	stage  stage
 	at     int64 // while resting: time of the next request; while asking: time at which the answer is late
@@ -90,7 +93,10 @@ type Link struct {
 	fails  int
 	level  int // API level that the request requires; 0: any
 	plain  bool
+	open   bool  // the last request has no answer yet; a late one counts, too
+	took   int64 // time that the last answer has needed
 
+	// consumer remains after a silence, until the origin answers: the line may just be slow, see resume.
 	consumer   string
 	deliver    string // deliver subject of the consumer
 	seq        uint64 // sequence in the origin of the last handled message
@@ -106,10 +112,17 @@ type Link struct {
 	stalled    string // the flow control subject for whose answer the consumer waits
 	beat       int64  // time between the heartbeats of the consumer
 	stalls     int    // number of heartbeats that have reported this wait
+	stalledAt  int64  // time of the first one
+	patience   int64  // see silence
+
+	held   held
+	block  block
+	window window
 
 	bookmark, suspected bookmark.Bookmark // see rewind.go
 	diverged            bool              // the origin of a mirror has refused the bookmark
 
+	copy   Copy                                           // for the Port, so that a message needs no allocation
 	buffer struct{ plain, value, header, subject []byte } // memory for the copy
 }
 
@@ -123,6 +136,8 @@ const (
 	failureRest   = int64(10 * time.Second) // added for each failure in a row
 	failureMost   = int64(2 * time.Minute)
 	earlyInterval = int64(10 * time.Second)
+	patienceMost  = int64(10 * time.Minute)
+	stallLeast    = int64(1500 * time.Millisecond) // heartbeats that have waited for a slow line arrive together
 	earlySpread   = 20 * time.Millisecond
 	heartbeat     = time.Second
 	ackWaitForced = 22 * time.Hour
@@ -131,7 +146,7 @@ const (
 // New returns a link. It will send its first request soon after now. Errors: invalid
 // transforms.
 func New(o Options, now int64) (*Link, error) {
-	l := &Link{o: o, index: IndexName(o.Source), seq: o.Seq, identity: o.Identity,
+	l := &Link{o: o, index: IndexName(o.Source), seq: o.Seq, identity: o.Identity, progress: o.Progress,
 		bookmark: bookmark.Bookmark{Seq: o.BookmarkSeq, Time: o.BookmarkTime}}
 	for _, t := range o.Source.SubjectTransforms {
 		if t.Destination == "" { // only a filter; the subjects stay the same
@@ -143,8 +158,8 @@ func New(o Options, now int64) (*Link, error) {
 		}
 		l.transforms = append(l.transforms, tr)
 	}
-	if !o.Mirror && o.Seq == 0 {
-		l.before = o.Port.State()
+	if l.progress == nil {
+		l.progress = new(progress.State)
 	}
 	l.rest(now)
 	return l, nil
@@ -166,7 +181,23 @@ func (l *Link) again(now int64) {
 	}
 	l.o.Port.Listen("")
 	l.consumer, l.deliver = "", ""
+	l.dropHeld()
 	l.rest(now)
+}
+
+// replace asks for another consumer at once, because the link has given up one that worked.
+func (l *Link) replace(now int64) {
+	l.again(now)
+	l.at = now + 1 + int64(l.o.Random()%uint64(earlySpread))
+}
+
+// setProblem sets the error that the info shows.
+func (l *Link) setProblem(problem *api.Error, now int64) {
+	if l.problem = problem; problem == nil {
+		l.progress.Failing = 0
+	} else if l.progress.Failing == 0 {
+		l.progress.Failing = now
+	}
 }
 
 // interrupted is like again, after a loss that a change of the origin's leader can cause. The next leader is there
@@ -184,17 +215,22 @@ func (l *Link) mayAskEarly(now int64) bool { return l.earlyUntil <= now+earlyInt
 
 // failed is like again, after a failed request.
 func (l *Link) failed(problem *api.Error, now int64) {
-	l.problem = problem
+	l.setProblem(problem, now)
 	l.fails++
 	l.again(now)
 }
 
 // Retry makes a link that waits after a failure ask soon, because the reason may be gone,
-// for instance if the origin has been created.
+// for instance if the origin has been created. A link that holds a refused message tries again with the next Tick.
 func (l *Link) Retry(now int64) {
-	if l.stage == resting {
+	switch l.stage {
+	case resting:
+		at := l.at
 		l.fails = 0
 		l.rest(now)
+		l.at = min(l.at, at)
+	case holding:
+		l.at = now
 	}
 }
 
@@ -203,12 +239,12 @@ func (l *Link) Retry(now int64) {
 // follows its consumer, or has just asked, asks soon if the origin remains silent.
 func (l *Link) Linked(now int64) {
 	switch {
-	case l.stage == asking && now >= l.asked+requestRest:
+	case l.stage == asking && now >= l.asked+requestRest+l.patience:
 		l.fails = 0
-		l.again(now)
+		l.rest(now)
 	case l.stage == asking, l.stage == following:
 		l.linked = now
-	default:
+	case l.stage == resting:
 		l.Retry(now)
 	}
 }
@@ -223,6 +259,7 @@ func (l *Link) Close(remove bool) {
 	if remove && l.o.Source.Consumer == nil {
 		l.o.Port.Ask(0, l.subject("CONSUMER.DELETE."+l.o.Source.Name+"."+l.name()), nil, nil)
 	}
+	l.dropHeld()
 	l.stage = closed
 }
 
@@ -235,40 +272,62 @@ func (l *Link) Tick(now int64) {
 	case resting:
 		l.ask(now)
 	case asking:
-		if now < l.at { // the request has gone to a link between servers that was about to end
-			l.fails = 0
-			l.again(now)
-			return
-		}
-		l.failed(l.problem, now)
-		if c := l.o.Source.Consumer; c != nil {
-			l.o.Port.Listen(c.DeliverSubject) // a message from the consumer ends the wait
-		}
+		l.unanswered(now)
 	case comparing:
 		l.restart(now)
 	case following:
-		l.again(now)
+		l.silent(now)
+	case holding:
+		l.release(now)
 	}
+}
+
+// unanswered gives up waiting for an answer.
+func (l *Link) unanswered(now int64) {
+	if now < l.at { // the request has gone to a link between servers that was about to end
+		l.fails = 0
+		l.rest(now)
+		return
+	}
+	l.setProblem(l.setupFailed("the origin does not answer"), now)
+	l.fails++
+	l.rest(now)
+	if c := l.o.Source.Consumer; c != nil {
+		l.o.Port.Listen(c.DeliverSubject) // a message from the consumer ends the wait
+	}
+}
+
+// silent asks for another consumer, and goes on listening to the old one: a large message may still be on its way. That is
+// impossible with a configured consumer, which the request resets. There the link waits longer the next time.
+func (l *Link) silent(now int64) {
+	if l.o.Source.Consumer == nil {
+		l.rest(now)
+		return
+	}
+	if l.lag > 0 {
+		l.patience = min(2*l.patience+silenceMost, patienceMost)
+	}
+	l.again(now)
 }
 
 // silence returns the time without a message after which the consumer counts as lost. A consumer that an
 // operator has created may have a heartbeat of up to a minute.
-func (l *Link) silence() int64 { return max(silenceMost, 3*l.beat) }
+func (l *Link) silence() int64 { return max(silenceMost, 3*l.beat) + l.patience }
 
 // NextTick returns the time of the next call of Tick, or math.MaxInt64 for
 // never.
 func (l *Link) NextTick() int64 {
 	switch l.stage {
-	case resting, comparing:
+	case resting, comparing, holding:
 		return l.at
 	case asking:
 		if l.asked <= l.linked {
-			return min(l.at, l.linked+silenceLinked)
+			return min(l.at, l.linked+silenceLinked+l.patience)
 		}
 		return l.at
 	case following:
 		if l.heard < l.linked {
-			return min(l.heard+l.silence(), l.linked+silenceLinked)
+			return min(l.heard+l.silence(), l.linked+silenceLinked+l.patience)
 		}
 		return l.heard + l.silence()
 	}
@@ -285,12 +344,22 @@ func (l *Link) Identity() string { return l.identity }
 // behind. Then a mirror may answer direct gets for the origin.
 func (l *Link) Caught() bool { return l.stage == following && l.lag < 10 }
 
+// Connected reports whether the link has a consumer that it hears from, or messages that wait for room.
+func (l *Link) Connected() bool { return l.stage == following || l.stage == holding }
+
 // Info returns the state of the link for clients.
 func (l *Link) Info(now int64) *api.StreamSourceInfo {
 	s := l.o.Source
 	info := &api.StreamSourceInfo{
 		Name: s.Name, External: s.External, Lag: l.lag, Active: -1, Error: l.problem,
 		FilterSubject: s.FilterSubject, SubjectTransforms: s.SubjectTransforms,
+	}
+	switch {
+	case l.problem == nil || l.problem != l.block.reason:
+	case now < l.progress.Failing+blockShown:
+		info.Error = nil
+	default:
+		info.Lag = l.block.lag
 	}
 	if !l.o.Mirror {
 		info.Seq = l.seq

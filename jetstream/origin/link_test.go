@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/progress"
 )
 
 func TestIndexName(t *testing.T) {
@@ -96,20 +97,19 @@ func TestStart(t *testing.T) {
 	first(api.StreamSource{OptStartSeq: 7}, true, 20, fmt.Sprintln(api.DeliverByStartSequence, 21, (*time.Time)(nil)))
 }
 
-// Another source may copy a message between the start of a source and its request. The start time still counts. A
-// message from before the source began moves the start, because older messages may have been copied and removed.
+// The messages of other sources do not move the start. Only the guess for a stream without positions does.
 func TestStartTimeBesideAnotherSource(t *testing.T) {
 	at := time.Unix(0, 5e17).UTC()
 	source := &api.StreamSource{Name: "O", OptStartTime: &at}
 	w := newWorld(t, 1, source, false)
 	w.end, w.newest = 1, at.Add(time.Hour)
-	for _, want := range []time.Time{at, w.newest} {
+	for guess, want := range map[int64]time.Time{0: at, 4e17: at, 6e17: time.Unix(0, 6e17)} {
 		w.requests = nil
+		w.begin(Options{Source: source, Progress: &progress.State{Record: progress.Record{Guess: guess}}})
 		w.run(time.Second)
 		if got := w.requests[0].body.Config.OptStartTime; got == nil || !got.Equal(want) {
 			t.Errorf("the consumer starts at %v, want %v", got, want)
 		}
-		w.begin(Options{Source: source})
 	}
 }
 
@@ -172,6 +172,8 @@ func TestStalled(t *testing.T) {
 	}
 	beat("Nats-Consumer-Stalled: $JS.FC.O.c.5678\r\n", false)
 	beat("Nats-Consumer-Stalled: $JS.FC.O.c.5678\r\n", false)
+	beat("Nats-Consumer-Stalled: $JS.FC.O.c.5678\r\n", false) // they may have waited for a slow line together
+	w.now += int64(2 * time.Second)
 	beat("Nats-Consumer-Stalled: $JS.FC.O.c.5678\r\n", true)
 	beat("", false)
 }

@@ -6,6 +6,7 @@ import (
 
 	"peregrine/internal/base/base62"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/progress"
 )
 
 // IndexName returns a name that identifies a source of a stream in the headers of copied
@@ -88,18 +89,14 @@ func (p *Position) Is(s *api.StreamSource) bool {
 // name returns the name of the consumer that the link requests. It is always the same, so
 // a new request replaces the old consumer.
 func (l *Link) name() string {
-	id := l.o.Stream + " " + l.o.Account
-	if l.o.Domain != "" {
-		id += " " + l.o.Domain
+	if l.progress.Consumer != "" {
+		return l.progress.Consumer
 	}
-	id = api.Hash(id)
-	if l.o.Mirror {
-		return "JS_MIRROR_" + id
-	}
+	distinction := ""
 	if l.o.Shared {
-		id += " " + l.index
+		distinction = l.index
 	}
-	return "JS_SRC_" + api.Hash(id)
+	return progress.ConsumerName(l.o.Stream, l.o.Account, l.o.Domain, distinction, l.o.Mirror)
 }
 
 // subject returns a subject of the origin's API.

@@ -54,7 +54,8 @@ func (l *Link) rewind(header []byte, now int64) bool {
 			fmt.Sprintf("the origin has gone back to sequence %d and uses sequences of this mirror again; create the mirror again", kept)), now)
 		return true
 	}
-	l.seq, l.bookmark = kept, bookmark.Bookmark{Seq: kept, Time: max(l.bookmark.Time, 1)}
+	l.progress.Cut(kept)
+	l.seq, l.bookmark = min(l.seq, kept), bookmark.Bookmark{Seq: kept, Time: max(l.bookmark.Time, 1)}
 	l.fails = 0
 	l.again(now)
 	return true

@@ -11,6 +11,7 @@ import (
 
 	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/progress"
 	"peregrine/sublist"
 )
 
@@ -29,7 +30,8 @@ type world struct {
 	identity string
 	level    int
 	missing  bool
-	electing int // so many requests find no leader
+	floods   bool // it does not pace its deliveries
+	electing int  // so many requests find no leader
 	consumer *consumer
 
 	// The stream that copies.
@@ -38,6 +40,7 @@ type world struct {
 	end      uint64    // its last sequence
 	newest   time.Time // of its last message
 	full     bool
+	refuses  string // a subject
 	listens  string
 	requests []request
 	asked    []int64
@@ -94,7 +97,7 @@ func (w *world) State() api.StreamState {
 }
 
 func (w *world) Copy(c *Copy) Result {
-	if w.full {
+	if w.full || string(c.Subject) == w.refuses {
 		return Refused
 	}
 	w.end++
@@ -162,9 +165,11 @@ func (w *world) answer(r request) {
 		}
 	}
 	body, _ := json.Marshal(&a)
-	w.carry(func() {
-		w.link.Answered(r.number, []byte("NATS/1.0\r\nNats-Stream-Identity: "+w.identity+"\r\n\r\n"), body, w.now)
-	})
+	header := "NATS/1.0\r\nNats-Stream-Identity: " + w.identity + "\r\n"
+	if !w.floods {
+		header += progress.PaceHeader + ": 1\r\n"
+	}
+	w.carry(func() { w.link.Answered(r.number, []byte(header+"\r\n"), body, w.now) })
 }
 
 func (w *world) publish(subject string) {

@@ -16,7 +16,7 @@ func (s *Stream) Copy(m *store.Message, out *Effects) *api.Error {
 	s.op = Op{Kind: OpStore, Time: m.Time, Seq: m.Seq, Subject: s.transformed(m.Subject), Header: m.Header, Payload: m.Payload}
 	defer func() { s.op = Op{} }() // it refers to memory that others share
 	s.op.ID = s.header.Value(m.Header, api.HeaderMsgID)
-	if err := s.checkSize(&s.op); err != nil {
+	if err := s.checkSize(&s.op, true); err != nil {
 		return err
 	}
 	if rollup := s.header.Rollup(m.Header); s.rollsUp() && rollup != api.RollupInvalid {

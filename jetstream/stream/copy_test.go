@@ -68,3 +68,32 @@ func TestCopyRollsUp(t *testing.T) {
 	copied(7, "c", "Nats-Rollup: all")
 	h.holds("7 c [Nats-Rollup: all]")
 }
+
+// max_msg_size counts what the publisher has sent, and not the headers that servers have added since.
+func TestSizeLimitLeavesOutAddedHeaders(t *testing.T) {
+	const source = "Nats-Stream-Source: O 1 > > a"
+	for _, mirror := range []bool{false, true} {
+		h := begin(t, func(c *api.StreamConfig) { c.MaxMsgSize = 10 })
+		seq := store.Seq(0)
+		copied := func(want bool, payload string, lines ...string) {
+			t.Helper()
+			seq++
+			m := store.Message{Seq: seq, Time: h.now, Subject: []byte("a"), Header: []byte(block(lines...)), Payload: []byte(payload)}
+			var err *api.Error
+			if mirror {
+				err = h.s.Copy(&m, &h.out)
+			} else {
+				ack, _ := h.s.Publish(&Message{Subject: m.Subject, Header: m.Header, Payload: m.Payload, Sourced: true}, h.now, &h.out)
+				err = ack.Error
+			}
+			if (err == nil) != want {
+				t.Errorf("mirror %v, %q %q: %v", mirror, payload, lines, err)
+			}
+		}
+		copied(true, "1234567890", source)
+		copied(true, "1234567890", "Nats-Scheduler: s", "Nats-Schedule-Next: purge", source)
+		copied(false, "12345678901", source)
+		copied(false, "1234567890", "A: b", source)
+		h.pub("exceeds maximum", "a", "1234567890", "Nats-Rollup: sub")
+	}
+}

@@ -50,7 +50,7 @@ func (s *Stream) checkIncrement(m *Message) *api.Error {
 }
 
 // count builds the message with the new total of the subject, and returns that total.
-func (s *Stream) count(batch *staged) (string, *api.Error) {
+func (s *Stream) count(m *Message, batch *staged) (string, *api.Error) {
 	op, h := &s.op, &s.header
 	if !h.Has(api.HeaderIncr) {
 		return "", api.ErrMessageIncrMissing.Err()
@@ -87,7 +87,7 @@ func (s *Stream) count(batch *staged) (string, *api.Error) {
 	if batch != nil {
 		batch.total = t
 	}
-	return value, s.checkSize(op)
+	return value, s.checkSize(op, m.Sourced)
 }
 
 // follow is for a message from another stream. It changes n to the difference between

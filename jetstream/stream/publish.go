@@ -8,6 +8,7 @@ import (
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/added"
 	"peregrine/jetstream/store"
 )
 
@@ -118,7 +119,7 @@ func (s *Stream) decide(m *Message, now int64, batch *staged) (ack api.PubAck) {
 	if s.transform != nil && !m.kept {
 		op.Subject = s.transformed(op.Subject)
 	}
-	if err := s.checkSize(op); err != nil {
+	if err := s.checkSize(op, m.Sourced); err != nil {
 		return refuse(err)
 	}
 	if len(op.Header) > 0 {
@@ -145,13 +146,13 @@ func (s *Stream) decide(m *Message, now int64, batch *staged) (ack api.PubAck) {
 		return refuse(err)
 	}
 	if s.config.AllowMsgCounter {
-		value, err := s.count(nil)
+		value, err := s.count(m, nil)
 		if err != nil {
 			return refuse(err)
 		}
 		ack.Value = value
 	}
-	if err := s.checkLimits(len(op.Header) + len(op.Payload)); err != nil { // with what was added
+	if err := s.checkLimits(op.limitedSize(s.config.MaxMsgSize, m.Sourced)); err != nil { // with what was added
 		return refuse(err)
 	}
 	if err := s.checkRoom(nil); err != nil {
@@ -173,20 +174,30 @@ func (s *Stream) transformed(subject []byte) []byte {
 func (s *Stream) rollsUp() bool { return s.config.AllowRollup && !s.config.DenyPurge }
 
 // checkSize checks the limits that do not depend on headers.
-func (s *Stream) checkSize(op *Op) *api.Error {
+func (s *Stream) checkSize(op *Op, sourced bool) *api.Error {
 	const overhead = 34
 	size := len(op.Header) + len(op.Payload)
 	if s.config.Storage == api.StorageFile && size+len(op.Subject)+overhead > recordBytesMax ||
 		size+len(op.Subject)+2*overhead > store.RecordBytesMax { // the store cannot refuse a part of a batch
 		return api.ErrStreamStoreFailed.With("message too large")
 	}
-	if err := s.checkLimits(size); err != nil {
+	if err := s.checkLimits(op.limitedSize(s.config.MaxMsgSize, sourced)); err != nil {
 		return err
 	}
 	if len(op.Header) > api.MaxHeaderSize {
 		return api.ErrStreamHeaderExceedsMaximum.Err()
 	}
 	return nil
+}
+
+// limitedSize returns the size that counts for max_msg_size. For a message that no client has published to this stream, it leaves
+// out what servers have added.
+func (op *Op) limitedSize(most int32, sourced bool) int {
+	size := len(op.Header) + len(op.Payload)
+	if sourced && most >= 0 && size > int(most) {
+		size -= added.Bytes(op.Header)
+	}
+	return size
 }
 
 // checkLimits checks whether the configuration admits any message whose header and payload have that size. Single messages,
@@ -301,7 +312,7 @@ func (s *Stream) checkStaged(m *Message, now int64, batch *staged) *api.Error {
 		return api.ErrMessageSourceHdrNotAllowed.Err()
 	}
 	if s.config.AllowMsgCounter {
-		if _, err := s.count(batch); err != nil {
+		if _, err := s.count(m, batch); err != nil {
 			return err
 		}
 	}
@@ -444,8 +455,8 @@ func (s *Stream) endSchedule() {
 }
 
 // checkRoom checks the limits of the account, the server and the stream, and finds the
-// message's time to live. If the stream has interest retention and no consumer needs the
-// message, the message only uses up a sequence.
+// message's time to live. If the stream has interest retention and neither a consumer nor the scheduler
+// needs the message, the message only uses up a sequence.
 func (s *Stream) checkRoom(batch *staged) *api.Error {
 	op, h := &s.op, &s.header
 	if batch != nil { // here messages count that nobody wants
@@ -453,7 +464,8 @@ func (s *Stream) checkRoom(batch *staged) *api.Error {
 			return api.ErrStreamStoreFailed.WithError(err)
 		}
 	}
-	if s.config.Retention == api.RetentionInterest && len(s.members.match(op.Subject)) == 0 {
+	scheduled := s.config.AllowMsgSchedules && h.Has(api.HeaderSchedule)
+	if s.config.Retention == api.RetentionInterest && !scheduled && len(s.members.match(op.Subject)) == 0 {
 		op.Kind, op.Header, op.Payload = OpSkip, nil, nil
 		return nil
 	}

@@ -37,6 +37,10 @@ func (s *Stream) Drop(m *Member, now int64, out *Effects) error {
 	if s.config.Retention != api.RetentionInterest {
 		return nil
 	}
+	if len(s.members.all) == 0 && s.config.AllowMsgSchedules {
+		s.sweepFor(nil, 0)
+		return nil
+	}
 	if len(s.members.all) == 0 {
 		_, _, err := s.change(&Op{Kind: OpPurge, Time: now}, out)
 		return err
@@ -92,23 +96,26 @@ func (s *Stream) removeSettled(m *Member, seq store.Seq, now int64, out *Effects
 		if err != nil {
 			return ignoreMissing(err)
 		}
-		if s.needed(subject, seq, m) {
-			return nil
+		if needed, err := s.needed(subject, seq, m); needed || err != nil {
+			return err
 		}
 	}
 	_, _, err := s.change(&Op{Kind: OpRemove, Time: now, Seq: seq}, out)
 	return err
 }
 
-// needed reports whether a message has to stay for a member other than done.
-func (s *Stream) needed(subject string, seq store.Seq, done *Member) bool {
+// needed reports whether a message has to stay for a member other than done, or for the scheduler.
+func (s *Stream) needed(subject string, seq store.Seq, done *Member) (bool, error) {
 	s.buffer.match = append(s.buffer.match[:0], subject...)
 	for _, m := range s.members.match(s.buffer.match) {
 		if m != done && m.consumer.Needs(seq) {
-			return true
+			return true, nil
 		}
 	}
-	return false
+	if !s.config.AllowMsgSchedules || s.messages.LastOf(s.buffer.match) != seq {
+		return false, nil
+	}
+	return s.isSchedule(s.buffer.match, nil)
 }
 
 // Recheck makes Sweep examine all messages of a stream with interest retention. It is for
@@ -151,7 +158,11 @@ func (s *Stream) Sweep(now int64, most int, out *Effects) (more bool, err error)
 		seq, err := s.messages.Next(w.filter, w.next)
 		if err == nil {
 			var subject string
-			if subject, err = s.messages.Subject(seq); err == nil && !s.needed(subject, seq, nil) {
+			needed := true
+			if subject, err = s.messages.Subject(seq); err == nil {
+				needed, err = s.needed(subject, seq, nil)
+			}
+			if err == nil && !needed {
 				gone.Add(uint64(seq), uint64(seq))
 			}
 		}

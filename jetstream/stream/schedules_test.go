@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"unsafe"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/store"
 )
 
 func scheduling(c *api.StreamConfig) { c.AllowMsgSchedules, c.AllowMsgTTL = true, true }
@@ -194,3 +196,34 @@ func TestScheduleMemory(t *testing.T) {
 		t.Fail()
 	}
 }
+
+// With interest retention, the scheduler needs a schedule, whatever the consumers do.
+func TestScheduleOutlivesInterest(t *testing.T) {
+	h := begin(t, func(c *api.StreamConfig) { scheduling(c); c.Retention = api.RetentionInterest })
+	join := func(filter string) *Member {
+		m, err := h.s.Add(&idleConsumer{}, []string{filter}, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	h.pub(`"seq":1`, "s", "body", toTarget, h.at(5*time.Second))
+	reader := join("s")
+	if err := errors.Join(h.s.Settled(reader, 1, h.now, &h.out), h.s.Drop(reader, h.now, &h.out)); err != nil {
+		t.Fatal(err)
+	}
+	h.pass(time.Second, time.Second)
+	join("target")
+	h.pass(5*time.Second, time.Second)
+	h.holds("2 target [Nats-Scheduler: s] [Nats-Schedule-Next: purge] body")
+}
+
+// idleConsumer needs all messages.
+type idleConsumer struct{}
+
+func (*idleConsumer) Stored(store.Seq, int64)  {}
+func (*idleConsumer) Removed(store.Seq, int64) {}
+func (*idleConsumer) Passed(store.Seq, int64)  {}
+func (*idleConsumer) Purged(int64)             {}
+func (*idleConsumer) Oldest() store.Seq        { return 0 }
+func (*idleConsumer) Needs(store.Seq) bool     { return true }

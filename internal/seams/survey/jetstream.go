@@ -78,6 +78,15 @@ type Origin struct {
 	API, Deliver string // prefixes of an external stream
 	Lag          uint64
 	Silent       time.Duration // since the origin was last heard; -1: never
+
+	Filter    string // the filters, separated by spaces
+	Connected bool
+	Age       time.Duration // of the newest copied message, by the clock of the origin; -1: unknown
+	Error     string        // why nothing is copied; empty: no error
+	ErrorCode int
+	// Missed counts the sequences that the origin has removed before they were copied, since this server leads the stream.
+	Missed            uint64
+	GapFirst, GapLast uint64 // the newest range of them
 }
 
 // Consumer is one consumer.

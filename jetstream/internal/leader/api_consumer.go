@@ -8,6 +8,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/nanos"
+	"peregrine/jetstream/internal/progress"
 	"peregrine/jetstream/store"
 )
 
@@ -40,7 +41,11 @@ func PutConsumer(d api.ConsumerDecision, old *api.ConsumerConfig) Handler {
 			}
 		}
 		if d.Config.Sourcing {
-			c.SetAnswerHeader(s.identityHeader())
+			header := s.identityHeader()
+			if progress.ForLink(d.Config) {
+				header = codec.AppendHeaderAdd(nil, header, progress.PaceHeader, "1")
+			}
+			c.SetAnswerHeader(header)
 		}
 		c.Answer(&api.ConsumerInfoResponse{Response: c.Response(), ConsumerInfo: consumer.info(formChange)})
 		if consumer.rules.Paused() > s.set.now {

@@ -34,10 +34,9 @@ func (s *Stream) shift(by int64) {
 		c.markDirty()
 		c.afterChange()
 	}
-	for _, src := range inOrder(s.sources) {
-		if src.link != nil {
-			src.link.Shift(by)
-		}
+	for _, src := range s.origins.inOrder() {
+		src.link.Shift(by)
+		src.logged.quiet, src.logged.gapQuiet = 0, 0
 	}
 	s.afterChange(0)
 }

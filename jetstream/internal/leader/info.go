@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/origin"
 	"peregrine/jetstream/store"
 )
 
@@ -35,12 +34,12 @@ func (s *Stream) info(form infoForm) (*api.StreamInfo, *api.Error) {
 		i.Cluster = &api.ClusterInfo{Name: s.env.ClusterName, Leader: s.env.ServerName}
 	}
 	if cfg := i.Config.Mirror; cfg != nil {
-		if src := s.sources[origin.IndexName(cfg)]; src != nil {
+		if src := s.origins.of(cfg); src != nil {
 			i.Mirror = src.link.Info(now)
 		}
 	}
 	for _, cfg := range i.Config.Sources {
-		if src := s.sources[origin.IndexName(cfg)]; src != nil {
+		if src := s.origins.of(cfg); src != nil {
 			i.Sources = append(i.Sources, src.link.Info(now))
 		}
 	}

@@ -25,9 +25,9 @@ func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, f
 			return
 		}
 		s.letterIDs.recall(math.MaxUint64)
-		s.scanPositions(func(err error) {
+		s.useOrigins(false).scan(func(err error) {
 			if err == nil {
-				err = s.StartSources()
+				err = s.origins.configure(true)
 			}
 			done(err)
 		})
@@ -44,7 +44,7 @@ func (s *Stream) recoverConsumer(c *replica.StoredConsumer, failover *Failover) 
 	case c.Entry.Source != nil && c.Entry.Source.Index == letterIDsIndex:
 		s.openLetterIDs(c.Asset)
 	case c.Entry.Source != nil:
-		s.keepPosition(c.Entry.Source.Index, c.Asset)
+		s.useOrigins(true).open(c.Entry, c.Asset)
 	default:
 		var started *Consumer
 		if started, err = s.startConsumer(c.Asset, c.Entry, &c.Entry.Config, false); err == nil && failover != nil {

@@ -63,7 +63,7 @@ func (src *Source) storedBookmark(seq uint64) (b bookmark.Bookmark) {
 		if seq = uint64(last); src.stream.rules.Messages().LoadPrev(store.Filter{}, last, &m) == nil {
 			b = bookmark.Bookmark{Seq: uint64(m.Seq), Time: m.Time}
 		}
-	} else {
+	} else if src.position != nil {
 		floor := src.position.State.AckFloor()
 		b = bookmark.Bookmark{Seq: uint64(floor.Stream), Time: int64(floor.Delivery)}
 	}

@@ -4,13 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"maps"
-	"slices"
 	"strings"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/progress"
 	"peregrine/jetstream/internal/queues"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/timers"
@@ -24,6 +23,7 @@ import (
 type Source struct {
 	stream *Stream
 	config *api.StreamSource
+	index  string // see origin.IndexName
 	mirror bool
 	link   *origin.Link
 	timer  timers.Timer
@@ -38,6 +38,13 @@ type Source struct {
 	bookmark store.Position // of the same moment, see storedBookmark
 	identity string         // of the origin, as the entry of position has it
 
+	progress  progress.State
+	unnamed   bool       // the name of the consumer was not stored, see origins.confirmed
+	confirmed bool       // origins.confirmed has run
+	refusal   *api.Error // of the last refused copy
+	waits     bool       // in origins.waiting
+	logged    sourceLog
+
 	answers, messages subscription
 }
 
@@ -51,90 +58,27 @@ func (s *subscription) end() {
 	}
 }
 
-// inOrder returns sources ordered by their index names.
-func inOrder(sources map[string]*Source) (list []*Source) {
-	for _, index := range slices.Sorted(maps.Keys(sources)) {
-		list = append(list, sources[index])
-	}
-	return list
-}
-
-// StartSources starts the configured mirror and sources, and ends those that are no longer
-// configured. It keeps the positions of former sources, so a source that is configured again
-// continues from there.
-func (s *Stream) StartSources() error {
-	cfg := s.rules.Config()
-	wanted, mirror := cfg.Sources, cfg.Mirror != nil
-	if mirror {
-		wanted = []*api.StreamSource{cfg.Mirror}
-	}
-	uses := map[string]int{}
-	for _, w := range wanted {
-		uses[w.Name]++
-	}
-	old := s.sources
-	if s.sources = nil; len(wanted) > 0 {
-		s.sources = make(map[string]*Source, len(wanted))
-	}
-	for _, w := range wanted {
-		index := origin.IndexName(w)
-		src := old[index]
-		if src != nil && src.mirror == mirror {
-			delete(old, index)
-		} else {
-			src = &Source{stream: s, config: w, mirror: mirror}
-			if err := src.start(index, uses[w.Name] > 1); err != nil {
-				return err
-			}
-		}
-		s.sources[index] = src
-		src.afterChange()
-	}
-	for _, src := range inOrder(old) {
-		src.end()
-	}
-	return nil
-}
-
-// keepPosition records the consumer of the engine that stores the position of a source.
-func (s *Stream) keepPosition(index string, position *engine.ConsumerAsset) {
-	if s.positions == nil {
-		s.positions = make(map[string]*engine.ConsumerAsset)
-	}
-	s.positions[index] = position
-}
-
 // Linked reports a new link to another server, which may have the stream's origins.
 func (s *Stream) Linked() {
-	for _, src := range inOrder(s.sources) {
-		if !src.gone {
-			src.link.Linked(s.set.now)
-			src.afterChange()
-		}
+	if s.origins == nil || s.gone {
+		return
 	}
+	for _, src := range s.origins.inOrder() {
+		src.link.Linked(s.set.now)
+		src.afterChange()
+	}
+	s.origins.retirer.soon(retireRest)
 }
 
-// start creates the link, which continues after the messages that were copied before. shared means
-// that the stream has another source with the same origin.
-func (src *Source) start(index string, shared bool) (err error) {
+// start creates the link, which continues at a position.
+func (src *Source) start(at startingPoint) (err error) {
 	s := src.stream
 	src.timer = timers.New(src)
 	options := origin.Options{
 		Source: src.config, Mirror: src.mirror, Stream: s.handle.Name, Account: s.handle.Account.Name, Domain: s.env.Domain,
-		Shared: shared, Port: src, Random: s.env.Random,
+		Seq: at.seq, Identity: at.identity, BookmarkSeq: at.bookmark.Seq, BookmarkTime: at.bookmark.Time,
+		Progress: &src.progress, Port: src, Random: s.env.Random,
 	}
-	if !src.mirror {
-		if err := src.openPosition(index); err != nil {
-			return err
-		}
-		options.Seq, options.Identity = uint64(src.position.State.Delivered().Stream), src.identity
-		if p := s.scanned[index]; p.Seq > options.Seq {
-			options.Seq, options.Identity = p.Seq, p.Identity
-		}
-		delete(s.scanned, index)
-	}
-	b := src.storedBookmark(options.Seq)
-	options.BookmarkSeq, options.BookmarkTime = b.Seq, b.Time
 	if src.link, err = origin.New(options, s.set.now); err != nil {
 		return err
 	}
@@ -144,28 +88,13 @@ func (src *Source) start(index string, shared bool) (err error) {
 	return nil
 }
 
-// openPosition finds the stored position of the source, or creates it.
-func (src *Source) openPosition(index string) (err error) {
-	s := src.stream
-	if src.position = s.positions[index]; src.position != nil {
-		if e, _, err := replica.ReadConsumer(src.position.Meta()); err == nil && e.Source != nil {
-			src.identity = e.Source.Identity
-		}
-		return nil
-	}
-	if src.position, err = s.journal.DefineConsumer(&replica.ConsumerEntry{Source: &replica.SourceEntry{Index: index}}); err == nil {
-		s.keepPosition(index, src.position)
-	}
-	return err
-}
-
-// end stops copying, and has the origin delete its consumer.
-func (src *Source) end() {
+// end stops copying. With remove, it asks the origin once to delete the consumer.
+func (src *Source) end(remove bool) {
 	s := src.stream
 	src.gone = true
 	s.set.timers.Disarm(&src.timer)
 	s.handle.Account.RemoveFollower(src.config.Name, src)
-	src.link.Close(true)
+	src.link.Close(remove)
 	src.answers.end()
 	if src.direct {
 		src.setDirect(false)
@@ -197,6 +126,10 @@ func (src *Source) afterChange() {
 		src.moved = true
 		s.set.moved = append(s.set.moved, src)
 	}
+	if src.progress.Reached && !src.confirmed {
+		s.origins.confirmed(src)
+	}
+	src.report()
 	answers := src.mirror && s.rules.Config().MirrorDirect && (src.direct || src.link.Caught()) && !src.originIsStrong()
 	if answers != src.direct {
 		src.setDirect(answers)
@@ -213,7 +146,8 @@ func (src *Source) originIsStrong() bool {
 // unsaved reports whether the link differs from the stored position.
 func (src *Source) unsaved() bool {
 	state := src.position.State
-	return state.Delivered().Stream != src.reached.Stream || state.AckFloor() != src.bookmark || src.identity != src.link.Identity()
+	return state.Delivered().Stream != src.reached.Stream || state.AckFloor() != src.bookmark || src.identity != src.link.Identity() ||
+		src.progress.Changed
 }
 
 // savePositions stores the positions of sources, after the messages that they have copied. The field
@@ -221,19 +155,27 @@ func (src *Source) unsaved() bool {
 // of later messages show the position.
 func (s *Set) savePositions() {
 	for _, src := range s.moved {
-		if src.moved = false; src.gone || src.stream.gone {
-			continue
-		}
-		src.position.State.Stand(src.reached, src.bookmark)
-		_ = src.position.State.Commit() // the engine reports a consumer that has stopped
-		if src.identity != src.link.Identity() {
-			src.identity = src.link.Identity()
-			entry := replica.SourceEntry{Index: origin.IndexName(src.config), Identity: src.identity}
-			src.stream.journal.RedefineConsumer(src.position, &replica.ConsumerEntry{Source: &entry})
+		if src.moved = false; !src.gone && !src.stream.gone {
+			src.save()
 		}
 	}
 	clear(s.moved)
 	s.moved = s.moved[:0]
+}
+
+// save stores the position. The entry comes first, because a position that has gone back is wrong without its spans.
+func (src *Source) save() {
+	if src.identity != src.link.Identity() || src.progress.Changed {
+		src.identity, src.progress.Changed = src.link.Identity(), false
+		src.stream.journal.RedefineConsumer(src.position, src.entry())
+	}
+	src.position.State.Stand(src.reached, src.bookmark)
+	_ = src.position.State.Commit() // the engine reports a consumer that has stopped
+}
+
+func (src *Source) entry() *replica.ConsumerEntry {
+	return &replica.ConsumerEntry{Source: &replica.SourceEntry{Index: src.index, Identity: src.identity},
+		Config: api.ConsumerConfig{Metadata: progress.Metadata(&src.progress.Record)}}
 }
 
 // Fire implements timers.Owner.
@@ -278,7 +220,15 @@ func (src *Source) Ask(number int, subject string, header, body []byte) {
 	out := port.Outgoing{Place: place, To: []byte(subject), Header: header, Payload: body, Asks: true}
 	src.answers.end()
 	if number > 0 {
-		inbox := src.replyPrefix(body) + s.env.NewID()[:8]
+		consumer := ""
+		if c := src.config.Consumer; c != nil {
+			consumer = c.Name
+		} else if s.env.ScopedReplies.Load() {
+			var create struct{ Config struct{ Name string } }
+			_ = json.Unmarshal(body, &create) // the link has made the request
+			consumer = create.Config.Name
+		}
+		inbox := s.origins.inbox(placeOf(src.config), consumer)
 		unsubscribe, err := place.Join(inbox, answerReceiver{src, number})
 		if err != nil {
 			s.env.Log.Errorf("JetStream stream %q cannot ask for %q: %v", s.handle.Name, src.config.Name, err)
@@ -289,27 +239,18 @@ func (src *Source) Ask(number int, subject string, header, body []byte) {
 	s.out.Add(0, &out)
 }
 
-// replyPrefix returns the beginning of the reply subject for a request. With js_api_reply_v2, the
-// subject names the domain and stream of the origin, this account, and the consumer of the request.
-// The permissions of a leaf node can then name one consumer.
-func (src *Source) replyPrefix(request []byte) string {
+// inbox returns a new reply subject for a request. With js_api_reply_v2, the subject names the domain and stream of the
+// origin, this account, and the consumer of the request. The permissions of a leaf node can then name one consumer.
+func (o *origins) inbox(at progress.Place, consumer string) string {
 	const prefix = "$JSC.R."
-	if !src.stream.env.ScopedReplies.Load() {
-		return prefix
+	s := o.stream
+	id := s.env.NewID()[:8]
+	if !s.env.ScopedReplies.Load() {
+		return prefix + id
 	}
-	var create struct{ Config struct{ Name string } }
-	if c := src.config.Consumer; c != nil {
-		create.Config.Name = c.Name
-	} else {
-		_ = json.Unmarshal(request, &create) // the link has made the request
-	}
-	domain := ""
-	if e := src.config.External; e != nil {
-		_, rest, _ := strings.Cut(e.APIPrefix, ".")
-		domain, _, _ = strings.Cut(rest, ".")
-	}
-	account := api.Hash(src.stream.handle.Account.Name)
-	return prefix + strings.Join([]string{cmp.Or(domain, "_"), account, src.config.Name, cmp.Or(create.Config.Name, "_"), ""}, ".")
+	_, rest, _ := strings.Cut(at.API, ".")
+	domain, _, _ := strings.Cut(rest, ".")
+	return prefix + strings.Join([]string{cmp.Or(domain, "_"), api.Hash(s.handle.Account.Name), at.Stream, cmp.Or(consumer, "_"), id}, ".")
 }
 
 // answerReceiver receives the answer to one request of a link.
@@ -354,8 +295,8 @@ func (src *Source) Copy(c *origin.Copy) origin.Result {
 	defer s.afterChange(0)
 	if src.mirror {
 		m := store.Message{Seq: store.Seq(c.Seq), Time: c.Time, Subject: c.Subject, Header: c.Header, Payload: c.Payload}
-		if s.rules.Copy(&m, &s.set.effects) != nil {
-			return origin.Refused
+		if err := s.rules.Copy(&m, &s.set.effects); err != nil {
+			return src.refuse(c, err)
 		}
 		return origin.Stored
 	}
@@ -366,7 +307,7 @@ func (src *Source) Copy(c *origin.Copy) origin.Result {
 	ack, _ := s.rules.Publish(&m, s.messageTime(), &s.set.effects)
 	switch {
 	case ack.Error != nil:
-		return origin.Refused
+		return src.refuse(c, ack.Error)
 	case ack.Duplicate:
 		return origin.Known
 	}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"math"
+	"slices"
+	"strings"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/nanos"
@@ -14,46 +16,57 @@ import (
 
 // Each copied message names its source and position in a header. This file reads those headers.
 
-// scanPositions finds the positions of sources that a crash has lost. It reads the headers of the
-// messages after the stored positions. done runs on the shard.
-func (s *Stream) scanPositions(done func(error)) {
-	if len(s.rules.Config().Sources) == 0 {
+// scan finds the positions of sources that a crash has lost, or that came without one. It reads the headers of the messages
+// that the stored positions do not take into account. done runs on the shard.
+func (o *origins) scan(done func(error)) {
+	if o == nil || len(o.stream.rules.Config().Sources) == 0 {
 		done(nil)
 		return
 	}
-	from := store.Seq(math.MaxUint64)
+	s := o.stream
+	from, indexes := store.Seq(math.MaxUint64), map[string][]string{}
 	for _, cfg := range s.rules.Config().Sources {
-		from = min(from, s.covered(cfg)+1)
+		index := origin.IndexName(cfg)
+		indexes[index], indexes[cfg.Name] = []string{index}, append(indexes[cfg.Name], index) // old headers have only the name
+		from = min(from, o.covered(index)+1)
 	}
-	s.scanned = make(map[string]origin.Position)
+	if _, last := s.rules.Messages().Bounds(); last < markStep && !o.ledger.Complete {
+		from = 1 // that is cheap now, and spares a later source its scan
+	}
+	complete, scanned := from == 1, map[string]origin.Position{}
 	s.scanCopies(from, new(store.Reader), func(p origin.Position, m *store.Message) bool {
-		for _, cfg := range s.rules.Config().Sources {
-			if p.Is(cfg) && m.Seq > s.covered(cfg) { // an older header may be from before the origin went back
-				s.scanned[origin.IndexName(cfg)] = p
+		complete = complete && (indexes[p.Index] != nil || o.positions[p.Index] != nil) && strings.Contains(p.Index, " ")
+		for _, index := range indexes[p.Index] {
+			if m.Seq > o.covered(index) { // an older header may be from before the origin went back
+				scanned[index] = p
 			}
 		}
 		return true
-	}, done)
+	}, func(err error) {
+		if o.scanned = scanned; complete && err == nil && !o.ledger.Complete {
+			o.ledger.Complete, o.changed = true, true
+		}
+		done(err)
+	})
 }
 
 // covered returns the last message of the stream that the stored position of a source takes into account.
-func (s *Stream) covered(cfg *api.StreamSource) store.Seq {
-	if stored := s.positions[origin.IndexName(cfg)]; stored != nil {
-		return store.Seq(stored.State.Delivered().Delivery)
+func (o *origins) covered(index string) store.Seq {
+	if stored := o.positions[index]; stored != nil {
+		return max(store.Seq(stored.State.Delivered().Delivery), o.mark)
 	}
 	return 0
 }
 
-// scanNewPositions is like scanPositions, but reads nothing if the positions of all sources are known. A new source
-// may have been copied before: by a stream that is restored, or by the origin of a former mirror.
-func (s *Stream) scanNewPositions(done func(error)) {
-	for _, cfg := range s.rules.Config().Sources {
-		if s.positions[origin.IndexName(cfg)] == nil {
-			s.scanPositions(done)
-			return
-		}
+// scanForNew is like scan, but reads nothing if no message can belong to a new source. A new source may have been
+// copied before: by a stream that is restored, or by the origin of a former mirror.
+func (o *origins) scanForNew(done func(error)) {
+	unknown := func(cfg *api.StreamSource) bool { return o.positions[origin.IndexName(cfg)] == nil }
+	if o == nil || o.ledger.Complete || !slices.ContainsFunc(o.stream.rules.Config().Sources, unknown) {
+		done(nil)
+		return
 	}
-	done(nil)
+	o.scan(done)
 }
 
 // scanCopies calls visit for the copied messages from a sequence on, until it returns false. The

@@ -8,14 +8,12 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
-	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/health"
 	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/timers"
-	"peregrine/jetstream/origin"
 	"peregrine/jetstream/stream"
 )
 
@@ -51,10 +49,7 @@ type Stream struct {
 	visible   []*Consumer      // see listed; nil after a change
 	told      map[string]bool  // during Demote: the subjects that have got a status
 
-	sources   map[string]*Source               // by index name, like the next two
-	positions map[string]*engine.ConsumerAsset // stored positions of sources
-	scanned   map[string]origin.Position       // later positions from the headers of messages
-
+	origins   *origins   // nil for a stream that has never had a mirror or source
 	letterIDs *letterIDs // nil without letters in the duplicate window
 }
 
@@ -146,6 +141,9 @@ func (s *Stream) afterChange(loop int) {
 	if !s.gone {
 		s.measure()
 		s.set.timers.Arm(&s.timer, s.rules.NextTick(), s.set.now)
+		if s.origins != nil {
+			s.origins.afterChange()
+		}
 	}
 }
 
@@ -226,7 +224,7 @@ func (s *Stream) Configure(cfg *api.StreamConfig, revision uint64, done func(err
 	if s.letterIDs != nil {
 		s.letterIDs.arm() // the duplicate window may be shorter
 	}
-	s.scanNewPositions(func(err error) {
+	s.useOrigins(false).scanForNew(func(err error) {
 		if err == nil {
 			err = s.StartSources()
 		}
@@ -265,7 +263,7 @@ func (s *Stream) Resign() {
 		_ = c.rules.Commit() // the engine reports a consumer that has stopped
 		c.end(textShutdown)
 	}
-	s.end()
+	s.end(false)
 }
 
 // Demote ends a leadership that another server may have taken over. It changes no store. The caller has
@@ -288,7 +286,7 @@ func (s *Stream) Demote(final *output.Queue) {
 		}
 	}
 	s.out, s.told = closed, nil
-	s.end()
+	s.end(false)
 }
 
 // Delete ends the leadership of a stream that the caller deletes.
@@ -297,7 +295,7 @@ func (s *Stream) Delete() {
 		c.adviseAction(api.EventConsumerDeleted, api.ActionDeleted)
 		c.end(textDeleted)
 	}
-	s.end()
+	s.end(true)
 }
 
 // DeleteThrough is Delete for a stream whose own queue is closed.
@@ -306,10 +304,8 @@ func (s *Stream) DeleteThrough(final *output.Queue) {
 	s.Delete()
 }
 
-func (s *Stream) end() {
-	for _, src := range inOrder(s.sources) {
-		src.end()
-	}
+func (s *Stream) end(deleted bool) {
+	s.origins.end(deleted)
 	if s.letterIDs != nil {
 		s.set.timers.Disarm(&s.letterIDs.timer)
 	}

@@ -1,9 +1,12 @@
 package leader
 
 import (
+	"strings"
+	"time"
+
 	"peregrine/internal/seams/survey"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/origin"
+	"peregrine/jetstream/internal/progress"
 	"peregrine/jetstream/store"
 )
 
@@ -48,12 +51,19 @@ func (s *Stream) Survey() survey.Stream {
 }
 
 func (s *Stream) appendOrigin(list []survey.Origin, cfg *api.StreamSource, mirror bool) []survey.Origin {
-	src := s.sources[origin.IndexName(cfg)]
+	src := s.origins.of(cfg)
 	if src == nil {
 		return list
 	}
 	info := src.link.Info(s.set.now)
-	o := survey.Origin{Mirror: mirror, Name: info.Name, Lag: info.Lag, Silent: info.Active}
+	o := survey.Origin{Mirror: mirror, Name: info.Name, Lag: info.Lag, Silent: info.Active, Connected: src.link.Connected(), Age: -1,
+		Missed: src.progress.Missed, GapFirst: src.progress.LastGap.First, GapLast: src.progress.LastGap.Last}
+	if _, at := src.link.Bookmark(); at > 1 {
+		o.Age = time.Duration(max(s.set.now-at, 0))
+	}
+	if o.Filter = strings.Join(progress.FiltersOf(cfg), " "); info.Error != nil {
+		o.Error, o.ErrorCode = info.Error.Description, int(info.Error.Code)
+	}
 	if info.External != nil {
 		o.API, o.Deliver = info.External.APIPrefix, info.External.DeliverPrefix
 	}

@@ -8,6 +8,7 @@ import (
 	"peregrine/internal/formats/feed"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
+	"peregrine/jetstream/internal/added"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/reads"
 	"peregrine/jetstream/store"
@@ -175,7 +176,7 @@ func (r *Restore) copyMessages(archive *backup.Reader, strict bool) error {
 
 // checkSize refuses a message that no client could publish to the stream.
 func (r *Restore) checkSize(m *store.Message) error {
-	size := len(m.Header) + len(m.Payload)
+	size := len(m.Header) + len(m.Payload) - added.Bytes(m.Header)
 	if most := r.all.env.MaxPayload; most > 0 && size > most {
 		return fmt.Errorf("message sequence %d exceeds maximum payload size", m.Seq)
 	}

@@ -1,0 +1,149 @@
+package leader
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/progress"
+	"peregrine/jetstream/internal/timers"
+)
+
+// retirer has origins delete the durable consumers that no source uses any more. Such a consumer would keep all later messages of
+// an interest stream. So the retirer asks until the origin answers, however long that is away. It waits while a source has no
+// consumer at the same origin yet, because an interest stream drops the messages that no consumer needs.
+type retirer struct {
+	origins *origins
+	timer   timers.Timer
+	rest    int64 // before the next round
+	answers []subscription
+}
+
+const (
+	retireRest     = int64(2 * time.Second)
+	retireRestMost = int64(2 * time.Minute)
+)
+
+func (r *retirer) add(list []progress.Retired) {
+	if len(list) == 0 {
+		return
+	}
+	o := r.origins
+	for _, lost := range o.ledger.Retire(list...) {
+		o.stream.env.Log.Warnf("JetStream %s has too many origins that do not answer. Delete the consumer %q of the stream %q behind %q yourself",
+			o.stream.Title(), lost.Consumer, lost.Stream, cmp.Or(lost.API, api.Prefix))
+	}
+	o.change()
+	r.soon(0)
+}
+
+func (r *retirer) drop(done func(progress.Retired) bool) {
+	if o := r.origins; slices.ContainsFunc(o.ledger.Retired, done) {
+		o.ledger.Retired = slices.DeleteFunc(o.ledger.Retired, done)
+		o.change()
+	}
+}
+
+// soon begins a round after so many nanoseconds at the latest.
+func (r *retirer) soon(after int64) {
+	if set := r.origins.stream.set; len(r.origins.ledger.Retired) > 0 {
+		r.rest = retireRest
+		set.timers.Arm(&r.timer, set.now+after, set.now)
+	}
+}
+
+// Fire implements timers.Owner.
+func (r *retirer) Fire() (more bool) { return r.origins.stream.fireLast(r) }
+
+// Title implements timers.Owner.
+func (r *retirer) Title() string { return "former " + r.origins.Title() }
+
+func (r *retirer) ended() bool { return r.origins.stream.gone }
+
+// tick asks for each deletion that is safe.
+func (r *retirer) tick() (more bool) {
+	o, set := r.origins, r.origins.stream.set
+	r.end()
+	if o.stream.gone {
+		return false
+	}
+	type consumerAt struct {
+		progress.Place
+		name string
+	}
+	early, used := map[progress.Place]bool{}, map[consumerAt]bool{}
+	for _, src := range o.running {
+		at := placeOf(src.config)
+		early[at] = early[at] || !src.progress.Reached
+		used[consumerAt{at, src.progress.Consumer}] = true
+	}
+	r.drop(func(c progress.Retired) bool { return used[consumerAt{c.Place, c.Consumer}] })
+	for _, c := range o.ledger.Retired {
+		if early[c.Place] || slices.ContainsFunc(c.Aliases, func(api string) bool { return early[progress.Place{Stream: c.Stream, API: api}] }) {
+			continue
+		}
+		r.ask(c, true)
+		for _, c.API = range c.Aliases { // the old prefix may lead nowhere any more
+			if !used[consumerAt{c.Place, c.Consumer}] {
+				r.ask(c, false)
+			}
+		}
+	}
+	if len(o.ledger.Retired) > 0 {
+		set.timers.Arm(&r.timer, set.now+r.rest, set.now)
+		r.rest = min(2*r.rest, retireRestMost)
+	}
+	return false
+}
+
+// ask requests a deletion. With own, the request goes to the consumer's own place, so "not found" settles the matter, too.
+func (r *retirer) ask(c progress.Retired, own bool) {
+	inbox := r.origins.inbox(c.Place, c.Consumer)
+	if unsubscribe, err := r.origins.stream.handle.Account.Place.Join(inbox, &deletionReceiver{r, c.Index, c.Consumer, own}); err == nil {
+		r.answers = append(r.answers, unsubscribe)
+		r.request(c, inbox)
+	}
+}
+
+func (r *retirer) request(c progress.Retired, inbox string) {
+	s := r.origins.stream
+	subject := strings.ReplaceAll(cmp.Or(c.API, api.Prefix)+".CONSUMER.DELETE."+c.Stream+"."+c.Consumer, "..", ".")
+	s.out.Add(0, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(subject), Reply: []byte(inbox), Asks: true})
+}
+
+// end ends the present round.
+func (r *retirer) end() {
+	for i := range r.answers {
+		r.answers[i].end()
+	}
+	r.answers = nil
+	r.origins.stream.set.timers.Disarm(&r.timer)
+}
+
+// deletionReceiver receives the answer to one request of a retirer.
+type deletionReceiver struct {
+	retirer         *retirer
+	index, consumer string
+	own             bool
+}
+
+// Take implements port.Receiver. It runs on a loop.
+func (d *deletionReceiver) Take(in *port.Incoming) port.Verdict {
+	var answer api.Response
+	if len(in.Payload) > 4<<10 || json.Unmarshal(in.Payload, &answer) != nil {
+		return port.Taken
+	}
+	if e := answer.Error; e == nil || d.own && (e.Code == api.ErrConsumerNotFound || e.Code == api.ErrStreamNotFound) {
+		s := d.retirer.origins.stream
+		s.host.Do(func() {
+			if !s.gone {
+				d.retirer.drop(func(c progress.Retired) bool { return c.Index == d.index && c.Consumer == d.consumer })
+			}
+		})
+	}
+	return port.Taken
+}

@@ -1,0 +1,248 @@
+package jetstream
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"peregrine/jetstream/api"
+	"peregrine/vfs"
+)
+
+// alias makes the API answer under another prefix, too.
+func (c *testCore) alias(prefix string) {
+	c.place.listen(testListener{pattern: prefix + ".>", client: func(m *testMessage) {
+		var lines []string
+		if m.Header != "" {
+			lines = strings.Split(strings.TrimSpace(m.Header), "\r\n")[1:]
+		}
+		if !c.mute.Load() {
+			c.publish(0, api.Prefix+strings.TrimPrefix(m.To, prefix), m.Reply, m.Payload, lines...)
+		}
+	}})
+}
+
+// reboot restarts JetStream without its subscriptions, like a new process. Its requests are not lost any more.
+func (c *testCore) reboot(disk vfs.FS) {
+	c.stop()
+	c.place.mu.Lock()
+	maps.DeleteFunc(c.place.listeners, func(_ int, l testListener) bool { return l.receiver != nil })
+	c.place.mu.Unlock()
+	c.mute.Store(false)
+	c.start(disk)
+}
+
+func (c *testCore) payloads(stream string) (list []string) {
+	c.t.Helper()
+	state := c.until(stream, func(*api.StreamInfo) bool { return true }).State
+	for seq := max(state.FirstSeq, 1); seq <= state.LastSeq; seq++ {
+		var r api.MsgGetResponse
+		if c.call("STREAM.MSG.GET."+stream, &api.MsgGetRequest{Seq: seq}, &r) == nil {
+			list = append(list, string(r.Message.Data))
+		}
+	}
+	return list
+}
+
+// sourceConsumers returns the durable consumers that mirrors and sources have on a stream.
+func (c *testCore) sourceConsumers(stream string) []string {
+	c.t.Helper()
+	var r api.ConsumerNamesResponse
+	c.succeeds(c.call("CONSUMER.NAMES."+stream, nil, &r))
+	return slices.DeleteFunc(r.Consumers, func(name string) bool { return !strings.HasPrefix(name, "JS_") })
+}
+
+func following(i *api.StreamInfo) bool {
+	return !slices.ContainsFunc(append(i.Sources, i.Mirror), func(s *api.StreamSourceInfo) bool { return s != nil && s.Active < 0 })
+}
+
+// sourceUpdate is one row of the table of updates. The origin gets the messages 1 to 10. From 3 on, the odd ones have the
+// subject a; all others have b. The source begins after 2, its stream is full after 4, and the update comes after 8.
+type sourceUpdate struct {
+	field         string
+	before, after string // sources, separated by semicolons, see cell.sources
+	first         int    // number of messages before the update
+	want          string
+}
+
+var sourceUpdates = []sourceUpdate{
+	{"filter_subject wider", "filter=a", "filter=*", 1, "3 1 2 4 5 6 7 8 9 10"},
+	{"filter_subject narrower", "", "filter=a", 4, "1 2 3 4 5 7 9"},
+	{"filter_subject other", "filter=a", "filter=b", 1, "3 1 2 4 6 8 10"},
+	{"filter_subject removed", "filter=a", "", 1, "3 1 2 4 5 6 7 8 9 10"},
+	{"filter_subject split", "", "filter=a;filter=b", 4, "1 2 3 4 5 6 7 8 9 10"},
+	{"filter_subject merged", "filter=a;filter=b", "", 4, "1 2 3 4 5 6 7 8 9 10"},
+	{"subject_transforms", "move=x", "move=y", 1, "3 5 7 9"},
+	{"filter to transform", "filter=a", "move=y", 1, "3 5 7 9"},
+	{"opt_start_seq lower", "seq=3", "seq=2", 2, "3 4 2 5 6 7 8 9 10"},
+	{"opt_start_seq higher", "", "seq=7", 4, "1 2 3 4 7 8 9 10"},
+	{"opt_start_seq passed", "", "seq=2", 4, "1 2 3 4 5 6 7 8 9 10"},
+	{"opt_start_time earlier", "time=2", "time=1", 3, "2 3 4 1 5 6 7 8 9 10"},
+	{"opt_start_time later", "", "time=7", 4, "1 2 3 4 7 8 9 10"},
+	{"external.api", "api=one", "api=two", 4, "1 2 3 4 5 6 7 8 9 10"},
+	{"external added", "", "api=two", 4, "1 2 3 4 5 6 7 8 9 10"},
+	{"external.deliver", "api=one deliver=x", "api=one deliver=y", 4, "1 2 3 4 5 6 7 8 9 10"},
+	{"consumer added", "filter=a", "consumer=right", 1, "3 5 7 9"},
+	{"consumer removed", "consumer=right", "filter=a", 1, "3 5 7 9"},
+	{"consumer.deliver_subject", "consumer=wrong", "consumer=right", 0, "3 5 7 9"},
+	{"name", "filter=a", "other=", 1, "3 other"},
+	{"second source", "filter=a", "filter=a;filter=b", 1, "1 2 3 4 5 6 7 8 9 10"},
+	{"mirror to source", "mirror=", "", 4, "1 2 3 4 5 6 7 8 9 10"},
+}
+
+// cell is a row of the table for one kind of origin.
+type cell struct {
+	sourceUpdate
+	*testCore
+	origin    string
+	retention api.Retention
+	config    api.StreamConfig // of the stream that copies
+	times     map[string]time.Time
+}
+
+func (c *cell) send(from, to int) {
+	for n := from; n <= to; n++ {
+		subject := ".b"
+		if n >= 3 && n%2 == 1 {
+			subject = ".a"
+		}
+		c.times[strconv.Itoa(n)] = time.Now()
+		c.ask(c.origin+subject, strconv.Itoa(n))
+	}
+}
+
+// sources configures the sources that a text describes.
+func (c *cell) sources(text string) {
+	c.config.Sources, c.config.Mirror = nil, nil
+	for one := range strings.SplitSeq(text, ";") {
+		s := &api.StreamSource{Name: c.origin}
+		c.config.Sources = append(c.config.Sources, s)
+		for setting := range strings.FieldsSeq(one) {
+			switch key, value, _ := strings.Cut(setting, "="); key {
+			case "filter":
+				s.FilterSubject = c.origin + "." + value
+			case "move":
+				s.SubjectTransforms = []api.SubjectTransform{{Source: c.origin + ".a", Destination: value}}
+			case "seq":
+				s.OptStartSeq, _ = strconv.ParseUint(value, 10, 64)
+			case "time":
+				at := c.times[value]
+				s.OptStartTime = &at
+			case "api":
+				s.External = &api.ExternalStream{APIPrefix: "$JS." + value + ".API"}
+			case "deliver":
+				s.External.DeliverPrefix = value
+			case "consumer":
+				s.Consumer = &api.SourceConsumer{Name: "GIVEN", DeliverSubject: value + "." + c.origin}
+			case "other":
+				s.Name = "OTHER"
+			case "mirror":
+				c.config.Sources, c.config.Mirror = nil, s
+			}
+		}
+	}
+}
+
+func (c *cell) begin() {
+	c.create(api.StreamConfig{Name: c.origin, Subjects: []string{c.origin + ".*"}, Retention: c.retention})
+	if c.retention == api.RetentionInterest { // only the source keeps the subject a
+		c.consumer(c.origin, "KEEPER", api.ConsumerConfig{Durable: "KEEPER", AckPolicy: api.AckExplicit, FilterSubject: c.origin + ".b"})
+	}
+	if strings.HasPrefix(c.field, "consumer") {
+		c.must("CONSUMER.CREATE."+c.origin+".GIVEN", &api.CreateConsumerRequest{Stream: c.origin, Config: api.ConsumerConfig{
+			Durable: "GIVEN", AckPolicy: api.AckFlowControl, FilterSubject: c.origin + ".a", DeliverSubject: "right." + c.origin}})
+	}
+	c.send(1, 2)
+	c.sources(c.before)
+	c.create(c.config)
+}
+
+func (c *cell) check() {
+	want := strings.Fields(c.want)
+	c.until(c.config.Name, func(i *api.StreamInfo) bool {
+		return slices.Contains(c.payloads(i.Config.Name), want[len(want)-1]) && i.State.Msgs >= uint64(len(want))
+	})
+	got := c.payloads(c.config.Name)
+	if strings.Contains(c.before+c.after, ";") { // two sources have no common order
+		slices.Sort(got)
+		slices.Sort(want)
+	}
+	if !slices.Equal(got, want) {
+		c.t.Errorf("%s, %v: the stream has %v, want %v", c.field, c.retention, got, want)
+	}
+	durable := 0
+	for _, s := range c.config.Sources {
+		if s.Name == c.origin && s.Consumer == nil && c.retention != api.RetentionLimits {
+			durable++
+		}
+	}
+	c.eventually(fmt.Sprintf("%s, %v: the origin has %d consumers", c.field, c.retention, durable), func() bool {
+		return len(c.sourceConsumers(c.origin)) == durable
+	})
+}
+
+// Each field of a source changes while its origin has a backlog. Nothing is lost or copied twice, and no consumer stays behind.
+// That also holds if the origin is out of reach during the update, and the server restarts before it is back.
+func TestSourceUpdates(t *testing.T) {
+	for _, away := range []bool{false, true} {
+		core, disk := newTestCore(t, 2), vfs.NewMem()
+		core.start(disk)
+		core.alias("$JS.one.API")
+		core.alias("$JS.two.API")
+		core.create(api.StreamConfig{Name: "OTHER"})
+		core.ask("OTHER", "other")
+		var cells []*cell
+		for n, row := range sourceUpdates {
+			for _, retention := range []api.Retention{api.RetentionLimits, api.RetentionInterest, api.RetentionWorkQueue} {
+				origin := fmt.Sprintf("O%d_%d", n, retention)
+				cells = append(cells, &cell{row, core, origin, retention, api.StreamConfig{Name: "ALL" + origin}, map[string]time.Time{}})
+			}
+		}
+		each := func(step func(*cell)) {
+			for _, c := range cells {
+				step(c)
+			}
+		}
+		each((*cell).begin)
+		each(func(c *cell) {
+			c.until(c.config.Name, following)
+			c.send(3, 4)
+			c.until(c.config.Name, func(i *api.StreamInfo) bool { return i.State.Msgs == uint64(c.first) })
+			c.config.Discard, c.config.MaxMsgs = api.DiscardNew, int64(c.first)
+			c.must("STREAM.UPDATE."+c.config.Name, &c.config)
+			c.send(5, 8)
+		})
+		core.mute.Store(away)
+		each(func(c *cell) {
+			c.sources(c.after)
+			c.config.MaxMsgs = -1
+			c.must("STREAM.UPDATE."+c.config.Name, &c.config)
+		})
+		if away {
+			core.reboot(disk)
+		}
+		each(func(c *cell) {
+			c.until(c.config.Name, following)
+			c.send(9, 10)
+		})
+		each((*cell).check)
+		core.stop()
+	}
+}
+
+// No field of a mirror can change, so the update is refused and not ignored.
+func TestMirrorUpdatesAreRefused(t *testing.T) {
+	c := &cell{testCore: newTest(t), origin: "O", config: api.StreamConfig{Name: "M"}, times: map[string]time.Time{"1": time.Now()}}
+	c.sources("mirror= api=one")
+	c.create(c.config)
+	for _, change := range []string{"filter=a", "move=x", "seq=2", "time=1", "api=two", "deliver=x", "consumer=right", "other="} {
+		c.sources("mirror= api=one " + change)
+		if err := c.call("STREAM.UPDATE.M", &c.config, nil); err == nil || err.Code != api.ErrStreamMirrorNotUpdatable {
+			t.Errorf("%s: %v", change, err)
+		}
+	}
+}
