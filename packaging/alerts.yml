@@ -144,6 +144,29 @@ groups:
           summary: "Stream {{ $labels.stream_name }} has removed messages that waited to become dead letters"
           description: "Make the target take letters, and raise the limits of the stream."
           runbook: "docs/operations.md#dead-letters-wait"
+      - alert: PeregrineCopyBlocked
+        expr: (peregrine_source_error_code > 0 and peregrine_source_connected == 1) or (peregrine_mirror_error_code > 0 and peregrine_mirror_connected == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Stream {{ $labels.stream_name }} cannot store the messages of {{ $labels.source_name }}{{ $labels.mirror_name }}: error {{ $value }}"
+          description: "The info of the stream, the log and the dashboard have the reason. Make room, raise the limit, or delete the message at the origin."
+          runbook: "docs/operations.md#a-source-or-mirror-does-not-copy"
+      - alert: PeregrineOriginAway
+        expr: peregrine_source_connected == 0 or peregrine_mirror_connected == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Stream {{ $labels.stream_name }} does not reach {{ $labels.source_name }}{{ $labels.mirror_name }} {{ $labels.source_api }}{{ $labels.mirror_api }}"
+          description: "The info of the stream, the log and the dashboard have the reason. Bring the origin back before its limits remove messages."
+          runbook: "docs/operations.md#a-source-or-mirror-does-not-copy"
+      - alert: PeregrineCopyHasGap
+        expr: increase(peregrine_source_missed_messages_total[10m]) > 0 or increase(peregrine_mirror_missed_messages_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The origin {{ $labels.source_name }}{{ $labels.mirror_name }} has removed messages before stream {{ $labels.stream_name }} had copied them"
+          description: "The log has the sequences. Raise the limits of the origin. A bucket removes old values on purpose, so silence this alert for its copies."
+          runbook: "docs/operations.md#a-source-or-mirror-does-not-copy"
       - alert: PeregrineNoLeader
         expr: peregrine_meta_has_leader == 0 or peregrine_streams_leaderless > 0
         for: 1m

@@ -20,7 +20,7 @@ import (
 )
 
 // pages are the fragments of all pages.
-var pages = []string{"", "connections", "closed", "streams", "consumers", "cluster", "loops", "accounts",
+var pages = []string{"", "connections", "closed", "streams", "consumers", "sources", "cluster", "loops", "accounts",
 	"subjects?subject=orders.eu.created"}
 
 func dashboardOf(s *harness.Server) string { return "http://" + s.Monitor + "/dashboard/" }
@@ -216,8 +216,8 @@ func testProxy(t *testing.T, b *browser, _ *region) {
 	b.awaitText("#health", "Healthy")
 	for page, text := range map[string]string{
 		"connections": "No client is connected", "closed": "No connection was closed", "streams": "JetStream is off",
-		"consumers": "JetStream is off",
-		"cluster":   "No other server is connected", "nothing": "no such page",
+		"consumers": "JetStream is off", "sources": "JetStream is off",
+		"cluster": "No other server is connected", "nothing": "no such page",
 	} {
 		b.show("#/" + page)
 		b.awaitText(".empty", text)

@@ -198,6 +198,10 @@ func TestFindings(t *testing.T) {
 	})
 	finds("The disk is 95 % full;", func(s *source) { s.js.Disk = &survey.Disk{Size: 100, Free: 5} })
 	finds("Streams use 91 % of max_file_store;Streams use 92 % of max_memory_store;", func(s *source) { s.js.Storage, s.js.Memory = 91, 92 })
+	finds("Stream ALL copies nothing from shop OUT, and 1 more sources have an error;", func(s *source) {
+		s.js.Streams = []survey.Stream{{Name: "ALL",
+			Origins: []survey.Origin{{Name: "OUT", API: "$JS.shop.API", Error: "full"}, {}, {Error: "x"}}}}
+	})
 	finds("Stream M hears nothing from its origin;", func(s *source) {
 		s.js.Streams = []survey.Stream{{Name: "M", Origins: []survey.Origin{{Silent: time.Minute}}}}
 	})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"peregrine/internal/seams/survey"
@@ -157,8 +158,16 @@ func (c *checkup) checkConsumers() {
 			js.worst.stalled.Truncate(time.Second), advice),
 			"Consumer %s of stream %s is stalled%s", js.worst.Name, js.worst.stream.Name, others)
 	}
+	if n := len(js.failing); n > 0 {
+		r, others := js.failing[0], ""
+		if n > 1 {
+			others = fmt.Sprintf(", and %d more sources have an error", n-1)
+		}
+		c.warn("#/sources?sort=-error", "The error is: "+sample.Text(r.Error)+".", "Stream %s copies nothing from %s%s", r.stream.Name,
+			sample.Text(strings.TrimSpace(r.place()+" "+r.Name)), others)
+	}
 	if s := js.silent; s != nil {
-		c.warn("#/streams?"+url.Values{"is.name": {s.Name}}.Encode(), "Check that the origin exists and that its server is connected.",
+		c.warn("#/sources?"+url.Values{"is.stream": {s.Name}}.Encode(), "Check that the origin exists and that its server is connected.",
 			"Stream %s hears nothing from its origin", s.Name)
 	}
 }

@@ -40,6 +40,7 @@ type jetStream struct {
 	worst   consumerRow    // the stalled consumer with the largest lag
 	stuck   consumerRow    // has the key that has waited for the longest time, which is its field stalled
 	refused []consumerRow  // their targets refuse dead letters
+	failing []sourceRow    // have an error
 	largest *survey.Stream // of those in files; nil if there is none
 	silent  *survey.Stream // a stream whose origin does not answer; nil if there is none
 
@@ -75,8 +76,10 @@ func sumUp(r sample.Result[*survey.JetStream]) *jetStream {
 		if !s.InMemory && (sum.largest == nil || s.Bytes > sum.largest.Bytes) {
 			sum.largest = s
 		}
-		for _, o := range s.Origins {
-			if o.Silent >= originSilence {
+		for k := range s.Origins {
+			if o := &s.Origins[k]; o.Error != "" {
+				sum.failing = append(sum.failing, sourceRow{o, s})
+			} else if o.Silent >= originSilence {
 				sum.silent = s
 			}
 		}

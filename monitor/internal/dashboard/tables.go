@@ -23,6 +23,7 @@ var tables = map[string]answerer{
 	"links":       &table[survey.Link]{links, linkColumns},
 	"streams":     &table[survey.Stream]{streams, streamColumns},
 	"consumers":   &table[consumerRow]{consumers, consumerColumns},
+	"sources":     &table[sourceRow]{sources, sourceColumns},
 	"receivers":   &table[survey.Receiver]{receivers, receiverColumns},
 }
 

@@ -121,6 +121,14 @@ func originMetrics(kind string) section {
 				func(o originRow) float64 { return float64(o.Lag) }),
 			gauge("jetstream_stream_"+kind+"_active_duration_ns", "Nanoseconds since the origin was last heard; -1 is never.",
 				func(o originRow) float64 { return float64(o.Silent) }),
+			gauge("peregrine_"+kind+"_connected", "1 while the stream hears from the origin.",
+				func(o originRow) float64 { return truth(o.Connected) }),
+			gauge("peregrine_"+kind+"_error_code", "JetStream error that stops the copy, or 0. The info, the log and the dashboard have its text.",
+				func(o originRow) float64 { return float64(o.ErrorCode) }),
+			gauge("peregrine_"+kind+"_newest_message_age_seconds", "Age of the newest copy, by the origin's clock. Absent before the first one.",
+				func(o originRow) float64 { return when(o.Age >= 0, o.Age.Seconds()) }),
+			counter("peregrine_"+kind+"_missed_messages_total", "Sequences that the origin has removed before they were copied.",
+				func(o originRow) float64 { return float64(o.Missed) }),
 		},
 	}
 }

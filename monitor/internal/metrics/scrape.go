@@ -1,7 +1,9 @@
 package metrics
 
 import (
+	"cmp"
 	"context"
+	"math"
 	"math/bits"
 	"time"
 
@@ -90,11 +92,16 @@ func (s *scrape) chooseStreams(js *survey.JetStream, limit int) {
 	for i := range js.Streams {
 		origins = appendOrigins(origins, &js.Streams[i])
 	}
-	s.origins = choose(s, "origins", limit, elements(origins), func(o originRow) uint64 { return o.Lag })
+	s.origins = choose(s, "origins", limit, elements(origins), func(o originRow) uint64 {
+		if !o.Connected || o.ErrorCode != 0 { // its lag is unknown, and an alert needs its series
+			return math.MaxUint64 >> 1
+		}
+		return o.Lag
+	})
 }
 
 // appendOrigins appends the mirror or the sources of a stream. Sources that differ only in their
-// filters would have the same labels, so they become one row with the sum of their lags.
+// filters would have the same labels, so they become one row with the sum of their lags and the worst of their states.
 func appendOrigins(rows []originRow, s *survey.Stream) []originRow {
 	if len(s.Origins) == 0 {
 		return rows
@@ -103,7 +110,10 @@ func appendOrigins(rows []originRow, s *survey.Stream) []originRow {
 	for _, o := range s.Origins {
 		labels := [3]string{o.Name, sample.Text(o.API), sample.Text(o.Deliver)}
 		if first := known[labels]; first != nil {
-			first.Lag += o.Lag
+			first.Lag, first.Missed, first.Connected = first.Lag+o.Lag, first.Missed+o.Missed, first.Connected && o.Connected
+			if first.ErrorCode = cmp.Or(first.ErrorCode, o.ErrorCode); first.Age < 0 || o.Age >= 0 && o.Age < first.Age {
+				first.Age = o.Age
+			}
 			continue
 		}
 		known[labels] = &o

@@ -9,6 +9,7 @@ import { closed, connections } from './pages/connections.js';
 import { consumers } from './pages/consumers.js';
 import { loops } from './pages/loops.js';
 import { overview } from './pages/overview.js';
+import { sources } from './pages/sources.js';
 import { streams } from './pages/streams.js';
 import { subjects } from './pages/subjects.js';
 import { current, link } from './route.js';
@@ -32,6 +33,7 @@ const pages = new Map([
   ['closed', { title: 'Connections', make: closed, section: 'connections' }],
   ['streams', { title: 'Streams', make: streams }],
   ['consumers', { title: 'Consumers', make: consumers }],
+  ['sources', { title: 'Sources', make: sources }],
   ['cluster', { title: 'Cluster', make: cluster }],
   ['loops', { title: 'Loops and shards', make: loops }],
   ['accounts', { title: 'Accounts', make: accounts }],
