@@ -120,6 +120,91 @@ func TestRetainedMessagesBelongToTheSession(t *testing.T) {
 	}
 }
 
+// retainedBehindAWindow retains more topics below ~/state than two reads take. It returns the last topic.
+func retainedBehindAWindow(device *client) (last string) {
+	const n = 1600
+	device.flood(n, func(i int) msg { return msg{topic: fmt.Sprint("~/state/", i), payload: "old", retain: true} })
+	device.retain("~/state/end", 1, "end")
+	return fmt.Sprint("~/state/", n-1)
+}
+
+// valuesUpTo acknowledges messages until one has the payload stop. It returns the payloads of a topic.
+func (c *client) valuesUpTo(stop, topic string) (values []string) {
+	c.t.Helper()
+	for {
+		m := c.read()
+		if !strings.HasPrefix(m.text, "PUBLISH ") {
+			c.t.Fatalf("got %q", m.text)
+		}
+		if strings.HasPrefix(m.text, "PUBLISH "+topic+" ") {
+			values = append(values, m.payload)
+		}
+		if m.qos == 1 {
+			c.send(pubAck(m.id))
+		}
+		if m.payload == stop {
+			return values
+		}
+	}
+}
+
+// A message without RETAIN arrives while the subscriber's window holds the retained messages back.
+func TestRetainedValueFollowsNoNewerMessage(t *testing.T) {
+	t.Parallel()
+	s := start(t, harness.Peregrine, "", "peregrine { loops: 3 }")
+	for name, c := range map[string]struct {
+		keep         bool
+		qos          int
+		away, resume bool // the connection ends before the message, or after it
+	}{
+		"QoS 0": {}, "QoS 1": {qos: 1}, "kept, QoS 0": {keep: true}, "kept, QoS 1": {keep: true, qos: 1},
+		"queued while away": {keep: true, qos: 1, away: true}, "taken by the former connection": {keep: true, qos: 1, resume: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := s.on(t, 5)
+			device, user := x.clean("device"), login{id: "app", keep: c.keep, props: props{pReceiveMax, 20}}
+			last := retainedBehindAWindow(device)
+			app := x.connect(user).sub("~/state/#", 1)
+			if c.away {
+				app.cut()
+			}
+			device.pub(last, c.qos, "new")
+			device.ping()
+			var got []string
+			if c.resume {
+				got = app.valuesUpTo("new", last)
+				app.cut()
+			}
+			if c.away || c.resume {
+				app = x.try(user, "CONNACK 00 present")
+			}
+			if got = append(got, app.valuesUpTo("end", last)...); len(got) == 0 || got[len(got)-1] != "new" {
+				t.Errorf("the subscriber gets %q", got)
+			}
+
+			// The next subscription asks for the retained value again.
+			if got = app.sub("~/state/#", 1).valuesUpTo("end", last); fmt.Sprint(got) != "[old]" {
+				t.Errorf("after another SUBSCRIBE, the subscriber gets %q", got)
+			}
+		})
+	}
+}
+
+// A message that has waited in the queue since before a SUBSCRIBE may be older than the retained one.
+func TestBacklogHidesNoRetainedValue(t *testing.T) {
+	t.Parallel()
+	x := start(t, harness.Peregrine, "", "").plain(t, 5)
+	device, user := x.clean("device"), login{id: "app", keep: true, props: props{pReceiveMax, 1}}
+	x.connect(user).sub("state/#", 1).disconnect()
+	device.pub("state/other", 1, "first")
+	device.pub("state/a", 1, "queued")
+	device.retain("state/a", 1, "newest")
+	app := x.try(user, "CONNACK 00 present")
+	first := app.read()
+	app.sub("state/#", 1).send(pubAck(first.id))
+	app.receive("state/a q1: queued", "state/a q1: newest", "state/a q1 retain: newest")
+}
+
 // TestSubscriptionsDuringAFlood subscribes while a topic is retained all the time. No stored value follows a newer one, and the
 // live messages have no gap, also if they take a detour behind the stored value.
 func TestSubscriptionsDuringAFlood(t *testing.T) {

@@ -134,6 +134,9 @@ func (c *Conn) accepted(r broker.Resumed) {
 	if r.Unrecorded {
 		c.client.Debugf("The will is only in memory so far")
 	}
+	for _, filter := range r.Scanning {
+		c.recent.follow(filter)
+	}
 	for _, sub := range r.Subscriptions {
 		c.subscribeOrSuspend(sub)
 	}

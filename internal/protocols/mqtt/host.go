@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math/rand/v2"
 
+	"peregrine/codec/mqtt"
 	"peregrine/delivery"
 	"peregrine/internal/base/logging"
 	"peregrine/internal/protocols/mqtt/broker"
@@ -175,6 +176,9 @@ func (h host) Finished(j *broker.Job) {
 	var c *Conn
 	if j.Conn != nil {
 		c = (*Conn)(j.Conn.Peer.(*peer))
+	}
+	if j.Answer == mqtt.SubAck {
+		c.recent.countSubscribe(-1)
 	}
 	h.finished(c, j.Cost)
 }

@@ -45,7 +45,7 @@ func (f *filter) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *deliv
 		return true // no other member of a group may get it instead
 	}
 	if c.recent.active.Load() {
-		detour = c.recent.note(o.Filter, m.Subject, !m.Imported() && message.Retain(m.Header()), qos == 0)
+		detour = c.recent.note(o.Filter, m, qos == 0)
 	}
 	if qos > 0 {
 		return sub.Queue == "" || c.runner.pick(d, m, sub, qos)
@@ -85,6 +85,7 @@ func (c *Conn) onSubscribe(p *mqtt.Packet) {
 	j := &broker.Job{Conn: &c.brokerConn, Answer: mqtt.SubAck, ID: p.ID, Cost: jobCost}
 	var changes []broker.Change
 	c.complained = false
+	c.recent.countSubscribe(1)
 	for f, ok := p.Filters.Next(); ok; f, ok = p.Filters.Next() {
 		sub := broker.Subscription{Filter: string(f.Text), ID: id.Number, QoS: f.QoS, NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished}
 		if c.bridge {
@@ -97,15 +98,20 @@ func (c *Conn) onSubscribe(p *mqtt.Packet) {
 			sub.QoS = 0
 		}
 		existed := c.filterOf(sub.Filter) != nil
+		retained := !shared(sub.Filter) && (f.RetainHandling == 0 || f.RetainHandling == 1 && !existed)
+		if retained { // before the first message can arrive
+			c.recent.follow(sub.Filter)
+		}
 		old, was := c.dropSuspended(sub.Filter)
 		code := c.subscribe(sub)
 		if was && code >= mqtt.UnspecifiedError {
 			c.suspend(old)
 		}
 		if j.Codes, j.Cost = append(j.Codes, code), j.Cost+1; code < mqtt.UnspecifiedError {
-			retained := !shared(sub.Filter) && (f.RetainHandling == 0 || f.RetainHandling == 1 && !existed)
 			changes, j.Cost = append(changes, broker.Change{Subscription: sub, SendRetained: retained && !c.limits.Streamless}), j.Cost+sub.Cost()
 			c.watchStatus(sub.Filter, retained)
+		} else if !existed {
+			c.recent.forget(sub.Filter)
 		}
 	}
 	// The broker has to know of a higher QoS first. Otherwise a message could be left to it before it wants the message.
@@ -246,6 +252,7 @@ func (c *Conn) onUnsubscribe(p *mqtt.Packet) {
 	for f, ok := p.Filters.Next(); ok; f, ok = p.Filters.Next() {
 		code := mqtt.NoSubscriptionExisted
 		if text := string(f.Text); c.unsubscribe(text) {
+			c.recent.forget(text)
 			code, dropped, j.Cost = mqtt.Success, append(dropped, text), j.Cost+len(text)
 		}
 		j.Codes, j.Cost = append(j.Codes, code), j.Cost+1

@@ -25,8 +25,8 @@ type Peer interface {
 	// WatchRetained makes the connection note the messages with RETAIN that its filters get, until EndWatch. It returns a
 	// mark that is lower than those of all later notes.
 	WatchRetained() (mark uint64)
-	// Superseded reports whether a filter has got such a message on subject after the mark. If it has not, the stored value
-	// that the broker sends in this step precedes the next one.
+	// Superseded reports whether a filter has got such a message on subject after the mark, or one of QoS 0 without RETAIN
+	// after its SUBSCRIBE. If it has not, the stored value that the broker sends in this step precedes the next message.
 	Superseded(filter string, subject []byte, mark uint64) bool
 	EndWatch()
 }
@@ -35,9 +35,10 @@ type Peer interface {
 type Resumed struct {
 	Present       bool
 	Subscriptions []Subscription
-	Received      IDSet  // QoS 2 messages without a PUBREL
-	Unrecorded    bool   // the will has no record yet, so a crash would lose it
-	FencingToken  string // see Conn.NeedsFencing and message.WithFencingToken; "": former connections may not be fenced
+	Scanning      []string // the filters that still wait for retained messages
+	Received      IDSet    // QoS 2 messages without a PUBREL
+	Unrecorded    bool     // the will has no record yet, so a crash would lose it
+	FencingToken  string   // see Conn.NeedsFencing and message.WithFencingToken; "": former connections may not be fenced
 }
 
 // Forever is the expiry interval of a session that does not expire.

@@ -76,7 +76,7 @@
 //	I10 A connection gets its CONNACK after the will of an earlier one, unless that will is dropped.
 //	I11 A broker that has lost a client id publishes no will for it, repeats none of its writes, and reads no more of its packets
 //	    after a pause.
-//	I12 A subscription gets each retained message live or from the stream, and no stored value after a newer one.
+//	I12 A subscription gets each retained message live or from the stream, and no stored value after a newer message.
 //	I13 A message with RETAIN, or on the topic of the will, does not replace or follow the value of a later connection of its
 //	    client, or its will.
 //

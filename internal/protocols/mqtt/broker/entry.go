@@ -13,6 +13,7 @@ type entry struct {
 	subscriptionID uint32
 	qos            uint8
 	retain         bool
+	duringScan     bool // in memory: the session was waiting for stored values when the entry came
 }
 
 // formatVersion is the first byte of the payloads in the stream of messages.

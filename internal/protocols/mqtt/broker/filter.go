@@ -116,6 +116,7 @@ func (b *Broker) Subscribe(j *Job, changes []Change) {
 		}
 		if f := s.filters[c.Filter]; f != nil && c.SendRetained {
 			wanted = append(wanted, f)
+			s.topics().follow(c.Filter, b.streams.messages.durable)
 		}
 	}
 	if slices.ContainsFunc(changed, func(text string) bool { return strings.HasPrefix(text, "$share/") }) {
@@ -124,7 +125,13 @@ func (b *Broker) Subscribe(j *Job, changes []Change) {
 	if r := &s.saving; s.stored && len(changed) > 0 { // another record may be written before that of grant
 		r.changed, r.edits = append(r.changed, changed...), r.edits+1
 	}
-	b.scanner.probe(s, wanted, func(wanted []*filter) { b.grant(s, j, wanted) })
+	live := s.topics()
+	live.subscribing++
+	b.scanner.probe(s, wanted, func(wanted []*filter) {
+		b.grant(s, j, wanted)
+		live.subscribing--
+		s.releaseTopics()
+	})
 }
 
 // grant stores the filters of a SUBSCRIBE, lets its answer leave, and sends the retained messages for those in wanted.
@@ -205,6 +212,9 @@ func (fs *filterIndex) drop(s *session, text string) {
 		fs.leaveTargets(f)
 		f.session = nil
 		delete(s.filters, text)
+	}
+	if s.live != nil {
+		s.live.Forget(text)
 	}
 }
 

@@ -217,6 +217,7 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 		f := s.inflight
 		if f.memoryBytes < sessionMemoryMax && b.memory.bytes < accountMemoryMax {
 			b.memory.hold(f, j)
+			e.duringScan = s.live != nil
 			f.memory, f.waitingBytes = append(f.memory, *e), f.waitingBytes+int64(j.Message.Size())
 			b.limits.limitMemory(s)
 			b.scheduler.touch(s)

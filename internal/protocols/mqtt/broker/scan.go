@@ -18,6 +18,7 @@ import (
 //
 // After the first flush, all servers deliver to the subscription, and the connection notes the topics that arrive live.
 // Their stored values are left out. The second flush ends the writes of all earlier messages, so the reads find them.
+// Messages without RETAIN are noted from the SUBSCRIBE on, see live.go.
 // The record of a session has the position of each scan with QoS 1 or 2, and the next connection continues there.
 //
 // Another server may store the entry of a newer value just before that of a stored one. Only this connection knows that, so the
@@ -118,6 +119,15 @@ func (sc *scanner) add(s *session, filters []*filter, suback *Job) *barrier {
 	return bar
 }
 
+// stillDue reports whether a new connection may get stored values for a filter, and then follows its live topics.
+func (sc *scanner) stillDue(s *session, sub *Subscription) bool {
+	followed := s.live != nil && s.live.filters[sub.Filter] != nil
+	if !followed && sub.Scan != 0 {
+		s.topics().Follow(sub.Filter)
+	}
+	return followed || sub.Scan != 0
+}
+
 // resume continues the scans of earlier connections.
 func (sc *scanner) resume(s *session) {
 	var due []*filter
@@ -129,6 +139,8 @@ func (sc *scanner) resume(s *session) {
 	slices.SortFunc(due, func(f, g *filter) int { return cmp.Compare(f.Filter, g.Filter) })
 	if bar := sc.add(s, due, nil); bar != nil {
 		sc.flushes.whenKnown(func() { sc.confirm(s, bar) })
+	} else if s.conn.watching {
+		sc.scheduler.wakeIn(s, settleDelay) // for endWatch
 	}
 }
 
@@ -150,7 +162,13 @@ func (sc *scanner) confirm(s *session, bar *barrier) {
 
 // superseded reports whether e is a stored value, and the connection has got a newer one. Only a live message has the header of RETAIN.
 func superseded(c *Conn, by *filter, e *entry, m *message.Message) bool {
-	return c.watching && e.retain && by.mark != 0 && !message.Retain(m.Header) && c.Peer.Superseded(by.Filter, m.Subject, by.mark)
+	if !c.watching || !e.retain || message.Retain(m.Header) {
+		return false
+	}
+	if s := by.session; s != nil && s.live != nil && s.live.Has(by.Filter, m.Subject) {
+		return true
+	}
+	return c.Peer.Superseded(by.Filter, m.Subject, by.mark)
 }
 
 // endWatch ends the notes of the connection when all stored values have left its queue.
@@ -162,6 +180,7 @@ func (sc *scanner) endWatch(s *session) {
 	default:
 		s.conn.watching = false
 		s.conn.Peer.EndWatch()
+		s.releaseTopics()
 		sc.endOvertaken(s)
 	}
 }

@@ -90,6 +90,7 @@ func (sd *sender) sendMemory(s *session) {
 			f.lastID++
 		}
 		if sd.deliver(s, s.filters[e.filter], &e, &e.job.Message, f.lastID, false) {
+			s.live.sent(e.filter, 0, &e, &e.job.Message)
 			f.add(delivery{entry: &e, at: sd.now.Nanos, id: f.lastID, qos: e.qos, phase: sent})
 		} else {
 			sd.memory.release(f, e.job)
@@ -259,6 +260,7 @@ func (sd *sender) offer(s *session, seq uint64, by *filter, e *entry, m *message
 				return false
 			}
 			sd.repeat(s, d, e, m)
+			s.live.sent(e.filter, seq, e, m)
 		}
 		f.read = seq
 		return true
@@ -278,6 +280,7 @@ func (sd *sender) offer(s *session, seq uint64, by *filter, e *entry, m *message
 		sd.broker.setAside(s, by, seq, *e, m)
 		d.phase = sent
 	} else if sd.deliver(s, by, e, m, id, seq <= f.maybeSent) {
+		s.live.sent(by.Filter, seq, e, m)
 		d.phase = sent
 	}
 	f.add(d)

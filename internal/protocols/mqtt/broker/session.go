@@ -37,10 +37,11 @@ type session struct {
 	// epoch changes when the session ends or moves to another server. Answers to earlier requests change nothing then.
 	epoch     uint32
 	saving    saving
-	inflight  *inflight  // nil if only the stream knows the progress
-	scans     *scans     // nil: the connection waits for no retained message
-	queueSize *queueSize // nil: no stored entry has had to wait
-	writes    int        // of the claim, the received ids, the window and moved entries, without an answer
+	inflight  *inflight      // nil if only the stream knows the progress
+	scans     *scans         // nil: the connection waits for no retained message
+	live      *sessionTopics // nil: no stored value is due
+	queueSize *queueSize     // nil: no stored entry has had to wait
+	writes    int            // of the claim, the received ids, the window and moved entries, without an answer
 
 	will            *willState // nil: none
 	owner           *remote    // of a foreign session
@@ -164,8 +165,15 @@ func (b *Broker) accept(s *session, c *Conn, present bool) {
 	if len(s.filters) > 0 {
 		r.Subscriptions = s.subscriptions()
 		for i := range r.Subscriptions {
+			if b.scanner.stillDue(s, &r.Subscriptions[i]) {
+				r.Scanning = append(r.Scanning, r.Subscriptions[i].Filter)
+			}
 			r.Subscriptions[i].State, r.Subscriptions[i].Scan = active, 0
 		}
+	}
+	if s.live != nil { // the connection notes its messages from the start
+		c.Peer.WatchRetained()
+		c.watching = true
 	}
 	c.accepted, c.resumes = true, present
 	c.Peer.Accept(r)
@@ -186,6 +194,7 @@ func (b *Broker) end(s *session) {
 // forgetProgress drops the window and all writes that have not begun.
 func (b *Broker) forgetProgress(s *session) {
 	s.epoch++
+	s.live = nil
 	b.limits.forget(s)
 	if f := s.inflight; f != nil {
 		b.memory.dropInflight(f)
