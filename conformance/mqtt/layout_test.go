@@ -87,3 +87,28 @@ func checkSaved(x *stage) {
 	c.receive("many/99 q1: m")
 	x.sameProps(x.kept("ended").sub("#", 0).receive("a b/c q0 retain: queued").props, allProps)
 }
+
+// TestSaveLiveTopics makes a directory whose session has got a newer message, and still waits for the retained one of that topic.
+func TestSaveLiveTopics(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	x := startIn(t, dir)
+	device := x.clean("device")
+	device.flood(1600, func(i int) msg { return msg{topic: fmt.Sprint("state/", i), payload: "old", retain: true} })
+	device.retain("state/end", 1, "end")
+	app := x.connect(slowApp).sub("state/#", 1)
+	device.pub("state/1599", 1, "new")
+	app.valuesUpTo("new", "state/1599")
+	app.send(pingReq)
+	for app.read().text != "PINGRESP" { // the server has the acknowledgement then
+	}
+	x.Stop()
+	saveDirectory(t, dir)
+	checkNoOldValue(startIn(t, dir).try(slowApp, "CONNACK 00 present"), "state/1599")
+}
+
+// TestSavedLiveTopics opens the directory that TestSaveLiveTopics has made with the first version that stored them.
+func TestSavedLiveTopics(t *testing.T) {
+	t.Parallel()
+	checkNoOldValue(startSaved(t, "live-topics.zip").try(slowApp, "CONNACK 00 present"), "state/1599")
+}

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -187,6 +188,31 @@ func TestRetainedValueFollowsNoNewerMessage(t *testing.T) {
 				t.Errorf("after another SUBSCRIBE, the subscriber gets %q", got)
 			}
 		})
+	}
+}
+
+// The session remembers the newer message when it moves to another server.
+func TestRetainedValueFollowsNoNewerMessageAfterAMove(t *testing.T) {
+	t.Parallel()
+	x := startCluster(t, harness.ClusterOptions{Size: 3}, ", stream_replicas: 3").on(t, 5)
+	device := x[0].insist(login{id: "device"})
+	last := retainedBehindAWindow(device)
+	app := x[1].connect(slowApp).sub("~/state/#", 1)
+	device.pub(last, 1, "new")
+	app.valuesUpTo("new", last)
+	app.send(pingReq)
+	for app.read().text != "PINGRESP" { // the server has the acknowledgement then
+	}
+	checkNoOldValue(x[2].try(slowApp, "CONNACK 00 present"), last)
+}
+
+var slowApp = login{id: "app", keep: true, props: append(props{pReceiveMax, 20}, forever...)}
+
+// checkNoOldValue takes the remaining retained messages. The newer message may come again.
+func checkNoOldValue(app *client, topic string) {
+	app.t.Helper()
+	if got := app.valuesUpTo("end", topic); slices.Contains(got, "old") {
+		app.t.Errorf("after the newer message, the subscriber gets %q", got)
 	}
 }
 

@@ -68,6 +68,7 @@ func (c *Config) settings(a *delivery.Account) *broker.Settings {
 		Timeout: o.APITimeout, AckWait: o.AckWait, MaxAckPending: o.MaxAckPending,
 		Inactive: o.InactiveThreshold, WillOnTakeover: o.WillOnTakeover,
 		QueueMessages: max(o.MaxQueuedMessages, 0), QueueBytes: max(o.MaxQueuedBytes, 0),
+		StoresTopics: func() bool { return c.Server().Levels.AllHave(peers.LevelVersion02) },
 	}
 	if s.Name != s.ID {
 		b.ServerName = s.Name

@@ -64,6 +64,8 @@ type Settings struct {
 	WillOnTakeover bool          // for version 3.1.1
 	// QueueMessages and QueueBytes bound what waits for one session. 0: no limit.
 	QueueMessages, QueueBytes int64
+	// StoresTopics reports whether all servers know the record of live topics. nil: they do not.
+	StoresTopics func() bool
 }
 
 // Time is the time of a step.

@@ -130,7 +130,7 @@ func (b *Broker) Subscribe(j *Job, changes []Change) {
 	b.scanner.probe(s, wanted, func(wanted []*filter) {
 		b.grant(s, j, wanted)
 		live.subscribing--
-		s.releaseTopics()
+		b.scanner.releaseTopics(s)
 	})
 }
 

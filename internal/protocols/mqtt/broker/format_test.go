@@ -18,7 +18,12 @@ func TestLayout(t *testing.T) {
 	f := inflight{floor: 5, window: []delivery{{seq: 6, qos: 1, phase: sent}, {seq: 8, qos: 2, phase: received},
 		{seq: 9, qos: 2, phase: completed}}}
 	e := entry{filter: "a/+", subscriptionID: 300, qos: 2, retain: true}
+	var live sessionTopics
+	live.follow("#", 9)
+	live.follow("idle", 9)
+	live.Note("#", []byte("a"))
 	for got, want := range map[string]string{
+		string(live.appendTo(nil)):  "\x01\x01#\x09\x01\xaf\x63\xdc\x4c\x86\x01\xec\x8c",
 		keyOf("device"):             "EBU1Piu5UHPYLK3kzSFn5M",
 		string(ids.appendTo(nil)):   "\x01\x00\x01\x00\x02\xff\xff\xff\xff",
 		string(f.appendWindow(nil)): "\x01\x05\x01\x05\x02\x0e\x01\x02",
@@ -39,6 +44,7 @@ func FuzzStoredForms(f *testing.F) {
 	for _, seed := range []string{"\x01\x00\x01\x00\x02", "\x01\x05\x01\x05\x02\x0e\x01\x02", "\x01\x06\xac\x02\x03a/+\x03a.b\x01r\x00m"} {
 		f.Add([]byte(seed))
 	}
+	f.Add([]byte("\x01\x01#\x09\x0112345678"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if ids, ok := parseIDSet(b); ok && !bytes.Equal(ids.appendTo(nil), b) {
 			t.Error("the ids have changed")
@@ -46,6 +52,11 @@ func FuzzStoredForms(f *testing.F) {
 		var first, second inflight
 		if first.parseWindow(b) && (!second.parseWindow(first.appendWindow(nil)) || second.top != first.top || second.open != first.open) {
 			t.Error("the window has changed")
+		}
+		if live, ok := parseTopics(b); ok {
+			if again, ok := parseTopics(live.appendTo(nil)); !ok || again.count != live.count {
+				t.Error("the topics have changed")
+			}
 		}
 		var e, again storedEntry
 		if e.parse(b) && (!again.parse(e.appendTo(nil, &e.message)) || !bytes.Equal(again.message.Payload, e.message.Payload)) {

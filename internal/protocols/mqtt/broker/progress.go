@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 
 	"peregrine/codec"
@@ -24,6 +25,7 @@ func (b *Broker) settle(s *session) {
 	if f.receivedDirty {
 		b.writeReceived(s, nil, new(atomicBatch))
 	}
+	b.scanner.saveTopics(s)
 	b.purgeFinished(s)
 	if !f.writing {
 		needed := f.urgent || f.windowDirty && f.hasGaps() || !s.online() && len(f.window) > 0 && !f.parked
@@ -38,11 +40,14 @@ func (f *inflight) hasGaps() bool { return len(f.byID) < len(f.window) }
 
 func (b *Broker) purgeFinished(s *session) {
 	f := s.inflight
-	if f.purging || f.floor <= f.purged || f.urgent && s.online() && f.unpurged < purgeEntries && b.now.Nanos < f.purgeAt {
+	floor := s.live.removable(f.floor)
+	if f.purging || floor <= f.purged || f.urgent && s.online() && f.unpurged < purgeEntries && b.now.Nanos < f.purgeAt {
 		return
 	}
-	floor := f.floor
 	f.purging, f.unpurged, f.purgeAt = true, 0, b.now.Nanos+int64(settleDelay)
+	if floor < f.floor {
+		f.unpurged = 1 // so that another purge follows
+	}
 	b.streams.purge(b.streams.subjectOf(s, queueToken), floor+1, func(err error) {
 		if f.purging = false; s.inflight != f {
 			return
@@ -193,12 +198,15 @@ func (b *Broker) readProgress(s *session, claim uint64, done func(error)) {
 	f, c := new(inflight), s.conn
 	var ids IDSet
 	var last uint64
+	var live *sessionTopics
 	request := api.MsgGetRequest{MultiLast: []string{b.streams.subjectOf(s, receivedToken), b.streams.subjectOf(s, windowToken),
-		b.streams.subjectOf(s, claimToken)}}
+		b.streams.subjectOf(s, claimToken), b.streams.subjectOf(s, liveToken)}}
 	b.requests.fetch(b.streams.messages.name, request, func(seq uint64, m *message.Message) {
 		ok := true
 		if bytes.HasSuffix(m.Subject, []byte(claimToken)) {
 			last = seq
+		} else if bytes.HasSuffix(m.Subject, []byte(liveToken)) {
+			live, ok = parseTopics(m.Payload)
 		} else if bytes.HasSuffix(m.Subject, []byte(receivedToken)) {
 			ids, ok = parseIDSet(m.Payload)
 		} else if ok = f.parseWindow(m.Payload); !ok {
@@ -218,6 +226,7 @@ func (b *Broker) readProgress(s *session, claim uint64, done func(error)) {
 		if err != nil {
 			b.complain("read a session", err)
 		} else if s.conn == c && s.inflight == nil {
+			s.live = cmp.Or(s.live, live)
 			if s.inflight, f.received, f.claim = f, ids, last; s.crashed {
 				f.maybeSent = b.streams.messages.durable
 			}

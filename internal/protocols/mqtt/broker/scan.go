@@ -162,13 +162,8 @@ func (sc *scanner) confirm(s *session, bar *barrier) {
 
 // superseded reports whether e is a stored value, and the connection has got a newer one. Only a live message has the header of RETAIN.
 func superseded(c *Conn, by *filter, e *entry, m *message.Message) bool {
-	if !c.watching || !e.retain || message.Retain(m.Header) {
-		return false
-	}
-	if s := by.session; s != nil && s.live != nil && s.live.Has(by.Filter, m.Subject) {
-		return true
-	}
-	return c.Peer.Superseded(by.Filter, m.Subject, by.mark)
+	return c.watching && e.retain && !message.Retain(m.Header) &&
+		(by.hasSent(m.Subject) || c.Peer.Superseded(by.Filter, m.Subject, by.mark))
 }
 
 // endWatch ends the notes of the connection when all stored values have left its queue.
@@ -180,7 +175,7 @@ func (sc *scanner) endWatch(s *session) {
 	default:
 		s.conn.watching = false
 		s.conn.Peer.EndWatch()
-		s.releaseTopics()
+		sc.releaseTopics(s)
 		sc.endOvertaken(s)
 	}
 }

@@ -452,6 +452,7 @@ const (
 	receivedToken = ".in"
 	windowToken   = ".out"
 	claimToken    = ".own"
+	liveToken     = ".live"
 	asideToken    = ".off-" // the key of a filter follows
 )
 
