@@ -25,6 +25,9 @@ type HTTPOptions struct {
 	PassHeaders    []string    `option:"peregrine.http_api.pass_headers"`
 	TLS            *TLSOptions // nil is without
 
+	// These name the cookies with credentials, if there is no listener for WebSocket clients whose options name them.
+	JWTCookie, UserCookie, PassCookie, TokenCookie string
+
 	directory *account.Directory // the users that may log in here
 }
 
@@ -163,6 +166,8 @@ func (h httpHost) Settings() httpapi.Settings {
 	}
 	if w := o.WebSocket; w != nil {
 		s.Cookies = httpapi.Cookies{User: w.UserCookie, Pass: w.PassCookie, Token: w.TokenCookie, JWT: w.JWTCookie}
+	} else {
+		s.Cookies = httpapi.Cookies{User: o.HTTP.UserCookie, Pass: o.HTTP.PassCookie, Token: o.HTTP.TokenCookie, JWT: o.HTTP.JWTCookie}
 	}
 	return s
 }

@@ -93,6 +93,13 @@ func TestHeadersOfAMessageCannotEndTheResponseEarly(t *testing.T) {
 	same(t, "response", r.body+r.Header.Get("Set-Cookie"), "ok")
 }
 
+func TestCookieNeedsNoWebSocketPort(t *testing.T) {
+	t.Parallel()
+	s := start(t, onlyAPI+"websocket { token_cookie: t }\nauthorization { token: secret, timeout: 50 }")
+	s.want(200, "GET "+subjects+"a", "", "Cookie: t=secret")
+	s.want(401, "GET "+subjects+"a", "", "Cookie: t=wrong")
+}
+
 func TestOriginsAndCookies(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+otherDoors+"authorization { token: secret, timeout: 50 }")

@@ -33,6 +33,9 @@ func setDoors(s *server.Options, o *config.Options) error {
 	}
 	s.HTTP = new(server.HTTPOptions)
 	o.Fill(s.HTTP)
+	if w := o.WebSocket; w != nil {
+		s.HTTP.JWTCookie, s.HTTP.UserCookie, s.HTTP.PassCookie, s.HTTP.TokenCookie = w.JWTCookie, w.UserCookie, w.PassCookie, w.TokenCookie
+	}
 	if t := p.HTTPAPI.TLS; t != nil {
 		of, err := certOptions(t)
 		if err != nil {
