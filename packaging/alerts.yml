@@ -129,6 +129,13 @@ groups:
           summary: "A key of consumer {{ $labels.consumer_name }} of stream {{ $labels.stream_name }} is stuck"
           description: "The dashboard names the key. Look at the worker that has its message, or set max_deliver and dead letters."
           runbook: "docs/operations.md#a-consumer-is-stuck"
+      - alert: PeregrineDeadLettersArrive
+        expr: increase(peregrine_consumer_dead_letters_stored_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages of consumer {{ $labels.consumer_name }} of stream {{ $labels.stream_name }} have become dead letters"
+          description: "The headers of each letter say why. Remove the cause, and ask for a second try."
+          runbook: "docs/operations.md#dead-letters-wait"
       - alert: PeregrineDeadLettersRefused
         expr: peregrine_consumer_dead_letters_refused == 1
         for: 2m
@@ -141,8 +148,8 @@ groups:
         expr: increase(peregrine_consumer_dead_letters_lost_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Stream {{ $labels.stream_name }} has removed messages that waited to become dead letters"
-          description: "Make the target take letters, and raise the limits of the stream."
+          summary: "Stream {{ $labels.stream_name }} has lost failed messages before they became dead letters"
+          description: "The log says why. Make the target take letters, and raise the limits of the stream."
           runbook: "docs/operations.md#dead-letters-wait"
       - alert: PeregrineCopyBlocked
         expr: (peregrine_source_error_code > 0 and peregrine_source_connected == 1) or (peregrine_mirror_error_code > 0 and peregrine_mirror_connected == 1)

@@ -305,6 +305,11 @@ type streamClient delivery.Origin
 // Describe implements jetstream.Client.
 func (c *streamClient) Describe() []byte { return (*delivery.Origin)(c).InfoJSON() }
 
+// Link tells JetStream whether the publisher is another server, and whether it is one behind a leaf link.
+func (c *streamClient) Link() (linked, leaf bool) {
+	return c.Owner != nil, c.Owner != nil && c.Kind == account.LeafNodes
+}
+
 // streamReceiver passes messages from loops to JetStream.
 type streamReceiver struct {
 	j     *jetStream

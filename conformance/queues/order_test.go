@@ -256,6 +256,11 @@ func TestDashboardNamesTheStuckKey(t *testing.T) {
 	s.take("b1")
 	s.becomes("finding", s.pages("/dashboard/api/status", `(Key \S+ is stuck in consumer C of stream S|secret\d)`),
 		"Key s.secret is stuck in consumer C of stream S")
+	s.same("cause", s.pages("/dashboard/api/status", `(Its message \d+ is not acknowledged)`)(), "Its message 1 is not acknowledged")
+	info := must(s.nc.Request("$JS.API.CONSUMER.INFO.S.C", nil, harness.Patience)).Data
+	if !strings.Contains(string(info), `"stuck_key":{"key":"s.secret","stream_seq":1,"since":"`) {
+		t.Errorf("the info lacks the key: %s", info)
+	}
 	if seconds, _ := strconv.ParseFloat(s.metric("key_stuck_seconds")(), 64); seconds <= 0 {
 		t.Errorf("the key is stuck for %v s", seconds)
 	}

@@ -123,12 +123,20 @@ type ConsumerInfo struct {
 	NumWaiting     int             `json:"num_waiting"`
 	NumPending     uint64          `json:"num_pending"`
 	NumDeferred    uint64          `json:"num_deferred,omitempty"` // those among NumPending that wait for their key
+	StuckKey       *StuckKey       `json:"stuck_key,omitempty"`
 	Cluster        *ClusterInfo    `json:"cluster,omitempty"`
 	PushBound      bool            `json:"push_bound,omitempty"`
 	Paused         bool            `json:"paused,omitempty"`
 	PauseRemaining time.Duration   `json:"pause_remaining,omitempty"`
 	Time           time.Time       `json:"ts"` // of this answer
 	PriorityGroups []PriorityGroup `json:"priority_groups,omitempty"`
+}
+
+// StuckKey is the key at its limit whose deferred messages have waited for the longest time.
+type StuckKey struct {
+	Key       string    `json:"key"`
+	StreamSeq uint64    `json:"stream_seq"` // of its oldest pending message
+	Since     time.Time `json:"since"`
 }
 
 // SequenceInfo is a position of a consumer and when it was last moved.

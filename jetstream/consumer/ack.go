@@ -25,6 +25,7 @@ type Ack struct {
 	Seq        store.Seq
 	Delivery   store.DeliverySeq
 	Deliveries uint32
+	Time       int64  // at which the message was stored, in Unix nanoseconds; 0: unknown
 	Delay      int64  // nanoseconds, of Naked
 	Reason     string // for Termed
 	To         string // subject for a confirmation, or for more messages; "": none
@@ -32,8 +33,11 @@ type Ack struct {
 	Next       *Request
 }
 
-// Ack handles a client's answer to a delivery.
+// Ack handles a client's answer to a delivery. An answer to another consumer of the same name has no effect, and gets no confirmation.
 func (c *Consumer) Ack(a *Ack, now int64) {
+	if !a.isFor(c) {
+		return
+	}
 	c.used = now
 	counts := true
 	if c.letters != nil {
@@ -42,7 +46,7 @@ func (c *Consumer) Ack(a *Ack, now int64) {
 		a = &own
 	}
 	switch {
-	case !counts:
+	case !counts || c.reorders() && holds{c}.late(a, now):
 	case a.Seq > c.state.Delivered().Stream && (a.Seq < returnedFirst || c.letters == nil) || a.Seq == 0:
 		// No message with this sequence was delivered, at least since the last reset. The
 		// answer has no effect, so the client is not told that a message is settled which may still come.
@@ -141,8 +145,10 @@ func (c *Consumer) forget(p store.PendingMessage) {
 		c.repeated--
 	}
 	delete(c.queued, p.Stream)
+	delete(c.delayed, p.Stream)
 	if c.keys != nil {
 		c.keys.free(p.Stream)
+		holds{c}.forget(p.Stream)
 	}
 	if c.letters != nil {
 		c.letters.forget(p.Stream)
@@ -212,6 +218,7 @@ func (c *Consumer) naked(a *Ack, now int64) {
 		p.Time = min(nanos.Add(now, delay), spentTime-1) - c.cfg.wait(p.Deliveries)
 		c.state.Put(p)
 		delete(c.queued, a.Seq)
+		holds{c}.delay(a.Seq)
 		c.await(&p)
 		return
 	}
@@ -237,10 +244,8 @@ func (c *Consumer) termed(a *Ack, now int64) {
 	switch p, ok := c.state.Pending(a.Seq); {
 	case c.cfg.Ack == AckAll:
 		c.settleTo(a.Seq)
-	case ok && p.Time != spentTime && c.makesLetter(a.Seq):
-		c.letters.fail(a.Seq, true, a.Reason, now)
 	case ok:
-		c.settle(p)
+		holds{c}.terminate(p, a.Reason, now)
 	}
 	c.port.Advise(&Advisory{Event: Terminated, Stream: shown, Delivery: a.Delivery, Deliveries: a.Deliveries, Reason: a.Reason})
 }
@@ -342,14 +347,19 @@ func (c *Consumer) expire(now int64) {
 	}
 }
 
-// exhausted ends the wait for a message that has reached MaxDeliver.
+// exhausted ends the wait for a message that has reached MaxDeliver, or that was only held.
 func (c *Consumer) exhausted(p store.PendingMessage, now int64) bool {
+	if c.reorders() && (holds{c}).end(p, now) {
+		return true
+	}
 	if c.cfg.MaxDeliver <= 0 || int(p.Deliveries) < c.cfg.MaxDeliver {
 		return false
 	}
 	c.port.Advise(&Advisory{Event: MaxDeliveries, Stream: c.shown(p.Stream), Delivery: p.Delivery, Deliveries: p.Deliveries})
 	if c.makesLetter(p.Stream) {
 		c.letters.fail(p.Stream, false, "", now)
+	} else if p.Stream >= returnedFirst {
+		holds{c}.lose(p)
 	} else {
 		c.spend(p)
 	}

@@ -14,6 +14,7 @@ const (
 	attrPage     = 'p' // + number of a page of the backlog: its bits
 	attrBacklog  = 'b' // the end of the backlog | its first sequence that was not examined
 	attrFailure  = 'f' // + sequence of a message that waits to become a letter: time | 1 if terminated | detail
+	attrHold     = 'h' // + sequence of a message that is only held: verdict | length of the subject | subject | reason
 	attrReturned = 'r' // + id of a returned message, see returnedMessage
 )
 
@@ -54,7 +55,7 @@ func readNumbers(b []byte, numbers ...*uint64) (rest []byte) {
 func Rewound(whole store.ConsumerChange) store.ConsumerChange {
 	whole.Delivered.Stream, whole.Pending = whole.AckFloor.Stream, nil
 	whole.Attributes = slices.DeleteFunc(slices.Clone(whole.Attributes), func(a store.Attribute) bool {
-		return a.Key != "" && slices.Contains([]byte{attrKey, attrPage, attrBacklog, attrFailure}, a.Key[0])
+		return a.Key != "" && slices.Contains([]byte{attrKey, attrPage, attrBacklog, attrFailure, attrHold}, a.Key[0])
 	})
 	return whole
 }

@@ -61,6 +61,9 @@ type Config struct {
 	Keys []KeyLimit
 	// DeadLetters keeps a terminated or spent message pending until its letter is stored, see Letters.
 	DeadLetters bool
+	// FinishLetters lets a consumer without DeadLetters keep its failed messages until their letters are stored, and make letters of its
+	// returned messages. Otherwise it gives them up.
+	FinishLetters bool
 	// NakDelay is the delay of a NAK that has none. NakBackoff takes that delay from Backoff instead.
 	NakDelay   time.Duration
 	NakBackoff bool

@@ -74,6 +74,9 @@ type pendingIndex struct {
 	again  seqQueue             // messages to deliver again
 	queued map[store.Seq]uint64 // the messages in again with their places, counted from its first entry ever
 	due    dueHeap              // deadlines of pending messages
+
+	receipts receipts
+	delayed  map[store.Seq]bool // with keys or letters: messages that wait for the delay of a NAK
 }
 
 // modeState is the state that only some kinds of consumers have: those that push, that pin
@@ -283,13 +286,13 @@ func (c *Consumer) RemovedOn(subject string, seq store.Seq, now int64) {
 	if !ok {
 		return
 	}
-	if c.hasFailed(seq) {
-		c.port.Advise(&Advisory{Event: LetterLost, Stream: seq})
-	} else if p.Time != spentTime {
+	if p.Time != spentTime && !c.hasFailed(seq) {
 		c.port.Advise(&Advisory{Event: Terminated, Stream: seq, Delivery: p.Delivery, Deliveries: p.Deliveries, Reason: removedReason})
 		c.lastAck = now
 	}
-	c.settle(p)
+	if h := (holds{c}); !h.keeps(p, subject, now) {
+		h.lose(p)
+	}
 }
 
 // removedReason is the reason in the advisory about a pending message that was
@@ -335,11 +338,9 @@ func (c *Consumer) skipped() uint64 {
 func (c *Consumer) Purged(now int64) {
 	c.uncount()
 	for _, p := range c.state.AllPending(nil) {
-		if p.Stream < returnedFirst && c.msgs.Missing(p.Stream) {
+		if h := (holds{c}); h.gone(p.Stream) && !h.keeps(p, "", now) {
 			c.msgs.Spend(3)
-			if c.hasFailed(p.Stream) {
-				c.port.Advise(&Advisory{Event: LetterLost, Stream: p.Stream})
-			}
+			h.reportLoss(p)
 			c.forget(p)
 			c.lastAck = now
 		}
@@ -447,6 +448,7 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 	old, rekeyed := c.cfg, c.changesKeys(cfg)
 	if rekeyed {
 		c.replaceBacklog(c.collectBacklog())
+		holds{c}.rekey()
 	}
 	c.cfg, c.start = cfg, start
 	c.uncount()
@@ -494,9 +496,13 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 		seq = c.state.AckFloor().Stream + 1
 	}
 	for _, p := range c.state.AllPending(nil) {
-		if p.Stream < seq {
-			c.port.Settled(p.Stream)
+		if p.Stream >= seq {
+			continue
 		}
+		if c.hasFailed(p.Stream) {
+			c.port.Advise(&Advisory{Event: LetterLost, Stream: p.Stream, Reason: lostByReset})
+		}
+		c.port.Settled(p.Stream)
 	}
 	c.state.Clear()
 	at := store.Position{Stream: seq - 1}

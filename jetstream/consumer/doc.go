@@ -12,7 +12,7 @@
 //
 // A key is a set of subjects whose messages are handled in order. A message is deferred while its key has too many pending
 // ones (keys.go). A message has failed if it waits to become a dead letter, and is returned if it has come back from
-// one (letters.go).
+// one (letters.go). A message is held if a worker still has it, but it will not be delivered again (holds.go).
 //
 // # Ownership
 //
@@ -37,6 +37,8 @@
 //	I5 Everything that a restart needs is in store.ConsumerState and Start.
 //	I6 The messages of a key get their first deliveries in the order of the stream, each only while the key is below its limit.
 //	I7 A failed message stays pending until its letter is stored, or its stream removes it.
+//	I8 A message keeps its key until its newest delivery ends, also if its stream removes it.
+//	I9 An answer has no effect on a message other than the one whose delivery it answers.
 //
 // # Sources
 //

@@ -69,6 +69,7 @@ func (c *Consumer) arrange(now int64) {
 	c.loadKeys()
 	c.loadLetters()
 	c.sortPending()
+	holds{c}.review(now)
 	if c.letters != nil {
 		c.letters.review(now)
 	}

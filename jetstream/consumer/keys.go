@@ -28,6 +28,11 @@ type keyOrder struct {
 	deferring minheap.Heap[deferringKey] // keys with deferred messages, the oldest first
 	open      minheap.Heap[openKey]      // keys with room and a waiting message, the oldest first
 
+	// unknown has the pending messages that the stream has removed before the consumer could note their keys, as during a restart.
+	// Each may have any key, so no message gets its first delivery meanwhile.
+	unknown map[store.Seq]bool
+	notes   int // number of stored holdNotes
+
 	deferred  uint64 // messages of all keys, if counted is set
 	counted   bool   // all keys and the backlog know their numbers of messages
 	uncounted []*key // these have to count their messages again
@@ -196,6 +201,7 @@ func (c *Consumer) hold(seq store.Seq, k *key) {
 
 // free undoes hold.
 func (o *keyOrder) free(seq store.Seq) {
+	delete(o.unknown, seq)
 	if k := o.ofPending.take(seq); k != nil {
 		k.pending--
 		o.review(k)
@@ -241,14 +247,14 @@ func (c *Consumer) loadKeys() {
 	for _, a := range stored {
 		if name, ok := strings.CutPrefix(a.Key, string(attrKey)); ok {
 			c.loadKey(name, a.Value)
+		} else if _, ok := numberOf(attrHold, a.Key); ok {
+			o.notes++
 		}
 	}
 	for _, p := range c.state.AllPending(nil) {
 		c.msgs.Spend(2)
-		if subject, err := c.subjectOf(p.Stream); c.unavailable(err) {
+		if p.Time != spentTime && c.unavailable(holds{c}.restore(p.Stream)) {
 			c.halfResumed = true
-		} else if err == nil && p.Time != spentTime {
-			c.hold(p.Stream, c.makeKey(subject))
 		}
 	}
 }
@@ -278,16 +284,38 @@ func (c *Consumer) changesKeys(cfg *Config) bool {
 	return !reflect.DeepEqual(c.cfg.Keys, cfg.Keys) || c.keys != nil && !reflect.DeepEqual(c.cfg.Filter, cfg.Filter)
 }
 
-// Stuck returns the key whose deferred messages have waited for the longest time, and the beginning of that wait. The name
-// is empty if no message is deferred.
+// A StuckKey is the key at its limit whose deferred messages have waited for the longest time.
+type StuckKey struct {
+	Name   string    // empty: there is none
+	Since  int64     // beginning of the wait
+	Seq    store.Seq // its oldest pending message
+	Failed bool      // that message waits to become a letter
+}
+
+// Stuck returns the name and the time of Info.Stuck.
 func (c *Consumer) Stuck() (name string, since int64) {
-	if c.keys == nil {
-		return "", 0
+	stuck := c.keys.stuck(c)
+	return stuck.Name, stuck.Since
+}
+
+// stuck may be called on nil.
+func (o *keyOrder) stuck(c *Consumer) StuckKey {
+	if o == nil {
+		return StuckKey{}
 	}
-	for _, k := range c.keys.deferring {
-		if name == "" || k.since < since {
-			name, since = k.name, k.since
+	var oldest *key
+	for _, k := range o.deferring {
+		if k.pending >= k.max && (oldest == nil || k.since < oldest.since) {
+			oldest = k.key
 		}
 	}
-	return name, since
+	if oldest == nil {
+		return StuckKey{}
+	}
+	var seq store.Seq
+	c.state.EachFrom(1, func(p store.PendingMessage) bool {
+		seq = p.Stream
+		return o.ofPending.find(seq) != oldest
+	})
+	return StuckKey{oldest.name, oldest.since, c.shown(seq), c.hasFailed(seq)}
 }

@@ -40,6 +40,8 @@ type held struct {
 	ack      Ack
 	returned bool
 	failed   bool
+	atWorker bool // its newest delivery has surely not ended
+	gone     bool // the stream has removed it
 }
 
 func (m *keyModel) Append(kind uint8, head, _ []byte) {
@@ -92,16 +94,16 @@ func (m *keyModel) Deliver(d *Delivery) {
 	a, _ := api.ParseAck(d.Ack)
 	ack := Ack{Seq: store.Seq(a.StreamSeq), Delivery: store.DeliverySeq(a.ConsumerSeq), Deliveries: d.Count}
 	if m.requested--; d.Count > 1 {
-		if h := m.pending[seq]; h == nil || h.failed || d.Count != h.ack.Deliveries+1 {
+		if h := m.pending[seq]; h == nil || h.failed || h.gone || d.Count != h.ack.Deliveries+1 {
 			m.t.Fatalf("delivery %d of message %d, which is %+v", d.Count, seq, h)
 		}
-		m.pending[seq].ack = ack
+		m.pending[seq].ack, m.pending[seq].atWorker = ack, true
 		return
 	}
 	if m.blocked(seq) || len(m.pending) >= m.c.cfg.MaxAckPending {
 		m.t.Fatalf("I3, I6: message %d on %s is delivered beside %v", seq, m.subjects[seq], slices.Sorted(maps.Keys(m.pending)))
 	}
-	m.pending[seq] = &held{ack: ack, returned: slices.Contains(m.returned, seq)}
+	m.pending[seq] = &held{ack: ack, atWorker: true, returned: slices.Contains(m.returned, seq)}
 	name, limit := keyIn(m.c.cfg.Keys, m.subjects[seq])
 	list := &m.waiting
 	if m.pending[seq].returned {
@@ -168,14 +170,30 @@ func (m *keyModel) remove(seq store.Seq, purge bool) {
 		return
 	}
 	m.waiting = slices.DeleteFunc(m.waiting, func(s store.Seq) bool { return s == seq })
-	if h != nil && !h.returned {
-		delete(m.pending, seq)
-	}
 	if matches := m.c.cfg.Filter.Matches(m.subjects[seq]); purge || !matches {
 		m.c.Purged(m.now)
 	} else if seq >= m.c.Oldest() {
 		m.c.RemovedOn(m.subjects[seq], seq, m.now)
 	}
+	if h == nil || h.returned {
+		return
+	}
+	if _, h.gone = m.state.Pending(seq); h.failed && h.gone || !h.failed && h.atWorker && !h.gone {
+		m.t.Fatalf("I7, I8: the removed message %d is %+v", seq, h)
+	}
+	if !h.gone {
+		delete(m.pending, seq)
+	}
+}
+
+// timeOut lets ack_wait pass.
+func (m *keyModel) timeOut() {
+	m.now += int64(time.Second)
+	m.c.Tick(m.now)
+	maps.DeleteFunc(m.pending, func(_ store.Seq, h *held) bool {
+		h.atWorker = false
+		return h.gone
+	})
 }
 
 func (m *keyModel) answer(kind AckKind) {
@@ -187,13 +205,13 @@ func (m *keyModel) answer(kind AckKind) {
 	h := m.pending[seq]
 	switch a := h.ack; {
 	case h.failed:
-	case kind == Acked:
+	case kind == Acked || h.gone && kind != Working:
 		delete(m.pending, seq)
 	case kind == Termed:
 		h.failed = true
 	case kind == Naked:
 		a.Delay = m.rnd.Int64N(2) * 1e6
-		h.ack = a
+		h.ack, h.atWorker = a, false
 	}
 	a := h.ack
 	a.Kind = kind
@@ -280,8 +298,7 @@ func (m *keyModel) step() {
 	case n < 191:
 		m.redrive()
 	case n < 193:
-		m.now += int64(time.Second)
-		m.c.Tick(m.now)
+		m.timeOut()
 	case n < 195:
 		m.update()
 	case n < 197:
@@ -300,7 +317,8 @@ func (m *keyModel) settle() {
 			m.read(m.c)
 		}
 	}
-	atLimit := len(m.pending) >= m.c.cfg.MaxAckPending || m.c.keys != nil && len(m.c.keys.deferring) >= m.c.cfg.MaxAckPending
+	atLimit := len(m.pending) >= m.c.cfg.MaxAckPending ||
+		m.c.keys != nil && (len(m.c.keys.deferring) >= m.c.cfg.MaxAckPending || len(m.c.keys.unknown) > 0)
 	for _, seq := range slices.Concat(m.returned, m.waiting) {
 		if m.requested > 0 && !atLimit && !m.blocked(seq) {
 			m.t.Fatalf("message %d on %s waits, although its key has room", seq, m.subjects[seq])

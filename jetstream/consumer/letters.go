@@ -48,6 +48,13 @@ type Failure struct {
 // detailMax bounds the text of a term, in bytes.
 const detailMax = 1024
 
+// These are the reasons of LetterLost.
+const (
+	lostByRemoval = "the stream has removed their messages"
+	lostByReset   = "a reset has skipped their messages"
+	lostBySetting = "the setting was turned off"
+)
+
 // Letters returns nil if the consumer makes no letters and has no returned messages. The result is valid until the next
 // Update or Reset.
 func (c *Consumer) Letters() *Letters { return c.letters }
@@ -77,6 +84,9 @@ func (l *Letters) failure(seq store.Seq) (Failure, store.PendingMessage, bool) {
 	return Failure{seq, p.Delivery, int64(time), p.Deliveries, terminated == 1, string(detail)}, p, value != nil && pending
 }
 
+// Gone reports whether the stream has removed a failed message.
+func (l *Letters) Gone(seq store.Seq) bool { return holds{l.c}.gone(seq) }
+
 // Stored settles a failed message whose letter is stored. It returns false if that failure does not wait. Call Run afterwards.
 func (l *Letters) Stored(f *Failure, now int64) bool {
 	own, p, ok := l.failure(f.Seq)
@@ -95,7 +105,7 @@ func (c *Consumer) hasFailed(seq store.Seq) bool {
 
 // makesLetter reports whether a failure of a message leads to a letter.
 func (c *Consumer) makesLetter(seq store.Seq) bool {
-	if !c.cfg.DeadLetters {
+	if !c.cfg.DeadLetters && (!c.cfg.FinishLetters || seq < returnedFirst) {
 		return false
 	}
 	subject, err := c.subjectOf(seq)
@@ -128,6 +138,9 @@ func (l *Letters) fail(seq store.Seq, terminated bool, detail string, now int64)
 	}
 	l.c.state.SetAttribute(numberedKey(attrFailure, seq), l.encoded)
 	delete(l.c.queued, seq)
+	if l.c.keys != nil {
+		holds{l.c}.forget(seq)
+	}
 	l.failed++
 	l.fresh.push(seq)
 }
@@ -188,10 +201,13 @@ func (l *Letters) review(now int64) {
 		f, failed := l.Failure(p.Stream)
 		_, queued := c.queued[p.Stream]
 		switch limit := c.cfg.MaxDeliver; {
-		case failed && !c.cfg.DeadLetters && f.Terminated:
-			c.settle(p)
-		case failed && !c.cfg.DeadLetters:
-			c.spend(p)
+		case failed && !c.cfg.DeadLetters && !c.cfg.FinishLetters:
+			c.port.Advise(&Advisory{Event: LetterLost, Stream: p.Stream, Reason: lostBySetting})
+			if f.Terminated {
+				c.settle(p)
+			} else {
+				c.spend(p)
+			}
 		case failed || !c.cfg.DeadLetters:
 		case p.Time == spentTime && c.makesLetter(p.Stream):
 			l.revive(p, now)

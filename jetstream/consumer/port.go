@@ -73,7 +73,7 @@ const (
 	Unpinned                   // the pin has ended
 	Ended                      // the consumer was unused for too long; the port must delete it
 	DeferredLimit              // as many keys as MaxAckPending have deferred messages
-	LetterLost                 // the stream has removed a message that waited to become a letter
+	LetterLost                 // a message has ended without an acknowledgement and without its letter
 )
 
 // An Advisory is an event with its details.
@@ -83,6 +83,6 @@ type Advisory struct {
 	Delivery   store.DeliverySeq
 	Deliveries uint32
 	AckTime    int64  // nanoseconds from delivery to acknowledgement
-	Reason     string // for Terminated and Unpinned
+	Reason     string // for Terminated, Unpinned and LetterLost
 	Group, Pin string
 }

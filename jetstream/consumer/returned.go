@@ -1,6 +1,9 @@
 package consumer
 
 import (
+	"maps"
+	"slices"
+
 	"peregrine/jetstream/store"
 )
 
@@ -26,6 +29,39 @@ func (l *Letters) Return(m *store.Message) {
 	}
 	l.bytes += l.saveReturned(l.lastID, shown, m)
 	l.addReturned(l.lastID, shown)
+}
+
+// NumReturned returns the number of returned messages, also of those that have failed again.
+func (l *Letters) NumReturned() int { return len(l.ids) }
+
+// NumUnstored returns the number of messages that are returned, have failed, or both.
+func (l *Letters) NumUnstored() int {
+	n := l.failed
+	for _, id := range l.ids {
+		if !l.c.hasFailed(id) {
+			n++
+		}
+	}
+	return n
+}
+
+// SendBack terminates all returned messages, so that they become letters again. l is not valid afterwards. Call Run afterwards.
+func (l *Letters) SendBack(detail string, now int64) {
+	c, failed := l.c, l.failed
+	for _, id := range slices.Sorted(maps.Values(l.ids)) {
+		if _, pending := c.state.Pending(id); !pending {
+			c.openPendingIndex()
+			c.state.Put(store.PendingMessage{Stream: id, Delivery: c.state.Delivered().Delivery, Time: now, Deliveries: 1})
+			c.pending++
+		}
+		if !c.hasFailed(id) {
+			l.fail(id, true, detail, now)
+		}
+	}
+	if l.failed > failed {
+		c.uncount()
+		c.arrange(now)
+	}
 }
 
 // mayShow reports whether an answer with this sequence can mean no other message.

@@ -135,9 +135,10 @@ func (c *Consumer) find(now int64) (candidate, outcome) {
 			return candidate{}, reading
 		}
 		c.again.pop()
-		c.settle(p)
+		holds{c}.lose(p)
 	}
-	if c.cfg.MaxAckPending > 0 && c.cfg.Ack != AckNone && c.pending >= c.cfg.MaxAckPending || c.throttled && c.pending+c.spent > 0 {
+	full := c.cfg.MaxAckPending > 0 && c.cfg.Ack != AckNone && c.pending >= c.cfg.MaxAckPending
+	if full || c.throttled && c.pending+c.spent > 0 || c.keys != nil && len(c.keys.unknown) > 0 {
 		if c.examineAhead(now) {
 			return candidate{}, searching
 		}
@@ -250,6 +251,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		c.again.pop()
 		c.ahead.doneSingle()
 		delete(c.queued, next.seq)
+		delete(c.delayed, next.seq)
 		p := next.pending
 		if p.Deliveries == 1 {
 			c.repeated++
@@ -293,6 +295,8 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 	}
 	if c.cfg.Ack == AckNone {
 		floor = at
+	} else if c.cfg.Ack != AckFlow {
+		c.receipts.add(at.Delivery, c.shown(next.seq), c.buffer.message.Time, c.pending)
 	}
 	c.state.Stand(at, floor)
 	c.used, c.lastActive = now, now

@@ -126,8 +126,9 @@ type Info struct {
 	Waiting             int
 	Rest                uint64 // matching messages that are not delivered yet
 	Deferred            uint64 // those among them that wait for their key
-	Bound               bool   // there is a subscriber to the deliver subject
-	PausedUntil         int64  // 0: not paused
+	Stuck               StuckKey
+	Bound               bool  // there is a subscriber to the deliver subject
+	PausedUntil         int64 // 0: not paused
 	Group, Pin          string
 	PinnedAt            int64
 }
@@ -165,6 +166,7 @@ func (c *Consumer) Info(now int64) Info {
 	if c.paused > now {
 		i.PausedUntil = c.paused
 	}
+	i.Stuck = c.keys.stuck(c)
 	i.Group, i.Pin, i.PinnedAt = c.pin.shown(c)
 	return i
 }

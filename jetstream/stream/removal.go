@@ -30,6 +30,9 @@ const removalsMost = 4096
 // store.
 func (s *Stream) removed(r store.Removal) {
 	s.note(r.Seq, r.Subject)
+	if s.options.Dropped != nil && r.Reason != store.ByRequest {
+		s.options.Dropped(r.Subject)
+	}
 	expired := r.Reason == store.ByAge || r.Reason == store.ByTTL
 	if expired && r.Last && s.config.SubjectDeleteMarkerTTL > 0 && s.config.Mirror == nil && !isMarker(r.Header) {
 		s.removals.markers = append(s.removals.markers, r.Subject)

@@ -27,6 +27,8 @@ type Options struct {
 	// TellsSender reports whether the server has written HeaderRequestInfo of the messages on a subject, so that it is stored.
 	// nil means never.
 	TellsSender func(subject []byte) bool
+	// Dropped, if set, hears of each message that a limit or its age removes. It must not call the stream or its store.
+	Dropped func(subject string)
 }
 
 // An IDKeeper keeps the ids of the duplicate window on all replicas, so that a new leader knows them

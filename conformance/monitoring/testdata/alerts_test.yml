@@ -25,6 +25,8 @@ tests:
       - {series: 'peregrine_messages_lost_total{instance="b"}', values: 0x30}
       - {series: 'peregrine_rescues_total{instance="a"}', values: _x10 1x20}
       - {series: 'peregrine_rescues_total{instance="b"}', values: 0x30}
+      - {series: 'peregrine_consumer_dead_letters_stored_total{instance="a"}', values: 0x15 1x15}
+      - {series: 'peregrine_consumer_dead_letters_stored_total{instance="b"}', values: 7x30}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -32,6 +34,7 @@ tests:
           - {labels: '{alertname="PeregrineLostPeer", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineDiskFilling", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineConsumerFallingBehind", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineDeadLettersArrive", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineNoLeader", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineReplicaBehind", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineRepairs", instance="a"}', value: 1}

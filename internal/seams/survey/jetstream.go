@@ -16,6 +16,7 @@ type JetStream struct {
 
 	// LostMessages and Rescues count the data that the server has given up since its start.
 	LostMessages, Rescues uint64
+	DiscardedLetters      uint64 // see port.Losses
 
 	Disk     *Disk // nil if the file system does not tell
 	Log      Log
@@ -110,8 +111,10 @@ type Consumer struct {
 type Queue struct {
 	Ordered, Letters bool
 	Deferred         uint64
-	StuckKey         string // the key that has waited for the longest time; empty: none waits
+	StuckKey         string // the key at its limit that has waited for the longest time; empty: there is none
 	StuckSince       int64  // Unix nanoseconds
+	StuckSeq         uint64 // the oldest pending message of that key
+	StuckOnLetter    bool   // that message waits to become a letter
 
 	LettersWaiting             int
 	LettersStored, LettersLost uint64

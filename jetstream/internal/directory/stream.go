@@ -20,11 +20,13 @@ type Stream struct {
 	consumers map[string]*Consumer
 }
 
-// Consumer is the handle of a consumer. Its exported fields are immutable.
+// Consumer is the handle of a consumer. Its exported fields are immutable, except for Remote.
 type Consumer struct {
 	Name   string
 	Hidden bool // the consumer serves a mirror or source, so clients do not see it
 	Acks   bool // clients can acknowledge deliveries
+	// Remote is set once a delivery may have gone to another server. Any goroutine may set it.
+	Remote atomic.Bool
 	// State is the *leader.Consumer. Only the shard of the stream may use it.
 	State any
 }

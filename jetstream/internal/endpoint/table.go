@@ -103,7 +103,7 @@ var Accounts = newTable([]Endpoint{
 	}},
 	{Name: "CONSUMER.REDRIVE", Args: 2, By: streamLeader(leader.Redrive), Kind: call.Kind{
 		Changes:  true,
-		Response: "consumer_redrive_response", Empty: func(r api.Response) any { return &queues.RedriveResponse{Response: r} },
+		Response: "consumer_redrive_response", Empty: func(r api.Response) any { return &r }, // counts of 0 would mean "done"
 	}},
 
 	needsCluster("STREAM.LEADER.STEPDOWN", 1, "stream_leader_stepdown_response"),

@@ -98,10 +98,20 @@ func (r ackReceiver) Take(in *port.Incoming) port.Verdict {
 	if c == nil && st != nil && st.StandsBy() {
 		return r.front.batch(in.Loop, st).AddEarlyAck(st, &ack, in)
 	}
-	if c == nil || !c.Acks {
+	if c == nil || !c.Acks || r.forOtherMirror(st, c, in) {
 		return port.Passed
 	}
 	return r.front.batch(in.Loop, st).AddAck(st, c, &ack, in)
+}
+
+// forOtherMirror reports whether an acknowledgement has come over a leaf link, although all workers of the consumer are on this server.
+// The mirrors of one stream have the same sequences and times, so their consumers cannot tell such an answer from their own.
+func (r ackReceiver) forOtherMirror(st *host.Stream, c *directory.Consumer, in *port.Incoming) bool {
+	if st.Handle().Config().Mirror == nil || c.Remote.Load() || bytes.HasPrefix(in.Subject[len(api.AckPrefix):], r.account.Scope) {
+		return false
+	}
+	_, leaf := in.Link()
+	return leaf
 }
 
 // flowReceiver receives answers to flow control requests.

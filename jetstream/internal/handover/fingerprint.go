@@ -9,6 +9,9 @@ import (
 // onlyOnce reports whether the item must not be taken by two leaders.
 func onlyOnce(i *host.Item) bool { return i.Kind == host.ItemPublish || i.Kind == host.ItemAck }
 
+// ackNumbers is the size of an acknowledgement's sequences and count. Earlier releases have nothing else in its fingerprint.
+const ackNumbers = 24
+
 var fingerprints = crc64.MakeTable(crc64.ECMA)
 
 // fingerprint is the same for the copies of a message on all servers. Links may change the header and add a prefix
@@ -20,7 +23,7 @@ func fingerprint(i *host.Item) (sum uint64) {
 		reply = reply[gatewayBytes:]
 	}
 	if i.Kind == host.ItemAck {
-		reply = consumerName(i)
+		subject, reply = subject[:min(len(subject), ackNumbers)], consumerName(i)
 	}
 	for _, part := range [...][]byte{subject, reply, payload} {
 		sum = crc64.Update(sum+uint64(len(part)), fingerprints, part)

@@ -104,6 +104,9 @@ func (b *Batch) AddCopy(st *Stream, src *leader.Source, in *port.Incoming) port.
 
 // AddPull adds a pull request.
 func (b *Batch) AddPull(st *Stream, c *directory.Consumer, in *port.Incoming) port.Verdict {
+	if linked, _ := in.Link(); linked && c != nil && !c.Remote.Load() {
+		c.Remote.Store(true)
+	}
 	b.add(ItemPull, st, in).Consumer = c
 	return st.verdict(forReaders)
 }
@@ -217,13 +220,13 @@ func (i *Item) isGet() bool {
 	return i.Kind == ItemDirect || i.Kind == ItemCall && i.request.call.Kind.Get
 }
 
-const ackedBytes = 24
+const ackedBytes = 32
 
 // appendAcked appends the numbers of an ack subject, so that the shard need not parse the subject again.
 //
-// Shape, little-endian: stream sequence u64 | consumer sequence u64 | deliveries u64.
+// Shape, little-endian: stream sequence u64 | consumer sequence u64 | deliveries u64 | time i64.
 func appendAcked(dst []byte, a *api.Ack) []byte {
-	for _, n := range [...]uint64{a.StreamSeq, a.ConsumerSeq, a.Deliveries} {
+	for _, n := range [...]uint64{a.StreamSeq, a.ConsumerSeq, a.Deliveries, uint64(a.Time)} {
 		dst = binary.LittleEndian.AppendUint64(dst, n)
 	}
 	return dst
@@ -232,5 +235,5 @@ func appendAcked(dst []byte, a *api.Ack) []byte {
 // readAcked decodes the result of appendAcked.
 func readAcked(b []byte) leader.Acked {
 	le := binary.LittleEndian
-	return leader.Acked{StreamSeq: le.Uint64(b), ConsumerSeq: le.Uint64(b[8:]), Deliveries: le.Uint64(b[16:])}
+	return leader.Acked{StreamSeq: le.Uint64(b), ConsumerSeq: le.Uint64(b[8:]), Deliveries: le.Uint64(b[16:]), Time: int64(le.Uint64(b[24:]))}
 }

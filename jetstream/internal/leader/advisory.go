@@ -71,7 +71,7 @@ func (c *Consumer) Advise(a *consumer.Advisory) {
 	case consumer.DeferredLimit:
 		c.adviseDeferredLimit(a)
 	case consumer.LetterLost:
-		c.queue.letters.lose(a.Stream)
+		c.queue.letters.lose(a.Stream, a.Reason)
 	case consumer.Pinned:
 		c.advisePin(api.EventConsumerPinned, api.TypeConsumerPinned, a)
 	case consumer.Unpinned:

@@ -103,10 +103,7 @@ func DeleteConsumer(s *Stream, c *call.Call) {
 		c.Succeed()
 		return
 	}
-	s.withConsumer(c, func(consumer *Consumer) {
-		consumer.delete()
-		c.Succeed()
-	})
+	s.withConsumer(c, func(consumer *Consumer) { consumer.deleteAfterLetters(c, deleteLooks) })
 }
 
 // PauseConsumer answers CONSUMER.PAUSE.

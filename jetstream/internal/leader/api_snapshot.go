@@ -32,6 +32,8 @@ func SnapshotStream(s *Stream, c *call.Call) {
 	var consumers []*backup.Consumer
 	if !r.NoConsumers {
 		consumers = s.archiveConsumers(state.LastSeq)
+	} else {
+		warnOfBackup(s)
 	}
 	job := s.set.shared.Jobs.NewSnapshot(c, r, snapshotSource{s}, state, consumers)
 	c.Answer(&api.StreamSnapshotResponse{Response: c.Response(), Config: s.rules.Config(), State: &state})

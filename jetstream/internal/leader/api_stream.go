@@ -66,7 +66,9 @@ func StreamInfo(s *Stream, c *call.Call) {
 
 // PurgeStream answers STREAM.PURGE.
 func PurgeStream(s *Stream, c *call.Call) {
+	letters := s.removedLetters.held()
 	n, err := s.rules.Purge(c.Request.(*api.StreamPurgeRequest), s.set.now, &s.set.effects)
+	s.removedLetters.purged(letters)
 	if err != nil {
 		c.Fail(err)
 		return

@@ -11,6 +11,7 @@ import (
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/queues"
 )
 
 // In a cluster the meta group knows no consumers. The leader of their stream checks them itself.
@@ -77,6 +78,8 @@ func CreateConsumer(s *Stream, c *call.Call) {
 		err = api.ErrRequiredApiLevel.Err()
 	case limits == nil:
 		err = api.ErrNotEnabledForAccount.Err()
+	default:
+		err = queues.AdoptLimits(&request.Config)
 	}
 	if err != nil {
 		c.Fail(err)

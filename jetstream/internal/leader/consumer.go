@@ -85,7 +85,10 @@ var ackKinds = [...]consumer.AckKind{
 }
 
 // Acked has the numbers in the subject of an acknowledgement.
-type Acked struct{ StreamSeq, ConsumerSeq, Deliveries uint64 }
+type Acked struct {
+	StreamSeq, ConsumerSeq, Deliveries uint64
+	Time                               int64
+}
 
 // Ack handles an acknowledgement from a client on loop. body is borrowed.
 func (c *Consumer) Ack(a Acked, reply string, loop int, body []byte) {
@@ -95,7 +98,7 @@ func (c *Consumer) Ack(a Acked, reply string, loop int, body []byte) {
 	said := api.ParseReply(body)
 	ack := consumer.Ack{
 		Kind: ackKinds[said.Verb], Seq: store.Seq(a.StreamSeq), Delivery: store.DeliverySeq(a.ConsumerSeq), Deliveries: uint32(a.Deliveries),
-		Delay: int64(said.Delay), To: reply, Tag: loop,
+		Time: a.Time, Delay: int64(said.Delay), To: reply, Tag: loop,
 	}
 	switch said.Verb {
 	case api.VerbNext:
@@ -196,8 +199,8 @@ func (c *Consumer) run(budget int) (more bool) {
 	}
 	if q := c.queue; q != nil {
 		c.markDirty()
-		q.letters.logLosses()
 		q.letters.proceed()
+		q.letters.logLosses()
 		q.redrives.proceed()
 	}
 	c.afterChange()
@@ -217,7 +220,7 @@ func (c *Consumer) ended() bool { return c.gone }
 
 func (c *Consumer) tick() (more bool) {
 	c.rules.Tick(c.set.now)
-	if c.inactive {
+	if c.inactive = c.inactive && !c.sendBack("the consumer was inactive"); c.inactive {
 		c.delete()
 		c.stream.afterChange(0) // the stream may have removed messages that only this consumer needed
 		return false

@@ -10,6 +10,7 @@ import (
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/nanos"
+	"peregrine/jetstream/internal/queues"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/store"
@@ -54,6 +55,7 @@ func (s *Stream) createConsumer(cfg *api.ConsumerConfig) (*Consumer, *api.Error)
 		return nil, api.ErrConsumerStoreFailed.WithError(err)
 	}
 	s.deleteLost(cfg.Name)
+	c.warnOfIdleSettings()
 	c.adviseAction(api.EventConsumerCreated, api.ActionCreated)
 	return c, nil
 }
@@ -96,6 +98,7 @@ func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.Consu
 	isNew bool) (*Consumer, error) {
 	c := &Consumer{set: s.set, stream: s, asset: asset, config: cfg, created: entry.Created}
 	c.handle = &directory.Consumer{Name: cfg.Name, Hidden: cfg.Direct, Acks: cfg.AckPolicy != api.AckNone, State: c}
+	c.handle.Remote.Store(cfg.IsPush())
 	c.timer = timers.New(c)
 	c.scoped = s.env.ScopedAcks.Load()
 	c.readQueueing(entry.Level > 0 || asset.State.AttributeBytes() > 0)
@@ -161,6 +164,9 @@ func (c *Consumer) update(cfg *api.ConsumerConfig) *api.Error {
 	if err := s.checkLost(cfg); err != nil {
 		return err
 	}
+	if err := c.checkRefilter(cfg); err != nil {
+		return err
+	}
 	// The new entry has the consumer's position. Without the pending messages below that position, a
 	// restart would skip them.
 	if err := c.rules.Commit(); err != nil {
@@ -173,6 +179,10 @@ func (c *Consumer) update(cfg *api.ConsumerConfig) *api.Error {
 	c.config = cfg
 	c.scoped = s.env.ScopedAcks.Load()
 	c.readQueueing(true)
+	c.warnOfIdleSettings()
+	if keys := queues.Removed(queues.ShowLimits(old).Metadata, queues.ShowLimits(cfg).Metadata); len(keys) > 0 {
+		s.env.Log.Warnf("JetStream %s "+queues.RemovedFormat, c.Title(), keys)
+	}
 	c.rules.Update(c.settings(), c.rules.Start(), c.set.now)
 	if c.queue != nil { // the stored keys must not outlive the configuration that has made them
 		c.queue.letters.forgetCounts()
@@ -225,6 +235,7 @@ func (c *Consumer) pause(until *time.Time) {
 // delete ends the consumer and removes its data.
 func (c *Consumer) delete() {
 	s := c.stream
+	c.reportEnd("it was deleted")
 	c.adviseAction(api.EventConsumerDeleted, api.ActionDeleted)
 	c.end(textDeleted)
 	s.consumerDeleted(c.config)

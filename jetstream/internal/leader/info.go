@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/queues"
 	"peregrine/jetstream/store"
 )
 
@@ -73,7 +74,7 @@ func (c *Consumer) info(form infoForm) *api.ConsumerInfo {
 	now := c.set.now
 	st := c.rules.Info(now)
 	i := &api.ConsumerInfo{
-		Stream: c.stream.handle.Name, Name: c.handle.Name, Created: c.created, Config: c.config,
+		Stream: c.stream.handle.Name, Name: c.handle.Name, Created: c.created, Config: queues.ShowLimits(c.config),
 		Delivered: sequenceInfo(st.Delivered, st.LastDelivery), AckFloor: sequenceInfo(st.AckFloor, st.LastAck),
 		NumAckPending: st.AckPending, NumRedelivered: st.Redelivered, NumWaiting: st.Waiting, NumPending: st.Rest, NumDeferred: st.Deferred,
 		PushBound: st.Bound, Time: time.Unix(0, now).UTC(),
@@ -82,12 +83,15 @@ func (c *Consumer) info(form infoForm) *api.ConsumerInfo {
 		i.Delivered.Stream, i.AckFloor.Stream = uint64(st.Skipped.Delivered), uint64(st.Skipped.AckFloor)
 	}
 	if form != formList {
-		config := *c.config
+		config := *i.Config
 		config.Metadata = api.Shown(config.Metadata, c.stream.env.Version)
 		i.Config = &config
 	}
 	if cluster := c.stream.cluster; cluster != nil {
 		i.Cluster = cluster.Info()
+	}
+	if k := st.Stuck; k.Name != "" {
+		i.StuckKey = &api.StuckKey{Key: k.Name, StreamSeq: uint64(k.Seq), Since: time.Unix(0, k.Since).UTC()}
 	}
 	if st.PausedUntil != 0 {
 		i.Paused, i.PauseRemaining = true, time.Duration(st.PausedUntil-now)

@@ -42,6 +42,7 @@ type letterSender struct {
 	failures int    // attempts in a row with a refusal
 	quiet    int64  // no further line is logged before this time
 	unlogged uint64 // lost letters
+	lostBy   string // the cause of the last loss
 }
 
 const (
@@ -117,7 +118,11 @@ func (l *letterSender) begin(letters *consumer.Letters) {
 		if !ok {
 			break
 		}
-		if f, waits := letters.Failure(seq); waits {
+		switch f, waits := letters.Failure(seq); {
+		case !waits:
+		case letters.Gone(seq): // a stream reports only the removals that match the present filter
+			l.c.Removed(seq, l.c.set.now)
+		default:
 			m, v := l.find(letters, seq)
 			size += r.add(f, m, v)
 		}
@@ -333,8 +338,9 @@ func (l *letterSender) logRefusal() {
 	}
 }
 
-// lose follows the removal of a failed message. The round decides about a letter that is under way.
-func (l *letterSender) lose(seq store.Seq) {
+// lose follows the end of a message that has no letter. The round decides about a letter that is under way.
+func (l *letterSender) lose(seq store.Seq, cause string) {
+	l.lostBy = cause
 	for _, r := range l.rounds {
 		if slices.ContainsFunc(r.failures, func(f consumer.Failure) bool { return f.Seq == seq }) {
 			r.removed = append(r.removed, seq)
@@ -364,15 +370,15 @@ func (l *letterSender) count(stored, lost uint64) {
 // logLosses runs once for all losses of a turn.
 func (l *letterSender) logLosses() {
 	if l.unlogged > 0 {
-		l.c.stream.env.Log.Warnf("JetStream %s has lost %d dead letters: "+
-			"the stream has removed their messages while they waited (see docs/operations.md#dead-letters-wait)", l.c.Title(), l.unlogged)
+		l.c.stream.env.Log.Warnf("JetStream %s has lost %d dead letters: %s (see docs/operations.md#dead-letters-wait)", l.c.Title(),
+			l.unlogged, l.lostBy)
 		l.unlogged = 0
 	}
 }
 
-// forgetCounts removes the counts of a consumer that makes no letters.
+// forgetCounts removes the counts of a consumer that makes no letters. Losses stay while the setting is "false".
 func (l *letterSender) forgetCounts() {
-	if !l.c.queue.DeadLetters {
+	if _, lost := l.counts(); l.c.rules.Letters() == nil && (lost == 0 || !l.c.queue.Off) {
 		l.c.asset.State.SetAttribute(attrLetterCounts, nil)
 	}
 }

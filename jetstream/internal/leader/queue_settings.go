@@ -1,6 +1,9 @@
 package leader
 
 import (
+	"reflect"
+	"slices"
+	"strings"
 	"time"
 
 	"peregrine/internal/seams/peers"
@@ -17,6 +20,8 @@ type queueing struct {
 	target   string // the stream that has last taken its letters
 	letters  letterSender
 	redrives redriver
+
+	targetInMemory bool
 }
 
 // Streams has the configurations of all streams, also of those on other servers. Any goroutine may call its methods.
@@ -55,11 +60,44 @@ func (s *Stream) checkQueueing(cfg *api.ConsumerConfig, old *Consumer) *api.Erro
 	if reason != "" {
 		return api.ErrConsumerCreate.With("dead letters need a target: " + reason)
 	}
-	if queues.Evicts(target) {
-		s.env.Log.Warnf("JetStream stream '%s > %s' removes old dead letters when it is full. With \"discard\": \"new\" they wait instead",
-			s.handle.Account.Name, target.Name)
-	}
+	warnOfTarget(s, target)
 	return nil
+}
+
+// warnOfTarget logs how a target can end the letters of s.
+func warnOfTarget(s *Stream, target *api.StreamConfig) {
+	if risk := queues.Risk(target); risk != "" {
+		s.env.Log.Warnf("JetStream stream '%s > %s' %s", s.handle.Account.Name, target.Name, risk)
+	}
+	if target.Storage == api.StorageMemory && !s.inMemory() {
+		s.env.Log.Warnf("JetStream stream '%s > %s' is in memory, so a restart can lose the dead letters of stream %q, which is in files",
+			s.handle.Account.Name, target.Name, s.handle.Name)
+	}
+}
+
+// warnOfUpdate logs the guarantees that an update of the stream has ended.
+func warnOfUpdate(s *Stream, old, cfg *api.StreamConfig) {
+	if keys := queues.Removed(old.Metadata, cfg.Metadata); len(keys) > 0 {
+		s.env.Log.Warnf("JetStream %s "+queues.RemovedFormat, s.Title(), keys)
+	}
+	if _, only := queues.TakesLetters(cfg); only && queues.Risk(cfg) != queues.Risk(old) {
+		warnOfTarget(s, cfg)
+	}
+	if !slices.Equal(old.Subjects, cfg.Subjects) || !reflect.DeepEqual(old.SubjectTransform, cfg.SubjectTransform) {
+		for _, c := range s.listed() {
+			c.warnOfIdleSettings()
+		}
+	}
+}
+
+// warnOfIdleSettings logs the settings that can never apply.
+func (c *Consumer) warnOfIdleSettings() {
+	if c.queue == nil {
+		return
+	}
+	if reasons := c.queue.Idle(c.stream.rules.Config(), c.config); len(reasons) > 0 {
+		c.stream.env.Log.Warnf("JetStream %s has a setting without effect: %s", c.Title(), strings.Join(reasons, "; "))
+	}
 }
 
 // findTarget returns the stream for the letters of a consumer, or nil. reason says why no letter may go there. likely may be empty.
@@ -79,7 +117,11 @@ func (s *Stream) findTarget(cfg *api.ConsumerConfig, likely string) (target *api
 // findTarget is Stream.findTarget for a consumer with a queue.
 func (c *Consumer) findTarget() (target *api.StreamConfig, reason string) {
 	if target, reason = c.stream.findTarget(c.config, c.queue.target); target != nil {
-		c.queue.target = target.Name
+		inMemory := target.Storage == api.StorageMemory
+		if inMemory && !c.queue.targetInMemory { // the target may have been replaced since the check of the settings
+			warnOfTarget(c.stream, target)
+		}
+		c.queue.target, c.queue.targetInMemory = target.Name, inMemory
 	}
 	return target, reason
 }
@@ -149,13 +191,14 @@ func (c *Consumer) settings() *consumer.Config {
 	}
 	own, q := *shared, c.queue
 	own.Keys, own.DeadLetters, own.NakDelay, own.NakBackoff = q.Keys, q.DeadLetters, q.NakDelay, q.NakBackoff
+	own.FinishLetters = !q.Off
 	return &own
 }
 
 // strict reports whether a delivery must be safe before it leaves. Otherwise a crash could repeat a message beside its successor,
 // or forget how often a message has failed.
 func (c *Consumer) strict() bool {
-	return c.queue != nil && (len(c.queue.Keys) > 0 || c.queue.DeadLetters)
+	return c.queue != nil && (len(c.queue.Keys) > 0 || c.rules.Letters() != nil)
 }
 
 // cannotStore reports whether changes of the consumer do not become safe any more. Output does not wait for them then.

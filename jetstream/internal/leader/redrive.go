@@ -135,6 +135,9 @@ func (r *redriver) prepareList(round *redriveRound) {
 			r.fail(redriveError(404, reason))
 		case target.DenyDelete || target.Sealed:
 			r.fail(redriveError(400, fmt.Sprintf("stream %q allows no removal of its letters", target.Name)))
+		case queues.Outlives(target, r.c.stream.rules.Config(), r.c.config):
+			r.fail(redriveError(400, fmt.Sprintf("the consumer is in memory, so a restart would lose messages that stream %q keeps. "+
+				"Read the letters there instead", target.Name)))
 		default:
 			round.call, round.target = r.calls[0], target.Name
 		}

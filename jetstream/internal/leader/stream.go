@@ -51,6 +51,8 @@ type Stream struct {
 
 	origins   *origins   // nil for a stream that has never had a mirror or source
 	letterIDs *letterIDs // nil without letters in the duplicate window
+
+	removedLetters removedLetters
 }
 
 // Options are the parts of a stream that exist without a leader.
@@ -73,7 +75,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 		set: s, env: s.shared.Env, handle: o.Handle, host: o.Host, journal: o.Journal, out: o.Output, meter: o.Meter,
 		cluster: o.Cluster, activity: o.Activity, created: o.Entry.Created, id: o.Entry.ID, consumers: map[string]*Consumer{},
 	}
-	st.timer, st.offset = timers.New(st), s.offset
+	st.timer, st.offset, st.removedLetters.s = timers.New(st), s.offset, st
 	var tellsSender func([]byte) bool
 	if p, ok := o.Handle.Account.Place.(port.SenderPlace); ok {
 		tellsSender = p.TellsSender
@@ -82,6 +84,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 	st.rules, err = stream.New(stream.Options{
 		Config: &o.Entry.Config, Messages: o.Journal.Messages(), Room: st.admit, Random: st.env.RandomBelow,
 		Batches: s.shared.Batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs, TellsSender: tellsSender,
+		Dropped: st.removedLetters.dropped,
 	}, s.now)
 	if err != nil {
 		return nil, err
@@ -215,12 +218,14 @@ func (s *Stream) Configure(cfg *api.StreamConfig, revision uint64, done func(err
 		done(err)
 		return
 	}
+	old := s.rules.Config()
 	err := s.rules.Configure(cfg, s.set.now, &s.set.effects)
 	s.afterChange(0)
 	if err != nil {
 		done(err)
 		return
 	}
+	warnOfUpdate(s, old, cfg)
 	if s.letterIDs != nil {
 		s.letterIDs.arm() // the duplicate window may be shorter
 	}
@@ -291,7 +296,9 @@ func (s *Stream) Demote(final *output.Queue) {
 
 // Delete ends the leadership of a stream that the caller deletes.
 func (s *Stream) Delete() {
+	s.removedLetters.deleted()
 	for _, c := range s.byName() {
+		c.reportEnd("its stream was deleted")
 		c.adviseAction(api.EventConsumerDeleted, api.ActionDeleted)
 		c.end(textDeleted)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"peregrine/internal/seams/survey"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/internal/progress"
 	"peregrine/jetstream/store"
 )
@@ -76,18 +77,24 @@ func (c *Consumer) survey() survey.Consumer {
 		Name: c.handle.Name, Description: c.config.Description, Push: c.config.IsPush(), Paused: st.PausedUntil != 0,
 		Delivered: surveyPosition(st.Delivered), LastDelivery: st.LastDelivery, AckFloor: surveyPosition(st.AckFloor), LastAck: st.LastAck,
 		Pending: st.Rest, AckPending: int32(st.AckPending), Redelivered: int32(st.Redelivered), Waiting: int32(st.Waiting),
-		Queue: c.surveyQueue(st.Deferred),
+		Queue: c.surveyQueue(&st),
 	}
 }
 
-func (c *Consumer) surveyQueue(deferred uint64) *survey.Queue {
-	if !c.strict() {
+func (c *Consumer) surveyQueue(st *consumer.Info) *survey.Queue {
+	if c.queue == nil {
 		return nil
 	}
-	q := &survey.Queue{Ordered: len(c.queue.Keys) > 0, Letters: c.queue.DeadLetters, Deferred: deferred}
-	q.StuckKey, q.StuckSince = c.rules.Stuck()
-	if letters := c.rules.Letters(); letters != nil {
-		q.LettersStored, q.LettersLost = c.queue.letters.counts()
+	letters := c.rules.Letters()
+	stored, lost := c.queue.letters.counts()
+	if !c.strict() && lost == 0 {
+		return nil
+	}
+	q := &survey.Queue{
+		Ordered: len(c.queue.Keys) > 0, Letters: letters != nil || lost > 0, Deferred: st.Deferred, LettersStored: stored, LettersLost: lost,
+		StuckKey: st.Stuck.Name, StuckSince: st.Stuck.Since, StuckSeq: uint64(st.Stuck.Seq), StuckOnLetter: st.Stuck.Failed,
+	}
+	if letters != nil {
 		if q.LettersWaiting = letters.Waiting(); q.LettersWaiting > 0 {
 			q.Refusal = c.queue.letters.reason
 		}

@@ -9,6 +9,7 @@ import (
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/queues"
 )
 
 // The controller checks new consumers, because the rules count the consumers of the whole account.
@@ -23,6 +24,10 @@ func CreateConsumer(a *Account, r *Request) {
 	}
 	if call.LevelTooHigh(r.Header) {
 		r.Fail(api.ErrRequiredApiLevel.Err())
+		return
+	}
+	if err := queues.AdoptLimits(&request.Config); err != nil {
+		r.Fail(err)
 		return
 	}
 	_, rest, _ := strings.Cut(r.Subject, "CONSUMER.")

@@ -41,6 +41,9 @@ func (a *Account) checkMetadata(cfg *api.StreamConfig) *api.Error {
 	if keys := queues.UnknownOfStream(cfg.Metadata); len(keys) > 0 {
 		a.m.env.Log.Warnf("JetStream stream '%s > %s' has unknown metadata, which has no effect: %.80q", a.shared.Name, cfg.Name, keys)
 	}
+	if reason := queues.IdleOfStream(cfg); reason != "" {
+		a.m.env.Log.Warnf("JetStream stream '%s > %s' has a setting without effect: %s", a.shared.Name, cfg.Name, reason)
+	}
 	return nil
 }
 

@@ -134,6 +134,20 @@ type Client interface {
 	Describe() []byte
 }
 
+// A LinkedClient is a Client that knows whether it is another server.
+type LinkedClient interface {
+	// Link reports whether the message has come from another server, and whether that was over a leaf link.
+	Link() (linked, leaf bool)
+}
+
+// Link is LinkedClient.Link for the publisher of in. An unknown publisher may be on another server.
+func (in *Incoming) Link() (linked, leaf bool) {
+	if c, ok := in.Client.(LinkedClient); ok {
+		return c.Link()
+	}
+	return true, false
+}
+
 // Tracer records what becomes of a message whose publisher asked for a trace. It is called on
 // the publisher's loop.
 type Tracer interface {

@@ -8,4 +8,6 @@ type Losses struct {
 	Messages atomic.Uint64
 	// Rescues counts the times that a stream or the meta group has gone on without an unknown part of its data.
 	Rescues atomic.Uint64
+	// Letters counts the dead letters and returned messages that have ended with their consumer or stream, or by a limit or a purge.
+	Letters atomic.Uint64
 }

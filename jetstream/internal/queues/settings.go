@@ -15,6 +15,7 @@ import (
 // These are the keys of the metadata.
 const (
 	OrderBy     = "peregrine.order_by"
+	OrderLimits = "peregrine.order_limits"
 	DeadLetters = "peregrine.dead_letters"
 	NakDelay    = "peregrine.nak_delay"
 	Reads       = "peregrine.reads"
@@ -29,10 +30,14 @@ const (
 // keyLimitsMax bounds the entries of max_ack_pending_per_subject. Each message is compared with all of them.
 const keyLimitsMax = 256
 
+// keysLogged bounds the keys or filters in one line of the log.
+const keysLogged = 8
+
 // Settings are the settings of one consumer.
 type Settings struct {
 	Keys        []consumer.KeyLimit
 	DeadLetters bool
+	Off         bool // the metadata says "false" for DeadLetters, and does not only leave it out
 	NakDelay    time.Duration
 	NakBackoff  bool
 }
@@ -65,7 +70,7 @@ func Parse(c *api.ConsumerConfig) (s Settings, err *api.Error) {
 
 func (s *Settings) parseDeadLetters(c *api.ConsumerConfig) (reason string) {
 	value, set := c.Metadata[DeadLetters]
-	switch s.DeadLetters = value == "true"; {
+	switch s.DeadLetters, s.Off = value == "true", value == "false"; {
 	case set && value != "true" && value != "false":
 		return fmt.Sprintf(`metadata %s is %.80q, but must be "true" or "false"`, DeadLetters, value)
 	case s.DeadLetters && c.AckPolicy != api.AckExplicit:
@@ -98,7 +103,11 @@ const (
 )
 
 func parseKeys(c *api.ConsumerConfig) ([]consumer.KeyLimit, *api.Error) {
-	entries, example := c.MaxAckPendingPerSubject, fieldExample
+	entries, err := limitsOf(c)
+	if err != nil {
+		return nil, err
+	}
+	example := fieldExample
 	invalid := func(format string, args ...any) *api.Error {
 		return api.ErrConsumerSubjectLimitInvalid.With(fmt.Sprintf(format, args...))
 	}
@@ -206,19 +215,18 @@ func AlwaysStrong(c *api.StreamConfig) bool {
 
 // UnknownOfConsumer returns the keys with Peregrine's prefix that have no effect on a consumer, in order.
 func UnknownOfConsumer(metadata map[string]string) []string {
-	return unknown(metadata, OrderBy, DeadLetters, NakDelay)
+	return unknown(metadata, OrderBy, OrderLimits, DeadLetters, NakDelay)
 }
 
 // UnknownOfStream is UnknownOfConsumer for a stream.
 func UnknownOfStream(metadata map[string]string) []string { return unknown(metadata, Reads) }
 
 func unknown(metadata map[string]string, known ...string) (keys []string) {
-	const most = 8 // for one line of the log
 	for key := range maps.Keys(metadata) {
-		if strings.HasPrefix(key, ownPrefix) && !strings.HasPrefix(key, mqttPrefix) && !slices.Contains(known, key) {
+		if strings.HasPrefix(strings.ToLower(key), ownPrefix) && !strings.HasPrefix(key, mqttPrefix) && !slices.Contains(known, key) {
 			keys = append(keys, key)
 		}
 	}
 	slices.Sort(keys)
-	return keys[:min(len(keys), most)]
+	return keys[:min(len(keys), keysLogged)]
 }

@@ -53,6 +53,39 @@ func Evicts(target *api.StreamConfig) bool {
 		target.MaxMsgsPerSubject > 0 && !target.DiscardNewPerSubject
 }
 
+// TakesLetters reports whether some subjects of a stream begin with Space, and whether all do.
+func TakesLetters(c *api.StreamConfig) (some, only bool) {
+	some = slices.ContainsFunc(c.Subjects, func(s string) bool { return strings.HasPrefix(s, Space) })
+	return some, some && !slices.ContainsFunc(c.Subjects, func(s string) bool { return !strings.HasPrefix(s, Space) })
+}
+
+// Risk says how the limits of a target end letters, or returns "".
+func Risk(target *api.StreamConfig) string {
+	switch {
+	case Evicts(target):
+		return `removes old dead letters when it is full. With "discard": "new" they wait instead`
+	case target.MaxAge > 0:
+		return fmt.Sprintf("removes dead letters after its max_age of %v", target.MaxAge)
+	}
+	return ""
+}
+
+// Outlives reports whether a target keeps its messages through a restart that a consumer of origin does not survive.
+func Outlives(target, origin *api.StreamConfig, c *api.ConsumerConfig) bool {
+	inMemory := c.MemoryStorage || origin.Storage == api.StorageMemory
+	return inMemory && (target.Storage != api.StorageMemory || target.Replicas > 1 && origin.Replicas <= 1)
+}
+
+// Widens reports whether filters match all that the old ones have matched. An empty list matches all.
+func Widens(old, filters []string) bool {
+	if len(old) == 0 {
+		old = []string{">"}
+	}
+	return len(filters) == 0 || !slices.ContainsFunc(old, func(was string) bool {
+		return !slices.ContainsFunc(filters, func(filter string) bool { return sublist.SubsetMatch(was, filter) })
+	})
+}
+
 // Circles reports whether a message of holder is a letter whose own letter would go to holder, or that has been in holder before.
 // prefix is that of its consumer.
 func Circles(holder *api.StreamConfig, prefix, subject string) bool {

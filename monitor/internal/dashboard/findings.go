@@ -175,7 +175,10 @@ func (c *checkup) checkConsumers() {
 func (c *checkup) checkQueues() {
 	link := func(r consumerRow) string { return "#/consumers?" + url.Values{"is.name": {r.Name}}.Encode() }
 	if r := c.jetStream.stuck; r.stalled >= keyStuck {
-		advice := "Its pending message is not acknowledged. Look at the worker, or set max_deliver and dead letters."
+		advice := fmt.Sprintf("Its message %d is not acknowledged. Look at the worker, or set max_deliver and dead letters.", r.Queue.StuckSeq)
+		if r.Queue.StuckOnLetter {
+			advice = fmt.Sprintf("Its message %d waits to become a dead letter. Look at the target.", r.Queue.StuckSeq)
+		}
 		c.warn(link(r), fmt.Sprintf("It has not moved for %v, and the consumer defers %d messages. %s", r.stalled.Truncate(time.Second),
 			r.Queue.Deferred, advice),
 			"Key %s is stuck in consumer %s of stream %s", sample.Text(r.Queue.StuckKey), r.Name, r.stream.Name)

@@ -177,7 +177,7 @@ var consumerMetrics = group[consumerRow]{
 			}),
 		gauge("peregrine_consumer_deferred_messages", "Messages that wait for an earlier message of their key. Absent without order by key.",
 			ofKeys(func(c consumerRow) float64 { return float64(c.Queue.Deferred) })),
-		gauge("peregrine_consumer_key_stuck_seconds", "Longest time for which a key with deferred messages has not moved.",
+		gauge("peregrine_consumer_key_stuck_seconds", "Longest time for which a key at its limit has kept messages deferred.",
 			ofKeys(func(c consumerRow) float64 { return c.since(cmp.Or(c.Queue.StuckSince, c.at.UnixNano())) })),
 		gauge("peregrine_consumer_dead_letters_waiting", "Failed messages whose letters are not stored yet. Absent without dead letters.",
 			ofLetters(func(q *survey.Queue) float64 { return float64(q.LettersWaiting) })),
@@ -185,7 +185,8 @@ var consumerMetrics = group[consumerRow]{
 			ofLetters(func(q *survey.Queue) float64 { return truth(q.Refusal != "") })),
 		counter("peregrine_consumer_dead_letters_stored_total", "Letters that the target has stored.",
 			ofLetters(func(q *survey.Queue) float64 { return float64(q.LettersStored) })),
-		counter("peregrine_consumer_dead_letters_lost_total", "Failed messages that their stream has removed before their letters were stored.",
+		counter("peregrine_consumer_dead_letters_lost_total",
+			"Failed messages without a letter: their stream has removed them, or a reset or the setting false has given them up.",
 			ofLetters(func(q *survey.Queue) float64 { return float64(q.LettersLost) })),
 	},
 }

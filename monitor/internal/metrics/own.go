@@ -187,6 +187,9 @@ var storageMetrics = group[storage]{
 		counter("peregrine_rescues_total", "Times that a stream or the meta group has gone on without an unknown part of its data: "+
 			"after a rescue, the loss of most replicas or of the only one, damage in the log, or a contradiction between replicas.",
 			func(s storage) float64 { return float64(s.Value.Rescues) }),
+		counter("peregrine_dead_letters_discarded_total", "Letters that a limit or a purge has removed from their target, "+
+			"and letters and returned messages that were deleted with their consumer or stream.",
+			func(s storage) float64 { return float64(s.Value.DiscardedLetters) }),
 		gauge("peregrine_log_size_bytes", "Size of the segments of the commit log that are in use.",
 			func(s storage) float64 { return float64(s.Value.Log.Size) }),
 		counter("peregrine_log_written_bytes_total", "Bytes written to the commit log.",

@@ -1,0 +1,101 @@
+package leafnodes
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"peregrine/conformance/harness"
+)
+
+// Two domains have a work queue and a consumer of the same names. The answers of the hub's worker cross the link, and must not
+// settle the jobs of the leaf node.
+func TestAnswersOfAnotherDomainSettleNothing(t *testing.T) {
+	t.Parallel()
+	for _, neighbour := range []harness.Seat{harness.Peregrine, harness.Reference} {
+		t.Run(fmt.Sprint(neighbour), func(t *testing.T) {
+			t.Parallel()
+			s := settings{hub: `jetstream { domain: hub, store_dir: "STORE" }`, leaf: `jetstream { domain: leaf, store_dir: "STORE" }`}
+			server, port := startHub(t, neighbour, s)
+			hub, leaf := harness.Connect(t, server), harness.Connect(t, startLeaf(t, harness.Peregrine, "leaf", s, port))
+			verbs, replies := []string{"+ACK", "+TERM", "+NXT", "-NAK"}, map[*nats.Conn][]string{}
+			for i, nc := range []*nats.Conn{hub, leaf} {
+				api(t, nc, "STREAM.CREATE.JOBS", fmt.Sprintf(`{"name":"JOBS","subjects":["job%d"],"retention":"workqueue"}`, i))
+				api(t, nc, "CONSUMER.CREATE.JOBS.C",
+					`{"stream_name":"JOBS","config":{"durable_name":"C","ack_policy":"explicit","ack_wait":3600000000000}}`)
+				for range verbs {
+					answerTo(t, nc, fmt.Sprint("job", i), "")
+					replies[nc] = append(replies[nc], answerTo(t, nc, "$JS.API.CONSUMER.MSG.NEXT.JOBS.C", "").Reply)
+				}
+			}
+			harness.Heard(t, leaf, hub)
+			for i, verb := range verbs {
+				if err := hub.Publish(replies[hub][i], []byte(verb)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if n := pendingOnLeaf(t, hub, "JOBS"); n != len(verbs) {
+				t.Fatalf("the leaf node has %d pending jobs, want %d", n, len(verbs))
+			}
+			if m := answerTo(t, leaf, "$JS.API.CONSUMER.MSG.NEXT.JOBS.C", `{"batch":1,"no_wait":true}`); m.Header.Get("Status") != "404" {
+				t.Fatalf("a job of the leaf node comes again: %s", m.Reply)
+			}
+			if err := hub.Publish(replies[leaf][0], nil); err != nil { // a worker may be on the other side
+				t.Fatal(err)
+			}
+			if n := pendingOnLeaf(t, hub, "JOBS"); n != len(verbs)-1 {
+				t.Fatalf("after its own answer, the leaf node has %d pending jobs", n)
+			}
+		})
+	}
+}
+
+// A mirror has the sequences and times of its origin, so the subjects of their acknowledgements are equal.
+func TestAnswersToTheOriginSettleNothingInItsMirror(t *testing.T) {
+	t.Parallel()
+	s := settings{hub: `jetstream { domain: hub, store_dir: "STORE" }`, leaf: `jetstream { domain: leaf, store_dir: "STORE" }`}
+	server, port := startHub(t, harness.Peregrine, s)
+	hub, leaf := harness.Connect(t, server), harness.Connect(t, startLeaf(t, harness.Peregrine, "leaf", s, port))
+	const consumer = `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","ack_wait":3600000000000}}`
+	api(t, hub, "STREAM.CREATE.S", `{"name":"S","subjects":["job"]}`)
+	harness.Heard(t, hub, leaf)
+	harness.Heard(t, leaf, hub)
+	api(t, leaf, "STREAM.CREATE.S", `{"name":"S","mirror":{"name":"S","external":{"api":"$JS.hub.API"}}}`)
+	api(t, hub, "CONSUMER.CREATE.S.C", consumer)
+	api(t, leaf, "CONSUMER.CREATE.S.C", consumer)
+	answerTo(t, hub, "job", "")
+	answerTo(t, leaf, "$JS.API.CONSUMER.MSG.NEXT.S.C", "")
+	harness.Heard(t, leaf, hub)
+	answerTo(t, hub, answerTo(t, hub, "$JS.API.CONSUMER.MSG.NEXT.S.C", "").Reply, "+ACK")
+	if n := pendingOnLeaf(t, hub, "S"); n != 1 {
+		t.Fatalf("the mirror has %d pending messages, want 1", n)
+	}
+	answerTo(t, hub, "job", "")
+	if err := hub.Publish(answerTo(t, hub, "$JS.leaf.API.CONSUMER.MSG.NEXT.S.C", "").Reply, nil); err != nil {
+		t.Fatal(err)
+	}
+	if n := pendingOnLeaf(t, hub, "S"); n != 1 {
+		t.Fatalf("after the answer of its worker on the hub, the mirror has %d pending messages, want 1", n)
+	}
+}
+
+// pendingOnLeaf asks about the consumer C. The request follows the earlier messages of nc through the link.
+func pendingOnLeaf(t *testing.T, nc *nats.Conn, stream string) int {
+	t.Helper()
+	var info nats.ConsumerInfo
+	if err := json.Unmarshal(answerTo(t, nc, "$JS.leaf.API.CONSUMER.INFO."+stream+".C", "").Data, &info); err != nil {
+		t.Fatal(err)
+	}
+	return info.NumAckPending
+}
+
+func answerTo(t *testing.T, nc *nats.Conn, subject, body string) *nats.Msg {
+	t.Helper()
+	m, err := nc.Request(subject, []byte(body), harness.Patience)
+	if err != nil {
+		t.Fatal(subject, err)
+	}
+	return m
+}

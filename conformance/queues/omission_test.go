@@ -1,0 +1,70 @@
+package queues
+
+import (
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"peregrine/conformance/harness"
+)
+
+func TestStockClientsKeepTheField(t *testing.T) {
+	everywhere(t, func(s *site) {
+		const field = `[{"filter_subject":"s.>","max_ack_pending":1}]`
+		s.stream("")
+		s.consumer(`"max_ack_pending_per_subject":` + field)
+		listed := <-must(s.js.Stream(s.Context(), "S")).ListConsumers(s.Context()).Info()
+		s.same("metadata in a list", listed.Config.Metadata["peregrine.order_limits"], field)
+		config := must(s.js.Consumer(s.Context(), "S", "C")).CachedInfo().Config
+		must(s.js.CreateConsumer(s.Context(), "S", config)) // it is the same consumer
+		config.Description = "edited"
+		must(s.js.UpdateConsumer(s.Context(), "S", config))
+		config.Name, config.Durable = "COPY", "COPY"
+		must(s.js.CreateConsumer(s.Context(), "S", config))
+		s.publish("a1 a2 a3")
+		s.take("a1")
+		s.pull("S.COPY", "", "a1")
+
+		s.consumer(`"metadata":{"peregrine.order_limits":"[{\"max_ack_pending\":9}]"},"max_ack_pending_per_subject":[{"max_ack_pending":2}]`)
+		s.take("a2")
+		for _, bad := range []string{`1`, `[{\"filter\":\"s.a\",\"max_ack_pending\":1}]`, `[] []`, `[{}]`} {
+			s.refused(s.tryConsumer("S.C", `"metadata":{"peregrine.order_limits":"`+bad+`"}`), 10230, "for example")
+		}
+		s.consumer("")
+		s.take("a3")
+		s.logs(`\[WRN\].*S > C' has lost the metadata \["peregrine.order_limits"\]`)
+	})
+}
+
+func TestCommandSetsAndKeepsTheField(t *testing.T) {
+	t.Parallel()
+	s := alone(t)
+	s.stream("")
+	harness.Nats(t, s.single, "consumer", "add", "S", "C", "--pull", "--defaults", "--metadata",
+		`peregrine.order_limits=[{"filter_subject":"s.*","wildcards":[1],"max_ack_pending":2}]`)
+	harness.Nats(t, s.single, "consumer", "edit", "S", "C", "--max-pending", "5000", "--force")
+	s.publish("a1 a2 a3")
+	s.take("a1 a2")
+}
+
+func TestSettingsThatEndOrCannotApplyAreLogged(t *testing.T) {
+	everywhere(t, func(s *site) {
+		bucket := jetstream.KeyValueConfig{Bucket: "B", Metadata: map[string]string{"peregrine.reads": "strong"}}
+		must(s.js.CreateKeyValue(s.Context(), bucket))
+		bucket.Metadata = nil
+		must(s.js.CreateOrUpdateKeyValue(s.Context(), bucket))
+		s.logs(`\[WRN\].*KV_B' has lost the metadata \["peregrine.reads"\]`)
+
+		s.stream(`"metadata":{"peregrine.reads":"strong"}`)
+		s.logs(`\[WRN\].*without effect: peregrine.reads is for direct gets`)
+		s.consumer(`"metadata":{"peregrine.order_by":"typo.*"}`)
+		s.logs(`\[WRN\].*without effect: the filter "typo.\*" of the keys matches no subject of the stream`)
+		s.consumer(byKey)
+		s.api("STREAM.UPDATE.S", s.streamConfig("S", "other.>", ""))
+		s.logs(`\[WRN\].*without effect: the filter "s.\*"`)
+
+		s.api("STREAM.CREATE.DLQ", s.streamConfig("DLQ", "$DLQ.>", `"storage":"memory"`))
+		s.consumer(letters)
+		s.logs(`\[WRN\].*DLQ' is in memory, so a restart can lose the dead letters of stream "S"`)
+	})
+}

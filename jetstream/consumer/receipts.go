@@ -1,0 +1,71 @@
+package consumer
+
+import (
+	"errors"
+	"time"
+
+	"peregrine/jetstream/store"
+)
+
+// The short form of an ack subject names only a stream and a consumer. So an answer also reaches the consumers of these names in
+// other domains, and the successor of a deleted stream. The time of the message in that subject tells them apart.
+
+// receipts has a hash of each recent delivery, at the index of its sequence. So most answers need no read of their message. Its
+// length is a power of two.
+type receipts []uint32
+
+// These bound the length of receipts.
+const receiptsMin, receiptsMax = 16, 1 << 20
+
+func receiptOf(delivery store.DeliverySeq, seq store.Seq, stored int64) uint32 {
+	const odd = 0x9e3779b97f4a7c15
+	h := uint64(delivery)*odd ^ uint64(seq)
+	h = (h^h>>32)*odd ^ uint64(stored)
+	return uint32((h^h>>32)*odd>>32) | 1
+}
+
+// add notes a delivery. pending is the number of pending messages.
+func (r *receipts) add(delivery store.DeliverySeq, seq store.Seq, stored int64, pending int) {
+	if len(*r) == 0 {
+		*r = make(receipts, receiptsMin)
+	} else if len(*r) < min(2*pending, receiptsMax) {
+		*r = append(*r, *r...) // each entry is at both of its possible indexes
+	}
+	(*r)[int(delivery&store.DeliverySeq(len(*r)-1))] = receiptOf(delivery, seq, stored)
+}
+
+func (r receipts) has(a *Ack) bool {
+	return len(r) > 0 && r[int(a.Delivery&store.DeliverySeq(len(r)-1))] == receiptOf(a.Delivery, a.Seq, a.Time)
+}
+
+// madeUp reports whether a client has written the subject itself, to name a message by its sequence. Such subjects have a
+// placeholder for the time.
+func (a *Ack) madeUp() bool { return a.Time < int64(time.Second) || a.Time%int64(time.Second) == 0 }
+
+// isFor reports whether the answer may belong to a delivery of c. It may read the message from disk.
+func (a *Ack) isFor(c *Consumer) bool {
+	if c.receipts.has(a) || a.madeUp() {
+		return true
+	}
+	var m store.Message
+	if c.letters != nil && c.letters.Returned(c.letters.ids[a.Seq], &m) {
+		return m.Time == a.Time
+	}
+	_, settles := c.state.Pending(a.Seq)
+	if c.cfg.Ack == AckAll {
+		low, ok := c.lowest()
+		settles = ok && low.Stream <= a.Seq
+	}
+	if !settles && a.To == "" {
+		return true // it has no effect, so the read is not worth its time
+	}
+	switch err := c.msgs.Load(a.Seq, &m); {
+	case err == nil:
+		return m.Time == a.Time
+	case errors.Is(err, store.ErrUnavailable):
+		return false // the message comes again
+	case c.cfg.Ack == AckAll && settles:
+		return false // a message that is gone proves nothing about the earlier ones
+	}
+	return a.Seq <= c.lastStored() || a.Seq >= returnedFirst
+}
