@@ -99,7 +99,7 @@ var covered = []string{
 	"mirrored message", "sourced message", "snapshot", "restore", "publish", "rollup", "batch under limits", "refusal of a full stream",
 	"purge", "message deletion", "stream creation", "stream update", "stream deletion", "consumer creation", "consumer update",
 	"consumer deletion",
-	"delivery by key", "dead letter", "second try",
+	"delivery by key", "dead letter", "second try", "delivery of a fleeting job",
 }
 
 // TestClusterSeeds runs a fixed set of seeds with three and with five servers.

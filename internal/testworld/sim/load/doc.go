@@ -8,9 +8,10 @@
 //	bucket   compare-and-set and gets of several clients on a few keys
 //	model    one client that changes a stream in every way, and compares it with a model
 //
-// Some runs have these two instead of all others:
+// Some runs have these three instead of all others:
 //
 //	jobs     workers with order by key, dead letters, and an operator who asks for second tries
+//	fleeting the same settings on a stream that removes jobs while workers have them
 //	strong   a bucket whose direct gets must be linearizable
 //
 // Only a cluster has the following ones:

@@ -99,7 +99,7 @@ func Start(s *virtual.Scheduler, servers Servers, plan Plan) *Load {
 			l.streams = append(l.streams, &asset{path: name, mirrored: true})
 		}
 	case plan.Queues:
-		l.workloads = append(l.workloads, newJobs(l, "JOBS"), newStrongBucket(l, "STRONG"))
+		l.workloads = append(l.workloads, newJobs(l, "JOBS"), newStrongBucket(l, "STRONG"), newFleeting(l, "FLEETING"))
 	case l.clustered():
 		l.drawForCluster(r)
 	default:

@@ -118,6 +118,9 @@ func (c *client) storedOf(seq uint64, subject string, payload []byte, at int64) 
 
 // directOf reads the answer to a direct get.
 func (c *client) directOf(m node.Message) stored {
+	if at := bytes.LastIndex(m.Header, []byte("\r\nNats-Stream: ")); at >= 0 { // a dead letter has such headers of its own before them
+		m.Header = append([]byte("NATS/1.0"), m.Header[at:]...)
+	}
 	seq, _ := strconv.ParseUint(string(codec.HeaderGet(m.Header, "Nats-Sequence")), 10, 64)
 	return c.storedOf(seq, string(codec.HeaderGet(m.Header, "Nats-Subject")), m.Payload, m.Sent)
 }
