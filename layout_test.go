@@ -26,7 +26,7 @@ const module = "peregrine"
 // packages after it.
 var order = []string{
 	// The program.
-	"cmd/peregrine", "internal/commands/bench", "internal/commands/storebench", "internal/commands/storeimport", "internal/commands/migrate", ".", "internal/assembly",
+	"cmd/peregrine", "internal/commands/bench", "internal/commands/storebench", "internal/commands/backups", "internal/commands/storeimport", "internal/commands/migrate", ".", "internal/assembly",
 	// The simulation of whole servers.
 	"internal/testworld/sim", "internal/testworld/sim/mqtt", "internal/testworld/sim/load", "internal/testworld/sim/node", "internal/testworld/sim/virtual",
 	// The server: clients, operators, configuration.
@@ -42,6 +42,7 @@ var order = []string{
 	// Streams: rules, requests, storage.
 	"jetstream", "jetstream/inspect",
 	"internal/seams/drive",
+	"jetstream/internal/uploader", "internal/formats/points", "internal/protocols/objectstore", "internal/testworld/bucket", "internal/seams/objects",
 	"jetstream/internal/front", "jetstream/internal/gate", "jetstream/internal/forward", "jetstream/internal/endpoint", "jetstream/internal/meta",
 	"jetstream/internal/lifecycle", "jetstream/internal/handover", "jetstream/internal/salvage", "jetstream/internal/repair", "jetstream/internal/growth",
 	"jetstream/internal/failover", "jetstream/internal/freshness",
@@ -163,6 +164,51 @@ var edges = map[string]string{
 	"internal/commands/storeimport → jetstream/store":                 "writes the messages",
 	"internal/commands/storeimport → jetstream/stream":                "the limits of a stream",
 	"internal/commands/storeimport → vfs":                             "all changes to files",
+
+	"cmd/peregrine → internal/commands/backups":                   "sub-command backup",
+	"cmd/peregrine → internal/formats/points":                     "tells damage from other failures",
+	"internal/assembly → internal/protocols/objectstore":          "opens the place of a backup",
+	"internal/assembly → internal/seams/objects":                  "the settings of a backup",
+	"internal/commands/backups → internal/formats/points":         "reads points",
+	"internal/commands/backups → internal/seams/objects":          "the settings of a place",
+	"internal/commands/backups → internal/commands/storeimport":   "fills a data directory",
+	"internal/commands/backups → internal/commands/migrate":       "sends a feed",
+	"internal/commands/backups → internal/formats/natsstore":      "the findings of a restore",
+	"internal/commands/backups → internal/formats/catalog":        "the entries of streams and consumers",
+	"internal/commands/backups → internal/formats/feed":           "restores into a running server",
+	"internal/commands/backups → jetstream":                       "the keys of a new directory",
+	"internal/commands/backups → jetstream/api":                   "configurations",
+	"internal/commands/backups → jetstream/backup":                "consumers in a feed",
+	"internal/commands/backups → jetstream/origin":                "the positions of sources",
+	"internal/commands/backups → jetstream/store":                 "messages",
+	"internal/formats/points → internal/seams/objects":            "the place",
+	"internal/formats/points → jetstream/store":                   "messages and the states of consumers",
+	"internal/formats/points → jetstream/store/seqset":            "applies many changes to a set",
+	"internal/formats/points → " + xxhash:                         "checksums",
+	"internal/formats/points → " + compress:                       "compresses frames",
+	"internal/protocols/objectstore → " + minio:                   "speaks S3",
+	"internal/protocols/objectstore → internal/seams/objects":     "implements the interface",
+	"internal/protocols/objectstore → internal/base/machine":      "opens and syncs files",
+	"internal/testworld/bucket → internal/seams/objects":          "implements the interface",
+	"jetstream → jetstream/internal/uploader":                     "starts the backup",
+	"jetstream → internal/seams/objects":                          "the settings of a backup",
+	"jetstream/internal/uploader → " + xxhash:                     "notices changes",
+	"jetstream/internal/uploader → internal/formats/catalog":      "the entries of streams and consumers",
+	"jetstream/internal/uploader → internal/formats/points":       "writes and prunes points",
+	"jetstream/internal/uploader → internal/seams/objects":        "the place",
+	"jetstream/internal/uploader → internal/seams/survey":         "the age of the backup",
+	"jetstream/internal/uploader → jetstream/api":                 "configurations",
+	"jetstream/internal/uploader → jetstream/engine":              "the stores of a stream",
+	"jetstream/internal/uploader → jetstream/store":               "pins",
+	"jetstream/internal/uploader → sublist":                       "finds the targets of letters",
+	"jetstream/internal/uploader → jetstream/internal/assignment": "which streams exist",
+	"jetstream/internal/uploader → jetstream/internal/directory":  "which streams are served",
+	"jetstream/internal/uploader → jetstream/internal/host":       "runs tasks on shards",
+	"jetstream/internal/uploader → jetstream/internal/leader":     "recognises a leadership",
+	"jetstream/internal/uploader → jetstream/internal/port":       "time, randomness and requests",
+	"jetstream/internal/uploader → jetstream/internal/queues":     "the keys of the metadata",
+	"jetstream/internal/uploader → jetstream/internal/replica":    "reads entries",
+	"jetstream/internal/uploader → jetstream/internal/transfer":   "runs as a job",
 
 	"cmd/peregrine → internal/commands/migrate": "sub-command migrate",
 	"internal/commands/migrate → " + natsgo:     "the client of both sides",
@@ -1003,6 +1049,15 @@ var edges = map[string]string{
 
 // testEdges lists imports that only the tests of a package may have.
 var testEdges = map[string]string{
+	"internal/commands/backups → " + natsgo:                      "the client",
+	"internal/commands/backups → internal/protocols/objectstore": "the saved backup",
+	"internal/commands/backups → internal/seams/survey":          "the age of the backup",
+	"internal/commands/backups → config":                         "a server in the process",
+	"internal/commands/backups → internal/assembly":              "a server in the process",
+	"internal/commands/backups → server":                         "a server in the process",
+	"internal/commands/backups → internal/testworld/bucket":      "a failing place",
+	"internal/formats/points → internal/testworld/bucket":        "a failing place",
+
 	"jetstream → internal/testworld/recorded":     "compares with the answers of nats-server",
 	"jetstream/api → internal/testworld/recorded": "compares with the answers of nats-server",
 
@@ -1124,6 +1179,7 @@ const (
 	jwt          = "github.com/nats-io/jwt/v2"
 	highwayhash  = "github.com/minio/highwayhash"
 	hdrhistogram = "github.com/HdrHistogram/hdrhistogram-go"
+	minio        = "github.com/minio/minio-go/v7"
 	natsgo       = "github.com/nats-io/nats.go"
 	nkeys        = "github.com/nats-io/nkeys"
 	nuid         = "github.com/nats-io/nuid"

@@ -127,7 +127,7 @@ func (o *Options) completeCluster(c *Cluster) {
 func (o *Options) Check() error {
 	for _, check := range []func() error{
 		o.checkLimits, o.checkPorts, o.checkOperators, o.checkLeafNode, o.checkAuth, o.checkGateway,
-		o.checkCluster, o.checkMQTT, o.checkJetStream, o.checkWebSocket, o.checkHTTPAPI,
+		o.checkCluster, o.checkMQTT, o.checkJetStream, o.checkWebSocket, o.checkHTTPAPI, o.checkBackup,
 	} {
 		if err := check(); err != nil {
 			return err

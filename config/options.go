@@ -193,6 +193,7 @@ type Peregrine struct {
 	MetricsPrefix      string
 	MetricsConnections bool
 
+	Backup            *Backup
 	HTTPAPI           *HTTPAPI
 	OIDC              []*OIDC
 	RateLimits        []*RateLimit

@@ -345,7 +345,7 @@ var peregrineBlock = block[*Peregrine]{entries: []entry[*Peregrine]{
 		Spec{Default: "false", Doc: "Adds series for single connections to `/metrics`, like `-connz_detailed` of prometheus-nats-exporter."}),
 	boolean("watch_certificates", func(p *Peregrine) *bool { return &p.WatchCertificates },
 		Spec{Default: "false", Doc: "Reads the files of the TLS blocks every two seconds, and uses renewed ones for new connections."}),
-	httpAPIOption, oidcOption, rateLimitsOption, senderInfoOption,
+	httpAPIOption, oidcOption, rateLimitsOption, senderInfoOption, backupOption,
 }}
 
 func readProxyAddresses(r *reader, k key, p *Peregrine) {

@@ -11,6 +11,7 @@ import (
 
 // Reload applies new limits of the server. Negative sizes leave a limit unchanged.
 func (js *JetStream) Reload(o *Options) {
+	js.uploader.Configure(o.Backup)
 	js.room.limit.Lock()
 	defer js.room.limit.Unlock()
 	c := *js.directory.Capacity()

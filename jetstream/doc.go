@@ -14,6 +14,7 @@
 //	output    a shard: messages that wait until their changes are safe
 //	timers    a shard: its timers
 //	transfer  jobs beside all of these: snapshots and restores
+//	uploader  a job too: the continuous backup
 //	reads     the readers: messages from disk
 //
 // In a cluster, cluster.go adds the identity of the data directory (bootstrap), the frames of other servers (fabric),

@@ -20,6 +20,7 @@ import (
 	"peregrine/jetstream/internal/meta"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/transfer"
+	"peregrine/jetstream/internal/uploader"
 	"peregrine/vfs"
 )
 
@@ -40,6 +41,7 @@ type JetStream struct {
 	controller *meta.Controller
 	shards     []*host.Shard
 	jobs       *transfer.Jobs
+	uploader   *uploader.Uploader
 	watched    []*watchdog.Part
 	member     *member // nil for a single server
 
@@ -198,6 +200,7 @@ func (js *JetStream) Farewell(patience time.Duration) {
 
 // Close stops taking requests, writes checkpoints and closes the files.
 func (js *JetStream) Close() error {
+	js.uploader.Configure(nil)
 	js.member.close()
 	js.jobs.Close()
 	js.controller.Stop()

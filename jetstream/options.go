@@ -3,6 +3,7 @@ package jetstream
 import (
 	"time"
 
+	"peregrine/internal/seams/objects"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )
@@ -51,6 +52,9 @@ type Options struct {
 	// an older key.
 	Cipher           store.Cipher
 	Key, PreviousKey string
+
+	// Backup has the settings of the continuous backup. nil turns it off.
+	Backup *objects.Backup
 
 	ServerName, ClusterName, ServerID string
 	Version                           string // of the API, for answers

@@ -25,6 +25,7 @@ func (js *JetStream) Survey() *survey.JetStream {
 		APILevel: api.APILevel, APIRequests: calls.Total, APIErrors: calls.Errors, Log: js.engine.Log().Survey(),
 		LostMessages: js.env.Losses.Messages.Load(), Rescues: js.env.Losses.Rescues.Load(),
 		DiscardedLetters: js.env.Losses.Letters.Load(),
+		Backup:           js.uploader.Survey(),
 	}
 	if space, err := js.engine.Space(); err == nil {
 		s.Disk = &survey.Disk{Size: space.Total, Free: space.Free, Full: js.engine.DiskFull()}

@@ -84,6 +84,7 @@ func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 	} else {
 		js.controller.Attach(js.shards, js.front, stored)
 	}
+	js.startBackup(disk)
 	js.watch()
 	return js, nil
 }

@@ -212,6 +212,21 @@ groups:
           summary: "A stream on {{ $labels.instance }} goes on without a part of its data"
           description: "Acknowledged messages may be missing. The log names the streams. Keep the folder quarantine of all servers, because it may have the last copies."
           runbook: "docs/operations.md#messages-are-lost"
+      - alert: PeregrineBackupBehind
+        expr: peregrine_backup_age_seconds > 3 * peregrine_backup_interval_seconds
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
+          description: "Newer changes cannot be restored. The log and the dashboard have the reason."
+          runbook: "docs/operations.md#the-backup-is-behind"
+      - alert: PeregrineBackupFails
+        expr: increase(peregrine_backup_failures_total[1h]) > 10
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup of {{ $labels.instance }} fails often"
+          description: "The log has the reason. If pruning fails, the place grows without a limit."
+          runbook: "docs/operations.md#the-backup-is-behind"
       - alert: PeregrineCertificateExpires
         expr: peregrine_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

@@ -11,6 +11,7 @@ import (
 
 // commands are the sub-commands by name. A sub-command is the first argument.
 var commands = map[string]func(args []string, stdout, stderr io.Writer) int{
+	"backup":      backupCommand,
 	"bench":       bench.Main,
 	"config":      configCommand,
 	"healthcheck": healthcheck,

@@ -2,6 +2,7 @@ package assembly
 
 import (
 	"crypto/tls"
+	"errors"
 	"net"
 	"strconv"
 
@@ -33,6 +34,11 @@ func ServerOptions(o *config.Options) (server.Options, error) {
 	options.JetStream, options.FeatureLog = JetStreamOptions(o), featureLog(o)
 	if j := options.JetStream; j != nil {
 		j.ScopedAcks, j.ScopedReplies = options.FeatureFlags["js_ack_fc_v2"], options.FeatureFlags["js_api_reply_v2"]
+		if j.Backup, err = Backup(o.Peregrine.Backup); err != nil {
+			return server.Options{}, err
+		}
+	} else if o.Peregrine.Backup != nil {
+		return server.Options{}, errors.New("the block backup needs JetStream")
 	} else if o.JetStream != nil {
 		options.IdleDomain = o.JetStream.Domain
 	}

@@ -59,7 +59,7 @@ type pinnedChunk struct {
 }
 
 // Pin returns the present state for a replica whose last sequence is after. Its cost grows with the
-// number of chunks to send. The stream must not write messages directly.
+// number of chunks to send. If the stream writes messages directly, Next must wait until their records are safe.
 func (s *Messages) Pin(after Seq) *Pin {
 	p := &Pin{stream: s, after: after, first: s.first, last: s.last, deleted: s.deleted.Clone(), missingFrom: s.first}
 	for _, n := range []Seq{after, s.first, s.last} {
@@ -94,6 +94,8 @@ func (b *block) pinned(from Seq) pinnedBlock {
 	for _, c := range b.chunks {
 		switch {
 		case c.start+c.size <= offset:
+		case c.direct != nil && c.mem != nil && !c.direct.done.Load(): // its place may still change, or be empty
+			p.chunks = append(p.chunks, pinnedChunk{mem: slices.Clone(c.mem), size: c.size})
 		case c.place.written():
 			p.chunks = append(p.chunks, pinnedChunk{place: c.place, size: c.size})
 		default:

@@ -1,6 +1,6 @@
 // Package storeimport converts the folder of a stopped nats-server into a data directory of Peregrine. With the
 // same steps, Export turns the replicas of a member of a Peregrine cluster into a directory for a single server
-// (export.go, export_plan.go).
+// (export.go, export_plan.go), and Restore makes such a directory of a backup (restore.go).
 //
 // # Steps
 //

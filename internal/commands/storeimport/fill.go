@@ -26,7 +26,7 @@ func (c *conversion) read(ctx context.Context, p *plan, verb string, visit func(
 				m.Seq, len(m.Subject), len(m.Header), len(m.Payload))
 			return nil
 		}
-		if len(m.Header) > 0 {
+		if len(m.Header) > 0 && !p.noTTL {
 			m.TTL = catalog.StoredTTL(m.Header)
 		}
 		return visit(m)

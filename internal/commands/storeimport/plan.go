@@ -26,6 +26,7 @@ type plan struct {
 	opened    bool // it can be imported
 	config    *api.StreamConfig
 	offline   bool // this version keeps the stream and does not serve it
+	noTTL     bool // its messages get no TTL from their headers
 	entry     []byte
 	consumers []*consumerPlan
 	// produce, if set, makes the messages of a stream that has no files of nats-server.

@@ -18,11 +18,26 @@ type JetStream struct {
 	LostMessages, Rescues uint64
 	DiscardedLetters      uint64 // see port.Losses
 
-	Disk     *Disk // nil if the file system does not tell
+	Disk     *Disk   // nil if the file system does not tell
+	Backup   *Backup // nil without one
 	Log      Log
 	Accounts []JetStreamAccount // ordered by ID
 	Streams  []Stream
 }
+
+// Backup describes the continuous backup of the streams that a server leads.
+type Backup struct {
+	Every time.Duration `json:"every"`
+	// Age is the time since the last moment up to which the backup has all changes.
+	Age      time.Duration `json:"age"`
+	Error    string        `json:"error,omitempty"` // why the last attempt to upload or to prune has failed
+	Failures uint64        `json:"failures"`
+	Requests uint64        `json:"requests"`
+	Sent     uint64        `json:"sent"` // bytes
+}
+
+// Behind reports whether the backup has missed more than one interval.
+func (b *Backup) Behind() bool { return b.Age > 2*b.Every+5*time.Second }
 
 // Disk describes the file system of the data directory.
 type Disk struct {

@@ -81,6 +81,9 @@ func (s *Stream) archivedLost() (list []*backup.Consumer) {
 	return list
 }
 
+// LostConsumers returns the consumers that a backup adds to those of the stream's store, see archivedLost.
+func LostConsumers(s *Stream) []*backup.Consumer { return s.archivedLost() }
+
 // checkLost refuses a consumer of a work queue that could take the messages of a lost one.
 func (s *Stream) checkLost(cfg *api.ConsumerConfig) *api.Error {
 	if s.rules.Config().Retention != api.RetentionWorkQueue || cfg.Direct || cfg.Sourcing {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/replica"
 )
 
 // The methods in this file run on the controller. Other goroutines call them through Do.
@@ -21,6 +22,14 @@ func (m *Controller) Streams(account string) []*host.Stream {
 func (m *Controller) Offline(account, stream string) bool {
 	a := m.accounts[account]
 	return a != nil && a.offline[stream] != nil
+}
+
+// Has reports whether a server without a cluster has a stream in any state, also one that is not served.
+func (m *Controller) Has(account, stream string) bool {
+	if a := m.accounts[account]; a != nil && (a.configs.Stream(stream) != nil || a.changing[stream] != nil || a.offline[stream] != nil) {
+		return true
+	}
+	return slices.ContainsFunc(m.stored[account], func(s *replica.Stored) bool { return s.Entry.Config.Name == stream })
 }
 
 // StoredAccounts returns the accounts that have streams on disk and no JetStream, in order.

@@ -19,6 +19,7 @@ const (
 	DeadLetters = "peregrine.dead_letters"
 	NakDelay    = "peregrine.nak_delay"
 	Reads       = "peregrine.reads"
+	Backup      = "peregrine.backup"
 
 	ownPrefix  = "peregrine."
 	mqttPrefix = "peregrine.mqtt." // keys of the MQTT broker
@@ -201,6 +202,9 @@ func CheckStream(c *api.StreamConfig) *api.Error {
 	if value, set := c.Metadata[Reads]; set && value != "strong" {
 		return api.ErrStreamInvalidConfig.With(fmt.Sprintf(`metadata %s is %.80q, but must be "strong", or be left out`, Reads, value))
 	}
+	if value, set := c.Metadata[Backup]; set && value != "true" && value != "false" {
+		return api.ErrStreamInvalidConfig.With(fmt.Sprintf(`metadata %s is %.80q, but must be "false" or "true"`, Backup, value))
+	}
 	return nil
 }
 
@@ -219,7 +223,7 @@ func UnknownOfConsumer(metadata map[string]string) []string {
 }
 
 // UnknownOfStream is UnknownOfConsumer for a stream.
-func UnknownOfStream(metadata map[string]string) []string { return unknown(metadata, Reads) }
+func UnknownOfStream(metadata map[string]string) []string { return unknown(metadata, Reads, Backup) }
 
 func unknown(metadata map[string]string, known ...string) (keys []string) {
 	for key := range maps.Keys(metadata) {

@@ -52,6 +52,7 @@ func (c *checkup) run() []finding {
 		c.checkSpace()
 		c.checkConsumers()
 		c.checkQueues()
+		c.checkBackup()
 	}
 	c.checkClients()
 	c.checkIssuers()

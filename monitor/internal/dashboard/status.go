@@ -30,6 +30,7 @@ type jetStream struct {
 	Storage    int64          `json:"storage"`
 	StorageMax int64          `json:"storage_max"`
 	Disk       *survey.Disk   `json:"disk"`
+	Backup     *survey.Backup `json:"backup,omitempty"`
 	Log        survey.Log     `json:"log"`
 	Meta       *survey.Meta   `json:"meta"` // nil without a cluster
 	Led        int            `json:"led"`  // streams that this server leads
@@ -58,7 +59,7 @@ func sumUp(r sample.Result[*survey.JetStream]) *jetStream {
 	}
 	sum := &jetStream{
 		At: r.At, Streams: len(js.Streams), Memory: js.Memory, MemoryMax: js.MemoryMax, Storage: js.Storage, StorageMax: js.StorageMax,
-		Disk: js.Disk, Log: js.Log,
+		Disk: js.Disk, Log: js.Log, Backup: js.Backup,
 	}
 	if r := js.Replication; r != nil {
 		sum.Meta, sum.Elections, sum.Repairs, sum.leaderless = r.Meta, r.Elections, r.Repairs, r.Leaderless

@@ -11,7 +11,7 @@ var table = []section{
 	&serverMetrics, &infoMetrics, &certificateMetrics, &certificateFileMetrics, &doorMetrics, &responseMetrics,
 	&issuerMetrics, &slowedMetrics,
 	&loopMetrics, &shardMetrics, &routeMetrics,
-	&storageMetrics, &memberMetrics, &groupMetrics, &replicaMetrics, &surveyMetrics, &leftOutMetrics,
+	&storageMetrics, &backupMetrics, &memberMetrics, &groupMetrics, &replicaMetrics, &surveyMetrics, &leftOutMetrics,
 
 	pageMetrics{}, &healthMetrics, &healthValueMetrics, &connSumMetrics, &connMetrics, &accountMetrics, &accountDetailMetrics,
 	gatewayMetrics("outbound"), gatewayMetrics("inbound"), &leafTotalMetrics, &leafMetrics,

@@ -1,0 +1,26 @@
+package assembly
+
+import (
+	"fmt"
+	"os"
+
+	"peregrine/config"
+	"peregrine/internal/protocols/objectstore"
+	"peregrine/internal/seams/objects"
+)
+
+// Backup converts the block backup, which may be nil. It makes no request.
+func Backup(b *config.Backup) (*objects.Backup, error) {
+	if b == nil {
+		return nil, nil
+	}
+	store, place, err := objectstore.Open(objectstore.Options{
+		To: b.To, Endpoint: b.Endpoint, Region: b.Region, Authorities: b.Authorities, CredentialsFile: b.CredentialsFile,
+		Instance: b.Credentials == "instance", Getenv: os.Getenv,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("backup: %w", err)
+	}
+	return &objects.Backup{Place: place, Store: store, Every: b.Every, Keep: b.Keep, Key: b.Key, PreviousKeys: b.PrevKeys,
+		Rate: b.MaxRate}, nil
+}

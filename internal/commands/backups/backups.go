@@ -1,0 +1,134 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"peregrine/internal/formats/points"
+	"peregrine/internal/seams/objects"
+)
+
+// A Reader runs commands on one place.
+type Reader struct {
+	Place *points.Place
+	// Progress receives the bytes that are done, all bytes, and the present work. Its calls do not overlap.
+	Progress func(done, total int64, doing string)
+}
+
+// NewReader returns a reader without progress.
+func NewReader(b *objects.Backup) (*Reader, error) {
+	place, err := points.NewPlace(b.Store, b.Key, b.PreviousKeys)
+	return &Reader{Place: place, Progress: func(int64, int64, string) {}}, err
+}
+
+// requestsMax bounds the requests for one stream, or for the indexes, that run at the same time.
+const requestsMax = 8
+
+func inParallel(n int, do func(i int)) {
+	var next atomic.Int64
+	var group sync.WaitGroup
+	for range min(n, requestsMax) {
+		group.Go(func() {
+			for i := next.Add(1); i <= int64(n); i = next.Add(1) {
+				do(int(i - 1))
+			}
+		})
+	}
+	group.Wait()
+}
+
+func (r *Reader) catalog(ctx context.Context, wanted func(points.Key) bool) (*points.Catalog, error) {
+	return r.Place.ReadCatalog(ctx, points.ReadOptions{Wanted: wanted, Each: inParallel})
+}
+
+// A Listing describes a backup.
+type Listing struct {
+	Streams []Listed `json:"streams"`
+	Damage  []string `json:"damage"`
+}
+
+// Listed describes the points of one stream. Messages and Bytes are those of the last one.
+type Listed struct {
+	Account     string     `json:"account"`
+	Stream      string     `json:"stream"`
+	Points      int        `json:"points"`
+	First       time.Time  `json:"first"`
+	Last        time.Time  `json:"last"`
+	Deleted     *time.Time `json:"deleted,omitempty"`
+	Messages    uint64     `json:"messages"`
+	Bytes       uint64     `json:"bytes"`
+	StoredBytes uint64     `json:"stored_bytes"` // of all points
+}
+
+func timeOf(nanos int64) time.Time { return time.Unix(0, nanos).UTC() }
+
+func listing(c *points.Catalog, damage []error) *Listing {
+	l := &Listing{Streams: []Listed{}, Damage: []string{}}
+	for _, k := range c.Keys() {
+		s := Listed{Account: k.Account, Stream: k.Name}
+		for _, p := range c.Streams[k] {
+			if s.Deleted = nil; p.Deleted {
+				s.Deleted = new(timeOf(p.Time))
+			} else if c.Sound(p) {
+				if s.Points++; s.Points == 1 {
+					s.First = timeOf(p.Time)
+				}
+				s.Last, s.Messages, s.Bytes, s.StoredBytes = timeOf(p.Time), p.Msgs, p.Bytes, s.StoredBytes+p.StoredBytes()
+			}
+		}
+		if s.Points > 0 {
+			l.Streams = append(l.Streams, s)
+		}
+	}
+	for _, err := range damage {
+		l.Damage = append(l.Damage, err.Error())
+	}
+	return l
+}
+
+// List reads the indexes, and no messages.
+func (r *Reader) List(ctx context.Context) (*Listing, error) {
+	c, err := r.catalog(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	return listing(c, c.Damage), nil
+}
+
+// checksMax bounds the checks that pruning may interrupt.
+const checksMax = 10
+
+// Check reads everything. Each point can be restored if the result has no damage.
+func (r *Reader) Check(ctx context.Context) (*Listing, error) {
+	for range checksMax {
+		c, err := r.catalog(ctx, nil)
+		if err != nil {
+			return nil, err
+		}
+		var mu sync.Mutex // guards done
+		var done, total int64
+		for _, s := range listing(c, nil).Streams {
+			total += int64(s.StoredBytes)
+		}
+		damage, err := c.Check(ctx, func(bytes uint64) {
+			mu.Lock()
+			defer mu.Unlock()
+			done += int64(bytes)
+			r.Progress(done, max(done, total), "checking")
+		})
+		pruned := false
+		if err == nil && len(damage) > 0 {
+			pruned, err = c.Pruned(ctx)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !pruned {
+			return listing(c, damage), nil
+		}
+	}
+	return nil, errors.Join(points.ErrChanged, errors.New("each attempt was overtaken: try again with a longer keep"))
+}

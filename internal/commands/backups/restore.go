@@ -1,0 +1,161 @@
+package backups
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"peregrine/internal/commands/storeimport"
+	"peregrine/internal/formats/catalog"
+	"peregrine/internal/formats/points"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/store"
+)
+
+// A Selection says what to restore.
+type Selection struct {
+	Account, Stream string    // empty: any
+	At              time.Time // zero: the newest points
+	NoExpiry        bool
+	Now             time.Time
+}
+
+func (s *Selection) wanted(k points.Key) bool {
+	return cmp.Or(s.Account, k.Account) == k.Account && cmp.Or(s.Stream, k.Name) == k.Name
+}
+
+func (s *Selection) at() int64 {
+	switch {
+	case s.At.IsZero() || s.At.Year() > 2200:
+		return math.MaxInt64
+	case s.At.Year() < 1970:
+		return 0
+	}
+	return s.At.UnixNano()
+}
+
+// A Result describes a restore.
+type Result struct {
+	Time     time.Time  `json:"time"` // of the newest restored point
+	Data     string     `json:"data,omitempty"`
+	Streams  []Restored `json:"streams"`
+	Warnings []string   `json:"warnings"`
+}
+
+// Restored describes a restored stream.
+type Restored struct {
+	Account   string    `json:"account"`
+	Stream    string    `json:"stream"`
+	Time      time.Time `json:"time"` // of its point
+	Messages  uint64    `json:"messages"`
+	Bytes     uint64    `json:"bytes"`
+	Last      uint64    `json:"last_seq"`
+	Consumers int       `json:"consumers"`
+}
+
+func newResult(c *points.Catalog) *Result {
+	r := &Result{Streams: []Restored{}, Warnings: []string{}}
+	for _, err := range c.Damage {
+		r.warn("%v. Its points are left out", err)
+	}
+	return r
+}
+
+func (r *Result) warn(format string, args ...any) {
+	r.Warnings = append(r.Warnings, fmt.Sprintf(format, args...))
+}
+
+// add reports a stream whose messages have been read.
+func (r *Result) add(s *source) {
+	at, consumers := timeOf(s.state.Time), 0
+	for _, c := range s.Consumers {
+		if c.Source == nil {
+			consumers++
+		}
+	}
+	r.Streams = append(r.Streams, Restored{Account: s.state.Account, Stream: s.config.Name, Time: at, Messages: s.read, Bytes: s.Bytes,
+		Last: s.Last, Consumers: consumers})
+	if at.After(r.Time) {
+		r.Time = at
+	}
+	if s.expired > 0 {
+		r.warn("%d messages of '%s' expire at once, by max_age or their TTL. --no-expiry keeps them", s.expired, s.state.Key)
+	}
+}
+
+// source is a point on its way.
+type source struct {
+	storeimport.Restored
+	state         *points.State
+	config        *api.StreamConfig
+	read, expired uint64
+}
+
+func open(ctx context.Context, state *points.State, o *Selection) (*source, error) {
+	definitions, states, err := state.Consumers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s := &source{state: state}
+	s.States, s.Last, s.Msgs, s.Bytes, s.LastTime, s.NoTTL = states, state.Last, state.Msgs, state.Bytes, state.LastTime, o.NoExpiry
+	err = json.Unmarshal(definitions.Stream, &s.Entry)
+	s.Consumers = make([]catalog.Consumer[json.RawMessage], len(states))
+	for i, text := range definitions.Consumers {
+		err = errors.Join(err, json.Unmarshal(text, &s.Consumers[i]))
+	}
+	changes := map[string]any{}
+	if o.NoExpiry {
+		changes["max_age"] = 0
+	}
+	if err == nil {
+		err = s.change(changes)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the configurations of '%s': %w", state.Key, err)
+	}
+	s.Messages = func(ctx context.Context, visit func(*store.Message) error) error {
+		return state.Messages(ctx, func(m *store.Message) error {
+			if s.read++; !o.NoExpiry && s.expires(m, o.Now.UnixNano()) {
+				s.expired++
+			}
+			return visit(m)
+		})
+	}
+	return s, nil
+}
+
+func (s *source) expires(m *store.Message, now int64) bool {
+	var ttl uint32
+	if s.config.AllowMsgTTL && len(m.Header) > 0 {
+		ttl = catalog.StoredTTL(m.Header)
+	}
+	age := time.Duration(now - m.Time)
+	return ttl != store.TTLNever && (ttl > 0 && age >= time.Duration(ttl)*time.Second || s.config.MaxAge > 0 && age >= s.config.MaxAge)
+}
+
+// change sets members of the stream's configuration. nil removes one.
+func (s *source) change(members map[string]any) (err error) {
+	if s.Entry.Config, err = changed(s.Entry.Config, members); err == nil {
+		s.config, _, err = api.ReadStored[api.StreamConfig](s.Entry.Config)
+	}
+	return err
+}
+
+// changed keeps the members that this version does not know.
+func changed(text json.RawMessage, changes map[string]any) (json.RawMessage, error) {
+	var members map[string]json.RawMessage
+	if err := json.Unmarshal(text, &members); err != nil || members == nil {
+		return text, err
+	}
+	for name, value := range changes {
+		delete(members, name)
+		if value != nil {
+			members[name], _ = json.Marshal(value) // it is a number, a boolean or a text
+		}
+	}
+	return json.Marshal(members)
+}

@@ -1,0 +1,165 @@
+package backups
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"peregrine/internal/commands/migrate"
+	"peregrine/internal/formats/catalog"
+	"peregrine/internal/formats/feed"
+	"peregrine/internal/formats/points"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/backup"
+	"peregrine/jetstream/origin"
+	"peregrine/jetstream/store"
+)
+
+// A Target is a running server, and the form that the stream gets there.
+type Target struct {
+	migrate.Endpoint
+	As       string // empty: the stream's own name
+	Replicas int    // 0: as before
+}
+
+// Send restores one stream into a running server. Without a time, a deleted stream comes back as it last was.
+func (r *Reader) Send(ctx context.Context, o Selection, to Target) (*Result, error) {
+	c, err := r.catalog(ctx, o.wanted)
+	if err != nil {
+		return nil, err
+	}
+	point, err := choose(c, &o)
+	if err != nil {
+		return nil, errors.Join(append(c.Damage, err)...)
+	}
+	state, err := c.Resolve(point)
+	if err != nil {
+		return nil, err
+	}
+	s, err := open(ctx, state, &o)
+	if err == nil {
+		err = s.change(to.changes(&o))
+	}
+	if err != nil {
+		return nil, err
+	}
+	result := newResult(c)
+	err = migrate.Send(ctx, to.Endpoint, s.config.Name, s.Entry.Config, func(add func(func([]byte) []byte) error) ([]byte, error) {
+		sources, err := s.sendMessages(ctx, add, r.Progress)
+		if err != nil {
+			return nil, err
+		}
+		return s.lastRecords(&to, sources, result)
+	})
+	if errors.Is(err, api.ErrStreamNameExistRestoreFailed) {
+		err = fmt.Errorf("%w. A restore never replaces a stream: delete it first, or use --as", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	result.add(s)
+	return result, nil
+}
+
+func choose(c *points.Catalog, o *Selection) (*points.Point, error) {
+	keys := c.Keys()
+	if len(keys) > 1 {
+		return nil, fmt.Errorf("'%s' and '%s' are both in the backup: choose one with --account", keys[0], keys[1])
+	}
+	for _, k := range keys {
+		for _, p := range slices.Backward(c.Streams[k]) {
+			if p.Time <= o.at() && !p.Deleted {
+				return p, nil
+			} else if p.Time <= o.at() && !o.At.IsZero() {
+				break
+			}
+		}
+	}
+	return nil, nothing(c, o)
+}
+
+func (to *Target) changes(o *Selection) map[string]any {
+	changes := map[string]any{}
+	if to.As != "" {
+		changes = map[string]any{"name": to.As, "subjects": nil, "subject_transform": nil, "sources": nil, "mirror": nil, "mirror_direct": nil,
+			"republish": nil, "allow_msg_schedules": nil}
+	}
+	if to.Replicas > 0 {
+		changes["num_replicas"] = to.Replicas
+	}
+	if o.NoExpiry { // the server takes the TTL of a message from its header
+		changes["allow_msg_ttl"], changes["subject_delete_marker_ttl"] = nil, nil
+	}
+	return changes
+}
+
+// sendMessages returns the positions of the sources. The headers of the messages after a stored position may know more.
+func (s *source) sendMessages(ctx context.Context, add func(func([]byte) []byte) error,
+	progress func(done, total int64, doing string)) (map[string]uint64, error) {
+	positions, covered := map[string]uint64{}, map[string]uint64{}
+	for i, c := range s.Consumers {
+		if c.Source != nil {
+			positions[c.Source.Index], covered[c.Source.Index] = uint64(s.States[i].Delivered.Stream), uint64(s.States[i].Delivered.Delivery)
+		}
+	}
+	var done int64
+	doing := "sending " + s.state.Key.String()
+	return positions, s.Messages(ctx, func(m *store.Message) error {
+		if len(s.config.Sources) > 0 {
+			var h api.Headers
+			h.Parse(m.Header)
+			p, ok := origin.ParseHeader(string(h.Value(m.Header, api.HeaderStreamSource)))
+			for _, source := range s.config.Sources {
+				if ok && p.Is(source) && uint64(m.Seq) > covered[origin.IndexName(source)] {
+					positions[origin.IndexName(source)] = p.Seq
+				}
+			}
+		}
+		done += int64(len(m.Subject) + len(m.Header) + len(m.Payload))
+		progress(done, max(done, int64(s.Bytes)), doing)
+		return add(func(dst []byte) []byte {
+			return feed.AppendMessage(dst, &api.StoredMsg{Sequence: uint64(m.Seq), Time: timeOf(m.Time), Subject: string(m.Subject),
+				Header: m.Header, Data: m.Payload})
+		})
+	})
+}
+
+// lastRecords returns the consumers and the end. Mirrors and sources make their consumers again, as after a snapshot.
+func (s *source) lastRecords(to *Target, sources map[string]uint64, result *Result) (records []byte, err error) {
+	var sent []catalog.Consumer[json.RawMessage]
+	for i, entry := range s.Consumers {
+		if entry.Source != nil {
+			continue
+		}
+		config, _, err := api.ReadStored[api.ConsumerConfig](entry.Config)
+		if err != nil {
+			return nil, err
+		}
+		if config.Direct || config.Sourcing {
+			continue
+		}
+		if to.Replicas > 0 {
+			config.Replicas = 0
+		}
+		if to.As != "" && config.IsPush() {
+			result.warn("the consumer %q of the copy delivers to %s, like the original", config.Name, config.DeliverSubject)
+		}
+		whole := &s.States[i]
+		state := &backup.ConsumerState{Delivered: position(whole.Delivered), AckFloor: position(whole.AckFloor), Whole: whole}
+		records, err = feed.AppendJSON(records, feed.KindConsumer, feed.Consumer{Consumer: backup.Consumer{Config: config, State: state},
+			Created: entry.Created})
+		if err != nil {
+			return nil, err
+		}
+		sent = append(sent, entry)
+	}
+	s.Consumers = sent
+	return feed.AppendJSON(records, feed.KindEnd, feed.End{Created: s.Entry.Created, Sources: sources,
+		State: api.StreamState{LastSeq: s.Last, LastTime: timeOf(s.LastTime)}})
+}
+
+func position(p store.Position) backup.Position {
+	return backup.Position{Consumer: uint64(p.Delivery), Stream: uint64(p.Stream)}
+}

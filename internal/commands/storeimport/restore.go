@@ -1,0 +1,85 @@
+package storeimport
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"peregrine/internal/formats/catalog"
+	"peregrine/internal/formats/natsstore"
+	"peregrine/internal/formats/storedir"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/store"
+	"peregrine/vfs"
+)
+
+// A Restored stream comes from a backup.
+type Restored struct {
+	Entry     catalog.Stream[json.RawMessage]
+	Consumers []catalog.Consumer[json.RawMessage]
+	States    []store.ConsumerChange // of Consumers
+
+	Last, Msgs, Bytes uint64
+	LastTime          int64
+	// Messages calls visit for each message, in order.
+	Messages func(ctx context.Context, visit func(*store.Message) error) error
+	// NoTTL stores the messages without the TTL in their headers.
+	NoTTL bool
+}
+
+// Restore makes a store_dir for a single server, which must have no data yet. Of Options, only Server, Found and Progress
+// apply. It removes what it wrote after an error.
+func Restore(ctx context.Context, o Options, target string, streams []*Restored) (*Report, error) {
+	target, err := filepath.Abs(target)
+	if err != nil {
+		return nil, err
+	}
+	contents, err := storedir.Look(target)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := os.Lstat(contents.Data); err == nil {
+		return nil, fmt.Errorf("%s exists already: name a new store_dir", contents.Data)
+	}
+	c := &conversion{Options: o, handOver: func() error { return nil }}
+	c.report.Data = filepath.Join(target, storedir.Native)
+	for _, r := range streams {
+		if err := c.planRestored(r); err != nil {
+			return nil, err
+		}
+	}
+	if c.disk, err = vfs.OpenDisk(target, vfs.DiskOptions{}); err != nil {
+		return nil, err
+	}
+	return &c.report, c.building(func() error { return c.export(ctx) })
+}
+
+func (c *conversion) planRestored(r *Restored) error {
+	config, offline, err := api.ReadStored[api.StreamConfig](r.Entry.Config)
+	if err != nil {
+		return err
+	}
+	p := &plan{Stream: new(natsstore.Stream), opened: true, config: config, offline: offline != "", noTTL: r.NoTTL}
+	p.Account, p.Name, p.Last, p.Indexed, p.LastTime = r.Entry.Account, config.Name, r.Last, r.Last, r.LastTime
+	p.Dir, p.Msgs, p.Bytes, p.DiskBytes = p.title(), r.Msgs, r.Bytes, int64(r.Bytes)
+	if p.entry, err = catalog.Encode(streamEntry{Account: r.Entry.Account, Created: r.Entry.Created, Config: r.Entry.Config}); err != nil {
+		return err
+	}
+	for i, entry := range r.Consumers {
+		p.consumers = append(p.consumers, &consumerPlan{entry: entry, state: r.States[i]})
+	}
+	p.produce = func(ctx context.Context, visit func(*store.Message) error) error {
+		progress, read := c.progress(ctx, "restoring", p), 0
+		return r.Messages(ctx, func(m *store.Message) error {
+			err := visit(m)
+			if read += size(m) + recordOverhead; read >= writeBytes && err == nil {
+				read, err = 0, progress(int64(read))
+			}
+			return err
+		})
+	}
+	c.plans = append(c.plans, p)
+	return nil
+}

@@ -1,0 +1,92 @@
+package points
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// ErrForeign means that a place belongs to another server or cluster.
+var ErrForeign = errors.New("the place belongs to another server or cluster")
+
+// claim returns the newest epoch, and the first claim in it. The claim has no name if the place is free.
+func (m meta) claim() (epoch uint64, first object) {
+	epoch = max(m.newest(kindOwner).a, m.newest(kindFree).a)
+	return epoch, m.claimIn(epoch)
+}
+
+func (m meta) claimIn(epoch uint64) (first object) {
+	for _, o := range m {
+		if o.kind == kindOwner && o.a == epoch && (first.name == "" || o.modified < first.modified) {
+			first = o
+		}
+	}
+	return first
+}
+
+// Access is the result of one look at the owner of a place.
+type Access struct {
+	// Claim differs after the place was emptied or adopted. It is empty if the place is free.
+	Claim string
+	// Heads changes when a Table is outdated.
+	Heads string
+}
+
+// Access checks that an owner may write, with one request. With take, it claims a place that is free.
+// Errors: ErrForeign.
+func (p *Place) Access(ctx context.Context, owner uint64, take bool, random func() uint64) (Access, error) {
+	list, err := p.list(ctx, "meta")
+	if err != nil {
+		return Access{}, err
+	}
+	m := meta(list)
+	epoch, claim := m.claim()
+	access := Access{Heads: m.newest(kindHeads).name}
+	switch {
+	case claim.b == owner:
+		access.Claim = claim.name
+		return access, nil
+	case claim.name != "":
+		return access, fmt.Errorf("%w, which has the id %016x; this one has %016x. Give each its own place, "+
+			"or free this one with `peregrine backup adopt` if its owner is gone", ErrForeign, claim.b, owner)
+	case epoch > 0 && m.claimIn(epoch-1).b == owner:
+		return access, fmt.Errorf("%w: `peregrine backup adopt` has taken it from this one. Choose another place", ErrForeign)
+	case !take:
+		return access, nil
+	}
+	if err := p.mark(ctx, nameOf(kindOwner, epoch, owner, random(), 0)); err != nil {
+		return access, err
+	}
+	if access, err = p.Access(ctx, owner, false, random); err == nil && access.Claim == "" {
+		err = errors.New("the place does not list an object that it has stored")
+	}
+	return access, err
+}
+
+// mark writes an object that has only its name. It needs no key.
+func (p *Place) mark(ctx context.Context, name string) error {
+	return (&Place{store: p.store}).write(ctx, name, func(*coder) {})
+}
+
+// ErrEmpty means that a place has no backup.
+var ErrEmpty = errors.New("there is no backup")
+
+// Adopt frees a place for the next server that writes, except for its present owner. It returns the id of that owner, or 0 if
+// the place was free. Errors: ErrEmpty.
+func (p *Place) Adopt(ctx context.Context, random uint64) (former uint64, err error) {
+	list, err := p.list(ctx, "meta")
+	if err != nil || len(list) == 0 {
+		return 0, cmp.Or(err, ErrEmpty)
+	}
+	epoch, claim := meta(list).claim()
+	if claim.name == "" {
+		return 0, nil
+	}
+	return claim.b, p.mark(ctx, nameOf(kindFree, epoch+1, 0, random, 0))
+}
+
+func (m meta) has(name string) bool {
+	return slices.ContainsFunc(m, func(o object) bool { return o.name == name })
+}

@@ -1,0 +1,223 @@
+package points
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"peregrine/jetstream/store"
+)
+
+// Key names a stream. A stream that is deleted and made again continues the points of its name with a complete one.
+type Key struct{ Account, Name string }
+
+// String returns the title of the stream in logs.
+func (k Key) String() string { return k.Account + " > " + k.Name }
+
+// Compare orders by account and name.
+func (k Key) Compare(other Key) int {
+	return cmp.Or(cmp.Compare(k.Account, other.Account), cmp.Compare(k.Name, other.Name))
+}
+
+func sortedKeys[V any](m map[Key]V) []Key { return slices.SortedFunc(maps.Keys(m), Key.Compare) }
+
+// A Point is a state of a stream, or the mark of its deletion.
+type Point struct {
+	Key
+	// ID is random and not 0. Parent is 0 for a point that needs no other.
+	ID, Parent uint64
+	// Number is above that of each point that the writer knew. Root is the number of the complete point of the chain.
+	Number, Root uint64
+	// Leadership orders points of one number: the id of the stream in its cluster, the generation of its group, and the term.
+	Leadership [3]uint64
+	// Owner, Writer and Round tell who has written the point.
+	Owner, Writer, Round uint64
+	KeyID                uint64
+	Time                 int64 // Unix nanoseconds, like the other times
+	Deleted              bool
+
+	Created, LastTime int64
+	Last, Msgs, Bytes uint64
+	// Witness is the newest message that the chain has stored. A later leader compares it with its own.
+	Witness Witness
+
+	// With Whole, Added has all messages of the stream. Otherwise Added and Removed are the changes since the parent.
+	Whole          bool
+	Added, Removed Seqs
+	// Extents has the messages after the last sequence of the parent, in order.
+	Extents []Extent
+	// Parts has the Definitions and the Positions. A part without a pack is that of the parent. Sums identify their contents.
+	Parts [2]Extent
+	Sums  [2]uint64
+	// Targets are the streams to which this one hands messages over.
+	Targets []Target
+}
+
+// These are the indexes of Point.Parts.
+const (
+	PartDefinitions = iota
+	PartPositions
+)
+
+// Definitions are the entries of a stream and its consumers, as package catalog encodes them after the version.
+type Definitions struct {
+	Stream    json.RawMessage   `json:"stream"`
+	Consumers []json.RawMessage `json:"consumers"`
+}
+
+// Positions has the state of each consumer in Definitions.
+type Positions []store.ConsumerChange
+
+// A Witness identifies a message. Seq is 0 if there is none.
+type Witness struct {
+	Seq, Sum uint64
+	Time     int64
+}
+
+// A Target is a stream of the same account, as it was after the point: it had all that the point has handed over to it.
+type Target struct {
+	Name    string
+	Created int64
+	Last    uint64 // or LastUnknown
+	Letters bool   // letters may return from it
+}
+
+// LastUnknown is the last sequence of a target that has not answered.
+const LastUnknown = seqMax
+
+// An Extent is a run of frames in a pack. One with messages has Count of them, from First to Last.
+type Extent struct {
+	Pack               string
+	Offset, Size       uint64
+	First, Last, Count uint64
+}
+
+// Compare orders two points of a stream by its history.
+func Compare(a, b *Point) int {
+	return cmp.Or(cmp.Compare(a.Number, b.Number), slices.Compare(a.Leadership[:], b.Leadership[:]), cmp.Compare(a.Round, b.Round),
+		cmp.Compare(a.ID, b.ID))
+}
+
+func (p *Point) code(c *coder) {
+	c.text(&p.Account, &p.Name)
+	c.fixed(&p.ID, &p.Parent, &p.Owner, &p.Writer, &p.Round, &p.Sums[0], &p.Sums[1], &p.Witness.Sum)
+	c.uint(&p.Number, &p.Root, &p.Leadership[0], &p.Leadership[1], &p.Leadership[2], &p.KeyID, &p.Last, &p.Msgs, &p.Bytes, &p.Witness.Seq)
+	c.int(&p.Time, &p.Created, &p.LastTime, &p.Witness.Time)
+	c.flags(&p.Deleted, &p.Whole)
+	c.seqs(&p.Added, &p.Removed)
+	codeList(c, &p.Extents, func(e *Extent) { e.code(c) })
+	p.Parts[0].code(c)
+	p.Parts[1].code(c)
+	codeList(c, &p.Targets, func(t *Target) {
+		c.text(&t.Name)
+		c.int(&t.Created)
+		c.uint(&t.Last)
+		c.flags(&t.Letters)
+	})
+	if p.ID == 0 || p.Last > seqMax {
+		c.fail()
+	}
+}
+
+func (e *Extent) code(c *coder) {
+	c.pack(&e.Pack)
+	c.uint(&e.Offset, &e.Size, &e.First, &e.Last, &e.Count)
+	if e.Offset > 2*contentMax || e.Size > 2*contentMax || e.First > e.Last || (e.Pack == "") != (e.Size == 0) {
+		c.fail()
+	}
+}
+
+// index is the object of a round.
+type index struct {
+	previous string // the name of the writer's index before this one; may be empty
+	points   []Point
+}
+
+func (x *index) code(c *coder) {
+	c.text(&x.previous)
+	codeList(c, &x.points, func(p *Point) { p.code(c) })
+}
+
+// rounds has a round for each writer.
+type rounds map[uint64]uint64
+
+func (r rounds) code(c *coder) {
+	writers := slices.Sorted(maps.Keys(r))
+	codeList(c, &writers, func(writer *uint64) {
+		c.fixed(writer)
+		round := r[*writer]
+		c.uint(&round)
+		r[*writer] = round
+	})
+}
+
+// base is the result of pruning.
+type base struct {
+	folded rounds  // the base replaces the indexes up to these rounds
+	points []Point // without parents, and Whole
+	packs  []packInfo
+}
+
+// packInfo describes a pack that a base needs.
+type packInfo struct {
+	name  string
+	size  uint64
+	time  int64 // of its writing
+	dirty bool  // it has data that no point needs
+}
+
+func (b *base) code(c *coder) {
+	b.folded.code(c)
+	codeList(c, &b.points, func(p *Point) { p.code(c) })
+	codeList(c, &b.packs, func(p *packInfo) {
+		c.pack(&p.name)
+		c.uint(&p.size)
+		c.int(&p.time)
+		c.flags(&p.dirty)
+	})
+}
+
+// heads is the object of a Table.
+type heads struct {
+	seen     rounds // the heads take the indexes up to these rounds into account
+	baseLost bool   // the base was found damaged, and all chains of that time were marked as broken
+	list     []Head
+}
+
+func (h *heads) code(c *coder) {
+	h.seen.code(c)
+	c.flags(&h.baseLost)
+	codeList(c, &h.list, func(head *Head) {
+		head.Point.code(c)
+		c.flags(&head.Broken)
+	})
+}
+
+// state is a point with all that it has from its ancestors.
+type state struct {
+	Point
+	changes []change // that Added does not have yet
+}
+
+// extend returns the state of a child. It may use the memory behind the lists of s, so s may have only one child, unless
+// shared is set.
+func (s state) extend(child *Point, shared bool) state {
+	next := state{Point: *child}
+	if shared {
+		s.Extents, s.changes = slices.Clip(s.Extents), slices.Clip(s.changes)
+	}
+	next.Parent, next.Whole, next.Removed, next.Extents = 0, true, nil, append(s.Extents, child.Extents...)
+	if !child.Whole {
+		next.Added, next.changes = s.Added, append(s.changes, change{child.Added, child.Removed})
+	}
+	for i, part := range next.Parts {
+		if part.Pack == "" {
+			next.Parts[i] = s.Parts[i]
+		}
+	}
+	return next
+}
+
+// settle makes Added the set of the stream's messages.
+func (s *state) settle() { s.Added, s.changes = s.Added.after(s.changes), nil }

@@ -1,0 +1,361 @@
+package points
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"peregrine/internal/seams/objects"
+	"peregrine/jetstream/store"
+)
+
+var errInjected = errors.New("503 SlowDown")
+
+// Three servers write and prune. Leaders change with rounds in flight, servers restart, calls fail before or after their
+// effect, and one server prunes in the middle of another one's pruning.
+func TestRandomHistories(t *testing.T) {
+	seeds := uint64(6)
+	if os.Getenv("SOAK") != "" {
+		seeds = 500
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			runHistory(newWorld(t, seed, []string{"", "0123456789abcdef"}[seed%2]))
+		})
+	}
+}
+
+func runHistory(w *world) {
+	servers, leaders := []*testServer{w.server(1), w.server(2), w.server(3)}, map[string]int{"keep": 0, "queue": 1, "keys": 2}
+	tolerate := func(err error) {
+		if err != nil && !errors.Is(err, errInjected) && !errors.Is(err, ErrChanged) {
+			w.Fatal(err)
+		}
+	}
+	var pruning *testServer
+	fault := func(_ context.Context, _, _ string, do func() error) error {
+		if s := servers[w.random.IntN(3)]; pruning != nil && s != pruning && w.random.IntN(20) == 0 {
+			pruning = nil
+			_, err := s.tryPrune()
+			tolerate(err)
+		}
+		switch w.random.IntN(80) {
+		case 0:
+			return errInjected
+		case 1:
+			_ = do()
+			return errInjected
+		}
+		return do()
+	}
+	for step := range 300 {
+		w.bucket.SetFault(fault)
+		w.pass(time.Duration(w.random.IntN(4000)+1) * time.Millisecond)
+		name := []string{"keep", "queue", "keys"}[w.random.IntN(3)]
+		m, s := w.publish(name, w.random.IntN(6), 300), servers[leaders[name]]
+		for _, seq := range m.seqs() {
+			if name == "queue" && seq+3 < m.last || name == "keys" && w.random.IntN(10) == 0 {
+				delete(m.msgs, seq)
+			}
+		}
+		switch w.random.IntN(12) {
+		case 0: // the former leader stores its index later
+			_, err := s.begin(name)
+			tolerate(err)
+			leaders[name], m.term = (leaders[name]+1)%3, m.term+1
+			w.pass(time.Millisecond)
+			tolerate(servers[leaders[name]].tryRound(name))
+			tolerate(s.finish())
+		case 1: // a kill in mid-upload
+			_, err := s.begin(name)
+			tolerate(err)
+			servers[leaders[name]], m.term = w.server(s.writer.ID), m.term+1
+		case 2, 3:
+			pruning = s
+			_, err := s.tryPrune()
+			tolerate(err)
+			pruning = nil
+		default:
+			tolerate(s.tryRound(name))
+		}
+		w.bucket.SetFault(nil)
+		if step%75 == 74 {
+			w.verify()
+		}
+	}
+	for _, s := range servers {
+		s.round("keep", "queue", "keys")
+		w.pass(time.Second)
+	}
+	for range 2 {
+		w.pass(3 * testKeep)
+		servers[0].prune()
+	}
+	w.verify()
+	needed := 0
+	for _, m := range w.streams {
+		needed += 300 * len(m.msgs)
+	}
+	if got := w.bytes(); got > needed*13/10+4000 {
+		w.Errorf("the place has %d bytes for %d: %q", got, needed, slices.Sorted(maps.Keys(w.bucket.Contents())))
+	}
+}
+
+// filled returns a backup with a base, packs from pruning and later rounds.
+func filled(t *testing.T) (*world, *testServer) {
+	w := newWorld(t, 1, "0123456789abcdef")
+	s := w.server(1)
+	must(w.place.Access(t.Context(), 1, true, w.random.Uint64))
+	for i := range 8 {
+		delete(w.publish("a", 5, 100).msgs, uint64(2*i))
+		w.publish("b", 1, 100)
+		s.round("a", "b")
+		w.pass(testKeep / 4)
+	}
+	s.prune()
+	return w, s
+}
+
+func TestEachObjectDamagedOrMissing(t *testing.T) {
+	t.Parallel()
+	w, _ := filled(t)
+	all := w.bucket.Contents()
+	names := slices.Sorted(maps.Keys(all))
+	for _, name := range names {
+		flipped := bytes.Clone(all[name])
+		flipped[w.random.IntN(len(flipped))] ^= 4
+		for how, data := range map[string][]byte{"missing": nil, "flipped": flipped, "cut": all[name][:len(flipped)-1], "empty": {}} {
+			b := w.bucket.Clone()
+			b.Replace(name, data)
+			c := must(must(NewPlace(b, "0123456789abcdef", nil)).ReadCatalog(t.Context(), ReadOptions{}))
+			damage, failed := must(c.Check(t.Context(), func(uint64) {})), w.restoreAll(c)
+			// Nothing refers to the claim, the heads and the newest index.
+			unnoticed := data == nil && (name == names[len(names)-1] || strings.HasPrefix(name, kindOwner) || strings.HasPrefix(name, kindHeads))
+			if named := strings.Contains(fmt.Sprint(damage), name); named == unnoticed || unnoticed && failed > 0 {
+				t.Errorf("%s is %s: %d points fail, and check finds %v", name, how, failed, damage)
+			}
+		}
+	}
+}
+
+func TestChainsHealAfterDamage(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{kindIndex, kindPack + "-0000000000000001", kindBase} {
+		w, s := filled(t)
+		names := slices.Sorted(maps.Keys(w.bucket.Contents()))
+		w.bucket.Replace(names[slices.IndexFunc(names, func(name string) bool { return strings.HasPrefix(name, kind) })], nil)
+		for range 3 {
+			w.pass(3 * testKeep)
+			_, _ = s.tryPrune() // a lost base is its error
+			s.round("a", "b")
+		}
+		c := must(w.place.ReadCatalog(t.Context(), ReadOptions{}))
+		for _, name := range []string{"a", "b"} {
+			if got, err := contentOf(t.Context(), w.newest(c, name)); err != nil || !maps.Equal(got, w.streams[name].msgs) {
+				t.Errorf("after the loss of %s, stream %s has %d messages: %v", kind, name, len(got), err)
+			}
+		}
+	}
+}
+
+func TestPruningBesideARestore(t *testing.T) {
+	t.Parallel()
+	w, s := filled(t)
+	c := w.verify()
+	oldest, newest := must(c.Resolve(c.Streams[Key{"A", "a"}][0])), w.newest(c, "a")
+	w.pass(2 * testKeep)
+	s.prune()
+	if got, err := contentOf(t.Context(), newest); err != nil || !maps.Equal(got, w.streams["a"].msgs) {
+		t.Errorf("a point that has moved has %d messages: %v", len(got), err)
+	}
+	if _, err := contentOf(t.Context(), oldest); err == nil || !strings.Contains(err.Error(), "was pruned") {
+		t.Errorf("a pruned point gives %v", err)
+	}
+}
+
+func TestPruningSparesUnfinishedRoundsAndUnknownObjects(t *testing.T) {
+	t.Parallel()
+	w, s := filled(t)
+	foreign := []string{"packs/notes.txt", "points/index-1", "meta/base-0-0-0-0", "other"}
+	for _, name := range foreign {
+		w.bucket.Replace(name, []byte("mine"))
+	}
+	w.publish("a", 100, 1000)
+	list := must(s.begin("a"))
+	w.pass(5 * testKeep)
+	w.server(2).prune()
+	if err := s.finish(); err != nil {
+		t.Fatal(err)
+	}
+	if w.newest(w.verify(), "a").ID != list[0].ID {
+		t.Error("the slow round is not the newest point")
+	}
+	for _, name := range foreign {
+		if w.bucket.Contents()[name] == nil {
+			t.Errorf("%s was removed", name)
+		}
+	}
+}
+
+// hiding is a store whose listings lack one object.
+type hiding struct {
+	objects.Store
+	name string
+}
+
+func (h hiding) List(ctx context.Context, folder string) ([]objects.Info, error) {
+	list, err := h.Store.List(ctx, folder)
+	return slices.DeleteFunc(list, func(o objects.Info) bool { return o.Name == h.name }), err
+}
+
+func TestIncompleteListingLosesNothing(t *testing.T) {
+	t.Parallel()
+	first, _ := filled(t)
+	for name := range first.bucket.Contents() {
+		w, _ := filled(t)
+		w.pass(5 * testKeep)
+		whole := w.place
+		w.place = must(NewPlace(hiding{w.bucket, name}, "0123456789abcdef", nil))
+		_, _ = w.server(2).tryPrune() // it may notice the gap
+		w.place = whole
+		w.verify()
+	}
+}
+
+func TestRemovedMessagesLeaveThePlace(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, "")
+	s, m := w.server(1), w.publish("a", 300, 1000)
+	s.round("a")
+	w.pass(2 * testKeep)
+	s.prune()
+	var erased []string
+	for seq := uint64(1); seq < 300; seq += 16 {
+		erased = append(erased, m.msgs[seq])
+		delete(m.msgs, seq)
+	}
+	s.round("a")
+	for due := w.now + int64(testKeep+time.Second); due != 0; due = must(s.tryPrune()) {
+		w.now = due
+	}
+	w.verify()
+	for name, data := range w.bucket.Contents() {
+		if slices.ContainsFunc(erased, func(payload string) bool { return bytes.Contains(data, []byte(payload)) }) {
+			t.Errorf("%s still has a removed message", name)
+		}
+	}
+}
+
+func TestKeys(t *testing.T) {
+	t.Parallel()
+	w, _ := filled(t)
+	for name, data := range w.bucket.Contents() {
+		if bytes.Contains(data, []byte(w.streams["b"].msgs[8])) || bytes.Contains(data, []byte("stream")) {
+			t.Errorf("%s is in the clear", name)
+		}
+	}
+	for _, key := range []string{"", "another key of 16 bytes"} {
+		if _, err := must(NewPlace(w.bucket, key, nil)).ReadCatalog(t.Context(), ReadOptions{}); !errors.Is(err, ErrKey) {
+			t.Errorf("with the key %q: %v", key, err)
+		}
+	}
+	w.place = must(NewPlace(w.bucket, "another key of 16 bytes", []string{"0123456789abcdef"}))
+	w.verify()
+}
+
+func TestOwners(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, "")
+	f := func(owner uint64, want error) {
+		t.Helper()
+		if _, err := w.place.Access(t.Context(), owner, true, w.random.Uint64); !errors.Is(err, want) {
+			t.Fatalf("owner %d gets %v, not %v", owner, err, want)
+		}
+	}
+	if _, err := w.place.Adopt(t.Context(), 1); !errors.Is(err, ErrEmpty) {
+		t.Errorf("adopting nothing: %v", err)
+	}
+	f(1, nil)
+	f(2, ErrForeign)
+	if former, again := must(w.place.Adopt(t.Context(), 1)), must(w.place.Adopt(t.Context(), 2)); former != 1 || again != 0 {
+		t.Errorf("former owners: %d and %d", former, again)
+	}
+	f(1, ErrForeign)
+	f(2, nil)
+	f(1, ErrForeign)
+	f(3, ErrForeign)
+	f(2, nil)
+}
+
+func TestChooseKeepsMovingMessages(t *testing.T) {
+	t.Parallel()
+	c := &Catalog{Streams: map[Key][]*Point{}, byID: map[uint64]*Point{}}
+	jobs, dlq := Key{"A", "JOBS"}, Key{"A", "DLQ"}
+	needs := func(last uint64) []Target { return []Target{{Name: "DLQ", Last: last, Letters: true}} }
+	c.add([]Point{
+		{Key: jobs, ID: 1, Time: 10, Targets: needs(0)}, {Key: jobs, ID: 2, Parent: 1, Time: 20, Targets: needs(5)},
+		{Key: jobs, ID: 3, Parent: 2, Time: 30, Targets: needs(9)}, {Key: jobs, ID: 4, Parent: 3, Time: 40, Targets: needs(LastUnknown)},
+		{Key: dlq, ID: 11, Time: 19, Last: 4}, {Key: dlq, ID: 12, Parent: 11, Time: 29, Last: 8},
+		{Key: dlq, ID: 13, Parent: 12, Time: 31, Last: 9},
+	})
+	f := func(at int64, want, since uint64) {
+		t.Helper()
+		list, warnings := c.Choose(at)
+		var got uint64
+		if list[0].Since != nil {
+			got = list[0].Since.ID
+		}
+		if list[len(list)-1].ID != want || got != since || len(warnings) > 0 {
+			t.Errorf("at %d: point %d, letters since %d, %q", at, list[len(list)-1].ID, got, warnings)
+		}
+	}
+	f(10, 1, 0)
+	f(20, 1, 0)
+	f(30, 2, 11)
+	f(31, 3, 0)
+	f(40, 3, 12)
+}
+
+func TestSeqs(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(1, 1))
+	of := func(bits uint64) Seqs {
+		var b SeqsBuilder
+		for i := range uint64(64) {
+			if bits&(1<<i) != 0 {
+				b.Add(i+1, i+1)
+			}
+		}
+		return b.Seqs()
+	}
+	for range 1000 {
+		a, b := random.Uint64()|random.Uint64(), random.Uint64()&random.Uint64()
+		if !bytes.Equal(of(a).Minus(of(b)), of(a&^b)) || !bytes.Equal(of(a).after([]change{{of(b &^ a), of(a &^ b)}}), of(b)) {
+			t.Fatalf("%x and %x", a, b)
+		}
+	}
+}
+
+// The content of a frame with a right checksum is still hostile.
+func FuzzContent(f *testing.F) {
+	c := new(coder)
+	(&index{points: []Point{{ID: 1, Added: Seqs{1, 2}, Extents: []Extent{{Pack: nameOf(kindPack, 1, 2, 3, 4), Size: 1}}}}}).code(c)
+	f.Add(c.b)
+	f.Add([]byte{1, 2, 1, 0, 1, 'a', 'b'})
+	f.Fuzz(func(t *testing.T, content []byte) {
+		for _, code := range []func(*coder){new(index).code, (&base{folded: rounds{}}).code, (&heads{seen: rounds{}}).code} {
+			code(&coder{reads: true, b: content})
+		}
+		p := new(Place)
+		_ = p.eachMessage(&Extent{Last: seqMax}, must(p.appendFrame(nil, "", content)), func(*store.Message) error { return nil })
+	})
+}

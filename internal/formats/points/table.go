@@ -1,0 +1,235 @@
+package points
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"peregrine/internal/seams/objects"
+)
+
+// A Head is the newest point of a stream, as far as its successor needs it. It is Whole and has no extents.
+type Head struct {
+	state
+	// Broken means that the chain cannot be restored, so the next point must be complete.
+	Broken bool
+}
+
+// headOf returns the head for a point. present has all messages of the stream.
+func headOf(p *Point, present Seqs) *Head {
+	h := &Head{state: state{Point: *p}}
+	h.Whole, h.Added, h.Removed, h.Extents, h.Parts = true, present, nil, nil, [2]Extent{}
+	return h
+}
+
+// Present returns the messages of the stream.
+func (h *Head) Present() Seqs {
+	h.settle()
+	return h.Added
+}
+
+// A Table has the head of each stream in a place. Its cost follows the number of streams, and not that of points.
+type Table struct {
+	heads    map[Key]*Head
+	seen     rounds
+	baseLost bool
+
+	loaded bool
+	source string            // the heads that the table began with; may be empty
+	newest map[uint64]object // the last index of each writer
+	oldest object            // of the indexes; without a name if there is none
+}
+
+// Head returns the head of a stream, or nil.
+func (t *Table) Head(k Key) *Head { return t.heads[k] }
+
+// Select returns the heads for which wanted is true, ordered by stream.
+func (t *Table) Select(wanted func(*Head) bool) (list []*Head) {
+	for _, h := range t.heads {
+		if wanted(h) {
+			list = append(list, h)
+		}
+	}
+	slices.SortFunc(list, func(a, b *Head) int { return a.Key.Compare(b.Key) })
+	return list
+}
+
+// Current reports whether the table has been read, and nobody has stored newer heads.
+func (t *Table) Current(a Access) bool { return t.loaded && t.source == a.Heads }
+
+// Oldest returns the time from which the oldest index ages, as far as the table knows one.
+func (t *Table) Oldest(keep time.Duration) (at int64, ok bool) {
+	return t.oldest.written(keep), t.oldest.name != ""
+}
+
+// Newest returns the time at which the place has stored its last index, or 0.
+func (t *Table) Newest() (at int64) {
+	for _, o := range t.newest {
+		at = max(at, o.modified)
+	}
+	return at
+}
+
+// Bytes estimates the size of the object that Save writes.
+func (t *Table) Bytes() (n int64) {
+	for _, h := range t.heads {
+		n += 128 + int64(len(h.Added))
+	}
+	return n
+}
+
+// Refresh reads what other writers have stored. Errors: ErrChanged, ErrKey, ErrVersion, and those of the store.
+func (t *Table) Refresh(ctx context.Context, p *Place) error {
+	l, err := p.look(ctx)
+	if err != nil {
+		return err
+	}
+	return t.follow(ctx, p, &l)
+}
+
+func (t *Table) follow(ctx context.Context, p *Place, l *listing) error {
+	if name := l.meta.newest(kindHeads).name; !t.loaded || name != t.source {
+		if err := t.load(ctx, p, name, l.meta.base()); err != nil {
+			return err
+		}
+	}
+	t.oldest = object{}
+	for _, o := range l.indexes {
+		t.note(o)
+		if o.b <= t.seen[o.a] {
+			continue
+		}
+		var x index
+		switch err := p.read(ctx, o.name, x.code); {
+		case errors.Is(err, objects.ErrNotFound):
+			return ErrChanged
+		case errors.Is(err, ErrDamaged): // the children of its points break their chains
+			x.points = nil
+		case err != nil:
+			return err
+		}
+		for i := range x.points {
+			t.apply(&x.points[i])
+		}
+		t.seen[o.a] = o.b
+	}
+	return nil
+}
+
+func (t *Table) note(o object) {
+	if o.b >= t.newest[o.a].b {
+		t.newest[o.a] = o
+	}
+	if t.oldest.name == "" || o.modified < t.oldest.modified {
+		t.oldest = o
+	}
+}
+
+// load begins with stored heads, or with the base if they cannot be read.
+func (t *Table) load(ctx context.Context, p *Place, name, baseName string) error {
+	h, err := heads{seen: rounds{}}, ErrDamaged
+	if name != "" {
+		err = p.read(ctx, name, h.code)
+	}
+	switch {
+	case errors.Is(err, objects.ErrNotFound):
+		return ErrChanged
+	case errors.Is(err, ErrDamaged):
+		b, err := p.readBase(ctx, baseName)
+		if err != nil && !errors.Is(err, ErrDamaged) {
+			return err
+		}
+		*t = Table{heads: map[Key]*Head{}, seen: b.folded}
+		for i := range b.points {
+			t.apply(&b.points[i])
+		}
+	case err != nil:
+		return err
+	default:
+		*t = Table{heads: make(map[Key]*Head, len(h.list)), seen: h.seen, baseLost: h.baseLost}
+		for _, head := range h.list {
+			t.heads[head.Key] = &head
+		}
+	}
+	t.loaded, t.source, t.newest = true, name, map[uint64]object{}
+	return nil
+}
+
+// readBase returns an empty base for an empty name, and with an error.
+func (p *Place) readBase(ctx context.Context, name string) (*base, error) {
+	b := &base{folded: rounds{}}
+	if name == "" {
+		return b, nil
+	}
+	if err := p.read(ctx, name, b.code); err != nil {
+		return &base{folded: rounds{}}, err
+	}
+	return b, nil
+}
+
+// changesMax bounds the changes that a head collects before it applies them.
+const changesMax = 64
+
+func (t *Table) apply(p *Point) {
+	old := t.heads[p.Key]
+	if old != nil && Compare(p, &old.Point) <= 0 {
+		return
+	}
+	h := headOf(p, p.Added)
+	switch {
+	case p.Whole:
+		h.Broken = old != nil && old.Broken && old.Root == p.Root
+	case old == nil || old.ID != p.Parent:
+		h.Broken = true
+	default:
+		h.Added, h.changes, h.Broken = old.Added, append(old.changes, change{p.Added, p.Removed}), old.Broken
+		if len(h.changes) >= changesMax {
+			h.settle()
+		}
+	}
+	t.heads[p.Key] = h
+}
+
+// breakChain marks the head of a stream if it depends on a point that cannot be restored.
+func (t *Table) breakChain(p *Point) {
+	if h := t.heads[p.Key]; h != nil && !h.Deleted && h.Root == p.Root {
+		h.Broken = true
+	}
+}
+
+// Save refreshes the table and stores it, so that other servers need not read the indexes so far.
+func (t *Table) Save(ctx context.Context, p *Place, now int64, random uint64) error {
+	l, err := p.look(ctx)
+	if err == nil {
+		err = t.follow(ctx, p, &l)
+	}
+	if err != nil {
+		return err
+	}
+	return t.replaceHeads(ctx, p, l.meta, now, random)
+}
+
+// replaceHeads stores the table for the base in force.
+func (t *Table) replaceHeads(ctx context.Context, p *Place, m meta, now int64, random uint64) error {
+	b, _ := parseName(m.base())
+	before := m.newest(kindHeads)
+	if err := t.store(ctx, p, nameOf(kindHeads, b.a, b.b, max(uint64(now), before.c+1), random)); err != nil || before.name == "" {
+		return err
+	}
+	return p.store.Delete(ctx, []string{before.name})
+}
+
+func (t *Table) store(ctx context.Context, p *Place, name string) error {
+	h := heads{seen: maps.Clone(t.seen), baseLost: t.baseLost, list: make([]Head, 0, len(t.heads))}
+	for _, k := range sortedKeys(t.heads) {
+		t.heads[k].settle()
+		h.list = append(h.list, *t.heads[k])
+	}
+	err := p.write(ctx, name, h.code)
+	if err == nil {
+		t.source = name
+	}
+	return err
+}

@@ -1,0 +1,227 @@
+package objectstore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/md5"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"peregrine/internal/seams/objects"
+)
+
+// bucket is a prefix in an S3 bucket.
+type bucket struct {
+	client       *minio.Core
+	name, prefix string // the prefix is empty, or ends with a slash
+	secure       bool
+	oneByOne     atomic.Bool // the store has refused to remove many objects with one request
+}
+
+const (
+	attempts = 3
+	// A call ends after callTimeout and the time for its bytes at the slowest rate.
+	callTimeout = 2 * time.Minute
+	slowestRate = 64 << 10
+	// answerTimeout is the time from the end of a request to the beginning of its answer.
+	answerTimeout = 30 * time.Second
+)
+
+func openBucket(o *Options, rest string) (objects.Store, string, error) {
+	name, prefix, _ := strings.Cut(rest, "/")
+	if strings.ContainsAny(name, "@:") || s3utils.CheckValidBucketName(name) != nil {
+		return nil, "", errors.New(`the name of the bucket is invalid: write "s3://bucket/prefix", without keys`)
+	}
+	b := &bucket{name: name}
+	if prefix = strings.Trim(prefix, "/"); prefix != "" {
+		b.prefix = prefix + "/"
+	}
+	region := cmp.Or(o.Region, o.Getenv("AWS_REGION"), o.Getenv("AWS_DEFAULT_REGION"), "us-east-1")
+	o.Endpoint = cmp.Or(o.Endpoint, o.Getenv("AWS_ENDPOINT_URL_S3"), o.Getenv("AWS_ENDPOINT_URL"))
+	u, err := url.Parse(cmp.Or(o.Endpoint, "https://s3."+region+"."+awsDomain(region)))
+	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || strings.Trim(u.Path, "/")+u.RawQuery != "" {
+		return nil, "", errors.New(`the endpoint or the region is invalid: an endpoint has a scheme and a host, such as "https://s3.example.com"`)
+	}
+	transport, err := newTransport(o.Authorities)
+	if err != nil {
+		return nil, "", err
+	}
+	b.secure = u.Scheme == "https"
+	b.client, err = minio.NewCore(u.Host, &minio.Options{
+		Creds: credentials.New(provider(o, region, transport)), Secure: b.secure, Region: region, Transport: transport, MaxRetries: attempts,
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	return b, strings.TrimSuffix("s3://"+name+"/"+b.prefix, "/") + " at " + u.Host, nil
+}
+
+func newTransport(authorities string) (*http.Transport, error) {
+	t := &http.Transport{
+		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
+		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}, TLSHandshakeTimeout: 10 * time.Second,
+		ResponseHeaderTimeout: answerTimeout, MaxIdleConnsPerHost: 16, IdleConnTimeout: 90 * time.Second, DisableCompression: true,
+	}
+	if authorities != "" {
+		t.TLSClientConfig.RootCAs = x509.NewCertPool()
+		if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(authorities)) {
+			return nil, errors.New("ca_file has no certificate in PEM form")
+		}
+	}
+	return t, nil
+}
+
+func limited(ctx context.Context, bytes int64) (context.Context, func()) {
+	return context.WithTimeout(ctx, callTimeout+time.Duration(bytes/slowestRate)*time.Second)
+}
+
+// explain adds the code and the status to an error of the store, and bounds its text.
+func explain(err error) error {
+	if r, ok := errors.AsType[minio.ErrorResponse](err); ok {
+		return fmt.Errorf("the store answers %d %.60s: %.300q", r.StatusCode, r.Code, r.Message)
+	}
+	return err
+}
+
+func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
+	ctx, stop := limited(ctx, int64(len(data)))
+	defer stop()
+	sum, signed := md5.Sum(data), ""
+	if !b.secure {
+		hash := sha256.Sum256(data)
+		signed = hex.EncodeToString(hash[:])
+	}
+	content := &borrowed{reader: bytes.NewReader(data)}
+	defer content.end()
+	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, content, int64(len(data)), base64.StdEncoding.EncodeToString(sum[:]), signed,
+		minio.PutObjectOptions{DisableContentSha256: true, ContentType: "application/octet-stream"})
+	return explain(err)
+}
+
+// borrowed reads bytes until end is called. net/http may go on reading a body after its request has failed.
+type borrowed struct {
+	mu     sync.Mutex // guards reader
+	reader *bytes.Reader
+}
+
+func (r *borrowed) Read(p []byte) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.reader.Read(p)
+}
+
+// Seek lets the library repeat a request.
+func (r *borrowed) Seek(offset int64, whence int) (int64, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.reader.Seek(offset, whence)
+}
+
+func (r *borrowed) end() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.reader.Reset(nil)
+}
+
+// Get repeats a request whose body breaks off, which the library does not.
+func (b *bucket) Get(ctx context.Context, name string, offset, size int64) (data []byte, err error) {
+	for again, n := true, 0; again && n < attempts && (n == 0 || ctx.Err() == nil); n++ {
+		data, again, err = b.get(ctx, name, offset, size)
+	}
+	return data, err
+}
+
+func (b *bucket) get(ctx context.Context, name string, offset, size int64) (data []byte, again bool, err error) {
+	ctx, stop := limited(ctx, cmp.Or(size, 16<<20))
+	defer stop()
+	var o minio.GetObjectOptions
+	if size > 0 {
+		if err := o.SetRange(offset, offset+size-1); err != nil {
+			return nil, false, err
+		}
+	}
+	body, info, header, err := b.client.GetObject(ctx, b.name, b.prefix+name, o)
+	switch code := minio.ToErrorResponse(err).Code; {
+	case code == minio.NoSuchKey:
+		return nil, false, objects.ErrNotFound
+	case code == "InvalidRange":
+		return nil, false, nil
+	case err != nil:
+		return nil, false, explain(err)
+	}
+	defer body.Close()
+	if offset > 0 && header.Get("Content-Range") == "" {
+		return nil, false, errors.New("the store ignores the header Range")
+	}
+	var buffer bytes.Buffer
+	buffer.Grow(int(min(max(info.Size, 0), 32<<20)) + bytes.MinRead)
+	_, err = buffer.ReadFrom(io.LimitReader(body, cmp.Or(size, objectMax)))
+	return buffer.Bytes(), err != nil, err
+}
+
+func (b *bucket) List(ctx context.Context, folder string) (list []objects.Info, err error) {
+	ctx, stop := limited(ctx, 32<<20)
+	defer stop()
+	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + folder + "/", Recursive: true}) {
+		if o.Err != nil {
+			return nil, explain(o.Err)
+		}
+		list = append(list, objects.Info{Name: strings.TrimPrefix(o.Key, b.prefix), Size: o.Size, Modified: o.LastModified})
+	}
+	return list, ctx.Err() // the library ends a listing silently with its context
+}
+
+func (b *bucket) Delete(ctx context.Context, names []string) error {
+	if len(names) > 1 && !b.oneByOne.Load() && b.deleteMany(ctx, names) == nil {
+		return nil
+	}
+	for _, name := range names {
+		ctx, stop := limited(ctx, 0)
+		err := b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
+		stop()
+		if err != nil && minio.ToErrorResponse(err).Code != minio.NoSuchKey {
+			return explain(err)
+		}
+	}
+	return nil
+}
+
+// deleteMany removes up to 1,000 objects with each request. Some stores do not have that request.
+func (b *bucket) deleteMany(ctx context.Context, names []string) error {
+	ctx, stop := limited(ctx, 0)
+	defer stop()
+	list := make([]minio.ObjectInfo, len(names))
+	for i, name := range names {
+		list[i].Key = b.prefix + name
+	}
+	results, err := b.client.RemoveObjectsWithIter(ctx, b.name, slices.Values(list), minio.RemoveObjectsOptions{})
+	if err != nil {
+		return err
+	}
+	for r := range results {
+		if r.Err != nil {
+			b.oneByOne.Store(minio.ToErrorResponse(r.Err).Code == minio.NotImplemented)
+			return r.Err
+		}
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,34 @@
+package objectstore
+
+import (
+	"errors"
+	"path/filepath"
+	"strings"
+
+	"peregrine/internal/seams/objects"
+)
+
+// Options describe a place.
+type Options struct {
+	// To is "s3://bucket/prefix", or the name of a folder. The other fields are for S3.
+	To               string
+	Endpoint, Region string
+	Authorities      string // certificates in PEM form; empty: those of the system
+	CredentialsFile  string
+	// Instance allows requests to the identity service of the machine or container.
+	Instance bool
+	// Getenv reads the environment.
+	Getenv func(name string) string
+}
+
+// Open returns a store and its name for logs. It makes no request, and touches no file.
+func Open(o Options) (store objects.Store, name string, err error) {
+	if rest, ok := strings.CutPrefix(o.To, "s3://"); ok {
+		return openBucket(&o, rest)
+	}
+	if strings.Contains(o.To, "://") || strings.TrimSpace(o.To) == "" {
+		return nil, "", errors.New(`the place of a backup is "s3://bucket/prefix", or a folder`)
+	}
+	dir, err := filepath.Abs(o.To)
+	return folder{dir}, dir, err
+}

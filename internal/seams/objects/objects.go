@@ -1,0 +1,42 @@
+package objects
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// Store is a place. Any goroutine may call its methods. They may wait, but end with their context.
+type Store interface {
+	// Put stores an object durably, all of it or nothing. data is borrowed; after the end of ctx, Put may go on reading it.
+	Put(ctx context.Context, name string, data []byte) error
+	// Get returns size bytes from an offset, or the whole object if size is 0. A short object gives fewer bytes.
+	// Errors: ErrNotFound.
+	Get(ctx context.Context, name string, offset, size int64) ([]byte, error)
+	// List returns the objects whose names are the folder, a slash and a last part, in any order.
+	List(ctx context.Context, folder string) ([]Info, error)
+	// Delete removes objects. A missing one is no error.
+	Delete(ctx context.Context, names []string) error
+}
+
+// ErrNotFound means that a place does not have an object.
+var ErrNotFound = errors.New("the object is missing")
+
+// Info describes an object.
+type Info struct {
+	Name     string
+	Size     int64
+	Modified time.Time // by the clock of the place
+}
+
+// Backup has the settings of a server's backup. It is immutable.
+type Backup struct {
+	// Place names the store in the log, and has no secret. Settings with the same Place have the same objects.
+	Place       string
+	Store       Store
+	Every, Keep time.Duration
+	// Key encrypts new objects, unless it is empty. PreviousKeys only decrypt.
+	Key          string
+	PreviousKeys []string
+	Rate         int64 // bytes in a second; 0: no limit
+}

@@ -1,0 +1,304 @@
+package uploader
+
+import (
+	"encoding/binary"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"peregrine/internal/formats/catalog"
+	"peregrine/internal/formats/points"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/queues"
+	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/store"
+)
+
+// tracked is what the job knows about a stream that this server leads.
+type tracked struct {
+	key    points.Key
+	host   *host.Stream
+	leader *leader.Stream // of the last probe; nil: the stream has not answered one
+
+	probed  uint64 // the fingerprint at the last probe
+	letters bool   // a consumer makes dead letters
+	// head is the id of the point that has the state with the fingerprint stored. It is 0 if this leadership has not compared
+	// the stream with a point. own means that this leadership has written that point.
+	head, stored uint64
+	own          bool
+	refreshed    bool            // the table was read during this leadership
+	diverged     bool            // the stream has messages that its head has removed
+	uploading    bool            // a large upload has it
+	silent       map[string]bool // the targets that have not answered the last question
+	covered      int64           // the steady time up to which the place has its changes
+}
+
+func (t *tracked) excluded() bool { return t.host.Handle().Config().Metadata[queues.Backup] == "false" }
+
+// consumerCost is the cost of one consumer, for store.Messages.Spend.
+const consumerCost = 8
+
+// fingerprint hashes the state of a stream. Within a leadership, the same bounds and counts mean the same messages. It may pause.
+func fingerprint(asset *engine.StreamAsset) uint64 {
+	var d xxhash.Digest
+	d.Reset()
+	d.Write(asset.Meta())
+	b := make([]byte, 0, 64)
+	asset.Consumers(func(c *engine.ConsumerAsset) {
+		d.Write(c.Meta())
+		_, b = c.State.AppendRecord(b[:0])
+		d.Write(b)
+		asset.Messages.Spend(consumerCost + len(b)/64)
+	})
+	first, last := asset.Messages.Bounds()
+	msgs, _ := asset.Messages.Held()
+	d.Write(binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(b[:0], uint64(first)), uint64(last)), msgs))
+	return d.Sum64()
+}
+
+// probe is the answer of a shard. The job reads it only after ready.
+type probe struct {
+	ready   atomic.Bool
+	leader  *leader.Stream // nil: the stream is not led here
+	print   uint64
+	letters bool
+}
+
+// probeAll updates the streams that this server leads, and returns those that have answered, in order.
+func (s *session) probeAll() ([]*tracked, error) {
+	var list []*tracked
+	led := make(map[points.Key]*tracked, len(s.streams))
+	for _, account := range s.Directory.Enabled() {
+		for _, handle := range account.Streams() {
+			st, key := host.Of(handle), points.Key{Account: account.Name, Name: handle.Name}
+			if !st.Leads() {
+				continue
+			}
+			t := s.streams[key]
+			if t == nil || t.host != st {
+				t = &tracked{key: key, host: st, covered: s.covered.Load()}
+			}
+			list, led[key] = append(list, t), t
+		}
+	}
+	s.streams = led
+	probes, answers := make([]probe, len(list)), s.expect(len(list))
+	for i, t := range list {
+		st, p, before := t.host, &probes[i], t.probed
+		p.letters = t.letters
+		st.Do(func() {
+			p.take(st, before)
+			answers.done()
+		})
+	}
+	if err := s.await(answers); err != nil {
+		return nil, err
+	}
+	answered := list[:0]
+	for i, t := range list {
+		p := &probes[i]
+		if !p.ready.Load() || p.leader == nil {
+			continue
+		}
+		if p.leader != t.leader {
+			t.leader, t.head, t.own, t.refreshed = p.leader, 0, false, false
+		}
+		t.probed, t.letters, answered = p.print, p.letters, append(answered, t)
+	}
+	return answered, nil
+}
+
+func (p *probe) take(st *host.Stream, before uint64) {
+	defer p.ready.Store(true)
+	if !st.Leads() {
+		return
+	}
+	if p.leader, p.print = st.Leader(), fingerprint(st.Asset()); p.print == before {
+		return
+	}
+	p.letters = false
+	for _, c := range p.leader.ConsumerConfigs() {
+		p.letters = p.letters || c.Metadata[queues.DeadLetters] == "true"
+	}
+}
+
+// capture is a stream at one moment.
+type capture struct {
+	*tracked
+	parent   *points.Head // may be nil
+	targets  []points.Target
+	begun    int64 // steady time
+	included bool  // it has become a point
+
+	// The shard sets these. The job reads them only after ready.
+	ready      atomic.Bool
+	err        error
+	continues  bool // the point may have the parent
+	point      points.Point
+	print      uint64
+	entry      []byte
+	consumers  [][]byte
+	positions  points.Positions
+	bytesAhead uint64 // an estimate of the new messages
+
+	mu    sync.Mutex // guards pin; shards only try to lock it
+	pin   *store.Pin // nil after its release
+	asset *engine.StreamAsset
+	held  int64 // owned by the shard: the disk space that the pin has kept at the last look
+}
+
+// captureAll takes the streams. Each capture must be released.
+func (s *session) captureAll(list []*capture) error {
+	answers := s.expect(len(list))
+	for _, c := range list {
+		var parent *points.Point // a copy, because the job may change its head
+		if h := c.parent; h != nil && !h.Deleted && !h.Broken && h.KeyID == s.place.KeyID() && !c.diverged {
+			parent = new(h.Point)
+		}
+		c.begun = s.Env.Now()
+		st, led, compared := c.host, c.leader, parent != nil && parent.ID == c.head
+		st.Do(func() {
+			if !st.Leads() || st.Leader() != led {
+				answers.done()
+				return
+			}
+			c.err = c.take(st, parent, compared)
+			st.Out().Then(func() {
+				if c.err == nil && !st.InMemory() { // after a failure of the log, output waits only for its own turn
+					c.err = st.Shard().Engine().Err()
+				}
+				c.ready.Store(true)
+				answers.done()
+			})
+		})
+	}
+	return s.await(answers)
+}
+
+// take runs on the shard. It may pause, but no other work of the stream runs meanwhile.
+func (c *capture) take(st *host.Stream, parent *points.Point, compared bool) error {
+	asset := st.Asset()
+	msgs, p := asset.Messages, &c.point
+	entry, _, err := replica.ReadStream(asset.Meta())
+	if err = errors.Join(err, msgs.Stopped()); err != nil {
+		return err
+	}
+	c.entry, p.Created, p.Leadership[0] = asset.Meta(), entry.Created.UnixNano(), entry.ID
+	if g := asset.Group(); g != nil && g.Raft() != nil {
+		p.Leadership[2] = uint64(g.Raft().Status().Term)
+	}
+	c.continues = parent != nil && (compared || continues(msgs, p.Created, parent))
+	c.print = fingerprint(asset)
+	asset.Consumers(func(x *engine.ConsumerAsset) {
+		c.consumers, c.positions = append(c.consumers, x.Meta()), append(c.positions, x.State.Whole())
+		msgs.Spend(consumerCost + x.State.NumPending()/8)
+	})
+	for _, lost := range leader.LostConsumers(st.Leader()) {
+		text, err := catalog.Encode(catalog.Consumer[*api.ConsumerConfig]{Created: entry.Created, Config: lost.Config})
+		if err != nil {
+			return err
+		}
+		c.consumers, c.positions = append(c.consumers, text), append(c.positions, store.ConsumerChange{})
+	}
+	_, last := msgs.Bounds()
+	p.Msgs, p.Bytes = msgs.Held()
+	p.Last, p.LastTime, p.Time = uint64(last), msgs.LastTime(), st.Shard().Env().Time().UnixNano()
+	var after uint64
+	if c.continues {
+		after = parent.Last
+	}
+	c.bytesAhead = p.Bytes / max(p.Msgs, 1) * min(p.Msgs, p.Last-after)
+	c.asset, c.pin = asset, msgs.Pin(store.Seq(after))
+	return nil
+}
+
+// continues reports whether a stream has the history of a point that another leadership has written. After a break,
+// sequences are used again. The newest message among them would then differ from the point's, or be younger. The job
+// also checks that no removed message is back.
+func continues(msgs *store.Messages, created int64, parent *points.Point) bool {
+	first, last := msgs.Bounds()
+	if created != parent.Created || uint64(last) < parent.Last {
+		return false
+	}
+	if parent.Last == 0 || uint64(first) > parent.Last {
+		return true
+	}
+	var m store.Message
+	if err := msgs.LoadPrev(store.Filter{}, store.Seq(parent.Last), &m); err != nil {
+		return errors.Is(err, store.ErrNotFound)
+	}
+	if uint64(m.Seq) == parent.Witness.Seq {
+		return points.WitnessOf(&m) == parent.Witness
+	}
+	return m.Time <= parent.Witness.Time
+}
+
+// release gives the pin back. The job has finished reading it.
+func (c *capture) release() { c.host.Do(c.unpin) }
+
+// unpin runs on the shard.
+func (c *capture) unpin() {
+	if !c.mu.TryLock() {
+		return
+	}
+	defer c.mu.Unlock()
+	if c.pin != nil {
+		c.asset.Unpin(c.pin)
+		c.pin = nil
+	}
+}
+
+var errGivenUp = errors.New("the upload has kept too many removed messages on the disk, and was given up")
+
+// withPin calls f, unless the pin was given up.
+func (c *capture) withPin(f func(*store.Pin) error) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pin == nil {
+		return errGivenUp
+	}
+	return f(c.pin)
+}
+
+// guardEvery is the time between two looks at the free space during an upload.
+const guardEvery = 100 * time.Millisecond
+
+// guard releases pins that keep more than half as many bytes as the disk still has room for. It runs beside the job, which
+// may wait for the place.
+func (s *session) guard(list []*capture) (stop func()) {
+	var stopped atomic.Bool
+	var held atomic.Int64
+	var look func()
+	begin := s.Room()
+	look = func() {
+		if stopped.Load() {
+			return
+		}
+		if room := s.Room(); room <= max(begin-begin/8, 0) {
+			for _, c := range list {
+				c.host.Do(func() { c.checkRoom(&held, room) })
+			}
+		}
+		s.Env.After(guardEvery, look)
+	}
+	s.Env.After(guardEvery, look)
+	return func() { stopped.Store(true) }
+}
+
+// checkRoom runs on the shard, which alone writes pin. all is the sum for the captures of an upload.
+func (c *capture) checkRoom(all *atomic.Int64, room int64) {
+	var held int64
+	if c.pin != nil {
+		held = c.pin.Held()
+	}
+	total := all.Add(held - c.held)
+	if c.held = held; held > 0 && total > room/2 {
+		c.unpin()
+	}
+}

@@ -1,0 +1,25 @@
+// Package uploader writes the continuous backup of the streams that a server leads, and prunes its place. Package points
+// has the format and its words.
+//
+// # Steps of a round
+//
+//	probe     each shard hashes the state of its streams; without a change, the round ends here     capture.go
+//	access    one request checks the owner; a new leader reads the heads of other servers            round.go
+//	capture   each changed stream gets a pin, which counts when the stream has committed its state   capture.go
+//	targets   streams that hand messages over learn how far their targets are                        targets.go
+//	upload    the messages go from the pins to packs, and then the index follows                     upload.go
+//
+// A large upload and pruning let further rounds run between their requests.
+//
+// # Ownership
+//
+// One job of package transfer owns all state. It waits for the place, and sleeps while it waits for anything else. Time,
+// timers and random numbers come from port.Env. Any goroutine may call the exported methods.
+//
+// # Invariants
+//
+//	I1 A point has only committed state, and its leadership was confirmed after its parent had been read.
+//	I2 A point continues its parent only if the stream has the parent's history, see continues. Otherwise it is complete.
+//	I3 No shard waits for the job. A pin is given up when the disk gets short.
+//	I4 A stream counts as deleted only if the controller or the meta state says so.
+package uploader

@@ -1,0 +1,93 @@
+package uploader
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"peregrine/internal/formats/points"
+)
+
+// pruner decides when the job prunes, and by which time.
+type pruner struct {
+	due    int64         // wall time from which a pass has work; 0: unknown, or never
+	keep   time.Duration // for which due was computed
+	spread float64       // from 0 to 1; it keeps the servers of a cluster from pruning at once
+
+	// The time for pruning has run steadily since it was anchorWall at anchorSteady. So a clock that is wrong at the
+	// start, or that jumps ahead, makes no point old. The clock counts again after keep.
+	anchorWall, anchorSteady int64
+	offset                   int64 // of the wall time at the last look
+}
+
+// begin anchors the time at the last index of earlier runs. It is called after each reading of the table.
+func (p *pruner) begin(s *session) {
+	if p.anchorWall == 0 {
+		p.anchorWall, p.anchorSteady, p.offset = cmp.Or(s.table.Newest(), s.wall()), s.Env.Now(), s.wall()-s.Env.Now()
+		p.spread = float64(s.Env.RandomBelow(1000)) / 1000
+	}
+}
+
+func (p *pruner) now(steady, wall int64, keep time.Duration) int64 {
+	trusted := func(wall int64) int64 {
+		if elapsed := steady - p.anchorSteady; elapsed < int64(keep) {
+			return min(wall, p.anchorWall+elapsed)
+		}
+		return wall
+	}
+	if wall-steady > p.offset+int64(time.Minute) {
+		p.anchorWall, p.anchorSteady = trusted(steady+p.offset), steady
+	}
+	p.offset = wall - steady
+	return trusted(wall)
+}
+
+// slack is the time for which work for pruning collects, because a pass has a fixed cost. The meta leader is the first to prune.
+func (s *session) slack() int64 {
+	settings := s.settings.Load()
+	slack := float64(max(settings.Keep/8, min(4*settings.Every, settings.Keep/2)))
+	if s.View != nil && s.View.Meta().Leader != s.View.Self() {
+		slack *= 1.5 + s.pruner.spread/2
+	}
+	return int64(slack)
+}
+
+func (s *session) untilPruning() time.Duration {
+	p, keep := &s.pruner, s.settings.Load().Keep
+	due := p.due
+	if oldest, ok := s.table.Oldest(keep); ok && (due == 0 || p.keep != keep) {
+		due = oldest + int64(keep)
+	}
+	if due == 0 || p.anchorWall == 0 {
+		return math.MaxInt64
+	}
+	return time.Duration(min(due+s.slack()-p.now(s.Env.Now(), s.wall(), keep), int64(keep)))
+}
+
+// prune runs one pass. A member of a cluster prunes only while it has the meta state and a meta leader.
+func (s *session) prune() error {
+	p, keep := &s.pruner, s.settings.Load().Keep
+	allowed := func() bool { return s.View == nil || s.View.Meta().Current && s.View.Meta().Leader != 0 }
+	now := p.now(s.Env.Now(), s.wall(), keep)
+	p.due, p.keep = now, keep // for the next attempt
+	if !allowed() {
+		return nil
+	}
+	if err := s.checkAccess(false); err != nil || p.anchorWall == 0 {
+		return err
+	}
+	pass := points.Pruning{
+		Place: s.place, Table: &s.table, Buffers: &s.buffers, PackBytes: s.packBytes(), Now: now, Keep: keep, Random: s.Env.Random,
+		Between: s.between, Allowed: allowed,
+		Damage: func(err error) {
+			s.totals.failures.Add(1)
+			s.Env.Log.Errorf("Backup to %s: %v. Its streams get complete points (see docs/backup.md#when-it-fails)",
+				s.settings.Load().Place, err)
+		},
+	}
+	due, err := pass.Run(s.ctx)
+	if err == nil {
+		p.due = due
+	}
+	return err
+}

@@ -1,0 +1,59 @@
+package jetstream
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strconv"
+	"strings"
+	"sync"
+
+	"peregrine/jetstream/internal/uploader"
+	"peregrine/vfs"
+)
+
+// backupIDName is the file with the id by which the place of a backup knows a server without a cluster.
+const backupIDName = "backup.id"
+
+// startBackup connects the uploader. It does nothing until it has settings.
+func (js *JetStream) startBackup(disk vfs.FS) {
+	c := uploader.Config{Env: js.env, Jobs: js.jobs, Directory: js.directory, Room: js.engine.Room}
+	if m := js.member; m != nil {
+		c.View = m.view
+		c.Identity = func() (owner, server uint64, err error) {
+			id := m.identity.Identity()
+			return uint64(id.Cluster), uint64(id.Server), nil
+		}
+	} else {
+		var mu sync.Mutex // guards id; the job for a former place may still run
+		var id uint64
+		c.Controller, c.Has = js.controller.Do, js.controller.Has
+		c.Identity = func() (owner, server uint64, err error) {
+			mu.Lock()
+			defer mu.Unlock()
+			if id == 0 {
+				id, err = backupID(disk, js.run.Random)
+			}
+			return id, id, err
+		}
+	}
+	js.uploader = uploader.New(c)
+	js.uploader.Configure(js.options.Backup)
+}
+
+// backupID reads the id of a data directory, or makes one.
+func backupID(disk vfs.FS, random func() uint64) (uint64, error) {
+	text, err := vfs.ReadFile(disk, backupIDName, 1<<10)
+	if errors.Is(err, fs.ErrNotExist) {
+		text = fmt.Appendf(nil, "%016x\n", random()|1)
+		err = vfs.WriteFile(disk, backupIDName, text)
+	}
+	if err != nil {
+		return 0, err
+	}
+	id, err := strconv.ParseUint(strings.TrimSpace(string(text)), 16, 64)
+	if err != nil || id == 0 {
+		return 0, fmt.Errorf("the file %s in the data directory is damaged: remove it, and run `peregrine backup adopt`", backupIDName)
+	}
+	return id, nil
+}

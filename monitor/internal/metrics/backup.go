@@ -1,0 +1,22 @@
+package metrics
+
+import "peregrine/internal/seams/survey"
+
+var backupMetrics = group[*survey.Backup]{
+	title: "The backup, if there is one",
+	rows: func(s *scrape, add func(*survey.Backup, ...string)) {
+		if js := s.js.Value; js != nil && js.Backup != nil {
+			add(js.Backup)
+		}
+	},
+	metrics: []metric[*survey.Backup]{
+		gauge("peregrine_backup_age_seconds", "Time since the backup had all changes of the streams that this server leads.",
+			func(b *survey.Backup) float64 { return b.Age.Seconds() }),
+		gauge("peregrine_backup_interval_seconds", "The option every.", func(b *survey.Backup) float64 { return b.Every.Seconds() }),
+		counter("peregrine_backup_failures_total", "Failed attempts to upload or to prune, and damaged objects that pruning has met.",
+			func(b *survey.Backup) float64 { return float64(b.Failures) }),
+		counter("peregrine_backup_requests_total", "Calls to the place. A listing counts once, whatever its length.",
+			func(b *survey.Backup) float64 { return float64(b.Requests) }),
+		counter("peregrine_backup_sent_bytes_total", "Bytes stored in the place.", func(b *survey.Backup) float64 { return float64(b.Sent) }),
+	},
+}
