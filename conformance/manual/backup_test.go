@@ -33,3 +33,13 @@ func TestBackupPage(t *testing.T) {
 	p.RetryShell(list, `"messages": 4`)
 	p.Done()
 }
+
+func failingBackup(d *drill) {
+	d.Write("place", "a file in the way of the folder")
+	d.configure("peregrine { backup { to: place, every: 1s } }\n")
+	d.startSingle()
+	d.servers[1].Await("the upload has failed.*docs/backup.md#when-it-fails")
+	d.Shell("rm place")
+	d.servers[1].Await("the upload works again")
+	d.RetryShell("peregrine backup list place", "ORDERS")
+}

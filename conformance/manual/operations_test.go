@@ -35,6 +35,7 @@ var drills = []struct {
 	{slowConsumer, []string{"Slow consumers"}},
 	{connectionLimit, []string{"A limit is reached"}},
 	{expiringCertificate, []string{"A certificate expires"}},
+	{failingBackup, []string{"The backup is behind"}},
 	{readingsOfAServer, []string{"A server is overloaded", "Clocks differ"}},
 }
 
