@@ -113,6 +113,7 @@ type Conn struct {
 	blocked  bool   // waiting for Writable
 	sent     uint64 // bytes that the owner has written in all
 	mark     uint64 // sent must exceed this before the write deadline
+	heardAt  int64  // loop time of the last read that had bytes
 	wait     waitState
 	deadline Timer
 	tls      *secure // nil: neither TLS nor frames

@@ -33,13 +33,22 @@ func (c *Conn) checkDeadline() {
 		return
 	}
 	h, ok := c.h.(Lagging)
-	if lim := c.limit.Load(); !ok || lim == nil || !lim.RetryWrites || c.sent == c.wait.from {
+	lim := c.limit.Load()
+	moves, room := ok && lim != nil && lim.RetryWrites, false
+	if moves && c.sent == c.wait.from && !transmits(c.fd, lim.WriteDeadline/2) {
+		moves, room = c.tryWrite()
+	}
+	if !moves {
 		c.failOutput(ErrWriteDeadline)
 		return
 	}
 	c.wait.late = true
 	h.Late(c)
 	c.block()
+	if room { // no event follows a complete write
+		c.blocked = false
+		c.loop.markDirty(c)
+	}
 }
 
 func (c *Conn) unblock() {
@@ -63,4 +72,31 @@ func (c *Conn) recovered() {
 			Pieces: c.wait.pieces, Bytes: int(c.mark - c.wait.from),
 		})
 	}
+}
+
+// tryWrite writes to a socket that counts as full. The system reports room only when a large part of the socket's buffer is free,
+// which takes longer than a deadline on a slow line. room means that the socket has taken the whole piece.
+func (c *Conn) tryWrite() (took, room bool) {
+	q := &c.out
+	if c.tls != nil {
+		q = &c.tls.out
+	}
+	if q.empty() || !c.takeBaton() {
+		return false, false
+	}
+	before := c.sent
+	err := c.loop.writePiece(c, q)
+	c.noteUnsent()
+	return c.sent > before, err == nil
+}
+
+// Sending reports whether output waits for a slow line that has carried some of it lately. A PING waits behind that output, so
+// its answer says nothing about the peer yet. Only the owner may call Sending.
+func (c *Conn) Sending(within time.Duration) bool {
+	return c.fd >= 0 && (c.blocked && c.loop.now()-c.progressAt.Load() < int64(within) || transmits(c.fd, within))
+}
+
+// Heard reports whether bytes of the peer have arrived lately, even if they do not complete a frame. Only the owner may call it.
+func (c *Conn) Heard(within time.Duration) bool {
+	return c.heardAt != 0 && c.loop.now()-c.heardAt < int64(within)
 }

@@ -157,6 +157,40 @@ func TestWriteRetry(t *testing.T) {
 	})
 }
 
+// A slow line frees too little of a socket's buffer for an event. Its connection stays until the line stops.
+func TestWriteRetryWithoutAnEvent(t *testing.T) {
+	simRun(t, 1, 1, 0, func(s *sim) {
+		sub, p := s.adopt(0, &Limits{WriteDeadline: 500 * time.Millisecond, RetryWrites: true}), s.adopt(0, nil)
+		sub.lowWater = 500
+		p.feed(frame(0, 1000-recordHead, sub.index))
+		for range 40 {
+			sub.window++
+			s.settle()
+			s.sleep(50 * time.Millisecond)
+		}
+		if h := sub.handler; h.closed != 0 || h.late < 3 {
+			t.Errorf("closed %d times with %v, late %d times", h.closed, h.err, h.late)
+		}
+		sub.lowWater, sub.window = 5000, 1000
+		for range 25 {
+			s.sleep(50 * time.Millisecond)
+			s.settle()
+		}
+		if h := sub.handler; h.closed != 0 || len(h.lags) != 1 {
+			t.Errorf("with room for the rest: closed %d times with %v, recovered %v", h.closed, h.err, h.lags)
+		}
+		p.feed(frame(0, 1000-recordHead, sub.index))
+		s.settle()
+		for range 25 {
+			s.sleep(50 * time.Millisecond)
+			s.settle()
+		}
+		if !errors.Is(sub.handler.err, ErrWriteDeadline) {
+			t.Errorf("a line that has stopped: %v", sub.handler.err)
+		}
+	})
+}
+
 // TestWriteError: the error of the socket reaches the handler, also if another
 // loop met it first.
 func TestWriteError(t *testing.T) {

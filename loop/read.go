@@ -67,6 +67,9 @@ func (l *Loop) Received(fd, n int, err error) {
 		return
 	}
 	l.begin()
+	if n > 0 {
+		c.heardAt = l.turnAt
+	}
 	switch {
 	case c.closing || c.pauses != 0:
 		// A message from the mailbox has just paused the connection. The bytes

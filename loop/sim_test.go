@@ -70,11 +70,12 @@ type simSock struct {
 
 	reading, wantWrite, added, removed bool
 
-	in     []byte // sent by the peer, not read yet
-	eof    bool
-	window int // bytes that the socket takes now
-	broken bool
-	writes int
+	in       []byte // sent by the peer, not read yet
+	eof      bool
+	window   int // bytes that the socket takes now
+	lowWater int // the socket is reported writable only with a larger window
+	broken   bool
+	writes   int
 
 	got      []byte // received by the peer, not parsed yet
 	next     []uint32
@@ -360,7 +361,7 @@ func (k *simSock) read(max int) {
 }
 
 func (k *simSock) canWrite() bool {
-	return k.added && k.wantWrite && (k.window > 0 || k.broken) && !k.s.busy[k.conn.loop.index]
+	return k.added && k.wantWrite && (k.window > k.lowWater || k.broken) && !k.s.busy[k.conn.loop.index]
 }
 
 func (k *simSock) writable() {

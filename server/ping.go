@@ -58,6 +58,9 @@ func (c *session) pingTick() {
 	o, now := c.w.srv.options(), c.w.Loop.Now()
 	quiet := time.Duration(now - c.lastSeen.Load())
 	known := c.RTT.Load() > 0 && time.Duration(now-c.pinging.rttAt) < rttValid
+	if lately := c.pingInterval(); c.pinging.outstanding > 0 && (c.RTT.Load() > 0 && c.Conn.Heard(lately) || c.Conn.Sending(lately)) {
+		c.pinging.outstanding = 0 // the PING or its answer waits behind other bytes on a slow line
+	}
 	switch {
 	case known && c.lastSeen.Load() > 0 && quiet < c.pingInterval():
 		c.debugf("Delaying PING due to remote client data or ping %v ago", quiet.Round(time.Second))

@@ -15,6 +15,7 @@ type Wire struct {
 	Bytes  atomic.Int64 // in both directions
 	Opened atomic.Int64 // connections so far
 	Delay  atomic.Int64 // nanoseconds that bytes take in each direction
+	Rate   atomic.Int64 // bytes a second in each direction of a new connection; 0: no limit
 	Drops  atomic.Bool  // bytes are lost; a connection that has lost some passes no more
 
 	pieces bool
@@ -109,9 +110,15 @@ func (w *Wire) copy(e *wireEnds, to, from net.Conn) {
 			underWay.Done()
 		}
 	}()
-	b := make([]byte, 32<<10)
+	b, rate := make([]byte, 32<<10), time.Duration(w.Rate.Load())
+	if rate > 0 {
+		_ = from.(*net.TCPConn).SetReadBuffer(2 * len(b)) // a closed connection fails at the read
+	}
 	for broken := false; ; {
 		n, err := from.Read(b)
+		if rate > 0 {
+			time.Sleep(time.Duration(n) * time.Second / rate)
+		}
 		if broken = broken || w.Drops.Load(); broken {
 			n = 0
 		}

@@ -263,6 +263,9 @@ func (l *lane) tick() {
 	if l.unrouted++; routed {
 		l.unrouted = 0
 	}
+	if l.conn.Heard(n.timing.tick) { // Data gets a large frame only when it is complete
+		l.silent = 0
+	}
 	if l.held == nil {
 		l.silent++
 	}
