@@ -42,6 +42,8 @@
 //	interest of the exporter ─▶ Bridge ─▶ hop ─▶ a link to a server that has subscribed in the importer
 //	PUB _R_.… in the exporter ─▶ replyTable ─▶ hop ─▶ interest of the asker
 //
+// A request ends when its asker unsubscribes. pulls.go lets the consumer of a pull request notice that on any server.
+//
 // A message passes through each service at most once, and across at most hopsMax account
 // boundaries.
 //

@@ -44,6 +44,7 @@ type replyTable struct {
 
 	sub       Subscription // receives prefix + ">"
 	listening sync.Once
+	pulls     pullInboxes
 
 	count    atomic.Int64
 	stripes  atomic.Pointer[[replyStripes]replyStripe] // nil until the first request
@@ -66,6 +67,7 @@ type pendingReply struct {
 	waits      *waiter           // the entry in the asker's index
 	reply      []byte            // the asker's reply subject
 	who        *account.Identity // the client that asks; anybody if there is none
+	inbox      *pullInbox        // nil unless it is a pull request that may cross a link
 	export     *account.ServiceExport
 	share      bool
 	sample     sampling
@@ -75,7 +77,12 @@ type pendingReply struct {
 
 var pendingReplies = sync.Pool{New: func() any { return new(pendingReply) }}
 
-func (p *pendingReply) free() {
+// free ends a request that has left the table.
+func (t *replyTable) free(p *pendingReply) {
+	if p.inbox != nil {
+		p.asker.waiting.pulls.Add(-1)
+		t.pulls.release(t.x, p.inbox)
+	}
 	reply := p.reply[:0]
 	if cap(reply) > roomMax {
 		reply = nil
@@ -93,6 +100,7 @@ type awaited struct {
 	reply  []byte
 	export *account.ServiceExport
 	share  bool
+	pull   bool // see pulls.go
 	sample sampling
 	from   *Origin
 }
@@ -141,16 +149,33 @@ func (t *replyTable) expect(d *Dispatcher, h *hop, a *awaited) replyKey {
 	if p.sample.on {
 		p.sample.begin(a.from, a.share)
 	}
-	id, sampled := t.add(d, p, hashOfReply(a.reply)), a.sample.on
+	if a.pull {
+		p.inbox = t.pulls.acquire(d, t, a.asker, a.reply)
+		a.asker.waiting.pulls.Add(1)
+	}
+	prefix := t.prefixOf(p)
+	id := t.add(d, p, hashOfReply(a.reply))
 	t.sweepAfter(a.export.Threshold)
 
-	h.reply = base62.Append(append(h.reply[:0], t.prefix...), replyDigits, id)
-	if sampled {
-		h.reply = append(append(append(h.reply, '.'), d.hub.node...), trackedMark...)
-	}
-	h.reply = append(h.reply, fastTail(a.reply)...)
+	h.reply = append(t.appendSubject(h.reply[:0], prefix, id, a.sample.on), fastTail(a.reply)...)
 	h.frame.Reply = h.reply
 	return replyKey{t, id}
+}
+
+func (t *replyTable) prefixOf(p *pendingReply) string {
+	if p.inbox != nil {
+		return p.inbox.prefix
+	}
+	return t.prefix
+}
+
+// appendSubject appends the reply subject of a request, without the tokens of fast ingest.
+func (t *replyTable) appendSubject(dst []byte, prefix string, id uint64, tracked bool) []byte {
+	dst = base62.Append(append(dst, prefix...), replyDigits, id)
+	if tracked {
+		dst = append(append(append(dst, '.'), t.x.hub.node...), trackedMark...)
+	}
+	return dst
 }
 
 // eventsOf stands for a service whose answers are the events that other servers send about a traced request.
@@ -324,7 +349,7 @@ func (t *replyTable) answer(d *Dispatcher, h *hop, m *Message, id uint64, tracke
 		waits.giveUp(noDelivery)
 	}
 	if owned != nil {
-		owned.free()
+		t.free(owned)
 	} else if !reached || m.Size == 0 {
 		t.giveUp(id, complete)
 	}
@@ -412,13 +437,16 @@ func (t *replyTable) has(id uint64) bool {
 	return s.byID[id] != nil
 }
 
-// lose frees a request that was removed from the table.
+// lose frees a request that was removed from the table. If it has passed further imports here, those requests end with their asker.
 func (t *replyTable) lose(p *pendingReply, why lostReason) {
 	p.asker.waiting.remove(p.waits)
 	if p.sample.on && why != complete {
 		t.x.reportLoss(p, why)
 	}
-	p.free()
+	if t.x.waiting.count.Load() > 0 && (why == interestLost || p.inbox != nil && why == timedOut) {
+		t.x.giveUpAll(string(t.appendSubject(nil, t.prefixOf(p), p.id, p.sample.on)))
+	}
+	t.free(p)
 }
 
 // sweepAfter makes sure that sweep runs soon after the threshold of a request.
@@ -503,9 +531,8 @@ func (x *Exchange) OpenRequests(max int) []OpenRequest {
 				continue
 			}
 			r := OpenRequest{Account: p.asker.Account.Name, Reply: string(p.reply), Share: p.share}
-			r.Subject = string(base62.Append([]byte(t.prefix), replyDigits, p.id))
+			r.Subject = string(t.appendSubject(nil, t.prefixOf(p), p.id, p.sample.on))
 			if p.sample.on {
-				r.Subject += "." + x.hub.node + trackedMark
 				r.Measured, r.Header, r.Latency = true, p.sample.header, p.export.Latency
 			}
 			out = append(out, r)

@@ -49,6 +49,7 @@ func (s *serviceImport) Receive(d *Dispatcher, m *Message, _ *Subscription) bool
 		// other.
 		waits = t.to.replies.expect(d, h, &awaited{
 			asker: s.from, reply: m.Reply, export: export, share: t.im.Share, sample: sample, from: m.From,
+			pull: t.to.counts() && isPull(m, h.subject),
 		})
 	}
 	if m.Trace != nil {

@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"peregrine/sublist"
 )
@@ -15,8 +16,10 @@ import (
 // The index stores only hashes of subjects. The reply tables store the subjects.
 type waitIndex struct {
 	count    atomic.Int64
+	pulls    atomic.Int64                             // those of the requests that have a pullInbox
 	stripes  atomic.Pointer[[replyStripes]waitStripe] // nil until the first request
 	scanning atomic.Int32                             // 0: no scan, 1: a scan runs, 2: another scan follows
+	again    atomic.Bool                              // a timer will start a scan
 }
 
 // waitStripe is one part of an index. mu guards all of it.
@@ -110,7 +113,7 @@ func Interested(acc *Account, subject []byte) bool {
 	if !acc.Interest.HasInterest(subject) {
 		return ExchangeOf(acc).returns.has(subject)
 	}
-	if !bytes.HasPrefix(subject, []byte(t.prefix)) {
+	if !bytes.HasPrefix(subject, []byte(t.prefix)) && !t.pulls.has(subject) {
 		return true
 	}
 	id, _, ok := t.parse(subject)
@@ -129,12 +132,24 @@ func (x *Exchange) interestGone(subject string) {
 	}
 }
 
+// RemoteInterestGone is called after the interest of another server in subject has left the account. The asker of a pull request
+// may have been behind that server. Any goroutine.
+func RemoteInterestGone(acc *Account, subject string) {
+	if x := ExchangeOf(acc); x.waiting.pulls.Load() > 0 {
+		x.interestGone(subject)
+	}
+}
+
 // giveUpWaiting gives up the requests that wait on subject, unless there is
 // another subscription to it.
 func (x *Exchange) giveUpWaiting(subject string) {
-	if x.Account.Interest.HasInterest([]byte(subject)) {
-		return
+	if !x.Account.Interest.HasInterest([]byte(subject)) {
+		x.giveUpAll(subject)
 	}
+}
+
+// giveUpAll gives up the requests that wait on subject.
+func (x *Exchange) giveUpAll(subject string) {
 	for _, key := range x.waiting.find(hashOfReply([]byte(subject))) {
 		key.table.giveUpIf(key.id, x, subject)
 	}
@@ -182,7 +197,13 @@ func (x *Exchange) scanOnce() {
 		}
 		s.mu.Unlock()
 		for _, key := range keys {
-			if reply, ok := key.table.replyOf(key.id); ok && !x.Account.Interest.HasInterest([]byte(reply)) {
+			switch reply, ok := key.table.replyOf(key.id); {
+			case !ok || x.Account.Interest.HasInterest([]byte(reply)):
+			case x.returns.has([]byte(reply)): // the interest of another cluster may still be on its way
+				if x.waiting.again.CompareAndSwap(false, true) {
+					time.AfterFunc(returnTime, func() { x.waiting.again.Store(false); x.scanWaiting() })
+				}
+			default:
 				key.table.giveUpIf(key.id, x, reply)
 			}
 		}

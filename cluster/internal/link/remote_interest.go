@@ -142,6 +142,7 @@ func (fw *Forwarder) removePlain(subject string) {
 	}
 	fw.l.numSubs.Add(-1)
 	fw.l.dialect.InterestChanged(fw.l, fw.acc, Interest{Subject: subject}, "", 0)
+	delivery.RemoteInterestGone(fw.acc, subject)
 }
 
 // hasKey reports whether there is still interest in a subject with that key.
@@ -174,6 +175,7 @@ func (fw *Forwarder) remove(key string, sub *delivery.Subscription) {
 	delete(fw.interest.subs, key)
 	fw.l.numSubs.Add(-1)
 	fw.l.dialect.InterestChanged(fw.l, fw.acc, i, origin, 0)
+	delivery.RemoteInterestGone(fw.acc, i.Subject)
 }
 
 // handleUnknownAccount keeps interest in an account that this server does not know yet. With operators, it learns of an
