@@ -15,7 +15,7 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// A hub turns away leaf nodes of old versions, and closes the links of those that send too large messages.
+// A hub turns away leaf nodes of old versions, and takes no message that is too large.
 func TestRulesOfHub(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -35,7 +35,7 @@ func TestRulesOfHub(t *testing.T) {
 		if leaf.Seat == harness.Peregrine {
 			leaf.Await(`exceeds the max_payload of the remote`)
 		} else {
-			hub.Await(`(?i)Maximum (Message )?Payload (Violation|Exceeded)`)
+			hub.Await(`(?i)Maximum (Message )?Payload (Violation|Exceeded)|exceed the max_payload`)
 		}
 		arrives := func(subject string, sub *nats.Subscription) {
 			t.Helper()

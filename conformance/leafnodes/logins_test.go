@@ -250,7 +250,10 @@ func TestSeveralRemotes(t *testing.T) {
 			t.Fatal(err)
 		}
 		twin := harness.Start(t, p.leaf.Seat, "-c", harness.File(t, "twin", string(text)))
-		p.hub.Await(`Replacing connection from same server`)
+		line := p.hub.Await(`Replacing connection from same server(.*)`)
+		if p.hub.Seat == harness.Peregrine && !strings.Contains(line[1], "leaf\"") {
+			t.Errorf("the line does not name the leaf node: %s", line[0])
+		}
 		p.leaf.Await(`Duplicate Remote LeafNode Connection`)
 		return out + fmt.Sprint(p.hub.Log.Count(`Loop detected`)+twin.Log.Count(`Loop detected`))
 	})

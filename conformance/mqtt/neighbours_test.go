@@ -213,8 +213,8 @@ func TestPermissionsSeeTheShareName(t *testing.T) {
 	})
 }
 
-// TestAnnouncedPacketSize fills the Maximum Packet Size with properties that grow as headers. A leaf node link, which has a limit, stays
-// open.
+// TestAnnouncedPacketSize fills the Maximum Packet Size with properties that grow as headers. A leaf node link, which has a limit,
+// passes them.
 func TestAnnouncedPacketSize(t *testing.T) {
 	t.Parallel()
 	hub := run(t, harness.Peregrine, "max_payload: 16KB\n"+hubBlock+fmt.Sprintf(mqttBlock, ""))
@@ -231,10 +231,8 @@ func TestAnnouncedPacketSize(t *testing.T) {
 		m.payload += strings.Repeat("x", size-len(p.publishPacket(m)))
 		p.publish(m)
 		x.sameProps(c.receive(fmt.Sprint("a q", m.qos, ": ", m.payload)).props, ps)
-	}
-	p.pub("a", 0, "small")
-	if m := next(t, far); string(m.Data) != "small" || hub.Log.Count("exceeds max_payload") != 3 ||
-		hub.Log.Count("Leafnode connection closed") > 0 {
-		t.Errorf("the leaf node gets %.20q, and its hub logs:\n%s", m.Data, hub.Log.Tail(10))
+		if got := next(t, far); string(got.Data) != m.payload || hub.Log.Count("Leafnode connection closed") > 0 {
+			t.Errorf("the leaf node gets %.20q, and its hub logs:\n%s", got.Data, hub.Log.Tail(10))
+		}
 	}
 }

@@ -33,6 +33,7 @@ type dialect struct {
 	frames    *webFrames    // nil without WebSocket; owned by the loop
 	pause     time.Duration // before this server dials again, in addition to the usual pause
 	joined    atomic.Pointer[session]
+	sizes     sizeLimits
 	// answers is set if the other server passes answers on to other clusters.
 	answers atomic.Bool
 
@@ -45,18 +46,16 @@ type dialect struct {
 // session describes a link that is ready. It is immutable.
 type session struct {
 	leafPeer
-	acc        *delivery.Account
-	rules      *leafRules
-	answers    *delivery.Answers // replies that the other server may send beyond the rules; nil: none
-	maxPayload int32             // of the account on this server
-	farPayload int32             // of the account on a server that this one has dialled; 0: unknown
-	hub        bool              // this server is the hub
-	isolated   bool              // the other server gets neither the interest nor the messages of other leaf nodes
-	headers    bool              // the other server understands headers
-	proto      int               // protocol level of the other server
-	version    string
-	user       string // the other server has logged in as this user
-	proxyKey   string // of the trusted proxy that it came through
+	acc      *delivery.Account
+	rules    *leafRules
+	answers  *delivery.Answers // replies that the other server may send beyond the rules; nil: none
+	hub      bool              // this server is the hub
+	isolated bool              // the other server gets neither the interest nor the messages of other leaf nodes
+	headers  bool              // the other server understands headers
+	proto    int               // protocol level of the other server
+	version  string
+	user     string // the other server has logged in as this user
+	proxyKey string // of the trusted proxy that it came through
 
 	offer        *peers.Offer // nil unless the hub has answered one
 	answer       answer
@@ -101,6 +100,7 @@ func loopText(account string) string {
 // PeerError implements link.Dialect. The other server closes the link itself if it wants to.
 func (t *dialect) PeerError(l *link.Link, text string) {
 	l.Errorf("Leafnode Error %s", text)
+	t.noteRefusal(text)
 	if t.pause = pauseAfter(text); t.pause == leafPause {
 		l.Close(link.ProtocolViolation)
 	}
@@ -166,19 +166,16 @@ func (t *dialect) AppendInterest(dst []byte, _ *link.Link, _ string, i link.Inte
 	return codec.AppendLeafUnsub(dst, i.Subject, i.Queue)
 }
 
-// Passes implements link.Dialect. A message that came from the cluster of a leaf node does not return to it,
-// except in another account.
+// Passes implements link.Dialect.
 func (t *dialect) Passes(l *link.Link, m *delivery.Message) bool {
+	return t.leadsOn(l, m) && t.sizes.fits(l, m)
+}
+
+// leadsOn reports whether the link is a way for m. A message that came from the cluster of a leaf node does not return to it,
+// except in another account.
+func (t *dialect) leadsOn(l *link.Link, m *delivery.Message) bool {
 	j := t.joined.Load()
 	if !j.rules.sends(m.Subject) || j.isolated && link.WithholdFromIsolated(m) {
-		return false
-	}
-	if m.HeaderLen > 0 && m.Size > int(j.maxPayload) && j.maxPayload > 0 && codec.HeaderGet(m.Header(), "Nmqtt-Pub") != nil {
-		l.Errorf("MQTT message on %q dropped: with its properties as headers it exceeds max_payload", m.Subject) // it would close the link
-		return false
-	}
-	if j.farPayload > 0 && m.Size > int(j.farPayload) && m.From != &l.Origin {
-		l.Errorf("Message on %q dropped: it exceeds the max_payload of the remote, %d", m.Subject, j.farPayload) // it would close the link
 		return false
 	}
 	if !j.hub && circles(l, m) {
@@ -227,6 +224,10 @@ func (t *dialect) Envelope(*link.Link, string) delivery.Envelope {
 // handleMessage handles a message of the other server that Relay must not get. It is the link's OnMessage.
 func (t *dialect) handleMessage(l *link.Link, acc *delivery.Account, f *codec.LinkFrame, sh *loop.Shared) bool {
 	j, subject := t.joined.Load(), f.Subject
+	if at := max(f.HeaderLen, 0); !withinMargin(f.Payload[:at], f.Payload[at:], t.sizes.own.Load()) {
+		l.LogOversized(subject, f.Size)
+		return true
+	}
 	_, _, reply, returns := delivery.CutReturn(subject)
 	if returns {
 		subject = reply

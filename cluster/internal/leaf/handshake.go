@@ -1,6 +1,7 @@
 package leaf
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -32,7 +33,7 @@ import (
 type handshake struct {
 	timer       loop.Timer // ends a handshake that takes too long, and later a login that expires
 	nonce       string
-	info        Info   // the first line of the hub
+	info        Info   // the first line of the hub; on a hub, only the leaf node's max_payload if it has sent one
 	greeted     bool   // this hub has sent its first line
 	secure      bool   // TLS has begun
 	upgradeSent bool   // the hub was asked for WebSocket
@@ -147,9 +148,12 @@ func (t *dialect) Line(l *link.Link, f *codec.LinkFrame) {
 			l.Close(link.ProtocolViolation)
 			return
 		}
-		if t.dial != nil {
+		switch {
+		case i.Limit != 0 && t.sizes.margin && l.IsReady():
+			t.sizes.far.Store(max(i.Limit, 0))
+		case t.dial != nil:
 			t.handleHubInfo(l, &i)
-		} else {
+		default:
 			t.handleLeafInfo(l, &i)
 		}
 	case codec.LinkConnect:
@@ -246,6 +250,7 @@ func (t *dialect) login(l *link.Link) {
 		LeafLogin: who, Version: o.Self.Version, ID: o.Self.ID, Name: o.Self.Name, Domain: o.Self.Domain, Cluster: t.n.cluster(), Hub: r.Hub,
 		Headers: o.Self.Headers && s.info.Headers, JetStream: o.Self.JetStream, DenyPub: r.DenyImports, Isolate: r.RequestIsolation,
 		Compression: l.Compression(), RemoteAccount: r.account(), Protocol: protoLeaf, Offer: t.dial.offer,
+		Limit: t.n.announced(t.n.account(r.account())),
 	}
 	if s.compression == "" {
 		c.Compression = "not supported"
@@ -273,7 +278,7 @@ func (t *dialect) handleLeafInfo(l *link.Link, i *Info) {
 	case !compress.Compresses(mode):
 		l.Refuse(link.AuthenticationFailure, "Authorization Violation")
 	default:
-		s.compression = mode
+		s.compression, s.info.MaxPayload = mode, i.MaxPayload
 		l.StartCompression(mode, o.Thresholds)
 		reply := t.n.info()
 		reply.ClientID, reply.Nonce, reply.Compression = l.Conn.ID(), s.nonce, mode
@@ -367,6 +372,10 @@ func (t *dialect) welcome(l *link.Link, c *Connect, id *account.Identity, acc *d
 	if a == nil {
 		a, c.Offer = new(answer), nil
 	}
+	t.learnLimit(c.ID, t.handshake.info.MaxPayload, c.Limit)
+	if t.sizes.margin {
+		i.Limit = t.n.announced(acc)
+	}
 	l.Send(i.line())
 	if t.refusesVersion(l, c) {
 		return
@@ -407,10 +416,11 @@ func (t *dialect) join(l *link.Link, i *Info) {
 	} else if !offer.System {
 		a.Extends = false
 	}
+	t.learnLimit(hello.ID, cmp.Or(i.MaxPayload, hello.MaxPayload), i.Limit)
 	t.ready(l, &session{
 		leafPeer: leafPeer{account: acc.Name, name: hello.Name, cluster: hello.Cluster, remoteAccount: name, dialled: true},
 		acc:      acc, hub: r.Hub, isolated: r.Isolate || t.n.o().Isolate, headers: hello.Headers && t.n.o().Self.Headers, proto: hello.Proto,
-		offer: offer, answer: *a, farPayload: i.MaxPayload,
+		offer: offer, answer: *a,
 		rules: newLeafRules(denying(permissionOf(i.Export), withAccountNames(r.DenyExports, acc.Name, name)),
 			denying(permissionOf(i.Import), withAccountNames(r.DenyImports, acc.Name, name)), t.n.deniedStreamSubjects(acc, *a),
 			t.n.localStreamSubjects(hello.Domain), r.Hub),
@@ -428,7 +438,8 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 		t.refuse(l, link.ProtocolViolation, loopText(j.acc.Name))
 		return
 	case replaces:
-		l.Warnf("Replacing connection from same server")
+		l.Warnf("Replacing connection from same server %q, cluster %q, account %q. If this repeats, two leaf nodes have that server_name",
+			j.name, j.cluster, j.account)
 		t.n.close(old, link.DuplicateLeafNode, string(link.DuplicateLeafNode))
 	}
 	if !j.acc.Join(true) {
@@ -446,12 +457,10 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindLeafNode, Name: j.name, Traces: j.proto >= wire.ProtoTracing}
 	l.Cluster, l.Source, l.Who, l.Account = j.cluster, j.source(), t.handshake.identity, j.acc
 	l.OnMessage, l.Shared = t.handleMessage, j.answer.Shared
-	maxPayload := t.n.o().MaxPayload(j.acc)
-	l.SetMaxPayload(maxPayload)
-	j.maxPayload = maxPayload
+	t.applyLimit(l, j.acc)
 	if t.frames != nil {
 		t.frames.trust()
-		t.frames.limit(maxPayload)
+		t.frames.limit(t.sizes.own.Load())
 	}
 	l.BelongTo(j.acc)
 	j.domainPrefix = t.n.domainPrefix()

@@ -127,6 +127,8 @@ type Nodes struct {
 	remotes map[string]*Remote   // by key; a reload replaces them
 	lostAt  map[string]time.Time // by key, see Stranded
 	others  leafURLs             // of the other servers of this cluster
+
+	refusals map[refusalKey]refusal // see noteRefusal
 }
 
 // leafURLs are addresses for leaf nodes, "host:port", sorted.
@@ -241,6 +243,7 @@ func (n *Nodes) Reload(o Options) {
 				t.recheckExtension(l)
 			}
 			t.sendExtras(l)
+			t.renewLimit(l)
 		})
 	}
 }

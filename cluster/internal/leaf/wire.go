@@ -28,6 +28,7 @@ type Info struct {
 	SystemAccount bool              `json:"acc_is_sys,omitempty"`
 	InfoOnConnect bool              `json:"info_on_connect,omitempty"` // the hub answers a CONNECT with INFO
 	Answer        *answer           `json:"peregrine_extension,omitempty"`
+	Limit         int32             `json:"peregrine_max_payload,omitempty"` // see Connect.Limit; only for a server that has sent its own
 }
 
 // line returns the INFO line.
@@ -54,6 +55,8 @@ type Connect struct {
 	Protocol      int      `json:"protocol,omitempty"`
 
 	Offer *peers.Offer `json:"peregrine_extension,omitempty"`
+	// Limit is the max_payload of the sender's account, or -1 for none. A sender of this field allows the margin in payload.go.
+	Limit int32 `json:"peregrine_max_payload,omitempty"`
 
 	// Only clients and gateways that use the wrong port send these.
 	Lang    string `json:"lang,omitempty"`

@@ -41,5 +41,6 @@
 //
 //	output of a link   publishers are slowed down; a server that takes no bytes is disconnected
 //	interest to send   a new link gets more interest when the other server has read the earlier lines
+//	size of a message  only leaf links have a limit: the message is skipped, and the link stays
 //	control line       codec.LinkControlLine: the link ends
 package link

@@ -45,6 +45,7 @@ type Link struct {
 	// Owned by the loop.
 	parser          codec.LinkParser
 	frame           codec.LinkFrame
+	skip            int64 // bytes of an oversized message that have not arrived yet
 	ping            pingState
 	flush           flushState
 	relay           *relayEnd         // nil: the link carries no packets
@@ -108,8 +109,25 @@ func (l *Link) IsReady() bool { return l.ready }
 // IsClosing reports whether the link is ending or has ended. It runs on the link's loop.
 func (l *Link) IsClosing() bool { return l.closing }
 
-// SetMaxPayload limits the messages of the other server to n bytes. It runs on the link's loop.
+// SetMaxPayload limits the messages of the other server to n bytes. The link skips a larger one, and stays. It runs on the link's loop.
 func (l *Link) SetMaxPayload(n int32) { l.parser.MaxPayload = n }
+
+// skipOversized begins to skip the message in f if err says that it is too large. The message gets no memory.
+func (l *Link) skipOversized(err error, f *codec.LinkFrame) bool {
+	if e, ok := errors.AsType[*codec.Error](err); !ok || e.Kind != codec.PayloadTooBig {
+		return false
+	}
+	l.LogOversized(f.Subject, f.Size)
+	p := &l.parser
+	*p = codec.LinkParser{Dialect: p.Dialect, OneAccount: p.OneAccount, MaxControlLine: p.MaxControlLine, MaxPayload: p.MaxPayload}
+	l.skip = int64(f.Line) + int64(f.Size) + int64(len("\r\n"))
+	return true
+}
+
+// LogOversized reports that a message of the other server is dropped because of its size in bytes.
+func (l *Link) LogOversized(subject []byte, size int) {
+	l.Errorf("Message on %q dropped: its %d bytes exceed the max_payload of this server or account", subject, size)
+}
 
 // Reload applies new settings for pings and for the level of compression, and empties the cache of accounts.
 // It runs on the link's loop.
@@ -135,6 +153,11 @@ func (l *Link) Data(_ *loop.Conn, b []byte, sh *loop.Shared) (consumed, need int
 		return len(b), 0
 	}
 	for consumed < len(b) && !l.closing && !l.Held() {
+		if l.skip > 0 {
+			n := min(l.skip, int64(len(b)-consumed))
+			l.skip, consumed = l.skip-n, consumed+int(n)
+			continue
+		}
 		if l.relay != nil && b[consumed] == packetMark {
 			var n int
 			n, need = l.takePacket(b[consumed:])
@@ -145,6 +168,9 @@ func (l *Link) Data(_ *loop.Conn, b []byte, sh *loop.Shared) (consumed, need int
 		}
 		n, err := l.parser.Next(b[consumed:], f)
 		if err != nil {
+			if l.skipOversized(err, f) {
+				continue
+			}
 			l.parseFailed(err)
 			break
 		}
@@ -255,7 +281,8 @@ func (l *Link) Ready() {
 	l.syncAccounts(l.Registry.Config.Accounts())
 }
 
-// StartPing sends a PING soon, and then each interval. The link ends if more than most PINGs have no answer.
+// StartPing sends a PING soon, and then each interval. The link ends if more than most PINGs have no answer
+// while its line carries nothing.
 func (l *Link) StartPing(every time.Duration, most int) {
 	l.ping.interval, l.ping.maxOutstanding = every, most
 	l.RTT.CompareAndSwap(0, int64(time.Since(l.Opened))) // until a PING measures the round trip
@@ -273,6 +300,9 @@ func (l *Link) armPing(after time.Duration) {
 			return
 		}
 		l.Debugf("%s Ping Timer", l.Traits.Long)
+		if p.outstanding > 0 && (l.Conn.Heard(p.interval) || l.Conn.Sending(p.interval)) {
+			p.outstanding = 0 // the PING or its answer waits behind other bytes on a slow line
+		}
 		if p.outstanding+1 > p.maxOutstanding {
 			l.Registry.stale[l.Traits.Type].Add(1)
 			l.Debugf("Stale Client Connection - Closing")
