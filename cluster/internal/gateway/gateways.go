@@ -192,10 +192,12 @@ func (g *Gateways) tlsFor(d *dialAttempt) *loop.TLS {
 
 // info describes this server.
 func (g *Gateways) info() Info {
+	member := g.registry.Router().Cluster()
 	g.conns.Mu.Lock()
 	defer g.conns.Mu.Unlock()
 	i, now := g.mesh.Info(), &g.o().Self // the mesh has the options of the start
 	i.AuthRequired, i.TLSRequired, i.TLSVerify = now.AuthRequired, now.TLSRequired, now.TLSVerify
+	i.Member = member
 	return i
 }
 

@@ -29,9 +29,11 @@ func foreignText(cluster string) string {
 		"turn JetStream off in that cluster, or give each kind a domain of its own and connect them as leaf nodes", cluster)
 }
 
-// streamsRefusal returns why this server cannot have a link with the sender of i, or "".
+// streamsRefusal returns why this server cannot have a link with the sender of i, or "". Members of one JetStream cluster may
+// differ in their domain, because they get a new one by restarting one after another.
 func (g *Gateways) streamsRefusal(i *Info) string {
-	if self := &g.o().Self; self.PeerProtocol != 0 && i.PeerProtocol != 0 && i.Domain != self.Domain {
+	together := i.Member != 0 && i.Member == g.registry.Router().Cluster()
+	if self := &g.o().Self; self.PeerProtocol != 0 && i.PeerProtocol != 0 && i.Domain != self.Domain && !together {
 		return fmt.Sprintf("Rejecting gateway, server %q has the JetStream domain %q and server %q has %q: "+
 			"give both clusters the same domain, or connect them as leaf nodes", i.Name, i.Domain, self.Name, self.Domain)
 	}

@@ -1,6 +1,9 @@
 package gateway
 
-import "peregrine/cluster/internal/wire"
+import (
+	"peregrine/cluster/internal/wire"
+	"peregrine/internal/seams/peers"
+)
 
 // Info is the JSON of an INFO line between clusters.
 type Info struct {
@@ -15,6 +18,8 @@ type Info struct {
 
 	PeerProtocol int    `json:"peregrine_lanes,omitempty"` // 0: the sender replicates no streams
 	Domain       string `json:"domain,omitempty"`          // of JetStream; set only with PeerProtocol
+	// Member names the JetStream cluster of the sender, see streamsRefusal. 0: it belongs to none yet.
+	Member peers.ClusterID `json:"peregrine_member,omitempty"`
 
 	LeafOrigin bool `json:"peregrine_leaf_origin,omitempty"` // the sender understands LMSG, which marks the messages of leaf nodes
 }

@@ -259,10 +259,16 @@ func TestRouteToAnotherJetStreamIsRefused(t *testing.T) {
 	c := start(t, setup{noLanes: true, change: other})
 	d := start(t, server(2, to("", c)))
 	c.awaitLog("runs the JetStream of nats-server")
-	start(t, server(3, to("", a), func(o *route.Options) { o.Self.Domain = "other" })).awaitLog("need the same domain")
 	if a.network.CountServers().Routed+d.network.CountServers().Routed != 2 {
 		t.Error("a route stays")
 	}
+}
+
+func TestServersMayDifferInTheirDomain(t *testing.T) {
+	a := start(t, server(1))
+	b := start(t, server(2, to("", a), func(o *route.Options) { o.Self.Domain = "other" }))
+	meet(a, b)
+	b.awaitLog("when all servers have it")
 }
 
 func TestClustersNeverMerge(t *testing.T) {

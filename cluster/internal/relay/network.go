@@ -77,6 +77,16 @@ func (n *Network) Attach(self peers.Peer, h peers.Handler) {
 	r.linksChanged()
 }
 
+// Cluster returns the JetStream cluster that this server belongs to, or 0.
+func (r *Router) Cluster() peers.ClusterID {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.network == nil {
+		return 0
+	}
+	return r.network.self.Cluster
+}
+
 // Close ends all sessions. The handler gets no call afterwards. A handler must not call Close.
 func (n *Network) Close() {
 	r := n.router
@@ -182,7 +192,7 @@ func (n *Network) wants(node nodeID, e *Endpoint) (_ bool, reason error) {
 		return false, errRestart
 	case e.Server == own.Server:
 		reason = errors.New("both have copies of one store_dir: stop one of them and give it an empty one")
-	case e.Domain != own.Domain:
+	case e.Domain != own.Domain && (own.Cluster == 0 || e.Cluster != own.Cluster): // members of one cluster may be changing their domain
 		reason = fmt.Errorf("it has the domain %q, and this server has %q", e.Domain, own.Domain)
 	case e.Cluster != 0 && own.Cluster != 0 && e.Cluster != own.Cluster:
 		reason = fmt.Errorf("%w %016x and %016x, which never merge: "+

@@ -24,16 +24,22 @@ func (r *Routes) announceLanes(o *Options) {
 // foreignStreams returns why a server cannot be in one cluster with this one, or "". Two kinds of JetStream
 // would both store each message and answer each request.
 func (m *Mesh) foreignStreams(i *wire.RouteInfo) string {
-	switch {
-	case m.self.PeerProtocol == 0 || !i.JetStream || i.PeerProtocol != 0 && i.Domain == m.self.Domain:
+	if m.self.PeerProtocol == 0 || !i.JetStream || i.PeerProtocol != 0 {
 		return ""
-	case i.PeerProtocol != 0:
-		return fmt.Sprintf(
-			"Rejecting route, server %q has the JetStream domain %q and server %q has %q: the servers of a cluster need the same domain",
-			i.Name, i.Domain, m.self.Name, m.self.Domain)
 	}
 	return fmt.Sprintf("Rejecting route, server %q runs the JetStream of nats-server, which cannot share a cluster with that of Peregrine: "+
 		"turn JetStream off on that server, or give each kind a cluster and a domain of its own and connect them as leaf nodes", i.Name)
+}
+
+// noteDomain logs a server of the cluster with another domain. That is no reason to refuse it: a cluster gets a new domain
+// by restarting one server after another.
+func (m *Mesh) noteDomain(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
+	if m.self.PeerProtocol == 0 || i.PeerProtocol == 0 || i.Domain == m.self.Domain || m.peers[i.ID] != nil {
+		return out
+	}
+	return append(out, Effect{Do: logWarning, Link: r.id, Text: fmt.Sprintf(
+		"Server %q has the JetStream domain %q and server %q has %q. Clients and leaf nodes can rely on a domain when all servers have it",
+		i.Name, i.Domain, m.self.Name, m.self.Domain)})
 }
 
 // connectLane checks the login of a connection that asks for a lane, and hands the connection over.

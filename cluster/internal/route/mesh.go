@@ -151,7 +151,8 @@ const (
 	TellCluster                  // never used; package cluster exports the name
 	LogError                     // Text about Link; 0 is no link
 	LogDebug
-	lookUp // find the addresses of "host:port" in Text after a pause of After
+	lookUp     // find the addresses of "host:port" in Text after a pause of After
+	logWarning // Text about Link
 )
 
 // Effect is something that the caller of a Mesh has to do.

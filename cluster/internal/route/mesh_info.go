@@ -152,7 +152,7 @@ func (m *Mesh) Info(id link.ID, arg []byte, out []Effect) []Effect {
 		}
 	}
 	i.IP, i.Nonce = completeIP(&i, r.from), ""
-	return m.register(r, &i, out)
+	return m.register(r, &i, m.noteDomain(r, &i, out))
 }
 
 // compress turns on compression. The server that has dialled still says in clear text which mode it

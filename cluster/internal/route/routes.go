@@ -268,6 +268,8 @@ func (r *Routes) apply(l *link.Link, t *dialect, e *Effect) {
 		l.Release()
 	case LogError:
 		l.Errorf("%s", e.Text)
+	case logWarning:
+		l.Warnf("%s", e.Text)
 	case LogDebug:
 		l.Debugf("%s", e.Text)
 	}

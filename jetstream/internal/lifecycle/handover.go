@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"bytes"
 	"strconv"
+	"sync/atomic"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/host"
@@ -23,23 +24,39 @@ func (r handoverPort) IsFar(other raft.ReplicaID) bool {
 	return view.ClusterOf(other.Server()) != view.ClusterOf(r.Self().Server())
 }
 
-// readySubject returns the subject to which the successor of a term's leader subscribes when it is ready.
-func (r handoverPort) readySubject(term raft.Term) string {
+// readySubjects returns the subjects to which the successor of a term's leader subscribes when it is ready. Earlier releases know
+// only the first one. The second one has no domain, in which two servers differ while their cluster gets a new one.
+func (r handoverPort) readySubjects(term raft.Term) [2]string {
 	handle := r.stream.Handle()
-	return "$JS.READY." + string(handle.Account.Scope) + handle.Name + "." + strconv.FormatUint(uint64(term), 10)
+	end := handle.Name + "." + strconv.FormatUint(uint64(term), 10)
+	return [2]string{
+		"$JS.READY." + string(handle.Account.Scope) + end, "$JS.READY." + strconv.FormatInt(r.wanted.Created.UnixNano(), 36) + "." + end,
+	}
 }
 
 func (r handoverPort) SignalReady(term raft.Term) (stop func()) {
-	stop, _ = r.stream.Handle().Account.Place.Join(r.readySubject(term), signal{}) // nil after an error
-	return stop
+	place, subjects := r.stream.Handle().Account.Place, r.readySubjects(term)
+	first, err := place.Join(subjects[0], signal{})
+	if err != nil {
+		return nil
+	}
+	second, err := place.Join(subjects[1], signal{})
+	if err != nil {
+		return first
+	}
+	return func() { first(); second() }
 }
 
 func (r handoverPort) WatchReady(term raft.Term, ready func()) (stop func()) {
-	return r.stream.Handle().Account.Place.Watch(r.readySubject(term), "", func(subscribed bool) {
-		if subscribed {
+	place, subjects := r.stream.Handle().Account.Place, r.readySubjects(term)
+	var told atomic.Bool
+	changed := func(subscribed bool) {
+		if subscribed && !told.Swap(true) {
 			r.shard.Post(ready)
 		}
-	})
+	}
+	first, second := place.Watch(subjects[0], "", changed), place.Watch(subjects[1], "", changed)
+	return func() { first(); second() }
 }
 
 func (r handoverPort) RedirectPull(i *host.Item) bool {
