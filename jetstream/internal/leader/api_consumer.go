@@ -45,6 +45,9 @@ func PutConsumer(d api.ConsumerDecision, old *api.ConsumerConfig) Handler {
 			if progress.ForLink(d.Config) {
 				header = codec.AppendHeaderAdd(nil, header, progress.PaceHeader, "1")
 			}
+			if servesMirror(d.Config) {
+				header = describeOrigin(nil, header, s)
+			}
 			c.SetAnswerHeader(header)
 		}
 		c.Answer(&api.ConsumerInfoResponse{Response: c.Response(), ConsumerInfo: consumer.info(formChange)})

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -317,6 +318,9 @@ func (c *Consumer) deliveryMark() output.Mark {
 func (c *Consumer) Tell(t *consumer.Status) {
 	s := c.stream
 	buf := appendStatus(c.set.scratch.Take(), t)
+	if t.Placed && servesMirror(c.config) {
+		buf = describeOrigin(buf[:0], slices.Clone(buf), s)
+	}
 	to, reply := len(buf), len(buf)+len(t.To)
 	buf = append(append(buf, t.To...), t.Reply...)
 	out := port.Outgoing{Place: s.handle.Account.Place, To: buf[to:reply], Header: buf[:to]}

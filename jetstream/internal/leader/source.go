@@ -10,7 +10,6 @@ import (
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/progress"
-	"peregrine/jetstream/internal/queues"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/origin"
@@ -30,6 +29,7 @@ type Source struct {
 	gone   bool
 	moved  bool // in Set.moved
 	direct bool // the stream answers direct gets for the origin
+	copyOf standIn
 
 	// position stores how far a source has copied; the engine takes it for a consumer. A mirror has
 	// none, because its last message is its position.
@@ -82,7 +82,7 @@ func (src *Source) start(at startingPoint) (err error) {
 	if src.link, err = origin.New(options, s.set.now); err != nil {
 		return err
 	}
-	if src.config.External == nil {
+	if src.config.External == nil || src.mirror { // a mirror must not answer for a new stream with its origin's name
 		s.handle.Account.AddFollower(src.config.Name, src)
 	}
 	return nil
@@ -130,17 +130,10 @@ func (src *Source) afterChange() {
 		s.origins.confirmed(src)
 	}
 	src.report()
-	answers := src.mirror && s.rules.Config().MirrorDirect && (src.direct || src.link.Caught()) && !src.originIsStrong()
+	answers := src.mirror && s.rules.Config().MirrorDirect && (src.direct || src.link.Caught()) && src.copyOf.allowed(s)
 	if answers != src.direct {
 		src.setDirect(answers)
 	}
-}
-
-// originIsStrong reports whether the origin has strong reads, which no mirror can answer.
-func (src *Source) originIsStrong() bool {
-	s := src.stream
-	origin := s.set.shared.Streams.Stream(s.handle.Account, src.config.Name)
-	return origin != nil && queues.StrongReads(origin)
 }
 
 // unsaved reports whether the link differs from the stored position.
@@ -204,11 +197,17 @@ func (src *Source) post(event func(now int64)) {
 }
 
 // OriginCreated implements directory.Follower.
-func (src *Source) OriginCreated() { src.post(src.link.Retry) }
+func (src *Source) OriginCreated() {
+	src.post(func(now int64) {
+		src.copyOf.doubted = true
+		src.link.Retry(now)
+	})
+}
 
 // Receive handles a message that the origin's consumer has delivered. m is borrowed.
 func (src *Source) Receive(m *origin.Message) {
 	if !src.gone {
+		src.copyOf.heard(src.stream, m.Header, isStatus(m.Header, m.Reply))
 		src.link.Received(m, src.stream.set.now)
 		src.afterChange()
 	}
@@ -262,7 +261,10 @@ type answerReceiver struct {
 // Take implements port.Receiver. It runs on a loop.
 func (r answerReceiver) Take(in *port.Incoming) port.Verdict {
 	header, body := bytes.Clone(in.Header), bytes.Clone(in.Payload)
-	r.source.post(func(now int64) { r.source.link.Answered(r.number, header, body, now) })
+	r.source.post(func(now int64) {
+		r.source.link.Answered(r.number, header, body, now)
+		r.source.copyOf.heard(r.source.stream, header, true)
+	})
 	return port.Taken
 }
 

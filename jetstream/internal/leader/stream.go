@@ -239,6 +239,7 @@ func (s *Stream) Configure(cfg *api.StreamConfig, revision uint64, done func(err
 			if s.configs != nil {
 				s.configs.Put(cfg, s.created, "")
 			}
+			tellMirrors(s)
 			s.afterChange(0)
 		}
 		done(err)
