@@ -234,6 +234,13 @@ groups:
           summary: "The certificate for {{ $labels.listener }} connections of {{ $labels.instance }} expires within two weeks"
           description: "Replace the certificate and reload the configuration."
           runbook: "docs/operations.md#a-certificate-expires"
+      - alert: PeregrineLeafCredentialsExpire
+        expr: peregrine_leaf_credentials_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The credentials in {{ $labels.file }} of the leaf node {{ $labels.instance }} expire within 30 days"
+          description: "Replace the file. The leaf node reads it at its next attempt to connect."
+          runbook: "docs/operations.md#a-certificate-expires"
       - alert: PeregrineMetricsLeftOut
         expr: peregrine_metrics_left_out > 0
         for: 1h

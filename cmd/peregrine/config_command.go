@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"peregrine/config"
 	"peregrine/internal/assembly"
@@ -100,7 +101,7 @@ func checkServer(v *config.Verdict) {
 	if err != nil {
 		v.Errors = append(v.Errors, config.Problem{Text: err.Error()})
 	}
-	for _, line := range options.Warnings() {
+	for _, line := range append(options.Warnings(), assembly.CredentialWarnings(v.Options, time.Now())...) {
 		v.Warnings = append(v.Warnings, config.Problem{Text: line})
 	}
 }

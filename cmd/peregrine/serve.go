@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"peregrine/config"
 	"peregrine/internal/assembly"
@@ -173,6 +174,7 @@ func warningsOf(o *config.Options, s *server.Options) (lines []string) {
 	for _, advice := range o.Advice {
 		lines = append(lines, advice.String())
 	}
+	lines = append(lines, assembly.CredentialWarnings(o, time.Now())...)
 	return append(lines, s.Warnings()...)
 }
 

@@ -68,6 +68,7 @@ func issuer(i *config.OIDC) *oidc.Issuer {
 // Doors returns the figures of the HTTP API, of tokens, rates and certificates.
 func (s Source) Doors() survey.Doors {
 	d, e := s.Server.Doors(), s.Effective.Load()
+	d.CredentialFiles = credentialEnds(e.Options)
 	if d.CertificateFiles = e.certificateEnds; e.Options.Peregrine.HTTPAPI != nil {
 		d.HTTPCertificate = notAfter(e.Options.Peregrine.HTTPAPI.TLS)
 	}

@@ -67,6 +67,7 @@ type Doors struct {
 
 	HTTPCertificate  time.Time            `json:"-"` // its end; zero: there is none
 	CertificateFiles map[string]time.Time `json:"-"` // the end of each certificate in use; shared, so it does not change
+	CredentialFiles  map[string]time.Time `json:"-"` // the end of each user JWT with which this server logs in to a hub, if it has one
 }
 
 // Issuer is the state of the keys of an issuer of OpenID Connect tokens.

@@ -84,3 +84,18 @@ var certificateFileMetrics = group[time.Time]{
 			func(end time.Time) float64 { return float64(end.Unix()) }),
 	},
 }
+
+var credentialFileMetrics = group[time.Time]{
+	title:  "Each file with credentials of this leaf node that expire",
+	labels: []string{"file"},
+	rows: func(s *scrape, add func(time.Time, ...string)) {
+		ends := s.server.Doors.CredentialFiles
+		for _, file := range slices.Sorted(maps.Keys(ends)) {
+			add(ends[file], file)
+		}
+	},
+	metrics: []metric[time.Time]{
+		gauge("peregrine_leaf_credentials_expiry_timestamp_seconds", "Unix time at which the user JWT in the file expires.",
+			func(end time.Time) float64 { return float64(end.Unix()) }),
+	},
+}

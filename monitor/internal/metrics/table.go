@@ -8,7 +8,7 @@ import (
 
 // table lists all metrics, in the order of the documentation.
 var table = []section{
-	&serverMetrics, &infoMetrics, &certificateMetrics, &certificateFileMetrics, &doorMetrics, &responseMetrics,
+	&serverMetrics, &infoMetrics, &certificateMetrics, &certificateFileMetrics, &credentialFileMetrics, &doorMetrics, &responseMetrics,
 	&issuerMetrics, &slowedMetrics,
 	&loopMetrics, &shardMetrics, &routeMetrics,
 	&storageMetrics, &backupMetrics, &memberMetrics, &groupMetrics, &replicaMetrics, &surveyMetrics, &leftOutMetrics,
