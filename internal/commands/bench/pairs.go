@@ -147,7 +147,8 @@ func (b *Bench) feasible(s *Scenario) error {
 		return fmt.Errorf("%w: the scenario starts a server with options that only Peregrine has", ErrSkipped)
 	case b.URL == nil:
 		return nil
-	case s.Loops > 0 || s.TLS || s.Web != webNothing || s.Linked != nil || s.Leafs || s.Config != "" || s.Sync != syncNothing || s.Group == groupReal || s.Group == groupEveryday:
+	case s.Loops > 0 || s.TLS || s.Web != webNothing || s.Linked != nil || s.Leafs || s.Config != "" || s.Sync != syncNothing || s.Group == groupReal || s.Group == groupEveryday,
+		s.Group == groupEdges:
 		return fmt.Errorf("%w: the scenario decides how the server is started, and --url names one that runs already", ErrSkipped)
 	case s.Process && b.URL.PID == 0:
 		return ErrNeedsProcess
@@ -159,7 +160,7 @@ func (b *Bench) feasible(s *Scenario) error {
 func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error) {
 	o := b.Options
 	o.Duration = max(o.Duration, s.AtLeast)
-	if s.Group == groupReal || s.Group == groupEveryday {
+	if s.Group == groupReal || s.Group == groupEveryday || s.Group == groupEdges {
 		o.Duration = max(b.Options.Duration, o.shortened(s.AtLeast))
 	}
 	if s.Group == groupReal {
@@ -176,6 +177,9 @@ func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error
 	}
 	if s.Group == groupQueues || s.Group == groupEveryday {
 		return b.onceQueues(ctx, s, c, o)
+	}
+	if s.Group == groupEdges {
+		return b.onceEdges(ctx, s, c, o)
 	}
 	if s.Group == groupMQTT {
 		return b.onceMQTT(ctx, s, c, o)

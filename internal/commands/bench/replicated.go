@@ -68,9 +68,9 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 		return Result{}, err
 	}
 	defer os.RemoveAll(dir)
-	var routes, pages, mqtt [clusterSize]string
+	var routes, pages, mqtt, leafs [clusterSize]string
 	for i := range clusterSize {
-		for _, address := range []*string{&routes[i], &pages[i], &mqtt[i]} {
+		for _, address := range []*string{&routes[i], &pages[i], &mqtt[i], &leafs[i]} {
 			port, err := freePort()
 			if err != nil {
 				return Result{}, err
@@ -100,6 +100,8 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 		path, settings := filepath.Join(dir, fmt.Sprint("n", i)), ""
 		if s.Sync == syncAlways {
 			settings = "sync_interval: always"
+		} else if s.Group == groupEdges {
+			settings = "domain: hub"
 		}
 		text := fmt.Sprintf("server_name: n%d\nhttp: %q\njetstream { store_dir: %q, max_file_store: 64GB\n%s }\n"+
 			"cluster { name: bench, listen: %q, advertise: %q, routes: [\"nats://%s\"] }\n",
@@ -108,6 +110,8 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 			text += s.fault.config(mqtt[i])
 		} else if s.Group == groupMQTT {
 			text += fmt.Sprintf("mqtt { listen: %q, stream_replicas: 3, js_api_timeout: \"1m\" }\n", mqtt[i])
+		} else if s.Group == groupEdges {
+			text += hubConfig(leafs[i])
 		}
 		if err := os.WriteFile(path+".conf", []byte(text), 0o600); err != nil {
 			return Result{}, err
@@ -130,6 +134,9 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 	first.Dir, first.members, first.restart = dir, members, start
 	if s.fault != nil || s.Group == groupMQTT {
 		first.mqtt, first.proxies = mqtt[0], between
+	}
+	if s.Group == groupEdges {
+		first.hub, first.exit = &hub{command: c, leafs: leafs[:]}, nil // the scenario itself stops this server
 	}
 	o.Patience = max(o.Patience, clusterPatience)
 	if _, err := runScenario(ctx, &Scenario{Name: s.Name, run: awaitPlacement}, &first, o); err != nil {

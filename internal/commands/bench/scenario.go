@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sort"
 	"strings"
 	"time"
@@ -24,7 +25,7 @@ type Metric struct {
 }
 
 // Metrics are all figures that runs can have, in the order of reports.
-var Metrics = append(failoverMetrics(), []Metric{
+var Metrics = slices.Concat(failoverMetrics(), edgeMetrics(), []Metric{
 	{Name: "of_plain", Title: "rate against the plain case", Short: "against the plain case", Unit: "×", Difference: true},
 	{Name: "letters_of_plain", Title: "· until all messages have failed", Unit: "×", Difference: true},
 	{Name: "redrive_of_plain", Title: "· from then until all are acknowledged", Unit: "×", Difference: true},
@@ -111,7 +112,7 @@ var Metrics = append(failoverMetrics(), []Metric{
 	{Name: "generator_cores", Title: "generator's share", Unit: "cores", Neutral: true},
 	{Name: othersCores, Title: "everybody else's share", Unit: "cores", Neutral: true, Difference: true},
 	{Name: stolenPct, Title: "time taken by the host", Unit: "%", Neutral: true, Difference: true},
-}...)
+})
 
 // othersCores is the metric for the CPU use of other processes.
 const othersCores = "others_cores"
@@ -142,7 +143,7 @@ type Scenario struct {
 	before func(*run) error
 
 	fault       *fault        // of a failover scenario
-	replicas    bool          // a scenario about queues, everyday rates or MQTT has three servers
+	replicas    bool          // a scenario about queues, everyday rates, edges or MQTT has three servers
 	memoryLimit int64         // bytes that the server is told to keep to; 0: no limit
 	smallDisk   bool          // the streams are on a file system of smallDiskBytes
 	pinned      bool          // Peregrine has one CPU, the generator another one
@@ -156,8 +157,8 @@ type Scenario struct {
 // FindScenarios returns the scenarios of a comma-separated list. "quick" is the
 // short set, "real" the scenarios of real work, "mqtt" those of MQTT, "replicated" those of three servers,
 // "failover" those of stock clients beside a fault, "doors" those of HTTP, tokens and limits of rate, "queues" those of
-// order by key, dead letters and strong reads, and "everyday" those with the rates of users. "full" is all but those of three
-// servers and the last three sets.
+// order by key, dead letters and strong reads, "everyday" those with the rates of users, and "edges" those of a hub with leaf nodes.
+// "full" is all but those of three servers and the last four sets.
 // The error for an unknown name lists the known ones.
 func FindScenarios(list string) ([]*Scenario, error) {
 	switch list {
@@ -177,10 +178,12 @@ func FindScenarios(list string) ([]*Scenario, error) {
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupQueues }), nil
 	case "everyday":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupEveryday }), nil
+	case "edges":
+		return selectScenarios(func(s *Scenario) bool { return s.Group == groupEdges }), nil
 	case "full", "all":
 		return selectScenarios(func(s *Scenario) bool {
 			return s.Group != groupReplicated && s.Group != groupFailover && s.Group != groupDoors && s.Group != groupQueues &&
-				s.Group != groupEveryday
+				s.Group != groupEveryday && s.Group != groupEdges
 		}), nil
 	}
 	var found []*Scenario

@@ -38,6 +38,7 @@ type Target struct {
 	restart  func(ctx context.Context, member int) (*process, error)      // starts a member that has ended; the caller ends the new process
 	proxies  *proxies                                                     // carry the connections between the members; nil: there are none
 	doors    *doors                                                       // nil: the scenario is of another group
+	hub      *hub                                                         // nil: the scenario has no edges
 	profiler string                                                       // host:port of its profiles; may be empty
 	// Wire marks the relay. It does not look at messages, so stamps have no
 	// meaning.
