@@ -2,6 +2,7 @@ package leafnodes
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -95,6 +96,34 @@ func TestAnswersOfJetStreamAndReloadedLimit(t *testing.T) {
 		}
 		_, err := sub.NextMsg(harness.Quiet)
 		return err == nil
+	})
+	if hub.Log.Count("Leafnode connection closed") > 0 {
+		t.Error("the link has ended")
+	}
+}
+
+// A source stops with an error at a message that its link drops, and goes on when the limit is raised.
+func TestSourceReportsDroppedMessage(t *testing.T) {
+	t.Parallel()
+	hub := open(t, harness.Peregrine, "hub", plan{top: "max_payload: 10000\n" + `jetstream { domain: hub, store_dir: "STORE" }`})
+	leaf := open(t, harness.Peregrine, "leaf", plan{hubs: []string{hub.remote("")}, top: `jetstream { domain: leaf, store_dir: "STORE" }`})
+	far, near := harness.Connect(t, hub.Server), harness.Connect(t, leaf.Server)
+	api(t, near, "STREAM.CREATE.S", `{"name":"S"}`)
+	for _, size := range []int{1, 20000, 1} {
+		if _, err := near.Request("S", make([]byte, size), harness.Patience); err != nil {
+			t.Fatal(err)
+		}
+	}
+	settled(t, []*nats.Conn{far, near})
+	api(t, far, "STREAM.CREATE.ALL", `{"name":"ALL","sources":[{"name":"S","external":{"api":"$JS.leaf.API"}}]}`)
+	harness.Poll(t, "the source has an error", func() bool {
+		m, err := far.Request("$JS.API.STREAM.INFO.ALL", nil, harness.Patience)
+		return err == nil && strings.Contains(string(m.Data), "after sequence 1 never arrives")
+	})
+	harness.Reload(t, hub.Server, "max_payload: 10000", "max_payload: 20000")
+	harness.Poll(t, "the source goes on", func() bool {
+		m, err := far.Request("$JS.API.STREAM.INFO.ALL", nil, harness.Patience)
+		return err == nil && strings.Contains(string(m.Data), `"messages":3,`) && !strings.Contains(string(m.Data), "never arrives")
 	})
 	if hub.Log.Count("Leafnode connection closed") > 0 {
 		t.Error("the link has ended")

@@ -224,7 +224,10 @@ func (l *Link) begin(c *api.ConsumerInfo, identity string, now int64) {
 	l.stage, l.fails, l.diverged, l.window.declined = following, 0, false, false
 	l.window.inUse, l.window.pending = l.window.size, c.NumPending
 	l.window.beginRound(now)
-	if l.problem != l.block.reason || c.NumPending == 0 { // else the refused message is likely to come again
+	if c.NumPending == 0 {
+		l.forgetMisses(now)
+	}
+	if l.problem != l.block.reason && l.problem != l.misses.reason || c.NumPending == 0 { // else that message is likely to come again
 		l.setProblem(nil, now)
 	}
 	l.noteSkipped(c, start)

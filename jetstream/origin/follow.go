@@ -72,7 +72,7 @@ func (l *Link) follow(m *Message, now int64) bool {
 			l.window.delivered(ack.Pending, now)
 		}
 	case !next && !(l.o.Mirror && ack.StreamSeq == l.seq+1):
-		l.interrupted(now) // a message is missing
+		l.missed(now)
 	case l.progress.Copied(m.Subject, ack.StreamSeq, ack.Time) || l.store(m, &ack):
 		l.advance(&ack, now)
 		l.window.delivered(ack.Pending, now)
@@ -99,6 +99,7 @@ func (l *Link) advance(ack *api.Ack, now int64) {
 		l.bookmark = bookmark.Bookmark{Seq: ack.StreamSeq, Time: max(ack.Time, 0)}
 	}
 	l.lag = max(ack.Pending, 1) - 1
+	l.forgetMisses(now)
 	l.unstalled(now)
 	l.unblocked(now)
 }
@@ -141,7 +142,7 @@ func (l *Link) control(m *Message, now int64) {
 	}
 	last, err := strconv.ParseUint(string(codec.HeaderGet(m.Header, "Nats-Last-Consumer")), 10, 64)
 	if err == nil && last > 0 && last != l.delivered {
-		l.interrupted(now)
+		l.missed(now)
 		return
 	}
 	l.unblocked(now)

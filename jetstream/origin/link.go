@@ -117,6 +117,7 @@ type Link struct {
 
 	held   held
 	block  block
+	misses misses
 	window window
 
 	bookmark, suspected bookmark.Bookmark // see rewind.go
