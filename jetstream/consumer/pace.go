@@ -11,17 +11,24 @@ import (
 
 const (
 	pacedFirst  = 8 << 10
-	pacedLeast  = 16 << 10
-	pacedFree   = 32 << 10 // a larger window needs the proof that the line carries it
+	pacedLeast  = 32 << 10 // a larger window needs the proof that the line carries it
 	pacedGrowth = 8
-	// An answer may take twice the shortest time, but at least answerLeast, and at most answerExtra more.
-	answerLeast = int64(200 * time.Millisecond)
-	answerExtra = int64(time.Second)
+	// An answer may take one round trip longer than the quickest one, within these limits.
+	queueLeast = int64(100 * time.Millisecond)
+	queueMost  = int64(time.Second)
+	aimLeast   = int64(200 * time.Millisecond)
 )
 
-// openWindow gives a new subscriber its first window.
-func (p *pushState) openWindow(cfg *Config) {
-	switch p.quickest = 0; {
+// pace is what a consumer knows about its line.
+type pace struct {
+	trip     int64 // from the request for the consumer to its subscriber: a round trip without messages, or more
+	quickest int64 // the shortest time for an answer, which includes the subscriber's disk; 0: none yet
+	queued   bool  // an answer has waited behind messages
+}
+
+// openWindow gives a new subscriber its first window. The consumer has waited so long for it.
+func (p *pushState) openWindow(cfg *Config, waited int64) {
+	switch p.pace = (pace{trip: waited}); {
 	case cfg.FlowControl && cfg.Paced:
 		p.window = pacedFirst
 	case cfg.FlowControl:
@@ -34,13 +41,19 @@ func (p *pushState) nextWindow(cfg *Config, now int64) int {
 	if !cfg.Paced {
 		return min(2*p.window, windowMax)
 	}
-	took := max(now-p.askedAt, 1)
-	p.quickest = min(cmp.Or(p.quickest, took), took)
-	aim := max(answerLeast, p.quickest+min(p.quickest, answerExtra))
-	most := p.window * pacedGrowth
-	if p.underWay <= p.window { // the consumer has not used its window up
-		most = max(p.window, pacedFree)
+	line, took := &p.pace, max(now-p.askedAt, 1)
+	if line.quickest == 0 || took < line.quickest || p.window <= pacedLeast { // so small a window is not the cause of a delay
+		line.quickest = took
 	}
-	fitting := min(float64(p.window)*float64(aim)/float64(took), float64(min(most, windowMax)))
+	line.trip = min(cmp.Or(line.trip, took), took)
+	most := min(p.window*pacedGrowth, windowMax)
+	if p.underWay <= p.window || p.window < pacedLeast { // the window is not used up, or is the first one
+		most = max(p.window, pacedLeast)
+	}
+	if line.queued = line.queued || took > line.trip+line.trip/8 || p.askedSize > 2*p.window; !line.queued {
+		return most
+	}
+	aim := max(aimLeast, line.quickest+min(max(line.trip, queueLeast), queueMost))
+	fitting := min(float64(p.window)*float64(aim)/float64(took), float64(most))
 	return max(int(fitting), p.window/2, pacedLeast)
 }

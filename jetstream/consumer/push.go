@@ -25,7 +25,7 @@ type pushState struct {
 	asked     string // the flow control request that has no answer yet
 	askedSize int
 	askedAt   int64
-	quickest  int64 // the shortest time for an answer; 0: none yet
+	pace      pace
 
 	free int64 // time at which the rate limit allows the next message
 	beat int64 // time of the next heartbeat; 0: none
@@ -33,7 +33,7 @@ type pushState struct {
 
 func (p *pushState) init(cfg *Config, now int64) {
 	*p = pushState{since: now}
-	p.openWindow(cfg)
+	p.openWindow(cfg, 0)
 	p.planHeartbeat(cfg, now)
 }
 
@@ -76,10 +76,11 @@ func (c *Consumer) Interest(up bool, tag int, now int64) {
 	if p.active == up {
 		return
 	}
+	waited := max(now-p.since, 0)
 	p.active, p.since, c.used = up, now, now
 	if up {
 		p.underWay, p.asked, p.askedSize = 0, "", 0
-		p.openWindow(c.cfg)
+		p.openWindow(c.cfg, waited)
 		p.planHeartbeat(c.cfg, now)
 	}
 }

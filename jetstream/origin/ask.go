@@ -157,6 +157,7 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 		return
 	}
 	l.open, l.took = false, max(now-l.asked, 1)
+	l.window.noteTrip(l.took)
 	var r api.ConsumerInfoResponse
 	if err := json.Unmarshal(body, &r); err != nil {
 		l.failed(api.ErrInvalidJSON.With(err.Error()), now)

@@ -103,14 +103,14 @@ func TestWindowForOtherOrigins(t *testing.T) {
 // The window settles where it keeps the line busy for about five round trips.
 func TestWindowFitsTheLine(t *testing.T) {
 	const trip = int64(100 * time.Millisecond)
-	for perSecond, want := range map[int64][2]int{1: {2, 2}, 30: {15, 25}, 300: {100, 200}, 1e6: {0, 0}} {
+	for perSecond, want := range map[int64][2]int{1: {2, 2}, 30: {12, 20}, 300: {100, 200}, 1e6: {0, 0}} {
 		w, now := window{needed: true, pending: 1e6}, int64(1)
 		w.restart()
 		for range 20 {
 			w.beginRound(now)
-			now += trip
-			for range w.size {
-				now += 1e9 / perSecond
+			w.noteTrip(trip)
+			now += trip + int64(w.size)*1e9/perSecond
+			for range w.size { // they arrive together
 				w.delivered(1e6, now)
 			}
 			if w.endRound(now) {

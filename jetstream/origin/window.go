@@ -19,7 +19,7 @@ const (
 	// A window occupies the line for so many round trips, but for no less than busyLeast and no more than busyMost.
 	busyTrips = 5
 	busyLeast = int64(250 * time.Millisecond)
-	busyMost  = int64(time.Second)
+	busyMost  = int64(750 * time.Millisecond)
 )
 
 type window struct {
@@ -29,7 +29,7 @@ type window struct {
 	size     int  // in messages; 0: no limit
 	inUse    int  // size for the consumer that the link follows
 
-	trip    int64 // the shortest time from the beginning of a round to its first delivery
+	trip    int64 // the shortest round trip; 0: unknown
 	began   int64 // of the round; 0 if its time says nothing about the line
 	count   int   // deliveries of the round
 	pending uint64
@@ -62,11 +62,14 @@ func (w *window) beginRound(now int64) {
 // delivered counts a delivery, after which the origin has so many more.
 func (w *window) delivered(pending uint64, now int64) {
 	if w.count++; w.count == 1 && w.began != 0 {
-		took := max(now-w.began, 1)
-		w.trip = min(cmp.Or(w.trip, took), took)
+		w.noteTrip(max(now-w.began, 1))
 	}
 	w.pending = pending
 }
+
+// noteTrip takes a time that includes a round trip. The first delivery of a round may be late, because a compressed link passes a
+// whole window at once. The answer to a request may be late, because the origin writes to its disk.
+func (w *window) noteTrip(took int64) { w.trip = min(cmp.Or(w.trip, took), took) }
 
 // endRound reports whether the window has got another size.
 func (w *window) endRound(now int64) bool {
@@ -74,9 +77,9 @@ func (w *window) endRound(now int64) bool {
 		return false
 	}
 	busy := min(max(busyTrips*w.trip, busyLeast), busyMost)
-	fitting := int64(w.size-1) * busy / max(now-w.began-w.trip, 1)
+	fitting := int64(w.size) * busy / max(now-w.began-w.trip, 1)
 	size, wasSlow := int(min(max(fitting, windowLeast), int64(windowGrowth*w.size))), w.slow
-	if w.slow = 2*size <= w.size; 2*size < 3*w.size && !(w.slow && wasSlow) {
+	if w.slow = 3*size <= 2*w.size; 2*size < 3*w.size && !(w.slow && wasSlow) {
 		return false
 	}
 	if w.size, w.resized = size, true; size >= windowMax {

@@ -81,6 +81,7 @@ func (src *Source) Rewound(copied, kept uint64) {
 			src.config.Name, of.Account.Name, of.Name, copied, kept)
 		return
 	}
+	src.logged.explained = true
 	log.Warnf(
 		"JetStream mirror '%s > %s' copies nothing: its origin %q has gone back from sequence %d to %d, and uses these sequences again. "+
 			"The mirror keeps its messages. Create it again to copy the new ones (see docs/jetstream.md#an-origin-that-goes-back)", of.Account.Name,

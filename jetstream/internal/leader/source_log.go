@@ -11,6 +11,7 @@ import (
 type sourceLog struct {
 	problem         string // of the last line; empty after a line about its end
 	quiet, gapQuiet int64  // no further line about a problem or a gap before these times
+	explained       bool   // the present problem has got a line of its own
 	refused         uint64 // sequence in the origin of the last refused copy
 }
 
@@ -47,7 +48,9 @@ func (src *Source) report() {
 			of.Account.Name, of.Name, p.Gap.Count, p.Gap.First, p.Gap.Last, src.describe(), doubt)
 		p.Gap, l.gapQuiet = progress.Gap{}, now+sourceLogRest
 	}
+	l.explained = l.explained && p.Failing != 0
 	switch {
+	case l.explained:
 	case p.Failing == 0 && l.problem != "":
 		l.problem = ""
 		log.Noticef("JetStream stream '%s > %s' copies from its %s again", of.Account.Name, of.Name, src.describe())

@@ -137,7 +137,9 @@ func (u *update) load(src *Source) (at startingPoint) {
 	}
 	at.bookmark = src.storedBookmark(at.seq)
 	if !recorded {
-		p.Record, p.Changed, src.unnamed = progress.Record{Start: progress.StartOf(src.config)}, true, u.recovering
+		_, last := u.stream.rules.Messages().Bounds()
+		p.Record, p.Changed = progress.Record{Start: progress.StartOf(src.config)}, true
+		src.unnamed = u.recovering && (src.position != nil || last > 0)
 	}
 	if src.position == nil && at.seq == 0 && u.recovering {
 		src.guess()
