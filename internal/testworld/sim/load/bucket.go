@@ -18,6 +18,7 @@ type bucket struct {
 	strong bool                    // all gets are direct, and must be linearizable
 	writes [subjects][]*write      // by key
 	seen   [subjects][]observation // by key
+	readAt [subjects][]int64       // by key: the times of all gets that have shown a value, current or not
 }
 
 // write is an attempt to replace the revision expected.
@@ -76,6 +77,9 @@ func (b *bucket) read(c *client, key int) (uint64, error) {
 	}
 	if s.seq != 0 && b.shown(c, b.name, s).subject != key {
 		c.fail(virtual.Altered, "key %d has the value of %s", key, s.subject)
+	}
+	if s.seq != 0 {
+		b.readAt[key] = append(b.readAt[key], s.at)
 	}
 	if !s.current {
 		return s.seq, nil

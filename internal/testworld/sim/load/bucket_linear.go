@@ -32,6 +32,11 @@ var register = porcupine.Model{
 // doubt belongs to the history only if a client has read it: the next write expects a revision that was
 // read, and verify reads the last one.
 func (b *bucket) checkLinearizable(c *client, key int) {
+	for _, at := range b.readAt[key] {
+		if !b.holds(promise{at: at}) { // the history has not noted the write that this get has shown, but later writes may build on it
+			return
+		}
+	}
 	var operations []porcupine.Operation
 	for _, o := range b.seen[key] {
 		if !b.holds(promise{at: o.answered}) {
