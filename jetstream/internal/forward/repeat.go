@@ -12,7 +12,7 @@ import (
 // The creation, update and deletion of a stream get a number, by which a meta leader recognises an attempt that has had its
 // effect. So they can be sent again when their answer is lost. A leader of an earlier release ignores the number.
 
-// repeatTime bounds the age of a request that is sent again. The meta group remembers the numbers for a minute.
+// repeatTime bounds the age of a request that is sent again. The meta group remembers the answers for a minute.
 const repeatTime = 30 * time.Second
 
 // changesStream reports whether the request creates, updates or deletes a stream.

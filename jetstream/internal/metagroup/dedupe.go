@@ -47,11 +47,16 @@ func (c change) end(s *assignment.Stream, err *api.Error) {
 	})
 }
 
-// dedupeWindow holds the committed changes of the last advisoryTime, at most recentMax.
+// dedupeWindow holds the last recentMax committed changes. After advisoryTime nobody waits for an answer, so only the number stays: an
+// attempt may still be on its way.
 type dedupeWindow struct {
 	byNumber map[uint64]*assignment.Stream // with the change; nil for a deletion
 	order    []dedupeEntry                 // oldest first
+	expired  int                           // entries of order whose change is unknownChange
 }
+
+// unknownChange is in no view.
+var unknownChange = new(assignment.Stream)
 
 type dedupeEntry struct {
 	number uint64
@@ -86,12 +91,12 @@ func (e *dedupeWindow) note(d assignment.Delta, now time.Duration) {
 }
 
 func (e *dedupeWindow) forget(now time.Duration) {
-	for len(e.order) > recentMax || len(e.order) > 0 && e.order[0].end <= now {
+	for len(e.order) > recentMax {
 		delete(e.byNumber, e.order[0].number)
-		e.order = e.order[1:]
+		e.order, e.expired = e.order[1:], max(e.expired-1, 0)
 	}
-	if len(e.order) == 0 {
-		*e = dedupeWindow{}
+	for ; e.expired < len(e.order) && e.order[e.expired].end <= now; e.expired++ {
+		e.byNumber[e.order[e.expired].number] = unknownChange
 	}
 }
 
