@@ -45,7 +45,7 @@ var order = []string{
 	"jetstream/internal/uploader", "internal/formats/points", "internal/protocols/objectstore", "internal/testworld/bucket", "internal/seams/objects",
 	"jetstream/internal/front", "jetstream/internal/gate", "jetstream/internal/forward", "jetstream/internal/endpoint", "jetstream/internal/meta",
 	"jetstream/internal/lifecycle", "jetstream/internal/handover", "jetstream/internal/salvage", "jetstream/internal/repair", "jetstream/internal/growth",
-	"jetstream/internal/failover", "jetstream/internal/freshness",
+	"jetstream/internal/failover", "jetstream/internal/freshness", "jetstream/internal/slowness",
 	"jetstream/internal/scripted/shardtest", "jetstream/internal/scripted", "jetstream/internal/host",
 	"jetstream/internal/leader", "jetstream/internal/transfer", "jetstream/internal/call",
 	"jetstream/internal/written", "jetstream/internal/catchup", "jetstream/internal/metagroup", "jetstream/internal/joining", "jetstream/internal/bootstrap", "jetstream/internal/placement", "jetstream/internal/assignment",
@@ -804,6 +804,7 @@ var edges = map[string]string{
 	"jetstream/commitlog → " + xxhash:             "checksums of records",
 
 	"jetstream → jetstream/internal/gate":                     "carries publishes over a change of their leader",
+	"jetstream → jetstream/internal/slowness":                 "finds out whether the server lacks processor time",
 	"jetstream/internal/gate → internal/seams/peers":          "the seam to the messaging core",
 	"jetstream/internal/gate → jetstream/internal/assignment": "the subjects and servers of streams",
 	"jetstream/internal/gate → jetstream/internal/port":       "timers, random numbers and feature levels",

@@ -98,6 +98,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 		Synced:   func() uint64 { return uint64(log.Synced()) },
 		Remember: func() { js.run.Go(m.rememberPeers) },
 		Suspect:  cluster.Suspect,
+		Beat:     m.watchSlowness(),
 		Outdated: func(err error) { js.run.Go(func() { m.outdated(err) }) },
 	})
 	if err != nil {
@@ -140,6 +141,7 @@ func (m *member) start(stored []*replica.Stored) {
 	m.Avoid = func(accounts []string) { m.node.Avoid(accounts, m.host.Reconsider) }
 	m.fabric.Start()
 	m.node.Start()
+	m.node.WatchSlowness(m.host.ResumeBalancing)
 }
 
 // startGate connects the part that carries publishes over a change of their leader.

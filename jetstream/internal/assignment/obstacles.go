@@ -10,6 +10,7 @@ type obstacles map[peers.ServerID]*serverObstacles
 
 type serverObstacles struct {
 	diskFull bool
+	slow     bool
 	room     Room
 	failures map[ID]string
 }
@@ -30,6 +31,23 @@ func (v *View) changeObstacles(server peers.ServerID, f func(*serverObstacles)) 
 // SetDiskFull records whether a server has only the reserve of its disk left.
 func (v *View) SetDiskFull(server peers.ServerID, full bool) {
 	v.changeObstacles(server, func(o *serverObstacles) { o.diskFull = full })
+}
+
+// SetSlow records whether a server lacks processor time, or has lacked it lately.
+func (v *View) SetSlow(server peers.ServerID, slow bool) (changed bool) {
+	if v.Slow(server) == slow {
+		return false
+	}
+	v.changeObstacles(server, func(o *serverObstacles) { o.slow = slow })
+	return true
+}
+
+// Slow returns the last value of SetSlow.
+func (v *View) Slow(server peers.ServerID) bool {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	o := v.obstacles[server]
+	return o != nil && o.slow
 }
 
 // SetFailure records why a server does not serve its replica of a stream. An empty text ends the failure.

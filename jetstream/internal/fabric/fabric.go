@@ -39,6 +39,8 @@ type Options struct {
 	Remember func()
 	// Outdated is called once if a peer proves that the data directory is older than it was, see raft.Liveness.Err.
 	Outdated func(err error)
+	// Beat gets the time by which each timer for heartbeats is late. Calls do not overlap. It may be nil.
+	Beat func(now, delay time.Duration)
 	// Suspect is peers.Cluster.Suspect. It may be nil.
 	Suspect func(server string, down func() bool)
 }
@@ -58,6 +60,7 @@ type Fabric struct {
 	known       map[peers.ServerID]raft.Known
 	remembering remembering
 	stopTimer   func()
+	dueAt       time.Duration // of that timer; 0 before the first one
 	running     bool
 	outdated    bool
 }

@@ -14,9 +14,14 @@ const heartbeat = 250 * time.Millisecond
 func (f *Fabric) beat() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.running {
-		f.stopTimer = f.options.After(f.step(), f.beat)
+	if !f.running {
+		return
 	}
+	if now := f.options.Clock(); f.dueAt != 0 && f.options.Beat != nil {
+		f.options.Beat(now, now-f.dueAt)
+	}
+	wait := f.step()
+	f.dueAt, f.stopTimer = f.options.Clock()+wait, f.options.After(wait, f.beat)
 }
 
 // step steps the liveness, and returns the time until its next step. The caller holds the lock.

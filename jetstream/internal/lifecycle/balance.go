@@ -13,6 +13,7 @@ import (
 
 // After a server has come or gone, each server that leads more streams than others hands some of them over. All servers
 // hear of all leaders, so they need no coordinator. A move needs a difference of two, so it always evens the numbers out.
+// A server that lacks processor time hands all its streams over, and gets none, see package slowness.
 
 // balancer belongs to the controller.
 type balancer struct {
@@ -20,6 +21,7 @@ type balancer struct {
 	epoch uint64 // counts the changes of servers
 	idle  int    // rounds in a row without anything to move
 	next  assignment.ID
+	slow  bool // see SetSlow
 }
 
 const (
@@ -37,12 +39,39 @@ func (c *Cluster) PeerChanged(peer raft.PeerState) {
 		c.listPulls()
 	}
 	if c.config.BalanceDelay > 0 {
-		c.shards[0].toController(func() {
-			c.balancer.epoch++
-			c.balancer.idle = 0
-			c.balanceIn(c.config.BalanceDelay)
-		})
+		c.shards[0].toController(c.planBalancing)
 	}
+}
+
+// SetSlow says whether this server lacks processor time now. Any goroutine may call it.
+func (c *Cluster) SetSlow(slow bool) {
+	c.shards[0].toController(func() {
+		c.balancer.slow = slow
+		c.planBalancing()
+	})
+}
+
+// ResumeBalancing follows the recovery of a slow server. It postpones no round that is planned. It runs on the controller.
+func (c *Cluster) ResumeBalancing() {
+	if b := &c.balancer; b.stop != nil && b.idle < idleRounds {
+		b.idle = 0
+		return
+	}
+	c.planBalancing()
+}
+
+// planBalancing plans rounds of balancing, unless that is turned off.
+func (c *Cluster) planBalancing() {
+	b, delay := &c.balancer, c.config.BalanceDelay
+	if delay <= 0 {
+		return
+	}
+	if b.slow {
+		delay = min(delay, balanceInterval)
+	}
+	b.epoch++
+	b.idle = 0
+	c.balanceIn(delay)
 }
 
 func (c *Cluster) balanceIn(d time.Duration) {
@@ -57,7 +86,7 @@ func (c *Cluster) balanceIn(d time.Duration) {
 				return
 			}
 			b.idle++
-			if c.balance() {
+			if c.balance() || b.slow {
 				b.idle = 0
 			}
 			if b.idle < idleRounds {
@@ -78,7 +107,7 @@ func (c *Cluster) balance() bool {
 		}
 		leader := view.Leader(s.ID)
 		led[leader]++
-		if leader == self && c.replicas[s.ID] != nil && !c.replicas[s.ID].replica.chosen.Load() {
+		if leader == self && c.replicas[s.ID] != nil && (b.slow || !c.replicas[s.ID].replica.chosen.Load()) {
 			own = append(own, s)
 		}
 	}
@@ -87,14 +116,14 @@ func (c *Cluster) balance() bool {
 	moved := 0
 	for _, s := range slices.Concat(own[first:], own[:first]) {
 		to := c.idlestReplica(s, led)
-		if to == 0 || led[self]-led[to.Server()] < 2 {
+		if to == 0 || !b.slow && led[self]-led[to.Server()] < 2 {
 			continue
 		}
-		if moved >= min(max((led[self]-led[to.Server()])/balanceShare, 1), balanceMax) {
+		if moved >= balanceMax || !b.slow && moved >= max((led[self]-led[to.Server()])/balanceShare, 1) {
 			break
 		}
-		r := c.replicas[s.ID].replica
-		r.shard.Post(func() { r.yield(to) })
+		r, slow := c.replicas[s.ID].replica, b.slow
+		r.shard.Post(func() { r.yield(to, slow) })
 		led[self]--
 		led[to.Server()]++
 		moved, b.next = moved+1, s.ID+1
@@ -107,16 +136,16 @@ func (c *Cluster) idlestReplica(s *assignment.Stream, led map[peers.ServerID]int
 	view := c.config.View
 	for _, id := range s.Voters() {
 		if server := id.Server(); server != view.Self() && view.Up(server) && !view.Unwilling(server, s.Account) && hasRoomFor(view, server, s) &&
-			(best == 0 || led[server] < led[best.Server()]) {
+			!view.Slow(server) && (best == 0 || led[server] < led[best.Server()]) {
 			best = id
 		}
 	}
 	return best
 }
 
-// yield hands the leadership to a follower that has caught up.
-func (r *Replica) yield(to raft.ReplicaID) {
-	if !r.stream.Leads() || r.group == nil || r.chosen.Load() {
+// yield hands the leadership to a follower that has caught up. Only a slow server gives up an operator's choice.
+func (r *Replica) yield(to raft.ReplicaID, slow bool) {
+	if !r.stream.Leads() || r.group == nil || r.chosen.Load() && !slow {
 		return
 	}
 	status := r.group.Raft().Status()

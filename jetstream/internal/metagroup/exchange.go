@@ -290,7 +290,7 @@ func (n *Node) ownStatus() nodeStatus {
 	}
 	f.Avoids, f.Leaf = n.avoids, n.config.Cluster.Leaf != nil && n.config.Cluster.Leaf()
 	f.Joining, f.DiskFull = n.preexisting.status(), n.config.DiskFull != nil && n.config.DiskFull()
-	f.Stall = n.stalled.stall
+	f.Stall, f.Slow = n.stalled.stall, n.slow
 	f.Rescue = n.view.Head().Rescue
 	if n.lead != nil {
 		f.Leads = n.lead.term
@@ -302,7 +302,7 @@ func (n *Node) ownStatus() nodeStatus {
 func (n *Node) shareStatus() {
 	own, f := n.peers[n.self], n.ownStatus()
 	if old := own.status; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining &&
-		slices.Equal(old.Avoids, f.Avoids) &&
+		slices.Equal(old.Avoids, f.Avoids) && old.Slow == f.Slow &&
 		old.Joining == f.Joining && old.Stall == f.Stall && old.DiskFull == f.DiskFull &&
 		(old.Rescue == nil) == (f.Rescue == nil) && (f.Rescue == nil || old.Rescue.Floor == f.Rescue.Floor) &&
 		old.Memory == f.Memory && old.Storage == f.Storage && old.Equal(f.Resources) {

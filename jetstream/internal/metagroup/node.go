@@ -99,6 +99,7 @@ type Node struct {
 	members      raft.Members // of the meta group
 	lead         *leaderState // nil unless this server is the meta leader
 	avoids       []string     // see nodeStatus
+	slow         bool         // see nodeStatus
 
 	// See state.go.
 	membership membership

@@ -1,0 +1,15 @@
+// Package slowness finds out whether this server lacks the processor time to lead streams.
+//
+// The measure is the delay of the server's own heartbeat timer. It grows under a CPU limit that the work exceeds, and on an overbooked
+// machine. A long queue of requests alone does not raise it, and one pause of the process does not count.
+//
+//	Prompt ◀──▶ Strained ── three late windows ──▶ Slow
+//	               ▲                                │
+//	               └──── any other window ──────────┘ Strained then lasts for a hold-down
+//
+// A Slow server hands its streams to Prompt ones. Servers that become slow together are all Strained before the first one is Slow, so
+// their streams stay. A server that is only slow because it leads would get its streams back at once without the hold-down. That time
+// doubles with each relapse, so equally weak servers soon leave the streams where they are.
+//
+// A Detector has no clock and no goroutine.
+package slowness
