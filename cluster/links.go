@@ -106,6 +106,12 @@ func (s *Links) Flush(routes *Routes, account string, otherClusters bool, done f
 	s.flush(routes, account, otherClusters, done, func(end func()) { route.Flush(routes, account, otherClusters, end) })
 }
 
+// Fence sets a fence on the routes of an account, and returns its number. done runs when each route has answered or ended. routes may
+// be nil. It is only for package server.
+func (s *Links) Fence(routes *Routes, account string, done func()) uint64 {
+	return route.Fence(s.registry, routes, account, done)
+}
+
 // FlushRetained is Flush with otherClusters, and includes Config.AwaitRetained on the routed servers. It is only for package server.
 func (s *Links) FlushRetained(routes *Routes, account string, done func()) {
 	s.flush(routes, account, true, done, func(end func()) { route.FlushRetained(routes, account, end) })

@@ -334,6 +334,9 @@ func (r *streamReceiver) Receive(d *delivery.Dispatcher, m *delivery.Message, _ 
 	}
 	if m.From != nil {
 		in.Client = (*streamClient)(m.From)
+		if link, ok := m.From.Owner.(fenced); ok {
+			in.Fence = link.OpenFence()
+		}
 	}
 	rooms := j.rooms.Load()
 	verdict := r.to.Take(in)

@@ -11,3 +11,12 @@ func (p *place) flush(otherClusters bool, done func()) {
 	s := p.j.srv
 	s.links.Flush(s.routes.Load(), p.acc.Name, otherClusters, done)
 }
+
+// Fence sets a fence on the account's routes. JetStream tells by it which messages were sent before its next subscriptions.
+func (p *place) Fence(answered func()) uint64 {
+	s := p.j.srv
+	return s.links.Fence(s.routes.Load(), p.acc.Name, answered)
+}
+
+// fenced is a link to another server.
+type fenced interface{ OpenFence() uint64 }

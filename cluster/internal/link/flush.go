@@ -12,6 +12,8 @@ type flushState struct {
 	pings, pongs uint64
 	waiting      []flushWaiter
 	watch        watch
+	fences       fences
+	closed       bool   // no further message arrives
 	abandon      func() // see OnAbandon; may be nil
 }
 
@@ -50,6 +52,7 @@ func (f *flushState) answered() {
 		w.ping = 0
 		w.pong()
 	}
+	f.fences.end(func(e fence) bool { return e.ping != 0 && e.ping <= f.pongs })
 	for len(f.waiting) > 0 && f.waiting[0].ping <= f.pongs {
 		done := f.waiting[0].done
 		f.waiting[0], f.waiting = flushWaiter{}, f.waiting[1:]
@@ -67,6 +70,13 @@ func (f *flushState) end() {
 	for _, w := range waiting {
 		w.done()
 	}
+}
+
+// close is end for a link that has ended.
+func (f *flushState) close() {
+	f.closed = true
+	f.fences.end(func(fence) bool { return true })
+	f.end()
 }
 
 // A Barrier calls a function when all its tasks have ended. Any goroutine may end a task.

@@ -378,7 +378,7 @@ func (l *Link) Closed(_ *loop.Conn, err error) {
 	l.closing = true
 	own := l.Dispatcher.Loop
 	own.Cancel(&l.ping.timer)
-	l.flush.end()
+	l.flush.close()
 	l.Dispatcher.ConnClosed()
 	l.Registry.remove(l)
 	if l.relay != nil {

@@ -49,6 +49,9 @@ type Registry struct {
 	past     Traffic // of links that have ended
 	watchers []MemberWatcher
 
+	fencing   sync.Mutex // guards lastFence, and keeps the fences of each link in their order
+	lastFence uint64
+
 	routes   atomic.Pointer[Cluster]      // nil: none
 	lanes    atomic.Pointer[Lanes]        // nil: none
 	gateways atomic.Pointer[Supercluster] // nil: none

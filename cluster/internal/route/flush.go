@@ -11,11 +11,14 @@ import (
 // The messages of other clusters enter a cluster at any of its servers. So a flush that covers them asks each routed server
 // for a round trip on its links to other clusters. The request follows the interest on the account's route, and the answer
 // follows the messages. Both are INFO lines, and only servers that announce RouteInfo.FlushesAway get the request.
+// A flush within the cluster uses the request, too: unlike a PONG, its answer follows the messages that other loops are just routing.
 
 // flushRequest is a request, or the answer with the same number.
 type flushRequest struct {
 	Number  uint64 `json:"peregrine_flush"`
 	Account string `json:"account,omitempty"` // "": the answer
+	// Near leaves out the links to other clusters. An earlier release ignores it.
+	Near bool `json:"near,omitempty"`
 	// Retained also asks for link.Config.AwaitRetained.
 	Retained bool `json:"retained,omitempty"`
 }
@@ -39,22 +42,36 @@ func (r *Routes) Flush(account string, done func()) { Flush(r, account, false, d
 // Flush is Routes.Flush. With otherClusters, each round trip includes link.Registry.FlushOtherClusters on the other server, if that server
 // can do it.
 func Flush(r *Routes, account string, otherClusters bool, done func()) {
-	r.flush(flushRequest{Account: account}, otherClusters, done)
+	r.flush(flushRequest{Account: account, Near: !otherClusters}, done)
 }
 
 // FlushRetained is Flush with otherClusters. The other servers also wait for the retained messages that they are storing.
 func FlushRetained(r *Routes, account string, done func()) {
-	r.flush(flushRequest{Account: account, Retained: true}, true, done)
+	r.flush(flushRequest{Account: account, Retained: true}, done)
 }
 
-func (r *Routes) flush(request flushRequest, otherClusters bool, done func()) {
+// Fence sets a fence on the routes of an account, see link.Registry.Fence. r may be nil.
+func Fence(s *link.Registry, r *Routes, account string, done func()) uint64 {
+	return s.Fence(func(fence func(*link.Link)) {
+		if r == nil {
+			return
+		}
+		for l, t := range r.conns.All() {
+			if j := t.joined.Load(); j != nil && j.Carries(account) {
+				fence(l)
+			}
+		}
+	}, done)
+}
+
+func (r *Routes) flush(request flushRequest, done func()) {
 	b := link.NewBarrier(done)
 	for l, t := range r.conns.All() {
 		b.Post(l.Dispatcher.Loop, func(end func()) {
 			switch {
 			case !l.IsReady() || l.IsClosing() || l.Silent() || !t.Carries(l, request.Account):
 				end()
-			case otherClusters && t.joined.Load().Peer.FlushesAway:
+			case t.joined.Load().Peer.FlushesAway:
 				t.flushes.ask(l, request, end)
 			default:
 				l.Flush(end)
@@ -98,7 +115,9 @@ func (f *flushRequests) take(l *link.Link, arg []byte) bool {
 	s := l.Registry
 	s.AfterTurns(func() {
 		b := link.NewBarrier(func() { s.AfterTurns(func() { l.Dispatcher.Loop.Post(answer) }) })
-		s.FlushOtherClusters(line.Account, b.Add())
+		if !line.Near {
+			s.FlushOtherClusters(line.Account, b.Add())
+		}
 		if line.Retained && s.Config.AwaitRetained != nil {
 			s.Config.AwaitRetained(line.Account, b.Add())
 		}

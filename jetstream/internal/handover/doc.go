@@ -3,11 +3,27 @@
 // For a moment the leader and its successor both subscribe, so both get each message. The leader goes on working, and
 // notes in its entries which messages it has taken. The successor keeps the other ones, and takes them when it leads.
 //
-//	leader      note: stand by ─▶ works, notes its messages ─▶ flush ─▶ raft's transfer ─▶ unsubscribes
-//	successor                  └─▶ subscribes ─▶ flush ─▶ ready ─┘      └─▶ leads ─▶ takes the rest ─▶ flush
+//	leader      note: stand by ─▶ works, notes its messages ─────▶ flush ─▶ raft's transfer ─▶ unsubscribes
+//	successor                  └─▶ fence ─▶ subscribes ─▶ flush ─▶ ready ─┘      └─▶ leads ─▶ takes the rest ─▶ flush
 //
-// The successor shows that it is ready by a subscription. A flush waits for a round trip on all routes. If the two
-// servers are in different clusters, each of these round trips includes the links to other clusters.
+// # Words
+//
+//	flush   a wait for a round trip on all routes; between clusters it includes the links to other clusters
+//	fence   a numbered PING on each route; a message that arrives before the route's answer precedes the fence
+//	ready   the successor gets all further messages; it shows that by a subscription
+//
+// # Invariants
+//
+//	I1 A leadership stores no publish that precedes its fence, because an earlier leader may have stored it. The fence is set at the
+//	   election, or before the successor subscribes.
+//	I2 The leader notes each message from the note "stand by" until the note "cancel" or the end of its leadership.
+//	I3 The successor keeps these notes until all routes have answered a fence from after its election.
+//	I4 Raft's transfer begins only after both flushes. A timeout cancels a hand-over, and never skips one of its steps.
+//
+// # Limits and what full means
+//
+//	held publishes   they count as the stream's backlog, so publishers wait; at heldMax the successor gives up
+//	notes            at takenMax the successor gives up
 //
 // attempt.go has the leader's side, standby.go the successor's, and package notes the format.
 // The stream's shard owns all state.

@@ -1,8 +1,6 @@
 package handover
 
 import (
-	"time"
-
 	"peregrine/jetstream/internal/host"
 	"peregrine/raft"
 )
@@ -13,7 +11,9 @@ type Stream interface {
 	Leads() bool
 	SetStandsBy(bool)
 	AfterFlush(far bool, f func())
+	Fence(answered func()) uint64
 	ServeFirst([]host.Item)
+	CountBacklog(bytes int64)
 }
 
 // Replica is the local replica of the stream.
@@ -31,12 +31,22 @@ type Replica interface {
 	IsFar(raft.ReplicaID) bool
 	// Resubscribe follows a change of Handover.StandsBy.
 	Resubscribe()
-	// SignalReady tells the leader of a term that its successor is ready. It returns nil after an error.
-	SignalReady(raft.Term) (stop func())
-	// WatchReady calls ready on the shard after that signal.
-	WatchReady(term raft.Term, ready func()) (stop func())
+	// AllUp reports whether no member of the cluster is down.
+	AllUp() bool
+	// NumbersCalls reports whether all members know Call.Number.
+	NumbersCalls() bool
+	// SignalReady tells the leader that its successor is ready. It returns nil after an error.
+	SignalReady(Call) (stop func())
+	// WatchReady calls changed on the shard when that signal begins or ends.
+	WatchReady(_ Call, changed func(ready bool)) (stop func())
 	// RedirectPull tells the client of a pull request to ask again. It returns false if the consumer does not exist.
 	RedirectPull(*host.Item) bool
+}
+
+// A Call names one note "stand by", so that a late signal does not count for a later note.
+type Call struct {
+	Term   raft.Term
+	Number uint64 // 0: the note has none
 }
 
 // Handover has the hand-overs of one replica. It implements host.Overlap.
@@ -44,32 +54,54 @@ type Handover struct {
 	stream  Stream
 	replica Replica
 
-	attempt   *attempt // as the leader; may be nil
-	standby   *standby // as the successor; may be nil
-	unflushed int      // hand-overs that have ended, and whose messages may still arrive
-	endedAt   int64    // of the last of these
+	attempt  *attempt  // as the leader; may be nil
+	calls    uint64    // counts the notes "stand by"
+	calledIn raft.Term // of the last of these
+
+	standby *standby    // as the successor; may be nil
+	fence   uint64      // of the present or the next leadership; 0: none
+	late    *lateCopies // may be nil
+
+	unflushed    int // hand-overs that have ended, and whose messages may still arrive
+	unflushedFar int // those of them between two clusters
 }
 
-// copiesTimeout bounds the time in which a leader drops publishes after a hand-over. A flush can wait for minutes if a
-// routed server without JetStream hangs.
-const copiesTimeout = 4 * time.Second
+// lateCopies has the notes of the former leader after the end of a standby, for the routes that were silent in its last flush.
+type lateCopies struct {
+	taken takenSet
+	fence uint64 // all copies precede it
+}
 
 // New returns a Handover with nothing in flight. It must not be copied after its first use.
 func New(s Stream, r Replica) Handover { return Handover{stream: s, replica: r} }
 
-// Active implements host.Overlap.
+// Active reports whether another server may have a copy of each message.
 func (h *Handover) Active() bool { return h.attempt != nil || h.standby != nil || h.unflushed > 0 }
 
-// Leaving reports whether the replica is handing its leadership over.
-func (h *Handover) Leaving() bool { return h.attempt != nil }
+// Shares implements host.Overlap.
+func (h *Handover) Shares(i *host.Item) bool {
+	return h.Active() || precedes(i, h.fence) || h.late.covers(i)
+}
+
+// Successor returns the replica to which this one is handing its leadership over, or 0.
+func (h *Handover) Successor() raft.ReplicaID {
+	if h.attempt == nil {
+		return 0
+	}
+	return h.attempt.to
+}
+
+// Transferring reports whether the leader must take no work, so that its successor can catch up.
+func (h *Handover) Transferring() bool { return h.attempt != nil && h.attempt.state == transferring }
 
 // StandsBy reports whether the replica needs the subscriptions of a leader, also if it does not lead.
 func (h *Handover) StandsBy() bool { return h.standby != nil && h.standby.state != awaitingFlush }
 
-// End ends both sides of a hand-over on a replica that does not lead. Until the routes are flushed, the replica may
+// End ends both sides of a hand-over on a replica that does not serve as the leader. Until the routes are flushed, the replica may
 // still get messages that another server takes.
 func (h *Handover) End() {
 	a, s := h.attempt, h.standby
+	h.late = nil
 	if a == nil && s == nil {
 		return
 	}
@@ -80,19 +112,54 @@ func (h *Handover) End() {
 		s.end()
 	}
 	h.replica.Resubscribe()
-	h.unflushed, h.endedAt = h.unflushed+1, h.replica.Now()
-	h.stream.AfterFlush(a != nil && a.far || s != nil && s.far, h.flushed)
+	far := a != nil && a.far || s != nil && s.far
+	h.unflushed++
+	if far {
+		h.unflushedFar++
+	}
+	h.stream.AfterFlush(far, func() { h.flushed(far) })
 }
 
-// expectsCopies reports whether a publish may be a late copy of one that another leader has stored without a note.
-// A leader drops such a publish, as a crash would.
-func (h *Handover) expectsCopies() bool {
-	return h.unflushed > 0 && h.replica.Now()-h.endedAt < int64(copiesTimeout)
-}
-
-func (h *Handover) flushed() {
+func (h *Handover) flushed(far bool) {
 	h.unflushed--
+	if far {
+		h.unflushedFar--
+	}
 	if h.standby != nil {
 		h.standby.subscribe()
 	}
+}
+
+// setFence precedes the subscriptions of a leadership (I1).
+func (h *Handover) setFence() { h.fence = h.stream.Fence(nil) }
+
+// precedes reports whether an item is a publish that was sent before a fence.
+func precedes(i *host.Item, fence uint64) bool { return i.Kind == host.ItemPublish && i.Fence <= fence }
+
+// covers reports whether the former leader may have taken an item. l may be nil.
+func (l *lateCopies) covers(i *host.Item) bool {
+	return l != nil && len(l.taken) > 0 && i.Fence != 0 && i.Fence <= l.fence
+}
+
+func (h *Handover) forget(l *lateCopies) {
+	if h.late == l {
+		h.late = nil
+	}
+}
+
+// Intercept implements host.Overlap. It handles an item that two servers may have got.
+func (h *Handover) Intercept(i *host.Item) bool {
+	switch {
+	case precedes(i, h.fence):
+		return true
+	case i.Kind == host.ItemCall || i.Kind == host.ItemDirect || i.Kind == host.ItemSource:
+		return false
+	case h.StandsBy():
+		return h.standby.intercept(i)
+	case h.unflushed > 0 && !h.stream.Leads():
+		return true
+	case h.unflushedFar > 0 && i.Kind == host.ItemPublish: // fences cover only routes
+		return true
+	}
+	return h.late.covers(i) && h.late.taken.remove(fingerprint(i))
 }

@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +17,7 @@ func TestEachMessageIsServedByOneLeader(t *testing.T) {
 	old.Want("tell taken", "serve 1", "serve same", "serve late copy")
 	old.replicate(next)
 
-	old.ready()
+	old.signal(true)
 	old.Want("flush")
 	old.endFlush()
 	old.Want("transfer to 2")
@@ -26,15 +27,14 @@ func TestEachMessageIsServedByOneLeader(t *testing.T) {
 	old.Want("end watch", "resubscribe", "flush")
 
 	next.win(raft.CauseTransfer)
-	next.Want("serve same", "serve 3", "flush")
+	next.Want("serve same", "serve 3", "flush", "flush")
 	next.get(item(host.ItemPublish, "_GR_.cccccc.ssssss.inbox", "late copy"), publish("4"))
 	next.Want("serve 4")
 
-	next.Pass(time.Minute) // copies may arrive until the flush has ended
+	next.Pass(time.Hour) // copies may arrive until the flush has ended
 	next.endFlush()
-	next.Want()
-	next.Pass(standbyRest)
 	next.Want("stands by false", "end signal")
+	next.endFlush()
 	old.endFlush()
 	old.WantIdle()
 	next.WantIdle()
@@ -47,14 +47,14 @@ func TestEachMessageIsServedByOneLeader(t *testing.T) {
 func TestHeldPublishesAreDroppedWithoutACompleteTransfer(t *testing.T) {
 	for _, reelected := range []bool{false, true} {
 		_, next := standingBy(t)
-		next.get(publish("1"), item(host.ItemAck, "", "ack"))
+		next.get(publish("1"))
 		cause := raft.CauseNoQuorum
 		if reelected {
 			next.status.Term, cause = 2, raft.CauseTransfer
 			next.ReviewLeader()
 		}
 		next.win(cause)
-		next.Want("serve ack", "flush")
+		next.Want("stands by false", "end signal", "resubscribe", "flush")
 		if _, _, completed := next.Inherited(); completed {
 			t.Errorf("reelected %v: the hand-over counts as completed", reelected)
 		}
@@ -69,10 +69,10 @@ func TestHeldPublishesOutliveSlowVotes(t *testing.T) {
 		next.status.Leader, next.status.Cause = 0, raft.CauseTransfer
 		next.status.Term++
 		next.ReviewLeader()
-		next.Pass(time.Second)
+		next.Pass(2 * leaderlessTimeout)
 	}
 	next.win(raft.CauseTransfer)
-	next.Want("serve 1", "serve 2", "flush")
+	next.Want("serve 1", "serve 2", "flush", "flush")
 	if _, from, completed := next.Inherited(); from != a || !completed {
 		t.Errorf("inherited from %v, completed %v", from, completed)
 	}
@@ -87,7 +87,7 @@ func TestHandOverWaitsForADistantSuccessor(t *testing.T) {
 		t.Helper()
 		for _, s := range []*side{old, next} {
 			s.Pass(d)
-			s.Want()
+			s.wantRepeats()
 		}
 	}
 	old.begin(b, nil)
@@ -99,14 +99,14 @@ func TestHandOverWaitsForADistantSuccessor(t *testing.T) {
 	next.endFlush()
 	next.Want("signal")
 	pass(roundTrip / 2)
-	old.ready()
+	old.signal(true)
 	old.Want("flush far")
 	next.get(publish("1"))
 	pass(roundTrip)
 	old.endFlush()
 	old.Want("transfer to 2")
 	next.win(raft.CauseTransfer)
-	next.Want("serve 1", "flush far")
+	next.Want("serve 1", "flush far", "flush")
 }
 
 func TestPullRequestsAreHeldOnceAndRedirected(t *testing.T) {
@@ -114,7 +114,7 @@ func TestPullRequestsAreHeldOnceAndRedirected(t *testing.T) {
 	next.get(item(host.ItemAbsent, "p", "pull"), item(host.ItemAbsent, "p", "pull"), item(host.ItemDirect, "g", "get"))
 	next.Want("serve get")
 	next.win(raft.CauseTransfer)
-	next.Want("serve pull", "flush")
+	next.Want("serve pull", "flush", "flush")
 	if pulls, from, completed := next.Inherited(); !pulls["p"] || from != a || !completed {
 		t.Errorf("inherited %v, %v, %v", pulls, from, completed)
 	}
@@ -122,39 +122,165 @@ func TestPullRequestsAreHeldOnceAndRedirected(t *testing.T) {
 	next.Want("redirect")
 }
 
-func TestLeaderDoesNotWaitForASilentSuccessor(t *testing.T) {
-	for far, wait := range map[bool]time.Duration{false: nearTimeout, true: farTimeout} {
+// I4
+func TestLeaderCancelsInsteadOfSkippingAStep(t *testing.T) {
+	for state, reach := range map[attemptState]func(*side){
+		calling: func(*side) {},
+		flushing: func(s *side) {
+			s.signal(true)
+			s.Want("flush")
+		},
+	} {
 		old := newSide(t, a)
-		old.far = far
 		old.begin(b, nil)
-		old.Pass(wait - 1)
 		old.Want("tell stand by", "watch")
+		reach(old)
+		old.Pass(attemptTimeout - 1)
+		old.wantRepeats()
 		old.Pass(1)
-		old.Want("transfer to 2")
-		old.ready() // too late
-		old.Pass(transferTimeout - 1)
-		old.Want()
-		old.Pass(1)
-		old.Want("tell cancel", "end watch")
+		old.Want(cancelled(delays[state]), "tell cancel", "end watch")
+		old.signal(true)
+		for len(old.flushes) > 0 {
+			old.endFlush()
+		}
 		old.WantIdle()
 	}
 }
 
-func TestBusyLeaderTransfersWithoutNotes(t *testing.T) {
-	old := newSide(t, a)
-	old.begin(b, nil)
-	old.Pass(nearTimeout) // before the first task
-	old.get(publish("1"))
-	old.Pass(transferTimeout)
-	old.Want("transfer to 2", "serve 1")
+// A flush ends as soon as a route is silent.
+func TestLeaderWaitsForASilentRouteUnlessAServerStaysDown(t *testing.T) {
+	for _, down := range []bool{false, true} {
+		old, _ := standingBy(t)
+		old.silent, old.down = true, down
+		old.signal(true)
+		old.endFlush()
+		old.Want("flush")
+		if !down {
+			old.Pass(attemptTimeout / 2)
+			old.Want()
+			old.answerFences()
+			old.Want()
+		}
+		old.Pass(absenceTimeout)
+		old.Want("flush")
+		old.endFlush()
+		old.Want("transfer to 2")
+	}
+}
+
+// I2
+func TestLeaderNotesUntilItHasCancelled(t *testing.T) {
+	old, _ := standingBy(t)
+	old.status.Followers[0].Reachable = false
+	old.Pass(absenceTimeout)
+	old.wantRepeats()
+	old.Do(func() { old.get(publish("1")) }) // its backlog
+	old.Pass(reviewInterval)
+	old.Want(cancelled("the successor is unreachable or far behind"), "tell taken", "serve 1", "tell cancel", "end watch")
 	old.WantIdle()
+}
+
+func TestLeaderCancelsAfterAReload(t *testing.T) {
+	old, _ := standingBy(t)
+	old.End()
+	old.Want("end watch", "resubscribe", "flush")
+	old.TakeOver()
+	old.Want("tell cancel")
+}
+
+func TestLeaderWaitsWhileItsSuccessorCatchesUp(t *testing.T) {
+	old, _ := inTransfer(t)
+	for range 10 {
+		old.status.Followers[0].Match++
+		old.Pass(time.Second)
+		if len(old.Take()) == 0 || !old.Transferring() {
+			t.Fatal("the leader has given the transfer up")
+		}
+	}
+	old.Pass(transferTimeout)
+	old.Take()
+	if old.Transferring() {
+		t.Fatal("the stream waits for a successor that makes no progress")
+	}
+	old.get(publish("1"))
+	old.Want("tell taken", "serve 1")
+	old.Pass(transferRest)
+	if len(old.Take()) == 0 || !old.Transferring() {
+		t.Fatal("the leader does not try again")
+	}
+}
+
+func TestLeaderRepeatsItsCall(t *testing.T) {
+	old, next := newSide(t, a), newSide(t, b)
+	old.begin(b, nil)
+	old.Want("tell stand by", "watch")
+	old.notes = nil // the successor was not open yet
+	old.Pass(repeatDelay)
+	old.Want("tell stand by")
+	old.replicate(next)
+	next.Want("stands by true", "resubscribe", "flush")
+	old.Pass(repeatDelay)
+	old.Want("tell stand by")
+	old.replicate(next)
+	next.Want()
+}
+
+func TestSignalCountsForOneCall(t *testing.T) {
+	old, next := standingBy(t)
+	if old.call != next.call || old.call.Number == 0 {
+		t.Fatalf("the leader watches %v, and the successor signals %v", old.call, next.call)
+	}
+	first := old.signal
+	first(true)
+	first(false) // the successor has given up
+	old.Want("flush", "end watch", "tell stand by", "watch")
+	first(true)
+	old.endFlush()
+	old.Want()
+	if old.call == next.call {
+		t.Error("two calls have the same signal")
+	}
+}
+
+func TestOperatorReplacesTheSuccessor(t *testing.T) {
+	old, _ := standingBy(t)
+	old.status.Followers[1].Reachable = true
+	if err := errors.Join(old.Insist(b), old.Insist(c)); err != nil || old.Successor() != c {
+		t.Fatalf("the successor is %v: %v", old.Successor(), err)
+	}
+	old.Want("end watch", "tell stand by", "watch")
+}
+
+func TestHeldPublishesMakePublishersWait(t *testing.T) {
+	old, next := standingBy(t)
+	first, second := publish("1"), publish("2")
+	want := func(bytes int64) {
+		t.Helper()
+		if next.backlog != bytes {
+			t.Fatalf("the backlog has %d bytes, want %d", next.backlog, bytes)
+		}
+	}
+	next.get(publish("1"), publish("2"), item(host.ItemAbsent, "p", "pull"))
+	want(first.Size() + second.Size())
+	old.get(publish("1"))
+	old.Want("tell taken", "serve 1")
+	old.replicate(next)
+	next.Pass(standbyInterval)
+	want(second.Size())
+	next.Pass(standbyInterval) // without a note
+	want(0)
+	next.get(publish("3"))
+	next.win(raft.CauseTransfer)
+	next.Want("serve 2", "serve pull", "serve 3", "flush", "flush")
+	want(0)
 }
 
 func TestNextHandOverWaitsForTheMessagesOfACancelledOne(t *testing.T) {
 	old, next := standingBy(t)
-	old.refusal = raft.ErrBusy
-	old.Pass(nearTimeout)
-	old.Want("transfer to 2", "tell cancel", "end watch")
+	old.Pass(attemptTimeout - 1)
+	old.wantRepeats()
+	old.Pass(1)
+	old.Want(cancelled(delays[calling]), "tell cancel", "end watch")
 	old.begin(b, nil)
 	old.Want("tell stand by", "watch")
 	old.replicate(next)
@@ -163,15 +289,19 @@ func TestNextHandOverWaitsForTheMessagesOfACancelledOne(t *testing.T) {
 	next.endFlush()
 	next.Want("stands by true", "resubscribe", "flush")
 	next.win(raft.CauseTransfer)
-	next.Want("flush")
+	next.Want("flush", "flush")
 }
 
 func TestSuccessorGivesUp(t *testing.T) {
 	for name, cause := range map[string]func(*side){
-		"after a timeout":        func(s *side) { s.Pass(nearTimeout + standbyTimeout) },
+		"after a timeout": func(s *side) { s.Pass(standbyTimeout) },
+		"without a leader": func(s *side) {
+			s.status.Leader = 0
+			s.Pass(leaderlessTimeout)
+		},
 		"with too many messages": func(s *side) { s.get(publish(strings.Repeat("x", heldMax))) },
 		"if a third replica leads": func(s *side) {
-			s.status.Leader = c
+			s.status.Leader, s.status.Term = c, 2
 			s.ReviewLeader()
 		},
 	} {
@@ -184,41 +314,66 @@ func TestSuccessorGivesUp(t *testing.T) {
 	}
 }
 
-// On a busy server, the copies of a hand-over can still wait in the routes when the replica begins to lead.
-func TestNewLeaderDropsTheCopiesOfAnEndedHandOver(t *testing.T) {
-	for name, ended := range map[string]func(*testing.T) *side{
-		"the successor has given up": func(t *testing.T) *side {
-			_, next := standingBy(t)
-			next.Pass(nearTimeout + standbyTimeout)
-			next.Want("stands by false", "end signal", "resubscribe", "flush")
-			return next
-		},
-		"the former leader leads again": func(t *testing.T) *side {
-			old, _ := standingBy(t)
-			old.term, old.leads = 0, false
-			old.End()
-			old.Want("end watch", "resubscribe", "flush")
-			return old
+// I1
+func TestLeaderDropsOnlyThePublishesBeforeItsFence(t *testing.T) {
+	for name, lead := range map[string]func(*side){
+		"after an election": func(s *side) { s.win(raft.CauseUnreachable) },
+		"after a hand-over": func(s *side) {
+			s.standBy(a, Call{Term: 1})
+			s.get(s.delayed("taken before the notes"))
+			s.win(raft.CauseTransfer)
+			s.Want("stands by true", "resubscribe", "flush", "flush")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := ended(t)
-			s.win(raft.CauseTransfer)
-			s.get(publish("taken by the other leader"), item(host.ItemAck, "", "ack"))
-			s.Want("serve ack")
-			s.endFlush()
-			s.Want()
-			s.get(publish("new"))
-			s.Want("serve new")
-		})
-		t.Run(name+", and the flush hangs", func(t *testing.T) {
-			s := ended(t)
-			s.win(raft.CauseTransfer)
-			s.Pass(copiesTimeout)
-			s.get(publish("new"))
-			s.Want("serve new")
+			s := newSide(t, b)
+			s.silent = true
+			lead(s)
+			s.Pass(time.Hour)
+			s.get(s.delayed("taken by another leader"), publish("from another route"))
+			s.Want("serve from another route")
 		})
 	}
+}
+
+// I3
+func TestNotesOutliveTheFlushThatLeftARouteOut(t *testing.T) {
+	old, next := standingBy(t)
+	old.get(publish("copy"))
+	old.Want("tell taken", "serve copy")
+	old.replicate(next)
+	next.silent = true
+	next.win(raft.CauseTransfer)
+	next.endFlush()
+	next.Want("flush", "stands by false", "end signal")
+	next.Pass(time.Hour)
+	next.get(publish("copy"), next.delayed("copy"), next.delayed("new")) // the first is another message with the same content
+	next.Want("serve copy", "serve new")
+	next.answerFences()
+	next.Want("flush")
+	next.endFlush()
+	next.WantIdle()
+	if next.late != nil {
+		t.Error("the notes stay")
+	}
+}
+
+// Fences do not cover the links between clusters.
+func TestLeaderDropsPublishesUntilADistantHandOverIsFlushed(t *testing.T) {
+	old := newSide(t, a)
+	old.far = true
+	old.begin(b, nil)
+	old.Want("tell stand by", "watch")
+	old.term, old.leads = 0, false
+	old.End()
+	old.Want("end watch", "resubscribe", "flush far")
+	old.win(raft.CauseUnreachable)
+	old.Pass(time.Hour)
+	old.get(publish("taken by the other leader"), item(host.ItemAck, "", "ack"))
+	old.endFlush()
+	old.Want("serve ack")
+	old.get(publish("new"))
+	old.Want("serve new")
 }
 
 func TestOnlyTheNamedReplicaOfTheTermStandsBy(t *testing.T) {

@@ -1,9 +1,7 @@
 package handover
 
 import (
-	"bytes"
 	"encoding/binary"
-	"slices"
 	"time"
 
 	"peregrine/internal/base/invariant"
@@ -13,22 +11,27 @@ import (
 	"peregrine/raft"
 )
 
-// standby is a hand-over on the successor. It lasts until no copy of a message that the former
-// leader has taken can arrive any more.
+// standby is a hand-over on the successor. It lasts until the first flush of the new leader. Times are those of Replica.Now.
 type standby struct {
 	*Handover
 	state      standbyState
 	from       raft.ReplicaID // the leader that hands over
-	fromTerm   raft.Term
+	call       Call
 	far        bool   // that leader is in another cluster
-	reelected  bool   // that leader has led again in a later term
+	flush      *flush // in the state subscribed
 	stopSignal func() // set in the state ready
 
-	taken     map[uint64]int // counts the fingerprints from the leader whose messages have not arrived here
-	held      []heldItem     // messages that the leader has not taken so far
-	heldBytes int64
-	pulls     map[string]bool // the replies of the held pull requests
-	expiry    timers.Timer
+	taken takenSet
+	held  heldItems
+	pulls map[string]bool // the replies of the held pull requests
+
+	counted int64 // the part of held that counts as the stream's backlog, in bytes
+	excused int64 // the part that does not, see Fire
+	noted   bool  // a note has come since the last review
+
+	timer    timers.Timer
+	deadline int64
+	ledAt    int64 // the last review that found a leader
 }
 
 type standbyState string
@@ -41,18 +44,18 @@ const (
 
 var standbyTransitions = invariant.Transitions[standbyState]{awaitingFlush: {subscribed}, subscribed: {ready}}
 
-type heldItem struct {
-	host.Item
-	sum uint64 // its fingerprint
-}
-
 const (
-	// standbyTimeout is the time for which a follower stands by beyond readyTimeout. It outlasts the leader's attempt.
-	standbyTimeout = transferTimeout + time.Second
-	// standbyRest is the time for which a new leader expects copies after its flush.
-	standbyRest = time.Second
-	// A follower gives up if it holds more than these, and then its leader's messages are lost as in a crash.
-	heldMax, takenMax = 2 * host.BacklogMax, 1 << 20
+	// standbyInterval is the time between two reviews of a standby.
+	standbyInterval = 2 * time.Second
+	// standbyTimeout ends a standby whose leader has stopped serving the stream without a note. It outlasts the leader's attempt.
+	standbyTimeout = 3 * attemptTimeout
+	// A standby ends after leaderlessTimeout without a leader, so that publishers get "no responders". votesTimeout replaces that
+	// while the votes of the transfer are under way.
+	leaderlessTimeout, votesTimeout = 4 * time.Second, 20 * time.Second
+	// farRest is the time for which a leader from another cluster expects copies on ways that no flush covers.
+	farRest = time.Second
+	// A follower gives up if it holds more than these. Its leader then calls it again.
+	heldMax, takenMax = 8 * host.BacklogMax, 1 << 20
 )
 
 // Hear handles a note of the leader.
@@ -61,29 +64,40 @@ func (h *Handover) Hear(note []byte) {
 	kind, body := notes.Cut(note)
 	switch s := h.standby; {
 	case kind == notes.StandBy:
+		call := Call{Term: raft.Term(le.Uint64(body[8:]))}
+		if len(body) >= 24 {
+			call.Number = le.Uint64(body[16:])
+		}
+		if s != nil && s.call == call && call.Number != 0 { // the leader repeats its note
+			return
+		}
 		h.End()
-		if status := h.replica.Status(); raft.ReplicaID(le.Uint64(body)) == h.replica.Self() && raft.Term(le.Uint64(body[8:])) == status.Term {
-			h.standBy(status.Leader, status.Term)
+		if status := h.replica.Status(); raft.ReplicaID(le.Uint64(body)) == h.replica.Self() && call.Term == status.Term {
+			h.standBy(status.Leader, call)
 		}
 	case s == nil:
 	case kind == notes.Cancel:
 		h.End()
 	case kind == notes.Taken:
 		for rest := body; len(rest) >= 8; rest = rest[8:] {
-			s.taken[le.Uint64(rest)]++
+			if sum := le.Uint64(rest); !s.held.remove(sum) {
+				s.taken[sum]++
+			}
 		}
-		s.dropTaken()
+		s.noted = true
+		s.countHeld()
 		if len(s.taken) > takenMax {
 			h.End()
 		}
 	}
 }
 
-func (h *Handover) standBy(leader raft.ReplicaID, term raft.Term) {
-	s := &standby{Handover: h, state: awaitingFlush, from: leader, fromTerm: term, far: leader != 0 && h.replica.IsFar(leader),
-		taken: map[uint64]int{}, pulls: map[string]bool{}}
-	h.standby, s.expiry = s, timers.New(s)
-	h.stream.ArmIn(&s.expiry, readyTimeout(s.far)+standbyTimeout)
+func (h *Handover) standBy(leader raft.ReplicaID, call Call) {
+	now := h.replica.Now()
+	s := &standby{Handover: h, state: awaitingFlush, from: leader, call: call, far: leader != 0 && h.replica.IsFar(leader),
+		taken: takenSet{}, pulls: map[string]bool{}, deadline: now + int64(standbyTimeout), ledAt: now}
+	h.standby, s.timer = s, timers.New(s)
+	h.stream.ArmIn(&s.timer, standbyInterval)
 	s.subscribe()
 }
 
@@ -93,91 +107,65 @@ func (s *standby) subscribe() {
 		return
 	}
 	standbyTransitions.Enter(&s.state, subscribed)
+	s.setFence()
 	s.stream.SetStandsBy(true)
 	s.replica.Resubscribe()
-	s.stream.AfterFlush(s.far, s.signalReady)
+	s.flush = s.beginFlush(s.far, s.signalReady)
 }
 
 func (s *standby) signalReady() {
-	if s.standby != s || s.replica.Term() != 0 {
+	if s.replica.Term() != 0 {
 		return
 	}
-	s.stopSignal = s.replica.SignalReady(s.fromTerm)
-	if s.stopSignal != nil { // else the leader's timeout ends its wait
+	s.stopSignal = s.replica.SignalReady(s.call)
+	if s.stopSignal != nil { // else the leader cancels the hand-over
 		standbyTransitions.Enter(&s.state, ready)
 	}
 }
 
-// Elected follows the election of this replica. It now stands by until its leader has started.
-func (h *Handover) Elected() {
-	if h.standby != nil {
-		h.stream.Disarm(&h.standby.expiry)
+// Elected follows the election of this replica. A successor stands by until its leader has started. unshared means that no other
+// leader has stored a message.
+func (h *Handover) Elected(unshared bool) {
+	if s := h.standby; s != nil && s.handed() {
+		h.stream.Disarm(&s.timer)
+		return
+	}
+	h.End() // the former leader may have refused a held publish and taken later ones
+	if !unshared {
+		h.setFence()
 	}
 }
 
-// ReviewLeader gives up if another server has become the leader.
+// ReviewLeader gives up if another leadership has begun on another server.
 func (h *Handover) ReviewLeader() {
 	s := h.standby
 	if s == nil {
 		return
 	}
-	switch status := h.replica.Status(); status.Leader {
-	case 0, h.replica.Self():
-	case s.from:
-		s.reelected = s.reelected || status.Term > s.fromTerm
-	default:
+	status := h.replica.Status()
+	if status.Leader != 0 && status.Leader != h.replica.Self() && status.Term > s.call.Term {
 		h.End()
 	}
 }
 
-// wasTaken reports whether the former leader has taken a message. Each of its notes counts once.
-func (s *standby) wasTaken(sum uint64) bool {
-	n := s.taken[sum]
-	if n > 1 {
-		s.taken[sum]--
-	} else {
-		delete(s.taken, sum)
-	}
-	return n > 0
-}
-
-func (s *standby) dropTaken() {
-	s.held = slices.DeleteFunc(s.held, func(h heldItem) bool {
-		taken := onlyOnce(&h.Item) && s.wasTaken(h.sum)
-		if taken {
-			s.heldBytes -= h.Size()
-		}
-		return taken
-	})
-}
-
-// Intercept implements host.Overlap. It handles an item that two servers may have got.
-func (h *Handover) Intercept(i *host.Item) bool {
-	if h.standby == nil && h.unflushed == 0 {
-		return false
-	}
-	st, sum := h.stream, uint64(0)
-	if i.Kind == host.ItemCall || i.Kind == host.ItemDirect || i.Kind == host.ItemSource {
-		return false
-	}
-	if !h.StandsBy() {
-		return !st.Leads() || i.Kind == host.ItemPublish && h.expectsCopies()
-	}
-	if onlyOnce(i) && (!st.Leads() || len(h.standby.taken) > 0) {
+// intercept is Handover.Intercept for a successor that has subscribed.
+func (s *standby) intercept(i *host.Item) bool {
+	leads, sum := s.stream.Leads(), uint64(0)
+	if onlyOnce(i) && (!leads || len(s.taken) > 0) {
 		sum = fingerprint(i)
-		if h.standby.wasTaken(sum) {
+		if s.taken.remove(sum) {
 			return true
 		}
 	}
-	if !st.Leads() {
-		h.standby.hold(i, sum)
+	if !leads {
+		s.hold(i, sum)
 		return true
 	}
-	return i.Kind == host.ItemAbsent && h.replica.RedirectPull(i) // the former leader may have served the request
+	return i.Kind == host.ItemAbsent && s.replica.RedirectPull(i) // the former leader may have served the request
 }
 
 func (s *standby) hold(i *host.Item, sum uint64) {
-	if s.heldBytes > heldMax { // its leader is slow to start; the message is lost as in a crash
+	if s.held.bytes > heldMax { // its leader is slow to start, and publishers ignore the backlog; the message is lost as in a crash
 		return
 	}
 	if _, reply, _, _ := i.Parts(); i.Kind == host.ItemAbsent {
@@ -186,18 +174,26 @@ func (s *standby) hold(i *host.Item, sum uint64) {
 		}
 		s.pulls[string(reply)] = true
 	}
-	h := heldItem{*i, sum}
-	h.Data = bytes.Clone(i.Data)
-	s.held, s.heldBytes = append(s.held, h), s.heldBytes+h.Size()
-	if s.heldBytes > heldMax && s.replica.Term() == 0 {
+	s.held.add(i, sum)
+	s.countHeld()
+	if s.held.bytes > heldMax && s.replica.Term() == 0 {
 		s.End()
+	}
+}
+
+// countHeld makes publishers wait while the leader is far behind them.
+func (s *standby) countHeld() {
+	s.excused = min(s.excused, s.held.publishBytes)
+	if change := s.held.publishBytes - s.excused - s.counted; change != 0 {
+		s.counted += change
+		s.stream.CountBacklog(change)
 	}
 }
 
 // handed reports whether the replica leads because the former leader has completed the hand-over. If the votes are slow,
 // the replica needs more than one term for that.
 func (s *standby) handed() bool {
-	return s.replica.Term() > s.fromTerm && !s.reelected && s.replica.Status().Cause == raft.CauseTransfer
+	return s.state != awaitingFlush && s.replica.Term() > s.call.Term && s.replica.Status().Cause == raft.CauseTransfer
 }
 
 // Inherited describes the hand-over to a new leader, before TakeOver. pulls has the reply subjects of the held pull
@@ -207,40 +203,58 @@ func (h *Handover) Inherited() (pulls map[string]bool, from raft.ReplicaID, comp
 	if s == nil {
 		return nil, 0, false
 	}
-	return s.pulls, s.from, s.handed() && s.state == ready
+	return s.pulls, s.from, s.state == ready
 }
 
-// TakeOver passes the held messages to the new leader, before all later ones.
+// TakeOver runs as a task when a leader has started. It passes the held messages to that leader, before all later ones.
 func (h *Handover) TakeOver() {
+	if h.calledIn != 0 && h.calledIn == h.replica.Term() { // a reload has ended an attempt, and its successor may still stand by
+		h.replica.Tell(notes.Cancel.Append(nil))
+	}
 	s := h.standby
 	if s == nil {
 		return
 	}
-	handed := s.handed() // after an election, the former leader may have refused a message and taken later ones
-	var items []host.Item
-	for _, held := range s.held {
-		if handed || held.Kind != host.ItemPublish {
-			items = append(items, held.Item)
-		}
-	}
-	s.held, s.heldBytes = nil, 0
-	s.stream.ServeFirst(items)
-	s.stream.AfterFlush(s.far, s.awaitLastCopies)
+	h.stream.ServeFirst(s.held.takeAll())
+	s.countHeld()
+	late := &lateCopies{taken: s.taken}
+	h.late = late
+	late.fence = h.stream.Fence(func() { h.stream.AfterFlush(false, func() { h.forget(late) }) })
+	h.stream.AfterFlush(s.far, s.flushedAsLeader)
 }
 
-func (s *standby) awaitLastCopies() {
-	if s.standby == s {
-		s.stream.ArmIn(&s.expiry, standbyRest)
+func (s *standby) flushedAsLeader() {
+	switch {
+	case s.standby != s:
+	case s.far:
+		s.stream.ArmIn(&s.timer, farRest)
+	default:
+		s.end()
 	}
 }
 
 // Fire implements timers.Owner.
 func (s *standby) Fire() (more bool) {
-	if s.replica.Term() == 0 {
-		s.End()
-	} else {
+	if s.replica.Term() != 0 {
 		s.end()
+		return false
 	}
+	status, now, timeout := s.replica.Status(), s.replica.Now(), leaderlessTimeout
+	if status.Leader != 0 {
+		s.ledAt = now
+	} else if status.Cause == raft.CauseTransfer && status.Term > s.call.Term {
+		timeout = votesTimeout
+	}
+	if now >= s.deadline || now-s.ledAt >= int64(timeout) {
+		s.End()
+		return false
+	}
+	if !s.noted { // the leader may never take the held publishes, or it waits for a route that this server does not read
+		s.excused = s.held.publishBytes
+		s.countHeld()
+	}
+	s.noted = false
+	s.stream.ArmIn(&s.timer, standbyInterval)
 	return false
 }
 
@@ -248,9 +262,11 @@ func (s *standby) Fire() (more bool) {
 func (s *standby) Title() string { return s.stream.Title() }
 
 func (s *standby) end() {
-	s.standby = nil
+	s.standby, s.held = nil, heldItems{}
+	s.countHeld()
+	s.flush.stop()
 	s.stream.SetStandsBy(false)
-	s.stream.Disarm(&s.expiry)
+	s.stream.Disarm(&s.timer)
 	if s.state == ready {
 		s.stopSignal()
 	}

@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"cmp"
 	"errors"
 	"testing"
 
@@ -24,7 +25,15 @@ type side struct {
 	refusal error // of Transfer
 	notes   [][]byte
 	flushes []func()
-	ready   func()
+	signal  func(ready bool) // of the last watch
+	call    Call             // of the last watch or signal
+
+	down    bool // a member is down
+	backlog int64
+	fences  uint64
+	silent  bool     // a route answers no fence
+	open    uint64   // the oldest fence that this route has not answered
+	answers []func() // wait for that route
 }
 
 func newSide(t *testing.T, self raft.ReplicaID) *side {
@@ -67,14 +76,42 @@ func (s *side) AfterFlush(far bool, f func()) {
 	s.flushes = append(s.flushes, f)
 }
 
-func (s *side) SignalReady(raft.Term) func() {
+func (s *side) AllUp() bool              { return !s.down }
+func (s *side) NumbersCalls() bool       { return true }
+func (s *side) CountBacklog(bytes int64) { s.backlog += bytes }
+
+func (s *side) Fence(answered func()) uint64 {
+	s.fences++
+	if s.silent && s.open == 0 {
+		s.open = s.fences
+	}
+	switch {
+	case answered == nil:
+	case s.silent:
+		s.answers = append(s.answers, answered)
+	default:
+		s.Do(answered)
+	}
+	return s.fences
+}
+
+// answerFences ends the silence of the route.
+func (s *side) answerFences() {
+	for _, answered := range s.answers {
+		s.Do(answered)
+	}
+	s.silent, s.open, s.answers = false, 0, nil
+}
+
+func (s *side) SignalReady(call Call) func() {
 	s.Record("signal")
+	s.call = call
 	return func() { s.Record("end signal") }
 }
 
-func (s *side) WatchReady(_ raft.Term, ready func()) func() {
+func (s *side) WatchReady(call Call, changed func(bool)) func() {
 	s.Record("watch")
-	s.ready = ready
+	s.call, s.signal = call, changed
 	return func() { s.Record("end watch") }
 }
 
@@ -82,6 +119,16 @@ func (s *side) ServeFirst(items []host.Item) {
 	for _, i := range items {
 		_, _, _, payload := i.Parts()
 		s.Record("serve %s", payload)
+	}
+}
+
+// wantRepeats fails the test if there is any effect but a repeated call.
+func (s *side) wantRepeats() {
+	s.T.Helper()
+	for _, effect := range s.Take() {
+		if effect != "tell stand by" {
+			s.T.Fatalf("effect %q", effect)
+		}
 	}
 }
 
@@ -111,7 +158,7 @@ func (s *side) win(cause raft.Cause) {
 	s.status.Leader, s.status.Cause = s.self, cause
 	s.status.Term++
 	s.term, s.leads = s.status.Term, true
-	s.Elected()
+	s.Elected(false)
 	s.TakeOver()
 }
 
@@ -119,6 +166,7 @@ func (s *side) win(cause raft.Cause) {
 func (s *side) get(items ...host.Item) {
 	s.Note(items)
 	for _, i := range items {
+		i.Fence = cmp.Or(i.Fence, s.fences+1)
 		if !s.Intercept(&i) {
 			s.ServeFirst([]host.Item{i})
 		}
@@ -131,6 +179,27 @@ func item(kind host.ItemKind, reply, payload string) host.Item {
 }
 
 func publish(payload string) host.Item { return item(host.ItemPublish, "inbox", payload) }
+
+// delayed returns a publish from the silent route.
+func (s *side) delayed(payload string) host.Item {
+	i := publish(payload)
+	i.Fence = s.open
+	return i
+}
+
+// inTransfer returns a leader that has just given the transfer to raft, and its successor.
+func inTransfer(t *testing.T) (old, next *side) {
+	old, next = standingBy(t)
+	old.signal(true)
+	old.Want("flush")
+	old.endFlush()
+	old.Want("transfer to 2")
+	return old, next
+}
+
+func cancelled(reason string) string {
+	return "warning: JetStream S keeps its leader, and cancels the hand-over: " + reason
+}
 
 // standingBy returns a leader and its successor, which has just signalled that it is ready.
 func standingBy(t *testing.T) (old, next *side) {

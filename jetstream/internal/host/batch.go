@@ -55,6 +55,7 @@ type Item struct {
 	source         *leader.Source       // for ItemSource
 	Traced         func(port.Traced)    // for ItemPublish; nil if nobody asked
 	IdempotencyKey peers.IdempotencyKey // for ItemPublish
+	Fence          uint64               // for ItemPublish and ItemAck: the message precedes this fence and all later ones, see Stream.Fence
 
 	Data                            []byte // subject, reply, header and payload, one after the other
 	SubjectLen, ReplyLen, HeaderLen uint32
@@ -87,6 +88,7 @@ func (b *Batch) Len() int { return len(b.items) }
 // AddPublish adds a message for a subject of the stream.
 func (b *Batch) AddPublish(st *Stream, in *port.Incoming) port.Verdict {
 	i := b.add(ItemPublish, st, in)
+	i.Fence = st.fenceOf(in)
 	if in.Ticket != nil {
 		i.IdempotencyKey = *in.Ticket
 	}
@@ -120,13 +122,14 @@ func (b *Batch) AddFlowControl(st *Stream, c *directory.Consumer, in *port.Incom
 // AddAck adds an acknowledgement whose subject the caller has parsed into ack.
 func (b *Batch) AddAck(st *Stream, c *directory.Consumer, ack *api.Ack, in *port.Incoming) port.Verdict {
 	var numbers [ackedBytes]byte
-	b.addAs(ItemAck, st, appendAcked(numbers[:0], ack), in).Consumer = c
+	i := b.addAs(ItemAck, st, appendAcked(numbers[:0], ack), in)
+	i.Consumer, i.Fence = c, st.fenceOf(in)
 	return st.verdict(forReaders)
 }
 
 // AddEarlyAck is AddAck for a stream that stands by, and so has no consumers yet. The name takes the place of the header.
 func (b *Batch) AddEarlyAck(st *Stream, ack *api.Ack, in *port.Incoming) port.Verdict {
-	return b.AddAck(st, nil, ack, &port.Incoming{Loop: in.Loop, Reply: in.Reply, Header: ack.Consumer, Payload: in.Payload})
+	return b.AddAck(st, nil, ack, &port.Incoming{Loop: in.Loop, Reply: in.Reply, Header: ack.Consumer, Payload: in.Payload, Fence: in.Fence})
 }
 
 // AddAbsent adds a message for a consumer that does not exist. Its client gets "no responders".

@@ -35,8 +35,8 @@ type Replica interface {
 
 // Overlap is the time of a hand-over in which two servers get each message. Items are borrowed.
 type Overlap interface {
-	// Active reports whether another server may have a copy of each message.
-	Active() bool
+	// Shares reports whether another server may have a copy of the item.
+	Shares(*Item) bool
 	// Note precedes the work on these items.
 	Note([]Item)
 	// Intercept returns false if the item goes its usual way.

@@ -25,11 +25,12 @@ type Stream struct {
 	shard      *Shard
 	handle     *directory.Stream
 	inMemory   bool
-	grouped    bool         // the stream is a group, or is becoming one; owned by the shard
-	replicated atomic.Bool  // a copy of grouped for loops
-	leads      atomic.Bool  // the leader takes requests; the shard writes it
-	standsBy   atomic.Bool  // the replica takes part in a hand-over as the successor; the shard writes it
-	backlog    atomic.Int64 // bytes of pause.backlog; the shard writes it, loops read it
+	grouped    bool          // the stream is a group, or is becoming one; owned by the shard
+	replicated atomic.Bool   // a copy of grouped for loops
+	leads      atomic.Bool   // the leader takes requests; the shard writes it
+	standsBy   atomic.Bool   // the replica takes part in a hand-over as the successor; the shard writes it
+	backlog    atomic.Int64  // bytes of pause.backlog; the shard writes it, loops read it
+	fence      atomic.Uint64 // the last result of Fence; the shard writes it
 
 	// Join sets these. They are nil on a server without a cluster.
 	replica Replica

@@ -68,7 +68,8 @@ func (r *Replica) beginEpoch(log output.Log) {
 func (r *Replica) Lead(term raft.Term) {
 	st := r.stream
 	r.begin(term)
-	r.handover.Elected()
+	_, last := st.Asset().Messages.Bounds()
+	r.handover.Elected(last == 0 || r.Growing())
 	r.log, r.change, r.salvage = &groupLog{shard: r.shard, group: r.group}, growth.Change{}, nil
 	if r.Growing() {
 		r.leadOn()

@@ -2,10 +2,13 @@ package lifecycle
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
-	"sync/atomic"
 
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/handover"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/port"
 	"peregrine/raft"
@@ -24,18 +27,28 @@ func (r handoverPort) IsFar(other raft.ReplicaID) bool {
 	return view.ClusterOf(other.Server()) != view.ClusterOf(r.Self().Server())
 }
 
-// readySubjects returns the subjects to which the successor of a term's leader subscribes when it is ready. Earlier releases know
+func (r handoverPort) AllUp() bool {
+	view := r.cluster.config.View
+	return !slices.ContainsFunc(view.Servers(), func(s *assignment.Server) bool { return s.ID() != view.Self() && !view.Up(s.ID()) })
+}
+
+func (r handoverPort) NumbersCalls() bool { return r.shard.Env().Levels.AllHave(peers.LevelVersion02) }
+
+// readySubjects returns the subjects to which a successor subscribes when it is ready. Earlier releases know
 // only the first one. The second one has no domain, in which two servers differ while their cluster gets a new one.
-func (r handoverPort) readySubjects(term raft.Term) [2]string {
+func (r handoverPort) readySubjects(call handover.Call) [2]string {
 	handle := r.stream.Handle()
-	end := handle.Name + "." + strconv.FormatUint(uint64(term), 10)
+	end := handle.Name + "." + strconv.FormatUint(uint64(call.Term), 10)
+	if call.Number != 0 {
+		end += "-" + strconv.FormatUint(call.Number, 10)
+	}
 	return [2]string{
 		"$JS.READY." + string(handle.Account.Scope) + end, "$JS.READY." + strconv.FormatInt(r.wanted.Created.UnixNano(), 36) + "." + end,
 	}
 }
 
-func (r handoverPort) SignalReady(term raft.Term) (stop func()) {
-	place, subjects := r.stream.Handle().Account.Place, r.readySubjects(term)
+func (r handoverPort) SignalReady(call handover.Call) (stop func()) {
+	place, subjects := r.stream.Handle().Account.Place, r.readySubjects(call)
 	first, err := place.Join(subjects[0], signal{})
 	if err != nil {
 		return nil
@@ -47,15 +60,10 @@ func (r handoverPort) SignalReady(term raft.Term) (stop func()) {
 	return func() { first(); second() }
 }
 
-func (r handoverPort) WatchReady(term raft.Term, ready func()) (stop func()) {
-	place, subjects := r.stream.Handle().Account.Place, r.readySubjects(term)
-	var told atomic.Bool
-	changed := func(subscribed bool) {
-		if subscribed && !told.Swap(true) {
-			r.shard.Post(ready)
-		}
-	}
-	first, second := place.Watch(subjects[0], "", changed), place.Watch(subjects[1], "", changed)
+func (r handoverPort) WatchReady(call handover.Call, changed func(ready bool)) (stop func()) {
+	place, subjects := r.stream.Handle().Account.Place, r.readySubjects(call)
+	post := func(subscribed bool) { r.shard.Post(func() { changed(subscribed) }) }
+	first, second := place.Watch(subjects[0], "", post), place.Watch(subjects[1], "", post)
 	return func() { first(); second() }
 }
 

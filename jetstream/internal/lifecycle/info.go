@@ -117,20 +117,21 @@ func (r leaderPort) StepDown(p *api.Placement) (handOver func(), _ *api.Error) {
 	}
 	return func() {
 		r.keepChoice(next)
-		if err := r.handOver(next); err != nil {
+		if err := r.handover.Insist(next); err != nil {
 			r.shard.Env().Log.Debugf("JetStream %s does not step down: %v", r.stream.Title(), err)
 		}
 	}, nil
 }
 
-// chooseSuccessor returns the reachable voter that fits p and has the most entries.
+// chooseSuccessor returns the reachable voter that fits p and has the most entries. A hand-over that is under way keeps its
+// successor if that fits.
 func (r leaderPort) chooseSuccessor(p *api.Placement) (raft.ReplicaID, *api.Error) {
 	env, status := r.shard.Env(), r.group.Raft().Status()
 	if p.Preferred == env.ServerName {
 		return 0, api.ErrClusterNoPeers.With(fmt.Sprintf("preferred server %q is already leader", p.Preferred))
 	}
 	var best raft.FollowerStatus
-	known := p.Preferred == ""
+	known, running := p.Preferred == "", r.handover.Successor()
 	for _, f := range status.Followers {
 		server := r.cluster.config.View.Server(f.Replica.Server())
 		if server == nil || p.Preferred != "" && p.Preferred != server.Name {
@@ -139,8 +140,11 @@ func (r leaderPort) chooseSuccessor(p *api.Placement) (raft.ReplicaID, *api.Erro
 		known = true
 		fits := p.Preferred != "" || (p.Cluster == "" || p.Cluster == server.Cluster) && hasTags(server.Tags, p.Tags)
 		if fits && !r.losesRoom(server.ID()) && f.Reachable && !r.cluster.config.View.Unwilling(server.ID(), r.account) &&
-			slices.Contains(status.Members.Voters, f.Replica) && (best.Replica == 0 || f.Match > best.Match) {
+			slices.Contains(status.Members.Voters, f.Replica) && (best.Replica == 0 || f.Match > best.Match || f.Replica == running) {
 			best = f
+			if f.Replica == running {
+				break
+			}
 		}
 	}
 	switch {

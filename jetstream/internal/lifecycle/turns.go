@@ -38,7 +38,7 @@ func (t *turns) Admit() bool {
 		return false
 	case l == nil:
 		return true
-	case t.group.MayWrite() != nil || t.barrier.Held() > s.Config().Budget.Output()/2:
+	case t.group.MayWrite() != nil || t.handover.Transferring() || t.barrier.Held() > s.Config().Budget.Output()/2:
 		t.busyAt = cmp.Or(t.busyAt, s.Now())
 		s.ArmAt(&t.timer, t.busyAt+t.timeout())
 		return false
@@ -64,7 +64,7 @@ func (t *turns) Fire() (more bool) {
 	t.handOverIfLeaving()
 	switch {
 	case t.busyAt == 0:
-	case t.handover.Leaving(): // the successor has these messages, too, and would store a refused one
+	case t.handover.Active(): // another server has these messages, too, so a refusal could be wrong
 		t.busyAt = now - int64(host.BusyTimeout-busyRetry)
 	case now >= t.busyAt+t.timeout():
 		t.busyAt = now - t.timeout() + int64(busyRetry)

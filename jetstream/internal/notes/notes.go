@@ -7,7 +7,7 @@ type Kind byte
 const (
 	// Unknown is no kind of this release.
 	Unknown Kind = 0
-	// StandBy begins a hand-over: successor u64 | term u64.
+	// StandBy begins a hand-over: successor u64 | term u64 | number u64. The number needs peers.LevelVersion02.
 	StandBy Kind = 1
 	// Taken names messages that the leader has taken during a hand-over: a fingerprint u64 for each one.
 	Taken Kind = 2

@@ -90,6 +90,14 @@ type GatewayPlace interface {
 	FlushAway(done func())
 }
 
+// FencedPlace is the Place of a server that can tell old messages on its routes from new ones.
+type FencedPlace interface {
+	RoutedPlace
+	// Fence sends a PING on each route, before all later subscriptions, and returns a number above all earlier ones. It calls
+	// answered, on any goroutine, when each of these routes has answered or ended. Silence does not count.
+	Fence(answered func()) uint64
+}
+
 // Receiver takes messages on the loops of their publishers.
 type Receiver interface {
 	Take(in *Incoming) Verdict
@@ -113,6 +121,8 @@ type Incoming struct {
 	Client Client
 	// Ticket is set if the server of the client may send the message again.
 	Ticket *peers.IdempotencyKey
+	// Fence is the oldest fence that the route of the message has not answered, or 0.
+	Fence uint64
 }
 
 // Verdict is the result of Take.

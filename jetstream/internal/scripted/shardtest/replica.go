@@ -75,7 +75,7 @@ func (r *Replica) OnlyLeader() bool                  { return !r.Contested }
 func (r *Replica) ReadMark() output.Mark             { return 0 }
 func (r *Replica) AwaitRepair(store.Seq, func())     { r.shard.Record("await repair") }
 func (r *Replica) CompleteOptions(o *leader.Options) { o.Activity = r.activity }
-func (r *Replica) Active() bool                      { return r.Overlapping }
+func (r *Replica) Shares(*host.Item) bool            { return r.Overlapping }
 func (r *Replica) Note([]host.Item)                  {}
 func (r *Replica) Intercept(*host.Item) bool         { return false }
 
