@@ -78,6 +78,27 @@ var clusterFaults = []fault{
 	},
 }
 
+// delayFaults delay one connection, goroutine or disk by up to minutes. Half of the delays meet step-downs.
+var delayFaults = []fault{
+	delayed(func(w *world, r virtual.Random, n *node.Node, d time.Duration) { w.network.DelayConnection(r, n, d) }),
+	delayed(func(_ *world, r virtual.Random, n *node.Node, d time.Duration) { n.DelayGoroutine(r, d) }),
+	delayed(func(_ *world, _ virtual.Random, n *node.Node, d time.Duration) { n.DelayDisk(d) }),
+	stepDown,
+}
+
+// delayed returns a fault that begins a delay, unless another one lasts.
+func delayed(begin func(*world, virtual.Random, *node.Node, time.Duration)) fault {
+	return func(w *world, r virtual.Random, n *node.Node) {
+		if w.s.Excused() > 0 {
+			return
+		}
+		begin(w, r, n, virtual.Pick(r, r.Duration(time.Second, 10*time.Second), r.Duration(time.Minute, 3*time.Minute)))
+		if w.clustered() && r.Percent(50) {
+			stepDown(w, r, n)
+		}
+	}
+}
+
 // isolate cuts one server off.
 func isolate(w *world, r virtual.Random, n *node.Node) {
 	w.network.Partition([]*node.Node{n}, w.others(n), false, drawOutage(r))

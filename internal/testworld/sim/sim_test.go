@@ -27,6 +27,7 @@ var (
 	onlyQueues = flag.Bool("queues", false, "all seeds have order by key, dead letters and strong reads")
 	onlyMQTT   = flag.Bool("mqtt", false, "all seeds have MQTT clients instead of the others")
 	onlyDirect = flag.Bool("direct", false, "all seeds write small messages and entries to their blocks at once")
+	onlyDelays = flag.Bool("delays", false, "the only faults are step-downs, and delays of one connection, goroutine or disk")
 	trace      = flag.String("tracefile", "", "file for the trace of -seed, which then runs alone")
 )
 
@@ -52,6 +53,15 @@ func serversOf(t *testing.T, sizes string, seed uint64) int {
 	return n
 }
 
+// optionsOf returns the options that the flags choose for a seed.
+func optionsOf(t *testing.T, sizes string, seed uint64) Options {
+	o := Options{Seed: seed, Servers: serversOf(t, sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT, direct: *onlyDirect}
+	if *onlyDelays {
+		o.faults = delayFaults
+	}
+	return o
+}
+
 // check runs a seed, and reports its failure with the command that repeats it.
 func check(t *testing.T, o Options) Result {
 	r := Run(o)
@@ -59,14 +69,14 @@ func check(t *testing.T, o Options) Result {
 		t.Errorf("seed %d: %v\nsettings: %+v\nrepeat it with: make sim SERVERS=%d SEED=%d%s TRACE=trace.txt",
 			o.Seed, r.Failure, r.Settings, r.Settings.Servers, o.Seed,
 			map[bool]string{true: " QUEUES=1"}[o.queues]+map[bool]string{true: " MQTT=1"}[o.mqtt]+
-				map[bool]string{true: " DIRECT=1"}[o.direct])
+				map[bool]string{true: " DIRECT=1"}[o.direct]+map[bool]string{true: " DELAYS=1"}[*onlyDelays])
 	}
 	return r
 }
 
 func TestSeeds(t *testing.T) {
 	first, n := seeds.Of(t, 1), *runs
-	fixed := n == 0 && !*onlyMQTT && !*onlyDirect && *sizes == "1" && flag.Lookup("seed").Value.String() == "0"
+	fixed := n == 0 && !*onlyMQTT && !*onlyDirect && !*onlyDelays && *sizes == "1" && flag.Lookup("seed").Value.String() == "0"
 	switch {
 	case *trace != "":
 		traceSeed(t, first)
@@ -121,11 +131,11 @@ func TestClusterSeeds(t *testing.T) {
 func TestClustersWithDirectWrites(t *testing.T) { focus(t, "short entry", Options{direct: true}) }
 
 // focus runs some seeds with chosen faults, and with three and five servers unless o names a size. At least one run must
-// have the event with the name counted.
+// have the event with the name counted. Each change of the code changes what a seed does, so further seeds follow until one has it.
 func focus(t *testing.T, counted string, o Options) {
 	first, size, count := seeds.Of(t, 1), o.Servers, 0
 	o.Trace = traceFile(t)
-	for o.Seed = first; o.Seed < first+cmp.Or(*runs, 5); o.Seed++ {
+	for o.Seed = first; o.Seed < first+cmp.Or(*runs, 5) || count == 0 && *runs == 0 && o.Seed < first+60; o.Seed++ {
 		o.Servers = cmp.Or(size, 3+2*int(o.Seed%2))
 		r := Run(o)
 		if count += r.Counts[counted]; r.Failure != nil {
@@ -162,7 +172,7 @@ func runSeeds(t *testing.T, sizes string, first, n uint64) map[string]int {
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for seed, ok := take(); ok; seed, ok = take() {
-				r := check(t, Options{Seed: seed, Servers: serversOf(t, sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT, direct: *onlyDirect})
+				r := check(t, optionsOf(t, sizes, seed))
 				mu.Lock()
 				for name, count := range r.Counts {
 					counts[name] += count
@@ -181,8 +191,9 @@ func runSeeds(t *testing.T, sizes string, first, n uint64) map[string]int {
 }
 
 func traceSeed(t *testing.T, seed uint64) {
-	r := check(t, Options{Seed: seed, Servers: serversOf(t, *sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT, direct: *onlyDirect,
-		Trace: traceFile(t)})
+	o := optionsOf(t, *sizes, seed)
+	o.Trace = traceFile(t)
+	r := check(t, o)
 	t.Logf("digest %016x, settings %+v", r.Digest, r.Settings)
 }
 

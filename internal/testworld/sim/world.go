@@ -153,6 +153,9 @@ func (w *world) heal() {
 	for _, n := range w.nodes {
 		n.Disarm()
 	}
+	if rest := w.s.Excused(); rest > 0 {
+		w.s.Sleep(rest)
+	}
 	for end := w.s.Now() + int64(virtual.Patience); w.Troubled(w.s.Now()) || w.lacking || slices.ContainsFunc(w.nodes, (*node.Node).Unwell); {
 		w.s.Sleep(100 * time.Millisecond)
 		if w.s.Now() > end {

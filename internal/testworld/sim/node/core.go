@@ -198,6 +198,7 @@ func (c *core) take(l *loop, s *subscription, m *Message, from source) bool {
 	if from.conn != nil {
 		in.Client = ownClient{}
 	}
+	in.Fence = c.account.routes.openFence(from.route)
 	if m.key.Number != 0 {
 		in.Ticket = new(m.key)
 	}

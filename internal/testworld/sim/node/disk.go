@@ -20,6 +20,7 @@ type disk struct {
 	mem       *vfs.Mem
 	foreign   int64 // bytes that another program has taken
 	slowUntil int64
+	heldUntil int64 // see Node.DelayDisk
 
 	endAt  Trigger
 	ending Ending
@@ -153,7 +154,7 @@ func (d *disk) wait(low, high time.Duration) {
 	if s.Now() < d.slowUntil && d.random.Percent(30) {
 		low, high = time.Millisecond, 300*time.Millisecond
 	}
-	s.Sleep(d.random.Duration(low, high))
+	s.Sleep(d.random.Duration(low, high) + time.Duration(max(d.heldUntil-s.Now(), 0)))
 }
 
 // growth returns the space that a call needs.

@@ -76,10 +76,11 @@ type end struct {
 
 // pipe is one direction of a connection.
 type pipe struct {
-	packets []packet
-	bytes   int
-	full    bool // a packet was refused
-	pumping bool
+	packets   []packet
+	bytes     int
+	full      bool // a packet was refused
+	pumping   bool
+	heldUntil int64 // no packet arrives before this time
 }
 
 // packet is a frame of a lane, or a message or a change of interest on a route.
@@ -184,8 +185,8 @@ func (e *end) arrive(index int) {
 		switch p := &q.packets[0]; {
 		case e.link.broken || !to.open || !n.passes(e.process.node, to.process.node):
 			return
-		case p.arrival > n.s.Now():
-			e.pump(index, 0)
+		case max(p.arrival, q.heldUntil) > n.s.Now():
+			e.pump(index, time.Duration(max(q.heldUntil-n.s.Now(), 0)))
 			return
 		case !to.endpoint().received(to, index, p):
 			e.pump(index, 2*time.Millisecond)

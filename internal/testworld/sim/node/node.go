@@ -25,12 +25,13 @@ type Node struct {
 	ends        int      // number of processes that have ended
 	pausedUntil int64
 	skew        time.Duration
-	slowUntil   int64 // end of a time in which actors wait long for a processor
-	removed     bool  // an operator has taken replicas off it
-	damaged     bool  // its disk was wiped or damaged
-	downUntil   int64 // no process starts before this time
-	stopped     bool  // see Stopped
-	shutDown    bool  // no further process starts
+	slowUntil   int64         // end of a time in which actors wait long for a processor
+	throttled   time.Duration // see Throttle
+	removed     bool          // an operator has taken replicas off it
+	damaged     bool          // its disk was wiped or damaged
+	downUntil   int64         // no process starts before this time
+	stopped     bool          // see Stopped
+	shutDown    bool          // no further process starts
 
 	ended       int64   // time at which the last process ended
 	unsyncedAt  int64   // with a sync interval: answers from this time on may not be on disk
@@ -97,7 +98,7 @@ func (n *Node) supervise() {
 
 // delay returns the time for which an actor waits for a processor.
 func (n *Node) delay() time.Duration {
-	if rest := n.pausedUntil - n.s.Now(); rest > 0 {
+	if rest := max(n.pausedUntil-n.s.Now(), int64(n.throttledFor())); rest > 0 {
 		return time.Duration(rest) + n.cpu.Duration(time.Microsecond, 100*time.Microsecond)
 	}
 	if n.s.Now() < n.slowUntil && n.cpu.Percent(10) {

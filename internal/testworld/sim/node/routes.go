@@ -9,10 +9,11 @@ import (
 
 // routes carry interest and messages between the processes of a cluster.
 type routes struct {
-	core    *core
-	ends    []*end   // open ones
-	flushes []*flush // not done
-	lastID  peers.LinkID
+	core      *core
+	ends      []*end   // open ones
+	flushes   []*flush // not done
+	lastID    peers.LinkID
+	lastFence uint64
 }
 
 // routed is the content of a packet on a route: a message, or the begin or end of a subscription.
@@ -30,14 +31,33 @@ type routed struct {
 type flush struct {
 	left   []*end
 	done   func()
-	awaits bool // see Resident.Await
+	awaits bool   // see Resident.Await
+	fence  uint64 // the number of a fence, which also waits for silent routes; 0: an ordinary flush
 }
 
 // Flush implements the routed place of JetStream.
 func (a *account) Flush(done func()) { a.routes.flush(&flush{done: done}) }
 
+// Fence implements the fenced place of JetStream.
+func (a *account) Fence(answered func()) uint64 {
+	r := a.routes
+	r.lastFence++
+	r.flush(&flush{done: answered, fence: r.lastFence})
+	return r.lastFence
+}
+
+// openFence returns the oldest fence that a route has not answered, or 0.
+func (r *routes) openFence(e *end) uint64 {
+	for _, f := range r.flushes {
+		if f.fence != 0 && slices.Contains(f.left, e) {
+			return f.fence
+		}
+	}
+	return 0
+}
+
 func (r *routes) flush(f *flush) {
-	f.left = slices.DeleteFunc(slices.Clone(r.ends), (*end).silent)
+	f.left = slices.DeleteFunc(slices.Clone(r.ends), func(e *end) bool { return e.silent() && f.fence == 0 })
 	r.flushes = append(r.flushes, f)
 	for _, e := range f.left {
 		e.send(0, packet{routed: routed{ping: f}})
@@ -70,7 +90,9 @@ func (r *routes) suspect(server string, _ func() bool) {
 		e.probe = new(flush)
 		e.send(0, packet{routed: routed{ping: e.probe}})
 		for _, f := range slices.Clone(r.flushes) {
-			r.answered(f, e)
+			if f.fence == 0 {
+				r.answered(f, e)
+			}
 		}
 	}
 }

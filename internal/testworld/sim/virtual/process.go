@@ -9,7 +9,7 @@ import (
 )
 
 // Patience is the virtual time after which a missing answer or an unfinished wait is a failure.
-// It is much longer than any fault lasts.
+// It is much longer than any fault lasts, see Scheduler.Excuse for the others.
 const Patience = 90 * time.Second
 
 // restlessSteps is the number of steps without a sleep after which an actor counts as spinning.
@@ -34,6 +34,7 @@ type actor struct {
 	task        *task  // runs the steps if the actor blocks
 	busy        bool   // a step is scheduled or suspended
 	due, wakeAt int64  // last result of Due, and that time without skew
+	heldUntil   int64  // see Process.Hold
 	awake       int    // number of steps since the actor last slept
 }
 
@@ -58,7 +59,18 @@ func (a *actor) nextStep() int64 {
 			a.wakeAt -= a.process.skew
 		}
 	}
+	if a.heldUntil > a.process.s.now {
+		return max(a.wakeAt, a.heldUntil)
+	}
 	return a.wakeAt
+}
+
+// Hold keeps a random actor from beginning a step for a time, and returns its name.
+func (p *Process) Hold(r Random, d time.Duration) string {
+	a := Pick(r, p.actors...)
+	a.heldUntil = max(a.heldUntil, p.s.now+int64(d))
+	p.s.after(d, func() {}, p)
+	return a.Name
 }
 
 // Steps returns the number of steps that the process has run.

@@ -30,16 +30,17 @@ type Scheduler struct {
 	// Progress is for a watchdog on another goroutine.
 	Progress Progress
 
-	seed      uint64
-	now       int64
-	events    minheap.Heap[event]
-	added     uint64     // number of events so far
-	processes []*Process // those that have not ended
-	tasks     []*task    // those that have not ended
-	waiters   []*task    // those that wait for a condition
-	current   *task      // nil outside of tasks
-	digest    *xxhash.Digest
-	failure   *Failure
+	seed         uint64
+	now          int64
+	events       minheap.Heap[event]
+	added        uint64     // number of events so far
+	processes    []*Process // those that have not ended
+	tasks        []*task    // those that have not ended
+	excusedUntil int64      // see Excuse
+	waiters      []*task    // those that wait for a condition
+	current      *task      // nil outside of tasks
+	digest       *xxhash.Digest
+	failure      *Failure
 }
 
 // Progress tells which step is running. Any goroutine may read it.

@@ -73,6 +73,9 @@ func (s *Scheduler) Sleep(d time.Duration) {
 func (s *Scheduler) Wait(limit time.Duration, done func() bool) bool {
 	t, deadline := s.current, s.now+int64(limit)
 	for !done() {
+		if limit >= Patience {
+			deadline = max(deadline, s.excusedUntil+int64(limit))
+		}
 		if s.now >= deadline {
 			return false
 		}
@@ -82,6 +85,12 @@ func (s *Scheduler) Wait(limit time.Duration, done func() bool) bool {
 	}
 	return true
 }
+
+// Excuse announces a fault that lasts for d. Waits of Patience or more count their limit from its end.
+func (s *Scheduler) Excuse(d time.Duration) { s.excusedUntil = max(s.excusedUntil, s.now+int64(d)) }
+
+// Excused returns the time until the last fault ends that Excuse has announced.
+func (s *Scheduler) Excused() time.Duration { return time.Duration(max(s.excusedUntil-s.now, 0)) }
 
 // wakeWaiters schedules the tasks whose wait is over. It returns the first deadline of the others.
 func (s *Scheduler) wakeWaiters() int64 {
