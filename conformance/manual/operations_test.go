@@ -30,6 +30,7 @@ var drills = []struct {
 	{fullDisk, []string{"Disk full"}},
 	{stoppedJetStream, []string{"JetStream has stopped"}},
 	{stuckConsumer, []string{"A consumer is stuck", "Dead letters wait"}},
+	{blockedSource, []string{"A source or mirror does not copy"}},
 	{copyOfADirectory, []string{"The directory of a single server"}},
 	{crashedServer, []string{"A server is down or unhealthy"}},
 	{slowConsumer, []string{"Slow consumers"}},

@@ -81,6 +81,16 @@ func stuckConsumer(d *drill) {
 	d.RetryShell("nats stream get DLQ 2", "first")
 }
 
+func blockedSource(d *drill) {
+	d.startSingle()
+	d.publish("second", 2)
+	d.Write("all.json", `{"name":"ALL","discard":"new","max_msgs":1,"sources":[{"name":"ORDERS"}]}`)
+	d.Shell("nats stream add --config all.json")
+	d.servers[1].Await("cannot store message 2 .* maximum messages exceeded")
+	d.Run("stream edit ALL")
+	d.RetryShell("nats stream get ALL 2", "second")
+}
+
 func connectionLimit(d *drill) {
 	d.configure("max_connections: 1\n")
 	d.start(1)
