@@ -15,19 +15,19 @@ import (
 
 // origins is the mirror or the sources of a stream, with the state that they share.
 //
-// The ledger lies where the position of a source does, under ledgerIndex. Its delivered position is the mark: all stored positions
+// The summary lies where the position of a source does, under summaryIndex. Its delivered position is the mark: all stored positions
 // take the messages up to the mark into account. So a start reads only the messages after it, however quiet a source is.
 type origins struct {
 	stream *Stream
-	timer  timers.Timer // stores the ledger and the mark
+	timer  timers.Timer // stores the summary and the mark
 
 	running   map[string]*Source               // by index name, like the next two
 	positions map[string]*engine.ConsumerAsset // also of former sources, which continue there if they are configured again
 	scanned   map[string]origin.Position       // later positions from the headers of messages
 
-	asset   *engine.ConsumerAsset // of the ledger; nil until there is something to store
-	ledger  progress.Ledger
-	changed bool // the ledger differs from the stored one
+	asset   *engine.ConsumerAsset // of the summary; nil until there is something to store
+	summary progress.Summary
+	changed bool // the summary differs from the stored one
 	mark    store.Seq
 	retirer retirer
 
@@ -37,8 +37,8 @@ type origins struct {
 }
 
 const (
-	// ledgerIndex is the index of no source, because the name of a stream has no dot.
-	ledgerIndex = "peregrine.origins"
+	// summaryIndex is the index of no source, because the name of a stream has no dot.
+	summaryIndex = "peregrine.origins"
 	// markStep is the number of messages after which the mark moves.
 	markStep = 4096
 	// heldBytesMax bounds the messages that wait for room in one stream. Each source may hold one message beyond it.
@@ -58,14 +58,14 @@ func (s *Stream) useOrigins(always bool) *origins {
 // StartSources starts the configured mirror and sources, and ends those that are no longer configured.
 func (s *Stream) StartSources() error { return s.useOrigins(false).configure(false) }
 
-// open takes a stored position, or the ledger.
+// open takes a stored position, or the summary.
 func (o *origins) open(e *replica.ConsumerEntry, asset *engine.ConsumerAsset) {
-	if e.Source.Index != ledgerIndex {
+	if e.Source.Index != summaryIndex {
 		o.positions[e.Source.Index] = asset
 		return
 	}
 	o.asset = asset
-	progress.Read(e.Config.Metadata, &o.ledger)
+	progress.Read(e.Config.Metadata, &o.summary)
 	_, last := o.stream.rules.Messages().Bounds()
 	if o.mark = store.Seq(asset.State.Delivered().Delivery); o.mark > last { // the stream has lost its end
 		o.mark, o.changed = 0, true
@@ -160,12 +160,12 @@ func (o *origins) tick() (more bool) {
 	return false
 }
 
-// save stores the positions, and then the ledger and the mark. No copy may be in progress.
+// save stores the positions, and then the summary and the mark. No copy may be in progress.
 func (o *origins) save() {
 	s := o.stream
 	_, last := s.rules.Messages().Bounds()
 	marks := len(o.running) > 0 && s.rules.Config().Mirror == nil
-	if o.asset == nil && (last < markStep || !marks) && o.ledger.Mirror == "" && len(o.ledger.Retired) == 0 {
+	if o.asset == nil && (last < markStep || !marks) && o.summary.Mirror == "" && len(o.summary.Retired) == 0 {
 		return
 	}
 	for _, src := range s.set.moved {
@@ -174,8 +174,8 @@ func (o *origins) save() {
 		}
 	}
 	if o.asset == nil || o.changed {
-		entry := &replica.ConsumerEntry{Source: &replica.SourceEntry{Index: ledgerIndex},
-			Config: api.ConsumerConfig{Metadata: progress.Metadata(&o.ledger)}}
+		entry := &replica.ConsumerEntry{Source: &replica.SourceEntry{Index: summaryIndex},
+			Config: api.ConsumerConfig{Metadata: progress.Metadata(&o.summary)}}
 		if o.changed = false; o.asset != nil {
 			s.journal.RedefineConsumer(o.asset, entry)
 		} else if asset, err := s.journal.DefineConsumer(entry); err == nil {
@@ -191,7 +191,7 @@ func (o *origins) save() {
 	}
 }
 
-// change has the ledger stored soon.
+// change has the summary stored soon.
 func (o *origins) change() {
 	set := o.stream.set
 	o.changed = true
@@ -208,7 +208,7 @@ func (o *origins) end(deleted bool) {
 	}
 	o.retirer.end()
 	if deleted {
-		for _, r := range o.ledger.Retired {
+		for _, r := range o.summary.Retired {
 			o.retirer.request(r, "")
 		}
 	}

@@ -33,7 +33,7 @@ func (r *retirer) add(list []progress.Retired) {
 		return
 	}
 	o := r.origins
-	for _, lost := range o.ledger.Retire(list...) {
+	for _, lost := range o.summary.Retire(list...) {
 		o.stream.env.Log.Warnf("JetStream %s has too many origins that do not answer. Delete the consumer %q of the stream %q behind %q yourself",
 			o.stream.Title(), lost.Consumer, lost.Stream, cmp.Or(lost.API, api.Prefix))
 	}
@@ -42,15 +42,15 @@ func (r *retirer) add(list []progress.Retired) {
 }
 
 func (r *retirer) drop(done func(progress.Retired) bool) {
-	if o := r.origins; slices.ContainsFunc(o.ledger.Retired, done) {
-		o.ledger.Retired = slices.DeleteFunc(o.ledger.Retired, done)
+	if o := r.origins; slices.ContainsFunc(o.summary.Retired, done) {
+		o.summary.Retired = slices.DeleteFunc(o.summary.Retired, done)
 		o.change()
 	}
 }
 
 // soon begins a round after so many nanoseconds at the latest.
 func (r *retirer) soon(after int64) {
-	if set := r.origins.stream.set; len(r.origins.ledger.Retired) > 0 {
+	if set := r.origins.stream.set; len(r.origins.summary.Retired) > 0 {
 		r.rest = retireRest
 		set.timers.Arm(&r.timer, set.now+after, set.now)
 	}
@@ -82,7 +82,7 @@ func (r *retirer) tick() (more bool) {
 		used[consumerAt{at, src.progress.Consumer}] = true
 	}
 	r.drop(func(c progress.Retired) bool { return used[consumerAt{c.Place, c.Consumer}] })
-	for _, c := range o.ledger.Retired {
+	for _, c := range o.summary.Retired {
 		if early[c.Place] || slices.ContainsFunc(c.Aliases, func(api string) bool { return early[progress.Place{Stream: c.Stream, API: api}] }) {
 			continue
 		}
@@ -93,7 +93,7 @@ func (r *retirer) tick() (more bool) {
 			}
 		}
 	}
-	if len(o.ledger.Retired) > 0 {
+	if len(o.summary.Retired) > 0 {
 		set.timers.Arm(&r.timer, set.now+r.rest, set.now)
 		r.rest = min(2*r.rest, retireRestMost)
 	}

@@ -30,7 +30,7 @@ func (o *origins) scan(done func(error)) {
 		indexes[index], indexes[cfg.Name] = []string{index}, append(indexes[cfg.Name], index) // old headers have only the name
 		from = min(from, o.covered(index)+1)
 	}
-	if _, last := s.rules.Messages().Bounds(); last < markStep && !o.ledger.Complete {
+	if _, last := s.rules.Messages().Bounds(); last < markStep && !o.summary.Complete {
 		from = 1 // that is cheap now, and spares a later source its scan
 	}
 	complete, scanned := from == 1, map[string]origin.Position{}
@@ -43,8 +43,8 @@ func (o *origins) scan(done func(error)) {
 		}
 		return true
 	}, func(err error) {
-		if o.scanned = scanned; complete && err == nil && !o.ledger.Complete {
-			o.ledger.Complete, o.changed = true, true
+		if o.scanned = scanned; complete && err == nil && !o.summary.Complete {
+			o.summary.Complete, o.changed = true, true
 		}
 		done(err)
 	})
@@ -62,7 +62,7 @@ func (o *origins) covered(index string) store.Seq {
 // copied before: by a stream that is restored, or by the origin of a former mirror.
 func (o *origins) scanForNew(done func(error)) {
 	unknown := func(cfg *api.StreamSource) bool { return o.positions[origin.IndexName(cfg)] == nil }
-	if o == nil || o.ledger.Complete || !slices.ContainsFunc(o.stream.rules.Config().Sources, unknown) {
+	if o == nil || o.summary.Complete || !slices.ContainsFunc(o.stream.rules.Config().Sources, unknown) {
 		done(nil)
 		return
 	}

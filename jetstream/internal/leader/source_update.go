@@ -53,7 +53,7 @@ func (o *origins) configure(recovering bool) error {
 		uses: map[string]int{}, taken: map[[2]string]bool{}}
 	fresh, ended := u.compare()
 	if _, last := s.rules.Messages().Bounds(); last == 0 && s.rules.Config().Mirror == nil {
-		o.ledger.Complete = true
+		o.summary.Complete = true
 	}
 	for _, src := range ended {
 		if src.position != nil {
@@ -122,7 +122,7 @@ func sameRoute(a, b *api.StreamSource) bool {
 func (u *update) load(src *Source) (at startingPoint) {
 	p := &src.progress
 	if src.mirror {
-		p.Consumer, src.unnamed = u.ledger.Mirror, u.ledger.Mirror == ""
+		p.Consumer, src.unnamed = u.summary.Mirror, u.summary.Mirror == ""
 		return startingPoint{bookmark: src.storedBookmark(0)}
 	}
 	recorded := false
@@ -253,7 +253,7 @@ func (u *update) name(fresh, ended []*Source) {
 		}
 		u.retirer.drop(func(r progress.Retired) bool { return r.Index == src.index && r.Consumer == src.progress.Consumer })
 	}
-	for _, r := range u.ledger.Retired {
+	for _, r := range u.summary.Retired {
 		u.taken[[2]string{r.Stream, r.Consumer}] = true
 	}
 	users := map[[2]string]string{} // index names of ended sources
@@ -314,12 +314,12 @@ func (u *update) start(src *Source, at startingPoint) (err error) {
 	return nil
 }
 
-// retire enters the consumers of ended sources in the ledger, unless they end by themselves or are in use again.
+// retire enters the consumers of ended sources in the summary, unless they end by themselves or are in use again.
 func (u *update) retire(ended []*Source) {
 	var list []progress.Retired
 	for _, old := range ended {
-		if old.mirror && u.ledger.Mirror != "" {
-			u.ledger.Mirror, u.changed = "", true
+		if old.mirror && u.summary.Mirror != "" {
+			u.summary.Mirror, u.changed = "", true
 		}
 		p, next := &old.progress, u.running[old.index]
 		if p.Consumer == "" || p.Reached && !p.Durable || next != nil && next.progress.Consumer == p.Consumer {
@@ -339,13 +339,13 @@ func (u *update) retire(ended []*Source) {
 // confirmed runs once when the origin has created the consumer of a source.
 func (o *origins) confirmed(src *Source) {
 	p := &src.progress
-	if src.confirmed = true; len(o.ledger.Retired) > 0 {
+	if src.confirmed = true; len(o.summary.Retired) > 0 {
 		o.retirer.soon(0)
 	}
 	switch {
 	case !p.Durable || !src.unnamed || p.Consumer == "":
 	case src.mirror:
-		o.ledger.Mirror = p.Consumer
+		o.summary.Mirror = p.Consumer
 		o.change()
 	default:
 		// An earlier release has chosen between two names by the other sources of that time, and may have left the other one behind.

@@ -10,6 +10,6 @@
 //
 // # Format
 //
-// A Record and a Ledger are JSON in the metadata of a consumer's entry. Every release ignores unknown metadata, so they need no
+// A Record and a Summary are JSON in the metadata of a consumer's entry. Every release ignores unknown metadata, so they need no
 // feature level.
 package progress

@@ -60,7 +60,7 @@ type Doubt struct {
 
 const (
 	metadataKey = "peregrine.source"
-	// storedMax bounds the JSON of a Record or Ledger. The oldest spans or retired consumers give way.
+	// storedMax bounds the JSON of a Record or Summary. The oldest spans or retired consumers give way.
 	storedMax = 96 << 10
 )
 
@@ -198,7 +198,7 @@ func (s *State) Miss(first, last uint64) {
 	s.Missed += s.LastGap.Count
 }
 
-// Metadata returns the stored form of a Record or Ledger.
+// Metadata returns the stored form of a Record or Summary.
 func Metadata(v any) map[string]string { return map[string]string{metadataKey: string(encode(v))} }
 
 // Read is the inverse of Metadata. It returns false for an entry of an earlier release.

@@ -1,7 +1,7 @@
 package progress
 
-// Ledger is what a stream stores about its origins beside the positions of its sources.
-type Ledger struct {
+// Summary is what a stream stores about its origins beside the positions of its sources.
+type Summary struct {
 	Mirror string `json:"mirror,omitempty"` // name of the durable consumer of the mirror
 	// Complete means that each copied message of the stream belongs to a stored position. A new source then needs no scan.
 	Complete bool      `json:"complete,omitempty"`
@@ -23,12 +23,12 @@ type Place struct {
 	API    string `json:"api,omitempty"` // prefix; empty for a stream of the same account and domain
 }
 
-// Retire adds consumers, and returns the oldest ones if the ledger has no room for them any more.
-func (l *Ledger) Retire(consumers ...Retired) (dropped []Retired) {
-	l.Retired = append(l.Retired, consumers...)
-	for size := len(encode(l)); size > storedMax && len(l.Retired) > 0; l.Retired = l.Retired[1:] {
-		size -= len(encode(&l.Retired[0]))
-		dropped = append(dropped, l.Retired[0])
+// Retire adds consumers, and returns the oldest ones if the summary has no room for them any more.
+func (s *Summary) Retire(consumers ...Retired) (dropped []Retired) {
+	s.Retired = append(s.Retired, consumers...)
+	for size := len(encode(s)); size > storedMax && len(s.Retired) > 0; s.Retired = s.Retired[1:] {
+		size -= len(encode(&s.Retired[0]))
+		dropped = append(dropped, s.Retired[0])
 	}
 	return dropped
 }
