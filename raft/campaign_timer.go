@@ -1,6 +1,8 @@
 package raft
 
 import (
+	"math/rand/v2"
+	"slices"
 	"time"
 
 	"peregrine/internal/base/minheap"
@@ -43,7 +45,7 @@ func (t *campaignTimer) plan() {
 	case r.leader != 0 || r.rebuilding() || !r.mayWin():
 		t.cancel()
 	case t.heapSlot == 0:
-		t.at = r.shard.now + t.delay()*stretch(len(r.shard.campaigns))
+		t.at = r.shard.now + t.delay()
 		minheap.Push(&r.shard.campaigns, t)
 	}
 }
@@ -59,10 +61,21 @@ func (t *campaignTimer) delay() time.Duration {
 	if t.attempts > 0 {
 		delay += span
 	}
+	if t.attempts == 0 && len(r.shard.campaigns) >= campaignsMax && t.yields() {
+		delay += span
+	}
 	if t.lowPriority {
 		delay += lowPriorityDelay * (r.shard.options.Heartbeat + r.roundTrip())
 	}
 	return delay
+}
+
+// yields reports whether another voter should campaign first. Each group has its own order of the voters. So servers with many
+// campaigns begin with different groups, and seldom split a vote.
+func (t *campaignTimer) yields() bool {
+	r := t.replica
+	rank := func(id ReplicaID) uint64 { return rand.NewPCG(uint64(r.group), uint64(id)).Uint64() }
+	return slices.ContainsFunc(r.members.Voters, func(id ReplicaID) bool { return r.reachable(id) && rank(id) > rank(r.id) })
 }
 
 // hasten returns to the shortest delay, because the next campaign has better chances than the last one.
@@ -86,19 +99,5 @@ func (t *campaignTimer) cancel() {
 	if t.heapSlot != 0 {
 		minheap.Remove(&t.replica.shard.campaigns, t.heapSlot-1)
 		t.heapSlot = 0
-	}
-}
-
-func (s *Shard) startCampaigns() {
-	for len(s.campaigns) > 0 && s.campaigns[0].at <= s.now {
-		r := s.campaigns[0].replica
-		r.timer.cancel()
-		r.timer.attempts = min(r.timer.attempts+1, attemptsMax)
-		r.touch()
-		// A new campaign would void the last one while that still waits for a slow disk.
-		if len(r.held) == 0 && !r.rebuilding() {
-			s.stats.Campaigns++
-			r.campaign()
-		}
 	}
 }

@@ -84,8 +84,9 @@
 //
 // Followers are never ticked. A follower forgets its leader when the leader's server goes down or restarts, and when the
 // leader resigns or asks for votes. It then campaigns after a random delay of up to one heartbeat, if a quorum is up. The
-// delay doubles with each attempt, up to 16 heartbeats. A leader is ticked while a reachable member lags or its quorum
-// is down, and steps down after 10 to 20 ticks without a quorum. The slow exchange repairs lost wake-ups: each shard
+// delay doubles with each attempt, up to 16 heartbeats. A shard admits few campaigns at a time, see campaign_slots.go. A leader
+// is ticked while a reachable member lags or its quorum is down. It steps down after 10 ticks without a quorum whose servers
+// are up, and never because members answer late. The slow exchange repairs lost wake-ups: each shard
 // tells term and commit index of 1,024 replicas a second. Heartbeats measure the round trip to each peer. The tolerated
 // silence, the delays of campaigns and the ticks grow with it.
 //
@@ -104,11 +105,13 @@
 //
 // # Limits and what full means
 //
-//	unapplied entries   MayPropose returns ErrBusy; a follower drops appends, which the leader repeats
+//	unapplied entries   MayPropose returns ErrBusy; a follower drops appends, which the leader repeats when it has room
 //	the log is full     the same
 //	the disk is full    a follower declines entries that make its machine grow, see room.go
-//	the tails           the largest ones are cut, and members that lag get snapshots
-//	many busy groups    ticks and campaigns are slower by one heartbeat for each 512 groups of a shard that wait
+//	the tails           the largest ones are cut, and members that lag get snapshots; but see slow_disk.go
+//	many busy groups    ticks are slower by one heartbeat for each 512 groups of a shard that wait
+//	a silent follower   the time between its beats grows, up to 16 ticks
+//	many campaigns      64 of a shard are under way, and the others wait; Options.First never waits
 //	a lane is full      the frame is lost, and the leader repeats it after a tick
 //	a panic             of the library stops only its replica
 //

@@ -14,6 +14,7 @@ func (s *Shard) exchange() {
 	}
 	s.exchangeAt = nextMultiple(s.now, s.options.Exchange)
 	s.buffers.age()
+	s.freeSlots() // so that no slot keeps a closed replica in memory
 	for range min(len(s.list), exchangeReplicas) {
 		if s.exchanged >= len(s.list) {
 			s.exchanged = 0

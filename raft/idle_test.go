@@ -24,6 +24,10 @@ type member struct {
 	shard    *Shard
 	liveness *Liveness
 	down     bool
+	syncs    time.Duration // the time between two syncs; 0: each step has one
+	pace     time.Duration // the time for each message for its shard; 0: none
+	backlog  []Message     // with pace
+	freeAt   time.Duration
 	mark     Mark
 	frames   int
 	inbox    []byte
@@ -59,6 +63,9 @@ func newTrio(t testing.TB, groups int) *trio {
 		}
 	}
 	c.run(50 * ms)
+	for c.leaders < groups && c.now < time.Second {
+		c.run(10 * ms)
+	}
 	if c.leaders != groups {
 		t.Fatalf("%d leaders", c.leaders)
 	}
@@ -103,15 +110,30 @@ func (m *member) step() {
 		if frame := m.inbox[start:p.end]; IsHeartbeat(frame) {
 			_ = m.liveness.Receive(m.now, p.from, frame)
 		} else {
-			_ = Unpack(p.from, frame, func(message Message) { _ = m.shard.Receive(message) })
+			_ = Unpack(p.from, frame, m.receive)
 		}
 		start = p.end
 	}
 	m.inbox, m.pieces = m.inbox[:0], m.pieces[:0]
+	for m.freeAt = max(m.freeAt, m.now); len(m.backlog) > 0 && m.freeAt < m.now+ms; m.freeAt += m.pace {
+		_ = m.shard.Receive(m.backlog[0])
+		m.backlog = m.backlog[1:]
+	}
 	m.liveness.Progress(m.now, 0)
 	m.liveness.Step(m.now)
-	m.shard.Synced(m.mark)
+	if m.syncs == 0 || m.now%m.syncs == 0 {
+		m.shard.Synced(m.mark)
+	}
 	m.shard.Step(m.now)
+}
+
+func (m *member) receive(message Message) {
+	if m.pace == 0 || message.Group == m.shard.options.First {
+		_ = m.shard.Receive(message)
+		return
+	}
+	message.Body = slices.Clone(message.Body)
+	m.backlog = append(m.backlog, message)
 }
 
 func liveBytes() int {
@@ -168,7 +190,7 @@ func TestIdleGroupsCostNothing(t *testing.T) {
 	if c.now >= start+time.Second {
 		t.Error("that is too long")
 	}
-	c.run(time.Second)
+	c.run(2 * time.Second)
 	if c.members[1].shard.Stats().Busy > 0 {
 		t.Error("leaders stay busy while a server is down")
 	}

@@ -27,6 +27,7 @@ type leaderState struct {
 
 	tickCommit  Index // the commit index at the last tick
 	olderCommit Index // the same at the tick before
+	alone       int   // ticks since the servers of a quorum were up
 	stalled     int   // ticks since the commit index has moved
 
 	transfer  transferState
@@ -53,6 +54,9 @@ type follower struct {
 	tickMatch     Index             // match at the last tick
 	reads         uint64            // the highest count of reads in its answers to beats
 	absent        bool              // its server does not run it
+	unanswered    int               // ticks since its last answer, while it lags
+	beatDue       bool              // the present tick sends it a beat
+	full          bool              // its last answer has said that it has no room for entries
 	wantsSnapshot bool              // Machine.SendSnapshot is due
 	catchUp       catchUp
 	question      question
@@ -102,6 +106,7 @@ func (r *Replica) reachable(id ReplicaID) bool {
 func (r *Replica) wake(id ReplicaID) {
 	if f := r.lead.follower(id); f != nil {
 		f.commit, f.absent, f.question = 0, false, question{} // a new run of its server counts its questions anew
+		f.unanswered = 0
 		r.shard.markBusy(r)
 	}
 }
@@ -113,7 +118,7 @@ func (s *Shard) markBusy(r *Replica) {
 	}
 }
 
-// stretch returns the factor for the timers of a shard in which so many groups wait at once. Their answers queue behind
+// stretch returns the factor for the ticks of a shard in which so many groups wait at once. Their answers queue behind
 // each other, and repeating all requests at the usual pace would take the time that is needed for the answers.
 func stretch(groups int) time.Duration {
 	const usual = 512
@@ -129,6 +134,9 @@ func (s *Shard) tick() {
 	s.busy = slices.DeleteFunc(s.busy, func(r *Replica) bool {
 		if r.lead == nil || r.idle() {
 			r.busy = false
+			if r.lead != nil {
+				r.lead.alone = 0
+			}
 			return true
 		}
 		if r.tickDue() {
@@ -154,6 +162,26 @@ func (r *Replica) idle() bool {
 	return true
 }
 
+// beatsApartMax bounds the ticks between two beats to a follower that does not answer.
+const beatsApartMax = 16
+
+// planBeats decides which followers get a beat in this tick, and reports whether there are any. A silent follower probably has
+// a backlog, to which each beat would add. So the time between its beats grows.
+func (ls *leaderState) planBeats(r *Replica) (some bool) {
+	for i := range ls.followers {
+		f := &ls.followers[i]
+		f.unanswered++
+		current := f.state == tracker.StateReplicate && f.match == r.tail.last() && f.commit >= r.commit && ls.confirmed == r.round
+		if current || r.omitsBeat(f) {
+			f.unanswered = 0
+		}
+		n := f.unanswered
+		f.beatDue = n > 0 && (n == 1 || n == beatsApartMax/4 || n%beatsApartMax == 0) && r.shard.peers[f.id.Server()] != nil
+		some = some || f.beatDue
+	}
+	return some
+}
+
 func (r *Replica) tick() {
 	ls := r.lead
 	ls.stalled++
@@ -165,11 +193,24 @@ func (r *Replica) tick() {
 		r.timeCatchUp(&ls.followers[i])
 	}
 	ls.asked = ls.confirmed // asks again, because a change of members can leave the library's question open
-	r.keepQuorum()
+	// A quorum whose servers are up is only busy if it does not answer. An election would add to its work.
+	ls.alone++
+	if r.quorumIsUp() {
+		ls.alone = 0
+	}
 	ls.ticking = true
-	running := r.do((*etcd.RawNode).Tick)
+	switch beats := ls.planBeats(r); {
+	case ls.alone > electionTicks:
+		r.do(abdicate)
+	case ls.transfer == transferHanding: // the library has the timeout
+		r.do((*etcd.RawNode).Tick)
+	case beats:
+		r.do(beat)
+	default:
+		r.touch()
+	}
 	ls.ticking = false
-	if !running || r.lead == nil {
+	if r.lead == nil {
 		return
 	}
 	for i := range ls.followers {
@@ -177,8 +218,13 @@ func (r *Replica) tick() {
 	}
 	r.watchTransfer()
 	// A snapshot waits for the commit of the leader's state, and that commit may wait for the snapshot's receiver.
-	if ls.stalled >= electionTicks && r.capturing && r.checkpoint > r.commit &&
-		slices.ContainsFunc(ls.followers, func(f follower) bool { return f.state == tracker.StateSnapshot }) {
+	// If the others are a quorum, they are probably only busy.
+	receives := func(f follower) bool { return f.state == tracker.StateSnapshot }
+	if ls.stalled < electionTicks || !r.capturing || r.checkpoint <= r.commit || !slices.ContainsFunc(ls.followers, receives) {
+		return
+	}
+	able := func(id ReplicaID) bool { f := ls.follower(id); return r.reachable(id) && (f == nil || !receives(*f)) }
+	if ls.stalled >= stalledTicksMax || !r.members.quorum(able) {
 		r.Reload()
 	}
 }

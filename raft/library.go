@@ -41,6 +41,19 @@ func (r *Replica) startLibrary() (err error) {
 	return err
 }
 
+// beat makes a leader send heartbeats. Unlike a tick, it never ends the leadership.
+func beat(n *etcd.RawNode) { stepLocal(n, pb.MsgBeat) }
+
+// abdicate ends a leadership. The first check forgets all answers, so the second one fails.
+func abdicate(n *etcd.RawNode) {
+	stepLocal(n, pb.MsgCheckQuorum)
+	stepLocal(n, pb.MsgCheckQuorum)
+}
+
+func stepLocal(n *etcd.RawNode, t pb.MessageType) {
+	_ = n.Step(&pb.Message{Type: t.Enum(), From: new(etcd.LocalApplyThread)})
+}
+
 // catch turns a panic of the library into an error.
 func catch(err *error) {
 	if p := recover(); p != nil {
@@ -198,10 +211,12 @@ func (r *Replica) send(m *pb.Message) {
 	switch b.kind {
 	case 0:
 		return
-	case kindAppendAnswer, kindBeatAnswer:
+	case kindAppendAnswer:
 		b.commit = r.commit
+	case kindBeatAnswer:
+		b.commit, b.flag = r.commit, r.shard.refuses(r)
 	case kindBeat:
-		if f := r.lead.follower(b.to); r.skipsInRound(f) || r.omitsBeat(f) {
+		if f := r.lead.follower(b.to); r.skipsInRound(f) || f != nil && r.lead.ticking && !f.beatDue {
 			return
 		}
 		b.logTerm, b.index = r.tail.term(b.commit), r.commit
@@ -214,6 +229,9 @@ func (r *Replica) send(m *pb.Message) {
 		f := r.lead.follower(b.to)
 		b.flag = len(b.entries) == 0 && !r.shard.repairing && f != nil && f.state == tracker.StateReplicate
 		if b.flag && r.omitsCommit(f, b.commit) {
+			return
+		}
+		if f != nil && f.full && f.state == tracker.StateProbe && b.hasData() { // each tick would repeat the entries in vain
 			return
 		}
 		if f != nil {

@@ -40,13 +40,17 @@ type Options struct {
 	// StepBytes is the size of the entries that one Step applies before it yields. Each replica still applies one
 	// entry. The default is 1 MiB.
 	StepBytes int
+	// First is a group whose campaigns never wait for those of other groups. 0 is none.
+	First GroupID
 }
 
 const (
 	defaultHeartbeat = 100 * time.Millisecond
 
-	// electionTicks is the period in which a ticked leader must hear from a quorum. It also limits a transfer.
+	// electionTicks is the time for which a leader waits for the servers of a quorum. It also limits a transfer.
 	electionTicks = 10
+	// stalledTicksMax is the time after which a snapshot no longer waits for the commit of a quorum that is up.
+	stalledTicksMax = 6 * electionTicks
 	// appendBytes is the size of the entries in one append, unless its first entry is larger.
 	appendBytes = 1 << 20
 	// appendsInFlight bounds the appends to one member that have no answer yet.

@@ -34,7 +34,7 @@ func (r *Replica) hasRoom() bool {
 		return false
 	}
 	s, open := r.shard, r.tail.own.open
-	return !s.full && open < s.options.GroupBytes && (open == 0 || !s.crowded())
+	return !s.full && open < s.options.GroupBytes && (open == 0 || !s.crowded()) && !s.awaitsFollowers(r)
 }
 
 // Propose replicates changes that the machine has made to its state already, and returns the index of their entry.

@@ -2,8 +2,10 @@ package raft
 
 import (
 	"fmt"
+	"slices"
 
 	etcd "go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // Receive handles a message from Unpack. m.Body is borrowed. A message for a group that has no shard goes to any
@@ -69,14 +71,16 @@ func (r *Replica) receive(b *body) {
 		}
 	case kindAppendAnswer, kindBeatAnswer:
 		if f := r.lead.follower(b.from); f != nil && b.term == r.term {
-			f.absent, f.commit = false, max(f.commit, b.commit)
+			f.absent, f.unanswered, f.commit = false, 0, max(f.commit, b.commit)
 			if b.kind == kindBeatAnswer {
 				f.reads = max(f.reads, b.extra)
 			}
+			f.full = b.kind == kindBeatAnswer && b.flag
 		}
 	case kindPreVote, kindVote:
 		r.askedForVote(b)
 	case kindPreVoted, kindVoted:
+		r.shard.underWay.heardAt = r.shard.now
 		if r.stranded() {
 			r.countVote(b)
 			return
@@ -137,16 +141,20 @@ func (r *Replica) accepts(b *body) bool {
 	case b.kind != kindAppend:
 		return true
 	}
-	// Entries that wait for their commit never block more entries, because the commit may need these.
-	behind := r.tail.applied < r.commit && r.tail.own.open >= 2*r.shard.options.GroupBytes
-	if r.shard.full || behind {
-		for _, e := range b.entries {
-			if len(e.Data) > 0 {
-				return false // the leader sends them again after a tick
-			}
-		}
+	if r.shard.refuses(r) && b.hasData() {
+		return false // the leader sends the entries again when an answer to its beats shows room
 	}
 	return r.trimForDisk(b)
+}
+
+// refuses reports whether a follower has no room for entries with data. Entries that wait for their commit never block more
+// entries, because the commit may need these.
+func (s *Shard) refuses(r *Replica) bool {
+	return s.full || r.tail.applied < r.commit && r.tail.own.open >= 2*s.options.GroupBytes
+}
+
+func (b *body) hasData() bool {
+	return slices.ContainsFunc(b.entries, func(e *pb.Entry) bool { return len(e.Data) > 0 })
 }
 
 // peerDown handles a server that is unreachable, stuck or restarted.

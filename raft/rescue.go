@@ -210,21 +210,22 @@ func (r *Replica) rescue() {
 			stored = min(stored, Index(p.Match))
 		}
 	})
-	r.answerForLost(kindAppendAnswer, stored)
+	r.answerForLost(stored)
 }
 
-// keepQuorum keeps the library from stepping down during a rescue, while the living voters are up.
-func (r *Replica) keepQuorum() {
-	if r.rescuing() && !slices.ContainsFunc(r.members.voters(), func(id ReplicaID) bool { return !r.isLost(id) && !r.reachable(id) }) {
-		r.answerForLost(kindBeatAnswer, 0)
+// quorumIsUp reports whether the servers that a leader needs are up. A rescue needs all living voters.
+func (r *Replica) quorumIsUp() bool {
+	if r.rescuing() {
+		return !slices.ContainsFunc(r.members.voters(), func(id ReplicaID) bool { return !r.isLost(id) && !r.reachable(id) })
 	}
+	return r.members.quorum(r.reachable)
 }
 
-func (r *Replica) answerForLost(k kind, index Index) {
+func (r *Replica) answerForLost(index Index) {
 	var answers []*pb.Message
 	for _, f := range r.lead.followers {
-		if r.isLost(f.id) && r.members.votes(f.id) && (k == kindBeatAnswer || f.match < index) {
-			answers = append(answers, (&body{kind: k, from: f.id, to: r.id, term: r.term, index: index}).toLibrary())
+		if r.isLost(f.id) && r.members.votes(f.id) && f.match < index {
+			answers = append(answers, (&body{kind: kindAppendAnswer, from: f.id, to: r.id, term: r.term, index: index}).toLibrary())
 		}
 	}
 	if len(answers) > 0 {

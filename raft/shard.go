@@ -25,6 +25,7 @@ type Shard struct {
 	peers    map[ServerID]*peer
 	unsent   []*peer // peers with a frame that has begun
 	lingering
+	disk diskPace
 
 	fullDisks []ServerID // see SetDiskFull
 
@@ -49,6 +50,7 @@ type Shard struct {
 	blocked   []*Replica // wait for room in the shard before they may propose
 	busy      []*Replica // leaders that may need a tick
 	campaigns minheap.Heap[*campaignTimer]
+	underWay  campaignSlots
 
 	tickAt     time.Duration
 	exchangeAt time.Duration
@@ -161,6 +163,7 @@ func (s *Shard) SetPeer(state PeerState) {
 // of a monotonic clock. Step returns the time at which it must be called again, if no other method is called before.
 func (s *Shard) Step(now time.Duration) (next time.Duration) {
 	s.now, s.budget = now, s.options.StepBytes
+	s.disk.watch(s)
 	s.postponed = s.resume(s.postponed, func(r *Replica) { r.postponed = false })
 	s.startCampaigns()
 	s.tick()
@@ -212,7 +215,7 @@ func (s *Shard) next() time.Duration {
 		next = min(next, s.tickAt)
 	}
 	if len(s.campaigns) > 0 {
-		next = min(next, s.campaigns[0].at)
+		next = min(next, s.nextCampaign())
 	}
 	return next
 }

@@ -30,7 +30,7 @@ func (r *Replica) omitsCommit(f *follower, commit Index) bool {
 // omitsBeat reports whether a tick has nothing to ask a follower: it has confirmed the last entry since the tick before.
 func (r *Replica) omitsBeat(f *follower) bool {
 	ls := r.lead
-	return f != nil && ls.ticking && f.state == tracker.StateReplicate && f.match > f.tickMatch && f.match == r.tail.last() &&
+	return f.state == tracker.StateReplicate && f.match > f.tickMatch && f.match == r.tail.last() &&
 		f.commit != 0 && ls.confirmed == r.round && r.omitsCommit(f, f.match)
 }
 

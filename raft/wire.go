@@ -45,7 +45,7 @@ const (
 	kindVoted        kind = 6 // as kindPreVoted
 	// index: the receiver lags if it lacks this entry; logTerm: the term at commit, or 0; extra: the library's count of reads
 	kindBeat       kind = 7
-	kindBeatAnswer kind = 8  // commit: the sender's; extra: as in the beat
+	kindBeatAnswer kind = 8  // flag: the sender has no room for entries; commit: the sender's; extra: as in the beat
 	kindTakeOver   kind = 9  // the last step of a transfer
 	kindOffer      kind = 10 // describes a snapshot; only Replica.Restore accepts it
 	kindLeading    kind = 11 // slow exchange: the sender leads in term; extra: the floor
