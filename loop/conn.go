@@ -66,6 +66,9 @@ type Limits struct {
 	// NeverStalled is for links between servers: the connection is still read when
 	// one of its receivers is over its threshold.
 	NeverStalled bool
+	// Bounded promises that the handler keeps the queue short while Group.Scarce is true. The connection is never closed for
+	// the common limit.
+	Bounded bool
 }
 
 // These are the states of a baton, the right to write to the socket.
@@ -89,6 +92,7 @@ type Conn struct {
 	flying     atomic.Int64 // bytes in these items
 	queued     atomic.Int64 // bytes in out, updated by the owner
 	progressAt atomic.Int64 // loop time at which the socket last took bytes
+	fullSince  atomic.Int64 // loop time at which the socket has become full; 0: it is not
 	limit      atomic.Pointer[Limits]
 	gone       atomic.Bool // draining, closing or closed, so nothing can be queued any more
 	outMsgs    atomic.Int64

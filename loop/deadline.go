@@ -14,6 +14,9 @@ type waitState struct {
 // block arms the write deadline for the bytes that are queued now.
 func (c *Conn) block() {
 	l := c.loop
+	if !c.blocked {
+		c.fullSince.Store(max(l.now(), 1))
+	}
 	c.blocked = true
 	if lim := c.limit.Load(); lim != nil && lim.WriteDeadline > 0 && !c.deadline.Armed() && !c.closing {
 		pieces, bytes := c.Backlog()
@@ -53,6 +56,7 @@ func (c *Conn) checkDeadline() {
 
 func (c *Conn) unblock() {
 	c.blocked = false
+	c.fullSince.Store(0)
 	if c.deadline.Armed() {
 		c.loop.Cancel(&c.deadline)
 	}

@@ -192,6 +192,9 @@ func (q *Queue) begin(c *Conn, base int64) {
 				q.look = min(q.look, int(at))
 			}
 		}
+		if lim.NeverStalled {
+			q.look = min(q.look, linkBacklog)
+		}
 	}
 }
 
@@ -209,6 +212,8 @@ func (l *Loop) admit(c *Conn, pending int64) bool {
 	if l.current != nil {
 		if over, bound := c.overThreshold(lim, pending, l.turnAt); over {
 			l.noteStall(c, bound)
+		} else if c.stopsProducers(pending, l.turnAt) {
+			l.noteStall(c, stallHardMax)
 		}
 	}
 	return true

@@ -10,9 +10,10 @@ import (
 
 // The outbound queues of all connections have a common limit, beside the limit of each:
 //
+//	½ of Config.OutboundMax   links with a backlog stop their producers, see memory_links.go
 //	¾ of Config.OutboundMax   every producer is slowed, as by a receiver at its limit
 //	Config.OutboundMax        the connection with the longest queue is closed, then the
-//	                          next one, until the others fit
+//	                          next one, until the others fit; see queues.victim
 //
 // After a storm, the memory of the queues goes back to the system.
 const (
@@ -41,6 +42,17 @@ func OutboundBytes() int64 {
 	return max(0, chunkBytes.Load()+sharedLive.Load()&(sharedUnit-1))
 }
 
+// limit returns the present limit while the queues hold so many bytes, or 0.
+func (m *memory) limit(held int64) int64 {
+	if m.room != nil && held >= roomMin/2 {
+		return min(m.max, max(m.room(), roomMin))
+	}
+	return m.max
+}
+
+// OutboundLimit returns the common limit that holds for c at present, or 0. It can be lower than Config.OutboundMax.
+func (c *Conn) OutboundLimit() int64 { return c.loop.group.memory.limit(roomMin) }
+
 // watchMemory checks the common limit. It runs at the end of each turn that has
 // read something.
 func (l *Loop) watchMemory(p *Conn) {
@@ -48,15 +60,12 @@ func (l *Loop) watchMemory(p *Conn) {
 	if held >= tidyMin && g.memory.tidying.CompareAndSwap(false, true) {
 		go g.tidy(held)
 	}
-	limit := g.memory.max
-	if g.memory.room != nil && held >= roomMin/2 {
-		limit = min(limit, max(g.memory.room(), roomMin))
-	}
+	limit := g.memory.limit(held)
 	if limit == 0 || held < limit/4*3 {
 		return
 	}
 	if held >= limit {
-		g.shed()
+		g.shed(limit)
 	}
 	l.slow(p)
 }
@@ -70,30 +79,28 @@ func (l *Loop) slow(p *Conn) {
 }
 
 // shed closes the connection with the longest queue, whichever loop owns it. It asks
-// every loop for its longest queue; the last loop to answer decides.
-func (g *Group) shed() {
+// every loop for its queues; the last loop to answer decides.
+func (g *Group) shed(limit int64) {
 	if !g.memory.shedding.CompareAndSwap(false, true) {
 		return
 	}
 	var (
 		mu   sync.Mutex // guards the rest
 		left = len(g.loops)
-		most int64
-		who  *Conn
+		all  queues
 	)
 	done := func() { g.memory.shedding.Store(false) }
 	for _, l := range g.loops {
 		asked := l.Post(func() {
-			c, n := l.furthestBehind()
+			own := l.furthestBehind()
 			mu.Lock()
 			defer mu.Unlock()
-			if n > most {
-				who, most = c, n
-			}
+			all.links.add(own.links)
+			all.others.add(own.others)
 			if left--; left > 0 {
 				return
 			}
-			if who == nil || !who.loop.Post(func() { who.Abort(ErrMemoryExceeded); done() }) {
+			if who := all.victim(limit); who == nil || !who.loop.Post(func() { who.abortIfBehind(); done() }) {
 				done()
 			}
 		})
@@ -103,16 +110,60 @@ func (g *Group) shed() {
 	}
 }
 
-func (l *Loop) furthestBehind() (who *Conn, most int64) {
+// queues describes the connections whose sockets are full.
+type queues struct {
+	links  queueSum // links whose other end takes bytes, and Bounded connections
+	others queueSum
+}
+
+// queueSum describes some queues. Sizes are in bytes.
+type queueSum struct {
+	bytes, most int64
+	longest     *Conn // has most; nil if none may be closed
+}
+
+func (s *queueSum) add(o queueSum) {
+	if s.bytes += o.bytes; o.most > s.most {
+		s.longest, s.most = o.longest, o.most
+	}
+}
+
+// victim returns the connection to close, or nil. Nobody else is closed for the memory of living links, because their producers
+// wait. Not all producers can wait, so a link is closed if the links alone exceed the limit by half.
+func (q *queues) victim(limit int64) *Conn {
+	switch {
+	case q.others.bytes >= min(q.links.bytes, limit/2) && q.others.longest != nil:
+		return q.others.longest
+	case q.links.bytes >= limit+limit/2:
+		return q.links.longest
+	}
+	return nil
+}
+
+// furthestBehind sums up the queues of the loop. Bytes that only wait for a turn of the loop do not count against their receiver.
+func (l *Loop) furthestBehind() (q queues) {
+	now := l.now()
 	for _, c := range l.byFD {
-		if c == nil || c.closing {
+		if c == nil || c.closing || !c.blocked {
 			continue
 		}
-		if n := c.Pending(); n > most {
-			who, most = c, n
+		switch n, lim := c.Pending(), c.limit.Load(); {
+		case lim != nil && lim.Bounded:
+			q.links.add(queueSum{bytes: n})
+		case c.livingLink(now):
+			q.links.add(queueSum{n, n, c})
+		default:
+			q.others.add(queueSum{n, n, c})
 		}
 	}
-	return who, most
+	return q
+}
+
+// abortIfBehind closes c for the common limit, unless it has caught up since it was chosen.
+func (c *Conn) abortIfBehind() {
+	if c.blocked && c.unsent() > 0 {
+		c.Abort(ErrMemoryExceeded)
+	}
 }
 
 // tidy waits until the queues hold at most half of their peak. Then it frees the spare

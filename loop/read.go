@@ -292,6 +292,7 @@ func (l *Loop) Writable(fd int) {
 	}
 	l.begin()
 	c.blocked = false
+	c.fullSince.Store(0)
 	if c.unsent() > quietMax {
 		l.postpone(c)
 	} else {

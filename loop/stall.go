@@ -41,6 +41,7 @@ type stallState struct {
 	// sets and clears it.
 	on    atomic.Pointer[Conn]
 	count atomic.Int64
+	link  *Conn // a link that has stopped the producer, see memory_links.go; nil: none
 }
 
 // StallCounters hold the number of stalls and their total duration.
@@ -80,6 +81,10 @@ func (l *Loop) applyStall(p *Conn) {
 		return
 	}
 	l.beginStall(p, bound)
+	if on.stopsProducers(on.Pending(), l.turnAt) {
+		p.stall.link = on
+		return
+	}
 	if on.loop == l {
 		l.addWaiter(on, p)
 		return
@@ -150,6 +155,10 @@ func (l *Loop) sendResume(p *Conn) {
 // waiting while its socket takes bytes, because no other connection depends on it, and
 // reading more would not help.
 func (l *Loop) stallOver(p *Conn) {
+	if link := p.stall.link; link != nil && link.stopsProducers(link.Pending(), l.now()) {
+		l.AfterFunc(&p.stall.timer, stallHardMax, func() { l.stallOver(p) })
+		return
+	}
 	on := p.stall.on.Load()
 	moves := on != nil && l.now()-on.progressAt.Load() < int64(stallProgress)
 	if on == p && moves {
@@ -164,7 +173,7 @@ func (l *Loop) resumeProducer(p *Conn) {
 	if !p.stall.stalled {
 		return
 	}
-	p.stall.stalled, p.stall.limited = false, false
+	p.stall.stalled, p.stall.limited, p.stall.link = false, false, nil
 	l.Cancel(&p.stall.timer)
 	l.stalls.Add(1)
 	l.stallNanos.Add(l.now() - p.stall.since)

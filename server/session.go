@@ -271,7 +271,8 @@ func (c *session) slowConsumer(r Reason, err error) {
 	c.Account.SlowConsumers.Add(1)
 	if errors.Is(err, loop.ErrMemoryExceeded) {
 		_, bytes := c.Conn.Backlog()
-		c.noticef("Slow Consumer Detected: peregrine.outbound_limit of %d Exceeded, %d bytes waited for this client", s.options().OutboundLimit, bytes)
+		c.noticef("Slow Consumer Detected: peregrine.outbound_limit of %d Exceeded, %d bytes waited for this client",
+			c.Conn.OutboundLimit(), bytes)
 	} else if r == SlowConsumerPendingBytes {
 		c.noticef("Slow Consumer Detected: MaxPending of %d Exceeded", s.options().MaxPending)
 	} else {

@@ -386,7 +386,11 @@ func (l *Link) Closed(_ *loop.Conn, err error) {
 	}
 	own.Later(l.removeAllInterest) // many links may end in one turn
 	why := reasonOf(err)
-	if why == SlowConsumer && !l.late {
+	if why == OutboundLimit {
+		_, bytes := l.Conn.Backlog()
+		l.Noticef("Slow Consumer Detected: peregrine.outbound_limit of %d Exceeded, %d bytes waited for this link", l.Conn.OutboundLimit(), bytes)
+	}
+	if (why == SlowConsumer || why == OutboundLimit) && !l.late {
 		l.Registry.slow[l.Traits.Type].Add(1)
 	}
 	l.dialect.Closed(l, why)

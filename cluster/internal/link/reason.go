@@ -14,6 +14,7 @@ type Reason string
 const (
 	ClientClosed          Reason = "Client Closed"
 	SlowConsumer          Reason = "Slow Consumer (Write Deadline)"
+	OutboundLimit         Reason = "Slow Consumer (Outbound Limit)"
 	WriteError            Reason = "Write Error"
 	ReadError             Reason = "Read Error"
 	ParseError            Reason = "Parse Error"
@@ -49,8 +50,10 @@ func reasonOf(err error) Reason {
 		return r
 	case errors.Is(err, io.EOF):
 		return ClientClosed
-	case errors.Is(err, loop.ErrWriteDeadline), errors.Is(err, loop.ErrPendingExceeded), errors.Is(err, loop.ErrMemoryExceeded):
+	case errors.Is(err, loop.ErrWriteDeadline), errors.Is(err, loop.ErrPendingExceeded):
 		return SlowConsumer
+	case errors.Is(err, loop.ErrMemoryExceeded):
+		return OutboundLimit
 	case errors.Is(err, loop.ErrStopped):
 		return ServerShutdown
 	}

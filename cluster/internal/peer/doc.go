@@ -34,7 +34,7 @@
 // # Limits and what full means
 //
 //	a frame                 peers.FrameBytesMax: the session ends before the frame gets memory
-//	the queue of a lane     4 to 32 MiB: Send returns false, and Handler.Room follows
+//	the queue of a lane     4 to 32 MiB, or 2 MiB while memory is scarce: Send returns false, and Handler.Room follows
 //	the receiver            the lane is not read
 //	a silent lane           the session ends after 10 s
 //	no route to the server  the session ends after 6 s, or at once if a reload has removed the URL

@@ -61,8 +61,19 @@ const (
 var queueBytes = [peers.Lanes]int{peers.LaneControl: 4 << 20, peers.LaneEntries: 32 << 20, peers.LaneSnapshots: 4 << 20,
 	peers.LaneRequests: 16 << 20}
 
+// scarceBytes replaces queueBytes while the outbound memory of the server is scarce.
+const scarceBytes = 2 << 20
+
+// limit returns the bytes that may wait for the socket.
+func (l *lane) limit() int {
+	if l.network.group.Scarce() {
+		return scarceBytes
+	}
+	return queueBytes[l.number]
+}
+
 // laneLimits has no write deadline. A receiver may pause a lane for long, and its signs of life show that it is there.
-var laneLimits = &loop.Limits{NeverStalled: true}
+var laneLimits = &loop.Limits{NeverStalled: true, Bounded: true}
 
 func (n *Network) newLane(c *loop.Conn) *lane {
 	l := &lane{network: n, conn: c}
@@ -85,7 +96,7 @@ func clusterFrame(id uint64) []byte {
 func (l *lane) send(frame []byte, limited bool) bool {
 	l.mu.Lock()
 	waiting := l.queued + int(l.conn.Pending())
-	full := limited && waiting > 0 && waiting+len(frame) > queueBytes[l.number]
+	full := limited && waiting > 0 && waiting+len(frame) > scarceBytes && waiting+len(frame) > l.limit()
 	if full {
 		l.refused = true
 	} else {
@@ -146,7 +157,7 @@ func (l *lane) write(b []byte) {
 // watchRoom tells the handler when half of a full lane is free.
 func (l *lane) watchRoom() {
 	l.mu.Lock()
-	room := l.queued+int(l.conn.Pending()) <= queueBytes[l.number]/2
+	room := l.queued+int(l.conn.Pending()) <= l.limit()/2
 	l.refused = !room
 	l.mu.Unlock()
 	if !room {
