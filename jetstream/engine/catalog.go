@@ -83,6 +83,13 @@ func (c *catalog) raise() bool {
 	return was != catalogVersion
 }
 
+// raising reports whether groups wait for the next version of the files.
+func (c *catalog) raising() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.version == catalogVersion && !c.raised
+}
+
 // clustered reports whether the files have the version that allows groups.
 func (c *catalog) clustered() bool {
 	c.mu.Lock()

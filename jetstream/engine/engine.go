@@ -24,10 +24,12 @@ type Engine struct {
 
 	catalogOwner *commitlog.Owner
 
-	uncollected   atomic.Int64 // calls of collectGarbage since its last collection
-	collecting    atomic.Bool  // that collection runs
-	snapshotWaits atomic.Bool  // writing the catalog's files waits until the log has its changes
-	erased        atomic.Bool  // files contain erased messages, see erasures
+	uncollected   atomic.Int64  // calls of collectGarbage since its last collection
+	collecting    atomic.Bool   // that collection runs
+	snapshotWaits atomic.Bool   // writing the catalog's files waits until the log has its changes
+	catalogNeeded atomic.Bool   // the log or a new group waits for that writing
+	erased        atomic.Bool   // files contain erased messages, see erasures
+	jobsDone      atomic.Uint64 // see Progress
 	room          diskRoom
 	memory        memoryTotals
 	guard         *guard       // nil before Start, and on other file systems than vfs.Disk
@@ -43,6 +45,10 @@ func (e *Engine) Shards() []*Shard { return e.shards }
 
 // Log returns the engine's commit log, for its figures and damages.
 func (e *Engine) Log() *commitlog.Log { return e.log }
+
+// Progress returns a number that grows whenever the disk completes a sync of the log, or a job of a stream or consumer. It tells
+// a slow disk from one that hangs. Any goroutine may call it.
+func (e *Engine) Progress() uint64 { return uint64(e.log.Synced()) + e.jobsDone.Load() }
 
 // Meta returns the catalog's bytes for a stream or consumer, or nil if it does not exist.
 // stream is the stream of a consumer, else 0. Any goroutine may call it.

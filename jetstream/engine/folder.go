@@ -28,6 +28,7 @@ type folderMaker struct {
 
 	askedAt   int64 // time of the last request
 	askedMark Mark  // the shard's mark at that time
+	took      int64 // time for the last folder
 }
 
 // unfiled describes a stream whose folder is not durable yet.
@@ -83,11 +84,21 @@ func (n *folderMaker) filed(m Mark) bool {
 }
 
 // A folder takes several syncs, and the log's syncs queue up behind those. So up to foldersInTurn folders are made one
-// after the other, and folderPause apart while the shard writes records.
+// after the other. While the shard writes records, the folders of all shards get only a small part of the disk's time.
 const (
-	foldersInTurn = 128
-	folderPause   = int64(20e6)
+	foldersInTurn                  = 128
+	folderPart                     = 64
+	folderPauseMin, folderPauseMax = int64(20e6), int64(1e9)
 )
+
+// pause returns the time between two folders under a load.
+func (n *folderMaker) pause() int64 {
+	e := n.shard.engine
+	if e.catalogNeeded.Load() {
+		return folderPauseMin
+	}
+	return min(max(n.took*folderPart*int64(len(e.shards)), folderPauseMin), folderPauseMax)
+}
 
 // ask makes the new streams make their folders if the catalog waits for them.
 func (n *folderMaker) ask(now int64) {
@@ -100,8 +111,8 @@ func (n *folderMaker) ask(now int64) {
 		if n.asked > 0 {
 			return
 		}
-		if s.mark != n.askedMark && now > n.askedAt && now < n.askedAt+folderPause {
-			s.Wake(n.askedAt + folderPause)
+		if at := n.askedAt + n.pause(); s.mark != n.askedMark && now > n.askedAt && now < at {
+			s.Wake(at)
 			return
 		}
 		end = 1
@@ -152,9 +163,10 @@ func (n *folderMaker) makeFolder(st *StreamAsset) {
 	}
 	job := e.folderJob(st, position)
 	var err error
+	begun := s.stepped
 	a.busy = true
 	s.submit(func() { err = job() }, func() {
-		a.busy = false
+		a.busy, n.took = false, min(s.stepped-begun, folderPauseMax)
 		switch {
 		case a.removed:
 			u.visible = true

@@ -138,3 +138,39 @@ func TestPowerCutAfterAFailedFolder(t *testing.T) {
 		}
 	}
 }
+
+// Under a load, folders take a small part of the disk's time, unless the log needs the catalog.
+func TestFoldersYieldToALoad(t *testing.T) {
+	w := newSim(1)
+	w.options.Shards, w.options.Keys, w.stream = 1, nil, StreamOptions{}
+	w.options.Log.SegmentBytesMin, w.options.Log.SegmentBytesMax = 1<<20, 1<<20
+	w.options.Log.PressureBytes, w.options.Log.LiveBytesMax = 8<<20, 32<<20
+	_, err := w.open(vfs.NewMem())
+	must(t, err)
+	s := w.e.shards[0]
+	var streams []*StreamAsset
+	for range 50 {
+		s.CreateStream([]byte("s"), w.stream, func(st *StreamAsset, err error) { must(t, err); streams = append(streams, st) })
+		must(t, w.settle())
+	}
+	s.app = quiet{w.apps[0]}
+	load := func(d time.Duration) {
+		for range d / (10 * time.Millisecond) {
+			_, err := streams[0].Messages.Append(&store.Message{Time: w.now, Subject: []byte("a")})
+			must(t, err)
+			s.Step(w.now)
+			for w.e.turn() { // the shard hears of each job in its next step
+			}
+			w.now += int64(10 * time.Millisecond)
+		}
+	}
+	load(time.Duration(saveEvery) + time.Second)
+	if left := len(s.folders.list); left < 40 || left == 49 {
+		t.Errorf("%d of 49 folders are left after a second", left)
+	}
+	s.asked(ask{owner: catalogOwner})
+	load(2 * time.Second)
+	if left := len(s.folders.list); left > 0 {
+		t.Errorf("%d folders are left although the log waits", left)
+	}
+}

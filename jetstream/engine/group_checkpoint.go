@@ -21,6 +21,7 @@ type checkpoints struct {
 	captured  *groupCheckpoint // waits until raft has committed its index; nil: none
 	next      *groupCheckpoint // has begun and is not durable; nil: none
 	fullSince int64            // time since which captured waits while the log needs it; 0: not
+	progress  uint64           // of the disk at fullSince
 	snapshots []*Snapshot      // wait for a capture
 
 	written struct{ begun, ended int64 } // the times of the last checkpoint that has become durable
@@ -45,9 +46,12 @@ const (
 	attachmentVersion = 1
 	attachmentMax     = 1 << 30
 
-	// fullLogTimeout is the time for which a checkpoint waits for its commit while the log needs it. The
-	// group then gives up its uncommitted changes, so that other groups can go on.
+	// fullLogTimeout is the time for which a checkpoint of a group without a leader waits for its commit while the log
+	// needs it. The group then gives up its uncommitted changes, so that other groups can go on.
 	fullLogTimeout = int64(2e9)
+	// deadlockTimeout is the same for a group with a leader. It counts only while the disk does nothing: a busy disk
+	// delays commits, and a reload would add to its work.
+	deadlockTimeout = int64(15e9)
 
 	// heldLeast is the size of records from which a stream in memory makes a checkpoint at once.
 	heldLeast = 256 << 10
@@ -249,14 +253,18 @@ func (g *Group) heldMax() int {
 // watchCheckpoint ends the wait for a commit that may never come, if the log has no room meanwhile. A replica without a
 // leader does not let the log fill up first.
 func (g *Group) watchCheckpoint(now int64) {
-	switch {
-	case !g.host.logWaits(g.stream) && (g.raft.Leader() != 0 || !g.stream.keepsLog()):
+	led, timeout := g.raft.Leader() != 0, fullLogTimeout
+	if led {
+		timeout = deadlockTimeout
+	}
+	switch progress := g.host.progress(); {
+	case !g.host.logWaits(g.stream) && (led || !g.stream.keepsLog()):
 		g.fullSince = 0
-	case g.fullSince == 0 || now < g.fullSince:
-		g.fullSince = now
-		g.host.wakeAt(now + fullLogTimeout)
-	case now < g.fullSince+fullLogTimeout:
-		g.host.wakeAt(g.fullSince + fullLogTimeout)
+	case g.fullSince == 0 || now < g.fullSince || led && progress != g.progress:
+		g.fullSince, g.progress = now, progress
+		g.host.wakeAt(now + timeout)
+	case now < g.fullSince+timeout:
+		g.host.wakeAt(g.fullSince + timeout)
 	default:
 		g.reload()
 	}

@@ -333,3 +333,29 @@ func TestFullLogsDoNotBlockEachOther(t *testing.T) {
 		}
 	}
 }
+
+// A full log is no reason to reload while the quorum is only slow. If nothing moves for long, the reload frees the log.
+func TestLeaderWithSlowQuorumDoesNotReload(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) {
+		c.options.Log = commitlog.Options{SettleAfter: -1}
+		c.options.RoomBytes, c.stream, c.history = new(int64(32<<20)), StreamOptions{}, nil
+	})
+	c.create(1)
+	m := c.commit(1, c.publish(3, 10))
+	for _, n := range c.nodes {
+		n.frozen = n != m.n
+	}
+	m.write(c.publish(int(m.n.e.options.Log.LiveBytesMax)/10_000, 11_000))
+	c.run(time.Duration(deadlockTimeout) - time.Second)
+	if !m.n.e.log.Full() || m.replaced > 0 || !m.g.Leads() {
+		t.Fatalf("the log is full: %v; %d reloads; leads: %v", m.n.e.log.Full(), m.replaced, m.g.Leads())
+	}
+	c.run(2 * time.Second)
+	if m.replaced != 1 {
+		t.Errorf("%d reloads", m.replaced)
+	}
+	for _, n := range c.nodes {
+		n.frozen = false
+	}
+	c.agree(1)
+}

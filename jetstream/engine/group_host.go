@@ -49,6 +49,8 @@ type hostLog interface {
 	// proposeLazily proposes an entry whose record may wait for later ones, if all records before it may.
 	proposeLazily(replica *raft.Replica, piece []byte) (raft.Index, error)
 	syncedMark() Mark
+	// progress is Engine.Progress.
+	progress() uint64
 	// positions returns the end of the shard's records, and the position up to which the log is on disk.
 	positions() (end, synced commitlog.Position)
 	// logWaits reports whether the log has no room, and may need the stream's records to go.

@@ -40,10 +40,7 @@ func (h shardHost) stopExpiry(st *StreamAsset)         { h.s.timers.set(st, 0) }
 func (h shardHost) postpone(st *StreamAsset, f func()) { h.s.postpone(st, f) }
 func (h shardHost) submit(run, finish func())          { h.s.submit(run, finish) }
 
-func (h shardHost) runJob(st *StreamAsset, j *store.Job) {
-	st.busy = true
-	h.s.submit(j.Run, func() { h.s.done(&st.asset, j) })
-}
+func (h shardHost) runJob(st *StreamAsset, j *store.Job) { h.s.runJob(&st.asset, j) }
 
 func (h shardHost) runScrub(st *StreamAsset, j *store.Job, sc *store.Scrub) {
 	h.s.runScrub(&st.asset, j, sc, func() {})
@@ -77,6 +74,8 @@ func (h shardHost) proposeLazily(replica *raft.Replica, piece []byte) (raft.Inde
 	}
 	return index, err
 }
+
+func (h shardHost) progress() uint64 { return h.s.engine.Progress() }
 
 func (h shardHost) syncedMark() Mark { return h.s.synced }
 

@@ -164,6 +164,7 @@ func (s *Shard) removeEntry(id ID) {
 // raiseVersion makes the first shard write the catalog's files with the version that allows groups.
 func (e *Engine) raiseVersion() {
 	if e.catalog.raise() {
+		e.catalogNeeded.Store(true)
 		e.shards[0].Do(func(first *Shard) { first.saver.saveAt = 0 })
 	}
 }

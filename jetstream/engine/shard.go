@@ -90,11 +90,12 @@ type Shard struct {
 	stepped     int64 // time of the last step
 	sleepsUntil int64 // time of the next step without a Ring
 	trimAt      int64
-	steps       int // number of steps since the last tick, see trim
-	rested      int // number of ticks without other work
-	tidied      int // streams that those have reached
-	trimmed     int // index in list
-	untrimmed   int // streams that are due, times trimRound
+	steps       int  // number of steps since the last tick, see trim
+	tickMark    Mark // mark at the last tick
+	rested      int  // number of ticks without other work
+	tidied      int  // streams that those have reached
+	trimmed     int  // index in list
+	untrimmed   int  // streams that are due, times trimRound
 	saver       catalogSaver
 	noted       Mark // mark of the newest change of the catalog
 	scrubs      scrubber
@@ -304,6 +305,7 @@ func (s *Shard) asked(q ask) {
 	if q.owner == catalogOwner {
 		s.saver.before = max(s.saver.before, q.before)
 		s.saver.saveAt = 0
+		s.engine.catalogNeeded.Store(true)
 		s.engine.catalog.touch()
 		return
 	}

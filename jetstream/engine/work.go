@@ -69,8 +69,7 @@ func (s *Shard) start(a *asset) {
 	}
 	if st := a.stream; st != nil && !going {
 		if j := s.reclaimer.sweep(st); j != nil {
-			a.busy = true
-			s.submit(j.Run, func() { s.done(a, j) })
+			s.runJob(a, j)
 			return
 		}
 	}
@@ -100,8 +99,18 @@ func (s *Shard) start(a *asset) {
 		}
 		return
 	}
+	s.runJob(a, j)
+}
+
+// runJob gives a job of an asset to a worker.
+func (s *Shard) runJob(a *asset, j *store.Job) {
 	a.busy = true
-	s.submit(j.Run, func() { s.done(a, j) })
+	s.submit(j.Run, func() {
+		if j.Err() == nil {
+			s.engine.jobsDone.Add(1)
+		}
+		s.done(a, j)
+	})
 }
 
 // wait makes an asset wait for the log's next progress.
@@ -231,7 +240,10 @@ func (w *catalogSaver) step(now int64) {
 			}
 		}
 		e.catalogOwner.Need(k.position)
-		if oldest := e.catalogOwner.Oldest(); oldest != 0 && oldest < w.before {
+		oldest := e.catalogOwner.Oldest()
+		again := oldest != 0 && oldest < w.before
+		e.catalogNeeded.Store(again || c.raising())
+		if again {
 			w.saveAt = 0
 			c.touch()
 		}
@@ -248,6 +260,8 @@ const (
 	restAfter = 2
 	restEvery = int64(10e9)
 	restSteps = 5 // number of steps that the ticks themselves cause
+	// restRecords bounds the records of a tick at rest. A shard that lacks CPU has few steps, too, but long ones.
+	restRecords = 16
 )
 
 // pause returns the time until the next tick of a shard.
@@ -272,10 +286,11 @@ func (s *Shard) trim(now int64) {
 	if now < s.trimAt {
 		return
 	}
-	if s.rested++; s.steps > s.restingSteps() {
+	s.rested++
+	if s.steps > s.restingSteps() || s.mark > s.tickMark+restRecords {
 		s.rested, s.tidied = 0, 0
 	}
-	s.steps = 0
+	s.steps, s.tickMark = 0, s.mark
 	s.untrimmed += len(s.list)
 	n := s.untrimmed / trimRound
 	s.untrimmed -= n * trimRound

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -126,11 +127,38 @@ func createFolder(f Files, state []byte) error {
 	if err := f.FS.MkdirAll(dir); err != nil {
 		return err
 	}
-	if err := vfs.WriteTwice(f.FS, [2]string{path.Join(dir, stateNames[0]), path.Join(dir, stateNames[1])}, state, false); err != nil {
+	if err := writeFirstStates(f.FS, dir, state); err != nil {
 		return err
 	}
 	if err := f.FS.Rename(dir, f.Dir); err != nil {
 		return err
 	}
 	return f.FS.SyncDir(path.Dir(f.Dir))
+}
+
+// writeFirstStates writes both copies of the state into a new folder, which nobody reads before it is renamed. All writes precede
+// the first sync, so a file system with a journal commits that once. The log's syncs wait behind each such commit.
+func writeFirstStates(fsys vfs.FS, dir string, state []byte) (err error) {
+	var files []vfs.File
+	defer func() {
+		for _, f := range files {
+			err = cmp.Or(err, f.Close())
+		}
+	}()
+	for _, name := range stateNames {
+		f, err := fsys.Open(path.Join(dir, name), vfs.Write|vfs.Create)
+		if err != nil {
+			return err
+		}
+		files = append(files, f)
+		if _, err := f.WriteAt(state, 0); err != nil {
+			return err
+		}
+	}
+	for _, f := range files {
+		if err := f.SyncData(); err != nil {
+			return err
+		}
+	}
+	return fsys.SyncDir(dir)
 }

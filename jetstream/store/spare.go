@@ -2,6 +2,7 @@ package store
 
 import (
 	"sync"
+	"weak"
 
 	"peregrine/vfs"
 )
@@ -13,14 +14,22 @@ var spareWrites pageList
 // pageList is a pool that never has more buffers than were in use at one time. A sync.Pool has
 // several more for each processor, and the garbage collector does not count their memory.
 type pageList struct {
-	mu   sync.Mutex // guards free
+	mu   sync.Mutex // guards the rest
 	free []*vfs.Pages
+	// dropped may still have their memory. Only a collection frees them, and it may be minutes away.
+	dropped []weak.Pointer[vfs.Pages]
 }
 
 // Get returns nil if the list is empty.
 func (l *pageList) Get() *vfs.Pages {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	for len(l.free) == 0 && len(l.dropped) > 0 {
+		p := l.dropped[0].Value()
+		if l.dropped = l.dropped[1:]; p != nil {
+			return p
+		}
+	}
 	n := len(l.free) - 1
 	if n < 0 {
 		return nil
@@ -38,10 +47,15 @@ func (l *pageList) Put(p *vfs.Pages) {
 
 // DropSpare leaves the unused buffers of all streams' jobs to the garbage collector. Any
 // goroutine may call it.
-func DropSpare() {
-	spareWrites.mu.Lock()
-	defer spareWrites.mu.Unlock()
-	spareWrites.free = nil
+func DropSpare() { spareWrites.drop() }
+
+func (l *pageList) drop() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, p := range l.free {
+		l.dropped = append(l.dropped, weak.Make(p))
+	}
+	l.free = nil
 }
 
 // reusing is the part of disk that lets CatchUp fill the memory of written chunks again. A copy of a whole stream would

@@ -24,8 +24,6 @@ const (
 	callerRate = 50
 	// everydayTime covers the periodic work of both servers.
 	everydayTime = 2 * time.Second
-	// setUpTime is the time after which Peregrine has made the folders of 100 new streams.
-	setUpTime = 3500 * time.Millisecond
 )
 
 var everydayScenarios = concat(
@@ -150,9 +148,6 @@ func (d *day) stream(config jetstream.StreamConfig) {
 func (d *day) publish(streams, rate int) {
 	for i := range streams {
 		d.stream(jetstream.StreamConfig{Name: "S" + strconv.Itoa(i)})
-	}
-	if streams > 1 {
-		d.check(d.pause(d.shortened(setUpTime)))
 	}
 	payload := make([]byte, everydayPayload)
 	d.addCallers(rate, func(i int) func() error {
