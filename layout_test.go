@@ -47,6 +47,7 @@ var order = []string{
 	"jetstream/internal/lifecycle", "jetstream/internal/handover", "jetstream/internal/salvage", "jetstream/internal/repair", "jetstream/internal/growth",
 	"jetstream/internal/failover", "jetstream/internal/freshness", "jetstream/internal/slowness",
 	"jetstream/internal/scripted/shardtest", "jetstream/internal/scripted", "jetstream/internal/host",
+	"jetstream/internal/admission",
 	"jetstream/internal/leader", "jetstream/internal/transfer", "jetstream/internal/call",
 	"jetstream/internal/written", "jetstream/internal/catchup", "jetstream/internal/metagroup", "jetstream/internal/joining", "jetstream/internal/bootstrap", "jetstream/internal/placement", "jetstream/internal/assignment",
 	"jetstream/internal/directory", "jetstream/internal/health", "jetstream/internal/replica", "jetstream/internal/reads",
@@ -821,12 +822,20 @@ var edges = map[string]string{
 	"jetstream/internal/placement → jetstream/api":                 "the wishes of a stream, and errors",
 	"jetstream/internal/placement → jetstream/internal/assignment": "resources of servers, and their streams",
 
-	"jetstream → internal/seams/peers":          "the connections to the other servers of a cluster",
-	"jetstream → raft":                          "the identity and the budgets of raft",
-	"jetstream → jetstream/internal/assignment": "the host and the meta group share one view",
-	"jetstream → jetstream/internal/metagroup":  "this server's part in the meta group",
-	"jetstream → jetstream/internal/fabric":     "connects the parts with those of other servers",
-	"jetstream → jetstream/internal/bootstrap":  "the identity of a member's data directory",
+	"jetstream → internal/seams/peers":                             "the connections to the other servers of a cluster",
+	"jetstream → raft":                                             "the identity and the budgets of raft",
+	"jetstream → jetstream/internal/assignment":                    "the host and the meta group share one view",
+	"jetstream → jetstream/internal/metagroup":                     "this server's part in the meta group",
+	"jetstream → jetstream/internal/admission":                     "holds the publishers of full streams on their own servers",
+	"jetstream/internal/host → jetstream/internal/admission":       "reports full streams",
+	"jetstream/internal/admission → internal/seams/peers":          "frames, and the seam to the messaging core",
+	"jetstream/internal/admission → jetstream/internal/assignment": "the ids and subjects of streams",
+	"jetstream/internal/admission → jetstream/internal/fabric":     "tells which servers are up",
+	"jetstream/internal/admission → jetstream/internal/port":       "timers and feature levels",
+	"jetstream/internal/admission → sublist":                       "finds the stream of a subject",
+
+	"jetstream → jetstream/internal/fabric":    "connects the parts with those of other servers",
+	"jetstream → jetstream/internal/bootstrap": "the identity of a member's data directory",
 
 	"jetstream/internal/fabric → internal/seams/peers": "the connections to other servers",
 	"jetstream/internal/fabric → raft":                 "heartbeats, and the groups of each shard",
@@ -1108,7 +1117,10 @@ var testEdges = map[string]string{
 
 	"account/claimstore → " + jwt: "creates the tokens to store",
 
-	"jetstream/internal/gate → jetstream/api": "configurations of the streams in the tests",
+	"jetstream/internal/admission → jetstream/api":            "configurations of the streams in the tests",
+	"jetstream/internal/host → jetstream/internal/assignment": "the cluster in the tests of limits",
+	"jetstream/internal/host → jetstream/internal/fabric":     "the same",
+	"jetstream/internal/gate → jetstream/api":                 "configurations of the streams in the tests",
 
 	"jetstream/internal/placement → raft":                     "ids of founders",
 	"jetstream/internal/metagroup → internal/testworld/seeds": "repeatable random tests",

@@ -23,6 +23,7 @@ type gating struct {
 type gateLoop struct {
 	d        *Dispatcher
 	publish  peers.Publish
+	from     *Origin      // of publish
 	marked   Subscription // stands for a remote subscription, and names a mark as its queue group
 	markings []*marking   // by depth
 	subs     []*Subscription
@@ -88,6 +89,7 @@ func (d *Dispatcher) ask(g *gating, acc *Account, m *Message, noResponders bool)
 	p := &l.publish
 	*p = peers.Publish{Account: acc.Name, Place: acc, Subject: m.Subject, Reply: m.Reply, NoResponders: noResponders}
 	p.Header, p.Payload = m.Content()
+	l.from = m.From
 	admission := g.Admit(d.Index, l, p)
 	switch admission {
 	case peers.Admitted:
@@ -105,7 +107,7 @@ func (d *Dispatcher) ask(g *gating, acc *Account, m *Message, noResponders bool)
 		m.marking = refusedMarking
 	case peers.Unrelated:
 	}
-	*p = peers.Publish{}
+	*p, l.from = peers.Publish{}, nil
 	return admission != peers.Unrelated
 }
 
@@ -138,6 +140,13 @@ func (l *gateLoop) Resume() {
 		l.d.Loop.Post(o.Release)
 	}
 	l.stopped = nil
+}
+
+// HoldPublisher implements peers.Holder.
+func (l *gateLoop) HoldPublisher() (release func()) {
+	o := l.from
+	o.Hold()
+	return func() { l.d.Loop.Post(o.Release) }
 }
 
 // Leaders implements peers.Loop.

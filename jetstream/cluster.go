@@ -11,6 +11,7 @@ import (
 	"peregrine/internal/formats/storedir"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/admission"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/jetstream/internal/call"
@@ -96,6 +97,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 		Clock:    js.run.monotonic, After: js.run.After,
 		Ring:     func(shard int) { shards[shard].Ring() },
 		Synced:   func() uint64 { return uint64(log.Synced()) },
+		Progress: js.engine.Progress,
 		Remember: func() { js.run.Go(m.rememberPeers) },
 		Suspect:  cluster.Suspect,
 		Beat:     m.watchSlowness(),
@@ -104,6 +106,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 	if err != nil {
 		return nil, err
 	}
+	m.view = assignment.NewView(id.Server)
 	js.health.OnFailure = func() { js.run.Go(m.standAside) }
 	m.mover = catchup.New(catchup.Options{Fabric: m.fabric, Shards: shards, Clock: js.run.monotonic, Log: js.env.Log,
 		OutstandingBytes: js.options.CatchUpBytes})
@@ -113,8 +116,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 // start connects the parts of a member, and lets it talk to its peers. The shards run. stored has the streams of earlier runs.
 func (m *member) start(stored []*replica.Stored) {
 	js := m.js
-	view := assignment.NewView(m.fabric.Identity().Server)
-	m.view = view
+	view := m.view
 	m.startGate(view)
 	writes := written.New(view.Stream, js.run.monotonic)
 	m.Writes = writes
@@ -144,10 +146,16 @@ func (m *member) start(stored []*replica.Stored) {
 	m.node.WatchSlowness(m.host.ResumeBalancing)
 }
 
-// startGate connects the part that carries publishes over a change of their leader.
+func (m *member) admission() admission.Config {
+	return admission.Config{Env: m.js.env, Clock: m.js.run.monotonic, Network: m.fabric, Streams: m.view}
+}
+
+// startGate connects the parts that carry publishes over a change of their leader, and that hold the publishers of full streams.
 func (m *member) startGate(view *assignment.View) {
 	g := gate.New(m.js.env, m.js.run.monotonic, view)
-	m.Gate = g
+	throttle := admission.NewThrottle(m.admission(), g)
+	m.Gate = throttle
+	m.fabric.Handle(peers.PartAdmission, throttle)
 	m.fabric.Watch(func(peer raft.PeerState) {
 		if !peer.Up {
 			g.PeerLost()
@@ -195,7 +203,7 @@ func (js *JetStream) raftOptions() raft.Options {
 // raft returns the budgets of each shard. The windows and the unapplied entries may each take a sixteenth of the heap.
 func (o *Options) raft() raft.Options {
 	share := max(o.heap/16/int64(o.Shards), 1<<20)
-	return raft.Options{WindowBytes: int(min(share, 32<<20)), ShardBytes: int(min(share, 64<<20))}
+	return raft.Options{WindowBytes: int(min(share, 32<<20)), ShardBytes: int(min(share, 64<<20)), First: assignment.MetaGroup}
 }
 
 // update stores a change of the identity, unless JetStream is closed.

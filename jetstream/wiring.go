@@ -6,6 +6,7 @@ import (
 
 	"peregrine/internal/seams/drive"
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/admission"
 	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/jetstream/internal/budget"
 	"peregrine/jetstream/internal/clock"
@@ -115,6 +116,9 @@ func (js *JetStream) startShards(report *engine.Report) {
 		},
 		Engine: js.engine, Controller: js.controller.Do, Keys: o.derive, SourceReceiver: js.front.Source,
 		BufferedBytes: o.BufferedBytes, BufferedMsgs: o.BufferedMsgs,
+	}
+	if js.member != nil {
+		config.Announcer = admission.NewAnnouncer(js.member.admission())
 	}
 	if report.Clustered && len(report.Log.Damages) > 0 {
 		config.LogDamaged = js.env.Time()

@@ -337,6 +337,8 @@ func (r *streamReceiver) Receive(d *delivery.Dispatcher, m *delivery.Message, _ 
 		if link, ok := m.From.Owner.(fenced); ok {
 			in.Fence = link.OpenFence()
 		}
+		in.Linked = m.From.Owner != nil
+		in.Routed = in.Linked && m.From.Kind == account.Routes
 	}
 	rooms := j.rooms.Load()
 	verdict := r.to.Take(in)

@@ -30,6 +30,12 @@ type Loop interface {
 	Resume()
 }
 
+// A Holder is a Loop that can stop reading single publishers.
+type Holder interface {
+	// HoldPublisher stops the reading of the client whose publish Gate.Admit has at present. Any goroutine may call release, once.
+	HoldPublisher() (release func())
+}
+
 // A LinkID names the route to a server. No two routes of a process have the same id, and none has 0.
 type LinkID uint64
 

@@ -48,7 +48,8 @@ const (
 	PartForward   Part = 4 // requests of the API and their answers
 	PartCatchUp   Part = 5 // snapshots
 	PartRepair    Part = 6 // copies of damaged messages
-	Parts              = 7 // exceeds all parts
+	PartAdmission Part = 7 // streams whose publishers have to wait
+	Parts              = 8 // exceeds all parts
 )
 
 // RequestQueue is the queue group in which the servers of a cluster take requests to the JetStream API. A server that

@@ -171,7 +171,7 @@ func TestConfirmedConsumerOfAStreamInMemorySurvives(t *testing.T) {
 }
 
 // A group without a quorum fills the log. A stream without replicas shares that log.
-func TestFullLogRefusesInsteadOfHoldingClients(t *testing.T) {
+func TestFullLogHoldsClientsOnlyBriefly(t *testing.T) {
 	play(t, 3, 1, func(c *scene) {
 		c.create("S", "file", 3)
 		c.create("ONE", "file", 1)
@@ -187,7 +187,7 @@ func TestFullLogRefusesInsteadOfHoldingClients(t *testing.T) {
 			e.Publish(node.Message{To: "ONE", Reply: "answers"})
 			c.Sleep(time.Millisecond)
 		}
-		e.hears(time.Second, `"err_code":10167`)
+		e.hears(4500*time.Millisecond, `"stream":"ONE"`) // an acknowledgement or a refusal
 		c.Sleep(15 * time.Second)
 		c.await(func() (problem string) { _, problem = c.try(numbered("ONE", 1), nil); return problem })
 	}, func(s *node.Settings) {

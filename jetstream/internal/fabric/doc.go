@@ -13,6 +13,8 @@
 //
 // # Limits and what full means
 //
-//	inbox of a shard   16 MiB: the lane of entries is not read; at twice that size, other messages of raft are dropped
+//	inbox for entries   16 MiB for each shard: their lane is not read
+//	other inboxes       16 MiB for the control lane of each shard, and for the meta group: messages of raft are dropped
+//	one step            512 messages or 4 MiB from each inbox, so votes and beats never wait behind entries
 //	a shard or its disk makes no progress for 5 s   the server counts as down for its peers, and they for it
 package fabric

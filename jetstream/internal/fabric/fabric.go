@@ -31,6 +31,8 @@ type Options struct {
 	Ring func(shard int)
 	// Synced returns the end of the synced records in the commit log.
 	Synced func() uint64
+	// Progress returns a number that changes whenever the disk completes some work. It may be nil.
+	Progress func() uint64
 
 	// Known is the stored result of Fabric.Known. It may be nil.
 	Known map[peers.ServerID]raft.Known

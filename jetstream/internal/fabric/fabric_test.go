@@ -35,8 +35,11 @@ type node struct {
 	stalled  bool    // the disk completes no sync
 	mark     raft.Mark
 	position uint64
+	jobs     uint64 // that the disk has completed
 	events   []string
 	applied  []string
+
+	confirmed raft.Round
 }
 
 // network is the node as a peers.Network.
@@ -70,7 +73,7 @@ func (n *node) Lead(raft.Term)               {}
 func (n *node) Follow()                      {}
 func (n *node) Changed()                     {}
 
-func (n *node) Release(raft.Index, raft.Round) {}
+func (n *node) Release(_ raft.Index, confirmed raft.Round) { n.confirmed = confirmed }
 
 func (p *pair) start(id peers.ServerID, start uint64, cluster peers.ClusterID, parts ...peers.Handler) *node {
 	n := &node{pair: p, id: id}
@@ -82,7 +85,8 @@ func (p *pair) start(id peers.ServerID, start uint64, cluster peers.ClusterID, p
 			n.timer, n.dueAt = f, p.now+d
 			return func() { n.timer = nil }
 		},
-		Synced: func() uint64 { return n.position }, Remember: func() { n.note("remember") }, Outdated: func(error) { n.note("outdated") }})
+		Progress: func() uint64 { return n.jobs },
+		Synced:   func() uint64 { return n.position }, Remember: func() { n.note("remember") }, Outdated: func(error) { n.note("outdated") }})
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -201,6 +205,37 @@ func TestStuckServerIsDown(t *testing.T) {
 	}
 }
 
+// A log waits for long if checkpoints keep its disk busy.
+func TestBusyDiskIsNotStuck(t *testing.T) {
+	p, a, _ := connected(t)
+	r := p.found(2)
+	a.stalled = true
+	if _, err := r.Propose([]byte("x")); err != nil {
+		t.Fatal(err)
+	}
+	for range 5 {
+		a.jobs++
+		p.run(3 * time.Second)
+		p.wantUp(true)
+	}
+}
+
+func TestControlOvertakesEntries(t *testing.T) {
+	p, a, b := connected(t)
+	r := p.found(2)
+	stale := slices.Concat([]byte{byte(peers.PartRaft), raft.WireVersion, 99, 0, 0, 0, 0, 0, 0, 0}, []byte{2, 0, 0, 0, 2, 0})
+	for range 20 * stepItems {
+		if err := b.Receive(1, peers.LaneEntries, stale); err != nil {
+			t.Fatal(err)
+		}
+	}
+	round, err := r.Confirm()
+	p.run(5 * ms)
+	if left := b.shards[0].entries.size.Load(); err != nil || a.confirmed != round || left == 0 {
+		t.Errorf("round %d of %d is confirmed, %d bytes of entries wait, error %v", a.confirmed, round, left, err)
+	}
+}
+
 func TestOutdatedDirectory(t *testing.T) {
 	f := func(start, positionBefore uint64, want ...string) {
 		t.Helper()
@@ -232,11 +267,15 @@ func TestFullInbox(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if size := a.shards[1].size.Load(); taken != 16 || size > 2*inboxBytes+1<<20 {
+	if size := a.shards[1].entries.size.Load() + a.shards[1].control.size.Load(); taken != 16 || size > 2*inboxBytes+1<<20 {
 		t.Errorf("%d frames taken, %d bytes", taken, size)
 	}
 	a.events, b.events = nil, nil
 	p.run(ms)
+	if len(a.events) != 2*stepBytes>>20 {
+		t.Errorf("one step has taken %d MiB", len(a.events))
+	}
+	p.run(3 * ms)
 	if len(a.events) != 32 || a.Receive(2, peers.LaneEntries, message) != nil { // the messages are malformed
 		t.Errorf("events %q", a.events)
 	}

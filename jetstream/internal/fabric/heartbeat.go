@@ -79,7 +79,7 @@ func (f *Fabric) changed(state raft.PeerState) {
 		}
 	}
 	for _, s := range f.shards {
-		s.post(item{state: state}, nil)
+		s.post(&s.control, item{state: state}, nil)
 	}
 	for _, watch := range f.watchers {
 		watch(state)

@@ -16,11 +16,12 @@ import (
 // Batch holds the messages that one turn of a loop sends to a shard. The loop owns the batch until
 // Post or Submit. The methods that add a message copy it, and return the verdict for its client.
 type Batch struct {
-	shard *Shard
-	items []Item
-	buf   []byte
-	bytes int
-	after []func() // run when the shard has handled the items
+	shard  *Shard
+	items  []Item
+	buf    []byte
+	bytes  int
+	others int      // number of items that are no publishes, see overtake.go
+	after  []func() // run when the shard has handled the items
 	// forFollower means that a follower answers a get of the batch. Such a batch may have to wait for the turn notBefore.
 	forFollower bool
 	notBefore   uint64
@@ -39,6 +40,7 @@ const (
 	ItemCall                    // an API request
 	ItemAbsent                  // a message for a consumer that does not exist
 	ItemSource                  // a message from the origin of a mirror or source
+	itemMoved                   // the place of an item that has overtaken others
 )
 
 // Item is one message for a shard.
@@ -95,13 +97,13 @@ func (b *Batch) AddPublish(st *Stream, in *port.Incoming) port.Verdict {
 	if in.Trace != nil {
 		i.Traced = in.Trace.Stores(st.handle.Name)
 	}
-	return st.verdict(forWriters)
+	return st.verdict(in, forWriters)
 }
 
 // AddCopy adds a message that the origin of a mirror or source has delivered.
 func (b *Batch) AddCopy(st *Stream, src *leader.Source, in *port.Incoming) port.Verdict {
 	b.add(ItemSource, st, in).source = src
-	return st.verdict(forWriters)
+	return st.verdict(in, forWriters)
 }
 
 // AddPull adds a pull request.
@@ -110,13 +112,13 @@ func (b *Batch) AddPull(st *Stream, c *directory.Consumer, in *port.Incoming) po
 		c.Remote.Store(true)
 	}
 	b.add(ItemPull, st, in).Consumer = c
-	return st.verdict(forReaders)
+	return st.verdict(in, forReaders)
 }
 
 // AddFlowControl adds the answer to a flow control request.
 func (b *Batch) AddFlowControl(st *Stream, c *directory.Consumer, in *port.Incoming) port.Verdict {
 	b.add(ItemFlow, st, in).Consumer = c
-	return st.verdict(forReaders)
+	return st.verdict(in, forReaders)
 }
 
 // AddAck adds an acknowledgement whose subject the caller has parsed into ack.
@@ -124,34 +126,36 @@ func (b *Batch) AddAck(st *Stream, c *directory.Consumer, ack *api.Ack, in *port
 	var numbers [ackedBytes]byte
 	i := b.addAs(ItemAck, st, appendAcked(numbers[:0], ack), in)
 	i.Consumer, i.Fence = c, st.fenceOf(in)
-	return st.verdict(forReaders)
+	return st.verdict(in, forReaders)
 }
 
 // AddEarlyAck is AddAck for a stream that stands by, and so has no consumers yet. The name takes the place of the header.
 func (b *Batch) AddEarlyAck(st *Stream, ack *api.Ack, in *port.Incoming) port.Verdict {
-	return b.AddAck(st, nil, ack, &port.Incoming{Loop: in.Loop, Reply: in.Reply, Header: ack.Consumer, Payload: in.Payload, Fence: in.Fence})
+	return b.AddAck(st, nil, ack, &port.Incoming{Loop: in.Loop, Reply: in.Reply, Header: ack.Consumer, Payload: in.Payload,
+		Fence: in.Fence, Linked: in.Linked, Routed: in.Routed})
 }
 
 // AddAbsent adds a message for a consumer that does not exist. Its client gets "no responders".
 func (b *Batch) AddAbsent(st *Stream, in *port.Incoming) port.Verdict {
 	b.add(ItemAbsent, st, &port.Incoming{Loop: in.Loop, Subject: in.Subject, Reply: in.Reply})
-	return st.verdict(forReaders)
+	return st.verdict(in, forReaders)
 }
 
 // AddDirectGet adds a direct get.
 func (b *Batch) AddDirectGet(st *Stream, in *port.Incoming) port.Verdict {
 	b.add(ItemDirect, st, in).Own = OwnGet(in)
 	b.forFollower = b.forFollower || st.replicated.Load() && !st.Leads()
-	return st.getVerdict()
+	return st.getVerdict(in)
 }
 
 // AddCall adds a request to the API, which h answers. The shard owns c from now on.
 func (b *Batch) AddCall(st *Stream, c *call.Call, h leader.Handler) port.Verdict {
-	b.add(ItemCall, st, &port.Incoming{Loop: c.Loop}).request = &request{c, h}
+	in := &port.Incoming{Loop: c.Loop}
+	b.add(ItemCall, st, in).request = &request{c, h}
 	if b.bytes += c.Size(); c.Kind.Get {
-		return st.getVerdict()
+		return st.getVerdict(in)
 	}
-	return st.verdict(forWriters)
+	return st.verdict(in, forWriters)
 }
 
 func (b *Batch) add(kind ItemKind, st *Stream, in *port.Incoming) *Item {
@@ -171,6 +175,9 @@ func (b *Batch) addAs(kind ItemKind, st *Stream, subject []byte, in *port.Incomi
 	i.Kind, i.trial, i.Loop, i.stream, i.Data = kind, in.Trial, int32(in.Loop), st, b.buf[from:len(b.buf):len(b.buf)]
 	i.SubjectLen, i.ReplyLen, i.HeaderLen = uint32(len(subject)), uint32(len(in.Reply)), uint32(len(in.Header))
 	b.bytes += n + ItemBytes
+	if kind != ItemPublish {
+		b.others++
+	}
 	return i
 }
 
@@ -190,7 +197,7 @@ func (b *Batch) release() {
 		return
 	}
 	clear(b.items)
-	b.forFollower, b.notBefore = false, 0
+	b.forFollower, b.notBefore, b.others = false, 0, 0
 	b.shard, b.items, b.bytes, b.buf = nil, b.items[:0], 0, b.buf[:0]
 	if cap(b.buf) > bufMax {
 		b.buf = nil

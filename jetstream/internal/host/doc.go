@@ -24,12 +24,13 @@
 //
 // # Invariants
 //
-//	I1 The items of one loop reach a stream in the order in which the loop has taken them.
+//	I1 The items of one loop reach a stream in the order in which the loop has taken them. Only the work of
+//	   consumers overtakes a flood of publishes, see overtake.go.
 //	I2 Everything that waits is bounded. Clients are not read while the inbox, the waiting gets or
-//	   the backlog of their stream is full. Consumers and gets wait while the loops have too much.
+//	   the backlog of their stream is full, see limits.go. Consumers and gets wait while the loops have too much.
 //	I3 No request keeps a shard from its other streams. A long task pauses, and later work of
 //	   its stream waits in order, see pause.go.
-//	I4 A task of a replicated stream begins only while its group may propose. After BusyTimeout, a full
-//	   group or log refuses the messages that wait, so it never holds a route for long.
+//	I4 A task of a replicated stream begins only while its group may propose. A full group or log
+//	   never holds a link for long: it refuses the messages that wait, see refuse.go.
 //	I5 Work that ends later touches its stream only in the Epoch in which it began.
 package host

@@ -78,7 +78,7 @@ func (s *Shard) serveGets() (more bool) {
 			i := &g.waiting[0]
 			g.waiting = g.waiting[1:]
 			if left := g.bytes.Add(-i.Size()); left <= GetsWaitingMax/2 && left+i.Size() > GetsWaitingMax/2 {
-				s.config.Env.Core.Room()
+				s.room()
 			}
 			i.stream.serveWaitingGet(*i)
 			*i = Item{}

@@ -3,8 +3,6 @@ package host
 import (
 	"sync"
 	"sync/atomic"
-
-	"peregrine/jetstream/internal/port"
 )
 
 // Any goroutine may call the exported methods in this file.
@@ -17,6 +15,8 @@ type inbox struct {
 
 	bytes, msgs atomic.Int64 // of batches that are not handled yet
 	full        atomic.Bool
+	backlogs    atomic.Int64 // sum of Stream.backlog
+	holdsLink   atomic.Bool
 }
 
 // Publishers wake the shard at once if its inbox has so many messages or bytes, because the disk
@@ -72,40 +72,6 @@ func (s *Shard) Waiting() int {
 // Backlog returns the size of the work that waits for the end of a pause, in bytes.
 func (st *Stream) Backlog() int64 { return st.backlog.Load() }
 
-// verdict returns TakenFull if the stream's backlog is full, or if the inbox has reached its limit
-// after so many doublings.
-func (st *Stream) verdict(doublings uint) port.Verdict {
-	s := st.shard
-	if s.inbox.bytes.Load()>>doublings >= s.inboxBytes() || s.inbox.msgs.Load()>>doublings >= s.config.BufferedMsgs {
-		s.inbox.full.Store(true)
-		return port.TakenFull
-	}
-	if st.Backlog() >= BacklogMax {
-		return port.TakenFull
-	}
-	return port.Taken
-}
-
-// These are the arguments of verdict. Acknowledgements, pull requests and gets may fill the inbox twice as
-// far as other items, so that consumers go on while publishers wait.
-const forWriters, forReaders = 0, 1
-
-// getVerdict is the verdict for a get.
-func (st *Stream) getVerdict() port.Verdict {
-	if st.shard.gets.bytes.Load() >= GetsWaitingMax {
-		return port.TakenFull
-	}
-	return st.verdict(forReaders)
-}
-
-// inboxBytes returns the size of the messages that may wait for the shard.
-func (s *Shard) inboxBytes() int64 {
-	if n := s.config.BufferedBytes; n > 0 {
-		return n
-	}
-	return s.config.Budget.Inbox()
-}
-
 // collect moves the batches of the inbox to s.work, and returns its functions.
 func (s *Shard) collect() (funcs []func()) {
 	s.inbox.mu.Lock()
@@ -146,6 +112,6 @@ func (s *Shard) handled(b *Batch) {
 	b.after = nil
 	b.release()
 	if bytes <= s.inboxBytes()/2 && msgs <= s.config.BufferedMsgs/2 && s.inbox.full.CompareAndSwap(true, false) {
-		s.config.Env.Core.Room()
+		s.room()
 	}
 }

@@ -42,11 +42,12 @@ type pauseState struct {
 
 // A task is a unit of work of one stream. Exactly one of items, work and do is set.
 type task struct {
-	items []Item
-	work  leader.Work
-	do    func()
-	due   int64 // in a backlog: the time that work sees, see RunLast; 0: the present
-	bytes int64 // in a backlog: its part of Stream.backlog
+	items  []Item
+	work   leader.Work
+	do     func()
+	due    int64 // in a backlog: the time that work sees, see RunLast; 0: the present
+	bytes  int64 // in a backlog: its part of Stream.backlog
+	yields bool  // in a backlog: the work of consumers may overtake it
 }
 
 const (
@@ -58,6 +59,10 @@ const (
 	BacklogItems = 2 * TurnItems
 	// BacklogMax is the size of a stream's backlog in bytes at which its clients are not read.
 	BacklogMax = 8 << 20
+	// BacklogsMax is the size of all backlogs of a shard at which the clients of the streams with a backlog are not read.
+	BacklogsMax = BacklogMax * 3 / 2
+	// backlogsLow is the size at which that ends.
+	backlogsLow = BacklogMax * 9 / 8
 )
 
 // coroutine runs one task after the other.
@@ -268,14 +273,15 @@ func (st *Stream) enlist() {
 
 // postpone adds a task to the backlog. It copies the items.
 func (st *Stream) postpone(t task) {
-	t.items, t.bytes = slices.Clone(t.items), ItemBytes
+	t.items, t.bytes, t.yields = slices.Clone(t.items), ItemBytes, len(t.items) > 0
 	for k := range t.items {
 		i := &t.items[k]
 		i.Data = bytes.Clone(i.Data)
-		t.bytes += i.Size()
+		t.bytes, t.yields = t.bytes+i.Size(), t.yields && i.yields()
 	}
 	st.backlog.Add(t.bytes)
-	st.pause.backlog = append(st.pause.backlog, t)
+	st.shard.inbox.backlogs.Add(t.bytes)
+	st.pause.backlog = slices.Insert(st.pause.backlog, st.placeInBacklog(&t), t)
 	st.enlist()
 }
 
@@ -311,8 +317,9 @@ func (st *Stream) catchUp() int {
 
 // shrinkBacklog counts a task that has left the backlog, and lets clients go on when that is half empty.
 func (st *Stream) shrinkBacklog(bytes int64) {
-	if left := st.backlog.Add(-bytes); left <= BacklogMax/2 && left+bytes > BacklogMax/2 {
-		st.shard.config.Env.Core.Room()
+	left, all := st.backlog.Add(-bytes), st.shard.inbox.backlogs.Add(-bytes)
+	if left <= BacklogMax/2 && left+bytes > BacklogMax/2 || all+bytes > backlogsLow && (left == 0 || all <= backlogsLow) {
+		st.shard.room()
 	}
 }
 
@@ -360,7 +367,7 @@ func (s *Shard) Proceed(now int64, closing bool) (more bool) {
 	}
 	if !closing {
 		s.watchFullLog(now)
-		s.gets.stalled.Store(s.fullAt != 0)
+		s.gets.stalled.Store(s.fullLog.since != 0)
 	}
 	if closing && p.idle != nil {
 		p.idle.stop()

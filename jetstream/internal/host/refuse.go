@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -11,12 +12,34 @@ import (
 	"peregrine/jetstream/internal/port"
 )
 
-// In a cluster, a client that is not read may be a route, which carries the messages of many clients and streams. So
-// work that cannot begin is refused after BusyTimeout. A refusal reveals nothing of its stream, so it overtakes the
-// held output. Acknowledgements are lost, and lead to redeliveries.
+// In a cluster, the clients of a busy stream wait. Its work is refused if the stream stands still, or if a link to another
+// server is not read, because that link carries the messages of many clients and streams. A refusal reveals nothing of its
+// stream, so it overtakes the held output. Acknowledgements are lost, and lead to redeliveries.
 
-// BusyTimeout is the time for which a full group or log lets its clients wait.
-const BusyTimeout = 500 * time.Millisecond
+const (
+	// BusyTimeout is the time for which work waits while it holds a link, or while a quorum or disk space is missing.
+	BusyTimeout = 500 * time.Millisecond
+	// StallTimeout is the time for which work waits otherwise, if nothing moves. Stock clients wait for 5 s.
+	StallTimeout = 4 * time.Second
+)
+
+// fullLog is the state of a shard whose log takes no records.
+type fullLog struct {
+	since    int64  // 0: the log is not full
+	movedAt  int64  // the last change of progress
+	progress uint64 // see engine.Engine.Progress
+}
+
+// deadline returns the time at which the waiting work is refused.
+func (f *fullLog) deadline(s *Shard, now int64) int64 {
+	if progress := s.config.Engine.Progress(); f.since == 0 || progress != f.progress {
+		*f = fullLog{since: cmp.Or(f.since, now), movedAt: now, progress: progress}
+	}
+	if s.HoldsLink() || s.engine.DiskFull() {
+		return f.since + int64(BusyTimeout)
+	}
+	return f.movedAt + int64(StallTimeout)
+}
 
 // refuse answers the clients of items that are not served.
 func refuse(items []Item, out *output.Queue) {
@@ -72,19 +95,16 @@ func (st *Stream) RefuseBacklog() {
 // watchFullLog refuses the messages that hold clients while the local log is full, because no turn runs then.
 func (s *Shard) watchFullLog(now int64) {
 	if !s.hasReplicas || !s.engine.Full() || s.engine.Err() != nil {
-		s.fullAt = 0
+		s.fullLog.since = 0
 		return
 	}
-	if s.fullAt == 0 {
-		s.fullAt = now
-	}
-	if at := s.fullAt + int64(BusyTimeout); now < at {
+	if at := s.fullLog.deadline(s, now); now < at {
 		s.engine.Wake(at)
 		return
 	}
 	out := s.output.Queue(nil)
 	for _, st := range s.pauses.busy {
-		if st.Backlog() >= BacklogMax {
+		if st.Backlog() >= BacklogMax || s.inbox.backlogs.Load() >= BacklogsMax {
 			st.RefuseBacklog()
 		}
 	}
@@ -92,7 +112,7 @@ func (s *Shard) watchFullLog(now int64) {
 		refuse(g.waiting, &out)
 		g.waiting = nil
 		g.bytes.Store(0)
-		s.config.Env.Core.Room()
+		s.room()
 	}
 	if s.inbox.full.Load() {
 		s.inbox.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/admission"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/port"
@@ -31,6 +32,8 @@ type Config struct {
 	SourceReceiver func(*Stream, *leader.Source) port.Receiver
 	// BufferedBytes and BufferedMsgs bound the inbox. Without BufferedBytes, the budget decides.
 	BufferedBytes, BufferedMsgs int64
+	// Announcer tells other servers about full streams. It is nil on a single server.
+	Announcer *admission.Announcer
 	// LogDamaged is the time of the start, if that has found damage in the log of a cluster's member.
 	LogDamaged time.Time
 }
@@ -57,7 +60,7 @@ type Shard struct {
 	// In a cluster.
 	hasReplicas bool
 	timers      timers.Heap // of replicas
-	fullAt      int64       // since then the local log is full; 0: it is not
+	fullLog     fullLog
 }
 
 // These limit the items of one turn. The log writes their records while the next turn works.
@@ -97,6 +100,7 @@ func (s *Shard) Turn(now int64) (more bool) {
 	for _, f := range funcs {
 		f()
 	}
+	s.overtake()
 	more = s.serveItems() || more
 	more = s.serveGets() || more
 	more = s.leaders.FireTimers() || more
@@ -151,6 +155,7 @@ func (s *Shard) serveItems() (more bool) {
 func (st *Stream) serve(i *Item) {
 	subject, reply, header, payload := i.Parts()
 	switch {
+	case i.Kind == itemMoved:
 	case st.overlap != nil && st.overlap.Intercept(i):
 	case i.Kind == ItemCall:
 		st.serveCall(i.request)

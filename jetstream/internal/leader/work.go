@@ -36,6 +36,9 @@ func (w *Work) Cancel() bool {
 	return w.ticker != nil && w.ticker.ended()
 }
 
+// Delivers reports whether the work is the deliveries of a consumer.
+func (w *Work) Delivers() bool { return w.consumer != nil }
+
 // Cost estimates the work in units of one published message.
 func (w *Work) Cost() int { return w.budget / 4 }
 

@@ -18,13 +18,8 @@ type turns struct {
 	timer  timers.Timer // for the next look at busyAt, and at a leader that is to leave
 }
 
-const (
-	// changeTimeout replaces host.BusyTimeout while the replicas change, because each step stops the group for a round trip to the new
-	// servers. It is shorter than the 5 s that stock clients wait.
-	changeTimeout = 4 * time.Second
-	// busyRetry is the time for which further messages wait after a timeout.
-	busyRetry = 20 * time.Millisecond
-)
+// busyRetry is the time for which further messages wait after a timeout.
+const busyRetry = 20 * time.Millisecond
 
 // Admit implements host.Replica. A leader must be allowed to propose, and its held output must be within its limit. A
 // follower waits for the end of a long entry.
@@ -38,7 +33,7 @@ func (t *turns) Admit() bool {
 		return false
 	case l == nil:
 		return true
-	case t.group.MayWrite() != nil || t.handover.Transferring() || t.barrier.Held() > s.Config().Budget.Output()/2:
+	case t.busy():
 		t.busyAt = cmp.Or(t.busyAt, s.Now())
 		s.ArmAt(&t.timer, t.busyAt+t.timeout())
 		return false
@@ -50,10 +45,17 @@ func (t *turns) Admit() bool {
 	return true
 }
 
-// timeout returns the time for which the clients of a busy group wait. A full backlog holds routes, so it never waits long.
+// busy reports whether the group of a leader takes no work.
+func (t *turns) busy() bool {
+	return t.group.MayWrite() != nil || t.handover.Transferring() || t.barrier.Held() > t.shard.Config().Budget.Output()/2
+}
+
+// timeout returns the time for which the clients of a busy group wait. It is long if the group only waits for slow disks, or for
+// a change of its replicas, each step of which takes a round trip to the new servers.
 func (t *turns) timeout() int64 {
-	if t.changing() && t.stream.Backlog() < host.BacklogMax {
-		return int64(changeTimeout)
+	late := t.shard.Now() >= t.busyAt+int64(host.BusyTimeout) // OnlyLeader allocates
+	if !t.stream.Shard().HoldsLink() && (t.changing() || late && t.OnlyLeader()) {
+		return int64(host.StallTimeout)
 	}
 	return int64(host.BusyTimeout)
 }
@@ -66,6 +68,8 @@ func (t *turns) Fire() (more bool) {
 	case t.busyAt == 0:
 	case t.handover.Active(): // another server has these messages, too, so a refusal could be wrong
 		t.busyAt = now - int64(host.BusyTimeout-busyRetry)
+	case t.log != nil && !t.stream.Paused() && !t.busy(): // a full log may have kept the shard from its turns
+		t.busyAt = 0
 	case now >= t.busyAt+t.timeout():
 		t.busyAt = now - t.timeout() + int64(busyRetry)
 		t.stream.RefuseBacklog()

@@ -10,13 +10,14 @@ import (
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/handover"
 	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/scripted/shardtest"
 	"peregrine/jetstream/internal/timers"
 )
 
 // Each step of a change of the replicas stops the group for a round trip, which is long between clusters.
 func TestClientsOfABusyGroupWaitLongerDuringAChange(t *testing.T) {
-	f := func(name string, change *assignment.Transition, backlog int, wait time.Duration) {
+	f := func(name string, change *assignment.Transition, backlog int, linked bool, wait time.Duration) {
 		t.Run(name, func(t *testing.T) {
 			s := shardtest.New(t)
 			st := s.NewStream("S", nil)
@@ -33,6 +34,9 @@ func TestClientsOfABusyGroupWaitLongerDuringAChange(t *testing.T) {
 				s.Publish(st, "", strings.Repeat("v", backlog/parts))
 			}
 			s.Take() // the inbox may have been full
+			s.Post(func(b *host.Batch) port.Verdict {
+				return b.AddPublish(st, &port.Incoming{Subject: []byte("k"), Linked: linked})
+			})
 			s.Host.Post(func() { s.Record("admitted: %v", r.turns.Admit()) })
 			s.Want("admitted: false")
 			s.Pass(wait - time.Millisecond)
@@ -43,7 +47,8 @@ func TestClientsOfABusyGroupWaitLongerDuringAChange(t *testing.T) {
 			}
 		})
 	}
-	f("no change", nil, 0, host.BusyTimeout)
-	f("change", new(assignment.Transition), 0, 4*time.Second)
-	f("change with a full backlog", new(assignment.Transition), host.BacklogMax, host.BusyTimeout)
+	f("no change", nil, 0, false, host.BusyTimeout)
+	f("change", new(assignment.Transition), 0, true, 4*time.Second)
+	f("full backlog that holds a client", new(assignment.Transition), host.BacklogMax, false, 4*time.Second)
+	f("full backlog that holds a link", new(assignment.Transition), host.BacklogMax, true, host.BusyTimeout)
 }

@@ -115,6 +115,8 @@ type Incoming struct {
 	Trial bool
 	// CrossedLeafLink says that the message had the same subject on the other side of a leaf link.
 	CrossedLeafLink bool
+	// Linked says that the message has come from another server, and Routed that it has come over a route.
+	Linked, Routed bool
 	// Trace is set if the publisher asked for a trace.
 	Trace Tracer
 	// Client published the message; nil for the server itself.

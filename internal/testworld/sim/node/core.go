@@ -105,7 +105,7 @@ func (c *core) turn(l *loop) {
 
 // read handles what a client has sent. It reports whether there was anything.
 func (c *core) read(conn *Conn) bool {
-	if conn.held || conn.stopped || len(conn.unread) == 0 {
+	if conn.held || conn.stopped || conn.holds > 0 || len(conn.unread) == 0 {
 		return false
 	}
 	messages := conn.unread
@@ -199,6 +199,7 @@ func (c *core) take(l *loop, s *subscription, m *Message, from source) bool {
 		in.Client = ownClient{}
 	}
 	in.Fence = c.account.routes.openFence(from.route)
+	in.Linked, in.Routed = from.route != nil, from.route != nil
 	if m.key.Number != 0 {
 		in.Ticket = new(m.key)
 	}

@@ -27,6 +27,19 @@ type gateLoop struct {
 	loop *loop
 }
 
+// admitting is a gateLoop with the publisher of the present message. It implements peers.Holder.
+type admitting struct {
+	gateLoop
+	conn *Conn
+}
+
+// HoldPublisher implements peers.Holder.
+func (a admitting) HoldPublisher() (release func()) {
+	a.core.process.node.s.Count("publisher held for another server")
+	a.conn.holds++
+	return func() { a.conn.holds, a.loop.ready = a.conn.holds-1, true }
+}
+
 // gate returns nil on a single server, and before JetStream is open.
 func (c *core) gate() peers.Gate {
 	if cluster := c.process.cluster; cluster != nil {
@@ -61,7 +74,7 @@ func (c *core) publish(conn *Conn, m *Message, i int) (taken bool) {
 func (c *core) admit(g peers.Gate, conn *Conn, m *Message) (kept bool) {
 	p := peers.Publish{Account: c.account.Name(), Subject: []byte(m.To), Reply: []byte(m.Reply), Header: bytes.Clone(m.Header),
 		Payload: bytes.Clone(m.Payload), NoResponders: true}
-	admission := g.Admit(conn.loop.index, gateLoop{c, conn.loop}, &p)
+	admission := g.Admit(conn.loop.index, admitting{gateLoop{c, conn.loop}, conn}, &p)
 	for _, b := range [][]byte{p.Subject, p.Reply, p.Header, p.Payload} {
 		clear(b) // so that the gate cannot keep them unnoticed
 	}

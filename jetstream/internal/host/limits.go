@@ -1,0 +1,100 @@
+package host
+
+import "peregrine/jetstream/internal/port"
+
+// This file decides when the senders of a stream's messages are not read. Any goroutine may call its functions.
+//
+//	                  inbox of the shard   backlog of the stream   backlogs of the shard, if the stream has one
+//	publishers        1 ×                  BacklogMax              BacklogsMax
+//	readers           2 ×                  the same                the same
+//	routes            2 to 8 ×             2 ×                     2 ×
+//
+// Acknowledgements, pull requests and gets have more room, so that consumers go on while publishers wait. A route has
+// still more, because its server holds the publishers in its place, see package admission.
+
+// An allowance has the doublings of the limits for one kind of sender.
+type allowance struct{ inbox, backlog uint8 }
+
+var forWriters, forReaders = allowance{0, 0}, allowance{1, 0}
+
+// routeBytes is the room that the inbox should have for messages that are under way when the other servers hear that it is full.
+const routeBytes = 16 << 20
+
+func (s *Shard) forRoutes() allowance {
+	a := allowance{1, 1}
+	for a.inbox < 3 && s.inboxBytes()<<a.inbox < routeBytes {
+		a.inbox++
+	}
+	return a
+}
+
+// verdict returns TakenFull if the sender of a message has to wait.
+func (st *Stream) verdict(in *port.Incoming, a allowance) port.Verdict {
+	if !st.exceeds(a) {
+		return port.Taken
+	}
+	if announcer := st.shard.config.Announcer; in.Routed && announcer.Works() {
+		if a == forWriters {
+			announcer.Note(announced{st})
+		}
+		if !st.exceeds(st.shard.forRoutes()) {
+			return port.Taken
+		}
+	}
+	return st.shard.hold(in)
+}
+
+// getVerdict is the verdict for a get.
+func (st *Stream) getVerdict(in *port.Incoming) port.Verdict {
+	if st.shard.gets.bytes.Load() >= GetsWaitingMax {
+		return st.shard.hold(in)
+	}
+	return st.verdict(in, forReaders)
+}
+
+func (st *Stream) exceeds(a allowance) bool {
+	s := st.shard
+	if s.inbox.bytes.Load()>>a.inbox >= s.inboxBytes() || s.inbox.msgs.Load()>>a.inbox >= s.config.BufferedMsgs {
+		s.inbox.full.Store(true)
+		return true
+	}
+	own := st.Backlog()
+	return own>>a.backlog >= BacklogMax || own > 0 && s.inbox.backlogs.Load()>>a.backlog >= BacklogsMax
+}
+
+// hold returns the verdict for a sender that has to wait.
+func (s *Shard) hold(in *port.Incoming) port.Verdict {
+	if in.Linked {
+		s.inbox.holdsLink.Store(true)
+	}
+	return port.TakenFull
+}
+
+// HoldsLink reports whether a link to another server is not read because of this shard.
+func (s *Shard) HoldsLink() bool { return s.inbox.holdsLink.Load() }
+
+// room lets the senders go on that wait, also on other servers.
+func (s *Shard) room() {
+	s.inbox.holdsLink.Store(false)
+	s.config.Env.Core.Room()
+	s.config.Announcer.Room()
+}
+
+// inboxBytes returns the size of the messages that may wait for the shard.
+func (s *Shard) inboxBytes() int64 {
+	if n := s.config.BufferedBytes; n > 0 {
+		return n
+	}
+	return s.config.Budget.Inbox()
+}
+
+// announced is a stream as an admission.Stream.
+type announced struct{ *Stream }
+
+func (a announced) Names() (account, stream string) { return a.handle.Account.Name, a.handle.Name }
+
+// Full holds until the queues have shrunk, as the wait of local publishers does.
+func (a announced) Full() bool {
+	in, own := &a.shard.inbox, a.Backlog()
+	return a.Leads() && (in.full.Load() || own > BacklogMax/2 || own > 0 && in.backlogs.Load() > backlogsLow)
+}
