@@ -57,6 +57,7 @@ var order = []string{
 	"jetstream/stream", "jetstream/stream/schedule", "jetstream/consumer", "jetstream/origin", "jetstream/backup", "internal/formats/natsstore",
 	"jetstream/internal/progress", "jetstream/internal/added", "jetstream/internal/notes", "jetstream/internal/fastpath", "jetstream/api",
 	"jetstream/engine", "jetstream/store", "jetstream/store/seqset", "jetstream/store/subjecttree", "jetstream/store/timewheel",
+	"jetstream/store/internal/subjectindex",
 	"jetstream/commitlog", "jetstream/internal/clock", "jetstream/internal/nanos", "jetstream/internal/bookmark",
 	// Messages: from a publisher to its receivers.
 	"delivery", "delivery/internal/latency", "delivery/internal/tracing", "account/claimstore", "account/operator", "account",
@@ -671,7 +672,11 @@ var edges = map[string]string{
 	"jetstream/internal/reads → vfs":             "buffers for reads from disk",
 
 	"jetstream/internal/output → jetstream/internal/budget": "limits that follow the free memory",
-	"jetstream/internal/output → jetstream/internal/port":   "the messaging core and the runtime",
+
+	"jetstream/internal/assignment → jetstream/internal/budget": "the state that other servers refuse",
+	"jetstream/internal/metagroup → jetstream/internal/budget":  "tells other servers which state it refuses",
+
+	"jetstream/internal/output → jetstream/internal/port": "the messaging core and the runtime",
 
 	"jetstream/internal/timers → internal/base/logging":    "the interface of the log",
 	"jetstream/internal/timers → internal/base/minheap":    "the earliest timer comes first",
@@ -790,14 +795,17 @@ var edges = map[string]string{
 	"jetstream/engine → vfs":                    "all access to files",
 	"jetstream/engine → " + xxhash:              "checksums of the catalog",
 
-	"jetstream/store → internal/base/invariant":     "asserts its invariants",
-	"jetstream/store → jetstream/store/seqset":      "deleted sequences",
-	"jetstream/store → jetstream/store/subjecttree": "finds messages by subject",
-	"jetstream/store → jetstream/store/timewheel":   "finds expired messages",
-	"jetstream/store → vfs":                         "all access to files",
-	"jetstream/store → " + compress:                 "S2 compression of blocks",
-	"jetstream/store → " + xcrypto:                  "ChaCha20-Poly1305",
-	"jetstream/store → " + xxhash:                   "checksums of records",
+	"jetstream/store → internal/base/invariant": "asserts its invariants",
+	"jetstream/store → jetstream/store/seqset":  "deleted sequences",
+
+	"jetstream/store → jetstream/store/internal/subjectindex":             "finds messages by subject",
+	"jetstream/store/subjecttree → jetstream/store/internal/subjectindex": "holds the subjects",
+
+	"jetstream/store → jetstream/store/timewheel": "finds expired messages",
+	"jetstream/store → vfs":                       "all access to files",
+	"jetstream/store → " + compress:               "S2 compression of blocks",
+	"jetstream/store → " + xcrypto:                "ChaCha20-Poly1305",
+	"jetstream/store → " + xxhash:                 "checksums of records",
 
 	"jetstream/commitlog → internal/base/step":    "runs without goroutines in a simulation",
 	"jetstream/commitlog → vfs":                   "all access to files",

@@ -72,7 +72,7 @@ type columns struct {
 	offset  []uint32
 	subject []uint32 // flags and index into names
 	back    []uint32 // distance to the previous message of the subject
-	names   []string
+	names   nameList
 	ids     map[string]uint32 // index of names while columns are made from records
 }
 
@@ -99,19 +99,23 @@ func (b *block) chunkAt(offset uint32) *chunk {
 	return b.chunks[i]
 }
 
-// reserve makes room for slots.
-func (ix *columns) reserve(slots int) {
+// reserve makes room for as much as the block before has.
+func (ix *columns) reserve(before *block) {
+	if before.ix != nil {
+		names := &before.ix.names
+		ix.names = nameList{ends: make([]uint32, 0, names.len()+names.len()/32), text: make([]byte, 0, len(names.text)+len(names.text)/16)}
+	}
+	slots := before.slots + 1
 	ix.offset = make([]uint32, 0, slots)
 	ix.subject = make([]uint32, 0, slots)
 	ix.back = make([]uint32, 0, slots)
 }
 
-// intern adds a subject to the names and returns its index.
+// intern adds a subject to the names and returns its index. subject is borrowed.
 func (ix *columns) intern(subject string) uint32 {
-	i := uint32(len(ix.names))
-	ix.names = append(ix.names, subject)
+	i := ix.names.add(subject)
 	if ix.ids != nil {
-		ix.ids[subject] = i
+		ix.ids[ix.names.at(i)] = i
 	}
 	return i
 }
@@ -266,11 +270,13 @@ func chunkRoom(size, before, limit int) int {
 
 // enlist adds a message to the columns and figures. Its record is at the end of
 // the block. back is the distance to the previous message of the subject.
-func (s *Messages) enlist(b *block, m *Message, size int, header bool, subject string, v *subject, back uint32) {
-	if v.block != b.id+1 {
-		v.block, v.name = b.id+1, b.ix.intern(subject)
+func (b *block) enlist(m *Message, size int, header bool, back uint32) {
+	var word uint32
+	if before := int64(b.slots) - int64(back); back != chainNone && before >= 0 {
+		word = b.ix.subject[before] & slotName
+	} else {
+		word = b.ix.intern(viewOf(m.Subject))
 	}
-	word := v.name
 	if header {
 		word |= slotHeader
 	}
@@ -322,7 +328,7 @@ func (s *Messages) roomFor(seq Seq, size int) *block {
 	}
 	b := &block{id: s.nextBlock, first: seq, ordered: true, ix: &columns{}}
 	if n := len(s.blocks); n > 0 && int(s.blocks[n-1].end) > s.options.BlockBytes/2 {
-		b.ix.reserve(s.blocks[n-1].slots + 1)
+		b.ix.reserve(s.blocks[n-1])
 	}
 	s.nextBlock++
 	s.blocks = append(s.blocks, b)

@@ -72,8 +72,8 @@ func (ix *columns) size() int {
 	if ix == nil {
 		return 0
 	}
-	const name, id = 32, 40
-	return 12*cap(ix.offset) + name*len(ix.names) + id*len(ix.ids)
+	const id = 40
+	return 12*cap(ix.offset) + 4*cap(ix.names.ends) + cap(ix.names.text) + id*len(ix.ids)
 }
 
 // Shed brings Footprint.Recent down to bytes. It empties the cache as far as necessary. If that
@@ -209,16 +209,23 @@ type residence struct {
 // Resident returns roughly the memory of a stream in memory, in bytes: its records, also the
 // removed ones that are still there, and its indexes.
 func (s *Messages) Resident() int64 {
-	const step, subject = 4 << 10, 128
+	const step = 4 << 10
 	r := &s.residence
 	if r.blocks == s.blockMark() && s.placed-r.placed < step*uint64(len(s.blocks)) && s.bytes >= r.reported-r.reported/16 {
 		return r.bytes
 	}
-	*r = residence{bytes: subject * int64(s.subjects.Len()), blocks: s.blockMark(), placed: s.placed, reported: s.bytes}
+	*r = residence{bytes: int64(s.subjects.Bytes()), blocks: s.blockMark(), placed: s.placed, reported: s.bytes}
 	for _, b := range s.blocks {
 		r.bytes += int64(b.end) + int64(b.end)/16 + int64(b.ix.size()) // chunks are not quite full
 	}
 	return r.bytes
+}
+
+// Indexes returns the memory that the stream cannot give back while it has its messages, in bytes: the index of subjects, and the
+// deadlines of messages with a TTL.
+func (s *Messages) Indexes() (subjects, deadlines int) {
+	const deadline = 24
+	return s.subjects.Bytes(), deadline * s.expiry.wheel.Len()
 }
 
 // add counts bytes of a block that are in memory and have a place on disk.

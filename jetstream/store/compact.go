@@ -209,7 +209,7 @@ func (co *compactor) compactJob(blocks []*block) *Job {
 func partOf(b *block) part {
 	p := part{b: b, id: b.id, generation: b.generation, first: b.first, slots: b.slots, end: b.end, ix: *b.ix}
 	p.ix.subject = append([]uint32{}, b.ix.subject...) // a copy, because later removals change the original
-	p.ix.names = b.ix.names[:len(b.ix.names):len(b.ix.names)]
+	p.ix.names = b.ix.names.since(0)
 	for _, chunk := range b.chunks {
 		p.sources = append(p.sources, *chunk)
 	}
@@ -321,7 +321,7 @@ func (k *packer) part(j *Job, p *part) error {
 		}
 		id, known := names[word&slotName]
 		if !known {
-			id = k.name(p.ix.names[word&slotName])
+			id = k.name(p.ix.names.at(word & slotName))
 			names[word&slotName] = id
 		}
 		k.column(seq, word&^slotName|id, p.ix.back[slot], uint32(len(record)))
@@ -436,7 +436,7 @@ func (co *compactor) compacted(c *compaction) {
 	s.blocks = append(s.blocks[:i+1], s.blocks[i+len(c.parts):]...)
 	b.first, b.slots = c.first, len(c.ix.offset)
 	b.chunks, b.end, b.generation = c.chunks, c.end, c.generation
-	b.size, b.parts = c.size, []indexPart{{c.index, len(c.chunks), len(c.ix.offset), len(c.ix.names)}}
+	b.size, b.parts = c.size, []indexPart{{c.index, len(c.chunks), len(c.ix.offset), c.ix.names.len()}}
 	b.dirty, b.indexDue, b.heal = false, false, false
 	c.ix.ids = nil
 	if err := s.adopt(b, &c.ix, b.end); err != nil {

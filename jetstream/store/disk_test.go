@@ -127,7 +127,8 @@ func TestColumnsInParts(t *testing.T) {
 		t.Errorf("columns of %d of %d chunks are there", b.indexed(), len(b.chunks))
 	}
 	if !slices.Equal(b.ix.offset, want.offset) || !slices.Equal(b.ix.subject, want.subject) ||
-		!slices.Equal(b.ix.back, want.back) || !slices.Equal(b.ix.names, want.names) {
+		!slices.Equal(b.ix.back, want.back) || !slices.Equal(b.ix.names.ends, want.names.ends) ||
+		!slices.Equal(b.ix.names.text, want.names.text) {
 		t.Error("other columns came back")
 	}
 }

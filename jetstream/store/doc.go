@@ -18,7 +18,7 @@
 //
 // # One engine
 //
-// Messages is the same code in memory and in files: blocks with columns in memory, a radix
+// Messages is the same code in memory and in files: blocks with columns in memory, a B+
 // tree of subjects (count, first, last), a set of missing sequences and a wheel of
 // deadlines. In files, written chunks may leave memory and are read again when needed.
 //

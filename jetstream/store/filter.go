@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/jetstream/store/subjecttree"
+	"peregrine/jetstream/store/internal/subjectindex"
 )
 
 // A Filter is a set of subjects and patterns. The zero value matches everything.
@@ -23,7 +23,7 @@ func NewFilter(subjects ...string) Filter {
 		switch {
 		case subject == "" || subject == ">":
 			return Filter{}
-		case subjecttree.IsLiteral(subject):
+		case subjectindex.IsLiteral(subject):
 			f.literals = append(f.literals, subject)
 		default:
 			f.patterns = append(f.patterns, subject)
@@ -56,7 +56,7 @@ func (f *Filter) matchesBefore(subject string, n int) bool {
 		return f.index.matches(subject, n)
 	}
 	for _, pattern := range f.patterns[:n] {
-		if subjecttree.Matches(pattern, subject) {
+		if subjectindex.Matches(pattern, subject) {
 			return true
 		}
 	}
@@ -148,7 +148,7 @@ func (se *searcher) widen(f Filter) Filter {
 
 // eachSubject calls visit for each matching subject of the stream once. The order follows the
 // parts of the filter. The walk ends early if visit returns false or if it would take more than
-// budget steps; then eachSubject returns false.
+// budget steps; then eachSubject returns false. The names are borrowed.
 func (se *searcher) eachSubject(f Filter, budget uint64, visit func(name string, v *subject) bool) bool {
 	s := se.stream
 	end := s.steps + budget

@@ -142,7 +142,7 @@ func (fl *flusher) targetOf(b *block, sync bool) *target {
 			}
 		}
 		t.index = b.ix.since(slot, name)
-		t.part = indexPart{chunks: len(b.chunks), slots: len(b.ix.offset), names: len(b.ix.names)}
+		t.part = indexPart{chunks: len(b.chunks), slots: len(b.ix.offset), names: b.ix.names.len()}
 		t.due, b.indexDue = b.indexDue, false
 	}
 	if len(t.items) == 0 && t.index == nil && !(sync && b.dirty) {

@@ -41,7 +41,7 @@ func (b *block) frozen() block {
 	c := block{id: b.id, first: b.first, slots: b.slots, end: b.end, minTime: b.minTime, maxTime: b.maxTime, ordered: b.ordered,
 		chunks: make([]*chunk, len(b.chunks)),
 		ix: &columns{offset: slices.Clip(ix.offset), subject: slices.Clip(ix.subject), back: slices.Clip(ix.back),
-			names: slices.Clip(ix.names)}}
+			names: ix.names.since(0)}}
 	c.sealed = true
 	chunks := make([]chunk, len(b.chunks))
 	for i, from := range b.chunks {
@@ -66,7 +66,7 @@ func (f *frozenMemory) thaw(o Options) *Messages {
 			}
 		}
 		_ = s.adopt(b, ix, b.end) // the columns are those of the block
-		s.countSubjects(b, false)
+		s.countSubjects(b)
 		s.blocks = append(s.blocks, b)
 	}
 	return s

@@ -56,7 +56,8 @@ func FuzzStateFile(f *testing.F) {
 }
 
 func FuzzColumns(f *testing.F) {
-	f.Add(appendColumns(nil, &columns{offset: []uint32{0, 50}, subject: []uint32{0, slotAbsent}, back: []uint32{0, 1}, names: []string{"a"}}, 0, 0))
+	f.Add(appendColumns(nil, &columns{offset: []uint32{0, 50}, subject: []uint32{0, slotAbsent}, back: []uint32{0, 1},
+		names: nameList{ends: []uint32{1}, text: []byte("a")}}, 0, 0))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		ix := &columns{}
 		err := ix.decode(bytes.Clone(b))

@@ -59,12 +59,9 @@ type columnsPart struct {
 // change them. The other columns only grow.
 func (ix *columns) since(slot, name int) *columnsPart {
 	p := &columnsPart{columns: columns{
-		offset: ix.offset[slot:], subject: slices.Clone(ix.subject[slot:]), back: ix.back[slot:], names: ix.names[name:],
+		offset: ix.offset[slot:], subject: slices.Clone(ix.subject[slot:]), back: ix.back[slot:], names: ix.names.since(name),
 	}}
-	p.size = 12 + 12*len(p.offset) + 4*len(p.names)
-	for _, name := range p.names {
-		p.size += len(name)
-	}
+	p.size = 12 + 12*len(p.offset) + 4*p.names.len() + len(p.names.joined())
 	return p
 }
 
@@ -73,29 +70,21 @@ func (ix *columns) since(slot, name int) *columnsPart {
 // Shape, little-endian: slots u32 | names u32 | bytes of names u32 | offsets u32
 // each | subjects u32 each | back u32 each | ends of names u32 each | names.
 func appendColumns(dst []byte, ix *columns, slot, name int) []byte {
-	names := ix.names[name:]
-	bytes := 0
-	for _, name := range names {
-		bytes += len(name)
-	}
-	dst = slices.Grow(dst, 12+12*len(ix.offset[slot:])+4*len(names)+bytes)
+	names := ix.names.since(name)
+	bytes := len(names.joined())
+	dst = slices.Grow(dst, 12+12*len(ix.offset[slot:])+4*names.len()+bytes)
 	dst = little.AppendUint32(dst, uint32(len(ix.offset[slot:])))
-	dst = little.AppendUint32(dst, uint32(len(names)))
+	dst = little.AppendUint32(dst, uint32(names.len()))
 	dst = little.AppendUint32(dst, uint32(bytes))
 	for _, column := range [][]uint32{ix.offset, ix.subject, ix.back} {
 		for _, v := range column[slot:] {
 			dst = little.AppendUint32(dst, v)
 		}
 	}
-	end := uint32(0)
-	for _, name := range names {
-		end += uint32(len(name))
-		dst = little.AppendUint32(dst, end)
+	for _, end := range names.ends {
+		dst = little.AppendUint32(dst, end-names.begin)
 	}
-	for _, name := range names {
-		dst = append(dst, name...)
-	}
-	return dst
+	return append(dst, names.joined()...)
 }
 
 // readColumns reads a block's columns with read, which reads one chunk of them, and
@@ -111,7 +100,7 @@ func (b *block) readColumns(read func(place) ([]byte, error)) (*columns, error) 
 		if err := ix.decode(raw); err != nil {
 			return nil, err
 		}
-		p.slots, p.names = len(ix.offset), len(ix.names)
+		p.slots, p.names = len(ix.offset), ix.names.len()
 	}
 	return ix, nil
 }
@@ -132,16 +121,21 @@ func (ix *columns) decode(b []byte) error {
 	text := b[4*names:]
 	ends := numbersOf(b[:4*names])
 	from := uint32(0)
-	ix.names = slices.Grow(ix.names, len(ends))
 	for _, end := range ends {
 		if end < from || uint64(end) > bytes {
 			return ErrCorrupt
 		}
-		ix.names = append(ix.names, unsafe.String(unsafe.SliceData(text[from:end]), int(end-from)))
 		from = end
 	}
 	if uint64(from) != bytes {
 		return ErrCorrupt
+	}
+	if part := (nameList{ends: ends, text: slices.Clip(text)}); ix.names.len() == 0 {
+		ix.names = part
+	} else {
+		for i := range uint32(part.len()) {
+			ix.names.add(part.at(i))
+		}
 	}
 	before := uint32(0)
 	if n := len(ix.offset); n > 0 {
@@ -150,7 +144,7 @@ func (ix *columns) decode(b []byte) error {
 	offsets, subjects, back := all[:slots:slots], all[slots:2*slots:2*slots], all[2*slots:]
 	for i, offset := range offsets {
 		word := subjects[i]
-		if offset < before || (word&slotAbsent == 0 && int(word&slotName) >= len(ix.names)) {
+		if offset < before || (word&slotAbsent == 0 && int(word&slotName) >= ix.names.len()) {
 			return ErrCorrupt
 		}
 		before = offset

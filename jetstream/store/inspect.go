@@ -514,7 +514,7 @@ func (in *inspection) compare(b *block, full string, found *columns) {
 		s, f := stored.subject[slot], found.subject[slot]
 		const flags = slotHeader | slotTTL | slotFlag
 		if s&slotAbsent != 0 || stored.offset[slot] != found.offset[slot] || s&flags != f&flags ||
-			stored.names[s&slotName] != found.names[f&slotName] {
+			stored.names.at(s&slotName) != found.names.at(f&slotName) {
 			in.find(Damage, full, b.parts[0].place.off, "the index contradicts the record of message %d", seq).Lost =
 				seqset.Range{First: uint64(seq), Last: uint64(seq)}
 			return

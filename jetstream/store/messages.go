@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"math"
 
+	"peregrine/jetstream/store/internal/subjectindex"
 	"peregrine/jetstream/store/seqset"
-	"peregrine/jetstream/store/subjecttree"
 )
 
 // Messages stores the messages of one stream, in memory (NewMemory) or in files
@@ -24,7 +24,7 @@ type Messages struct {
 	placed    uint64    // size of all records so far
 	blocks    blockList // ascending; the last one may be open
 	nextBlock uint32
-	subjects  subjecttree.Tree[subject]
+	subjects  subjectindex.Index[subject]
 	deleted   seqset.Set // missing sequences between first and last
 
 	batch     batch       // the batch that is being stored or replayed
@@ -52,13 +52,11 @@ type Messages struct {
 	repairer    *repairer
 }
 
-// subject holds the figures of a subject that has messages.
+// subject holds the figures of a subject that has messages. A pointer to it is valid until any subject is added or removed.
 type subject struct {
 	count uint64
-	first Seq    // oldest message; with firstStale, a sequence at or before it
-	last  Seq    // newest message
-	block uint32 // 1 + id of the block to which name belongs
-	name  uint32
+	first Seq // oldest message; with firstStale, a sequence at or before it
+	last  Seq // newest message
 }
 
 // firstStale marks a value of first that must be computed again.
@@ -121,7 +119,7 @@ func (s *Messages) insert(m *Message) error {
 // is already on disk, and onDisk adds its chunk to the last block.
 func (s *Messages) arrive(m *Message, size int, header bool, onDisk func()) error {
 	s.pass(m.Seq - 1)
-	key, v := s.subjects.Insert(m.Subject)
+	v := s.subjects.Insert(m.Subject)
 	back := uint32(chainNone)
 	if v.count > 0 {
 		back = uint32(min(m.Seq-v.last, chainFar))
@@ -129,7 +127,7 @@ func (s *Messages) arrive(m *Message, size int, header bool, onDisk func()) erro
 		v.first = m.Seq
 	}
 	b := s.blockFor(m, size, onDisk)
-	s.enlist(b, m, size, header, key, v, back)
+	b.enlist(m, size, header, back)
 	v.count++
 	v.last = m.Seq
 	s.last, s.lastTime, s.started = m.Seq, m.Time, true
@@ -293,4 +291,4 @@ func (s *Messages) columns(b *block) error {
 }
 
 // nameOf returns the subject of a slot. The block's columns must be loaded.
-func (b *block) nameOf(slot int) string { return b.ix.names[b.ix.subject[slot]&slotName] }
+func (b *block) nameOf(slot int) string { return b.ix.names.at(b.ix.subject[slot] & slotName) }

@@ -115,7 +115,14 @@ func (s *Messages) Subjects(f Filter, visit func(subject string, msgs uint64) bo
 }
 
 func (se *searcher) subjects(f Filter, visit func(subject string, msgs uint64) bool) {
-	se.eachSubject(f, unlimited, func(name string, v *subject) bool { return visit(name, v.count) })
+	var copies []byte // many names share one allocation
+	se.eachSubject(f, unlimited, func(name string, v *subject) bool {
+		if len(name) > cap(copies)-len(copies) {
+			copies = make([]byte, 0, max(len(name), min(2*cap(copies), 4096)))
+		}
+		copies = append(copies, name...)
+		return visit(viewOf(copies[len(copies)-len(name):]), v.count)
+	})
 }
 
 // NumSubjects returns the number of matching subjects. It returns false if only Subjects can tell.

@@ -25,9 +25,8 @@ func (s *Messages) loadBlocks(r *Report) error {
 		if err != nil {
 			return err
 		}
-		open := i == len(s.blocks)-1 && !b.sealed
-		s.countSubjects(b, open)
-		if !open {
+		s.countSubjects(b)
+		if i < len(s.blocks)-1 || b.sealed {
 			b.sealed = true
 			if b.settled() {
 				b.ix = nil
@@ -110,8 +109,8 @@ func (rp *repairer) scanChunk(b *block, ix *columns, c *chunk, end *uint32) erro
 	records = records[:c.size]
 	if ix.ids == nil {
 		ix.ids = map[string]uint32{}
-		for i, name := range ix.names {
-			ix.ids[name] = uint32(i)
+		for i := range uint32(ix.names.len()) {
+			ix.ids[ix.names.at(i)] = i
 		}
 	}
 	budget := salvageHashes * len(records)
@@ -204,7 +203,7 @@ func sparedRecords(damage error, f io.ReaderAt, p place, from, to uint32) ([]byt
 func (ix *columns) word(m *Message) uint32 {
 	word, known := ix.ids[string(m.Subject)]
 	if !known {
-		word = ix.intern(string(m.Subject))
+		word = ix.intern(viewOf(m.Subject))
 	}
 	if len(m.Header) > 0 {
 		word |= slotHeader
@@ -260,13 +259,13 @@ func (s *Messages) adopt(b *block, ix *columns, end uint32) error {
 }
 
 // countSubjects adds a block's messages to the figures of the subjects and of
-// the stream. open is true for the block that takes new messages.
-func (s *Messages) countSubjects(b *block, open bool) {
+// the stream.
+func (s *Messages) countSubjects(b *block) {
 	type figures struct {
 		count       uint64
 		first, last Seq
 	}
-	all := make([]figures, len(b.ix.names))
+	all := make([]figures, b.ix.names.len())
 	b.live, b.bytes = 0, 0
 	for slot, word := range b.ix.subject {
 		if word&slotAbsent != 0 {
@@ -289,15 +288,12 @@ func (s *Messages) countSubjects(b *block, open bool) {
 		if f.count == 0 {
 			continue
 		}
-		_, v := s.subjects.Insert([]byte(b.ix.names[i]))
+		v := s.subjects.InsertString(b.ix.names.at(uint32(i)))
 		if v.count == 0 {
 			v.first = f.first
 		}
 		v.count += f.count
-		v.last = f.last
-		if open {
-			v.block, v.name = b.id+1, uint32(i)
-		}
+		v.first, v.last = min(v.first, f.first), max(v.last, f.last) // a block may list a subject twice
 	}
 }
 

@@ -21,7 +21,7 @@ func choose(f Filter) chooser {
 // remembered only if names are likely to occur twice.
 func (se *searcher) enter(c *chooser, b *block, slots int) {
 	c.ix, c.memo = b.ix, nil
-	names := len(b.ix.names)
+	names := b.ix.names.len()
 	if c.every || names > slots/2 {
 		return
 	}
@@ -43,10 +43,10 @@ func (c *chooser) matchesName(name uint32) (matches bool) {
 	}
 	if c.single {
 		c.steps += stepsCompare
-		matches = c.ix.names[name] == c.literal
+		matches = c.ix.names.at(name) == c.literal
 	} else {
 		c.steps += c.filter.testSteps()
-		matches = c.filter.matchesBefore(c.ix.names[name], len(c.filter.patterns))
+		matches = c.filter.matchesBefore(c.ix.names.at(name), len(c.filter.patterns))
 	}
 	if c.memo != nil {
 		if c.memo[name] = 2; matches {

@@ -392,7 +392,7 @@ func (rp *repairer) recount(sc *Scrub) error {
 	s := rp.stream
 	s.subjects.Clear()
 	s.bytes, s.msgs = 0, 0
-	for i, b := range s.blocks {
+	for _, b := range s.blocks {
 		if err := s.columns(b); err != nil {
 			if !isBroken(err) {
 				return err
@@ -402,7 +402,7 @@ func (rp *repairer) recount(sc *Scrub) error {
 				return err
 			}
 		}
-		s.countSubjects(b, i == len(s.blocks)-1 && !b.sealed)
+		s.countSubjects(b)
 	}
 	var known []seqset.Range
 	s.lost.Each(0, uint64(firstStale), func(lost seqset.Range) bool {

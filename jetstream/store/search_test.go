@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/jetstream/store/subjecttree"
+	"peregrine/jetstream/store/internal/subjectindex"
 	"peregrine/vfs"
 )
 
@@ -99,7 +99,7 @@ func checkSearches(t *testing.T, r *rand.Rand, s *Messages, subjects, parts []st
 	var all, newest []Seq
 	last := map[string]Seq{}
 	for seq, subject := range subjects {
-		if subject != "" && slices.ContainsFunc(parts, func(p string) bool { return subjecttree.Matches(p, subject) }) {
+		if subject != "" && slices.ContainsFunc(parts, func(p string) bool { return subjectindex.Matches(p, subject) }) {
 			if all = append(all, Seq(seq)); from == 0 || Seq(seq) <= from {
 				last[subject] = Seq(seq)
 			}

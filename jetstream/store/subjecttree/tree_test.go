@@ -108,7 +108,7 @@ func TestTreeAgainstMap(t *testing.T) {
 		for s := range model {
 			tree.Delete(s)
 		}
-		if tree.root != nil || tree.Len() != 0 {
+		if tree.Len() != 0 {
 			t.Fatalf("seed %d: not empty in the end", seed)
 		}
 	}
