@@ -20,6 +20,7 @@ type Client struct {
 	// Owned by the loop.
 	NoResponders bool                     // the client gets an error if its request has no receiver
 	Subs         map[string]*Subscription // by sid; only Subscribe and DropSub change the map
+	subscribed   int64                    // memory of Subs
 	perms        permissions
 	lookahead    int8 // number of messages that PublishSeries examines; below 0, it skips that many calls
 }

@@ -25,6 +25,9 @@ type HubOptions struct {
 	Debug, Trace bool
 	TraceHeaders bool // traces show only the headers of messages
 	TraceVerbose bool // with Trace, the server's own publishes and subscriptions are traced too
+
+	// SubscriptionBytes is the memory for the subscriptions of all clients; 0 is no limit. See Client.HasMemoryFor.
+	SubscriptionBytes int64
 }
 
 // HubConfig contains the settings of a Hub.
@@ -49,7 +52,8 @@ type HubConfig struct {
 // Hub delivers the messages of one server. It has a Dispatcher for each loop, and
 // publishes the server's own messages.
 type Hub struct {
-	connects atomic.Uint64 // calls of Exchange.Connect
+	connects   atomic.Uint64 // calls of Exchange.Connect
+	subscribed atomic.Int64  // memory of the subscriptions of all clients
 
 	log        Log
 	quit       <-chan struct{}

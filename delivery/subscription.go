@@ -94,6 +94,7 @@ func (c *Client) add(sub *Subscription) bool {
 		c.Subs = make(map[string]*Subscription, 1)
 	}
 	c.Subs[sub.SID] = sub
+	c.countSubscribed(sub.memory())
 	ExchangeOf(c.Account).joined(c.Dispatcher, sub)
 	c.addShadows(sub)
 	c.NumSubs.Store(int64(len(c.Subs)))
@@ -122,6 +123,7 @@ func (c *Client) DropSub(sub *Subscription) {
 		return
 	}
 	delete(c.Subs, sub.SID)
+	c.countSubscribed(-sub.memory())
 	c.NumSubs.Store(int64(len(c.Subs)))
 	sub.closed.Store(true)
 	c.Account.Interest.Remove(sub.Subject, sub.Queue, sub)
@@ -161,6 +163,7 @@ func (c *Client) DropAllSubs() {
 		return
 	}
 	c.Subs = nil
+	c.countSubscribed(-c.subscribed)
 	c.NumSubs.Store(0)
 	if !c.Conn.Gone() { // a connection that has gone receives nothing anyway
 		for _, sub := range subs {

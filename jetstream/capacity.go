@@ -32,8 +32,8 @@ func (js *JetStream) Reload(o *Options) {
 	js.engine.SetRoom(js.options.room(c.MaxStorage))
 }
 
-// MemoryLeft returns the memory in bytes that the streams in memory leave to the rest of the
-// server. Any goroutine may call it.
+// MemoryLeft returns the memory in bytes that the streams in memory and the state of all streams leave to the
+// rest of the server. Any goroutine may call it.
 func (js *JetStream) MemoryLeft() int64 { return js.budget.Free() }
 
 // unknownMemory stands for the usable memory if the system does not tell it.

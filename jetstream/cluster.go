@@ -130,6 +130,7 @@ func (m *member) start(stored []*replica.Stored) {
 		Env: js.env, Clock: js.run.monotonic, Do: js.controller.Do, Network: m.fabric, Cluster: m.Cluster, File: m.identity, View: view,
 		PreexistingStreams: m.host, Imported: m.imported, Reserve: js.controller.Reserve, Advise: js.controller.Advise,
 		Group: m.metaGroup, Host: m.host, LoadAccount: m.LoadAccount, UniqueTag: js.options.UniqueTag, DiskFull: js.engine.DiskFull,
+		Refused:     js.budget.Refused,
 		MaxHAAssets: func() int { return int(js.maxHAAssets.Load()) },
 	})
 	js.controller.Attach(js.shards, js.front, nil)

@@ -14,9 +14,10 @@ const diskPatience = 5 * watchdog.Patience
 // Watched returns the parts of JetStream that have to make progress.
 func (js *JetStream) Watched() []*watchdog.Part { return js.watched }
 
-// watch makes the parts for Watched, and begins to follow the free space. All parts have started.
+// watch makes the parts for Watched, and begins to follow the free space and memory. All parts have started.
 func (js *JetStream) watch() {
 	js.watchRoom()
+	js.watchState()
 	js.watched = []*watchdog.Part{{
 		Name: "JetStream controller", Patience: watchdog.Patience,
 		Probe: func(answer func(bool)) { js.controller.Do(func() { answer(true) }) },

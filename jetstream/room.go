@@ -28,7 +28,7 @@ func (js *JetStream) watchRoom() {
 		if full := js.engine.DiskFull(); m != nil && full != js.room.full {
 			js.room.full = full
 			m.tellShards(m.node.View().Self())
-			m.node.DiskChanged()
+			m.node.StatusChanged()
 		}
 	})
 }

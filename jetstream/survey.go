@@ -27,6 +27,8 @@ func (js *JetStream) Survey() *survey.JetStream {
 		DiscardedLetters: js.env.Losses.Letters.Load(),
 		Backup:           js.uploader.Survey(),
 	}
+	state := js.budget.Status()
+	s.State, s.StateMax, s.StateFull = state.State.Sum(), state.Limit, state.Refused != 0
 	if space, err := js.engine.Space(); err == nil {
 		s.Disk = &survey.Disk{Size: space.Total, Free: space.Free, Full: js.engine.DiskFull()}
 	}

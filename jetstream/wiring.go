@@ -48,7 +48,7 @@ func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 	}
 	opening := &replica.Opening{Keys: js.options.derive}
 	e, report, err := js.run.OpenEngine(disk, engine.Options{
-		Shards: o.Shards, Workers: o.workers(), Memory: js.budget.Free, Log: o.log(),
+		Shards: o.Shards, Workers: o.workers(), Memory: js.budget.Free, StateChanged: js.stateChanged, Log: o.log(),
 		RoomBytes: new(o.room(o.MaxStorage)), SpareBytes: o.spare(), Keys: o.CatalogKeys(),
 		Stream: opening.Options, Consumer: js.options.consumerKeys, Logf: log.Warnf,
 		Damaged: js.damaged, // only running shards call it
@@ -119,6 +119,7 @@ func (js *JetStream) startShards(report *engine.Report) {
 	}
 	if js.member != nil {
 		config.Announcer = admission.NewAnnouncer(js.member.admission())
+		config.Peers = js.member.view
 	}
 	if report.Clustered && len(report.Log.Damages) > 0 {
 		config.LogDamaged = js.env.Time()
@@ -145,6 +146,9 @@ func (js *JetStream) tellWrites() {
 }
 
 func (js *JetStream) wakeShards() {
+	if js.engine == nil { // the replay changes the budget
+		return
+	}
 	for _, s := range js.engine.Shards() {
 		s.Ring()
 	}

@@ -91,6 +91,14 @@ groups:
           summary: "The disk of {{ $labels.instance }} is nearly full, or will be within four hours"
           description: "Enlarge the disk, or lower the limits of the stream that grows most on the dashboard's page Streams."
           runbook: "docs/operations.md#disk-full"
+      - alert: PeregrineMemoryFilling
+        expr: peregrine_state_bytes / peregrine_state_limit_bytes > 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Subjects, ids and consumers on {{ $labels.instance }} use {{ $value | humanizePercentage }} of their memory"
+          description: "The log names the largest kind. Remove some, or give the server more memory, before it refuses new ones."
+          runbook: "docs/operations.md#memory-is-full"
       - alert: PeregrineStorageLimit
         expr: peregrine_storage_used_bytes / peregrine_storage_limit_bytes > 0.9
         for: 5m

@@ -17,8 +17,16 @@ func (o *Options) chooseOutbound(usable, physical int64) {
 	}
 }
 
+// subscriptionBytes returns the memory for the subscriptions of clients. usable is 0 if it is unknown, and so is the result.
+func (o *Options) subscriptionBytes(usable int64) int64 {
+	if o.JetStream != nil {
+		return usable / 6
+	}
+	return usable / 3
+}
+
 // outboundRoom implements loop.Config.OutboundRoom. Unless the operator has set a limit, output
-// gets half of the memory that streams in memory leave.
+// gets half of the memory that streams in memory and the state of JetStream leave.
 func (s *Server) outboundRoom() int64 {
 	if j, o := s.jetStream.Load(), s.options(); j != nil && o.outboundGuessed {
 		return max(j.js.MemoryLeft()/2, o.outboundLeast)

@@ -18,6 +18,7 @@ import (
 	"peregrine/internal/auth/ratelimit"
 	"peregrine/internal/auth/resolver"
 	"peregrine/internal/base/logging"
+	"peregrine/internal/base/machine"
 	"peregrine/internal/base/watchdog"
 	"peregrine/jetstream/api"
 	"peregrine/loop"
@@ -155,6 +156,7 @@ func hubOptions(o *Options) delivery.HubOptions {
 	return delivery.HubOptions{
 		ServerName: o.ServerName, ClusterName: o.ownCluster(), SystemAccount: o.Directory.System(),
 		Debug: o.Debug, Trace: o.Trace, TraceHeaders: o.TraceHeaders, TraceVerbose: o.TraceVerbose,
+		SubscriptionBytes: o.subscriptionBytes(machine.UsableMemory(0)),
 	}
 }
 

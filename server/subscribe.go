@@ -25,6 +25,11 @@ func (c *session) subscribe(f *codec.Frame) {
 		c.errorf("%s", errMaxSubscriptions)
 		return
 	}
+	if !c.HasMemoryFor(1) {
+		c.sendErr(errMaxSubscriptions) // clients close the connection after a text that they do not know
+		c.errorf("%s: the server has no memory for more (see docs/operations.md#memory-is-full)", errMaxSubscriptions)
+		return
+	}
 	if !c.Subscribe(f) {
 		c.sendErr(errInvalidSubject)
 		return

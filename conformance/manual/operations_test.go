@@ -28,6 +28,7 @@ var drills = []struct {
 	{updateOfAMember, []string{"Updates and going back"}},
 	{exportOfAMember, []string{"The directory of a cluster member"}},
 	{fullDisk, []string{"Disk full"}},
+	{fullMemory, []string{"Memory is full"}},
 	{stoppedJetStream, []string{"JetStream has stopped"}},
 	{stuckConsumer, []string{"A consumer is stuck", "Dead letters wait"}},
 	{blockedSource, []string{"A source or mirror does not copy"}},

@@ -67,6 +67,14 @@ func (g *Group) KeptIDs(visit func(id []byte, seq store.Seq, at int64)) {
 	}
 }
 
+// keptIDBytes returns the memory of a group's full chunks of ids. g may be nil.
+func keptIDBytes(g *Group) int64 {
+	if g == nil || g.content == nil {
+		return 0
+	}
+	return int64(max(len(g.content.ids.chunks)-1, 0)) * idChunkBytes
+}
+
 func (f *fields) id() (seq store.Seq, at int64, id []byte) {
 	return store.Seq(f.number()), int64(f.number()), f.bytes()
 }

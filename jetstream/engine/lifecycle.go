@@ -169,6 +169,7 @@ func (s *Shard) DeleteStream(st *StreamAsset) {
 // leave undoes join.
 func (s *Shard) leave(st *StreamAsset) {
 	s.memory.count(st, store.Footprint{})
+	st.setState(State{})
 	delete(s.streams, st.id)
 	last := len(s.list) - 1
 	s.list[st.rank] = s.list[last]

@@ -49,12 +49,15 @@ type memoryBalancer struct {
 	grown  int64 // added to recent since level was computed
 	level  int   // bytes that one stream may have; 0: no limit
 	at     int64 // time of the next tick
+
+	consumers int // at the last countConsumers
 }
 
 // streamMemory is a stream's part of the totals.
 type streamMemory struct {
 	store.Footprint
 	columns int // Columns after the last ShedColumns
+	state   State
 }
 
 // budgets returns the present limits for memoryTotals.
@@ -78,6 +81,7 @@ func (st *StreamAsset) Keep(v *store.View, records []byte) {
 // Measure counts the stream's memory, and frees what is beyond the budgets. The application
 // calls it after reading messages from disk. The engine notices all other changes.
 func (st *StreamAsset) Measure() {
+	st.weigh()
 	if st.removed || st.owner == nil || st.paused() {
 		return
 	}
@@ -104,6 +108,8 @@ func (st *StreamAsset) Measure() {
 func (st *StreamAsset) changed() {
 	if st.unmeasured >= measureBytes {
 		st.Measure()
+	} else {
+		st.weigh() // a purge has a small record
 	}
 }
 
@@ -151,6 +157,7 @@ func (m *memoryBalancer) balance(now int64) {
 			st.Measure() // the replay has left its records in memory
 		}
 	}
+	m.countConsumers()
 	tick := now >= m.at
 	if m.recent > 0 {
 		if most := m.allowance(); m.recent > most && (m.level == 0 || m.grown >= most/8 || tick) {

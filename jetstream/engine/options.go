@@ -69,6 +69,8 @@ type Options struct {
 	// Memory returns the bytes of memory of which the streams in files may use about a
 	// third. Any shard calls it, often. The default is no limit.
 	Memory func() int64
+	// StateChanged gets each change of the State of all streams. Any shard calls it, and it must not block. It may be nil.
+	StateChanged func(by State)
 	// ScrubRate is the number of bytes per second that are read in the background,
 	// to find damage before it matters. The default is 4 MiB; a negative value turns
 	// this off.
@@ -108,6 +110,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Memory == nil {
 		o.Memory = func() int64 { return math.MaxInt64 }
+	}
+	if o.StateChanged == nil {
+		o.StateChanged = func(State) {}
 	}
 	if o.Damaged == nil {
 		o.Damaged = func(Damage) {}

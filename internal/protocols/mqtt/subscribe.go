@@ -197,7 +197,7 @@ func (c *Conn) subscribe(sub broker.Subscription) mqtt.Code {
 
 // hasRoom reports whether the client may have n further subscriptions.
 func (c *Conn) hasRoom(n int) bool {
-	return c.limits.Subscriptions < 0 || int64(len(c.client.Subs)+n) <= c.limits.Subscriptions
+	return (c.limits.Subscriptions < 0 || int64(len(c.client.Subs)+n) <= c.limits.Subscriptions) && (n <= 0 || c.client.HasMemoryFor(n))
 }
 
 // allowed returns the subjects of a filter that the client may have, or nil if it may not have the filter. "a/#" needs the

@@ -14,6 +14,10 @@ type JetStream struct {
 	APILevel                             int
 	APIRequests, APIErrors               uint64
 
+	// State is the memory of subjects, ids, timers and consumers in bytes. StateFull says that some of them must not grow.
+	State, StateMax int64
+	StateFull       bool
+
 	// LostMessages and Rescues count the data that the server has given up since its start.
 	LostMessages, Rescues uint64
 	DiscardedLetters      uint64 // see port.Losses

@@ -3,6 +3,7 @@ package assignment
 import (
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/budget"
 )
 
 // obstacles are the lasting reasons why servers cannot take part in groups, as those servers have told them.
@@ -12,6 +13,7 @@ type serverObstacles struct {
 	diskFull bool
 	slow     bool
 	room     Room
+	refused  budget.Kinds
 	failures map[ID]string
 }
 

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"peregrine/internal/seams/peers"
 	"peregrine/raft"
@@ -15,6 +16,7 @@ import (
 type View struct {
 	self     peers.ServerID
 	observer func(ID, *Stream) // see Observe; may be nil
+	refused  atomic.Uint32     // see Refused
 
 	mu         sync.RWMutex // guards the rest
 	head       Head

@@ -11,12 +11,16 @@ type Budget struct {
 	shards int64
 	wake   func()
 
-	heap    atomic.Int64 // memory that the Go runtime may use
-	held    atomic.Int64 // memory of streams in memory
-	readers atomic.Int64 // number of store.Readers that consumers have
+	heap    atomic.Int64  // memory that the Go runtime may use
+	held    atomic.Int64  // memory of streams in memory
+	kept    atomic.Int64  // sum of the state
+	refused atomic.Uint32 // Status.Refused
+	readers atomic.Int64  // number of store.Readers that consumers have
 
-	mu    sync.Mutex   // guards changes of share
-	share atomic.Int64 // a shard's share of a 32nd of the free memory, as a power of two
+	mu      sync.Mutex // guards status and changed, and changes of share, kept and refused
+	status  Status
+	changed func(Status) // may be nil
+	share   atomic.Int64 // a shard's share of a 32nd of the free memory, as a power of two
 }
 
 // New returns the budget for a heap of that size. wake makes all shards run a turn.
@@ -39,19 +43,25 @@ func (b *Budget) Hold(bytes int64) {
 }
 
 func (b *Budget) divide() {
-	const floor, ceiling = 512 << 10, 64 << 20
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.review()
+}
+
+// review follows each change of the sizes. The caller holds the lock.
+func (b *Budget) review() {
+	const floor, ceiling = 512 << 10, 64 << 20
+	b.judge()
 	share := int64(1) << (bits.Len64(uint64(min(max(b.Free()/(32*b.shards), floor), ceiling))) - 1)
 	if old := b.share.Swap(share); old != 0 && old != share {
 		b.wake() // a shard may wait because of the old limit
 	}
 }
 
-// Free returns the memory that streams in memory leave.
-func (b *Budget) Free() int64 { return max(b.heap.Load()-b.held.Load(), 0) }
+// Free returns the memory that streams in memory and the state leave.
+func (b *Budget) Free() int64 { return max(b.heap.Load()-b.held.Load()-b.kept.Load(), 0) }
 
-// Exhausted reports whether streams in memory leave only what the rest of the server needs.
+// Exhausted reports whether streams in memory and the state leave only what the rest of the server needs.
 func (b *Budget) Exhausted() bool {
 	return b.Free() < min(max(b.heap.Load()/8, 24<<20), b.heap.Load()/2)
 }

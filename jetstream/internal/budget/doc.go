@@ -1,8 +1,9 @@
 // Package budget divides the usable memory among the parts of JetStream. Any goroutine may use a
 // Budget.
 //
-// Streams in memory take what they need first. The parts of the rest have these sizes, within their
-// floors and ceilings:
+// Streams in memory take what they need first. Next is the state, which clients make grow and the server
+// cannot give back, see Kinds. It has a limit, at which leaders refuse what would add to it. The parts of
+// the rest have these sizes, within their floors and ceilings:
 //
 //	1/6    messages that wait to be written, and the newest written ones (package engine)
 //	1/8    caches of streams with many gets (package engine)
@@ -12,6 +13,5 @@
 //	1/32   messages on their way from loops to shards
 //	1/32   messages on their way from shards to loops
 //
-// That is about one half. The other half is for output to clients, the state of streams and
-// consumers, and garbage.
+// That is about one half. The other half is for output to clients, connections, and garbage.
 package budget

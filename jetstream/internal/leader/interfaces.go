@@ -103,4 +103,5 @@ type Shared struct {
 	Streams Streams
 	Batches stream.BatchLimits
 	State   StateLimits
+	Peers   Peers // nil on a server without a cluster
 }

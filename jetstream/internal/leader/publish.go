@@ -98,6 +98,9 @@ func (s *Stream) logRefused(err *api.Error) {
 	if code != api.ErrAccountResourcesExceeded && code != api.ErrInsufficientResources && code != api.ErrNoLimits || s.set.now < s.quiet {
 		return
 	}
+	if code == api.ErrInsufficientResources && err.Description != code.Err().Description { // the server without memory logs that
+		return
+	}
 	s.quiet = s.set.now + int64(refusedEvery)
 	kind := "file"
 	if s.inMemory() {

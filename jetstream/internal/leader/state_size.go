@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/budget"
 )
 
 // StateLimits bound the state of a stream's consumers, because an opening reads at most 1 GiB of a checkpoint. A pending
@@ -28,6 +29,7 @@ type stateSize struct {
 	pending     int // messages; attributes count as one for each pendingBytes
 	definitions int // bytes
 	returned    int // bytes
+	consumers   int
 }
 
 // pendingBytes is the size of a pending message in a checkpoint.
@@ -38,6 +40,7 @@ func (c *Consumer) recount() {
 	var now stateSize
 	if !c.gone {
 		now = stateSize{pending: c.asset.State.NumPending() + c.asset.State.AttributeBytes()/pendingBytes, definitions: len(c.asset.Meta())}
+		now.consumers = 1
 		if letters := c.rules.Letters(); letters != nil {
 			now.returned = letters.Bytes()
 		}
@@ -46,12 +49,17 @@ func (c *Consumer) recount() {
 	all.pending += now.pending - c.size.pending
 	all.definitions += now.definitions - c.size.definitions
 	all.returned += now.returned - c.size.returned
+	all.consumers += now.consumers - c.size.consumers
 	c.size = now
+	c.stream.memory.update(c.stream)
 }
 
-// tooManyPending reports whether the consumers have reached the limit of pending messages. A consumer without any may still take
+// tooManyPending reports whether the consumers have reached a limit of pending messages. A consumer without any may still take
 // one, so that stuck consumers slow the others down but do not stop them.
 func (s *Stream) tooManyPending() bool {
+	if s.set.shared.scarce() && s.refuseGrowth(budget.Pending) != nil {
+		return true
+	}
 	limit := s.set.shared.State.Pending
 	if s.activity != nil {
 		limit = s.set.shared.State.ReplicatedPending
@@ -69,8 +77,12 @@ func (s *Stream) tooManyPending() bool {
 	return true
 }
 
-// checkDefinitions refuses a new consumer or a larger configuration if the stored configurations are too large. old may be nil.
+// checkDefinitions refuses a new consumer or a larger configuration if the stored configurations are too large, or the
+// memory is full. old may be nil.
 func (s *Stream) checkDefinitions(cfg, old *api.ConsumerConfig) *api.Error {
+	if err := s.refuseGrowth(budget.Consumers); err != nil && (old == nil || encodedSize(cfg) > encodedSize(old)) {
+		return err
+	}
 	var err error
 	switch {
 	case s.activity != nil:

@@ -43,7 +43,8 @@ type Stream struct {
 
 	consumers map[string]*Consumer
 	lost      []*lostConsumer
-	size      stateSize        // of all consumers
+	size      stateSize // of all consumers
+	memory    stateMemory
 	common    *consumer.Config // settings of the newest consumer
 	configs   *api.StreamSet   // in a cluster: for the rules; nil until they are needed
 	visible   []*Consumer      // see listed; nil after a change
@@ -126,6 +127,11 @@ func (s *Stream) admit(bytes uint64) *api.Error {
 	if err := s.journal.Admit(); err != nil {
 		return err
 	}
+	if s.set.shared.scarce() && s.rules != nil {
+		if err := s.refuseGrowth(s.addedKinds()); err != nil {
+			return err
+		}
+	}
 	err := s.meter.Admit(bytes)
 	if err != nil && s.rules != nil && s.rules.ReplacesMQTTState() {
 		return s.meter.AdmitWithin(bytes, mqttReserve)
@@ -168,8 +174,9 @@ func (s *Stream) sendEffects(loop int) {
 	e.Reset()
 }
 
-// measure updates the usage of the account.
+// measure updates the usage of the account and of the memory.
 func (s *Stream) measure() {
+	s.memory.update(s)
 	msgs := s.rules.Messages()
 	_, bytes := msgs.Held()
 	if bytes == s.meter.Used() {
@@ -321,6 +328,7 @@ func (s *Stream) end(deleted bool) {
 	s.rules.Close()
 	s.set.timers.Disarm(&s.timer)
 	s.meter.Set(0, 0)
+	s.memory.update(s)
 }
 
 // byName returns the stream's consumers, ordered by name.

@@ -166,6 +166,7 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 		n.rescue.checkPeers()
 		n.view.SetDraining(from, p.status.Draining)
 		n.view.SetDiskFull(from, p.status.DiskFull)
+		n.view.SetRefused(from, p.status.Refused)
 		n.view.SetAvoided(from, p.status.Avoids)
 		n.serversChanged()
 	case m.Greeting || len(m.Leads) > 0 || m.Follows != 0:
@@ -290,6 +291,9 @@ func (n *Node) ownStatus() nodeStatus {
 	}
 	f.Avoids, f.Leaf = n.avoids, n.config.Cluster.Leaf != nil && n.config.Cluster.Leaf()
 	f.Joining, f.DiskFull = n.preexisting.status(), n.config.DiskFull != nil && n.config.DiskFull()
+	if n.config.Refused != nil && n.env.Levels.AllHave(peers.LevelVersion02) {
+		f.Refused = n.config.Refused()
+	}
 	f.Stall, f.Slow = n.stalled.stall, n.slow
 	f.Rescue = n.view.Head().Rescue
 	if n.lead != nil {
@@ -303,7 +307,7 @@ func (n *Node) shareStatus() {
 	own, f := n.peers[n.self], n.ownStatus()
 	if old := own.status; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining &&
 		slices.Equal(old.Avoids, f.Avoids) && old.Slow == f.Slow &&
-		old.Joining == f.Joining && old.Stall == f.Stall && old.DiskFull == f.DiskFull &&
+		old.Joining == f.Joining && old.Stall == f.Stall && old.DiskFull == f.DiskFull && old.Refused == f.Refused &&
 		(old.Rescue == nil) == (f.Rescue == nil) && (f.Rescue == nil || old.Rescue.Floor == f.Rescue.Floor) &&
 		old.Memory == f.Memory && old.Storage == f.Storage && old.Equal(f.Resources) {
 		return

@@ -10,6 +10,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/bootstrap"
+	"peregrine/jetstream/internal/budget"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/raft"
 )
@@ -65,6 +66,7 @@ type nodeStatus struct {
 	Memory   int64          `json:"memory,omitempty"`  // used bytes
 	Storage  int64          `json:"storage,omitempty"` // used bytes
 	DiskFull bool           `json:"disk_full,omitempty"`
+	Refused  budget.Kinds   `json:"refused_state,omitempty"` // it has no memory for more of these
 	Joining  joiningStatus  `json:"joining,omitzero"`
 	Stall    stall          `json:"stall,omitzero"`
 	// Rescue is that of the sender's view.

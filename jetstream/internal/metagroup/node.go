@@ -13,6 +13,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/bootstrap"
+	"peregrine/jetstream/internal/budget"
 	"peregrine/jetstream/internal/port"
 	"peregrine/raft"
 )
@@ -49,8 +50,9 @@ type Config struct {
 	Advise func(account, stream, action string)
 
 	UniqueTag   string
-	MaxHAAssets func() int  // a reload can change it; may be nil
-	DiskFull    func() bool // may be nil
+	MaxHAAssets func() int          // a reload can change it; may be nil
+	DiskFull    func() bool         // may be nil
+	Refused     func() budget.Kinds // may be nil
 }
 
 // Owner is the controller. All calls run on it.

@@ -35,8 +35,8 @@ func (n *Node) WatchRoom(changed func(peers.ServerID)) {
 	})
 }
 
-// DiskChanged tells the other servers at once that Config.DiskFull has changed. Any goroutine may call it.
-func (n *Node) DiskChanged() { n.do(n.shareStatus) }
+// StatusChanged tells the other servers at once that Config.DiskFull or Config.Refused has changed. Any goroutine may call it.
+func (n *Node) StatusChanged() { n.do(n.shareStatus) }
 
 func (w *roomWatch) review() {
 	n := w.node

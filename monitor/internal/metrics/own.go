@@ -182,6 +182,12 @@ var storageMetrics = group[storage]{
 		gauge("peregrine_disk_free_bytes", "Free space of that file system.", ofDisk(func(d *survey.Disk) float64 { return float64(d.Free) })),
 		gauge("peregrine_disk_full", "1 while JetStream refuses new messages for lack of space.",
 			ofDisk(func(d *survey.Disk) float64 { return truth(d.Full) })),
+		gauge("peregrine_state_bytes", "Memory of subjects, message ids, TTLs, schedules, consumers and pending messages.",
+			func(s storage) float64 { return float64(s.Value.State) }),
+		gauge("peregrine_state_limit_bytes", "The part of the memory limit that these may take.",
+			func(s storage) float64 { return float64(s.Value.StateMax) }),
+		gauge("peregrine_state_full", "1 while JetStream refuses some of these for lack of memory.",
+			func(s storage) float64 { return truth(s.Value.StateFull) }),
 		counter("peregrine_messages_lost_total", "Stored messages that the server has given up, because they are damaged in all copies.",
 			func(s storage) float64 { return float64(s.Value.LostMessages) }),
 		counter("peregrine_rescues_total", "Times that a stream or the meta group has gone on without an unknown part of its data: "+

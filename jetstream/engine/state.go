@@ -1,0 +1,48 @@
+package engine
+
+// State is memory that the engine cannot give back while its streams have their content, in bytes. Every replica has it.
+type State struct {
+	Subjects  int64 // of streams in files; store.Messages.Resident includes those of a stream in memory
+	Deadlines int64 // of messages with a TTL
+	IDs       int64 // see Group.KeepID
+	Consumers int64
+}
+
+const (
+	// consumerBytes is about the memory of a consumer that this server does not lead.
+	consumerBytes = 1 << 10
+	// stateStep is the precision of a stream's State. It keeps most messages from changing the totals.
+	stateStep = 1 << 10
+)
+
+// weigh reports the changes of the stream's State. Its cost is constant.
+func (st *StreamAsset) weigh() {
+	if st.removed || st.paused() {
+		return
+	}
+	var now State
+	subjects, deadlines := st.Messages.Indexes()
+	if st.owner != nil {
+		now.Subjects = int64(subjects) &^ (stateStep - 1)
+	}
+	now.Deadlines = int64(deadlines) &^ (stateStep - 1)
+	now.IDs = keptIDBytes(st.group)
+	st.setState(now)
+}
+
+func (st *StreamAsset) setState(now State) {
+	if old := st.memory.state; now != old {
+		st.memory.state = now
+		st.shard.engine.options.StateChanged(State{
+			Subjects: now.Subjects - old.Subjects, Deadlines: now.Deadlines - old.Deadlines, IDs: now.IDs - old.IDs,
+		})
+	}
+}
+
+// countConsumers reports a change of the number of the shard's consumers.
+func (m *memoryBalancer) countConsumers() {
+	if more := len(m.shard.consumers) - m.consumers; more != 0 {
+		m.consumers += more
+		m.shard.engine.options.StateChanged(State{Consumers: int64(more) * consumerBytes})
+	}
+}

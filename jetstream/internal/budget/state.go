@@ -1,0 +1,108 @@
+package budget
+
+import (
+	"math/bits"
+	"strings"
+)
+
+// Kinds is a set of the kinds of state that clients can make grow. Servers tell each other these numbers.
+type Kinds uint8
+
+// These are the kinds of state.
+const (
+	Subjects  Kinds = 1 << iota // of streams in files
+	IDs                         // of the duplicate windows
+	Timers                      // TTLs of messages, and schedules
+	Consumers                   // with their configurations
+	Pending                     // messages that wait for their acknowledgement
+)
+
+var kindNames = [...]string{"subjects", "message ids", "TTLs and schedules", "consumers", "pending messages"}
+
+// String lists the kinds for an error or a log line.
+func (k Kinds) String() string {
+	var names []string
+	for i, name := range kindNames {
+		if k&(1<<i) != 0 {
+			names = append(names, name)
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+// State has the bytes of each kind, in the order of the constants.
+type State [len(kindNames)]int64
+
+// Sum returns the bytes of all kinds.
+func (s State) Sum() (sum int64) {
+	for _, bytes := range s {
+		sum += bytes
+	}
+	return sum
+}
+
+// Status compares the state with its limit.
+type Status struct {
+	State   State
+	Limit   int64
+	Near    bool  // the state has reached four fifths of the limit
+	Refused Kinds // these must not grow
+}
+
+// Keep adds to the state of one kind.
+func (b *Budget) Keep(kind Kinds, bytes int64) {
+	if bytes == 0 {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.status.State[bits.TrailingZeros8(uint8(kind))] += bytes
+	b.kept.Add(bytes)
+	b.review()
+}
+
+// Refused returns the kinds of state that must not grow at present.
+func (b *Budget) Refused() Kinds { return Kinds(b.refused.Load()) }
+
+// Status returns the present status.
+func (b *Budget) Status() Status {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.status
+}
+
+// Watch calls changed now, and after each change of Status.Near or Status.Refused. changed must not block or use the budget.
+func (b *Budget) Watch(changed func(Status)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.changed = changed
+	changed(b.status)
+}
+
+// stateLimit returns the memory for state. The rest is for the floors of caches and queues, for garbage, and for the replay of
+// the log after a crash.
+func stateLimit(heap, held int64) int64 {
+	return max(min((heap-held)/8*5, heap-held-32<<20), heap/4)
+}
+
+// judge updates the status. A warning and a refusal end below their thresholds, so that a steady load does not switch them
+// with each message. The caller holds the lock.
+func (b *Budget) judge() {
+	s, old := &b.status, b.status
+	s.Limit, s.Refused = stateLimit(b.heap.Load(), b.held.Load()), 0
+	sum := s.State.Sum()
+	s.Near = sum >= s.Limit/5*4 || old.Near && sum >= s.Limit/10*7
+	for i, bytes := range s.State {
+		kind, limit := Kinds(1)<<i, s.Limit
+		if old.Refused&kind != 0 {
+			limit -= limit / 32
+		}
+		if sum >= limit && bytes >= limit/16 { // one kind alone must not stop all others
+			s.Refused |= kind
+		}
+	}
+	b.refused.Store(uint32(s.Refused))
+	if b.changed != nil && (s.Near != old.Near || s.Refused != old.Refused) {
+		b.changed(*s)
+	}
+}
