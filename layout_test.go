@@ -770,6 +770,7 @@ var edges = map[string]string{
 	"jetstream/internal/progress → jetstream/internal/nanos":    "times that do not overflow",
 	"jetstream/internal/added → jetstream/api":                  "names of headers",
 	"jetstream/stream → jetstream/internal/added":               "limits leave out the headers of servers",
+	"jetstream/internal/queues → jetstream/internal/added":      "the marks of a letter",
 	"jetstream/internal/transfer → jetstream/internal/added":    "limits leave out the headers of servers",
 	"jetstream/internal/progress → sublist":                     "compares filters",
 

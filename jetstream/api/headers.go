@@ -146,7 +146,7 @@ func SetOf(headers ...Header) (s HeaderSet) {
 // Any reports whether s has something of other.
 func (s HeaderSet) Any(other HeaderSet) bool { return s&other != 0 }
 
-// MaxHeaderSize is the size in bytes of the largest header block that is stored.
+// MaxHeaderSize is the size in bytes of the largest header block that a client may store. Servers may add to it.
 const MaxHeaderSize = math.MaxUint16
 
 // Headers tells which headers a published message has, and where they are in its header block.
@@ -162,18 +162,14 @@ type Headers struct {
 	at [headerCount]place // valid where Set says so
 }
 
-type place struct{ from, to uint16 }
+type place struct{ from, to uint32 }
 
 const emptyCounts = 1<<HeaderBatchCommit | 1<<HeaderScheduleTimeZone
 
 // Parse replaces h by the headers of block, which is borrowed. The first of several lines with
-// one key counts. Keys match byte by byte. A block above MaxHeaderSize has no headers for Parse:
-// the caller refuses such a message first.
+// one key counts. Keys match byte by byte.
 func (h *Headers) Parse(block []byte) {
 	h.Set, h.Status = 0, false
-	if len(block) > MaxHeaderSize {
-		return
-	}
 	end := lineEnd(block, 0)
 	h.Status = end > len(headerMagic) && end < len(block) && string(block[:len(headerMagic)]) == headerMagic
 	var seen HeaderSet
@@ -198,7 +194,7 @@ func (h *Headers) Parse(block []byte) {
 		}
 		if from < end || emptyCounts&(1<<which) != 0 {
 			h.Set |= 1 << which
-			h.at[which] = place{uint16(from), uint16(end)}
+			h.at[which] = place{uint32(from), uint32(end)}
 		}
 	}
 }

@@ -56,11 +56,12 @@ func TestHeaders(t *testing.T) {
 	}
 }
 
-func TestHeadersTooLarge(t *testing.T) {
+func TestHeadersAboveTheLimitOfClients(t *testing.T) {
 	var h Headers
-	h.Parse(block("Nats-Msg-Id: "+strings.Repeat("x", MaxHeaderSize), "A: b"))
-	if h.Set != 0 {
-		t.Error("a block of more than 64 KiB was read")
+	b := block("A: "+strings.Repeat("x", MaxHeaderSize), "Nats-Msg-Id: b")
+	h.Parse(b)
+	if got := h.Value(b, HeaderMsgID); string(got) != "b" {
+		t.Errorf("the id is %.20q", got)
 	}
 }
 

@@ -57,7 +57,7 @@ func (s *Stream) Publish(m *Message, now int64, out *Effects) (ack api.PubAck, a
 	switch {
 	case isFast(m.Reply) && !m.Trial:
 		ack, answer = s.publishFast(m, now, out)
-	case s.header.Has(api.HeaderBatchID) && !m.Sourced && !m.Trial:
+	case s.header.Has(api.HeaderBatchID) && !m.Sourced && !m.Trial && len(m.Header) <= api.MaxHeaderSize:
 		ack, answer = s.publishAtomic(m, now, out)
 	default:
 		ack, answer = s.decide(m, now, nil), AnswerAck
@@ -184,10 +184,18 @@ func (s *Stream) checkSize(op *Op, sourced bool) *api.Error {
 	if err := s.checkLimits(op.limitedSize(s.config.MaxMsgSize, sourced)); err != nil {
 		return err
 	}
-	if len(op.Header) > api.MaxHeaderSize {
+	if len(op.Header) > api.MaxHeaderSize && op.clientHeaderSize(sourced) > api.MaxHeaderSize {
 		return api.ErrStreamHeaderExceedsMaximum.Err()
 	}
 	return nil
+}
+
+// clientHeaderSize returns the size of the header without what servers have added to a copy or a dead letter.
+func (op *Op) clientHeaderSize(sourced bool) int {
+	if sourced || bytes.HasPrefix(op.Subject, []byte(added.LetterSpace)) {
+		return len(op.Header) - added.Bytes(op.Header)
+	}
+	return len(op.Header)
 }
 
 // limitedSize returns the size that counts for max_msg_size. For a message that no client has published to this stream, it leaves

@@ -2,25 +2,44 @@ package added
 
 import (
 	"bytes"
+	"slices"
 
 	"peregrine/jetstream/api"
 )
 
-var keys = [...]string{
+// These mark a dead letter, and the original headers in it that must not act on its stream.
+const (
+	LetterSpace    = "$DLQ."
+	LetterReason   = "Peregrine-Reason"
+	OriginalPrefix = "Peregrine-Original-"
+)
+
+var keys = []string{
 	api.HeaderStreamSource.String(), api.HeaderCounterSources.String(), api.HeaderRequestInfo.String(), api.HeaderMarkerReason.String(),
 	api.HeaderScheduler.String(), api.HeaderScheduleNext.String(), api.HeaderTTL.String(), api.HeaderRollup.String(),
+	"Nats-Stream", "Nats-Subject", "Nats-Sequence", "Nats-Time-Stamp", "Nats-Last-Sequence", "Nats-Msg-Size", // of a republished message
 }
 
-// Bytes returns the size of the lines of a header block that servers write. If the block has no other lines, all of it counts.
+var letterKeys = append([]string{api.HeaderMsgID.String(), "Peregrine-Consumer", "Peregrine-Deliveries", LetterReason, "Peregrine-Detail"},
+	keys...)
+
+// Bytes returns the size of the parts of a header block that servers write. If the block has no other lines, all of it counts.
 func Bytes(header []byte) (n int) {
 	_, rest, _ := bytes.Cut(header, []byte("\r\n"))
+	own, letter := keys, bytes.Contains(header, []byte("\n"+LetterReason+":"))
+	if letter {
+		own = letterKeys
+	}
 	for line := range bytes.Lines(rest) {
-		key, _, _ := bytes.Cut(line, []byte(":"))
-		for _, k := range keys {
-			if string(key) == k {
-				n += len(line)
-			}
+		original := line
+		for letter && bytes.HasPrefix(original, []byte(OriginalPrefix)) { // a letter may have become a letter again
+			original = original[len(OriginalPrefix):]
 		}
+		key, _, _ := bytes.Cut(original, []byte(":"))
+		if slices.ContainsFunc(own, func(k string) bool { return k == string(key) }) {
+			original = nil
+		}
+		n += len(line) - len(original)
 	}
 	if n > 0 && n+len("\r\n") == len(rest) {
 		return len(header)

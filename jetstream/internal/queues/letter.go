@@ -9,16 +9,17 @@ import (
 
 	"peregrine/codec"
 	"peregrine/jetstream/consumer"
+	"peregrine/jetstream/internal/added"
 	"peregrine/jetstream/store"
 )
 
 // Space begins the subject of every letter.
-const Space = "$DLQ."
+const Space = added.LetterSpace
 
 // Prefix returns the beginning of the subjects of a consumer's letters.
 func Prefix(stream, consumer string) string { return Space + stream + "." + consumer + "." }
 
-// These are the headers that a letter gets.
+// These are the headers that a letter gets. Package added has to know them.
 const (
 	headerID         = "Nats-Msg-Id"
 	headerStream     = "Nats-Stream"
@@ -27,10 +28,10 @@ const (
 	headerTime       = "Nats-Time-Stamp"
 	headerConsumer   = "Peregrine-Consumer"
 	headerDeliveries = "Peregrine-Deliveries"
-	headerReason     = "Peregrine-Reason"
+	headerReason     = added.LetterReason
 	headerDetail     = "Peregrine-Detail"
 
-	originalPrefix = "Peregrine-Original-"
+	originalPrefix = added.OriginalPrefix
 )
 
 var ownHeaders = []string{headerID, headerStream, headerSubject, headerSequence, headerTime, headerConsumer, headerDeliveries,

@@ -9,6 +9,7 @@ import (
 	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
+	"peregrine/jetstream/internal/added"
 	"peregrine/jetstream/store"
 )
 
@@ -25,7 +26,7 @@ func FuzzLetter(f *testing.F) {
 		prefix := Prefix("S", "c")
 		header := codec.AppendHeaderEnd(codec.AppendHeaderLine(codec.AppendHeaderStart(nil), name, value))
 		m := store.Message{Seq: 3, Time: 1e18 + 1, Subject: []byte("a.b"), Header: header, Payload: payload}
-		f := consumer.Failure{Seq: 3, Delivery: 9, Time: 2e18}
+		f := consumer.Failure{Seq: 3, Delivery: 9, Time: 2e18, Detail: "why"}
 		letter := store.Message{Seq: 1, Time: 3e18, Subject: []byte(prefix + "a.b"), Header: AppendHeader(nil, "S", "c", &f, &m),
 			Payload: payload}
 		for key, want := range map[string]int{"Nats-Msg-Id": 1, "Nats-Sequence": 1, "Peregrine-Reason": 1, "Nats-TTL": 0,
@@ -33,6 +34,9 @@ func FuzzLetter(f *testing.F) {
 			if n := bytes.Count(letter.Header, []byte("\n"+key+":")); n != want {
 				t.Errorf("the letter has %s %d times: %q", key, n, letter.Header)
 			}
+		}
+		if counted := len(letter.Header) - added.Bytes(letter.Header); counted > len(header) {
+			t.Errorf("limits count %d bytes of %q", counted, letter.Header)
 		}
 		if got, failure := Open(&letter, prefix, nil); !reflect.DeepEqual(got, m) || failure != f {
 			t.Errorf("got %+v and %+v, want %+v and %+v", got, failure, m, f)

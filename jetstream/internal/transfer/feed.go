@@ -6,6 +6,7 @@ import (
 
 	"peregrine/internal/formats/feed"
 	"peregrine/jetstream/backup"
+	"peregrine/jetstream/internal/added"
 	"peregrine/jetstream/internal/reads"
 	"peregrine/jetstream/store"
 )
@@ -53,7 +54,8 @@ func (r *Restore) runFeed() error {
 }
 
 func (f *feeding) add(m store.Message) error {
-	if most := f.all.env.MaxPayload; most > 0 && len(m.Header)+len(m.Payload) > most+headerRoom {
+	size := len(m.Header) + len(m.Payload)
+	if most := f.all.env.MaxPayload; most > 0 && size > most+headerRoom && size-added.Bytes(m.Header) > most+headerRoom {
 		return fmt.Errorf("message sequence %d exceeds maximum payload size", m.Seq)
 	}
 	f.bytes = reads.Copy(f.bytes, &m)
