@@ -246,6 +246,7 @@ func (m *keyModel) redrive() {
 		m.c.Letters().Return(&store.Message{Seq: seq, Subject: []byte(m.subjects[seq]), Payload: []byte(payloadOf(seq))})
 	}
 	m.returned, m.letters = append(m.returned, m.letters...), nil
+	slices.Sort(m.returned)
 }
 
 func (m *keyModel) update() {

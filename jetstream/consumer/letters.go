@@ -31,6 +31,9 @@ type Letters struct {
 	lastID      store.Seq
 	ids         map[store.Seq]store.Seq // of the returned messages, by the sequence that clients see
 	queue       seqQueue                // returned messages that were not examined
+	newest      store.Seq               // the highest sequence in the stream that queue has had
+	unsorted    bool                    // queue may differ from the order of the stream
+	gathering   bool                    // see Gather
 	undelivered int                     // returned messages before their first delivery
 	bytes       int                     // of all returned messages
 }

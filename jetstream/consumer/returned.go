@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -28,7 +29,14 @@ func (l *Letters) Return(m *store.Message) {
 		shown = l.lastID
 	}
 	l.bytes += l.saveReturned(l.lastID, shown, m)
-	l.addReturned(l.lastID, shown)
+	l.addReturned(l.lastID, shown, m.Seq)
+}
+
+// Gather tells whether further messages are about to return. Until they have, a consumer with keys delivers none of the new ones,
+// because an earlier message of the same key may follow. It reports whether such a wait has ended; then call Run.
+func (l *Letters) Gather(more bool) (ended bool) {
+	ended, l.gathering = l.gathering && !more, more && l.c.keys != nil
+	return ended
 }
 
 // NumReturned returns the number of returned messages, also of those that have failed again.
@@ -80,13 +88,14 @@ func (l *Letters) saveReturned(id, shown store.Seq, m *store.Message) int {
 	return size + returnedOverhead
 }
 
-func (l *Letters) addReturned(id, shown store.Seq) {
+func (l *Letters) addReturned(id, shown, seq store.Seq) {
 	if l.ids == nil {
 		l.ids = map[store.Seq]store.Seq{}
 	}
 	l.ids[shown] = id
 	if _, pending := l.c.state.Pending(id); !pending {
 		l.queue.push(id)
+		l.unsorted, l.newest = l.unsorted || seq < l.newest, max(l.newest, seq)
 		l.undelivered++
 	}
 }
@@ -135,7 +144,7 @@ func (l *Letters) loadReturned(id store.Seq) {
 		l.saveReturned(id, id, &m.Message)
 	}
 	l.lastID, l.bytes = id, l.bytes+m.memory()
-	l.addReturned(id, m.shown)
+	l.addReturned(id, m.shown, m.Seq)
 }
 
 func (l *Letters) dropReturned(id store.Seq) {
@@ -149,9 +158,40 @@ func (l *Letters) dropReturned(id store.Seq) {
 	}
 }
 
+// rank is the place of a returned message in the order of its key.
+type rank struct{ seq, id store.Seq }
+
+func (l *Letters) rankOf(id store.Seq) rank {
+	m, _ := l.c.returnedMessage(id)
+	return rank{m.Seq, id}
+}
+
+func (r rank) compare(other rank) int {
+	return cmp.Or(cmp.Compare(r.seq, other.seq), cmp.Compare(r.id, other.id))
+}
+
+// sortQueue gives the queue the order of the stream. Letters come in the order of their failures.
+func (l *Letters) sortQueue() {
+	ids := l.queue.seqs[l.queue.head:]
+	ranks := make([]rank, len(ids))
+	for i, id := range ids {
+		ranks[i] = l.rankOf(id)
+	}
+	slices.SortFunc(ranks, rank.compare)
+	for i, r := range ranks {
+		ids[i] = r.id
+	}
+	l.unsorted = false
+}
+
 // nextReturned finds the first returned message whose key has room. The others wait at their keys.
 func (l *Letters) nextReturned() (next candidate, ok bool) {
 	c := l.c
+	if l.gathering {
+		return candidate{}, false
+	} else if l.unsorted && c.keys != nil {
+		l.sortQueue()
+	}
 	for ; l.queue.len() > 0; l.queue.pop() {
 		next = candidate{seq: l.queue.peek(), source: fromReturned}
 		var k *key
@@ -162,7 +202,8 @@ func (l *Letters) nextReturned() (next candidate, ok bool) {
 		if k == nil || k.pending < k.max && len(k.returned) == 0 {
 			return next, c.load(next.seq) == found
 		}
-		k.returned = append(k.returned, next.seq)
+		at, _ := slices.BinarySearchFunc(k.returned, l.rankOf(next.seq), func(id store.Seq, r rank) int { return l.rankOf(id).compare(r) })
+		k.returned = slices.Insert(k.returned, at, next.seq)
 		c.keys.review(k)
 	}
 	return candidate{}, false

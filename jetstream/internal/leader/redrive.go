@@ -92,6 +92,7 @@ func redriveError(status int, reason string) *api.Error {
 
 // proceed begins the next round, unless one is under way.
 func (r *redriver) proceed() {
+	defer r.gather()
 	if r.exchange.busy() {
 		return
 	}
@@ -113,6 +114,14 @@ func (r *redriver) proceed() {
 		r.removed()
 	default:
 		r.send(round)
+	}
+}
+
+// gather tells the consumer whether the first call will bring further messages.
+func (r *redriver) gather() {
+	more := len(r.calls) > 0 && r.calls[0].redriven > 0 && !r.calls[0].listed
+	if letters := r.c.rules.Letters(); letters != nil && letters.Gather(more) {
+		r.c.afterEvent()
 	}
 }
 
@@ -252,6 +261,7 @@ func (r *redriver) take(target string, d *redrive, answer *queues.ListResponse) 
 		body, _ := json.Marshal(&removal)
 		c.asset.State.SetAttribute(attrRemoval, body)
 	}
+	r.gather()
 }
 
 func (r *redriver) retryLater() {
