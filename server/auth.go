@@ -200,7 +200,14 @@ func (c *session) become(id *account.Identity) error {
 	if err := c.w.srv.logins.Check(id); err != nil {
 		return err
 	}
-	if !c.joinRates(a, rateUser(id)) || !c.moveTo(a) {
+	if !c.joinRates(a, rateUser(id)) {
+		detail := "maximum connections of rate_limits exceeded - Account:" + a.Name
+		if id.Label != "" {
+			detail += " - " + id.Label
+		}
+		return &account.Denial{Kind: account.TooManyConnections, Detail: detail}
+	}
+	if !c.moveTo(a) {
 		return &account.Denial{Kind: account.TooManyConnections}
 	}
 	c.tellJWT(id)
@@ -221,7 +228,7 @@ func (c *session) denied(err error) (acc *liveAccount, reason string) {
 	c.auth.denial = d
 	if d.Kind == account.TooManyConnections {
 		c.sendErr(errMaxAccountConnections)
-		c.errorf("%s", c.blamed(errMaxAccountConnections))
+		c.errorf("%s", cmp.Or(d.Detail, c.blamed(errMaxAccountConnections)))
 		c.close(MaxAccountConnectionsExceeded)
 		return nil, ""
 	}

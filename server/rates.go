@@ -14,6 +14,7 @@ import (
 // throttle is the state of a session that has limits of rate. The loop owns it.
 type throttle struct {
 	share    ratelimit.Share
+	client   string     // the client id with which the share was joined
 	timer    loop.Timer // armed while the session is held
 	pauses   int64      // times that the session was held, or a message refused
 	pausedAt int64      // loop time of the last of them
@@ -47,20 +48,21 @@ func (c *session) joinRates(a *liveAccount, user ratelimit.User) bool {
 	s, now := c.w.srv, c.w.Loop.Now()
 	old := c.throttle
 	if old != nil {
-		s.rates.Leave(old.share, now) // a budget with debts stays in the table
+		s.rates.Leave(old.share, old.client, now) // a budget with debts stays in the table
 	}
 	var share ratelimit.Share
 	var full bool
+	client := c.protocol.ClientID()
 	if !s.system(a) {
-		share, full = s.rates.Join(a.Name, user, now)
+		share, full = s.rates.Join(a.Name, user, client, now)
 	}
 	switch {
 	case share == nil:
 		c.endThrottle()
 	case old == nil:
-		c.throttle = &throttle{share: share}
+		c.throttle = &throttle{share: share, client: client}
 	default:
-		if old.share = share; old.timer.Armed() {
+		if old.share, old.client = share, client; old.timer.Armed() {
 			c.w.Loop.AfterFunc(&old.timer, share.Pause(now), c.Release)
 		}
 	}
@@ -97,7 +99,7 @@ func (c *session) endThrottle() {
 // leaveRates runs when the session ends, or has to hurry because the server stops.
 func (c *session) leaveRates() {
 	if t := c.throttle; t != nil {
-		c.w.srv.rates.Leave(t.share, c.w.Loop.Now())
+		c.w.srv.rates.Leave(t.share, t.client, c.w.Loop.Now())
 		c.endThrottle()
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	paho "github.com/eclipse/paho.mqtt.golang"
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
@@ -115,6 +116,20 @@ func TestConnectionsOfAUser(t *testing.T) {
 	s.connect(nats.UserInfo("b", "p"))
 	first.Close()
 	harness.Poll(t, "a free place", func() bool { return s.do("GET "+subjects+"x", "", as("a").header()).StatusCode == 200 })
+}
+
+func TestDeviceAtItsLimitReplacesItsConnection(t *testing.T) {
+	t.Parallel()
+	s := withRates(t, otherDoors, `{ account: WEB, user: "*", connections: 1 }`)
+	connects := func(id string) bool {
+		o := paho.NewClientOptions().AddBroker(s.Await(`Listening for MQTT clients on (\S+)`)[1]).SetProtocolVersion(4)
+		c := paho.NewClient(o.SetAutoReconnect(false).SetClientID(id).SetUsername("a").SetPassword("p").SetConnectTimeout(harness.Patience))
+		t.Cleanup(func() { c.Disconnect(0) })
+		done := c.Connect()
+		return done.Wait() && done.Error() == nil
+	}
+	same(t, "connections", fmt.Sprint(connects("device"), connects("device"), connects("other")), "true true false")
+	s.Await(`maximum connections of rate_limits exceeded - Account:WEB - .*a`)
 }
 
 func TestLinksHaveNoLimit(t *testing.T) {

@@ -44,6 +44,8 @@ type owner struct {
 type budget struct {
 	owner
 	connections int
+	byClient    map[string]int // connections with a client id, if the rule limits them
+	replacing   int            // client ids with several connections; the second one takes no place
 	// Loop times up to which messages and bytes are paid for.
 	msgsPaid, bytesPaid atomic.Int64
 }
@@ -83,8 +85,9 @@ func (t *Table) owners(account string, user User) (all []owner) {
 type Share []*budget
 
 // Join returns the share of a connection. full reports that the connection exceeds a limit of connections; it counts nevertheless.
-// The caller must pass the share to Leave. now is the loop time.
-func (t *Table) Join(account string, user User, now int64) (s Share, full bool) {
+// client is its client id, or "". A connection needs no place of its own while it replaces the only other one with that id.
+// The caller must pass the share and the id to Leave. now is the loop time.
+func (t *Table) Join(account string, user User, client string, now int64) (s Share, full bool) {
 	owners := t.owners(account, user)
 	if len(owners) == 0 {
 		return nil, false
@@ -98,21 +101,40 @@ func (t *Table) Join(account string, user User, now int64) (s Share, full bool) 
 			b = &budget{owner: o}
 			t.budgets[o] = b
 		}
-		b.connections++
-		s, full = append(s, b), full || o.rule.Connections > 0 && b.connections > o.rule.Connections
+		replaces := b.count(client, 1) == 2
+		s, full = append(s, b), full || !replaces && o.rule.Connections > 0 && b.connections-b.replacing > o.rule.Connections
 	}
 	return s, full
 }
 
+// count adds 1 or -1 to the connections, and returns the number of those with the client id.
+func (b *budget) count(client string, change int) int {
+	if b.connections += change; client == "" || b.rule.Connections == 0 {
+		return 0
+	}
+	if b.byClient == nil {
+		b.byClient = make(map[string]int)
+	}
+	before := b.byClient[client]
+	n := before + change
+	if b.byClient[client] = n; n == 0 {
+		delete(b.byClient, client)
+	}
+	if min(before, n) == 1 {
+		b.replacing += change
+	}
+	return n
+}
+
 // Leave ends a share.
-func (t *Table) Leave(s Share, now int64) {
+func (t *Table) Leave(s Share, client string, now int64) {
 	if len(s) == 0 {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, b := range s {
-		b.connections--
+		b.count(client, -1)
 		t.forgetIfIdle(b, now)
 	}
 }

@@ -37,7 +37,7 @@ func TestRateAndBurst(t *testing.T) {
 		for i := range c.rules {
 			c.rules[i].Burst = 2 * time.Second
 		}
-		s, _ := tableOf(c.rules...).Join("", User{Name: "u"}, 0)
+		s, _ := tableOf(c.rules...).Join("", User{Name: "u"}, "", 0)
 		if got := flood(s, 100, 1000*second, 1010*second); got != c.want { // a long silence gives no more than the burst
 			t.Errorf("%s: %d messages, want %d", name, got, c.want)
 		}
@@ -47,12 +47,12 @@ func TestRateAndBurst(t *testing.T) {
 func TestDebtOutlivesConnectionsAndReloads(t *testing.T) {
 	rule := Rule{User: EachUser, Bytes: 1, Burst: time.Second}
 	table := tableOf(rule)
-	s, _ := table.Join("", User{Name: "u"}, 0)
+	s, _ := table.Join("", User{Name: "u"}, "", 0)
 	s.Spend(11, 0)
-	table.Leave(s, 0)
+	table.Leave(s, "", 0)
 	table.Configure([]Rule{rule})
 	for user, want := range map[string]time.Duration{"u": 10 * time.Second, "other": 0} {
-		if s, _ := table.Join("", User{Name: user}, 0); s.Pause(0) != want {
+		if s, _ := table.Join("", User{Name: user}, "", 0); s.Pause(0) != want {
 			t.Errorf("%s pauses for %v, want %v", user, s.Pause(0), want)
 		}
 	}
@@ -62,9 +62,9 @@ func TestBudgetsOfUsersThatHaveLeftAreForgotten(t *testing.T) {
 	table := tableOf(Rule{User: EachUser, Msgs: 1, Burst: time.Second})
 	for i := range int64(100_000) { // a hundred have debts at any time
 		now := i * second / 100
-		s, _ := table.Join("", User{Name: strconv.FormatInt(i, 10)}, now)
+		s, _ := table.Join("", User{Name: strconv.FormatInt(i, 10)}, "", now)
 		s.Spend(1, now)
-		table.Leave(s, now)
+		table.Leave(s, "", now)
 	}
 	if n := len(table.budgets); n > 1000 {
 		t.Errorf("%d budgets are kept", n)
@@ -73,20 +73,20 @@ func TestBudgetsOfUsersThatHaveLeftAreForgotten(t *testing.T) {
 
 func TestConnections(t *testing.T) {
 	table := tableOf(Rule{Account: "A", Connections: 1})
-	first, full := table.Join("A", User{Name: "a"}, 0)
-	refused, fullAgain := table.Join("A", User{Name: "b"}, 0)
-	table.Leave(refused, 0)
-	table.Leave(first, 0)
-	if _, fullAfterwards := table.Join("A", User{Name: "b"}, 0); full || !fullAgain || fullAfterwards {
+	first, full := table.Join("A", User{Name: "a"}, "", 0)
+	refused, fullAgain := table.Join("A", User{Name: "b"}, "", 0)
+	table.Leave(refused, "", 0)
+	table.Leave(first, "", 0)
+	if _, fullAfterwards := table.Join("A", User{Name: "b"}, "", 0); full || !fullAgain || fullAfterwards {
 		t.Errorf("full: %v, %v, %v; want only the second", full, fullAgain, fullAfterwards)
 	}
-	if s, _ := table.Join("B", User{Name: "a"}, 0); s != nil {
+	if s, _ := table.Join("B", User{Name: "a"}, "", 0); s != nil {
 		t.Error("another account has a limit")
 	}
 }
 
 func TestHugeDebtDoesNotOverflow(t *testing.T) {
-	s, _ := tableOf(Rule{Bytes: 1, Burst: time.Second}).Join("", User{Name: ""}, 0)
+	s, _ := tableOf(Rule{Bytes: 1, Burst: time.Second}).Join("", User{Name: ""}, "", 0)
 	for range 100 {
 		s.Spend(1<<31-1, 0)
 		if s.Pause(0) <= 0 {
@@ -99,7 +99,7 @@ func TestUsersOfTwoIssuersShareNoBudget(t *testing.T) {
 	for _, name := range []string{"ann", EachUser} {
 		table := tableOf(Rule{User: name, Bytes: 1, Connections: 1})
 		for _, issuer := range []string{"", "https://one", "https://two"} {
-			s, full := table.Join("", User{"ann", issuer}, 0)
+			s, full := table.Join("", User{"ann", issuer}, "", 0)
 			if full || s.Pause(0) > 0 {
 				t.Errorf("rule %q, issuer %q: full %v, pause %v", name, issuer, full, s.Pause(0))
 			}
@@ -109,4 +109,27 @@ func TestUsersOfTwoIssuersShareNoBudget(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestReplacementTakesNoPlace(t *testing.T) {
+	table := tableOf(Rule{User: EachUser, Connections: 2})
+	join := func(client string, wantFull bool) Share {
+		t.Helper()
+		s, full := table.Join("", User{Name: "u"}, client, 0)
+		if full != wantFull {
+			t.Fatalf("%q: full is %v", client, full)
+		} else if full {
+			table.Leave(s, client, 0)
+		}
+		return s
+	}
+	old := join("a", false)
+	join("a", false)
+	join("b", false)
+	for _, client := range []string{"a", "c", ""} {
+		join(client, true)
+	}
+	table.Leave(old, "a", 0)
+	join("c", true)
+	join("a", false)
 }
