@@ -88,3 +88,10 @@ func TestExpiry(t *testing.T) {
 		t.Error("an expired message is sent, or its repetition is not")
 	}
 }
+
+func TestExpiryOfZeroIsTheShortest(t *testing.T) {
+	header := AppendHeader(nil, &mqtt.Packet{Properties: mqtt.Properties(nil).Append(mqtt.Property{ID: mqtt.MessageExpiry})}, "", clock)
+	if got, want := Expires(header), clock()+1000; got != want {
+		t.Errorf("the message expires at %d, want %d", got, want)
+	}
+}
