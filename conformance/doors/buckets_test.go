@@ -91,3 +91,45 @@ func TestPathsOfJetStreamWithoutIt(t *testing.T) {
 		s.want(503, request, "")
 	}
 }
+
+func TestResumedWatchIsToldOfARemovedMarker(t *testing.T) {
+	t.Parallel()
+	s := start(t, onlyAPI+withStore)
+	js := jetStream(s.connect())
+	kv := must(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
+	must(kv.PutString(t.Context(), "a.stays", ""))
+	must(kv.PutString(t.Context(), "a.goes", ""))
+	const watch = "/v1/kvm/buckets/b/watch?filter=a.*"
+	e := s.listen(watch)
+	e.message()
+	e.message()
+	e.expect("ready {}")
+	e.close()
+	check(t, kv.Delete(t.Context(), "a.goes"))
+	check(t, must(js.Stream(t.Context(), "KV_b")).Purge(t.Context(), jetstream.WithPurgeSubject("$KV.b.a.goes")))
+
+	e = s.listen(watch, "Last-Event-ID: "+e.lastID)
+	e.expect(`gap {"first":3,"last":3,"reason":"removed"}`)
+	same(t, "the present key", e.message().Key, "a.stays")
+	e.expect("ready {}")
+	e.close()
+	must(kv.PutString(t.Context(), "a.new", ""))
+	same(t, "the key after a gap that was told", s.listen(watch, "Last-Event-ID: "+e.lastID).message().Key, "a.new")
+}
+
+func TestDroppedChangeIsNoSuccess(t *testing.T) {
+	t.Parallel()
+	s := start(t, onlyAPI+withStore)
+	must(jetStream(s.connect()).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
+	const id = "Idempotency-Key: 1"
+	for range 2 {
+		same(t, "revision", s.want(204, "PUT /v1/kv/b/a", "", id).Header.Get("ETag"), `"1"`)
+	}
+	s.want(409, "PUT /v1/kv/b/a", "other", id)
+	s.want(409, "PUT /v1/kv/b/b", "", id)
+	s.want(409, "PUT /v1/kv/b/b", "", id, "If-None-Match: *")
+	s.want(409, "DELETE /v1/kv/b/a", "", id)
+	for range 2 {
+		s.want(204, "DELETE /v1/kv/b/a", "", "Idempotency-Key: 2")
+	}
+}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"net/http"
@@ -235,10 +236,27 @@ func (x *exchange) store(k key, m message) (revision uint64, err error) {
 		}
 	}
 	var ack struct {
-		Sequence uint64 `json:"seq"`
+		Sequence  uint64 `json:"seq"`
+		Duplicate bool   `json:"duplicate"`
 	}
 	if err = decodeAnswer(answer, err, &ack); err == nil && ack.Sequence == 0 {
 		err = errBadAnswer
 	}
+	if err == nil && ack.Duplicate {
+		err = x.confirmRepeat(k, m, ack.Sequence)
+	}
 	return ack.Sequence, err
+}
+
+// confirmRepeat follows a change that the bucket has dropped because a revision has the same id. Ids count for the whole bucket, so
+// that is a success only if the key shows this very change.
+func (x *exchange) confirmRepeat(k key, m message, revision uint64) error {
+	switch e, err := x.load(k); {
+	case err != nil && failureOf(err).Code != http.StatusForbidden:
+		return err
+	case err == nil && e.Revision == revision && operationOf(e.Header) == operationOf(m.header) && bytes.Equal(e.Data, m.data):
+		return nil
+	}
+	return failf(http.StatusConflict, "nothing was changed, because revision %d of the bucket has the same %s; each change needs its own",
+		revision, idempotencyKey)
 }

@@ -38,7 +38,7 @@ type caller struct {
 	sent      *batch     // nil: none
 	spare     []byte
 	inboxes   map[string]string      // the subscribed beginning of reply subjects, by prefix
-	answers   map[string]chan answer // by reply subject
+	answers   map[string]chan answer // by reply subject; for a pull, by pullKey
 	lastID    uint64                 // of subscriptions and requests
 }
 
@@ -108,22 +108,36 @@ func (c *caller) publish(ctx context.Context, m *message) error {
 func (c *caller) request(ctx context.Context, m message, prefix string, timeout time.Duration) (*message, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errTimeout)
 	defer cancel()
+	if isPull(m.subject) {
+		return c.pull(ctx, m, prefix)
+	}
 	inbox, err := c.inbox(ctx, prefix)
 	if err != nil {
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}
+	m.reply = inbox + strconv.FormatUint(c.nextID(), 36)
+	return c.awaitAnswer(ctx, &m, m.reply)
+}
+
+func (c *caller) nextID() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lastID++
+	return c.lastID
+}
+
+// awaitAnswer publishes m, and returns the first answer for a key of c.answers.
+func (c *caller) awaitAnswer(ctx context.Context, m *message, key string) (*message, error) {
 	answered := make(chan answer, 1)
 	c.mu.Lock()
-	c.lastID++
-	m.reply = inbox + strconv.FormatUint(c.lastID, 36)
-	c.answers[m.reply] = answered
+	c.answers[key] = answered
 	c.mu.Unlock()
 	defer func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.answers, m.reply)
+		delete(c.answers, key)
 	}()
-	if err := c.publish(ctx, &m); err != nil {
+	if err := c.publish(ctx, m); err != nil {
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}
 	select {
@@ -251,11 +265,19 @@ func (c *caller) answered(f *codec.Frame) {
 		return
 	}
 	c.mu.Lock()
-	to := c.answers[string(f.Subject)]
-	delete(c.answers, string(f.Subject))
+	key := pullKey(f.SID)
+	to, pulled := c.answers[key]
+	if !pulled {
+		key = string(f.Subject)
+		to = c.answers[key]
+	}
+	delete(c.answers, key)
 	c.mu.Unlock()
 	if to != nil {
 		m, err := answerIn(f)
+		if pulled && err == nil {
+			m.subject, m.reply = string(f.Subject), string(f.Reply)
+		}
 		to <- answer{m, err}
 	}
 }

@@ -161,11 +161,26 @@ func (f *feed) listenTo(deliver string) {
 	}
 }
 
+// holesMax bounds the list of removed sequences that a watch asks for. With more of them, it assumes that it has missed one.
+const holesMax = 20_000
+
+// readState reads the state of the stream. A watch that resumes also needs the removed sequences, because any of them may have been
+// the only trace of a deletion.
+func (f *feed) readState(s *streamState) error {
+	err := f.ask(streamInfo+f.stream, nil, s)
+	resumes := f.start.policy == startValues && !f.listing && f.at.created != 0
+	if err != nil || !resumes || f.at.sequence >= s.State.Last || s.State.Holes == 0 || s.State.Holes > holesMax {
+		return err
+	}
+	*s = streamState{}
+	return f.ask(streamInfo+f.stream, []byte(`{"deleted_details":true}`), s)
+}
+
 // createConsumer makes a consumer at the feed's position, and subscribes to it. The stream's state before and after shows whether
 // the consumer belongs to the expected stream.
 func (f *feed) createConsumer() error {
 	var before, after streamState
-	if err := f.ask(streamInfo+f.stream, nil, &before); err != nil {
+	if err := f.readState(&before); err != nil {
 		return err
 	}
 	if before.Config.Retention == "workqueue" {
@@ -192,7 +207,7 @@ func (f *feed) createConsumer() error {
 	} else if err != nil {
 		return explainRefusal(err)
 	}
-	if err := f.ask(streamInfo+f.stream, nil, &after); err != nil {
+	if err := f.readState(&after); err != nil {
 		return err
 	}
 	if !after.Created.Equal(before.Created) || f.resumeAt(&after).policy != from.policy || after.isOther(f.at) != before.isOther(f.at) {
@@ -228,7 +243,7 @@ func explainRefusal(err error) error {
 func (f *feed) resumeAt(s *streamState) start {
 	placed := f.at.created != 0
 	switch {
-	case f.start.policy == startValues && (!placed || f.listing || s.isOther(f.at) || s.removed() > f.at.sequence):
+	case f.start.policy == startValues && (!placed || f.listing || s.isOther(f.at) || s.lastMissing() > f.at.sequence):
 		return f.start
 	case s.isOther(f.at), !placed && f.start.policy == startSequence && f.start.sequence == 0:
 		return start{policy: startSequence, sequence: s.removed() + 1}
@@ -294,7 +309,7 @@ func (f *feed) moveTo(from start, before, after *streamState, skipped uint64) {
 	case after.isOther(was):
 		f.event("gap", f.at.String(), []byte(`{"reason":"recreated"}`))
 	case from.policy == startValues && was.created != 0:
-		f.gap(was.sequence+1, after.removed())
+		f.gap(was.sequence+1, after.lastMissing())
 	case from.policy == startSequence && after.removed() > f.at.sequence:
 		f.skipTo(after.removed())
 	case from.policy != startValues:

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -35,8 +36,10 @@ type streamState struct {
 		} `json:"consumer_limits"`
 	} `json:"config"`
 	State struct {
-		First uint64 `json:"first_seq"`
-		Last  uint64 `json:"last_seq"`
+		Holes   uint64   `json:"num_deleted"`
+		Deleted []uint64 `json:"deleted"` // only on request
+		First   uint64   `json:"first_seq"`
+		Last    uint64   `json:"last_seq"`
 	} `json:"state"`
 }
 
@@ -47,6 +50,17 @@ func (s *streamState) isOther(p position) bool {
 
 // removed returns the last sequence that the stream has removed from its beginning.
 func (s *streamState) removed() uint64 { return max(s.State.First, 1) - 1 }
+
+// lastMissing returns a sequence above which the stream has removed nothing.
+func (s *streamState) lastMissing() uint64 {
+	switch {
+	case len(s.State.Deleted) > 0:
+		return slices.Max(s.State.Deleted)
+	case s.State.Holes > 0:
+		return s.State.Last
+	}
+	return s.removed()
+}
 
 // start is the place of a reader without a position.
 type start struct {

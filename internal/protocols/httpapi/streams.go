@@ -78,6 +78,7 @@ func (x *exchange) watchKeys(bucket string) error {
 		}
 	}
 	f.caughtUp = func() (goOn bool) {
+		f.at.sequence = max(f.at.sequence, f.valuesUpTo) // what was removed before the values were read is no gap
 		f.event("ready", f.at.String(), []byte("{}"))
 		return true
 	}

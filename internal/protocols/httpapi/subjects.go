@@ -68,13 +68,20 @@ func (x *exchange) request(subject string) error {
 	if err != nil {
 		return err
 	}
-	m.subject = subject
+	if m.subject = subject; isPull(subject) {
+		if err := checkPull(m.data); err != nil {
+			return err
+		}
+	}
 	answer, err := x.ask(m, timeout)
 	if err != nil {
 		return err
 	}
 	addHeaders(x.w.Header(), answer.header)
-	if f := failureIn(subject, answer); f != nil {
+	if answer.reply != "" { // a pulled message, which may have any content
+		x.w.Header().Set(subjectHeader, answer.subject)
+		x.w.Header().Set(replyHeader, answer.reply)
+	} else if f := failureIn(subject, answer); f != nil {
 		return f
 	}
 	x.respond(http.StatusOK, typeBytes, answer.data)
