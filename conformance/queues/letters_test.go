@@ -179,7 +179,7 @@ func TestRedriveSelects(t *testing.T) {
 		s.same("one letter", s.redrive(`{"seq":3}`)+" "+s.redrive(`{"seq":3}`), "1 0 0 0")
 		s.same("a filter", s.redrive(`{"filter":"s.a","limit":2}`), "2 1")
 		s.publish("a4")
-		s.ack(s.take("b1 a1")["a1"]) // keys hold for second tries, too
+		s.ack(s.take("a1 b1")["a1"]) // keys hold for second tries, too
 		s.ack(s.take("a2")["a2"])
 		s.take("a4")
 		s.api("STREAM.UPDATE.DLQ", s.streamConfig("DLQ", "$DLQ.>", `"deny_delete":true`))

@@ -26,7 +26,7 @@ func FuzzLetter(f *testing.F) {
 		prefix := Prefix("S", "c")
 		header := codec.AppendHeaderEnd(codec.AppendHeaderLine(codec.AppendHeaderStart(nil), name, value))
 		m := store.Message{Seq: 3, Time: 1e18 + 1, Subject: []byte("a.b"), Header: header, Payload: payload}
-		f := consumer.Failure{Seq: 3, Delivery: 9, Time: 2e18, Detail: "why"}
+		f := consumer.Failure{Seq: 3, Delivery: 9, Time: 2e18}
 		letter := store.Message{Seq: 1, Time: 3e18, Subject: []byte(prefix + "a.b"), Header: AppendHeader(nil, "S", "c", &f, &m),
 			Payload: payload}
 		for key, want := range map[string]int{"Nats-Msg-Id": 1, "Nats-Sequence": 1, "Peregrine-Reason": 1, "Nats-TTL": 0,
