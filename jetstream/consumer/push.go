@@ -147,4 +147,7 @@ func (c *Consumer) FlowControl(subject string, upTo uint64, now int64) {
 	if c.cfg.Ack == AckFlow && upTo > 0 {
 		c.settleFlow(upTo, now)
 	}
+	if p.active && p.underWay > p.window { // no message can leave, so none would bring the next request
+		p.ask(c, now)
+	}
 }
