@@ -18,7 +18,8 @@ const fileOverhead = 18
 
 // Into makes a store_dir with all selected streams. server has the encryption keys of the result.
 func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jetstream.Options) (*Result, error) {
-	c, err := r.catalog(ctx, nil) // the targets of the selected streams count too
+	// The targets of the selected streams count too. They are in the same account.
+	c, err := r.catalog(ctx, (&Selection{Account: o.Account}).wanted)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -47,11 +48,11 @@ func (r *Reader) Send(ctx context.Context, o Selection, to Target) (*Result, err
 	}
 	result := newResult(c)
 	err = migrate.Send(ctx, to.Endpoint, s.config.Name, s.Entry.Config, func(add func(func([]byte) []byte) error) ([]byte, error) {
-		sources, err := s.sendMessages(ctx, add, r.Progress)
-		if err != nil {
+		end := &feed.End{Created: s.Entry.Created, State: api.StreamState{LastSeq: s.Last, LastTime: timeOf(s.LastTime)}}
+		if err := s.sendMessages(ctx, add, end, r.Progress); err != nil {
 			return nil, err
 		}
-		return s.lastRecords(&to, sources, result)
+		return s.lastRecords(&to, end, result)
 	})
 	if errors.Is(err, api.ErrStreamNameExistRestoreFailed) {
 		err = fmt.Errorf("%w. A restore never replaces a stream: delete it first, or use --as", err)
@@ -95,25 +96,37 @@ func (to *Target) changes(o *Selection) map[string]any {
 	return changes
 }
 
-// sendMessages returns the positions of the sources. The headers of the messages after a stored position may know more.
-func (s *source) sendMessages(ctx context.Context, add func(func([]byte) []byte) error,
-	progress func(done, total int64, doing string)) (map[string]uint64, error) {
-	positions, covered := map[string]uint64{}, map[string]uint64{}
+// sendMessages also gives end the positions of the sources. The headers of the messages after a stored position may know more.
+func (s *source) sendMessages(ctx context.Context, add func(func([]byte) []byte) error, end *feed.End,
+	progress func(done, total int64, doing string)) error {
+	end.Sources, end.Origins = map[string]uint64{}, map[string]feed.Origin{}
+	covered := map[string]uint64{}
 	for i, c := range s.Consumers {
-		if c.Source != nil {
-			positions[c.Source.Index], covered[c.Source.Index] = uint64(s.States[i].Delivered.Stream), uint64(s.States[i].Delivered.Delivery)
+		if c.Source == nil {
+			continue
 		}
+		index, stored := c.Source.Index, feed.Origin{Identity: c.Source.Identity}
+		if err := json.Unmarshal(c.Config, &struct{ Metadata *map[string]string }{&stored.Metadata}); err != nil {
+			return err
+		}
+		end.Sources[index], end.Origins[index] = uint64(s.States[i].Delivered.Stream), stored
+		covered[index] = uint64(s.States[i].Delivered.Delivery)
 	}
 	var done int64
 	doing := "sending " + s.state.Key.String()
-	return positions, s.Messages(ctx, func(m *store.Message) error {
+	return s.Messages(ctx, func(m *store.Message) error {
 		if len(s.config.Sources) > 0 {
 			var h api.Headers
 			h.Parse(m.Header)
 			p, ok := origin.ParseHeader(string(h.Value(m.Header, api.HeaderStreamSource)))
 			for _, source := range s.config.Sources {
-				if ok && p.Is(source) && uint64(m.Seq) > covered[origin.IndexName(source)] {
-					positions[origin.IndexName(source)] = p.Seq
+				if !ok || !p.Is(source) {
+					continue
+				}
+				if index := origin.IndexName(source); uint64(m.Seq) > covered[index] {
+					stored := end.Origins[index]
+					stored.Identity = cmp.Or(p.Identity, stored.Identity)
+					end.Sources[index], end.Origins[index] = p.Seq, stored
 				}
 			}
 		}
@@ -127,7 +140,7 @@ func (s *source) sendMessages(ctx context.Context, add func(func([]byte) []byte)
 }
 
 // lastRecords returns the consumers and the end. Mirrors and sources make their consumers again, as after a snapshot.
-func (s *source) lastRecords(to *Target, sources map[string]uint64, result *Result) (records []byte, err error) {
+func (s *source) lastRecords(to *Target, end *feed.End, result *Result) (records []byte, err error) {
 	var sent []catalog.Consumer[json.RawMessage]
 	for i, entry := range s.Consumers {
 		if entry.Source != nil {
@@ -156,8 +169,7 @@ func (s *source) lastRecords(to *Target, sources map[string]uint64, result *Resu
 		sent = append(sent, entry)
 	}
 	s.Consumers = sent
-	return feed.AppendJSON(records, feed.KindEnd, feed.End{Created: s.Entry.Created, Sources: sources,
-		State: api.StreamState{LastSeq: s.Last, LastTime: timeOf(s.LastTime)}})
+	return feed.AppendJSON(records, feed.KindEnd, end)
 }
 
 func position(p store.Position) backup.Position {

@@ -55,6 +55,14 @@ type End struct {
 	State   api.StreamState `json:"state"`
 	// Sources has the last copied sequence of each source whose position is known, by origin.IndexName.
 	Sources map[string]uint64 `json:"sources,omitempty"`
+	// Origins has what a stream of Peregrine has stored beside these positions. Earlier releases ignore it.
+	Origins map[string]Origin `json:"origins,omitempty"`
+}
+
+// Origin is the entry of a source's position.
+type Origin struct {
+	Identity string            `json:"identity,omitempty"`
+	Metadata map[string]string `json:"metadata,omitempty"`
 }
 
 // AppendMessage appends the record of a message.

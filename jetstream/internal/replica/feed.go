@@ -5,6 +5,7 @@ import (
 	"peregrine/internal/formats/feed"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/nanos"
+	"peregrine/jetstream/internal/progress"
 	"peregrine/jetstream/origin"
 	"peregrine/jetstream/store"
 )
@@ -28,10 +29,14 @@ func (j *Journal) EndFeed(cfg *api.StreamConfig, end *feed.End, consumers []*fee
 	}
 	for _, source := range cfg.Sources {
 		index := origin.IndexName(source)
-		if end.Sources[index] == 0 {
+		entry := &ConsumerEntry{Source: &SourceEntry{Index: index, Identity: end.Origins[index].Identity}}
+		if record := new(progress.Record); progress.Read(end.Origins[index].Metadata, record) {
+			record.Consumer = "" // a client must not choose a consumer that the stream will later delete
+			entry.Config.Metadata = progress.Metadata(record)
+		} else if end.Sources[index] == 0 {
 			continue // the headers of the messages tell the position
 		}
-		position, err := j.DefineConsumer(&ConsumerEntry{Source: &SourceEntry{Index: index}})
+		position, err := j.DefineConsumer(entry)
 		if err != nil {
 			return err
 		}

@@ -27,7 +27,7 @@ type tracked struct {
 	leader *leader.Stream // of the last probe; nil: the stream has not answered one
 
 	probed  uint64 // the fingerprint at the last probe
-	letters bool   // a consumer makes dead letters
+	letters bool   // a consumer makes dead letters, or has made some
 	// head is the id of the point that has the state with the fingerprint stored. It is 0 if this leadership has not compared
 	// the stream with a point. own means that this leadership has written that point.
 	head, stored uint64
@@ -122,7 +122,6 @@ func (p *probe) take(st *host.Stream, before uint64) {
 	if p.leader, p.print = st.Leader(), fingerprint(st.Asset()); p.print == before {
 		return
 	}
-	p.letters = false
 	for _, c := range p.leader.ConsumerConfigs() {
 		p.letters = p.letters || c.Metadata[queues.DeadLetters] == "true"
 	}
@@ -215,6 +214,7 @@ func (c *capture) take(st *host.Stream, parent *points.Point, compared bool) err
 	}
 	c.bytesAhead = p.Bytes / max(p.Msgs, 1) * min(p.Msgs, p.Last-after)
 	c.asset, c.pin = asset, msgs.Pin(store.Seq(after))
+	st.Shard().Env().Log.Debugf("Backup takes a point of '%s'", c.key)
 	return nil
 }
 

@@ -80,6 +80,9 @@ func (s *session) plan(changed, answered []*tracked) [][]*capture {
 	add := func(t *tracked) *capture {
 		if byKey[t.key] == nil {
 			c := &capture{tracked: t, parent: s.table.Head(t.key)}
+			if c.parent != nil { // a letter may be on its way, or only in a later point of its target, when the setting is gone
+				t.letters = t.letters || slices.ContainsFunc(c.parent.Targets, func(t points.Target) bool { return t.Letters })
+			}
 			if t.letters || t.host.Handle().Config().Retention != api.RetentionLimits {
 				if accounts[t.key.Account] == nil {
 					accounts[t.key.Account] = s.routesOf(t.key.Account)

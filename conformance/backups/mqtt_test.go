@@ -1,0 +1,74 @@
+package backups
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	mqtt "github.com/eclipse/paho.mqtt.golang"
+
+	"peregrine/conformance/harness"
+)
+
+// The restored session has its subscription and the message that waits for it.
+func TestSessionsOfMQTTComeBack(t *testing.T) {
+	t.Parallel()
+	place, restored, got := filepath.Join(t.TempDir(), "place"), filepath.Join(t.TempDir(), "restored"), make(chan string, 10)
+	done := func(token mqtt.Token) {
+		t.Helper()
+		if !token.WaitTimeout(harness.Patience) || token.Error() != nil {
+			t.Fatalf("MQTT has not answered: %v", token.Error())
+		}
+	}
+	start := func(dir, more string) (*harness.Server, func(id string) mqtt.Client) {
+		address := harness.FreeAddress(t, "127.0.0.1")
+		s := harness.Start(t, harness.Peregrine, "-m", "-1", "-c",
+			harness.File(t, "s.conf", fmt.Sprintf("server_name: s\njetstream { store_dir: %q }\nmqtt { listen: %q }\n%s", dir, address, more)))
+		return s, func(id string) mqtt.Client {
+			c := mqtt.NewClient(mqtt.NewClientOptions().AddBroker("tcp://" + address).SetClientID(id).SetCleanSession(false).
+				SetAutoReconnect(false).SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { got <- string(m.Payload()) }))
+			done(c.Connect())
+			t.Cleanup(func() { c.Disconnect(0) })
+			return c
+		}
+	}
+	s, dial := start(t.TempDir(), fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", place))
+	device := dial("device")
+	done(device.Subscribe("orders/#", 1, nil))
+	device.Disconnect(uint(harness.Patience.Milliseconds()))
+	sender := dial("sender")
+	done(sender.Publish("orders/1", 1, false, "waiting"))
+	done(sender.Publish("state", 1, true, "retained"))
+	since := time.Now()
+	harness.Poll(t, "a current backup", func() bool {
+		elapsed := time.Since(since)
+		_, rest, _ := strings.Cut(page(s, "/metrics"), "\nperegrine_backup_age_seconds")
+		line, _, _ := strings.Cut(rest, "\n")
+		age, err := strconv.ParseFloat(line[strings.LastIndexByte(line, ' ')+1:], 64)
+		return err == nil && age < elapsed.Seconds()
+	})
+	s.Kill()
+	run(t, "restore", place, "--into", restored)
+
+	_, dial = start(restored, "")
+	device = dial("device")
+	done(dial("sender").Publish("orders/2", 1, false, "new"))
+	done(device.Subscribe("state", 1, nil))
+	var all []string
+	for len(all) < 3 {
+		select {
+		case text := <-got:
+			all = append(all, text)
+		case <-time.After(harness.Patience):
+			t.Fatalf("the device has only got %q", all)
+		}
+	}
+	slices.Sort(all)
+	if !slices.Equal(all, []string{"new", "retained", "waiting"}) {
+		t.Errorf("the device has got %q", all)
+	}
+}

@@ -1,0 +1,91 @@
+package backups
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	natsjs "github.com/nats-io/nats.go/jetstream"
+)
+
+// bothWays returns one server on a restore of everything, and one to which the streams were sent.
+func (s *site) bothWays(names ...string) []*site {
+	s.settle()
+	whole, _ := s.restored(Selection{}, nil)
+	sent := start(s.T, s.TempDir(), nil)
+	for _, name := range names {
+		must(s.send(Selection{Stream: name}, sent, ""))
+	}
+	return []*site{whole, sent}
+}
+
+func (s *site) awaitLast(name string, subject string) natsjs.StreamState {
+	s.Helper()
+	stream := must(s.Stream(s.ctx, name))
+	poll(s.T, subject+" in "+name, func() bool {
+		_, err := stream.GetLastMsgForSubject(s.ctx, subject)
+		return err == nil
+	})
+	return must(stream.Info(s.ctx)).State
+}
+
+func TestSchedulesGoOn(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "S", AllowMsgSchedules: true})
+	must(s.PublishMsg(s.ctx, &nats.Msg{Subject: "S.plan",
+		Header: nats.Header{"Nats-Schedule": {"@every 1s"}, "Nats-Schedule-Target": {"S.tick"}}}))
+	for _, other := range s.bothWays("S") {
+		must(0, must(other.Stream(s.ctx, "S")).Purge(s.ctx, natsjs.WithPurgeSubject("S.tick")))
+		other.awaitLast("S", "S.tick")
+	}
+}
+
+// No header tells the position of PURGED. WIDER is reading its origin again for a new filter, and must leave out what it has.
+func TestSourcesGoOnWhereTheyWere(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "O"})
+	for _, subject := range []string{"O.b", "O.a", "O.a"} {
+		must(s.Publish(s.ctx, subject, nil))
+	}
+	purged := s.create(natsjs.StreamConfig{Name: "PURGED", Sources: []*natsjs.StreamSource{{Name: "O"}}})
+	wider := natsjs.StreamConfig{Name: "WIDER", MaxMsgs: 2, Discard: natsjs.DiscardNew,
+		Sources: []*natsjs.StreamSource{{Name: "O", FilterSubject: "O.a"}}}
+	narrow := s.create(wider)
+	poll(t, "the copies", func() bool {
+		return must(purged.Info(s.ctx)).State.Msgs == 3 && must(narrow.Info(s.ctx)).State.Msgs == 2
+	})
+	must(0, purged.Purge(s.ctx))
+	wider.Sources[0].FilterSubject = ""
+	must(s.UpdateStream(s.ctx, wider))
+	wider.MaxMsgs = -1
+	for i, other := range s.bothWays("O", "PURGED", "WIDER") {
+		must(other.UpdateStream(s.ctx, wider))
+		must(other.Publish(s.ctx, "O.end", nil))
+		other.same(fmt.Sprint("restore ", i), fmt.Sprint(other.awaitLast("PURGED", "O.end").Msgs, other.awaitLast("WIDER", "O.end").Msgs), "1 4")
+	}
+}
+
+// The point that follows a change of the setting may lack jobs that have become letters before.
+func TestFormerDeadLettersStayATarget(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "DLQ", Subjects: []string{"$DLQ.>"}})
+	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
+	must(jobs.CreateConsumer(s.ctx, natsjs.ConsumerConfig{Durable: "w", Metadata: map[string]string{"peregrine.dead_letters": "true"}}))
+	s.settle()
+	must(jobs.UpdateConsumer(s.ctx, natsjs.ConsumerConfig{Durable: "w"}))
+	for range 2 {
+		s.fill("JOBS", 1, 1, 10)
+		if p := s.awaitPoint("JOBS", time.Time{}); len(p.Targets) != 1 {
+			t.Errorf("point %d has the targets %v", p.Number, p.Targets)
+		}
+		s.server.Shutdown()
+		s = start(t, s.dir, settings)
+	}
+}
