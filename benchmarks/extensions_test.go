@@ -22,6 +22,14 @@ func TestEverydayScenarios(t *testing.T) {
 	runExtensions(t, set, "200ms", "0.02")
 }
 
+func TestBackupScenarios(t *testing.T) {
+	set := "backup"
+	if os.Getenv("SOAK") == "" {
+		set = "backup-restore"
+	}
+	runExtensions(t, set, "200ms", "0.002")
+}
+
 // runExtensions runs a set of scenarios. Those for features that nats-server lacks have figures of one server.
 func runExtensions(t *testing.T, set, duration, scale string) {
 	report := filepath.Join(t.TempDir(), "report.json")

@@ -8,7 +8,7 @@ import (
 // catalogue holds all scenarios, in the order of reports.
 var catalogue = concat(
 	publishOnly, pubSub, requestReply, latencies, interest, connections, sockets, encrypted, webSockets, mqttScenarios, linkedServers, accounts, streams, replicated, failovers, doorScenarios, queueScenarios, everydayScenarios,
-	edgeScenarios, realWork, scaling,
+	edgeScenarios, backupScenarios, realWork, scaling,
 )
 
 func concat(groups ...[]*Scenario) (all []*Scenario) {

@@ -94,7 +94,7 @@ type texts struct {
 func (s *settings) define(f *flag.FlagSet) *texts {
 	x, o := &texts{}, &s.bench.Options
 	f.BoolVar(&s.list, "list", false, "list the scenarios and exit")
-	f.StringVar(&x.scenario, "scenario", "quick", "`names` separated by commas, or quick, real, mqtt, replicated, failover, doors, queues, everyday, edges or full")
+	f.StringVar(&x.scenario, "scenario", "quick", "`names` separated by commas, or quick, real, mqtt, replicated, failover, doors, queues, everyday, edges, backup or full")
 	f.IntVar(&s.bench.Pairs, "pairs", 5, "runs of each server, interleaved")
 	f.DurationVar(&o.Duration, "duration", 700*time.Millisecond, "measured part of a run")
 	f.DurationVar(&o.Warmup, "warmup", 200*time.Millisecond, "unmeasured start of a run")
@@ -105,7 +105,7 @@ func (s *settings) define(f *flag.FlagSet) *texts {
 	f.DurationVar(&s.bench.WaitQuiet, "wait-quiet", 0, "for each pair, spend so long at most on waiting for other processes to calm down, and on repeating the pair while the host of a virtual machine disturbs it")
 	f.StringVar(&s.bench.Dir, "dir", "", "`folder` on the disk where streams are to be kept (default: that for temporary files)")
 	f.StringVar(&s.bench.SmallDisk, "small-disk", "", "`folder` on a file system of 64 MiB, for the scenarios that need one (default: mount one, which needs root)")
-	f.Float64Var(&o.Scale, "scale", o.Scale, "run the scenarios of real work and of edges at this `part` of their size, 0.001 to 1")
+	f.Float64Var(&o.Scale, "scale", o.Scale, "run the scenarios of real work, edges and backups at this `part` of their size, 0.001 to 1")
 	f.BoolVar(&x.noCeiling, "no-ceiling", false, "leave out the runs against a bare relay")
 	f.StringVar(&x.server, "server", "", "`path` of the server in seat A (default: this program)")
 	f.StringVar(&x.reference, "reference", "", "`path` of the server in seat B (default: nats-server in PATH; none: one-sided)")

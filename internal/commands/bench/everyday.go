@@ -280,13 +280,13 @@ func (d *day) middleSizes() {
 	})
 }
 
-func (d *day) acknowledged(f jetstream.PubAckFuture) error {
+func (q *queue) acknowledged(f jetstream.PubAckFuture) error {
 	select {
 	case <-f.Ok():
 		return nil
 	case err := <-f.Err():
 		return err
-	case <-time.After(d.Patience):
+	case <-time.After(q.Patience):
 		return fmt.Errorf("%w: a message is not acknowledged", errSilent)
 	}
 }

@@ -112,6 +112,8 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 			text += fmt.Sprintf("mqtt { listen: %q, stream_replicas: 3, js_api_timeout: \"1m\" }\n", mqtt[i])
 		} else if s.Group == groupEdges {
 			text += hubConfig(leafs[i])
+		} else if s.Group == groupBackup {
+			text += s.Config
 		}
 		if err := os.WriteFile(path+".conf", []byte(text), 0o600); err != nil {
 			return Result{}, err

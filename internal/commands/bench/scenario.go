@@ -25,7 +25,7 @@ type Metric struct {
 }
 
 // Metrics are all figures that runs can have, in the order of reports.
-var Metrics = slices.Concat(failoverMetrics(), edgeMetrics(), []Metric{
+var Metrics = slices.Concat(failoverMetrics(), edgeMetrics(), backupMetrics(), []Metric{
 	{Name: "of_plain", Title: "rate against the plain case", Short: "against the plain case", Unit: "×", Difference: true},
 	{Name: "letters_of_plain", Title: "· until all messages have failed", Unit: "×", Difference: true},
 	{Name: "redrive_of_plain", Title: "· from then until all are acknowledged", Unit: "×", Difference: true},
@@ -141,6 +141,8 @@ type Scenario struct {
 	again func(ctx context.Context, p *process, begin func() (*process, error), v Values) (*process, error)
 	// before, when set, runs on an earlier server that leaves its data to the server of the run.
 	before func(*run) error
+	// backup takes the place of run for a scenario about backups with one server.
+	backup func(*backedUp)
 
 	fault       *fault        // of a failover scenario
 	replicas    bool          // a scenario about queues, everyday rates, edges or MQTT has three servers
@@ -157,8 +159,8 @@ type Scenario struct {
 // FindScenarios returns the scenarios of a comma-separated list. "quick" is the
 // short set, "real" the scenarios of real work, "mqtt" those of MQTT, "replicated" those of three servers,
 // "failover" those of stock clients beside a fault, "doors" those of HTTP, tokens and limits of rate, "queues" those of
-// order by key, dead letters and strong reads, "everyday" those with the rates of users, and "edges" those of a hub with leaf nodes.
-// "full" is all but those of three servers and the last four sets.
+// order by key, dead letters and strong reads, "everyday" those with the rates of users, "edges" those of a hub with leaf nodes,
+// and "backup" those of the continuous backup. "full" is all but those of three servers and the last five sets.
 // The error for an unknown name lists the known ones.
 func FindScenarios(list string) ([]*Scenario, error) {
 	switch list {
@@ -180,10 +182,12 @@ func FindScenarios(list string) ([]*Scenario, error) {
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupEveryday }), nil
 	case "edges":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupEdges }), nil
+	case "backup":
+		return selectScenarios(func(s *Scenario) bool { return s.Group == groupBackup }), nil
 	case "full", "all":
 		return selectScenarios(func(s *Scenario) bool {
 			return s.Group != groupReplicated && s.Group != groupFailover && s.Group != groupDoors && s.Group != groupQueues &&
-				s.Group != groupEveryday && s.Group != groupEdges
+				s.Group != groupEveryday && s.Group != groupEdges && s.Group != groupBackup
 		}), nil
 	}
 	var found []*Scenario
@@ -230,5 +234,5 @@ func ScenarioNames() []string {
 
 // ownOnly reports whether the scenario needs a feature that only Peregrine has.
 func (s *Scenario) ownOnly() bool {
-	return s.Group == groupDoors || s.Group == groupQueues && s.Name != queueSerial
+	return s.Group == groupDoors || s.Group == groupBackup || s.Group == groupQueues && s.Name != queueSerial
 }
