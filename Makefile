@@ -315,6 +315,11 @@ sim: ## simulate SERVERS (1, or a list such as 3,3,3,5) servers on all processor
 	$(GO) test -tags invariants -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestSeeds$$' ./internal/testworld/sim \
 		-servers $(or $(SERVERS),1) -seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(QUEUES),-queues) $(if $(MQTT),-mqtt) $(if $(DIRECT),-direct) $(if $(DELAYS),-delays) $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
 
+.PHONY: sim-backup
+sim-backup: ## simulate one and three servers that back up to a store with faults (MINUTES, SEED, SEQUENCES and TRACE as for sim)
+	$(GO) test -tags invariants -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestContinuousBackup$$' ./internal/testworld/sim \
+		-seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
+
 # The test compiles the server itself, so the tag is in the environment.
 .PHONY: sim-traps
 sim-traps: export GOFLAGS += -tags=invariants
@@ -349,6 +354,10 @@ soak: ## the long variants of the load tests, and ten times the usual streams an
 .PHONY: prometheus
 prometheus: ## let Prometheus scrape servers, and promtool check metrics and alert rules (needs Debian's prometheus)
 	cd conformance && $(GO) test -count=1 -v -tags prometheus ./monitoring -run 'TestProm'
+
+.PHONY: s3
+s3: ## back up to MinIO and SeaweedFS on loopback (needs minio and weed in PATH, from their packages)
+	cd conformance && $(GO) test -count=1 -v -timeout 20m -tags s3servers ./backups -run 'TestReal'
 
 .PHONY: monitoring-cost
 monitoring-cost: ## CPU time of scrapes and a dashboard with 9,000 connections, 1,000 streams and 10,000 consumers

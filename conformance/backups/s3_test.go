@@ -110,33 +110,37 @@ func TestPlacesKeepTheContract(t *testing.T) {
 	folder, _, err := objectstore.Open(objectstore.Options{To: filepath.Join(t.TempDir(), "new", "folder")})
 	for name, store := range map[string]objects.Store{"folder": must(folder, err),
 		"http": startS3(t, false).open(objectstore.Options{}, fixedKeys), "https": startS3(t, true).open(objectstore.Options{}, fixedKeys)} {
-		ctx := t.Context()
-		if list := must(store.List(ctx, "packs")); len(list) > 0 {
-			t.Errorf("%s: an empty place has %v", name, list)
+		checkContract(t, name, store)
+	}
+}
+
+func checkContract(t *testing.T, name string, store objects.Store) {
+	ctx := t.Context()
+	if list := must(store.List(ctx, "packs")); len(list) > 0 {
+		t.Errorf("%s: an empty place has %v", name, list)
+	}
+	for _, object := range []string{"packs/a", "packs/a", "packs/b", "packs/c", "points/a"} {
+		must(0, store.Put(ctx, object, []byte("0123456789")))
+	}
+	f := func(offset, size int64, want string) {
+		t.Helper()
+		if got, err := store.Get(ctx, "packs/a", offset, size); string(got) != want || err != nil {
+			t.Errorf("%s: %d bytes at %d are %q (%v)", name, size, offset, got, err)
 		}
-		for _, object := range []string{"packs/a", "packs/a", "packs/b", "packs/c", "points/a"} {
-			must(0, store.Put(ctx, object, []byte("0123456789")))
-		}
-		f := func(offset, size int64, want string) {
-			t.Helper()
-			if got, err := store.Get(ctx, "packs/a", offset, size); string(got) != want || err != nil {
-				t.Errorf("%s: %d bytes at %d are %q (%v)", name, size, offset, got, err)
-			}
-		}
-		f(0, 0, "0123456789")
-		f(0, 1, "0")
-		f(3, 4, "3456")
-		f(8, 4, "89")
-		f(20, 4, "")
-		must(0, store.Delete(ctx, []string{"packs/b", "packs/none"}))
-		must(0, store.Delete(ctx, []string{"packs/c"}))
-		if _, err := store.Get(ctx, "packs/b", 0, 0); !errors.Is(err, objects.ErrNotFound) {
-			t.Errorf("%s: a removed object gives %v", name, err)
-		}
-		list := must(store.List(ctx, "packs"))
-		if len(list) != 1 || list[0].Name != "packs/a" || list[0].Size != 10 || time.Since(list[0].Modified).Abs() > time.Hour {
-			t.Errorf("%s lists %v", name, list)
-		}
+	}
+	f(0, 0, "0123456789")
+	f(0, 1, "0")
+	f(3, 4, "3456")
+	f(8, 4, "89")
+	f(20, 4, "")
+	must(0, store.Delete(ctx, []string{"packs/b", "packs/none"}))
+	must(0, store.Delete(ctx, []string{"packs/c"}))
+	if _, err := store.Get(ctx, "packs/b", 0, 0); !errors.Is(err, objects.ErrNotFound) {
+		t.Errorf("%s: a removed object gives %v", name, err)
+	}
+	list := must(store.List(ctx, "packs"))
+	if len(list) != 1 || list[0].Name != "packs/a" || list[0].Size != 10 || time.Since(list[0].Modified).Abs() > time.Hour {
+		t.Errorf("%s lists %v", name, list)
 	}
 }
 

@@ -25,6 +25,10 @@
 // include partitions and broken links (faults.go), and disks that lose data (losses.go). An operator changes the
 // members (changes.go). The checks compare the replicas.
 //
+// # Backups
+//
+// In some runs all servers back up to a node.Place, whose calls take time and fail. Each of its points is restored (place.go).
+//
 // # Limits
 //
 // Steps are atomic, so a run shows no data race. The messaging core is a model without sockets,

@@ -34,6 +34,7 @@ type Options struct {
 	queues   bool    // the run has the workloads of load.Plan.Queues; otherwise every seventh seed has them
 	mqtt     bool    // the run has the clients of package mqtt instead of all others
 	direct   bool    // small messages and entries are written to their blocks at once
+	backup   bool    // the servers back up to a place with faults
 	kept     bool    // only queues selects those workloads
 	remote   bool    // with changes: a second cluster joins
 	single   bool    // with changes and without loss: streams begin with one replica
@@ -69,6 +70,9 @@ func Run(o Options) Result {
 	}
 	if o.direct {
 		settings.WriteDirectly(virtual.Pick(s.Random("direct"), 1, 300, 2000))
+	}
+	if o.backup {
+		settings.Place = node.NewPlace(s)
 	}
 	if o.Adjust != nil {
 		o.Adjust(&settings)
@@ -124,10 +128,12 @@ func (w *world) run() {
 		devices := mqtt.Start(w.s, w, clients.Bursts())
 		drain, verify = devices.Drain, devices.Verify
 	}
+	w.watchPlace()
 	w.injectFaults(clients.Bursts())
 	w.heal()
 	drain()
 	verify()
+	w.awaitBackup()
 	if !w.clustered() || w.s.Random("rest").Percent(25) { // the other runs replay more of the log
 		w.rest()
 	}

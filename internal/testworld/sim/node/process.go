@@ -62,7 +62,9 @@ func (p *process) main() {
 	n.s.Record(n.name+" start", "")
 	n.stopped = false
 	defer p.exit()
-	js, err := jetstream.Open(n.settings.options(n.name), p, p)
+	o := n.settings.options(n.name)
+	o.Backup = n.settings.Place.backupOf(p)
+	js, err := jetstream.Open(o, p, p)
 	if err != nil {
 		p.unexpected("Open: %v", err)
 		p.checkFullStart(err)
@@ -178,7 +180,7 @@ func (p *process) Monotonic() time.Duration { return virtual.Elapsed(p.node.s.No
 func (p *process) Random() uint64 { return p.node.server.Uint64() }
 
 // Go implements drive.Driver.
-func (p *process) Go(f func()) { p.actors.After(0, f) }
+func (p *process) Go(f func()) { p.actors.After(0, p.runJob(f)) }
 
 // After implements drive.Driver.
 func (p *process) After(d time.Duration, f func()) (stop func()) {
@@ -249,6 +251,7 @@ func (p *process) log(level, format string, args []any) {
 func (p *process) Debugf(format string, args ...any) {
 	p.knowsTime = p.knowsTime || strings.Contains(format, "agree on the time")
 	p.log("debug", format, args)
+	p.noteCapture(format, args)
 }
 
 // Noticef implements jetstream.Log.
@@ -260,6 +263,8 @@ func (p *process) Warnf(format string, args ...any) { p.log("warning", format, a
 // Errorf implements jetstream.Log. Crashes must not make the server log an error.
 func (p *process) Errorf(format string, args ...any) {
 	switch n, text := p.node, fmt.Sprintf(format, args...); {
+	case p.backupFails(text):
+		return
 	case strings.Contains(text, "directory is outdated") && !p.dead: // the operator follows the advice
 		n.s.Count("restart of an outdated server")
 		n.endAfter(n.cpu.Duration(10*time.Millisecond, 2*time.Second), virtual.Pick(n.cpu, Kill, Stop))

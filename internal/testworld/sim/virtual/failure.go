@@ -24,6 +24,7 @@ const (
 	Nonlinear Check = "a history is not linearizable"
 	Outdated  Check = "a subscriber does not end with the newest value"
 	FalseWill Check = "a will is missing, or tells something untrue"
+	BadPoint  Check = "a point of the backup is not a state of its stream"
 	Refused   Check = "the server reports an error without a fault"
 	Stalled   Check = "work does not go on"
 	Endless   Check = "a step does not end"
