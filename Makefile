@@ -311,9 +311,9 @@ kill: ## kill the server KILLS times (100) under load, break its disk, and compa
 	cd conformance && KILLS=$(KILLS) SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestKill|TestJepsen|CausesNoElection' -timeout 2h
 
 .PHONY: sim
-sim: ## simulate SERVERS (1, or a list such as 3,3,3,5) servers on all processors, with faults for MINUTES (10), from SEED (1) on, at most SEQUENCES runs (TRACE=file traces SEED alone; QUEUES=1 runs only queues, MQTT=1 runs MQTT, DIRECT=1 writes most messages straight to their blocks, DELAYS=1 delays one connection, goroutine or disk by minutes)
+sim: ## simulate SERVERS (1, or a list such as 3,3,3,5) servers on all processors, with faults for MINUTES (10), from SEED (1) on, at most SEQUENCES runs (TRACE=file traces SEED alone; QUEUES=1 runs only queues, MQTT=1 runs MQTT, EDGES=1 runs a hub with edges, DIRECT=1 writes most messages straight to their blocks, DELAYS=1 delays one connection, goroutine or disk by minutes)
 	$(GO) test -tags invariants -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestSeeds$$' ./internal/testworld/sim \
-		-servers $(or $(SERVERS),1) -seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(QUEUES),-queues) $(if $(MQTT),-mqtt) $(if $(DIRECT),-direct) $(if $(DELAYS),-delays) $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
+		-servers $(or $(SERVERS),1) -seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(QUEUES),-queues) $(if $(MQTT),-mqtt) $(if $(EDGES),-edges) $(if $(DIRECT),-direct) $(if $(DELAYS),-delays) $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
 
 .PHONY: sim-backup
 sim-backup: ## simulate one and three servers that back up to a store with faults (MINUTES, SEED, SEQUENCES and TRACE as for sim)
@@ -323,7 +323,7 @@ sim-backup: ## simulate one and three servers that back up to a store with fault
 # The test compiles the server itself, so the tag is in the environment.
 .PHONY: sim-traps
 sim-traps: export GOFLAGS += -tags=invariants
-sim-traps: ## plant 35 ways to lose data or break the rules of queues and MQTT in the server, and let the simulation find each
+sim-traps: ## plant 39 ways to lose data or break the rules of queues, MQTT and edges in the server, and let the simulation find each
 	$(GO) test -count=1 -v -timeout 70m -run 'TestTraps$$' ./internal/testworld/sim -traps
 
 .PHONY: sim-raft

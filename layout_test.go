@@ -28,7 +28,8 @@ var order = []string{
 	// The program.
 	"cmd/peregrine", "internal/commands/bench", "internal/commands/storebench", "internal/commands/backups", "internal/commands/storeimport", "internal/commands/migrate", ".", "internal/assembly",
 	// The simulation of whole servers.
-	"internal/testworld/sim", "internal/testworld/sim/mqtt", "internal/testworld/sim/load", "internal/testworld/sim/node", "internal/testworld/sim/virtual",
+	"internal/testworld/sim", "internal/testworld/sim/edges",
+	"internal/testworld/sim/mqtt", "internal/testworld/sim/load", "internal/testworld/sim/node", "internal/testworld/sim/virtual",
 	// The server: clients, operators, configuration.
 	"server", "server/internal/mqttlistener", "server/internal/listener",
 	"internal/protocols/httpapi", "internal/auth/ratelimit", "internal/auth/login", "internal/auth/resolver", "system", "monitor",
@@ -341,6 +342,11 @@ var edges = map[string]string{
 	"internal/testworld/sim → internal/seams/peers":                 "tests check the feature levels",
 	"internal/testworld/sim → internal/testworld/sim/load":          "the clients of a run",
 	"internal/testworld/sim → internal/testworld/sim/mqtt":          "the brokers and clients of MQTT",
+	"internal/testworld/sim → internal/testworld/sim/edges":         "a hub with its edges",
+	"internal/testworld/sim/edges → internal/testworld/sim/node":    "machines and lines",
+	"internal/testworld/sim/edges → internal/testworld/sim/virtual": "clients are tasks",
+	"internal/testworld/sim/edges → jetstream/api":                  "requests and answers",
+	"internal/testworld/sim/node → internal/seams/survey":           "the metrics of sources",
 	"internal/testworld/sim/mqtt → codec/mqtt":                      "packets",
 	"internal/testworld/sim/mqtt → internal/protocols/mqtt/broker":  "the broker under test",
 	"internal/testworld/sim/mqtt → internal/protocols/mqtt/message": "headers of messages",

@@ -5,6 +5,7 @@
 //	sim       the course of a run, the faults, the watchdog
 //	load      clients, and the checks of what they see
 //	mqtt      MQTT brokers and their clients, in place of load
+//	edges     a hub that copies from its edges, with a course and faults of its own
 //	node      one machine: disk, process, loops, connections
 //	virtual   time, tasks, actors, random streams
 //
@@ -32,5 +33,5 @@
 // # Limits
 //
 // Steps are atomic, so a run shows no data race. The messaging core is a model without sockets,
-// parser, slow consumers and accounts. Gateways are like routes with a delay.
+// parser, slow consumers and accounts. Gateways are like routes with a delay, and leaf links are a model too.
 package sim

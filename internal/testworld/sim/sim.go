@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/testworld/sim/edges"
 	"peregrine/internal/testworld/sim/load"
 	"peregrine/internal/testworld/sim/mqtt"
 	"peregrine/internal/testworld/sim/node"
@@ -33,6 +34,7 @@ type Options struct {
 	faults   []fault // if set, the run has only these
 	queues   bool    // the run has the workloads of load.Plan.Queues; otherwise every seventh seed has them
 	mqtt     bool    // the run has the clients of package mqtt instead of all others
+	edges    bool    // the run is one of package edges, and Servers is the size of its hub
 	direct   bool    // small messages and entries are written to their blocks at once
 	backup   bool    // the servers back up to a place with faults
 	kept     bool    // only queues selects those workloads
@@ -65,7 +67,7 @@ func Run(o Options) Result {
 	if settings.Servers > 1 {
 		settings.BalanceDelay = virtual.Pick(s.Random("balance"), 0, 0, time.Second)
 	}
-	if o.hasQueues() && settings.Servers == 1 || o.mqtt { // their checks need every promise
+	if o.hasQueues() && settings.Servers == 1 || o.mqtt || o.edges { // their checks need every promise
 		settings.SyncInterval = 0
 	}
 	if o.direct {
@@ -78,9 +80,11 @@ func Run(o Options) Result {
 		o.Adjust(&settings)
 	}
 	done := make(chan *virtual.Failure, 1)
-	go func() {
-		done <- s.Run(func() { newWorld(s, settings, o).run() })
-	}()
+	course := func() { newWorld(s, settings, o).run() }
+	if o.edges {
+		course = func() { edges.Run(s, settings) }
+	}
+	go func() { done <- s.Run(course) }()
 	failure, ended := watch(&s.Progress, done, o.StepLimit)
 	if !ended {
 		return Result{Failure: failure, Settings: settings}

@@ -26,6 +26,7 @@ var (
 	sizes      = flag.String("servers", "1", "size of the cluster; 1: no cluster. The seeds take the sizes of a list such as 3,3,5 in turn")
 	onlyQueues = flag.Bool("queues", false, "all seeds have order by key, dead letters and strong reads")
 	onlyMQTT   = flag.Bool("mqtt", false, "all seeds have MQTT clients instead of the others")
+	onlyEdges  = flag.Bool("edges", false, "all seeds have a hub of -servers servers that copies from its edges")
 	onlyDirect = flag.Bool("direct", false, "all seeds write small messages and entries to their blocks at once")
 	onlyDelays = flag.Bool("delays", false, "the only faults are step-downs, and delays of one connection, goroutine or disk")
 	trace      = flag.String("tracefile", "", "file for the trace of -seed, which then runs alone")
@@ -55,7 +56,7 @@ func serversOf(t *testing.T, sizes string, seed uint64) int {
 
 // optionsOf returns the options that the flags choose for a seed.
 func optionsOf(t *testing.T, sizes string, seed uint64) Options {
-	o := Options{Seed: seed, Servers: serversOf(t, sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT, direct: *onlyDirect}
+	o := Options{Seed: seed, Servers: serversOf(t, sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT, direct: *onlyDirect, edges: *onlyEdges}
 	if *onlyDelays {
 		o.faults = delayFaults
 	}
@@ -69,14 +70,15 @@ func check(t *testing.T, o Options) Result {
 		t.Errorf("seed %d: %v\nsettings: %+v\nrepeat it with: make sim SERVERS=%d SEED=%d%s TRACE=trace.txt",
 			o.Seed, r.Failure, r.Settings, r.Settings.Servers, o.Seed,
 			map[bool]string{true: " QUEUES=1"}[o.queues]+map[bool]string{true: " MQTT=1"}[o.mqtt]+
-				map[bool]string{true: " DIRECT=1"}[o.direct]+map[bool]string{true: " DELAYS=1"}[*onlyDelays])
+				map[bool]string{true: " DIRECT=1"}[o.direct]+map[bool]string{true: " DELAYS=1"}[*onlyDelays]+
+				map[bool]string{true: " EDGES=1"}[o.edges])
 	}
 	return r
 }
 
 func TestSeeds(t *testing.T) {
 	first, n := seeds.Of(t, 1), *runs
-	fixed := n == 0 && !*onlyMQTT && !*onlyDirect && !*onlyDelays && *sizes == "1" && flag.Lookup("seed").Value.String() == "0"
+	fixed := n == 0 && !*onlyMQTT && !*onlyEdges && !*onlyDirect && !*onlyDelays && *sizes == "1" && flag.Lookup("seed").Value.String() == "0"
 	switch {
 	case *trace != "":
 		traceSeed(t, first)
@@ -226,7 +228,7 @@ func TestKeptSeeds(t *testing.T) {
 			continue
 		}
 		o := Options{kept: true, queues: strings.Contains(line, " queues"), mqtt: strings.Contains(line, " mqtt"),
-			direct: strings.Contains(line, " direct")}
+			direct: strings.Contains(line, " direct"), edges: strings.Contains(line, " edges")}
 		if _, err := fmt.Sscan(line, &o.Servers, &o.Seed); err != nil {
 			t.Fatalf("testdata/seeds.txt: %v", err)
 		}

@@ -19,7 +19,7 @@ import (
 var withTraps = flag.Bool("traps", false, "compile the traps into the server, and find each one (make sim-traps)")
 
 // An edit plants a trap: a known way in which a replicated stream loses acknowledged data or breaks a rule of
-// queues or of MQTT. It replaces the only occurrence of a text in a file. The server has no switches for traps, so the edits go
+// queues, MQTT or edges. It replaces the only occurrence of a text in a file. The server has no switches for traps, so the edits go
 // into an overlay for the compiler. testdata/traps_test.go.txt names the traps and runs them.
 type edit struct{ file, old, new string }
 
@@ -138,6 +138,15 @@ var trapEdits = []edit{
 	{"internal/protocols/mqtt/broker/publish.go", "if j.lease.hasRecord() {", "if !trap(34) && j.lease.hasRecord() {"},
 
 	{"internal/protocols/mqtt/message/token.go", "if plain(header) {", "if trap(35) || plain(header) {"},
+
+	{"jetstream/internal/leader/source_update.go", "if src.position == nil && at.seq == 0 && u.recovering {",
+		"if at.seq == 0 && (src.position == nil && u.recovering || trap(36)) {"},
+
+	{"jetstream/internal/leader/source_update.go", "src.end(src.progress.Reached &&", "src.end(trap(37) || src.progress.Reached &&"},
+
+	{"jetstream/consumer/receipts.go", "if c.receipts.has(a) ||", "if trap(38) || c.receipts.has(a) ||"},
+
+	{"jetstream/internal/leader/source_watch.go", "if was &&", "if !trap(39) && was &&"},
 }
 
 // trapSource is added to each package with an edit.
@@ -192,7 +201,7 @@ func TestTraps(t *testing.T) {
 }
 
 // trapCount is the number of traps. The planted test checks it.
-const trapCount = 35
+const trapCount = 39
 
 // findTrap starts a process, because one variable selects the trap.
 func findTrap(t *testing.T, program, name string) {

@@ -15,6 +15,7 @@ type account struct {
 	subscriptions []*subscription
 	watches       []*watch
 	routes        *routes
+	leaves        []*leafEnd // open ones
 }
 
 // subscription belongs to JetStream, to a client or to another server.
@@ -27,7 +28,8 @@ type subscription struct {
 	take     func(Message) // of a resident
 	queue    string        // group; "": none
 	route    *end
-	theirs   *subscription // with route: the subscription on the other server
+	leaf     *leafEnd
+	theirs   *subscription // with route or leaf: the subscription on the other server
 }
 
 type watch struct {
@@ -95,15 +97,20 @@ func (a *account) add(s *subscription) {
 	if s.route == nil {
 		a.routes.announce(s, false)
 	}
+	a.tellLeaves(s, false)
 	a.notify()
 }
 
 func (a *account) remove(which func(*subscription) bool) {
 	a.subscriptions = slices.DeleteFunc(slices.Clone(a.subscriptions), func(s *subscription) bool {
-		if which(s) && s.route == nil {
+		if !which(s) {
+			return false
+		}
+		if s.route == nil {
 			a.routes.announce(s, true)
 		}
-		return which(s)
+		a.tellLeaves(s, true)
+		return true
 	})
 	a.notify()
 }

@@ -23,6 +23,7 @@ type Message struct {
 	key     peers.IdempotencyKey
 	leader  peers.LinkID // see peers.Publish
 	system  bool         // it travels in the system account
+	line    *Line        // the last one that it has crossed
 	Sent    int64        // time at which JetStream has released the message
 	From    int          // index of the node that has released it
 	// Late means that this node may have been behind its cluster: it was cut off, paused or slow.
@@ -78,6 +79,9 @@ func (c *core) Loops() int { return len(c.loops) }
 func (c *core) Room() {
 	c.rooms++
 	clear(c.heldRoutes)
+	for _, e := range c.account.leaves {
+		e.held = false
+	}
 	for _, conn := range c.connections() {
 		if conn.held {
 			conn.held, conn.loop.ready = false, true
@@ -126,6 +130,7 @@ func (c *core) read(conn *Conn) bool {
 type source struct {
 	conn   *Conn
 	route  *end
+	leaf   *leafEnd
 	queues []string // with route: the queue groups that get the message here
 }
 
@@ -137,6 +142,7 @@ func (c *core) deliver(l *loop, m *Message, from source) (taken bool) {
 	}
 	var served []string // queue groups
 	var remote []*subscription
+	var leaves []*leafEnd // that have the message
 	for _, s := range c.account.subscriptions {
 		switch {
 		case s.system != m.system || !s.matches(m.To):
@@ -144,6 +150,10 @@ func (c *core) deliver(l *loop, m *Message, from source) (taken bool) {
 		case s.route != nil:
 			remote = append(remote, s)
 		case m.excludes(s):
+		case s.leaf != nil:
+			if !slices.Contains(leaves, s.leaf) && s.leaf.forward(m) {
+				leaves, taken = append(leaves, s.leaf), true
+			}
 		case s.take != nil:
 			s.take(*m)
 			taken = true
@@ -215,6 +225,8 @@ func (c *core) take(l *loop, s *subscription, m *Message, from source) bool {
 		from.conn.held = true
 	case from.route != nil:
 		c.heldRoutes[from.route] = true
+	case from.leaf != nil:
+		from.leaf.held = true
 	}
 	return verdict != jetstream.Passed
 }

@@ -7,6 +7,7 @@
 //	power cut   the process ends, and the disk keeps only a random part of its unsynced data
 //	kill        the process ends, and the page cache survives
 //	stop        the process closes JetStream and ends
+//	line        the way from an edge to its hub, which carries one leaf link at a time
 //	promise     the time at which the server has sent an answer
 //
 //	Conn ──network──▶ loop ──Take──▶ JetStream ──▶ disk ──▶ vfs.Mem

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -17,6 +18,7 @@ type Node struct {
 	links    *Network
 	settings Settings
 	plants   Plants
+	warnings []string // see Warnings
 	disk     *disk
 
 	cpu, network, server virtual.Random
@@ -74,7 +76,7 @@ func (p periods) end(at int64) {
 
 // Start adds a node with an empty disk, whose server is starting.
 func (links *Network) Start(settings Settings, plants Plants) *Node {
-	s, name := links.s, fmt.Sprintf("n%d", len(links.nodes)+1)
+	s, name := links.s, cmp.Or(settings.Name, fmt.Sprintf("n%d", len(links.nodes)+1))
 	n := &Node{
 		s: s, name: name, index: len(links.nodes), links: links, settings: settings, plants: plants, unsyncedAt: s.Now(),
 		cpu: s.Random(name + " cpu"), network: s.Random(name + " network"), server: s.Random(name + " server"),

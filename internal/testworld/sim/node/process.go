@@ -258,7 +258,12 @@ func (p *process) Debugf(format string, args ...any) {
 func (p *process) Noticef(format string, args ...any) { p.log("notice", format, args) }
 
 // Warnf implements jetstream.Log.
-func (p *process) Warnf(format string, args ...any) { p.log("warning", format, args) }
+func (p *process) Warnf(format string, args ...any) {
+	if n := p.node; n.settings.Domain != "" && !p.dead {
+		n.warnings = append(n.warnings, fmt.Sprintf(format, args...))
+	}
+	p.log("warning", format, args)
+}
 
 // Errorf implements jetstream.Log. Crashes must not make the server log an error.
 func (p *process) Errorf(format string, args ...any) {

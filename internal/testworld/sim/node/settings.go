@@ -16,6 +16,8 @@ type Settings struct {
 	Remote                 bool   // the machine is in a second cluster, behind a gateway
 	Site                   string // names any further cluster, instead of Remote
 	Leaf                   bool   // that cluster extends the domain of the others
+	Name                   string // of the server; "": n1, n2 and so on
+	Domain                 string // of JetStream; a Line needs one on both sides
 	Servers                int    // in the cluster; 1: no cluster
 	Window, Uncommitted    int    // entries that a shard keeps for followers; that a group may have unapplied
 	LaneBytes              int    // that wait for a peer
@@ -111,7 +113,7 @@ func (s *Settings) options(name string) jetstream.Options {
 	o := jetstream.Options{
 		Dir: "/" + name, ServerName: name, ServerID: name, Version: "2.15.3", Strict: true,
 		MaxMemory: 64 << 20, MaxStorage: 128 << 20, MemoryLimit: 128 << 20, MaxPayload: 1 << 20, MaxPending: 64 << 20,
-		SyncInterval: s.SyncInterval, Shards: s.Shards, BufferedMsgs: s.BufferedMsgs,
+		SyncInterval: s.SyncInterval, Shards: s.Shards, BufferedMsgs: s.BufferedMsgs, Domain: s.Domain,
 	}
 	if s.Servers > 1 {
 		o.ClusterName = s.cluster()

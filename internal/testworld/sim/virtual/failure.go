@@ -26,6 +26,7 @@ const (
 	FalseWill Check = "a will is missing, or tells something untrue"
 	BadPoint  Check = "a point of the backup is not a state of its stream"
 	Refused   Check = "the server reports an error without a fault"
+	Silent    Check = "a copy does not say what it lacks"
 	Stalled   Check = "work does not go on"
 	Endless   Check = "a step does not end"
 	Restless  Check = "an actor does not come to rest"

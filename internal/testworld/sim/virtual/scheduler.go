@@ -85,6 +85,21 @@ func (s *Scheduler) after(d time.Duration, f func(), owner *Process) {
 	s.push(s.now+min(int64(d), step.Never-1-s.now), f, owner)
 }
 
+// Leap lets a long time pass at no cost. The clocks of all processes jump, so the timers of their actors are due at once.
+// Events and the limits of Wait move along, so no task runs out of patience.
+func (s *Scheduler) Leap(d time.Duration) {
+	s.Record("fault", "time leaps by "+d.String())
+	s.now += int64(d)
+	for i := range s.events {
+		if e := &s.events[i]; e.at < step.Never/2 { // later ones never happen
+			e.at += int64(d)
+		}
+	}
+	for _, t := range s.tasks {
+		t.deadline += int64(d)
+	}
+}
+
 // Run runs main as a task, until main returns or a check fails. It then ends all tasks.
 func (s *Scheduler) Run(main func()) *Failure {
 	done := false

@@ -82,6 +82,7 @@ func (s *Scheduler) Wait(limit time.Duration, done func() bool) bool {
 		t.done, t.deadline = done, deadline
 		s.waiters = append(s.waiters, t)
 		s.suspend()
+		deadline = t.deadline // see Leap
 	}
 	return true
 }
