@@ -13,10 +13,13 @@ const (
 	pacedFirst  = 8 << 10
 	pacedLeast  = 32 << 10 // a larger window needs the proof that the line carries it
 	pacedGrowth = 8
-	// An answer may take one round trip longer than the quickest one, within these limits.
-	queueLeast = int64(100 * time.Millisecond)
+	// An answer may take half a round trip longer than the quickest one, within these limits.
+	queueLeast = int64(50 * time.Millisecond)
 	queueMost  = int64(time.Second)
 	aimLeast   = int64(200 * time.Millisecond)
+	// A pause follows each request if the round trip is at least pauseTrip, and the window at most pauseWindow.
+	pauseTrip   = int64(10 * time.Millisecond)
+	pauseWindow = 512 << 10
 )
 
 // pace is what a consumer knows about its line.
@@ -24,6 +27,15 @@ type pace struct {
 	trip     int64 // from the request for the consumer to its subscriber: a round trip without messages, or more
 	quickest int64 // the shortest time for an answer, which includes the subscriber's disk; 0: none yet
 	queued   bool  // an answer has waited behind messages
+	resume   int64 // no message leaves before this time; 0: no pause
+}
+
+// pause lets a request for flow control leave before the next messages do. A compressed link would put them all into one block,
+// which its receiver opens only when it is complete. The answer would then come after the whole window, and find the line idle.
+func (p *pushState) pause(cfg *Config, now int64) {
+	if line := &p.pace; cfg.Paced && line.quickest != 0 && line.trip >= pauseTrip && p.window <= pauseWindow {
+		line.resume = now + min(line.trip/4, queueLeast)
+	}
 }
 
 // openWindow gives a new subscriber its first window. The consumer has waited so long for it.
@@ -53,7 +65,7 @@ func (p *pushState) nextWindow(cfg *Config, now int64) int {
 	if line.queued = line.queued || took > line.trip+line.trip/8 || p.askedSize > 2*p.window; !line.queued {
 		return most
 	}
-	aim := max(aimLeast, line.quickest+min(max(line.trip, queueLeast), queueMost))
+	aim := max(aimLeast, line.quickest+min(max(line.trip/2, queueLeast), queueMost))
 	fitting := min(float64(p.window)*float64(aim)/float64(took), float64(most))
 	return max(int(fitting), p.window/2, pacedLeast)
 }

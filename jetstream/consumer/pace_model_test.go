@@ -15,6 +15,8 @@ type lineModel struct {
 	rate    int64           // bytes a second
 	trip    int64           // round trip of the empty line
 	answer  func() []int64  // the further delay of each copy of an answer; none: it is lost
+	blocks  bool            // the line is compressed: what is sent at one time arrives together
+	told    []modelAnswer   // in the block that is being sent
 	free    int64           // time at which the line has sent all earlier bytes
 	sent    store.Seq       // the last delivery
 	answers []modelAnswer   // ordered by time
@@ -54,9 +56,26 @@ func (m *lineModel) Tell(s *Status) {
 	if s.Reply == "" {
 		a = modelAnswer{subject: s.Stalled}
 	}
-	if a.subject == "" {
-		return
+	switch {
+	case a.subject == "":
+	case m.blocks:
+		m.told = append(m.told, a)
+	default:
+		m.plan(a)
 	}
+}
+
+// send runs the consumer, and ends the block.
+func (m *lineModel) send() {
+	m.run()
+	for _, a := range m.told {
+		m.plan(a)
+	}
+	m.told = nil
+}
+
+// plan has the subscriber answer when it has got all that was sent so far.
+func (m *lineModel) plan(a modelAnswer) {
 	for _, delay := range m.answer() {
 		a.at = max(m.free, m.now) + m.trip + delay
 		i := len(m.answers)
@@ -74,7 +93,7 @@ func (m *lineModel) copyAll() time.Duration {
 	began := m.now
 	m.free = began
 	m.c.Interest(true, 0, m.now)
-	for m.run(); m.sent < last; m.run() {
+	for m.send(); m.sent < last; m.send() {
 		if p := &m.c.push; m.now > m.free+int64(time.Minute) {
 			m.t.Fatalf("the copy stops after %d of %d messages: window %d, under way %d", m.sent, last, p.window, p.underWay)
 		}
@@ -110,8 +129,22 @@ func TestCopyAlwaysEnds(t *testing.T) {
 			}
 			return delays
 		}
+		m.blocks = r.IntN(2) == 0
 		t.Logf("seed %d", seed)
 		m.copyAll()
+	}
+}
+
+// A copy fills a thin line, with or without compression, and a request over that line waits for half a second at most.
+func TestCopyFillsAThinLine(t *testing.T) {
+	const count, size, rate = 300, 4 << 10, 125_000
+	for _, blocks := range []bool{false, true} {
+		m := newLineModel(t, Config{Ack: AckNone, Paced: true}, slices.Repeat([]int{size}, count), rate, 100*time.Millisecond)
+		m.blocks = blocks
+		share := count * size / (rate * m.copyAll().Seconds())
+		if longest := slices.Max(m.waits); share < 0.9 || longest > 500*time.Millisecond {
+			t.Errorf("blocks %v: the copy has %.0f %% of the line, and a request takes up to %v", blocks, 100*share, longest)
+		}
 	}
 }
 

@@ -87,7 +87,7 @@ func (c *Consumer) Interest(up bool, tag int, now int64) {
 
 // ready reports whether flow control and the rate limit allow another message.
 func (p *pushState) ready(c *Consumer, now int64) bool {
-	if !p.active || p.window > 0 && p.underWay > p.window {
+	if !p.active || p.window > 0 && p.underWay > p.window || now < p.pace.resume {
 		return false
 	}
 	return c.cfg.RateBits == 0 || p.free <= now+p.burst(c.cfg)
@@ -127,6 +127,7 @@ func (p *pushState) ask(c *Consumer, now int64) {
 	prefix := api.AppendFlowControlPrefix(nil, c.cfg.Domain, c.cfg.AccountHash, c.cfg.Stream, c.name)
 	p.asked, p.askedSize, p.askedAt = string(prefix)+c.port.NewID(), p.underWay, now
 	c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "FlowControl Request", Reply: p.asked})
+	p.pause(c.cfg, now)
 }
 
 // FlowControl handles a client's answer to a flow control request. upTo is the
@@ -143,7 +144,7 @@ func (c *Consumer) FlowControl(subject string, upTo uint64, now int64) {
 		p.window = min(p.window, l.WindowBytes())
 	}
 	p.underWay = max(p.underWay-p.askedSize, 0)
-	p.asked, p.askedSize = "", 0
+	p.asked, p.askedSize, p.pace.resume = "", 0, 0
 	if c.cfg.Ack == AckFlow && upTo > 0 {
 		c.settleFlow(upTo, now)
 	}

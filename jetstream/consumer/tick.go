@@ -20,6 +20,9 @@ func (c *Consumer) Tick(now int64) {
 	if at := c.replay.wake; at != 0 && at <= now {
 		c.replay.wake = 0 // Run sets it again if the message still has to wait
 	}
+	if at := c.push.pace.resume; at != 0 && at <= now {
+		c.push.pace.resume = 0
+	}
 	c.expire(now)
 	if at := c.requests.soonest; at != 0 && at <= now {
 		c.tickRequests(now)
@@ -63,6 +66,7 @@ func (c *Consumer) NextTick(now int64) int64 {
 	}
 	sooner(c.requests.soonest)
 	sooner(c.push.beat)
+	sooner(c.push.pace.resume)
 	sooner(c.push.burstEnd(c))
 	sooner(c.pin.until)
 	sooner(c.replay.wake)
