@@ -131,6 +131,7 @@ func (m *member) start(stored []*replica.Stored) {
 		PreexistingStreams: m.host, Imported: m.imported, Reserve: js.controller.Reserve, Advise: js.controller.Advise,
 		Group: m.metaGroup, Host: m.host, LoadAccount: m.LoadAccount, UniqueTag: js.options.UniqueTag, DiskFull: js.engine.DiskFull,
 		Refused:     js.budget.Refused,
+		Linked:      m.host.Linked,
 		MaxHAAssets: func() int { return int(js.maxHAAssets.Load()) },
 	})
 	js.controller.Attach(js.shards, js.front, nil)

@@ -150,6 +150,7 @@ func (js *JetStream) Linked(account string) {
 		js.controller.Linked(account)
 		if js.member != nil {
 			js.member.host.Linked(account)
+			js.member.node.AnnounceLink(account)
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -151,5 +152,35 @@ accounts { SYS { users: [{user: sys, password: x}] }, A { users: [{user: a, pass
 			out += request + "\n" + strings.Join(both, "\n") + "\n"
 		}
 		return out
+	})
+}
+
+// TestLinkToAnotherServerOfTheHub checks that copies go on soon after a new link, whichever server leads their streams.
+func TestLinkToAnotherServerOfTheHub(t *testing.T) {
+	t.Parallel()
+	line := harness.NewWire(t, "", false)
+	c := harness.StartCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3, JetStream: "domain: hub",
+		Config: `leafnodes { listen: "127.0.0.1:-1", no_advertise: true }`})
+	line.Move("")
+	hub := harness.Connect(t, c.Servers[0])
+	edge := harness.Connect(t, startLeaf(t, harness.Peregrine, "edge", settings{leaf: `jetstream { domain: edge, store_dir: "STORE" }`},
+		line.Addr))
+	api(t, edge, "STREAM.CREATE.OUT", `{"name":"OUT","subjects":["out"]}`)
+	if _, err := edge.Request("out", nil, harness.Patience); err != nil {
+		t.Fatal(err)
+	}
+	requests := harness.Subscribe(t, hub, "$JS.edge.API.>", "") // so no server sees that the requests are lost
+	names := []string{"A", "B", "C"}
+	for _, name := range names {
+		api(t, hub, "STREAM.CREATE."+name, `{"name":"`+name+`","sources":[{"name":"OUT","external":{"api":"$JS.edge.API"}}]}`)
+	}
+	for range names {
+		if _, err := requests.NextMsg(harness.Patience); err != nil {
+			t.Fatal(err)
+		}
+	}
+	line.Move(c.Servers[0].Await(`Listening for leafnode connections on (\S+)$`)[1])
+	harness.PollFor(t, 25*time.Second, "all streams have the message", func() bool { // a lost request is repeated after 40 s
+		return !slices.ContainsFunc(names, func(name string) bool { return api(t, hub, "STREAM.INFO."+name, "").State.Messages == 0 })
 	})
 }

@@ -48,7 +48,7 @@ func (l *Link) send(now int64) {
 	}
 	if c := l.o.Source.Consumer; c != nil {
 		l.at = now + resetLate + l.patience
-		l.o.Port.Ask(l.number, l.subject("CONSUMER.RESET."+l.o.Source.Name+"."+c.Name), header, nil)
+		l.publish(l.subject("CONSUMER.RESET."+l.o.Source.Name+"."+c.Name), header, nil, now)
 		return
 	}
 	request := l.request()
@@ -61,7 +61,7 @@ func (l *Link) send(now int64) {
 	if filter := request.Config.FilterSubject; filter != "" {
 		subject += "." + request.Config.Name + "." + filter
 	}
-	l.o.Port.Ask(l.number, l.subject(subject), header, body)
+	l.publish(l.subject(subject), header, body, now)
 }
 
 // request returns the request for a consumer.

@@ -119,6 +119,7 @@ type Link struct {
 	block  block
 	misses misses
 	window window
+	reach  reach
 
 	bookmark, suspected bookmark.Bookmark // see rewind.go
 	diverged            bool              // the origin of a mirror has refused the bookmark
@@ -241,11 +242,12 @@ func (l *Link) Retry(now int64) {
 func (l *Link) Linked(now int64) {
 	switch {
 	case l.stage == asking && now >= l.asked+requestRest+l.patience:
-		l.fails = 0
+		l.fails, l.reach.early = 0, true
 		l.rest(now)
 	case l.stage == asking, l.stage == following:
 		l.linked = now
 	case l.stage == resting:
+		l.reach.early = true
 		l.Retry(now)
 	}
 }
@@ -266,7 +268,10 @@ func (l *Link) Close(remove bool) {
 
 // Tick does everything that is due at now.
 func (l *Link) Tick(now int64) {
-	if now < l.NextTick() {
+	if now >= l.nextLook() {
+		l.look(now)
+	}
+	if now < l.stageEnd() {
 		return
 	}
 	switch l.stage {
@@ -317,7 +322,10 @@ func (l *Link) silence() int64 { return max(silenceMost, 3*l.beat) + l.patience 
 
 // NextTick returns the time of the next call of Tick, or math.MaxInt64 for
 // never.
-func (l *Link) NextTick() int64 {
+func (l *Link) NextTick() int64 { return min(l.stageEnd(), l.nextLook()) }
+
+// stageEnd returns the time at which the link stops waiting in its stage.
+func (l *Link) stageEnd() int64 {
 	switch l.stage {
 	case resting, comparing, holding:
 		return l.at

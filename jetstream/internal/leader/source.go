@@ -270,6 +270,11 @@ func (r answerReceiver) Take(in *port.Incoming) port.Verdict {
 	return port.Taken
 }
 
+// Reaches is called by the link.
+func (src *Source) Reaches(subject string) bool {
+	return src.stream.handle.Account.Place.Listening(subject)
+}
+
 // Listen implements origin.Port.
 func (src *Source) Listen(subject string) {
 	src.messages.end()

@@ -106,6 +106,9 @@ func (n *Node) handle(from peers.ServerID, m *message) {
 	n.hearState(from, p, m)
 	n.hearStopped(from, m)
 	n.consumers.hear(m.Consumers)
+	if m.Linked != "" && n.config.Linked != nil {
+		n.config.Linked(m.Linked)
+	}
 	if ls := n.lead; ls != nil {
 		for _, r := range m.Reports {
 			ls.hear(from, r)
@@ -216,6 +219,13 @@ func (n *Node) send(to peers.ServerID, m *message) {
 		n.do(func() { n.handle(to, m) })
 	} else if p := n.peers[to]; p != nil && p.member() {
 		n.transmit(m, to)
+	}
+}
+
+// AnnounceLink tells the other members of a new leaf link, because they may lead the streams that copy over it.
+func (n *Node) AnnounceLink(account string) {
+	if n.env.Levels.AllHave(peers.LevelVersion02) {
+		n.do(func() { n.broadcast(&message{Linked: account}) })
 	}
 }
 

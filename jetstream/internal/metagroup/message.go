@@ -39,6 +39,8 @@ type message struct {
 	Advised []uint64 `json:"advised,omitempty"`
 	// Failures tell the other replicas of streams why the sender does not serve them. An empty text ends a failure.
 	Failures map[assignment.ID]string `json:"failures,omitempty"`
+	// Linked is an account in which the sender has a new leaf link. It needs peers.LevelVersion02.
+	Linked string `json:"linked,omitempty"`
 
 	Reports []report `json:"reports,omitempty"` // for the meta leader
 	Sync    uint64   `json:"sync,omitempty"`    // for the meta leader: the number of a round

@@ -48,6 +48,8 @@ type Config struct {
 	LoadAccount func(name string)
 	// Advise publishes the advisory about the creation, update or deletion of a stream. It may be nil.
 	Advise func(account, stream, action string)
+	// Linked is called when another server has a new leaf link in an account. It may be nil.
+	Linked func(account string)
 
 	UniqueTag   string
 	MaxHAAssets func() int          // a reload can change it; may be nil
