@@ -323,7 +323,7 @@ sim-backup: ## simulate one and three servers that back up to a store with fault
 # The test compiles the server itself, so the tag is in the environment.
 .PHONY: sim-traps
 sim-traps: export GOFLAGS += -tags=invariants
-sim-traps: ## plant 39 ways to lose data or break the rules of queues, MQTT and edges in the server, and let the simulation find each
+sim-traps: ## plant 38 ways to lose data or break the rules of queues, MQTT and edges in the server, and let the simulation find each
 	$(GO) test -count=1 -v -timeout 70m -run 'TestTraps$$' ./internal/testworld/sim -traps
 
 .PHONY: sim-raft

@@ -145,8 +145,6 @@ var trapEdits = []edit{
 	{"jetstream/internal/leader/source_update.go", "src.end(src.progress.Reached &&", "src.end(trap(37) || src.progress.Reached &&"},
 
 	{"jetstream/consumer/receipts.go", "if c.receipts.has(a) ||", "if trap(38) || c.receipts.has(a) ||"},
-
-	{"jetstream/internal/leader/source_watch.go", "if was &&", "if !trap(39) && was &&"},
 }
 
 // trapSource is added to each package with an edit.
@@ -201,7 +199,7 @@ func TestTraps(t *testing.T) {
 }
 
 // trapCount is the number of traps. The planted test checks it.
-const trapCount = 39
+const trapCount = 38
 
 // findTrap starts a process, because one variable selects the trap.
 func findTrap(t *testing.T, program, name string) {

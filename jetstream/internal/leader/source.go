@@ -44,7 +44,6 @@ type Source struct {
 	refusal   *api.Error // of the last refused copy
 	waits     bool       // in origins.waiting
 	logged    sourceLog
-	watch     originWatch
 
 	answers, messages subscription
 }
@@ -118,7 +117,7 @@ func (src *Source) setDirect(answers bool) {
 // afterChange arms the timer, and has the position stored at the end of the turn.
 func (src *Source) afterChange() {
 	s := src.stream
-	s.set.timers.Arm(&src.timer, src.watch.nextTick(src), s.set.now)
+	s.set.timers.Arm(&src.timer, src.link.NextTick(), s.set.now)
 	_, last := s.rules.Messages().Bounds()
 	src.reached = store.Position{Delivery: store.DeliverySeq(last), Stream: store.Seq(src.link.Seq())}
 	seq, time := src.link.Bookmark()
@@ -181,7 +180,6 @@ func (src *Source) Title() string { return "origin '" + src.config.Name + "' of 
 func (src *Source) ended() bool { return src.gone }
 
 func (src *Source) tick() (more bool) {
-	src.watch.look(src)
 	src.link.Tick(src.stream.set.now)
 	src.afterChange()
 	return false
