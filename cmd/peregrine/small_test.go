@@ -10,11 +10,12 @@ import (
 	"testing"
 )
 
-// TestPackagesAllocateLittleAtTheStart: every server pays for these bytes, whatever it uses. They are about 1,650 KiB.
+// TestPackagesAllocateLittleAtTheStart: every server pays for these bytes, whatever it uses. They are about 2,330 KiB, of
+// which the S3 client takes 340.
 func TestPackagesAllocateLittleAtTheStart(t *testing.T) {
-	bytesMax := 2200 << 10
+	bytesMax := 2600 << 10
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		bytesMax *= 2 // such a build allocates about 2,700 KiB
+		bytesMax *= 2 // such a build allocates about two thirds more
 	}
 	t.Setenv("GODEBUG", "inittrace=1")
 	_, log := startChild(t, "-v").waitEnd()
