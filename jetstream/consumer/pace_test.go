@@ -8,7 +8,7 @@ import (
 // The window of a paced consumer fills its line, but lets no long queue build up.
 func TestPacedWindow(t *testing.T) {
 	const trip = 100 * time.Millisecond
-	for rate, want := range map[int][2]int{8 << 10: {32 << 10, 40 << 10}, 125e3: {25e3, 80e3}, 1e7: {2e6, 5e6}, 1e10: {windowMax, windowMax}} {
+	for rate, want := range map[int][2]int{8 << 10: {32 << 10, 40 << 10}, 125e3: {25e3, 80e3}, 1e7: {2e6, 5e6}, 2e9: {windowMax, windowMax}} {
 		cfg, p, now := &Config{FlowControl: true, Paced: true}, &pushState{}, int64(1)
 		p.openWindow(cfg, int64(trip))
 		for range 15 {
