@@ -150,3 +150,47 @@ func TestExpect(t *testing.T) {
 	_, _, err = openCorrupt(vfs.NewMem(), x.options)
 	wantErr(t, err, ErrForeign)
 }
+
+// A power cut may lose the first batch of the only segment that is needed, and keep later batches of the same sync interval.
+// These name the end of the segment before it as synced, which proves nothing about their own segment.
+func TestFirstBatchOfTheLogIsLost(t *testing.T) {
+	for _, synced := range []bool{false, true} {
+		disk, options := vfs.NewMem(), smallOptions()
+		options.SyncInterval = time.Second
+		w := newWorld(disk, options, seeds.Of(t, 24))
+		must(t, w.open())
+		owner := w.writer.Owner(1)
+		write := func() Position {
+			var b Batch
+			b.Add(owner, 1, []byte("record"))
+			must(t, w.writer.Append(&b))
+			for w.log.Step() || w.log.Prepare() {
+			}
+			return b.Position(0)
+		}
+		first := write()
+		for first.Segment() == 1 {
+			first = write()
+		}
+		owner.Need(first)
+		if synced {
+			w.log.Tick()
+			must(t, w.step())
+		}
+		for w.log.files.meta.first < first.Segment() {
+			write()
+		}
+		broken := disk.Clone()
+		must(t, broken.Corrupt(testDir+"/"+w.log.core.live[0].name, func(b []byte) []byte {
+			clear(b[segmentHead : segmentHead+vfs.BlockSize])
+			return b
+		}))
+		must(t, w.finish(false))
+		log, o, err := openCorrupt(broken, options)
+		must(t, err)
+		if inside(o.damages, first) != synced || o.report.Torn == synced {
+			t.Errorf("synced %t: damages %v, torn %t", synced, o.damages, o.report.Torn)
+		}
+		must(t, (&exhibit{options: options}).goOn(log, broken, o))
+	}
+}

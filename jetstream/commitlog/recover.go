@@ -291,6 +291,7 @@ func (r *recovery) proven() bool {
 	if r.clean > end || r.window.bad || r.evidence > end {
 		return true
 	}
+	end = max(end, at(r.live[0].number, 0)) // a sync of an earlier segment proves nothing
 	for i := range r.found {
 		if r.found[i].header.synced > end {
 			return true
