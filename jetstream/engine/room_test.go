@@ -219,6 +219,23 @@ func TestSpareFile(t *testing.T) {
 	must(t, w.e.Close())
 }
 
+// After a power cut, another program could take the space of a spare file that was not synced.
+func TestSpareFileSurvivesAPowerCut(t *testing.T) {
+	mem := vfs.NewMem()
+	w := newSim(1)
+	w.options.SpareBytes = 1 << 20
+	for _, start := range []string{"first", "second"} {
+		_, err := w.open(mem)
+		must(t, err)
+		must(t, w.pass(2e9))
+		left := mem.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+		if file, err := left.Stat(spareName); err != nil || file.Size != 1<<20 {
+			t.Errorf("after the %s start: %+v, %v", start, file, err)
+		}
+		must(t, w.e.Close())
+	}
+}
+
 func keysOf(m map[string]string) (names []string) {
 	for name := range m {
 		names = append(names, name)

@@ -75,14 +75,20 @@ func (e *Engine) shrinkSpare(size int64) error {
 }
 
 // makeSpare creates or enlarges the spare file. After an error the file has its old size, or is gone.
+// It syncs the file, because the start after a power cut needs that space too.
 func (e *Engine) makeSpare(size int64) error {
 	f, err := e.fs.Open(spareName, vfs.Write|vfs.Create)
 	if err != nil {
 		return err
 	}
-	if err = errors.Join(vfs.Reserve(f, size), f.Close()); err != nil {
+	if err = errors.Join(vfs.Reserve(f, size), f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, e.shrinkSpare(e.room.spare))
 	}
+	if e.room.spare == 0 {
+		if err = e.fs.SyncDir("."); err != nil {
+			e.log.Abort(err) // the failure may have lost the name of another file, and no later sync would report that
+		}
+	}
 	e.room.spare = size
-	return nil
+	return err
 }
