@@ -95,9 +95,18 @@ func positive[N int | time.Duration](n *N, name string, pedantic bool) *Error {
 	return nil
 }
 
+// streamLimits returns the consumer_limits that apply. They are for clients: they would stop a mirror or source, or let the
+// consumer expire that keeps its messages.
+func (k *consumerCheck) streamLimits() ConsumerLimits {
+	if !counts(k.c) {
+		return ConsumerLimits{}
+	}
+	return k.stream.ConsumerLimits
+}
+
 // defaults completes the configuration.
 func (k *consumerCheck) defaults() *Error {
-	c, of := k.c, k.stream.ConsumerLimits
+	c, of := k.c, k.streamLimits()
 	pull := !c.IsPush()
 	if pull && c.MaxWaiting == 0 {
 		c.MaxWaiting = DefaultMaxWaiting
@@ -224,7 +233,7 @@ func (k *consumerCheck) delivery() *Error {
 }
 
 func (k *consumerCheck) limits() *Error {
-	c, of := k.c, k.stream.ConsumerLimits
+	c, of := k.c, k.streamLimits()
 	for _, limit := range []int{k.server.MaxAckPending, k.account.MaxAckPending, of.MaxAckPending} {
 		if limit > 0 && c.MaxAckPending > limit {
 			return ErrConsumerMaxPendingAckExcess.With(strconv.Itoa(limit))

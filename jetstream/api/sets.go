@@ -262,8 +262,8 @@ func (s *ConsumerSet) Collides(filters []string, except string) bool {
 
 func (s *ConsumerSet) Above(l ConsumerLimits) (names []string) {
 	for name, c := range s.consumers {
-		if l.InactiveThreshold > 0 && c.InactiveThreshold > l.InactiveThreshold ||
-			l.MaxAckPending > 0 && c.MaxAckPending > l.MaxAckPending {
+		if counts(c) && (l.InactiveThreshold > 0 && c.InactiveThreshold > l.InactiveThreshold ||
+			l.MaxAckPending > 0 && c.MaxAckPending > l.MaxAckPending) {
 			names = append(names, name)
 		}
 	}

@@ -127,7 +127,7 @@ func (l *Link) startSource(c *api.ConsumerConfig) {
 		return
 	}
 	if s.OptStartSeq > 0 {
-		c.DeliverPolicy, c.OptStartSeq = api.DeliverByStartSequence, s.OptStartSeq
+		c.DeliverPolicy, c.OptStartSeq = api.DeliverByStartSequence, max(l.progress.StartOf(s).Seq, 1)
 		return
 	}
 	from := s.OptStartTime
@@ -208,7 +208,7 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 func (l *Link) begin(c *api.ConsumerInfo, identity string, now int64) {
 	start, p := passed(c), l.progress
 	// Without a position, only an origin that was known while it was empty can have removed something unseen.
-	placed := l.seq > 0 || (p.Reached || l.identity != "") && progress.StartOf(l.o.Source) == progress.Start{} && p.Guess == 0
+	placed := l.seq > 0 || (p.Reached || l.identity != "") && p.StartOf(l.o.Source) == progress.Start{} && p.Guess == 0
 	if !l.o.Mirror {
 		if l.recreated || identity != "" && l.identity != "" && identity != l.identity {
 			l.forget()

@@ -108,5 +108,6 @@ func (l *Link) forget() {
 		h.Recreated()
 	}
 	l.progress.Cut(0)
+	l.progress.Lapse(l.o.Source, 0)
 	l.seq, l.bookmark = 0, bookmark.Bookmark{}
 }

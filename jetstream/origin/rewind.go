@@ -22,7 +22,7 @@ func (l *Link) Bookmark() (seq uint64, time int64) { return l.bookmark.Seq, l.bo
 // noteSkipped gives a link that has copied nothing a bookmark, if its new consumer begins after the origin's first sequence.
 // A configured start may lie ahead of the origin, so it proves nothing.
 func (l *Link) noteSkipped(c *api.ConsumerInfo, start uint64) {
-	if l.bookmark.Seq == 0 && start > l.seq && start >= l.o.Source.OptStartSeq && !c.Created.IsZero() {
+	if l.bookmark.Seq == 0 && start > l.seq && start >= l.progress.StartOf(l.o.Source).Seq && !c.Created.IsZero() {
 		l.bookmark = bookmark.Bookmark{Seq: start, Time: c.Created.UnixNano()}
 	}
 }
@@ -55,6 +55,7 @@ func (l *Link) rewind(header []byte, now int64) bool {
 		return true
 	}
 	l.progress.Cut(kept)
+	l.progress.Lapse(l.o.Source, kept)
 	l.seq, l.bookmark = min(l.seq, kept), bookmark.Bookmark{Seq: kept, Time: max(l.bookmark.Time, 1)}
 	l.fails = 0
 	l.again(now)

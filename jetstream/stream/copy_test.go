@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -92,8 +93,23 @@ func TestSizeLimitLeavesOutAddedHeaders(t *testing.T) {
 		}
 		copied(true, "1234567890", source)
 		copied(true, "1234567890", "Nats-Scheduler: s", "Nats-Schedule-Next: purge", source)
+		copied(true, "1234567890", "Nats-Stream: R", "Nats-Subject: a", "Nats-Sequence: 2", "Nats-Time-Stamp: t", "Nats-Last-Sequence: 1", source)
 		copied(false, "12345678901", source)
 		copied(false, "1234567890", "A: b", source)
 		h.pub("exceeds maximum", "a", "1234567890", "Nats-Rollup: sub")
+	}
+}
+
+// The largest header of a client fits into a copy, and still acts there.
+func TestHeaderLimitLeavesOutAddedHeaders(t *testing.T) {
+	const id, source = "Nats-Msg-Id: x", "Nats-Stream-Source: O 1 > > a"
+	h := begin(t, func(*api.StreamConfig) {})
+	full := "A: " + strings.Repeat("b", api.MaxHeaderSize-len(block("A: ", id)))
+	copied := func(line string) api.PubAck {
+		ack, _ := h.s.Publish(&Message{Subject: []byte("a"), Header: []byte(block(line, id, source)), Sourced: true}, h.now, &h.out)
+		return ack
+	}
+	if first, again, larger := copied(full), copied(full), copied(full+"b"); first.Error != nil || !again.Duplicate || larger.Error == nil {
+		t.Errorf("%+v, %+v, %+v", first, again, larger)
 	}
 }

@@ -26,6 +26,9 @@ func PutConsumer(d api.ConsumerDecision, old *api.ConsumerConfig) Handler {
 	return func(s *Stream, c *call.Call) {
 		var consumer *Consumer
 		err := s.checkBookmark(c)
+		if err == nil && lacksDurable(d.Config, s.rules.Config().Retention) { // the retention has changed since the decision
+			err = api.ErrClusterNotAvail.Err()
+		}
 		if err == nil {
 			consumer, err = s.putConsumer(d.Name, d.Config)
 		}
@@ -44,6 +47,7 @@ func PutConsumer(d api.ConsumerDecision, old *api.ConsumerConfig) Handler {
 			header := s.identityHeader()
 			if progress.ForLink(d.Config) {
 				header = codec.AppendHeaderAdd(nil, header, progress.PaceHeader, "1")
+				header = describeUnused(header, consumer)
 			}
 			if servesMirror(d.Config) {
 				header = describeOrigin(nil, header, s)
@@ -106,7 +110,10 @@ func DeleteConsumer(s *Stream, c *call.Call) {
 		c.Succeed()
 		return
 	}
-	s.withConsumer(c, func(consumer *Consumer) { consumer.deleteAfterLetters(c, deleteLooks) })
+	s.withConsumer(c, func(consumer *Consumer) {
+		settleCopied(consumer, c.Header)
+		consumer.deleteAfterLetters(c, deleteLooks)
+	})
 }
 
 // PauseConsumer answers CONSUMER.PAUSE.

@@ -34,6 +34,8 @@ type Consumer struct {
 	size    stateSize // at the last recount
 	queue   *queueing // nil for most consumers
 
+	processed store.Seq // from the last answer to flow control, see durableFor
+
 	gone     bool
 	scoped   bool // port.Env.ScopedAcks when the rules got their settings
 	inactive bool // the consumer was unused for too long and must be deleted
@@ -118,6 +120,7 @@ func (c *Consumer) FlowControl(subject string, header []byte) {
 	if c.cannotSettle() {
 		processed = 0
 	}
+	c.processed = min(store.Seq(processed), c.asset.State.Delivered().Stream)
 	c.rules.FlowControl(subject, processed, c.set.now)
 	c.afterEvent()
 }

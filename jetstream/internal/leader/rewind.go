@@ -67,7 +67,7 @@ func (src *Source) storedBookmark(seq uint64) (b bookmark.Bookmark) {
 		floor := src.position.State.AckFloor()
 		b = bookmark.Bookmark{Seq: uint64(floor.Stream), Time: int64(floor.Delivery)}
 	}
-	if b == (bookmark.Bookmark{}) && seq >= src.config.OptStartSeq { // a configured start may lie ahead of the origin
+	if b == (bookmark.Bookmark{}) && seq >= src.progress.StartOf(src.config).Seq { // a configured start may lie ahead of the origin
 		b.Seq = seq
 	}
 	return b

@@ -264,6 +264,7 @@ func (r answerReceiver) Take(in *port.Incoming) port.Verdict {
 	r.source.post(func(now int64) {
 		r.source.link.Answered(r.number, header, body, now)
 		r.source.copyOf.heard(r.source.stream, header, true)
+		r.source.stream.origins.retirer.heard(r.source, header)
 	})
 	return port.Taken
 }

@@ -12,6 +12,7 @@ type sourceLog struct {
 	problem         string // of the last line; empty after a line about its end
 	quiet, gapQuiet int64  // no further line about a problem or a gap before these times
 	explained       bool   // the present problem has got a line of its own
+	unused          bool   // the log has named the consumers that the origin keeps in vain
 	refused         uint64 // sequence in the origin of the last refused copy
 }
 

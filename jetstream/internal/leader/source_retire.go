@@ -7,7 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"peregrine/codec"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/bookmark"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/progress"
 	"peregrine/jetstream/internal/timers"
@@ -39,6 +41,35 @@ func (r *retirer) add(list []progress.Retired) {
 	}
 	o.change()
 	r.soon(0)
+}
+
+// heard takes the header of an origin's answer to src. The origin may have consumers of this stream that the stream does not know,
+// because it was restored from a backup. Those that may hold the only copies of messages are left to the operator.
+func (r *retirer) heard(src *Source, header []byte) {
+	o, at := r.origins, placeOf(src.config)
+	unknown := func(key string) []string {
+		return slices.DeleteFunc(progress.ParseUnused(codec.HeaderGet(header, key)), func(name string) bool { return r.knows(at.Stream, name) })
+	}
+	for _, name := range unknown(progress.ReplacedHeader) {
+		r.add([]progress.Retired{{Place: at, Consumer: name, Index: src.index}})
+	}
+	if names := unknown(progress.UnusedHeader); len(names) > 0 && !src.logged.unused {
+		src.logged.unused = true
+		o.stream.env.Log.Warnf("JetStream %s does not use the consumers %q of its %s, which keep messages there. "+
+			"Delete them, unless a source will need them", o.stream.Title(), names, src.describe())
+	}
+}
+
+// knows reports whether a consumer is in use or retired at any origin with that name. Two API prefixes may lead to one stream.
+func (r *retirer) knows(stream, consumer string) bool {
+	for _, src := range r.origins.running {
+		if cfg := src.config; cfg.Name == stream && (src.progress.Consumer == consumer || cfg.Consumer != nil && cfg.Consumer.Name == consumer) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(r.origins.summary.Retired, func(c progress.Retired) bool {
+		return c.Stream == stream && c.Consumer == consumer
+	})
 }
 
 func (r *retirer) drop(done func(progress.Retired) bool) {
@@ -87,6 +118,7 @@ func (r *retirer) tick() (more bool) {
 			continue
 		}
 		r.ask(c, true)
+		c.Copied = bookmark.Bookmark{}   // another prefix may lead to another stream
 		for _, c.API = range c.Aliases { // the old prefix may lead nowhere any more
 			if !used[consumerAt{c.Place, c.Consumer}] {
 				r.ask(c, false)
@@ -112,7 +144,11 @@ func (r *retirer) ask(c progress.Retired, own bool) {
 func (r *retirer) request(c progress.Retired, inbox string) {
 	s := r.origins.stream
 	subject := strings.ReplaceAll(cmp.Or(c.API, api.Prefix)+".CONSUMER.DELETE."+c.Stream+"."+c.Consumer, "..", ".")
-	s.out.Add(0, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(subject), Reply: []byte(inbox), Asks: true})
+	var header []byte
+	if c.Copied.Seq > 0 {
+		header = codec.AppendHeaderAdd(nil, nil, progress.CopiedHeader, c.Copied.String())
+	}
+	s.out.Add(0, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(subject), Reply: []byte(inbox), Header: header, Asks: true})
 }
 
 // end ends the present round.

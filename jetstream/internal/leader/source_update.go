@@ -162,13 +162,18 @@ func (src *Source) guess() {
 
 // inherit turns all that a source and those that it replaces have copied into spans, if its selection is another one.
 func (u *update) inherit(src *Source, at *startingPoint) {
-	p, start, filters := &src.progress, progress.StartOf(src.config), progress.FiltersOf(src.config)
+	p, filters := &src.progress, progress.FiltersOf(src.config)
 	var former []*Source
 	for _, old := range u.ended[src.config.Name] {
 		if placeOf(old.config) == placeOf(src.config) && (old.index != src.index || old.mirror) {
 			former = append(former, old)
+			p.InheritLapse(&old.progress.Record, src.config)
 		}
 	}
+	if p.Lapsed != src.config.OptStartSeq {
+		p.Changed, p.Lapsed = p.Changed || p.Lapsed != 0, 0
+	}
+	start := p.StartOf(src.config)
 	if len(former) == 0 && p.Start == start {
 		u.suspectAlias(src, at)
 		return
@@ -225,14 +230,15 @@ func (u *update) suspectAlias(src *Source, at *startingPoint) {
 	}
 	if len(p.Spans) > 0 {
 		p.Doubt, p.Changed = progress.Doubt{Identity: from.link.Identity(), Message: bookmark.Bookmark{Seq: seq, Time: time}}, true
-		*at = startingPoint{}
+		p.InheritLapse(&from.progress.Record, src.config)
+		p.Start, *at = p.StartOf(src.config), startingPoint{}
 	}
 }
 
 // spans returns all that a source has copied.
 func (src *Source) spans() []progress.Span {
 	p := &src.progress
-	own := progress.Span{Filters: progress.FiltersOf(src.config), Start: progress.StartOf(src.config), Last: src.link.Seq()}
+	own := progress.Span{Filters: progress.FiltersOf(src.config), Start: p.StartOf(src.config), Last: src.link.Seq()}
 	switch {
 	case src.mirror:
 		own.Last = src.State().LastSeq
@@ -326,6 +332,8 @@ func (u *update) retire(ended []*Source) {
 			continue
 		}
 		r := progress.Retired{Place: placeOf(old.config), Consumer: p.Consumer, Index: old.index}
+		_, r.Copied.Time = old.link.Bookmark()
+		r.Copied.Seq = old.link.Seq()
 		for _, src := range u.fresh[r.Stream] {
 			if at := placeOf(src.config); at != r.Place && len(r.Aliases) < aliasesMax && !slices.Contains(r.Aliases, at.API) {
 				r.Aliases = append(r.Aliases, at.API)

@@ -226,7 +226,10 @@ func (s *Stream) Configure(cfg *api.StreamConfig, revision uint64, done func(err
 		return
 	}
 	old := s.rules.Config()
-	err := s.rules.Configure(cfg, s.set.now, &s.set.effects)
+	err := makeDurable(s, cfg.Retention)
+	if err == nil {
+		err = s.rules.Configure(cfg, s.set.now, &s.set.effects)
+	}
 	s.afterChange(0)
 	if err != nil {
 		done(err)

@@ -32,6 +32,8 @@ type Gap struct{ First, Last, Count uint64 }
 type Record struct {
 	Consumer string `json:"consumer,omitempty"` // name at the origin
 	Start    Start  `json:"start,omitzero"`     // of the configuration to which the position belongs
+	// Lapsed is an opt_start_seq that counts no more, because the origin has begun its sequences again.
+	Lapsed uint64 `json:"lapsed,omitempty"`
 	// Guess is the time before which messages may have been copied and removed. Only a stream that came without positions has one.
 	Guess int64  `json:"guess,omitempty"`
 	Spans []Span `json:"spans,omitempty"`
@@ -70,6 +72,28 @@ func StartOf(s *api.StreamSource) Start {
 		return Start{Time: nanos.Of(*s.OptStartTime)}
 	}
 	return Start{Seq: s.OptStartSeq}
+}
+
+// StartOf returns the start that counts for a source with this record.
+func (r *Record) StartOf(s *api.StreamSource) Start {
+	if r.Lapsed != 0 && r.Lapsed == s.OptStartSeq {
+		return Start{}
+	}
+	return StartOf(s)
+}
+
+// InheritLapse takes over from the record of a source that s replaces, if s has kept its opt_start_seq.
+func (r *Record) InheritLapse(former *Record, s *api.StreamSource) {
+	if former.Lapsed == s.OptStartSeq {
+		r.Lapsed = former.Lapsed
+	}
+}
+
+// Lapse records that the origin gives the sequences after kept to new messages. An opt_start_seq among them was meant for the old ones.
+func (s *State) Lapse(source *api.StreamSource, kept uint64) {
+	if s.StartOf(source).Seq > kept+1 {
+		s.Lapsed, s.Start, s.Changed = source.OptStartSeq, Start{}, true
+	}
 }
 
 // FiltersOf returns the configured filters of a source. An empty list means all subjects.

@@ -1,5 +1,7 @@
 package progress
 
+import "peregrine/jetstream/internal/bookmark"
+
 // Summary is what a stream stores about its origins beside the positions of its sources.
 type Summary struct {
 	Mirror string `json:"mirror,omitempty"` // name of the durable consumer of the mirror
@@ -13,6 +15,8 @@ type Retired struct {
 	Place
 	Consumer string `json:"consumer"`
 	Index    string `json:"index"` // of the source that has used the consumer
+	// Copied says that the source has copied all deliveries up to a sequence, and that none of them is younger than a time.
+	Copied bookmark.Bookmark `json:"copied,omitzero"`
 	// Aliases are other API prefixes that may lead to the same stream.
 	Aliases []string `json:"aliases,omitempty"`
 }
