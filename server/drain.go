@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"peregrine/loop"
+	"peregrine/server/internal/listener"
 )
 
 // The messages of a slowed client wait in its socket. If the connection ends meanwhile, the session drains: the client gets nothing
@@ -45,11 +46,11 @@ func (d *drains) instead(c *session, r Reason) bool {
 	case AuthenticationExpired:
 		waits = waits || c.Conn.Unread() > 0
 	case ServerShutdown, ClientClosed, AuthenticationFailure, ProxyNotTrusted, ProxyRequired, // all but the first: by a reload
-		MaxConnectionsExceeded, MaxAccountConnectionsExceeded, MaxSubscriptionsExceeded:
+		MaxConnectionsExceeded, MaxAccountConnectionsExceeded, MaxSubscriptionsExceeded, listener.DuplicateClientID:
 	default:
 		return false
 	}
-	if !waits || !mayDrain(c) || c.w.srv.accounts.find(c.Account.Name) != c.Account || !c.Conn.CloseAfterInput(r) {
+	if !waits || !mayDrain(c) || c.w.srv.accounts.find(c.Account.Name) != c.Account || !c.stage.kept && !c.Conn.CloseAfterInput(r) {
 		return false
 	}
 	d.begin(c)
@@ -77,10 +78,54 @@ func (d *drains) end(c *session, r Reason) {
 	} else if !c.throttle.hasSlowed() || c.pipe() != nil || r == ClientClosed && !c.stage.closing {
 		return
 	}
-	if n := c.Conn.Unread(); n > 0 {
+	if !c.stage.socketless {
+		d.lose(c, c.Conn.Unread(), r)
+	}
+}
+
+func (d *drains) lose(c *session, n int, r Reason) {
+	if n > 0 {
 		d.lostBytes.Add(int64(n))
 		c.errorf("At least %d bytes that the client has sent are lost: its connection has ended (%s) before they were read", n, r)
 	}
+}
+
+// Drain implements listener.Session.
+func (c adaptedSession) Drain() bool {
+	t := c.throttle
+	if !t.hasSlowed() || !c.w.srv.drains.instead(c.session, listener.DuplicateClientID) {
+		return false
+	}
+	c.stage.kept = true
+	if t.timer.Armed() {
+		c.w.Loop.Cancel(&t.timer)
+		c.Release()
+	}
+	return true
+}
+
+// outlive runs when the connection of a session has closed between Drain and Drained.
+func (d *drains) outlive(c *session) {
+	c.stage.socketless = true
+	d.lose(c, c.Conn.Unread(), listener.DuplicateClientID)
+	c.DropAllSubs()
+}
+
+// Drained implements listener.Session.
+func (c adaptedSession) Drained(lost int) {
+	c.stage.kept = false
+	c.w.srv.drains.lose(c.session, lost, listener.DuplicateClientID)
+	if c.stage.socketless {
+		c.Closed(c.Conn, listener.DuplicateClientID)
+	}
+}
+
+// Pause implements listener.Session.
+func (c adaptedSession) Pause() time.Duration {
+	if c.throttle == nil {
+		return 0
+	}
+	return c.throttle.share.Pause(c.w.Loop.Now())
 }
 
 // drainTimeMax bounds the time for which a stop waits for sessions that drain.

@@ -44,10 +44,12 @@ type session struct {
 
 // stage is the progress of a session's start.
 type stage struct {
-	connected bool // CONNECT was accepted
-	ponged    bool // the server has answered a PING since
-	draining  bool // see drain.go
-	closing   bool
+	connected  bool // CONNECT was accepted
+	ponged     bool // the server has answered a PING since
+	draining   bool // see drain.go
+	kept       bool // the protocol has input to publish, see adaptedSession.Drain
+	socketless bool // the session has outlived its connection for that
+	closing    bool
 }
 
 // openWeb starts the session of a NATS client after its upgrade to WebSocket.
@@ -238,6 +240,10 @@ func (c *session) closeNow(r Reason) {
 func (c *session) Closed(_ *loop.Conn, err error) {
 	c.protocol.Ended()
 	w := c.w
+	if c.stage.kept {
+		w.srv.drains.outlive(c)
+		return
+	}
 	w.srv.drains.end(c, reasonOf(err, false))
 	c.stage.closing = true
 	r := c.closedEarly(reasonOf(err, false), err)

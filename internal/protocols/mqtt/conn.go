@@ -21,6 +21,13 @@ type Session interface {
 	Spend(size int)
 	// Close closes the connection. code is Success after a DISCONNECT.
 	Close(code mqtt.Code)
+	// Drain closes the connection of a slowed client, and passes all input that has arrived to Conn.Data without a pause.
+	// The client may publish until Drained. Drain returns false and does nothing if no input can be waiting.
+	Drain() bool
+	// Drained ends the session after Drain. lost is the number of bytes that were dropped.
+	Drained(lost int)
+	// Pause returns how long the client has to wait before its next message.
+	Pause() time.Duration
 }
 
 // Limits are the present limits of a connection.
@@ -89,6 +96,7 @@ type Conn struct {
 	filters      int                            // includes the suspended ones, and so does filterBytes
 	filterBytes  int
 	status       *statusFeed // nil: no filter has matched a topic of the status
+	backlog      *backlog    // nil, except after the takeover of a slowed client
 }
 
 // NewConn starts the protocol for a client, on its loop.
@@ -106,6 +114,10 @@ func (c *Conn) scratch() *scratch { return c.service.scratch[c.client.Dispatcher
 // Data handles the packets in b, which is borrowed. The results are those of loop.Handler.
 func (c *Conn) Data(b []byte) (consumed, need int) {
 	if c.closing {
+		return len(b), 0
+	}
+	if c.backlog != nil {
+		c.backlog.collect(b)
 		return len(b), 0
 	}
 	d, p := c.client.Dispatcher, &c.scratch().packet
@@ -263,9 +275,16 @@ func (c *Conn) close(code mqtt.Code, reason string) {
 
 // Closing tells the client why the server closes the connection, if its version has a way.
 func (c *Conn) Closing(code mqtt.Code, reason string) {
-	if c.closing {
-		return
+	if b := c.backlog; b != nil { // the client has its reason
+		c.stop()
+		b.end()
+	} else if !c.closing {
+		c.sendReason(code, reason)
+		c.Closed()
 	}
+}
+
+func (c *Conn) sendReason(code mqtt.Code, reason string) {
 	properties := mqtt.Properties(nil).Append(mqtt.Property{ID: mqtt.ReasonString, Value: []byte(reason)})
 	if c.packetMax > 0 && int64(len(properties)+packetRoom) > int64(c.packetMax) {
 		properties = nil
@@ -277,7 +296,6 @@ func (c *Conn) Closing(code mqtt.Code, reason string) {
 	case c.version != 0 || code == mqtt.UnsupportedVersion:
 		c.send(mqtt.AppendConnAck(out, c.version, false, connAckCode(code), properties))
 	}
-	c.Closed()
 }
 
 // packetRoom is the size of a CONNACK or DISCONNECT without its properties, at most, in bytes.
@@ -301,17 +319,25 @@ func (c *Conn) Closed() {
 	if c.closing {
 		return
 	}
+	c.stop()
+	if b := c.backlog; b != nil {
+		b.scan()
+		c.loop().AfterFunc(&c.timer, 0, b.step)
+	} else if !c.parsing {
+		c.leave()
+	}
+}
+
+// stop ends the input and the timers.
+func (c *Conn) stop() {
 	c.closing = true
 	if c.status != nil {
 		c.loop().Cancel(&c.status.timer)
 	}
 	c.loop().Cancel(&c.timer)
-	if !c.parsing {
-		c.leave()
-	}
 }
 
-// leave posts the last event of the connection.
+// leave posts the last event of the connection. Only its will and the messages of its backlog may follow.
 func (c *Conn) leave() {
 	if c.stage < awaitingSession {
 		return

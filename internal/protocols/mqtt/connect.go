@@ -191,7 +191,7 @@ func (c *Conn) displaced(code mqtt.Code, reason string) {
 		c.loop().AfterFunc(&c.timer, flapDelay, func() { c.close(code, reason) })
 	case code == mqtt.SessionTakenOver:
 		c.client.Warnf("Closing: %s", reason)
-		c.close(code, reason)
+		yield(c, reason)
 	default:
 		c.violation(code, reason)
 	}

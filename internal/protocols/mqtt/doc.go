@@ -17,6 +17,7 @@
 // On a server with links, a Conn also posts a copy to the brokers of importing accounts, see imports.go.
 //
 // The topics below $SYS/broker take none of these paths, see status.go.
+// The messages that a slowed connection leaves at a takeover take them later, see backlog.go.
 //
 // # Ownership
 //
@@ -35,4 +36,5 @@
 //	connCostMax     the unfinished events of a connection: it is not read
 //	accountCostMax  those of an account: its publishers are not read; at twice as much, messages of other servers are dropped
 //	repliesMax      answers of JetStream that wait for the runner: they are dropped, and their requests time out
+//	backlogBytesMax the input that slowed connections have left at takeovers: further input is dropped, and counted as lost
 package mqtt

@@ -44,6 +44,8 @@ type Service struct {
 	started time.Time
 	changes atomic.Uint64 // of runners
 
+	backlogBytes atomic.Int64 // see backlogBytesMax
+
 	mu      sync.Mutex // guards the rest
 	runners map[*delivery.Account]*runner
 	leaving bool

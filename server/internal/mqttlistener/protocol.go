@@ -2,6 +2,7 @@ package mqttlistener
 
 import (
 	"strings"
+	"time"
 
 	"peregrine/account"
 	packet "peregrine/codec/mqtt"
@@ -58,6 +59,15 @@ func (p *protocol) Limits() mqtt.Limits {
 
 // Spend implements mqtt.Session.
 func (p *protocol) Spend(size int) { p.session.Spend(size) }
+
+// Drain implements mqtt.Session.
+func (p *protocol) Drain() bool { return p.session.Drain() }
+
+// Drained implements mqtt.Session.
+func (p *protocol) Drained(lost int) { p.session.Drained(lost) }
+
+// Pause implements mqtt.Session.
+func (p *protocol) Pause() time.Duration { return p.session.Pause() }
 
 // Close implements mqtt.Session.
 func (p *protocol) Close(code packet.Code) {

@@ -59,6 +59,9 @@ type Conn struct {
 	WillDenied bool   // the user may not publish the will, so it gets no record
 	AssignedID bool   // the server has chosen ClientID
 
+	// Discarded says that a takeover ends the session. The broker sets it before Peer.Close, and never afterwards.
+	Discarded bool
+
 	session       *session // nil before admit, and after the connection has lost its session
 	willSession   *session // has the state of its will; nil: none
 	lease         *lease   // nil: none
@@ -130,7 +133,7 @@ func (b *Broker) admit(c *Conn) {
 			return
 		}
 		c.tookOver = b.now.Nanos
-		old.displace()
+		old.displace(c.CleanStart)
 	}
 	b.refuseNext(s, mqtt.SessionTakenOver, takenOver)
 	s.next, c.session = c, s
@@ -139,7 +142,11 @@ func (b *Broker) admit(c *Conn) {
 
 const takenOver = "another connection has the same client id"
 
-func (c *Conn) displace() {
+// displace closes c for a takeover. discarded is true if the session is known to end with it.
+func (c *Conn) displace(discarded bool) {
+	if !c.closed {
+		c.Discarded = discarded
+	}
 	c.takenOver = true
 	c.close(mqtt.SessionTakenOver, takenOver)
 }
@@ -173,7 +180,8 @@ func (b *Broker) Ready(c *Conn, denied []string) {
 	b.scanner.resume(s)
 }
 
-// Gone reports that a connection parses no more packets. It is the last call for the connection, except for its will.
+// Gone reports that a connection parses no more packets. It is the last call for the connection, except for its will and
+// for messages without an answer that need no fencing.
 func (b *Broker) Gone(c *Conn, d Disconnect) {
 	b.conns--
 	c.closed, c.gone = true, true

@@ -46,6 +46,7 @@ type announcement struct {
 	// Owner is asked to end the connection whose will has a record up to the sequence Seq.
 	Owner string `json:"owner,omitempty"`
 	Seq   uint64 `json:"seq,omitempty"`
+	Clean bool   `json:"clean,omitempty"` // the client has asked for a clean start; earlier versions neither send nor read it
 }
 
 // follow subscribes to the republished records of the present stream of sessions.
@@ -219,7 +220,7 @@ func (b *Broker) giveUp(s *session, ended bool) {
 	case c == nil:
 	case c.accepted || c.recorded || s.next != nil:
 		c.ended, c.fenced = ended, true
-		c.displace()
+		c.displace(ended)
 		b.detach(s)
 	default: // the CONNECT begins again
 		b.detach(s)
@@ -258,9 +259,9 @@ func (b *Broker) announced(body []byte) {
 	switch s := b.sessions[keyOf(a.ID)]; {
 	case s == nil:
 	case a.Owner == b.boot:
-		b.wills.yield(s, a.Seq)
+		b.wills.yield(s, a.Seq, a.Clean)
 	case s.conn != nil && s.conn.since <= a.At:
-		s.conn.displace()
+		s.conn.displace(false)
 	}
 }
 

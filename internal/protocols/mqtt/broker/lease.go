@@ -295,7 +295,7 @@ func (ls *leases) review() {
 		case !ls.inUse(l):
 			ls.release(l)
 		case l.fenced() && l.conn != nil && l.conn.lease == l && l.conn.accepted:
-			l.conn.displace()
+			l.conn.displace(false)
 		case !l.fenced() && l.record != recordWriting:
 			ls.renew(l)
 		}

@@ -255,7 +255,7 @@ func (b *Broker) lose(s *session, f *inflight, err error) {
 		return
 	}
 	if err == errFenced {
-		s.conn.displace()
+		s.conn.displace(false)
 	} else {
 		s.conn.close(mqtt.UnspecifiedError, notStored)
 	}

@@ -121,7 +121,7 @@ func (rt *retention) write(c *Conn, m *message.Message, done func(seq uint64, er
 		if _, fenced := conflictAt(err); fenced {
 			err = errFenced
 			if again.count == 0 { // a repetition may have had the value of another client
-				c.displace()
+				c.displace(false)
 			}
 		}
 		rt.ended(number)

@@ -405,7 +405,7 @@ func (ws *wills) lose(s *session) {
 	}
 	if c := w.conn; c != nil && c != s.next {
 		c.fenced = true
-		c.displace()
+		c.displace(false)
 	}
 }
 
@@ -436,7 +436,7 @@ func (ws *wills) takeOver(s *session, w *willState) bool {
 	case w.phase == armed && !ws.liveness.quiet(r) && (w.askedAt == 0 || now-w.askedAt < int64(yieldTime)):
 		if w.retryAt <= now {
 			w.askedAt, w.retryAt = earlier(w.askedAt, now), now+int64(beatInterval/4)
-			ws.directory.tell(&announcement{ID: s.id, Owner: r.boot, Seq: w.seq})
+			ws.directory.tell(&announcement{ID: s.id, Owner: r.boot, Seq: w.seq, Clean: s.next != nil && s.next.CleanStart})
 		}
 		ws.scheduler.wakeAt(s, w.retryAt)
 		return false
@@ -450,9 +450,9 @@ func (ws *wills) takeOver(s *session, w *willState) bool {
 }
 
 // yield ends the connection whose will has a record up to seq, because its client has connected to another server.
-func (ws *wills) yield(s *session, seq uint64) {
+func (ws *wills) yield(s *session, seq uint64, clean bool) {
 	if w := s.will; w != nil && w.owner == nil && w.conn != nil && w.phase == armed && w.seq <= seq {
-		w.conn.displace()
+		w.conn.displace(clean)
 	}
 }
 

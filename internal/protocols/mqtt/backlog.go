@@ -1,0 +1,179 @@
+package mqtt
+
+import (
+	"bytes"
+	"time"
+
+	"peregrine/codec/mqtt"
+	"peregrine/internal/protocols/mqtt/message"
+)
+
+// backlog holds the packets that a slowed connection had not handled when another one took its client id. The new connection must
+// not wait for them, but the will depends on a DISCONNECT among them. So they are read at once, and published later.
+//
+//	takeover ─▶ collect ─ the input ends ─▶ scan ─▶ up to the last state, ahead of the rate ─▶ Conn.leave ─▶ the rest, at the rate
+//
+// A state is a message that must not follow a newer value or the will of its client, see broker.Conn.NeedsFencing. After Conn.leave
+// nothing orders or fences it, so it is dropped. No packet gets an answer. The connection's loop owns a backlog.
+type backlog struct {
+	conn    *Conn
+	packets []byte // not handled yet
+	early   int    // bytes of packets up to the end of the last state
+	size    int    // its part of Service.backlogBytes
+	lost    int    // bytes
+	full    bool   // later input is dropped
+	left    bool   // Conn.leave has run
+}
+
+const (
+	// backlogBytesMax bounds the backlogs of a server. The buffer of its socket bounds each one.
+	backlogBytesMax = 128 << 20
+	// advanceMax is how far the states may run ahead of the rate. The budget keeps that debt, so further takeovers gain nothing.
+	advanceMax = 10 * time.Second
+	// backlogPackets bounds the packets of one step.
+	backlogPackets = 256
+	// These bound the time between two steps. A reload or a stop may lift the limit of rate at any time.
+	backlogWaitMin, backlogWaitMax = 5 * time.Millisecond, 250 * time.Millisecond
+)
+
+// yield ends a connection whose client id another one has taken.
+func yield(c *Conn, reason string) {
+	c.sendReason(mqtt.SessionTakenOver, reason)
+	if c.stage == connected && !c.closing && c.session.Drain() {
+		c.backlog = &backlog{conn: c}
+		c.loop().Cancel(&c.timer)
+		return
+	}
+	c.Closed()
+	c.session.Close(mqtt.SessionTakenOver)
+}
+
+// collect copies input.
+func (b *backlog) collect(input []byte) {
+	total := &b.conn.service.backlogBytes
+	b.full = b.full || total.Load()+int64(len(input)) > backlogBytesMax
+	if b.full {
+		b.lost += len(input)
+		return
+	}
+	total.Add(int64(len(input)))
+	b.packets, b.size = append(b.packets, input...), b.size+len(input)
+}
+
+// scan finds the last state and the DISCONNECT. It cuts the packets off at a DISCONNECT or an error.
+func (b *backlog) scan() {
+	c := b.conn
+	parser, aliases, p, end := c.parser, c.aliases, &c.scratch().packet, 0
+	c.aliases = nil
+	for _, subject := range aliases {
+		c.aliases = append(c.aliases, bytes.Clone(subject))
+	}
+	for end < len(b.packets) {
+		size, err := parser.Next(b.packets[end:], p)
+		if err != nil || size == 0 || size > len(b.packets)-end {
+			break
+		}
+		if p.Type == mqtt.Disconnect {
+			c.onDisconnect(p)
+			b.packets = b.packets[:end]
+			break
+		}
+		if p.Type == mqtt.Publish {
+			subject := c.subjectOf(p)
+			if subject == nil {
+				break
+			}
+			if b.isState(p, subject) {
+				b.early = end + size
+			}
+		}
+		end += size
+	}
+	b.lost += len(b.packets) - end
+	b.packets, c.aliases = b.packets[:end], aliases
+}
+
+func (b *backlog) isState(p *mqtt.Packet, subject []byte) bool {
+	return b.conn.brokerConn.NeedsFencing(subject, p.Retain) || message.Sparkplug(subject) == message.Birth
+}
+
+// step publishes the packets that are due, and arranges the next step.
+func (b *backlog) step() {
+	c := b.conn
+	c.limits = c.session.Limits()
+	pause := c.session.Pause()
+	for n := 0; ; n++ {
+		if b.early <= 0 || pause > advanceMax {
+			b.leave()
+		}
+		if len(b.packets) == 0 || n == backlogPackets || b.left && pause > 0 ||
+			c.cost.Load() > connCostMax || c.runner.cost.Load() >= accountCostMax {
+			break
+		}
+		b.handleNext()
+		pause = c.session.Pause()
+	}
+	c.client.Dispatcher.PublishTally(&c.client.Origin)
+	if len(b.packets) == 0 {
+		b.end()
+		return
+	}
+	if !b.left {
+		pause = 0
+	}
+	c.loop().AfterFunc(&c.timer, min(max(pause, backlogWaitMin), backlogWaitMax), b.step)
+}
+
+func (b *backlog) handleNext() {
+	c := b.conn
+	p := &c.scratch().packet
+	size, err := c.parser.Next(b.packets, p)
+	if err != nil { // scan has parsed the same bytes
+		b.lost, b.packets = b.lost+len(b.packets), nil
+		return
+	}
+	b.packets, b.early = b.packets[size:], b.early-size
+	switch {
+	case p.Type == mqtt.PubRel:
+		c.received.Remove(p.ID)
+	case p.Type == mqtt.Publish && !b.publish(p):
+		b.lost += size
+	}
+}
+
+// publish returns false if the message is lost.
+func (b *backlog) publish(p *mqtt.Packet) bool {
+	c := b.conn
+	s, subject := c.scratch(), c.subjectOf(p)
+	if p.QoS == 2 {
+		// Without a PUBREC, the client of a session that goes on sends the message again. The session cannot learn its id any more.
+		if c.received.Has(p.ID) || c.sessionExpiry() > 0 && !c.brokerConn.Discarded {
+			return true
+		}
+		c.received.Add(p.ID)
+	}
+	var ok bool
+	s.reply, ok = replyOf(s.reply[:0], p.Properties, subject)
+	if !ok || p.QoS == 2 && c.limits.RejectQoS2 || b.left && b.isState(p, subject) {
+		return false
+	}
+	return c.publish(p, subject, s.reply, 0) != mqtt.PacketTooLarge
+}
+
+// leave lets the will and the next connection go on, after the subscribers have the messages so far.
+func (b *backlog) leave() {
+	if !b.left {
+		b.left = true
+		b.conn.loop().AfterFlush(b.conn.leave)
+	}
+}
+
+// end drops the remaining packets, and lets the server's session end.
+func (b *backlog) end() {
+	c, lost := b.conn, b.lost+len(b.packets)
+	c.backlog = nil
+	c.service.backlogBytes.Add(-int64(b.size))
+	c.loop().Cancel(&c.timer)
+	b.leave()
+	c.loop().PostTask(func() { c.session.Drained(lost) })
+}
