@@ -16,6 +16,9 @@ import (
 
 // Each copied message names its source and position in a header. This file reads those headers.
 
+// cheapScanBytes is the size up to which a start reads a whole stream.
+const cheapScanBytes = 1 << 20
+
 // scan finds the positions of sources that a crash has lost, or that came without one. It reads the headers of the messages
 // that the stored positions do not take into account. done runs on the shard.
 func (o *origins) scan(done func(error)) {
@@ -30,7 +33,8 @@ func (o *origins) scan(done func(error)) {
 		indexes[index], indexes[cfg.Name] = []string{index}, append(indexes[cfg.Name], index) // old headers have only the name
 		from = min(from, o.covered(index)+1)
 	}
-	if _, last := s.rules.Messages().Bounds(); last < markStep && !o.summary.Complete {
+	_, last := s.rules.Messages().Bounds()
+	if _, size := s.rules.Messages().Held(); last < markStep && size < cheapScanBytes && !o.summary.Complete {
 		from = 1 // that is cheap now, and spares a later source its scan
 	}
 	complete, scanned := from == 1, map[string]origin.Position{}
