@@ -3,6 +3,7 @@ package jetstream
 import (
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +25,21 @@ func (c *testCore) alias(prefix string) {
 			c.publish(0, api.Prefix+strings.TrimPrefix(m.To, prefix), m.Reply, m.Payload, lines...)
 		}
 	}})
+}
+
+// aliasWithout is like alias, but requests and answers lose the headers that begin with some texts. Without its identity,
+// a stream that is created again looks like one that has gone back.
+func (c *testCore) aliasWithout(prefix string, headers ...string) {
+	pass := func(m *testMessage, to, reply string) {
+		lines := slices.DeleteFunc(strings.Split(strings.TrimSpace(m.Header), "\r\n")[1:], func(line string) bool {
+			return slices.ContainsFunc(headers, func(h string) bool { return strings.HasPrefix(line, h) })
+		})
+		c.publish(0, to, reply, m.Payload, lines...)
+	}
+	c.place.listen(testListener{pattern: prefix + ".>", client: func(m *testMessage) {
+		pass(m, api.Prefix+strings.TrimPrefix(m.To, prefix), strings.TrimSuffix("answer."+m.Reply, "."))
+	}})
+	c.place.listen(testListener{pattern: "answer.>", client: func(m *testMessage) { pass(m, strings.TrimPrefix(m.To, "answer."), "") }})
 }
 
 // reboot restarts JetStream without its subscriptions, like a new process. Its requests are not lost any more.
@@ -64,7 +80,7 @@ func following(i *api.StreamInfo) bool {
 // subject a; all others have b. The source begins after 2, its stream is full after 4, and the update comes after 8.
 type sourceUpdate struct {
 	field         string
-	before, after string // sources, separated by semicolons, see cell.sources
+	before, after string // sources, separated by semicolons, see cell.sources; after has one update for each part between bars
 	first         int    // number of messages before the update
 	want          string
 }
@@ -91,6 +107,12 @@ var sourceUpdates = []sourceUpdate{
 	{"consumer.deliver_subject", "consumer=wrong", "consumer=right", 0, "3 5 7 9"},
 	{"name", "filter=a", "other=", 1, "3 other"},
 	{"second source", "filter=a", "filter=a;filter=b", 1, "1 2 3 4 5 6 7 8 9 10"},
+	{"wider later", "filter=a", "none=|", 1, "3 1 2 4 5 6 7 8 9 10"},
+	{"narrower later", "", "none=|filter=a", 4, "1 2 3 4 5 7 9"},
+	{"split later", "", "none=|filter=a|filter=a;filter=b", 4, "1 2 3 4 5 6 7 8 9 10"},
+	{"merged later", "filter=a;filter=b", "filter=a|", 4, "1 2 3 4 5 6 7 8 9 10"},
+	{"opt_start_seq lower later", "seq=3", "none=|filter=* seq=2", 2, "3 4 2 5 6 7 8 9 10"},
+	{"mirror to two sources", "mirror=", "filter=a|filter=a;filter=b", 4, "1 2 3 4 5 6 7 8 9 10"},
 	{"mirror to source", "mirror=", "", 4, "1 2 3 4 5 6 7 8 9 10"},
 }
 
@@ -140,6 +162,8 @@ func (c *cell) sources(text string) {
 				s.Consumer = &api.SourceConsumer{Name: "GIVEN", DeliverSubject: value + "." + c.origin}
 			case "other":
 				s.Name = "OTHER"
+			case "none":
+				c.config.Sources = nil
 			case "mirror":
 				c.config.Sources, c.config.Mirror = nil, s
 			}
@@ -198,6 +222,9 @@ func TestSourceUpdates(t *testing.T) {
 		var cells []*cell
 		for n, row := range sourceUpdates {
 			for _, retention := range []api.Retention{api.RetentionLimits, api.RetentionInterest, api.RetentionWorkQueue} {
+				if retention == api.RetentionInterest && strings.Contains(row.after, "none=") {
+					continue // without a source, the origin drops its backlog
+				}
 				origin := fmt.Sprintf("O%d_%d", n, retention)
 				cells = append(cells, &cell{row, core, origin, retention, api.StreamConfig{Name: "ALL" + origin}, map[string]time.Time{}})
 			}
@@ -218,9 +245,14 @@ func TestSourceUpdates(t *testing.T) {
 		})
 		core.mute.Store(away)
 		each(func(c *cell) {
-			c.sources(c.after)
-			c.config.MaxMsgs = -1
-			c.must("STREAM.UPDATE."+c.config.Name, &c.config)
+			updates := strings.Split(c.after, "|")
+			for n, text := range updates {
+				c.sources(text)
+				if n == len(updates)-1 {
+					c.config.MaxMsgs = -1
+				}
+				c.must("STREAM.UPDATE."+c.config.Name, &c.config)
+			}
 		})
 		if away {
 			core.reboot(disk)
@@ -231,6 +263,83 @@ func TestSourceUpdates(t *testing.T) {
 		})
 		each((*cell).check)
 		core.stop()
+	}
+}
+
+// A source is removed, and its origin gives the same sequences to other messages. Another source then passes these sequences.
+// The source that replaces both copies each new message once.
+func TestRemovedSourceHidesNoNewMessages(t *testing.T) {
+	t.Parallel()
+	for _, how := range []string{"created again", "gone back", "gone back without bookmarks"} {
+		for _, last := range []string{"", "filter=a"} {
+			t.Run(how+" "+last, func(t *testing.T) {
+				t.Parallel()
+				hidesNoNewMessages(t, how, last)
+			})
+		}
+	}
+}
+
+func hidesNoNewMessages(t *testing.T, how, last string) {
+	c := &cell{testCore: newTest(t), origin: "O", config: api.StreamConfig{Name: "ALL"}}
+	switch how {
+	case "created again":
+		c.aliasWithout("$JS.one.API", "Peregrine-Bookmark")
+	case "gone back":
+		c.aliasWithout("$JS.one.API", "Nats-Stream-Identity")
+	default:
+		c.aliasWithout("$JS.one.API", "Nats-Stream-Identity", "Peregrine-")
+	}
+	update := func(text string) {
+		c.sources(text)
+		c.must("STREAM.UPDATE.ALL", &c.config)
+	}
+	o := api.StreamConfig{Name: "O", Subjects: []string{"O.*"}}
+	c.create(o)
+	c.create(c.config)
+	c.storeAll("O.a", "old1 old2")
+	update("api=one filter=a")
+	c.comesToHold("ALL", "old1 old2")
+	update("none=")
+	c.must("STREAM.DELETE.O", nil)
+	c.create(o)
+	c.storeAll("O.a", "a1 a2")
+	c.storeAll("O.b", "b3")
+	update("api=one filter=b")
+	c.comesToHold("ALL", "old1 old2 b3")
+	update("api=one " + last)
+	c.storeAll("O.a", "a4")
+	c.comesToHold("ALL", "old1 old2 b3 a1 a2 a4")
+}
+
+// TestKeptClaims opens a directory with a source whose claim the origin has yet to confirm. With -keep, it writes another such directory.
+func TestKeptClaims(t *testing.T) {
+	t.Parallel()
+	if *keepFormat != "" {
+		keepClaims(t, "testdata/claims-"+*keepFormat+".zip")
+	}
+	c := newTestCore(t, 2)
+	c.start(unpack(t, "testdata/claims-v1.zip"))
+	c.comesToHold("ALL", "3 1 2 4")
+	c.stop()
+}
+
+func keepClaims(t *testing.T, file string) {
+	c := &cell{testCore: newTestCore(t, 2), origin: "O", config: api.StreamConfig{Name: "ALL"}, times: map[string]time.Time{}}
+	disk := vfs.NewMem()
+	c.start(disk)
+	c.before = "filter=a"
+	c.begin()
+	c.send(3, 4)
+	c.comesToHold("ALL", "3")
+	c.mute.Store(true)
+	for _, text := range []string{"none=", ""} {
+		c.sources(text)
+		c.must("STREAM.UPDATE.ALL", &c.config)
+	}
+	c.stop()
+	if err := os.WriteFile(file, pack(t, disk), 0o644); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -43,8 +43,8 @@ func (l *Link) send(now int64) {
 			header = codec.AppendHeaderAdd(nil, header, headerStream, l.identity)
 		}
 	}
-	if l.bookmark.Seq > 0 && l.level > 0 {
-		header = codec.AppendHeaderAdd(nil, header, bookmark.Header, l.bookmark.String())
+	if b := l.requestBookmark(); b.Seq > 0 && l.level > 0 {
+		header = codec.AppendHeaderAdd(nil, header, bookmark.Header, b.String())
 	}
 	if c := l.o.Source.Consumer; c != nil {
 		l.at = now + resetLate + l.patience
@@ -199,13 +199,14 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 	default:
 		l.window.needed = l.mayPace() && codec.HeaderGet(header, progress.PaceHeader) == nil
 		if identity := string(codec.HeaderGet(header, headerStream)); !l.doubts(identity, now) {
-			l.begin(r.ConsumerInfo, identity, now)
+			confirms := l.level > 0 && l.o.Source.Consumer == nil && codec.HeaderGet(header, progress.PaceHeader) != nil
+			l.begin(r.ConsumerInfo, identity, confirms, now)
 		}
 	}
 }
 
-// begin starts following a consumer of the origin.
-func (l *Link) begin(c *api.ConsumerInfo, identity string, now int64) {
+// begin starts following a consumer of the origin, unless a claim needs another request. See checksClaims for confirms.
+func (l *Link) begin(c *api.ConsumerInfo, identity string, confirms bool, now int64) {
 	start, p := passed(c), l.progress
 	// Without a position, only an origin that was known while it was empty can have removed something unseen.
 	placed := l.seq > 0 || (p.Reached || l.identity != "") && p.StartOf(l.o.Source) == progress.Start{} && p.Guess == 0
@@ -215,6 +216,9 @@ func (l *Link) begin(c *api.ConsumerInfo, identity string, now int64) {
 			placed = false
 		}
 		l.identity, l.recreated = identity, false
+		if l.checksClaims(confirms, now) {
+			return
+		}
 	} else if start > l.seq {
 		l.o.Port.Advance(start)
 	}

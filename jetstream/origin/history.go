@@ -109,5 +109,5 @@ func (l *Link) forget() {
 	}
 	l.progress.Cut(0)
 	l.progress.Lapse(l.o.Source, 0)
-	l.seq, l.bookmark = 0, bookmark.Bookmark{}
+	l.seq, l.bookmark, l.claiming = 0, bookmark.Bookmark{}, false
 }

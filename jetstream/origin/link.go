@@ -123,6 +123,7 @@ type Link struct {
 
 	bookmark, suspected bookmark.Bookmark // see rewind.go
 	diverged            bool              // the origin of a mirror has refused the bookmark
+	claiming            bool              // requests have the bookmark of the first claim, see claims.go
 
 	copy   Copy                                           // for the Port, so that a message needs no allocation
 	buffer struct{ plain, value, header, subject []byte } // memory for the copy

@@ -19,6 +19,14 @@ type rewinder interface{ Rewound(copied, kept uint64) }
 // Bookmark returns the sequence and the time in the origin of the last copied message. After a restart, a link needs both.
 func (l *Link) Bookmark() (seq uint64, time int64) { return l.bookmark.Seq, l.bookmark.Time }
 
+// requestBookmark returns the bookmark that a request carries.
+func (l *Link) requestBookmark() bookmark.Bookmark {
+	if l.claiming {
+		return l.progress.Claims[0].Bookmark
+	}
+	return l.bookmark
+}
+
 // noteSkipped gives a link that has copied nothing a bookmark, if its new consumer begins after the origin's first sequence.
 // A configured start may lie ahead of the origin, so it proves nothing.
 func (l *Link) noteSkipped(c *api.ConsumerInfo, start uint64) {
@@ -42,8 +50,12 @@ func (l *Link) suspectsRewind(ack *api.Ack) bool {
 // last shared message. A mirror cannot store two messages under one sequence, so it keeps its messages and reports the problem.
 func (l *Link) rewind(header []byte, now int64) bool {
 	kept, err := strconv.ParseUint(string(codec.HeaderGet(header, bookmark.KeptHeader)), 10, 64)
-	if err != nil || kept >= l.bookmark.Seq {
+	if err != nil || kept >= l.requestBookmark().Seq {
 		return false
+	}
+	if l.claiming {
+		l.cutClaim(kept, now)
+		return true
 	}
 	if r, ok := l.o.Port.(rewinder); ok && !l.diverged {
 		r.Rewound(l.seq, kept)

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -30,6 +31,10 @@ type update struct {
 	fresh      map[string][]*Source
 	uses       map[string]int     // number of configured sources for each name of an origin
 	taken      map[[2]string]bool // names of origins and consumers
+	stays      map[string]bool    // index names of the sources that go on as they are
+
+	indexes map[string][]string         // of the positions that claimsAt has not read yet, by place
+	claims  map[string][]progress.Claim // of the other positions, by place
 }
 
 // aliasesMax bounds the new API prefixes of one update that may lead to the origin of an ended source.
@@ -50,7 +55,7 @@ func (o *origins) configure(recovering bool) error {
 	}
 	s := o.stream
 	u := update{origins: o, recovering: recovering, ended: map[string][]*Source{}, fresh: map[string][]*Source{},
-		uses: map[string]int{}, taken: map[[2]string]bool{}}
+		uses: map[string]int{}, taken: map[[2]string]bool{}, stays: map[string]bool{}}
 	fresh, ended := u.compare()
 	if _, last := s.rules.Messages().Bounds(); last == 0 && s.rules.Config().Mirror == nil {
 		o.summary.Complete = true
@@ -95,9 +100,10 @@ func (u *update) compare() (fresh, ended []*Source) {
 	for _, w := range wanted {
 		u.uses[w.Name]++
 		index := origin.IndexName(w)
+		u.stays[index] = u.recovering
 		if src := u.running[index]; src != nil && src.mirror == mirror && sameRoute(src.config, w) &&
 			progress.StartOf(src.config) == progress.StartOf(w) {
-			kept[index] = src
+			kept[index], u.stays[index] = src, true
 			u.taken[[2]string{w.Name, src.progress.Consumer}] = true
 			continue
 		}
@@ -144,7 +150,10 @@ func (u *update) load(src *Source) (at startingPoint) {
 	if src.position == nil && at.seq == 0 && u.recovering {
 		src.guess()
 	}
-	u.inherit(src, &at)
+	claims := u.inherit(src, &at)
+	if !u.recovering || src.position == nil {
+		p.SetClaims(append(u.claimsAt(src), claims...))
+	}
 	return at
 }
 
@@ -160,13 +169,16 @@ func (src *Source) guess() {
 		"Set opt_start_seq to copy them", of.Account.Name, of.Name, src.describe(), st.LastTime)
 }
 
-// inherit turns all that a source and those that it replaces have copied into spans, if its selection is another one.
-func (u *update) inherit(src *Source, at *startingPoint) {
+// inherit turns what a source or one that it replaces has copied into spans, if its selection is another one. Only one position
+// can be taken over like this, because the link has one bookmark. inherit returns the claims of all replaced sources.
+func (u *update) inherit(src *Source, at *startingPoint) (claims []progress.Claim) {
 	p, filters := &src.progress, progress.FiltersOf(src.config)
-	var former []*Source
+	ran := false // the source's own position was in use until now
 	for _, old := range u.ended[src.config.Name] {
-		if placeOf(old.config) == placeOf(src.config) && (old.index != src.index || old.mirror) {
-			former = append(former, old)
+		if old.index == src.index && !old.mirror {
+			ran = true
+		} else if placeOf(old.config) == placeOf(src.config) {
+			claims = append(claims, old.claim())
 			p.InheritLapse(&old.progress.Record, src.config)
 		}
 	}
@@ -174,35 +186,22 @@ func (u *update) inherit(src *Source, at *startingPoint) {
 		p.Changed, p.Lapsed = p.Changed || p.Lapsed != 0, 0
 	}
 	start := p.StartOf(src.config)
-	if len(former) == 0 && p.Start == start {
+	switch {
+	case len(claims) == 0 && p.Start == start:
 		u.suspectAlias(src, at)
-		return
-	}
-	if src.config.Consumer == nil { // the filter of a configured consumer is unknown here
+		return nil
+	case len(claims) > 0 && !ran: // a position from an earlier time is among the claims of the place
+		longest := slices.MaxFunc(claims, func(a, b progress.Claim) int { return cmp.Compare(a.Bookmark.Seq, b.Bookmark.Seq) })
+		p.Spans, p.Doubt, at.identity, at.bookmark = nil, progress.Doubt{}, longest.Identity, longest.Bookmark
+		p.Add(longest.Spans...)
+	case src.config.Consumer == nil: // the filter of a configured consumer is unknown here
 		p.Add(progress.Span{Filters: filters, Start: p.Start, Last: at.seq})
-	}
-	for _, old := range former {
-		seq, time := old.link.Bookmark()
-		if identity := old.link.Identity(); identity != "" && identity != at.identity {
-			if at.identity != "" && !old.progress.Reached {
-				continue // the origin was created again, and only one of the two has seen that
-			}
-			if at.identity != "" {
-				p.Spans, at.bookmark = nil, bookmark.Bookmark{}
-			}
-			at.identity = identity
-		}
-		if old.progress.Doubt == (progress.Doubt{}) {
-			p.Add(old.spans()...)
-		}
-		if seq > at.bookmark.Seq {
-			at.bookmark = bookmark.Bookmark{Seq: seq, Time: time}
-		}
 	}
 	p.Start, p.Guess, p.Consumer, p.Changed, src.unnamed = start, 0, "", true, false
 	if at.seq = p.Resume(filters); at.bookmark.Seq == 0 {
 		at.bookmark.Time = 0 // an origin that has gone back to its beginning is read from the configured start now
 	}
+	return claims
 }
 
 // suspectAlias lets a new source take over from the source with another API prefix that it replaces. Its link finds out whether

@@ -5,8 +5,9 @@
 // # Words
 //
 // A selection is the set of messages that a configuration asks for. A span is the part of a selection that has been copied. After
-// an update of its selection, a source reads its origin from the configured start again, and leaves out its spans. A retired
-// consumer is a durable consumer at an origin that no source uses any more.
+// an update of its selection, a source reads its origin from the configured start again, and leaves out its spans. A claim
+// is a set of spans from another source, which the origin has yet to confirm. A retired consumer is a durable consumer at an
+// origin that no source uses any more.
 //
 // # Format
 //

@@ -38,6 +38,8 @@ type Record struct {
 	Guess int64  `json:"guess,omitempty"`
 	Spans []Span `json:"spans,omitempty"`
 	Doubt Doubt  `json:"doubt,omitzero"`
+	// Claims become spans when the origin has confirmed them.
+	Claims []Claim `json:"claims,omitempty"`
 }
 
 // Start is the configured beginning of a selection. A sequence counts before a time, which is in Unix nanoseconds.
@@ -51,6 +53,7 @@ type Span struct {
 	Filters []string `json:"filters,omitempty"` // none: all subjects
 	Start   Start    `json:"start,omitzero"`
 	Last    uint64   `json:"last"`
+	Until   int64    `json:"until,omitempty"` // if not 0, no younger message belongs to the span
 }
 
 // Doubt marks spans that were copied through another API prefix. They count only if the new prefix leads to a stream with
@@ -134,7 +137,7 @@ func ConsumerName(stream, account, domain, distinction string, mirror bool) stri
 // Add adds spans, and drops those that another span contains.
 func (r *Record) Add(spans ...Span) {
 	for _, s := range spans {
-		if s.Last == 0 || slices.ContainsFunc(r.Spans, func(o Span) bool { return o.contains(s) }) {
+		if s.Last == 0 || r.has(s) {
 			continue
 		}
 		r.Spans = append(slices.DeleteFunc(r.Spans, s.contains), s)
@@ -144,8 +147,17 @@ func (r *Record) Add(spans ...Span) {
 	}
 }
 
+func (r *Record) has(s Span) bool {
+	return slices.ContainsFunc(r.Spans, func(o Span) bool { return o.contains(s) })
+}
+
 func (s Span) contains(o Span) bool {
-	return s.Last >= o.Last && s.Start.Seq <= max(o.Start.Seq, 1) && s.beginsBy(o.Start.Time) && s.matchesAll(o.Filters)
+	return s.Last >= o.Last && s.Start.Seq <= max(o.Start.Seq, 1) && s.beginsBy(o.Start.Time) && s.lastsTo(o.Until) &&
+		s.matchesAll(o.Filters)
+}
+
+func (s Span) lastsTo(time int64) bool {
+	return s.Until == 0 || time != 0 && time <= s.Until
 }
 
 func (s Span) beginsBy(time int64) bool {
@@ -171,7 +183,7 @@ func matches[T sublist.Text](subject T, filters []string) bool {
 // Copied reports whether a span has the message.
 func (r *Record) Copied(subject []byte, seq uint64, time int64) bool {
 	for i := range r.Spans {
-		if s := &r.Spans[i]; seq <= s.Last && seq >= s.Start.Seq && s.beginsBy(time) && matches(subject, s.Filters) {
+		if s := &r.Spans[i]; seq <= s.Last && seq >= s.Start.Seq && s.beginsBy(time) && s.lastsTo(time) && matches(subject, s.Filters) {
 			return true
 		}
 	}
@@ -185,7 +197,7 @@ func (r *Record) Resume(filters []string) (seq uint64) {
 		moved = false
 		for _, s := range r.Spans {
 			// Only the origin knows whether another start time lies before or after the end of a span.
-			if s.Start.Time == r.Start.Time && s.Start.Seq <= next && s.Last >= next && s.Last < 1<<63 && s.matchesAll(filters) {
+			if s.Start.Time == r.Start.Time && s.Start.Seq <= next && s.Last >= next && s.Last < 1<<63 && s.Until == 0 && s.matchesAll(filters) {
 				seq, next, moved = s.Last, s.Last+1, true
 			}
 		}

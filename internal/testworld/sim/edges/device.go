@@ -31,11 +31,6 @@ type edge struct {
 	sources  []*api.StreamSource // in the newest configuration of ALL
 	selected map[string]bool     // subjects that any configuration has selected
 	former   []*api.StreamSource // the last sources that were not empty
-
-	// A source learns what was copied only from the sources that it replaces. After an update that has not replaced all of them,
-	// the edge is loose: each update may copy the messages with numbers below repeatable again.
-	loose      bool
-	repeatable int
 }
 
 // message is a message of DATA. Its number is its index in edge.messages.

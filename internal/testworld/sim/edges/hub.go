@@ -1,8 +1,6 @@
 package edges
 
 import (
-	"math"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -54,11 +52,6 @@ func (e *edge) drawSources(r virtual.Random) (sources []*api.StreamSource) {
 // setSources notes the sources of the next configuration.
 func (e *edge) setSources(sources []*api.StreamSource) {
 	if len(sources) > 0 {
-		stays := slices.ContainsFunc(sources, func(s *api.StreamSource) bool {
-			return slices.ContainsFunc(e.sources, func(old *api.StreamSource) bool { return reflect.DeepEqual(s, old) })
-		})
-		returns := len(e.sources) == 0 && len(e.former) > 0
-		e.loose = e.loose || (stays || returns) && !reflect.DeepEqual(sources, e.former)
 		e.former = sources
 	}
 	e.sources = sources
@@ -93,10 +86,6 @@ func (f *fleet) configure(verb string) {
 func (f *fleet) change(e *edge, sources []*api.StreamSource) {
 	f.s.Count("update of a source")
 	e.setSources(sources)
-	if e.loose {
-		e.repeatable = math.MaxInt
-		defer func() { e.repeatable = len(e.messages) }()
-	}
 	f.configure("UPDATE")
 }
 
@@ -137,10 +126,6 @@ func (f *fleet) audit(stored *api.StoredMsg) {
 		f.s.Abort(virtual.Altered, "ALL has %.40q on %s as sequence %d, which no source selects", stored.Data, stored.Subject, stored.Sequence)
 	}
 	e := f.edges[i]
-	if m.copied && m.number < e.repeatable {
-		f.s.Count("second copy by an added source")
-		return
-	}
 	if m.copied {
 		f.s.Abort(virtual.Twice, "ALL has %v again as sequence %d", m, stored.Sequence)
 	}
