@@ -92,7 +92,7 @@ func (s *Shard) open() (stored []*replica.Stored) {
 		s.check(err)
 		stored = append(stored, found)
 	})
-	memory := budget.New(64<<20, 1, e.Shards()[0].Ring)
+	memory := budget.New(96<<20, 1, e.Shards()[0].Ring)
 	s.Directory = directory.New("", memory)
 	s.Directory.SetCapacity(directory.Capacity{MaxMemory: 1 << 30, MaxStorage: 1 << 30})
 	s.Account = s.Directory.NewAccount(s.Place)
