@@ -31,6 +31,7 @@ func loadShop(t *testing.T, r *region) {
 	js.stream(jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}, MaxBytes: 64 << 20})
 	js.stream(jetstream.StreamConfig{Name: "PAYMENTS", Subjects: []string{"payments.*"}})
 	js.stream(jetstream.StreamConfig{Name: "SESSIONS", Subjects: []string{"sessions.*"}, Storage: jetstream.MemoryStorage, MaxMsgs: 500})
+	js.stream(jetstream.StreamConfig{Name: "TAKINGS", Sources: []*jetstream.StreamSource{{Name: "PAYMENTS"}}})
 	js.publish("payments.card", 300, 900)
 	js.publish("sessions.web", 320, 200)
 	js.consumer("ORDERS", jetstream.ConsumerConfig{Durable: "archive"})
