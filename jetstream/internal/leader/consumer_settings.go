@@ -23,7 +23,7 @@ func (s *Stream) settings(c *api.ConsumerConfig) *consumer.Config {
 		Original:       c.ReplayPolicy == api.ReplayOriginal,
 		LastPerSubject: deliverPolicies[c.DeliverPolicy] == consumer.DeliverLastPerSubject,
 		DeliverSubject: c.DeliverSubject, DeliverGroup: c.DeliverGroup, Heartbeat: c.Heartbeat, FlowControl: c.FlowControl,
-		RateBits: c.RateLimit, BurstBytes: s.burst(), Paced: c.Direct || c.Sourcing || c.AckPolicy == api.AckFlowControl,
+		RateBits: c.RateLimit, BurstBytes: s.burst(), Paced: c.Direct || c.Sourcing,
 		MaxWaiting: c.MaxWaiting, MaxRequestBatch: c.MaxRequestBatch, MaxRequestExpires: c.MaxRequestExpires,
 		MaxRequestMaxBytes: c.MaxRequestMaxBytes,
 		Groups:             c.PriorityGroups, PriorityTimeout: c.PinnedTTL,
