@@ -62,6 +62,8 @@ func TakesLetters(c *api.StreamConfig) (some, only bool) {
 // Risk says how the limits of a target end letters, or returns "".
 func Risk(target *api.StreamConfig) string {
 	switch {
+	case target.MaxMsgsPerSubject > 0 && !target.DiscardNewPerSubject:
+		return `removes old dead letters when a subject is full. With "discard": "new" and "discard_new_per_subject" they wait instead`
 	case Evicts(target):
 		return `removes old dead letters when it is full. With "discard": "new" they wait instead`
 	case target.MaxAge > 0:
