@@ -220,7 +220,8 @@ func TestHostilePeers(t *testing.T) {
 // A server that stops reading slows its publishers down, and is disconnected. The memory for it has a bound.
 func TestPeerStopsReading(t *testing.T) {
 	t.Parallel()
-	n := start(t, harness.Peregrine, "a", settings{cluster: `write_deadline: "2s"`})
+	// The link ends after two deadlines, because the socket still takes some bytes at the first one.
+	n := start(t, harness.Peregrine, "a", settings{cluster: `write_deadline: "1s"`})
 	c, err := net.DialTimeout("tcp", n.route, harness.Patience)
 	if err != nil {
 		t.Fatal(err)

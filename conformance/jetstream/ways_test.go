@@ -132,6 +132,10 @@ func TestWays(t *testing.T) {
 						c.republished = harness.Subscribe(t, c.nc, "again."+name+".>", "")
 						run(c)
 					}
+					if way == "schedule" && title == "no interest" { // nats-server removes the schedule before it is due
+						harness.Poll(t, "the schedule has fired", func() bool { return strings.Contains(got.outcome(), "Messages:0 First:5 Last:4") })
+						return
+					}
 					converge(t, want, got)
 				})
 			})
