@@ -344,7 +344,7 @@ func TestMutants(t *testing.T) {
 		}
 		return false
 	}
-	scenarios := []func(func(vfs.Call) bool) error{catalogScenario, consumerScenario, killedFolderScenario, orphanScenario, func(skip func(vfs.Call) bool) error {
+	scenarios := []func(func(vfs.Call) bool) error{spareScenario, catalogScenario, consumerScenario, killedFolderScenario, orphanScenario, func(skip func(vfs.Call) bool) error {
 		return tailScenario(t, skip)
 	}, play}
 	for _, scenario := range scenarios[:len(scenarios)-1] {
@@ -379,7 +379,7 @@ func TestMutants(t *testing.T) {
 
 // own tells whether a call is made by this package, or for the log by a store.
 func own(site string) bool {
-	for _, file := range []string{"engine.go", "opening.go", "catalog.go", "tail.go", "spill.go", "direct.go", "folder.go"} {
+	for _, file := range []string{"engine.go", "opening.go", "catalog.go", "tail.go", "spill.go", "direct.go", "folder.go", "spare.go"} {
 		if strings.HasPrefix(site, file) {
 			return true
 		}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"path"
 	"strings"
@@ -221,19 +222,29 @@ func TestSpareFile(t *testing.T) {
 
 // After a power cut, another program could take the space of a spare file that was not synced.
 func TestSpareFileSurvivesAPowerCut(t *testing.T) {
+	must(t, spareScenario(func(vfs.Call) bool { return false }))
+}
+
+// spareScenario cuts the power after each of two starts. skip names the syncs that have no effect.
+func spareScenario(skip func(vfs.Call) bool) error {
 	mem := vfs.NewMem()
+	disk := vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
 	w := newSim(1)
 	w.options.SpareBytes = 1 << 20
 	for _, start := range []string{"first", "second"} {
-		_, err := w.open(mem)
-		must(t, err)
-		must(t, w.pass(2e9))
-		left := mem.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
-		if file, err := left.Stat(spareName); err != nil || file.Size != 1<<20 {
-			t.Errorf("after the %s start: %+v, %v", start, file, err)
+		if _, err := w.open(disk); err != nil {
+			return err
 		}
-		must(t, w.e.Close())
+		err := w.pass(2e9)
+		left := mem.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+		if err = errors.Join(err, w.e.Close()); err != nil {
+			return err
+		}
+		if file, err := left.Stat(spareName); err != nil || file.Size != 1<<20 {
+			return fmt.Errorf("after the %s start: %+v, %v", start, file, err)
+		}
 	}
+	return nil
 }
 
 func keysOf(m map[string]string) (names []string) {
