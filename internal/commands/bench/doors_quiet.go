@@ -66,7 +66,7 @@ func (s tokenStorm) run(r *run) error {
 	if err := r.allowFiles(2 * wave); err != nil {
 		return err
 	}
-	n := wave * s.waves
+	n := wave * r.scaled(s.waves, 1)
 	logins := slices.Repeat([]login{r.target.login}, n)
 	var plain *hdrhistogram.Histogram
 	prepare := func() (err error) {
