@@ -77,7 +77,9 @@ func appendProperty(dst []byte, p *mqtt.Property, clock func() int64) []byte {
 	case mqtt.PayloadFormat:
 		return appendNumber(dst, keyFormat, int64(p.Number))
 	case mqtt.MessageExpiry:
-		return appendNumber(dst, keyExpires, clock()+max(int64(p.Number), 1)*1000) // with 0, present subscribers must still get it
+		if p.Number > 0 {
+			return appendNumber(dst, keyExpires, clock()+int64(p.Number)*1000)
+		}
 	case mqtt.ContentType:
 		if !fitsValue(p.Value) || bytes.IndexByte(p.Value, '%') >= 0 {
 			return appendLine(dst, keyContentType, url.PathEscape(string(p.Value)))

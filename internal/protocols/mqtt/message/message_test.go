@@ -89,9 +89,9 @@ func TestExpiry(t *testing.T) {
 	}
 }
 
-func TestExpiryOfZeroIsTheShortest(t *testing.T) {
+func TestExpiryOfZeroIsNone(t *testing.T) {
 	header := AppendHeader(nil, &mqtt.Packet{Properties: mqtt.Properties(nil).Append(mqtt.Property{ID: mqtt.MessageExpiry})}, "", clock)
-	if got, want := Expires(header), clock()+1000; got != want {
-		t.Errorf("the message expires at %d, want %d", got, want)
+	if got := Expires(header); got != 0 {
+		t.Errorf("the message expires at %d, want never", got)
 	}
 }
