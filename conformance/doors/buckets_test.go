@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -132,4 +133,38 @@ func TestDroppedChangeIsNoSuccess(t *testing.T) {
 	for range 2 {
 		s.want(204, "DELETE /v1/kv/b/a", "", "Idempotency-Key: 2")
 	}
+}
+
+func TestRepeatedChangeSucceeds(t *testing.T) {
+	t.Parallel()
+	s := start(t, onlyAPI+withStore+`authorization { users: [
+		{ user: admin, password: p }
+		{ user: second, password: p }
+		{ user: writer, password: p, permissions: { publish: "$KV.>" } }
+		{ user: reader, password: p, permissions: { publish: ["$KV.>", "$JS.API.DIRECT.GET.>"] } }
+	] }`)
+	must(jetStream(s.connect(nats.UserInfo("admin", "p"))).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b", History: 2}))
+	put := func(status int, user, key, value, id string) string {
+		t.Helper()
+		h := s.want(status, "PUT /v1/kv/b/"+key, value, basic(user, "p"), "Idempotency-Key: "+id).Header
+		return h.Get("ETag") + h.Get("X-Nats-Duplicate")
+	}
+	same(t, "first", put(204, "writer", "a", "one", "1"), `"1"`)
+	for i, next := range []string{"2", "3", "4"} { // revision 1 is the value, then in the history, and then removed
+		same(t, "repeated", put(204, "writer", "a", "one", "1"), `"1"true`)
+		put(409, "writer", "a", "other", "1")
+		put(409, "writer", "b", "one", "1")
+
+		// The server remembers nothing for these logins, as if another server had taken the first request.
+		for _, user := range []string{"second", "reader"} {
+			same(t, "repeated by "+user, put(204, user, "a", "one", "1"), `"1"true`)
+			put(409, user, "b", "one", "1")
+		}
+		if i < 2 {
+			put(409, "second", "a", "other", "1")
+		}
+		put(204, "admin", "a", "newer", next)
+	}
+	same(t, "repeated without the right to read", put(204, "writer", "a", "newer", "4"), `"4"true`)
+	s.want(204, "PUT /v1/kv/b/a", "", basic("admin", "p"), "If-None-Match: ")
 }

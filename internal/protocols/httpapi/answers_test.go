@@ -157,6 +157,14 @@ func TestHealth(t *testing.T) {
 	}
 }
 
+func TestOpenAPINamesEachHeader(t *testing.T) {
+	for _, name := range []string{revisionHeader, duplicateHeader, subjectHeader, replyHeader} {
+		if !strings.Contains(string(openAPI), `"`+name+`": {`) {
+			t.Errorf("openapi.json lacks %s", name)
+		}
+	}
+}
+
 func TestOpenAPINamesEachParameter(t *testing.T) {
 	for _, r := range routes {
 		for _, name := range r.parameters {

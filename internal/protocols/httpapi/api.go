@@ -58,6 +58,7 @@ type API struct {
 	server  *http.Server
 	conns   connections
 	callers callers
+	changes recentChanges
 	leaving atomic.Bool
 
 	responses  [statusMax]atomic.Int64 // by status

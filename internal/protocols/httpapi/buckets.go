@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"net/http"
@@ -41,9 +40,10 @@ func parseKey(path string) (key, error) {
 	return key{bucketStream + bucket, bucketSubject + bucket + "." + name}, cmp.Or(checkBucket(bucket), checkKey(name))
 }
 
-// entry is the last message of a key.
+// entry is a message of a key.
 type entry struct {
-	Revision uint64 `json:"seq"` // 0: there is none
+	Revision uint64 `json:"seq"`     // 0: there is none
+	Subject  string `json:"subject"` // only from loadFromLeader
 	Header   []byte `json:"hdrs"`
 	Data     []byte `json:"data"`
 }
@@ -54,15 +54,7 @@ func (e *entry) exists() bool { return e.Revision != 0 && operationOf(e.Header) 
 func (x *exchange) load(k key) (e entry, err error) {
 	m, err := x.ask(message{subject: "$JS.API.DIRECT.GET." + k.stream + "." + k.subject}, answerTimeout)
 	if errors.Is(err, errNoResponders) { // the bucket is missing, or allows no direct gets
-		var v struct {
-			Message entry `json:"message"`
-		}
-		m, err = x.ask(message{subject: "$JS.API.STREAM.MSG.GET." + k.stream, data: encode(map[string]string{"last_by_subj": k.subject})},
-			answerTimeout)
-		if err = decodeAnswer(m, err, &v); hasCode(err, codeNoMessage) {
-			return e, nil
-		}
-		return v.Message, err
+		return x.loadFromLeader(k.stream, map[string]string{"last_by_subj": k.subject})
 	} else if err != nil {
 		return e, err
 	}
@@ -83,6 +75,18 @@ func (x *exchange) load(k key) (e entry, err error) {
 	return e, nil
 }
 
+// loadFromLeader reads the message that a request of STREAM.MSG.GET names.
+func (x *exchange) loadFromLeader(stream string, request any) (entry, error) {
+	var v struct {
+		Message entry `json:"message"`
+	}
+	m, err := x.ask(message{subject: "$JS.API.STREAM.MSG.GET." + stream, data: encode(request)}, answerTimeout)
+	if err = decodeAnswer(m, err, &v); hasCode(err, codeNoMessage) {
+		return entry{}, nil
+	}
+	return v.Message, err
+}
+
 func (x *exchange) setRevision(revision uint64) {
 	text := strconv.FormatUint(revision, 10)
 	x.w.Header()["ETag"] = []string{`"` + text + `"`}
@@ -95,13 +99,16 @@ func parseETag(tag string) (revision uint64, ok bool) {
 	return revision, err == nil
 }
 
-// condition returns all lines of a conditional header as one list. A header without a value gives a list that matches nothing.
+// noTags is a list of entity tags that matches nothing.
+const noTags = ","
+
+// condition returns all lines of a conditional header as one list. A header without a value gives noTags.
 func (x *exchange) condition(name string) string {
 	lines := x.r.Header[name]
 	if lines == nil {
 		return ""
 	}
-	return cmp.Or(strings.Join(lines, ","), ",")
+	return cmp.Or(strings.Join(lines, ","), noTags)
 }
 
 // lists reports whether a list of entity tags has a revision, or is "*".
@@ -169,6 +176,9 @@ var errCondition = failf(http.StatusPreconditionFailed, "the key has another rev
 func (x *exchange) change(k key, m message) error {
 	m.subject = k.subject
 	match, unless := x.condition("If-Match"), x.condition("If-None-Match")
+	if unless == noTags { // this condition always holds
+		unless = ""
+	}
 	expected, isRevision := parseETag(match)
 	var revision uint64
 	var err error
@@ -242,21 +252,8 @@ func (x *exchange) store(k key, m message) (revision uint64, err error) {
 	if err = decodeAnswer(answer, err, &ack); err == nil && ack.Sequence == 0 {
 		err = errBadAnswer
 	}
-	if err == nil && ack.Duplicate {
-		err = x.confirmRepeat(k, m, ack.Sequence)
+	if err == nil {
+		err = x.checkRepeat(k, m, ack.Sequence, ack.Duplicate)
 	}
 	return ack.Sequence, err
-}
-
-// confirmRepeat follows a change that the bucket has dropped because a revision has the same id. Ids count for the whole bucket, so
-// that is a success only if the key shows this very change.
-func (x *exchange) confirmRepeat(k key, m message, revision uint64) error {
-	switch e, err := x.load(k); {
-	case err != nil && failureOf(err).Code != http.StatusForbidden:
-		return err
-	case err == nil && e.Revision == revision && operationOf(e.Header) == operationOf(m.header) && bytes.Equal(e.Data, m.data):
-		return nil
-	}
-	return failf(http.StatusConflict, "nothing was changed, because revision %d of the bucket has the same %s; each change needs its own",
-		revision, idempotencyKey)
 }
