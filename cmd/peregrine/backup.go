@@ -202,10 +202,7 @@ func (r *backupRun) parseTime() (err error) {
 func (r *backupRun) settings() (*config.Backup, error) {
 	b, own := new(config.Backup), &r.place
 	if r.config != "" {
-		c, _, err := config.Load(r.config, config.Env{})
-		if err == nil {
-			err = c.Complete()
-		}
+		c, err := loadComplete(r.config)
 		if err != nil {
 			return nil, err
 		}

@@ -26,6 +26,15 @@ func (s *settings) readFile() (*config.Options, []config.Problem, error) {
 	return config.Load(s.configFile, config.Env{})
 }
 
+// loadComplete returns the options of a server with a configuration file and no flags.
+func loadComplete(file string) (*config.Options, error) {
+	c, _, err := config.Load(file, config.Env{})
+	if err != nil {
+		return nil, err
+	}
+	return c, c.Complete()
+}
+
 // errNotWithCheck is the reference's text for --test_reload without -t.
 var errNotWithCheck = errors.New("--test_reload can only be used together with -t")
 

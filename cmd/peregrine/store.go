@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"peregrine/config"
 	"peregrine/internal/assembly"
 	"peregrine/internal/commands/storebench"
 	"peregrine/internal/formats/storedir"
@@ -250,10 +249,7 @@ func (r *storeRun) useConfig(o *inspect.Options) error {
 	if r.config == "" {
 		return nil
 	}
-	c, _, err := config.Load(r.config, config.Env{})
-	if err == nil {
-		err = c.Complete()
-	}
+	c, err := loadComplete(r.config)
 	if err != nil {
 		return err
 	}

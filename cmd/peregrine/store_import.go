@@ -165,10 +165,7 @@ func (r *importRun) parseWith(set *flag.FlagSet, args []string) (dirs []string, 
 func (r *importRun) serverOptions() (*jetstream.Options, error) {
 	o := new(jetstream.Options)
 	if r.config != "" {
-		c, _, err := config.Load(r.config, config.Env{})
-		if err == nil {
-			err = c.Complete()
-		}
+		c, err := loadComplete(r.config)
 		if err != nil {
 			return nil, err
 		}

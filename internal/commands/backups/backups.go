@@ -40,8 +40,16 @@ func inParallel(n int, do func(i int)) {
 	group.Wait()
 }
 
-func (r *Reader) catalog(ctx context.Context, wanted func(points.Key) bool) (*points.Catalog, error) {
-	return r.Place.ReadCatalog(ctx, points.ReadOptions{Wanted: wanted, Each: inParallel})
+func (r *Reader) options(wanted func(points.Key) bool) points.ReadOptions {
+	return points.ReadOptions{Wanted: wanted, Each: inParallel,
+		Progress: func(done, total int64) { r.Progress(done, total, "reading the indexes") }}
+}
+
+// overview returns a catalog that has only the summaries of the streams.
+func (r *Reader) overview(ctx context.Context) (*points.Catalog, error) {
+	o := r.options(nil)
+	o.Selected = func(*points.Point) bool { return false }
+	return r.Place.ReadCatalog(ctx, o)
 }
 
 // A Listing describes a backup.
@@ -68,20 +76,16 @@ func timeOf(nanos int64) time.Time { return time.Unix(0, nanos).UTC() }
 func listing(c *points.Catalog, damage []error) *Listing {
 	l := &Listing{Streams: []Listed{}, Damage: []string{}}
 	for _, k := range c.Keys() {
-		s := Listed{Account: k.Account, Stream: k.Name}
-		for _, p := range c.Streams[k] {
-			if s.Deleted = nil; p.Deleted {
-				s.Deleted = new(timeOf(p.Time))
-			} else if c.Sound(p) {
-				if s.Points++; s.Points == 1 {
-					s.First = timeOf(p.Time)
-				}
-				s.Last, s.Messages, s.Bytes, s.StoredBytes = timeOf(p.Time), p.Msgs, p.Bytes, s.StoredBytes+p.StoredBytes()
-			}
+		s := c.Summary(k)
+		if s.Points == 0 {
+			continue
 		}
-		if s.Points > 0 {
-			l.Streams = append(l.Streams, s)
+		listed := Listed{Account: k.Account, Stream: k.Name, Points: s.Points, First: timeOf(s.First.Time), Last: timeOf(s.Last.Time),
+			Messages: s.Last.Msgs, Bytes: s.Last.Bytes, StoredBytes: s.StoredBytes}
+		if s.DeletedAt != 0 {
+			listed.Deleted = new(timeOf(s.DeletedAt))
 		}
+		l.Streams = append(l.Streams, listed)
 	}
 	for _, err := range damage {
 		l.Damage = append(l.Damage, err.Error())
@@ -91,7 +95,7 @@ func listing(c *points.Catalog, damage []error) *Listing {
 
 // List reads the indexes, and no messages.
 func (r *Reader) List(ctx context.Context) (*Listing, error) {
-	c, err := r.catalog(ctx, nil)
+	c, err := r.overview(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +108,7 @@ const checksMax = 10
 // Check reads everything. Each point can be restored if the result has no damage.
 func (r *Reader) Check(ctx context.Context) (*Listing, error) {
 	for range checksMax {
-		c, err := r.catalog(ctx, nil)
+		c, err := r.overview(ctx)
 		if err != nil {
 			return nil, err
 		}

@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	natsjs "github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/internal/formats/points"
@@ -92,6 +91,32 @@ func TestRestoresToAPointInTime(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), `must be "false"`) {
 		t.Errorf("a bad value of the metadata: %v", err)
 	}
+}
+
+func TestOnlyAnErasureMarksItsPoint(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	stream := s.create(natsjs.StreamConfig{Name: "S"})
+	s.fill("S", 5, 1, 10)
+	s.settle()
+	f := func(remove func(context.Context, uint64) error, seq uint64, want bool) {
+		t.Helper()
+		must(0, remove(s.ctx, seq))
+		if p := s.awaitPoint("S", time.Time{}); p.Erased != want {
+			t.Errorf("after the removal of %d, the point has the mark %v", seq, p.Erased)
+		}
+	}
+	f(stream.DeleteMsg, 1, false)
+	f(stream.SecureDeleteMsg, 2, true)
+	f(stream.DeleteMsg, 3, false)
+	s.reload(func(b *objects.Backup) { b.Every = 1e6 * time.Hour })
+	f(func(ctx context.Context, seq uint64) error {
+		must(0, stream.SecureDeleteMsg(ctx, seq))
+		s.server.Shutdown()
+		s = start(t, s.dir, settings)
+		return nil
+	}, 4, true)
 }
 
 func TestExpiry(t *testing.T) {
@@ -343,47 +368,6 @@ func TestPruningAndANewKey(t *testing.T) {
 	s.verify("ALL", "JOBS")
 	if l := must(s.reader().List(s.ctx)); len(l.Streams) != 2 || s.survey().Failures > 0 {
 		t.Errorf("after %d failures the backup has %+v", s.survey().Failures, l.Streams)
-	}
-}
-
-// Jobs move to a stream that sources them, and fail there into dead letters, while the server takes points.
-func TestMovingMessagesAreNeverLost(t *testing.T) {
-	t.Parallel()
-	_, settings := newPlace()
-	s := start(t, t.TempDir(), settings)
-	s.create(natsjs.StreamConfig{Name: "A_DLQ", Subjects: []string{"$DLQ.>"}})
-	s.create(natsjs.StreamConfig{Name: "C", Retention: natsjs.WorkQueuePolicy})
-	middle := s.create(natsjs.StreamConfig{Name: "B", Retention: natsjs.WorkQueuePolicy, Sources: []*natsjs.StreamSource{{Name: "C"}}})
-	c := must(middle.CreateConsumer(s.ctx, natsjs.ConsumerConfig{Durable: "w", Metadata: map[string]string{"peregrine.dead_letters": "true"}}))
-	defer must(c.Consume(func(m natsjs.Msg) { _ = m.Term() })).Stop()
-	var n int
-	for ; n < 200 || s.survey().Requests < 40; n++ {
-		must(s.PublishMsg(s.ctx, &nats.Msg{Subject: "C.job", Data: fmt.Append(nil, n+1)}))
-	}
-	s.settle()
-	catalog := must(s.reader().catalog(s.ctx, nil))
-	for _, k := range catalog.Keys() {
-		for _, p := range catalog.Streams[k] {
-			choices, warnings := catalog.Choose(p.Time)
-			found, published := map[string]bool{}, uint64(0)
-			for _, choice := range choices {
-				must(0, must(catalog.ResolveChoice(choice)).Messages(s.ctx, func(m *store.Message) error {
-					found[string(m.Payload)] = true
-					return nil
-				}))
-				if choice.Name == "C" {
-					published = choice.Last
-				}
-			}
-			for job := range published {
-				if !found[fmt.Sprint(job+1)] && len(warnings) == 0 {
-					t.Fatalf("a restore at point %d of %s loses job %d of %d", p.Number, k, job+1, published)
-				}
-			}
-			if len(warnings) > 0 && p.Number > 2 {
-				t.Errorf("a restore at point %d of %s: %q", p.Number, k, warnings)
-			}
-		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,32 +19,33 @@ const fileOverhead = 18
 
 // Into makes a store_dir with all selected streams. server has the encryption keys of the result.
 func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jetstream.Options) (*Result, error) {
-	// The targets of the selected streams count too. They are in the same account.
-	c, err := r.catalog(ctx, (&Selection{Account: o.Account}).wanted)
+	c, choices, err := r.Place.Choose(ctx, r.options(o.wanted), o.at())
+	if err != nil {
+		return nil, err
+	}
+	if len(choices) == 0 {
+		return nil, errors.Join(append(c.Damage, nothing(c, &o))...)
+	}
+	sources, err := openAll(ctx, c, choices, &o)
 	if err != nil {
 		return nil, err
 	}
 	result := newResult(c)
-	choices, warnings := c.Choose(o.at())
-	result.Warnings = append(result.Warnings, warnings...)
-	var sources []*source
 	var streams []*storeimport.Restored
-	for _, choice := range choices {
-		if !o.wanted(choice.Key) {
-			continue
+	for i, s := range sources {
+		if ch := choices[i]; ch.Behind != "" {
+			result.warn("'%s' is from %s, because %s", ch.Key, timeOf(ch.Time).Format(time.RFC3339), ch.Behind)
+		} else if ch.Risk != "" {
+			result.warn("%s", ch.Risk)
 		}
-		s, err := openChoice(ctx, c, choice, &o, result)
-		if err != nil {
+		if err := s.keepInFiles(result); err != nil {
 			return nil, err
 		}
-		sources, streams = append(sources, s), append(streams, &s.Restored)
-	}
-	if len(streams) == 0 {
-		return nil, errors.Join(append(c.Damage, nothing(c, &o))...)
+		streams = append(streams, &s.Restored)
 	}
 	for _, k := range c.Keys() {
-		if first := c.Streams[k][0]; o.wanted(k) && c.At(k, o.at()) == nil && !first.Deleted && first.Created <= o.at() {
-			result.warn("'%s' is left out: its oldest point is from %s", k, timeOf(first.Time).Format(time.RFC3339))
+		if s := c.Summary(k); len(c.Streams[k]) == 0 && s.Points > 0 && s.First.Created <= o.at() {
+			result.warn("'%s' is left out: its oldest point is from %s", k, timeOf(s.First.Time).Format(time.RFC3339))
 		}
 	}
 	found := func(f natsstore.Finding) { result.warn("%s: %s", f.Path, f.Text) }
@@ -58,46 +60,52 @@ func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jets
 	return result, nil
 }
 
-func openChoice(ctx context.Context, c *points.Catalog, choice *points.Choice, o *Selection, result *Result) (*source, error) {
-	state, err := c.ResolveChoice(choice)
+func openAll(ctx context.Context, c *points.Catalog, choices []*points.Choice, o *Selection) ([]*source, error) {
+	chosen := make([]*points.Point, len(choices))
+	for i, ch := range choices {
+		chosen[i] = ch.Point
+	}
+	states, err := c.Resolve(ctx, chosen...)
 	if err != nil {
 		return nil, err
 	}
-	s, err := open(ctx, state, o)
-	if err != nil {
-		return nil, err
-	}
-	if choice.Behind != "" {
-		result.warn("'%s' is from %s, because '%s' lacks messages that it has handed over later", choice.Key,
-			timeOf(choice.Time).Format(time.RFC3339), choice.Behind)
-	}
+	sources, errs := make([]*source, len(states)), make([]error, len(states))
+	inParallel(len(states), func(i int) { sources[i], errs[i] = open(ctx, states[i], o) })
+	return sources, cmp.Or(errs...)
+}
+
+// keepInFiles turns a stream in memory into one in files, because a directory cannot hold it otherwise.
+func (s *source) keepInFiles(result *Result) error {
 	if s.config.Storage != api.StorageMemory {
-		return s, nil
+		return nil
 	}
-	result.warn("'%s' was in memory, and is in files now. A restore with --to keeps it in memory", choice.Key)
-	changes := map[string]any{"storage": "file"}
+	changes, raised := map[string]any{"storage": "file"}, ""
 	if limit, needed := s.config.MaxBytes, int64(s.Bytes+fileOverhead*s.Msgs); limit > 0 && needed > limit {
-		changes["max_bytes"] = needed
+		changes["max_bytes"], raised = needed, fmt.Sprintf(" and max_bytes %d", needed)
 	}
-	return s, s.change(changes)
+	result.warn("'%s' was in memory, and now has the storage \"file\"%s. To get it back as it was, delete it on the new server, and "+
+		"restore it with --to URL --account '%s' --stream '%s' --at %s", s.state.Key, raised, s.state.Account, s.state.Name,
+		timeOf(s.state.Time).Format(time.RFC3339Nano))
+	return s.change(changes)
 }
 
 // nothing explains why a selection has no point.
 func nothing(c *points.Catalog, o *Selection) error {
-	var oldest, deleted *points.Point
+	var deleted *points.Point
+	var oldest int64
 	for _, k := range c.Keys() {
-		if p := c.At(k, o.at()); o.wanted(k) && p != nil {
+		if p := c.At(k, o.at()); p != nil {
 			deleted = p
-		} else if first := c.Streams[k][0]; o.wanted(k) && (oldest == nil || first.Time < oldest.Time) {
-			oldest = first
+		} else if s := c.Summary(k); s.Points > 0 {
+			oldest = min(cmp.Or(oldest, s.First.Time), s.First.Time)
 		}
 	}
 	switch {
 	case deleted != nil:
 		return fmt.Errorf("'%s' was deleted before %s: name an earlier time with --at", deleted.Key,
 			timeOf(deleted.Time).Format(time.RFC3339Nano))
-	case oldest != nil:
-		return fmt.Errorf("the backup has no point that is so old; the oldest is from %s", timeOf(oldest.Time).Format(time.RFC3339Nano))
+	case oldest != 0:
+		return fmt.Errorf("the backup has no point that is so old; the oldest is from %s", timeOf(oldest).Format(time.RFC3339Nano))
 	}
 	return errors.New("the backup has no such stream; `peregrine backup list` shows what it has")
 }

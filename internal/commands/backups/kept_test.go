@@ -3,7 +3,6 @@ package backups
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	natsjs "github.com/nats-io/nats.go/jetstream"
@@ -67,25 +66,5 @@ func TestSourcesGoOnWhereTheyWere(t *testing.T) {
 		must(other.UpdateStream(s.ctx, wider))
 		must(other.Publish(s.ctx, "O.end", nil))
 		other.same(fmt.Sprint("restore ", i), fmt.Sprint(other.awaitLast("PURGED", "O.end").Msgs, other.awaitLast("WIDER", "O.end").Msgs), "1 4")
-	}
-}
-
-// The point that follows a change of the setting may lack jobs that have become letters before.
-func TestFormerDeadLettersStayATarget(t *testing.T) {
-	t.Parallel()
-	_, settings := newPlace()
-	s := start(t, t.TempDir(), settings)
-	s.create(natsjs.StreamConfig{Name: "DLQ", Subjects: []string{"$DLQ.>"}})
-	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
-	must(jobs.CreateConsumer(s.ctx, natsjs.ConsumerConfig{Durable: "w", Metadata: map[string]string{"peregrine.dead_letters": "true"}}))
-	s.settle()
-	must(jobs.UpdateConsumer(s.ctx, natsjs.ConsumerConfig{Durable: "w"}))
-	for range 2 {
-		s.fill("JOBS", 1, 1, 10)
-		if p := s.awaitPoint("JOBS", time.Time{}); len(p.Targets) != 1 {
-			t.Errorf("point %d has the targets %v", p.Number, p.Targets)
-		}
-		s.server.Shutdown()
-		s = start(t, s.dir, settings)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 
 	"peregrine/internal/commands/migrate"
 	"peregrine/internal/formats/catalog"
@@ -27,7 +26,10 @@ type Target struct {
 
 // Send restores one stream into a running server. Without a time, a deleted stream comes back as it last was.
 func (r *Reader) Send(ctx context.Context, o Selection, to Target) (*Result, error) {
-	c, err := r.catalog(ctx, o.wanted)
+	read := r.options(o.wanted)
+	read.Selected = func(p *points.Point) bool { return p.Time <= o.at() && !(p.Deleted && o.At.IsZero()) }
+	read.Newest = func(points.Key) int { return 1 }
+	c, err := r.Place.ReadCatalog(ctx, read)
 	if err != nil {
 		return nil, err
 	}
@@ -35,11 +37,11 @@ func (r *Reader) Send(ctx context.Context, o Selection, to Target) (*Result, err
 	if err != nil {
 		return nil, errors.Join(append(c.Damage, err)...)
 	}
-	state, err := c.Resolve(point)
+	states, err := c.Resolve(ctx, point)
 	if err != nil {
 		return nil, err
 	}
-	s, err := open(ctx, state, &o)
+	s, err := open(ctx, states[0], &o)
 	if err == nil {
 		err = s.change(to.changes(&o))
 	}
@@ -70,12 +72,8 @@ func choose(c *points.Catalog, o *Selection) (*points.Point, error) {
 		return nil, fmt.Errorf("'%s' and '%s' are both in the backup: choose one with --account", keys[0], keys[1])
 	}
 	for _, k := range keys {
-		for _, p := range slices.Backward(c.Streams[k]) {
-			if p.Time <= o.at() && !p.Deleted {
-				return p, nil
-			} else if p.Time <= o.at() && !o.At.IsZero() {
-				break
-			}
+		if p := c.At(k, o.at()); p != nil && !p.Deleted {
+			return p, nil
 		}
 	}
 	return nil, nothing(c, o)

@@ -74,6 +74,7 @@ type site struct {
 	natsjs.JetStream
 	ctx      context.Context
 	dir      string
+	more     []string
 	server   *server.Server
 	settings *objects.Backup
 	log      lines
@@ -84,9 +85,9 @@ func newPlace() (*bucket.Bucket, *objects.Backup) {
 	return b, &objects.Backup{Place: "memory", Store: b, Every: testEvery, Keep: time.Hour}
 }
 
-func optionsOf(dir string, settings *objects.Backup) server.Options {
-	c, _, err := config.Parse(fmt.Sprintf(`listen: "127.0.0.1:-1", jetstream { store_dir: %q, sync_interval: "1m" }`, dir), "test",
-		config.Env{})
+func optionsOf(dir string, settings *objects.Backup, more ...string) server.Options {
+	text := fmt.Sprintf(`listen: "127.0.0.1:-1", jetstream { store_dir: %q, sync_interval: "1m" }`, dir)
+	c, _, err := config.Parse(strings.Join(append(more, text), "\n"), "test", config.Env{})
 	must(0, err)
 	must(0, c.Complete())
 	o := must(assembly.ServerOptions(c))
@@ -94,9 +95,10 @@ func optionsOf(dir string, settings *objects.Backup) server.Options {
 	return o
 }
 
-func start(t *testing.T, dir string, settings *objects.Backup) *site {
-	s := &site{T: t, ctx: t.Context(), dir: dir, settings: settings}
-	s.server = must(server.New(optionsOf(dir, settings), &s.log))
+// start starts a server with more lines in its configuration.
+func start(t *testing.T, dir string, settings *objects.Backup, more ...string) *site {
+	s := &site{T: t, ctx: t.Context(), dir: dir, settings: settings, more: more}
+	s.server = must(server.New(optionsOf(dir, settings, more...), &s.log))
 	t.Cleanup(func() {
 		s.server.Shutdown()
 		if t.Failed() {
@@ -115,7 +117,7 @@ func (s *site) url() string { return "nats://" + s.server.Addr().String() }
 func (s *site) reload(change func(*objects.Backup)) {
 	s.settings = new(*s.settings)
 	change(s.settings)
-	must(0, s.server.Reload(optionsOf(s.dir, s.settings)))
+	must(0, s.server.Reload(optionsOf(s.dir, s.settings, s.more...)))
 }
 
 func (s *site) reader() *Reader { return must(NewReader(s.settings)) }
@@ -155,7 +157,7 @@ func (s *site) awaitPoint(name string, since time.Time) *points.Point {
 	var p *points.Point
 	state := must(s.Stream(s.ctx, name)).CachedInfo().State
 	poll(s.T, "a point of "+name, func() bool {
-		c, err := s.reader().catalog(s.ctx, nil)
+		c, err := s.reader().Place.ReadCatalog(s.ctx, points.ReadOptions{})
 		if err != nil {
 			return false
 		}

@@ -46,8 +46,9 @@ func (u *backedUp) divide(from, to string, intervals uint64) error {
 	c, err := readCatalog(u.ctx, from)
 	u.check(err)
 	list := c.Streams[c.Keys()[0]]
-	whole, err := c.Resolve(list[len(list)-1])
+	states, err := c.Resolve(u.ctx, list[len(list)-1])
 	u.check(err)
+	whole := states[0]
 	definitions, positions, err := whole.Consumers(u.ctx)
 	u.check(err)
 	folder, _, err := objectstore.Open(objectstore.Options{To: to})

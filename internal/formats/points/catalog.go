@@ -6,15 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 
 	"peregrine/internal/seams/objects"
-	"peregrine/jetstream/store"
-	"peregrine/jetstream/store/seqset"
 )
 
-// A Catalog has all points of a place.
+// A Catalog describes the points of a place. Its memory follows the streams, their changes of leaders, and the selected points.
 type Catalog struct {
-	// Streams has the points of each stream, in the order of its history.
+	// Streams has the selected points of each stream, in the order of its history. They lack their sequences and extents.
 	Streams map[Key][]*Point
 	// Damage names the indexes and the base that cannot be read. Their points are missing.
 	Damage []error
@@ -22,16 +21,22 @@ type Catalog struct {
 	place   *Place
 	options ReadOptions
 	meta    meta
-	byID    map[uint64]*Point
-	sound   map[uint64]bool // the ids of the points whose ancestors are all there
+	indexes []object // that the base does not replace, ordered by writer and round
+	runs    map[Key][]*run
+	cut     map[Key]bool // Streams lacks older points that Selected has taken
 }
 
 // ReadOptions say how to read a catalog.
 type ReadOptions struct {
-	// Wanted selects streams. nil selects all.
-	Wanted func(Key) bool
+	// Wanted selects streams, and Selected their points. nil selects all.
+	Wanted   func(Key) bool
+	Selected func(*Point) bool
+	// Newest, if set, limits the selected points of a stream to so many of the newest.
+	Newest func(Key) int
 	// Each calls do for 0 to n-1, possibly at the same time, and returns when all calls have returned. nil calls it in turn.
 	Each func(n int, do func(i int))
+	// Progress, if set, receives the bytes of the indexes that are read, and of all.
+	Progress func(done, total int64)
 }
 
 func (o *ReadOptions) each(n int, do func(i int)) {
@@ -42,6 +47,27 @@ func (o *ReadOptions) each(n int, do func(i int)) {
 	for i := range n {
 		do(i)
 	}
+}
+
+// A run is a point of the base, or consecutive points of one writer, each of which is the parent of the next. Only its last
+// point has children in other runs.
+type run struct {
+	inBase              bool
+	parentID, fromRound uint64 // of the first point
+	Summary
+
+	parent *run
+	sound  bool // all ancestors are there
+}
+
+// A Summary describes the points of a stream.
+type Summary struct {
+	Points      int
+	StoredBytes uint64
+	First       struct{ Time, Created int64 }
+	// Last is the last point that marks no deletion. DeletedAt is the time of a deletion after it, or 0.
+	Last      Point
+	DeletedAt int64
 }
 
 // attemptsMax bounds the attempts of a reader that pruning disturbs.
@@ -72,46 +98,89 @@ func (p *Place) readCatalog(ctx context.Context, o ReadOptions) (*Catalog, error
 	if err != nil || len(l.meta)+len(l.indexes) == 0 {
 		return nil, cmp.Or(err, ErrEmpty)
 	}
-	c := &Catalog{Streams: map[Key][]*Point{}, place: p, options: o, meta: l.meta, byID: map[uint64]*Point{}, sound: map[uint64]bool{}}
+	c := &Catalog{Streams: map[Key][]*Point{}, place: p, options: o, meta: l.meta, runs: map[Key][]*run{}, cut: map[Key]bool{}}
 	b, err := p.readBase(ctx, l.meta.base())
 	if err := c.found(err); err != nil {
 		return nil, err
 	}
-	unwanted := func(p Point) bool { return o.Wanted != nil && !o.Wanted(p.Key) }
-	list := slices.DeleteFunc(l.indexes, func(o object) bool { return o.b <= b.folded[o.a] })
-	indexes, errs, listed := make([]index, len(list)), make([]error, len(list)), map[string]bool{}
-	o.each(len(list), func(i int) {
-		if errs[i] = p.read(ctx, list[i].name, indexes[i].code); errs[i] != nil {
-			indexes[i] = index{}
-		}
-		if o.Wanted != nil {
-			indexes[i].points = slices.Clone(slices.DeleteFunc(indexes[i].points, unwanted))
-		}
-	})
-	c.add(slices.DeleteFunc(b.points, unwanted))
-	oldest := map[Key]uint64{} // the number of the base's point
-	for k, points := range c.Streams {
-		oldest[k] = slices.MaxFunc(points, Compare).Number
+	c.indexes = slices.DeleteFunc(l.indexes, func(o object) bool { return o.b <= b.folded[o.a] })
+	for i := range b.points {
+		c.add(&b.points[i], true, nil)
 	}
-	for i, x := range indexes {
-		if err := c.found(errs[i]); err != nil {
-			return nil, err
-		}
-		if before, ok := parseName(x.previous); ok && before.b > b.folded[before.a] && !listed[x.previous] {
+	b.points = nil
+	forks, err := c.readForks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = c.scan(ctx, c.indexes, o.Progress, func(x *index, err error) error {
+		if before, ok := parseName(x.previous); ok && before.b > b.folded[before.a] && !c.lists(x.previous) {
 			c.Damage = append(c.Damage, fmt.Errorf("%s is %w: %w", x.previous, ErrDamaged, objects.ErrNotFound))
 		}
-		listed[list[i].name] = true
-		c.add(x.points)
-	}
-	for k, points := range c.Streams {
-		slices.SortFunc(points, Compare)
-		for _, p := range points {
-			c.sound[p.ID] = p.Parent == 0 || c.sound[p.Parent]
+		for i := range x.points {
+			c.add(&x.points[i], false, forks)
 		}
-		// The point of a former leader may arrive after pruning has passed it.
-		c.Streams[k] = slices.DeleteFunc(points, func(p *Point) bool { return !c.sound[p.ID] && p.Number <= oldest[k] })
+		return c.found(err)
+	})
+	if err != nil {
+		return nil, err
+	}
+	for k := range c.runs {
+		c.link(k)
 	}
 	return c, nil
+}
+
+func (c *Catalog) lists(name string) bool {
+	_, found := slices.BinarySearchFunc(c.indexes, name, func(o object, name string) int { return cmp.Compare(o.name, name) })
+	return found
+}
+
+// readForks returns the ids of the points that may have several children.
+func (c *Catalog) readForks(ctx context.Context) (map[uint64]bool, error) {
+	forks := map[uint64]bool{}
+	resuming := slices.DeleteFunc(slices.Clone(c.indexes), func(o object) bool { return o.d == 0 })
+	return forks, c.scan(ctx, resuming, nil, func(x *index, _ error) error {
+		for i := range x.points {
+			if p := &x.points[i]; p.Whole && c.wants(p.Key) {
+				forks[p.Parent] = true
+			}
+		}
+		return nil
+	})
+}
+
+// scan calls visit for some indexes, in order. The index is borrowed, and empty if visit gets its damage.
+func (c *Catalog) scan(ctx context.Context, list []object, progress func(done, total int64), visit func(*index, error) error) error {
+	var done, total int64
+	for _, o := range list {
+		total += o.size
+	}
+	var x index
+	for len(list) > 0 {
+		n := 0
+		for from := done; n < min(len(list), aheadMax) && done-from < aheadBytesMax; n++ {
+			done += list[n].size
+		}
+		data, errs := make([][]byte, n), make([]error, n)
+		c.options.each(n, func(i int) { data[i], errs[i] = c.place.get(ctx, list[i].name, 0, 0) })
+		for i, err := range errs {
+			if x = (index{points: x.points[:0]}); err == nil {
+				err = c.place.decode(list[i].name, data[i], x.code)
+			}
+			if errors.Is(err, ErrDamaged) {
+				x = index{}
+			} else if err != nil {
+				return err
+			}
+			if err := visit(&x, err); err != nil {
+				return err
+			}
+		}
+		if list = list[n:]; progress != nil {
+			progress(done, total)
+		}
+	}
+	return nil
 }
 
 // found records damage, and returns any other error.
@@ -123,104 +192,102 @@ func (c *Catalog) found(err error) error {
 	return err
 }
 
-func (c *Catalog) add(points []Point) {
-	for i := range points {
-		if p := &points[i]; c.byID[p.ID] == nil {
-			c.Streams[p.Key], c.byID[p.ID] = append(c.Streams[p.Key], p), p
-		}
+func (c *Catalog) wants(k Key) bool { return c.options.Wanted == nil || c.options.Wanted(k) }
+
+// add takes the next point of the base or of a writer. p is borrowed.
+func (c *Catalog) add(p *Point, inBase bool, forks map[uint64]bool) {
+	if !c.wants(p.Key) {
+		return
+	}
+	runs := c.runs[p.Key]
+	var r *run
+	if len(runs) > 0 {
+		r = runs[len(runs)-1]
+	}
+	if r == nil || r.inBase || r.Last.Writer != p.Writer || r.Last.ID != p.Parent || forks[p.Parent] {
+		r = &run{inBase: inBase, parentID: p.Parent, fromRound: p.Round}
+		r.First.Time, r.First.Created = p.Time, p.Created
+		c.runs[p.Key] = append(runs, r)
+	}
+	r.Points, r.StoredBytes, r.Last = r.Points+1, r.StoredBytes+p.StoredBytes(), *p
+	r.Last.Added, r.Last.Removed, r.Last.Extents, r.Last.Parts = nil, nil, nil, [2]Extent{}
+	if o := &c.options; o.Selected == nil || o.Selected(p) {
+		c.keep(&r.Last)
 	}
 }
 
-// Keys returns the streams in order.
-func (c *Catalog) Keys() []Key { return sortedKeys(c.Streams) }
-
-// Sound reports whether the catalog has all ancestors of a point.
-func (c *Catalog) Sound(p *Point) bool { return c.sound[p.ID] }
-
-// Check reads all data, and returns the damage, with that of the catalog. progress gets the size of each extent, from any goroutine.
-func (c *Catalog) Check(ctx context.Context, progress func(bytes uint64)) (damage []error, err error) {
-	damage = slices.Clone(c.Damage)
-	for _, o := range c.meta {
-		err := error(nil)
-		if o.kind == kindOwner || o.kind == kindFree {
-			err = c.place.read(ctx, o.name, func(*coder) {})
-		} else if o.name == c.meta.newest(kindHeads).name {
-			err = c.place.read(ctx, o.name, (&heads{seen: rounds{}}).code)
-		}
-		if err != nil && !errors.Is(err, ErrDamaged) {
-			return nil, err
-		} else if err != nil && !errors.Is(err, objects.ErrNotFound) { // newer heads replace older ones
-			damage = append(damage, err)
-		}
+// keep adds a copy of a point to Streams.
+func (c *Catalog) keep(p *Point) {
+	list := c.Streams[p.Key]
+	at := sort.Search(len(list), func(i int) bool { return Compare(list[i], p) > 0 })
+	if c.options.Newest == nil || len(list) < c.options.Newest(p.Key) {
+		c.Streams[p.Key] = slices.Insert(list, at, new(*p))
+		return
 	}
-	for _, k := range c.Keys() {
-		found, err := c.checkStream(ctx, c.Streams[k], progress)
-		if err != nil {
-			return nil, err
-		}
-		damage = append(damage, found...)
+	if c.cut[p.Key] = true; at > 0 {
+		oldest := list[0]
+		copy(list, list[1:at])
+		*oldest, list[at-1] = *p, oldest
 	}
-	return damage, nil
 }
 
-func (c *Catalog) checkStream(ctx context.Context, points []*Point, progress func(uint64)) (damage []error, err error) {
-	errs := make([]error, len(points))
-	c.options.each(len(points), func(i int) { errs[i] = c.checkPoint(ctx, points[i], progress) })
-	lost, first := map[uint64]bool{}, true
-	for i, p := range points {
-		if errs[i] == nil && !c.Sound(p) && !lost[p.Parent] {
-			errs[i] = fmt.Errorf("a point is %w: the index with its parent is lost", ErrDamaged)
-		}
-		switch lost[p.ID] = !c.Sound(p); {
-		case errs[i] == nil:
-		case !errors.Is(errs[i], ErrDamaged):
-			return nil, errs[i]
-		case first || c.Sound(p):
-			damage, first = append(damage, fmt.Errorf("stream '%s', point %d: %w", p.Key, p.Number, errs[i])), false
-		}
+// link orders the runs of a stream, and finds their parents.
+func (c *Catalog) link(k Key) {
+	slices.SortFunc(c.runs[k], func(a, b *run) int { return Compare(&a.Last, &b.Last) })
+	ends := map[uint64]*run{}
+	for _, r := range c.runs[k] {
+		r.parent = ends[r.parentID]
+		r.sound, ends[r.Last.ID] = r.parentID == 0 || r.parent != nil && r.parent.sound, r
 	}
-	if last := points[len(points)-1]; c.Sound(last) {
-		if _, err := c.Resolve(last); err != nil {
-			damage = append(damage, err)
-		}
+	if list := slices.DeleteFunc(c.Streams[k], c.passed); len(list) > 0 {
+		c.Streams[k] = list
+	} else {
+		delete(c.Streams, k)
 	}
-	return damage, nil
 }
 
-// checkPoint reads the extents of a point, which must have all messages that are new in it.
-func (c *Catalog) checkPoint(ctx context.Context, p *Point, progress func(uint64)) error {
-	var wanted seqset.Set
-	p.Added.addTo(&wanted)
-	after := uint64(0)
-	if parent := c.byID[p.Parent]; parent != nil {
-		after = parent.Last
-	}
-	missing := wanted.CountIn(after+1, seqMax)
-	for _, e := range p.Extents {
-		err := c.place.readMessages(ctx, &e, func(m *store.Message) error {
-			if wanted.Contains(uint64(m.Seq)) {
-				missing--
-			}
-			return nil
-		})
-		if err != nil {
-			return err
+// passed reports whether a point is from a former leader, and has arrived after pruning had passed it.
+func (c *Catalog) passed(p *Point) bool {
+	return !c.Sound(p) && slices.ContainsFunc(c.runs[p.Key], func(r *run) bool { return r.inBase && r.Last.Number >= p.Number })
+}
+
+// runOf returns the run of a point, or nil if the catalog has not read that point.
+func (c *Catalog) runOf(p *Point) *run {
+	runs := c.runs[p.Key]
+	for _, r := range runs[sort.Search(len(runs), func(i int) bool { return runs[i].Last.Number >= p.Number }):] {
+		if r.Last.Writer == p.Writer && r.fromRound <= p.Round && p.Round <= r.Last.Round {
+			return r
 		}
-		progress(e.Size)
-	}
-	for _, e := range p.Parts {
-		if e.Pack == "" {
-			continue
-		}
-		if _, err := c.place.readPart(ctx, &e); err != nil {
-			return err
-		}
-		progress(e.Size)
-	}
-	if missing != 0 && c.Sound(p) {
-		return fmt.Errorf("the point is %w: its packs lack %d messages", ErrDamaged, missing)
 	}
 	return nil
+}
+
+// Keys returns the streams in order, also those without a selected point.
+func (c *Catalog) Keys() []Key { return sortedKeys(c.runs) }
+
+// Sound reports whether the catalog has all ancestors of a point.
+func (c *Catalog) Sound(p *Point) bool {
+	r := c.runOf(p)
+	return r != nil && r.sound
+}
+
+// Summary describes all points of a stream that have their ancestors, selected or not.
+func (c *Catalog) Summary(k Key) (s Summary) {
+	var lowest uint64
+	for _, r := range c.runs[k] {
+		switch first := r.Last.Number - uint64(r.Points); {
+		case r.Last.Deleted:
+			s.DeletedAt = r.Last.Time
+		case !r.sound:
+			s.DeletedAt = 0
+		default:
+			if s.Points == 0 || first < lowest {
+				s.First, lowest = r.First, first
+			}
+			s.Points, s.StoredBytes, s.Last, s.DeletedAt = s.Points+r.Points, s.StoredBytes+r.StoredBytes, r.Last, 0
+		}
+	}
+	return s
 }
 
 // StoredBytes returns the size of a point's own data in the place.

@@ -1,11 +1,12 @@
 package points
 
 import (
+	"context"
 	"fmt"
 	"slices"
 )
 
-// At returns the last point of a stream whose time is at or before at, or nil. The point may mark a deletion.
+// At returns the last selected point of a stream whose time is at or before at, or nil. The point may mark a deletion.
 func (c *Catalog) At(k Key, at int64) *Point {
 	for _, p := range slices.Backward(c.Streams[k]) {
 		if p.Time <= at {
@@ -18,95 +19,122 @@ func (c *Catalog) At(k Key, at int64) *Point {
 // A Choice is the point of one stream in a restore of everything.
 type Choice struct {
 	*Point
-	// Behind names the target for which an earlier point was chosen, or is empty.
-	Behind string
-	// Since, if set, is an earlier point of a stream with letters. The letters that were removed since then are restored
-	// too, because they may have returned to a consumer after that consumer's point.
-	Since *Point
+	// Behind tells why an earlier point was chosen, and Risk which messages may be missing. Either may be empty.
+	Behind, Risk string
+
+	earlier []*Point // the candidates before Point, the oldest first
+	fixed   bool     // no earlier point helps
 }
 
-// Choose returns the points for a restore of everything. A stream that hands messages over gets an earlier point if
-// its target's point lacks some of them. warnings name the streams for which no such point exists.
-func (c *Catalog) Choose(at int64) (list []*Choice, warnings []string) {
+// candidatesFirst is the number of points of each stream that Choose reads at first.
+const candidatesFirst = 4
+
+// Choose returns the points for a restore of everything, as of a time. They lose no message that was moving between two
+// streams: a stream gets an earlier point until the points of its targets have all that it has handed over. Of o, Selected and
+// Newest are not used. Errors: those of ReadCatalog.
+func (p *Place) Choose(ctx context.Context, o ReadOptions, at int64) (*Catalog, []*Choice, error) {
+	more := map[Key]int{}
+	o.Selected, o.Newest = func(p *Point) bool { return p.Time <= at }, func(k Key) int { return candidatesFirst << more[k] }
+	for {
+		c, err := p.ReadCatalog(ctx, o)
+		if err != nil {
+			return nil, nil, err
+		}
+		list, short := c.choose()
+		if len(short) == 0 {
+			return c, list, nil
+		}
+		for _, k := range short {
+			more[k] += 4
+		}
+	}
+}
+
+// sweepsMax bounds the steps back that cause each other. Streams that hand messages to each other without a pause would go back
+// for ever.
+const sweepsMax = 16
+
+// choose chooses among the selected points. short has the streams for which those are too few.
+func (c *Catalog) choose() (list []*Choice, short []Key) {
 	chosen := map[Key]*Choice{}
 	for _, k := range c.Keys() {
-		if p := c.At(k, at); p != nil && !p.Deleted {
-			list = append(list, &Choice{Point: p})
-			chosen[k] = list[len(list)-1]
+		if points := c.Streams[k]; len(points) > 0 && !points[len(points)-1].Deleted {
+			chosen[k] = &Choice{Point: points[len(points)-1]}
+			list = append(list, chosen[k])
 		}
 	}
-	visited := map[Key]bool{}
-	var settle func(*Choice)
-	settle = func(ch *Choice) { // its targets first; in a circle, one of them comes too early
-		if ch == nil || visited[ch.Key] {
-			return
+	for {
+		for _, ch := range list {
+			points := c.Streams[ch.Key]
+			ch.Point, ch.earlier, ch.Behind = points[len(points)-1], points[:len(points)-1], ""
 		}
-		visited[ch.Key] = true
-		for _, t := range ch.Targets {
-			settle(chosen[Key{ch.Account, t.Name}])
-		}
-		ch.Behind = c.lacking(ch.Point, chosen, at)
-		for p := ch.Point; p != nil && ch.Behind != ""; p = c.byID[p.Parent] {
-			if c.lacking(p, chosen, at) == "" {
-				ch.Point = p
-				return
+		failed := c.stepBack(list, chosen)
+		for _, ch := range failed {
+			if ch.fixed = true; len(ch.earlier) == 0 && c.cut[ch.Key] {
+				short = append(short, ch.Key)
 			}
 		}
-		ch.Behind = ""
-	}
-	for _, ch := range list {
-		settle(ch)
-	}
-	for _, ch := range list {
-		if target := c.lacking(ch.Point, chosen, at); target != "" {
-			warnings = append(warnings, fmt.Sprintf("messages that were moving from '%s' to '%s' may be in neither", ch.Key, target))
-		}
-		for _, t := range ch.Targets {
-			if target := chosen[Key{ch.Account, t.Name}]; t.Letters && ch.Behind != "" && target != nil {
-				c.keepLetters(target, ch.Time)
-			}
+		if len(failed) == 0 || len(short) > 0 {
+			break
 		}
 	}
-	return list, warnings
+	for _, ch := range list {
+		if t := c.lacking(ch.Point, chosen); t != nil {
+			ch.Risk = fmt.Sprintf("messages that were moving from '%s' to %s may be in neither", ch.Key, t.title())
+		}
+	}
+	return list, short
 }
 
-// lacking returns the name of a target whose chosen point may lack what p has handed over, or "".
-func (c *Catalog) lacking(p *Point, chosen map[Key]*Choice, at int64) string {
-	for _, t := range p.Targets {
-		k := Key{p.Account, t.Name}
-		switch target := chosen[k]; {
-		case t.Last == 0, target == nil && c.At(k, at) != nil: // the target was empty, or is deleted
+// stepBack moves the choices until none lacks anything. It returns those for which it gives up.
+func (c *Catalog) stepBack(list []*Choice, chosen map[Key]*Choice) (failed []*Choice) {
+	for sweep := 0; ; sweep++ {
+		var moved []*Choice
+		for _, ch := range list {
+			t := c.lacking(ch.Point, chosen)
+			if t == nil || ch.fixed {
+				continue
+			}
+			ch.Behind, moved = fmt.Sprintf("%s lacks messages that it has handed over later", t.title()), append(moved, ch)
+			for c.lacking(ch.Point, chosen) != nil {
+				n := len(ch.earlier) - 1
+				if n < 0 || ch.earlier[n].Deleted || ch.earlier[n].Created != ch.Created || !c.Sound(ch.earlier[n]) {
+					failed = append(failed, ch)
+					break
+				}
+				ch.Point, ch.earlier = ch.earlier[n], ch.earlier[:n]
+			}
+		}
+		if len(failed) > 0 {
+			return failed
+		} else if len(moved) == 0 || sweep == sweepsMax {
+			return moved
+		}
+	}
+}
+
+// lacking returns a target whose chosen point may lack what p has handed over, or nil.
+func (c *Catalog) lacking(p *Point, chosen map[Key]*Choice) *Target {
+	for i := range p.Targets {
+		t := &p.Targets[i]
+		switch target := chosen[t.Key]; {
+		case t.Returned && t.Last != LastUnknown:
+			if target != nil && target.Time <= t.Time {
+				return t
+			}
+		case t.Returned:
+			return t
+		case t.Last == 0, !c.wants(t.Key), target == nil && len(c.Streams[t.Key]) > 0: // it was empty, is not restored, or is deleted
 		case target == nil, t.Last == LastUnknown, target.Created < t.Created, target.Created == t.Created && target.Last < t.Last:
-			return t.Name
+			return t
 		}
 	}
-	return ""
+	return nil
 }
 
-func (c *Catalog) keepLetters(target *Choice, since int64) {
-	p := target.Point
-	for p.Time > since && c.byID[p.Parent] != nil {
-		p = c.byID[p.Parent]
+func (t *Target) title() string {
+	if t.Name == "" {
+		return "another stream"
 	}
-	if p != target.Point && (target.Since == nil || p.Number < target.Since.Number) {
-		target.Since = p
-	}
-}
-
-// ResolveChoice is Resolve for a choice.
-func (c *Catalog) ResolveChoice(ch *Choice) (*State, error) {
-	s, err := c.Resolve(ch.Point)
-	if err != nil || ch.Since == nil {
-		return s, err
-	}
-	since, err := c.Resolve(ch.Since)
-	if err != nil {
-		return nil, err
-	}
-	var later []change
-	for p := ch.Point; p != ch.Since; p = c.byID[p.Parent] {
-		later = append(later, change{added: p.Added})
-	}
-	s.extra = since.Added.after(later)
-	return s, nil
+	return "'" + t.Key.String() + "'"
 }

@@ -5,6 +5,7 @@
 //
 //	point    a state of one stream with its consumers; it is complete, or has the changes since its parent
 //	round    one upload of a writer: packs, and then an index
+//	target   a stream to which another one hands messages over
 //	writer   a sequence of rounds; a server has two, so that a large upload does not delay the others
 //	pack     an object with messages and consumers of many streams
 //	extent   a part of a pack that belongs to one stream
@@ -14,7 +15,7 @@
 //
 // # Ownership
 //
-// A Place is immutable. Each other value belongs to one goroutine, which may wait for the place. The package starts no
+// A Place is immutable. Each other value belongs to one goroutine at a time, which may wait for the place. The package starts no
 // goroutine, reads no clock and draws no random number.
 //
 // # Invariants

@@ -171,6 +171,10 @@ func (p *Place) read(ctx context.Context, name string, code func(*coder)) error 
 	if err != nil {
 		return err
 	}
+	return p.decode(name, b, code)
+}
+
+func (p *Place) decode(name string, b []byte, code func(*coder)) error {
 	content, size, err := p.openFrame(name, 0, b)
 	if err != nil {
 		return err

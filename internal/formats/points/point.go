@@ -36,6 +36,8 @@ type Point struct {
 	KeyID                uint64
 	Time                 int64 // Unix nanoseconds, like the other times
 	Deleted              bool
+	// Erased means that messages may have been erased since the parent. Pruning removes their bytes together with the parent.
+	Erased bool
 
 	Created, LastTime int64
 	Last, Msgs, Bytes uint64
@@ -75,12 +77,16 @@ type Witness struct {
 	Time     int64
 }
 
-// A Target is a stream of the same account, as it was after the point: it had all that the point has handed over to it.
+// A Target is a stream to which a point has handed messages over. Created and Last tell how far it was after the point. Time is
+// that of the last point for which a consumer or a configuration has named it.
+//
+// With Returned, the messages are letters that have gone back to a consumer of the target, which has last taken some at Time, by
+// the clock of its own leader. A new leader that does not know who has taken letters writes no key, and LastUnknown.
 type Target struct {
-	Name    string
-	Created int64
-	Last    uint64 // or LastUnknown
-	Letters bool   // letters may return from it
+	Key
+	Created, Time int64
+	Last          uint64 // or LastUnknown
+	Returned      bool
 }
 
 // LastUnknown is the last sequence of a target that has not answered.
@@ -104,16 +110,16 @@ func (p *Point) code(c *coder) {
 	c.fixed(&p.ID, &p.Parent, &p.Owner, &p.Writer, &p.Round, &p.Sums[0], &p.Sums[1], &p.Witness.Sum)
 	c.uint(&p.Number, &p.Root, &p.Leadership[0], &p.Leadership[1], &p.Leadership[2], &p.KeyID, &p.Last, &p.Msgs, &p.Bytes, &p.Witness.Seq)
 	c.int(&p.Time, &p.Created, &p.LastTime, &p.Witness.Time)
-	c.flags(&p.Deleted, &p.Whole)
+	c.flags(&p.Deleted, &p.Whole, &p.Erased)
 	c.seqs(&p.Added, &p.Removed)
 	codeList(c, &p.Extents, func(e *Extent) { e.code(c) })
 	p.Parts[0].code(c)
 	p.Parts[1].code(c)
 	codeList(c, &p.Targets, func(t *Target) {
-		c.text(&t.Name)
-		c.int(&t.Created)
+		c.text(&t.Account, &t.Name)
+		c.int(&t.Created, &t.Time)
 		c.uint(&t.Last)
-		c.flags(&t.Letters)
+		c.flags(&t.Returned)
 	})
 	if p.ID == 0 || p.Last > seqMax {
 		c.fail()
@@ -163,7 +169,7 @@ type base struct {
 type packInfo struct {
 	name  string
 	size  uint64
-	time  int64 // of its writing
+	time  int64 // of its writing; 0 if it has data that must not outlast its points
 	dirty bool  // it has data that no point needs
 }
 
@@ -208,6 +214,7 @@ func (s state) extend(child *Point, shared bool) state {
 		s.Extents, s.changes = slices.Clip(s.Extents), slices.Clip(s.changes)
 	}
 	next.Parent, next.Whole, next.Removed, next.Extents = 0, true, nil, append(s.Extents, child.Extents...)
+	next.Erased = s.Erased || child.Erased
 	if !child.Whole {
 		next.Added, next.changes = s.Added, append(s.changes, change{child.Added, child.Removed})
 	}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -171,7 +172,7 @@ func TestPruningBesideARestore(t *testing.T) {
 	t.Parallel()
 	w, s := filled(t)
 	c := w.verify()
-	oldest, newest := must(c.Resolve(c.Streams[Key{"A", "a"}][0])), w.newest(c, "a")
+	oldest, newest := must(c.Resolve(t.Context(), c.Streams[Key{"A", "a"}][0]))[0], w.newest(c, "a")
 	w.pass(2 * testKeep)
 	s.prune()
 	if got, err := contentOf(t.Context(), newest); err != nil || !maps.Equal(got, w.streams["a"].msgs) {
@@ -179,6 +180,9 @@ func TestPruningBesideARestore(t *testing.T) {
 	}
 	if _, err := contentOf(t.Context(), oldest); err == nil || !strings.Contains(err.Error(), "was pruned") {
 		t.Errorf("a pruned point gives %v", err)
+	}
+	if got, err := contentOf(t.Context(), w.newest(c, "b")); err != nil || !maps.Equal(got, w.streams["b"].msgs) {
+		t.Errorf("a point of an outdated catalog has %d messages: %v", len(got), err)
 	}
 }
 
@@ -255,6 +259,65 @@ func TestRemovedMessagesLeaveThePlace(t *testing.T) {
 	}
 }
 
+// The messages are in young packs from pruning, of which they are a small part.
+func TestErasedMessagesLeaveWithTheirPoints(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, "")
+	s, m := w.server(1), w.publish("a", 300, 1000)
+	s.round("a")
+	w.pass(testKeep / 2)
+	var erased []string
+	for seq := uint64(1); seq < 300; seq += 16 {
+		erased, m.erased = append(erased, m.msgs[seq]), true
+		delete(m.msgs, seq)
+	}
+	s.round("a")
+	for range 2 {
+		w.pass(testKeep/2 + 2*time.Second)
+		s.prune()
+	}
+	w.verify()
+	for name, data := range w.bucket.Contents() {
+		if slices.ContainsFunc(erased, func(payload string) bool { return bytes.Contains(data, []byte(payload)) }) {
+			t.Errorf("%s still has an erased message", name)
+		}
+	}
+}
+
+func TestMemoryDoesNotFollowThePoints(t *testing.T) {
+	const streams, rounds = 50, 200
+	w, names := newWorld(t, 1, ""), []string{}
+	for i := range streams {
+		names = append(names, fmt.Sprint(i))
+	}
+	s := w.server(1)
+	for range rounds {
+		for _, name := range names {
+			m := w.publish(name, 1, 1)
+			delete(m.msgs, m.last-2)
+		}
+		s.round(names...)
+		w.pass(time.Second)
+	}
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	before := heap()
+	c, choices, err := w.place.Choose(t.Context(), ReadOptions{}, w.now)
+	var chosen []*Point
+	for _, ch := range must(choices, err) {
+		chosen = append(chosen, ch.Point)
+	}
+	states := must(c.Resolve(t.Context(), chosen...))
+	if used := heap() - before; used > 40*streams*rounds || len(states) != streams || c.Summary(chosen[0].Key).Points != rounds {
+		t.Errorf("%d states of %d points take %d bytes", len(states), streams*rounds, used)
+	}
+	runtime.KeepAlive(w)
+}
+
 func TestKeys(t *testing.T) {
 	t.Parallel()
 	w, _ := filled(t)
@@ -298,31 +361,57 @@ func TestOwners(t *testing.T) {
 
 func TestChooseKeepsMovingMessages(t *testing.T) {
 	t.Parallel()
-	c := &Catalog{Streams: map[Key][]*Point{}, byID: map[uint64]*Point{}}
-	jobs, dlq := Key{"A", "JOBS"}, Key{"A", "DLQ"}
-	needs := func(last uint64) []Target { return []Target{{Name: "DLQ", Last: last, Letters: true}} }
-	c.add([]Point{
-		{Key: jobs, ID: 1, Time: 10, Targets: needs(0)}, {Key: jobs, ID: 2, Parent: 1, Time: 20, Targets: needs(5)},
-		{Key: jobs, ID: 3, Parent: 2, Time: 30, Targets: needs(9)}, {Key: jobs, ID: 4, Parent: 3, Time: 40, Targets: needs(LastUnknown)},
-		{Key: dlq, ID: 11, Time: 19, Last: 4}, {Key: dlq, ID: 12, Parent: 11, Time: 29, Last: 8},
-		{Key: dlq, ID: 13, Parent: 12, Time: 31, Last: 9},
-	})
-	f := func(at int64, want, since uint64) {
+	w := newWorld(t, 1, "")
+	s, start := w.server(1), w.now
+	point := func(at int64, name string, published int, targets ...Target) {
+		w.now, w.publish(name, published, 1).targets = start+at, targets
+		s.round(name)
+	}
+	needs := func(name string, last uint64) Target { return Target{Key: Key{"A", name}, Last: last} }
+	returned := func(at int64) Target { return Target{Key: Key{"A", "jobs"}, Time: start + at, Returned: true} }
+	f := func(at int64, want string) {
 		t.Helper()
-		list, warnings := c.Choose(at)
-		var got uint64
-		if list[0].Since != nil {
-			got = list[0].Since.ID
+		_, list, err := w.place.Choose(t.Context(), ReadOptions{}, start+at)
+		var got []string
+		for _, ch := range must(list, err) {
+			if got = append(got, fmt.Sprint(ch.Name, "@", ch.Time-start)); ch.Risk != "" {
+				got = append(got, "risk")
+			}
 		}
-		if list[len(list)-1].ID != want || got != since || len(warnings) > 0 {
-			t.Errorf("at %d: point %d, letters since %d, %q", at, list[len(list)-1].ID, got, warnings)
+		if strings.Join(got, " ") != want {
+			t.Errorf("at %d: %v instead of %s", at, got, want)
 		}
 	}
-	f(10, 1, 0)
-	f(20, 1, 0)
-	f(30, 2, 11)
-	f(31, 3, 0)
-	f(40, 3, 12)
+	point(10, "jobs", 1, needs("dlq", 0))
+	point(19, "dlq", 4)
+	point(20, "jobs", 1, needs("dlq", 5))
+	f(20, "dlq@19 jobs@10")
+	point(21, "dlq", 1)
+	f(21, "dlq@21 jobs@20")
+	point(30, "jobs", 1, needs("dlq", LastUnknown))
+	f(30, "dlq@21 jobs@20")
+
+	// Letters go back. The step back of one stream causes that of the other.
+	point(40, "jobs", 1, needs("dlq", 6))
+	point(50, "dlq", 1, returned(45))
+	f(50, "dlq@21 jobs@20")
+	point(51, "jobs", 1, needs("dlq", 6))
+	f(51, "dlq@50 jobs@51")
+	point(60, "dlq", 0, returned(45), Target{Returned: true, Last: LastUnknown})
+	f(60, "dlq@50 jobs@51")
+
+	// The target lags by more points than Choose reads at first.
+	for i := range int64(100) {
+		point(100+i, "jobs", 1, needs("dlq", 7))
+	}
+	f(200, "dlq@50 jobs@51")
+
+	// Each stream always needs the next point of the other.
+	for i := range uint64(50) {
+		point(300+2*int64(i), "dlq", 1, needs("jobs", w.streams["jobs"].last+1))
+		point(301+2*int64(i), "jobs", 1, needs("dlq", w.streams["dlq"].last+1))
+	}
+	f(400, "dlq@398 jobs@399 risk")
 }
 
 func TestSeqs(t *testing.T) {

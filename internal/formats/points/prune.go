@@ -35,7 +35,8 @@ type Pruning struct {
 	generation, random uint64
 	base               *base
 	states             map[Key][]state
-	pinned             map[uint64]int // counts the children in unfolded indexes of points that may have several
+	pinned             map[uint64]int  // counts the children in unfolded indexes of points that may have several
+	urgent             map[string]bool // the packs of chains that have ended, and those with erased messages
 	damage             []error
 	broken             []Point
 	dropped            []Point // marks of deletions
@@ -63,7 +64,7 @@ func (g *Pruning) Run(ctx context.Context) (due int64, err error) {
 		return 0, g.loseBase(ctx, l.meta.base(), err)
 	}
 	g.generation, g.random = l.meta.generation()+1, g.Random()
-	g.states, g.pinned = map[Key][]state{}, map[uint64]int{}
+	g.states, g.pinned, g.urgent = map[Key][]state{}, map[uint64]int{}, map[string]bool{}
 	for _, point := range g.base.points {
 		g.states[point.Key] = append(g.states[point.Key], state{Point: point})
 	}
@@ -235,6 +236,11 @@ func (g *Pruning) foldPoint(p *Point) {
 	case i >= 0:
 		list = append(list, list[i].extend(p, len(list) > 1 || g.pinned[p.Parent] > 0))
 	case p.Parent == 0:
+		for _, ended := range list {
+			for _, e := range ended.Extents {
+				g.urgent[e.Pack] = true
+			}
+		}
 		list = append(list, state{Point: *p})
 	case !g.superseded(p):
 		if !slices.ContainsFunc(g.broken, func(b Point) bool { return b.Key == p.Key && b.Root == p.Root }) {

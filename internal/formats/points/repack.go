@@ -36,6 +36,13 @@ func (g *Pruning) repack(ctx context.Context, listed []object) error {
 	for _, p := range g.base.packs {
 		known[p.name] = p
 	}
+	g.findErased()
+	for name := range g.urgent {
+		if p, ok := known[name]; ok {
+			p.time = 0
+			known[name] = p
+		}
+	}
 	uses := g.survey(known)
 	g.choose(uses)
 	m := &mover{Pruning: g, uses: uses, packer: g.Place.newPacker(g.Buffers, g.PackBytes, 0, g.generation, g.random)}
@@ -54,6 +61,24 @@ func (g *Pruning) repack(ctx context.Context, listed []object) error {
 		g.base.packs = append(g.base.packs, u.packInfo)
 	}
 	return nil
+}
+
+// findErased adds the packs to urgent in which a stream with erased messages has removed ones.
+func (g *Pruning) findErased() {
+	for i := range g.base.points {
+		p := &g.base.points[i]
+		if !p.Erased {
+			continue
+		}
+		var present seqset.Set
+		p.Added.addTo(&present)
+		for _, e := range p.Extents {
+			if present.CountIn(e.First, e.Last) < e.Count {
+				g.urgent[e.Pack] = true
+			}
+		}
+		p.Erased = false
+	}
 }
 
 // survey drops the extents that have none of their stream's messages, and measures the rest.
@@ -93,8 +118,8 @@ func (g *Pruning) survey(known map[string]packInfo) map[string]*packUse {
 	return uses
 }
 
-// choose decides which packs move. A pack from pruning moves for a few removed messages only once in keep, so a large stream
-// is copied at most that often.
+// choose decides which packs move. Unless it is urgent, a pack from pruning moves for a few removed messages only once in
+// keep, so a large stream is copied at most that often.
 func (g *Pruning) choose(uses map[string]*packUse) {
 	var small []*packUse
 	var dirty float64

@@ -111,6 +111,12 @@ func (s Seqs) addTo(set *seqset.Set) {
 	}
 }
 
+func (s Seqs) removeFrom(set *seqset.Set) {
+	for first, last := range s.Runs() {
+		set.Remove(first, last)
+	}
+}
+
 func seqsOf(set *seqset.Set) Seqs {
 	var b SeqsBuilder
 	set.Each(1, seqMax, func(r seqset.Range) bool {
@@ -132,9 +138,7 @@ func (s Seqs) after(changes []change) Seqs {
 	s.addTo(&set)
 	for _, ch := range changes {
 		ch.added.addTo(&set)
-		for first, last := range ch.removed.Runs() {
-			set.Remove(first, last)
-		}
+		ch.removed.removeFrom(&set)
 	}
 	return seqsOf(&set)
 }

@@ -36,6 +36,8 @@ type world struct {
 type model struct {
 	last, term uint64
 	msgs       map[uint64]string
+	erased     bool // since the last point
+	targets    []Target
 }
 
 type testServer struct {
@@ -101,7 +103,8 @@ func (s *testServer) begin(names ...string) (list []*Point, err error) {
 		}
 		present := b.Seqs()
 		p := &Point{Key: key, ID: s.random.Uint64() | 1, Number: 1, Root: 1, Time: s.now, Last: m.last, Msgs: present.Count(), Whole: true,
-			Added: present, Leadership: [3]uint64{2: m.term}}
+			Added: present, Leadership: [3]uint64{2: m.term}, Erased: m.erased, Targets: m.targets}
+		m.erased = false
 		after, resumes := uint64(0), false
 		if h := s.table.Head(key); h != nil && (h.Broken || h.Deleted) {
 			p.Number, p.Root = h.Number+1, h.Number+1
@@ -182,16 +185,16 @@ func contentOf(ctx context.Context, s *State) (map[uint64]string, error) {
 func (w *world) restoreAll(c *Catalog) (failed int) {
 	w.Helper()
 	for _, k := range c.Keys() {
-		for _, p := range c.Streams[k] {
-			s, err := c.Resolve(p)
-			var got map[uint64]string
-			if err == nil && !p.Deleted {
-				got, err = contentOf(w.Context(), s)
+		sound := slices.DeleteFunc(slices.Clone(c.Streams[k]), func(p *Point) bool { return !c.Sound(p) })
+		failed += len(c.Streams[k]) - len(sound)
+		for _, s := range must(c.Resolve(w.Context(), sound...)) {
+			if s.Deleted {
+				continue
 			}
-			if errors.Is(err, ErrDamaged) {
+			if got, err := contentOf(w.Context(), s); errors.Is(err, ErrDamaged) {
 				failed++
-			} else if err != nil || !p.Deleted && !maps.Equal(got, w.states[p.ID].msgs) {
-				w.Fatalf("point %d of %s has a state that the stream never had (%v)", p.Number, k, err)
+			} else if err != nil || !maps.Equal(got, w.states[s.ID].msgs) {
+				w.Fatalf("point %d of %s has a state that the stream never had (%v)", s.Number, k, err)
 			}
 		}
 	}
@@ -214,7 +217,7 @@ func (w *world) verify() *Catalog {
 }
 
 func (w *world) newest(c *Catalog, name string) *State {
-	return must(c.Resolve(c.At(Key{"A", name}, math.MaxInt64)))
+	return must(c.Resolve(w.Context(), c.At(Key{"A", name}, math.MaxInt64)))[0]
 }
 
 func (w *world) bytes() (n int) {

@@ -96,6 +96,8 @@ func (s *Stream) removeLetters(c *call.Call, r *queues.RemoveRequest) {
 			return
 		} else if err == nil && !strings.HasPrefix(subject, queues.Space) {
 			continue
+		} else if err == nil {
+			s.trail.noteReturn(subject, r.Taken)
 		}
 		if err := s.rules.Delete(&api.MsgDeleteRequest{Seq: seq, NoErase: true}, s.set.now, &s.set.effects); err != nil {
 			c.Fail(err)

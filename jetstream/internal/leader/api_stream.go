@@ -82,9 +82,13 @@ func DeleteMessage(s *Stream, c *call.Call) {
 		s.removeLetters(c, r)
 		return
 	}
-	if err := s.rules.Delete(c.Request.(*api.MsgDeleteRequest), s.set.now, &s.set.effects); err != nil {
+	r := c.Request.(*api.MsgDeleteRequest)
+	if err := s.rules.Delete(r, s.set.now, &s.set.effects); err != nil {
 		c.Fail(err)
 		return
+	}
+	if !r.NoErase {
+		s.trail.Erased++
 	}
 	c.Succeed()
 }

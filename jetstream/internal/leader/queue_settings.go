@@ -156,6 +156,7 @@ func (s *Stream) awaitTarget(c *call.Call, cfg *api.ConsumerConfig, looks int, t
 // release has stored any metadata without a look, so that takes effect only if it is valid, and all members know it.
 func (c *Consumer) readQueueing(accepted bool) {
 	s := c.stream
+	s.trail.noteConsumer(c.config)
 	settings, err := queues.Parse(c.config)
 	if feature := settings.Feature(); err == nil && feature != "" && !accepted {
 		if refusal := s.env.Levels.Require(peers.LevelQueues, feature); refusal != nil {

@@ -221,6 +221,8 @@ func (r *redriver) finish(round *redriveRound, answers [][]byte, waiting int) {
 	case round.list.Limit == 0:
 		r.calls = r.calls[1:]
 		d.call.Answer(&queues.RedriveResponse{Response: d.call.Response(), Redriven: d.redriven, Remaining: answer.Count})
+	case r.c.stream.env.Now() < r.c.stream.trail.heldUntil: // the next round lists these letters again
+		r.exchange.wait(pauseFirst, r.c.afterEvent)
 	default:
 		r.take(round.target, d, answer)
 	}
@@ -258,6 +260,7 @@ func (r *redriver) take(target string, d *redrive, answer *queues.ListResponse) 
 	d.last = cmp.Or(d.last, answer.Last) // a message that fails again does not return in the same call
 	d.listed = !answer.More || d.redriven == d.limit || len(removal.Seqs) == 0
 	if len(removal.Seqs) > 0 {
+		removal.Taken = c.stream.env.Time().UnixNano()
 		body, _ := json.Marshal(&removal)
 		c.asset.State.SetAttribute(attrRemoval, body)
 	}

@@ -54,6 +54,7 @@ type Stream struct {
 	letterIDs *letterIDs // nil without letters in the duplicate window
 
 	removedLetters removedLetters
+	trail          trail
 }
 
 // Options are the parts of a stream that exist without a leader.

@@ -101,6 +101,7 @@ type RemoveRequest struct {
 	Identity string   `json:"identity"`
 	Newest   int64    `json:"newest"` // time of the newest letter, in Unix nanoseconds
 	Seqs     []uint64 `json:"seqs"`
+	Taken    int64    `json:"taken,omitempty"` // time at which the consumer has taken the letters, for a backup
 }
 
 // Valid reports whether the request is within its limit.

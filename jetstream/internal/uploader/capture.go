@@ -26,17 +26,18 @@ type tracked struct {
 	host   *host.Stream
 	leader *leader.Stream // of the last probe; nil: the stream has not answered one
 
-	probed  uint64 // the fingerprint at the last probe
-	letters bool   // a consumer makes dead letters, or has made some
+	probed uint64       // the fingerprint at the last probe
+	trail  leader.Trail // at that probe
+	erased uint64       // the count of the trail at the last point
 	// head is the id of the point that has the state with the fingerprint stored. It is 0 if this leadership has not compared
 	// the stream with a point. own means that this leadership has written that point.
 	head, stored uint64
 	own          bool
-	refreshed    bool            // the table was read during this leadership
-	diverged     bool            // the stream has messages that its head has removed
-	uploading    bool            // a large upload has it
-	silent       map[string]bool // the targets that have not answered the last question
-	covered      int64           // the steady time up to which the place has its changes
+	refreshed    bool                // the table was read during this leadership
+	diverged     bool                // the stream has messages that its head has removed
+	uploading    bool                // a large upload has it
+	silent       map[points.Key]bool // the targets that have not answered the last question
+	covered      int64               // the steady time up to which the place has its changes
 }
 
 func (t *tracked) excluded() bool { return t.host.Handle().Config().Metadata[queues.Backup] == "false" }
@@ -64,10 +65,10 @@ func fingerprint(asset *engine.StreamAsset) uint64 {
 
 // probe is the answer of a shard. The job reads it only after ready.
 type probe struct {
-	ready   atomic.Bool
-	leader  *leader.Stream // nil: the stream is not led here
-	print   uint64
-	letters bool
+	ready  atomic.Bool
+	leader *leader.Stream // nil: the stream is not led here
+	print  uint64
+	trail  leader.Trail
 }
 
 // probeAll updates the streams that this server leads, and returns those that have answered, in order.
@@ -90,10 +91,9 @@ func (s *session) probeAll() ([]*tracked, error) {
 	s.streams = led
 	probes, answers := make([]probe, len(list)), s.expect(len(list))
 	for i, t := range list {
-		st, p, before := t.host, &probes[i], t.probed
-		p.letters = t.letters
+		st, p := t.host, &probes[i]
 		st.Do(func() {
-			p.take(st, before)
+			p.take(st)
 			answers.done()
 		})
 	}
@@ -107,23 +107,17 @@ func (s *session) probeAll() ([]*tracked, error) {
 			continue
 		}
 		if p.leader != t.leader {
-			t.leader, t.head, t.own, t.refreshed = p.leader, 0, false, false
+			t.leader, t.head, t.own, t.refreshed, t.erased = p.leader, 0, false, false, 0
 		}
-		t.probed, t.letters, answered = p.print, p.letters, append(answered, t)
+		t.probed, t.trail, answered = p.print, p.trail, append(answered, t)
 	}
 	return answered, nil
 }
 
-func (p *probe) take(st *host.Stream, before uint64) {
+func (p *probe) take(st *host.Stream) {
 	defer p.ready.Store(true)
-	if !st.Leads() {
-		return
-	}
-	if p.leader, p.print = st.Leader(), fingerprint(st.Asset()); p.print == before {
-		return
-	}
-	for _, c := range p.leader.ConsumerConfigs() {
-		p.letters = p.letters || c.Metadata[queues.DeadLetters] == "true"
+	if st.Leads() {
+		p.leader, p.print, p.trail = st.Leader(), fingerprint(st.Asset()), leader.TrailOf(st.Leader())
 	}
 }
 
@@ -131,8 +125,10 @@ func (p *probe) take(st *host.Stream, before uint64) {
 type capture struct {
 	*tracked
 	parent   *points.Head // may be nil
+	compared bool         // this leadership has compared the stream with the parent, or written it
 	targets  []points.Target
 	begun    int64 // steady time
+	answered bool  // it was ready in time
 	included bool  // it has become a point
 
 	// The shard sets these. The job reads them only after ready.
@@ -141,6 +137,7 @@ type capture struct {
 	continues  bool // the point may have the parent
 	point      points.Point
 	print      uint64
+	taken      leader.Trail
 	entry      []byte
 	consumers  [][]byte
 	positions  points.Positions
@@ -160,14 +157,14 @@ func (s *session) captureAll(list []*capture) error {
 		if h := c.parent; h != nil && !h.Deleted && !h.Broken && h.KeyID == s.place.KeyID() && !c.diverged {
 			parent = new(h.Point)
 		}
-		c.begun = s.Env.Now()
-		st, led, compared := c.host, c.leader, parent != nil && parent.ID == c.head
+		c.begun, c.compared = s.Env.Now(), parent != nil && parent.ID == c.head
+		st, led := c.host, c.leader
 		st.Do(func() {
 			if !st.Leads() || st.Leader() != led {
 				answers.done()
 				return
 			}
-			c.err = c.take(st, parent, compared)
+			c.err = c.take(st, parent)
 			st.Out().Then(func() {
 				if c.err == nil && !st.InMemory() { // after a failure of the log, output waits only for its own turn
 					c.err = st.Shard().Engine().Err()
@@ -181,7 +178,7 @@ func (s *session) captureAll(list []*capture) error {
 }
 
 // take runs on the shard. It may pause, but no other work of the stream runs meanwhile.
-func (c *capture) take(st *host.Stream, parent *points.Point, compared bool) error {
+func (c *capture) take(st *host.Stream, parent *points.Point) error {
 	asset := st.Asset()
 	msgs, p := asset.Messages, &c.point
 	entry, _, err := replica.ReadStream(asset.Meta())
@@ -192,8 +189,11 @@ func (c *capture) take(st *host.Stream, parent *points.Point, compared bool) err
 	if g := asset.Group(); g != nil && g.Raft() != nil {
 		p.Leadership[2] = uint64(g.Raft().Status().Term)
 	}
-	c.continues = parent != nil && (compared || continues(msgs, p.Created, parent))
-	c.print = fingerprint(asset)
+	c.continues = parent != nil && (c.compared || continues(msgs, p.Created, parent))
+	c.print, c.taken = fingerprint(asset), leader.TrailOf(st.Leader())
+	if c.taken.Letters {
+		leader.HoldRedrives(st.Leader(), holdMax)
+	}
 	asset.Consumers(func(x *engine.ConsumerAsset) {
 		c.consumers, c.positions = append(c.consumers, x.Meta()), append(c.positions, x.State.Whole())
 		msgs.Spend(consumerCost + x.State.NumPending()/8)
@@ -217,6 +217,9 @@ func (c *capture) take(st *host.Stream, parent *points.Point, compared bool) err
 	st.Shard().Env().Log.Debugf("Backup takes a point of '%s'", c.key)
 	return nil
 }
+
+// removesMore reports whether the stream has removed messages since the parent.
+func (c *capture) removesMore() bool { return c.point.Last-c.point.Msgs != c.parent.Last-c.parent.Msgs }
 
 // continues reports whether a stream has the history of a point that another leadership has written. After a break,
 // sequences are used again. The newest message among them would then differ from the point's, or be younger. The job

@@ -20,6 +20,6 @@
 //
 //	I1 A point has only committed state, and its leadership was confirmed after its parent had been read.
 //	I2 A point continues its parent only if the stream has the parent's history, see continues. Otherwise it is complete.
-//	I3 No shard waits for the job. A pin is given up when the disk gets short.
+//	I3 No shard waits for the job; only redrives pause, for at most holdMax. A pin is given up when the disk gets short.
 //	I4 A stream counts as deleted only if the controller or the meta state says so.
 package uploader

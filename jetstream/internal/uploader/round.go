@@ -194,31 +194,27 @@ func (s *session) write(changed, answered []*tracked, gone []*points.Head, neste
 		}
 		return excluded
 	})
-	var all, quick, large []*capture
+	settings, limit := s.settings.Load(), uint64(largeBytes)
+	if settings.Rate > 0 {
+		limit = uint64(min(float64(settings.Rate)*settings.Every.Seconds(), largeBytes))
+	}
+	all, err := s.captureInOrder(changed, answered)
 	defer func() {
 		for _, c := range all {
 			c.release()
 		}
 	}()
-	settings, limit := s.settings.Load(), uint64(largeBytes)
-	if settings.Rate > 0 {
-		limit = uint64(min(float64(settings.Rate)*settings.Every.Seconds(), largeBytes))
+	if err != nil {
+		return err
 	}
-	for _, stage := range s.plan(changed, answered) {
-		all = append(all, stage...)
-		if err := s.captureAll(stage); err != nil {
-			return err
-		}
-		stage = slices.DeleteFunc(stage, func(c *capture) bool { return !c.ready.Load() })
-		if err := s.askTargets(stage); err != nil {
-			return err
-		}
-		for _, c := range stage {
-			if c.bytesAhead <= limit {
-				quick = append(quick, c)
-			} else if !nested {
-				large = append(large, c)
-			}
+	var quick, large []*capture
+	for _, c := range all {
+		switch {
+		case !c.answered:
+		case c.bytesAhead <= limit:
+			quick = append(quick, c)
+		case !nested:
+			large = append(large, c)
 		}
 	}
 	defer s.guard(slices.Concat(quick, large))()

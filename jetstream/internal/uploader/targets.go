@@ -1,110 +1,229 @@
 package uploader
 
 import (
+	"cmp"
 	"encoding/json"
+	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"peregrine/internal/formats/points"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/queues"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/sublist"
 )
 
-// A stream hands a message over if it forgets the message once another stream has it: as a dead letter, or as a job that a
-// source or mirror has copied. Its point records how far these targets were after the point. A restore then
-// does not combine the point with an earlier state of a target.
+// A stream hands a message over if it forgets the message once another stream has it: as a dead letter, as a letter that goes
+// back, or as a job that a source or mirror has copied. Its point records how far these targets were. A restore then does not combine
+// the point with an earlier state of a target, see points.Choose. The order of a round only makes such steps back rare.
 
-// routes has the possible targets in one account.
+// routes finds the targets of streams, for one round.
 type routes struct {
+	*session
+	accounts map[string]*accountRoutes
+	named    map[[2]string][]points.Key // the streams of all accounts that copy through a named consumer, by origin and consumer
+}
+
+// accountRoutes has the possible targets in one account.
+type accountRoutes struct {
+	exists    map[string]bool
 	followers map[string][]string // by origin
 	letters   []*api.StreamConfig
 }
 
-func (s *session) routesOf(account string) *routes {
-	var configs []*api.StreamConfig
+// configsOf returns the streams of an account that have a backup.
+func (s *session) configsOf(account string) (configs []*api.StreamConfig) {
 	if s.View != nil {
 		for _, a := range s.View.Streams(account) {
 			configs = append(configs, a.Config)
 		}
-	} else {
-		for _, handle := range s.Directory.Account(account).Streams() {
+	} else if a := s.Directory.Account(account); a != nil {
+		for _, handle := range a.Streams() {
 			configs = append(configs, handle.Config())
 		}
 	}
-	r := &routes{followers: map[string][]string{}}
-	for _, c := range configs {
-		if c.Metadata[queues.Backup] == "false" {
-			continue
-		}
-		for _, source := range append([]*api.StreamSource{c.Mirror}, c.Sources...) {
-			if source != nil && source.External == nil && !slices.Contains(r.followers[source.Name], c.Name) {
-				r.followers[source.Name] = append(r.followers[source.Name], c.Name)
+	return slices.DeleteFunc(configs, func(c *api.StreamConfig) bool { return c.Metadata[queues.Backup] == "false" })
+}
+
+func originsOf(c *api.StreamConfig) []*api.StreamSource {
+	if c.Mirror != nil {
+		return []*api.StreamSource{c.Mirror}
+	}
+	return c.Sources
+}
+
+func (r *routes) in(account string) *accountRoutes {
+	if a := r.accounts[account]; a != nil {
+		return a
+	}
+	a := &accountRoutes{exists: map[string]bool{}, followers: map[string][]string{}}
+	for _, c := range r.configsOf(account) {
+		a.exists[c.Name] = true
+		for _, source := range originsOf(c) {
+			if source != nil && source.External == nil {
+				a.followers[source.Name] = append(a.followers[source.Name], c.Name)
 			}
 		}
 		if takes(c, queues.Space+">") {
-			r.letters = append(r.letters, c)
+			a.letters = append(a.letters, c)
 		}
 	}
-	return r
+	r.accounts[account] = a
+	return a
+}
+
+// through returns the streams that may copy from an origin of another account through a named consumer.
+func (r *routes) through(origin, consumer string) []points.Key {
+	if r.named != nil {
+		return r.named[[2]string{origin, consumer}]
+	}
+	r.named = map[[2]string][]points.Key{}
+	add := func(account string, c *api.StreamConfig) {
+		for _, source := range originsOf(c) {
+			if source != nil && source.External != nil && source.Consumer != nil {
+				name := [2]string{source.Name, source.Consumer.Name}
+				r.named[name] = append(r.named[name], points.Key{Account: account, Name: c.Name})
+			}
+		}
+	}
+	if r.View != nil {
+		for _, a := range r.View.All() {
+			add(a.Account, a.Config)
+		}
+	} else {
+		for _, a := range r.Directory.Enabled() {
+			for _, handle := range a.Streams() {
+				add(a.Name, handle.Config())
+			}
+		}
+	}
+	return r.through(origin, consumer)
 }
 
 func takes(c *api.StreamConfig, filter string) bool {
 	return slices.ContainsFunc(c.Subjects, func(subject string) bool { return sublist.SubjectsCollide(subject, filter) })
 }
 
-func (r *routes) targetsOf(t *tracked) (list []points.Target) {
-	if t.host.Handle().Config().Retention != api.RetentionLimits {
-		for _, name := range r.followers[t.key.Name] {
-			list = append(list, points.Target{Name: name})
+// targetsOf returns the streams that take messages of a capture, without their positions.
+func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []points.Target) {
+	now, account, listed := r.wall(), c.key.Account, map[points.Key]bool{}
+	add := func(k points.Key, at int64) {
+		if !listed[k] && k != c.key && r.in(k.Account).exists[k.Name] {
+			list, listed[k] = append(list, points.Target{Key: k, Time: at}), true
 		}
 	}
-	for _, c := range r.letters {
-		if t.letters && c.Name != t.key.Name && takes(c, queues.Space+t.key.Name+".>") {
-			list = append(list, points.Target{Name: c.Name, Letters: true})
+	addLetters := func(at int64) {
+		for _, target := range r.in(account).letters {
+			if takes(target, queues.Space+c.key.Name+".>") {
+				add(points.Key{Account: account, Name: target.Name}, at)
+			}
+		}
+	}
+	if c.host.Handle().Config().Retention != api.RetentionLimits {
+		for _, name := range r.in(account).followers[c.key.Name] {
+			add(points.Key{Account: account, Name: name}, now)
+		}
+		for _, copier := range trail.Copiers {
+			if copier.Consumer == "" {
+				add(points.Key{Account: copier.Account, Name: copier.Stream}, now)
+				continue
+			}
+			for _, k := range r.through(c.key.Name, copier.Consumer) {
+				add(k, now)
+			}
+		}
+	}
+	if trail.Letters {
+		addLetters(now)
+	}
+	if c.parent == nil || c.parent.Deleted {
+		return list
+	}
+	for _, t := range c.parent.Targets { // a message may be only in a later point of its target when the route is gone
+		if !t.Returned && (r.recent(t.Time) || t.Last == points.LastUnknown) {
+			add(t.Key, t.Time)
+		}
+	}
+	if c.parent.ID != c.head { // a consumer may have come and gone under the former leader
+		addLetters(0)
+	}
+	return list
+}
+
+func (s *session) recent(at int64) bool { return at > s.wall()-int64(s.settings.Load().Keep) }
+
+// skewMax bounds the time of a return, so that a wrong clock does not hold its stream back for long.
+const skewMax = time.Minute
+
+// returnsOf returns the streams to which a capture has given letters back.
+func (s *session) returnsOf(c *capture) (list []points.Target) {
+	times := map[string]int64{}
+	if c.continues {
+		for _, t := range c.parent.Targets {
+			if t.Returned && t.Name != "" {
+				times[t.Name] = t.Time
+			}
+		}
+		// A former leader may have given letters back. Without a cluster, their streams come before this one in the round.
+		if s.View != nil && !c.compared && c.removesMore() && c.takesLetters() {
+			list = append(list, points.Target{Returned: true, Last: points.LastUnknown})
+		}
+	}
+	for name, at := range c.taken.Returns {
+		if at > c.point.Time+int64(skewMax) {
+			at = cmp.Or(times[name], c.point.Time)
+		}
+		times[name] = max(times[name], at)
+	}
+	for _, name := range slices.Sorted(maps.Keys(times)) {
+		if name != c.key.Name && s.recent(times[name]) {
+			list = append(list, points.Target{Key: points.Key{Account: c.key.Account, Name: name}, Time: times[name], Returned: true})
 		}
 	}
 	return list
 }
 
+func (t *tracked) takesLetters() bool { return takes(t.host.Handle().Config(), queues.Space+">") }
+
+func hasUnknown(targets []points.Target) bool {
+	return slices.ContainsFunc(targets, func(t points.Target) bool { return t.Last == points.LastUnknown })
+}
+
 // stagesMax bounds the length of a chain of targets that one round takes in order.
 const stagesMax = 6
 
-// plan returns the captures of a round in stages. A target comes after its origin, also if it has not changed yet.
-func (s *session) plan(changed, answered []*tracked) [][]*capture {
-	usable, accounts := map[points.Key]*tracked{}, map[string]*routes{}
+// plan returns the captures of a round in stages. A target comes after its origin, also if it has not changed yet. A stream for
+// letters is never in the first stage.
+func (r *routes) plan(changed, answered []*tracked) [][]*capture {
 	var all []*capture
 	byKey, stage := map[points.Key]*capture{}, map[*capture]int{}
 	add := func(t *tracked) *capture {
 		if byKey[t.key] == nil {
-			c := &capture{tracked: t, parent: s.table.Head(t.key)}
-			if c.parent != nil { // a letter may be on its way, or only in a later point of its target, when the setting is gone
-				t.letters = t.letters || slices.ContainsFunc(c.parent.Targets, func(t points.Target) bool { return t.Letters })
+			c := &capture{tracked: t, parent: r.table.Head(t.key)}
+			c.targets = r.targetsOf(c, &t.trail)
+			if byKey[t.key], all = c, append(all, c); t.takesLetters() {
+				stage[c] = 1
 			}
-			if t.letters || t.host.Handle().Config().Retention != api.RetentionLimits {
-				if accounts[t.key.Account] == nil {
-					accounts[t.key.Account] = s.routesOf(t.key.Account)
-				}
-				c.targets = accounts[t.key.Account].targetsOf(t)
-			}
-			byKey[t.key], all = c, append(all, c)
 		}
 		return byKey[t.key]
 	}
 	for _, t := range changed {
 		add(t)
 	}
+	usable := map[points.Key]*tracked{}
 	for _, t := range answered {
-		if len(accounts) > 0 && !t.uploading && !t.excluded() {
+		if len(r.accounts) > 0 && !t.uploading && !t.excluded() {
 			usable[t.key] = t
 		}
 	}
 	for range stagesMax - 1 {
 		for _, c := range all {
 			for _, target := range c.targets {
-				if t := usable[points.Key{Account: c.key.Account, Name: target.Name}]; t != nil {
+				if t := usable[target.Key]; t != nil {
 					next := add(t)
 					stage[next] = min(max(stage[next], stage[c]+1), stagesMax-1)
 				}
@@ -115,7 +234,52 @@ func (s *session) plan(changed, answered []*tracked) [][]*capture {
 	for _, c := range all {
 		stages[stage[c]] = append(stages[stage[c]], c)
 	}
-	return slices.DeleteFunc(stages, func(list []*capture) bool { return len(list) == 0 })
+	return stages
+}
+
+// holdMax bounds the time for which a capture keeps letters from going back.
+const holdMax = time.Second
+
+// captureInOrder captures the changed streams and their targets. Each capture must be released, also after an error.
+//
+// Letters move both ways, so a stream and its target fit together only if the target is captured later, and no letter goes back in
+// between. In a cluster, the streams for letters wait a moment for the captures of other servers.
+func (s *session) captureInOrder(changed, answered []*tracked) (all []*capture, err error) {
+	var moment time.Duration
+	if s.View != nil {
+		moment = min(s.settings.Load().Every/10, holdMax/4)
+	}
+	defer func() {
+		for _, c := range all {
+			if c.ready.Load() && c.taken.Letters {
+				st, led := c.host, c.leader
+				st.Do(func() { leader.HoldRedrives(led, 2*moment) })
+			}
+		}
+	}()
+	r, late := &routes{session: s, accounts: map[string]*accountRoutes{}}, s.Env.Now()+int64(moment)
+	for _, stage := range r.plan(changed, answered) {
+		if slices.ContainsFunc(stage, func(c *capture) bool { return c.takesLetters() }) {
+			if err := s.pause(time.Duration(late - s.Env.Now())); err != nil {
+				return all, err
+			}
+		}
+		all = append(all, stage...)
+		if err := s.captureAll(stage); err != nil {
+			return all, err
+		}
+		stage = slices.DeleteFunc(stage, func(c *capture) bool { return !c.ready.Load() })
+		for _, c := range stage {
+			c.answered, c.targets = true, r.targetsOf(c, &c.taken)
+		}
+		if err := s.askTargets(stage); err != nil {
+			return all, err
+		}
+		for _, c := range stage {
+			c.targets = append(c.targets, s.returnsOf(c)...)
+		}
+	}
+	return all, nil
 }
 
 // question asks how far a target is.
@@ -149,7 +313,7 @@ func (s *session) askTargets(list []*capture) error {
 	questions, answers := map[points.Key]*question{}, s.expect(1)
 	for _, c := range list {
 		for _, target := range c.targets {
-			if key := (points.Key{Account: c.key.Account, Name: target.Name}); questions[key] == nil {
+			if key := target.Key; questions[key] == nil {
 				questions[key] = &question{answers: answers}
 				answers.left.Add(1)
 				defer s.ask(key, questions[key])()
@@ -163,11 +327,11 @@ func (s *session) askTargets(list []*capture) error {
 	for _, c := range list {
 		for i := range c.targets {
 			t := &c.targets[i]
-			if a := questions[points.Key{Account: c.key.Account, Name: t.Name}].answer.Load(); a != nil && a.Last != points.LastUnknown {
+			if a := questions[t.Key].answer.Load(); a != nil && a.Last != points.LastUnknown {
 				t.Created, t.Last = a.Created, a.Last
-				delete(c.silent, t.Name)
+				delete(c.silent, t.Key)
 			} else {
-				t.Created, t.Last = c.unanswered(t.Name, s.table.Head(points.Key{Account: c.key.Account, Name: t.Name}))
+				t.Created, t.Last = c.unanswered(t.Key, s.table.Head(t.Key))
 			}
 		}
 	}
@@ -176,17 +340,17 @@ func (s *session) askTargets(list []*capture) error {
 
 // unanswered returns the position of a target that does not answer. At first it is unknown, so that a restore skips the
 // point. A target that stays silent takes no messages, and its own last point is the best state that exists.
-func (c *capture) unanswered(name string, head *points.Head) (created int64, last uint64) {
+func (c *capture) unanswered(k points.Key, head *points.Head) (created int64, last uint64) {
 	if head != nil {
 		created, last = head.Created, head.Last
 	}
-	if c.silent[name] {
+	if c.silent[k] {
 		return created, last
 	}
 	if c.silent == nil {
-		c.silent = map[string]bool{}
+		c.silent = map[points.Key]bool{}
 	}
-	c.silent[name] = true
+	c.silent[k] = true
 	return created, points.LastUnknown
 }
 
@@ -205,7 +369,12 @@ func (s *session) ask(key points.Key, q *question) (end func()) {
 		})
 		return func() {}
 	}
-	place, inbox := s.Directory.Account(key.Account).Place, "$JSC.R."+s.Env.NewID()
+	account := s.Directory.Account(key.Account)
+	if account == nil { // no client of that account has come to this server
+		q.set(0, points.LastUnknown)
+		return func() {}
+	}
+	place, inbox := account.Place, "$JSC.R."+s.Env.NewID()
 	leave, err := place.Join(inbox, q)
 	if err != nil {
 		return func() {}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -65,8 +64,8 @@ func (s *session) upload(w *points.Writer, list []*capture, gone []*points.Head,
 	}
 	for _, c := range done {
 		c.own = c.included || c.own && c.point.ID == c.head
-		c.head, c.stored, c.diverged = c.point.ID, c.print, false
-		if slices.ContainsFunc(c.targets, func(t points.Target) bool { return t.Last == points.LastUnknown }) {
+		c.head, c.stored, c.diverged, c.erased = c.point.ID, c.print, false, c.taken.Erased
+		if hasUnknown(c.targets) {
 			c.stored++ // the next round asks again
 		}
 	}
@@ -106,8 +105,7 @@ func (s *session) add(r *points.Round, w *points.Writer, c *capture, memory *rea
 	s.describe(c, present, parts)
 	wanted := p.Added.Count()
 	if parent := c.parent; c.continues {
-		if bytes.Equal(present, parent.Present()) && p.Last == parent.Last && p.Sums == parent.Sums &&
-			!slices.ContainsFunc(parent.Targets, func(t points.Target) bool { return t.Last == points.LastUnknown }) {
+		if bytes.Equal(present, parent.Present()) && p.Last == parent.Last && p.Sums == parent.Sums && !hasUnknown(parent.Targets) {
 			p.ID = parent.ID
 			return nil
 		}
@@ -119,7 +117,8 @@ func (s *session) add(r *points.Round, w *points.Writer, c *capture, memory *rea
 			break
 		}
 		p.Parent, p.Root, p.Witness, wanted = parent.ID, parent.Root, parent.Witness, added.Count()
-		if !resumes && parent.Writer == w.ID { // a table reads the rounds of different writers in any order
+		p.Erased = c.taken.Erased != c.erased || !c.compared && c.removesMore() // a former leader may have erased them
+		if !resumes && parent.Writer == w.ID {                                  // a table reads the rounds of different writers in any order
 			p.Whole, p.Added, p.Removed = false, added, parent.Present().Minus(present)
 		}
 	}

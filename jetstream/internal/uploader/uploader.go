@@ -3,6 +3,7 @@ package uploader
 import (
 	"context"
 	"errors"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"peregrine/internal/seams/survey"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/transfer"
 )
@@ -112,6 +114,7 @@ type session struct {
 
 	lastRound int64 // the wall time at its beginning
 	retryAt   int64 // steady time of a round before the next interval; 0: none
+	lookAt    int64 // steady time of the next look for new leaderships
 	retries   int   // in this interval
 	unsaved   struct{ rounds, bytes int64 }
 	sendAt    int64 // steady time from which the rate allows the next request
@@ -127,13 +130,13 @@ func (s *session) run() {
 	s.Env.Log.Noticef("Backing up to %s every %v, and keeping %v", settings.Place, settings.Every, settings.Keep)
 	s.lastRound, s.retryAt = s.wall(), s.Env.Now()+int64(min(startDelay, settings.Every))
 	for s.ctx.Err() == nil {
-		if s.untilRound() <= 0 {
+		if s.roundDue() {
 			s.roundNow(false)
 		}
 		if s.untilPruning() <= 0 {
 			s.report(&s.pruning, "pruning", s.prune())
 		}
-		s.nap(max(min(s.untilRound(), s.untilPruning()), 0))
+		s.nap(max(min(s.untilRound(), s.untilLook(), s.untilPruning()), 0))
 	}
 }
 
@@ -162,7 +165,7 @@ func (s *session) roundNow(nested bool) {
 	s.lastRound, s.retryAt = now, 0
 	err := s.round(nested)
 	s.report(&s.uploading, "upload", err)
-	if s.retries < retriesMax && (err != nil || s.awaitsLeader()) {
+	if s.retries < retriesMax && err != nil {
 		s.retryAt = s.Env.Now() + int64(min(every/4, time.Second))<<s.retries
 		s.retries++
 	}
@@ -171,7 +174,7 @@ func (s *session) roundNow(nested bool) {
 // between runs a round within other work, if one is due.
 func (s *session) between() error {
 	claim := s.access.Claim
-	if s.untilRound() <= 0 {
+	if s.roundDue() {
 		s.roundNow(true)
 	}
 	if s.access.Claim != claim {
@@ -182,17 +185,37 @@ func (s *session) between() error {
 
 var errPlaceChanged = errors.New("the place was emptied or adopted meanwhile")
 
-// awaitsLeader reports whether an election may bring a stream to this server soon, or the cluster is only starting.
-func (s *session) awaitsLeader() bool {
-	if s.View == nil {
+// looksPerInterval is the number of times in an interval that a member looks for streams whose leader it has become.
+const looksPerInterval = 8
+
+// roundDue reports whether the next interval has begun, or a further round is needed. A stream that comes from another leader gets
+// one, because that leader may have ended before its last upload.
+func (s *session) roundDue() bool {
+	if s.untilRound() <= 0 {
+		return true
+	} else if s.untilLook() > 0 {
 		return false
 	}
-	for _, a := range s.View.All() {
-		if _, here := a.On(s.View.Self()); here && s.View.Leader(a.ID) == 0 {
-			return true
+	s.lookAt = s.Env.Now() + int64(min(s.settings.Load().Every/looksPerInterval, 2*time.Second))
+	for _, account := range s.Directory.Enabled() {
+		for _, handle := range account.Streams() {
+			if !host.Of(handle).Leads() || s.streams[points.Key{Account: account.Name, Name: handle.Name}] != nil {
+				continue
+			}
+			if a := s.View.Stream(account.Name, []byte(handle.Name)); a != nil && a.Created.UnixNano() < s.lastRound {
+				s.retries++
+				return true
+			}
 		}
 	}
-	return !s.View.Meta().Current
+	return false
+}
+
+func (s *session) untilLook() time.Duration {
+	if s.View == nil || s.retries >= retriesMax {
+		return math.MaxInt64
+	}
+	return time.Duration(s.lookAt - s.Env.Now())
 }
 
 // nap sleeps for at most d.

@@ -17,6 +17,8 @@ type Place struct {
 	Bucket *bucket.Bucket // has no faults
 	// MayKill reports whether a server may end now, in the middle of a write.
 	MayKill func() bool
+	// Delay is added to each call.
+	Delay time.Duration
 
 	s         *virtual.Scheduler
 	random    virtual.Random
@@ -44,6 +46,14 @@ func NewPlace(s *virtual.Scheduler) *Place {
 // Heal ends the faults.
 func (pl *Place) Heal() { pl.failing, pl.downUntil = 0, 0 }
 
+// Script ends the random faults, and chooses the settings. No server has started yet.
+func (pl *Place) Script(every, keep time.Duration) {
+	pl.failing, pl.settings.Every, pl.settings.Keep, pl.settings.Rate = 0, every, keep, 0
+}
+
+// Outage refuses all calls for some time.
+func (pl *Place) Outage(d time.Duration) { pl.downUntil = pl.s.Now() + int64(d) }
+
 // backupOf returns the settings for a process. pl may be nil.
 func (pl *Place) backupOf(p *process) *objects.Backup {
 	if pl == nil {
@@ -70,6 +80,7 @@ func (c placeClient) call(ctx context.Context, op, name string, changes bool, do
 	}
 	s.Record(n.name+" place "+op, name)
 	there, back := r.Duration(100*time.Microsecond, 20*time.Millisecond), r.Duration(100*time.Microsecond, 20*time.Millisecond)
+	there += c.Delay
 	fault := ""
 	if s.Now() < c.downUntil {
 		fault = "refusal"

@@ -130,12 +130,16 @@ func (pl *Place) require(err error) {
 	}
 }
 
-func (pl *Place) restore(c *points.Catalog, p *points.Point) *streamCopy {
-	state, err := c.Resolve(p)
+func (pl *Place) resolve(c *points.Catalog, list ...*points.Point) []*points.State {
+	states, err := c.Resolve(context.Background(), list...)
 	pl.require(err)
+	return states
+}
+
+func (pl *Place) restore(state *points.State) *streamCopy {
 	d, states, err := state.Consumers(context.Background())
 	pl.require(err)
-	restored := &streamCopy{last: p.Last, rest: textOf(d, states)}
+	restored := &streamCopy{last: state.Last, rest: textOf(d, states)}
 	pl.require(state.Messages(context.Background(), func(m *store.Message) error {
 		restored.messages = append(restored.messages, points.WitnessOf(m))
 		return nil
@@ -150,28 +154,31 @@ func (pl *Place) Check(all bool) {
 	if c == nil {
 		return
 	}
+	var due []*points.Point
 	for _, key := range c.Keys() {
 		list := c.Streams[key]
 		for i, p := range list {
-			if p.Deleted || h.checked[p.ID] != nil && !all && i > 0 && i < len(list)-1 {
-				continue
+			if !p.Deleted && (h.checked[p.ID] == nil || all || i == 0 || i == len(list)-1) {
+				due = append(due, p)
 			}
-			restored := pl.restore(c, p)
-			found := slices.IndexFunc(h.had[key.Name], func(had *streamCopy) bool { return had.equal(restored) })
-			if found < 0 {
-				pl.s.Abort(virtual.BadPoint, "%s never was like its point %d of %v, with %d messages up to %d and %s", key.Name, p.Number,
-					virtual.Elapsed(p.Time), len(restored.messages), p.Last, restored.rest)
+			if !p.Deleted && h.checked[p.ID] == nil && i > 0 && list[i-1].Number == p.Number {
+				pl.s.Count("point of a second leader")
 			}
-			if h.checked[p.ID] == nil {
-				pl.s.Count("restored point")
-				pl.s.Counts["compared message of a point"] += len(slices.DeleteFunc(slices.Clone(h.had[key.Name][found].messages),
-					func(w points.Witness) bool { return w.Time == 0 }))
-				if i > 0 && list[i-1].Number == p.Number {
-					pl.s.Count("point of a second leader")
-				}
-			}
-			h.checked[p.ID] = restored
 		}
+	}
+	for _, p := range pl.resolve(c, due...) {
+		key, restored := p.Key, pl.restore(p)
+		found := slices.IndexFunc(h.had[key.Name], func(had *streamCopy) bool { return had.equal(restored) })
+		if found < 0 {
+			pl.s.Abort(virtual.BadPoint, "%s never was like its point %d of %v, with %d messages up to %d and %s", key.Name, p.Number,
+				virtual.Elapsed(p.Time), len(restored.messages), p.Last, restored.rest)
+		}
+		if h.checked[p.ID] == nil {
+			pl.s.Count("restored point")
+			pl.s.Counts["compared message of a point"] += len(slices.DeleteFunc(slices.Clone(h.had[key.Name][found].messages),
+				func(w points.Witness) bool { return w.Time == 0 }))
+		}
+		h.checked[p.ID] = restored
 	}
 }
 
@@ -183,8 +190,9 @@ func (pl *Place) CheckOrder() {
 		return
 	}
 	for _, key := range c.Keys() {
-		for i, p := range c.Streams[key][1:] {
-			parent := c.Streams[key][i]
+		list := c.Streams[key]
+		for i := 1; i < len(list); i++ {
+			parent, p := list[i-1], list[i]
 			before, after := pl.history.checked[parent.ID], pl.history.checked[p.ID]
 			if before == nil || after == nil || parent.Created != p.Created || !inFiles(after) {
 				continue
@@ -205,6 +213,52 @@ func (pl *Place) CheckOrder() {
 
 func inFiles(c *streamCopy) bool { return strings.Contains(c.rest, `"storage":"file"`) }
 
+// A Restore is the result of a restore of everything.
+type Restore struct {
+	At      int64
+	Content []byte                   // all payloads, and the attributes of all consumers
+	Points  map[string]*points.Point // by the name of the stream
+	Risks   []string
+}
+
+// Restores restores everything as of each point since a time.
+func (pl *Place) Restores(since int64) (list []Restore) {
+	place, err := points.NewPlace(pl.Bucket, pl.settings.Key, nil)
+	pl.require(err)
+	c := pl.catalog()
+	for _, key := range c.Keys() {
+		for _, p := range c.Streams[key] {
+			if p.Time >= since {
+				list = append(list, pl.restoreAll(place, p.Time))
+			}
+		}
+	}
+	return list
+}
+
+func (pl *Place) restoreAll(place *points.Place, at int64) Restore {
+	ctx, r := context.Background(), Restore{At: at, Points: map[string]*points.Point{}}
+	c, choices, err := place.Choose(ctx, points.ReadOptions{}, at)
+	pl.require(err)
+	for _, ch := range choices {
+		if r.Points[ch.Name] = ch.Point; ch.Risk != "" {
+			r.Risks = append(r.Risks, ch.Risk)
+		}
+		state := pl.resolve(c, ch.Point)[0]
+		_, consumers, err := state.Consumers(ctx)
+		pl.require(errors.Join(err, state.Messages(ctx, func(m *store.Message) error {
+			r.Content = append(r.Content, m.Payload...)
+			return nil
+		})))
+		for _, consumer := range consumers {
+			for _, a := range consumer.Attributes {
+				r.Content = append(r.Content, a.Value...)
+			}
+		}
+	}
+	return r
+}
+
 // Behind returns "" if the newest points are exactly the streams that the nodes lead, and else a difference.
 func (pl *Place) Behind(nodes []*Node) (difference string) {
 	c, led := pl.catalog(), map[string]bool{}
@@ -218,13 +272,13 @@ func (pl *Place) Behind(nodes []*Node) (difference string) {
 		n.process.ledStreams(func(name string, st *engine.StreamAsset) {
 			led[name] = true
 			list := c.Streams[points.Key{Account: n.process.account.Name(), Name: name}]
-			if len(list) == 0 || list[len(list)-1].Deleted || !copyOf(st, false).equal(pl.restore(c, list[len(list)-1])) {
+			if len(list) == 0 || list[len(list)-1].Deleted || !copyOf(st, false).equal(pl.restore(pl.resolve(c, list[len(list)-1])[0])) {
 				difference = fmt.Sprintf("the newest point of %s is not its state on %s", name, n.name)
 			}
 		})
 	}
 	for _, key := range c.Keys() {
-		if list := c.Streams[key]; !led[key.Name] && !list[len(list)-1].Deleted {
+		if list := c.Streams[key]; !led[key.Name] && len(list) > 0 && !list[len(list)-1].Deleted {
 			difference = key.Name + " is gone, but not marked as deleted"
 		}
 	}

@@ -1,0 +1,224 @@
+package backups
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	natsjs "github.com/nats-io/nats.go/jetstream"
+
+	"peregrine/internal/formats/points"
+	"peregrine/internal/seams/objects"
+	"peregrine/jetstream/store"
+)
+
+var withLetters = natsjs.ConsumerConfig{Durable: "w", Metadata: map[string]string{"peregrine.dead_letters": "true"}}
+
+func job(n uint64) []byte { return fmt.Appendf(nil, "<job %d>", n) }
+
+// losesNoJob demands that a restore at the time of any point has each job that the stream JOBS has got, as a message or in the state of
+// a consumer. Only the points of the first round may come with a risk.
+func (s *site) losesNoJob() {
+	s.Helper()
+	s.settle()
+	place := s.reader().Place
+	all := must(place.ReadCatalog(s.ctx, points.ReadOptions{}))
+	for _, k := range all.Keys() {
+		for _, p := range all.Streams[k] {
+			c, choices, err := place.Choose(s.ctx, points.ReadOptions{}, p.Time)
+			must(0, err)
+			var content []byte
+			var published uint64
+			for i, source := range must(openAll(s.ctx, c, choices, new(Selection))) {
+				must(0, source.Messages(s.ctx, func(m *store.Message) error {
+					content = append(content, m.Payload...)
+					return nil
+				}))
+				for _, state := range source.States {
+					for _, a := range state.Attributes {
+						content = append(content, a.Value...)
+					}
+				}
+				if ch := choices[i]; ch.Risk != "" && p.Number > 2 {
+					s.Fatalf("a restore at point %d of %s: %s", p.Number, k, ch.Risk)
+				} else if ch.Name == "JOBS" && ch.Risk == "" {
+					published = ch.Last
+				}
+			}
+			for n := range published {
+				if !bytes.Contains(content, job(n+1)) {
+					s.Fatalf("a restore at point %d of %s loses job %d of %d", p.Number, k, n+1, published)
+				}
+			}
+		}
+	}
+}
+
+// publishJobs calls between after each job, for some rounds.
+func (s *site) publishJobs(between func()) {
+	for n, begun := uint64(1), s.survey().Requests; n <= 50 || s.survey().Requests < begun+30; n++ {
+		must(s.Publish(s.ctx, "JOBS.new", job(n)))
+		between()
+	}
+}
+
+// inOneInterval makes changes between two points.
+func (s *site) inOneInterval(change func()) {
+	s.settle()
+	s.reload(func(b *objects.Backup) { b.Every = 1e6 * time.Hour })
+	change()
+	s.reload(func(b *objects.Backup) { b.Every = testEvery })
+	s.settle()
+}
+
+func (s *site) awaitMessages(stream natsjs.Stream, n uint64) {
+	s.Helper()
+	poll(s.T, fmt.Sprint(n, " messages"), func() bool { return must(stream.Info(s.ctx)).State.Msgs == n })
+}
+
+func (s *site) redrive(stream string) {
+	var answer struct{ Error any }
+	must(0, json.Unmarshal(must(s.Conn().Request("$JS.API.CONSUMER.REDRIVE."+stream+".w", nil, patience)).Data, &answer))
+	if answer.Error != nil {
+		s.Fatal(answer.Error)
+	}
+}
+
+// Jobs move to a stream that sources them, and fail there into dead letters, while the server takes points.
+func TestMovingMessagesAreNeverLost(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "A_DLQ", Subjects: []string{"$DLQ.>"}})
+	s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
+	middle := s.create(natsjs.StreamConfig{Name: "B", Retention: natsjs.WorkQueuePolicy, Sources: []*natsjs.StreamSource{{Name: "JOBS"}}})
+	defer must(must(middle.CreateConsumer(s.ctx, withLetters)).Consume(func(m natsjs.Msg) { _ = m.Term() })).Stop()
+	s.settle()
+	s.publishJobs(func() {})
+	s.losesNoJob()
+}
+
+// Each job fails again after each redrive.
+func TestCirclingLettersAreNeverLost(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "DLQ", Subjects: []string{"$DLQ.>"}})
+	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
+	defer must(must(jobs.CreateConsumer(s.ctx, withLetters)).Consume(func(m natsjs.Msg) { _ = m.Term() })).Stop()
+	s.settle()
+	s.publishJobs(func() { s.redrive("JOBS") })
+	s.losesNoJob()
+}
+
+// The stream is so much larger than the rate that its point comes in a later index than that of the letters.
+func TestRedrivenLetterIsNeverLost(t *testing.T) {
+	t.Parallel()
+	b, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	letters := s.create(natsjs.StreamConfig{Name: "DLQ", Subjects: []string{"$DLQ.>"}})
+	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
+	worker := must(jobs.CreateConsumer(s.ctx, withLetters))
+	must(s.Publish(s.ctx, "JOBS.new", job(1)))
+	must(0, must(worker.Next(natsjs.FetchMaxWait(patience))).Term())
+	s.awaitMessages(jobs, 0)
+	s.inOneInterval(func() {
+		s.reload(func(b *objects.Backup) { b.Rate = 100_000 })
+		s.redrive("JOBS")
+		s.awaitMessages(letters, 0)
+		must(s.Publish(s.ctx, "JOBS.new", append(job(2), make([]byte, 10_000)...)))
+	})
+	s.losesNoJob()
+	b.Replace(indexOf(b.Contents(), s.awaitPoint("JOBS", time.Time{})), nil) // the site is lost before that index
+	other, result := s.restored(Selection{}, nil)
+	other.awaitMessages(must(other.Stream(s.ctx, "DLQ")), 1)
+	if !strings.Contains(fmt.Sprint(result.Warnings), "'$G > DLQ' is from") {
+		t.Errorf("the warnings are %q", result.Warnings)
+	}
+}
+
+func indexOf(place map[string][]byte, p *points.Point) string {
+	for name := range place {
+		if strings.HasPrefix(name, fmt.Sprintf("points/index-%016x-%016x", p.Writer, p.Round)) {
+			return name
+		}
+	}
+	return ""
+}
+
+func TestLettersOfAFormerConsumerAreNeverLost(t *testing.T) {
+	t.Parallel()
+	for _, restart := range []bool{false, true} {
+		_, settings := newPlace()
+		s := start(t, t.TempDir(), settings)
+		s.create(natsjs.StreamConfig{Name: "Z_DLQ", Subjects: []string{"$DLQ.>"}})
+		jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
+		must(s.Publish(s.ctx, "JOBS.new", job(1)))
+		s.settle()
+		s.reload(func(b *objects.Backup) { b.Every = 1e6 * time.Hour })
+		must(0, must(must(jobs.CreateConsumer(s.ctx, withLetters)).Next(natsjs.FetchMaxWait(patience))).Term())
+		s.awaitMessages(jobs, 0)
+		must(0, jobs.DeleteConsumer(s.ctx, "w"))
+		if restart {
+			s.server.Shutdown()
+			s = start(t, s.dir, settings)
+		} else {
+			s.reload(func(b *objects.Backup) { b.Every = testEvery })
+		}
+		s.losesNoJob()
+	}
+}
+
+// The point that follows a change of the setting may lack jobs that have become letters before.
+func TestFormerDeadLettersStayATarget(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "DLQ", Subjects: []string{"$DLQ.>"}})
+	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
+	must(jobs.CreateConsumer(s.ctx, withLetters))
+	s.settle()
+	must(jobs.UpdateConsumer(s.ctx, natsjs.ConsumerConfig{Durable: "w"}))
+	for i := range 3 {
+		s.fill("JOBS", 1, 1, 10)
+		if p := s.awaitPoint("JOBS", time.Time{}); len(p.Targets) != 1 {
+			t.Errorf("point %d has the targets %v", p.Number, p.Targets)
+		}
+		if i == 0 {
+			s.server.Shutdown()
+			s = start(t, s.dir, settings)
+		}
+	}
+}
+
+const twoAccounts = `no_auth_user: a, accounts {
+	A { jetstream: enabled, users: [{user: a, password: a}],
+		exports: [{service: "$JS.API.CONSUMER.>", response_type: stream}, {service: "$JS.FC.>"}, {stream: "copies.>"}] }
+	B { jetstream: enabled, users: [{user: b, password: b}],
+		imports: [{service: {account: A, subject: "$JS.API.CONSUMER.>"}, to: "a.API.CONSUMER.>"},
+			{service: {account: A, subject: "$JS.FC.>"}}, {stream: {account: A, subject: "copies.>"}}] }
+}`
+
+func TestJobsForAnotherAccountAreNeverLost(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings, twoAccounts)
+	conn := must(nats.Connect(s.url(), nats.UserInfo("b", "b")))
+	defer conn.Close()
+	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
+	must(s.Publish(s.ctx, "JOBS.new", job(1)))
+	s.inOneInterval(func() {
+		must(must(natsjs.New(conn)).CreateStream(s.ctx, natsjs.StreamConfig{Name: "COPY",
+			Sources: []*natsjs.StreamSource{{Name: "JOBS", External: &natsjs.ExternalStream{APIPrefix: "a.API", DeliverPrefix: "copies"}}}}))
+		s.awaitMessages(jobs, 0)
+	})
+	s.losesNoJob()
+	if result := must(s.reader().Into(s.ctx, Selection{Account: "A"}, t.TempDir(),
+		optionsOf(s.dir, nil).JetStream)); len(result.Warnings) > 0 {
+		t.Errorf("a restore of one account: %q", result.Warnings)
+	}
+}
