@@ -204,6 +204,7 @@ var edges = map[string]string{
 	"jetstream/internal/uploader → internal/formats/catalog":      "the entries of streams and consumers",
 	"jetstream/internal/uploader → internal/formats/points":       "writes and prunes points",
 	"jetstream/internal/uploader → internal/seams/objects":        "the place",
+	"jetstream/internal/uploader → internal/seams/peers":          "the ids of members",
 	"jetstream/internal/uploader → internal/seams/survey":         "the age of the backup",
 	"jetstream/internal/uploader → jetstream/api":                 "configurations",
 	"jetstream/internal/uploader → jetstream/engine":              "the stores of a stream",

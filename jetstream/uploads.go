@@ -15,11 +15,18 @@ import (
 // backupIDName is the file with the id by which the place of a backup knows a server without a cluster.
 const backupIDName = "backup.id"
 
+// backupHomeName is the file in which a member notes the inode of its data directory. A copy of the directory has another one.
+const backupHomeName = "backup.home"
+
 // startBackup connects the uploader. It does nothing until it has settings.
 func (js *JetStream) startBackup(disk vfs.FS) {
 	c := uploader.Config{Env: js.env, Jobs: js.jobs, Directory: js.directory, Room: js.engine.Room}
+	var inode uint64 // 0 if the system does not tell it
+	if d, ok := disk.(interface{ Stamp(string) vfs.Stamp }); ok {
+		inode = d.Stamp(".").Inode
+	}
 	if m := js.member; m != nil {
-		c.View = m.view
+		c.View, c.Home = m.view, backupHome{disk, inode}
 		c.Identity = func() (owner, server uint64, err error) {
 			id := m.identity.Identity()
 			return uint64(id.Cluster), uint64(id.Server), nil
@@ -34,11 +41,33 @@ func (js *JetStream) startBackup(disk vfs.FS) {
 			if id == 0 {
 				id, err = backupID(disk, js.run.Random)
 			}
-			return id, id, err
+			own := id ^ inode<<1 // a copy of the directory is another server
+			return own, own, err
 		}
 	}
 	js.uploader = uploader.New(c)
 	js.uploader.Configure(js.options.Backup)
+}
+
+// backupHome implements uploader.Home.
+type backupHome struct {
+	disk  vfs.FS
+	inode uint64
+}
+
+func (h backupHome) Copied() (bool, error) {
+	if h.inode == 0 {
+		return false, nil
+	}
+	text, err := vfs.ReadFile(h.disk, backupHomeName, 1<<10)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, h.Settle()
+	}
+	return string(text) != fmt.Sprintln(h.inode), err
+}
+
+func (h backupHome) Settle() error {
+	return vfs.WriteFile(h.disk, backupHomeName, fmt.Appendln(nil, h.inode))
 }
 
 // backupID reads the id of a data directory, or makes one.

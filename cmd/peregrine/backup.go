@@ -54,10 +54,12 @@ Options of restore:
                       such as 2h for so long ago (default: the newest)
   --account NAME      whose stream it was; with --into, only this account
   --stream NAME       the stream; with --into, only this one
-  --no-expiry         lift max_age and TTLs
+  --no-expiry         lift max_age, TTLs, and the inactive_threshold of the durable
+                      consumers of an interest stream
   --as NAME           with --to: another name, and no subjects, sources, mirror,
-                      republish or schedules
+                      republish, schedules or dead letters; push consumers are paused
   --replicas N        with --to: another number of replicas
+  --no-placement      with --to: without the tags and the cluster of the stream
   --creds FILE, --nkey FILE, --tlscert FILE, --tlskey FILE, --tlsca FILE, --tlsfirst,
   --inbox-prefix PREFIX
                       with --to: how to connect
@@ -143,6 +145,7 @@ func (r *backupRun) flags() *flag.FlagSet {
 			"inbox-prefix": &t.InboxPrefix})
 		set.BoolVar(&t.TLSFirst, "tlsfirst", false, "")
 		set.BoolVar(&r.selection.NoExpiry, "no-expiry", false, "")
+		set.BoolVar(&t.NoPlacement, "no-placement", false, "")
 		set.IntVar(&t.Replicas, "replicas", 0, "")
 	}
 	return set
@@ -178,7 +181,7 @@ func (r *backupRun) parse(args []string) error {
 	case (r.into == "") == (t.URL == ""):
 		return errors.New("restore needs either --into or --to")
 	case r.into != "" && *t != backups.Target{}:
-		return errors.New("--as, --replicas and the options of a connection are for --to")
+		return errors.New("--as, --replicas, --no-placement and the options of a connection are for --to")
 	case t.URL != "" && r.selection.Stream == "":
 		return errors.New("--to needs --stream")
 	case t.Replicas < 0 || t.Replicas > 5:

@@ -41,14 +41,14 @@ func inParallel(n int, do func(i int)) {
 }
 
 func (r *Reader) options(wanted func(points.Key) bool) points.ReadOptions {
-	return points.ReadOptions{Wanted: wanted, Each: inParallel,
+	return points.ReadOptions{Wanted: wanted, Each: inParallel, SkipLocked: true,
 		Progress: func(done, total int64) { r.Progress(done, total, "reading the indexes") }}
 }
 
 // overview returns a catalog that has only the summaries of the streams.
 func (r *Reader) overview(ctx context.Context) (*points.Catalog, error) {
 	o := r.options(nil)
-	o.Selected = func(*points.Point) bool { return false }
+	o.Selected, o.SkipLocked = func(*points.Point) bool { return false }, false
 	return r.Place.ReadCatalog(ctx, o)
 }
 

@@ -294,7 +294,11 @@ func TestBreaksInHistory(t *testing.T) {
 	s.settle()
 	s.server.Shutdown()
 
-	s = start(t, volume, nil)
+	for _, e := range must(os.ReadDir(filepath.Join(s.dir, "jetstream"))) { // a snapshot of a volume keeps the inode of the folder
+		must(0, os.RemoveAll(filepath.Join(s.dir, "jetstream", e.Name())))
+	}
+	must(0, os.CopyFS(s.dir, os.DirFS(volume)))
+	s = start(t, s.dir, nil)
 	s.fill("REUSED", 7, 5, 10)
 	s.fill("GONE", 7, 5, 10)
 	must(0, must(s.Stream(s.ctx, "GONE")).DeleteMsg(s.ctx, 10))
@@ -309,6 +313,9 @@ func TestBreaksInHistory(t *testing.T) {
 		if p := s.awaitPoint(name, time.Time{}); (p.Parent == 0) == (name == "SAME") {
 			t.Errorf("the last point of %s has the parent %d", name, p.Parent)
 		}
+	}
+	if result := must(s.send(Selection{Stream: "SHORTER"}, s, "COPY")); !strings.Contains(fmt.Sprint(result.Warnings), "had 10 messages") {
+		t.Errorf("a stream that has gone back: %q", result.Warnings)
 	}
 }
 

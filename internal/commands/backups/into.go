@@ -26,11 +26,21 @@ func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jets
 	if len(choices) == 0 {
 		return nil, errors.Join(append(c.Damage, nothing(c, &o))...)
 	}
+	result := newResult(c)
+	for _, k := range c.Keys() {
+		switch s := c.Summary(k); {
+		case len(c.Streams[k]) > 0 || s.Points == 0 || s.First.Created > o.at():
+		case s.First.Pruned:
+			return nil, fmt.Errorf("that time is before keep: the oldest point of '%s' is from %s. Name a later time, or other streams "+
+				"with --account and --stream", k, timeOf(s.First.Time).Format(time.RFC3339Nano))
+		default:
+			result.warn("'%s' is left out: its first point is from %s", k, timeOf(s.First.Time).Format(time.RFC3339))
+		}
+	}
 	sources, err := openAll(ctx, c, choices, &o)
 	if err != nil {
 		return nil, err
 	}
-	result := newResult(c)
 	var streams []*storeimport.Restored
 	for i, s := range sources {
 		if ch := choices[i]; ch.Behind != "" {
@@ -38,15 +48,11 @@ func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jets
 		} else if ch.Risk != "" {
 			result.warn("%s", ch.Risk)
 		}
+		s.warn(c, result)
 		if err := s.keepInFiles(result); err != nil {
 			return nil, err
 		}
 		streams = append(streams, &s.Restored)
-	}
-	for _, k := range c.Keys() {
-		if s := c.Summary(k); len(c.Streams[k]) == 0 && s.Points > 0 && s.First.Created <= o.at() {
-			result.warn("'%s' is left out: its oldest point is from %s", k, timeOf(s.First.Time).Format(time.RFC3339))
-		}
 	}
 	found := func(f natsstore.Finding) { result.warn("%s: %s", f.Path, f.Text) }
 	report, err := storeimport.Restore(ctx, storeimport.Options{Server: server, Found: found, Progress: r.Progress}, dir, streams)
@@ -102,10 +108,12 @@ func nothing(c *points.Catalog, o *Selection) error {
 	}
 	switch {
 	case deleted != nil:
-		return fmt.Errorf("'%s' was deleted before %s: name an earlier time with --at", deleted.Key,
+		return fmt.Errorf("'%s' was deleted or left out of the backup by %s: name an earlier time with --at", deleted.Key,
 			timeOf(deleted.Time).Format(time.RFC3339Nano))
+	case c.Locked > 0:
+		return fmt.Errorf("the earlier points are %w", points.ErrKey)
 	case oldest != 0:
 		return fmt.Errorf("the backup has no point that is so old; the oldest is from %s", timeOf(oldest).Format(time.RFC3339Nano))
 	}
-	return errors.New("the backup has no such stream; `peregrine backup list` shows what it has")
+	return errors.New("the backup has no such account or stream; `peregrine backup list` shows what it has")
 }

@@ -62,6 +62,9 @@ func newResult(c *points.Catalog) *Result {
 	for _, err := range c.Damage {
 		r.warn("%v. Its points are left out", err)
 	}
+	if c.Locked > 0 {
+		r.warn("%d objects are %v. Their points are left out", c.Locked, points.ErrKey)
+	}
 	return r
 }
 
@@ -93,6 +96,7 @@ type source struct {
 	state         *points.State
 	config        *api.StreamConfig
 	read, expired uint64
+	fleeting      []string // consumers of an interest stream that expire without clients
 }
 
 func open(ctx context.Context, state *points.State, o *Selection) (*source, error) {
@@ -114,6 +118,9 @@ func open(ctx context.Context, state *points.State, o *Selection) (*source, erro
 	if err == nil {
 		err = s.change(changes)
 	}
+	if err == nil && s.config.Retention == api.RetentionInterest {
+		err = s.findFleeting(o.NoExpiry)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("the configurations of '%s': %w", state.Key, err)
 	}
@@ -126,6 +133,37 @@ func open(ctx context.Context, state *points.State, o *Selection) (*source, erro
 		})
 	}
 	return s, nil
+}
+
+// findFleeting sets fleeting. With lift, durable consumers lose their threshold instead.
+func (s *source) findFleeting(lift bool) error {
+	for i := range s.Consumers {
+		entry := &s.Consumers[i]
+		c, _, err := api.ReadStored[api.ConsumerConfig](entry.Config)
+		switch {
+		case err != nil || entry.Source != nil || c.InactiveThreshold == 0 || c.Direct:
+		case lift && c.Durable != "":
+			entry.Config, err = changed(entry.Config, map[string]any{"inactive_threshold": nil})
+		default:
+			s.fleeting = append(s.fleeting, c.Name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// warn reports what may surprise about the point.
+func (s *source) warn(c *points.Catalog, r *Result) {
+	if before := c.Before(&s.state.Point); before != nil {
+		r.warn("'%s' has begun again or gone back. It had %d messages before, which --at %s restores", before.Key, before.Msgs,
+			timeOf(before.Time).Format(time.RFC3339Nano))
+	}
+	if len(s.fleeting) > 0 && s.Msgs > 0 {
+		r.warn("the consumers %.200q of '%s' expire without clients, and their messages with them. --no-expiry keeps durable ones",
+			s.fleeting, s.state.Key)
+	}
 }
 
 func (s *source) expires(m *store.Message, now int64) bool {

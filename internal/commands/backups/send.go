@@ -6,6 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"strings"
+	"time"
 
 	"peregrine/internal/commands/migrate"
 	"peregrine/internal/formats/catalog"
@@ -20,8 +23,9 @@ import (
 // A Target is a running server, and the form that the stream gets there.
 type Target struct {
 	migrate.Endpoint
-	As       string // empty: the stream's own name
-	Replicas int    // 0: as before
+	As          string // empty: the stream's own name
+	Replicas    int    // 0: as before
+	NoPlacement bool
 }
 
 // Send restores one stream into a running server. Without a time, a deleted stream comes back as it last was.
@@ -49,6 +53,13 @@ func (r *Reader) Send(ctx context.Context, o Selection, to Target) (*Result, err
 		return nil, err
 	}
 	result := newResult(c)
+	s.warn(c, result)
+	if deleted := c.Summary(point.Key).DeletedAt; deleted != 0 && o.At.IsZero() {
+		result.warn("'%s' was deleted or left out of the backup by %s; this is its last point", point.Key, timeOf(deleted).Format(time.RFC3339))
+	}
+	if to.As != "" && (strings.HasPrefix(point.Name, "KV_") || strings.HasPrefix(point.Name, "OBJ_")) {
+		result.warn("the subjects in the copy still name the bucket of %s: read it as a stream, or restore it under its own name", point.Name)
+	}
 	err = migrate.Send(ctx, to.Endpoint, s.config.Name, s.Entry.Config, func(add func(func([]byte) []byte) error) ([]byte, error) {
 		end := &feed.End{Created: s.Entry.Created, State: api.StreamState{LastSeq: s.Last, LastTime: timeOf(s.LastTime)}}
 		if err := s.sendMessages(ctx, add, end, r.Progress); err != nil {
@@ -58,9 +69,11 @@ func (r *Reader) Send(ctx context.Context, o Selection, to Target) (*Result, err
 	})
 	if errors.Is(err, api.ErrStreamNameExistRestoreFailed) {
 		err = fmt.Errorf("%w. A restore never replaces a stream: delete it first, or use --as", err)
+	} else if err != nil && to.Replicas == 0 && s.config.Replicas > 1 && strings.Contains(err.Error(), "replicas") {
+		err = fmt.Errorf("%w. --replicas gives the stream another size", err)
 	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("sending to the server: %w", err)
 	}
 	result.add(s)
 	return result, nil
@@ -87,6 +100,9 @@ func (to *Target) changes(o *Selection) map[string]any {
 	}
 	if to.Replicas > 0 {
 		changes["num_replicas"] = to.Replicas
+	}
+	if to.NoPlacement {
+		changes["placement"] = nil
 	}
 	if o.NoExpiry { // the server takes the TTL of a message from its header
 		changes["allow_msg_ttl"], changes["subject_delete_marker_ttl"] = nil, nil
@@ -137,6 +153,11 @@ func (s *source) sendMessages(ctx context.Context, add func(func([]byte) []byte)
 	})
 }
 
+// The consumers of a copy must not reach the workers and the letters of the original.
+var pausedForGood = time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC)
+
+const deadLetters = "peregrine.dead_letters"
+
 // lastRecords returns the consumers and the end. Mirrors and sources make their consumers again, as after a snapshot.
 func (s *source) lastRecords(to *Target, end *feed.End, result *Result) (records []byte, err error) {
 	var sent []catalog.Consumer[json.RawMessage]
@@ -155,7 +176,14 @@ func (s *source) lastRecords(to *Target, end *feed.End, result *Result) (records
 			config.Replicas = 0
 		}
 		if to.As != "" && config.IsPush() {
-			result.warn("the consumer %q of the copy delivers to %s, like the original", config.Name, config.DeliverSubject)
+			config.PauseUntil = &pausedForGood
+			result.warn("the consumer %q of the copy is paused, because it would deliver to %s, like the original", config.Name,
+				config.DeliverSubject)
+		}
+		if to.As != "" && config.Metadata[deadLetters] == "true" {
+			config.Metadata = maps.Clone(config.Metadata)
+			config.Metadata[deadLetters] = "false"
+			result.warn("the consumer %q of the copy makes no dead letters", config.Name)
 		}
 		whole := &s.States[i]
 		state := &backup.ConsumerState{Delivered: position(whole.Delivered), AckFloor: position(whole.AckFloor), Whole: whole}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"peregrine/internal/base/machine"
 	"peregrine/internal/formats/catalog"
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
@@ -43,7 +44,7 @@ func Restore(ctx context.Context, o Options, target string, streams []*Restored)
 	if _, err := os.Lstat(contents.Data); err == nil {
 		return nil, fmt.Errorf("%s exists already: name a new store_dir", contents.Data)
 	}
-	c := &conversion{Options: o, handOver: func() error { return nil }}
+	c := &conversion{Options: o, handOver: func() error { return machine.GiveTo(filepath.Join(target, storedir.Importing), target) }}
 	c.report.Data = filepath.Join(target, storedir.Native)
 	for _, r := range streams {
 		if err := c.planRestored(r); err != nil {

@@ -17,6 +17,8 @@ type Catalog struct {
 	Streams map[Key][]*Point
 	// Damage names the indexes and the base that cannot be read. Their points are missing.
 	Damage []error
+	// Locked counts those that no key opens, see ReadOptions.SkipLocked.
+	Locked int
 
 	place   *Place
 	options ReadOptions
@@ -33,6 +35,8 @@ type ReadOptions struct {
 	Selected func(*Point) bool
 	// Newest, if set, limits the selected points of a stream to so many of the newest.
 	Newest func(Key) int
+	// SkipLocked leaves out the objects that no key opens, unless the newest index is one of them.
+	SkipLocked bool
 	// Each calls do for 0 to n-1, possibly at the same time, and returns when all calls have returned. nil calls it in turn.
 	Each func(n int, do func(i int))
 	// Progress, if set, receives the bytes of the indexes that are read, and of all.
@@ -64,7 +68,10 @@ type run struct {
 type Summary struct {
 	Points      int
 	StoredBytes uint64
-	First       struct{ Time, Created int64 }
+	First       struct {
+		Time, Created int64
+		Pruned        bool // the stream has had earlier points
+	}
 	// Last is the last point that marks no deletion. DeletedAt is the time of a deletion after it, or 0.
 	Last      Point
 	DeletedAt int64
@@ -99,6 +106,12 @@ func (p *Place) readCatalog(ctx context.Context, o ReadOptions) (*Catalog, error
 		return nil, cmp.Or(err, ErrEmpty)
 	}
 	c := &Catalog{Streams: map[Key][]*Point{}, place: p, options: o, meta: l.meta, runs: map[Key][]*run{}, cut: map[Key]bool{}}
+	if c.options.SkipLocked = o.SkipLocked && len(l.indexes) > 0; c.options.SkipLocked {
+		newest := slices.MaxFunc(l.indexes, func(a, b object) int { return cmp.Compare(a.b, b.b) })
+		if err := p.read(ctx, newest.name, new(index).code); errors.Is(err, ErrKey) {
+			return nil, err
+		}
+	}
 	b, err := p.readBase(ctx, l.meta.base())
 	if err := c.found(err); err != nil {
 		return nil, err
@@ -167,7 +180,7 @@ func (c *Catalog) scan(ctx context.Context, list []object, progress func(done, t
 			if x = (index{points: x.points[:0]}); err == nil {
 				err = c.place.decode(list[i].name, data[i], x.code)
 			}
-			if errors.Is(err, ErrDamaged) {
+			if errors.Is(err, ErrDamaged) || c.skips(err) {
 				x = index{}
 			} else if err != nil {
 				return err
@@ -188,9 +201,14 @@ func (c *Catalog) found(err error) error {
 	if errors.Is(err, ErrDamaged) {
 		c.Damage = append(c.Damage, err)
 		return nil
+	} else if c.skips(err) {
+		c.Locked++
+		return nil
 	}
 	return err
 }
+
+func (c *Catalog) skips(err error) bool { return c.options.SkipLocked && errors.Is(err, ErrKey) }
 
 func (c *Catalog) wants(k Key) bool { return c.options.Wanted == nil || c.options.Wanted(k) }
 
@@ -206,7 +224,7 @@ func (c *Catalog) add(p *Point, inBase bool, forks map[uint64]bool) {
 	}
 	if r == nil || r.inBase || r.Last.Writer != p.Writer || r.Last.ID != p.Parent || forks[p.Parent] {
 		r = &run{inBase: inBase, parentID: p.Parent, fromRound: p.Round}
-		r.First.Time, r.First.Created = p.Time, p.Created
+		r.First.Time, r.First.Created, r.First.Pruned = p.Time, p.Created, inBase && p.Number > 1
 		c.runs[p.Key] = append(runs, r)
 	}
 	r.Points, r.StoredBytes, r.Last = r.Points+1, r.StoredBytes+p.StoredBytes(), *p
@@ -288,6 +306,19 @@ func (c *Catalog) Summary(k Key) (s Summary) {
 		}
 	}
 	return s
+}
+
+// Before returns the last point before a break in the history of p, if that had later sequences than p has. Otherwise it returns nil.
+func (c *Catalog) Before(p *Point) (before *Point) {
+	for _, r := range c.runs[p.Key] {
+		if r.sound && r.Last.Number < p.Root {
+			before = &r.Last
+		}
+	}
+	if before == nil || before.Msgs == 0 || before.Last <= p.Last {
+		return nil
+	}
+	return before
 }
 
 // StoredBytes returns the size of a point's own data in the place.

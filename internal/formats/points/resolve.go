@@ -95,8 +95,8 @@ func (g *group) readAgain(ctx context.Context, cause error) ([]*Point, error) {
 	for _, p := range g.points {
 		ids[p.ID], keys[p.Key] = true, true
 	}
-	c, err := g.place.ReadCatalog(ctx, ReadOptions{Each: g.options.Each, Wanted: func(k Key) bool { return keys[k] },
-		Selected: func(p *Point) bool { return ids[p.ID] }})
+	c, err := g.place.ReadCatalog(ctx, ReadOptions{Each: g.options.Each, SkipLocked: g.options.SkipLocked,
+		Wanted: func(k Key) bool { return keys[k] }, Selected: func(p *Point) bool { return ids[p.ID] }})
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +192,8 @@ func (c *Catalog) fold(ctx context.Context, points []*Point, withExtents bool) (
 	needed := slices.DeleteFunc(slices.Clone(c.indexes), func(o object) bool { return o.b < spans[o.a][0] || o.b > spans[o.a][1] })
 	return folds, c.scan(ctx, needed, c.options.Progress, func(x *index, err error) error {
 		take(x.points)
-		if err != nil && slices.ContainsFunc(c.Damage, func(known error) bool { return known.Error() == err.Error() }) {
+		if c.skips(err) ||
+			err != nil && slices.ContainsFunc(c.Damage, func(known error) bool { return known.Error() == err.Error() }) {
 			return nil // no sound chain needs it
 		}
 		return err

@@ -91,6 +91,9 @@ func (c *Contents) Check() (warning string, err error) {
 		return "",
 			fmt.Errorf("%w. Stop nats-server and convert them with `peregrine store import -c FILE`, where FILE is the server's configuration, "+
 				"or with `peregrine store import %s`. The files of nats-server stay as they are (docs/migrating.md)", ErrForeign, c.dir)
+	case !c.Own && !c.Imported && exists(filepath.Join(c.dir, Importing)):
+		return "", fmt.Errorf("a restore or export into %s has not ended: run it again, or remove %s to start without data", c.dir,
+			filepath.Join(c.dir, Importing))
 	}
 	return "", nil
 }

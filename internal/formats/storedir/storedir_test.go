@@ -35,6 +35,7 @@ func TestCheck(t *testing.T) {
 	check(Native, "")
 	check(Native, "", own, "jetstream/streams/1/messages/state.a", "jetstream/quarantine/streams/x")
 	check(Native, "error: this folder has the streams of another server", stream, Importing+"/catalog.a")
+	check(Native, "error: a restore or export into", Importing+"/catalog.a")
 	check(Native, "nats-server has stored streams in", own, stream)
 	check(Imported, "", record)
 	check(Imported, "nats-server has changed its data", record, stream)

@@ -68,6 +68,55 @@ func TestNewLeaderBacksUpWithinTheInterval(t *testing.T) {
 	})
 }
 
+func TestIdleMemberNoticesAnEmptiedPlace(t *testing.T) {
+	playBackup(t, 3, time.Second, time.Hour, func(c *scene, place *node.Place) {
+		for i, name := range []string{"BUSY", "IDLE"} {
+			c.create(name, "file", 3)
+			c.lead(name, c.nodes[i])
+			c.publish(name, 1, 5)
+		}
+		c.awaitBackup(place)
+		c.Sleep(5 * time.Second)
+		requests, _ := place.Bucket.Counts()
+		c.Sleep(20 * time.Second)
+		later, _ := place.Bucket.Counts()
+		c.require(later == requests, "an idle cluster makes %d requests", later-requests)
+		place.Empty()
+		c.publish("BUSY", 6, 6)
+		c.awaitBackup(place)
+	})
+}
+
+func TestMembersWithoutTheSamePlaceAreLoud(t *testing.T) {
+	for _, text := range []string{"do not see the same place", "leads streams, but backs up none"} {
+		play(t, 0, 1, func(c *scene) {
+			said := false
+			c.Trace = traceFunc(func(line []byte) { said = said || bytes.Contains(line, []byte(text)) })
+			settings := node.Draw(c.Random("settings of a backup"), 3)
+			for i := range 3 {
+				if settings.Place = nil; i > 0 || text[0] == 'd' {
+					settings.Place = node.NewPlace(c.Scheduler)
+					settings.Place.Script(time.Second, time.Hour)
+				}
+				c.nodes = append(c.nodes, c.network.Start(settings, node.Plants{}))
+			}
+			c.Sleep(5 * time.Second)
+			c.create("S", "file", 3)
+			c.lead("S", c.nodes[0])
+			c.Sleep(30 * time.Second)
+			c.require(said, "no server says that the members %s", text)
+		})
+	}
+}
+
+// traceFunc gets the lines of a trace.
+type traceFunc func(line []byte)
+
+func (w traceFunc) Write(line []byte) (int, error) {
+	w(line)
+	return len(line), nil
+}
+
 // Each job fails again after each redrive. The streams have different leaders, which change.
 func TestCirclingLettersInAClusterAreNeverLost(t *testing.T) {
 	playBackup(t, 3, time.Second, time.Hour, func(c *scene, place *node.Place) {

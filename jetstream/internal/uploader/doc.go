@@ -8,6 +8,7 @@
 //	capture   each changed stream gets a pin, which counts when the stream has committed its state   capture.go
 //	targets   streams that hand messages over learn how far their targets are                        targets.go
 //	upload    the messages go from the pins to packs, and then the index follows                     upload.go
+//	compare   the members of a cluster tell each other which place they see                          members.go
 //
 // A large upload and pruning let further rounds run between their requests.
 //

@@ -28,7 +28,7 @@ func (s *session) round(nested bool) error {
 		return err
 	}
 	changed := s.changed(answered, begun)
-	if len(changed)+len(gone) == 0 && s.looked && !s.quick.Unsure() && !s.large.Unsure() && s.uploading.text.Load() == nil {
+	if len(changed)+len(gone) == 0 && s.looked && !s.quick.Unsure() && !s.large.Unsure() && s.uploading.text.Load() == nil && !s.doubts() {
 		if !nested {
 			s.buffers = points.Buffers{}
 		}
@@ -52,6 +52,11 @@ func (s *session) prepare(nested bool) (ready bool, err error) {
 		if s.place, err = points.NewPlace(pacedStore{s}, settings.Key, settings.PreviousKeys); err != nil {
 			return false, err
 		}
+		if before := s.applied; before != nil && before.Key != "" && before.Key != settings.Key &&
+			!slices.Contains(settings.PreviousKeys, before.Key) { // the next reading fails, as it would after a restart
+			s.forget(s.access)
+			s.looked = false
+		}
 		s.applied = settings
 	}
 	owner, server, err := s.Identity()
@@ -62,6 +67,11 @@ func (s *session) prepare(nested bool) (ready bool, err error) {
 		return xxhash.Sum64(little.AppendUint64(little.AppendUint64(nil, owner), server))<<2 | lane
 	}
 	if s.quick.ID != id(1) {
+		if s.Home != nil {
+			if s.copied, err = s.Home.Copied(); err != nil {
+				return false, err
+			}
+		}
 		s.quick, s.large = points.Writer{ID: id(1), Owner: owner}, points.Writer{ID: id(2), Owner: owner}
 		s.forget(points.Access{})
 	}
@@ -80,7 +90,8 @@ func (s *session) forget(access points.Access) {
 
 // measure publishes the time up to which the place has all changes.
 func (s *session) measure(begun int64) {
-	if s.quick.ID == 0 || s.quick.Unsure() || s.large.Unsure() || s.access.Claim == "" && s.uploading.text.Load() != nil {
+	if s.quick.ID == 0 || s.quick.Unsure() || s.large.Unsure() || s.access.Claim == "" && s.uploading.text.Load() != nil ||
+		s.comparing.text.Load() != nil {
 		return
 	}
 	for _, t := range s.streams {
@@ -107,11 +118,25 @@ func (s *session) changed(answered []*tracked, now int64) (list []*tracked) {
 
 // checkAccess asks the place whether this server may write.
 func (s *session) checkAccess(take bool) error {
-	access, err := s.place.Access(s.ctx, s.quick.Owner, take, s.Env.Random)
-	if err != nil && !errors.Is(err, points.ErrForeign) {
+	access, err := s.place.Access(s.ctx, s.quick.Owner, take && !s.copied, s.Env.Random)
+	switch {
+	case err != nil && !errors.Is(err, points.ErrForeign):
 		return err
+	case err != nil || !s.copied:
+	case access.Claim != "" && !s.members.any(func(st status) bool { return !st.Copied }):
+		access, err = points.Access{}, errCopy
+	default: // the member has only moved, or has a place of its own
+		if err := s.Home.Settle(); err != nil {
+			return err
+		}
+		s.copied = false
+		return s.checkAccess(take)
 	}
 	if access.Claim != s.access.Claim {
+		if settings := s.settings.Load(); s.access.Claim != "" && err == nil {
+			s.Env.Log.Warnf("Backup to %s: the place was emptied or exchanged, so it gets all that it lacks again", settings.Place)
+			s.waryUntil = s.Env.Now() + int64(settings.Keep) // a folder that was not mounted may return
+		}
 		s.forget(access)
 	}
 	s.access, s.looked = access, true

@@ -10,6 +10,7 @@ import (
 
 	"peregrine/internal/formats/points"
 	"peregrine/internal/seams/objects"
+	"peregrine/internal/seams/peers"
 	"peregrine/internal/seams/survey"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/directory"
@@ -34,6 +35,8 @@ type Config struct {
 	View       *assignment.View
 	Controller func(func())
 	Has        func(account, stream string) bool
+	// Home is nil without a cluster.
+	Home Home
 }
 
 // Uploader runs the backup of one server.
@@ -65,6 +68,9 @@ func (u *Uploader) Configure(settings *objects.Backup) {
 		return
 	}
 	s := &session{Config: &u.config, totals: u, task: u.config.Jobs.NewTask(), streams: map[points.Key]*tracked{}}
+	if s.View != nil {
+		s.members = &members{view: s.View, env: s.Env, heard: map[peers.ServerID]status{}}
+	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.settings.Store(settings)
 	s.covered.Store(s.Env.Now())
@@ -82,7 +88,7 @@ func (u *Uploader) Survey() *survey.Backup {
 	}
 	b := &survey.Backup{Every: s.settings.Load().Every, Age: time.Duration(s.Env.Now() - s.covered.Load()),
 		Failures: u.failures.Load(), Requests: u.requests.Load(), Sent: u.sent.Load()}
-	for _, t := range []*trouble{&s.pruning, &s.uploading} {
+	for _, t := range []*trouble{&s.pruning, &s.comparing, &s.uploading} {
 		if text := t.text.Load(); text != nil {
 			b.Error = *text
 		}
@@ -100,7 +106,8 @@ type session struct {
 	settings atomic.Pointer[objects.Backup]
 	covered  atomic.Int64 // the steady time up to which the place has all changes
 
-	uploading, pruning trouble
+	uploading, pruning, comparing trouble
+	members                       *members // nil without a cluster
 
 	// Owned by the job.
 	applied      *objects.Backup // whose keys place has
@@ -109,7 +116,9 @@ type session struct {
 	buffers      points.Buffers
 	quick, large points.Writer
 	access       points.Access
-	looked       bool // access is from the place
+	looked       bool  // access is from the place
+	copied       bool  // see Home
+	waryUntil    int64 // steady time until which also an idle round looks at the place, because that has lost its content
 	streams      map[points.Key]*tracked
 
 	lastRound int64 // the wall time at its beginning
@@ -126,6 +135,11 @@ const startDelay = 500 * time.Millisecond
 
 func (s *session) run() {
 	defer s.cancel()
+	defer func() {
+		if m := s.members; m != nil && m.leave != nil {
+			m.leave()
+		}
+	}()
 	settings := s.settings.Load()
 	s.Env.Log.Noticef("Backing up to %s every %v, and keeping %v", settings.Place, settings.Every, settings.Keep)
 	s.lastRound, s.retryAt = s.wall(), s.Env.Now()+int64(min(startDelay, settings.Every))
@@ -165,6 +179,7 @@ func (s *session) roundNow(nested bool) {
 	s.lastRound, s.retryAt = now, 0
 	err := s.round(nested)
 	s.report(&s.uploading, "upload", err)
+	s.report(&s.comparing, "comparison with the other members", s.compare())
 	if s.retries < retriesMax && err != nil {
 		s.retryAt = s.Env.Now() + int64(min(every/4, time.Second))<<s.retries
 		s.retries++

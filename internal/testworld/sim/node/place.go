@@ -54,6 +54,13 @@ func (pl *Place) Script(every, keep time.Duration) {
 // Outage refuses all calls for some time.
 func (pl *Place) Outage(d time.Duration) { pl.downUntil = pl.s.Now() + int64(d) }
 
+// Empty removes all objects.
+func (pl *Place) Empty() {
+	for name := range pl.Bucket.Contents() {
+		pl.Bucket.Replace(name, nil)
+	}
+}
+
 // backupOf returns the settings for a process. pl may be nil.
 func (pl *Place) backupOf(p *process) *objects.Backup {
 	if pl == nil {

@@ -1,0 +1,125 @@
+package backups
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	natsjs "github.com/nats-io/nats.go/jetstream"
+
+	"peregrine/internal/formats/points"
+	"peregrine/internal/seams/objects"
+	"peregrine/jetstream"
+)
+
+func TestCopyOfTheDirectoryIsAnotherServer(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows tells no inodes")
+	}
+	_, settings := newPlace()
+	s, drill := start(t, t.TempDir(), settings), t.TempDir()
+	s.create(natsjs.StreamConfig{Name: "S"})
+	s.settle()
+	s.server.Shutdown()
+	must(0, os.CopyFS(drill, os.DirFS(s.dir)))
+	s = start(t, s.dir, settings)
+	s.create(natsjs.StreamConfig{Name: "NEW"})
+	s.settle()
+	start(t, drill, settings).awaitLog("belongs to another server")
+	s.verify("S", "NEW")
+}
+
+// The folder is away for a while, and the server is idle when it returns.
+func TestPlaceThatReturns(t *testing.T) {
+	t.Parallel()
+	b, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "S"})
+	s.settle()
+	first := b.Contents()
+	for name := range first {
+		b.Replace(name, nil)
+	}
+	s.fill("S", 5, 1, 10)
+	s.awaitPoint("S", time.Time{})
+	s.awaitLog("was emptied or exchanged")
+	s.reload(func(o *objects.Backup) {
+		other, _ := newPlace()
+		for name, data := range first {
+			other.Replace(name, data)
+		}
+		o.Store = other
+	})
+	s.awaitPoint("S", time.Time{})
+}
+
+func TestKeyThatIsGone(t *testing.T) {
+	t.Parallel()
+	const first, second = "the first key of the test", "the second key of the test"
+	_, settings := newPlace()
+	settings.Key = first
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "S"})
+	s.fill("S", 5, 1, 10)
+	s.settle()
+	s.reload(func(b *objects.Backup) { b.Key = second })
+	s.awaitLog("encrypted with a key")
+	s.reload(func(b *objects.Backup) { b.PreviousKeys = []string{first} })
+	s.settle()
+
+	restore := func(key string) (*Result, error) {
+		r := must(NewReader(&objects.Backup{Store: settings.Store, Key: key}))
+		return r.Into(s.ctx, Selection{}, t.TempDir(), new(jetstream.Options))
+	}
+	if r := must(restore(second)); r.Streams[0].Messages != 5 || !strings.Contains(fmt.Sprint(r.Warnings), "encrypted with a key") {
+		t.Errorf("with the new key alone: %+v", r)
+	}
+	if _, err := restore(first); !errors.Is(err, points.ErrKey) {
+		t.Errorf("with the former key alone: %v", err)
+	}
+}
+
+func TestConsumersOfACopy(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "DLQ", Subjects: []string{"$DLQ.>"}})
+	stream := s.create(natsjs.StreamConfig{Name: "S", Retention: natsjs.InterestPolicy})
+	config := withLetters
+	config.InactiveThreshold = time.Hour
+	must(stream.CreateConsumer(s.ctx, config))
+	must(stream.CreatePushConsumer(s.ctx, natsjs.ConsumerConfig{Durable: "push", DeliverSubject: "workers"}))
+	s.fill("S", 1, 1, 10)
+	s.settle()
+	if r := must(s.send(Selection{Stream: "S"}, s, "FIRST")); !strings.Contains(fmt.Sprint(r.Warnings), "expire without clients") {
+		t.Errorf("the warnings are %q", r.Warnings)
+	}
+	must(s.send(Selection{Stream: "S", NoExpiry: true}, s, "COPY"))
+	pull, push := must(s.Consumer(s.ctx, "COPY", "w")).CachedInfo(), must(s.PushConsumer(s.ctx, "COPY", "push")).CachedInfo()
+	if pull.Config.InactiveThreshold != 0 || pull.Config.Metadata[deadLetters] != "false" || !push.Paused {
+		t.Errorf("the consumers of the copy are %+v and %+v", pull, push)
+	}
+}
+
+func TestTimeBeforeKeep(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	settings.Keep = 100 * time.Millisecond
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "IDLE"})
+	s.create(natsjs.StreamConfig{Name: "BUSY"})
+	s.settle()
+	at := time.Now()
+	s.fill("BUSY", 1, 1, 10)
+	s.settle()
+	poll(t, "pruning", func() bool { return len(must(settings.Store.List(s.ctx, "points"))) == 0 })
+	if _, err := s.reader().Into(s.ctx, Selection{At: at}, t.TempDir(), new(jetstream.Options)); !strings.Contains(fmt.Sprint(err),
+		"before keep") {
+		t.Errorf("a restore without the busy stream: %v", err)
+	}
+}

@@ -1,0 +1,146 @@
+package uploader
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"peregrine/internal/formats/points"
+	"peregrine/internal/seams/peers"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/port"
+)
+
+// An idle server makes no request, so it cannot see that its place was emptied or exchanged. The members of a cluster therefore
+// tell each other after each round which claim they have seen, in the system account. A member that hears of another claim looks
+// at the place. A difference that stays means that the members have different places.
+
+// Home tells whether the data directory of a member is a copy. Its methods may wait for the disk.
+type Home interface {
+	Copied() (bool, error)
+	// Settle makes the directory count as the original from now on.
+	Settle() error
+}
+
+var errCopy = fmt.Errorf("%w: the data directories of this cluster are copies of its owner's. Give this cluster its own place. "+
+	"If the original is gone for good, remove the file backup.home from the data directory of one member, and restart it", points.ErrForeign)
+
+// status is the message of a member.
+type status struct {
+	Server peers.ServerID `json:"server"`
+	Every  time.Duration  `json:"every"`
+	Looked bool           `json:"looked"`
+	Claim  string         `json:"claim"`
+	Copied bool           `json:"copied"`
+
+	until int64 // steady time at which it is outdated
+}
+
+// members has the last message of each other member.
+type members struct {
+	view *assignment.View
+	env  *port.Env
+
+	mu    sync.Mutex // guards heard
+	heard map[peers.ServerID]status
+
+	// Owned by the job.
+	leave   func()                   // nil until it listens
+	missed  map[peers.ServerID]int64 // the steady time since which a leader of streams has no message
+	differs int                      // rounds in a row after which another member has had another claim
+}
+
+// silenceOf returns the time after which a member has missed some rounds.
+func silenceOf(every time.Duration) int64 { return int64(3*min(every, 24*time.Hour) + 10*time.Second) }
+
+// Take implements port.Receiver.
+func (m *members) Take(in *port.Incoming) port.Verdict {
+	var st status
+	if !in.Trial && len(in.Payload) < 1024 && json.Unmarshal(in.Payload, &st) == nil && st.Server != m.view.Self() &&
+		m.view.Server(st.Server) != nil {
+		st.until = m.env.Now() + silenceOf(st.Every)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.heard[st.Server] = st
+	}
+	return port.Taken
+}
+
+// any reports whether the present message of some member satisfies a condition. m may be nil.
+func (m *members) any(is func(status) bool) bool {
+	if m == nil {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, st := range m.heard {
+		if st.until > m.env.Now() && m.view.Up(st.Server) && is(st) {
+			return true
+		}
+	}
+	return false
+}
+
+// doubts reports whether the place may not be the one that the job has seen last.
+func (s *session) doubts() bool { return s.Env.Now() < s.waryUntil || s.differs() }
+
+func (s *session) differs() bool {
+	return s.members.any(func(st status) bool { return st.Looked && st.Claim != s.access.Claim })
+}
+
+// differsMax is the number of rounds in which the members may see different claims, because they look at different times.
+const differsMax = 4
+
+// compare sends this member's message, and returns the reason why the place lacks the streams of other members.
+func (s *session) compare() error {
+	m, accounts, every := s.members, s.Directory.Accounts(), s.settings.Load().Every
+	if m == nil || s.quick.Owner == 0 || len(accounts) == 0 || accounts[0].System() == nil {
+		return nil
+	}
+	system, subject := accounts[0].System(), fmt.Sprintf("$JSC.BACKUP.%016x", s.quick.Owner)
+	if m.leave == nil {
+		var err error
+		if m.leave, err = system.Join(subject, m); err != nil {
+			return err
+		}
+	}
+	text, _ := json.Marshal(status{Server: s.View.Self(), Every: every, Looked: s.looked, Claim: s.access.Claim, Copied: s.copied})
+	s.Env.Send(0, &port.Outgoing{Place: system, To: []byte(subject), Payload: text})
+
+	if m.differs++; !s.differs() {
+		m.differs = 0
+	}
+	silent := m.silent(every)
+	switch {
+	case m.differs > differsMax:
+		return errors.New("the members of the cluster do not see the same place: a folder must be one that all of them have mounted")
+	case silent != nil:
+		return fmt.Errorf("the server %q leads streams, but backs up none: give all servers the same block backup", silent.Name)
+	}
+	return nil
+}
+
+// silent returns a member that has led streams for some time without a message, or nil.
+func (m *members) silent(every time.Duration) (server *assignment.Server) {
+	now, missed, seen := m.env.Now(), map[peers.ServerID]int64{}, map[peers.ServerID]bool{0: true, m.view.Self(): true}
+	for _, a := range m.view.All() {
+		id := m.view.Leader(a.ID)
+		if seen[id] {
+			continue
+		}
+		if seen[id] = true; !m.view.Up(id) || m.any(func(st status) bool { return st.Server == id }) {
+			continue
+		}
+		since, known := m.missed[id]
+		if !known {
+			since = now
+		}
+		if missed[id] = since; now-since > silenceOf(every) {
+			server = m.view.Server(id)
+		}
+	}
+	m.missed = missed
+	return server
+}
