@@ -129,3 +129,29 @@ func TestSourceReportsDroppedMessage(t *testing.T) {
 		t.Error("the link has ended")
 	}
 }
+
+// A long subject, or many queue groups, make a line that the other server does not take. Only that line is lost.
+func TestLongLineKeepsLink(t *testing.T) {
+	t.Parallel()
+	hub := open(t, harness.Peregrine, "hub", plan{})
+	leaf := open(t, harness.Peregrine, "leaf", plan{hubs: []string{hub.remote("")}, top: "max_control_line: 1MB"})
+	sender, receiver := harness.Connect(t, leaf.Server), harness.Connect(t, hub.Server)
+	sub := harness.Subscribe(t, receiver, "s.*", "")
+	for i := range 20 {
+		harness.Subscribe(t, receiver, "s.groups", fmt.Sprint(strings.Repeat("q", 4000), i))
+	}
+	harness.Subscribe(t, sender, strings.Repeat("i", 70_000), "")
+	harness.Heard(t, sender, receiver)
+	for _, subject := range []string{"s." + strings.Repeat("x", 900_000), "s.groups", "s.short"} {
+		if err := sender.Publish(subject, []byte("no line\r\n")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if m, err := sub.NextMsg(harness.Patience); err != nil || m.Subject != "s.short" {
+		t.Fatalf("the receiver gets %.40q, %v; the hub logs:\n%.2000s", fmt.Sprint(m), err, hub.Log.Tail(10))
+	}
+	harness.Poll(t, "the hub logs three lines", func() bool { return hub.Log.Count("dropped: it exceeds the limit") == 3 })
+	if hub.Log.Count("Leafnode connection closed") > 0 {
+		t.Error("the link has ended")
+	}
+}

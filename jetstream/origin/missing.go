@@ -26,7 +26,8 @@ func (l *Link) missed(now int64) {
 	}
 	m.after = l.seq
 	if m.count++; m.count == missesEnough {
-		m.reason = l.setupFailed(fmt.Sprintf("the message after sequence %d never arrives: it may exceed the max_payload of a server", l.seq))
+		m.reason = l.setupFailed(fmt.Sprintf(
+			"the message after sequence %d never arrives: it may exceed the max_payload or max_control_line of a server", l.seq))
 	}
 	if m.reason != nil {
 		l.setProblem(m.reason, now)

@@ -16,6 +16,7 @@
 //
 //	dialect.go, peers.go              the interfaces that the kinds of links implement
 //	link.go, tls.go, status.go        one connection
+//	long_line.go                      lines above the limit
 //	registry.go, set.go               all links, and the links of one kind
 //	interest_*.go, recheck.go         interest that this server sends
 //	remote_interest.go, replay.go     interest of the other server
@@ -42,5 +43,5 @@
 //	output of a link   publishers are slowed down; a server that takes no bytes is disconnected
 //	interest to send   a new link gets more interest when the other server has read the earlier lines
 //	size of a message  only leaf links have a limit: the message is skipped, and the link stays
-//	control line       codec.LinkControlLine: the link ends
+//	control line       codec.LinkControlLine: a leaf link drops the message or interest; any other link ends
 package link

@@ -46,6 +46,7 @@ type Link struct {
 	parser          codec.LinkParser
 	frame           codec.LinkFrame
 	skip            int64 // bytes of an oversized message that have not arrived yet
+	long            longLine
 	ping            pingState
 	flush           flushState
 	relay           *relayEnd         // nil: the link carries no packets
@@ -112,15 +113,17 @@ func (l *Link) IsClosing() bool { return l.closing }
 // SetMaxPayload limits the messages of the other server to n bytes. The link skips a larger one, and stays. It runs on the link's loop.
 func (l *Link) SetMaxPayload(n int32) { l.parser.MaxPayload = n }
 
-// skipOversized begins to skip the message in f if err says that it is too large. The message gets no memory.
-func (l *Link) skipOversized(err error, f *codec.LinkFrame) bool {
-	if e, ok := errors.AsType[*codec.Error](err); !ok || e.Kind != codec.PayloadTooBig {
+// skipOversized begins to skip the frame f at the start of b if err says that it is too large. The frame gets no memory.
+func (l *Link) skipOversized(err error, f *codec.LinkFrame, b []byte) bool {
+	switch e, ok := errors.AsType[*codec.Error](err); {
+	case ok && e.Kind == codec.PayloadTooBig:
+		l.LogOversized(f.Subject, f.Size)
+		l.skip = int64(f.Line) + int64(f.Size) + int64(len("\r\n"))
+	case !ok || e.Kind != codec.ControlLine || !l.dropLongLine(b):
 		return false
 	}
-	l.LogOversized(f.Subject, f.Size)
 	p := &l.parser
 	*p = codec.LinkParser{Dialect: p.Dialect, OneAccount: p.OneAccount, MaxControlLine: p.MaxControlLine, MaxPayload: p.MaxPayload}
-	l.skip = int64(f.Line) + int64(f.Size) + int64(len("\r\n"))
 	return true
 }
 
@@ -158,6 +161,14 @@ func (l *Link) Data(_ *loop.Conn, b []byte, sh *loop.Shared) (consumed, need int
 			l.skip, consumed = l.skip-n, consumed+int(n)
 			continue
 		}
+		if l.long.active {
+			var n int
+			n, l.skip = l.long.take(b[consumed:])
+			if consumed += n; l.skip < 0 {
+				l.Refuse(ControlLineExceeded, codec.ControlLine.Reply())
+			}
+			continue
+		}
 		if l.relay != nil && b[consumed] == packetMark {
 			var n int
 			n, need = l.takePacket(b[consumed:])
@@ -168,7 +179,7 @@ func (l *Link) Data(_ *loop.Conn, b []byte, sh *loop.Shared) (consumed, need int
 		}
 		n, err := l.parser.Next(b[consumed:], f)
 		if err != nil {
-			if l.skipOversized(err, f) {
+			if l.skipOversized(err, f, b[consumed:]) {
 				continue
 			}
 			l.parseFailed(err)
