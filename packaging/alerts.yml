@@ -176,7 +176,11 @@ groups:
           description: "The info of the stream, the log and the dashboard have the reason. Bring the origin back before its limits remove messages."
           runbook: "docs/operations.md#a-source-or-mirror-does-not-copy"
       - alert: PeregrineCopyHasGap
-        expr: increase(peregrine_source_missed_messages_total[10m]) > 0 or increase(peregrine_mirror_missed_messages_total[10m]) > 0
+        # A new leader may find a gap before its first scrape. increase() does not see a series that begins above 0.
+        expr: >-
+          increase(peregrine_source_missed_messages_total[10m]) > 0 or increase(peregrine_mirror_missed_messages_total[10m]) > 0
+          or (peregrine_source_missed_messages_total > 0 unless peregrine_source_missed_messages_total offset 10m)
+          or (peregrine_mirror_missed_messages_total > 0 unless peregrine_mirror_missed_messages_total offset 10m)
         labels: {severity: warning}
         annotations:
           summary: "The origin {{ $labels.source_name }}{{ $labels.mirror_name }} has removed messages before stream {{ $labels.stream_name }} had copied them"

@@ -27,6 +27,10 @@ tests:
       - {series: 'peregrine_rescues_total{instance="b"}', values: 0x30}
       - {series: 'peregrine_consumer_dead_letters_stored_total{instance="a"}', values: 0x15 1x15}
       - {series: 'peregrine_consumer_dead_letters_stored_total{instance="b"}', values: 7x30}
+      - {series: 'peregrine_source_missed_messages_total{instance="a"}', values: _x15 3x15}
+      - {series: 'peregrine_source_missed_messages_total{instance="b"}', values: 3x30}
+      - {series: 'peregrine_mirror_missed_messages_total{instance="b"}', values: _x15 0x15}
+      - {series: 'peregrine_mirror_missed_messages_total{instance="c"}', values: 0x15 3x15}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -40,3 +44,5 @@ tests:
           - {labels: '{alertname="PeregrineRepairs", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineMessagesLost", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineRescue", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineCopyHasGap", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineCopyHasGap", instance="c"}', value: 1}
