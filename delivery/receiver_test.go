@@ -180,6 +180,24 @@ func TestInterested(t *testing.T) {
 	eventually(t, "nobody waits for the answer", asker.sync, func() bool { return !Interested(a, reply) })
 }
 
+// A chain of imports has a receiver only while its last account has one.
+func TestServed(t *testing.T) {
+	defA, defB, defC := newDefinition("A"), newDefinition("B"), newDefinition("C")
+	defA.Exports = []account.Export{{Service: true, Subject: "a.*"}}
+	defB.Imports = []account.Import{{Service: true, Account: "A", Subject: "a.*", Local: "b.*"}}
+	defB.Exports = []account.Export{{Service: true, Subject: "b.*"}}
+	defC.Imports = []account.Import{{Service: true, Account: "B", Subject: "b.*", Local: "c.*"}}
+	h := newHouse(t, defA, defB, defC)
+	server := h.connect("A")
+	server.send("SUB a.1 1\r\nSUB a.2 group 2\r\n")
+	server.sync()
+	for subject, want := range map[string]bool{"c.1": true, "c.2": true, "c.3": false, "a.1": false} {
+		if Served(h.accounts["C"], []byte(subject)) != want {
+			t.Errorf("a receiver for %s: want %v", subject, want)
+		}
+	}
+}
+
 // link stands for several subscribers elsewhere. Each message goes there once, with the
 // names of those who get it.
 type link struct {

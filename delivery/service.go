@@ -2,9 +2,11 @@ package delivery
 
 import (
 	"bytes"
+	"slices"
 	"sync/atomic"
 
 	"peregrine/account"
+	"peregrine/sublist"
 )
 
 // serviceImport receives the messages that the importing account publishes on the
@@ -24,6 +26,32 @@ type serviceImport struct {
 type serviceTarget struct {
 	im *account.ServiceImport
 	to *Exchange
+}
+
+// importsFollowed bounds the chain of imports that Served follows.
+const importsFollowed = 8
+
+// Served reports whether a request on subject may have a receiver. Unlike Interested, it counts an imported service only if that has
+// a receiver in its own account. Any goroutine.
+func Served(acc *Account, subject []byte) bool { return served(acc, subject, importsFollowed) }
+
+func served(acc *Account, subject []byte, imports int) bool {
+	var r Receivers
+	acc.Interest.Match(subject, &r)
+	return len(r.Groups) > 0 || slices.ContainsFunc(r.Plain, func(sub *Subscription) bool {
+		s, imported := sub.Via.(*serviceImport)
+		if !imported || imports == 0 {
+			return true
+		}
+		t := s.target.Load()
+		next := t.im.AppendSubject(nil, subject)
+		if ms := t.to.Account.Mappings.Load(); ms != nil && slices.ContainsFunc(ms.Sources(), func(source string) bool {
+			return sublist.SubsetMatch(next, source)
+		}) {
+			return true // a mapping may choose among several subjects
+		}
+		return served(t.to.Account, next, imports-1)
+	})
 }
 
 // Receive implements Receiver. It returns false if the request had no receiver.

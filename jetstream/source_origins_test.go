@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/seams/survey"
 	"peregrine/jetstream/api"
 	"peregrine/vfs"
 )
@@ -75,6 +76,79 @@ func TestOriginChangesToInterest(t *testing.T) {
 		c.comesToHold("M", "1 2 3")
 		c.until("O", holding(0))
 		c.stop()
+	}
+}
+
+// missed returns the first and last sequence of the last gap of a stream's first origin, and the number of all missed sequences.
+func (c *testCore) missed(stream string) [3]uint64 {
+	all := c.js.Load().Survey().Streams
+	o := all[slices.IndexFunc(all, func(s survey.Stream) bool { return s.Name == stream })].Origins[0]
+	return [3]uint64{o.GapFirst, o.GapLast, o.Missed}
+}
+
+// An origin with interest retention keeps nothing for a copy that has no durable consumer there. Another consumer keeps its front.
+func TestGapWithoutDurableConsumer(t *testing.T) {
+	t.Parallel()
+	c, disk := newTestCore(t, 2), vfs.NewMem()
+	c.start(disk)
+	o := api.StreamConfig{Name: "O", Subjects: []string{"o.*"}}
+	c.create(o)
+	c.consumer("O", "KEEPER", api.ConsumerConfig{Durable: "KEEPER", AckPolicy: api.AckExplicit, FilterSubject: "o.b"})
+	c.storeAll("o.a", "1")
+	all := api.StreamConfig{Name: "ALL", Sources: []*api.StreamSource{{Name: "O", FilterSubject: "o.a"}}}
+	c.create(all)
+	c.create(api.StreamConfig{Name: "M", Mirror: &api.StreamSource{Name: "O", FilterSubject: "o.a"}})
+	c.comesToHold("ALL", "1")
+	c.comesToHold("M", "1")
+	c.mute.Store(true)
+	o.Retention = api.RetentionInterest
+	c.must("STREAM.UPDATE.O", &o)
+	for _, name := range c.sourceConsumers("O") { // the origin would not have known a copy that is away
+		c.must("CONSUMER.DELETE.O."+name, nil)
+	}
+	c.storeAll("o.b", "2")
+	c.storeAll("o.a", "3 4")
+	want := [3]uint64{2, 4, 2}
+	for _, held := range []string{"1 5", "1 5 7"} {
+		c.reboot(disk)
+		c.until("ALL", following)
+		c.until("M", following)
+		c.storeAll("o.a", held[len(held)-1:])
+		for _, name := range []string{"ALL", "M"} {
+			c.comesToHold(name, held)
+			if got := c.missed(name); got != want {
+				t.Errorf("%s holds %s and reports %v, want %v", name, held, got, want)
+			}
+		}
+		c.storeAll("o.c", "unwanted")
+		want = [3]uint64{} // the durable consumers exist now
+	}
+	all.Sources[0].FilterSubject = "o.b"
+	c.must("STREAM.UPDATE.ALL", &all)
+	c.comesToHold("ALL", "1 5 7 2")
+	if got := c.missed("ALL"); got != want {
+		t.Errorf("a new filter reports %v", got)
+	}
+	c.stop()
+}
+
+// The first window of any other consumer has 2 MiB.
+func TestNamedConsumerIsPaced(t *testing.T) {
+	t.Parallel()
+	c := newTest(t)
+	c.create(api.StreamConfig{Name: "O"})
+	c.storeAll("O", strings.Repeat(strings.Repeat("x", 5000)+" ", 3))
+	c.must("CONSUMER.CREATE.O.GIVEN", &api.CreateConsumerRequest{Stream: "O",
+		Config: api.ConsumerConfig{Durable: "GIVEN", AckPolicy: api.AckFlowControl, DeliverSubject: "to"}})
+	line := c.inbox("*") // a wildcard does not start the consumer
+	c.create(api.StreamConfig{Name: "ALL",
+		Sources: []*api.StreamSource{{Name: "O", Consumer: &api.SourceConsumer{Name: "GIVEN", DeliverSubject: "to"}}}})
+	sent := 0
+	for m := line.next(); !strings.Contains(m.Header, "FlowControl"); m = line.next() {
+		sent += len(m.Payload)
+	}
+	if sent != 5000 {
+		t.Errorf("%d bytes precede the first request for flow control", sent)
 	}
 }
 
@@ -213,5 +287,18 @@ func keepSources(t *testing.T, file string) {
 	c.stop()
 	if err := os.WriteFile(file, pack(t, disk), 0o644); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// Each new subscription of a hub costs a line on all its links.
+func TestRepeatedRequestKeepsItsReplySubject(t *testing.T) {
+	t.Parallel()
+	c := newTest(t)
+	requests := c.inbox("AWAY.>")
+	c.create(api.StreamConfig{Name: "ALL", Sources: []*api.StreamSource{{Name: "O", External: &api.ExternalStream{APIPrefix: "AWAY"}}}})
+	first := requests.next()
+	c.js.Load().Linked(c.place.Name())
+	if second := requests.next(); second.Reply != first.Reply {
+		t.Errorf("the reply subjects are %s and %s", first.Reply, second.Reply)
 	}
 }

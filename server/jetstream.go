@@ -219,6 +219,9 @@ func (p *place) Name() string { return p.acc.Name }
 // Listening implements jetstream.Place.
 func (p *place) Listening(subject string) bool { return delivery.Interested(p.acc, []byte(subject)) }
 
+// Served lets a source see through the import that leads to its origin.
+func (p *place) Served(subject string) bool { return delivery.Served(p.acc, []byte(subject)) }
+
 // TellsSender lets streams keep the verified sender.
 func (p *place) TellsSender(subject []byte) bool { return p.j.srv.hub.TellsSender(p.acc, subject) }
 

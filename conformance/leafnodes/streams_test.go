@@ -184,3 +184,66 @@ func TestLinkToAnotherServerOfTheHub(t *testing.T) {
 		return !slices.ContainsFunc(names, func(name string) bool { return api(t, hub, "STREAM.INFO."+name, "").State.Messages == 0 })
 	})
 }
+
+// A source goes on soon after a new link, also if the link belongs to an account from which it imports the API.
+func TestSourceBehindImportGoesOn(t *testing.T) {
+	t.Parallel()
+	hub := open(t, harness.Peregrine, "hub", plan{top: `jetstream { domain: hub, store_dir: "STORE" }
+		accounts {
+			A { users: [{user: a, password: x}], exports: [{service: "$JS.edge.API.>"}, {service: "$JS.FC.>"}, {stream: "to.>"}] }
+			B { users: [{user: b, password: x}], jetstream: enabled, imports: [
+				{service: {account: A, subject: "$JS.edge.API.>"}, to: "EDGE.>"},
+				{service: {account: A, subject: "$JS.FC.>"}}, {stream: {account: A, subject: "to.>"}}] } }`})
+	line := harness.NewWire(t, "", false)
+	line.Move("")
+	edge := harness.Connect(t, startLeaf(t, harness.Peregrine, "edge",
+		settings{remote: `url: "nats://a:x@HUB"`, leaf: `jetstream { domain: edge, store_dir: "STORE" }`}, line.Addr))
+	api(t, edge, "STREAM.CREATE.OUT", `{"name":"OUT","subjects":["out"]}`)
+	if _, err := edge.Request("out", nil, harness.Patience); err != nil {
+		t.Fatal(err)
+	}
+	b := harness.Connect(t, hub.Server, nats.UserInfo("b", "x"))
+	api(t, b, "STREAM.CREATE.ALL", `{"name":"ALL","sources":[{"name":"OUT","external":{"api":"EDGE","deliver":"to"}}]}`)
+	time.Sleep(500 * time.Millisecond) // the length of the outage, in which the first request is lost
+	line.Move(hub.leaf)
+	harness.PollFor(t, 25*time.Second, "the hub has the message", func() bool { // a lost request is repeated after 40 s
+		return api(t, b, "STREAM.INFO.ALL", "").State.Messages == 1
+	})
+}
+
+// The answers to flow control for one edge do not go to the others.
+func TestCopyIsSilentOnOtherLinks(t *testing.T) {
+	t.Parallel()
+	hub := open(t, harness.Peregrine, "hub", plan{top: `jetstream { domain: hub, store_dir: "STORE" }`})
+	edge := func(name string) *site {
+		s := open(t, harness.Peregrine, name, plan{hubs: []string{hub.remote("")}, top: `jetstream { store_dir: "STORE", domain: ` + name + "}"})
+		api(t, harness.Connect(t, s.Server), "STREAM.CREATE.S", `{"name":"S","subjects":["`+name+`"]}`)
+		return s
+	}
+	busy, idle := edge("busy"), edge("idle")
+	centre, near, other := harness.Connect(t, hub.Server), harness.Connect(t, busy.Server), harness.Connect(t, idle.Server)
+	for range 20 {
+		if _, err := near.Request("busy", make([]byte, 50_000), harness.Patience); err != nil {
+			t.Fatal(err)
+		}
+	}
+	settled(t, []*nats.Conn{centre, near, other})
+	last := harness.Subscribe(t, other, "last", "")
+	harness.Heard(t, centre, other)
+	received := func() float64 { // after all that the hub has sent
+		if err := centre.Publish("last", nil); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := last.NextMsg(harness.Patience); err != nil {
+			t.Fatal(err)
+		}
+		return harness.Page(t, idle.Server, "/leafz")["leafs"].([]any)[0].(map[string]any)["in_bytes"].(float64)
+	}
+	before := received()
+	api(t, centre, "STREAM.CREATE.ALL", `{"name":"ALL","sources":[{"name":"S","external":{"api":"$JS.busy.API"}},
+		{"name":"S","external":{"api":"$JS.nowhere.API"}}]}`)
+	harness.Poll(t, "the hub has all messages", func() bool { return api(t, centre, "STREAM.INFO.ALL", "").State.Messages == 20 })
+	if got := received() - before; got > 0 {
+		t.Errorf("the idle edge has got %v bytes", got)
+	}
+}

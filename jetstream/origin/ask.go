@@ -24,7 +24,14 @@ const (
 
 // ask requests a consumer that begins after the last copied message. If the configuration
 // names a consumer, ask requests a reset of that one.
+//
+// The repetition of an unanswered request keeps its number, and so its reply subject. A hub tells all its leaf nodes of each new
+// subscription, and each new link makes all sources repeat.
 func (l *Link) ask(now int64) {
+	if !l.open || l.plain || l.o.Source.Consumer != nil {
+		l.number++
+		l.firstAsked = now
+	}
 	if l.level = levelSource; l.o.Mirror {
 		l.level = levelMirror
 	}
@@ -33,8 +40,14 @@ func (l *Link) ask(now int64) {
 	l.send(now)
 }
 
-func (l *Link) send(now int64) {
+// askOtherwise sends another request after an answer.
+func (l *Link) askOtherwise(now int64) {
 	l.number++
+	l.firstAsked = now
+	l.send(now)
+}
+
+func (l *Link) send(now int64) {
 	l.stage, l.asked, l.at, l.open = asking, now, now+requestLate, true
 	var header []byte
 	if l.level > 0 {
@@ -47,11 +60,12 @@ func (l *Link) send(now int64) {
 		header = codec.AppendHeaderAdd(nil, header, bookmark.Header, b.String())
 	}
 	if c := l.o.Source.Consumer; c != nil {
-		l.at = now + resetLate + l.patience
+		l.at, header = now+resetLate+l.patience, codec.AppendHeaderAdd(nil, header, progress.PaceHeader, "1")
 		l.publish(l.subject("CONSUMER.RESET."+l.o.Source.Name+"."+c.Name), header, nil, now)
 		return
 	}
 	request := l.request()
+	l.requested = request.Config.DeliverSubject
 	body, err := json.Marshal(request)
 	if err != nil {
 		l.failed(l.setupFailed(err.Error()), now)
@@ -156,10 +170,18 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 	if !l.open || l.stage == closed || number != l.number {
 		return
 	}
-	l.open, l.took = false, max(now-l.asked, 1)
-	l.window.noteTrip(l.took)
 	var r api.ConsumerInfoResponse
-	if err := json.Unmarshal(body, &r); err != nil {
+	err := json.Unmarshal(body, &r)
+	asked := l.asked
+	if r.ConsumerInfo != nil && r.Config != nil && l.o.Source.Consumer == nil && r.Config.DeliverSubject != l.requested {
+		if r.Config.AckPolicy != api.AckNone || l.window.size > 0 {
+			return // the repetition may have moved that consumer to another subject, or has another window
+		}
+		asked = l.firstAsked
+	}
+	l.open, l.took = false, max(now-asked, 1)
+	l.window.noteTrip(l.took)
+	if err != nil {
 		l.failed(api.ErrInvalidJSON.With(err.Error()), now)
 		return
 	}
@@ -171,7 +193,7 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 		if l.level--; l.level < sourceLevelOf {
 			l.level, l.plain, l.window.size = 0, true, 0
 		}
-		l.send(now)
+		l.askOtherwise(now)
 	case r.Error != nil && r.Error.Code == api.ErrClusterNotAvail && l.mayAskEarly(now):
 		l.setProblem(r.Error, now)
 		l.interrupted(now)
@@ -181,7 +203,7 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 		l.at += int64(100 * time.Millisecond)
 	case r.Error != nil && l.window.size > 0: // a limit of the origin may forbid the window
 		l.window.size, l.window.declined = 0, true
-		l.send(now)
+		l.askOtherwise(now)
 	case r.Error != nil:
 		l.window.declined = false
 		l.failed(r.Error, now)
@@ -195,18 +217,19 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 		l.failed(problem.Err(), now)
 	case l.mayPace() && !l.window.needed && codec.HeaderGet(header, progress.PaceHeader) == nil:
 		l.window.needed, l.window.size = true, windowFirst
-		l.send(now) // the consumer has sent nothing, because nobody listens
+		l.askOtherwise(now) // the consumer has sent nothing, because nobody listens
 	default:
 		l.window.needed = l.mayPace() && codec.HeaderGet(header, progress.PaceHeader) == nil
 		if identity := string(codec.HeaderGet(header, headerStream)); !l.doubts(identity, now) {
 			confirms := l.level > 0 && l.o.Source.Consumer == nil && codec.HeaderGet(header, progress.PaceHeader) != nil
-			l.begin(r.ConsumerInfo, identity, confirms, now)
+			l.begin(r.ConsumerInfo, identity, confirms, progress.ParseGap(codec.HeaderGet(header, progress.GapHeader)), now)
 		}
 	}
 }
 
 // begin starts following a consumer of the origin, unless a claim needs another request. See checksClaims for confirms.
-func (l *Link) begin(c *api.ConsumerInfo, identity string, confirms bool, now int64) {
+// removed is the value of progress.GapHeader.
+func (l *Link) begin(c *api.ConsumerInfo, identity string, confirms bool, removed progress.Gap, now int64) {
 	start, p := passed(c), l.progress
 	// Without a position, only an origin that was known while it was empty can have removed something unseen.
 	placed := l.seq > 0 || (p.Reached || l.identity != "") && p.StartOf(l.o.Source) == progress.Start{} && p.Guess == 0
@@ -222,8 +245,14 @@ func (l *Link) begin(c *api.ConsumerInfo, identity string, confirms bool, now in
 	} else if start > l.seq {
 		l.o.Port.Advance(start)
 	}
+	// After an update, the consumer of the former selection has kept the messages until now.
+	unkept := p.Beyond(l.seq) || p.Reached && !p.Durable
 	p.Reached, p.Durable, p.Filters = true, c.Config.Durable != "", progress.Narrow(c.Config.Filters())
-	if placed && start > l.seq && (len(p.Filters) == 0 || !p.Durable) { // a durable consumer also passes what its filter leaves out
+	switch {
+	case !placed:
+	case removed.Count > 0 && unkept:
+		p.AddGap(removed)
+	case start > l.seq && (len(p.Filters) == 0 || !p.Durable): // a durable consumer also passes what its filter leaves out
 		p.Miss(l.seq+1, start)
 	}
 	l.stage, l.fails, l.diverged, l.window.declined = following, 0, false, false

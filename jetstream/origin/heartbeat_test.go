@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/progress"
 )
 
 // A consumer counts as lost after three of its heartbeats, but not within ten seconds.
@@ -13,7 +14,7 @@ func TestSilenceFollowsHeartbeat(t *testing.T) {
 		time.Hour: 3 * time.Minute} {
 		w := newWorld(t, 1, &api.StreamSource{Name: "O", Consumer: &api.SourceConsumer{Name: "c", DeliverSubject: "to.me"}}, true)
 		info := &api.ConsumerInfo{Name: "c", Config: &api.ConsumerConfig{AckPolicy: api.AckFlowControl, Heartbeat: heartbeat}}
-		w.link.begin(info, "", true, w.now)
+		w.link.begin(info, "", true, progress.Gap{}, w.now)
 		if got := time.Duration(w.link.NextTick() - w.now); got != want {
 			t.Errorf("heartbeat %v: lost after %v", heartbeat, got)
 		}

@@ -13,7 +13,7 @@ import (
 // A Port executes the decisions of a link.
 type Port interface {
 	// Ask publishes a request. Link.Answered receives the answer with the same number.
-	// Numbers increase; a request with number 0 needs no answer.
+	// Numbers increase, unless a request is repeated. A request with number 0 needs no answer.
 	Ask(number int, subject string, header, body []byte)
 	// Listen passes messages on subject to Link.Received, and ends the previous
 	// subscription. An empty subject only ends that.
@@ -96,6 +96,9 @@ type Link struct {
 	open   bool  // the last request has no answer yet; a late one counts, too
 	took   int64 // time that the last answer has needed
 
+	requested  string // deliver subject of the last request
+	firstAsked int64  // time of the first request with the present number
+
 	// consumer remains after a silence, until the origin answers: the line may just be slow, see resume.
 	consumer   string
 	deliver    string // deliver subject of the consumer
@@ -164,6 +167,7 @@ func New(o Options, now int64) (*Link, error) {
 	if l.progress == nil {
 		l.progress = new(progress.State)
 	}
+	l.reach.early = o.Source.External != nil
 	l.rest(now)
 	return l, nil
 }

@@ -21,13 +21,13 @@ const reachInterval = int64(time.Second)
 type reach struct {
 	subject string
 	lost    bool  // at some time since the request, nobody has listened
-	early   bool  // the next request follows a new link, and may be there before its subscriptions
+	early   bool  // the next request is the first one or follows a new link, and may be there before a subscription
 	at      int64 // time of the next look; 0: none
 }
 
 // publish sends the request that has the present number.
 func (l *Link) publish(subject string, header, body []byte, now int64) {
-	if l.reach.early { // a subscriber such as an import hides that loss from look
+	if l.reach.early { // a subscriber such as an import of another server hides that loss from look
 		l.linked, l.reach.early = now, false
 	}
 	if r, ok := l.o.Port.(reacher); ok {
@@ -51,7 +51,7 @@ func (l *Link) look(now int64) {
 	case !ok || !r.Reaches(l.reach.subject):
 		l.reach.lost = true
 	case l.reach.lost:
-		l.reach.lost, l.fails = false, 0
+		l.reach.lost, l.reach.early, l.fails = false, l.o.Source.External != nil, 0
 		l.rest(now)
 	}
 	l.reach.at = now + reachInterval

@@ -67,3 +67,25 @@ func TestRequestBeforeTheSubscriptions(t *testing.T) {
 	r.run(4 * time.Second)
 	r.whole()
 }
+
+// The first request to another server is repeated soon, and needs no new reply subject. The answer to the earlier request counts,
+// unless its consumer is durable and has moved with the repetition.
+func TestRepetitionKeepsItsNumber(t *testing.T) {
+	for earlier, policy := range []api.AckPolicy{api.AckFlowControl, api.AckNone} {
+		w := newWorld(t, 1, &api.StreamSource{Name: "O", External: &api.ExternalStream{APIPrefix: "FAR"}}, false)
+		w.loss = 1
+		w.run(20 * time.Second)
+		if len(w.requests) != 2 || w.requests[0].number != w.requests[1].number {
+			t.Fatalf("the requests are %+v", w.requests)
+		}
+		w.loss = 0
+		for _, r := range w.requests {
+			r.body.Config.AckPolicy = policy
+			w.answer(r)
+		}
+		w.run(time.Second)
+		if want := w.requests[1-earlier].body.Config.DeliverSubject; w.listens != want {
+			t.Errorf("%v: the link listens on %q, want %q", policy, w.listens, want)
+		}
+	}
+}

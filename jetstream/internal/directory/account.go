@@ -18,6 +18,8 @@ type Account struct {
 	// Scope precedes the stream in the long form of ack and flow control subjects: the domain
 	// or "_", and the hash of the account, each followed by a dot.
 	Scope []byte
+	// Flow receives the answers to flow control for a consumer that subscribes to them. It is nil in a cluster, where replicas do.
+	Flow port.Receiver
 	Counters
 
 	directory *Directory

@@ -48,6 +48,9 @@ func PutConsumer(d api.ConsumerDecision, old *api.ConsumerConfig) Handler {
 			if progress.ForLink(d.Config) {
 				header = codec.AppendHeaderAdd(nil, header, progress.PaceHeader, "1")
 				header = describeUnused(header, consumer)
+				if old == nil {
+					header = describeGap(header, consumer)
+				}
 			}
 			if servesMirror(d.Config) {
 				header = describeOrigin(nil, header, s)
@@ -159,6 +162,11 @@ func ResetConsumer(s *Stream, c *call.Call) {
 		if err != nil {
 			c.Fail(err)
 			return
+		}
+		if !consumer.paced && codec.HeaderGet(c.Header, progress.PaceHeader) != nil {
+			consumer.paced = true
+			consumer.rules.Update(consumer.settings(), consumer.rules.Start(), s.set.now)
+			expectFlowEarly(consumer)
 		}
 		seq := consumer.reset(store.Seq(r.Seq))
 		if codec.HeaderGet(c.Header, IdentityHeader) != nil {

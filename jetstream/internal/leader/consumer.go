@@ -38,6 +38,7 @@ type Consumer struct {
 
 	gone     bool
 	scoped   bool // port.Env.ScopedAcks when the rules got their settings
+	paced    bool // a mirror or source has reset the consumer, see progress.PaceHeader
 	inactive bool // the consumer was unused for too long and must be deleted
 	ready    bool // in Set.ready, or in the backlog of its stream
 	warm     bool // in Set.warm
@@ -46,6 +47,7 @@ type Consumer struct {
 	settled []store.Seq // messages to report to the stream after the consumer's operation
 	fetch   *fetch      // reads messages from disk; nil if there was nothing to read lately
 	unwatch func()
+	flow    *flowAnswers // nil before the first request for flow control, and in a cluster
 }
 
 var _ consumer.Port = (*Consumer)(nil)
@@ -329,6 +331,7 @@ func (c *Consumer) Tell(t *consumer.Status) {
 	out := port.Outgoing{Place: s.handle.Account.Place, To: buf[to:reply], Header: buf[:to]}
 	if t.Reply != "" {
 		out.Reply = buf[reply:]
+		expectFlow(c, t.Reply)
 	}
 	s.out.AddAfter(c.deliveryMark(), t.Tag, &out)
 	c.owe(t.To, t.Tag)

@@ -122,6 +122,9 @@ func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.Consu
 		c.saveEntry()
 	}
 	c.recount()
+	if cfg.Direct || cfg.Sourcing {
+		expectFlowEarly(c)
+	}
 	c.watch()
 	c.markDirty()
 	c.wake()
@@ -257,6 +260,7 @@ func (c *Consumer) end(text string) {
 	}
 	c.recount()
 	c.dropFetch()
+	c.flow.close()
 	c.set.timers.Disarm(&c.timer)
 	if c.unwatch != nil {
 		c.unwatch()

@@ -79,6 +79,21 @@ func settleCopied(c *Consumer, header []byte) {
 	}
 }
 
+// describeGap adds progress.GapHeader to the answer that has created c. Without a filter, the link sees each gap itself.
+func describeGap(header []byte, c *Consumer) []byte {
+	messages := c.stream.rules.Messages()
+	_, last := messages.Bounds()
+	gap := progress.Gap{First: max(c.config.OptStartSeq, 1), Last: uint64(last)}
+	if c.config.Durable == "" || len(progress.Narrow(c.config.Filters())) == 0 || c.config.OptStartTime != nil || gap.First > gap.Last {
+		return header
+	}
+	held, err := messages.NumPending(store.Filter{}, store.Seq(gap.First), false)
+	if gap.Count = gap.Last - gap.First + 1 - held; err != nil || gap.Count == 0 {
+		return header
+	}
+	return codec.AppendHeaderAdd(nil, header, progress.GapHeader, gap.String())
+}
+
 // describeUnused adds the unused consumers of the same stream to the answer for the source that has asked for c.
 func describeUnused(header []byte, c *Consumer) []byte {
 	s := c.stream

@@ -187,6 +187,10 @@ func (c *Consumer) level() uint32 {
 // settings returns the configuration for the consumer's rules.
 func (c *Consumer) settings() *consumer.Config {
 	shared := c.stream.settings(c.config)
+	if c.paced {
+		paced := *shared
+		paced.Paced, shared = true, &paced
+	}
 	if c.queue == nil {
 		return shared
 	}

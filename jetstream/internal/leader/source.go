@@ -46,6 +46,8 @@ type Source struct {
 	logged    sourceLog
 
 	answers, messages subscription
+	number            int    // of the last request
+	inbox             string // subject of answers
 }
 
 // subscription is the function that ends a subscription, or nil.
@@ -217,8 +219,10 @@ func (src *Source) Receive(m *origin.Message) {
 func (src *Source) Ask(number int, subject string, header, body []byte) {
 	s, place := src.stream, src.stream.handle.Account.Place
 	out := port.Outgoing{Place: place, To: []byte(subject), Header: header, Payload: body, Asks: true}
-	src.answers.end()
-	if number > 0 {
+	if number != src.number {
+		src.answers.end()
+	}
+	if src.number = number; number > 0 && src.answers == nil {
 		consumer := ""
 		if c := src.config.Consumer; c != nil {
 			consumer = c.Name
@@ -233,7 +237,10 @@ func (src *Source) Ask(number int, subject string, header, body []byte) {
 			s.env.Log.Errorf("JetStream stream %q cannot ask for %q: %v", s.handle.Name, src.config.Name, err)
 			return // the link will ask again
 		}
-		src.answers, out.Reply = unsubscribe, []byte(inbox)
+		src.answers, src.inbox = unsubscribe, inbox
+	}
+	if number > 0 {
+		out.Reply = []byte(src.inbox)
 	}
 	s.out.Add(0, &out)
 }
@@ -271,7 +278,11 @@ func (r answerReceiver) Take(in *port.Incoming) port.Verdict {
 
 // Reaches is called by the link.
 func (src *Source) Reaches(subject string) bool {
-	return src.stream.handle.Account.Place.Listening(subject)
+	place := src.stream.handle.Account.Place
+	if p, ok := place.(port.ServicePlace); ok {
+		return p.Served(subject)
+	}
+	return place.Listening(subject)
 }
 
 // Listen implements origin.Port.

@@ -49,6 +49,11 @@ func (src *Source) report() {
 			of.Account.Name, of.Name, p.Gap.Count, p.Gap.First, p.Gap.Last, src.describe(), doubt)
 		p.Gap, l.gapQuiet = progress.Gap{}, now+sourceLogRest
 	}
+	if p.Overflowed {
+		p.Overflowed = false
+		log.Warnf("JetStream stream '%s > %s' cannot remember all earlier filters of its %s, and may copy their messages again",
+			of.Account.Name, of.Name, src.describe())
+	}
 	l.explained = l.explained && p.Failing != 0
 	switch {
 	case l.explained:

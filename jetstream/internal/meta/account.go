@@ -52,8 +52,12 @@ func (r *reservation) add(cfg *api.StreamConfig, sign int64) {
 }
 
 func (m *Controller) newAccount(place port.Place) *Account {
+	shared := m.config.Directory.NewAccount(place)
+	if m.node == nil {
+		shared.Flow = m.receivers.FlowControl(shared)
+	}
 	return &Account{
-		m: m, shared: m.config.Directory.NewAccount(place),
+		m: m, shared: shared,
 		streams: map[string]*stream{}, changing: map[string]*stream{}, offline: map[string]*replica.Stored{},
 	}
 }
@@ -225,9 +229,6 @@ func (a *Account) subscribeAll() error {
 		return err
 	}
 	if err := a.subscribe("$JS.ACK.>", a.m.receivers.Acks(a.shared)); err != nil {
-		return err
-	}
-	if err := a.subscribe("$JS.FC.>", a.m.receivers.FlowControl(a.shared)); err != nil {
 		return err
 	}
 	for _, s := range byName(a.streams) {

@@ -68,6 +68,13 @@ type SenderPlace interface {
 	TellsSender(subject []byte) bool
 }
 
+// ServicePlace is a Place that may import services.
+type ServicePlace interface {
+	Place
+	// Served is like Listening, but an import counts only if its service has a subscriber.
+	Served(subject string) bool
+}
+
 // LeafPlace is the Place of a server that may have leaf links.
 type LeafPlace interface {
 	Place

@@ -45,6 +45,7 @@ func (s *State) SetClaims(claims []Claim) {
 			continue
 		}
 		if room -= len(encode(c)) + 1; room < 0 {
+			s.Overflowed = true
 			break
 		}
 		s.Claims, s.Changed = append(s.Claims, c), true

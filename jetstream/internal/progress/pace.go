@@ -3,7 +3,8 @@ package progress
 import "peregrine/jetstream/api"
 
 // PaceHeader is part of the answer to a mirror or source that asks for a consumer. It says that the origin keeps its deliveries
-// within the speed of the line. For an origin without it, the link sets the pace.
+// within the speed of the line. For an origin without it, the link sets the pace. In the request that resets a configured consumer,
+// the header asks for that pace.
 const PaceHeader = "Peregrine-Pace"
 
 // ForLink reports whether a mirror or source has asked for the consumer.

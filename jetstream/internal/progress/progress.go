@@ -25,9 +25,6 @@ type State struct {
 	LastGap Gap
 }
 
-// Gap is a range of sequences, of which Count are missing.
-type Gap struct{ First, Last, Count uint64 }
-
 // Record is the stored part of State.
 type Record struct {
 	Consumer string `json:"consumer,omitempty"` // name at the origin
@@ -40,6 +37,8 @@ type Record struct {
 	Doubt Doubt  `json:"doubt,omitzero"`
 	// Claims become spans when the origin has confirmed them.
 	Claims []Claim `json:"claims,omitempty"`
+
+	Overflowed bool `json:"-"` // spans or claims have given way, and the log does not say so yet
 }
 
 // Start is the configured beginning of a selection. A sequence counts before a time, which is in Unix nanoseconds.
@@ -143,7 +142,7 @@ func (r *Record) Add(spans ...Span) {
 		r.Spans = append(slices.DeleteFunc(r.Spans, s.contains), s)
 	}
 	for len(r.Spans) > 0 && len(encode(r)) > storedMax {
-		r.Spans = r.Spans[1:]
+		r.Spans, r.Overflowed = r.Spans[1:], true
 	}
 }
 
@@ -223,15 +222,23 @@ func (s *State) Miss(first, last uint64) {
 	for _, span := range s.Spans {
 		first = max(first, span.Last+1)
 	}
-	if first > last {
-		return
+	if first <= last {
+		s.AddGap(Gap{first, last, last - first + 1})
 	}
-	s.LastGap = Gap{first, last, last - first + 1}
+}
+
+// AddGap records a gap that is not empty.
+func (s *State) AddGap(g Gap) {
 	if s.Gap.Count == 0 {
-		s.Gap.First = first
+		s.Gap.First = g.First
 	}
-	s.Gap.Last, s.Gap.Count = last, s.Gap.Count+s.LastGap.Count
-	s.Missed += s.LastGap.Count
+	s.LastGap, s.Gap.Last, s.Gap.Count = g, g.Last, s.Gap.Count+g.Count
+	s.Missed += g.Count
+}
+
+// Beyond reports whether a position lies after all spans, so that the source has reached it with its present selection.
+func (r *Record) Beyond(seq uint64) bool {
+	return seq > 0 && !slices.ContainsFunc(r.Spans, func(s Span) bool { return s.Last >= seq })
 }
 
 // Metadata returns the stored form of a Record or Summary.

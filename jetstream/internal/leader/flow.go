@@ -1,0 +1,43 @@
+package leader
+
+import (
+	"strings"
+
+	"peregrine/jetstream/api"
+)
+
+// A server without a cluster subscribes to the answers to flow control for each consumer apart. With one wildcard for all, a hub
+// would send each answer to every leaf node. The consumer of a client subscribes at its first request, because most never make one.
+
+// flowAnswers is the subscription of a consumer to those answers.
+type flowAnswers struct {
+	prefix string // of the subjects
+	subscription
+}
+
+// expectFlow subscribes to the answer to a request with this reply subject.
+func expectFlow(c *Consumer, reply string) {
+	account, prefix := c.stream.handle.Account, reply[:strings.LastIndexByte(reply, '.')+1]
+	if account.Flow == nil || c.gone || c.flow != nil && c.flow.prefix == prefix {
+		return
+	}
+	c.flow.close() // a reload has changed the form of the subjects
+	unsubscribe, err := account.Place.Join(prefix+"*", account.Flow)
+	if c.flow = (&flowAnswers{prefix, unsubscribe}); err != nil {
+		c.stream.env.Log.Errorf("JetStream %s gets no answers to flow control: %v", c.Title(), err)
+	}
+}
+
+// expectFlowEarly subscribes for a mirror or source, whose first request comes at once. Across a gateway, its answer could otherwise
+// be quicker than the subscription.
+func expectFlowEarly(c *Consumer) {
+	if cfg := c.settings(); cfg.FlowControl {
+		expectFlow(c, string(api.AppendFlowControlPrefix(nil, cfg.Domain, cfg.AccountHash, cfg.Stream, c.handle.Name)))
+	}
+}
+
+func (f *flowAnswers) close() {
+	if f != nil {
+		f.end()
+	}
+}
