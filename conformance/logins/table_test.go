@@ -129,7 +129,7 @@ func (s *site) visitAll(phase string, ways []way) (all []*attempt) {
 				a := &attempt{cell: cell{phase, w.name, c.name}, visit: v}
 				all = append(all, a)
 				room <- struct{}{}
-				wg.Go(func() { a.err = v.login(s, c); <-room })
+				wg.Go(func() { a.err = v.timedLogin(s, c); <-room })
 			}
 		}
 	}

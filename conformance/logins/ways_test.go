@@ -96,6 +96,20 @@ func (v *visit) use(conn net.Conn) {
 
 func (v *visit) extend() { _ = v.conn.SetDeadline(time.Now().Add(harness.Patience)) } // a closed connection fails in its next step
 
+// serverTimeout is the value of all timeouts in the configurations.
+const serverTimeout = time.Minute
+
+// timedLogin tells a refusal from a connection that the server has closed at a timeout. nats-server does that without a CONNACK if
+// the setup of MQTT's streams gets no answer.
+func (v *visit) timedLogin(s *site, c caller) error {
+	begun := time.Now()
+	err := v.login(s, c)
+	if err != nil && time.Since(begun) >= serverTimeout {
+		return fmt.Errorf("%w: %w", os.ErrDeadlineExceeded, err)
+	}
+	return err
+}
+
 func (v *visit) login(s *site, c caller) error {
 	if v.way.speaks == speaksHTTP {
 		return v.subscribe(s, c)
