@@ -20,12 +20,17 @@ import (
 // In the scenarios of this group, a hub collects the streams of leaf nodes. The leaf nodes run the same program as the hub.
 const groupEdges = "a hub and its edges"
 
+const edgesBacklog = "edges-backlog"
+
 var edgeScenarios = []*Scenario{
 	{Name: "edges-fleet", Title: "500 leaf links into one stream with three replicas", Main: "cpu_us_per_msg", Group: groupEdges,
-		replicas: true, AtLeast: 3 * time.Second, takes: 40 * time.Second, run: collectFleet,
+		replicas: true, AtLeast: 3 * time.Second, takes: 60 * time.Second, run: collectFleet(fleetBacklog),
 		Doc: "Each link has a stream and a source. CPU and memory are those of the hub's three servers, at ten messages of 128 B a second " +
-			"and link. With a million messages stored, the hub restarts, changes its leader, and gets one more source. " +
-			"Each time ends when the hub has a new message of every link."},
+			"and link. A client fills the stream, and a backlog of 50 messages at each link makes a million. Then the hub changes its " +
+			"leader, gets one more source, and restarts. Each time ends when the hub has a new message of every link."},
+	{Name: edgesBacklog, Title: "the same, but the million is the backlog of the links", Main: "backlog_us_per_msg", Group: groupEdges,
+		replicas: true, AtLeast: 3 * time.Second, takes: 60 * time.Second, run: collectFleet(fleetStored),
+		Doc: "All links catch up at once. On two cores nats-server needs about ten minutes for that, so it takes no part."},
 	{Name: "edges-line", Title: "catch-up over 1 Mbit/s with a round trip of 100 ms", Main: "line_pct", Group: groupEdges,
 		AtLeast: 10 * time.Second, takes: 14 * time.Second, run: catchUpOverLine,
 		Doc: "A source copies a backlog of random messages of 4 KiB. A client of the hub asks a service of the edge 20 times a second. " +
@@ -91,12 +96,14 @@ func (c Command) startInDomain(ctx context.Context, dir, name, more string) (*pr
 const (
 	fleetLinks    = 500
 	fleetStored   = 1_000_000
+	fleetBacklog  = 25_000
 	fleetInterval = 100 * time.Millisecond // between two messages of a link
 	fleetPayload  = 128
 	// linksPerProcess spares the machine 500 processes. Each link has its own account, stream, API prefix and connection, so the hub
 	// sees no difference.
 	linksPerProcess = 101
 	collected       = "ALL"
+	fillSubject     = "fill"
 )
 
 // edges is a hub with its edges. Its methods end the scenario at an error.
@@ -104,7 +111,7 @@ type edges struct {
 	*queue
 	processes []*process            // that the scenario has started
 	clients   []jetstream.JetStream // a client of each link's account
-	sent      uint64                // messages that the edges with a source have got
+	sent      uint64                // messages that the hub must store
 	refusal   error                 // of the last request
 }
 
@@ -189,7 +196,8 @@ func (f *edges) collect(verb string, n int) {
 	for i := range sources {
 		sources[i] = fmt.Sprintf(`{"name":"EDGE","external":{"api":"$JS.e%d.API"}}`, i)
 	}
-	config := fmt.Sprintf(`{"name":%q,"num_replicas":%d,"sources":[%s]}`, collected, max(len(f.target.members), 1), strings.Join(sources, ","))
+	config := fmt.Sprintf(`{"name":%q,"subjects":[%q],"num_replicas":%d,"sources":[%s]}`,
+		collected, fillSubject, max(len(f.target.members), 1), strings.Join(sources, ","))
 	f.await("the hub's stream", func() bool { return f.answersWithin(10*time.Second, "$JS.API.STREAM."+verb+"."+collected, config) })
 }
 
@@ -235,32 +243,52 @@ func (f *edges) copying(work func()) span {
 	return seen
 }
 
-func collectFleet(r *run) error {
-	return withEdges(r, func(f *edges) {
-		n := max(int(fleetLinks*r.Scale), 2)
-		f.startEdges(n+1, r.target.hub.leafs)
-		f.collect("CREATE", n)
-		f.copying(func() { f.publish(n, 1) })
+// collectFleet returns a scenario in which so many of the stored messages are the backlog of the links.
+func collectFleet(backlog int) func(*run) error {
+	return func(r *run) error {
+		return withEdges(r, func(f *edges) { f.measure(max(int(fleetLinks*r.Scale), 2), backlog) })
+	}
+}
 
-		f.steady(n)
-		each := max(int(fleetStored*r.Scale)-int(f.sent), n) / n
-		r.values["backlog_us_per_msg"] = float64(f.copying(func() { f.publish(n, each) }).exact.Microseconds()) / float64(n*each)
+func (f *edges) measure(n, backlog int) {
+	f.startEdges(n+1, f.target.hub.leafs)
+	f.collect("CREATE", n)
+	f.copying(func() { f.publish(n, 1) })
 
-		r.values["copy_leader_s"] = f.copying(func() {
-			old := f.info().Cluster.Leader
-			f.await("the step-down", func() bool { return f.answers("$JS.API.STREAM.LEADER.STEPDOWN."+collected, "") })
-			f.await("another leader", func() bool { return f.info().Cluster.Leader != old })
-			f.publish(n, 1)
-		}).wall.Seconds()
-		r.values["copy_source_s"] = f.copying(func() {
-			f.collect("UPDATE", n+1)
-			f.publish(n+1, 1)
-		}).wall.Seconds()
-		r.values["copy_start_s"] = f.restartHub(n + 1).Seconds()
-		if got := f.info().State.Msgs; got != f.sent {
-			f.check(fmt.Errorf("the hub has %d messages, and its edges have %d", got, f.sent))
+	f.steady(n)
+	each := max(f.scaled(backlog)/n, 1)
+	f.store(f.scaled(fleetStored) - int(f.sent) - n*each)
+	f.values["backlog_us_per_msg"] = float64(f.copying(func() { f.publish(n, each) }).exact.Microseconds()) / float64(n*each)
+
+	f.values["copy_leader_s"] = f.copying(func() {
+		old := f.info().Cluster.Leader
+		f.await("the step-down", func() bool { return f.answers("$JS.API.STREAM.LEADER.STEPDOWN."+collected, "") })
+		f.await("another leader", func() bool { return f.info().Cluster.Leader != old })
+		f.publish(n, 1)
+	}).wall.Seconds()
+	f.values["copy_source_s"] = f.copying(func() {
+		f.collect("UPDATE", n+1)
+		f.publish(n+1, 1)
+	}).wall.Seconds()
+	f.values["copy_start_s"] = f.restartHub(n + 1).Seconds()
+	if got := f.info().State.Msgs; got != f.sent {
+		f.check(fmt.Errorf("the hub has %d messages, and its edges have %d", got, f.sent))
+	}
+}
+
+// store publishes n messages to the hub's stream itself.
+func (f *edges) store(n int) {
+	payload := words(fleetPayload)
+	for i := range n {
+		var err error
+		if i%2000 == 1999 || i == n-1 {
+			_, err = f.js.Publish(f.ctx, fillSubject, payload)
+		} else {
+			err = f.js.Conn().Publish(fillSubject, payload)
 		}
-	})
+		f.check(err)
+		f.sent++
+	}
 }
 
 // steady measures the hub while the first n edges get messages in turn.

@@ -234,5 +234,5 @@ func ScenarioNames() []string {
 
 // ownOnly reports whether the scenario needs a feature that only Peregrine has.
 func (s *Scenario) ownOnly() bool {
-	return s.Group == groupDoors || s.Group == groupBackup || s.Group == groupQueues && s.Name != queueSerial
+	return s.Group == groupDoors || s.Group == groupBackup || s.Group == groupQueues && s.Name != queueSerial || s.Name == edgesBacklog
 }
