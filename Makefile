@@ -114,12 +114,16 @@ except = $$($(GO) list -e ./... | grep -vxF $(1:%=-e peregrine/%))
 test: format ## formatting, vet for all platforms, staticcheck and all tests of all modules
 	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) programs crossvet lint' '$(SUBMAKE) suites'
 
-# The simulations have virtual time, so other work does not disturb them. The programs that conformance/ starts are compiled
-# before its tests, because a compiler would starve their servers.
+# The simulations have virtual time, so they too can do with the idle time.
 .PHONY: suites
 suites: ## all tests of all modules, without formatting, vet and staticcheck
+	@tools/beside 19 '$(TEST) -timeout 80m -tags invariants ./$(SIM) ./raft' '$(SUBMAKE) real-time'
+
+# The programs that conformance/ starts are compiled before its tests, because a compiler would starve their servers.
+.PHONY: real-time
+real-time:
 	tools/beside 0 '$(SUBMAKE) browser mosquitto' '$(TEST) $(call except,$(SIM) raft)'
-	tools/beside 5 '$(TEST) -tags invariants ./$(SIM) ./raft $(TAGGED); $(TEST) -tags invariants -run Invariants ./jetstream/store' \
+	tools/beside 5 '$(TEST) -tags invariants $(TAGGED); $(TEST) -tags invariants -run Invariants ./jetstream/store' \
 		'cd tools; $(TEST) ./promise; cd ../benchmarks; $(TEST) -count=1 ./...'
 	$(SUBMAKE) programs
 	$(FEW_COLLECTIONS) GO=$(GO) conformance/run $(TEST_FLAGS)
