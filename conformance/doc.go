@@ -42,6 +42,7 @@
 //	embedding  a server within another module's program
 //	manual     runs the commands of the README and of pages in docs/ as they are written
 //	load       order, slow receivers, many connections, leaks
+//	overload   a cluster with little CPU, memory and disk, for make overload
 //
 // # Running
 //
@@ -62,5 +63,5 @@
 //	I1  no test sleeps to synchronise: it waits for bytes, a log line, an exit
 //	I2  no fixed port, no address but loopback
 //	I3  no process outlives the test that started it, even when the test crashes
-//	I4  no duration is asserted; timeouts only turn a hang into a failure
+//	I4  no duration is asserted; timeouts only turn a hang into a failure. Only overload has floors
 package conformance

@@ -1,0 +1,187 @@
+//go:build overload && linux
+
+package overload
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"peregrine/conformance/harness"
+)
+
+// limits apply to each server. 0 is no limit.
+type limits struct {
+	cores          float64
+	mib            int
+	iops, diskRate int // diskRate is in bytes a second
+}
+
+// cluster has three servers in control groups, and a client of n0.
+type cluster struct {
+	*harness.Cluster
+	t      *testing.T
+	limits limits
+	groups []*group
+	nc     *nats.Conn
+	js     jetstream.JetStream
+}
+
+func startCluster(t *testing.T, l limits) *cluster {
+	t.Helper()
+	c := &cluster{Cluster: harness.NewCluster(t, harness.ClusterOptions{Size: 3, Config: "prof_port: -1"}), t: t, limits: l}
+	var commands [][]string
+	for i := range c.Size {
+		controllers := []string{"cpu", "memory"}
+		if l.iops > 0 {
+			controllers = append(controllers, "io")
+		}
+		g := newGroup(t, controllers...)
+		if l.cores > 0 {
+			g.limitCPU(l.cores)
+		}
+		if l.mib > 0 {
+			g.limitMemory(l.mib)
+		}
+		if l.iops > 0 {
+			g.limitDisk(mountDisk(t, c.Dir(i)), l.iops, l.diskRate)
+		}
+		c.groups = append(c.groups, g)
+		commands = append(commands, append(g.enter(), harness.Binary(t, harness.Peregrine)))
+	}
+	c.Command = func(i int) []string { return commands[i] }
+	c.Start(c.All()...)
+	c.AwaitHealth(c.All()...)
+	c.nc, c.js = c.connect(0)
+	return c
+}
+
+// connect returns a client that stays with server i.
+func (c *cluster) connect(i int) (*nats.Conn, jetstream.JetStream) {
+	nc := harness.Connect(c.t, c.Servers[i], nats.NoReconnect(), nats.FlusherTimeout(time.Hour))
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(30*time.Second))
+	must(c.t, err)
+	return nc, js
+}
+
+// withoutQuota runs the preparation of a row with a whole core for each server.
+func (c *cluster) withoutQuota(prepare func()) {
+	for _, g := range c.groups {
+		g.limitCPU(1)
+	}
+	prepare()
+	for _, g := range c.groups {
+		g.limitCPU(c.limits.cores)
+	}
+}
+
+func streamName(i int) string { return fmt.Sprint("S", i) }
+
+// createStreams creates the streams S0, S1 and so on, with three replicas.
+func (c *cluster) createStreams(n int) {
+	c.forStreams(n, func(ctx context.Context, name string) error {
+		_, err := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".>"}, Replicas: 3})
+		return err
+	})
+}
+
+// forStreams repeats a request for each stream until it succeeds, for 16 streams at a time.
+func (c *cluster) forStreams(n int, request func(ctx context.Context, name string) error) {
+	c.t.Helper()
+	var next atomic.Int64
+	var failure atomic.Pointer[error]
+	var workers sync.WaitGroup
+	for range 16 {
+		workers.Go(func() {
+			for i := int(next.Add(1)); i <= n && failure.Load() == nil; i = int(next.Add(1)) {
+				var err error
+				if !within(harness.Patience, func() bool { err = request(c.t.Context(), streamName(i-1)); return err == nil }) {
+					failure.Store(new(fmt.Errorf("%s: %w", streamName(i-1), err)))
+				}
+			}
+		})
+	}
+	workers.Wait()
+	if err := failure.Load(); err != nil {
+		c.t.Fatal(*err)
+	}
+}
+
+// infos returns the infos of all n streams.
+func (c *cluster) infos(n int) (all []*jetstream.StreamInfo) {
+	c.t.Helper()
+	var mu sync.Mutex // guards all
+	c.forStreams(n, func(ctx context.Context, name string) error {
+		s, err := c.js.Stream(ctx, name)
+		if err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			all = append(all, s.CachedInfo())
+		}
+		return err
+	})
+	return all
+}
+
+// countElections counts the new leaders of streams from now on.
+func (c *cluster) countElections() *atomic.Int64 {
+	n := new(atomic.Int64)
+	_, err := c.nc.Subscribe("$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED.*", func(*nats.Msg) { n.Add(1) })
+	must(c.t, err)
+	harness.Flush(c.t, c.nc)
+	return n
+}
+
+// healthy reports whether /healthz of all servers passes.
+func (c *cluster) healthy() bool {
+	client := http.Client{Timeout: 10 * time.Second}
+	for _, s := range c.Servers {
+		r, err := client.Get("http://" + s.Monitor + "/healthz")
+		if err != nil {
+			return false
+		}
+		r.Body.Close()
+		if r.StatusCode != http.StatusOK {
+			return false
+		}
+	}
+	return true
+}
+
+// dead returns the number of servers whose latest process has ended. Nothing starts a killed server again.
+func (c *cluster) dead() (n int) {
+	for _, s := range c.Servers {
+		select {
+		case <-s.Exited():
+			n++
+		default:
+		}
+	}
+	return n
+}
+
+// requireAlive ends the row if a server has been killed.
+func (c *cluster) requireAlive() {
+	c.t.Helper()
+	dead := c.dead()
+	atMost(c.t, "servers killed", dead, 0)
+	if dead > 0 {
+		c.t.FailNow()
+	}
+}
+
+// crash kills server i, starts it again, and returns the seconds until all servers are healthy. It gives up after five minutes.
+func (c *cluster) crash(i int) (seconds float64) {
+	begun := time.Now()
+	c.Kill(i)
+	c.Start(i)
+	within(5*time.Minute, func() bool { return c.dead() > 0 || c.healthy() })
+	return time.Since(begun).Seconds()
+}
