@@ -173,7 +173,7 @@ format: ## fail when a file is not gofmt-ed
 vet: ## go vet in all modules
 	$(GO) vet ./...
 	$(GO) vet -tags invariants $(TAGGED)
-	@for module in $(MODULES) tools; do echo "$(GO) vet ./...  (in $$module)"; ( cd $$module && $(GO) vet -tags platforms ./... ); done
+	@for module in $(MODULES) tools; do echo "$(GO) vet ./...  (in $$module)"; ( cd $$module && $(GO) vet -tags platforms,overload ./... ); done
 
 # tools/ is a module of its own: what it needs stays out of the product's go.mod.
 STATICCHECK := "$$($(GO) -C "$(CURDIR)/tools" tool -n staticcheck)"
@@ -186,7 +186,7 @@ crossvet: ## the checks of go vet in all modules, and in the root module also fo
 	@crossvet=$$($(GO) -C tools tool -n crossvet) here=$$($(GO) env GOOS)/$$($(GO) env GOARCH); \
 	"$$crossvet" -platforms "$$here $(PLATFORMS)" ./...; \
 	"$$crossvet" -platforms $$here -tags invariants $(TAGGED); \
-	for module in $(MODULES) tools; do ( cd $$module && "$$crossvet" -platforms $$here -tags platforms ./... ); done
+	for module in $(MODULES) tools; do ( cd $$module && "$$crossvet" -platforms $$here -tags platforms,overload ./... ); done
 
 # The programs are thrown away, so the compiler skips its optimiser and the debug information.
 .PHONY: platforms
@@ -202,7 +202,7 @@ macos: ## go vet of the root module as on macOS
 
 .PHONY: lint
 lint: ## staticcheck in all modules
-	@for module in . $(MODULES) tools; do echo "staticcheck ./...  (in $$module)"; ( cd $$module && $(STATICCHECK) $$([ $$module != conformance ] || echo -tags=platforms) ./... ); done
+	@for module in . $(MODULES) tools; do echo "staticcheck ./...  (in $$module)"; ( cd $$module && $(STATICCHECK) $$([ $$module != conformance ] || echo -tags=platforms,overload) ./... ); done
 
 # One file of tools/package imports nfpm. Analysing that library takes longer than the rest of tools/.
 .PHONY: lint-nfpm
@@ -315,9 +315,9 @@ kill: ## kill the server KILLS times (100) under load, break its disk, and compa
 	cd conformance && KILLS=$(KILLS) SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestKill|TestJepsen|CausesNoElection' -timeout 2h
 
 .PHONY: sim
-sim: ## simulate SERVERS (1, or a list such as 3,3,3,5) servers on all processors, with faults for MINUTES (10), from SEED (1) on, at most SEQUENCES runs (TRACE=file traces SEED alone; QUEUES=1 runs only queues, MQTT=1 runs MQTT, EDGES=1 runs a hub with edges, DIRECT=1 writes most messages straight to their blocks, DELAYS=1 delays one connection, goroutine or disk by minutes)
+sim: ## simulate SERVERS (1, or a list such as 3,3,3,5) servers on all processors, with faults for MINUTES (10), from SEED (1) on, at most SEQUENCES runs (TRACE=file traces SEED alone; QUEUES=1 runs only queues, MQTT=1 runs MQTT, EDGES=1 runs a hub with edges, DIRECT=1 writes most messages straight to their blocks, DELAYS=1 delays one connection, goroutine or disk by minutes, SCARCE=1 floods servers with little CPU, memory or disk)
 	$(GO) test -tags invariants -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestSeeds$$' ./internal/testworld/sim \
-		-servers $(or $(SERVERS),1) -seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(QUEUES),-queues) $(if $(MQTT),-mqtt) $(if $(EDGES),-edges) $(if $(DIRECT),-direct) $(if $(DELAYS),-delays) $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
+		-servers $(or $(SERVERS),1) -seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(QUEUES),-queues) $(if $(MQTT),-mqtt) $(if $(EDGES),-edges) $(if $(DIRECT),-direct) $(if $(DELAYS),-delays) $(if $(SCARCE),-scarce) $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
 
 .PHONY: sim-backup
 sim-backup: ## simulate one and three servers that back up to a store with faults (MINUTES, SEED, SEQUENCES and TRACE as for sim)
@@ -354,6 +354,12 @@ soak: ## the long variants of the load tests, and ten times the usual streams an
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream/clients -run '/three' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestStreamsAndConsumers|TestGetAfterPut|TestUsersWork' -timeout 1h
 	cd benchmarks && SOAK=1 $(GO) test -count=1 -v -run TestEveryScenario -timeout 1h .
+
+.PHONY: overload
+overload: ## three servers in control groups with little CPU, memory and disk, against floors (needs root on Linux; ROWS="disk soak" runs some, SOAK_MINUTES=60)
+	@[ "$$($(GO) env GOOS)" = linux ] || { echo "make overload needs the control groups of Linux"; exit 1; }
+	cd conformance && $(GO) test -count=1 -v -timeout $$(( $(or $(SOAK_MINUTES),60) + 90 ))m -tags overload ./overload \
+		-rows "$(ROWS)" -soak $(or $(SOAK_MINUTES),60)m
 
 .PHONY: prometheus
 prometheus: ## let Prometheus scrape servers, and promtool check metrics and alert rules (needs Debian's prometheus)

@@ -28,7 +28,7 @@ var order = []string{
 	// The program.
 	"cmd/peregrine", "internal/commands/bench", "internal/commands/storebench", "internal/commands/backups", "internal/commands/storeimport", "internal/commands/migrate", ".", "internal/assembly",
 	// The simulation of whole servers.
-	"internal/testworld/sim", "internal/testworld/sim/edges",
+	"internal/testworld/sim", "internal/testworld/sim/edges", "internal/testworld/sim/scarce",
 	"internal/testworld/sim/mqtt", "internal/testworld/sim/load", "internal/testworld/sim/node", "internal/testworld/sim/virtual",
 	// The server: clients, operators, configuration.
 	"server", "server/internal/mqttlistener", "server/internal/listener",
@@ -381,6 +381,11 @@ var edges = map[string]string{
 	"internal/testworld/sim/virtual → internal/base/minheap":        "the queue of events",
 	"internal/testworld/sim/virtual → internal/base/step":           "runs actors",
 	"internal/testworld/sim/virtual → " + xxhash:                    "the digest of a run",
+
+	"internal/testworld/sim → internal/testworld/sim/scarce":         "a flood on servers with limits",
+	"internal/testworld/sim/scarce → internal/testworld/sim/node":    "machines and their limits",
+	"internal/testworld/sim/scarce → internal/testworld/sim/virtual": "clients are tasks",
+	"internal/testworld/sim/scarce → jetstream/api":                  "requests and answers",
 
 	"internal/commands/storebench → jetstream/commitlog": "measures the log alone",
 	"internal/commands/storebench → jetstream/engine":    "measures the whole storage engine",

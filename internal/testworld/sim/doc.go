@@ -6,6 +6,7 @@
 //	load      clients, and the checks of what they see
 //	mqtt      MQTT brokers and their clients, in place of load
 //	edges     a hub that copies from its edges, with a course and faults of its own
+//	scarce    a flood on servers with little CPU, memory or disk, also with a course of its own
 //	node      one machine: disk, process, loops, connections
 //	virtual   time, tasks, actors, random streams
 //

@@ -11,6 +11,7 @@ import (
 	"peregrine/internal/testworld/sim/load"
 	"peregrine/internal/testworld/sim/mqtt"
 	"peregrine/internal/testworld/sim/node"
+	"peregrine/internal/testworld/sim/scarce"
 	"peregrine/internal/testworld/sim/virtual"
 )
 
@@ -35,6 +36,7 @@ type Options struct {
 	queues   bool    // the run has the workloads of load.Plan.Queues; otherwise every seventh seed has them
 	mqtt     bool    // the run has the clients of package mqtt instead of all others
 	edges    bool    // the run is one of package edges, and Servers is the size of its hub
+	scarce   bool    // the run is one of package scarce
 	direct   bool    // small messages and entries are written to their blocks at once
 	backup   bool    // the servers back up to a place with faults
 	kept     bool    // only queues selects those workloads
@@ -83,6 +85,9 @@ func Run(o Options) Result {
 	course := func() { newWorld(s, settings, o).run() }
 	if o.edges {
 		course = func() { edges.Run(s, settings) }
+	}
+	if o.scarce {
+		course = func() { scarce.Run(s, settings, o.Plants) }
 	}
 	go func() { done <- s.Run(course) }()
 	failure, ended := watch(&s.Progress, done, o.StepLimit)

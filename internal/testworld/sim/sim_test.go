@@ -29,6 +29,7 @@ var (
 	onlyEdges  = flag.Bool("edges", false, "all seeds have a hub of -servers servers that copies from its edges")
 	onlyDirect = flag.Bool("direct", false, "all seeds write small messages and entries to their blocks at once")
 	onlyDelays = flag.Bool("delays", false, "the only faults are step-downs, and delays of one connection, goroutine or disk")
+	onlyScarce = flag.Bool("scarce", false, "all seeds flood servers that have too little CPU, memory or disk")
 	trace      = flag.String("tracefile", "", "file for the trace of -seed, which then runs alone")
 )
 
@@ -57,6 +58,7 @@ func serversOf(t *testing.T, sizes string, seed uint64) int {
 // optionsOf returns the options that the flags choose for a seed.
 func optionsOf(t *testing.T, sizes string, seed uint64) Options {
 	o := Options{Seed: seed, Servers: serversOf(t, sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT, direct: *onlyDirect, edges: *onlyEdges}
+	o.scarce = *onlyScarce
 	if *onlyDelays {
 		o.faults = delayFaults
 	}
@@ -71,14 +73,15 @@ func check(t *testing.T, o Options) Result {
 			o.Seed, r.Failure, r.Settings, r.Settings.Servers, o.Seed,
 			map[bool]string{true: " QUEUES=1"}[o.queues]+map[bool]string{true: " MQTT=1"}[o.mqtt]+
 				map[bool]string{true: " DIRECT=1"}[o.direct]+map[bool]string{true: " DELAYS=1"}[*onlyDelays]+
-				map[bool]string{true: " EDGES=1"}[o.edges])
+				map[bool]string{true: " EDGES=1"}[o.edges]+map[bool]string{true: " SCARCE=1"}[o.scarce])
 	}
 	return r
 }
 
 func TestSeeds(t *testing.T) {
 	first, n := seeds.Of(t, 1), *runs
-	fixed := n == 0 && !*onlyMQTT && !*onlyEdges && !*onlyDirect && !*onlyDelays && *sizes == "1" && flag.Lookup("seed").Value.String() == "0"
+	fixed := n == 0 && !*onlyMQTT && !*onlyEdges && !*onlyDirect && !*onlyDelays && !*onlyScarce &&
+		*sizes == "1" && flag.Lookup("seed").Value.String() == "0"
 	switch {
 	case *trace != "":
 		traceSeed(t, first)
@@ -228,7 +231,7 @@ func TestKeptSeeds(t *testing.T) {
 			continue
 		}
 		o := Options{kept: true, queues: strings.Contains(line, " queues"), mqtt: strings.Contains(line, " mqtt"),
-			direct: strings.Contains(line, " direct"), edges: strings.Contains(line, " edges")}
+			direct: strings.Contains(line, " direct"), edges: strings.Contains(line, " edges"), scarce: strings.Contains(line, " scarce")}
 		if _, err := fmt.Sscan(line, &o.Servers, &o.Seed); err != nil {
 			t.Fatalf("testdata/seeds.txt: %v", err)
 		}

@@ -116,5 +116,8 @@ func (c *Conn) Close() {
 	})
 }
 
+// Unread returns the number of messages that have reached the server and wait to be read.
+func (c *Conn) Unread() int { return len(c.unread) }
+
 // Ended reports whether the client has noticed that the connection is closed.
 func (c *Conn) Ended() bool { return c.ended }

@@ -114,6 +114,9 @@ func (c *core) read(conn *Conn) bool {
 	}
 	messages := conn.unread
 	conn.unread = nil
+	if conn.node.limits != (Scarcity{}) && len(messages) > scarceRead {
+		messages, conn.unread, conn.loop.ready = messages[:scarceRead:scarceRead], messages[scarceRead:], true
+	}
 	if plant := c.process.node.plants.Read; plant != nil {
 		messages = plant(messages)
 	}
@@ -137,6 +140,7 @@ type source struct {
 // deliver passes a message to all subscriptions and to one member of each queue group, a local one
 // if possible. It reports whether anybody has taken the message. A message crosses one route at most.
 func (c *core) deliver(l *loop, m *Message, from source) (taken bool) {
+	c.process.node.handle(len(m.Payload))
 	if from.route != nil {
 		c.noteAcknowledgement(m)
 	}

@@ -20,7 +20,8 @@ type disk struct {
 	mem       *vfs.Mem
 	foreign   int64 // bytes that another program has taken
 	slowUntil int64
-	heldUntil int64 // see Node.DelayDisk
+	heldUntil int64    // see Node.DelayDisk
+	device    resource // see Scarcity
 
 	endAt  Trigger
 	ending Ending
@@ -102,6 +103,7 @@ func (d *disk) decide(mem *vfs.Mem, c vfs.Call) vfs.Fault {
 	n := d.node
 	if c.Op != vfs.OpClose && c.Op != vfs.OpSize {
 		d.wait(5*time.Microsecond, 200*time.Microsecond)
+		d.occupy(c)
 	}
 	if d.mem != mem {
 		return vfs.Fault{}

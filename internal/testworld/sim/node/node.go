@@ -29,11 +29,13 @@ type Node struct {
 	skew        time.Duration
 	slowUntil   int64         // end of a time in which actors wait long for a processor
 	throttled   time.Duration // see Throttle
-	removed     bool          // an operator has taken replicas off it
-	damaged     bool          // its disk was wiped or damaged
-	downUntil   int64         // no process starts before this time
-	stopped     bool          // see Stopped
-	shutDown    bool          // no further process starts
+	limits      Scarcity
+	processor   resource
+	removed     bool  // an operator has taken replicas off it
+	damaged     bool  // its disk was wiped or damaged
+	downUntil   int64 // no process starts before this time
+	stopped     bool  // see Stopped
+	shutDown    bool  // no further process starts
 
 	ended       int64   // time at which the last process ended
 	unsyncedAt  int64   // with a sync interval: answers from this time on may not be on disk
@@ -100,6 +102,10 @@ func (n *Node) supervise() {
 
 // delay returns the time for which an actor waits for a processor.
 func (n *Node) delay() time.Duration {
+	if wait := n.processor.use(n.s.Now(), n.limits.Compute(1, 0, 0)); wait > 0 {
+		n.s.Count("wait for a scarce processor")
+		return wait
+	}
 	if rest := max(n.pausedUntil-n.s.Now(), int64(n.throttledFor())); rest > 0 {
 		return time.Duration(rest) + n.cpu.Duration(time.Microsecond, 100*time.Microsecond)
 	}

@@ -113,6 +113,7 @@ func (l *lanes) Send(to peers.ServerID, lane peers.Lane, frame []byte) bool {
 		q.full = true
 		return false
 	}
+	n.handle(len(frame))
 	n.s.Record(n.name+" frame", e.other.process.node.name, frame)
 	e.send(int(lane), packet{frame: bytes.Clone(frame)})
 	return true
@@ -153,6 +154,7 @@ func (l *lanes) received(e *end, pipe int, p *packet) bool {
 	case err != nil:
 		l.Disconnect(peer.Server, err)
 	}
+	l.process.node.handle(len(p.frame))
 	clear(p.frame) // so that the receiver cannot keep it unnoticed
 	return true
 }

@@ -270,6 +270,9 @@ func (p *process) Errorf(format string, args ...any) {
 	switch n, text := p.node, fmt.Sprintf(format, args...); {
 	case p.backupFails(text):
 		return
+	case n.settings.MemoryLimit > 0 && strings.Contains(text, "has no memory for more"):
+		p.log("error", format, args)
+		return
 	case strings.Contains(text, "directory is outdated") && !p.dead: // the operator follows the advice
 		n.s.Count("restart of an outdated server")
 		n.endAfter(n.cpu.Duration(10*time.Millisecond, 2*time.Second), virtual.Pick(n.cpu, Kill, Stop))

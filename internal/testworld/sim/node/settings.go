@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"time"
 
 	"peregrine/internal/testworld/sim/virtual"
@@ -30,6 +31,7 @@ type Settings struct {
 	Block, Chunk, Cache    int   // of streams that were opened from disk
 	Direct                 int   // size from which a message of such a stream skips the log
 	Memory                 int64 // for streams in files
+	MemoryLimit            int64 // of the process; 0: 128 MiB
 	Roomy                  bool  // the disk has room for direct writes, unless another program fills it
 	// Pending, ReplicatedPending and Definitions limit the state of a stream's consumers. 0 keeps the limit of a real server.
 	Pending, ReplicatedPending, Definitions int
@@ -112,7 +114,7 @@ func (s *Settings) cluster() string {
 func (s *Settings) options(name string) jetstream.Options {
 	o := jetstream.Options{
 		Dir: "/" + name, ServerName: name, ServerID: name, Version: "2.15.3", Strict: true,
-		MaxMemory: 64 << 20, MaxStorage: 128 << 20, MemoryLimit: 128 << 20, MaxPayload: 1 << 20, MaxPending: 64 << 20,
+		MaxMemory: 64 << 20, MaxStorage: 128 << 20, MemoryLimit: cmp.Or(s.MemoryLimit, 128<<20), MaxPayload: 1 << 20, MaxPending: 64 << 20,
 		SyncInterval: s.SyncInterval, Shards: s.Shards, BufferedMsgs: s.BufferedMsgs, Domain: s.Domain,
 	}
 	if s.Servers > 1 {

@@ -1,0 +1,103 @@
+package node
+
+import (
+	"fmt"
+	"time"
+
+	"peregrine/jetstream/engine"
+	"peregrine/vfs"
+)
+
+// Scarcity limits the processor and the disk of a machine. Unlike a fault, it makes work wait for earlier work, so more work takes
+// longer. A field that is 0 sets no limit. Memory is in Settings.
+type Scarcity struct {
+	Millicores int64
+	Operations int64 // reads and syncs of the disk in a second
+	DiskRate   int64 // bytes a second
+}
+
+// A whole core needs these times. They are of the order of a real server's.
+const (
+	stepCost    = 20 * time.Microsecond
+	messageCost = 20 * time.Microsecond // also of a frame, and of a call of the disk
+	byteCost    = 10 * time.Nanosecond
+)
+
+// scarceRead is the number of messages that a loop reads from a client in one turn, while its machine has limits.
+const scarceRead = 16
+
+// Limit applies limits from now on. The zero value ends them.
+func (n *Node) Limit(l Scarcity) {
+	n.record(fmt.Sprintf("limits %+v", l))
+	n.limits = l
+}
+
+// Compute returns the time that the processor needs for steps, messages and bytes.
+func (l Scarcity) Compute(steps, messages, bytes int64) time.Duration {
+	if l.Millicores == 0 {
+		return 0
+	}
+	return (time.Duration(steps)*stepCost + time.Duration(messages)*messageCost + time.Duration(bytes)*byteCost) * 1000 /
+		time.Duration(l.Millicores)
+}
+
+// Transfer returns the time that the disk needs for operations and bytes.
+func (l Scarcity) Transfer(operations, bytes int64) (d time.Duration) {
+	if l.Operations > 0 {
+		d += time.Duration(operations * int64(time.Second) / l.Operations)
+	}
+	if l.DiskRate > 0 {
+		d += time.Duration(bytes * int64(time.Second) / l.DiskRate)
+	}
+	return d
+}
+
+// A resource does one piece of work after the other. Its value is the time at which it has done all.
+type resource int64
+
+// use adds work, and returns the time until that is done.
+func (r *resource) use(now int64, d time.Duration) time.Duration {
+	if d == 0 {
+		return 0
+	}
+	*r = max(*r, resource(now)) + resource(d)
+	return time.Duration(int64(*r) - now)
+}
+
+// handle charges the processor for a message or a frame. A step takes no time, so the steps after it wait.
+func (n *Node) handle(bytes int) { n.processor.use(n.s.Now(), n.limits.Compute(0, 1, int64(bytes))) }
+
+// occupy charges the processor and the disk for a call. The caller waits for the disk if it may be suspended.
+func (d *disk) occupy(c vfs.Call) {
+	n, operations, bytes := d.node, int64(0), int64(0)
+	if c.Op == vfs.OpRead || c.Op.Syncs() {
+		operations = 1
+	}
+	if c.Op == vfs.OpRead || writes(c) > 0 {
+		bytes = c.Len
+	}
+	n.handle(int(bytes))
+	if wait := d.device.use(n.s.Now(), n.limits.Transfer(operations, bytes)); wait > 0 && n.s.MayBlock() {
+		n.s.Count("wait for a scarce disk")
+		n.s.Sleep(wait)
+	}
+}
+
+// Messages returns the number of messages in the streams of the node, which must be serving. It does not wait for the shards.
+func (n *Node) Messages() (count int) {
+	for _, shard := range n.process.engine.Shards() {
+		shard.Streams(func(st *engine.StreamAsset) {
+			if g := st.Group(); g == nil || g.Spec().Group != metaGroup {
+				held, _ := st.Messages.Held()
+				count += int(held)
+			}
+		})
+	}
+	return count
+}
+
+// State returns the memory for the state that clients make grow, and its limit. The node must be serving, and only a task may call State.
+func (n *Node) State() (bytes, limit int64) {
+	s := n.process.js.Survey()
+	return s.State, s.StateMax
+}
