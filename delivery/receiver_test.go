@@ -198,6 +198,33 @@ func TestServed(t *testing.T) {
 	}
 }
 
+// farServer is a link that may be silent.
+type farServer struct {
+	link
+	origin Origin
+}
+
+func (f *farServer) Link() *Origin     { return &f.origin }
+func (f *farServer) Account() *Account { return nil }
+
+// A request to a silent server is lost, so a source has to repeat it afterwards.
+func TestSilentServerServesNothing(t *testing.T) {
+	a, far := newHouse(t, newDefinition("A")).accounts["A"], new(farServer)
+	for subject, group := range map[string]string{"$JS.plain.API.INFO": "", "$JS.queue.API.INFO": "q"} {
+		l, err := Listen(a, subject, group, far)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, silent := range []bool{true, false} {
+			far.origin.silent.Store(silent)
+			if Served(a, []byte(subject)) == silent {
+				t.Errorf("%s: silent and served are both %v", subject, silent)
+			}
+		}
+		l.Close()
+	}
+}
+
 // link stands for several subscribers elsewhere. Each message goes there once, with the
 // names of those who get it.
 type link struct {

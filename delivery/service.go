@@ -32,13 +32,19 @@ type serviceTarget struct {
 const importsFollowed = 8
 
 // Served reports whether a request on subject may have a receiver. Unlike Interested, it counts an imported service only if that has
-// a receiver in its own account. Any goroutine.
+// a receiver in its own account, and it does not count a silent server, which gets no request to JetStream. Any goroutine.
 func Served(acc *Account, subject []byte) bool { return served(acc, subject, importsFollowed) }
 
 func served(acc *Account, subject []byte, imports int) bool {
 	var r Receivers
 	acc.Interest.Match(subject, &r)
-	return len(r.Groups) > 0 || slices.ContainsFunc(r.Plain, func(sub *Subscription) bool {
+	for _, g := range r.Groups {
+		r.Plain = append(r.Plain, g.Members...)
+	}
+	return slices.ContainsFunc(r.Plain, func(sub *Subscription) bool {
+		if link := linkOf(sub); link != nil {
+			return !link.Silent()
+		}
 		s, imported := sub.Via.(*serviceImport)
 		if !imported || imports == 0 {
 			return true
