@@ -22,6 +22,8 @@ type Request struct {
 	Bad string
 	// Plain means that the request was not JSON, so it has no group.
 	Plain bool
+	// NoMemory means that the server has no memory for more waiting requests. The consumer then keeps only a few.
+	NoMemory bool
 
 	Group                     string
 	MinPending, MinAckPending int64
@@ -32,6 +34,7 @@ type Request struct {
 // request is a waiting Request.
 type request struct {
 	Request
+	bytes      int // its part of requestList.bytes
 	delivered  int
 	expires    int64 // 0: never
 	beat       int64 // time of the next heartbeat; 0: none
@@ -42,6 +45,7 @@ type request struct {
 type requestList struct {
 	first, last *request
 	len         int
+	bytes       int
 	noWait      int   // number of requests with no_wait
 	soonest     int64 // earliest time at which a request expires or needs a heartbeat; 0: never
 }
@@ -62,6 +66,7 @@ func (l *requestList) insert(r, before *request) {
 		l.first = r
 	}
 	l.len++
+	l.bytes += r.bytes
 	if r.NoWait {
 		l.noWait++
 	}
@@ -89,6 +94,7 @@ func (l *requestList) remove(r *request) {
 	}
 	r.prev, r.next = nil, nil
 	l.len--
+	l.bytes -= r.bytes
 	if r.NoWait {
 		l.noWait--
 	}
@@ -101,6 +107,29 @@ func (l *requestList) each(f func(r *request)) {
 		f(r)
 		r = next
 	}
+}
+
+const (
+	// requestBytes is about the memory of a waiting request without its texts.
+	requestBytes = 200
+	// assuredBytes is the memory for the requests of a consumer on a full server. A client sends its next request before the last one ends.
+	assuredBytes = 2 << 10
+)
+
+func (q *Request) memory() int { return requestBytes + len(q.To) + len(q.Group) + len(q.Pin) }
+
+// WaitingBytes returns about the memory of a consumer's waiting requests.
+func WaitingBytes(c *Consumer) int { return c.requests.bytes }
+
+// refusal returns the text of a status if the list has no room for q, or "". Clients know the beginning of the text.
+func (l *requestList) refusal(q *Request, maxWaiting int) string {
+	switch {
+	case l.len >= max(maxWaiting, 1):
+		return "Exceeded MaxWaiting"
+	case q.NoMemory && l.bytes+q.memory() > assuredBytes:
+		return "Exceeded MaxWaiting - the server has no memory for more waiting pull requests"
+	}
+	return ""
 }
 
 // Pull handles a pull request. Call Run afterwards.
@@ -116,7 +145,7 @@ func (c *Consumer) Pull(q *Request, now int64) {
 	if c.cfg.Priority == PriorityPinned && q.Pin != "" && q.Pin == c.pin.id {
 		c.pin.extend(c, now)
 	}
-	if c.requests.len >= max(c.cfg.MaxWaiting, 1) {
+	if c.requests.refusal(q, c.cfg.MaxWaiting) != "" {
 		c.expireRequests(now)
 	}
 	if q.NoWait {
@@ -125,14 +154,14 @@ func (c *Consumer) Pull(q *Request, now int64) {
 			return
 		}
 	}
-	if c.requests.len >= max(c.cfg.MaxWaiting, 1) {
+	if text := c.requests.refusal(q, c.cfg.MaxWaiting); text != "" {
 		// A client with heartbeats notices that they are missing.
 		if q.Heartbeat == 0 {
-			c.port.Tell(&Status{To: q.To, Tag: q.Tag, Code: 409, Text: "Exceeded MaxWaiting"})
+			c.port.Tell(&Status{To: q.To, Tag: q.Tag, Code: 409, Text: text})
 		}
 		return
 	}
-	r := &request{Request: *q}
+	r := &request{Request: *q, bytes: q.memory()}
 	if q.Expires > 0 {
 		r.expires = nanos.Add(now, q.Expires)
 	}

@@ -15,9 +15,10 @@ const (
 	Timers                      // TTLs of messages, and schedules
 	Consumers                   // with their configurations
 	Pending                     // messages that wait for their acknowledgement
+	Pulls                       // pull requests that wait for messages
 )
 
-var kindNames = [...]string{"subjects", "message ids", "TTLs and schedules", "consumers", "pending messages"}
+var kindNames = [...]string{"subjects", "message ids", "TTLs and schedules", "consumers", "pending messages", "waiting pull requests"}
 
 // String lists the kinds for an error or a log line.
 func (k Kinds) String() string {

@@ -90,9 +90,10 @@ func TestCopiesAreBounded(t *testing.T) {
 	if n := len(w.successor.pulls.byConsumer["C"].copies); n > 2*consumerCopiesMax+8 {
 		t.Errorf("%d copies", n)
 	}
-	w.successor.shared.CopyBytes.Add(serverCopyBytesMax)
+	limit := w.successor.shard.Config().Budget.Free() / copiesPart // below serverCopyBytesMax
+	w.successor.shared.CopyBytes.Add(limit)
 	w.keep("late", "")
-	w.successor.shared.CopyBytes.Add(-serverCopyBytesMax)
+	w.successor.shared.CopyBytes.Add(-limit)
 	w.win()
 	got, newest := w.Take(), fmt.Sprint("inbox", 5*consumerCopiesMax-1, changed)
 	if len(got) != consumerCopiesMax || !slices.Contains(got, newest) || slices.Contains(got, "late"+changed) {

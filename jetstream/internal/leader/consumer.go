@@ -9,6 +9,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/budget"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/health"
@@ -65,18 +66,18 @@ func (c *Consumer) Pull(reply string, loop int, header, body []byte) {
 	if !c.config.IsPush() && call.LevelTooHigh(header) {
 		c.Tell(&consumer.Status{To: reply, Tag: loop, Code: 412, Text: "Required Api Level"})
 	} else {
-		c.rules.Pull(parsePull(reply, loop, body), c.set.now)
+		c.rules.Pull(c.parsePull(reply, loop, body), c.set.now)
 	}
 	c.afterEvent()
 }
 
 // parsePull parses a pull request. body is borrowed.
-func parsePull(to string, loop int, body []byte) *consumer.Request {
+func (c *Consumer) parsePull(to string, loop int, body []byte) *consumer.Request {
 	r, err := api.ParsePull(body)
 	q := &consumer.Request{
 		To: to, Tag: loop, Batch: r.Batch, MaxBytes: r.MaxBytes, Expires: r.Expires, NoWait: r.NoWait, Heartbeat: r.Heartbeat,
 		Plain: !r.Options, Group: string(r.Group), Pin: string(r.ID), MinPending: r.MinPending, MinAckPending: r.MinAckPending,
-		Priority: r.Priority,
+		Priority: r.Priority, NoMemory: c.set.shared.Budget.Refused()&budget.Pulls != 0,
 	}
 	if err != nil {
 		q.Bad = err.Error()
@@ -107,7 +108,7 @@ func (c *Consumer) Ack(a Acked, reply string, loop int, body []byte) {
 	}
 	switch said.Verb {
 	case api.VerbNext:
-		ack.Next = parsePull(reply, loop, said.Rest)
+		ack.Next = c.parsePull(reply, loop, said.Rest)
 	case api.VerbTerm:
 		ack.Reason = string(said.Rest)
 	}

@@ -24,7 +24,7 @@ const (
 
 // stateMemory is the part of the budget for state that the leader of a stream has taken.
 type stateMemory struct {
-	ids, schedules, consumers, pending int64
+	ids, schedules, consumers, pending, pulls int64
 }
 
 // update follows a change of the stream or of a consumer.
@@ -38,6 +38,7 @@ func (m *stateMemory) update(s *Stream) {
 			schedules: int64(schedules) &^ (precision - 1),
 			consumers: int64(s.size.consumers)*consumerMemory + 2*int64(s.size.definitions), // as text and parsed
 			pending:   int64(s.size.pending) * pendingMemory &^ (16*precision - 1),
+			pulls:     int64(s.size.pulls) &^ (4*precision - 1),
 		}
 	}
 	if now == *m {
@@ -48,6 +49,7 @@ func (m *stateMemory) update(s *Stream) {
 	b.Keep(budget.Timers, now.schedules-m.schedules)
 	b.Keep(budget.Consumers, now.consumers-m.consumers)
 	b.Keep(budget.Pending, now.pending-m.pending)
+	b.Keep(budget.Pulls, now.pulls-m.pulls)
 	*m = now
 }
 

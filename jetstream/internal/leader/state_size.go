@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/internal/budget"
 )
 
@@ -29,6 +30,7 @@ type stateSize struct {
 	pending     int // messages; attributes count as one for each pendingBytes
 	definitions int // bytes
 	returned    int // bytes
+	pulls       int // bytes
 	consumers   int
 }
 
@@ -40,7 +42,7 @@ func (c *Consumer) recount() {
 	var now stateSize
 	if !c.gone {
 		now = stateSize{pending: c.asset.State.NumPending() + c.asset.State.AttributeBytes()/pendingBytes, definitions: len(c.asset.Meta())}
-		now.consumers = 1
+		now.consumers, now.pulls = 1, consumer.WaitingBytes(c.rules)
 		if letters := c.rules.Letters(); letters != nil {
 			now.returned = letters.Bytes()
 		}
@@ -49,6 +51,7 @@ func (c *Consumer) recount() {
 	all.pending += now.pending - c.size.pending
 	all.definitions += now.definitions - c.size.definitions
 	all.returned += now.returned - c.size.returned
+	all.pulls += now.pulls - c.size.pulls
 	all.consumers += now.consumers - c.size.consumers
 	c.size = now
 	c.stream.memory.update(c.stream)

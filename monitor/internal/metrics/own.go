@@ -182,7 +182,7 @@ var storageMetrics = group[storage]{
 		gauge("peregrine_disk_free_bytes", "Free space of that file system.", ofDisk(func(d *survey.Disk) float64 { return float64(d.Free) })),
 		gauge("peregrine_disk_full", "1 while JetStream refuses new messages for lack of space.",
 			ofDisk(func(d *survey.Disk) float64 { return truth(d.Full) })),
-		gauge("peregrine_state_bytes", "Memory of subjects, message ids, TTLs, schedules, consumers and pending messages.",
+		gauge("peregrine_state_bytes", "Memory of subjects, message ids, TTLs, schedules, consumers, pending messages and waiting pulls.",
 			func(s storage) float64 { return float64(s.Value.State) }),
 		gauge("peregrine_state_limit_bytes", "The part of the memory limit that these may take.",
 			func(s storage) float64 { return float64(s.Value.StateMax) }),
