@@ -46,6 +46,7 @@ type member struct {
 	started        time.Time
 	cache          reportCache
 	routes         routeCheck
+	busy           atomic.Bool // see slowness.Detector.Busy
 	rememberFailed atomic.Bool // the last call of rememberPeers has failed
 }
 

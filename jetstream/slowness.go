@@ -13,7 +13,9 @@ func (m *member) watchSlowness() func(now, delay time.Duration) {
 	var detector slowness.Detector
 	return func(now, delay time.Duration) {
 		was, _ := detector.State()
-		if !detector.Beat(now, delay) {
+		changed := detector.Beat(now, delay)
+		m.busy.Store(detector.Busy())
+		if !changed {
 			return
 		}
 		state, median := detector.State()

@@ -119,7 +119,7 @@ func (js *JetStream) startShards(report *engine.Report) {
 	}
 	if js.member != nil {
 		config.Announcer = admission.NewAnnouncer(js.member.admission())
-		config.Peers = js.member.view
+		config.Peers, config.Busy = js.member.view, js.member.busy.Load
 	}
 	if report.Clustered && len(report.Log.Damages) > 0 {
 		config.LogDamaged = js.env.Time()

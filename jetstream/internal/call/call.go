@@ -30,6 +30,7 @@ type Kind struct {
 	AnyLevel bool // Prepare does not check the API level that the request requires
 	Mute     bool // there is no answer if the stream or consumer does not exist
 	Quiet    bool // the request is counted and audited only if it fails
+	Urgent   bool // the request does not depend on earlier publishes, so it may overtake a flood
 	System   bool // the request comes from the system account, which has no JetStream
 }
 

@@ -106,11 +106,11 @@ var Accounts = newTable([]Endpoint{
 		Response: "consumer_redrive_response", Empty: func(r api.Response) any { return &r }, // counts of 0 would mean "done"
 	}},
 
-	needsCluster("STREAM.LEADER.STEPDOWN", 1, "stream_leader_stepdown_response"),
+	stepDown("STREAM.LEADER.STEPDOWN", 1, "stream_leader_stepdown_response"),
 	needsCluster("STREAM.PEER.REMOVE", 1, "stream_remove_peer_response"),
 	needsCluster("STREAM.PEER.EVACUATE", 1, "stream_evacuate_peer_response"),
 	needsCluster("STREAM.CANCEL_MOVE", 1, "stream_cancel_move_response"),
-	needsCluster("CONSUMER.LEADER.STEPDOWN", 2, "consumer_leader_stepdown_response"),
+	stepDown("CONSUMER.LEADER.STEPDOWN", 2, "consumer_leader_stepdown_response"),
 	needsCluster("CONSUMER.PEER.REMOVE", 2, "consumer_remove_peer_response"),
 	needsCluster("CONSUMER.PEER.EVACUATE", 2, "consumer_evacuate_peer_response"),
 })
@@ -141,6 +141,12 @@ var SystemDefault = &Endpoint{By: refuses(api.ErrNotEnabledForAccount), Kind: ca
 // needsCluster declares an endpoint that a server without a cluster refuses.
 func needsCluster(name string, args int, response string) Endpoint {
 	return Endpoint{Name: name, Args: args, By: refuses(api.ErrClusterRequired), Kind: call.Kind{Response: response, Empty: success}}
+}
+
+func stepDown(name string, args int, response string) Endpoint {
+	e := needsCluster(name, args, response)
+	e.Kind.Urgent = true
+	return e
 }
 
 // These are the empty responses that several endpoints share.

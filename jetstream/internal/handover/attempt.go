@@ -142,6 +142,7 @@ func (h *Handover) Note(items []host.Item) {
 
 func (a *attempt) enter(next attemptState) {
 	attemptTransitions.Enter(&a.state, next)
+	a.stream.Log().Debugf("JetStream %s has a hand-over in the state %q", a.Title(), next)
 	a.flush.stop()
 	a.flush, a.since = nil, a.replica.Now()
 }

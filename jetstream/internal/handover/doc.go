@@ -22,7 +22,7 @@
 //
 // # Limits and what full means
 //
-//	held publishes   they count as the stream's backlog, so publishers wait; at heldMax the successor gives up
+//	held publishes   they count as the stream's backlog, so publishers wait, and routes briefly; at heldMax the successor gives up
 //	notes            at takenMax the successor gives up
 //
 // attempt.go has the leader's side, standby.go the successor's, and package notes the format.

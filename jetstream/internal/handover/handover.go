@@ -33,6 +33,8 @@ type Replica interface {
 	Resubscribe()
 	// AllUp reports whether no member of the cluster is down.
 	AllUp() bool
+	// HoldsLink is that of host.Shard.
+	HoldsLink() bool
 	// NumbersCalls reports whether all members know Call.Number.
 	NumbersCalls() bool
 	// SignalReady tells the leader that its successor is ready. It returns nil after an error.

@@ -251,6 +251,22 @@ func TestOperatorReplacesTheSuccessor(t *testing.T) {
 	old.Want("end watch", "tell stand by", "watch")
 }
 
+// The leader may need longer for its own queue than a route may stay unread.
+func TestHeldPublishesHoldNoRouteForLong(t *testing.T) {
+	old, next := standingBy(t)
+	next.get(publish("2"))
+	old.get(publish("1"))
+	old.Want("tell taken", "serve 1")
+	old.replicate(next)
+	next.holdsLink = true
+	next.Pass(standbyInterval)
+	if next.backlog != 0 {
+		t.Fatalf("the backlog has %d bytes", next.backlog)
+	}
+	next.win(raft.CauseTransfer)
+	next.Want("serve 2", "flush", "flush")
+}
+
 func TestHeldPublishesMakePublishersWait(t *testing.T) {
 	old, next := standingBy(t)
 	first, second := publish("1"), publish("2")

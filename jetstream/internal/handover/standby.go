@@ -249,7 +249,9 @@ func (s *standby) Fire() (more bool) {
 		s.End()
 		return false
 	}
-	if !s.noted { // the leader may never take the held publishes, or it waits for a route that this server does not read
+	// Without notes, the leader may never take the held publishes. A route that is not read delays the leader's flush, and its other end
+	// would close it and lose its messages.
+	if !s.noted || s.replica.HoldsLink() {
 		s.excused = s.held.publishBytes
 		s.countHeld()
 	}

@@ -28,12 +28,13 @@ type side struct {
 	signal  func(ready bool) // of the last watch
 	call    Call             // of the last watch or signal
 
-	down    bool // a member is down
-	backlog int64
-	fences  uint64
-	silent  bool     // a route answers no fence
-	open    uint64   // the oldest fence that this route has not answered
-	answers []func() // wait for that route
+	down      bool // a member is down
+	backlog   int64
+	fences    uint64
+	holdsLink bool     // a route is not read
+	silent    bool     // a route answers no fence
+	open      uint64   // the oldest fence that this route has not answered
+	answers   []func() // wait for that route
 }
 
 func newSide(t *testing.T, self raft.ReplicaID) *side {
@@ -77,6 +78,7 @@ func (s *side) AfterFlush(far bool, f func()) {
 }
 
 func (s *side) AllUp() bool              { return !s.down }
+func (s *side) HoldsLink() bool          { return s.holdsLink }
 func (s *side) NumbersCalls() bool       { return true }
 func (s *side) CountBacklog(bytes int64) { s.backlog += bytes }
 

@@ -25,7 +25,7 @@
 // # Invariants
 //
 //	I1 The items of one loop reach a stream in the order in which the loop has taken them. Only the work of
-//	   consumers overtakes a flood of publishes, see overtake.go.
+//	   consumers and step-downs overtake a flood of publishes, see overtake.go.
 //	I2 Everything that waits is bounded. Clients are not read while the inbox, the waiting gets or
 //	   the backlog of their stream is full, see limits.go. Consumers and gets wait while the loops have too much.
 //	I3 No request keeps a shard from its other streams. A long task pauses, and later work of

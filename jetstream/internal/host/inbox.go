@@ -62,6 +62,11 @@ func (s *Shard) Do(f func()) {
 // Do runs f as a task of the stream, after the stream's earlier work. f may use only this stream.
 func (st *Stream) Do(f func()) { st.shard.Post(func() { st.submit(task{do: f}) }) }
 
+// doUrgently is Do for work that may overtake a flood of publishes.
+func (st *Stream) doUrgently(f func()) {
+	st.shard.Post(func() { st.submit(task{do: f, urgent: true}) })
+}
+
 // Waiting returns the number of batches and functions in the inbox.
 func (s *Shard) Waiting() int {
 	s.inbox.mu.Lock()
@@ -103,15 +108,14 @@ func (s *Shard) afterItems(f func()) {
 	last.after = append(last.after, f)
 }
 
-// handled frees a batch, and lets clients go on when the inbox is half empty.
+// handled frees a batch, and lets clients go on if the inbox has room.
 func (s *Shard) handled(b *Batch) {
 	bytes, msgs := s.inbox.bytes.Add(-int64(b.bytes)), s.inbox.msgs.Add(-int64(len(b.items)))
+	from := bytes + int64(b.bytes)
 	for _, f := range b.after {
 		f()
 	}
 	b.after = nil
 	b.release()
-	if bytes <= s.inboxBytes()/2 && msgs <= s.config.BufferedMsgs/2 && s.inbox.full.CompareAndSwap(true, false) {
-		s.room()
-	}
+	s.inboxShrunk(from, bytes, msgs)
 }

@@ -11,6 +11,11 @@ import "peregrine/jetstream/internal/port"
 //
 // Acknowledgements, pull requests and gets have more room, so that consumers go on while publishers wait. A route has
 // still more, because its server holds the publishers in its place, see package admission.
+//
+// A server that lacks processor time would need half a minute for a large inbox. Requests and hand-overs would wait that long, and the
+// other end would close a route that is not read meanwhile. So its publishers wait from busyInboxBytes on.
+
+const busyInboxBytes = 2 << 20
 
 // An allowance has the doublings of the limits for one kind of sender.
 type allowance struct{ inbox, backlog uint8 }
@@ -54,7 +59,9 @@ func (st *Stream) getVerdict(in *port.Incoming) port.Verdict {
 
 func (st *Stream) exceeds(a allowance) bool {
 	s := st.shard
-	if s.inbox.bytes.Load()>>a.inbox >= s.inboxBytes() || s.inbox.msgs.Load()>>a.inbox >= s.config.BufferedMsgs {
+	bytes := s.inbox.bytes.Load()
+	if bytes>>a.inbox >= s.inboxBytes() || a == forWriters && bytes >= busyInboxBytes && s.busy() ||
+		s.inbox.msgs.Load()>>a.inbox >= s.config.BufferedMsgs {
 		s.inbox.full.Store(true)
 		return true
 	}
@@ -86,6 +93,27 @@ func (s *Shard) inboxBytes() int64 {
 		return n
 	}
 	return s.config.Budget.Inbox()
+}
+
+// busy reports whether the server lacks processor time.
+func (s *Shard) busy() bool { return s.config.Busy != nil && s.config.Busy() }
+
+// inboxShrunk lets clients go on when the inbox is half empty. A route goes on earlier, because it must not stay unread for long.
+func (s *Shard) inboxShrunk(from, bytes, msgs int64) {
+	if !s.inbox.full.Load() {
+		return
+	}
+	low, lowForRoutes := s.inboxBytes()/2, s.inboxBytes()<<s.forRoutes().inbox/4*3
+	if s.busy() {
+		low = min(low, busyInboxBytes/2)
+	}
+	switch {
+	case bytes <= low && msgs <= s.config.BufferedMsgs/2:
+		s.inbox.full.Store(false)
+		s.room()
+	case from > lowForRoutes && bytes <= lowForRoutes && s.HoldsLink():
+		s.room()
+	}
 }
 
 // announced is a stream as an admission.Stream.

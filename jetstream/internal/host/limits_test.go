@@ -15,7 +15,9 @@ import (
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/reads"
 	"peregrine/jetstream/internal/scripted/shardtest"
+	"peregrine/jetstream/store"
 )
 
 // cluster records the frames of an announcer.
@@ -54,6 +56,30 @@ func TestRouteIsReadWhileItsPublishersWait(t *testing.T) {
 		t.Error("the route is not noted")
 	}
 	s.Want("peers: full", "room", "peers: room")
+}
+
+// I2
+func TestBusyServerHoldsPublishersEarlyAndRoutesBriefly(t *testing.T) {
+	s, busy := shardtest.New(t), false
+	st := s.Create(s.NewStream("S", inMemory))
+	c := cluster{s: s}
+	s.Config.Announcer = admission.NewAnnouncer(admission.Config{Env: s.Env, Network: c, Streams: c})
+	s.Config.BufferedBytes, s.Config.Busy = 8<<20, func() bool { return busy }
+	const size = 1 << 19
+	routed := func(b *host.Batch) port.Verdict {
+		return b.AddPublish(st, &port.Incoming{Subject: []byte("k"), Payload: make([]byte, size), Linked: true, Routed: true})
+	}
+	for range 4 {
+		wantVerdict(t, s.Post(routed), port.Taken)
+	}
+	wantVerdict(t, s.Publish(st, "", ""), port.Taken)
+	busy = true
+	wantVerdict(t, s.Publish(st, "", ""), port.TakenFull)
+	for range 28 {
+		wantVerdict(t, s.Post(routed), port.Taken)
+	}
+	wantVerdict(t, s.Post(routed), port.TakenFull)
+	s.Want("peers: full", "room", "room", "peers: room")
 }
 
 // I2
@@ -128,6 +154,105 @@ func TestConsumersOvertakeAFlood(t *testing.T) {
 	f("backlog", true, false, early)
 	f("inbox with a request", false, true, late)
 	f("backlog with a request", true, true, late)
+}
+
+// flood makes a group busy, and fills its backlog.
+func flood(s *shardtest.Shard, st *host.Stream, r *shardtest.Replica) {
+	s.Config.BufferedBytes, r.Busy = 1<<30, true
+	s.Post(func(b *host.Batch) port.Verdict { return addPublishes(b, st, floodItems) })
+	s.Want()
+}
+
+func addPublishes(b *host.Batch, st *host.Stream, n int) port.Verdict {
+	for range n {
+		b.AddPublish(st, shardtest.Incoming("k", "p", strings.Repeat("v", 1000)))
+	}
+	return port.Taken
+}
+
+// I1: nothing that a consumer waits for stays behind a flood, and neither does a step-down.
+func TestWorkOvertakesABacklog(t *testing.T) {
+	f := func(name, effect string, before, after func(*shardtest.Shard, *host.Stream)) {
+		t.Run(name, func(t *testing.T) {
+			s := shardtest.New(t)
+			st := s.NewStream("S", nil)
+			r := s.Join(st, nil)
+			s.Publish(st, "", "first")
+			s.AddConsumer(st, "")
+			before(s, st)
+			s.Take()
+			flood(s, st, r)
+			after(s, st)
+			s.Want()
+			r.Busy = false
+			s.Host.Engine().Ring()
+			if position := slices.Index(s.Take(), effect); position < 0 || position > host.BacklogItems {
+				t.Errorf("%q is effect %d", effect, position)
+			}
+		})
+	}
+	nothing := func(*shardtest.Shard, *host.Stream) {}
+	f("pull between publishes", "pull: first", nothing, func(s *shardtest.Shard, st *host.Stream) {
+		s.Post(func(b *host.Batch) port.Verdict {
+			addPublishes(b, st, 1)
+			b.AddPull(st, st.Handle().Consumer([]byte("C")), shardtest.Incoming(host.PullPrefix+"S.C", "pull", ""))
+			return addPublishes(b, st, 1)
+		})
+	})
+	f("pull after a timer", "pull: first", func(s *shardtest.Shard, st *host.Stream) { s.Pull(st, "earlier", "") },
+		func(s *shardtest.Shard, st *host.Stream) {
+			s.Pass(time.Minute) // beyond the wait for the acknowledgement
+			s.Pull(st, "pull", "")
+		})
+	f("read", "pull: first", nothing, func(s *shardtest.Shard, st *host.Stream) {
+		s.Host.Post(func() { st.Read(reads.Job{Done: func([]store.Message) {}}) })
+		s.Want()
+		s.Pull(st, "pull", "")
+	})
+	f("step-down", "api: ok", nothing, func(s *shardtest.Shard, st *host.Stream) {
+		c := call.New(s.Env, &call.Kind{Urgent: true}, s.Account, shardtest.Incoming("step", "api", ""), []string{"S"})
+		s.Post(func(b *host.Batch) port.Verdict {
+			return b.AddCall(st, c, func(_ *leader.Stream, c *call.Call) { c.Succeed() })
+		})
+	})
+}
+
+// Publishes wait for a commit only while the server is busy and a consumer lags. The consumer does not wait.
+func TestPublishesArePacedForAConsumerThatLags(t *testing.T) {
+	s, busy := shardtest.New(t), true
+	s.Config.BufferedBytes, s.Config.Busy = 1<<30, func() bool { return busy }
+	st := s.NewStream("S", inMemory)
+	r := s.Join(st, nil)
+	s.AddConsumer(st, "")
+	r.Records = host.TurnItems
+	s.Publish(st, "", "first")
+	s.Publish(st, "", "second")
+	s.Publish(st, "", "third")
+	s.Pull(st, "pull", "")
+	s.Want("pull: first")
+	s.Post(func(b *host.Batch) port.Verdict { return addPublishes(b, st, floodItems) })
+	s.Want(acks("p", 4, floodItems+3)...)
+
+	s.Pull(st, "pull", "")
+	s.Want("pull: second")
+	s.Publish(st, "p", "")
+	s.Pull(st, "pull", "")
+	s.Want("pull: third")
+	last := floodItems + 3
+	goesOn := func(change func()) {
+		t.Helper()
+		s.Want()
+		change()
+		s.Host.Engine().Ring()
+		last++
+		s.Want(acks("p", last, last)...)
+		r.Records, busy = host.TurnItems, true
+	}
+	goesOn(func() { r.Records-- })
+	s.Publish(st, "p", "")
+	goesOn(func() { busy = false })
+	s.Publish(st, "p", "")
+	goesOn(func() { s.Pass(2 * time.Second) })
 }
 
 const floodItems = 8 * host.TurnItems

@@ -1,10 +1,20 @@
 package host
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 // A consumer makes one round trip for each batch of messages. If its pull requests and acknowledgements waited behind a flood
 // of publishes, it would get one batch while the publishers store all that they have under way. So in a replicated stream with
-// a long queue, the work of consumers overtakes publishes. It overtakes nothing else, and keeps its own order.
+// a long queue, the work of consumers overtakes publishes: their requests, timers, reads and deliveries. It overtakes no other
+// request, and keeps its own order. A request for a step-down does the same.
+//
+// A delivery also waits for the commit of all earlier publishes. So while the server lacks processor time and a consumer lags, the
+// stream is paced: publishes wait in the backlog while pacedRecords are uncommitted.
+
+// pacedRecords is about one batch of a stock client's consumer. A round of replication is still cheap beside so many messages.
+const pacedRecords = TurnItems
 
 // A queue is long from this number of items or bytes.
 const overtakeItems, overtakeBytes = 2 * TurnItems, TurnBytes
@@ -13,14 +23,45 @@ func (i *Item) forConsumer() bool {
 	return i.Kind == ItemAck || i.Kind == ItemPull || i.Kind == ItemFlow
 }
 
+// overtakes reports whether the item need not wait for earlier publishes.
+func (i *Item) overtakes() bool {
+	if i.Kind == ItemCall {
+		return i.request.call.Kind.Urgent
+	}
+	return i.forConsumer() && !(i.stream.grouped && i.stream.overlap.Shares(i)) // two servers have to agree on the items that each has taken
+}
+
 // yields reports whether the work of consumers may overtake the item.
 func (i *Item) yields() bool {
 	return i.Kind == ItemPublish || i.Kind == ItemSource || i.Kind == itemMoved
 }
 
-// keepsPlace reports whether an item must not overtake. In a hand-over, two servers have to agree on the items that each has taken.
-func (i *Item) keepsPlace() bool {
-	return !i.forConsumer() || i.stream.grouped && i.stream.overlap.Shares(i)
+// onlyYields reports whether a task has items, all of which yield.
+func (t *task) onlyYields() bool {
+	return len(t.items) > 0 && !slices.ContainsFunc(t.items, func(i Item) bool { return !i.yields() })
+}
+
+// overtakes reports whether a task need not wait for earlier publishes.
+func (t *task) overtakes() bool {
+	if len(t.items) == 0 {
+		return t.urgent || t.work.ForConsumer()
+	}
+	return !slices.ContainsFunc(t.items, func(i Item) bool { return !i.overtakes() })
+}
+
+// paced reports whether the stream keeps few publishes uncommitted.
+func paced(st *Stream) bool {
+	return st.grouped && st.shard.busy() && st.Leads() && st.leader.ConsumerLags()
+}
+
+// holdsPublishes reports whether publishes have to wait for a commit.
+func holdsPublishes(st *Stream) bool {
+	return paced(st) && st.replica.Uncommitted() >= pacedRecords
+}
+
+// queueIsLong reports whether tasks may overtake in the stream's backlog.
+func queueIsLong(st *Stream) bool {
+	return st.grouped && st.Backlog() >= overtakeBytes || paced(st)
 }
 
 // overtake serves the items for consumers that wait in a long inbox, as many as one turn takes.
@@ -45,7 +86,7 @@ func (s *Shard) takeOvertakers() (items []Item) {
 		for k := from; k < len(b.items) && b.others > 0; k++ {
 			switch i := &b.items[k]; {
 			case i.yields():
-			case i.keepsPlace() || len(items) == TurnItems:
+			case !i.overtakes() || len(items) == TurnItems:
 				return items
 			case i.stream.grouped:
 				items = append(items, *i)
@@ -63,13 +104,8 @@ func (s *Shard) takeOvertakers() (items []Item) {
 func (st *Stream) placeInBacklog(t *task) int {
 	backlog := st.pause.backlog
 	n := len(backlog)
-	if !st.grouped || st.Backlog() < overtakeBytes || len(t.items) == 0 && !t.work.Delivers() {
+	if !queueIsLong(st) || !t.overtakes() {
 		return n
-	}
-	for k := range t.items {
-		if t.items[k].keepsPlace() {
-			return n
-		}
 	}
 	for n > 0 && backlog[n-1].yields {
 		n--

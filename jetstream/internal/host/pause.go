@@ -47,6 +47,7 @@ type task struct {
 	do     func()
 	due    int64 // in a backlog: the time that work sees, see RunLast; 0: the present
 	bytes  int64 // in a backlog: its part of Stream.backlog
+	urgent bool  // do need not wait for publishes, see overtake.go
 	yields bool  // in a backlog: the work of consumers may overtake it
 }
 
@@ -138,7 +139,7 @@ func (st *Stream) RunLast(w leader.Work) (more bool) {
 // submit does a task after all earlier requests of the stream. It returns true if the task has begun
 // and is paused; then the task still uses its items. Otherwise they are borrowed.
 func (st *Stream) submit(t task) (paused bool) {
-	if st.behind() {
+	if st.behind() || holdsPublishes(st) && t.onlyYields() {
 		st.postpone(t)
 		return false
 	}
@@ -273,15 +274,18 @@ func (st *Stream) enlist() {
 
 // postpone adds a task to the backlog. It copies the items.
 func (st *Stream) postpone(t task) {
-	t.items, t.bytes, t.yields = slices.Clone(t.items), ItemBytes, len(t.items) > 0
+	t.items, t.bytes, t.yields = slices.Clone(t.items), ItemBytes, t.onlyYields() || t.due != 0 && !t.work.ForConsumer()
 	for k := range t.items {
 		i := &t.items[k]
 		i.Data = bytes.Clone(i.Data)
-		t.bytes, t.yields = t.bytes+i.Size(), t.yields && i.yields()
+		t.bytes += i.Size()
 	}
 	st.backlog.Add(t.bytes)
 	st.shard.inbox.backlogs.Add(t.bytes)
 	st.pause.backlog = slices.Insert(st.pause.backlog, st.placeInBacklog(&t), t)
+	if !t.yields && paced(st) {
+		st.shard.engine.Ring() // it may have overtaken publishes that wait for a commit
+	}
 	st.enlist()
 }
 
@@ -331,13 +335,19 @@ func (s *Shard) serveBacklogs() (more bool) {
 	}
 	share := max(BacklogItems/len(p.busy), 1)
 	for _, st := range p.busy {
-		for n := 0; n < share && len(st.pause.backlog) > 0 && st.mayBegin() && !st.expiring(); {
+		for n := 0; n < share && st.mayCatchUp() && !st.expiring(); {
 			n += st.catchUp()
 		}
-		more = more || len(st.pause.backlog) > 0 && st.mayBegin()
+		more = more || st.mayCatchUp()
 	}
 	p.prune()
 	return more
+}
+
+// mayCatchUp reports whether the backlog has a task that may begin now.
+func (st *Stream) mayCatchUp() bool {
+	backlog := st.pause.backlog
+	return len(backlog) > 0 && st.mayBegin() && !(backlog[0].yields && holdsPublishes(st))
 }
 
 // expiring reports whether overdue messages are being removed. A backlog waits for that, because

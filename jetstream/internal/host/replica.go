@@ -13,6 +13,8 @@ import (
 type Replica interface {
 	// Admit reports whether a task of a grouped stream may begin.
 	Admit() bool
+	// Uncommitted returns the number of a leader's records that wait for their commit. A turn follows a commit if the stream has a backlog.
+	Uncommitted() int
 	// Follows reports whether the replica is a working follower.
 	Follows() bool
 	// Closed reports whether the replica has ended.

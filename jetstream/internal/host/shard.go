@@ -34,6 +34,8 @@ type Config struct {
 	BufferedBytes, BufferedMsgs int64
 	// Announcer tells other servers about full streams. It is nil on a single server.
 	Announcer *admission.Announcer
+	// Busy reports whether the server lacks processor time at present. It is nil on a single server.
+	Busy func() bool
 	// LogDamaged is the time of the start, if that has found damage in the log of a cluster's member.
 	LogDamaged time.Time
 }
@@ -134,7 +136,11 @@ func (s *Shard) serveItems() (more bool) {
 		b := s.work[0]
 		from, st := s.next, b.items[s.next].stream
 		end := min(bytes+taskBytes, TurnBytes)
+		apart, yields := queueIsLong(st), b.items[from].yields() // a task overtakes as a whole
 		for ; s.next < len(b.items) && items < TurnItems && bytes < end && b.items[s.next].stream == st; s.next++ {
+			if apart && b.items[s.next].yields() != yields {
+				break
+			}
 			items, bytes = items+1, bytes+int(b.items[s.next].Size())
 		}
 		if st.submit(task{items: b.items[from:s.next]}) {

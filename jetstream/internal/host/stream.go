@@ -237,7 +237,7 @@ func (st *Stream) Read(j reads.Job) {
 	}
 	views, done, epoch, failure := j.Views, j.Done, st.epoch, j.Failure
 	j.Done = func(msgs []store.Message) {
-		st.Do(func() {
+		st.doUrgently(func() {
 			st.asset.Measure() // finding the messages may have loaded columns
 			if st.epoch == epoch && st.stores() {
 				st.readMoved(views, msgs, failure, st.shard.leaders.Now(), false, done)

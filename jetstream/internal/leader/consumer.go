@@ -201,9 +201,11 @@ func (c *Consumer) run(budget int) (more bool) {
 	if c.strict() {
 		budget = min(budget, turnDeliveries/2) // the log syncs one part while the next one is made
 	}
+	before := c.asset.State.Delivered().Stream
 	if more = !(c.strict() && c.cannotStore()) && c.rules.Run(c.set.now, budget); more {
 		c.wake()
 	}
+	c.noteLag(before)
 	if q := c.queue; q != nil {
 		c.markDirty()
 		q.letters.proceed()

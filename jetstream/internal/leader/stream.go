@@ -39,7 +39,8 @@ type Stream struct {
 	ackHead string // beginning of the stream's acknowledgements; empty until the first one
 	quiet   int64  // refused messages are not logged before this time
 
-	warnedOfPending bool // see tooManyPending
+	lagsUntil       int64 // in steady time, see ConsumerLags
+	warnedOfPending bool  // see tooManyPending
 
 	consumers map[string]*Consumer
 	lost      []*lostConsumer

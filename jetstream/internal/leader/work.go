@@ -36,8 +36,11 @@ func (w *Work) Cancel() bool {
 	return w.ticker != nil && w.ticker.ended()
 }
 
-// Delivers reports whether the work is the deliveries of a consumer.
-func (w *Work) Delivers() bool { return w.consumer != nil }
+// ForConsumer reports whether the work is the deliveries or the tick of a consumer.
+func (w *Work) ForConsumer() bool {
+	_, ticks := w.ticker.(*Consumer)
+	return w.consumer != nil || ticks
+}
 
 // Cost estimates the work in units of one published message.
 func (w *Work) Cost() int { return w.budget / 4 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"peregrine/internal/seams/peers"
@@ -14,19 +15,32 @@ import (
 // After a server has come or gone, each server that leads more streams than others hands some of them over. All servers
 // hear of all leaders, so they need no coordinator. A move needs a difference of two, so it always evens the numbers out.
 // A server that lacks processor time hands all its streams over, and gets none, see package slowness.
+//
+// Each move is an election, which all replicas pay for. So the moves that are under way have a window, as the packets of a connection
+// have. It grows by one in each round that finds all of them complete. It falls to one when this server is busy, or a move is late.
 
 // balancer belongs to the controller.
 type balancer struct {
-	stop  func() // stops the timer; may be nil
-	epoch uint64 // counts the changes of servers
-	idle  int    // rounds in a row without anything to move
-	next  assignment.ID
-	slow  bool // see SetSlow
+	stop     func() // stops the timer; may be nil
+	epoch    uint64 // counts the changes of servers
+	idle     int    // rounds in a row without anything to move
+	next     assignment.ID
+	slow     bool  // see SetSlow
+	calmAt   int64 // Env.Now; the end of the delay after the last change of a peer
+	window   int
+	underWay []*move
+}
+
+// A move is a hand-over that the balancer has asked for.
+type move struct {
+	stream assignment.ID
+	to     raft.ReplicaID
+	ended  atomic.Bool // the replica has no hand-over; its shard writes this
 }
 
 const (
 	balanceInterval = time.Second
-	// One round moves a balanceShare of the difference between this server and the idlest one, and at most balanceMax.
+	// One round moves a balanceShare of the difference between this server and the idlest one. balanceMax is the largest window.
 	balanceShare, balanceMax = 8, 32
 	// Balancing ends after idleRounds without anything to move. Until then other servers may pass leaders to this one.
 	idleRounds = 10
@@ -39,7 +53,10 @@ func (c *Cluster) PeerChanged(peer raft.PeerState) {
 		c.listPulls()
 	}
 	if c.config.BalanceDelay > 0 {
-		c.shards[0].toController(c.planBalancing)
+		c.shards[0].toController(func() {
+			c.balancer.calmAt = c.shards[0].Env().Now() + int64(c.config.BalanceDelay)
+			c.planBalancing()
+		})
 	}
 }
 
@@ -66,11 +83,11 @@ func (c *Cluster) planBalancing() {
 	if delay <= 0 {
 		return
 	}
-	if b.slow {
-		delay = min(delay, balanceInterval)
+	if b.slow { // a recovery makes all servers slow, and the one that has just started does not know that yet
+		delay = min(delay, max(balanceInterval, time.Duration(b.calmAt-c.shards[0].Env().Now())))
 	}
 	b.epoch++
-	b.idle = 0
+	b.idle, b.window = 0, 0
 	c.balanceIn(delay)
 }
 
@@ -98,42 +115,73 @@ func (c *Cluster) balanceIn(d time.Duration) {
 
 // balance is one round. It returns false if there was nothing to move.
 func (c *Cluster) balance() bool {
-	view, b := c.config.View, &c.balancer
-	self, led := view.Self(), map[peers.ServerID]int{}
+	b := &c.balancer
+	begun := b.round(c.config.View, c.shards[0].Config().Busy(), func(id assignment.ID) (exists, chosen bool) {
+		h := c.replicas[id]
+		return h != nil, h != nil && h.replica.chosen.Load()
+	})
+	for i, m := range b.underWay {
+		r, slow, fresh := c.replicas[m.stream].replica, b.slow, i >= len(b.underWay)-begun
+		r.shard.Post(func() {
+			if fresh {
+				r.yield(m.to, slow)
+			}
+			m.ended.Store(r.handover.Successor() == 0)
+		})
+	}
+	return len(b.underWay) > 0
+}
+
+// round adds moves to underWay, and returns their number. local describes this server's replica of a stream.
+func (b *balancer) round(view *assignment.View, busy bool, local func(assignment.ID) (exists, chosen bool)) (begun int) {
+	self, led, moving := view.Self(), map[peers.ServerID]int{}, map[assignment.ID]peers.ServerID{}
+	b.underWay = slices.DeleteFunc(b.underWay, func(m *move) bool {
+		exists, _ := local(m.stream)
+		leader := view.Leader(m.stream)
+		return !exists || leader != self && leader != 0 || m.ended.Load()
+	})
+	for _, m := range b.underWay {
+		moving[m.stream] = m.to.Server()
+	}
+	switch {
+	case b.slow:
+		b.window = balanceMax
+	case busy || len(b.underWay) > 0:
+		b.window = 1
+	default:
+		b.window = min(b.window+1, balanceMax)
+	}
 	var own []*assignment.Stream
 	for _, s := range view.All() {
 		if s.Group == 0 {
 			continue
 		}
-		leader := view.Leader(s.ID)
+		leader := cmp.Or(moving[s.ID], view.Leader(s.ID))
 		led[leader]++
-		if leader == self && c.replicas[s.ID] != nil && (b.slow || !c.replicas[s.ID].replica.chosen.Load()) {
+		if exists, chosen := local(s.ID); leader == self && exists && (b.slow || !chosen) {
 			own = append(own, s)
 		}
 	}
 	// A stream that could not be moved must not keep the others from their turn.
 	first, _ := slices.BinarySearchFunc(own, b.next, func(s *assignment.Stream, id assignment.ID) int { return cmp.Compare(s.ID, id) })
-	moved := 0
 	for _, s := range slices.Concat(own[first:], own[:first]) {
-		to := c.idlestReplica(s, led)
+		to := idlestReplica(view, s, led)
 		if to == 0 || !b.slow && led[self]-led[to.Server()] < 2 {
 			continue
 		}
-		if moved >= balanceMax || !b.slow && moved >= max((led[self]-led[to.Server()])/balanceShare, 1) {
+		if len(b.underWay) >= b.window || !b.slow && begun >= max((led[self]-led[to.Server()])/balanceShare, 1) {
 			break
 		}
-		r, slow := c.replicas[s.ID].replica, b.slow
-		r.shard.Post(func() { r.yield(to, slow) })
+		b.underWay = append(b.underWay, &move{stream: s.ID, to: to})
 		led[self]--
 		led[to.Server()]++
-		moved, b.next = moved+1, s.ID+1
+		begun, b.next = begun+1, s.ID+1
 	}
-	return moved > 0
+	return begun
 }
 
 // idlestReplica returns the other replica of a stream whose server leads the fewest streams, or 0.
-func (c *Cluster) idlestReplica(s *assignment.Stream, led map[peers.ServerID]int) (best raft.ReplicaID) {
-	view := c.config.View
+func idlestReplica(view *assignment.View, s *assignment.Stream, led map[peers.ServerID]int) (best raft.ReplicaID) {
 	for _, id := range s.Voters() {
 		if server := id.Server(); server != view.Self() && view.Up(server) && !view.Unwilling(server, s.Account) && hasRoomFor(view, server, s) &&
 			!view.Slow(server) && (best == 0 || led[server] < led[best.Server()]) {

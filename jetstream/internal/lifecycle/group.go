@@ -157,7 +157,7 @@ func (r *Replica) Release(_ engine.Mark, confirmed raft.Round) {
 	}
 	r.log.confirmed = output.Round(confirmed)
 	r.barrier.Release()
-	if r.turns.busyAt != 0 {
+	if r.turns.busyAt != 0 || r.stream.Backlog() > 0 {
 		r.shard.Engine().Ring()
 	}
 }

@@ -80,6 +80,14 @@ func (t *turns) Fire() (more bool) {
 // Title implements timers.Owner.
 func (t *turns) Title() string { return t.stream.Title() }
 
+// Uncommitted implements host.Replica.
+func (t *turns) Uncommitted() int {
+	if t.log == nil {
+		return 0
+	}
+	return int(t.group.Mark() - t.group.Safe())
+}
+
 // Exists implements host.Replica.
 func (t *turns) Exists() bool { return t.cluster.config.View.ByID(t.wanted.ID) != nil }
 

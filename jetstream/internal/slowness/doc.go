@@ -11,5 +11,7 @@
 // their streams stay. A server that is only slow because it leads would get its streams back at once without the hold-down. That time
 // doubles with each relapse, so equally weak servers soon leave the streams where they are.
 //
+// Busy is a quicker signal beside these states. Only the server itself uses it, to put work off that can wait.
+//
 // A Detector has no clock and no goroutine.
 package slowness

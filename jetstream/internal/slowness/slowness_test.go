@@ -70,3 +70,21 @@ func TestHoldDownDoubles(t *testing.T) {
 	s.beat(0, forgetTime)
 	relapse(holdMin)
 }
+
+// Under a CPU limit, every second heartbeat may be punctual.
+func TestBusyFollowsTheLastHeartbeats(t *testing.T) {
+	var d Detector
+	f := func(want bool, delays ...time.Duration) {
+		t.Helper()
+		for _, delay := range delays {
+			d.Beat(0, delay)
+		}
+		if d.Busy() != want {
+			t.Fatalf("after %v, busy is %v", delays, !want)
+		}
+	}
+	f(false, time.Hour, 0, strainedDelay, strainedDelay-1)
+	f(true, strainedDelay)
+	f(true, 0, strainedDelay, 0, strainedDelay, 0, 0, 0)
+	f(false, 0)
+}

@@ -18,6 +18,9 @@ type Replica struct {
 	Contested   bool // another replica may lead
 	Overlapping bool // a hand-over is under way
 
+	// Records is the result of Uncommitted.
+	Records int
+
 	// Once, if set, serves the publishes with an idempotency key.
 	Once func(*host.Item)
 	// Deliveries, if set, gives the result of Failover.
@@ -68,6 +71,7 @@ func (r *Replica) Lead() {
 }
 
 func (r *Replica) Admit() bool                       { return !r.Busy }
+func (r *Replica) Uncommitted() int                  { return r.Records }
 func (r *Replica) Follows() bool                     { return !r.stream.Led() }
 func (r *Replica) Closed() bool                      { return r.Deleted }
 func (r *Replica) Exists() bool                      { return !r.Deleted }
