@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"encoding/json"
 	"os"
 	"slices"
 	"strings"
@@ -301,4 +302,33 @@ func TestRepeatedRequestKeepsItsReplySubject(t *testing.T) {
 	if second := requests.next(); second.Reply != first.Reply {
 		t.Errorf("the reply subjects are %s and %s", first.Reply, second.Reply)
 	}
+}
+
+// A large message makes its consumer seem silent. The answer to the next request arrives just behind it, in the same turn of the loop.
+func TestAnswerDoesNotOvertakeSlowMessage(t *testing.T) {
+	t.Parallel()
+	c := newTest(t)
+	requests := c.inbox("FAR.>")
+	c.create(api.StreamConfig{Name: "ALL", Sources: []*api.StreamSource{{Name: "O", External: &api.ExternalStream{APIPrefix: "FAR"}}}})
+	answer := func(name string) (a *testMessage, deliver string) {
+		m := requests.next()
+		var r api.CreateConsumerRequest
+		if err := json.Unmarshal([]byte(m.Payload), &r); err != nil {
+			t.Fatal(err)
+		}
+		body, _ := json.Marshal(&api.ConsumerInfo{Name: name, Config: &r.Config, NumPending: 1})
+		return &testMessage{To: m.Reply, Subject: m.Reply, Header: "NATS/1.0\r\nPeregrine-Pace: 1\r\n\r\n", Payload: string(body)},
+			r.Config.DeliverSubject
+	}
+	first, deliver := answer("first")
+	c.loops[0] <- func() { c.deliver(0, first) }
+	c.until("ALL", following)
+	c.js.Load().Linked(c.place.Name()) // shortens the silence
+	second, _ := answer("second")
+	c.loops[0] <- func() {
+		c.deliver(0, &testMessage{To: deliver, Subject: "o", Reply: "$JS.ACK.O.first.1.1.1.1000.0", Payload: "large"})
+		c.deliver(0, second)
+		c.js.Load().EndTurn(0)
+	}
+	c.comesToHold("ALL", "large")
 }

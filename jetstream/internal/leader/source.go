@@ -208,11 +208,23 @@ func (src *Source) OriginCreated() {
 
 // Receive handles a message that the origin's consumer has delivered. m is borrowed.
 func (src *Source) Receive(m *origin.Message) {
-	if !src.gone {
+	switch {
+	case src.gone:
+		return
+	case len(m.Reply) == 0 && string(m.Subject) == src.inbox:
+		src.answered(src.number, m.Header, m.Payload)
+	default:
 		src.copyOf.heard(src.stream, m.Header, isStatus(m.Header, m.Reply))
 		src.link.Received(m, src.stream.set.now)
-		src.afterChange()
 	}
+	src.afterChange()
+}
+
+// answered handles the answer to a request. header and body are borrowed.
+func (src *Source) answered(number int, header, body []byte) {
+	src.link.Answered(number, header, body, src.stream.set.now)
+	src.copyOf.heard(src.stream, header, true)
+	src.stream.origins.retirer.heard(src, header)
 }
 
 // Ask implements origin.Port.
@@ -232,7 +244,11 @@ func (src *Source) Ask(number int, subject string, header, body []byte) {
 			consumer = create.Config.Name
 		}
 		inbox := s.origins.inbox(placeOf(src.config), consumer)
-		unsubscribe, err := place.Join(inbox, answerReceiver{src, number})
+		var receiver port.Receiver = answerReceiver{src, number}
+		if src.messages != nil && src.config.Consumer == nil { // the answer must not overtake a large message of the silent consumer
+			receiver = s.host.Receiver(src)
+		}
+		unsubscribe, err := place.Join(inbox, receiver)
 		if err != nil {
 			s.env.Log.Errorf("JetStream stream %q cannot ask for %q: %v", s.handle.Name, src.config.Name, err)
 			return // the link will ask again
@@ -268,11 +284,7 @@ type answerReceiver struct {
 // Take implements port.Receiver. It runs on a loop.
 func (r answerReceiver) Take(in *port.Incoming) port.Verdict {
 	header, body := bytes.Clone(in.Header), bytes.Clone(in.Payload)
-	r.source.post(func(now int64) {
-		r.source.link.Answered(r.number, header, body, now)
-		r.source.copyOf.heard(r.source.stream, header, true)
-		r.source.stream.origins.retirer.heard(r.source, header)
-	})
+	r.source.post(func(int64) { r.source.answered(r.number, header, body) })
 	return port.Taken
 }
 
