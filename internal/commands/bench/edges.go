@@ -24,12 +24,12 @@ const edgesBacklog = "edges-backlog"
 
 var edgeScenarios = []*Scenario{
 	{Name: "edges-fleet", Title: "500 leaf links into one stream with three replicas", Main: "cpu_us_per_msg", Group: groupEdges,
-		replicas: true, AtLeast: 3 * time.Second, takes: 60 * time.Second, run: collectFleet(fleetBacklog),
+		replicas: true, AtLeast: 3 * time.Second, takes: 100 * time.Second, run: collectFleet(false),
 		Doc: "Each link has a stream and a source. CPU and memory are those of the hub's three servers, at ten messages of 128 B a second " +
-			"and link. A client fills the stream, and a backlog of 50 messages at each link makes a million. Then the hub changes its " +
-			"leader, gets one more source, and restarts. Each time ends when the hub has a new message of every link."},
+			"and link. A client fills the stream to a million messages. Then the hub gets one more source, changes its leader, and " +
+			"restarts. Each time ends when the hub has a new message of every link, or after 30 s, and then counts with that time."},
 	{Name: edgesBacklog, Title: "the same, but the million is the backlog of the links", Main: "backlog_us_per_msg", Group: groupEdges,
-		replicas: true, AtLeast: 3 * time.Second, takes: 60 * time.Second, run: collectFleet(fleetStored),
+		replicas: true, AtLeast: 3 * time.Second, takes: 60 * time.Second, run: collectFleet(true),
 		Doc: "All links catch up at once. On two cores nats-server needs about ten minutes for that, so it takes no part."},
 	{Name: "edges-line", Title: "catch-up over 1 Mbit/s with a round trip of 100 ms", Main: "line_pct", Group: groupEdges,
 		AtLeast: 10 * time.Second, takes: 14 * time.Second, run: catchUpOverLine,
@@ -96,9 +96,10 @@ func (c Command) startInDomain(ctx context.Context, dir, name, more string) (*pr
 const (
 	fleetLinks    = 500
 	fleetStored   = 1_000_000
-	fleetBacklog  = 25_000
 	fleetInterval = 100 * time.Millisecond // between two messages of a link
 	fleetPayload  = 128
+	// recoveryMost bounds the wait after a change of the hub. On two cores nats-server needs minutes.
+	recoveryMost = 30 * time.Second
 	// linksPerProcess spares the machine 500 processes. Each link has its own account, stream, API prefix and connection, so the hub
 	// sees no difference.
 	linksPerProcess = 101
@@ -212,11 +213,13 @@ func (f *edges) publish(n, each int) {
 	f.sent += uint64(n * each)
 }
 
-// awaitStored returns when the hub has a message with this sequence. An info would cost the hub a line for each source.
+// stores reports whether the hub has a message with this sequence. An info would cost the hub a line for each source.
+func (f *edges) stores(seq uint64) bool {
+	return f.answers("$JS.API.STREAM.MSG.GET."+collected, fmt.Sprintf(`{"seq":%d}`, seq))
+}
+
 func (f *edges) awaitStored(seq uint64) {
-	f.await(fmt.Sprint("message ", seq, " of the hub"), func() bool {
-		return f.answers("$JS.API.STREAM.MSG.GET."+collected, fmt.Sprintf(`{"seq":%d}`, seq))
-	})
+	f.await(fmt.Sprint("message ", seq, " of the hub"), func() bool { return f.stores(seq) })
 }
 
 func (f *edges) info() (info *jetstream.StreamInfo) {
@@ -243,37 +246,58 @@ func (f *edges) copying(work func()) span {
 	return seen
 }
 
-// collectFleet returns a scenario in which so many of the stored messages are the backlog of the links.
-func collectFleet(backlog int) func(*run) error {
+// collectFleet returns a scenario whose stored messages are the backlog of the links, or come from a client of the hub.
+func collectFleet(asBacklog bool) func(*run) error {
 	return func(r *run) error {
-		return withEdges(r, func(f *edges) { f.measure(max(int(fleetLinks*r.Scale), 2), backlog) })
+		return withEdges(r, func(f *edges) {
+			n := max(int(fleetLinks*r.Scale), 2)
+			f.startEdges(n+1, r.target.hub.leafs)
+			f.collect("CREATE", n)
+			f.copying(func() { f.publish(n, 1) })
+			f.steady(n)
+
+			rest := max(f.scaled(fleetStored)-int(f.sent), n)
+			if asBacklog {
+				r.values["backlog_us_per_msg"] = float64(f.copying(func() { f.publish(n, rest/n) }).exact.Microseconds()) / float64(rest/n*n)
+			} else {
+				f.store(rest - n)
+				f.copying(func() { f.publish(n, 1) })
+			}
+			f.changeHub(n + 1)
+		})
 	}
 }
 
-func (f *edges) measure(n, backlog int) {
-	f.startEdges(n+1, f.target.hub.leafs)
-	f.collect("CREATE", n)
-	f.copying(func() { f.publish(n, 1) })
+// changeHub measures three changes. The first one makes n edges the sources.
+func (f *edges) changeHub(n int) {
+	start := time.Now()
+	f.collect("UPDATE", n)
+	f.publish(n, 1)
+	f.recovery("copy_source_s", start)
 
-	f.steady(n)
-	each := max(f.scaled(backlog)/n, 1)
-	f.store(f.scaled(fleetStored) - int(f.sent) - n*each)
-	f.values["backlog_us_per_msg"] = float64(f.copying(func() { f.publish(n, each) }).exact.Microseconds()) / float64(n*each)
+	old := f.info().Cluster.Leader
+	start = time.Now()
+	f.await("the step-down", func() bool { return f.answers("$JS.API.STREAM.LEADER.STEPDOWN."+collected, "") })
+	f.await("another leader", func() bool { return f.info().Cluster.Leader != old })
+	f.publish(n, 1)
+	f.recovery("copy_leader_s", start)
 
-	f.values["copy_leader_s"] = f.copying(func() {
-		old := f.info().Cluster.Leader
-		f.await("the step-down", func() bool { return f.answers("$JS.API.STREAM.LEADER.STEPDOWN."+collected, "") })
-		f.await("another leader", func() bool { return f.info().Cluster.Leader != old })
-		f.publish(n, 1)
-	}).wall.Seconds()
-	f.values["copy_source_s"] = f.copying(func() {
-		f.collect("UPDATE", n+1)
-		f.publish(n+1, 1)
-	}).wall.Seconds()
-	f.values["copy_start_s"] = f.restartHub(n + 1).Seconds()
-	if got := f.info().State.Msgs; got != f.sent {
-		f.check(fmt.Errorf("the hub has %d messages, and its edges have %d", got, f.sent))
+	if !f.recovery("copy_start_s", f.restartHub(n)) {
+		return
 	}
+	if got := f.info().State.Msgs; got != f.sent {
+		f.check(fmt.Errorf("the hub has %d messages, and should have %d", got, f.sent))
+	}
+}
+
+// recovery records the time from start until the hub has all messages, and reports whether that has happened within recoveryMost.
+func (f *edges) recovery(figure string, start time.Time) (stored bool) {
+	f.await("the end of "+figure, func() bool {
+		stored = f.stores(f.sent)
+		return stored || time.Since(start) > recoveryMost
+	})
+	f.values[figure] = min(time.Since(start), recoveryMost).Seconds()
+	return stored
 }
 
 // store publishes n messages to the hub's stream itself.
@@ -312,9 +336,9 @@ func (f *edges) steady(n int) {
 	}
 }
 
-// restartHub stops all servers of the hub, and gives n edges a message meanwhile. It returns the time from the start until the
-// hub has these messages.
-func (f *edges) restartHub(n int) time.Duration {
+// restartHub stops all servers of the hub, and gives n edges a message meanwhile. It returns the time at which it has
+// started them again.
+func (f *edges) restartHub(n int) time.Time {
 	f.js.Conn().Close()
 	var stopping sync.WaitGroup
 	for _, p := range f.target.members {
@@ -336,8 +360,7 @@ func (f *edges) restartHub(n int) time.Duration {
 	}
 	f.check(errors.Join(errs...))
 	f.js = f.connect(started[0].Addr)
-	f.awaitStored(f.sent)
-	return time.Since(start)
+	return start
 }
 
 // respond makes a client answer the requests on a subject.
