@@ -138,3 +138,52 @@ func TestTimersAndPendingMessagesHaveABudget(t *testing.T) {
 		c.publish(0, m.Reply, "", "")
 	}
 }
+
+func TestSchedulesHaveABudget(t *testing.T) {
+	c, _ := newSmallCore(t, api.StreamConfig{AllowMsgSchedules: true})
+	b := c.js.Load().budget
+	b.Keep(budget.Timers, b.Status().Limit-16<<10)
+	n := c.untilRefused(budget.Timers, func(i int) *testMessage {
+		return c.ask(fmt.Sprint("s.", i), "m", "Nats-Schedule: @every 1h", "Nats-Schedule-Target: s.target")
+	})
+	if n < 50 {
+		t.Fatalf("only %d schedules were accepted", n)
+	}
+	c.accepts("s.target", "without a schedule")
+}
+
+func TestWaitingPullsHaveABudget(t *testing.T) {
+	c, _ := newSmallCore(t, api.StreamConfig{})
+	for _, name := range []string{"C", "OTHER"} {
+		c.accepts(apiPrefix+"CONSUMER.CREATE.S."+name, `{"stream_name":"S","config":{"durable_name":"`+name+`"}}`)
+	}
+	in := c.inbox("pulled")
+	defer in.leave()
+	const requests = 30
+	for range requests {
+		c.publish(0, apiPrefix+"CONSUMER.MSG.NEXT.S.C", in.subject, `{"batch":1,"group":"`+strings.Repeat("g", 100_000)+`"}`)
+	}
+	if m := in.next(); !strings.Contains(m.Header, "409 Exceeded MaxWaiting - the server has no memory for more waiting pull requests") {
+		t.Fatalf("%q", m.Header)
+	}
+	var info api.ConsumerInfo
+	if err := c.call("CONSUMER.INFO.S.C", nil, &info); err != nil || info.NumWaiting < requests/2 || info.NumWaiting >= requests {
+		t.Fatalf("%d requests wait, %v", info.NumWaiting, err)
+	}
+
+	other := c.inbox("other")
+	defer other.leave()
+	for range 2 {
+		c.publish(0, apiPrefix+"CONSUMER.MSG.NEXT.S.OTHER", other.subject, "1")
+	}
+	for range 2 {
+		c.accepts("s.x", "m")
+		if m := other.next(); m.Payload != "m" {
+			t.Fatalf("another consumer gets %q", m.Header)
+		}
+	}
+	c.accepts(apiPrefix+"CONSUMER.DELETE.S.C", "")
+	if s := c.js.Load().budget.Status(); s.Refused != 0 || s.State.Sum() > 16<<10 {
+		t.Errorf("state is left: %+v", s)
+	}
+}
