@@ -58,6 +58,24 @@ func TestPlaceThatReturns(t *testing.T) {
 	s.awaitPoint("S", time.Time{})
 }
 
+func TestPlaceThatGoesBack(t *testing.T) {
+	t.Parallel()
+	b, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "IDLE"})
+	s.create(natsjs.StreamConfig{Name: "BUSY"})
+	s.fill("IDLE", 5, 1, 10)
+	s.settle()
+	snapshot := b.Clone()
+	s.fill("IDLE", 5, 1, 10)
+	s.settle()
+	s.reload(func(o *objects.Backup) { o.Store = snapshot })
+	s.fill("BUSY", 1, 1, 10)
+	s.awaitLog("has gone back")
+	s.awaitPoint("IDLE", time.Time{})
+	s.verify("IDLE", "BUSY")
+}
+
 func TestKeyThatIsGone(t *testing.T) {
 	t.Parallel()
 	const first, second = "the first key of the test", "the second key of the test"

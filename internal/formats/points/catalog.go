@@ -126,7 +126,7 @@ func (p *Place) readCatalog(ctx context.Context, o ReadOptions) (*Catalog, error
 		return nil, err
 	}
 	err = c.scan(ctx, c.indexes, o.Progress, func(x *index, err error) error {
-		if before, ok := parseName(x.previous); ok && before.b > b.folded[before.a] && !c.lists(x.previous) {
+		if before, ok := parseName(x.previous); ok && before.b > b.folded[before.a] && !listed(c.indexes, x.previous) {
 			c.Damage = append(c.Damage, fmt.Errorf("%s is %w: %w", x.previous, ErrDamaged, objects.ErrNotFound))
 		}
 		for i := range x.points {
@@ -141,11 +141,6 @@ func (p *Place) readCatalog(ctx context.Context, o ReadOptions) (*Catalog, error
 		c.link(k)
 	}
 	return c, nil
-}
-
-func (c *Catalog) lists(name string) bool {
-	_, found := slices.BinarySearchFunc(c.indexes, name, func(o object, name string) int { return cmp.Compare(o.name, name) })
-	return found
 }
 
 // readForks returns the ids of the points that may have several children.

@@ -61,10 +61,38 @@ func (k *checker) checkMeta(ctx context.Context) error {
 		if o.kind == kindOwner || o.kind == kindFree {
 			err = k.place.read(ctx, o.name, func(*coder) {})
 		} else if o.name == k.meta.newest(kindHeads).name {
-			err = k.place.read(ctx, o.name, (&heads{seen: rounds{}}).code)
+			err = k.checkHeads(ctx, o.name)
 		}
 		if !errors.Is(err, objects.ErrNotFound) && k.note(err) != nil { // newer heads replace older ones
 			return err
+		}
+	}
+	return nil
+}
+
+// checkHeads finds the streams whose points end before their head.
+func (k *checker) checkHeads(ctx context.Context, name string) error {
+	h := heads{seen: rounds{}}
+	if err := k.place.read(ctx, name, h.code); err != nil {
+		return err
+	}
+	ahead := slices.DeleteFunc(h.list, func(h Head) bool {
+		runs := k.runs[h.Key]
+		if len(runs) == 0 {
+			return h.Deleted || h.Broken || !k.wants(h.Key)
+		}
+		return h.Deleted || runs[len(runs)-1].Last.Number >= h.Number
+	})
+	if len(ahead) == 0 {
+		return nil
+	}
+	indexes, err := k.place.list(ctx, "points") // the catalog's listing may be older than the heads
+	if err != nil {
+		return err
+	}
+	for _, h := range ahead {
+		if !slices.ContainsFunc(indexes, func(o object) bool { return o.a == h.Writer && o.b == h.Round }) {
+			_ = k.note(fmt.Errorf("point %d of stream '%s' is %w: its index is lost", h.Number, h.Key, ErrDamaged)) // it is only damage
 		}
 	}
 	return nil

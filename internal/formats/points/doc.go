@@ -30,7 +30,7 @@
 //
 // Version 1. A name has four numbers of 16 hexadecimal digits, with dashes between them. Other names are left alone.
 //
-//	meta/owner-  epoch, owner, random, 0          the claim of a server or cluster
+//	meta/owner-  epoch, owner, random, renewal    the claim of a server or cluster; it is renewed if the place has gone back
 //	meta/free-   epoch, 0, random, 0              the result of "backup adopt"
 //	meta/base-   generation, random, 0, 0
 //	meta/heads-  generation, random of the base, time, random; generation 0 stands for an empty base

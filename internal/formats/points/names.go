@@ -74,6 +74,14 @@ type listing struct {
 	meta    meta
 }
 
+func (l *listing) lacks(index string) bool { return !listed(l.indexes, index) }
+
+// listed searches a list that is ordered by name.
+func listed(list []object, name string) bool {
+	_, found := slices.BinarySearchFunc(list, name, func(o object, name string) int { return cmp.Compare(o.name, name) })
+	return found
+}
+
 // look lists the indexes first. So if pruning has removed one, the listing has the base that replaces it.
 func (p *Place) look(ctx context.Context) (l listing, err error) {
 	if l.indexes, err = p.list(ctx, "points"); err == nil {

@@ -26,9 +26,28 @@ func (m meta) claimIn(epoch uint64) (first object) {
 	return first
 }
 
+// renewed returns the last renewal of a claim, or the claim itself.
+func (m meta) renewed(claim object) object {
+	for _, o := range m {
+		if o.kind == kindOwner && o.a == claim.a && o.b == claim.b && o.d > 0 && o.d >= claim.d {
+			claim = o
+		}
+	}
+	return claim
+}
+
+// Renew gives the owner's claim another name, so that all its servers read the place again.
+func (p *Place) Renew(ctx context.Context, a Access, random uint64) error {
+	claim, ok := parseName(a.Claim)
+	if !ok {
+		return nil
+	}
+	return p.mark(ctx, nameOf(kindOwner, claim.a, claim.b, random, claim.d+1))
+}
+
 // Access is the result of one look at the owner of a place.
 type Access struct {
-	// Claim differs after the place was emptied or adopted. It is empty if the place is free.
+	// Claim differs after the place was emptied or adopted, and after Renew. It is empty if the place is free.
 	Claim string
 	// Heads changes when a Table is outdated.
 	Heads string
@@ -46,7 +65,7 @@ func (p *Place) Access(ctx context.Context, owner uint64, take bool, random func
 	access := Access{Heads: m.newest(kindHeads).name}
 	switch {
 	case claim.b == owner:
-		access.Claim = claim.name
+		access.Claim = m.renewed(claim).name
 		return access, nil
 	case claim.name != "":
 		return access, fmt.Errorf("%w, which has the id %016x; this one has %016x. Give each its own place, "+

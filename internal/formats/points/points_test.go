@@ -448,3 +448,40 @@ func FuzzContent(f *testing.F) {
 		_ = p.eachMessage(&Extent{Last: seqMax}, must(p.appendFrame(nil, "", content)), func(*store.Message) error { return nil })
 	})
 }
+
+func TestLostIndex(t *testing.T) {
+	t.Parallel()
+	w, s := filled(t)
+	ctx := t.Context()
+	lost := func(name string) bool { return must(s.table.Lost(ctx, w.place, name)) }
+	next := func() string {
+		w.pass(time.Second)
+		w.publish("a", 1, 10)
+		s.round("a")
+		return s.writer.Stored()[0]
+	}
+	pruned := next()
+	w.pass(2 * testKeep)
+	w.server(2).prune()
+	if lost(pruned) || s.table.Refresh(ctx, w.place) != nil || lost(pruned) {
+		t.Error("an index that another server has pruned counts as lost")
+	}
+
+	name, before := next(), s.table.Head(Key{"A", "a"}).Number-1
+	if lost(name) {
+		t.Error("a stored index counts as lost")
+	}
+	w.bucket.Replace(name, nil)
+	must(0, s.table.Save(ctx, w.place, w.now, 1))
+	if got := s.table.Head(Key{"A", "a"}).Number; !lost(name) || got != before {
+		t.Errorf("the loss is not noticed, or the stored head is point %d instead of %d", got, before)
+	}
+
+	name = next()
+	must(0, s.table.Save(ctx, w.place, w.now, 2))
+	w.bucket.Replace(name, nil)
+	damage := must(must(w.place.ReadCatalog(ctx, ReadOptions{})).Check(ctx, func(uint64) {}))
+	if !strings.Contains(fmt.Sprint(damage), "its index is lost") {
+		t.Errorf("for a head without its point, check finds %v", damage)
+	}
+}

@@ -6,7 +6,8 @@ import "context"
 type Writer struct {
 	ID, Owner uint64
 
-	round uint64
+	round  uint64
+	stored [2]string // see Stored
 	// unsure is a round whose index may or may not be stored. It is written again before the next round begins, so the points
 	// of a writer never fork.
 	unsure *Round
@@ -72,7 +73,7 @@ func (w *Writer) Finish(ctx context.Context, p *Place, t *Table, now int64) erro
 	if err := p.put(ctx, r.name, r.data); err != nil {
 		return err
 	}
-	w.unsure = nil
+	w.unsure, w.stored, t.applied = nil, [2]string{r.name, w.stored[0]}, append(t.applied, r.name)
 	for _, h := range r.heads {
 		t.apply(&h.Point)
 	}
@@ -81,5 +82,8 @@ func (w *Writer) Finish(ctx context.Context, p *Place, t *Table, now int64) erro
 	return nil
 }
 
-// Forget drops an unsure round, because the place has lost its content or has had another owner.
-func (w *Writer) Forget() { w.unsure = nil }
+// Stored returns the names of the writer's newest index and of the one before it. They may be empty.
+func (w *Writer) Stored() [2]string { return w.stored }
+
+// Forget drops the stored indexes and an unsure round, because the place has lost its content or has had another owner.
+func (w *Writer) Forget() { w.unsure, w.stored = nil, [2]string{} }

@@ -3,6 +3,7 @@ package points
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -40,6 +41,9 @@ type Table struct {
 	source string            // the heads that the table began with; may be empty
 	newest map[uint64]object // the last index of each writer
 	oldest object            // of the indexes; without a name if there is none
+
+	saved   rounds   // seen, as source has it. While source is in force, pruning removes no later index
+	applied []string // the indexes that the table has beyond source
 }
 
 // Head returns the head of a stream, or nil.
@@ -90,7 +94,7 @@ func (t *Table) Refresh(ctx context.Context, p *Place) error {
 }
 
 func (t *Table) follow(ctx context.Context, p *Place, l *listing) error {
-	if name := l.meta.newest(kindHeads).name; !t.loaded || name != t.source {
+	if name := l.meta.newest(kindHeads).name; !t.loaded || name != t.source || slices.ContainsFunc(t.applied, l.lacks) {
 		if err := t.load(ctx, p, name, l.meta.base()); err != nil {
 			return err
 		}
@@ -113,9 +117,24 @@ func (t *Table) follow(ctx context.Context, p *Place, l *listing) error {
 		for i := range x.points {
 			t.apply(&x.points[i])
 		}
-		t.seen[o.a] = o.b
+		t.seen[o.a], t.applied = o.b, append(t.applied, o.name)
 	}
 	return nil
+}
+
+// Lost reports whether the place has lost an index that it had stored. That takes one request for a sound place. It is false
+// if the heads have that index, or if the table is outdated.
+func (t *Table) Lost(ctx context.Context, p *Place, name string) (bool, error) {
+	if o, ok := parseName(name); !ok || o.kind != kindIndex || !t.loaded || o.b <= t.saved[o.a] {
+		return false, nil
+	}
+	if _, err := p.store.Get(ctx, name, 0, 1); err == nil {
+		return false, nil
+	} else if !errors.Is(err, objects.ErrNotFound) {
+		return false, fmt.Errorf("read %s: %w", name, err)
+	}
+	m, err := p.list(ctx, "meta")
+	return err == nil && meta(m).newest(kindHeads).name == t.source, err
 }
 
 func (t *Table) note(o object) {
@@ -153,7 +172,7 @@ func (t *Table) load(ctx context.Context, p *Place, name, baseName string) error
 			t.heads[head.Key] = &head
 		}
 	}
-	t.loaded, t.source, t.newest = true, name, map[uint64]object{}
+	t.loaded, t.source, t.newest, t.saved = true, name, map[uint64]object{}, maps.Clone(t.seen)
 	return nil
 }
 
@@ -229,7 +248,7 @@ func (t *Table) store(ctx context.Context, p *Place, name string) error {
 	}
 	err := p.write(ctx, name, h.code)
 	if err == nil {
-		t.source = name
+		t.source, t.saved, t.applied = name, h.seen, nil
 	}
 	return err
 }

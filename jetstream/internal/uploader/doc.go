@@ -4,7 +4,7 @@
 // # Steps of a round
 //
 //	probe     each shard hashes the state of its streams; without a change, the round ends here     capture.go
-//	access    one request checks the owner; a new leader reads the heads of other servers            round.go
+//	access    checks the owner and the newest indexes; a new leader reads the heads of others        round.go
 //	capture   each changed stream gets a pin, which counts when the stream has committed its state   capture.go
 //	targets   streams that hand messages over learn how far their targets are                        targets.go
 //	upload    the messages go from the pins to packs, and then the index follows                     upload.go

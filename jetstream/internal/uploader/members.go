@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,6 +35,8 @@ type status struct {
 	Looked bool           `json:"looked"`
 	Claim  string         `json:"claim"`
 	Copied bool           `json:"copied"`
+	// Indexes has the newest index of each of its writers.
+	Indexes [2]string `json:"indexes"`
 
 	until int64 // steady time at which it is outdated
 }
@@ -83,6 +86,18 @@ func (m *members) any(is func(status) bool) bool {
 	return false
 }
 
+// indexes returns the newest indexes that other members have stored under a claim, in order. m may be nil.
+func (m *members) indexes(claim string) (names []string) {
+	m.any(func(st status) bool {
+		if st.Claim == claim {
+			names = append(names, st.Indexes[:]...)
+		}
+		return false
+	})
+	slices.Sort(names)
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
+}
+
 // doubts reports whether the place may not be the one that the job has seen last.
 func (s *session) doubts() bool { return s.Env.Now() < s.waryUntil || s.differs() }
 
@@ -106,7 +121,8 @@ func (s *session) compare() error {
 			return err
 		}
 	}
-	text, _ := json.Marshal(status{Server: s.View.Self(), Every: every, Looked: s.looked, Claim: s.access.Claim, Copied: s.copied})
+	text, _ := json.Marshal(status{Server: s.View.Self(), Every: every, Looked: s.looked, Claim: s.access.Claim, Copied: s.copied,
+		Indexes: [2]string{s.quick.Stored()[0], s.large.Stored()[0]}})
 	s.Env.Send(0, &port.Outgoing{Place: system, To: []byte(subject), Payload: text})
 
 	if m.differs++; !s.differs() {

@@ -2,6 +2,7 @@ package uploader
 
 import (
 	"cmp"
+	"errors"
 	"math"
 	"time"
 
@@ -74,6 +75,11 @@ func (s *session) prune() error {
 		return nil
 	}
 	if err := s.checkAccess(false); err != nil || p.anchorWall == 0 {
+		return err
+	}
+	if err := s.checkIndexes(); errors.Is(err, errGoneBack) { // the next round mends it
+		return nil
+	} else if err != nil {
 		return err
 	}
 	pass := points.Pruning{

@@ -1,6 +1,7 @@
 package uploader
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"slices"
@@ -134,7 +135,8 @@ func (s *session) checkAccess(take bool) error {
 	}
 	if access.Claim != s.access.Claim {
 		if settings := s.settings.Load(); s.access.Claim != "" && err == nil {
-			s.Env.Log.Warnf("Backup to %s: the place was emptied or exchanged, so it gets all that it lacks again", settings.Place)
+			s.Env.Log.Warnf("Backup to %s: the place was emptied or exchanged, or has gone back, so it gets all that it lacks again",
+				settings.Place)
 			s.waryUntil = s.Env.Now() + int64(settings.Keep) // a folder that was not mounted may return
 		}
 		s.forget(access)
@@ -143,7 +145,7 @@ func (s *session) checkAccess(take bool) error {
 	return err
 }
 
-// open checks the access, stores an index whose fate is unknown, and reads the table if it may be outdated.
+// open checks the access, stores an index whose fate is unknown, reads the table if it may be outdated, and checks it.
 func (s *session) open(changed []*tracked, outdated bool) error {
 	take := slices.ContainsFunc(changed, func(t *tracked) bool { return !t.excluded() })
 	if err := s.checkAccess(take); err != nil || s.access.Claim == "" {
@@ -157,9 +159,42 @@ func (s *session) open(changed []*tracked, outdated bool) error {
 	if !s.table.Current(s.access) {
 		outdated, s.unsaved.rounds, s.unsaved.bytes = true, 0, 0
 	}
-	if !outdated && !slices.ContainsFunc(changed, func(t *tracked) bool { return !t.refreshed }) {
-		return nil
+	if outdated || slices.ContainsFunc(changed, func(t *tracked) bool { return !t.refreshed }) {
+		if err := s.refresh(); err != nil {
+			return err
+		}
 	}
+	return s.checkIndexes()
+}
+
+var errGoneBack = errors.New("the place has lost an index that it had stored")
+
+// checkIndexes notices a place that has gone back to an earlier state. It looks for this server's newest index, for the one before
+// it, because the place may have gone back in the middle of a round, and for one other writer's in turn, which may be idle.
+func (s *session) checkIndexes() error {
+	own, others := s.quick.Stored(), s.members.indexes(s.access.Claim)
+	if name := s.large.Stored()[0]; name != "" {
+		others = append(others, name)
+	}
+	names := own[:]
+	if s.turn++; len(others) > 0 {
+		names = append(names, others[s.turn%uint(len(others))])
+	}
+	for _, name := range names {
+		if lost, err := s.table.Lost(s.ctx, s.place, name); err != nil {
+			return err
+		} else if !lost {
+			continue
+		}
+		if err := s.place.Renew(s.ctx, s.access, s.Env.Random()); err != nil {
+			return err
+		}
+		return cmp.Or(s.checkAccess(false), errGoneBack)
+	}
+	return nil
+}
+
+func (s *session) refresh() error {
 	err := s.table.Refresh(s.ctx, s.place)
 	if errors.Is(err, points.ErrChanged) {
 		err = s.table.Refresh(s.ctx, s.place)

@@ -127,6 +127,7 @@ type session struct {
 	retries   int   // in this interval
 	unsaved   struct{ rounds, bytes int64 }
 	sendAt    int64 // steady time from which the rate allows the next request
+	turn      uint  // counts the calls of checkIndexes
 	pruner    pruner
 }
 
