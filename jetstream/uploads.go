@@ -16,6 +16,7 @@ import (
 const backupIDName = "backup.id"
 
 // backupHomeName is the file in which a member notes the inode of its data directory. A copy of the directory has another one.
+// If the cluster has taken the place over from its original, a space and the number of that succession follow.
 const backupHomeName = "backup.home"
 
 // startBackup connects the uploader. It does nothing until it has settings.
@@ -55,19 +56,25 @@ type backupHome struct {
 	inode uint64
 }
 
-func (h backupHome) Copied() (bool, error) {
+func (h backupHome) Read() (copied bool, succession uint64, err error) {
 	if h.inode == 0 {
-		return false, nil
+		return false, 0, nil
 	}
 	text, err := vfs.ReadFile(h.disk, backupHomeName, 1<<10)
 	if errors.Is(err, fs.ErrNotExist) {
-		return false, h.Settle()
+		return false, 0, h.Settle(0)
 	}
-	return string(text) != fmt.Sprintln(h.inode), err
+	inode, rest, _ := strings.Cut(strings.TrimSpace(string(text)), " ")
+	succession, _ = strconv.ParseUint(rest, 10, 64) // the other members tell it again
+	return inode != strconv.FormatUint(h.inode, 10), succession, err
 }
 
-func (h backupHome) Settle() error {
-	return vfs.WriteFile(h.disk, backupHomeName, fmt.Appendln(nil, h.inode))
+func (h backupHome) Settle(succession uint64) error {
+	text := fmt.Appendln(nil, h.inode)
+	if succession != 0 {
+		text = fmt.Appendln(nil, h.inode, succession)
+	}
+	return vfs.WriteFile(h.disk, backupHomeName, text)
 }
 
 // backupID reads the id of a data directory, or makes one.

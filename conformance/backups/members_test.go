@@ -34,9 +34,20 @@ func TestCopyOfAClusterRefusesToWrite(t *testing.T) {
 		s.Await("are copies of its owner's")
 	}
 
-	c.Kill(0)
-	must(0, os.Remove(home(0)))
-	c.Start(0)
+	run(t, "adopt", place)
 	publish(t, js, "S", 2, 2)
 	awaitListed(t, "S=2", place)
+	for _, s := range c.Servers {
+		s.Await("the upload works again")
+	}
+
+	c.Kill(c.All()...)
+	for _, i := range c.All() {
+		must(0, os.RemoveAll(c.Dir(i)))
+		must(0, os.Rename(c.Dir(i)+".original", c.Dir(i)))
+	}
+	c.Start(c.All()...)
+	for _, s := range c.Servers {
+		s.Await("has taken it from this one")
+	}
 }

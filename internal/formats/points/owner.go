@@ -51,34 +51,48 @@ type Access struct {
 	Claim string
 	// Heads changes when a Table is outdated.
 	Heads string
+	// Succession is the epoch, if "backup adopt" has taken the place from this owner's id and no other id has claimed it. Otherwise it
+	// is 0. A copy of a cluster has the id of its original, and only such a copy may go on.
+	Succession uint64
+	// Free means that nobody has claimed the place.
+	Free bool
 }
 
 // Access checks that an owner may write, with one request. With take, it claims a place that is free.
 // Errors: ErrForeign.
 func (p *Place) Access(ctx context.Context, owner uint64, take bool, random func() uint64) (Access, error) {
+	return p.AccessAfter(ctx, owner, 0, take, random)
+}
+
+// AccessAfter is Access for an owner that has taken over from its original, see Access.Succession.
+func (p *Place) AccessAfter(ctx context.Context, owner, succession uint64, take bool, random func() uint64) (Access, error) {
 	list, err := p.list(ctx, "meta")
 	if err != nil {
 		return Access{}, err
 	}
 	m := meta(list)
 	epoch, claim := m.claim()
-	access := Access{Heads: m.newest(kindHeads).name}
+	access := Access{Heads: m.newest(kindHeads).name, Free: claim.name == ""}
+	foreign := !access.Free && claim.b != owner
+	if !foreign && epoch > 0 && m.claimIn(epoch-1).b == owner {
+		access.Succession = epoch
+	}
 	switch {
-	case claim.b == owner:
-		access.Claim = m.renewed(claim).name
-		return access, nil
-	case claim.name != "":
+	case foreign:
 		return access, fmt.Errorf("%w, which has the id %016x; this one has %016x. Give each its own place, "+
 			"or free this one with `peregrine backup adopt` if its owner is gone", ErrForeign, claim.b, owner)
-	case epoch > 0 && m.claimIn(epoch-1).b == owner:
+	case access.Succession != 0 && access.Succession != succession:
 		return access, fmt.Errorf("%w: `peregrine backup adopt` has taken it from this one. Choose another place", ErrForeign)
+	case !access.Free:
+		access.Claim = m.renewed(claim).name
+		return access, nil
 	case !take:
 		return access, nil
 	}
 	if err := p.mark(ctx, nameOf(kindOwner, epoch, owner, random(), 0)); err != nil {
 		return access, err
 	}
-	if access, err = p.Access(ctx, owner, false, random); err == nil && access.Claim == "" {
+	if access, err = p.AccessAfter(ctx, owner, succession, false, random); err == nil && access.Claim == "" {
 		err = errors.New("the place does not list an object that it has stored")
 	}
 	return access, err

@@ -485,3 +485,22 @@ func TestLostIndex(t *testing.T) {
 		t.Errorf("for a head without its point, check finds %v", damage)
 	}
 }
+
+func TestCopySucceedsItsOriginal(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, "")
+	access := func(succession uint64) (Access, error) {
+		return w.place.AccessAfter(t.Context(), 1, succession, true, w.random.Uint64)
+	}
+	must(access(0))
+	for former := range uint64(2) {
+		must(w.place.Adopt(t.Context(), 1))
+		free, err := access(former)
+		if !errors.Is(err, ErrForeign) || !free.Free || must(access(free.Succession)).Claim == "" {
+			t.Fatalf("after adopt: %+v, %v", free, err)
+		}
+		if _, err := access(former); !errors.Is(err, ErrForeign) {
+			t.Errorf("the original gets %v", err)
+		}
+	}
+}

@@ -20,13 +20,15 @@ import (
 
 // Home tells whether the data directory of a member is a copy. Its methods may wait for the disk.
 type Home interface {
-	Copied() (bool, error)
+	// Read also returns the succession of the last Settle, see points.Access.
+	Read() (copied bool, succession uint64, err error)
 	// Settle makes the directory count as the original from now on.
-	Settle() error
+	Settle(succession uint64) error
 }
 
-var errCopy = fmt.Errorf("%w: the data directories of this cluster are copies of its owner's. Give this cluster its own place. "+
-	"If the original is gone for good, remove the file backup.home from the data directory of one member, and restart it", points.ErrForeign)
+var errCopy = fmt.Errorf("%w: the data directories of this cluster are copies of its owner's. "+
+	"If only some members have moved, this ends by itself. Otherwise give this cluster its own place, "+
+	"or run `peregrine backup adopt` if the original is gone", points.ErrForeign)
 
 // status is the message of a member.
 type status struct {
@@ -35,6 +37,8 @@ type status struct {
 	Looked bool           `json:"looked"`
 	Claim  string         `json:"claim"`
 	Copied bool           `json:"copied"`
+	// Succession is that of its Home.
+	Succession uint64 `json:"succession"`
 	// Indexes has the newest index of each of its writers.
 	Indexes [2]string `json:"indexes"`
 
@@ -98,6 +102,25 @@ func (m *members) indexes(claim string) (names []string) {
 	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
+// succeeds reports whether this member may write although its cluster's id was the former owner. It may if another member does, or if
+// all members are copies and the place is still free. The original has no such member, and so refuses.
+func (s *session) succeeds(a points.Access) bool {
+	if s.Home == nil || a.Succession == 0 || a.Succession == s.succession {
+		return false
+	}
+	return s.members.any(func(st status) bool { return !st.Copied && st.Succession == a.Succession }) ||
+		s.copied && a.Free && !s.members.any(func(st status) bool { return !st.Copied })
+}
+
+// settle makes the data directory count as the original, and checks the access again.
+func (s *session) settle(succession uint64, take bool) error {
+	if err := s.Home.Settle(succession); err != nil {
+		return err
+	}
+	s.copied, s.succession = false, succession
+	return s.checkAccess(take)
+}
+
 // doubts reports whether the place may not be the one that the job has seen last.
 func (s *session) doubts() bool { return s.Env.Now() < s.waryUntil || s.differs() }
 
@@ -122,7 +145,7 @@ func (s *session) compare() error {
 		}
 	}
 	text, _ := json.Marshal(status{Server: s.View.Self(), Every: every, Looked: s.looked, Claim: s.access.Claim, Copied: s.copied,
-		Indexes: [2]string{s.quick.Stored()[0], s.large.Stored()[0]}})
+		Succession: s.succession, Indexes: [2]string{s.quick.Stored()[0], s.large.Stored()[0]}})
 	s.Env.Send(0, &port.Outgoing{Place: system, To: []byte(subject), Payload: text})
 
 	if m.differs++; !s.differs() {

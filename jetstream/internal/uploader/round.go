@@ -69,7 +69,7 @@ func (s *session) prepare(nested bool) (ready bool, err error) {
 	}
 	if s.quick.ID != id(1) {
 		if s.Home != nil {
-			if s.copied, err = s.Home.Copied(); err != nil {
+			if s.copied, s.succession, err = s.Home.Read(); err != nil {
 				return false, err
 			}
 		}
@@ -119,19 +119,19 @@ func (s *session) changed(answered []*tracked, now int64) (list []*tracked) {
 
 // checkAccess asks the place whether this server may write.
 func (s *session) checkAccess(take bool) error {
-	access, err := s.place.Access(s.ctx, s.quick.Owner, take && !s.copied, s.Env.Random)
+	access, err := s.place.AccessAfter(s.ctx, s.quick.Owner, s.succession, take && !s.copied, s.Env.Random)
 	switch {
 	case err != nil && !errors.Is(err, points.ErrForeign):
 		return err
+	case s.succeeds(access):
+		return s.settle(access.Succession, take)
+	case err != nil && s.copied && access.Succession != 0:
+		err = errCopy
 	case err != nil || !s.copied:
 	case access.Claim != "" && !s.members.any(func(st status) bool { return !st.Copied }):
 		access, err = points.Access{}, errCopy
 	default: // the member has only moved, or has a place of its own
-		if err := s.Home.Settle(); err != nil {
-			return err
-		}
-		s.copied = false
-		return s.checkAccess(take)
+		return s.settle(s.succession, take)
 	}
 	if access.Claim != s.access.Claim {
 		if settings := s.settings.Load(); s.access.Claim != "" && err == nil {

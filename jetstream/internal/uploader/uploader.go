@@ -116,9 +116,10 @@ type session struct {
 	buffers      points.Buffers
 	quick, large points.Writer
 	access       points.Access
-	looked       bool  // access is from the place
-	copied       bool  // see Home
-	waryUntil    int64 // steady time until which also an idle round looks at the place, because that has lost its content
+	looked       bool   // access is from the place
+	copied       bool   // see Home
+	succession   uint64 // see Home
+	waryUntil    int64  // steady time until which also an idle round looks at the place, because that has lost its content
 	streams      map[points.Key]*tracked
 
 	lastRound int64 // the wall time at its beginning
