@@ -158,9 +158,14 @@ func (p *Place) get(ctx context.Context, name string, offset, size uint64) ([]by
 	return b, nil
 }
 
+// writeError is the failure of a write to the store.
+type writeError struct{ error }
+
+func (e writeError) Unwrap() error { return e.error }
+
 func (p *Place) put(ctx context.Context, name string, data []byte) error {
 	if err := p.store.Put(ctx, name, data); err != nil {
-		return fmt.Errorf("write %s: %w", name, err)
+		return writeError{fmt.Errorf("write %s: %w", name, err)}
 	}
 	return nil
 }

@@ -504,3 +504,22 @@ func TestCopySucceedsItsOriginal(t *testing.T) {
 		}
 	}
 }
+
+func TestFullPlace(t *testing.T) {
+	t.Parallel()
+	w, s := filled(t)
+	w.pass(2 * testKeep)
+	w.bucket.SetFault(func(_ context.Context, op, _ string, do func() error) error {
+		if op == "put" {
+			return errInjected
+		}
+		return do()
+	})
+	before := w.bytes()
+	if _, err := s.tryPrune(); !errors.Is(err, errInjected) || !strings.Contains(err.Error(), "needs more room") || w.bytes() != before {
+		t.Errorf("pruning leaves %d bytes of %d, and says: %v", w.bytes(), before, err)
+	}
+	w.bucket.SetFault(nil)
+	s.prune()
+	w.verify()
+}

@@ -49,6 +49,14 @@ const foldedMax = 64 << 10
 // Run returns the time at which the next pass has work, or 0 if only a new round will bring any. Errors: ErrChanged if
 // another server prunes, ErrDamaged for the base, and those of the store.
 func (g *Pruning) Run(ctx context.Context) (due int64, err error) {
+	due, err = g.run(ctx)
+	if _, refused := errors.AsType[writeError](err); refused {
+		err = fmt.Errorf("%w. Pruning must write before it can remove anything, so a full place needs more room first", err)
+	}
+	return due, err
+}
+
+func (g *Pruning) run(ctx context.Context) (due int64, err error) {
 	p := g.Place
 	l, err := p.look(ctx)
 	if err == nil {
