@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/commands/backups"
 )
 
 func TestCopyOfAClusterRefusesToWrite(t *testing.T) {
@@ -50,4 +52,39 @@ func TestCopyOfAClusterRefusesToWrite(t *testing.T) {
 	for _, s := range c.Servers {
 		s.Await("has taken it from this one")
 	}
+}
+
+// The member that goes on writing has lost nothing itself.
+func TestPlaceOfAClusterGoesBack(t *testing.T) {
+	t.Parallel()
+	place := filepath.Join(t.TempDir(), "place")
+	c := harness.StartCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3,
+		Config: fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", place)})
+	js := connect(t, c.URL(c.All()...))
+	idle := must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "IDLE"})).CachedInfo().Cluster.Leader
+	harness.Poll(t, "a stream on another member", func() bool {
+		if must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "BUSY", MaxMsgs: 1})).CachedInfo().Cluster.Leader != idle {
+			return true
+		}
+		must(0, js.DeleteStream(t.Context(), "BUSY"))
+		return false
+	})
+	publish(t, js, "BUSY", 1, 1)
+	awaitListed(t, "BUSY=1 IDLE=0", place)
+	indexes := func() []string { return must(filepath.Glob(filepath.Join(place, "points", "index-*"))) }
+	snapshot := indexes()
+	publish(t, js, "IDLE", 1, 1)
+	awaitListed(t, "BUSY=1 IDLE=1", place)
+	for _, name := range indexes() {
+		if !slices.Contains(snapshot, name) {
+			must(0, os.Remove(name))
+		}
+	}
+	harness.Poll(t, "the lost point", func() bool {
+		_, _ = js.Publish(t.Context(), "BUSY", nil) // the next attempt publishes again
+		var l backups.Listing
+		command(t, &l, "list", place)
+		return len(l.Streams) == 2 && l.Streams[1].Messages == 1
+	})
+	run(t, "check", place)
 }
