@@ -56,6 +56,16 @@ type Access struct {
 	Succession uint64
 	// Free means that nobody has claimed the place.
 	Free bool
+
+	listed meta
+}
+
+// Displaces reports whether the claim differs from a former one only because members of one cluster have claimed the place at
+// once. The place has then lost nothing.
+func (a Access) Displaces(former Access) bool {
+	now, _ := parseName(a.Claim)
+	before, ok := parseName(former.Claim)
+	return ok && now.a == before.a && now.b == before.b && now.d == 0 && a.listed.has(former.Claim)
 }
 
 // Access checks that an owner may write, with one request. With take, it claims a place that is free.
@@ -72,7 +82,7 @@ func (p *Place) AccessAfter(ctx context.Context, owner, succession uint64, take 
 	}
 	m := meta(list)
 	epoch, claim := m.claim()
-	access := Access{Heads: m.newest(kindHeads).name, Free: claim.name == ""}
+	access := Access{Heads: m.newest(kindHeads).name, Free: claim.name == "", listed: m}
 	foreign := !access.Free && claim.b != owner
 	if !foreign && epoch > 0 && m.claimIn(epoch-1).b == owner {
 		access.Succession = epoch

@@ -359,6 +359,26 @@ func TestOwners(t *testing.T) {
 	f(2, nil)
 }
 
+func TestClaimsAtOnceAreNoLoss(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, "")
+	look := func() Access { return must(w.place.Access(t.Context(), 1, true, w.random.Uint64)) }
+	first := look()
+	rival := Access{Claim: nameOf(kindOwner, 0, 1, 7, 0)}
+	if look().Displaces(rival) {
+		t.Error("a claim that the place lacks counts as displaced")
+	}
+	if err := w.place.mark(t.Context(), rival.Claim); err != nil {
+		t.Fatal(err)
+	}
+	if a := look(); !a.Displaces(rival) || !a.Displaces(first) {
+		t.Error("a second claim of one owner counts as a loss")
+	}
+	if err := w.place.Renew(t.Context(), first, 8); err != nil || look().Displaces(first) {
+		t.Errorf("a renewal counts as no loss (%v)", err)
+	}
+}
+
 func TestChooseKeepsMovingMessages(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, "")

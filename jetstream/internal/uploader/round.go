@@ -134,7 +134,7 @@ func (s *session) checkAccess(take bool) error {
 		return s.settle(s.succession, take)
 	}
 	if access.Claim != s.access.Claim {
-		if settings := s.settings.Load(); s.access.Claim != "" && err == nil {
+		if settings := s.settings.Load(); s.access.Claim != "" && err == nil && !access.Displaces(s.access) {
 			s.Env.Log.Warnf("Backup to %s: the place was emptied or exchanged, or has gone back, so it gets all that it lacks again",
 				settings.Place)
 			s.waryUntil = s.Env.Now() + int64(settings.Keep) // a folder that was not mounted may return
