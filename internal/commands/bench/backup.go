@@ -63,6 +63,7 @@ func backupMetrics() []Metric {
 		{Name: "busy_requests", Title: "requests in an interval", Unit: "requests", Lower: true, Difference: true},
 		{Name: "idle_requests", Title: "· with idle streams", Unit: "requests", Lower: true, Difference: true},
 		{Name: "further_mb", Title: "further private memory", Unit: "MiB", Lower: true, Difference: true},
+		{Name: "further_load_mb", Title: "· against the same load without a backup", Unit: "MiB", Lower: true, Difference: true},
 	}
 }
 
@@ -289,8 +290,9 @@ func folderBytes(dir string) (n int64, err error) {
 }
 
 // furtherMemory records by how much the peak during work exceeds that of the server at rest. The server gives the memory of the filling
-// back first, so that the backup cannot hide in it.
-func (u *backedUp) furtherMemory(work func()) {
+// back first, so that the backup cannot hide in it. The load and its scrapes make garbage of their own, which lets a large heap grow
+// until its next collection. So the peak is also compared with that of plain, the same load before the backup. plain may be nil.
+func (u *backedUp) furtherMemory(plain, work func()) {
 	peak := func(work func()) (bytes int64) {
 		peaks := samplePrivateMemory(u.target.PID)
 		defer func() { bytes = peaks()[0] }()
@@ -300,7 +302,14 @@ func (u *backedUp) furtherMemory(work func()) {
 	u.check(u.awaitCalm())
 	u.check(u.pause(u.shortened(10 * time.Second)))
 	rest := peak(func() { u.figures() })
-	u.values["further_mb"] = float64(peak(work)-rest) / mebibyte
+	var loaded int64
+	if plain != nil {
+		loaded = peak(plain)
+	}
+	most := peak(work)
+	if u.values["further_mb"] = float64(most-rest) / mebibyte; plain != nil {
+		u.values["further_load_mb"] = float64(most-loaded) / mebibyte
+	}
 }
 
 // fillLarge makes one stream of so many bytes at the full size.
@@ -312,7 +321,7 @@ func (u *backedUp) fillLarge(bytes float64) {
 
 func (u *backedUp) first() {
 	u.fillLarge(10e9)
-	u.furtherMemory(func() {
+	u.furtherMemory(nil, func() {
 		start := time.Now()
 		u.begin(time.Hour)
 		u.values["time_s"] = time.Since(start).Seconds()
@@ -322,11 +331,17 @@ func (u *backedUp) first() {
 func (u *backedUp) streams() {
 	n := u.scaled(10_000)
 	u.addStreams(n)
+	change := func() { u.add(100, everydayPayload, func(int) string { return numberedStream(rand.IntN(n)) }) }
 	u.furtherMemory(func() {
+		for range backupIntervals {
+			change()
+			for end := time.Now().Add(u.shortened(time.Second)); time.Now().Before(end); u.check(u.pause(backupPoll)) {
+				u.figures()
+			}
+		}
+	}, func() {
 		u.begin(time.Hour)
-		u.values["sent_kib"] = u.perInterval("sent_bytes_total", func() {
-			u.add(100, everydayPayload, func(int) string { return numberedStream(rand.IntN(n)) })
-		}) / 1024
+		u.values["sent_kib"] = u.perInterval("sent_bytes_total", change) / 1024
 	})
 }
 
