@@ -49,10 +49,10 @@ var backupBlock = block[*Backup]{entries: []entry[*Backup]{
 		Spec{Unset: "keys from the environment", Reload: Live, Log: "backup credentials_file",
 			Doc: "File in the form of `~/.aws/credentials`. It is read for each request."}),
 	period("every", func(b *Backup) *time.Duration { return &b.Every },
-		Spec{Default: `"1m"`, Reload: Live, Log: "backup every", Use: "Every",
+		Spec{Default: `"1m"`, Reload: Live, Log: "backup every = %v", Use: "Every",
 			Doc: "Time between two points of a stream that changes."}),
 	period("keep", func(b *Backup) *time.Duration { return &b.Keep },
-		Spec{Default: `"7d"`, Reload: Live, Log: "backup keep", Use: "Keep",
+		Spec{Default: `"7d"`, Reload: Live, Log: "backup keep = %v", Use: "Keep",
 			Doc: "Time within which each point can be restored."}),
 	filePath("key_file", func(b *Backup) *string { return &b.KeyFile },
 		Spec{Unset: "no encryption; required if JetStream has an encryption key", Reload: Live, Log: "backup key_file", Use: "Key",
@@ -74,7 +74,7 @@ func period(name string, at func(*Backup) *time.Duration, s Spec) entry[*Backup]
 	e := duration(name, "", at, s)
 	e.read = func(r *reader, k key, into any) {
 		text := k.Str
-		if k.Kind == grammar.Int && k.Int%1e6 == 0 { // the grammar reads 5m as five millions
+		if k.Kind == grammar.Int && k.Unit == "m" { // the grammar reads 5m as five millions; 5M may mean months
 			text = strconv.FormatInt(k.Int/1e6, 10) + "m"
 		}
 		d, ok := ParsePeriod(text)

@@ -50,7 +50,7 @@ func TestBackupBlock(t *testing.T) {
 	refused(`to: dir, region: eu`, "", "are for a place")
 	refused(`to: "s3://bucket", endpoint: "s3.example.com"`, "", "a scheme and a host")
 	refused(`to: "s3://bucket", credentials: secret`, "", "only be instance")
-	for _, value := range []string{"500ms", "10", "0", "true", `"-1d"`, "99999d", `"1d-23h"`} {
+	for _, value := range []string{"500ms", "1M", "60000000", "10", "0", "true", `"-1d"`, "99999d", `"1d-23h"`} {
 		refused("to: dir, every: "+value, "", "at least 1s")
 	}
 	refused("to: dir, key_file: short", "", "at least 16 bytes")

@@ -348,7 +348,7 @@ func (p *parser) putInt() error {
 		p.dangling = false
 		return nil
 	}
-	return p.put(&Value{Kind: Int, Int: n * factor, Pos: p.at(len(text)), size: 1})
+	return p.put(&Value{Kind: Int, Int: n * factor, Unit: text[digits:], Pos: p.at(len(text)), size: 1})
 }
 
 func (p *parser) putFloat() error {

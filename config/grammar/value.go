@@ -53,6 +53,8 @@ type Value struct {
 	Used bool
 	// Variable is the name of the environment variable that the value comes from.
 	Variable string
+	// Unit is the suffix of an integer as it was written, such as "m" or "MB". Int includes its factor.
+	Unit string
 
 	Str   string
 	Bool  bool
