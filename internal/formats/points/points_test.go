@@ -148,6 +148,30 @@ func TestEachObjectDamagedOrMissing(t *testing.T) {
 	}
 }
 
+func TestCopyOfAPlaceLacksItsNewestPack(t *testing.T) {
+	t.Parallel()
+	w, s := filled(t)
+	before := w.bucket.Contents()
+	w.publish("a", 5, 100)
+	s.round("a")
+	for name := range w.bucket.Contents() {
+		if before[name] == nil && strings.HasPrefix(name, kindPack) {
+			w.bucket.Replace(name, nil)
+		}
+	}
+	w.pass(time.Second)
+	w.publish("a", 1, 100)
+	s = w.server(2)
+	s.round("a")
+	c := must(w.place.ReadCatalog(t.Context(), ReadOptions{}))
+	if got, err := contentOf(t.Context(), w.newest(c, "a")); err != nil || !maps.Equal(got, w.streams["a"].msgs) {
+		t.Errorf("the stream has %d messages: %v", len(got), err)
+	}
+	if s.table.Head(Key{"A", "b"}).Broken {
+		t.Error("a sound chain counts as broken")
+	}
+}
+
 func TestChainsHealAfterDamage(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{kindIndex, kindPack + "-0000000000000001", kindBase} {

@@ -89,11 +89,47 @@ func (t *Table) Refresh(ctx context.Context, p *Place) error {
 	l, err := p.look(ctx)
 	if err != nil {
 		return err
+	} else if !t.loaded && len(l.indexes) > 0 {
+		return t.begin(ctx, p, &l)
 	}
 	return t.follow(ctx, p, &l)
 }
 
+// begin reads a place for the first time. It may be a copy that was made under a running server, and has indexes without their packs.
+func (t *Table) begin(ctx context.Context, p *Place, l *listing) error {
+	packs, err := p.list(ctx, "packs") // after the indexes, which are stored last
+	if err != nil {
+		return err
+	}
+	lacking := map[Key]uint64{} // the newest root, by stream
+	absent := func(e Extent) bool { return e.Pack != "" && !listed(packs, e.Pack) }
+	err = t.followWith(ctx, p, l, func(point *Point) {
+		if slices.ContainsFunc(point.Extents, absent) || slices.ContainsFunc(point.Parts[:], absent) {
+			lacking[point.Key] = max(lacking[point.Key], point.Root)
+		}
+	})
+	if err == nil && len(lacking) > 0 {
+		var m meta
+		if m, err = p.list(ctx, "meta"); err == nil && m.newest(kindHeads).name != t.source { // pruning may have removed the packs
+			err = ErrChanged
+		}
+	}
+	if err != nil {
+		t.loaded = false
+		return err
+	}
+	for key, root := range lacking {
+		t.breakChain(&Point{Key: key, Root: root})
+	}
+	return nil
+}
+
 func (t *Table) follow(ctx context.Context, p *Place, l *listing) error {
+	return t.followWith(ctx, p, l, func(*Point) {})
+}
+
+// followWith applies the indexes that the table lacks, and calls visit for their points.
+func (t *Table) followWith(ctx context.Context, p *Place, l *listing, visit func(*Point)) error {
 	if name := l.meta.newest(kindHeads).name; !t.loaded || name != t.source || slices.ContainsFunc(t.applied, l.lacks) {
 		if err := t.load(ctx, p, name, l.meta.base()); err != nil {
 			return err
@@ -115,6 +151,7 @@ func (t *Table) follow(ctx context.Context, p *Place, l *listing) error {
 			return err
 		}
 		for i := range x.points {
+			visit(&x.points[i])
 			t.apply(&x.points[i])
 		}
 		t.seen[o.a], t.applied = o.b, append(t.applied, o.name)
