@@ -119,6 +119,9 @@ type attempt struct {
 }
 
 // visitAll lets every caller try every way. The connections stay open until the test ends.
+//
+// The first logins go one at a time. nats-server loads an account at its first login, and sets up MQTT's streams at the first one of
+// MQTT. A second login meanwhile may miss a revocation, or lose a request to JetStream.
 func (s *site) visitAll(phase string, ways []way) (all []*attempt) {
 	var wg sync.WaitGroup
 	room := make(chan struct{}, 100) // for logins at the same time; the backlog of a socket may be 128
@@ -130,6 +133,9 @@ func (s *site) visitAll(phase string, ways []way) (all []*attempt) {
 				all = append(all, a)
 				room <- struct{}{}
 				wg.Go(func() { a.err = v.timedLogin(s, c); <-room })
+				if phase == before && (n == 0 || w.speaks == speaksMQTT) {
+					wg.Wait()
+				}
 			}
 		}
 	}
