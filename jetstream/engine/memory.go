@@ -34,6 +34,9 @@ const (
 	returnMin = 16 << 20
 	// bucketIdle is the time without a read or a change after which a bucket frees its columns.
 	bucketIdle = int64(60e9)
+	// A stream without a read or a change for writeIdle writes its chunks if they take more than idleMost bytes.
+	// Smaller ones wait for more records or a checkpoint, because each write rounds up to a page.
+	writeIdle, idleMost = int64(10e9), 32 << 10
 )
 
 // memoryTotals are the footprints of all streams, in bytes. Any goroutine may use them.
@@ -260,6 +263,9 @@ func (st *StreamAsset) age(read bool, now int64) {
 	}
 	st.Measure()
 	if !st.busy && st.stale() { // Trim has resumed a compaction
+		s.enqueue(&st.asset)
+	}
+	if now-st.memory.usedAt >= writeIdle && st.memory.Recent > idleMost && !s.engine.DiskFull() && st.Messages.Shed(0) {
 		s.enqueue(&st.asset)
 	}
 	if s.rested > 0 && !s.closing { // under load, the reads would delay writes

@@ -128,6 +128,38 @@ func TestIdleBucketKeepsColumns(t *testing.T) {
 	}
 }
 
+// A stream that has become idle does not keep its last messages in memory until the next checkpoint.
+func TestIdleStreamWritesItsChunks(t *testing.T) {
+	e, _, err := Open(vfs.NewMem(), Options{Shards: 1, ScrubRate: -1})
+	must(t, err)
+	defer e.Close()
+	s, now := e.shards[0], int64(1e18)
+	work := func(seconds int) {
+		for range seconds {
+			now += 1e9
+			for s.Step(now); e.turn(); {
+				s.Step(now)
+			}
+		}
+	}
+	var st *StreamAsset
+	s.CreateStream([]byte("{}"), StreamOptions{}, func(created *StreamAsset, err error) { must(t, err); st = created })
+	work(2)
+	const messages, size = 200, 1000
+	for range messages {
+		_, err := st.Messages.Append(&store.Message{Time: now, Subject: []byte("orders.new"), Payload: make([]byte, size)})
+		must(t, err)
+	}
+	work(5)
+	if recent := st.Messages.Footprint().Recent; recent < messages*size {
+		t.Fatalf("after a short pause, the stream has only %d bytes in memory", recent)
+	}
+	work(30)
+	if recent := st.Messages.Footprint().Recent; recent != 0 {
+		t.Errorf("the idle stream keeps %d bytes of messages", recent)
+	}
+}
+
 // The fixed limits of many shards fit into the memory together. Few shards keep theirs.
 func TestLimitsOfManyShards(t *testing.T) {
 	f := func(shards int, memory, want int64) {
