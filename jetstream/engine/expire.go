@@ -102,7 +102,11 @@ func (s *Shard) expire(now int64) (more bool) {
 			s.postponeExpiry(st, now)
 			continue
 		}
-		if g := st.group; g != nil && (g.MayWrite() != nil || !s.hearsExpiry(st)) {
+		if !s.hearsExpiry(st) {
+			s.timers.set(st, 0) // until ResumeExpiry
+			continue
+		}
+		if g := st.group; g != nil && g.MayWrite() != nil {
 			if s.timers.set(st, 0); st.expires() {
 				s.timers.set(st, now+expiryRetry)
 			}
@@ -138,8 +142,11 @@ func (s *Shard) expire(now int64) (more bool) {
 	return false
 }
 
-// hearsExpiry reports whether the application is ready for App.Expired. A group may lead before its stream is served,
-// and a message that expired then would get no delete marker.
+// ResumeExpiry tells the engine that the application has begun to serve the stream.
+func (st *StreamAsset) ResumeExpiry() { st.shard.schedule(st, 0) }
+
+// hearsExpiry reports whether the application is ready for App.Expired. A stream is open, and its group may lead, before it is
+// served. A message that expired then would get no delete marker.
 func (s *Shard) hearsExpiry(st *StreamAsset) bool {
 	app, ok := s.app.(interface{ Serves(*StreamAsset) bool })
 	return !ok || app.Serves(st)

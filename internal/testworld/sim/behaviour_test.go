@@ -233,6 +233,19 @@ func TestMessageThatExpiresWhileAllServersAreDownGetsItsMarker(t *testing.T) {
 	}, roomy)
 }
 
+// A single server takes its first steps before it serves its streams.
+func TestMessageThatExpiresWhileASingleServerIsDownGetsItsMarker(t *testing.T) {
+	play(t, 1, 4, func(c *scene) {
+		c.call("STREAM.CREATE.S", `{"name":"S","allow_msg_ttl":true,"subject_delete_marker_ttl":3600000000000,"max_msgs_per_subject":1}`, nil)
+		c.send(node.Message{To: "S", Header: []byte("NATS/1.0\r\nNats-TTL: 1s\r\n\r\n")})
+		c.nodes[0].Outage(node.Kill, 3*time.Second)
+		c.Sleep(3*time.Second + node.RecoveryTime)
+		var info api.StreamInfo
+		c.call("STREAM.INFO.S", "", &info)
+		c.require(info.State.Msgs == 1 && info.State.LastSeq == 2, "%+v", info.State)
+	}, roomy)
+}
+
 func TestStartCausesNoAdvisoryAboutALostQuorum(t *testing.T) {
 	play(t, 3, 2, func(c *scene) {
 		c.create("S", "file", 3)

@@ -228,7 +228,7 @@ func (s *Shard) Failed(st *engine.StreamAsset, c *engine.ConsumerAsset, err erro
 	}
 }
 
-// Serves reports whether a stream has a leader. The engine removes no expired message of a group before that.
+// Serves reports whether a stream has a leader. The engine removes no expired message before that.
 func (s *Shard) Serves(asset *engine.StreamAsset) bool { return s.streams[asset.ID()] != nil }
 
 // Expired implements engine.App. It runs no task, so that markers are logged with the removals.

@@ -103,6 +103,7 @@ func (st *Stream) lead(entry *replica.StreamEntry) (err error) {
 	st.shard.streams[st.asset.ID()], st.finder = st, st.leader.Finder()
 	st.leads.Store(st.replica == nil)
 	st.allowPauses()
+	st.asset.ResumeExpiry()
 	return nil
 }
 
