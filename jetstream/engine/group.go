@@ -314,7 +314,7 @@ func (m *groupMachine) Apply(e raft.Entry) (done bool) {
 		})
 		return false
 	default:
-		c.apply(e)
+		c.applyPaced(e, nil)
 	}
 	if c.err != nil && c.misread && g.repairs() && g.misreadAt != e.Index { // the reload finds a damaged index
 		g.misreadAt = e.Index

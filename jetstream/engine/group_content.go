@@ -238,8 +238,11 @@ func (g *Group) TellLate(data []byte) {
 	g.notable = notable
 }
 
-// apply replays a committed entry. After an error, see groupContent.err, it does nothing.
-func (c *groupContent) apply(e raft.Entry) { c.applyPaced(e, nil) }
+// apply replays a committed entry that the application does not hear of. After an error, see groupContent.err, it does nothing.
+func (c *groupContent) apply(e raft.Entry) {
+	c.applyPaced(e, nil)
+	clear(c.applied.Told) // it would keep the whole entry in memory
+}
 
 func (c *groupContent) applyPaced(e raft.Entry, pace func(int)) {
 	if c.err != nil {
