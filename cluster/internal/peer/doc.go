@@ -27,7 +27,7 @@
 //
 // A server of another cluster gets both answers, so both sides know the other's standing.
 //
-// Frames of part 0 belong to this package: a sign of life, a request for one (rest.go), and the cluster that a server has joined.
+// Frames of part 0 belong to this package: a sign of life, and the cluster that a server has joined.
 //
 // # Ownership
 //
@@ -42,6 +42,6 @@
 //	the queue of a lane     4 to 32 MiB, or 2 MiB while memory is scarce: Send returns false, and Handler.Room follows
 //	the queues for entries  32 MiB or 2 MiB together; half of that is divided evenly, and half is common
 //	the receiver            the lane is not read
-//	a silent lane           the session ends after 10 s; a further connection for entries only if it has carried frames
+//	a silent lane           the session ends after 10 s
 //	no route to the server  the session ends after 6 s, or at once if a reload has removed the URL
 package peer

@@ -26,21 +26,17 @@ type lane struct {
 
 	queued atomic.Int64 // bytes that the connection has not got yet; changed under mu
 
-	mu      sync.Mutex // guards the next eight
+	mu      sync.Mutex // guards the next six
 	queue   []byte     // frames with their lengths
 	posted  bool       // flush will run
 	refused bool       // Handler.Room is due
 	wrote   bool       // since the last tick
-	carried bool       // a frame of the handler, since the last ownAsk
-	resting bool       // see rest.go
 	length  [lengthBytes]byte
 	parts   [2][]byte // length and frame, for put
 
 	// Owned by the loop.
 	connect  []byte // the CONNECT that follows the TLS handshake
 	greeted  bool   // frames follow
-	asked    bool   // nothing has arrived since the last ownAsk
-	partial  bool   // input waits that Data has not consumed
 	spare    []byte
 	held     []byte // a frame that the handler has refused
 	silent   int    // ticks since the last bytes have arrived
@@ -59,7 +55,6 @@ const (
 	partOwn    = 0
 	ownAlive   = 0
 	ownCluster = 1 // followed by the id as u64
-	ownAsk     = 2 // asks for ownAlive; only on further connections for entries
 
 	silentTicks   = 5
 	unroutedTicks = 3
@@ -143,10 +138,6 @@ func (l *lane) send(frame []byte, limited bool) bool {
 		l.refused = true
 	} else {
 		l.put(frame, waiting == 0)
-	}
-	if limited {
-		l.carried = true
-		l.wake()
 	}
 	post := !l.posted && (full || len(l.queue) > 0)
 	l.posted = l.posted || post
@@ -232,7 +223,7 @@ func (l *lane) Data(c *loop.Conn, b []byte, _ *loop.Shared) (consumed, need int)
 	if l.session == nil {
 		return len(b), 0
 	}
-	l.silent, l.asked = 0, false
+	l.silent = 0
 	consumed, err := l.greeting(b)
 	for err == nil && l.greeted && l.held == nil && consumed < len(b) {
 		var frame []byte
@@ -253,7 +244,6 @@ func (l *lane) Data(c *loop.Conn, b []byte, _ *loop.Shared) (consumed, need int)
 		c.Abort(err)
 		return len(b), 0
 	}
-	l.noteInput(consumed < len(b))
 	return consumed, need
 }
 
@@ -277,9 +267,6 @@ func (l *lane) deliver(frame []byte) error {
 	if frame[0] == partOwn {
 		if frame[1] == ownCluster && len(frame) == 10 {
 			return n.heardCluster(s, peers.ClusterID(binary.LittleEndian.Uint64(frame[2:])))
-		}
-		if frame[1] == ownAsk && l.waiting() == 0 { // bytes that wait will be a sign of life, too
-			l.send([]byte{partOwn, ownAlive}, false)
 		}
 		return nil
 	}
@@ -310,6 +297,12 @@ func (l *lane) deliverHeld() {
 	}
 }
 
+func (l *lane) awaitTick() {
+	if !l.conn.Gone() {
+		l.conn.Loop().AfterFunc(&l.ticker, l.network.timing.tick, l.tick)
+	}
+}
+
 // tick sends a sign of life, and ends a session that is dead. It counts ticks instead of time, so a pause of this
 // process ends nothing.
 func (l *lane) tick() {
@@ -320,10 +313,6 @@ func (l *lane) tick() {
 		_, routed = n.target(s.process)
 	}
 	n.mu.RUnlock()
-	if complete && l.mayRest() {
-		l.tickOrRest(n.timing.tick)
-		return
-	}
 	if l.unrouted++; routed {
 		l.unrouted = 0
 	}

@@ -169,8 +169,8 @@ func TestNoFrameArrivesOutsideOfItsSession(t *testing.T) {
 	}
 }
 
-// The test calls the ticks itself. The other end is a raw connection.
-func TestFurtherConnectionRestsUntilItCarriesFrames(t *testing.T) {
+// A proxy or a firewall drops a connection that carries no bytes.
+func TestIdleFurtherConnectionShowsLife(t *testing.T) {
 	s := large(1, 2)
 	s.tick = time.Hour
 	a := start(t, s)
@@ -182,53 +182,20 @@ func TestFurtherConnectionRestsUntilItCarriesFrames(t *testing.T) {
 	}
 	a.await("the session", func() bool { return len(a.peers) == 1 })
 	l := a.session(99).entryLane(1)
-	tick := func() (armed bool) {
-		done := make(chan struct{})
+	armed := make(chan bool)
+	for range 2 { // the answer to the CONNECT counts for the first one
 		l.conn.Loop().Post(func() {
 			l.conn.Loop().Cancel(&l.ticker)
-			l.tickOrRest(time.Nanosecond)
-			armed = l.ticker.Armed()
-			close(done)
+			l.tick()
+			armed <- l.ticker.Armed()
 		})
-		<-done
-		return armed
-	}
-	expect := func(frame ...byte) {
-		t.Helper()
-		got := make([]byte, lengthBytes+len(frame))
-		if _, err := io.ReadFull(r.reader, got); err != nil || !bytes.Equal(got[lengthBytes:], frame) {
-			t.Fatalf("got %v, want %v: %v", got, frame, err)
+		if !<-armed {
+			t.Fatal("the connection has no timer")
 		}
 	}
-	carry := func() {
-		t.Helper()
-		a.network.SendEntries(99, 1, []byte{7, 7})
-		expect(7, 7)
-		armed := make(chan bool)
-		l.conn.Loop().Post(func() { armed <- l.ticker.Armed() })
-		if !<-armed || !tick() {
-			t.Fatal("the connection rests after a frame")
-		}
-		expect(partOwn, ownAsk)
+	want := []byte{2, 0, 0, 0, partOwn, ownAlive}
+	got := make([]byte, len(want))
+	if _, err := io.ReadFull(r.reader, got); err != nil || !bytes.Equal(got, want) {
+		t.Fatalf("got %v, want %v: %v", got, want, err)
 	}
-	if tick() {
-		t.Error("an unused connection does not rest")
-	}
-	carry()
-	_, _ = r.Write([]byte{2, 0, 0, 0, partOwn, ownAsk})
-	expect(partOwn, ownAlive)
-	if tick() {
-		t.Error("the connection does not rest after an answer")
-	}
-	_, _ = r.Write([]byte{3, 0, 0, 0, 7, 7}) // the line is slow
-	a.await("the end of the rest", func() bool { l.mu.Lock(); defer l.mu.Unlock(); return !l.resting })
-	tick()
-	expect(partOwn, ownAlive)
-	_, _ = r.Write([]byte{7})
-	a.await("the frame", func() bool { return len(a.frames[peers.LaneEntries]) == 1 })
-	carry()
-	for range silentTicks {
-		tick()
-	}
-	a.awaitLog("the server is silent")
 }
