@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"peregrine/codec"
+	"peregrine/delivery"
 	"peregrine/loop"
 )
 
@@ -88,9 +89,36 @@ var pongLine = []byte("PONG\r\n")
 
 // onPing answers with PONG. After the first PING behind CONNECT it also sends INFO with
 // the client's account, if the client accepts INFO at any time.
+// spreadRoutes is a delivery.Ledger whose routes may give each loop a connection of its own.
+type spreadRoutes interface {
+	Undrained(*delivery.Dispatcher) bool
+	Drain(*delivery.Dispatcher)
+}
+
+// onPing answers when the client's messages are ahead of all that any client of this server publishes later. For routes with
+// several connections that takes until the next turn, because Drain covers only flushed messages.
 func (c *session) onPing() {
 	if c.w.Trace {
 		c.tracef("<<- [PING]")
+	}
+	if c.stage.published {
+		c.stage.published = false
+		if routes, ok := delivery.ExchangeOf(c.Account).Ledger().(spreadRoutes); ok && routes.Undrained(c.Dispatcher) {
+			c.Hold()
+			if c.w.Loop.Post(func() { routes.Drain(c.Dispatcher); answerPing(c); c.Release() }) {
+				return
+			}
+			c.Release()
+		}
+	}
+	answerPing(c)
+}
+
+func answerPing(c *session) {
+	if c.stage.closing {
+		return
+	}
+	if c.w.Trace {
 		c.tracef("->> [PONG]")
 	}
 	c.send(pongLine)

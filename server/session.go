@@ -46,6 +46,7 @@ type session struct {
 type stage struct {
 	connected  bool // CONNECT was accepted
 	ponged     bool // the server has answered a PING since
+	published  bool // since the last PING
 	draining   bool // see drain.go
 	kept       bool // the protocol has input to publish, see adaptedSession.Drain
 	socketless bool // the session has outlived its connection for that
@@ -144,7 +145,7 @@ func (c *session) Data(lc *loop.Conn, b []byte, sh *loop.Shared) (consumed, need
 				more = c.PublishSeries(&c.parser, b[consumed:])
 			}
 			consumed += more
-			active = true
+			active, c.stage.published = true, true
 		} else {
 			c.handle(f)
 			active = active || f.Op != codec.OpPong

@@ -211,6 +211,35 @@ func TestBundleInterestPrecedesMessagesOfOtherClients(t *testing.T) {
 	expectData(t, inbox, "answer")
 }
 
+// Programs that run in turn, like nats pub in a loop, each flush before the next one publishes.
+func TestBundleKeepsFlushedMessagesAheadOfOtherClients(t *testing.T) {
+	t.Parallel()
+	a, b, v := startBundled(t, settings{})
+	receiver := connect(t, a)
+	sub := harness.Subscribe(t, receiver, "x", "")
+	var senders []*nats.Conn
+	for range 4 { // one on each loop
+		senders = append(senders, connect(t, b))
+	}
+	harness.Heard(t, senders[0], receiver)
+
+	v.hold(isData)
+	publish(t, senders[0], "x", "", "from 0")
+	harness.Flush(t, senders[0])
+	late := v.await("from 0")
+	v.hold(func(i int) bool { return i == late })
+	for i, nc := range senders[1:] {
+		publish(t, nc, "x", "", fmt.Sprint("from ", i+1))
+		harness.Flush(t, nc)
+		v.await(fmt.Sprint("from ", i+1))
+	}
+	settle(t, receiver)
+	v.release()
+	for i := range senders {
+		expectData(t, sub, fmt.Sprint("from ", i))
+	}
+}
+
 // A server that stops closes its route, which must not overtake the last messages.
 func TestBundleEndsAfterItsMessages(t *testing.T) {
 	t.Parallel()

@@ -87,6 +87,9 @@ func (s *Sender) Drain(loop int, turn int64) (complete bool) {
 	return true
 }
 
+// Undrained reports whether a loop may have sent a message since its last Drain. It runs on that loop.
+func (s *Sender) Undrained(loop int) bool { return s.loops[loop].used }
+
 func (s *Sender) unlockAndWake() {
 	wake := !s.due
 	s.due = true

@@ -353,3 +353,9 @@ func (s *Registry) drainFlushed(d *delivery.Dispatcher) {
 
 // Drain is Registry.Drain for protocols, which know only the delivery.Ledger of an account.
 func (table *InterestTable) Drain(d *delivery.Dispatcher) { table.registry.Drain(d) }
+
+// Undrained reports whether Drain has anything to do on the loop of d.
+func (table *InterestTable) Undrained(d *delivery.Dispatcher) bool {
+	all := table.registry.bundles.Load()
+	return all != nil && slices.ContainsFunc(*all, func(b *Bundle) bool { return b.sender.Undrained(d.Index) })
+}

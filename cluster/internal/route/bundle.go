@@ -212,11 +212,12 @@ func (t *dialect) connectData(l *link.Link, arg []byte) {
 	err := json.Unmarshal(arg, &c)
 	found, _ := t.r.bundles.expected.Load(sha256.Sum256([]byte(c.Key)))
 	a, ok := found.(*attempt)
-	if ok = ok && err == nil; ok {
-		ok, _ = a.bundle.Add(c.Index, l, &dataDialect{dialect: a.dialect, attempt: a})
-	}
-	if !ok {
+	if !ok || err != nil {
 		l.Refuse(link.AuthenticationFailure, "Authorization Violation")
+		return
+	}
+	if ok, _ = a.bundle.Add(c.Index, l, &dataDialect{dialect: a.dialect, attempt: a}); !ok { // another connection of it has failed
+		l.Close(link.ClientClosed)
 		return
 	}
 	t.leaveMesh(l)
