@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -154,12 +155,19 @@ func bucketOfAMillionKeys(t *testing.T) {
 	atMost(t, "resident MiB of the largest server", resident, floor)
 }
 
-// The consumer has the defaults of the stock client, and acknowledges each message.
 func consumerBesideAFlood(t *testing.T) {
+	t.Run("leader", func(t *testing.T) { consumeBesideAFlood(t, 0) })
+	t.Run("follower", func(t *testing.T) { consumeBesideAFlood(t, 1) })
+}
+
+// The consumer has the defaults of the stock client, and acknowledges each message. It uses the server at an offset from the leader.
+func consumeBesideAFlood(t *testing.T, offset int) {
 	const d = 30 * time.Second
 	c := startCluster(t, limits{cores: 0.2, mib: 256})
 	c.createStreams(1)
-	_, js := c.connect(1)
+	leader, err := strconv.Atoi(strings.TrimPrefix(c.infos(1)[0].Cluster.Leader, "n"))
+	must(t, err)
+	_, js := c.connect((leader + offset) % c.Size)
 	consumer, err := js.CreateConsumer(t.Context(), "S0", jetstream.ConsumerConfig{Durable: "D"})
 	must(t, err)
 	var received atomic.Int64

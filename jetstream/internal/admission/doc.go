@@ -34,5 +34,5 @@
 //
 // In a replicated stream, the work of consumers and requests for a step-down overtake a long queue of publishes. While the leader's
 // server is busy and a consumer is over 2,048 messages behind, the stream also keeps only about 256 publishes uncommitted, so that
-// deliveries wait less. A server is busy if 3 of its last 8 heartbeats were 20 ms late.
+// deliveries wait less. A server is busy if 3 of its last 8 heartbeats were 20 ms late, and until fewer than 3 of 32 were.
 package admission

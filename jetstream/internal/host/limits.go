@@ -9,11 +9,11 @@ import (
 //
 //	                  inbox of the shard   backlog of the stream   backlogs of the shard, if the stream has one
 //	publishers        1 ×                  BacklogMax              BacklogsMax
-//	readers           2 ×                  the same                the same
-//	routes            2 to 8 ×             2 ×                     2 ×
+//	gets              2 ×                  the same                the same
+//	routes, consumers 2 to 8 ×             2 ×                     2 ×
 //
-// Acknowledgements, pull requests and gets have more room, so that consumers go on while publishers wait. A route has
-// still more, because its server holds the publishers in its place, see package admission.
+// A route has more room, because its server holds the publishers in its place, see package admission. Acknowledgements and pull
+// requests need the same room, or the publishes that were under way on the routes would stop local consumers.
 //
 // A server that lacks processor time would need half a minute for a large inbox. Requests and hand-overs would wait that long, and the
 // other end would close a route that is not read meanwhile. So its publishers wait from busyInboxBytes on.

@@ -109,6 +109,27 @@ func TestBacklogsHaveACommonLimit(t *testing.T) {
 	wantVerdict(t, s.Publish(streams[0], "", ""), port.Taken)
 }
 
+// I2
+func TestConsumerIsReadWhileTheBacklogStopsPublishers(t *testing.T) {
+	s := shardtest.New(t)
+	s.Config.BufferedBytes = 1 << 30
+	st := s.NewStream("S", inMemory)
+	r := s.Join(st, nil)
+	s.AddConsumer(st, "")
+	r.Busy = true
+	pull := func(b *host.Batch) port.Verdict {
+		return b.AddPull(st, st.Handle().Consumer([]byte("C")), shardtest.Incoming(host.PullPrefix+"S.C", "pull", ""))
+	}
+	for _, want := range []port.Verdict{port.Taken, port.TakenFull} {
+		for range 4 {
+			s.Publish(st, "", strings.Repeat("v", host.BacklogMax/4))
+			s.Want()
+		}
+		wantVerdict(t, s.Publish(st, "", ""), port.TakenFull)
+		wantVerdict(t, s.Post(pull), want)
+	}
+}
+
 // I1: a pull request overtakes a flood in the inbox and in the backlog, but no request to the API.
 func TestConsumersOvertakeAFlood(t *testing.T) {
 	f := func(name string, inBacklog, afterCall bool, want func(position int) bool) {

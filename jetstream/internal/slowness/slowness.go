@@ -24,7 +24,8 @@ const (
 	strainedDelay, lateDelay = 20 * time.Millisecond, 40 * time.Millisecond
 	// lateWindows in a row make a server Slow.
 	lateWindows = 3
-	// busyBeats of the last eight heartbeats with strainedDelay make a server busy.
+	// busyBeats of the last eight heartbeats with strainedDelay make a server busy. It stays so while the last 32 have as many,
+	// because the work that it puts off returns at once.
 	busyBeats = 3
 	// The hold-down begins with holdMin. It begins there again after forgetTime without slowness.
 	holdMin, holdMax, forgetTime = 5 * time.Minute, 160 * time.Minute, 2 * holdMax
@@ -33,7 +34,8 @@ const (
 // Detector has the state of one server. The zero value is Prompt.
 type Detector struct {
 	state  State
-	recent uint8           // a bit for each of the last heartbeats that was late
+	busy   bool
+	recent uint32          // a bit for each of the last heartbeats that was late
 	delays []time.Duration // of the present window
 	median time.Duration   // of the last window
 	late   int             // windows in a row
@@ -44,8 +46,8 @@ type Detector struct {
 // State returns the state, and the median delay of the last window.
 func (d *Detector) State() (_ State, median time.Duration) { return d.state, d.median }
 
-// Busy reports whether the server has lacked processor time in the last two seconds.
-func (d *Detector) Busy() bool { return bits.OnesCount8(d.recent) >= busyBeats }
+// Busy reports whether the server has lacked processor time in the last seconds.
+func (d *Detector) Busy() bool { return d.busy }
 
 // Beat takes the delay of a heartbeat, and reports whether the state has changed. now is the time of a monotonic clock.
 func (d *Detector) Beat(now, delay time.Duration) (changed bool) {
@@ -53,6 +55,7 @@ func (d *Detector) Beat(now, delay time.Duration) (changed bool) {
 	if delay >= strainedDelay {
 		d.recent |= 1
 	}
+	d.busy = bits.OnesCount8(uint8(d.recent)) >= busyBeats || d.busy && bits.OnesCount32(d.recent) >= busyBeats
 	d.delays = append(d.delays, delay)
 	if len(d.delays) < windowBeats {
 		return false

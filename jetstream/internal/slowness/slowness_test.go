@@ -86,5 +86,7 @@ func TestBusyFollowsTheLastHeartbeats(t *testing.T) {
 	f(false, time.Hour, 0, strainedDelay, strainedDelay-1)
 	f(true, strainedDelay)
 	f(true, 0, strainedDelay, 0, strainedDelay, 0, 0, 0)
+	f(true, make([]time.Duration, 24)...)
 	f(false, 0)
+	f(false, strainedDelay, strainedDelay) // earlier ones do not make it busy again
 }
