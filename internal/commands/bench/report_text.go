@@ -105,6 +105,9 @@ var realMetrics = []string{
 	"wait_limits_ms", "wait_removal_ms", "wait_calm_ms", "beyond_live12_mb", "live_mb", "limit_pct", "time_s", "cpu_ms", "disk_mb", "written_mb",
 }
 
+// everydayMetrics are those that only the scenarios of everyday rates have.
+var everydayMetrics = []string{"machine_us_per_msg", "switches_per_msg", "written_kib_per_msg", "own_all_mb", "rss_all_mb"}
+
 // Markdown writes the whole report.
 func (r *Report) Markdown(out io.Writer) error {
 	w := &bytes.Buffer{}
@@ -174,7 +177,7 @@ func (r *Report) markdownRows(w io.Writer, s *ScenarioReport) {
 }
 
 func (s *ScenarioReport) shows(metric string) bool {
-	return metric == s.Main || slices.Contains(markdownMetrics, metric) || slices.Contains(realMetrics, metric)
+	return metric == s.Main || slices.Contains(slices.Concat(markdownMetrics, realMetrics, everydayMetrics), metric)
 }
 
 // syncShort returns the first word of the sync policy.
