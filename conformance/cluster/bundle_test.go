@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -237,6 +238,38 @@ func TestBundleKeepsFlushedMessagesAheadOfOtherClients(t *testing.T) {
 	v.release()
 	for i := range senders {
 		expectData(t, sub, fmt.Sprint("from ", i))
+	}
+}
+
+// The same without a delay, so that flushes race with the turns of the loops for links.
+func TestBundleKeepsFlushedMessagesAheadUnderLoad(t *testing.T) {
+	t.Parallel()
+	const chains, messages = 8, 400
+	a, b, _ := startBundled(t, settings{})
+	receiver := connect(t, a)
+	var subs []*nats.Subscription
+	for i := range chains {
+		subs = append(subs, harness.Subscribe(t, receiver, fmt.Sprint("x.", i), ""))
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	for i := range chains {
+		senders := []*nats.Conn{connect(t, b), connect(t, b), connect(t, b)}
+		harness.Heard(t, senders[0], receiver)
+		running.Go(func() {
+			for n := range messages {
+				nc := senders[n%len(senders)]
+				if err := errors.Join(nc.Publish(fmt.Sprint("x.", i), fmt.Append(nil, n)), nc.FlushTimeout(harness.Patience)); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	for _, sub := range subs {
+		for n := range messages {
+			expectData(t, sub, fmt.Sprint(n))
+		}
 	}
 }
 

@@ -7,8 +7,9 @@ import (
 
 // Sender numbers the lines of the control connection, and tells the loops which marks their messages need.
 type Sender struct {
-	loops []senderLoop
-	wake  func()
+	loops     []senderLoop
+	dataConns int
+	wake      func()
 
 	newest atomic.Uint64 // number of the last line; written under mu
 
@@ -33,12 +34,23 @@ type senderLoop struct {
 //
 // The first number stands for the earlier output of the control connection, so all messages wait for Open.
 func NewSender(loops, conns int, wake func()) *Sender {
-	s := &Sender{loops: make([]senderLoop, loops), wake: wake, due: true}
+	s := &Sender{loops: make([]senderLoop, loops), dataConns: conns, wake: wake, due: true}
 	for i := range s.loops {
 		s.loops[i].conn = i % conns
 	}
 	s.newest.Store(1)
 	return s
+}
+
+// AvoidOwners gives a loop another connection if it owns its own. Its marks would overtake the messages of other loops that wait in
+// its mailbox, and so end a barrier early. AvoidOwners precedes the first Message.
+func (s *Sender) AvoidOwners(owner func(conn int) (loop int)) {
+	for i := range s.loops {
+		l := &s.loops[i]
+		for left := s.dataConns; left > 0 && owner(l.conn) == i; left-- {
+			l.conn = (l.conn + 1) % s.dataConns
+		}
+	}
 }
 
 // Open is called when the queue of the control connection has all output that loops have sent there directly.

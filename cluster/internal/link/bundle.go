@@ -101,6 +101,7 @@ func (b *Bundle) Start() bool {
 	if !ok {
 		return false
 	}
+	b.sender.AvoidOwners(func(conn int) int { return b.data[conn].Dispatcher.Index })
 	l.Registry.setStarted(b, true)
 	l.started.Store(b)
 	// Loops may have output for the link itself in their present turns. It is ahead of this call in the mailbox.
@@ -224,9 +225,14 @@ func (b *Bundle) flush() {
 		return
 	}
 	b.control.Origin.Send(lines)
+	own := b.control.Dispatcher.Loop
 	for i, l := range b.data {
-		if conns.Has(i) {
-			queueMark(b.control.Dispatcher.Loop, l.Conn, after)
+		switch {
+		case !conns.Has(i):
+		case l.Dispatcher.Loop == own: // messages from before the barrier may still be in the mailbox
+			own.Post(func() { queueMark(own, l.Conn, after) })
+		default:
+			queueMark(own, l.Conn, after)
 		}
 	}
 	if b.spare = lines; cap(lines) > spareMax {
