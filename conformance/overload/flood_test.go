@@ -176,6 +176,7 @@ func (f *flood) finish() {
 	for _, p := range f.all {
 		p.checkOrder()
 	}
+	t.Logf("the streams have %d messages more than were acknowledged; %d are out of order", surplus, f.disordered.Load())
 	atMost(t, "messages lost, doubled or out of order", max(surplus, -surplus)+f.disordered.Load(), 0)
 }
 
