@@ -47,7 +47,7 @@ func heapOf(configured int64) int64 {
 // complete sets the defaults for the number of shards and the limits of queues.
 func (o *Options) complete() {
 	if o.Shards == 0 {
-		o.Shards = shardsDefault
+		o.Shards = machine.UsableCPUs
 	}
 	if o.RequestsMax <= 0 {
 		o.RequestsMax = 10_000

@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"errors"
-	"runtime"
 
 	"peregrine/internal/seams/drive"
 	"peregrine/jetstream/engine"
@@ -22,10 +21,6 @@ import (
 	"peregrine/jetstream/stream"
 	"peregrine/vfs"
 )
-
-// shardsDefault is computed when the program starts, because the server raises GOMAXPROCS
-// above the number of cores later.
-var shardsDefault = runtime.GOMAXPROCS(0)
 
 // open opens the engine on a disk, connects all parts, and starts them.
 func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"runtime"
 	"strings"
 	"time"
 
@@ -203,7 +202,7 @@ const loopsMax = 256
 // loopsDefault is computed once, when the program starts, so that a reload
 // finds the same number: an embedding program may have changed GOMAXPROCS
 // since.
-var loopsDefault = withinQuota(min(runtime.GOMAXPROCS(0), loopsMax), cpuQuota)
+var loopsDefault = withinQuota(min(machine.UsableCPUs, loopsMax), cpuQuota)
 
 // DefaultOptions returns the options of an empty configuration.
 func DefaultOptions() Options {

@@ -15,7 +15,7 @@ import (
 func reserveProcessors(o server.Options) {
 	shards := 0
 	if o.JetStream != nil {
-		shards = cmp.Or(o.Shards, runtime.GOMAXPROCS(0)) // the default of package jetstream
+		shards = cmp.Or(o.Shards, machine.UsableCPUs) // the default of package jetstream
 	}
 	need := processorsNeeded(o.Loops, o.LinkLoops, shards, machine.CPUQuota())
 	if os.Getenv("GOMAXPROCS") == "" {

@@ -21,7 +21,7 @@ func (l *Log) openAsync() {
 	file, onDisk := l.files.metaFile.(descriptor)
 	switch {
 	case !park.Enabled() || !onDisk:
-		l.blocking = errors.New("asynchronous writes need the program peregrine with the engine epoll")
+		l.blocking = errors.New("asynchronous writes need the program peregrine with the engine epoll, and a GOMAXPROCS above its loops")
 	case l.core.options.SyncInterval > 0:
 		l.blocking = errors.New("there is a sync interval")
 	case !l.files.metaFile.Direct():

@@ -2,8 +2,10 @@ package machine
 
 import (
 	"io/fs"
+	"math"
 	"os"
 	"path"
+	"runtime"
 	"strconv"
 	"strings"
 )
@@ -12,6 +14,22 @@ import (
 // such as 0.5, or 0 if there is none. The kernel stops a group for the rest of a period when the
 // group has used its quota. Weights (shares) and sets of CPUs are no quotas.
 func CPUQuota() float64 { return groupQuota(os.DirFS("/")) }
+
+// UsableCPUs is the number of CPUs when the program starts, as far as its container has the time and the memory for a loop and a
+// shard on each. It is computed once, because the server raises GOMAXPROCS later.
+var UsableCPUs = usableCPUs(runtime.GOMAXPROCS(0), CPUQuota(), ContainerMemory())
+
+// memoryPerCPU is the memory of a container, in bytes, that leaves room for messages beside the buffers of one loop and one shard.
+const memoryPerCPU = 32 << 20
+
+// usableCPUs lowers processors to no less than two, as Go does for a quota.
+func usableCPUs(processors int, quota float64, memory int64) int {
+	most := min(memory/memoryPerCPU, int64(processors))
+	if quota > 0 {
+		most = min(most, int64(math.Ceil(quota)))
+	}
+	return min(processors, max(int(most), 2))
+}
 
 // groupQuota is CPUQuota for the file system at root.
 func groupQuota(root fs.FS) (lowest float64) {

@@ -30,3 +30,19 @@ func TestCPUQuota(t *testing.T) {
 	f(2, "3:cpu,cpuacct:/docker/01\n", top+"cpu/cpu.cfs_quota_us", "200000\n", top+"cpu/cpu.cfs_period_us", "100000\n")
 	f(0, "3:cpuset:/\n", top+"cpu/cpu.cfs_quota_us", "200000\n", top+"cpu/cpu.cfs_period_us", "100000\n")
 }
+
+func TestUsableCPUs(t *testing.T) {
+	f := func(processors int, quota float64, memory int64, want int) {
+		t.Helper()
+		if got := usableCPUs(processors, quota, memory); got != want {
+			t.Errorf("%d processors, a quota of %v and %d MiB: %d, want %d", processors, quota, memory>>20, got, want)
+		}
+	}
+	f(64, 0, NoLimit, 64)
+	f(64, 0, 2<<30, 64)
+	f(64, 0, 256<<20, 8)
+	f(64, 0, 16<<20, 2)
+	f(64, 2.5, NoLimit, 3)
+	f(64, 0.15, 512<<20, 2)
+	f(1, 0.15, 16<<20, 1)
+}
