@@ -10,8 +10,9 @@ import (
 	"peregrine/server"
 )
 
-// reserveProcessors raises GOMAXPROCS for the loops, unless the environment sets it. It sets the value even if that is
+// reserveProcessors sets GOMAXPROCS for the loops, unless the environment sets it. It sets the value even if that is
 // high enough. Otherwise the runtime would lower it when the process loses CPUs, while the loops and the carrier stay.
+// A container with little memory gets fewer processors than CPUs, because each has caches of its own.
 func reserveProcessors(o server.Options) {
 	shards := 0
 	if o.JetStream != nil {
@@ -19,7 +20,7 @@ func reserveProcessors(o server.Options) {
 	}
 	need := processorsNeeded(o.Loops, o.LinkLoops, shards, machine.CPUQuota())
 	if os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(max(need, runtime.GOMAXPROCS(0)))
+		runtime.GOMAXPROCS(max(need, machine.UsableCPUs))
 	}
 }
 
