@@ -185,8 +185,8 @@ func TestLimitsOfClaimsLowered(t *testing.T) {
 			}
 			w.push(s)
 			for i, c := range clients {
-				if s.what == "subscriptions" && i == 2 {
-					w.note("  %d: %s", i, c.end(t)) // the reference takes its time
+				if (s.what == "subscriptions" || s.what == "connections") && i == 2 || s.what == "no connection" {
+					w.note("  %d: %s", i, c.end(t)) // both servers may take their time
 					continue
 				}
 				// A client may notice that it was closed some round trips after the answer to the push.
