@@ -20,6 +20,7 @@ type Batch struct {
 	shard  *Shard
 	items  []Item
 	buf    []byte
+	filled []*buffer // have the data of earlier items
 	bytes  int
 	others int      // number of items that are no publishes, see overtake.go
 	after  []func() // run when the shard has handled the items
@@ -81,7 +82,12 @@ const (
 	bufMax    = 256 << 10 // size of the memory that a released batch keeps
 )
 
-var batches = sync.Pool{New: func() any { return new(Batch) }}
+type buffer = [bufBytes]byte
+
+var (
+	batches = sync.Pool{New: func() any { return new(Batch) }}
+	buffers = sync.Pool{New: func() any { return new(buffer) }}
+)
 
 // NewBatch returns an empty batch for the shard. Any goroutine may call it.
 func (s *Shard) NewBatch() *Batch {
@@ -172,7 +178,7 @@ func (b *Batch) add(kind ItemKind, st *Stream, in *port.Incoming) *Item {
 func (b *Batch) addAs(kind ItemKind, st *Stream, subject []byte, in *port.Incoming) *Item {
 	n := len(subject) + len(in.Reply) + len(in.Header) + len(in.Payload)
 	if cap(b.buf)-len(b.buf) < n {
-		b.buf = make([]byte, 0, max(n, bufLeast, min(4*cap(b.buf), bufBytes))) // earlier items keep their memory
+		b.replaceBuffer(max(n, bufLeast, min(4*cap(b.buf), bufBytes)))
 	}
 	from := len(b.buf)
 	b.buf = append(append(append(append(b.buf, subject...), in.Reply...), in.Header...), in.Payload...)
@@ -185,6 +191,18 @@ func (b *Batch) addAs(kind ItemKind, st *Stream, subject []byte, in *port.Incomi
 		b.others++
 	}
 	return i
+}
+
+// replaceBuffer gives the batch new memory for data. Earlier items keep theirs.
+func (b *Batch) replaceBuffer(size int) {
+	if cap(b.buf) == bufBytes {
+		b.filled = append(b.filled, (*buffer)(b.buf[:bufBytes]))
+	}
+	if size == bufBytes {
+		b.buf = buffers.Get().(*buffer)[:0]
+	} else {
+		b.buf = make([]byte, 0, size)
+	}
 }
 
 // onlyForLog reports whether all items are messages for streams in files without other replicas.
@@ -213,6 +231,11 @@ func (b *Batch) release() {
 		return
 	}
 	clear(b.items)
+	for _, filled := range b.filled {
+		buffers.Put(filled)
+	}
+	clear(b.filled)
+	b.filled = b.filled[:0]
 	b.forFollower, b.notBefore, b.others, b.counter = false, 0, 0, nil
 	b.shard, b.items, b.bytes, b.buf = nil, b.items[:0], 0, b.buf[:0]
 	if cap(b.buf) > bufMax {
