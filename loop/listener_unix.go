@@ -82,13 +82,19 @@ func (a *accepting) run() {
 			return
 		}
 		a.turn <- struct{}{}
-		a.accept(fd, peer)
-		for range acceptBatch - 1 {
-			if fd, peer, err = acceptSocket(a.listener.system.fd); err != nil {
-				break // await handles an error that lasts
-			}
-			a.accept(fd, peer)
+		a.acceptFrom(fd, peer)
+	}
+}
+
+// acceptFrom sets up a connection, and some of those that wait behind it.
+func (a *accepting) acceptFrom(fd int, peer netip.AddrPort) {
+	a.accept(fd, peer)
+	for range acceptBatch - 1 {
+		fd, peer, err := acceptSocket(a.listener.system.fd)
+		if err != nil {
+			return // await handles an error that lasts
 		}
+		a.accept(fd, peer)
 	}
 }
 
@@ -106,6 +112,9 @@ func (a *accepting) await() (fd int, peer netip.AddrPort, err error) {
 	var dead error
 	err = l.system.poller.Polling(func(int, netpoll.IOEvent, netpoll.IOFlags) (err error) {
 		switch fd, peer, err = acceptSocket(l.system.fd); {
+		case err == nil && l.Helpers == 0: // each new wait allocates, and nobody else would take the turn
+			pause = 0
+			a.acceptFrom(fd, peer)
 		case err == nil:
 			return errAccepted
 		case errors.Is(err, unix.EAGAIN), errors.Is(err, unix.ECONNABORTED), errors.Is(err, unix.EINTR):
