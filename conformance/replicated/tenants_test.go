@@ -2,6 +2,7 @@ package replicated
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/jwt/v2"
@@ -148,7 +149,14 @@ func TestMemberWithStreamsOfAGoneAccountIsHealthy(t *testing.T) {
 		createBoth(newProbe(t, c, "A", 0))
 		c.Config = probeAccounts(nil)
 		restart(t, c, "A")
-		newProbe(t, c, "admin", 0).shows(0, "/dashboard/api/status", "0", "findings.#")
+		admin := newProbe(t, c, "admin", 0)
+		admin.await("a dashboard without findings", func() error {
+			page, want := admin.page(0, "/dashboard/api/status"), "0"
+			if strings.HasPrefix(page.get("findings.0.title"), "The disk is ") { // the machine's own may be nearly full
+				want = "1"
+			}
+			return admin.differs(want, page.get("findings.#"))
+		})
 	})
 	t.Run("operator", func(t *testing.T) {
 		c := startOperated(t, harness.Peregrine)
