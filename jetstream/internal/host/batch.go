@@ -124,13 +124,13 @@ func (b *Batch) AddPull(st *Stream, c *directory.Consumer, in *port.Incoming) po
 		c.Remote.Store(true)
 	}
 	b.add(ItemPull, st, in).Consumer = c
-	return st.verdict(in, st.shard.forRoutes())
+	return st.verdict(in, forConsumers)
 }
 
 // AddFlowControl adds the answer to a flow control request.
 func (b *Batch) AddFlowControl(st *Stream, c *directory.Consumer, in *port.Incoming) port.Verdict {
 	b.add(ItemFlow, st, in).Consumer = c
-	return st.verdict(in, st.shard.forRoutes())
+	return st.verdict(in, forConsumers)
 }
 
 // AddAck adds an acknowledgement whose subject the caller has parsed into ack.
@@ -138,7 +138,7 @@ func (b *Batch) AddAck(st *Stream, c *directory.Consumer, ack *api.Ack, in *port
 	var numbers [ackedBytes]byte
 	i := b.addAs(ItemAck, st, appendAcked(numbers[:0], ack), in)
 	i.Consumer, i.Fence = c, st.fenceOf(in)
-	return st.verdict(in, st.shard.forRoutes())
+	return st.verdict(in, forConsumers)
 }
 
 // AddEarlyAck is AddAck for a stream that stands by, and so has no consumers yet. The name takes the place of the header.

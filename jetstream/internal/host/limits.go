@@ -10,10 +10,11 @@ import (
 //	                  inbox of the shard   backlog of the stream   backlogs of the shard, if the stream has one
 //	publishers        1 ×                  BacklogMax              BacklogsMax
 //	gets              2 ×                  the same                the same
-//	routes, consumers 2 to 8 ×             2 ×                     2 ×
+//	consumers         2 ×                  2 ×                     2 ×
+//	routes            2 to 8 ×             2 ×                     2 ×
 //
 // A route has more room, because its server holds the publishers in its place, see package admission. Acknowledgements and pull
-// requests need the same room, or the publishes that were under way on the routes would stop local consumers.
+// requests need as much in the backlogs, or the publishes that were under way on the routes would stop local consumers.
 //
 // A server that lacks processor time would need half a minute for a large inbox. Requests and hand-overs would wait that long, and the
 // other end would close a route that is not read meanwhile. So its publishers wait from busyInboxBytes on.
@@ -33,7 +34,7 @@ func limitsOf(e *engine.Shard, inbox int64) limits {
 // An allowance has the doublings of the limits for one kind of sender.
 type allowance struct{ inbox, backlog uint8 }
 
-var forWriters, forReaders = allowance{0, 0}, allowance{1, 0}
+var forWriters, forReaders, forConsumers = allowance{0, 0}, allowance{1, 0}, allowance{1, 1}
 
 // routeBytes is the room that the inbox should have for messages that are under way when the other servers hear that it is full.
 const routeBytes = 16 << 20
