@@ -234,15 +234,16 @@ func (bf *blockFiles) pinnedGarbage() (list []garbage, bytes int64) {
 
 // A listing sorts the names in a stream's folder by what a checkpoint knows about them.
 type listing struct {
-	known  map[string]bool
-	blocks map[uint32]*block
-	begun  uint32 // the first id of a block that was begun after the checkpoint
-	next   uint32 // the first id that neither a block nor a sorted file has
+	known   map[string]bool
+	blocks  map[uint32]*block
+	garbage []garbage // of the checkpoint
+	begun   uint32    // the first id of a block that was begun after the checkpoint
+	next    uint32    // the first id that neither a block nor a sorted file has
 }
 
 // newListing returns a listing for the blocks of a checkpoint. next is the first id that the checkpoint has not used.
 func (bf *blockFiles) newListing(blocks []*block, next uint32) *listing {
-	l := &listing{known: map[string]bool{}, blocks: map[uint32]*block{}, begun: next, next: next}
+	l := &listing{known: map[string]bool{}, blocks: map[uint32]*block{}, garbage: slices.Clone(bf.garbage), begun: next, next: next}
 	for _, name := range stateNames {
 		l.known[name], l.known[vfs.Unfinished(name)] = true, true // a crash left them; the next checkpoint removes them
 	}
@@ -255,6 +256,11 @@ func (bf *blockFiles) newListing(blocks []*block, next uint32) *listing {
 	return l
 }
 
+// follows reports whether k is a later generation of the block of g.
+func (k fileKey) follows(g garbage) bool {
+	return k.block == g.file.block && k.generation > g.file.generation
+}
+
 // avoid keeps new files from getting the name of a file (I6). It reports whether the file was begun after the checkpoint.
 func (l *listing) avoid(file fileKey) (later bool) {
 	switch b := l.blocks[file.block]; {
@@ -262,6 +268,7 @@ func (l *listing) avoid(file fileKey) (later bool) {
 		l.next = max(l.next, file.block+1)
 	case b != nil && file.generation > b.generation:
 		b.tried = max(b.tried, file.generation)
+	case b == nil && slices.ContainsFunc(l.garbage, file.follows): // the log has revived that block; nextGeneration avoids garbage
 	default:
 		return false
 	}
