@@ -43,6 +43,7 @@ func TestSessionsOfMQTTComeBack(t *testing.T) {
 	sender := dial("sender")
 	done(sender.Publish("orders/1", 1, false, "waiting"))
 	done(sender.Publish("state", 1, true, "retained"))
+	s.Await("Backing up to") // until the first upload, the age counts from here
 	since := time.Now()
 	harness.Poll(t, "a current backup", func() bool {
 		elapsed := time.Since(since)

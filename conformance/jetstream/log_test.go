@@ -19,6 +19,7 @@ accounts {
   SYS { users: [ {user: s, password: x} ] }
 }
 system_account: SYS
+authorization { timeout: 120 } # a busy machine may stop the test within its login
 `
 
 // TestLog compares what the log says of requests that fail, of full accounts, and of backups.
