@@ -8,6 +8,9 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
+// checkSteps bounds the search for a linearization. Where none exists, its time and memory can grow exponentially.
+const checkSteps = 20_000_000
+
 // A group is what the meta group would know about a register, and what the checks know.
 type group struct {
 	*world
@@ -291,7 +294,20 @@ func (g *group) check() {
 			history = append(history, porcupine.Operation{Input: op, Call: op.called, Return: g.nextAnswer(place)})
 		}
 	}
-	if g.violation == nil && !porcupine.CheckOperations(registerModel, history) {
+	if g.violation != nil {
+		return
+	}
+	model, steps := registerModel, 0
+	model.Step = func(state, input, output any) (bool, any) {
+		if steps++; steps > checkSteps {
+			return false, state
+		}
+		return registerModel.Step(state, input, output)
+	}
+	switch linearizable := porcupine.CheckOperations(model, history); {
+	case steps > checkSteps:
+		g.violate("%w: the search for a linearization of group %d", errStuck, g.id)
+	case !linearizable:
 		g.violate("the history of group %d is not linearizable", g.id)
 	}
 }
