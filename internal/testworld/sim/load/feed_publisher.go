@@ -87,7 +87,8 @@ func (p *publisher) pipeline(c *client, list []*message, ids bool) (err error) {
 			continue // about an earlier batch
 		}
 		if answered[request-first] {
-			c.fail(virtual.Twice, "%v has a second answer", list[request-first])
+			p.answeredAgain(c, list[request-first], answer)
+			continue
 		}
 		if err = p.answered(c, list[request-first], answer); err == nil {
 			answered[request-first] = true
@@ -126,6 +127,15 @@ func (p *publisher) answered(c *client, m *message, answer node.Message) error {
 	}
 	p.newest, p.seq = m, ack.Seq
 	return nil
+}
+
+// answeredAgain checks a second answer to one attempt. After a broken route, the gate repeats a publish whose answer may still come.
+func (p *publisher) answeredAgain(c *client, m *message, answer node.Message) {
+	ack, err := c.decodeAck(answer)
+	if err != nil || !p.clustered() || ack.Seq != m.seq || ack.Duplicate && m.tries == 1 {
+		c.fail(virtual.Twice, "%v has a second answer: %s%s", m, answer.Header, answer.Payload)
+	}
+	p.s.Count("repeated acknowledgement")
 }
 
 // atomicBatch sends messages that are stored together or not at all.
