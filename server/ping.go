@@ -87,8 +87,6 @@ func (c *session) sendPing(now int64) {
 
 var pongLine = []byte("PONG\r\n")
 
-// onPing answers with PONG. After the first PING behind CONNECT it also sends INFO with
-// the client's account, if the client accepts INFO at any time.
 // spreadRoutes is a delivery.Ledger whose routes may give each loop a connection of its own.
 type spreadRoutes interface {
 	Undrained(*delivery.Dispatcher) bool
@@ -114,6 +112,8 @@ func (c *session) onPing() {
 	answerPing(c)
 }
 
+// answerPing answers with PONG. After the first PING behind CONNECT it also sends INFO with
+// the client's account, if the client accepts INFO at any time.
 func answerPing(c *session) {
 	if c.stage.closing {
 		return
