@@ -159,7 +159,7 @@ var connections = []*Scenario{
 	{Name: "trickle", Title: "2,000 clients, 10,000 msg/s", Main: "cpu_us_per_msg", Group: "connections", AtLeast: 2 * time.Second,
 		Doc: "Clients with a subject each; every 0.1 ms a random one sends 64 B to another: what a message costs that comes alone.",
 		run: trickle{clients: 2000, rate: 10_000, payload: 64}.run},
-	{Name: "stalled", Title: "2,000 subscribers that do not read, 1 KiB", Main: "rss_peak_mb", Group: "connections", Process: true, Config: "write_deadline: \"60s\"\n",
+	{Name: "stalled", Title: "2,000 subscribers that do not read, 1 KiB", Main: "own_peak_mb", Group: "connections", Process: true, Config: "write_deadline: \"60s\"\n",
 		Doc: "Each of 500 publishers sends a message to subscribers that begin to read afterwards: the memory of what waits. The write deadline is a minute.",
 		run: stalled{readers: 2000, payload: 1 << 10, messages: 500}.run},
 	{Name: "storm", Title: "connection storm", Main: "conns_per_s", Group: "connections",
@@ -169,7 +169,7 @@ var connections = []*Scenario{
 
 func idleScenario(n int, quick bool) *Scenario {
 	return &Scenario{Name: fmt.Sprintf("idle%dk", n/1000), Title: thousands(int64(n)) + " idle connections",
-		Main: "kib_per_conn", Group: "connections", Quick: quick, Process: true,
+		Main: "own_kib_per_conn", Group: "connections", Quick: quick, Process: true,
 		Doc: "Connections with one subscription and no traffic: what one costs in memory.", run: idle{n}.run}
 }
 
@@ -183,7 +183,7 @@ var encrypted = []*Scenario{
 	{Name: "tls-rr1-64", Title: "request/reply over TLS, 1 pair, 64 B", Main: "lat_p50_us", Group: groupTLS, TLS: true,
 		Doc: "One request under way at any time, each message a record of its own.",
 		run: requests{pairs: 1, payload: 64}.run},
-	{Name: "tls-idle1k", Title: "1,000 idle connections over TLS", Main: "kib_per_conn", Group: groupTLS, TLS: true, Process: true,
+	{Name: "tls-idle1k", Title: "1,000 idle connections over TLS", Main: "own_kib_per_conn", Group: groupTLS, TLS: true, Process: true,
 		Doc: "Connections with one subscription and no traffic: what the state of TLS costs in memory.", run: idle{1000}.run},
 	{Name: "tls-storm", Title: "connection storm over TLS", Main: "conns_per_s", Group: groupTLS, TLS: true,
 		Doc: "Eight clients at a time connect, shake hands, log in, subscribe and leave, as fast as they can.",

@@ -26,7 +26,7 @@ var doorScenarios = []*Scenario{
 	{Name: "http-bcrypt", Title: "HTTP publishes with a bcrypt password, 128 B", Main: "of_bare", Group: groupDoors,
 		Doc: "The same with a password that the configuration has as a hash.",
 		run: httpPublishers{conns: 64, payload: 128}.run},
-	{Name: "http-idle5k", Title: "5,000 idle subscribers of events", Main: "kib_per_conn", Group: groupDoors,
+	{Name: "http-idle5k", Title: "5,000 idle subscribers of events", Main: "own_kib_per_conn", Group: groupDoors,
 		Doc: "Server-sent events without traffic, each on a connection of its own: what one costs in memory.",
 		run: idleEvents{5000}.run},
 	{Name: "oidc-storm", Title: "requests beside 50,000 logins with tokens", Main: "beside_p99_factor", Group: groupDoors,

@@ -174,7 +174,7 @@ func (i idleEvents) run(r *run) error {
 	}
 	all.Wait()
 	after, err := r.settledMemory()
-	r.values["kib_per_conn"] = float64(after-before) / 1024 / float64(n)
+	r.recordGrowth("kib_per_conn", before, after, float64(n))
 	r.recordMemory()
 	return errors.Join(append(errs, err)...)
 }

@@ -9,7 +9,7 @@ import (
 	"peregrine/internal/base/machine/probe"
 )
 
-// idle measures the resident memory of connections that hold one subscription
+// idle measures the memory of connections that hold one subscription
 // each and then stay silent.
 type idle struct{ conns int }
 
@@ -41,7 +41,7 @@ func (i idle) run(r *run) error {
 	if err != nil {
 		return err
 	}
-	r.values["kib_per_conn"] = float64(after-before) / 1024 / float64(i.conns)
+	r.recordGrowth("kib_per_conn", before, after, float64(i.conns))
 	r.recordMemory()
 	return nil
 }
@@ -91,22 +91,32 @@ func (r *run) dialEach(n int, begin func(k int, c *conn) error) ([]*conn, error)
 	}
 }
 
-// settledMemory returns the server's resident size once it is stable: two
+// memory has the sizes of a process in bytes.
+type memory struct{ private, resident int64 }
+
+// settledMemory returns the server's memory once it is stable: two
 // readings 200 ms apart differ by at most 1 %, or 3 s have passed.
-func (r *run) settledMemory() (int64, error) {
-	var last int64
+func (r *run) settledMemory() (memory, error) {
+	var last memory
 	for range 15 {
-		now, _, err := probe.ReadMemory(r.target.PID)
+		resident, _, err := probe.ReadMemory(r.target.PID)
 		if err != nil {
-			return 0, err
+			return memory{}, err
 		}
-		if diff := now - last; diff < now/100 && -diff < now/100 {
+		now := memory{probe.ReadPrivateMemory(r.target.PID), resident}
+		if diff := resident - last.resident; diff < resident/100 && -diff < resident/100 {
 			return now, nil
 		}
 		last = now
 		if err := r.pause(200 * time.Millisecond); err != nil {
-			return 0, err
+			return memory{}, err
 		}
 	}
 	return last, nil
+}
+
+// recordGrowth sets the figure for the resident memory of each of n things, and the one for their private memory.
+func (r *run) recordGrowth(name string, before, after memory, n float64) {
+	r.values[name] = float64(after.resident-before.resident) / 1024 / n
+	r.values["own_"+name] = float64(after.private-before.private) / 1024 / n
 }

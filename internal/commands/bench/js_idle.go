@@ -53,7 +53,7 @@ func (s keeping) run(r *run) error {
 	if err != nil {
 		return err
 	}
-	r.values["kib_per_asset"] = float64(after-before) / 1024 / n
+	r.recordGrowth("kib_per_asset", before, after, n)
 	r.recordMemory()
 	return nil
 }
@@ -106,7 +106,7 @@ func (s resting) run(r *run) error {
 	if err != nil {
 		return err
 	}
-	r.values["kib_per_asset"] = float64(after-before) / 1024 / float64(s.messages)
+	r.recordGrowth("kib_per_asset", before, after, float64(s.messages))
 	r.recordMemory()
 	return nil
 }

@@ -150,6 +150,6 @@ var linkedServers = []*Scenario{
 		Doc: "The generator is the other server and sends 200 PINGs a second. Meanwhile four publishers send 128 B to a subscriber each, " +
 			"as fast as the server reads.",
 		run: routePing{flood: shape{groups: 4, pubs: 1, subs: 1, payload: 128}, rate: 200}.run},
-	{Name: "leafs-idle1k", Title: "1,000 idle leaf nodes", Main: "kib_per_conn", Group: groupLinked, Leafs: true, Process: true,
+	{Name: "leafs-idle1k", Title: "1,000 idle leaf nodes", Main: "own_kib_per_conn", Group: groupLinked, Leafs: true, Process: true,
 		Doc: "Links with one subscription and no traffic: what one costs the hub in memory.", run: idleLeafs{1000}.run},
 }

@@ -125,7 +125,7 @@ func (i idleLeafs) run(r *run) error {
 	if err != nil {
 		return err
 	}
-	r.values["kib_per_conn"] = float64(after-before) / 1024 / float64(i.links)
+	r.recordGrowth("kib_per_conn", before, after, float64(i.links))
 	r.recordMemory()
 	return nil
 }

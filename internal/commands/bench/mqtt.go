@@ -18,7 +18,7 @@ var mqttScenarios = []*Scenario{
 		AtLeast: 2 * time.Second,
 		Doc:     "One publisher with up to 1,000 unacknowledged messages, and one subscriber that acknowledges each. mosquitto stores nothing.",
 		run:     mqttFlood{1}.run},
-	{Name: "mqtt-idle", Title: "MQTT, 9,000 kept sessions", Main: "kib_per_conn", Group: groupMQTT, Sync: syncDefaults,
+	{Name: "mqtt-idle", Title: "MQTT, 9,000 kept sessions", Main: "own_kib_per_conn", Group: groupMQTT, Sync: syncDefaults,
 		takes: 15 * time.Second,
 		Doc:   "Clients connect, 64 at a time, subscribe to one filter with QoS 1, and stay silent for 3 s.", run: mqttIdle{clients: 9000}.run},
 	{Name: "mqtt-wills", Title: "MQTT, 9,000 kept sessions with wills", Main: "time_s", Group: groupMQTT, Sync: syncDefaults,
@@ -184,7 +184,7 @@ func (m mqttIdle) run(r *run) error {
 	after, err := r.settledMemory()
 	v := r.values
 	v["time_s"], v["cpu_us_per_conn"] = seen.wall.Seconds(), float64(seen.exact.Microseconds())/float64(n)
-	v["kib_per_conn"] = float64(after-before) / 1024 / float64(n)
+	r.recordGrowth("kib_per_conn", before, after, float64(n))
 	r.recordMemory()
 	return err
 }

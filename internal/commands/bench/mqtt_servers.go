@@ -35,7 +35,7 @@ func (b *Bench) onceMQTT(ctx context.Context, s *Scenario, c Command, o Options)
 			return res, err
 		}
 	}
-	for _, name := range []string{"msgs_per_s", "time_s", "kib_per_conn"} {
+	for _, name := range []string{"msgs_per_s", "time_s", "own_kib_per_conn", "kib_per_conn"} {
 		if value, ok := other.Values[name]; ok && found {
 			res.Values[mosquittoPrefix+name] = value
 		}

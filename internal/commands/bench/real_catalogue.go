@@ -51,10 +51,10 @@ var realWork = asRealWork([]*Scenario{
 			"new limits and the deletion of the stream.",
 		run: onFilled(fillFleet, (*fleet).stall)},
 
-	{Name: "real-memory-consumers", Title: "400 consumers that are behind", Main: "rss_peak_mb", takes: 2 * time.Second,
+	{Name: "real-memory-consumers", Title: "400 consumers that are behind", Main: "own_peak_mb", takes: 2 * time.Second,
 		Doc:    "After a restart, each new consumer fetches 500 of 30,000 messages of 1 KiB and stays idle.",
 		before: fillBacklog, run: laggingConsumers},
-	{Name: "real-memory-limit", Title: "300 busy streams under a limit of 128 MiB", Main: "rss_peak_mb", memoryLimit: busyLimit,
+	{Name: "real-memory-limit", Title: "300 busy streams under a limit of 128 MiB", Main: "own_peak_mb", memoryLimit: busyLimit,
 		takes: 4 * time.Second,
 		Doc:   "150 messages of 16 kB to each stream, in turn. Peregrine has memory_limit, nats-server GOMEMLIMIT.",
 		run:   busyStreams},

@@ -55,7 +55,7 @@ var replicated = []*Scenario{
 	{Name: "replicated-idle", Title: "three replicas: 1,000 idle streams", Main: "idle_cpu_pct", Group: groupReplicated, Sync: syncDefaults,
 		Doc:     "CPU of all servers and memory of the largest one. Then a server is killed: the time until all streams acknowledge again.",
 		AtLeast: 5 * time.Second, run: failing{streams: 1000, signal: os.Kill}.run},
-	{Name: replicatedMany, Title: "three replicas: 10,000 streams with 100,000 consumers", Main: "rss_server_mb", Group: groupReplicated,
+	{Name: replicatedMany, Title: "three replicas: 10,000 streams with 100,000 consumers", Main: "own_server_mb", Group: groupReplicated,
 		Sync:    syncDefaults,
 		Doc:     "The same with ten consumers for each stream. It is far beyond the advice for nats-server, and not part of a set.",
 		AtLeast: 5 * time.Second, run: failing{streams: 10_000, consumers: 10, signal: os.Kill}.run},

@@ -79,7 +79,7 @@ type ScenarioReport struct {
 func (r *Report) add(c Comparison) *ScenarioReport {
 	s := ScenarioReport{
 		Name: c.Scenario.Name, Title: c.Scenario.Title, Doc: c.Scenario.Doc, Group: c.Scenario.Group,
-		Main: c.Scenario.Main, Sync: syncTexts[c.Scenario.Sync], Skipped: c.Skipped, Dropped: c.Dropped, Ceiling: c.Ceiling,
+		Main: c.Scenario.Main, Sync: syncTexts[c.Scenario.syncing()], Skipped: c.Skipped, Dropped: c.Dropped, Ceiling: c.Ceiling,
 		CurveA: latencyCurve(c.A), CurveB: latencyCurve(c.B),
 	}
 	if s.Group == groupReal && r.Settings.Scale > 0 {

@@ -170,6 +170,7 @@ func (r *Report) panels() (out []panel) {
 	}
 	add("Messages a second", "More is better. Every row has its own scale.", "msgs_per_s", saturated)
 	add("Server CPU per message, µs", "Less is better.", "cpu_us_per_msg", always)
+	add("Private memory per idle connection, KiB", "Less is better.", "own_kib_per_conn", always)
 	add("Resident memory per idle connection, KiB", "Less is better.", "kib_per_conn", always)
 	add("Connections made a second", "More is better.", "conns_per_s", always)
 	loaded := func(s *ScenarioReport) bool { return saturated(s) || s.Group == groupReal }

@@ -26,7 +26,7 @@ func sample() *Report {
 			h.RecordValue(int64(1e5 / x))
 			out = append(out, Result{hist: h, Values: Values{
 				"msgs_per_s": 1e6 * x, "cpu_us_per_msg": 1 / x, "lat_p50_us": 100 / x, "lat_p99_us": 1e5 / x,
-				"loss_pct": 3 * x, "kib_per_conn": 44 / x, "rss_peak_mb": 20,
+				"loss_pct": 3 * x, "own_kib_per_conn": 40 / x, "kib_per_conn": 44 / x, "rss_peak_mb": 20,
 			}})
 		}
 		return out
@@ -39,6 +39,27 @@ func sample() *Report {
 	r.add(Comparison{Scenario: scenarioNamed("loops8"), Skipped: "skipped: 8 loops want 8 cores"})
 	r.add(Comparison{Scenario: scenarioNamed("storm"), Err: errors.New("went | wrong <badly>")})
 	return r
+}
+
+// The summary has private memory before resident memory, and says that the streams of everyday rates sync.
+func TestMarkdownOfEverydayRates(t *testing.T) {
+	r := &Report{Seats: []Seat{{Name: "new"}}}
+	values := Values{"cpu_us_per_msg": 1, "written_kib_per_msg": 4, "own_kib_per_conn": 2, "kib_per_conn": 3}
+	for _, name := range []string{"everyday-publish", "idle1k"} {
+		r.add(Comparison{Scenario: scenarioNamed(name), A: []Result{{Values: values, hist: newHistogram()}}})
+	}
+	var text strings.Builder
+	if err := r.Markdown(&text); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{
+		"| bytes written per message, KiB | 4.00 | 4.00–4.00 |  | default |",
+		"| **private memory per connection, KiB** | 2.00 | 2.00–2.00 |  | none |\n|  | resident memory per connection, KiB | 3.00 |",
+	} {
+		if !strings.Contains(text.String(), want) {
+			t.Errorf("the report lacks %q:\n%s", want, &text)
+		}
+	}
 }
 
 func TestReportSurvivesItsFile(t *testing.T) {

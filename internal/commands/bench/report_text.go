@@ -97,7 +97,7 @@ func ratioSpread(m Metric, all map[string]Spread) string {
 // markdownMetrics are the columns of the summary table after the scenario's
 // main figure.
 var markdownMetrics = []string{"msgs_per_s", "cpu_us_per_msg", "lat_p50_us", "lat_p99_us", "lat_p999_us",
-	"own_peak_mb", "rss_peak_mb", "rss_after_mb", "longest_turn_us"}
+	"kib_per_conn", "kib_per_asset", "own_server_mb", "rss_server_mb", "own_peak_mb", "rss_peak_mb", "rss_after_mb", "longest_turn_us"}
 
 // realMetrics are further figures of the summary table. Only scenarios of real work have them.
 var realMetrics = []string{

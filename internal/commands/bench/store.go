@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 // syncing says whether the servers of a scenario have JetStream, and what they write to
@@ -23,6 +24,14 @@ var syncTexts = [...]string{
 	syncDefaults: "default (Peregrine syncs before each acknowledgement, nats-server every two minutes)",
 	syncAlways:   "always (both servers sync before each acknowledgement)",
 	syncInterval: "2m (both servers acknowledge first and sync every two minutes)",
+}
+
+// syncing returns Sync, also for the groups that start their servers with JetStream by themselves.
+func (s *Scenario) syncing() syncing {
+	if s.Sync == syncNothing && slices.Contains([]string{groupEveryday, groupQueues, groupEdges, groupBackup}, s.Group) {
+		return syncDefaults
+	}
+	return s.Sync
 }
 
 // store is the place of a server's streams.
