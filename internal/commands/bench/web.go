@@ -127,12 +127,14 @@ var webSockets = []*Scenario{
 	{Name: "ws1to1-128-packed", Title: "1 → 1 over WebSocket, 128 B, compressed", Main: "msgs_per_s", Group: groupWeb, Web: webPacked,
 		Doc: "The same with permessage-deflate in both directions.",
 		run: shape{groups: 1, pubs: 1, subs: 1, payload: 128}.run},
-	{Name: "ws-idle1k", Title: "1,000 idle connections over WebSocket", Main: "own_kib_per_conn", Group: groupWeb, Web: webPlain, Process: true,
+	{Name: "ws-idle1k", Title: "1,000 idle connections over WebSocket", Main: "own_kib_per_conn",
+		Group: groupWeb, Web: webPlain, Process: true,
 		Doc: "Connections with one subscription and no traffic: what one costs in memory.", run: idle{1000}.run},
 	{Name: "ws-idle1k-packed", Title: "1,000 idle connections over WebSocket, compressed", Main: "own_kib_per_conn", Group: groupWeb,
 		Web: webPacked, Process: true,
 		Doc: "The same with permessage-deflate.", run: idle{1000}.run},
-	{Name: "ws-idle5k", Title: "5,000 idle connections over WebSocket", Main: "own_kib_per_conn", Group: groupWeb, Web: webPlain, Process: true,
+	{Name: "ws-idle5k", Title: "5,000 idle connections over WebSocket", Main: "own_kib_per_conn",
+		Group: groupWeb, Web: webPlain, Process: true,
 		Doc: "The same without compression, and more of them: less of the result is memory that the server allocates once.", run: idle{5000}.run},
 }
 
