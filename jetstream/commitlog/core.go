@@ -292,6 +292,9 @@ func (c *core) roll(need int64, urgent bool) *segment {
 	s := c.ready
 	if s == nil || c.prepare.filling || need > s.size-s.next {
 		c.prepare.starve(vfs.AlignUp(segmentHead + need))
+		if c.prepare.want > c.options.SegmentBytesMin { // a resting log would replace the large segment before the batch comes again
+			c.prepare.restEnd = 0
+		}
 		return nil
 	}
 	c.ready = nil

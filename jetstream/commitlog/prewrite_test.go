@@ -42,6 +42,36 @@ func TestPrewriteAfterFlood(t *testing.T) {
 	must(t, log.Close())
 }
 
+// A batch that needs a large segment gets it, although the log is told to shrink again and again.
+func TestLargeBatchEndsARest(t *testing.T) {
+	const small = 128 << 10
+	log, _, err := Open(vfs.NewMem(), "log", Options{SegmentBytesMin: small, SegmentBytesMax: small}, Replay{})
+	must(t, err)
+	w := log.NewWriter(nil)
+	o := w.Owner(1)
+	write := func(size int) {
+		t.Helper()
+		var b Batch
+		b.Add(o, 1, make([]byte, size))
+		for tries := 0; w.Append(&b) != nil; tries++ {
+			if tries == 10 {
+				t.Fatalf("a batch of %d bytes finds no segment", size)
+			}
+			log.Rest()
+			for log.Step() || log.Prepare() {
+			}
+		}
+		for log.Step() || log.Prepare() {
+		}
+	}
+	for range 8 {
+		write(small / 2)
+	}
+	log.Rest()
+	write(small + small/4)
+	must(t, log.Close())
+}
+
 // steady is a log with the default sizes under a light load. It counts what the log writes.
 type steady struct {
 	silent

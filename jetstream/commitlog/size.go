@@ -42,6 +42,9 @@ func (l *Log) Rest() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.core
+	if c.prepare.want > c.options.SegmentBytesMin { // a batch waits, see roll
+		return
+	}
 	c.prepare.restEnd = c.stats.Bytes + restBytes
 	c.press()
 	l.wake()
