@@ -118,6 +118,17 @@ func TestSuccessorThatHasGivenUpDeclinesTheTransfer(t *testing.T) {
 	}
 }
 
+// I5
+func TestSuccessorDeclinesTheTransferAfterASnapshot(t *testing.T) {
+	_, next := inTransfer(t)
+	next.get(publish("only the leader has it from now on"))
+	next.MissNotes()
+	next.Want("stands by false", "end signal", "resubscribe", "flush")
+	if !next.declines {
+		t.Error("it accepts the transfer without its held messages")
+	}
+}
+
 // Behind a busy gateway, each of the three round trips before the transfer can take seconds.
 func TestHandOverWaitsForADistantSuccessor(t *testing.T) {
 	const roundTrip = 3 * time.Second

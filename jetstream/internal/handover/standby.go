@@ -113,6 +113,15 @@ func (s *standby) giveUp() {
 	}
 }
 
+// MissNotes is End for a replica whose content was replaced. A snapshot has no notes, so a successor cannot tell any more which messages
+// the leader has taken. It gives up.
+func (h *Handover) MissNotes() {
+	if s := h.standby; s != nil {
+		s.giveUp()
+	}
+	h.End()
+}
+
 func (h *Handover) standBy(leader raft.ReplicaID, call Call) {
 	now := h.replica.Now()
 	s := &standby{Handover: h, state: awaitingFlush, from: leader, call: call, far: leader != 0 && h.replica.IsFar(leader),

@@ -89,9 +89,12 @@ func (r *Replica) Follow() {
 		return
 	}
 	st := r.stream
-	if cause := r.group.Raft().Status().Cause; cause != raft.CauseNoQuorum {
-		st.Log().Noticef("JetStream cluster %s is no longer led here (%s)", st.Title(), cause)
-	} else {
+	switch status := r.group.Raft().Status(); {
+	case status.Role == raft.Leader && status.Reloading:
+		st.Log().Noticef("JetStream cluster %s is no longer led here (it gives up the changes that are not committed)", st.Title())
+	case status.Cause != raft.CauseNoQuorum:
+		st.Log().Noticef("JetStream cluster %s is no longer led here (%s)", st.Title(), status.Cause)
+	default:
 		st.Log().Warnf("JetStream cluster stream '%s > %s' has NO quorum, stalled", r.wanted.Account, st.Handle().Name)
 		if st.Leads() {
 			st.Leader().AdviseQuorumLost()
@@ -214,7 +217,7 @@ func (r *Replica) Replaced() {
 		r.demote()
 	}
 	r.becomeFollower()
-	r.handover.End()
+	r.handover.MissNotes()
 }
 
 // Changed implements engine.GroupApp.
