@@ -30,6 +30,7 @@ type Node struct {
 	slowUntil   int64         // end of a time in which actors wait long for a processor
 	throttled   time.Duration // see Throttle
 	limits      Scarcity
+	overwhelmed bool
 	processor   resource
 	removed     bool  // an operator has taken replicas off it
 	damaged     bool  // its disk was wiped or damaged

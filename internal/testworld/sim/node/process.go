@@ -255,7 +255,12 @@ func (p *process) Debugf(format string, args ...any) {
 }
 
 // Noticef implements jetstream.Log.
-func (p *process) Noticef(format string, args ...any) { p.log("notice", format, args) }
+func (p *process) Noticef(format string, args ...any) {
+	if n := p.node; n.limits != (Scarcity{}) && strings.Contains(format, "gives up the changes") {
+		n.overwhelmed = true
+	}
+	p.log("notice", format, args)
+}
 
 // Warnf implements jetstream.Log.
 func (p *process) Warnf(format string, args ...any) {

@@ -65,7 +65,18 @@ func (r *resource) use(now int64, d time.Duration) time.Duration {
 }
 
 // handle charges the processor for a message or a frame. A step takes no time, so the steps after it wait.
-func (n *Node) handle(bytes int) { n.processor.use(n.s.Now(), n.limits.Compute(0, 1, int64(bytes))) }
+func (n *Node) handle(bytes int) {
+	if n.processor.use(n.s.Now(), n.limits.Compute(0, 1, int64(bytes))) >= pauseLeast {
+		n.overwhelmed = true
+	}
+}
+
+// pauseLeast is the wait for the processor from which the peers may take a server for down.
+const pauseLeast = 500 * time.Millisecond
+
+// Overwhelmed reports whether scarcity has had the effect of a fault: the process has stood still for pauseLeast, or a leader has
+// given up changes whose commit slow followers have delayed by seconds.
+func (n *Node) Overwhelmed() bool { return n.overwhelmed }
 
 // occupy charges the processor and the disk for a call. The caller waits for the disk if it may be suspended.
 func (d *disk) occupy(c vfs.Call) {

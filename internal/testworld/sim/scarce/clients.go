@@ -181,7 +181,7 @@ func (p *publisher) take(m node.Message) {
 		p.s.Count("refusal for memory")
 	case refusal != nil && refusal.Code == api.ErrStreamTooManyRequests && p.Limits != (node.Scarcity{}):
 		p.s.Count("refusal of a stream that does not move")
-	case p.Event == crash:
+	case p.failed():
 		p.s.Count("refusal after a crash")
 	default:
 		p.fail(virtual.Refused, "message %d of %s: %v", number, p.name, err)

@@ -39,8 +39,11 @@ func Run(s *virtual.Scheduler, settings node.Settings, plants node.Plants) {
 		c.nodes[i].Limit(c.Limits)
 	}
 	c.recover(c.flood(r))
-	if m, err := advisories.Next(0); err == nil && c.Event == nothing && settings.BalanceDelay == 0 {
+	if m, err := advisories.Next(0); err == nil && c.Event == nothing && settings.BalanceDelay == 0 && !c.failed() {
 		c.fail(virtual.Deposed, "%s at %v", m.To, virtual.Elapsed(m.Sent))
+	}
+	if c.Event != crash && c.failed() {
+		c.s.Count("overwhelmed server")
 	}
 	c.verifyMessages()
 	if c.NewSubjects {
@@ -57,6 +60,11 @@ func Run(s *virtual.Scheduler, settings node.Settings, plants node.Plants) {
 
 func (c *cluster) fail(check virtual.Check, format string, args ...any) {
 	c.s.Abort(check, "%s\nplan: %+v", fmt.Sprintf(format, args...), c.plan)
+}
+
+// failed reports whether a server has crashed, or scarcity has had a like effect.
+func (c *cluster) failed() bool {
+	return c.Event == crash || slices.ContainsFunc(c.nodes, (*node.Node).Overwhelmed)
 }
 
 func streamName(i int) string { return fmt.Sprint("S", i) }
@@ -167,7 +175,7 @@ func (c *cluster) problem() string {
 		return "a server or a replica is missing, or a group has no leader"
 	}
 	for _, p := range c.publishers {
-		if open := len(p.records) - p.answered; open > 0 && c.Event != crash || p.conn.Unread() > 0 {
+		if open := len(p.records) - p.answered; open > 0 && !c.failed() || p.conn.Unread() > 0 {
 			return fmt.Sprintf("%s lacks %d answers, and its server has not read %d messages", p.name, open, p.conn.Unread())
 		}
 	}
