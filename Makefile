@@ -189,10 +189,10 @@ STATICCHECK := "$$($(GO) -C "$(CURDIR)/tools" tool -n staticcheck)"
 
 PLATFORMS ?= windows/amd64 darwin/arm64 freebsd/amd64 linux/arm64 linux/arm
 
-# Without Go's caches, this takes a fraction of the time of go vet.
+# Without Go's caches, this takes a fraction of the time of go vet. Its live data would fill the limit of FEW_COLLECTIONS.
 .PHONY: crossvet
 crossvet: ## the checks of go vet in all modules, and in the root module also for Windows, macOS, FreeBSD and ARM
-	@crossvet=$$($(GO) -C tools tool -n crossvet) here=$$($(GO) env GOOS)/$$($(GO) env GOARCH); \
+	@crossvet=$$($(GO) -C tools tool -n crossvet) here=$$($(GO) env GOOS)/$$($(GO) env GOARCH); export GOGC=100 GOMEMLIMIT=off; \
 	"$$crossvet" -platforms "$$here $(PLATFORMS)" ./...; \
 	"$$crossvet" -platforms $$here -tags invariants $(TAGGED); \
 	for module in $(MODULES) tools; do ( cd $$module && "$$crossvet" -platforms $$here -tags platforms,overload ./... ); done

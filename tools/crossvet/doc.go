@@ -3,5 +3,6 @@
 //	crossvet -platforms "darwin/arm64 windows/amd64" ./...
 //
 // It reads dependencies from their source, and parses each file once for all platforms. go vet would first compile
-// everything for each platform, and take several times as long.
+// everything for each platform, and take several times as long. It checks the types of all packages for each platform. The analysers
+// get a package again only if its files or the size of an int differ.
 package main

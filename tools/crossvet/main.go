@@ -6,6 +6,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"os"
 	"slices"
 	"strings"
@@ -52,7 +53,7 @@ func check(platform, tags string, patterns []string) error {
 	if n := packages.PrintErrors(all); n > 0 || len(all) == 0 {
 		return fmt.Errorf("%d errors in %d packages", n, len(all))
 	}
-	graph, err := checker.Analyze(analysers, all, nil)
+	graph, err := checker.Analyze(analysers, slices.DeleteFunc(all, seenBefore), nil)
 	if err != nil {
 		return err
 	}
@@ -62,6 +63,17 @@ func check(platform, tags string, patterns []string) error {
 		}
 	}
 	return nil
+}
+
+// seen has the packages that the analysers have got, by their files and the size of an int.
+var seen = map[string]bool{}
+
+// seenBefore reports whether an earlier platform had the same files in a package, and the same size of an int.
+func seenBefore(p *packages.Package) bool {
+	key := fmt.Sprint(p.ID, p.GoFiles, p.OtherFiles, p.TypesSizes.Sizeof(types.Typ[types.Int]))
+	before := seen[key]
+	seen[key] = true
+	return before
 }
 
 func findings(graph *checker.Graph) string {
