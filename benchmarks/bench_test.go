@@ -44,6 +44,19 @@ func build(folder, path, pkg string) {
 	}
 }
 
+// sample returns all cases of a sweep, or with -short one in every n.
+func sample[T any](t *testing.T, n int, all []T) (some []T) {
+	t.Helper()
+	if !testing.Short() {
+		return all
+	}
+	for i := 0; i < len(all); i += n {
+		some = append(some, all[i])
+	}
+	t.Logf("-short takes %d of %d cases; make whole runs all", len(some), len(all))
+	return some
+}
+
 // B1: every scenario that this machine can run ends well on both servers, with
 // every delivery accounted for. How fast is nobody's business here.
 func TestEveryScenario(t *testing.T) {
@@ -81,8 +94,8 @@ func TestEveryScenario(t *testing.T) {
 			continue
 		}
 		if family := s.Name[:2]; skipped[s.Name] == "" && testing.Short() {
-			if families[family]++; families[family]%4 != 1 {
-				skipped[s.Name] = "-short takes every fourth scenario of a kind; make whole runs it"
+			if families[family]++; families[family]%8 != 1 {
+				skipped[s.Name] = "-short takes every eighth scenario of a kind; make whole runs it"
 			}
 		}
 		t.Run(s.Name, func(t *testing.T) {
@@ -256,11 +269,11 @@ func TestYardstick(t *testing.T) {
 	t.Parallel()
 	yardstick := filepath.Join(t.TempDir(), "yardstick")
 	build(".", yardstick, "./cmd/yardstick")
-	for _, more := range [][]string{
+	for _, more := range sample(t, 3, [][]string{
 		{"-scenario", "2to10-1k"},
 		{"-scenario", "2to10-1k", "-clients", "goroutines", "-window", "0"},
 		{"-scenario", "rr1-64", "-clients", "goroutines"},
-	} {
+	}) {
 		args := append(more, "-a", binaries.peregrine, "-b", binaries.reference, "-pairs", "1", "-seconds", "0.01",
 			"-report", "results/run-2-cores.json")
 		out, err := exec.Command(yardstick, args...).CombinedOutput()

@@ -10,9 +10,9 @@ import (
 	"peregrine/internal/commands/bench"
 )
 
-func TestScenariosOfDoors(t *testing.T) { runExtensions(t, "doors", "500ms", "0.1") }
+func TestScenariosOfDoors(t *testing.T) { runExtensions(t, sampleOf(t, "doors"), "500ms", "0.1") }
 
-func TestScenariosOfQueues(t *testing.T) { runExtensions(t, "queues", "200ms", "0.02") }
+func TestScenariosOfQueues(t *testing.T) { runExtensions(t, sampleOf(t, "queues"), "200ms", "0.02") }
 
 func TestEverydayScenarios(t *testing.T) {
 	set := "everyday"
@@ -28,6 +28,20 @@ func TestBackupScenarios(t *testing.T) {
 		set = "backup-restore"
 	}
 	runExtensions(t, set, "200ms", "0.002")
+}
+
+// sampleOf returns the names of a sample of a set.
+func sampleOf(t *testing.T, set string) string {
+	t.Helper()
+	all, err := bench.FindScenarios(set)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var names []string
+	for _, s := range sample(t, 5, all) {
+		names = append(names, s.Name)
+	}
+	return strings.Join(names, ",")
 }
 
 // runExtensions runs a set of scenarios. Those for features that nats-server lacks have figures of one server.

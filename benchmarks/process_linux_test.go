@@ -162,7 +162,7 @@ func TestInterruptLeavesNothing(t *testing.T) {
 			return false
 		}
 	}
-	for _, c := range []struct {
+	for _, c := range sample(t, 2, []struct {
 		name string
 		args []string
 		when func(g *generator) bool
@@ -176,7 +176,7 @@ func TestInterruptLeavesNothing(t *testing.T) {
 		{"with a configuration", append(both, "--scenario", "imports-128"), loaded, syscall.SIGINT},
 		{"in the other seat", []string{"--reference", binaries.reference, "--pairs", "1", "--scenario", "storm", "--duration", "4s", "--no-ceiling"},
 			serves(binaries.reference), syscall.SIGINT},
-	} {
+	}) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			g := generate(t, c.args...)
@@ -218,7 +218,7 @@ func TestKilledGeneratorTakesItsServersAlong(t *testing.T) {
 // A server that dies, or stops answering, ends the run with its name and a code.
 func TestServerDiesOrHangs(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
+	for _, c := range sample(t, 6, []struct {
 		scenario string
 		sig      syscall.Signal
 		words    string
@@ -232,7 +232,7 @@ func TestServerDiesOrHangs(t *testing.T) {
 		{"1to1-128", syscall.SIGSTOP, "1to1-128 on peregrine: "},
 		{"tls1to1-128", syscall.SIGSTOP, "tls1to1-128 on peregrine: "},
 		{"rr1-64", syscall.SIGSTOP, "nothing has arrived for 5s"},
-	} {
+	}) {
 		t.Run(fmt.Sprint(c.scenario, " ", c.sig), func(t *testing.T) {
 			t.Parallel()
 			args := []string{"--scenario", c.scenario, "--duration", "1h", "--no-ceiling", "--pairs", "1"}

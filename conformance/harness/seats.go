@@ -64,11 +64,13 @@ func Compare(t *testing.T, fn func(t *testing.T, seat Seat) string) {
 var Pairs = [][2]Seat{{Reference, Reference}, {Peregrine, Peregrine}, {Peregrine, Reference}, {Reference, Peregrine}}
 
 // ComparePairs is Compare for two servers: fn runs with all pairs concurrently, and all outcomes must be those of two reference servers.
+// With -short, the name of the test chooses one of the three pairs with a Peregrine.
 func ComparePairs(t *testing.T, fn func(t *testing.T, seats [2]Seat) string) {
 	t.Helper()
-	outcomes := make([]string, len(Pairs))
+	pairs := append([][2]Seat{Pairs[0]}, Sample(t, Pairs[1:], len(Pairs)-1)...)
+	outcomes := make([]string, len(pairs))
 	t.Run("pairs", func(t *testing.T) {
-		for i, seats := range Pairs {
+		for i, seats := range pairs {
 			t.Run(seats[0].String()+"-"+seats[1].String(), func(t *testing.T) {
 				t.Parallel()
 				outcomes[i] = fn(t, seats)
@@ -76,7 +78,7 @@ func ComparePairs(t *testing.T, fn func(t *testing.T, seats [2]Seat) string) {
 		}
 	})
 	got := map[string]string{}
-	for i, seats := range Pairs[1:] {
+	for i, seats := range pairs[1:] {
 		got[fmt.Sprint(seats)] = outcomes[i+1]
 	}
 	Accept(t, outcomes[0], Same(got), func(t *testing.T) string { return fn(t, Pairs[0]) })
