@@ -122,7 +122,8 @@ func (p *publisher) answered(c *client, m *message, answer node.Message) error {
 	if m.tries > 1 {
 		return nil
 	}
-	if p.newest != nil && (m.number > p.newest.number) != (ack.Seq > p.seq) {
+	// A stream in memory that has lost all its replicas begins again with sequence 1.
+	if p.newest != nil && p.holds(p.newest.promise) && (m.number > p.newest.number) != (ack.Seq > p.seq) {
 		c.fail(virtual.Disorder, "%v and %v were sent in the other order", m, p.newest)
 	}
 	p.newest, p.seq = m, ack.Seq
