@@ -100,8 +100,13 @@ func (h *hub) judge(c *client, got map[string]int, began int64, lasting bool) {
 			c.connect()
 			return problem()
 		})
-	} else if !h.s.Wait(time.Second, func() bool { return problem() == "" }) && !lasting && c.online() && !h.troubled(began, h.s.Now()) {
-		h.s.Abort(virtual.Outdated, "%s", problem())
+	} else {
+		complete := func() bool { return problem() == "" }
+		excused := func() bool { return lasting || !c.online() || h.troubled(began, h.s.Now()) }
+		// A distant server needs more than a second for the round trips of its flushes.
+		if !h.s.Wait(time.Second, complete) && !excused() && !h.s.Wait(2*time.Second, complete) && !excused() {
+			h.s.Abort(virtual.Outdated, "%s", problem())
+		}
 	}
 	if problem() == "" {
 		h.s.Count("subscription with the newest values")
