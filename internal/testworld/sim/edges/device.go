@@ -3,6 +3,7 @@ package edges
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -89,13 +90,17 @@ func (e *edge) prepare() bool {
 	jobs := api.StreamConfig{Name: "JOBS", Subjects: []string{"jobs." + e.name}, Retention: api.RetentionWorkQueue, Storage: api.StorageFile}
 	worker := api.CreateConsumerRequest{Stream: "JOBS",
 		Config: api.ConsumerConfig{Durable: "WORK", AckPolicy: api.AckExplicit, AckWait: 1000 * day}}
-	var info api.StreamInfo
+	var list struct{ Consumers []api.ConsumerInfo }
 	if c.call("STREAM.CREATE.DATA", &data, nil) != nil || c.call("STREAM.CREATE.JOBS", &jobs, nil) != nil ||
-		c.call("CONSUMER.CREATE.JOBS.WORK", &worker, nil) != nil || c.call("STREAM.INFO.DATA", nil, &info) != nil {
+		c.call("CONSUMER.CREATE.JOBS.WORK", &worker, nil) != nil || c.call("CONSUMER.LIST.DATA", nil, &list) != nil {
 		return false
 	}
-	if e.retention == api.RetentionInterest && info.State.Consumers == 0 {
-		return false // the stream would keep nothing
+	keepsOwed := func(info api.ConsumerInfo) bool {
+		filters := slices.DeleteFunc(append(info.Config.FilterSubjects, info.Config.FilterSubject), func(f string) bool { return f == "" })
+		return len(filters) == 0 || slices.Contains(filters, e.name+"."+kinds[0]) || slices.Contains(filters, e.name+".*")
+	}
+	if e.retention == api.RetentionInterest && !slices.ContainsFunc(list.Consumers, keepsOwed) {
+		return false // each source has a consumer of its own, and they do not come at once
 	}
 	e.prepared, e.unfinished = life, nil
 	return true
