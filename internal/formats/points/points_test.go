@@ -591,3 +591,43 @@ func TestReturnsAreOrderedByTerms(t *testing.T) {
 	f(5, time.Second, true)
 	f(5, -time.Second, false)
 }
+
+// A table that has read only some indexes would give a new point an outdated parent.
+func TestTableIsNotCurrentAfterAFailedRead(t *testing.T) {
+	t.Parallel()
+	w, s := filled(t)
+	access := must(w.place.Access(t.Context(), 1, false, w.random.Uint64))
+	w.publish("a", 1, 100)
+	w.server(2).round("a")
+	w.bucket.SetFault(func(_ context.Context, _, name string, do func() error) error {
+		if strings.HasPrefix(name, kindIndex) {
+			return errInjected
+		}
+		return do()
+	})
+	if err := s.table.Refresh(t.Context(), w.place); !errors.Is(err, errInjected) || s.table.Current(access) {
+		t.Errorf("current: %v, after %v", s.table.Current(access), err)
+	}
+	w.bucket.SetFault(nil)
+	if err := s.table.Refresh(t.Context(), w.place); err != nil || !s.table.Current(access) {
+		t.Errorf("current: %v, after %v", s.table.Current(access), err)
+	}
+}
+
+func TestOwnStartWithoutAnAnswerIsNoClone(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, "")
+	access := func() Access { return must(w.place.Access(t.Context(), 1, true, w.random.Uint64)) }
+	outdated := access()
+	start := must(w.place.Announce(t.Context(), outdated, 1, "", w.random.Uint64))
+	w.bucket.SetFault(func(_ context.Context, _, _ string, do func() error) error { return errors.Join(do(), errInjected) })
+	start, err := w.place.Announce(t.Context(), outdated, 1, start, w.random.Uint64)
+	w.bucket.SetFault(nil)
+	if err == nil || access().Cloned(start) {
+		t.Errorf("cloned: %v, after %v", access().Cloned(start), err)
+	}
+	must(w.place.Announce(t.Context(), access(), 1, "", w.random.Uint64))
+	if !access().Cloned(start) {
+		t.Error("the start of another process is not noticed")
+	}
+}

@@ -93,6 +93,7 @@ func (w *Writer) Finish(ctx context.Context, p *Place, t *Table, now int64) erro
 		t.enter(h)
 	}
 	t.seen[w.ID] = max(t.seen[w.ID], r.b)
+	t.loaded = t.loaded && !t.behind // it may lack an earlier index of this writer, which seen now covers
 	t.note(object{name: r.name, a: r.a, b: r.b, modified: now})
 	return nil
 }

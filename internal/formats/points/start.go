@@ -20,11 +20,14 @@ func (p *Place) Announce(ctx context.Context, a Access, writer uint64, own strin
 	if a.listed.has(own) && !slices.ContainsFunc(list, func(o object) bool { return o.name != own && o.b >= mine.b }) {
 		return own, nil
 	}
+	if own == "" {
+		mine.c = random() // all starts of a process have the same, so it knows one for which it has got no answer
+	}
 	var older []string
 	for _, o := range list {
 		older, mine.b = append(older, o.name), max(mine.b, o.b)
 	}
-	name := nameOf(kindStart, writer, mine.b+1, random(), 0)
+	name := nameOf(kindStart, writer, mine.b+1, mine.c, 0)
 	if err := p.mark(ctx, name); err != nil {
 		return own, err
 	}
@@ -35,7 +38,7 @@ func (p *Place) Announce(ctx context.Context, a Access, writer uint64, own strin
 // Cloned reports whether another process has announced the writer of a start after that start, which may be empty.
 func (a Access) Cloned(start string) bool {
 	mine, ok := parseName(start)
-	return ok && slices.ContainsFunc(a.starts(mine.a), func(o object) bool { return o.b > mine.b })
+	return ok && slices.ContainsFunc(a.starts(mine.a), func(o object) bool { return o.b > mine.b && o.c != mine.c })
 }
 
 // NextSuccession returns the succession after Reclaim.

@@ -38,6 +38,7 @@ type Table struct {
 	baseLost bool
 
 	loaded bool
+	behind bool              // the last reading of the indexes has failed
 	source string            // the heads that the table began with; may be empty
 	newest map[uint64]object // the last index of each writer
 	oldest object            // of the indexes; without a name if there is none
@@ -60,8 +61,8 @@ func (t *Table) Select(wanted func(*Head) bool) (list []*Head) {
 	return list
 }
 
-// Current reports whether the table has been read, and nobody has stored newer heads.
-func (t *Table) Current(a Access) bool { return t.loaded && t.source == a.Heads }
+// Current reports whether the table has been read completely, and nobody has stored newer heads.
+func (t *Table) Current(a Access) bool { return t.loaded && !t.behind && t.source == a.Heads }
 
 // Oldest returns the time from which the oldest index ages, as far as the table knows one.
 func (t *Table) Oldest(keep time.Duration) (at int64, ok bool) {
@@ -135,7 +136,7 @@ func (t *Table) followWith(ctx context.Context, p *Place, l *listing, visit func
 			return err
 		}
 	}
-	t.oldest = object{}
+	t.oldest, t.behind = object{}, true
 	for _, o := range l.indexes {
 		t.note(o)
 		if o.b <= t.seen[o.a] {
@@ -156,6 +157,7 @@ func (t *Table) followWith(ctx context.Context, p *Place, l *listing, visit func
 		}
 		t.seen[o.a], t.applied = o.b, append(t.applied, o.name)
 	}
+	t.behind = false
 	return nil
 }
 
