@@ -76,7 +76,7 @@ func (p *publisher) pipeline(c *client, list []*message, ids bool) (err error) {
 		m.tries, m.refused = m.tries+1, false
 		c.send(subjectOf(p.name, m.subject), p.headerOf(c, m, ids), p.payload(m.number, m.size))
 	}
-	answered := make([]bool, len(list))
+	answers := make([][]byte, len(list)) // nil: none yet
 	for left := len(list); left > 0 && err == nil; {
 		var answer node.Message
 		if answer, err = c.next(); err != nil {
@@ -86,17 +86,17 @@ func (p *publisher) pipeline(c *client, list []*message, ids bool) (err error) {
 		if request < first {
 			continue // about an earlier batch
 		}
-		if answered[request-first] {
-			p.answeredAgain(c, list[request-first], answer)
+		if earlier := answers[request-first]; earlier != nil {
+			p.answeredAgain(c, list[request-first], earlier, answer)
 			continue
 		}
 		if err = p.answered(c, list[request-first], answer); err == nil {
-			answered[request-first] = true
+			answers[request-first] = append([]byte{}, answer.Payload...)
 			left--
 		}
 	}
 	for i, m := range list {
-		if ids && !answered[i] {
+		if ids && answers[i] == nil {
 			p.retry = append(p.retry, m)
 		}
 	}
@@ -131,9 +131,8 @@ func (p *publisher) answered(c *client, m *message, answer node.Message) error {
 }
 
 // answeredAgain checks a second answer to one attempt. After a broken route, the gate repeats a publish whose answer may still come.
-func (p *publisher) answeredAgain(c *client, m *message, answer node.Message) {
-	ack, err := c.decodeAck(answer)
-	if err != nil || !p.clustered() || ack.Seq != m.seq || ack.Duplicate && m.tries == 1 {
+func (p *publisher) answeredAgain(c *client, m *message, earlier []byte, answer node.Message) {
+	if _, err := c.decodeAck(answer); err != nil || !p.clustered() || string(answer.Payload) != string(earlier) {
 		c.fail(virtual.Twice, "%v has a second answer: %s%s", m, answer.Header, answer.Payload)
 	}
 	p.s.Count("repeated acknowledgement")
