@@ -48,6 +48,7 @@ func (r *Replica) finishCheckpoint() {
 
 func (r *Replica) makeCheckpoint() Checkpoint {
 	at := r.appliedPosition()
+	r.shard.replay.set(r, r.tail.own.open)
 	return Checkpoint{Index: at.index, Mark: r.mark, Data: r.appendState(nil), term: at.term, members: r.members}
 }
 

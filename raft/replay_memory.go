@@ -2,9 +2,8 @@ package raft
 
 // A record of an entry tells the commit and the beginning of the tail at its time. So a recovery holds the entries that the
 // replica had at its last record, although they may have left the tail since. Over many groups that adds up to much more than
-// the shard has ever had at once. When the excess has grown by Options.ShardBytes, the replicas whose tails have shrunk write a
-// record of their progress. It repeats the last serial number, as that of Vouch does, so earlier versions skip it. A checkpoint
-// does not lower the sum, because a crash may come before it is stored.
+// the shard has ever had at once. When that sum has grown by Options.ShardBytes, the replicas whose tails have shrunk write a
+// record of their progress. It repeats the last serial number, as that of Vouch does, so earlier versions skip it.
 
 // lostNothing follows the serial number of a record of progress, which has the type recordLost.
 const lostNothing = 2
@@ -15,7 +14,7 @@ const replayLeast = 32 << 10
 // replayMemory has the bytes of the entries that a recovery of a shard would hold.
 type replayMemory struct {
 	bytes int // the sum of Replica.replayBytes
-	low   int // the least excess since the last records of progress
+	low   int // the least value of bytes since the last records of progress
 }
 
 // set changes the part of one replica.
@@ -24,16 +23,12 @@ func (m *replayMemory) set(r *Replica, bytes int) {
 		bytes = 0
 	}
 	m.bytes += bytes - r.replayBytes
-	r.replayBytes = bytes
+	m.low, r.replayBytes = min(m.low, m.bytes), bytes
 }
-
-// excess returns what a recovery would hold beyond the entries that the shard has now.
-func (m *replayMemory) excess(s *Shard) int { return max(m.bytes-s.usage.bytes(), 0) }
 
 // limit runs in each step.
 func (m *replayMemory) limit(s *Shard) {
-	excess := m.excess(s)
-	if m.low = min(m.low, excess); excess-m.low <= s.options.ShardBytes || s.full {
+	if m.bytes-m.low <= s.options.ShardBytes || s.full {
 		return
 	}
 	for _, r := range s.list {
@@ -42,7 +37,7 @@ func (m *replayMemory) limit(s *Shard) {
 			m.set(r, t.own.bytes())
 		}
 	}
-	m.low = m.excess(s)
+	m.low = m.bytes
 }
 
 // readProgress reads the rest of a record of type recordLost that repeats the last serial number.

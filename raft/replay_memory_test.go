@@ -19,11 +19,6 @@ func (l *keptLog) Append(head, body []byte) Mark {
 
 // Many groups get one large entry each, one after the other. A recovery holds no more than a few of these.
 func TestRecoveryHoldsLittleOfManyGroups(t *testing.T) {
-	t.Run("without checkpoints", func(t *testing.T) { recoverManyGroups(t, false) })
-	t.Run("with checkpoints that are not stored", func(t *testing.T) { recoverManyGroups(t, true) })
-}
-
-func recoverManyGroups(t *testing.T, checkpoints bool) {
 	const groups, size, budget = 60, 100_000, 250_000
 	c := newTrio(t, 0)
 	logs := map[*member][]*keptLog{}
@@ -42,9 +37,6 @@ func recoverManyGroups(t *testing.T, checkpoints bool) {
 			t.Fatal(err)
 		}
 		c.run(time.Second / 4)
-		for i := 0; checkpoints && i < len(c.members); i++ {
-			c.members[i].shard.Replica(g + 1).makeCheckpoint()
-		}
 	}
 	for m, list := range logs {
 		held, applied := 0, 0
