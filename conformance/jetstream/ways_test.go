@@ -102,9 +102,7 @@ var ways = map[string]func(c *cell){
 		c.fill()
 		_, archive := backup(c.t, c.nc, c.name)
 		c.request("STREAM.DELETE.NAME", "")
-		restoring <- struct{}{}
-		defer func() { <-restoring }()
-		refused := tryRestore(c.t, c.nc, c.name, c.named(config("NAME", ownSubjects, c.rule.config)), archive)
+		refused := c.restore(archive)
 		c.note(refused)
 		if refused != "" {
 			c.ask("STREAM.DELETE.NAME", "") // nats-server keeps what it has restored so far
@@ -114,8 +112,9 @@ var ways = map[string]func(c *cell){
 	},
 }
 
-// restoring limits the restores that run at once. A busy nats-server ends those whose next chunk has waited for 5 s.
-var restoring = make(chan struct{}, 4)
+// restoring keeps a restore apart from all requests that add or remove a stream. A restore in nats-server reads the account's map of
+// streams without its lock, and the process dies if that map changes meanwhile.
+var restoring sync.RWMutex
 
 // TestWays covers the table of ways into a stream against its rules. In each cell, both servers give
 // the same answers and end with the same messages.
@@ -192,11 +191,21 @@ func (c *cell) note(answer string)       { c.answers = append(c.answers, answer)
 
 func (c *cell) ask(endpoint, body string) []byte {
 	c.t.Helper()
+	if strings.HasPrefix(endpoint, "STREAM.CREATE.") || strings.HasPrefix(endpoint, "STREAM.DELETE.") {
+		restoring.RLock()
+		defer restoring.RUnlock()
+	}
 	m, err := c.nc.Request(c.named("$JS.API."+endpoint), []byte(c.named(body)), harness.Patience)
 	if err != nil {
 		c.t.Fatalf("%s: %v", endpoint, err)
 	}
 	return m.Data
+}
+
+func (c *cell) restore(archive []byte) (refused string) {
+	restoring.Lock()
+	defer restoring.Unlock()
+	return tryRestore(c.t, c.nc, c.name, c.named(config("NAME", ownSubjects, c.rule.config)), archive)
 }
 
 // request notes the error of a request, and reports whether there was none.
