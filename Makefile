@@ -236,13 +236,7 @@ engine: ## tests of the loops, the server and all of conformance with another en
 
 .PHONY: fuzz
 fuzz: ## every fuzz test for FUZZTIME (10s)
-	@failed=; for package in $$($(GO) list ./...); do \
-		for target in $$(grep -hsoE '^func Fuzz[A-Za-z0-9_]*' ".$${package#peregrine}"/*_test.go | cut -c6-); do \
-			echo "$$package $$target"; \
-			$(GO) test -vet=off -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) "$$package" || failed+=" $$target"; \
-		done; \
-	done; \
-	[ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
+	@GO=$(GO) tools/fuzz $(FUZZTIME)
 
 .PHONY: sweep
 sweep: ## damage every byte of the storage engine's files, cut them at every length, and fail every disk call (an hour; test takes a sample)
