@@ -42,8 +42,11 @@ var everydayScenarios = concat(
 // onOneAndThree returns a scenario for one server, and the same for three servers with three replicas.
 func onOneAndThree(name, title, doc string, work func(*day)) []*Scenario {
 	one := Scenario{Name: "everyday-" + name, Title: title, Doc: doc, Main: "cpu_us_per_msg", Group: groupEveryday, AtLeast: everydayTime}
-	if name == "rest" {
+	switch name {
+	case "rest":
 		one.Main = "own_all_mb"
+	case "requests":
+		one.coreOnly = true
 	}
 	one.run = func(r *run) error {
 		return withQueue(r, func(q *queue) error {

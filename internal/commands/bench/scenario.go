@@ -151,6 +151,7 @@ type Scenario struct {
 
 	fault       *fault        // of a failover scenario
 	replicas    bool          // a scenario about queues, everyday rates, edges, MQTT or scaling has three servers
+	coreOnly    bool          // a scenario about everyday rates stores no message
 	memoryLimit int64         // bytes that the server is told to keep to; 0: no limit
 	smallDisk   bool          // the streams are on a file system of smallDiskBytes
 	pinned      bool          // Peregrine has one CPU, the generator another one

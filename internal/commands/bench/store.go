@@ -28,7 +28,7 @@ var syncTexts = [...]string{
 
 // syncing returns Sync, also for the groups that start their servers with JetStream by themselves.
 func (s *Scenario) syncing() syncing {
-	if s.Sync == syncNothing && slices.Contains([]string{groupEveryday, groupQueues, groupEdges, groupBackup}, s.Group) {
+	if s.Sync == syncNothing && !s.coreOnly && slices.Contains([]string{groupEveryday, groupQueues, groupEdges, groupBackup}, s.Group) {
 		return syncDefaults
 	}
 	return s.Sync
