@@ -599,18 +599,41 @@ func TestTableIsNotCurrentAfterAFailedRead(t *testing.T) {
 	access := must(w.place.Access(t.Context(), 1, false, w.random.Uint64))
 	w.publish("a", 1, 100)
 	w.server(2).round("a")
-	w.bucket.SetFault(func(_ context.Context, _, name string, do func() error) error {
-		if strings.HasPrefix(name, kindIndex) {
-			return errInjected
-		}
-		return do()
-	})
+	w.bucket.SetFault(failIndexes)
 	if err := s.table.Refresh(t.Context(), w.place); !errors.Is(err, errInjected) || s.table.Current(access) {
 		t.Errorf("current: %v, after %v", s.table.Current(access), err)
 	}
 	w.bucket.SetFault(nil)
 	if err := s.table.Refresh(t.Context(), w.place); err != nil || !s.table.Current(access) {
 		t.Errorf("current: %v, after %v", s.table.Current(access), err)
+	}
+}
+
+func failIndexes(_ context.Context, _, name string, do func() error) error {
+	if strings.HasPrefix(name, kindIndex) {
+		return errInjected
+	}
+	return do()
+}
+
+func TestFinishAfterAFailedReadSkipsNoIndex(t *testing.T) {
+	t.Parallel()
+	w, s := filled(t)
+	last := w.publish("b", 1, 100).last
+	s.round("b")
+	w.publish("a", 1, 100)
+	must(s.begin("a"))
+	s.table.source = "" // as after the pruning of another server, the table begins again with the stored heads
+	w.bucket.SetFault(failIndexes)
+	if err := s.table.Refresh(t.Context(), w.place); !errors.Is(err, errInjected) {
+		t.Fatal(err)
+	}
+	w.bucket.SetFault(nil)
+	if err := errors.Join(s.finish(), s.table.Refresh(t.Context(), w.place)); err != nil {
+		t.Fatal(err)
+	}
+	if got := s.table.Head(Key{"A", "b"}).Last; got != last {
+		t.Errorf("the newest point ends at %d, want %d", got, last)
 	}
 }
 
