@@ -35,7 +35,7 @@ func (s failing) run(r *run) error {
 	if err != nil {
 		return err
 	}
-	if err := s.reach(r); err != nil {
+	if err := s.reach(r, retryInSilence); err != nil {
 		return err
 	}
 	if err := r.pause(time.Second); err != nil { // all replicas become current
@@ -45,7 +45,7 @@ func (s failing) run(r *run) error {
 	if err := r.target.members[victim].cmd.Process.Signal(s.signal); err != nil {
 		return err
 	}
-	if err := s.reach(r); err != nil {
+	if err := s.reach(r, retryAlways); err != nil {
 		return fmt.Errorf("after the fault: %w", err)
 	}
 	r.values["failover_s"] = time.Since(start).Seconds()
@@ -86,8 +86,16 @@ func (s failing) idle(r *run, m *manager) error {
 	return nil
 }
 
+// retrying says when the streams without an acknowledgement get another message.
+type retrying uint8
+
+const (
+	retryAlways    retrying = iota // after each pause, as clients with a timeout do
+	retryInSilence                 // after a pause without any acknowledgement, so that slow servers are left without a backlog
+)
+
 // reach publishes to each stream again and again, and returns when each one has acknowledged a message.
-func (s failing) reach(r *run) error {
+func (s failing) reach(r *run, retry retrying) error {
 	c, err := r.dial()
 	if err != nil {
 		return err
@@ -103,7 +111,7 @@ func (s failing) reach(r *run) error {
 		open[m.streamName(i, s.streams)] = i
 	}
 	r.write(func() error {
-		for {
+		for before := 0; ; {
 			var out []byte
 			for i := range reached {
 				if !reached[i].Load() {
@@ -112,6 +120,11 @@ func (s failing) reach(r *run) error {
 			}
 			if out == nil {
 				return nil
+			}
+			advanced := len(out) < before
+			before = len(out)
+			if advanced && retry == retryInSilence {
+				out = nil
 			}
 			// Many streams get at most 10,000 messages a second.
 			if err := errors.Join(c.write(out), r.pause(max(10*time.Millisecond, time.Duration(s.streams)*100*time.Microsecond))); err != nil {
