@@ -60,3 +60,16 @@ func TestReportNamesTheHost(t *testing.T) {
 		}
 	}
 }
+
+func TestReportClaimsNoQuietThatWasNotMeasured(t *testing.T) {
+	f := func(values Values, want string) {
+		t.Helper()
+		var r Report
+		r.add(Comparison{Scenario: replicated[0], A: []Result{{Values: values}}})
+		if got := r.quietness(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	f(Values{}, "the load of other processes was not measured")
+	f(Values{othersCores: 0}, "other processes used 0.00 cores meanwhile")
+}

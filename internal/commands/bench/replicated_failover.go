@@ -74,6 +74,7 @@ func (s failing) idle(r *run, m *manager) error {
 	if err != nil {
 		return err
 	}
+	r.recordShares(seen)
 	r.values["idle_cpu_pct"] = 100 * seen.exact.Seconds() / seen.wall.Seconds()
 	for _, pid := range r.target.pids() {
 		resident, _, err := probe.ReadMemory(pid)

@@ -115,12 +115,13 @@ func (r *Report) add(c Comparison) *ScenarioReport {
 }
 
 // overall returns the median of a metric over all runs of both servers.
-func (r *Report) overall(metric string) float64 {
-	var all []float64
+func (r *Report) overall(metric string) float64 { return spreadOf(r.samples(metric)).Median }
+
+func (r *Report) samples(metric string) (all []float64) {
 	for _, s := range r.Scenarios {
 		all = append(append(all, s.A[metric]...), s.B[metric]...)
 	}
-	return spreadOf(all).Median
+	return all
 }
 
 // disturbed reports whether other processes or the host have disturbed most runs.
@@ -131,6 +132,9 @@ func (r *Report) disturbed() bool {
 // quietness describes how much other processes and the host disturbed the measurement.
 func (r *Report) quietness() string {
 	text := fmt.Sprintf("other processes used %.2f cores meanwhile", r.OtherCores)
+	if len(r.samples(othersCores)) == 0 {
+		text = "the load of other processes was not measured"
+	}
 	if stolen := r.overall(stolenPct); stolen > 0 {
 		text += fmt.Sprintf(", and the host took %.1f %% of the time", stolen)
 	}
