@@ -84,7 +84,11 @@ type arrival struct{ subject, body string }
 // startTraffic uses each of the servers for one sender with acknowledgements and one without. The first one also has a consumer.
 func startTraffic(c *client, servers ...int) *traffic {
 	c.Helper()
-	return startTrafficEvery(2*time.Millisecond, c, servers...)
+	period := 2 * time.Millisecond
+	if harness.UnderQEMU() { // the senders never wait, so they must stay below the rate of the servers
+		period *= 10
+	}
+	return startTrafficEvery(period, c, servers...)
 }
 
 func startTrafficEvery(period time.Duration, c *client, servers ...int) *traffic {
