@@ -127,18 +127,13 @@ func (w *traffic) receive(m jetstream.Msg) {
 	}
 }
 
-func (w *traffic) arrivals() int {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return len(w.received)
-}
-
 // flows waits until the consumer has got further messages.
 func (w *traffic) flows() {
 	w.Helper()
-	before := w.arrivals()
+	count := func() int { w.mu.Lock(); defer w.mu.Unlock(); return len(w.received) }
+	before := count()
 	w.await("further messages", func() error {
-		if w.arrivals() < before+20 && !w.disturbed() {
+		if count() < before+20 && !w.disturbed() {
 			return errors.New("the consumer is stalled")
 		}
 		return nil
@@ -166,7 +161,24 @@ func (w *traffic) verify() bool {
 		total += s.sent
 		w.must(s.nc.FlushTimeout(*patience))
 	}
-	w.awaitAll(total)
+	w.await("all messages and answers", func() error {
+		w.mu.Lock()
+		n := len(w.received)
+		w.mu.Unlock()
+		open := 0
+		for _, s := range w.senders {
+			s.mu.Lock()
+			open += len(s.open)
+			s.mu.Unlock()
+		}
+		if w.disturbed() {
+			return nil
+		}
+		if err := w.differs(fmt.Sprint(total, total, 0), w.info().State.Msgs, n, open); err != nil {
+			return fmt.Errorf("%w%s", err, w.losses())
+		}
+		return nil
+	})
 	if w.disturbed() {
 		return false
 	}
@@ -187,31 +199,6 @@ func (w *traffic) verify() bool {
 	}
 	w.Logf("%d messages; the longest wait for an acknowledgement was %v", total, longest)
 	return true
-}
-
-// awaitAll waits for all messages and answers, for as long as the consumer advances. Under an emulator its backlog can take minutes.
-func (w *traffic) awaitAll(total int) {
-	w.Helper()
-	const progress = 1000
-	for done := false; !done; {
-		before := w.arrivals()
-		w.await("all messages and answers", func() error {
-			n, open := w.arrivals(), 0
-			for _, s := range w.senders {
-				s.mu.Lock()
-				open += len(s.open)
-				s.mu.Unlock()
-			}
-			if done = w.disturbed(); done || n >= before+progress {
-				return nil
-			}
-			if err := w.differs(fmt.Sprint(total, total, 0), w.info().State.Msgs, n, open); err != nil {
-				return fmt.Errorf("%w%s", err, w.losses())
-			}
-			done = true
-			return nil
-		})
-	}
 }
 
 // losses describes the messages of each sender that the consumer has not got.
