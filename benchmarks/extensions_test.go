@@ -65,5 +65,8 @@ func runExtensions(t *testing.T, set, duration, scale string) {
 			(len(got.B) > 0) != (s.Name == "queue-serial" || strings.HasPrefix(s.Name, "everyday")) {
 			t.Errorf("%s has no figure %s, or the wrong servers\n%s", s.Name, s.Main, &out)
 		}
+		if got := r.Scenarios[i].A; len(got["own_all_mb"]) != len(got["rss_all_mb"]) {
+			t.Errorf("%s does not have private and resident memory side by side\n%s", s.Name, &out)
+		}
 	}
 }

@@ -49,4 +49,5 @@ func (d *day) measureCosts(work func() (messages int, err error)) {
 	d.values["switches_per_msg"] = float64(after.switches-before.switches) / n
 	d.values["written_kib_per_msg"] = float64(after.written-before.written) / 1024 / n
 	d.values["rss_all_mb"] = float64(after.peak) / mebibyte
+	d.values["own_all_mb"] = float64(after.private) / mebibyte // at the end: sampling for the peak would count as the machine's CPU time
 }

@@ -62,6 +62,19 @@ func TestMarkdownOfEverydayRates(t *testing.T) {
 	}
 }
 
+func TestMarkdownHasAllFiguresButDetails(t *testing.T) {
+	r := &Report{Seats: []Seat{{Name: "new"}}}
+	values := Values{"time_s": 1, "own_receiver_mb": 2, "generator_cores": 3}
+	r.add(Comparison{Scenario: scenarioNamed("replicated-catchup"), A: []Result{{Values: values, hist: newHistogram()}}})
+	var text strings.Builder
+	if err := r.Markdown(&text); err != nil {
+		t.Fatal(err)
+	}
+	if got := text.String(); !strings.Contains(got, "memory of the receiver, MiB | 2.00 |") || strings.Contains(got, "generator's share") {
+		t.Errorf("want the receiver's memory, and not the generator's share:\n%s", got)
+	}
+}
+
 func TestReportSurvivesItsFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report.json")
 	r := sample()

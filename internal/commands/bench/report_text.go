@@ -94,19 +94,9 @@ func ratioSpread(m Metric, all map[string]Spread) string {
 	return fmt.Sprintf("%.2f–%.2f", q.Min, q.Max)
 }
 
-// markdownMetrics are the columns of the summary table after the scenario's
-// main figure.
-var markdownMetrics = []string{"msgs_per_s", "cpu_us_per_msg", "lat_p50_us", "lat_p99_us", "lat_p999_us",
-	"kib_per_conn", "kib_per_asset", "own_server_mb", "rss_server_mb", "own_peak_mb", "rss_peak_mb", "rss_after_mb", "longest_turn_us"}
-
-// realMetrics are further figures of the summary table. Only scenarios of real work have them.
-var realMetrics = []string{
-	"put_watched_us", "put_alone_us", "wait_consumers_ms", "wait_subjects_ms", "wait_last_ms", "wait_backup_ms", "wait_purge_ms",
-	"wait_limits_ms", "wait_removal_ms", "wait_calm_ms", "beyond_live12_mb", "live_mb", "limit_pct", "time_s", "cpu_ms", "disk_mb", "written_mb",
-}
-
-// everydayMetrics are those that only the scenarios of everyday rates have.
-var everydayMetrics = []string{"machine_us_per_msg", "switches_per_msg", "written_kib_per_msg", "own_all_mb", "rss_all_mb"}
+// detailMetrics are left out of the summary table, unless one is the main figure of its scenario.
+var detailMetrics = []string{"mb_per_s", "cpu_user_us_per_msg", "cpu_sys_us_per_msg", "msgs_per_cpu_s", "lat_p90_us", "lat_max_us",
+	"churn_per_s", "long_turns", "server_cores", "generator_cores", othersCores, stolenPct}
 
 // Markdown writes the whole report.
 func (r *Report) Markdown(out io.Writer) error {
@@ -177,7 +167,7 @@ func (r *Report) markdownRows(w io.Writer, s *ScenarioReport) {
 }
 
 func (s *ScenarioReport) shows(metric string) bool {
-	return metric == s.Main || slices.Contains(slices.Concat(markdownMetrics, realMetrics, everydayMetrics), metric)
+	return metric == s.Main || !slices.Contains(detailMetrics, metric)
 }
 
 // syncShort returns the first word of the sync policy.
