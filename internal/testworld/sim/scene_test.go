@@ -32,8 +32,8 @@ type scene struct {
 // play runs a script with some seeds.
 func play(t *testing.T, servers int, count uint64, script func(*scene), adjust ...func(*node.Settings)) {
 	seeds.Each(t, max(seeds.Count((count+2)/3, count), *runs), func(t *testing.T, seed uint64) {
-		c := &scene{Scheduler: virtual.New(seed), conns: map[*node.Node]*node.Conn{}}
-		if c.Trace = c; *trace != "" {
+		c := newScene(seed)
+		if *trace != "" {
 			f, err := os.Create(*trace)
 			if err != nil {
 				t.Fatal(err)
@@ -43,24 +43,34 @@ func play(t *testing.T, servers int, count uint64, script func(*scene), adjust .
 			defer w.Flush()
 			c.Trace = io.MultiWriter(c, w)
 		}
-		settings := node.Draw(c.Random("settings"), servers)
-		settings.Window = 8 << 10
-		for _, f := range adjust {
-			f(&settings)
-		}
-		failure := c.Run(func() {
-			c.network = node.NewNetwork(c.Scheduler)
-			for range servers {
-				c.nodes = append(c.nodes, c.network.Start(settings, node.Plants{}))
-			}
-			c.Sleep(5 * time.Second)
-			script(c)
-			for _, n := range c.nodes {
-				n.ShutDown()
-			}
-		})
-		if failure != nil {
+		if settings, failure := c.perform(servers, script, adjust...); failure != nil {
 			t.Fatalf("%v\nsettings: %+v\n%s", failure, settings, strings.Join(c.log[max(len(c.log)-60, 0):], ""))
+		}
+	})
+}
+
+func newScene(seed uint64) *scene {
+	c := &scene{Scheduler: virtual.New(seed), conns: map[*node.Node]*node.Conn{}}
+	c.Trace = c
+	return c
+}
+
+// perform starts the servers, runs a script, and stops them.
+func (c *scene) perform(servers int, script func(*scene), adjust ...func(*node.Settings)) (node.Settings, *virtual.Failure) {
+	settings := node.Draw(c.Random("settings"), servers)
+	settings.Window = 8 << 10
+	for _, f := range adjust {
+		f(&settings)
+	}
+	return settings, c.Run(func() {
+		c.network = node.NewNetwork(c.Scheduler)
+		for range servers {
+			c.nodes = append(c.nodes, c.network.Start(settings, node.Plants{}))
+		}
+		c.Sleep(5 * time.Second)
+		script(c)
+		for _, n := range c.nodes {
+			n.ShutDown()
 		}
 	})
 }
