@@ -16,7 +16,7 @@ import (
 )
 
 // coldCore is a server with one shard whose stream S was written before its start. It counts
-// the reads of block files.
+// the reads of block files, except for those of the scrubber and of compaction, which timers start.
 type coldCore struct {
 	*testCore
 	disk         vfs.FS
@@ -36,7 +36,7 @@ func newColdCore(t *testing.T, cfg api.StreamConfig, n, size int, subject func(s
 		if !strings.HasSuffix(call.Name, ".blk") {
 			return vfs.Fault{}
 		}
-		if call.Op == vfs.OpRead && !calledFrom("scrub.go") {
+		if call.Op == vfs.OpRead && !calledFrom("scrub.go") && !calledFrom("compact.go") {
 			c.reads.Add(1)
 			c.bytes.Add(call.Len)
 		}

@@ -328,13 +328,12 @@ func (c *testCore) publish(loop int, subject, reply, payload string, headers ...
 	}
 }
 
-var inboxes int
+var inboxes atomic.Int64 // parallel tests share it
 
 // ask sends a request and returns the first answer.
 func (c *testCore) ask(subject, payload string, headers ...string) *testMessage {
 	c.t.Helper()
-	inboxes++
-	i := c.inbox(fmt.Sprintf("_INBOX.%d", inboxes))
+	i := c.inbox(fmt.Sprintf("_INBOX.%d", inboxes.Add(1)))
 	defer i.leave()
 	c.publish(0, subject, i.subject, payload, headers...)
 	return i.next()

@@ -306,8 +306,9 @@ func TestTooManyDeletedDetails(t *testing.T) {
 // nor for the sweep after their deletion.
 func TestCostOfConsumersAtTheEnd(t *testing.T) {
 	c := newBigTest(t, api.StreamConfig{Retention: api.RetentionInterest})
-	create := func(name, settings string) {
-		c.ask(apiPrefix+"CONSUMER.CREATE.BIG."+name, `{"stream_name":"BIG","config":{"ack_policy":"explicit",`+settings+`}}`)
+	create := func(name, settings string) { // durable, because the end of an inactive consumer causes a sweep
+		c.ask(apiPrefix+"CONSUMER.CREATE.BIG."+name,
+			fmt.Sprintf(`{"stream_name":"BIG","config":{"durable_name":%q,"ack_policy":"explicit",%s}}`, name, settings))
 	}
 	create("slow", `"deliver_policy":"all"`)
 	create("rare", `"filter_subject":"S.*.*.rare"`)
