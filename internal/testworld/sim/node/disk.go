@@ -22,6 +22,7 @@ type disk struct {
 	slowUntil int64
 	heldUntil int64    // see Node.DelayDisk
 	device    resource // see Scarcity
+	lastRead  vfs.Call
 
 	endAt  Trigger
 	ending Ending

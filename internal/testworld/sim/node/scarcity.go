@@ -88,10 +88,21 @@ func (d *disk) occupy(c vfs.Call) {
 		bytes = c.Len
 	}
 	n.handle(int(bytes))
+	if c.Op == vfs.OpRead && d.cached(c) {
+		return
+	}
 	if wait := d.device.use(n.s.Now(), n.limits.Transfer(operations, bytes)); wait > 0 && n.s.MayBlock() {
 		n.s.Count("wait for a scarce disk")
 		n.s.Sleep(wait)
 	}
+}
+
+// cached reports whether a read repeats the previous one, which the page cache would answer. Simulated reader goroutines do not wait for
+// the disk, so a burst of them for one chunk would otherwise keep the log from writing for seconds.
+func (d *disk) cached(read vfs.Call) bool {
+	last := d.lastRead
+	d.lastRead = read
+	return read.Name == last.Name && read.Off == last.Off && read.Len == last.Len
 }
 
 // Messages returns the number of messages in the streams of the node, which must be serving. It does not wait for the shards.
