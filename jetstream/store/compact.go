@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"peregrine/vfs"
 )
@@ -433,13 +434,14 @@ func (co *compactor) compacted(c *compaction) {
 			}
 		}
 	}
-	s.blocks = append(s.blocks[:i+1], s.blocks[i+len(c.parts):]...)
+	s.blocks = slices.Delete(s.blocks, i+1, i+len(c.parts))
 	b.first, b.slots = c.first, len(c.ix.offset)
 	b.chunks, b.end, b.generation = c.chunks, c.end, c.generation
 	b.size, b.parts = c.size, []indexPart{{c.index, len(c.chunks), len(c.ix.offset), c.ix.names.len()}}
 	b.dirty, b.indexDue, b.heal = false, false, false
-	c.ix.ids = nil
-	if err := s.adopt(b, &c.ix, b.end); err != nil {
+	ix := c.ix // a pointer into c would keep the old blocks and their records in memory
+	ix.ids = nil
+	if err := s.adopt(b, &ix, b.end); err != nil {
 		s.stop(err)
 		return
 	}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"slices"
 
 	"peregrine/jetstream/store/seqset"
 )
@@ -198,7 +199,7 @@ func (s *Messages) cutBlocks(seq Seq) error {
 			break
 		}
 		if b.first > seq || b.live == 0 {
-			s.blocks = s.blocks[:n-1]
+			s.blocks = slices.Delete(s.blocks, n-1, n)
 			s.discard(b)
 			continue
 		}

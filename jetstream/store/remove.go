@@ -1,6 +1,10 @@
 package store
 
-import "peregrine/jetstream/store/seqset"
+import (
+	"slices"
+
+	"peregrine/jetstream/store/seqset"
+)
 
 // Remove removes a message. Errors: ErrNotFound, ErrUnavailable, ErrStopped.
 func (s *Messages) Remove(seq Seq) error { return s.removeOne(seq, false) }
@@ -188,7 +192,7 @@ func (s *Messages) tidy(b *block) {
 		return
 	}
 	i := s.blocks.indexOf(b.first)
-	s.blocks = append(s.blocks[:i], s.blocks[i+1:]...)
+	s.blocks = slices.Delete(s.blocks, i, i+1)
 	s.discard(b)
 }
 
