@@ -30,7 +30,7 @@ func TestInstall(t *testing.T) {
 		t.Errorf("files that are left:\n%s", left)
 	}
 
-	p.Shell(`make install DESTDIR="$PWD/a b"`)
+	p.Shell(`unset PREFIX SYSCONFDIR; make install DESTDIR="$PWD/a b"`) // other tools export these names
 	hasLine(t, p.Dir+"/a b/usr/local/lib/systemd/system/peregrine.service",
 		"ExecStart=/usr/local/bin/peregrine -c /etc/peregrine/peregrine.conf")
 	hasLine(t, p.Dir+"/a b/etc/peregrine/peregrine.conf", "port: 4222")
