@@ -25,7 +25,7 @@ const (
 var rows = []row{
 	{"one publisher to one subscriber, 16 B on 100 subjects", run, "1 → 1, 16 B, 100 subjects", rate},
 	{"median latency of a request", run, "request/reply, 1 pair, 64 B", latency},
-	{"memory of an idle connection", run, "1,000 idle connections", "resident memory per connection, KiB"},
+	{"private memory of an idle connection", run, "1,000 idle connections", "private memory per connection, KiB"},
 	{"into a stream with three replicas, 1,000 messages in flight", run, "three replicas: async publish, 128 B, window 1,000", rate},
 	{"out of that stream", run, "three replicas: pull with explicit acks, 128 B", rate},
 	{"pause after the crash of its leader", run, "three replicas: the leader is killed", "fault until all streams acknowledge again, s"},
