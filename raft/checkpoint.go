@@ -57,6 +57,7 @@ func (r *Replica) requestSnapshots() {
 		if f := &r.lead.followers[i]; f.wantsSnapshot {
 			f.wantsSnapshot = false
 			if !r.isLost(f.id) {
+				f.getsSnapshot = true
 				r.machine.SendSnapshot(f.id)
 			}
 		}
@@ -83,7 +84,7 @@ func (r *Replica) SnapshotSent(to ReplicaID, ok bool) {
 	if f == nil {
 		return
 	}
-	f.wantsSnapshot = false
+	f.wantsSnapshot, f.getsSnapshot = false, false
 	status := etcd.SnapshotFailure
 	if ok {
 		status = etcd.SnapshotFinish

@@ -58,6 +58,7 @@ type follower struct {
 	beatDue       bool              // the present tick sends it a beat
 	full          bool              // its last answer has said that it has no room for entries
 	wantsSnapshot bool              // Machine.SendSnapshot is due
+	getsSnapshot  bool              // Machine.SendSnapshot was called, and SnapshotSent was not
 	catchUp       catchUp
 	question      question
 }
@@ -216,8 +217,9 @@ func (r *Replica) tick() {
 	}
 	ls.watchTransfer(r)
 	// A snapshot waits for the commit of the leader's state, and that commit may wait for the snapshot's receiver.
-	// If the others are a quorum, they are probably only busy.
-	receives := func(f follower) bool { return f.state == tracker.StateSnapshot }
+	// If the others are a quorum, they are probably only busy. A late answer to an append ends the library's wait for a
+	// snapshot, but not the transfer.
+	receives := func(f follower) bool { return f.state == tracker.StateSnapshot || f.getsSnapshot }
 	if ls.stalled < electionTicks || !r.capturing || r.checkpoint <= r.commit || !slices.ContainsFunc(ls.followers, receives) {
 		return
 	}
