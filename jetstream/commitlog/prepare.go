@@ -172,7 +172,11 @@ func (c *core) nextSize() int64 {
 		size *= 2
 	}
 	size = min(max(size, c.options.SegmentBytesMin), c.options.SegmentBytesMax)
-	return max(size, c.prepare.want)
+	want := c.prepare.want
+	if want > size && !c.tight && !c.prepare.failed { // the batch may grow while it waits, and would then never fit
+		want = max(want, min(vfs.AlignUp(want+want/4), segmentMax))
+	}
+	return max(size, want)
 }
 
 // findDamaged returns the index of a free segment that is evidence of damage,

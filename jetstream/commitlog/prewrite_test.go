@@ -72,6 +72,27 @@ func TestLargeBatchEndsARest(t *testing.T) {
 	must(t, log.Close())
 }
 
+func TestBatchThatGrowsWhileItWaitsGetsASegment(t *testing.T) {
+	const small = 128 << 10
+	log, _, err := Open(vfs.NewMem(), "log", Options{SegmentBytesMin: small, SegmentBytesMax: small}, Replay{})
+	must(t, err)
+	w := log.NewWriter(nil)
+	o := w.Owner(1)
+	var b Batch
+	b.Add(o, 1, make([]byte, 2*small))
+	for tries := 0; w.Append(&b) != nil; tries++ {
+		if tries == 10 {
+			t.Fatal("each new segment is too small for the batch")
+		}
+		for log.Step() || log.Prepare() {
+		}
+		b.Add(o, 1, make([]byte, vfs.BlockSize))
+	}
+	for log.Step() || log.Prepare() {
+	}
+	must(t, log.Close())
+}
+
 // steady is a log with the default sizes under a light load. It counts what the log writes.
 type steady struct {
 	silent
