@@ -52,7 +52,7 @@ type Options struct {
 	QueueBytes int
 	// SegmentBytesMin and SegmentBytesMax bound the size of segment files, which
 	// grow with the size of the log. The defaults are 4 MiB and 32 MiB. A larger
-	// batch gets a segment of its own size.
+	// batch gets a segment of its own, with a quarter to spare unless the disk is tight.
 	SegmentBytesMin, SegmentBytesMax int64
 	// PressureBytes is the size of the log at which owners that need old
 	// segments are asked for checkpoints. A start after a crash usually has to replay that

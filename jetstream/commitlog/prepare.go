@@ -174,7 +174,7 @@ func (c *core) nextSize() int64 {
 	size = min(max(size, c.options.SegmentBytesMin), c.options.SegmentBytesMax)
 	want := c.prepare.want
 	if want > size && !c.tight && !c.prepare.failed { // the batch may grow while it waits, and would then never fit
-		want = max(want, min(vfs.AlignUp(want+want/4), segmentMax))
+		want = vfs.AlignUp(want + want/4)
 	}
 	return max(size, want)
 }
