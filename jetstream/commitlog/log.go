@@ -18,6 +18,7 @@ import (
 type Log struct {
 	committed atomic.Uint64
 	synced    atomic.Uint64
+	prepared  atomic.Uint64          // segments that were made ready, see Progress
 	alone     atomic.Pointer[Writer] // see Alone; changed with mu
 
 	mu      sync.Mutex // guards core, damages, closing, doubt
@@ -175,6 +176,10 @@ func (l *Log) Committed() Position { return Position(l.committed.Load()) }
 // below Committed.
 func (l *Log) Synced() Position { return Position(l.synced.Load()) }
 
+// Progress returns a number that grows with each sync of records, and with each segment that becomes ready. On a slow disk,
+// records can wait for their segment for seconds.
+func (l *Log) Progress() uint64 { return l.synced.Load() + l.prepared.Load() }
+
 // Oldest returns the beginning of the oldest segment. In a log that has opened without any batch, Synced is 0 and
 // Oldest is beyond all positions of earlier runs.
 func (l *Log) Oldest() Position {
@@ -306,6 +311,9 @@ func (l *Log) Prepare() bool {
 		return false
 	}
 	made, err := l.files.run(t, l.core.id)
+	if err == nil && t.kind == taskMake {
+		l.prepared.Add(1)
+	}
 	l.mu.Lock()
 	l.core.taskDone(t, made, err)
 	l.wake()

@@ -93,6 +93,25 @@ func TestBatchThatGrowsWhileItWaitsGetsASegment(t *testing.T) {
 	must(t, log.Close())
 }
 
+func TestSegmentForAWaitingBatchIsProgress(t *testing.T) {
+	const small = 128 << 10
+	log, _, err := Open(vfs.NewMem(), "log", Options{SegmentBytesMin: small, SegmentBytesMax: small}, Replay{})
+	must(t, err)
+	w := log.NewWriter(nil)
+	var b Batch
+	b.Add(w.Owner(1), 1, make([]byte, 2*small))
+	if w.Append(&b) == nil {
+		t.Fatal("the batch did not wait for a segment")
+	}
+	progress, synced := log.Progress(), log.Synced()
+	for log.Prepare() {
+	}
+	if log.Progress() <= progress || log.Synced() != synced {
+		t.Errorf("progress went from %d to %d, and the synced end from %v to %v", progress, log.Progress(), synced, log.Synced())
+	}
+	must(t, log.Close())
+}
+
 // steady is a log with the default sizes under a light load. It counts what the log writes.
 type steady struct {
 	silent

@@ -46,9 +46,9 @@ func (e *Engine) Shards() []*Shard { return e.shards }
 // Log returns the engine's commit log, for its figures and damages.
 func (e *Engine) Log() *commitlog.Log { return e.log }
 
-// Progress returns a number that grows whenever the disk completes a sync of the log, or a job of a stream or consumer. It tells
-// a slow disk from one that hangs. Any goroutine may call it.
-func (e *Engine) Progress() uint64 { return uint64(e.log.Synced()) + e.jobsDone.Load() }
+// Progress returns a number that grows whenever the disk completes a sync or a segment of the log, or a job of a stream or
+// consumer. It tells a slow disk from one that hangs. Any goroutine may call it.
+func (e *Engine) Progress() uint64 { return e.log.Progress() + e.jobsDone.Load() }
 
 // Meta returns the catalog's bytes for a stream or consumer, or nil if it does not exist.
 // stream is the stream of a consumer, else 0. Any goroutine may call it.
