@@ -3,6 +3,7 @@ package doors
 import (
 	"fmt"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -32,8 +33,25 @@ func slowedClient(s *site, address, subject string, options ...nats.Option) (nc 
 		check(s.t, nc.Publish(subject, []byte(strconv.Itoa(i)+" "+large)))
 	}
 	harness.Poll(s.t, "an empty buffer", func() bool { n, _ := nc.Buffered(); return n == 0 })
-	s.Await("Client is over its limit of rate")
+	awaitSlowed(s, address)
 	return nc, closed
+}
+
+// awaitSlowed returns when the server slows a client of an address, and all bytes of that client have arrived. While the server
+// does not read, its kernel delays acknowledgements, and the rest of a burst stays in the client's socket.
+func awaitSlowed(s *site, address string) {
+	s.Await("Client is over its limit of rate")
+	port := fmt.Sprintf(":%04X", must(strconv.Atoi(address[strings.LastIndex(address, ":")+1:])))
+	harness.Poll(s.t, "empty send queues", func() bool {
+		const remote, state, queues, established = 2, 3, 4, "01"
+		for line := range strings.Lines(string(must(os.ReadFile("/proc/net/tcp")))) {
+			f := strings.Fields(line)
+			if strings.HasSuffix(f[remote], port) && f[state] == established && !strings.HasPrefix(f[queues], "00000000:") {
+				return false
+			}
+		}
+		return true
+	})
 }
 
 func awaitClosed(t *testing.T, closed <-chan struct{}) {
@@ -108,7 +126,7 @@ func rawSlowed(s *site) *harness.Peer {
 	for i := range waitingCount {
 		p.Send("PUB x %d\r\n%d %s\r\n", len(strconv.Itoa(i))+1+len(large), i, large)
 	}
-	s.Await("Client is over its limit of rate")
+	awaitSlowed(s, s.Addr)
 	return p
 }
 
@@ -163,7 +181,7 @@ func TestWaitingMessagesOfMQTT(t *testing.T) {
 	for i := range waitingCount {
 		c.Publish("x", 0, false, strconv.Itoa(i)+" "+large).Wait()
 	}
-	s.Await("Client is over its limit of rate")
+	awaitSlowed(s, s.Await(`Listening for MQTT clients on (\S+)`)[1])
 	harness.Reload(t, s.Server, "{ user: a, password: p }, ", "")
 	awaitClosed(t, closed)
 	harness.Reload(t, s.Server, tiny, "msgs: 100000")
