@@ -45,6 +45,7 @@ func (w *world) loseMajority(r virtual.Random) (complete bool) {
 	}
 	operator := virtual.Pick(r, nodes...).DialSystem()
 	operator.Publish(node.Message{To: "$JS.API.META.RESCUE", Payload: []byte(`{"quorum_needed":1}`)})
+	w.order() // Whole overlooks a stream whose last replica is on a server that once had a loss
 	w.heal()
 	operator.Close()
 	return len(nodes) == 3
