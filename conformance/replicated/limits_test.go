@@ -271,6 +271,7 @@ func (c *limitCell) prepareStream() {
 		return
 	}
 	c.create(c.configured(c.column.from))
+	c.current() // a nats-server that creates its replica after the limits have changed removes the stream
 	c.store(c.row.content)
 	if c.row.consumer != "" {
 		c.durable("C", c.row.consumer)
@@ -282,6 +283,7 @@ func (c *limitCell) prepareStream() {
 
 func (c *limitCell) prepareConsumer() {
 	c.create("")
+	c.current()
 	if c.row.sibling {
 		c.durable("D", replicas(c.column.to))
 	}
