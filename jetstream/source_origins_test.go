@@ -234,6 +234,39 @@ func TestForgottenConsumersAreRetired(t *testing.T) {
 	}
 }
 
+// The test plays a line that delivers the last request for a consumer once more, right after its deletion.
+func TestConsumerThatALateRequestCreatesIsRetired(t *testing.T) {
+	t.Parallel()
+	c := newTest(t)
+	c.create(api.StreamConfig{Name: "O", Retention: api.RetentionInterest})
+	var creation atomic.Pointer[testMessage]
+	var deletions atomic.Int32
+	atOrigin := func(m *testMessage) string { return api.Prefix + strings.TrimPrefix(m.To, "$JS.edge.API") }
+	held := make(chan testMessage, 1)
+	c.place.listen(testListener{pattern: "$JS.edge.API.>", client: func(m *testMessage) {
+		kept := *m
+		if strings.Contains(m.To, ".CREATE.") {
+			creation.Store(&kept)
+		} else if strings.Contains(m.To, ".DELETE.") && deletions.Add(1) == 1 {
+			held <- kept
+			return
+		}
+		c.publish(0, atOrigin(m), m.Reply, m.Payload)
+	}})
+	all := api.StreamConfig{Name: "ALL", Sources: []*api.StreamSource{{Name: "O", External: &api.ExternalStream{APIPrefix: "$JS.edge.API"}}}}
+	c.create(all)
+	c.eventually("the consumer exists", func() bool { return len(c.sourceConsumers("O")) == 1 })
+	all.Sources = nil
+	c.must("STREAM.UPDATE.ALL", &all)
+	deletion, late := <-held, creation.Load()
+	answer := c.ask(atOrigin(&deletion), "")
+	if got := c.ask(atOrigin(late), late.Payload); strings.Contains(got.Payload, `"error"`) {
+		t.Fatal(got.Payload)
+	}
+	c.publish(0, deletion.Reply, "", answer.Payload)
+	c.eventually("the consumer is deleted again", func() bool { return len(c.sourceConsumers("O")) == 0 })
+}
+
 // Two servers without domains may have streams of the same name, so the origin offers no consumer for deletion.
 func TestConsumersWithoutDomainAreNotReplaced(t *testing.T) {
 	t.Parallel()

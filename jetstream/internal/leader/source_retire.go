@@ -18,12 +18,20 @@ import (
 // retirer has origins delete the durable consumers that no source uses any more. Such a consumer would keep all later messages of
 // an interest stream. So the retirer asks until the origin answers, however long that is away. It waits while a source has no
 // consumer at the same origin yet, because an interest stream drops the messages that no consumer needs.
+//
+// A deletion can overtake the last request for its consumer, which then creates it again. So a later round repeats each deletion once.
 type retirer struct {
 	origins *origins
 	timer   timers.Timer
 	rest    int64 // before the next round
 	answers []subscription
+	deleted map[retiredKey]bool // the consumers whose first deletion has been answered
 }
+
+// retiredKey identifies a progress.Retired.
+type retiredKey struct{ index, consumer string }
+
+func keyOf(c progress.Retired) retiredKey { return retiredKey{c.Index, c.Consumer} }
 
 const (
 	retireRest     = int64(2 * time.Second)
@@ -36,6 +44,7 @@ func (r *retirer) add(list []progress.Retired) {
 	}
 	o := r.origins
 	for _, lost := range o.summary.Retire(list...) {
+		delete(r.deleted, keyOf(lost))
 		o.stream.env.Log.Warnf("JetStream %s has too many origins that do not answer. Delete the consumer %q of the stream %q behind %q yourself",
 			o.stream.Title(), lost.Consumer, lost.Stream, cmp.Or(lost.API, api.Prefix))
 	}
@@ -74,8 +83,28 @@ func (r *retirer) knows(stream, consumer string) bool {
 
 func (r *retirer) drop(done func(progress.Retired) bool) {
 	if o := r.origins; slices.ContainsFunc(o.summary.Retired, done) {
+		for _, c := range o.summary.Retired {
+			if done(c) {
+				delete(r.deleted, keyOf(c))
+			}
+		}
 		o.summary.Retired = slices.DeleteFunc(o.summary.Retired, done)
 		o.change()
+	}
+}
+
+// answered handles the news that a consumer is gone. repeated means that the request followed earlier such news.
+func (r *retirer) answered(key retiredKey, repeated bool) {
+	same := func(c progress.Retired) bool { return keyOf(c) == key }
+	switch {
+	case repeated:
+		r.drop(same)
+	case !r.deleted[key] && slices.ContainsFunc(r.origins.summary.Retired, same):
+		if r.deleted == nil {
+			r.deleted = map[retiredKey]bool{}
+		}
+		r.deleted[key] = true
+		r.soon(retireRest)
 	}
 }
 
@@ -134,8 +163,8 @@ func (r *retirer) tick() (more bool) {
 
 // ask requests a deletion. With own, the request goes to the consumer's own place, so "not found" settles the matter, too.
 func (r *retirer) ask(c progress.Retired, own bool) {
-	inbox := r.origins.inbox(c.Place, c.Consumer)
-	if unsubscribe, err := r.origins.stream.handle.Account.Place.Join(inbox, &deletionReceiver{r, c.Index, c.Consumer, own}); err == nil {
+	inbox, receiver := r.origins.inbox(c.Place, c.Consumer), &deletionReceiver{r, keyOf(c), own, r.deleted[keyOf(c)]}
+	if unsubscribe, err := r.origins.stream.handle.Account.Place.Join(inbox, receiver); err == nil {
 		r.answers = append(r.answers, unsubscribe)
 		r.request(c, inbox)
 	}
@@ -162,9 +191,9 @@ func (r *retirer) end() {
 
 // deletionReceiver receives the answer to one request of a retirer.
 type deletionReceiver struct {
-	retirer         *retirer
-	index, consumer string
-	own             bool
+	retirer       *retirer
+	key           retiredKey
+	own, repeated bool
 }
 
 // Take implements port.Receiver. It runs on a loop.
@@ -173,11 +202,11 @@ func (d *deletionReceiver) Take(in *port.Incoming) port.Verdict {
 	if len(in.Payload) > 4<<10 || json.Unmarshal(in.Payload, &answer) != nil {
 		return port.Taken
 	}
-	if e := answer.Error; e == nil || d.own && (e.Code == api.ErrConsumerNotFound || e.Code == api.ErrStreamNotFound) {
+	if e := answer.Error; e == nil || (d.own || d.repeated) && (e.Code == api.ErrConsumerNotFound || e.Code == api.ErrStreamNotFound) {
 		s := d.retirer.origins.stream
 		s.host.Do(func() {
 			if !s.gone {
-				d.retirer.drop(func(c progress.Retired) bool { return c.Index == d.index && c.Consumer == d.consumer })
+				d.retirer.answered(d.key, d.repeated)
 			}
 		})
 	}
