@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"github.com/cespare/xxhash/v2"
@@ -171,6 +172,7 @@ func FuzzSparedChunk(f *testing.F) {
 	bad := bytes.Clone(good)
 	bad[70]++
 	f.Add(bad)
+	f.Add(slices.Insert(bytes.Clone(good), len(good)/5, '0')) // a byte between two messages that follow each other
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		fsys := vfs.NewMem()
 		file, err := fsys.Open("00000000.0.blk", vfs.Create)

@@ -136,15 +136,16 @@ func (rp *repairer) scanChunk(b *block, ix *columns, c *chunk, end *uint32) erro
 // very slow.
 const salvageHashes = 16
 
-// plausible reports whether b can begin the next record of a block. It
-// subtracts the cost of the check from budget.
+// plausible reports whether records can begin with the next good record after
+// damaged bytes. Those bytes have held at least one message, whose slot marks the
+// end of the record before them. plausible subtracts its cost from budget.
 func (rp *repairer) plausible(b *block, ix *columns, records []byte, budget *int) bool {
 	n := recordLen(records)
 	if n == 0 {
 		return false
 	}
 	seq := recordSeq(records)
-	if seq < b.first+Seq(len(ix.offset)) || seq >= b.next() {
+	if seq <= b.first+Seq(len(ix.offset)) || seq >= b.next() {
 		return false
 	}
 	*budget -= n
