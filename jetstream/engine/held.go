@@ -36,7 +36,7 @@ func (s *Shard) Changed(now int64) {
 	if !slices.ContainsFunc(s.touched, (*asset).needsExpiry) {
 		s.settle(now)
 	}
-	s.hasten()
+	s.syncs.request(s)
 	if len(s.touched)+len(s.due)+len(s.batches)+len(s.groups.dirty) > 0 || now+int64(s.sleep(now)) < s.sleepsUntil {
 		s.bell.Ring()
 	}

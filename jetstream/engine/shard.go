@@ -86,6 +86,7 @@ type Shard struct {
 	due         []*asset // assets that may have a job
 	waiting     []*asset // assets that wait until the log has taken or committed their records
 	removals    []removal
+	syncs       earlySyncs
 	postponed   []postponed
 	running     int // number of jobs on workers
 	timers      expiryHeap
@@ -253,6 +254,7 @@ func (s *Shard) Step(now int64) (more bool) {
 	s.rung.Store(false)
 	s.collect()
 	s.confirm()
+	s.syncs.release(s.synced)
 	if !s.closing && s.engine.closing.Load() {
 		s.closing = true
 		s.wantAll()
@@ -279,7 +281,7 @@ func (s *Shard) Step(now int64) (more bool) {
 	s.clean()
 	s.work()
 	s.saver.step(now)
-	s.hasten()
+	s.syncs.request(s)
 	s.watch(now)
 	s.forgets.step(now)
 	s.trim(now)
@@ -371,21 +373,6 @@ func (s *Shard) confirm() {
 	}
 	if s.durable > durable && s.app != nil {
 		s.app.Durable(s.durable)
-	}
-}
-
-// flightsMax is the number of batches that may wait for the end of a sync
-// interval.
-const flightsMax = 4096
-
-// hasten ends a sync interval early if a group, a checkpoint, the catalog, the removal
-// of files or a stop waits for the disk.
-func (s *Shard) hasten() {
-	if s.engine.options.Log.SyncInterval <= 0 || s.failed != nil || s.synced == s.handed {
-		return
-	}
-	if s.groups.marked > s.synced || len(s.waiting) > 0 || len(s.removals) > 0 || s.closing || len(s.flights) > flightsMax || s.engine.snapshotWaits.Load() {
-		s.engine.log.Sync()
 	}
 }
 

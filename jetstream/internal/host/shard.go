@@ -99,6 +99,9 @@ func (s *Shard) Resources() leader.Resources { return s.leaders.Resources() }
 // AfterSafe runs f when all changes so far in the shard's log are safe.
 func (s *Shard) AfterSafe(f func()) { s.queue.Then(f) }
 
+// AfterSync is AfterSafe for changes that other servers rely on. They must survive a power cut, even with a sync interval.
+func (s *Shard) AfterSync(f func()) { s.AfterSafe(func() { s.engine.AfterSync(f) }) }
+
 // Turn implements engine.App.
 func (s *Shard) Turn(now int64) (more bool) {
 	s.leaders.BeginTurn(now)

@@ -244,7 +244,7 @@ func (c *Cluster) forget(id assignment.ID, done func(), end func(d *streamData, 
 			end(d, func() {
 				delete(s.data, id)
 				s.SetHasReplicas(len(s.data) > 0)
-				s.replyWhenSafe(done)
+				s.AfterSync(func() { s.toController(done) })
 			})
 		})
 	})

@@ -106,7 +106,7 @@ func (j *groupJournal) awaitCatalog(before engine.Mark, cfg *api.ConsumerConfig)
 		return
 	}
 	l.unsaved = append(l.unsaved, before)
-	l.shard.AfterSafe(func() {
+	l.shard.AfterSync(func() {
 		l.unsaved = l.unsaved[1:]
 		j.barrier.Release()
 	})

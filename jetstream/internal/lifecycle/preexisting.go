@@ -71,7 +71,7 @@ func (c *Cluster) SetConsumers(stored *replica.Stored, list []joining.Consumer, 
 		for i := 0; i < len(list) && err == nil; i++ {
 			err = s.setConsumer(stored.Asset, old[list[i].Name], &list[i])
 		}
-		s.AfterSafe(func() {
+		s.AfterSync(func() {
 			err := cmp.Or(err, s.Engine().Err())
 			s.toController(func() { done(err) })
 		})

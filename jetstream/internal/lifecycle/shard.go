@@ -27,9 +27,6 @@ func (c *Cluster) newShard(s *host.Shard) *shard {
 // toController runs f on the controller. Any goroutine may call it.
 func (s *shard) toController(f func()) { s.Config().Controller(f) }
 
-// replyWhenSafe runs done on the controller, when all changes so far in the shard's log are safe.
-func (s *shard) replyWhenSafe(done func()) { s.AfterSafe(func() { s.toController(done) }) }
-
 func (s *shard) listPulls() {
 	for _, st := range s.LedStreams() {
 		if r := replicaOf(st); r != nil {
