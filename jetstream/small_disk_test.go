@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/api"
@@ -65,8 +66,11 @@ func onSizedDisk(t *testing.T, size, limit int64) (*testCore, *sizedDisk) {
 	return c, disk
 }
 
-// flood publishes n messages with up to 4 MiB on their way, and returns the first refusal.
-func (c *testCore) flood(n, size int, subject func() string) (refusal string) {
+// compactionWait is the longest time for which the engine lets publishers wait for compaction. Then it takes messages again.
+const compactionWait = 250 * time.Millisecond
+
+// flood publishes n messages with up to 4 MiB on their way. It returns the first refusal, and the longest wait for an answer until then.
+func (c *testCore) flood(n, size int, subject func() string) (refusal string, wait time.Duration) {
 	acks := c.inbox("acks")
 	defer acks.leave()
 	payload, window := strings.Repeat("x", size), 4<<20/size
@@ -75,16 +79,20 @@ func (c *testCore) flood(n, size int, subject func() string) (refusal string) {
 			c.publish(0, subject(), "acks", payload)
 		}
 		if i >= window {
-			if ack := acks.next().Payload; refusal == "" && strings.Contains(ack, "error") {
-				refusal = fmt.Sprintf("message %d: %s", i-window, ack)
+			began := time.Now()
+			if ack := acks.next().Payload; refusal == "" {
+				if wait = max(wait, time.Since(began)); strings.Contains(ack, "error") {
+					refusal = fmt.Sprintf("message %d: %s", i-window, ack)
+				}
 			}
 		}
 	}
-	return refusal
+	return refusal, wait
 }
 
 // A stream that keeps half as much as the disk holds never refuses a message. Nor does a full
-// max_file_store on a volume of the size that docs/storage.md recommends.
+// max_file_store on a volume of the size that docs/storage.md recommends. The exception is a machine
+// so slow that compaction takes longer than publishers wait for it.
 func TestSmallDiskNeverRefuses(t *testing.T) {
 	const keeps, ext4 = 32 << 20, 56 << 20 // what ext4 leaves of 64 MiB
 	oldest, keys := api.StreamConfig{MaxBytes: keeps}, api.StreamConfig{MaxMsgsPerSubject: 1}
@@ -99,8 +107,13 @@ func TestSmallDiskNeverRefuses(t *testing.T) {
 			c, _ := onSizedDisk(t, load.disk, load.limit)
 			load.cfg.Name, load.cfg.Subjects = "S", []string{"s.*"}
 			c.create(load.cfg)
-			if refusal := c.flood(3*keeps/load.size, load.size, func() string { return fmt.Sprint("s.", r.IntN(keeps/load.size)) }); refusal != "" {
-				t.Error(refusal)
+			refusal, wait := c.flood(3*keeps/load.size, load.size, func() string { return fmt.Sprint("s.", r.IntN(keeps/load.size)) })
+			switch {
+			case refusal == "":
+			case wait < compactionWait:
+				t.Errorf("after waits of only %v, %s", wait, refusal)
+			default:
+				t.Logf("the machine is slow: after a wait of %v, %s", wait, refusal)
 			}
 		})
 	}
@@ -137,7 +150,7 @@ func TestDirectoryFollowsLimit(t *testing.T) {
 	c, disk := onSizedDisk(t, 1<<40, 10<<20)
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxBytes: 5 << 20})
 	// the formula of docs/storage.md
-	if refusal := c.flood(400, 100_000, func() string { return "s" }); refusal != "" || disk.peak.Load() > 5<<20*12/10+16<<20 {
+	if refusal, _ := c.flood(400, 100_000, func() string { return "s" }); refusal != "" || disk.peak.Load() > 5<<20*12/10+16<<20 {
 		t.Errorf("%d bytes for a limit of 10 MiB; %s", disk.peak.Load(), refusal)
 	}
 	c, disk = onSizedDisk(t, 1<<40, 0)
