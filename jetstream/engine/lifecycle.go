@@ -159,11 +159,12 @@ func (s *Shard) DeleteStream(st *StreamAsset) {
 		s.DeleteGroup(st.group, false)
 		return
 	}
+	s.leave(st)
+	s.remove(&st.asset, nil, func() error { return s.engine.removeStream(st.id) })
+	// The consumers follow, because a crash may keep only the first records. See completeDeletions.
 	for c := range byID(st.consumers) {
 		s.deleteConsumer(c, func() error { return nil }) // the files are deleted together with the folder
 	}
-	s.leave(st)
-	s.remove(&st.asset, nil, func() error { return s.engine.removeStream(st.id) })
 }
 
 // leave undoes join.

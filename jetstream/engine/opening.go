@@ -102,6 +102,7 @@ func (p *opening) run() error {
 	}
 	p.flush()
 	p.doomTakenConsumers()
+	p.completeDeletions()
 	if e.options.Salvage {
 		if err := p.revive(); err != nil {
 			return err
@@ -360,6 +361,17 @@ func (p *opening) openConsumer(x *entry) {
 
 func (p *opening) broken(id ID, err error) {
 	p.report.Broken[id] = err
+}
+
+// completeDeletions deletes the consumers that a crash has left of a deleted stream.
+func (p *opening) completeDeletions() {
+	c := p.e.catalog
+	for _, x := range c.all() {
+		if parent := c.find(x.stream); parent != nil && parent.doomed && !x.doomed {
+			c.doom(x.id)
+			delete(p.report.Broken, x.id)
+		}
+	}
 }
 
 // mend removes a broken asset from the report after its deletion was replayed,
