@@ -210,7 +210,7 @@ func TestCatchUp(t *testing.T) {
 	memory.storage = "memory"
 	all := []*client{small, large, memory}
 	for _, c := range all {
-		c.create(`"compression":"s2","allow_direct":true`)
+		c.create(`"compression":"s2","allow_direct":true,"duplicate_window":3600000000000`) // an emulator outlasts the default
 		c.publish("key", "old")
 		c.current()
 	}
