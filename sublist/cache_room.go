@@ -185,6 +185,7 @@ func (c *cache) shrinkIfQuiet(n int) {
 
 func (c *cache) sweep(n int) {
 	c.shrinkIfQuiet(n)
+	c.sweepStems()
 	for n = min(n, len(c.lines)); n > 0; n-- {
 		c.hand = (c.hand + 1) & (len(c.lines) - 1)
 		e := &c.lines[c.hand]
@@ -204,6 +205,9 @@ func (c *cache) forget(l *list) {
 		if c.stems[i].list == l {
 			c.stems[i] = stem{}
 		}
+	}
+	if c.family.list == l {
+		c.family = family{}
 	}
 }
 

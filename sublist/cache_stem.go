@@ -71,6 +71,18 @@ func (c *cache) stemOf(l *list, text string) *stem {
 	return st
 }
 
+// sweepStems drops the outdated stems and an outdated family, whose results may hold ended subscribers.
+func (c *cache) sweepStems() {
+	for i := range c.stems {
+		if st := &c.stems[i]; st.list != nil && st.seen != st.list.changes.of(st.text[0]).Load() {
+			*st = stem{}
+		}
+	}
+	if g := &c.family; g.list != nil && g.seen != g.list.changes.of(g.text[0]).Load() {
+		*g = family{}
+	}
+}
+
 // siblings returns the result for the siblings of subject, and their stem.
 func (c *cache) siblings(l *list, subject []byte) (*result, string) {
 	s := view(subject)

@@ -2,10 +2,13 @@ package sublist
 
 import (
 	"fmt"
+	"math"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"unsafe"
+	"weak"
 
 	"peregrine/internal/testworld/seeds"
 )
@@ -127,5 +130,25 @@ func TestFamilies(t *testing.T) {
 	}
 	if related < 500 {
 		t.Errorf("%d subjects had the result of a family", related)
+	}
+}
+
+// A stem or a family that nobody asks for again must not keep an ended subscriber, and with it a closed connection.
+func TestSweepReleasesSubscribersOfStems(t *testing.T) {
+	for pattern, format := range map[string]string{"inbox.client.*": "inbox.client.%d", "ack.of.stream.*.*": "ack.of.stream.%d.1"} {
+		l, c, s := New[sub](Options{}), NewCache[sub](CacheOptions{}), &sub{subject: pattern}
+		if err := s.insertInto(l); err != nil {
+			t.Fatal(err)
+		}
+		for i := range 4 * stemSample {
+			c.MatchInto(l, fmt.Appendf(nil, format, i), new(Result[sub]))
+		}
+		ended := weak.Make(s)
+		l.Remove(pattern, "", s)
+		c.Sweep(math.MaxInt)
+		if runtime.GC(); ended.Value() != nil {
+			t.Errorf("the subscriber of %s is kept", pattern)
+		}
+		runtime.KeepAlive(c)
 	}
 }
