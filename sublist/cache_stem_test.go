@@ -146,7 +146,8 @@ func TestSweepReleasesSubscribersOfStems(t *testing.T) {
 		ended := weak.Make(s)
 		l.Remove(pattern, "", s)
 		c.Sweep(math.MaxInt)
-		if runtime.GC(); ended.Value() != nil {
+		runtime.GC()
+		if ended.Value() != nil {
 			t.Errorf("the subscriber of %s is kept", pattern)
 		}
 		runtime.KeepAlive(c)
