@@ -2,10 +2,11 @@ package backups
 
 import (
 	"fmt"
+	"math"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -46,11 +47,9 @@ func TestSessionsOfMQTTComeBack(t *testing.T) {
 	s.Await("Backing up to") // until the first upload, the age counts from here
 	since := time.Now()
 	harness.Poll(t, "a current backup", func() bool {
-		elapsed := time.Since(since)
-		_, rest, _ := strings.Cut(page(s, "/metrics"), "\nperegrine_backup_age_seconds")
-		line, _, _ := strings.Cut(rest, "\n")
-		age, err := strconv.ParseFloat(line[strings.LastIndexByte(line, ' ')+1:], 64)
-		return err == nil && age < elapsed.Seconds()
+		elapsed, metrics := time.Since(since), page(s, "/metrics")
+		// The age of the backup is that at the last survey, which is cached.
+		return gauge(metrics, `peregrine_backup_age_seconds`)+gauge(metrics, `peregrine_survey_age_seconds.*"streams"`) < elapsed.Seconds()
 	})
 	s.Kill()
 	run(t, "restore", place, "--into", restored)
@@ -72,4 +71,13 @@ func TestSessionsOfMQTTComeBack(t *testing.T) {
 	if !slices.Equal(all, []string{"new", "retained", "waiting"}) {
 		t.Errorf("the device has got %q", all)
 	}
+}
+
+// gauge returns the value of the first line that begins with a pattern, or infinity.
+func gauge(metrics, pattern string) float64 {
+	match := regexp.MustCompile(`(?m)^` + pattern + `.* (\S+)$`).FindStringSubmatch(metrics)
+	if match == nil {
+		return math.Inf(1)
+	}
+	return must(strconv.ParseFloat(match[1], 64))
 }
