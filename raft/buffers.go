@@ -20,9 +20,9 @@ const (
 	sparesMax   = 32
 )
 
-// clone returns a copy of data. s may be nil. The copy has at most twice the memory that it needs.
+// clone returns a copy of data. The copy has at most twice the memory that it needs.
 func (s *bufferPool) clone(data []byte) []byte {
-	if s == nil || len(data) < spareLeast {
+	if len(data) < spareLeast {
 		return bytes.Clone(data)
 	}
 	s.used = true

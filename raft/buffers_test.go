@@ -2,7 +2,11 @@ package raft
 
 import (
 	"bytes"
+	"runtime"
 	"testing"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // checker is a machine whose entries consist of the low byte of their index.
@@ -51,5 +55,44 @@ func TestLargeFramesAreNotKept(t *testing.T) {
 	c.run(3 * framesAge)
 	if before < 500_000 || room() > 0 {
 		t.Errorf("the frame has room for %d bytes, and later for %d", before, room())
+	}
+}
+
+// A follower answers a repeated append only after its next sync. Meanwhile the answer must not keep the entries.
+func TestRepeatedAppendsAreNotKept(t *testing.T) {
+	const size, repeats = 500_000, 100
+	c := newTrio(t, 1)
+	c.run(time.Second)
+	slow, follower := c.members[1], c.replicas[1][0]
+	slow.syncs = time.Hour
+	if _, err := c.replicas[0][0].Propose(make([]byte, size)); err != nil {
+		t.Fatal(err)
+	}
+	c.run(10 * ms)
+	last := follower.tail.last()
+	memory := func() (live, allocated int64) {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc), int64(stats.TotalAlloc)
+	}
+	for name, after := range map[string]Index{"a known entry": last - 1, "an entry behind a gap": last + 1} {
+		b := body{kind: kindAppend, from: follower.leader, to: follower.id, term: follower.term, index: after, logTerm: follower.term,
+			entries: []*pb.Entry{newEntry(after+1, follower.term, false, make([]byte, size))}}
+		m := Message{From: 1, Run: 1, Group: follower.group, Body: appendMessage(nil, follower.group, &b)[5:]}
+		answers := len(follower.held)
+		liveBefore, allocatedBefore := memory()
+		for range repeats {
+			if err := slow.shard.Receive(m); err != nil {
+				t.Fatal(err)
+			}
+		}
+		live, allocated := memory()
+		if answers = len(follower.held) - answers; answers != repeats || live-liveBefore > 10*size {
+			t.Errorf("%s: %d answers wait, and keep %d bytes", name, answers, live-liveBefore)
+		}
+		if after > last && allocated-allocatedBefore > 10*size {
+			t.Errorf("%s: its rejections have allocated %d bytes", name, allocated-allocatedBefore)
+		}
 	}
 }

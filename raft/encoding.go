@@ -12,9 +12,8 @@ const counterMax = 1 << 62
 
 // A reader takes values from hostile bytes. After the first error, bad is set and all values are 0.
 type reader struct {
-	rest    []byte
-	bad     bool
-	buffers *bufferPool // for the data of entries; may be nil
+	rest []byte
+	bad  bool
 }
 
 func (r *reader) fail() { r.rest, r.bad = nil, true }
@@ -106,7 +105,7 @@ func appendEntries(dst []byte, entries []*pb.Entry) []byte {
 }
 
 // entries reads at most most entries that follow the entry at after. Their terms must not fall, and must not
-// exceed term.
+// exceed term. Their data is borrowed.
 func (r *reader) entries(after position, term Term, most int) []*pb.Entry {
 	const smallest = 3 // bytes of an empty entry
 	count := r.upTo(uint64(min(most, len(r.rest)/smallest)))
@@ -122,7 +121,7 @@ func (r *reader) entries(after position, term Term, most int) []*pb.Entry {
 		}
 		after = position{after.index + 1, own}
 		if entries[i] = newEntry(after.index, own, change, nil); len(data) > 0 {
-			entries[i].Data = r.buffers.clone(data)
+			entries[i].Data = data
 		}
 	}
 	return entries

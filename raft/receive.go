@@ -15,7 +15,7 @@ func (s *Shard) Receive(m Message) error {
 		s.stats.Dropped++
 		return nil
 	}
-	b := body{buffers: &s.buffers}
+	var b body
 	if err := b.decode(m, s.options.Identity.Server); err != nil {
 		return err
 	}
@@ -99,13 +99,28 @@ func (r *Replica) receive(b *body) {
 	}
 	s, term := r.shard, r.term
 	s.repairing, s.unanswered = b.kind == kindBeatAnswer, b.kind == kindAppend && b.flag && b.term == term
-	if r.step(b.toLibrary()) && b.kind == kindVote && b.flag {
+	if r.stepReceived(b) && b.kind == kindVote && b.flag {
 		if r.term > term {
 			r.cause = CauseTransfer
 		}
 		r.succession.hearVoteRequest(b)
 	}
 	s.repairing, s.unanswered = false, false
+}
+
+// stepReceived passes a message to the library, with copies of the entries that the library may take. The answer points into
+// the message, and waits for the next sync. So the message gives up its entries, or a slow disk would keep each repetition.
+func (r *Replica) stepReceived(b *body) bool {
+	if b.index > r.tail.last() { // the library rejects an append behind a gap
+		b.entries = nil
+	}
+	for _, e := range b.entries {
+		e.Data = r.shard.buffers.clone(e.Data)
+	}
+	m := b.toLibrary()
+	running := r.step(m)
+	m.Entries = nil
+	return running
 }
 
 // heard holds the commit indexes that leaders have named. The entries may not have arrived.

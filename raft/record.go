@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 
@@ -87,6 +88,7 @@ func (rec *Recovery) readState(r *reader) error {
 	rec.members = r.members()
 	rec.tail.reset(at)
 	for _, e := range r.entries(at, rec.term, math.MaxInt) {
+		e.Data = bytes.Clone(e.Data)
 		rec.tail.put(e)
 	}
 	empty := at.index == 0

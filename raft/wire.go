@@ -89,7 +89,6 @@ type body struct {
 	extra    uint64
 	entries  []*pb.Entry
 	members  Members
-	buffers  *bufferPool // for decode; may be nil
 }
 
 // IsHeartbeat reports whether a frame belongs to Liveness.Receive. All other frames belong to Unpack.
@@ -148,9 +147,9 @@ func appendMessage(dst []byte, group GroupID, b *body) []byte {
 	return dst
 }
 
-// decode reads and checks a message that the server local has received. It copies the data of entries.
+// decode reads and checks a message that the server local has received. The data of entries is borrowed.
 func (b *body) decode(m Message, local ServerID) error {
-	r := reader{rest: m.Body, buffers: b.buffers}
+	r := reader{rest: m.Body}
 	b.decodeHead(&r, m.From, local)
 	switch b.kind {
 	case kindAppend:
