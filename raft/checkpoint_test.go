@@ -34,7 +34,7 @@ func TestCommitThatWaitsForANeedlessSnapshotIsGivenUp(t *testing.T) {
 	if slices.ContainsFunc(m.replica.lead.followers, func(f follower) bool { return f.state == tracker.StateSnapshot }) {
 		t.Fatalf("the library still waits for a snapshot:\n%s", s.lines)
 	}
-	if !s.await(10*time.Second, func() bool { return len(m.receivers) == 0 }) {
+	if !s.await(35*time.Second, func() bool { return len(m.receivers) == 0 }) {
 		t.Fatalf("the snapshot still waits (%v):\n%s", s.violation, s.lines)
 	}
 }

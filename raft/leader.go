@@ -216,15 +216,33 @@ func (r *Replica) tick() {
 		ls.followers[i].tickMatch = ls.followers[i].match
 	}
 	ls.watchTransfer(r)
-	// A snapshot waits for the commit of the leader's state, and that commit may wait for the snapshot's receiver.
-	// If the others are a quorum, they are probably only busy. A late answer to an append ends the library's wait for a
-	// snapshot, but not the transfer.
-	receives := func(f follower) bool { return f.state == tracker.StateSnapshot || f.getsSnapshot }
-	if ls.stalled < electionTicks || !r.capturing || r.checkpoint <= r.commit || !slices.ContainsFunc(ls.followers, receives) {
-		return
-	}
-	able := func(id ReplicaID) bool { f := ls.follower(id); return r.reachable(id) && (f == nil || !receives(*f)) }
-	if ls.stalled >= stalledTicksMax || !r.members.quorum(able) {
+	if ls.snapshotIsStuck(r) {
 		r.Reload()
 	}
+}
+
+// snapshotIsStuck reports whether a snapshot waits for the commit of the leader's state, and that commit will probably not come.
+// It may wait for the snapshot's receiver.
+func (ls *leaderState) snapshotIsStuck(r *Replica) bool {
+	receives := func(f follower) bool { return f.state == tracker.StateSnapshot || f.getsSnapshot }
+	if ls.stalled < electionTicks || !r.capturing || r.checkpoint <= r.commit || !slices.ContainsFunc(ls.followers, receives) {
+		return false
+	}
+	return !r.members.quorum(func(id ReplicaID) bool {
+		f := ls.follower(id) // nil for the leader, whose sync only takes time
+		return f == nil || f.match >= r.checkpoint || r.reachable(id) && f.mayConfirm(ls.stalled)
+	})
+}
+
+// mayConfirm reports whether a follower is probably only busy, after so many ticks without a commit.
+func (f *follower) mayConfirm(stalled int) bool {
+	switch {
+	case f.state == tracker.StateSnapshot: // the library sends it no entries
+		return false
+	case f.getsSnapshot:
+		// A late answer to an append ends the library's wait for a snapshot, but not the transfer. The receiver applies
+		// nothing meanwhile, so it takes entries only until its memory for them is full.
+		return stalled < receiverTicksMax
+	}
+	return stalled < stalledTicksMax
 }

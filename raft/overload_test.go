@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -113,5 +114,46 @@ func TestSlowDisksCauseNoSnapshot(t *testing.T) {
 	follower.shard.SetFull(true)
 	if n := flood(1800 * ms); n != 90 {
 		t.Errorf("%d entries are proposed by a leader with a fast disk", n)
+	}
+}
+
+// reloadable is a machine that may get a reload.
+type reloadable struct{ *member }
+
+func (reloadable) Reload(Index) {}
+
+// The third member gets a snapshot and takes no entries. So the commit of the snapshot's state needs the leader and the second member.
+func TestSnapshotWaitsForASlowCommit(t *testing.T) {
+	for _, test := range []struct {
+		name         string
+		slowLeader   bool // else the second member is full
+		getsSnapshot bool // the second member
+		ticks        int  // until the leader gives up; 0: never
+	}{
+		{"the leader's own disk", true, true, 0},
+		{"a busy member", false, false, stalledTicksMax},
+		{"another receiver", false, true, receiverTicksMax},
+	} {
+		c := newTrio(t, 1)
+		c.run(time.Second)
+		r := c.replicas[0][0]
+		r.machine = reloadable{c.members[0]}
+		r.lead.followers[0].getsSnapshot, r.lead.followers[1].getsSnapshot = test.getsSnapshot, true
+		c.members[2].shard.SetFull(true)
+		c.members[1].shard.SetFull(!test.slowLeader)
+		if test.slowLeader {
+			c.members[0].syncs = time.Hour
+		}
+		_, err := r.Propose([]byte("x"))
+		if err == nil {
+			_, err = r.BeginCheckpoint()
+		}
+		ticks := 0
+		for ; r.capturing && ticks < 2*stalledTicksMax; ticks++ {
+			c.run(defaultHeartbeat)
+		}
+		if want := cmp.Or(test.ticks, 2*stalledTicksMax); err != nil || ticks < want || ticks > want+2 {
+			t.Errorf("%s: the leader has waited for %d ticks, want %d; error %v", test.name, ticks, want, err)
+		}
 	}
 }

@@ -99,7 +99,7 @@ func (r *Replica) receive(b *body) {
 	}
 	s, term := r.shard, r.term
 	s.repairing, s.unanswered = b.kind == kindBeatAnswer, b.kind == kindAppend && b.flag && b.term == term
-	if r.stepReceived(b) && b.kind == kindVote && b.flag {
+	if b.passTo(r) && b.kind == kindVote && b.flag {
 		if r.term > term {
 			r.cause = CauseTransfer
 		}
@@ -108,9 +108,9 @@ func (r *Replica) receive(b *body) {
 	s.repairing, s.unanswered = false, false
 }
 
-// stepReceived passes a message to the library, with copies of the entries that the library may take. The answer points into
+// passTo gives a message to the library, with copies of the entries that the library may take. The answer points into
 // the message, and waits for the next sync. So the message gives up its entries, or a slow disk would keep each repetition.
-func (r *Replica) stepReceived(b *body) bool {
+func (b *body) passTo(r *Replica) (running bool) {
 	if b.index > r.tail.last() { // the library rejects an append behind a gap
 		b.entries = nil
 	}
@@ -118,7 +118,7 @@ func (r *Replica) stepReceived(b *body) bool {
 		e.Data = r.shard.buffers.clone(e.Data)
 	}
 	m := b.toLibrary()
-	running := r.step(m)
+	running = r.step(m)
 	m.Entries = nil
 	return running
 }
