@@ -229,8 +229,12 @@ func (ls *leaderState) snapshotIsStuck(r *Replica) bool {
 		return false
 	}
 	return !r.members.quorum(func(id ReplicaID) bool {
-		f := ls.follower(id) // nil for the leader, whose sync only takes time
-		return f == nil || f.match >= r.checkpoint || r.reachable(id) && f.mayConfirm(ls.stalled)
+		f := ls.follower(id)
+		if f == nil { // the leader's own sync only takes time
+			return true
+		}
+		confirmed := f.match >= r.checkpoint && r.tail.term(f.match) == r.term // an entry of an earlier term commits nothing
+		return confirmed || r.reachable(id) && f.mayConfirm(ls.stalled)
 	})
 }
 

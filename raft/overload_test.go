@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"go.etcd.io/raft/v3/tracker"
 )
 
 func (c *trio) campaigns() (n uint64) {
@@ -155,5 +157,25 @@ func TestSnapshotWaitsForASlowCommit(t *testing.T) {
 		if want := cmp.Or(test.ticks, 2*stalledTicksMax); err != nil || ticks < want || ticks > want+2 {
 			t.Errorf("%s: the leader has waited for %d ticks, want %d; error %v", test.name, ticks, want, err)
 		}
+	}
+}
+
+// A leader that was elected again can hold a state of its earlier term. Only an entry of the present term commits that.
+func TestSnapshotDoesNotRelyOnAnEarlierTerm(t *testing.T) {
+	c := newTrio(t, 1)
+	c.run(time.Second)
+	r := c.replicas[0][0]
+	_, err := r.Propose([]byte("x"))
+	if err == nil {
+		_, err = r.BeginCheckpoint()
+	}
+	ls := r.lead
+	ls.stalled, ls.followers[1].state = electionTicks, tracker.StateSnapshot
+	ls.followers[0].match, ls.followers[0].absent = r.checkpoint, true
+	inOwnTerm := ls.snapshotIsStuck(r)
+	r.term++
+	inLaterTerm := ls.snapshotIsStuck(r)
+	if err != nil || inOwnTerm || !inLaterTerm {
+		t.Errorf("stuck in the term of the state: %v, in a later term: %v; error %v", inOwnTerm, inLaterTerm, err)
 	}
 }
