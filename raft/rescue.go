@@ -86,13 +86,13 @@ func (r *Replica) mayWin() bool {
 		return r.members.votes(r.id) && r.members.quorum(r.reachable)
 	}
 	living := r.live.living
-	candidate := slices.Contains(r.members.Voters, r.id) || slices.Contains(r.members.Learners, r.id) && !r.members.joint()
+	candidate := slices.Contains(r.members.Voters, r.id) || slices.Contains(living, r.id) && !r.members.joint()
 	unlisted := slices.ContainsFunc(without(r.members.all(), living), func(id ReplicaID) bool { return !r.isLost(id) })
 	return candidate && !unlisted && !slices.ContainsFunc(living, func(id ReplicaID) bool { return !r.reachable(id) })
 }
 
-// campaign asks for votes. A learner may have the longest log of a stranded group. The library lets only voters
-// campaign, so it hears of the learner's promotion early. The rescue includes that promotion.
+// campaign asks for votes. A learner may have the longest log of a stranded group, and so may a replica that the group has just
+// removed. The library lets only voters campaign, so it hears of their promotion early. The rescue includes that promotion.
 func (r *Replica) campaign() {
 	early := r.stranded() && r.mayWin() && !r.members.votes(r.id)
 	r.do(func(n *etcd.RawNode) {

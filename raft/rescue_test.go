@@ -145,6 +145,26 @@ func TestLearnerRescuesItsGroup(t *testing.T) {
 	g.mustConverge(t, 4)
 }
 
+// The last replica with state has just applied its own removal, and its server has not been released yet.
+func TestRemovedReplicaRescuesItsGroup(t *testing.T) {
+	for _, servers := range []int{2, 3, 4} {
+		w := newWorld(1, servers, settings{})
+		g := w.found(false, w.servers...)
+		g.write(t, 3)
+		staying, leaving := g.servers[:servers-1], g.servers[servers-1]
+		all, r := g.wanted, leaving.registers[1].replica
+		g.place(staying...)
+		g.mustAwait(t, func() bool { return !slices.Contains(r.members.all(), r.id) })
+		g.wanted, g.retired[r.id] = all, false
+		for _, s := range staying {
+			g.renew(s)
+		}
+		w.tellLiving()
+		g.write(t, 1)
+		g.mustConverge(t, 4)
+	}
+}
+
 // This is figure 8 of the Raft paper. The survivor c has the newer log, but d has a committed entry in its place.
 func TestRescueKeepsAnEntryThatASurvivorHasApplied(t *testing.T) {
 	g := rescuable(5)
