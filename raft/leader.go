@@ -57,6 +57,7 @@ type follower struct {
 	unanswered    int               // ticks since its last answer, while it lags
 	beatDue       bool              // the present tick sends it a beat
 	full          bool              // its last answer has said that it has no room for entries
+	backlogged    bool              // it has also said that it must apply some first
 	wantsSnapshot bool              // Machine.SendSnapshot is due
 	getsSnapshot  bool              // Machine.SendSnapshot was called, and SnapshotSent was not
 	catchUp       catchUp
@@ -234,19 +235,12 @@ func (ls *leaderState) snapshotIsStuck(r *Replica) bool {
 			return true
 		}
 		confirmed := f.match >= r.checkpoint && r.tail.term(f.match) == r.term // an entry of an earlier term commits nothing
-		return confirmed || r.reachable(id) && f.mayConfirm(ls.stalled)
+		return confirmed || r.reachable(id) && !f.awaitsTransfer() && ls.stalled < stalledTicksMax
 	})
 }
 
-// mayConfirm reports whether a follower is probably only busy, after so many ticks without a commit.
-func (f *follower) mayConfirm(stalled int) bool {
-	switch {
-	case f.state == tracker.StateSnapshot: // the library sends it no entries
-		return false
-	case f.getsSnapshot:
-		// A late answer to an append ends the library's wait for a snapshot, but not the transfer. The receiver applies
-		// nothing meanwhile, so it takes entries only until its memory for them is full.
-		return stalled < receiverTicksMax
-	}
-	return stalled < stalledTicksMax
+// awaitsTransfer reports whether a follower takes no entries until it has got its snapshot. A late answer to an append ends the
+// library's wait for a snapshot, but not the transfer. The receiver then takes entries, but applies none.
+func (f *follower) awaitsTransfer() bool {
+	return f.state == tracker.StateSnapshot || f.getsSnapshot && f.backlogged
 }

@@ -215,6 +215,9 @@ func (r *Replica) send(m *pb.Message) {
 		b.commit = r.commit
 	case kindBeatAnswer:
 		b.commit, b.flag = r.commit, r.shard.refuses(r) || r.shard.overflows(r)
+		if r.shard.backlogged(r) {
+			b.index = 1
+		}
 	case kindBeat:
 		if f := r.lead.follower(b.to); r.skipsInRound(f) || f != nil && r.lead.ticking && !f.beatDue {
 			return

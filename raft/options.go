@@ -49,9 +49,8 @@ const (
 
 	// electionTicks is the time for which a leader waits for the servers of a quorum. It also limits a transfer.
 	electionTicks = 10
-	// stalledTicksMax is the time after which a snapshot no longer waits for the commit of a quorum that is up, and
-	// receiverTicksMax that for a quorum with the receiver of a snapshot. See follower.mayConfirm.
-	stalledTicksMax, receiverTicksMax = 30 * electionTicks, 6 * electionTicks
+	// stalledTicksMax is the time after which a snapshot no longer waits for the commit of a quorum that is up.
+	stalledTicksMax = 30 * electionTicks
 	// appendBytes is the size of the entries in one append, unless its first entry is larger.
 	appendBytes = 1 << 20
 	// appendsInFlight bounds the appends to one member that have no answer yet.

@@ -1,7 +1,6 @@
 package raft
 
 import (
-	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -124,38 +123,45 @@ type reloadable struct{ *member }
 
 func (reloadable) Reload(Index) {}
 
-// The third member gets a snapshot and takes no entries. So the commit of the snapshot's state needs the leader and the second member.
+// suspended is a machine that applies nothing, as during the transfer of a snapshot.
+type suspended struct{ *member }
+
+func (suspended) Apply(Entry) bool { return false }
+
+// The third member is down, so the commit of a snapshot's state needs the leader and the snapshot's receiver.
 func TestSnapshotWaitsForASlowCommit(t *testing.T) {
+	const never = 2 * stalledTicksMax
 	for _, test := range []struct {
-		name         string
-		slowLeader   bool // else the second member is full
-		getsSnapshot bool // the second member
-		ticks        int  // until the leader gives up; 0: never
+		name  string
+		delay func(c *trio)
+		ticks int // until the leader gives up
 	}{
-		{"the leader's own disk", true, true, 0},
-		{"a busy member", false, false, stalledTicksMax},
-		{"another receiver", false, true, receiverTicksMax},
+		{"the leader's disk is slow", func(c *trio) { c.members[0].syncs = time.Hour }, never},
+		{"the follower's log is full", func(c *trio) { c.members[1].shard.SetFull(true) }, stalledTicksMax},
+		{"the follower must apply entries first", func(c *trio) {
+			c.replicas[1][0].machine, c.members[1].shard.options.GroupBytes = suspended{c.members[1]}, 1
+			_, _ = c.replicas[0][0].Propose([]byte("x"))
+			c.run(time.Second)
+		}, electionTicks},
 	} {
 		c := newTrio(t, 1)
 		c.run(time.Second)
+		test.delay(c)
+		c.members[2].down = true
+		c.members[0].liveness.Closed(3)
 		r := c.replicas[0][0]
 		r.machine = reloadable{c.members[0]}
-		r.lead.followers[0].getsSnapshot, r.lead.followers[1].getsSnapshot = test.getsSnapshot, true
-		c.members[2].shard.SetFull(true)
-		c.members[1].shard.SetFull(!test.slowLeader)
-		if test.slowLeader {
-			c.members[0].syncs = time.Hour
-		}
+		r.lead.followers[0].getsSnapshot = true
 		_, err := r.Propose([]byte("x"))
 		if err == nil {
 			_, err = r.BeginCheckpoint()
 		}
 		ticks := 0
-		for ; r.capturing && ticks < 2*stalledTicksMax; ticks++ {
+		for ; r.capturing && ticks < never; ticks++ {
 			c.run(defaultHeartbeat)
 		}
-		if want := cmp.Or(test.ticks, 2*stalledTicksMax); err != nil || ticks < want || ticks > want+2 {
-			t.Errorf("%s: the leader has waited for %d ticks, want %d; error %v", test.name, ticks, want, err)
+		if err != nil || ticks < test.ticks || ticks > test.ticks+2 {
+			t.Errorf("%s: the leader has waited for %d ticks, want %d; error %v", test.name, ticks, test.ticks, err)
 		}
 	}
 }

@@ -77,6 +77,7 @@ func (r *Replica) receive(b *body) {
 				f.reads = max(f.reads, b.extra)
 			}
 			f.full = b.kind == kindBeatAnswer && b.flag
+			f.backlogged = f.full && b.index == 1
 		}
 	case kindPreVote, kindVote:
 		if b.kind == kindPreVote && r.succession.blocksPreVote() {
@@ -172,10 +173,13 @@ func (r *Replica) accepts(b *body) bool {
 	return r.trimForDisk(b)
 }
 
-// refuses reports whether a follower has no room for entries with data. Entries that wait for their commit never block more
-// entries, because the commit may need these.
-func (s *Shard) refuses(r *Replica) bool {
-	return s.full || r.tail.applied < r.commit && r.tail.own.open >= 2*s.options.GroupBytes
+// refuses reports whether a follower has no room for entries with data.
+func (s *Shard) refuses(r *Replica) bool { return s.full || s.backlogged(r) }
+
+// backlogged reports whether a follower must apply entries before it takes more. Entries that wait for their commit never
+// block more entries, because the commit may need these.
+func (s *Shard) backlogged(r *Replica) bool {
+	return r.tail.applied < r.commit && r.tail.own.open >= 2*s.options.GroupBytes
 }
 
 func (b *body) hasData() bool {

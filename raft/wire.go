@@ -45,8 +45,9 @@ const (
 	kindVoted        kind = 6 // as kindPreVoted
 	// index: the receiver lags if it lacks this entry; logTerm: the term at commit, or 0; extra: the library's count of reads;
 	// flag: the leader withdraws kindTakeOver
-	kindBeat       kind = 7
-	kindBeatAnswer kind = 8  // flag: the sender has no room for entries; commit: the sender's; extra: as in the beat
+	kindBeat kind = 7
+	// flag: the sender has no room for entries; index: 1 if it must apply some first; commit: the sender's; extra: as in the beat
+	kindBeatAnswer kind = 8
 	kindTakeOver   kind = 9  // the last step of a transfer
 	kindOffer      kind = 10 // describes a snapshot; only Replica.Restore accepts it
 	kindLeading    kind = 11 // slow exchange: the sender leads in term; extra: the floor
