@@ -121,6 +121,9 @@ func (w *world) Nodes() []*node.Node { return w.nodes }
 // Count implements load.Servers.
 func (w *world) Count() int { return len(w.nodes) }
 
+// Remote implements load.Servers.
+func (w *world) Remote(index int) bool { return w.nodes[index].Settings().Remote }
+
 // Majority implements load.Servers.
 func (w *world) Majority(since int64) (sound []int, lastFault int64) {
 	for i, n := range w.nodes {

@@ -15,6 +15,8 @@ type Servers interface {
 	Dial(index int, fragile bool) *node.Conn
 	// Count returns the number of servers, which may grow.
 	Count() int
+	// Remote reports whether a server belongs to another cluster than the founders.
+	Remote(index int) bool
 	// Majority returns the servers that have had no fault of their own since a time, if the others are a minority of
 	// the founders. lastFault is the time at which the last fault of any server began.
 	Majority(since int64) (sound []int, lastFault int64)

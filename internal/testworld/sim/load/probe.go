@@ -75,7 +75,8 @@ func (p *probe) try(c *client, server int, since int64) {
 				return
 			}
 			var r *refusal
-			if i == 0 && errors.As(problem, &r) && r.nobody && r.at < p.unserved+int64(electionWait) {
+			mustWait := i == 0 && !p.servers.Remote(server) // a publish waits only in the cluster of its stream
+			if mustWait && errors.As(problem, &r) && r.nobody && r.at < p.unserved+int64(electionWait) {
 				c.fail(virtual.Refused, "%s through n%d has not waited for a leader: %v", m.To, server+1, problem)
 			}
 			if problem == nil {
