@@ -1214,7 +1214,6 @@ var testEdges = map[string]string{
 	"cluster/internal/bundle → internal/testworld/seeds": "repeatable random tests",
 	"cluster/internal/link → internal/testworld/seeds":   "repeatable random tests",
 
-	"raft → " + porcupine:             "checks that histories are linearizable",
 	"raft → internal/testworld/seeds": "repeatable random tests",
 	"raft → jetstream/commitlog":      "simulated servers store their records in the real log",
 	"raft → vfs":                      "a disk in memory that loses unsynced writes",

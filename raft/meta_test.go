@@ -1,15 +1,11 @@
 package raft
 
 import (
+	"cmp"
 	"errors"
-	"math"
 	"slices"
-
-	"github.com/anishathalye/porcupine"
+	"testing"
 )
-
-// checkSteps bounds the search for a linearization. Where none exists, its time and memory can grow exponentially.
-const checkSteps = 20_000_000
 
 // A group is what the meta group would know about a register, and what the checks know.
 type group struct {
@@ -283,54 +279,62 @@ func (g *group) check() {
 			}
 		}
 	}
-	var history []porcupine.Operation
+	var history []*operation
 	for _, op := range g.operations {
 		switch place := places[op.value]; {
 		case op.returned != 0 && op.place != place:
 			g.violate("group %d has acknowledged value %d at place %d, and has it at place %d", g.id, op.value, op.place, place)
-		case op.returned != 0:
-			history = append(history, porcupine.Operation{Input: op, Call: op.called, Return: op.returned})
-		case place != 0: // without an answer, it has taken effect before the next write that has one
-			history = append(history, porcupine.Operation{Input: op, Call: op.called, Return: g.nextAnswer(place)})
+		case op.returned != 0 || place != 0:
+			history = append(history, op)
 		}
 	}
-	if g.violation != nil {
-		return
-	}
-	model, steps := registerModel, 0
-	model.Step = func(state, input, output any) (bool, any) {
-		if steps++; steps > checkSteps {
-			return false, state
-		}
-		return registerModel.Step(state, input, output)
-	}
-	switch linearizable := porcupine.CheckOperations(model, history); {
-	case steps > checkSteps:
-		g.violate("%w: the search for a linearization of group %d", errStuck, g.id)
-	case !linearizable:
+	if g.violation == nil && !linearizable(history, places) {
 		g.violate("the history of group %d is not linearizable", g.id)
 	}
 }
 
-// nextAnswer returns the time of the first answer to a write after a place.
-func (g *group) nextAnswer(place int) int64 {
-	first := int64(math.MaxInt64)
-	for _, op := range g.operations {
-		if op.returned != 0 && op.place > place {
-			first = min(first, op.returned)
+// linearizable checks the operations of a register that all return the value that they have found. Each value is written once,
+// and places has their order, so no search is needed: an operation follows the write of the value that it has found.
+func linearizable(history []*operation, places map[uint64]int) bool {
+	position := func(op *operation) int { return 2*places[op.found] + min(op.place, 1) }
+	slices.SortFunc(history, func(a, b *operation) int {
+		return cmp.Or(cmp.Compare(position(a), position(b)), cmp.Compare(a.called, b.called))
+	})
+	var value uint64
+	var latestCall int64
+	for _, op := range history {
+		writes := op.kind == opWrite || op.kind == opSwap && value == op.expect
+		if op.found != value || writes != (op.place != 0) || op.returned != 0 && op.returned < latestCall {
+			return false
+		}
+		if latestCall = max(latestCall, op.called); writes {
+			value = op.value
 		}
 	}
-	return first
+	return true
 }
 
-// registerModel is a register whose operations all return the value that they have found.
-var registerModel = porcupine.Model{
-	Init: func() any { return uint64(0) },
-	Step: func(state, input, _ any) (bool, any) {
-		value, op := state.(uint64), input.(*operation)
-		if op.kind == opWrite || op.kind == opSwap && value == op.expect {
-			return op.found == value && op.place != 0, op.value
+func TestLinearizable(t *testing.T) {
+	write := func(value uint64, called, returned int64) *operation {
+		return &operation{kind: opWrite, value: value, found: value - 1, place: int(value), called: called, returned: returned}
+	}
+	read := func(found uint64, called, returned int64) *operation {
+		return &operation{kind: opRead, found: found, called: called, returned: returned}
+	}
+	for _, test := range []struct {
+		name    string
+		history []*operation
+		want    bool
+	}{
+		{"reads during a write", []*operation{write(1, 1, 9), read(1, 2, 5), read(0, 3, 4)}, true},
+		{"a write without an answer", []*operation{write(2, 1, 0), write(1, 2, 3), read(1, 4, 5), read(2, 6, 7)}, true},
+		{"a stale read", []*operation{write(1, 1, 2), read(0, 3, 4)}, false},
+		{"a read that goes back", []*operation{write(1, 1, 9), read(1, 2, 3), read(0, 4, 5)}, false},
+		{"a read of a lost value", []*operation{read(7, 1, 2)}, false},
+		{"writes out of order", []*operation{write(2, 1, 2), write(1, 3, 4)}, false},
+	} {
+		if got := linearizable(test.history, map[uint64]int{1: 1, 2: 2}); got != test.want {
+			t.Errorf("%s: got %v", test.name, got)
 		}
-		return op.found == value && op.place == 0, value
-	},
+	}
 }
