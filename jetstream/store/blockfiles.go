@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 
 	"peregrine/vfs"
 )
@@ -38,7 +39,7 @@ type garbage struct {
 }
 
 func newBlockFiles(f *Files) *blockFiles {
-	folder := blockFolder{f}
+	folder := blockFolder{f, new(atomic.Pointer[failedSync])}
 	return &blockFiles{source: folder, folder: folder, erased: map[*block]bool{}, erasing: map[*block]bool{}}
 }
 

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"sync/atomic"
 
 	"peregrine/vfs"
 )
@@ -42,7 +43,14 @@ func keyOfName(name string) (k fileKey, ok bool) {
 
 // blockFolder is the blockSource on the local disk. It also creates and removes the files. Any goroutine may use it.
 type blockFolder struct {
-	files *Files // only FS and Dir, which never change
+	files  *Files                      // only FS and Dir, which never change
+	failed *atomic.Pointer[failedSync] // holds the first one, or nil
+}
+
+// failedSync is the error of a sync of a block's file.
+type failedSync struct {
+	file fileKey
+	err  error
 }
 
 func (f blockFolder) path(file fileKey) string { return path.Join(f.files.Dir, file.name()) }
@@ -58,6 +66,18 @@ func (f blockFolder) open(file fileKey, flag vfs.Flag) (blockReader, error) {
 // create opens a file for aligned writes. The name of a new file is durable after a sync of the folder.
 func (f blockFolder) create(file fileKey) (vfs.File, error) {
 	return f.files.FS.Open(f.path(file), vfs.Write|vfs.Create|vfs.Direct)
+}
+
+// sync syncs a file from create. The log and a job may both write to it, and a failed sync of one may lose the pages of both.
+// Not every system tells that to the other, so its next sync gets the same error. Each of them stops at its first error.
+func (f blockFolder) sync(file fileKey, opened vfs.File) error {
+	err := opened.SyncData()
+	if err != nil {
+		f.failed.CompareAndSwap(nil, &failedSync{file, err})
+	} else if earlier := f.failed.Load(); earlier != nil && earlier.file == file {
+		return earlier.err
+	}
+	return err
 }
 
 // missing reports whether a file is known not to exist.

@@ -166,7 +166,7 @@ func (d *Direct) Sync() error {
 
 func (f *directFile) sync() {
 	if f.err == nil {
-		f.err = f.file.SyncData()
+		f.err = f.folder.sync(f.key, f.file)
 	}
 	if f.err == nil && !f.named {
 		f.err = f.folder.files.FS.SyncDir(f.folder.files.Dir)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"syscall"
 	"testing"
 
 	"peregrine/vfs"
@@ -288,5 +290,39 @@ func TestDirectNotReadAhead(t *testing.T) {
 	log.put()
 	if !told() {
 		t.Error("the place is not told")
+	}
+}
+
+// The log and the jobs write to the same file. A failed sync of one may have lost the pages of the other.
+func TestFailedSyncOfABlockFailsItsOtherWriter(t *testing.T) {
+	for _, logFirst := range []bool{false, true} {
+		s, log, disk, _, _ := directStream(t)
+		for _, seq := range []Seq{3, 1} { // a small message for the job, and a large one for the log
+			if _, err := s.Append(&Message{Subject: []byte("a"), Payload: payload(seq)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		failed := false
+		s.files.FS = vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+			if c.Op != vfs.OpSyncData || failed {
+				return vfs.Fault{}
+			}
+			failed = true
+			return vfs.Fault{Err: syscall.EIO}
+		})
+		d := log.directs[0]
+		if err := d.Write(); err != nil {
+			t.Fatal(err)
+		}
+		job := s.flusher.writeJob(true)
+		job.files, job.folder, job.codec = s.files, s.blockFiles.folder, s.codec
+		syncs := []func() error{func() error { return job.run(job) }, d.Sync}
+		if logFirst {
+			slices.Reverse(syncs)
+		}
+		first, second := syncs[0](), syncs[1]()
+		if !errors.Is(first, syscall.EIO) || !errors.Is(second, syscall.EIO) {
+			t.Errorf("the log syncs first: %v; the errors are %v and %v", logFirst, first, second)
+		}
 	}
 }

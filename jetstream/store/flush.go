@@ -228,7 +228,7 @@ func (j *Job) writeTarget(t *target, sync bool) (err error) {
 		}
 	}
 	if err = w.flush(); err == nil && sync {
-		err = f.SyncData()
+		err = j.folder.sync(t.file, f)
 	}
 	if err != nil {
 		return fmt.Errorf("store: write %s: %w", name, err)
