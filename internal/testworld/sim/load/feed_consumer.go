@@ -126,8 +126,12 @@ func (w *worker) handle(m node.Message) error {
 		if m.Reply != "" {
 			c.conn.Publish(node.Message{To: m.Reply})
 		}
-	case code == 408 && m.To == w.pull, code == 409 && string(statusText(m)) == "Leadership Change" && m.To == w.pull:
+	case code == 408 && m.To == w.pull:
 		w.wanted = 0
+	case code == 409 && string(statusText(m)) == "Leadership Change": // the next leader may repeat it for an earlier request
+		if m.To == w.pull {
+			w.wanted = 0
+		}
 	case code == 409 && string(statusText(m)) == "Server Shutdown":
 		return node.ErrClosed
 	case code != 0:
