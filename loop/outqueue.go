@@ -309,6 +309,9 @@ func (q *Queue) prepend(l *Loop, segs []seg) {
 		q.head -= len(segs)
 		copy(q.segs[q.head:], segs)
 	} else {
+		if q.segs == nil {
+			q.takeList(l)
+		}
 		rest := append([]seg(nil), q.segs[q.head:]...)
 		q.setList(l, append(append(q.segs[:0], segs...), rest...))
 		q.head = 0

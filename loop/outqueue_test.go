@@ -221,3 +221,16 @@ func TestFillRun(t *testing.T) {
 		}
 	}
 }
+
+// Each list that a queue gives back must have come from the spare ones, or these would grow with each incomplete write.
+func TestPrependTakesASpareList(t *testing.T) {
+	l := &Loop{}
+	for range 100 {
+		var q Queue
+		q.prepend(l, []seg{{b: []byte("rest")}})
+		q.reset(l)
+	}
+	if n := len(l.segSpare); n != 1 {
+		t.Errorf("the loop has %d spare lists", n)
+	}
+}

@@ -2,19 +2,23 @@ package loop
 
 import "unsafe"
 
-// push adds s to the list of segments. An idle queue has no list; push takes
-// one from the loop's spare lists.
+// takeList gives an idle queue, which has no list, one of the loop's spare lists.
+func (q *Queue) takeList(l *Loop) {
+	if n := len(l.segSpare); n > 0 {
+		q.setList(l, l.segSpare[n-1])
+		l.segSpare[n-1] = nil
+		l.segSpare = l.segSpare[:n-1]
+		l.segRoom -= cap(q.segs)
+	} else {
+		l.segGrown++ // see grow
+		q.setList(l, make([]seg, 0, 8+l.segGrown%8))
+	}
+}
+
+// push adds s to the list of segments.
 func (q *Queue) push(l *Loop, s seg) {
 	if q.segs == nil {
-		if n := len(l.segSpare); n > 0 {
-			q.setList(l, l.segSpare[n-1])
-			l.segSpare[n-1] = nil
-			l.segSpare = l.segSpare[:n-1]
-			l.segRoom -= cap(q.segs)
-		} else {
-			l.segGrown++ // see grow
-			q.setList(l, make([]seg, 0, 8+l.segGrown%8))
-		}
+		q.takeList(l)
 	}
 	if len(q.segs) == cap(q.segs) && q.head > len(q.segs)/2 {
 		// Sent segments are removed, because the list of a queue that is never empty
