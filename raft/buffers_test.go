@@ -96,3 +96,18 @@ func TestRepeatedAppendsAreNotKept(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoveryCopiesTheEntriesOfItsCheckpoint(t *testing.T) {
+	c := newTrio(t, 1)
+	r := c.replicas[0][0]
+	index, err := r.Propose([]byte("open"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkpoint := r.appendState(nil)
+	rec := NewRecovery(checkpoint, func(Entry) {})
+	clear(checkpoint)
+	if data := rec.tail.at(index).Data; rec.err != nil || string(data) != "open" {
+		t.Errorf("the entry has the data %q, error %v", data, rec.err)
+	}
+}
