@@ -324,5 +324,13 @@ func TestFailedSyncOfABlockFailsItsOtherWriter(t *testing.T) {
 		if !errors.Is(first, syscall.EIO) || !errors.Is(second, syscall.EIO) {
 			t.Errorf("the log syncs first: %v; the errors are %v and %v", logFirst, first, second)
 		}
+		other, folder := fileKey{block: 7}, s.blockFiles.folder
+		f, err := folder.create(other)
+		if err == nil {
+			err = errors.Join(folder.sync(other, f), f.Close())
+		}
+		if err != nil {
+			t.Errorf("the sync of another block: %v", err)
+		}
 	}
 }
