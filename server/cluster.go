@@ -85,7 +85,7 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 		WSConnectURLs: s.info.webSocketURLs(),
 		Import:        infoRule(c.Import), Export: infoRule(c.Export),
 	}
-	info.Host, info.FlushesAway = c.Host, o.Gateway.used() || o.LeafNode != nil || o.MQTT != nil
+	info.Host, info.FlushesAway = c.Host, true
 	if o.replicates() {
 		info.Domain = o.domain()
 	}

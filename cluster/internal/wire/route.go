@@ -33,7 +33,7 @@ type RouteInfo struct {
 	AccountRequest string `json:"route_acc_add_reqid,omitempty"`
 	GossipMode     byte   `json:"gossip_mode,omitempty"`
 	PeerProtocol   int    `json:"peregrine_lanes,omitempty"` // 0: the server replicates no streams
-	// the server flushes its links to other clusters, and its retained messages, on request
+	// the server flushes its loops, its links to other clusters and its retained messages on request
 	FlushesAway bool `json:"peregrine_flushes,omitempty"`
 	// the number of the server's loops for links, if there are several; a route may have so many data connections
 	LinkLoops int `json:"peregrine_link_loops,omitempty"`
