@@ -72,6 +72,7 @@ func shape(t *testing.T, line string) string {
 		t.Fatal(err)
 	}
 	delete(fields, "peregrine_link_loops") // depends on the machine
+	delete(fields, "peregrine_flushes")    // nats-server ignores it
 	var all []string
 	for name := range fields {
 		all = append(all, name)
