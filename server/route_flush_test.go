@@ -3,6 +3,7 @@ package server
 import (
 	"net/url"
 	"testing"
+	"time"
 )
 
 // A loop that stands still may have matched a message with the earlier subscriptions. A hand-over would lose that message if the flush
@@ -23,7 +24,7 @@ func TestFlushWaitsForLoopsOfOtherServer(t *testing.T) {
 	})
 
 	release := blockLoop(t, other, 0)
-	flushed := make(chan struct{})
+	flushed, late := make(chan struct{}), time.After(clientTimeout)
 	own.links.Flush(own.Routes(), "$G", false, func() { close(flushed) })
 	for range 100 { // the route itself goes on answering
 		answered := make(chan struct{})
@@ -32,8 +33,14 @@ func TestFlushWaitsForLoopsOfOtherServer(t *testing.T) {
 		case <-answered:
 		case <-flushed:
 			t.Fatal("the flush has ended while a loop of the other server stood still")
+		case <-late:
+			t.Fatal("the route does not answer")
 		}
 	}
 	release()
-	<-flushed
+	select {
+	case <-flushed:
+	case <-late:
+		t.Fatal("the flush does not end after the loop has gone on")
+	}
 }
