@@ -108,7 +108,7 @@ func (d *device) published(payload string) {
 // its streams cannot know of the connections in between. It repeats the will before that CONNACK, and the fence protects later values.
 func (d *device) returnsInTrouble(n int) bool {
 	last := d.attempts[len(d.attempts)-1].conn
-	return last.server == d.attempts[n].conn.server && !last.connected && d.troubled(d.s.Now(), d.s.Now())
+	return last.server == d.attempts[n].conn.server && !last.connected && !last.closed && d.troubled(d.s.Now(), d.s.Now())
 }
 
 // seen judges the first copy of a message that the watcher gets.
