@@ -94,7 +94,7 @@ func (d *device) round(random virtual.Random) {
 // published judges a will at its server: no later connection has had its CONNACK.
 func (d *device) published(payload string) {
 	n := number([]byte(strings.TrimPrefix(payload, "offline ")))
-	if a := d.attempts[n]; a.acceptedAt == 0 || a.conn.unrecorded || d.returnsInTrouble(n) {
+	if a := d.attempts[n]; a.acceptedAt == 0 || a.conn.unrecorded {
 		return
 	}
 	for m, later := range d.attempts[n+1:] {
@@ -102,13 +102,6 @@ func (d *device) published(payload string) {
 			d.s.Fail(virtual.FalseWill, "the will of connection %d of %s follows the CONNACK of connection %d", n, d.id, n+1+m)
 		}
 	}
-}
-
-// returnsInTrouble reports whether the device awaits a CONNACK from the server of its connection n during a fault. A server without
-// its streams cannot know of the connections in between. It repeats the will before that CONNACK, and the fence protects later values.
-func (d *device) returnsInTrouble(n int) bool {
-	last := d.attempts[len(d.attempts)-1].conn
-	return last.server == d.attempts[n].conn.server && !last.connected && !last.closed && d.troubled(d.s.Now(), d.s.Now())
 }
 
 // seen judges the first copy of a message that the watcher gets.
