@@ -215,7 +215,7 @@ func (c *conn) ackPacket(t mqtt.Type, id uint16) {
 func (c *conn) PublishWill() {
 	c.onLoop(func() {
 		w := c.state.Will
-		c.server.run.onWill(w)
+		c.server.run.onWill(w, c.server)
 		c.publish(&mqtt.Packet{Topic: []byte(w.Subject), Payload: w.Payload, QoS: w.QoS, Retain: w.Retain}, 0)
 		c.server.post(func() { c.server.broker.WillPublished(&c.state) })
 	})

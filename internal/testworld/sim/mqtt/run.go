@@ -29,8 +29,8 @@ type Run struct {
 	busy       int  // clients that have not finished their rounds
 	paused     bool // no client connects
 	connecting int
-	onRefusal  []func()           // are called when a broker finds no room
-	onWill     func(*broker.Will) // is called when a server publishes it
+	onRefusal  []func()                    // are called when a broker finds no room
+	onWill     func(*broker.Will, *server) // is called when a server publishes it
 	checks     []func()
 }
 

@@ -30,6 +30,8 @@ type server struct {
 
 	publishing bool // a connection is publishing, so the broker gets the message from it
 	retaining  int
+
+	askedAt, answeredAt int64 // of the broker's last request, and of the last answer to any
 }
 
 func newServer(r *Run, n *node.Node) *server {
@@ -85,6 +87,9 @@ func (s *server) step() {
 	}
 	waited := !b.Proceed()
 	for _, m := range replies {
+		if strings.HasPrefix(m.To, "$MQTT.JSA.") && !bytes.HasPrefix(m.Header, []byte("NATS/1.0 503")) {
+			s.answeredAt = s.now()
+		}
 		b.Receive(messageOf(m))
 	}
 	switch next := b.End(); {
@@ -109,7 +114,17 @@ func nodeMessage(m *message.Message) node.Message {
 	return node.Message{To: string(m.Subject), Reply: string(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)}
 }
 
-func (s *server) Publish(m *message.Message, _ uint64) { s.Resident.Publish(nodeMessage(m)) }
+func (s *server) Publish(m *message.Message, request uint64) {
+	if request != 0 {
+		s.askedAt = s.now()
+	}
+	s.Resident.Publish(nodeMessage(m))
+}
+
+// unanswered reports whether JetStream has left the broker without any answer for a whole timeout.
+func (s *server) unanswered() bool {
+	return s.askedAt >= s.answeredAt && s.now()-s.answeredAt >= int64(s.settings.Timeout)
+}
 
 func (s *server) Listen(subject string) func() {
 	return s.Subscribe(subject, func(m node.Message) {
@@ -140,7 +155,7 @@ func (s *server) Flush(done func()) {
 
 func (s *server) WillMessage(w *broker.Will, kept string) (message.Message, bool) {
 	s.run.s.Count("will of another process")
-	s.run.onWill(w)
+	s.run.onWill(w, s)
 	return s.compose(&mqtt.Packet{Topic: []byte(w.Subject), Payload: w.Payload, QoS: w.QoS, Retain: w.Retain}, kept), true
 }
 

@@ -34,7 +34,9 @@ type attempt struct {
 func (r *Run) startWills() {
 	devices, watcher, ready := map[string]*device{}, r.newClient("watcher", true), false
 	watcher.take = func(p *mqtt.Packet) { devices[string(p.Topic)].seen(string(p.Payload)) }
-	r.onWill = func(w *broker.Will) { devices[strings.ReplaceAll(w.Subject, ".", "/")].published(string(w.Payload)) }
+	r.onWill = func(w *broker.Will, at *server) {
+		devices[strings.ReplaceAll(w.Subject, ".", "/")].published(string(w.Payload), at)
+	}
 	r.s.Spawn(watcher.id, func() {
 		watcher.insist(1, "status/+")
 		ready = true
@@ -92,9 +94,9 @@ func (d *device) round(random virtual.Random) {
 }
 
 // published judges a will at its server: no later connection has had its CONNACK.
-func (d *device) published(payload string) {
+func (d *device) published(payload string, at *server) {
 	n := number([]byte(strings.TrimPrefix(payload, "offline ")))
-	if a := d.attempts[n]; a.acceptedAt == 0 || a.conn.unrecorded {
+	if a := d.attempts[n]; a.acceptedAt == 0 || a.conn.unrecorded || d.returnsWithoutStreams(at) {
 		return
 	}
 	for m, later := range d.attempts[n+1:] {
@@ -102,6 +104,13 @@ func (d *device) published(payload string) {
 			d.s.Fail(virtual.FalseWill, "the will of connection %d of %s follows the CONNACK of connection %d", n, d.id, n+1+m)
 		}
 	}
+}
+
+// returnsWithoutStreams reports whether the device awaits a CONNACK from a server that cannot reach its streams. That server cannot
+// know of the connections in between, so it repeats the will first. verify checks that the copy replaces no later value.
+func (d *device) returnsWithoutStreams(at *server) bool {
+	last := d.attempts[len(d.attempts)-1].conn
+	return last.server == at && !last.connected && at.unanswered()
 }
 
 // seen judges the first copy of a message that the watcher gets.
