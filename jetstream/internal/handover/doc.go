@@ -1,4 +1,5 @@
-// Package handover moves the leadership of a stream to another replica without losing a message or storing it twice.
+// Package handover moves the leadership of a stream to another replica without storing a message twice.
+// Equal messages can be lost (decision 21).
 //
 // For a moment the leader and its successor both subscribe, so both get each message. The leader goes on working, and
 // notes in its entries which messages it has taken. The successor keeps the other ones, and takes them when it leads.
