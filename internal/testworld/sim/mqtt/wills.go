@@ -106,8 +106,8 @@ func (d *device) published(payload string, at *server) {
 	}
 }
 
-// returnsWithoutStreams reports whether the device awaits a CONNACK from a server that cannot reach its streams. That server cannot
-// know of the connections in between, so it repeats the will first. verify checks that the copy replaces no later value.
+// returnsWithoutStreams reports whether the device's last CONNECT has no CONNACK, and its server cannot reach the streams. That server
+// cannot know of the connections in between, so it repeats the will first. verify checks that the copy replaces no later value.
 func (d *device) returnsWithoutStreams(at *server) bool {
 	last := d.attempts[len(d.attempts)-1].conn
 	return last.server == at && !last.connected && at.unanswered()
