@@ -50,6 +50,7 @@ func check(platform, tags string, patterns []string) error {
 	if err != nil {
 		return err
 	}
+	packages.Visit(all, nil, ignoreMissingBodies)
 	if n := packages.PrintErrors(all); n > 0 || len(all) == 0 {
 		return fmt.Errorf("%d errors in %d packages", n, len(all))
 	}
@@ -89,7 +90,11 @@ var (
 
 func parseOnce(files *token.FileSet, name string, text []byte) (*ast.File, error) {
 	parse, _ := parsed.LoadOrStore(name, sync.OnceValues(func() (*ast.File, error) {
-		return parser.ParseFile(files, name, text, parser.ParseComments)
+		file, err := parser.ParseFile(files, name, text, parser.ParseComments)
+		if err == nil && inLibrary(name) {
+			dropBodies(file)
+		}
+		return file, err
 	}))
 	return parse.(func() (*ast.File, error))()
 }
