@@ -93,11 +93,13 @@ package-twice: ## build the packages of this commit in two clones, and fail unle
 	diff "$$top/first/bin/packages/SHA256SUMS" "$$top/the/second/bin/packages/SHA256SUMS"; \
 	cat "$$top/first/bin/packages/SHA256SUMS"
 
-# With these settings, all steps share one compilation of each package, and so do all checkouts.
-test suites programs quick vet crossvet lint platforms: export CGO_ENABLED := 0
-test suites programs quick vet crossvet lint platforms windows arm: export GOFLAGS += -trimpath
+# With these settings, all steps share one compilation of each package with `make build`, and so do all checkouts.
+test suites programs analysers quick vet crossvet lint platforms: export CGO_ENABLED := 0
+test suites programs analysers quick vet crossvet lint platforms windows arm: export GOFLAGS += -trimpath
 # No debugger reads these programs, and the compiler needs a tenth of its time for the debug information.
-test suites programs quick vet crossvet lint: export GOFLAGS += -gcflags=all=-dwarf=false
+# The server's packages keep it, because other flags would compile them a second time.
+WITHOUT_DWARF := peregrine/conformance github.com/nats-io/nats-server github.com/nats-io/natscli github.com/nats-io/jsm.go honnef.co golang.org/x/tools
+test suites programs analysers quick vet crossvet lint: export GOFLAGS += -ldflags=-w $(WITHOUT_DWARF:%=-gcflags=%/...=-dwarf=false)
 
 # The analysers and the compiler make much garbage. Tests must not inherit these settings.
 FEW_COLLECTIONS := GOGC=400 GOMEMLIMIT=2GiB
@@ -114,10 +116,10 @@ SLOW := $(SIM) internal/commands/bench jetstream jetstream/commitlog jetstream/e
 # $(call except,FOLDERS) lists the other packages of the root module.
 except = $$($(GO) list -e ./... | grep -vxF $(1:%=-e peregrine/%))
 
-# Many tests use one processor, or wait for servers. The compiler, vet and staticcheck use the idle time.
+# Many tests use one processor, or wait for servers. vet and staticcheck use the idle time.
 .PHONY: test
 test: format ## formatting, vet for all platforms, staticcheck and all tests of all modules
-	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) programs crossvet lint' '$(SUBMAKE) suites'
+	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) crossvet lint' '$(SUBMAKE) suites'
 
 # The simulations have virtual time, so they too can do with the idle time.
 .PHONY: suites
@@ -128,13 +130,13 @@ suites: ## all tests of all modules, without formatting, vet and staticcheck
 whole: ## all tests of all modules, with the seeds, sizes and cases of which test takes a sample
 	$(SUBMAKE) suites SHORT=
 
-# The programs that conformance/ starts are compiled before its tests, because a compiler would starve their servers.
+# The programs that benchmarks/ and conformance/ start are compiled before their tests, because a compiler would starve the servers.
 .PHONY: real-time
 real-time:
 	tools/beside 0 '$(SUBMAKE) browser mosquitto' '$(TEST) $(call except,$(SIM) raft)'
-	tools/beside 5 '$(TEST) -tags invariants $(TAGGED); $(TEST) -tags invariants -run Invariants ./jetstream/store' \
-		'cd tools; $(TEST) -count=1 ./promise ./package ./figures; cd ../benchmarks; $(TEST) -count=1 ./...'
 	$(SUBMAKE) programs
+	tools/beside 5 '$(TEST) -tags invariants $(TAGGED); $(TEST) -tags invariants -run Invariants ./jetstream/store' \
+		'cd tools; $(TEST) -count=1 ./promise ./package ./figures ./crossvet; cd ../benchmarks; $(TEST) -count=1 ./...'
 	$(FEW_COLLECTIONS) GO=$(GO) conformance/run $(TEST_FLAGS)
 
 .PHONY: programs
@@ -185,14 +187,20 @@ vet: ## go vet in all modules
 	@for module in $(MODULES) tools; do echo "$(GO) vet ./...  (in $$module)"; ( cd $$module && $(GO) vet -tags platforms,overload ./... ); done
 
 # tools/ is a module of its own: what it needs stays out of the product's go.mod.
-STATICCHECK := "$$($(GO) -C "$(CURDIR)/tools" tool -n staticcheck)"
+ANALYSERS = $(abspath $(BIN))/analysers
+STATICCHECK = "$(ANALYSERS)/staticcheck"
+
+# `go tool` ignores the build flags in GOFLAGS, and would compile the standard library a second time.
+.PHONY: analysers
+analysers:
+	$(GO) -C tools build -buildvcs=false -o "$(ANALYSERS)/" tool
 
 PLATFORMS ?= windows/amd64 darwin/arm64 freebsd/amd64 linux/arm64 linux/arm
 
 # Without Go's caches, this takes a fraction of the time of go vet. Its live data would fill the limit of FEW_COLLECTIONS.
 .PHONY: crossvet
-crossvet: ## the checks of go vet in all modules, and in the root module also for Windows, macOS, FreeBSD and ARM
-	@crossvet=$$($(GO) -C tools tool -n crossvet) here=$$($(GO) env GOOS)/$$($(GO) env GOARCH); export GOGC=100 GOMEMLIMIT=off; \
+crossvet: analysers ## the checks of go vet in all modules, and in the root module also for Windows, macOS, FreeBSD and ARM
+	@crossvet="$(ANALYSERS)/crossvet" here=$$($(GO) env GOOS)/$$($(GO) env GOARCH); export GOGC=300 GOMEMLIMIT=3GiB; \
 	"$$crossvet" -platforms "$$here $(PLATFORMS)" ./...; \
 	"$$crossvet" -platforms $$here -tags invariants $(TAGGED); \
 	for module in $(MODULES) tools; do ( cd $$module && "$$crossvet" -platforms $$here -tags platforms,overload ./... ); done
@@ -210,12 +218,12 @@ macos: ## go vet of the root module as on macOS
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
 
 .PHONY: lint
-lint: ## staticcheck in all modules
+lint: analysers ## staticcheck in all modules
 	@for module in . $(MODULES) tools; do echo "staticcheck ./...  (in $$module)"; ( cd $$module && $(STATICCHECK) $$([ $$module != conformance ] || echo -tags=platforms,overload) ./... ); done
 
 # One file of tools/package imports nfpm. Analysing that library takes longer than the rest of tools/.
 .PHONY: lint-nfpm
-lint-nfpm: ## vet and staticcheck of tools/package with nfpm
+lint-nfpm: analysers ## vet and staticcheck of tools/package with nfpm
 	cd tools && $(GO) vet -tags nfpm ./package && $(STATICCHECK) -tags nfpm ./package
 
 # A simulated run does one step at a time, so a sample is enough for the detector.

@@ -63,7 +63,7 @@ func buildRevision(revision string) (string, error) {
 	for _, args := range [][]string{
 		{"git", "-C", checkout, "archive", "-o", archive, revision},
 		{"tar", "-xf", archive},
-		{"go", "build", "-buildvcs=false", "-o", program + ".part", "./cmd/peregrine"},
+		{"go", "build", "-buildvcs=false", "-gcflags=peregrine/...=-dwarf=false", "-o", program + ".part", "./cmd/peregrine"},
 	} {
 		cmd := exec.Command(args[0], args[1:]...)
 		cmd.Dir, cmd.Env = tree, append(os.Environ(), "CGO_ENABLED=0", "GOGC=400") // the compiler makes much garbage

@@ -61,7 +61,8 @@ func micro(w io.Writer, dir string, t trees, rounds int, packages []string) erro
 			}
 		}
 	}
-	stat := exec.Command("go", "tool", "benchstat", "base="+figures[0], "new="+figures[1])
+	// Unlike go tool, go run follows GOFLAGS, and so uses the packages that are already compiled.
+	stat := exec.Command("go", "run", "golang.org/x/perf/cmd/benchstat", "base="+figures[0], "new="+figures[1])
 	stat.Stdout, stat.Stderr = w, os.Stderr
 	return stat.Run()
 }
