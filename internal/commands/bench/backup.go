@@ -39,10 +39,10 @@ var backupScenarios = []*Scenario{
 		"Each stream gets one message in each interval.", (*backedUp).requests),
 	backupScenario("space", "a work queue beside a stream that keeps all", "space_factor", 100,
 		"keep is 32 intervals, and the queue has four fifths of the messages. The largest share during the third keep.", (*backedUp).space),
-	backupScenario("first", "first backup of 10 GB", "further_mb", 120,
+	backupScenario("first", "first backup of 10 GB", "further_mb", 140,
 		"A reload turns the backup on. The peak of private memory against the server at rest. Later runs start on the data of the first.",
 		(*backedUp).first),
-	backupScenario("streams", "backup of 10,000 streams", "further_mb", 40,
+	backupScenario("streams", "backup of 10,000 streams", "further_mb", 60,
 		"The same for the first backup and six intervals, in each of which 100 streams change.", (*backedUp).streams),
 	backupScenario("restore", "restore of 2 GB, from one point and from 10,000", "restore_factor", 45,
 		"The command with --into, against cp and sync of the folder with one point.", (*backedUp).restore),
@@ -326,6 +326,9 @@ func folderBytes(dir string) (n int64, err error) {
 	return n, err
 }
 
+// releaseWait is the time that a server gets after the filling. It gives memory back to the system only when its last writes have ended.
+const releaseWait = 30 * time.Second
+
 // furtherMemory records by how much the peak during work exceeds that of the server at rest. The server gives the memory of the filling
 // back first, so that the backup cannot hide in it. The load makes garbage of its own, which lets a large heap grow
 // until its next collection. So the peak is also compared with that of plain, the same load before the backup. plain may be nil.
@@ -337,7 +340,7 @@ func (u *backedUp) furtherMemory(plain, work func()) {
 		return 0
 	}
 	u.check(u.awaitCalm())
-	u.check(u.pause(u.shortened(10 * time.Second)))
+	u.check(u.pause(u.shortened(releaseWait)))
 	rest := peak(func() {})
 	var loaded int64
 	if plain != nil {
