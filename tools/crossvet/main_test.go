@@ -1,7 +1,9 @@
 package main
 
 import (
+	"go/ast"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -29,4 +31,20 @@ func TestCheck(t *testing.T) {
 	const cancels = `import ("context"; "os"); func F(b bool) { _, cancel := context.WithCancel(nil); if b { cancel(); return }; `
 	f(cancels+`os.Clearenv() }`, "not used on all paths")
 	f(cancels+`os.Exit(1) }`, "")
+}
+
+func TestOnlyLibrariesLoseBodies(t *testing.T) {
+	f := func(folder string, wantBody bool) {
+		t.Helper()
+		file, err := parseOnce(files, filepath.Join(folder, "p.go"), []byte("package p; func F() {}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := file.Decls[0].(*ast.FuncDecl).Body != nil; got != wantBody {
+			t.Errorf("%s: has a body: %v, want %v", folder, got, wantBody)
+		}
+	}
+	library := libraryFolders()[0]
+	f(library, false)
+	f(library+"-neighbour", true)
 }
