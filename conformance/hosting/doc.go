@@ -3,5 +3,4 @@
 //
 // Each case plays one script in both seats, and the two transcripts have to be equal. The
 // name of a case states its behaviour, and ends with the NATS ADR of its feature if there is one.
-// covered_test.go lists related tests of other packages.
 package hosting
