@@ -9,23 +9,37 @@ import (
 	"testing"
 )
 
-// PreviousRelease is the revision from which a cluster must be able to update, and to which it can go back.
-const PreviousRelease = "3b144cf8"
+// A cluster must be able to upgrade from these revisions, and to downgrade to them.
+const (
+	// PreviousRelease is version 0.2.0. LAST_RELEASE in the Makefile names the same revision.
+	PreviousRelease = "98f9f1c4"
+	// OldestRelease has feature level 0, so it lacks every feature that waits for a level.
+	OldestRelease = "3b144cf8"
+)
 
-// PreviousBinary returns the program of PreviousRelease: the file that PREVIOUS_BIN names, or else a build from the history of
-// this checkout. PREVIOUS_REVISION names another revision. A checkout builds it once. ok is false if the checkout has no history with that
-// revision.
+// PreviousBinary returns the binary of PreviousRelease: the file that PREVIOUS_BIN names, or else a build from the history of
+// this checkout. PREVIOUS_REVISION names another revision. A checkout builds it once. ok is false if git lacks that revision.
 func PreviousBinary(tb testing.TB) (path string, ok bool) {
 	tb.Helper()
-	const env = "PREVIOUS_BIN"
+	return releaseBinary(tb, "PREVIOUS_BIN", cmp.Or(os.Getenv("PREVIOUS_REVISION"), PreviousRelease))
+}
+
+// OldestBinary is PreviousBinary for OldestRelease and OLDEST_BIN.
+func OldestBinary(tb testing.TB) (path string, ok bool) {
+	tb.Helper()
+	return releaseBinary(tb, "OLDEST_BIN", OldestRelease)
+}
+
+func releaseBinary(tb testing.TB, env, revision string) (path string, ok bool) {
+	tb.Helper()
 	var err error
 	if os.Getenv(env) != "" {
 		path, err = locate("", source{env: env})
 	} else {
-		path, err = buildRevision(cmp.Or(os.Getenv("PREVIOUS_REVISION"), PreviousRelease))
+		path, err = buildRevision(revision)
 	}
 	if err != nil {
-		tb.Fatalf("release %s: %v", PreviousRelease, err)
+		tb.Fatalf("release %s: %v", revision, err)
 	}
 	return path, path != ""
 }

@@ -187,12 +187,12 @@ func TestBrokerLetsFencesExpire(t *testing.T) {
 	}
 }
 
-// TestGoingBackWithFences starts the previous release on streams that have fences and the records of connections.
+// TestGoingBackWithFences starts the oldest release on streams that have fences and the records of connections.
 func TestGoingBackWithFences(t *testing.T) {
 	t.Parallel()
-	previous, ok := harness.PreviousBinary(t)
+	previous, ok := harness.OldestBinary(t)
 	if !ok {
-		t.Skip("the previous release needs the history of git, or PREVIOUS_BIN")
+		t.Skip("the oldest release needs the history of git, or OLDEST_BIN")
 	}
 	program := harness.Binary(t, harness.Peregrine)
 	c := startCluster(t, harness.ClusterOptions{Size: 3, Command: func(int) []string { return []string{program} }}, ", stream_replicas: 3")

@@ -216,12 +216,12 @@ func TestWillsInACluster(t *testing.T) {
 	}
 }
 
-// TestWillsInARollingUpdate has a server of the previous release. Wills get their records when it is updated.
+// TestWillsInARollingUpdate has a server of the oldest release. Wills get their records when it is updated.
 func TestWillsInARollingUpdate(t *testing.T) {
 	t.Parallel()
-	program, ok := harness.PreviousBinary(t)
+	program, ok := harness.OldestBinary(t)
 	if !ok {
-		t.Skip("the previous release needs the history of git, or PREVIOUS_BIN")
+		t.Skip("the oldest release needs the history of git, or OLDEST_BIN")
 	}
 	c := startCluster(t, harness.ClusterOptions{Size: 3, Command: func(i int) []string {
 		return []string{map[bool]string{true: program, false: harness.Binary(t, harness.Peregrine)}[i == 2]}
@@ -232,7 +232,7 @@ func TestWillsInARollingUpdate(t *testing.T) {
 	c.server(1).plain(t, 5).online(device("waits", false))
 	c.server(2).plain(t, 5).online(device("stopped", false))
 	if n := stored(t, nc, "$MQTT_sess"); n != 0 {
-		t.Errorf("%d records are written while a server has the previous release", n)
+		t.Errorf("%d records are written while a server has the oldest release", n)
 	}
 	c.Stop(2)
 	x.awaitOffline("stopped")

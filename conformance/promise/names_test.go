@@ -458,6 +458,8 @@ const _ account.ConnectionTypes = account.WebSocket
 var _ account.Withheld
 var _ *[]string = &(&account.Withheld{Publish: new(account.Withheld).Publish}).Publish
 var _ *[]string = &(&account.Withheld{Subscribe: new(account.Withheld).Subscribe}).Subscribe
+var _ *account.ConnectionTypes = &(&account.Contents{MappedTypes: new(account.Contents).MappedTypes}).MappedTypes
+var _ **account.User = &(&account.Decision{User: new(account.Decision).User}).User
 
 // Package peregrine/account/claimstore.
 
@@ -1364,6 +1366,24 @@ const _ cluster.Action = cluster.URLs
 const _ cluster.Reason = cluster.WriteError
 const _ cluster.Reason = cluster.WrongGateway
 const _ cluster.Reason = cluster.WrongPort
+
+var _ *func(name string) = &(&cluster.Config{Fetch: new(cluster.Config).Fetch}).Fetch
+var _ = &(&cluster.GatewayInfo{Member: new(cluster.GatewayInfo).Member}).Member
+var _ *int32 = &(&cluster.LeafConnect{Limit: new(cluster.LeafConnect).Limit}).Limit
+var _ *int32 = &(&cluster.LeafInfo{Limit: new(cluster.LeafInfo).Limit}).Limit
+var _ **loop.TLS = &(&cluster.LeafOptions{WebTLS: new(cluster.LeafOptions).WebTLS}).WebTLS
+var _ *func(tls.ConnectionState) error = &(&cluster.LeafRemote{CheckPinned: new(cluster.LeafRemote).CheckPinned}).CheckPinned
+var _ func(*cluster.Ledger, *delivery.Dispatcher) = (*cluster.Ledger).Drain
+var _ func(*cluster.Ledger, *delivery.Dispatcher) bool = (*cluster.Ledger).Undrained
+var _ = (*cluster.Link).EachDataConn
+var _ func(*cluster.Link) bool = (*cluster.Link).LeadsToHub
+var _ func(*cluster.Link, []byte, int) = (*cluster.Link).LogOversized
+var _ = (*cluster.Link).NewBundle
+var _ func(*cluster.Link) uint64 = (*cluster.Link).OpenFence
+var _ func(*cluster.Link) int64 = (*cluster.Link).Pending
+var _ func(*cluster.Link, *delivery.Dispatcher) *loop.Conn = (*cluster.Link).To
+var _ func(*cluster.Links, *cluster.Routes, string, func()) uint64 = (*cluster.Links).Fence
+var _ *int = &(&cluster.RouteInfo{LinkLoops: new(cluster.RouteInfo).LinkLoops}).LinkLoops
 
 // Package peregrine/codec.
 
@@ -2468,6 +2488,40 @@ var _ func(config.WriteTimeout) string = (config.WriteTimeout).String
 const _ config.WriteTimeout = config.WriteTimeoutClose
 const _ config.WriteTimeout = config.WriteTimeoutDefault
 const _ config.WriteTimeout = config.WriteTimeoutRetry
+const _ = config.AutoCPUs
+
+var _ config.Backup
+var _ *string = &(&config.Backup{To: new(config.Backup).To}).To
+var _ *string = &(&config.Backup{Endpoint: new(config.Backup).Endpoint}).Endpoint
+var _ *string = &(&config.Backup{Region: new(config.Backup).Region}).Region
+var _ *string = &(&config.Backup{CAFile: new(config.Backup).CAFile}).CAFile
+var _ *string = &(&config.Backup{Credentials: new(config.Backup).Credentials}).Credentials
+var _ *string = &(&config.Backup{CredentialsFile: new(config.Backup).CredentialsFile}).CredentialsFile
+var _ *time.Duration = &(&config.Backup{Every: new(config.Backup).Every}).Every
+var _ *time.Duration = &(&config.Backup{Keep: new(config.Backup).Keep}).Keep
+var _ *string = &(&config.Backup{KeyFile: new(config.Backup).KeyFile}).KeyFile
+var _ *[]string = &(&config.Backup{PrevKeyFiles: new(config.Backup).PrevKeyFiles}).PrevKeyFiles
+var _ *int64 = &(&config.Backup{MaxRate: new(config.Backup).MaxRate}).MaxRate
+var _ *string = &(&config.Backup{Key: new(config.Backup).Key}).Key
+var _ *[]string = &(&config.Backup{PrevKeys: new(config.Backup).PrevKeys}).PrevKeys
+var _ *string = &(&config.Backup{Authorities: new(config.Backup).Authorities}).Authorities
+var _ func([]byte) (string, bool) = config.BackupKey
+var _ *[]string = &(&config.HTTPAPI{AllowedHosts: new(config.HTTPAPI).AllowedHosts}).AllowedHosts
+var _ *[]string = &(&config.HTTPAPI{PassHeaders: new(config.HTTPAPI).PassHeaders}).PassHeaders
+var _ *string = &(&config.OIDC{JWKSURL: new(config.OIDC).JWKSURL}).JWKSURL
+var _ *bool = &(&config.OIDC{OnlyAudience: new(config.OIDC).OnlyAudience}).OnlyAudience
+var _ *bool = &(&config.OIDC{AllowBoundTokens: new(config.OIDC).AllowBoundTokens}).AllowBoundTokens
+var _ *bool = &(&config.OIDC{TokenOnlyToIssuer: new(config.OIDC).TokenOnlyToIssuer}).TokenOnlyToIssuer
+var _ map[config.OIDCCondition]bool
+var _ *string = &(&config.OIDCCondition{Claim: new(config.OIDCCondition).Claim}).Claim
+var _ *string = &(&config.OIDCCondition{Value: new(config.OIDCCondition).Value}).Value
+var _ *bool = &(&config.OIDCCondition{Prefix: new(config.OIDCCondition).Prefix}).Prefix
+var _ *[]config.OIDCCondition = &(&config.OIDCRule{Conditions: new(config.OIDCRule).Conditions}).Conditions
+var _ func(string) (time.Duration, bool) = config.ParsePeriod
+var _ *[]int = &(&config.Peregrine{PinLinks: new(config.Peregrine).PinLinks}).PinLinks
+var _ *int = &(&config.Peregrine{Shards: new(config.Peregrine).Shards}).Shards
+var _ *[]int = &(&config.Peregrine{PinShards: new(config.Peregrine).PinShards}).PinShards
+var _ **config.Backup = &(&config.Peregrine{Backup: new(config.Peregrine).Backup}).Backup
 
 // Package peregrine/config/corpus.
 
@@ -2560,6 +2614,7 @@ var _ *time.Time = &(&grammar.Value{Time: *new(time.Time)}).Time
 var _ *[]*grammar.Value = &(&grammar.Value{List: new(grammar.Value).List}).List
 var _ **grammar.Table = &(&grammar.Value{Map: new(grammar.Value).Map}).Map
 var _ func(*grammar.Value) string = (*grammar.Value).String
+var _ *string = &(&grammar.Value{Unit: new(grammar.Value).Unit}).Unit
 
 // Package peregrine/delivery.
 
@@ -2964,6 +3019,20 @@ var _ delivery.Log = (interface {
 	Tracef(format string, args ...any)
 	Warnf(format string, args ...any)
 })(nil)
+var _ func(*delivery.Batch, int, func(*delivery.Batch)) = (*delivery.Batch).AddLater
+var _ func(*delivery.Batch, *loop.Posts, *delivery.Dispatcher, func()) bool = (*delivery.Batch).Post
+var _ *bool = &(&delivery.Client{Pedantic: new(delivery.Client).Pedantic}).Pedantic
+var _ func(*delivery.Client, int) bool = (*delivery.Client).HasMemoryFor
+var _ func(*delivery.Hub) uint64 = (*delivery.Hub).ImportsVersion
+var _ *int = &(&delivery.HubConfig{LinkLoops: new(delivery.HubConfig).LinkLoops}).LinkLoops
+var _ *bool = &(&delivery.HubOptions{TraceVerbose: new(delivery.HubOptions).TraceVerbose}).TraceVerbose
+var _ *int64 = &(&delivery.HubOptions{SubscriptionBytes: new(delivery.HubOptions).SubscriptionBytes}).SubscriptionBytes
+var _ func(*delivery.Message) bool = (*delivery.Message).CrossedLeafLink
+var _ func(*delivery.Message) bool = (*delivery.Message).IsRequest
+var _ *uint64 = &(&delivery.Neighbour{ID: new(delivery.Neighbour).ID}).ID
+var _ func(*delivery.Account, string) = delivery.RemoteInterestGone
+var _ func(*delivery.Account, []byte) bool = delivery.Served
+var _ func(*delivery.Account) bool = delivery.TracesOwn
 
 // Package peregrine/jetstream.
 
@@ -3192,6 +3261,13 @@ var _ jetstream.Tracer = (interface {
 	Stores(stream string) func(jetstream.Traced)
 })(nil)
 var _ func(jetstream.Tracer, string) func(jetstream.Traced) = (jetstream.Tracer).Stores
+var _ *bool = &(&jetstream.Incoming{CrossedLeafLink: new(jetstream.Incoming).CrossedLeafLink}).CrossedLeafLink
+var _ *bool = &(&jetstream.Incoming{Linked: new(jetstream.Incoming).Linked}).Linked
+var _ *bool = &(&jetstream.Incoming{Routed: new(jetstream.Incoming).Routed}).Routed
+var _ *uint64 = &(&jetstream.Incoming{Fence: new(jetstream.Incoming).Fence}).Fence
+var _ func(*jetstream.Incoming) (bool, bool) = (*jetstream.Incoming).Link
+var _ func(*jetstream.JetStream, int64) bool = (*jetstream.JetStream).KeepSessions
+var _ = &(&jetstream.Options{Backup: new(jetstream.Options).Backup}).Backup
 
 // Package peregrine/jetstream/api.
 
@@ -4422,6 +4498,12 @@ const _ api.Verb = api.VerbProgress
 const _ api.Verb = api.VerbTerm
 const _ api.Verb = api.VerbUnknown
 
+var _ **api.StuckKey = &(&api.ConsumerInfo{StuckKey: new(api.ConsumerInfo).StuckKey}).StuckKey
+var _ map[api.StuckKey]bool
+var _ *string = &(&api.StuckKey{Key: new(api.StuckKey).Key}).Key
+var _ *uint64 = &(&api.StuckKey{StreamSeq: new(api.StuckKey).StreamSeq}).StreamSeq
+var _ *time.Time = &(&api.StuckKey{Since: *new(time.Time)}).Since
+
 // Package peregrine/jetstream/backup.
 
 var _ map[backup.Consumer]bool
@@ -4645,6 +4727,11 @@ var _ map[commitlog.Writer]bool
 var _ func(*commitlog.Writer, *commitlog.Batch) error = (*commitlog.Writer).Append
 var _ func(*commitlog.Writer) = (*commitlog.Writer).Close
 var _ func(*commitlog.Writer, commitlog.OwnerID) *commitlog.Owner = (*commitlog.Writer).Owner
+var _ func(*commitlog.Batch, commitlog.OwnerID, commitlog.Direct, int) = (*commitlog.Batch).AddDirectOf
+var _ func(*commitlog.Batch) bool = (*commitlog.Batch).HasDirects
+var _ func(*commitlog.Log) uint64 = (*commitlog.Log).Progress
+var _ func(*commitlog.Writer) bool = (*commitlog.Writer).Shares
+var _ func(*commitlog.Writer, []*commitlog.Batch, func()) bool = (*commitlog.Writer).WriteDirects
 
 // Package peregrine/jetstream/consumer.
 
@@ -4916,6 +5003,46 @@ const _ consumer.Event = consumer.Terminated
 const _ consumer.AckKind = consumer.Unclear
 const _ consumer.Event = consumer.Unpinned
 const _ consumer.AckKind = consumer.Working
+
+var _ *int64 = &(&consumer.Ack{Time: new(consumer.Ack).Time}).Time
+var _ *bool = &(&consumer.Config{LastPerSubject: new(consumer.Config).LastPerSubject}).LastPerSubject
+var _ *bool = &(&consumer.Config{FinishLetters: new(consumer.Config).FinishLetters}).FinishLetters
+var _ *bool = &(&consumer.Config{Paced: new(consumer.Config).Paced}).Paced
+var _ map[consumer.Consumer]bool
+var _ *consumer.Skipped = &(&consumer.Info{Skipped: *new(consumer.Skipped)}).Skipped
+var _ *consumer.StuckKey = &(&consumer.Info{Stuck: *new(consumer.StuckKey)}).Stuck
+var _ func(*consumer.Letters, bool) bool = (*consumer.Letters).Gather
+var _ func(*consumer.Letters, store.Seq) bool = (*consumer.Letters).Gone
+var _ func(*consumer.Letters) int = (*consumer.Letters).NumReturned
+var _ func(*consumer.Letters) int = (*consumer.Letters).NumUnstored
+var _ func(*consumer.Letters, string, int64) = (*consumer.Letters).SendBack
+var _ func(*consumer.Consumer) int = consumer.NewestBytes
+var _ *bool = &(&consumer.Request{NoMemory: new(consumer.Request).NoMemory}).NoMemory
+var _ consumer.Series
+var _ *string = &(&consumer.Series{To: new(consumer.Series).To}).To
+var _ *int = &(&consumer.Series{Tag: new(consumer.Series).Tag}).Tag
+var _ *[]store.Message = &(&consumer.Series{Messages: new(consumer.Series).Messages}).Messages
+var _ *int = &(&consumer.Series{Bytes: new(consumer.Series).Bytes}).Bytes
+var _ func(*consumer.Series, []byte, func(m *store.Message, ack []byte)) = (*consumer.Series).Each
+var _ map[consumer.SeriesPort]bool
+var _ consumer.SeriesPort = (interface {
+	DeliverSeries(s *consumer.Series)
+	Window() *consumer.Window
+})(nil)
+var _ func(consumer.SeriesPort, *consumer.Series) = (consumer.SeriesPort).DeliverSeries
+var _ func(consumer.SeriesPort) *consumer.Window = (consumer.SeriesPort).Window
+var _ map[consumer.Skipped]bool
+var _ *store.Seq = &(&consumer.Skipped{Delivered: new(consumer.Skipped).Delivered}).Delivered
+var _ *store.Seq = &(&consumer.Skipped{AckFloor: new(consumer.Skipped).AckFloor}).AckFloor
+var _ map[consumer.StuckKey]bool
+var _ *string = &(&consumer.StuckKey{Name: new(consumer.StuckKey).Name}).Name
+var _ *int64 = &(&consumer.StuckKey{Since: new(consumer.StuckKey).Since}).Since
+var _ *store.Seq = &(&consumer.StuckKey{Seq: new(consumer.StuckKey).Seq}).Seq
+var _ *bool = &(&consumer.StuckKey{Failed: new(consumer.StuckKey).Failed}).Failed
+var _ func(*consumer.Consumer) int = consumer.WaitingBytes
+var _ consumer.Window
+var _ func(*consumer.Window) = (*consumer.Window).Clear
+var _ func(*consumer.Window) = (*consumer.Window).Keep
 
 // Package peregrine/jetstream/engine.
 
@@ -5221,6 +5348,21 @@ var _ func(*engine.Stream) engine.ID = (*engine.Stream).ID
 var _ func(*engine.Stream) []byte = (*engine.Stream).Meta
 var _ func(*engine.Stream, uint64) = (*engine.Stream).Need
 var _ func(*engine.Stream) *engine.Shard = (*engine.Stream).Shard
+var _ func(*engine.Engine) uint64 = (*engine.Engine).Progress
+var _ func(*engine.Engine) int64 = (*engine.Engine).Room
+var _ *[]int = &(&engine.Options{CPUs: new(engine.Options).CPUs}).CPUs
+var _ *func(by engine.State) = &(&engine.Options{StateChanged: new(engine.Options).StateChanged}).StateChanged
+var _ func(*engine.Shard, func()) = (*engine.Shard).AfterSync
+var _ func(*engine.Shard, int64) int64 = (*engine.Shard).Limit
+var _ func(*engine.Shard) bool = (*engine.Shard).Share
+var _ func(*engine.Shard) = (*engine.Shard).Unshare
+var _ map[engine.State]bool
+var _ *int64 = &(&engine.State{Subjects: new(engine.State).Subjects}).Subjects
+var _ *int64 = &(&engine.State{Deadlines: new(engine.State).Deadlines}).Deadlines
+var _ *int64 = &(&engine.State{IDs: new(engine.State).IDs}).IDs
+var _ *int64 = &(&engine.State{Consumers: new(engine.State).Consumers}).Consumers
+var _ func(*engine.StreamAsset) = (*engine.StreamAsset).ResumeExpiry
+var _ func(*engine.StreamAsset, *store.Pin) = (*engine.StreamAsset).Unpin
 
 // Package peregrine/jetstream/inspect.
 
@@ -5444,6 +5586,10 @@ var _ map[origin.Result]bool
 var _ = (*uint8)(new(origin.Result))
 
 const _ origin.Result = origin.Stored
+
+var _ func(*origin.Link) bool = (*origin.Link).Connected
+var _ = &(&origin.Options{Progress: new(origin.Options).Progress}).Progress
+var _ func(string) (string, []string, bool) = origin.ParseIndex
 
 // Package peregrine/jetstream/store.
 
@@ -5987,6 +6133,13 @@ var _ func(*store.Stream) (uint64, uint64) = (*store.Stream).Utilization
 var _ func(*store.Stream, store.Seq) (store.View, error) = (*store.Stream).View
 var _ func(*store.Stream, store.Filter, store.Seq, []store.View) ([]store.View, store.Seq, error) = (*store.Stream).Views
 var _ func(*store.Stream) *store.Job = (*store.Stream).Work
+var _ *error = &store.ErrUnavailable
+var _ *bool = &(&store.Files{ReuseChunks: new(store.Files).ReuseChunks}).ReuseChunks
+var _ func(*store.Messages) (int, int) = (*store.Messages).Indexes
+var _ func(*store.Pin) int64 = (*store.Pin).Held
+var _ func(*store.Pin, []store.Message, []byte) ([]store.Message, []byte, error) = (*store.Pin).NextMessages
+var _ func(*store.Pin, func(first store.Seq, last store.Seq)) = (*store.Pin).Present
+var _ func(*store.Messages, store.Seq) (store.View, bool) = store.SharedView
 
 // Package peregrine/jetstream/store/seqset.
 
@@ -6202,6 +6355,10 @@ var _ func(*stream.Stream) (api.StreamState, error) = (*stream.Stream).State
 var _ func(*stream.Stream, int64, int, *stream.Effects) (bool, error) = (*stream.Stream).Sweep
 var _ func(*stream.Stream, int64, *stream.Effects) (bool, error) = (*stream.Stream).Tick
 var _ func(*stream.Stream, []store.View) ([]store.View, error) = (*stream.Stream).Unlearnt
+var _ func(*stream.Stream) (bool, bool, bool) = stream.Adds
+var _ **stream.Slots = &(&stream.BatchLimits{ReplicatedMemory: new(stream.BatchLimits).ReplicatedMemory}).ReplicatedMemory
+var _ *func(subject string) = &(&stream.Options{Dropped: new(stream.Options).Dropped}).Dropped
+var _ func(*stream.Stream) (int, int) = stream.StateBytes
 
 // Package peregrine/jetstream/stream/schedule.
 
@@ -6461,6 +6618,38 @@ var _ *int = &(&loop.Write{FD: new(loop.Write).FD}).FD
 var _ *[][]byte = &(&loop.Write{IOV: new(loop.Write).IOV}).IOV
 var _ *int = &(&loop.Write{N: new(loop.Write).N}).N
 var _ func(int, [][]byte) (int, error) = loop.WriteFD
+var _ *[]int = &(&loop.Config{PinLinks: new(loop.Config).PinLinks}).PinLinks
+var _ *int64 = &(&loop.Config{InboundMax: new(loop.Config).InboundMax}).InboundMax
+var _ *func() = &(&loop.Config{InboundFull: new(loop.Config).InboundFull}).InboundFull
+var _ func(*loop.Conn, error) bool = (*loop.Conn).CloseAfterInput
+var _ func(*loop.Conn) bool = (*loop.Conn).Closing
+var _ func(*loop.Conn, time.Duration) bool = (*loop.Conn).Heard
+var _ func(*loop.Conn) int64 = (*loop.Conn).OutboundLimit
+var _ func(*loop.Conn, time.Duration) bool = (*loop.Conn).Sending
+var _ func(*loop.Conn) int = (*loop.Conn).Unread
+var _ map[loop.Drainer]bool
+var _ loop.Drainer = (interface {
+	OutputFailed(c *loop.Conn, err error) (drain bool)
+})(nil)
+var _ func(loop.Drainer, *loop.Conn, error) bool = (loop.Drainer).OutputFailed
+var _ *error = &loop.ErrInputStalled
+var _ func(*loop.Group, uint32, int, uint64, func(c *loop.Conn) loop.Handler) bool = (*loop.Group).AdoptLinkAt
+var _ func(*loop.Group) int = (*loop.Group).LinkLoops
+var _ func(*loop.Group) bool = (*loop.Group).Scarce
+var _ *bool = &(&loop.Limits{Bounded: new(loop.Limits).Bounded}).Bounded
+var _ *int = &(&loop.Listener{Helpers: new(loop.Listener).Helpers}).Helpers
+var _ func(int, int) loop.Template = loop.NewTemplate
+var _ loop.Posts
+var _ func(*loop.Posts, *loop.Loop, ...func()) bool = (*loop.Posts).Add
+var _ func(*loop.Posts) = (*loop.Posts).Wake
+var _ func(*loop.Queue, *loop.Loop, *loop.Template, string) = (*loop.Queue).AppendTemplate
+var _ func(*loop.Queue, *loop.Loop, int) bool = (*loop.Queue).TakesTemplate
+var _ *bool = &(&loop.Stats{Links: new(loop.Stats).Links}).Links
+var _ map[loop.Template]bool
+var _ func(*loop.Template, []byte) = (*loop.Template).Append
+var _ func(*loop.Template) bool = (*loop.Template).Empty
+var _ func(*loop.Template) = (*loop.Template).Gap
+var _ func(*loop.Template) = (*loop.Template).Release
 
 // Package peregrine/loop/epoll.
 
@@ -7028,6 +7217,11 @@ var _ monitor.Logger = (interface {
 })(nil)
 var _ *time.Time = &(&monitor.Conn{Start: new(monitor.Conn).Start}).Start
 var _ *time.Time = &(&monitor.Conn{Stop: new(monitor.Conn).Stop}).Stop
+var _ *int64 = &(&monitor.Conn{RatePauses: new(monitor.Conn).RatePauses}).RatePauses
+var _ *bool = &(&monitor.Conn{Slowed: new(monitor.Conn).Slowed}).Slowed
+var _ *string = &(&monitor.LeafNode{ProxyKey: new(monitor.LeafNode).ProxyKey}).ProxyKey
+var _ *bool = &(&monitor.Loop{Links: new(monitor.Loop).Links}).Links
+var _ *int = &(&monitor.Shard{CPU: new(monitor.Shard).CPU}).CPU
 
 // Package peregrine/raft.
 
@@ -7320,6 +7514,13 @@ var _ map[raft.Witness]bool
 var _ *raft.GroupID = &(&raft.Witness{Group: new(raft.Witness).Group}).Group
 var _ *raft.ReplicaID = &(&raft.Witness{Replica: new(raft.Witness).Replica}).Replica
 var _ *raft.Term = &(&raft.Witness{Term: new(raft.Witness).Term}).Term
+var _ *raft.GroupID = &(&raft.Options{First: new(raft.Options).First}).First
+var _ func(*raft.Replica, bool) = (*raft.Replica).DeclineTransfer
+var _ func(*raft.Shard, raft.Message) error = (*raft.Shard).ReceiveTrimmed
+var _ func(*raft.Shard, bool) = (*raft.Shard).SetOverflow
+var _ *bool = &(&raft.Status{Succeeding: new(raft.Status).Succeeding}).Succeeding
+
+const _ = raft.TrimmedBytes
 
 // Package peregrine/server.
 
@@ -7865,6 +8066,17 @@ var _ *string = &(&server.SubInfo{Queue: new(server.SubInfo).Queue}).Queue
 var _ *string = &(&server.SubInfo{SID: new(server.SubInfo).SID}).SID
 var _ *int64 = &(&server.SubInfo{Delivered: new(server.SubInfo).Delivered}).Delivered
 var _ *int64 = &(&server.SubInfo{Max: new(server.SubInfo).Max}).Max
+var _ *[]string = &(&server.HTTPOptions{AllowedHosts: new(server.HTTPOptions).AllowedHosts}).AllowedHosts
+var _ *[]string = &(&server.HTTPOptions{PassHeaders: new(server.HTTPOptions).PassHeaders}).PassHeaders
+var _ *string = &(&server.HTTPOptions{JWTCookie: new(server.HTTPOptions).JWTCookie}).JWTCookie
+var _ *string = &(&server.HTTPOptions{UserCookie: new(server.HTTPOptions).UserCookie}).UserCookie
+var _ *string = &(&server.HTTPOptions{PassCookie: new(server.HTTPOptions).PassCookie}).PassCookie
+var _ *string = &(&server.HTTPOptions{TokenCookie: new(server.HTTPOptions).TokenCookie}).TokenCookie
+var _ *bool = &(&server.LeafNodeOptions{NeedsName: new(server.LeafNodeOptions).NeedsName}).NeedsName
+var _ *bool = &(&server.Options{TraceVerbose: new(server.Options).TraceVerbose}).TraceVerbose
+var _ *int = &(&server.Options{Shards: new(server.Options).Shards}).Shards
+var _ *[]int = &(&server.Options{PinLinks: new(server.Options).PinLinks}).PinLinks
+var _ *[]int = &(&server.Options{PinShards: new(server.Options).PinShards}).PinShards
 
 // Package peregrine/sublist.
 
@@ -7956,6 +8168,8 @@ func _[T sublist.Text]() {}
 var _ func(string, int) string = sublist.Token
 var _ sublist.Watch
 var _ func(*sublist.Watch) bool = (*sublist.Watch).Stop
+var _ map[sublist.Cache[string]]bool
+var _ map[sublist.List[string]]bool
 
 // Package peregrine/sublist/transform.
 
@@ -8334,3 +8548,5 @@ var _ func(vfs.FS, string, []byte) error = vfs.WriteFile
 var _ func(vfs.FS, [2]string, []byte, bool) error = vfs.WriteTwice
 
 const _ vfs.ChangeKind = vfs.Written
+
+var _ *func(err error) = &(&vfs.DiskOptions{NoDescriptors: new(vfs.DiskOptions).NoDescriptors}).NoDescriptors

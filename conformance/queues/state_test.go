@@ -126,10 +126,10 @@ func (s *site) peregrine(args ...string) {
 
 // A cluster with a server of an earlier release refuses the settings, and names that server.
 func TestSettingsWaitForAllServers(t *testing.T) {
-	previous, ok := harness.PreviousBinary(t)
+	previous, ok := harness.OldestBinary(t)
 	t.Parallel()
 	if !ok {
-		t.Skip("git does not have the previous release, and PREVIOUS_BIN is not set: only the simulation tests feature levels")
+		t.Skip("git does not have the oldest release, and OLDEST_BIN is not set: only the simulation tests feature levels")
 	}
 	program := previous
 	s := clustered(t, harness.ClusterOptions{Config: "peregrine { no_leader_balancing: true }", Command: func(i int) []string {

@@ -3,7 +3,6 @@ package replicated
 import (
 	"flag"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -15,20 +14,21 @@ import (
 
 var saveRelease = flag.Bool("save-release", false, "write the directories of the previous release to testdata")
 
-// The directories that the previous release has written open with all their content. This needs no history.
+// The directories that earlier releases have written open with all their content. This needs no history.
 func TestUpdateFromSavedDirectories(t *testing.T) {
 	t.Parallel()
-	name, o := "testdata/"+harness.PreviousRelease+".zip", savedOptions()
 	if *saveRelease {
 		previous, ok := harness.PreviousBinary(t)
 		if !ok {
 			t.Fatal("this checkout has no history")
 		}
-		old := o
+		old := savedOptions()
 		old.Command = func(int) []string { return []string{previous} }
-		writeSavedMembers(t, old, name)
+		writeSavedMembers(t, old, "testdata/"+harness.PreviousRelease+".zip")
 	}
-	checkSavedMembers(t, unpackMembers(t, o, name))
+	for _, release := range []string{harness.OldestRelease, harness.PreviousRelease} {
+		t.Run(release, func(t *testing.T) { checkSavedMembers(t, unpackMembers(t, savedOptions(), "testdata/"+release+".zip")) })
+	}
 }
 
 // An update is a cluster whose servers run either the previous release or this one.
@@ -50,6 +50,21 @@ func TestUpdateFromThePreviousRelease(t *testing.T) {
 	if !ok {
 		t.Skip("git does not have the previous release, and PREVIOUS_BIN is not set: only TestUpdateFromSavedDirectories tests the update")
 	}
+	upgradeAndDowngrade(t, previous, func(*update, int, string) {})
+}
+
+// The oldest release lacks all feature levels, so this test also checks that new features wait for its servers.
+func TestUpdateFromTheOldestRelease(t *testing.T) {
+	oldest, ok := harness.OldestBinary(t)
+	t.Parallel()
+	if !ok {
+		t.Skip("git does not have the oldest release, and OLDEST_BIN is not set")
+	}
+	upgradeAndDowngrade(t, oldest, (*update).refusesNewFeature)
+}
+
+// upgradeAndDowngrade calls whileMixed with an upgraded server and the name of the only old one.
+func upgradeAndDowngrade(t *testing.T, previous string, whileMixed func(u *update, upgraded int, old string)) {
 	u := &update{T: t, random: rand.New(rand.NewPCG(harness.Seed(t), 0))}
 	o := options(3)
 	o.Cuttable = true
@@ -72,10 +87,10 @@ func TestUpdateFromThePreviousRelease(t *testing.T) {
 
 	u.install(0, true)
 	u.install(1, true)
-	u.refusesNewFeature(0, "n2")
+	whileMixed(u, 0, "n2")
 	u.install(2, true)
 	u.install(1, false)
-	u.refusesNewFeature(2, "n1")
+	whileMixed(u, 2, "n1")
 	u.install(0, false)
 	u.install(2, false)
 	u.load.verify()
@@ -114,13 +129,9 @@ func (u *update) noReplicaIsLost(i int) {
 	}
 }
 
-// refusesNewFeature asks a new server for something that the previous release would get wrong.
+// refusesNewFeature asks a new server for something that the oldest release would get wrong.
 func (u *update) refusesNewFeature(leader int, old string) {
 	u.Helper()
-	if revision := os.Getenv("PREVIOUS_REVISION"); revision != "" {
-		u.Logf("feature levels are not checked, because %s may have them all", revision)
-		return
-	}
 	c := u.load.log.sibling("new").via(leader)
 	c.create("")
 	c.lead(theStream, leader)
@@ -132,9 +143,7 @@ func (u *update) refusesNewFeature(leader int, old string) {
 			u.Fatalf("the answer does not name level %s and %s: %+v", level, old, a.Error)
 		}
 	}
-	if os.Getenv("PREVIOUS_BIN") == "" { // another release may have this level
-		refuses("1", `"ack_policy":"flow_control","flow_control":true,"deliver_subject":"d","idle_heartbeat":5000000000,"ack_wait":0`)
-	}
+	refuses("1", `"ack_policy":"flow_control","flow_control":true,"deliver_subject":"d","idle_heartbeat":5000000000,"ack_wait":0`)
 	refuses("2", `"metadata":{"peregrine.order_by":">"}`)
 	c.api("STREAM.DELETE.§", "")
 }
