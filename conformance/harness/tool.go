@@ -28,7 +28,7 @@ func Tool(tb testing.TB, pkg string) string {
 	return file
 }
 
-// Node returns a folder with the npm packages that a package.json lists, installing them at the
+// Node returns a folder with the npm packages that a package.json and its lock file list, installing them at the
 // first use on this machine. Scripts of Node.js find the packages if they are in that folder.
 func Node(tb testing.TB, packages string) string {
 	tb.Helper()
@@ -41,6 +41,10 @@ func Node(tb testing.TB, packages string) string {
 
 func install(packages string) (string, error) {
 	list, err := os.ReadFile(packages)
+	if err != nil {
+		return "", err
+	}
+	lock, err := os.ReadFile(filepath.Join(filepath.Dir(packages), "package-lock.json"))
 	if err != nil {
 		return "", err
 	}
@@ -57,7 +61,7 @@ func install(packages string) (string, error) {
 		return "", err
 	}
 	defer unlock()
-	sum := sha256.Sum256(list)
+	sum := sha256.Sum256(append(list, lock...))
 	dir := filepath.Join(cache, "node-"+hex.EncodeToString(sum[:8]))
 	if _, err := os.Stat(filepath.Join(dir, "installed")); err == nil {
 		return dir, nil
@@ -68,10 +72,13 @@ func install(packages string) (string, error) {
 	if err := os.WriteFile(filepath.Join(dir, "package.json"), list, 0o644); err != nil {
 		return "", err
 	}
-	cmd := exec.Command("npm", "install", "--no-package-lock", "--no-audit", "--no-fund", "--ignore-scripts", "--loglevel=error")
+	if err := os.WriteFile(filepath.Join(dir, "package-lock.json"), lock, 0o644); err != nil {
+		return "", err
+	}
+	cmd := exec.Command("npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts", "--loglevel=error")
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("npm install, which needs Node.js: %w\n%s", err, out)
+		return "", fmt.Errorf("npm ci, which needs Node.js: %w\n%s", err, out)
 	}
 	return dir, os.WriteFile(filepath.Join(dir, "installed"), nil, 0o644)
 }
