@@ -132,7 +132,8 @@ func (c *Cluster) Launch(i int) *Server {
 	if c.Command != nil {
 		command = c.Command(i)
 	}
-	c.Servers[i] = Run(c.t, seat, slices.Concat(command, []string{"-c", c.Dir(i) + ".conf"}, engineFlags(seat))...)
+	command = slices.Concat(command, []string{"-c", c.Dir(i) + ".conf"})
+	c.Servers[i] = Run(c.t, seat, slices.Concat(command, engineFlags(seat, command))...)
 	return c.Servers[i]
 }
 

@@ -77,7 +77,7 @@ func StartProgram(tb testing.TB, program string, flags ...string) *Server {
 
 func tryProgram(tb testing.TB, seat Seat, program string, flags []string) (*Server, error) {
 	tb.Helper()
-	return Run(tb, seat, slices.Concat([]string{program, "-a", "127.0.0.1", "-p", "-1"}, engineFlags(seat), flags)...).awaitReady()
+	return Run(tb, seat, slices.Concat([]string{program, "-a", "127.0.0.1", "-p", "-1"}, engineFlags(seat, flags), flags)...).awaitReady()
 }
 
 // awaitReady waits until the server accepts clients, and reads its addresses from the log.

@@ -135,8 +135,9 @@ func TestSecretArguments(t *testing.T) {
 				if strings.Contains(string(body), "s3cret") || strings.Contains(strings.Join(server.Log.Lines(), "\n"), "s3cret") {
 					t.Error("a secret is shown")
 				}
-				// The harness adds the engine that the tests are to run with.
-				return strings.Replace(strings.Join(shown.Cmdline[1:], " "), " --engine "+os.Getenv("ENGINE"), "", 1)
+				// The harness adds the engine and the loops that the tests are to run with.
+				added := strings.NewReplacer(" --engine "+os.Getenv("ENGINE"), "", " --loops "+os.Getenv("LOOPS"), "")
+				return added.Replace(strings.Join(shown.Cmdline[1:], " "))
 			})
 		})
 	}

@@ -1,3 +1,3 @@
-// Package smoke checks in a few seconds that the program serves the official Go client. It needs no nats-server, and
-// make quick runs it.
+// Package smoke checks in a few seconds that the binary serves the official Go client: core NATS, JetStream, authentication
+// and a cluster. It needs only Go, and make test runs it.
 package smoke
