@@ -20,9 +20,9 @@ var (
 
 // Each link within the repository leads to a file, and to a heading if it names one.
 func TestReferences(t *testing.T) {
-	pages := []string{filepath.Join(Root(t), "README.md"), filepath.Join(Root(t), "CHANGELOG.md")}
+	var pages []string
 	for _, pattern := range []string{
-		"packaging/*.md", "benchmarks/*.md", "docs/*.md", "docs/*/*.md", "conformance/*.md", "examples/*.md", "examples/*/*.md",
+		"*.md", "packaging/*.md", "benchmarks/*.md", "docs/*.md", "docs/*/*.md", "conformance/*.md", "examples/*.md", "examples/*/*.md",
 	} {
 		more, err := filepath.Glob(filepath.Join(Root(t), pattern))
 		if len(more) == 0 {
