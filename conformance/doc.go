@@ -25,7 +25,8 @@
 //	scripts    the scripts; scripts_test.go here plays them, random_test.go
 //	           makes more of them at random, many damaged
 //	clients    the official Go client nats.go (core and micro) in both seats
-//	smoke      a request and a stream with that client, for make quick
+//	smoke      that client against Peregrine alone, for make test
+//	promise    the exported names, data and backups of releases, for make test
 //	secure     TLS: handshakes, certificates that are users, OCSP, hostile
 //	           records, PROXY headers
 //	logins     who gets in by which listener; for in-process connections it also
@@ -48,7 +49,7 @@
 // # Running
 //
 //	go test ./...                     everything, ten minutes on two cores
-//	./run                             the same as make test runs it
+//	make -C .. conformance            as CI runs it, with a list of skips and retries
 //	go test . -run Scripts/pub        some scripts
 //	go test . -v -transcripts         the reference's transcripts
 //	SOAK=1 go test . ./load -timeout 1h the heavier variants

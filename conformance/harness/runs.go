@@ -13,8 +13,8 @@ import (
 // as one of nats-server, unless the subtest starts a Peregrine itself.
 func OnlyReference(tb testing.TB) { noteUse(tb, "only-reference") }
 
-// noteUse appends the line "package test use" to the file that SERVERS_USED names, if it is set. The script
-// conformance/run reads there which failed tests had no Peregrine in them.
+// noteUse appends the line "package test use" to the file that SERVERS_USED names, if it is set. The runner
+// tools/testrun reads there which failed tests had no Peregrine in them.
 func noteUse(tb testing.TB, use string) {
 	path := os.Getenv("SERVERS_USED")
 	build, ok := debug.ReadBuildInfo()

@@ -5,5 +5,5 @@
 // one of these differs. testdata/statements.txt lists the numbered statements of both standards that bind a server,
 // each with its test.
 //
-// The tests need the Debian packages mosquitto and mosquitto-clients; make test installs them.
+// The tests need the Debian packages mosquitto and mosquitto-clients; make deps installs them.
 package mqtt

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"os"
+	"path"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// releaseOnly lists the test files that no suite compiles, with the target of the release check that runs them.
+var releaseOnly = map[string]string{
+	"account/claimstore/pipe_windows_test.go":      "windows",
+	"conformance/backups/real_test.go":             "s3",
+	"conformance/containers":                       "containers",
+	"conformance/durability/platforms_test.go":     "arm",
+	"conformance/monitoring/prometheus_test.go":    "prometheus",
+	"conformance/operator/windows_service_test.go": "windows",
+	"conformance/overload":                         "overload",
+}
+
+func TestEveryTestBelongsToATarget(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux compiles all tests of the suites")
+	}
+	t.Chdir("../..")
+	tree, err := scan(".", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	builds := map[string][]string{} // for each test, the tags with which it runs
+	for _, s := range suites {
+		tags := strings.Join(s.tags, ",")
+		tests := 0
+		for _, j := range s.jobs(tree) {
+			tests += len(j.tests)
+			for _, test := range j.tests {
+				name := j.folder + " " + test
+				if slices.Contains(builds[name], tags) {
+					t.Errorf("suite %s runs %s a second time", s.name, name)
+				}
+				builds[name] = append(builds[name], tags)
+			}
+		}
+		if tests == 0 {
+			t.Errorf("suite %s has no tests", s.name)
+		}
+	}
+	for _, f := range tree {
+		for file, tests := range f.files {
+			for _, test := range tests {
+				if builds[f.name+" "+test] == nil && releaseOnly[f.name] == "" && releaseOnly[path.Join(f.name, file)] == "" {
+					t.Errorf("no target runs %s of %s/%s", test, f.name, file)
+				}
+			}
+		}
+	}
+	script, err := os.ReadFile("tools/release-check")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for file, target := range releaseOnly {
+		if !matches(`all=\([^)]*\s`+target+`\s`, string(script)) {
+			t.Errorf("the release check lacks %s, which runs %s", target, file)
+		}
+	}
+}
