@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"peregrine/codec"
+	"peregrine/internal/base/backpressure"
 	"peregrine/loop"
 )
 
@@ -44,6 +45,8 @@ type Outgoing struct {
 	// Asks is set if the message may become a request to JetStream of another account. Answers of the server and
 	// messages of consumers may not, because clients choose their subjects.
 	Asks bool
+	// Sender waits if a receiver of the message is full. It may be nil.
+	Sender *backpressure.Sender
 }
 
 // batchItem is one message. Its bytes are both subjects and then what codec.Frame
@@ -51,6 +54,7 @@ type Outgoing struct {
 type batchItem struct {
 	acc    *Account
 	to     *Subscription
+	sender *backpressure.Sender
 	shared *loop.Shared // contains bytes if the message is large, otherwise nil
 	bytes  []byte
 	sizes  int32 // offset of the sizes
@@ -103,6 +107,7 @@ func (b *Batch) Add(m *Outgoing) {
 	item := &b.items[len(b.items)-1] // filled in place: copying a struct that was just written stalls the processor
 	item.acc, item.to, item.shared, item.asks = m.Account, m.To, large, m.Asks
 	item.sizes, item.header = int32(len(at)), int32(len(m.Header))
+	item.sender = m.Sender
 	item.subject, item.as, item.reply = int32(len(m.Subject)), int32(len(m.As)), int32(len(m.Reply))
 	if len(m.Header) > 0 {
 		at = append(codec.AppendUint(at, uint64(len(m.Header))), ' ')
@@ -236,6 +241,7 @@ func (d *Dispatcher) deliverItems(items []batchItem) {
 		}
 	}
 	d.msg, d.mapFrame = Message{}, codec.Frame{}
+	d.linkChecks = linkChecks{}
 }
 
 func (d *Dispatcher) deliverItem(item *batchItem) {
@@ -251,8 +257,7 @@ func (d *Dispatcher) deliverItem(item *batchItem) {
 	case d.hub.returning.Load() > 0 && d.sendBack(item.acc, &d.msg):
 		item.reached = true
 	default:
-		r := d.cache.MatchInto(item.acc.Interest, f.Subject, &d.scratch)
-		item.reached = d.deliverAll(&d.msg, r)
+		item.reached = d.deliverOwn(item.acc, d.describeOwn(item))
 	}
 }
 

@@ -50,9 +50,10 @@ func (d *Dispatcher) deliverSame(items []batchItem, r *Receivers) bool {
 		return false
 	}
 	headers, length, size := to.Headers.Load(), 0, 0
+	hasGate := d.hub.gate.Load() != nil
 	for i := range items {
 		item := &items[i]
-		if item.header > 0 && !headers {
+		if (item.header > 0 && !headers) || (hasGate && item.mayBeKept()) {
 			return false
 		}
 		length += item.line(sub)

@@ -202,6 +202,9 @@ func (s *bridgeImport) send(d *Dispatcher, t *bridgeTurn) {
 		defer func() { trace.record.Here = here }()
 	}
 	if h.msg.Trace != nil || w.m.Trace == nil || !w.m.Trace.record.Only {
+		if d.own.checkLinks {
+			d.checkLink(s.b.to)
+		}
 		for _, sub := range w.subs {
 			s.b.to.Receive(d, &h.msg, sub)
 		}

@@ -42,6 +42,8 @@ type Dispatcher struct {
 	ends        []messageEnd
 	fan         int  // plain receivers of the message being delivered
 	once        once // shared copy of the message being delivered
+	own         ownMessage
+	linkChecks  linkChecks
 	run         Run
 	series      series
 	parts       partQueue

@@ -28,6 +28,7 @@ type gateLoop struct {
 	markings []*marking   // by depth
 	subs     []*Subscription
 	stopped  []*Origin // see peers.KeptFull
+	full     fullGate
 	batch    Batch
 	_        [64]byte // keeps different loops in different cache lines
 }
@@ -89,6 +90,8 @@ func (d *Dispatcher) ask(g *gating, acc *Account, m *Message, noResponders bool)
 	p := &l.publish
 	*p = peers.Publish{Account: acc.Name, Place: acc, Subject: m.Subject, Reply: m.Reply, NoResponders: noResponders}
 	p.Header, p.Payload = m.Content()
+	p.Own = m.From == nil
+	p.Sender = d.own.sender
 	l.from = m.From
 	admission := g.Admit(d.Index, l, p)
 	switch admission {
@@ -98,8 +101,13 @@ func (d *Dispatcher) ask(g *gating, acc *Account, m *Message, noResponders bool)
 			m.marking.leader = p.Leader
 		}
 	case peers.KeptFull:
-		m.From.Hold()
-		l.stopped = append(l.stopped, m.From)
+		if p.Own {
+			l.full.Store(true)
+			p.Sender.WaitFor(&l.full)
+		} else {
+			m.From.Hold()
+			l.stopped = append(l.stopped, m.From)
+		}
 		m.marking = keptMarking
 	case peers.Kept:
 		m.marking = keptMarking
@@ -140,6 +148,7 @@ func (l *gateLoop) Resume() {
 		l.d.Loop.Post(o.Release)
 	}
 	l.stopped = nil
+	l.full.Store(false)
 }
 
 // HoldPublisher implements peers.Holder.

@@ -166,7 +166,7 @@ func (d *Dispatcher) publishInternal(acc *Account, f *codec.Frame, shared *loop.
 	d.msg = Message{Frame: f, shared: shared, answer: true}
 	reached = d.hub.returning.Load() > 0 && d.sendBack(acc, &d.msg)
 	if !reached {
-		reached = d.deliverAll(&d.msg, d.cache.MatchInto(acc.Interest, f.Subject, &d.scratch))
+		reached = d.deliverOwn(acc, ownMessage{unpaced: true, gated: len(f.Reply) == 0})
 	}
 	d.msg = Message{}
 	if shared != nil {

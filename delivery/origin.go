@@ -45,6 +45,8 @@ type Origin struct {
 
 	budgetTurn  uint32 // see spendBudget
 	budgetSpent uint8
+
+	slow atomic.Pointer[slowLink] // nil until the connection, a link, has had a backlog
 }
 
 // Door is the way by which a connection came in. It is shared and does not change.

@@ -210,6 +210,7 @@ func (d *Dispatcher) cross(h *hop, to *Exchange) bool {
 	}
 	if g := d.hub.gate.Load(); g != nil {
 		d.admit(g, to.Account, m, true)
+		d.admitOwn(to.Account, m)
 	}
 	reached := d.deliverAll(m, r) || d.rescue(to.Account, m, true)
 	if m.own {

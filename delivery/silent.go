@@ -83,6 +83,9 @@ func Subscribed(acc *Account, pattern string) bool {
 
 // receive passes a message to a subscription that has no client.
 func (d *Dispatcher) receive(m *Message, sub *Subscription) bool {
+	if d.own.checkLinks {
+		d.checkLink(sub.Via)
+	}
 	switch {
 	case m.marking != nil:
 		return d.receiveMarked(m, sub)

@@ -25,6 +25,7 @@ func (js *JetStream) Survey() *survey.JetStream {
 		APILevel: api.APILevel, APIRequests: calls.Total, APIErrors: calls.Errors, Log: js.engine.Log().Survey(),
 		LostMessages: js.env.Losses.Messages.Load(), Rescues: js.env.Losses.Rescues.Load(),
 		DiscardedLetters: js.env.Losses.Letters.Load(),
+		DroppedMessages:  js.env.Drops.Total.Load(),
 		Backup:           js.uploader.Survey(),
 	}
 	state := js.budget.Status()

@@ -152,6 +152,7 @@ func (b *streamBatch) Add(m jetstream.Outgoing) { addOutgoing(&b.batch, &m) }
 func addOutgoing(b *delivery.Batch, m *jetstream.Outgoing) {
 	b.Add(&delivery.Outgoing{
 		Account: m.Place.(*place).acc, Subject: m.To, As: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Asks: m.Asks,
+		Sender: m.Sender,
 	})
 }
 
@@ -367,6 +368,8 @@ func (r *streamReceiver) Receive(d *delivery.Dispatcher, m *delivery.Message, _ 
 		}
 		in.Linked = m.From.Owner != nil
 		in.Routed = in.Linked && m.From.Kind == account.Routes
+	} else {
+		in.Sender, in.Unpaced = d.OwnSender()
 	}
 	rooms := j.rooms.Load()
 	verdict := r.to.Take(in)

@@ -17,6 +17,10 @@ type Effects struct {
 	// Suppressed is the last subject to which a message was not republished, because
 	// messages on this subject would be requests or acknowledgements. Empty: none.
 	Suppressed []byte
+	// NumSuppressed is the number of these messages.
+	NumSuppressed int
+	// Refused has the errors of the stream's own messages, from schedules and markers, that it has not stored.
+	Refused []*api.Error
 
 	memory       []byte
 	batchBuffers []*batchBuffer // memory for the next batches
@@ -67,8 +71,17 @@ func (e *Effects) Reset() {
 	clear(e.Publishes)
 	clear(e.Abandoned)
 	e.Publishes, e.Abandoned, e.memory, e.Suppressed = e.Publishes[:0], e.Abandoned[:0], e.memory[:0], nil
+	e.NumSuppressed = 0
+	e.Refused = nil
 	if cap(e.memory) > 1<<20 {
 		e.memory = nil
+	}
+}
+
+// noteRefusal records the result of a message of the stream itself. err may be nil.
+func (e *Effects) noteRefusal(err *api.Error) {
+	if err != nil {
+		e.Refused = append(e.Refused, err)
 	}
 }
 
@@ -88,6 +101,7 @@ func (e *Effects) repeat(s *Stream, m *store.Message, before store.Seq) {
 	subject := e.cut(from)
 	if !sublist.IsValidPublishSubject(subject) || api.IsReserved(string(subject)) {
 		e.Suppressed = subject
+		e.NumSuppressed++
 		return
 	}
 	payload, size := m.Payload, -1

@@ -54,6 +54,13 @@ const (
 // refused message changes nothing.
 func (s *Stream) Publish(m *Message, now int64, out *Effects) (ack api.PubAck, answer Answer) {
 	s.read(m.Header)
+	if len(m.Header) > 0 && !m.Sourced && m.forwarded() {
+		if err := checkCycle(m); err != nil {
+			return refuse(err), AnswerNone
+		}
+		plain := s.withoutInstructions(*m)
+		m = &plain
+	}
 	switch {
 	case isFast(m.Reply) && !m.Trial:
 		ack, answer = s.publishFast(m, now, out)

@@ -117,7 +117,8 @@ func (s *Stream) mark(subject string, now int64, out *Effects) {
 	h = codec.AppendHeaderLine(h, api.HeaderTTL.String(), s.config.SubjectDeleteMarkerTTL.String())
 	h = codec.AppendHeaderLine(h, api.HeaderRollup.String(), "sub")
 	h = codec.AppendHeaderEnd(h)
-	s.Publish(&Message{Subject: name, Header: h, Sourced: true, kept: true}, now, out) // a full stream goes without it
+	ack, _ := s.Publish(&Message{Subject: name, Header: h, Sourced: true, kept: true}, now, out)
+	out.noteRefusal(ack.Error) // a full stream goes without it
 }
 
 // tellPurge informs the members that may have counted removed messages.

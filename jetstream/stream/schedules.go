@@ -27,6 +27,9 @@ type schedules struct {
 // scheduleRest is the time after which schedules try again that found no room, or their message unavailable.
 const scheduleRest = int64(time.Second)
 
+// throttledRest is that time for Options.Throttled.
+const throttledRest = int64(20 * time.Millisecond)
+
 type dueAt struct {
 	at  int64 // Unix nanoseconds
 	seq store.Seq
@@ -204,6 +207,10 @@ func (s *Stream) runSchedules(now int64, most int, out *Effects) (more bool) {
 		if most == 0 || bytes >= tickScheduleBytes {
 			return true
 		}
+		if s.options.Throttled != nil && s.options.Throttled() {
+			q.rest = now + throttledRest
+			return false
+		}
 		if due := q.take(); !s.fire(due, now, out, &bytes) {
 			q.add(due)
 			q.rest = now + scheduleRest
@@ -252,6 +259,7 @@ func (s *Stream) fire(due dueAt, now int64, out *Effects, bytes *int) bool {
 		e.Code == api.ErrNoLimits) {
 		return false
 	}
+	out.noteRefusal(ack.Error)
 	if sch.Repeats() {
 		s.schedules.add(dueAt{max(nanos.Of(again), now+1), due.seq})
 	}

@@ -29,6 +29,8 @@ type Options struct {
 	TellsSender func(subject []byte) bool
 	// Dropped, if set, hears of each message that a limit or its age removes. It must not call the stream or its store.
 	Dropped func(subject string)
+	// Throttled, if set, reports whether the stream's publishers have to wait. Its schedules then wait, too.
+	Throttled func() bool
 }
 
 // An IDKeeper keeps the ids of the duplicate window on all replicas, so that a new leader knows them
@@ -79,6 +81,8 @@ type buffers struct {
 	payload []byte
 	match   []byte
 	fast    []byte
+
+	forwarded []byte
 }
 
 // New returns a stream. Errors: invalid transforms, and errors of reading the

@@ -1,6 +1,10 @@
 package peers
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"peregrine/internal/base/backpressure"
+)
 
 // A Gate sees the publishes of a server's own clients on their way to a replicated stream. It keeps them while the stream has
 // no leader. JetStream implements it, and the messaging core calls it.
@@ -46,7 +50,7 @@ const (
 	FarServer LinkID = 1<<64 - 2
 )
 
-// A Publish is a message of a client.
+// A Publish is a message of a client, or of the server itself.
 type Publish struct {
 	Account                         string
 	Place                           any // the account as the core knows it
@@ -54,6 +58,9 @@ type Publish struct {
 	NoResponders                    bool // the publisher understands that status
 	IdempotencyKey                  IdempotencyKey
 	Leader                          LinkID // if not 0, the streams of all other servers leave the publish alone
+
+	Own    bool                 // the server itself has published the message, so Holder does not apply
+	Sender *backpressure.Sender // of such a message; may be nil
 }
 
 // An Admission is the decision of a Gate.

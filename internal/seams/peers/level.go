@@ -30,9 +30,11 @@ const (
 	LevelShortEntries Level = 6
 	// LevelVersion02 has the frames and records that version 0.2 adds.
 	LevelVersion02 Level = 7
+	// LevelVersion03 has the frames and records that version 0.3 adds. A new leader knows which publishes its predecessor has refused.
+	LevelVersion03 Level = 8
 
 	// LevelLatest is the level of this program.
-	LevelLatest = LevelVersion02
+	LevelLatest = LevelVersion03
 )
 
 // Levels tells which frames and records a server may use now. The meta group writes it, and any goroutine may read it. A nil

@@ -21,6 +21,7 @@ type JetStream struct {
 	// LostMessages and Rescues count the data that the server has given up since its start.
 	LostMessages, Rescues uint64
 	DiscardedLetters      uint64 // see port.Losses
+	DroppedMessages       uint64 // see port.Drops
 
 	Disk     *Disk   // nil if the file system does not tell
 	Backup   *Backup // nil without one

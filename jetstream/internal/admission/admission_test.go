@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/base/backpressure"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
@@ -50,7 +51,7 @@ func (b *bench) setLevel(level peers.Level) {
 
 func (b *bench) Loops() int                      { return 1 }
 func (b *bench) Names() (account, stream string) { return "A", "S" }
-func (b *bench) Full() bool                      { return b.full }
+func (b *bench) Pressure() backpressure.Distance { return backpressure.LocalIf(b.full) }
 func (b *bench) Peers() []fabric.PeerStatus {
 	return []fabric.PeerStatus{{Peer: peers.Peer{Server: 2}}}
 }
@@ -213,4 +214,46 @@ func TestPublishersWaitForTheMemoryOfAnotherServer(t *testing.T) {
 	nearlyFull.Store(false)
 	b.pass(repeatEvery)
 	b.wantHeld(0)
+}
+
+// republisher is a stream that is full itself, or waits for its targets.
+type republisher struct {
+	*bench
+	sender backpressure.Sender
+}
+
+func (r *republisher) Pressure() backpressure.Distance {
+	return backpressure.Nearest(r.bench.Pressure(), r.sender.Distance())
+}
+
+// The stream waits for its own report, as each stream does in a cycle of republish across servers.
+func TestCycleOfReportsEnds(t *testing.T) {
+	for level, want := range map[peers.Level]int{peers.LevelVersion02: 1, peers.LevelVersion03: int(backpressure.DistanceMax)} {
+		b := newBench(t)
+		b.setLevel(level)
+		r := &republisher{bench: b}
+		b.announcer.Note(r)
+		b.throttle.Admit(0, core{}, &peers.Publish{Account: "A", Subject: []byte("t"), Own: true, Sender: &r.sender})
+		b.publish("A", "t")
+		b.pass(time.Minute)
+		b.wantHeld(1)
+		b.full = false
+		reports := 0
+		for ; r.sender.Waits() && reports <= want; reports++ {
+			b.announcer.Room()
+		}
+		if reports != want {
+			t.Errorf("level %d: the wait has lasted for %d reports instead of %d", level, reports, want)
+		}
+		b.wantHeld(0)
+	}
+}
+
+func TestBadDistances(t *testing.T) {
+	for _, rest := range [][]byte{{}, {0, 2}, {1, 2}, {byte(backpressure.DistanceMax) + 1, 2}, {255, 2}} {
+		frame := append([]byte{byte(peers.PartAdmission), version, kindWaiting}, rest...)
+		if newBench(t).throttle.Receive(1, peers.LaneControl, frame) == nil {
+			t.Errorf("frame %v is accepted", frame)
+		}
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/backpressure"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/fabric"
@@ -17,6 +18,7 @@ import (
 const (
 	version            = 1
 	kindFull, kindRoom = 1, 2
+	kindWaiting        = 3
 	frameHead          = 3
 
 	// repeatEvery is the time between two reports of a stream that stays full.
@@ -52,8 +54,14 @@ type Config struct {
 type Stream interface {
 	// Names returns the names of the account and of the stream.
 	Names() (account, stream string)
-	// Full reports whether its publishers have to wait. Announcer.Room must follow when that has ended.
-	Full() bool
+	// Cause tells whether its publishers have to wait. Announcer.Room must follow when that has ended.
+	backpressure.Cause
+}
+
+// reported is a stream with the distance in its last report.
+type reported struct {
+	Stream
+	distance backpressure.Distance
 }
 
 // An Announcer tells the peers which streams of this server are full.
@@ -62,13 +70,13 @@ type Announcer struct {
 	some   atomic.Bool // full may have entries
 
 	mu    sync.Mutex // guards the rest, and the order of the frames
-	full  map[assignment.ID]Stream
+	full  map[assignment.ID]reported
 	armed bool // repeat will run
 }
 
 // NewAnnouncer returns an announcer without full streams.
 func NewAnnouncer(c Config) *Announcer {
-	return &Announcer{config: c, full: map[assignment.ID]Stream{}}
+	return &Announcer{config: c, full: map[assignment.ID]reported{}}
 }
 
 // Works reports whether all peers heed the reports. a may be nil.
@@ -85,12 +93,16 @@ func (a *Announcer) Note(st Stream) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.some.Store(true) // before Full, so that no call of Room is missed
-	if a.full[assigned.ID] != nil || !st.Full() {
+	a.some.Store(true) // before Pressure, so that no call of Room is missed
+	if _, known := a.full[assigned.ID]; known {
 		return
 	}
-	a.full[assigned.ID] = st
-	a.send(kindFull, []assignment.ID{assigned.ID})
+	distance := a.distanceOf(st)
+	if distance == backpressure.None {
+		return
+	}
+	a.full[assigned.ID] = reported{st, distance}
+	a.send(distance, []assignment.ID{assigned.ID})
 	if !a.armed {
 		a.armed = true
 		a.config.Env.After(repeatEvery, a.repeat)
@@ -102,46 +114,74 @@ func (a *Announcer) Room() {
 	if a != nil && a.some.Load() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		a.review()
+		a.review(false)
 	}
 }
 
-// review announces the streams that have room, and returns the others.
-func (a *Announcer) review() (full []assignment.ID) {
-	var free []assignment.ID
+// distanceOf returns the distance to report for a stream.
+func (a *Announcer) distanceOf(st Stream) backpressure.Distance {
+	d := st.Pressure()
+	if d > backpressure.DistanceMax || !a.config.Env.Levels.AllHave(levelFor(d)) {
+		return backpressure.None
+	}
+	return d
+}
+
+func levelFor(d backpressure.Distance) peers.Level {
+	if d > backpressure.Local {
+		return peers.LevelVersion03
+	}
+	return peers.LevelVersion02
+}
+
+// review reports the streams whose distance has changed, or all streams. It forgets those that have room.
+func (a *Announcer) review(all bool) {
+	var byDistance [backpressure.DistanceMax + 1][]assignment.ID
 	for _, id := range slices.Sorted(maps.Keys(a.full)) {
-		if a.full[id].Full() {
-			full = append(full, id)
-		} else {
-			free = append(free, id)
+		last := a.full[id]
+		d := a.distanceOf(last.Stream)
+		if all || d != last.distance {
+			byDistance[d] = append(byDistance[d], id)
+		}
+		if d == backpressure.None {
 			delete(a.full, id)
+		} else {
+			a.full[id] = reported{last.Stream, d}
 		}
 	}
-	a.some.Store(len(full) > 0)
-	a.send(kindRoom, free)
-	return full
+	a.some.Store(len(a.full) > 0)
+	for d, ids := range byDistance {
+		a.send(backpressure.Distance(d), ids)
+	}
 }
 
 func (a *Announcer) repeat() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	full := a.review()
-	a.send(kindFull, full)
-	if a.armed = len(full) > 0; a.armed {
+	a.review(true)
+	if a.armed = len(a.full) > 0; a.armed {
 		a.config.Env.After(repeatEvery, a.repeat)
 	}
 }
 
-func (a *Announcer) send(kind byte, ids []assignment.ID) {
+func (a *Announcer) send(d backpressure.Distance, ids []assignment.ID) {
 	if len(ids) == 0 {
 		return
 	}
-	frame := []byte{byte(peers.PartAdmission), version, kind}
+	frame := []byte{byte(peers.PartAdmission), version}
+	switch d {
+	case backpressure.None:
+		frame = append(frame, kindRoom)
+	case backpressure.Local:
+		frame = append(frame, kindFull)
+	default:
+		frame = append(frame, kindWaiting, byte(d))
+	}
 	for _, id := range ids {
 		frame = binary.AppendUvarint(frame, uint64(id))
 	}
 	for _, p := range a.config.Network.Peers() {
-		if a.config.Env.Levels.MaySend(p.Server, peers.LevelVersion02) {
+		if a.config.Env.Levels.MaySend(p.Server, levelFor(d)) {
 			a.config.Network.Send(p.Server, peers.LaneControl, frame)
 		}
 	}

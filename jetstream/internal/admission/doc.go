@@ -22,6 +22,8 @@
 // # Format
 //
 // part u8 | version u8 | kind u8 | ids of streams, as uvarints. The frames use the control lane, and need peers.LevelVersion02.
+// A stream that republishes into a full stream of another server is reported with kindWaiting. That frame has a distance u8 before the
+// ids, see package backpressure, and needs peers.LevelVersion03.
 //
 // # Thresholds of overload
 //

@@ -1,5 +1,7 @@
 package admission
 
+import "peregrine/internal/base/backpressure"
+
 // LacksMemory reports whether NoteGrowth is due for each stream that grows. a may be nil.
 func (a *Announcer) LacksMemory() bool {
 	return a != nil && a.config.NearlyFull != nil && a.config.NearlyFull.Load() && a.Works()
@@ -17,4 +19,6 @@ type growing struct {
 
 func (g growing) Names() (account, stream string) { return g.account, g.stream }
 
-func (g growing) Full() bool { return g.announcer.LacksMemory() }
+func (g growing) Pressure() backpressure.Distance {
+	return backpressure.LocalIf(g.announcer.LacksMemory())
+}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/backpressure"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/sublist"
@@ -37,8 +38,29 @@ type loopState struct {
 // fullStream is a stream whose publishers wait.
 type fullStream struct {
 	*assignment.Stream
-	leases   map[peers.ServerID]time.Duration // the end of each reporter's lease; a hand-over has two reporters
-	releases []func()                         // one for each publisher that waits
+	leases   map[peers.ServerID]report // the last one of each reporter; a hand-over has two reporters
+	releases []func()                  // one for each publisher that waits
+	distance atomic.Uint32             // the result of Pressure
+}
+
+// report says that a stream is full.
+type report struct {
+	until    time.Duration // the end of the lease
+	distance backpressure.Distance
+}
+
+// Pressure implements backpressure.Cause.
+func (s *fullStream) Pressure() backpressure.Distance {
+	return backpressure.Distance(s.distance.Load())
+}
+
+// updateDistance follows each change of the leases.
+func (s *fullStream) updateDistance() {
+	nearest := backpressure.None
+	for _, r := range s.leases {
+		nearest = backpressure.Nearest(nearest, r.distance+1)
+	}
+	s.distance.Store(uint32(nearest))
 }
 
 // NewThrottle returns a throttle that passes all calls of a peers.Gate on to next.
@@ -64,6 +86,10 @@ func (t *Throttle) hold(matches *sublist.Result[fullStream], core peers.Loop, p 
 	if len(matches.Plain) == 0 {
 		return
 	}
+	if p.Own {
+		p.Sender.WaitFor(matches.Plain[0])
+		return
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if s := matches.Plain[0]; t.full[s.ID] == s {
@@ -79,22 +105,39 @@ func (t *Throttle) listOf(account string) *sublist.List[fullStream] {
 
 var errFrame = errors.New("malformed report of full streams")
 
+// parseHead returns the distance that a frame reports, and its encoded ids.
+func parseHead(frame []byte) (d backpressure.Distance, ids []byte, ok bool) {
+	if len(frame) < frameHead || frame[1] != version {
+		return 0, nil, false
+	}
+	rest := frame[frameHead:]
+	switch kind := frame[2]; {
+	case kind == kindRoom || kind == kindFull:
+		return backpressure.LocalIf(kind == kindFull), rest, true
+	case kind == kindWaiting && len(rest) > 0:
+		d = backpressure.Distance(rest[0])
+		return d, rest[1:], d > backpressure.Local && d <= backpressure.DistanceMax
+	}
+	return 0, nil, false
+}
+
 // Receive implements peers.Handler.
 func (t *Throttle) Receive(from peers.ServerID, _ peers.Lane, frame []byte) error {
-	if len(frame) < frameHead || frame[1] != version || frame[2] != kindFull && frame[2] != kindRoom {
+	distance, rest, ok := parseHead(frame)
+	if !ok {
 		return errFrame
 	}
 	sender, _ := t.config.Network.Peer(from)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for rest := frame[frameHead:]; len(rest) > 0; {
+	for len(rest) > 0 {
 		number, n := binary.Uvarint(rest)
 		if n <= 0 {
 			return errFrame
 		}
 		rest = rest[n:]
-		if id := assignment.ID(number); frame[2] == kindFull && sender.Up {
-			t.begin(id, from)
+		if id := assignment.ID(number); distance != backpressure.None && sender.Up {
+			t.begin(id, from, distance)
 		} else if s := t.full[id]; s != nil {
 			delete(s.leases, from)
 			t.endIfFree(s)
@@ -104,17 +147,18 @@ func (t *Throttle) Receive(from peers.ServerID, _ peers.Lane, frame []byte) erro
 }
 
 // begin lets the publishers of a stream wait, or renews the lease.
-func (t *Throttle) begin(id assignment.ID, leader peers.ServerID) {
+func (t *Throttle) begin(id assignment.ID, leader peers.ServerID, distance backpressure.Distance) {
 	s := t.full[id]
 	if s == nil {
 		assigned := t.config.Streams.ByID(id)
 		if assigned == nil {
 			return
 		}
-		s = &fullStream{Stream: assigned, leases: map[peers.ServerID]time.Duration{}}
+		s = &fullStream{Stream: assigned, leases: map[peers.ServerID]report{}}
 		t.add(s)
 	}
-	s.leases[leader] = t.config.Clock() + lease
+	s.leases[leader] = report{t.config.Clock() + lease, distance}
+	s.updateDistance()
 	if !t.armed {
 		t.armed = true
 		t.config.Env.After(repeatEvery, t.expire)
@@ -138,6 +182,7 @@ func (t *Throttle) add(s *fullStream) {
 
 // endIfFree releases the publishers of a stream that no server reports as full.
 func (t *Throttle) endIfFree(s *fullStream) {
+	s.updateDistance()
 	if len(s.leases) > 0 {
 		return
 	}
@@ -163,9 +208,9 @@ func (t *Throttle) expire() {
 	now := t.config.Clock()
 	for _, id := range slices.Sorted(maps.Keys(t.full)) {
 		s := t.full[id]
-		maps.DeleteFunc(s.leases, func(server peers.ServerID, until time.Duration) bool {
+		maps.DeleteFunc(s.leases, func(server peers.ServerID, r report) bool {
 			leader, _ := t.config.Network.Peer(server)
-			return now >= until || !leader.Up
+			return now >= r.until || !leader.Up
 		})
 		t.endIfFree(s)
 	}

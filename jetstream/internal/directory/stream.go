@@ -3,6 +3,7 @@ package directory
 import (
 	"sync/atomic"
 
+	"peregrine/internal/base/backpressure"
 	"peregrine/jetstream/api"
 )
 
@@ -15,6 +16,9 @@ type Stream struct {
 
 	config    atomic.Pointer[api.StreamConfig]
 	consumers names[Consumer]
+
+	// Republisher is the sender of the republished messages. While it waits, all input of the stream waits.
+	Republisher backpressure.Sender
 }
 
 // Consumer is the handle of a consumer. Its exported fields are immutable, except for Remote.

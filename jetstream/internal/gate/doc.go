@@ -1,5 +1,6 @@
 // Package gate carries the publishes of a server's clients over a change of a stream's leader. It keeps those that find no
 // leader, and sends those again that a failed leader has not answered. docs/decisions/0026-publishes-wait.md has the reasons.
+// Republished messages, advisories and system events are kept in the same way.
 //
 // # Words
 //

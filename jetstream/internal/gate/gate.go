@@ -112,12 +112,15 @@ func (g *Gate) expectsLeader(id assignment.ID) bool {
 func (g *Gate) Admit(index int, core peers.Loop, p *peers.Publish) peers.Admission {
 	l := &g.loops[index]
 	s := g.index.find(p.Account, p.Subject, &l.matches)
-	if s == nil {
+	if s == nil || (p.Own && len(p.Reply) > 0) { // a replay of a consumer's delivery would lose the subject that the stream stores
 		return peers.Unrelated
 	}
 	l.core, l.leaders = core, core.Leaders(l.leaders[:0], p.Place, s.pattern)
 	q := l.queues[s.ID]
 	if q == nil {
+		if len(l.leaders) == 0 && g.view.Offline(s.Stream) {
+			g.dropped(s.ID, p)
+		}
 		if len(l.leaders) == 0 && !g.expectsLeader(s.ID) || len(l.leaders) > 0 && !(routed(l.leaders) && repeatable(s, p)) {
 			return peers.Admitted
 		}
@@ -131,6 +134,9 @@ func (g *Gate) Admit(index int, core peers.Loop, p *peers.Publish) peers.Admissi
 	if q.state == waiting {
 		return q.keep(s, p)
 	}
+	if q.state == refusing {
+		g.dropped(s.ID, p)
+	}
 	if q.state != refusing && routed(l.leaders) && g.env.Levels.AllHave(peers.LevelFailover) {
 		if repeatable(s, p) {
 			q.assignKey(p, now)
@@ -140,6 +146,13 @@ func (g *Gate) Admit(index int, core peers.Loop, p *peers.Publish) peers.Admissi
 		}
 	}
 	return peers.Admitted
+}
+
+// dropped reports a publish that no leader gets, unless its publisher notices that.
+func (g *Gate) dropped(id assignment.ID, p *peers.Publish) {
+	if s := g.view.ByID(id); s != nil && (len(p.Reply) == 0 || s.Config.NoAck) {
+		g.env.Dropped(s.Account, s.Name(), "the stream has no leader")
+	}
 }
 
 // routed reports whether a stream has one leader, and that is another server of this cluster.

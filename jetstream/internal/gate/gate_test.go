@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/base/logging"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
@@ -30,7 +31,7 @@ func newBenchWith(cfg api.StreamConfig, leaders ...peers.LinkID) *bench {
 	cfg.Name, cfg.Subjects = "S", []string{"s.*"}
 	b := &bench{leaders: leaders}
 	view := assignment.NewView(1)
-	b.Gate = New(&port.Env{Runtime: b, Core: b}, func() time.Duration { return b.now }, view)
+	b.Gate = New(&port.Env{Runtime: b, Core: b, Log: silentLog{}}, func() time.Duration { return b.now }, view)
 	view.SetUp(0, true) // the server of the members
 	view.Apply(assignment.Delta{Streams: map[assignment.ID]*assignment.Stream{
 		2: {ID: 2, Account: "A", Config: &cfg, Assigned: make([]assignment.AssignedReplica, 3)},
@@ -38,6 +39,11 @@ func newBenchWith(cfg api.StreamConfig, leaders ...peers.LinkID) *bench {
 	return b
 }
 
+type silentLog struct{ logging.DebugLog }
+
+func (silentLog) Warnf(string, ...any) {}
+
+func (b *bench) Now() int64     { return int64(b.now) }
 func (b *bench) Loops() int     { return 1 }
 func (b *bench) Random() uint64 { return 7 }
 func (b *bench) Post(f func())  { b.due = append(b.due, f) }
@@ -214,6 +220,9 @@ func TestFullGateStopsPublishers(t *testing.T) {
 		b.pass(time.Second)
 		if !b.resumed || len(b.replayed) != counts[peers.Kept]+counts[peers.KeptFull] {
 			t.Fatalf("publishes of %d bytes: %v, %d are replayed, resumed: %v", size, counts, len(b.replayed), b.resumed)
+		}
+		if dropped := b.env.Drops.Total.Load(); dropped != 1 {
+			t.Errorf("one refusal is counted as %d", dropped)
 		}
 	}
 }

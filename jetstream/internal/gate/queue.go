@@ -137,7 +137,9 @@ func (q *queue) suspect(now time.Duration) {
 
 // keep takes a publish that has to wait.
 func (q *queue) keep(s *stream, p *peers.Publish) peers.Admission {
-	if q.kept >= 2*keptMax || q.keptBytes >= 2*keptBytesMax {
+	overflows := q.kept >= 2*keptMax || q.keptBytes >= 2*keptBytesMax
+	if overflows && p.Sender == nil { // a sender waits already, and its last messages are in memory anyway
+		q.dropped(q.id, p)
 		return peers.Refused
 	}
 	m := newMessage(p)
@@ -227,6 +229,9 @@ func (q *queue) review(leaders []peers.LinkID, now time.Duration, budget int) in
 	q.forgetSent()
 	n := min(len(q.held), max(budget, 0))
 	for _, m := range q.held[:n] {
+		if next == refusing {
+			q.dropped(q.id, &m.Publish)
+		}
 		q.core.Replay(&m.Publish, pattern)
 		q.kept, q.keptBytes = q.kept-1, q.keptBytes-sizeOf(&m.Publish)
 		m.free()

@@ -197,6 +197,7 @@ func (s *standby) intercept(i *host.Item) bool {
 
 func (s *standby) hold(i *host.Item, sum uint64) {
 	if s.held.bytes > droppedFrom { // the message is lost as in a crash
+		i.NotServed("too many messages wait for a leader transfer")
 		return
 	}
 	if _, reply, _, _ := i.Parts(); i.Kind == host.ItemAbsent {

@@ -101,6 +101,10 @@ func (b *Batch) Len() int { return len(b.items) }
 
 // AddPublish adds a message for a subject of the stream.
 func (b *Batch) AddPublish(st *Stream, in *port.Incoming) port.Verdict {
+	if in.Unpaced && (fullQueue{st}).overflows() {
+		Dropped(st, "the queue of the stream is full")
+		return port.Taken
+	}
 	i := b.add(ItemPublish, st, in)
 	i.Fence = st.fenceOf(in)
 	if in.Ticket != nil {
@@ -109,7 +113,7 @@ func (b *Batch) AddPublish(st *Stream, in *port.Incoming) port.Verdict {
 	if in.Trace != nil {
 		i.Traced = in.Trace.Stores(st.handle.Name)
 	}
-	return st.verdict(in, forWriters)
+	return publishVerdict(st, in)
 }
 
 // AddCopy adds a message that the origin of a mirror or source has delivered.

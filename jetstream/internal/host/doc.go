@@ -28,6 +28,7 @@
 //	   consumers and step-downs overtake a flood of publishes, see overtake.go.
 //	I2 Everything that waits is bounded. Clients are not read while the inbox, the waiting gets or
 //	   the backlog of their stream is full, see limits.go. Consumers and gets wait while the loops have too much.
+//	   Publishers also wait while a target of republish is full, see backpressure.go.
 //	I3 No request keeps a shard from its other streams. A long task pauses, and later work of
 //	   its stream waits in order, see pause.go.
 //	I4 A task of a replicated stream begins only while its group may propose. A full group or log

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"peregrine/internal/base/backpressure"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/port"
 )
@@ -138,8 +139,9 @@ type announced struct{ *Stream }
 
 func (a announced) Names() (account, stream string) { return a.handle.Account.Name, a.handle.Name }
 
-// Full holds until the queues have shrunk, as the wait of local publishers does.
-func (a announced) Full() bool {
-	in, own, most := &a.shard.inbox, a.Backlog(), &a.shard.limits
-	return (a.Leads() || a.StandsBy()) && (in.full.Load() || own > most.backlogMax/2 || own > 0 && in.backlogs.Load() > most.backlogsLow)
+func (a announced) Pressure() backpressure.Distance {
+	if !a.Leads() && !a.StandsBy() {
+		return backpressure.None
+	}
+	return backpressure.Nearest(fullQueue(a).Pressure(), a.handle.Republisher.Distance())
 }

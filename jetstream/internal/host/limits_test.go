@@ -296,7 +296,9 @@ func TestFullLogRefusesEarlyOnlyForALink(t *testing.T) {
 		s.Pass(wait - time.Millisecond)
 		s.Want()
 		s.Pass(time.Millisecond)
-		s.Want("room", "p: error 10167")
+		const dropped = `warning: JetStream stream 'A > S' dropped a message whose publisher gets no error: ` +
+			`"the stream is stalled or overloaded" (1 on this server so far, see docs/jetstream.md#dropped-messages)`
+		s.Want(dropped, "room", "p: error 10167")
 		s.HoldSyncs = false
 		s.Take()
 	}

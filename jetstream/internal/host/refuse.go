@@ -52,6 +52,7 @@ func refuse(items []Item, out *output.Queue) (staying []Item) {
 			staying = append(staying, *i)
 			continue
 		}
+		i.NotServed("the stream is stalled or overloaded")
 		refusal := api.PubAck{Error: api.ErrStreamTooManyRequests.Err(), Stream: st.handle.Name, Domain: st.shard.config.Env.Domain}
 		switch _, reply, _, payload := i.Parts(); {
 		case i.Kind == ItemCall:

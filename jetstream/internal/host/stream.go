@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"peregrine/codec"
+	"peregrine/internal/base/backpressure"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/call"
@@ -31,6 +32,8 @@ type Stream struct {
 	standsBy   atomic.Bool   // the replica takes part in a hand-over as the successor; the shard writes it
 	backlog    atomic.Int64  // bytes of pause.backlog; the shard writes it, loops read it
 	fence      atomic.Uint64 // the last result of Fence; the shard writes it
+
+	targets backpressure.Watch // releases the publishers that wait for handle.Republisher
 
 	// Join sets these. They are nil on a server without a cluster.
 	replica Replica
@@ -207,6 +210,9 @@ var noResponders = []byte("NATS/1.0 503\r\n\r\n")
 // answerAbsent answers a message whose stream or consumer was deleted while the message was on its
 // way. The client gets the same answer as a moment later.
 func (st *Stream) answerAbsent(i *Item) {
+	if !st.grouped || !st.overlap.Shares(i) {
+		i.NotServed("this server does not lead the stream")
+	}
 	subject, reply, _, _ := i.Parts()
 	header, pull := noResponders, i.Kind == ItemPull || i.Kind == ItemAbsent && bytes.HasPrefix(subject, []byte(PullPrefix))
 	switch {

@@ -15,7 +15,7 @@ type Handler func(*Stream, *call.Call)
 // Serve answers a prepared call.
 func (s *Stream) Serve(c *call.Call, h Handler) {
 	h(s, c)
-	s.afterChange(c.Loop)
+	s.afterChange()
 }
 
 // StreamCreated answers STREAM.CREATE, after the controller has created or found the stream.

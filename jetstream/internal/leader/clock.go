@@ -38,7 +38,7 @@ func (s *Stream) shift(by int64) {
 		src.link.Shift(by)
 		src.logged.quiet, src.logged.gapQuiet = 0, 0
 	}
-	s.afterChange(0)
+	s.afterChange()
 }
 
 // setFloor keeps the times of new messages from going back behind last, unless that time comes from a wrong clock.

@@ -36,6 +36,7 @@ type Consumer struct {
 	queue   *queueing // nil for most consumers
 
 	processed store.Seq // from the last answer to flow control, see durableFor
+	pressure  pushPressure
 
 	gone     bool
 	scoped   bool // port.Env.ScopedAcks when the rules got their settings
@@ -165,7 +166,7 @@ func (c *Consumer) afterEvent() {
 func (c *Consumer) afterChange() {
 	s := c.stream
 	if len(c.settled) > 0 {
-		defer s.afterChange(0)
+		defer s.afterChange()
 	}
 	for len(c.settled) > 0 {
 		settled := c.settled
@@ -206,7 +207,7 @@ func (c *Consumer) run(budget int) (more bool) {
 		budget = min(budget, turnDeliveries/2) // the log syncs one part while the next one is made
 	}
 	before := c.asset.State.Delivered().Stream
-	if more = !(c.strict() && c.cannotStore()) && c.rules.Run(c.set.now, budget); more {
+	if more = !(c.strict() && c.cannotStore()) && !throttled(c) && c.rules.Run(c.set.now, budget); more {
 		c.wake()
 	}
 	c.noteLag(before)
@@ -235,7 +236,7 @@ func (c *Consumer) tick() (more bool) {
 	c.rules.Tick(c.set.now)
 	if c.inactive = c.inactive && !c.sendBack("the consumer was inactive"); c.inactive {
 		c.delete()
-		c.stream.afterChange(0) // the stream may have removed messages that only this consumer needed
+		c.stream.afterChange() // the stream may have removed messages that only this consumer needed
 		return false
 	}
 	c.afterEvent()
@@ -283,6 +284,7 @@ func (c *Consumer) Deliver(d *consumer.Delivery) {
 	s, m := c.stream, d.Message
 	buf := append(c.set.scratch.Take(), d.To...)
 	out := port.Outgoing{Place: s.handle.Account.Place, To: buf, Subject: m.Subject, Reply: d.Ack, Header: m.Header, Payload: m.Payload}
+	out.Sender = senderOf(c)
 	if d.HeadersOnly {
 		from := len(buf)
 		buf = api.AppendMsgSize(buf, out.Header, len(m.Payload))

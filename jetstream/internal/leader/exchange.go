@@ -15,7 +15,6 @@ type exchange struct {
 	stream  *Stream
 	keep    func(answer []byte) []byte // returns what done gets for a borrowed message, or nil if that is no answer; runs on loops
 	inbox   string
-	loop    int    // delivers the requests of all exchanges of the stream, which keeps their order
 	reply   []byte // memory for a reply subject
 	leave   func() // ends the subscription; nil before the first round
 	stop    func() // stops the timer; may be nil
@@ -40,7 +39,6 @@ func (e *exchange) busy() bool { return e.done != nil }
 func (e *exchange) begin(n int, done func(answers [][]byte)) {
 	if e.leave == nil {
 		e.inbox = "$JSC.R." + e.stream.env.NewID()[:12] + "."
-		e.loop = e.stream.env.LoopOf(e.stream.handle.Name)
 		e.leave, _ = e.stream.handle.Account.Place.Join(e.inbox+"*", e) // after an error the round gets no answer
 	}
 	e.arm(answerTime<<min(e.waiting, 2), done)
@@ -53,9 +51,9 @@ func (e *exchange) begin(n int, done func(answers [][]byte)) {
 func (e *exchange) send(i int, m *port.Outgoing, safe bool) {
 	e.reply = strconv.AppendInt(append(e.reply[:0], e.round...), int64(i), 10)
 	if m.Place, m.Reply = e.stream.handle.Account.Place, e.reply; safe {
-		e.stream.out.Overtake(e.loop, m)
+		e.stream.out.Overtake(e.stream.loop, m)
 	} else {
-		e.stream.out.Add(e.loop, m)
+		e.stream.out.Add(e.stream.loop, m)
 	}
 }
 

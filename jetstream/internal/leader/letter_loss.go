@@ -64,7 +64,7 @@ func (c *Consumer) deleteAfterLetters(request *call.Call, looks int) {
 			default:
 				c.deleteAfterLetters(request, looks-1)
 			}
-			s.afterChange(request.Loop)
+			s.afterChange()
 		})
 	})
 }

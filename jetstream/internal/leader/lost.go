@@ -61,7 +61,7 @@ func (s *Stream) deleteLost(name string) (found bool) {
 		return true
 	})
 	if found {
-		s.afterChange(0)
+		s.afterChange()
 	}
 	return found
 }

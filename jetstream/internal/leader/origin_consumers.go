@@ -8,7 +8,6 @@ import (
 	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/bookmark"
-	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/progress"
 	"peregrine/jetstream/store"
 )
@@ -39,7 +38,7 @@ func makeDurable(s *Stream, retention api.Retention) error {
 			// A heartbeat that shows a missing delivery makes every server ask for its consumer at once.
 			header := codec.AppendHeaderStatus(nil, 100, "Idle Heartbeat")
 			header = codec.AppendHeaderLine(header, "Nats-Last-Consumer", strconv.FormatUint(uint64(c.asset.State.Delivered().Delivery)+1, 10))
-			s.out.Add(0, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(c.config.DeliverSubject), Header: codec.AppendHeaderEnd(header)})
+			tellSubscriber(c, codec.AppendHeaderEnd(header))
 			c.delete()
 		}
 	}

@@ -26,26 +26,29 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 	}
 	if ack.Error != nil {
 		s.logRefused(ack.Error)
+		if !m.Trial && Unanswered(s.rules.Config(), reply) {
+			s.env.Dropped(s.handle.Account.Name, s.handle.Name, ack.Error.Description)
+		}
 	} else if id := queues.IDOf(m.Subject, m.Header); id != nil && ack.Seq != 0 && !ack.Duplicate {
 		s.keepLetterID(id, store.Seq(ack.Seq), s.messageTime())
 	}
-	s.sendEffects(loop) // republished messages leave before the answer
+	s.sendEffects() // republished messages leave before the answer
 	if len(reply) > 0 && answer != stream.AnswerNone {
 		body := s.set.scratch.Take()
 		if answer == stream.AnswerAck {
 			body = s.appendAck(body, &ack)
 		}
-		s.out.Answer(loop, s.handle.Account.Place, reply, body)
+		s.out.Answer(answerLoop(s, loop, reply), s.handle.Account.Place, reply, body)
 		s.set.scratch.Return(body)
 	}
-	s.afterChange(loop)
+	s.afterChange()
 	return ack
 }
 
 // Acknowledge answers a publisher whose message a former leader has stored.
 func (s *Stream) Acknowledge(reply []byte, loop int, seq uint64, duplicate bool) {
 	body := s.appendAck(s.set.scratch.Take(), &api.PubAck{Seq: seq, Duplicate: duplicate})
-	s.out.Answer(loop, s.handle.Account.Place, reply, body)
+	s.out.Answer(answerLoop(s, loop, reply), s.handle.Account.Place, reply, body)
 	s.set.scratch.Return(body)
 }
 
@@ -59,7 +62,7 @@ func (s *Stream) EndPublishes() {
 func (s *Stream) ResumeBatches() {
 	s.rules.ResumeBatches(&s.set.effects)
 	s.rules.SaveBatches()
-	s.afterChange(0)
+	s.afterChange()
 }
 
 func (s *Stream) appendAck(dst []byte, ack *api.PubAck) []byte {

@@ -147,7 +147,7 @@ func (s *Stream) awaitTarget(c *call.Call, cfg *api.ConsumerConfig, looks int, t
 				return
 			}
 			s.awaitTarget(c, cfg, looks-1, then)
-			s.afterChange(c.Loop)
+			s.afterChange()
 		})
 	})
 }

@@ -62,7 +62,7 @@ func (s *Stream) GiveUp(lost []store.Seq) {
 			s.env.Log.Errorf("JetStream cannot remove the damaged message %d of stream %q: %v", seq, s.handle.Name, err)
 		}
 	}
-	s.afterChange(0)
+	s.afterChange()
 	for _, m := range LossAdvisories(s.env, s.handle, len(lost), lost) {
 		s.out.Add(0, m)
 	}

@@ -44,6 +44,7 @@ type Source struct {
 	refusal   *api.Error // of the last refused copy
 	waits     bool       // in origins.waiting
 	logged    sourceLog
+	flow      heldFlow
 
 	answers, messages subscription
 	number            int    // of the last request
@@ -312,10 +313,14 @@ func (src *Source) Listen(subject string) {
 	src.messages = unsubscribe
 }
 
-// Send implements origin.Port.
-func (src *Source) Send(subject string, header []byte) {
+// answerFlow sends the answer in src.flow, if there is one.
+func (src *Source) answerFlow() {
+	if src.flow.subject == "" {
+		return
+	}
 	s := src.stream
-	s.out.Add(0, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(subject), Header: header, Asks: true})
+	s.out.Add(0, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(src.flow.subject), Header: src.flow.header, Asks: true})
+	src.flow.subject = ""
 }
 
 var requestInfo = []byte(api.HeaderRequestInfo.String())
@@ -323,7 +328,7 @@ var requestInfo = []byte(api.HeaderRequestInfo.String())
 // Copy implements origin.Port.
 func (src *Source) Copy(c *origin.Copy) origin.Result {
 	s := src.stream
-	defer s.afterChange(0)
+	defer s.afterChange()
 	if src.mirror {
 		m := store.Message{Seq: store.Seq(c.Seq), Time: c.Time, Subject: c.Subject, Header: c.Header, Payload: c.Payload}
 		if err := s.rules.Copy(&m, &s.set.effects); err != nil {

@@ -7,7 +7,6 @@ import (
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/standin"
 )
 
@@ -31,7 +30,7 @@ func tellMirrors(s *Stream) {
 	for _, c := range s.byName() {
 		if servesMirror(c.config) {
 			header := describeOrigin(nil, codec.AppendHeaderEnd(codec.AppendHeaderStatus(nil, 100, "Idle Heartbeat")), s)
-			s.out.Add(0, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(c.config.DeliverSubject), Header: header})
+			tellSubscriber(c, header)
 		}
 	}
 }

@@ -34,6 +34,7 @@ type Stream struct {
 	id      uint64 // of the assignment
 	floor   int64  // messages get no earlier time than this
 	offset  int64  // of the wall time for its timeouts, see FollowClock
+	loop    int    // delivers the output that has the order of the stream
 	gone    bool
 	timer   timers.Timer
 	ackHead string // beginning of the stream's acknowledgements; empty until the first one
@@ -79,6 +80,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 		cluster: o.Cluster, activity: o.Activity, created: o.Entry.Created, id: o.Entry.ID, consumers: map[string]*Consumer{},
 	}
 	st.timer, st.offset, st.removedLetters.s = timers.New(st), s.offset, st
+	st.loop = st.env.LoopOf(o.Handle.Name)
 	var tellsSender func([]byte) bool
 	if p, ok := o.Handle.Account.Place.(port.SenderPlace); ok {
 		tellsSender = p.TellsSender
@@ -87,7 +89,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 	st.rules, err = stream.New(stream.Options{
 		Config: &o.Entry.Config, Messages: o.Journal.Messages(), Room: st.admit, Random: st.env.RandomBelow,
 		Batches: s.shared.Batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs, TellsSender: tellsSender,
-		Dropped: st.removedLetters.dropped,
+		Dropped: st.removedLetters.dropped, Throttled: o.Handle.Republisher.Waits,
 	}, s.now)
 	if err != nil {
 		return nil, err
@@ -95,7 +97,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 	if o.IDs != nil { // the clock of the last leader may be ahead of this server's
 		st.setFloor(st.rules.Messages().LastTime())
 	}
-	st.afterChange(0)
+	st.afterChange()
 	return st, nil
 }
 
@@ -145,10 +147,9 @@ func (s *Stream) admit(bytes uint64) *api.Error {
 // can take the messages that fill the store. One atomic batch of messages exceeds the server's limit by less.
 const mqttReserve = 16 << 20
 
-// afterChange updates everything outside the rules that depends on their last operation. Republished
-// messages go through loop.
-func (s *Stream) afterChange(loop int) {
-	s.sendEffects(loop)
+// afterChange updates everything outside the rules that depends on their last operation.
+func (s *Stream) afterChange() {
+	s.sendEffects()
 	if !s.gone {
 		s.measure()
 		s.set.timers.Arm(&s.timer, s.rules.NextTick(), s.set.now)
@@ -156,24 +157,6 @@ func (s *Stream) afterChange(loop int) {
 			s.origins.afterChange()
 		}
 	}
-}
-
-// sendEffects publishes the messages that result from an operation of the rules.
-func (s *Stream) sendEffects(loop int) {
-	e := &s.set.effects
-	if len(e.Publishes)+len(e.Abandoned)+len(e.Suppressed) == 0 {
-		return
-	}
-	for _, p := range e.Publishes {
-		s.out.Add(loop, &port.Outgoing{Place: s.handle.Account.Place, To: p.Subject, Header: p.Header, Payload: p.Payload})
-	}
-	for _, b := range e.Abandoned {
-		s.adviseAbandoned(b)
-	}
-	if len(e.Suppressed) > 0 {
-		s.env.Log.Warnf("Stream '%s > %s' suppressing republish with invalid subject %q", s.handle.Account.Name, s.handle.Name, e.Suppressed)
-	}
-	e.Reset()
 }
 
 // measure updates the usage of the account and of the memory.
@@ -197,7 +180,7 @@ func (s *Stream) inMemory() bool { return s.handle.Config().Storage == api.Stora
 // add markers for them.
 func (s *Stream) Expired() {
 	s.rules.Expired(s.messageTime(), &s.set.effects)
-	s.afterChange(0)
+	s.afterChange()
 }
 
 // Fire implements timers.Owner.
@@ -213,7 +196,7 @@ func (s *Stream) ended() bool { return s.gone }
 func (s *Stream) tick() (more bool) {
 	more, err := s.rules.Tick(s.messageTime(), &s.set.effects)
 	s.rules.SaveBatches()
-	s.afterChange(0)
+	s.afterChange()
 	if more = more && err == nil; more {
 		s.set.timers.Arm(&s.timer, s.set.now, s.set.now)
 	}
@@ -232,7 +215,7 @@ func (s *Stream) Configure(cfg *api.StreamConfig, revision uint64, done func(err
 	if err == nil {
 		err = s.rules.Configure(cfg, s.set.now, &s.set.effects)
 	}
-	s.afterChange(0)
+	s.afterChange()
 	if err != nil {
 		done(err)
 		return
@@ -252,7 +235,7 @@ func (s *Stream) Configure(cfg *api.StreamConfig, revision uint64, done func(err
 				s.configs.Put(cfg, s.created, "")
 			}
 			tellMirrors(s)
-			s.afterChange(0)
+			s.afterChange()
 		}
 		done(err)
 	})

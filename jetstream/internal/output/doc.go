@@ -10,8 +10,8 @@
 //
 // # Ownership
 //
-// A Set with its barriers and queues belongs to one shard. Any goroutine may call Set.Send, Set.Reserve
-// and Set.Delivered.
+// A Set with its barriers and queues belongs to one shard. Any goroutine may call Set.Send, Set.Reserve,
+// Set.Pressure and Set.Delivered.
 //
 //	Queue.Add ──────▶ its barrier's open batch ─ Seal ─▶ held ─ safe ─▶ in flight ─▶ delivered
 //	                        ▲ no                                          ▲
@@ -30,6 +30,8 @@
 //	I3 The messages of one queue leave for one loop in the order in which they were added.
 //	I4 No queue waits for a log other than its own.
 //	I5 After Barrier.Close, no message of that barrier leaves.
+//
+// Order holds only for each loop. docs/decisions/0038-order-of-output.md names the loop for each kind of message.
 //
 // # Failure
 //

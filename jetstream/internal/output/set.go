@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"peregrine/internal/base/backpressure"
 	"peregrine/jetstream/internal/budget"
 	"peregrine/jetstream/internal/port"
 )
@@ -78,6 +79,12 @@ func (s *Set) Room() int64 { return s.budget.Output() - s.inFlight.Load() - s.lo
 
 // Congested reports whether the messages in flight alone exceed the limit.
 func (s *Set) Congested() bool { return s.inFlight.Load() > s.budget.Output() }
+
+// Pressure implements backpressure.Cause for republished messages. Its limit is above that of consumers, so that they do not
+// starve publishers.
+func (s *Set) Pressure() backpressure.Distance {
+	return backpressure.LocalIf(s.inFlight.Load() > 2*s.budget.Output())
+}
 
 // Spreads reports whether Queue.AddLater may be used.
 func (s *Set) Spreads() bool { return s.spreader != nil }

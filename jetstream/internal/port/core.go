@@ -1,6 +1,9 @@
 package port
 
-import "peregrine/internal/seams/peers"
+import (
+	"peregrine/internal/base/backpressure"
+	"peregrine/internal/seams/peers"
+)
 
 // Core is the part of the messaging core that JetStream uses. Its methods never
 // wait, and any goroutine may call them.
@@ -46,6 +49,8 @@ type Outgoing struct {
 	Header  []byte // a complete header block; nil: none
 	Payload []byte
 	Asks    bool // the message may be a request to JetStream of another account
+	// Sender waits if a receiver of the message is full. It may be nil.
+	Sender *backpressure.Sender
 }
 
 // Place is an account of the messaging core. Any goroutine may call its
@@ -145,6 +150,10 @@ type Incoming struct {
 	Ticket *peers.IdempotencyKey
 	// Fence is the oldest fence that the route of the message has not answered, or 0.
 	Fence uint64
+	// Sender stands for the connection in a message of the server itself. It may be nil.
+	Sender *backpressure.Sender
+	// Unpaced says that nothing can slow the publisher down.
+	Unpaced bool
 }
 
 // Verdict is the result of Take.

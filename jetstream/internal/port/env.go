@@ -55,6 +55,7 @@ type Env struct {
 	// ScopedAcks and ScopedReplies put the domain and the account into subjects. A reload changes them.
 	ScopedAcks, ScopedReplies atomic.Bool
 	Losses                    Losses
+	Drops                     Drops
 }
 
 // Time returns the wall time in UTC.

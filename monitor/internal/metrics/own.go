@@ -197,6 +197,9 @@ var storageMetrics = group[storage]{
 		counter("peregrine_dead_letters_discarded_total", "Letters that a limit or a purge has removed from their target, "+
 			"and letters and returned messages that were deleted with their consumer or stream.",
 			func(s storage) float64 { return float64(s.Value.DiscardedLetters) }),
+		counter("peregrine_messages_dropped_total", "Messages that a stream has not stored or not republished, "+
+			"and whose publisher has got no error.",
+			func(s storage) float64 { return float64(s.Value.DroppedMessages) }),
 		gauge("peregrine_log_size_bytes", "Size of the segments of the commit log that are in use.",
 			func(s storage) float64 { return float64(s.Value.Log.Size) }),
 		counter("peregrine_log_written_bytes_total", "Bytes written to the commit log.",

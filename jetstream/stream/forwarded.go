@@ -1,0 +1,74 @@
+package stream
+
+import (
+	"bytes"
+
+	"peregrine/jetstream/api"
+)
+
+// A forwarded message is one that another stream has republished or delivered. It still has the headers with which its publisher
+// has instructed that stream. This stream would refuse most of them, and nobody would get the error. So it stores the message
+// without these headers.
+//
+// The message may come from any server, so only its form identifies it. A client can imitate that form, and gains nothing: the
+// headers are removed, never trusted.
+
+// forOrigin are the headers that make sense only in the stream that has first stored a message.
+var forOrigin = api.SetOf(api.HeaderExpectedStream, api.HeaderExpectedLastSeq, api.HeaderExpectedLastSubjectSeq,
+	api.HeaderExpectedLastSubjectSeqSubject, api.HeaderExpectedLastMsgID, api.HeaderStreamSource, api.HeaderCounterSources,
+	api.HeaderScheduleTTL, api.HeaderScheduleRollup, api.HeaderScheduleTarget, api.HeaderScheduleSource) | scheduleHeaders | batchHeaders
+
+// republishesMax bounds the number of times that a stored message was republished. It ends a cycle of streams, in which each
+// message would grow until its header is too large.
+const republishesMax = 16
+
+// Each republish adds these lines, in this order.
+var timeStampLine, lastSequenceLine = []byte("\r\nNats-Time-Stamp: "), []byte("\r\nNats-Last-Sequence: ")
+
+// forwarded reports whether m has the form of a forwarded message.
+func (m *Message) forwarded() bool {
+	if len(m.Reply) > 0 {
+		return bytes.HasPrefix(m.Reply, []byte(api.AckPrefix))
+	}
+	if !bytes.Contains(m.Header, lastSequenceLine[len("\r\nNats-"):]) { // much faster than LastIndex
+		return false
+	}
+	at := max(bytes.LastIndex(m.Header, lastSequenceLine), 0)
+	previous := bytes.LastIndexByte(m.Header[:at], '\r')
+	if previous < 0 || !bytes.HasPrefix(m.Header[previous:], timeStampLine) {
+		return false
+	}
+	var later api.Headers // a client that publishes a received message again may have added instructions
+	later.Parse(m.Header[at:])
+	return !later.Set.Any(^api.SetOf(api.HeaderRequestInfo))
+}
+
+// withoutInstructions returns a forwarded message, whose headers are parsed, as this stream takes it. It parses the new headers.
+func (s *Stream) withoutInstructions(m Message) Message {
+	drop := forOrigin
+	if !s.config.AllowMsgTTL {
+		drop |= api.SetOf(api.HeaderTTL)
+	}
+	if !s.rollsUp() {
+		drop |= api.SetOf(api.HeaderRollup)
+	}
+	if s.config.AllowMsgCounter {
+		m.Payload = nil // the total of the other stream; this one adds the increment to its own
+	} else {
+		drop |= api.SetOf(api.HeaderIncr)
+	}
+	if s.header.Set.Any(drop) {
+		s.buffer.forwarded = s.storedHeader(s.buffer.forwarded, &m, drop)
+		m.Header = s.buffer.forwarded
+		s.read(m.Header)
+	}
+	return m
+}
+
+// checkCycle refuses a forwarded message that has passed too many streams.
+func checkCycle(m *Message) *api.Error {
+	if bytes.Count(m.Header, lastSequenceLine) > republishesMax {
+		return api.ErrStreamStoreFailed.With("the message was republished too often, probably in a cycle of streams")
+	}
+	return nil
+}
