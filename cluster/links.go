@@ -101,23 +101,25 @@ func (s *Links) Extensions(remotes []*LeafRemote) []string {
 
 // Flush calls done when the routed servers know the subscriptions of an account so far, and all messages that were published
 // before they knew them have been delivered here. With otherClusters, that holds for the servers behind gateways and behind the leaf
-// links of an extended domain, too. routes may be nil. It is only for package server.
+// links of an extended domain, too. Messages of stream imports are included. routes may be nil. It is only for package server.
 func (s *Links) Flush(routes *Routes, account string, otherClusters bool, done func()) {
-	s.flush(routes, account, otherClusters, done, func(end func()) { route.Flush(routes, account, otherClusters, end) })
+	accounts := s.registry.SourceAccounts(account)
+	s.flush(routes, accounts, otherClusters, done, func(end func()) { route.Flush(routes, accounts, otherClusters, end) })
 }
 
-// Fence sets a fence on the routes of an account, and returns its number. done runs when each route has answered or ended. routes may
-// be nil. It is only for package server.
+// Fence sets a fence on the routes of an account and of the exporters of its stream imports, and returns its number. done runs when
+// each route has answered or ended. routes may be nil. It is only for package server.
 func (s *Links) Fence(routes *Routes, account string, done func()) uint64 {
 	return route.Fence(s.registry, routes, account, done)
 }
 
-// FlushRetained is Flush with otherClusters, and includes Config.AwaitRetained on the routed servers. It is only for package server.
+// FlushRetained is Flush with otherClusters and without imports. It includes Config.AwaitRetained on the routed servers.
+// It is only for package server.
 func (s *Links) FlushRetained(routes *Routes, account string, done func()) {
-	s.flush(routes, account, true, done, func(end func()) { route.FlushRetained(routes, account, end) })
+	s.flush(routes, []string{account}, true, done, func(end func()) { route.FlushRetained(routes, account, end) })
 }
 
-func (s *Links) flush(routes *Routes, account string, otherClusters bool, done func(), flushRoutes func(end func())) {
+func (s *Links) flush(routes *Routes, accounts []string, otherClusters bool, done func(), flushRoutes func(end func())) {
 	r := s.registry
 	r.AfterTurns(func() {
 		b := link.NewBarrier(func() { r.AfterTurns(done) })
@@ -125,7 +127,7 @@ func (s *Links) flush(routes *Routes, account string, otherClusters bool, done f
 			flushRoutes(b.Add())
 		}
 		if otherClusters {
-			r.FlushOtherClusters(account, b.Add())
+			r.FlushOtherClusters(accounts, b.Add())
 		}
 		b.End()
 	})

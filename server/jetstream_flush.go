@@ -12,7 +12,8 @@ func (p *place) flush(otherClusters bool, done func()) {
 	s.links.Flush(s.routes.Load(), p.acc.Name, otherClusters, done)
 }
 
-// Fence sets a fence on the account's routes. JetStream tells by it which messages were sent before its next subscriptions.
+// Fence sets a fence on all routes that bring messages into the account. JetStream tells by it which messages were sent before its
+// next subscriptions.
 func (p *place) Fence(answered func()) uint64 {
 	s := p.j.srv
 	return s.links.Fence(s.routes.Load(), p.acc.Name, answered)

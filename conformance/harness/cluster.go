@@ -218,6 +218,12 @@ func (c *Cluster) Cut(servers ...int) (heal func()) {
 	return func() { c.links.separate(nil) }
 }
 
+// Delay holds each read for d on the connections from one server to another that have carried marker. It replaces the previous
+// delay, and needs Cuttable.
+func (c *Cluster) Delay(from, to int, marker string, d time.Duration) {
+	c.links.change(func() { c.links.delay = delay{from: from, to: to, marker: []byte(marker), time: d} })
+}
+
 // AwaitHealth waits until /healthz of each given server passes.
 func (c *Cluster) AwaitHealth(servers ...int) {
 	c.t.Helper()

@@ -2,12 +2,14 @@ package harness
 
 import (
 	"bufio"
+	"bytes"
 	"io"
 	"net"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
 // links passes on the connections between the servers of a Cluster. Each server advertises a port of the test instead
@@ -20,8 +22,16 @@ type links struct {
 	changed sync.Cond
 	ids     map[string]int // the servers by the ids of their processes
 	apart   []int          // these servers reach only each other
+	delay   delay
 	open    []io.Closer
 	closed  bool
+}
+
+// delay is the state of Cluster.Delay.
+type delay struct {
+	from, to int
+	marker   []byte
+	time     time.Duration
 }
 
 func newLinks(t *testing.T, host string, targets []string) *links {
@@ -57,7 +67,7 @@ func (l *links) serve(near net.Conn, to int, target string) {
 	defer far.Close()
 	l.keep(near, far)
 	from := to // no bytes are held until the dialler is known
-	l.workers.Go(func() { l.copy(near, far, &from, to) })
+	l.workers.Go(func() { l.copy(near, far, &to, &from) })
 	in := bufio.NewReader(near)
 	line, err := in.ReadString('\n')
 	if err != nil {
@@ -72,16 +82,27 @@ func (l *links) serve(near net.Conn, to int, target string) {
 		}
 		return false
 	})
-	l.copy(far, io.MultiReader(strings.NewReader(line), in), &from, to)
+	l.copy(far, io.MultiReader(strings.NewReader(line), in), &from, &to)
 }
 
-// copy passes bytes and the end of the connection on, whenever the two servers reach each other. l.mu guards from.
-func (l *links) copy(target net.Conn, source io.Reader, from *int, to int) {
+// copy passes bytes and the end of the connection on, whenever the two servers reach each other. l.mu guards from and to.
+func (l *links) copy(target net.Conn, source io.Reader, from, to *int) {
 	defer target.Close()
 	buf := make([]byte, 64<<10)
+	var carried []byte // the last marker that this connection has carried
 	for {
 		n, err := source.Read(buf)
-		l.await(func() bool { return slices.Contains(l.apart, *from) == slices.Contains(l.apart, to) })
+		var d delay
+		l.await(func() bool {
+			if l.delay.from == *from && l.delay.to == *to {
+				d = l.delay
+			}
+			return slices.Contains(l.apart, *from) == slices.Contains(l.apart, *to)
+		})
+		if d.time > 0 && (bytes.Equal(carried, d.marker) || bytes.Contains(buf[:n], d.marker)) {
+			carried = d.marker
+			time.Sleep(d.time)
+		}
 		if _, failed := target.Write(buf[:n]); err != nil || failed != nil {
 			return
 		}

@@ -1,9 +1,11 @@
 package link
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"peregrine/delivery"
 	"peregrine/loop"
 )
 
@@ -121,13 +123,34 @@ func (s *Registry) AfterTurns(done func()) {
 	b.End()
 }
 
-// FlushOtherClusters calls done when each link that brings the messages of an account from another cluster of the domain has made a
-// round trip or has ended. Any goroutine may call it, and done may run on any goroutine.
-func (s *Registry) FlushOtherClusters(account string, done func()) {
+// SourceAccounts returns the accounts in which the messages for an account's subscriptions cross links: the account itself, and the
+// exporters of its stream imports. A barrier for these subscriptions must cover the links of all of them.
+//
+// The list needs no recursion. The receiving server applies a stream import, and passes the result through no further import. The
+// publisher's server applies all service imports, so their messages travel in the last account of the chain.
+func (s *Registry) SourceAccounts(account string) []string {
+	names := []string{account}
+	acc := s.Config.Account(account)
+	if acc == nil {
+		return names
+	}
+	if imports := delivery.ExchangeOf(acc).Links(); imports != nil {
+		for _, im := range imports.Streams {
+			names = append(names, im.Account)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// FlushOtherClusters calls done when each link that brings the messages of these accounts from another cluster of the domain has made
+// a round trip or has ended. Any goroutine may call it, and done may run on any goroutine.
+func (s *Registry) FlushOtherClusters(accounts []string, done func()) {
 	var links []*Link
 	s.mu.Lock()
 	for l := range s.all {
-		if (l.Traits.Type == TypeGateway || l.Shared) && l.dialect.Carries(l, account) {
+		carries := func(account string) bool { return l.dialect.Carries(l, account) }
+		if (l.Traits.Type == TypeGateway || l.Shared) && slices.ContainsFunc(accounts, carries) {
 			links = append(links, l)
 		}
 	}

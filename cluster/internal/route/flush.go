@@ -3,6 +3,7 @@ package route
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/wire"
@@ -37,48 +38,64 @@ type flushRequests struct {
 
 // Flush calls done when each route of an account has made a round trip, has ended or is silent. Any goroutine may call it, and done
 // may run on any goroutine.
-func (r *Routes) Flush(account string, done func()) { Flush(r, account, false, done) }
+func (r *Routes) Flush(account string, done func()) { Flush(r, []string{account}, false, done) }
 
-// Flush is Routes.Flush. With otherClusters, each round trip includes link.Registry.FlushOtherClusters on the other server, if that server
-// can do it.
-func Flush(r *Routes, account string, otherClusters bool, done func()) {
-	r.flush(flushRequest{Account: account, Near: !otherClusters}, done)
+// Flush is Routes.Flush for several accounts. With otherClusters, each round trip includes link.Registry.FlushOtherClusters on the other
+// server, if that server can do it.
+func Flush(r *Routes, accounts []string, otherClusters bool, done func()) {
+	r.flush(accounts, flushRequest{Near: !otherClusters}, done)
 }
 
 // FlushRetained is Flush with otherClusters. The other servers also wait for the retained messages that they are storing.
 func FlushRetained(r *Routes, account string, done func()) {
-	r.flush(flushRequest{Account: account, Retained: true}, done)
+	r.flush([]string{account}, flushRequest{Retained: true}, done)
 }
 
-// Fence sets a fence on the routes of an account, see link.Registry.Fence. r may be nil.
+// Fence sets a fence on the routes of an account and of its exporters, see link.Registry.Fence. r may be nil.
 func Fence(s *link.Registry, r *Routes, account string, done func()) uint64 {
+	accounts := s.SourceAccounts(account)
 	return s.Fence(func(fence func(*link.Link)) {
 		if r == nil {
 			return
 		}
 		for l, t := range r.conns.All() {
-			if j := t.joined.Load(); j != nil && j.Carries(account) {
+			if j := t.joined.Load(); j != nil && slices.ContainsFunc(accounts, j.Carries) {
 				fence(l)
 			}
 		}
 	}, done)
 }
 
-func (r *Routes) flush(request flushRequest, done func()) {
+func (r *Routes) flush(accounts []string, request flushRequest, done func()) {
 	b := link.NewBarrier(done)
 	for l, t := range r.conns.All() {
 		b.Post(l.Dispatcher.Loop, func(end func()) {
-			switch {
-			case !l.IsReady() || l.Silent() || !t.Carries(l, request.Account):
-				end()
-			case t.joined.Load().Peer.FlushesAway && !l.IsClosing():
-				t.flushes.ask(l, request, end)
-			default:
-				l.Flush(end)
-			}
+			t.flush(l, accounts, request, b)
+			end()
 		})
 	}
 	b.End()
+}
+
+// flush adds the round trips of one route to b. One covers all accounts of the route, except for their links to other clusters.
+func (t *dialect) flush(l *link.Link, accounts []string, request flushRequest, b *link.Barrier) {
+	if !l.IsReady() || l.Silent() {
+		return
+	}
+	for _, account := range accounts {
+		if !t.Carries(l, account) {
+			continue
+		}
+		if !t.joined.Load().Peer.FlushesAway || l.IsClosing() {
+			l.Flush(b.Add())
+			return
+		}
+		request.Account = account
+		t.flushes.ask(l, request, b.Add())
+		if request.Near {
+			return
+		}
+	}
 }
 
 func (f *flushRequests) ask(l *link.Link, request flushRequest, done func()) {
@@ -116,7 +133,7 @@ func (f *flushRequests) take(l *link.Link, arg []byte) bool {
 	s.AfterTurns(func() {
 		b := link.NewBarrier(func() { s.AfterTurns(func() { l.Dispatcher.Loop.Post(answer) }) })
 		if !line.Near {
-			s.FlushOtherClusters(line.Account, b.Add())
+			s.FlushOtherClusters([]string{line.Account}, b.Add())
 		}
 		if line.Retained && s.Config.AwaitRetained != nil {
 			s.Config.AwaitRetained(line.Account, b.Add())

@@ -14,7 +14,8 @@ const roundTripPatience = time.Second
 
 // Announce implements link.Cluster.
 func (c clusterView) Announce(account string, done func()) {
-	c.r.roundTrip(func(j *Joined) bool { return j.Carries(account) }, func(bool) { done() })
+	accounts := c.r.registry.SourceAccounts(account)
+	c.r.roundTrip(func(j *Joined) bool { return slices.ContainsFunc(accounts, j.Carries) }, func(bool) { done() })
 }
 
 // CheckRoutes implements link.Cluster. The round trip follows the interest that both ends send when a route joins.
