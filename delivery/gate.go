@@ -187,6 +187,9 @@ func serverOf(sub *Subscription) (id peers.LinkID, ok bool) {
 // Replay implements peers.Loop. It runs as a task, so d.msg and d.scratch are free.
 func (l *gateLoop) Replay(p *peers.Publish, pattern string) {
 	d, acc := l.d, p.Place.(*Account)
+	if p.NeedsLocalReply && !l.hasLocalSubscriber(acc, p.Reply) {
+		return
+	}
 	if (pattern == "" || !l.replay(p, l.Leaders(nil, acc, pattern))) && p.NoResponders && len(p.Reply) > 0 {
 		l.batch.Reset()
 		l.batch.Add(&Outgoing{Account: acc, Subject: p.Reply, Header: codec.AppendNoResponders(nil, p.Subject)})
@@ -195,6 +198,12 @@ func (l *gateLoop) Replay(p *peers.Publish, pattern string) {
 	d.flushTally(acc)
 	d.msg, d.mapFrame = Message{}, codec.Frame{}
 	l.batch.Reset()
+}
+
+// hasLocalSubscriber reports whether this server gets each message on a subject. A queue group may have members elsewhere.
+func (l *gateLoop) hasLocalSubscriber(acc *Account, subject []byte) bool {
+	r := l.d.cache.MatchInto(acc.Interest, subject, &l.d.scratch)
+	return slices.ContainsFunc(r.Plain, func(sub *Subscription) bool { return !sub.Remote })
 }
 
 // replay reports whether one of the servers has taken the publish.

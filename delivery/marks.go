@@ -117,11 +117,14 @@ func (d *Dispatcher) arrives(g *gating, m *Message, groups codec.Names, r *Recei
 	switch {
 	case m.From.Kind != account.Routes || m.From.Conn == nil:
 		return true
+	case len(m.Reply) == 0 && peers.LooksAnswered(m.Payload) && g.Answered(peers.LinkID(m.From.linkID()), m.Subject):
+		return false
 	case len(groups) == 0:
-		return len(m.Reply) > 0 || !peers.LooksAnswered(m.Payload) || !g.Answered(peers.LinkID(m.From.linkID()), m.Subject)
+		return true
 	}
 	mark, key := findMark(groups)
 	if mark != 0 {
+		key.Route = peers.LinkID(m.From.linkID())
 		m.marking = g.on(d).newMarking(mark, key)
 	}
 	if mark != markReplay {

@@ -152,7 +152,7 @@ func (b *streamBatch) Add(m jetstream.Outgoing) { addOutgoing(&b.batch, &m) }
 func addOutgoing(b *delivery.Batch, m *jetstream.Outgoing) {
 	b.Add(&delivery.Outgoing{
 		Account: m.Place.(*place).acc, Subject: m.To, As: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Asks: m.Asks,
-		Sender: m.Sender,
+		Sender: m.Sender, To: m.Place.(*place).to,
 	})
 }
 
@@ -163,7 +163,7 @@ func (b *streamBatch) AddLater(cost int, fill func(add func(*jetstream.Outgoing)
 
 // Answer implements jetstream.Batch.
 func (b *streamBatch) Answer(in jetstream.Place, to, payload []byte) {
-	b.batch.Add(&delivery.Outgoing{Account: in.(*place).acc, Subject: to, Payload: payload})
+	b.batch.Add(&delivery.Outgoing{Account: in.(*place).acc, To: in.(*place).to, Subject: to, Payload: payload})
 }
 
 // Send implements jetstream.Batch.
@@ -232,11 +232,17 @@ func (j *jetStream) hold(o *delivery.Origin, rooms uint64) {
 type place struct {
 	j   *jetStream
 	acc *delivery.Account
+	to  *delivery.Subscription // see BehindRoute; nil: all subscribers
 }
 
 func (j *jetStream) place(a *delivery.Account) *place {
-	p, _ := j.places.LoadOrStore(a, &place{j, a})
+	p, _ := j.places.LoadOrStore(a, &place{j: j, acc: a})
 	return p.(*place)
+}
+
+// BehindRoute returns a place whose messages take only one route.
+func (p *place) BehindRoute(route peers.LinkID) jetstream.Place {
+	return &place{j: p.j, acc: p.acc, to: delivery.BehindRoute(p.acc, route)}
 }
 
 // Name implements jetstream.Place.

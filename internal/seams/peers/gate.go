@@ -58,6 +58,8 @@ type Publish struct {
 	NoResponders                    bool // the publisher understands that status
 	IdempotencyKey                  IdempotencyKey
 	Leader                          LinkID // if not 0, the streams of all other servers leave the publish alone
+	// NeedsLocalReply makes Loop.Replay drop the publish, unless each answer to it passes this server.
+	NeedsLocalReply bool
 
 	Own    bool                 // the server itself has published the message, so Holder does not apply
 	Sender *backpressure.Sender // of such a message; may be nil
@@ -86,10 +88,14 @@ type IdempotencyKey struct {
 	// Again is set if a former leader may have stored the publish. That leader's term was Term or a later one.
 	Again bool
 	Term  uint64
+	// Route leads back to the producer. The receiving server sets it, and it is 0 on the producer's own server.
+	Route LinkID
 }
 
-// LooksAnswered reports whether a payload begins like the answer to a publish.
+// LooksAnswered reports whether a message, including its header, begins like the answer to a publish.
 func LooksAnswered(payload []byte) bool {
 	const stored, refused = `{"stream"`, `{"error":`
-	return len(payload) > len(stored) && (string(payload[:len(stored)]) == stored || string(payload[:len(refused)]) == refused)
+	const absent = "NATS/1.0 503"
+	return len(payload) > len(absent) &&
+		(string(payload[:len(stored)]) == stored || string(payload[:len(refused)]) == refused || string(payload[:len(absent)]) == absent)
 }

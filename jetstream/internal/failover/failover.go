@@ -80,8 +80,8 @@ func (s *Successor) Hear(note []byte) {
 	switch kind, body := notes.Cut(note); kind {
 	case notes.NoCopies:
 		s.answerForLeader(raft.ReplicaID(le.Uint64(body)), raft.Term(le.Uint64(body[8:])))
-	case notes.Idempotent:
-		s.remember(le.Uint64(body), le.Uint64(body[8:]), le.Uint64(body[16:]), body[24] != 0)
+	case notes.Idempotent, notes.Refused:
+		s.remember(readResult(kind, body))
 	}
 }
 

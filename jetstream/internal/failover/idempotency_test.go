@@ -1,9 +1,12 @@
 package failover
 
 import (
+	"strings"
 	"testing"
 
 	"peregrine/internal/seams/peers"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/notes"
 )
 
 func first(number uint64) peers.IdempotencyKey {
@@ -39,14 +42,40 @@ func TestNextLeaderAnswersForTheFormerOne(t *testing.T) {
 	old.publish(first(1), "Nats-Msg-Id: x")
 	old.publish(first(2), "Nats-Msg-Id: x")
 	old.publish(first(3), "Nats-Expected-Last-Sequence: 0")
-	old.Want("tell late: key 1 is 1", "tell late: key 2 is 1", "p: ack 1", "p: duplicate 1", "p: error 10071")
+	old.Want("tell late: key 1 is 1", "tell late: key 2 is 1", "tell late: key 3 is refused", "p: ack 1", "p: duplicate 1", "p: error 10071")
 	next.hear(old)
 	next.win()
 	next.publish(again(1, 2))
 	next.publish(again(2, 2))
 	next.Want("p: ack 1", "p: duplicate 1")
-	next.publish(again(3, 2)) // a refusal has no note, so this leader decides again
-	next.Want("tell late: key 3 is 1", "p: ack 1")
+	next.publish(again(3, 2)) // this leader's own rules would accept it
+	next.Want("p: error 10071")
+	if got, want := next.Last["p"], old.Last["p"]; got != want {
+		t.Errorf("the repeated error is %q, want %q", got, want)
+	}
+	next.publish(again(4, 2))
+	next.Want("tell late: key 4 is 1", "p: ack 1")
+}
+
+// After a route has reconnected, the same leader gets the publish again.
+func TestLeaderRepeatsItsOwnRefusal(t *testing.T) {
+	w := leading(t)
+	w.publish(first(1), "Nats-Expected-Last-Sequence: 1")
+	w.publish(peers.IdempotencyKey{})
+	w.Take()
+	w.publish(again(1, 3), "Nats-Expected-Last-Sequence: 1")
+	w.Want("p: error 10071")
+}
+
+func TestNotedErrorIsBounded(t *testing.T) {
+	e := result{refusal: &api.Error{Description: strings.Repeat("x", 1<<16)}}
+	note := e.appendNote(nil)
+	for missing := range descriptionMax + 1 {
+		got := readResult(notes.Cut(note[:len(note)-missing])).refusal.Description
+		if len(got) != descriptionMax-missing {
+			t.Fatalf("a note without its last %d bytes has a description of %d", missing, len(got))
+		}
+	}
 }
 
 func TestReplicaThatMayHaveMissedANoteStoresNothingAgain(t *testing.T) {
@@ -72,7 +101,7 @@ func TestTablesAreBounded(t *testing.T) {
 	s := w.successor
 	w.do(func() {
 		for n := uint64(1); n <= resultsMax+1; n++ {
-			s.remember(7, n, 100+n, false)
+			s.remember(result{producer: 7, number: n, seq: 100 + n})
 		}
 	})
 	w.publish(again(1, 3)) // its result is forgotten, but not that it is stored
@@ -81,7 +110,7 @@ func TestTablesAreBounded(t *testing.T) {
 
 	w.do(func() {
 		for producer := range uint64(producersMax) {
-			s.remember(100+producer, 1, 1, false)
+			s.remember(result{producer: 100 + producer, number: 1, seq: 1})
 		}
 	})
 	if n := len(s.dedup.last); n > producersMax || len(s.shared.results.list) > resultsMax {

@@ -89,6 +89,8 @@ func (w *world) tell(how string, note []byte) {
 	kind, body := notes.Cut(note)
 	if le := binary.LittleEndian; kind == notes.NoCopies {
 		w.Record("%s: %d answers in term %d", how, raft.ReplicaID(le.Uint64(body)).Server(), le.Uint64(body[8:]))
+	} else if kind == notes.Refused {
+		w.Record("%s: key %d is refused", how, le.Uint64(body[8:]))
 	} else {
 		w.Record("%s: key %d is %d", how, le.Uint64(body[8:]), le.Uint64(body[16:]))
 	}

@@ -27,7 +27,8 @@
 //
 //	I1 The publishes of one loop reach a stream in their order.
 //	I2 No stream gets a kept publish before its replay, so "no responders" for it is true.
-//	I3 A publish is sent again only with its idempotency key, and only while it has no answer.
+//	I3 A publish is sent again only with its idempotency key, and only while the gate has seen no answer. A refusal either commits with
+//	   the key, so that the next leader repeats it, or reaches clients only through the gate.
 //	I4 Only the stream gets a replay. All other receivers have had the publish when it came.
 //	I5 While a leader owes answers, no other one takes a publish that the gate has seen, even if a subscriber brings it there.
 //

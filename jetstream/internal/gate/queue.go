@@ -250,6 +250,8 @@ func (q *queue) sendAgain() (n int) {
 		if m.answer.repeat(q.leader) {
 			m.IdempotencyKey.Again, m.IdempotencyKey.Term = true, q.term
 			m.NoResponders = false // the former leader may have stored it
+			// Older releases do not record refusals, so only a missing answer shows that there was none.
+			m.NeedsLocalReply = !q.env.Levels.AllHave(peers.LevelVersion03)
 			q.core.Replay(&m.Publish, q.pattern)
 			n++
 		}

@@ -202,7 +202,7 @@ func TestRefusalOfABacklog(t *testing.T) {
 			r.Busy = true
 			change(r)
 			in := shardtest.Incoming("k", "p", "")
-			in.Ticket = &peers.IdempotencyKey{Origin: 1, Number: 1, Again: again}
+			in.Ticket = &peers.IdempotencyKey{Origin: 1, Number: 1, Again: again, Route: 5}
 			s.Post(func(b *host.Batch) port.Verdict { return b.AddPublish(st, in) })
 			s.Pull(st, "pull", `{"batch":7,"max_bytes":900}`)
 			s.Get(st, "get")
@@ -223,7 +223,7 @@ func TestRefusalOfABacklog(t *testing.T) {
 		})
 	}
 	const pull, end = "pull: 429 Too Many Requests", "pull: 408 Request Timeout"
-	f("only leader", func(*shardtest.Replica) {}, false, "p: error 10167", pull, end)
+	f("only leader", func(*shardtest.Replica) {}, false, "p behind route 5: error 10167", pull, end)
 	f("sent again", func(*shardtest.Replica) {}, true, pull, end)
 	f("contested", func(r *shardtest.Replica) { r.Contested = true }, false, pull, end)
 }

@@ -45,9 +45,9 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 	return ack
 }
 
-// Acknowledge answers a publisher whose message a former leader has stored.
-func (s *Stream) Acknowledge(reply []byte, loop int, seq uint64, duplicate bool) {
-	body := s.appendAck(s.set.scratch.Take(), &api.PubAck{Seq: seq, Duplicate: duplicate})
+// Acknowledge answers a publisher whose message a former leader has stored or refused.
+func (s *Stream) Acknowledge(reply []byte, loop int, ack *api.PubAck) {
+	body := s.appendAck(s.set.scratch.Take(), ack)
 	s.out.Answer(answerLoop(s, loop, reply), s.handle.Account.Place, reply, body)
 	s.set.scratch.Return(body)
 }

@@ -17,6 +17,8 @@ const (
 	NoCopies Kind = 16
 	// Idempotent is the result of a publish with an idempotency key: producer u64 | number u64 | sequence u64 | duplicate u8.
 	Idempotent Kind = 32
+	// Refused is Idempotent for a publish that got an error: producer u64 | number u64 | status u16 | code u16 | length u16 | description.
+	Refused Kind = 33
 )
 
 // sizes has the least size of each kind of note in bytes, with its first byte. Two rows with the same number do not compile.
@@ -26,6 +28,7 @@ var sizes = [256]uint8{
 	Cancel:     1,
 	NoCopies:   17,
 	Idempotent: 26,
+	Refused:    23,
 }
 
 // Append appends the beginning of a note to dst.

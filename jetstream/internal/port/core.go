@@ -123,6 +123,13 @@ type FencedPlace interface {
 	Fence(answered func()) uint64
 }
 
+// RestrictablePlace is the Place of a server that can send a message over one chosen route.
+type RestrictablePlace interface {
+	Place
+	// BehindRoute returns a Place for a Batch. Its messages reach only the subscribers behind that route.
+	BehindRoute(peers.LinkID) Place
+}
+
 // Receiver takes messages on the loops of their publishers.
 type Receiver interface {
 	Take(in *Incoming) Verdict

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/port"
 	"peregrine/sublist"
@@ -68,11 +69,14 @@ type batch struct {
 }
 
 func (b *batch) Add(m port.Outgoing) {
+	if p, ok := m.Place.(routePlace); ok {
+		m.To = fmt.Appendf(nil, "%s behind route %d", m.To, p.route)
+	}
 	b.to, b.messages = append(b.to, string(m.To)), append(b.messages, Message{string(m.Reply), string(m.Header), string(m.Payload)})
 }
 
-func (b *batch) Answer(_ port.Place, to, payload []byte) {
-	b.Add(port.Outgoing{To: to, Payload: payload})
+func (b *batch) Answer(in port.Place, to, payload []byte) {
+	b.Add(port.Outgoing{Place: in, To: to, Payload: payload})
 }
 
 func (b *batch) Send(_ int, done func()) {
@@ -101,6 +105,14 @@ func NewPlace(name string) *Place {
 
 func (p *Place) Name() string        { return p.name }
 func (p *Place) Imports(string) bool { return false }
+
+// BehindRoute implements port.RestrictablePlace.
+func (p *Place) BehindRoute(route peers.LinkID) port.Place { return routePlace{p, route} }
+
+type routePlace struct {
+	*Place
+	route peers.LinkID
+}
 
 func (p *Place) Listening(subject string) bool {
 	if subscribed, ok := p.Subscribed[subject]; ok {
