@@ -73,9 +73,9 @@ var mqttBlock = block[*MQTT]{entries: []entry[*MQTT]{
 	duration("consumer_inactive_threshold", "consumer_inactive_threshold", func(m *MQTT) *time.Duration { return &m.ConsumerInactiveThreshold },
 		liveMQTT(Spec{Aliases: []string{"consumer_auto_cleanup"}, Unset: "never", Log: "MQTT consumer_inactive_threshold = %v", Doc: "Time without a connection after which a persistent session of MQTT 3.1.1 ends."})),
 	boolean("reject_qos2_publish", func(m *MQTT) *bool { return &m.RejectQoS2Publish },
-		fixedMQTT(Spec{Doc: "Close clients that publish with QoS 2."})),
+		fixedMQTT(Spec{Doc: "Close clients that publish with QoS 2, and skip retained messages that would be sent with QoS 2."})),
 	boolean("downgrade_qos2_subscribe", func(m *MQTT) *bool { return &m.DowngradeQoS2Subscribe },
-		fixedMQTT(Spec{Doc: "Grant QoS 1 to subscriptions that ask for 2."})),
+		fixedMQTT(Spec{Doc: "Grant QoS 1 to subscriptions that ask for 2, also those of stored sessions."})),
 }}
 
 // checkMQTT returns an error if the options of MQTT contradict each other or

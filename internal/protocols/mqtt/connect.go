@@ -99,6 +99,8 @@ func (c *Conn) LoggedIn() {
 	conn := &c.brokerConn
 	conn.Peer, conn.ClientID, conn.Rules = (*peer)(c), c.clientID, c.client.Rules()
 	conn.Version, conn.PacketMax, conn.Expiry = c.version, c.packetMax, c.sessionExpiry()
+	conn.RejectQoS2 = c.limits.RejectQoS2
+	conn.DowngradeQoS2 = c.limits.DowngradeQoS2
 	if who := c.client.Who; who != nil && who.Configured != nil {
 		conn.User = who.Configured.ID()
 	}

@@ -59,6 +59,9 @@ type Conn struct {
 	WillDenied bool   // the user may not publish the will, so it gets no record
 	AssignedID bool   // the server has chosen ClientID
 
+	RejectQoS2    bool // the client gets no retained message that would have QoS 2
+	DowngradeQoS2 bool // new deliveries have at most QoS 1, also for the older subscriptions of its session
+
 	// Discarded says that a takeover ends the session. The broker sets it before Peer.Close, and never afterwards.
 	Discarded bool
 

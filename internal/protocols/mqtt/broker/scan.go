@@ -323,6 +323,7 @@ func (sc *scanner) sendRetained(r *scanRead, seq uint64, m *message.Message) {
 	e := entry{filter: f.Filter, subscriptionID: f.ID, qos: min(value.QoS, f.QoS), retain: true}
 	switch {
 	case !ok || f.session == nil || topic.Hides(c.subject, subject):
+	case e.qos == 2 && conn.RejectQoS2 && !conn.DowngradeQoS2:
 	case e.qos == 0:
 		sc.sender.deliver(s, f, &e, &value.Message, 0, false)
 	case !superseded(s.conn, f, &e, &value.Message):

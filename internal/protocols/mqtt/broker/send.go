@@ -102,13 +102,19 @@ func (sd *sender) sendMemory(s *session) {
 }
 
 // deliver sends the first PUBLISH of an entry. It returns false if the entry is dropped instead. by is the filter
-// of the entry, or nil if the client has unsubscribed.
+// of the entry, or nil if the client has unsubscribed. It may lower the QoS of the entry.
 func (sd *sender) deliver(s *session, by *filter, e *entry, m *message.Message, id uint16, dup bool) bool {
+	if s.conn.DowngradeQoS2 && !dup { // with dup, the client may be waiting for a PUBREL
+		e.qos = min(e.qos, 1)
+	}
 	return by != nil && by.State != suspended && !superseded(s.conn, by, e, m) && sd.transmit(s, by.Filter, e, m, id, dup)
 }
 
 // repeat sends the PUBLISH of a delivery again, also after an UNSUBSCRIBE.
 func (sd *sender) repeat(s *session, d *delivery, e *entry, m *message.Message) {
+	if d.qos == 1 { // deliver may have lowered it
+		e.qos = min(e.qos, 1)
+	}
 	if by := s.filters[e.filter]; d.seq != 0 && by != nil && by.State == suspended {
 		sd.broker.setAside(s, by, d.seq, *e, m)
 	} else if !sd.transmit(s, e.filter, e, m, d.id, true) {
@@ -281,6 +287,7 @@ func (sd *sender) offer(s *session, seq uint64, by *filter, e *entry, m *message
 		d.phase = sent
 	} else if sd.deliver(s, by, e, m, id, seq <= f.maybeSent) {
 		s.live.sent(by.Filter, seq, e, m)
+		d.qos = e.qos
 		d.phase = sent
 	}
 	f.add(d)
