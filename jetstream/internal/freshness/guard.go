@@ -302,8 +302,7 @@ func (g *Guard) lags(verdict getVerdict, now time.Duration) bool {
 // PassOn publishes a direct get again that this replica took and cannot answer, so that another replica gets it. It
 // returns false if there may be no such replica.
 func (g *Guard) PassOn(i *host.Item) bool {
-	if g.group == nil || g.replica.Closed() || g.group.Raft() == nil || g.group.Raft().Leader() == 0 && !g.replica.Failed() ||
-		g.replica.Elected() {
+	if !g.othersMayAnswer() {
 		return false
 	}
 	g.replica.Resubscribe() // else the get could return to this replica
@@ -315,6 +314,19 @@ func (g *Guard) PassOn(i *host.Item) bool {
 	out := g.shard.Output().Queue(nil)
 	out.Add(int(i.Loop), &port.Outgoing{Place: place, To: subject, Reply: reply, Header: header, Payload: payload, Asks: true})
 	return true
+}
+
+// othersMayAnswer reports whether another replica may be able to answer a get.
+func (g *Guard) othersMayAnswer() bool {
+	switch {
+	case g.group == nil:
+		return false
+	case g.replica.Closed(): // after scaling or a move, the stream continues on other servers
+		return g.stream.Replica().Exists()
+	case g.group.Raft() == nil || g.replica.Elected():
+		return false
+	}
+	return g.group.Raft().Leader() != 0 || g.replica.Failed()
 }
 
 // Title implements timers.Owner.

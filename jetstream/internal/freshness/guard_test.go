@@ -39,6 +39,7 @@ type world struct {
 	silent                 time.Duration // of the other servers
 	installing, replaying  bool
 	subscribed, catchingUp bool
+	closed                 bool
 }
 
 func leading(t *testing.T, change func(*api.StreamConfig)) *world {
@@ -71,10 +72,10 @@ func (w *world) Assignment() *assignment.Stream {
 
 func (w *world) Self() raft.ReplicaID            { return self }
 func (w *world) Elected() bool                   { return w.leader == self }
-func (w *world) Follows() bool                   { return w.leader != self }
+func (w *world) Follows() bool                   { return w.leader != self && !w.closed }
 func (w *world) Growing() bool                   { return false }
 func (w *world) Failed() bool                    { return false }
-func (w *world) Closed() bool                    { return false }
+func (w *world) Closed() bool                    { return w.closed }
 func (w *world) Replaying() bool                 { return w.replaying }
 func (w *world) Raft() raftReplica               { return w }
 func (w *world) Committed() bool                 { return !w.installing }
@@ -374,5 +375,23 @@ func TestOnlyAnotherServerIsAWitness(t *testing.T) {
 	w.replica.Follow()
 	if w.guard.Witnessed(witness, false) {
 		t.Error("a follower takes a witness")
+	}
+}
+
+// Scaling or a move closes a replica while it holds a get, and another get is on its way.
+func TestClosedReplicaPassesGetsOn(t *testing.T) {
+	for deleted, want := range map[bool]string{false: passedOn, true: refused} {
+		w := following(t)
+		w.heard = 6
+		w.get()
+		w.Want()
+		w.closed = true
+		w.replica.Deleted = deleted
+		w.tell(w.guard.Reset)
+		w.tell(w.Resubscribe)
+		w.Pass(currentRetry)
+		w.Want("subscribed false", want)
+		w.get()
+		w.Want(want)
 	}
 }
