@@ -280,3 +280,27 @@ func TestFullServerBesideOneThatIsDown(t *testing.T) {
 func TestRandomFullDisks(t *testing.T) {
 	focus(t, "write without space", Options{Servers: 3, faults: []fault{fillDisks}})
 }
+
+// The checker allows refusals until the server has run for RecoveryTime with room on its disk, and no longer.
+func TestPauseDelaysRecoveryFromFullDisk(t *testing.T) {
+	t.Parallel()
+	play(t, 3, 1, func(c *scene) {
+		const pause = 2 * node.RecoveryTime
+		n := c.nodes[0]
+		freeze := func() { n.Pause(pause) }
+		for i, steps := range [][]func(){{freeze, n.FreeDisk}, {n.FreeDisk, freeze}, {n.FreeDisk, freeze, freeze}} {
+			n.Leave(0)
+			c.Sleep(time.Second)
+			for _, step := range steps {
+				step()
+			}
+			end := c.Now() + int64(pause+node.RecoveryTime)
+			c.require(n.Troubled(end), "case %d: the pause counts as time to recover", i)
+			c.require(!n.Troubled(end+1), "case %d: the server has too much time to recover", i)
+			c.Sleep(2 * pause)
+		}
+		freeze()
+		c.require(!n.Troubled(c.Now()), "a pause alone explains a refusal")
+		c.Sleep(2 * pause)
+	})
+}

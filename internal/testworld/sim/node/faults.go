@@ -112,6 +112,7 @@ func (n *Node) Pause(d time.Duration) {
 	n.record("pause " + d.String())
 	n.s.Count("pause")
 	n.disturb(d)
+	n.delayDiskRecovery(n.s.Now() + int64(d))
 	n.pausedUntil = max(n.pausedUntil, n.s.Now()+int64(d))
 }
 

@@ -41,7 +41,17 @@ func (n *Node) FillAgain() {
 func (n *Node) FreeDisk() {
 	n.record("disk has room")
 	n.disk.foreign = 0
-	n.fullDisk.end(n.s.Now() + int64(RecoveryTime))
+	n.fullDisk.end(max(n.s.Now(), n.pausedUntil) + int64(RecoveryTime))
+}
+
+// delayDiskRecovery precedes a pause that lasts until a time. A paused server cannot notice that its disk has room again, so the
+// pause does not count towards RecoveryTime.
+func (n *Node) delayDiskRecovery(until int64) {
+	now := n.s.Now()
+	added := until - max(now, n.pausedUntil)
+	if added > 0 && n.fullDisk.contain(now) && !n.fullDisk.contain(stillOpen) {
+		n.fullDisk[len(n.fullDisk)-1].to += added
+	}
 }
 
 // checkFullStart fails the run if a sound directory that has been in use does not open for lack of space.
