@@ -248,6 +248,7 @@ kill: ## kill the server KILLS times (100) under load, break its disk, and compa
 .PHONY: soak
 soak: ## the long variants of the load tests, and ten times the usual streams and consumers, up to two hours
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./load -timeout 1h
+	cd conformance && SOAK=1 $(GO) test -count=1 -v ./readers -run WithTheReference -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./logins -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./durability -run 'TestManyAssets|TestTooMuch|TestCycles' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestRulesWithOwnClusters/^no_direct_get|TestRulesOfTheAPI/^(creates_that_wait|a_slow_info)|TestRollingWipe' -timeout 1h

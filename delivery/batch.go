@@ -6,6 +6,7 @@ import (
 
 	"peregrine/codec"
 	"peregrine/internal/base/backpressure"
+	"peregrine/internal/base/tracking"
 	"peregrine/loop"
 )
 
@@ -47,19 +48,22 @@ type Outgoing struct {
 	Asks bool
 	// Sender waits if a receiver of the message is full. It may be nil.
 	Sender *backpressure.Sender
+	// Tracker, if set, learns whether a subscription has taken the message. The loop discards the messages of a failed tracker.
+	Tracker *tracking.Tracker
 }
 
 // batchItem is one message. Its bytes are both subjects and then what codec.Frame
 // calls the tail, "[reply] [header size] <size>\r\n<header><payload>\r\n".
 type batchItem struct {
-	acc    *Account
-	to     *Subscription
-	sender *backpressure.Sender
-	shared *loop.Shared // contains bytes if the message is large, otherwise nil
-	bytes  []byte
-	sizes  int32 // offset of the sizes
-	data   int32 // offset of header and payload
-	header int32 // length of the header
+	acc     *Account
+	to      *Subscription
+	sender  *backpressure.Sender
+	tracker *tracking.Tracker
+	shared  *loop.Shared // contains bytes if the message is large, otherwise nil
+	bytes   []byte
+	sizes   int32 // offset of the sizes
+	data    int32 // offset of header and payload
+	header  int32 // length of the header
 	// These are lengths, in this order from the start of the bytes.
 	subject, as, reply int32
 	asks, reached      bool
@@ -106,6 +110,7 @@ func (b *Batch) Add(m *Outgoing) {
 	b.items = append(b.items, batchItem{})
 	item := &b.items[len(b.items)-1] // filled in place: copying a struct that was just written stalls the processor
 	item.acc, item.to, item.shared, item.asks = m.Account, m.To, large, m.Asks
+	item.tracker = m.Tracker
 	item.sizes, item.header = int32(len(at)), int32(len(m.Header))
 	item.sender = m.Sender
 	item.subject, item.as, item.reply = int32(len(m.Subject)), int32(len(m.As)), int32(len(m.Reply))
@@ -230,7 +235,9 @@ func (d *Dispatcher) deliverItems(items []batchItem) {
 	}
 	for len(items) > 0 {
 		n, r := d.same(items)
-		if n == 1 || !d.deliverSame(items[:n], r) {
+		if items[0].tracker != nil {
+			d.deliverTracked(items[:n], r)
+		} else if n == 1 || !d.deliverSame(items[:n], r) {
 			for i := range items[:n] {
 				d.deliverItem(&items[i])
 			}

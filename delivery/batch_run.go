@@ -32,7 +32,7 @@ func (d *Dispatcher) same(items []batchItem) (n int, r *Receivers) {
 
 // joins reports whether i may be delivered together with first, if they have the same receivers.
 func (i *batchItem) joins(first *batchItem) bool {
-	return i.acc == first.acc && i.to == nil && i.shared == nil && (i.reply == 0) == (first.reply == 0)
+	return i.acc == first.acc && i.tracker == first.tracker && i.to == nil && i.shared == nil && (i.reply == 0) == (first.reply == 0)
 }
 
 // deliverSame delivers the items, which same has found, if r is one client. Limits and

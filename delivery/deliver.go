@@ -44,6 +44,7 @@ type Message struct {
 	whole    []byte
 	returned bool // see Anew
 	stamped  bool // see offerGet
+	tooLarge bool // see NoteTooLarge
 	// See offerToGroup.
 	avoided, lastResort bool
 	marking             *marking // nil: streams treat the message as usual

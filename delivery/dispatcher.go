@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"math/rand/v2"
+	"sync/atomic"
 
 	"peregrine/account"
 	"peregrine/codec"
@@ -54,6 +55,11 @@ type Dispatcher struct {
 	linkTallies [account.LinkKinds]linkTally
 	fetched     int64 // see fetch
 	rng         *rand.PCG
+
+	// See tracked.go.
+	tracking              bool        // a consumer needs the result of the message being delivered
+	consumerOutput        atomic.Bool // this turn has delivered messages of consumers; other loops read it
+	consumerOutputFlushed func()      // clears consumerOutput
 }
 
 // Receivers contains the subscriptions that match a subject.

@@ -43,9 +43,13 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	fan := d.fan
 	d.once.end()
 	d.fan = len(r.Plain)
+	d.tracking = m.as != nil && o.Kind == account.Routes
+	undelivered := d.tracking && len(r.Groups) == 0
 	for _, sub := range r.Plain {
-		d.offer(m, sub)
+		taken := d.offer(m, sub)
+		undelivered = undelivered && !taken && sub.hasLeft()
 	}
+	d.tracking = false
 	for i := range r.Groups {
 		switch g := &r.Groups[i]; {
 		case len(groups) == 0 || !groups.Has(g.Name):
@@ -64,6 +68,9 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 		m.shared.Release()
 	}
 	m.Trace.Send()
+	if undelivered {
+		d.reportUndelivered(acc, m.Reply)
+	}
 	return 0
 }
 

@@ -317,21 +317,21 @@ func (t *replyTable) parse(subject []byte) (id uint64, tracked, ok bool) {
 // does not wait any more, so the service never gets a "no responders" error.
 func (t *replyTable) Receive(d *Dispatcher, m *Message, _ *Subscription) bool {
 	id, tracked, ok := t.parse(m.Subject)
-	if !ok || t.count.Load() == 0 {
-		return true
+	reached := false
+	if ok && t.count.Load() > 0 {
+		if h := d.enter(m, nil); h != nil {
+			reached = t.answer(d, h, m, id, tracked)
+			d.leave(h)
+		}
 	}
-	if h := d.enter(m, nil); h != nil {
-		t.answer(d, h, m, id, tracked)
-		d.leave(h)
-	}
-	return true
+	return reached || !d.tracking // a client's late answer causes no "no responders" error
 }
 
 // answer passes m on to the account that sent request id. h is the message there.
-func (t *replyTable) answer(d *Dispatcher, h *hop, m *Message, id uint64, tracked bool) {
+func (t *replyTable) answer(d *Dispatcher, h *hop, m *Message, id uint64, tracked bool) (reached bool) {
 	p, owned, ok := t.take(d, h, id, tracked)
 	if !ok {
-		return
+		return false
 	}
 	if owned != nil {
 		p.asker.waiting.remove(p.waits)
@@ -353,7 +353,7 @@ func (t *replyTable) answer(d *Dispatcher, h *hop, m *Message, id uint64, tracke
 	if m.Trace != nil {
 		h.markTraced(m, false)
 	}
-	reached := d.cross(h, p.asker)
+	reached = d.cross(h, p.asker)
 	if !reached {
 		waits.giveUp(noDelivery)
 	}
@@ -362,6 +362,7 @@ func (t *replyTable) answer(d *Dispatcher, h *hop, m *Message, id uint64, tracke
 	} else if !reached || m.Size == 0 {
 		t.giveUp(id, complete)
 	}
+	return reached
 }
 
 // take looks up the request for an answer and copies the asker's reply subject to

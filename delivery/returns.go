@@ -181,6 +181,9 @@ func (d *Dispatcher) arrived(m *Message, acc *Account, r *Receivers) {
 		m.whole, m.Reply, m.Tail = m.Reply, reply, nil
 	}
 	m.restoreShown()
+	if m.as != nil {
+		d.noteConsumerOutput()
+	}
 	node := nodeOfMeasured(m.Reply)
 	if m.whole == nil && node == nil || d.hub.sendBack == nil || !hasOwn(r) {
 		return

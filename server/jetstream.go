@@ -123,6 +123,9 @@ func (s *Server) stopJetStream() {
 // Loops implements jetstream.Core.
 func (j *jetStream) Loops() int { return len(j.turns) }
 
+// TracksDeliveries tells JetStream that the loops report the results of deliveries.
+func (j *jetStream) TracksDeliveries() {}
+
 // Batch implements jetstream.Core.
 func (j *jetStream) Batch() jetstream.Batch {
 	b, _ := j.spare.Get().(*streamBatch)
@@ -152,7 +155,7 @@ func (b *streamBatch) Add(m jetstream.Outgoing) { addOutgoing(&b.batch, &m) }
 func addOutgoing(b *delivery.Batch, m *jetstream.Outgoing) {
 	b.Add(&delivery.Outgoing{
 		Account: m.Place.(*place).acc, Subject: m.To, As: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Asks: m.Asks,
-		Sender: m.Sender, To: m.Place.(*place).to,
+		Sender: m.Sender, Tracker: m.Tracker, To: m.Place.(*place).to,
 	})
 }
 

@@ -99,7 +99,18 @@ func (c *session) onPing() {
 	if c.w.Trace {
 		c.tracef("<<- [PING]")
 	}
-	if c.stage.published {
+	if c.stage.unsubscribed { // a draining client ignores messages that follow this PONG
+		c.stage.unsubscribed = false
+		if c.AwaitDeliveries(func() { drainAndAnswerPing(c) }) {
+			return
+		}
+	}
+	drainAndAnswerPing(c)
+}
+
+// drainAndAnswerPing answers a PING after the routes have the client's earlier messages.
+func drainAndAnswerPing(c *session) {
+	if c.stage.published && !c.stage.closing {
 		c.stage.published = false
 		if routes, ok := delivery.ExchangeOf(c.Account).Ledger().(spreadRoutes); ok && routes.Undrained(c.Dispatcher) {
 			c.Hold()

@@ -44,13 +44,14 @@ type session struct {
 
 // stage is the progress of a session's start.
 type stage struct {
-	connected  bool // CONNECT was accepted
-	ponged     bool // the server has answered a PING since
-	published  bool // since the last PING
-	draining   bool // see drain.go
-	kept       bool // the protocol has input to publish, see adaptedSession.Drain
-	socketless bool // the session has outlived its connection for that
-	closing    bool
+	connected    bool // CONNECT was accepted
+	ponged       bool // the server has answered a PING since
+	published    bool // since the last PING
+	unsubscribed bool // since the last PING
+	draining     bool // see drain.go
+	kept         bool // the protocol has input to publish, see adaptedSession.Drain
+	socketless   bool // the session has outlived its connection for that
+	closing      bool
 }
 
 // openWeb starts the session of a NATS client after its upgrade to WebSocket.
@@ -176,6 +177,7 @@ func (c *session) handle(f *codec.Frame) {
 			c.subscribe(f)
 		}
 	case codec.OpUnsub:
+		c.stage.unsubscribed = true
 		c.unsubscribe(f)
 	case codec.OpConnect:
 		c.onConnect(f)

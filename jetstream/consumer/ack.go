@@ -15,8 +15,9 @@ const (
 	Naked         // a NAK: deliver the message again after Delay
 	Working
 	Termed
-	AckedNext // acknowledged, and a request for more
-	Unclear   // an unknown answer: only a confirmation is sent
+	AckedNext   // acknowledged, and a request for more
+	Unclear     // an unknown answer: only a confirmation is sent
+	Undelivered // the reader's server has found no subscriber
 )
 
 // An Ack is a client's answer to a delivery.
@@ -46,6 +47,8 @@ func (c *Consumer) Ack(a *Ack, now int64) {
 		a = &own
 	}
 	switch {
+	case counts && a.Kind == Undelivered:
+		c.undelivered(a, now)
 	case !counts || c.reorders() && holds{c}.late(a, now):
 	case a.Seq > c.state.Delivered().Stream && (a.Seq < returnedFirst || c.letters == nil) || a.Seq == 0:
 		// No message with this sequence was delivered, at least since the last reset. The
@@ -98,15 +101,20 @@ func (c *Consumer) acked(a *Ack, now int64) {
 	}
 }
 
-// settleTo settles all messages up to seq.
+// settleTo settles all messages up to seq, except for earlier ones that have reached no subscriber.
 func (c *Consumer) settleTo(seq store.Seq) {
 	floor := c.state.AckFloor()
 	if seq <= floor.Stream {
 		return
 	}
 	delivery := floor.Delivery
+	var unseen []store.Seq
 	for c.order.len() > 0 && c.order.peek() <= seq {
-		if p, ok := c.state.Pending(c.order.pop()); ok && p.Time != spentTime {
+		switch p, ok := c.state.Pending(c.order.pop()); {
+		case !ok || p.Time == spentTime:
+		case p.Deliveries == 0 || (p.Stream < seq && c.unseen(&p)):
+			unseen = append(unseen, p.Stream)
+		default:
 			delivery = max(delivery, p.Delivery)
 			c.forget(p)
 			c.port.Settled(p.Stream)
@@ -114,6 +122,15 @@ func (c *Consumer) settleTo(seq store.Seq) {
 		if c.cfg.Ack == AckAll { // which no consumer of a work queue has, see store.Messages.Unpaused
 			c.msgs.Spend(4)
 		}
+	}
+	if len(unseen) > 0 {
+		c.order.pushFront(unseen)
+		c.skippedAck = max(c.skippedAck, seq)
+		return
+	}
+	if c.skippedAck > seq { // an earlier acknowledgement has settled later messages
+		c.standBelowPending()
+		return
 	}
 	if c.pending == 0 && c.state.Delivered().Stream <= seq {
 		c.state.Stand(c.state.Delivered(), c.state.Delivered())
@@ -143,7 +160,10 @@ func (c *Consumer) forget(p store.PendingMessage) {
 	c.pending--
 	if p.Deliveries > 1 {
 		c.repeated--
+	} else if p.Deliveries == 0 {
+		c.unsent--
 	}
+	delete(c.resent, p.Stream)
 	delete(c.queued, p.Stream)
 	delete(c.delayed, p.Stream)
 	if c.keys != nil {
@@ -335,6 +355,8 @@ func (c *Consumer) expire(now int64) {
 		switch at := c.deadline(&p); {
 		case at > now:
 			c.due.push(due{at, d.seq})
+		case c.transit.mayCarry(&p): // nobody could have answered
+			c.due.push(due{now + transitPause, d.seq})
 		case c.exhausted(p, now):
 		default:
 			over = append(over, d.seq)

@@ -10,13 +10,14 @@ import (
 // message, but needs longer for each.
 func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 	l := c.ahead
-	if l == nil || !c.cfg.Push() || c.cfg.Ack != AckNone || c.cfg.Original || c.skip.len() > 0 || l.newest {
+	if l == nil || !c.cfg.Push() || c.cfg.Ack != AckNone || c.cfg.Original || c.skip.len() > 0 || l.newest || c.again.len() > 0 {
 		return 0
 	}
 	rest, last, from := c.count(), c.state.Delivered(), l.head
 	k := c.buffer
 	d := &k.delivery
-	*d = Delivery{To: c.cfg.DeliverSubject, Tag: c.push.tag, Count: 1, HeadersOnly: c.cfg.HeadersOnly}
+	reader := c.readerFor(nil)
+	*d = Delivery{To: c.cfg.DeliverSubject, Tag: c.push.tag, Count: 1, HeadersOnly: c.cfg.HeadersOnly, Tracker: reader.tracker()}
 	for ; n < budget && *bytes > 0 && l.head < len(l.entries) && c.push.ready(c, now); n++ {
 		e := &l.entries[l.head]
 		if e.state != present || e.seq == 0 || l.behind() {
@@ -25,6 +26,7 @@ func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 		l.head++
 		rest -= min(rest, 1)
 		last.Delivery++
+		c.track(reader, e.seq, last.Stream, last.Delivery, now)
 		last.Stream = max(last.Stream, e.seq)
 		m := &e.msg
 		k.ack = k.acks.Append(k.ack[:0], k.prefix, &api.Ack{
@@ -32,7 +34,6 @@ func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 		})
 		d.Message, d.Ack = m, k.ack
 		c.port.Deliver(d)
-		c.port.Settled(e.seq)
 		size := len(m.Subject) + len(k.ack) + len(m.Header) + len(m.Payload)
 		*bytes -= size
 		c.push.sent(c, size, now)
@@ -42,7 +43,7 @@ func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 		if c.counted {
 			c.rest = rest
 		}
-		c.state.Stand(last, last)
+		c.moveTo(last)
 		c.used, c.lastActive = now, now
 		clear(l.entries[from:l.head])
 	}

@@ -12,7 +12,11 @@ func (c *Consumer) Shift(by int64) {
 	c.requests.each(func(r *request) { nanos.Shift(by, &r.expires, &r.beat) })
 	if c.modeState != &emptyModeState {
 		nanos.Shift(by, &c.push.since, &c.push.beat, &c.push.free, &c.push.askedAt, &c.pin.at, &c.pin.until, &c.replay.wake, &c.replay.sent)
-		nanos.Shift(by, &c.push.pace.resume)
+		nanos.Shift(by, &c.push.pace.resume, &c.push.retry)
+	}
+	open := c.transit.open()
+	for i := range open {
+		nanos.Shift(by, &open[i].time)
 	}
 	if c.pending == 0 {
 		return

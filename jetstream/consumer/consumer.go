@@ -46,8 +46,9 @@ type Consumer struct {
 	spent         int // messages that have reached MaxDeliver and still hold interest
 	*pendingIndex     // emptyPendingIndex while nothing is pending
 
-	ahead  *lookahead      // the next messages; may be nil
-	buffer *deliveryBuffer // nil: unused lately
+	ahead   *lookahead      // the next messages; may be nil
+	buffer  *deliveryBuffer // nil: unused lately
+	transit *transit        // nil: unused lately
 
 	keys    *keyOrder // nil without keys
 	letters *Letters  // nil without dead letters
@@ -75,6 +76,12 @@ type pendingIndex struct {
 
 	receipts receipts
 	delayed  map[store.Seq]bool // with keys or letters: messages that wait for the delay of a NAK
+
+	unsent   int                   // pending messages whose only delivery was taken back
+	resent   map[store.Seq]attempt // such messages that are in transit again
+	unsorted bool                  // again has messages that were taken back, see sortAgain
+	// skippedAck is the highest cumulative acknowledgement that has left an earlier message pending.
+	skippedAck store.Seq
 }
 
 // modeState is the state that only some kinds of consumers have: those that push, that pin
@@ -116,11 +123,15 @@ type deliveryBuffer struct {
 }
 
 // Cool gives back memory that only a consumer in use needs. It returns false while messages
-// are being read.
+// are being read or are in transit.
 func (c *Consumer) Cool() bool {
 	if c.ahead.busy() || c.keys.reading() {
 		return false
 	}
+	if len(c.transit.open()) > 0 && (c.awaitsResults() || c.transit.newest() != nil) {
+		return false
+	}
+	c.transit = nil
 	if c.keys != nil {
 		c.keys.cool()
 	}
@@ -178,6 +189,7 @@ func (c *Consumer) resume(now int64) {
 	})
 	if c.pending > 0 {
 		c.openPendingIndex()
+		c.resumeUnsent()
 		c.rebuildDue()
 	}
 	if c.cfg.Original {
@@ -253,6 +265,9 @@ func (c *Consumer) Oldest() store.Seq {
 	if c.keys != nil {
 		low = min(low, c.keys.oldest())
 	}
+	if open := c.transit.open(); len(open) > 0 && c.cfg.Ack == AckNone {
+		low = min(low, open[0].before+1)
+	}
 	if c.pending+c.spent > 0 {
 		low = min(low, c.state.AckFloor().Stream+1)
 		if c.spent > 0 || c.letters != nil && c.letters.failed > 0 { // these may lie below the ack floor
@@ -285,7 +300,7 @@ func (c *Consumer) RemovedOn(subject string, seq store.Seq, now int64) {
 	if !ok {
 		return
 	}
-	if p.Time != spentTime && !c.hasFailed(seq) {
+	if p.Time != spentTime && !c.hasFailed(seq) && p.Deliveries > 0 && c.cfg.Ack != AckNone {
 		c.port.Advise(&Advisory{Event: Terminated, Stream: seq, Delivery: p.Delivery, Deliveries: p.Deliveries, Reason: removedReason})
 		c.lastAck = now
 	}
@@ -363,6 +378,9 @@ func (c *Consumer) Needs(seq store.Seq) bool {
 		return true
 	}
 	if _, ok := c.state.Pending(seq); ok {
+		return true
+	}
+	if c.cfg.Ack == AckNone && c.transit.needs(seq) {
 		return true
 	}
 	return c.skip.has(seq) || c.keys != nil && c.needsByKey(seq)
@@ -473,6 +491,7 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	c.state.Stand(at, at)
 	c.pending, c.repeated, c.spent = 0, 0, 0
 	c.pendingIndex = &emptyPendingIndex
+	c.transit = nil
 	c.ahead = c.ahead.clear()
 	c.start.Next, c.next, c.counted, c.drained = seq, seq, false, 0
 	c.passed = Skipped{}

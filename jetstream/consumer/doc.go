@@ -16,6 +16,9 @@
 //
 // A series is several first deliveries to one client, which the port takes at once (series.go).
 //
+// A delivery is in transit until it has reached a subscriber (transit.go). If it finds none, it is taken back. A message is
+// unsent if that has happened to its only delivery (takeback.go).
+//
 // # Ownership
 //
 // A Consumer belongs to the goroutine of its stream's shard. It has no clock, no
@@ -30,9 +33,10 @@
 //
 // # Invariants
 //
-//	I1 The ack floor and the delivered position never move back, but by Reset.
+//	I1 The ack floor and the delivered position never move back, but by Reset. Without
+//	   acknowledgements, the ack floor also returns below an unsent message.
 //	I2 A message is delivered to one request at a time; its next delivery follows a
-//	   NAK or the end of its wait.
+//	   NAK, the end of its wait, or a delivery that was taken back.
 //	I3 The number of pending messages stays at or below MaxAckPending; only
 //	   deliveries of pending messages pass that limit.
 //	I4 The rest is exact whenever Info or a delivery shows it.
@@ -41,6 +45,7 @@
 //	I7 A failed message stays pending until its letter is stored, or its stream removes it.
 //	I8 A message keeps its key until its newest delivery ends, also if its stream removes it.
 //	I9 An answer has no effect on a message other than the one whose delivery it answers.
+//	I10 A delivery that reaches no subscriber costs no attempt, settles nothing, and is repeated before later messages.
 //
 // # Sources
 //

@@ -176,9 +176,8 @@ func (h holds) review(now int64) {
 func (h holds) late(a *Ack, now int64) bool {
 	c := h.c
 	p, ok := c.state.Pending(a.Seq)
-	newest := a.Deliveries == p.Deliveries && (a.Deliveries > 1 || a.Delivery == p.Delivery)
 	switch {
-	case !ok || newest || a.madeUp():
+	case !ok || a.answersNewest(&p) || a.madeUp():
 		return false
 	case a.Kind == Naked || a.Kind == Working || a.Kind == Unclear:
 		return true
@@ -247,6 +246,7 @@ func (h holds) reportLoss(p store.PendingMessage) {
 	case c.letters == nil || p.Time == spentTime || h.note(p.Stream).verdict == lateAck:
 	case p.Stream >= returnedFirst:
 		c.port.Advise(&Advisory{Event: LetterLost, Stream: p.Stream, Reason: lostBySetting})
+	case p.Deliveries == 0: // no worker has had the message
 	case c.cfg.DeadLetters || c.hasFailed(p.Stream):
 		c.port.Advise(&Advisory{Event: LetterLost, Stream: p.Stream, Reason: lostByRemoval})
 	}

@@ -1,6 +1,8 @@
 package consumer
 
 import (
+	"slices"
+
 	"peregrine/internal/base/minheap"
 	"peregrine/jetstream/store"
 )
@@ -20,6 +22,16 @@ func (q *seqQueue) push(seq store.Seq) {
 		q.head = 0
 	}
 	q.seqs = append(q.seqs, seq)
+}
+
+// pushFront puts sequences back that were popped.
+func (q *seqQueue) pushFront(seqs []store.Seq) {
+	if q.head < len(seqs) {
+		q.seqs = slices.Insert(q.seqs, q.head, seqs...)
+		return
+	}
+	q.head -= len(seqs)
+	copy(q.seqs[q.head:], seqs)
 }
 
 func (q *seqQueue) peek() store.Seq { return q.seqs[q.head] }

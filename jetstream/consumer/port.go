@@ -1,6 +1,9 @@
 package consumer
 
-import "peregrine/jetstream/store"
+import (
+	"peregrine/internal/base/tracking"
+	"peregrine/jetstream/store"
+)
 
 // A Port executes the decisions of a consumer. It is called on the consumer's
 // goroutine and must not call the consumer. All arguments are borrowed until
@@ -39,6 +42,8 @@ type Delivery struct {
 	// Pinned adds the header with the pin's id, which may be empty.
 	Pinned bool
 	Pin    string
+	// Tracker receives the result of the delivery. It is nil without a TrackingPort.
+	Tracker *tracking.Tracker
 }
 
 // A Status is a message without payload. Its header begins with a code and a text.

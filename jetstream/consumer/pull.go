@@ -36,8 +36,9 @@ type request struct {
 	Request
 	bytes      int // its part of requestList.bytes
 	delivered  int
-	expires    int64 // 0: never
-	beat       int64 // time of the next heartbeat; 0: none
+	expires    int64   // 0: never
+	beat       int64   // time of the next heartbeat; 0: none
+	reader     *reader // of its deliveries; nil before the first one
 	prev, next *request
 }
 
@@ -46,8 +47,9 @@ type requestList struct {
 	first, last *request
 	len         int
 	bytes       int
-	noWait      int   // number of requests with no_wait
-	soonest     int64 // earliest time at which a request expires or needs a heartbeat; 0: never
+	noWait      int               // number of requests with no_wait
+	soonest     int64             // earliest time at which a request expires or needs a heartbeat; 0: never
+	tags        map[string]tagUse // by subject; nil while the list is short
 }
 
 func (l *requestList) push(r *request) { l.insert(r, nil) }
@@ -82,6 +84,12 @@ func (l *requestList) note(r *request) {
 }
 
 func (l *requestList) remove(r *request) {
+	l.unlink(r)
+	l.countTag(r, -1)
+}
+
+// unlink takes out a request that is about to be inserted again.
+func (l *requestList) unlink(r *request) {
 	if r.prev != nil {
 		r.prev.next = r.next
 	} else {
@@ -138,8 +146,9 @@ func (c *Consumer) Pull(q *Request, now int64) {
 		return
 	}
 	c.used = now
+	tag := c.tagFor(q)
 	if code, text := c.refuse(q); text != "" {
-		c.port.Tell(&Status{To: q.To, Tag: q.Tag, Code: code, Text: text})
+		c.port.Tell(&Status{To: q.To, Tag: tag, Code: code, Text: text})
 		return
 	}
 	if c.cfg.Priority == PriorityPinned && q.Pin != "" && q.Pin == c.pin.id {
@@ -150,18 +159,19 @@ func (c *Consumer) Pull(q *Request, now int64) {
 	}
 	if q.NoWait {
 		if code, text := c.refuseNoWait(q); text != "" {
-			c.port.Tell(&Status{To: q.To, Tag: q.Tag, Code: code, Text: text})
+			c.port.Tell(&Status{To: q.To, Tag: tag, Code: code, Text: text})
 			return
 		}
 	}
 	if text := c.requests.refusal(q, c.cfg.MaxWaiting); text != "" {
 		// A client with heartbeats notices that they are missing.
 		if q.Heartbeat == 0 {
-			c.port.Tell(&Status{To: q.To, Tag: q.Tag, Code: 409, Text: text})
+			c.port.Tell(&Status{To: q.To, Tag: tag, Code: 409, Text: text})
 		}
 		return
 	}
 	r := &request{Request: *q, bytes: q.memory()}
+	r.Tag = tag
 	if q.Expires > 0 {
 		r.expires = nanos.Add(now, q.Expires)
 	}
@@ -169,6 +179,7 @@ func (c *Consumer) Pull(q *Request, now int64) {
 		r.beat = nanos.Add(now, q.Heartbeat)
 	}
 	c.enqueue(r)
+	c.requests.countTag(r, 1)
 }
 
 // refuse checks a request against the configuration. It returns an empty text if
@@ -199,7 +210,7 @@ func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
 		there -= int64(c.deferred())
 	}
 	if there == 0 {
-		if q.Expires == 0 {
+		if q.Expires == 0 && !c.awaitsDepartedReader() {
 			return 404, "No Messages"
 		}
 		return 0, ""
@@ -300,11 +311,12 @@ func (c *Consumer) served(r *request, size int, now int64) {
 	if r.Heartbeat > 0 {
 		r.beat = nanos.Add(now, r.Heartbeat)
 	}
-	c.requests.remove(r)
 	if r.Batch > 0 {
+		c.requests.unlink(r)
 		c.enqueue(r)
 		return
 	}
+	c.requests.remove(r)
 	if bounded && r.MaxBytes > 0 {
 		c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 409, Text: "Batch Completed", Ended: true, RestMessages: r.Batch, RestSize: r.MaxBytes})
 	}

@@ -27,8 +27,9 @@ type pushState struct {
 	askedAt   int64
 	pace      pace
 
-	free int64 // time at which the rate limit allows the next message
-	beat int64 // time of the next heartbeat; 0: none
+	free  int64 // time at which the rate limit allows the next message
+	beat  int64 // time of the next heartbeat; 0: none
+	retry int64 // end of the pause after a refused delivery; 0: none
 }
 
 func (p *pushState) init(cfg *Config, now int64) {
@@ -73,21 +74,28 @@ func (p *pushState) update(c *Consumer, old *Config, now int64) {
 func (c *Consumer) Interest(up bool, tag int, now int64) {
 	p := &c.push
 	p.tag = tag
+	p.retry = 0
 	if p.active == up {
 		return
 	}
 	waited := max(now-p.since, 0)
 	p.active, p.since, c.used = up, now, now
 	if up {
-		p.underWay, p.asked, p.askedSize = 0, "", 0
+		p.restartFlow()
 		p.openWindow(c.cfg, waited)
 		p.planHeartbeat(c.cfg, now)
 	}
 }
 
+// restartFlow forgets the bytes and the flow control request that an earlier subscriber has not confirmed.
+func (p *pushState) restartFlow() {
+	p.underWay = 0
+	p.asked, p.askedSize = "", 0
+}
+
 // ready reports whether flow control and the rate limit allow another message.
 func (p *pushState) ready(c *Consumer, now int64) bool {
-	if !p.active || p.window > 0 && p.underWay > p.window || now < p.pace.resume {
+	if !p.active || p.window > 0 && p.underWay > p.window || now < p.pace.resume || now < p.retry {
 		return false
 	}
 	return c.cfg.RateBits == 0 || p.free <= now+p.burst(c.cfg)

@@ -42,6 +42,11 @@ func (r receipts) has(a *Ack) bool {
 // placeholder for the time.
 func (a *Ack) madeUp() bool { return a.Time < int64(time.Second) || a.Time%int64(time.Second) == 0 }
 
+// answersNewest reports whether the answer belongs to the newest delivery of a pending message.
+func (a *Ack) answersNewest(p *store.PendingMessage) bool {
+	return a.Deliveries > 0 && a.Deliveries == p.Deliveries && (a.Deliveries > 1 || a.Delivery == p.Delivery)
+}
+
 // isFor reports whether the answer may belong to a delivery of c. It may read the message from disk.
 func (a *Ack) isFor(c *Consumer) bool {
 	if c.receipts.has(a) || a.madeUp() {

@@ -28,6 +28,9 @@ type candidate struct {
 	key     *key   // at which it has waited; may be nil
 }
 
+// unsent reports whether the only delivery of the message was taken back.
+func (n *candidate) unsent() bool { return n.source == fromAgain && n.pending.Deliveries == 0 }
+
 // source is the place in which a candidate was found.
 type source uint8
 
@@ -53,7 +56,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 		c.endNoWait(now)
 		return false
 	}
-	if !c.completeResume(now) {
+	if !c.completeResume(now) || c.awaitsDepartedReader() {
 		return false
 	}
 	result, bytes := nothing, runBytes
@@ -124,6 +127,9 @@ func (c *Consumer) size() int {
 // find finds the next message: first messages to repeat, then returned ones, then skipped ones (the
 // newest of their subjects) or deferred ones, and then those after the last delivery.
 func (c *Consumer) find(now int64) (candidate, outcome) {
+	if c.unsorted {
+		c.sortAgain()
+	}
 	for c.again.len() > 0 {
 		seq := c.again.peek()
 		p, ok := c.state.Pending(seq)
@@ -226,8 +232,11 @@ type replayState struct {
 // appendAck builds the reply subject for acknowledgements of the delivery.
 func (c *Consumer) appendAck(next *candidate) {
 	delivery := c.state.Delivered().Delivery + 1
-	rest := c.count()
-	if next.source != fromAgain && rest > 0 {
+	if next.unsent() {
+		delivery = next.pending.Delivery
+	}
+	rest := c.count() + uint64(c.unsent)
+	if next.pending.Deliveries == 0 && rest > 0 {
 		rest--
 	}
 	c.buffer.ack = c.buffer.acks.Append(c.buffer.ack[:0], c.buffer.prefix, &api.Ack{
@@ -247,12 +256,20 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		d.Tag = c.push.tag
 	}
 	size := c.size()
+	reader := c.readerFor(r)
+	d.Tracker = reader.tracker()
 	at := c.state.Delivered()
-	at.Delivery++
+	before := at.Stream
+	delivery := next.pending.Delivery
+	if next.unsent() {
+		c.resend(next.seq, reader)
+	} else {
+		at.Delivery++
+		delivery = at.Delivery
+	}
 	if next.seq < returnedFirst {
 		at.Stream = max(at.Stream, next.seq)
 	}
-	floor := c.state.AckFloor()
 	switch next.source {
 	case fromAgain:
 		c.again.pop()
@@ -300,25 +317,33 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 			c.await(&p)
 		}
 	}
-	if c.cfg.Ack == AckNone {
-		floor = at
-	} else if c.cfg.Ack != AckFlow {
-		c.receipts.add(at.Delivery, c.shown(next.seq), c.buffer.message.Time, c.pending)
+	if c.cfg.repeats() {
+		c.receipts.add(delivery, c.shown(next.seq), c.buffer.message.Time, c.pending)
 	}
-	c.state.Stand(at, floor)
+	c.moveTo(at)
 	c.used, c.lastActive = now, now
 	c.port.Deliver(d)
 	if size > keptBytes { // the next read may have to wait for memory
 		*d.Message = store.Message{}
 	}
-	if c.cfg.Ack == AckNone {
-		c.port.Settled(next.seq)
+	if next.source == fromAgain {
+		delivery = 0
 	}
+	c.track(reader, next.seq, before, delivery, now)
 	if r != nil {
 		c.served(r, size, now)
 	} else {
 		c.push.sent(c, size, now)
 	}
+}
+
+// moveTo stores the position of the last delivery. Without acknowledgements, the ack floor follows.
+func (c *Consumer) moveTo(at store.Position) {
+	floor := c.state.AckFloor()
+	if c.cfg.Ack == AckNone && c.pending == 0 {
+		floor = at
+	}
+	c.state.Stand(at, floor)
 }
 
 // following returns the next message that was not examined yet.

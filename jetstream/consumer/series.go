@@ -3,6 +3,7 @@ package consumer
 import (
 	"slices"
 
+	"peregrine/internal/base/tracking"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )
@@ -29,6 +30,7 @@ type SeriesPort interface {
 type Series struct {
 	To       string // as in Delivery
 	Tag      int
+	Tracker  *tracking.Tracker
 	Messages []store.Message // a part of the Window
 	Bytes    int             // of their headers and payloads
 
@@ -147,13 +149,14 @@ func deliverSeries(c *Consumer, now int64, budget int, bytes *int) int {
 		return 0
 	}
 	at, s := c.state.Delivered(), &c.buffer.series
-	*s = Series{To: r.To, Tag: r.Tag, prefix: c.buffer.prefix, delivery: at.Delivery + 1, rest: c.rest}
+	reader := c.readerFor(r)
+	*s = Series{To: r.To, Tag: r.Tag, Tracker: reader.tracker(), prefix: c.buffer.prefix, delivery: at.Delivery + 1, rest: c.rest}
 	for n = 0; n < len(messages) && *bytes > 0; n++ {
 		m := &messages[n]
 		at.Delivery++
-		if c.cfg.Ack == AckNone {
-			c.port.Settled(m.Seq)
-		} else {
+		c.track(reader, m.Seq, at.Stream, at.Delivery, now)
+		at.Stream = max(at.Stream, m.Seq)
+		if c.cfg.Ack != AckNone {
 			p := store.PendingMessage{Stream: m.Seq, Delivery: at.Delivery, Time: now, Deliveries: 1}
 			c.state.Put(p)
 			c.pending++
@@ -162,16 +165,13 @@ func deliverSeries(c *Consumer, now int64, budget int, bytes *int) int {
 			c.await(&p)
 			c.receipts.add(at.Delivery, m.Seq, m.Time, c.pending)
 		}
+		c.requests.first.reader = reader
 		c.served(c.requests.first, 0, now)
 		s.Bytes += len(m.Header) + len(m.Payload)
 		*bytes -= len(m.Subject) + len(s.prefix) + ackNumbersBytes + len(m.Header) + len(m.Payload)
 	}
-	last, floor := messages[n-1].Seq, c.state.AckFloor()
-	at.Stream = max(at.Stream, last)
-	if c.cfg.Ack == AckNone {
-		floor = at
-	}
-	c.state.Stand(at, floor)
+	last := messages[n-1].Seq
+	c.moveTo(at)
 	c.next, c.hint, c.rest, c.used, c.lastActive = last+1, 0, c.rest-uint64(n), now, now
 	s.Messages = messages[:n]
 	port.DeliverSeries(s)

@@ -36,6 +36,13 @@ func (c *Consumer) TakeOver(sent store.Position, rewind bool, now int64) Info {
 		// A repeated delivery keeps the sequence of the first one, so only its time can tell.
 		c.repeatNow(now, func(p store.PendingMessage) bool { return p.Delivery > sent.Delivery || p.Time == c.lastActive })
 	case rewind:
+		for _, p := range c.state.AllPending(nil) {
+			if p.Stream > sent.Stream {
+				c.state.Settle(p.Stream)
+			}
+		}
+		c.pending, c.repeated, c.spent = 0, 0, 0 // resume counts them again
+		c.pendingIndex = &emptyPendingIndex
 		c.state.Stand(sent, sent)
 		c.resume(now)
 	}

@@ -23,6 +23,9 @@ func (c *Consumer) Tick(now int64) {
 	if at := c.push.pace.resume; at != 0 && at <= now {
 		c.push.pace.resume = 0
 	}
+	if at := c.push.retry; at != 0 && at <= now {
+		c.push.retry = 0
+	}
 	c.expire(now)
 	if at := c.requests.soonest; at != 0 && at <= now {
 		c.tickRequests(now)
@@ -67,6 +70,7 @@ func (c *Consumer) NextTick(now int64) int64 {
 	sooner(c.requests.soonest)
 	sooner(c.push.beat)
 	sooner(c.push.pace.resume)
+	sooner(c.push.retry)
 	sooner(c.push.burstEnd(c))
 	sooner(c.pin.until)
 	sooner(c.replay.wake)
@@ -74,7 +78,7 @@ func (c *Consumer) NextTick(now int64) int64 {
 	if len(c.due) > 0 && c.cfg.repeats() {
 		sooner(max(c.due[0].at, 1))
 	}
-	if c.cfg.Push() && c.cfg.RateBits > 0 && c.push.active && (!c.counted || c.rest > 0 || c.reorders()) {
+	if c.cfg.Push() && c.cfg.RateBits > 0 && c.push.active && (!c.counted || c.rest > 0 || c.reorders() || len(c.queued) > 0) {
 		if at := c.push.free - c.push.burst(c.cfg); at > now {
 			sooner(at)
 		}
@@ -109,7 +113,7 @@ func (c *Consumer) endsAt(now int64) int64 {
 			return at
 		}
 	}
-	if c.pending > 0 {
+	if c.pending > c.unsent {
 		longest := int64(c.cfg.AckWait)
 		for _, wait := range c.cfg.Backoff {
 			longest = max(longest, int64(wait))
@@ -160,6 +164,12 @@ func (c *Consumer) Info(now int64) Info {
 	c.raiseFloor()
 	i := Info{Delivered: c.state.Delivered(), AckFloor: c.state.AckFloor(), LastDelivery: c.lastActive, LastAck: c.lastAck,
 		AckPending: c.pending, Waiting: c.requests.len, Rest: c.count(), Deferred: c.deferred(), Bound: c.cfg.Push() && c.push.active}
+	if c.cfg.Ack == AckNone && c.pending > 0 { // a tool that continues from this position must not skip unsent messages
+		i.Delivered = i.AckFloor
+		c.passed = Skipped{}
+		i.AckPending = 0
+		i.Rest += uint64(c.unsent)
+	}
 	i.Skipped = Skipped{max(c.passed.Delivered, i.Delivered.Stream), i.AckFloor.Stream}
 	if c.pending == 0 {
 		i.Skipped.AckFloor = max(c.passed.AckFloor, i.AckFloor.Stream)

@@ -131,6 +131,7 @@ func (z *sizeLimits) fits(l *link.Link, m *delivery.Message) bool {
 	}
 	if far > 0 && size > int(far) && !(z.margin && withinMargin(header, body, far)) {
 		l.Errorf("Message on %q dropped: it exceeds the max_payload of the remote, %d", m.Subject, far)
+		m.NoteTooLarge()
 		return false
 	}
 	if !z.margin {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"peregrine/codec"
+	"peregrine/internal/base/tracking"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/engine"
@@ -37,6 +38,7 @@ type Consumer struct {
 
 	processed store.Seq // from the last answer to flow control, see durableFor
 	pressure  pushPressure
+	gaps      uint64 // of the stream's output at the last collect
 
 	gone     bool
 	scoped   bool // port.Env.ScopedAcks when the rules got their settings
@@ -111,8 +113,13 @@ func (c *Consumer) Ack(a Acked, reply string, loop int, body []byte) {
 	switch said.Verb {
 	case api.VerbNext:
 		ack.Next = c.parsePull(reply, loop, said.Rest)
+		ack.Tag = ack.Next.Tag
 	case api.VerbTerm:
 		ack.Reason = string(said.Rest)
+	case api.VerbUnknown:
+		if string(body) == tracking.Undelivered {
+			ack.Kind = consumer.Undelivered
+		}
 	}
 	c.rules.Ack(&ack, c.set.now)
 	if ack.Kind == consumer.Acked && len(c.settled) == 0 && c.dirty && c.ready {
@@ -201,6 +208,7 @@ func (c *Consumer) run(budget int) (more bool) {
 		return false
 	}
 	c.set.warmUp(c)
+	c.collect()
 	c.followFeatureFlags()
 	c.rules.Throttle(c.stream.tooManyPending())
 	if c.strict() {
@@ -233,6 +241,7 @@ func (c *Consumer) Title() string {
 func (c *Consumer) ended() bool { return c.gone }
 
 func (c *Consumer) tick() (more bool) {
+	c.collect()
 	c.rules.Tick(c.set.now)
 	if c.inactive = c.inactive && !c.sendBack("the consumer was inactive"); c.inactive {
 		c.delete()
@@ -285,6 +294,7 @@ func (c *Consumer) Deliver(d *consumer.Delivery) {
 	buf := append(c.set.scratch.Take(), d.To...)
 	out := port.Outgoing{Place: s.handle.Account.Place, To: buf, Subject: m.Subject, Reply: d.Ack, Header: m.Header, Payload: m.Payload}
 	out.Sender = senderOf(c)
+	out.Tracker = d.Tracker
 	if d.HeadersOnly {
 		from := len(buf)
 		buf = api.AppendMsgSize(buf, out.Header, len(m.Payload))
@@ -374,7 +384,7 @@ func (c *Consumer) Confirm(to string, loop int) {
 
 // Settled implements consumer.Port.
 func (c *Consumer) Settled(seq store.Seq) {
-	if c.stream.handle.Config().Retention != api.RetentionLimits {
+	if c.RemovesSettled() {
 		c.settled = append(c.settled, seq)
 	}
 }

@@ -203,6 +203,7 @@ func (c *Consumer) update(cfg *api.ConsumerConfig) *api.Error {
 // reset forgets the pending messages and continues at seq; 0 is the message after the ack floor.
 // It returns the sequence at which the consumer continues.
 func (c *Consumer) reset(seq store.Seq) store.Seq {
+	c.collect()
 	seq = c.rules.Reset(seq, c.set.now)
 	c.stream.rules.Moved(c.member)
 	c.saveEntry()

@@ -44,7 +44,7 @@ func (c *Consumer) DeliverSeries(series *consumer.Series) {
 // formatSeries passes the messages of a series to add. room is empty memory for their subjects.
 func formatSeries(series *consumer.Series, place port.Place, sender *backpressure.Sender, room []byte, add func(*port.Outgoing)) {
 	room = append(room, series.To...)
-	out := port.Outgoing{Place: place, To: room, Sender: sender}
+	out := port.Outgoing{Place: place, To: room, Sender: sender, Tracker: series.Tracker}
 	series.Each(room[len(room):], func(m *store.Message, ack []byte) {
 		out.Subject, out.Reply, out.Header, out.Payload = m.Subject, ack, m.Header, m.Payload
 		add(&out)

@@ -261,6 +261,7 @@ func (s *Stream) Resign() {
 		return
 	}
 	for _, c := range s.byName() {
+		c.rules.Collect(s.set.now)
 		_ = c.rules.Commit() // the engine reports a consumer that has stopped
 		c.end(textShutdown)
 	}

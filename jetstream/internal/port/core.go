@@ -2,6 +2,7 @@ package port
 
 import (
 	"peregrine/internal/base/backpressure"
+	"peregrine/internal/base/tracking"
 	"peregrine/internal/seams/peers"
 )
 
@@ -14,6 +15,12 @@ type Core interface {
 	Batch() Batch
 	// Room lets publishers continue that Take has asked to wait.
 	Room()
+}
+
+// TrackingCore is a Core whose loops report to Outgoing.Tracker.
+type TrackingCore interface {
+	// TracksDeliveries only marks the type.
+	TracksDeliveries()
 }
 
 // Batch holds messages that one loop delivers together. One goroutine fills and sends it.
@@ -51,6 +58,8 @@ type Outgoing struct {
 	Asks    bool // the message may be a request to JetStream of another account
 	// Sender waits if a receiver of the message is full. It may be nil.
 	Sender *backpressure.Sender
+	// Tracker, if set, learns whether a subscriber has taken the message.
+	Tracker *tracking.Tracker
 }
 
 // Place is an account of the messaging core. Any goroutine may call its

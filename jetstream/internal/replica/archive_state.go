@@ -40,7 +40,8 @@ func ArchivedState(whole store.ConsumerChange, last uint64) *backup.ConsumerStat
 // hasFurtherPieces reports whether anything is left of a state without the pieces that nats-server has.
 func hasFurtherPieces(rest store.ConsumerChange) bool {
 	inMessages := slices.ContainsFunc(rest.Pending, func(p store.PendingMessage) bool {
-		return p != store.PendingMessage{Stream: p.Stream, Delivery: p.Delivery, Time: p.Time, Deliveries: p.Deliveries}
+		unsent := p.Deliveries == 0 // in the form of nats-server, a pending message has used an attempt
+		return unsent || p != store.PendingMessage{Stream: p.Stream, Delivery: p.Delivery, Time: p.Time, Deliveries: p.Deliveries}
 	})
 	rest.Delivered, rest.AckFloor, rest.Pending = store.Position{}, store.Position{}, nil
 	return inMessages || !reflect.ValueOf(rest).IsZero()

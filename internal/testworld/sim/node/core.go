@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"peregrine/internal/base/step"
+	"peregrine/internal/base/tracking"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream"
 )
@@ -95,7 +96,11 @@ func (c *core) turn(l *loop) {
 	l.mailbox, l.ready, l.unfinished = nil, false, false
 	for _, b := range mailbox {
 		for i := range b.messages {
-			took = c.deliver(l, &b.messages[i], source{}) || took
+			b.trackers[i].Deliver(func() bool {
+				reached := c.deliver(l, &b.messages[i], source{})
+				took = took || reached
+				return reached
+			})
 		}
 		b.done()
 	}
@@ -239,8 +244,12 @@ func (c *core) take(l *loop, s *subscription, m *Message, from source) bool {
 type batch struct {
 	core     *core
 	messages []Message
+	trackers []*tracking.Tracker // by message
 	done     func()
 }
+
+// TracksDeliveries tells JetStream that the loops report the results of deliveries.
+func (c *core) TracksDeliveries() {}
 
 // Batch implements jetstream.Core.
 func (c *core) Batch() jetstream.Batch { return &batch{core: c} }
@@ -248,6 +257,7 @@ func (c *core) Batch() jetstream.Batch { return &batch{core: c} }
 // Add implements jetstream.Batch.
 func (b *batch) Add(m jetstream.Outgoing) {
 	_, system := m.Place.(systemAccount)
+	b.trackers = append(b.trackers, m.Tracker)
 	b.messages = append(b.messages, Message{
 		system: system,
 		To:     string(m.To), Subject: string(m.Subject), Reply: string(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload),

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"peregrine/internal/base/tracking"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/port"
@@ -59,6 +60,7 @@ func (m Message) summary() string {
 type core struct{ *Shard }
 
 func (c core) Loops() int        { return 2 }
+func (c core) TracksDeliveries() {}
 func (c core) Room()             { c.Record("room") }
 func (c core) Batch() port.Batch { return &batch{shard: c.Shard} }
 
@@ -66,6 +68,8 @@ type batch struct {
 	shard    *Shard
 	to       []string
 	messages []Message
+	trackers []*tracking.Tracker
+	places   []port.Place
 }
 
 func (b *batch) Add(m port.Outgoing) {
@@ -73,6 +77,8 @@ func (b *batch) Add(m port.Outgoing) {
 		m.To = fmt.Appendf(nil, "%s behind route %d", m.To, p.route)
 	}
 	b.to, b.messages = append(b.to, string(m.To)), append(b.messages, Message{string(m.Reply), string(m.Header), string(m.Payload)})
+	b.trackers = append(b.trackers, m.Tracker)
+	b.places = append(b.places, m.Place)
 }
 
 func (b *batch) Answer(in port.Place, to, payload []byte) {
@@ -83,8 +89,14 @@ func (b *batch) Send(_ int, done func()) {
 	s := b.shard
 	s.batches = append(s.batches, func() {
 		for i, m := range b.messages {
-			s.Last[b.to[i]] = m
-			s.Record("%s: %s", b.to[i], m.summary())
+			b.trackers[i].Deliver(func() bool {
+				if b.trackers[i] != nil && !b.places[i].Listening(b.to[i]) {
+					return false
+				}
+				s.Last[b.to[i]] = m
+				s.Record("%s: %s", b.to[i], m.summary())
+				return true
+			})
 		}
 		done()
 	})

@@ -1,0 +1,104 @@
+package delivery
+
+import "peregrine/internal/base/tracking"
+
+// A consumer counts a message as delivered when a subscription has taken it. This file reports that result, and makes sure
+// that a draining client reads such a message before the PONG that ends its drain.
+
+// deliverTracked delivers items that have the same tracker and the same receivers, up to the first one that nobody takes.
+func (d *Dispatcher) deliverTracked(items []batchItem, r *Receivers) {
+	tracker := items[0].tracker
+	if tracker.Failed() {
+		return
+	}
+	d.noteConsumerOutput()
+	if len(items) > 1 && d.deliverSame(items, r) {
+		reached := len(items)
+		for reached > 0 && !items[reached-1].reached {
+			reached--
+		}
+		tracker.Add(reached)
+		if reached < len(items) {
+			tracker.Fail()
+		}
+		return
+	}
+	d.tracking = true
+	for i := range items {
+		tracker.Deliver(func() bool {
+			d.deliverItem(&items[i])
+			return items[i].reached || d.msg.tooLarge
+		})
+	}
+	d.tracking = false
+}
+
+// hasLeft reports whether a subscription has declined a message because its subscriber is gone. It is false for the interest of
+// another server, whose subscriber may have its own copy of the message.
+func (sub *Subscription) hasLeft() bool {
+	switch via := sub.Via.(type) {
+	case *replyTable:
+		return true
+	case *shadow:
+		return via.owner.hasLeft()
+	}
+	return sub.Client != nil && (sub.closed.Load() || sub.Client.Conn.Gone())
+}
+
+// reportUndelivered tells a consumer on another server that its reader has left while a message crossed the route. The report
+// leaves in this turn, so that it precedes the acknowledgements of later messages. It overwrites d.msg.
+func (d *Dispatcher) reportUndelivered(acc *Account, ackSubject []byte) {
+	d.filled.Add(&Outgoing{Account: acc, Subject: ackSubject, Payload: []byte(tracking.Undelivered)})
+	d.deliverItem(&d.filled.items[0])
+	d.filled.Reset()
+}
+
+// NoteTooLarge records that a link with a subscriber has dropped m because of its size. For a consumer that counts as an attempt,
+// so that the message can reach max_deliver and does not block the others.
+func (m *Message) NoteTooLarge() { m.tooLarge = true }
+
+// noteConsumerOutput tells other loops that this turn delivers messages of consumers. The call must precede the check of the
+// subscription: then either this loop sees an UNSUB, or the client's loop sees the flag.
+func (d *Dispatcher) noteConsumerOutput() {
+	if d.consumerOutput.Load() {
+		return
+	}
+	if d.consumerOutputFlushed == nil {
+		d.consumerOutputFlushed = func() { d.consumerOutput.Store(false) }
+	}
+	d.consumerOutput.Store(true)
+	d.Loop.AfterFlush(d.consumerOutputFlushed)
+}
+
+// AwaitDeliveries reports whether other loops may still hold consumer messages for subscriptions that the client has ended. If
+// so, it stops reading from the client, and calls done when those messages are in the client's output. Both run on the client's loop.
+func (c *Client) AwaitDeliveries(done func()) (waits bool) {
+	own := c.Dispatcher
+	var busy []*Dispatcher
+	for _, d := range own.hub.Dispatchers() {
+		if d != own && d.consumerOutput.Load() {
+			busy = append(busy, d)
+		}
+	}
+	if len(busy) == 0 && !c.Conn.InTransit() {
+		return false
+	}
+	left := 0
+	arrive := func() {
+		left--
+		if left == 0 {
+			done()
+			c.Release()
+		}
+	}
+	// The mailbox keeps its order, so each call of arrive follows the output that its sender has handed over.
+	for _, d := range append(busy, own) {
+		if d.Loop.Post(func() { d.Loop.AfterFlush(func() { own.Loop.Post(arrive) }) }) {
+			left++
+		}
+	}
+	if left > 0 {
+		c.Hold()
+	}
+	return left > 0
+}

@@ -1,0 +1,69 @@
+package tracking
+
+import "sync/atomic"
+
+// Undelivered is the payload with which a routed server answers a consumer's message that has found no subscriber there. Earlier
+// releases and nats-server ignore it, like any unknown kind of acknowledgement.
+const Undelivered = "-UNDELIVERED"
+
+// Sender is the state that all trackers of one sender share.
+type Sender struct {
+	// Wake runs on a loop after a failure, and after the first delivery that follows Watch. It must not block.
+	Wake func()
+
+	failed   atomic.Bool
+	watching atomic.Bool
+}
+
+// Watch requests one call of Wake for the next delivery. The caller reads its trackers afterwards, so that it misses no result.
+func (s *Sender) Watch() {
+	if !s.watching.Load() {
+		s.watching.Store(true)
+	}
+}
+
+// TakeFailure reports whether a tracker has failed since the last call.
+func (s *Sender) TakeFailure() bool { return s.failed.Load() && s.failed.Swap(false) }
+
+// Tracker is the result of a sequence of messages.
+type Tracker struct {
+	Sender *Sender
+
+	count  atomic.Uint64
+	failed atomic.Bool
+}
+
+// Add records that the next n messages have reached a subscriber.
+func (t *Tracker) Add(n int) {
+	t.count.Add(uint64(n))
+	if s := t.Sender; s.watching.Load() && s.watching.Swap(false) {
+		s.Wake()
+	}
+}
+
+// Fail records that the next message has found no subscriber.
+func (t *Tracker) Fail() {
+	t.failed.Store(true)
+	if !t.Sender.failed.Swap(true) {
+		t.Sender.Wake()
+	}
+}
+
+// Deliver calls deliver for the next message and records its result, unless the tracker has failed. t may be nil.
+func (t *Tracker) Deliver(deliver func() (reached bool)) {
+	switch {
+	case t == nil:
+		deliver()
+	case t.Failed():
+	case deliver():
+		t.Add(1)
+	default:
+		t.Fail()
+	}
+}
+
+// Failed reports whether a message has found no subscriber.
+func (t *Tracker) Failed() bool { return t.failed.Load() }
+
+// Count returns the number of messages that have reached a subscriber.
+func (t *Tracker) Count() uint64 { return t.count.Load() }

@@ -1,0 +1,199 @@
+package consumer
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"peregrine/jetstream/internal/nanos"
+	"peregrine/jetstream/store"
+)
+
+// A delivery that has found no subscriber is taken back: its message stays pending with one delivery less, and is queued before
+// later messages. A pending message with no deliveries is unsent. It keeps its delivery sequence, so the next reader sees neither a
+// gap nor a redelivery. A consumer without acknowledgements has pending messages only for this purpose.
+
+const (
+	// A subscriber can refuse a message, for example by its permissions. A push consumer then waits refusalPause, and twice as long
+	// after each further refusal, until it reports the problem at refusalsMax.
+	refusalPause = 10 * time.Millisecond
+	refusalsMax  = 8
+)
+
+// takeBackFailed takes back all deliveries that failed trackers have not counted.
+func (c *Consumer) takeBackFailed(now int64) {
+	t := c.transit
+	for _, s := range t.open() { // a tracker that fails during the next loop must not lose only its later spans
+		s.reader.gone = s.reader.Failed()
+	}
+	var failed span // the first one, from its first failed delivery on
+	kept := t.spans[:0]
+	for _, s := range t.open() {
+		if !s.reader.gone {
+			kept = append(kept, s)
+			continue
+		}
+		reached := s.reached()
+		c.spanArrived(&s, reached)
+		if failed.reader == nil && reached < s.count {
+			failed = span{reader: s.reader, first: s.first + store.Seq(reached)}
+		}
+		for i := reached; i < s.count; i++ {
+			c.takeBack(&s, i, now)
+		}
+	}
+	clear(t.spans[len(kept):])
+	t.spans = kept
+	t.head = 0
+	if failed.reader == nil {
+		return
+	}
+	c.lowerFloor()
+	c.requests.each(func(r *request) {
+		if r.reader != nil && r.reader.gone {
+			c.requests.remove(r)
+		}
+	})
+	if c.cfg.Push() {
+		c.push.restartFlow()
+	}
+	if c.port.Listening(failed.reader.to) {
+		c.refused(&failed, now)
+	}
+}
+
+// takeBack undoes delivery number i of s.
+func (c *Consumer) takeBack(s *span, i uint64, now int64) {
+	seq := s.first + store.Seq(i)
+	p, ok := c.state.Pending(seq)
+	if !ok && c.cfg.Ack == AckNone && s.delivery != 0 && !c.msgs.Missing(seq) {
+		p = store.PendingMessage{Stream: seq, Delivery: s.delivery + store.DeliverySeq(i), Deliveries: 1}
+		c.pending++
+	}
+	if p.Deliveries == 0 || p.Time == spentTime || c.hasFailed(seq) {
+		return // the message was settled or removed meanwhile
+	}
+	c.undoDelivery(p, now)
+}
+
+// undelivered takes back a delivery that has found no subscriber on another server, if it is the newest one of its message.
+func (c *Consumer) undelivered(a *Ack, now int64) {
+	p, ok := c.state.Pending(a.Seq)
+	_, queued := c.queued[a.Seq]
+	if !ok || queued || p.Time == spentTime || !a.answersNewest(&p) {
+		return
+	}
+	c.undoDelivery(p, now)
+	if c.cfg.Push() && c.push.active { // the interest of that server may be outdated
+		c.push.retry = nanos.Add(now, refusalPause)
+	}
+}
+
+// undoDelivery queues a pending message as if its newest delivery had not happened.
+func (c *Consumer) undoDelivery(p store.PendingMessage, now int64) {
+	c.openPendingIndex()
+	delete(c.resent, p.Stream)
+	p.Deliveries--
+	switch p.Deliveries {
+	case 0:
+		c.unsent++
+	case 1:
+		c.repeated--
+	}
+	p.Time = now - c.cfg.wait(p.Deliveries) // so the message is also due after a restart
+	c.state.Put(p)
+	c.repeat(p.Stream)
+	c.unsorted = true
+}
+
+// refused handles the failure of s although its subject has a subscriber.
+func (c *Consumer) refused(s *span, now int64) {
+	t := c.transit
+	t.refusals++
+	if t.refusals == refusalsMax {
+		t.port.Unreachable(s.reader.to, c.shown(s.first))
+	}
+	if c.cfg.Push() {
+		c.push.retry = nanos.Add(now, refusalPause<<(min(t.refusals, refusalsMax)-1))
+	}
+}
+
+// resumeUnsent queues the unsent messages of the stored state.
+func (c *Consumer) resumeUnsent() {
+	for _, p := range c.state.AllPending(nil) {
+		if c.cfg.Ack == AckNone && p.Deliveries == 1 && p.Time != spentTime { // the result of its second attempt is unknown
+			p.Deliveries = 0
+			c.state.Put(p)
+		}
+		if p.Deliveries == 0 && p.Time != spentTime {
+			c.unsent++
+			c.repeat(p.Stream)
+		}
+	}
+	if c.unsent > 0 {
+		c.skippedAck = c.state.Delivered().Stream
+		c.unsorted = true
+		c.lowerFloor()
+	}
+}
+
+// sortAgain gives the queue of messages to repeat the order of their first deliveries.
+func (c *Consumer) sortAgain() {
+	c.unsorted = false
+	queue := make([]store.PendingMessage, 0, len(c.queued))
+	for _, seq := range slices.Sorted(maps.Keys(c.queued)) {
+		if p, ok := c.state.Pending(seq); ok {
+			queue = append(queue, p)
+		}
+	}
+	slices.SortStableFunc(queue, func(a, b store.PendingMessage) int { return cmp.Compare(a.Delivery, b.Delivery) })
+	c.again = seqQueue{}
+	clear(c.queued)
+	for _, p := range queue {
+		c.repeat(p.Stream)
+	}
+}
+
+// lowerFloor moves the ack floor of a consumer without acknowledgements below its unsent messages.
+func (c *Consumer) lowerFloor() {
+	if c.cfg.Ack == AckNone {
+		c.sortPending()
+		c.standBelowPending()
+	}
+}
+
+// standBelowPending sets the ack floor just below the first pending message, or to the last delivery if there is none.
+func (c *Consumer) standBelowPending() {
+	floor := c.state.Delivered()
+	if low, ok := c.lowest(); ok {
+		floor = store.Position{Delivery: max(low.Delivery, 1) - 1, Stream: low.Stream - 1}
+	}
+	c.state.Stand(c.state.Delivered(), floor)
+}
+
+// attempt identifies one delivery to a reader.
+type attempt struct {
+	reader *reader
+	offset uint64 // number of the reader's earlier deliveries
+}
+
+// resend notes that the next delivery to r has an unsent message. r may be nil.
+func (c *Consumer) resend(seq store.Seq, r *reader) {
+	c.unsent--
+	if r == nil {
+		return
+	}
+	if c.resent == nil {
+		c.resent = map[store.Seq]attempt{}
+	}
+	c.resent[seq] = attempt{reader: r, offset: r.sent}
+}
+
+// unseen reports whether no delivery of a pending message has reached a subscriber.
+func (c *Consumer) unseen(p *store.PendingMessage) bool {
+	if a, ok := c.resent[p.Stream]; ok {
+		return a.reader.Count() <= a.offset
+	}
+	return p.Deliveries == 0 || c.transit.carries(p.Stream)
+}
