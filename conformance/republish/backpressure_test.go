@@ -18,12 +18,12 @@ const (
 var large = strings.Repeat("x", 64000)
 
 // startSlow starts three servers with little memory and slow connections between them. A replicated stream is slow there.
-func startSlow(t *testing.T) *site {
+func startSlow(t *testing.T, rate int64) *site {
 	t.Setenv("GOMEMLIMIT", "128MiB")
 	var wires []*harness.Wire
 	for range 3 {
 		w := harness.NewWire(t, "", false)
-		w.Rate.Store(wireRate)
+		w.Rate.Store(rate)
 		wires = append(wires, w)
 	}
 	routes := regexp.MustCompile(`listen: "(\S+)", routes: \[.*\]`)
@@ -36,12 +36,12 @@ func startSlow(t *testing.T) *site {
 }
 
 // flood publishes as fast as a server reads, and awaits no acknowledgements.
-func (s *site) flood(server int, subject string) {
+func (s *site) flood(server int, subject string, n int) {
 	nc := harness.Connect(s.T, s.servers[server])
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		for i := 0; i < floodMessages && err == nil; i++ {
+		for i := 0; i < n && err == nil; i++ {
 			err = nc.Publish(subject, fmt.Append(nil, i, large))
 		}
 		done <- err
@@ -55,7 +55,7 @@ func (s *site) flood(server int, subject string) {
 // fill creates a stream on the first server that has a whole flood.
 func (s *site) fill(stream string) {
 	s.create(stream, 0)
-	s.flood(0, stream+".x")
+	s.flood(0, stream+".x", floodMessages)
 	harness.Poll(s.T, "the flood", func() bool { return s.last(stream) == floodMessages })
 }
 
@@ -67,7 +67,7 @@ const (
 func TestSlowTargetSlowsItsSenders(t *testing.T) {
 	direct := func(s *site) {
 		s.create("A", 0, fast, republish("A.>", "B.>"))
-		s.flood(0, "A.x")
+		s.flood(0, "A.x", floodMessages)
 	}
 	type feed struct {
 		name   string
@@ -80,7 +80,7 @@ func TestSlowTargetSlowsItsSenders(t *testing.T) {
 		{"chain", 0, func(s *site) {
 			s.create("A", 0, fast, republish("A.>", "B.>"))
 			s.create("FIRST", 0, fast, republish("FIRST.>", "A.>"))
-			s.flood(0, "FIRST.x")
+			s.flood(0, "FIRST.x", floodMessages)
 		}},
 		{"source", 0, func(s *site) {
 			s.fill("ORIGIN")
@@ -97,7 +97,7 @@ func TestSlowTargetSlowsItsSenders(t *testing.T) {
 		{"push consumer", 0, push},
 		{"push consumer to another server", 1, push},
 	}
-	s := startSlow(t)
+	s := startSlow(t, wireRate)
 	for _, f := range harness.Sample(t, feeds, len(feeds)) {
 		s.run(f.name, func(s *site) {
 			s.createReplicated("B", f.leader, reports)
@@ -133,18 +133,16 @@ func push(s *site) {
 
 // Two slow streams are flooded, and republish into each other.
 func TestCycleDoesNotDeadlock(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes a minute; package admission tests a cycle of reports")
-	}
-	s := startSlow(t)
-	for leader, name := range []string{"one leader", "two leaders"} {
-		s.run(name, func(s *site) {
+	const n = floodMessages / 4
+	s := startSlow(t, wireRate)
+	for _, leader := range harness.Sample(t, []int{0, 1}, 2) {
+		s.run(fmt.Sprint(leader+1, " leaders"), func(s *site) {
 			s.createReplicated("A", 0, `"max_msgs":100`, republish("A.in.>", "B.copy.>"))
 			s.createReplicated("B", leader, `"max_msgs":100`, republish("B.in.>", "A.copy.>"))
-			s.flood(2, "A.in.x")
-			s.flood(0, "B.in.x")
-			harness.PollFor(s.T, 3*harness.Patience, "all messages and copies", func() bool {
-				return s.last("A")+s.last("B") == 4*floodMessages
+			s.flood(2, "A.in.x", n)
+			s.flood(0, "B.in.x", n)
+			harness.Poll(s.T, "all messages and copies", func() bool {
+				return s.last("A")+s.last("B") == 4*n
 			})
 		})
 	}
@@ -152,7 +150,7 @@ func TestCycleDoesNotDeadlock(t *testing.T) {
 
 // Nothing can slow down the answers to a pull request whose reply subject belongs to a stream.
 func TestUnpacedMessagesAreStoredOrCounted(t *testing.T) {
-	s := startSlow(t)
+	s := startSlow(t, wireRate/4)
 	s.createReplicated("B", 0, reports)
 	s.fill("A")
 	stored := s.listen(s.nc, "stored.>")
