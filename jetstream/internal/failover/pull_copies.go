@@ -38,6 +38,7 @@ type pullList struct {
 type pullCopy struct {
 	reply   string
 	expires int64 // Unix nanoseconds; nanos.Never without an expiry
+	loop    int32 // for the status, which must precede the deliveries for later requests
 	missed  bool  // see markMissed
 }
 
@@ -73,13 +74,13 @@ func (s *Successor) KeepPull(consumer []byte, in *port.Incoming) (done bool) {
 		return false
 	}
 	if len(in.Reply) > 0 {
-		s.addCopy(consumer, in.Reply, expires)
+		s.addCopy(consumer, in.Reply, expires, in.Loop)
 	}
 	return !st.StandsBy()
 }
 
 // addCopy needs the lock. Its arguments are borrowed.
-func (s *Successor) addCopy(consumer, reply []byte, expires int64) {
+func (s *Successor) addCopy(consumer, reply []byte, expires int64, arrived int) {
 	p := &s.pulls
 	if !p.watched {
 		p.watched = true
@@ -106,7 +107,8 @@ func (s *Successor) addCopy(consumer, reply []byte, expires int64) {
 	if len(l.copies) >= 2*l.kept+8 {
 		s.prune(l, 0)
 	}
-	l.copies = append(l.copies, pullCopy{reply: string(reply), expires: expires})
+	loop := s.shard.Env().PullLoop(arrived, s.stream.Handle().Name, string(consumer))
+	l.copies = append(l.copies, pullCopy{reply: string(reply), expires: expires, loop: int32(loop)})
 	s.countCopies(copyBytes + len(reply))
 }
 
@@ -169,7 +171,7 @@ func (s *Successor) answerCopies(at int64, answered map[string]bool) {
 
 func (s *Successor) answerCopy(c pullCopy) {
 	st := s.stream
-	w := output.Waiter{To: c.reply, Loop: s.shard.Env().LoopOf(c.reply)}
+	w := output.Waiter{To: c.reply, Loop: int(c.loop)}
 	st.Out().Add(w.Loop, &port.Outgoing{Place: st.Handle().Account.Place, To: []byte(w.To), Header: []byte(api.StatusLeadershipChange)})
 	st.Out().Owe(w)
 }

@@ -86,10 +86,11 @@ func (s *Successor) readPulls() {
 		return
 	}
 	var pulls []leader.Pull
-	_ = json.Unmarshal(value, &pulls) // a client that is left out waits for its own timeout
+	_ = json.Unmarshal(value, &pulls)          // a client that is left out waits for its own timeout
+	linkLoop := s.shard.Env().Core.Loops() - 1 // these requests have not arrived here, so their clients are on other servers
 	for _, p := range pulls {
 		s.pulls.mu.Lock()
-		s.addCopy([]byte(p.Consumer), p.Reply, cmp.Or(p.Expires, nanos.Never))
+		s.addCopy([]byte(p.Consumer), p.Reply, cmp.Or(p.Expires, nanos.Never), linkLoop)
 		s.pulls.mu.Unlock()
 	}
 	s.group.SetValue(pullsValue, nil)

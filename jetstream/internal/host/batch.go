@@ -1,6 +1,7 @@
 package host
 
 import (
+	"bytes"
 	"encoding/binary"
 	"sync"
 	"sync/atomic"
@@ -252,6 +253,16 @@ func (b *Batch) release() {
 func (i *Item) Parts() (subject, reply, header, payload []byte) {
 	a, b, c := i.SubjectLen, i.SubjectLen+i.ReplyLen, i.SubjectLen+i.ReplyLen+i.HeaderLen
 	return i.Data[:a:a], i.Data[a:b:b], i.Data[b:c:c], i.Data[c:]
+}
+
+// StatusLoop returns the loop for a status that answers the item. For a pull request, that is the loop of the consumer's deliveries.
+func (i *Item) StatusLoop() int {
+	subject, _, _, _ := i.Parts()
+	if !bytes.HasPrefix(subject, []byte(PullPrefix)) {
+		return int(i.Loop)
+	}
+	consumer := subject[bytes.LastIndexByte(subject, '.')+1:]
+	return i.stream.shard.config.Env.PullLoop(int(i.Loop), i.stream.handle.Name, string(consumer))
 }
 
 // Size returns the memory of the item, for limits.

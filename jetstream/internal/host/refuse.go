@@ -67,9 +67,9 @@ func refuse(items []Item, out *output.Queue) (staying []Item) {
 			out.Answer(int(i.Loop), st.refusalPlace(i), reply, body)
 			st.shard.scratch.Return(body)
 		case i.Kind == ItemPull || i.Kind == ItemDirect:
-			out.Add(int(i.Loop), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: []byte(api.StatusTooManyRequests)})
+			out.Add(i.StatusLoop(), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: []byte(api.StatusTooManyRequests)})
 			if i.Kind == ItemPull {
-				out.Add(int(i.Loop), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: pullEnd(payload)})
+				out.Add(i.StatusLoop(), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: pullEnd(payload)})
 			}
 		}
 		if i.Traced != nil {

@@ -75,7 +75,7 @@ func (r handoverPort) RedirectPull(i *host.Item) bool {
 	if handle.Consumer(subject[bytes.LastIndexByte(subject, '.')+1:]) == nil {
 		return false
 	}
-	r.stream.Out().Add(int(i.Loop), &port.Outgoing{Place: handle.Account.Place, To: reply, Header: []byte(api.StatusLeadershipChange)})
+	r.stream.Out().Add(i.StatusLoop(), &port.Outgoing{Place: handle.Account.Place, To: reply, Header: []byte(api.StatusLeadershipChange)})
 	return true
 }
 

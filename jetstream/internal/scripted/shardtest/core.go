@@ -16,7 +16,10 @@ import (
 )
 
 // Message is a message that the server has sent.
-type Message struct{ Reply, Header, Payload string }
+type Message struct {
+	Reply, Header, Payload string
+	Loop                   int
+}
 
 // summary returns the form of a message in an effect:
 //
@@ -76,7 +79,8 @@ func (b *batch) Add(m port.Outgoing) {
 	if p, ok := m.Place.(routePlace); ok {
 		m.To = fmt.Appendf(nil, "%s behind route %d", m.To, p.route)
 	}
-	b.to, b.messages = append(b.to, string(m.To)), append(b.messages, Message{string(m.Reply), string(m.Header), string(m.Payload)})
+	b.to = append(b.to, string(m.To))
+	b.messages = append(b.messages, Message{Reply: string(m.Reply), Header: string(m.Header), Payload: string(m.Payload)})
 	b.trackers = append(b.trackers, m.Tracker)
 	b.places = append(b.places, m.Place)
 }
@@ -85,7 +89,7 @@ func (b *batch) Answer(in port.Place, to, payload []byte) {
 	b.Add(port.Outgoing{Place: in, To: to, Payload: payload})
 }
 
-func (b *batch) Send(_ int, done func()) {
+func (b *batch) Send(loop int, done func()) {
 	s := b.shard
 	s.batches = append(s.batches, func() {
 		for i, m := range b.messages {
@@ -93,6 +97,7 @@ func (b *batch) Send(_ int, done func()) {
 				if b.trackers[i] != nil && !b.places[i].Listening(b.to[i]) {
 					return false
 				}
+				m.Loop = loop
 				s.Last[b.to[i]] = m
 				s.Record("%s: %s", b.to[i], m.summary())
 				return true
