@@ -48,7 +48,9 @@ func TestStepDownKeepsImportedMessages(t *testing.T) {
 			o := options(3)
 			o.Cuttable = true
 			o.Config = importingAccounts + config
-			o.Edit = func(_ int, config string) string { return strings.Replace(config, "cluster { ", "cluster { "+routes, 1) }
+			o.Edit = func(_ int, config string) string {
+				return strings.Replace(config, "cluster { ", "cluster { "+routes, 1)
+			}
 			c := connect(t, harness.StartCluster(t, o), 2)
 			c.name = "S"
 			c.create("")
