@@ -29,8 +29,9 @@ type testCore struct {
 
 	options *Options // nil: those of most tests
 	limits  *AccountLimits
-	events  atomic.Int64 // advisories that JetStream has sent
-	mute    atomic.Bool  // requests of JetStream itself are lost
+	events  atomic.Int64      // advisories that JetStream has sent
+	mute    atomic.Bool       // requests of JetStream itself are lost
+	logged  func(line string) // also gets the warnings and errors of the log; may be nil
 }
 
 // testPlace is an account: patterns with who listens on them.
@@ -219,6 +220,22 @@ func (l testLog) Warnf(format string, args ...any)       { l.line("WRN", format,
 func (l testLog) Errorf(format string, args ...any)      { l.line("ERR", format, args...) }
 func (l testLog) Debugf(format string, args ...any)      {}
 
+// watchedLog passes warnings and errors to a function, which may be nil.
+type watchedLog struct {
+	testLog
+	watch func(line string)
+}
+
+func (l watchedLog) Warnf(format string, args ...any)  { l.problem("WRN", format, args...) }
+func (l watchedLog) Errorf(format string, args ...any) { l.problem("ERR", format, args...) }
+
+func (l watchedLog) problem(level, format string, args ...any) {
+	l.line(level, format, args...)
+	if l.watch != nil {
+		l.watch(fmt.Sprintf(format, args...))
+	}
+}
+
 // start opens JetStream on a disk for the one account.
 func (c *testCore) start(disk vfs.FS) {
 	c.t.Helper()
@@ -226,7 +243,7 @@ func (c *testCore) start(disk vfs.FS) {
 		c.options, c.limits = &Options{Shards: 2, Strict: true, ServerName: "server", MaxPayload: 1 << 20, MaxPending: 64 << 20,
 			MaxMemory: 1 << 30, MaxStorage: 1 << 30}, Unlimited()
 	}
-	js, err := open(*c.options, c, testLog{c.t}, disk)
+	js, err := open(*c.options, c, watchedLog{testLog{c.t}, c.logged}, disk)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -24,6 +24,7 @@ func (js *JetStream) Survey() *survey.JetStream {
 		Domain: o.Domain, Memory: int64(memory), MemoryMax: o.MaxMemory, Storage: int64(storage), StorageMax: o.MaxStorage,
 		APILevel: api.APILevel, APIRequests: calls.Total, APIErrors: calls.Errors, Log: js.engine.Log().Survey(),
 		LostMessages: js.env.Losses.Messages.Load(), Rescues: js.env.Losses.Rescues.Load(),
+		DamagedFiles: js.env.Losses.DamagedFiles.Load(), ReadErrors: js.engine.ReadErrors(),
 		DiscardedLetters: js.env.Losses.Letters.Load(),
 		DroppedMessages:  js.env.Drops.Total.Load(),
 		Backup:           js.uploader.Survey(),

@@ -49,8 +49,9 @@ func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 		Shards: o.Shards, Workers: o.workers(), Memory: js.budget.Free, StateChanged: js.stateChanged, Log: o.log(),
 		RoomBytes: new(o.room(o.MaxStorage)), SpareBytes: o.spare(), Keys: o.CatalogKeys(),
 		Stream: opening.Options, Consumer: js.options.consumerKeys, Logf: log.Warnf,
-		CPUs:    shardCPUs(core),
-		Damaged: js.damaged, // only running shards call it
+		CPUs:        shardCPUs(core),
+		Damaged:     js.damaged, // only running shards call it
+		Unavailable: func(id engine.ID, err error) { js.health.Unavailable(id, err) },
 	})
 	if err != nil {
 		return nil, err

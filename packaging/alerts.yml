@@ -209,7 +209,21 @@ groups:
           summary: "{{ $labels.instance }} has needed data from its peers because of damage"
           description: "The log names the streams. Check the disk of this server, and replace it if the damage recurs."
           runbook: "docs/operations.md#damaged-data"
-      # A start can find losses before the first scrape, so these two also fire for a new series above 0.
+      - alert: PeregrineReadErrors
+        expr: increase(peregrine_store_read_errors_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read stored messages"
+          description: "The log names the stream and the cause. Check the disk and the limit of open files."
+          runbook: "docs/operations.md#damaged-data"
+      # A start can find damage and losses before the first scrape, so these three also fire for a new series above 0.
+      - alert: PeregrineDamage
+        expr: increase(peregrine_store_damage_total[1h]) > 0 or (peregrine_store_damage_total > 0 unless peregrine_store_damage_total offset 1h)
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found damaged data on its disk"
+          description: "The log names the streams and files. Check the disk, and replace it if the damage recurs."
+          runbook: "docs/operations.md#damaged-data"
       - alert: PeregrineMessagesLost
         expr: increase(peregrine_messages_lost_total[1h]) > 0 or (peregrine_messages_lost_total > 0 unless peregrine_messages_lost_total offset 1h)
         labels: {severity: critical}

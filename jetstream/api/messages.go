@@ -75,6 +75,9 @@ type MsgDeleteRequest struct {
 	NoErase bool   `json:"no_erase,omitempty"`
 }
 
+// MessageUnavailable describes the error of a STREAM.MSG.GET that may succeed later.
+const MessageUnavailable = "the message cannot be read from disk"
+
 // MsgGetRequest is the body of STREAM.MSG.GET and DIRECT.GET.
 type MsgGetRequest struct {
 	Seq       uint64     `json:"seq,omitempty"`

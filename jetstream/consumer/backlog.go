@@ -116,7 +116,7 @@ func (c *Consumer) collectBacklog() *backlog {
 		return true
 	})
 	for seq := from; err != nil && seq < c.next; seq++ {
-		if _, pending := c.state.Pending(seq); !pending && !c.msgs.Missing(seq) {
+		if _, pending := c.state.Pending(seq); !pending && c.msgs.Has(seq) {
 			b.add(seq)
 		}
 	}

@@ -167,12 +167,12 @@ func Begin(msgs *store.Messages, f store.Filter, policy DeliverPolicy, seq store
 		}
 		return Start{Next: next}, nil
 	case DeliverLast:
-		found, err := newest(msgs, f)
+		found, err := msgs.Last(f)
 		switch {
-		case found != 0:
+		case !errors.Is(err, store.ErrNotFound):
 			return Start{Next: found}, err
 		case f.All():
-			return Start{Next: end}, err
+			return Start{Next: end}, nil
 		}
 	case DeliverLastPerSubject:
 		found, err := msgs.MultiLast(f, 0, 0, nil)
@@ -182,17 +182,4 @@ func Begin(msgs *store.Messages, f store.Filter, policy DeliverPolicy, seq store
 		return Start{Next: found[0], Bound: st.Last}, err
 	}
 	return Start{Next: first}, nil
-}
-
-// newest returns the last matching sequence, or 0 if there is none.
-func newest(msgs *store.Messages, f store.Filter) (store.Seq, error) {
-	var m store.Message
-	switch err := msgs.LoadLast(f, &m); err {
-	case nil:
-		return m.Seq, nil
-	case store.ErrNotFound:
-		return 0, nil
-	default:
-		return 0, err
-	}
 }

@@ -325,7 +325,7 @@ func (c *Consumer) Purged(now int64) {
 			c.lastAck = now
 		}
 	}
-	c.skip = c.skip.without(c.msgs.Missing)
+	c.skip = c.skip.without(holds{c}.gone)
 	first, _ := c.msgs.Bounds()
 	delivered, floor := c.state.Delivered(), c.state.AckFloor()
 	if before := first - 1; before > delivered.Stream && c.skip.len() == 0 {

@@ -318,7 +318,7 @@ func (c *Consumer) needsByKey(seq store.Seq) bool {
 	}
 	subject, err := c.msgs.Subject(seq)
 	if err != nil {
-		return !c.msgs.Missing(seq)
+		return c.msgs.Has(seq)
 	}
 	return c.deferringKeyOf(seq, subject) != nil
 }

@@ -59,7 +59,7 @@ func (h holds) forget(seq store.Seq) {
 }
 
 // gone reports whether the stream has removed a pending message.
-func (h holds) gone(seq store.Seq) bool { return seq < returnedFirst && h.c.msgs.Missing(seq) }
+func (h holds) gone(seq store.Seq) bool { return seq < returnedFirst && !h.c.msgs.Has(seq) }
 
 // keyed reports whether a pending message takes a place of a key.
 func (h holds) keyed(seq store.Seq) bool {
@@ -112,7 +112,7 @@ func (h holds) keeps(p store.PendingMessage, subject string, now int64) bool {
 func (h holds) restore(seq store.Seq) error {
 	c := h.c
 	subject, err := c.subjectOf(seq)
-	if errors.Is(err, store.ErrNotFound) {
+	if errors.Is(err, store.ErrNotFound) || store.IsLost(err) {
 		subject, err = h.note(seq).subject, nil
 	}
 	switch o := c.keys; {

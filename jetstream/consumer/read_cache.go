@@ -85,7 +85,7 @@ func reuse[T any](old []T, n int) []T {
 // loadListed is load for a consumer with keys. A read from disk includes the first messages of soon.
 func (c *Consumer) loadListed(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
 	switch m := c.keys.cache.find(seq); {
-	case m != nil && m.Seq == seq && !c.msgs.Missing(seq):
+	case m != nil && m.Seq == seq && c.msgs.Has(seq):
 		c.buffer.message = *m
 		return found
 	case m != nil:

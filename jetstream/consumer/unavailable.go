@@ -10,9 +10,9 @@ import (
 // A message that is unavailable is not gone. The consumer keeps its position, and looks again after retryPause.
 const retryPause = int64(250 * time.Millisecond)
 
-// unavailable reports whether err is store.ErrUnavailable, and then asks for another Tick.
+// unavailable reports whether err concerns messages that are neither removed nor lost, and then asks for another Tick.
 func (c *Consumer) unavailable(err error) bool {
-	is := err != nil && errors.Is(err, store.ErrUnavailable)
+	is := err != nil && !errors.Is(err, store.ErrNotFound) && !store.IsLost(err)
 	c.retrying = c.retrying || is
 	return is
 }

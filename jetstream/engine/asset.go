@@ -278,10 +278,11 @@ func streamDir(id ID) string { return path.Join(streamsDir, fmt.Sprintf("%016x",
 func consumerName(id ID) string { return fmt.Sprintf("%016x", uint64(id)) }
 
 // files returns the location of a stream's files.
-func (e *Engine) files(id ID, o *StreamOptions) store.Files {
+func (s *Shard) files(id ID, o *StreamOptions) store.Files {
+	e := s.engine
 	return store.Files{FS: e.fs, Dir: path.Join(streamDir(id), messagesDir), Compress: o.Compress, Keys: o.Keys,
 		Random: e.options.Random, FlushBytes: o.FlushBytes, DirectBytes: cmp.Or(o.DirectBytes, directLeast), CacheBytes: o.CacheBytes, Logf: e.options.Logf,
-		Foreground: e.options.Scheduler != nil}
+		Foreground: e.options.Scheduler != nil, ReadFailed: func(err error) { s.damage.readFailed(id, err) }}
 }
 
 // consumerFiles returns the location of a consumer's files. Consumers without keys share it.

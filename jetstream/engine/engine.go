@@ -29,6 +29,7 @@ type Engine struct {
 	snapshotWaits atomic.Bool   // writing the catalog's files waits until the log has its changes
 	catalogNeeded atomic.Bool   // the log or a new group waits for that writing
 	erased        atomic.Bool   // files contain erased messages, see erasures
+	readErrors    atomic.Uint64 // see ReadErrors
 	jobsDone      atomic.Uint64 // see Progress
 	room          diskRoom
 	memory        memoryTotals

@@ -42,9 +42,9 @@ type unfiled struct {
 
 // newMessages returns the store of a stream without a folder. The identity follows from numbers
 // that a replay knows.
-func (e *Engine) newMessages(id ID, o *StreamOptions) (*store.Messages, error) {
-	identity := xxhash.Sum64(little.AppendUint64(little.AppendUint64(nil, e.catalog.identity), uint64(id)))
-	return store.New(o.Options, e.files(id, o), identity)
+func (s *Shard) newMessages(id ID, o *StreamOptions) (*store.Messages, error) {
+	identity := xxhash.Sum64(little.AppendUint64(little.AppendUint64(nil, s.engine.catalog.identity), uint64(id)))
+	return store.New(o.Options, s.files(id, o), identity)
 }
 
 // add records that the folder of a stream has to be made.

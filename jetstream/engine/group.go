@@ -316,6 +316,14 @@ func (m *groupMachine) Apply(e raft.Entry) (done bool) {
 	default:
 		c.applyPaced(e, nil)
 	}
+	if c.err != nil && store.IsTransient(c.err) {
+		if g.misreadAt == e.Index {
+			g.retry.cause = c.err
+		}
+		g.misreadAt = e.Index
+		g.reload()
+		return false
+	}
 	if c.err != nil && c.misread && g.repairs() && g.misreadAt != e.Index { // the reload finds a damaged index
 		g.misreadAt = e.Index
 		g.reload()

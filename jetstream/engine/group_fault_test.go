@@ -158,6 +158,13 @@ func TestDamagedMessageIsNeverReplicated(t *testing.T) {
 				g.Stream().Messages.Remove(1) // a wrong conclusion
 			})
 		},
+		"backup": func(c *cluster, m *member) {
+			p := m.g.Stream().Messages.Pin(0)
+			defer p.Release()
+			if _, _, err := p.NextMessages(nil, nil); err == nil {
+				c.t.Fatal("the message can be read")
+			}
+		},
 		"scrub": func(c *cluster, m *member) {
 			o := &m.n.e.options
 			o.ScrubRate, o.ScrubRest = 1<<30, time.Second

@@ -141,6 +141,13 @@ func (g *Group) startReload() {
 		return
 	}
 	g.enter(reloadRunning)
+	if cause := g.retry.cause; cause != nil {
+		g.retry.cause = nil
+		g.planRetry(cause)
+		if g.state == reloadBackoff {
+			return
+		}
+	}
 	st.busy = true
 	_, synced := g.host.positions()
 	job := &reloadJob{group: g, journal: g.journal, synced: synced, upTo: g.reloadTo, last: g.last,
@@ -259,26 +266,29 @@ func (j *reloadJob) finish() {
 // storing entries and voting meanwhile.
 type reloadRetry struct {
 	at       int64 // of the next attempt; 0: advance has not set it yet
-	failures uint8 // in a row
+	failures uint8 // in a row, up to quickRetries
+	cause    error // a read has failed again after a reload, so the next reload begins with a pause
 }
 
 const (
 	retryPause = int64(1e9)
-	retriesMax = 60
+	// A reload reads all indexes of the stream. So after quickRetries failures, the pause grows to longRetryPause.
+	quickRetries   = 60
+	longRetryPause = 10 * retryPause
 )
 
 // planRetry schedules another reload, unless the replica has to stop. Only a replica that has stopped can free the log
 // without a checkpoint.
 func (g *Group) planRetry(err error) {
 	r := &g.retry
-	if errors.Is(failure(err), raft.ErrLostState) || errors.Is(err, ErrVersion) || r.failures == retriesMax ||
+	if errors.Is(failure(err), raft.ErrLostState) || errors.Is(err, ErrVersion) ||
 		g.stream.keepsLog() && g.host.logWaits(g.stream) {
 		return
 	}
 	if r.failures == 0 {
 		g.host.logf("engine: group %d cannot reload, and tries again: %v", g.spec.Group, err)
 	}
-	*r = reloadRetry{failures: r.failures + 1}
+	*r = reloadRetry{failures: min(r.failures+1, quickRetries)}
 	g.enter(reloadBackoff)
 	_ = g.raft.Transfer(0) // it may not lead, or have no successor
 	g.touch()
@@ -287,8 +297,12 @@ func (g *Group) planRetry(err error) {
 // awaitRetry ends the pause before the next attempt.
 func (g *Group) awaitRetry(now int64) {
 	r := &g.retry
-	if r.at == 0 || r.at > now+retryPause {
-		r.at = now + retryPause
+	pause := retryPause
+	if r.failures == quickRetries {
+		pause = longRetryPause
+	}
+	if r.at == 0 || r.at > now+pause {
+		r.at = now + pause
 	}
 	if now >= r.at {
 		g.enter(reloadDue)

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"errors"
 	"runtime"
 	"strings"
 	"syscall"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"peregrine/jetstream/store"
-	"peregrine/raft"
 	"peregrine/vfs"
 )
 
@@ -134,12 +132,50 @@ func TestReloadIsRepeatedAfterAFailure(t *testing.T) {
 	}
 }
 
-func TestFailingReloadEndsInAStop(t *testing.T) {
-	c, m, _ := withoutDescriptors(t)
-	c.run(2 * time.Minute)
-	if !errors.Is(m.stopped, syscall.EMFILE) || errors.Is(m.stopped, raft.ErrLostState) {
-		t.Fatal(m.stopped)
+func TestReloadOutlastsALongOutage(t *testing.T) {
+	c, m, mend := withoutDescriptors(t)
+	c.commit(1, c.publish(1, 10))
+	c.run(10 * time.Minute)
+	mend()
+	c.run(time.Minute)
+	if m.stopped != nil || m.replaced != 1 {
+		t.Fatalf("%d reloads, stopped by %v", m.replaced, m.stopped)
 	}
+	c.agree(1)
+}
+
+// The reloads of a follower succeed, but the read for a purge fails each time. It pauses between its attempts, and does not stop.
+func TestFollowerOutlastsFailedReadsOfAnEntry(t *testing.T) {
+	var failing *member
+	c := newCluster(t, 1, func(c *cluster) {
+		c.hook = func(n *node) vfs.Hook {
+			return func(call vfs.Call) (fault vfs.Fault) {
+				applying := failing != nil && n == failing.n && !failing.g.reloading()
+				if applying && call.Op == vfs.OpRead && strings.HasSuffix(call.Name, ".blk") {
+					fault.Err = syscall.EIO
+				}
+				return fault
+			}
+		}
+	})
+	c.history = nil
+	c.create(1)
+	c.commit(1, c.publish(100, 1000))
+	c.agree(1)
+	m := c.follower(1)
+	m.n.do(m.g.wantCheckpoint)
+	c.run(time.Minute)
+	failing = m
+	c.commit(1, func(g *Group) {
+		_, err := g.Stream().Messages.Compact(5)
+		must(t, err)
+	})
+	c.run(10 * time.Second)
+	if m.stopped != nil || m.replaced < 3 || m.replaced > 12 {
+		t.Fatalf("%d reloads, stopped by %v", m.replaced, m.stopped)
+	}
+	failing = nil
+	c.agree(1)
 }
 
 // The shard does not visit a former leader while that waits for a quorum. Its application hears of the commit all the same.

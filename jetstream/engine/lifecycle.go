@@ -35,7 +35,7 @@ func (s *Shard) CreateStream(meta []byte, o StreamOptions, done func(*StreamAsse
 		return
 	}
 	var err error
-	if st.Messages, err = s.engine.newMessages(st.id, &o); err != nil {
+	if st.Messages, err = s.newMessages(st.id, &o); err != nil {
 		done(nil, err)
 		return
 	}

@@ -266,7 +266,7 @@ func (p *opening) openStream(x *entry, logged commitlog.Position) {
 	o := e.options.Stream(x.id, x.meta)
 	st := s.newStream(x.id, x.meta, o)
 	o.Options.Log = &st.asset
-	files := e.files(x.id, &o)
+	files := s.files(x.id, &o)
 	var report *store.Report
 	there, err := store.Exists(files)
 	switch {
@@ -274,7 +274,7 @@ func (p *opening) openStream(x *entry, logged commitlog.Position) {
 	case there:
 		st.Messages, report, err = store.Open(o.Options, files)
 	case logged != 0 && (e.missing(files.Dir) || e.removeEmpty(files.Dir)):
-		st.Messages, err = e.newMessages(x.id, &o)
+		st.Messages, err = s.newMessages(x.id, &o)
 		report = &store.Report{Position: uint64(logged)}
 	default: // see I2
 		err = fmt.Errorf("engine: nothing in %s: %w", files.Dir, ErrCorrupt)

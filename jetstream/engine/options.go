@@ -79,10 +79,13 @@ type Options struct {
 	ScrubRate int64
 	// ScrubRest is the time between two rounds. The default is an hour.
 	ScrubRest time.Duration
-	// Damaged, if set, is called on the goroutine of a shard for damage that a round
-	// has found. At that time the damage is fenced. For damage of the log, checkpoints
-	// were requested that make the damaged records unnecessary.
+	// Damaged, if set, is called on the goroutine of a shard for damage that a round or a reader
+	// has found, once for each block file. Messages that are lost through it may follow in a call
+	// without Errors. For damage of the log, checkpoints were requested that make the damaged records unnecessary.
 	Damaged func(Damage)
+	// Unavailable, if set, is called on the goroutine of a shard after an I/O error in a read of a stream's blocks,
+	// at most once a minute for each shard.
+	Unavailable func(stream ID, err error)
 	// Random is the source of keys and identities. The default is crypto/rand.
 	Random io.Reader
 	// Scheduler is for simulations. If it is set, the engine starts no goroutine and reads no
@@ -118,6 +121,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Damaged == nil {
 		o.Damaged = func(Damage) {}
+	}
+	if o.Unavailable == nil {
+		o.Unavailable = func(ID, error) {}
 	}
 	if o.Logf == nil {
 		o.Logf = func(string, ...any) {}

@@ -122,10 +122,10 @@ func (h shardHost) saveLoss(st *StreamAsset) {
 	h.s.put(&x)
 }
 
-func (h shardHost) files(id ID, o *StreamOptions) store.Files { return h.s.engine.files(id, o) }
+func (h shardHost) files(id ID, o *StreamOptions) store.Files { return h.s.files(id, o) }
 
 func (h shardHost) newMessages(id ID, o *StreamOptions) (*store.Messages, error) {
-	return h.s.engine.newMessages(id, o)
+	return h.s.newMessages(id, o)
 }
 
 func (h shardHost) diskFull() bool { return h.s.DiskFull() }

@@ -23,7 +23,7 @@ func (p *opening) openGroup(x *entry, logged commitlog.Position) {
 	var raftState []byte
 	var report *store.Report
 	var err error
-	there := logged == 0 || !e.missing(e.files(x.id, &g.options).Dir)
+	there := logged == 0 || !e.missing(s.files(x.id, &g.options).Dir)
 	switch {
 	case o.Memory:
 		c, _ = g.emptyContent()

@@ -123,7 +123,7 @@ func (s *Shard) runScrub(a *asset, j *store.Job, sc *store.Scrub, done func()) {
 		if a.groupOf() != nil {
 			lost = len(sc.Lost) // other replicas have these messages
 		}
-		s.engine.options.Damaged(Damage{a.id, sc.Damage[damage:], sc.Lost[lost:]})
+		s.damage.report(Damage{a.id, sc.Damage[damage:], sc.Lost[lost:]})
 		if g := a.groupOf(); g != nil {
 			g.scrubbed()
 		}

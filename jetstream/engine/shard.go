@@ -103,6 +103,7 @@ type Shard struct {
 	saver       catalogSaver
 	noted       Mark // mark of the newest change of the catalog
 	scrubs      scrubber
+	damage      damageWatch
 	forgets     erasures
 	starved     []*asset // assets whose jobs wait for disk space
 	disk        diskWatch
@@ -131,6 +132,7 @@ func newShard(e *Engine, index int) *Shard {
 	s := &Shard{engine: e, index: index, bell: park.NewBell(), streams: map[ID]*StreamAsset{}, consumers: map[ID]*ConsumerAsset{}}
 	s.groups.shard, s.reclaimer.shard, s.scrubs.shard, s.forgets.shard = s, s, s, s
 	s.folders.shard, s.saver.shard, s.memory.shard = s, s, s
+	s.damage = damageWatch{shard: s, reported: map[string]int64{}}
 	s.divisor = limitDivisor(e.options.Shards, e.options.Memory())
 	return s
 }
@@ -279,6 +281,7 @@ func (s *Shard) Step(now int64) (more bool) {
 	s.settle(now)
 	s.memory.balance(now)
 	s.clean()
+	s.damage.step(now)
 	s.work()
 	s.saver.step(now)
 	s.syncs.request(s)

@@ -71,6 +71,10 @@ func (l *Link) settleDoubt(m *api.StoredMsg, now int64) {
 func (l *Link) compare(body []byte, now int64) {
 	var r api.MsgGetResponse
 	err := json.Unmarshal(body, &r)
+	if r.Error != nil && r.Error.Description == api.MessageUnavailable { // that says nothing about the origin's history
+		l.again(now)
+		return
+	}
 	if l.progress.Doubt != (progress.Doubt{}) {
 		l.settleDoubt(r.Message, now)
 		return

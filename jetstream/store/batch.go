@@ -40,6 +40,8 @@ func (s *Messages) used() error {
 func (s *Messages) endBatch() error {
 	b := s.batch
 	s.batch = batch{}
+	s.searcher.prepared = s.prepared
+	defer func() { s.searcher.prepared = false }()
 	for seq := b.first; seq <= b.last && s.options.Limits.MaxMsgsPerSubject > 0; seq++ {
 		at, slot, err := s.locate(seq)
 		if errors.Is(err, ErrNotFound) || s.replayer.missed(err) {
@@ -49,10 +51,10 @@ func (s *Messages) endBatch() error {
 			return s.stop(err)
 		}
 		if err := s.enforceSubject(s.subjects.FindString(at.nameOf(slot))); err != nil {
-			return err
+			return s.stop(err)
 		}
 	}
-	return s.enforceTotals()
+	return s.stopOnError(s.enforceTotals())
 }
 
 // Recovered ends a replay. It removes the messages of an incomplete batch. From then on,

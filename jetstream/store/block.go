@@ -163,7 +163,7 @@ func (l blockList) lastChunk() *chunk {
 // columns.
 func (s *Messages) locate(seq Seq) (*block, int, error) {
 	if s.disk != nil && s.lost.Contains(uint64(seq)) {
-		return nil, 0, fmt.Errorf("store: load %d: lost: %w", seq, ErrCorrupt)
+		return nil, 0, &LostError{seq, seq}
 	}
 	if seq < s.first || seq > s.last || s.msgs == 0 {
 		return nil, 0, ErrNotFound
@@ -197,6 +197,24 @@ func (s *Messages) load(b *block, slot int, m *Message) error {
 
 // raw returns the bytes of a slot's record. They are borrowed.
 func (s *Messages) raw(b *block, slot int) ([]byte, error) {
+	record, err := s.tryRaw(b, slot)
+	if err != nil {
+		return nil, s.unreadable(b, err)
+	}
+	return record, nil
+}
+
+// tryRaw is raw for a caller that can do without the record. So a replica does not reload after an error.
+func (s *Messages) tryRaw(b *block, slot int) ([]byte, error) {
+	record, err := s.readRecord(b, slot)
+	if err != nil && s.disk != nil {
+		s.files.reportDamage(b.key(), b.first+Seq(slot), err)
+	}
+	return record, err
+}
+
+// readRecord verifies the checksum of a record that comes from disk, because some callers use only its time.
+func (s *Messages) readRecord(b *block, slot int) ([]byte, error) {
 	from, to := b.record(slot)
 	c := b.chunkAt(from)
 	if c.direct != nil {
@@ -208,23 +226,25 @@ func (s *Messages) raw(b *block, slot int) ([]byte, error) {
 			return record, nil
 		}
 		s.spend(stepsRead)
+		var m Message
 		var err error
 		if record, ok := s.cache.mapped(s.scratch.record[:0], b, c, from, to); ok {
 			s.scratch.record = record
-			return record, nil
+			if recordOf(record, &m, s.identity) == nil && m.Seq == b.first+Seq(slot) {
+				return record, nil
+			}
 		}
 		s.spend(stepsChunk)
 		if records, err = s.cache.chunkBytes(b, c); err != nil {
-			var m Message
 			record, err := sparedRecords(err, b.file, c.place, from-c.start, to-c.start)
-			if recordOf(record, &m, s.identity) != nil {
-				return nil, s.unreadable(b, err)
+			if recordOf(record, &m, s.identity) != nil || m.Seq != b.first+Seq(slot) {
+				return nil, err
 			}
 			return record, nil
 		}
 	}
 	if int(to-c.start) > len(records) || to-from < recordMin {
-		return nil, s.unreadable(b, fmt.Errorf("store: load %d: block %d at %d: %w", b.first+Seq(slot), b.id, from, ErrCorrupt))
+		return nil, fmt.Errorf("store: load %d: block %d at %d: %w", b.first+Seq(slot), b.id, from, ErrCorrupt)
 	}
 	return records[from-c.start : to-c.start : to-c.start], nil
 }

@@ -43,7 +43,7 @@ func keyOfName(name string) (k fileKey, ok bool) {
 
 // blockFolder is the blockSource on the local disk. It also creates and removes the files. Any goroutine may use it.
 type blockFolder struct {
-	files  *Files                      // only FS and Dir, which never change
+	files  *Files                      // only FS, Dir and ReadFailed, which never change
 	failed *atomic.Pointer[failedSync] // holds the first one, or nil
 }
 
@@ -58,9 +58,9 @@ func (f blockFolder) path(file fileKey) string { return path.Join(f.files.Dir, f
 func (f blockFolder) open(file fileKey, flag vfs.Flag) (blockReader, error) {
 	opened, err := f.files.FS.Open(f.path(file), flag)
 	if err != nil {
-		return nil, readError(err)
+		return nil, f.files.readError(err)
 	}
-	return localFile{opened}, nil
+	return localFile{opened, f.files}, nil
 }
 
 // create opens a file for aligned writes. The name of a new file is durable after a sync of the folder.
@@ -114,19 +114,24 @@ func (f blockFolder) removeGarbage(list []garbage) error {
 }
 
 // localFile is the blockReader of a blockFolder. Only such a file can be mapped, or read from the page cache without waiting.
-type localFile struct{ vfs.File }
+type localFile struct {
+	vfs.File
+	files *Files
+}
 
 func (f localFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := f.File.ReadAt(p, off)
-	return n, readError(err)
+	return n, f.files.readError(err)
 }
 
-// readError marks the error of a read as ErrUnavailable, unless it shows that the data are gone or damaged.
-func readError(err error) error {
+// readError marks the error of a read as ErrUnavailable and reports it, unless it shows that the data are gone or damaged.
+func (f *Files) readError(err error) error {
 	if err == nil || err == io.EOF || isBroken(err) {
 		return err
 	}
-	return unavailableError{err}
+	err = unavailableError{err}
+	f.report(err)
+	return err
 }
 
 // unavailableError is ErrUnavailable with the text of its cause.

@@ -103,7 +103,7 @@ const loadsMax = 2
 func (s *Messages) ShedColumns() { s.cache.shedColumns() }
 
 func (cc *chunkCache) shedColumns() {
-	if cc == nil || cc.stream.busy != nil {
+	if cc == nil || cc.stream.busy != nil || cc.stream.paused {
 		return
 	}
 	for _, b := range cc.stream.blocks {

@@ -165,7 +165,6 @@ func (co *compactor) compactJob(blocks []*block) *Job {
 	c := &compaction{id: first.id, bind: s.identity, limit: s.options.ChunkBytes, first: first.first}
 	for _, b := range blocks {
 		if err := s.columns(b); err != nil {
-			s.files.Logf("store: compact: %v", err)
 			co.fail(b, err)
 			co.share = 0
 			return nil
@@ -232,7 +231,9 @@ func (c *compaction) run(j *Job) (err error) {
 	defer w.release()
 	k := &packer{c: c, w: w}
 	for i := range c.parts {
-		if err := k.part(j, &c.parts[i]); err != nil {
+		p := &c.parts[i]
+		if err := k.part(j, p); err != nil {
+			j.files.reportDamage(fileKey{p.id, p.generation}, p.first, err)
 			return err
 		}
 	}
@@ -401,7 +402,6 @@ func (co *compactor) compacted(c *compaction) {
 	}
 	fresh := garbage{file: c.file(), wipe: c.wipe}
 	if c.broken != nil {
-		s.files.Logf("store: compact: %v", c.broken)
 		s.blockFiles.addGarbage(fresh)
 		for _, p := range c.parts {
 			co.fail(p.b, c.broken)

@@ -41,6 +41,9 @@ type Files struct {
 	Foreground bool
 	// Logf, if set, receives messages for operators.
 	Logf func(format string, args ...any)
+	// ReadFailed, if set, receives the failed reads of blocks, on any goroutine, and must not block. err is ErrUnavailable,
+	// or a BlockError. After a BlockError the owner should run ScrubAround, because readers wait for its result.
+	ReadFailed func(err error)
 }
 
 func (f Files) withDefaults() Files {
@@ -96,6 +99,7 @@ type blockFile struct {
 	dirty      bool        // written since its last sync
 	bad        bool        // a part cannot be read, so the block is not compacted
 	postponed  bool        // a part was unavailable, so the block is not compacted before the next Trim
+	incomplete bool        // both its columns and some records are damaged, see rebuildColumns
 	heal       bool        // must be rewritten without its damaged parts
 	file       blockReader // for reading; nil if not open
 	bare       bool        // file was opened with vfs.Direct, so reads must be aligned

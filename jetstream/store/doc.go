@@ -151,8 +151,10 @@
 //	                           on. The failed change may be in the log: whether it
 //	                           happened is open until the next start.
 //	a block cannot be read     The call answers ErrUnavailable, and may be repeated. Compaction
-//	now                        waits for the next Trim. Only a change that is logged already
-//	                           stops the stream: a purge, RemoveSet, or a removal by limits.
+//	now                        waits for the next Trim. A replica stops within a removal, and
+//	                           reloads. Other streams continue, see prepare.go.
+//	a read finds damage        Files.ReadFailed receives it. Without replicas, the error is also
+//	                           ErrUnavailable until a scrub has decided, see failure.go.
 //	one state is bad           The other copy is used, the next checkpoint writes both.
 //	both states are bad        Open answers ErrCorrupt and changes nothing.
 //	columns are bad            They are made again from records.

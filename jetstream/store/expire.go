@@ -159,12 +159,13 @@ func (ex *expiry) expireAge(from *Seq, cutoff, future int64, limit int) (more bo
 }
 
 // strikeTimed is Messages.strike for a message with a TTL, which also leaves the timer wheel. Only its record has its deadline.
+// If that cannot be read, the whole wheel is searched.
 func (ex *expiry) strikeTimed(b *block, slot int) error {
 	s, seq := ex.stream, uint64(b.first+Seq(slot))
 	var m Message
-	unread := s.load(b, slot, &m)
-	if unread != nil && (s.options.Log != nil || !isBroken(unread)) { // a replay needs nothing else of a damaged message
-		return unread
+	raw, unread := s.tryRaw(b, slot)
+	if unread == nil {
+		unread = recordOf(raw, &m, s.identity)
 	}
 	deadline, timed := m.deadline()
 	if err := s.strike(b, slot); err != nil {

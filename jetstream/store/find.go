@@ -169,8 +169,11 @@ func (se *searcher) sequenceFromTime(t int64) (Seq, error) {
 		from, failed := 0, error(nil)
 		if b.ordered {
 			from = sort.Search(b.slots, func(slot int) bool {
-				at, err := se.timeFrom(b, slot)
-				failed = errors.Join(failed, err)
+				if failed != nil {
+					return true
+				}
+				var at int64
+				at, failed = se.timeFrom(b, slot)
 				return at >= t
 			})
 		}
@@ -180,11 +183,11 @@ func (se *searcher) sequenceFromTime(t int64) (Seq, error) {
 				continue
 			}
 			s.spend(stepsNode)
-			raw, err := s.raw(b, slot)
+			at, err := se.timeFrom(b, slot)
 			if err != nil {
 				return 0, err
 			}
-			if recordTime(raw) >= t {
+			if at >= t {
 				return b.first + Seq(slot), nil
 			}
 		}
@@ -195,18 +198,27 @@ func (se *searcher) sequenceFromTime(t int64) (Seq, error) {
 	return s.last + 1, nil
 }
 
-// timeFrom returns the timestamp of the first record at or after a slot.
+// damagedRunMax is the number of adjacent damaged records that a search by time passes over. Each costs a read of its chunk.
+const damagedRunMax = 8
+
+// timeFrom returns the timestamp of the first intact record at or after a slot.
 func (se *searcher) timeFrom(b *block, slot int) (int64, error) {
 	s := se.stream
-	seq := Seq(s.deleted.NextAbsent(uint64(max(b.first+Seq(slot), s.first))))
-	if seq >= b.next() {
-		return b.maxTime, nil
+	seq := max(b.first+Seq(slot), s.first)
+	for damaged := 0; ; damaged++ {
+		seq = Seq(s.deleted.NextAbsent(uint64(seq)))
+		if seq >= b.next() {
+			return b.maxTime, nil
+		}
+		raw, err := s.raw(b, int(seq-b.first))
+		if err == nil {
+			return recordTime(raw), nil
+		}
+		if !isDamage(err) || !s.standalone() || damaged == damagedRunMax {
+			return 0, err
+		}
+		seq++
 	}
-	raw, err := s.raw(b, int(seq-b.first))
-	if err != nil {
-		return 0, err
-	}
-	return recordTime(raw), nil
 }
 
 // nextMatch returns the first matching sequence at or after from.
@@ -327,7 +339,9 @@ func (se *searcher) walkBack(seq Seq, steps int) (Seq, error) {
 		if b, slot = s.blocks.slotOf(seq); b == nil {
 			return 0, nil
 		}
-		if err := s.columns(b); err != nil {
+		if err := s.columns(b); se.skips(err) {
+			return 0, nil
+		} else if err != nil {
 			return 0, err
 		}
 		if b.ix.subject[slot]&slotAbsent == 0 {

@@ -79,6 +79,7 @@ type replayer struct {
 	rebind  uint64 // turns the sum of that record into one of this stream
 	hole    bool   // records are missing since the last message
 	holed   bool   // records are missing
+	foreign bool   // the records come from another replica
 	remains bool   // see remains.go
 }
 
@@ -115,7 +116,7 @@ func (re *replayer) replay(kind uint8, payload []byte) error {
 		if re.remains {
 			return nil
 		}
-		return s.applyLimits(l)
+		return s.stopOnError(s.applyLimits(l))
 	}
 	return re.replayNumbers(kind, payload)
 }

@@ -79,9 +79,7 @@ func (s *Messages) enforceSubject(v *subject) error {
 		if err == nil {
 			err = s.drop(first, ByLimit)
 		}
-		if err != nil {
-			return s.stop(err)
-		}
+		return err
 	}
 	return nil
 }
@@ -90,7 +88,7 @@ func (s *Messages) enforceSubject(v *subject) error {
 func (s *Messages) shorten(v *subject, n uint64) error {
 	name, err := s.Subject(v.last)
 	if err != nil {
-		return s.stop(err)
+		return err
 	}
 	found := withRoom(s, []Seq(nil), int(n))
 	err = s.searcher.search(Filter{literals: []string{name}}, v.oldest(), v.last, func(_ *block, _ int, seq Seq) bool {
@@ -101,10 +99,7 @@ func (s *Messages) shorten(v *subject, n uint64) error {
 	for i := 0; i < len(found) && err == nil; i++ {
 		err = s.drop(found[i], ByLimit)
 	}
-	if err != nil {
-		return s.stop(err)
-	}
-	return nil
+	return err
 }
 
 func (s *Messages) enforceTotals() error {
@@ -112,9 +107,9 @@ func (s *Messages) enforceTotals() error {
 	if l.Discard == DiscardNew {
 		return nil // a full stream refuses new messages instead
 	}
-	for (l.MaxMsgs > 0 && s.msgs > uint64(l.MaxMsgs)) || (l.MaxBytes > 0 && s.bytes > uint64(l.MaxBytes)) {
+	for l.evicts(s.msgs, s.bytes) {
 		if err := s.drop(s.first, ByLimit); err != nil {
-			return s.stop(err)
+			return err
 		}
 	}
 	s.checkLimits()
@@ -157,16 +152,23 @@ func (s *Messages) Stopped() error { return s.stopped }
 func (s *Messages) Limits() Limits { return s.options.Limits }
 
 // SetLimits changes the limits and applies them at once. The next Expire applies
-// the age.
+// the age. After ErrUnavailable the former limits stay in force, but some messages may be removed.
 func (s *Messages) SetLimits(l Limits) error {
 	if s.stopped != nil {
 		return s.stopped
 	}
-	if s.options.Log != nil {
-		s.scratch.log = appendLimits(s.scratch.log[:0], &l)
-		s.options.Log.Append(logLimits, s.scratch.log, nil)
+	record := func() {
+		if s.options.Log != nil {
+			s.scratch.log = appendLimits(s.scratch.log[:0], &l)
+			s.options.Log.Append(logLimits, s.scratch.log, nil)
+		}
 	}
-	return s.applyLimits(l)
+	old := s.options.Limits
+	err := s.removeLogged(record, func() error { return s.applyLimits(l) })
+	if errors.Is(err, ErrUnavailable) {
+		s.options.Limits = old
+	}
+	return err
 }
 
 func (s *Messages) applyLimits(l Limits) error {

@@ -60,6 +60,12 @@ func (s *Messages) Missing(seq Seq) bool {
 	return seq < s.first || seq > s.last || s.deleted.Contains(uint64(seq))
 }
 
+// Has reports whether a message exists: it is neither missing nor lost. Has never reads the disk.
+func (s *Messages) Has(seq Seq) bool {
+	s.spend(stepsLink)
+	return s.exists(seq)
+}
+
 // NextHeader returns the sequence of the first message at or after from that has a
 // header block. Blocks without headers cost nothing. Errors: ErrNotFound, and those
 // of loading columns.

@@ -29,6 +29,7 @@ type Messages struct {
 
 	batch     batch       // the batch that is being stored or replayed
 	removing  *seqset.Set // messages that the current change has removed, for the log
+	prepared  bool        // see Prepared
 	stopped   error
 	scratch   scratch
 	residence residence // of a stream in memory
@@ -96,7 +97,7 @@ func (s *Messages) Append(m *Message) (Seq, error) {
 
 // AppendAt stores m at m.Seq, which must be after the last message. Sequences
 // between them count as removed. Limits may remove old messages but do not refuse
-// m. Errors: ErrSequence, ErrTooLarge, ErrStopped.
+// m. Errors: ErrSequence, ErrTooLarge, ErrUnavailable, ErrStopped.
 func (s *Messages) AppendAt(m *Message) error {
 	if s.stopped != nil {
 		return s.stopped
@@ -118,8 +119,11 @@ func (s *Messages) insert(m *Message) error {
 // arrive adds a message whose record has size bytes. If onDisk is set, the record
 // is already on disk, and onDisk adds its chunk to the last block.
 func (s *Messages) arrive(m *Message, size int, header bool, onDisk func()) error {
+	v, err := s.subjectFor(m, s.reported(size, header))
+	if err != nil {
+		return err
+	}
 	s.pass(m.Seq - 1)
-	v := s.subjects.Insert(m.Subject)
 	back := uint32(chainNone)
 	if v.count > 0 {
 		back = uint32(min(m.Seq-v.last, chainFar))
@@ -142,9 +146,26 @@ func (s *Messages) arrive(m *Message, size int, header bool, onDisk func()) erro
 	}
 	s.checkChange(v)
 	if s.batch.last == 0 {
-		return s.enforce(v)
+		return s.stopOnError(s.enforce(v))
 	}
 	return s.used()
+}
+
+// subjectFor returns the subject of a new message of a reported size, and adds it if necessary. It first loads the columns of
+// the messages that limits will remove. After an error nothing has changed.
+func (s *Messages) subjectFor(m *Message, size uint64) (*subject, error) {
+	l := &s.options.Limits
+	single := s.batch.last == 0
+	if single && l.evicts(s.msgs+1, s.bytes+size) && s.standalone() {
+		if err := s.prepareTotals(1, size); err != nil {
+			return nil, err
+		}
+	}
+	v := s.subjects.Insert(m.Subject)
+	if single && l.MaxMsgsPerSubject > 0 && v.count >= uint64(l.MaxMsgsPerSubject) && s.standalone() {
+		return v, s.prepareFirst(v)
+	}
+	return v, nil
 }
 
 // blockFor writes a message's record to the end of the last block, logs it and
@@ -226,7 +247,7 @@ func (s *Messages) slotReported(b *block, slot int) uint64 {
 }
 
 // State returns a summary of the stream. Errors: those of reading the first
-// message's time.
+// message's time, in a replica. Other streams report the oldest time of its block instead.
 func (s *Messages) State() (State, error) {
 	st := State{
 		Msgs: s.msgs, Bytes: s.bytes, First: s.first, Last: s.last,
@@ -240,6 +261,11 @@ func (s *Messages) State() (State, error) {
 	}
 	var err error
 	st.FirstTime, err = s.timeOf(s.first)
+	if err != nil && s.standalone() {
+		b, _ := s.blocks.slotOf(s.first)
+		st.FirstTime = b.minTime
+		return st, nil
+	}
 	return st, err
 }
 
@@ -287,7 +313,14 @@ func (s *Messages) columns(b *block) error {
 		return nil
 	}
 	s.spend(stepsColumn * uint64(b.slots))
-	return s.unreadable(b, s.cache.loadColumns(b))
+	err := s.cache.loadColumns(b)
+	if s.disk != nil && isDamage(err) {
+		s.files.reportDamage(b.key(), b.first, err)
+		if s.standalone() {
+			err = s.repairer.rebuildColumns(b, err)
+		}
+	}
+	return s.unreadable(b, err)
 }
 
 // nameOf returns the subject of a slot. The block's columns must be loaded.

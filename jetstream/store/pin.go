@@ -195,6 +195,7 @@ func (p *Pin) appendChunk(dst []byte) ([]byte, error) {
 	}
 	records, err := p.read(b)
 	if err != nil {
+		p.stream.files.reportDamage(fileKey{b.id, b.generation}, b.first, err)
 		return dst, err
 	}
 	b.chunks[0], b.chunks = pinnedChunk{}, b.chunks[1:]

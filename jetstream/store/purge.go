@@ -14,8 +14,8 @@ type Purge struct {
 	Keep   uint64 // number of newest matching messages to keep
 }
 
-// Purge removes messages and returns their number. Errors: ErrStopped, and read
-// errors.
+// Purge removes messages and returns their number. Errors: ErrStopped; ErrUnavailable, after
+// which a purge of millions of messages may be partly done.
 func (s *Messages) Purge(p Purge) (uint64, error) {
 	if s.stopped != nil {
 		return 0, s.stopped
@@ -38,7 +38,9 @@ func (s *Messages) Purge(p Purge) (uint64, error) {
 // for each. Keep applies to the newest of all matching messages, also those
 // beyond limit.
 func (s *Messages) purge(p Purge, limit Seq) (uint64, error) {
+	s.searcher.prepared = s.prepared
 	doomed, err := s.searcher.doomed(p, limit)
+	s.searcher.prepared = false
 	if err != nil || doomed.Len() == 0 {
 		return 0, err
 	}
@@ -56,7 +58,7 @@ func (s *Messages) purge(p Purge, limit Seq) (uint64, error) {
 	return doomed.Len(), nil
 }
 
-// doomed finds the messages up to limit that a purge removes.
+// doomed finds the messages up to limit that a purge removes, and loads their columns.
 func (se *searcher) doomed(p Purge, limit Seq) (*seqset.Set, error) {
 	s := se.stream
 	doomed, left := &seqset.Set{}, s.msgs
@@ -72,7 +74,7 @@ func (se *searcher) doomed(p Purge, limit Seq) (*seqset.Set, error) {
 			return doomed, nil
 		case v.count == 2 && v.last > limit && v.first < firstStale:
 			doomed.Add(uint64(v.first), uint64(v.first))
-			return doomed, nil
+			return doomed, s.prepareFirst(v)
 		}
 	}
 	err := se.search(p.Filter, s.first, limit, func(_ *block, _ int, seq Seq) bool {
@@ -97,13 +99,15 @@ func (s *Messages) Compact(seq Seq) (uint64, error) {
 	if seq <= s.first && seq <= s.last {
 		return 0, nil
 	}
-	s.log(logCompact, uint64(seq))
-	s.allowPauses()
-	n, err := s.compact(seq)
-	if err != nil {
-		return n, s.stop(err)
+	if err := s.prepareCompact(seq); err != nil {
+		return 0, err
 	}
-	return n, nil
+	before := s.msgs
+	err := s.removeLogged(func() { s.log(logCompact, uint64(seq)) }, func() error {
+		_, err := s.compact(seq)
+		return err
+	})
+	return before - s.msgs, err
 }
 
 func (s *Messages) compact(seq Seq) (uint64, error) {
@@ -179,12 +183,12 @@ func (s *Messages) truncate(seq Seq) error {
 	}
 	s.expiry.ageFrom = min(s.expiry.ageFrom, s.first)
 	if b, slot, err := s.locate(seq); err == nil {
-		raw, err := s.raw(b, slot)
+		at, err := s.searcher.timeFrom(b, slot)
 		if err != nil {
 			return err
 		}
-		s.lastTime = recordTime(raw)
-	} else if err != ErrNotFound {
+		s.lastTime = at
+	} else if err != ErrNotFound && !IsLost(err) {
 		return err
 	}
 	return nil

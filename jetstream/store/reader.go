@@ -60,6 +60,16 @@ type piece struct {
 // was removed or its block was compacted in the meantime. In that case, request
 // a new View.
 func (r *Reader) Load(v *View, m *Message) error {
+	err := r.load(v, m)
+	if err != nil && v.cold != nil {
+		r.piece = nil // the next attempt must read the disk again
+		r.chunk = nil
+		v.cold.files.reportDamage(v.cold.key, v.seq, err)
+	}
+	return err
+}
+
+func (r *Reader) load(v *View, m *Message) error {
 	if v.cold == nil {
 		if err := recordOf(v.record, m, v.bind); err != nil || m.Seq != v.seq {
 			return fmt.Errorf("store: load %d: %w", v.seq, ErrCorrupt)

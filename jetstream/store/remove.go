@@ -14,7 +14,7 @@ func (s *Messages) Remove(seq Seq) error { return s.removeOne(seq, false) }
 func (s *Messages) Erase(seq Seq) error { return s.removeOne(seq, true) }
 
 // RemoveSet removes the existing messages of a set and logs this as one change.
-// Errors: ErrStopped, and read errors.
+// Errors: ErrStopped; ErrUnavailable, after which some of the messages may be removed.
 func (s *Messages) RemoveSet(set *seqset.Set) error {
 	if s.stopped != nil {
 		return s.stopped
@@ -30,11 +30,7 @@ func (s *Messages) RemoveSet(set *seqset.Set) error {
 	if there.Len() == 0 {
 		return nil
 	}
-	s.logSet(there)
-	if err := s.removeAll(there); err != nil {
-		return s.stop(err)
-	}
-	return nil
+	return s.removeLogged(func() { s.logSet(there) }, func() error { return s.removeAll(there) })
 }
 
 // OnRemoved sets Options.Removed.

@@ -1,9 +1,6 @@
 package store
 
-import (
-	"errors"
-	"math"
-)
+import "math"
 
 // LogLost is the kind of the log record for messages that were found damaged. Such a record, like
 // a reference, is true only for the files of one store.
@@ -37,17 +34,6 @@ func (cp *checkpointer) takeAttachment(r *reader) {
 	if len(r.b) > 4 && little.Uint32(r.b) == magicAttachment {
 		cp.attached, r.b = r.b[4:], nil
 	}
-}
-
-// unreadable tells the log of a stream with replicas about a failed read, and returns err.
-func (s *Messages) unreadable(b *block, err error) error {
-	if log, ok := s.options.Log.(groupLog); ok && err != nil && !errors.Is(err, ErrNotFound) {
-		if s.disk != nil {
-			s.repairer.suspect = b.first
-		}
-		log.Unreadable(err, isBroken(err))
-	}
-	return err
 }
 
 // Relog makes the stream write its later records to another log, which must know the same positions.
@@ -99,12 +85,14 @@ func (re *replayer) replayFor(from Origin) hooks {
 	s := re.stream
 	h := hooks{s.options.Log, s.pace, s.offload}
 	s.options.Log, s.pace, s.offload, re.rebind = nil, from.Pace, nil, from.Identity^s.identity
+	re.foreign = true
 	return h
 }
 
 func (re *replayer) restore(h hooks) {
 	s := re.stream
 	s.options.Log, s.pace, s.offload, re.rebind = h.log, h.pace, h.offload, 0
+	re.foreign = false
 }
 
 // copyRecord copies the record that is being replayed, and binds its sum to this stream.

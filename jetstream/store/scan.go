@@ -101,7 +101,9 @@ func (se *searcher) scan(f Filter, from, to Seq, budget uint64, visit func(b *bl
 		if b.ix == nil {
 			wasted += stepsColumn * uint64(b.slots)
 		}
-		if err := s.columns(b); err != nil {
+		if err := s.columns(b); se.skips(err) {
+			continue
+		} else if err != nil {
 			return 0, err
 		}
 		slot, end := int(from-b.first), int(min(Seq(b.slots), to-b.first+1))

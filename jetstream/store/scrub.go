@@ -191,7 +191,6 @@ func (p *scrubbed) check(j *Job, f blockReader, kind uint8, at address, want pla
 func (rp *repairer) scrubbed(sc *Scrub, p *scrubbed) {
 	s := rp.stream
 	if p.trouble != nil {
-		s.files.Logf("%v", p.trouble)
 		sc.Trouble = append(sc.Trouble, p.trouble)
 	}
 	b := p.b
@@ -199,26 +198,23 @@ func (rp *repairer) scrubbed(sc *Scrub, p *scrubbed) {
 		return // the stream does not use that file any more
 	}
 	if p.indexBad != nil {
-		rp.note(sc, p.indexBad)
+		rp.noteBlock(sc, b, p.indexBad)
 		if err := rp.reindex(sc, b); err != nil {
-			rp.failScrub(err)
+			rp.failScrub(sc, err)
 			return
 		}
 	}
 	lost := &seqset.Set{}
 	for i := range p.chunks {
 		if c := &p.chunks[i]; c.bad != nil {
-			rp.note(sc, c.bad)
+			rp.noteBlock(sc, b, c.bad)
 			err := rp.soundColumns(sc, b)
-			if b.ix == nil && !b.indexDue && errors.Is(err, ErrUnavailable) { // nothing has changed, so the next round does the rest
-				sc.Trouble = append(sc.Trouble, err)
-				break
-			}
 			if err == nil {
 				err = rp.fenceChunk(b, c, lost)
 			}
 			if err != nil {
-				rp.failScrub(err)
+				rp.tellLost(sc, lost)
+				rp.failScrub(sc, err)
 				return
 			}
 			b.heal, b.bad = true, false
@@ -232,11 +228,14 @@ func (rp *repairer) scrubbed(sc *Scrub, p *scrubbed) {
 }
 
 // failScrub handles damage that could not be fenced.
-func (rp *repairer) failScrub(err error) {
+func (rp *repairer) failScrub(sc *Scrub, err error) {
 	s := rp.stream
-	if err == errIncomplete {
+	switch {
+	case err == errIncomplete:
 		s.refiller().Incomplete()
-	} else {
+	case errors.Is(err, ErrUnavailable): // the next scrub does the rest
+		sc.Trouble = append(sc.Trouble, err)
+	default:
 		s.stop(err)
 	}
 }
@@ -248,13 +247,17 @@ func (rp *repairer) note(sc *Scrub, err error) {
 	sc.Damage = append(sc.Damage, err)
 }
 
+// noteBlock records the damage of a block in the Scrub. The owner logs it, unless a reader has reported the same file.
+func (rp *repairer) noteBlock(sc *Scrub, b *block, err error) {
+	sc.Damage = append(sc.Damage, &BlockError{File: rp.stream.blockFiles.path(b), Seq: b.first, Err: err})
+}
+
 // tellLost logs and reports the fenced messages. They must be in the log because a
 // replay needs the same messages for the limits to remove the same ones.
 func (rp *repairer) tellLost(sc *Scrub, lost *seqset.Set) {
 	s := rp.stream
 	lost.Each(0, uint64(firstStale), func(r seqset.Range) bool {
 		s.log(logLost, r.First, r.Last)
-		s.files.Logf("store: %s: messages %d to %d are lost", s.files.Dir, r.First, r.Last)
 		sc.Lost = append(sc.Lost, r)
 		return true
 	})
@@ -270,7 +273,7 @@ func (rp *repairer) soundColumns(sc *Scrub, b *block) error {
 	if err == nil || !isBroken(err) {
 		return err
 	}
-	rp.note(sc, err)
+	rp.noteBlock(sc, b, err)
 	return rp.reindex(sc, b)
 }
 
@@ -367,41 +370,47 @@ func (rp *repairer) reindex(sc *Scrub, b *block) error {
 		s.cache.dropColumns(b) // they would hide the messages
 		return errIncomplete
 	}
-	return rp.recount(sc)
+	return rp.recount(sc, b)
 }
 
 // remake rebuilds a block's columns from its records and requests that they are
 // written.
 func (rp *repairer) remake(b *block) error {
 	s := rp.stream
+	ix, end, err := rp.scanBlock(b)
+	if err != nil {
+		return err
+	}
+	b.incomplete = false
 	b.indexDue, s.stale = true, true
 	s.flusher.due(b)
-	ix, end := &columns{}, uint32(0)
-	for _, c := range b.chunks {
-		if err := rp.scanChunk(b, ix, c, &end); err != nil && !isBroken(err) {
-			return err
-		}
-	}
 	return s.adopt(b, ix, end)
 }
 
 // recount counts all subjects and messages again. This is necessary when a block
 // has lost both records and columns, because nothing else tells which messages are
-// missing.
-func (rp *repairer) recount(sc *Scrub) error {
+// missing. remade is that block. If another block cannot be read, the counts stay as they are.
+func (rp *repairer) recount(sc *Scrub, remade *block) error {
 	s := rp.stream
+	incomplete := []*block{remade}
+	for _, b := range s.blocks {
+		err := s.columns(b)
+		if isBroken(err) {
+			rp.noteBlock(sc, b, err)
+			incomplete = append(incomplete, b)
+			err = rp.remake(b)
+		}
+		if err != nil {
+			for _, b := range incomplete {
+				b.indexDue = false
+				s.cache.dropColumns(b) // they would hide the messages
+			}
+			return err
+		}
+	}
 	s.subjects.Clear()
 	s.bytes, s.msgs = 0, 0
 	for _, b := range s.blocks {
-		if err := s.columns(b); err != nil {
-			if !isBroken(err) {
-				return err
-			}
-			rp.note(sc, err)
-			if err := rp.remake(b); err != nil {
-				return err
-			}
-		}
 		s.countSubjects(b)
 	}
 	var known []seqset.Range

@@ -23,6 +23,7 @@ type searcher struct {
 	memo       []uint8 // see chooser
 	candidates []*subject
 	seqs       []Seq
+	prepared   bool // see skips
 }
 
 // treeBudget returns the steps that the tree gets beside a scan of so many. It gets fewer,

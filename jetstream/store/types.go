@@ -40,7 +40,7 @@ var (
 	// place.
 	ErrCorrupt = errors.New("store: corrupt")
 	// ErrUnavailable means that a block cannot be read now, for example for lack of file
-	// descriptors. Its messages are neither gone nor damaged, and a later call may succeed.
+	// descriptors. Its messages are neither removed nor lost, and a later call may succeed.
 	// Each method that reads a block may return it.
 	ErrUnavailable = errors.New("store: unavailable")
 	// ErrStopped rejects every change after a failed write or sync. Reading is

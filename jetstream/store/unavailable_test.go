@@ -79,6 +79,7 @@ func TestReadersDuringAnOutage(t *testing.T) {
 			defer p.Done()
 			return p.Load([]View{v}, &m)
 		}),
+		"Compact":     func(s *Messages) error { _, err := s.Compact(5); return err },
 		"Remove":      func(s *Messages) error { return s.Remove(5) },
 		"Erase":       func(s *Messages) error { return s.Erase(5) },
 		"expiry, TTL": expire,
@@ -113,6 +114,9 @@ func TestReadersDuringAnOutage(t *testing.T) {
 	}
 	for name, read := range readers {
 		for _, columns := range []bool{false, true} {
+			if columns && (name == "Remove" || name == "Erase" || name == "Compact") {
+				continue // they need no record
+			}
 			s, disk := outageStream(t, 60, columns)
 			disk.Down.Store(true)
 			err := read(s)
@@ -130,11 +134,11 @@ func TestReadersDuringAnOutage(t *testing.T) {
 	}
 }
 
-// A change that is in the log cannot be left half done. Its error must not invite another attempt.
+// A leader's change cannot be left half done. Its error must not invite another attempt.
 func TestLoggedChangeStopsDuringAnOutage(t *testing.T) {
 	s, disk := outageStream(t, 0, false)
 	disk.Down.Store(true)
-	_, err := s.Compact(5)
+	err := s.ReplayFrom(Origin{}, logCompact, []byte{5})
 	if !errors.Is(err, outage.Err) || errors.Is(err, ErrUnavailable) || s.Stopped() == nil || errors.Is(s.Stopped(), ErrUnavailable) {
 		t.Errorf("%v; stopped: %v", err, s.Stopped())
 	}

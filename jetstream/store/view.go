@@ -83,19 +83,22 @@ func SharedView(s *Messages, seq Seq) (View, bool) {
 // Views appends views of the matching messages at or after from to out, up to its
 // capacity, without reading the messages from disk. It returns the sequence at
 // which to continue; if there are no more messages, that is the one after the last
-// message. Errors: LostError if a message at from was lost that may have matched,
+// message. Errors: LostError if a message was lost that may have been the first match,
 // and errors of loading columns.
 func (s *Messages) Views(f Filter, from Seq, out []View) ([]View, Seq, error) {
 	from, to := max(from, s.first), s.last
+	var gap error // the lost messages after to
 	if s.disk != nil && s.lost.Len() > 0 {
 		if lost, ok := s.lostBetween(from, 0).(*LostError); ok {
 			if lost.First <= from {
 				return out, from, lost
 			}
 			to = lost.First - 1
+			gap = lost
 		}
 	}
 	next := max(to+1, from)
+	before := len(out)
 	err := s.searcher.search(f, from, to, func(b *block, slot int, seq Seq) bool {
 		if len(out) == cap(out) {
 			next = seq
@@ -104,7 +107,14 @@ func (s *Messages) Views(f Filter, from Seq, out []View) ([]View, Seq, error) {
 		out = append(out, s.view(b, slot))
 		return true
 	})
-	return out, next, err
+	if err != nil {
+		clear(out[before:])
+		return out[:before], from, err
+	}
+	if len(out) == before && next > to {
+		return out, next, gap // an empty result without an error would mean the end of the stream
+	}
+	return out, next, nil
 }
 
 // view returns the place of a slot's record.

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 
@@ -17,8 +18,7 @@ func (s *Stream) change(op *Op, out *Effects) (seq store.Seq, n uint64, err erro
 		s.applied = AppendOp(s.applied, op)
 	}
 	if op.Rollup != api.RollupNone || len(op.Scheduler) > 0 {
-		// A crash during a pause would leave the message beside those that it replaces.
-		s.messages.Unpaused(func() { seq, n, err = s.Apply(op, out) })
+		seq, n, err = s.applyReplacing(op, out)
 	} else {
 		seq, n, err = s.Apply(op, out)
 	}
@@ -29,9 +29,29 @@ func (s *Stream) change(op *Op, out *Effects) (seq store.Seq, n uint64, err erro
 	return seq, n, err
 }
 
+// applyReplacing is Apply for a message that replaces others. Neither a failed read nor a crash during a pause may leave the
+// message beside them.
+func (s *Stream) applyReplacing(op *Op, out *Effects) (seq store.Seq, n uint64, err error) {
+	var purges [2]Op
+	var filters [2]store.Filter
+	plan := store.Plan{Purges: appendFilters(filters[:0], appendReplaced(purges[:0], op, 0))}
+	refused := s.messages.Prepared(plan, func() {
+		s.messages.Unpaused(func() { seq, n, err = s.Apply(op, out) })
+	})
+	return seq, n, cmp.Or(refused, err)
+}
+
+// appendFilters appends the filters of purges.
+func appendFilters(dst []store.Filter, purges []Op) []store.Filter {
+	for i := range purges {
+		dst = append(dst, store.NewFilter(string(purges[i].Subject)))
+	}
+	return dst
+}
+
 // Apply applies an operation, also one that another replica has decided. seq is the
-// sequence of the stored message; n is the number of removed messages. An error means
-// that the store has stopped, and that the stream accepts no more changes.
+// sequence of the stored message; n is the number of removed messages. An error other than store.ErrUnavailable
+// means that the store has stopped, and that the stream accepts no more changes.
 func (s *Stream) Apply(op *Op, out *Effects) (seq store.Seq, n uint64, err error) {
 	switch op.Kind {
 	case OpStore:
@@ -174,13 +194,25 @@ func (s *Stream) applyConfigure(op *Op, out *Effects) error {
 	if err := s.adopt(c); err != nil {
 		return err
 	}
-	if limits := Limits(c); limits != s.messages.Limits() {
-		if err := s.messages.SetLimits(limits); err != nil {
-			return err
-		}
+	if err := s.applyLimits(op.Time); err != nil {
+		return err
 	}
 	s.reconfigured(old, out)
 	return nil
+}
+
+// applyLimits gives the store the limits of the configuration. If the store cannot read now, Tick tries again.
+func (s *Stream) applyLimits(now int64) error {
+	limits := Limits(s.config)
+	if limits == s.messages.Limits() {
+		return nil
+	}
+	err := s.messages.SetLimits(limits)
+	if r := s.postpone(err, now); r != nil {
+		r.limits = true
+		return nil
+	}
+	return err
 }
 
 // reconfigured applies the changes of the configuration other than limits.

@@ -320,10 +320,22 @@ func (s *Stream) commit(b *atomicBatch, end bool, now int64, out *Effects) (ack 
 		op.Rollup, op.Scheduler = api.RollupNone, nil
 		batch.add(s)
 	}
-	if err := s.messages.Together(len(ops.list)); err != nil {
+	plan := store.Plan{Batch: len(ops.list), Purges: appendFilters(nil, purges), Message: func(i int) store.Message {
+		op := &ops.list[i]
+		return store.Message{Subject: op.Subject, Header: op.Header, Payload: op.Payload}
+	}}
+	if err := s.messages.Prepared(plan, func() { ack = s.applyBatch(ops.list, purges, last, out) }); err != nil {
 		return refuse(api.ErrStreamStoreFailed.WithError(err))
 	}
-	for _, list := range [][]Op{ops.list, purges} {
+	return ack
+}
+
+// applyBatch stores the messages of a batch, which end at the sequence last, and then removes the messages that they replace.
+func (s *Stream) applyBatch(ops, purges []Op, last store.Seq, out *Effects) (ack api.PubAck) {
+	if err := s.messages.Together(len(ops)); err != nil {
+		return refuse(api.ErrStreamStoreFailed.WithError(err))
+	}
+	for _, list := range [][]Op{ops, purges} {
 		for i := range list {
 			seq, _, err := s.change(&list[i], out)
 			if ack.Seq = max(ack.Seq, uint64(seq)); err != nil {

@@ -13,9 +13,15 @@ import (
 // messages, so a replica that does not lead can answer gets with it.
 func ReadOnly(messages *store.Messages) *Stream { return &Stream{messages: messages} }
 
-// unreadable reports whether an error of the store leaves open whether a message exists.
-func unreadable(err error) bool {
-	return err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrCorrupt)
+// unreadable reports whether an error of the store concerns a message that may exist, or that is lost.
+func unreadable(err error) bool { return err != nil && !errors.Is(err, store.ErrNotFound) }
+
+// ReadError returns the answer to STREAM.MSG.GET after a failed read.
+func ReadError(err error) *api.Error {
+	if store.IsLost(err) {
+		return api.ErrStreamGeneral.With("the message was lost to damage on disk")
+	}
+	return api.ErrStreamGeneral.With(api.MessageUnavailable)
 }
 
 // notFound returns the status for a direct get that has found no message.
@@ -33,7 +39,7 @@ func (s *Stream) Find(r *api.MsgGetRequest) (store.View, *api.Error) {
 	}
 	v, err := s.find(r)
 	if unreadable(err) {
-		return store.View{}, api.ErrStreamGeneral.With("the message cannot be read from disk")
+		return store.View{}, ReadError(err)
 	}
 	if err != nil {
 		return store.View{}, api.ErrNoMessageFound.Err()

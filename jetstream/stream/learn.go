@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -25,6 +26,7 @@ type learning struct {
 	next, last store.Seq
 	window     store.Seq // first sequence of the duplicate window
 	now        int64
+	postponed  bool // a failed read has interrupted startLearning, so Unlearnt repeats it
 
 	schedules map[string]learntSchedule // by subject
 	fired     map[string]int64          // next times of schedules that have fired, by their subjects
@@ -46,6 +48,15 @@ const (
 // startLearning finds out whether there is anything to learn, and where the duplicate
 // window begins.
 func (s *Stream) startLearning(now int64) error {
+	s.learning = learning{}
+	err := s.findWindow(now)
+	if errors.Is(err, store.ErrUnavailable) {
+		s.learning = learning{stage: learnWindow, now: now, postponed: true}
+	}
+	return err
+}
+
+func (s *Stream) findWindow(now int64) error {
 	msgs, _ := s.messages.Held()
 	first, last := s.messages.Bounds()
 	if msgs == 0 {
@@ -131,6 +142,15 @@ const learnBytes = 512 << 10
 // appends none, learning is complete.
 func (s *Stream) Unlearnt(out []store.View) ([]store.View, error) {
 	l := &s.learning
+	if l.postponed {
+		now := l.now
+		if err := s.startLearning(now); err != nil {
+			return out, err
+		}
+		if !s.Learning() {
+			s.recallIDs(now)
+		}
+	}
 	for bytes := 0; l.stage != learned && len(out) < cap(out) && bytes < learnBytes; {
 		seq, err := s.messages.NextHeader(l.next)
 		if err = ignoreMissing(err); err != nil {

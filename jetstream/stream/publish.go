@@ -104,6 +104,7 @@ func (s *Stream) carryOut(ack *api.PubAck, out *Effects) {
 	seq, _, err := s.change(&s.op, out)
 	if err != nil {
 		*ack = refuse(api.ErrStreamStoreFailed.WithError(err))
+		s.unavailable = errors.Is(err, store.ErrUnavailable)
 	}
 	ack.Seq = uint64(seq)
 }

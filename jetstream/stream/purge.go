@@ -75,13 +75,13 @@ func (s *Stream) applyPurge(filter string, below store.Seq, keep uint64, now int
 		s.tellRemovals(now) // before the purge, so that consumers count only the messages that are left
 	}
 	n, err := s.messages.Purge(p)
+	if whole && n > 0 { // also if a failed read has interrupted the purge
+		s.tellPurge(now)
+	}
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
 		return n, err
 	}
-	switch {
-	case whole && n > 0:
-		s.tellPurge(now)
-	case !whole:
+	if !whole {
 		s.tellPassed(cmp.Or(filter, ">"), p.Filter, now)
 	}
 	return n, nil

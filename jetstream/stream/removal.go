@@ -131,8 +131,14 @@ func (s *Stream) tellPurge(now int64) {
 	}
 }
 
+// MessagesLost informs the consumers that the store has given up damaged messages.
+func (s *Stream) MessagesLost(now int64) {
+	s.tellRemovals(now)
+	s.tellPurge(now)
+}
+
 func ignoreMissing(err error) error {
-	if errors.Is(err, store.ErrNotFound) {
+	if err == nil || errors.Is(err, store.ErrNotFound) || store.IsLost(err) {
 		return nil
 	}
 	return err

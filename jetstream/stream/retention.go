@@ -153,6 +153,7 @@ func (s *Stream) Sweep(now int64, most int, out *Effects) (more bool, err error)
 		return false, nil
 	}
 	var gone seqset.Set
+	begun := *w
 	for ; most > 0 && s.retries == nil; most-- {
 		s.messages.Spend(2)
 		seq, err := s.messages.Next(w.filter, w.next)
@@ -178,6 +179,10 @@ func (s *Stream) Sweep(now int64, most int, out *Effects) (more bool, err error)
 	}
 	if gone.Len() > 0 {
 		_, _, err = s.change(&Op{Kind: OpRemoveSet, Time: now, Payload: gone.Append(nil)}, out)
+		if s.postpone(err, now) != nil {
+			*w = begun
+			return false, nil
+		}
 	}
 	return w.active && s.retries == nil, err
 }

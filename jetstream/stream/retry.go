@@ -17,6 +17,7 @@ type retries struct {
 	at      int64
 	settled seqset.Set // messages for Settled
 	advance bool       // advanceSchedules has missed a schedule
+	limits  bool       // applyLimits has failed
 }
 
 // postpone returns the list for work that has failed with err, or nil if another attempt would not help.
@@ -48,6 +49,10 @@ func (s *Stream) retry(now int64, out *Effects) (err error) {
 		}
 		return err == nil
 	})
+	if r.limits && err == nil {
+		err = s.applyLimits(now)
+		s.tellRemovals(now)
+	}
 	if r.advance {
 		s.advanceSchedules(now)
 	}

@@ -254,9 +254,10 @@ func (s *Stream) fire(due dueAt, now int64, out *Effects, bytes *int) bool {
 	}
 	header := producedHeader(content.Header, scheduler, next, ttl, rollup)
 	*bytes += len(header) + len(content.Payload)
+	s.unavailable = false
 	ack, _ := s.Publish(&Message{Subject: target, Header: header, Payload: content.Payload, Sourced: true}, now, out)
 	if e := ack.Error; e != nil && (e.Code == api.ErrInsufficientResources || e.Code == api.ErrAccountResourcesExceeded ||
-		e.Code == api.ErrNoLimits) {
+		e.Code == api.ErrNoLimits || s.unavailable) {
 		return false
 	}
 	out.noteRefusal(ack.Error)

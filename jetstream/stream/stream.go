@@ -57,11 +57,12 @@ type Stream struct {
 	ids     ids
 	lastID  []byte // message id of the last message; empty if it had none
 
-	learning  learning
-	sweep     sweep
-	batches   batches
-	schedules schedules
-	retries   *retries // nil: no work waits for an unavailable message
+	learning    learning
+	sweep       sweep
+	batches     batches
+	schedules   schedules
+	unavailable bool     // the store has refused a message because of a failed read; see fire
+	retries     *retries // nil: no work waits for an unavailable message
 
 	removals removals
 
@@ -96,6 +97,9 @@ func New(o Options, now int64) (*Stream, error) {
 	s.messages.OnRemoved(s.removed)
 	s.recallBatches(now)
 	err := s.startLearning(now)
+	if s.learning.postponed {
+		err = nil
+	}
 	if !s.Learning() {
 		s.recallIDs(now)
 	}

@@ -21,6 +21,9 @@ tests:
       - {series: 'peregrine_replicated_streams_degraded{instance="b"}', values: 0x10 1x20}
       - {series: 'peregrine_repairs_total{instance="a"}', values: 0x10 1x20}
       - {series: 'peregrine_repairs_total{instance="b"}', values: 3x30}
+      - {series: 'peregrine_store_damage_total{instance="a"}', values: 0x10 1x20}
+      - {series: 'peregrine_store_read_errors_total{instance="a"}', values: 0x15 9x15}
+      - {series: 'peregrine_store_read_errors_total{instance="b"}', values: 9x30}
       - {series: 'peregrine_messages_lost_total{instance="a"}', values: 0x10 4x20}
       - {series: 'peregrine_messages_lost_total{instance="b"}', values: 0x30}
       - {series: 'peregrine_rescues_total{instance="a"}', values: _x10 1x20}
@@ -42,6 +45,8 @@ tests:
           - {labels: '{alertname="PeregrineNoLeader", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineReplicaBehind", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineRepairs", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineDamage", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineReadErrors", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineMessagesLost", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineRescue", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineCopyHasGap", instance="a"}', value: 1}

@@ -22,6 +22,8 @@ type JetStream struct {
 	LostMessages, Rescues uint64
 	DiscardedLetters      uint64 // see port.Losses
 	DroppedMessages       uint64 // see port.Drops
+	// DamagedFiles counts the reports of damage on disk, and ReadErrors the reads of blocks that have failed with an I/O error.
+	DamagedFiles, ReadErrors uint64
 
 	Disk     *Disk   // nil if the file system does not tell
 	Backup   *Backup // nil without one

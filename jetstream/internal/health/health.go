@@ -135,7 +135,17 @@ func (r *Registry) Damaged(d engine.Damage) {
 	if d.ID != 0 {
 		where = r.name(d.ID).String()
 	}
-	r.log.Errorf("JetStream found damage on disk in %s: %v (see docs/operations.md#damaged-data)", where, errors.Join(d.Errors...))
+	if len(d.Errors) > 0 {
+		r.log.Errorf("JetStream found damage on disk in %s: %v (see docs/operations.md#damaged-data)", where, errors.Join(d.Errors...))
+	}
+	for _, lost := range d.Lost {
+		r.log.Errorf("JetStream %s: messages %d to %d are lost (see docs/operations.md#messages-are-lost)", where, lost.First, lost.Last)
+	}
+}
+
+// Unavailable logs a read of a stream that has failed with an I/O error.
+func (r *Registry) Unavailable(id engine.ID, err error) {
+	r.log.Warnf("JetStream %s cannot read messages, and keeps trying: %v (see docs/operations.md#damaged-data)", r.name(id), err)
 }
 
 // Fail records that the server can store nothing any more.

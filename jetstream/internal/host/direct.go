@@ -30,7 +30,8 @@ type directGet struct {
 	to        []byte
 	loop      int
 	found     []stream.Found
-	witnessed bool // see GetGuard
+	before    store.Seq // the last message that was sent; a found one may have been removed or lost during its read
+	witnessed bool      // see GetGuard
 }
 
 // serveDirect starts a direct get.
@@ -180,6 +181,9 @@ func (d *directGet) read(found []stream.Found, more bool) {
 		views[i] = found[i].View
 	}
 	d.stream.ReadForGet(views, func(msgs []store.Message, err error) {
+		if d.get.Batch && store.IsLost(err) {
+			err = nil // a batch has the other messages
+		}
 		if err != nil || d.interrupted() {
 			d.send([]byte(statusUnreadable), nil)
 			return
@@ -211,7 +215,8 @@ func (d *directGet) sendMessage(f *stream.Found, m *store.Message) {
 	scratch, origin := &d.stream.shard.scratch, d.stream.origin(m)
 	header := scratch.Take()
 	if d.get.Batch {
-		header = api.AppendDirectBatch(header, m.Header, &origin, f.Pending, uint64(f.Before))
+		header = api.AppendDirectBatch(header, m.Header, &origin, f.Pending, uint64(d.before))
+		d.before = m.Seq
 	} else {
 		header = api.AppendDirect(header, m.Header, &origin)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/port"
@@ -126,27 +127,32 @@ func (st *Stream) ReadForGet(views []store.View, done func([]store.Message, erro
 		reader, size = new(store.Reader), size+chunkBytes
 	}
 	g.reading += size
-	epoch, failure := st.epoch, new(error)
-	st.Read(reads.Job{Reader: reader, Views: views, Failure: failure, Done: func(msgs []store.Message) {
+	r := &retriedRead{stream: st, epoch: st.epoch, views: views, deadline: st.shard.leaders.Now() + int64(scrubTimeout)}
+	r.done = func(msgs []store.Message) {
 		g.reading -= size
 		switch {
-		case reader == nil || st.epoch != epoch || !st.stores():
+		case reader == nil || st.epoch != r.epoch || !st.stores():
 		case popular:
 			st.asset.Keep(&views[0], reader.Chunk())
 		default:
 			messages.Warm(&views[0], reader.Chunk())
 			st.asset.Measure()
 		}
-		done(msgs, st.unreadable(views, msgs, *failure))
-	}})
+		done(msgs, st.unreadable(views, msgs, r.failure))
+	}
+	st.Read(reads.Job{Reader: reader, Views: views, Failure: &r.failure, Done: r.finish})
 }
 
+// scrubTimeout is the time for which a get waits for the scrub of a damaged block.
+const scrubTimeout = 2 * time.Second
+
 // unreadable returns failure if a read has missed a message that the stream still has. A client must not take such a
-// message for removed. Only a stream without replicas gives up a damaged message.
+// message for removed. If the missed messages are lost, the result is a store.LostError.
 func (st *Stream) unreadable(views []store.View, msgs []store.Message, failure error) error {
-	if failure == nil || !st.grouped && (errors.Is(failure, store.ErrCorrupt) || !st.stores()) {
+	if !st.grouped && !st.stores() {
 		return nil
 	}
+	var lost error
 	for i := range msgs {
 		if msgs[i].Seq != 0 {
 			continue
@@ -154,9 +160,11 @@ func (st *Stream) unreadable(views []store.View, msgs []store.Message, failure e
 		if !st.stores() {
 			return failure
 		}
-		if _, err := st.asset.Messages.View(views[i].Seq()); !errors.Is(err, store.ErrNotFound) {
+		if _, err := st.asset.Messages.View(views[i].Seq()); store.IsLost(err) {
+			lost = err
+		} else if !errors.Is(err, store.ErrNotFound) {
 			return failure
 		}
 	}
-	return nil
+	return lost
 }

@@ -9,17 +9,23 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// retryPause is the time between two attempts to read a message that is unavailable.
-const retryPause = 250 * time.Millisecond
+const (
+	// retryPause is the time between two attempts to read a message that is unavailable.
+	retryPause = 250 * time.Millisecond
+	// scrubPause is the first pause after damage. The scrub of a block usually ends within it.
+	scrubPause = 25 * time.Millisecond
+)
 
-// A retriedRead is a job whose caller takes a message that was not read for gone. So it ends only when no message that exists
-// is unavailable. A stream with replicas needs no attempts, because its leader steps down and reloads.
+// A retriedRead is a job whose caller takes a message that was not read for gone. So it ends only when it has read all messages
+// that still exist. A damaged message exists until the engine has scrubbed its block. A stream with replicas needs no attempts,
+// because its leader steps down and reloads.
 type retriedRead struct {
 	stream    *Stream
 	epoch     Epoch
 	views     []store.View
 	done      func([]store.Message)
 	abandoned func() bool // may be nil
+	deadline  int64       // of a get, which waits only for a scrub; 0 for other reads
 
 	failure error           // of the last attempt
 	msgs    []store.Message // of all attempts; nil before the first pause
@@ -34,15 +40,32 @@ func (r *retriedRead) wanted() bool {
 // finish runs as a task after each attempt.
 func (r *retriedRead) finish(msgs []store.Message) {
 	st := r.stream
-	if !errors.Is(r.failure, store.ErrUnavailable) || st.grouped || !r.wanted() {
+	if r.failure == nil || st.grouped || !r.wanted() || !r.mayWait() || !r.incomplete(msgs) {
 		r.done(msgs)
 		return
 	}
+	pause := retryPause
 	if r.msgs == nil {
 		r.msgs, r.timer = msgs, timers.New(r)
-		st.shard.config.Env.Log.Warnf("JetStream %s cannot read messages, and keeps trying: %v", st.Title(), r.failure)
+		if errors.Is(r.failure, store.ErrCorrupt) {
+			pause = scrubPause
+		}
 	}
-	st.shard.ArmIn(&r.timer, retryPause)
+	st.shard.ArmIn(&r.timer, pause)
+}
+
+func (r *retriedRead) mayWait() bool {
+	return r.deadline == 0 || (errors.Is(r.failure, store.ErrCorrupt) && r.stream.shard.leaders.Now() < r.deadline)
+}
+
+// incomplete reports whether the stream has a message that was not read.
+func (r *retriedRead) incomplete(msgs []store.Message) bool {
+	for i := range msgs {
+		if msgs[i].Seq == 0 && r.stream.asset.Messages.Has(r.views[i].Seq()) {
+			return true
+		}
+	}
+	return false
 }
 
 // Fire implements timers.Owner.

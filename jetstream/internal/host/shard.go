@@ -245,6 +245,17 @@ func (s *Shard) Expired(asset *engine.StreamAsset, now int64) {
 	}
 }
 
+// Lost is called by the engine when a stream without replicas has given up damaged messages.
+func (s *Shard) Lost(id engine.ID) {
+	if st := s.streams[id]; st != nil {
+		st.Do(func() {
+			if st.Led() {
+				leader.MessagesLost(st.leader)
+			}
+		})
+	}
+}
+
 // LedStreams returns the streams with a leader, ordered by id.
 func (s *Shard) LedStreams() (list []*Stream) {
 	for _, id := range slices.Sorted(maps.Keys(s.streams)) {

@@ -62,7 +62,7 @@ func (s *Stream) listLetters(c *call.Call, r *queues.ListRequest) {
 
 func (s *Stream) answerLetters(c *call.Call, answer *queues.ListResponse, views []store.View, cold bool, err error) {
 	finish := func(msgs []store.Message, err error) {
-		if err != nil {
+		if err != nil && !store.IsLost(err) {
 			c.Fail(api.ErrStreamGeneral.With("a letter cannot be read from disk"))
 			return
 		}
@@ -88,7 +88,7 @@ func (s *Stream) removeLetters(c *call.Call, r *queues.RemoveRequest) {
 	}
 	replaced := r.Identity != api.StreamIdentity(s.created)
 	for _, seq := range r.Seqs {
-		if replaced || store.Seq(seq) >= newer || messages.Missing(store.Seq(seq)) {
+		if replaced || store.Seq(seq) >= newer || !messages.Has(store.Seq(seq)) {
 			continue
 		}
 		if subject, err := messages.Subject(store.Seq(seq)); errors.Is(err, store.ErrUnavailable) {

@@ -35,7 +35,7 @@ func SnapshotStream(s *Stream, c *call.Call) {
 	} else {
 		warnOfBackup(s)
 	}
-	job := s.set.shared.Jobs.NewSnapshot(c, r, snapshotSource{s}, state, consumers)
+	job := s.set.shared.Jobs.NewSnapshot(c, r, snapshotSource{s, r.CheckMsgs}, state, consumers)
 	c.Answer(&api.StreamSnapshotResponse{Response: c.Response(), Config: s.rules.Config(), State: &state})
 	s.out.Then(job.Start) // the archive follows the answer
 }
@@ -53,7 +53,10 @@ func (s *Stream) archiveConsumers(last uint64) []*backup.Consumer {
 }
 
 // snapshotSource implements transfer.Source. Any goroutine may call its methods.
-type snapshotSource struct{ s *Stream }
+type snapshotSource struct {
+	s      *Stream
+	strict bool // a lost message fails the snapshot; otherwise it is left out, as in the state of the stream
+}
 
 // errDeleted ends a snapshot because its stream was deleted, or is no longer led here.
 var errDeleted = errors.New("stream deleted")
@@ -65,11 +68,20 @@ func (src snapshotSource) Views(from store.Seq, done func([]store.View, store.Se
 			done(nil, 0, errDeleted)
 			return
 		}
-		views, next, err := src.s.rules.Messages().Views(store.Filter{}, from, make([]store.View, 0, 1024))
-		if lost := (*store.LostError)(nil); errors.As(err, &lost) {
-			err = fmt.Errorf("messages %d to %d are damaged", lost.First, lost.Last)
+		room := make([]store.View, 0, 1024)
+		for {
+			views, next, err := src.s.rules.Messages().Views(store.Filter{}, from, room)
+			lost, isLost := errors.AsType[*store.LostError](err)
+			if isLost && !src.strict {
+				from = lost.Last + 1
+				continue
+			}
+			if isLost {
+				err = fmt.Errorf("messages %d to %d are damaged", lost.First, lost.Last)
+			}
+			done(views, next, err)
+			return
 		}
-		done(views, next, err)
 	})
 }
 

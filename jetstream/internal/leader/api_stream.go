@@ -7,6 +7,7 @@ import (
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/queues"
 	"peregrine/jetstream/store"
+	"peregrine/jetstream/stream"
 )
 
 // A Handler answers a call about a stream. Package endpoint says which handler serves which subject.
@@ -123,7 +124,7 @@ func (s *Stream) getMessage(c *call.Call, removed store.Seq) {
 	s.host.ReadForGet([]store.View{v}, func(msgs []store.Message, err error) {
 		switch {
 		case err != nil:
-			c.Fail(api.ErrStreamGeneral.With("the message cannot be read from disk"))
+			c.Fail(stream.ReadError(err))
 		case msgs[0].Seq == 0 && s.gone:
 			c.Fail(api.ErrNoMessageFound.Err())
 		case msgs[0].Seq == 0:

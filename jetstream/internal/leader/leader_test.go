@@ -190,7 +190,7 @@ func TestRestartWaitsForUnavailableIDs(t *testing.T) {
 	st.Recover(stored, func(_ host.Recovered, err error) { s.Record("recovered: %v", err) })
 	s.Want()
 	s.FailReads(store.ErrUnavailable)
-	s.Want("warning: JetStream stream 'A > S' cannot read messages, and keeps trying: store: unavailable")
+	s.Want()
 	s.Pass(time.Second)
 	s.Want("recovered: <nil>")
 	s.Publish(st, "p", "1", "Nats-Msg-Id: x")

@@ -67,3 +67,9 @@ func (s *Stream) GiveUp(lost []store.Seq) {
 		s.out.Add(0, m)
 	}
 }
+
+// MessagesLost lets the consumers of a stream count again, after its store has given up damaged messages.
+func MessagesLost(s *Stream) {
+	s.rules.MessagesLost(s.set.now)
+	s.afterChange()
+}

@@ -6,6 +6,8 @@ import "sync/atomic"
 type Losses struct {
 	// Messages counts the stored messages that no copy can supply any more.
 	Messages atomic.Uint64
+	// DamagedFiles counts the reports of damage on disk, whether or not it has cost messages.
+	DamagedFiles atomic.Uint64
 	// Rescues counts the times that a stream or the meta group has gone on without an unknown part of its data.
 	Rescues atomic.Uint64
 	// Letters counts the dead letters and returned messages that have ended with their consumer or stream, or by a limit or a purge.

@@ -189,6 +189,10 @@ var storageMetrics = group[storage]{
 			func(s storage) float64 { return float64(s.Value.StateMax) }),
 		gauge("peregrine_state_full", "1 while JetStream refuses some of these for lack of memory.",
 			func(s storage) float64 { return truth(s.Value.StateFull) }),
+		counter("peregrine_store_damage_total", "Reports of damage on disk, by a read, the background check or the startup.",
+			func(s storage) float64 { return float64(s.Value.DamagedFiles) }),
+		counter("peregrine_store_read_errors_total", "Reads of stored messages that have failed with an I/O error, including retries.",
+			func(s storage) float64 { return float64(s.Value.ReadErrors) }),
 		counter("peregrine_messages_lost_total", "Stored messages that the server has given up, because they are damaged in all copies.",
 			func(s storage) float64 { return float64(s.Value.LostMessages) }),
 		counter("peregrine_rescues_total", "Times that a stream or the meta group has gone on without an unknown part of its data: "+

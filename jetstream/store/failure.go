@@ -1,0 +1,118 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+)
+
+// Every failed read of a block reaches Files.ReadFailed. The blockFolder reports I/O errors, and Files.reportDamage reports
+// bytes that fail their checksum. A reader does not decide that a message is lost: only a scrub does, after reading it again.
+//
+//	read fails ─▶ Files.ReadFailed ─▶ the owner runs ScrubAround ─▶ lost, or readable again
+//	     └─▶ the reader waits, as for ErrUnavailable
+
+// A BlockError is damage in the file of a block.
+type BlockError struct {
+	File string // the path of the file
+	Seq  Seq    // a sequence in the block, for ScrubAround
+	Err  error
+}
+
+func (e *BlockError) Error() string { return e.File + ": " + e.Err.Error() }
+func (e *BlockError) Unwrap() error { return e.Err }
+
+// IsLost reports whether err means that the stream has given up a damaged message. No later read will return that message.
+func IsLost(err error) bool {
+	_, lost := errors.AsType[*LostError](err)
+	return lost
+}
+
+// IsTransient reports whether the cause of err is a read that may succeed later. Unlike ErrUnavailable, this includes
+// a read that has stopped the stream, which has to be opened again.
+func IsTransient(err error) bool {
+	_, stopped := errors.AsType[permanentError](err)
+	return (stopped || errors.Is(err, ErrUnavailable)) && !isBroken(err)
+}
+
+func (f *Files) report(err error) {
+	if f.ReadFailed != nil {
+		f.ReadFailed(err)
+	}
+}
+
+// isDamage reports whether a file has wrong bytes. A missing file is not damage: a compaction may have replaced it, and a
+// directory that was moved may come back.
+func isDamage(err error) bool { return isBroken(err) && !errors.Is(err, fs.ErrNotExist) }
+
+// reportDamage reports err if it is damage in the block that has seq. Any goroutine may call it.
+func (f *Files) reportDamage(file fileKey, seq Seq, err error) {
+	if isDamage(err) {
+		f.report(&BlockError{File: blockFolder{files: f}.path(file), Seq: seq, Err: err})
+	}
+}
+
+// standalone reports whether the stream has files and no replicas. A replica reloads after a failed read, and fetches
+// damaged data from its peers. A standalone stream has to continue with its own state.
+func (s *Messages) standalone() bool {
+	if s.disk == nil || s.replayer.foreign {
+		return false
+	}
+	_, replica := s.options.Log.(groupLog)
+	return !replica
+}
+
+// unreadable returns the error of a read on the owner's goroutine for its caller, and tells the log of a replica.
+func (s *Messages) unreadable(b *block, err error) error {
+	if err == nil || errors.Is(err, ErrNotFound) {
+		return err
+	}
+	if log, ok := s.options.Log.(groupLog); ok {
+		if s.disk != nil {
+			s.repairer.suspect = b.first
+		}
+		log.Unreadable(err, isBroken(err))
+	}
+	if isBroken(err) && s.standalone() {
+		return unavailableError{err} // until a scrub has decided
+	}
+	return err
+}
+
+// rebuildColumns replaces the damaged columns of a block in memory, so that their reader can continue. The scrub writes them.
+// If records are damaged too, rebuildColumns fails: the stream has to be counted again, which is impossible during a call.
+func (rp *repairer) rebuildColumns(b *block, damage error) error {
+	if b.incomplete {
+		return damage
+	}
+	s := rp.stream
+	var ix *columns
+	var end uint32
+	var err error
+	s.runOffloaded(true, func() { ix, end, err = rp.scanBlock(b) })
+	if err == nil {
+		err = s.adopt(b, ix, end)
+	}
+	if err != nil {
+		return fmt.Errorf("store: rebuild the columns of block %d: %w", b.id, err)
+	}
+	if b.ix.present() != b.live {
+		b.incomplete = true
+		s.cache.dropColumns(b)
+		return damage
+	}
+	s.cache.columnsChanged()
+	return nil
+}
+
+// scanBlock makes columns from the intact records of a block. end is the end of the last one.
+func (rp *repairer) scanBlock(b *block) (ix *columns, end uint32, err error) {
+	ix = &columns{}
+	for _, c := range b.chunks {
+		if err := rp.scanChunk(b, ix, c, &end); err != nil && !isBroken(err) {
+			return nil, 0, err
+		}
+	}
+	ix.ids = nil
+	return ix, end, nil
+}
