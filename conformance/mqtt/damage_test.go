@@ -11,7 +11,7 @@ import (
 )
 
 // A damaged retained message, queued message or session costs nothing else, and closes no connection.
-func TestDamagedRecords(t *testing.T) {
+func TestDamagedBlocks(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	config := strings.Replace(configuration("", ""), "STORE", `"`+filepath.ToSlash(dir)+`"`, 1)
