@@ -59,7 +59,10 @@ func (c *Consumer) eligible(r *request, now int64) bool {
 		if r.MinPending <= 0 && r.MinAckPending <= 0 {
 			return true
 		}
-		return r.MinPending > 0 && int64(c.count()-c.deferred()) >= r.MinPending || r.MinAckPending > 0 && int64(c.pending) >= r.MinAckPending
+		if r.MinPending > 0 && int64(c.count()-c.deferred())+int64(c.unsent) >= r.MinPending {
+			return true
+		}
+		return r.MinAckPending > 0 && int64(c.pending) >= r.MinAckPending
 	case PriorityPinned:
 		return c.pin.serves(c, r)
 	}
