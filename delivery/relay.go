@@ -44,20 +44,23 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	d.once.end()
 	d.fan = len(r.Plain)
 	d.tracking = m.as != nil && o.Kind == account.Routes
-	undelivered := d.tracking && len(r.Groups) == 0
+	undelivered := d.tracking
 	for _, sub := range r.Plain {
 		taken := d.offer(m, sub)
 		undelivered = undelivered && !taken && sub.hasLeft()
 	}
 	d.tracking = false
 	for i := range r.Groups {
-		switch g := &r.Groups[i]; {
-		case len(groups) == 0 || !groups.Has(g.Name):
+		g := &r.Groups[i]
+		taken := true
+		switch {
+		case len(groups) == 0 || !groups.Has(g.Name): // the sender has chosen a member on another server
 		case o.Chooses:
-			d.deliverGroup(m, g)
+			taken = d.deliverGroup(m, g)
 		default:
-			d.relayGroup(m, g)
+			taken = d.relayGroup(m, g)
 		}
+		undelivered = undelivered && !taken && membersHaveLeft(g.Members)
 	}
 	d.fan = fan
 	d.once.end()
@@ -132,12 +135,12 @@ const fairTries = 16
 
 // relayGroup delivers the message to one member of a queue group: to one of this server, if any takes it, and otherwise
 // to one behind another link. Only if there is none, the message may return to the servers of the cluster it came from.
-func (d *Dispatcher) relayGroup(m *Message, g *sublist.Group[Subscription]) {
+func (d *Dispatcher) relayGroup(m *Message, g *sublist.Group[Subscription]) (taken bool) {
 	n := len(g.Members)
 	for range fairTries { // going on to the next member would favour the neighbours of others
 		if sub := g.Members[d.Random()%uint64(n)]; !sub.Remote {
 			if d.offer(m, sub) {
-				return
+				return true
 			}
 			break
 		}
@@ -145,14 +148,16 @@ func (d *Dispatcher) relayGroup(m *Message, g *sublist.Group[Subscription]) {
 	first := int(d.Random() % uint64(n))
 	for i := range n {
 		if sub := g.Members[(first+i)%n]; !sub.Remote && d.offer(m, sub) {
-			return
+			return true
 		}
 	}
-	if !d.deliverGroup(m, g) {
-		m.stray = true
-		d.deliverGroup(m, g)
-		m.stray = false
+	if d.deliverGroup(m, g) {
+		return true
 	}
+	m.stray = true
+	taken = d.deliverGroup(m, g)
+	m.stray = false
+	return taken
 }
 
 // Stray reports whether another server has sent the message for a queue group that has no members here any more. It

@@ -45,6 +45,16 @@ func (sub *Subscription) hasLeft() bool {
 	return sub.Client != nil && (sub.closed.Load() || sub.Client.Conn.Gone())
 }
 
+// membersHaveLeft is hasLeft for a queue group. A group gets one copy of a message, so its members on other servers have none.
+func membersHaveLeft(members []*Subscription) bool {
+	for _, sub := range members {
+		if !sub.Remote && !sub.hasLeft() {
+			return false
+		}
+	}
+	return true
+}
+
 // reportUndelivered tells a consumer on another server that its reader has left while a message crossed the route. The report
 // leaves in this turn, so that it precedes the acknowledgements of later messages. It overwrites d.msg.
 func (d *Dispatcher) reportUndelivered(acc *Account, ackSubject []byte) {
