@@ -131,7 +131,7 @@ simulations: testrun ## the simulation's tests that test leaves out
 	@$(TESTRUN) $(SHORT) simulations
 
 .PHONY: extras
-extras: testrun ## the tests of tools/, and of the code that the tag invariants adds
+extras: testrun ## the slowest package tests, and those of tools/ and of the code that the tag invariants adds
 	@$(TESTRUN) $(SHORT) extras
 
 .PHONY: report

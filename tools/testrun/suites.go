@@ -1,7 +1,9 @@
 package main
 
 import (
+	"fmt"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 )
@@ -31,10 +33,18 @@ var (
 	invariants  = []string{"invariants"}
 	uncached    = []string{"-count=1"} // Go's test cache does not see the source of the binaries that a test starts
 	bothServers = []server{peregrine, reference}
+	overlapped  = []string{fmt.Sprint("-p=", runtime.GOMAXPROCS(0)+1)} // many tests wait for timers or the disk
 )
 
+// slow matches the longest tests of the root module, in any package. make test leaves them to make extras.
+var slow = exactly([]string{
+	"TestCacheFollowsGets", "TestCorruptionEverywhere", "TestDamage", "TestEitherSideCrashes", "TestFaultAtEveryCall", "TestIdleMemory",
+	"TestInspectDamage", "TestLoads", "TestMutants", "TestPhases", "TestReadOfMovedMessage", "TestSmallDiskNeverRefuses",
+	"TestSourceGoesOnAfterAnOutage", "TestSourceUpdates",
+})
+
 var suites = []suite{
-	{name: "packages", target: "test", packages: []string{"..."}, except: []string{sim, "raft"}},
+	{name: "packages", target: "test", packages: []string{"..."}, except: []string{sim, "raft"}, skip: slow, flags: overlapped},
 	{name: "raft", target: "test", packages: []string{"raft"}, tags: invariants},
 	// Without the tag, this suite shares the compiled server with the others. The suite sim has other seeds.
 	{name: "sim-sample", target: "test", packages: []string{sim}, run: "^TestSeeds$", flags: []string{"-servers=1,3", "-seed=41", "-runs=12"}},
@@ -44,6 +54,7 @@ var suites = []suite{
 	// CI gives this suite only idle CPU time, which is enough in virtual time.
 	{name: "sim", target: "simulations", packages: []string{sim}, tags: invariants, flags: []string{"-timeout=80m"}},
 
+	{name: "slow", target: "extras", packages: []string{"..."}, except: []string{sim, "raft"}, run: slow, flags: overlapped},
 	// The tag changes the code of these packages.
 	{name: "invariants", target: "extras", packages: []string{"loop", "internal/base/invariant"}, tags: invariants},
 	{name: "store-invariants", target: "extras", packages: []string{"jetstream/store"}, tags: invariants, run: "Invariants"},
@@ -74,8 +85,10 @@ func (s suite) jobs(tree []folder) (jobs []job) {
 			if name != f.name && (name != "..." || !isRest) {
 				continue
 			}
-			if tests, builds := f.tests(s.tags); builds {
-				jobs = append(jobs, job{f.name, slices.DeleteFunc(tests, s.leavesOut)})
+			tests, builds := f.tests(s.tags)
+			tests = slices.DeleteFunc(tests, s.leavesOut)
+			if len(tests) > 0 || (builds && s.run == "") { // a package without tests must still compile
+				jobs = append(jobs, job{f.name, tests})
 			}
 		}
 	}

@@ -35,6 +35,9 @@ func TestEveryTestBelongsToATarget(t *testing.T) {
 		tests := 0
 		for _, j := range s.jobs(tree) {
 			tests += len(j.tests)
+			if s.skip != "" && len(j.tests) == 0 && len(suite{packages: []string{j.folder}}.jobs(tree)[0].tests) > 0 {
+				t.Errorf("suite %s leaves out all tests of %s", s.name, j.folder)
+			}
 			for _, test := range j.tests {
 				name := j.folder + " " + test
 				if slices.Contains(builds[name], tags) {
