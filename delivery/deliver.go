@@ -45,6 +45,7 @@ type Message struct {
 	returned bool // see Anew
 	stamped  bool // see offerGet
 	tooLarge bool // see NoteTooLarge
+	copied   bool // a message of the server itself has several receivers
 	// See offerToGroup.
 	avoided, lastResort bool
 	marking             *marking // nil: streams treat the message as usual

@@ -62,7 +62,9 @@ func (i *batchItem) mayBeKept() bool {
 func (d *Dispatcher) deliverOwn(acc *Account, own ownMessage) (reached bool) {
 	d.own = own
 	d.admitOwn(acc, &d.msg)
-	reached = d.deliverAll(&d.msg, d.cache.MatchInto(acc.Interest, d.msg.Subject, &d.scratch))
+	r := d.cache.MatchInto(acc.Interest, d.msg.Subject, &d.scratch)
+	d.msg.copied = len(r.Plain)+len(r.Groups) > 1
+	reached = d.deliverAll(&d.msg, r)
 	d.own = ownMessage{}
 	return reached
 }

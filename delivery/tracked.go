@@ -1,6 +1,9 @@
 package delivery
 
-import "peregrine/internal/base/tracking"
+import (
+	"peregrine/account"
+	"peregrine/internal/base/tracking"
+)
 
 // A consumer counts a message as delivered when a subscription has taken it. This file reports that result, and makes sure
 // that a draining client reads such a message before the PONG that ends its drain.
@@ -27,17 +30,23 @@ func (d *Dispatcher) deliverTracked(items []batchItem, r *Receivers) {
 	for i := range items {
 		tracker.Deliver(func() bool {
 			d.deliverItem(&items[i])
+			if d.msg.copied {
+				tracker.NoteCopies()
+			}
 			return items[i].reached || d.msg.tooLarge
 		})
 	}
 	d.tracking = false
 }
 
-// hasLeft reports whether a subscription has declined a message because its subscriber is gone. It is false for the interest of
-// another server, whose subscriber may have its own copy of the message.
+// hasLeft reports whether a subscription has declined a message because its subscriber is gone. The interest of another route counts
+// as gone: only the consumer knows whether it has sent a copy there.
 func (sub *Subscription) hasLeft() bool {
+	if link := linkOf(sub); link != nil {
+		return link.Kind == account.Routes
+	}
 	switch via := sub.Via.(type) {
-	case *replyTable:
+	case *replyTable, *bridgeImport:
 		return true
 	case *shadow:
 		return via.owner.hasLeft()

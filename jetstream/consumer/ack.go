@@ -164,6 +164,7 @@ func (c *Consumer) forget(p store.PendingMessage) {
 		c.unsent--
 	}
 	delete(c.resent, p.Stream)
+	delete(c.copied, p.Stream)
 	delete(c.queued, p.Stream)
 	delete(c.delayed, p.Stream)
 	if c.keys != nil {

@@ -80,6 +80,7 @@ type pendingIndex struct {
 	unsent   int                   // pending messages whose only delivery was taken back
 	resent   map[store.Seq]attempt // such messages that are in transit again
 	unsorted bool                  // again has messages that were taken back, see sortAgain
+	copied   map[store.Seq]bool    // the newest delivery had several receivers, see undelivered
 	// skippedAck is the highest cumulative acknowledgement that has left an earlier message pending.
 	skippedAck store.Seq
 }

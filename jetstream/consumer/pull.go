@@ -39,6 +39,8 @@ type request struct {
 	expires    int64   // 0: never
 	beat       int64   // time of the next heartbeat; 0: none
 	reader     *reader // of its deliveries; nil before the first one
+	retry      int64   // end of the pause after a refused delivery; 0: none
+	filled     bool    // it has ended without a status, because its batch is complete
 	prev, next *request
 }
 
@@ -76,7 +78,7 @@ func (l *requestList) insert(r, before *request) {
 }
 
 func (l *requestList) note(r *request) {
-	for _, at := range [...]int64{r.expires, r.beat} {
+	for _, at := range [...]int64{r.expires, r.beat, r.retry} {
 		if at != 0 && (l.soonest == 0 || at < l.soonest) {
 			l.soonest = at
 		}
@@ -277,7 +279,7 @@ func (c *Consumer) pick(now int64, size int) *request {
 		switch {
 		case r.expired(now):
 			c.timeOut(r, now)
-		case !c.eligible(r, now):
+		case r.retry > now || !c.eligible(r, now):
 		case !c.port.Listening(r.To):
 			c.requests.remove(r)
 		case r.MaxBytes > 0 && size > r.MaxBytes:
@@ -317,6 +319,7 @@ func (c *Consumer) served(r *request, size int, now int64) {
 		return
 	}
 	c.requests.remove(r)
+	r.filled = !bounded
 	if bounded && r.MaxBytes > 0 {
 		c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 409, Text: "Batch Completed", Ended: true, RestMessages: r.Batch, RestSize: r.MaxBytes})
 	}
@@ -337,6 +340,9 @@ func (c *Consumer) expireRequests(now int64) {
 		case r.beat != 0 && r.beat <= now:
 			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.place()})
 			r.beat = nanos.Add(now, r.Heartbeat)
+		}
+		if r.retry <= now {
+			r.retry = 0
 		}
 		c.requests.note(r)
 	})

@@ -276,6 +276,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		c.ahead.doneSingle()
 		delete(c.queued, next.seq)
 		delete(c.delayed, next.seq)
+		delete(c.copied, next.seq)
 		p := next.pending
 		if p.Deliveries == 1 {
 			c.repeated++

@@ -119,7 +119,7 @@ func seriesRoom(c *Consumer, now int64) int {
 	}
 	n, first := 0, c.requests.first
 	for r := first; r != nil; r = r.next {
-		if r.To != first.To || r.Tag != first.Tag || r.MaxBytes > 0 || r.expired(now) {
+		if r.To != first.To || r.Tag != first.Tag || r.MaxBytes > 0 || r.expired(now) || r.retry > now {
 			return 0
 		}
 		n += min(max(r.Batch, 1), seriesMax)
@@ -165,7 +165,6 @@ func deliverSeries(c *Consumer, now int64, budget int, bytes *int) int {
 			c.await(&p)
 			c.receipts.add(at.Delivery, m.Seq, m.Time, c.pending)
 		}
-		c.requests.first.reader = reader
 		c.served(c.requests.first, 0, now)
 		s.Bytes += len(m.Header) + len(m.Payload)
 		*bytes -= len(m.Subject) + len(s.prefix) + ackNumbersBytes + len(m.Header) + len(m.Payload)

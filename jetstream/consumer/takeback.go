@@ -15,8 +15,8 @@ import (
 // gap nor a redelivery. A consumer without acknowledgements has pending messages only for this purpose.
 
 const (
-	// A subscriber can refuse a message, for example by its permissions. A push consumer then waits refusalPause, and twice as long
-	// after each further refusal, until it reports the problem at refusalsMax.
+	// A subscriber can refuse a message, for example by its permissions. That reader then waits refusalPause, and twice as long
+	// after each further refusal, until the consumer reports the problem at refusalsMax.
 	refusalPause = 10 * time.Millisecond
 	refusalsMax  = 8
 )
@@ -27,7 +27,6 @@ func (c *Consumer) takeBackFailed(now int64) {
 	for _, s := range t.open() { // a tracker that fails during the next loop must not lose only its later spans
 		s.reader.gone = s.reader.Failed()
 	}
-	var failed span // the first one, from its first failed delivery on
 	kept := t.spans[:0]
 	for _, s := range t.open() {
 		if !s.reader.gone {
@@ -36,38 +35,24 @@ func (c *Consumer) takeBackFailed(now int64) {
 		}
 		reached := s.reached()
 		c.spanArrived(&s, reached)
-		if failed.reader == nil && reached < s.count {
-			failed = span{reader: s.reader, first: s.first + store.Seq(reached)}
-		}
 		for i := reached; i < s.count; i++ {
 			c.takeBack(&s, i, now)
+		}
+		if reached < s.count && s.offset+reached == s.reader.Count() {
+			c.readerFailed(s.reader, s.first+store.Seq(reached), now)
 		}
 	}
 	clear(t.spans[len(kept):])
 	t.spans = kept
 	t.head = 0
-	if failed.reader == nil {
-		return
-	}
 	c.lowerFloor()
-	c.requests.each(func(r *request) {
-		if r.reader != nil && r.reader.gone {
-			c.requests.remove(r)
-		}
-	})
-	if c.cfg.Push() {
-		c.push.restartFlow()
-	}
-	if c.port.Listening(failed.reader.to) {
-		c.refused(&failed, now)
-	}
 }
 
 // takeBack undoes delivery number i of s.
 func (c *Consumer) takeBack(s *span, i uint64, now int64) {
 	seq := s.first + store.Seq(i)
 	p, ok := c.state.Pending(seq)
-	if !ok && c.cfg.Ack == AckNone && s.delivery != 0 && !c.msgs.Missing(seq) {
+	if !ok && c.cfg.Ack == AckNone && s.delivery != 0 && c.msgs.Has(seq) {
 		p = store.PendingMessage{Stream: seq, Delivery: s.delivery + store.DeliverySeq(i), Deliveries: 1}
 		c.pending++
 	}
@@ -82,6 +67,10 @@ func (c *Consumer) undelivered(a *Ack, now int64) {
 	p, ok := c.state.Pending(a.Seq)
 	_, queued := c.queued[a.Seq]
 	if !ok || queued || p.Time == spentTime || !a.answersNewest(&p) {
+		return
+	}
+	if c.copied[a.Seq] { // the other receiver has the message, unless it reports the same
+		delete(c.copied, a.Seq)
 		return
 	}
 	c.undoDelivery(p, now)
@@ -107,16 +96,54 @@ func (c *Consumer) undoDelivery(p store.PendingMessage, now int64) {
 	c.unsorted = true
 }
 
-// refused handles the failure of s although its subject has a subscriber.
-func (c *Consumer) refused(s *span, now int64) {
+// readerFailed handles the first failed delivery to r. If its subject has a subscriber, that gets another attempt after a pause.
+func (c *Consumer) readerFailed(r *reader, seq store.Seq, now int64) {
+	if c.cfg.Push() {
+		c.push.restartFlow()
+	}
+	if c.closed || !c.port.Listening(r.to) {
+		return
+	}
 	t := c.transit
 	t.refusals++
 	if t.refusals == refusalsMax {
-		t.port.Unreachable(s.reader.to, c.shown(s.first))
+		t.port.Unreachable(r.to, c.shown(seq))
 	}
+	retry := nanos.Add(now, refusalPause<<(min(t.refusals, refusalsMax)-1))
 	if c.cfg.Push() {
-		c.push.retry = nanos.Add(now, refusalPause<<(min(t.refusals, refusalsMax)-1))
+		c.push.retry = retry
+	} else {
+		c.refund(r.request, int(r.sent-r.Count()), retry)
 	}
+}
+
+// refund lets a request wait for n more messages from the time retry on, unless a status or its limit in bytes has ended it.
+func (c *Consumer) refund(r *request, n int, retry int64) {
+	waiting := r.prev != nil || c.requests.first == r
+	if !waiting && !r.filled {
+		return
+	}
+	r.Batch = max(r.Batch, 0) + n
+	r.delivered = max(r.delivered-n, 0)
+	r.filled = false
+	r.retry = retry
+	if !waiting {
+		r.Tag = c.tagFor(&r.Request)
+		c.enqueue(r)
+		c.requests.countTag(r, 1)
+	}
+	c.requests.note(r)
+}
+
+// noteCopies records that the newest delivery of a message had several receivers.
+func (c *Consumer) noteCopies(seq store.Seq) {
+	if _, pending := c.state.Pending(seq); !pending {
+		return
+	}
+	if c.copied == nil {
+		c.copied = map[store.Seq]bool{}
+	}
+	c.copied[seq] = true
 }
 
 // resumeUnsent queues the unsent messages of the stored state.
@@ -157,7 +184,7 @@ func (c *Consumer) sortAgain() {
 
 // lowerFloor moves the ack floor of a consumer without acknowledgements below its unsent messages.
 func (c *Consumer) lowerFloor() {
-	if c.cfg.Ack == AckNone {
+	if c.cfg.Ack == AckNone && c.pending > 0 {
 		c.sortPending()
 		c.standBelowPending()
 	}

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -250,8 +251,14 @@ func TestRedeliveryThatIsTakenBackCostsNoAttempt(t *testing.T) {
 	}
 }
 
-func TestRefusedPushDeliveryBacksOffAndIsReportedOnce(t *testing.T) {
-	p := newDelayedPort(t, Config{Ack: AckNone, DeliverSubject: "push"})
+func TestRefusedDeliveryBacksOffAndIsReportedOnce(t *testing.T) {
+	t.Run("push", func(t *testing.T) { refuseForAWhile(t, "reader", 0) })
+	t.Run("pull of one message", func(t *testing.T) { refuseForAWhile(t, "", 1) })
+	t.Run("pull of several messages", func(t *testing.T) { refuseForAWhile(t, "", 3) })
+}
+
+func refuseForAWhile(t *testing.T, deliverSubject string, batch int) {
+	p := newDelayedPort(t, Config{Ack: AckNone, DeliverSubject: deliverSubject})
 	pass := func(milliseconds int) {
 		for range milliseconds {
 			p.now += int64(time.Millisecond)
@@ -261,14 +268,17 @@ func TestRefusedPushDeliveryBacksOffAndIsReportedOnce(t *testing.T) {
 	}
 	p.denied = true
 	p.store("a")
-	p.subscribe("push", 0, 0)
+	p.subscribe("reader", 0, batch)
 	pass(10_000)
 	if info := p.c.Info(p.now); p.attempts > 20 || p.unreachable != 1 || info.Rest != 1 || info.Delivered.Stream != 0 {
 		t.Fatalf("%d attempts and %d reports in 10 s, %+v", p.attempts, p.unreachable, info)
 	}
 	p.denied = false
+	for range 4 {
+		p.store("a")
+	}
 	pass(2000)
-	if len(p.received) != 1 {
+	if len(p.received) != cmp.Or(batch, 5) {
 		t.Fatalf("received %+v", p.received)
 	}
 }

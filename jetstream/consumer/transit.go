@@ -46,6 +46,8 @@ type reader struct {
 	tag  int
 	sent uint64 // number of deliveries
 	gone bool   // Collect has seen the failure of the tracker
+
+	request *request // that has got the newest delivery; nil for a push consumer
 }
 
 // span is deliveries of consecutive messages to one reader.
@@ -82,13 +84,14 @@ func (c *Consumer) readerFor(r *request) *reader {
 		to, tag = r.To, r.Tag
 	}
 	switch {
-	case r != nil && r.reader != nil && r.reader.Sender == &t.sender:
+	case r != nil && r.reader != nil && !r.reader.gone && r.reader.Sender == &t.sender:
 		t.last = r.reader
 	case t.last == nil || t.last.gone || t.last.to != to || t.last.tag != tag:
 		t.last = &reader{Tracker: tracking.Tracker{Sender: &t.sender}, to: to, tag: tag}
 	}
 	if r != nil {
 		r.reader = t.last
+		t.last.request = r
 	}
 	if c.awaitsResults() {
 		t.sender.Watch()
@@ -171,6 +174,12 @@ func (c *Consumer) Collect(now int64) (changed bool) {
 func (c *Consumer) spanArrived(s *span, n uint64) {
 	if n > 0 {
 		c.transit.refusals = 0
+	}
+	if c.pending > 0 {
+		from, to := s.reader.Copied()
+		for i := max(from, s.offset); i < min(to, s.offset+n); i++ {
+			c.noteCopies(s.first + store.Seq(i-s.offset))
+		}
 	}
 	if s.delivery == 0 || c.awaitsResults() {
 		for i := range store.Seq(n) {

@@ -31,6 +31,8 @@ type Tracker struct {
 
 	count  atomic.Uint64
 	failed atomic.Bool
+
+	copiedFrom, copiedTo atomic.Uint64 // see Copied
 }
 
 // Add records that the next n messages have reached a subscriber.
@@ -40,6 +42,18 @@ func (t *Tracker) Add(n int) {
 		s.Wake()
 	}
 }
+
+// NoteCopies records that the next message has several receivers.
+func (t *Tracker) NoteCopies() {
+	next := t.count.Load()
+	if t.copiedTo.Load() != next {
+		t.copiedFrom.Store(next)
+	}
+	t.copiedTo.Store(next + 1)
+}
+
+// Copied returns the newest range of messages that had several receivers. It counts messages from 0, and excludes to.
+func (t *Tracker) Copied() (from, to uint64) { return t.copiedFrom.Load(), t.copiedTo.Load() }
 
 // Fail records that the next message has found no subscriber.
 func (t *Tracker) Fail() {

@@ -119,6 +119,7 @@ func (c *Consumer) Ack(a Acked, reply string, loop int, body []byte) {
 	case api.VerbUnknown:
 		if string(body) == tracking.Undelivered {
 			ack.Kind = consumer.Undelivered
+			c.collect()
 		}
 	}
 	c.rules.Ack(&ack, c.set.now)
