@@ -255,6 +255,14 @@ func (i *Item) Parts() (subject, reply, header, payload []byte) {
 	return i.Data[:a:a], i.Data[a:b:b], i.Data[b:c:c], i.Data[c:]
 }
 
+// requestLoop returns the loop for the answer to a get or an API request. It is the loop of the same client's PubAcks.
+func requestLoop(st *Stream, arrived int) int {
+	if st.handle.Config().Republish == nil {
+		return arrived
+	}
+	return st.shard.config.Env.LoopOf(st.handle.Name)
+}
+
 // StatusLoop returns the loop for a status that answers the item. For a pull request, that is the loop of the consumer's deliveries.
 func (i *Item) StatusLoop() int {
 	subject, _, _, _ := i.Parts()

@@ -160,7 +160,7 @@ func (st *Stream) answerNow(in *port.Incoming, m *store.Message) bool {
 	header := api.AppendDirect(scratch.Take(), m.Header, &origin)
 	b := st.shard.config.Env.Core.Batch()
 	b.Add(port.Outgoing{Place: st.handle.Account.Place, To: in.Reply, Header: header, Payload: m.Payload})
-	st.shard.output.Send(b, in.Loop, int64(len(header)+len(m.Payload)+answerBytes))
+	st.shard.output.Send(b, requestLoop(st, in.Loop), int64(len(header)+len(m.Payload)+answerBytes))
 	scratch.Return(header)
 	headers.Put(scratch)
 	return true

@@ -109,6 +109,10 @@ func (st *Stream) execute(t *task) (more bool) {
 		i := &t.items[k]
 		if i.yields() {
 			st.shard.published++
+		} else if i.Kind == ItemDirect {
+			i.Loop = int32(requestLoop(st, int(i.Loop)))
+		} else if i.Kind == ItemCall {
+			i.request.call.Loop = requestLoop(st, i.request.call.Loop)
 		}
 		if i.isGet() {
 			st.shard.get(i)
