@@ -19,8 +19,12 @@ func (js *JetStream) countOpeningLosses(report *engine.Report) {
 	}
 	for _, shard := range js.engine.Shards() {
 		shard.Streams(func(asset *engine.StreamAsset) {
-			if asset.Group() == nil {
-				js.env.Losses.Messages.Add(asset.Messages.LostSinceOpen())
+			if asset.Group() != nil || asset.Messages.LostSinceOpen() == 0 {
+				return
+			}
+			js.env.Losses.Messages.Add(asset.Messages.LostSinceOpen())
+			if found := report.Stores[asset.ID()]; found != nil {
+				js.health.Damaged(engine.Damage{ID: asset.ID(), Lost: found.Lost})
 			}
 		})
 	}
