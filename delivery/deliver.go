@@ -44,7 +44,7 @@ type Message struct {
 	whole    []byte
 	returned bool // see Anew
 	stamped  bool // see offerGet
-	tooLarge bool // see NoteTooLarge
+	skipped  bool // a subscriber will never get this message, see NoteTooLarge and alwaysDenied
 	copied   bool // a message of the server itself has several receivers
 	// See offerToGroup.
 	avoided, lastResort bool
@@ -225,6 +225,9 @@ func (d *Dispatcher) deliver(m *Message, sub *Subscription) bool {
 	}
 	g := sub.guard.Load()
 	if g != nil && !d.passes(g, m, sub) {
+		if d.tracking && d.alwaysDenied(g, m, sub) {
+			m.skipped = true
+		}
 		return false
 	}
 	last, ok := sub.admit()

@@ -55,8 +55,8 @@ const roomMax = 4 << 10
 // leave frees h, which must be the hop entered last.
 func (d *Dispatcher) leave(h *hop) {
 	d.depth--
-	if h.msg.tooLarge {
-		d.msg.tooLarge = true
+	if h.msg.skipped {
+		d.msg.skipped = true
 	}
 	h.msg, h.export, h.into, h.head, h.asker = Message{}, nil, nil, nil, nil
 	for _, room := range [...]*[]byte{&h.subject, &h.mapped, &h.reply, &h.headers} {

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"cmp"
 	"hash/maphash"
 
 	"peregrine/account"
@@ -18,6 +19,20 @@ import (
 type guard struct {
 	deny    *account.Rules // nil if every message is allowed
 	answers *answers       // nil: the client has no permission to answer requests
+	initial *guard         // with which the subscription began; nil: this one
+}
+
+// replacing returns g as the successor of a subscription's guard. Both may be nil.
+func (g *guard) replacing(old *guard) *guard {
+	if g == nil || g.deny == nil || g == old {
+		return g
+	}
+	next := *g
+	next.initial = &guard{}
+	if old != nil {
+		next.initial = cmp.Or(old.initial, old)
+	}
+	return &next
 }
 
 // permissions are the rights of a client. The loop owns them, except for the
@@ -211,7 +226,7 @@ func (c *Client) ReviewSubs() (lost []*Subscription) {
 		if c.perms.rules == nil {
 			sub.guard.Store(nil)
 		} else if c.perms.rules.MaySubscribe(sub.Subject, sub.Queue) {
-			sub.guard.Store(c.perms.guardOf(sub.Subject, sub.Queue))
+			sub.guard.Store(c.perms.guardOf(sub.Subject, sub.Queue).replacing(sub.guard.Load()))
 		} else {
 			lost = append(lost, sub)
 		}

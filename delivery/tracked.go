@@ -33,7 +33,7 @@ func (d *Dispatcher) deliverTracked(items []batchItem, r *Receivers) {
 			if d.msg.copied {
 				tracker.NoteCopies()
 			}
-			return items[i].reached || d.msg.tooLarge
+			return items[i].reached || d.msg.skipped
 		})
 	}
 	d.tracking = false
@@ -74,7 +74,13 @@ func (d *Dispatcher) reportUndelivered(acc *Account, ackSubject []byte) {
 
 // NoteTooLarge records that a link with a subscriber has dropped m because of its size. For a consumer that counts as an attempt,
 // so that the message can reach max_deliver and does not block the others.
-func (m *Message) NoteTooLarge() { m.tooLarge = true }
+func (m *Message) NoteTooLarge() { m.skipped = true }
+
+// alwaysDenied reports whether a message that g denies was also denied when the subscription began. Such permissions act as a
+// filter, as in nats-server, so the delivery counts. A message that only a reload has denied is taken back.
+func (d *Dispatcher) alwaysDenied(g *guard, m *Message, sub *Subscription) bool {
+	return g.initial == nil || !d.passes(g.initial, m, sub)
+}
 
 // noteConsumerOutput tells other loops that this turn delivers messages of consumers. The call must precede the check of the
 // subscription: then either this loop sees an UNSUB, or the client's loop sees the flag.

@@ -477,6 +477,9 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	c.raiseFloor()
 	if seq == 0 {
 		seq = c.state.AckFloor().Stream + 1
+		if open := c.transit.open(); len(open) > 0 && c.cfg.Ack == AckNone { // its floor includes the deliveries in transit
+			seq = min(seq, open[0].first+store.Seq(open[0].reached()))
+		}
 	}
 	for _, p := range c.state.AllPending(nil) {
 		if p.Stream >= seq {

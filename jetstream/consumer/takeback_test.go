@@ -300,3 +300,14 @@ func TestRequestsForOneSubjectUseOneLoop(t *testing.T) {
 		}
 	}
 }
+
+func TestResetKeepsDeliveriesInTransit(t *testing.T) {
+	p := newDelayedPort(t, Config{Ack: AckNone})
+	p.store("a")
+	p.store("a")
+	p.subscribe("reader", 0, 2)
+	p.deliver(0, 1)
+	if next := p.c.Reset(0, p.now); next != 2 {
+		t.Errorf("the consumer continues at %d", next)
+	}
+}
