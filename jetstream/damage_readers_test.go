@@ -97,6 +97,23 @@ var storeReaders = []storeReader{
 		d.configure("UPDATE", `,"max_msgs":5`)
 		d.holds(5)
 	}},
+	{name: "lower limit and restart", indexOnly: true, run: func(d *damageTest) {
+		d.endless.Store(true)
+		d.configure("UPDATE", `,"max_msgs":5`)
+		d.afterCrash(func(next *damageTest) { next.holds(5) })
+		d.endless.Store(false)
+		d.holds(5)
+	}},
+	{name: "lower one limit and raise another", config: `,"max_msgs_per_subject":1`, indexOnly: true, run: func(d *damageTest) {
+		d.endless.Store(true)
+		d.config = `,"max_msgs_per_subject":2`
+		d.configure("UPDATE", `,"max_msgs":5`)
+		d.stores(`"seq":42`, "s.new", "first")
+		d.stores(`"seq":43`, "s.new", "second")
+		d.endless.Store(false)
+		d.holds(5)
+		d.request(apiPrefix+"DIRECT.GET.S", `{"seq":42}`)
+	}},
 	{name: "atomic batch", config: `,"max_msgs_per_subject":1,"allow_atomic":true`, indexOnly: true, run: func(d *damageTest) {
 		d.attempt("the batch", func() bool {
 			d.ask("s.0.20", "a", "Nats-Batch-Id: b", "Nats-Batch-Sequence: 1")

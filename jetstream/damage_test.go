@@ -73,6 +73,7 @@ type damageTest struct {
 
 	armed    atomic.Bool
 	opening  atomic.Bool  // an outage spares store.Open
+	endless  atomic.Bool  // an outage lasts beyond outageTime
 	reads    atomic.Int64 // of the block, since the fault
 	failedAt atomic.Pointer[time.Time]
 
@@ -119,7 +120,7 @@ func (d *damageTest) intercept(c vfs.Call) vfs.Fault {
 		return vfs.Fault{}
 	}
 	d.failedAt.CompareAndSwap(nil, new(time.Now()))
-	if time.Since(*d.failedAt.Load()) < outageTime {
+	if d.endless.Load() || time.Since(*d.failedAt.Load()) < outageTime {
 		return vfs.Fault{Err: syscall.EIO}
 	}
 	return vfs.Fault{}
@@ -167,6 +168,14 @@ func (d *damageTest) restart() {
 	d.stop()
 	d.start(d.disk)
 	d.state()
+}
+
+// afterCrash runs check on a second server, which starts with a copy of the files and has no outage.
+func (d *damageTest) afterCrash(check func(next *damageTest)) {
+	next := &damageTest{testCore: newTestCore(d.t, 1), fault: d.fault}
+	next.start(d.mem.Clone())
+	defer next.stop()
+	check(next)
 }
 
 // inject drops the block from memory, and starts the fault.
@@ -301,10 +310,25 @@ func (d *damageTest) checkReplay() {
 		return seqs
 	}
 	want := present(d.testCore)
-	crashed := newTestCore(d.t, 1)
-	crashed.start(d.mem.Clone())
-	defer crashed.stop()
-	if got := present(crashed); !slices.Equal(got, want) {
-		d.t.Errorf("after a crash the stream has %v, want %v", got, want)
-	}
+	d.afterCrash(func(next *damageTest) {
+		if got := present(next.testCore); !slices.Equal(got, want) {
+			d.t.Errorf("after a crash the stream has %v, want %v", got, want)
+		}
+	})
+}
+
+// A lowered limit that an outage has postponed must not keep the stream offline if the outage returns during the next start.
+func TestPostponedLimitAtStartup(t *testing.T) {
+	t.Parallel()
+	runReader(t, storeReader{run: func(d *damageTest) {
+		d.endless.Store(true)
+		d.configure("UPDATE", `,"max_msgs":5`)
+		d.stop()
+		d.lines = nil
+		d.opening.Store(true)
+		d.failedAt.Store(nil)
+		d.endless.Store(false)
+		d.start(d.disk)
+		d.holds(5)
+	}}, readFault{record: true, index: true, transient: true})
 }

@@ -39,7 +39,7 @@ type garbage struct {
 }
 
 func newBlockFiles(f *Files) *blockFiles {
-	folder := blockFolder{f, new(atomic.Pointer[failedSync])}
+	folder := blockFolder{f, new(atomic.Pointer[failedSync]), new(atomic.Pointer[fileKey])}
 	return &blockFiles{source: folder, folder: folder, erased: map[*block]bool{}, erasing: map[*block]bool{}}
 }
 

@@ -16,6 +16,8 @@ type blockSource interface {
 	// open returns a reader, which the caller closes. With vfs.Direct, the reads are aligned and may bypass the page cache.
 	// Errors: fs.ErrNotExist if the file is gone, ErrUnavailable if a later attempt may succeed.
 	open(file fileKey, flag vfs.Flag) (blockReader, error)
+	// discarded reports whether a file is removed, or is being overwritten before its removal.
+	discarded(file fileKey) bool
 }
 
 // A blockReader is an open file of a block. Errors of ReadAt: io.EOF, ErrUnavailable.
@@ -45,6 +47,7 @@ func keyOfName(name string) (k fileKey, ok bool) {
 type blockFolder struct {
 	files  *Files                      // only FS, Dir and ReadFailed, which never change
 	failed *atomic.Pointer[failedSync] // holds the first one, or nil
+	wiped  *atomic.Pointer[fileKey]    // the last file whose overwriting has begun, or nil
 }
 
 // failedSync is the error of a sync of a block's file.
@@ -86,6 +89,11 @@ func (f blockFolder) missing(file fileKey) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
+func (f blockFolder) discarded(file fileKey) bool {
+	wiped := f.wiped.Load() // first, because it changes after the removal
+	return (wiped != nil && *wiped == file) || f.missing(file)
+}
+
 func (f blockFolder) remove(file fileKey) error { return f.files.FS.Remove(f.path(file)) }
 
 // removeGarbage deletes files that are no longer needed, or moves them to quarantine.
@@ -99,6 +107,7 @@ func (f blockFolder) removeGarbage(list []garbage) error {
 			continue
 		}
 		if g.wipe {
+			f.wiped.Store(new(g.file))
 			if err := wipe(f.files.FS, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("store: erase %s: %w", name, err)
 			}

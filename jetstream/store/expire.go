@@ -9,6 +9,8 @@ import (
 
 // expiry knows when the messages of a stream expire, and removes them then.
 type expiry struct {
+	unread *address // the last chunk that tryLoad could not read, or nil
+
 	stream *Messages
 
 	wheel    timewheel.Wheel // the deadlines of messages with a TTL
@@ -163,18 +165,31 @@ func (ex *expiry) expireAge(from *Seq, cutoff, future int64, limit int) (more bo
 func (ex *expiry) strikeTimed(b *block, slot int) error {
 	s, seq := ex.stream, uint64(b.first+Seq(slot))
 	var m Message
-	raw, unread := s.tryRaw(b, slot)
-	if unread == nil {
-		unread = recordOf(raw, &m, s.identity)
-	}
+	read := ex.tryLoad(b, slot, &m)
 	deadline, timed := m.deadline()
 	if err := s.strike(b, slot); err != nil {
 		return err
 	}
-	if unread != nil {
+	if !read {
 		ex.wheel.Forget(seq, seq)
 	} else if timed {
 		ex.wheel.Remove(seq, deadline)
 	}
 	return nil
+}
+
+// tryLoad reads a message for strikeTimed. It does not repeat a failed read for each message of a chunk, because a failing
+// device can take seconds to answer.
+func (ex *expiry) tryLoad(b *block, slot int, m *Message) bool {
+	s := ex.stream
+	chunk := func() address { return b.key().at(b.chunkAt(b.ix.offset[slot]).place.off) }
+	if ex.unread != nil && *ex.unread == chunk() {
+		s.spend(stepsChunk) // for the search of the wheel
+		return false
+	}
+	raw, err := s.tryRaw(b, slot)
+	if err != nil && s.disk != nil {
+		ex.unread = new(chunk())
+	}
+	return err == nil && recordOf(raw, m, s.identity) == nil
 }

@@ -152,7 +152,7 @@ func (s *Messages) Stopped() error { return s.stopped }
 func (s *Messages) Limits() Limits { return s.options.Limits }
 
 // SetLimits changes the limits and applies them at once. The next Expire applies
-// the age. After ErrUnavailable the former limits stay in force, but some messages may be removed.
+// the age. After ErrUnavailable some messages may be removed, and the limits that l lowers keep their former values.
 func (s *Messages) SetLimits(l Limits) error {
 	if s.stopped != nil {
 		return s.stopped
@@ -166,9 +166,30 @@ func (s *Messages) SetLimits(l Limits) error {
 	old := s.options.Limits
 	err := s.removeLogged(record, func() error { return s.applyLimits(l) })
 	if errors.Is(err, ErrUnavailable) {
-		s.options.Limits = old
+		l = l.relaxedTo(old)
+		s.options.Limits = l
+		if l != old {
+			record()
+		}
 	}
 	return err
+}
+
+// relaxedTo returns l without the changes that would remove messages from a stream with the limits old.
+func (l Limits) relaxedTo(old Limits) Limits {
+	higher := func(a, b int64) int64 {
+		if a <= 0 || (b > 0 && a > b) {
+			return a
+		}
+		return b
+	}
+	l.MaxMsgs = higher(l.MaxMsgs, old.MaxMsgs)
+	l.MaxBytes = higher(l.MaxBytes, old.MaxBytes)
+	l.MaxMsgsPerSubject = higher(l.MaxMsgsPerSubject, old.MaxMsgsPerSubject)
+	if old.Discard == DiscardNew { // such a stream may exceed its limits
+		l.Discard = DiscardNew
+	}
+	return l
 }
 
 func (s *Messages) applyLimits(l Limits) error {

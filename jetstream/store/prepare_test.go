@@ -100,7 +100,13 @@ func randomRemoval(t *testing.T, s *Messages, r *rand.Rand) (err error) {
 		set.Add(from, from+r.Uint64N(10))
 		err = s.RemoveSet(&set)
 	case 3:
-		err = s.SetLimits(Limits{MaxMsgs: 20 * r.Int64N(4), MaxBytes: 3000 * r.Int64N(3), MaxMsgsPerSubject: r.Int64N(5)})
+		l := Limits{MaxMsgs: 20 * r.Int64N(4), MaxBytes: 3000 * r.Int64N(3), MaxMsgsPerSubject: r.Int64N(5)}
+		err = s.SetLimits(l)
+		below := func(got, want int64) bool { return got > 0 && (want == 0 || got < want) }
+		got := s.Limits()
+		if below(got.MaxMsgs, l.MaxMsgs) || below(got.MaxBytes, l.MaxBytes) || below(got.MaxMsgsPerSubject, l.MaxMsgsPerSubject) {
+			t.Fatalf("the limits %+v remove messages that %+v keep", got, l)
+		}
 	case 4, 5, 6, 7, 8, 9:
 		plan := Plan{Batch: len(msgs), Message: func(i int) Message { return msgs[i] }, Purges: []Filter{filter}[:r.IntN(2)]}
 		err = s.Prepared(plan, func() {

@@ -64,8 +64,18 @@ func (r *Reader) Load(v *View, m *Message) error {
 	if err != nil && v.cold != nil {
 		r.piece = nil // the next attempt must read the disk again
 		r.chunk = nil
-		v.cold.files.reportDamage(v.cold.key, v.seq, err)
+		return v.failed(err)
 	}
+	return err
+}
+
+// failed reports the damage that a read of a cold view has found, and returns the error for the reader. A view can outlive
+// its file, which a secure delete overwrites. That is no damage.
+func (v *View) failed(err error) error {
+	if isDamage(err) && v.cold.source.discarded(v.cold.key) {
+		return fmt.Errorf("store: read %s: %w", v.cold.name, ErrNotFound)
+	}
+	v.cold.files.reportDamage(v.cold.key, v.seq, err)
 	return err
 }
 

@@ -95,6 +95,9 @@ func New(o Options, now int64) (*Stream, error) {
 		return nil, err
 	}
 	s.messages.OnRemoved(s.removed)
+	if s.messages.Stopped() == nil && s.messages.Limits() != Limits(s.config) { // a failed read has postponed them
+		s.retries = &retries{at: now + retryPause, limits: true}
+	}
 	s.recallBatches(now)
 	err := s.startLearning(now)
 	if s.learning.postponed {

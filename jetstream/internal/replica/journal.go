@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"errors"
+
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/output"
@@ -44,11 +46,14 @@ func Create(shard *engine.Shard, entry *StreamEntry, keys []store.Key, done func
 }
 
 // AlignLimits gives the store the limits of the stream's configuration. They can differ if an earlier version has
-// written the store, or if a crash has kept the limits of an update without its configuration.
+// written the store, or if a crash has kept the limits of an update without its configuration. After a failed read,
+// the stream tries again by itself.
 func (j *Journal) AlignLimits(cfg *api.StreamConfig) error {
 	limits := stream.Limits(cfg)
 	if m := j.Messages(); m.Stopped() == nil && m.Limits() != limits {
-		return m.SetLimits(limits)
+		if err := m.SetLimits(limits); !errors.Is(err, store.ErrUnavailable) {
+			return err
+		}
 	}
 	return nil
 }
