@@ -66,7 +66,9 @@ func (k *consumer) start() {
 		name := fmt.Sprintf("%s worker %d", k.asset.path, i)
 		k.s.Spawn(name, func() {
 			c := k.newClient(name, true)
-			c.run(func() error { return (&worker{consumer: k, c: c, asked: map[string]delivery{}}).session() })
+			c.run(func() error {
+				return (&worker{consumer: k, c: c, seen: map[delivery]bool{}, asked: map[string]delivery{}}).session()
+			})
 		})
 	}
 }
@@ -75,13 +77,15 @@ func (k *consumer) start() {
 // delivery of an earlier session, whose sequence may have another message by now.
 type worker struct {
 	*consumer
-	c        *client
-	pull     string              // reply subject of the last pull request
-	wanted   int                 // messages that this request may still bring
-	lastNew  uint64              // sequence of the last first delivery
-	lastAt   int64               // time of that delivery
-	lastFrom int                 // server of that delivery
-	asked    map[string]delivery // by the subject on which the confirmation comes
+	c          *client
+	pull       string // reply subject of the last pull request
+	wanted     int    // messages that this request may still bring
+	lastNew    uint64 // sequence of the last first delivery
+	lastNumber uint64 // consumer sequence of that delivery
+	lastAt     int64  // time of that delivery
+	lastFrom   int    // server of that delivery
+	seen       map[delivery]bool
+	asked      map[string]delivery // by the subject on which the confirmation comes
 }
 
 type delivery struct {
@@ -171,11 +175,16 @@ func (w *worker) delivered(m node.Message) delivery {
 		w.s.Count("redelivery")
 	case m.From != w.lastFrom || !w.servers.Kept(w.lastAt, w.storage): // the deliveries of two leaders take different ways
 		w.lastNew, w.lastFrom, w.lastAt = d.seq, m.From, m.Sent
+		w.lastNumber = ack.ConsumerSeq
+	case w.workers > 1 && d.seq < w.lastNew && ack.ConsumerSeq < w.lastNumber && !w.seen[d]:
+		w.s.Count("delivery taken back from another worker") // it keeps its consumer sequence
 	case d.seq <= w.lastNew:
 		c.fail(virtual.Disorder, "%v is first delivered after sequence %d", d.message, w.lastNew)
 	default:
 		w.lastNew, w.lastAt = d.seq, m.Sent
+		w.lastNumber = ack.ConsumerSeq
 	}
+	w.seen[d] = true
 	if w.config.IsPush() {
 		w.s.Count("push delivery")
 	} else {
