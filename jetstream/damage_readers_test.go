@@ -58,6 +58,15 @@ var storeReaders = []storeReader{
 		}
 	}},
 
+	{name: "consumer of a stopped stream", stops: true, run: func(d *damageTest) {
+		d.consumer("C", "")
+		d.stopStream()
+		d.receive(d.readable(1, 1))
+	}},
+	{name: "batch get from a stopped stream", stops: true, run: func(d *damageTest) {
+		d.stopStream()
+		d.batch(`{"seq":1,"batch":100}`, d.readable(1, 1))
+	}},
 	{name: "get", run: func(d *damageTest) { d.getVictim("STREAM.MSG.GET.S", `{"seq":21}`) }},
 	{name: "direct get", run: func(d *damageTest) {
 		d.getVictim("DIRECT.GET.S."+victimSubject, "")

@@ -47,6 +47,7 @@ type storeReader struct {
 	indexOnly bool     // the reader does not need the victim's record
 	before    func(d *damageTest)
 	run       func(d *damageTest)
+	stops     bool // run stops the stream
 }
 
 func TestEveryReaderWithEveryReadFault(t *testing.T) {
@@ -108,7 +109,9 @@ func runReader(t *testing.T, r storeReader, f readFault) {
 		t.Errorf("the block was read %d times", n)
 	}
 	d.armed.Store(false)
-	d.checkReplay()
+	if !r.stops {
+		d.checkReplay()
+	}
 }
 
 func (d *damageTest) intercept(c vfs.Call) vfs.Fault {
@@ -176,6 +179,11 @@ func (d *damageTest) afterCrash(check func(next *damageTest)) {
 	next.start(d.mem.Clone())
 	defer next.stop()
 	check(next)
+}
+
+// stopStream stops the stream as a failed write does.
+func (d *damageTest) stopStream() {
+	d.withAsset("S", func(a *engine.StreamAsset) { a.Messages.Stop(syscall.EIO) })
 }
 
 // inject drops the block from memory, and starts the fault.

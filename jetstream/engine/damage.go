@@ -110,7 +110,7 @@ func (w *damageWatch) examine(x *suspect, now int64) (forget bool) {
 	s := w.shard
 	st := s.streams[x.stream]
 	switch {
-	case st == nil || s.closing || s.failed != nil:
+	case st == nil || s.closing || (s.failed != nil && st.group != nil):
 		return true
 	case x.endedAt != 0:
 		return now-x.endedAt >= suspectRest

@@ -51,7 +51,7 @@ const scrubBytes = 1 << 20
 func (s *Messages) Scrub(sc *Scrub) *Job { return s.repairer.scrub(sc) }
 
 func (rp *repairer) scrub(sc *Scrub) *Job {
-	if rp == nil || rp.stream.stopped != nil {
+	if rp == nil || !rp.mayScrub(sc) {
 		sc.done = true
 		return nil
 	}
@@ -65,6 +65,13 @@ func (rp *repairer) scrub(sc *Scrub) *Job {
 		return nil
 	}
 	return s.start(j)
+}
+
+// mayScrub reports whether the stream runs sc. A stream that has stopped still has readers, which wait for the scrub of a damaged
+// block. It then gives up the damaged messages only in memory.
+func (rp *repairer) mayScrub(sc *Scrub) bool {
+	s := rp.stream
+	return s.stopped == nil || (sc.around != 0 && s.standalone() && !errors.Is(s.stopped, fs.ErrClosed))
 }
 
 func (rp *repairer) scrubNext(sc *Scrub) *Job {
@@ -257,7 +264,9 @@ func (rp *repairer) noteBlock(sc *Scrub, b *block, err error) {
 func (rp *repairer) tellLost(sc *Scrub, lost *seqset.Set) {
 	s := rp.stream
 	lost.Each(0, uint64(firstStale), func(r seqset.Range) bool {
-		s.log(logLost, r.First, r.Last)
+		if s.stopped == nil {
+			s.log(logLost, r.First, r.Last)
+		}
 		sc.Lost = append(sc.Lost, r)
 		return true
 	})
