@@ -19,6 +19,7 @@ type Backup struct {
 	KeyFile                      string
 	PrevKeyFiles                 []string
 	MaxRate                      int64
+	NoReadBack                   bool
 
 	Key         string   // content of KeyFile
 	PrevKeys    []string // contents of PrevKeyFiles
@@ -63,6 +64,9 @@ var backupBlock = block[*Backup]{entries: []entry[*Backup]{
 	bounded(size("max_rate", func(b *Backup) *int64 { return &b.MaxRate },
 		Spec{Unset: "unlimited", Range: "1KB to 1TB", Reload: Live, Log: "backup max_rate",
 			Doc: "Bytes in a second between this server and the place."}), 1000, 1<<40),
+	boolean("no_read_back", func(b *Backup) *bool { return &b.NoReadBack },
+		Spec{Reload: Live, Log: "backup no_read_back = %v",
+			Doc: "Do not read the stored messages back within each `keep`. Verification then finds lost objects, but no changed bytes in packs."}),
 }}
 
 // periodMax keeps sums of times from overflowing.

@@ -247,11 +247,19 @@ groups:
           description: "Newer changes cannot be restored. The log and the dashboard have the reason."
           runbook: "docs/operations.md#the-backup-is-behind"
       - alert: PeregrineBackupFails
-        expr: increase(peregrine_backup_failures_total[1h]) > 10
+        expr: increase(peregrine_backup_failures_total[1h]) > 10 or peregrine_backup_failing == 1
+        for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The backup of {{ $labels.instance }} fails often"
-          description: "The log has the reason. If pruning fails, the place grows without a limit."
+          summary: "The backup of {{ $labels.instance }} keeps failing"
+          description: "The log has the reason. If pruning fails, the repository grows without a limit."
+          runbook: "docs/operations.md#the-backup-is-behind"
+      - alert: PeregrineBackupDamaged
+        expr: increase(peregrine_backup_damage_total[1h]) > 0 or (peregrine_backup_damage_total > 0 unless peregrine_backup_damage_total offset 1h) or peregrine_backup_damaged_streams > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has found damage in its backup repository"
+          description: "The affected streams get a full backup, but earlier restore points may be lost. The log names the objects. Find out what has changed or removed them."
           runbook: "docs/operations.md#the-backup-is-behind"
       - alert: PeregrineCertificateExpires
         expr: peregrine_certificate_expiry_timestamp_seconds - time() < 14 * 86400

@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync"
 	"text/tabwriter"
 	"time"
 
@@ -20,7 +21,7 @@ import (
 	"peregrine/internal/assembly"
 	"peregrine/internal/base/machine"
 	"peregrine/internal/commands/backups"
-	"peregrine/internal/formats/points"
+	"peregrine/internal/commands/storeimport"
 	"peregrine/jetstream"
 )
 
@@ -29,6 +30,7 @@ Usage: peregrine backup list    [options] <from>
        peregrine backup check   [options] <from>
        peregrine backup restore [options] <from> --into <new store_dir>
        peregrine backup restore [options] <from> --to <url> --stream <name>
+       peregrine backup full    [options] <from>
        peregrine backup adopt   [options] <from>
 
 <from> is the option "to" of the block backup: s3://bucket/prefix, or a folder.
@@ -37,6 +39,7 @@ Usage: peregrine backup list    [options] <from>
   check    reads everything, and names any damage
   restore  makes a store_dir for a single server, or puts one stream into a running
            server. It never replaces a stream or a store_dir.
+  full     asks the servers for a full backup, which needs no earlier object
   adopt    frees the place for the next server that writes; its owner then refuses
 
 Options:
@@ -49,9 +52,17 @@ Options:
   --json              print the result as JSON
   --no-progress       do not show progress on the standard error
 
+Options of list and full:
+  --account NAME      only the streams of this account
+  --stream NAME       only this stream; list then shows each of its restore points
+
+Options of check:
+  --max-age DURATION  also fail if the newest restore point is older
+
 Options of restore:
-  --at TIME           the last point at or before that time: RFC 3339, or a duration
-                      such as 2h for so long ago (default: the newest)
+  --at TIME           the last point at or before that time (default: the newest):
+                      RFC 3339, "2026-05-04 15:00" in local time, or 2h for so long ago
+  --accept-loss       restore all that is readable of a damaged backup, and list the losses
   --account NAME      whose stream it was; with --into, only this account
   --stream NAME       the stream; with --into, only this one
   --no-expiry         lift max_age, TTLs, and the inactive_threshold of the durable
@@ -64,13 +75,14 @@ Options of restore:
   --inbox-prefix PREFIX
                       with --to: how to connect
 
-Status: 0 done; 2 the backup is damaged; 3 the command failed or was interrupted.
+Status: 0 done; 2 the backup is damaged or too old; 3 the command failed or was interrupted.
 
 `
 
 // backupRun is one run of the command backup.
 type backupRun struct {
 	verb, config, into, at string
+	maxAge                 time.Duration
 	json, noProgress       bool
 	place                  config.Backup // from the command line
 	selection              backups.Selection
@@ -93,14 +105,19 @@ func backupCommand(args []string, stdout, stderr io.Writer) int {
 	result, err := r.run(ctx, progress)
 	progress.end()
 	status := storeSound
-	if l, ok := result.(*backups.Listing); errors.Is(err, points.ErrDamaged) || err == nil && ok && len(l.Damage) > 0 {
+	if backups.Damaged(result, err) {
 		status = storeDamaged
 	} else if err != nil {
 		status = storeFailed
 	}
 	if err != nil {
-		if ctx.Err() != nil {
+		switch {
+		case ctx.Err() != nil && errors.Is(err, storeimport.ErrResumable):
+			err = fmt.Errorf("interrupted; %w", storeimport.ErrResumable)
+		case ctx.Err() != nil:
 			err = errors.New("interrupted")
+		case status == storeDamaged && r.verb == "restore" && !r.selection.AcceptLoss:
+			err = fmt.Errorf("%w. Nothing was restored. --accept-loss restores all that is readable; an earlier --at may be whole", err)
 		}
 		fmt.Fprintf(stderr, "peregrine backup %s: %s\n", r.verb, printable(strings.ReplaceAll(err.Error(), "\n", "; ")))
 		result = map[string]string{"error": err.Error()}
@@ -140,12 +157,26 @@ func (r *backupRun) flags() *flag.FlagSet {
 		}
 	}
 	define(texts)
+	switch r.verb {
+	case "list", "full":
+		define(map[string]*string{"account": &r.selection.Account, "stream": &r.selection.Stream})
+	case "check":
+		set.Func("max-age", "", func(text string) error {
+			age, ok := config.ParsePeriod(text)
+			if !ok || age == 0 {
+				return errors.New("it must be a duration such as 10m")
+			}
+			r.maxAge = age
+			return nil
+		})
+	}
 	if t := &r.target; r.verb == "restore" {
 		define(map[string]*string{"into": &r.into, "to": &t.URL, "at": &r.at, "account": &r.selection.Account, "stream": &r.selection.Stream,
 			"as": &t.As, "creds": &t.Credentials, "nkey": &t.NKey, "tlscert": &t.Certificate, "tlskey": &t.Key, "tlsca": &t.Authority,
 			"inbox-prefix": &t.InboxPrefix})
 		set.BoolVar(&t.TLSFirst, "tlsfirst", false, "")
 		set.BoolVar(&r.selection.NoExpiry, "no-expiry", false, "")
+		set.BoolVar(&r.selection.AcceptLoss, "accept-loss", false, "")
 		set.BoolVar(&t.NoPlacement, "no-placement", false, "")
 		set.IntVar(&t.Replicas, "replicas", 0, "")
 	}
@@ -156,8 +187,8 @@ func (r *backupRun) parse(args []string) error {
 	if len(args) > 0 && slices.Contains([]string{"help", "-h", "-help", "--help"}, args[0]) {
 		return flag.ErrHelp
 	}
-	if len(args) == 0 || !slices.Contains([]string{"list", "check", "restore", "adopt"}, args[0]) {
-		return errors.New("begin with list, check, restore or adopt")
+	if len(args) == 0 || !slices.Contains([]string{"list", "check", "restore", "full", "adopt"}, args[0]) {
+		return errors.New("begin with list, check, restore or adopt, or with full for a full backup")
 	}
 	r.verb = args[0]
 	for set, rest := r.flags(), args[1:]; len(rest) > 0; rest = set.Args()[1:] {
@@ -194,12 +225,10 @@ func (r *backupRun) parse(args []string) error {
 func (r *backupRun) parseTime() (err error) {
 	s := &r.selection
 	s.Now = time.Now()
-	if ago, ok := config.ParsePeriod(r.at); ok {
-		s.At = s.Now.Add(-ago)
-	} else if s.At, err = time.Parse(time.RFC3339, r.at); r.at != "" && (err != nil || s.At.IsZero()) {
-		return errors.New("--at must be a time such as 2026-05-04T13:00:00Z, or a duration such as 2h")
+	if r.at != "" {
+		s.At, err = parseMoment(r.at, s.Now)
 	}
-	return nil
+	return err
 }
 
 // settings returns the block of the configuration, with the options of the command line on top.
@@ -242,6 +271,11 @@ type adoption struct {
 	Freed  bool   `json:"freed"`
 }
 
+// fullRequest is the result of backup full.
+type fullRequest struct {
+	Streams int `json:"streams"`
+}
+
 func (r *backupRun) run(ctx context.Context, progress *progress) (result any, err error) {
 	block, err := r.settings()
 	if err != nil {
@@ -251,31 +285,64 @@ func (r *backupRun) run(ctx context.Context, progress *progress) (result any, er
 	if err != nil {
 		return nil, err
 	}
+	var mu sync.Mutex // guards progress and retriedAt
+	var retriedAt time.Time
+	if strings.HasPrefix(block.To, "s3://") {
+		var done func() error
+		settings.Store, done = backups.Remote(settings.Store, &r.selection, func(err error, pause time.Duration) {
+			mu.Lock()
+			defer mu.Unlock()
+			if time.Since(retriedAt) >= 10*time.Second {
+				retriedAt = time.Now()
+				progress.end()
+				fmt.Fprintf(progress.w, "peregrine backup %s: %s; retrying in %v\n", r.verb, printable(err.Error()), pause)
+			}
+		})
+		defer done()
+	}
 	reader, err := backups.NewReader(settings)
 	if err != nil {
 		return nil, err
 	}
-	reader.Progress = func(done, total int64, doing string) { progress.show(done, total, printable(doing)) }
+	reader.Progress = func(done, total int64, doing string) {
+		mu.Lock()
+		defer mu.Unlock()
+		progress.show(done, total, printable(doing))
+	}
+	if result, err = r.perform(ctx, reader); err != nil {
+		return nil, fmt.Errorf("%s: %w", settings.Place, err)
+	}
+	return result, nil
+}
+
+func (r *backupRun) perform(ctx context.Context, reader *backups.Reader) (result any, err error) {
+	now := time.Now()
 	switch {
 	case r.verb == "list":
-		result, err = reader.List(ctx)
+		return reader.ListOf(ctx, r.selection)
 	case r.verb == "check":
-		result, err = reader.Check(ctx)
+		listing, err := reader.Check(ctx)
+		if err == nil && r.maxAge > 0 {
+			listing.DemandAge(r.maxAge, now)
+		}
+		return listing, err
+	case r.verb == "full":
+		streams, err := reader.Place.RequestFull(ctx, r.selection.Wanted, now.UnixNano(), rand.Uint64())
+		if err == nil && streams == 0 {
+			err = errors.New("there is no backup of such a stream")
+		}
+		return fullRequest{streams}, err
 	case r.verb == "adopt":
 		var former uint64
 		result = adoption{}
 		if former, err = reader.Place.Adopt(ctx, rand.Uint64()); former != 0 {
 			result = adoption{Former: fmt.Sprintf("%016x", former), Freed: true}
 		}
+		return result, err
 	case r.into != "":
-		result, err = reader.Into(ctx, r.selection, r.into, r.server)
-	default:
-		result, err = reader.Send(ctx, r.selection, r.target)
+		return reader.Into(ctx, r.selection, r.into, r.server)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", settings.Place, err)
-	}
-	return result, nil
+	return reader.Send(ctx, r.selection, r.target)
 }
 
 // shownTime rounds up to a millisecond, so that --at with the text chooses the same point.
@@ -292,6 +359,9 @@ func (r *backupRun) print(w io.Writer, result any) {
 		} else {
 			fmt.Fprintln(w, "The place is free already.")
 		}
+	case fullRequest:
+		fmt.Fprintf(w, "Requested a full backup of %d streams. A busy server begins it in its next interval, an idle one within ten minutes.\n",
+			result.Streams)
 	case *backups.Listing:
 		fmt.Fprintln(table, "ACCOUNT\tSTREAM\tPOINTS\tFIRST\tLAST\tMESSAGES\tSIZE\tSTORED\t")
 		for _, s := range result.Streams {
@@ -303,10 +373,15 @@ func (r *backupRun) print(w io.Writer, result any) {
 				shownTime(s.Last), s.Messages, bytesText(int64(s.Bytes)), bytesText(int64(s.StoredBytes)), note)
 		}
 		table.Flush()
+		for _, s := range result.Streams {
+			printHistory(table, &s)
+		}
 		for _, text := range result.Damage {
 			fmt.Fprintf(w, "DAMAGE: %s\n", printable(text))
 		}
-		if r.verb == "check" && len(result.Damage) == 0 {
+		if result.Outdated != "" {
+			fmt.Fprintf(w, "OUTDATED: %s\n", result.Outdated)
+		} else if r.verb == "check" && len(result.Damage) == 0 {
 			fmt.Fprintln(w, "Every point can be restored.")
 		}
 	case *backups.Result:
@@ -319,9 +394,36 @@ func (r *backupRun) print(w io.Writer, result any) {
 		for _, text := range result.Warnings {
 			fmt.Fprintf(w, "warning: %s\n", printable(text))
 		}
-		fmt.Fprintf(w, "Restored the state of %s.\n", shownTime(result.Time))
+		for _, text := range result.Losses {
+			fmt.Fprintf(w, "LOSS: %s\n", printable(text))
+		}
+		if result.Resumed {
+			fmt.Fprintln(w, "Resumed an interrupted restore.")
+		}
+		if len(result.Losses) > 0 {
+			fmt.Fprintf(w, "Restored only a part of the state of %s.\n", shownTime(result.Time))
+		} else {
+			fmt.Fprintf(w, "Restored the state of %s.\n", shownTime(result.Time))
+		}
 		if result.Data != "" {
 			fmt.Fprintf(w, "The data for a single server is in %s.\n", result.Data)
 		}
 	}
+}
+
+func printHistory(table *tabwriter.Writer, s *backups.Listed) {
+	if len(s.History) == 0 {
+		return
+	}
+	fmt.Fprintf(table, "\nRestore points of %s > %s:\nTIME\tMESSAGES\tSIZE\tLAST SEQUENCE\t\n", printable(s.Account), printable(s.Stream))
+	for _, p := range s.History {
+		note := ""
+		if p.Damaged {
+			note = "damaged"
+		} else if p.Full {
+			note = "full"
+		}
+		fmt.Fprintf(table, "%s\t%d\t%s\t%d\t%s\n", shownTime(p.Time), p.Messages, bytesText(int64(p.Bytes)), p.Last, note)
+	}
+	table.Flush()
 }

@@ -14,7 +14,7 @@ func TestBackupPage(t *testing.T) {
 	p.RunThrough("nats pub")
 	const list = "peregrine backup list -c peregrine.conf --json"
 	p.RetryShell(list, `"messages": 3`)
-	p.RunThrough("/metrics")
+	p.RunThrough("backup full")
 
 	// The time in the file has whole seconds.
 	const restore = `peregrine backup restore -c peregrine.conf --into "$(mktemp -d)" --json`

@@ -22,5 +22,5 @@ func Backup(b *config.Backup) (*objects.Backup, error) {
 		return nil, fmt.Errorf("backup: %w", err)
 	}
 	return &objects.Backup{Place: place, Store: store, Every: b.Every, Keep: b.Keep, Key: b.Key, PreviousKeys: b.PrevKeys,
-		Rate: b.MaxRate}, nil
+		Rate: b.MaxRate, NoReadBack: b.NoReadBack}, nil
 }

@@ -34,10 +34,19 @@ tests:
       - {series: 'peregrine_source_missed_messages_total{instance="b"}', values: 3x30}
       - {series: 'peregrine_mirror_missed_messages_total{instance="b"}', values: _x15 0x15}
       - {series: 'peregrine_mirror_missed_messages_total{instance="c"}', values: 0x15 3x15}
+      - {series: 'peregrine_backup_failing{instance="a"}', values: 0 1x30}
+      - {series: 'peregrine_backup_failing{instance="b"}', values: 0x18 1x3 0x9}
+      - {series: 'peregrine_backup_damage_total{instance="a"}', values: 0x15 1x15}
+      - {series: 'peregrine_backup_damage_total{instance="b"}', values: 0x30}
+      - {series: 'peregrine_backup_age_seconds{instance="a"}', values: 0+60x30}
+      - {series: 'peregrine_backup_interval_seconds{instance="a"}', values: 60x30}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples:
+          - {labels: '{alertname="PeregrineBackupBehind", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineBackupFails", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineBackupDamaged", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineLostPeer", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineDiskFilling", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineConsumerFallingBehind", instance="a"}', value: 1}

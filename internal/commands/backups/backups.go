@@ -3,6 +3,7 @@ package backups
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,13 @@ func NewReader(b *objects.Backup) (*Reader, error) {
 	return &Reader{Place: place, Progress: func(int64, int64, string) {}}, err
 }
 
+// Remote prepares a store for a command whose requests cost money and may fail for a while. retried hears of each repeated request,
+// from any goroutine. The caller must call done.
+func Remote(store objects.Store, o *Selection, retried func(err error, pause time.Duration)) (remote objects.Store, done func() error) {
+	c := newCache(&retrying{Store: store, report: retried}, o.Account+o.Stream != "")
+	return c, c.ring.Close
+}
+
 // requestsMax bounds the requests for one stream, or for the indexes, that run at the same time.
 const requestsMax = 8
 
@@ -40,15 +48,16 @@ func inParallel(n int, do func(i int)) {
 	group.Wait()
 }
 
-func (r *Reader) options(wanted func(points.Key) bool) points.ReadOptions {
-	return points.ReadOptions{Wanted: wanted, Each: inParallel, SkipLocked: true,
+func (r *Reader) options(o *Selection) points.ReadOptions {
+	return points.ReadOptions{Wanted: o.Wanted, Salvage: o.AcceptLoss, Each: inParallel, SkipLocked: true,
 		Progress: func(done, total int64) { r.Progress(done, total, "reading the indexes") }}
 }
 
-// overview returns a catalog that has only the summaries of the streams.
-func (r *Reader) overview(ctx context.Context) (*points.Catalog, error) {
-	o := r.options(nil)
-	o.Selected, o.SkipLocked = func(*points.Point) bool { return false }, false
+// overview returns a catalog with the summaries of the selected streams. It has their points only if the selection names a stream.
+func (r *Reader) overview(ctx context.Context, selection *Selection) (*points.Catalog, error) {
+	o := r.options(selection)
+	o.Selected = func(p *points.Point) bool { return selection.Stream != "" && !p.Deleted }
+	o.SkipLocked = false
 	return r.Place.ReadCatalog(ctx, o)
 }
 
@@ -56,6 +65,31 @@ func (r *Reader) overview(ctx context.Context) (*points.Catalog, error) {
 type Listing struct {
 	Streams []Listed `json:"streams"`
 	Damage  []string `json:"damage"`
+	// Outdated is set by DemandAge.
+	Outdated string `json:"outdated,omitempty"`
+}
+
+// DemandAge marks the backup as outdated if its newest restore point is older than maxAge.
+func (l *Listing) DemandAge(maxAge time.Duration, now time.Time) {
+	var newest time.Time
+	for _, s := range l.Streams {
+		if s.Last.After(newest) {
+			newest = s.Last
+		}
+	}
+	if age := now.Sub(newest); len(l.Streams) > 0 && age > maxAge {
+		l.Outdated = fmt.Sprintf("the newest restore point is %v old, which is more than %v", age.Round(time.Second), maxAge)
+	}
+}
+
+// ListedPoint describes a restore point.
+type ListedPoint struct {
+	Time     time.Time `json:"time"`
+	Messages uint64    `json:"messages"`
+	Bytes    uint64    `json:"bytes"`
+	Last     uint64    `json:"last_seq"`
+	Full     bool      `json:"full,omitempty"`    // it depends on no other point
+	Damaged  bool      `json:"damaged,omitempty"` // it depends on a lost index
 }
 
 // Listed describes the points of one stream. Messages and Bytes are those of the last one.
@@ -69,6 +103,8 @@ type Listed struct {
 	Messages    uint64     `json:"messages"`
 	Bytes       uint64     `json:"bytes"`
 	StoredBytes uint64     `json:"stored_bytes"` // of all points
+	// History has each point, if the command has named the stream.
+	History []ListedPoint `json:"restore_points,omitempty"`
 }
 
 func timeOf(nanos int64) time.Time { return time.Unix(0, nanos).UTC() }
@@ -85,6 +121,10 @@ func listing(c *points.Catalog, damage []error) *Listing {
 		if s.DeletedAt != 0 {
 			listed.Deleted = new(timeOf(s.DeletedAt))
 		}
+		for _, p := range c.Streams[k] {
+			listed.History = append(listed.History, ListedPoint{Time: timeOf(p.Time), Messages: p.Msgs, Bytes: p.Bytes, Last: p.Last,
+				Full: p.Parent == 0, Damaged: !c.Sound(p)})
+		}
 		l.Streams = append(l.Streams, listed)
 	}
 	for _, err := range damage {
@@ -94,10 +134,16 @@ func listing(c *points.Catalog, damage []error) *Listing {
 }
 
 // List reads the indexes, and no messages.
-func (r *Reader) List(ctx context.Context) (*Listing, error) {
-	c, err := r.overview(ctx)
+func (r *Reader) List(ctx context.Context) (*Listing, error) { return r.ListOf(ctx, Selection{}) }
+
+// ListOf is List for one account or stream.
+func (r *Reader) ListOf(ctx context.Context, o Selection) (*Listing, error) {
+	c, err := r.overview(ctx, &o)
 	if err != nil {
 		return nil, err
+	}
+	if o.Account+o.Stream != "" && len(c.Keys())+len(c.Damage) == 0 {
+		return nil, nothing(c, &o)
 	}
 	return listing(c, c.Damage), nil
 }
@@ -108,7 +154,7 @@ const checksMax = 10
 // Check reads everything. Each point can be restored if the result has no damage.
 func (r *Reader) Check(ctx context.Context) (*Listing, error) {
 	for range checksMax {
-		c, err := r.overview(ctx)
+		c, err := r.overview(ctx, new(Selection))
 		if err != nil {
 			return nil, err
 		}
@@ -129,6 +175,9 @@ func (r *Reader) Check(ctx context.Context) (*Listing, error) {
 		}
 		if err != nil {
 			return nil, err
+		}
+		if len(c.Keys())+len(damage) == 0 {
+			return nil, fmt.Errorf("%w: the repository has no restore point", points.ErrEmpty)
 		}
 		if !pruned {
 			return listing(c, damage), nil

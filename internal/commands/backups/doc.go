@@ -3,6 +3,9 @@
 // A restore of everything fills a data directory through package storeimport (into.go). A restore of one stream sends a
 // feed to a running server through package migrate (send.go). The results are also the JSON of the commands.
 //
+// A restore either is whole or fails. With Selection.AcceptLoss it salvages instead, and reports each loss (loss.go). Requests to S3
+// are repeated (retry.go), and each object is downloaded once (cache.go).
+//
 // # Memory
 //
 // The commands read all indexes. They need about 3 KB of memory for each stream, and 0.5 KB for each change of its leader. A restore

@@ -3,6 +3,7 @@ package backups
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"time"
@@ -19,14 +20,17 @@ const fileOverhead = 18
 
 // Into makes a store_dir with all selected streams. server has the encryption keys of the result.
 func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jetstream.Options) (*Result, error) {
-	c, choices, err := r.Place.Choose(ctx, r.options(o.wanted), o.at())
+	c, choices, err := r.Place.Choose(ctx, r.options(&o), o.at())
+	if err != nil {
+		return nil, err
+	}
+	result, err := newResult(ctx, c, &o)
 	if err != nil {
 		return nil, err
 	}
 	if len(choices) == 0 {
 		return nil, errors.Join(append(c.Damage, nothing(c, &o))...)
 	}
-	result := newResult(c)
 	for _, k := range c.Keys() {
 		switch s := c.Summary(k); {
 		case len(c.Streams[k]) > 0 || s.Points == 0 || s.First.Created > o.at():
@@ -55,15 +59,31 @@ func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jets
 		streams = append(streams, &s.Restored)
 	}
 	found := func(f natsstore.Finding) { result.warn("%s: %s", f.Path, f.Text) }
-	report, err := storeimport.Restore(ctx, storeimport.Options{Server: server, Found: found, Progress: r.Progress}, dir, streams)
+	report, err := storeimport.Restore(ctx, storeimport.Options{Server: server, Found: found, Progress: r.Progress}, dir, streams,
+		resumeOf(sources, &o))
 	if err != nil {
 		return nil, err
 	}
 	result.Data = report.Data
+	result.Resumed = report.Resumed
 	for _, s := range sources {
 		result.add(s)
 	}
 	return result, nil
+}
+
+// resumeOf identifies a restore by its points. A salvage does not resume, because it must meet each loss to report it.
+func resumeOf(sources []*source, o *Selection) storeimport.Resume {
+	if o.AcceptLoss {
+		return storeimport.Resume{}
+	}
+	sum := sha256.New()
+	for _, s := range sources {
+		fmt.Fprintln(sum, s.state.ID, o.NoExpiry)
+	}
+	return storeimport.Resume{ID: fmt.Sprintf("%x", sum.Sum(nil)), Transient: func(err error) bool {
+		return !errors.Is(err, points.ErrDamaged) && !errors.Is(err, points.ErrChanged)
+	}}
 }
 
 func openAll(ctx context.Context, c *points.Catalog, choices []*points.Choice, o *Selection) ([]*source, error) {

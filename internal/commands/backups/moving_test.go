@@ -34,7 +34,7 @@ func (s *site) losesNoJob() {
 			var content []byte
 			var published uint64
 			for i, source := range must(openAll(s.ctx, c, choices, new(Selection))) {
-				must(0, source.Messages(s.ctx, func(m *store.Message) error {
+				must(0, source.Messages(s.ctx, 0, func(m *store.Message) error {
 					content = append(content, m.Payload...)
 					return nil
 				}))

@@ -21,10 +21,12 @@ type Selection struct {
 	Account, Stream string    // empty: any
 	At              time.Time // zero: the newest points
 	NoExpiry        bool
+	AcceptLoss      bool // restore all that is readable
 	Now             time.Time
 }
 
-func (s *Selection) wanted(k points.Key) bool {
+// Wanted reports whether a stream is selected.
+func (s *Selection) Wanted(k points.Key) bool {
 	return cmp.Or(s.Account, k.Account) == k.Account && cmp.Or(s.Stream, k.Name) == k.Name
 }
 
@@ -44,6 +46,8 @@ type Result struct {
 	Data     string     `json:"data,omitempty"`
 	Streams  []Restored `json:"streams"`
 	Warnings []string   `json:"warnings"`
+	Losses   []string   `json:"losses"`
+	Resumed  bool       `json:"resumed,omitempty"`
 }
 
 // Restored describes a restored stream.
@@ -55,17 +59,8 @@ type Restored struct {
 	Bytes     uint64    `json:"bytes"`
 	Last      uint64    `json:"last_seq"`
 	Consumers int       `json:"consumers"`
-}
-
-func newResult(c *points.Catalog) *Result {
-	r := &Result{Streams: []Restored{}, Warnings: []string{}}
-	for _, err := range c.Damage {
-		r.warn("%v. Its points are left out", err)
-	}
-	if c.Locked > 0 {
-		r.warn("%d objects are %v. Their points are left out", c.Locked, points.ErrKey)
-	}
-	return r
+	// Lost has the first and the last sequence of each range of lost messages.
+	Lost [][2]uint64 `json:"lost,omitempty"`
 }
 
 func (r *Result) warn(format string, args ...any) {
@@ -80,8 +75,9 @@ func (r *Result) add(s *source) {
 			consumers++
 		}
 	}
-	r.Streams = append(r.Streams, Restored{Account: s.state.Account, Stream: s.config.Name, Time: at, Messages: s.read, Bytes: s.Bytes,
-		Last: s.Last, Consumers: consumers})
+	read := s.state.Added.Count() - s.state.Loss.Messages.Count()
+	r.Streams = append(r.Streams, Restored{Account: s.state.Account, Stream: s.config.Name, Time: at, Messages: read, Bytes: s.Bytes,
+		Last: s.Last, Consumers: consumers, Lost: r.addLoss(s.state)})
 	if at.After(r.Time) {
 		r.Time = at
 	}
@@ -93,14 +89,17 @@ func (r *Result) add(s *source) {
 // source is a point on its way.
 type source struct {
 	storeimport.Restored
-	state         *points.State
-	config        *api.StreamConfig
-	read, expired uint64
-	fleeting      []string // consumers of an interest stream that expire without clients
+	state    *points.State
+	config   *api.StreamConfig
+	expired  uint64
+	fleeting []string // consumers of an interest stream that expire without clients
 }
 
 func open(ctx context.Context, state *points.State, o *Selection) (*source, error) {
 	definitions, states, err := state.Consumers(ctx)
+	if err == nil && state.Loss.Definitions {
+		definitions.Stream, err = plainEntry(state)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -124,9 +123,10 @@ func open(ctx context.Context, state *points.State, o *Selection) (*source, erro
 	if err != nil {
 		return nil, fmt.Errorf("the configurations of '%s': %w", state.Key, err)
 	}
-	s.Messages = func(ctx context.Context, visit func(*store.Message) error) error {
-		return state.Messages(ctx, func(m *store.Message) error {
-			if s.read++; !o.NoExpiry && s.expires(m, o.Now.UnixNano()) {
+	s.Messages = func(ctx context.Context, after uint64, visit func(*store.Message) error) error {
+		s.expired = 0
+		return state.MessagesAfter(ctx, after, func(m *store.Message) error {
+			if !o.NoExpiry && s.expires(m, o.Now.UnixNano()) {
 				s.expired++
 			}
 			return visit(m)

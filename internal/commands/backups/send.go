@@ -30,10 +30,14 @@ type Target struct {
 
 // Send restores one stream into a running server. Without a time, a deleted stream comes back as it last was.
 func (r *Reader) Send(ctx context.Context, o Selection, to Target) (*Result, error) {
-	read := r.options(o.wanted)
+	read := r.options(&o)
 	read.Selected = func(p *points.Point) bool { return p.Time <= o.at() && !(p.Deleted && o.At.IsZero()) }
 	read.Newest = func(points.Key) int { return 1 }
 	c, err := r.Place.ReadCatalog(ctx, read)
+	if err != nil {
+		return nil, err
+	}
+	result, err := newResult(ctx, c, &o)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +56,6 @@ func (r *Reader) Send(ctx context.Context, o Selection, to Target) (*Result, err
 	if err != nil {
 		return nil, err
 	}
-	result := newResult(c)
 	s.warn(c, result)
 	if deleted := c.Summary(point.Key).DeletedAt; deleted != 0 && o.At.IsZero() {
 		result.warn("'%s' was deleted or left out of the backup by %s; this is its last point", point.Key, timeOf(deleted).Format(time.RFC3339))
@@ -128,7 +131,7 @@ func (s *source) sendMessages(ctx context.Context, add func(func([]byte) []byte)
 	}
 	var done int64
 	doing := "sending " + s.state.Key.String()
-	return s.Messages(ctx, func(m *store.Message) error {
+	return s.Messages(ctx, 0, func(m *store.Message) error {
 		if len(s.config.Sources) > 0 {
 			var h api.Headers
 			h.Parse(m.Header)

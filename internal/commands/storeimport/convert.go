@@ -27,6 +27,8 @@ type conversion struct {
 	handOver   func() error // gives the result to the owner of the source
 	// countsOnly compares only the number of the written messages, and reads none back. It is for a source that stays.
 	countsOnly bool
+	resume     Resume
+	filling    bool // the folder has a resumeRecord
 
 	plans []*plan
 	// These are nil unless the folder is imported as that of a member of a cluster.
@@ -62,7 +64,8 @@ func (c *conversion) run(ctx context.Context) (err error) {
 	return c.building(func() error { return c.convert(ctx) })
 }
 
-// building calls build with an empty and locked folder storedir.Importing, and removes that folder after an error.
+// building calls build with an empty and locked folder storedir.Importing, and removes that folder after an error. A restore
+// may find and leave work in it, see resume.go.
 func (c *conversion) building(build func() error) error {
 	if err := c.disk.MkdirAll(storedir.Importing); err != nil {
 		return err
@@ -72,8 +75,9 @@ func (c *conversion) building(build func() error) error {
 		return err
 	}
 	defer lock.Close()
-	if err = c.clear(); err == nil {
-		err = build()
+	err = c.buildOrResume(build)
+	if c.resumable(err) {
+		return errors.Join(err, ErrResumable)
 	}
 	if err != nil {
 		_ = vfs.RemoveAll(c.disk, storedir.Importing) // the next import clears what stays
@@ -146,8 +150,13 @@ func (c *conversion) refusesLoss() bool { return c.report.Losses > 0 && !c.Accep
 
 func (c *conversion) write(ctx context.Context) error {
 	target := subFS{c.disk, storedir.Importing}
-	if err := c.create(ctx, target); err != nil {
-		return err
+	if !c.report.Resumed {
+		if err := c.create(ctx, target); err != nil {
+			return err
+		}
+		if err := c.beginFilling(target); err != nil {
+			return err
+		}
 	}
 	if c.countsOnly {
 		c.begin(1)
@@ -155,6 +164,9 @@ func (c *conversion) write(ctx context.Context) error {
 		c.begin(2) // each byte is written and read back
 	}
 	if err := c.each(ctx, c.plans, func(ctx context.Context, p *plan) error { return c.fill(ctx, target, p) }); err != nil {
+		return err
+	}
+	if err := c.endFilling(target); err != nil {
 		return err
 	}
 	return c.check(target)

@@ -82,7 +82,10 @@ func checkTarget(o *ExportOptions) (string, error) {
 }
 
 func (c *conversion) export(ctx context.Context) error {
-	err := c.checkRoom()
+	var err error
+	if !c.report.Resumed { // the earlier attempt has checked the room, and has taken a part of it
+		err = c.checkRoom()
+	}
 	if r := &c.report; r.Needed > r.Free {
 		return fmt.Errorf("the disk is too small: the export needs up to %d MiB, and %d MiB are free", r.Needed>>20+1, r.Free>>20)
 	}

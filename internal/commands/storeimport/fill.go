@@ -69,6 +69,8 @@ func (c *conversion) fill(ctx context.Context, target vfs.FS, p *plan) error {
 	var written digest
 	rollups := map[string]store.Seq{}
 	err := c.change(target, p, true, func(w *writer) error {
+		_, p.after = w.msgs.Bounds()
+		written.msgs, _ = w.msgs.Held()
 		err := c.read(ctx, p, "writing", func(m *store.Message) error {
 			if c.countsOnly {
 				written.msgs++
@@ -93,7 +95,7 @@ func (c *conversion) fill(ctx context.Context, target vfs.FS, p *plan) error {
 		return err
 	}
 	return c.change(target, p, false, func(w *writer) error {
-		if held, _ := w.msgs.Held(); held != written.msgs {
+		if held, _ := w.msgs.Held(); held != written.msgs || (c.report.Resumed && held != p.Msgs) {
 			return errVerify
 		} else if !c.countsOnly {
 			if err := verify(w.msgs, written, p.DiskBytes, c.progress(ctx, "verifying", p)); err != nil {
@@ -144,6 +146,9 @@ type writer struct {
 	msgs    *store.Messages
 	running chan *store.Job // receives the running job at its end; nil without one
 	bytes   int             // of the messages since the last job
+	// With resumable, the writer makes checkpoints. unsaved is the size of the messages since the last one.
+	resumable bool
+	unsaved   int
 }
 
 // stillLog is the log of a closed engine: it takes no records, and stays at the stream's checkpoint.
@@ -170,16 +175,26 @@ func (c *conversion) change(target vfs.FS, p *plan, appends bool, do func(*write
 	}
 	log.position = report.Position
 	msgs.LimitBlocks(c.blockBytes(p))
-	w := &writer{msgs: msgs}
-	if err = errors.Join(do(w), w.wait()); err != nil {
-		return err
+	w := &writer{msgs: msgs, resumable: c.filling}
+	err = do(w)
+	if failed := w.wait(); failed != nil || (err != nil && !c.resumable(err)) {
+		return errors.Join(err, failed)
 	}
-	for msgs.LastCheckpoint(); err == nil && msgs.Pending(); err = w.wait() {
+	msgs.LastCheckpoint()
+	return errors.Join(err, w.drain())
+}
+
+// drain runs jobs until none is pending.
+func (w *writer) drain() error {
+	for w.msgs.Pending() {
 		if !w.start() {
-			return errors.Join(msgs.Stopped(), errors.New("the checkpoint does not proceed"))
+			return errors.Join(w.msgs.Stopped(), errors.New("the checkpoint does not proceed"))
+		}
+		if err := w.wait(); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // blockBytes keeps blocks small under small limits, as the server does: space returns a block at a time.
@@ -201,11 +216,19 @@ func (w *writer) append(m *store.Message) error {
 	if w.bytes += size(m) + recordOverhead; w.bytes < writeBytes {
 		return nil
 	}
+	if w.resumable {
+		w.unsaved += w.bytes
+	}
 	w.bytes = 0
 	if err := w.wait(); err != nil {
 		return err
 	}
 	w.msgs.ShedColumns()
+	if w.unsaved >= checkpointBytes {
+		w.unsaved = 0
+		w.msgs.Checkpoint()
+		return w.drain()
+	}
 	w.start()
 	return nil
 }

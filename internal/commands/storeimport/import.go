@@ -55,6 +55,8 @@ type Report struct {
 	Inside bool
 	// Member means that Data is for a member of a cluster. Amended means that only Options.Without was stored.
 	Member, Amended bool
+	// Resumed means that a restore has gone on with the work of an interrupted one.
+	Resumed bool
 	// Needed is an upper estimate of the disk space for the import, and Free the free space before it, in bytes.
 	Needed, Free int64
 	Streams      []Summary // sorted by account and name, then those that the import has made

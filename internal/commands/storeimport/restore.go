@@ -1,6 +1,7 @@
 package storeimport
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -24,16 +25,16 @@ type Restored struct {
 
 	Last, Msgs, Bytes uint64
 	LastTime          int64
-	// Messages calls visit for each message, in order.
-	Messages func(ctx context.Context, visit func(*store.Message) error) error
+	// Messages calls visit for each message after a sequence, in order.
+	Messages func(ctx context.Context, after uint64, visit func(*store.Message) error) error
 	// NoTTL stores the messages without the TTL in their headers.
 	NoTTL bool
 }
 
 // Restore makes a store_dir for a single server, which must have no data yet. Of Options, only Server, Found and Progress
-// apply. It removes what it wrote after an error. It does not read the messages back: their checksums were checked on the way,
-// and the backup stays.
-func Restore(ctx context.Context, o Options, target string, streams []*Restored) (*Report, error) {
+// apply. It removes what it wrote after an error other than ErrResumable. It does not read the messages back: their checksums were
+// checked on the way, and the backup stays.
+func Restore(ctx context.Context, o Options, target string, streams []*Restored, resume Resume) (*Report, error) {
 	target, err := filepath.Abs(target)
 	if err != nil {
 		return nil, err
@@ -46,6 +47,7 @@ func Restore(ctx context.Context, o Options, target string, streams []*Restored)
 		return nil, fmt.Errorf("%s exists already: name a new store_dir", contents.Data)
 	}
 	c := &conversion{Options: o, handOver: func() error { return machine.GiveTo(filepath.Join(target, storedir.Importing), target) }}
+	c.resume = resume
 	c.countsOnly, c.report.Data = true, filepath.Join(target, storedir.Native)
 	for _, r := range streams {
 		if err := c.planRestored(r); err != nil {
@@ -55,7 +57,12 @@ func Restore(ctx context.Context, o Options, target string, streams []*Restored)
 	if c.disk, err = vfs.OpenDisk(target, vfs.DiskOptions{}); err != nil {
 		return nil, err
 	}
-	return &c.report, c.building(func() error { return c.export(ctx) })
+	return &c.report, c.building(func() error {
+		if err := c.export(ctx); err != nil {
+			return cmp.Or(ctx.Err(), err) // the cause of an interruption may be any error
+		}
+		return nil
+	})
 }
 
 func (c *conversion) planRestored(r *Restored) error {
@@ -75,13 +82,20 @@ func (c *conversion) planRestored(r *Restored) error {
 	}
 	p.produce = func(ctx context.Context, visit func(*store.Message) error) error {
 		progress, read := c.progress(ctx, "restoring", p), 0
-		return r.Messages(ctx, func(m *store.Message) error {
-			err := visit(m)
-			if read += size(m) + recordOverhead; read >= writeBytes && err == nil {
-				read, err = 0, progress(int64(read))
+		var writeErr error
+		err := r.Messages(ctx, uint64(p.after), func(m *store.Message) error {
+			writeErr = visit(m)
+			read += size(m) + recordOverhead
+			if read >= writeBytes && writeErr == nil {
+				writeErr = progress(int64(read))
+				read = 0
 			}
-			return err
+			return writeErr
 		})
+		if err != nil && writeErr == nil && c.filling && c.resume.Transient(err) {
+			return transientError{err}
+		}
+		return err
 	}
 	c.plans = append(c.plans, p)
 	return nil

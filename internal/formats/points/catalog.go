@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sort"
 
@@ -24,6 +23,7 @@ type Catalog struct {
 	options ReadOptions
 	meta    meta
 	indexes []object // that the base does not replace, ordered by writer and round
+	folded  rounds   // of the base
 	runs    map[Key][]*run
 	cut     map[Key]bool // Streams lacks older points that Selected has taken
 }
@@ -41,6 +41,10 @@ type ReadOptions struct {
 	Each func(n int, do func(i int))
 	// Progress, if set, receives the bytes of the indexes that are read, and of all.
 	Progress func(done, total int64)
+	// Salvage lets states skip what is damaged, and record it in their Loss.
+	Salvage bool
+
+	visit func(*Point) // if set, it gets each point that is read, which is borrowed
 }
 
 func (o *ReadOptions) each(n int, do func(i int)) {
@@ -87,11 +91,28 @@ func (p *Place) ReadCatalog(ctx context.Context, o ReadOptions) (*Catalog, error
 		if err != nil || len(c.Damage) == 0 {
 			return c, err
 		}
-		if pruned, err := c.Pruned(ctx); err != nil || !pruned {
+		if pruned, err := c.Pruned(ctx); err != nil || (!pruned && !c.listedTooFew(ctx)) {
 			return c, err
 		}
 	}
 	return nil, ErrChanged
+}
+
+// listedTooFew reports whether a second listing has an index that the catalog has missed in the first.
+func (c *Catalog) listedTooFew(ctx context.Context) bool {
+	again, _ := c.place.list(ctx, "points") // after an error, the first listing stands
+	return slices.ContainsFunc(c.Damage, func(err error) bool {
+		return errors.Is(err, objects.ErrNotFound) && listed(again, objectOf(err)) && !listed(c.indexes, objectOf(err))
+	})
+}
+
+// lacks reports whether the points of a stream end before a head.
+func (c *Catalog) lacks(h *Head) bool {
+	runs := c.runs[h.Key]
+	if len(runs) == 0 {
+		return !h.Deleted && c.wants(h.Key)
+	}
+	return runs[len(runs)-1].Last.Number < h.Number
 }
 
 // Pruned reports whether the place has another base by now.
@@ -116,6 +137,7 @@ func (p *Place) readCatalog(ctx context.Context, o ReadOptions) (*Catalog, error
 	if err := c.found(err); err != nil {
 		return nil, err
 	}
+	c.folded = b.folded
 	c.indexes = slices.DeleteFunc(l.indexes, func(o object) bool { return o.b <= b.folded[o.a] })
 	for i := range b.points {
 		c.add(&b.points[i], true, nil)
@@ -127,7 +149,7 @@ func (p *Place) readCatalog(ctx context.Context, o ReadOptions) (*Catalog, error
 	}
 	err = c.scan(ctx, c.indexes, o.Progress, func(x *index, err error) error {
 		if before, ok := parseName(x.previous); ok && before.b > b.folded[before.a] && !listed(c.indexes, x.previous) {
-			c.Damage = append(c.Damage, fmt.Errorf("%s is %w: %w", x.previous, ErrDamaged, objects.ErrNotFound))
+			c.Damage = append(c.Damage, missing(x.previous))
 		}
 		for i := range x.points {
 			c.add(&x.points[i], false, forks)
@@ -211,6 +233,9 @@ func (c *Catalog) wants(k Key) bool { return c.options.Wanted == nil || c.option
 func (c *Catalog) add(p *Point, inBase bool, forks map[uint64]bool) {
 	if !c.wants(p.Key) {
 		return
+	}
+	if c.options.visit != nil {
+		c.options.visit(p)
 	}
 	runs := c.runs[p.Key]
 	var r *run

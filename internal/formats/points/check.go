@@ -58,10 +58,10 @@ func (k *checker) note(err error) error {
 func (k *checker) checkMeta(ctx context.Context) error {
 	for _, o := range k.meta {
 		var err error
-		if o.kind == kindOwner || o.kind == kindFree || o.kind == kindStart {
+		if o.isMark() {
 			err = k.place.read(ctx, o.name, func(*coder) {})
 		} else if o.name == k.meta.newest(kindHeads).name {
-			err = k.checkHeads(ctx, o.name)
+			err = k.checkHeads(ctx)
 		}
 		if !errors.Is(err, objects.ErrNotFound) && k.note(err) != nil { // newer heads replace older ones
 			return err
@@ -70,32 +70,34 @@ func (k *checker) checkMeta(ctx context.Context) error {
 	return nil
 }
 
-// checkHeads finds the streams whose points end before their head.
-func (k *checker) checkHeads(ctx context.Context, name string) error {
+func (k *checker) checkHeads(ctx context.Context) error {
+	lost, err := k.lostHeads(ctx)
+	for _, h := range lost {
+		_ = k.note(fmt.Errorf("point %d of stream '%s' is %w: its index is lost", h.Number, h.Key, ErrDamaged)) // it is only damage
+	}
+	return err
+}
+
+// lostHeads returns the stored heads whose points the catalog lacks.
+func (c *Catalog) lostHeads(ctx context.Context) ([]Head, error) {
 	h := heads{seen: rounds{}}
-	if err := k.place.read(ctx, name, h.code); err != nil {
-		return err
-	}
-	ahead := slices.DeleteFunc(h.list, func(h Head) bool {
-		runs := k.runs[h.Key]
-		if len(runs) == 0 {
-			return h.Deleted || h.Broken || !k.wants(h.Key)
+	if name := c.meta.newest(kindHeads).name; name != "" {
+		if err := c.place.read(ctx, name, h.code); err != nil {
+			return nil, err
 		}
-		return h.Deleted || runs[len(runs)-1].Last.Number >= h.Number
-	})
+	}
+	ahead := slices.DeleteFunc(h.list, func(h Head) bool { return !c.lacks(&h) })
 	if len(ahead) == 0 {
-		return nil
+		return nil, nil
 	}
-	indexes, err := k.place.list(ctx, "points") // the catalog's listing may be older than the heads
+	newer, err := c.place.list(ctx, "points") // the catalog's listing may be older than the heads
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, h := range ahead {
-		if !slices.ContainsFunc(indexes, func(o object) bool { return o.a == h.Writer && o.b == h.Round }) {
-			_ = k.note(fmt.Errorf("point %d of stream '%s' is %w: its index is lost", h.Number, h.Key, ErrDamaged)) // it is only damage
-		}
-	}
-	return nil
+	newer = slices.DeleteFunc(newer, func(o object) bool { return listed(c.indexes, o.name) })
+	return slices.DeleteFunc(ahead, func(h Head) bool {
+		return slices.ContainsFunc(newer, func(o object) bool { return o.a == h.Writer && o.b == h.Round })
+	}), nil
 }
 
 // waitingMax is the number of points that are checked at the same time.

@@ -12,6 +12,9 @@
 //	index    an object with the points of one round
 //	base     an object with the oldest points, into which pruning folds all indexes that are older than keep
 //	heads    an object with the newest point of each stream; it also commits a base
+//	chain    a complete point, which is a full backup of its stream, with its descendants
+//	orphan   a point that has lost an ancestor
+//	notice   an object that names damage, or chains that must end
 //
 // # Ownership
 //
@@ -26,6 +29,7 @@
 //	I4 Objects are removed only by the server that has committed the newest base, and only if that base does not need them.
 //	   A full place has exceptions, see full.go.
 //	I5 The order of a stream's points is that of Compare, which reads no time.
+//	I6 Pruning removes an unreadable index or base, or an orphan, only keep after an audit has found that no newest point needs it.
 //
 // # Format
 //
@@ -36,6 +40,8 @@
 //	meta/start-  writer, number, random, 0        the newest process of a server, see start.go
 //	meta/base-   generation, random, 0, 0
 //	meta/heads-  generation, random of the base, time, random; generation 0 stands for an empty base
+//	meta/notice-    type, time, random, 0         see notice.go; release 0.2.0 ignores this kind and the next
+//	meta/verified-  time, time of pruning, random, 0
 //	points/index-  writer, round, random, 1 if a point continues one that its writer has read from the place, else 0
 //	packs/pack-    writer, round, random as in the index, number; from pruning: 0, generation, random of the base, number
 //
@@ -49,6 +55,6 @@
 //
 // A frame of messages has, for each: uvarint distance from the sequence before, varint distance from the time before, uvarint
 // sizes of subject, header and payload, and these three. The first distances are from 0. The two parts of a point are JSON,
-// see Definitions and Positions. The methods named code in point.go list the fields of all other objects in order: numbers
+// see Definitions and Positions. The methods named code in point.go and notice.go list the fields of all other objects: numbers
 // are uvarints, signed ones varints, sums and ids u64, and texts and lists begin with their length.
 package points

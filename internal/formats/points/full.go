@@ -54,8 +54,6 @@ func (g *Pruning) removeExpired(ctx context.Context, parent string, listed []obj
 		return err
 	case meta(m).base() != parent || !g.Allowed():
 		return ErrChanged
-	case len(g.damage) > 0: // only a commit tells damage from the work of another server
-		return nil
 	}
 	needed, before := g.survey(nil), map[string]bool{}
 	for _, p := range g.base.packs {

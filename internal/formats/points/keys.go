@@ -5,12 +5,34 @@ import (
 	"crypto/cipher"
 	"crypto/hkdf"
 	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
 )
 
 // key is the result of HKDF-Extract with SHA-256 for the content of a key file.
 type key struct {
 	id     uint32 // never 0
 	secret []byte
+}
+
+// keyForms returns the texts that a key may have had before an editor or a password manager changed its white space. All of them
+// decrypt, and the first one encrypts. That is the text itself, except for the output of `od -An -N32 -tx1`, which gets its
+// original layout back.
+func keyForms(text string) []string {
+	trimmed := strings.TrimSpace(strings.TrimPrefix(text, "\uFEFF"))
+	forms := []string{text, trimmed, strings.ReplaceAll(text, "\r\n", "\n")}
+	words := strings.Fields(trimmed)
+	digits := strings.Join(words, "")
+	if raw, err := hex.DecodeString(digits); err == nil && len(raw) == 32 {
+		dump := fmt.Sprintf(" % x\n % x", raw[:16], raw[16:])
+		forms = append(forms, digits, dump, strings.ReplaceAll(dump, "\n", "\r\n"))
+		if len(words) == len(raw) {
+			forms = slices.Insert(forms, 0, dump)
+		}
+	}
+	return slices.Compact(forms)
 }
 
 func newKey(text string) (k key, err error) {

@@ -19,7 +19,12 @@ const (
 	kindHeads = "meta/heads"
 	kindIndex = "points/index"
 	kindPack  = "packs/pack"
+
+	kindNotice   = "meta/notice"
+	kindVerified = "meta/verified"
 )
+
+var kinds = []string{kindOwner, kindFree, kindStart, kindBase, kindHeads, kindIndex, kindPack, kindNotice, kindVerified}
 
 // object is a name with its parts. The format describes the numbers a to d for each kind.
 type object struct {
@@ -36,7 +41,7 @@ func nameOf(kind string, a, b, c, d uint64) string {
 // parseName returns false for a name that this format does not have.
 func parseName(name string) (o object, ok bool) {
 	parts := strings.Split(name, "-")
-	if len(parts) != 5 || !slices.Contains([]string{kindOwner, kindFree, kindStart, kindBase, kindHeads, kindIndex, kindPack}, parts[0]) {
+	if len(parts) != 5 || !slices.Contains(kinds, parts[0]) {
 		return o, false
 	}
 	o.name, o.kind = name, parts[0]
@@ -46,11 +51,19 @@ func parseName(name string) (o object, ok bool) {
 	return o, nameOf(o.kind, o.a, o.b, o.c, o.d) == name
 }
 
+// isMark reports whether an object records ownership by its name alone.
+func (o *object) isMark() bool {
+	return o.kind == kindOwner || o.kind == kindFree || o.kind == kindStart
+}
+
+// time returns the time of an index, a pack of a round or a notice by its writer's clock.
+func (o *object) time() int64 { return int64(min(o.b, 1<<53)) * 1000 }
+
 // written returns the time from which an index or a pack ages. Its round is a time in microseconds. The later of the two
 // clocks counts, unless the writer's clock was ahead by more than keep.
 func (o *object) written(keep time.Duration) int64 {
 	stored := o.modified + int64(time.Second) // S3 tells whole seconds
-	return max(stored, min(int64(min(o.b, 1<<53))*1000, stored+int64(keep)))
+	return max(stored, min(o.time(), stored+int64(keep)))
 }
 
 // list returns the known objects of a folder, ordered by name.

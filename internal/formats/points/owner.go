@@ -77,6 +77,9 @@ func (p *Place) Access(ctx context.Context, owner uint64, take bool, random func
 // AccessAfter is Access for an owner that has taken over from its original, see Access.Succession.
 func (p *Place) AccessAfter(ctx context.Context, owner, succession uint64, take bool, random func() uint64) (Access, error) {
 	list, err := p.list(ctx, "meta")
+	if _, claim := meta(list).claim(); err == nil && claim.name == "" { // one wrong listing must not free the place
+		list, err = p.list(ctx, "meta")
+	}
 	if err != nil {
 		return Access{}, err
 	}

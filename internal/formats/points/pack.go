@@ -145,13 +145,21 @@ func (k *Packer) written() (names []string, bytes uint64) {
 
 // eachMessage calls visit for the messages in data, which has the bytes of an extent and may be changed.
 func (p *Place) eachMessage(e *Extent, data []byte, visit func(*store.Message) error) error {
+	count, err := p.decodeMessages(e, data, visit)
+	if err == nil && count != e.Count {
+		return damaged(e.Pack, "it has %d messages at %d instead of %d", count, e.Offset, e.Count)
+	}
+	return err
+}
+
+func (p *Place) decodeMessages(e *Extent, data []byte, visit func(*store.Message) error) (count uint64, err error) {
 	var m store.Message
-	var count, last uint64
+	var last uint64
 	var memory []byte
 	for at := 0; at < len(data); {
 		content, size, err := p.openFrameIn(&memory, e.Pack, e.Offset+uint64(at), data[at:])
 		if err != nil {
-			return err
+			return count, err
 		}
 		m.Seq, m.Time, at = 0, 0, at+size
 		for c := (coder{reads: true, b: content}); len(c.b) > 0; count++ {
@@ -163,21 +171,18 @@ func (p *Place) eachMessage(e *Extent, data []byte, visit func(*store.Message) e
 			seq += uint64(m.Seq)
 			if c.bad || seq <= last || seq < e.First || seq > e.Last || max(subject, header, payload) > contentMax ||
 				subject+header+payload > uint64(len(c.b)) {
-				return damaged(e.Pack, "the message after %d is invalid", last)
+				return count, damaged(e.Pack, "the message after %d is invalid", last)
 			}
 			body := subject + header
 			m = store.Message{Seq: store.Seq(seq), Time: m.Time + elapsed, Subject: c.b[:subject:subject], Header: c.b[subject:body:body],
 				Payload: c.b[body : body+payload : body+payload]}
 			c.b, last = c.b[body+payload:], seq
 			if err := visit(&m); err != nil {
-				return err
+				return count, err
 			}
 		}
 	}
-	if count != e.Count {
-		return damaged(e.Pack, "it has %d messages at %d instead of %d", count, e.Offset, e.Count)
-	}
-	return nil
+	return count, nil
 }
 
 func (p *Place) readMessages(ctx context.Context, e *Extent, visit func(*store.Message) error) error {

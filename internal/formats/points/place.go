@@ -27,8 +27,27 @@ var (
 	ErrChanged = errors.New("the backup is being pruned")
 )
 
+// objectError is the damage of one object.
+type objectError struct {
+	name  string
+	cause error
+}
+
+func (e *objectError) Error() string   { return fmt.Sprintf("%s is %v: %v", e.name, ErrDamaged, e.cause) }
+func (e *objectError) Unwrap() []error { return []error{ErrDamaged, e.cause} }
+
 func damaged(name, format string, args ...any) error {
-	return fmt.Errorf("%s is %w: %s", name, ErrDamaged, fmt.Sprintf(format, args...))
+	return &objectError{name, fmt.Errorf(format, args...)}
+}
+
+func missing(name string) error { return &objectError{name, objects.ErrNotFound} }
+
+// objectOf returns the name of the damaged object in an error, or "".
+func objectOf(err error) string {
+	if e, ok := errors.AsType[*objectError](err); ok {
+		return e.name
+	}
+	return ""
 }
 
 // A Place is a store with the keys of its objects.
@@ -45,11 +64,13 @@ func NewPlace(store objects.Store, current string, previous []string) (*Place, e
 		if text == "" {
 			continue
 		}
-		k, err := newKey(text)
-		if err != nil {
-			return nil, err
+		for _, form := range keyForms(text) {
+			k, err := newKey(form)
+			if err != nil {
+				return nil, err
+			}
+			p.keys = append(p.keys, k)
 		}
-		p.keys = append(p.keys, k)
 	}
 	return p, nil
 }
@@ -150,10 +171,36 @@ func (p *Place) openFrameIn(memory *[]byte, name string, offset uint64, b []byte
 	return content, end + frameSum, nil
 }
 
-// get is Store.Get. A missing object is both ErrDamaged and objects.ErrNotFound.
+// frameSize returns the size of the frame at the beginning of b, or 0 if the frame is cut short or has a wrong checksum.
+func frameSize(name string, offset uint64, b []byte) int {
+	if len(b) < frameHead+frameSum || uint64(little.Uint32(b)) > uint64(len(b)-frameHead-frameSum) {
+		return 0
+	}
+	end := frameHead + int(little.Uint32(b))
+	if sumOf(name, offset, b[:end]) != little.Uint64(b[end:]) {
+		return 0
+	}
+	return end + frameSum
+}
+
+// Intact reports whether data, which is from an offset of an object, consists of frames with correct checksums. It needs no key.
+func Intact(name string, offset uint64, data []byte) bool {
+	for at := 0; at < len(data); {
+		size := frameSize(name, offset+uint64(at), data[at:])
+		if size == 0 {
+			return false
+		}
+		at += size
+	}
+	return len(data) > 0
+}
+
+// readsMax is the number of wrong answers after which an object counts as damaged.
+const readsMax = 3
+
+// get reads whole frames. A missing object is both ErrDamaged and objects.ErrNotFound.
 func (p *Place) get(ctx context.Context, name string, offset, size uint64) ([]byte, error) {
-	b, err := p.store.Get(ctx, name, int64(offset), int64(size))
-	return checkRead(name, size, b, err)
+	return confirm(name, offset, size, func() ([]byte, error) { return p.store.Get(ctx, name, int64(offset), int64(size)) })
 }
 
 // getInto is get for len(memory) bytes. The result is in memory, unless the store cannot do that.
@@ -162,18 +209,34 @@ func (p *Place) getInto(ctx context.Context, name string, offset uint64, memory 
 	if !ok {
 		return p.get(ctx, name, offset, uint64(len(memory)))
 	}
-	n, err := f.Fill(ctx, name, int64(offset), memory)
-	return checkRead(name, uint64(len(memory)), memory[:n], err)
+	return confirm(name, offset, uint64(len(memory)), func() ([]byte, error) {
+		n, err := f.Fill(ctx, name, int64(offset), memory)
+		return memory[:n], err
+	})
+}
+
+// confirm repeats a read whose answer looks like damage, because a proxy or a cache may answer wrongly. It returns the last answer,
+// in which the caller finds any wrong checksum again.
+func confirm(name string, offset, size uint64, read func() ([]byte, error)) (b []byte, err error) {
+	for range readsMax {
+		b, err = read()
+		b, err = checkRead(name, size, b, err)
+		wrong := errors.Is(err, ErrDamaged) || (err == nil && !Intact(name, offset, b))
+		if !wrong {
+			break
+		}
+	}
+	return b, err
 }
 
 func checkRead(name string, size uint64, b []byte, err error) ([]byte, error) {
 	switch {
 	case errors.Is(err, objects.ErrNotFound):
-		return nil, fmt.Errorf("%s is %w: %w", name, ErrDamaged, objects.ErrNotFound)
+		return nil, missing(name)
 	case err != nil:
 		return nil, fmt.Errorf("read %s: %w", name, err)
 	case size > 0 && uint64(len(b)) != size:
-		return nil, damaged(name, "it is cut short")
+		return b, damaged(name, "it is cut short")
 	}
 	return b, nil
 }

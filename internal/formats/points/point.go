@@ -3,6 +3,7 @@ package points
 import (
 	"cmp"
 	"encoding/json"
+	"iter"
 	"maps"
 	"slices"
 
@@ -109,6 +110,19 @@ type Extent struct {
 	First, Last, Count uint64
 }
 
+// allExtents yields the extents of a point's messages and of its own parts.
+func (p *Point) allExtents() iter.Seq[Extent] {
+	return func(yield func(Extent) bool) {
+		for _, list := range [...][]Extent{p.Extents, p.Parts[:]} {
+			for _, e := range list {
+				if e.Pack != "" && !yield(e) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // Compare orders two points of a stream by its history.
 func Compare(a, b *Point) int {
 	return cmp.Or(cmp.Compare(a.Number, b.Number), slices.Compare(a.Leadership[:], b.Leadership[:]), cmp.Compare(a.Round, b.Round),
@@ -200,7 +214,7 @@ func (b *base) code(c *coder) {
 // heads is the object of a Table.
 type heads struct {
 	seen     rounds // the heads take the indexes up to these rounds into account
-	baseLost bool   // the base was found damaged, and all chains of that time were marked as broken
+	baseLost bool   // only release 0.2.0 uses it
 	list     []Head
 }
 

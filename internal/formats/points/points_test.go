@@ -42,6 +42,7 @@ func runHistory(w *world) {
 			w.Fatal(err)
 		}
 	}
+	must(w.place.Access(w.Context(), 1, true, w.random.Uint64))
 	var pruning *testServer
 	fault := func(_ context.Context, _, _ string, do func() error) error {
 		if s := servers[w.random.IntN(3)]; pruning != nil && s != pruning && w.random.IntN(20) == 0 {
@@ -84,6 +85,10 @@ func runHistory(w *world) {
 			pruning = s
 			_, err := s.tryPrune()
 			tolerate(err)
+			pruning = nil
+		case 4: // neither faults nor the pruning of another server look like damage
+			pruning = s
+			tolerate(s.tryAudit())
 			pruning = nil
 		default:
 			tolerate(s.tryRound(name))
@@ -180,7 +185,8 @@ func TestChainsHealAfterDamage(t *testing.T) {
 		w.bucket.Replace(names[slices.IndexFunc(names, func(name string) bool { return strings.HasPrefix(name, kind) })], nil)
 		for range 3 {
 			w.pass(3 * testKeep)
-			_, _ = s.tryPrune() // a lost base is its error
+			s.prune()
+			must(0, s.tryAudit())
 			s.round("a", "b")
 		}
 		c := must(w.place.ReadCatalog(t.Context(), ReadOptions{}))

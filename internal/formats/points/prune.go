@@ -17,6 +17,9 @@ import (
 //
 // Several servers may prune at once. The first listing lets at most one base of a generation through, and only one that
 // follows the base in force. After the second listing, each later base descends from this one.
+//
+// A pass never decides that an object is damaged. It stops before an index or a base that it cannot read, and before a point without
+// its parent, until an Audit has found that no point within Keep depends on them.
 type Pruning struct {
 	Place     *Place
 	Table     *Table
@@ -29,18 +32,15 @@ type Pruning struct {
 	Between func() error
 	// Allowed is asked before the commit. It tells that the server still is a part of the place's owner.
 	Allowed func() bool
-	// Damage receives each damage that the pass has found, at its commit. Before that, another server's pruning looks the same.
-	Damage func(error)
 
 	generation, random uint64
 	base               *base
 	states             map[Key][]state
 	pinned             map[uint64]int  // counts the children in unfolded indexes of points that may have several
 	urgent             map[string]bool // the packs of chains that have ended, and those with erased messages
-	damage             []error
-	broken             []Point
-	dropped            []Point // marks of deletions
-	extents            int     // that were folded
+	expired            notices         // the damage that the pass may remove
+	dropped            []Point         // marks of deletions
+	extents            int             // that were folded
 	room               room
 }
 
@@ -48,7 +48,7 @@ type Pruning struct {
 const foldedMax = 64 << 10
 
 // Run returns the time at which the next pass has work, or 0 if only a new round will bring any. If the place is full, Run tries
-// again with less to write, see full.go. Errors: ErrChanged if another server prunes, ErrDamaged for the base, and those of the store.
+// again with less to write, see full.go. Errors: ErrChanged if another server prunes, and those of the store.
 func (g *Pruning) Run(ctx context.Context) (due int64, err error) {
 	fresh := *g
 	if due, err = g.run(ctx); errors.Is(err, objects.ErrFull) {
@@ -66,8 +66,16 @@ func (g *Pruning) run(ctx context.Context) (due int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if g.base, err = p.readBase(ctx, l.meta.base()); err != nil {
-		return 0, g.loseBase(ctx, l.meta.base(), err)
+	g.expired = g.Table.notices.expired(g.Now, g.Keep)
+	g.base, err = p.readBase(ctx, l.meta.base())
+	baseLost := errors.Is(err, ErrDamaged)
+	switch {
+	case baseLost && !g.mayDrop(l.meta.base()):
+		return g.Now + int64(g.Keep)/8, nil
+	case baseLost:
+		g.foldIdleWriters(l.indexes)
+	case err != nil:
+		return 0, err
 	}
 	g.generation, g.random = l.meta.generation()+1, g.Random()
 	g.states, g.pinned, g.urgent = map[Key][]state{}, map[uint64]int{}, map[string]bool{}
@@ -81,7 +89,7 @@ func (g *Pruning) run(ctx context.Context) (due int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if due = g.nextDue(rest); len(rest) == len(left) && !stale && (due == 0 || due > g.Now) {
+	if due = g.nextDue(rest); len(rest) == len(left) && !stale && !baseLost && (due == 0 || due > g.Now) {
 		return due, nil
 	}
 	g.settle(rest)
@@ -104,28 +112,20 @@ func (g *Pruning) run(ctx context.Context) (due int64, err error) {
 	return g.nextDue(rest), err
 }
 
-// loseBase lets all streams begin again if the base is damaged. Nothing is removed from then on.
-func (g *Pruning) loseBase(ctx context.Context, name string, cause error) error {
-	if !errors.Is(cause, ErrDamaged) {
-		return cause
-	}
-	l, err := g.Place.look(ctx)
-	if err == nil {
-		err = g.Table.follow(ctx, g.Place, &l)
-	}
-	switch t := g.Table; {
-	case err != nil:
-		return err
-	case l.meta.base() != name:
-		return ErrChanged
-	case !t.baseLost:
-		for _, h := range t.heads {
-			h.Broken = !h.Deleted
+// mayDrop reports whether the pass may go on without an object that it cannot read.
+func (g *Pruning) mayDrop(name string) bool {
+	g.Table.suspect(name)
+	return g.expired.names(name)
+}
+
+// foldIdleWriters lets a pass remove the packs of writers whose indexes were all in a lost base.
+func (g *Pruning) foldIdleWriters(indexes []object) {
+	for writer, round := range g.Table.seen {
+		last := object{b: round}
+		if last.time() < g.Now-2*int64(g.Keep) && !slices.ContainsFunc(indexes, func(o object) bool { return o.a == writer }) {
+			g.base.folded[writer] = round
 		}
-		t.baseLost = true
-		err = t.replaceHeads(ctx, g.Place, l.meta, g.Now, g.Random())
 	}
-	return errors.Join(fmt.Errorf("%w. New points are complete, but pruning has stopped: choose a new place", cause), err)
 }
 
 func (g *Pruning) nextDue(rest []object) (due int64) {
@@ -133,7 +133,7 @@ func (g *Pruning) nextDue(rest []object) (due int64) {
 	for _, o := range rest {
 		if at := o.written(g.Keep) + int64(g.Keep); at > g.Now || g.extents >= foldedMax {
 			sooner(at)
-		} else { // it waits for a parent
+		} else { // it waits for a parent, or for damage to expire
 			sooner(g.Now + int64(g.Keep)/8)
 		}
 	}
@@ -152,15 +152,17 @@ func (g *Pruning) between() error {
 	return g.Between()
 }
 
-// readIndex returns an empty index for a damaged one.
+// readIndex returns nil for an unreadable index, and an empty one if its damage has expired.
 func (g *Pruning) readIndex(ctx context.Context, name string) (*index, error) {
 	x := new(index)
 	switch err := g.Place.read(ctx, name, x.code); {
 	case errors.Is(err, objects.ErrNotFound):
 		return nil, ErrChanged
 	case errors.Is(err, ErrDamaged):
-		g.damage = append(g.damage, err)
-		x = new(index)
+		x = nil
+		if g.mayDrop(name) {
+			x = new(index)
+		}
 	case err != nil:
 		return nil, err
 	}
@@ -181,37 +183,39 @@ func (g *Pruning) foldAll(ctx context.Context, list []object) (rest []object, er
 		if err != nil {
 			return nil, err
 		}
+		if x == nil { // any point may be the parent of its points
+			return list, nil
+		}
 		for _, p := range x.points {
 			g.pinned[p.Parent]++
 		}
 	}
 	slices.SortStableFunc(list, func(a, b object) int { return cmp.Compare(a.b, b.b) })
-	for force := false; ; list = rest {
+	for ; ; list = rest {
 		rest = nil
-		waits, overdue := map[uint64]bool{}, false
+		waits := map[uint64]bool{}
 		for _, o := range list {
 			folded := false
-			if written := o.written(g.Keep); written <= cutoff && !waits[o.a] && g.extents < foldedMax {
-				late := written <= cutoff-int64(g.Keep)
-				if folded, err = g.fold(ctx, o, force && late); err != nil {
+			if o.written(g.Keep) <= cutoff && !waits[o.a] && g.extents < foldedMax {
+				if folded, err = g.fold(ctx, o); err != nil {
 					return nil, err
 				}
-				force, overdue = force && !folded, overdue || late && !folded
 			}
 			if !folded {
-				rest, waits[o.a] = append(rest, o), true
+				rest = append(rest, o)
+				waits[o.a] = true
 			}
 		}
-		if force = len(rest) == len(list); force && !overdue {
+		if len(rest) == len(list) {
 			return rest, nil
 		}
 	}
 }
 
-// fold applies an index, unless a point lacks its parent. With force, such points are given up.
-func (g *Pruning) fold(ctx context.Context, o object, force bool) (folded bool, err error) {
+// fold applies an index, unless the index, the one before it or the parent of a point is unreadable and may still be needed.
+func (g *Pruning) fold(ctx context.Context, o object) (folded bool, err error) {
 	x, err := g.readIndex(ctx, o.name)
-	if err != nil {
+	if err != nil || x == nil {
 		return false, err
 	}
 	if before, ok := parseName(x.previous); ok && before.b > g.base.folded[o.a] {
@@ -220,9 +224,14 @@ func (g *Pruning) fold(ctx context.Context, o object, force bool) (folded bool, 
 			return false, fmt.Errorf("%w, or the listing lacks %s", ErrChanged, before.name)
 		case !errors.Is(err, objects.ErrNotFound):
 			return false, err
+		case !g.mayDrop(before.name):
+			return false, nil
 		}
 	}
-	if !force && slices.ContainsFunc(x.points, func(p Point) bool { return g.parentOf(&p) < 0 && !g.superseded(&p) && p.Parent != 0 }) {
+	waits := func(p Point) bool {
+		return p.Parent != 0 && g.parentOf(&p) < 0 && !g.superseded(&p) && !g.expired.hasOrphans(orphanRun{p.Key, o.a, o.b, o.b})
+	}
+	if slices.ContainsFunc(x.points, waits) {
 		return false, nil
 	}
 	for i := range x.points {
@@ -257,12 +266,6 @@ func (g *Pruning) foldPoint(p *Point) {
 			}
 		}
 		list = append(list, state{Point: *p})
-	case !g.superseded(p):
-		if !slices.ContainsFunc(g.broken, func(b Point) bool { return b.Key == p.Key && b.Root == p.Root }) {
-			g.damage = append(g.damage, fmt.Errorf("the points of stream '%s' are %w: an index is lost", p.Key, ErrDamaged))
-			g.broken = append(g.broken, *p)
-		}
-		return
 	default:
 		return
 	}
@@ -315,12 +318,6 @@ func (g *Pruning) commit(ctx context.Context, parent string, packs []object) err
 	}
 	if !alone(l.meta) || l.meta.base() != parent || !g.Allowed() {
 		return ErrChanged
-	}
-	for _, err := range g.damage {
-		g.Damage(err)
-	}
-	for i := range g.broken {
-		t.breakChain(&g.broken[i])
 	}
 	for _, gone := range g.dropped {
 		if h := t.heads[gone.Key]; h != nil && h.ID == gone.ID {

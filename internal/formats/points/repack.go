@@ -243,16 +243,14 @@ func (m *mover) pause() error {
 	return err
 }
 
-// stays leaves a damaged extent where it is, and ends its chain. It returns other errors.
+// stays leaves a damaged extent where it is, for the next audit. It returns other errors.
 func (m *mover) stays(w *move, err error) error {
 	if !errors.Is(err, ErrDamaged) {
 		return err
 	}
-	if u := m.uses[w.from.Pack]; !u.fixed {
-		m.damage = append(m.damage, err)
-		u.fixed = true
-	}
-	m.broken, w.data = append(m.broken, *w.point), nil
+	m.Table.suspect(w.from.Pack)
+	m.uses[w.from.Pack].fixed = true
+	w.data = nil
 	return nil
 }
 

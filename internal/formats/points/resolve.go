@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"sort"
 	"sync"
@@ -15,6 +16,7 @@ import (
 // A State is a point that can be read. Different states may be read at the same time.
 type State struct {
 	Point // with all its messages in Added, and without Extents
+	Loss  Loss
 	group *group
 	at    int // in the group
 }
@@ -34,6 +36,17 @@ type group struct {
 type layout struct {
 	extents extentList
 	parts   [2]Extent
+	base    string // in force when the layout was made
+}
+
+// packs yields the pack of each extent.
+func (l *layout) packs() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		more := yield(l.parts[0].Pack) && yield(l.parts[1].Pack)
+		for c := l.extents.cursor(); more && c.next(); {
+			more = yield(c.Pack)
+		}
+	}
 }
 
 // Resolve collects what some points have from their ancestors. It reads the indexes of their chains once, and needs about 12 bytes
@@ -49,10 +62,10 @@ func (c *Catalog) Resolve(ctx context.Context, points ...*Point) ([]*State, erro
 		if f == nil {
 			return nil, errPruned(points[i])
 		}
-		if err := f.check(); err != nil {
+		if err := f.check(); err != nil && !c.options.Salvage {
 			return nil, err
 		}
-		states[i] = &State{Point: *points[i], group: g, at: i}
+		states[i] = &State{Point: *points[i], Loss: Loss{History: f.check() != nil}, group: g, at: i}
 		states[i].Whole, states[i].Added = true, seqsOf(&f.present)
 	}
 	return states, nil
@@ -71,6 +84,7 @@ func (g *group) locate(ctx context.Context, points []*Point) ([]*fold, error) {
 			for i, f := range folds {
 				if f != nil {
 					g.layouts[i] = f.layout()
+					g.layouts[i].base = g.catalog.meta.base()
 				}
 			}
 			return folds, nil
@@ -95,7 +109,7 @@ func (g *group) readAgain(ctx context.Context, cause error) ([]*Point, error) {
 	for _, p := range g.points {
 		ids[p.ID], keys[p.Key] = true, true
 	}
-	c, err := g.place.ReadCatalog(ctx, ReadOptions{Each: g.options.Each, SkipLocked: g.options.SkipLocked,
+	c, err := g.place.ReadCatalog(ctx, ReadOptions{Each: g.options.Each, SkipLocked: g.options.SkipLocked, Salvage: g.options.Salvage,
 		Wanted: func(k Key) bool { return keys[k] }, Selected: func(p *Point) bool { return ids[p.ID] }})
 	if err != nil {
 		return nil, err
@@ -145,6 +159,7 @@ type fold struct {
 type foldedRun struct {
 	*run
 	extents extentList
+	changes *runChanges // nil unless the chain has lost an index
 }
 
 // fold reads the chains of points. The result has nil for a nil point.
@@ -156,16 +171,21 @@ func (c *Catalog) fold(ctx context.Context, points []*Point, withExtents bool) (
 	for i, p := range points {
 		if p == nil {
 			continue
-		} else if !c.Sound(p) {
+		} else if !c.Sound(p) && !c.options.Salvage {
 			return nil, fmt.Errorf("point %d of stream '%s' is %w: the index with one of its ancestors is lost", p.Number, p.Key, ErrDamaged)
 		}
 		f := &fold{point: p}
-		for r := c.runOf(p); r != nil; r = r.parent {
+		for r := c.runOf(p); r != nil; r = c.predecessor(r) {
 			last := r.Last.Round
 			if len(f.runs) == 0 {
 				last = p.Round
 			}
-			f.runs, inBase = append(f.runs, foldedRun{r, extentList{packs: &packs}}), inBase || r.inBase
+			folded := foldedRun{run: r, extents: extentList{packs: &packs}}
+			if !c.Sound(p) {
+				folded.changes = new(runChanges)
+			}
+			f.runs = append(f.runs, folded)
+			inBase = inBase || r.inBase
 			if span, ok := spans[r.Last.Writer]; ok && !r.inBase {
 				spans[r.Last.Writer] = [2]uint64{min(span[0], r.fromRound), max(span[1], last)}
 			} else if !r.inBase {
@@ -177,6 +197,9 @@ func (c *Catalog) fold(ctx context.Context, points []*Point, withExtents bool) (
 	}
 	take := func(points []Point) {
 		for i := range points {
+			if c.options.visit != nil {
+				c.options.visit(&points[i])
+			}
 			for _, f := range byKey[points[i].Key] {
 				f.add(&points[i], withExtents)
 			}
@@ -193,7 +216,7 @@ func (c *Catalog) fold(ctx context.Context, points []*Point, withExtents bool) (
 	return folds, c.scan(ctx, needed, c.options.Progress, func(x *index, err error) error {
 		take(x.points)
 		if c.skips(err) ||
-			err != nil && slices.ContainsFunc(c.Damage, func(known error) bool { return known.Error() == err.Error() }) {
+			err != nil && slices.ContainsFunc(c.Damage, func(known error) bool { return objectOf(known) == objectOf(err) }) {
 			return nil // no sound chain needs it
 		}
 		return err
@@ -218,6 +241,10 @@ func (f *fold) add(p *Point, withExtents bool) {
 			f.parts[i], f.partNumbers[i] = part, p.Number
 		}
 	}
+	if r.changes != nil {
+		r.changes.add(p)
+		return
+	}
 	if p.Whole && p.Number >= f.tipNumber {
 		f.present.Clear()
 	} else if p.Whole || p.Parent != f.tip {
@@ -238,6 +265,9 @@ func (f *fold) check() error {
 
 // layout keeps the extents that have some of the messages.
 func (f *fold) layout() *layout {
+	if f.runs[0].changes != nil {
+		f.bridge()
+	}
 	l := &layout{parts: f.parts, extents: extentList{packs: f.runs[0].extents.packs}}
 	for _, r := range f.runs {
 		for c := r.extents.cursor(); c.next(); {

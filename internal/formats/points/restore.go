@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/cespare/xxhash/v2"
+
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/seqset"
 	"peregrine/vfs"
@@ -26,24 +28,62 @@ func (s *State) retry(ctx context.Context, read func(*layout) error) error {
 	}
 }
 
-// Consumers reads the entries of the stream and its consumers, and the states of the consumers.
+// tolerates reports whether a salvage may skip the cause of an error. It may not if pruning has only moved the data.
+func (s *State) tolerates(ctx context.Context, l *layout, cause error) (bool, error) {
+	if !s.group.options.Salvage || !errors.Is(cause, ErrDamaged) {
+		return false, cause
+	}
+	m, err := s.group.place.list(ctx, "meta")
+	switch {
+	case err != nil:
+		return false, err
+	case meta(m).base() != l.base:
+		return false, cause
+	}
+	return true, nil
+}
+
+// Consumers reads the entries of the stream and its consumers, and the states of the consumers. A salvage returns empty ones for
+// those that are lost.
 func (s *State) Consumers(ctx context.Context) (d Definitions, p Positions, err error) {
 	err = s.retry(ctx, func(l *layout) error {
-		for i, into := range []any{&d, &p} {
-			content, err := s.group.place.readPart(ctx, &l.parts[i])
-			if err != nil {
-				return err
-			}
-			if err := json.Unmarshal(content, into); err != nil {
-				return damaged(l.parts[i].Pack, "%v", err)
-			}
+		current, err := s.decodePart(ctx, l, PartDefinitions, &d)
+		s.Loss.Definitions, err = s.tolerates(ctx, l, err)
+		if err != nil || s.Loss.Definitions {
+			d = Definitions{}
+			p = nil
+			return err
 		}
-		if len(p) != len(d.Consumers) {
-			return damaged(l.parts[PartPositions].Pack, "it has %d states for %d consumers", len(p), len(d.Consumers))
+		_, err = s.decodePart(ctx, l, PartPositions, &p)
+		if err == nil && s.Loss.History && len(p) > 0 && !current {
+			err = damaged(l.parts[PartPositions].Pack, "its states may belong to other consumers")
 		}
-		return nil
+		if err == nil && len(p) != len(d.Consumers) {
+			err = damaged(l.parts[PartPositions].Pack, "it has %d states for %d consumers", len(p), len(d.Consumers))
+		}
+		s.Loss.Positions, err = s.tolerates(ctx, l, err)
+		if s.Loss.Positions {
+			p = make(Positions, len(d.Consumers))
+		}
+		return err
 	})
 	return d, p, err
+}
+
+// decodePart reads the definitions or the positions. current is false if a lost index had a newer version.
+func (s *State) decodePart(ctx context.Context, l *layout, part int, into any) (current bool, err error) {
+	e := &l.parts[part]
+	if e.Pack == "" {
+		return false, fmt.Errorf("the consumers of stream '%s' are %w: their index is lost", s.Key, ErrDamaged)
+	}
+	content, err := s.group.place.readPart(ctx, e)
+	if err != nil {
+		return false, err
+	}
+	if err := json.Unmarshal(content, into); err != nil {
+		return false, damaged(e.Pack, "%v", err)
+	}
+	return xxhash.Sum64(content) == s.Sums[part], nil
 }
 
 // Objects and extents are read ahead in groups, so that many small ones do not cost a round trip each.
@@ -77,29 +117,51 @@ func share(memory []byte, list []fetched) []byte {
 
 // Messages calls visit for the messages, in order, and possibly on different goroutines. Each message is borrowed.
 func (s *State) Messages(ctx context.Context, visit func(*store.Message) error) error {
+	return s.MessagesAfter(ctx, 0, visit)
+}
+
+// MessagesAfter is Messages for those after a sequence.
+func (s *State) MessagesAfter(ctx context.Context, done uint64, visit func(*store.Message) error) error {
 	var present seqset.Set
 	s.Added.addTo(&present)
-	var done, count uint64
+	present.DropBelow(done + 1)
+	var read SeqsBuilder
 	each := func(m *store.Message) error {
 		if seq := uint64(m.Seq); seq > done && present.Contains(seq) {
-			done, count = seq, count+1
+			done = seq
+			read.Add(seq, seq)
 			return visit(m)
 		}
 		return nil
 	}
-	return s.retry(ctx, func(l *layout) error {
-		if err := s.group.readExtents(ctx, l, done, each); err != nil {
-			return err
-		}
-		if count != present.Len() {
-			return fmt.Errorf("point %d of stream '%s' is %w: its packs lack %d messages", s.Number, s.Key, ErrDamaged, present.Len()-count)
-		}
-		return nil
-	})
+	if err := s.retry(ctx, func(l *layout) error { return s.readExtents(ctx, l, done, each) }); err != nil {
+		return err
+	}
+	s.Loss.Messages = seqsOf(&present).Minus(read.Seqs())
+	if n := s.Loss.Messages.Count(); n > 0 && !s.group.options.Salvage {
+		return fmt.Errorf("point %d of stream '%s' is %w: its packs lack %d messages", s.Number, s.Key, ErrDamaged, n)
+	}
+	return nil
+}
+
+func (s *State) visitExtent(ctx context.Context, l *layout, f *fetched, visit func(*store.Message) error) error {
+	place := s.group.place
+	err := f.err
+	if err == nil && s.group.options.Salvage && !Intact(f.Pack, f.Offset, f.data) {
+		err = damaged(f.Pack, "a frame has a wrong checksum")
+	}
+	if err == nil {
+		return place.eachMessage(&f.Extent, f.data, visit)
+	}
+	if tolerated, err := s.tolerates(ctx, l, err); !tolerated {
+		return err
+	}
+	return place.salvageMessages(&f.Extent, f.data, visit)
 }
 
 // readExtents visits the extents that end after a sequence. It fetches the next group while it decodes one.
-func (g *group) readExtents(ctx context.Context, l *layout, after uint64, visit func(*store.Message) error) (err error) {
+func (s *State) readExtents(ctx context.Context, l *layout, after uint64, visit func(*store.Message) error) (err error) {
+	g := s.group
 	var ready []fetched
 	var memory, spare []byte // of ready, and of the group before it
 	for c := l.extents.cursor(); err == nil; {
@@ -120,9 +182,7 @@ func (g *group) readExtents(ctx context.Context, l *layout, after uint64, visit 
 				return
 			}
 			for i := 0; i < len(ready) && err == nil; i++ {
-				if err = ready[i].err; err == nil {
-					err = g.place.eachMessage(&ready[i].Extent, ready[i].data, visit)
-				}
+				err = s.visitExtent(ctx, l, &ready[i], visit)
 			}
 		})
 		ready = next

@@ -25,6 +25,9 @@ func headOf(p *Point, present Seqs) *Head {
 	return h
 }
 
+// Gone reports whether the repository has a sound mark of the stream's deletion.
+func (h *Head) Gone() bool { return h.Deleted && !h.Broken }
+
 // Present returns the messages of the stream.
 func (h *Head) Present() Seqs {
 	h.settle()
@@ -33,9 +36,9 @@ func (h *Head) Present() Seqs {
 
 // A Table has the head of each stream in a place. Its cost follows the number of streams, and not that of points.
 type Table struct {
-	heads    map[Key]*Head
-	seen     rounds
-	baseLost bool
+	heads map[Key]*Head
+	seen  rounds
+	health
 
 	loaded bool
 	behind bool              // the last reading of the indexes has failed
@@ -62,7 +65,9 @@ func (t *Table) Select(wanted func(*Head) bool) (list []*Head) {
 }
 
 // Current reports whether the table has been read completely, and nobody has stored newer heads.
-func (t *Table) Current(a Access) bool { return t.loaded && !t.behind && t.source == a.Heads }
+func (t *Table) Current(a Access) bool {
+	return t.loaded && !t.behind && t.source == a.Heads && t.HasNotices(a)
+}
 
 // Oldest returns the time from which the oldest index ages, as far as the table knows one.
 func (t *Table) Oldest(keep time.Duration) (at int64, ok bool) {
@@ -94,6 +99,17 @@ func (t *Table) Refresh(ctx context.Context, p *Place) error {
 		return t.begin(ctx, p, &l)
 	}
 	return t.follow(ctx, p, &l)
+}
+
+// ReadTable returns the present heads. Errors: those of Refresh.
+func (p *Place) ReadTable(ctx context.Context) (*Table, error) {
+	for range attemptsMax {
+		t := new(Table)
+		if err := t.Refresh(ctx, p); !errors.Is(err, ErrChanged) {
+			return t, err
+		}
+	}
+	return nil, ErrChanged
 }
 
 // begin reads a place for the first time. It may be a copy that was made under a running server, and has indexes without their packs.
@@ -131,6 +147,11 @@ func (t *Table) follow(ctx context.Context, p *Place, l *listing) error {
 
 // followWith applies the indexes that the table lacks, and calls visit for their points.
 func (t *Table) followWith(ctx context.Context, p *Place, l *listing, visit func(*Point)) error {
+	for _, name := range t.applied {
+		if l.lacks(name) && l.meta.newest(kindHeads).name == t.source {
+			t.suspect(name)
+		}
+	}
 	if name := l.meta.newest(kindHeads).name; !t.loaded || name != t.source || slices.ContainsFunc(t.applied, l.lacks) {
 		if err := t.load(ctx, p, name, l.meta.base()); err != nil {
 			return err
@@ -148,6 +169,7 @@ func (t *Table) followWith(ctx context.Context, p *Place, l *listing, visit func
 			return ErrChanged
 		case errors.Is(err, ErrDamaged): // the children of its points break their chains
 			x.points = nil
+			t.suspect(o.name)
 		case err != nil:
 			return err
 		}
@@ -157,6 +179,11 @@ func (t *Table) followWith(ctx context.Context, p *Place, l *listing, visit func
 		}
 		t.seen[o.a], t.applied = o.b, append(t.applied, o.name)
 	}
+	list, err := p.readNotices(ctx, l.meta, t.notices)
+	if err != nil {
+		return err
+	}
+	t.applyNotices(list)
 	t.behind = false
 	return nil
 }
@@ -167,10 +194,12 @@ func (t *Table) Lost(ctx context.Context, p *Place, name string) (bool, error) {
 	if o, ok := parseName(name); !ok || o.kind != kindIndex || !t.loaded || o.b <= t.saved[o.a] {
 		return false, nil
 	}
-	if _, err := p.store.Get(ctx, name, 0, 1); err == nil {
-		return false, nil
-	} else if !errors.Is(err, objects.ErrNotFound) {
-		return false, fmt.Errorf("read %s: %w", name, err)
+	for range readsMax {
+		if _, err := p.store.Get(ctx, name, 0, 1); err == nil {
+			return false, nil
+		} else if !errors.Is(err, objects.ErrNotFound) {
+			return false, fmt.Errorf("read %s: %w", name, err)
+		}
 	}
 	m, err := p.list(ctx, "meta")
 	return err == nil && meta(m).newest(kindHeads).name == t.source, err
@@ -199,14 +228,17 @@ func (t *Table) load(ctx context.Context, p *Place, name, baseName string) error
 		if err != nil && !errors.Is(err, ErrDamaged) {
 			return err
 		}
-		*t = Table{heads: map[Key]*Head{}, seen: b.folded}
+		*t = Table{heads: map[Key]*Head{}, seen: b.folded, health: t.health}
+		if name != "" {
+			t.suspect(name)
+		}
 		for i := range b.points {
 			t.apply(&b.points[i])
 		}
 	case err != nil:
 		return err
 	default:
-		*t = Table{heads: make(map[Key]*Head, len(h.list)), seen: h.seen, baseLost: h.baseLost}
+		*t = Table{heads: make(map[Key]*Head, len(h.list)), seen: h.seen, health: t.health}
 		for _, head := range h.list {
 			t.heads[head.Key] = &head
 		}
@@ -236,6 +268,7 @@ func (t *Table) apply(p *Point) {
 	case !t.enter(h), p.Whole:
 	case old == nil || old.ID != p.Parent:
 		h.Broken = true
+		t.suspect("")
 	default:
 		h.Added, h.changes, h.Broken = old.Added, append(old.changes, change{p.Added, p.Removed}), old.Broken
 		if len(h.changes) >= changesMax {
@@ -284,7 +317,7 @@ func (t *Table) replaceHeads(ctx context.Context, p *Place, m meta, now int64, r
 }
 
 func (t *Table) store(ctx context.Context, p *Place, name string) error {
-	h := heads{seen: maps.Clone(t.seen), baseLost: t.baseLost, list: make([]Head, 0, len(t.heads))}
+	h := heads{seen: maps.Clone(t.seen), list: make([]Head, 0, len(t.heads))}
 	for _, k := range sortedKeys(t.heads) {
 		t.heads[k].settle()
 		h.list = append(h.list, *t.heads[k])

@@ -1,6 +1,7 @@
 package points
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,8 @@ type world struct {
 	states  map[uint64]*model // by the id of the point
 	stored  []*Point          // of rounds that have succeeded
 	damage  []error
+
+	packBytes int // of rounds; 0: testPacks
 }
 
 type model struct {
@@ -94,7 +97,7 @@ func (s *testServer) begin(names ...string) (list []*Point, err error) {
 	if err := s.table.Refresh(ctx, s.place); err != nil {
 		return nil, err
 	}
-	r := s.writer.Begin(s.place, &s.table, new(Buffers), testPacks, s.now, s.random.Uint64())
+	r := s.writer.Begin(s.place, &s.table, new(Buffers), cmp.Or(s.packBytes, testPacks), s.now, s.random.Uint64())
 	for _, name := range names {
 		m, key := s.streams[name], Key{"A", name}
 		var b SeqsBuilder
@@ -106,7 +109,7 @@ func (s *testServer) begin(names ...string) (list []*Point, err error) {
 			Added: present, Leadership: [3]uint64{2: m.term}, Erased: m.erased, Targets: m.targets}
 		m.erased = false
 		after, resumes := uint64(0), false
-		if h := s.table.Head(key); h != nil && (h.Broken || h.Deleted) {
+		if h := s.table.Head(key); h != nil && (s.table.NeedsFull(h) || h.Deleted) {
 			p.Number, p.Root = h.Number+1, h.Number+1
 		} else if h != nil {
 			p.Parent, p.Number, p.Root, after = h.ID, h.Number+1, h.Root, h.Last
@@ -159,8 +162,22 @@ func (s *testServer) round(names ...string) {
 func (s *testServer) tryPrune() (due int64, err error) {
 	g := Pruning{Place: s.place, Table: &s.table, Buffers: new(Buffers), PackBytes: testPacks, Now: s.now, Keep: testKeep,
 		Random:  s.random.Uint64,
-		Allowed: func() bool { return true }, Damage: func(err error) { s.damage = append(s.damage, err) }}
+		Allowed: func() bool { return true }}
 	return g.Run(s.Context())
+}
+
+// tryAudit is one pass of verification that reads all packs back.
+func (s *testServer) tryAudit() error {
+	a := Audit{Place: s.place, Table: &s.table, Reads: s.place.store, Now: func() int64 { return s.now }, Keep: testKeep,
+		Random: s.random.Uint64, Damage: func(err error, _ int) { s.damage = append(s.damage, err) }}
+	packs, err := a.Run(s.Context())
+	for _, k := range packs {
+		err = errors.Join(err, s.table.ReadBack(s.Context(), s.place, k))
+	}
+	if err == nil && s.table.NeedsAudit() {
+		_, err = a.Run(s.Context())
+	}
+	return err
 }
 
 func (s *testServer) prune() {

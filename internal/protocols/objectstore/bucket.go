@@ -110,8 +110,25 @@ func explain(err error) error {
 	if r.StatusCode == http.StatusInsufficientStorage || slices.Contains(fullCodes, r.Code) {
 		return fmt.Errorf("%w: %w", objects.ErrFull, err)
 	}
-	return err
+	if slices.Contains(busyStatuses, r.StatusCode) || slices.Contains(busyCodes, r.Code) {
+		return classified{err, objects.ErrBusy}
+	}
+	return classified{err, objects.ErrRefused}
 }
+
+// These answers ask for a later attempt.
+var (
+	busyStatuses = []int{408, 429, 499, 500, 502, 503, 504, 520, 521, 522, 523, 524}
+	busyCodes    = []string{"RequestTimeout", "SlowDown", "Throttling"}
+)
+
+// classified is an error that also counts as one of package objects, without its text.
+type classified struct {
+	error
+	class error
+}
+
+func (e classified) Unwrap() []error { return []error{e.error, e.class} }
 
 func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
 	ctx, stop := limited(ctx, int64(len(data)))

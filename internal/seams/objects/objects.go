@@ -28,6 +28,12 @@ type Filler interface {
 // ErrFull is in the error of a write that the place has refused for lack of room.
 var ErrFull = errors.New("the place is full")
 
+// ErrBusy is in the error of a request that the store has asked to repeat later.
+var ErrBusy = errors.New("the store is unavailable")
+
+// ErrRefused is in the error of a request that the store would refuse again, for example for lack of a permission.
+var ErrRefused = errors.New("the request is refused")
+
 // ErrNotFound means that a place does not have an object.
 var ErrNotFound = errors.New("the object is missing")
 
@@ -48,4 +54,6 @@ type Backup struct {
 	Key          string
 	PreviousKeys []string
 	Rate         int64 // bytes in a second; 0: no limit
+	// NoReadBack limits verification to listings and indexes.
+	NoReadBack bool
 }

@@ -37,10 +37,13 @@ type Backup struct {
 	Every time.Duration `json:"every"`
 	// Age is the time since the last moment up to which the backup has all changes.
 	Age      time.Duration `json:"age"`
-	Error    string        `json:"error,omitempty"` // why the last attempt to upload or to prune has failed
+	Error    string        `json:"error,omitempty"` // why the last attempt to upload, prune or verify has failed
 	Failures uint64        `json:"failures"`
 	Requests uint64        `json:"requests"`
 	Sent     uint64        `json:"sent"` // bytes
+	// Damage counts the findings of damage. DamagedStreams is the number of streams that still wait for their full backup.
+	Damage         uint64 `json:"damage"`
+	DamagedStreams int64  `json:"damaged_streams"`
 }
 
 // Behind reports whether the backup has missed more than one interval.

@@ -29,8 +29,9 @@ type Bucket struct {
 }
 
 type object struct {
-	data []byte
-	at   time.Time
+	data     []byte
+	at       time.Time
+	replaced bool // Put may repair it
 }
 
 // New returns an empty bucket with a clock.
@@ -72,9 +73,16 @@ func (b *Bucket) Contents() map[string][]byte {
 func (b *Bucket) Replace(name string, data []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.objects[name] = (object{data, b.now()}); data == nil {
+	if b.objects[name] = (object{data, b.now(), true}); data == nil {
 		delete(b.objects, name)
 	}
+}
+
+// Corrupt is Replace that keeps the time of the object, as a failing disk does.
+func (b *Bucket) Corrupt(name string, data []byte) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.objects[name] = object{data, b.objects[name].at, true}
 }
 
 func (b *Bucket) call(ctx context.Context, op, name string, work func() error) error {
@@ -100,10 +108,10 @@ func (b *Bucket) call(ctx context.Context, op, name string, work func() error) e
 func (b *Bucket) Put(ctx context.Context, name string, data []byte) error {
 	data = bytes.Clone(data)
 	return b.call(ctx, "put", name, func() error {
-		if old, exists := b.objects[name]; exists && !bytes.Equal(old.data, data) {
+		if old, exists := b.objects[name]; exists && !old.replaced && !bytes.Equal(old.data, data) {
 			panic(fmt.Sprintf("bucket: %s is written with another content", name))
 		}
-		b.objects[name], b.written = object{data, b.now()}, b.written+int64(len(data))
+		b.objects[name], b.written = object{data: data, at: b.now()}, b.written+int64(len(data))
 		return nil
 	})
 }

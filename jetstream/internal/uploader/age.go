@@ -60,6 +60,7 @@ func (s *session) firstCovered() int64 {
 
 // measure publishes the time up to which the place has all changes, after a round.
 func (s *session) measure(begun int64, failed bool) {
+	s.measureDamage()
 	if s.quick.ID == 0 || s.quick.Unsure() || s.large.Unsure() || s.access.Claim == "" && failed || s.comparing.text.Load() != nil {
 		return
 	}
@@ -68,4 +69,21 @@ func (s *session) measure(begun int64, failed bool) {
 		covered = min(covered, t.covered)
 	}
 	s.covered.Store(covered)
+}
+
+// measureDamage sets the age of each damaged stream back to its last sound point.
+func (s *session) measureDamage() {
+	var count int64
+	for key, t := range s.streams {
+		h := s.table.Head(key)
+		if h == nil {
+			continue
+		}
+		if soundAt, damaged := s.table.Damaged(h); damaged {
+			count++
+			t.covered = min(t.covered, s.Env.Now()-(s.wall()-soundAt))
+			s.covered.Store(min(s.covered.Load(), t.covered))
+		}
+	}
+	s.damagedStreams.Store(count)
 }

@@ -196,7 +196,7 @@ func (s *session) captureAll(list []*capture) error {
 	answers := s.expect(len(list))
 	for _, c := range list {
 		var parent *points.Point // a copy, because the job may change its head
-		if h := c.parent; h != nil && !h.Deleted && !h.Broken && h.KeyID == s.place.KeyID() && !c.diverged {
+		if h := c.parent; h != nil && !h.Deleted && !s.table.NeedsFull(h) && h.KeyID == s.place.KeyID() && !c.diverged {
 			parent = new(h.Point)
 		}
 		c.begun, c.compared = s.Env.Now(), parent != nil && parent.ID == c.head

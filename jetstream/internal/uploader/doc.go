@@ -10,7 +10,8 @@
 //	upload    the messages go from the pins to packs, and then the index follows                     upload.go
 //	compare   the members of a cluster tell each other which place they see                          members.go
 //
-// A large upload and pruning let further rounds run between their requests.
+// Between rounds, the job prunes (prune.go) and verifies (verify.go). A large upload, pruning and an audit
+// let further rounds run between their requests.
 //
 // # Ownership
 //

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"peregrine/internal/formats/points"
@@ -41,6 +42,8 @@ type status struct {
 	Succession uint64 `json:"succession"`
 	// Indexes has the newest index of each of its writers.
 	Indexes [2]string `json:"indexes"`
+	// Notices changes when it has read a new notice, see points.Table.NoticeSum.
+	Notices uint64 `json:"notices,omitempty"`
 
 	until int64 // steady time at which it is outdated
 }
@@ -52,6 +55,8 @@ type members struct {
 
 	mu    sync.Mutex // guards heard
 	heard map[peers.ServerID]status
+
+	news atomic.Bool // another member has read a new notice
 
 	// Owned by the job.
 	leave   func()                   // nil until it listens
@@ -70,6 +75,9 @@ func (m *members) Take(in *port.Incoming) port.Verdict {
 		st.until = m.env.Now() + silenceOf(st.Every)
 		m.mu.Lock()
 		defer m.mu.Unlock()
+		if st.Notices != 0 && st.Notices != m.heard[st.Server].Notices {
+			m.news.Store(true)
+		}
 		m.heard[st.Server] = st
 	}
 	return port.Taken
@@ -138,8 +146,16 @@ func (s *session) lockOutClone(a points.Access, take bool) error {
 	return s.checkAccess(take)
 }
 
-// doubts reports whether the place may not be the one that the job has seen last.
-func (s *session) doubts() bool { return s.Env.Now() < s.waryUntil || s.differs() }
+// idleLookEvery is the time after which a server without changes looks at its repository.
+const idleLookEvery = 10 * time.Minute
+
+// doubts reports whether the repository may not be as the job has seen it last. The caller must then look at it.
+func (s *session) doubts() bool {
+	now := s.Env.Now()
+	news := s.members != nil && s.members.news.Swap(false)
+	stale := s.access.Claim != "" && (now-s.lookedAt >= int64(idleLookEvery) || !s.table.HasNotices(s.access))
+	return news || stale || now < s.waryUntil || s.differs()
+}
 
 func (s *session) differs() bool {
 	return s.members.any(func(st status) bool { return st.Looked && st.Claim != s.access.Claim })
@@ -162,7 +178,7 @@ func (s *session) compare() error {
 		}
 	}
 	text, _ := json.Marshal(status{Server: s.View.Self(), Every: every, Looked: s.looked, Claim: s.access.Claim, Copied: s.copied,
-		Succession: s.succession, Indexes: [2]string{s.quick.Stored()[0], s.large.Stored()[0]}})
+		Succession: s.succession, Indexes: [2]string{s.quick.Stored()[0], s.large.Stored()[0]}, Notices: s.table.NoticeSum()})
 	s.Env.Send(0, &port.Outgoing{Place: system, To: []byte(subject), Payload: text})
 
 	if m.differs++; !s.differs() {

@@ -21,12 +21,23 @@ type pruner struct {
 	offset                   int64 // of the wall time at the last look
 }
 
-// begin anchors the time at the last index of earlier runs. It is called after each reading of the table.
+// begin anchors the time at the last index or verification of earlier runs. It is called after each reading of the table.
 func (p *pruner) begin(s *session) {
 	if p.anchorWall == 0 {
 		p.anchorWall, p.anchorSteady, p.offset = cmp.Or(s.table.Newest(), s.wall()), s.Env.Now(), s.wall()-s.Env.Now()
+		p.resume(s.access.Verified(), s.wall(), 2*s.passEvery())
 		p.spread = float64(s.Env.RandomBelow(1000)) / 1000
 	}
+}
+
+// resume goes on from the time of the last verification, so that restarts of an idle server do not stop the time. The time since then
+// counts only up to the usual gap between two verifications: a longer one may be a jump of the clock.
+func (p *pruner) resume(last points.Verified, wall int64, gapMax time.Duration) {
+	trusted := last.Pruning
+	if gap := wall - last.Wall; gap > 0 && gap <= int64(gapMax) {
+		trusted += gap
+	}
+	p.anchorWall = max(p.anchorWall, trusted)
 }
 
 func (p *pruner) now(steady, wall int64, keep time.Duration) int64 {
@@ -43,17 +54,26 @@ func (p *pruner) now(steady, wall int64, keep time.Duration) int64 {
 	return trusted(wall)
 }
 
-// slack is the time for which work for pruning collects, because a pass has a fixed cost. The meta leader is the first to prune.
-func (s *session) slack() int64 {
+// passEvery is the time between two passes of pruning or of verification, which have a fixed cost.
+func (s *session) passEvery() time.Duration {
 	settings := s.settings.Load()
-	slack := float64(max(settings.Keep/8, min(4*settings.Every, settings.Keep/2)))
-	if s.full {
-		slack = min(slack, float64(4*settings.Every))
-	}
+	return max(settings.Keep/8, 4*min(settings.Every, settings.Keep/8))
+}
+
+// staggered lengthens a delay on all members but the meta leader, so that they take over only work that it leaves undone.
+func (s *session) staggered(d time.Duration) int64 {
 	if s.View != nil && s.View.Meta().Leader != s.View.Self() {
-		slack *= 1.5 + s.pruner.spread/2
+		return int64(float64(d) * (1.5 + s.pruner.spread/2))
 	}
-	return int64(slack)
+	return int64(d)
+}
+
+// slack is the time for which work for pruning collects.
+func (s *session) slack() int64 {
+	if s.full {
+		return s.staggered(min(s.passEvery(), 4*s.settings.Load().Every))
+	}
+	return s.staggered(s.passEvery())
 }
 
 func (s *session) untilPruning() time.Duration {
@@ -88,11 +108,6 @@ func (s *session) prune() error {
 	pass := points.Pruning{
 		Place: s.place, Table: &s.table, Buffers: &s.buffers, PackBytes: s.packBytes(), Now: now, Keep: keep, Random: s.Env.Random,
 		Between: s.between, Allowed: allowed,
-		Damage: func(err error) {
-			s.totals.failures.Add(1)
-			s.Env.Log.Errorf("Backup to %s: %v. Its streams get complete points (see docs/backup.md#when-it-fails)",
-				s.settings.Load().Place, err)
-		},
 	}
 	due, err := pass.Run(s.ctx)
 	if err == nil {

@@ -85,6 +85,8 @@ func (s *session) prepare(nested bool) (ready bool, err error) {
 // forget drops all that the job knows about the content of the place.
 func (s *session) forget(access points.Access) {
 	s.access, s.table, s.pruner, s.start = access, points.Table{}, pruner{}, ""
+	s.verifier = verifier{}
+	s.verifying.text.Store(nil)
 	s.quick.Forget()
 	s.large.Forget()
 	for _, t := range s.streams {
@@ -98,8 +100,8 @@ func (s *session) changed(answered []*tracked, now int64) (list []*tracked) {
 		h := s.table.Head(t.key)
 		switch {
 		case t.uploading:
-		case t.excluded() && (h == nil || h.Deleted) && (t.refreshed || s.looked && s.access.Claim == ""),
-			!t.excluded() && h != nil && h.ID == t.head && t.stored == t.probed && !h.Broken && h.KeyID == s.place.KeyID():
+		case t.excluded() && (h == nil || h.Gone()) && (t.refreshed || s.looked && s.access.Claim == ""),
+			!t.excluded() && h != nil && h.ID == t.head && t.stored == t.probed && !s.table.NeedsFull(h) && h.KeyID == s.place.KeyID():
 			t.covered = now
 		default:
 			list = append(list, t)
@@ -130,11 +132,13 @@ func (s *session) checkAccess(take bool) error {
 		if settings := s.settings.Load(); s.access.Claim != "" && err == nil && !access.Displaces(s.access) {
 			s.Env.Log.Warnf("Backup to %s: the place was emptied or exchanged, or has gone back, so it gets all that it lacks again",
 				settings.Place)
+			s.totals.damage.Add(1)
 			s.waryUntil = s.Env.Now() + int64(settings.Keep) // a folder that was not mounted may return
 		}
 		s.forget(access)
 	}
 	s.access, s.looked = access, true
+	s.lookedAt = s.Env.Now()
 	return err
 }
 
@@ -194,13 +198,15 @@ func (s *session) refresh() error {
 	}
 	if err == nil {
 		s.pruner.begin(s)
+		s.verifier.begin(s)
+		s.measureDamage()
 	}
 	return err
 }
 
 // deleted returns the heads of streams that no longer exist, as far as it is this server's job to mark them.
 func (s *session) deleted() ([]*points.Head, error) {
-	absent := func(h *points.Head) bool { return !h.Deleted && s.streams[h.Key] == nil }
+	absent := func(h *points.Head) bool { return !h.Gone() && s.streams[h.Key] == nil }
 	if v := s.View; v != nil {
 		meta := v.Meta()
 		return s.table.Select(func(h *points.Head) bool {
@@ -242,7 +248,7 @@ const largeBytes = 256 << 20
 func (s *session) write(changed, answered []*tracked, gone []*points.Head, nested bool) error {
 	changed = slices.DeleteFunc(changed, func(t *tracked) bool {
 		h, excluded := s.table.Head(t.key), t.excluded()
-		if excluded && h != nil && !h.Deleted {
+		if excluded && h != nil && !h.Gone() {
 			gone = append(gone, h)
 		}
 		return excluded

@@ -59,8 +59,20 @@ func (s pacedStore) Put(ctx context.Context, name string, data []byte) error {
 			return err
 		}
 	}
-	return failed
+	return writeError{failed, s.refusals >= refusalsMax}
 }
+
+// refusalsMax is the number of rounds that fail at a write before the repository counts as full.
+const refusalsMax = 10
+
+// writeError is a failed write. Stores have no common code for an exceeded quota, so any lasting refusal counts as objects.ErrFull.
+type writeError struct {
+	error
+	lasting bool
+}
+
+func (e writeError) Unwrap() error        { return e.error }
+func (e writeError) Is(target error) bool { return e.lasting && target == objects.ErrFull }
 
 func (s pacedStore) Get(ctx context.Context, name string, offset, size int64) ([]byte, error) {
 	store, err := s.next()

@@ -46,7 +46,7 @@ type Uploader struct {
 	mu      sync.Mutex // guards current
 	current *session   // nil without a backup
 
-	failures, requests, sent atomic.Uint64
+	failures, damage, requests, sent atomic.Uint64
 }
 
 // New returns an uploader without settings.
@@ -87,8 +87,9 @@ func (u *Uploader) Survey() *survey.Backup {
 		return nil
 	}
 	b := &survey.Backup{Every: s.settings.Load().Every, Age: time.Duration(s.Env.Now() - s.covered.Load()),
-		Failures: u.failures.Load(), Requests: u.requests.Load(), Sent: u.sent.Load()}
-	for _, t := range []*trouble{&s.pruning, &s.comparing, &s.uploading} {
+		Failures: u.failures.Load(), Requests: u.requests.Load(), Sent: u.sent.Load(),
+		Damage: u.damage.Load(), DamagedStreams: s.damagedStreams.Load()}
+	for _, t := range []*trouble{&s.verifying, &s.pruning, &s.comparing, &s.uploading} {
 		if text := t.text.Load(); text != nil {
 			b.Error = *text
 		}
@@ -106,8 +107,10 @@ type session struct {
 	settings atomic.Pointer[objects.Backup]
 	covered  atomic.Int64 // the steady time up to which the place has all changes
 
-	uploading, pruning, comparing trouble
-	members                       *members // nil without a cluster
+	damagedStreams atomic.Int64 // that this server leads, and whose newest point depends on known damage
+
+	uploading, pruning, verifying, comparing trouble
+	members                                  *members // nil without a cluster
 
 	// Owned by the job.
 	applied      *objects.Backup // whose keys place has
@@ -117,6 +120,8 @@ type session struct {
 	quick, large points.Writer
 	access       points.Access
 	looked       bool   // access is from the place
+	lookedAt     int64  // the steady time of access
+	refusals     int    // rounds that have failed at a write since the last successful round
 	full         bool   // the place has refused the last round
 	copied       bool   // see Home
 	start        string // see points.Place.Announce
@@ -133,6 +138,7 @@ type session struct {
 	sendAt    int64 // steady time from which the rate allows the next request
 	turn      uint  // counts the calls of checkIndexes
 	pruner    pruner
+	verifier  verifier
 	age       savedAge
 }
 
@@ -157,7 +163,10 @@ func (s *session) run() {
 		if s.untilPruning() <= 0 {
 			s.report(&s.pruning, "pruning", s.prune())
 		}
-		s.nap(max(min(s.untilRound(), s.untilLook(), s.untilPruning()), 0))
+		if s.untilVerifying() <= 0 {
+			s.verify()
+		}
+		s.nap(max(min(s.untilRound(), s.untilLook(), s.untilPruning(), s.untilVerifying()), 0))
 	}
 }
 
@@ -186,6 +195,11 @@ func (s *session) roundNow(nested bool) {
 	s.lastRound, s.retryAt = now, 0
 	err := s.round(nested)
 	s.saveAge(err != nil)
+	if _, refused := errors.AsType[writeError](err); refused {
+		s.refusals++
+	} else if err == nil {
+		s.refusals = 0
+	}
 	s.full = errors.Is(err, objects.ErrFull)
 	s.report(&s.uploading, "upload", err)
 	s.report(&s.comparing, "comparison with the other members", s.compare())

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"time"
 
 	"peregrine/monitor/internal/sample"
@@ -10,6 +11,9 @@ func (c *checkup) checkBackup() {
 	b := c.jetStream.Backup
 	switch {
 	case b == nil:
+	case b.DamagedStreams > 0:
+		c.warn("", sample.Text(cmp.Or(b.Error, "They are getting a full backup. The log names the damage.")),
+			"The backup of %d streams is damaged", b.DamagedStreams)
 	case b.Behind() && b.Error == "":
 		c.warn("", "An upload takes longer than the interval. Check max_rate, and the speed of the place.",
 			"The backup is %v behind", b.Age.Round(time.Second))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"peregrine/internal/seams/objects"
+	"peregrine/internal/seams/survey"
 	"peregrine/internal/testworld/bucket"
 	"peregrine/internal/testworld/sim/virtual"
 )
@@ -19,6 +20,11 @@ type Place struct {
 	MayKill func() bool
 	// Delay is added to each call.
 	Delay time.Duration
+	// Misread, if set, may change the answer to a read, and Mislist a listing.
+	Misread func(name string, data []byte, err error) ([]byte, error)
+	Mislist func([]objects.Info) []objects.Info
+	// Harmed means that the test damages objects. Otherwise a server that reports damage fails the run.
+	Harmed bool
 
 	s         *virtual.Scheduler
 	random    virtual.Random
@@ -60,6 +66,12 @@ func (pl *Place) Empty() {
 		pl.Bucket.Replace(name, nil)
 	}
 }
+
+// Key returns the key of the backup, which may be empty.
+func (pl *Place) Key() string { return pl.settings.Key }
+
+// BackupFigures returns what the node's metrics say about its backup.
+func (n *Node) BackupFigures() *survey.Backup { return n.process.js.Survey().Backup }
 
 // backupOf returns the settings for a process. pl may be nil.
 func (pl *Place) backupOf(p *process) *objects.Backup {
@@ -138,6 +150,9 @@ func (c placeClient) Get(ctx context.Context, name string, offset, size int64) (
 	var data []byte
 	if err := c.call(ctx, "get", name, false, func() (err error) {
 		data, err = c.Bucket.Get(ctx, name, offset, size)
+		if c.Misread != nil {
+			data, err = c.Misread(name, data, err)
+		}
 		return err
 	}); err != nil {
 		return nil, err
@@ -150,6 +165,9 @@ func (c placeClient) List(ctx context.Context, folder string) ([]objects.Info, e
 	var list []objects.Info
 	if err := c.call(ctx, "list", folder, false, func() (err error) {
 		list, err = c.Bucket.List(ctx, folder)
+		if c.Mislist != nil {
+			list = c.Mislist(list)
+		}
 		return err
 	}); err != nil {
 		return nil, err
@@ -177,7 +195,7 @@ func (p *process) backupFails(text string) bool {
 		return false
 	}
 	p.log("error", "%s", []any{text})
-	if !strings.Contains(text, "has failed") && !p.dead {
+	if !strings.Contains(text, "has failed") && !p.dead && !p.node.settings.Place.Harmed {
 		p.node.s.Fail(virtual.BadPoint, "%s: %s", p.node.name, text)
 	}
 	return true

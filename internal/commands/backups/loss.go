@@ -1,0 +1,94 @@
+package backups
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"peregrine/internal/formats/catalog"
+	"peregrine/internal/formats/points"
+)
+
+// Damaged reports whether a command with this result and error has met damage, so that its exit status must say so.
+func Damaged(result any, err error) bool {
+	if err != nil {
+		return errors.Is(err, points.ErrDamaged)
+	}
+	switch result := result.(type) {
+	case *Listing:
+		return len(result.Damage) > 0 || result.Outdated != ""
+	case *Result:
+		return len(result.Losses) > 0
+	}
+	return false
+}
+
+// newResult begins the result of a restore. Without AcceptLoss, it fails if streams may be missing or outdated.
+func newResult(ctx context.Context, c *points.Catalog, o *Selection) (*Result, error) {
+	doubts, err := c.Doubts(ctx, o.at(), o.Stream != "")
+	if err != nil {
+		return nil, err
+	}
+	if len(doubts) > 0 && (!o.AcceptLoss || len(c.Streams) == 0) {
+		return nil, errors.Join(doubts[:min(len(doubts), shownMax)]...)
+	}
+	r := &Result{Streams: []Restored{}, Warnings: []string{}, Losses: []string{}}
+	for _, doubt := range doubts {
+		r.lose("%v", doubt)
+	}
+	if len(doubts) == 0 && len(c.Damage) > 0 {
+		r.warn("the repository has damage, which `peregrine backup check` names")
+	}
+	if c.Locked > 0 {
+		r.warn("%d objects are %v. Their points are left out", c.Locked, points.ErrKey)
+	}
+	return r, nil
+}
+
+func (r *Result) lose(format string, args ...any) {
+	r.Losses = append(r.Losses, fmt.Sprintf(format, args...))
+}
+
+// shownMax bounds the reasons in an error, and the ranges in a line of text.
+const shownMax = 20
+
+// addLoss reports what a salvaged stream lacks, and returns the ranges of its lost sequences.
+func (r *Result) addLoss(state *points.State) (ranges [][2]uint64) {
+	loss := &state.Loss
+	var shown []string
+	for first, last := range loss.Messages.Runs() {
+		ranges = append(ranges, [2]uint64{first, last})
+		switch {
+		case len(shown) > shownMax:
+		case len(shown) == shownMax:
+			shown = append(shown, "and more, which --json lists")
+		case first == last:
+			shown = append(shown, fmt.Sprint(first))
+		default:
+			shown = append(shown, fmt.Sprintf("%d-%d", first, last))
+		}
+	}
+	if len(ranges) > 0 {
+		r.lose("'%s' has lost %d messages, with the sequences %s", state.Key, loss.Messages.Count(), strings.Join(shown, ", "))
+	}
+	if loss.History {
+		r.lose("'%s' has lost an index: removed messages may be back, and its configuration and consumers may be outdated", state.Key)
+	}
+	if loss.Definitions {
+		r.lose("'%s' has lost its configuration and its consumers: it has no limits, and its only subject is its name", state.Key)
+	}
+	if loss.Positions {
+		r.lose("the consumers of '%s' have lost their positions, and deliver its messages again", state.Key)
+	}
+	return ranges
+}
+
+// plainEntry replaces the lost entry of a stream by one that keeps all messages.
+func plainEntry(state *points.State) (json.RawMessage, error) {
+	return json.Marshal(catalog.Stream[map[string]any]{Account: state.Account, Created: timeOf(state.Created), Config: map[string]any{
+		"name": state.Name, "subjects": []string{state.Name}, "retention": "limits", "storage": "file", "discard": "old", "num_replicas": 1,
+		"max_consumers": -1, "max_msgs": -1, "max_bytes": -1, "max_msgs_per_subject": -1, "max_msg_size": -1,
+	}})
+}
