@@ -3,6 +3,7 @@ package config
 import (
 	"crypto/x509"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,14 +13,16 @@ import (
 
 // Backup has the options of the continuous backup. Its key files and authorities are read together with the configuration.
 type Backup struct {
-	To, Endpoint, Region         string
-	CAFile                       string
-	Credentials, CredentialsFile string
-	Every, Keep                  time.Duration
-	KeyFile                      string
-	PrevKeyFiles                 []string
-	MaxRate                      int64
-	NoReadBack                   bool
+	To, Endpoint, Region           string
+	CAFile                         string
+	Credentials, CredentialsFile   string
+	Addressing, StorageClass       string
+	ServerSideEncryption, KMSKeyID string
+	Every, Keep                    time.Duration
+	KeyFile                        string
+	PrevKeyFiles                   []string
+	MaxRate                        int64
+	NoReadBack                     bool
 
 	Key         string   // content of KeyFile
 	PrevKeys    []string // contents of PrevKeyFiles
@@ -49,6 +52,18 @@ var backupBlock = block[*Backup]{entries: []entry[*Backup]{
 	filePath("credentials_file", func(b *Backup) *string { return &b.CredentialsFile },
 		Spec{Unset: "keys from the environment", Reload: Live, Log: "backup credentials_file",
 			Doc: "File in the form of `~/.aws/credentials`. It is read for each request."}),
+	text("addressing", func(b *Backup) *string { return &b.Addressing },
+		Spec{Unset: "virtual for AWS, Google and Alibaba, else path", Range: "`path` or `virtual`", Reload: Live, Log: "backup addressing",
+			Doc: "Whether the bucket is a part of the path or of the host name."}),
+	text("server_side_encryption", func(b *Backup) *string { return &b.ServerSideEncryption },
+		Spec{Unset: "the bucket's default", Range: `"AES256" or "aws:kms"`, Reload: Live, Log: "backup server_side_encryption",
+			Doc: "Encryption that each write asks the object store for."}),
+	text("kms_key_id", func(b *Backup) *string { return &b.KMSKeyID },
+		Spec{Unset: "the store's default key", Reload: Live, Log: "backup kms_key_id",
+			Doc: "Key for the server-side encryption `aws:kms`."}),
+	text("storage_class", func(b *Backup) *string { return &b.StorageClass },
+		Spec{Unset: "the bucket's default", Reload: Live, Log: "backup storage_class",
+			Doc: "Storage class of new objects. It must allow immediate reads."}),
 	period("every", func(b *Backup) *time.Duration { return &b.Every },
 		Spec{Default: `"1m"`, Reload: Live, Log: "backup every = %v", Use: "Every",
 			Doc: "Time between two points of a stream that changes."}),
@@ -123,6 +138,16 @@ func checkBackup(r *reader, k key, p *Peregrine) {
 	case b.Endpoint != "" && (err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil ||
 		strings.Trim(u.Path, "/")+u.RawQuery != ""):
 		r.errorf(v, `endpoint must be a scheme and a host, such as "https://s3.example.com"`)
+	case !s3 && b.Addressing+b.ServerSideEncryption+b.StorageClass != "":
+		r.errorf(v, `addressing, server_side_encryption and storage_class are for a repository that begins with "s3://"`)
+	case !slices.Contains([]string{"", "path", "virtual"}, b.Addressing):
+		r.errorf(v, "addressing must be path or virtual")
+	case !slices.Contains([]string{"", "AES256", "aws:kms"}, b.ServerSideEncryption):
+		r.errorf(v, `server_side_encryption must be "AES256" or "aws:kms"`)
+	case b.KMSKeyID != "" && b.ServerSideEncryption != "aws:kms":
+		r.errorf(v, `kms_key_id needs server_side_encryption: "aws:kms"`)
+	case slices.Contains([]string{"GLACIER", "DEEP_ARCHIVE"}, strings.ToUpper(b.StorageClass)):
+		r.errorf(v, "storage_class must allow immediate reads, because the servers read their backup")
 	case b.Credentials != "" && b.Credentials != "instance":
 		r.errorf(v, "credentials can only be instance; keys come from the environment, or from credentials_file")
 	case b.Credentials != "" && b.CredentialsFile != "":

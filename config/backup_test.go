@@ -50,6 +50,11 @@ func TestBackupBlock(t *testing.T) {
 	refused(`to: dir, region: eu`, "", "are for a place")
 	refused(`to: "s3://bucket", endpoint: "s3.example.com"`, "", "a scheme and a host")
 	refused(`to: "s3://bucket", credentials: secret`, "", "only be instance")
+	refused(`to: dir, addressing: path`, "", "are for a repository")
+	refused(`to: "s3://bucket", addressing: dns`, "", "path or virtual")
+	refused(`to: "s3://bucket", server_side_encryption: kms`, "", "AES256")
+	refused(`to: "s3://bucket", kms_key_id: a`, "", "needs server_side_encryption")
+	refused(`to: "s3://bucket", storage_class: GLACIER`, "", "immediate reads")
 	for _, value := range []string{"500ms", "1M", "60000000", "10", "0", "true", `"-1d"`, "99999d", `"1d-23h"`} {
 		refused("to: dir, every: "+value, "", "at least 1s")
 	}

@@ -47,7 +47,7 @@ Options:
                       A new store_dir gets its encryption key.
   --key-file FILE     key of the backup; repeat it for earlier keys
   --endpoint URL, --region NAME, --ca-file FILE, --credentials-file FILE,
-  --credentials instance
+  --credentials instance, --addressing path|virtual
                       as in the block backup
   --json              print the result as JSON
   --no-progress       do not show progress on the standard error
@@ -139,7 +139,8 @@ func (r *backupRun) flags() *flag.FlagSet {
 	set := flag.NewFlagSet("backup", flag.ContinueOnError)
 	set.SetOutput(io.Discard)
 	texts := map[string]*string{"c": &r.config, "config": &r.config, "endpoint": &r.place.Endpoint, "region": &r.place.Region,
-		"ca-file": &r.place.CAFile, "credentials": &r.place.Credentials, "credentials-file": &r.place.CredentialsFile}
+		"ca-file": &r.place.CAFile, "credentials": &r.place.Credentials, "credentials-file": &r.place.CredentialsFile,
+		"addressing": &r.place.Addressing}
 	set.BoolVar(&r.json, "json", false, "")
 	set.BoolVar(&r.noProgress, "no-progress", false, "")
 	set.Func("key-file", "", func(file string) error {
@@ -245,6 +246,7 @@ func (r *backupRun) settings() (*config.Backup, error) {
 		return nil, fmt.Errorf("%s has no block backup: name the place on the command line", r.config)
 	}
 	b.Endpoint, b.Region = cmp.Or(own.Endpoint, b.Endpoint), cmp.Or(own.Region, b.Region)
+	b.Addressing = cmp.Or(own.Addressing, b.Addressing)
 	if own.Credentials+own.CredentialsFile != "" {
 		b.Credentials, b.CredentialsFile = own.Credentials, own.CredentialsFile
 	}

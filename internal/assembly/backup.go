@@ -17,6 +17,7 @@ func Backup(b *config.Backup) (*objects.Backup, error) {
 	store, place, err := objectstore.Open(objectstore.Options{
 		To: b.To, Endpoint: b.Endpoint, Region: b.Region, Authorities: b.Authorities, CredentialsFile: b.CredentialsFile,
 		Instance: b.Credentials == "instance", Getenv: os.Getenv,
+		Addressing: b.Addressing, Encryption: b.ServerSideEncryption, KMSKeyID: b.KMSKeyID, StorageClass: b.StorageClass,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("backup: %w", err)

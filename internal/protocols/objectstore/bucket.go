@@ -24,6 +24,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"peregrine/internal/seams/objects"
@@ -34,6 +35,8 @@ type bucket struct {
 	client       *minio.Core
 	name, prefix string // the prefix is empty, or ends with a slash
 	secure       bool
+	putOptions   minio.PutObjectOptions
+	listsV1      atomic.Bool // the store lacks version 2 of listings
 	oneByOne     atomic.Bool // the store has refused to remove many objects with one request
 }
 
@@ -55,35 +58,64 @@ func openBucket(o *Options, rest string) (objects.Store, string, error) {
 	if prefix = strings.Trim(prefix, "/"); prefix != "" {
 		b.prefix = prefix + "/"
 	}
-	region := cmp.Or(o.Region, o.Getenv("AWS_REGION"), o.Getenv("AWS_DEFAULT_REGION"), "us-east-1")
 	o.Endpoint = cmp.Or(o.Endpoint, o.Getenv("AWS_ENDPOINT_URL_S3"), o.Getenv("AWS_ENDPOINT_URL"))
+	named, aws := atAWS(o.Endpoint)
+	region := cmp.Or(o.Region, named, o.Getenv("AWS_REGION"), o.Getenv("AWS_DEFAULT_REGION"), "us-east-1")
 	u, err := url.Parse(cmp.Or(o.Endpoint, "https://s3."+region+"."+awsDomain(region)))
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || strings.Trim(u.Path, "/")+u.RawQuery != "" {
 		return nil, "", errors.New(`the endpoint or the region is invalid: an endpoint has a scheme and a host, such as "https://s3.example.com"`)
 	}
-	transport, err := newTransport(o.Authorities)
+	transport, err := newTransport(o)
 	if err != nil {
 		return nil, "", err
 	}
 	b.secure = u.Scheme == "https"
-	b.client, err = minio.NewCore(u.Host, &minio.Options{
-		Creds: credentials.New(provider(o, region, transport)), Secure: b.secure, Region: region, Transport: transport, MaxRetries: attempts,
-	})
+	lookup, known := lookups[o.Addressing]
+	if !known {
+		return nil, "", errors.New("addressing must be path or virtual")
+	}
+	if b.putOptions, err = putOptionsOf(o); err != nil {
+		return nil, "", err
+	}
+	keys := credentials.New(provider(o, region, transport))
+	b.client, err = minio.NewCore(u.Host, &minio.Options{Creds: keys, Secure: b.secure, Region: region, MaxRetries: attempts,
+		BucketLookup: lookup, Transport: &corrector{next: transport, aws: aws, region: region, keys: keys}})
 	if err != nil {
 		return nil, "", err
 	}
+	b.client.SetS3EnableDualstack(strings.Contains(u.Host, "dualstack")) // private networks do not resolve those names
 	return b, strings.TrimSuffix("s3://"+name+"/"+b.prefix, "/") + " at " + u.Host, nil
 }
 
-func newTransport(authorities string) (*http.Transport, error) {
+var lookups = map[string]minio.BucketLookupType{
+	"": minio.BucketLookupAuto, "path": minio.BucketLookupPath, "virtual": minio.BucketLookupDNS,
+}
+
+func putOptionsOf(o *Options) (put minio.PutObjectOptions, err error) {
+	put = minio.PutObjectOptions{DisableContentSha256: true, ContentType: "application/octet-stream", StorageClass: o.StorageClass}
+	switch o.Encryption {
+	case "AES256":
+		put.ServerSideEncryption = encrypt.NewSSE()
+	case "aws:kms":
+		put.ServerSideEncryption, err = encrypt.NewSSEKMS(o.KMSKeyID, nil)
+	}
+	return put, err
+}
+
+func newTransport(o *Options) (*http.Transport, error) {
 	t := &http.Transport{
 		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
 		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}, TLSHandshakeTimeout: 10 * time.Second,
 		ResponseHeaderTimeout: answerTimeout, MaxIdleConnsPerHost: 16, IdleConnTimeout: 90 * time.Second, DisableCompression: true,
 	}
-	if authorities != "" {
+	if o.dial != nil {
+		t.Proxy = nil
+		t.DialContext = o.dial
+		t.DialTLSContext = o.dial
+	}
+	if o.Authorities != "" {
 		t.TLSClientConfig.RootCAs = x509.NewCertPool()
-		if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(authorities)) {
+		if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(o.Authorities)) {
 			return nil, errors.New("ca_file has no certificate in PEM form")
 		}
 	}
@@ -141,7 +173,7 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
 	content := &borrowed{reader: bytes.NewReader(data)}
 	defer content.end()
 	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, content, int64(len(data)), base64.StdEncoding.EncodeToString(sum[:]), signed,
-		minio.PutObjectOptions{DisableContentSha256: true, ContentType: "application/octet-stream"})
+		b.putOptions)
 	return explain(err)
 }
 
@@ -229,7 +261,12 @@ func (b *bucket) get(ctx context.Context, name string, offset, size int64, into 
 func (b *bucket) List(ctx context.Context, folder string) (list []objects.Info, err error) {
 	ctx, stop := limited(ctx, 32<<20)
 	defer stop()
-	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + folder + "/", Recursive: true}) {
+	options := minio.ListObjectsOptions{Prefix: b.prefix + folder + "/", Recursive: true, FetchOwner: new(false), UseV1: b.listsV1.Load()}
+	for o := range b.client.ListObjectsIter(ctx, b.name, options) {
+		if !options.UseV1 && minio.ToErrorResponse(o.Err).Code == minio.NotImplemented {
+			b.listsV1.Store(true)
+			return b.List(ctx, folder)
+		}
 		if o.Err != nil {
 			return nil, explain(o.Err)
 		}

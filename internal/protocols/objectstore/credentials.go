@@ -2,6 +2,7 @@ package objectstore
 
 import (
 	"cmp"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
@@ -26,21 +27,27 @@ func provider(o *Options, region string, transport *http.Transport) credentials.
 		return keysFunc(func() (credentials.Value, error) {
 			return readKeys(o.CredentialsFile, cmp.Or(env("AWS_PROFILE"), "default"))
 		})
-	case o.Instance:
+	case o.Instance && tokenFile == "":
 		direct := transport.Clone()
 		direct.Proxy = nil // the service is local, and its answer is secret
 		return &credentials.IAM{
 			Client: &http.Client{Transport: direct, Timeout: identityTimeout}, Region: region, Endpoint: env("AWS_EC2_METADATA_SERVICE_ENDPOINT"),
 		}
-	case key != "":
+	case key != "" && !o.Instance:
 		return keysFunc(func() (credentials.Value, error) {
 			return keysOf(key, env("AWS_SECRET_ACCESS_KEY"), env("AWS_SESSION_TOKEN"))
 		})
 	case tokenFile != "":
+		endpoint := o.Endpoint // the token for another store must not go to AWS
+		if _, aws := atAWS(endpoint); aws || o.Instance {
+			endpoint = "https://sts." + region + "." + awsDomain(region)
+		}
+		endpoint = cmp.Or(env("AWS_ENDPOINT_URL_STS"), endpoint)
+		if endpoint != o.Endpoint && o.Authorities != "" {
+			transport = withSystemRoots(transport, o.Authorities)
+		}
 		return &credentials.STSWebIdentity{
-			Client: &http.Client{Transport: transport, Timeout: identityTimeout}, RoleARN: env("AWS_ROLE_ARN"),
-			// The token of a store with an endpoint of its own must not go to AWS.
-			STSEndpoint: cmp.Or(env("AWS_ENDPOINT_URL_STS"), o.Endpoint, "https://sts."+region+"."+awsDomain(region)),
+			Client: &http.Client{Transport: transport, Timeout: identityTimeout}, RoleARN: env("AWS_ROLE_ARN"), STSEndpoint: endpoint,
 			GetWebIDTokenExpiry: func() (*credentials.WebIdentityToken, error) {
 				token, err := os.ReadFile(tokenFile)
 				return &credentials.WebIdentityToken{Token: strings.TrimSpace(string(token))}, err
@@ -50,11 +57,16 @@ func provider(o *Options, region string, transport *http.Transport) credentials.
 	return keysFunc(func() (credentials.Value, error) { return credentials.Value{}, errNoKeys })
 }
 
-func awsDomain(region string) string {
-	if strings.HasPrefix(region, "cn-") {
-		return "amazonaws.com.cn"
+// withSystemRoots returns a transport for a service other than the store, whose certificate ca_file need not cover.
+func withSystemRoots(transport *http.Transport, authorities string) *http.Transport {
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		return transport
 	}
-	return "amazonaws.com"
+	roots.AppendCertsFromPEM([]byte(authorities))
+	transport = transport.Clone()
+	transport.TLSClientConfig.RootCAs = roots
+	return transport
 }
 
 // keysFunc is a provider that is asked for each request, so that a renewed file takes effect at once.

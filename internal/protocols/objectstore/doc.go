@@ -10,6 +10,7 @@
 //     A repeated write has the same content. Each call has a deadline.
 //   - Only the code NoSuchKey means that an object is missing. A missing bucket or permission is another error.
 //   - The region is never asked for. Without an endpoint, the address is that of AWS for the region.
+//     endpoint.go corrects the library's guesses for an unknown region, and for a 404 without a code.
 //   - The library's chain of credentials would ask the machine's identity service whenever it finds no keys. So
 //     credentials.go chooses one source, and takes that service only if it is configured.
 //

@@ -1,7 +1,9 @@
 package objectstore
 
 import (
+	"context"
 	"errors"
+	"net"
 	"path/filepath"
 	"strings"
 
@@ -11,14 +13,20 @@ import (
 // Options describe a place.
 type Options struct {
 	// To is "s3://bucket/prefix", or the name of a folder. The other fields are for S3.
-	To               string
-	Endpoint, Region string
-	Authorities      string // certificates in PEM form; empty: those of the system
-	CredentialsFile  string
+	To                     string
+	Endpoint, Region       string
+	Authorities            string // certificates in PEM form; empty: those of the system
+	CredentialsFile        string
+	Addressing             string // "path" or "virtual"; empty: by the endpoint
+	Encryption             string // "AES256" or "aws:kms"; empty: the bucket's default
+	KMSKeyID, StorageClass string
 	// Instance allows requests to the identity service of the machine or container.
 	Instance bool
 	// Getenv reads the environment.
 	Getenv func(name string) string
+
+	// dial, if set, makes all connections, without TLS or a proxy. It is for tests.
+	dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Open returns a store and its name for logs. It makes no request, and touches no file.
