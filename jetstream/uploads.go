@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"peregrine/internal/base/machine/birth"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/uploader"
 	"peregrine/vfs"
@@ -24,9 +25,17 @@ const backupHomeName = "backup.home"
 // sure, in Unix nanoseconds.
 const backupAgeName = "backup.behind"
 
+// backupBirthName is the file with the time at which the data directory was created. Fresh volumes give a copy the same inode, but
+// not that time.
+const backupBirthName = "backup.birth"
+
+// backupRefusalName is the file that exists after the repository of another owner has refused this server.
+const backupRefusalName = "backup.refused"
+
 // startBackup connects the uploader. It does nothing until it has settings.
 func (js *JetStream) startBackup(disk vfs.FS) {
-	c := uploader.Config{Env: js.env, Jobs: js.jobs, Directory: js.directory, Room: js.engine.Room, AgeFile: backupAge{disk}}
+	c := uploader.Config{Env: js.env, Jobs: js.jobs, Directory: js.directory, Room: js.engine.Room,
+		AgeFile: numberFile{disk, backupAgeName}, RefusalFile: numberFile{disk, backupRefusalName}}
 	var inode uint64 // 0 if the system does not tell it
 	if d, ok := disk.(interface{ Stamp(string) vfs.Stamp }); ok {
 		inode = d.Stamp(".").Inode
@@ -77,10 +86,29 @@ func (js *JetStream) loadRestored(list []*replica.Stored) {
 // backupHome implements uploader.Home.
 type backupHome struct {
 	disk  vfs.FS
-	inode uint64 // 0: the directory never counts as a copy
+	inode uint64 // 0: only the time of its creation tells a copy
+}
+
+// born returns the time at which the data directory was created, or 0.
+func (h backupHome) born() int64 {
+	if d, ok := h.disk.(interface{ Root() string }); ok {
+		return max(birth.Of(d.Root()), 0)
+	}
+	return 0
 }
 
 func (h backupHome) Read() (copied bool, succession uint64, err error) {
+	file := numberFile{h.disk, backupBirthName}
+	noted := file.Read()
+	born := h.born()
+	if noted == 0 && born != 0 {
+		_ = file.Write(born) // a full disk must not stop the backup, and the next start tries again
+	}
+	copied, succession, err = h.readInode()
+	return copied || (noted != 0 && born != 0 && noted != born), succession, err
+}
+
+func (h backupHome) readInode() (copied bool, succession uint64, err error) {
 	text, err := vfs.ReadFile(h.disk, backupHomeName, 1<<10)
 	if errors.Is(err, fs.ErrNotExist) {
 		if h.inode == 0 {
@@ -94,6 +122,11 @@ func (h backupHome) Read() (copied bool, succession uint64, err error) {
 }
 
 func (h backupHome) Settle(succession uint64) error {
+	if born := h.born(); born != 0 {
+		if err := (numberFile{h.disk, backupBirthName}).Write(born); err != nil {
+			return err
+		}
+	}
 	text := fmt.Appendln(nil, h.inode)
 	if succession != 0 {
 		text = fmt.Appendln(nil, h.inode, succession)
@@ -101,23 +134,26 @@ func (h backupHome) Settle(succession uint64) error {
 	return vfs.WriteFile(h.disk, backupHomeName, text)
 }
 
-// backupAge implements uploader.AgeFile.
-type backupAge struct{ disk vfs.FS }
+// numberFile implements uploader.NumberFile.
+type numberFile struct {
+	disk vfs.FS
+	name string
+}
 
-func (a backupAge) Read() int64 {
-	text, _ := vfs.ReadFile(a.disk, backupAgeName, 1<<10) // without the file, the age begins again
-	wall, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+func (f numberFile) Read() int64 {
+	text, _ := vfs.ReadFile(f.disk, f.name, 1<<10) // an unreadable file counts as none
+	n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
 	if err != nil {
 		return 0
 	}
-	return max(wall, 0)
+	return max(n, 0)
 }
 
-func (a backupAge) Write(wall int64) error {
-	if wall != 0 {
-		return vfs.WriteFile(a.disk, backupAgeName, fmt.Appendln(nil, wall))
+func (f numberFile) Write(n int64) error {
+	if n != 0 {
+		return vfs.WriteFile(f.disk, f.name, fmt.Appendln(nil, n))
 	}
-	if err := a.disk.Remove(backupAgeName); !errors.Is(err, fs.ErrNotExist) {
+	if err := f.disk.Remove(f.name); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

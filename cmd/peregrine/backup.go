@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"text/tabwriter"
@@ -40,7 +41,7 @@ Usage: peregrine backup list    [options] <from>
   restore  makes a store_dir for a single server, or puts one stream into a running
            server. It never replaces a stream or a store_dir.
   full     asks the servers for a full backup, which needs no earlier object
-  adopt    frees the place for the next server that writes; its owner then refuses
+  adopt    frees the repository for a server that was restored from it; its owner then refuses
 
 Options:
   -c, --config FILE   take <from> and the settings of the place from a configuration.
@@ -55,6 +56,9 @@ Options:
 Options of list and full:
   --account NAME      only the streams of this account
   --stream NAME       only this stream; list then shows each of its restore points
+
+Options of adopt:
+  --owner ID          give it only to this server or cluster; a refused one logs its id
 
 Options of check:
   --max-age DURATION  also fail if the newest restore point is older
@@ -83,6 +87,7 @@ Status: 0 done; 2 the backup is damaged or too old; 3 the command failed or was 
 type backupRun struct {
 	verb, config, into, at string
 	maxAge                 time.Duration
+	owner                  uint64
 	json, noProgress       bool
 	place                  config.Backup // from the command line
 	selection              backups.Selection
@@ -161,6 +166,13 @@ func (r *backupRun) flags() *flag.FlagSet {
 	switch r.verb {
 	case "list", "full":
 		define(map[string]*string{"account": &r.selection.Account, "stream": &r.selection.Stream})
+	case "adopt":
+		set.Func("owner", "", func(text string) (err error) {
+			if r.owner, err = strconv.ParseUint(text, 16, 64); err != nil || len(text) != 16 || r.owner == 0 {
+				return errors.New("it must be an id of 16 hexadecimal digits, as in the server's log")
+			}
+			return nil
+		})
 	case "check":
 		set.Func("max-age", "", func(text string) error {
 			age, ok := config.ParsePeriod(text)
@@ -337,7 +349,7 @@ func (r *backupRun) perform(ctx context.Context, reader *backups.Reader) (result
 	case r.verb == "adopt":
 		var former uint64
 		result = adoption{}
-		if former, err = reader.Place.Adopt(ctx, rand.Uint64()); former != 0 {
+		if former, err = reader.Place.AdoptFor(ctx, r.owner, rand.Uint64()); former != 0 {
 			result = adoption{Former: fmt.Sprintf("%016x", former), Freed: true}
 		}
 		return result, err
@@ -356,8 +368,10 @@ func (r *backupRun) print(w io.Writer, result any) {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	switch result := result.(type) {
 	case adoption:
-		if result.Freed {
-			fmt.Fprintf(w, "The place is free for the next server that writes. Its former owner, %s, now refuses.\n", result.Former)
+		if r.owner != 0 {
+			fmt.Fprintf(w, "The place is free for the server or cluster %016x.\n", r.owner)
+		} else if result.Freed {
+			fmt.Fprintf(w, "The place is free for a server that was restored from it. Its former owner, %s, now refuses.\n", result.Former)
 		} else {
 			fmt.Fprintln(w, "The place is free already.")
 		}
@@ -377,6 +391,9 @@ func (r *backupRun) print(w io.Writer, result any) {
 		table.Flush()
 		for _, s := range result.Streams {
 			printHistory(table, &s)
+		}
+		if r.verb == "list" {
+			fmt.Fprintf(w, "Owner: %s\n", cmp.Or(result.Owner, "none"))
 		}
 		for _, text := range result.Damage {
 			fmt.Fprintf(w, "DAMAGE: %s\n", printable(text))

@@ -63,6 +63,7 @@ func (r *Reader) overview(ctx context.Context, selection *Selection) (*points.Ca
 
 // A Listing describes a backup.
 type Listing struct {
+	Owner   string   `json:"owner,omitempty"` // empty if the repository is free
 	Streams []Listed `json:"streams"`
 	Damage  []string `json:"damage"`
 	// Outdated is set by DemandAge.
@@ -111,6 +112,9 @@ func timeOf(nanos int64) time.Time { return time.Unix(0, nanos).UTC() }
 
 func listing(c *points.Catalog, damage []error) *Listing {
 	l := &Listing{Streams: []Listed{}, Damage: []string{}}
+	if owner := c.Owner(); owner != 0 {
+		l.Owner = fmt.Sprintf("%016x", owner)
+	}
 	for _, k := range c.Keys() {
 		s := c.Summary(k)
 		if s.Points == 0 {

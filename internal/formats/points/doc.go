@@ -36,8 +36,8 @@
 // Version 1. A name has four numbers of 16 hexadecimal digits, with dashes between them. Other names are left alone.
 //
 //	meta/owner-  epoch, owner, random, renewal    the claim of a server or cluster; it is renewed if the place has gone back
-//	meta/free-   epoch, 0, random, 0              the result of "backup adopt"
-//	meta/start-  writer, number, random, 0        the newest process of a server, see start.go
+//	meta/free-   epoch, next owner, random, turn  the result of "backup adopt"; the next owner may be 0
+//	meta/start-  writer, number, random, keep     the newest process of a server, see start.go
 //	meta/base-   generation, random, 0, 0
 //	meta/heads-  generation, random of the base, time, random; generation 0 stands for an empty base
 //	meta/notice-    type, time, random, 0         see notice.go; release 0.2.0 ignores this kind and the next

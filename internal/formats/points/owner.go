@@ -56,8 +56,32 @@ type Access struct {
 	Succession uint64
 	// Free means that nobody has claimed the place.
 	Free bool
+	// Owner is 0 if the place is free. NextOwner, unless it is 0, is the only one that may claim it then.
+	Owner, NextOwner uint64
 
 	listed meta
+}
+
+// Adopted reports whether "backup adopt" has begun the present epoch.
+func (a Access) Adopted() bool {
+	epoch, _ := a.listed.claim()
+	return a.listed.freed(epoch).name != ""
+}
+
+// freed returns the last mark of "backup adopt" in an epoch.
+func (m meta) freed(epoch uint64) (last object) {
+	for _, o := range m {
+		if o.kind == kindFree && o.a == epoch && o.d >= last.d {
+			last = o
+		}
+	}
+	return last
+}
+
+// Owner returns the id of the repository's owner, or 0.
+func (c *Catalog) Owner() uint64 {
+	_, claim := c.meta.claim()
+	return claim.b
 }
 
 // Displaces reports whether the claim differs from a former one only because members of one cluster have claimed the place at
@@ -85,18 +109,19 @@ func (p *Place) AccessAfter(ctx context.Context, owner, succession uint64, take 
 	}
 	m := meta(list)
 	epoch, claim := m.claim()
-	access := Access{Heads: m.newest(kindHeads).name, Free: claim.name == "", listed: m}
-	foreign := !access.Free && claim.b != owner
+	access := Access{Heads: m.newest(kindHeads).name, Free: claim.name == "", Owner: claim.b, NextOwner: m.freed(epoch).b, listed: m}
+	entitled := cmp.Or(access.Owner, access.NextOwner, owner)
+	foreign := entitled != owner
 	if !foreign && epoch > 0 && m.claimIn(epoch-1).b == owner {
 		access.Succession = epoch
 	}
 	switch {
 	case foreign:
 		return access, fmt.Errorf("%w, which has the id %016x; this one has %016x. Give each its own place, "+
-			"or free this one with `peregrine backup adopt` if its owner is gone", ErrForeign, claim.b, owner)
+			"or free this one with `peregrine backup adopt` if its owner is gone", ErrForeign, entitled, owner)
 	case access.Succession != 0 && access.Succession != succession && access.Succession+1 != succession: // Reclaim may be under way
 		return access, fmt.Errorf("%w: `peregrine backup adopt` has taken it from this one, or this one runs on a clone of the "+
-			"owner's volume. Choose another place", ErrForeign)
+			"owner's volume. Choose another place, or stop the other server and run `peregrine backup adopt --owner %016x`", ErrForeign, owner)
 	case !access.Free:
 		access.Claim = m.renewed(claim).name
 		return access, nil
@@ -120,18 +145,26 @@ func (p *Place) mark(ctx context.Context, name string) error {
 // ErrEmpty means that a place has no backup.
 var ErrEmpty = errors.New("there is no backup")
 
-// Adopt frees a place for the next server that writes, except for its present owner. It returns the id of that owner, or 0 if
+// Adopt frees a place for another server than its present owner. It returns the id of that owner, or 0 if
 // the place was free. Errors: ErrEmpty.
 func (p *Place) Adopt(ctx context.Context, random uint64) (former uint64, err error) {
+	return p.AdoptFor(ctx, 0, random)
+}
+
+// AdoptFor is Adopt for one next owner, unless that is 0. It may be the present one, whose id a clone shares.
+func (p *Place) AdoptFor(ctx context.Context, next, random uint64) (former uint64, err error) {
 	list, err := p.list(ctx, "meta")
 	if err != nil || len(list) == 0 {
 		return 0, cmp.Or(err, ErrEmpty)
 	}
 	epoch, claim := meta(list).claim()
-	if claim.name == "" {
-		return 0, nil
+	if claim.name != "" {
+		return claim.b, p.mark(ctx, nameOf(kindFree, epoch+1, next, random, 0))
 	}
-	return claim.b, p.mark(ctx, nameOf(kindFree, epoch+1, 0, random, 0))
+	if last := meta(list).freed(epoch); last.b != next {
+		return 0, p.mark(ctx, nameOf(kindFree, epoch, next, random, last.d+1))
+	}
+	return 0, nil
 }
 
 func (m meta) has(name string) bool {

@@ -3,6 +3,7 @@ package points
 import (
 	"context"
 	"slices"
+	"time"
 )
 
 // A clone of a volume has the ids of its original. But only one process at a time can have a data directory. So each process
@@ -15,9 +16,21 @@ func (a Access) starts(writer uint64) []object {
 
 // Announce returns the start of this process. It stores a new one, unless the place has own as the only newest one. own may be empty.
 func (p *Place) Announce(ctx context.Context, a Access, writer uint64, own string, random func() uint64) (string, error) {
+	return p.AnnounceKeep(ctx, a, writer, own, 0, random)
+}
+
+// KeepOf returns the option keep that a writer has announced last, or 0.
+func (a Access) KeepOf(writer uint64) time.Duration {
+	return time.Duration(min(meta(a.starts(writer)).newest(kindStart).d, uint64(keepMax)))
+}
+
+// AnnounceKeep is Announce that also records the option keep, for a later owner.
+func (p *Place) AnnounceKeep(ctx context.Context, a Access, writer uint64, own string, keep time.Duration,
+	random func() uint64) (string, error) {
 	mine, _ := parseName(own)
 	list := a.starts(writer)
-	if a.listed.has(own) && !slices.ContainsFunc(list, func(o object) bool { return o.name != own && o.b >= mine.b }) {
+	if a.listed.has(own) && mine.d == uint64(keep) &&
+		!slices.ContainsFunc(list, func(o object) bool { return o.name != own && o.b >= mine.b }) {
 		return own, nil
 	}
 	if own == "" {
@@ -27,7 +40,7 @@ func (p *Place) Announce(ctx context.Context, a Access, writer uint64, own strin
 	for _, o := range list {
 		older, mine.b = append(older, o.name), max(mine.b, o.b)
 	}
-	name := nameOf(kindStart, writer, mine.b+1, mine.c, 0)
+	name := nameOf(kindStart, writer, mine.b+1, mine.c, uint64(keep))
 	if err := p.mark(ctx, name); err != nil {
 		return own, err
 	}

@@ -2,12 +2,12 @@ package uploader
 
 import "time"
 
-// An AgeFile keeps the age of a backup that is behind across a restart. Its methods may wait for the disk.
-type AgeFile interface {
-	// Read returns the wall time up to which the place has had all changes, or 0.
+// A NumberFile keeps a positive number across a restart. Its methods may wait for the disk.
+type NumberFile interface {
+	// Read returns 0 without a number.
 	Read() int64
-	// Write with 0 removes the time.
-	Write(wall int64) error
+	// Write with 0 removes the number.
+	Write(n int64) error
 }
 
 // savedAge is what the job knows about its AgeFile.

@@ -28,9 +28,10 @@ type tracked struct {
 	probe  *probe
 	look   uint // the last call of track that has found it
 
-	probed uint64       // the fingerprint at the last probe
-	trail  leader.Trail // at that probe
-	erased uint64       // the count of the trail at the last point
+	created int64        // of the stream, at the last probe
+	probed  uint64       // the fingerprint at the last probe
+	trail   leader.Trail // at that probe
+	erased  uint64       // the count of the trail at the last point
 	// head is the id of the point that has the state with the fingerprint stored. It is 0 if this leadership has not compared
 	// the stream with a point. own means that this leadership has written that point.
 	head, stored uint64
@@ -72,16 +73,18 @@ type probe struct {
 	task    func() // take
 	answers *countdown
 	// busy is set while the shard owns the fields below. If that lasts until the next round, the job makes another probe.
-	busy   atomic.Bool
-	leader *leader.Stream // nil: the stream is not led here
-	print  uint64
-	trail  leader.Trail
+	busy    atomic.Bool
+	leader  *leader.Stream // nil: the stream is not led here
+	created time.Time
+	print   uint64
+	trail   leader.Trail
 }
 
 func (p *probe) take() {
 	st, answers := p.host, p.answers
 	if p.leader = nil; st.Leads() {
 		p.leader, p.print, p.trail = st.Leader(), fingerprint(st.Asset()), leader.TrailOf(st.Leader())
+		p.created, _ = leader.IdentityOf(st.Leader())
 	}
 	p.busy.Store(false)
 	answers.done()
@@ -148,6 +151,7 @@ func (s *session) probeAll() ([]*tracked, error) {
 		if p.leader != t.leader {
 			t.leader, t.head, t.own, t.refreshed, t.erased = p.leader, 0, false, false, 0
 		}
+		t.created = p.created.UnixNano()
 		t.probed, t.trail, answered = p.print, p.trail, append(answered, t)
 	}
 	return answered, nil

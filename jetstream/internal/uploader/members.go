@@ -27,8 +27,8 @@ type Home interface {
 	Settle(succession uint64) error
 }
 
-var errCopy = fmt.Errorf("%w: the data directories of this cluster are copies of its owner's. "+
-	"If only some members have moved, this ends by itself. Otherwise give this cluster its own place, "+
+var errCopy = fmt.Errorf("%w: the data directories of this server or cluster are copies of its owner's. "+
+	"If only some members have moved, this ends by itself. Otherwise give this one its own place, "+
 	"or run `peregrine backup adopt` if the original is gone", points.ErrForeign)
 
 // status is the message of a member.
@@ -115,6 +115,9 @@ func (m *members) indexes(claim string) (names []string) {
 func (s *session) succeeds(a points.Access) bool {
 	if a.Succession == 0 || a.Succession == s.succession {
 		return false
+	}
+	if a.Free && a.NextOwner == s.quick.Owner { // the operator gives the repository back
+		return true
 	}
 	return s.members.any(func(st status) bool { return !st.Copied && st.Succession == a.Succession }) ||
 		s.copied && a.Free && !s.members.any(func(st status) bool { return !st.Copied })

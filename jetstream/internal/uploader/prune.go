@@ -106,8 +106,8 @@ func (s *session) prune() error {
 		return err
 	}
 	pass := points.Pruning{
-		Place: s.place, Table: &s.table, Buffers: &s.buffers, PackBytes: s.packBytes(), Now: now, Keep: keep, Random: s.Env.Random,
-		Between: s.between, Allowed: allowed,
+		Place: s.place, Table: &s.table, Buffers: &s.buffers, PackBytes: s.packBytes(), Now: now, Keep: s.pruningKeep(),
+		Random: s.Env.Random, Between: s.between, Allowed: allowed,
 	}
 	due, err := pass.Run(s.ctx)
 	if err == nil {

@@ -45,7 +45,7 @@ func (s *session) round(nested bool) (err error) {
 		return err
 	}
 	if changed = s.changed(answered, begun); len(changed)+len(gone) > 0 {
-		if s.start, err = s.place.Announce(s.ctx, s.access, s.quick.ID, s.start, s.Env.Random); err != nil {
+		if s.start, err = s.place.AnnounceKeep(s.ctx, s.access, s.quick.ID, s.start, s.settings.Load().Keep, s.Env.Random); err != nil {
 			return err
 		}
 	}
@@ -112,7 +112,10 @@ func (s *session) changed(answered []*tracked, now int64) (list []*tracked) {
 
 // checkAccess asks the place whether this server may write.
 func (s *session) checkAccess(take bool) error {
-	access, err := s.place.AccessAfter(s.ctx, s.quick.Owner, s.succession, take && !s.copied, s.Env.Random)
+	access, err := s.place.AccessAfter(s.ctx, s.quick.Owner, s.succession, take && !s.copied && !s.refused, s.Env.Random)
+	if access.Owner != 0 {
+		s.setRefused(access.Owner != s.quick.Owner)
+	}
 	switch {
 	case err != nil && !errors.Is(err, points.ErrForeign):
 		return err
@@ -122,6 +125,11 @@ func (s *session) checkAccess(take bool) error {
 		err = errCopy
 	case err == nil && access.Claim == s.access.Claim && access.Cloned(s.start):
 		return s.lockOutClone(access, take)
+	case err == nil && access.Free && take && s.refused:
+		if err = s.checkTakeover(access); err == nil {
+			s.setRefused(false)
+			return s.checkAccess(take)
+		}
 	case err != nil || !s.copied:
 	case access.Claim != "" && !s.members.any(func(st status) bool { return !st.Copied }):
 		access, err = points.Access{}, errCopy
@@ -235,6 +243,10 @@ func (s *session) deleted() ([]*points.Head, error) {
 func (s *session) deletionOf(h *points.Head) *points.Point {
 	p := &points.Point{Key: h.Key, ID: s.Env.Random() | 1, Number: h.Number + 1, Root: h.Number + 1, Time: s.wall(), Deleted: true,
 		Whole: true}
+	p.KeepFor(h.KeptFor())
+	if h.Owner != s.quick.Owner {
+		p.KeepFor(s.formerKeep(h))
+	}
 	if s.View != nil && h.Owner == s.quick.Owner { // it follows a late point of that stream, but no point of its successor
 		p.Leadership = [3]uint64{h.Leadership[0], math.MaxUint64}
 	}

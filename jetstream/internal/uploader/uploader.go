@@ -28,9 +28,11 @@ type Config struct {
 	// may wait for the disk.
 	Identity func() (owner, server uint64, err error)
 	// Room returns the bytes that the disk takes before messages are refused.
-	Room    func() int64
-	Home    Home
-	AgeFile AgeFile
+	Room func() int64
+	Home Home
+	// AgeFile has the wall time up to which the repository has had all changes, while the backup is behind.
+	// For RefusalFile, see takeover.go.
+	AgeFile, RefusalFile NumberFile
 
 	// View is the meta state of a cluster. Without a cluster it is nil, and Has, which runs through Controller, tells
 	// whether a stream exists.
@@ -140,6 +142,7 @@ type session struct {
 	pruner    pruner
 	verifier  verifier
 	age       savedAge
+	takeover
 }
 
 // startDelay leaves a starting server the time to serve its streams.
@@ -155,6 +158,7 @@ func (s *session) run() {
 	settings := s.settings.Load()
 	s.Env.Log.Noticef("Backing up to %s every %v, and keeping %v", settings.Place, settings.Every, settings.Keep)
 	s.recallAge()
+	s.refused = s.RefusalFile.Read() == s.refusalID()
 	s.lastRound, s.retryAt = s.wall(), s.Env.Now()+int64(min(startDelay, settings.Every))
 	for s.ctx.Err() == nil {
 		if s.roundDue() {

@@ -1,0 +1,89 @@
+package uploader
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"peregrine/internal/formats/points"
+)
+
+// A refused server keeps trying, so it would be the first to claim a repository that "backup adopt" has freed. It therefore remembers
+// the refusal, and then claims only if it has one of the repository's streams, or if the command has named it.
+
+// takeover is the state for that rule.
+type takeover struct {
+	refused bool
+	// unrelated has the times of creation of the streams that the repository has lacked before the succession unrelatedTo.
+	unrelated   map[points.Key]int64
+	unrelatedTo uint64
+}
+
+// refusalID is the content of Config.RefusalFile after a refusal by the present repository.
+func (s *session) refusalID() int64 { return int64(xxhash.Sum64String(s.settings.Load().Place)>>1 | 1) }
+
+func (s *session) setRefused(refused bool) {
+	if refused == s.refused {
+		return
+	}
+	s.refused = refused
+	var id int64
+	if refused {
+		id = s.refusalID()
+	}
+	if err := s.RefusalFile.Write(id); err != nil {
+		s.Env.Log.Warnf("Backup to %s: cannot record who owns the repository: %v", s.settings.Load().Place, err)
+	}
+}
+
+// checkTakeover returns the reason why a server that was refused may not claim a free repository, or nil.
+func (s *session) checkTakeover(a points.Access) error {
+	if !a.Adopted() || a.NextOwner == s.quick.Owner {
+		return nil
+	}
+	created := map[points.Key]int64{}
+	for key, t := range s.streams {
+		created[key] = t.created
+	}
+	if s.unrelatedTo != a.NextSuccession() || !maps.Equal(created, s.unrelated) { // the search reads all indexes
+		c, err := s.place.ReadCatalog(s.ctx, points.ReadOptions{
+			Selected: func(p *points.Point) bool { return !p.Deleted && p.Created == created[p.Key] },
+			Newest:   func(points.Key) int { return 1 },
+		})
+		if err != nil || len(c.Streams) > 0 {
+			return err
+		}
+		s.unrelated = created
+		s.unrelatedTo = a.NextSuccession()
+	}
+	return fmt.Errorf("%w: `peregrine backup adopt` has freed it for a server with its streams. "+
+		"To give it to this one, run that command with --owner %016x", points.ErrForeign, s.quick.Owner)
+}
+
+// formerKeepDefault stands in for the keep of an owner that has not recorded it, as release 0.2.0 does not.
+const formerKeepDefault = 7 * 24 * time.Hour
+
+// formerKeep returns the keep of the former owner that has written a head.
+func (s *session) formerKeep(h *points.Head) time.Duration {
+	recorded := s.access.KeepOf(h.Writer&^3 | 1) // the quick writer announces the start, see prepare
+	if h.Deleted {
+		return recorded
+	}
+	return cmp.Or(recorded, formerKeepDefault)
+}
+
+// pruningKeep returns the option keep, or the longer one of a former owner while the repository has a stream that this owner lacks.
+func (s *session) pruningKeep() time.Duration {
+	keep := s.settings.Load().Keep
+	for _, h := range s.table.Select(func(h *points.Head) bool { return h.Deleted || h.Owner != s.quick.Owner }) {
+		exists := s.streams[h.Key] != nil || (s.View != nil && s.View.Stream(h.Account, []byte(h.Name)) != nil)
+		if h.Owner != s.quick.Owner && !exists {
+			keep = max(keep, s.formerKeep(h))
+		}
+		keep = max(keep, h.KeptFor())
+	}
+	return keep
+}
