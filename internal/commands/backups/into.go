@@ -45,6 +45,10 @@ func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jets
 	if err != nil {
 		return nil, err
 	}
+	if err := r.alignMirrors(ctx, sources, &o, result); err != nil {
+		return nil, err
+	}
+	warnOfLimits(sources, server, result)
 	var streams []*storeimport.Restored
 	for i, s := range sources {
 		if ch := choices[i]; ch.Behind != "" {
@@ -79,7 +83,7 @@ func resumeOf(sources []*source, o *Selection) storeimport.Resume {
 	}
 	sum := sha256.New()
 	for _, s := range sources {
-		fmt.Fprintln(sum, s.state.ID, o.NoExpiry)
+		fmt.Fprintln(sum, s.state.ID, s.Last, o.NoExpiry)
 	}
 	return storeimport.Resume{ID: fmt.Sprintf("%x", sum.Sum(nil)), Transient: func(err error) bool {
 		return !errors.Is(err, points.ErrDamaged) && !errors.Is(err, points.ErrChanged)
@@ -97,7 +101,33 @@ func openAll(ctx context.Context, c *points.Catalog, choices []*points.Choice, o
 	}
 	sources, errs := make([]*source, len(states)), make([]error, len(states))
 	inParallel(len(states), func(i int) { sources[i], errs[i] = open(ctx, states[i], o) })
-	return sources, cmp.Or(errs...)
+	if err := cmp.Or(errs...); err != nil {
+		return nil, err
+	}
+	for _, s := range sources {
+		s.begunAgain = c.Before(&s.state.Point) != nil
+	}
+	return sources, nil
+}
+
+// warnOfLimits compares the size of all streams with the limits of the one server that starts with them.
+func warnOfLimits(sources []*source, server *jetstream.Options, result *Result) {
+	var files, memory uint64
+	for _, s := range sources {
+		if s.config.Storage == api.StorageMemory {
+			memory += s.Bytes
+		} else {
+			files += s.Bytes
+		}
+	}
+	if limit := server.MaxStorage; limit > 0 && files > uint64(limit) {
+		result.warn("the file-backed streams have %d bytes, but max_file_store is %d. The server refuses publishes until you raise it, "+
+			"or until its cluster has moved streams to other members", files, limit)
+	}
+	if limit := server.MaxMemory; limit > 0 && memory > uint64(limit) {
+		result.warn("the streams in memory have %d bytes, but max_memory_store is %d. Raise it for the first start, "+
+			"or some of them stay in files", memory, limit)
+	}
 }
 
 // keepInFiles stores a stream in memory as one in files, from which the first start loads it.

@@ -89,10 +89,11 @@ func (r *Result) add(s *source) {
 // source is a point on its way.
 type source struct {
 	storeimport.Restored
-	state    *points.State
-	config   *api.StreamConfig
-	expired  uint64
-	fleeting []string // consumers of an interest stream that expire without clients
+	state      *points.State
+	config     *api.StreamConfig
+	expired    uint64
+	begunAgain bool     // the stream had later sequences before a break in its history
+	fleeting   []string // consumers of an interest stream that expire without clients
 }
 
 func open(ctx context.Context, state *points.State, o *Selection) (*source, error) {

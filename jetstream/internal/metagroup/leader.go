@@ -29,7 +29,8 @@ type leaderState struct {
 	proposals []proposal  // oldest first
 	waiting   []*deletion // with a caller, oldest first
 
-	awaited awaitedStreams
+	awaited   awaitedStreams
+	spreading spreading
 
 	underReplicated map[assignment.ID]bool // streams that wait for a suitable server
 	reconcileAt     time.Duration

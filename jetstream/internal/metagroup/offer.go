@@ -67,6 +67,7 @@ type offer struct {
 	Created time.Time         `json:"created"`
 	Config  *api.StreamConfig `json:"config"`
 	Revised bool              `json:"revised,omitempty"` // the stream has another configuration so far
+	Bytes   int64             `json:"bytes,omitempty"`   // 0 from release 0.2.0
 	assignment.Offer
 }
 
@@ -205,6 +206,7 @@ func (pre *preexistingState) sendOffer(b *preexistingStream, now time.Duration) 
 	b.due = now + offerRetry
 	o := &offer{Account: b.account, Created: b.stored.Entry.Created, Config: b.offered, Revised: !b.offered.Equal(&b.stored.Entry.Config)}
 	o.Server = n.env.ServerName
+	o.Bytes = int64(b.stored.Bytes)
 	if b.placed != nil {
 		o.Origin, o.Progress, o.Skipped = b.placed.Origin, b.placed.Copy.Progress, b.skipped
 	}
@@ -258,6 +260,9 @@ func (ls *leaderState) hearOffer(from peers.ServerID, m *offer) {
 	}
 	s = ls.filled(s)
 	ls.noteShort(s)
+	if m.Origin == "" {
+		ls.spreading.add(s, from, m.Bytes, n.config.Clock())
+	}
 	ls.put(s, func(err *api.Error) {
 		release()
 		refuse(err)

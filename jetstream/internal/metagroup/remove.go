@@ -240,6 +240,7 @@ func (ls *leaderState) reconcileNeedy(now time.Duration) {
 	}
 	if now >= ls.reconcileAt {
 		ls.reconcileAt = now + reconcileInterval
+		ls.spreading.reconcile(ls, now)
 		for _, id := range sortedKeys(ls.underReplicated) {
 			ls.reconcile(id)
 		}

@@ -20,7 +20,8 @@ type Stored struct {
 	ID    engine.ID
 	Asset *engine.StreamAsset // nil if the engine could not open the stream
 	Entry *StreamEntry
-	Err   error // the reason why Asset is nil
+	Err   error  // the reason why Asset is nil
+	Bytes uint64 // of the messages when the stream was found
 
 	// Offline is the reason why the stream cannot be served, or empty. Consumers then has the
 	// names of all consumers, each with its own reason or ""; it is nil if they are unknown.
@@ -159,6 +160,7 @@ func (o *Opening) Stream(asset *engine.StreamAsset, rt port.Runtime) (*Stored, e
 		}
 	}
 	s := &Stored{Shard: asset.Shard().Index(), ID: asset.ID(), Asset: asset, Entry: d.entry, unsupported: d.unsupported}
+	_, s.Bytes = asset.Messages.Held()
 	s.Survey(rt)
 	return s, nil
 }
