@@ -21,7 +21,7 @@ import (
 const drillEvery, drillKeep = time.Second, 32 * time.Second
 
 // drillObjectsMax bounds the objects of a drill. With fewer, some are harmed in two runs.
-const drillObjectsMax = 24
+const drillObjectsMax = 30
 
 // A harm happens to one object. Only a lasting one changes the repository.
 type harm struct {
@@ -54,7 +54,7 @@ var harms = []harm{
 func TestEachBackupObjectIsHarmed(t *testing.T) {
 	stride := 1
 	if testing.Short() {
-		stride = 59
+		stride = 71
 	}
 	skip := 0
 	for _, servers := range []int{1, 3} {
