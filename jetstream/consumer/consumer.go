@@ -455,6 +455,9 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 	if rekeyed || c.reorders() || cfg.DeadLetters {
 		c.arrange(now)
 	}
+	if c.unsent > 0 { // the new filter may exclude some
+		c.unsorted = true
+	}
 	if c.passed != (Skipped{}) && c.count() > 0 { // the new filter may match skipped messages
 		c.passed = Skipped{}
 	}

@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -165,12 +166,18 @@ func (c *Consumer) resumeUnsent() {
 	}
 }
 
-// sortAgain gives the queue of messages to repeat the order of their first deliveries.
+// sortAgain gives the queue of messages to repeat the order of their first deliveries. It drops the unsent messages that a new
+// filter excludes, and does not settle them: a work queue keeps them for another consumer.
 func (c *Consumer) sortAgain() {
 	c.unsorted = false
 	queue := make([]store.PendingMessage, 0, len(c.queued))
 	for _, seq := range slices.Sorted(maps.Keys(c.queued)) {
-		if p, ok := c.state.Pending(seq); ok {
+		switch p, ok := c.state.Pending(seq); {
+		case !ok:
+		case p.Deliveries == 0 && c.excludes(seq):
+			c.forget(p)
+			c.moveFloor(p)
+		default:
 			queue = append(queue, p)
 		}
 	}
@@ -180,6 +187,18 @@ func (c *Consumer) sortAgain() {
 	for _, p := range queue {
 		c.repeat(p.Stream)
 	}
+}
+
+// excludes reports whether the filter matches no stored message with this sequence. After a read error, the message stays.
+func (c *Consumer) excludes(seq store.Seq) bool {
+	if c.cfg.Filter.All() || seq >= returnedFirst {
+		return false
+	}
+	subject, err := c.msgs.Subject(seq)
+	if err != nil {
+		return errors.Is(err, store.ErrNotFound)
+	}
+	return !c.cfg.Filter.Matches(subject)
 }
 
 // lowerFloor moves the ack floor of a consumer without acknowledgements below its unsent messages.

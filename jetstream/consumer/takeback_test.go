@@ -311,3 +311,41 @@ func TestResetKeepsDeliveriesInTransit(t *testing.T) {
 		t.Errorf("the consumer continues at %d", next)
 	}
 }
+
+func TestNewFilterAppliesToUnsentMessages(t *testing.T) {
+	for _, ack := range []AckPolicy{AckNone, AckAll, AckExplicit} {
+		for _, moment := range []string{"in transit", "taken back", "removed"} {
+			t.Run(fmt.Sprint(ack, " ", moment), func(t *testing.T) { narrowFilter(t, ack, moment) })
+		}
+	}
+}
+
+func narrowFilter(t *testing.T, ack AckPolicy, moment string) {
+	p := newDelayedPort(t, Config{Ack: ack})
+	for _, subject := range []string{"old", "new", "old"} {
+		p.store(subject)
+	}
+	p.subscribe("first", 0, 3)
+	delete(p.subscribed, "first")
+	if moment != "in transit" {
+		p.quiesce()
+	}
+	if moment == "removed" { // an interest stream does this without telling the consumer
+		if err := p.msgs.Remove(3); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cfg := *p.c.cfg
+	cfg.Filter = store.NewFilter("new")
+	p.c.Update(&cfg, p.c.Start(), p.now)
+	p.quiesce()
+	p.subscribe("second", 1, 3)
+	p.quiesce()
+	if len(p.received) != 1 || p.received[0].StreamSeq != 2 || p.received[0].Pending != 0 {
+		t.Fatalf("received %+v", p.received)
+	}
+	p.acknowledge(p.received[0])
+	if info := p.c.Info(p.now); info.AckPending != 0 || info.Rest != 0 || info.AckFloor.Stream < 2 || len(p.settled) != 1 {
+		t.Fatalf("%+v, settled %v", info, p.settled)
+	}
+}
