@@ -94,3 +94,22 @@ func TestTargetFollowsTheInstructionsThatItAllows(t *testing.T) {
 		s.publish("B.x", "", "Nats-Batch-Id: b", "Nats-Batch-Sequence: 2", "Nats-Batch-Commit: 1")
 	})
 }
+
+// A worker retries a job by publishing its copy again. The headers grow as in a cycle, but each round begins with a client.
+func TestRetriesOfAClientAreNoCycle(t *testing.T) {
+	const rounds = 20
+	s := start(t, 1, "")
+	s.create("C", 0)
+	s.create("B", 0, republish("B.>", "C.>"))
+	s.create("A", 0, republish("A.>", "B.>"))
+	copies := s.listen(s.nc, "C.>")
+	s.publish("A.x", "job")
+	for range rounds - 1 {
+		m := s.next(copies)
+		m.Subject = "A.x"
+		if err := s.request(m).Error; err != nil {
+			t.Fatal(err)
+		}
+	}
+	harness.Poll(t, "all copies", func() bool { return s.last("C") == rounds })
+}

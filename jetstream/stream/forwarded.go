@@ -34,8 +34,7 @@ func (m *Message) forwarded() bool {
 		return false
 	}
 	at := max(bytes.LastIndex(m.Header, lastSequenceLine), 0)
-	previous := bytes.LastIndexByte(m.Header[:at], '\r')
-	if previous < 0 || !bytes.HasPrefix(m.Header[previous:], timeStampLine) {
+	if !endsWithTimeStamp(m.Header[:at]) {
 		return false
 	}
 	var later api.Headers // a client that publishes a received message again may have added instructions
@@ -65,10 +64,31 @@ func (s *Stream) withoutInstructions(m Message) Message {
 	return m
 }
 
-// checkCycle refuses a forwarded message that has passed too many streams.
-func checkCycle(m *Message) *api.Error {
-	if bytes.Count(m.Header, lastSequenceLine) > republishesMax {
+// checkCycle refuses a forwarded message that has passed too many streams, including this one.
+func checkCycle(m *Message, stream string) *api.Error {
+	if republishes(m.Header) > republishesMax && bytes.Contains(m.Header, []byte("\r\nNats-Stream: "+stream+"\r\n")) {
 		return api.ErrStreamStoreFailed.With("the message was republished too often, probably in a cycle of streams")
 	}
 	return nil
+}
+
+// republishes counts the pairs of lines that republish has added. Client libraries group the lines by key, so the count restarts when
+// a client publishes a received message again.
+func republishes(header []byte) (n int) {
+	for {
+		before, after, found := bytes.Cut(header, lastSequenceLine)
+		if !found {
+			return n
+		}
+		if endsWithTimeStamp(before) {
+			n++
+		}
+		header = after
+	}
+}
+
+// endsWithTimeStamp reports whether the last line of a partial header is a timeStampLine.
+func endsWithTimeStamp(lines []byte) bool {
+	last := bytes.LastIndexByte(lines, '\r')
+	return last >= 0 && bytes.HasPrefix(lines[last:], timeStampLine)
 }

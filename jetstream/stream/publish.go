@@ -55,7 +55,7 @@ const (
 func (s *Stream) Publish(m *Message, now int64, out *Effects) (ack api.PubAck, answer Answer) {
 	s.read(m.Header)
 	if len(m.Header) > 0 && !m.Sourced && m.forwarded() {
-		if err := checkCycle(m); err != nil {
+		if err := checkCycle(m, s.config.Name); err != nil {
 			return refuse(err), AnswerNone
 		}
 		plain := s.withoutInstructions(*m)
