@@ -116,7 +116,7 @@ func (c *caller) request(ctx context.Context, m message, prefix string, timeout 
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}
 	m.reply = inbox + strconv.FormatUint(c.nextID(), 36)
-	return c.awaitAnswer(ctx, &m, m.reply)
+	return c.awaitAnswer(ctx, &m, m.reply, nil)
 }
 
 func (c *caller) nextID() uint64 {
@@ -126,8 +126,9 @@ func (c *caller) nextID() uint64 {
 	return c.lastID
 }
 
-// awaitAnswer publishes m, and returns the first answer for a key of c.answers.
-func (c *caller) awaitAnswer(ctx context.Context, m *message, key string) (*message, error) {
+// awaitAnswer publishes m, and returns the first answer for a key of c.answers. If ctx ends first, it calls drain, which may be nil,
+// and accepts an answer that arrives meanwhile.
+func (c *caller) awaitAnswer(ctx context.Context, m *message, key string, drain func()) (*message, error) {
 	answered := make(chan answer, 1)
 	c.mu.Lock()
 	c.answers[key] = answered
@@ -137,13 +138,21 @@ func (c *caller) awaitAnswer(ctx context.Context, m *message, key string) (*mess
 		defer c.mu.Unlock()
 		delete(c.answers, key)
 	}()
-	if err := c.publish(ctx, m); err != nil {
-		return nil, cmp.Or(context.Cause(ctx), err)
+	if err := c.publish(ctx, m); err != nil && ctx.Err() == nil {
+		return nil, err
 	}
 	select {
 	case a := <-answered:
 		return a.m, a.err
 	case <-ctx.Done():
+	}
+	if drain != nil {
+		drain()
+	}
+	select {
+	case a := <-answered:
+		return a.m, a.err
+	default:
 		return nil, context.Cause(ctx)
 	}
 }

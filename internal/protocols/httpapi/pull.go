@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"peregrine/codec"
 )
@@ -35,18 +37,41 @@ func checkPull(body []byte) error {
 	return nil
 }
 
+// halfClosedPull is the time from its start for which a pull waits even if the input of its connection has ended.
+const halfClosedPull = 500 * time.Millisecond
+
+// endWithInput ends a pull when the input of its connection ends. A client that has left looks like one that has closed only its
+// sending side, and must not use up a message. The exchange has to call the result at its end.
+func (x *exchange) endWithInput() (stop func()) {
+	ctx, cancel := context.WithCancel(x.ctx)
+	outer := x.ctx
+	x.ctx = ctx
+	input := x.r.Context()
+	timer := time.AfterFunc(halfClosedPull, func() {
+		context.AfterFunc(input, cancel)
+	})
+	return func() {
+		timer.Stop()
+		if ctx.Err() == nil { // the exchange is not abandoned
+			x.ctx = outer
+		}
+		cancel()
+	}
+}
+
 // pull is request for a pull. The subscription ends with it, so the consumer gives no message to a request that has timed out.
 func (c *caller) pull(ctx context.Context, m message, prefix string) (*message, error) {
 	sid := codec.AppendUint(nil, c.nextID())
 	m.reply = newInbox(prefix) + "0"
-	defer func() { // after an error, the session has ended
+	unsubscribe := sync.OnceFunc(func() { // after an error, the session has ended
 		_ = c.send(context.WithoutCancel(ctx), func(b []byte) []byte { return codec.AppendUnsub(b, sid, 0) })
-	}()
+	})
+	defer unsubscribe()
 	if err := c.send(ctx, func(b []byte) []byte { return codec.AppendSub(b, []byte(m.reply), nil, sid) }); err != nil {
 		if failureOf(err) == errSessionEnded {
 			err = errNotSent // the request itself
 		}
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}
-	return c.awaitAnswer(ctx, &m, pullKey(sid))
+	return c.awaitAnswer(ctx, &m, pullKey(sid), unsubscribe)
 }

@@ -72,6 +72,8 @@ func (x *exchange) request(subject string) error {
 		if err := checkPull(m.data); err != nil {
 			return err
 		}
+		stop := x.endWithInput()
+		defer stop()
 	}
 	answer, err := x.ask(m, timeout)
 	if err != nil {
