@@ -37,7 +37,7 @@ const goScript = `#!/bin/sh
 case "$*" in
 build*" ./cmd/peregrine")
 	while [ "$1" != -o ]; do shift; done
-	rm -f "$2" && exec cp %s "$2"
+	mkdir -p "$(dirname "$2")" && rm -f "$2" && exec cp %s "$2"
 esac
 exec go "$@"
 `
