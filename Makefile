@@ -45,7 +45,7 @@ OTHERS ?= $(if $(filter-out file,$(origin ARCHES) $(origin FORMATS)),,windows-am
 PACKAGED = $(ARCHES:%=linux-%) $(OTHERS)
 
 # With these settings, all steps share one compilation of each package with `make build`, and so do all checkouts.
-CHECKING := test simulations extras conformance suites whole engine loops report testrun programs analysers quick vet crossvet staticcheck
+CHECKING := test simulations extras conformance without-server suites whole engine loops report testrun programs analysers quick vet crossvet staticcheck
 $(CHECKING) platforms: export CGO_ENABLED := 0
 $(CHECKING) platforms windows arm: export GOFLAGS += -trimpath
 # No debugger reads these programs, and the compiler needs a tenth of its time for the debug information.
@@ -125,6 +125,10 @@ deps: ## install the tools that conformance needs (as root on Debian; otherwise 
 .PHONY: conformance
 conformance: programs testrun ## compare with nats-server, and test other clients, the manual and upgrades (ONLY=conformance/mqtt RUN=pattern)
 	@$(TESTRUN) $(SHORT) conformance
+
+.PHONY: without-server
+without-server: ## check that the conformance tests fail with false as the server
+	GO=$(GO) conformance/without-server
 
 .PHONY: simulations
 simulations: testrun ## the simulation's tests that test leaves out

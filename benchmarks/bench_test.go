@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -156,7 +157,7 @@ func runRealWork(t *testing.T, list, scale string, scenarios int) {
 	for _, s := range r.Scenarios {
 		t.Run(s.Name, func(t *testing.T) {
 			if s.Skipped != "" {
-				t.Skip(s.Skipped)
+				skipForMachine(t, s.Skipped)
 			}
 			measured++
 			for _, figure := range []string{s.Main, "cpu_ms", "own_peak_mb", "rss_peak_mb", "disk_mb", "written_mb"} {
@@ -186,6 +187,20 @@ func runRealWork(t *testing.T, list, scale string, scenarios int) {
 	}
 }
 
+// machineLimit matches the reasons for a skipped scenario that do not depend on the server's behaviour.
+var machineLimit = regexp.MustCompile(`skipped: .*(open files|cores|CPU|needs a file system|only Peregrine has|unsupported|Linux).*`)
+
+// skipForMachine skips the test if the machine cannot run a scenario. The benchmark also skips a server that does not start,
+// which fails the test.
+func skipForMachine(t *testing.T, report string) {
+	t.Helper()
+	reason := machineLimit.FindString(report)
+	if reason == "" || strings.Contains(report, "does not start") {
+		t.Fatal(report)
+	}
+	t.Skip(reason)
+}
+
 // measures runs s once on both servers, and reports whether there was time enough
 // to measure anything: on a busy machine a short run can be over before.
 func measures(t *testing.T, s *bench.Scenario, duration time.Duration) bool {
@@ -198,7 +213,7 @@ func measures(t *testing.T, s *bench.Scenario, duration time.Duration) bool {
 	}, &stdout, &stderr)
 	text := stdout.String()
 	if strings.Contains(text, "skipped: ") {
-		t.Skip(text)
+		skipForMachine(t, text)
 	}
 	if code != 0 {
 		t.Fatalf("code %d\n%s\n%s", code, text, stderr.String())

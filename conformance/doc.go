@@ -1,9 +1,8 @@
 // Package conformance compares Peregrine with nats-server v2.15.3 from outside.
 //
 // Both servers run as separate processes from their real binaries. The tests
-// reach them only over loopback and see what a user sees, because they do not
-// import product code. The only import from the product's module is
-// config/corpus, which compares answers and contains no product code. These tests
+// reach them only over loopback and see what a user sees. From the product's module
+// they import only helpers, such as config/corpus and the probes for stalls. These tests
 // are a separate module so that the reference server and the official Go client
 // never become dependencies of the product.
 //
@@ -58,7 +57,7 @@
 // Tests with the build tag platforms need Wine or QEMU; make windows and make arm run them.
 //
 // PEREGRINE_BIN and REFERENCE_BIN name binaries to use instead of building
-// them; the same binary may sit in both seats to try out the tests themselves.
+// them. ./without-server checks that the tests fail if PEREGRINE_BIN is no server.
 //
 // # Invariants
 //

@@ -35,8 +35,10 @@ func TestRandomScripts(t *testing.T) {
 			inconclusive++
 		}
 	}
-	t.Logf("%d sessions, %d of them cut short by a reset or decided by chance", cases, inconclusive)
-	if inconclusive > cases/10 {
+	if inconclusive > 0 {
+		t.Logf("WEAKENED: %d of %d sessions were cut short by a reset or decided by chance", inconclusive, cases)
+	}
+	if inconclusive > cases/100 {
 		t.Errorf("%d of %d sessions are inconclusive", inconclusive, cases)
 	}
 }
@@ -49,23 +51,25 @@ const (
 	different
 )
 
-// tries is how often a session is repeated. A server that closes with input
-// unread makes TCP drop what it said last, now and then; and the reference may
-// still deliver to the connection of the session before.
-const tries = 5
+// tries is how often nats-server plays a session. Its queue groups choose at random, and it may still deliver to the connection of
+// the session before. Peregrine plays once.
+const tries = 30
 
 func playBoth(t *testing.T, s *script.Script, reference, peregrine *harness.Server) (want, got script.Transcript, v verdict) {
 	t.Helper()
-	for range tries {
-		var err error
+	got, err := script.Play(s, peregrine)
+	if err != nil {
+		t.Fatalf("peregrine: %v\n%s", err, s)
+	}
+	for try := range tries {
 		if want, err = script.Play(s, reference); err != nil {
 			t.Fatalf("reference: %v\n%s", err, s)
 		}
-		if got, err = script.Play(s, peregrine); err != nil {
-			t.Fatalf("peregrine: %v\n%s", err, s)
-		}
 		if slices.Equal(contents(want), contents(got)) {
 			return want, got, same
+		}
+		if try == 0 {
+			harness.RetryReference(t, s.Name)
 		}
 	}
 	switch {

@@ -46,8 +46,7 @@ func TestScripts(t *testing.T) {
 			}
 			for _, loops := range counts {
 				t.Run("loops="+loops, func(t *testing.T) {
-					skipUnsupported(t, s)
-					got := play(t, s, harness.Peregrine, loopFlags(t, loops)...)
+					got := play(t, s, harness.Peregrine, "--loops", loops)
 					harness.Accept(t, want, func(want script.Transcript) string {
 						if diff := script.Diff(want, got); diff != "" {
 							return fmt.Sprintf("%s\nthe reference's transcript:\n%s\nPeregrine's:\n%s", diff, want, got)
@@ -102,36 +101,6 @@ func expected(t *testing.T, s *script.Script, name, path string) script.Transcri
 	return want
 }
 
-// skipUnsupported skips a script that needs a flag Peregrine does not have yet.
-func skipUnsupported(t *testing.T, s *script.Script) {
-	t.Helper()
-	needs := make([]string, 0, len(s.Flags)+1)
-	if s.Config != "" {
-		needs = append(needs, "-c")
-	}
-	for _, arg := range s.Flags {
-		if len(arg) > 1 && arg[0] == '-' && (arg[1] < '0' || arg[1] > '9') {
-			needs = append(needs, arg)
-		}
-	}
-	for _, name := range needs {
-		if !harness.HasFlag(t, harness.Peregrine, name) {
-			t.Skipf("this script needs %s, which Peregrine does not have yet", name)
-		}
-	}
-}
-
-func loopFlags(t *testing.T, loops string) []string {
-	t.Helper()
-	if !harness.HasFlag(t, harness.Peregrine, "-loops") {
-		return nil // another server sits in this seat
-	}
-	return []string{"--loops", loops}
-}
-
-// missingPart is how Peregrine refuses a configuration that is ahead of it.
-const missingPart = ", which this version does not have yet"
-
 func play(t *testing.T, s *script.Script, seat harness.Seat, flags ...string) script.Transcript {
 	t.Helper()
 	flags = append(flags, s.Flags...)
@@ -142,13 +111,7 @@ func play(t *testing.T, s *script.Script, seat harness.Seat, flags ...string) sc
 		}
 		flags = append(flags, "-c", path)
 	}
-	server, err := harness.TryStart(t, seat, flags...)
-	if err != nil {
-		if seat == harness.Peregrine && strings.Contains(err.Error(), missingPart) {
-			t.Skip("this script's configuration needs a part that Peregrine does not have yet")
-		}
-		t.Fatal(err)
-	}
+	server := harness.Start(t, seat, flags...)
 	transcript, err := script.Play(s, server)
 	if err != nil {
 		t.Errorf("%s: %v\ntranscript so far:\n%s", seat, err, transcript)

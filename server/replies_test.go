@@ -9,6 +9,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/delivery"
+	"peregrine/internal/testworld/stall"
 )
 
 // serving starts a server where A serves "work" as x says, and more, and B imports
@@ -106,10 +107,9 @@ func TestRequestsAreForgotten(t *testing.T) {
 	}
 }
 
-// A request with little time does not wait for the end of one with much. Tried
-// several times, since the machine may stand still.
+// A request with little time does not wait for the end of one with much.
 func TestShortThresholdAmongLongOnes(t *testing.T) {
-	for range 5 {
+	err := stall.Retry(t, 2*time.Second, func(int) error {
 		s, a, _ := serving(t, account.Export{}, account.Export{Service: true, Subject: "quick", Threshold: 50 * time.Millisecond})
 		server, asker := connectAs(t, s, "A"), connectAs(t, s, "B")
 		server.send("SUB work 1\r\nSUB quick 2\r\n")
@@ -120,11 +120,14 @@ func TestShortThresholdAmongLongOnes(t *testing.T) {
 		asker.send("PUB quick in 0\r\n\r\n")
 		server.request()
 		eventually(t, "the request with little time", server.sync, func() bool { return owed(a) == 1 })
-		if time.Since(begun) < 2500*time.Millisecond {
-			return
+		if took := time.Since(begun); took >= 2500*time.Millisecond {
+			return fmt.Errorf("the request ended after %v", took)
 		}
+		return nil
+	})
+	if err != nil {
+		t.Error(err)
 	}
-	t.Error("it was always late")
 }
 
 func TestRequestsEndWithTheirInbox(t *testing.T) {

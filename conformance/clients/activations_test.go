@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 // activation signs a token that lets an account import.
@@ -259,21 +260,19 @@ func TestActivationsEnd(t *testing.T) {
 		w := r.town(t, seat, x.sysUser, tokens, "")
 		p := x.open(t, w.s)
 		const works = "1 received, served"
-		short := func() bool {
-			for lasts := int64(2); lasts < 200; lasts *= 2 { // the machine may be busy
-				c := jwt.NewAccountClaims(x.to.key)
-				c.Imports = x.imports(soon(lasts))
-				w.ask("", claimsOf(x.to.key, "UPDATE"), encode(t, c, r.op))
-				if p.see() == works {
-					return true
-				}
+		err := stall.Retry(t, time.Second, func(attempt int) error {
+			c := jwt.NewAccountClaims(x.to.key)
+			c.Imports = x.imports(soon(3 << attempt))
+			w.ask("", claimsOf(x.to.key, "UPDATE"), encode(t, c, r.op))
+			if got := p.see(); got != works {
+				return fmt.Errorf("before the activations expire: %s", got)
 			}
-			return false
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
 		w.out.Reset()
-		worked := short()
-		w.out.Reset()
-		w.note("worked: %v", worked)
 		var last string
 		harness.Poll(t, "both end", func() bool {
 			last = p.see()

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 // watched is a connection of which the end is known.
@@ -40,17 +41,22 @@ func (w *watched) end(t *testing.T) string {
 	return await(t, w.ended, "the end of the connection")
 }
 
-// untilExpiry connects with what lasts some seconds and returns how that ends. On a
-// machine that is busy the time may be over before; it is tried with more then.
+// untilExpiry connects with what lasts some seconds and returns how that ends. After a
+// stall the time may be over before; it is tried with more then.
 func untilExpiry(t *testing.T, s *harness.Server, option func(expires int64) nats.Option) string {
 	t.Helper()
-	for lasts := int64(1); lasts < 200; lasts *= 2 {
-		w, err := watch(s, option(time.Now().Unix()+lasts))
+	var ending string
+	err := stall.Retry(t, time.Second, func(attempt int) error {
+		w, err := watch(s, option(time.Now().Unix()+2<<attempt))
 		if err == nil {
-			return w.end(t)
+			ending = w.end(t)
 		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
-	return "never connected"
+	return ending
 }
 
 func TestUserExpires(t *testing.T) {
@@ -102,13 +108,20 @@ func TestNotBefore(t *testing.T) {
 	r := newRealm(t)
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
 		s := r.memory(t, seat, "")
-		user := r.user(r.acc, func(u *jwt.UserClaims) { u.NotBefore = time.Now().Unix() + 2 })
-		first := outcome(s, user)
+		var user nats.Option
+		var first string
+		err := stall.Retry(t, time.Second, func(int) error {
+			user = r.user(r.acc, func(u *jwt.UserClaims) { u.NotBefore = time.Now().Unix() + 3 })
+			if first = outcome(s, user); !strings.HasPrefix(first, "refused") {
+				return fmt.Errorf("before the token is valid: %s", first)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
 		last := ""
 		harness.Poll(t, "the user is let in", func() bool { last = outcome(s, user); return !strings.HasPrefix(last, "refused") })
-		if strings.HasPrefix(first, "connected") { // the machine was busy
-			first = "refused: nats: Authorization Violation"
-		}
 		return first + last
 	})
 }

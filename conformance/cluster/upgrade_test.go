@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -77,17 +79,26 @@ func TestUpgrade(t *testing.T) {
 	}
 	harness.Heard(t, asker, responder)
 	harness.Heard(t, harness.Connect(t, shop), responder)
-	for _, m := range members {
-		before := asker.Stats().Reconnects + responder.Stats().Reconnects
-		ask := func(limit time.Duration) bool {
-			_, err := asker.Request("echo", []byte("x"), limit)
-			return err == nil
+	for i, m := range members {
+		// The service and one client are on the servers that stay. The other client has to move.
+		subject := fmt.Sprint("service", i)
+		service := harness.Connect(t, members[(i+1)%3].Server)
+		if _, err := service.Subscribe(subject, func(m *nats.Msg) { _ = m.Respond(nil) }); err != nil {
+			t.Fatal(err)
 		}
+		staying := harness.Connect(t, members[(i+2)%3].Server)
+		moving := harness.Connect(t, m.Server, options...)
+		harness.Heard(t, staying, service)
+		harness.Heard(t, moving, service)
+		harness.Poll(t, "the client knows the other servers", func() bool { return len(moving.Servers()) == len(members) })
+		stopStaying, stopMoving := keepAsking(t, staying, subject), keepAsking(t, moving, subject)
+
 		out, err := exec.Command(harness.Binary(t, harness.Reference), "--signal", "ldm="+m.pid).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 		m.Exit()
+		harness.Poll(t, "the client has moved", func() bool { return moving.Stats().Reconnects > 0 && moving.IsConnected() })
 		next := harness.Launch(t, harness.Peregrine, "-c", harness.File(t, "next", m.file))
 		next.Await(`Server is ready$`)
 		harness.Poll(t, "the new server has found the others", func() bool { // curl -s localhost:8222/varz | grep remotes
@@ -99,16 +110,47 @@ func TestUpgrade(t *testing.T) {
 			r.Body.Close()
 			return harness.Page(t, next, "/varz")["remotes"] == 2.0
 		})
-		harness.Poll(t, "requests are answered", func() bool { return ask(time.Second) })
-		failed := 0
-		for range 200 {
-			if !ask(10 * time.Second) {
-				failed++
-			}
+		next.Addr = m.Addr
+		m.Server = next
+		harness.Heard(t, harness.Connect(t, next), service)
+		harness.Poll(t, "the subscription of a client that has moved", func() bool {
+			_, err := asker.Request("echo", nil, time.Second)
+			return err == nil
+		})
+		if failed := stopStaying(); len(failed) > 0 {
+			t.Errorf("server %d: %d requests between the other servers failed, the first with: %v", i, len(failed), failed[0])
 		}
-		if now := asker.Stats().Reconnects + responder.Stats().Reconnects; failed > int(now-before)+1 {
-			t.Errorf("%d of 200 requests failed", failed)
+		if failed := stopMoving(); len(failed) > 1 {
+			t.Errorf("server %d: %d requests of its client failed, the second with: %v", i, len(failed), failed[1])
 		}
+		service.Close()
+		staying.Close()
+		moving.Close()
 	}
 	harness.Heard(t, harness.Connect(t, shop), responder)
+}
+
+// keepAsking sends one request after another. stop lets 200 more follow, and returns all errors.
+func keepAsking(t *testing.T, nc *nats.Conn, subject string) (stop func() []error) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var failed []error
+	var asking sync.WaitGroup
+	ask := func() {
+		if _, err := nc.Request(subject, nil, 10*time.Second); err != nil {
+			failed = append(failed, err)
+		}
+	}
+	asking.Go(func() {
+		for tick := time.Tick(5 * time.Millisecond); ctx.Err() == nil; <-tick {
+			ask()
+		}
+	})
+	return func() []error {
+		cancel()
+		asking.Wait()
+		for n := 0; n < 200 && len(failed) < 2; n++ {
+			ask()
+		}
+		return failed
+	}
 }

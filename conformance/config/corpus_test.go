@@ -83,7 +83,10 @@ func compare(t *testing.T, file, rule string) (err error) {
 		}
 	}
 	ours := check(t, harness.Peregrine, file)
-	for range askedAtMost {
+	for asked := range askedAtMost {
+		if asked == 1 {
+			harness.RetryReference(t, err.Error())
+		}
 		if err = differ(check(t, harness.Reference, file), ours); err == nil {
 			return nil
 		}

@@ -27,12 +27,7 @@ func TestReloads(t *testing.T) {
 				t.Errorf("reference:\n%s\nreload.txt:\n%s", theirs, c.Outcome)
 			}
 		}
-		ours := reload(t, harness.Peregrine, c)
-		switch {
-		case ours == c.Outcome:
-		case strings.Contains(ours, missingPart):
-			t.Skip("Peregrine misses a part: " + ours)
-		default:
+		if ours := reload(t, harness.Peregrine, c); ours != c.Outcome {
 			t.Errorf("peregrine:\n%s\nreload.txt:\n%s", ours, c.Outcome)
 		}
 	})

@@ -9,9 +9,6 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// missingPart is how Peregrine refuses a configuration that is ahead of it.
-const missingPart = ", which this version does not have yet"
-
 // earlierWords turns the texts of nats-server 2.15.4 into those of 2.15.3, which Peregrine keeps.
 var earlierWords = strings.NewReplacer(
 	"a valid account NKey ID starting", "a 56 character public key, starting",
@@ -34,12 +31,7 @@ func TestStartRefusals(t *testing.T) {
 		if line := file + ": " + reference + "\n"; !strings.Contains(string(golden), line) {
 			t.Errorf("start.txt does not have %q", line)
 		}
-		ours := refusal(t, harness.Peregrine, file)
-		switch {
-		case ours == reference:
-		case reference == starts && strings.Contains(ours, missingPart):
-			t.Skip("the reference starts, and Peregrine misses a part: " + ours)
-		default:
+		if ours := refusal(t, harness.Peregrine, file); ours != reference {
 			t.Errorf("reference: %s\nours:      %s", reference, ours)
 		}
 	})
@@ -51,10 +43,7 @@ const starts = "none"
 // refusal is the first line that a server says instead of starting.
 func refusal(t *testing.T, seat harness.Seat, file string) string {
 	t.Helper()
-	args := []string{"-a", "127.0.0.1", "-p", "-1", "-c", file}
-	if harness.HasFlag(t, seat, "-sd") {
-		args = append(args, "-sd", t.TempDir())
-	}
+	args := []string{"-a", "127.0.0.1", "-p", "-1", "-c", file, "-sd", t.TempDir()}
 	server := harness.Launch(t, seat, args...)
 	if _, ready := server.Log.Await(`Server is ready$`, harness.Patience); ready {
 		server.Kill()

@@ -56,6 +56,9 @@ func TestEffectiveValues(t *testing.T) {
 		if nameOf(file) == "operator-list" && harness.Since(t, harness.Reference, "2.15.4") {
 			t.Skip("this nats-server takes a system account from several operators, see docs/compatibility.md")
 		}
+		if nameOf(file) == "js-tpm" {
+			t.Skip("not started: it needs a TPM")
+		}
 		ours := effective(t, harness.Peregrine, file)
 		theirs := effective(t, harness.Reference, file)
 		if rules[nameOf(file)] == "start" {
@@ -141,10 +144,7 @@ func sortLists(text string) string {
 // effective returns the options that a server shows, with the text of their values.
 func effective(t *testing.T, seat harness.Seat, file string) map[string]string {
 	t.Helper()
-	args := []string{"-a", "127.0.0.1", "-p", "-1", "-m", "-1", "-T=false", "-c", file}
-	if harness.HasFlag(t, seat, "-sd") {
-		args = append(args, "-sd", t.TempDir())
-	}
+	args := []string{"-a", "127.0.0.1", "-p", "-1", "-m", "-1", "-T=false", "-c", file, "-sd", t.TempDir()}
 	server := harness.Launch(t, seat, args...)
 	monitor, ok := server.Log.Await(`Starting http monitor on (\S+)$`, harness.Patience)
 	ready := false
@@ -153,10 +153,6 @@ func effective(t *testing.T, seat harness.Seat, file string) map[string]string {
 	}
 	if !ready {
 		server.Exit()
-		why := server.Log.Tail(5)
-		if seat == harness.Peregrine && strings.Contains(why, missingPart) {
-			t.Skip(why)
-		}
 		// A start asks more of a file than -t. TestStartRefusals compares the words.
 		return map[string]string{"start": "refused"}
 	}

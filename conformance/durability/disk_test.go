@@ -64,8 +64,7 @@ func liveness(t *testing.T, s *harness.Server, parameter string) string {
 func TestFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	if out, err := exec.Command("unshare", "-rm", "sh", "-c", smallDisk, dir, "true").CombinedOutput(); err != nil {
-		t.Logf("No file system can be mounted here, package jetstream tests the same without one: %v, %s", err, out)
-		return
+		t.Skipf("no file system can be mounted here, package jetstream tests the same without one: %v, %s", err, out)
 	}
 	config := filepath.Join(t.TempDir(), "server.conf")
 	must(t, os.WriteFile(config, fmt.Appendf(nil, "jetstream { store_dir: %q, max_file_store: 1GB }", dir), 0o600))

@@ -1,22 +1,38 @@
 package durability
 
 import (
+	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/base/machine/aio"
 )
+
+// needAsyncWrites skips the test if the kernel or the file system has no asynchronous direct writes.
+func needAsyncWrites(t *testing.T) {
+	f, err := os.OpenFile(filepath.Join(t.TempDir(), "probe"), os.O_CREATE|os.O_RDWR|unix.O_DIRECT, 0o600)
+	if err == nil {
+		defer f.Close()
+		err = aio.Check(f.Fd())
+	}
+	if err != nil {
+		t.Skipf("no asynchronous writes in the temporary folder: %v", err)
+	}
+}
 
 // A frozen file system blocks the submission of a write, on the thread that the loops share with the log.
 func TestClientsAreServedWhileASubmissionBlocks(t *testing.T) {
+	needAsyncWrites(t)
 	disk := newSyncs(t)
 	s := harness.Run(t, harness.Peregrine, append(append([]string{"env", launcherSubmits + "=1"}, disk.launcher(t)...),
 		harness.Binary(t, harness.Peregrine), "-a", "127.0.0.1", "-p", "-1", "-js", "-sd", t.TempDir())...)
 	next(t, s, 1)
 	if s.Log.Count("writes small batches asynchronously") == 0 {
-		t.Skipf("no asynchronous writes here:\n%s", s.Log.Tail(20))
+		t.Fatalf("the server does not write asynchronously:\n%s", s.Log.Tail(20))
 	}
 	nc := open(t, s)
 	must(t, api(nc, "STREAM.CREATE.S", object{"name": "S"}, nil))

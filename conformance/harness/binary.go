@@ -57,6 +57,7 @@ var built = map[Seat]func() (string, error){
 func Binary(tb testing.TB, seat Seat) string {
 	tb.Helper()
 	noteUse(tb, seat.String()) // the caller may run the program without Run
+	requireServer(tb)
 	path, err := built[seat]()
 	if err != nil {
 		tb.Fatalf("%s: %v", seat, err)
@@ -64,15 +65,46 @@ func Binary(tb testing.TB, seat Seat) string {
 	return path
 }
 
-// IsRaceBuild reports whether the seat's binary was built with the race
-// detector, which needs more memory.
+// requireServer fails the test if PEREGRINE_BIN names something other than a server. Such a binary could otherwise pass a test that
+// expects an error. The reference's side fails too, because nothing can be compared with it.
+func requireServer(tb testing.TB) {
+	tb.Helper()
+	if err := checkGivenServer(); err != nil {
+		tb.Fatal(err)
+	}
+}
+
+var checkGivenServer = sync.OnceValue(func() error {
+	if os.Getenv(sources[Peregrine].env) == "" {
+		return nil
+	}
+	path, err := built[Peregrine]()
+	if err != nil {
+		return err
+	}
+	out, err := exec.Command(path, "-v").Output()
+	if err != nil || !bytes.Contains(out, []byte("nats-server: v")) {
+		return fmt.Errorf("PEREGRINE_BIN: %s is not a server: -v prints %q, error: %v", path, out, err)
+	}
+	return nil
+})
+
+// IsRaceBuild reports whether GORACE is set and the seat's binary was built with the race
+// detector, which needs more memory. The caller then relaxes its memory limit.
 func IsRaceBuild(tb testing.TB, seat Seat) bool {
 	tb.Helper()
+	if os.Getenv("GORACE") == "" {
+		return false
+	}
 	info, err := buildinfo.ReadFile(Binary(tb, seat))
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool { return s.Key == "-race" && s.Value == "true" })
+	raced := slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+	if raced {
+		tb.Log("WEAKENED: the race detector needs memory of its own")
+	}
+	return raced
 }
 
 func locate(name string, src source) (string, error) {

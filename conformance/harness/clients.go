@@ -15,19 +15,19 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"peregrine/internal/testworld/stall"
 )
 
-// Connect connects a client until the test ends. On a busy machine, the login may come too late for the server; then the client tries
-// again.
+// Connect connects a client until the test ends. If a stall makes the client miss the authentication timeout, it tries again.
 func Connect(t *testing.T, s *Server, options ...nats.Option) *nats.Conn {
 	t.Helper()
 	options = append([]nats.Option{nats.Timeout(Patience)}, options...)
-	begin := time.Now()
-	nc, err := nats.Connect(s.URL(), options...)
-	for err != nil && (Ending(err) == io.EOF.Error() || strings.Contains(err.Error(), "Authentication Timeout")) &&
-		time.Since(begin) < Patience {
+	var nc *nats.Conn
+	err := stall.Retry(t, time.Second, func(int) (err error) {
 		nc, err = nats.Connect(s.URL(), options...)
-	}
+		return err
+	})
 	if err != nil {
 		t.Fatalf("connect: %v", err)
 	}

@@ -32,7 +32,7 @@ func NewDisk(t *testing.T, dir string) *Disk {
 		err = d.mount()
 	}
 	if err != nil {
-		t.Logf("No disk can be mounted here, each power cut is only a kill: %v %s", err, out)
+		t.Logf("WEAKENED: no disk can be mounted here, so each power cut is only a kill: %v %s", err, out)
 	}
 	t.Cleanup(d.unmount)
 	return d

@@ -15,6 +15,7 @@
 //	I1  Start returns only when the client port accepts connections
 //	I2  the log kept is complete until logLinesMax lines, then loses the oldest
 //	I3  a server that dies by itself fails its test, unless the test waited for it
+//	I4  Peregrine is asked again only after a measured stall (Verdict, package stall); each retry is logged
 //
 // # Failure
 //

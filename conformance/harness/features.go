@@ -1,42 +1,14 @@
 package harness
 
 import (
-	"context"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 )
-
-// help contains the help texts of the binaries, by path.
-var help sync.Map
-
-// HasFlag reports whether the seat's -h lists the flag, given with one dash.
-// For -c, it also checks that the server really reads the file.
-func HasFlag(tb testing.TB, seat Seat, flag string) bool {
-	tb.Helper()
-	path := Binary(tb, seat)
-	text, ok := help.Load(path)
-	if !ok {
-		// Peregrine's help ends with the options that it recognizes but
-		// rejects.
-		usable, _, _ := strings.Cut(ask(tb, path, "-h"), "that are refused")
-		text, _ = help.LoadOrStore(path, usable)
-	}
-	name := regexp.QuoteMeta(strings.TrimLeft(flag, "-"))
-	listed := regexp.MustCompile(`(?m)(^|[\s,])--?` + name + `($|[\s,=])`).MatchString(text.(string))
-	if listed && strings.TrimLeft(flag, "-") == "c" {
-		missing := filepath.Join(tb.TempDir(), "missing.conf")
-		answer := ask(tb, path, "-c", missing)
-		return strings.Contains(answer, "no such file or directory") || strings.Contains(answer, "File not found")
-	}
-	return listed
-}
 
 // Version is the release of nats-server that Peregrine reports. The reference server may be a later one.
 const Version = "2.15.3"
@@ -104,17 +76,3 @@ func SameVersion(text string) string {
 
 // NewInVarz are the keys that /varz has from nats-server 2.15.4 on, and Peregrine lacks by default.
 var NewInVarz = []string{"key_algorithms", "max_connect_line"}
-
-// ask runs the binary to its end and returns what it printed.
-func ask(tb testing.TB, path string, args ...string) string {
-	tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, path, args...)
-	cmd.Env = append(os.Environ(), "NO_COLOR=1")
-	out, err := cmd.CombinedOutput() // the exit code does not matter here
-	if ctx.Err() != nil {
-		tb.Fatalf("%s %v: %v", path, args, err)
-	}
-	return string(out)
-}

@@ -98,7 +98,7 @@ func Accept[T any](t *testing.T, want T, check func(want T) (wrong string), agai
 			t.Error(wrong)
 			return
 		}
-		t.Logf("another outcome of the reference server:\n%v", want)
+		RetryReference(t, wrong)
 		t.Run("again", func(t *testing.T) { want = again(t) })
 	}
 }

@@ -18,6 +18,7 @@ var tools sync.Map // func() (string, error) by package
 // Tool builds a command that go.mod lists as a tool, and returns the path of its executable.
 func Tool(tb testing.TB, pkg string) string {
 	tb.Helper()
+	requireServer(tb)
 	once, _ := tools.LoadOrStore(pkg, sync.OnceValues(func() (string, error) {
 		return build(path.Base(pkg), source{pkg: pkg, module: "."})
 	}))
@@ -32,6 +33,7 @@ func Tool(tb testing.TB, pkg string) string {
 // first use on this machine. Scripts of Node.js find the packages if they are in that folder.
 func Node(tb testing.TB, packages string) string {
 	tb.Helper()
+	requireServer(tb)
 	dir, err := install(packages)
 	if err != nil {
 		tb.Fatalf("%s: %v", packages, err)

@@ -22,9 +22,9 @@ type behaviour struct {
 	config  string // of a server of its own
 }
 
-// users returns the users of a case, one for each attempt. The name is the password, too, and that of the account.
+// users returns the users of a case, one for each round. The name is the password, too, and that of the account.
 func (b *behaviour) users(n int) (names []string) {
-	for i := range attempts {
+	for i := range harness.Rounds {
 		names = append(names, fmt.Sprintf("case%d%c", n, 'a'+i))
 	}
 	return names
@@ -69,7 +69,7 @@ func readBehaviours(t *testing.T, path string) []*behaviour {
 const (
 	ownServer = "server_name: one\n"
 	// The dynamic limits depend on the machine.
-	sharedServer = ownServer + "jetstream { max_memory_store: 1GB, max_file_store: 10GB }\n"
+	sharedServer = ownServer + "jetstream { max_memory_store: 1GB, max_file_store: 20GB }\n"
 	everything   = "{ max_mem: -1, max_file: -1 }"
 	// On a busy machine, a client may need more than the default of two seconds to log in.
 	slowLogins = "authorization { timeout: 59 }\n"
@@ -115,32 +115,23 @@ func compareAll(t *testing.T, list []*behaviour, shared map[harness.Seat]*harnes
 	for i, b := range list {
 		t.Run(b.title, func(t *testing.T) {
 			t.Parallel()
-			ours := newVerdict[[]string](append([]string{b.config}, b.steps...)...)
-			for n, user := range b.users(i) {
-				differ := b.compare(t, user, shared, ours)
-				if differ == "" || t.Failed() {
-					return
-				}
-				if n+1 == attempts {
-					t.Error(differ)
-				} else {
-					t.Log("another attempt, for the outcomes differ:", differ)
-				}
+			ours := &harness.Verdict[[]string]{Margin: marginOf(append([]string{b.config}, b.steps...)...)}
+			for ours.Again(t, b.compare(t, b.users(i)[ours.Round()], shared, ours)) {
 			}
 		})
 	}
 }
 
 // compare plays the case once on both servers and returns what differs.
-func (b *behaviour) compare(t *testing.T, user string, shared map[harness.Seat]*harness.Server, ours *verdict[[]string]) (differ string) {
-	want, got := both(t, func(t *testing.T, seat harness.Seat) []string {
+func (b *behaviour) compare(t *testing.T, user string, shared map[harness.Seat]*harness.Server, ours *harness.Verdict[[]string]) string {
+	want, got := both(t, ours, func(t *testing.T, seat harness.Seat) []string {
 		p := &player{t: t, server: shared[seat], user: user}
 		if b.config != "" {
 			p = own(t, seat, b.config)
 			p.user = "a"
 		}
 		p.clients, p.steady.times, p.patience = map[string]*client{}, map[string]string{}, *patience
-		return p.play(b.steps)
+		return anyUser(p.play(b.steps), user)
 	})
 	if t.Failed() {
 		return ""
@@ -148,7 +139,7 @@ func (b *behaviour) compare(t *testing.T, user string, shared map[harness.Seat]*
 	if *transcripts {
 		t.Log("\n" + strings.Join(want, "\n"))
 	}
-	got = ours.counted(got)
+	differ := ""
 	times := map[string]string{}
 	for i := range want {
 		want[i] = harness.SameVersion(want[i])
@@ -161,17 +152,26 @@ func (b *behaviour) compare(t *testing.T, user string, shared map[harness.Seat]*
 	return differ
 }
 
-// both runs play in both seats, side by side.
-func both[T any](t *testing.T, play func(t *testing.T, seat harness.Seat) T) (reference, peregrine T) {
-	outcome := map[harness.Seat]*T{harness.Reference: &reference, harness.Peregrine: &peregrine}
+// anyUser removes the name of the user from an outcome, because each round has another one.
+func anyUser(outcome []string, user string) []string {
+	for i := range outcome {
+		outcome[i] = strings.ReplaceAll(outcome[i], user, "<user>")
+	}
+	return outcome
+}
+
+// both runs play in both seats, side by side. Peregrine does not play if its outcome stands.
+func both[T any](t *testing.T, ours *harness.Verdict[T], play func(t *testing.T, seat harness.Seat) T) (reference, peregrine T) {
 	t.Run("seats", func(t *testing.T) {
 		for _, seat := range harness.Seats {
 			t.Run(seat.String(), func(t *testing.T) {
 				t.Parallel()
 				if seat == harness.Reference {
 					harness.OnlyReference(t)
+					reference = play(t, seat)
+				} else {
+					peregrine = ours.Outcome(func() T { return play(t, seat) })
 				}
-				*outcome[seat] = play(t, seat)
 			})
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"peregrine/conformance/harness"
 )
@@ -43,7 +44,6 @@ func TestRestarts(t *testing.T) {
 type stepCase struct {
 	file, title string
 	lines       []string
-	ours        *verdict[string] // set by playBoth
 }
 
 func readCases(t *testing.T, file string) (cases []stepCase) {
@@ -69,70 +69,92 @@ func readCases(t *testing.T, file string) (cases []stepCase) {
 	return cases
 }
 
-// playBoth plays cases on both servers and compares the outcomes. What differs is played again, see attempts.
+// playBoth plays cases on both servers at the same time, and compares the outcomes. A case that differs gets servers of its own for the
+// further rounds of its harness.Verdict.
 func playBoth(t *testing.T, cases []stepCase) {
 	t.Helper()
-	cases = slices.Clone(cases)
+	verdicts := make([]harness.Verdict[string], len(cases))
+	wants, gots := playRound(t, cases, verdicts)
 	for i, c := range cases {
-		cases[i].ours = newVerdict[string](c.lines...)
-	}
-	for attempt := 1; len(cases) > 0; attempt++ {
-		outcomes := map[harness.Seat][]string{}
-		var played sync.WaitGroup
-		for _, seat := range harness.Seats {
-			outcomes[seat] = make([]string, len(cases))
-			start := startCases(t, seat, len(cases))
-			played.Go(func() { playCases(start, cases, outcomes[seat]) })
-		}
-		played.Wait()
-		var again []stepCase
-		for i, c := range cases {
-			want, got := outcomes[harness.Reference][i], c.ours.counted(outcomes[harness.Peregrine][i])
-			want, got = harness.SameVersion(want), harness.SameVersion(got)
-			if (want != got || strings.Contains(want, broken)) && attempt < attempts { // a pause of the machine can break a script on both
-				again = append(again, c)
-				continue
+		t.Run(c.file+"/"+c.title, func(t *testing.T) {
+			t.Parallel()
+			verdicts[i].Margin = marginOf(c.lines...)
+			want, got := wants[i:], gots[i:]
+			for verdicts[i].Again(t, judge(want[0], got[0])) {
+				want, got = playRound(t, cases[i:i+1], verdicts[i:i+1])
 			}
-			t.Run(c.file+"/"+c.title, func(t *testing.T) {
-				switch {
-				case want != got:
-					t.Errorf("outcomes differ\n%s", difference(want, got))
-				case strings.Contains(want, broken):
-					t.Errorf("the script does not work\n%s", want)
-				case testing.Verbose():
-					t.Log(want)
-				}
-			})
-		}
-		cases = again
+			if *transcripts {
+				t.Log(want[0])
+			}
+		})
 	}
 }
 
-// playCases plays all cases on a server at the same time. Those that have a line with three dots
-// wait there for each other, and the server begins again.
-func playCases(server func() *harness.Server, cases []stepCase, outcomes []string) {
-	steppers := make([]*stepper, len(cases))
-	going := make([]bool, len(cases))
-	for part, left := 0, true; left; part++ {
-		addr := server().Addr
-		var played sync.WaitGroup
-		left = false
-		for i, c := range cases {
-			parts := slices.Collect(c.parts())
-			if steppers[i] == nil {
-				steppers[i], going[i] = newStepper(fmt.Sprint("case", i)), true
+// judge returns what is wrong with the outcomes of a case.
+func judge(want, got string) string {
+	want, got = harness.SameVersion(want), harness.SameVersion(got)
+	switch {
+	case want != got:
+		return "outcomes differ\n" + difference(want, got)
+	case strings.Contains(want, broken):
+		return "the script does not work\n" + want
+	}
+	return ""
+}
+
+// playRound returns the outcomes of both servers. Either all verdicts stand, or none.
+func playRound(t *testing.T, cases []stepCase, verdicts []harness.Verdict[string]) (want, got []string) {
+	want, got = make([]string, len(cases)), make([]string, len(cases))
+	var ours []func() string
+	if !verdicts[0].Stands() {
+		ours = prepareCases(startCases(t, harness.Peregrine, len(cases)), cases)
+	}
+	theirs := prepareCases(startCases(t, harness.Reference, len(cases)), cases)
+	var played sync.WaitGroup
+	for i := range cases {
+		time.Sleep(20 * time.Millisecond) // if all cases began at once, the test itself would stall the machine
+		played.Go(func() { want[i] = theirs[i]() })
+		played.Go(func() { got[i] = verdicts[i].Outcome(func() string { return ours[i]() }) })
+	}
+	played.Wait()
+	return want, got
+}
+
+// prepareCases starts a server, and returns a function that plays each case. All of them must run at the same time: at a line with
+// three dots the cases wait for each other, and the server restarts.
+func prepareCases(server func() *harness.Server, cases []stepCase) (plays []func() string) {
+	type phase struct {
+		playing sync.WaitGroup
+		restart sync.Once
+		addr    string
+	}
+	phases := []*phase{{addr: server().Addr}}
+	for i, c := range cases {
+		parts := slices.Collect(c.parts())
+		for n := range parts {
+			if n == len(phases) {
+				phases = append(phases, &phase{})
 			}
-			if going[i] && part < len(parts) {
-				played.Go(func() { going[i] = steppers[i].play(addr, parts[part]) })
-			}
-			left = left || part+1 < len(parts)
+			phases[n].playing.Add(1)
 		}
-		played.Wait()
+		plays = append(plays, func() string {
+			s := newStepper(fmt.Sprint("case", i))
+			defer s.close()
+			going := true
+			for n, lines := range parts {
+				if n > 0 {
+					phases[n-1].playing.Wait()
+					var restarted sync.WaitGroup // a failed start ends its goroutine, and other cases wait for this one
+					restarted.Go(func() { phases[n].restart.Do(func() { phases[n].addr = server().Addr }) })
+					restarted.Wait()
+				}
+				going = going && s.play(phases[n].addr, lines)
+				phases[n].playing.Done()
+			}
+			return s.outcome()
+		})
 	}
-	for i, s := range steppers {
-		s.close()
-		outcomes[i] = s.out.String()
-	}
+	return plays
 }
 
 // parts are the lines between those with three dots.
@@ -195,7 +217,7 @@ partner%[1]d {
 	return slowLogins + text.String()
 }
 
-// difference shows two outcomes from a little before their first difference on, with -v from their
+// difference shows two outcomes from a little before their first difference on, with -transcripts from their
 // beginning.
 func difference(want, got string) string {
 	w, g := strings.Split(want, "\n"), strings.Split(got, "\n")
@@ -207,7 +229,7 @@ func difference(want, got string) string {
 		return strings.Join(lines[from:min(len(lines), from+most)], "\n")
 	}
 	before := max(same-4, 0)
-	if testing.Verbose() {
+	if *transcripts {
 		before = 0
 	}
 	return fmt.Sprintf("%s\n── reference\n%s\n── peregrine\n%s", show(w, before, same-before), show(w, same, 6), show(g, same, 6))

@@ -16,7 +16,7 @@
 // testdata/consumers and testdata/restarts.txt contain the steps of a client that uses consumers;
 // the README next to them explains the steps. Both servers must send the same answers.
 //
-//	go test ./jetstream -run TestConsumers -v      shows the answers
+//	go test ./jetstream -run TestConsumers -v -transcripts      shows the answers
 //	go test ./jetstream -run TestConsumers -steps FILE -patience 5s
 //
 // The tests in replicas_test.go play these files on three servers of each kind.

@@ -46,8 +46,8 @@ func randomSteps(r *rand.Rand, n int) []string {
 		}
 	}
 	if retention == "workqueue" {
-		lines = append(lines, `consumer c "ack_policy":"explicit","filter_subjects":["s.a","s.b"]`,
-			`consumer d "ack_policy":"explicit","filter_subject":"s.d.>"`)
+		lines = append(lines, `consumer c "ack_policy":"explicit","ack_wait":3600000000000,"filter_subjects":["s.a","s.b"]`,
+			`consumer d "ack_policy":"explicit","ack_wait":3600000000000,"filter_subject":"s.d.>"`)
 	} else {
 		lines = append(lines, "mute consumer c "+randomConsumer(r, removes, before), "mute consumer d "+randomConsumer(r, removes, before))
 	}

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -77,28 +78,26 @@ func (a *arena) account() string {
 	return fmt.Sprint("case", (a.used-1)%arenaAccounts)
 }
 
-// randomAttempts is higher than attempts, because a random script does not wait until nats-server has removed the messages
+// randomAttempts is higher than harness.Rounds, because a random script does not wait until nats-server has removed the messages
 // that are acknowledged.
 const randomAttempts = 20
 
 // lastingDifference plays a script until nats-server gives the answers that Peregrine gave first. It returns the last
 // difference if that never happens.
 func (a *arena) lastingDifference(steps []string) (difference string) {
-	ours := make([]verdict[string], len(steps))
-	for i, step := range steps {
-		ours[i].timed = strings.HasPrefix(step, "create C ") // the copy may begin before the answer
-	}
+	ours := map[int]string{}
 	for range randomAttempts {
 		if difference = a.compare(steps, ours); difference == "" {
 			break
 		}
-		a.t.Logf("a difference, perhaps by chance: %s", difference)
+		harness.RetryReference(a.t, difference)
 	}
 	return difference
 }
 
-// compare plays a script on both servers and returns the first difference, empty if there is none. ours has a verdict for each step.
-func (a *arena) compare(steps []string, ours []verdict[string]) string {
+// compare plays a script on both servers and returns the first difference, empty if there is none.
+// ours keeps the first answer of Peregrine to each step, which is the one that counts.
+func (a *arena) compare(steps []string, ours map[int]string) string {
 	user := a.account()
 	players := map[harness.Seat]*player{}
 	for _, seat := range harness.Seats {
@@ -113,7 +112,8 @@ func (a *arena) compare(steps []string, ours []verdict[string]) string {
 	untimed := func(answer string) string { return inexact.ReplaceAllString(answer, "<time>") }
 	for i, step := range steps {
 		want := harness.SameVersion(untimed(players[harness.Reference].play(steps[i : i+1])[i]))
-		got := ours[i].counted(untimed(players[harness.Peregrine].play(steps[i : i+1])[i]))
+		got := cmp.Or(ours[i], untimed(players[harness.Peregrine].play(steps[i : i+1])[i]))
+		ours[i] = got
 		if want != harness.SameVersion(got) && !strings.HasPrefix(step, "loose ") {
 			return differing(want, got)
 		}
@@ -126,7 +126,7 @@ func (a *arena) shorten(steps []string) []string {
 	for size := len(steps) / 2; size > 0; size /= 2 {
 		for from := 0; from+size <= len(steps); {
 			fewer := slices.Concat(steps[:from], steps[from+size:])
-			if a.compare(fewer, make([]verdict[string], len(fewer))) != "" {
+			if a.compare(fewer, map[int]string{}) != "" {
 				steps = fewer
 			} else {
 				from += size

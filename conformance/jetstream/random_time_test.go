@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 // TestRandomConsumersOverTime takes both servers through the same random steps, in which time passes
@@ -37,21 +38,8 @@ func TestRandomConsumersOverTime(t *testing.T) {
 		all.Go(func() {
 			for n := account; n < together*rounds; n += together {
 				t.Run(fmt.Sprint(n), func(t *testing.T) {
-					for attempt := 1; ; attempt++ {
-						// A stalled machine can stretch a short time beyond its wait, so a case gets further attempts.
-						limit := min(*patience, 5*time.Second)
-						if attempt == attempts {
-							limit = *patience
-						}
-						wrong := playTimed(t, addrs, fmt.Sprint("case", account), rand.New(rand.NewPCG(seed, uint64(n))), length, limit)
-						if wrong == "" {
-							return
-						}
-						t.Logf("attempt %d:\n%s", attempt, wrong)
-						if attempt == attempts {
-							t.FailNow()
-						}
-					}
+					steps := timedSteps(rand.New(rand.NewPCG(seed, uint64(n))), length)
+					compareTimed(t, addrs, fmt.Sprint("case", account), steps)
 				})
 			}
 		})
@@ -64,15 +52,41 @@ type timedStep struct {
 	do   func(s *timedSide)
 }
 
-// playTimed plays one case, and returns the first difference with the steps before it, or "".
-func playTimed(t *testing.T, addrs [2]string, user string, r *rand.Rand, length int, limit time.Duration) string {
+// compareTimed plays one case. The servers move in lockstep, so Peregrine takes part in each round. But its view at a difference stands:
+// nats-server must reach that view in a later round, unless the machine has stalled.
+func compareTimed(t *testing.T, addrs [2]string, user string, steps []timedStep) {
+	const margin = 100 * time.Millisecond // the interval of heartbeats
+	standing := map[int]string{}
+	for round := 1; ; round++ {
+		var step int
+		var view, wrong string
+		record := stall.During(func() { step, view, wrong = playTimed(t, addrs, user, steps, standing) })
+		switch {
+		case wrong == "":
+			return
+		case round == harness.Rounds:
+			t.Fatalf("%s\n(%s)", wrong, record.Describe(margin))
+		case standing[step] == view || !record.Excuses(t, margin, wrong):
+			if standing[step] != "" && standing[step] != view {
+				t.Fatalf("Peregrine's view differs between two rounds:\n%s", wrong)
+			}
+			standing[step] = view
+			harness.RetryReference(t, wrong)
+		}
+	}
+}
+
+// playTimed plays one round. It returns the first step that differs, Peregrine's view after it, and a report. The report is empty
+// if all steps agree.
+func playTimed(t *testing.T, addrs [2]string, user string, steps []timedStep, standing map[int]string) (at int, view, wrong string) {
+	limit := min(*patience, 5*time.Second)
 	var sides [2]*timedSide
 	for i := range sides {
 		sides[i] = &timedSide{t: t, addr: addrs[i], user: user, limit: limit, admin: dial(t, addrs[i], user)}
 		defer sides[i].end()
 	}
 	history := ""
-	for _, step := range timedSteps(r, length) {
+	for i, step := range steps {
 		history += step.text + "\n"
 		var both sync.WaitGroup
 		for _, s := range sides {
@@ -81,16 +95,19 @@ func playTimed(t *testing.T, addrs [2]string, user string, r *rand.Rand, length 
 		both.Wait()
 		for end, same := time.Now().Add(limit), 0; same < 2; {
 			want, got := sides[0].view(), sides[1].view()
+			if want == got {
+				got = cmp.Or(standing[i], got)
+			}
 			if same++; want == got {
 				continue
 			}
 			if same = 0; time.Now().After(end) {
-				return history + difference(want, got)
+				return i, got, history + difference(want, got)
 			}
 			time.Sleep(5 * time.Millisecond)
 		}
 	}
-	return ""
+	return 0, "", ""
 }
 
 const (

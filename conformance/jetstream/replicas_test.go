@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -68,7 +69,7 @@ func (forgiving) Fatal(...any)          { runtime.Goexit() }
 func (forgiving) Fatalf(string, ...any) { runtime.Goexit() }
 
 // playSetups runs play for all setups side by side. play fills the outcome as it goes.
-func playSetups(t *testing.T, play func(t testing.TB, s setup, outcome *[]string)) (o outcomes) {
+func playSetups(t *testing.T, ours *harness.Verdict[[]string], play func(t testing.TB, s setup, outcome *[]string)) (o outcomes) {
 	var wg sync.WaitGroup
 	wg.Go(func() { play(forgiving{t}, threeReferences, &o[threeReferences]) })
 	for s, name := range map[setup]string{oneReference: "reference", threePeregrines: "peregrine"} {
@@ -76,8 +77,13 @@ func playSetups(t *testing.T, play func(t testing.TB, s setup, outcome *[]string
 			t.Run(name, func(t *testing.T) {
 				if s == oneReference {
 					harness.OnlyReference(t)
+					play(t, s, &o[s])
+					return
 				}
-				play(t, s, &o[s])
+				o[s] = ours.Outcome(func() (outcome []string) {
+					play(t, s, &outcome)
+					return outcome
+				})
 			})
 		})
 	}
@@ -107,18 +113,13 @@ func (o outcomes) differences() (text string) {
 	return text
 }
 
-// untilAlike plays a script until Peregrine has no differences. In a cluster each script races with a clock, because a
-// stalled machine causes elections; see verdict.
-func untilAlike(t *testing.T, play func(t testing.TB, s setup, attempt int, outcome *[]string)) {
-	for attempt := range attempts {
-		differ := playSetups(t, func(t testing.TB, s setup, outcome *[]string) { play(t, s, attempt, outcome) }).differences()
-		if differ == "" || t.Failed() {
+// compareSetups plays a script in the rounds of a harness.Verdict. In a cluster each script has a margin, because a stall causes elections.
+func compareSetups(t *testing.T, margin time.Duration, play func(t testing.TB, s setup, round int, outcome *[]string)) {
+	ours := &harness.Verdict[[]string]{Margin: min(cmp.Or(margin, harness.ElectionMargin), harness.ElectionMargin)}
+	for {
+		o := playSetups(t, ours, func(t testing.TB, s setup, outcome *[]string) { play(t, s, ours.Round(), outcome) })
+		if t.Failed() || !ours.Again(t, o.differences()) {
 			return
-		}
-		if attempt+1 == attempts {
-			t.Error(differ)
-		} else {
-			t.Logf("another attempt, for the outcomes differ: %.500s", differ)
 		}
 	}
 }
@@ -140,13 +141,15 @@ func fewAtATime(t *testing.T, names []string, run func(t *testing.T, i int)) {
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, 6)
 	for i, name := range names {
-		if slices.ContainsFunc(otherInACluster, func(title string) bool { return strings.HasPrefix(name, title) }) {
-			continue
-		}
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			t.Run(name, func(t *testing.T) { run(t, i) })
+			t.Run(name, func(t *testing.T) {
+				if slices.ContainsFunc(otherInACluster, func(title string) bool { return strings.HasPrefix(name, title) }) {
+					t.Skip("the case applies only to a single server")
+				}
+				run(t, i)
+			})
 		})
 	}
 	wg.Wait()
@@ -154,7 +157,7 @@ func fewAtATime(t *testing.T, names []string, run func(t *testing.T, i int)) {
 
 const (
 	threeReplicas = `,"num_replicas":3`
-	roomForAll    = "max_memory_store: 1GB, max_file_store: 10GB"
+	roomForAll    = "max_memory_store: 1GB, max_file_store: 20GB"
 )
 
 // TestThreeReplicas takes the steps of testdata/behaviour with streams of three replicas. Cases with a server of their own
@@ -171,12 +174,12 @@ func TestThreeReplicas(t *testing.T) {
 	}
 	servers := startSetups(t, accountsOf(list), roomForAll)
 	fewAtATime(t, titles, func(t *testing.T, i int) {
-		untilAlike(t, func(t testing.TB, s setup, attempt int, outcome *[]string) {
-			p := &player{t: t, server: servers[s], user: list[i].users(i)[attempt], clients: map[string]*client{}, patience: s.patience()}
+		compareSetups(t, marginOf(list[i].steps...), func(t testing.TB, s setup, round int, outcome *[]string) {
+			p := &player{t: t, server: servers[s], user: list[i].users(i)[round], clients: map[string]*client{}, patience: s.patience()}
 			if p.steady = (steadier{times: map[string]string{}, anyServer: true}); s != oneReference {
 				p.replicas = threeReplicas
 			}
-			defer func() { *outcome = p.out }()
+			defer func() { *outcome = anyUser(p.out, list[i].users(i)[round]) }()
 			p.play(list[i].steps)
 		})
 	})
@@ -195,16 +198,16 @@ func TestThreeReplicasOfConsumers(t *testing.T) {
 			cases, titles = append(cases, c), append(titles, c.title)
 		}
 	}
-	servers := startSetups(t, caseAccounts(attempts*len(cases)), roomForAll)
+	servers := startSetups(t, caseAccounts(harness.Rounds*len(cases)), roomForAll)
 	fewAtATime(t, titles, func(t *testing.T, i int) {
-		untilAlike(t, func(_ testing.TB, s setup, attempt int, outcome *[]string) {
-			p := newStepper(fmt.Sprint("case", attempts*i+attempt))
+		compareSetups(t, marginOf(cases[i].lines...), func(_ testing.TB, s setup, round int, outcome *[]string) {
+			p := newStepper(fmt.Sprint("case", harness.Rounds*i+round))
 			defer p.close()
 			if p.patience = s.patience(); s != oneReference {
 				p.replicas = threeReplicas
 			}
 			p.play(servers[s].Addr, cases[i].lines)
-			*outcome = strings.Split(clusterMembers.ReplaceAllString(p.out.String(), ""), "\n> ")
+			*outcome = strings.Split(clusterMembers.ReplaceAllString(p.outcome(), ""), "\n> ")
 		})
 	})
 }
@@ -221,7 +224,7 @@ func TestThreeServersAnswerRequests(t *testing.T) {
 				t.Fatalf("%v, %v, configuration %q", err, failed, config)
 			}
 			servers := startSetups(t, blocks[1], blocks[2])
-			untilAlike(t, func(t testing.TB, s setup, _ int, outcome *[]string) {
+			compareSetups(t, 0, func(t testing.TB, s setup, _ int, outcome *[]string) {
 				p := newRecorder(t, servers[s])
 				p.patience, p.steady.anyServer = s.patience(), true
 				defer func() { *outcome = p.steps }()

@@ -42,28 +42,19 @@ func TestRequests(t *testing.T) {
 				}
 				return
 			}
-			ours := newVerdict[*recorder](string(text))
-			for n := 1; ; n++ {
-				differ := playTable(t, file, string(text), ours)
-				if differ == "" || t.Failed() {
-					return
-				}
-				if n == attempts {
-					t.Fatal(differ)
-				}
-				t.Log("another attempt, for the outcomes differ:", differ)
+			ours := &harness.Verdict[*recorder]{Margin: time.Second} // the tables have TTLs and schedules
+			for ours.Again(t, playTable(t, file, string(text), ours)) {
 			}
 		})
 	}
 }
 
 // playTable plays a table on both servers and returns what differs from it, and between them.
-func playTable(t *testing.T, file, text string, ours *verdict[*recorder]) (differ string) {
-	want, got := both(t, func(t *testing.T, seat harness.Seat) *recorder { return play(t, seat, file, text) })
+func playTable(t *testing.T, file, text string, ours *harness.Verdict[*recorder]) (differ string) {
+	want, got := both(t, ours, func(t *testing.T, seat harness.Seat) *recorder { return play(t, seat, file, text) })
 	if t.Failed() {
 		return ""
 	}
-	got = ours.counted(got)
 	differ = compare(text, want.table.String()) + compare(text, got.table.String())
 	for i := range min(len(want.answers), len(got.answers)) { // whole answers; the tables have parts of them
 		if harness.SameVersion(want.answers[i]) != harness.SameVersion(got.answers[i]) {

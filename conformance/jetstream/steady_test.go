@@ -71,6 +71,7 @@ func (s *steadier) value(key string, value any) any {
 				delete(v, "storage")
 			}
 		}
+		dropProgress(v)
 		if key == "api" { // counts of requests: a test repeats some until something has happened
 			v["total"], v["errors"] = "<number>", "<number>"
 			delete(v, "inflight")
@@ -105,6 +106,24 @@ func (s *steadier) value(key string, value any) any {
 		}
 	}
 	return value
+}
+
+// dropProgress removes the progress of a mirror or of sources from the response to a create or an update. The copying races with that
+// response in both servers.
+func dropProgress(response map[string]any) {
+	kind, _ := response["type"].(string)
+	if !strings.HasSuffix(kind, ".stream_create_response") && !strings.HasSuffix(kind, ".stream_update_response") {
+		return
+	}
+	sources, _ := response["sources"].([]any)
+	for _, source := range append(sources, response["mirror"]) {
+		if info, ok := source.(map[string]any); ok {
+			delete(response, "state")
+			for _, name := range []string{"active", "lag", "seq", "error"} {
+				delete(info, name)
+			}
+		}
+	}
 }
 
 func (s *steadier) text(key, v string) string {

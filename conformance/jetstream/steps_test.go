@@ -69,6 +69,11 @@ func (s *stepper) play(addr string, lines []string) bool {
 	return true
 }
 
+// outcome returns what was written down, without the account, which differs between rounds.
+func (s *stepper) outcome() string {
+	return strings.NewReplacer(s.user, "<user>", s.ids["account"], "<account>").Replace(s.out.String())
+}
+
 // broken begins the last line of a case that could not be played to its end.
 const broken = "BROKEN: "
 
@@ -195,11 +200,14 @@ func init() {
 			a := cut(rest, 1)
 			b := s.box(w, a[0])
 			n, err := strconv.Atoi(a[1])
-			for ; n > 0 && err == nil; n-- {
+			for end := time.After(s.patience); n > 0 && err == nil; {
 				select {
 				case f := <-b.frames:
-					b.got = append(b.got, f)
-				case <-time.After(s.patience):
+					if !isBeat(&f) {
+						b.got = append(b.got, f)
+						n--
+					}
+				case <-end:
 					err = fmt.Errorf("%s lacks %d messages", a[0], n)
 				}
 			}

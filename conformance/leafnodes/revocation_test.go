@@ -1,6 +1,7 @@
 package leafnodes
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 // keyHolder is an operator, account, signing key or user.
@@ -103,10 +105,10 @@ func TestLoginsOfLeafNodesEnd(t *testing.T) {
 
 				var leaf *harness.Server
 				var user string
-				for wait := int64(life); leaf == nil; wait *= 2 { // on a busy machine the token may expire before the login
+				err := stall.Retry(t, time.Second, func(attempt int) error { // the token may expire before the login
 					expires := int64(0)
 					if c.userExpires {
-						expires = time.Now().Unix() + wait
+						expires = time.Now().Unix() + int64(life)<<attempt
 					}
 					var file string
 					file, user = signing.credentials(account.name, expires)
@@ -114,8 +116,12 @@ func TestLoginsOfLeafNodesEnd(t *testing.T) {
 					leaf.Await(`JetStream using domains|Authorization Violation`)
 					if leaf.Log.Count(`JetStream using domains`) == 0 && c.userExpires {
 						leaf.Stop()
-						leaf = nil
+						return errors.New("the hub refuses a token that has not expired")
 					}
+					return nil
+				})
+				if err != nil {
+					t.Fatal(err)
 				}
 				if c.change != nil {
 					harness.Poll(t, "both leaf nodes are there", leafNodes(2))

@@ -24,14 +24,14 @@ func descriptors(t *testing.T, want int) int {
 	t.Helper()
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	limit.Cur = limit.Max
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		t.Logf("limit of descriptors stays: %v", err)
 	}
 	if most := int(limit.Max) - 500; most < want {
-		t.Logf("only %d connections instead of %d: the limit of descriptors is %d", most, want, limit.Max)
+		t.Logf("WEAKENED: only %d connections instead of %d: the limit of descriptors is %d", most, want, limit.Max)
 		return max(most, 0)
 	}
 	return want

@@ -47,7 +47,7 @@ func each(t *testing.T, seats []harness.Seat, fn func(t *testing.T, seat harness
 func start(t *testing.T, seat harness.Seat, more ...string) *harness.Server {
 	t.Helper()
 	flags := []string{"-m", "-1"}
-	if harness.HasFlag(t, seat, "-loops") {
+	if seat == harness.Peregrine {
 		flags = append(flags, "--loops", "4")
 	}
 	return harness.Start(t, seat, append(flags, more...)...)

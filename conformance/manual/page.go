@@ -105,7 +105,7 @@ func (p *Page) Block(text string) string {
 func (p *Page) Skip(text, reason string) {
 	p.t.Helper()
 	c := p.command(text)
-	p.t.Logf("%s:%d: not run, because %s: %s", p.path, c.line, reason, c.text)
+	p.t.Logf("WEAKENED: a command is not run, because %s\n%s:%d: %s", reason, p.path, c.line, c.text)
 }
 
 // Done fails the test if a command or a file of the page has not been used.

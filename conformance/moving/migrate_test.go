@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 var older = flag.String("source", "", "migrate from this nats-server instead of the reference")
@@ -152,12 +153,18 @@ func TestMigrateFollowsIntoACluster(t *testing.T) {
 	if names := connect(t, cluster.Servers[1], accounts[0]).names("STREAM.NAMES", "streams"); len(names) > 0 {
 		t.Fatalf("the target serves incomplete streams: %v", names)
 	}
-	run = follow("2s")
-	for range 200 {
-		step()
-	}
-	if <-run.Exited(); run.Exit() != 0 || run.Log.Count(fmt.Sprintf(`^QUEUE +1 +\S+ B +%d `, steps+1)) == 0 {
-		// On a busy machine the clients may have paused by accident.
+	measured := stall.During(func() {
+		run = follow("2s")
+		for range 200 {
+			step()
+		}
+	})
+	<-run.Exited()
+	if run.Exit() != 0 || run.Log.Count(fmt.Sprintf(`^QUEUE +1 +\S+ B +%d `, steps+1)) == 0 {
+		failure := "the command has not followed the clients to their end:\n" + run.Log.Tail(20)
+		if !measured.Excuses(t, 2*time.Second, failure) { // a stall looks like clients that have stopped
+			t.Fatal(failure)
+		}
 		run = startMigrate(t, login(old, accounts[0]), login(cluster.Servers[0], accounts[0]), "--replicas", "3", "--replace")
 	}
 	finish(t, run, 0, "Both sides are equal")

@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 // each runs f against nats-server in version 3.1.1, and against Peregrine in both versions. Each run has a server of its own.
@@ -220,14 +221,26 @@ func TestTLS(t *testing.T) {
 	})
 }
 
+// connectInTime connects with credentials or to a server that leave the client little time. A stall may cause another attempt.
+func (x *stage) connectInTime(credentials func() login) (c *client) {
+	x.t.Helper()
+	err := stall.Retry(x.t, 250*time.Millisecond, func(int) error {
+		c = x.dial()
+		c.send(c.connectPacket(credentials()))
+		if got := c.read().text; got != "CONNACK 00" {
+			return fmt.Errorf("CONNECT is answered with %q", got)
+		}
+		return nil
+	})
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	return c
+}
+
 func TestConnectTimeout(t *testing.T) {
 	each(t, "authorization { token: p, timeout: 0.5 }", "", func(t *testing.T, x *stage) {
-		var c *client
-		harness.Poll(t, "a login is in time", func() bool {
-			c = x.dial()
-			c.send(c.connectPacket(login{user: "u", password: "p"}))
-			return c.read().text == "CONNACK 00"
-		})
+		c := x.connectInTime(func() login { return login{user: "u", password: "p"} })
 		endless := x.dial()
 		endless.send([]byte{0x10, 0xff, 0x7f, 0, 4, 'M', 'Q'})
 		endless.expect("EOF")
@@ -258,11 +271,7 @@ func TestOperator(t *testing.T) {
 			c.subscribe(c.by("SUBACK 00 80", "SUBACK 00 97"), "a", 0, "b", 0)
 			c.send(c.publishPacket(msg{topic: "a", payload: strings.Repeat("x", 200)}))
 			x.closed(c, "DISCONNECT 95")
-			harness.Poll(t, "a login is in time", func() bool {
-				c = x.dial()
-				c.send(c.connectPacket(user(func(u *jwt.UserClaims) { u.Expires = time.Now().Unix() + 2 })))
-				return c.read().text == "CONNACK 00"
-			})
+			c = x.connectInTime(func() login { return user(func(u *jwt.UserClaims) { u.Expires = time.Now().Unix() + 3 }) })
 			x.closed(c, "DISCONNECT a0")
 		})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 func TestAckWait(t *testing.T) {
@@ -46,6 +47,12 @@ func TestAckWait(t *testing.T) {
 // A subscriber needs longer than ack_wait for its messages, but keeps acknowledging them.
 func TestSlowSubscriberGetsNoRepetitions(t *testing.T) {
 	t.Parallel()
+	if err := stall.Retry(t, time.Second, func(int) error { return acknowledgeSlowly(t) }); err != nil {
+		t.Error(err)
+	}
+}
+
+func acknowledgeSlowly(t *testing.T) error {
 	const ackWait = 2500 * time.Millisecond
 	s := start(t, harness.Peregrine, fmt.Sprintf("ack_wait: %q", ackWait), "")
 	x, clock := s.plain(t, 4), s.plain(t, 5)
@@ -60,16 +67,18 @@ func TestSlowSubscriberGetsNoRepetitions(t *testing.T) {
 		sent := time.Now()
 		c.send(pubAck(id), pingReq)
 		if got := c.read().text; got != "PINGRESP" {
-			if pause := time.Since(last); pause < ackWait { // on a busy machine a repetition can be right
-				t.Fatalf("got %q after a pause of %v", got, pause)
+			err := fmt.Errorf("got %q after a pause of %v", got, time.Since(last))
+			if time.Since(last) < ackWait {
+				t.Fatal(err)
 			}
-			return
+			return err
 		}
 		last = sent
 	}
 	if c.expect("PUBLISH a q1 dup: m").id != ids[4] {
 		t.Error("the last message is not repeated when the acknowledgements end")
 	}
+	return nil
 }
 
 func TestMaxAckPending(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"peregrine/internal/testworld/stall"
 )
 
 var _ = add(
@@ -149,7 +151,7 @@ var _ = add(
 			c.ping()
 		}},
 	script{name: "flapping", notMosquitto: "has no such guard", play: func(x *stage) {
-		for attempt := 0; ; attempt++ { // the three connections have to come within a second
+		err := stall.Retry(x.t, time.Second, func(attempt int) error { // the three connections have to come within a second
 			id, begun := fmt.Sprint("a", attempt), time.Now()
 			x.clean(id)
 			second, third := x.clean(id), x.dial()
@@ -157,11 +159,15 @@ var _ = add(
 			got := third.read().text
 			if got == third.by("EOF", "CONNACK 9f") {
 				second.ping()
-				return
+				return nil
 			}
 			if time.Since(begun) < time.Second {
 				x.t.Fatalf("got %q", got)
 			}
+			return fmt.Errorf("three connections took %v", time.Since(begun))
+		})
+		if err != nil {
+			x.t.Fatal(err)
 		}
 	}},
 	script{name: "will", play: func(x *stage) {

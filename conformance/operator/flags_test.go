@@ -157,12 +157,13 @@ func TestHostName(t *testing.T) {
 	})
 }
 
-// TestNoFlagIgnored walks the reference's flags: Peregrine either has each or
-// refuses to start with it, by name.
+// TestNoFlagIgnored walks the reference's flags: Peregrine's help lists each of them as usable.
 func TestNoFlagIgnored(t *testing.T) {
 	t.Parallel()
 	_, stdout, _ := finish(harness.Launch(t, harness.Reference, "-h"))
 	flag := regexp.MustCompile(`\s--?([A-Za-z_]+)(?:,\s*--?([A-Za-z_]+))?(?:,\s*--?([A-Za-z_]+))?`)
+	_, help, _ := finish(harness.Launch(t, harness.Peregrine, "-h"))
+	usable, _, _ := strings.Cut(strings.Join(help, "\n"), "that are refused")
 	found := 0
 	for _, line := range stdout {
 		head := line[:min(len(line), 36)]
@@ -171,22 +172,18 @@ func TestNoFlagIgnored(t *testing.T) {
 			continue
 		}
 		for _, name := range match[1:] {
-			if name == "" || harness.HasFlag(t, harness.Peregrine, name) {
+			if name == "" {
 				continue
 			}
 			found++
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				args := []string{"-a", "127.0.0.1", "-p", "-1", "-" + name + "=1"} // right for switches too
-				code, stdout, stderr := finish(harness.Launch(t, harness.Peregrine, args...))
-				text := strings.Join(append(stdout, stderr...), "\n")
-				if code != 1 || !strings.Contains(text, name) {
-					t.Errorf("exit code %d, output %q", code, text)
-				}
-			})
+			if !regexp.MustCompile(`(?m)(^|[\s,])--?` + name + `($|[\s,=])`).MatchString(usable) {
+				t.Errorf("Peregrine lacks the flag %s", name)
+			}
 		}
 	}
-	t.Logf("%d flags of the reference are refused", found)
+	if found < 50 {
+		t.Errorf("only %d flags in the help of the reference", found)
+	}
 }
 
 // TestPortInUse compares the end of a server that finds its port taken.

@@ -10,9 +10,6 @@ import (
 // TestLoopFlags covers the flags that only Peregrine has.
 func TestLoopFlags(t *testing.T) {
 	t.Parallel()
-	if !harness.HasFlag(t, harness.Peregrine, "-loops") {
-		t.Skip("another server sits in Peregrine's seat")
-	}
 	t.Run("loops", func(t *testing.T) {
 		t.Parallel()
 		server := harness.Start(t, harness.Peregrine, "--loops", "3")

@@ -28,11 +28,7 @@ func TestReloadUnderLoad(t *testing.T) {
 	seed := harness.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 1))
 	path := configFile(t, limitsOf(1<<20, 4096, "2m", false))
-	flags := []string{"-c", path, "-m", "-1"}
-	if harness.HasFlag(t, harness.Peregrine, "-loops") {
-		flags = append(flags, "--loops", "4")
-	}
-	server := harness.Start(t, harness.Peregrine, flags...)
+	server := harness.Start(t, harness.Peregrine, "-c", path, "-m", "-1", "--loops", "4")
 	before := settle(t, server)
 
 	r := newRing(t, server, ringSize, seed)

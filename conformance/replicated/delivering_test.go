@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 // activity returns the figures and times of a consumer that all leaders must show alike.
@@ -128,8 +129,8 @@ var delivering = []behaviour{
 		c.create("")
 		c.durable("C", "")
 		// A successor that gets its copy of a request late, or is not ready within a second, sends a needless status
-		// (decision 25). The large messages of other cases can delay it so. One undisturbed change proves the rule.
-		c.await("a change without a needless status", func() error {
+		// (decision 25).
+		c.must(stall.Retry(c.T, 100*time.Millisecond, func(int) error {
 			c.fill(1, "a")
 			fulfilled := c.pull("C", `{"batch":1,"expires":3600000000000}`)
 			c.must(c.receive(fulfilled).AckSync())
@@ -146,7 +147,7 @@ var delivering = []behaviour{
 				needless += n
 			}
 			return c.differs("0", needless)
-		})
+		}))
 	}},
 	{"num_pending is right at once, during publishing and after a purge", func(c *client) {
 		c.create("")

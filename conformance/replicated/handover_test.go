@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 // A sender publishes numbered messages without ids, and never repeats one. So each message that a server loses, doubles
@@ -246,16 +247,18 @@ func TestStepDownLosesNothing(t *testing.T) {
 	}
 }
 
-// undisturbed repeats a run until no election has disturbed it.
+// undisturbed fails if run reports an election, unless a stall explains it. The run is then repeated.
 func undisturbed(t *testing.T, run func() bool) {
 	t.Helper()
-	for range 4 {
-		if run() {
-			return
+	err := stall.Retry(t, harness.ElectionMargin, func(int) error {
+		if !run() {
+			return errors.New("a stream has had an election")
 		}
-		t.Log("a stream has had an election, so the run is repeated")
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Fatal("each run has had an election")
 }
 
 // leaders returns the leader of each stream.

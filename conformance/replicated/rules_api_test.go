@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 // An apiRule is a case that needs no fault of a server, and has an account of its own.
@@ -264,10 +265,10 @@ var creationRules = []apiRule{
 	}},
 }
 
-// undisturbed repeats a script with a new stream until no election has disturbed it.
+// undisturbed runs a script with a new stream. A stall may cause an election, so it excuses an error.
 func (p probe) undisturbed(script func(p probe) error) {
 	p.Helper()
-	p.await("a run without an election", func() error { return script(p.other(fmt.Sprint("x", numbers.Add(1)))) })
+	p.must(stall.Retry(p.T, harness.ElectionMargin, func(int) error { return script(p.other(fmt.Sprint("x", numbers.Add(1)))) }))
 }
 
 // pipeline sends requests without waiting between them, and returns the error codes of their answers.

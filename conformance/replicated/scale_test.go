@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 // A whereabouts is the part of an info that says where a stream is, and where it is going.
@@ -172,16 +173,17 @@ func TestScaleAndMove(t *testing.T) {
 	cluster.AwaitHealth(cluster.All()...)
 }
 
-// calm runs a check of leaders again if an overloaded machine has caused an election meanwhile.
+// calm runs a check of leaders again if a stall has caused an election meanwhile.
 func (c *client) calm(check func(c *client) error) {
 	c.Helper()
-	for round := 0; ; round++ {
-		other := c.sibling(fmt.Sprint("r", round))
-		if err := check(other); err == nil || crashes(other) == 0 || round == 3 {
+	c.must(stall.Retry(c.T, harness.ElectionMargin, func(attempt int) error {
+		other := c.sibling(fmt.Sprint("r", attempt))
+		err := check(other)
+		if crashes(other) == 0 {
 			c.must(err)
-			return
 		}
-	}
+		return err
+	}))
 }
 
 var changing = []behaviour{
@@ -251,8 +253,8 @@ var changing = []behaviour{
 		c.leadEach(func() { c.holds(fmt.Sprint(state.Msgs, state.FirstSeq, last)) })
 	}},
 	{"scaling and moving under traffic lose no publish", func(c *client) {
-		for round := 0; ; round++ {
-			c := c.sibling(fmt.Sprint("r", round))
+		undisturbed(c.T, func() bool {
+			c := c.sibling(fmt.Sprint("r", numbers.Add(1)))
 			c.create(`"num_replicas":1,` + placed("n0"))
 			w := startTraffic(c, 4)
 			w.flows()
@@ -264,10 +266,8 @@ var changing = []behaviour{
 			c.equal("[n0 n1 n2]", c.scale(3, placed("left")))
 			w.flows()
 			c.scale(1, placed("left"))
-			if w.verify() || round == 1 {
-				return
-			}
-		}
+			return w.verify()
+		})
 	}},
 	{"the mirror of a moved stream ends with its state (ADR-59)", func(c *client) {
 		mirror := c.sibling("m")

@@ -49,7 +49,7 @@ func TestKillAfterAFloodOfLargeMessages(t *testing.T) {
 	}
 	restart("13 1 13")
 	if !hasPrevious {
-		t.Log("git does not have the oldest release, so the way back is not tested")
+		t.Log("WEAKENED: git does not have the oldest release, so the way back is not tested")
 		return
 	}
 	c.flood(12, body)

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 // TestSupercluster has the small cluster east (n0 to n2), the large cluster west (n3 to n5), the distant server far (n6), and
@@ -320,15 +321,14 @@ func (w *world) toleratesDistance(t *testing.T) {
 	defer w.delayGateways(0)
 	c := w.at(t, "west")
 	c.create(`"placement":{"cluster":"east"}`)
-	// An overloaded machine causes elections of its own, but not in each of several periods.
-	c.await("two seconds of work without an election", func() error {
+	c.must(stall.Retry(t, harness.ElectionMargin, func(int) error {
 		before := w.logged("metadata leader")
 		for begun := time.Now(); time.Since(begun) < 2*time.Second; {
 			c.update(fmt.Sprintf(`"placement":{"cluster":"east"},"description":"%d"`, numbers.Add(1)))
 			c.publish("a", "")
 		}
 		return c.differs("0", w.logged("metadata leader")-before)
-	})
+	}))
 }
 
 func (w *world) losesCluster(t *testing.T) {

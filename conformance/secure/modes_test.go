@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 // plainSession talks without TLS and writes down INFO and the answer.
@@ -76,6 +77,10 @@ func TestMixed(t *testing.T) {
 	})
 }
 
+// fallbackMargin is the margin of a client that must begin its handshake within the 50 ms of handshake_first: auto. The client needs a part
+// of that time for its keys.
+const fallbackMargin = 20 * time.Millisecond
+
 // TestFirst: the handshake before INFO, with each kind of fallback.
 func TestFirst(t *testing.T) {
 	a := newAuthority(t, "authority")
@@ -92,17 +97,16 @@ func TestFirst(t *testing.T) {
 						s.note("first: handshake: %s", plain(tls.Client(nc, a.client()).Handshake()))
 						check(s.t, nc.Close())
 					} else {
-						// A machine that is busy may take longer than the server waits.
-						harness.Poll(s.t, "a handshake comes first", func() bool {
+						check(s.t, stall.Retry(s.t, fallbackMargin, func(int) error {
 							nc := tls.Client(s.dial(), a.client())
 							line, err := readLine(nc)
 							if err != nil {
-								return false
+								return err
 							}
 							sc := &secured{nc, bufio.NewReader(nc)}
 							s.note("first: %s %s", info(line), s.counted(sc.session("")))
-							return true
-						})
+							return nil
+						}))
 					}
 					if value != "true" && value != `"on"` {
 						s.try("later", a.client(), "")
@@ -243,10 +247,13 @@ func (s *seat) page(who, scheme string, c *tls.Config) {
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: c, DisableKeepAlives: true}, Timeout: harness.Patience}
 	var r *http.Response
 	var err error
-	harness.Poll(s.t, "an answer", func() bool {
+	check(s.t, stall.Retry(s.t, 2*time.Second, func(int) error {
 		r, err = client.Get(scheme + "://" + s.Monitor + "/varz")
-		return plain(err) != "closed"
-	})
+		if plain(err) == "closed" {
+			return err
+		}
+		return nil
+	}))
 	if err != nil {
 		s.note("%s: %s", who, plain(err))
 		return

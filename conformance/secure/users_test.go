@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 // subject makes a certificate's subject of RDNs, each a list of attributes.
@@ -167,12 +168,10 @@ func TestStockClient(t *testing.T) {
 					options = append(options, nats.TLSHandshakeFirst())
 				}
 				var nc *nats.Conn
-				// A machine that is busy may take longer than the server waits.
-				harness.Poll(s.t, "a connection", func() (ok bool) {
-					var err error
+				check(s.t, stall.Retry(s.t, fallbackMargin, func(int) (err error) {
 					nc, err = nats.Connect("tls://"+s.Addr, options...)
-					return err == nil
-				})
+					return err
+				}))
 				defer nc.Close()
 				state, err := nc.TLSConnectionState()
 				check(s.t, err)

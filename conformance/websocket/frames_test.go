@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/stall"
 )
 
 const hello = "CONNECT {\"verbose\":false,\"protocol\":1}\r\nPING\r\n"
@@ -243,15 +244,20 @@ func TestCloseReasons(t *testing.T) {
 	})
 }
 
-// letIn returns a connection that was open in time. A busy machine may need more than one attempt.
+// letIn returns a connection that was open in time. A stall may cause another attempt.
 func (s *seat) letIn() (c *client) {
 	s.t.Helper()
-	harness.Poll(s.t, "a handshake in time", func() bool {
+	check(s.t, stall.Retry(s.t, 500*time.Millisecond, func(int) error {
 		c = &client{Conn: s.dial(), s: s}
 		c.r = bufio.NewReader(c.Conn)
-		_, err := io.WriteString(c, request("/"))
-		return err == nil && strings.Contains(c.answer(), " 101 ")
-	})
+		if _, err := io.WriteString(c, request("/")); err != nil {
+			return err
+		}
+		if answer := c.answer(); !strings.Contains(answer, " 101 ") {
+			return fmt.Errorf("the handshake is answered with %q", answer)
+		}
+		return nil
+	}))
 	return c
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/base/machine/aio"
 	"peregrine/internal/base/park"
 	"peregrine/vfs"
 )
@@ -94,6 +95,9 @@ func startWatched(t *testing.T) *watchedLog {
 	w.log.Start()
 	t.Cleanup(func() { w.log.Close() })
 	if err := w.log.Blocking(); err != nil {
+		if file := w.log.files.metaFile; file.Direct() && aio.Check(file.(descriptor).Fd()) == nil && !errors.As(err, new(*os.SyscallError)) {
+			t.Fatalf("the machine has asynchronous writes, but the log does not use them: %v", err)
+		}
 		t.Skipf("no asynchronous writes in the temporary folder: %v", err)
 	}
 	w.writer = w.log.NewWriter(w.signal)

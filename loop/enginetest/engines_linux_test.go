@@ -7,8 +7,11 @@ import (
 
 func init() {
 	engines["epoll"] = epoll.New
-	if e, err := uring.New(); err == nil { // many containers forbid it
-		_ = e.Close()
-		engines["io_uring"] = uring.New
+	e, err := uring.New()
+	if err != nil { // many containers forbid it
+		unavailable["io_uring"] = err
+		return
 	}
+	_ = e.Close()
+	engines["io_uring"] = uring.New
 }

@@ -11,6 +11,9 @@ import (
 // engines are what each test runs on.
 var engines = map[string]func() (loop.Engine, error){"gnet": gnet.New}
 
+// unavailable has the engines that this machine refuses.
+var unavailable = map[string]error{}
+
 // newEngine makes the engines of the running test; tests run one at a time.
 var newEngine func() (loop.Engine, error)
 
@@ -19,6 +22,9 @@ var busyPoll time.Duration
 
 // each runs a test on every engine.
 func each(t *testing.T, test func(t *testing.T)) {
+	for name, err := range unavailable {
+		t.Run(name, func(t *testing.T) { t.Skipf("this machine refuses the engine: %v", err) })
+	}
 	for name, make := range engines {
 		t.Run(name, func(t *testing.T) {
 			newEngine = make

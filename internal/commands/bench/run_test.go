@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"peregrine/internal/testworld/stall"
 )
 
 func yieldNow() { runtime.Gosched() }
@@ -110,19 +112,25 @@ func TestSilentServer(t *testing.T) {
 }
 
 // I4: so is one that takes messages and delivers none: publishers wait for room in
-// the window, where no deadline of a socket ends them. On a busy machine the fake server
+// the window, where no deadline of a socket ends them. During a stall the fake server
 // may be silent for a moment before that, so the test tries again with more patience.
 func TestNothingArrives(t *testing.T) {
 	o := quick()
 	o.Duration = time.Hour
-	for o.Patience = 200 * time.Millisecond; ; o.Patience *= 4 {
+	const patience = 500 * time.Millisecond
+	err := stall.Retry(t, patience, func(attempt int) error {
+		o.Patience = patience << attempt
 		_, err := execute(startFake(t, &fakeServer{mute: true}), o, shape{groups: 1, pubs: 1, subs: 1, payload: 16}.run)
-		if errors.Is(err, errSilent) && strings.Contains(err.Error(), fmt.Sprint("nothing has arrived for ", o.Patience)) {
-			return
-		}
-		if !errors.Is(err, errSilent) || o.Patience > 10*time.Second {
+		if !errors.Is(err, errSilent) {
 			t.Fatalf("got %v", err)
 		}
+		if strings.Contains(err.Error(), fmt.Sprint("nothing has arrived for ", o.Patience)) {
+			return nil
+		}
+		return err
+	})
+	if err != nil {
+		t.Error(err)
 	}
 }
 

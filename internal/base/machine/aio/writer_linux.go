@@ -58,15 +58,8 @@ const (
 // New returns a Writer for files on the file system of the descriptor fd. The error says why there is none.
 // The caller owns bell, and is a part of package park. A write may consume other rings of the bell.
 func New(fd uintptr, bell *park.Bell) (*Writer, error) {
-	if err := checkKernel(kernelRelease()); err != nil {
+	if err := Check(fd); err != nil {
 		return nil, err
-	}
-	var st unix.Statfs_t
-	if err := unix.Fstatfs(int(fd), &st); err != nil {
-		return nil, os.NewSyscallError("fstatfs", err)
-	}
-	if st.Type != unix.EXT4_SUPER_MAGIC && st.Type != unix.XFS_SUPER_MAGIC {
-		return nil, errors.New("the file system is neither ext4 nor XFS")
 	}
 	w := &Writer{bell: bell}
 	if _, _, errno := unix.Syscall(unix.SYS_IO_SETUP, 1, uintptr(unsafe.Pointer(&w.context)), 0); errno != 0 {
@@ -84,6 +77,21 @@ func New(fd uintptr, bell *park.Bell) (*Writer, error) {
 	}
 	w.list[0] = &w.request
 	return w, nil
+}
+
+// Check returns an error if asynchronous writes are not safe on this kernel or on the file system of fd.
+func Check(fd uintptr) error {
+	if err := checkKernel(kernelRelease()); err != nil {
+		return err
+	}
+	var st unix.Statfs_t
+	if err := unix.Fstatfs(int(fd), &st); err != nil {
+		return os.NewSyscallError("fstatfs", err)
+	}
+	if st.Type != unix.EXT4_SUPER_MAGIC && st.Type != unix.XFS_SUPER_MAGIC {
+		return errors.New("the file system is neither ext4 nor XFS")
+	}
+	return nil
 }
 
 // WriteSync writes p at off, and returns when it is on disk. fd must be open for direct I/O, and p must not be empty.
