@@ -198,6 +198,9 @@ func skipForMachine(t *testing.T, report string) {
 	if reason == "" || strings.Contains(report, "does not start") {
 		t.Fatal(report)
 	}
+	if strings.Contains(reason, "run as root") && os.Geteuid() != 0 {
+		reason = "without root, no small file system can be mounted"
+	}
 	t.Skip(reason)
 }
 

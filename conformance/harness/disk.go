@@ -31,7 +31,9 @@ func NewDisk(t *testing.T, dir string) *Disk {
 	if err == nil {
 		err = d.mount()
 	}
-	if err != nil {
+	if err != nil && os.Geteuid() != 0 {
+		t.Log("WEAKENED: without root, each power cut is only a kill")
+	} else if err != nil {
 		t.Logf("WEAKENED: no disk can be mounted here, so each power cut is only a kill: %v %s", err, out)
 	}
 	t.Cleanup(d.unmount)
