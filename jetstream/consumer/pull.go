@@ -49,9 +49,9 @@ type requestList struct {
 	first, last *request
 	len         int
 	bytes       int
-	noWait      int               // number of requests with no_wait
-	soonest     int64             // earliest time at which a request expires or needs a heartbeat; 0: never
-	tags        map[string]tagUse // by subject; nil while the list is short
+	noWait      int       // number of requests with no_wait
+	soonest     int64     // earliest time at which a request expires or needs a heartbeat; 0: never
+	tags        *tagIndex // nil while the list is short
 }
 
 func (l *requestList) push(r *request) { l.insert(r, nil) }

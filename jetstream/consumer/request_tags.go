@@ -6,6 +6,9 @@ package consumer
 // tagSearchMax is the number of waiting requests up to which a search costs less than an index.
 const tagSearchMax = 16
 
+// tagIndex is used through a pointer, so that Consumer stays a comparable type.
+type tagIndex struct{ bySubject map[string]tagUse }
+
 // tagUse is the tag of a subject, and the number of its waiting requests.
 type tagUse struct{ tag, requests int }
 
@@ -13,16 +16,17 @@ type tagUse struct{ tag, requests int }
 func (c *Consumer) tagFor(q *Request) int {
 	l := &c.requests
 	if l.tags == nil && l.len > tagSearchMax {
-		l.tags = make(map[string]tagUse, l.len)
+		l.tags = &tagIndex{make(map[string]tagUse, l.len)}
 		l.each(func(r *request) { l.countTag(r, 1) })
 	}
-	if use, ok := l.tags[q.To]; ok {
-		return use.tag
-	}
-	for r := l.first; r != nil && l.tags == nil; r = r.next {
-		if r.To == q.To {
-			return r.Tag
+	if l.tags == nil {
+		for r := l.first; r != nil; r = r.next {
+			if r.To == q.To {
+				return r.Tag
+			}
 		}
+	} else if use, ok := l.tags.bySubject[q.To]; ok {
+		return use.tag
 	}
 	if t := c.transit; t != nil && t.last != nil && t.last.to == q.To && t.last.Count() < t.last.sent {
 		return t.last.tag
@@ -35,12 +39,12 @@ func (l *requestList) countTag(r *request, change int) {
 	if l.tags == nil {
 		return
 	}
-	switch n := l.tags[r.To].requests + change; {
+	switch n := l.tags.bySubject[r.To].requests + change; {
 	case l.len == 0:
 		l.tags = nil
 	case n == 0:
-		delete(l.tags, r.To)
+		delete(l.tags.bySubject, r.To)
 	default:
-		l.tags[r.To] = tagUse{tag: r.Tag, requests: n}
+		l.tags.bySubject[r.To] = tagUse{tag: r.Tag, requests: n}
 	}
 }
