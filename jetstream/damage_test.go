@@ -84,7 +84,7 @@ type damageTest struct {
 
 const (
 	outageTime     = 100 * time.Millisecond // from the first failed read
-	damageReadsMax = 300                    // a reader that retries without a pause makes thousands
+	damageReadsMax = 600                    // five polls of a batch get make 80 reads each; retries without a pause make thousands
 	damagePatience = 20 * time.Second
 )
 
