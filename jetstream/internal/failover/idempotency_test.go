@@ -51,7 +51,7 @@ func TestNextLeaderAnswersForTheFormerOne(t *testing.T) {
 	next.publish(again(3, 2)) // this leader's own rules would accept it
 	next.Want("p: error 10071")
 	if got, want := next.Last["p"], old.Last["p"]; got != want {
-		t.Errorf("the repeated error is %v, want %q", got, want)
+		t.Errorf("the repeated error is %v, want %v", got, want)
 	}
 	next.publish(again(4, 2))
 	next.Want("tell late: key 4 is 1", "p: ack 1")
