@@ -381,7 +381,11 @@ func (c *Consumer) lookAhead() bool {
 		l = newLookahead()
 	}
 	from := max(c.searchStart(), l.from)
-	views, next, err := c.msgs.Views(c.cfg.Filter, from, l.room(c.readBytes()))
+	var expected uint64
+	if c.counted {
+		expected = c.rest
+	}
+	views, next, err := c.msgs.FirstViews(c.cfg.Filter, from, expected, l.room(c.readBytes()))
 	var lost *store.LostError
 	if errors.As(err, &lost) {
 		// Lost messages cannot be delivered, so they are skipped.

@@ -86,6 +86,12 @@ func SharedView(s *Messages, seq Seq) (View, bool) {
 // message. Errors: LostError if a message was lost that may have been the first match,
 // and errors of loading columns.
 func (s *Messages) Views(f Filter, from Seq, out []View) ([]View, Seq, error) {
+	return s.FirstViews(f, from, 0, out)
+}
+
+// FirstViews is Views for a caller that expects n matches. The search ends at the last of them instead of at the end of the
+// stream. 0 means that the number is unknown.
+func (s *Messages) FirstViews(f Filter, from Seq, n uint64, out []View) ([]View, Seq, error) {
 	from, to := max(from, s.first), s.last
 	var gap error // the lost messages after to
 	if s.disk != nil && s.lost.Len() > 0 {
@@ -105,6 +111,10 @@ func (s *Messages) Views(f Filter, from Seq, out []View) ([]View, Seq, error) {
 			return false
 		}
 		out = append(out, s.view(b, slot))
+		if uint64(len(out)-before) == n {
+			next = seq + 1
+			return false
+		}
 		return true
 	})
 	if err != nil {
