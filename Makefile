@@ -293,8 +293,8 @@ soak: ## the long variants of the load tests, and ten times the usual streams an
 .PHONY: overload
 overload: ## three servers in control groups with little CPU, memory and disk, against floors (needs root on Linux; ROWS="disk soak" runs some, SOAK_MINUTES=60)
 	@[ "$$($(GO) env GOOS)" = linux ] || { echo "make overload needs the control groups of Linux"; exit 1; }
-	cd conformance && $(GO) test -count=1 -v -timeout $$(( $(or $(SOAK_MINUTES),60) + 90 ))m -tags overload ./overload \
-		-rows "$(ROWS)" -soak $(or $(SOAK_MINUTES),60)m
+	cd conformance && CGO_ENABLED=0 $(GO) test -count=1 -v -timeout $$(( $(or $(SOAK_MINUTES),60) + 150 ))m -tags overload ./overload \
+		-rows "$(ROWS)" -kernel "$(KERNEL)" -soak $(or $(SOAK_MINUTES),60)m
 
 # harness.PreviousRelease names the same revision.
 LAST_RELEASE ?= 98f9f1c4

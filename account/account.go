@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/sublist"
 	"peregrine/sublist/transform"
 )
@@ -27,6 +28,8 @@ type Account[T any] struct {
 	Mappings atomic.Pointer[transform.Mappings]
 	// Local belongs to the server. It is set before the account is shared.
 	Local any
+	// Memory is the account's part of the server's memory budget.
+	Memory memory.Account
 
 	// SlowConsumers counts how often a connection of the account did not read fast
 	// enough.

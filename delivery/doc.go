@@ -74,7 +74,7 @@
 //
 // # Limits and what full means
 //
-//	Hub.Publish    internalPendingMsgs, internalPendingBytes: ErrFull
+//	Hub.Publish    internalPendingMsgs, Hub.internalBytes: ErrFull
 //	HandlerQueue   its size: a message is not taken, its publisher learns that there
 //	               are no responders
 //	open requests  repliesMax for each account: the oldest is given up

@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"sync"
 	"sync/atomic"
+
+	"peregrine/internal/base/memory"
 )
 
 // HandlerQueue holds messages for subscriptions of the server itself, in the order of
@@ -18,7 +20,7 @@ type HandlerQueue struct {
 	hub      *Hub
 	name     string // in the log
 	in       *backlog
-	bytes    atomic.Int64
+	bytes    memory.Counter
 	bytesMax int64
 	dropped  atomic.Int64
 	running  atomic.Int32 // 1 while a handler runs
@@ -49,6 +51,7 @@ func (h *Hub) NewSharedQueue(name string, msgsMax int, bytesMax int64, share int
 		hub: h, name: name, in: newBacklog(msgsMax), bytesMax: bytesMax,
 		share: share, waiting: make(map[*Account]int),
 	}
+	q.bytes.Attach(h.memory.Pool(memory.Internal))
 	h.queuesMu.Lock()
 	h.queues = append(h.queues, q)
 	h.queuesMu.Unlock()
@@ -172,7 +175,7 @@ func (h *handler) Receive(_ *Dispatcher, m *Message, sub *Subscription) bool {
 	}
 	size := int64(len(m.Subject) + len(m.Reply) + len(m.Payload))
 	// An empty queue takes a message of any size.
-	if n := q.bytes.Add(size); n > q.bytesMax && n != size {
+	if n := q.bytes.Add(size); n > min(q.bytesMax, q.hub.internalBytes()) && n != size {
 		q.leave(of)
 		return q.full(size, m)
 	}

@@ -8,6 +8,7 @@ import (
 	"peregrine/account"
 	"peregrine/delivery/internal/tracing"
 	"peregrine/internal/base/logging"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 	"peregrine/sublist"
@@ -34,6 +35,8 @@ type HubOptions struct {
 type HubConfig struct {
 	Options HubOptions
 	Loops   int
+	// Memory is the budget of the server; nil: there is none.
+	Memory *memory.Budget
 	// LinkLoops is how many of the loops, the last ones, serve only links.
 	LinkLoops int
 	Log       Log
@@ -55,7 +58,8 @@ type HubConfig struct {
 // publishes the server's own messages.
 type Hub struct {
 	connects   atomic.Uint64 // calls of Exchange.Connect
-	subscribed atomic.Int64  // memory of the subscriptions of all clients
+	memory     *memory.Budget
+	subscribed memory.Counter // memory of the subscriptions of all clients
 
 	log        Log
 	quit       <-chan struct{}
@@ -81,7 +85,7 @@ type Hub struct {
 
 	running atomic.Bool  // the loops run
 	msgs    atomic.Int64 // published by the server, not delivered yet
-	bytes   atomic.Int64
+	bytes   memory.Counter
 
 	handlers sync.WaitGroup // goroutines that end with the server
 	traces   *tracing.Queue
@@ -98,11 +102,17 @@ func NewHub(c HubConfig) *Hub {
 		node: sublist.Hash(c.Options.ServerName), homes: c.Loops - c.LinkLoops,
 		dispatchers: make([]*Dispatcher, c.Loops), counters: make([]account.Counters, c.Loops),
 	}
+	h.memory = c.Memory
+	h.subscribed.Attach(c.Memory.Pool(memory.Subscriptions))
+	h.bytes.Attach(c.Memory.Pool(memory.Internal))
 	h.dormant.Store(c.Dormant)
 	h.SetOptions(c.Options)
 	h.SetSenderInfo(nil)
 	return h
 }
+
+// Memory returns HubConfig.Memory.
+func (h *Hub) Memory() *memory.Budget { return h.memory }
 
 // SetOptions replaces the options. Dispatcher.Reload takes them over on each loop.
 func (h *Hub) SetOptions(o HubOptions) { h.opts.Store(&o) }
@@ -114,7 +124,7 @@ func (h *Hub) options() *HubOptions { return h.opts.Load() }
 func (h *Hub) NewDispatcher(l *loop.Loop) *Dispatcher {
 	d := &Dispatcher{
 		hub: h, Loop: l, Index: l.Index(), counters: &h.counters[l.Index()],
-		cache: sublist.NewCache[Subscription](sublist.CacheOptions{Go: func(f func()) { go f() }}),
+		cache: sublist.NewCache[Subscription](h.cacheOptions()),
 		rng:   rand.NewPCG(rand.Uint64(), rand.Uint64()),
 	}
 	d.Reload()

@@ -36,11 +36,11 @@ type OwnedMessage struct {
 	Who     *account.Identity // the publisher's identity; nil if it did not log in
 }
 
-// Limits for published messages that have not reached their loop yet.
-const (
-	internalPendingMsgs  = 64 << 10
-	internalPendingBytes = 64 << 20
-)
+// internalPendingMsgs limits the published messages that have not reached their loop yet.
+const internalPendingMsgs = 64 << 10
+
+// internalBytes returns the limit of each queue of the server's own messages. Each one shrinks while the others grow.
+func (h *Hub) internalBytes() int64 { return min(max(h.memory.Free()/16, 1<<20), 64<<20) }
 
 // Errors of Publish and PublishAndWait.
 var (
@@ -65,7 +65,9 @@ func (h *Hub) Publish(acc *Account, m *OwnedMessage, done func(reached bool)) er
 		return ErrStopped
 	}
 	size := int64(len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload))
-	if h.msgs.Add(1) > internalPendingMsgs || h.bytes.Add(size) > internalPendingBytes && h.msgs.Load() > 1 {
+	msgs := h.msgs.Add(1)
+	bytes := h.bytes.Add(size)
+	if msgs > internalPendingMsgs || (bytes > h.internalBytes() && msgs > 1) {
 		h.release(size)
 		return ErrFull
 	}

@@ -250,11 +250,11 @@ func (t *replyTable) insert(p *pendingReply, id uint64) (over *pendingReply, ok 
 	return over, true
 }
 
-// limit is repliesMax, or as many requests as fit into the memory for subscriptions.
+// limit is repliesMax, or as many requests as fit into the memory for subscriptions and into a quarter of the free memory.
 func (t *replyTable) limit() int64 {
 	const requestBytes = 300 // with its place in both indexes
 	if memory := t.x.hub.opts.Load().SubscriptionBytes; memory > 0 {
-		return min(memory/requestBytes, repliesMax)
+		return min(min(memory, max(t.x.hub.memory.Free()/4, 1<<20))/requestBytes, repliesMax)
 	}
 	return repliesMax
 }

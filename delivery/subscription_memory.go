@@ -1,5 +1,13 @@
 package delivery
 
+import (
+	"math/bits"
+	"strings"
+
+	"peregrine/internal/base/memory"
+	"peregrine/sublist"
+)
+
 // subscriptionBytes is about the memory of a subscription with its place in the interest, apart from its texts.
 const subscriptionBytes = 400
 
@@ -8,18 +16,37 @@ const subscriptionBytes = 400
 const subscriptionsAssured = 16
 
 func (sub *Subscription) memory() int64 {
-	return int64(subscriptionBytes + 2*len(sub.Subject) + len(sub.Queue) + len(sub.SID))
+	const usualTokens, tokenBytes = 8, 128 // a token may need a node of its own
+	tokens := max(strings.Count(sub.Subject, ".")-usualTokens, 0)
+	return int64(subscriptionBytes + tokens*tokenBytes + 2*len(sub.Subject) + len(sub.Queue) + len(sub.SID))
 }
 
 // HasMemoryFor reports whether the client may have n further subscriptions, see HubOptions.SubscriptionBytes.
 func (c *Client) HasMemoryFor(n int) bool {
 	h := c.Dispatcher.hub
 	limit := h.opts.Load().SubscriptionBytes
-	return limit == 0 || len(c.Subs)+n <= subscriptionsAssured || h.subscribed.Load()+int64(n)*subscriptionBytes <= limit
+	if len(c.Subs)+n <= subscriptionsAssured && c.subscribed < 2*subscriptionsAssured*subscriptionBytes {
+		return true
+	}
+	more := int64(n) * subscriptionBytes
+	return (limit == 0 || h.subscribed.Load()+more <= limit) && h.memory.Pool(memory.Subscriptions).Admits(more)
 }
 
 // countSubscribed adds to the memory of the client's subscriptions.
 func (c *Client) countSubscribed(bytes int64) {
 	c.subscribed += bytes
 	c.Dispatcher.hub.subscribed.Add(bytes)
+}
+
+// cacheOptions sizes the subject cache of a loop. Under a hard limit, all caches together reserve a 32nd of the heap.
+func (h *Hub) cacheOptions() sublist.CacheOptions {
+	o := sublist.CacheOptions{Go: func(f func()) { go f() }}
+	if h.memory.Hard() {
+		const entryBytes, entriesMin, entriesMax, pointersEach = 1 << 10, 256, 32 << 10, 16
+		entries := min(max(h.memory.Heap()/32/int64(len(h.dispatchers))/entryBytes, entriesMin), entriesMax)
+		o.Entries = 1 << (bits.Len64(uint64(entries)) - 1)
+		o.Pointers = pointersEach * o.Entries
+		h.memory.Pool(memory.Fixed).Add(int64(o.Entries) * entryBytes)
+	}
+	return o
 }

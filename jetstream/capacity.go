@@ -1,9 +1,8 @@
 package jetstream
 
 import (
-	"cmp"
-
 	"peregrine/internal/base/machine"
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/vfs"
@@ -29,20 +28,20 @@ func (js *JetStream) Reload(o *Options) {
 	js.directory.SetCapacity(c)
 	js.maxHAAssets.Store(int64(o.MaxHAAssets))
 	js.setFeatureFlags(o)
-	js.budget.Resize(heapOf(o.MemoryLimit))
+	js.budget.Resize(machine.HeapFor(o.MemoryLimit))
 	js.engine.SetRoom(js.options.room(c.MaxStorage))
 }
 
 // MemoryLeft returns the memory in bytes that the streams in memory and the state of all streams leave to the
 // rest of the server. Any goroutine may call it.
-func (js *JetStream) MemoryLeft() int64 { return js.budget.Free() }
+func (js *JetStream) MemoryLeft() int64 { return js.budget.Left() }
 
-// unknownMemory stands for the usable memory if the system does not tell it.
-const unknownMemory = 1 << 30
-
-// heapOf returns the memory for the Go runtime. configured is Options.MemoryLimit.
-func heapOf(configured int64) int64 {
-	return machine.Heap(cmp.Or(machine.UsableMemory(configured), unknownMemory))
+// memoryOf returns the budget that a core shares with JetStream, or else a new one.
+func memoryOf(core Core, heap int64) *memory.Budget {
+	if c, ok := core.(interface{ Memory() *memory.Budget }); ok {
+		return c.Memory()
+	}
+	return memory.New(heap, false)
 }
 
 // complete sets the defaults for the number of shards and the limits of queues.
@@ -53,7 +52,7 @@ func (o *Options) complete() {
 	if o.RequestsMax <= 0 {
 		o.RequestsMax = 10_000
 	}
-	o.heap = heapOf(o.MemoryLimit)
+	o.heap = machine.HeapFor(o.MemoryLimit)
 	if o.BufferedMsgs <= 0 {
 		o.BufferedMsgs = 100_000
 	}

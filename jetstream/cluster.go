@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"peregrine/internal/base/machine"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/formats/storedir"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/engine"
@@ -105,7 +106,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 	m.fabric, err = fabric.New(fabric.Options{
 		Network: cluster.Network, Name: js.options.ServerName, Cluster: id.Cluster, Shards: len(shards), Known: id.Known,
 		Identity: raft.Identity{Server: id.Server, Start: id.Start, Run: js.run.Random() | 1, Position: m.position.opened},
-		Raft:     js.raftOptions(), InboxBytes: js.raftInboxBytes(),
+		Raft:     js.raftOptions(), InboxBytes: js.raftInboxBytes(), Memory: js.budget.Pool(memory.Replication),
 		Clock: js.run.monotonic, After: js.run.After,
 		Ring:     func(shard int) { shards[shard].Ring() },
 		Synced:   func() uint64 { return m.position.limit(uint64(log.Synced())) },

@@ -35,6 +35,7 @@ type JetStream struct {
 	room       roomWatch
 	engine     *engine.Engine
 	budget     *budget.Budget
+	opened     atomic.Bool // engine is set
 	directory  *directory.Directory
 	health     *health.Registry
 	front      *front.Front
@@ -229,5 +230,6 @@ func (js *JetStream) Close() error {
 	}
 	err := js.engine.Close()
 	js.stopReaders()
+	js.budget.Close()
 	return err
 }

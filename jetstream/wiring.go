@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/drive"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/budget"
@@ -24,7 +25,7 @@ import (
 )
 
 // open opens the engine on a disk, connects all parts, and starts them.
-func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
+func open(o Options, core Core, log Log, disk vfs.FS) (_ *JetStream, err error) {
 	o.complete()
 	js := &JetStream{options: o, run: runnerFor(core), closed: make(chan struct{})}
 	js.maxHAAssets.Store(int64(o.MaxHAAssets))
@@ -33,9 +34,14 @@ func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 		js.env.LinkLoops = c.LinkLoops()
 	}
 	js.setFeatureFlags(&o)
-	js.budget = budget.New(o.heap, o.Shards, js.wakeShards)
+	js.budget = budget.Within(memoryOf(core, o.heap), o.Shards, js.wakeShards)
+	defer func() {
+		if err != nil {
+			js.budget.Close()
+		}
+	}()
 	js.directory = directory.New(o.Domain, js.budget)
-	js.jobs = transfer.NewJobs(js.env)
+	js.jobs = transfer.NewJobs(js.env, js.budget.Tree())
 
 	cluster := clusterOf(core)
 	if cluster != nil {
@@ -48,7 +54,7 @@ func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 	opening := &replica.Opening{Keys: js.options.derive}
 	e, report, err := js.run.OpenEngine(disk, engine.Options{
 		Shards: o.Shards, Workers: o.workers(), Memory: js.budget.Free, StateChanged: js.stateChanged, Log: o.log(),
-		RoomBytes: new(o.room(o.MaxStorage)), SpareBytes: o.spare(), Keys: o.CatalogKeys(),
+		RoomBytes: new(o.room(o.MaxStorage)), SpareBytes: o.spare(), Keys: o.CatalogKeys(), Budget: js.budget.Tree(),
 		Stream: opening.Options, Consumer: js.options.consumerKeys, Logf: log.Warnf,
 		CPUs:        shardCPUs(core),
 		BusyPoll:    shardPolling(core),
@@ -65,6 +71,7 @@ func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 		return nil, errors.Join(bootstrap.ErrMissing, e.Close())
 	}
 	js.engine, js.health = e, health.New(e, report, log)
+	js.opened.Store(true)
 	js.countOpeningLosses(report)
 	if cluster != nil {
 		if js.member, err = js.newMember(cluster, disk, report); err != nil {
@@ -132,7 +139,7 @@ func (js *JetStream) startShards(report *engine.Report) {
 	config := &host.Config{
 		Shared: leader.Shared{
 			Env: js.env, Budget: js.budget, Health: js.health, Jobs: js.jobs, Meta: js.controller, Streams: allStreams{js},
-			Batches: o.batchLimits(), State: js.stateLimits(),
+			Batches: o.batchLimits(js.budget.Tree()), State: js.stateLimits(),
 		},
 		Engine: js.engine, Controller: js.controller.Do, Keys: o.derive, SourceReceiver: js.front.Source,
 		BufferedBytes: o.BufferedBytes, BufferedMsgs: o.BufferedMsgs,
@@ -167,7 +174,7 @@ func (js *JetStream) tellWrites() {
 }
 
 func (js *JetStream) wakeShards() {
-	if js.engine == nil { // the replay changes the budget
+	if !js.opened.Load() { // the replay changes the budget
 		return
 	}
 	for _, s := range js.engine.Shards() {
@@ -191,12 +198,13 @@ func (js *JetStream) stateLimits() leader.StateLimits {
 }
 
 // batchLimits returns the limits on the atomic and fast batches of all streams.
-func (o *Options) batchLimits() stream.BatchLimits {
+func (o *Options) batchLimits(b *memory.Budget) stream.BatchLimits {
 	l := stream.BatchLimits{
 		MaxMsgs: o.Batches.MaxMsgs, Timeout: o.Batches.Timeout, PerStream: o.Batches.PerStream,
 		AtomicSlots: &stream.Slots{Most: 1000}, FastSlots: &stream.Slots{Most: 50_000},
 		Memory: &stream.Slots{Most: max(o.MaxMemory/8, min(64<<20, o.heap/4))}, ReplicatedMemory: &stream.Slots{Most: o.heap / 12},
 	}
+	l.Memory.Within(b)
 	if n := int64(o.Batches.Total); n > 0 {
 		l.AtomicSlots.Most, l.FastSlots.Most = n, n
 	}

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
+
+	"peregrine/internal/base/machine/sockets"
+	"peregrine/internal/base/memory"
 )
 
 // These are the reasons for which the loop itself closes a connection. Other
@@ -81,10 +84,11 @@ const (
 // Conn is one connection.
 type Conn struct {
 	// Fixed at open, readable anywhere.
-	id   uint64
-	loop *Loop
-	slot uint32
-	fd   int
+	id     uint64
+	loop   *Loop
+	slot   uint32
+	fd     int
+	socket *sockets.Socket // nil without a hard memory limit
 
 	// Shared between loops.
 	baton      atomic.Uint32
@@ -131,7 +135,10 @@ type Conn struct {
 	aborted  bool
 	ending   *ending // nil until the connection drains or is closed
 	stall    stallState
-	waiters  []*Conn // producers that wait for this queue to drain
+	waiters  []*Conn         // producers that wait for this queue to drain
+	account  *memory.Account // see SetAccount
+	charged  int64           // backlog that the account pays for
+	retry    *Timer          // see awaitRoom
 }
 
 // ID returns a number that is unique in the group for the life of the process.
@@ -345,6 +352,7 @@ func (l *Loop) finishClose(c *Conn) {
 	if !c.aborted {
 		lastWords(fd)
 	}
+	c.socket.Close(c.aborted && c.ending.err != ErrStopped)
 	closeFD(fd)
 	if c.tls != nil {
 		c.tls.shut(l)
@@ -359,6 +367,7 @@ func (l *Loop) finishClose(c *Conn) {
 	}
 	l.group.inbound.release(c)
 	c.queued.Store(0)
+	c.charge(0)
 	l.group.freeSlot(c.slot)
 	l.live--
 	l.occupancy.conns.Add(-1)

@@ -18,6 +18,7 @@ func (c *Conn) block() {
 		c.fullSince.Store(max(l.now(), 1))
 	}
 	c.blocked = true
+	c.noteUnsent()
 	if lim := c.limit.Load(); lim != nil && lim.WriteDeadline > 0 && !c.deadline.Armed() && !c.closing {
 		pieces, bytes := c.Backlog()
 		c.mark = c.sent + uint64(bytes)

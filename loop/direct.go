@@ -102,11 +102,12 @@ func (l *Loop) writeDirect(q *Queue, late bool) {
 		l.releaseForeign(c)
 		return
 	}
-	if late {
+	if late || !c.takesAll(q.bytes) {
 		l.handOver(c, q, itemRest)
 		return
 	}
 	n, err := l.group.write(c.fd, q.iov(l.iovs[:0], len(l.iovs)))
+	c.socket.Wrote(n)
 	if n > 0 {
 		c.countWritten(n)
 		c.progressAt.Store(l.turnAt)
@@ -135,9 +136,14 @@ func (c *Conn) TryWrite(iov [][]byte) (n int) {
 	if len(iov) > iovMax || c.inflight.Load() != 0 || !c.baton.CompareAndSwap(batonFree, batonHeld) {
 		return 0
 	}
-	if !c.gone.Load() {
+	size := 0
+	for _, b := range iov {
+		size += len(b)
+	}
+	if !c.gone.Load() && c.takesAll(size) {
 		n, _ = c.loop.group.write(c.fd, iov) // the owner sees an error when it writes the rest
 		c.countWritten(n)
+		c.socket.Wrote(n)
 	}
 	if !c.baton.CompareAndSwap(batonHeld, batonFree) {
 		c.loop.postItem(item{kind: itemFlush, conn: c})

@@ -45,8 +45,10 @@
 //	                closed; from Limits.StallSoft on its producers are slowed
 //	mailbox         mailboxMax nodes per pair of loops: the sending
 //	                connection stops being read until half is drained
-//	large frames    Config.InboundMax for all incomplete ones: further senders wait, and
+//	large frames    a part of Config.Memory for all incomplete ones: further senders wait, and
 //	                stalled ones are closed (inbound.go)
+//	socket buffers  under a hard memory limit, a socket without a reservation counts as
+//	                full (socket_memory.go)
 //	one read        readBufferSize bytes, bulkReadSize of large payloads, less if
 //	                they take long to handle
 //	one turn        parseTime for the handler or a task, turnTime for writing:

@@ -145,7 +145,16 @@ func (l *Loop) writeOut(c *Conn) {
 func (l *Loop) writePiece(c *Conn, q *Queue) error {
 	limit := l.writeSize.limit()
 	iov, size := q.piece(l.iovs[:0], limit)
+	if room := c.socket.Room(size); room < size {
+		if room == 0 {
+			c.awaitRoom(0)
+			return ErrAgain
+		}
+		limit = room
+		iov, size = q.piece(l.iovs[:0], limit)
+	}
 	n, err := l.engine.Write(c.fd, iov)
+	c.socket.Wrote(n)
 	l.turn.cost += n + callCost
 	l.turn.largest = max(l.turn.largest, n)
 	l.polling.wrote(c.id, l.turnAt)

@@ -11,6 +11,8 @@ import (
 
 	"peregrine/internal/base/machine"
 	"peregrine/internal/base/machine/cpus"
+	"peregrine/internal/base/machine/sockets"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/base/park"
 )
 
@@ -34,6 +36,8 @@ type Config struct {
 	// frame for the next read, in bytes. Large frames have buffers of their own
 	// and do not count.
 	PartialMax int
+	// Memory, if set, counts the memory of the loops and their sockets, and bounds incomplete frames unless InboundMax does.
+	Memory *memory.Budget
 	// OutboundMax bounds the memory for bytes that wait for the sockets of all
 	// connections. 0: no limit.
 	OutboundMax int64
@@ -68,7 +72,8 @@ type Group struct {
 	wakeGroup  int // the constant; tests use less
 	noPolling  bool
 	longTurn   func(l *Loop, took time.Duration)
-	memory     memory
+	memory     outboundLimit
+	sockets    *sockets.Set
 	quietAt    atomic.Int64                                  // loop time of the last turn of a quiet client, roughly; 0: none
 	waits      func() (int, int64)                           // threadWaits; nil: floods are not paused for quiet clients
 	write      func(fd int, iov [][]byte) (n int, err error) // writes to sockets of other loops
@@ -116,6 +121,9 @@ func NewGroup(cfg Config) (*Group, error) {
 	g := &Group{clients: cfg.Loops - cfg.LinkLoops, start: time.Now(), partialMax: max(cfg.PartialMax, partialMin), bounds: defaultBounds, longTurn: cfg.LongTurn, write: writev, waits: threadWaits, shaking: newShakes(handshakeSlots())}
 	g.memory.max, g.memory.room, g.memory.over = cfg.OutboundMax, cfg.OutboundRoom, make(chan struct{})
 	g.memory.nearlyFull = &machine.NearlyFull
+	g.memory.budget = cfg.Memory
+	g.sockets = sockets.NewSet(cfg.Memory)
+	cfg.Memory.Pool(memory.Fixed).Add(int64(cfg.Loops) * int64(g.readBufferLen()+chunkSpareBytes))
 	g.noPolling, g.spread, g.wakeGroup = cfg.NoPolling, spreadFrom(g.clients), wakeGroup
 	polling := cfg.Loops
 	if len(cfg.PinCPUs) > 0 {
@@ -207,7 +215,7 @@ func (g *Group) NextID() uint64 { return g.nextID.Add(1) }
 // and may already queue output. id comes from NextID. If the group has stopped,
 // Adopt returns false and the caller keeps fd.
 func (g *Group) Adopt(fd int, id uint64, open func(c *Conn) Handler) bool {
-	return g.adopt(g.loops[:g.clients], fd, id, open)
+	return g.adopt(g.loops[:g.clients], fd, id, false, open)
 }
 
 // AdoptLink is Adopt for a link to another server. Without LinkLoops, links share the loops of
@@ -217,7 +225,7 @@ func (g *Group) AdoptLink(fd int, id uint64, open func(c *Conn) Handler) bool {
 	if len(links) == 0 {
 		links = g.loops
 	}
-	return g.adopt(links, fd, id, open)
+	return g.adopt(links, fd, id, true, open)
 }
 
 // LinkLoops returns Config.LinkLoops.
@@ -228,17 +236,21 @@ func (g *Group) AdoptLinkAt(turn uint32, fd int, id uint64, open func(c *Conn) H
 	if g.LinkLoops() == 0 {
 		return g.AdoptLink(fd, id, open)
 	}
-	return g.adopt(g.loops[g.clients+int(turn%uint32(g.LinkLoops())):][:1], fd, id, open)
+	return g.adopt(g.loops[g.clients+int(turn%uint32(g.LinkLoops())):][:1], fd, id, true, open)
 }
 
-func (g *Group) adopt(loops []*Loop, fd int, id uint64, open func(c *Conn) Handler) bool {
+func (g *Group) adopt(loops []*Loop, fd int, id uint64, link bool, open func(c *Conn) Handler) bool {
 	best := leastBusy(loops, g.nextLoop.Add(1)-1, int64(time.Since(g.start)))
 	best.occupancy.conns.Add(1)
 	c := &Conn{id: id, loop: best, fd: fd, slot: g.takeSlot()}
 	c.out.conn = c
+	if g.memory.budget.Hard() {
+		c.socket = g.sockets.Open(fd, link, c.stalled)
+	}
 	if !best.Post(func() { best.open(c, open) }) {
 		best.occupancy.conns.Add(-1)
 		g.freeSlot(c.slot)
+		c.socket.Close(true)
 		return false
 	}
 	return true

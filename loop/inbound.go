@@ -7,9 +7,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"peregrine/internal/base/memory"
 )
 
-// The buffers of partly received frames have a common limit, Config.InboundMax. A connection claims the memory of a whole frame
+// The buffers of partly received frames have a common limit, see Config.Memory. A connection claims the memory of a whole frame
 // before it reads on. So each frame that has a buffer can be completed, and nobody waits while holding memory.
 //
 //	no room      the connection is not read, and waits for its turn; a frame above the limit waits until it is the only one
@@ -36,48 +38,39 @@ var ErrInputStalled = errors.New("loop: incomplete frame holds memory that other
 // inbound is the state of the limit. Any goroutine may use it.
 type inbound struct {
 	group *Group
-	full  func()      // Config.InboundFull
-	tight atomic.Bool // some connection waits
-	_     [64]byte    // each read loads tight, and each large frame changes a share
+	full  func() // Config.InboundFull
 
-	small, large inboundShare
+	limited      bool
+	small, large *memory.Queue
 
-	mu      sync.Mutex // guards the rest, and the queues of the shares
+	mu      sync.Mutex // guards the rest
 	looking bool       // a call of look is on its way
 	looks   int
 }
 
-// inboundShare is the memory for frames of some sizes.
-type inboundShare struct {
-	max     int64 // 0: no limit
-	used    atomic.Int64
-	waiting atomic.Bool // queue is not empty
-	queue   []inboundRequest
-}
-
-type inboundRequest struct {
-	conn  *Conn
-	bytes int32
-}
-
 // claim is the memory that a connection has for its next frame. The loop owns it.
 type claim struct {
-	bytes int32
-	mark  int32 // Conn.filled at the last look that saw progress
-	idle  uint8 // looks since then
+	account *memory.Account
+	bytes   int32
+	mark    int32 // Conn.filled at the last look that saw progress
+	idle    uint8 // looks since then
 }
 
 func (in *inbound) init(g *Group, limit int64, full func()) {
-	in.group = g
-	in.full = full
-	in.small.max, in.large.max = limit/4, limit-limit/4
+	in.group, in.full = g, full
+	in.limited = limit > 0 || g.memory.budget != nil
+	in.small = memory.NewQueue(g.memory.budget, memory.SmallInput, limit/4)
+	in.large = memory.NewQueue(g.memory.budget, memory.LargeInput, limit-limit/4)
 }
 
-func (in *inbound) shareOf(bytes int32) *inboundShare {
+// waiting reports whether some connection waits.
+func (in *inbound) waiting() bool { return in.limited && (in.small.Waiting() || in.large.Waiting()) }
+
+func (in *inbound) shareOf(bytes int32) *memory.Queue {
 	if bytes <= smallFrameMax {
-		return &in.small
+		return in.small
 	}
-	return &in.large
+	return in.large
 }
 
 // bufferSize returns the memory that NewShared takes for a large frame of n bytes.
@@ -88,19 +81,10 @@ func bufferSize(n int) int32 {
 	return int32(min(n, math.MaxInt32))
 }
 
-func (s *inboundShare) take(bytes int32) bool {
-	n := int64(bytes)
-	if used := s.used.Add(n); used <= s.max || used == n {
-		return true
-	}
-	s.used.Add(-n)
-	return false
-}
-
 // budgeted reports whether the limit applies to c.
 func (in *inbound) budgeted(c *Conn) bool {
 	lim := c.limit.Load()
-	return in.large.max > 0 && lim != nil && !lim.NeverStalled
+	return in.limited && lim != nil && !lim.NeverStalled
 }
 
 // admit reports whether c may read a frame of need bytes. Otherwise c keeps head, and its handler gets it again later.
@@ -111,15 +95,16 @@ func (in *inbound) admit(c *Conn, head []byte, need int) bool {
 	if c.pauses&pauseInbound == 0 {
 		bytes := bufferSize(need)
 		s := in.shareOf(bytes)
-		if c.pauses&pauseHandler != 0 && s.used.Load() > s.max/2 { // it could not use the memory yet
+		if c.pauses&pauseHandler != 0 && s.Used() > s.Limit()/2 { // it could not use the memory yet
 			c.keepPartial(head)
 			return false
 		}
-		if !s.waiting.Load() && s.take(bytes) {
-			c.claim = claim{bytes: bytes}
+		k := claim{account: c.payer(), bytes: bytes}
+		if s.Reserve(k.account, int64(bytes)) {
+			c.claim = k
 			return true
 		}
-		in.enqueue(s, inboundRequest{c, bytes})
+		in.enqueue(c, k)
 	}
 	c.partial = c.loop.chunks.getSized(len(head), chunkClasses) // a pooled chunk can be eight times as large
 	c.partial.buf = append(c.partial.buf, head...)
@@ -128,12 +113,10 @@ func (in *inbound) admit(c *Conn, head []byte, need int) bool {
 	return false
 }
 
-func (in *inbound) enqueue(s *inboundShare, r inboundRequest) {
+func (in *inbound) enqueue(c *Conn, k claim) {
+	in.shareOf(k.bytes).Enqueue(k.account, int64(k.bytes), func() bool { return c.loop.Post(func() { in.granted(c, k) }) })
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	s.queue = append(s.queue, r)
-	s.waiting.Store(true)
-	in.grant(s) // a release may have missed the request
 	if !in.looking {
 		in.looking = true
 		time.AfterFunc(inboundLook, in.look)
@@ -142,38 +125,15 @@ func (in *inbound) enqueue(s *inboundShare, r inboundRequest) {
 
 // release gives the claim of c back.
 func (in *inbound) release(c *Conn) {
-	bytes := c.claim.bytes
-	if bytes == 0 {
-		return
+	if k := c.claim; k.bytes > 0 {
+		c.claim = claim{}
+		in.shareOf(k.bytes).Release(k.account, int64(k.bytes))
 	}
-	c.claim = claim{}
-	s := in.shareOf(bytes)
-	s.used.Add(-int64(bytes))
-	if s.waiting.Load() {
-		in.mu.Lock()
-		defer in.mu.Unlock()
-		in.grant(s)
-	}
-}
-
-// grant serves the requests in their order, as far as there is room. The caller holds the lock.
-func (in *inbound) grant(s *inboundShare) {
-	for len(s.queue) > 0 && s.take(s.queue[0].bytes) {
-		r := s.queue[0]
-		s.queue[0] = inboundRequest{}
-		s.queue = s.queue[1:]
-		if !r.conn.loop.Post(func() { in.granted(r) }) {
-			s.used.Add(-int64(r.bytes))
-		}
-	}
-	s.waiting.Store(len(s.queue) > 0)
-	in.tight.Store(len(in.small.queue)+len(in.large.queue) > 0)
 }
 
 // granted runs on the loop of the connection.
-func (in *inbound) granted(r inboundRequest) {
-	c := r.conn
-	c.claim = claim{bytes: r.bytes}
+func (in *inbound) granted(c *Conn, k claim) {
+	c.claim = k
 	if c.closing {
 		in.release(c)
 		return
@@ -184,7 +144,7 @@ func (in *inbound) granted(r inboundRequest) {
 // look makes each loop review its senders, and repeats that while connections wait.
 func (in *inbound) look() {
 	in.mu.Lock()
-	waiting := in.tight.Load()
+	waiting := in.waiting()
 	warn := waiting && in.looks%inboundWarnEvery == 0
 	in.looking = waiting
 	if waiting {
@@ -218,9 +178,8 @@ func (in *inbound) review(l *Loop) {
 		}
 		switch k := &c.claim; {
 		case c.filled-int(k.mark) >= inboundProgress:
-			k.mark = int32(c.filled)
-			k.idle = 0
-		case c.pauses != 0 || c.aside || !in.shareOf(k.bytes).waiting.Load():
+			k.mark, k.idle = int32(c.filled), 0
+		case c.pauses != 0 || c.aside || !in.shareOf(k.bytes).Waiting():
 		case c.fill == nil: // the handler has not asked for the frame again
 			in.release(c)
 		case k.idle < inboundPatience:

@@ -26,8 +26,8 @@ func withInbound(t *testing.T, body func(s *sim, sender func(loop int) *simSock,
 				return k
 			}, to)
 			s.after = func() {
-				if in := &s.g.inbound; in.small.used.Load() != 0 || in.large.used.Load() != 0 {
-					t.Errorf("%d and %d bytes are still claimed", in.small.used.Load(), in.large.used.Load())
+				if in := &s.g.inbound; in.small.Used() != 0 || in.large.Used() != 0 {
+					t.Errorf("%d and %d bytes are still claimed", in.small.Used(), in.large.Used())
 				}
 			}
 		})
@@ -72,8 +72,8 @@ func TestPartialFramesHaveALimit(t *testing.T) {
 		}
 		senders[0].send(frame(0, 2<<20, to.index)) // above the limit
 		s.settle()
-		if to.records() != 22 || !to.arrived() || s.g.inbound.tight.Load() {
-			t.Errorf("%d of 22 records; connections wait: %v", to.records(), s.g.inbound.tight.Load())
+		if to.records() != 22 || !to.arrived() || s.g.inbound.waiting() {
+			t.Errorf("%d of 22 records; connections wait: %v", to.records(), s.g.inbound.waiting())
 		}
 	})
 }

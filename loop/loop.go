@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/base/park"
 	"peregrine/loop/internal/table"
 )
@@ -336,6 +337,8 @@ func (l *Loop) end() {
 	if l.current != nil {
 		l.pace(l.current)
 		l.watchMemory(l.current)
+	} else if l.turn.output > 0 && l.group.memory.budget.Hard() {
+		l.watchMemory(nil)
 	}
 	l.current = nil
 	l.turns.Store(l.turns.Load() + 1)
@@ -344,6 +347,9 @@ func (l *Loop) end() {
 		l.chunks.age(l)
 	}
 	l.chunks.publish()
+	if l.group.memory.budget.Pool(memory.Outbound).Used() > 0 {
+		l.group.countOutbound(outbound.Rough())
+	}
 	l.releaseThread()
 }
 

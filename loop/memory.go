@@ -1,21 +1,22 @@
 package loop
 
 import (
+	"cmp"
 	"runtime"
 	"runtime/debug"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/loop/internal/gauge"
 )
 
 // The outbound queues of all connections have a common limit, beside the limit of each:
 //
 //	½ of Config.OutboundMax   links with a backlog stop their producers, see memory_links.go
-//	¾ of Config.OutboundMax   every producer is slowed, as by a receiver at its limit
-//	Config.OutboundMax        the connection with the longest queue is closed, then the
-//	                          next one, until the others fit; see queues.victim
+//	¾ of Config.OutboundMax   the producers of the accounts with most backlog are slowed, see Conn.pays
+//	Config.OutboundMax        the account with most backlog loses its longest queue, then the
+//	                          next one, until the others fit; see shed.go
 //
 // While the whole process is nearly full, clients that send much are hardly read, see brake.
 //
@@ -24,15 +25,20 @@ const (
 	// tidyMin is the outbound memory, in bytes, from which tidy runs.
 	tidyMin = 32 << 20
 	// roomMin is the lowest limit that Config.OutboundRoom can set.
-	roomMin = 8 << 20
+	roomMin = 6 << 20
 	// tidyLook is the time between two checks of the memory, tidyPause the minimum
 	// time between two collections.
 	tidyLook  = 250 * time.Millisecond
 	tidyPause = 5 * time.Second
 )
 
-// memory is the state of the common limit. Any goroutine may use it.
-type memory struct {
+// outboundLimit is the state of the common limit. Any goroutine may use it.
+type outboundLimit struct {
+	budget   *memory.Budget // may be nil
+	backlogs atomic.Int64   // sum of Conn.charged
+	debtors  atomic.Int64   // accounts with a backlog
+	nobody   memory.Account // of connections without an account
+
 	max        int64        // 0: no limit
 	room       func() int64 // see Config.OutboundRoom
 	nearlyFull *atomic.Bool // machine.NearlyFull
@@ -47,7 +53,7 @@ func OutboundBytes() int64 { return max(0, outbound.Bytes()) }
 
 // state returns the memory of the queues and their present limit, or 0. Far below half of the limit, held is an
 // estimate, because the exact sum reads memory that all loops write.
-func (m *memory) state() (held, limit int64) {
+func (m *outboundLimit) state() (held, limit int64) {
 	held = outbound.Rough()
 	most := held + gauge.Tolerance
 	if limit = m.limit(most); limit == 0 || most < limit/2 {
@@ -58,7 +64,7 @@ func (m *memory) state() (held, limit int64) {
 }
 
 // limit returns the present limit while the queues hold so many bytes, or 0.
-func (m *memory) limit(held int64) int64 {
+func (m *outboundLimit) limit(held int64) int64 {
 	if m.room != nil && held >= roomMin/2 {
 		return min(m.max, max(m.room(), roomMin))
 	}
@@ -69,10 +75,11 @@ func (m *memory) limit(held int64) int64 {
 func (c *Conn) OutboundLimit() int64 { return c.loop.group.memory.limit(roomMin) }
 
 // watchMemory checks the common limit. It runs at the end of each turn that has
-// read something.
+// read something, or has queued something under a hard limit. p is the connection that was read, or nil.
 func (l *Loop) watchMemory(p *Conn) {
 	g := l.group
 	held, limit := g.memory.state()
+	g.countOutbound(held)
 	if held >= tidyMin && g.memory.tidying.CompareAndSwap(false, true) {
 		go g.tidy(held)
 	}
@@ -80,9 +87,71 @@ func (l *Loop) watchMemory(p *Conn) {
 		return
 	}
 	if held >= limit {
-		g.shed(limit)
+		g.shed()
 	}
-	l.slow(p)
+	if p != nil && p.pays(held, limit) {
+		p.stall.heavy = l.turn.output >= brakeBytes
+		l.slow(p)
+	}
+}
+
+// countOutbound passes the memory of the queues to the budget. Incomplete frames have reserved theirs.
+func (g *Group) countOutbound(held int64) {
+	if g.memory.budget.Hard() {
+		held = max(held-g.inbound.small.Used()-g.inbound.large.Used(), 0) &^ (4*memory.Portion - 1)
+	} else {
+		held = max(held, 0) &^ (gauge.Tolerance - 1) // busy loops rarely write to the pool
+	}
+	g.memory.budget.Pool(memory.Outbound).Set(held)
+}
+
+// SetAccount names the account that pays for the memory of c. Only the owner may call it.
+func (c *Conn) SetAccount(a *memory.Account) {
+	charged := c.charged
+	c.charge(0)
+	c.account = a
+	c.charge(charged)
+}
+
+func (c *Conn) payer() *memory.Account { return cmp.Or(c.account, &c.loop.group.memory.nobody) }
+
+// charge sets the backlog for which the account of c pays.
+func (c *Conn) charge(bytes int64) {
+	change := bytes - c.charged
+	if change == 0 || c.account == nil {
+		return
+	}
+	c.charged = bytes
+	m := &c.loop.group.memory
+	m.backlogs.Add(change)
+	switch c.account.Add(memory.Outbound, change) {
+	case change:
+		m.debtors.Add(1)
+	case 0:
+		m.debtors.Add(-1)
+	}
+}
+
+// pays reports whether c is slowed as a producer. An account with less than half of the mean backlog is not, while the backlogs
+// of others are the cause and closing them keeps up.
+func (c *Conn) pays(held, limit int64) bool {
+	m := &c.loop.group.memory
+	all := m.backlogs.Load()
+	return held >= limit+limit/2 || all < limit/4 || 2*m.debtors.Load()*c.payer().Used(memory.Outbound) >= all
+}
+
+// overdrawn reports whether c has to wait until the queues are below a hard limit.
+func (c *Conn) overdrawn() bool {
+	g := c.loop.group
+	if !c.stall.heavy || !g.memory.budget.Hard() {
+		return false
+	}
+	held, limit := g.memory.state()
+	if limit == 0 || held < limit {
+		return false
+	}
+	g.shed()
+	return c.pays(held, limit)
 }
 
 // slow stops reading p for a short time because memory is scarce.
@@ -117,7 +186,7 @@ func (c *Conn) braked() bool {
 
 // waitsForMemory reports whether a stall that has reached its time limit goes on.
 func (c *Conn) waitsForMemory(now int64) bool {
-	if c.braked() {
+	if c.braked() || c.overdrawn() {
 		c.stall.looks = 1 + uint8(c.id%brakeSpread)
 	} else if c.stall.looks > 0 {
 		c.stall.looks--
@@ -126,101 +195,6 @@ func (c *Conn) waitsForMemory(now int64) bool {
 		c.stall.looks = 0
 	}
 	return c.stall.looks > 0
-}
-
-// shed closes the connection with the longest queue, whichever loop owns it. It asks
-// every loop for its queues; the last loop to answer decides.
-func (g *Group) shed(limit int64) {
-	if !g.memory.shedding.CompareAndSwap(false, true) {
-		return
-	}
-	var (
-		mu   sync.Mutex // guards the rest
-		left = len(g.loops)
-		all  queues
-	)
-	done := func() { g.memory.shedding.Store(false) }
-	for _, l := range g.loops {
-		asked := l.Post(func() {
-			own := l.furthestBehind()
-			mu.Lock()
-			defer mu.Unlock()
-			all.links.add(own.links)
-			all.others.add(own.others)
-			all.pinned += own.pinned
-			if left--; left > 0 {
-				return
-			}
-			if who := all.victim(limit); who == nil || !who.loop.Post(func() { who.abortIfBehind(); done() }) {
-				done()
-			}
-		})
-		if !asked {
-			return // the group has stopped
-		}
-	}
-}
-
-// queues describes the connections whose sockets are full.
-type queues struct {
-	links  queueSum // links whose other end takes bytes, and Bounded connections
-	others queueSum
-	pinned int64 // upper bound of the memory that the queues of others keep in use
-}
-
-// queueSum describes some queues. Sizes are in bytes.
-type queueSum struct {
-	bytes, most int64
-	longest     *Conn // has most; nil if none may be closed
-}
-
-func (s *queueSum) add(o queueSum) {
-	s.bytes += o.bytes
-	if o.most > s.most {
-		s.longest = o.longest
-		s.most = o.most
-	}
-}
-
-// victim returns the connection to close, or nil. Nobody else is closed for the memory of living links, because their producers
-// wait. Not all producers can wait, so a link is closed if the links alone exceed the limit by half. Nobody is closed for
-// messages that are still on their way to the queues either.
-func (q *queues) victim(limit int64) *Conn {
-	switch {
-	case q.pinned >= limit/2 && q.others.bytes >= min(q.links.bytes, limit/2) && q.others.longest != nil:
-		return q.others.longest
-	case q.links.bytes >= limit+limit/2:
-		return q.links.longest
-	}
-	return nil
-}
-
-// furthestBehind sums up the queues of the loop. Bytes that only wait for a turn of the loop do not count against their receiver.
-func (l *Loop) furthestBehind() (q queues) {
-	now := l.now()
-	for c := range l.byFD.Values {
-		if c.closing || !c.blocked {
-			continue
-		}
-		switch n, lim := c.Pending(), c.limit.Load(); {
-		case lim != nil && lim.Bounded:
-			q.links.add(queueSum{bytes: n})
-		case c.livingLink(now):
-			q.links.add(queueSum{n, n, c})
-		default:
-			q.others.add(queueSum{n, n, c})
-			segments, _ := c.Backlog()
-			q.pinned += 2*n + int64(segments)*pageSize // a segment keeps a page or a chunk, or a buffer of up to twice its size
-		}
-	}
-	return q
-}
-
-// abortIfBehind closes c for the common limit, unless it has caught up since it was chosen.
-func (c *Conn) abortIfBehind() {
-	if c.blocked && c.unsent() > 0 {
-		c.Abort(ErrMemoryExceeded)
-	}
 }
 
 // tidy waits until the queues hold at most half of their peak. Then it frees the spare

@@ -33,7 +33,7 @@ func (c *Conn) readSize() int {
 	if c.stall.limited {
 		size = stallReadSize
 	}
-	if in := &c.loop.group.inbound; (in.tight.Load() && in.budgeted(c)) || c.braked() {
+	if in := &c.loop.group.inbound; (in.waiting() && in.budgeted(c)) || c.braked() {
 		return min(size>>c.costly, max(c.fillNeed-c.filled, readSizeMin))
 	}
 	return size >> c.costly
@@ -68,6 +68,7 @@ func (l *Loop) Received(fd, n int, err error) {
 	if n > 0 {
 		c.heardAt = l.turnAt
 		c.wireIn.Add(uint32(n))
+		c.socket.Received(n)
 	}
 	switch {
 	case c.closing || c.pauses != 0:
@@ -297,6 +298,11 @@ func (l *Loop) Writable(fd int) {
 		return
 	}
 	l.begin()
+	l.writable(c)
+	l.end()
+}
+
+func (l *Loop) writable(c *Conn) {
 	c.blocked = false
 	c.fullSince.Store(0)
 	if c.unsent() > quietMax {
@@ -304,5 +310,4 @@ func (l *Loop) Writable(fd int) {
 	} else {
 		l.markDirty(c)
 	}
-	l.end()
 }

@@ -37,6 +37,7 @@ type stallState struct {
 	since   int64
 	stalled bool
 	limited bool  // the last stall ended at its time limit
+	heavy   bool  // its turn has queued much while memory was scarce
 	looks   uint8 // until the end of a wait for memory, see brakeSpread
 	// on is the receiver that the producer waits for; nil: none. The receiver's loop
 	// sets and clears it.
@@ -175,6 +176,7 @@ func (l *Loop) resumeProducer(p *Conn) {
 		return
 	}
 	p.stall.stalled, p.stall.limited, p.stall.link = false, false, nil
+	p.stall.heavy = false
 	l.Cancel(&p.stall.timer)
 	l.stalls.Add(1)
 	l.stallNanos.Add(l.now() - p.stall.since)

@@ -95,6 +95,7 @@ func (c *Conn) StartTLS(o *TLS, from netip.Addr, early []byte) {
 		c.Abort(errUpgrade)
 		return
 	}
+	c.socket.Charge(tlsBytes)
 	s := &secure{c: c}
 	s.wire.s = s
 	s.out.conn = c

@@ -191,6 +191,9 @@ func (c *Conn) noteUnsent() {
 	if n := int64(c.unsent()); c.queued.Load() != n {
 		c.queued.Store(n)
 	}
+	if c.blocked || c.charged != 0 {
+		c.charge(c.queued.Load() &^ (behindMin - 1))
+	}
 }
 
 // unsent returns the number of bytes that the owner has queued, encrypted or

@@ -64,9 +64,12 @@ func (t *together) add(l *Loop, q *Queue) {
 		t.iovs = make([][]byte, BatchMax*BatchPieces)
 	}
 	at := len(t.writes) * BatchPieces
-	iov, _ := q.piece(t.iovs[at:at:at+BatchPieces], quietMax)
-	t.writes = append(t.writes, Write{FD: q.conn.fd, IOV: iov})
-	t.queues = append(t.queues, q)
+	iov, size := q.piece(t.iovs[at:at:at+BatchPieces], quietMax)
+	if !q.conn.takesAll(size) {
+		clear(iov)
+		return
+	}
+	t.writes, t.queues = append(t.writes, Write{FD: q.conn.fd, IOV: iov}), append(t.queues, q)
 	if len(t.writes) == BatchMax {
 		t.write(l)
 	}
@@ -85,6 +88,7 @@ func (t *together) write(l *Loop) {
 	for i, q := range t.queues {
 		t.queues[i] = nil
 		n := t.writes[i].N
+		q.conn.socket.Wrote(n)
 		l.turn.cost += n + callCost/togetherMin
 		if n == 0 {
 			continue

@@ -457,7 +457,7 @@ func TestHugeFramesAreReadInPlace(t *testing.T) {
 			}
 		}
 	})
-	g := &Group{memory: memory{nearlyFull: new(atomic.Bool)}}
+	g := &Group{memory: outboundLimit{nearlyFull: new(atomic.Bool)}}
 	if n := (&Conn{loop: &Loop{group: g}, huge: true, tls: new(secure)}).readSize(); n != readBufferSize {
 		t.Errorf("over TLS, a read after a huge frame has %d bytes", n)
 	}

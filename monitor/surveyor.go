@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"peregrine/internal/base/machine"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/survey"
 )
 
@@ -23,6 +24,9 @@ type surveyedJetStream interface {
 
 // surveyedDoors is a Source that has these figures.
 type surveyedDoors interface{ Doors() survey.Doors }
+
+// surveyedMemory is a Source that has a memory budget.
+type surveyedMemory interface{ Memory() *memory.Budget }
 
 // surveyedMQTT is a Source that has these figures.
 type surveyedMQTT interface{ MQTTQueues() survey.MQTTQueues }
@@ -49,8 +53,11 @@ func (s surveyor) Server() *survey.Server {
 		Network:   s.m.peerNetworks(),
 		RouteURLs: len(slices.Compact(slices.Sorted(slices.Values(id.Cluster.URLs)))),
 	}
-	out.CPUTime = machine.CPUTime()
-	out.Memory = machine.Resident()
+	out.CPUTime, out.Memory = machine.CPUTime(), machine.Resident()
+	if m, ok := source.(surveyedMemory); ok {
+		b := m.Memory()
+		out.Budget = survey.Budget{Size: b.Heap(), Uses: b.Usage(), LiveHeap: b.Live(), Pauses: machine.EmergencyPauses.Load()}
+	}
 	if q, ok := source.(surveyedMQTT); ok {
 		out.MQTTQueues = q.MQTTQueues()
 	}

@@ -125,6 +125,10 @@ func (c *session) moveTo(a *liveAccount) bool {
 	c.Account.Leave(false)
 	c.w.srv.connsChanged(c.Account)
 	c.Account = a
+	c.Conn.SetAccount(&a.Memory)
+	if p := c.pipe(); p != nil {
+		p.account.Store(&a.Memory)
+	}
 	c.w.srv.connsChanged(a)
 	return true
 }

@@ -266,6 +266,6 @@ func (s *Server) Stats() Stats {
 		st.Loops = group.Stats()
 	}
 	st.Chunks, st.Shared = loop.BuffersInUse()
-	st.Outbound, st.OutboundLimit = loop.OutboundBytes(), max(0, s.options().OutboundLimit)
+	st.Outbound, st.OutboundLimit = loop.OutboundBytes(), s.outboundLimit.Load()
 	return st
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -12,6 +13,8 @@ import (
 	"peregrine/account"
 	"peregrine/delivery"
 	"peregrine/internal/base/machine/descriptors"
+	"peregrine/internal/base/machine/sockets"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/protocols/httpapi"
 	"peregrine/loop"
 	"peregrine/server/internal/listener"
@@ -103,13 +106,19 @@ func (l *httpListener) Open() error {
 	if o == nil {
 		return nil
 	}
-	ln, err := net.Listen("tcp", net.JoinHostPort(o.Host, strconv.Itoa(max(o.Port, 0))))
+	var lc net.ListenConfig
+	lc.SetMultipathTCP(false) // its buffers cannot be bounded
+	ln, err := lc.Listen(context.Background(), "tcp", net.JoinHostPort(o.Host, strconv.Itoa(max(o.Port, 0))))
 	if err != nil {
 		return fmt.Errorf("cannot listen for HTTP requests: %w", err)
 	}
 	healthy := func() bool { return s.Ready() && len(s.Stuck()) == 0 }
-	gate := descriptors.NewGate(descriptors.Clients, "HTTP", s.log.Warnf)
-	l.open.Store(&openHTTP{gate.Listener(ln), httpapi.New(httpHost{l.endpoint, gate}, healthy, s.log)})
+	gate := descriptors.NewGate(descriptors.Clients, "HTTP", s.log.Warnf).Within(s.memory)
+	set := sockets.NewSet(s.memory)
+	sockets.PrepareListener(s.memory, ln)
+	api := httpapi.New(httpHost{l.endpoint, gate, set}, healthy, s.log)
+	api.Within(s.memory)
+	l.open.Store(&openHTTP{set.Listener(gate.Listener(ln), httpConnectionBytes), api})
 	scheme := "http"
 	if o.TLS != nil {
 		scheme = "https"
@@ -170,7 +179,8 @@ func (l *httpListener) Close() {
 // httpHost implements httpapi.Host.
 type httpHost struct {
 	*endpoint
-	gate *descriptors.Gate
+	gate    *descriptors.Gate
+	sockets *sockets.Set
 }
 
 func (h httpHost) Settings() httpapi.Settings {
@@ -191,7 +201,10 @@ func (h httpHost) Settings() httpapi.Settings {
 // doorHTTP has the type of WebSocket, because user JWTs know no other one for the web.
 var doorHTTP = &delivery.Door{Type: "websocket", Tag: "hid"}
 
-var errNoDescriptors = errors.New("the server has no file descriptors for more clients")
+var errNoDescriptors = errors.New("the server has no file descriptors or no memory for more clients")
+
+// These are about the goroutines and buffers of the HTTP API, in bytes.
+const httpConnectionBytes, httpSessionBytes = 20 << 10, 8 << 10
 
 func (h httpHost) Open(l *httpapi.Login) (httpapi.Session, error) {
 	s := h.srv
@@ -205,10 +218,10 @@ func (h httpHost) Open(l *httpapi.Login) (httpapi.Session, error) {
 		far.Close()
 		return nil, errNoDescriptors
 	}
-	p := &httpPipe{Conn: far, tls: l.TLS, shared: l.Shared}
+	p := &httpPipe{Conn: h.sockets.Wrap(far, httpSessionBytes), tls: l.TLS, shared: l.Shared}
 	r := &request{jwt: l.JWT, user: l.User, pass: l.Pass, token: l.Token, headers: l.Headers, http: p}
 	if !s.adopt(fd, func(w *worker, c *loop.Conn, full bool) loop.Handler { return w.openHTTP(h.endpoint, c, l, r, full) }) {
-		far.Close()
+		p.Close()
 		return nil, net.ErrClosed
 	}
 	return p, nil
@@ -219,6 +232,7 @@ func (w *worker) openHTTP(e *endpoint, conn *loop.Conn, l *httpapi.Login, r *req
 	c := w.newSession(e, conn, l.Peer, account.WebSocket, doorHTTP)
 	c.request = r
 	r.http.session.Store(c)
+	r.http.account.Store(&c.Account.Memory)
 	// A reload may have changed the pinned keys since the handshake.
 	if c.admit(full) && (l.TLS == nil || c.isPinned(w.srv.options().HTTP.TLS, l.TLS)) {
 		c.begin()
@@ -235,7 +249,10 @@ type httpPipe struct {
 	// Written by the session's loop.
 	session    atomic.Pointer[session]
 	maxPayload atomic.Int32
+	account    atomic.Pointer[memory.Account]
 }
+
+func (p *httpPipe) Account() *memory.Account { return p.account.Load() }
 
 func (p *httpPipe) MaxPayload() int { return int(p.maxPayload.Load()) }
 

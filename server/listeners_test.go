@@ -27,7 +27,7 @@ type toyListener struct {
 
 func (l *toyListener) Open() error {
 	l.log.Noticef("toy: open")
-	return l.socket.Listen("127.0.0.1", 0)
+	return l.socket.Listen("127.0.0.1", 0, nil)
 }
 
 func (l *toyListener) Serve() error {

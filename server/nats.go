@@ -63,7 +63,7 @@ func (l *natsListener) Open() error {
 
 func (l *natsListener) bind(port int) error {
 	host := l.srv.options().Host
-	if err := l.Listen(host, port); err != nil {
+	if err := l.Listen(host, port, l.srv.memory); err != nil {
 		address := net.JoinHostPort(host, strconv.Itoa(port))
 		return fmt.Errorf("Error listening on port: %s, %q", address, err.Error()) //nolint:staticcheck // the text is the reference's
 	}

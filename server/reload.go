@@ -56,7 +56,7 @@ func (s *Server) Reload(o Options) error {
 		s.configureDoors(&o) // first, so that a login with the new directory does not meet the old issuers
 	}
 	s.opts.Store(&o)
-	s.hub.SetOptions(hubOptions(&o))
+	s.ResizeMemory()
 	s.clientLimits.Store(clientLimits(&o))
 	s.linkAll(book)
 	s.tokens.Reload()

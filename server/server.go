@@ -19,6 +19,7 @@ import (
 	"peregrine/internal/auth/resolver"
 	"peregrine/internal/base/logging"
 	"peregrine/internal/base/machine"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/base/version"
 	"peregrine/internal/base/watchdog"
 	"peregrine/jetstream/api"
@@ -34,6 +35,9 @@ type Server struct {
 	opts atomic.Pointer[Options] // replaced as a whole by Reload
 	log  Logger
 	id   string
+
+	memory        *memory.Budget
+	outboundLimit atomic.Int64 // Options.OutboundLimit for the present memory; 0: none
 
 	group     *loop.Group
 	endpoints []*endpoint  // one for each row of listenerTable
@@ -102,7 +106,7 @@ func New(o Options, log Logger) (*Server, error) {
 		o.ServerName = id
 	}
 	s := &Server{
-		log: log, id: id,
+		log: log, id: id, memory: memory.New(0, false),
 		prepared: make(chan struct{}), quit: make(chan struct{}), done: make(chan struct{}), started: time.Now(),
 	}
 	s.info.srv, s.remote.srv, s.extension.srv = s, s, s
@@ -113,7 +117,7 @@ func New(o Options, log Logger) (*Server, error) {
 		return nil, err
 	}
 	hub := delivery.HubConfig{
-		Options: hubOptions(&o), Loops: o.allLoops(), LinkLoops: o.LinkLoops, Log: log, Quit: s.quit,
+		Options: hubOptions(&o), Loops: o.allLoops(), LinkLoops: o.LinkLoops, Log: log, Quit: s.quit, Memory: s.memory,
 		ServerInfo: func() any { return s.sys.Info() },
 	}
 	s.links = cluster.New()
@@ -129,6 +133,8 @@ func New(o Options, log Logger) (*Server, error) {
 	s.accounts = newLiveAccounts(s.hub, o.Directory)
 	s.global = s.accounts.find(account.Global)
 	s.opts.Store(&o)
+	s.ResizeMemory()
+	s.memory.Pool(memory.Fixed).Add(runtimeBytes)
 	s.createListeners()
 	if err := s.prepareLogins(pair); err != nil {
 		return nil, err
@@ -247,8 +253,8 @@ func (s *Server) startLoops() (*loop.Group, error) {
 		Fail: func(l *loop.Loop, err error) {
 			s.log.Fatalf("Event loop %d failed: %v", l.Index(), err)
 		},
-		OutboundMax: max(0, s.options().OutboundLimit), OutboundRoom: s.outboundRoom,
-		InboundMax: inboundBytes(machine.UsableMemory(0)), InboundFull: func() { warnOfInbound(s.log) },
+		OutboundMax: s.options().outboundMax(), OutboundRoom: s.outboundRoom,
+		Memory: s.memory, InboundFull: func() { warnOfInbound(s.log) },
 		NoPolling: !s.options().pollsBriefly(),
 		BusyPoll:  s.options().BusyPoll,
 		LongTurn: func(l *loop.Loop, took time.Duration) {

@@ -103,6 +103,7 @@ func (w *worker) newSession(e *endpoint, c *loop.Conn, peer netip.AddrPort, kind
 	s.parser = codec.Parser{MaxControlLine: o.MaxControlLine, MaxConnectLine: o.connectLine(), MaxPayload: o.MaxPayload, Side: codec.ServerSide}
 	s.setConnect(&defaultConnect)
 	c.SetLimits(w.srv.clientLimits.Load())
+	c.SetAccount(&s.Account.Memory)
 	w.link(s)
 	s.debugf("Client connection created")
 	s.Account.Join(false)

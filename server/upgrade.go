@@ -10,6 +10,7 @@ import (
 	"peregrine/codec/proxyproto"
 	"peregrine/codec/websocket"
 	"peregrine/internal/base/fair"
+	"peregrine/internal/base/memory"
 	"peregrine/loop"
 )
 
@@ -91,7 +92,7 @@ func (u *webUpgrade) hold(n int) {
 	}
 	all := u.listener.held.Add(int64(n - u.held))
 	u.held = n
-	if n > 0 && all > requestsMax {
+	if n > 0 && all > min(requestsMax, u.w.srv.memory.Pool(memory.HTTPRequests).Limit()) {
 		u.conn.Close(io.EOF)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"peregrine/codec/websocket"
 	"peregrine/config"
 	"peregrine/delivery"
+	"peregrine/internal/base/memory"
 	"peregrine/loop"
 	"peregrine/server/internal/listener"
 )
@@ -106,8 +107,8 @@ type webSocketListener struct {
 	terms     *websocket.Terms
 	protocols map[websocket.Kind]webProtocol // of other listeners
 
-	waiting atomic.Int64 // connections that have not sent their whole request
-	held    atomic.Int64 // bytes of requests that are not complete
+	waiting atomic.Int64   // connections that have not sent their whole request
+	held    memory.Counter // bytes of requests that are not complete
 }
 
 // webProtocol starts the session of a client that has asked for a protocol other than NATS.
@@ -129,7 +130,7 @@ func (l *webSocketListener) Open() error {
 	if _, _, err := config.SplitAdvertised(o.Advertise); err != nil {
 		return fmt.Errorf("Unable to get websocket connect URLs: %w", err) //nolint:staticcheck // the text is the reference's
 	}
-	if err := l.Listen(o.Host, max(o.Port, 0)); err != nil {
+	if err := l.Listen(o.Host, max(o.Port, 0), l.srv.memory); err != nil {
 		return fmt.Errorf("Unable to listen for websocket connections: %w", err) //nolint:staticcheck // the text is the reference's
 	}
 	l.terms = o.terms()
@@ -150,6 +151,7 @@ func (l *webSocketListener) Serve() error {
 	if l.Addr() == nil {
 		return nil
 	}
+	l.held.Attach(l.srv.memory.Pool(memory.HTTPRequests))
 	l.terms.MQTT = l.protocols[websocket.MQTT] != nil
 	return l.Accept(listener.AcceptLog{Log: l.srv.log, Clients: "Client", Fatal: "websocket listener error"}, l.startUpgrade)
 }

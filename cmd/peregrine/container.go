@@ -16,7 +16,7 @@ import (
 // written.
 const containerReserve = 10
 
-// memoryLimits are the limits that the process finds at its start, in bytes.
+// memoryLimits are the limits that the process finds, in bytes.
 // machine.NoLimit is none.
 type memoryLimits struct {
 	environment int64 // GOMEMLIMIT
@@ -49,6 +49,19 @@ func (l memoryLimits) forProcess(configured int64) (limit int64, ofContainer boo
 func (p *process) limitMemory(o *config.Options) {
 	limit, _ := p.memory.forProcess(o.Peregrine.MemoryLimit)
 	machine.SetProcessLimit(limit)
+	machine.AssumeHiddenLimit(o.Peregrine.MemoryLimit > 0)
+}
+
+// resizeMemory follows a change of the memory that the container leaves to this process.
+func (p *process) resizeMemory(container int64) {
+	p.reloading.Lock()
+	defer p.reloading.Unlock()
+	if os.Getenv("GOMEMLIMIT") != "off" {
+		p.memory.container = min(container, machine.AddressSpace())
+	}
+	p.limitMemory(p.options)
+	p.server.ResizeMemory()
+	p.tellMemoryLimit()
 }
 
 // tellMemoryLimit logs the memory limit if it results from the container's

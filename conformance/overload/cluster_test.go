@@ -174,6 +174,13 @@ func (c *cluster) requireAlive() {
 	c.t.Helper()
 	dead := c.dead()
 	atMost(c.t, "servers killed", dead, 0)
+	pauses := 0
+	for _, s := range c.Servers {
+		pauses += s.Log.Count("Publishers wait, because the server uses")
+	}
+	if !*inEmulator {
+		atMost(c.t, "emergency pauses", pauses, 0)
+	}
 	if dead > 0 {
 		c.t.FailNow()
 	}

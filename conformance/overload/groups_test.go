@@ -168,3 +168,19 @@ func (g *group) limitDisk(device string, operations, bytes int) {
 		}
 	}
 }
+
+// newGroupWithSlowDisk returns a group for memory with a slow disk at dir. It changes no other group, so version 1 slows only direct
+// and synchronous transfers.
+func newGroupWithSlowDisk(t *testing.T, dir string) *group {
+	const operations, rate = 1000, 10_000_000
+	lower := mountDisk(t, dir)
+	if g := newGroup(t, "memory", "io"); g.unified {
+		g.limitDisk(lower, operations, rate)
+		return g
+	}
+	upper, err := exec.Command("mountpoint", "-d", dir).Output()
+	must(t, err)
+	g := newGroup(t, "memory", "blkio")
+	g.write(g.dirs["blkio"], "blkio.throttle.write_bps_device", "%s %d", strings.TrimSpace(string(upper)), rate)
+	return g
+}

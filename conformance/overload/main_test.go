@@ -31,6 +31,10 @@ var rows = []row{
 	{"bucket", bucketOfAMillionKeys},
 	{"consumer", consumerBesideAFlood},
 	{"large", largeMessagesInManyPlaces},
+	{"unread", subscribersThatDoNotRead},
+	{"restores", parallelRestores},
+	{"seeds", seeds},
+	{"v2", underCgroupV2},
 	{"soak", soak},
 }
 

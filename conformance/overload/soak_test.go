@@ -59,12 +59,12 @@ func soak(t *testing.T) {
 			t.Errorf("more than a tenth of the work on %s has failed", j.name)
 		}
 	}
-	atMost(t, "growth of the heap in the second half, MiB", growth(heap[soakRounds/2-1:]), 1)
-	atMost(t, "growth of idle CPU in the second half, % of a core", growth(cpu[soakRounds/2-1:]), 0.2)
+	atMost(t, "growth of the heap in the second half, MiB", increase(heap[soakRounds/2-1:]), 1)
+	atMost(t, "growth of idle CPU in the second half, % of a core", increase(cpu[soakRounds/2-1:]), 0.2)
 }
 
-// growth returns the rise of the least-squares line from the first sample to the last.
-func growth(samples []float64) float64 {
+// increase returns the rise of the least-squares line from the first sample to the last.
+func increase(samples []float64) float64 {
 	var products, squares float64
 	span := float64(len(samples) - 1)
 	for i, y := range samples {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"peregrine/config"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/base/version"
 	"peregrine/internal/seams/survey"
 	"peregrine/loop"
@@ -208,3 +209,6 @@ func (s Source) LostHubs() []string { return s.Server.LostHubs() }
 
 // JetStream returns the figures of the streams, or nil if JetStream is off.
 func (s Source) JetStream() monitor.JetStream { return s.Server.JetStream() }
+
+// Memory returns the memory budget.
+func (s Source) Memory() *memory.Budget { return s.Server.Memory() }

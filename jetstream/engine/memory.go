@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/store"
 )
 
@@ -41,8 +42,14 @@ const (
 
 // memoryTotals are the footprints of all streams, in bytes. Any goroutine may use them.
 type memoryTotals struct {
-	recent, popular, columns atomic.Int64
+	recent, popular, columns memory.Counter
 	peak                     atomic.Int64 // largest sum since memory last went back to the system
+}
+
+func (t *memoryTotals) attach(b *memory.Budget) {
+	t.recent.Attach(b.Pool(memory.RecentBlocks))
+	t.popular.Attach(b.Pool(memory.ReadCaches))
+	t.columns.Attach(b.Pool(memory.ReadCaches))
 }
 
 func (t *memoryTotals) sum() int64 { return t.recent.Load() + t.popular.Load() + t.columns.Load() }
@@ -56,6 +63,9 @@ type memoryBalancer struct {
 	level  int   // bytes that one stream may have; 0: no limit
 	at     int64 // time of the next tick
 
+	streams, entries memory.Counter // of all streams without their content, and of raft
+	active           memory.Counter // sum of streamMemory.active
+
 	consumers int // at the last countConsumers
 }
 
@@ -63,6 +73,7 @@ type memoryBalancer struct {
 type streamMemory struct {
 	store.Footprint
 	columns int // Columns after the last ShedColumns
+	active  int // see store.Messages.ActiveColumns
 	state   State
 	usedAt  int64 // the last visit of trim that has found a read or a change
 }
@@ -70,6 +81,9 @@ type streamMemory struct {
 // budgets returns the present limits for memoryTotals.
 func (e *Engine) budgets() (recent, popular, columns int64) {
 	free := e.options.Memory()
+	if e.options.Budget != nil { // it has deducted them
+		free += e.options.Budget.Pool(memory.RecentBlocks).Used()
+	}
 	return min(max(free/recentPart, recentMin), recentMax), free / popularPart, free / columnsPart
 }
 
@@ -124,10 +138,16 @@ func (st *StreamAsset) changed() {
 // count replaces the stream's part of the totals.
 func (m *memoryBalancer) count(st *StreamAsset, f store.Footprint) {
 	s := m.shard
-	old := st.memory.Footprint
-	t := &s.engine.memory
-	st.memory.Footprint = f
-	st.unmeasured = 0
+	active := 0
+	if f != (store.Footprint{}) { // a stream that ends has none
+		active = st.Messages.ActiveColumns()
+	}
+	if active != st.memory.active {
+		m.active.Add(int64(active - st.memory.active))
+		st.memory.active = active
+	}
+	old, t := st.memory.Footprint, &s.engine.memory
+	st.memory.Footprint, st.unmeasured = f, 0
 	if f == old {
 		return
 	}
@@ -169,6 +189,7 @@ func (m *memoryBalancer) balance(now int64) {
 		}
 	}
 	m.countConsumers()
+	m.streams.Set(int64(len(m.shard.list)) * streamBytes)
 	tick := now >= m.at
 	if m.recent > 0 {
 		if most := m.allowance(); m.recent > most && (m.level == 0 || m.grown >= most/8 || tick) {

@@ -25,6 +25,7 @@ import (
 func Open(fsys vfs.FS, o Options) (*Engine, *Report, error) {
 	o = o.withDefaults()
 	e := &Engine{fs: fsys, options: o, ring: newKeyring(o), tasks: newQueue()}
+	e.memory.attach(o.Budget)
 	e.options.Log = e.room.begin(&o)
 	for i := range o.Shards {
 		e.shards = append(e.shards, newShard(e, i))

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/base/step"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -73,6 +74,8 @@ type Options struct {
 	// Memory returns the bytes of memory of which the streams in files may use about a
 	// third. Any shard calls it, often. The default is no limit.
 	Memory func() int64
+	// Budget, if set, counts the memory of streams, caches and raft.
+	Budget *memory.Budget
 	// StateChanged gets each change of the State of all streams. Any shard calls it, and it must not block. It may be nil.
 	StateChanged func(by State)
 	// ScrubRate is the number of bytes per second that are read in the background,

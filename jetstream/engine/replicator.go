@@ -120,6 +120,8 @@ func (r *replicator) stepRaft(now int64) (wait time.Duration) {
 	} else {
 		wait = r.Raft.Step(time.Duration(now)) - time.Duration(now)
 	}
+	stats := r.Raft.Stats()
+	r.shard.memory.entries.Set(int64(stats.WindowBytes + stats.OpenBytes))
 	if !r.Raft.Lingering() || r.shard.closing {
 		r.lingersTo = 0
 	}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"peregrine/internal/base/invariant"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/base/park"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -133,6 +134,9 @@ func newShard(e *Engine, index int) *Shard {
 	s.groups.shard, s.reclaimer.shard, s.scrubs.shard, s.forgets.shard = s, s, s, s
 	s.folders.shard, s.saver.shard, s.memory.shard = s, s, s
 	s.damage = damageWatch{shard: s, reported: map[string]int64{}}
+	s.memory.streams.Attach(e.options.Budget.Pool(memory.Streams))
+	s.memory.active.Attach(e.options.Budget.Pool(memory.ReadCaches))
+	s.memory.entries.Attach(e.options.Budget.Pool(memory.Replication))
 	s.divisor = limitDivisor(e.options.Shards, e.options.Memory())
 	return s
 }

@@ -11,6 +11,8 @@ type State struct {
 const (
 	// consumerBytes is about the memory of a consumer that this server does not lead.
 	consumerBytes = 1 << 10
+	// streamBytes is about the memory of a stream with few messages, in all parts of the server.
+	streamBytes = 24 << 10
 	// stateStep is the precision of a stream's State. It keeps most messages from changing the totals.
 	stateStep = 1 << 10
 )

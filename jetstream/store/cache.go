@@ -51,6 +51,14 @@ type popularChunk struct {
 // Footprint returns the present figures. They are zero for a stream in memory.
 func (s *Messages) Footprint() Footprint { return s.cache.footprint() }
 
+// ActiveColumns returns the memory of the index of the block that is being filled. Unlike a Footprint, it cannot be freed.
+func (s *Messages) ActiveColumns() int {
+	if n := len(s.blocks); n > 0 && !s.blocks[n-1].sealed {
+		return s.blocks[n-1].ix.size()
+	}
+	return 0
+}
+
 func (cc *chunkCache) footprint() Footprint {
 	if cc == nil {
 		return Footprint{}

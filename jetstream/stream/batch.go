@@ -5,9 +5,9 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/internal/publish/fastpath"
@@ -49,12 +49,26 @@ func (l *BatchLimits) perStream(own int) int {
 
 // Slots is a limit that all streams of a server share.
 type Slots struct {
-	Most int64
-	used atomic.Int64
+	Most   int64
+	used   memory.Counter
+	budget *memory.Budget
+}
+
+// Within makes the slots bytes of a budget, before their first use. A hard limit may then grant less than Most.
+func (s *Slots) Within(b *memory.Budget) {
+	s.budget = b
+	s.used.Attach(b.Pool(memory.Batches))
 }
 
 func (s *Slots) take(n int64) bool {
-	if s == nil || s.used.Add(n) <= s.Most {
+	if s == nil {
+		return true
+	}
+	most := s.Most
+	if s.budget.Hard() {
+		most = min(most, s.budget.Pool(memory.Batches).Limit())
+	}
+	if s.used.Add(n) <= most {
 		return true
 	}
 	s.used.Add(-n)

@@ -177,7 +177,8 @@ func (n *Nodes) Start() error {
 	log := n.registry.Config.Log
 	if n.listener != nil {
 		log.Noticef("Listening for leafnode connections on %s", net.JoinHostPort(n.o().Host, strconv.Itoa(n.listener.Addr().Port)))
-		gate := descriptors.NewGate(descriptors.Clients, "Leafnode", log.Warnf)
+		gate := descriptors.NewGate(descriptors.Clients, "Leafnode", log.Warnf).Within(n.group.Memory())
+		n.listener.Within(n.group.Memory())
 		err := n.listener.Serve(
 			gate.Guard(func(fd int, peer netip.AddrPort) { n.adopt(fd, peer, nil) }, loop.CloseFD),
 			func(err error, retry time.Duration) {

@@ -52,15 +52,21 @@ var memoryFiles = []string{"memory.max", "memory.high", "memory.limit_in_bytes"}
 func groupMemory(root fs.FS) int64 {
 	limit := int64(NoLimit)
 	for _, dir := range groupDirs(root, "memory") {
-		for _, name := range memoryFiles {
-			text, _ := fs.ReadFile(root, path.Join(dir, name))
-			limit = min(limit, parseLimit(string(text)))
-		}
-		// Version 1 also tells the limit of parents that a container cannot see.
-		stat, _ := fs.ReadFile(root, path.Join(dir, "memory.stat"))
-		for line := range strings.Lines(string(stat)) {
-			if text, ok := strings.CutPrefix(line, "hierarchical_memory_limit "); ok {
-				limit = min(limit, parseLimit(text))
+		limit = min(limit, limitOf(root, dir))
+	}
+	return limit
+}
+
+// limitOf returns the limit of one control group. Without swap, a process above memory.high stands still, so that is a limit too.
+func limitOf(root fs.FS, dir string) int64 {
+	limit := int64(NoLimit)
+	for _, name := range memoryFiles {
+		text, err := fs.ReadFile(root, path.Join(dir, name))
+		limit = min(limit, parseLimit(string(text)))
+		if err == nil && name == "memory.limit_in_bytes" {
+			// Version 1 also tells the limit of parents that a container cannot see.
+			if n := readStat(root, dir)["hierarchical_memory_limit"]; n > 0 && n < NoLimit/2 {
+				limit = min(limit, n)
 			}
 		}
 	}

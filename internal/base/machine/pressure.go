@@ -1,15 +1,16 @@
 package machine
 
 import (
-	"runtime/debug"
 	"sync/atomic"
 	"time"
 )
 
-// NearlyFull is set while the process is about to exceed the memory of its container, so that publishers wait. Each queue has a limit
-// of its own, but overload can fill all of them at once, and the garbage collector then lets the heap pass its limit. Only
-// WatchMemory sets it, and for a few seconds at a time at most.
+// NearlyFull is set while the process is about to exceed the memory of its container, so that publishers wait. It is the fuse behind
+// the memory budget, which does not own the allocator. Only WatchMemory sets it, and for a few seconds at a time at most.
 var NearlyFull atomic.Bool
+
+// EmergencyPauses counts how often NearlyFull was set.
+var EmergencyPauses atomic.Int64
 
 const (
 	// After a collection near the limit, the memory is read every pressureLook for pressureLooks times.
@@ -21,35 +22,13 @@ const (
 	pressureWarnEvery = time.Minute
 )
 
-// WatchMemory keeps NearlyFull current until stop is closed, and calls warn when it sets it. Far from the limit it only wakes up
-// after a collection, and outside of a container never.
-func WatchMemory(stop <-chan struct{}, warn func(private, container int64)) {
-	container := ContainerMemory()
-	if container == NoLimit {
-		return
-	}
-	var warned time.Time
-	p := pressure{
-		collected: nextCollection, full: &NearlyFull, container: container, private: Private, release: debug.FreeOSMemory,
-		heapLimit: func() int64 { return debug.SetMemoryLimit(-1) },
-		warn: func(private int64) {
-			if time.Since(warned) >= pressureWarnEvery {
-				warned = time.Now()
-				warn(private, container)
-			}
-		},
-	}
-	p.run(stop)
-}
-
 // pressure has what WatchMemory needs of the process, and its state. Sizes are in bytes.
 type pressure struct {
-	collected          func() <-chan struct{}
-	full               *atomic.Bool
-	container          int64
-	private, heapLimit func() int64
-	warn               func(private int64)
-	release            func() // returns garbage to the system
+	collected                     func() <-chan struct{}
+	full                          *atomic.Bool
+	private, heapLimit, container func() int64
+	warn                          func(private int64)
+	release                       func() // returns garbage to the system
 
 	settled int64 // the least private memory since waiting has not helped; 0: it always has
 	waited  int   // looks since full was set
@@ -88,7 +67,8 @@ func (p *pressure) look() (near bool) {
 		p.settled = private
 	}
 	usual := max(p.heapLimit(), p.settled)
-	full := usual < p.container && private > usual+(p.container-usual)/4
+	container := p.container()
+	full := usual < container && private > usual+(container-usual)/4
 	p.waited++
 	if !full {
 		p.waited = 0

@@ -16,10 +16,11 @@ func TestPressure(t *testing.T) {
 		var limit atomic.Int64
 		limit.Store(90)
 		p := &pressure{
-			collected: func() <-chan struct{} { return collected }, full: &full, container: 130, heapLimit: limit.Load,
-			private: func() int64 { looks.Add(1); return private.Load() },
-			warn:    func(int64) { warnings.Add(1) },
-			release: func() { releases.Add(1) },
+			collected: func() <-chan struct{} { return collected }, full: &full, heapLimit: limit.Load,
+			container: func() int64 { return 130 },
+			private:   func() int64 { looks.Add(1); return private.Load() },
+			warn:      func(int64) { warnings.Add(1) },
+			release:   func() { releases.Add(1) },
 		}
 		go p.run(stop)
 		f := func(bytes int64, collect bool, d time.Duration, want bool) (looked int64) {

@@ -57,6 +57,7 @@ type API struct {
 	healthy func() bool
 	server  *http.Server
 	conns   connections
+	memory  reservations
 	callers callers
 	changes recentChanges
 	leaving atomic.Bool

@@ -16,9 +16,8 @@ import (
 
 // Limits of one caller.
 const (
-	largeBodiesMax = 16
-	batchBytesMax  = 32 << 20
-	inboxesMax     = 16
+	batchBytesMax = 32 << 20
+	inboxesMax    = 16
 	// batchTimeout is the time after which a session that the server does not read is given up.
 	batchTimeout = 30 * time.Second
 )
@@ -28,7 +27,6 @@ const (
 type caller struct {
 	*pipe // set before lease.ready is closed
 	lease
-	largeBodies chan struct{}
 	ended       atomic.Bool
 	wake        chan struct{} // for the writer
 	subscribing sync.Mutex    // held while an inbox is added
@@ -57,7 +55,7 @@ type answer struct {
 
 func newCaller() *caller {
 	return &caller{
-		largeBodies: make(chan struct{}, largeBodiesMax), wake: make(chan struct{}, 1),
+		wake:    make(chan struct{}, 1),
 		inboxes: make(map[string]string), answers: make(map[string]chan answer),
 	}
 }

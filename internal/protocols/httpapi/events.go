@@ -55,7 +55,11 @@ func (x *exchange) openStreaming(cookies Cookies) (*streaming, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &streaming{exchange: x, pipe: p, reader: x.ctx, detach: context.AfterFunc(x.ctx, p.interrupt)}, nil
+	s := &streaming{exchange: x, pipe: p, reader: x.ctx, detach: context.AfterFunc(x.ctx, p.interrupt)}
+	if x.api.memory.budget.Hard() {
+		p.reserve = s.reserveEvent
+	}
+	return s, nil
 }
 
 // headOnly reports whether the client wants only the status and the headers.

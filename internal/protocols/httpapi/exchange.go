@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -11,6 +10,8 @@ import (
 	"os"
 	"strconv"
 	"time"
+
+	"peregrine/internal/base/memory"
 )
 
 // exchange is one request with its response.
@@ -22,8 +23,8 @@ type exchange struct {
 	settings Settings
 	query    url.Values
 
-	caller   *caller       // nil before the login of a short exchange
-	slots    chan struct{} // has given a place for a large body; nil: none
+	caller   *caller // nil before the login of a short exchange
+	reserved reservation
 	bodyRead bool
 }
 
@@ -76,6 +77,14 @@ func (x *exchange) setType(contentType string) {
 
 // respond sends a whole response. An error means that the client has gone, and needs no handling.
 func (x *exchange) respond(code int, contentType string, body []byte) {
+	if size := int64(len(body)); size > smallBody {
+		pool := x.api.memory.budget.Pool(memory.HTTPResponses)
+		if !pool.Reserve(size) {
+			x.fail(errResponseMemory)
+			return
+		}
+		defer pool.Add(-size)
+	}
 	x.setType(contentType)
 	x.w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	_ = http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(max(x.settings.WriteDeadline, bodyTimeout)))
@@ -165,9 +174,7 @@ func (x *exchange) openPipe(cookies Cookies) (*pipe, error) {
 }
 
 func (x *exchange) release() {
-	if x.slots != nil {
-		<-x.slots
-	}
+	x.reserved.release()
 	if x.caller != nil {
 		x.api.callers.release(x.caller)
 	}
@@ -197,9 +204,6 @@ func (x *exchange) checkLength(subjects ...string) error {
 	return nil
 }
 
-// smallBody is the size in bytes up to which a body needs none of a caller's places.
-const smallBody = 64 << 10
-
 var errSlowBody = failf(http.StatusRequestTimeout, "the body has not arrived within %v", bodyTimeout)
 
 // readMessage logs in, and returns the message of the request without its subjects (I1).
@@ -221,15 +225,20 @@ func (x *exchange) readMessage() (m message, err error) {
 	if max(size, 0) > room {
 		return m, tooLarge(limit)
 	}
-	if 0 <= size && size <= smallBody {
+	most := size
+	if size < 0 {
+		most = room
+	}
+	if err := x.reserveBody(most); err != nil {
+		return m, err
+	}
+	if 0 <= size && size <= readMax {
 		m.data = make([]byte, size)
 		_, err = io.ReadFull(x.r.Body, m.data)
 	} else {
-		m.data, err = x.readLarge(room + 1)
+		m.data, err = io.ReadAll(io.LimitReader(x.r.Body, room+1)) // memory grows with the bytes that arrive
 	}
-	switch _, refused := errors.AsType[*failure](err); {
-	case refused:
-		return m, err
+	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return m, errSlowBody
 	case err != nil:
@@ -246,19 +255,4 @@ const payloadMax = 1<<31 - 1
 
 func tooLarge(limit int) error {
 	return failf(http.StatusRequestEntityTooLarge, "headers and body together exceed max_payload of %d bytes", limit)
-}
-
-// readLarge reads at most limit bytes. Memory grows with the bytes that arrive, and a caller has only a few such bodies at a time.
-func (x *exchange) readLarge(limit int64) ([]byte, error) {
-	select {
-	case x.caller.largeBodies <- struct{}{}:
-		x.slots = x.caller.largeBodies
-	case <-x.ctx.Done():
-		return nil, x.ctx.Err()
-	case <-time.After(bodyTimeout / 3):
-		return nil, failf(http.StatusTooManyRequests, "this client sends more than %d large bodies at a time", largeBodiesMax)
-	}
-	var body bytes.Buffer
-	_, err := body.ReadFrom(io.LimitReader(x.r.Body, limit))
-	return body.Bytes(), err
 }

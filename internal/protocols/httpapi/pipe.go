@@ -43,6 +43,8 @@ type pipe struct {
 	frame  codec.Frame
 	buf    []byte // received bytes
 	parsed int    // of buf
+	// reserve, if set, gets each new size of buf first. The buffer then exceeds smallBody only for a larger frame.
+	reserve func(size int) error
 }
 
 // A read buffer grows while reads fill it.
@@ -117,10 +119,21 @@ func (p *pipe) fill() error {
 	if len(p.buf) == size {
 		size = min(4*size, readMax)
 	}
+	if p.reserve != nil {
+		size = min(size, smallBody)
+	}
 	if size = max(size, p.parser.Need()); size <= len(rest) {
 		size = 2 * len(rest)
 	}
 	if size != cap(p.buf) {
+		if p.reserve != nil {
+			rest = bytes.Clone(rest)
+			p.buf, p.parsed = rest, 0
+			p.frame = codec.Frame{} // nothing keeps the old buffer during a wait
+			if err := p.reserve(size); err != nil {
+				return err
+			}
+		}
 		p.buf = append(make([]byte, 0, size), rest...)
 	} else if p.parsed > 0 {
 		p.buf = p.buf[:copy(p.buf, rest)]

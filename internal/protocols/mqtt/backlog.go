@@ -26,8 +26,6 @@ type backlog struct {
 }
 
 const (
-	// backlogBytesMax bounds the backlogs of a server. The buffer of its socket bounds each one.
-	backlogBytesMax = 128 << 20
 	// advanceMax is how far the states may run ahead of the rate. The budget keeps that debt, so further takeovers gain nothing.
 	advanceMax = 10 * time.Second
 	// backlogPackets bounds the packets of one step.
@@ -51,7 +49,7 @@ func yield(c *Conn, reason string) {
 // collect copies input.
 func (b *backlog) collect(input []byte) {
 	total := &b.conn.service.backlogBytes
-	b.full = b.full || total.Load()+int64(len(input)) > backlogBytesMax
+	b.full = b.full || total.Load()+int64(len(input)) > 4*b.conn.service.Share()
 	if b.full {
 		b.lost += len(input)
 		return
@@ -109,7 +107,7 @@ func (b *backlog) step() {
 			b.leave()
 		}
 		if len(b.packets) == 0 || n == backlogPackets || (b.left && pause > 0) ||
-			c.cost.Load() > connCostMax || c.runner.cost.Load() >= accountCostMax {
+			c.cost.Load() > connCostMax || c.runner.cost.Load() >= c.service.Share() {
 			break
 		}
 		b.handleNext()

@@ -241,7 +241,7 @@ func isClient(o *delivery.Origin) bool { return o != nil && o.Owner == nil }
 // admits reports whether the runner takes a message. A client is held instead of losing one. A link is not, because the answers of
 // JetStream may come over the same link.
 func (r *runner) admits(from *delivery.Origin) bool {
-	if isClient(from) || r.cost.Load() <= 2*accountCostMax {
+	if isClient(from) || !r.overflows() {
 		return true
 	}
 	if n := r.dropped.Add(1); n&(n-1) == 0 {

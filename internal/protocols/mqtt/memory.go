@@ -1,6 +1,11 @@
 package mqtt
 
-import "sync/atomic"
+import (
+	"math"
+	"sync/atomic"
+
+	"peregrine/internal/protocols/mqtt/broker"
+)
 
 // sessionMemory counts the memory of the sessions of all accounts. Any goroutine may use it.
 type sessionMemory struct {
@@ -22,3 +27,21 @@ func (m *sessionMemory) update(counted *int, bytes int) {
 
 // full tells the server the present count, and reports whether stored sessions must not grow.
 func (m *sessionMemory) full() bool { return m.keep != nil && m.keep(m.bytes.Load()) }
+
+// free returns the free memory under a hard limit. Another limit is no reason to drop a message.
+func (s *Service) free() int64 {
+	if b := s.Hub.Memory(); b.Hard() {
+		return b.Free()
+	}
+	return math.MaxInt64
+}
+
+const accountShareMin = 256 << 10
+
+// Share returns the bytes that each queue of an account may have at present. It falls while any queue of the server grows.
+func (s *Service) Share() int64 { return min(max(s.free()/16, accountShareMin), broker.ShareMax) }
+
+// overflows reports whether the runner has no memory for messages whose senders cannot wait.
+func (r *runner) overflows() bool {
+	return r.cost.Load() > min(max(r.service.free(), 4<<20), 2*broker.ShareMax)
+}

@@ -178,7 +178,7 @@ func (p *publication) entryOf(m *delivery.Message) (*delivery.Account, []arrival
 // postImported passes the message of another account to the broker. While the exporter waits for it, the exporter's own limit
 // bounds such messages.
 func (r *runner) postImported(j *broker.Job) {
-	if r.lagging.Load() && r.cost.Load() > 2*accountCostMax {
+	if r.lagging.Load() && r.overflows() {
 		j.Share.Settle(receipt.Failed, "too many messages wait for JetStream")
 		return
 	}

@@ -7,6 +7,7 @@ import (
 
 	"peregrine/codec/mqtt"
 	"peregrine/delivery"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/protocols/mqtt/message"
 	"peregrine/loop"
@@ -27,12 +28,13 @@ type runner struct {
 	restricted   atomic.Bool // see broker.Broker.Restricted
 	lagging      atomic.Bool // an exporter does not wait for the sessions, see receipts
 	sessions     atomic.Int64
-	cost         atomic.Int64 // of the unfinished events
-	work         atomic.Int64 // events and wills that wait, plus 1 if the broker is not idle
-	retired      atomic.Bool  // the account is gone, so timers run only for unfinished events
-	dropped      atomic.Int64 // messages of other servers
-	retaining    atomic.Int64 // unfinished messages with RETAIN
-	readDeadline atomic.Int64 // see broker.Broker.ReadDeadline
+	cost         memory.Counter // of the unfinished events
+	queued       memory.Counter // see broker.Broker.QueuedBytes
+	work         atomic.Int64   // events and wills that wait, plus 1 if the broker is not idle
+	retired      atomic.Bool    // the account is gone, so timers run only for unfinished events
+	dropped      atomic.Int64   // messages of other servers
+	retaining    atomic.Int64   // unfinished messages with RETAIN
+	readDeadline atomic.Int64   // see broker.Broker.ReadDeadline
 	queues       atomic.Pointer[broker.Queues]
 
 	// arriving has the jobs that the publication of each loop is about to post. Each loop owns its element.
@@ -90,17 +92,16 @@ type event struct {
 
 // The cost of an event is its memory in bytes until it is finished.
 const (
-	jobCost        = 512 // without the message
-	ackCost        = 64
-	connCostMax    = 2 << 20
-	accountCostMax = 32 << 20
+	jobCost     = 512 // without the message
+	ackCost     = 64
+	connCostMax = 2 << 20
 )
 
 func newRunner(s *Service, acc *delivery.Account) *runner {
 	r := &runner{service: s, account: acc, d: s.Hub.Home(acc)}
-	r.stepper = r.step
-	r.ringer = r.ring
-	r.output.origin.Account = acc
+	r.stepper, r.ringer, r.output.origin.Account = r.step, r.ring, acc
+	r.cost.Attach(s.Hub.Memory().Pool(memory.MQTT))
+	r.queued.Attach(s.Hub.Memory().Pool(memory.MQTT))
 	r.settings.Store(s.Settings(acc))
 	r.mark.Store(new(string))
 	r.imports.Store(new(broker.Imports))
@@ -138,7 +139,7 @@ func (r *runner) unlockAndRing() {
 
 // throttle stops reading a publisher while the account has too much unfinished work. It runs on the publisher's loop.
 func (r *runner) throttle(o *delivery.Origin) {
-	if r.cost.Load() < accountCostMax || o.Held() {
+	if cost := r.cost.Load(); cost < accountShareMin || cost < r.service.Share() || o.Held() {
 		return
 	}
 	o.Hold()
@@ -172,12 +173,13 @@ func (r *runner) step() {
 	r.flush()
 	r.spare = answers.emptied()
 	r.report(handled)
+	r.queued.Set(int64(b.QueuedBytes()))
 	r.releaseHeld()
 	r.schedule(next, left && !b.Waits())
 }
 
 func (r *runner) releaseHeld() {
-	if r.cost.Load() >= accountCostMax/2 {
+	if r.cost.Load() >= r.service.Share()/2 {
 		return
 	}
 	r.mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"peregrine/codec/mqtt"
 	"peregrine/delivery"
 	"peregrine/internal/base/logging"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/protocols/mqtt/message"
 	"peregrine/internal/seams/survey"
@@ -53,7 +54,7 @@ type Service struct {
 	unstored atomic.Int64 // see lossReport
 	lastLoss atomic.Pointer[lastLoss]
 
-	backlogBytes atomic.Int64 // see backlogBytesMax
+	backlogBytes memory.Counter // of all backlogs; the buffer of its socket bounds each one
 	memory       sessionMemory
 
 	mu      sync.Mutex // guards the rest
@@ -81,6 +82,7 @@ func unixMillis() int64 { return time.Now().UnixMilli() }
 // New returns a service without connections.
 func New(c Config) *Service {
 	s := &Service{Config: c, started: time.Now(), runners: make(map[*delivery.Account]*runner)}
+	s.backlogBytes.Attach(c.Hub.Memory().Pool(memory.MQTT))
 	s.memory.keep = c.KeepSessions
 	for _, d := range c.Hub.Dispatchers() {
 		own := &scratch{encoder: message.Encoder{Clock: unixMillis}}

@@ -3,6 +3,8 @@ package survey
 import (
 	"net/netip"
 	"time"
+
+	"peregrine/internal/base/memory"
 )
 
 // Server has the figures that are available without an answer of a loop or a shard. The
@@ -23,6 +25,7 @@ type Server struct {
 	CPUTime     time.Duration `json:"cpu_time"`     // 0 if the system does not tell
 	Memory      int64         `json:"memory"`       // resident bytes
 	MemoryLimit int64         `json:"memory_limit"` // 0: none
+	Budget      Budget        `json:"budget"`
 
 	Connections    int64  `json:"connections"`
 	ConnectionsMax int64  `json:"connections_max"` // 0 or less: no limit
@@ -50,6 +53,15 @@ type Server struct {
 	LostHubs     []string      `json:"-"` // described for people
 	LostGateways []string      `json:"-"` // configured clusters without an outbound link
 	Certificates []Certificate `json:"-"`
+}
+
+// Budget describes the memory budget, in bytes.
+type Budget struct {
+	Size int64          `json:"size"`
+	Uses []memory.Usage `json:"uses"`
+	// LiveHeap is from the last garbage collection, like the use "unaccounted". An embedded server has 0 for both.
+	LiveHeap int64 `json:"live_heap"`
+	Pauses   int64 `json:"pauses"` // see machine.NearlyFull
 }
 
 // Doors has the figures of the HTTP API, of OpenID Connect tokens, of limits of rate and of certificates.

@@ -151,6 +151,9 @@ func (w *world) run() {
 		w.rest()
 	}
 	for _, n := range w.nodes {
+		n.CheckReservations()
+	}
+	for _, n := range w.nodes {
 		n.End(node.PowerCut)
 	}
 	w.heal()

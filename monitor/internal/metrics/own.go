@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/survey"
 	"peregrine/monitor/internal/sample"
 )
@@ -27,6 +28,12 @@ var serverMetrics = group[*survey.Server]{
 		gauge("peregrine_memory_limit_bytes", "Memory limit of the process. Absent without a limit.", func(s *survey.Server) float64 {
 			return when(s.MemoryLimit > 0, float64(s.MemoryLimit))
 		}),
+		gauge("peregrine_memory_budget_bytes", "Size of the memory budget, without the class kernel.",
+			func(s *survey.Server) float64 { return float64(s.Budget.Size) }),
+		gauge("peregrine_memory_live_heap_bytes", "Live heap at the last garbage collection. The class unaccounted is a part of it.",
+			func(s *survey.Server) float64 { return float64(s.Budget.LiveHeap) }),
+		counter("peregrine_memory_emergency_pauses_total", "Pauses of all publishers because the container was nearly full.",
+			func(s *survey.Server) float64 { return float64(s.Budget.Pauses) }),
 		gauge("peregrine_mqtt_sessions", "MQTT sessions of this server, with or without a connection. Absent without MQTT.",
 			func(s *survey.Server) float64 { return when(s.MQTT, float64(s.MQTTSessions)) }),
 		gauge("peregrine_mqtt_longest_queue_messages", "Messages in the longest queue of an MQTT session, from 1,000 on. Absent without MQTT.",
@@ -43,6 +50,19 @@ var serverMetrics = group[*survey.Server]{
 			func(s *survey.Server) float64 { return float64(len(s.LostGateways)) }),
 		gauge("peregrine_lost_hubs", "Remotes of this leaf node that are not connected.",
 			func(s *survey.Server) float64 { return float64(len(s.LostHubs)) }),
+	},
+}
+
+var memoryMetrics = group[memory.Usage]{
+	title:  "Each use of memory",
+	labels: []string{"class", "use"},
+	rows: func(s *scrape, add func(memory.Usage, ...string)) {
+		for _, u := range s.server.Budget.Uses {
+			add(u, string(u.Class), u.Use)
+		}
+	},
+	metrics: []metric[memory.Usage]{
+		gauge("peregrine_memory_used_bytes", "Memory that is used or reserved.", func(u memory.Usage) float64 { return float64(u.Bytes) }),
 	},
 }
 

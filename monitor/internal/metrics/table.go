@@ -8,7 +8,8 @@ import (
 
 // table lists all metrics, in the order of the documentation.
 var table = []section{
-	&serverMetrics, &infoMetrics, &certificateMetrics, &certificateFileMetrics, &credentialFileMetrics, &doorMetrics, &responseMetrics,
+	&serverMetrics, &memoryMetrics,
+	&infoMetrics, &certificateMetrics, &certificateFileMetrics, &credentialFileMetrics, &doorMetrics, &responseMetrics,
 	&issuerMetrics, &slowedMetrics,
 	&loopMetrics, &shardMetrics, &routeMetrics, &networkMetrics,
 	&storageMetrics, &backupMetrics, &memberMetrics, &groupMetrics, &replicaMetrics, &surveyMetrics, &leftOutMetrics,

@@ -10,12 +10,14 @@ import (
 
 	"peregrine/internal/base/logging"
 	"peregrine/internal/base/machine/descriptors"
+	"peregrine/internal/base/memory"
 	"peregrine/loop"
 )
 
 // Socket is the TCP port of a listener. Until Listen succeeds, the other methods do nothing. Any goroutine may use it.
 type Socket struct {
-	bound atomic.Pointer[loop.Listener]
+	bound  atomic.Pointer[loop.Listener]
+	memory atomic.Pointer[memory.Budget]
 }
 
 // AcceptLog describes the log lines for errors of accept. Their texts are nats-server's and differ by listener.
@@ -26,9 +28,11 @@ type AcceptLog struct {
 }
 
 // Listen binds the port; 0 is any free one.
-func (s *Socket) Listen(host string, port int) error {
+func (s *Socket) Listen(host string, port int, b *memory.Budget) error {
 	ln, err := loop.Listen(net.JoinHostPort(host, strconv.Itoa(port)))
 	if err == nil {
+		ln.Within(b)
+		s.memory.Store(b)
 		s.bound.Store(ln)
 	}
 	return err
@@ -52,7 +56,7 @@ func (s *Socket) Accept(l AcceptLog, adopt func(fd int, peer netip.AddrPort)) er
 		return nil
 	}
 	ln.Helpers = min(runtime.GOMAXPROCS(0)/processorsEach, helpersMax)
-	gate := descriptors.NewGate(descriptors.Clients, l.Clients, l.Log.Warnf)
+	gate := descriptors.NewGate(descriptors.Clients, l.Clients, l.Log.Warnf).Within(s.memory.Load())
 	return ln.Serve(gate.Guard(adopt, loop.CloseFD), func(err error, retry time.Duration) {
 		if retry == 0 {
 			l.Log.Fatalf("%s: %v", l.Fatal, err)

@@ -38,7 +38,7 @@ func (l *Listener) Open() error {
 	if o == nil {
 		return nil
 	}
-	if err := l.Listen(o.Host, max(o.Port, 0)); err != nil {
+	if err := l.Listen(o.Host, max(o.Port, 0), l.config.Hub.Memory()); err != nil {
 		return fmt.Errorf("Unable to listen for MQTT connections: %w", err) //nolint:staticcheck // the text is the reference's
 	}
 	l.service.Store(mqtt.New(mqtt.Config{
@@ -61,6 +61,7 @@ func (l *Listener) Open() error {
 func (l *Listener) settings(a *delivery.Account) *broker.Settings {
 	s := l.config.settings(a)
 	s.Full = l.service.Load().Full
+	s.Share = l.service.Load().Share
 	return s
 }
 

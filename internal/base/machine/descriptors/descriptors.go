@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"peregrine/internal/base/memory"
 )
 
 // A Use is a purpose of descriptors. Its value is the number of eighths of the reserve that it leaves to others.
@@ -35,6 +37,7 @@ type Gate struct {
 	use   Use
 	name  string
 	warnf func(format string, args ...any)
+	state *memory.Pool
 
 	mu       sync.Mutex // guards the rest
 	refused  int
@@ -46,10 +49,17 @@ func NewGate(u Use, name string, warnf func(format string, args ...any)) *Gate {
 	return &Gate{use: u, name: name, warnf: warnf}
 }
 
+// Within makes g also refuse the connections for which b has no memory, and returns g.
+func (g *Gate) Within(b *memory.Budget) *Gate {
+	g.state = b.Pool(memory.Connections)
+	return g
+}
+
 // Admits reports whether a new connection may stay. Otherwise the caller must close it at once, because a burst of connections
 // that wait for an error message would take the reserve.
 func (g *Gate) Admits(fd int) bool {
-	if g.use.Allows(fd) {
+	fits := g.state.Admits(0)
+	if fits && g.use.Allows(fd) {
 		return true
 	}
 	g.mu.Lock()
@@ -57,6 +67,11 @@ func (g *Gate) Admits(fd int) bool {
 	g.refused++
 	if time.Since(g.warnedAt) >= warnEvery {
 		g.warnedAt = time.Now()
+		if !fits {
+			g.warnf("%s connections are refused, %d so far: the server has no memory for more (see docs/operations.md#memory-is-full)",
+				g.name, g.refused)
+			return false
+		}
 		n := limit()
 		g.warnf("%s connections are refused, %d so far: %d of %d file descriptors are in use, and the server needs the rest "+
 			"(see docs/operations.md#a-limit-is-reached)", g.name, g.refused, g.use.end(n), n)

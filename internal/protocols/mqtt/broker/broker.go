@@ -71,6 +71,8 @@ type Settings struct {
 	StoresTopics func() bool
 	// Full reports whether the server lacks the memory for a new stored session. nil: it never does.
 	Full func() bool
+	// Share returns the bytes that each queue of the account may have. nil: ShareMax.
+	Share func() int64
 }
 
 // Time is the time of a step.

@@ -52,3 +52,16 @@ func (b *Broker) Bytes() int { return b.bytes }
 
 // NoMemory is the reason for refusing a new stored session, or a new filter of one.
 const NoMemory = "the server has no memory for more MQTT sessions and their filters"
+
+// ShareMax is the largest result of Settings.Share.
+const ShareMax = 32 << 20
+
+func (e *env) share() int {
+	if e.settings.Share == nil {
+		return ShareMax
+	}
+	return int(e.settings.Share())
+}
+
+// QueuedBytes returns the memory of the messages that wait for sessions that are not stored.
+func (b *Broker) QueuedBytes() int { return b.memory.bytes }

@@ -12,8 +12,6 @@ import (
 )
 
 const (
-	// writingMax bounds the bytes of writes without an answer. Above it, the broker takes no messages.
-	writingMax = 16 << 20
 	// A message goes to its sessions in chunks of chunkEntries entries or chunkBytes bytes. A chunk fits into an atomic batch.
 	chunkEntries = 900
 	chunkBytes   = 8 << 20
@@ -144,7 +142,8 @@ func (b *Broker) Proceed() bool {
 // Waits reports whether the broker needs answers of JetStream before it can proceed.
 func (b *Broker) Waits() bool { return b.requests.full() || b.directory.awaited }
 
-func (rq *requests) full() bool { return rq.writing >= writingMax }
+// full reports whether so many bytes are written without an answer that the broker takes no messages.
+func (rq *requests) full() bool { return rq.writing >= rq.share()/2 }
 
 func (fan *fanOut) sendChunk() {
 	j := fan.job
@@ -211,19 +210,16 @@ func (a *atomicBatch) appendLines(header []byte) []byte {
 	return codec.AppendHeaderLine(header, "Nats-Batch-Sequence", strconv.Itoa(a.count))
 }
 
-// A session that is not stored keeps its queue in memory, up to these numbers of bytes for the session and for the account.
+// A session that is not stored keeps its queue in memory, up to so many bytes, and to Settings.Share for the account.
 // The session is stored when it would exceed one.
-const (
-	sessionMemoryMax = 4 << 20
-	accountMemoryMax = 32 << 20
-)
+const sessionMemoryMax = 4 << 20
 
 // enqueue adds e to the queue of s.
 func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 	j := e.job
 	if !s.stored {
 		f := s.inflight
-		if f.memoryBytes < sessionMemoryMax && b.memory.bytes < accountMemoryMax {
+		if f.memoryBytes < sessionMemoryMax && b.memory.bytes < b.share() {
 			b.memory.hold(f, j)
 			e.duringScan = s.live != nil
 			f.memory = append(f.memory, *e)

@@ -82,7 +82,7 @@ type slot struct {
 	round   uint64
 }
 
-// slotsMax is more than the requests that writingMax and the connections of a server can cause.
+// slotsMax is more than the requests that ShareMax and the connections of a server can cause.
 const slotsMax = 1 << 24
 
 func (rq *requests) deadline() int64 {

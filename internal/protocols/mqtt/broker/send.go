@@ -69,7 +69,7 @@ func (sd *sender) room(s *session, fresh bool) int {
 }
 
 func (sd *sender) congested(s *session) bool {
-	if s.conn.Peer.Backlog() < backlogMax {
+	if s.conn.Peer.Backlog() < min(backlogMax, sd.share()/16) {
 		return false
 	}
 	sd.scheduler.wakeIn(s, backlogDelay)

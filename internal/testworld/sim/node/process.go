@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"peregrine/internal/base/machine"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/drive"
 	"peregrine/internal/seams/peers"
 	"peregrine/internal/testworld/sim/virtual"
@@ -18,6 +20,7 @@ import (
 type process struct {
 	*core
 	node      *Node
+	memory    *memory.Budget
 	actors    *virtual.Process
 	fs        vfs.FS
 	lanes     *lanes
@@ -64,6 +67,8 @@ func (p *process) main() {
 	defer p.exit()
 	o := n.settings.options(n.name)
 	o.Backup = n.settings.Place.backupOf(p)
+	p.memory = memory.New(machine.HeapFor(o.MemoryLimit), false)
+	p.memory.Exact = true
 	js, err := jetstream.Open(o, p, p)
 	if err != nil && strings.Contains(err.Error(), "accept-outdated") && !p.dead { // the operator accepts the directory
 		if err = vfs.WriteFile(n.disk.mem, "accept-outdated", nil); err == nil {

@@ -54,6 +54,9 @@ func Run(s *virtual.Scheduler, settings node.Settings, plants node.Plants) {
 		n.Limit(node.Scarcity{})
 	}
 	for _, n := range c.nodes {
+		n.CheckReservations()
+	}
+	for _, n := range c.nodes {
 		n.ShutDown()
 	}
 }

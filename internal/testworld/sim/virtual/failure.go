@@ -31,6 +31,7 @@ const (
 	Slow      Check = "a recovery takes longer than its backlog explains"
 	Deposed   Check = "overload causes an election"
 	Unbounded Check = "state outgrows its memory"
+	Leaked    Check = "a reservation of memory does not return"
 	Endless   Check = "a step does not end"
 	Restless  Check = "an actor does not come to rest"
 	Panic     Check = "panic"

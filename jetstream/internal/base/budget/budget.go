@@ -4,6 +4,8 @@ import (
 	"math/bits"
 	"sync"
 	"sync/atomic"
+
+	"peregrine/internal/base/memory"
 )
 
 // Budget holds the limits that follow from the free memory. All sizes are in bytes.
@@ -11,13 +13,13 @@ type Budget struct {
 	shards int64
 	wake   func()
 
-	heap    atomic.Int64  // memory that the Go runtime may use
-	held    atomic.Int64  // memory of streams in memory
-	kept    atomic.Int64  // sum of the state
+	tree   *memory.Budget
+	detach func()
+
 	refused atomic.Uint32 // Status.Refused
 	readers atomic.Int64  // number of store.Readers that consumers have
 
-	mu      sync.Mutex // guards status and changed, and changes of share, kept and refused
+	mu      sync.Mutex // guards status and changed, and changes of share and refused
 	status  Status
 	changed func(Status) // may be nil
 	share   atomic.Int64 // a shard's share of a 32nd of the free memory, as a power of two
@@ -25,20 +27,50 @@ type Budget struct {
 
 // New returns the budget for a heap of that size. wake makes all shards run a turn.
 func New(heap int64, shards int, wake func()) *Budget {
-	b := &Budget{shards: int64(shards), wake: wake}
-	b.Resize(heap)
+	return Within(memory.New(heap, false), shards, wake)
+}
+
+// Within is New for a part of a server's budget.
+func Within(tree *memory.Budget, shards int, wake func()) *Budget {
+	b := &Budget{tree: tree, shards: int64(shards), wake: wake}
+	b.empty()
+	b.Pool(memory.Fixed).Add(b.shards * shardBytes)
+	b.detach = tree.Watch(b.divide)
+	b.divide()
 	return b
 }
 
-// Resize applies a new size of the heap.
-func (b *Budget) Resize(heap int64) {
-	b.heap.Store(heap)
-	b.divide()
+// shardBytes is about the memory of the buffers of a busy shard.
+const shardBytes = 1 << 20
+
+// Close returns all memory of JetStream to the server, which may run on.
+func (b *Budget) Close() {
+	b.detach()
+	b.Pool(memory.Fixed).Add(-b.shards * shardBytes)
+	b.empty()
 }
+
+func (b *Budget) empty() {
+	for _, u := range [...]memory.Use{
+		memory.Replication, memory.Streams, memory.StreamState, memory.MemoryStreams, memory.Publishes, memory.Batches,
+		memory.Deliveries, memory.RecentBlocks, memory.ReadCaches, memory.Repairs, memory.HeldCopies, memory.PullCopies,
+	} {
+		b.Pool(u).Set(0)
+	}
+}
+
+// Tree returns the budget of the server.
+func (b *Budget) Tree() *memory.Budget { return b.tree }
+
+// Pool returns a pool of that budget.
+func (b *Budget) Pool(u memory.Use) *memory.Pool { return b.tree.Pool(u) }
+
+// Resize applies a new size of the heap.
+func (b *Budget) Resize(heap int64) { b.tree.Resize(heap, b.tree.Hard()) }
 
 // Hold adds to the memory of the streams in memory.
 func (b *Budget) Hold(bytes int64) {
-	b.held.Add(bytes)
+	b.Pool(memory.MemoryStreams).Add(bytes)
 	b.divide()
 }
 
@@ -58,12 +90,30 @@ func (b *Budget) review() {
 	}
 }
 
-// Free returns the memory that streams in memory and the state leave.
-func (b *Budget) Free() int64 { return max(b.heap.Load()-b.held.Load()-b.kept.Load(), 0) }
+// Free returns the memory that nobody uses at present.
+func (b *Budget) Free() int64 { return b.tree.Free() }
+
+// Left returns the memory that streams in memory and the state leave.
+func (b *Budget) Left() int64 {
+	state, _ := b.tree.State()
+	return max(b.tree.Heap()-b.Pool(memory.MemoryStreams).Used()-state, 0)
+}
+
+// needed returns the memory that the rest of the server needs.
+func (b *Budget) needed() int64 { return min(max(b.tree.Heap()/8, 24<<20), b.tree.Heap()/2) }
+
+// overfull reports whether even streams in memory with max_bytes must refuse messages.
+func (b *Budget) overfull() bool {
+	least := min(max(b.tree.Heap()/16, 22<<20), b.needed())
+	return b.Pool(memory.MemoryStreams).Enforced() && b.Left() < least && !b.holdsLittle()
+}
 
 // Exhausted reports whether streams in memory and the state leave only what the rest of the server needs.
-func (b *Budget) Exhausted() bool {
-	return b.Free() < min(max(b.heap.Load()/8, 24<<20), b.heap.Load()/2)
+func (b *Budget) Exhausted() bool { return b.Left() < b.needed() && !b.holdsLittle() }
+
+// holdsLittle reports whether streams in memory may grow although the state is full.
+func (b *Budget) holdsLittle() bool {
+	return b.tree.Hard() && b.Pool(memory.MemoryStreams).Used() < b.tree.Heap()/32
 }
 
 // Inbox returns the default size of the messages that may wait for a shard.
@@ -86,14 +136,18 @@ const readerBytes = 7 << 20
 // ReturnReader later.
 func (b *Budget) TakeReader() bool {
 	if b.readers.Add(1) <= min(b.Free()/16/readerBytes, max(b.shards, 2)) {
+		b.Pool(memory.ReadCaches).Add(readerBytes)
 		return true
 	}
-	b.ReturnReader()
+	b.readers.Add(-1)
 	return false
 }
 
 // ReturnReader undoes a successful TakeReader.
-func (b *Budget) ReturnReader() { b.readers.Add(-1) }
+func (b *Budget) ReturnReader() {
+	b.readers.Add(-1)
+	b.Pool(memory.ReadCaches).Add(-readerBytes)
+}
 
 // Readers returns the number of consumers that read ahead.
 func (b *Budget) Readers() int64 { return b.readers.Load() }

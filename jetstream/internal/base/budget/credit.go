@@ -24,7 +24,9 @@ func (b *Budget) Credit(servers int) Credit {
 	stream := part(64, 512<<10, 4<<20)
 	return Credit{
 		Stream: stream, Peer: granted / int64(max(servers, 1)), Paced: 64 << 10, Acks: stream / 4,
-		Queue: 2 * stream, Queues: part(16, 2<<20, 128<<20), Staged: part(12, 1<<20, 256<<20), Overrun: 2 * granted,
+		Queue: 2 * stream, Queues: part(16, 2<<20, 128<<20),
+		Staged:  min(max(b.Left()/12, 1<<20), 256<<20), // an open batch must not lose its copy when other queues grow
+		Overrun: min(max(b.Left()/4, 8<<20), 256<<20),  // twice of what may have been granted earlier
 	}
 }
 

@@ -1,9 +1,9 @@
-// Package budget divides the usable memory among the parts of JetStream. Any goroutine may use a
+// Package budget divides the free memory of a memory.Budget among the parts of JetStream. Any goroutine may use a
 // Budget.
 //
 // Streams in memory take what they need first. Next is the state, which clients make grow and the server
 // cannot give back, see Kinds. It has a limit, at which leaders refuse what would add to it. The parts of
-// the rest have these sizes, within their floors and ceilings:
+// the memory that is free at present have these sizes, within their floors and ceilings:
 //
 //	1/6    messages that wait to be written, and the newest written ones (package engine)
 //	1/8    caches of streams with many gets (package engine)
@@ -14,7 +14,7 @@
 //	1/32   messages on their way from loops to shards
 //	1/32   messages on their way from shards to loops
 //
-// That is about one half. The other half is for output to clients, connections, and garbage.
+// Each part counts its bytes in the memory.Budget, so all shrink while any one grows. So does the Credit of numbered publishes.
 //
 // # Thresholds
 //
@@ -28,17 +28,13 @@
 //   - An idle server returns unused memory from 16 MiB and a quarter of its heap on. It also loads new blocks of buckets below an
 //     eighth of the heap into the page cache.
 //   - With the default of max_memory_store, a stream in memory without max_bytes refuses messages when only an eighth of the heap, or
-//     24 MiB, is left.
+//     24 MiB, is left. Under a hard limit, the other streams in memory refuse at a sixteenth, or 22 MiB.
 //   - The state has five eighths of the heap that streams in memory leave. That budget leaves 32 MiB of the heap, but is at least a
 //     quarter of it.
 //   - A kind with less than a sixteenth of the budget may still grow. So may a stream at max_msgs or max_bytes that has one message on
 //     each subject.
 //   - At the limit, a consumer keeps 2 KiB of waiting pull requests, and treats further ones as beyond max_waiting.
-//   - Followers keep copies of pull requests in an eighth of the free heap, at most 128 MiB. After a crash of the leader, further
+//   - Followers keep copies of pull requests in an eighth of the free heap. After a crash of the leader, further
 //     requests wait for their own timeout.
 //   - Atomic batches have at least 64 MiB or a quarter of the heap. Those of streams with replicas have at most a twelfth of it.
-//
-// # Servers without JetStream
-//
-// A server without JetStream of its own gives the sessions of MQTT a third of the usable memory.
 package budget

@@ -3,6 +3,8 @@ package budget
 import (
 	"math/bits"
 	"strings"
+
+	"peregrine/internal/base/memory"
 )
 
 // Kinds is a set of the kinds of state that clients can make grow. Servers tell each other these numbers.
@@ -17,10 +19,12 @@ const (
 	Pending                     // messages that wait for their acknowledgement
 	Pulls                       // pull requests that wait for messages
 	Sessions                    // of MQTT, with their filters
+	Messages                    // of streams in memory, only under a hard limit; they are no part of State
 )
 
 var kindNames = [...]string{
 	"subjects", "message ids", "TTLs and schedules", "consumers", "pending messages", "waiting pull requests", "MQTT sessions",
+	"messages of streams in memory",
 }
 
 // String lists the kinds for an error or a log line.
@@ -35,7 +39,7 @@ func (k Kinds) String() string {
 }
 
 // State has the bytes of each kind, in the order of the constants.
-type State [len(kindNames)]int64
+type State [len(kindNames) - 1]int64
 
 // Sum returns the bytes of all kinds.
 func (s State) Sum() (sum int64) {
@@ -58,21 +62,23 @@ func (b *Budget) Keep(kind Kinds, bytes int64) {
 	if bytes == 0 {
 		return
 	}
+	b.Pool(memory.StreamState).Add(bytes)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.status.State[bits.TrailingZeros8(uint8(kind))] += bytes
-	b.kept.Add(bytes)
 	b.review()
 }
 
 // Set replaces the state of one kind.
 func (b *Budget) Set(kind Kinds, bytes int64) {
 	b.mu.Lock()
-	defer b.mu.Unlock()
-	if old := &b.status.State[bits.TrailingZeros8(uint8(kind))]; *old != bytes {
-		b.kept.Add(bytes - *old)
-		*old = bytes
-		b.review()
+	old := &b.status.State[bits.TrailingZeros8(uint8(kind))]
+	change := bytes - *old
+	*old = bytes
+	b.mu.Unlock()
+	if change != 0 {
+		b.Pool(memory.StreamState).Add(change)
+		b.divide()
 	}
 }
 
@@ -94,20 +100,21 @@ func (b *Budget) Watch(changed func(Status)) {
 	changed(b.status)
 }
 
-// stateLimit returns the memory for state. The rest is for the floors of caches and queues, for garbage, and for the replay of
-// the log after a crash.
-func stateLimit(heap, held int64) int64 {
-	return max(min((heap-held)/8*5, heap-held-32<<20), heap/4)
-}
-
 // judge updates the status. A warning and a refusal end below their thresholds, so that a steady load does not switch them
 // with each message. The caller holds the lock.
 func (b *Budget) judge() {
-	s := &b.status
-	old := b.status
-	s.Limit = stateLimit(b.heap.Load(), b.held.Load())
-	s.Refused = 0
+	s, old := &b.status, b.status
+	all, limit := b.tree.State()
 	sum := s.State.Sum()
+	s.Limit = limit
+	s.Refused = 0
+	if b.Pool(memory.Streams).Enforced() {
+		others := all - b.Pool(memory.StreamState).Used()
+		s.Limit = max(limit-others, limit/4)
+	}
+	if b.overfull() {
+		s.Refused = Messages
+	}
 	s.Near = sum >= s.Limit/5*4 || (old.Near && sum >= s.Limit/10*7)
 	for i, bytes := range s.State {
 		kind := Kinds(1) << i

@@ -20,8 +20,8 @@ func TestStateIsWarnedOfAndThenRefused(t *testing.T) {
 	f(Subjects, 31*mib, false, 0)
 	f(Subjects, 1*mib, true, 0)
 	f(Subjects, 8*mib, true, Subjects)
-	if b.Free() != 32*mib {
-		t.Errorf("%d bytes are left for caches", b.Free())
+	if b.Left() != 32*mib {
+		t.Errorf("%d bytes are left for caches", b.Left())
 	}
 	f(Consumers, 2*mib, true, Subjects) // each kind has a sixteenth
 	f(Consumers, 1*mib, true, Subjects|Consumers)

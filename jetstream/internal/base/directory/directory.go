@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/budget"
 	"peregrine/jetstream/internal/base/port"
@@ -69,6 +70,16 @@ func (d *Directory) Capacity() *Capacity { return d.capacity.Load() }
 
 // SetCapacity replaces the limits of the server.
 func (d *Directory) SetCapacity(c Capacity) { d.capacity.Store(&c) }
+
+// AdmitStream returns an error if this server has no memory for another stream.
+func (d *Directory) AdmitStream() *api.Error {
+	if d.budget.Pool(memory.Streams).Admits(0) {
+		return nil
+	}
+	err := *api.ErrInsufficientResources.Err()
+	err.Description += ": the server has no memory for more streams"
+	return &err
+}
 
 // SetSystem records the system account.
 func (d *Directory) SetSystem(place port.Place) { d.system.Store(&place) }

@@ -65,11 +65,11 @@ func TestStreamInMemoryHoldsALittleMore(t *testing.T) {
 	m := newMeter(New("", b).NewAccount(namedPlace{}), 0, api.StorageMemory)
 	changes := 0
 	set := func(resident int64) {
-		before := b.Free()
+		before := b.Left()
 		m.Set(uint64(resident), resident)
-		if held := heap - b.Free(); held < resident || held > resident+resident/16 {
+		if held := heap - b.Left(); held < resident || held > resident+resident/16 {
 			t.Fatalf("the budget holds %d bytes for %d", held, resident)
-		} else if b.Free() != before {
+		} else if b.Left() != before {
 			changes++
 		}
 	}

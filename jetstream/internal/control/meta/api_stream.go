@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"time"
 
 	"peregrine/internal/seams/peers"
@@ -16,7 +17,7 @@ func CreateStream(a *Account, r *Request) {
 	}
 	cfg, exists, err := a.rules().CreateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))
 	if err == nil && !exists {
-		err = a.checkMetadata(cfg)
+		err = cmp.Or(a.checkMetadata(cfg), a.m.config.Directory.AdmitStream())
 	}
 	switch {
 	case err != nil:

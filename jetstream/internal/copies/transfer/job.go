@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/internal/base/port"
 )
 
@@ -14,6 +15,7 @@ import (
 type Jobs struct {
 	env     *port.Env
 	closing atomic.Bool
+	memory  jobMemory
 
 	mu      sync.Mutex // guards running and ended
 	running []*job
@@ -24,7 +26,9 @@ type Jobs struct {
 var errClosed = errors.New("server is shutting down")
 
 // NewJobs returns an empty set of jobs.
-func NewJobs(env *port.Env) *Jobs { return &Jobs{env: env} }
+func NewJobs(env *port.Env, b *memory.Budget) *Jobs {
+	return &Jobs{env: env, memory: jobMemory{budget: b, archives: memory.NewQueue(b, memory.Transfers, 0)}}
+}
 
 // Close ends all jobs and waits for them. A job that starts later ends by itself.
 func (all *Jobs) Close() {

@@ -117,6 +117,10 @@ func (r *Restore) run() error {
 	if r.upload.isFeed() {
 		return r.runFeed()
 	}
+	return r.withArchive(r.upload.call.Account.Name, r.readArchive)
+}
+
+func (r *Restore) readArchive() error {
 	archive, err := backup.NewReader(r.upload)
 	if err != nil {
 		return err

@@ -70,7 +70,7 @@ func (s *Snapshot) run() {
 	defer place.Watch(s.to, "", s.interestChanged)()
 	s.env.Log.Noticef("Starting snapshot for stream '%s > %s'", s.call.Account.Name, s.stream)
 	s.call.AdviseTransfer(api.EventSnapshotCreate, api.TypeSnapshotCreate, func(e *api.TransferEvent) { e.State = &s.state })
-	s.finish(s.writeArchive())
+	s.finish(s.withArchive(s.call.Account.Name, s.writeArchive))
 }
 
 func (s *Snapshot) writeArchive() error {

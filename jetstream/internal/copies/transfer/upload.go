@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/formats/feed"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/request/call"
@@ -38,10 +39,8 @@ type upload struct {
 
 type chunk struct{ reply, data []byte }
 
-const (
-	uploadMax   = 16 << 20        // bytes at which a client that does not wait for answers is no longer read
-	uploadStall = 5 * time.Second // time without a chunk after which the client counts as gone
-)
+// uploadStall is the time without a chunk after which the client counts as gone.
+const uploadStall = 5 * time.Second
 
 var (
 	errStalled     = errors.New("no data for 5 seconds")
@@ -58,12 +57,19 @@ func (u *upload) Take(in *port.Incoming) port.Verdict {
 		return port.Passed
 	}
 	u.chunks = append(u.chunks, chunk{bytes.Clone(in.Reply), bytes.Clone(in.Payload)})
-	u.bytes += len(in.Payload)
+	u.count(len(in.Payload))
 	u.job.wake()
-	if u.full = u.full || u.bytes > uploadMax; u.full {
+	u.full = u.full || (len(u.chunks) > 1 && u.bytes > u.job.all.memory.uploadMax())
+	if u.full {
 		return port.TakenFull
 	}
 	return port.Taken
+}
+
+// count follows each change of chunks. The caller holds the lock.
+func (u *upload) count(bytes int) {
+	u.bytes += bytes
+	u.job.all.memory.budget.Pool(memory.Transfers).Add(int64(bytes))
 }
 
 // Read implements io.Reader.
@@ -142,9 +148,10 @@ func (u *upload) pop() (c chunk, ok bool) {
 		return c, false
 	}
 	c = u.chunks[0]
+	u.chunks[0] = chunk{}
 	u.chunks = u.chunks[1:]
-	u.bytes -= len(c.data)
-	if u.full && u.bytes < uploadMax/2 {
+	u.count(-len(c.data))
+	if u.full && u.bytes < u.job.all.memory.uploadMax()/2 {
 		u.full = false
 		u.env.Core.Room()
 	}
@@ -159,8 +166,8 @@ func (u *upload) close() (reply []byte) {
 	if reply = u.reply; reply == nil && len(u.chunks) > 0 {
 		reply = u.chunks[0].reply
 	}
-	u.closed = true
-	u.chunks = nil
+	u.closed, u.chunks = true, nil
+	u.count(-u.bytes)
 	if u.full {
 		u.full = false
 		u.env.Core.Room()

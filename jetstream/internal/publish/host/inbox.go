@@ -1,6 +1,10 @@
 package host
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"peregrine/internal/base/memory"
+)
 
 // Any goroutine may call the exported methods in this file.
 
@@ -13,11 +17,12 @@ type inbox struct {
 	getsOf []atomic.Int32 // by loop: batches that have only direct gets
 	others atomic.Int32   // the other batches, and functions
 
-	bytes, msgs atomic.Int64 // of batches that are not handled yet
-	full        atomic.Bool
-	backlogs    atomic.Int64 // sum of Stream.backlog
-	credited    atomic.Int64 // the part of bytes and backlogs that credit bounds, see PostNumbered
-	holdsLink   atomic.Bool
+	bytes     memory.Counter // of batches that are not handled yet
+	msgs      atomic.Int64
+	full      atomic.Bool
+	backlogs  memory.Counter // sum of Stream.backlog
+	credited  atomic.Int64   // the part of bytes and backlogs that credit bounds, see PostNumbered
+	holdsLink atomic.Bool
 }
 
 // Publishers wake the shard at once if its inbox has so many messages or bytes, because the disk

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/base/timers"
@@ -84,6 +85,8 @@ const taskBytes = 128 << 10
 func New(config *Config, e *engine.Shard) *Shard {
 	s := &Shard{config: config, engine: e, streams: map[engine.ID]*Stream{}, timers: timers.NewHeap(config.Env.Log)}
 	s.limits = limitsOf(e, config.Budget.Inbox())
+	s.inbox.bytes.Attach(config.Budget.Pool(memory.Publishes))
+	s.inbox.backlogs.Attach(config.Budget.Pool(memory.Publishes))
 	s.inbox.getsOf = make([]atomic.Int32, config.Env.Core.Loops())
 	s.output = output.NewSet(config.Env.Core, config.Budget, replica.Log{Shard: e}, e.Ring)
 	s.queue = s.output.Queue(s.output.Local())

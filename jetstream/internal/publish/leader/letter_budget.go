@@ -1,8 +1,10 @@
 package leader
 
+import "peregrine/internal/base/memory"
+
 // letterBudget bounds the dead letters in flight for all consumers of a shard. Senders that find no room resume in FIFO order.
 type letterBudget struct {
-	bytes   int64
+	bytes   memory.Counter
 	waiting []*letterSender
 }
 
@@ -15,7 +17,7 @@ type letterShare struct {
 
 // full reports whether the budget is used up. The budget is always large enough for all rounds of a single consumer.
 func (b *letterBudget) full(s *Set) bool {
-	return b.bytes >= max(4*s.shared.Budget.Output(), 2*sentBytes)
+	return b.bytes.Load() >= max(4*s.shared.Budget.Output(), 2*sentBytes)
 }
 
 // admits reports whether l may begin a round. Otherwise resume lets it proceed later.
@@ -31,12 +33,12 @@ func (b *letterBudget) admits(l *letterSender) bool {
 
 // count is called after each change of a sender's rounds.
 func (b *letterBudget) count(l *letterSender, rounds []*letterRound) {
-	b.bytes -= l.share.bytes
+	before := l.share.bytes
 	l.share.bytes = 0
 	for _, r := range rounds {
 		l.share.bytes += int64(r.bytes)
 	}
-	b.bytes += l.share.bytes
+	b.bytes.Add(l.share.bytes - before)
 }
 
 // resume runs at the end of each turn. The senders proceed in the next one, so only a few are woken for the free room.

@@ -148,7 +148,9 @@ func (src *Source) Refusal() *api.Error { return src.refusal }
 func (src *Source) Hold(bytes int) bool {
 	o := src.stream.origins
 	o.heldBytes += bytes
-	return o.heldBytes <= heldBytesMax
+	all := &src.stream.set.heldCopies
+	all.Add(int64(bytes))
+	return o.heldBytes <= heldBytesMax && !all.Full()
 }
 
 // Fire implements timers.Owner.

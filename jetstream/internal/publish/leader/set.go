@@ -3,6 +3,7 @@ package leader
 import (
 	"slices"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/internal/base/timers"
@@ -31,8 +32,10 @@ type Set struct {
 	postponed int         // turns since the last Deliver, see Postpones
 	fetches   fetches
 	letters   letterBudget
-	interest  interestCache
-	advised   advisorySubject
+
+	heldCopies memory.Counter // sum of origins.heldBytes
+	interest   interestCache
+	advised    advisorySubject
 }
 
 const (
@@ -44,7 +47,10 @@ const (
 
 // NewSet returns the set of a shard with that output.
 func NewSet(shared Shared, out *output.Set) *Set {
-	return &Set{shared: shared, output: out, now: shared.Env.Now(), timers: timers.NewHeap(shared.Env.Log)}
+	s := &Set{shared: shared, output: out, now: shared.Env.Now(), timers: timers.NewHeap(shared.Env.Log)}
+	s.letters.bytes.Attach(shared.Budget.Pool(memory.Deliveries))
+	s.heldCopies.Attach(shared.Budget.Pool(memory.HeldCopies))
+	return s
 }
 
 // BeginTurn starts a turn of the shard at that steady time.

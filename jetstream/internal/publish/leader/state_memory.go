@@ -83,6 +83,9 @@ func (s *Stream) addedKinds() (kinds budget.Kinds) {
 	if subject && !s.inMemory() {
 		kinds |= budget.Subjects
 	}
+	if s.inMemory() {
+		kinds |= budget.Messages
+	}
 	if id {
 		kinds |= budget.IDs
 	}

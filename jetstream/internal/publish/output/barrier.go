@@ -61,10 +61,8 @@ func (l *Barrier) Close() {
 		l.drop(b)
 	}
 	l.drop(l.open)
-	l.closed = true
-	l.open = nil
-	l.held = nil
-	l.bytes = 0
+	l.set.held.Add(-l.bytes)
+	l.closed, l.open, l.held, l.bytes = true, nil, nil, 0
 }
 
 // Held returns the size of the output of earlier turns that waits in the barrier.
@@ -83,6 +81,7 @@ func (l *Barrier) Fail() {
 	}
 	for _, b := range l.held[first:] { // a later batch may have the rest of an answer
 		l.bytes -= b.bytes
+		l.set.held.Add(-b.bytes)
 	}
 	l.held = slices.Delete(l.held, first, len(l.held))
 	l.gaps++
@@ -126,6 +125,7 @@ func (l *Barrier) seal() {
 	l.held = append(l.held, b)
 	l.needed = max(l.needed, b.need)
 	l.bytes += b.bytes
+	l.set.held.Add(b.bytes)
 }
 
 // Release sends batches in order, up to the first one that still has to wait. The owner of the log calls
@@ -135,6 +135,7 @@ func (l *Barrier) Release() {
 	safe := l.log.Safe()
 	for ; n < len(l.held) && l.held[n].need <= safe && l.confirmed(l.held[n].round); n++ {
 		l.bytes -= l.held[n].bytes
+		l.set.held.Add(-l.held[n].bytes)
 		l.set.send(l.held[n])
 	}
 	l.held = slices.Delete(l.held, 0, n)

@@ -2,9 +2,9 @@ package output
 
 import (
 	"slices"
-	"sync/atomic"
 
 	"peregrine/internal/base/backpressure"
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/internal/base/budget"
 	"peregrine/jetstream/internal/base/port"
 )
@@ -24,7 +24,8 @@ type Set struct {
 	spare     []*batch
 	turnBytes int64
 
-	inFlight atomic.Int64 // bytes that loops have not delivered yet
+	held     memory.Counter // bytes behind all barriers
+	inFlight memory.Counter // bytes that loops have not delivered yet
 }
 
 // batch holds messages that leave together.
@@ -58,6 +59,8 @@ const (
 // NewSet returns the output of a shard whose own log is local. wake makes the shard run a turn.
 func NewSet(core port.Core, b *budget.Budget, local Log, wake func()) *Set {
 	s := &Set{core: core, budget: b, wake: wake}
+	s.held.Attach(b.Pool(memory.Deliveries))
+	s.inFlight.Attach(b.Pool(memory.Deliveries))
 	s.local = s.NewBarrier(local)
 	if core.Loops() >= spreadLoops {
 		s.spreader, _ = core.(port.Spreader)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/raft"
 )
@@ -22,6 +23,7 @@ type Options struct {
 	Shards   int
 	// InboxBytes is the memory for the entries that wait for all shards together.
 	InboxBytes int
+	Memory     *memory.Pool // counts them; may be nil
 	// Raft has the sizes and times of all shards. The fabric sets its identity and transport.
 	Raft raft.Options
 

@@ -1,6 +1,6 @@
 package fabric
 
-import "sync/atomic"
+import "peregrine/internal/base/memory"
 
 // A pool divides memory among queues by a dynamic threshold: a queue may grow while it is smaller than twice the free memory.
 // So one busy queue can use two thirds of the pool, and a queue that nobody reads leaves room for the others.
@@ -14,7 +14,7 @@ type pool struct {
 // A quota is the part of a pool that one queue uses. Any goroutine may call it.
 type quota struct {
 	pool *pool
-	used atomic.Int64
+	used memory.Counter
 }
 
 // newPool returns a pool for so many queues. Together they hold at most 1.25 times bytes, and each one exceeds its part

@@ -82,6 +82,7 @@ func (f *Fabric) divideMemory() {
 	for _, s := range f.shards {
 		control.add(&s.control.main)
 		for _, in := range []*inbox{&s.first, &s.entries} {
+			in.main.used.Attach(f.options.Memory)
 			entries.add(&in.main)
 			reserve.add(&in.reserve)
 		}

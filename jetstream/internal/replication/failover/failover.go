@@ -3,9 +3,9 @@ package failover
 import (
 	"encoding/binary"
 	"maps"
-	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/nanos"
@@ -33,8 +33,8 @@ type Shared struct {
 	Peer func(peers.ServerID) (fabric.PeerStatus, bool)
 	// Cut reports whether this server is one end of a partial partition. It may be nil.
 	Cut func() bool
-	// CopyBytes is the size of the copies of pull requests on all shards.
-	CopyBytes *atomic.Int64
+	// CopyBytes is the size of the copies of pull requests on this shard.
+	CopyBytes *memory.Counter
 }
 
 // Successor has what a replica needs to know when it follows another one as the leader.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/raft"
 )
 
@@ -90,7 +91,7 @@ func TestCopiesAreBounded(t *testing.T) {
 	if n := len(w.successor.pulls.byConsumer["C"].copies); n > 2*consumerCopiesMax+8 {
 		t.Errorf("%d copies", n)
 	}
-	limit := w.successor.shard.Config().Budget.Free() / copiesPart // below serverCopyBytesMax
+	limit := w.successor.shard.Config().Budget.Pool(memory.PullCopies).Limit() * 9 / 8
 	w.successor.shared.CopyBytes.Add(limit)
 	w.keep("late", "")
 	w.successor.shared.CopyBytes.Add(-limit)

@@ -52,10 +52,9 @@ type pullCopy struct {
 const (
 	// consumerCopiesMax is the number of reply subjects that pruning leaves to a consumer. It drops the oldest ones.
 	consumerCopiesMax = 4096
-	// A further request is not kept while the copies of its stream or of the server have these sizes, or take a copiesPart
-	// of the free memory. After a failure of the leader, its client waits for its own timeout.
-	streamCopyBytesMax, serverCopyBytesMax = 32 << 20, 128 << 20
-	copiesPart                             = 8
+	// A further request is not kept while the copies of its stream have this size, or memory.PullCopies is full.
+	// After a failure of the leader, its client waits for its own timeout.
+	streamCopyBytesMax = 32 << 20
 	// copyBytes and listBytes are the sizes of a copy and of a list without their strings.
 	copyBytes, listBytes = 48, 96
 	// copyMargin is the time for which a copy outlasts its request. A follower may need that long to notice a silent leader.
@@ -102,7 +101,7 @@ func (s *Successor) addCopy(consumer, reply []byte, expires int64, arrived int) 
 			return
 		}
 	}
-	if p.bytes >= streamCopyBytesMax || s.shared.CopyBytes.Load() >= min(serverCopyBytesMax, s.shard.Config().Budget.Free()/copiesPart) {
+	if p.bytes >= streamCopyBytesMax || s.shared.CopyBytes.Full() {
 		return
 	}
 	s.appendCopy(consumer, reply, expires, arrived)

@@ -2,10 +2,10 @@ package failover
 
 import (
 	"encoding/binary"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/base/scripted/shardtest"
 	"peregrine/jetstream/internal/publish/host"
@@ -35,9 +35,10 @@ func opened(t *testing.T) *world {
 	w := &world{Shard: shardtest.New(t), status: raft.Status{Term: 1}}
 	w.stream = w.NewStream("S", nil)
 	w.replica = w.Join(w.stream, nil)
-	w.successor = New(&Shared{Peer: w.peer, CopyBytes: new(atomic.Int64)}, w.stream, w)
+	w.successor = New(&Shared{Peer: w.peer, CopyBytes: new(memory.Counter)}, w.stream, w)
 	w.successor.group = w
 	w.replica.Deliveries = w.successor.Deliveries
+	w.successor.shared.CopyBytes.Attach(w.successor.shard.Config().Budget.Pool(memory.PullCopies))
 	w.AddConsumer(w.stream, `,"max_ack_pending":2`)
 	w.replica.Follow()
 	return w

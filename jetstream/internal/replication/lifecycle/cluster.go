@@ -66,14 +66,12 @@ type Cluster struct {
 	unoffered []*replica.Stored // see preexisting.go
 	balancer  balancer
 
-	leaders       atomic.Int64  // groups that this server leads
-	elections     atomic.Uint64 // that it has won
-	repairs       atomic.Uint64
-	repairBacklog atomic.Int64 // bytes of frames
-	copyBytes     atomic.Int64 // see failover.Shared
-	draining      atomic.Bool
-	stopping      atomic.Bool // see Drain
-	drained       atomic.Pointer[func()]
+	leaders   atomic.Int64  // groups that this server leads
+	elections atomic.Uint64 // that it has won
+	repairs   atomic.Uint64
+	draining  atomic.Bool
+	stopping  atomic.Bool // see Drain
+	drained   atomic.Pointer[func()]
 }
 
 // NewCluster returns the host for the replicas on these shards. stored has the streams of earlier runs.

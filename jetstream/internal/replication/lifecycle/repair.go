@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"slices"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/publish/host"
 	"peregrine/jetstream/internal/publish/leader"
@@ -99,27 +100,26 @@ func (c repairer) Receive(from peers.ServerID, _ peers.Lane, frame []byte) error
 		return err
 	}
 	size := int64(len(frame) + host.ItemBytes)
-	if c.repairBacklog.Add(size) > repairBacklogMax {
-		c.repairBacklog.Add(-size)
+	if !c.backlog().Reserve(size) {
 		return nil
 	}
 	c.shards[0].toController(func() { c.route(from, message, size) })
 	return nil
 }
 
-// repairBacklogMax bounds the bytes of the frames that wait for their streams. Further ones are dropped, and asked for again.
-const repairBacklogMax = 32 << 20
+// backlog bounds the bytes of the frames that wait for their streams. Further ones are dropped, and asked for again.
+func (c repairer) backlog() *memory.Pool { return c.shards[0].Config().Budget.Pool(memory.Repairs) }
 
 // route passes a frame to its stream. It runs on the controller.
 func (c repairer) route(from peers.ServerID, f *repair.Frame, size int64) {
 	h := c.replicas[f.Stream]
 	if h == nil || h.replica == nil {
-		c.repairBacklog.Add(-size)
+		c.backlog().Add(-size)
 		return
 	}
 	r := repairPort{h.replica}
 	r.stream.Do(func() {
-		c.repairBacklog.Add(-size)
+		c.backlog().Add(-size)
 		r.receive(from, f)
 	})
 }

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/internal/control/assignment"
 	"peregrine/jetstream/internal/legacy"
 	"peregrine/jetstream/internal/publish/host"
@@ -20,11 +21,13 @@ type shard struct {
 }
 
 func (c *Cluster) newShard(s *host.Shard) *shard {
+	copyBytes := new(memory.Counter)
+	copyBytes.Attach(s.Config().Budget.Pool(memory.PullCopies))
 	return &shard{
 		Shard:     s,
 		data:      map[assignment.ID]*streamData{},
 		freshness: freshness.Shared{Writes: c.config.Writes, Peer: c.config.Peer},
-		failover:  failover.Shared{Peer: c.config.Peer, Cut: c.isCut, CopyBytes: &c.copyBytes},
+		failover:  failover.Shared{Peer: c.config.Peer, Cut: c.isCut, CopyBytes: copyBytes},
 		intake:    intake.Shared{Router: c.config.Numbered},
 	}
 }

@@ -17,6 +17,7 @@
  * @typedef {Traffic & {
  *   id: string, name: string, version: string, nats_version: string, engine: string, cluster: string, port: number,
  *   start: string, now: string, jetstream: boolean, cpu_time: number, memory: number, memory_limit: number,
+ *   budget: { size: number, live_heap: number, uses: { class: string, use: string, bytes: number }[] | null },
  *   connections: number, connections_max: number, subscriptions: number, slow_consumers: number,
  *   outbound: number, outbound_limit: number, mqtt: boolean, mqtt_sessions: number, doors: Doors, loops: Worker[], shards: Worker[]
  * }} Server

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"peregrine/internal/base/backpressure"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/base/budget"
 	"peregrine/jetstream/internal/base/directory"
@@ -47,12 +48,12 @@ type Set struct {
 	Config
 	divisor  int64 // see budget.Credit.Shrunk
 	loops    []loopBatches
-	streams  sync.Map     // *stream by assignment.ID; the controller changes it
-	servers  atomic.Int64 // of this server's cluster
-	queued   atomic.Int64 // cost of all unsettled batches
-	staged   atomic.Int64 // bytes of the copies of open atomic batches
-	requests atomic.Int64 // cost of the requests that wait in all producers
-	starved  atomic.Bool  // a publisher waits because of queued
+	streams  sync.Map       // *stream by assignment.ID; the controller changes it
+	servers  atomic.Int64   // of this server's cluster
+	queued   memory.Counter // cost of all unsettled batches
+	staged   memory.Counter // bytes of the copies of open atomic batches
+	requests memory.Counter // cost of the requests that wait in all producers
+	starved  atomic.Bool    // a publisher waits because of queued
 	control  control
 
 	mu      sync.Mutex  // guards the rest; a producer's lock may be held
@@ -69,6 +70,9 @@ const reviewInterval = 125 * time.Millisecond
 // New returns a set that captures nothing yet. The view must still be empty.
 func New(c Config) *Set {
 	s := &Set{Config: c, loops: make([]loopBatches, c.Env.Core.Loops()), peers: map[peers.ServerID]*peerCredit{}}
+	for _, counter := range [...]*memory.Counter{&s.queued, &s.staged, &s.requests} {
+		counter.Attach(c.Budget.Pool(memory.Publishes))
+	}
 	if simulated, ok := c.Env.Core.(interface{ CreditDivisor() int64 }); ok {
 		s.divisor = simulated.CreditDivisor()
 	}

@@ -1,4 +1,4 @@
-// Answers: are the loops and shards evenly used, and on which CPUs?
+// Answers: are the loops and shards evenly used, and on which CPUs? Where does the memory go?
 
 import { chart } from '../chart.js';
 import { minor, number, plainTable, text } from '../columns.js';
@@ -55,6 +55,15 @@ function workerTable(kind, server) {
   ], rows);
 }
 
+/** @param {Server} server */
+function memoryTable({ budget }) {
+  const rows = (budget.uses ?? []).filter((u) => u.bytes > 0 || u.class === 'unaccounted').map((u) => ({ ...u, share: Math.min(u.bytes / budget.size, 1) }));
+  return plainTable([
+    text('use', 'Use', (row) => row.use.replaceAll('_', ' ')), text('class', 'Class', (row) => row.class), number('bytes', 'Memory', bytes),
+    { ...number('share', 'Share', percent, `Of the budget of ${bytes(budget.size)}`), cell: (row) => gauge(row.share) },
+  ], rows);
+}
+
 /**
  * @param {Status} first
  * @returns {Page}
@@ -68,7 +77,7 @@ export function loops(first) {
       ? chart('Use of the shards', share, () => useSeries('shards', server))
       : chart('Memory', { format: bytes, least: 1024, binary: true }, () => [{ name: 'Resident', points: values((s) => s.memory) }, { name: 'Outbound', points: values((s) => s.outbound) }]),
   ];
-  const [loopTable, shardTable] = [h('div'), h('div')];
+  const [loopTable, shardTable, budgetTable] = [h('div'), h('div'), h('div')];
   const pinned = server.loops.some((loop) => loop.cpu >= 0);
   const about = h('span', { class: 'note' }, `Engine ${server.engine}.`,
     first.links > 0 && ' Links to other servers have loops of their own, with the highest numbers.', !pinned && ' --pin-cpus pins each loop to a CPU.');
@@ -76,12 +85,14 @@ export function loops(first) {
     elements: [
       h('div', { class: 'pair' }, ...charts.map((c) => c.element)), card('Event loops', about, loopTable),
       ...(server.jetstream ? [card('Shards of JetStream', null, shardTable)] : []),
+      card('Memory budget', null, budgetTable),
     ],
     update(status) {
       server = status.server;
       for (const c of charts) c.update();
       render(loopTable, workerTable('loops', server));
       render(shardTable, workerTable('shards', server));
+      render(budgetTable, memoryTable(server));
     },
   };
 }

@@ -43,7 +43,7 @@ function tiles({ server, jetstream }) {
     tile('Slow consumers', count(server.slow_consumers), 'since the start', link('closed', { q: 'slow' })),
     tile('Streams', jetstream ? count(jetstream.streams) : none, jetstream ? plural(jetstream.consumers, 'consumer') : !server.jetstream && 'JetStream is off', link('streams')),
     tile('CPU', cpu === undefined ? none : percent(cpu), 'of one core', link('loops')),
-    tile('Memory', bytes(server.memory), server.memory_limit > 0 ? `limit ${bytes(server.memory_limit)}` : 'resident'),
+    tile('Memory', bytes(server.memory), server.memory_limit > 0 ? `limit ${bytes(server.memory_limit)}` : 'resident', link('loops')),
   ];
 }
 

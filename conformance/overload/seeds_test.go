@@ -1,0 +1,312 @@
+//go:build overload && linux
+
+package overload
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"peregrine/conformance/harness"
+)
+
+var (
+	seedCount   = flag.Int("seeds", 40, "number of seeds of the row seeds, from SEED on")
+	seedTime    = flag.Duration("seed-time", 30*time.Second, "length of the load of one seed")
+	seedMiB     = flag.Int("mib", 0, "memory of each server in the row seeds; 0: the seed decides")
+	seedServers = flag.Int("servers", 0, "number of servers in the row seeds; 0: the seed decides")
+	seedGrowths = flag.String("growths", "", "names of the growths in the row seeds, with commas; empty: the seed decides")
+	profileDir  = flag.String("profiles", "", "folder for a heap profile of each seed at its peak")
+)
+
+// A site has servers with all protocols, and otherwise default settings.
+type site struct {
+	*cluster
+	mib                                int
+	clients, webSockets, brokers, apis []string // addresses, by server
+	hubs, profilers                    []string
+	admins                             map[string]*nats.Conn // by user
+}
+
+const siteAccounts = `accounts {
+	A { jetstream: enabled, users: [{user: a, password: p}], imports: [{service: {account: S, subject: service}}] }
+	B { jetstream: enabled, users: [{user: b, password: p}] }
+	S { users: [{user: service, password: p}], exports: [{service: service}] }
+	W { jetstream: enabled, users: [{user: witness, password: p}] }
+}
+`
+
+func startSite(t *testing.T, servers, mib int, slowDisk bool) *site {
+	c := &cluster{Cluster: harness.NewCluster(t, harness.ClusterOptions{Size: servers, Config: siteAccounts}), t: t}
+	s := &site{cluster: c, mib: mib, admins: map[string]*nats.Conn{}}
+	host := harness.OwnAddress()
+	for i := range servers {
+		g := newGroup(t, "memory")
+		if slowDisk {
+			g = newGroupWithSlowDisk(t, c.Dir(i))
+		}
+		g.limitMemory(mib)
+		c.groups = append(c.groups, g)
+		s.clients = append(s.clients, strings.TrimPrefix(c.URL(i), "nats://"))
+		for _, list := range []*[]string{&s.webSockets, &s.brokers, &s.apis, &s.hubs} {
+			*list = append(*list, harness.FreeAddress(t, host))
+		}
+		own, _, _ := strings.Cut(s.clients[i], ":")
+		s.profilers = append(s.profilers, harness.FreeAddress(t, own))
+	}
+	c.Command = func(i int) []string { return append(c.groups[i].enter(), harness.Binary(t, harness.Peregrine)) }
+	cert, key := harness.Certificate(t)
+	c.Edit = func(i int, config string) string {
+		if servers == 1 {
+			config = regexp.MustCompile(`cluster \{[^}]*\}`).ReplaceAllString(config, "")
+		}
+		_, port, _ := strings.Cut(s.profilers[i], ":")
+		config += fmt.Sprintf("tls { cert_file: %q, key_file: %q }\nallow_non_tls: true\nleafnodes { listen: %q }\n", cert, key, s.hubs[i])
+		return config + fmt.Sprintf("prof_port: %s\nwebsocket { listen: %q, no_tls: true }\nmqtt { listen: %q }\n"+
+			"peregrine { http_api { listen: %q, no_tls: true } }\n", port, s.webSockets[i], s.brokers[i], s.apis[i])
+	}
+	c.Start(c.All()...)
+	c.AwaitHealth(c.All()...)
+	for _, user := range []string{"a", "b", "witness"} {
+		s.admins[user] = s.logIn(user)
+	}
+	return s
+}
+
+func (s *site) logIn(user string) *nats.Conn {
+	return harness.Connect(s.t, s.Servers[0], nats.UserInfo(user, "p"), nats.Timeout(harness.Patience), nats.ReconnectWait(time.Second/4),
+		nats.MaxReconnects(-1), nats.FlusherTimeout(time.Hour), func(o *nats.Options) error {
+			o.AllowReconnect = true
+			return nil
+		})
+}
+
+// fetch returns nil if the server does not answer.
+func fetch(address, path string) []byte {
+	r, err := (&http.Client{Timeout: 10 * time.Second}).Get("http://" + address + path)
+	if err != nil {
+		return nil
+	}
+	defer r.Body.Close()
+	body, _ := io.ReadAll(r.Body)
+	return body
+}
+
+var memoryMetric = regexp.MustCompile(`(?m)^peregrine_memory_(?:used_bytes\{.*use="(\w+)".*\}|(live_heap)_bytes) (\S+)$`)
+
+// memoryOf returns the MiB of each use that has a tenth of one, and of "live_heap".
+func memoryOf(server *harness.Server) map[string]float64 {
+	all := map[string]float64{}
+	for _, m := range memoryMetric.FindAllStringSubmatch(string(fetch(server.Monitor, "/metrics")), -1) {
+		if bytes, _ := strconv.ParseFloat(m[3], 64); bytes >= 100<<10 {
+			all[m[1]+m[2]] = float64(int(bytes)*10>>20) / 10
+		}
+	}
+	return all
+}
+
+// seeds mixes growths, slow disks, crashes and changes of the limit. A witness in an account of its own stores messages meanwhile.
+func seeds(t *testing.T) {
+	first := harness.Seed(t)
+	for seed := first; seed < first+uint64(*seedCount); seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed) })
+	}
+}
+
+func runSeed(t *testing.T, seed uint64) {
+	r := rand.New(rand.NewPCG(seed, 0))
+	servers := cmp.Or(*seedServers, 1+2*r.IntN(2))
+	mib := cmp.Or(*seedMiB, []int{128, 128, 512}[r.IntN(3)])
+	slowDisk := r.IntN(4) == 0 && !*inEmulator
+	event := []string{"none", "crash", "grow", "shrink"}[r.IntN(4)]
+	var names []string
+	for _, i := range r.Perm(len(growths))[:3+r.IntN(5)] {
+		names = append(names, growths[i].name)
+	}
+	if *seedGrowths != "" {
+		names = strings.Split(*seedGrowths, ",")
+	}
+	t.Logf("%d servers, %d MiB, slow disk: %v, event: %s, %s", servers, mib, slowDisk, event, strings.Join(names, ","))
+	first := mib
+	if event == "shrink" {
+		first = 2 * mib
+	}
+	s := startSite(t, servers, first, slowDisk)
+	if event == "shrink" { // before the load, because the kernel ends a process that is above a new limit
+		s.resize(mib, s.All()...)
+		s.mib = mib
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var workers sync.WaitGroup
+	lost := s.startWitness(ctx, &workers)
+	for i, name := range names {
+		at := slices.IndexFunc(growths, func(g growth) bool { return g.name == name })
+		if at < 0 {
+			t.Fatalf("there is no growth %q", name)
+		}
+		a := &actor{site: s, ctx: ctx, random: rand.New(rand.NewPCG(seed, uint64(1+at))), name: fmt.Sprint("g", i), workers: &workers}
+		a.user = []string{"a", "b"}[a.pick(0, 1)]
+		workers.Go(func() { growths[at].run(a) })
+	}
+	peak := s.watchPeak(seed, *seedTime*3/4, nil)
+	switch victim := r.IntN(servers); {
+	case s.dead() > 0:
+	case event == "crash":
+		s.Kill(victim)
+		s.Start(victim)
+	case event == "grow":
+		s.resize(mib+mib/4, victim)
+	}
+	peak = s.watchPeak(seed, *seedTime/4, peak)
+	stop()
+	workers.Wait()
+	t.Logf("MiB at the peak: %v", peak)
+	if !within(harness.Patience, func() bool { return s.dead() > 0 || s.healthy() }) {
+		t.Error("the servers do not become healthy")
+	}
+	s.requireAlive()
+	atMost(t, "lost acknowledged messages", lost(), 0)
+	if live := peak["live_heap"]; live >= float64(mib)/4 && !*inEmulator {
+		atMost(t, "unaccounted % of the heap at its peak", 100*peak["unaccounted"]/live, 25)
+	}
+}
+
+// resize changes the limit of some servers, and waits until they know it.
+func (s *site) resize(mib int, servers ...int) {
+	for _, i := range servers {
+		s.groups[i].limitMemory(mib)
+	}
+	for _, i := range servers {
+		s.Servers[i].Await(fmt.Sprintf("of the container's %d MiB", mib))
+	}
+}
+
+// watchPeak waits, and returns the figures with the largest live heap, including an earlier peak.
+func (s *site) watchPeak(seed uint64, d time.Duration, peak map[string]float64) map[string]float64 {
+	within(d, func() bool {
+		for i, server := range s.Servers {
+			now := memoryOf(server)
+			if now["live_heap"] <= peak["live_heap"] {
+				continue
+			}
+			peak = now
+			if *profileDir == "" {
+				continue
+			}
+			if profile := fetch(s.profilers[i], "/debug/pprof/heap"); len(profile) > 0 {
+				must(s.t, os.WriteFile(filepath.Join(*profileDir, fmt.Sprint(seed, ".heap")), profile, 0o600))
+			}
+		}
+		return s.dead() > 0
+	})
+	return peak
+}
+
+// startWitness publishes until ctx ends. lost checks with a new connection that the stream works, and counts the missing messages.
+func (s *site) startWitness(ctx context.Context, workers *sync.WaitGroup) (lost func() int) {
+	t := s.t
+	js, err := jetstream.New(s.admins["witness"])
+	must(t, err)
+	acknowledged := map[uint64]string{}
+	publish := func(ctx context.Context, text string) error {
+		ack, err := js.Publish(ctx, "S0", []byte(text))
+		if err != nil {
+			return err
+		}
+		if acknowledged[ack.Sequence] != "" {
+			t.Errorf("sequence %d is acknowledged twice", ack.Sequence)
+		}
+		acknowledged[ack.Sequence] = text
+		return nil
+	}
+	s.forStreams(1, func(ctx context.Context, name string) error {
+		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: s.Size})
+		return cmp.Or(err, publish(ctx, "first"))
+	})
+	workers.Go(func() {
+		for n := 0; ctx.Err() == nil; n++ {
+			publish(ctx, fmt.Sprint(n)) // a refusal or a timeout promises nothing
+			time.Sleep(20 * time.Millisecond)
+		}
+	})
+	return func() (missing int) {
+		s.forStreams(1, func(ctx context.Context, name string) error {
+			nc, err := nats.Connect(s.URL(s.All()...), nats.UserInfo("witness", "p"))
+			if err != nil {
+				return err
+			}
+			defer nc.Close()
+			js, _ = jetstream.New(nc)
+			stream, err := js.Stream(ctx, name)
+			if err := cmp.Or(err, publish(ctx, "last")); err != nil {
+				return err
+			}
+			missing = 0
+			for seq, text := range acknowledged {
+				m, err := stream.GetMsg(ctx, seq)
+				if err != nil && !errors.Is(err, jetstream.ErrMsgNotFound) {
+					return err
+				}
+				if err != nil || string(m.Data) != text {
+					missing++
+				}
+			}
+			return nil
+		})
+		t.Logf("the witness has %d acknowledgements", len(acknowledged))
+		return missing
+	}
+}
+
+// The publisher stays at most one round ahead of the healthy subscriber.
+func subscribersThatDoNotRead(t *testing.T) {
+	const subscribers, rounds, each = 1000, 50, 50
+	s := startSite(t, 1, 128, false)
+	healthy := s.logIn("a")
+	sub := harness.Subscribe(t, healthy, "s", "")
+	harness.Flush(t, healthy)
+	a := &actor{site: s, ctx: t.Context(), user: "a"}
+	a.times(subscribers, func(int) {
+		c := a.nats(idle, "SUB s 1\r\nPING\r\n")
+		if c == nil {
+			t.Fatal("a subscriber cannot connect")
+		}
+		harness.NewPeer(t, c).Await("PONG")
+	})
+	t.Log("all subscribers are connected")
+	received := 0
+	for round := 0; round < rounds && received == round*each && s.dead() == 0; round++ {
+		for range each {
+			must(t, s.admins["a"].Publish("s", filler[:16_000]))
+		}
+		for range each {
+			if _, err := sub.NextMsg(10 * time.Minute); err != nil {
+				break
+			}
+			received++
+		}
+		if round%10 == 0 {
+			t.Logf("%d messages have arrived", received)
+		}
+	}
+	s.requireAlive()
+	atLeast(t, "messages of the healthy subscriber", received, rounds*each)
+}

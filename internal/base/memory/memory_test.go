@@ -1,0 +1,83 @@
+package memory
+
+import (
+	"context"
+	"slices"
+	"testing"
+)
+
+const mib = 1 << 20
+
+func TestFullQueuesFitTheHeap(t *testing.T) {
+	for _, heap := range []int64{72 * mib, 400 * mib} {
+		b := New(heap, true)
+		for _, u := range []Use{Connections, Subscriptions, Streams} {
+			for p := b.Pool(u); p.Admits(Portion); {
+				p.Add(Portion)
+			}
+			if b.Pool(u).Used() < heap/32 {
+				t.Errorf("%s get only %d bytes", uses[u].name, b.Pool(u).Used())
+			}
+		}
+		for u := range useCount {
+			for uses[u].part > 0 && b.Pool(u).Reserve(Portion) {
+			}
+		}
+		if used := b.used.Load(); used > heap/16*15 { // the floors may take half of the room for garbage
+			t.Errorf("%d of %d bytes are used: %v", used, heap, b.Usage())
+		}
+	}
+}
+
+func TestLimitsFollowOtherMemory(t *testing.T) {
+	b := New(100*mib, false)
+	check := func(want int64) {
+		t.Helper()
+		if got := b.Pool(Outbound).Limit(); got != want*mib {
+			t.Errorf("the limit is %d, want %d MiB", got, want)
+		}
+	}
+	b.Pool(Outbound).Add(10 * mib)
+	check(50)
+	var c Counter
+	c.Attach(b.Pool(Publishes))
+	for range 20 << 10 {
+		c.Add(1 << 10)
+	}
+	check(40)
+	b.Observe(50 * mib)
+	check(30)
+	b.Resize(200*mib, false)
+	check(80)
+	c.Set(0)
+	check(90)
+}
+
+func TestQueueIsFairBetweenAccounts(t *testing.T) {
+	b := New(100*mib, true)
+	q := NewQueue(b, LargeInput, 40)
+	var greedy, modest Account
+	var granted []string
+	ask := func(a *Account, names ...string) {
+		for _, name := range names {
+			q.Enqueue(a, 10, func() bool {
+				granted = append(granted, name)
+				return true
+			})
+		}
+	}
+	ask(&greedy, "g1", "g2", "g3", "g4", "g5")
+	ask(&modest, "m1", "m2")
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if len(granted) != 5 || q.Await(ended, &greedy, 10) {
+		t.Fatalf("granted: %v", granted)
+	}
+	for range 5 {
+		q.Release(&greedy, 10)
+	}
+	q.Release(&modest, 20)
+	if !slices.Equal(granted[4:], []string{"m1", "m2", "g5"}) || q.Waiting() || b.Pool(LargeInput).Used() != 0 {
+		t.Errorf("granted: %v; %d bytes are left", granted, b.Pool(LargeInput).Used())
+	}
+}

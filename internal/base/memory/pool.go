@@ -1,0 +1,129 @@
+package memory
+
+import "sync/atomic"
+
+// A Pool counts the bytes of one use.
+type Pool struct {
+	budget *Budget
+	use    Use
+	used   atomic.Int64
+	exempt atomic.Bool
+	_      [36]byte
+}
+
+// Exempt sets whether a limit that the operator has chosen replaces that of the budget, for a pool of the class State.
+func (p *Pool) Exempt(exempt bool) { p.exempt.Store(exempt) }
+
+// Enforced reports whether the budget may refuse state of this use.
+func (p *Pool) Enforced() bool { return p != nil && p.budget.Hard() && !p.exempt.Load() }
+
+// Used returns the bytes in use.
+func (p *Pool) Used() int64 {
+	if p == nil {
+		return 0
+	}
+	return p.used.Load()
+}
+
+// Limit returns the present limit of a pool that has a part in uses, or is of the class Kernel.
+func (p *Pool) Limit() int64 {
+	if p == nil {
+		return unlimited
+	}
+	about := &uses[p.use]
+	if about.class == Kernel {
+		return p.budget.SocketShare() / 2
+	}
+	return max((p.budget.free.Load()+p.Used())/32*about.part, about.floor)
+}
+
+// Admits reports whether a pool of the class State may grow by so many bytes. No use takes all of the limit, and a small one may
+// always grow, so a server that is full of subjects accepts the connection that purges them.
+func (p *Pool) Admits(bytes int64) bool {
+	if !p.Enforced() {
+		return true
+	}
+	own := p.Used() + bytes
+	all, limit := p.budget.State()
+	free := p.budget.free.Load() + p.budget.pools[Fixed].Used() // most loops and shards need less than their estimate
+	return own <= p.budget.Heap()/24 || (own <= limit/8*7 && all+bytes <= limit && free > 0)
+}
+
+// Add counts bytes whatever the limit is. A negative number returns them.
+func (p *Pool) Add(bytes int64) {
+	if p != nil && bytes != 0 {
+		p.used.Add(bytes)
+		p.passOn(bytes)
+	}
+}
+
+// Set replaces the count.
+func (p *Pool) Set(bytes int64) {
+	if p != nil && p.used.Load() != bytes {
+		p.passOn(bytes - p.used.Swap(bytes))
+	}
+}
+
+func (p *Pool) passOn(bytes int64) {
+	if uses[p.use].class != Kernel {
+		p.budget.add(bytes)
+	}
+}
+
+// Reserve counts bytes if they fit into the limit (I2). The caller returns them with Add.
+func (p *Pool) Reserve(bytes int64) bool {
+	if p == nil {
+		return true
+	}
+	for {
+		used := p.used.Load()
+		if used > 0 && used+bytes > p.Limit() {
+			return false
+		}
+		if p.used.CompareAndSwap(used, used+bytes) {
+			p.passOn(bytes)
+			return true
+		}
+	}
+}
+
+// Portion is the unit in which a Counter draws from its pool.
+const Portion = 64 << 10
+
+// A Counter is the exact count of one owner, such as a shard. It changes its pool only by whole portions, so most messages touch
+// no memory that the owners share. The zero value has no pool.
+type Counter struct {
+	bytes atomic.Int64
+	pool  *Pool
+	exact bool
+}
+
+// Attach sets the pool, before any other call.
+func (c *Counter) Attach(p *Pool) {
+	c.pool = p
+	c.exact = p != nil && p.budget.Exact
+}
+
+// Full reports whether the pool has reached its limit.
+func (c *Counter) Full() bool { return c.pool.Used() >= c.pool.Limit() }
+
+// Load returns the count.
+func (c *Counter) Load() int64 { return c.bytes.Load() }
+
+// Add changes the count, and returns the new one.
+func (c *Counter) Add(bytes int64) int64 {
+	now := c.bytes.Add(bytes)
+	if c.exact {
+		c.pool.Add(bytes)
+	} else if change := now&^(Portion-1) - (now-bytes)&^(Portion-1); change != 0 {
+		c.pool.Add(change)
+	}
+	return now
+}
+
+// Set replaces the count. It is for a Counter with one writer.
+func (c *Counter) Set(bytes int64) {
+	if change := bytes - c.Load(); change != 0 {
+		c.Add(change)
+	}
+}

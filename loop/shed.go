@@ -1,0 +1,145 @@
+package loop
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"peregrine/internal/base/memory"
+)
+
+// shedPatience is the time with a full socket after which a receiver counts as stopped.
+const shedPatience = 250 * time.Millisecond
+
+// shed closes the connections with the longest queues until the others fit, whichever loops own them. It asks
+// every loop for its queues; the last loop to answer decides.
+func (g *Group) shed() {
+	if !g.memory.shedding.CompareAndSwap(false, true) {
+		return
+	}
+	var (
+		mu   sync.Mutex // guards the rest
+		left = len(g.loops)
+		all  queues
+	)
+	for _, l := range g.loops {
+		l.Post(func() {
+			own := l.fullQueues()
+			mu.Lock()
+			defer mu.Unlock()
+			all.add(own)
+			left--
+			if left == 0 {
+				held, limit := g.memory.state()
+				g.closeAll(all.victims(held, limit, g.memory.budget.Hard()))
+			}
+		})
+	}
+}
+
+// closeAll ends a round of shed. Queues share their messages, so only the next round can tell what it has freed.
+func (g *Group) closeAll(victims []queueSize) {
+	if len(victims) == 0 {
+		time.AfterFunc(fineTick, func() { g.memory.shedding.Store(false) })
+		return
+	}
+	var left atomic.Int64
+	left.Store(int64(len(victims)))
+	for _, v := range victims {
+		v.conn.loop.Post(func() {
+			if v.conn.blocked && v.conn.unsent() > 0 { // or it has caught up since it was chosen
+				v.conn.Abort(ErrMemoryExceeded)
+			}
+			v.conn.loop.chunks.publish()
+			if left.Add(-1) == 0 {
+				g.memory.shedding.Store(false)
+				g.shed()
+			}
+		})
+	}
+}
+
+// queues describes the connections whose sockets are full. Sizes are in bytes.
+type queues struct {
+	links, others         []queueSize // links are those whose other end takes bytes
+	linkBytes, otherBytes int64       // linkBytes includes Bounded connections
+	pinned                int64       // upper bound of the memory that the queues of others keep in use
+}
+
+type queueSize struct {
+	conn    *Conn
+	account *memory.Account
+	bytes   int64
+	stopped bool
+}
+
+func (q *queues) add(o queues) {
+	q.links = append(q.links, o.links...)
+	q.others = append(q.others, o.others...)
+	q.linkBytes += o.linkBytes
+	q.otherBytes += o.otherBytes
+	q.pinned += o.pinned
+}
+
+// fullQueues describes the loop's queues. Bytes that only wait for a turn of the loop do not count against their receiver.
+func (l *Loop) fullQueues() (q queues) {
+	now := l.now()
+	for c := range l.byFD.Values {
+		if c.closing || !c.blocked {
+			continue
+		}
+		size := queueSize{c, c.payer(), c.Pending(), now-c.fullSince.Load() >= int64(shedPatience)}
+		switch lim := c.limit.Load(); {
+		case lim != nil && lim.Bounded:
+			q.linkBytes += size.bytes
+		case c.livingLink(now):
+			q.linkBytes += size.bytes
+			q.links = append(q.links, size)
+		default:
+			q.otherBytes += size.bytes
+			q.others = append(q.others, size)
+			segments, _ := c.Backlog()
+			q.pinned += 2*size.bytes + int64(segments)*pageSize // a segment keeps a page or a chunk, or a buffer of up to twice its size
+		}
+	}
+	return q
+}
+
+// victims returns the connections to close. Nobody else is closed for the memory of living links, because their producers
+// wait. Not all producers can wait, so a link is closed if the links alone exceed the limit by half. Nobody is closed for
+// messages that are still on their way to the queues either. If producers wait at the limit, a reader that takes bytes gets a quarter more.
+func (q *queues) victims(held, limit int64, producersWait bool) []queueSize {
+	longestFirst := func(a, b queueSize) int { return cmp.Compare(b.bytes, a.bytes) }
+	switch {
+	case held < limit:
+	case q.pinned >= limit/2 && q.otherBytes >= min(q.linkBytes, limit/2) && len(q.others) > 0:
+		own := ofLargestAccount(q.others)
+		slices.SortFunc(own, longestFirst)
+		longest := own[0]
+		own = slices.DeleteFunc(own, func(s queueSize) bool { return !s.stopped || s.bytes < longest.bytes/2 })
+		if len(own) > 0 {
+			return own[:1+len(own)/8]
+		}
+		if !producersWait || held >= limit+limit/4 {
+			return []queueSize{longest}
+		}
+	case q.linkBytes >= limit+limit/2 && len(q.links) > 0:
+		return []queueSize{slices.MinFunc(q.links, longestFirst)}
+	}
+	return nil
+}
+
+// ofLargestAccount keeps the queues of the account that has most bytes.
+func ofLargestAccount(all []queueSize) []queueSize {
+	sums := map[*memory.Account]int64{}
+	largest := all[0].account
+	for _, s := range all {
+		sums[s.account] += s.bytes
+		if sums[s.account] > sums[largest] {
+			largest = s.account
+		}
+	}
+	return slices.DeleteFunc(all, func(s queueSize) bool { return s.account != largest })
+}
