@@ -108,6 +108,20 @@ func (q *HandlerQueue) enter(acc *Account) bool {
 	return true
 }
 
+// limitFor returns the limit of the queue in bytes for a message that enter has counted. Half of the budget's limit is kept for
+// accounts without another waiting message.
+func (q *HandlerQueue) limitFor(acc *Account) int64 {
+	limit := q.hub.internalBytes()
+	if acc != nil {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		if q.waiting[acc] > 1 {
+			limit /= 2
+		}
+	}
+	return min(limit, q.bytesMax)
+}
+
 // leave takes back what enter counted.
 func (q *HandlerQueue) leave(acc *Account) {
 	if acc == nil {
@@ -175,7 +189,7 @@ func (h *handler) Receive(_ *Dispatcher, m *Message, sub *Subscription) bool {
 	}
 	size := int64(len(m.Subject) + len(m.Reply) + len(m.Payload))
 	// An empty queue takes a message of any size.
-	if n := q.bytes.Add(size); n > min(q.bytesMax, q.hub.internalBytes()) && n != size {
+	if n := q.bytes.Add(size); n > q.limitFor(of) && n != size {
 		q.leave(of)
 		return q.full(size, m)
 	}

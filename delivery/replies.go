@@ -8,6 +8,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/internal/base/base62"
+	"peregrine/internal/base/memory"
 )
 
 // Bounds of a reply table.
@@ -47,6 +48,7 @@ type replyTable struct {
 	pulls     pullInboxes
 
 	count    atomic.Int64
+	bytes    memory.Counter                            // only under a hard limit
 	stripes  atomic.Pointer[[replyStripes]replyStripe] // nil until the first request
 	shortest atomic.Int64                              // the shortest threshold of a request so far, in nanoseconds
 	sweeping atomic.Bool
@@ -69,6 +71,7 @@ type pendingReply struct {
 	who        *account.Identity // the client that asks; anybody if there is none
 	inbox      *pullInbox        // nil unless it is a pull request that may cross a link
 	export     *account.ServiceExport
+	charged    int64 // in replyTable.bytes
 	share      bool
 	sample     sampling
 	deadline   int64 // in loop time
@@ -126,6 +129,7 @@ func (t *replyTable) init(x *Exchange) {
 // listen subscribes the table to its reply subjects, once.
 func (t *replyTable) listen(d *Dispatcher) {
 	t.listening.Do(func() {
+		t.bytes.Attach(t.x.hub.memory.Pool(memory.OpenRequests))
 		t.stripes.Store(new([replyStripes]replyStripe))
 		t.sweeper = time.AfterFunc(sweepLongest, t.sweep)
 		t.sub.Began = Began(d.Loop.Now())
@@ -222,6 +226,7 @@ func (t *replyTable) add(d *Dispatcher, p *pendingReply, hash uint64) (id uint64
 			t.lose(over, timedOut)
 		}
 		if ok {
+			t.shrink(id)
 			return id
 		}
 		asker.waiting.remove(p.waits)
@@ -243,20 +248,15 @@ func (t *replyTable) insert(p *pendingReply, id uint64) (over *pendingReply, ok 
 	p.id = id
 	s.byID[id] = p
 	s.append(p)
+	if t.x.hub.memory.Hard() {
+		p.charged = int64(requestBytes + cap(p.reply))
+		t.bytes.Add(p.charged)
+	}
 	if t.count.Add(1) > t.limit() && s.oldest != p {
 		over = s.oldest
 		t.remove(s, over)
 	}
 	return over, true
-}
-
-// limit is repliesMax, or as many requests as fit into the memory for subscriptions and into a quarter of the free memory.
-func (t *replyTable) limit() int64 {
-	const requestBytes = 300 // with its place in both indexes
-	if memory := t.x.hub.opts.Load().SubscriptionBytes; memory > 0 {
-		return min(min(memory, max(t.x.hub.memory.Free()/4, 1<<20))/requestBytes, repliesMax)
-	}
-	return repliesMax
 }
 
 func (t *replyTable) stripe(id uint64) *replyStripe { return &t.stripes.Load()[id%replyStripes] }
@@ -291,6 +291,10 @@ func (t *replyTable) remove(s *replyStripe, p *pendingReply) {
 	delete(s.byID, p.id)
 	s.unlink(p)
 	t.count.Add(-1)
+	if p.charged > 0 {
+		t.bytes.Add(-p.charged)
+		p.charged = 0
+	}
 }
 
 // parse returns the id in a reply subject. tracked is set if the subject belongs to a

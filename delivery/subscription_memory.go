@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"math/bits"
-	"strings"
 
 	"peregrine/internal/base/memory"
 	"peregrine/sublist"
@@ -16,9 +15,7 @@ const subscriptionBytes = 400
 const subscriptionsAssured = 16
 
 func (sub *Subscription) memory() int64 {
-	const usualTokens, tokenBytes = 8, 128 // a token may need a node of its own
-	tokens := max(strings.Count(sub.Subject, ".")-usualTokens, 0)
-	return int64(subscriptionBytes + tokens*tokenBytes + 2*len(sub.Subject) + len(sub.Queue) + len(sub.SID))
+	return memory.OfSubject(sub.Subject) + int64(subscriptionBytes+len(sub.Queue)+len(sub.SID))
 }
 
 // HasMemoryFor reports whether the client may have n further subscriptions, see HubOptions.SubscriptionBytes.
@@ -26,7 +23,7 @@ func (c *Client) HasMemoryFor(n int) bool {
 	h := c.Dispatcher.hub
 	limit := h.opts.Load().SubscriptionBytes
 	if len(c.Subs)+n <= subscriptionsAssured && c.subscribed < 2*subscriptionsAssured*subscriptionBytes {
-		return true
+		return h.memory.Pool(memory.Subscriptions).AdmitsLittle()
 	}
 	more := int64(n) * subscriptionBytes
 	return (limit == 0 || h.subscribed.Load()+more <= limit) && h.memory.Pool(memory.Subscriptions).Admits(more)

@@ -111,15 +111,15 @@ func (s *secure) answer(l *Loop) {
 
 // frame puts what is queued in q into frames, as much of it as is written soon, and packs no
 // more than the turn has time for.
-func (s *secure) frame(l *Loop, q *Queue) {
+func (s *secure) frame(l *Loop, q *Queue, ahead int) {
 	to := s.below()
 	t := &l.frames
-	for !q.empty() && to.bytes < sealAhead {
+	for !q.empty() && to.bytes < ahead {
 		if q.bytes == 0 { // room that a writer has reserved and not used
 			q.sent(l, 0)
 			return
 		}
-		head, n, packs := s.frames.Next(t.head[:0], min(q.bytes, sealAhead))
+		head, n, packs := s.frames.Next(t.head[:0], min(q.bytes, ahead))
 		t.head = head
 		if !packs {
 			to.append(l, head)

@@ -319,7 +319,7 @@ func TestFramingOfUnusedRoom(t *testing.T) {
 		l.Post(func() {
 			q := l.Queue(k.conn, 10)
 			l.Commit(q, l.Reserve(q, 10))
-			k.conn.tls.frame(l, q)
+			k.conn.tls.frame(l, q, sealAhead)
 			_, waiting = k.conn.tls.waiting()
 		})
 		s.settle()

@@ -18,7 +18,8 @@ import (
 //	some wait    clients are read in small pieces, so that further waiting ones keep few bytes;
 //	             a sender that has memory and has almost stopped is closed
 //
-// Small frames have a share of their own, so they never wait behind large ones. Links between servers claim nothing.
+// Small frames have a share of their own, so they never wait behind large ones. Routes and gateways claim nothing,
+// and leaf links only under a hard limit.
 const (
 	pauseInbound = pauseTLS << 1 // the connection waits for the memory of a frame
 
@@ -84,7 +85,7 @@ func bufferSize(n int) int32 {
 // budgeted reports whether the limit applies to c.
 func (in *inbound) budgeted(c *Conn) bool {
 	lim := c.limit.Load()
-	return in.limited && lim != nil && !lim.NeverStalled
+	return in.limited && lim != nil && (!lim.NeverStalled || (c.account != nil && c.socket != nil))
 }
 
 // admit reports whether c may read a frame of need bytes. Otherwise c keeps head, and its handler gets it again later.

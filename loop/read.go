@@ -158,7 +158,11 @@ func (c *Conn) consume(b []byte) {
 }
 
 func (c *Conn) keepPartial(b []byte) {
-	c.partial = c.loop.chunks.getSized(len(b), 0)
+	class := 0
+	if len(b) > chunkSizes[0] && c.frugal() {
+		class = chunkClasses // a pooled chunk can be eight times as large
+	}
+	c.partial = c.loop.chunks.getSized(len(b), class)
 	c.partial.buf = append(c.partial.buf, b...)
 }
 

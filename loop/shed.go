@@ -32,15 +32,24 @@ func (g *Group) shed() {
 			all.add(own)
 			left--
 			if left == 0 {
-				held, limit := g.memory.state()
-				g.closeAll(all.victims(held, limit, g.memory.budget.Hard()))
+				g.decide(&all)
 			}
 		})
 	}
 }
 
+// decide closes slow readers before senders.
+func (g *Group) decide(all *queues) {
+	held, limit := g.memory.state()
+	if readers := all.victims(held, limit, g.memory.budget.Hard()); len(readers) > 0 || held < limit {
+		g.closeAll(readers, ErrMemoryExceeded)
+	} else {
+		g.closeAll(all.senders(g.memory.budget), ErrNoMemory)
+	}
+}
+
 // closeAll ends a round of shed. Queues share their messages, so only the next round can tell what it has freed.
-func (g *Group) closeAll(victims []queueSize) {
+func (g *Group) closeAll(victims []queueSize, reason error) {
 	if len(victims) == 0 {
 		time.AfterFunc(fineTick, func() { g.memory.shedding.Store(false) })
 		return
@@ -49,8 +58,8 @@ func (g *Group) closeAll(victims []queueSize) {
 	left.Store(int64(len(victims)))
 	for _, v := range victims {
 		v.conn.loop.Post(func() {
-			if v.conn.blocked && v.conn.unsent() > 0 { // or it has caught up since it was chosen
-				v.conn.Abort(ErrMemoryExceeded)
+			if reason == ErrNoMemory || (v.conn.blocked && v.conn.unsent() > 0) { // or it has caught up since it was chosen
+				v.conn.Abort(reason)
 			}
 			v.conn.loop.chunks.publish()
 			if left.Add(-1) == 0 {
@@ -66,6 +75,9 @@ type queues struct {
 	links, others         []queueSize // links are those whose other end takes bytes
 	linkBytes, otherBytes int64       // linkBytes includes Bounded connections
 	pinned                int64       // upper bound of the memory that the queues of others keep in use
+
+	inputs     []queueSize // see kept_input.go
+	inputBytes int64
 }
 
 type queueSize struct {
@@ -81,12 +93,17 @@ func (q *queues) add(o queues) {
 	q.linkBytes += o.linkBytes
 	q.otherBytes += o.otherBytes
 	q.pinned += o.pinned
+	q.inputs = append(q.inputs, o.inputs...)
+	q.inputBytes += o.inputBytes
 }
 
 // fullQueues describes the loop's queues. Bytes that only wait for a turn of the loop do not count against their receiver.
 func (l *Loop) fullQueues() (q queues) {
 	now := l.now()
 	for c := range l.byFD.Values {
+		if !c.closing && c.socket != nil {
+			q.addInput(c, now)
+		}
 		if c.closing || !c.blocked {
 			continue
 		}

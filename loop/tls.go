@@ -77,6 +77,7 @@ type secure struct {
 	end    error // how the socket's input ended, if it ended during the handshake
 
 	rest *Timer // fires when doze must check again whether the peer is silent; nil until it is needed
+	kept int    // see countInput
 	said int    // number of reads since the last check
 }
 
@@ -102,6 +103,7 @@ func (c *Conn) StartTLS(o *TLS, from netip.Addr, early []byte) {
 	s.adopt(l, &s.out, &c.out)
 	c.tls = s
 	s.begin(o, from, early)
+	s.countInput()
 	l.markDirty(c)
 }
 
@@ -139,6 +141,8 @@ func (s *secure) shut(l *Loop) {
 		s.frames.Free()
 	}
 	s.wire.left = nil
+	l.chunks.held -= int64(s.kept)
+	s.kept = 0
 }
 
 // wire is the net.Conn that the tls.Conn uses. It consists of memory, which the

@@ -85,6 +85,7 @@ func (s *secure) doze() {
 	}
 	s.said = 0
 	s.forget()
+	s.countInput()
 }
 
 func (s *secure) forget() {

@@ -35,6 +35,7 @@ type handshake struct {
 	wrote   bool          // worker's: the peer has something to answer
 	wake    chan struct{} // holds one token when in or err may have changed
 	timer   Timer         // used by the loop only
+	fed     int           // bytes of the peer so far; used by the loop only
 	started bool          // the worker was started; used by the loop only
 	end     error         // how the input ended; used by the loop only
 
@@ -214,6 +215,7 @@ func (hs *handshake) signal() {
 // not a handshake record.
 func (c *Conn) feedHandshake(b []byte) {
 	hs := c.tls.hs
+	hs.fed += len(b)
 	hs.mu.Lock()
 	hs.in = append(hs.in, b...)
 	ready := hs.started || firstRecord(hs.in)

@@ -44,6 +44,7 @@ func (l *Loop) plain() []byte {
 // the result to the handler.
 func (c *Conn) readTLS(n int) {
 	l, s := c.loop, c.tls
+	defer s.countInput()
 	if s.hs != nil {
 		c.feedHandshake(l.rbuf.buf[:n])
 		return
@@ -209,14 +210,15 @@ func (c *Conn) unsent() int {
 // seal takes bytes from the front of q, puts them into frames, encrypts them, or both,
 // depending on the connection, until enough bytes wait for the socket.
 func (s *secure) seal(l *Loop, q *Queue) error {
+	ahead := s.c.sealLimit()
 	if s.frames != nil {
-		s.frame(l, q)
+		s.frame(l, q, ahead)
 		if s.conn == nil {
 			return nil
 		}
 		q = s.frames.out
 	}
-	for !q.empty() && s.out.bytes < sealAhead {
+	for !q.empty() && s.out.bytes < ahead {
 		b := q.segs[q.head].b
 		switch {
 		case len(b) >= recordMax:
@@ -225,6 +227,7 @@ func (s *secure) seal(l *Loop, q *Queue) error {
 			// Small pieces share a record.
 			b = q.gather(l.gatherBuffer())
 		}
+		b = b[:min(len(b), ahead)]
 		if _, err := s.conn.Write(b); err != nil {
 			return err
 		}

@@ -1,30 +1,26 @@
 package server
 
 import (
-	"fmt"
+	"strings"
 	"testing"
+
+	"peregrine/internal/base/memory"
 )
 
-func TestOldestClosedRecordsLoseTheirSubscriptions(t *testing.T) {
-	r := closedRecords{max: 4, subsMax: 10}
-	f := func(subs int, want string) {
+func TestClosedRecordsFitTheBudget(t *testing.T) {
+	pool := memory.New(8<<20, true).Pool(memory.ClosedClients)
+	r := closedRecords{max: 1000}
+	r.bytes.Attach(pool)
+	check := func(name string, least, most int) {
 		t.Helper()
-		r.add(ConnInfo{Subs: make([]SubInfo, subs)})
-		var got []int
-		for _, c := range r.list() {
-			got = append(got, len(c.Subs))
+		for id := range uint64(2000) {
+			r.add(ConnInfo{ID: id, Name: name})
 		}
-		if fmt.Sprint(got) != want {
-			t.Errorf("got %v, want %s", got, want)
+		got := r.list()
+		if len(got) < least || len(got) > most || got[0].ID != uint64(2000-len(got)) || pool.Used() > pool.Limit() {
+			t.Errorf("%d records use %d of %d bytes", len(got), pool.Used(), pool.Limit())
 		}
 	}
-	f(4, "[4]")
-	f(0, "[4 0]")
-	f(6, "[4 0 6]")
-	f(1, "[0 0 6 1]")
-	f(3, "[0 6 1 3]")
-	f(0, "[6 1 3 0]")
-	f(5, "[1 3 0 5]")
-	f(11, "[0 0 0 0]")
-	f(2, "[0 0 0 2]")
+	check(strings.Repeat("n", 4000), 150, 250)
+	check("", 1000, 1000)
 }

@@ -75,7 +75,18 @@ func (c *session) onConnect(f *codec.Frame) {
 
 // setConnect applies the options of a CONNECT, which must not change afterwards.
 func (c *session) setConnect(o *connectOptions) {
+	c.Conn.AddState(o.textBytes() - c.connect.textBytes())
 	c.connect, c.Echo, c.NoResponders, c.Pedantic = o, o.Echo, o.NoResponders, o.Pedantic
+}
+
+// textBytes returns the memory of the texts beyond that of usual ones. o may be nil.
+func (o *connectOptions) textBytes() int64 {
+	const usual = 128
+	if o == nil {
+		return 0
+	}
+	credentials := len(o.Nkey) + len(o.JWT) + len(o.Sig) + len(o.ProxySig) + len(o.Token) + len(o.User) + len(o.Pass)
+	return int64(max(credentials+len(o.Name)+len(o.Lang)+len(o.Version)+len(o.Account)-usual, 0))
 }
 
 // shareConnect returns a copy of o. Sessions with the same options as the last one share that copy,

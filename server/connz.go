@@ -7,6 +7,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/delivery"
+	"peregrine/internal/base/memory"
 	"peregrine/loop"
 	"peregrine/monitor"
 )
@@ -22,47 +23,38 @@ const closedSubsMax = 128
 
 // closedRecords holds the records of the last closed connections.
 type closedRecords struct {
-	mu    sync.Mutex // guards all fields
-	max   int
-	ring  []*ConnInfo // pointers to immutable records, so that a loop never waits while megabytes are copied
-	next  int
-	total uint64
-
-	subs, subsMax int64  // subscriptions in ring, and their limit; 0: none
-	stripped      uint64 // the records before this number have no subscriptions
+	mu      sync.Mutex // guards all fields
+	max     int
+	records []*ConnInfo // immutable, oldest first; pointers, so that a loop never waits while megabytes are copied
+	bytes   memory.Counter
 }
 
-// closedSubBytes is about the memory of a subscription in a record, with its texts.
-const closedSubBytes = 250
+// recordBytes estimates the memory of the record of a closed connection.
+func recordBytes(c *ConnInfo) int64 {
+	const fixed, subFixed = 600, 100
+	n := fixed + len(c.Name) + len(c.Lang) + len(c.Version) + len(c.User) + len(c.JWT) + len(c.MQTTClient)
+	for _, sub := range c.Subs {
+		n += subFixed + len(sub.Subject) + len(sub.Queue) + len(sub.SID)
+	}
+	return int64(n)
+}
 
 func (r *closedRecords) add(c ConnInfo) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.total++
-	switch {
-	case r.max <= 0:
-		return
-	case len(r.ring) < r.max:
-		r.ring = append(r.ring, &c)
-	default:
-		r.subs -= int64(len(r.ring[r.next].Subs))
-		r.ring[r.next] = &c
-		r.next = (r.next + 1) % r.max
-	}
-	r.subs += int64(len(c.Subs))
-	for r.stripped = max(r.stripped, r.total-uint64(len(r.ring))); r.subsMax > 0 && r.subs > r.subsMax; r.stripped++ {
-		if oldest := &r.ring[r.stripped%uint64(r.max)]; len((*oldest).Subs) > 0 {
-			bare := **oldest
-			r.subs -= int64(len(bare.Subs))
-			bare.Subs, *oldest = nil, &bare
-		}
+	r.records = append(r.records, &c)
+	r.bytes.Add(recordBytes(&c))
+	for len(r.records) > 0 && (len(r.records) > r.max || r.bytes.Full()) {
+		r.bytes.Add(-recordBytes(r.records[0]))
+		r.records[0] = nil
+		r.records = r.records[1:]
 	}
 }
 
 // list returns the records, oldest first.
 func (r *closedRecords) list() []ConnInfo {
 	r.mu.Lock()
-	records := slices.Concat(r.ring[r.next:], r.ring[:r.next])
+	records := slices.Clone(r.records)
 	r.mu.Unlock()
 	all := make([]ConnInfo, len(records))
 	for i, c := range records {

@@ -1,6 +1,10 @@
 package server
 
-import "peregrine/delivery"
+import (
+	"math"
+
+	"peregrine/delivery"
+)
 
 // internalQueues are the queues for requests to the server. Handlers that may wait for
 // each other have different queues.
@@ -26,20 +30,20 @@ const accountShare = 32
 // startQueues makes the queues. If there is a system account, it subscribes to requests
 // there and begins to publish statistics.
 func (s *Server) startQueues() {
-	const bytes = 64 << 20
+	const bytes = math.MaxInt64 // the budget decides
 	s.queues = internalQueues{
 		claims:  s.hub.NewQueue("claims", 4<<10, bytes),
 		lookups: s.hub.NewQueue("lookups", 4<<10, bytes),
 		answers: s.hub.NewQueue("answers", 16<<10, bytes),
 
-		info:     s.hub.NewQueue("info", 16<<10, bytes/4),
-		pages:    s.hub.NewQueue("pages", 1<<10, bytes/16),
-		control:  s.hub.NewQueue("control", 1<<10, bytes/16),
-		profiles: s.hub.NewQueue("profiles", 4, bytes/16),
+		info:     s.hub.NewQueue("info", 16<<10, bytes),
+		pages:    s.hub.NewQueue("pages", 1<<10, bytes),
+		control:  s.hub.NewQueue("control", 1<<10, bytes),
+		profiles: s.hub.NewQueue("profiles", 4, bytes),
 
-		accounts: s.hub.NewSharedQueue("accounts", 1<<10, bytes/16, accountShare),
-		counts:   s.hub.NewSharedQueue("counts", 1<<10, bytes/16, accountShare),
-		users:    s.hub.NewSharedQueue("users", 16<<10, bytes/4, 256),
+		accounts: s.hub.NewSharedQueue("accounts", 1<<10, bytes, accountShare),
+		counts:   s.hub.NewSharedQueue("counts", 1<<10, bytes, accountShare),
+		users:    s.hub.NewSharedQueue("users", 16<<10, bytes, 256),
 	}
 	s.hub.Go(s.sys.Run)
 	if sys := s.systemAccount(); sys != nil {

@@ -147,7 +147,8 @@ func New(o Options, log Logger) (*Server, error) {
 	})
 	s.accounts.setLearned(s.links.Learned)
 	s.linkAll(book)
-	s.closed.max, s.closed.subsMax = o.MaxClosedClients, o.subscriptionBytes(machine.UsableMemory(0))/4/closedSubBytes
+	s.closed.max = o.MaxClosedClients
+	s.closed.bytes.Attach(s.memory.Pool(memory.ClosedClients))
 	s.clientLimits.Store(clientLimits(&o))
 	if err := s.openResolver(); err != nil {
 		return nil, err

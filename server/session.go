@@ -258,6 +258,9 @@ func (c *session) Closed(_ *loop.Conn, err error) {
 	if r == SlowConsumerPendingBytes || r == SlowConsumerWriteDeadline {
 		c.slowConsumer(r, err)
 	}
+	if errors.Is(err, loop.ErrNoMemory) {
+		c.errorf("Closed, because %v", err)
+	}
 	if errors.Is(err, loop.ErrInputStalled) {
 		c.errorf("closed, because it has stopped within a message whose memory other publishers wait for")
 	}

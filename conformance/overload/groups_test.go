@@ -131,6 +131,22 @@ func (g *group) limitMemory(mib int) {
 	}
 }
 
+// usedMiB returns the memory that the kernel cannot reclaim.
+func (g *group) usedMiB() int {
+	read := func(file, key string) (n int) {
+		text, err := os.ReadFile(filepath.Join(g.dirs["memory"], file))
+		must(g.t, err)
+		_, value, _ := strings.Cut("\n"+string(text), "\n"+key)
+		_, err = fmt.Sscan(value, &n)
+		must(g.t, err)
+		return n >> 20
+	}
+	if g.unified {
+		return read("memory.current", "") - read("memory.stat", "file ")
+	}
+	return read("memory.usage_in_bytes", "") - read("memory.stat", "cache ")
+}
+
 // mountDisk mounts an empty file system at dir until the test ends, and returns the number of the device to limit. A control group
 // counts requests before the kernel merges neighbours, but a cloud disk counts them afterwards. So there are two loop devices: the
 // upper one merges, and the lower one gets the limits. Both go away with the mount.

@@ -3,20 +3,12 @@
 package overload
 
 import (
-	"bufio"
 	"bytes"
-	"context"
-	"crypto/tls"
-	"encoding/base64"
 	"encoding/binary"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"strings"
-	"sync"
-	"sync/atomic"
-	"time"
 )
 
 // A growth is one way in which clients make a server use memory. It knows no limit of the server, and ignores all refusals.
@@ -60,11 +52,12 @@ var growths = []growth{
 		a.user = "service"
 		a.nats(fast, "SUB service 1\r\n")
 		a.user = "a"
-		a.flood(2, func(b []byte, n int) []byte { return fmt.Appendf(b, "PUB service r.%d 0\r\n\r\n", n) })
+		tail := filler[:a.pick(0, 3000)]
+		a.flood(2, func(b []byte, n int) []byte { return fmt.Appendf(b, "PUB service r.%d%s 0\r\n\r\n", n, tail) })
 	}},
 	{"server-requests", func(a *actor) {
 		subjects := []string{"$SYS.REQ.USER.INFO", "$SYS.REQ.ACCOUNT.PING.CONNZ", "$JS.API.STREAM.LIST", "$JS.API.INFO"}
-		body := "{" + strings.Repeat(" ", a.pick(0, 100_000)) + "}"
+		body := `{"subscriptions":true` + strings.Repeat(" ", a.pick(0, 100_000)) + "}"
 		a.nats(a.slowPace(), "SUB r.%s 1\r\n", a.name)
 		a.flood(20, func(b []byte, n int) []byte { return a.appendPublish(b, subjects[n%len(subjects)], "", []byte(body)) })
 	}},
@@ -87,7 +80,7 @@ var growths = []growth{
 	{"streams", func(a *actor) {
 		a.times(10_000, func(i int) {
 			name := fmt.Sprint(a.name, "-", i)
-			a.request("$JS.API.STREAM.CREATE."+name, `{"name":%q,"num_replicas":%d}`, name, a.Size)
+			a.request("$JS.API.STREAM.CREATE."+name, `{"name":%q,"num_replicas":%d}`, name, a.servers)
 		})
 	}},
 	{"slow-consumers", func(a *actor) {
@@ -157,11 +150,55 @@ var growths = []growth{
 	}},
 	{"slow-leaf-nodes", func(a *actor) {
 		pace := a.slowPace()
-		a.times(a.pick(3, 100), func(i int) {
-			a.dial(a.hubs, pace, fmt.Appendf(nil, `CONNECT {"name":"%s-%d","headers":true,"user":%q,"pass":"p"}`+"\r\nLS+ %[1]s.*\r\n",
-				a.name, i, a.user))
-		})
+		a.times(a.pick(3, 100), func(int) { a.leaf(pace, "LS+ "+a.name+".*\r\n") })
 		a.publish(1)
+	}},
+	{"leaf-interest", func(a *actor) {
+		tail := strings.Repeat(".t", a.pick(0, 100))
+		a.times(a.pick(1, 5), func(int) {
+			a.repeat(a.leaf(fast, ""), func(b []byte, n int) []byte { return fmt.Appendf(b, "LS+ %s.%d%s\r\n", a.name, n, tail) })
+		})
+	}},
+	{"partial-leaf-messages", func(a *actor) {
+		a.times(300, func(int) { a.sendLater(a.leaf(idle, "LMSG x 1000000\r\n"), filler[1:]) })
+	}},
+	{"crowd-subscribes", func(a *actor) {
+		tail := filler[:a.pick(1, 150)]
+		a.crowd(func(c net.Conn, i int) {
+			var b []byte
+			for k := range 16 {
+				b = fmt.Appendf(b, "SUB %s.%d.%d.%s %[3]d\r\n", a.name, i, k, tail)
+			}
+			a.sendLater(c, b)
+		})
+	}},
+	{"crowd-stops-sending", func(a *actor) {
+		part := fmt.Appendf(nil, "PUB x %d\r\n%s", a.pick(8100, 500_000), filler[:8000])
+		a.crowd(func(c net.Conn, _ int) { a.sendLater(c, part) })
+	}},
+	{"crowd-publishes", func(a *actor) {
+		a.stream(`"max_bytes":50000000`)
+		messages := bytes.Repeat(a.appendPublish(nil, a.name+".x", "", filler[:a.pick(2000, 7000)]), 20)
+		a.crowd(func(c net.Conn, _ int) { a.sendLater(c, messages) })
+	}},
+	{"partial-tls-records", func(a *actor) {
+		record := append([]byte{23, 3, 3, 0x40, 0}, filler[:16_000]...)
+		a.times(3000, func(int) {
+			if c := a.secure(idle, ""); c != nil {
+				a.sendLater(c.NetConn(), record)
+			}
+		})
+	}},
+	{"closed-connections", func(a *actor) {
+		name := filler[:3900]
+		a.times(12_000, func(i int) {
+			login := strings.Replace(a.login(), "{", fmt.Sprintf(`{"name":"%d%s",`, i, name), 1)
+			if c := a.dial(a.clients, idle, fmt.Appendf(nil, "%sSUB %s 1\r\n", login, name)); c != nil {
+				c.(*net.TCPConn).CloseWrite()
+				io.Copy(io.Discard, c)
+				c.Close()
+			}
+		})
 	}},
 	{"snapshots", func(a *actor) {
 		a.stream(`"max_bytes":20000000`)
@@ -174,175 +211,4 @@ var growths = []growth{
 			a.workers.Go(func() { a.restore(fmt.Sprint(a.name, "-", i)) })
 		})
 	}},
-}
-
-var filler = bytes.Repeat([]byte("x"), 1_000_000)
-
-// A pace is the way in which a client reads.
-type pace int
-
-const (
-	idle pace = iota // not at all
-	slow
-	fast
-)
-
-// An actor runs one growth until ctx ends. Only its own goroutine draws numbers.
-type actor struct {
-	*site
-	ctx        context.Context
-	random     *rand.Rand
-	name, user string
-	workers    *sync.WaitGroup
-	dialled    int
-	numbers    atomic.Int64
-}
-
-func (a *actor) pick(values ...int) int { return values[a.random.IntN(len(values))] }
-func (a *actor) size() int              { return a.pick(20, 2000, 60_000, 900_000) }
-func (a *actor) slowPace() pace         { return pace(a.pick(int(idle), int(slow))) }
-
-func (a *actor) times(n int, f func(i int)) {
-	for i := 0; i < n && a.ctx.Err() == nil; i++ {
-		f(i)
-	}
-}
-
-// dial takes the servers in turn. It returns nil if the connection fails.
-func (a *actor) dial(addresses []string, p pace, first []byte) net.Conn {
-	a.dialled++
-	c, err := new(net.Dialer).DialContext(a.ctx, "tcp", addresses[a.dialled%len(addresses)])
-	if err != nil {
-		return nil
-	}
-	context.AfterFunc(a.ctx, func() {
-		c.(*net.TCPConn).SetLinger(0)
-		c.Close()
-	})
-	c.Write(first)
-	a.read(c, p)
-	return c
-}
-
-func (a *actor) read(c net.Conn, p pace) {
-	switch p {
-	case fast:
-		a.workers.Go(func() { io.Copy(io.Discard, c) })
-	case slow:
-		a.workers.Go(func() {
-			for err := error(nil); err == nil; time.Sleep(200 * time.Millisecond) {
-				_, err = io.CopyN(io.Discard, c, 16<<10)
-			}
-		})
-	}
-}
-
-func (a *actor) login() string {
-	return fmt.Sprintf(`CONNECT {"verbose":false,"headers":true,"user":%q,"pass":"p"}`+"\r\n", a.user)
-}
-
-func (a *actor) nats(p pace, format string, args ...any) net.Conn {
-	return a.dial(a.clients, p, fmt.Appendf([]byte(a.login()), format, args...))
-}
-
-func (a *actor) secure(p pace, commands string) {
-	c := a.dial(a.clients, idle, nil)
-	if c == nil {
-		return
-	}
-	bufio.NewReader(c).ReadString('\n')
-	secured := tls.Client(c, &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}})
-	io.WriteString(secured, a.login()+commands)
-	a.read(c, p)
-}
-
-func (a *actor) webSocket(p pace, commands string) {
-	c := a.dial(a.webSockets, idle, []byte("GET / HTTP/1.1\r\nHost: h\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+
-		"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Version: 13\r\n\r\n"))
-	if c == nil {
-		return
-	}
-	text := a.login() + commands
-	a.workers.Go(func() {
-		_, err := c.Read(make([]byte, 1000))
-		c.Write(append([]byte{0x82, 0x80 | byte(len(text)), 0, 0, 0, 0}, text...))
-		for ; p == slow && err == nil; time.Sleep(200 * time.Millisecond) {
-			_, err = io.CopyN(io.Discard, c, 16<<10)
-		}
-	})
-}
-
-func (a *actor) http(p pace, request string, length int) net.Conn {
-	return a.dial(a.apis, p, fmt.Appendf(nil, "%s HTTP/1.1\r\nHost: h\r\nAuthorization: Basic %s\r\nContent-Length: %d\r\n\r\n",
-		request, base64.StdEncoding.EncodeToString([]byte(a.user+":p")), length))
-}
-
-func mqttText(s string) []byte {
-	return append(binary.BigEndian.AppendUint16(nil, uint16(len(s))), s...)
-}
-
-func appendPacket(b []byte, kind byte, parts ...[]byte) []byte {
-	body := bytes.Join(parts, nil)
-	return append(binary.AppendUvarint(append(b, kind), uint64(len(body))), body...)
-}
-
-// mqtt subscribes with QoS 1, and acknowledges nothing.
-func (a *actor) mqtt(p pace, number int, clean bool, filters ...string) net.Conn {
-	flags := byte(0xc0) // user and password
-	if clean {
-		flags |= 2
-	}
-	b := appendPacket(nil, 0x10, mqttText("MQTT"), []byte{4, flags, 0, 0},
-		mqttText(fmt.Sprint(a.name, "_", number)), mqttText(a.user), mqttText("p"))
-	for i, filter := range filters {
-		b = appendPacket(b, 0x82, []byte{1, byte(i)}, mqttText(filter), []byte{1})
-	}
-	return a.dial(a.brokers, p, b)
-}
-
-func (a *actor) sendLater(c net.Conn, b []byte) {
-	if c != nil {
-		a.workers.Go(func() { c.Write(b) })
-	}
-}
-
-// repeat sends what add appends for ever new numbers.
-func (a *actor) repeat(c net.Conn, add func(b []byte, n int) []byte) {
-	if c == nil {
-		return
-	}
-	a.workers.Go(func() {
-		var b []byte
-		for err := error(nil); err == nil; _, err = c.Write(b) {
-			for b = b[:0]; len(b) < 32<<10; {
-				b = add(b, int(a.numbers.Add(1)-1))
-			}
-		}
-	})
-}
-
-func (a *actor) flood(connections int, add func(b []byte, n int) []byte) {
-	a.times(connections, func(int) { a.repeat(a.nats(fast, ""), add) })
-}
-
-func (a *actor) appendPublish(b []byte, subject, header string, payload []byte) []byte {
-	header = "NATS/1.0\r\n" + header + "\r\n"
-	b = fmt.Appendf(b, "HPUB %s r.%s %d %d\r\n%s", subject, a.name, len(header), len(header)+len(payload), header)
-	return append(append(b, payload...), "\r\n"...)
-}
-
-// publish floods so many subjects below the actor's name.
-func (a *actor) publish(subjects int) {
-	name, size := a.name, a.size()
-	a.flood(a.pick(1, 10, 200), func(b []byte, n int) []byte {
-		return append(append(fmt.Appendf(b, "PUB %s.%d r %d\r\n", name, n%subjects, size), filler[:size]...), "\r\n"...)
-	})
-}
-
-func (a *actor) request(subject, format string, args ...any) {
-	a.admins[a.user].RequestWithContext(a.ctx, subject, fmt.Appendf(nil, format, args...))
-}
-
-func (a *actor) stream(settings string) {
-	a.request("$JS.API.STREAM.CREATE."+a.name, `{"name":%q,"subjects":["%[1]s.>"],"num_replicas":%d,%s}`, a.name, a.Size, settings)
 }

@@ -33,6 +33,7 @@ var rows = []row{
 	{"large", largeMessagesInManyPlaces},
 	{"unread", subscribersThatDoNotRead},
 	{"restores", parallelRestores},
+	{"protocols", subscribersOfAllProtocols},
 	{"seeds", seeds},
 	{"v2", underCgroupV2},
 	{"soak", soak},

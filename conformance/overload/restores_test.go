@@ -72,7 +72,7 @@ func (a *actor) restore(name string) error {
 
 func parallelRestores(t *testing.T) {
 	const restores = 40
-	s := startSite(t, 1, 128, false)
+	s := startSite(t, layout{servers: 1, mib: 128})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	s.admins["a"].SetDisconnectErrHandler(func(*nats.Conn, error) { cancel() })

@@ -32,14 +32,23 @@ var (
 	seedTime    = flag.Duration("seed-time", 30*time.Second, "length of the load of one seed")
 	seedMiB     = flag.Int("mib", 0, "memory of each server in the row seeds; 0: the seed decides")
 	seedServers = flag.Int("servers", 0, "number of servers in the row seeds; 0: the seed decides")
+	seedLoops   = flag.Int("loops", 0, "loops and shards of each server in the row seeds; 0: the seed decides")
 	seedGrowths = flag.String("growths", "", "names of the growths in the row seeds, with commas; empty: the seed decides")
 	profileDir  = flag.String("profiles", "", "folder for a heap profile of each seed at its peak")
 )
 
+// A layout describes a site.
+type layout struct {
+	servers, mib int
+	loops        int // and shards; 0: the default
+	slowDisk     bool
+	gateway      bool // a further server without JetStream is a cluster of its own
+}
+
 // A site has servers with all protocols, and otherwise default settings.
 type site struct {
 	*cluster
-	mib                                int
+	layout
 	clients, webSockets, brokers, apis []string // addresses, by server
 	hubs, profilers                    []string
 	admins                             map[string]*nats.Conn // by user
@@ -49,23 +58,31 @@ const siteAccounts = `accounts {
 	A { jetstream: enabled, users: [{user: a, password: p}], imports: [{service: {account: S, subject: service}}] }
 	B { jetstream: enabled, users: [{user: b, password: p}] }
 	S { users: [{user: service, password: p}], exports: [{service: service}] }
+	SYS {}
 	W { jetstream: enabled, users: [{user: witness, password: p}] }
 }
+system_account: SYS
 `
 
-func startSite(t *testing.T, servers, mib int, slowDisk bool) *site {
-	c := &cluster{Cluster: harness.NewCluster(t, harness.ClusterOptions{Size: servers, Config: siteAccounts}), t: t}
-	s := &site{cluster: c, mib: mib, admins: map[string]*nats.Conn{}}
+func startSite(t *testing.T, l layout) *site {
+	options := harness.ClusterOptions{Size: l.servers, Config: siteAccounts}
+	if l.gateway {
+		options.Size++
+		options.Without = []int{l.servers}
+	}
+	c := &cluster{Cluster: harness.NewCluster(t, options), t: t}
+	s := &site{cluster: c, layout: l, admins: map[string]*nats.Conn{}}
 	host := harness.OwnAddress()
-	for i := range servers {
+	var gateways []string
+	for i := range c.Size {
 		g := newGroup(t, "memory")
-		if slowDisk {
+		if l.slowDisk {
 			g = newGroupWithSlowDisk(t, c.Dir(i))
 		}
-		g.limitMemory(mib)
+		g.limitMemory(l.mib)
 		c.groups = append(c.groups, g)
 		s.clients = append(s.clients, strings.TrimPrefix(c.URL(i), "nats://"))
-		for _, list := range []*[]string{&s.webSockets, &s.brokers, &s.apis, &s.hubs} {
+		for _, list := range []*[]string{&s.webSockets, &s.brokers, &s.apis, &s.hubs, &gateways} {
 			*list = append(*list, harness.FreeAddress(t, host))
 		}
 		own, _, _ := strings.Cut(s.clients[i], ":")
@@ -74,13 +91,17 @@ func startSite(t *testing.T, servers, mib int, slowDisk bool) *site {
 	c.Command = func(i int) []string { return append(c.groups[i].enter(), harness.Binary(t, harness.Peregrine)) }
 	cert, key := harness.Certificate(t)
 	c.Edit = func(i int, config string) string {
-		if servers == 1 {
+		if l.gateway {
+			config = l.withGateway(config, i, gateways)
+		}
+		if l.servers == 1 || i == l.servers {
 			config = regexp.MustCompile(`cluster \{[^}]*\}`).ReplaceAllString(config, "")
 		}
 		_, port, _ := strings.Cut(s.profilers[i], ":")
 		config += fmt.Sprintf("tls { cert_file: %q, key_file: %q }\nallow_non_tls: true\nleafnodes { listen: %q }\n", cert, key, s.hubs[i])
 		return config + fmt.Sprintf("prof_port: %s\nwebsocket { listen: %q, no_tls: true }\nmqtt { listen: %q }\n"+
-			"peregrine { http_api { listen: %q, no_tls: true } }\n", port, s.webSockets[i], s.brokers[i], s.apis[i])
+			"peregrine { loops: %d, shards: %d, http_api { listen: %q, no_tls: true } }\n",
+			port, s.webSockets[i], s.brokers[i], l.loops, l.loops, s.apis[i])
 	}
 	c.Start(c.All()...)
 	c.AwaitHealth(c.All()...)
@@ -88,6 +109,15 @@ func startSite(t *testing.T, servers, mib int, slowDisk bool) *site {
 		s.admins[user] = s.logIn(user)
 	}
 	return s
+}
+
+// withGateway takes the last server out of the routes, and lets it open a gateway to the others.
+func (l layout) withGateway(config string, i int, addresses []string) string {
+	if i == l.servers {
+		return config + fmt.Sprintf("gateway { name: D, listen: %q, gateways: [{name: C, url: \"nats://%s\"}] }\n", addresses[i], addresses[0])
+	}
+	config = regexp.MustCompile(`, "nats://[^"]*"\]`).ReplaceAllString(config, "]")
+	return config + fmt.Sprintf("gateway { name: C, listen: %q }\n", addresses[i])
 }
 
 func (s *site) logIn(user string) *nats.Conn {
@@ -143,16 +173,13 @@ func runSeed(t *testing.T, seed uint64) {
 	if *seedGrowths != "" {
 		names = strings.Split(*seedGrowths, ",")
 	}
-	t.Logf("%d servers, %d MiB, slow disk: %v, event: %s, %s", servers, mib, slowDisk, event, strings.Join(names, ","))
-	first := mib
+	l := layout{servers: servers, mib: mib, slowDisk: slowDisk, gateway: r.IntN(3) == 0 && servers > 1}
+	l.loops = cmp.Or(*seedLoops, []int{0, 0, mib / 32}[r.IntN(3)]) // the default on a large host
 	if event == "shrink" {
-		first = 2 * mib
+		l.mib += mib / 4
 	}
-	s := startSite(t, servers, first, slowDisk)
-	if event == "shrink" { // before the load, because the kernel ends a process that is above a new limit
-		s.resize(mib, s.All()...)
-		s.mib = mib
-	}
+	t.Logf("%+v, event: %s, %s", l, event, strings.Join(names, ","))
+	s := startSite(t, l)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var workers sync.WaitGroup
@@ -174,6 +201,8 @@ func runSeed(t *testing.T, seed uint64) {
 		s.Start(victim)
 	case event == "grow":
 		s.resize(mib+mib/4, victim)
+	case event == "shrink":
+		s.shrink(mib, victim)
 	}
 	peak = s.watchPeak(seed, *seedTime/4, peak)
 	stop()
@@ -187,6 +216,16 @@ func runSeed(t *testing.T, seed uint64) {
 	if live := peak["live_heap"]; live >= float64(mib)/4 && !*inEmulator {
 		atMost(t, "unaccounted % of the heap at its peak", 100*peak["unaccounted"]/live, 25)
 	}
+}
+
+// shrink lowers the limit of a server under load, in steps. Like Kubernetes, it stays above the memory in use.
+func (s *site) shrink(target, server int) {
+	limit := s.mib
+	for next := limit - target/8; next >= target && s.groups[server].usedMiB() < next/4*3; next -= target / 8 {
+		s.resize(next, server)
+		limit = next
+	}
+	s.t.Logf("the limit has fallen to %d MiB", limit)
 }
 
 // resize changes the limit of some servers, and waits until they know it.
@@ -238,7 +277,7 @@ func (s *site) startWitness(ctx context.Context, workers *sync.WaitGroup) (lost 
 		return nil
 	}
 	s.forStreams(1, func(ctx context.Context, name string) error {
-		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: s.Size})
+		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: s.servers})
 		return cmp.Or(err, publish(ctx, "first"))
 	})
 	workers.Go(func() {
@@ -279,7 +318,7 @@ func (s *site) startWitness(ctx context.Context, workers *sync.WaitGroup) (lost 
 // The publisher stays at most one round ahead of the healthy subscriber.
 func subscribersThatDoNotRead(t *testing.T) {
 	const subscribers, rounds, each = 1000, 50, 50
-	s := startSite(t, 1, 128, false)
+	s := startSite(t, layout{servers: 1, mib: 128})
 	healthy := s.logIn("a")
 	sub := harness.Subscribe(t, healthy, "s", "")
 	harness.Flush(t, healthy)

@@ -497,6 +497,7 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 	l.Source = j.source()
 	l.Who = t.handshake.identity
 	l.Account = j.acc
+	l.Conn.SetAccount(&j.acc.Memory)
 	l.OnMessage = t.handleMessage
 	l.Shared = j.answer.Shared
 	t.applyLimit(l, j.acc)

@@ -42,8 +42,10 @@ type Link struct {
 
 	lastSeen atomic.Int64 // loop time of the last line
 	numSubs  atomic.Int64
-	tls      atomic.Pointer[TLSState] // nil until the link is ready, and without TLS
-	started  atomic.Pointer[Bundle]   // has the messages of this link; nil: the link's own connection has them
+	// interestBytes is the memory of the remote interest. The loop owns it.
+	interestBytes int64
+	tls           atomic.Pointer[TLSState] // nil until the link is ready, and without TLS
+	started       atomic.Pointer[Bundle]   // has the messages of this link; nil: the link's own connection has them
 
 	spec      *detector.Spec // of a route that the detector watches; set before its bundle forms
 	tracked   *detector.Conn // nil: the connection is not watched; owned by the loop

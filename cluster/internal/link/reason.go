@@ -54,6 +54,8 @@ func reasonOf(err error) Reason {
 		return SlowConsumer
 	case errors.Is(err, loop.ErrMemoryExceeded):
 		return OutboundLimit
+	case errors.Is(err, loop.ErrNoMemory), errors.Is(err, loop.ErrInputStalled):
+		return noMemory
 	case errors.Is(err, loop.ErrStopped):
 		return ServerShutdown
 	}

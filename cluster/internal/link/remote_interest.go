@@ -111,7 +111,7 @@ func (l *Link) handleInterest(f *codec.LinkFrame) {
 	}
 	if isNew {
 		fw.interest.subs[key] = sub
-		l.numSubs.Add(1)
+		l.countInterest(key, 1)
 	}
 	l.dialect.InterestChanged(l, acc, i, origin, max(f.Weight, 1))
 }
@@ -139,7 +139,7 @@ func (fw *Forwarder) handlePlain(f *codec.LinkFrame) {
 	default:
 		fw.interest.subs[subject] = fw.interest.plain
 	}
-	l.numSubs.Add(1)
+	l.countInterest(subject, 1)
 	l.dialect.InterestChanged(l, fw.acc, Interest{Subject: subject}, "", 1)
 }
 
@@ -152,7 +152,7 @@ func (fw *Forwarder) removePlain(subject string) {
 	} else if !fw.hasKey(key) {
 		delete(fw.interest.subjects, key)
 	}
-	fw.l.numSubs.Add(-1)
+	fw.l.countInterest(subject, -1)
 	fw.l.dialect.InterestChanged(fw.l, fw.acc, Interest{Subject: subject}, "", 0)
 	delivery.RemoteInterestGone(fw.acc, subject)
 }
@@ -189,7 +189,7 @@ func (fw *Forwarder) remove(key string, sub *delivery.Subscription) {
 	i, origin := cutInterestKey(key)
 	fw.acc.Interest.Remove(i.Subject, i.Queue, sub)
 	delete(fw.interest.subs, key)
-	fw.l.numSubs.Add(-1)
+	fw.l.countInterest(key, -1)
 	fw.l.dialect.InterestChanged(fw.l, fw.acc, i, origin, 0)
 	delivery.RemoteInterestGone(fw.acc, i.Subject)
 }

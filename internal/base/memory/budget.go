@@ -63,6 +63,9 @@ func (b *Budget) Free() int64 {
 	return max(b.free.Load(), 0)
 }
 
+// Overdrawn reports whether the pools exceed a hard limit. Fixed does not count, because most loops and shards use little of it.
+func (b *Budget) Overdrawn() bool { return b.Hard() && b.free.Load()+b.pools[Fixed].Used() <= 0 }
+
 // Pool returns the pool of a use.
 func (b *Budget) Pool(u Use) *Pool {
 	if b == nil {

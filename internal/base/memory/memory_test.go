@@ -21,9 +21,12 @@ func TestFullQueuesFitTheHeap(t *testing.T) {
 		}
 		for u := range useCount {
 			for uses[u].part > 0 && b.Pool(u).Reserve(Portion) {
+				if b.Pool(u).Used() > max(uses[u].floor, Portion) && b.used.Load() > heap/8*7 {
+					t.Fatalf("%s exceeds its floor with the memory for garbage: %v", uses[u].name, b.Usage())
+				}
 			}
 		}
-		if used := b.used.Load(); used > heap/16*15 { // the floors may take half of the room for garbage
+		if used := b.used.Load(); used > heap/16*15 { // only floors may use the memory for garbage, because each queue must advance
 			t.Errorf("%d of %d bytes are used: %v", used, heap, b.Usage())
 		}
 	}

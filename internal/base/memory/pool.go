@@ -45,8 +45,16 @@ func (p *Pool) Admits(bytes int64) bool {
 	}
 	own := p.Used() + bytes
 	all, limit := p.budget.State()
-	free := p.budget.free.Load() + p.budget.pools[Fixed].Used() // most loops and shards need less than their estimate
-	return own <= p.budget.Heap()/24 || (own <= limit/8*7 && all+bytes <= limit && free > 0)
+	return own <= p.budget.Heap()/24 || (own <= limit/8*7 && all+bytes <= limit && !p.budget.Overdrawn())
+}
+
+// AdmitsLittle is Admits for the first few bytes of a client, which may also use a reserve beyond the limit.
+func (p *Pool) AdmitsLittle() bool {
+	if p.Admits(0) {
+		return true
+	}
+	all, limit := p.budget.State()
+	return all <= limit+p.budget.Heap()/12
 }
 
 // Add counts bytes whatever the limit is. A negative number returns them.

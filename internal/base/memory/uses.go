@@ -41,6 +41,8 @@ const (
 	Repairs
 	HeldCopies
 	PullCopies
+	OpenRequests
+	ClosedClients
 	RecentBlocks
 	ReadCaches
 	SendBuffers
@@ -79,6 +81,8 @@ var uses = [useCount]struct {
 	Repairs:        {"repairs", Work, 4, 0},
 	HeldCopies:     {"held_source_messages", Caches, 4, 0},
 	PullCopies:     {"pull_request_copies", Caches, 4, 1 << 20},
+	OpenRequests:   {"service_requests", Caches, 10, 512 << 10},
+	ClosedClients:  {"closed_connections", Caches, 4, 128 << 10},
 	RecentBlocks:   {name: "recent_blocks", class: Caches},
 	ReadCaches:     {name: "read_caches", class: Caches},
 	SendBuffers:    {name: "send_buffers", class: Kernel},

@@ -39,6 +39,9 @@ func (s *Socket) Charge(bytes int64) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.fd < 0 {
+		return
+	}
 	s.state += bytes
 	s.set.budget.Pool(memory.Connections).Add(bytes)
 }

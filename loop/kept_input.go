@@ -1,0 +1,72 @@
+package loop
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+	"unsafe"
+
+	"peregrine/internal/base/memory"
+)
+
+// Kept input is what a connection has read and cannot handle yet: the beginning of a small frame, of a TLS record or of a handshake,
+// or the rest of a read before a pause. It has no reservation, because most connections have none. It counts towards the common limit
+// of the queues. If it takes an eighth of a hard limit, shed closes senders that have stopped, and others only as a last resort.
+
+// ErrNoMemory is the reason for closing a connection whose input does not fit into the memory budget.
+var ErrNoMemory = errors.New("the server has no memory for its input (see docs/operations.md#memory-is-full)")
+
+const (
+	// handshakeBytes is about the memory of a running handshake, with its stack.
+	handshakeBytes = 20 << 10
+	keptPatience   = inboundPatience * time.Second
+)
+
+// countInput counts the input that TLS and frames keep, under a hard limit.
+func (s *secure) countInput() {
+	if s.c.socket == nil || s.c.fd < 0 {
+		return
+	}
+	kept := cap(s.wire.left)
+	switch {
+	case s.hs != nil && s.hs.started:
+		kept = handshakeBytes + 3*s.hs.fed
+	case s.hs != nil:
+		kept = s.hs.fed
+	case s.open && s.conn != nil && recordBuffer != 0:
+		kept += (*bytes.Buffer)(unsafe.Add(unsafe.Pointer(s.conn), recordBuffer)).Cap()
+	}
+	s.c.loop.chunks.held += int64(kept - s.kept)
+	s.kept = kept
+}
+
+// addInput adds the kept input of a client.
+func (q *queues) addInput(c *Conn, now int64) {
+	kept := 0
+	if c.partial != nil {
+		kept = cap(c.partial.buf)
+	}
+	if c.tls != nil {
+		kept += c.tls.kept
+	}
+	if kept > 0 && c.loop.group.inbound.budgeted(c) {
+		stopped := c.pauses == 0 && !c.aside && now-c.heardAt > int64(keptPatience) && socketInput(c.fd) == 0
+		q.inputs = append(q.inputs, queueSize{c, c.payer(), int64(kept), stopped})
+		q.inputBytes += int64(kept)
+	}
+}
+
+// senders returns the connections to close for their kept input.
+func (q *queues) senders(b *memory.Budget) []queueSize {
+	if !b.Pool(memory.Connections).Enforced() || q.inputBytes < b.Heap()/8 {
+		return nil
+	}
+	own := ofLargestAccount(q.inputs)
+	if !b.Overdrawn() {
+		own = slices.DeleteFunc(own, func(s queueSize) bool { return !s.stopped })
+	}
+	slices.SortFunc(own, func(a, b queueSize) int { return cmp.Compare(b.bytes, a.bytes) })
+	return own[:(len(own)+7)/8]
+}
