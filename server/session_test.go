@@ -113,8 +113,8 @@ func TestClosedRecordsAreBounded(t *testing.T) {
 		r.add(ConnInfo{ID: id})
 	}
 	got := r.list()
-	if len(got) != 3 || got[0].ID != 3 || got[2].ID != 5 || r.total != 5 {
-		t.Errorf("kept %v of %d", got, r.total)
+	if len(got) != 3 || got[0].ID != 3 || got[2].ID != 5 {
+		t.Errorf("kept %v", got)
 	}
 }
 

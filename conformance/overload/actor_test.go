@@ -40,6 +40,7 @@ type actor struct {
 	random     *rand.Rand
 	name, user string
 	workers    *sync.WaitGroup
+	floods     <-chan struct{} // closed when floods may begin
 	dialled    int
 	numbers    atomic.Int64
 }
@@ -170,6 +171,7 @@ func (a *actor) repeat(c net.Conn, add func(b []byte, n int) []byte) {
 		return
 	}
 	a.workers.Go(func() {
+		<-a.floods
 		var b []byte
 		for err := error(nil); err == nil; _, err = c.Write(b) {
 			for b = b[:0]; len(b) < 32<<10; {

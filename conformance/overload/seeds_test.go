@@ -18,6 +18,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -184,6 +185,8 @@ func runSeed(t *testing.T, seed uint64) {
 	defer stop()
 	var workers sync.WaitGroup
 	lost := s.startWitness(ctx, &workers)
+	floods := make(chan struct{})
+	var prepared atomic.Int64
 	for i, name := range names {
 		at := slices.IndexFunc(growths, func(g growth) bool { return g.name == name })
 		if at < 0 {
@@ -191,8 +194,15 @@ func runSeed(t *testing.T, seed uint64) {
 		}
 		a := &actor{site: s, ctx: ctx, random: rand.New(rand.NewPCG(seed, uint64(1+at))), name: fmt.Sprint("g", i), workers: &workers}
 		a.user = []string{"a", "b"}[a.pick(0, 1)]
-		workers.Go(func() { growths[at].run(a) })
+		a.floods = floods
+		workers.Go(func() {
+			growths[at].run(a)
+			prepared.Add(1)
+		})
 	}
+	// On a slow host, a flood would leave no CPU for opening connections.
+	within(*seedTime/2, func() bool { return int(prepared.Load()) == len(names) })
+	close(floods)
 	peak := s.watchPeak(seed, *seedTime*3/4, nil)
 	switch victim := r.IntN(servers); {
 	case s.dead() > 0:
