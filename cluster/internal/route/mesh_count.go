@@ -2,6 +2,7 @@ package route
 
 import (
 	"cmp"
+	"fmt"
 	"net"
 	"net/url"
 	"slices"
@@ -45,7 +46,7 @@ func (m *Mesh) countServers(age time.Duration) (c peers.ServerCount, silent []st
 		silent = nil
 	}
 	c.Configured = max(c.Configured, withSilent)
-	if m.self.Installation != "" { // each server is listed once, so a second name that leads here is stale
+	if m.self.Installation != "" || listsChartPods(m.o.Routes) { // each server is listed once, so a second name that leads here is stale
 		c.Configured = max(c.Configured, len(m.names))
 		c.NeedsAll = true
 	}
@@ -78,4 +79,19 @@ func (m *Mesh) serversAt(addresses []string) int {
 		}
 	}
 	return max(len(ipv4), len(ipv6))
+}
+
+// listsChartPods reports whether the routes are those that the NATS Helm chart generates: NAME-0.NAME-headless and so on, one for each
+// pod. Unlike a handwritten list, that one has no server that will never start.
+func listsChartPods(routes []*url.URL) bool {
+	if len(routes) < 2 {
+		return false
+	}
+	name, _, _ := strings.Cut(routes[0].Hostname(), "-0.")
+	for i, u := range routes {
+		if !strings.HasPrefix(u.Hostname()+".", fmt.Sprintf("%s-%d.%s-headless.", name, i, name)) {
+			return false
+		}
+	}
+	return true
 }

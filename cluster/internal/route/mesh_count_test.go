@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"net/url"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -100,5 +101,23 @@ func TestInstallationCountsAStaleNameThatLeadsToItself(t *testing.T) {
 	w.run(time.Minute)
 	if c, _ := a.mesh.countServers(time.Minute); c.Configured != 3 || !c.NeedsAll {
 		t.Errorf("%+v", c)
+	}
+}
+
+func TestPodsOfTheChartNeedAllServers(t *testing.T) {
+	for hosts, want := range map[string]bool{
+		"nats-0.nats-headless nats-1.nats-headless nats-2.nats-headless":      true,
+		"a-b-0.a-b-headless.shop.svc.local a-b-1.a-b-headless.shop.svc.local": true,
+		"nats-0.nats-headless nats-2.nats-headless":                           false,
+		"nats-0.example.com nats-1.example.com nats-2.example.com":            false,
+		"nats-0.nats-headless": false,
+	} {
+		var o MeshOptions
+		for host := range strings.FieldsSeq(hosts) {
+			o.Routes = append(o.Routes, &url.URL{Host: host + ":6222"})
+		}
+		if c, _ := NewMesh(o, 1).countServers(0); c.NeedsAll != want {
+			t.Errorf("%s: %+v", hosts, c)
+		}
 	}
 }
