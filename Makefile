@@ -236,8 +236,9 @@ matrix: ## the publish matrix, in the simulation and on server processes (RUN=ki
 	FLOORS=1 $(GO) -C conformance test -vet=off -count=1 -v -run TestFloor ./matrix
 
 .PHONY: network
-network: ## network faults in namespaces: pauses, health and publishes (RUN=leaf chooses events, CONNECTIONS=3 shortens them)
-	NETWORK=1 PATH="$$PATH:/usr/sbin" $(GO) -C conformance test -vet=off -count=1 -timeout 12h -v -run 'TestNetwork/$(RUN)' ./matrix
+network: ## network faults in namespaces (RUN=leaf chooses events, CONNECTIONS=3 shortens them, JOBS=4 runs four at a time)
+	NETWORK=1 PATH="$$PATH:/usr/sbin" $(GO) -C conformance test -vet=off -count=1 -timeout 12h -parallel $(or $(JOBS),$$(( ($$(nproc) + 1) / 2 ))) \
+		-v -run 'TestNetwork/$(RUN)' ./matrix
 
 # A simulated run does one step at a time, so a sample is enough for the detector.
 .PHONY: race

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/conformance/harness"
 	"peregrine/internal/testworld/matrix"
 )
 
@@ -30,9 +31,10 @@ func isolated(t *testing.T, test func()) {
 		test()
 		return
 	}
+	t.Parallel()
 	pattern := "^" + strings.ReplaceAll(t.Name(), "/", "$/^") + "$"
 	child := exec.Command("unshare", "--map-root-user", "--net", "--mount", os.Args[0], "-test.v", "-test.timeout=1h", "-test.run="+pattern)
-	child.Env = append(os.Environ(), outerNamespace+"="+own)
+	child.Env = append(os.Environ(), outerNamespace+"="+own, "PEREGRINE_BIN="+harness.Binary(t, harness.Peregrine))
 	output, err := child.CombinedOutput()
 	t.Logf("\n%s", regexp.MustCompile(`(?m)^ *(=== RUN|--- |PASS$|FAIL$).*\n`).ReplaceAll(output, nil))
 	if err != nil || !strings.Contains(string(output), "--- PASS: "+t.Name()) {
@@ -53,12 +55,14 @@ table ip faults {
   set dead { type ipv4_addr . inet_service . ipv4_addr . inet_service; flags timeout; }
   set refused { type ipv4_addr . inet_service . ipv4_addr . inet_service; flags timeout; }
   set cut { type ipv4_addr . ipv4_addr; flags timeout; }
+  set closed { type ipv4_addr . ipv4_addr; flags timeout; }
   set narrow { type ipv4_addr . ipv4_addr; flags timeout; }
   chain between {
     type filter hook forward priority 0;
     ip saddr . tcp sport . ip daddr . tcp dport @dead counter name hits drop
     ip saddr . tcp sport . ip daddr . tcp dport @refused counter name hits reject with tcp reset
     ip saddr . ip daddr @cut counter name hits drop
+    ip saddr . ip daddr @closed tcp flags syn counter name hits drop
     ip saddr . ip daddr @narrow meta length > %d counter name hits drop
   }
 }
@@ -186,6 +190,7 @@ func (n *network) Break(connections []matrix.Connection, damage matrix.Damage, d
 }
 
 func (n *network) Cut(a, b int, d time.Duration)       { n.add("cut", n.paths(a, b), d) }
+func (n *network) DropNew(a, b int, d time.Duration)   { n.add("closed", n.paths(a, b), d) }
 func (n *network) DropLarge(a, b int, d time.Duration) { n.add("narrow", n.paths(a, b), d) }
 
 func (n *network) paths(a, b int) (elements []string) {

@@ -57,7 +57,6 @@ func eachNetworkEvent(t *testing.T, test func(t *testing.T, event matrix.Network
 	if os.Getenv("NETWORK") == "" {
 		t.Skip("it takes hours, and needs network namespaces: make network runs it")
 	}
-	t.Setenv("PEREGRINE_BIN", harness.Binary(t, harness.Peregrine)) // so that no child process builds it
 	for _, event := range matrix.NetworkEvents() {
 		for _, loops := range []int{2, 16} {
 			t.Run(fmt.Sprint(event.Name, "-", loops), func(t *testing.T) {

@@ -176,7 +176,7 @@ func (o *observer) probe(host int, s *harness.Server) {
 		return err == nil && response.StatusCode == http.StatusOK
 	}
 	o.repeat(probePause, func() {
-		p := matrix.Probe{Live: passes("js-enabled-only=true"), Healthy: passes("leaf-remotes-connected=true")}
+		p := matrix.Probe{Live: passes("js-enabled-only=true"), Healthy: passes("leaf-remotes-connected=true&gateways-connected=true")}
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		p.At = time.Since(o.origin)

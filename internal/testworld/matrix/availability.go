@@ -61,7 +61,7 @@ func (e NetworkEvent) CheckAvailability(o *Observation) (a Availability) {
 			violate("%s pauses for %.1f s", c.Name, pause.Seconds())
 		}
 		// A request that is lost on a gateway or leaf link costs its client a timeout of 5 s, even if the link is back at once.
-		lostRequest := c.Host >= Servers && pause <= limit
+		lostRequest := c.Host >= Servers && falseHealth <= pause && pause <= limit
 		if falseHealth > falseHealthMax && !lostRequest {
 			violate("false health for %.1f s while %s pauses", falseHealth.Seconds(), c.Name)
 		}
@@ -87,19 +87,20 @@ func (e NetworkEvent) isolates(host int) bool { return e.path != nil && e.b == A
 
 // blocks reports whether no server could serve a client during the fault. A core message crosses at most one route.
 func (e NetworkEvent) blocks(c Client) bool {
-	return e.isolates(c.Host) || (c.Core && e.path != nil && (e.a == Leader || e.a == c.Host))
+	return e.isolates(c.Host) || (c.Core && (e.path != nil || e.NoRedial) && (e.a == Leader || e.a == c.Host))
 }
 
 // measure returns a client's longest pause, and the longest time within a pause in which all hosts were healthy.
-// For a blocked client, both count from the end of the fault. Until then, an isolated member itself must report its state.
+// For a blocked client, both count from the end of the fault. Until then, some host must report the fault, and an isolated one itself.
 func (e NetworkEvent) measure(o *Observation, c Client) (pause, falseHealth time.Duration) {
 	hosts := slices.Collect(maps.Keys(o.Probes))
 	var last time.Duration
 	for _, at := range append(slices.Clone(c.Progress), o.End) {
-		if e.isolates(c.Host) && c.Host < Servers && !c.Core {
+		if e.isolates(c.Host) && !c.Core {
 			falseHealth = max(falseHealth, o.healthyTime([]int{c.Host}, last, min(at, o.FaultEnd)))
 		}
 		if e.blocks(c) {
+			falseHealth = max(falseHealth, o.healthyTime(hosts, last, min(at, o.FaultEnd)))
 			last = max(last, o.FaultEnd)
 		}
 		pause = max(pause, at-last)

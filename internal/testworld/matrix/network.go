@@ -40,9 +40,16 @@ type Network interface {
 	DropLarge(a, b int, d time.Duration)
 }
 
+// A Firewall is a Network that can drop new connections, and spare the open ones.
+type Firewall interface {
+	DropNew(a, b int, d time.Duration)
+}
+
 // A NetworkEvent is a series of faults between two hosts.
 type NetworkEvent struct {
 	Name string
+	// NoRedial is set if new connections fail during the fault. The event needs a Firewall.
+	NoRedial bool
 
 	a, b   int
 	path   func(n Network, a, b int, d time.Duration) // a fault that hits new connections, too; or nil
@@ -56,6 +63,11 @@ func NetworkEvents() []NetworkEvent {
 	events := []NetworkEvent{
 		{Name: "follower-cut", a: Follower, b: Leader, path: Network.Cut},
 		{Name: "entry-cut", a: NoReplica, b: Leader, path: Network.Cut},
+		{Name: "follower-all-closed", a: Follower, b: Leader, damage: Reset, NoRedial: true},
+		{Name: "follower-one-closed", a: Follower, b: Leader, damage: Reset, NoRedial: true, single: true},
+		{Name: "entry-one-closed", a: NoReplica, b: Leader, damage: Reset, NoRedial: true, single: true},
+		{Name: "leaf-cut", a: leaf, b: AnyHost, path: Network.Cut},
+		{Name: "gateway-cut", a: gateway, b: AnyHost, path: Network.Cut},
 	}
 	for _, host := range []struct {
 		name       string
@@ -97,7 +109,13 @@ func (e NetworkEvent) Faults(n Network, limit int, work func()) iter.Seq2[int, f
 			if e.single {
 				connections = connections[i : i+1]
 			}
-			if !yield(i, func(d time.Duration) { n.Break(connections, e.damage, d) }) || !e.single {
+			begin := func(d time.Duration) {
+				if e.NoRedial {
+					n.(Firewall).DropNew(e.a, e.b, d)
+				}
+				n.Break(connections, e.damage, d)
+			}
+			if !yield(i, begin) || !e.single {
 				return
 			}
 		}

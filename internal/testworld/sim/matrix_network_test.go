@@ -13,7 +13,9 @@ import (
 
 // The simulation has only a model of links. So conformance/matrix checks pauses, health, gateways and leaf links.
 func TestMatrixOfNetworkFaults(t *testing.T) {
-	events := slices.DeleteFunc(matrix.NetworkEvents(), func(e matrix.NetworkEvent) bool { return e.Transport() != matrix.Direct })
+	events := slices.DeleteFunc(matrix.NetworkEvents(), func(e matrix.NetworkEvent) bool {
+		return e.Transport() != matrix.Direct || e.NoRedial
+	})
 	for _, event := range events[:seeds.Count(1, len(events))] {
 		t.Run(event.Name, func(t *testing.T) {
 			play(t, 0, 1, func(c *scene) {
