@@ -86,6 +86,7 @@ func (s *Links) useRoutes(c *peers.Cluster, lanes *peer.Network) {
 			}
 		})
 	}
+	c.Unrouted = s.registry.Detector.Unrouted
 	c.CheckRoutes = func(servers []string, done func(bool)) {
 		if routes := s.registry.Cluster(); routes != nil {
 			routes.CheckRoutes(servers, done)

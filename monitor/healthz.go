@@ -55,6 +55,7 @@ type healthzRequest struct {
 	Consumer    string `json:"consumer"`
 	Details     bool   `json:"details"`
 	Remotes     bool   `json:"leaf-remotes-connected"`
+	Gateways    bool   `json:"gateways-connected"`
 	Operators   bool   `json:"operators-valid"`
 }
 
@@ -63,6 +64,7 @@ func (r *healthzRequest) read(p *params) {
 	r.ServerOnly, r.MetaOnly = p.boolean("js-server-only"), p.boolean("js-meta-only")
 	r.Account, r.Stream, r.Consumer = p.values.Get("account"), p.values.Get("stream"), p.values.Get("consumer")
 	r.Remotes, r.Details = p.boolean("leaf-remotes-connected"), p.boolean("details")
+	r.Gateways = p.boolean("gateways-connected")
 	r.Operators = p.boolean("operators-valid")
 }
 

@@ -28,6 +28,7 @@ type Wire struct {
 type wireEnds struct {
 	near, far net.Conn
 	dead      atomic.Bool
+	halfOpen  atomic.Bool // see Wire.CloseNear
 }
 
 func (e *wireEnds) close() {
@@ -94,6 +95,9 @@ func (w *Wire) Move(to string) {
 // copy passes bytes on until one end closes.
 func (w *Wire) copy(e *wireEnds, to, from net.Conn) {
 	defer func() {
+		if from == e.near && e.halfOpen.Load() {
+			return
+		}
 		e.close()
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -185,6 +189,17 @@ func (w *Wire) Kill() {
 	defer w.mu.Unlock()
 	for _, e := range w.open {
 		e.dead.Store(true)
+	}
+}
+
+// CloseNear is Kill, and closes the connections only for those who have dialled.
+func (w *Wire) CloseNear() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, e := range w.open {
+		e.dead.Store(true)
+		e.halfOpen.Store(true)
+		e.near.Close()
 	}
 }
 

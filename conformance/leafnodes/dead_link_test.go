@@ -51,7 +51,10 @@ func TestDeadLinkIsReplaced(t *testing.T) {
 			if err := from.Publish("news", nil); err != nil {
 				t.Fatal(err)
 			}
-			near.Await(`Replacing a dead connection .* server "far"`)
+			harness.Poll(t, "a verdict", func() bool { // the other server may see the end of the link first
+				const verdict = `Replacing a dead connection .* server "(far|near)"`
+				return near.Log.Count(verdict)+far.Log.Count(verdict) > 0
+			})
 			harness.Heard(t, from, to)
 		})
 	}

@@ -241,7 +241,7 @@ accounts { A { users: [{user: anybody, password: x}, {user: l, password: x, allo
 		b := open(t, seat(1), "b", plan{cluster: "H", to: []*site{a}, top: top("LEAFNODE")})
 		harness.Heard(t, harness.Connect(t, a.Server), harness.Connect(t, b.Server))
 		web := a.Await(`Listening for websocket clients on ws://(\S+)$`)[1]
-		open(t, seat(2), "leaf", plan{hubs: []string{fmt.Sprintf("{url: \"ws://l:x@%s\"}", web)}})
+		leaf := open(t, seat(2), "leaf", plan{hubs: []string{fmt.Sprintf("{url: \"ws://l:x@%s\"}", web)}})
 		harness.Poll(t, "one of the servers refuses the leaf node", func() bool {
 			const refused = `Leafnode connection closed: Authentication Failure`
 			return a.Log.Count(refused)+b.Log.Count(refused) > 0
@@ -259,6 +259,7 @@ accounts { A { users: [{user: anybody, password: x}, {user: l, password: x, allo
 		if link(a) == nil { // it has heard of the other server before
 			return fmt.Sprint(link(b)["websocket"])
 		}
+		harness.Heard(t, harness.Connect(t, leaf.Server), harness.Connect(t, a.Server)) // it has read the addresses by then
 		a.Stop()
 		harness.Poll(t, "the leaf node has moved", func() bool { return link(b) != nil })
 		return fmt.Sprint(link(b)["websocket"])

@@ -34,6 +34,12 @@ func (c *client) awaitHealthError(t *testing.T, server int, text string) {
 	c.equal("ok", harness.Page(t, c.cluster.Servers[server], "/healthz?js-enabled-only=true")["status"])
 }
 
+// awaitDeadRoute waits for the verdict of server 0 or 1. The other one may see the end of the route first.
+func awaitDeadRoute(t *testing.T, cluster *harness.Cluster) {
+	const verdict = `Replacing a dead connection \(route \d\): data \w+ server "n[01]"`
+	harness.Poll(t, "a verdict", func() bool { return cluster.Servers[0].Log.Count(verdict)+cluster.Servers[1].Log.Count(verdict) > 0 })
+}
+
 // The pull outlasts the test.
 func TestNetworkKillsTheRouteOfADelivery(t *testing.T) {
 	cluster, c := breakable(t)
@@ -42,7 +48,7 @@ func TestNetworkKillsTheRouteOfADelivery(t *testing.T) {
 		return k.Old && k.From == 0 && k.To == 1 && bytes.Contains(k.Bytes, []byte("fatal\r\n"))
 	})
 	c.publish("a", "fatal")
-	cluster.Servers[1].Await(`Replacing a dead connection \(route \d\): data \w+ server "n0"`)
+	awaitDeadRoute(t, cluster)
 	c.equal("409 Leadership Change", c.ending(waiting))
 	c.equal("fatal", string(c.next("C").Data))
 	cluster.AwaitHealth(cluster.All()...)
@@ -58,7 +64,7 @@ func TestNetworkSparesThePullsAtTheLeader(t *testing.T) {
 	harness.Heard(t, local.nc, c.nc)
 	cluster.Drop(func(k harness.Chunk) bool { return k.Old && k.From == 0 && bytes.Contains(k.Bytes, []byte(" fatal 0")) })
 	c.must(local.nc.Publish("fatal", nil))
-	cluster.Servers[0].Await(`Replacing a dead connection \(route`)
+	awaitDeadRoute(t, cluster)
 	harness.Heard(t, local.nc, c.nc)
 	queued, _, _ := waiting.Pending()
 	for range queued + 8 { // these heartbeats outlast the delay of a status

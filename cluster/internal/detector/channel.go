@@ -42,6 +42,8 @@ func (d *Detector) SetDialer(process string, dial func(attempt int)) {
 	}
 }
 
+func (p *peer) mayDial() bool { return p.dial != nil && p.dialIn <= 0 && p.expected() }
+
 func (p *peer) dialChannel() {
 	p.dial(p.attempts)
 	p.attempts++

@@ -46,6 +46,11 @@ type Conn struct {
 	writes    int           // strikes before which the peer has written, or could not
 	soundAt   time.Duration // when bytes have last arrived, or none were missing
 	notBefore time.Duration // see I3; 0: the connection has caught up
+
+	// See countQuiet.
+	quiet   int
+	quietAt uint32 // bytes read
+	waits   atomic.Bool
 }
 
 const (
@@ -74,12 +79,7 @@ const (
 )
 
 // End reports the end of the connection. c may be nil.
-func (c *Conn) End() { c.end(false) }
-
-// Fail is End after an error of the socket. The route is a fault until it is replaced.
-func (c *Conn) Fail() { c.end(true) }
-
-func (c *Conn) end(failed bool) {
+func (c *Conn) End() {
 	if c == nil {
 		return
 	}
@@ -89,10 +89,11 @@ func (c *Conn) end(failed bool) {
 	now := d.options.Clock()
 	c.peer.wake(now)
 	if c.known && !c.dead && !c.hasTwin() {
-		c.noteLoss(now, failed)
+		c.noteLoss(now)
 	}
 	c.endedAt = now
 	c.socket = nil
+	c.peer.findLacking()
 }
 
 // hasTwin reports whether a duplicate of the route stays open.
@@ -130,7 +131,7 @@ func (c *Conn) observe(now time.Duration, afterGap bool) {
 	written, read, _ := c.socket.Progress()
 	theirs, before := c.theirs, c.before
 	c.unread = c.listed && theirs.read == before.read && theirs.read != written && (afterGap || theirs.read != c.written)
-	if c.unread {
+	if c.unread || (c.known && !c.listed) { // a write to a closed connection causes a reset
 		c.socket.Fill()
 	}
 	if afterGap {
@@ -212,7 +213,7 @@ func (c *Conn) condemn(now time.Duration, own bool) {
 	c.relapsed = c.outage > 0 && now-c.openedAt < 2*relapseTime
 	p.replaced++
 	if c.endedAt == 0 {
-		c.noteLoss(now, true)
+		c.noteLoss(now)
 	}
 	if c.spec.Lane && now >= p.lanesAt {
 		if now-c.openedAt >= relapseTime {

@@ -22,22 +22,24 @@ type Options struct {
 
 // Detector watches the connections of one server. Any goroutine may call it.
 type Detector struct {
-	options Options
+	options   Options
+	startedAt time.Duration
 
 	mu        sync.Mutex // guards the rest, and all peers and connections
 	peers     map[string]*peer
 	lost      map[role]loss
 	ticking   bool
 	stopped   bool
-	isolated  bool // see flagIsolated
-	misses    bool // see flagMisses
-	comparing bool // this server or a peer has that flag
+	isolated  bool   // see flagIsolated
+	digest    uint32 // of the peers that are reached
+	comparing bool   // a peer has another digest
+	cuts      map[uint32]cut
 	buffer    []byte
 }
 
 // New returns a detector, which needs no timer until it has a connection.
 func New(o Options) *Detector {
-	return &Detector{options: o, peers: map[string]*peer{}, lost: map[role]loss{}}
+	return &Detector{options: o, startedAt: o.Clock(), peers: map[string]*peer{}, lost: map[role]loss{}}
 }
 
 // Spec describes a connection.
@@ -47,11 +49,13 @@ type Spec struct {
 	Key     string // is equal at both ends, and differs from all others
 	Role    string // for people; the replacement has the same one
 	Address string // of the other end
+	// Wanted has the roles of all routes that this server should have to the other one. nil changes nothing.
+	Wanted []string
 	// Lane is set for a connection of JetStream, which repeats what it loses.
 	Lane bool
 	// External is set for a gateway or leaf link. It is a peer of its own, and is tracked only after it has failed to answer.
-	External bool
-	ToHub    bool
+	External       bool
+	ToHub, Gateway bool
 	// Unanswered and Unheard are the times for which such a link has waited for that answer, and for any byte.
 	Unanswered, Unheard time.Duration
 }
@@ -76,6 +80,10 @@ func (d *Detector) Track(spec Spec, socket Socket) *Conn {
 	c.written, c.read, _ = socket.Progress()
 	p.wake(now)
 	p.add(c)
+	if spec.Wanted != nil {
+		p.wanted = spec.Wanted
+	}
+	p.findLacking()
 	return c
 }
 

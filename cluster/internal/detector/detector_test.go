@@ -3,6 +3,7 @@ package detector
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
@@ -24,6 +25,7 @@ type world struct {
 type pipe struct {
 	ends [2]socket
 	rate uint32 // bytes in each step; 0: dead
+	lane bool
 }
 
 type socket struct {
@@ -82,7 +84,7 @@ func newWorld(t *testing.T, lane bool) (*world, *pipe) {
 }
 
 func (w *world) open(lane bool) *pipe {
-	p := &pipe{rate: 1 << 20}
+	p := &pipe{rate: 1 << 20, lane: lane}
 	for i, d := range w.detectors {
 		p.ends[i].written, p.ends[i].read = 1<<32-10, 1<<32-10
 		p.ends[i].conn = d.Track(Spec{Process: "peer", Key: fmt.Sprint(len(w.pipes)), Role: fmt.Sprint(lane), Lane: lane}, &p.ends[i])
@@ -96,6 +98,9 @@ func (w *world) run(d time.Duration) {
 		w.now += step
 		for i, d := range w.detectors {
 			for _, p := range w.pipes {
+				if p.lane && w.now%(4*time.Second) == 0 {
+					p.ends[i].Fill()
+				}
 				if s := &p.ends[i]; s.onWrite != nil && s.written != s.seen {
 					s.onWrite()
 					s.onWrite = nil
@@ -202,7 +207,7 @@ func TestBusyIsNotDead(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, p := newWorld(t, true)
+			w, p := newWorld(t, !strings.Contains(name, "stuck")) // a stuck server sends no signs of life, which ends a lane
 			p.ends[0].written += 100_000
 			change(w, p)
 			w.run(10 * time.Minute)
@@ -299,21 +304,6 @@ func TestOutageOutlivesItsPeer(t *testing.T) {
 	}
 }
 
-func TestRouteWithoutReplacementIsAFault(t *testing.T) {
-	w, p := newWorld(t, false)
-	w.open(true)
-	p.ends[0].conn.Fail()
-	p.ends[1].conn.End()
-	w.run(10 * time.Minute)
-	if failed, closed := w.detectors[0].Status()[0], w.detectors[1].Status()[0]; !failed.Unhealthy || closed.Unhealthy {
-		t.Errorf("after an error: %+v; after a close: %+v", failed, closed)
-	}
-	w.open(false)
-	if s := w.detectors[0].Status()[0]; s.Fault != "" {
-		t.Errorf("after the replacement: %+v", s)
-	}
-}
-
 func TestRouteThatDiesAgainStaysAFault(t *testing.T) {
 	w, p := newWorld(t, false)
 	for range 2 {
@@ -342,5 +332,41 @@ func TestPacketLossDelaysTheVerdict(t *testing.T) {
 			w.run(2 * time.Second)
 		}
 		w.expect(p, ended)
+	}
+}
+
+func TestSilenceEndsLanesAndLeavesRoutesToThePings(t *testing.T) {
+	w, route := newWorld(t, false)
+	lane := w.open(true)
+	route.ends[1].busy = true
+	route.ends[0].written += 100
+	w.run(time.Minute)
+	if route.ends[0].conn.MissedPings() {
+		t.Error("a busy server counts as silent")
+	}
+	w.cut = true
+	w.run(5 * time.Second)
+	w.expect(lane, false)
+	w.run(6 * time.Second)
+	w.expect(lane, true)
+	w.expect(route, false)
+	if !route.ends[0].conn.MissedPings() {
+		t.Error("a silent server counts as busy")
+	}
+}
+
+func TestFailover(t *testing.T) {
+	for _, c := range []struct {
+		sameAddress bool
+		first, want time.Duration // in seconds
+	}{{true, 1, 4}, {false, 5, 12}, {true, 20, 40}, {false, 20, 40}} {
+		var f Failover
+		got := c.first
+		for !f.OtherAnswers(got*time.Second, c.sameAddress) {
+			got++
+		}
+		if got != c.want {
+			t.Errorf("%+v: the link moves after %d s", c, got)
+		}
 	}
 }

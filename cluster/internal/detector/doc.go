@@ -11,8 +11,8 @@
 //
 // # Invariants
 //
-//	I1  Only strikes end a connection. A peer that is silent, a sender that writes nothing, a receiver that does not read, and a line
-//	    that delivers any byte cause none.
+//	I1  Only strikes and the long silences of silence.go end a connection. A peer that is silent, a sender that writes nothing, a
+//	    receiver that does not read, and a line that delivers any byte cause no strike.
 //	I2  The sender must have written during the strikes. So a proxy that changes the number of bytes causes only fillers.
 //	I3  After a time without reports or without reading, a route gets as much time again, because TCP doubles its pauses.
 //	I4  Both servers end the connection, so neither takes its replacement for a duplicate.

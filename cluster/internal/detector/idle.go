@@ -27,7 +27,7 @@ func (p *peer) updateIdle(now time.Duration, moved bool) {
 	if moved {
 		p.movedAt = now
 	}
-	if steady || p.external || p.last.echo == 0 || p.detector.comparing || p.asks() || !p.settled() {
+	if steady || p.external || p.last.echo == 0 || p.detector.comparing || p.disagrees() || !p.hasAllRoutes() || !p.settled() {
 		p.wake(now)
 		return
 	}

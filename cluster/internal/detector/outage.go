@@ -14,12 +14,11 @@ type role struct{ process, name string }
 // loss describes a route that has ended.
 type loss struct {
 	from       time.Duration // it has worked until then
-	failed     bool          // neither server has chosen to close it
 	replacedAt time.Duration // 0: not yet
 }
 
 // noteLoss runs at the verdict about a connection, or else at its end.
-func (c *Conn) noteLoss(now time.Duration, failed bool) {
+func (c *Conn) noteLoss(now time.Duration) {
 	if c.spec.Lane || c.spec.External {
 		return
 	}
@@ -32,7 +31,7 @@ func (c *Conn) noteLoss(now time.Duration, failed bool) {
 	if earlier, ok := lost[key]; ok {
 		from = min(from, earlier.from)
 	}
-	lost[key] = loss{from: from, failed: failed}
+	lost[key] = loss{from: from}
 }
 
 // repaired is false for a while after the replacement, which may turn out to be a duplicate.
@@ -56,27 +55,4 @@ func (c *Conn) Outage() time.Duration {
 		return 0
 	}
 	return c.outage
-}
-
-// missingTime exceeds the usual pause before a route is dialled again.
-const missingTime = 4 * time.Second
-
-// missingRoute returns the role of a failed route to a process that has no replacement, or "".
-func (d *Detector) missingRoute(process string, now time.Duration) (name string) {
-	for r, l := range d.lost {
-		if r.process == process && l.failed && now-l.from >= missingTime {
-			name = max(name, r.name)
-		}
-	}
-	return name
-}
-
-// ForgetFailures runs at a reload, which may change which routes there should be.
-func (d *Detector) ForgetFailures() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for r, l := range d.lost {
-		l.failed = false
-		d.lost[r] = l
-	}
 }

@@ -26,8 +26,13 @@ type peer struct {
 	answered bool          // a report has left out of turn since the last tick
 	judgedAt time.Duration // 0: never
 
-	hears    []uint32 // see flagHeard
-	cutTicks int      // in a row in which only others have heard it
+	reached bool              // it has a route, and answers
+	hears   map[uint32]string // see flagHeard
+
+	wanted, lacking []string // roles of routes, see Spec.Wanted
+	lacks           []uint32 // see flagLacking
+	missing         string   // see findMissing
+	missingFor      int      // ticks
 
 	idle    bool
 	movedAt time.Duration // the arrival of the last report with new counters
@@ -103,12 +108,11 @@ func (p *peer) tick(now time.Duration) {
 		return c.silent > channelTicks
 	})
 	p.send(now)
-	if p.dial != nil && p.dialIn <= 0 && (p.silent >= dialTicks || len(p.channels) == 0) && p.expected() {
+	if (p.silent >= dialTicks || len(p.channels) == 0) && p.mayDial() {
 		p.dialChannel()
 	}
-	if p.silent == silentTicks && p.unreachable() && p.expected() && !p.external {
-		p.detector.options.Warnf("Server %q does not answer: it hangs, or the network to it is down (see %s)", p.name, runbook)
-	}
+	p.judgeSilence()
+	p.countMissing()
 	for _, c := range p.conns {
 		limit := !p.external && p.last.echo != 0 && (p.silent >= dialTicks || c.unread)
 		if c.endedAt == 0 && (limit || c.limited) {
@@ -124,9 +128,9 @@ func (p *peer) send(now time.Duration) {
 	}
 	d := p.detector
 	p.stamp = max(now, p.stamp+1)
-	h := head{stamp: p.stamp, echo: p.last.stamp, held: now - p.lastAt}
-	if d.misses && !p.external {
-		h.flags |= flagMisses
+	h := head{stamp: p.stamp, echo: p.last.stamp, held: now - p.lastAt, digest: p.digest()}
+	if p.disagrees() {
+		h.flags |= flagCompares
 	}
 	if d.isolated {
 		h.flags |= flagIsolated
@@ -145,11 +149,14 @@ func (p *peer) send(now time.Duration) {
 			d.buffer = c.entry(now).append(d.buffer)
 		}
 	}
-	if p.asks() {
-		d.buffer = d.appendHeard(d.buffer, now)
+	for _, role := range p.lacking {
+		d.buffer = entry{id: idOf(role), flags: flagLacking}.append(d.buffer)
+	}
+	if p.disagrees() {
+		d.buffer = p.appendHeard(d.buffer, now)
 	}
 	for _, c := range p.channels {
-		c.Send(d.buffer)
+		c.Send(d.buffer[:min(len(d.buffer), reportBytesMax)])
 	}
 }
 
@@ -169,6 +176,9 @@ func (p *peer) receive(now time.Duration, h head, entries []byte) {
 	}
 	p.last = h
 	p.lastAt = now
+	if p.reached != p.reachable() {
+		p.detector.updateDigest(now)
+	}
 	p.updateIdle(now, p.takeEntries(now, entries))
 	if p.idle {
 		if h.flags&flagIdle == 0 {
@@ -187,7 +197,8 @@ func (p *peer) receive(now time.Duration, h head, entries []byte) {
 
 // takeEntries stores the entries of a report. moved says that the peer has written since the one before.
 func (p *peer) takeEntries(now time.Duration, entries []byte) (moved bool) {
-	p.hears = p.hears[:0]
+	p.hears = nil
+	p.lacks = p.lacks[:0]
 	for _, c := range p.conns {
 		c.listed = false
 	}
@@ -196,7 +207,9 @@ func (p *peer) takeEntries(now time.Duration, entries []byte) (moved bool) {
 		c := p.byID[e.id]
 		switch {
 		case e.flags&flagHeard != 0:
-			p.hears = append(p.hears, e.id)
+			p.takeHeard(e)
+		case e.flags&flagLacking != 0:
+			p.lacks = append(p.lacks, e.id)
 		case c == nil:
 		case e.flags&flagDead != 0:
 			p.wake(now)

@@ -8,10 +8,10 @@ import (
 
 // A report is little-endian, and small enough to pass a network that loses large packets. Unknown flags are ignored.
 //
-//	report   stamp u64 | echo u64 | held u64 | flags u8 | entries
+//	report   stamp u64 | echo u64 | held u64 | digest u32 | flags u8 | entries
 //	entry    id u32 | written u32 | read u32 | flags u8
 const (
-	headBytes, entryBytes = 25, 13
+	headBytes, entryBytes = 29, 13
 	entriesMax            = 4096
 	reportBytesMax        = headBytes + entriesMax*entryBytes
 )
@@ -21,7 +21,7 @@ const (
 	flagIsolated   = 1 << iota // the sender has faults with most of its peers
 	flagIncomplete             // it has too many connections to list them
 	flagIdle                   // it sends reports only as answers
-	flagMisses                 // it misses a peer, and asks which ones the receiver hears
+	flagCompares               // it lists the peers that it hears
 )
 
 // The flags of an entry.
@@ -30,14 +30,16 @@ const (
 	flagStalled             // the sender of the report misses bytes
 	flagDead                // it has ended the connection for that reason
 	flagExcused             // it may be waiting for a retransmission, see I3
-	flagHeard               // the entry is no connection: it has the id of a peer that the sender hears
+	flagHeard               // the entry is no connection: it has the id of a peer that the sender hears, and a part of its name
+	flagLacking             // the entry is no connection: it has the id of a role for which the sender wants a route
 )
 
 type head struct {
-	stamp time.Duration // the clock of the sender
-	echo  time.Duration // the newest stamp of the receiver, or 0
-	held  time.Duration // since the arrival of that stamp
-	flags byte
+	stamp  time.Duration // the clock of the sender
+	echo   time.Duration // the newest stamp of the receiver, or 0
+	held   time.Duration // since the arrival of that stamp
+	digest uint32        // see peer.digest
+	flags  byte
 }
 
 type entry struct {
@@ -51,7 +53,7 @@ func (h head) append(dst []byte) []byte {
 	for _, t := range [...]time.Duration{h.stamp, h.echo, h.held} {
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(t))
 	}
-	return append(dst, h.flags)
+	return append(binary.LittleEndian.AppendUint32(dst, h.digest), h.flags)
 }
 
 func (e entry) append(dst []byte) []byte {
@@ -66,7 +68,7 @@ func parseHead(b []byte) (h head, entries []byte, err error) {
 		return h, nil, errMalformed
 	}
 	le := binary.LittleEndian
-	h = head{time.Duration(le.Uint64(b)), time.Duration(le.Uint64(b[8:])), time.Duration(le.Uint64(b[16:])), b[24]}
+	h = head{time.Duration(le.Uint64(b)), time.Duration(le.Uint64(b[8:])), time.Duration(le.Uint64(b[16:])), le.Uint32(b[24:]), b[28]}
 	if min(h.stamp, h.echo, h.held) < 0 {
 		return h, nil, errMalformed
 	}

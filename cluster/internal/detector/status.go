@@ -3,6 +3,7 @@ package detector
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -41,12 +42,12 @@ func (p *peer) open() bool {
 // mostPeersFail reports whether the cause of the faults is probably at this server. One peer alone proves nothing.
 func (d *Detector) mostPeersFail(now time.Duration) bool {
 	all, failing := 0, 0
-	for process, p := range d.peers {
+	for _, p := range d.peers {
 		if p.external || !p.open() {
 			continue
 		}
 		all++
-		if p.unreachable() || p.fault(now) != nil || (p.expected() && d.missingRoute(process, now) != "") {
+		if p.unreachable() || p.fault(now) != nil || p.missingFor >= unroutedTicks {
 			failing++
 		}
 	}
@@ -61,10 +62,11 @@ func (d *Detector) Status() (all []survey.PeerNetwork) {
 	defer d.mu.Unlock()
 	now := d.options.Clock()
 	isolated := d.mostPeersFail(now)
-	for process, p := range d.peers {
+	cuts := maps.Clone(d.cuts)
+	for _, p := range d.peers {
 		if p.external {
 			if c := p.fault(now); c != nil {
-				all = append(all, survey.PeerNetwork{Name: p.name, Fault: c.describeFault(), ToHub: c.spec.ToHub})
+				all = append(all, survey.PeerNetwork{Name: p.name, Fault: c.describeFault(), ToHub: c.spec.ToHub, Gateway: c.spec.Gateway})
 			}
 			continue
 		}
@@ -72,19 +74,26 @@ func (d *Detector) Status() (all []survey.PeerNetwork) {
 			continue
 		}
 		s := survey.PeerNetwork{Name: p.name, Replaced: p.replaced}
-		missing := d.missingRoute(process, now)
 		switch c := p.fault(now); {
+		case p.missingFor >= missingTicks:
+			s.Fault = p.describeMissing()
+			s.Unhealthy = isolated || p.last.flags&flagIsolated == 0
 		case p.unreachable():
 			s.Fault = fmt.Sprintf("server %q does not answer", p.name)
-			s.Unhealthy = isolated || p.cutTicks >= cutTicks
+			s.Unhealthy = isolated || d.cuts[p.id].ticks >= cutTicks
 		case c != nil:
 			s.Fault = c.describeFault()
 			s.Unhealthy = isolated || (!c.spec.Lane && p.last.flags&flagIsolated == 0)
-		case missing != "" && p.expected():
-			s.Fault = fmt.Sprintf("a connection to server %q cannot be replaced (%s)", p.name, missing)
-			s.Unhealthy = isolated || p.last.flags&flagIsolated == 0
+		}
+		if s.Fault != "" {
+			delete(cuts, p.id)
 		}
 		all = append(all, s)
+	}
+	for _, c := range cuts {
+		if c.ticks >= missingTicks {
+			all = append(all, survey.PeerNetwork{Name: c.name, Fault: c.describe(), Unhealthy: c.known || now-d.startedAt >= startupTime})
+		}
 	}
 	slices.SortFunc(all, func(a, b survey.PeerNetwork) int { return cmp.Compare(a.Name, b.Name) })
 	return all
@@ -92,4 +101,12 @@ func (d *Detector) Status() (all []survey.PeerNetwork) {
 
 func (c *Conn) describeFault() string {
 	return fmt.Sprintf("a connection to server %q loses data (%s, %s)", c.peer.name, c.spec.Role, c.spec.Address)
+}
+
+func (p *peer) describeMissing() string {
+	return fmt.Sprintf("cannot open a connection to server %q (%s)", p.name, p.missing)
+}
+
+func (c cut) describe() string {
+	return fmt.Sprintf("cannot reach server %q, although other servers can", c.name)
 }

@@ -234,6 +234,9 @@ func (t *dialect) handleInboundInfo(l *link.Link, i *Info) {
 	l.OnMessage = l.Registry.TakeReply
 	l.Chooses = true
 	t.ready(l)
+	if i.LeafOrigin { // only Peregrine sets it
+		l.StartAcceptedChecks()
+	}
 	t.startRelay(l, i, link.CostGatewayInbound)
 	l.Noticef("Inbound gateway connection from %q (%s) registered", j.name, j.id)
 	t.g.step(l, func(m *Mesh, out []Effect) []Effect { return m.Inbound(l.ID(), i, out) })
@@ -318,7 +321,7 @@ func (t *dialect) handleFirstInfo(l *link.Link, i *Info) {
 	switch {
 	case t.inquires():
 		t.release(l)
-		d.inquiry.Begin(l, i.ID)
+		d.inquiry.Begin(l, i.ID, i.Gateway == d.name)
 		return
 	case i.Gateway == "":
 		l.Refuse(link.WrongPort, fmt.Sprintf("Attempt to connect to gateway %q using wrong port", d.name))

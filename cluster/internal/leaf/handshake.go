@@ -226,7 +226,7 @@ func (t *dialect) negotiateCompression(l *link.Link) {
 	r := t.dial.remote
 	if t.inquires() {
 		t.release(l)
-		t.dial.inquiry.Begin(l, s.info.ID)
+		t.dial.inquiry.Begin(l, s.info.ID, !t.n.ownCluster(&s.info))
 		return
 	}
 	own := r.Compression
@@ -422,6 +422,10 @@ func (t *dialect) welcome(l *link.Link, c *Connect, id *account.Identity, acc *d
 		rules: newLeafRules(denying(subscribe, withAccountNames(c.DenyPub, c.RemoteAccount, acc.Name)), publish,
 			t.n.deniedStreamSubjects(acc, *a), t.n.localStreamSubjects(c.Domain), !c.Hub),
 	}, c.Domain, c.JetStream)
+	l.AnnounceSource()
+	if t.sizes.margin && l.IsReady() {
+		l.StartAcceptedChecks()
+	}
 }
 
 // refusesVersion refuses a leaf node that is older than min_version.

@@ -10,7 +10,9 @@ import (
 )
 
 // A hub may have thousands of leaf nodes, and their lines may be slow or metered. So gateways and leaf links have no permanent channel.
-// The server that has dialled sends a PING after any traffic. If the answer is overdue, it begins an Inquiry.
+// The server that has dialled sends a PING after any traffic. If the answer is overdue, it begins an Inquiry. The other server
+// sends a PING only if its messages cause none, and can only report the fault. Both write fillers while they are behind with their input,
+// so that busy does not look like dead.
 
 const (
 	// An answer is overdue after answerTimeMin plus twice the longest recent wait, or after answerTimeMax.
@@ -19,19 +21,23 @@ const (
 	// A link that still receives bytes is probably slow. It gets one inquiry of slowInquiryTime in each slowInquiryPause.
 	slowInquiryTime, slowInquiryPause = 8 * time.Second, time.Minute
 	// faultTime without an answer or any other progress is a fault for monitoring.
-	faultTime = 4 * time.Second
+	faultTime = 3 * time.Second
+	// From elsewhereTime on, every second inquiry looks for another server.
+	elsewhereTime = 5 * time.Second
 	// inquiryBackoff divides the time without an answer, and gives the pause between two inquiries.
 	inquiryBackoff = 8
-	// The other server cannot begin an inquiry when its next message is lost. So PINGs go on for followTime after its last one.
-	// followBackoff divides the time since then, and gives their interval.
-	followTime, followBackoff = time.Minute, 4
+	// The other server cannot begin an inquiry when its next message is lost. So PINGs go on after its last one.
+	// followBackoff divides the time since then, and gives their interval. followMax is that of TCP keepalive, whose packets they replace.
+	followBackoff, followMax = 4, 15 * time.Second
+	// fillTicks with input and without output cause a filler.
+	fillTicks = 2
 )
 
-// checks has the PINGs of a link that this server has dialled. The link's loop owns it, and the times are that loop's.
+// checks has the PINGs of a gateway or leaf link. The link's loop owns it, and the times are that loop's.
 type checks struct {
 	link        *Link
 	server, key string
-	dial        func(*Inquiry)
+	dial        func(*Inquiry) // nil: the other server has dialled
 	timer       loop.Timer
 	idle        bool
 	limited     bool // see loop.Conn.LimitBackoff
@@ -44,6 +50,15 @@ type checks struct {
 	messageAt          time.Duration // the arrival of the last message
 	inquiredAt         time.Duration
 	slowUntil          time.Duration // see slowInquiryPause
+
+	failover  detector.Failover
+	aliveAt   time.Duration // the last sign of life of the other server
+	elsewhere bool          // of the last inquiry
+
+	// At the last tick.
+	bytesIn, bytesOut       uint32
+	messagesIn, messagesOut int64
+	mute                    int // see fillTicks
 }
 
 // StartChecks watches a gateway or leaf link that this server has dialled. server is the id of the other end, and key the result of its
@@ -54,6 +69,15 @@ func (l *Link) StartChecks(server, key string, dial func(*Inquiry)) {
 		l.checks.schedule()
 	}
 }
+
+// StartAcceptedChecks watches a gateway or leaf link that a Peregrine server has dialled. It runs on the link's loop.
+func (l *Link) StartAcceptedChecks() {
+	l.checks = &checks{link: l}
+	l.checks.schedule()
+}
+
+// dials reports whether this server has dialled the link. c may be nil.
+func (c *checks) dials() bool { return c != nil && c.dial != nil }
 
 func (c *checks) now() time.Duration { return time.Duration(c.link.Dispatcher.Loop.Now()) }
 
@@ -74,10 +98,43 @@ func (c *checks) tick() {
 	}
 	c.idle = false
 	c.schedule()
-	if c.ping != 0 {
-		c.await(c.now())
-		return
+	if in := l.InMsgs.Load(); in != c.messagesIn {
+		c.messagesIn = in
+		c.messageAt = c.now()
 	}
+	out, _ := l.Conn.Sent()
+	sent := out != c.messagesOut
+	c.messagesOut = out
+	busy := c.showLife()
+	switch {
+	case c.ping != 0:
+		c.await(c.now())
+	case c.dials(), sent && !l.Conn.Heard(answerTimeMin):
+		c.sendPing()
+	case !busy && !sent:
+		c.sleep(c.bytesOut)
+	}
+}
+
+// showLife writes a filler if one is due. busy says that input has arrived since the last tick, or waits.
+func (c *checks) showLife() (busy bool) {
+	l := c.link
+	written, read, _ := l.Conn.Progress()
+	busy = read != c.bytesIn || !l.Conn.Starved()
+	if written != c.bytesOut {
+		c.mute = 0
+	} else if busy {
+		c.mute++
+	}
+	c.bytesIn, c.bytesOut = read, written
+	if c.mute >= fillTicks && l.Conn.Pending() == 0 {
+		l.fill()
+	}
+	return busy
+}
+
+func (c *checks) sendPing() {
+	l := c.link
 	l.flush.pings++
 	c.ping = l.flush.pings
 	c.sentAt = c.now()
@@ -98,7 +155,11 @@ func (c *checks) await(now time.Duration) {
 	receives := l.Conn.Heard(recently)
 	sends := l.Conn.Sending(recently)
 	c.setFault(waited >= faultTime && !receives && !sends && l.Conn.Starved())
+	if receives || sends {
+		c.noteLife()
+	}
 	switch {
+	case !c.dials():
 	case l.inquiry != nil:
 		if (receives || sends) && now-c.inquiredAt >= slowInquiryTime {
 			l.inquiry.end()
@@ -110,9 +171,19 @@ func (c *checks) await(now time.Duration) {
 		}
 		c.inquiredAt = now
 		l.inquiry = newInquiry(l, c.key)
+		c.elsewhere = !c.elsewhere && c.silence() >= elsewhereTime
+		l.inquiry.elsewhere = c.elsewhere
 		c.dial(l.inquiry)
 	}
 }
+
+func (c *checks) noteLife() {
+	c.aliveAt = c.now()
+	c.failover = detector.Failover{}
+}
+
+// silence returns the time for which the PING has waited without any sign of life.
+func (c *checks) silence() time.Duration { return c.now() - max(c.sentAt, c.aliveAt) }
 
 func (c *checks) recentWait(now time.Duration) time.Duration {
 	return c.longest >> ((now - c.longestAt) / waitHalfLife)
@@ -125,6 +196,7 @@ func (c *checks) answered() {
 	}
 	l := c.link
 	c.ping = 0
+	c.noteLife()
 	if now := c.now(); now-c.sentAt >= c.recentWait(now) {
 		c.longest = min(now-c.sentAt, answerTimeMax)
 		c.longestAt = now
@@ -134,16 +206,33 @@ func (c *checks) answered() {
 		c.setFault(false)
 		l.Conn.LimitBackoff(false)
 	}
-	l.inquiry.end()
-	l.Conn.OnNextWrite(func() { l.Dispatcher.Loop.Post(c.wake) })
-	if written, _, _ := l.Conn.Progress(); written == c.written {
-		c.idle = true
-		l.Dispatcher.Loop.Cancel(&c.timer)
-		if quiet := c.now() - c.messageAt; c.messageAt != 0 && quiet < followTime {
-			l.Dispatcher.Loop.AfterFunc(&c.timer, max(quiet/followBackoff, detector.Interval), c.tick)
-		}
+	if c.dials() {
+		l.inquiry.end()
+		c.sleep(c.written)
 	}
 }
+
+// sleep stops the ticks until the next traffic, if the socket has taken only so many bytes.
+func (c *checks) sleep(bytes uint32) {
+	l := c.link
+	l.Conn.OnNextWrite(func() { l.Dispatcher.Loop.Post(c.wake) })
+	if written, _, _ := l.Conn.Progress(); written != bytes || l.InMsgs.Load() != c.messagesIn {
+		return
+	}
+	c.idle = true
+	l.Dispatcher.Loop.Cancel(&c.timer)
+	if !c.isRemote() {
+		return
+	}
+	pause := followMax
+	if c.messageAt != 0 {
+		pause = min(max((c.now()-c.messageAt)/followBackoff, detector.Interval), followMax)
+	}
+	l.Dispatcher.Loop.AfterFunc(&c.timer, pause, c.tick)
+}
+
+// isRemote reports whether this is a leaf link that this server has dialled. c may be nil.
+func (c *checks) isRemote() bool { return c.dials() && c.link.Traits.Type == TypeLeafNode }
 
 func (c *checks) setFault(fails bool) {
 	l := c.link
@@ -152,7 +241,8 @@ func (c *checks) setFault(fails bool) {
 		return
 	}
 	name := l.Neighbour.Name
-	status := survey.PeerNetwork{Name: name, Fault: fmt.Sprintf("server %q does not answer", name), ToHub: l.Traits.Type == TypeLeafNode}
+	status := survey.PeerNetwork{Name: name, Fault: fmt.Sprintf("server %q does not answer", name), ToHub: c.isRemote(),
+		Gateway: l.Traits.Type == TypeGateway}
 	if _, known := l.Registry.unanswered.Swap(l, status); !known {
 		l.Warnf("Server %q does not answer: it hangs, or the network to it is down", name)
 	}
@@ -163,6 +253,11 @@ func (s *Registry) PeerNetworks() []survey.PeerNetwork {
 	all := s.Detector.Status()
 	for _, status := range s.unanswered.Range {
 		all = append(all, status.(survey.PeerNetwork))
+	}
+	if g := s.Supercluster(); g != nil {
+		for _, name := range g.Unlinked() {
+			all = append(all, survey.PeerNetwork{Name: name, Fault: fmt.Sprintf("gateway %q is not connected", name), Gateway: true})
+		}
 	}
 	return all
 }

@@ -64,6 +64,7 @@ func (l *Link) Track(spec detector.Spec) {
 func (l *Link) TrackData(key string) {
 	if route := l.bundle.control; route.spec != nil {
 		spec := *route.spec
+		spec.Wanted = nil
 		spec.Key = fmt.Sprint(key, " ", l.index)
 		l.track(route, spec)
 	}
@@ -76,7 +77,7 @@ func (l *Link) track(route *Link, spec detector.Spec) {
 	spec.Address = l.Peer.String()
 	l.tracked = l.Registry.Detector.Track(spec, Socket{
 		Conn:   l.Conn,
-		Filler: func() { l.Origin.Send([]byte("+OK\r\n")) },
+		Filler: l.fill,
 		Condemned: func() {
 			if l == route || route.started.Load() == l.bundle {
 				route.condemn()
@@ -85,11 +86,13 @@ func (l *Link) track(route *Link, spec detector.Spec) {
 	})
 }
 
+func (l *Link) fill() { l.Origin.Send([]byte("+OK\r\n")) }
+
 func (l *Link) condemn() {
 	if !l.condemned.Swap(true) {
 		l.Registry.stale[l.Traits.Type].Add(1)
 	}
 }
 
-// Condemned reports whether the detector has found a connection of the link dead. The other server is alive then.
+// Condemned reports whether the detector has found a connection of the link dead. A new link can open at once then.
 func (l *Link) Condemned() bool { return l.condemned.Load() }

@@ -20,10 +20,11 @@ import (
 //
 // The loop of the link owns an Inquiry.
 type Inquiry struct {
-	link    *Link
-	key     string
-	process string   // for the detector
-	channel *Channel // nil until the second connection is open
+	link      *Link
+	key       string
+	process   string   // for the detector
+	channel   *Channel // nil until the second connection is open
+	elsewhere bool
 }
 
 // InquiryTimeout bounds the wait for the INFO of the second connection.
@@ -50,15 +51,23 @@ func (l *Link) OfferInquiries() string {
 // Address returns the other end of the link.
 func (q *Inquiry) Address() string { return q.link.Peer.String() }
 
+// Elsewhere reports whether the second connection must go to another address of the same hub or cluster. The inquiry then only finds
+// out whether the link could move.
+func (q *Inquiry) Elsewhere() bool { return q.elsewhere }
+
 // End reports that the second connection has failed or ended. Any goroutine may call it.
 func (q *Inquiry) End() { q.link.Dispatcher.Loop.Post(q.end) }
 
 // Begin takes over the second connection, on its loop, when the server with that id has sent its INFO. The dialect gets no further call.
-func (q *Inquiry) Begin(second *Link, server string) {
+// usable says that this server could have its link to that one.
+func (q *Inquiry) Begin(second *Link, server string, usable bool) {
 	l := q.link
 	connect, _ := json.Marshal(inquiryConnect{ReportsLang, q.key}) // texts can always be encoded
 	c := q.adopt(second, codec.AppendConnect(nil, connect))
-	if server != l.checks.server { // behind a load balancer, the next attempt may reach it
+	if other := server != l.checks.server; other || q.elsewhere { // behind a load balancer, the next attempt may reach it
+		if other && usable {
+			l.Dispatcher.Loop.Post(q.otherAnswers)
+		}
 		c.Close()
 		return
 	}
@@ -68,6 +77,7 @@ func (q *Inquiry) Begin(second *Link, server string) {
 		}
 	}
 	l.Dispatcher.Loop.Post(func() {
+		l.checks.noteLife()
 		now := l.checks.now()
 		q.track(c, detector.Spec{Unanswered: now - l.checks.sentAt, Unheard: now - time.Duration(l.lastSeen.Load())})
 		c.conn.Loop().Post(func() { c.Secured(c.conn, nil) })
@@ -115,20 +125,33 @@ func (q *Inquiry) track(c *Channel, spec detector.Spec) {
 	spec.Key = q.key
 	spec.Role = strings.ToLower(l.Traits.Name)
 	spec.External = true
-	spec.ToHub = l.Traits.Type == TypeLeafNode && l.checks != nil
+	spec.ToHub = l.checks.isRemote()
+	spec.Gateway = l.Traits.Type == TypeGateway
 	l.track(l, spec)
 	if !c.Attach(false) {
 		c.Close()
 	}
 }
 
-// closedByPeer ends a link whose other end is gone, unless its last bytes are still arriving.
-func (q *Inquiry) closedByPeer() {
-	if l := q.link; !l.closing && !l.Conn.Heard(answerTimeMin) && l.Conn.Starved() {
-		l.Warnf("Replacing a dead connection (%s): server %q has closed its end", strings.ToLower(l.Traits.Name), l.Neighbour.Name)
-		l.condemn()
-		l.Conn.Abort(StaleConnection)
+func (q *Inquiry) closedByPeer() { q.link.abandon("has closed its end") }
+
+func (q *Inquiry) otherAnswers() {
+	l := q.link
+	if l.inquiry == q && l.checks.failover.OtherAnswers(l.checks.silence(), !q.elsewhere) {
+		l.Registry.Dialer.Failed(q.Address())
+		l.abandon("does not answer, and another server does")
 	}
+}
+
+// abandon ends a link whose other end is gone, unless its last bytes are still arriving. It returns whether the link has ended.
+func (l *Link) abandon(evidence string) bool {
+	if l.closing || l.Conn.Heard(answerTimeMin) || !l.Conn.Starved() {
+		return l.closing
+	}
+	l.Warnf("Replacing a dead connection (%s): server %q %s", strings.ToLower(l.Traits.Name), l.Neighbour.Name, evidence)
+	l.condemn()
+	l.Conn.Abort(StaleConnection)
+	return true
 }
 
 // end stops the tracking. q may be nil.
@@ -150,6 +173,9 @@ func (l *Link) untrack() {
 	l.inquiry.end()
 	l.tracked.End()
 	l.Registry.unanswered.Delete(l)
+	if l.Source != "" {
+		l.Registry.bySource.CompareAndDelete(l.sourceID(), l)
+	}
 	if l.inquiryKey != "" {
 		l.Registry.byInquiryKey.Delete(l.inquiryKey)
 	}

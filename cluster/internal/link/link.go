@@ -52,9 +52,10 @@ type Link struct {
 	condemned atomic.Bool
 
 	// For a gateway or leaf link. Owned by the loop.
-	checks     *checks  // nil unless this server has dialled
-	inquiryKey string   // see OfferInquiries
-	inquiry    *Inquiry // nil: none runs
+	checks     *checks    // nil: the link has only the regular pings
+	inquiryKey string     // see OfferInquiries
+	inquiry    *Inquiry   // nil: none runs
+	moved      loop.Timer // see LeafMoved
 
 	// Owned by the loop.
 	parser          codec.LinkParser
@@ -247,9 +248,6 @@ func (l *Link) Data(_ *loop.Conn, b []byte, sh *loop.Shared) (consumed, need int
 		}
 	}
 	l.lastSeen.Store(d.Loop.Now())
-	if l.checks != nil && f.Verb == codec.LinkMsg {
-		l.checks.messageAt = l.checks.now()
-	}
 	if l.Account != nil {
 		d.PublishTally(&l.Origin)
 	}
@@ -369,7 +367,7 @@ func (l *Link) pingDue(dataMoves bool) {
 	if p.outstanding > 0 && (dataMoves || l.Conn.Heard(p.interval) || l.Conn.Sending(p.interval)) {
 		p.outstanding = 0 // the PING or its answer waits behind other bytes on a slow line
 	}
-	if p.outstanding+1 > p.maxOutstanding {
+	if p.outstanding+1 > p.maxOutstanding && l.tracked.MissedPings() {
 		l.Registry.stale[l.Traits.Type].Add(1)
 		l.Debugf("Stale Client Connection - Closing")
 		l.Refuse(StaleConnection, string(StaleConnection))
@@ -450,10 +448,7 @@ func (l *Link) Closed(_ *loop.Conn, err error) {
 	own := l.Dispatcher.Loop
 	own.Cancel(&l.ping.timer)
 	own.Cancel(&l.resume)
-	if why := reasonOf(err); l.spec != nil && (why == ReadError || why == WriteError) {
-		l.tracked.Fail()
-		l.tracked = nil
-	}
+	own.Cancel(&l.moved)
 	l.untrack()
 	l.notePullsAfterLoss()
 	b := l.bundle

@@ -16,6 +16,8 @@ type Cluster interface {
 	HasServer(name string) bool
 	// Broadcast sends lines to each other server.
 	Broadcast(lines []byte)
+	// LeafJoined tells the other servers the source of a new leaf link, see Registry.LeafMoved.
+	LeafJoined(source string)
 	// LinkTo returns the link that carries an account to a server, or nil. server is the name in reply subjects.
 	LinkTo(server []byte, account string) *Link
 	// ShareInterest adds the present remote interest of the cluster to the interest tables. It returns before they have all of it.
@@ -36,6 +38,8 @@ type Supercluster interface {
 	RouteReply(l *Link, acc *delivery.Account, f *codec.LinkFrame, sh *loop.Shared)
 	// Clusters returns the configured and the discovered clusters.
 	Clusters() []peers.Gateway
+	// Unlinked returns the names of those to which this server has no outbound link.
+	Unlinked() []string
 }
 
 // Members are the addresses of the other servers of this cluster, as "host:port".

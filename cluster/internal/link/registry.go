@@ -50,6 +50,7 @@ type Registry struct {
 	router   func() *relay.Router
 
 	byInquiryKey  sync.Map     // of *Link, see OfferInquiries
+	bySource      sync.Map     // of *Link, see AnnounceSource
 	unanswered    sync.Map     // from *Link to survey.PeerNetwork, see checks.setFault
 	gatewayLostAt atomic.Int64 // loop time; 0: never
 

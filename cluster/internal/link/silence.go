@@ -28,6 +28,7 @@ type watch struct {
 
 // Suspect implements peers.Cluster.Suspect.
 func (s *Registry) Suspect(server string, down func() bool) {
+	s.Detector.MissedHeartbeats(server)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for l := range s.all {

@@ -42,6 +42,6 @@
 //	the queue of a lane     4 to 32 MiB, or 2 MiB while memory is scarce: Send returns false, and Handler.Room follows
 //	the queues for entries  32 MiB or 2 MiB together; half of that is divided evenly, and half is common
 //	the receiver            the lane is not read
-//	a silent lane           the session ends after 10 s, or after 2 s if package detector finds it dead
+//	a silent lane           package detector ends the session after 10 s, or after 2 s if the server answers
 //	no route to the server  the session ends after 6 s, or at once if a reload has removed the URL
 package peer

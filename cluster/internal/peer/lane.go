@@ -44,7 +44,6 @@ type lane struct {
 	tracked  *detector.Conn
 	spare    []byte
 	held     []byte // a frame that the handler has refused
-	silent   int    // ticks since the last bytes have arrived
 	unrouted int    // ticks without a route to the server
 	unready  int    // ticks before the session was complete
 	ticker   loop.Timer
@@ -61,7 +60,7 @@ const (
 	ownAlive   = 0
 	ownCluster = 1 // followed by the id as u64
 
-	silentTicks   = 5
+	unreadyTicks  = 5
 	unroutedTicks = 3
 	pollTime      = 2 * time.Millisecond
 	spareBytes    = 1 << 20
@@ -260,7 +259,6 @@ func (l *lane) Data(c *loop.Conn, b []byte, _ *loop.Shared) (consumed, need int)
 	if l.session == nil {
 		return len(b), 0
 	}
-	l.silent = 0
 	consumed, err := l.greeting(b)
 	for err == nil && l.greeted && l.held == nil && consumed < len(b) {
 		var frame []byte
@@ -341,8 +339,8 @@ func (l *lane) awaitTick() {
 	}
 }
 
-// tick sends a sign of life, and ends a session that is dead. It counts ticks instead of time, so a pause of this
-// process ends nothing.
+// tick sends a sign of life, and ends a session that is incomplete or has no route. It counts ticks instead of time, so a pause of
+// this process ends nothing.
 func (l *lane) tick() {
 	n := l.network
 	s := l.session
@@ -356,20 +354,12 @@ func (l *lane) tick() {
 	if routed {
 		l.unrouted = 0
 	}
-	if l.conn.Heard(n.timing.tick) { // Data gets a large frame only when it is complete
-		l.silent = 0
-	}
-	if l.held == nil {
-		l.silent++
-	}
 	if !complete {
 		l.unready++
 	}
 	switch {
-	case l.unready > silentTicks:
+	case l.unready > unreadyTicks:
 		l.conn.Abort(errors.New("the handshake takes too long"))
-	case l.silent > silentTicks:
-		l.conn.Abort(errors.New("the server is silent"))
 	case l.unrouted > unroutedTicks:
 		l.conn.Abort(errors.New("there is no route to the server"))
 	default:

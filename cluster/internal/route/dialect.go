@@ -42,7 +42,7 @@ func (t *dialect) Line(l *link.Link, f *codec.LinkFrame) {
 	case codec.LinkConnect:
 		t.connect(l, f.Arg)
 	case codec.LinkInfo:
-		if t.flushes.take(l, f.Arg) || t.takeOffer(l, f.Arg) {
+		if t.flushes.take(l, f.Arg) || t.takeOffer(l, f.Arg) || takeLeafNotice(l, f.Arg) {
 			return
 		}
 		t.r.step(l, func(m *Mesh, out []Effect) []Effect { return m.Info(l.ID(), f.Arg, out) })

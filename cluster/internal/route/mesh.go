@@ -41,6 +41,8 @@ type Mesh struct {
 	down     bool
 	// reviewDue is set from the effect reviewLater until reviewNames.
 	reviewDue bool
+	balancer  *Dial // nil: no route is known to be a load balancer
+	searches  int   // see searchRounds
 }
 
 // MeshOptions are the settings of routes.
@@ -72,6 +74,8 @@ type Dial struct {
 	lost           bool   // there was a route
 	at             string // "ip:port" of Address; "": the dialer chooses
 	server         string // id of the server that has answered there
+	forwarded      bool   // the address is not a listener of this machine with the port of this server
+	search         bool   // it is made although the address has led to this server, and is not repeated if it does so again
 }
 
 type dialKey struct{ address, at, account string }
@@ -269,7 +273,7 @@ func (m *Mesh) solicit(d Dial, after time.Duration, out []Effect) []Effect {
 }
 
 func (m *Mesh) dial(d Dial, after time.Duration, out []Effect) []Effect {
-	if m.down || m.dialling[d.key()] || m.itself[d.target()] || (d.Explicit && !m.listed(&d)) {
+	if m.down || m.dialling[d.key()] || (m.itself[d.target()] && !d.search) || (d.Explicit && !m.listed(&d)) {
 		return out
 	}
 	if !d.Explicit && len(m.dialling) >= dialsMax {
@@ -299,7 +303,7 @@ func (m *Mesh) redial(d Dial, failed bool, out []Effect) []Effect {
 		d.at = ""
 	}
 	if failed {
-		if d.attempt++; !d.Explicit && d.attempt > m.o.ConnectRetries {
+		if d.attempt++; !d.Explicit && d.attempt > m.o.ConnectRetries && (!d.lost || !m.lacks(&d)) {
 			return out
 		}
 	} else {
@@ -426,7 +430,7 @@ func (m *Mesh) unregister(r *conn, out []Effect) []Effect {
 	default:
 		return out // another route has taken the slot
 	}
-	out = m.decideHeld(p, r, out)
+	out = m.startSearch(m.decideHeld(p, r, out))
 	if len(p.routes()) == 0 {
 		delete(m.peers, p.info.ID)
 		out = append(out, Effect{Do: URLs})

@@ -119,7 +119,14 @@ func (m *Mesh) Info(id link.ID, arg []byte, out []Effect) []Effect {
 	switch {
 	case !r.solicited && !r.connected:
 		return m.refuse(r, link.AuthenticationFailure, "Authorization Violation", out)
+	case i.ID == m.self.ID && r.dial != nil && r.dial.search:
+		delete(m.dialling, r.dial.key())
+		r.dial = nil
+		return m.refuse(r, link.DuplicateRoute, "", out)
 	case i.ID == m.self.ID:
+		if r.dial != nil {
+			out = m.noteAnswer(r.dial, i.ID, out)
+		}
 		if r.dial != nil && r.dial.server == "" { // else the address has led to another server, too, as a load balancer does
 			m.itself[r.dial.target()] = true
 			r.mirrored = true
@@ -182,6 +189,7 @@ func (m *Mesh) compress(r *conn, mode string, out []Effect) []Effect {
 // register gives a route its slot among the routes to the other server.
 func (m *Mesh) register(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
 	if r.solicited {
+		out = m.noteAnswer(r.dial, i.ID, out)
 		m.answered(r.dial, i.ID)
 	}
 	p := m.peers[i.ID]

@@ -159,6 +159,10 @@ func (m *Mesh) spare(d *Dial) bool {
 // answered records which server is at the address of d.
 func (m *Mesh) answered(d *Dial, server string) {
 	d.server = server
+	if d.search {
+		d.search = false
+		delete(m.itself, d.target())
+	}
 	if d.Explicit {
 		m.found[d.target()] = server
 	}
@@ -204,7 +208,7 @@ func (m *Mesh) serverAt(at string) string {
 
 // scheduleReview asks for a call of reviewNames. A single name needs none, because each failure refreshes it.
 func (m *Mesh) scheduleReview(out []Effect) []Effect {
-	if m.reviewDue || m.down || len(m.names) < 2 {
+	if m.reviewDue || m.down || (len(m.names) < 2 && m.searches == 0) {
 		return out
 	}
 	m.reviewDue = true
@@ -215,6 +219,7 @@ func (m *Mesh) scheduleReview(out []Effect) []Effect {
 // so the mesh cannot tell which name belongs to the missing server. Each answer schedules the next review.
 func (m *Mesh) reviewNames(out []Effect) []Effect {
 	m.reviewDue = false
+	out = m.search(out)
 	servers := map[string]bool{}
 	for _, n := range m.names {
 		for _, at := range n.addresses {

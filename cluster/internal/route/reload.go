@@ -17,9 +17,6 @@ import (
 // A change of the pool, of the accounts with routes of their own, or of the use of compression or TLS makes all
 // routes again, which takes about a second.
 func (r *Routes) Reload(o Options) {
-	if o.PoolSize != r.o().PoolSize || !slices.Equal(o.Accounts, r.o().Accounts) {
-		r.registry.Detector.ForgetFailures()
-	}
 	old := r.o()
 	r.conns.Mu.Lock()
 	logins := make(map[link.ID]wire.Connect)

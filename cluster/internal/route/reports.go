@@ -41,11 +41,28 @@ func (r *Routes) track(l *link.Link, j *Joined) {
 	if !r.watches(j) {
 		return
 	}
-	role := fmt.Sprintf("route %d", j.slot)
+	role := poolRole(j.slot)
 	if j.Account != "" {
-		role = fmt.Sprintf("route of account %q", j.Account)
+		role = accountRole(j.Account)
 	}
-	l.Track(detector.Spec{Process: j.Peer.ID, Name: j.Peer.Name, Key: j.nonce, Role: role})
+	l.Track(detector.Spec{Process: j.Peer.ID, Name: j.Peer.Name, Key: j.nonce, Role: role, Wanted: r.wantedRoles(j)})
+}
+
+func poolRole(slot int) string { return fmt.Sprintf("route %d", slot) }
+
+func accountRole(name string) string { return fmt.Sprintf("route of account %q", name) }
+
+// wantedRoles returns the roles of the routes that this server needs to the server of j. An unknown account needs none.
+func (r *Routes) wantedRoles(j *Joined) (roles []string) {
+	for slot := range max(j.own, 1) {
+		roles = append(roles, poolRole(slot))
+	}
+	for _, name := range j.pinned {
+		if j.own > 0 && r.registry.Config.Account(name) != nil {
+			roles = append(roles, accountRole(name))
+		}
+	}
+	return roles
 }
 
 // offerChannel lets the detector dial the other server, which has confirmed a route of this one.

@@ -389,10 +389,14 @@ func (r *Routes) dial(d *Dial, after time.Duration) {
 	if !wanted {
 		return
 	}
+	if d.search {
+		itself = nil
+	}
 	r.registry.FetchAccount(d.Account)
 	r.registry.Config.Log.Debugf("Trying to connect to route on %s (%s)", d.Address, d.target())
 	c, where, err := r.registry.Dialer.Dial(r.conns.Life, d.target(), dial.Timeout, itself...)
 	if err == nil {
+		d.forwarded = r.forwarded(c)
 		var fd int
 		var peer netip.AddrPort
 		if fd, peer, err = loop.Descriptor(c); err == nil {
@@ -409,6 +413,13 @@ func (r *Routes) dial(d *Dial, after time.Duration) {
 		return m.Failed(d, out)
 	})
 	r.report(d, quiet, err)
+}
+
+// forwarded returns the value for Dial.forwarded.
+func (r *Routes) forwarded(c net.Conn) bool {
+	from, _ := c.LocalAddr().(*net.TCPAddr)
+	to, _ := c.RemoteAddr().(*net.TCPAddr)
+	return from != nil && to != nil && (to.Port != r.Addr().Port || (!to.IP.IsLoopback() && !to.IP.Equal(from.IP)))
 }
 
 // report logs a failed attempt. It is an error if the configuration wants one now, unless quiet is set.

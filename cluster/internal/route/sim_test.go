@@ -28,6 +28,7 @@ type world struct {
 	steps   int
 	dials   int // attempts to connect
 	refused map[link.Reason]int
+	balance func() *simServer // chooses the server behind balancerAddress
 	simNames
 }
 
@@ -170,8 +171,13 @@ func (s *simServer) dial(d *Dial, life int) {
 		return
 	}
 	s.w.dials++
+	target := d.target()
+	d.forwarded = target == balancerAddress
+	if d.forwarded {
+		target = s.w.balance().address
+	}
 	for _, to := range s.w.servers {
-		if (to.address != d.target() && to.second != d.target()) || to.mesh == nil || s.cut[to] {
+		if (to.address != target && to.second != target) || to.mesh == nil || s.cut[to] {
 			continue
 		}
 		a, b := s.connect(to, codec.Route)

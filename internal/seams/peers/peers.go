@@ -132,6 +132,8 @@ type Cluster struct {
 	// to JetStream, queue groups avoid it, and nobody waits for it. The links are watched for as long as down returns true. Any
 	// goroutine may call Suspect and down, and neither blocks. Suspect may be nil.
 	Suspect func(server string, down func() bool)
+	// Unrouted names the servers to which a route cannot be opened. Any goroutine may call it, and it may be nil.
+	Unrouted func() []string
 	// Restart closes JetStream and opens it again. It does not block, and may be nil.
 	Restart func()
 	// SystemAccount is the name of that account. Infos show it as the account of replication.

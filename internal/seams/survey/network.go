@@ -6,5 +6,6 @@ type PeerNetwork struct {
 	Fault     string // for people; "": none
 	Unhealthy bool   // the fault fails the health check of this server
 	ToHub     bool   // the fault fails the check of the leaf remotes
+	Gateway   bool   // the fault fails the check of the gateways
 	Replaced  int64  // dead connections
 }

@@ -310,7 +310,7 @@ func (n *Node) ownStatus() nodeStatus {
 	}
 	f.Stall = n.stalled.stall
 	f.Slow = n.slow
-	f.Hears = n.upIn(n.env.ClusterName)
+	f.Hears = n.hears()
 	f.Cut = n.reach.cut
 	f.Fsync = time.Duration(n.fsync.Load())
 	f.Rescue = n.view.Head().Rescue

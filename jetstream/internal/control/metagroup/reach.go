@@ -58,6 +58,16 @@ func (r *reachState) tick(n *Node, now time.Duration) {
 	}
 }
 
+// hears returns the servers of this cluster that are up. It leaves out those to which a route is missing, because consumers need routes.
+func (n *Node) hears() []peers.ServerID {
+	up := n.upIn(n.env.ClusterName)
+	if n.config.Cluster.Unrouted == nil {
+		return up
+	}
+	unrouted := n.config.Cluster.Unrouted()
+	return slices.DeleteFunc(up, func(id peers.ServerID) bool { return slices.Contains(unrouted, n.peers[id].statement.Name) })
+}
+
 // findCuts returns the servers from which this one is cut. own has those that it hears.
 func (r *reachState) findCuts(n *Node, own []peers.ServerID) (cut []peers.ServerID) {
 	before := r.missed
