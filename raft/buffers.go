@@ -71,3 +71,14 @@ func (s *bufferPool) age() {
 	}
 	s.used = false
 }
+
+// BufferBytes returns the memory that the shard keeps for later entries and frames.
+func (s *Shard) BufferBytes() int {
+	bytes := s.buffers.bytes
+	for _, p := range s.peers {
+		for _, frame := range p.frames {
+			bytes += cap(frame)
+		}
+	}
+	return bytes
+}

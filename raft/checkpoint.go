@@ -48,7 +48,7 @@ func (r *Replica) finishCheckpoint() {
 
 func (r *Replica) makeCheckpoint() Checkpoint {
 	at := r.appliedPosition()
-	r.shard.replay.set(r, r.tail.own.open)
+	r.shard.replay.set(r, max(r.replayBytes, r.tail.own.open)) // a crash may come before the checkpoint is stored
 	return Checkpoint{Index: at.index, Mark: r.mark, Data: r.appendState(nil), term: at.term, members: r.members}
 }
 

@@ -181,9 +181,13 @@ func (r *Replica) accepts(b *body) bool {
 func (s *Shard) refuses(r *Replica) bool { return s.full || s.backlogged(r) }
 
 // backlogged reports whether a follower must apply entries before it takes more. Entries that wait for their commit never
-// block more entries, because the commit may need these.
+// block more entries, because the commit may need these. A shard has room for the entries of its own leaders and of two peers.
 func (s *Shard) backlogged(r *Replica) bool {
-	return r.tail.applied < r.commit && r.tail.own.open >= 2*s.options.GroupBytes
+	most := 2 * s.options.GroupBytes
+	if s.usage.open-s.usage.leaderless >= 3*s.options.ShardBytes {
+		most = min(most, s.options.ShardBytes/len(s.list))
+	}
+	return r.tail.applied < r.commit && r.tail.own.open >= most
 }
 
 func (b *body) hasData() bool {

@@ -19,6 +19,11 @@ func (l *keptLog) Append(head, body []byte) Mark {
 
 // Many groups get one large entry each, one after the other. A recovery holds no more than a few of these.
 func TestRecoveryHoldsLittleOfManyGroups(t *testing.T) {
+	t.Run("no checkpoints", func(t *testing.T) { recoverManyGroups(t, false) })
+	t.Run("checkpoints that are not stored yet", func(t *testing.T) { recoverManyGroups(t, true) })
+}
+
+func recoverManyGroups(t *testing.T, checkpoints bool) {
 	const groups, size, budget = 60, 100_000, 250_000
 	c := newTrio(t, 0)
 	logs := map[*member][]*keptLog{}
@@ -37,6 +42,11 @@ func TestRecoveryHoldsLittleOfManyGroups(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.run(time.Second / 4)
+		for i := 0; checkpoints && i < len(c.members); i++ {
+			if _, err := c.members[i].shard.Replica(g + 1).BeginCheckpoint(); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
 	for m, list := range logs {
 		held, applied := 0, 0

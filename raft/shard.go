@@ -102,6 +102,13 @@ func NewShard(o Options) (*Shard, error) {
 		replicas: map[GroupID]*Replica{}, peers: map[ServerID]*peer{}}, nil
 }
 
+// Resize applies Options.WindowBytes and Options.ShardBytes of o.
+func (s *Shard) Resize(o Options) {
+	o = o.withDefaults()
+	s.options.WindowBytes = o.WindowBytes
+	s.options.ShardBytes = o.ShardBytes
+}
+
 // Replica returns the local replica of a group, or nil.
 func (s *Shard) Replica(group GroupID) *Replica { return s.replicas[group] }
 
