@@ -107,7 +107,7 @@ func (b *backlog) step() {
 			b.leave()
 		}
 		if len(b.packets) == 0 || n == backlogPackets || (b.left && pause > 0) ||
-			c.cost.Load() > connCostMax || c.runner.cost.Load() >= c.service.Share() {
+			c.runner.reaches(c.cost.Load(), connShares) || c.runner.full() {
 			break
 		}
 		b.handleNext()

@@ -65,9 +65,8 @@ type Conn struct {
 	clientID   string
 
 	// Shared with the runner's loop.
-	cost      atomic.Int64 // of the unfinished events
-	throttled atomic.Bool  // the client is held until cost has fallen
-	recent    recent
+	cost   atomic.Int64 // of the unfinished events
+	recent recent
 
 	// Owned by the runner's loop.
 	staged     int // bytes that the broker has sent in the step stagedStep
@@ -208,15 +207,8 @@ func (c *Conn) post(e event, cost int) {
 	c.runner.cost.Add(int64(cost))
 	c.cost.Add(int64(cost))
 	c.runner.post(e)
-	if c.cost.Load() > connCostMax && !c.throttled.Swap(true) {
-		// The broker may have finished everything before it could see the flag.
-		c.client.Hold()
-		if c.cost.Load() < connCostMax/2 && c.throttled.Swap(false) {
-			c.client.Release()
-		}
-	}
-	if cost > jobCost {
-		c.runner.throttle(&c.client.Origin)
+	if c.runner.reaches(c.cost.Load(), connShares) || (cost > jobCost && c.runner.full()) {
+		c.runner.pause(pausedSender{&c.client.Origin, c})
 	}
 }
 

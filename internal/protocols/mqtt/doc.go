@@ -35,9 +35,8 @@
 //
 // # Limits and what full means
 //
-//	connCostMax     the unfinished events of a connection: it is not read
-//	Service.Share   those of an account: its publishers are not read; if they overflow, messages of other servers are dropped
-//	KeepSessions    the sessions of all accounts: a new stored session is refused, and so is a new filter of one
-//	repliesMax      answers of JetStream that wait for the runner: they are dropped, and their requests time out
+//	Service.Share   the unfinished events of an account: their sources wait, see pressure.go
+//	KeepSessions    the stored sessions of all accounts: a new stored session is refused, and so is a new filter of one
+//	overflowBytes   messages and answers whose sources do not wait: they are dropped
 //	four shares     the input that slowed connections have left at takeovers: further input is dropped, and counted as lost
 package mqtt

@@ -230,23 +230,6 @@ func (r *runner) pick(d *delivery.Dispatcher, m *delivery.Message, sub *delivery
 	j := &broker.Job{Message: borrowed.Clone(), QoS: qos, Picks: []broker.Pick{pick}, Cost: jobCost + borrowed.Size()}
 	r.cost.Add(int64(j.Cost))
 	r.post(event{kind: publishEvent, job: j})
-	if isClient(m.From) {
-		r.throttle(m.From)
-	}
+	r.throttle(d, m.From)
 	return true
-}
-
-func isClient(o *delivery.Origin) bool { return o != nil && o.Owner == nil }
-
-// admits reports whether the runner takes a message. A client is held instead of losing one. A link is not, because the answers of
-// JetStream may come over the same link.
-func (r *runner) admits(from *delivery.Origin) bool {
-	if isClient(from) || !r.overflows() {
-		return true
-	}
-	if n := r.dropped.Add(1); n&(n-1) == 0 {
-		r.service.Log.Warnf("MQTT in account %q cannot keep up; %d messages of other servers or of streams were dropped so far",
-			r.account.Name, n)
-	}
-	return false
 }

@@ -41,7 +41,13 @@ const accountShareMin = 256 << 10
 // Share returns the bytes that each queue of an account may have at present. It falls while any queue of the server grows.
 func (s *Service) Share() int64 { return min(max(s.free()/16, accountShareMin), broker.ShareMax) }
 
-// overflows reports whether the runner has no memory for messages whose senders cannot wait.
-func (r *runner) overflows() bool {
-	return r.cost.Load() > min(max(r.service.free(), 4<<20), 2*broker.ShareMax)
+// overflowBytes returns the size at which a queue drops the messages of senders that do not wait.
+func (s *Service) overflowBytes() int64 {
+	b := s.Hub.Memory()
+	if b.Hard() {
+		return max(b.Free(), 4<<20)
+	}
+	return max(b.Free()/8, 2*broker.ShareMax)
 }
+
+func (r *runner) overflows() bool { return r.cost.Load() > r.service.overflowBytes() }

@@ -156,8 +156,6 @@ func (c *Conn) detour(d *delivery.Dispatcher, from *delivery.Origin, head, paylo
 			run.d.Loop.AfterFlush(ended)
 		})
 	})
-	if isClient(from) {
-		run.throttle(from)
-	}
+	run.throttle(d, from)
 	return true
 }

@@ -30,6 +30,8 @@ type runner struct {
 	sessions     atomic.Int64
 	cost         memory.Counter // of the unfinished events
 	queued       memory.Counter // see broker.Broker.QueuedBytes
+	replyBytes   memory.Counter
+	clean        memory.Counter // see broker.Broker.CleanBytes
 	work         atomic.Int64   // events and wills that wait, plus 1 if the broker is not idle
 	retired      atomic.Bool    // the account is gone, so timers run only for unfinished events
 	dropped      atomic.Int64   // messages of other servers
@@ -40,12 +42,13 @@ type runner struct {
 	// arriving has the jobs that the publication of each loop is about to post. Each loop owns its element.
 	arriving [][]*broker.Job
 
-	mu          sync.Mutex // guards the next five
+	mu          sync.Mutex // guards the next six
 	settlements []settlement
 	events      []event
 	replies     replies
-	held        []*delivery.Origin // publishers that wait until cost has fallen
-	rung        bool               // a step is on its way
+	paused      []pausedSender
+	pausedLinks []pausedSender
+	rung        bool // a step is on its way
 
 	// Owned by the runner's loop.
 	broker *broker.Broker
@@ -60,6 +63,7 @@ type runner struct {
 	output output
 
 	receipts receipts
+	pressure pressure
 }
 
 // eventKind selects the method of the broker.
@@ -92,9 +96,8 @@ type event struct {
 
 // The cost of an event is its memory in bytes until it is finished.
 const (
-	jobCost     = 512 // without the message
-	ackCost     = 64
-	connCostMax = 2 << 20
+	jobCost = 512 // without the message
+	ackCost = 64
 )
 
 func newRunner(s *Service, acc *delivery.Account) *runner {
@@ -102,6 +105,8 @@ func newRunner(s *Service, acc *delivery.Account) *runner {
 	r.stepper, r.ringer, r.output.origin.Account = r.step, r.ring, acc
 	r.cost.Attach(s.Hub.Memory().Pool(memory.MQTT))
 	r.queued.Attach(s.Hub.Memory().Pool(memory.MQTT))
+	r.replyBytes.Attach(s.Hub.Memory().Pool(memory.MQTT))
+	r.clean.Attach(s.Hub.Memory().Pool(memory.Subscriptions))
 	r.settings.Store(s.Settings(acc))
 	r.mark.Store(new(string))
 	r.imports.Store(new(broker.Imports))
@@ -137,17 +142,6 @@ func (r *runner) unlockAndRing() {
 	}
 }
 
-// throttle stops reading a publisher while the account has too much unfinished work. It runs on the publisher's loop.
-func (r *runner) throttle(o *delivery.Origin) {
-	if cost := r.cost.Load(); cost < accountShareMin || cost < r.service.Share() || o.Held() {
-		return
-	}
-	o.Hold()
-	r.mu.Lock()
-	r.held = append(r.held, o)
-	r.unlockAndRing()
-}
-
 // step runs the broker for one turn.
 func (r *runner) step() {
 	r.steps++
@@ -169,26 +163,13 @@ func (r *runner) step() {
 	// Events come first, so the broker knows of a newer retained message before it sends an older one.
 	handled, left := r.handleEvents()
 	answers.passTo(b)
-	next := r.receipts.nextReview(now, b.End())
+	next := r.reviewPressure(now, r.receipts.nextReview(now, b.End()))
 	r.flush()
+	r.replyBytes.Add(-int64(len(answers.bytes)))
 	r.spare = answers.emptied()
 	r.report(handled)
 	r.queued.Set(int64(b.QueuedBytes()))
-	r.releaseHeld()
 	r.schedule(next, left && !b.Waits())
-}
-
-func (r *runner) releaseHeld() {
-	if r.cost.Load() >= r.service.Share()/2 {
-		return
-	}
-	r.mu.Lock()
-	held := r.held
-	r.held = nil
-	r.mu.Unlock()
-	for _, o := range held {
-		o.Dispatcher.Loop.Post(o.Release)
-	}
 }
 
 // handleEvents passes events to the broker until the broker or the turn has no room. left reports whether work may be left.
@@ -255,8 +236,9 @@ func (r *runner) handle(e *event) {
 // finished gives back the cost of an event. c is nil if no connection has posted it.
 func (r *runner) finished(c *Conn, cost int) {
 	r.cost.Add(-int64(cost))
-	if c != nil && c.cost.Add(-int64(cost)) < connCostMax/2 && c.throttled.Load() && c.throttled.Swap(false) {
-		c.client.Dispatcher.Loop.Post(c.client.Release)
+	r.pressure.moved = true
+	if c != nil {
+		c.cost.Add(-int64(cost))
 	}
 }
 
@@ -278,6 +260,7 @@ func (r *runner) report(handled int) {
 		r.queues.Store(&own)
 	}
 	r.sessions.Store(int64(b.Sessions()))
+	r.clean.Set(int64(b.CleanBytes()))
 	bytes := b.Bytes()
 	if r.retired.Load() {
 		bytes = 0
@@ -304,7 +287,7 @@ func (r *runner) schedule(next int64, more bool) {
 	switch wait := time.Duration(next - l.Clock()); {
 	case more, next != 0 && wait <= 0:
 		r.ring()
-	case next == 0 || (r.retired.Load() && r.cost.Load() == 0): // an exporter may wait for an unfinished copy
+	case next == 0 || (r.retired.Load() && r.cost.Load()+r.queued.Load() == 0): // an exporter may wait for an unfinished copy
 		l.Cancel(&r.timer)
 	case !r.timer.Armed() || next < r.due:
 		r.due = next
@@ -332,10 +315,7 @@ type reply struct {
 	unreached                uint64
 }
 
-// repliesMax bounds replies.bytes. The broker's own limits keep its answers far below that.
-const repliesMax = 256 << 20
-
-// Receive implements delivery.Receiver for the broker's own subjects.
+// Receive implements delivery.Receiver for the broker's own subjects. The broker's requests keep their answers far below the limit.
 func (run *runner) Receive(_ *delivery.Dispatcher, m *delivery.Message, _ *delivery.Subscription) bool {
 	if m.TraceOnly() {
 		return false
@@ -343,9 +323,10 @@ func (run *runner) Receive(_ *delivery.Dispatcher, m *delivery.Message, _ *deliv
 	header, payload := m.Content()
 	run.mu.Lock()
 	r := &run.replies
-	taken := len(r.bytes) < repliesMax
+	taken := int64(len(r.bytes))/4 < run.service.overflowBytes()
 	if taken {
 		r.bytes = append(append(append(r.bytes, m.Subject...), header...), payload...)
+		run.replyBytes.Add(int64(len(m.Subject) + len(header) + len(payload)))
 		r.items = append(r.items, reply{subject: len(m.Subject), header: len(header), payload: len(payload)})
 	}
 	run.unlockAndRing()

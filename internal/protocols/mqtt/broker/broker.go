@@ -100,6 +100,7 @@ type Broker struct {
 	liveness  liveness
 	leases    leases
 	flushes   flushes
+	lag       lag
 
 	// The path of a message.
 	filters filterIndex

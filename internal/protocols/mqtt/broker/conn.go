@@ -239,6 +239,7 @@ func (b *Broker) expiryOf(c *Conn, seconds uint32) uint32 {
 func (b *Broker) detach(s *session) {
 	s.conn.session = nil
 	s.conn = nil
+	b.setTransient(s, false)
 	s.scans = nil
 	b.filters.markAll(s)
 	if s.stopPushes != nil {

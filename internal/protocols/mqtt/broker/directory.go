@@ -47,6 +47,8 @@ type announcement struct {
 	Owner string `json:"owner,omitempty"`
 	Seq   uint64 `json:"seq,omitempty"`
 	Clean bool   `json:"clean,omitempty"` // the client has asked for a clean start; earlier versions neither send nor read it
+	// Behind asks the other brokers to pause their publishers, see lag.go.
+	Behind bool `json:"behind,omitempty"`
 }
 
 // follow subscribes to the republished records of the present stream of sessions.
@@ -257,6 +259,7 @@ func (dir *directory) announce(s *session) {
 
 func (dir *directory) tell(a *announcement) {
 	a.Writer = dir.boot
+	a.Behind = dir.broker.lag.toldAt != 0
 	dir.publish([]byte(dir.announcements), nil, nil, encoded(a), 0)
 }
 
@@ -267,6 +270,7 @@ func (b *Broker) announced(body []byte) {
 		return
 	}
 	b.liveness.hear(a.Writer)
+	b.hearLag(&a)
 	switch s := b.sessions[keyOf(a.ID)]; {
 	case s == nil:
 	case a.Owner == b.boot:

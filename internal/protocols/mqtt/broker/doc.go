@@ -53,6 +53,7 @@
 //	liveness.go   when a broker takes the will of another one
 //	lease.go      the connections of a client id have leases with fencing tokens
 //	fence.go      a retained message with a lower token follows none with a higher token
+//	lag.go        a broker that falls behind slows the publishers of the others
 //	scan.go       a new subscription gets each retained message live or from the stream
 //	queue.go      the size of a queue, and its limit
 //
@@ -139,7 +140,7 @@
 // # Limits that clients rarely meet
 //
 //   - subject plus reply subject: 60,000 bytes; closed, 0x90
-//   - unwritten messages: 2 MiB per client, 32 per account; publishers are not read
+//   - unwritten messages: at most 2 MiB per client, 32 per account; publishers are not read
 //   - topics that arrive without RETAIN while retained messages wait: 500,000; after a restart or move, 16,000; their older retained
 //     message may follow
 //   - publishes awaiting PUBREL: 1,024 in version 5; closed, 0x93

@@ -18,7 +18,8 @@ type env struct {
 	boot     string // identifies this broker in subjects and records
 	ids      uint64 // see newMessageID
 	warnedAt int64
-	bytes    int // see Broker.Bytes
+
+	bytes, cleanBytes int // see countSession
 
 	encoder                  message.Encoder
 	subject, header, payload []byte // memory for one outgoing message

@@ -201,7 +201,7 @@ func (fs *filterIndex) set(s *session, sub Subscription) {
 			s.filters = make(map[string]*filter)
 		}
 		s.filters[sub.Filter] = f
-		fs.bytes += filterBytes(sub.Filter)
+		fs.countSession(s, filterBytes(sub.Filter))
 	}
 	f.Subscription = sub
 	if sub.QoS == 0 || sub.State == suspended {
@@ -219,7 +219,7 @@ func (fs *filterIndex) drop(s *session, text string) {
 		fs.leaveTargets(f)
 		f.session = nil
 		delete(s.filters, text)
-		fs.bytes -= filterBytes(text)
+		fs.countSession(s, -filterBytes(text))
 	}
 	if s.live != nil {
 		s.live.Forget(text)

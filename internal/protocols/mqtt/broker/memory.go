@@ -47,8 +47,28 @@ func sessionBytes(id string) int { return sessionCost + len(id) }
 
 func filterBytes(text string) int { return filterCost + 3*len(text) }
 
-// Bytes returns about the memory of the sessions of all servers with their filters, but without their messages.
-func (b *Broker) Bytes() int { return b.bytes }
+// Bytes returns about the memory of the persistent sessions of all servers with their filters, but without their messages.
+func (b *Broker) Bytes() int { return b.bytes - b.cleanBytes }
+
+// CleanBytes is Bytes for the sessions that end with their connections.
+func (b *Broker) CleanBytes() int { return b.cleanBytes }
+
+// countSession adds to the memory of a session.
+func (e *env) countSession(s *session, bytes int) {
+	s.bytes += bytes
+	e.bytes += bytes
+	if s.transient {
+		e.cleanBytes += bytes
+	}
+}
+
+// setTransient moves the memory of a session between Bytes and CleanBytes.
+func (e *env) setTransient(s *session, transient bool) {
+	bytes := s.bytes
+	e.countSession(s, -bytes)
+	s.transient = transient
+	e.countSession(s, bytes)
+}
 
 // NoMemory is the reason for refusing a new stored session, or a new filter of one.
 const NoMemory = "the server has no memory for more MQTT sessions and their filters"
@@ -63,5 +83,10 @@ func (e *env) share() int {
 	return int(e.settings.Share())
 }
 
-// QueuedBytes returns the memory of the messages that wait for sessions that are not stored.
-func (b *Broker) QueuedBytes() int { return b.memory.bytes }
+// QueuedBytes returns the memory of the messages that wait for sessions that are not stored, or for an answer of JetStream.
+func (b *Broker) QueuedBytes() int {
+	if b.settings.Linked { // it keeps a copy of each write
+		return b.memory.bytes + b.requests.writing
+	}
+	return b.memory.bytes
+}

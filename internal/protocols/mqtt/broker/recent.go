@@ -7,8 +7,6 @@ import "time"
 // them too, and the session still counts as behind, so the cache may drop any entry at any time.
 
 const (
-	// recentBytesMax bounds the cache together with the queues of the sessions that are not stored.
-	recentBytesMax = 4 << 20
 	// recentCost is about the memory of a cached entry and its job, without the message.
 	recentCost = 400
 	// recentTime is the time after which the cache is emptied. It bounds how long an entry outlasts its removal from the stream.
@@ -29,7 +27,7 @@ type recentEntry struct {
 
 // keepRecent caches an entry of a connected session. A queue with a limit must lose its oldest entries, so it has no cache.
 func (sd *sender) keepRecent(s *session, e recentEntry) {
-	if sd.settings.limited() || sd.memory.bytes+e.cost() > recentBytesMax {
+	if sd.settings.limited() || sd.memory.bytes+e.cost() > sd.share()/8 {
 		return
 	}
 	r := &sd.recent

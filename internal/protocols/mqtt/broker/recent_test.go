@@ -67,9 +67,9 @@ func TestStreamFillsTheGapsOfTheCache(t *testing.T) {
 	d.w.pass(recentTime) // three waiting entries expire
 	d.burst(5)
 	memory := &d.conn.broker.memory
-	memory.bytes += recentBytesMax
+	memory.bytes += ShareMax / 8
 	d.burst(2)
-	memory.bytes -= recentBytesMax
+	memory.bytes -= ShareMax / 8
 	d.burst(5)
 	d.catchUp(3 + 2)
 }

@@ -347,18 +347,17 @@ func encoded(body any) []byte {
 	return bytes.TrimSuffix(text.Bytes(), []byte{'\n'})
 }
 
-// Limits of direct gets. The answers that are on their way take at most fetchesMax × fetchBytes, and one message each.
-const (
-	fetchBytes = 512 << 10
-	fetchesMax = 64
-)
+// fetchesMax bounds the direct gets. The answers that are on their way take about Settings.Share, and one message each.
+const fetchesMax = 64
+
+func (e *env) fetchBytes() int { return max(e.share()/fetchesMax, 32<<10) }
 
 // fetch reads messages from a stream. each gets them in order, with their stored subjects; they are borrowed.
 // done gets the number of matching messages behind them.
 func (rq *requests) fetch(stream string, r api.MsgGetRequest, each func(seq uint64, m *message.Message),
 	done func(pending uint64, err error)) {
 	rq.fetches++
-	r.MaxBytes = cmp.Or(r.MaxBytes, fetchBytes)
+	r.MaxBytes = cmp.Or(r.MaxBytes, rq.fetchBytes())
 	previous := uint64(0)
 	kind := sessionRequest
 	if stream == rq.streams.sessions.name {

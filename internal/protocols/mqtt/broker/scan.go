@@ -234,7 +234,7 @@ func (sc *scanner) readLimits() (messages, bytes int) {
 		}
 		return int(min(max(limit/2, 1), int64(most)))
 	}
-	return half(sc.settings.QueueMessages, scanMessages), half(sc.settings.QueueBytes, fetchBytes)
+	return half(sc.settings.QueueMessages, scanMessages), half(sc.settings.QueueBytes, sc.fetchBytes())
 }
 
 func (c *scan) ready() bool {
@@ -290,7 +290,7 @@ func (sc *scanner) read(s *session, c *scans) {
 	messages, bytes := sc.readLimits()
 	request := r.request(messages, room)
 	// Many reads at once are smaller, so that writes and new subscribers do not wait long behind them.
-	request.MaxBytes = min(bytes, fetchBytes/(1+sc.requests.fetches/4))
+	request.MaxBytes = min(bytes, sc.fetchBytes()/(1+sc.requests.fetches/4))
 	c.busy = true
 	s.writes++
 	sc.requests.fetch(retainedStream, request, func(seq uint64, m *message.Message) {

@@ -36,6 +36,9 @@ type session struct {
 	touched bool // in scheduler.touched
 	starved bool // in sender.starved
 
+	transient bool // it has a connection, and ends with it
+	bytes     int  // see countSession
+
 	// epoch changes when the session ends or moves to another server. Answers to earlier requests change nothing then.
 	epoch     uint32
 	saving    saving
@@ -79,7 +82,7 @@ func (b *Broker) session(id string) *session {
 	if s == nil {
 		s = &session{id: id, key: key}
 		b.sessions[key] = s
-		b.bytes += sessionBytes(id)
+		b.countSession(s, sessionBytes(id))
 	}
 	return s
 }
@@ -90,7 +93,7 @@ func (b *Broker) remove(s *session) {
 		b.setDenied(s, nil)
 		b.limits.forget(s)
 		delete(b.sessions, s.key)
-		b.bytes -= sessionBytes(s.id)
+		b.countSession(s, -sessionBytes(s.id))
 	}
 	b.scheduler.cancel(s)
 }
@@ -128,6 +131,7 @@ func (b *Broker) attach(s *session, c *Conn) {
 	s.exists = true
 	s.expiry = b.expiryOf(c, c.Expiry)
 	s.left = 0
+	b.setTransient(s, s.expiry == 0)
 	b.setForeign(s, false)
 	if !present {
 		s.inflight = new(inflight)
