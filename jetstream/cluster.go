@@ -106,7 +106,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 	m.fabric, err = fabric.New(fabric.Options{
 		Network: cluster.Network, Name: js.options.ServerName, Cluster: id.Cluster, Shards: len(shards), Known: id.Known,
 		Identity: raft.Identity{Server: id.Server, Start: id.Start, Run: js.run.Random() | 1, Position: m.position.opened},
-		Raft:     js.raftOptions(), InboxBytes: js.raftInboxBytes(), Memory: js.budget.Pool(memory.Replication),
+		Raft:     js.raftOptions(), Sizes: js.raftOptions, Memory: js.budget.Tree(),
 		Clock: js.run.monotonic, After: js.run.After,
 		Ring:     func(shard int) { shards[shard].Ring() },
 		Synced:   func() uint64 { return m.position.limit(uint64(log.Synced())) },
@@ -122,9 +122,10 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 	}
 	m.fabric.Watch(m.noteAcceptance)
 	m.view = assignment.NewView(id.Server)
+	m.view.Memory.Attach(js.budget.Pool(memory.Streams))
 	js.health.OnFailure = func() { js.run.Go(m.standAside) }
 	m.mover = catchup.New(catchup.Options{Fabric: m.fabric, Shards: shards, Clock: js.run.monotonic, Log: js.env.Log,
-		OutstandingBytes: js.options.CatchUpBytes, MemoryBytes: js.options.heap / 16})
+		OutstandingBytes: js.options.CatchUpBytes, MemoryBytes: js.options.heap / 16, Budget: js.budget.Tree()})
 	return m, nil
 }
 
@@ -147,6 +148,7 @@ func (m *member) start(stored []*replica.Stored) {
 		PreexistingStreams: m.host, Imported: m.imported, Reserve: js.controller.Reserve, Advise: js.controller.Advise,
 		Group: m.metaGroup, Host: m.host, LoadAccount: m.LoadAccount, UniqueTag: js.options.UniqueTag, DiskFull: js.engine.DiskFull,
 		Refused:        js.budget.Refused,
+		Overfull:       func() bool { return js.budget.Status().Overfull },
 		Linked:         m.host.Linked,
 		ReachChanged:   m.host.Reconsider,
 		AccountChanged: m.producers.AccountChanged,
@@ -179,7 +181,7 @@ func (m *member) startRouter(view *assignment.View, writes *watermarks.Table) {
 		RoundTrip: m.fabric.RoundTrip,
 		Changed:   writes.Changed,
 		Prepare:   func(c *call.Call) bool { return c.Prepare(js.health) },
-		Wake:      func() { m.routing.wake() }, RequestsMax: js.options.RequestsMax, BytesMax: js.requestBytes(),
+		Wake:      func() { m.routing.wake() }, RequestsMax: js.options.RequestsMax, BytesMax: js.requestBytes(), Memory: js.budget.Tree(),
 	}, js.directory, m.LoadAccount)
 	m.routing = js.run.newStepper(m.router.Step)
 	m.node.Notify(m.router.Notify)
@@ -197,32 +199,17 @@ func (m *member) drain(patience time.Duration, stopping bool) {
 	m.js.run.Wait(done)
 }
 
-// raftOptions lets a driver shrink the budgets, so that a small load reaches them.
+// raftOptions returns the sizes of each shard. The windows and the unapplied entries may each take a sixteenth of the heap. They do not
+// follow the free memory, because a shorter window would cause snapshots under load. A driver may shrink them.
 func (js *JetStream) raftOptions() raft.Options {
-	o := js.options.raft()
+	share := max(js.budget.Tree().Heap()/16/int64(js.options.Shards), 1<<20)
+	o := raft.Options{WindowBytes: int(min(share, 32<<20)), ShardBytes: int(min(share, 64<<20)), First: assignment.MetaGroup}
 	if d, ok := js.run.(driven); ok {
 		if adjuster, ok := d.Driver.(interface{ AdjustRaft(*raft.Options) }); ok {
 			adjuster.AdjustRaft(&o)
 		}
 	}
 	return o
-}
-
-// raftInboxBytes returns the memory for entries that wait for their shards. It holds the unapplied entries of two peers of this size.
-func (js *JetStream) raftInboxBytes() int {
-	bytes := int(min(max(js.options.heap/8, 8<<20), 256<<20))
-	if d, ok := js.run.(driven); ok {
-		if adjuster, ok := d.Driver.(interface{ AdjustRaftInboxes(bytes *int) }); ok {
-			adjuster.AdjustRaftInboxes(&bytes)
-		}
-	}
-	return bytes
-}
-
-// raft returns the budgets of each shard. The windows and the unapplied entries may each take a sixteenth of the heap.
-func (o *Options) raft() raft.Options {
-	share := max(o.heap/16/int64(o.Shards), 1<<20)
-	return raft.Options{WindowBytes: int(min(share, 32<<20)), ShardBytes: int(min(share, 64<<20)), First: assignment.MetaGroup}
 }
 
 // update stores a change of the identity, unless JetStream is closed.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/legacy"
 	"peregrine/jetstream/internal/publish/admission"
@@ -33,7 +34,7 @@ func (m *member) startPublishing(writes *watermarks.Table) *intake.Router {
 	m.fabric.Handle(peers.PartAdmission, throttle)
 
 	exchange := &wire.Exchange{Self: m.view.Self(), Network: m.Network, Levels: js.env.Levels, Channels: js.env.LinkLoops}
-	leaders := &intake.Router{Env: js.env, View: m.view, Exchange: exchange}
+	leaders := &intake.Router{Env: js.env, View: m.view, Exchange: exchange, Memory: js.budget.Pool(memory.Credit)}
 	m.producers = producer.New(producer.Config{
 		Env: js.env, Clock: js.run.monotonic, Start: m.fabric.Identity().Start, View: m.view, Directory: js.directory, Exchange: exchange,
 		Budget: js.budget, BatchTimeout: cmp.Or(max(js.options.Batches.Timeout, 0), 10*time.Second),
@@ -42,6 +43,7 @@ func (m *member) startPublishing(writes *watermarks.Table) *intake.Router {
 	})
 	leaders.Credit = m.producers.Credit
 	exchange.Limit = func() int64 { return m.producers.Credit().Overrun }
+	exchange.Memory = js.budget.Pool(memory.Publishes)
 	exchange.Leaders = leaders.Receive
 	exchange.Producers = m.producers.Receive
 	m.fabric.Handle(peers.PartPublish, exchange)

@@ -47,7 +47,10 @@ func (js *JetStream) watchState() {
 			logged |= s.Refused
 			loggedAt = now
 		}
-		if js.member != nil && s.Refused != last.Refused {
+		if js.member != nil && s.Overfull && !last.Overfull {
+			log.Errorf("JetStream has no memory for more replicated messages, so its replicas lag (see docs/operations.md#memory-is-full)")
+		}
+		if js.member != nil && (s.Refused != last.Refused || s.Overfull != last.Overfull) {
 			js.member.node.StatusChanged()
 		}
 		last = s

@@ -56,6 +56,7 @@ func open(o Options, core Core, log Log, disk vfs.FS) (_ *JetStream, err error) 
 		Shards: o.Shards, Workers: o.workers(), Memory: js.budget.Free, StateChanged: js.stateChanged, Log: o.log(),
 		RoomBytes: new(o.room(o.MaxStorage)), SpareBytes: o.spare(), Keys: o.CatalogKeys(), Budget: js.budget.Tree(),
 		Stream: opening.Options, Consumer: js.options.consumerKeys, Logf: log.Warnf,
+		Headroom:    js.budget.Headroom,
 		CPUs:        shardCPUs(core),
 		BusyPoll:    shardPolling(core),
 		Damaged:     js.damaged, // only running shards call it
@@ -84,7 +85,7 @@ func open(o Options, core Core, log Log, disk vfs.FS) (_ *JetStream, err error) 
 
 	js.controller = meta.New(meta.Config{
 		Env: js.env, Directory: js.directory, Health: js.health, Jobs: js.jobs, DiskFull: e.DiskFull,
-		Wake: func() { js.stepper.wake() }, RequestsMax: o.RequestsMax, BytesMax: js.requestBytes(),
+		Wake: func() { js.stepper.wake() }, RequestsMax: o.RequestsMax, BytesMax: js.requestBytes(), Memory: js.budget.Tree(),
 	})
 	js.stepper = js.run.newStepper(js.controller.Step)
 	js.front = front.New(js.env, js.controller, o.Shards)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
@@ -18,6 +19,13 @@ type groupHost interface {
 	hostLog
 	hostCatalog
 	hostDisk
+	hostMemory
+}
+
+// hostMemory is the memory budget as a group sees it.
+type hostMemory interface {
+	pool(memory.Use) *memory.Pool
+	headroom() int64 // see Options.Headroom
 }
 
 // hostSteps schedules the work of a group.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )
@@ -31,6 +32,9 @@ type Intake struct {
 	waiting []byte // follows input; it has arrived during a replay
 	fresh   bool   // there are bytes that replay has not seen
 	changed bool   // the store no longer has the old state
+
+	resident int64          // memory of an in-memory stream before the install
+	added    memory.Counter // see countMessages
 
 	progress
 	overlap  *store.Overlap
@@ -57,6 +61,7 @@ func (g *Group) TakeSnapshot(from raft.ServerID, ready func(after store.Seq), do
 		g.snapshotInstall.Abort()
 	}
 	in := &Intake{group: g, from: from, ready: ready, done: done}
+	in.added.Attach(g.host.pool(memory.MemoryStreams))
 	if g.err != nil || g.raft == nil || g.snapshotInstall != nil {
 		in.enter(installEnded)
 		done(cmp.Or(g.err, raft.ErrBusy))
@@ -122,6 +127,7 @@ func (in *Intake) end(err error) {
 	g := in.group
 	in.enter(installEnded)
 	g.snapshotInstall = nil
+	in.added.Set(0)
 	in.waiting = nil
 	in.input = nil
 	in.content = nil
@@ -189,6 +195,9 @@ func (in *Intake) advance() {
 	case in.state == installFreeing:
 		in.enter(installReceiving)
 		_, in.base = st.Messages.Bounds()
+		if g.InMemory() {
+			in.resident = st.Messages.Resident()
+		}
 		if g.hasPartial() {
 			in.resume()
 		} else {
@@ -238,6 +247,7 @@ func (in *Intake) replay(pace func(int)) {
 	if len(rest) < len(in.input) {
 		in.input = slices.Delete(in.input, 0, len(in.input)-len(rest))
 	}
+	in.countMessages()
 }
 
 func (in *Intake) take(kind uint8, data []byte, pace func(int)) error {
@@ -323,6 +333,7 @@ func (in *Intake) installed() {
 		g.noteErasure()
 	}
 	g.snapshotInstall = nil
+	in.added.Set(0)
 	g.app.Replaced()
 	in.end(nil)
 }

@@ -100,7 +100,7 @@ func (in *Intake) leavePartial(err error) {
 	st := in.group.stream
 	if errors.Is(failure(err), raft.ErrLostState) || st.Messages.Full() || (st.owner != nil && g.host.diskFull()) {
 		g.partialInvalid = true
-	} else if st.owner == nil {
+	} else if st.owner == nil && !g.partialInvalid {
 		g.thawPartial, g.partialLiveReplicas = st.Messages.Freeze(), g.raft.Roster()
 	}
 }

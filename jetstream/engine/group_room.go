@@ -16,7 +16,7 @@ import (
 //	the stream would fit without the old replica            that is given up, and a new one copies the stream
 //	anything else                                           the replica waits for space
 
-// ErrNoRoom means that the disk has no space for the messages of a snapshot.
+// ErrNoRoom means that the disk or the memory has no space for the messages of a snapshot.
 var ErrNoRoom = errors.New("the disk has no room for the messages")
 
 // snapshotRoom is what a lagging follower knows about the space for its snapshots.
@@ -27,6 +27,8 @@ type snapshotRoom struct {
 	outgrown  int64     // value of free for the last snapshot that has filled the disk; 0: there was none
 
 	refusedSince int64 // time of the first consecutive refusal, Unix nanoseconds; 0: none
+
+	memory snapshotMemory
 }
 
 const (
@@ -51,7 +53,7 @@ func (g *Group) limitedOnFullDisk() bool {
 func (m *groupMachine) Grows(data []byte) bool {
 	const head = pieceHead + 8
 	switch {
-	case !(*Group)(m).limitedOnFullDisk():
+	case !(*Group)(m).limitedOnFullDisk() && !(*Group)(m).lacksMemory():
 		return false
 	case hasFlag(data, entryMore|entryContinues):
 		return true
@@ -64,18 +66,21 @@ func (m *groupMachine) Grows(data []byte) bool {
 	return false
 }
 
-// AdmitSnapshot decides whether the disk has space for a snapshot. The leader has messages up to last, with total bytes.
+// AdmitSnapshot decides whether there is space for a snapshot. The leader has messages up to last, with total bytes.
 // About incoming bytes of them are new to this replica. Errors: ErrNoRoom.
 func (g *Group) AdmitSnapshot(last store.Seq, incoming, total uint64) error {
-	if !g.limitedOnFullDisk() || g.raft == nil {
+	if g.raft == nil {
 		return nil
+	}
+	if g.room == nil {
+		g.room = &snapshotRoom{}
+	}
+	if err := g.admitToMemory(last, incoming, total); err != nil || !g.limitedOnFullDisk() {
+		return err
 	}
 	if g.snapshotInstall == nil && g.host.diskFull() {
 		g.partialInvalid = true
 		g.reviewPartial()
-	}
-	if g.room == nil {
-		g.room = &snapshotRoom{}
 	}
 	r := g.room
 	free, reserve := g.host.diskSpace()
@@ -123,6 +128,9 @@ func (g *Group) refuseSnapshot(total, held uint64) {
 // SnapshotFits reports whether an admitted snapshot may continue after written bytes. Errors: ErrNoRoom.
 func (g *Group) SnapshotFits(written uint64) error {
 	r := g.room
+	if r != nil && !g.fitsMemory() {
+		return ErrNoRoom
+	}
 	if r == nil || !g.host.diskFull() || written <= r.allowance || !g.limitedOnFullDisk() {
 		return nil
 	}
@@ -143,7 +151,7 @@ func (g *Group) starveInstall() {
 	r := g.room
 	now := g.host.now()
 	switch {
-	case in == nil || r == nil:
+	case in == nil || r == nil || !g.limitedOnFullDisk():
 	case in.state < installStoring && !in.complete:
 		in.fail(ErrNoRoom)
 	case r.refusedSince == 0 || r.refusedSince > now:

@@ -76,6 +76,8 @@ type Options struct {
 	Memory func() int64
 	// Budget, if set, counts the memory of streams, caches and raft.
 	Budget *memory.Budget
+	// Headroom, if set, returns the bytes of memory by which followers may still grow. Any shard calls it.
+	Headroom func() int64
 	// StateChanged gets each change of the State of all streams. Any shard calls it, and it must not block. It may be nil.
 	StateChanged func(by State)
 	// ScrubRate is the number of bytes per second that are read in the background,

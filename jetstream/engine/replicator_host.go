@@ -2,7 +2,9 @@ package engine
 
 import (
 	"bytes"
+	"math"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
@@ -139,4 +141,13 @@ func (h shardHost) diskSpace() (free, reserve int64) {
 
 func (h shardHost) sizeLimits() (block int, segment int64) {
 	return h.s.engine.blockMax(), h.s.engine.options.Log.SegmentBytesMax
+}
+
+func (h shardHost) pool(u memory.Use) *memory.Pool { return h.s.engine.options.Budget.Pool(u) }
+
+func (h shardHost) headroom() int64 {
+	if headroom := h.s.engine.options.Headroom; headroom != nil {
+		return headroom()
+	}
+	return math.MaxInt64
 }

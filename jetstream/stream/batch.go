@@ -26,6 +26,8 @@ type BatchLimits struct {
 	Memory *Slots
 	// ReplicatedMemory is a further limit for streams with replicas. At the commit, each replica holds a batch several times.
 	ReplicatedMemory *Slots
+	// Account, if set, counts the bytes of the stream's account.
+	Account *memory.Account
 }
 
 func (l BatchLimits) withDefaults() BatchLimits {
@@ -60,13 +62,19 @@ func (s *Slots) Within(b *memory.Budget) {
 	s.used.Attach(b.Pool(memory.Batches))
 }
 
-func (s *Slots) take(n int64) bool {
+func (s *Slots) take(n int64) bool { return s.takeFor(nil, n) }
+
+// takeFor lets an account with few bytes exceed the limit by a quarter, so that the batches of another one cannot starve it. a may be nil.
+func (s *Slots) takeFor(a *memory.Account, n int64) bool {
 	if s == nil {
 		return true
 	}
 	most := s.Most
 	if s.budget.Hard() {
 		most = min(most, s.budget.Pool(memory.Batches).Limit())
+	}
+	if a != nil && a.Used(memory.Batches)+n <= most/4 {
+		most += most / 4
 	}
 	if s.used.Add(n) <= most {
 		return true
@@ -253,23 +261,30 @@ func (s *Stream) stage(b *atomicBatch, m *Message) bool {
 		header = s.buffer.header
 	}
 	size := len(m.Subject) + len(header) + len(m.Payload) + batchMessageBytes
-	if !s.options.Batches.Memory.take(int64(size)) {
+	if !s.options.Batches.Memory.takeFor(s.options.Batches.Account, int64(size)) {
 		return false
 	}
 	if s.config.Replicas > 1 {
-		if !s.options.Batches.ReplicatedMemory.take(int64(size)) {
+		if !s.options.Batches.ReplicatedMemory.takeFor(s.options.Batches.Account, int64(size)) {
 			s.options.Batches.Memory.give(int64(size))
 			return false
 		}
 		b.replicated += int64(size)
 	}
-	s.batches.bytes += size
+	s.countStaged(size)
 	r.bytes = append(append(append(r.bytes, m.Subject...), header...), m.Payload...)
 	r.messages = append(r.messages, batchMessage{
 		uint32(len(m.Subject)), uint32(len(header)), uint32(len(m.Payload)), h.Set, !h.Status && !h.Set.Any(^batchHeaders),
 	})
 	b.headers |= h.Set
 	return true
+}
+
+func (s *Stream) countStaged(bytes int) {
+	s.batches.bytes += bytes
+	if a := s.options.Batches.Account; a != nil {
+		a.Add(memory.Batches, int64(bytes))
+	}
 }
 
 // dropBatch removes a batch and returns err. If reason is set, an advisory
@@ -281,7 +296,7 @@ func (s *Stream) dropBatch(b *atomicBatch, reason string, out *Effects, err *api
 	size := len(b.buffer.bytes) + len(b.buffer.messages)*batchMessageBytes
 	s.options.Batches.Memory.give(int64(size))
 	s.options.Batches.ReplicatedMemory.give(b.replicated)
-	s.batches.bytes -= size
+	s.countStaged(-size)
 	out.reuse(b.buffer)
 	b.buffer = nil
 	if reason != "" {

@@ -12,6 +12,7 @@ import (
 
 	"peregrine/cluster/internal/detector"
 	"peregrine/cluster/internal/link"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 )
@@ -43,9 +44,10 @@ type lane struct {
 	greeted  bool   // frames follow
 	tracked  *detector.Conn
 	spare    []byte
-	held     []byte // a frame that the handler has refused
-	unrouted int    // ticks without a route to the server
-	unready  int    // ticks before the session was complete
+	buffers  memory.Counter // capacity of queue and spare
+	held     []byte         // a frame that the handler has refused
+	unrouted int            // ticks without a route to the server
+	unready  int            // ticks before the session was complete
 	ticker   loop.Timer
 	retry    loop.Timer // offers held again
 	drain    loop.Timer // looks whether the lane has room again
@@ -116,6 +118,9 @@ var laneLimits = &loop.Limits{NeverStalled: true, Bounded: true}
 func (n *Network) newLane(c *loop.Conn, remote netip.AddrPort) *lane {
 	l := &lane{network: n, conn: c, remote: remote}
 	l.flusher = l.flush
+	if hub := n.registry.Config.Hub; hub != nil {
+		l.buffers.Attach(hub.Memory().Pool(memory.Lanes))
+	}
 	c.SetLimits(laneLimits)
 	return l
 }
@@ -212,7 +217,11 @@ func (l *lane) flush() {
 	l.mu.Lock()
 	l.queued.Add(-int64(len(frames)))
 	refused := l.refused
+	capacity := cap(l.queue) + cap(l.spare)
 	l.mu.Unlock()
+	if !l.conn.Gone() {
+		l.buffers.Set(int64(capacity))
+	}
 	if refused && !l.drain.Armed() && !l.conn.Gone() {
 		l.conn.Loop().AfterFunc(&l.drain, pollTime, l.watchRoom)
 	}
@@ -364,6 +373,9 @@ func (l *lane) tick() {
 		l.conn.Abort(errors.New("there is no route to the server"))
 	default:
 		l.showLife()
+		if l.buffers.Load() > spareBytes {
+			l.flush() // frees the buffers of an idle lane
+		}
 		l.awaitTick()
 	}
 }
@@ -384,6 +396,7 @@ func (l *lane) showLife() {
 // Closed implements loop.Handler.
 func (l *lane) Closed(c *loop.Conn, err error) {
 	l.tracked.End()
+	l.buffers.Set(0)
 	c.Loop().Cancel(&l.ticker)
 	c.Loop().Cancel(&l.retry)
 	c.Loop().Cancel(&l.drain)

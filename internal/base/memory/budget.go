@@ -135,7 +135,7 @@ func (b *Budget) RuntimeLimit() int64 { return max(b.Heap()-b.outside.Load(), b.
 func (b *Budget) Observe(live int64) {
 	b.live.Store(live)
 	p := &b.pools[Unaccounted]
-	known := b.used.Load() - p.Used() - b.outside.Load()
+	known := b.used.Load() - p.Used() - b.outside.Load() - b.pools[Credit].Used() // credit is for future messages
 	p.Set(max(live-known, 0))
 }
 

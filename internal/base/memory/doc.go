@@ -10,7 +10,7 @@
 //   - State cannot be evicted. All state has one limit, at which the server refuses more.
 //   - A queue or cache may take a fraction of the memory that all others leave, and always its floor. So their sum fits the heap
 //     however many are full, and each shrinks when another one grows. This is the dynamic threshold of Choudhury and Hahne (1998).
-//   - Memory for progress is counted and never refused.
+//   - Progress has pools of its own, so votes and acknowledgements do not compete with entries or with the messages of clients.
 //   - Live heap that no pool knows is not free either, see Budget.Observe.
 //   - Socket buffers have a fixed share beside the heap, see package sockets.
 //

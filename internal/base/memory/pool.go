@@ -1,14 +1,18 @@
 package memory
 
-import "sync/atomic"
+import (
+	"cmp"
+	"sync/atomic"
+)
 
 // A Pool counts the bytes of one use.
 type Pool struct {
 	budget *Budget
 	use    Use
 	used   atomic.Int64
+	most   atomic.Int64 // see Cap
 	exempt atomic.Bool
-	_      [36]byte
+	_      [28]byte
 }
 
 // Exempt sets whether a limit that the operator has chosen replaces that of the budget, for a pool of the class State.
@@ -34,8 +38,11 @@ func (p *Pool) Limit() int64 {
 	if about.class == Kernel {
 		return p.budget.SocketShare() / 2
 	}
-	return max((p.budget.free.Load()+p.Used())/32*about.part, about.floor)
+	return min(max((p.budget.free.Load()+p.Used())/32*about.part, about.floor), cmp.Or(p.most.Load(), unlimited))
 }
+
+// Cap bounds the limit, where a longer queue would only add latency. The first size other than 0 counts.
+func (p *Pool) Cap(bytes int64) { p.most.CompareAndSwap(0, bytes) }
 
 // Admits reports whether a pool of the class State may grow by so many bytes. No use takes all of the limit, and a small one may
 // always grow, so a server that is full of subjects accepts the connection that purges them.
@@ -114,6 +121,17 @@ func (c *Counter) Attach(p *Pool) {
 
 // Full reports whether the pool has reached its limit.
 func (c *Counter) Full() bool { return c.pool.Used() >= c.pool.Limit() }
+
+// HasRoom reports whether one of so many owners may take an item of any size. An owner gets two thirds of what the others leave, so
+// one that stalls cannot block them. It always gets its part of a further quarter, and an empty one always has room.
+func (c *Counter) HasRoom(owners int) bool {
+	own := c.Load()
+	if own == 0 {
+		return true
+	}
+	limit := c.pool.Limit()
+	return own <= limit/int64(4*owners) || own < 2*(limit-c.pool.Used())
+}
 
 // Load returns the count.
 func (c *Counter) Load() int64 { return c.bytes.Load() }

@@ -5,7 +5,7 @@ type Class string
 
 // These are all classes.
 const (
-	Progress Class = "progress" // never refused
+	Progress Class = "progress" // no other class can take its floor
 	State    Class = "state"    // more is refused
 	Work     Class = "work"     // senders wait
 	Output   Class = "output"   // senders wait, and then the slowest reader is closed
@@ -21,6 +21,10 @@ type Use int
 const (
 	Fixed Use = iota
 	Replication
+	Entries
+	SmallEntries
+	Votes
+	Lanes
 	Connections
 	Subscriptions
 	Streams
@@ -28,7 +32,11 @@ const (
 	MemoryStreams
 	SmallInput
 	LargeInput
+	Credit
 	Publishes
+	Requests
+	PeerMessages
+	DeadLetters
 	Batches
 	MQTT
 	HTTPRequests
@@ -61,6 +69,10 @@ var uses = [useCount]struct {
 }{
 	Fixed:          {name: "fixed", class: Progress},
 	Replication:    {name: "replication", class: Progress},
+	Entries:        {"raft_entries", Progress, 6, 2 << 20},
+	SmallEntries:   {"raft_small_entries", Progress, 1, 512 << 10},
+	Votes:          {"raft_votes_and_acks", Progress, 1, 1 << 20},
+	Lanes:          {name: "peer_connections", class: Progress},
 	Connections:    {name: "connections", class: State},
 	Subscriptions:  {name: "subscriptions", class: State},
 	Streams:        {name: "streams", class: State},
@@ -68,7 +80,11 @@ var uses = [useCount]struct {
 	MemoryStreams:  {name: "memory_streams", class: State},
 	SmallInput:     {"small_input", Work, 1, 512 << 10},
 	LargeInput:     {"large_input", Work, 4, 2 << 20},
+	Credit:         {"publish_credit", Work, 4, 4 << 20},
 	Publishes:      {name: "publishes", class: Work},
+	Requests:       {name: "api_requests", class: Work},
+	PeerMessages:   {"peer_messages", Work, 4, 512 << 10},
+	DeadLetters:    {"dead_letters", Work, 4, 0},
 	Batches:        {"atomic_batches", Work, 11, 2 << 20},
 	MQTT:           {name: "mqtt", class: Work},
 	HTTPRequests:   {"http_requests", Work, 4, 1 << 20},

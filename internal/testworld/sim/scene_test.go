@@ -79,6 +79,9 @@ func (c *scene) perform(servers int, script func(*scene), adjust ...func(*node.S
 		c.Sleep(5 * time.Second)
 		script(c)
 		for _, n := range c.nodes {
+			n.CheckReservations()
+		}
+		for _, n := range c.nodes {
 			n.ShutDown()
 		}
 	})

@@ -58,9 +58,6 @@ func (p *process) AdjustRaft(o *raft.Options) {
 	o.GroupBytes = p.node.settings.Uncommitted
 }
 
-// AdjustRaftInboxes applies Settings.RaftInbox.
-func (p *process) AdjustRaftInboxes(bytes *int) { *bytes = cmp.Or(p.node.settings.RaftInbox, *bytes) }
-
 // newCluster returns nil for a single server.
 func (p *process) newCluster() *peers.Cluster {
 	servers := p.node.settings.Servers

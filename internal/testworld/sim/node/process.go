@@ -69,6 +69,10 @@ func (p *process) main() {
 	o.Backup = n.settings.Place.backupOf(p)
 	p.memory = memory.New(machine.HeapFor(o.MemoryLimit), false)
 	p.memory.Exact = true
+	p.memory.Pool(memory.Entries).Cap(int64(n.settings.RaftInbox))
+	if n.settings.CreditDivisor > 1 {
+		p.memory.Pool(memory.DeadLetters).Cap(1) // senders take turns
+	}
 	js, err := jetstream.Open(o, p, p)
 	if err != nil && strings.Contains(err.Error(), "accept-outdated") && !p.dead { // the operator accepts the directory
 		if err = vfs.WriteFile(n.disk.mem, "accept-outdated", nil); err == nil {

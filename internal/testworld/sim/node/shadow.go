@@ -86,7 +86,8 @@ func (p *process) checkStop(g *engine.Group) {
 	n := p.node
 	replaced := n.removed && (strings.Contains(g.Err().Error(), "the cluster has replaced it") ||
 		strings.Contains(g.Err().Error(), "an earlier run has noticed"))
-	if errors.Is(g.Err(), engine.ErrNoRoom) && n.fullDisk.overlap(0) { // it has made room for a new replica
+	noMemory := p.memory.Hard() && errors.Is(g.Err(), engine.ErrNoMemory)
+	if noMemory || (errors.Is(g.Err(), engine.ErrNoRoom) && n.fullDisk.overlap(0)) { // it has made room for a new replica
 		n.removed, replaced = true, true
 	}
 	if errors.Is(g.Err(), raft.ErrLostState) && !g.InMemory() && !n.damaged && !replaced {

@@ -1,6 +1,7 @@
 package budget
 
 import (
+	"math"
 	"math/bits"
 	"sync"
 	"sync/atomic"
@@ -10,6 +11,9 @@ import (
 
 // Budget holds the limits that follow from the free memory. All sizes are in bytes.
 type Budget struct {
+	// DeadLetters reserves the memory of dead letters in flight.
+	DeadLetters *memory.Queue
+
 	shards int64
 	wake   func()
 
@@ -32,8 +36,17 @@ func New(heap int64, shards int, wake func()) *Budget {
 
 // Within is New for a part of a server's budget.
 func Within(tree *memory.Budget, shards int, wake func()) *Budget {
-	b := &Budget{tree: tree, shards: int64(shards), wake: wake}
+	b := &Budget{tree: tree, shards: int64(shards), wake: wake, DeadLetters: memory.NewQueue(tree, memory.DeadLetters, 0)}
 	b.empty()
+	for _, u := range [...]memory.Use{memory.Entries, memory.DeadLetters} {
+		b.Pool(u).Cap(256 << 20)
+	}
+	for _, u := range [...]memory.Use{memory.Credit, memory.PeerMessages} {
+		b.Pool(u).Cap(128 << 20)
+	}
+	for _, u := range [...]memory.Use{memory.Votes, memory.SmallEntries} {
+		b.Pool(u).Cap(64 << 20)
+	}
 	b.Pool(memory.Fixed).Add(b.shards * shardBytes)
 	b.detach = tree.Watch(b.divide)
 	b.divide()
@@ -54,6 +67,7 @@ func (b *Budget) empty() {
 	for _, u := range [...]memory.Use{
 		memory.Replication, memory.Streams, memory.StreamState, memory.MemoryStreams, memory.Publishes, memory.Batches,
 		memory.Deliveries, memory.RecentBlocks, memory.ReadCaches, memory.Repairs, memory.HeldCopies, memory.PullCopies,
+		memory.Entries, memory.SmallEntries, memory.Votes, memory.Requests, memory.PeerMessages, memory.DeadLetters,
 	} {
 		b.Pool(u).Set(0)
 	}
@@ -102,10 +116,28 @@ func (b *Budget) Left() int64 {
 // needed returns the memory that the rest of the server needs.
 func (b *Budget) needed() int64 { return min(max(b.tree.Heap()/8, 24<<20), b.tree.Heap()/2) }
 
-// overfull reports whether even streams in memory with max_bytes must refuse messages.
-func (b *Budget) overfull() bool {
-	least := min(max(b.tree.Heap()/16, 22<<20), b.needed())
-	return b.Pool(memory.MemoryStreams).Enforced() && b.Left() < least && !b.holdsLittle()
+// least returns the memory that streams in memory must leave under a hard limit. It is small if the operator has set max_memory_store.
+func (b *Budget) least() int64 {
+	heap := b.tree.Heap()
+	if b.Pool(memory.MemoryStreams).Enforced() {
+		return min(max(heap/16, 22<<20), b.needed())
+	}
+	return min(max(heap/32, 8<<20), b.needed())
+}
+
+// rejectsMessages reports whether even streams in memory with max_bytes must reject messages.
+func (b *Budget) rejectsMessages() bool {
+	return b.Pool(memory.Streams).Enforced() && b.Left() < b.least() && !b.holdsLittle()
+}
+
+// Headroom returns the bytes by which followers may still grow. It ends well after leaders begin to reject growth, so only a server
+// that was down, or whose limit was lowered, uses it up.
+func (b *Budget) Headroom() int64 {
+	if !b.Pool(memory.Streams).Enforced() {
+		return math.MaxInt64
+	}
+	used := b.Pool(memory.MemoryStreams).Used() + b.Pool(memory.Streams).Used() + b.Pool(memory.StreamState).Used()
+	return b.tree.Heap() - b.least()/2 - used
 }
 
 // Exhausted reports whether streams in memory and the state leave only what the rest of the server needs.

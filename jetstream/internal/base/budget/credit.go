@@ -1,10 +1,14 @@
 package budget
 
+import "peregrine/internal/base/memory"
+
 // Credit has all sizes of the flow control of numbered publishes, in bytes. Each may be exceeded by one message.
 type Credit struct {
 	// A leader grants Stream to one producer, and Peer to all producers of one server. A stream whose consumers fall behind
 	// grants only Paced.
 	Stream, Peer, Paced int64
+	// Reserved is the memory that a leader reserves before it grants Peer.
+	Reserved int64
 	// Acks is the separate credit of a producer for acknowledgements and flow control.
 	Acks int64
 	// Queue and Queues are the unsettled messages of one producer, and of all, at which publishers wait.
@@ -20,11 +24,11 @@ type Credit struct {
 func (b *Budget) Credit(servers int) Credit {
 	free := b.Free()
 	part := func(divisor, least, most int64) int64 { return min(max(free/divisor, least), most) }
-	granted := part(8, 4<<20, 128<<20)
+	granted := b.Pool(memory.Credit).Limit()
 	stream := part(64, 512<<10, 4<<20)
 	return Credit{
 		Stream: stream, Peer: granted / int64(max(servers, 1)), Paced: 64 << 10, Acks: stream / 4,
-		Queue: 2 * stream, Queues: part(16, 2<<20, 128<<20),
+		Reserved: granted, Queue: 2 * stream, Queues: part(16, 2<<20, 128<<20),
 		Staged:  min(max(b.Left()/12, 1<<20), 256<<20), // an open batch must not lose its copy when other queues grow
 		Overrun: min(max(b.Left()/4, 8<<20), 256<<20),  // twice of what may have been granted earlier
 	}

@@ -14,7 +14,7 @@
 //	1/32   messages on their way from loops to shards
 //	1/32   messages on their way from shards to loops
 //
-// Each part counts its bytes in the memory.Budget, so all shrink while any one grows. So does the Credit of numbered publishes.
+// Each part counts its bytes in the memory.Budget, so all shrink while any one grows. A leader reserves the Credit that it grants.
 //
 // # Thresholds
 //
@@ -28,7 +28,8 @@
 //   - An idle server returns unused memory from 16 MiB and a quarter of its heap on. It also loads new blocks of buckets below an
 //     eighth of the heap into the page cache.
 //   - With the default of max_memory_store, a stream in memory without max_bytes refuses messages when only an eighth of the heap, or
-//     24 MiB, is left. Under a hard limit, the other streams in memory refuse at a sixteenth, or 22 MiB.
+//     24 MiB, is left. Under a hard limit, the other streams in memory refuse at a sixteenth, or 22 MiB. With an
+//     explicit max_memory_store, all refuse at a 32nd, or 8 MiB. Followers stop at half of these sizes.
 //   - The state has five eighths of the heap that streams in memory leave. That budget leaves 32 MiB of the heap, but is at least a
 //     quarter of it.
 //   - A kind with less than a sixteenth of the budget may still grow. So may a stream at max_msgs or max_bytes that has one message on

@@ -51,10 +51,11 @@ func (s State) Sum() (sum int64) {
 
 // Status compares the state with its limit.
 type Status struct {
-	State   State
-	Limit   int64
-	Near    bool  // the state has reached four fifths of the limit
-	Refused Kinds // these must not grow
+	State    State
+	Limit    int64
+	Near     bool  // the state has reached four fifths of the limit
+	Refused  Kinds // these must not grow
+	Overfull bool  // Headroom is used up, so followers take no messages
 }
 
 // Keep adds to the state of one kind.
@@ -92,7 +93,7 @@ func (b *Budget) Status() Status {
 	return b.status
 }
 
-// Watch calls changed now, and after each change of Status.Near or Status.Refused. changed must not block or use the budget.
+// Watch calls changed now, and after each change of Near, Refused or Overfull. changed must not block or use the budget.
 func (b *Budget) Watch(changed func(Status)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -112,9 +113,11 @@ func (b *Budget) judge() {
 		others := all - b.Pool(memory.StreamState).Used()
 		s.Limit = max(limit-others, limit/4)
 	}
-	if b.overfull() {
+	if b.rejectsMessages() {
 		s.Refused = Messages
 	}
+	headroom := b.Headroom()
+	s.Overfull = headroom < -b.least()/8 || (old.Overfull && headroom < 0) // an aborted snapshot stays within this margin
 	s.Near = sum >= s.Limit/5*4 || (old.Near && sum >= s.Limit/10*7)
 	for i, bytes := range s.State {
 		kind := Kinds(1) << i
@@ -127,7 +130,7 @@ func (b *Budget) judge() {
 		}
 	}
 	b.refused.Store(uint32(s.Refused))
-	if b.changed != nil && (s.Near != old.Near || s.Refused != old.Refused) {
+	if b.changed != nil && (s.Near != old.Near || s.Refused != old.Refused || s.Overfull != old.Overfull) {
 		b.changed(*s)
 	}
 }

@@ -3,6 +3,8 @@ package budget
 import (
 	"slices"
 	"testing"
+
+	"peregrine/internal/base/memory"
 )
 
 func TestStateIsWarnedOfAndThenRefused(t *testing.T) {
@@ -37,5 +39,18 @@ func TestStateIsWarnedOfAndThenRefused(t *testing.T) {
 	f(IDs, 0, false, 0)
 	if len(slices.Compact(slices.Clone(told))) != len(told) {
 		t.Errorf("a status was repeated: %+v", told)
+	}
+}
+
+func TestExplicitMemoryStoreEndsWithTheHeap(t *testing.T) {
+	b := Within(memory.New(72<<20, true), 1, func() {})
+	b.Pool(memory.MemoryStreams).Exempt(true)
+	b.Hold(60 << 20)
+	if b.Refused() != 0 {
+		t.Errorf("%v are refused although they fit", b.Refused())
+	}
+	b.Hold(6 << 20)
+	if s := b.Status(); s.Refused != Messages || s.Overfull {
+		t.Errorf("status %+v", s)
 	}
 }

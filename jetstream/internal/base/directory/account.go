@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
 )
@@ -21,6 +22,8 @@ type Account struct {
 	// Flow receives the answers to flow control for a consumer that subscribes to them. It is nil in a cluster, where replicas do.
 	Flow port.Receiver
 	Counters
+	// Memory is the part of the memory budget that the account has reserved.
+	Memory memory.Account
 
 	directory *Directory
 	limits    atomic.Pointer[Limits] // nil: the account has no JetStream

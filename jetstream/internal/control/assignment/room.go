@@ -10,7 +10,7 @@ const (
 	RoomEnough Room = iota
 	RoomLittle      // the streams have nearly reached max_file_store, so the server takes no leadership from one without room
 	RoomNone        // they have exceeded it, so its leaders refuse messages
-	RoomFull        // its followers take none either: the disk is full, or the streams are far beyond the limit
+	RoomFull        // its followers take none either: the disk or the memory is full, or the streams are far beyond the limit
 )
 
 // SetRoom records the room of a server, and reports whether that is a change.

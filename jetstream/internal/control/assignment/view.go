@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/raft"
 )
@@ -14,6 +15,9 @@ import (
 // View is the committed meta state, together with what this server has heard about leaders and servers. Any goroutine
 // may read it. Only the controller calls Apply and the methods that begin with Set.
 type View struct {
+	// Memory counts the tombstones, which accumulate while a server is down.
+	Memory memory.Counter
+
 	self      peers.ServerID
 	observers []func(ID, *Stream) // see Observe
 	refused   atomic.Uint32       // see Refused
@@ -264,7 +268,9 @@ func (v *View) Observe(f func(ID, *Stream)) { v.observers = append(v.observers, 
 
 // Apply applies committed changes. Readers see all of them at once.
 func (v *View) Apply(d Delta) {
+	const tombstoneBytes = 1 << 10 // with its copies in the meta group and its checkpoint
 	v.apply(d)
+	v.Memory.Set(int64(len(v.tombstones)) * tombstoneBytes)
 	for _, id := range slices.Sorted(maps.Keys(d.Streams)) {
 		for _, observe := range v.observers {
 			observe(id, d.Streams[id])

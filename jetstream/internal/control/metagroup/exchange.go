@@ -308,6 +308,7 @@ func (n *Node) ownStatus() nodeStatus {
 	if n.config.Refused != nil && n.env.Levels.AllHave(peers.LevelVersion02) {
 		f.Refused = n.config.Refused()
 	}
+	f.Overfull = n.config.Overfull != nil && n.env.Levels.AllHave(peers.LevelVersion03) && n.config.Overfull()
 	f.Stall = n.stalled.stall
 	f.Slow = n.slow
 	f.Hears = n.hears()
@@ -325,7 +326,7 @@ func (n *Node) shareStatus() {
 	own, f := n.peers[n.self], n.ownStatus()
 	if old := own.status; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining &&
 		slices.Equal(old.Avoids, f.Avoids) && old.Slow == f.Slow && slices.Equal(old.Hears, f.Hears) &&
-		old.Cut == f.Cut && old.Fsync == f.Fsync &&
+		old.Cut == f.Cut && old.Fsync == f.Fsync && old.Overfull == f.Overfull &&
 		old.Joining == f.Joining && old.Stall == f.Stall && old.DiskFull == f.DiskFull && old.Refused == f.Refused &&
 		(old.Rescue == nil) == (f.Rescue == nil) && (f.Rescue == nil || old.Rescue.Floor == f.Rescue.Floor) &&
 		old.Memory == f.Memory && old.Storage == f.Storage && old.Equal(f.Resources) {

@@ -70,6 +70,7 @@ type nodeStatus struct {
 	Storage  int64          `json:"storage,omitempty"` // used bytes
 	DiskFull bool           `json:"disk_full,omitempty"`
 	Refused  budget.Kinds   `json:"refused_state,omitempty"` // it has no memory for more of these
+	Overfull bool           `json:"memory_full,omitempty"`   // see budget.Status
 	Joining  joiningStatus  `json:"joining,omitzero"`
 	Stall    stall          `json:"stall,omitzero"`
 	// Hears has the sender and the members of its cluster that are up, in order. Cut says that it misses one, see reach.go.

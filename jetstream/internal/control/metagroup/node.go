@@ -60,6 +60,7 @@ type Config struct {
 	MaxHAAssets func() int          // a reload can change it; may be nil
 	DiskFull    func() bool         // may be nil
 	Refused     func() budget.Kinds // may be nil
+	Overfull    func() bool         // may be nil
 }
 
 // Owner is the controller. All calls run on it.

@@ -35,7 +35,7 @@ func (n *Node) WatchRoom(changed func(peers.ServerID)) {
 	})
 }
 
-// StatusChanged tells the other servers at once that Config.DiskFull or Config.Refused has changed. Any goroutine may call it.
+// StatusChanged tells the other servers at once that Config.DiskFull, Refused or Overfull has changed. Any goroutine may call it.
 func (n *Node) StatusChanged() { n.do(n.shareStatus) }
 
 func (w *roomWatch) review() {
@@ -70,7 +70,7 @@ func (w *roomWatch) own(room assignment.Room) assignment.Room {
 
 func (f *nodeStatus) room() assignment.Room {
 	switch {
-	case f.DiskFull, f.MaxStorage >= 0 && f.Storage-f.MaxStorage > max(f.MaxStorage/limitSlackPart, limitSlackLeast):
+	case f.DiskFull, f.Overfull, f.MaxStorage >= 0 && f.Storage-f.MaxStorage > max(f.MaxStorage/limitSlackPart, limitSlackLeast):
 		return assignment.RoomFull
 	case f.MaxStorage <= 0:
 		return assignment.RoomEnough

@@ -158,7 +158,7 @@ func (r *Restore) copyMessages(archive *backup.Reader, strict bool) error {
 	batch := make([]store.Message, 0, batchMessages)
 	for ended := false; !ended; batch = batch[:0] {
 		var buf []byte
-		for len(batch) < batchMessages && len(buf) < batchBytes {
+		for bytes := 0; len(batch) < batchMessages && bytes < batchBytes; {
 			var m store.Message
 			err := archive.Next(&m)
 			if ended = errors.Is(err, io.EOF); ended {
@@ -170,6 +170,11 @@ func (r *Restore) copyMessages(archive *backup.Reader, strict bool) error {
 			if err != nil {
 				return err
 			}
+			size := len(m.Subject) + len(m.Header) + len(m.Payload)
+			if cap(buf)-len(buf) < size { // earlier messages would keep each old copy of a growing buffer
+				buf = make([]byte, 0, max(size, batchBytes/16))
+			}
+			bytes += size
 			buf = reads.Copy(buf, &m)
 			batch = append(batch, m)
 		}

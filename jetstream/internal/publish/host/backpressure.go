@@ -18,10 +18,8 @@ type fullQueue struct{ *Stream }
 // Pressure lasts until the queues have drained, like the backpressure on clients.
 func (q fullQueue) Pressure() backpressure.Distance {
 	in := &q.shard.inbox
-	limits := &q.shard.limits
-	own := q.Backlog()
 	inboxFull := in.full.Load() && in.msgs.Load() > 0
-	backlogFull := own > limits.backlogMax/2 || (own > 0 && in.backlogs.Load() > limits.backlogsLow)
+	backlogFull := q.backlog.full.Load() && q.Backlog() > 0
 	return backpressure.LocalIf(inboxFull || backlogFull)
 }
 

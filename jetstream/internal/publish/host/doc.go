@@ -27,7 +27,7 @@
 //	I1 The items of one loop reach a stream in the order in which the loop received them. Only consumer work and step-downs
 //	   overtake a flood of publishes, see overtake.go.
 //	I2 Every queue is bounded. Reading from clients pauses while the inbox, the queue of gets or their stream's backlog is
-//	   full; see limits.go. Consumers and gets wait while the loops have too much undelivered output. Publishers also wait
+//	   full; see verdict.go. Consumers and gets wait while the loops have too much undelivered output. Publishers also wait
 //	   while a republish target is full; see backpressure.go.
 //	I3 No request starves the other streams of a shard. A long task pauses, and later work for its stream queues in order; see pause.go.
 //	I4 A task of a replicated stream begins only while its group may propose. A full group or log never blocks a link for

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/read/reads"
@@ -21,17 +22,17 @@ import (
 //	                        └── begun ◀──┘
 type gets struct {
 	// Owned by the shard.
-	waiting []Item   // oldest first; they own their memory
-	begun   []func() // each sends the next page of an answer
-	reading int      // bytes that reads from disk need now
+	waiting []Item         // oldest first; they own their memory
+	begun   []func()       // each sends the next page of an answer
+	reading memory.Counter // bytes that reads from disk need now
 
 	// Written by the shard, read by loops.
-	bytes   atomic.Int64 // of waiting
-	stalled atomic.Bool  // the log is full, so no turn runs
+	size    backlogSize // of waiting
+	stalled atomic.Bool // the log is full, so no turn runs
 }
 
 const (
-	GetsWaitingMax = 1 << 20   // bytes of queued requests at which reading from their clients pauses
+	GetsWaitingMax = 1 << 20   // bytes of queued requests at which reading from their clients pauses, if memory is plentiful
 	GetsReadingMax = 8 << 20   // bytes of running reads at which no other read begins
 	getsBegunMax   = 32        // incomplete answers at which no other answer begins
 	readBytes      = 8 << 10   // memory overhead of a read, excluding its messages
@@ -63,7 +64,7 @@ func (s *Shard) get(i *Item) {
 	own := *i
 	own.Data = bytes.Clone(i.Data)
 	g.waiting = append(g.waiting, own)
-	g.bytes.Add(own.Size())
+	s.addBacklog(&g.size, own.Size())
 }
 
 // serveGets alternates between incomplete answers and queued requests. more means that the next turn has work to do.
@@ -79,9 +80,7 @@ func (s *Shard) serveGets() (more bool) {
 		if len(g.waiting) > 0 && len(g.begun) < getsBegunMax {
 			i := &g.waiting[0]
 			g.waiting = g.waiting[1:]
-			if left, half := g.bytes.Add(-i.Size()), s.limits.getsWaitingMax/2; left <= half && left+i.Size() > half {
-				s.room()
-			}
+			s.addBacklog(&g.size, -i.Size())
 			i.stream.serveWaitingGet(*i)
 			*i = Item{}
 		}
@@ -104,7 +103,7 @@ func (s *Shard) mayGet() bool { return s.output.TurnBytes() < TurnBytes && s.roo
 // roomForGets reports whether the reads and the undelivered output of the shard are within their
 // limits. The shard is woken when either shrinks.
 func (s *Shard) roomForGets() bool {
-	return s.output.Room() >= 0 && int64(s.gets.reading) < min(s.config.Budget.Output(), GetsReadingMax)
+	return s.output.Room() >= 0 && s.gets.reading.Load() < min(s.config.Budget.Output(), GetsReadingMax)
 }
 
 // ReadForGet implements leader.Host.
@@ -129,10 +128,10 @@ func (st *Stream) ReadForGet(views []store.View, done func([]store.Message, erro
 		reader = new(store.Reader)
 		size += chunkBytes
 	}
-	g.reading += size
+	g.reading.Add(int64(size))
 	r := &retriedRead{stream: st, epoch: st.epoch, views: views, deadline: st.shard.leaders.Now() + int64(scrubTimeout)}
 	r.done = func(msgs []store.Message) {
-		g.reading -= size
+		g.reading.Add(-int64(size))
 		switch {
 		case reader == nil || st.epoch != r.epoch || !st.stores():
 		case popular:

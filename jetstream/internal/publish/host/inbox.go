@@ -20,7 +20,7 @@ type inbox struct {
 	bytes     memory.Counter // of batches that are not handled yet
 	msgs      atomic.Int64
 	full      atomic.Bool
-	backlogs  memory.Counter // sum of Stream.backlog
+	backlogs  memory.Counter // sum of Stream.backlog and gets.size
 	credited  atomic.Int64   // the part of bytes and backlogs that credit bounds, see PostNumbered
 	holdsLink atomic.Bool
 }
@@ -87,7 +87,7 @@ func (s *Shard) Waiting() int {
 }
 
 // Backlog returns the size of the work that waits for the end of a pause, in bytes.
-func (st *Stream) Backlog() int64 { return st.backlog.Load() }
+func (st *Stream) Backlog() int64 { return st.backlog.bytes.Load() }
 
 // collect moves the batches of the inbox to s.work, and returns its functions.
 func (s *Shard) collect() (funcs []func()) {

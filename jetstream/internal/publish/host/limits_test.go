@@ -96,7 +96,7 @@ func TestBacklogsHaveACommonLimit(t *testing.T) {
 	for i := range parts {
 		replicas[i].Busy = true
 		for range parts {
-			wantVerdict(t, s.Publish(streams[i], "", strings.Repeat("v", host.BacklogsMax/parts/parts)), port.Taken)
+			wantVerdict(t, s.Publish(streams[i], "", strings.Repeat("v", host.BacklogMax*3/2/parts/parts)), port.Taken)
 			s.Want()
 		}
 	}

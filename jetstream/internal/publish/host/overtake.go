@@ -61,7 +61,7 @@ func holdsPublishes(st *Stream) bool {
 
 // queueIsLong reports whether tasks may overtake in the stream's backlog.
 func queueIsLong(st *Stream) bool {
-	return (st.grouped && st.Backlog() >= min(overtakeBytes, st.shard.limits.backlogMax/2)) || paced(st)
+	return (st.grouped && st.Backlog() > 0 && st.Backlog() >= min(overtakeBytes, st.shard.backlogMax()/2)) || paced(st)
 }
 
 // overtake serves the items for consumers that wait in a long inbox, as many as one turn takes.

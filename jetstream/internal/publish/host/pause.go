@@ -58,12 +58,8 @@ const (
 	// BacklogItems is the number of items from backlogs that one turn handles. It is more than TurnItems, so that a backlog
 	// shrinks while publishers continue.
 	BacklogItems = 2 * TurnItems
-	// BacklogMax is the size of a stream's backlog in bytes at which reading from its clients pauses.
+	// BacklogMax is the size of a stream's backlog in bytes at which reading from its clients pauses, if memory is plentiful.
 	BacklogMax = 8 << 20
-	// BacklogsMax is the total size of a shard's backlogs at which reading pauses for the clients of every stream with a backlog.
-	BacklogsMax = BacklogMax * 3 / 2
-	// backlogsLow is the total size at which reading resumes.
-	backlogsLow = BacklogMax * 9 / 8
 )
 
 // coroutine runs one task after the other.
@@ -302,8 +298,7 @@ func (st *Stream) postpone(t task) {
 		i.Data = bytes.Clone(i.Data)
 		t.bytes += i.Size()
 	}
-	st.backlog.Add(t.bytes)
-	st.shard.inbox.backlogs.Add(t.bytes)
+	st.shard.addBacklog(&st.backlog, t.bytes)
 	st.pause.backlog = slices.Insert(st.pause.backlog, st.placeInBacklog(&t), t)
 	if !t.yields && paced(st) {
 		st.shard.engine.Ring() // it may have overtaken publishes that wait for a commit
@@ -329,7 +324,7 @@ func (st *Stream) catchUp() int {
 	t := own.backlog[0]
 	own.backlog[0] = task{}
 	own.backlog = own.backlog[1:]
-	st.shrinkBacklog(t.bytes)
+	s.addBacklog(&st.backlog, -t.bytes)
 	switch {
 	case t.work.Cancel():
 	case t.due != 0:
@@ -345,16 +340,6 @@ func (st *Stream) catchUp() int {
 		items += t.items[k].weight()
 	}
 	return max(items, int(t.bytes/(TurnBytes/TurnItems)), t.work.Cost(), 1)
-}
-
-// shrinkBacklog counts a task that has left the backlog, and resumes clients when the backlog is half empty.
-func (st *Stream) shrinkBacklog(bytes int64) {
-	left := st.backlog.Add(-bytes)
-	all := st.shard.inbox.backlogs.Add(-bytes)
-	half, low := st.shard.limits.backlogMax/2, st.shard.limits.backlogsLow
-	if (left <= half && left+bytes > half) || (all+bytes > low && (left == 0 || all <= low)) {
-		st.shard.room()
-	}
 }
 
 // serveBacklogs runs tasks that have waited for the end of a pause. more means that some are left.

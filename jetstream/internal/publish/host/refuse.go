@@ -115,7 +115,7 @@ func (st *Stream) RefuseBacklog() {
 			for k := range staying {
 				t.bytes += staying[k].Size()
 			}
-			st.shrinkBacklog(before - t.bytes)
+			st.shard.addBacklog(&st.backlog, t.bytes-before)
 			if len(staying) == 0 {
 				continue
 			}
@@ -138,15 +138,14 @@ func (s *Shard) watchFullLog(now int64) {
 	}
 	out := s.output.Queue(nil)
 	for _, st := range s.pauses.busy {
-		if st.Backlog() >= s.limits.backlogMax || s.inbox.backlogs.Load() >= s.limits.backlogsMax {
+		if st.backlog.full.Load() {
 			st.RefuseBacklog()
 		}
 	}
-	if g := &s.gets; g.bytes.Load() >= s.limits.getsWaitingMax {
+	if g := &s.gets; g.size.full.Load() {
 		refuse(g.waiting, &out)
 		g.waiting = nil
-		g.bytes.Store(0)
-		s.room()
+		s.addBacklog(&g.size, -g.size.bytes.Load())
 	}
 	if s.inbox.full.Load() {
 		s.takeBatches()

@@ -48,7 +48,6 @@ type Shard struct {
 	engine *engine.Shard
 	inbox  inbox
 	load   load
-	limits limits
 
 	checkOwner func() // see SetOwnerCheck
 
@@ -84,7 +83,7 @@ const taskBytes = 128 << 10
 // New returns the application for a shard of the engine.
 func New(config *Config, e *engine.Shard) *Shard {
 	s := &Shard{config: config, engine: e, streams: map[engine.ID]*Stream{}, timers: timers.NewHeap(config.Env.Log)}
-	s.limits = limitsOf(e, config.Budget.Inbox())
+	s.gets.reading.Attach(config.Budget.Pool(memory.Deliveries))
 	s.inbox.bytes.Attach(config.Budget.Pool(memory.Publishes))
 	s.inbox.backlogs.Attach(config.Budget.Pool(memory.Publishes))
 	s.inbox.getsOf = make([]atomic.Int32, config.Env.Core.Loops())

@@ -32,7 +32,7 @@ type Stream struct {
 	replicated atomic.Bool   // a copy of grouped for loops
 	leads      atomic.Bool   // the leader takes requests; the shard writes it
 	standsBy   atomic.Bool   // the replica takes part in a hand-over as the successor; the shard writes it
-	backlog    atomic.Int64  // bytes of pause.backlog; the shard writes it, loops read it
+	backlog    backlogSize   // of pause.backlog
 	fence      atomic.Uint64 // the last result of Fence; the shard writes it
 
 	targets backpressure.Watch // releases the publishers that wait for handle.Republisher

@@ -3,6 +3,7 @@ package leader
 import (
 	"container/list"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/internal/base/budget"
 	"peregrine/jetstream/internal/read/reads"
 	"peregrine/jetstream/store"
@@ -18,6 +19,7 @@ type fetches struct {
 	running int       // reads that are in progress or wait
 	reading int64     // total message size of the running reads
 	waiting []*Consumer
+	counted memory.Counter // bytes, as of the last turn
 }
 
 // fetch is the memory of a consumer that reads from disk.

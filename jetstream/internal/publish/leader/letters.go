@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"peregrine/jetstream/api"
@@ -27,7 +28,10 @@ type letterSender struct {
 	prefix    string
 	exchanges []*exchange // at most roundsMax
 	timer     exchange    // only waits
-	share     letterShare
+
+	reserved int64        // bytes of Budget.DeadLetters
+	granted  atomic.Int64 // further bytes that a wait has brought, or -1 after close
+	waits    bool
 
 	source  *consumer.Letters // of fresh and refused
 	fresh   []store.Seq       // failed messages that are not yet in any round
@@ -70,7 +74,53 @@ func (l *letterSender) close() {
 		e.close()
 	}
 	l.timer.close()
-	l.c.set.letters.count(l, nil)
+	l.reserved += max(l.granted.Swap(-1), 0)
+	l.keepReserved(nil)
+}
+
+// reserve reserves the memory for a round. A sender without rounds waits for it. Any other one tries again when a round ends.
+func (l *letterSender) reserve() bool {
+	c := l.c
+	queue := c.set.shared.Budget.DeadLetters
+	account := &c.stream.handle.Account.Memory
+	bytes := int64(sentBytes / l.roundsAllowed())
+	switch {
+	case l.waits || c.gone:
+	case len(l.rounds) == 0 && l.reserved > 0:
+		return true
+	case queue.Reserve(account, bytes):
+		l.reserved += bytes
+		return true
+	case len(l.rounds) == 0:
+		l.waits = true
+		host := c.stream.host
+		queue.Enqueue(account, bytes, func() bool {
+			defer host.Do(l.resume)
+			return l.granted.CompareAndSwap(0, bytes)
+		})
+	}
+	return false
+}
+
+// resume ends the wait of reserve.
+func (l *letterSender) resume() {
+	if l.granted.Load() > 0 {
+		l.waits = false
+		l.reserved += l.granted.Swap(0)
+		l.proceed()
+		l.keepReserved(l.rounds)
+		l.c.afterEvent()
+	}
+}
+
+// keepReserved adjusts the reservation to the size of the rounds.
+func (l *letterSender) keepReserved(rounds []*letterRound) {
+	unused := l.reserved
+	for _, r := range rounds {
+		unused -= int64(r.bytes)
+	}
+	l.reserved -= unused
+	l.c.set.shared.Budget.DeadLetters.Release(&l.c.stream.handle.Account.Memory, unused)
 }
 
 // keepPubAck returns an empty answer for a letter that is stored, a copy of a refusal, and nil for the answer of another subscriber.
@@ -97,8 +147,9 @@ func (l *letterSender) proceed() {
 	if len(l.refused) > 0 && !l.due && !l.timer.busy() {
 		l.retryLater()
 	}
-	for l.hasRoom() && (len(l.fresh) > 0 || l.due) && l.c.set.letters.admits(l) {
+	for l.hasRoom() && (len(l.fresh) > 0 || l.due) && l.reserve() {
 		l.begin(letters)
+		l.keepReserved(l.rounds)
 	}
 	l.sendReady()
 }
@@ -137,7 +188,6 @@ func (l *letterSender) begin(letters *consumer.Letters) {
 	r.needed = l.collected
 	r.attempt = l.failures + 1
 	l.rounds = append(l.rounds, r)
-	l.c.set.letters.count(l, l.rounds)
 	if len(r.cold) == 0 {
 		r.state = roundRead
 		return
@@ -305,7 +355,7 @@ func (l *letterSender) finish(r *letterRound, sent []int, answers [][]byte, reas
 		l.logRefusal()
 	}
 	l.rounds = slices.DeleteFunc(l.rounds, func(other *letterRound) bool { return other == r })
-	c.set.letters.count(l, l.rounds)
+	l.keepReserved(l.rounds)
 	r.free()
 	l.proceed() // the next round is read while the consumer delivers
 	c.afterEvent()

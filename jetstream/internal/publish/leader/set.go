@@ -31,7 +31,6 @@ type Set struct {
 	coolAt    int64       // time of the next look at warm
 	postponed int         // turns since the last Deliver, see Postpones
 	fetches   fetches
-	letters   letterBudget
 
 	heldCopies memory.Counter // sum of origins.heldBytes
 	interest   interestCache
@@ -48,7 +47,7 @@ const (
 // NewSet returns the set of a shard with that output.
 func NewSet(shared Shared, out *output.Set) *Set {
 	s := &Set{shared: shared, output: out, now: shared.Env.Now(), timers: timers.NewHeap(shared.Env.Log)}
-	s.letters.bytes.Attach(shared.Budget.Pool(memory.Deliveries))
+	s.fetches.counted.Attach(shared.Budget.Pool(memory.ReadCaches))
 	s.heldCopies.Attach(shared.Budget.Pool(memory.HeldCopies))
 	return s
 }
@@ -124,13 +123,13 @@ func (s *Set) Deliver() (more bool) {
 
 // EndTurn stores the changes of the turn, and frees memory of idle consumers.
 func (s *Set) EndTurn() {
-	s.letters.resume(s)
 	s.CommitConsumers()
 	s.savePositions()
 	s.limitFetches()
 	s.window.Clear()
 	s.fetches.resume(s)
 	s.cool()
+	s.fetches.counted.Set(s.fetches.bytes)
 }
 
 // CommitConsumers stores the changes of consumers. It uses only memory.

@@ -86,10 +86,12 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 	if p, ok := o.Handle.Account.Place.(port.SenderPlace); ok {
 		tellsSender = p.TellsSender
 	}
+	batches := s.shared.Batches
+	batches.Account = &o.Handle.Account.Memory
 	var err error
 	st.rules, err = stream.New(stream.Options{
 		Config: &o.Entry.Config, Messages: o.Journal.Messages(), Room: st.admit, Random: st.env.RandomBelow,
-		Batches: s.shared.Batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs, TellsSender: tellsSender,
+		Batches: batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs, TellsSender: tellsSender,
 		Dropped: st.removedLetters.dropped, Throttled: o.Handle.Republisher.Waits,
 	}, s.now)
 	if err != nil {

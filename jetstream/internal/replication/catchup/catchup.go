@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"peregrine/internal/base/logging"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/health"
@@ -26,6 +27,7 @@ type Options struct {
 	OutstandingBytes int64
 	// MemoryBytes is the memory for installs. Sending may use the same amount again. Each shard can always run one install and one send.
 	MemoryBytes int64
+	Budget      *memory.Budget
 }
 
 // A Mover sends and receives the snapshots of one server.
@@ -54,6 +56,8 @@ func New(o Options) *Mover {
 		env := environment{network: o.Fabric, up: up, roundTrip: o.Fabric.RoundTrip, find: find, clock: o.Clock, ring: e.Ring, log: o.Log}
 		s := newShard(env, int(budget), o.Fabric.Identity().Run)
 		s.memory = uint64(o.MemoryBytes / shards)
+		s.size.Attach(o.Budget.Pool(memory.PeerMessages))
+		s.buffers.Attach(o.Budget.Pool(memory.Replication))
 		m.shards = append(m.shards, s)
 	}
 	o.Fabric.Handle(peers.PartCatchUp, (*handler)(m))

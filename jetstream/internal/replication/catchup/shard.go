@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"peregrine/internal/base/logging"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
@@ -23,7 +24,6 @@ const (
 	// A receiver allows a further windowBytes for each windowTime of the round trip, up to windowBytesMax.
 	windowTime     = 20 * time.Millisecond
 	windowBytesMax = 16 << 20
-	inboxBytes     = 16 << 20
 	eventBytes     = 128 // the memory of an event
 	farBytes       = 8 << 20
 
@@ -84,8 +84,8 @@ type environment struct {
 type shard struct {
 	environment
 
-	size      atomic.Int64 // of inbox, in bytes
-	mu        sync.Mutex   // guards inbox
+	size      memory.Counter // of inbox, in bytes
+	mu        sync.Mutex     // guards inbox
 	inbox     []event
 	congested atomic.Bool // a frame may wait for room in a lane
 
@@ -95,6 +95,7 @@ type shard struct {
 	unsent  map[peers.ServerID][]message // frames other than pieces that wait for room, oldest first
 	full    map[peers.ServerID]bool      // the lane has refused a frame
 	frame   []byte
+	buffers memory.Counter // of all transfers; the stores count the installed messages
 	sweepAt time.Duration
 }
 
@@ -129,7 +130,7 @@ func newShard(env environment, budget int, first uint64) *shard {
 
 // deliver queues a message whose data is borrowed. Any goroutine may call it.
 func (s *shard) deliver(from peers.ServerID, m message) error {
-	if s.size.Load() >= inboxBytes {
+	if s.size.Load() > 0 && s.size.Full() {
 		return peers.ErrFull
 	}
 	e := event{from: from, message: m}
@@ -163,7 +164,7 @@ func (s *shard) receive() {
 	s.mu.Lock()
 	events := s.inbox
 	s.inbox = nil
-	s.size.Store(0)
+	s.size.Set(0)
 	s.mu.Unlock()
 	for i := range events {
 		switch e := &events[i]; {
@@ -215,6 +216,7 @@ func (s *shard) peerGone(peer peers.ServerID, closed bool) {
 
 // step advances all transfers.
 func (s *shard) step() {
+	s.buffers.Set(int64(s.outstanding) + int64(s.held[classSmall]+s.held[classLarge])/3)
 	if s.idle() {
 		return
 	}

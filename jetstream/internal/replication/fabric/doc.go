@@ -14,11 +14,11 @@
 // # Limits and what full means
 //
 // The fabric accepts every raft frame, so a full shard never blocks another one. The inboxes of all shards share three
-// pools, see quota.go. The meta group has an inbox of its own, which follows the same rules as the pool for entries.
+// pools of the budget. The meta group has an inbox of its own, which follows the same rules as the pool for entries.
 //
-//	entries             Options.InboxBytes: messages use the reserve, and large ones are trimmed, see raft.Shard.ReceiveTrimmed
-//	their reserve       an eighth of that: messages are dropped
-//	the control lane    a quarter of that: messages of raft are dropped
+//	memory.Entries      messages use the next pool, and large ones are trimmed, see raft.Shard.ReceiveTrimmed
+//	memory.SmallEntries messages are dropped
+//	memory.Votes        messages of the control lane are dropped
 //	one step            512 messages or 4 MiB from each inbox, so votes and beats never wait behind entries
 //	a shard or its disk makes no progress for 5 s   the server counts as down for its peers, and they for it
 package fabric

@@ -21,11 +21,11 @@ type Options struct {
 	Name     string          // of this server
 	Cluster  peers.ClusterID // 0 until SetCluster
 	Shards   int
-	// InboxBytes is the memory for the entries that wait for all shards together.
-	InboxBytes int
-	Memory     *memory.Pool // counts them; may be nil
+	Memory   *memory.Budget // bounds the inboxes
 	// Raft has the sizes and times of all shards. The fabric sets its identity and transport.
 	Raft raft.Options
+	// Sizes returns the argument for raft.Shard.Resize. Each shard calls it once a second. It may be nil.
+	Sizes func() raft.Options
 
 	// Clock is a monotonic clock.
 	Clock func() time.Duration
@@ -106,9 +106,8 @@ func New(o Options) (*Fabric, error) {
 		if err != nil {
 			return nil, err
 		}
-		f.shards = append(f.shards, &Shard{Raft: shard, fabric: f, index: i})
+		f.shards = append(f.shards, newShard(f, i, shard))
 	}
-	f.divideMemory()
 	var err error
 	beat := cmp.Or(o.Raft.Heartbeat, heartbeat)
 	f.liveness, err = raft.NewLiveness(raft.LivenessOptions{Identity: o.Identity, Transport: o.Network, Heartbeat: beat, Silence: 3 * beat,

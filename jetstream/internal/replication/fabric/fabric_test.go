@@ -100,7 +100,7 @@ func (p *pair) start(id peers.ServerID, start uint64, cluster peers.ClusterID, p
 		net = spreader{network{n}, p.sources}
 	}
 	n.Fabric, err = New(Options{Network: net, Identity: raft.Identity{Server: id, Start: start, Run: uint64(p.now) + 1},
-		Name: fmt.Sprint("n", id), Cluster: cluster, Shards: 2, InboxBytes: cmp.Or(p.inboxBytes, 32<<20),
+		Name: fmt.Sprint("n", id), Cluster: cluster, Shards: 2, Memory: budgetFor(cmp.Or(p.inboxBytes, 32<<20)),
 		Clock: func() time.Duration { return p.now }, Ring: func(int) {},
 		After: func(d time.Duration, f func()) func() {
 			n.timer, n.dueAt = f, p.now+d

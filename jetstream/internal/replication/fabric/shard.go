@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/raft"
 )
@@ -29,12 +30,13 @@ type Shard struct {
 	progress uint64
 
 	tidyAt time.Duration
+	spare  memory.Counter // unused capacity of the inboxes and of raft
 }
 
 // An inbox is a queue from any goroutine to the shard.
 type inbox struct {
-	// The bytes of the items that raft has not got. An item uses the reserve if the main quota is full.
-	main, reserve quota
+	// The bytes of the items that raft has not got. An item uses the reserve if the main pool is full.
+	main, reserve memory.Counter
 
 	mu     sync.Mutex // guards posted
 	posted batch
@@ -62,31 +64,25 @@ type item struct {
 }
 
 const (
-	itemBytes    = 96       // the memory of an item
-	spareBytes   = 64 << 10 // a larger batch is kept only while it is needed
-	smallBytes   = 1 << 10  // the reserve takes a message up to this size whole
-	poolBytesMin = 1 << 20  // of the pools for small messages
+	itemBytes  = 96       // the memory of an item
+	spareBytes = 64 << 10 // a larger batch is kept only while it is needed
+	smallBytes = 1 << 10  // the reserve takes a message up to this size whole
 
 	// These bound the part of an inbox that one step takes. A shard with a backlog still runs short steps, which show that
 	// it is not stuck, send the answers so far, and serve its clients.
 	stepItems, stepBytes = 512, 4 << 20
 )
 
-// divideMemory gives the inboxes their quotas. Entries cannot use the memory of votes, beats and answers.
-func (f *Fabric) divideMemory() {
-	bytes, shards := f.options.InboxBytes, len(f.shards)
-	forSmall := max(bytes/8, poolBytesMin)
-	entries := newPool(bytes, shards)
-	reserve := newPool(forSmall, shards)
-	control := newPool(2*forSmall, shards)
-	for _, s := range f.shards {
-		control.add(&s.control.main)
-		for _, in := range []*inbox{&s.first, &s.entries} {
-			in.main.used.Attach(f.options.Memory)
-			entries.add(&in.main)
-			reserve.add(&in.reserve)
-		}
+func newShard(f *Fabric, index int, r *raft.Shard) *Shard {
+	s := &Shard{Raft: r, fabric: f, index: index}
+	budget := f.options.Memory
+	s.spare.Attach(budget.Pool(memory.Replication))
+	s.control.main.Attach(budget.Pool(memory.Votes))
+	for _, in := range []*inbox{&s.first, &s.entries} {
+		in.main.Attach(budget.Pool(memory.Entries))
+		in.reserve.Attach(budget.Pool(memory.SmallEntries))
 	}
+	return s
 }
 
 // receiveMessages never refuses a frame, because that would stop the messages of all shards on its connection.
@@ -101,8 +97,8 @@ func (f *Fabric) receiveMessages(from peers.ServerID, lane peers.Lane, frame []b
 			in = &s.entries
 		}
 		switch {
-		case in.main.hasRoom():
-		case in == &s.control || !in.reserve.hasRoom():
+		case in.main.HasRoom(len(f.shards)):
+		case in == &s.control || !in.reserve.HasRoom(len(f.shards)):
 			return
 		case len(m.Body) > smallBytes:
 			it.inReserve = true
@@ -116,7 +112,7 @@ func (f *Fabric) receiveMessages(from peers.ServerID, lane peers.Lane, frame []b
 }
 
 // size returns the bytes of the items that raft has not got.
-func (in *inbox) size() int64 { return in.main.used.Load() + in.reserve.used.Load() }
+func (in *inbox) size() int64 { return in.main.Load() + in.reserve.Load() }
 
 // post adds an item with a copy of body.
 func (s *Shard) post(in *inbox, it item, body []byte) {
@@ -130,7 +126,7 @@ func (s *Shard) post(in *inbox, it item, body []byte) {
 	if it.inReserve {
 		q = &in.reserve
 	}
-	q.used.Add(int64(itemBytes + len(body)))
+	q.Add(int64(itemBytes + len(body)))
 	in.mu.Unlock()
 	if first {
 		s.fabric.options.Ring(s.index)
@@ -139,7 +135,7 @@ func (s *Shard) post(in *inbox, it item, body []byte) {
 
 // Receive passes the oldest items of the inboxes to raft.
 func (s *Shard) Receive() {
-	s.Raft.SetOverflow(s.entries.reserve.used.Load() > 0)
+	s.Raft.SetOverflow(s.entries.reserve.Load() > 0)
 	s.take(&s.control)
 	s.take(&s.first)
 	s.take(&s.entries)
@@ -178,8 +174,8 @@ func (s *Shard) take(in *inbox) {
 		in.next = 0
 		b.reset()
 	}
-	in.main.used.Add(int64(inReserve - bytes))
-	in.reserve.used.Add(int64(-inReserve))
+	in.main.Add(int64(inReserve - bytes))
+	in.reserve.Add(int64(-inReserve))
 	if in.size() > 0 {
 		s.fabric.options.Ring(s.index)
 	}
@@ -197,8 +193,8 @@ func (s *Shard) pass(it *item) error {
 	return s.Raft.Receive(it.message)
 }
 
-// tidy frees the memory of an inbox that is out of use.
-func (in *inbox) tidy() {
+// tidy frees the memory of an inbox that is out of use. It returns the unused bytes that are left.
+func (in *inbox) tidy() int64 {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if !in.used && in.size() == 0 {
@@ -206,11 +202,14 @@ func (in *inbox) tidy() {
 		in.taken.reset()
 	}
 	in.used = false
+	return int64(in.posted.capacity()+in.taken.capacity()) - in.size()
 }
+
+func (b *batch) capacity() int { return cap(b.bodies) + cap(b.items)*itemBytes }
 
 // reset empties a batch, and frees its memory if most of it was unused.
 func (b *batch) reset() {
-	if room := cap(b.bodies) + cap(b.items)*itemBytes; room > spareBytes && len(b.bodies)+len(b.items)*itemBytes < room/16 {
+	if room := b.capacity(); room > spareBytes && len(b.bodies)+len(b.items)*itemBytes < room/16 {
 		*b = batch{}
 	}
 	b.items = b.items[:0]
@@ -234,9 +233,10 @@ func (s *Shard) Step() (wait time.Duration) {
 	s.steppedAt.Store(int64(now))
 	if now >= s.tidyAt {
 		s.tidyAt = now + time.Second
-		s.control.tidy()
-		s.first.tidy()
-		s.entries.tidy()
+		s.spare.Set(s.control.tidy() + s.first.tidy() + s.entries.tidy() + int64(s.Raft.BufferBytes()))
+		if o.Sizes != nil {
+			s.Raft.Resize(o.Sizes())
+		}
 	}
 	return min(s.Raft.Step(now)-now, time.Second-now%time.Second) // together with the heartbeats
 }

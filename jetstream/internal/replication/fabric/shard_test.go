@@ -3,11 +3,11 @@ package fabric
 import (
 	"encoding/binary"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/raft"
 )
@@ -80,9 +80,16 @@ func frameFor(group, size int) []byte {
 	return append(append(binary.LittleEndian.AppendUint32(frame, uint32(1+size)), byte(group)), make([]byte, size)...)
 }
 
+func budgetFor(inboxBytes int) *memory.Budget {
+	b := memory.New(8*int64(inboxBytes), false)
+	b.Exact = true
+	b.Pool(memory.Entries).Cap(int64(inboxBytes))
+	return b
+}
+
 func unconnected(t *testing.T, shards, inboxBytes int) *Fabric {
-	f, err := New(Options{Network: network{}, Identity: raft.Identity{Server: 1, Start: 1, Run: 1}, Shards: shards, InboxBytes: inboxBytes,
-		Raft: raft.Options{First: 127}, Ring: func(int) {}})
+	f, err := New(Options{Network: network{}, Identity: raft.Identity{Server: 1, Start: 1, Run: 1}, Shards: shards,
+		Memory: budgetFor(inboxBytes), Raft: raft.Options{First: 127}, Ring: func(int) {}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,11 +110,11 @@ func TestInboxesDoNotGrowWithTheShards(t *testing.T) {
 				}
 			}
 			sum += s.entries.size() + s.control.size()
-			if s.entries.main.used.Load() < bytes/4/int64(shards) || s.control.size() == 0 {
+			if s.entries.main.Load() < bytes/4/int64(shards) || s.control.size() == 0 {
 				t.Errorf("shard %d of %d has got only %d bytes", i, shards, s.entries.size())
 			}
 		}
-		if sum < bytes/2 || sum > bytes*7/4 {
+		if sum < bytes/2 || sum > bytes*3/2*5/4 { // the two pools for small messages have a quarter each
 			t.Errorf("%d shards hold %d bytes", shards, sum)
 		}
 	}
@@ -121,35 +128,6 @@ func TestStepTakesPartOfABacklog(t *testing.T) {
 	f.shards[0].Receive()
 	if f.shards[0].entries.size()>>20 != 10-stepBytes>>20 {
 		t.Errorf("%d bytes are left", f.shards[0].entries.size())
-	}
-}
-
-// The model knows only the guarantees: an empty queue has room, a queue within its share has room, and the sum is bounded.
-func TestPoolAgainstItsGuarantees(t *testing.T) {
-	for seed := range uint64(50) {
-		r := rand.New(rand.NewPCG(seed, 0))
-		const bytes, itemMax = 1 << 20, 1 << 10
-		queues := 1 + r.IntN(64)
-		p, quotas, sum := newPool(bytes, queues), make([]quota, queues), int64(0)
-		for i := range quotas {
-			p.add(&quotas[i])
-		}
-		for range 5000 {
-			q := &quotas[r.IntN(1+r.IntN(queues))]
-			used, change := q.used.Load(), 1+r.Int64N(itemMax)
-			switch room := q.hasRoom(); {
-			case !room && (used <= bytes/4/int64(queues) || sum < bytes/2):
-				t.Fatalf("seed %d: no room at %d of %d bytes", seed, used, sum)
-			case r.IntN(1000) == 0:
-				change = -used
-			case !room:
-				change = 0
-			}
-			q.used.Add(change)
-			if sum += change; sum > bytes*5/4+int64(queues)*itemMax {
-				t.Fatalf("seed %d: %d queues hold %d bytes", seed, queues, sum)
-			}
-		}
 	}
 }
 
@@ -192,7 +170,7 @@ func TestManyLoopsFillManyInboxes(t *testing.T) {
 	passed := uint64(0)
 	for i, s := range f.shards {
 		passed += s.Raft.Stats().Dropped
-		if s.entries.main.used.Load() != 0 || s.entries.reserve.used.Load() != 0 {
+		if s.entries.main.Load() != 0 || s.entries.reserve.Load() != 0 {
 			t.Errorf("shard %d keeps %d bytes", i, s.entries.size())
 		}
 	}
@@ -222,5 +200,22 @@ func TestEachShardIsASourceOfEntries(t *testing.T) {
 	slices.Sort(*p.sources)
 	if got := slices.Compact(*p.sources); !slices.Equal(got, []string{"4 from 0", "5 from 1"}) {
 		t.Errorf("groups %q", got)
+	}
+}
+
+func TestFollowerProgressesWithoutFreeMemory(t *testing.T) {
+	p, a, b := connected(t)
+	r := p.found(2)
+	budget := b.options.Memory
+	budget.Pool(memory.Outbound).Add(2 * budget.Heap())
+	b.stuck[1] = true
+	for range 20 {
+		b.inbox[peers.LaneEntries] = append(b.inbox[peers.LaneEntries], frameFor(1, 1<<20))
+	}
+	p.propose([]*raft.Replica{r}, 1, raft.EntryBytesMax)
+	round, err := r.Confirm()
+	p.run(20 * ms)
+	if used := budget.Pool(memory.Entries).Used(); err != nil || a.confirmed != round || len(b.applied) != 1 || used > 3<<20 {
+		t.Errorf("round %d of %d is confirmed, %d entries are applied, %d bytes wait, error %v", a.confirmed, round, len(b.applied), used, err)
 	}
 }

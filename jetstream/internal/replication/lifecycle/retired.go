@@ -103,9 +103,13 @@ func (d *streamData) mayBeLast() bool {
 	return d.salvaged || slices.ContainsFunc(d.retired, diverged) || d.retired[0].Spec().Replica.Generation() < d.removal
 }
 
-// makeRoom deletes the retired replicas early if the disk has no room for a second copy. The caller has heard a leader.
+// makeRoom deletes the retired replicas early if the disk or the memory has no room for a second copy. The caller has heard a leader.
 func (d *streamData) makeRoom() {
 	newest := d.retired[len(d.retired)-1].Stream()
+	if errors.Is(newest.Group().Err(), engine.ErrNoMemory) && !d.mayBeLast() {
+		d.dropRetired(false)
+		return
+	}
 	entry, _, err := replica.ReadStream(newest.Meta())
 	if d.measured || err != nil || entry.Options(nil).Memory {
 		return

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/request/call"
@@ -13,24 +14,21 @@ import (
 // channel holds the messages on their way to and from one peer of the same cluster. It ends with the connection.
 type channel struct {
 	peer    peers.ServerID
-	outbox  [][]byte // encoded messages that the lane has not taken
-	sent    int      // bytes of the first one that it has taken
-	bytes   int      // of outbox
-	partial []byte   // the first pieces of a message from the peer
+	outbox  [][]byte       // encoded messages that the lane has not taken
+	sent    int            // bytes of the first one that it has taken
+	bytes   memory.Counter // of outbox
+	partial []byte         // the first pieces of a message from the peer
 }
 
-const (
-	// outboxBytesMax bounds the answers for one peer. The requester bounds its requests itself.
-	outboxBytesMax = 64 << 20
-	// inboxBytesMax bounds the frames in the mailbox.
-	inboxBytesMax = 16 << 20
-)
+// An answer up to this size is always sent, because its request may have had an effect. The requester bounds its requests itself.
+const smallAnswerBytes = 16 << 10
 
 // Connected implements peers.Handler.
 func (r *Router) Connected(p peers.Peer) {
 	r.post(func() {
 		if p.Cluster != 0 && r.channels[p.Server] == nil {
 			r.channels[p.Server] = &channel{peer: p.Server}
+			r.channels[p.Server].bytes.Attach(r.config.Memory.Pool(memory.PeerMessages))
 			r.changed = true
 			r.linkedAt = r.now
 		}
@@ -40,6 +38,9 @@ func (r *Router) Connected(p peers.Peer) {
 // Closed implements peers.Handler.
 func (r *Router) Closed(peer peers.ServerID) {
 	r.post(func() {
+		if l := r.channels[peer]; l != nil {
+			l.bytes.Set(0)
+		}
 		delete(r.channels, peer)
 		r.changed = true
 		r.linkedAt = r.now
@@ -64,13 +65,13 @@ func (r *Router) Receive(from peers.ServerID, lane peers.Lane, frame []byte) err
 	if err != nil {
 		return err
 	}
-	if lane != peers.LaneControl && r.inboxBytes.Load() >= inboxBytesMax {
+	if lane != peers.LaneControl && !r.inbox.HasRoom(1) {
 		return peers.ErrFull
 	}
 	p.data = bytes.Clone(p.data)
-	r.inboxBytes.Add(int64(len(p.data)))
+	r.inbox.Add(int64(len(p.data)))
 	r.post(func() {
-		r.inboxBytes.Add(-int64(len(p.data)))
+		r.inbox.Add(-int64(len(p.data)))
 		if l := r.channels[from]; l != nil {
 			r.collect(l, p)
 		}
@@ -141,7 +142,8 @@ func described(infos []*api.StreamInfo) call.Result {
 
 // answer sends a result to the requester of its request.
 func (r *Router) answer(to *channel, id uint64, result call.Result) {
-	if to != nil && (to.bytes >= outboxBytesMax || len(result.Body) > messageBytesMax-1<<20) {
+	size := len(result.Body)
+	if to != nil && ((size > smallAnswerBytes && !to.bytes.HasRoom(1+len(r.channels))) || size > messageBytesMax-1<<20) {
 		result = call.Result{Outcome: call.Lost}
 	}
 	m := &message{kind: kindAnswer, outcome: result.Outcome, id: id, revision: r.view.Head().Revision}
@@ -160,7 +162,7 @@ func (r *Router) send(to *channel, m *message) {
 	}
 	encoded := m.encode()
 	to.outbox = append(to.outbox, encoded)
-	to.bytes += len(encoded)
+	to.bytes.Add(int64(len(encoded)))
 	if len(to.outbox) == 1 { // otherwise the lane is full
 		r.flush(to)
 	}
@@ -177,7 +179,7 @@ func (r *Router) flush(l *channel) {
 			break
 		}
 		if l.sent += len(r.frame) - frameHead; l.sent == len(l.outbox[n]) {
-			l.bytes -= l.sent
+			l.bytes.Add(-int64(l.sent))
 			l.sent = 0
 			n++
 		}

@@ -3,9 +3,9 @@ package forward
 import (
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
@@ -38,6 +38,7 @@ type Config struct {
 	// RequestsMax and BytesMax bound the pending requests.
 	RequestsMax int
 	BytesMax    int64
+	Memory      *memory.Budget
 }
 
 // Network is the part of the fabric that a Router uses.
@@ -82,14 +83,14 @@ const (
 
 // Router forwards the requests of one server, and takes the requests of its peers. It implements peers.Handler.
 type Router struct {
-	config     Config
-	view       *assignment.View
-	inboxBytes atomic.Int64
+	config Config
+	view   *assignment.View
+	inbox  memory.Counter // the frames in the mailbox
 
 	mu       sync.Mutex // guards the next group of fields
 	mailbox  []func()
-	pending  int   // requests that have not ended
-	bytes    int64 // of these
+	pending  int            // requests that have not ended
+	bytes    memory.Counter // of these
 	full     bool
 	notified bool
 	stopped  bool
@@ -113,18 +114,21 @@ type Router struct {
 
 // New returns a router without peers.
 func New(config Config) *Router {
-	return &Router{
+	r := &Router{
 		config: config, view: config.View, lastID: config.Env.Random(), // an answer to an earlier run must match no attempt
 		channels: map[peers.ServerID]*channel{}, queues: map[queueKey]*queue{}, attempts: map[uint64]*attempt{}, changing: map[queueKey]int{},
 	}
+	r.inbox.Attach(config.Memory.Pool(memory.PeerMessages))
+	r.bytes.Attach(config.Memory.Pool(memory.Requests))
+	return r
 }
 
 // Take takes over a call whose endpoint has the role MetaLeader, StreamLeader or AllLeaders.
 func (r *Router) Take(c *call.Call, role endpoint.Role) port.Verdict {
 	r.mu.Lock()
 	r.pending++
-	r.bytes += int64(c.Size())
-	full := r.pending >= r.config.RequestsMax || r.bytes >= r.config.BytesMax
+	r.bytes.Add(int64(c.Size()))
+	full := r.pending >= r.config.RequestsMax || r.bytes.Load() >= r.config.BytesMax
 	r.full = r.full || full
 	r.mu.Unlock()
 	r.post(func() { r.enter(c, role) })
@@ -138,8 +142,8 @@ func (r *Router) Take(c *call.Call, role endpoint.Role) port.Verdict {
 func (r *Router) release(c *call.Call) {
 	r.mu.Lock()
 	r.pending--
-	r.bytes -= int64(c.Size())
-	room := r.full && r.pending <= r.config.RequestsMax/2 && r.bytes <= r.config.BytesMax/2
+	r.bytes.Add(-int64(c.Size()))
+	room := r.full && r.pending <= r.config.RequestsMax/2 && r.bytes.Load() <= r.config.BytesMax/2
 	r.full = r.full && !room
 	r.mu.Unlock()
 	if room {

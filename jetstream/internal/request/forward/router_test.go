@@ -326,7 +326,7 @@ func TestAnswersForASlowPeerAreBounded(t *testing.T) {
 	for range 12 {
 		requester.ask("STREAM.PURGE.S", "")
 	}
-	if n := leader.router.channels[1].bytes; n > outboxBytesMax+len(large) {
+	if n := leader.router.channels[1].bytes.Load(); n > leader.router.config.Memory.Heap()/8 {
 		t.Fatalf("%d bytes wait", n)
 	}
 	w.link(1, 2, false)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
@@ -66,6 +67,7 @@ func newWorld(t *testing.T) *world {
 		s.router = New(Config{
 			Env: s.env, Clock: func() time.Duration { return w.now }, Network: s, View: s.view, Local: s, Wake: func() {},
 			Sync: func(done func(bool)) { s.sync(done) }, Current: s.current, RequestsMax: requestsMax, BytesMax: 64 << 20,
+			Memory:  memory.New(512<<20, false),
 			Prepare: func(c *call.Call) bool { c.Request, _ = c.Kind.Parse(c); return true },
 		})
 		w.servers[id] = s
@@ -151,7 +153,7 @@ func (w *world) idle() {
 	w.t.Helper()
 	for _, s := range w.servers[1:] {
 		s.expect(2 * answerTime)
-		if r := s.router; r.Pending() != 0 || r.bytes != 0 ||
+		if r := s.router; r.Pending() != 0 || r.bytes.Load() != 0 ||
 			len(r.queues)+len(r.changing)+len(r.ordered)+len(r.attempts)+len(r.settling)+len(w.timers) != 0 {
 			w.t.Fatalf("server %d keeps %d requests, %d queues, %d attempts, %d timers", s.id, r.Pending(), len(r.queues), len(r.attempts),
 				len(w.timers))

@@ -177,7 +177,7 @@ func (l *leadership) welcome(from peers.ServerID, r *row, hello *wire.Record) bo
 
 // record returns a record for a producer, with its current credit.
 func (l *leadership) record(kind wire.Kind, r *row) wire.Record {
-	credit := l.shared.Credit()
+	credit := l.shared.grant()
 	if host.ConsumersStarve(l.stream) {
 		credit.Stream = credit.Paced
 	}

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"peregrine/internal/base/backpressure"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/base/budget"
 	"peregrine/jetstream/internal/base/port"
@@ -18,8 +19,10 @@ type Router struct {
 	View     *assignment.View
 	Exchange *wire.Exchange
 	Credit   func() budget.Credit
+	Memory   *memory.Pool // for the granted credit
 
-	led sync.Map // *host.Stream by assignment.ID
+	reserved reservation
+	led      sync.Map // *host.Stream by assignment.ID
 }
 
 func (r *Router) stream(id assignment.ID) *host.Stream {
@@ -31,7 +34,7 @@ func (r *Router) stream(id assignment.ID) *host.Stream {
 // Receive is the wire.Handler for leaders.
 func (r *Router) Receive(from peers.ServerID, record wire.Record) {
 	switch st := r.stream(record.Stream); {
-	case st != nil && st.Shard().Credited() > r.Credit().Overrun:
+	case st != nil && st.Shard().Credited() > r.grant().Overrun: // a producer keeps its credit through a pause
 	case st != nil:
 		var head [wire.HeadBytesMax]byte
 		host.PostNumbered(st, from, record.AppendHead(head[:0]), record.Body)

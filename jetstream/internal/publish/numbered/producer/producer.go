@@ -137,7 +137,7 @@ func (p *producer) insert(b *batch) {
 func (p *producer) count(b *batch, sign int64) {
 	cost := sign * b.cost()
 	p.queued.Add(cost)
-	p.set.queued.Add(cost)
+	p.set.queued.Add(cost + sign*(b.data.Size()-int64(len(b.data.Bytes))))
 	if b.onlyAcks() {
 		p.queuedAcks.Add(cost)
 	}
@@ -213,7 +213,7 @@ func (p *producer) follow(now time.Duration) {
 		p.lostAt = now
 		return
 	}
-	p.peer = p.set.creditOf(leader)
+	p.peer, p.ofAccount = p.set.creditOf(leader, p.account.Name)
 	p.moved(now)
 	p.ask(now)
 }

@@ -11,31 +11,38 @@ import (
 
 // window is a producer's use of credit.
 type window struct {
-	peer            *peerCredit // of the present or the last leader; nil before the first
-	credit          int64       // that the leader has granted
-	publishes, acks int64       // in flight
-	lazy            bool        // the last sent batch has the flag wire.Lazy
-	inLine          *peerCredit // has this producer in its line
-	first           bool        // the producer has just left the line
+	peer            *peerCredit   // of the present or the last leader; nil before the first
+	ofAccount       *atomic.Int64 // the publishes of this account in flight to peer
+	credit          int64         // that the leader has granted
+	publishes, acks int64         // in flight
+	lazy            bool          // the last sent batch has the flag wire.Lazy
+	inLine          *peerCredit   // has this producer in its line
+	first           bool          // the producer has just left the line
 }
 
 // peerCredit is the credit that one server grants to all producers of this one. Busy streams share one half. The next quarter is for
 // streams with nothing in flight, so that slow streams cannot block others. The last quarter is for acknowledgements.
+// An account with nothing in flight may exceed the credit, up to twice its size, so that it does not wait for the streams of another one.
 type peerCredit struct {
 	granted, used atomic.Int64
-	waiting       atomic.Int64 // length of line
+	waiting       atomic.Int64             // length of line
+	accounts      map[string]*atomic.Int64 // guarded by Set.mu
 
 	mu   sync.Mutex  // guards line; a producer's lock may be held
 	line []*producer // producers with nothing in flight that wait for credit
 }
 
-func (s *Set) creditOf(server peers.ServerID) *peerCredit {
+func (s *Set) creditOf(server peers.ServerID, account string) (_ *peerCredit, ofAccount *atomic.Int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.peers[server] == nil {
-		s.peers[server] = new(peerCredit)
+		s.peers[server] = &peerCredit{accounts: map[string]*atomic.Int64{}}
 	}
-	return s.peers[server]
+	c := s.peers[server]
+	if c.accounts[account] == nil {
+		c.accounts[account] = new(atomic.Int64)
+	}
+	return c, c.accounts[account]
 }
 
 func (c *peerCredit) admitsIdle() bool { return c.used.Load() <= c.granted.Load()/4*3 }
@@ -79,6 +86,7 @@ func (p *producer) spend(b *batch, sign int64) {
 		p.acks += cost
 	} else {
 		p.publishes += cost
+		p.ofAccount.Add(cost)
 	}
 }
 
@@ -90,7 +98,7 @@ func (p *producer) hasCredit(b *batch) bool {
 		return p.acks == 0 || (p.acks < p.set.Credit().Acks && c.used.Load() < c.granted.Load())
 	case p.publishes > 0:
 		return p.publishes+b.cost() <= p.credit && c.used.Load()+b.cost() <= c.granted.Load()/2
-	case p.first || (c.admitsIdle() && c.waiting.Load() == 0):
+	case p.first || (c.admitsIdle() && c.waiting.Load() == 0), p.ofAccount.Load() == 0 && c.used.Load() < 2*c.granted.Load():
 		return true
 	}
 	if p.inLine != c {

@@ -50,7 +50,7 @@ type Set struct {
 	loops    []loopBatches
 	streams  sync.Map       // *stream by assignment.ID; the controller changes it
 	servers  atomic.Int64   // of this server's cluster
-	queued   memory.Counter // cost of all unsettled batches
+	queued   memory.Counter // cost of all unsettled batches, with the unused capacity of their buffers
 	staged   memory.Counter // bytes of the copies of open atomic batches
 	requests memory.Counter // cost of the requests that wait in all producers
 	starved  atomic.Bool    // a publisher waits because of queued

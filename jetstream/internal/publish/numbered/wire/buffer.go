@@ -40,6 +40,14 @@ func (b *Buffer) Append(bytes []byte) {
 	b.Bytes = append(b.Bytes, bytes...)
 }
 
+// Size returns the memory of the buffer.
+func (b *Buffer) Size() int64 {
+	if b.memory == nil {
+		return 0
+	}
+	return int64(cap(*b.memory))
+}
+
 // Free empties the buffer, and returns its memory.
 func (b *Buffer) Free() {
 	if b.memory != nil {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 )
 
@@ -31,6 +32,7 @@ type Exchange struct {
 	// Limit returns the bytes that may wait for one full connection. Further records are dropped.
 	Limit              func() int64
 	Leaders, Producers Handler
+	Memory             *memory.Pool // counts the buffers that wait for a connection; may be nil
 
 	sessions sync.Map                   // *session by peers.ServerID
 	used     atomic.Pointer[[]*channel] // those that have sent a record; replaced under mu
@@ -48,6 +50,8 @@ type channel struct {
 	reading sync.Mutex
 
 	dirty atomic.Bool // Flush has work
+
+	partialSize, outSize memory.Counter
 
 	mu     sync.Mutex // guards the rest
 	out    Buffer     // room for the head of a frame, and the unsent bytes
@@ -130,11 +134,13 @@ func (x *Exchange) write(c *channel) {
 		frame[1] = version
 		frame[2] = byte(c.index)
 		if !x.sendFrame(c, frame) {
+			c.outSize.Set(c.out.Size())
 			return
 		}
 		c.out.Bytes = c.out.Bytes[len(frame)-frameHead:]
 	}
 	c.out.Free()
+	c.outSize.Set(0)
 	c.dirty.Store(false)
 }
 
@@ -170,6 +176,7 @@ func (x *Exchange) Receive(from peers.ServerID, _ peers.Lane, frame []byte) erro
 	default:
 		c.partial.Append(rest)
 	}
+	c.partialSize.Set(c.partial.Size())
 	return err
 }
 
@@ -208,6 +215,8 @@ func (x *Exchange) Connected(p peers.Peer) {
 	for i := range s {
 		s[i].to = p.Server
 		s[i].index = i
+		s[i].partialSize.Attach(x.Memory)
+		s[i].outSize.Attach(x.Memory)
 	}
 	x.sessions.LoadOrStore(p.Server, s)
 }
@@ -227,6 +236,8 @@ func (x *Exchange) Closed(peer peers.ServerID) {
 		c.mu.Lock()
 		c.closed = true
 		c.out.Free()
+		c.outSize.Set(0)
+		c.partialSize.Set(0)
 		c.mu.Unlock()
 	}
 	x.changeUsed(func(all []*channel) []*channel {

@@ -1,18 +1,21 @@
 package host
 
 import (
+	"sync/atomic"
+
 	"peregrine/internal/base/backpressure"
-	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/port"
 )
 
 // This file decides when to stop reading from the senders of a stream's messages. Any goroutine may call its functions.
 //
-//	                  inbox of the shard   backlog of the stream   backlogs of the shard, if the stream has one
-//	publishers        1 ×                  BacklogMax              BacklogsMax
-//	gets              2 ×                  the same                the same
-//	consumers         2 ×                  2 ×                     2 ×
-//	routes            2 to 8 ×             2 ×                     2 ×
+// All sizes follow budget.Budget.Inbox.
+//
+//	             inbox of the shard   backlog of the stream
+//	publishers   1 ×                  1 ×
+//	gets         2 ×                  1 ×
+//	consumers    2 ×                  2 ×
+//	routes       2 to 8 ×             2 ×
 //
 // A route gets more room, because the remote server throttles the publishers instead; see package admission. Acknowledgements and pull
 // requests need the same room in the backlogs. Otherwise publishes in flight on the routes would block local consumers.
@@ -22,15 +25,47 @@ import (
 
 const busyInboxBytes = 2 << 20
 
-// limits holds the shard's shares of the constants of the same names, in bytes. They never change.
-type limits struct{ backlogMax, backlogsMax, backlogsLow, getsWaitingMax int64 }
+// backlogSize is the size of work that has left the inbox and waits again. The shard changes it, and loops read it.
+type backlogSize struct {
+	bytes atomic.Int64
+	full  atomic.Bool // a sender may wait for it
+}
 
-// limitsOf also scales the backlog limits down with the inbox, whose size depends on the available memory: to
-// backlogInboxes times the inbox size, but not below a quarter of BacklogMax.
-func limitsOf(e *engine.Shard, inbox int64) limits {
-	const backlogInboxes = 4
-	most := min(e.Limit(BacklogMax), max(backlogInboxes*inbox, BacklogMax/4))
-	return limits{most, most * BacklogsMax / BacklogMax, most * backlogsLow / BacklogMax, e.Limit(GetsWaitingMax)}
+// backlogMax returns the size of a backlog that is the only one. All backlogs of a shard together may have half as much again.
+func (s *Shard) backlogMax() int64 { return min(4*s.config.Budget.Inbox(), s.engine.Limit(BacklogMax)) }
+
+// reaches reports whether a backlog has reached so many halves of its limit. Numbered publishes do not count, because they have credit.
+func (s *Shard) reaches(q *backlogSize, halves int64) bool {
+	own := q.bytes.Load()
+	if own == 0 {
+		return false
+	}
+	most := s.backlogMax()
+	if q == &s.gets.size {
+		return own >= most/(BacklogMax/GetsWaitingMax)*halves/2
+	}
+	others := s.inbox.backlogs.Load() - own
+	own -= s.inbox.credited.Load()
+	return own > 0 && (own >= most*halves/2 || own+others >= most*3/2*halves/2)
+}
+
+// pausesFor reports whether a sender has to wait for a backlog.
+func (s *Shard) pausesFor(q *backlogSize, a allowance) bool {
+	if !s.reaches(q, 2<<a.backlog) {
+		return false
+	}
+	q.full.Store(true)
+	return q.bytes.Load() > 0 // otherwise no call of addBacklog would end the wait
+}
+
+// addBacklog changes the size of a backlog, and resumes its senders when it is half empty. Only the shard calls it.
+func (s *Shard) addBacklog(q *backlogSize, bytes int64) {
+	q.bytes.Add(bytes)
+	s.inbox.backlogs.Add(bytes)
+	if bytes < 0 && q.full.Load() && !s.reaches(q, 1) {
+		q.full.Store(false)
+		s.room()
+	}
 }
 
 // An allowance says how many times each limit is doubled for one kind of sender.
@@ -70,7 +105,7 @@ func (st *Stream) verdict(in *port.Incoming, a allowance) port.Verdict {
 
 // getVerdict is the verdict for a get.
 func (st *Stream) getVerdict(in *port.Incoming) port.Verdict {
-	if st.shard.gets.bytes.Load() >= st.shard.limits.getsWaitingMax {
+	if st.shard.pausesFor(&st.shard.gets.size, forReaders) {
 		return st.shard.hold(in)
 	}
 	return st.verdict(in, forReaders)
@@ -78,15 +113,13 @@ func (st *Stream) getVerdict(in *port.Incoming) port.Verdict {
 
 func (st *Stream) exceeds(a allowance) bool {
 	s := st.shard
-	credited := s.inbox.credited.Load()
-	bytes := s.inbox.bytes.Load() - credited
+	bytes := s.inbox.bytes.Load() - s.inbox.credited.Load()
 	if bytes>>a.inbox >= s.inboxBytes() || (a == forWriters && bytes >= busyInboxBytes && s.busy()) ||
 		s.inbox.msgs.Load()>>a.inbox >= s.config.BufferedMsgs {
 		s.inbox.full.Store(true)
 		return true
 	}
-	own := st.Backlog() - credited
-	return own>>a.backlog >= s.limits.backlogMax || (own > 0 && (s.inbox.backlogs.Load()-credited)>>a.backlog >= s.limits.backlogsMax)
+	return s.pausesFor(&st.backlog, a)
 }
 
 // hold returns the verdict for a sender that has to wait.
