@@ -23,6 +23,7 @@ type links struct {
 	ids               map[string]int // the servers by the ids of their processes
 	apart             []int          // these servers reach only each other
 	delay             delay
+	held              []int            // no bytes pass between these two servers
 	late              int              // reads that are in a long delay
 	drops             func(Chunk) bool // may be nil
 	accepted, dropsAt int              // the connections so far, and when drops was set
@@ -56,6 +57,14 @@ type Chunk struct {
 func (c *Cluster) Drop(drops func(Chunk) bool) {
 	l := c.links
 	l.change(func() { l.drops, l.dropsAt = drops, l.accepted })
+}
+
+// Hold keeps back all bytes between two servers while f runs. It needs Cuttable.
+func (c *Cluster) Hold(a, b int, f func()) {
+	l := c.links
+	l.change(func() { l.held = []int{a, b} })
+	defer l.change(func() { l.held = nil })
+	f()
 }
 
 func newLinks(t *testing.T, host string, targets []string) *links {
@@ -128,7 +137,8 @@ func (l *links) copy(pipe *pipe, target net.Conn, source io.Reader, from, to *in
 				d = l.delay
 			}
 			pipe.dead = pipe.dead || (l.drops != nil && l.drops(Chunk{From: *from, To: *to, Old: pipe.number <= l.dropsAt, Bytes: buf[:n]}))
-			return !pipe.dead && (!pipe.reports || l.late == 0) && slices.Contains(l.apart, *from) == slices.Contains(l.apart, *to)
+			held := *from != *to && slices.Contains(l.held, *from) && slices.Contains(l.held, *to)
+			return !held && !pipe.dead && (!pipe.reports || l.late == 0) && slices.Contains(l.apart, *from) == slices.Contains(l.apart, *to)
 		})
 		if d.time > 0 && (bytes.Equal(carried, d.marker) || bytes.Contains(buf[:n], d.marker)) {
 			carried = d.marker

@@ -2,9 +2,13 @@ package replicated
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
 )
@@ -73,6 +77,26 @@ func TestNetworkSparesThePullsAtTheLeader(t *testing.T) {
 			return
 		}
 	}
+}
+
+// Server 1 avoids the leader for a moment, so the pull reaches only the other follower.
+func TestNetworkPauseEndsAPullThatHasMissedTheLeader(t *testing.T) {
+	cluster, c := breakable(t)
+	const probe = "$JS.other.API.probe"
+	local := c.via(0)
+	harness.Subscribe(t, local.nc, probe, "")
+	harness.Heard(t, c.nc, local.nc)
+	c.publish("a", "job")
+	answers := harness.Subscribe(t, c.nc, "answers", "")
+	cluster.Hold(0, 1, func() {
+		harness.Poll(t, "the route is avoided", func() bool {
+			_, err := c.nc.Request(probe, nil, 50*time.Millisecond)
+			return errors.Is(err, nats.ErrNoResponders)
+		})
+		c.must(c.nc.PublishRequest(c.expand("$JS.API.CONSUMER.MSG.NEXT.§.C"), "answers", nil))
+		harness.Flush(t, c.nc)
+	})
+	c.receive(answers) // a status, or the job if the leader has moved
 }
 
 func TestNetworkKillsAllConnectionsOfAServer(t *testing.T) {

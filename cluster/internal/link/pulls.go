@@ -55,7 +55,7 @@ type pull struct {
 	reply   []byte
 	at      int64 // loop time
 	link    ID    // that has carried it; 0: none
-	avoided bool  // it has not taken a silent link
+	avoided []ID  // the silent links that it has not taken
 }
 
 func (l *Link) way() way {
@@ -67,8 +67,8 @@ func (l *Link) way() way {
 
 // Avoided tells the forwarder of a message that does not take its link, because the link is silent.
 func (fw *Forwarder) Avoided(d *delivery.Dispatcher, m *delivery.Message) {
-	if p := fw.l.Registry.notePull(d, fw.l.way(), fw.acc, m); p != nil {
-		p.avoided = true
+	if p := fw.l.Registry.notePull(d, fw.l.way(), fw.acc, m); p != nil && !slices.Contains(p.avoided, fw.l.ID()) {
+		p.avoided = append(p.avoided, fw.l.ID())
 	}
 }
 
@@ -113,7 +113,7 @@ func (s *Registry) notePull(d *delivery.Dispatcher, w way, acc *delivery.Account
 	}
 	p := &from.pulls[i]
 	if now := d.Loop.Now(); !known || p.at != now { // else this is a copy for a further link
-		*p = pull{reply: append(p.reply[:0], m.Reply...), at: now}
+		*p = pull{reply: append(p.reply[:0], m.Reply...), at: now, avoided: p.avoided[:0]}
 	}
 	return p
 }
@@ -153,8 +153,8 @@ func (l *Link) resumeReaders() {
 			return
 		}
 		sound := l.soundLinks()
-		l.answerPulls(func(p *pull) bool {
-			return p.at < before && !slices.Contains(sound, p.link) && (p.link != 0 || p.avoided || p.at >= began)
+		l.answerPulls(func(p *pull, _ bool) bool {
+			return p.at < before && !slices.Contains(sound, p.link) && (p.link != 0 || len(p.avoided) > 0 || p.at >= began)
 		})
 		if outage > 0 && s.Config.Rerouted != nil {
 			s.Config.Rerouted(func(account string) bool { return l.dialect.Carries(l, account) })
@@ -184,22 +184,24 @@ func (l *Link) soundLinks() (ids []ID) {
 	return ids
 }
 
-// endSilence runs when a silent link answers. Requests that have not left this server get their status.
+// endSilence runs when a silent link answers. Requests that have not left this server, or have reached only followers, get their status.
 func (l *Link) endSilence() {
 	if l.Silent() {
 		l.SetSilent(false)
-		l.answerPulls(func(p *pull) bool { return p.avoided && p.link == 0 })
+		l.answerPulls(func(p *pull, toLeader bool) bool {
+			return slices.Contains(p.avoided, l.ID()) && (p.link == 0 || toLeader)
+		})
 	}
 }
 
-// answerPulls ends the lost requests among those that the link could carry.
-func (l *Link) answerPulls(lost func(*pull) bool) {
+// answerPulls ends the lost requests among those that the link could carry. toLeader says that the stream's leader is behind it.
+func (l *Link) answerPulls(lost func(p *pull, toLeader bool) bool) {
 	for _, d := range l.Registry.Config.Hub.Dispatchers() {
 		d.Loop.Post(func() { l.Registry.pulls()[d.Index].answer(d, l, lost) })
 	}
 }
 
-func (f *forwardedPulls) answer(d *delivery.Dispatcher, l *Link, lost func(*pull) bool) {
+func (f *forwardedPulls) answer(d *delivery.Dispatcher, l *Link, lost func(p *pull, toLeader bool) bool) {
 	inbound := l.Traits.Type == TypeGateway && l.inquiryKey != "" // the outbound link may still be down, and must answer again
 	statuses := new(delivery.Batch)
 	for _, pullers := range [...]map[pullKey]*puller{f.older, f.recent} {
@@ -207,11 +209,12 @@ func (f *forwardedPulls) answer(d *delivery.Dispatcher, l *Link, lost func(*pull
 			if key.way != l.way() || (key.way.kind != TypeGateway && !l.dialect.Carries(l, key.account.Name)) {
 				continue
 			}
-			if from.ledElsewhere(key.account, l) {
+			known, toLeader := from.findLeader(key.account, l)
+			if known && !toLeader { // the link has lost only copies for followers
 				continue
 			}
 			for i := range from.pulls {
-				if p := &from.pulls[i]; lost(p) && d.Loop.Now()-p.at < int64(pullMemory) && sublist.IsValidLiteral(p.reply) {
+				if p := &from.pulls[i]; lost(p, toLeader) && d.Loop.Now()-p.at < int64(pullMemory) && sublist.IsValidLiteral(p.reply) {
 					statuses.Add(&delivery.Outgoing{Account: key.account, Subject: p.reply, Header: []byte(pullStatus)})
 					if !inbound {
 						p.reply = p.reply[:0]
@@ -225,13 +228,13 @@ func (f *forwardedPulls) answer(d *delivery.Dispatcher, l *Link, lost func(*pull
 	}
 }
 
-// ledElsewhere reports whether the stream has a leader that is not behind l. The link has then lost only copies for followers.
-func (p *puller) ledElsewhere(acc *delivery.Account, l *Link) bool {
+// findLeader reports whether the stream has a leader, and whether that is behind l.
+func (p *puller) findLeader(acc *delivery.Account, l *Link) (known, behind bool) {
 	if p.acks == "" {
-		return false
+		return false, false
 	}
 	leaders := acc.Interest.AppendExact(nil, p.acks)
-	return len(leaders) > 0 && !slices.ContainsFunc(leaders, func(sub *delivery.Subscription) bool {
+	return len(leaders) > 0, slices.ContainsFunc(leaders, func(sub *delivery.Subscription) bool {
 		fw, ok := sub.Via.(*Forwarder)
 		return ok && fw.l.way() == l.way() && (l.Traits.Type != TypeRoute || fw.l.Neighbour.Name == l.Neighbour.Name)
 	})
