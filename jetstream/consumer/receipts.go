@@ -69,7 +69,7 @@ func (a *Ack) isFor(c *Consumer) bool {
 		return m.Time == a.Time
 	case errors.Is(err, store.ErrUnavailable):
 		return false // the message comes again
-	case c.cfg.Ack == AckAll && settles:
+	case c.cfg.Ack == AckAll && settles && a.Kind != Naked && a.Kind != Working:
 		return false // a message that is gone proves nothing about the earlier ones
 	}
 	return a.Seq <= c.lastStored() || a.Seq >= returnedFirst
