@@ -48,6 +48,10 @@ func newProxiedMove(t *testing.T) *proxiedMove {
 				leafServers += fmt.Sprintf(" server nats-%s%d %s %s\n", side, i, leaves, state)
 				config = regexp.MustCompile(`(?m)^listen: .*`).ReplaceAllString(config, fmt.Sprintf("listen: %q", clients))
 				config = strings.Replace(config, "name: C,", "name: "+side+", no_advertise: true,", 1)
+				if seat == harness.Reference && *keptSource != "" {
+					dir := filepath.Join(*keptSource, fmt.Sprint(i))
+					config = regexp.MustCompile(`store_dir: .*`).ReplaceAllLiteralString(config, fmt.Sprintf("store_dir: %q", dir))
+				}
 				return config + fmt.Sprintf("leafnodes { listen: %q, no_advertise: true, %s }\n", leaves, secure)
 			}})
 	}
@@ -89,9 +93,14 @@ func (m *proxiedMove) connect(side *harness.Cluster, account string) *client {
 	return &client{m.t, harness.Connect(m.t, side.Servers[0], m.login(account)...)}
 }
 
-func (m *proxiedMove) run(more ...string) string {
+func (m *proxiedMove) run(more ...string) {
 	m.t.Helper()
-	out := finish(m.t, startMigrate(m.t, "", "", append(more, m.flags...)...), 0)
+	m.finish(startMigrate(m.t, "", "", append(more, m.flags...)...))
+}
+
+func (m *proxiedMove) finish(run *harness.Server) string {
+	m.t.Helper()
+	out := finish(m.t, run, 0)
 	m.t.Log(regexp.MustCompile(`(?m)^.* copied\n`).ReplaceAllString(out, ""))
 	return out
 }
@@ -142,7 +151,11 @@ leafnodes { remotes: [{url: "tls://C:x@%s", tls { ca_file: %q, timeout: 30 }}] }
 	hub.checkStored(m.connect(m.ours, "C"))
 }
 
-var soakMegabytes = flag.Int("megabytes", 2000, "the size of all streams of TestCutoverOfManyStreams with SOAK=1")
+var (
+	soakMegabytes = flag.Int("megabytes", 2000, "the size of all streams of TestCutoverOfManyStreams with SOAK=1")
+	loadAfter     = flag.Int("load-after", 0, "with SOAK=1, TestCutoverOfManyStreams copies so many streams before its publishers start")
+	keptSource    = flag.String("keep", "", "a directory in which TestCutoverOfManyStreams keeps its filled source for further runs")
+)
 
 // With SOAK=1, this moves 100 streams with 2 GB under 2,000 messages a second, and limits the pause. That needs an idle machine.
 func TestCutoverOfManyStreams(t *testing.T) {
@@ -159,13 +172,16 @@ func TestCutoverOfManyStreams(t *testing.T) {
 		account, name := proxiedAccounts[i%3], fmt.Sprint("S", i)
 		c := m.connect(m.old, account)
 		c.stream(name, `,"num_replicas":3`)
-		c.pour(name, backlog, 16000)
+		c.pour(name, backlog-int(c.lastSequence(name)), 16000)
+		for _, earlier := range c.names("CONSUMER.NAMES."+name, "consumers") {
+			c.remove("CONSUMER", "."+name, earlier)
+		}
 		c.Close()
 		names[account] = append(names[account], name)
 	}
 	loads := map[string]*liveLoad{}
 	for account, list := range names {
-		loads[account] = startLiveLoad(t, m.clients, list, 50*time.Millisecond, m.login(account)...)
+		loads[account] = newLiveLoad(t, m.clients, list, m.login(account)...)
 	}
 	published := func() (n int) {
 		for _, load := range loads {
@@ -176,16 +192,52 @@ func TestCutoverOfManyStreams(t *testing.T) {
 		}
 		return n
 	}
+	t.Log("the source is filled")
+	startLoads := func() {
+		for _, load := range loads {
+			load.start(50 * time.Millisecond)
+		}
+	}
+	if *loadAfter == 0 {
+		startLoads()
+	}
+	run := startMigrate(t, "", "", m.flags...)
+	if *loadAfter > 0 {
+		m.awaitSnapshots(*loadAfter)
+		startLoads()
+	}
 	before := published()
 	begun := time.Now()
-	pause, err := time.ParseDuration(regexp.MustCompile(`was closed for (\S+)\.`).FindStringSubmatch(m.run())[1])
+	run.Log.Await("closing the endpoint", 10*harness.Patience) // finish reports a failure
+	rate := float64(published()-before) / time.Since(begun).Seconds()
+	t.Logf("%.0f messages a second during the copy of %v", rate, time.Since(begun).Round(time.Second))
+	pause, err := time.ParseDuration(regexp.MustCompile(`was closed for (\S+)\.`).FindStringSubmatch(m.finish(run))[1])
 	must(t, err)
-	t.Logf("%.0f messages a second during the copy", float64(published()-before)/(time.Since(begun)-pause).Seconds())
-	if soak && pause > 3*time.Second {
-		t.Errorf("the endpoint was closed for %v", pause)
+	if soak && (pause > 3*time.Second || rate < 1900) {
+		t.Errorf("the endpoint was closed for %v at %.0f messages a second", pause, rate)
 	}
-	m.old.Kill(m.old.All()...)
+	if *keptSource != "" {
+		m.old.Stop(m.old.All()...)
+	} else {
+		m.old.Kill(m.old.All()...)
+	}
+	for _, load := range loads {
+		load.stop()
+	}
 	for account, load := range loads {
 		load.check(m.connect(m.ours, account))
+	}
+}
+
+func (m *proxiedMove) awaitSnapshots(count int) {
+	reached := within(10*harness.Patience, func() bool {
+		completed := 0
+		for _, server := range m.old.Servers {
+			completed += server.Log.Count("Completed snapshot")
+		}
+		return completed >= count
+	})
+	if !reached {
+		m.t.Fatalf("the source has not completed %d snapshots", count)
 	}
 }

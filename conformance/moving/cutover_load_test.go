@@ -1,9 +1,10 @@
 package moving
 
 import (
-	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +15,8 @@ import (
 
 	"peregrine/conformance/harness"
 )
+
+var burst = flag.Int("burst", 1, "the number of messages that each publisher of a cutover sends at once")
 
 // liveLoad is an application that runs through a cutover. Each stream has a publisher that retries with message ids, and
 // a worker.
@@ -42,6 +45,14 @@ func (c *client) lastSequence(stream string) uint64 {
 // startLiveLoad publishes to each stream once in an interval.
 func startLiveLoad(t *testing.T, url string, streams []string, interval time.Duration, options ...nats.Option) *liveLoad {
 	t.Helper()
+	l := newLiveLoad(t, url, streams, options...)
+	l.start(interval)
+	return l
+}
+
+// newLiveLoad starts only the workers.
+func newLiveLoad(t *testing.T, url string, streams []string, options ...nats.Option) *liveLoad {
+	t.Helper()
 	conn, err := nats.Connect(url, append(options, nats.Timeout(30*time.Second), nats.MaxReconnects(-1))...)
 	must(t, err)
 	l := &liveLoad{t: t, conn: conn}
@@ -58,6 +69,9 @@ func startLiveLoad(t *testing.T, url string, streams []string, interval time.Dur
 		s := &liveStream{name: name, queue: info.Config.Retention == jetstream.WorkQueuePolicy, base: info.State.LastSeq,
 			acked: map[uint64]string{}, delivered: map[uint64]string{}}
 		config := jetstream.ConsumerConfig{Durable: "reader", AckWait: time.Second}
+		if os.Getenv("SOAK") != "" { // a saturated machine would otherwise deliver each message several times
+			config.AckWait = 10 * time.Second
+		}
 		if !s.queue {
 			config.DeliverPolicy = jetstream.DeliverNewPolicy
 		}
@@ -68,11 +82,17 @@ func startLiveLoad(t *testing.T, url string, streams []string, interval time.Dur
 		t.Cleanup(worker.Stop)
 		l.streams = append(l.streams, s)
 	}
+	return l
+}
+
+func (l *liveLoad) start(interval time.Duration) {
+	l.t.Helper()
+	js, err := jetstream.New(l.conn, jetstream.WithPublishAsyncTimeout(publishTimeout))
+	must(l.t, err)
 	for _, s := range l.streams {
 		l.publishers.Go(func() { l.publish(js, s, interval) })
 	}
 	l.awaitProgress()
-	return l
 }
 
 func (s *liveStream) work(m jetstream.Msg) {
@@ -84,29 +104,60 @@ func (s *liveStream) work(m jetstream.Msg) {
 	_ = m.Ack() // the server redelivers after a lost acknowledgement
 }
 
+// publish sends the messages that are due, and then waits for their PubAcks. Only with SOAK=1 does it keep its rate on a slow machine.
 func (l *liveLoad) publish(js jetstream.JetStream, s *liveStream, interval time.Duration) {
-	tick := time.Tick(interval)
-	for n := 1; !l.conn.IsClosed(); <-tick {
-		id := fmt.Sprint(n)
-		ctx, stop := context.WithTimeout(l.t.Context(), time.Second)
-		ack, err := js.Publish(ctx, s.name+".x", []byte(id), jetstream.WithMsgID(id))
-		stop()
-		s.mu.Lock()
-		switch {
-		case err != nil: // the next attempt has the same id
-		case s.acked[ack.Sequence] != "":
-			l.t.Errorf("%s: messages %s and %s were both acknowledged as %d", s.name, s.acked[ack.Sequence], id, ack.Sequence)
-			n++
-		default:
-			s.acked[ack.Sequence] = id
-			n++
+	inFlightMax := 1
+	if os.Getenv("SOAK") != "" {
+		inFlightMax = 64
+	}
+	period := interval * time.Duration(*burst)
+	time.Sleep(rand.N(period)) // spreads the publishers
+	tick := time.Tick(period)
+	var unacked []string
+	for due, n := time.Now(), s.base; !l.conn.IsClosed(); <-tick {
+		stopping := l.stopping.Load()
+		for ; !stopping && time.Since(due) >= 0; due = due.Add(interval) {
+			if len(unacked) < inFlightMax {
+				n++
+				unacked = append(unacked, fmt.Sprint(n))
+			}
 		}
-		s.mu.Unlock()
-		if err == nil && l.stopping.Load() {
+		unacked = l.publishAll(js, s, unacked)
+		if stopping && len(unacked) == 0 {
 			return
 		}
 	}
 }
+
+// publishAll returns the ids that need another attempt.
+func (l *liveLoad) publishAll(js jetstream.JetStream, s *liveStream, ids []string) (failed []string) {
+	futures := make([]jetstream.PubAckFuture, len(ids))
+	for i, id := range ids {
+		futures[i], _ = js.PublishAsync(s.name+".x", []byte(id), jetstream.WithMsgID(id), jetstream.WithRetryAttempts(0))
+	}
+	for i, future := range futures {
+		if future == nil { // the publish has failed
+			failed = append(failed, ids[i])
+			continue
+		}
+		select {
+		case ack := <-future.Ok():
+			s.mu.Lock()
+			if other := s.acked[ack.Sequence]; other != "" {
+				l.t.Errorf("%s: messages %s and %s were both acknowledged as %d", s.name, other, ids[i], ack.Sequence)
+			}
+			s.acked[ack.Sequence] = ids[i]
+			s.mu.Unlock()
+		case <-future.Err():
+			failed = append(failed, ids[i])
+		case <-time.After(publishTimeout):
+			return append(failed, ids[i:]...)
+		}
+	}
+	return failed
+}
+
+const publishTimeout = 5 * time.Second
 
 func (s *liveStream) counts() (acked, delivered int) {
 	s.mu.Lock()
@@ -117,21 +168,32 @@ func (s *liveStream) counts() (acked, delivered int) {
 // awaitProgress waits until each stream has taken further messages.
 func (l *liveLoad) awaitProgress() {
 	l.t.Helper()
-	for _, s := range l.streams {
-		before, _ := s.counts()
+	before := make([]int, len(l.streams))
+	for i, s := range l.streams {
+		before[i], _ = s.counts()
+	}
+	for i, s := range l.streams {
 		harness.Poll(l.t, "publishes to "+s.name, func() bool {
 			acked, _ := s.counts()
-			return acked >= before+2
+			return acked >= before[i]+2
 		})
+	}
+}
+
+// stop ends the publishers after further messages. It may be repeated.
+func (l *liveLoad) stop() {
+	l.t.Helper()
+	if !l.stopping.Load() {
+		l.awaitProgress()
+		l.stopping.Store(true)
+		l.publishers.Wait()
 	}
 }
 
 // check ends the load. The clients must have continued on the side of c, without a message lost, stored twice or skipped.
 func (l *liveLoad) check(c *client) {
 	l.t.Helper()
-	l.awaitProgress()
-	l.stopping.Store(true)
-	l.publishers.Wait()
+	l.stop()
 	for _, s := range l.streams {
 		stored := c.lastSequence(s.name) - s.base
 		harness.Poll(l.t, fmt.Sprintf("the delivery of all %d messages of %s", stored, s.name), func() bool {
@@ -166,11 +228,11 @@ func (s *liveStream) checkStored(c *client) {
 	sub, err := js.SubscribeSync("", nats.BindStream(s.name), nats.OrderedConsumer(), nats.StartSequence(s.base+1))
 	must(c.t, err)
 	defer sub.Unsubscribe()
-	for i := range len(s.acked) {
+	for i := range uint64(len(s.acked)) {
 		m, err := sub.NextMsg(harness.Patience)
 		must(c.t, err)
-		if string(m.Data) != fmt.Sprint(i+1) {
-			c.t.Fatalf("%s has %q in place of message %d", s.name, m.Data, i+1)
+		if want := s.acked[s.base+i+1]; string(m.Data) != want {
+			c.t.Fatalf("%s has %q in place of message %q", s.name, m.Data, want)
 		}
 	}
 }

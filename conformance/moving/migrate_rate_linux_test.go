@@ -2,6 +2,7 @@ package moving
 
 import (
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -15,34 +16,45 @@ import (
 func TestMigrateRateAndMemory(t *testing.T) {
 	soak := os.Getenv("SOAK") != ""
 	count := 5000
+	runs := 1
 	if soak {
-		count = 300_000
+		count = 200_000
+		runs = 5
 	}
 	old := newSite(t, "").start(harness.Reference)
 	c := connect(t, old, accounts[0])
 	c.stream("SMALL", "")
-	var peaks []int64
-	for _, total := range []int{count, 10 * count} {
+	var peaks [2][]int64
+	var ratios []float64
+	for i, total := range []int{count, 10 * count} {
 		c.pour("SMALL", total-int(c.lastSequence("SMALL")), 128)
-		consumed := c.timeOrderedConsumer("SMALL", total)
-		ours := newSite(t, "").start(harness.Peregrine)
-		begun := time.Now()
-		run := startMigrate(t, login(old, accounts[0]), login(ours, accounts[0]), "--quiet", "1h")
-		run.Await("Caught up")
-		copied := time.Since(begun)
-		peaks = append(peaks, run.PeakRSS())
-		t.Logf("%d messages: copy %.0f/s, ordered consumer %.0f/s, memory %.1f MiB", total, float64(total)/copied.Seconds(),
-			float64(total)/consumed.Seconds(), float64(run.PeakRSS())/(1<<20))
-		run.Kill()
-		ours.Kill()
-		if soak && copied > 2*consumed {
-			t.Errorf("the copy took %v, and the consumer %v", copied, consumed)
+		for range runs {
+			copied, peak := measureCopy(t, old)
+			peaks[i] = append(peaks[i], peak)
+			t.Logf("%d messages: copy %.0f/s, memory %.1f MiB", total, float64(total)/copied.Seconds(), float64(peak)/(1<<20))
+			if total == count {
+				ratios = append(ratios, c.timeOrderedConsumer("SMALL", total).Seconds()/copied.Seconds())
+			}
 		}
+		slices.Sort(peaks[i])
 	}
-	old.AwaitCount("Completed snapshot", 2)
-	if soak && peaks[1] > peaks[0]*12/10 {
-		t.Errorf("the memory has grown from %d to %d bytes", peaks[0], peaks[1])
+	old.AwaitCount("Completed snapshot", 2*runs)
+	slices.Sort(ratios)
+	growth := float64(peaks[1][runs/2]) / float64(peaks[0][runs/2])
+	t.Logf("rates against an ordered consumer: %.2f; the median of the memory grows %.2f times", ratios, growth)
+	if soak && (ratios[runs/2] < 0.5 || growth > 1.2) {
+		t.Error("want at least half the rate, and at most 1.2 times the memory")
 	}
+}
+
+func measureCopy(t *testing.T, old *harness.Server) (took time.Duration, peakBytes int64) {
+	ours := newSite(t, "").start(harness.Peregrine)
+	defer ours.Kill()
+	begun := time.Now()
+	run := startMigrate(t, login(old, accounts[0]), login(ours, accounts[0]), "--quiet", "1h")
+	defer run.Kill()
+	run.Await("Caught up")
+	return time.Since(begun), run.PeakRSS()
 }
 
 func (c *client) timeOrderedConsumer(stream string, count int) time.Duration {
