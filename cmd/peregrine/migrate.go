@@ -183,6 +183,9 @@ func printResults(w io.Writer, results []migrate.Result) (status int) {
 		for _, loss := range r.Losses {
 			fmt.Fprintf(w, "NOT COPIED: %s: %s\n", printable(r.Name), printable(loss))
 		}
+		for _, doubt := range r.Doubts {
+			fmt.Fprintf(w, "UNVERIFIED: %s: %s\n", printable(r.Name), printable(doubt))
+		}
 		for _, difference := range r.Differences {
 			fmt.Fprintf(w, "DIFFERS: %s: %s\n", printable(r.Name), printable(difference))
 		}
@@ -196,6 +199,8 @@ func printMigrated(w io.Writer, results []migrate.Result) int {
 		fmt.Fprintln(w, "The two sides differ. If clients still use the source, stop them and run the command again.")
 	} else if slices.ContainsFunc(results, func(r migrate.Result) bool { return len(r.Losses) > 0 }) {
 		fmt.Fprintln(w, "The streams are copied, without the state in the lines with NOT COPIED. Later changes of the source are not copied.")
+	} else if slices.ContainsFunc(results, func(r migrate.Result) bool { return len(r.Doubts) > 0 }) {
+		fmt.Fprintln(w, "The streams are copied, but check the lines with UNVERIFIED. Later changes of the source are not copied.")
 	} else {
 		fmt.Fprintf(w, "Both sides are equal at %s; streams: %d. Later changes of the source are not copied.\n", time.Now().Format(time.TimeOnly),
 			len(results))

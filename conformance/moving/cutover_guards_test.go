@@ -150,7 +150,7 @@ func TestCutoverLooksUpTheIDsOfUnseenPubAcks(t *testing.T) {
 			c.consumer("JOBS", "worker", "")
 			if size > 1 && c.ConnectedServerVersion() < "2.12." {
 				sides = sides[:1]
-				wanted = "may be stored again"
+				wanted = `may be stored again: "finished", "refused"`
 			}
 		})
 		work := func(c *client) {

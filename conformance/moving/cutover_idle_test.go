@@ -51,7 +51,7 @@ func (see observer) Write(data []byte) (int, error) {
 }
 
 // cutOverWith runs a cutover. It calls last during --close, and afterCut when the command has chosen the final state.
-func cutOverWith(t *testing.T, old, ours *harness.Server, last func(*client), afterCut func()) *harness.Server {
+func cutOverWith(t *testing.T, old, ours *harness.Server, last func(*client), afterCut func(), more ...string) *harness.Server {
 	reached, resumed := make(chan struct{}), make(chan struct{})
 	defer close(resumed)
 	var once sync.Once
@@ -63,7 +63,7 @@ func cutOverWith(t *testing.T, old, ours *harness.Server, last func(*client), af
 	})
 	m := withoutRelay(t)
 	await, resume := m.stopAt("after close")
-	run := startMigrate(t, login(old, "APP"), to, withoutEndpoint(t, "--replicas", "1", "--close", m.command("close"))...)
+	run := startMigrate(t, login(old, "APP"), to, append(withoutEndpoint(t, "--replicas", "1", "--close", m.command("close")), more...)...)
 	await()
 	visit(t, old, last)
 	resume(true)

@@ -94,3 +94,18 @@ func TestCutoverOfSourcedQueuesAndLatinSubjects(t *testing.T) {
 	work(c, 2)
 	c.await("LATIN", int64(len(subjects)))
 }
+
+// While a cluster of nats-server starts a restored interest stream, it removes the messages below all ack floors.
+func TestGoingBackKeepsFailedMessagesOfAnInterestStream(t *testing.T) {
+	t.Parallel()
+	ours := newSite(t, "").start(harness.Peregrine)
+	back := (&trial{t: t, size: 3}).servers(harness.Reference, "").Servers[0]
+	c := connect(t, ours, "APP")
+	c.stream("EVENTS", `,"retention":"interest"`)
+	c.consumer("EVENTS", "once", `,"max_deliver":1`)
+	c.publishMany("EVENTS", 3)
+	c.answer(c.take("EVENTS", "once", 1)[0], "-NAK")
+	c.answer(c.take("EVENTS", "once", 1)[0], "+ACK")
+	c.await("EVENTS", 2)
+	finish(t, startMigrate(t, login(ours, "APP"), login(back, "APP"), "--replicas", "3"), 0, "Both sides are equal")
+}

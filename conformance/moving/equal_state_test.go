@@ -17,13 +17,17 @@ import (
 type scenario struct {
 	*rand.Rand
 	setting
-	stream, follower string
-	config           object
-	consumers        map[string]object            // configurations
-	held             map[string]map[uint64]string // the reply subjects of unanswered deliveries, by consumer and sequence
-	only             map[uint64]bool              // if not nil, the sequences that are compared
-	published        int
-	story            []string
+	stream, follower       string
+	config, followerConfig object
+	consumers              map[string]object            // configurations
+	held                   map[string]map[uint64]string // the reply subjects of unanswered deliveries, by consumer and sequence
+	only                   map[uint64]bool              // if not nil, the sequences that are compared
+	refiltered             map[string]bool              // the consumers whose filters were updated
+	lowered                bool                         // the stream exceeds a limit, so nats-server refuses a plain archive of it
+	purged                 bool                         // by a request or a rollup
+	duplicated             bool                         // the follower may have dropped a message of the stream
+	published              int
+	story                  []string
 }
 
 // setting is what all scenarios on a set of servers share.
@@ -38,7 +42,7 @@ const answerTime = 5 * time.Second
 
 func newScenario(seed uint64, s setting) *scenario {
 	return &scenario{Rand: rand.New(rand.NewPCG(seed, 0)), setting: s, stream: fmt.Sprint("S", seed), consumers: map[string]object{},
-		held: map[string]map[uint64]string{}}
+		held: map[string]map[uint64]string{}, refiltered: map[string]bool{}}
 }
 
 func pick[T any](s *scenario, choices ...T) T { return choices[s.IntN(len(choices))] }
@@ -116,6 +120,7 @@ func (s *scenario) create(nc *nats.Conn) error {
 		s.maybe(from, 3, object{"filter_subject": s.stream + ".a"})
 		config := object{"name": s.follower, "num_replicas": s.replicas}
 		maps.Copy(config, pick(s, object{"mirror": from}, object{"sources": []object{from}}, object{"sources": []object{from}}))
+		s.followerConfig = config
 		configs = append(configs, config)
 	}
 	for _, config := range configs {
@@ -155,6 +160,7 @@ func (s *scenario) publish(nc *nats.Conn) {
 		m.Header.Set("Nats-Msg-Id", string(m.Data))
 	case s.oneIn(20) && s.follower == "":
 		m.Header.Set("Nats-Rollup", "sub")
+		s.purged = true
 	case s.oneIn(3) && s.config["allow_msg_ttl"] != nil && s.follower == "":
 		m.Header.Set("Nats-TTL", "10h")
 	}
@@ -196,6 +202,7 @@ func (s *scenario) sequence(more int) int {
 func (s *scenario) changeStream(nc *nats.Conn) {
 	switch n := s.IntN(5); {
 	case n == 0:
+		s.purged = true
 		s.try(nc, "STREAM.PURGE."+s.stream, pick(s, object{}, object{"keep": 3}, object{"filter": s.subject()}))
 	case n == 1:
 		s.config["max_msgs"] = 8 + s.IntN(20)
@@ -268,9 +275,7 @@ func (s *scenario) changeConsumer(nc *nats.Conn, name string) {
 		s.try(nc, "CONSUMER.RESET."+path, request)
 		clear(s.held[name])
 	case n == 3 && s.config["retention"] == "limits" && config["deliver_policy"] == nil:
-		config["filter_subject"] = s.subject()
-		delete(config, "filter_subjects")
-		s.putConsumer(nc, name, config)
+		s.refilter(nc, name, s.subject())
 	default:
 		config["description"] = "changed"
 		s.putConsumer(nc, name, config)

@@ -81,7 +81,8 @@ func startAs(c *harness.Cluster, seat harness.Seat, program string) {
 }
 
 func (r *trial) party(name string, c *harness.Cluster, announced string) *party {
-	return &party{name: name, Conn: connect(r.t, c.Servers[0], accounts[0]).Conn, announced: announced}
+	nc := connect(r.t, c.Servers[0], accounts[0]).Conn
+	return &party{name: name, Conn: nc, announced: announced}
 }
 
 // each runs a step of all scenarios at once.
@@ -120,6 +121,7 @@ func (r *trial) goOn(nc *nats.Conn, event string) {
 	r.each(func(s *scenario) error {
 		s.tell("%s", event)
 		s.change(nc, 5+s.IntN(15), s.published < 10 || s.oneIn(2))
+		s.edit(nc)
 		return s.awaitFollower(nc)
 	})
 }
@@ -144,12 +146,13 @@ func (r *trial) compare(parties ...*party) {
 		for _, s := range r.scenarios {
 			for name := range s.consumers {
 				all++
-				if p.excuses(s.stream, name) {
+				if p.excuses(s.stream, name) || s.blamesFilter(p, name, "") {
 					excused++
 				}
 			}
 		}
 		r.t.Logf("%s: %d seeds; %d of %d consumers have an announced loss", p.name, r.count, excused, all)
+		r.t.Logf("%s: %d lines with UNVERIFIED", p.name, strings.Count(p.announced, "UNVERIFIED"))
 		if excused > all/2+3 {
 			r.t.Errorf("too little is left to compare:\n%s", p.announced)
 		}
@@ -157,7 +160,7 @@ func (r *trial) compare(parties ...*party) {
 	r.each(func(s *scenario) error { return s.compare(parties) })
 }
 
-var announcement = regexp.MustCompile(`(?m)^(NOT COPIED:.*|note: .*/streams/.* is unknown.*)$`)
+var announcement = regexp.MustCompile(`(?m)^(NOT COPIED:.*|UNVERIFIED:.*|note: .*/streams/.* (is unknown|may drop).*)$`)
 
 func announcements(output string) string {
 	return strings.Join(announcement.FindAllString(output, -1), "\n") + "\n"
@@ -234,7 +237,7 @@ func (r *trial) finish(run *harness.Server) (announced string) {
 		return nil
 	})
 	out := finish(r.t, run, 0)
-	if strings.Contains(out, "NOT COPIED") == strings.Contains(out, "Both sides are equal") {
+	if announcement.MatchString(out) == strings.Contains(out, "Both sides are equal") {
 		r.t.Errorf("the verdict does not fit the losses:\n%s", out)
 	}
 	return announcements(out)
@@ -263,7 +266,9 @@ func (r *trial) byMigrate() {
 		restored := r.party("backup and restore", r.servers(harness.Reference, ""), announced)
 		restored.alone = true
 		for _, s := range r.scenarios {
-			copyByArchive(&client{r.t, forth.Conn}, &client{r.t, restored.Conn}, s.stream)
+			if !s.lowered {
+				copyByArchive(&client{r.t, forth.Conn}, &client{r.t, restored.Conn}, s.stream)
+			}
 		}
 		parties = append(parties, restored)
 	}

@@ -26,9 +26,14 @@ type party struct {
 // excuses reports whether a loss was announced for a stream, and for one of its consumers if that is not empty.
 func (p *party) excuses(stream, consumer string) bool {
 	if consumer != "" {
-		return strings.Contains(p.announced, fmt.Sprintf(" %s: consumer %q", stream, consumer))
+		return strings.Contains(p.announced, fmt.Sprintf("NOT COPIED: %s: consumer %q", stream, consumer))
 	}
-	return strings.Contains(p.announced, " "+stream+":") || strings.Contains(p.announced, "/"+stream+":")
+	return strings.Contains(p.announced, "NOT COPIED: "+stream+":") || strings.Contains(p.announced, "/"+stream+":")
+}
+
+// blamesFilter reports whether an announcement about a consumer begins with a text, and the scenario has really updated its filter.
+func (s *scenario) blamesFilter(p *party, consumer, text string) bool {
+	return s.refiltered[consumer] && strings.Contains(p.announced, fmt.Sprintf(" %s: consumer %q: %s", s.stream, consumer, text))
 }
 
 // settleTime is the wait for what a server does after its answer, such as removing or sourcing a message.
@@ -41,7 +46,8 @@ const linkTime = 2 * time.Minute
 func (s *scenario) compare(parties []*party) error {
 	// With fewer messages, the limits of the stream have other effects.
 	parties = slices.DeleteFunc(slices.Clone(parties), func(p *party) bool {
-		return strings.Contains(p.announced, " "+s.stream+": the retention")
+		kept := s.purged && strings.Contains(p.announced, s.stream+": nats-server may drop unacknowledged")
+		return strings.Contains(p.announced, " "+s.stream+": the retention") || kept || (p.alone && s.lowered)
 	})
 	names := slices.Sorted(maps.Keys(s.consumers))
 	if s.restarts && s.minor == 10 { // the import does not count the acknowledged messages that this version has kept
@@ -131,12 +137,16 @@ func (s *scenario) sameDeliveries(name string, parties []*party) error {
 		return err
 	}
 	for i, p := range parties {
-		// An announced loss may repeat messages, but never skips one.
+		// An announced loss may repeat messages. It skips none, except for pending ones that it names.
+		losesPending := s.blamesFilter(p, name, "unacknowledged messages that its filter no longer matches") ||
+			s.blamesFilter(p, name, "its unacknowledged messages are derived")
 		skips := slices.ContainsFunc(all[0], func(want string) bool {
-			message, _, _ := strings.Cut(want, "#")
-			return !slices.ContainsFunc(all[i], func(got string) bool { return strings.HasPrefix(got, message+"#") })
+			message, deliveries, _ := strings.Cut(want, "#")
+			delivered := slices.ContainsFunc(all[i], func(got string) bool { return strings.HasPrefix(got, message+"#") })
+			return !delivered && (deliveries == "1" || !losesPending)
 		})
-		if skips || (!slices.Equal(all[0], all[i]) && !p.excuses(s.stream, name)) {
+		excused := p.excuses(s.stream, name) || losesPending || s.blamesFilter(p, name, "the source counts fewer")
+		if skips || (!slices.Equal(all[0], all[i]) && !excused) {
 			return fmt.Errorf("%s: consumer %s delivers\n%q, want\n%q", p.name, name, all[i], all[0])
 		}
 	}
@@ -165,7 +175,11 @@ func (s *scenario) drain(nc *nats.Conn, name string) (got []string, err error) {
 		if seq > info.Delivered.Stream { // the consumer was set back, and nats-server would not answer
 			continue
 		}
-		if _, err := nc.Request(s.held[name][seq], []byte("-NAK"), settleTime); err != nil {
+		reply := s.held[name][seq]
+		if s.purged {
+			reply = aboveAckFloor(reply, &info)
+		}
+		if _, err := nc.Request(reply, []byte("-NAK"), settleTime); err != nil {
 			return nil, fmt.Errorf("NAK of %d: %w", seq, err)
 		}
 	}
@@ -213,6 +227,14 @@ func (s *scenario) drain(nc *nats.Conn, name string) (got []string, err error) {
 	return got, err
 }
 
+// aboveAckFloor gives a reply subject the next delivery number. A purge of a pending message can raise the ack floor of nats-server
+// above earlier deliveries. Their NAKs are then ignored, and these messages come again only after ack_wait.
+func aboveAckFloor(reply string, info *consumerInfo) string {
+	tokens := strings.Split(reply, ".")
+	tokens[len(tokens)-3] = fmt.Sprint(info.Delivered.Consumer + 1)
+	return strings.Join(tokens, ".")
+}
+
 type storedMessage struct {
 	Seq        uint64
 	Subject    string
@@ -252,7 +274,8 @@ func (s *scenario) sameStreams(when string, parties []*party) (err error) {
 			return fmt.Errorf("the original: %s %s: %w", stream, when, err)
 		}
 		for _, p := range parties[1:] {
-			if stream == s.follower && (p.alone || p.excuses(stream, "")) {
+			doubted := s.duplicated && strings.Contains(p.announced, "UNVERIFIED: "+stream+": the source")
+			if stream == s.follower && (p.alone || doubted || p.excuses(stream, "")) {
 				continue
 			}
 			if got, err := s.contentOf(p.Conn, stream); err != nil || got != want {

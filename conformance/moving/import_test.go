@@ -109,6 +109,7 @@ func TestAfterAKill(t *testing.T) {
 			// nats-server stores messages at once, but the positions of consumers a moment later.
 			maps.DeleteFunc(want, func(at, _ string) bool { return position.MatchString(at) })
 			delete(want, "APP/ORDERS/passing/created") // a restart of nats-server removes it from the file
+			s.peregrine(0, "store import --dry-run", "as after a crash")
 			s.move(want)
 		})
 	}

@@ -269,7 +269,8 @@ func TestMigrateKeepsAndReportsLaterChanges(t *testing.T) {
 	source.api("STREAM.DELETE.AGING", "")
 	const named = `{"stream_name":"EDITED","config":{"name":%q,"ack_policy":"explicit","inactive_threshold":3600000000000}}`
 	source.api("CONSUMER.CREATE.EDITED.first", fmt.Sprintf(named, "first"))
-	finish(t, startMigrate(t, from, to), 0, `only the source has the consumer "first"`, "only the target has AGING")
+	finish(t, startMigrate(t, from, to), 0, `only the source has the consumer "first"`, "only the target has AGING",
+		"UNVERIFIED: AGING", "check the lines with UNVERIFIED")
 	source.consumer("EDITED", "worker", "")
 	job := source.take("EDITED", "worker", 3)[0]
 	finish(t, startMigrate(t, from, to), 0)

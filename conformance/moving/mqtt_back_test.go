@@ -1,6 +1,11 @@
 package moving
 
 import (
+	"archive/zip"
+	"bytes"
+	"flag"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -148,4 +153,47 @@ func TestMQTTPublishesWithoutPubRelArriveOnce(t *testing.T) {
 	}
 	reader.receive("1 LOG/small last")
 	connect(t, ours, accounts[0]).await("LOG", count+2)
+}
+
+var recordUnreleased = flag.Bool("record-unreleased", false, "write the archive of TestSavedMQTTPublishWithoutPubRel")
+
+// The archive has an import with a retained QoS 2 message that awaits its PUBREL. Later releases must publish it, once.
+func TestSavedMQTTPublishWithoutPubRel(t *testing.T) {
+	t.Parallel()
+	const saved = "testdata/mqtt-unreleased.zip"
+	if *recordUnreleased {
+		writeUnreleased(t, saved)
+	}
+	archive, err := zip.OpenReader(saved)
+	must(t, err)
+	defer archive.Close()
+	s := newMQTTSite(t)
+	must(t, os.CopyFS(s.dir, archive))
+	ours := s.start(harness.Peregrine)
+	sender := dial(t, ours, "sender", true)
+	sender.release()
+	sender.publish(1, 0, "door", "last")
+	reader := dial(t, ours, "reader", true)
+	reader.receive("1 door open")
+	reader.receive("1 door last")
+	late := dial(t, ours, "late", false)
+	late.subscribe("door", 1)
+	late.receive("1 door open")
+}
+
+func writeUnreleased(t *testing.T, saved string) {
+	s := newMQTTSite(t)
+	old := s.start(harness.Reference)
+	reader := dial(t, old, "reader", false)
+	reader.subscribe("door", 1)
+	reader.leave()
+	dial(t, old, "sender", false).publish(2, 1, "door", "open")
+	old.Stop()
+	s.peregrine(0, "store import")
+	must(t, os.RemoveAll(filepath.Join(s.dir, "jetstream")))
+	var out bytes.Buffer
+	archive := zip.NewWriter(&out)
+	must(t, archive.AddFS(os.DirFS(s.dir)))
+	must(t, archive.Close())
+	must(t, os.WriteFile(saved, out.Bytes(), 0o644))
 }

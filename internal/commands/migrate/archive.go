@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -49,7 +50,7 @@ func (m *migration) detectNATSCluster(ctx context.Context) {
 	if _, err := s.send(apiPrefix+"UNKNOWN", nil, 2*time.Second); !errors.Is(err, context.DeadlineExceeded) {
 		return
 	}
-	name := "peregrine_migrate_" + nuid.Next()
+	name := probePrefix + nuid.Next()
 	u, err := openUpload(s, name, fmt.Appendf(nil, `{"name":%q,"storage":"file","max_bytes":1024}`, name))
 	if err == nil {
 		u.abandon()
@@ -71,9 +72,16 @@ func (s *side) sendChunk(subject string, chunk []byte) (answer []byte, err error
 
 // openFeed begins the restore. For nats-server, it returns an upload that drops its records.
 func (c *streamCopy) openFeed(config json.RawMessage) (*upload, error) {
+	c.detecting.Lock() // nats-server logs a warning for each feed, so the first one goes alone
+	if c.takesFeeds.Load() {
+		c.detecting.Unlock()
+	} else {
+		defer c.detecting.Unlock()
+	}
 	if !c.toNATS.Load() {
 		u, err := openUpload(c.to, c.name, config)
 		if !errors.Is(err, errNoFeeds) {
+			c.takesFeeds.Store(true)
 			return u, err
 		}
 		c.toNATS.Store(true)
@@ -99,6 +107,7 @@ func (p *consumerPlan) adaptToNATS() error {
 	p.state = natsstate.Export(whole, max(p.source.State.LastSeq, p.info.Delivered.Stream))
 	p.state.Whole = nil
 	if !natsstate.Fits(whole) {
+		p.rewound[p.info.Name] = true
 		p.lose("nats-server cannot hold this state, so all messages after %d are delivered again", p.state.Delivered.Stream)
 	}
 	if !natsstate.RaiseFloor(p.state, config, p.source.State.FirstSeq) {
@@ -124,6 +133,9 @@ func (p *consumerPlan) adaptToNATS() error {
 // sendArchive restores the stream on nats-server.
 func (p *plan) sendArchive() error {
 	lifted := p.exceededLimits()
+	if p.delaysRetention() {
+		lifted = append(lifted, "retention")
+	}
 	config, err := p.configText(lifted...)
 	if err != nil {
 		return err
@@ -150,6 +162,19 @@ func (p *plan) sendArchive() error {
 		return err
 	}
 	return p.to.ask("STREAM.UPDATE."+p.name, config, nil)
+}
+
+// delaysRetention reports whether the stream keeps all messages until its consumers and replicas are complete. nats-server starts
+// them one by one, and can meanwhile remove messages that one of them needs.
+func (p *plan) delaysRetention() bool {
+	return p.source.Config.Retention == api.RetentionInterest && !p.source.Config.Sealed && p.held.Len() > 0
+}
+
+func isCurrent(cluster *api.ClusterInfo) bool {
+	if cluster == nil {
+		return true
+	}
+	return !isLeaderless(cluster) && !slices.ContainsFunc(cluster.Replicas, func(peer *api.PeerInfo) bool { return !peer.Current })
 }
 
 // exceededLimits returns the limits that were lowered below what the stream has. nats-server accepts them only after the restore.
@@ -248,9 +273,14 @@ func (p *plan) awaitConsumers() error {
 			return err
 		}
 		for _, c := range p.consumers {
-			if c.Config.Durable != "" && target.consumer(c.Config.Name) == nil {
+			lasting := c.Config.Durable != "" || c.Config.InactiveThreshold > endTime
+			if lasting && target.consumer(c.Config.Name) == nil {
 				return fmt.Errorf("the target: %w: it lacks the consumer %q", errUnsteady, c.Config.Name)
 			}
+		}
+		starting := slices.ContainsFunc(target.consumers, func(c *api.ConsumerInfo) bool { return !isCurrent(c.Cluster) })
+		if p.delaysRetention() && (starting || !isCurrent(target.Cluster)) {
+			return fmt.Errorf("the target: %w: not all replicas are current", errUnsteady)
 		}
 		return nil
 	})

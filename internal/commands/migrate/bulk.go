@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -14,9 +15,9 @@ import (
 
 // A snapshot delivers messages many times as fast as single requests do, but it always begins at the first message.
 const (
-	bulkMessagesMin = 4096 // a backlog below both minimums is read with requests
-	bulkBytesMin    = 4 << 20
-	bulkShareMin    = 8 // so is a backlog of less than one part in so many of the stream
+	messageCost  = 1 << 10 // the work to read a message is that of so many further bytes
+	bulkCostMin  = 4 << 20 // a smaller backlog is read with requests
+	bulkShareMin = 8       // so is a backlog of less than one part in so many of the stream
 	// snapshotsMax limits the open snapshots of an account. Before 2.15, each one has up to 8 MiB under way.
 	snapshotsMax   = 2
 	snapshotWindow = 1 << 20 // bytes
@@ -45,7 +46,11 @@ func (c *streamCopy) readExactly(next, last uint64, visit func(*api.StoredMsg) e
 			break
 		}
 	}
-	return c.from.read(c.name, next, last, func(m *api.StoredMsg) error {
+	window := uint64(1)
+	if c.lastSize > 0 && c.source.State.NumDeleted == 0 { // a short backlog takes one round trip
+		window = min(windowPerHit*windowPerHit, windowBytes/max(c.lastSize, c.source.averageSize())+1)
+	}
+	return c.from.readWindows(c.name, next, last, window, func(m *api.StoredMsg) error {
 		if m.Sequence < next {
 			return nil
 		}
@@ -84,8 +89,10 @@ func (c *streamCopy) wantsSnapshot(next uint64) bool {
 		return false
 	}
 	backlog := min(state.LastSeq-next+1, state.Msgs)
-	large := backlog >= bulkMessagesMin || backlog*(state.Bytes/state.Msgs) >= bulkBytesMin
-	return large && backlog >= state.Msgs/bulkShareMin
+	// New messages can be much smaller than the average, so the backlog is what the copied ones leave.
+	copiedBytes := min((state.Msgs-backlog)*cmp.Or(c.copiedAverage, c.source.averageSize()), state.Bytes)
+	cost := backlog*messageCost + state.Bytes - copiedBytes
+	return cost >= max(bulkCostMin, (state.Msgs*messageCost+state.Bytes)/bulkShareMin)
 }
 
 // snapshotsMessages reports whether the server has the snapshot format of nats-server 2.15.

@@ -13,8 +13,8 @@ import (
 
 // findings are the result of a comparison. Remarks are differences that lose nothing.
 type findings struct {
-	differences, remarks []string
-	dropped              int // messages that only the source has, and no consumer needs
+	differences, remarks, doubts []string
+	dropped                      int // messages that only the source has, and no consumer needs
 }
 
 // same adds a line to a list unless both sides have the same value.
@@ -31,7 +31,10 @@ func (c *streamCopy) compareInfo(source, target *stream) (f findings) {
 	}
 	f.differences = append(f.differences, c.configDifferences(source, target)...)
 	a, b := &source.State, &target.State
-	same(&f.differences, "last sequence", a.LastSeq, b.LastSeq)
+	// A mirror that starts passes over the removed messages at the end of its origin. A running one waits for the next message.
+	if passed := source.Config.Mirror != nil && b.LastSeq > a.LastSeq && b.Msgs == a.Msgs && b.Bytes == a.Bytes; !passed {
+		same(&f.differences, "last sequence", a.LastSeq, b.LastSeq)
+	}
 	counts := &f.differences
 	// Messages expire by the clock of each side. compareMessages looks at the missing ones.
 	surplus := b.Msgs > a.Msgs && !source.Config.AllowMsgTTL && !target.isExpiring()
@@ -53,6 +56,9 @@ func (c *streamCopy) compareInfo(source, target *stream) (f findings) {
 	}
 	for _, consumer := range source.consumers {
 		c.compareConsumer(&f, consumer, target.consumer(consumer.Name))
+	}
+	if b.Msgs > a.Msgs || c.diverges() { // that explains further waiting messages
+		f.doubts = nil
 	}
 	for _, consumer := range target.consumers {
 		if source.consumer(consumer.Name) == nil && (consumer.Config.Durable != "" || !c.copied) && !servesStream(consumer.Config) {
@@ -92,6 +98,9 @@ func (c *streamCopy) compareConsumer(f *findings, source, target *api.ConsumerIn
 	if target.NumAckPending > source.NumAckPending {
 		same(&f.differences, title+", unacknowledged messages", source.NumAckPending, target.NumAckPending)
 		return
+	}
+	if target.NumPending > source.NumPending && countsMatches(source.Config) && (c.planned == nil || !c.planned.rewound[source.Name]) {
+		f.doubts = append(f.doubts, passedOver(source.Name))
 	}
 	// The counts of nats-server can be wrong. A consumer that goes on at its ack floor has more to deliver.
 	same(&f.remarks, title+", unacknowledged and new messages", uint64(source.NumAckPending)+source.NumPending,
@@ -157,6 +166,10 @@ func (c *streamCopy) compare() (r Result, err error) {
 	if f.dropped > 0 {
 		r.Losses = append(r.Losses, fmt.Sprintf("the retention of the target has removed %d messages that no consumer needs", f.dropped))
 	}
+	if c.planned != nil {
+		f.doubts = append(f.doubts, c.planned.doubts...)
+	}
+	r.Doubts = slices.Compact(slices.Sorted(slices.Values(f.doubts)))
 	r.Differences = f.differences
 	return r, err
 }

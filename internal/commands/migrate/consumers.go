@@ -31,6 +31,7 @@ type consumerPlan struct {
 	counted       int  // messages of info.NumRedelivered that are identified
 	uncounted     bool // some pending messages may be among the others
 	outsideFilter bool // see underEarlierFilter
+	assumesFilter bool // see doubtPending
 }
 
 func (p *consumerPlan) lose(format string, args ...any) {
@@ -42,6 +43,7 @@ func (p *plan) addConsumers() error {
 	snapshot := sync.OnceValue(p.snapshotStates)
 	var all []*consumerPlan
 	p.omitted = map[string]bool{}
+	p.rewound = map[string]bool{}
 	for _, info := range p.source.consumers {
 		c := &consumerPlan{plan: p, info: info, answers: p.acks.of(p.name, info.Name)}
 		if refusal := natsstate.Rules().CheckConsumer(p.targetConfig(p.source), p.consumerConfig(info, nil), false); refusal != nil {
@@ -49,7 +51,21 @@ func (p *plan) addConsumers() error {
 			p.omitted[info.Name] = true
 			continue
 		}
+		c.trackFilter()
 		if err := c.findState(snapshot); err != nil {
+			return err
+		}
+		for seq, m := range c.state.Pending {
+			if seq <= c.state.AckFloor.Stream && p.held.Contains(seq) && m.Timestamp != natsstate.SpentTime && !p.busy {
+				p.doubt("%s", natsstate.BelowFloor(info.Name))
+				break
+			}
+		}
+		if c.assumesFilter {
+			p.doubt("consumer %q: its unacknowledged messages are derived from its filter, and are wrong if they were delivered under an "+
+				"earlier filter", info.Name)
+		}
+		if err := c.doubtPosition(); err != nil {
 			return err
 		}
 		all = append(all, c)

@@ -47,8 +47,12 @@ type streamCopy struct {
 	largest         int  // bytes of a message; see measureForNATS
 	firstTTL        time.Time
 
+	copiedAverage uint64 // the average size of the source's messages when they were last copied
+
 	searches     map[string]*search // by filter
 	replacements replacements
+
+	firstInfos map[string]*api.ConsumerInfo // see trackFilter
 
 	sourced  *natsstate.Sources
 	planned  *plan  // nil until the consumers were looked at
@@ -180,6 +184,9 @@ func (c *streamCopy) begin() error {
 	return err
 }
 
+// recordOverhead is about what the size of a stream counts for a message beside its contents.
+const recordOverhead = 30
+
 func (c *streamCopy) copyNew() error {
 	state := &c.source.State
 	err := c.readNew(func(m *api.StoredMsg) error {
@@ -191,10 +198,11 @@ func (c *streamCopy) copyNew() error {
 		c.sourced.Add(m.Sequence, m.Header)
 		c.lastSize = uint64(len(m.Subject) + len(m.Header) + len(m.Data))
 		c.unswept += c.lastSize
-		c.count(c.name, int64(state.Bytes/max(state.Msgs, 1)))
+		c.count(c.name, int64(c.lastSize)+recordOverhead)
 		return c.upload.add(func(records []byte) []byte { return feed.AppendMessage(records, m) })
 	})
 	c.next = state.LastSeq + 1
+	c.copiedAverage = c.source.averageSize()
 	if err != nil {
 		return err
 	}

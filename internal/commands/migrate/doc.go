@@ -6,6 +6,8 @@
 //	source    the server or cluster that has the streams; it may be nats-server or Peregrine
 //	target    the Peregrine that gets them
 //	round     one look at all streams of the source, after which the copies are brought up to date
+//	loss      state that the copy is known to lack; it needs Options.AcceptLoss
+//	doubt     state that may differ (doubts.go)
 //	pause     no stream and no consumer of the source has changed for Options.Quiet
 //
 // # Steps

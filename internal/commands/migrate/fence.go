@@ -221,3 +221,20 @@ func (f *fence) checkAccounts(moving map[string]bool) error {
 	}
 	return err
 }
+
+// findLeafNodes reports whether the account has a leaf connection on the source. The user of a plain copy may lack the permission to ask.
+func (m *migration) findLeafNodes() bool {
+	s, err := connect(m.from.alive, "source", m.From)
+	if err != nil {
+		return false
+	}
+	defer s.Close()
+	f := &fence{side: s, servers: map[string]bool{s.ConnectedServerName(): true}}
+	answers, _ := f.gather(accountConnections, connectionsRequest, discoveryTime)
+	for _, a := range answers {
+		if slices.ContainsFunc(a.Data.Connections, func(c connection) bool { return c.Kind == "Leafnode" }) {
+			return true
+		}
+	}
+	return false
+}

@@ -29,10 +29,14 @@ func (m *migration) canLookUp(st *stream) bool {
 // lookUpIDs adds the stored ids whose PubAcks the watch has not seen.
 func (m *migration) lookUpIDs() error {
 	w := m.publishes
-	var mu sync.Mutex // guards w.ids
+	var mu sync.Mutex // guards w.ids and w.unknown
+	w.unknown = map[string][]string{}
 	return inParallel(w.unprovenIDs(), windowMax, func(p publishedID) error {
 		c := m.copies[p.stream]
 		if c == nil || !m.canLookUp(c.source) {
+			mu.Lock()
+			defer mu.Unlock()
+			w.unknown[p.stream] = append(w.unknown[p.stream], fmt.Sprintf("%.80q", p.id))
 			return nil
 		}
 		var seq uint64

@@ -65,10 +65,11 @@ type Result struct {
 	State       api.StreamState
 	Consumers   int
 	Copied      bool   // false: the target had an equal stream already
-	Skipped     bool   // the target does not get the stream, and Losses has the reason
+	Skipped     bool   // the stream is not copied, and Losses or Doubts has the reason
 	Compared    uint64 // messages that were read from both sides
 	Differences []string
 	Losses      []string // state that was not copied, with Options.AcceptLoss
+	Doubts      []string // state that may differ
 }
 
 // mode tells what ends the copy.
@@ -86,6 +87,8 @@ type migration struct {
 	from, to      *side
 	stop          context.CancelCauseFunc // ends the requests to both sides
 	checkDistinct func() error            // calls probe once
+	hasLeafNodes  func() bool             // calls findLeafNodes once
+	others        []Result                // the streams that only the target has
 	copies        map[string]*streamCopy
 	replaced      []string // the streams of the target that a cutover deletes after its checks
 	mode          mode
@@ -93,6 +96,8 @@ type migration struct {
 	acks          *ackWatch     // may be nil
 	publishes     *publishWatch // may be nil
 	toNATS        atomic.Bool   // the target has turned out to be nats-server
+	takesFeeds    atomic.Bool   // or to be Peregrine
+	detecting     sync.Mutex    // see openFeed
 	pause         pause
 	mqtt          mqttState
 	snapshots     chan struct{} // has an element for each open snapshot of messages
@@ -124,6 +129,7 @@ func Run(ctx context.Context, accounts []Options) ([]Result, error) {
 func openMigration(ctx context.Context, o Options) (_ *migration, err error) {
 	m := &migration{Options: o, copies: map[string]*streamCopy{}, noted: map[string]bool{}, snapshots: make(chan struct{}, snapshotsMax)}
 	m.checkDistinct = sync.OnceValue(m.probe)
+	m.hasLeafNodes = sync.OnceValue(m.findLeafNodes)
 	ctx, m.stop = context.WithCancelCause(ctx)
 	defer func() {
 		if err != nil {
@@ -344,8 +350,12 @@ func (m *migration) compareAll() (results []Result, err error) {
 		return nil
 	})
 	if err != nil || m.mode != awaitingPause {
-		return results, err
+		return append(results, m.others...), err
 	}
+	if err := m.noteOtherStreams(); err != nil {
+		return nil, err
+	}
+	results = append(results, m.others...)
 	streams, err := m.from.streams(m.wanted)
 	for name := range streams {
 		if m.copies[name] == nil {

@@ -53,7 +53,7 @@ func (p *consumerPlan) derive() (bool, error) {
 	}
 	p.uncounted = len(open) > counted
 	p.counted = counted
-	return true, nil
+	return true, p.doubtPending(first, &done, open)
 }
 
 // underEarlierFilter handles a consumer that counts more pending messages than its filter matches, as after an update of the filter.
@@ -86,6 +86,7 @@ func (p *consumerPlan) deriveForCutover() (bool, error) {
 		clear(p.state.Redelivered)
 		p.counted = 0
 		p.uncounted = false
+		p.assumesFilter = false
 		return false, err
 	}
 	for _, c := range earlier.consumers {
@@ -164,6 +165,7 @@ func (p *consumerPlan) rewind() error {
 	at := backup.Position{Consumer: p.info.Delivered.Consumer, Stream: min(first-1, p.info.Delivered.Stream)}
 	p.state.Delivered = at
 	p.state.AckFloor = at
+	p.rewound[p.info.Name] = true
 	p.lose("the source does not name the %d unacknowledged messages, so all messages after %d are delivered again, "+
 		"without their delays and delivery counts", p.info.NumAckPending, at.Stream)
 	if p.outsideFilter {

@@ -25,6 +25,8 @@ type plan struct {
 	consumers []*feed.Consumer
 	end       feed.End
 	losses    []string
+	doubts    []string
+	rewound   map[string]bool // the consumers that continue at their ack floors
 	omitted   map[string]bool // the consumers that the target would refuse
 
 	// These change what nats-server gets.
@@ -52,7 +54,9 @@ func (c *streamCopy) newPlan(all map[string]*stream, busy bool) (*plan, error) {
 	}
 	if c.toNATS.Load() {
 		p.checkSettings("", c.source.Config.Metadata)
+		p.checkRestore()
 	}
+	p.doubtRetries()
 	return p, p.addSources(all)
 }
 
@@ -116,12 +120,14 @@ func (m *migration) losses() ([]string, error) {
 		return nil, err
 	}
 	if m.toNATS.Load() {
-		m.note("nats-server gives each stream a new identity. Streams that source them and do not move, such as those of leaf nodes, " +
-			"will copy their messages again")
+		m.hasLeafNodes() // while they are still connected
+		m.note("nats-server gives each stream a new identity. Streams that source them and do not move will copy their messages again. " +
+			"Its warning about a failed restore of 17 B is harmless")
 	}
 	if err := m.listAllConsumers(); err != nil {
 		return nil, err
 	}
+	defer m.noteDoubts()
 	return m.planAll(true)
 }
 
@@ -136,6 +142,7 @@ func (m *migration) warnOfLosses() error {
 
 // refuse returns ErrLoss if the final plans have losses that the operator has not accepted.
 func (m *migration) refuse(losses []string) error {
+	m.noteDoubts()
 	if len(losses) == 0 || m.AcceptLoss {
 		return nil
 	}

@@ -23,6 +23,7 @@ type publishWatch struct {
 	*side
 	created map[string]time.Time // of the watched streams
 	ids     map[string][]feed.ID // the result, by stream
+	unknown map[string][]string  // the quoted ids that cannot be looked up, by stream
 	// permitted ends if the user may not publish, because lookUp would wait in vain.
 	permitted context.Context
 	deny      context.CancelFunc
@@ -59,10 +60,6 @@ func (m *migration) watchPublishes() (err error) {
 			w.created[name] = s.Created
 			for _, subject := range s.Config.Subjects {
 				subjects[subject] = name
-			}
-			if !m.canLookUp(s) && !s.Config.NoAck {
-				m.note("before nats-server 2.12, the retry of a job that is finished at the cut may be stored again in a replicated stream, " +
-					"if its publisher was idle or uses a new inbox for each request")
 			}
 		}
 		for _, c := range s.consumers {

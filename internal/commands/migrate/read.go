@@ -27,7 +27,12 @@ const (
 
 // read calls visit for the messages from first to last, in order.
 func (s *side) read(stream string, first, last uint64, visit func(*api.StoredMsg) error) error {
-	for size := uint64(1); first <= last; {
+	return s.readWindows(stream, first, last, 1, visit)
+}
+
+// readWindows is read with the size of the first window.
+func (s *side) readWindows(stream string, first, last, size uint64, visit func(*api.StoredMsg) error) error {
+	for first <= last {
 		var msgs []*api.StoredMsg
 		err := s.retry(func() (err error) {
 			requests := make([]api.MsgGetRequest, min(size, last-first+1))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/nats-io/nuid"
 
@@ -34,7 +35,7 @@ func (c *streamCopy) review() error {
 	}
 	found := c.compareInfo(c.source, target)
 	if !c.copied { // this run does not know what an earlier one has copied, or what has happened since
-		found.differences = slices.Concat(found.differences, found.remarks, c.source.hiddenState())
+		found.differences = slices.Concat(found.differences, found.remarks, found.doubts, c.source.hiddenState())
 	}
 	if len(found.differences) == 0 {
 		return nil
@@ -124,9 +125,14 @@ func (c *streamCopy) findEdit(target *stream) string {
 func (m *migration) noteOtherStreams() error {
 	all, err := list[api.StreamInfo](m.to, "STREAM.LIST", func(string) bool { return false }) // an offline stream is no obstacle
 	var others []string
+	m.others = nil
 	for _, d := range all {
-		if name := d.info.Config.Name; m.wanted(name) && m.copies[name] == nil && !slices.Contains(natssessions.Converted, name) {
+		name := d.info.Config.Name
+		own := slices.Contains(natssessions.Converted, name) || strings.HasPrefix(name, probePrefix)
+		if m.wanted(name) && m.copies[name] == nil && !own {
 			others = append(others, name)
+			m.others = append(m.others, Result{Name: m.qualify(name), State: d.info.State, Consumers: d.info.State.Consumers, Skipped: true,
+				Doubts: []string{"only the target has this stream; delete it if it is an earlier copy"}})
 		}
 	}
 	if len(others) > 0 {
@@ -135,10 +141,13 @@ func (m *migration) noteOtherStreams() error {
 	return err
 }
 
+// probePrefix begins the names of the streams that exist only for a moment.
+const probePrefix = "peregrine_migrate_"
+
 // probe fails if both sides are one JetStream, which their addresses do not tell. It creates a stream on the target, and
 // looks for it on the source.
 func (m *migration) probe() error {
-	name := "peregrine_migrate_" + nuid.Next()
+	name := probePrefix + nuid.Next()
 	config := map[string]any{"name": name, "storage": "file", "max_bytes": 1024}
 	if err := m.to.ask("STREAM.CREATE."+name, config, nil); err != nil {
 		return m.probeWithoutRoom(name, err)

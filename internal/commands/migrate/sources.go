@@ -33,6 +33,12 @@ func (p *plan) addSources(all map[string]*stream) error {
 				position = from.State.LastSeq
 			}
 		}
+		if from := all[config.Name]; known && from != nil && config.External == nil && config.Consumer == nil {
+			var err error
+			if position, err = p.passDuplicates(from, config, position); err != nil {
+				return err
+			}
+		}
 		p.end.Sources[index] = position
 		p.end.Origins[index] = feed.Origin{Unstarted: known && position == 0}
 		switch {
@@ -96,12 +102,11 @@ func (p *plan) placeOnNATS(config *api.StreamSource, copies natsstate.Copies, po
 		})
 		return true
 	})
-	_, certain := p.sourced.Of(config, p.source.State.LastSeq)
 	switch {
 	case newest == 0 && position > 0:
 		p.starts[origin.IndexName(config)] = position + 1
 		p.note("%s: the source %q gets its position as opt_start_seq", p.name, config.Name)
-	case newest > 0 && (newest != copies.Newest || (!certain && copies.Position < position)):
+	case newest > 0 && (newest != copies.Newest || copies.Position < position):
 		p.positions[newest] = position
 		p.note("%s: the newest remaining copy from the source %q gets the source's position in its header", p.name, config.Name)
 	}

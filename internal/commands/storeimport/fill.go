@@ -45,8 +45,17 @@ func (c *conversion) read(ctx context.Context, p *plan, verb string, visit func(
 	}, c.progress(ctx, verb, p))
 	if err == nil {
 		c.checkSources(p, sources)
+		c.checkIndex(p)
 	}
 	return err
+}
+
+// checkIndex names a stream whose files may lack removals. Only the index records those by limits and expiry.
+func (c *conversion) checkIndex(p *plan) {
+	if p.Indexed < p.Last && p.Msgs > 0 {
+		c.note(p.Dir, "the index lacks the changes after message %d, as after a crash. Messages that were replaced or purged since "+
+			"can come back, as in a restart of nats-server", p.Indexed)
+	}
 }
 
 // checkSources names the sources without a position. That is no loss by the import: the folder does not have the position.

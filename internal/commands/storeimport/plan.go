@@ -200,6 +200,9 @@ func (c *conversion) planConsumer(p *plan, from *natsstore.Consumer) {
 	}
 	plan := &consumerPlan{config: config, entry: consumerEntry{Created: from.Created, Config: text}, unplaced: from.State == nil}
 	if s := from.State; s != nil {
+		if slices.ContainsFunc(s.Pending, func(m store.PendingMessage) bool { return m.Stream <= s.AckFloor.Stream }) {
+			c.note(p.Dir, "%s", natsstate.BelowFloor(from.Name))
+		}
 		stored := store.ConsumerChange{Delivered: s.Delivered, AckFloor: s.AckFloor, Pending: s.Pending}
 		plan.state = natsstate.AddRedeliveries(stored, s.Redelivered, natsstate.HoldsSpent(p.config, config))
 	}

@@ -3,6 +3,7 @@ package natsstate
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"math"
 	"reflect"
 	"slices"
@@ -160,4 +161,10 @@ func RemoveFinished(msgs *store.Messages, config *api.ConsumerConfig, state *sto
 		}
 		next = seq + 1
 	}
+}
+
+// BelowFloor describes a consumer with pending messages at or below its ack floor, which a purge can cause on nats-server.
+func BelowFloor(consumer string) string {
+	return fmt.Sprintf("nats-server may drop unacknowledged messages of the consumer %q, whose ack floor has passed them. The copy keeps them",
+		consumer)
 }
