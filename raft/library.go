@@ -68,6 +68,9 @@ func (r *Replica) do(call func(*etcd.RawNode)) bool {
 		return false
 	}
 	ready, err := r.guarded(call)
+	if err == nil {
+		err = r.assertReady(&ready)
+	}
 	if err != nil {
 		r.stop(err)
 		return false

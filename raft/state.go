@@ -24,7 +24,7 @@ const (
 
 var runTransitions = invariant.Transitions[runState]{
 	running: {
-		stopping, // lost state, divergence, a failure of the library, or Close
+		stopping, // lost state, divergence, a failure of the library, a failed assertion, or Close
 	},
 	stopping: {
 		stopped, // a step calls Machine.Stopped, or Close cancels that call

@@ -134,10 +134,10 @@ func (c *Consumer) settleTo(seq store.Seq) {
 		return
 	}
 	if c.pending == 0 && c.state.Delivered().Stream <= seq {
-		c.state.Stand(c.state.Delivered(), c.state.Delivered())
+		c.setPositions(c.state.Delivered(), c.state.Delivered())
 		return
 	}
-	c.state.Stand(c.state.Delivered(), store.Position{Delivery: delivery, Stream: seq})
+	c.setPositions(c.state.Delivered(), store.Position{Delivery: delivery, Stream: seq})
 }
 
 // settle settles one message and moves the ack floor if possible.
@@ -201,7 +201,7 @@ func (c *Consumer) moveFloor(p store.PendingMessage) {
 	default:
 		return
 	}
-	c.state.Stand(delivered, floor)
+	c.setPositions(delivered, floor)
 }
 
 // lowest returns the first pending message.

@@ -65,6 +65,7 @@ type Consumer struct {
 	retrying    bool // a message was unavailable since the last Tick
 	halfResumed bool // skip or keys lack messages for that reason
 	floorBehind bool // see raiseFloor
+	asserting   bool // see assertions.go
 }
 
 // pendingIndex has the pending messages in several orders.
@@ -335,7 +336,7 @@ func (c *Consumer) Purged(now int64) {
 		c.next = max(c.next, before+1)
 	}
 	if c.reorders() {
-		c.state.Stand(delivered, floor)
+		c.setPositions(delivered, floor)
 		c.floorBehind = true
 		return
 	}
@@ -346,7 +347,7 @@ func (c *Consumer) Purged(now int64) {
 	} else {
 		floor = delivered
 	}
-	c.state.Stand(delivered, floor)
+	c.setPositions(delivered, floor)
 }
 
 // Passed reports that a purge has removed all matching messages below a sequence. The
@@ -356,12 +357,13 @@ func (c *Consumer) Passed(below store.Seq, _ int64) {
 		return
 	}
 	delivered, floor := c.state.Delivered(), c.state.AckFloor()
-	c.next, delivered.Stream = below, below-1
+	c.next = below
+	delivered.Stream = max(delivered.Stream, below-1)
 	if c.pending == 0 {
 		floor = delivered
 	}
 	c.uncount()
-	c.state.Stand(delivered, floor)
+	c.setPositions(delivered, floor)
 }
 
 // uncount forgets what the consumer knows of the messages that it has not delivered.

@@ -46,6 +46,8 @@
 //	I9 An acknowledgement affects only the message whose delivery it answers.
 //	I10 A delivery that reaches no subscriber costs no attempt, settles nothing, and is repeated before later messages.
 //
+// Every build asserts I1, and that the ack floor passes no pending or undelivered message, see assertions.go.
+//
 // # Sources
 //
 // Behaviour: nats-server 2.15.3. One difference: if a message that has reached MaxDeliver still holds interest, it keeps

@@ -58,11 +58,12 @@ func (c *Consumer) raiseFloor() {
 	} else {
 		floor.Delivery = delivered.Delivery
 	}
-	c.state.Stand(delivered, floor)
+	c.setPositions(delivered, floor)
 }
 
 // arrange builds the state of keys and letters from the stored state, after a start or a change.
 func (c *Consumer) arrange(now int64) {
+	c.asserting = false
 	if (len(c.cfg.Keys) > 0 || c.keys.reading()) && c.skip.len() > 0 && c.state.Attribute(string(attrBacklog)) == nil {
 		c.replaceBacklog(c.collectBacklog())
 	}
@@ -75,4 +76,5 @@ func (c *Consumer) arrange(now int64) {
 	}
 	c.floorBehind = c.reorders()
 	c.raiseFloor()
+	c.asserting = c.consistent()
 }

@@ -348,7 +348,7 @@ func (c *Consumer) moveTo(at store.Position) {
 	if c.cfg.Ack == AckNone && c.pending == 0 {
 		floor = at
 	}
-	c.state.Stand(at, floor)
+	c.setPositions(at, floor)
 }
 
 // following returns the next message that was not examined yet.

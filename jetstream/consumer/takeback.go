@@ -215,7 +215,7 @@ func (c *Consumer) standBelowPending() {
 	if low, ok := c.lowest(); ok {
 		floor = store.Position{Delivery: max(low.Delivery, 1) - 1, Stream: low.Stream - 1}
 	}
-	c.state.Stand(c.state.Delivered(), floor)
+	c.setPositions(c.state.Delivered(), floor)
 }
 
 // attempt identifies one delivery to a reader.

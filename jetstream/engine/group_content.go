@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"peregrine/internal/base/invariant"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )
@@ -317,7 +318,7 @@ func (c *groupContent) replay(from store.Origin, records []byte) (last uint8, er
 				c.erasures++
 			}
 			err = c.messages.ReplayFrom(from, kind, data)
-			c.misread = err != nil && !errors.Is(err, ErrVersion)
+			c.misread = err != nil && !errors.Is(err, ErrVersion) && !errors.Is(err, invariant.ErrFailed)
 		}
 		if err != nil && !f.bad {
 			err = c.tolerate(err)

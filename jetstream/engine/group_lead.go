@@ -231,3 +231,12 @@ func (g *Group) follow() {
 		g.become(roleAhead)
 	}
 }
+
+// AssertionFailed stops the replica at once, so that it proposes none of its captured changes. The error is not
+// raft.ErrLostState, so the files stay.
+func (c *groupContent) AssertionFailed(err error) {
+	if c.live {
+		c.group.Stop(err)
+		c.group.host.ring()
+	}
+}

@@ -94,7 +94,9 @@ func (s *Shard) start(a *asset) {
 		j = a.store.job()
 	}
 	if j == nil {
-		if going && (g == nil || g.live()) { // else the group reloads
+		if a.store.stopped() != nil && g == nil {
+			s.spillStopped(a)
+		} else if going && (g == nil || g.live()) { // else the group reloads
 			s.wait(a)
 		}
 		return

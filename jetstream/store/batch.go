@@ -15,6 +15,9 @@ type batch struct{ first, last Seq }
 // are skipped. After a crash the stream has all of these messages or none. Limits apply when the
 // last sequence is used, and refuse none; see Admit. Errors: ErrSequence, ErrStopped.
 func (s *Messages) Together(n int) error {
+	if err := s.assertSequences(); err != nil {
+		return err
+	}
 	b := batch{s.last + 1, s.last + Seq(n)}
 	switch {
 	case s.stopped != nil:

@@ -82,7 +82,7 @@
 //	   checkpoint behind the reference is durable. Replay uses it without reading it.
 //	I8 Messages that are stored together are all there after a replay, or none.
 //
-// Builds tagged invariants assert them, see invariants.go.
+// Builds tagged invariants assert them, see invariants.go. Every build asserts the counts of I4, see assertions.go.
 //
 // # Format
 //

@@ -27,7 +27,7 @@ func TestInvariantsAreAsserted(t *testing.T) {
 		{1, func(s *Messages) { s.options.Limits.MaxMsgs = 1; s.checkLimits() }},
 		{2, func(s *Messages) { s.options.Log = (*stuckLog)(nil); s.checkpoints.stateJob(early) }},
 		{3, func(s *Messages) { s.blocks[len(s.blocks)-1].size = 0; add(s); checkpoint(s) }},
-		{4, func(s *Messages) { s.deleted.Add(5, 5); add(s) }},
+		{4, func(s *Messages) { s.deleted.Add(5, 5); s.checkChange(nil) }},
 		{4, func(s *Messages) { s.blocks[0].ix.subject[2] |= slotAbsent; checkpoint(s) }},
 		{5, func(s *Messages) { s.subjects.FindString("s.1").last = 2; checkpoint(s) }},
 		{6, func(s *Messages) { s.blockFiles.addGarbage(garbage{file: s.blocks[0].key()}); checkpoint(s) }},

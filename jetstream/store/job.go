@@ -38,6 +38,9 @@ func (s *Messages) Work() *Job {
 	if s.disk == nil || s.busy != nil || s.stopped != nil || s.full {
 		return nil
 	}
+	if s.assertSequences() != nil {
+		return nil
+	}
 	var j *Job
 	switch {
 	case s.checkpoints.due():

@@ -124,6 +124,7 @@ func (s *Messages) stop(err error) error {
 	}
 	if s.stopped == nil {
 		s.stopped = stoppedError{err}
+		s.reportAssertion(err)
 	}
 	return err
 }

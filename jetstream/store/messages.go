@@ -119,6 +119,9 @@ func (s *Messages) insert(m *Message) error {
 // arrive adds a message whose record has size bytes. If onDisk is set, the record
 // is already on disk, and onDisk adds its chunk to the last block.
 func (s *Messages) arrive(m *Message, size int, header bool, onDisk func()) error {
+	if err := s.assertSequences(); err != nil {
+		return err
+	}
 	v, err := s.subjectFor(m, s.reported(size, header))
 	if err != nil {
 		return err
@@ -221,6 +224,9 @@ func (s *Messages) Skip(seq Seq, now int64) error {
 	}
 	if seq < s.last || seq >= firstStale {
 		return fmt.Errorf("%w: skip to %d behind %d", ErrSequence, seq, s.last)
+	}
+	if err := s.assertSequences(); err != nil {
+		return err
 	}
 	s.pass(seq)
 	s.lastTime = now

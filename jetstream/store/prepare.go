@@ -16,6 +16,9 @@ import (
 
 // removeLogged runs a removal, and record to log it. After ErrUnavailable, the caller may repeat the change.
 func (s *Messages) removeLogged(record func(), remove func() error) error {
+	if err := s.assertSequences(); err != nil {
+		return err
+	}
 	if !s.standalone() || s.options.Log == nil || s.prepared || s.unpausedTo != 0 {
 		record()
 		s.allowPauses()

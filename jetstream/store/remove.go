@@ -99,6 +99,9 @@ func (s *Messages) drop(seq Seq, reason Reason) error {
 
 // remove removes an existing message. Its block stays until tidy is called. After an error nothing has changed.
 func (s *Messages) remove(b *block, slot int) error {
+	if err := s.assertSequences(); err != nil {
+		return err
+	}
 	s.spend(stepsRemove)
 	seq := b.first + Seq(slot)
 	var err error

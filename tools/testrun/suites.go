@@ -58,6 +58,8 @@ var suites = []suite{
 	// The tag changes the code of these packages.
 	{name: "invariants", target: "extras", packages: []string{"loop", "internal/base/invariant"}, tags: invariants},
 	{name: "store-invariants", target: "extras", packages: []string{"jetstream/store"}, tags: invariants, run: "Invariants"},
+	// Without the tag, a failed assertion stops its replica instead of panicking.
+	{name: "raft-assertions", target: "extras", packages: []string{"raft"}, run: "Assertions"},
 	{name: "tools", target: "extras", module: "tools", packages: []string{"..."}, except: []string{"tools/testrun"}, flags: uncached},
 
 	{name: "benchmarks", target: "conformance", module: "benchmarks", packages: []string{"..."}, flags: uncached},

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"peregrine/internal/base/invariant"
 	"peregrine/internal/base/logging"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/publish/replica"
@@ -105,7 +106,11 @@ func (r *Registry) Stopped(id engine.ID, err error) {
 		r.Halt(errors.New(text))
 	}
 	r.record(id, Error{Name: n, Text: text})
-	r.log.Errorf("JetStream %s stopped: %v (files of %016x) (see docs/operations.md#jetstream-has-stopped)", n, err, uint64(id))
+	runbookEntry := "docs/operations.md#jetstream-has-stopped"
+	if errors.Is(err, invariant.ErrFailed) {
+		runbookEntry = "docs/operations.md#an-assertion-has-failed"
+	}
+	r.log.Errorf("JetStream %s stopped: %v (files of %016x) (see %s)", n, err, uint64(id), runbookEntry)
 }
 
 // Lost records that a stream or consumer could not be opened.

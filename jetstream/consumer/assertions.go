@@ -1,0 +1,64 @@
+package consumer
+
+import (
+	"peregrine/internal/base/invariant"
+	"peregrine/jetstream/store"
+)
+
+// These assertions run in every build. They check that a consistent state stays consistent. A client can restore any state from
+// an archive, so a consumer that begins with an inconsistent one is not checked until its next start, reset or leader change.
+
+// setPositions moves the delivered position and the ack floor. If that violates an assertion, it stops the consumer and its
+// stream instead. Only the deliberate rewinds bypass it: New, Reset, setBack and TakeOver.
+func (c *Consumer) setPositions(delivered, floor store.Position) {
+	problem := c.checkMove(delivered.Stream, floor.Stream)
+	// A client can choose sequences so high that they collide with the ids of returned messages.
+	if problem == "" || !c.asserting || max(c.lastStored(), c.state.Delivered().Stream) >= returnedFirst {
+		c.state.Stand(delivered, floor)
+		return
+	}
+	err := invariant.Failf("consumer %q: %s (delivered %d to %d, ack floor %d to %d)", c.name, problem,
+		c.state.Delivered().Stream, delivered.Stream, c.state.AckFloor().Stream, floor.Stream)
+	c.state.Stop(err)
+	c.msgs.Stop(err) // retention must not delete messages on behalf of this consumer
+}
+
+// checkMove describes what is wrong with new positions, or returns "".
+func (c *Consumer) checkMove(delivered, floor store.Seq) string {
+	oldFloor := c.state.AckFloor().Stream
+	switch {
+	case delivered < c.state.Delivered().Stream:
+		return "the delivered position moves back"
+	case floor > delivered:
+		return "the ack floor passes the delivered position"
+	case floor == oldFloor || c.cfg.Ack == AckNone: // see lowerFloor
+		return ""
+	case floor < oldFloor:
+		return "the ack floor moves back"
+	case c.awaitsAck(oldFloor+1, floor):
+		return "the ack floor passes a pending message"
+	}
+	return ""
+}
+
+// awaitsAck reports whether any message from first to last waits for an acknowledgement.
+func (c *Consumer) awaitsAck(first, last store.Seq) (found bool) {
+	c.state.EachFrom(first, func(p store.PendingMessage) bool {
+		found = p.Stream <= last && p.Time != spentTime
+		return !found && p.Stream < last
+	})
+	return found
+}
+
+// consistent reports whether the state meets the preconditions of the assertions.
+func (c *Consumer) consistent() bool {
+	delivered := c.state.Delivered().Stream
+	floor := c.state.AckFloor().Stream
+	if floor > delivered || c.next <= delivered {
+		return false
+	}
+	if c.reorders() { // raiseFloor copes with any pending message
+		return c.cfg.Ack == AckExplicit
+	}
+	return !c.awaitsAck(0, floor) && !c.awaitsAck(delivered+1, ^store.Seq(0))
+}

@@ -1,0 +1,80 @@
+package raft
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	etcd "go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"peregrine/internal/base/invariant"
+)
+
+func TestAssertionsStopOnlyTheirReplica(t *testing.T) {
+	// The follower starts in term 2, and has applied its whole log, which ends at index 2.
+	receive := func(r *Replica, term Term, commit Index, entries ...*pb.Entry) {
+		b := body{kind: kindAppend, from: r.leader, to: r.id, term: term, index: 2, logTerm: 2, commit: commit, entries: entries}
+		r.step(b.toLibrary())
+	}
+	next := func() *pb.Entry { return newEntry(3, 2, false, nil) }
+	for want, violate := range map[string]func(*Replica){
+		"the term moves back": func(r *Replica) {
+			r.term = 9
+			receive(r, 3, 2)
+		},
+		"the commit index moves back": func(r *Replica) {
+			r.commit = 3
+			receive(r, 3, 2)
+		},
+		"entry 3 is written": func(r *Replica) {
+			r.commit = 3
+			receive(r, 2, 2, next())
+		},
+		"the commit index 3 is not between": func(r *Replica) {
+			r.commit = 3
+			r.do(func(*etcd.RawNode) {})
+		},
+		"the commit index 2 is not between": func(r *Replica) {
+			r.tail.applied = 3
+			r.do(func(*etcd.RawNode) {})
+		},
+		"entry 3 is applied from": func(r *Replica) {
+			receive(r, 2, 2, next())
+			r.appliable = 3
+			r.apply()
+		},
+		"entry 4 is applied in place": func(r *Replica) {
+			receive(r, 2, 3, next())
+			r.tail.at(3).Index = new(uint64(4))
+			r.appliable = 3
+			r.apply()
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			w := led(t, 2, Options{})
+			m := w.at(2, 1)
+			check := func(err error) {
+				if !errors.Is(err, invariant.ErrFailed) || errors.Is(err, ErrLostState) || !strings.Contains(err.Error(), want) {
+					t.Fatalf("got error %v", err)
+				}
+			}
+			if invariant.Enabled {
+				defer func() {
+					err, _ := recover().(error)
+					check(err)
+				}()
+				violate(m.replica)
+				return
+			}
+			m.do(func() { violate(m.replica) })
+			check(m.replica.Status().Err)
+			own := w.at(0, 1).request(opWrite, 0)
+			w.at(0, 2).request(opWrite, 0)
+			if !w.await(time.Second, func() bool { return own.returned != 0 && len(w.at(2, 2).values) == 1 }) {
+				t.Error("the other replicas do not continue")
+			}
+		})
+	}
+}
