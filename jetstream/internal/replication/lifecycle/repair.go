@@ -134,7 +134,7 @@ func (r repairPort) receive(from peers.ServerID, f *repair.Frame) {
 		r.repairer.Take(from, f)
 	case f.Kind == repair.SalvageQuestion:
 		salvage.Donate(r, from, f)
-	case f.Kind == repair.SalvageAnswer && r.state == salvaging:
+	case (f.Kind == repair.SalvageAnswer || f.Kind == repair.SalvageChunk) && r.state == salvaging:
 		r.salvage.Take(from, f)
 	}
 }

@@ -19,11 +19,13 @@ import (
 //	answer      last sequence u64 | sequences that are damaged there, too | results of store.AppendPatch
 //	sequences   their number u64 | each one u64, in rising order
 //
-// A salvage has two more kinds, see package salvage:
+// A salvage has three more kinds, see package salvage:
 //
-//	question    sequences: the first and the last one | the term of the asking replica's log u64, if they are a gap in its copy
+//	question    sequences: the first and the last one | the term of the asking replica's log u64, if they are a gap in its copy,
+//	            else 0 | the offset of the next chunk u64. Release 0.2.0 omits the offset and a term of 0, and accepts no chunks.
 //	answer      the last sequence that it covers u64 | sequences: the first one of the question, and the ends of each
 //	            removed range | results of store.AppendPatch
+//	chunk       sequences: the first one of the question | offset u64 | total size u64 | a part of one result of store.AppendPatch
 const version = 1
 
 // Kind is the kind of a frame.
@@ -34,6 +36,7 @@ const (
 	Answer
 	SalvageQuestion
 	SalvageAnswer
+	SalvageChunk
 )
 
 func (k Kind) answers() bool { return k == Answer || k == SalvageAnswer }
@@ -73,7 +76,7 @@ func Decode(frame []byte) (*Frame, error) {
 	m := &Frame{Kind: Kind(frame[2])}
 	rest := frame[3:]
 	short := false
-	if m.Kind < Question || m.Kind > SalvageAnswer {
+	if m.Kind < Question || m.Kind > SalvageChunk {
 		return nil, nil
 	}
 	number := func() (n uint64) {

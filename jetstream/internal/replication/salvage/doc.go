@@ -10,6 +10,6 @@
 //
 // # Limits
 //
-// A gap is never filled with a message above 7 MiB, or from a donor that runs an earlier release or lacks an intact
-// checkpoint. A copy that missed the last election supplies only messages that it knows to be committed.
+// A gap is never filled from a donor that runs 0.1.0 or lacks an intact checkpoint. Release 0.2.0 transfers no message above 7 MiB.
+// A copy that missed the last election supplies only messages that it knows to be committed.
 package salvage

@@ -21,6 +21,7 @@ type gathering struct {
 	*Salvage
 	first, last store.Seq
 	answers     map[peers.ServerID]*repair.Frame
+	chunks      map[peers.ServerID][]byte // the received part of the message first, see chunks.go
 	retry       timers.Timer
 	waited      time.Duration
 }
@@ -35,6 +36,7 @@ const (
 // gather asks for a range of sequences. Some of them are stored before the next Step.
 func (s *Salvage) gather(first, last store.Seq) {
 	g := &gathering{Salvage: s, first: first, last: last, answers: map[peers.ServerID]*repair.Frame{}}
+	g.chunks = map[peers.ServerID][]byte{}
 	s.gathering = g
 	g.retry = timers.New(g)
 	s.stream.Do(g.ask)
@@ -54,18 +56,25 @@ func (g *gathering) ask() {
 	if g.ended() || g.complete() {
 		return
 	}
-	frame := g.replica.Encode(repair.Frame{Kind: repair.SalvageQuestion, Seqs: []store.Seq{g.first, g.last}})
-	if source, own := g.replica.BestRetired(); g.first <= own {
-		frame = binary.LittleEndian.AppendUint64(frame, uint64(source.Reach().Term))
-	}
 	for _, server := range g.silent() {
-		g.replica.Send(server, frame)
+		g.askDonor(server)
 		if g.waited == gatherQuiet {
 			g.shard.Env().Log.Warnf("JetStream %s waits for the messages of server %s. Start that server, "+
 				"or remove it (see docs/operations.md#a-stream-is-offline)", g.stream.Title(), g.replica.Name(server))
 		}
 	}
 	g.shard.ArmIn(&g.retry, repair.Retry)
+}
+
+func (g *gathering) askDonor(server peers.ServerID) {
+	term := raft.Term(0)
+	if source, own := g.replica.BestRetired(); g.first <= own {
+		term = source.Reach().Term
+	}
+	frame := g.replica.Encode(repair.Frame{Kind: repair.SalvageQuestion, Seqs: []store.Seq{g.first, g.last}})
+	frame = binary.LittleEndian.AppendUint64(frame, uint64(term))
+	frame = binary.LittleEndian.AppendUint64(frame, uint64(len(g.chunks[server])))
+	g.replica.Send(server, frame)
 }
 
 // Fire implements timers.Owner.
@@ -78,10 +87,15 @@ func (g *gathering) Fire() (more bool) {
 // Title implements timers.Owner.
 func (g *gathering) Title() string { return g.stream.Title() }
 
-// Take handles a frame of the kind repair.SalvageAnswer. It runs as a task.
+// Take handles a frame of the kind repair.SalvageAnswer or repair.SalvageChunk. It runs as a task.
 func (s *Salvage) Take(from peers.ServerID, a *repair.Frame) {
 	g := s.gathering
-	if g != nil && !g.ended() && slices.Contains(g.silent(), from) && len(a.Seqs)%2 == 1 && a.Seqs[0] == g.first && a.Last >= g.first {
+	if g == nil || g.ended() || !slices.Contains(g.silent(), from) || len(a.Seqs)%2 != 1 || a.Seqs[0] != g.first {
+		return
+	}
+	if a.Kind == repair.SalvageChunk {
+		g.takeChunk(from, a.Records)
+	} else if a.Last >= g.first {
 		g.answers[from] = a
 		g.complete()
 	}
@@ -180,6 +194,8 @@ func Donate(r Replica, to peers.ServerID, question *repair.Frame) {
 	seqs := []store.Seq{first}
 	var records []byte
 	var read store.Message
+	takesChunks := len(question.Records) >= 16
+scan:
 	for n := 0; upTo < min(last, has) && n < salvageMessages && len(records) < repair.AnswerBytes; n++ {
 		switch seq, end, lost := source.Run(upTo + 1); {
 		case seq != upTo+1:
@@ -192,12 +208,19 @@ func Donate(r Replica, to peers.ServerID, question *repair.Frame) {
 		case lost:
 			upTo = end
 		default:
-			upTo = seq
-			if err := source.Load(seq, &read); mayPass(err) {
+			switch err := source.Load(seq, &read); {
+			case mayPass(err):
 				return // an answer would report the message as lost here; the leader will retry
-			} else if err == nil && len(read.Subject)+len(read.Header)+len(read.Payload) <= repair.SuppliedMax {
+			case err != nil:
+			case len(read.Subject)+len(read.Header)+len(read.Payload) <= repair.SuppliedMax:
 				records = store.AppendPatch(records, &read)
+			case takesChunks && seq == first:
+				sendChunk(r, to, &read, binary.LittleEndian.Uint64(question.Records[8:]))
+				return
+			case takesChunks:
+				break scan // the next question begins with this message
 			}
+			upTo = seq
 		}
 	}
 	if upTo >= has {

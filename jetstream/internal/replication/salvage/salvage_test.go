@@ -21,6 +21,7 @@ import (
 // files is a retired replica. Its text has one character for each sequence from 1 on:
 //
 //	a letter   a message with this payload
+//	#          a message that needs three frames
 //	?          a message that cannot be read
 //	!          a message that is unavailable
 //	x          a message that is known to be lost
@@ -51,6 +52,9 @@ func (f *files) Load(seq store.Seq, m *store.Message) error {
 		return store.ErrUnavailable
 	}
 	if c := f.text[seq-1 : seq]; !strings.Contains("?x-", c) {
+		if c == "#" {
+			c = strings.Repeat(c, 2*peers.FrameBytesMax)
+		}
 		*m = store.Message{Seq: seq, Time: 1, Subject: []byte("k"), Payload: []byte(c)}
 		return nil
 	}
@@ -80,6 +84,9 @@ type world struct {
 	salvage *Salvage
 	servers [4]server
 	frames  int // questions so far
+	chunks  int
+
+	oldLeader bool // its questions are those of release 0.2.0
 }
 
 func newWorld(t *testing.T, own, second, third string) *world {
@@ -104,11 +111,21 @@ func (s *server) BestRetired() (Retired, store.Seq) { return s.files, store.Seq(
 func (s *server) Send(to peers.ServerID, frame []byte) {
 	f, err := repair.Decode(frame)
 	switch {
+	case len(frame) > peers.FrameBytesMax:
+		s.Record("a frame has %d bytes", len(frame))
 	case err != nil:
 		s.Record("invalid frame %x", frame)
 	case f.Kind == repair.SalvageAnswer:
 		s.stream.Do(func() { s.salvage.Take(s.id, f) })
+	case f.Kind == repair.SalvageChunk:
+		s.chunks++
+		for range s.chunks % 3 { // chunks arrive once, twice or not at all
+			s.stream.Do(func() { s.salvage.Take(s.id, f) })
+		}
 	default:
+		if s.oldLeader {
+			f.Records = f.Records[:8]
+		}
 		s.frames++
 		if donor := &s.servers[to]; !donor.down {
 			Donate(donor, s.id, f)
@@ -173,6 +190,20 @@ func TestMessageIsLostOnlyIfNoDonorCanReadIt(t *testing.T) {
 	f("a?c", "axc", "a", "a-c", lost(1, 2, 2))
 	f("a??", "a?", "", "a--", lost(2, 2, 3)) // their sequences are not used again
 	f("a--", "", "", "a--")
+}
+
+func TestMessagesAboveTheFrameLimitAreMerged(t *testing.T) {
+	w := newWorld(t, "axxxxf", "xb#xex", "xx##xx")
+	w.begin()
+	w.Pass(gatherQuiet - time.Millisecond)
+	w.wantEnd("ab##ef", 0)
+}
+
+func TestOldLeaderGetsNoChunks(t *testing.T) {
+	w := newWorld(t, "axx", "a#c", "")
+	w.oldLeader = true
+	w.begin()
+	w.wantEnd("a-c", 0, lost(1, 2, 2))
 }
 
 func TestUnavailableMessageIsNotLost(t *testing.T) {
