@@ -24,6 +24,8 @@ REFERENCE_PACKAGE := github.com/nats-io/nats-server/v2
 # The revision goes into --version where git can tell it.
 VCS := $(shell git log -1 --format=%h >/dev/null 2>&1 && echo auto || echo false)
 BUILD := CGO_ENABLED=0 $(GO) build -buildvcs=$(VCS) -trimpath
+# Stack traces and profiles use Go's own line table, which stripping keeps.
+STRIPPED := $(BUILD) -ldflags='-s -w'
 
 ADDR ?= 127.0.0.1
 PORT ?= 4222
@@ -433,7 +435,7 @@ package: build ## build packages for all systems, with checksums, in bin/package
 	@for platform in $(PACKAGED); do \
 		stage=$(BIN)/stage/$$platform arch=$${platform#*-}; mkdir -p $$stage; \
 		echo "building for $$platform"; \
-		GOOS=$${platform%-*} GOARCH=$${arch%hf} GOARM=7 $(BUILD) -o $$stage/peregrine ./cmd/peregrine; \
+		GOOS=$${platform%-*} GOARCH=$${arch%hf} GOARM=7 $(STRIPPED) -o $$stage/peregrine ./cmd/peregrine; \
 		for prefix in /usr /usr/local; do \
 			DESTDIR=$$stage/$$(basename $$prefix) PREFIX=$$prefix SYSCONFDIR=/etc packaging/install $$stage/peregrine $(PEREGRINE) >/dev/null; \
 		done; \
@@ -454,7 +456,7 @@ package-twice: ## build the packages of this commit in two clones, and fail unle
 .PHONY: image
 image: ## build the container image IMAGE (peregrine) without pulling anything (needs docker, or DOCKER=podman)
 	@mkdir -p $(BIN)/linux
-	GOOS=linux $(BUILD) -o $(BIN)/linux/peregrine ./cmd/peregrine
+	GOOS=linux $(STRIPPED) -o $(BIN)/linux/peregrine ./cmd/peregrine
 	packaging/image "$(DOCKER)" $(BIN)/linux/peregrine "$(CERTIFICATES)" $(IMAGE)
 
 # Steps of other targets.
