@@ -1,6 +1,10 @@
 package loop
 
-import "golang.org/x/sys/unix"
+import (
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
 
 const (
 	tcpRTOMax = 44 // TCP_RTO_MAX_MS
@@ -25,9 +29,13 @@ func limitBackoff(fd int, on bool) {
 	}
 }
 
+// retransmissions uses a raw system call, because an ordinary one would wake the runtime's monitor thread on an idle server.
 func retransmissions(fd int) uint32 {
-	info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-	if err != nil {
+	var info unix.TCPInfo
+	size := uint32(unix.SizeofTCPInfo)
+	_, _, errno := unix.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.IPPROTO_TCP, unix.TCP_INFO,
+		uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0)
+	if errno != 0 {
 		return 0
 	}
 	return info.Total_retrans

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"peregrine/cluster/internal/detector"
+	"peregrine/internal/base/park"
 	"peregrine/loop"
 )
 
@@ -13,7 +14,7 @@ import (
 func (s *Registry) newDetector() *detector.Detector {
 	now := time.Now()
 	origin := now.Add(-time.Minute - time.Duration(now.Nanosecond()))
-	timer := time.AfterFunc(time.Hour, func() { s.Detector.Tick() })
+	timer := park.AfterFunc(time.Hour, func() { s.Detector.Tick() })
 	timer.Stop()
 	return detector.New(detector.Options{
 		Clock:    func() time.Duration { return time.Since(origin) },
