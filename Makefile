@@ -185,7 +185,7 @@ macos: ## go vet of the root module as on macOS
 
 # The programs are thrown away, so the compiler skips its optimiser and the debug information.
 .PHONY: platforms
-platforms: ## build the program for Windows, macOS, FreeBSD and ARM
+platforms: ## build the binary for Windows, macOS, FreeBSD and ARM
 	@for platform in $(PLATFORMS); do \
 		echo "build for $$platform"; \
 		GOOS=$${platform%/*} GOARCH=$${platform#*/} $(FEW_COLLECTIONS) $(GO) build -buildvcs=false -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o /dev/null ./cmd/peregrine; \
@@ -348,7 +348,7 @@ windows: ## test peregrine.exe under Wine (needs Debian's wine64 and gcc-mingw-w
 	GO=$(GO) tools/emulate windows
 
 .PHONY: arm
-arm: ## test the programs for arm64 and for ARMv7 under QEMU (needs Debian's qemu-user-static)
+arm: ## test the binaries for arm64 and for ARMv7 under QEMU (needs Debian's qemu-user-static)
 	GO=$(GO) tools/emulate arm64 arm
 
 .PHONY: prometheus
@@ -422,7 +422,7 @@ reference: ## build bin/nats-server, the version that the tests compare with
 # packaging/install gets PREFIX, DESTDIR and SYSCONFDIR in its environment.
 # sudo often hides Go. Then the program of an earlier `make build` is installed.
 .PHONY: install
-install: $(if $(shell command -v $(GO)),build) ## install the program, its unit, configuration and manual (PREFIX=/usr/local DESTDIR=)
+install: $(if $(shell command -v $(GO)),build) ## install the binary, its unit, configuration and manual (PREFIX=/usr/local DESTDIR=)
 	packaging/install $(PEREGRINE)
 
 .PHONY: uninstall

@@ -157,7 +157,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Messages of consumer {{ $labels.consumer_name }} of stream {{ $labels.stream_name }} have become dead letters"
-          description: "The headers of each letter say why. Remove the cause, and ask for a second try."
+          description: "The headers of each dead letter name the cause. Fix it, and redrive the messages."
           runbook: "docs/operations.md#dead-letters-wait"
       - alert: PeregrineDeadLettersRefused
         expr: peregrine_consumer_dead_letters_refused == 1

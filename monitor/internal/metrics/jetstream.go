@@ -81,7 +81,7 @@ var jetStreamAccountMetrics = group[*survey.JetStreamAccount]{
 			func(a *survey.JetStreamAccount) float64 { return float64(a.Storage) }),
 		gauge("jetstream_account_max_memory", "Its limit for streams in memory; 2^64 is none.",
 			func(a *survey.JetStreamAccount) float64 { return accountLimit(a.MemoryMax) }),
-		gauge("jetstream_account_max_storage", "Its limit for streams in files; 2^64 is none.",
+		gauge("jetstream_account_max_storage", "Its limit for file-backed streams; 2^64 is none.",
 			func(a *survey.JetStreamAccount) float64 { return accountLimit(a.StorageMax) }),
 	},
 }

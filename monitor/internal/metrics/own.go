@@ -19,7 +19,7 @@ var serverMetrics = group[*survey.Server]{
 			func(s *survey.Server) float64 { return truth(len(s.Health.Errors) == 0) }),
 		counter("peregrine_slow_consumers_total", "Clients and links that did not read their messages in time.",
 			func(s *survey.Server) float64 { return float64(s.SlowConsumers) }),
-		counter("peregrine_failed_logins_total", "Refused logins.", func(s *survey.Server) float64 { return float64(s.FailedLogins) }),
+		counter("peregrine_failed_logins_total", "Failed authentications.", func(s *survey.Server) float64 { return float64(s.FailedLogins) }),
 		gauge("peregrine_outbound_bytes", "Memory of the messages that wait for clients.",
 			func(s *survey.Server) float64 { return float64(s.Outbound) }),
 		gauge("peregrine_outbound_limit_bytes", "Limit of that memory. Absent without a limit.", func(s *survey.Server) float64 {
@@ -199,7 +199,7 @@ var storageMetrics = group[storage]{
 		}
 	},
 	metrics: []metric[storage]{
-		gauge("peregrine_storage_used_bytes", "Size of all streams in files, as counted against max_file_store.",
+		gauge("peregrine_storage_used_bytes", "Size of all file-backed streams, as counted against max_file_store.",
 			func(s storage) float64 { return float64(s.Value.Storage) }),
 		gauge("peregrine_storage_limit_bytes", "max_file_store.", func(s storage) float64 { return float64(s.Value.StorageMax) }),
 		gauge("peregrine_disk_size_bytes", "Size of the file system of the data directory.",

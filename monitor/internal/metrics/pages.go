@@ -31,7 +31,7 @@ var pageHelp = []struct{ name, help string }{
 	{"gnatsd_varz_start", "Unix time of the start, in milliseconds."},
 	{"gnatsd_varz_server_name", "Always 1; the label value has the name. Versions, ids and other names have the same form."},
 	{"gnatsd_varz_jetstream_stats_memory", "Size of all streams in memory, in bytes."},
-	{"gnatsd_varz_jetstream_stats_storage", "Size of all streams in files, in bytes."},
+	{"gnatsd_varz_jetstream_stats_storage", "Size of all file-backed streams, in bytes."},
 	{"gnatsd_varz_jetstream_config_max_memory", "max_memory_store."},
 	{"gnatsd_varz_jetstream_config_max_storage", "max_file_store."},
 	{"gnatsd_varz_jetstream_stats_api_total", "Requests to the JetStream API since the start."},
