@@ -56,7 +56,7 @@ func (c *Client) Publish(f *codec.Frame, sh *loop.Shared, t *Trace, in []byte) (
 	}
 	clients := plain && onlyClients(r)
 	if clients {
-		if repeats := d.repeats(m, in); repeats > 0 {
+		if repeats := d.repeats(m, r, in); repeats > 0 {
 			d.publishRun(m, r, in, repeats+1)
 			return d.countRepeats(m, repeats), true
 		}
@@ -74,7 +74,7 @@ func (c *Client) Publish(f *codec.Frame, sh *loop.Shared, t *Trace, in []byte) (
 	// The whole run is examined only if it can be delivered: otherwise the next message would
 	// examine the rest of it again.
 	if plain && !clients && m.repeatsOnce(in) && d.allRepeat(m, r) {
-		if repeats := d.repeats(m, in); repeats > 0 {
+		if repeats := d.repeats(m, r, in); repeats > 0 {
 			d.publishRun(m, r, in[m.length():], repeats)
 			more = d.countRepeats(m, repeats)
 		}

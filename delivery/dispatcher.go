@@ -41,8 +41,9 @@ type Dispatcher struct {
 	mapFrame    codec.Frame // a message of a batch, or a publish with its mapped subject, which is in mapRoom
 	mapRoom     []byte
 	ends        []messageEnd
-	fan         int  // plain receivers of the message being delivered
-	once        once // shared copy of the message being delivered
+	fan         int          // plain receivers of the message being delivered
+	once        once         // shared copy of the message being delivered
+	body        *loop.Shared // see shareBody
 	own         ownMessage
 	linkChecks  linkChecks
 	run         Run

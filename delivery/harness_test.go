@@ -14,6 +14,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
+	"peregrine/internal/base/memory"
 	"peregrine/loop"
 	"peregrine/loop/gnet"
 )
@@ -71,7 +72,7 @@ func newHouseWith(t testing.TB, loops int, defs ...*account.Definition) *house {
 	quit := make(chan struct{})
 	h.hub = NewHub(HubConfig{
 		Options: HubOptions{ServerName: "test", SystemAccount: "$SYS"}, Loops: loops, Log: h.log, Quit: quit,
-		ServerInfo: func() any { return "test" },
+		ServerInfo: func() any { return "test" }, Memory: memory.New(64<<30, false),
 	})
 	book := account.NewBook(nil)
 	if problems := book.Set(defs...); len(problems) > 0 {

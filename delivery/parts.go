@@ -48,7 +48,7 @@ type partQueue struct {
 // wide reports whether m, whose frame is at the start of in, is delivered in parts, and how many of the next frames go with
 // it. r has more than partsMin plain receivers. plain is the result of Client.repeatable.
 func (d *Dispatcher) wide(m *Message, r *Receivers, in []byte, plain bool) (repeats int, wide bool) {
-	if in == nil || m.Tail == nil || m.Trace != nil || d.Trace || m.Frame != &d.Frame {
+	if in == nil || m.Tail == nil || m.Trace != nil || d.Trace || m.Frame != &d.Frame || d.partsAreFull(r) {
 		return 0, false
 	}
 	if plain && len(in) > m.length() {
@@ -56,7 +56,7 @@ func (d *Dispatcher) wide(m *Message, r *Receivers, in []byte, plain bool) (repe
 		if !m.repeatsOnce(in) || !onlyClients(r) {
 			return 0, false
 		}
-		repeats = d.repeats(m, in)
+		repeats = d.repeats(m, r, in)
 		return repeats, repeats > 0
 	}
 	clients := 0

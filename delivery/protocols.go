@@ -36,6 +36,13 @@ func (d *Dispatcher) QueueEncoded(to *loop.Conn, head, body []byte, sh *loop.Sha
 	switch {
 	case q == nil:
 		return false
+	case len(body) >= tailMin && d.hub.memory.Hard() && (d.fan >= wideMin || d.Loop.Scarce()):
+		if sh == nil {
+			sh = d.shareBody(body)
+			body = sh.Bytes()
+		}
+		d.Loop.Append(q, head)
+		d.Loop.AppendShared(q, sh, body)
 	case len(head)+len(body) <= copyMax:
 		d.Loop.Commit(q, append(append(d.Loop.Reserve(q, len(head)+len(body)), head...), body...))
 	case sh != nil && len(body) > copyMax:

@@ -39,7 +39,7 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	}
 	if m.Trace == nil && m.Tail != nil && sh == nil && len(f.Payload) <= copyMax && len(f.Reply) == 0 && len(groups) == 0 && !acknowledges &&
 		onlyClients(r) {
-		if repeats := d.repeats(m, in); repeats > 0 {
+		if repeats := d.repeats(m, r, in); repeats > 0 {
 			d.publishRun(m, r, in, repeats+1)
 			return d.countRepeats(m, repeats)
 		}

@@ -42,8 +42,8 @@ func (m *Message) length() int { return m.Line + m.Size + len(crlf) }
 
 // repeats returns how many frames behind the first one of in, which is m's, have the
 // same control line.
-func (d *Dispatcher) repeats(m *Message, in []byte) int {
-	frames := codec.Run(in, m.Frame, m.length(), runMax)
+func (d *Dispatcher) repeats(m *Message, r *Receivers, in []byte) int {
+	frames := codec.Run(in, m.Frame, m.length(), d.runLimit(r))
 	if m.HeaderLen > 0 {
 		frames = untraced(in, m.Frame, m.length(), frames)
 	}

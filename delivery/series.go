@@ -68,8 +68,12 @@ func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
 	known := s.look(most)
 	done := 0
 	for done < known {
+		limit := d.runLimit(s.seen[done].to)
+		if s.seen[done].at > limit {
+			break
+		}
 		next := done + 1
-		for next < known && s.seen[next].to == s.seen[done].to {
+		for next < known && s.seen[next].to == s.seen[done].to && s.seen[next].at <= limit {
 			next++
 		}
 		if !d.deliverNeighbours(s.seen[done:next]) {

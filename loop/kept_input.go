@@ -52,8 +52,11 @@ func (q *queues) addInput(c *Conn, now int64) {
 		kept += c.tls.kept
 	}
 	if kept > 0 && c.loop.group.inbound.budgeted(c) {
-		stopped := c.pauses == 0 && !c.aside && now-c.heardAt > int64(keptPatience) && socketInput(c.fd) == 0
-		q.inputs = append(q.inputs, queueSize{c, c.payer(), int64(kept), stopped})
+		idle := time.Duration(now - c.heardAt)
+		if c.pauses != 0 || c.aside || (idle >= keptPatience && socketInput(c.fd) > 0) {
+			idle = 0 // the server is the one that waits
+		}
+		q.inputs = append(q.inputs, queueSize{c, c.payer(), int64(kept), idle})
 		q.inputBytes += int64(kept)
 	}
 }
@@ -65,7 +68,7 @@ func (q *queues) senders(b *memory.Budget) []queueSize {
 	}
 	own := ofLargestAccount(q.inputs)
 	if !b.Overdrawn() {
-		own = slices.DeleteFunc(own, func(s queueSize) bool { return !s.stopped })
+		own = slices.DeleteFunc(own, func(s queueSize) bool { return s.idle < keptPatience })
 	}
 	slices.SortFunc(own, func(a, b queueSize) int { return cmp.Compare(b.bytes, a.bytes) })
 	return own[:(len(own)+7)/8]

@@ -210,7 +210,11 @@ func (l *Loop) admit(c *Conn, pending int64) bool {
 		return true
 	}
 	if lim.PendingMax > 0 && pending > lim.PendingMax {
-		l.overflow(c)
+		l.overflow(c, ErrPendingExceeded)
+		return false
+	}
+	if l.overruns(c, lim, pending) {
+		l.overflow(c, ErrMemoryExceeded)
 		return false
 	}
 	if l.current != nil {
@@ -224,14 +228,14 @@ func (l *Loop) admit(c *Conn, pending int64) bool {
 }
 
 // overflow closes a connection that exceeds its limit.
-func (l *Loop) overflow(c *Conn) {
+func (l *Loop) overflow(c *Conn, reason error) {
 	if c.loop == l {
-		c.failOutput(ErrPendingExceeded)
+		c.failOutput(reason)
 		return
 	}
 	c.gone.Store(true)
 	n := l.post(c.loop)
-	n.items = append(n.items, item{kind: itemCall, fn: func() { c.failOutput(ErrPendingExceeded) }})
+	n.items = append(n.items, item{kind: itemCall, fn: func() { c.failOutput(reason) }})
 }
 
 func (l *Loop) openStage(c *Conn) *Queue {

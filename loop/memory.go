@@ -154,6 +154,25 @@ func (c *Conn) overdrawn() bool {
 	return c.pays(held, limit)
 }
 
+// waitsBeforeInput begins the wait of a client before its turn, if the queues are far above a hard limit. Otherwise each of many
+// publishers would add one more fan-out.
+func (c *Conn) waitsBeforeInput() bool {
+	m := &c.loop.group.memory
+	if c.stall.expired {
+		c.stall.expired = false
+		return false
+	}
+	if held, limit := m.state(); held < limit+limit/2 || held < m.budget.Heap()/6 || limit == 0 || c.ending != nil {
+		return false
+	}
+	if !m.budget.Pool(memory.Connections).Enforced() { // kept input may stay
+		return false
+	}
+	c.loop.slow(c)
+	c.stall.heavy = c.stall.stalled
+	return c.stall.stalled
+}
+
 // slow stops reading p for a short time because memory is scarce.
 func (l *Loop) slow(p *Conn) {
 	if lim := p.limit.Load(); p.closing || p.stall.stalled || lim == nil || lim.NeverStalled || lim.StallHard >= lim.PendingMax {
@@ -193,6 +212,7 @@ func (c *Conn) waitsForMemory(now int64) bool {
 	}
 	if now-c.stall.since >= int64(brakeMax) {
 		c.stall.looks = 0
+		c.stall.expired = true
 	}
 	return c.stall.looks > 0
 }

@@ -59,7 +59,7 @@ func (q *Queue) empty() bool { return q.head == len(q.segs) }
 func (q *Queue) reserve(l *Loop, n int) []byte {
 	ck := q.tail
 	if ck == nil || cap(ck.buf)-len(ck.buf) < n {
-		ck = l.chunks.getSized(n, int(q.class))
+		ck = l.chunkFor(q, n)
 		if i := len(q.segs) - 1; i >= q.head && q.segs[i].ck != nil && int(q.class) < chunkClasses-1 {
 			// Two chunks in a row mean a flood, so the next one is larger. Lines between
 			// references to payloads stay in small chunks.
@@ -268,6 +268,9 @@ func (l *Loop) endLoans() {
 // into the room that is left there, so that a slow stream of small messages
 // does not need one chunk for each.
 func (q *Queue) take(l *Loop, segs []seg) {
+	if c := q.conn; c != nil && c.socket != nil && (c.blocked || c.later) && q.takeCompactly(l, segs) {
+		return
+	}
 	var moved *chunk // of the last segment that was moved
 	for i := range segs {
 		s := segs[i]

@@ -126,6 +126,10 @@ func (c *Conn) read(n int) {
 // b is borrowed for the turn.
 func (c *Conn) consume(b []byte) {
 	l := c.loop
+	if c.socket != nil && len(b) > 0 && c.waitsBeforeInput() {
+		c.setAside(b)
+		return
+	}
 	for len(b) > 0 && !c.closing {
 		used, need := c.h.Data(c, b, nil)
 		l.turn.input += used
@@ -159,7 +163,7 @@ func (c *Conn) consume(b []byte) {
 
 func (c *Conn) keepPartial(b []byte) {
 	class := 0
-	if len(b) > chunkSizes[0] && c.frugal() {
+	if len(b) > chunkSizes[0] && c.loop.frugal(c) {
 		class = chunkClasses // a pooled chunk can be eight times as large
 	}
 	c.partial = c.loop.chunks.getSized(len(b), class)

@@ -15,14 +15,17 @@ const shedPatience = 250 * time.Millisecond
 
 // shed closes the connections with the longest queues until the others fit, whichever loops own them. It asks
 // every loop for its queues; the last loop to answer decides.
-func (g *Group) shed() {
+func (g *Group) shed() { g.shedRound(false) }
+
+// shedRound is one round of shed. further is set if the previous one has closed something.
+func (g *Group) shedRound(further bool) {
 	if !g.memory.shedding.CompareAndSwap(false, true) {
 		return
 	}
 	var (
 		mu   sync.Mutex // guards the rest
 		left = len(g.loops)
-		all  queues
+		all  = queues{further: further, begun: time.Now()}
 	)
 	for _, l := range g.loops {
 		l.Post(func() {
@@ -41,19 +44,17 @@ func (g *Group) shed() {
 // decide closes slow readers before senders.
 func (g *Group) decide(all *queues) {
 	held, limit := g.memory.state()
-	if readers := all.victims(held, limit, g.memory.budget.Hard()); len(readers) > 0 || held < limit {
+	if readers := all.victims(held, limit, g.memory.budget.Hard()); len(readers) > 0 {
 		g.closeAll(readers, ErrMemoryExceeded)
-	} else {
-		g.closeAll(all.senders(g.memory.budget), ErrNoMemory)
+	} else if senders := all.senders(g.memory.budget); len(senders) > 0 && held >= limit {
+		g.closeAll(senders, ErrNoMemory)
+	} else { // a round visits all connections
+		time.AfterFunc(min(fineTick+4*time.Since(all.begun), stallSoftMax), func() { g.memory.shedding.Store(false) })
 	}
 }
 
 // closeAll ends a round of shed. Queues share their messages, so only the next round can tell what it has freed.
 func (g *Group) closeAll(victims []queueSize, reason error) {
-	if len(victims) == 0 {
-		time.AfterFunc(fineTick, func() { g.memory.shedding.Store(false) })
-		return
-	}
 	var left atomic.Int64
 	left.Store(int64(len(victims)))
 	for _, v := range victims {
@@ -64,7 +65,7 @@ func (g *Group) closeAll(victims []queueSize, reason error) {
 			v.conn.loop.chunks.publish()
 			if left.Add(-1) == 0 {
 				g.memory.shedding.Store(false)
-				g.shed()
+				g.shedRound(true)
 			}
 		})
 	}
@@ -72,6 +73,9 @@ func (g *Group) closeAll(victims []queueSize, reason error) {
 
 // queues describes the connections whose sockets are full. Sizes are in bytes.
 type queues struct {
+	further bool // see shedRound
+	begun   time.Time
+
 	links, others         []queueSize // links are those whose other end takes bytes
 	linkBytes, otherBytes int64       // linkBytes includes Bounded connections
 	pinned                int64       // upper bound of the memory that the queues of others keep in use
@@ -84,7 +88,7 @@ type queueSize struct {
 	conn    *Conn
 	account *memory.Account
 	bytes   int64
-	stopped bool
+	idle    time.Duration // since the peer has last taken or sent bytes
 }
 
 func (q *queues) add(o queues) {
@@ -107,7 +111,7 @@ func (l *Loop) fullQueues() (q queues) {
 		if c.closing || !c.blocked {
 			continue
 		}
-		size := queueSize{c, c.payer(), c.Pending(), now-c.fullSince.Load() >= int64(shedPatience)}
+		size := queueSize{c, c.payer(), c.Pending(), time.Duration(now - c.fullSince.Load())}
 		switch lim := c.limit.Load(); {
 		case lim != nil && lim.Bounded:
 			q.linkBytes += size.bytes
@@ -130,12 +134,18 @@ func (l *Loop) fullQueues() (q queues) {
 func (q *queues) victims(held, limit int64, producersWait bool) []queueSize {
 	longestFirst := func(a, b queueSize) int { return cmp.Compare(b.bytes, a.bytes) }
 	switch {
-	case held < limit:
+	case held < limit && (!producersWait || !q.further || held < limit/4*3): // a hard limit also frees the producers from stopped readers
 	case q.pinned >= limit/2 && q.otherBytes >= min(q.linkBytes, limit/2) && len(q.others) > 0:
 		own := ofLargestAccount(q.others)
 		slices.SortFunc(own, longestFirst)
 		longest := own[0]
-		own = slices.DeleteFunc(own, func(s queueSize) bool { return !s.stopped || s.bytes < longest.bytes/2 })
+		patience := shedPatience // a busy host delays healthy readers too, but for less long
+		for _, s := range own {
+			if s.bytes >= longest.bytes/2 {
+				patience = max(patience, s.idle/2)
+			}
+		}
+		own = slices.DeleteFunc(own, func(s queueSize) bool { return s.idle < patience || s.bytes < longest.bytes/2 })
 		if len(own) > 0 {
 			return own[:1+len(own)/8]
 		}

@@ -4,6 +4,7 @@ package loop
 
 import (
 	"testing"
+	"time"
 
 	"peregrine/internal/base/memory"
 )
@@ -45,4 +46,29 @@ func TestTheLargestAccountPaysFirst(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestSendersAreClosedOnlyForMuchKeptInput(t *testing.T) {
+	const heap = 64 << 20
+	var greedy, modest memory.Account
+	for _, c := range []struct {
+		each, otherMemory int64
+		idle              time.Duration
+		closed            int
+	}{
+		{1 << 20, 0, 0, 0},
+		{1 << 20, 0, keptPatience, 2},
+		{1 << 20, heap, 0, 2},
+		{1 << 10, heap, keptPatience, 0},
+	} {
+		b := memory.New(heap, true)
+		b.Pool(memory.StreamState).Add(c.otherMemory)
+		q := queues{inputs: []queueSize{{nil, &modest, 2 * c.each, keptPatience}}, inputBytes: 18 * c.each}
+		for range 16 {
+			q.inputs = append(q.inputs, queueSize{nil, &greedy, c.each, c.idle})
+		}
+		if got := q.senders(b); len(got) != c.closed || (len(got) > 0 && got[0].account != &greedy) {
+			t.Errorf("%+v: closes %+v", c, got)
+		}
+	}
 }

@@ -38,6 +38,7 @@ type stallState struct {
 	stalled bool
 	limited bool  // the last stall ended at its time limit
 	heavy   bool  // its turn has queued much while memory was scarce
+	expired bool  // a wait for memory has reached brakeMax, so the next input is handled
 	looks   uint8 // until the end of a wait for memory, see brakeSpread
 	// on is the receiver that the producer waits for; nil: none. The receiver's loop
 	// sets and clears it.

@@ -99,6 +99,10 @@ func (s *Server) onPageRequest(m *delivery.OwnedMessage, service, account string
 	}
 	s.sys.Respond(m, func() (any, error) {
 		body, err := s.options().Program.Answer(service, account, m.Payload)
+		if tooLarge := s.memory.CheckJSON(body); tooLarge != nil {
+			body = nil
+			err = tooLarge
+		}
 		if err != nil && !errors.Is(err, monitor.ErrOptions) {
 			body = json.RawMessage("null") // as in the reference
 		}

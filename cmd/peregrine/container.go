@@ -9,6 +9,7 @@ import (
 
 	"peregrine/config"
 	"peregrine/internal/base/machine"
+	"peregrine/internal/base/memory"
 )
 
 // containerReserve is the part of a container's memory, in percent, that the
@@ -74,5 +75,14 @@ func (p *process) tellMemoryLimit() {
 		p.log.Noticef("Memory limit: %d MiB, because this program has addresses of 32 bits", limit>>20)
 	default:
 		p.log.Noticef("Memory limit: %d MiB, of the container's %d MiB", limit>>20, p.memory.container>>20)
+	}
+}
+
+// warnOfFixedMemory reports configured numbers of loops and shards that are too large for the container.
+func (p *process) warnOfFixedMemory() {
+	b := p.server.Memory()
+	if fixed := b.Pool(memory.Fixed).Used(); b.Hard() && fixed > b.Heap()/2 {
+		p.log.Warnf("Loops and shards can use %d MiB, and the memory budget is %d MiB: set fewer, or the server may be killed under load",
+			fixed>>20, b.Heap()>>20)
 	}
 }

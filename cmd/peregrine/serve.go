@@ -75,6 +75,7 @@ func serve(s *settings, stderr io.Writer) int {
 		p.server.Wait()
 		close(p.stopped)
 	}()
+	p.warnOfFixedMemory()
 	go machine.ReturnGarbage(p.stopped)
 	go machine.WatchMemory(p.stopped, p.server.Memory(), p.resizeMemory, func(private, container int64) {
 		log.Warnf("Publishers wait, because the server uses %d of its container's %d MiB (see docs/operations.md#memory-is-full)",

@@ -30,6 +30,7 @@ type cluster struct {
 	t      *testing.T
 	limits limits
 	groups []*group
+	shrunk bool // a limit has fallen below the one under which the server accepted its state
 	nc     *nats.Conn
 	js     jetstream.JetStream
 }
@@ -178,7 +179,9 @@ func (c *cluster) requireAlive() {
 	for _, s := range c.Servers {
 		pauses += s.Log.Count("Publishers wait, because the server uses")
 	}
-	if !*inEmulator {
+	if *inEmulator || c.shrunk {
+		c.t.Logf("emergency pauses: %d", pauses)
+	} else {
 		atMost(c.t, "emergency pauses", pauses, 0)
 	}
 	if dead > 0 {

@@ -48,6 +48,24 @@ var growths = []growth{
 		tail := strings.Repeat(".t", a.pick(0, 20, 500))
 		a.flood(a.pick(1, 300), func(b []byte, n int) []byte { return fmt.Appendf(b, "SUB %s.%d%s %[2]d\r\n", a.name, n, tail) })
 	}},
+	{"overlapping-subscriptions", func(a *actor) {
+		var commands []byte
+		for i := range 400 {
+			commands = fmt.Appendf(commands, "SUB %s.* %d\r\n", a.name, i)
+		}
+		a.times(100, func(int) { a.nats(idle, "%s", commands) })
+		tail := filler[:a.pick(1, 3500)]
+		a.flood(1, func(b []byte, _ int) []byte { return fmt.Appendf(b, "PUB %s.%s 200\r\n%s\r\n", a.name, tail, filler[:200]) })
+	}},
+	{"large-responses", func(a *actor) {
+		escaped := strings.Repeat("<", 3000)
+		a.flood(20, func(b []byte, n int) []byte {
+			if n > 3000 && n%50 == 0 {
+				return a.appendPublish(b, "$SYS.REQ.ACCOUNT.PING.CONNZ", "", []byte(`{"subscriptions":true}`))
+			}
+			return fmt.Appendf(b, "SUB %d.%s %[1]d\r\n", n, escaped)
+		})
+	}},
 	{"open-requests", func(a *actor) {
 		a.user = "service"
 		a.nats(fast, "SUB service 1\r\n")
@@ -171,6 +189,20 @@ var growths = []growth{
 			}
 			a.sendLater(c, b)
 		})
+	}},
+	{"crowd-receives", func(a *actor) {
+		pace := pace(a.pick(int(idle), int(fast)))
+		a.times(4000, func(i int) { a.nats(pace, "SUB %s.* %d\r\n", a.name, i) })
+		subjects, size := a.pick(1, 50), a.pick(20, 400, 3000)
+		a.flood(a.pick(1, 200), func(b []byte, n int) []byte {
+			return fmt.Appendf(b, "PUB %s.%d %d\r\n%s\r\n", a.name, n%subjects, size, filler[:size])
+		})
+	}},
+	{"mqtt-crowd-receives", func(a *actor) {
+		a.times(2000, func(i int) {
+			a.sendLater(a.mqtt(idle, i, true), appendPacket(nil, 0x82, []byte{0, 1}, mqttText(a.name+"/#"), []byte{0}))
+		})
+		a.publish(1)
 	}},
 	{"crowd-stops-sending", func(a *actor) {
 		part := fmt.Appendf(nil, "PUB x %d\r\n%s", a.pick(8100, 500_000), filler[:8000])

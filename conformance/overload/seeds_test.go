@@ -234,6 +234,7 @@ func (s *site) shrink(target, server int) {
 	for next := limit - target/8; next >= target && s.groups[server].usedMiB() < next/4*3; next -= target / 8 {
 		s.resize(next, server)
 		limit = next
+		s.shrunk = true
 	}
 	s.t.Logf("the limit has fallen to %d MiB", limit)
 }
@@ -347,13 +348,14 @@ func subscribersThatDoNotRead(t *testing.T) {
 			must(t, s.admins["a"].Publish("s", filler[:16_000]))
 		}
 		for range each {
-			if _, err := sub.NextMsg(10 * time.Minute); err != nil {
+			if _, err := sub.NextMsg(3 * time.Minute); err != nil {
+				t.Logf("%v, after %d reconnects", err, healthy.Stats().Reconnects)
 				break
 			}
 			received++
 		}
 		if round%10 == 0 {
-			t.Logf("%d messages have arrived", received)
+			t.Logf("%d messages have arrived; MiB: %v", received, memoryOf(s.Servers[0]))
 		}
 	}
 	s.requireAlive()

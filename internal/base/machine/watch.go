@@ -2,6 +2,7 @@ package machine
 
 import (
 	"os"
+	"runtime"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
@@ -45,8 +46,10 @@ func WatchMemory(stop <-chan struct{}, b *memory.Budget, resized func(container 
 			collected = nextCollection()
 			live, _ := readHeap()
 			b.Observe(int64(live))
+			w.observedAt = time.Now()
 		case <-looks:
 			w.look(Private())
+			w.refresh()
 		}
 		const precision = 1 << 20
 		limit := b.RuntimeLimit() / precision * precision
@@ -57,12 +60,24 @@ func WatchMemory(stop <-chan struct{}, b *memory.Budget, resized func(container 
 }
 
 type memoryWatch struct {
-	budget   *memory.Budget
-	cgroups  container
-	resized  func(container int64)
-	previous int64 // available at the last look
+	budget     *memory.Budget
+	cgroups    container
+	resized    func(container int64)
+	previous   int64 // available at the last look
+	observedAt time.Time
 
 	available, kernel atomic.Int64
+}
+
+// refresh starts a collection if an old measurement may be the reason for refusals. An idle server has none for two minutes.
+func (w *memoryWatch) refresh() {
+	const age = 5 * time.Second
+	b := w.budget
+	measured := b.Pool(memory.Unaccounted).Used() + b.Pool(memory.Returned).Used()
+	if b.Overdrawn() && measured > b.Heap()/16 && time.Since(w.observedAt) > age {
+		w.observedAt = time.Now()
+		go runtime.GC()
+	}
 }
 
 // look follows a new figure when it has seen it twice, because the kernel's counts lag.

@@ -25,6 +25,7 @@ type Budget struct {
 	used    atomic.Int64 // of all pools but those of the class Kernel
 	outside atomic.Int64
 	live    atomic.Int64
+	peak    atomic.Int64 // of counted, since the last call of Observe
 	pools   [useCount]Pool
 
 	mu       sync.Mutex // guards watchers, and changes of free
@@ -89,8 +90,15 @@ func (b *Budget) Watch(changed func()) (stop func()) {
 func (b *Budget) add(bytes int64) {
 	now := b.used.Add(bytes)
 	if step := b.step.Load(); now>>step != (now-bytes)>>step {
+		b.peak.Store(max(b.peak.Load(), b.counted()))
 		b.changed()
 	}
+}
+
+// counted returns the part of the Go heap that has owners.
+func (b *Budget) counted() int64 {
+	measured := b.pools[Unaccounted].Used() + b.pools[Returned].Used()
+	return b.used.Load() - measured - b.outside.Load() - b.pools[Credit].Used() // credit is for future messages
 }
 
 func (b *Budget) changed() {
@@ -131,12 +139,16 @@ func (b *Budget) AddOutside(bytes int64) { b.outside.Add(bytes) }
 // RuntimeLimit returns the limit for the garbage collector.
 func (b *Budget) RuntimeLimit() int64 { return max(b.Heap()-b.outside.Load(), b.Heap()/3) }
 
-// Observe takes the live heap after a collection, and charges the part that no pool knows. Only the owner of the process calls it.
+// Observe takes the live heap after a collection, and charges the part that no owner has. Buffers that were returned since the last
+// collection are still live, mostly in a sync.Pool; the rest is unaccounted. Only the owner of the process calls Observe.
 func (b *Budget) Observe(live int64) {
 	b.live.Store(live)
-	p := &b.pools[Unaccounted]
-	known := b.used.Load() - p.Used() - b.outside.Load() - b.pools[Credit].Used() // credit is for future messages
-	p.Set(max(live-known, 0))
+	counted := b.counted()
+	surplus := max(live-counted, 0)
+	returned := min(max(b.peak.Load()-counted, 0), surplus)
+	b.pools[Returned].Set(returned)
+	b.pools[Unaccounted].Set(surplus - returned)
+	b.peak.Store(counted)
 }
 
 // ObserveSockets takes the kernel's count of all socket buffers. The minimal buffers need no reservation, because most are empty.

@@ -3,6 +3,7 @@ package memory
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -90,5 +91,30 @@ func TestQueueIsFairBetweenAccounts(t *testing.T) {
 	q.Release(&modest, 20)
 	if !slices.Equal(granted[4:], []string{"m1", "m2", "g5"}) || q.Waiting() || b.Pool(LargeInput).Used() != 0 {
 		t.Errorf("granted: %v; %d bytes are left", granted, b.Pool(LargeInput).Used())
+	}
+}
+
+func TestReturnedBuffersAreUnaccountedAfterTwoCollections(t *testing.T) {
+	b := New(100*mib, true)
+	b.Pool(Outbound).Add(30 * mib)
+	b.Pool(Outbound).Add(-20 * mib)
+	for _, want := range [][2]int64{{20 * mib, 5 * mib}, {0, 25 * mib}} {
+		b.Observe(35 * mib)
+		if got := [2]int64{b.Pool(Returned).Used(), b.Pool(Unaccounted).Used()}; got != want {
+			t.Errorf("returned and unaccounted: %v, want %v", got, want)
+		}
+	}
+}
+
+func TestResponsesCountWithTheirEscapes(t *testing.T) {
+	type page struct{ Subjects map[string][]string }
+	for text, fits := range map[string]bool{"x": true, "<": false} {
+		body := &struct{ page }{page{map[string][]string{"k": {strings.Repeat(text, 2*mib)}}}}
+		if err := New(72*mib, true).CheckJSON(body); (err == nil) != fits {
+			t.Errorf("%q: %v", text, err)
+		}
+		if err := New(72*mib, false).CheckJSON(body); err != nil {
+			t.Errorf("%q, without a hard limit: %v", text, err)
+		}
 	}
 }

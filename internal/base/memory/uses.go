@@ -51,6 +51,7 @@ const (
 	PullCopies
 	OpenRequests
 	ClosedClients
+	Returned
 	RecentBlocks
 	ReadCaches
 	SendBuffers
@@ -99,6 +100,7 @@ var uses = [useCount]struct {
 	PullCopies:     {"pull_request_copies", Caches, 4, 1 << 20},
 	OpenRequests:   {"service_requests", Caches, 10, 512 << 10},
 	ClosedClients:  {"closed_connections", Caches, 4, 128 << 10},
+	Returned:       {name: "returned_buffers", class: Caches},
 	RecentBlocks:   {name: "recent_blocks", class: Caches},
 	ReadCaches:     {name: "read_caches", class: Caches},
 	SendBuffers:    {name: "send_buffers", class: Kernel},
