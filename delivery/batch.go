@@ -249,7 +249,11 @@ func (d *Dispatcher) deliverItems(items []batchItem) {
 	for len(items) > 0 {
 		n, r := d.same(items)
 		if items[0].tracker != nil {
+			d.Loop.TakeSlowReader() // of an earlier message
 			d.deliverTracked(items[:n], r)
+			if reader := d.Loop.TakeSlowReader(); reader != nil {
+				items[0].tracker.Sender.Readers.WaitFor(reader)
+			}
 		} else if n == 1 || !d.deliverSame(items[:n], r) {
 			for i := range items[:n] {
 				d.deliverItem(&items[i])

@@ -44,6 +44,9 @@ func (g *Group) shedRound(further bool) {
 // decide closes slow readers before senders.
 func (g *Group) decide(all *queues) {
 	held, limit := g.memory.state()
+	if b := g.memory.budget; b.Hard() {
+		all.spared = b.Heap() / 4
+	}
 	if readers := all.victims(held, limit, g.memory.budget.Hard()); len(readers) > 0 {
 		g.closeAll(readers, ErrMemoryExceeded)
 	} else if senders := all.senders(g.memory.budget); len(senders) > 0 && held >= limit {
@@ -73,7 +76,8 @@ func (g *Group) closeAll(victims []queueSize, reason error) {
 
 // queues describes the connections whose sockets are full. Sizes are in bytes.
 type queues struct {
-	further bool // see shedRound
+	further bool  // see shedRound
+	spared  int64 // memory up to which a hard limit closes no reader that takes bytes, for instance of one large response
 	begun   time.Time
 
 	links, others         []queueSize // links are those whose other end takes bytes
@@ -149,7 +153,7 @@ func (q *queues) victims(held, limit int64, producersWait bool) []queueSize {
 		if len(own) > 0 {
 			return own[:1+len(own)/8]
 		}
-		if !producersWait || held >= limit+limit/4 {
+		if !producersWait || held >= max(limit+limit/4, q.spared) {
 			return []queueSize{longest}
 		}
 	case q.linkBytes >= limit+limit/2 && len(q.links) > 0:

@@ -54,8 +54,10 @@ var growths = []growth{
 			commands = fmt.Appendf(commands, "SUB %s.* %d\r\n", a.name, i)
 		}
 		a.times(100, func(int) { a.nats(idle, "%s", commands) })
-		tail := filler[:a.pick(1, 3500)]
-		a.flood(1, func(b []byte, _ int) []byte { return fmt.Appendf(b, "PUB %s.%s 200\r\n%s\r\n", a.name, tail, filler[:200]) })
+		tail := filler[:a.pick(1, 3500, 3500)]
+		a.flood(1, func(b []byte, _ int) []byte {
+			return fmt.Appendf(b, "PUB %s.%s 200\r\n%s\r\n", a.name, tail, filler[:200])
+		})
 	}},
 	{"large-responses", func(a *actor) {
 		escaped := strings.Repeat("<", 3000)

@@ -32,6 +32,7 @@ var rows = []row{
 	{"consumer", consumerBesideAFlood},
 	{"large", largeMessagesInManyPlaces},
 	{"unread", subscribersThatDoNotRead},
+	{"batch", largeBatchForASteadyReader},
 	{"restores", parallelRestores},
 	{"protocols", subscribersOfAllProtocols},
 	{"seeds", seeds},

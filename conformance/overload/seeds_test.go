@@ -325,39 +325,3 @@ func (s *site) startWitness(ctx context.Context, workers *sync.WaitGroup) (lost 
 		return missing
 	}
 }
-
-// The publisher stays at most one round ahead of the healthy subscriber.
-func subscribersThatDoNotRead(t *testing.T) {
-	const subscribers, rounds, each = 1000, 50, 50
-	s := startSite(t, layout{servers: 1, mib: 128})
-	healthy := s.logIn("a")
-	sub := harness.Subscribe(t, healthy, "s", "")
-	harness.Flush(t, healthy)
-	a := &actor{site: s, ctx: t.Context(), user: "a"}
-	a.times(subscribers, func(int) {
-		c := a.nats(idle, "SUB s 1\r\nPING\r\n")
-		if c == nil {
-			t.Fatal("a subscriber cannot connect")
-		}
-		harness.NewPeer(t, c).Await("PONG")
-	})
-	t.Log("all subscribers are connected")
-	received := 0
-	for round := 0; round < rounds && received == round*each && s.dead() == 0; round++ {
-		for range each {
-			must(t, s.admins["a"].Publish("s", filler[:16_000]))
-		}
-		for range each {
-			if _, err := sub.NextMsg(3 * time.Minute); err != nil {
-				t.Logf("%v, after %d reconnects", err, healthy.Stats().Reconnects)
-				break
-			}
-			received++
-		}
-		if round%10 == 0 {
-			t.Logf("%d messages have arrived; MiB: %v", received, memoryOf(s.Servers[0]))
-		}
-	}
-	s.requireAlive()
-	atLeast(t, "messages of the healthy subscriber", received, rounds*each)
-}

@@ -5,6 +5,7 @@ import (
 	"sort"
 	"time"
 
+	"peregrine/internal/base/backpressure"
 	"peregrine/internal/base/tracking"
 	"peregrine/jetstream/store"
 )
@@ -143,6 +144,14 @@ func (c *Consumer) track(r *reader, seq, before store.Seq, delivery store.Delive
 		t.head = 0
 	}
 	t.spans = append(t.spans, span{reader: r, offset: r.sent - 1, first: seq, count: 1, before: before, delivery: delivery, time: now})
+}
+
+// SlowReaders returns the subscribers that deliveries must wait for, or nil.
+func (c *Consumer) SlowReaders() *backpressure.Sender {
+	if c.transit == nil || !c.transit.sender.Readers.Waits() {
+		return nil
+	}
+	return &c.transit.sender.Readers
 }
 
 // Collect handles the results of deliveries. Call it before Run and Tick. If it returns true, call Commit afterwards.

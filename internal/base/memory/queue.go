@@ -17,7 +17,7 @@ func (a *Account) Used(u Use) int64 { return a.used[u].Load() }
 func (a *Account) Add(u Use, bytes int64) int64 { return a.used[u].Add(bytes) }
 
 // A Queue lets reservations wait for a pool. Those of one account are granted in order, and the account that has least goes first.
-// An account that has nothing may exceed the limit by half, so it does not wait for the slow senders of another one.
+// An account that has nothing may exceed the limit by half plus its request, so it does not wait for the slow senders of another one.
 type Queue struct {
 	pool    *Pool
 	use     Use
@@ -66,7 +66,7 @@ func (q *Queue) Reserve(a *Account, bytes int64) bool { return !q.Waiting() && q
 func (q *Queue) take(a *Account, bytes int64) bool {
 	limit := q.Limit()
 	if a.Used(q.use) == 0 {
-		limit += limit / 2
+		limit += limit/2 + bytes
 	}
 	for {
 		used := q.used.Load()

@@ -1,6 +1,10 @@
 package tracking
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"peregrine/internal/base/backpressure"
+)
 
 // Undelivered is the payload with which a routed server answers a consumer's message that has found no subscriber there. Earlier
 // releases and nats-server ignore it, like any unknown kind of acknowledgement.
@@ -10,6 +14,8 @@ const Undelivered = "-UNDELIVERED"
 type Sender struct {
 	// Wake runs on a loop after a failure, and after the first delivery that follows Watch. It must not block.
 	Wake func()
+	// Readers makes the sender wait for subscribers whose backlogs fill the memory budget.
+	Readers backpressure.Sender
 
 	failed   atomic.Bool
 	watching atomic.Bool
