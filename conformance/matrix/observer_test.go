@@ -176,10 +176,14 @@ func (o *observer) probe(host int, s *harness.Server) {
 		return err == nil && response.StatusCode == http.StatusOK
 	}
 	o.repeat(probePause, func() {
+		asked := time.Now()
 		p := matrix.Probe{Live: passes("js-enabled-only=true"), Healthy: passes("leaf-remotes-connected=true&gateways-connected=true")}
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		p.At = time.Since(o.origin)
+		if !p.Healthy { // a check that waits and then fails has reported no health meanwhile
+			p.At = asked.Sub(o.origin)
+		}
 		o.probes[host] = append(o.probes[host], p)
 	})
 }
