@@ -105,6 +105,9 @@ func (d *Dispatcher) forward(m *Message, sub *Subscription) bool {
 	}
 	link := linkOf(sub)
 	switch {
+	case sub.Queue != "" && !m.lastResort && unresponsive(sub):
+		m.avoided = true
+		return false
 	case link == nil || !link.Silent():
 	case m.avoids(sub, link):
 		if via, ok := sub.Via.(interface{ Avoided(*Dispatcher, *Message) }); ok {
@@ -115,6 +118,12 @@ func (d *Dispatcher) forward(m *Message, sub *Subscription) bool {
 		return d.forwardSkipped(m, sub, link)
 	}
 	return sub.Via.Receive(d, m, sub)
+}
+
+// unresponsive reports whether the link behind a subscription does not answer, but is not silent. That affects only queue groups.
+func unresponsive(sub *Subscription) bool {
+	via, ok := sub.Via.(interface{ Unresponsive() bool })
+	return ok && via.Unresponsive()
 }
 
 // guarded reports whether the message is for a stream that can get another leader.

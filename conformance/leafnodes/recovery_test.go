@@ -99,6 +99,36 @@ func TestRecoveryFromAHalfOpenLeafLink(t *testing.T) {
 	steady(t, from, "jobs", 50, 50, []*nats.Subscription{jobs})
 }
 
+func TestRecoveryOfAQueueGroupWithoutJetStream(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"route", "leaf"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			a := open(t, harness.Peregrine, "a", plan{top: patient, cluster: "c"})
+			w := harness.NewWire(t, "", false)
+			var lost, sound *site
+			if kind == "route" {
+				w.Lead(a.route)
+				lost = open(t, harness.Peregrine, "b", plan{top: patient, cluster: "c", to: []*site{{cluster: "c", route: w.Addr}}})
+				sound = a
+				awaitRoutes(t, a, lost)
+			} else {
+				w.Lead(a.leaf)
+				lost = dialThrough(t, kind, w)
+				sound = open(t, harness.Peregrine, "b", plan{top: patient, hubs: []string{a.remote("")}})
+			}
+			from := harness.Connect(t, a.Server)
+			var jobs []*nats.Subscription
+			for _, worker := range clientsAt(t, []*site{sound, lost}) {
+				jobs = append(jobs, harness.Subscribe(t, worker, "jobs", "workers"))
+				harness.Heard(t, from, worker)
+			}
+			w.Drops.Store(true)
+			steady(t, from, "jobs", 50, 50, jobs[:1])
+		})
+	}
+}
+
 // Only the leaf node can open another link, and it has nothing to send.
 func TestRecoveryOfAnIdleLeafLink(t *testing.T) {
 	t.Parallel()

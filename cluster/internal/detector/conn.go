@@ -18,6 +18,8 @@ type Socket interface {
 	Fill()
 	// LimitBackoff is loop.Conn.LimitBackoff.
 	LimitBackoff(on bool)
+	// Avoid makes queue groups prefer other links, or ends that.
+	Avoid(on bool)
 	// Abort ends the connection as dead after a delay.
 	Abort(delay time.Duration)
 }

@@ -35,11 +35,13 @@ type socket struct {
 	onWrite                func()
 	seen                   uint32 // written at the call of OnNextWrite
 	full, busy, stuck, end bool
+	avoided                bool
 }
 
 func (s *socket) Progress() (written, read uint32, full bool) {
 	return s.written, s.read + s.inserted, s.full
 }
+func (s *socket) Avoid(on bool)       { s.avoided = on }
 func (s *socket) LimitBackoff(bool)   {}
 func (s *socket) Abort(time.Duration) { s.end = true }
 
@@ -350,8 +352,13 @@ func TestSilenceEndsLanesAndLeavesRoutesToThePings(t *testing.T) {
 	w.run(6 * time.Second)
 	w.expect(lane, true)
 	w.expect(route, false)
-	if !route.ends[0].conn.MissedPings() {
+	if !route.ends[0].conn.MissedPings() || !route.ends[0].avoided {
 		t.Error("a silent server counts as busy")
+	}
+	w.cut = false
+	w.run(2 * time.Second)
+	if route.ends[0].avoided {
+		t.Error("the server is still avoided")
 	}
 }
 

@@ -118,6 +118,7 @@ func (p *peer) tick(now time.Duration) {
 		if c.endedAt == 0 && (limit || c.limited) {
 			c.limited = limit
 			c.socket.LimitBackoff(limit)
+			c.socket.Avoid(p.unreachable())
 		}
 	}
 }

@@ -5,7 +5,7 @@ import "time"
 // Strikes need a peer that answers. This file has the verdicts about one that does not. The more a step loses, the later it comes:
 //
 //	heartbeats of JetStream are missing, or 1.5 s   another channel is dialled
-//	3 s                                             it is a fault for monitoring
+//	3 s                                             it is a fault for monitoring, and queue groups avoid it
 //	10 s                                            its lanes end
 //	12 s                                            a gateway or leaf link moves to another server, see Failover
 //	ping_max pings                                  its routes end

@@ -236,6 +236,7 @@ func (c *checks) isRemote() bool { return c.dials() && c.link.Traits.Type == Typ
 
 func (c *checks) setFault(fails bool) {
 	l := c.link
+	l.unresponsive.Store(fails)
 	if !fails {
 		l.Registry.unanswered.Delete(l)
 		return

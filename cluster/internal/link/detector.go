@@ -32,6 +32,15 @@ type Socket struct {
 	Filler func()
 	// Condemned runs at the verdict, on any goroutine. It may be nil.
 	Condemned func()
+
+	link *Link // nil for a lane
+}
+
+// Avoid implements detector.Socket.
+func (s Socket) Avoid(on bool) {
+	if s.link != nil {
+		s.link.unresponsive.Store(on)
+	}
 }
 
 // Inspect implements detector.Socket.
@@ -78,6 +87,7 @@ func (l *Link) track(route *Link, spec detector.Spec) {
 	spec.Address = l.Peer.String()
 	l.tracked = l.Registry.Detector.Track(spec, Socket{
 		Conn:   l.Conn,
+		link:   l,
 		Filler: l.fill,
 		Condemned: func() {
 			if l == route || route.started.Load() == l.bundle {

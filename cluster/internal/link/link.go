@@ -47,9 +47,10 @@ type Link struct {
 	tls           atomic.Pointer[TLSState] // nil until the link is ready, and without TLS
 	started       atomic.Pointer[Bundle]   // has the messages of this link; nil: the link's own connection has them
 
-	spec      *detector.Spec // of a route that the detector watches; set before its bundle forms
-	tracked   *detector.Conn // nil: the connection is not watched; owned by the loop
-	condemned atomic.Bool
+	spec         *detector.Spec // of a route that the detector watches; set before its bundle forms
+	tracked      *detector.Conn // nil: the connection is not watched; owned by the loop
+	condemned    atomic.Bool
+	unresponsive atomic.Bool // see Forwarder.Unresponsive
 
 	// For a gateway or leaf link. Owned by the loop.
 	checks     *checks    // nil: the link has only the regular pings
