@@ -29,6 +29,9 @@ func (s *scenario) edit(nc *nats.Conn) {
 	if s.oneIn(8) { // a limit below what the stream has
 		s.lowered = true
 		maps.Copy(s.config, pick(s, object{"max_msg_size": 10}, object{"max_consumers": 1}))
+		if s.minor < 15 { // older versions may check the id of a retry before its size
+			delete(s.config, "max_msg_size")
+		}
 		s.try(nc, "STREAM.UPDATE."+s.stream, s.config)
 	}
 }

@@ -282,16 +282,19 @@ func (s *scenario) changeConsumer(nc *nats.Conn, name string) {
 	}
 }
 
+const pullExpiry = 30 * time.Millisecond
+
 // pull returns up to n messages that are ready now. It makes a request for each, because in a cluster of nats-server the end of a
 // batch can overtake its messages.
-func (s *scenario) pull(nc *nats.Conn, name string, n int) (msgs []*nats.Msg) {
+func (s *scenario) pull(nc *nats.Conn, name string, n int, expiry time.Duration) (msgs []*nats.Msg) {
 	sub, err := nc.SubscribeSync(nc.NewInbox())
 	if err != nil {
 		return nil
 	}
 	defer sub.Unsubscribe()
+	request := fmt.Appendf(nil, `{"batch":1,"expires":%d}`, expiry.Nanoseconds())
 	for len(msgs) < n {
-		_ = nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+s.stream+"."+name, sub.Subject, []byte(`{"batch":1,"expires":30000000}`))
+		_ = nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+s.stream+"."+name, sub.Subject, request)
 		m, err := sub.NextMsg(settleTime)
 		if err != nil || m.Reply == "" {
 			break
@@ -303,7 +306,7 @@ func (s *scenario) pull(nc *nats.Conn, name string, n int) (msgs []*nats.Msg) {
 
 func (s *scenario) receive(nc *nats.Conn, name string, n int) {
 	var got []string
-	for _, m := range s.pull(nc, name, n) {
+	for _, m := range s.pull(nc, name, n, pullExpiry) {
 		meta, _ := m.Metadata()
 		got = append(got, fmt.Sprintf("%d#%d", meta.Sequence.Stream, meta.NumDelivered))
 		if s.consumers[name]["ack_policy"] != "none" {

@@ -83,7 +83,14 @@ func (s *scenario) compare(parties []*party) error {
 	if err := s.sameStreams("after the publishes", parties); err != nil {
 		return err
 	}
+	remaining, err := messagesOf(parties[0].Conn, s.stream)
+	if err != nil {
+		return err
+	}
 	for _, name := range names {
+		if err := s.ackRemoved(name, stored, remaining, parties); err != nil {
+			return err
+		}
 		if err := s.sameDeliveries(name, parties); err != nil {
 			return err
 		}
@@ -100,6 +107,33 @@ func (s *scenario) replacesInCluster(nc *nats.Conn, subject string) bool {
 	err := callAPI(nc, "STREAM.INFO."+s.stream, object{"subjects_filter": subject}, &info)
 	limit := info.Config.MaxMsgsPerSubject
 	return err == nil && info.Config.Replicas > 1 && limit > 0 && info.State.Subjects[subject] >= uint64(limit)
+}
+
+// ackRemoved acknowledges the pending messages that precede one which a limit has removed since the move. Under the ack policy all,
+// only nats-server does that by itself; see docs/compatibility.md.
+func (s *scenario) ackRemoved(name string, before, after []storedMessage, parties []*party) error {
+	if s.consumers[name]["ack_policy"] != "all" {
+		return nil
+	}
+	var kept, passed uint64
+	for _, m := range before {
+		if s.held[name][m.Seq] == "" {
+			continue
+		}
+		if slices.ContainsFunc(after, func(other storedMessage) bool { return other.Seq == m.Seq }) {
+			kept = m.Seq
+		} else {
+			passed = kept
+		}
+	}
+	for _, p := range parties {
+		if passed > 0 && !p.excuses(s.stream, name) {
+			if _, err := p.Request(s.held[name][passed], nil, settleTime); err != nil {
+				return fmt.Errorf("%s: consumer %s: ack of %d: %w", p.name, name, passed, err)
+			}
+		}
+	}
+	return nil
 }
 
 // mayFail returns nil, unless nats-server may keep acknowledged messages of this stream. Only the messages that may have reached
@@ -183,7 +217,15 @@ func (s *scenario) drain(nc *nats.Conn, name string) (got []string, err error) {
 			return nil, fmt.Errorf("NAK of %d: %w", seq, err)
 		}
 	}
-	next := func() []*nats.Msg { return s.pull(nc, name, 1000) }
+	expiry := pullExpiry
+	if info.Config.DeliverPolicy == nats.DeliverLastPerSubjectPolicy { // nats-server skips an initial message whose request has expired
+		expiry = 3 * time.Second
+	}
+	next := func() []*nats.Msg {
+		msgs := s.pull(nc, name, 1000, expiry)
+		expiry = pullExpiry
+		return msgs
+	}
 	if subject := info.Config.DeliverSubject; subject != "" {
 		sub, err := nc.SubscribeSync(subject)
 		if err != nil {

@@ -1,6 +1,7 @@
 package moving
 
 import (
+	"flag"
 	"os"
 	"slices"
 	"testing"
@@ -11,6 +12,8 @@ import (
 	"peregrine/conformance/harness"
 )
 
+var rateMessages = flag.Int("messages", 200_000, "the smaller size of TestMigrateRateAndMemory with SOAK=1")
+
 // The copy is measured beside an ordered consumer, and again with ten times the messages. Only SOAK=1 has enough messages
 // for limits on the rate and the memory.
 func TestMigrateRateAndMemory(t *testing.T) {
@@ -18,7 +21,7 @@ func TestMigrateRateAndMemory(t *testing.T) {
 	count := 5000
 	runs := 1
 	if soak {
-		count = 200_000
+		count = *rateMessages
 		runs = 5
 	}
 	old := newSite(t, "").start(harness.Reference)
