@@ -176,6 +176,7 @@ func (b *backlog) end() {
 	c := b.conn
 	lost := b.lost + len(b.packets)
 	c.backlog = nil
+	c.aliases = nil
 	c.service.backlogBytes.Add(-int64(b.size))
 	c.loop().Cancel(&c.timer)
 	b.leave()

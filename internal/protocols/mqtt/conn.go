@@ -90,6 +90,7 @@ type Conn struct {
 	lastPacket   int64 // loop time
 	timer        loop.Timer
 	aliases      [][]byte // the subject of each topic alias
+	state        int      // see addState
 	fencingToken string   // see broker.Resumed
 	received     broker.IDSet
 	keys         broker.Keys
@@ -343,6 +344,9 @@ func (c *Conn) stop() {
 func (c *Conn) leave() {
 	if c.stage < awaitingSession {
 		return
+	}
+	if c.backlog == nil {
+		c.aliases = nil // a delayed will keeps the connection
 	}
 	c.runner.drain(c.client.Dispatcher)
 	d := broker.Disconnect{Expiry: c.sessionExpiry(), Will: !c.revoked && c.stage == connected}

@@ -4,6 +4,8 @@ import (
 	"math"
 	"sync/atomic"
 
+	"peregrine/codec/mqtt"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/protocols/mqtt/broker"
 )
 
@@ -51,3 +53,16 @@ func (s *Service) overflowBytes() int64 {
 }
 
 func (r *runner) overflows() bool { return r.cost.Load() > r.service.overflowBytes() }
+
+// addState counts memory that the connection keeps until its end. If that does not fit, it closes the connection and returns false.
+func (c *Conn) addState(bytes int) bool {
+	const little = 1 << 10
+	pool := c.service.Hub.Memory().Pool(memory.Connections)
+	c.state += bytes
+	if c.state > little && !pool.Admits(int64(bytes)) && c.backlog == nil {
+		c.violation(mqtt.QuotaExceeded, "the server has no memory for more topic aliases and wills")
+		return false
+	}
+	c.client.Conn.AddState(int64(bytes))
+	return true
+}

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -24,12 +25,37 @@ import (
 type pressure struct {
 	fromLink    atomic.Bool // a link has brought a message for the full broker
 	peersBehind atomic.Bool // see broker.Broker.PeersBehind
-	stalled     atomic.Bool // the full broker has finished nothing for runner.linkPatience
+	stalled     atomic.Bool // links do not wait, see progress
 
 	// Owned by the runner's loop.
-	moved   bool  // this step has finished an event
-	movedAt int64 // the last such step, or the beginning of the wait
+	moved    bool // this step has finished an event
+	progress progress
+	logAt    int64 // earliest time of the next warning
 }
+
+// progress follows a broker while it is behind. The zero value is for one that is not.
+type progress struct {
+	since, movedAt int64
+	stalled        bool
+	retryAt        int64         // from then on, progress ends the stall
+	backoff        time.Duration // grows with each stall, because the paused links may be its cause
+}
+
+func (p *progress) step(now int64, moved bool, patience time.Duration) {
+	if moved || p.since == 0 {
+		p.since = cmp.Or(p.since, now)
+		p.movedAt = now
+		p.stalled = p.stalled && now < p.retryAt
+	}
+	if !p.stalled && now-p.movedAt >= int64(patience) {
+		p.stalled = true
+		p.retryAt = now + int64(p.backoff)
+		p.backoff = min(2*(p.backoff+patience), time.Minute)
+	}
+}
+
+// peerPatience bounds the time for which the publishers of other servers wait for a broker without progress.
+const peerPatience = 30 * time.Second
 
 // pausedSender is a connection that is not read. conn is nil unless it is an MQTT client.
 type pausedSender struct {
@@ -109,17 +135,21 @@ func (r *runner) reviewPressure(now, next int64) int64 {
 	p := &r.pressure
 	behind := r.Pressure() != backpressure.None
 	peersBehind := r.broker.PeersBehind() && !r.retired.Load()
-	switch {
-	case !behind:
-		p.movedAt = 0
+	if behind {
+		p.progress.step(now, p.moved, r.linkPatience())
+	} else {
+		p.progress = progress{}
 		update(&p.fromLink, false)
-	case p.moved || p.movedAt == 0:
-		p.movedAt = now
 	}
 	p.moved = false
-	update(&p.stalled, behind && (p.stalled.Load() || now-p.movedAt >= int64(r.linkPatience())))
+	update(&p.stalled, p.progress.stalled)
 	update(&p.peersBehind, peersBehind)
-	r.broker.SetBehind(p.fromLink.Load())
+	slowsPeers := behind && p.fromLink.Load() && now-p.progress.movedAt < int64(peerPatience)
+	r.broker.SetBehind(slowsPeers)
+	if slowsPeers && now >= max(p.logAt, p.progress.since+int64(time.Second)) {
+		p.logAt = now + int64(time.Minute)
+		r.service.Log.Warnf("MQTT in account %q is behind, and throttles other servers (see docs/mqtt.md#backpressure)", r.account.Name)
+	}
 	r.mu.Lock()
 	r.pausedLinks = resume(r.pausedLinks, func(s pausedSender) bool { return behind && r.linkWaits(s.origin) })
 	if !behind && !peersBehind {

@@ -45,6 +45,10 @@ func (c *Conn) subjectOf(p *mqtt.Packet) []byte {
 				c.violation(mqtt.TopicAliasInvalid, "topic alias is 0 or above the maximum")
 				return nil
 			}
+			const sliceBytes = 24
+			if more := int(alias.Number) - len(c.aliases); more > 0 && !c.addState(more*sliceBytes) {
+				return nil
+			}
 			for len(c.aliases) < int(alias.Number) {
 				c.aliases = append(c.aliases, nil)
 			}
@@ -65,7 +69,11 @@ func (c *Conn) subjectOf(p *mqtt.Packet) []byte {
 		return nil
 	}
 	if known != nil {
+		before := cap(*known)
 		*known = append((*known)[:0], s.subject...)
+		if more := cap(*known) - before; more > 0 && !c.addState(more) {
+			return nil
+		}
 	}
 	return s.subject
 }

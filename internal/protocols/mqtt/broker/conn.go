@@ -133,7 +133,7 @@ func (b *Broker) admit(c *Conn) {
 		return
 	}
 	s := b.session(c.ClientID)
-	if full := b.settings.Full; c.Expiry > 0 && !s.stored && full != nil && full() {
+	if full := b.settings.Full; c.leavesState(s) && full != nil && full() {
 		c.close(mqtt.QuotaExceeded, NoMemory)
 		b.advance(s)
 		return

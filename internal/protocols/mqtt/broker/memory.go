@@ -1,5 +1,7 @@
 package broker
 
+import "strings"
+
 // memoryBudget counts the messages in the queues of the sessions that are not stored.
 type memoryBudget struct {
 	bytes int // of all sessions
@@ -45,7 +47,33 @@ const sessionCost, filterCost = 4 << 10, 768
 
 func sessionBytes(id string) int { return sessionCost + len(id) }
 
-func filterBytes(text string) int { return filterCost + 3*len(text) }
+func filterBytes(text string) int {
+	const usualLevels, levelBytes = 8, 256 // a level may need a node in the broker's index, and one in the account's
+	return filterCost + 3*len(text) + max(strings.Count(text, "/")-usualLevels, 0)*levelBytes
+}
+
+func (w *Will) bytes() int {
+	if w == nil {
+		return 0
+	}
+	return len(w.Subject) + len(w.Payload) + len(w.Properties)
+}
+
+// countWill counts a will that no connection of this server accounts for.
+func (e *env) countWill(s *session) {
+	bytes := 0
+	if s.will != nil && s.conn == nil {
+		bytes = s.will.will.bytes()
+	}
+	e.countSession(s, bytes-s.willBytes)
+	s.willBytes = bytes
+}
+
+// leavesState reports whether a connection would leave more state than its session has now.
+func (c *Conn) leavesState(s *session) bool {
+	const usualWill = 1 << 10
+	return c.Expiry > 0 && (!s.stored || (c.Will.bytes() > max(usualWill, s.willBytes) && c.Will.Delay > 0))
+}
 
 // Bytes returns about the memory of the persistent sessions of all servers with their filters, but without their messages.
 func (b *Broker) Bytes() int { return b.bytes - b.cleanBytes }

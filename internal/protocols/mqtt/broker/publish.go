@@ -11,11 +11,8 @@ import (
 	"peregrine/sublist"
 )
 
-const (
-	// A message goes to its sessions in chunks of chunkEntries entries or chunkBytes bytes. A chunk fits into an atomic batch.
-	chunkEntries = 900
-	chunkBytes   = 8 << 20
-)
+// A message goes to its sessions in chunks of chunkEntries entries, or a quarter of Settings.Share. A chunk fits into an atomic batch.
+const chunkEntries = 900
 
 // fanOut passes one message at a time to the sessions that want it.
 type fanOut struct {
@@ -147,6 +144,7 @@ func (rq *requests) full() bool { return rq.writing >= rq.share()/2 }
 
 func (fan *fanOut) sendChunk() {
 	j := fan.job
+	chunkBytes := max(fan.share()/4, batchBytes)
 	end := min(len(fan.chosen), fan.next+chunkEntries, fan.next+1+chunkBytes/(j.Message.Size()+1))
 	last := end == len(fan.chosen)
 	var batch atomicBatch

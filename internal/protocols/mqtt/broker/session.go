@@ -38,6 +38,7 @@ type session struct {
 
 	transient bool // it has a connection, and ends with it
 	bytes     int  // see countSession
+	willBytes int  // a part of bytes
 
 	// epoch changes when the session ends or moves to another server. Answers to earlier requests change nothing then.
 	epoch     uint32
@@ -93,6 +94,7 @@ func (b *Broker) remove(s *session) {
 		b.setDenied(s, nil)
 		b.limits.forget(s)
 		delete(b.sessions, s.key)
+		b.countWill(s)
 		b.countSession(s, -sessionBytes(s.id))
 	}
 	b.scheduler.cancel(s)
@@ -100,6 +102,7 @@ func (b *Broker) remove(s *session) {
 
 // advance takes the next step of a will, and that of a session without a connection if nothing is under way.
 func (b *Broker) advance(s *session) {
+	defer b.countWill(s)
 	if s.next != nil && b.liveness.abandoned(s, s.next) {
 		b.refuseNext(s, mqtt.ServerUnavailable, "the client id has been used on another server while this CONNECT waited")
 	}
