@@ -58,6 +58,7 @@ type API struct {
 	server  *http.Server
 	conns   connections
 	memory  reservations
+	headers partialHeaders
 	callers callers
 	changes recentChanges
 	leaving atomic.Bool
@@ -70,7 +71,7 @@ const statusMax = 600
 
 // New returns an API that does not serve yet. healthy reports whether the server is ready and makes progress; nil stands for always.
 func New(host Host, healthy func() bool, logger logging.DebugLog) *API {
-	a := &API{host: host, healthy: healthy}
+	a := &API{host: host, healthy: healthy, headers: partialHeaders{log: logger}}
 	a.server = &http.Server{
 		Handler: a, MaxHeaderBytes: headerBytesMax, ErrorLog: log.New(debugWriter{logger}, "", 0),
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: bodyTimeout, WriteTimeout: exchangeTimeout, IdleTimeout: idleTimeout,
@@ -78,6 +79,7 @@ func New(host Host, healthy func() bool, logger logging.DebugLog) *API {
 			return context.WithValue(ctx, connectionKey{}, a.conns.admit(c, host.Settings().MaxConnections))
 		},
 		ConnState: func(c net.Conn, state http.ConnState) {
+			a.headers.follow(c, state)
 			if state == http.StateClosed {
 				a.conns.remove(c)
 			}
@@ -100,6 +102,9 @@ func (w debugWriter) Write(line []byte) (int, error) {
 
 // Serve accepts connections until the listener is closed. secure returns the settings for each handshake; nil is without TLS.
 func (a *API) Serve(ln net.Listener, secure func() *tls.Config) error {
+	if a.headers.pool != nil {
+		ln = headerListener{ln, &a.headers, secure != nil}
+	}
 	if secure != nil {
 		ln = tls.NewListener(ln, &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return secure(), nil }})
 	}

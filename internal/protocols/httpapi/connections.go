@@ -84,6 +84,9 @@ func (cs *connections) trust(c *connection) {
 		return
 	}
 	c.known.Store(true)
+	if counted, ok := c.socket.(*headerConn); ok {
+		counted.trusted.Store(true)
+	}
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	cs.unlist(c)

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -25,6 +26,7 @@ type exchange struct {
 
 	caller   *caller // nil before the login of a short exchange
 	reserved reservation
+	state    int64 // see reserveState
 	bodyRead bool
 }
 
@@ -77,13 +79,9 @@ func (x *exchange) setType(contentType string) {
 
 // respond sends a whole response. An error means that the client has gone, and needs no handling.
 func (x *exchange) respond(code int, contentType string, body []byte) {
-	if size := int64(len(body)); size > smallBody {
-		pool := x.api.memory.budget.Pool(memory.HTTPResponses)
-		if !pool.Reserve(size) {
-			x.fail(errResponseMemory)
-			return
-		}
-		defer pool.Add(-size)
+	if !x.reserveResponse(int64(len(body))) {
+		x.fail(errResponseMemory)
+		return
 	}
 	x.setType(contentType)
 	x.w.Header().Set("Content-Length", strconv.Itoa(len(body)))
@@ -175,6 +173,7 @@ func (x *exchange) openPipe(cookies Cookies) (*pipe, error) {
 
 func (x *exchange) release() {
 	x.reserved.release()
+	x.api.memory.budget.Pool(memory.Connections).Add(-x.state)
 	if x.caller != nil {
 		x.api.callers.release(x.caller)
 	}
@@ -225,20 +224,10 @@ func (x *exchange) readMessage() (m message, err error) {
 	if max(size, 0) > room {
 		return m, tooLarge(limit)
 	}
-	most := size
-	if size < 0 {
-		most = room
-	}
-	if err := x.reserveBody(most); err != nil {
-		return m, err
-	}
-	if 0 <= size && size <= readMax {
-		m.data = make([]byte, size)
-		_, err = io.ReadFull(x.r.Body, m.data)
-	} else {
-		m.data, err = io.ReadAll(io.LimitReader(x.r.Body, room+1)) // memory grows with the bytes that arrive
-	}
+	m.data, err = x.readBody(size, room)
 	switch {
+	case errors.Is(err, errRequestMemory):
+		return m, err
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return m, errSlowBody
 	case err != nil:
@@ -248,6 +237,29 @@ func (x *exchange) readMessage() (m message, err error) {
 	}
 	x.bodyRead = true
 	return m, nil
+}
+
+// readBody reads up to one byte more than room. A body of unknown size reserves all of room, but only while a large one arrives.
+func (x *exchange) readBody(size, room int64) (data []byte, err error) {
+	most := size
+	if size < 0 {
+		most = room
+		data, err = io.ReadAll(io.LimitReader(x.r.Body, min(smallBody, room)+1))
+		if err != nil || len(data) <= smallBody {
+			return data, err
+		}
+	}
+	if err := x.reserveBody(most); err != nil {
+		return nil, err
+	}
+	if 0 <= size && size <= readMax {
+		data = make([]byte, size)
+		_, err = io.ReadFull(x.r.Body, data)
+		return data, err
+	}
+	data, err = io.ReadAll(io.LimitReader(io.MultiReader(bytes.NewReader(data), x.r.Body), room+1)) // memory grows with the bytes that arrive
+	x.reserved.shrink(requestCopies * int64(len(data)))
+	return data, err
 }
 
 // payloadMax is the limit of the protocol, in bytes.

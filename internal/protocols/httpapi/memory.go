@@ -12,23 +12,36 @@ const (
 	smallBody = 8 << 10
 	// A request is also in a batch of its caller, which grows by copying. An event is encoded in several steps.
 	requestCopies, eventCopies = 3, 5
+	// streamWindow bounds the unread body of an HTTP/2 request under a hard limit, and streamBytes is about its other memory.
+	streamWindow, streamBytes = 256 << 10, 12 << 10
 )
 
 // reservations has the API's parts of the memory budget. The zero value has no limits.
 type reservations struct {
-	budget           *memory.Budget
-	requests, events *memory.Queue
+	budget                      *memory.Budget
+	requests, responses, events *memory.Queue
+	anonymous                   *memory.Account // pays for responses without a login
 }
 
 // Within makes the API reserve large messages from b. It must precede Serve.
 func (a *API) Within(b *memory.Budget) {
-	a.memory = reservations{b, memory.NewQueue(b, memory.HTTPRequests, 0), memory.NewQueue(b, memory.HTTPEvents, 0)}
+	a.memory = reservations{
+		budget: b, requests: memory.NewQueue(b, memory.HTTPRequests, 0), responses: memory.NewQueue(b, memory.HTTPResponses, 0),
+		events: memory.NewQueue(b, memory.HTTPEvents, 0), anonymous: new(memory.Account),
+	}
+	if b.Hard() {
+		a.headers.pool = b.Pool(memory.HTTPRequests)
+		a.server.HTTP2 = &http.HTTP2Config{MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerStream: streamWindow}
+	}
 }
 
 var (
-	errRequestMemory  = failf(http.StatusTooManyRequests, "the server has no memory for more request bodies")
+	errRequestMemory  = failf(http.StatusTooManyRequests, "the server has no memory for more requests")
 	errResponseMemory = failf(http.StatusServiceUnavailable, "the server has no memory for more responses that wait for their readers")
 )
+
+// payer is a Session whose account has a part of the budget.
+type payer interface{ Account() *memory.Account }
 
 // A reservation is the memory of one exchange.
 type reservation struct {
@@ -40,11 +53,11 @@ type reservation struct {
 // await replaces the reservation, at the cost of the session's account. It returns false if ctx ends first.
 func (r *reservation) await(ctx context.Context, q *memory.Queue, s Session, bytes int64) bool {
 	r.release()
-	payer, ok := s.(interface{ Account() *memory.Account })
+	p, ok := s.(payer)
 	if q == nil || !ok {
 		return true
 	}
-	account := payer.Account()
+	account := p.Account()
 	if !q.Await(ctx, account, bytes) {
 		return false
 	}
@@ -52,11 +65,59 @@ func (r *reservation) await(ctx context.Context, q *memory.Queue, s Session, byt
 	return true
 }
 
-func (r *reservation) release() {
-	if r.bytes > 0 {
-		r.queue.Release(r.account, r.bytes)
-		r.bytes = 0
+func (r *reservation) release() { r.shrink(0) }
+
+func (r *reservation) shrink(bytes int64) {
+	if r.bytes > bytes {
+		r.queue.Release(r.account, r.bytes-bytes)
+		r.bytes = bytes
 	}
+}
+
+// reserveState counts what the request keeps beyond the usual memory of its connection.
+func (x *exchange) reserveState() error {
+	if !x.api.memory.budget.Hard() {
+		return nil
+	}
+	bytes := int64(len(x.r.RequestURI))
+	for name, values := range x.r.Header {
+		for _, value := range values {
+			bytes += int64(headerLineBytes + len(name) + len(value))
+		}
+	}
+	if x.r.ProtoMajor > 1 {
+		bytes += streamBytes + int64(min(uint64(x.r.ContentLength), streamWindow)) // an unknown length is -1
+	}
+	if bytes <= usualHeaderBytes {
+		return nil
+	}
+	pool := x.api.memory.budget.Pool(memory.Connections)
+	if !pool.AdmitsLittle() {
+		return errRequestMemory
+	}
+	pool.Add(bytes)
+	x.state = bytes
+	return nil
+}
+
+// reserveResponse replaces the reservation of the request, without a wait.
+func (x *exchange) reserveResponse(bytes int64) bool {
+	m := &x.api.memory
+	if bytes <= smallBody || m.responses == nil {
+		return true
+	}
+	account := m.anonymous
+	if x.caller != nil {
+		if p, ok := x.caller.Session.(payer); ok {
+			account = p.Account()
+		}
+	}
+	x.reserved.release()
+	if !m.responses.Reserve(account, bytes) {
+		return false
+	}
+	x.reserved = reservation{m.responses, account, bytes}
+	return true
 }
 
 // reserveBody waits for the memory of a request's body.

@@ -53,6 +53,9 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (x *exchange) serve() error {
+	if err := x.reserveState(); err != nil {
+		return err
+	}
 	if err := x.checkHost(); err != nil {
 		return err
 	}
