@@ -103,6 +103,33 @@ var growths = []growth{
 			a.request("$JS.API.STREAM.CREATE."+name, `{"name":%q,"num_replicas":%d}`, name, a.servers)
 		})
 	}},
+	{"stream-configs", func(a *actor) {
+		for size, verb := range []string{"CREATE", "UPDATE"} {
+			a.times(400, func(i int) {
+				name := fmt.Sprint(a.name, "-", i)
+				a.request("$JS.API.STREAM."+verb+"."+name, `{"name":%q,"storage":"memory","metadata":{"a":"%s"}}`, name, filler[:size*120_000])
+			})
+		}
+	}},
+	{"partial-headers", func(a *actor) {
+		request := []byte("GET / HTTP/1.1\r\n")
+		for i := range a.pick(500, 2000) {
+			request = fmt.Appendf(request, "h%x:a\r\n", i)
+		}
+		a.times(1200, func(int) { a.sendLater(a.dial(a.apis, idle, nil), request) })
+	}},
+	{"mqtt-aliases-and-wills", func(a *actor) {
+		var aliases []byte
+		for i := range a.pick(0, 128, 128) {
+			aliases = appendPacket(aliases, 0x30, mqttText(string(filler[:3500])), []byte{3, 0x23, 0, byte(1 + i)})
+		}
+		will := mqttText(string(filler[:a.pick(10, 65_000)]))
+		a.times(2000, func(i int) {
+			connect := appendPacket(nil, 0x10, mqttText("MQTT"), []byte{5, 0xc6, 0, 0, 0}, mqttText(fmt.Sprint(a.name, "_", i)),
+				[]byte{0}, mqttText("will"), will, mqttText(a.user), mqttText("p"))
+			a.sendLater(a.dial(a.brokers, idle, connect), aliases)
+		})
+	}},
 	{"slow-consumers", func(a *actor) {
 		a.stream(`"max_bytes":100000000`)
 		a.publish(10)

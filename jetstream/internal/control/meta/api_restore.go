@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -61,7 +62,8 @@ func (a *Account) restore(r *Request, cfg *api.StreamConfig) {
 
 // checkRestored returns the reason why the account cannot have a restored stream, or nil.
 func (a *Account) checkRestored(cfg api.StreamConfig) error {
-	switch _, _, err := a.rules().AddStream(&cfg, false); {
+	_, _, invalid := a.rules().AddStream(&cfg, false)
+	switch err := cmp.Or(invalid, a.admitConfig(&cfg)); {
 	case err == nil:
 		return nil
 	case err.Code == api.ErrStreamCreate:

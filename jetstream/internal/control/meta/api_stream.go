@@ -17,7 +17,7 @@ func CreateStream(a *Account, r *Request) {
 	}
 	cfg, exists, err := a.rules().CreateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))
 	if err == nil && !exists {
-		err = cmp.Or(a.checkMetadata(cfg), a.m.config.Directory.AdmitStream())
+		err = cmp.Or(a.checkMetadata(cfg), a.admitConfig(cfg))
 	}
 	switch {
 	case err != nil:
@@ -117,7 +117,7 @@ func UpdateStream(a *Account, r *Request) {
 	}
 	cfg, err := a.rules().UpdateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))
 	if err == nil {
-		err = a.checkMetadata(cfg)
+		err = cmp.Or(a.checkMetadata(cfg), a.admitConfig(cfg))
 	}
 	if err != nil {
 		r.Fail(err)

@@ -28,7 +28,7 @@ type Config struct {
 	// RequestsMax and BytesMax bound the requests that wait.
 	RequestsMax int
 	BytesMax    int64
-	Memory      *memory.Budget // counts them; may be nil
+	Memory      *memory.Budget // counts them, and the configurations of streams; may be nil
 }
 
 // Receivers take the messages of the subjects that the controller subscribes to.

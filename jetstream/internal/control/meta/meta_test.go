@@ -40,6 +40,7 @@ func (s *server) attach(stored []*replica.Stored) {
 	}
 	s.controller = meta.New(meta.Config{
 		Env: s.Env, Directory: s.Directory, Health: s.Config.Health, RequestsMax: requestsMax, BytesMax: 1 << 20,
+		Memory:   s.Config.Budget.Tree(),
 		DiskFull: func() bool { return s.diskFull }, Wake: func() { s.Env.Go(steps) },
 	})
 	s.front, s.Meta, s.Config.Controller = front.New(s.Env, s.controller, 1), s.controller, s.controller.Do
@@ -256,4 +257,22 @@ func TestConsumersCountFromTheirRequestToTheirEnd(t *testing.T) {
 	s.Pass(5 * time.Second)
 	s.addConsumer("D", "")
 	s.Want("C: ok", "D: ok")
+}
+
+func TestConfigurationsAreState(t *testing.T) {
+	s := newServer(t)
+	budget := s.Config.Budget.Tree()
+	budget.Resize(4<<20, true)
+	change := func(verb, name string, size int, want string) {
+		t.Helper()
+		s.change(verb, name, name, fmt.Sprintf(`,"metadata":{"a":%q}`, strings.Repeat("x", size)))
+		s.Want(strings.ToLower(verb) + " " + name + ": " + want)
+	}
+	change("CREATE", "A", 1, "ok")
+	change("CREATE", "B", 120_000, "ok")
+	change("CREATE", "C", 120_000, "ok")
+	change("CREATE", "D", 1, "error 10023")
+	change("UPDATE", "A", 120_000, "error 10023")
+	change("UPDATE", "B", 1, "ok")
+	change("UPDATE", "A", 120_000, "ok")
 }

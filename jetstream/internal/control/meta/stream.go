@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/copies/transfer"
@@ -46,6 +47,7 @@ func (a *Account) release(cfg *api.StreamConfig) {
 func (a *Account) reserveSize(cfg *api.StreamConfig, sign int64) {
 	a.reserved.add(cfg, sign)
 	a.m.reserved.add(cfg, sign)
+	a.m.config.Memory.Pool(memory.Streams).Add(sign * configBytes(cfg))
 }
 
 // replaceConfig moves the reservation from old to cfg. The stream keeps its consumers.
