@@ -17,7 +17,7 @@ func TestNetworkPublishes(t *testing.T) {
 	eachNetworkEvent(t, func(t *testing.T, event matrix.NetworkEvent, loops int) {
 		w := newNetworkWorld(t, loops, harness.ClusterOptions{Config: accounts + "peregrine { no_leader_balancing: true }"})
 		for _, entry := range matrix.Entries {
-			w.startLeaf(entry)
+			w.startLeaf(entry, "off") // compressed, these messages would fill no large packet
 			w.startGateway(entry)
 		}
 		result := matrix.Run(w, event.On(w.network, faultsMax(t)))
@@ -35,7 +35,7 @@ func TestNetworkAvailability(t *testing.T) {
 		o := newObserver(w.world)
 		switch event.Transport() {
 		case matrix.Leaf:
-			w.startLeaf(matrix.Follower)
+			w.startLeaf(matrix.Follower, "s2_auto")
 			o.watch(matrix.LeafHosts+matrix.Follower, "the leaf node", w.leaves[matrix.Follower])
 		case matrix.Gateway:
 			w.startGateway(matrix.Follower)
@@ -110,8 +110,8 @@ func (w *networkWorld) command(host int) []string {
 	return onHost(host, "env", "GOMAXPROCS="+loops, harness.Binary(w.t, harness.Peregrine), "--loops", loops)
 }
 
-func (w *networkWorld) startLeaf(entry int) {
-	config := fmt.Sprintf(`leafnodes { remotes: [{url: "nats://streams:secret@%s"}] }`, w.listeners[entry].leaf)
+func (w *networkWorld) startLeaf(entry int, compression string) {
+	config := fmt.Sprintf(`leafnodes { remotes: [{url: "nats://streams:secret@%s", compression: %q}] }`, w.listeners[entry].leaf, compression)
 	w.leaves[entry] = w.startHost(matrix.LeafHosts+entry, config)
 }
 

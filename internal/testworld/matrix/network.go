@@ -147,10 +147,11 @@ func (e NetworkEvent) On(n Network, limit int) Event {
 func (e NetworkEvent) exempt(p *publisher) {
 	if e.Transport() == Direct {
 		p.unreachable = p.entry == e.a || p.entry == e.b || p.stream.needs(e.a)
-		return
 	}
 	// A publish on the broken link is not accepted yet, and the next link may have another entry server.
-	if p.way.transport == e.Transport() && p.entry == e.a%Servers {
+	linked := p.way.transport == Leaf || p.way.transport == Gateway
+	broken := p.way.transport == e.Transport() || (e.Transport() == Direct && e.b == AnyHost)
+	if linked && broken && p.entry == e.a%Servers {
 		p.exemptions = exemptions{unreachable: true, majorityLost: true, retried: true}
 	}
 }
