@@ -202,7 +202,11 @@ func (q *Queue) begin(c *Conn, base int64) {
 		}
 	}
 	if c.socket != nil {
-		q.look = min(q.look, readerBacklog)
+		look := 16 * readerBacklog // most floods need no checks
+		if q.Behind() && c.loop.group.Scarce() {
+			look = readerBacklog
+		}
+		q.look = min(q.look, look)
 	}
 }
 

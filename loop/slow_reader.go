@@ -7,7 +7,7 @@ import "peregrine/internal/base/backpressure"
 type slowReader Conn
 
 // readerBacklog is the size of a client's queue from which consumers may wait.
-const readerBacklog = 256 << 10
+const readerBacklog = 16 << 10
 
 // Pressure implements backpressure.Cause.
 func (r *slowReader) Pressure() backpressure.Distance {

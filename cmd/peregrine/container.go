@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"runtime/debug"
 	// Tokens may limit users to certain hours of a time zone, and container images
@@ -50,6 +51,7 @@ func (l memoryLimits) forProcess(configured int64) (limit int64, ofContainer boo
 func (p *process) limitMemory(o *config.Options) {
 	limit, _ := p.memory.forProcess(o.Peregrine.MemoryLimit)
 	machine.SetProcessLimit(limit)
+	avoidHugePages(p.memory.container)
 	machine.AssumeHiddenLimit(o.Peregrine.MemoryLimit > 0)
 }
 
@@ -85,4 +87,15 @@ func (p *process) warnOfFixedMemory() {
 		p.log.Warnf("Loops and shards can use %d MiB, and the memory budget is %d MiB: set fewer, or the server may be killed under load",
 			fixed>>20, b.Heap()>>20)
 	}
+}
+
+// largestUses lists the live heap and the uses with a 32nd of the budget, in MiB.
+func largestUses(b *memory.Budget) string {
+	text := fmt.Sprint("live heap ", b.Live()>>20)
+	for _, u := range b.Usage() {
+		if u.Bytes >= b.Heap()/32 {
+			text += fmt.Sprintf(", %s %d", u.Use, u.Bytes>>20)
+		}
+	}
+	return text
 }

@@ -78,8 +78,8 @@ func serve(s *settings, stderr io.Writer) int {
 	p.warnOfFixedMemory()
 	go machine.ReturnGarbage(p.stopped)
 	go machine.WatchMemory(p.stopped, p.server.Memory(), p.resizeMemory, func(private, container int64) {
-		log.Warnf("Publishers wait, because the server uses %d of its container's %d MiB (see docs/operations.md#memory-is-full)",
-			private>>20, container>>20)
+		log.Warnf("Publishers wait, because the server uses %d of its container's %d MiB: %s (see docs/operations.md#memory-is-full)",
+			private>>20, container>>20, largestUses(p.server.Memory()))
 	})
 	go source.WatchCertificates(&p.reloading, log)
 	for _, a := range p.later {

@@ -77,7 +77,7 @@ var growths = []growth{
 	}},
 	{"server-requests", func(a *actor) {
 		subjects := []string{"$SYS.REQ.USER.INFO", "$SYS.REQ.ACCOUNT.PING.CONNZ", "$JS.API.STREAM.LIST", "$JS.API.INFO"}
-		body := `{"subscriptions":true` + strings.Repeat(" ", a.pick(0, 100_000)) + "}"
+		body := "{" + strings.Repeat(" ", a.pick(0, 100_000)) + "}"
 		a.nats(a.slowPace(), "SUB r.%s 1\r\n", a.name)
 		a.flood(20, func(b []byte, n int) []byte { return a.appendPublish(b, subjects[n%len(subjects)], "", []byte(body)) })
 	}},

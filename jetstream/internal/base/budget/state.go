@@ -111,6 +111,7 @@ func (b *Budget) judge() {
 	s.Refused = 0
 	if b.Pool(memory.Streams).Enforced() {
 		others := all - b.Pool(memory.StreamState).Used()
+		others += max(b.Pool(memory.Unaccounted).Used()-b.tree.Heap()/4, 0) // so much is no garbage
 		s.Limit = max(limit-others, limit/4)
 	}
 	if b.rejectsMessages() {

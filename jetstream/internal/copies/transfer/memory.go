@@ -1,11 +1,13 @@
 package transfer
 
 import (
+	"cmp"
 	"errors"
 	"sync"
 	"sync/atomic"
 
 	"peregrine/internal/base/memory"
+	"peregrine/jetstream/api"
 )
 
 // archiveBytes is about the memory for reading or writing one archive.
@@ -48,6 +50,15 @@ func (j *job) withArchive(account string, work func() error) error {
 		return err
 	}
 	return work()
+}
+
+// withinBudget narrows the window of a snapshot in a small container, so that parallel ones do not fill the queues of connections.
+func (m *jobMemory) withinBudget(r api.StreamSnapshotRequest) *api.StreamSnapshotRequest {
+	const usual = 8 << 20
+	if most := max(m.budget.Free()/64, 256<<10); m.budget.Hard() && int64(cmp.Or(r.WindowSize, usual)) > most {
+		r.WindowSize = int(most)
+	}
+	return &r
 }
 
 // uploadMax returns the bytes at which a client that does not wait for answers is no longer read.

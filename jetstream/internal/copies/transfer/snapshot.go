@@ -52,7 +52,7 @@ func (all *Jobs) NewSnapshot(c *call.Call, r *api.StreamSnapshotRequest, source 
 	}
 	s.state.Consumers = len(consumers)
 	s.prefix = "$JS.SNAPSHOT.ACK." + s.stream + "." + env.NewID() + "."
-	s.sender = backup.NewSender(r, s.prefix, false, env.Now())
+	s.sender = backup.NewSender(all.memory.withinBudget(*r), s.prefix, false, env.Now())
 	return s
 }
 

@@ -108,6 +108,9 @@ func (s *Set) Deliver() (more bool) {
 	ready := s.ready
 	s.ready = nil
 	budget := max(consumerDeliveries, turnDeliveries/len(ready))
+	if b := s.shared.Budget.Tree(); b.Hard() && b.Pool(memory.Outbound).Used() > b.Pool(memory.Outbound).Limit()/8*5 {
+		budget = 4 // a consumer learns of a slow reader only after a run
+	}
 	for i, c := range ready {
 		if i > 0 && s.output.TurnBytes() > room {
 			s.ready = append(ready[i:], s.ready...) // the others come first in the next turn
@@ -116,6 +119,7 @@ func (s *Set) Deliver() (more bool) {
 		more = c.stream.host.Run(Work{consumer: c, budget: budget}) || more
 	}
 	if s.ready == nil {
+		clear(ready)
 		s.ready = ready[:0]
 	}
 	return more
