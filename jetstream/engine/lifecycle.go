@@ -214,13 +214,21 @@ func (s *Shard) deleteConsumer(c *ConsumerAsset, files func() error) {
 func (s *Shard) remove(a *asset, of *StreamAsset, files func() error) {
 	a.removed = true
 	if a.owner == nil {
-		a.store.close()
+		a.discard()
 		return
 	}
 	s.note(catalogDoom, appendID(nil, a.id))
 	s.engine.catalog.doom(a.id)
 	s.drop(a.owner)
 	s.removals = append(s.removals, removal{a: a, mark: s.mark, files: files, of: of})
+}
+
+// discard closes the store of a removed asset. Caches of subscriptions and the lists of the start may still refer to a stream.
+func (a *asset) discard() {
+	a.store.close()
+	if st, ok := a.store.(*StreamAsset); ok && !st.paused() {
+		st.Messages.Discard()
+	}
 }
 
 // drop ends an owner of records in the log.
@@ -255,7 +263,7 @@ func (s *Shard) clean() {
 			s.prepareRemoval(r)
 			continue
 		}
-		r.a.store.close()
+		r.a.discard()
 		if r.a.noting {
 			r.a.noting = false
 			s.engine.noted()

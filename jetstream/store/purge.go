@@ -238,3 +238,15 @@ func (b *block) cutSlots(n int) {
 		}
 	}
 }
+
+// Discard empties a closed stream that was deleted, so that a stale reference to it keeps little memory. It logs and reports nothing.
+func (s *Messages) Discard() {
+	s.first = s.last + 1
+	s.msgs = 0
+	s.bytes = 0
+	s.blocks = nil
+	s.subjects.Clear()
+	s.deleted = seqset.Set{}
+	s.searcher = searcher{stream: s}
+	s.expiry = expiry{stream: s}
+}

@@ -412,3 +412,19 @@ func TestBusyShardPostponesManyConsumers(t *testing.T) {
 	f(16, (*host.Batch).AddAbsent, 3)
 	f(16, (*host.Batch).AddPublish, 1)
 }
+
+func TestReferenceToADeletedStreamKeepsNoMessages(t *testing.T) {
+	for _, storage := range []func(*api.StreamConfig){nil, inMemory} {
+		s := shardtest.New(t)
+		st := s.Create(s.NewStream("S", storage))
+		s.Publish(st, "", "v")
+		s.Want()
+		st.Delete(func() {})
+		s.Pass(time.Second)
+		messages := st.Asset().Messages
+		held, _ := messages.Held()
+		if subjects, _ := messages.Indexes(); held != 0 || subjects != 0 {
+			t.Errorf("%d messages and %d bytes of subjects stay", held, subjects)
+		}
+	}
+}
