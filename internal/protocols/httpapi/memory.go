@@ -31,7 +31,12 @@ func (a *API) Within(b *memory.Budget) {
 	}
 	if b.Hard() {
 		a.headers.pool = b.Pool(memory.HTTPRequests)
-		a.server.HTTP2 = &http.HTTP2Config{MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerStream: streamWindow}
+		// Requests that wait for memory must not use up the window of their connection, which the others need to finish.
+		const streams = 250
+		a.server.HTTP2 = &http.HTTP2Config{
+			MaxReadFrameSize: 16 << 10, MaxConcurrentStreams: streams,
+			MaxReceiveBufferPerStream: streamWindow, MaxReceiveBufferPerConnection: streams * streamWindow,
+		}
 	}
 }
 
@@ -122,7 +127,8 @@ func (x *exchange) reserveResponse(bytes int64) bool {
 
 // reserveBody waits for the memory of a request's body.
 func (x *exchange) reserveBody(size int64) error {
-	if size <= smallBody {
+	sharesWindow := x.r.ProtoMajor > 1 && !x.api.memory.budget.Hard() // see Within
+	if size <= smallBody || sharesWindow {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(x.ctx, bodyTimeout/3)

@@ -1,9 +1,13 @@
 package httpapi
 
 import (
+	"io"
+	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"peregrine/internal/base/memory"
 )
@@ -45,4 +49,40 @@ func TestUnreadResponsesLeaveRoomForAnotherAccount(t *testing.T) {
 	if !budgetedExchange(a, new(payingSession), "").reserveResponse(1 << 20) {
 		t.Error("the other account gets no response")
 	}
+}
+
+func TestWaitingUploadsLeaveTheirConnectionOpen(t *testing.T) {
+	const uploads = 24
+	a := &API{server: new(http.Server)}
+	a.Within(memory.New(64<<20, true))
+	var arrived, clients sync.WaitGroup
+	arrived.Add(uploads)
+	var turn sync.Mutex // there is memory for one body
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.ContentLength > 0 {
+			arrived.Done()
+			arrived.Wait()
+			turn.Lock()
+			defer turn.Unlock()
+			_, _ = io.Copy(io.Discard, r.Body)
+		}
+	}))
+	s.EnableHTTP2 = true
+	s.Config.HTTP2 = a.server.HTTP2
+	s.StartTLS()
+	defer s.Close()
+	s.Client().Timeout = time.Minute
+	post := func(size int) {
+		response, err := s.Client().Post(s.URL, typeBytes, strings.NewReader(strings.Repeat("x", size)))
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		response.Body.Close()
+	}
+	post(0) // opens the connection
+	for range uploads {
+		clients.Go(func() { post(2 * streamWindow) })
+	}
+	clients.Wait()
 }
