@@ -120,6 +120,9 @@ func (s *scenario) create(nc *nats.Conn) error {
 		s.maybe(from, 3, object{"filter_subject": s.stream + ".a"})
 		config := object{"name": s.follower, "num_replicas": s.replicas}
 		maps.Copy(config, pick(s, object{"mirror": from}, object{"sources": []object{from}}, object{"sources": []object{from}}))
+		if config["mirror"] != nil && from["filter_subject"] != nil && s.replicas > 1 {
+			delete(s.config, "first_seq") // nats-server 2.15 would stop the mirror with "expected sequence does not match store"
+		}
 		s.followerConfig = config
 		configs = append(configs, config)
 	}

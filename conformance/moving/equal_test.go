@@ -160,7 +160,7 @@ func (r *trial) compare(parties ...*party) {
 	r.each(func(s *scenario) error { return s.compare(parties) })
 }
 
-var announcement = regexp.MustCompile(`(?m)^(NOT COPIED:.*|UNVERIFIED:.*|note: .*/streams/.* (is unknown|may drop).*)$`)
+var announcement = regexp.MustCompile(`(?m)^(NOT COPIED:.*|UNVERIFIED:.*|note: .*/streams/.* (is unknown|may drop|had skipped).*)$`)
 
 func announcements(output string) string {
 	return strings.Join(announcement.FindAllString(output, -1), "\n") + "\n"

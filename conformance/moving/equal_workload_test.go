@@ -181,7 +181,8 @@ func (s *scenario) sameDeliveries(name string, parties []*party) error {
 			delivered := slices.ContainsFunc(all[i], func(got string) bool { return strings.HasPrefix(got, message+"#") })
 			return !delivered && (deliveries == "1" || !losesPending)
 		})
-		excused := p.excuses(s.stream, name) || losesPending || s.blamesFilter(p, name, "the source counts fewer")
+		rewound := s.refiltered[name] && strings.Contains(p.announced, "continue after their last delivery")
+		excused := p.excuses(s.stream, name) || losesPending || rewound || s.blamesFilter(p, name, "the source counts fewer")
 		if skips || (!slices.Equal(all[0], all[i]) && !excused) {
 			return fmt.Errorf("%s: consumer %s delivers\n%q, want\n%q", p.name, name, all[i], all[0])
 		}

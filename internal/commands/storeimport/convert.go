@@ -35,6 +35,8 @@ type conversion struct {
 	cluster *natsstore.Cluster
 	member  *storedir.Member
 
+	skipsNoted sync.Once // see noteSkips
+
 	mu          sync.Mutex // guards the fields below, and the calls of Found and Progress
 	report      Report
 	done, total int64

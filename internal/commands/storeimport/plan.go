@@ -203,6 +203,7 @@ func (c *conversion) planConsumer(p *plan, from *natsstore.Consumer) {
 		if slices.ContainsFunc(s.Pending, func(m store.PendingMessage) bool { return m.Stream <= s.AckFloor.Stream }) {
 			c.note(p.Dir, "%s", natsstate.BelowFloor(from.Name))
 		}
+		c.noteSkips(p, from)
 		stored := store.ConsumerChange{Delivered: s.Delivered, AckFloor: s.AckFloor, Pending: s.Pending}
 		plan.state = natsstate.AddRedeliveries(stored, s.Redelivered, natsstate.HoldsSpent(p.config, config))
 		failed := func(m store.PendingMessage) bool {
@@ -214,6 +215,18 @@ func (c *conversion) planConsumer(p *plan, from *natsstore.Consumer) {
 		}
 	}
 	p.consumers = append(p.consumers, plan)
+}
+
+// noteSkips names a position that the state file of a replicated consumer lacks before nats-server 2.11, which introduced API levels.
+func (c *conversion) noteSkips(p *plan, from *natsstore.Consumer) {
+	hasLevel := strings.Contains(string(from.Config["metadata"]), `"_nats.req.level"`)
+	if hasLevel || p.config.Replicas <= 1 || uint64(from.State.Delivered.Stream) >= p.Last {
+		return
+	}
+	c.skipsNoted.Do(func() {
+		c.note(from.Dir, "this and other replicated consumers of nats-server 2.10 continue after their last delivery. "+
+			"If a filter was updated since then, the consumer also delivers the matching messages that it had skipped")
+	})
 }
 
 // Disk space that an import needs in addition to nats-server's records, in bytes.
