@@ -28,8 +28,7 @@ func (p *party) excuses(stream, consumer string) bool {
 	if consumer != "" {
 		return strings.Contains(p.announced, fmt.Sprintf("NOT COPIED: %s: consumer %q", stream, consumer))
 	}
-	notes := strings.Count(p.announced, "/"+stream+":") - strings.Count(p.announced, "/"+stream+": a restart of nats-server")
-	return strings.Contains(p.announced, "NOT COPIED: "+stream+":") || notes > 0
+	return strings.Contains(p.announced, "NOT COPIED: "+stream+":") || strings.Contains(p.announced, "/"+stream+":")
 }
 
 // blamesFilter reports whether an announcement about a consumer begins with a text, and the scenario has really updated its filter.
@@ -48,8 +47,7 @@ func (s *scenario) compare(parties []*party) error {
 	// With fewer messages, the limits of the stream have other effects.
 	parties = slices.DeleteFunc(slices.Clone(parties), func(p *party) bool {
 		kept := s.purged && strings.Contains(p.announced, s.stream+": nats-server may drop unacknowledged")
-		keptFailed := s.minor <= 12 && strings.Contains(p.announced, "/"+s.stream+": a restart of nats-server")
-		return strings.Contains(p.announced, " "+s.stream+": the retention") || kept || keptFailed || (p.alone && s.lowered)
+		return strings.Contains(p.announced, " "+s.stream+": the retention") || kept || (p.alone && s.lowered)
 	})
 	names := slices.Sorted(maps.Keys(s.consumers))
 	if s.restarts && s.minor == 10 { // the import does not count the acknowledged messages that this version has kept

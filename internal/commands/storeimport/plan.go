@@ -206,13 +206,6 @@ func (c *conversion) planConsumer(p *plan, from *natsstore.Consumer) {
 		c.noteSkips(p, from)
 		stored := store.ConsumerChange{Delivered: s.Delivered, AckFloor: s.AckFloor, Pending: s.Pending}
 		plan.state = natsstate.AddRedeliveries(stored, s.Redelivered, natsstate.HoldsSpent(p.config, config))
-		failed := func(m store.PendingMessage) bool {
-			return m.Time == natsstate.SpentTime && m.Stream <= s.AckFloor.Stream
-		}
-		if p.config.Retention == api.RetentionInterest && slices.ContainsFunc(plan.state.Pending, failed) {
-			c.note(p.Dir, "a restart of nats-server 2.12 or older may drop messages that have reached max_deliver of the consumer %q. "+
-				"The import keeps them", from.Name)
-		}
 	}
 	p.consumers = append(p.consumers, plan)
 }
