@@ -81,7 +81,8 @@ func outrun(subscriber *client, publish func(payload string)) {
 const outrunTopic = "~/a/a/a/a"
 
 func TestSlowBrokerThrottlesOtherServers(t *testing.T) {
-	const limit = "peregrine { memory_limit: 512MiB }\n"
+	// The subscriber does not read until 128 MiB are stored, which can take longer than the default write deadline.
+	const limit = "peregrine { memory_limit: 512MiB }\nwrite_deadline: '10m'\n"
 	from := func(x *stage, to *server) func(string) {
 		p := x.clean("p")
 		subscribed := sync.OnceFunc(func() { heard(x.t, x.server, to) })
