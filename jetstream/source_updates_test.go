@@ -44,12 +44,17 @@ func (c *testCore) aliasWithout(prefix string, headers ...string) {
 
 // reboot restarts JetStream without its subscriptions, like a new process. Its requests are not lost any more.
 func (c *testCore) reboot(disk vfs.FS) {
+	c.exit()
+	c.mute.Store(false)
+	c.start(disk)
+}
+
+// exit stops JetStream and removes its subscriptions.
+func (c *testCore) exit() {
 	c.stop()
 	c.place.mu.Lock()
 	maps.DeleteFunc(c.place.listeners, func(_ int, l testListener) bool { return l.receiver != nil })
 	c.place.mu.Unlock()
-	c.mute.Store(false)
-	c.start(disk)
 }
 
 func (c *testCore) payloads(stream string) (list []string) {

@@ -58,6 +58,12 @@ type Pending struct {
 	Timestamp int64  // Unix nanoseconds
 }
 
+// stateEntry is the content of state.json. nats-server and Peregrine 0.2 ignore Sources.
+type stateEntry struct {
+	*api.StreamState
+	Sources json.RawMessage `json:"peregrine_sources,omitempty"`
+}
+
 // A Writer writes an archive.
 type Writer struct {
 	s2    *s2.Writer
@@ -67,12 +73,17 @@ type Writer struct {
 // NewWriter starts an archive with the stream's state and its consumers. Errors: those of
 // out.
 func NewWriter(out io.Writer, st api.StreamState, consumers []*Consumer, now int64) (*Writer, error) {
+	return NewWriterWithSources(out, st, consumers, nil, now)
+}
+
+// NewWriterWithSources is like NewWriter, and also writes the value of Reader.Sources.
+func NewWriterWithSources(out io.Writer, st api.StreamState, consumers []*Consumer, sources json.RawMessage, now int64) (*Writer, error) {
 	w := &Writer{s2: s2.NewWriter(out, s2.WriterConcurrency(1), s2.WriterBlockSize(256<<10))}
 	if _, err := w.s2.Write([]byte(magic)); err != nil {
 		return nil, err
 	}
 	st.Consumers = len(consumers)
-	if err := w.addJSON(stateName, &st, now); err != nil {
+	if err := w.addJSON(stateName, &stateEntry{&st, sources}, now); err != nil {
 		return nil, err
 	}
 	for _, c := range consumers {
@@ -127,6 +138,8 @@ type Reader struct {
 	// not be applied before that, because archives of old servers also contain deleted
 	// messages.
 	Gone seqset.Set
+	// Sources has the positions of the stream's sources in the server's own format, or is empty.
+	Sources json.RawMessage
 
 	in   *bufio.Reader
 	buf  []byte
@@ -153,9 +166,11 @@ func NewReader(in io.Reader) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	if string(e.Subject) != stateName || json.Unmarshal(e.Payload, &r.State) != nil {
+	state := stateEntry{StreamState: &r.State}
+	if string(e.Subject) != stateName || json.Unmarshal(e.Payload, &state) != nil {
 		return nil, broken("it does not begin with the state of a stream", nil)
 	}
+	r.Sources = state.Sources
 	if err := check(&r.State); err != nil {
 		return nil, err
 	}

@@ -87,6 +87,10 @@ func (l *Link) compare(body []byte, now int64) {
 		l.restart(now)
 		return
 	}
+	if l.bookmark == (bookmark.Bookmark{Seq: l.seq, Time: r.Message.Time.UnixNano()}) { // the stream may have removed its copy
+		l.Compared(l.number, true, now)
+		return
+	}
 	l.at = now + failureMost // the copy may be on disk
 	l.o.Port.(Historian).Compare(l.number, Position{Index: l.index, Seq: l.seq, Identity: l.identity}, r.Message)
 }

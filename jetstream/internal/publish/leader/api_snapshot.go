@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,6 +10,8 @@ import (
 	"peregrine/internal/formats/natsstate"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
+	"peregrine/jetstream/internal/copies/progress"
+	"peregrine/jetstream/internal/publish/replica"
 	"peregrine/jetstream/internal/request/call"
 	"peregrine/jetstream/store"
 )
@@ -35,9 +38,26 @@ func SnapshotStream(s *Stream, c *call.Call) {
 	} else {
 		warnOfBackup(s)
 	}
-	job := s.set.shared.Jobs.NewSnapshot(c, r, snapshotSource{s, r.CheckMsgs}, state, consumers)
+	job := s.set.shared.Jobs.NewSnapshot(c, r, snapshotSource{s, r.CheckMsgs}, state, consumers, s.archiveSources())
 	c.Answer(&api.StreamSnapshotResponse{Response: c.Response(), Config: s.rules.Config(), State: &state})
 	s.out.Then(job.Start) // the archive follows the answer
+}
+
+// archiveSources returns the positions of the sources for an archive, or nil. A mirror's position is its last sequence.
+func (s *Stream) archiveSources() []byte {
+	if len(s.rules.Config().Sources) == 0 {
+		return nil
+	}
+	positions := map[string]replica.SourcePosition{}
+	for _, src := range s.origins.inOrder() {
+		p := replica.SourcePosition{Seq: src.link.Seq()}
+		p.Identity = src.link.Identity()
+		p.Metadata = progress.Metadata(&src.progress.Record)
+		p.Bookmark.Seq, p.Bookmark.Time = src.link.Bookmark()
+		positions[src.index] = p
+	}
+	text, _ := json.Marshal(positions) // it has only strings and integers
+	return text
 }
 
 // archiveConsumers returns the consumers for an archive with these bounds, ordered by name.

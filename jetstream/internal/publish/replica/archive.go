@@ -66,6 +66,9 @@ func (j *Journal) CompleteRestore(entry *StreamEntry, archive *backup.Reader) er
 	if err := msgs.SetLimits(stream.Limits(&entry.Config)); err != nil {
 		return err
 	}
+	if err := j.restoreSources(&entry.Config, archive); err != nil {
+		return err
+	}
 	entry.Restoring = false
 	j.Configure(entry)
 	return nil

@@ -9,7 +9,6 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/nanos"
-	"peregrine/jetstream/internal/copies/progress"
 	"peregrine/jetstream/internal/read/queues"
 	"peregrine/jetstream/origin"
 	"peregrine/jetstream/store"
@@ -35,19 +34,8 @@ func (j *Journal) EndFeed(cfg *api.StreamConfig, end *feed.End, consumers []*fee
 	}
 	for _, source := range cfg.Sources {
 		index := origin.IndexName(source)
-		entry := &ConsumerEntry{Source: &SourceEntry{Index: index, Identity: end.Origins[index].Identity}}
-		if record := new(progress.Record); progress.Read(end.Origins[index].Metadata, record) {
-			record.Consumer = "" // a client must not choose a consumer that the stream will later delete
-			entry.Config.Metadata = progress.Metadata(record)
-		} else if end.Sources[index] == 0 && !end.Origins[index].Unstarted {
-			continue // the headers of the messages tell the position
-		}
-		position, err := j.DefineConsumer(entry)
-		if err != nil {
-			return err
-		}
-		reached := store.Position{Delivery: store.DeliverySeq(end.State.LastSeq), Stream: store.Seq(end.Sources[index])}
-		if err := position.State.Replace(&store.ConsumerChange{Delivered: reached}); err != nil {
+		position := SourcePosition{Origin: end.Origins[index], Seq: end.Sources[index]}
+		if err := j.restoreSource(index, position, end.State.LastSeq); err != nil {
 			return err
 		}
 	}
