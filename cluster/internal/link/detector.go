@@ -2,6 +2,7 @@ package link
 
 import (
 	"fmt"
+	"sync"
 	"time"
 
 	"peregrine/cluster/internal/detector"
@@ -14,12 +15,12 @@ import (
 func (s *Registry) newDetector() *detector.Detector {
 	now := time.Now()
 	origin := now.Add(-time.Minute - time.Duration(now.Nanosecond()))
-	timer := park.AfterFunc(time.Hour, func() { s.Detector.Tick() })
-	timer.Stop()
+	// The registry is created before park.Enable. A timer from that time would be one of the runtime, and wake three threads.
+	timer := sync.OnceValue(func() park.Timer { return park.AfterFunc(time.Hour, s.Detector.Tick) })
 	return detector.New(detector.Options{
 		Clock:    func() time.Duration { return time.Since(origin) },
-		Schedule: func(d time.Duration) { timer.Reset(d) },
-		Cancel:   func() { timer.Stop() },
+		Schedule: func(d time.Duration) { timer().Reset(d) },
+		Cancel:   func() { timer().Stop() },
 		Warnf:    func(format string, args ...any) { s.Config.Log.Warnf(format, args...) },
 		Noticef:  func(format string, args ...any) { s.Config.Log.Noticef(format, args...) },
 	})
