@@ -162,7 +162,9 @@ func (e *extension) become(member bool) error {
 	switch {
 	case e.member.Load() == member || s.options().replicates():
 		return nil
-	case s.leaving.Load() || s.jetStream.Load() == nil:
+	case s.leaving.Load():
+		return peers.ErrLeaving
+	case s.jetStream.Load() == nil:
 		return errors.New("JetStream is not running")
 	}
 	s.log.Noticef("JetStream restarts as %s", map[bool]string{true: "a member of an extended domain", false: "a single server"}[member])

@@ -1,6 +1,7 @@
 package leaf
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -74,11 +75,15 @@ func (t *dialect) decide(l *link.Link, c *Connect, id *account.Identity, acc *de
 	default:
 		l.Hold()
 		go func() {
-			a := answerOf(o.Extender.Accept(*c.Offer))
+			err := o.Extender.Accept(*c.Offer)
 			l.Dispatcher.Loop.Post(func() {
 				l.Release()
-				if !l.IsClosing() {
-					done(a)
+				switch {
+				case l.IsClosing():
+				case errors.Is(err, peers.ErrLeaving):
+					l.Refuse(notExtended, leavingText)
+				default:
+					done(answerOf(err))
 				}
 			})
 		}()
@@ -87,19 +92,23 @@ func (t *dialect) decide(l *link.Link, c *Connect, id *account.Identity, acc *de
 
 const (
 	noStreamsText = "the hub runs no JetStream"
+	leavingText   = "The hub is shutting down"
 	undecidedText = "The hub cannot tell yet whether its cluster runs JetStream: start the other servers of the hub, " +
 		"or set extension_hint: no_extend on the leaf node"
 )
 
 // expectsRoutes reports whether a server with JetStream may be among the configured routes that are not connected yet. Without a
-// domain, nothing hints at such a server, so a majority is enough.
+// domain, nothing hints at such a server, so a majority is enough if the routes may list servers that never start.
 func (n *Nodes) expectsRoutes() bool {
 	routes, ok := n.registry.Cluster().(link.LaneRoutes)
 	if !ok {
 		return false
 	}
 	c := routes.CountServers()
-	return c.Routed <= c.Configured/2 || (c.Routed < c.Configured && n.o().Self.Domain != "")
+	if c.Routed <= c.Configured/2 {
+		return true
+	}
+	return c.Routed < c.Configured && (c.NeedsAll || n.o().Self.Domain != "")
 }
 
 // renewRefused ends the links that a hub without JetStream has answered before it had a route to a server with JetStream.

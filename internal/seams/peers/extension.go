@@ -7,6 +7,9 @@ var ErrMember = errors.New("this folder belongs to a member of a JetStream clust
 	"Start the server with its cluster, gateway or leafnodes block, give it another store_dir, " +
 	"or copy its streams with `peregrine store export`; nothing was changed")
 
+// ErrLeaving means that a hub is shutting down. The leaf node must repeat its offer later.
+var ErrLeaving = errors.New("the server is shutting down")
+
 // An Offer is the wish of a leaf node to extend the JetStream of its hub. It is part of the CONNECT of each of its links.
 type Offer struct {
 	Cluster ClusterID `json:"cluster_id,string"` // of the leaf node; 0: it has none yet
