@@ -139,7 +139,7 @@ func (o *observer) watch(host int, name string, s *harness.Server) {
 		t.Fatal(err)
 	}
 	publisher := o.connect(host, s)
-	acknowledged := o.add(matrix.Client{Name: "the publisher on " + name, Host: host})
+	acknowledged := o.add(matrix.Client{Name: "the publisher on " + name, Host: host, Publisher: true})
 	o.repeat(publishPause, func() {
 		if _, err := publisher.Publish(t.Context(), "S", largeMessage); err == nil {
 			acknowledged()

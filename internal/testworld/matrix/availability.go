@@ -24,10 +24,11 @@ type Observation struct {
 
 // A Client is a stock client that always has work, with messages larger than LargePacket.
 type Client struct {
-	Name     string
-	Host     int
-	Core     bool            // it receives core messages from the server Leader, and uses no stream
-	Progress []time.Duration // the times of its acknowledgements or deliveries, in order
+	Name      string
+	Host      int
+	Publisher bool            // it waits for the acknowledgement of each message
+	Core      bool            // it receives core messages from the server Leader, and uses no stream
+	Progress  []time.Duration // the times of its acknowledgements or deliveries, in order
 }
 
 // A Probe has a server's answers to /healthz, and to the liveness probe of the Helm chart.
@@ -60,9 +61,9 @@ func (e NetworkEvent) CheckAvailability(o *Observation) (a Availability) {
 		if pause > limit {
 			violate("%s pauses for %.1f s", c.Name, pause.Seconds())
 		}
-		// A request that is lost on a gateway or leaf link costs its client a timeout of 5 s, even if the link is back at once.
-		lostRequest := c.Host >= Servers && falseHealth <= pause && pause <= limit
-		if falseHealth > falseHealthMax && !lostRequest {
+		// A publish that is lost on a gateway or leaf link costs its client a timeout of 5 s, even if the link is back at once (decision 49).
+		lostPublish := c.Publisher && c.Host >= Servers && falseHealth <= pause && pause <= limit
+		if falseHealth > falseHealthMax && !lostPublish {
 			violate("false health for %.1f s while %s pauses", falseHealth.Seconds(), c.Name)
 		}
 		if pause > a.Pause {
