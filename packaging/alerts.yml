@@ -130,6 +130,13 @@ groups:
           summary: "Syncs on {{ $labels.instance }} take {{ $value | humanizeDuration }}"
           description: "Look for other users of the disk and for throttling by its provider, because every acknowledgement waits for a sync."
           runbook: "docs/operations.md#a-server-is-overloaded"
+      - alert: PeregrineDiskStalled
+        expr: peregrine_log_disk_wait_seconds > 5
+        labels: {severity: critical}
+        annotations:
+          summary: "A write to the disk of {{ $labels.instance }} has been pending for {{ $value | humanizeDuration }}"
+          description: "Check the volume of store_dir and the kernel log on that server."
+          runbook: "docs/operations.md#a-server-is-down-or-unhealthy"
       - alert: PeregrineConsumerStalled
         expr: peregrine_consumer_stalled_seconds > 300
         labels: {severity: warning}

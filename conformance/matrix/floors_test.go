@@ -26,11 +26,15 @@ type floorCluster struct {
 	elected *nats.Subscription
 }
 
-func newFloorCluster(t *testing.T) *floorCluster {
+func newFloorCluster(t *testing.T) *floorCluster { return newFloorClusterWith(t, nil) }
+
+// newFloorClusterWith takes a harness.ClusterOptions.Command.
+func newFloorClusterWith(t *testing.T, command func(int) []string) *floorCluster {
 	if !idleMachine() {
 		t.Skip("needs an idle machine; make matrix runs it")
 	}
-	c := &floorCluster{world: &world{t: t, cluster: harness.StartCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3})}}
+	o := harness.ClusterOptions{Seat: harness.Peregrine, Size: 3, Command: command}
+	c := &floorCluster{world: &world{t: t, cluster: harness.StartCluster(t, o)}}
 	c.admin = c.connect(1)
 	js, err := jetstream.New(c.admin)
 	c.must(err)

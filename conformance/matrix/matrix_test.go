@@ -130,10 +130,13 @@ func (w *world) Delay(from, to int, d time.Duration) {
 	w.after(d/2, func() { w.cluster.Delay(from, to, "", 0) })
 }
 
-// SlowDisk lets strace delay each fsync.
-func (w *world) SlowDisk(server int, d time.Duration) {
+func (w *world) SlowDisk(server int, d time.Duration) { w.delaySyncs(server, 300*time.Millisecond, d) }
+
+// delaySyncs lets strace delay each fsync, for the time d.
+func (w *world) delaySyncs(server int, delay, d time.Duration) {
+	inject := fmt.Sprintf("inject=fsync,fdatasync:delay_enter=%dms", delay.Milliseconds())
 	pid := strconv.Itoa(w.cluster.Servers[server].PID())
-	strace := exec.Command("strace", "-f", "-p", pid, "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:delay_enter=300ms")
+	strace := exec.Command("strace", "-f", "-p", pid, "-e", "trace=fsync,fdatasync", "-e", inject)
 	var output strings.Builder
 	strace.Stderr = &output
 	if err := strace.Start(); err != nil {

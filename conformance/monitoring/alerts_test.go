@@ -46,6 +46,7 @@ var incidents = map[string]incident{
 	"MemoryFilling":         {"peregrine_state_bytes", fillsUp, "peregrine_state_limit_bytes"},
 	"StorageLimit":          {"peregrine_storage_used_bytes", fillsUp, "peregrine_storage_limit_bytes"},
 	"SlowDisk":              {`peregrine_log_sync_seconds_bucket{le="+Inf"}`, "1000x60 1000+60x70", ""},
+	"DiskStalled":           {"peregrine_log_disk_wait_seconds", eachSecond, ""},
 	"ConsumerStalled":       {"peregrine_consumer_stalled_seconds", eachSecond, ""},
 	"ConsumerFallingBehind": {"jetstream_consumer_num_pending", "0x60 0+1000x70", ""},
 	"KeyStuck":              {"peregrine_consumer_key_stuck_seconds", eachSecond, ""},

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"sync/atomic"
 	"time"
 
 	"peregrine/internal/seams/survey"
@@ -14,6 +15,7 @@ type timing struct {
 	open, flight time.Duration
 
 	syncs, commits survey.Recorder
+	transferAt     atomic.Int64 // the start of the present write or sync; 0: there is none
 }
 
 // clock returns the monotonic time, or 0 in a simulation.
@@ -36,12 +38,11 @@ func (l *Log) noteFlight() { l.timing.open, l.timing.flight = 0, l.timing.open }
 
 // timedTransfer is transfer, and records the times of a sync that succeeds.
 func (l *Log) timedTransfer(t transfer) error {
-	if !t.sync {
-		return l.transfer(t)
-	}
 	begun := l.clock()
+	l.timing.transferAt.Store(int64(begun))
 	err := l.transfer(t)
-	if err != nil || begun == 0 {
+	l.timing.transferAt.Store(0)
+	if err != nil || begun == 0 || !t.sync {
 		return err
 	}
 	now := l.clock()
@@ -55,7 +56,11 @@ func (l *Log) timedTransfer(t transfer) error {
 // Survey returns the figures of the log for monitoring. Any goroutine may call it.
 func (l *Log) Survey() survey.Log {
 	s := l.Stats()
-	return survey.Log{Size: s.LiveBytes, Written: s.Bytes, Syncs: l.timing.syncs.Histogram(), Commits: l.timing.commits.Histogram()}
+	figures := survey.Log{Size: s.LiveBytes, Written: s.Bytes, Syncs: l.timing.syncs.Histogram(), Commits: l.timing.commits.Histogram()}
+	if begun := l.timing.transferAt.Load(); begun != 0 {
+		figures.DiskWait = l.clock() - time.Duration(begun)
+	}
+	return figures
 }
 
 // SyncTimes returns the number and the total time of the syncs so far. Any goroutine may call it.

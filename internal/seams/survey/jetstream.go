@@ -64,6 +64,8 @@ type Log struct {
 	// of a batch to its commit, so it includes the wait for the batch before.
 	Syncs   Histogram `json:"syncs"`
 	Commits Histogram `json:"commits"`
+	// DiskWait is the age of the write or sync in progress, or 0.
+	DiskWait time.Duration `json:"-"`
 }
 
 // JetStreamAccount has the usage and the limits of an account. A limit of -1 is none.

@@ -233,6 +233,8 @@ var storageMetrics = group[storage]{
 			func(s storage) float64 { return float64(s.Value.Log.Size) }),
 		counter("peregrine_log_written_bytes_total", "Bytes written to the commit log.",
 			func(s storage) float64 { return float64(s.Value.Log.Written) }),
+		gauge("peregrine_log_disk_wait_seconds", "Age of the commit log's write or fsync in progress, or 0.",
+			func(s storage) float64 { return s.Value.Log.DiskWait.Seconds() }),
 		histogram("peregrine_log_sync_seconds", "Time to write and sync a batch of the commit log.",
 			func(s storage) *survey.Histogram { return &s.Value.Log.Syncs }),
 		histogram("peregrine_log_commit_seconds", "Time from the first record of a batch until the batch is on disk. Empty with a sync interval.",
