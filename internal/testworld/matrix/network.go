@@ -132,15 +132,26 @@ func (e NetworkEvent) On(n Network, limit int) Event {
 		for _, begin := range e.Faults(n, limit, func() { r.pass(time.Second) }) {
 			r.surge()
 			begin(duration)
+			e.sendLarge(r)
 			r.pass(duration)
 			r.awaitRoutes()
 			r.awaitInterest(e.Transport(), e.a%Servers)
 			r.awaitReplicas()
+			r.awaitLeaders(e.a % Servers)
 			if e.single {
 				r.transfer(Leader)
 			}
 		}
 	}}
+}
+
+// sendLarge sends large packets over a broken gateway or leaf link. The usual messages of its publishers are small.
+func (e NetworkEvent) sendLarge(r *run) {
+	for _, p := range r.publishers {
+		if e.Transport() != Direct && p.way.transport == e.Transport() && p.entry == e.a%Servers {
+			large(p)
+		}
+	}
 }
 
 // exempt grants the exemptions that follow from the event.

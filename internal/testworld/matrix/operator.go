@@ -3,6 +3,7 @@ package matrix
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -107,6 +108,29 @@ func (r *run) awaitInterest(t Transport, entry int) {
 			r.Fatalf("only %v reach a client of %s with transport %d", reached, r.Name(entry), t)
 		}
 	}
+}
+
+// awaitLeaders waits until the leaders of all streams respond to publishes through an entry server. The streams store none of them.
+// A server without a replica may get its connections for JetStream later than its routes.
+func (r *run) awaitLeaders(entry int) {
+	const wrongStream = `"err_code":10060`
+	inbox := r.newInbox()
+	conn := r.Dial(Direct, entry, inbox+".*")
+	responded := map[string]bool{}
+	r.await("the leaders to respond to "+r.Name(entry), func() bool {
+		for _, m := range conn.Received() {
+			if strings.Contains(string(m.Payload), wrongStream) {
+				responded[m.Subject] = true
+			}
+		}
+		for _, s := range r.streams {
+			if reply := inbox + "." + s.Name; !responded[reply] {
+				header := map[string]string{"Nats-Expected-Stream": "none"}
+				conn.Publish(Message{Subject: "in." + s.Name + ".probe", Reply: reply, Header: header})
+			}
+		}
+		return len(responded) == len(r.streams)
+	})
 }
 
 func (r *run) awaitSources(entry int) {
