@@ -50,7 +50,7 @@ func (s *scenario) compare(parties []*party) error {
 		return strings.Contains(p.announced, " "+s.stream+": the retention") || kept || (p.alone && s.lowered)
 	})
 	names := slices.Sorted(maps.Keys(s.consumers))
-	if s.restarts && s.minor == 10 { // the import does not count the acknowledged messages that this version has kept
+	if s.restarts && s.minor <= 12 { // Peregrine removes the acknowledged messages that these versions have kept
 		s.only = s.mayFail()
 	}
 	if err := s.sameStreams("after the move", parties); err != nil {
