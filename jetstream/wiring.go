@@ -35,6 +35,7 @@ func open(o Options, core Core, log Log, disk vfs.FS) (_ *JetStream, err error) 
 	}
 	js.setFeatureFlags(&o)
 	js.budget = budget.Within(memoryOf(core, o.heap), o.Shards, js.wakeShards)
+	js.env.Memory = js.budget.Tree()
 	defer func() {
 		if err != nil {
 			js.budget.Close()

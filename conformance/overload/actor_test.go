@@ -132,8 +132,12 @@ func (a *actor) webSocket(p pace, commands string) net.Conn {
 }
 
 func (a *actor) http(p pace, request string, length int) net.Conn {
-	return a.dial(a.apis, p, fmt.Appendf(nil, "%s HTTP/1.1\r\nHost: h\r\nAuthorization: Basic %s\r\nContent-Length: %d\r\n\r\n",
-		request, base64.StdEncoding.EncodeToString([]byte(a.user+":p")), length))
+	return a.dial(a.apis, p, a.httpHeader(request, length))
+}
+
+func (a *actor) httpHeader(request string, length int) []byte {
+	return fmt.Appendf(nil, "%s HTTP/1.1\r\nHost: h\r\nAuthorization: Basic %s\r\nContent-Length: %d\r\n\r\n",
+		request, base64.StdEncoding.EncodeToString([]byte(a.user+":p")), length)
 }
 
 func mqttText(s string) []byte {

@@ -81,6 +81,41 @@ var growths = []growth{
 		a.nats(a.slowPace(), "SUB r.%s 1\r\n", a.name)
 		a.flood(20, func(b []byte, n int) []byte { return a.appendPublish(b, subjects[n%len(subjects)], "", []byte(body)) })
 	}},
+	{"large-api-requests", func(a *actor) {
+		a.stream(`"max_bytes":1000000`)
+		subjects := []string{"STREAM.LIST", "STREAM.INFO." + a.name, "STREAM.UPDATE." + a.name, "CONSUMER.CREATE." + a.name}
+		body := []byte(`{"sources":[` + strings.Repeat("{},", a.pick(0, 0, 10_000, 300_000)) + "{}]}")
+		body = append(body, strings.Repeat(" ", max(a.pick(100_000, 900_000)-len(body), 0))...)
+		a.flood(a.pick(20, 300), func(b []byte, n int) []byte {
+			return a.appendPublish(b, "$JS.API."+subjects[n%len(subjects)], "", body)
+		})
+	}},
+	{"large-api-responses", func(a *actor) {
+		metadata := fmt.Sprintf(`"metadata":{"a":"%s"}`, filler[:100_000])
+		a.stream(metadata)
+		a.request(a.name+".large", "%s", filler)
+		a.times(30, func(i int) {
+			a.request(fmt.Sprintf("$JS.API.CONSUMER.CREATE.%s.c%d", a.name, i), `{"stream_name":%q,"config":{"durable_name":"c%d",%s}}`,
+				a.name, i, metadata)
+		})
+		a.times(100_000, func(i int) { a.admins[a.user].Publish(fmt.Sprintf("%s.%s.%d", a.name, filler[:60], i), nil) })
+		requests := [][2]string{
+			{"STREAM.INFO." + a.name, `{"subjects_filter":">"}`}, {"STREAM.MSG.GET." + a.name, `{"seq":1}`},
+			{"CONSUMER.LIST." + a.name, ""}, {"STREAM.LIST", ""},
+		}[a.pick(0, 0, 1, 2):]
+		a.nats(pace(a.pick(int(slow), int(fast))), "SUB r.%s 1\r\n", a.name)
+		a.flood(10, func(b []byte, n int) []byte {
+			r := requests[n%len(requests)]
+			return a.appendPublish(b, "$JS.API."+r[0], "", []byte(r[1]))
+		})
+	}},
+	{"pipelined-headers", func(a *actor) {
+		requests := append(a.httpHeader("PUT /v1/nats/subjects/x", 0), "GET / HTTP/1.1\r\n"...)
+		for i := range 750 {
+			requests = fmt.Appendf(requests, "%x:\n", i)
+		}
+		a.times(1500, func(int) { a.dial(a.apis, idle, requests) })
+	}},
 	{"file-stream", func(a *actor) {
 		a.stream(`"max_bytes":200000000`)
 		a.publish(10)

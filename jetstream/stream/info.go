@@ -41,6 +41,11 @@ func timeOf(nanos int64) time.Time {
 // sequences, and the subjects that match a filter with their numbers of messages. It
 // returns the description of the page of subjects.
 func (s *Stream) AddDetails(st *api.StreamState, r *api.StreamInfoRequest) (p api.Paged) {
+	return s.AddDetailsWhile(st, r, func(string) bool { return true })
+}
+
+// AddDetailsWhile is AddDetails with a page that ends after the first subject for which more returns false.
+func (s *Stream) AddDetailsWhile(st *api.StreamState, r *api.StreamInfoRequest, more func(subject string) bool) (p api.Paged) {
 	if r.DeletedDetails {
 		st.Deleted = s.messages.AppendDeleted(st.Deleted)
 	}
@@ -50,14 +55,18 @@ func (s *Stream) AddDetails(st *api.StreamState, r *api.StreamInfoRequest) (p ap
 	filter := store.NewFilter(r.SubjectsFilter)
 	total, known := s.messages.NumSubjects(filter)
 	from, at := max(r.Offset, 0), 0
+	limit := api.SubjectDetailsLimit
 	subjects := make(map[string]uint64) // it grows in small steps
 	if !known || from < total {
 		s.messages.Subjects(filter, func(subject string, msgs uint64) bool {
-			if at++; at > from && len(subjects) < api.SubjectDetailsLimit {
+			if at++; at > from && len(subjects) < limit {
 				s.messages.Spend(3)
 				subjects[subject] = msgs
+				if !more(subject) {
+					limit = len(subjects)
+				}
 			}
-			return !known || len(subjects) < api.SubjectDetailsLimit
+			return !known || len(subjects) < limit
 		})
 	}
 	if !known {
@@ -66,7 +75,7 @@ func (s *Stream) AddDetails(st *api.StreamState, r *api.StreamInfoRequest) (p ap
 	if total == 0 {
 		return p
 	}
-	_, _, p = api.Page(r.Offset, total, api.SubjectDetailsLimit)
+	_, _, p = api.Page(r.Offset, total, limit)
 	p.Offset = from
 	st.Subjects = subjects
 	return p

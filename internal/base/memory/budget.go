@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// unlimited is the limit of a nil Pool. Small multiples of it do not overflow.
-const unlimited = math.MaxInt64 >> 8
+// Unlimited is the limit of a nil Pool. Small multiples of it do not overflow.
+const Unlimited = math.MaxInt64 >> 8
 
 // Budget is the root of the tree. All sizes are in bytes.
 type Budget struct {
@@ -59,7 +59,7 @@ func (b *Budget) Hard() bool { return b != nil && b.hard.Load() }
 // Free returns the memory that no pool has, within a hundredth of the heap.
 func (b *Budget) Free() int64 {
 	if b == nil {
-		return unlimited
+		return Unlimited
 	}
 	return max(b.free.Load(), 0)
 }

@@ -10,24 +10,21 @@ var ErrResponseTooLarge = errors.New("the response does not fit into the server'
 
 // CheckJSON fails if a hard limit has no room for encoding and sending v, which takes several copies. v must have no cycle.
 func (b *Budget) CheckJSON(v any) error {
-	if b.Hard() && jsonBytes(reflect.ValueOf(v)) > max(b.Free()/10, 3<<19) {
+	if b.Hard() && OfJSON(v) > max(b.Free()/10, 3<<19) {
 		return ErrResponseTooLarge
 	}
 	return nil
 }
 
-// jsonBytes estimates the length of the encoding.
+// OfJSON estimates the length of the encoding of v, which must have no cycle.
+func OfJSON(v any) int64 { return jsonBytes(reflect.ValueOf(v)) }
+
 func jsonBytes(v reflect.Value) int64 {
-	const scalarBytes, keyBytes, escapeBytes = 4, 16, 5
+	const scalarBytes, keyBytes = 4, 16
 	n := int64(scalarBytes)
 	switch v.Kind() {
 	case reflect.String:
-		for _, c := range []byte(v.String()) {
-			n++
-			if c < ' ' || c > '~' || c == '<' || c == '>' || c == '&' || c == '"' || c == '\\' {
-				n += escapeBytes
-			}
-		}
+		n += OfJSONString(v.String())
 	case reflect.Pointer, reflect.Interface:
 		return jsonBytes(v.Elem())
 	case reflect.Slice:
@@ -46,6 +43,18 @@ func jsonBytes(v reflect.Value) int64 {
 			if field := v.Field(i); !field.IsZero() && (field.CanInterface() || v.Type().Field(i).Anonymous) {
 				n += keyBytes + jsonBytes(field)
 			}
+		}
+	}
+	return n
+}
+
+// OfJSONString estimates the length of s with its escapes.
+func OfJSONString(s string) (n int64) {
+	const escapeBytes = 5
+	for _, c := range []byte(s) {
+		n++
+		if c < ' ' || c > '~' || c == '<' || c == '>' || c == '&' || c == '"' || c == '\\' {
+			n += escapeBytes
 		}
 	}
 	return n

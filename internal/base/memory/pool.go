@@ -32,13 +32,13 @@ func (p *Pool) Used() int64 {
 // Limit returns the present limit of a pool that has a part in uses, or is of the class Kernel.
 func (p *Pool) Limit() int64 {
 	if p == nil {
-		return unlimited
+		return Unlimited
 	}
 	about := &uses[p.use]
 	if about.class == Kernel {
 		return p.budget.SocketShare() / 2
 	}
-	return min(max((p.budget.free.Load()+p.Used())/32*about.part, about.floor), cmp.Or(p.most.Load(), unlimited))
+	return min(max((p.budget.free.Load()+p.Used())/32*about.part, about.floor), cmp.Or(p.most.Load(), Unlimited))
 }
 
 // Cap bounds the limit, where a longer queue would only add latency. The first size other than 0 counts.
@@ -100,6 +100,26 @@ func (p *Pool) Reserve(bytes int64) bool {
 			return true
 		}
 	}
+}
+
+// ReserveFor is Reserve for an account. One that has little may exceed the limit, so a flood of another account does not stop it.
+// The caller returns the bytes with AddFor.
+func (p *Pool) ReserveFor(a *Account, bytes int64) bool {
+	if p.Reserve(bytes) {
+		a.Add(p.use, bytes)
+		return true
+	}
+	if limit := p.Limit(); a.Used(p.use)+bytes > max(limit/4, 8*Portion) || p.Used() > limit+p.budget.Heap()/12 {
+		return false
+	}
+	p.AddFor(a, bytes)
+	return true
+}
+
+// AddFor is Add for an account.
+func (p *Pool) AddFor(a *Account, bytes int64) {
+	a.Add(p.use, bytes)
+	p.Add(bytes)
 }
 
 // Portion is the unit in which a Counter draws from its pool.

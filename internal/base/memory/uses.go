@@ -44,6 +44,7 @@ const (
 	Transfers
 	Outbound
 	Deliveries
+	Responses
 	HTTPResponses
 	HTTPEvents
 	Repairs
@@ -83,7 +84,7 @@ var uses = [useCount]struct {
 	LargeInput:     {"large_input", Work, 4, 2 << 20},
 	Credit:         {"publish_credit", Work, 4, 4 << 20},
 	Publishes:      {name: "publishes", class: Work},
-	Requests:       {name: "api_requests", class: Work},
+	Requests:       {"api_requests", Work, 6, 1 << 20},
 	PeerMessages:   {"peer_messages", Work, 4, 512 << 10},
 	DeadLetters:    {"dead_letters", Work, 4, 0},
 	Batches:        {"atomic_batches", Work, 11, 2 << 20},
@@ -93,6 +94,7 @@ var uses = [useCount]struct {
 	Transfers:      {"snapshots_and_restores", Work, 12, 4 << 20},
 	Outbound:       {"outbound", Output, 16, 6 << 20},
 	Deliveries:     {name: "deliveries", class: Output},
+	Responses:      {"api_responses", Output, 8, 512 << 10},
 	HTTPResponses:  {"http_responses", Output, 4, 1 << 20},
 	HTTPEvents:     {"http_events", Output, 4, 1 << 20},
 	Repairs:        {"repairs", Work, 4, 0},

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"crypto/tls"
 	"net"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -80,13 +81,14 @@ func (cs *connections) makeRoom() {
 
 // trust notes that a login has succeeded on a connection.
 func (cs *connections) trust(c *connection) {
+	if counted, ok := c.socket.(*headerConn); ok {
+		counted.trusted.Store(true)
+		counted.all.follow(counted, http.StateActive) // net/http does not report a request that it had buffered completely
+	}
 	if c.known.Load() {
 		return
 	}
 	c.known.Store(true)
-	if counted, ok := c.socket.(*headerConn); ok {
-		counted.trusted.Store(true)
-	}
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	cs.unlist(c)

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"container/list"
 	"crypto/tls"
+	"math"
 	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"peregrine/internal/base/logging"
 	"peregrine/internal/base/memory"
@@ -37,13 +39,14 @@ type partialHeaders struct {
 // headerConn estimates the memory of a request from the input that precedes its handler.
 type headerConn struct {
 	net.Conn
-	all      *partialHeaders
-	secure   bool
-	answered atomic.Bool // input before the first write is no header if the connection has TLS
-	active   atomic.Bool // a handler runs, or the connection has ended
-	trusted  atomic.Bool // a login has succeeded
-	estimate atomic.Int64
-	last     atomic.Int64 // the estimate for the last read before a login, which may have begun the next request
+	all       *partialHeaders
+	secure    bool
+	answered  atomic.Bool  // input before the first write is no header if the connection has TLS
+	active    atomic.Bool  // a handler runs, or the connection has ended
+	trusted   atomic.Bool  // a login has succeeded
+	deadlines atomic.Int32 // calls of SetReadDeadline since the last response, until the next read
+	estimate  atomic.Int64
+	last      atomic.Int64 // the estimate for the last read before a login, which may have begun the next request
 
 	// Guarded by all.mu.
 	counted int64
@@ -65,6 +68,9 @@ func (l headerListener) Accept() (net.Conn, error) {
 }
 
 func (c *headerConn) Read(b []byte) (int, error) {
+	if c.deadlines.Swap(math.MinInt32) > 1 && c.trusted.Load() && !c.active.Load() {
+		c.countPipelined()
+	}
 	n, err := c.Conn.Read(b)
 	if n == 0 || (c.active.Load() && c.trusted.Load()) {
 		return n, err
@@ -79,6 +85,22 @@ func (c *headerConn) Read(b []byte) (int, error) {
 		c.all.recount(c)
 	}
 	return n, err
+}
+
+// SetReadDeadline reveals a pipelined request: net/http sets one deadline to await a request, and others to parse it.
+func (c *headerConn) SetReadDeadline(t time.Time) error {
+	c.deadlines.Add(1)
+	return c.Conn.SetReadDeadline(t)
+}
+
+// countPipelined assumes the worst of a header whose beginning has arrived with the previous request.
+func (c *headerConn) countPipelined() {
+	buffered := int64(4 << 10)
+	if c.secure {
+		buffered += 16 << 10 // a record
+	}
+	c.estimate.Store(buffered / shortLine * headerLineBytes)
+	c.all.recount(c)
 }
 
 func (c *headerConn) Write(b []byte) (int, error) {
@@ -101,6 +123,9 @@ func (h *partialHeaders) follow(conn net.Conn, state http.ConnState) {
 	}
 	if c, ok := conn.(*headerConn); ok {
 		c.active.Store(state != http.StateNew && state != http.StateIdle)
+		if state == http.StateIdle {
+			c.deadlines.Store(0)
+		}
 		buffered := int64(0)
 		if state == http.StateIdle && !c.trusted.Load() {
 			buffered = c.last.Load()

@@ -67,7 +67,7 @@ func (b *Budget) empty() {
 	for _, u := range [...]memory.Use{
 		memory.Replication, memory.Streams, memory.StreamState, memory.MemoryStreams, memory.Publishes, memory.Batches,
 		memory.Deliveries, memory.RecentBlocks, memory.ReadCaches, memory.Repairs, memory.HeldCopies, memory.PullCopies,
-		memory.Entries, memory.SmallEntries, memory.Votes, memory.Requests, memory.PeerMessages, memory.DeadLetters,
+		memory.Entries, memory.SmallEntries, memory.Votes, memory.PeerMessages, memory.DeadLetters,
 	} {
 		b.Pool(u).Set(0)
 	}

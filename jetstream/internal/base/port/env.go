@@ -8,6 +8,7 @@ import (
 
 	"peregrine/internal/base/base62"
 	"peregrine/internal/base/logging"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/clock"
@@ -48,6 +49,8 @@ type Env struct {
 	Clock *clock.Clock // nil: the wall time is the steady time
 	Core  Core
 	Log   logging.DebugLog
+	// Memory is the budget of the server. It may be nil.
+	Memory *memory.Budget
 	// LinkLoops is how many of the core's loops, the last ones, serve only links.
 	LinkLoops int
 	// Levels tells which frames and records all servers understand. It is nil on a single server, and allows everything then.
@@ -56,6 +59,7 @@ type Env struct {
 	ScopedAcks, ScopedReplies atomic.Bool
 	Losses                    Losses
 	Drops                     Drops
+	Rejected                  atomic.Uint64 // API requests, for lack of memory
 }
 
 // Time returns the wall time in UTC.

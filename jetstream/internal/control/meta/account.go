@@ -36,6 +36,7 @@ type Account struct {
 
 	recovering     []func(error) // callers of Enable that wait for recoverAll; nil if it is not running
 	deferred       []*Request    // wait for the end of recoverAll
+	lists          []*Request    // of STREAM.LIST; the first listWindow have begun
 	unsubscribeAPI func()        // nil if the API is not subscribed
 	unsubscribe    []func()      // acknowledgements and flow control
 }

@@ -97,12 +97,39 @@ func (a *Account) names(filter string) []string {
 	return names
 }
 
+// listWindow bounds the lists of an account that wait for shards, because each has hundreds of infos.
+const listWindow = 4
+
 // ListStreams answers STREAM.LIST.
 func ListStreams(a *Account, r *Request) {
+	a.m.countDeferred(r, 1)
+	a.lists = append(a.lists, r)
+	if len(a.lists) <= listWindow {
+		beginList(a, r)
+	}
+}
+
+func endList(a *Account, r *Request) {
+	a.m.countDeferred(r, -1)
+	a.lists[slices.Index(a.lists, r)] = a.lists[0]
+	a.lists[0] = nil
+	a.lists = a.lists[1:]
+	if len(a.lists) >= listWindow {
+		next := a.lists[listWindow-1]
+		a.m.Do(func() { beginList(a, next) })
+	}
+}
+
+func beginList(a *Account, r *Request) {
 	request := r.Request.(*api.StreamListRequest)
 	streams := a.matching(request.Subject)
-	from, to, paged := api.Page(request.Offset, len(streams), api.ListLimit)
+	from, to, paged, size := r.Page(request.Offset, len(streams), func(i int) any { return streams[i].Handle().Config() })
 	host.Gather(streams[from:to], (*leader.Stream).ListEntry, func(infos []*api.StreamInfo) {
+		defer endList(a, r)
+		if !r.ReserveResponse(size) {
+			r.FailForMemory()
+			return
+		}
 		infos = slices.DeleteFunc(infos, func(i *api.StreamInfo) bool { return i == nil })
 		answer := &api.StreamListResponse{Response: r.Response(), Paged: paged, Streams: infos, Missing: a.offlineMatching(request.Subject)}
 		if len(answer.Missing) > 0 {

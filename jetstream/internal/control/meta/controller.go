@@ -28,7 +28,7 @@ type Config struct {
 	// RequestsMax and BytesMax bound the requests that wait.
 	RequestsMax int
 	BytesMax    int64
-	Memory      *memory.Budget // counts them, and the configurations of streams; may be nil
+	Memory      *memory.Budget // counts the configurations of streams; may be nil
 }
 
 // Receivers take the messages of the subjects that the controller subscribes to.
@@ -65,8 +65,8 @@ type queue struct {
 	mu       sync.Mutex // guards all fields below
 	funcs    []func()
 	requests []*Request
-	deferred int            // number of requests that wait for a change of their stream
-	bytes    memory.Counter // of all waiting requests
+	deferred int   // number of requests that wait for a change of their stream
+	bytes    int64 // of all waiting requests
 	full     bool
 	closed   bool
 }
@@ -91,10 +91,8 @@ type Request struct {
 
 // New returns a controller. The caller must call Attach before the first Step.
 func New(config Config) *Controller {
-	m := &Controller{config: config, env: config.Env, accounts: map[string]*Account{}, stored: map[string][]*replica.Stored{},
+	return &Controller{config: config, env: config.Env, accounts: map[string]*Account{}, stored: map[string][]*replica.Stored{},
 		executor: alone{}}
-	m.queue.bytes.Attach(config.Memory.Pool(memory.Requests))
-	return m
 }
 
 // Attach gives the controller the shards, the receivers for loops, and the streams of earlier runs.
@@ -117,8 +115,8 @@ func (m *Controller) Take(c *call.Call, h *Handlers) port.Verdict {
 	q := &m.queue
 	q.mu.Lock()
 	q.requests = append(q.requests, &Request{Call: c, handlers: h})
-	q.bytes.Add(int64(c.Size()))
-	full := len(q.requests)+q.deferred >= m.config.RequestsMax || q.bytes.Load() >= m.config.BytesMax
+	q.bytes += int64(c.Size())
+	full := len(q.requests)+q.deferred >= m.config.RequestsMax || q.bytes >= m.config.BytesMax
 	q.full = q.full || full
 	q.mu.Unlock()
 	m.config.Wake()
@@ -155,7 +153,7 @@ func (m *Controller) countDeferred(r *Request, by int) {
 	m.queue.mu.Lock()
 	defer m.queue.mu.Unlock()
 	m.queue.deferred += by
-	m.queue.bytes.Add(int64(by * r.Size()))
+	m.queue.bytes += int64(by * r.Size())
 }
 
 // Step runs one function or request. It returns false if none is waiting.
@@ -173,9 +171,9 @@ func (m *Controller) Step() bool {
 		r = q.requests[0]
 		q.requests[0] = nil
 		q.requests = q.requests[1:]
-		q.bytes.Add(-int64(r.Size()))
+		q.bytes -= int64(r.Size())
 	}
-	room := q.full && len(q.requests)+q.deferred <= m.config.RequestsMax/2 && q.bytes.Load() <= m.config.BytesMax/2
+	room := q.full && len(q.requests)+q.deferred <= m.config.RequestsMax/2 && q.bytes <= m.config.BytesMax/2
 	q.full = q.full && !room
 	q.mu.Unlock()
 	if room {

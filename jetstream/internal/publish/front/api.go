@@ -100,6 +100,8 @@ func (r systemReceiver) imported(header []byte) bool {
 // route passes a call to the part that answers it.
 func (f *Front) route(c *call.Call, by *endpoint.Answerer) port.Verdict {
 	switch {
+	case !c.Admit():
+		return port.Taken
 	case by.Role == endpoint.ThisServer:
 		by.Local(c)
 		return port.Taken

@@ -98,6 +98,9 @@ func (l *localLeaders) Serve(account string, system bool, request call.Forwarded
 		return
 	}
 	c := call.NewRelayed(f.env, &e.Kind, a, request, args, relay)
+	if !c.Admit() {
+		return
+	}
 	if e.By.Role == endpoint.MetaLeader {
 		f.controller.Take(c, &e.By.Meta)
 	} else if st := led(a, args[0]); st != nil {

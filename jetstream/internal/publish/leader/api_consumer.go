@@ -80,7 +80,7 @@ func ConsumerNames(s *Stream, c *call.Call) {
 // ListConsumers answers CONSUMER.LIST.
 func ListConsumers(s *Stream, c *call.Call) {
 	list := s.listed()
-	from, to, paged := api.Page(c.Request.(*api.ConsumersRequest).Offset, len(list), api.ListLimit)
+	from, to, paged, _ := c.Page(c.Request.(*api.ConsumersRequest).Offset, len(list), func(i int) any { return list[i].config })
 	answer := &api.ConsumerListResponse{Response: c.Response(), Paged: paged, Consumers: []*api.ConsumerInfo{}}
 	for _, consumer := range list[from:to] {
 		answer.Consumers = append(answer.Consumers, consumer.info(formList))

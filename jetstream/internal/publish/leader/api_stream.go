@@ -3,6 +3,7 @@ package leader
 import (
 	"time"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/read/queues"
 	"peregrine/jetstream/internal/request/call"
@@ -43,6 +44,9 @@ func StreamUpdated(s *Stream, c *call.Call) {
 // detailsInTurn is the number of subjects whose JSON takes about a millisecond.
 const detailsInTurn = 1000
 
+// These sizes count towards a response for each deleted message, and for each subject beside its name.
+const deletedBytes, subjectBytes = 8, 24
+
 // StreamInfo answers STREAM.INFO.
 func StreamInfo(s *Stream, c *call.Call) {
 	r := c.Request.(*api.StreamInfoRequest)
@@ -52,11 +56,29 @@ func StreamInfo(s *Stream, c *call.Call) {
 		return
 	}
 	// A sequence takes at least two bytes, and no client is sent more than MaxPending at once.
-	if most := s.env.MaxPending; r.DeletedDetails && most > 0 && info.State.NumDeleted > most/2 {
+	tooMany := s.env.MaxPending > 0 && info.State.NumDeleted > s.env.MaxPending/2
+	page := c.PageBytes()
+	size := int64(0)
+	if r.DeletedDetails {
+		size = deletedBytes * int64(info.State.NumDeleted)
+	}
+	if r.DeletedDetails && (tooMany || size > page) {
 		c.Fail(api.ErrStreamGeneral.With("too many deleted messages for one response"))
 		return
 	}
-	paged := s.rules.AddDetails(&info.State, r)
+	reserved := c.ReserveResponse(size)
+	var paged api.Paged
+	if reserved {
+		paged = s.rules.AddDetailsWhile(&info.State, r, func(subject string) bool {
+			size += subjectBytes + memory.OfJSONString(subject)
+			reserved = c.ReserveResponse(size)
+			return reserved && size < page
+		})
+	}
+	if !reserved {
+		c.FailForMemory()
+		return
+	}
 	answer := &api.StreamInfoResponse{Response: c.Response(), Paged: paged, StreamInfo: info}
 	if len(info.State.Subjects)+len(info.State.Deleted)/8 > detailsInTurn {
 		c.AnswerLarge(answer, s.host.Offload)

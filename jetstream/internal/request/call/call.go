@@ -56,6 +56,7 @@ type Call struct {
 	answerHeader []byte
 	queue        *output.Queue // nil: answers leave at once
 	relay        func(Result)  // set in the leader's copy of a forwarded request
+	reserved     *reservation  // nil without a hard limit
 	failed       bool
 }
 
@@ -116,6 +117,10 @@ func (c *Call) SetAnswerHeader(header []byte) { c.answerHeader = header }
 
 // Answer sends a response.
 func (c *Call) Answer(response any) {
+	if !c.responseFits(response) {
+		c.FailForMemory()
+		return
+	}
 	if !c.Kind.Quiet {
 		c.Account.CountCall(false)
 	}
@@ -126,13 +131,19 @@ func (c *Call) Answer(response any) {
 }
 
 // AnswerEncoded is Answer for a quiet call whose response is not plain JSON.
-func (c *Call) AnswerEncoded(body []byte) { c.sendBody(body, nil) }
+func (c *Call) AnswerEncoded(body []byte) {
+	if c.responseFits(body) {
+		c.sendBody(body, nil)
+	} else {
+		c.FailForMemory()
+	}
+}
 
 // Succeed sends the response that only reports success.
 func (c *Call) Succeed() { c.Answer(&api.SuccessResponse{Response: c.Response(), Success: true}) }
 
 // AnswerLarge is Answer for a response whose encoding would take too long for a shard. offload runs a
-// function elsewhere and waits for it. The response must not refer to anything that changes.
+// function elsewhere and waits for it. The response must not refer to anything that changes. The caller has used ReserveResponse.
 func (c *Call) AnswerLarge(response any, offload func(func())) {
 	var body []byte
 	var audit *port.Outgoing
@@ -149,6 +160,7 @@ func (c *Call) AnswerLarge(response any, offload func(func())) {
 // Fail answers with an error.
 func (c *Call) Fail(err *api.Error) {
 	if c.relay != nil && err.Code == api.ErrClusterNotLeader {
+		c.release()
 		c.relay(Result{Outcome: NotLeader})
 		return
 	}
@@ -170,12 +182,16 @@ func (c *Call) NotFound(code api.Code) {
 		c.Fail(code.Err())
 	} else if c.relay != nil {
 		c.passBack(Result{Outcome: Muted})
+	} else {
+		c.release()
 	}
 }
 
 func (c *Call) encodeAndSend(response any) {
 	if len(c.reply) > 0 || c.relay != nil {
 		c.sendBody(json.Marshal(response))
+	} else {
+		c.release()
 	}
 }
 
@@ -185,11 +201,16 @@ func (c *Call) sendBody(body []byte, err error) {
 	case err != nil:
 		c.env.Log.Errorf("JetStream response on %q: %v", c.Subject, err)
 	case c.relay != nil && c.failed:
-		c.passBack(Result{Failed, c.answerHeader, body})
+		c.passBack(Result{Outcome: Failed, Header: c.answerHeader, Body: body})
 	case c.relay != nil:
-		c.passBack(Result{Succeeded, c.answerHeader, body})
-	case len(c.reply) > 0:
-		c.send(c.Loop, &port.Outgoing{Place: c.Account.Place, To: c.reply, Header: c.answerHeader, Payload: body})
+		c.passBack(Result{Outcome: Succeeded, Header: c.answerHeader, Body: body})
+	case c.queue == nil || len(c.reply) == 0:
+		c.Deliver(Result{Header: c.answerHeader, Body: body}, func() {})
+	default:
+		c.queue.Add(c.Loop, &port.Outgoing{Place: c.Account.Place, To: c.reply, Header: c.answerHeader, Payload: body})
+		if c.reserved != nil {
+			c.queue.Then(c.release)
+		}
 	}
 }
 
@@ -208,10 +229,15 @@ func (c *Call) send(loop int, m *port.Outgoing) {
 func (c *Call) audit(response any) *port.Outgoing {
 	return c.env.Advisory(c.Account.Place, api.EventAPI, func() any {
 		body, _ := json.Marshal(response)
-		return &api.AuditEvent{
+		event := &api.AuditEvent{
 			Event: c.env.Event(api.TypeAPIAudit), Server: c.env.ServerName, Client: c.client, Subject: c.Subject,
 			Request: string(c.Body), Response: string(body), Domain: c.env.Domain,
 		}
+		if c.env.Memory.CheckJSON(event) != nil {
+			event.Request = ""
+			event.Response = ""
+		}
+		return event
 	})
 }
 

@@ -40,6 +40,8 @@ const (
 type Result struct {
 	Outcome      Outcome
 	Header, Body []byte
+	// Release, unless it is nil, is to be called when another queue counts the memory.
+	Release func()
 }
 
 // Forward returns the request for the leader.
@@ -57,12 +59,16 @@ func NewRelayed(env *port.Env, kind *Kind, account *directory.Account, f Forward
 // Deliver publishes the response of the leader. done runs on a loop when the client's connection has the response.
 func (c *Call) Deliver(r Result, done func()) {
 	if len(c.reply) == 0 {
+		c.release()
 		done()
 		return
 	}
 	b := c.env.Core.Batch()
 	b.Add(port.Outgoing{Place: c.Account.Place, To: c.reply, Header: r.Header, Payload: r.Body})
-	b.Send(c.Loop, done)
+	b.Send(c.Loop, func() {
+		c.release()
+		done()
+	})
 }
 
 // Lose ends the leader's copy of a request whose result this server will not learn.
@@ -70,6 +76,9 @@ func (c *Call) Lose() { c.passBack(Result{Outcome: Lost}) }
 
 // passBack gives the result to the relay, at the moment when an answer would leave.
 func (c *Call) passBack(r Result) {
+	if c.reserved != nil {
+		r.Release = c.release
+	}
 	if c.queue == nil {
 		c.relay(r)
 	} else {

@@ -31,7 +31,7 @@ var Accounts = newTable([]Endpoint{
 		Response: "stream_restore_response", Empty: func(r api.Response) any { return &api.StreamRestoreResponse{Response: r} },
 	}},
 	{Name: "STREAM.NAMES", By: anyController(meta.StreamNames), Kind: call.Kind{
-		Parse:    call.Optional[api.StreamNamesRequest],
+		Reads: true, Parse: call.Optional[api.StreamNamesRequest],
 		Response: "stream_names_response", Empty: func(r api.Response) any { return &api.StreamNamesResponse{Response: r} },
 	}},
 	{Name: "STREAM.LIST", By: metaLeader(meta.ListStreams), Kind: call.Kind{

@@ -142,6 +142,9 @@ func described(infos []*api.StreamInfo) call.Result {
 
 // answer sends a result to the requester of its request.
 func (r *Router) answer(to *channel, id uint64, result call.Result) {
+	if result.Release != nil {
+		defer r.post(result.Release) // after a requester on this server has got the answer
+	}
 	size := len(result.Body)
 	if to != nil && ((size > smallAnswerBytes && !to.bytes.HasRoom(1+len(r.channels))) || size > messageBytesMax-1<<20) {
 		result = call.Result{Outcome: call.Lost}

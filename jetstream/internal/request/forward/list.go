@@ -29,17 +29,22 @@ type listResponse struct {
 	Streams []json.RawMessage `json:"streams"`
 }
 
-func (q *request) startList() {
+// startList returns false if the list has to wait for memory.
+func (q *request) startList() bool {
 	r := q.queue.router
 	request := q.Request.(*api.StreamListRequest)
 	streams := slices.DeleteFunc(r.view.Streams(q.Account.Name), func(s *assignment.Stream) bool {
 		collides := func(subject string) bool { return sublist.SubjectsCollide(subject, request.Subject) }
 		return s.Restoring || (request.Subject != "" && !slices.ContainsFunc(s.Config.Subjects, collides))
 	})
-	from, to, paged := api.Page(request.Offset, len(streams), api.ListLimit)
+	from, to, paged, size := q.Page(request.Offset, len(streams), func(i int) any { return streams[i].Config })
+	if !q.ReserveResponse(size) {
+		return false
+	}
 	q.list = &list{paged, slices.Clone(streams[from:to]), map[string]json.RawMessage{}, map[peers.ServerID]*attempt{}, r.now + listTime}
 	q.queue.sent = append(q.queue.sent, q)
 	q.continueList()
+	return true
 }
 
 // continueList asks for the infos that are missing. It answers when no further info can be expected.

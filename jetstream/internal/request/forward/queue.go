@@ -213,7 +213,7 @@ func (q *request) startWithoutLeader() bool {
 	case q.sync == syncFailed:
 		q.refuse(api.ErrClusterNotAvail)
 	case l.key.role == endpoint.AllLeaders:
-		q.startList()
+		return q.startList()
 	case absent:
 		q.send(r.view.Self(), true)
 	case r.now-q.stalled < offlineTime && r.mayReturn(s):

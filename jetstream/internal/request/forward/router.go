@@ -89,8 +89,8 @@ type Router struct {
 
 	mu       sync.Mutex // guards the next group of fields
 	mailbox  []func()
-	pending  int            // requests that have not ended
-	bytes    memory.Counter // of these
+	pending  int   // requests that have not ended
+	bytes    int64 // of these
 	full     bool
 	notified bool
 	stopped  bool
@@ -119,7 +119,6 @@ func New(config Config) *Router {
 		channels: map[peers.ServerID]*channel{}, queues: map[queueKey]*queue{}, attempts: map[uint64]*attempt{}, changing: map[queueKey]int{},
 	}
 	r.inbox.Attach(config.Memory.Pool(memory.PeerMessages))
-	r.bytes.Attach(config.Memory.Pool(memory.Requests))
 	return r
 }
 
@@ -127,8 +126,8 @@ func New(config Config) *Router {
 func (r *Router) Take(c *call.Call, role endpoint.Role) port.Verdict {
 	r.mu.Lock()
 	r.pending++
-	r.bytes.Add(int64(c.Size()))
-	full := r.pending >= r.config.RequestsMax || r.bytes.Load() >= r.config.BytesMax
+	r.bytes += int64(c.Size())
+	full := r.pending >= r.config.RequestsMax || r.bytes >= r.config.BytesMax
 	r.full = r.full || full
 	r.mu.Unlock()
 	r.post(func() { r.enter(c, role) })
@@ -142,8 +141,8 @@ func (r *Router) Take(c *call.Call, role endpoint.Role) port.Verdict {
 func (r *Router) release(c *call.Call) {
 	r.mu.Lock()
 	r.pending--
-	r.bytes.Add(-int64(c.Size()))
-	room := r.full && r.pending <= r.config.RequestsMax/2 && r.bytes.Load() <= r.config.BytesMax/2
+	r.bytes -= int64(c.Size())
+	room := r.full && r.pending <= r.config.RequestsMax/2 && r.bytes <= r.config.BytesMax/2
 	r.full = r.full && !room
 	r.mu.Unlock()
 	if room {
