@@ -144,7 +144,7 @@ func (h *Hub) NewAccount(def *account.Definition) *Account {
 
 // Start is called when all loops run.
 func (h *Hub) Start() {
-	h.traces = tracing.NewQueue(h.log)
+	h.traces = tracing.NewQueue(h.log, h.memory)
 	h.Go(func() { h.traces.Run(h.serverInfo, h.quit) })
 	h.running.Store(true)
 }

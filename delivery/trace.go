@@ -95,6 +95,7 @@ func (c *Client) BeginTrace(f *codec.Frame, lines map[string][]string, external 
 // newTrace begins the trace of the message f, which the connection from has published in acc.
 func (h *Hub) newTrace(r tracing.Request, acc *Account, f *codec.Frame, from tracing.Peer) *Trace {
 	t := &Trace{Dest: r.Dest, hub: h, acc: acc}
+	t.record.Room = h.traces.Room()
 	t.record.Begin(r, from, acc.Name, string(f.Subject), f.Size)
 	return t
 }

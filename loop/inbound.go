@@ -17,6 +17,7 @@ import (
 //	no room      the connection is not read, and waits for its turn; a frame above the limit waits until it is the only one
 //	some wait    clients are read in small pieces, so that further waiting ones keep few bytes;
 //	             a sender that has memory and has almost stopped is closed
+//	congested    a frame that has paused its sender keeps its claim, or each of many senders would add one to a full queue
 //
 // Small frames have a share of their own, so they never wait behind large ones. Routes and gateways claim nothing,
 // and leaf links only under a hard limit.
@@ -47,6 +48,7 @@ type inbound struct {
 	mu      sync.Mutex // guards the rest
 	looking bool       // a call of look is on its way
 	looks   int
+	kept    []claim // of completed frames
 }
 
 // claim is the memory that a connection has for its next frame. The loop owns it.
@@ -130,6 +132,50 @@ func (in *inbound) release(c *Conn) {
 		c.claim = claim{}
 		in.shareOf(k.bytes).Release(k.account, int64(k.bytes))
 	}
+}
+
+// congested reports whether messages that wait for streams take too much of a hard limit. Open atomic batches, which need further
+// frames, stay below that size.
+func (in *inbound) congested() bool {
+	b := in.group.memory.budget
+	return b.Hard() && b.Pool(memory.Publishes).Used() > max(b.Free()/3, b.Heap()/8)
+}
+
+// finish ends the claim of a frame that the handler of c has taken.
+func (in *inbound) finish(c *Conn, k claim) {
+	if k.bytes == 0 {
+		return
+	}
+	if c.pauses&pauseHandler == 0 || !in.congested() {
+		in.shareOf(k.bytes).Release(k.account, int64(k.bytes))
+		return
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.kept = append(in.kept, k)
+	if len(in.kept) == 1 {
+		time.AfterFunc(stallHardMax, in.releaseKept)
+	}
+}
+
+// releaseKept returns the claims of completed frames when the congestion has ended.
+func (in *inbound) releaseKept() {
+	if in.congested() {
+		time.AfterFunc(stallHardMax, in.releaseKept)
+		return
+	}
+	in.mu.Lock()
+	kept := in.kept
+	in.kept = nil
+	in.mu.Unlock()
+	for _, k := range kept {
+		in.shareOf(k.bytes).Release(k.account, int64(k.bytes))
+	}
+}
+
+// readsLittle reports whether c is read in small pieces, so that each large frame needs a claim.
+func (in *inbound) readsLittle(c *Conn) bool {
+	return (in.waiting() || in.congested()) && in.budgeted(c)
 }
 
 // granted runs on the loop of the connection.

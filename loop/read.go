@@ -33,7 +33,7 @@ func (c *Conn) readSize() int {
 	if c.stall.limited {
 		size = stallReadSize
 	}
-	if in := &c.loop.group.inbound; (in.waiting() && in.budgeted(c)) || c.braked() {
+	if c.loop.group.inbound.readsLittle(c) || c.braked() {
 		return min(size>>c.costly, max(c.fillNeed-c.filled, readSizeMin))
 	}
 	return size >> c.costly
@@ -287,9 +287,11 @@ func (c *Conn) readFill(n int) {
 	c.fill = nil
 	c.filled = 0
 	c.fillNeed = 0
-	c.loop.group.inbound.release(c)
+	k := c.claim
+	c.claim = claim{}
 	c.huge = len(sh.buf) >= hugeMin
 	used, _ := c.h.Data(c, sh.buf, sh)
+	c.loop.group.inbound.finish(c, k)
 	c.loop.turn.input += used
 	if used < len(sh.buf) && !c.closing {
 		c.Abort(io.ErrUnexpectedEOF)

@@ -106,6 +106,9 @@ func (c *Conn) openRecords() (err error) {
 		if len(room) <= kept+recordMax {
 			return nil
 		}
+		if c.socket != nil && c.tls.frames != nil && l.group.inbound.readsLittle(c) {
+			room = room[:kept+readSizeMin] // a few compressed bytes would fill all of it
+		}
 		at := kept
 		for err == nil && at < len(room) {
 			var n int

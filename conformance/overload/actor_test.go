@@ -5,6 +5,7 @@ package overload
 import (
 	"bufio"
 	"bytes"
+	"compress/flate"
 	"context"
 	"crypto/tls"
 	"encoding/base64"
@@ -118,9 +119,20 @@ func (a *actor) crowd(use func(c net.Conn, i int)) {
 	}
 }
 
-func (a *actor) webSocket(p pace, commands string) net.Conn {
+const deflateHeader = "Sec-WebSocket-Extensions: permessage-deflate; client_no_context_takeover; server_no_context_takeover\r\n"
+
+func compressedFrame(plain []byte) []byte {
+	var packed bytes.Buffer
+	w, _ := flate.NewWriter(&packed, flate.BestSpeed)
+	w.Write(plain)
+	w.Flush()
+	n := packed.Len() - 4
+	return append([]byte{0xc2, 0xfe, byte(n >> 8), byte(n), 0, 0, 0, 0}, packed.Bytes()[:n]...)
+}
+
+func (a *actor) webSocket(p pace, commands string, headers ...string) net.Conn {
 	c := a.dial(a.webSockets, idle, []byte("GET / HTTP/1.1\r\nHost: h\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+
-		"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Version: 13\r\n\r\n"))
+		"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Version: 13\r\n"+strings.Join(headers, "")+"\r\n"))
 	if c == nil {
 		return nil
 	}

@@ -116,6 +116,37 @@ var growths = []growth{
 		}
 		a.times(1500, func(int) { a.dial(a.apis, idle, requests) })
 	}},
+	{"traces", func(a *actor) {
+		commands := []byte(strings.Replace(a.login(), "{", fmt.Sprintf(`{"name":"%s",`, filler[:a.pick(1, 3000)]), 1))
+		for i := range a.pick(1000, 20_000) {
+			commands = fmt.Appendf(commands, "SUB %s.x %d\r\n", a.name, i)
+		}
+		a.sendLater(a.dial(a.clients, fast, nil), commands)
+		header := []byte("Nats-Trace-Dest: traces\r\nNats-Trace-Only: true\r\n")
+		for i := range a.pick(0, 0, 50_000) {
+			header = fmt.Appendf(header, "%x:a\r\n", i)
+		}
+		a.flood(1, func(b []byte, _ int) []byte { return a.appendPublish(b, a.name+".x", string(header), nil) })
+	}},
+	{"watchers", func(a *actor) {
+		a.stream(fmt.Sprintf(`"max_msgs_per_subject":1,"storage":%q`, []string{"file", "memory"}[a.pick(0, 0, 1)]))
+		a.times(60_000, func(i int) { a.admins[a.user].Publish(fmt.Sprint(a.name, ".", i), filler[:100]) })
+		a.request(a.name+".last", "")
+		a.times(a.pick(500, 2000), func(i int) {
+			config := fmt.Appendf(nil, `{"stream_name":%q,"config":{"deliver_subject":"in.%[1]s.%d","deliver_policy":"last_per_subject",`+
+				`"filter_subject":"%[1]s.>","ack_policy":"none","flow_control":true,"idle_heartbeat":5000000000}}`, a.name, i)
+			a.nats(fast, "SUB in.%s.%d 1\r\n%s", a.name, i, a.appendPublish(nil, "$JS.API.CONSUMER.CREATE."+a.name, "", config))
+		})
+	}},
+	{"compressed-publishes", func(a *actor) {
+		a.stream(`"max_msgs":5`)
+		frame := compressedFrame(a.appendPublish(nil, a.name+".x", "", filler[:a.pick(60_000, 900_000)]))
+		var all []net.Conn
+		a.times(1000, func(int) { all = append(all, a.webSocket(fast, "", deflateHeader)) })
+		for _, c := range all {
+			a.sendLater(c, bytes.Repeat(frame, 4))
+		}
+	}},
 	{"file-stream", func(a *actor) {
 		a.stream(`"max_bytes":200000000`)
 		a.publish(10)

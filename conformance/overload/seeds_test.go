@@ -100,7 +100,7 @@ func startSite(t *testing.T, l layout) *site {
 		}
 		_, port, _ := strings.Cut(s.profilers[i], ":")
 		config += fmt.Sprintf("tls { cert_file: %q, key_file: %q }\nallow_non_tls: true\nleafnodes { listen: %q }\n", cert, key, s.hubs[i])
-		return config + fmt.Sprintf("prof_port: %s\nwebsocket { listen: %q, no_tls: true }\nmqtt { listen: %q }\n"+
+		return config + fmt.Sprintf("prof_port: %s\nwebsocket { listen: %q, no_tls: true, compression: true }\nmqtt { listen: %q }\n"+
 			"peregrine { loops: %d, shards: %d, http_api { listen: %q, no_tls: true } }\n",
 			port, s.webSockets[i], s.brokers[i], l.loops, l.loops, s.apis[i])
 	}

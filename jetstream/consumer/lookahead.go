@@ -123,6 +123,11 @@ func (l *lookahead) drop(seq store.Seq) {
 // room returns memory for the views of a search for that many bytes of messages.
 func (l *lookahead) room(bytes int) []store.View {
 	n := min(cmp.Or(l.want, aheadMin), max(bytes/aheadEntry, 1))
+	if cap(l.views) > 4*max(bytes/aheadEntry, 2) { // memory has become scarce
+		l.views = nil
+		l.cold = nil
+		l.entries = slices.Clone(l.entries)
+	}
 	if cap(l.views) < n {
 		l.views = make([]store.View, 0, n)
 	}

@@ -439,6 +439,9 @@ func (c *groupContent) freeze() *frozenContent {
 	for _, x := range c.consumers {
 		size += 48 + 20*x.State.NumPending() + x.State.AttributeBytes() // about the size of its records
 	}
+	for name, value := range c.values {
+		size += 16 + len(name) + len(value)
+	}
 	f.rest = make([]byte, 0, size+128)
 	var state []byte
 	for i, x := range c.consumers {

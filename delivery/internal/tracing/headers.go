@@ -62,6 +62,7 @@ func Headers(block []byte) (lines map[string][]string, external bool) {
 	}
 	lines = make(map[string][]string)
 	asked, sampled := false, false
+	kept := 0
 	for {
 		key, after, ok := bytes.Cut(rest, []byte(":"))
 		if !ok {
@@ -86,12 +87,22 @@ func Headers(block []byte) (lines map[string][]string, external bool) {
 			}
 			asked = true
 		}
-		lines[k] = append(lines[k], v)
+		if kept < linesMax || (lines[k] == nil && shapesTrace(k)) {
+			kept++
+			lines[k] = append(lines[k], v)
+		}
 	}
 	if !asked && !sampled {
 		return nil, false
 	}
 	return lines, !asked
+}
+
+// linesMax bounds the header lines of a report, because a parsed line takes up to twenty times its length.
+const linesMax = 4096
+
+func shapesTrace(key string) bool {
+	return key == DestHeader || key == OriginHeader || key == HopHeader || key == onlyHeader || key == AcceptEncoding
 }
 
 // ParentSampled checks the flags in "version-trace-parent-flags".

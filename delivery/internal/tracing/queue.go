@@ -4,13 +4,11 @@ import (
 	"sync/atomic"
 
 	"peregrine/internal/base/logging"
+	"peregrine/internal/base/memory"
 )
 
-// Bounds of the records that wait for publication.
-const (
-	waitingMax = 4 << 10
-	eventsMax  = 1 << 20 // of all waiting records together
-)
+// waitingMax bounds the number of records that wait for publication.
+const waitingMax = 4 << 10
 
 // Queue holds records for one goroutine, which encodes and publishes them: a message
 // with many receivers has a long record. When the queue is full, a record is lost
@@ -18,7 +16,8 @@ const (
 type Queue struct {
 	log     logging.DebugLog
 	in      chan *queued
-	events  atomic.Int64
+	budget  *memory.Budget
+	bytes   memory.Counter // of the waiting records
 	dropped atomic.Int64
 }
 
@@ -29,22 +28,35 @@ type queued struct {
 }
 
 // NewQueue returns an empty queue. Run empties it.
-func NewQueue(log logging.DebugLog) *Queue {
-	return &Queue{log: log, in: make(chan *queued, waitingMax)}
+func NewQueue(log logging.DebugLog, b *memory.Budget) *Queue {
+	q := &Queue{log: log, in: make(chan *queued, waitingMax), budget: b}
+	q.bytes.Attach(b.Pool(memory.Internal))
+	return q
+}
+
+// limit returns the memory for all waiting records. Encoding one takes several times its size.
+func (q *Queue) limit() int64 { return min(max(q.budget.Free()/16, 1<<20), 256<<20) }
+
+// Room returns the size beyond which a new record is lost.
+func (q *Queue) Room() int64 {
+	if !q.budget.Hard() {
+		return memory.Unlimited
+	}
+	return q.limit() - q.bytes.Load()
 }
 
 // Send takes ownership of r. The goroutine of Run later passes its report to publish. dest is
 // the report's subject, for the log. Any goroutine may call Send, and it never waits.
 func (q *Queue) Send(r *Record, dest string, publish func(header, report []byte) error) {
-	n := int64(len(r.events))
-	if q.events.Add(n) <= eventsMax || (n > eventsMax && q.events.Load() == n) {
+	all := q.bytes.Add(r.bytes)
+	if r.bytes <= r.Room && (all <= q.limit() || all == r.bytes) {
 		select {
 		case q.in <- &queued{r, dest, publish}:
 			return
 		default:
 		}
 	}
-	q.events.Add(-n)
+	q.bytes.Add(-r.bytes)
 	if lost := q.dropped.Add(1); lost&(lost-1) == 0 { // 1, 2, 4, …: at most one line for each doubling
 		q.log.Warnf("Too many message traces are waiting, %d lost so far, the last to %q", lost, dest)
 	}
@@ -62,7 +74,7 @@ func (q *Queue) Run(server func() any, quit <-chan struct{}) {
 			if err != nil {
 				q.log.Debugf("Trace to %q of account %q not published: %v", w.dest, w.record.account, err)
 			}
-			q.events.Add(-int64(len(w.record.events)))
+			q.bytes.Add(-w.record.bytes)
 		case <-quit:
 			return
 		}

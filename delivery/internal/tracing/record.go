@@ -5,16 +5,20 @@ import (
 	"strconv"
 	"sync/atomic"
 	"time"
+
+	"peregrine/internal/base/memory"
 )
 
 // Record collects the events of one message. It belongs to the publisher's loop until Close.
 type Record struct {
 	Only bool   // no receiver gets the message
 	Here string // the account that the message is in now
+	Room int64  // see Queue.Room; it is set before Begin
 
 	account string // the publisher's account
 	request Request
 	size    int
+	bytes   int64 // estimates the memory, and the length of the report
 	ingress *ingress
 	events  []any
 	open    atomic.Int32 // streams that have not decided yet, less one after Close
@@ -49,6 +53,11 @@ func (r *Record) Begin(asked Request, from Peer, account, subject string, size i
 	r.account = account
 	r.request = asked
 	r.size = size
+	for key, values := range asked.lines {
+		for _, value := range values {
+			r.bytes += lineBytes + memory.OfJSONString(key) + memory.OfJSONString(value)
+		}
+	}
 	r.ingress = &ingress{event: happens("in"), Kind: from.Kind, CID: from.CID, Name: from.Name, Account: account, Subject: subject}
 	r.note(r.ingress)
 }
@@ -135,7 +144,20 @@ func (r *Record) Store(stream string, complete func()) (done func(set func(*Stor
 // Close ends the work of the publisher's loop. It returns false if a stream has not decided yet.
 func (r *Record) Close() (complete bool) { return r.open.Add(-1) < 0 }
 
-func (r *Record) note(event any) { r.events = append(r.events, event) }
+// lineBytes and eventBytes are the memory of a header line and of an event, without their texts.
+const lineBytes, eventBytes = 96, 64
+
+// note adds an event. A record that exceeds its room keeps nothing.
+func (r *Record) note(event any) {
+	if r.bytes <= r.Room {
+		r.bytes += eventBytes + memory.OfJSON(event)
+		r.events = append(r.events, event)
+	}
+	if r.bytes > r.Room {
+		r.events = nil
+		r.request.lines = nil
+	}
+}
 
 // encode returns the report, in the coding that the message has asked for.
 func (r *Record) encode(server any) (header, body []byte, err error) {

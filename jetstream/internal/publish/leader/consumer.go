@@ -50,10 +50,11 @@ type Consumer struct {
 	warm     bool // in Set.warm
 	dirty    bool // in Set.dirty
 
-	settled []store.Seq // messages to report to the stream after the consumer's operation
-	fetch   *fetch      // reads messages from disk; nil if there was nothing to read recently
-	unwatch func()
-	flow    *flowAnswers // nil before the first flow control request, and in a cluster
+	settled  []store.Seq // messages to report to the stream after the consumer's operation
+	fetch    *fetch      // reads messages from disk; nil if there was nothing to read recently
+	activeIn int64       // see fetches.period
+	unwatch  func()
+	flow     *flowAnswers // nil before the first flow control request, and in a cluster
 }
 
 var _ consumer.Port = (*Consumer)(nil)

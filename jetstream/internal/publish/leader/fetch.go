@@ -20,6 +20,10 @@ type fetches struct {
 	reading int64     // total message size of the running reads
 	waiting []*Consumer
 	counted memory.Counter // bytes, as of the last turn
+
+	// Under a hard limit, the consumers that have looked up messages in this period and in the one before.
+	period            int64
+	active, wasActive int
 }
 
 // fetch is the memory of a consumer that reads from disk.
@@ -54,7 +58,27 @@ func (c *Consumer) ReadBytes() int {
 	if c.fetch != nil {
 		want = min(max(c.fetch.run/4, want), fetchMax)
 	}
-	return max(min(want, int(s.shared.Budget.Fetched())/(4*(s.fetches.running+1))), fetchMin)
+	want = max(min(want, int(s.shared.Budget.Fetched())/(4*(s.fetches.running+1))), fetchMin)
+	if !s.shared.Budget.Tree().Hard() {
+		return want
+	}
+	// Active consumers keep their messages and lists, also if those need no read.
+	return min(want, max(int(s.shared.Budget.Output())/s.fetches.countActive(c), fetchEntry))
+}
+
+// countActive returns the number of consumers that have looked up messages lately, including c.
+func (all *fetches) countActive(c *Consumer) int {
+	const periodLength = int64(4e9)
+	if period := 1 + c.set.now/periodLength; period != all.period {
+		all.wasActive = all.active >> min(max(period-all.period-1, 0), 31)
+		all.active = 0
+		all.period = period
+	}
+	if c.activeIn != all.period {
+		c.activeIn = all.period
+		all.active++
+	}
+	return max(all.active, all.wasActive, 1)
 }
 
 // WindowBytes implements consumer.Limiter.
@@ -67,6 +91,9 @@ func (c *Consumer) Fetch(views []store.View) {
 		c.fetch = &fetch{element: s.fetches.users.PushBack(c)}
 	}
 	f := c.fetch
+	if s.fetches.bytes > s.shared.Budget.Output() && cap(f.views) > 4*len(views) {
+		f.views = nil
+	}
 	f.views = append(f.views[:0], views...)
 	f.busy = true
 	s.fetches.running++

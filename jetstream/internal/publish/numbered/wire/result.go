@@ -1,6 +1,9 @@
 package wire
 
-import "encoding/binary"
+import (
+	"bytes"
+	"encoding/binary"
+)
 
 // Outcome is what happened to a message. Its numeric values are persisted.
 type Outcome uint8
@@ -16,6 +19,9 @@ const (
 	Refused
 	// Unserved means that the message has not reached the stream's rules.
 	Unserved
+
+	// repeated marks a range of copies of the previous result. It exists only in the encoding.
+	repeated Outcome = 255
 )
 
 // Answer says what a publisher with a reply subject gets. Its numeric values are persisted.
@@ -52,10 +58,12 @@ type Details struct {
 }
 
 // A ResultWriter encodes results. Adjacent results without details are encoded as one range if their sequences are consecutive or 0.
+// So are equal refusals, which can be much larger than their messages.
 type ResultWriter struct {
-	Bytes []byte
-	first Result // of the open range
-	count uint64
+	Bytes   []byte
+	first   Result // of the open range
+	count   uint64
+	refusal []byte // encoding of the previous result, if it has details and no sequence
 }
 
 // Add adds the result of the next message.
@@ -68,14 +76,30 @@ func (w *ResultWriter) Add(r Result) {
 		w.count++
 		return
 	}
-	w.End()
-	d := r.Details
-	if d == nil {
+	if r.Details == nil {
+		w.End()
 		w.first = r
 		w.count = 1
+		w.refusal = nil
 		return
 	}
-	b := appendRange(w.Bytes, r, 0)
+	if w.refusal != nil && bytes.Equal(appendDetailed(w.Bytes[len(w.Bytes):], r), w.refusal) {
+		w.first = Result{Outcome: repeated}
+		w.count++
+		return
+	}
+	w.End()
+	at := len(w.Bytes)
+	w.Bytes = appendDetailed(w.Bytes, r)
+	w.refusal = nil
+	if r.Seq == 0 {
+		w.refusal = w.Bytes[at:]
+	}
+}
+
+func appendDetailed(b []byte, r Result) []byte {
+	d := r.Details
+	b = appendRange(b, r, 0)
 	b = appendBytes(appendBytes(appendBytes(appendBytes(b, d.Body), d.Reason), d.Subject), d.TraceError)
 	nobody := byte(0)
 	if d.Nobody {
@@ -85,7 +109,7 @@ func (w *ResultWriter) Add(r Result) {
 	for _, answer := range d.Earlier {
 		b = appendBytes(b, answer)
 	}
-	w.Bytes = b
+	return b
 }
 
 // End completes Bytes.
@@ -120,9 +144,13 @@ func (r *ResultReader) Next() Result {
 		return r.last
 	}
 	f := fields{rest: r.Bytes}
+	previous := r.last
 	r.last = Result{Outcome: Outcome(f.byte()), Answer: Answer(f.byte())}
 	count := f.number()
 	r.last.Seq = f.number()
+	if r.last.Outcome == repeated {
+		r.last = previous
+	}
 	if count > 0 {
 		r.left = count - 1
 	} else if !f.bad {

@@ -130,3 +130,28 @@ func FuzzReceive(f *testing.F) {
 		}
 	})
 }
+
+func TestEqualRefusalsShareTheirText(t *testing.T) {
+	var want []Result
+	var w ResultWriter
+	for _, text := range []string{"full", "", "full", "too large"} {
+		for range 1000 {
+			r := Result{Outcome: Refused}
+			if text != "" {
+				r.Details = &Details{Body: []byte(text)}
+			}
+			want = append(want, r)
+			w.Add(r)
+		}
+	}
+	w.End()
+	if len(w.Bytes) > 100 {
+		t.Errorf("the results take %d bytes", len(w.Bytes))
+	}
+	reader := ResultReader{Bytes: w.Bytes}
+	for i, r := range append(want, Result{}) {
+		if got := reader.Next(); !reflect.DeepEqual(got, r) {
+			t.Fatalf("result %d is %+v, want %+v", i, got, r)
+		}
+	}
+}
