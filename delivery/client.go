@@ -21,6 +21,7 @@ type Client struct {
 	NoResponders bool                     // the client gets an error if its request has no receiver
 	Pedantic     bool                     // the client gets an error for an invalid subject
 	Subs         map[string]*Subscription // by sid; only Subscribe and DropSub change the map
+	subsPeak     int                      // largest length of Subs before a removal
 	subscribed   int64                    // memory of Subs
 	perms        permissions
 	lookahead    int8 // number of messages that PublishSeries examines; below 0, it skips that many calls

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"maps"
 	"sync/atomic"
 
 	"peregrine/account"
@@ -123,7 +124,12 @@ func (c *Client) DropSub(sub *Subscription) {
 	if c.Subs[sub.SID] != sub {
 		return
 	}
+	c.subsPeak = max(c.subsPeak, len(c.Subs))
 	delete(c.Subs, sub.SID)
+	if c.subsPeak > 64+4*len(c.Subs) { // a map never shrinks
+		c.Subs = maps.Collect(maps.All(c.Subs))
+		c.subsPeak = 0
+	}
 	c.countSubscribed(-sub.memory())
 	c.NumSubs.Store(int64(len(c.Subs)))
 	sub.closed.Store(true)

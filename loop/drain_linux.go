@@ -13,3 +13,10 @@ func socketInput(fd int) int {
 	n, _ := unix.IoctlGetUint32(fd, unix.SIOCINQ)
 	return int(n)
 }
+
+// inputEnded reports whether the peer has closed a socket, also if unread bytes precede the end.
+func inputEnded(fd int) bool {
+	asked := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
+	_, err := unix.Poll(asked, 0)
+	return err == nil && asked[0].Revents&unix.POLLRDHUP != 0
+}

@@ -7,3 +7,4 @@ const keepsInput = false
 
 func shutDown(int)        {}
 func socketInput(int) int { return 0 }
+func inputEnded(int) bool { return false }

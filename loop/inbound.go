@@ -2,6 +2,7 @@ package loop
 
 import (
 	"errors"
+	"io"
 	"math"
 	"math/bits"
 	"sync"
@@ -49,6 +50,13 @@ type inbound struct {
 	looking bool       // a call of look is on its way
 	looks   int
 	kept    []claim // of completed frames
+	waiters map[*Conn]waiter
+}
+
+// A waiter is a connection without a claim that lacks so many bytes of its frame.
+type waiter struct {
+	missing  int
+	withdraw func()
 }
 
 // claim is the memory that a connection has for its next frame. The loop owns it.
@@ -61,6 +69,7 @@ type claim struct {
 
 func (in *inbound) init(g *Group, limit int64, full func()) {
 	in.group, in.full = g, full
+	in.waiters = map[*Conn]waiter{}
 	in.limited = limit > 0 || g.memory.budget != nil
 	in.small = memory.NewQueue(g.memory.budget, memory.SmallInput, limit/4)
 	in.large = memory.NewQueue(g.memory.budget, memory.LargeInput, limit-limit/4)
@@ -107,7 +116,7 @@ func (in *inbound) admit(c *Conn, head []byte, need int) bool {
 			c.claim = k
 			return true
 		}
-		in.enqueue(c, k)
+		in.enqueue(c, k, need-len(head))
 	}
 	c.partial = c.loop.chunks.getSized(len(head), chunkClasses) // a pooled chunk can be eight times as large
 	c.partial.buf = append(c.partial.buf, head...)
@@ -116,22 +125,47 @@ func (in *inbound) admit(c *Conn, head []byte, need int) bool {
 	return false
 }
 
-func (in *inbound) enqueue(c *Conn, k claim) {
-	in.shareOf(k.bytes).Enqueue(k.account, int64(k.bytes), func() bool { return c.loop.Post(func() { in.granted(c, k) }) })
+func (in *inbound) enqueue(c *Conn, k claim, missing int) {
+	withdraw := in.shareOf(k.bytes).Enqueue(k.account, int64(k.bytes), func() bool { return c.loop.Post(func() { in.granted(c, k) }) })
 	in.mu.Lock()
 	defer in.mu.Unlock()
+	in.waiters[c] = waiter{missing, withdraw}
 	if !in.looking {
 		in.looking = true
 		time.AfterFunc(inboundLook, in.look)
 	}
 }
 
-// release gives the claim of c back.
+// release gives the claim of c back, or ends its wait for one.
 func (in *inbound) release(c *Conn) {
+	if c.pauses&pauseInbound != 0 {
+		if w := in.endWait(c); w.withdraw != nil {
+			w.withdraw()
+		}
+	}
 	if k := c.claim; k.bytes > 0 {
 		c.claim = claim{}
 		in.shareOf(k.bytes).Release(k.account, int64(k.bytes))
 	}
+}
+
+func (in *inbound) endWait(c *Conn) waiter {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	w := in.waiters[c]
+	delete(in.waiters, c)
+	return w
+}
+
+// abandoned reports whether the peer of a waiting connection has closed it in the middle of the frame.
+func (in *inbound) abandoned(c *Conn) bool {
+	if c.pauses&pauseInbound == 0 || c.closing || c.tls != nil || c.socket == nil {
+		return false
+	}
+	in.mu.Lock()
+	missing := in.waiters[c].missing
+	in.mu.Unlock()
+	return inputEnded(c.fd) && socketInput(c.fd) < missing
 }
 
 // congested reports whether messages that wait for streams take too much of a hard limit. Open atomic batches, which need further
@@ -180,6 +214,7 @@ func (in *inbound) readsLittle(c *Conn) bool {
 
 // granted runs on the loop of the connection.
 func (in *inbound) granted(c *Conn, k claim) {
+	in.endWait(c)
 	c.claim = k
 	if c.closing {
 		in.release(c)
@@ -218,8 +253,11 @@ func (in *inbound) look() {
 
 // review closes the senders of l that have almost stopped. The time in which the server does not read a sender does not count.
 func (in *inbound) review(l *Loop) {
-	var stalled []*Conn
+	var stalled, abandoned []*Conn
 	for c := range l.byFD.Values {
+		if in.abandoned(c) {
+			abandoned = append(abandoned, c)
+		}
 		if c.claim.bytes == 0 || c.closing {
 			continue
 		}
@@ -234,6 +272,9 @@ func (in *inbound) review(l *Loop) {
 		case c.Unread() < min(c.fillNeed, int(k.mark)+inboundProgress): // the socket has too little as well
 			stalled = append(stalled, c)
 		}
+	}
+	for _, c := range abandoned {
+		c.Abort(io.EOF)
 	}
 	for _, c := range stalled {
 		c.Abort(ErrInputStalled)

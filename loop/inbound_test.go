@@ -125,3 +125,18 @@ func TestSmallBacklogIsNotClosedForOtherMemory(t *testing.T) {
 		}
 	})
 }
+
+func TestOutputLeavesWhenItsSenderBeginsToWait(t *testing.T) {
+	withInbound(t, func(s *sim, sender func(int) *simSock, to *simSock) {
+		head := frame(0, inboundFrame, to.index)[:1000]
+		for range 3 {
+			sender(0).send(head)
+		}
+		s.settle()
+		sender(0).send(append(frame(0, 20, to.index), head...))
+		s.settle()
+		if to.records() != 1 {
+			t.Error("the small frame has not passed")
+		}
+	})
+}

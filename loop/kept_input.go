@@ -13,7 +13,8 @@ import (
 
 // Kept input is what a connection has read and cannot handle yet: the beginning of a small frame, of a TLS record or of a handshake,
 // or the rest of a read before a pause. It has no reservation, because most connections have none. It counts towards the common limit
-// of the queues. If it takes an eighth of a hard limit, shed closes senders that have stopped, and others only as a last resort.
+// of the queues. If it takes an eighth of a hard limit, shed closes senders that have stopped or keep more than one read,
+// and others only as a last resort.
 
 // ErrNoMemory is the reason for closing a connection whose input does not fit into the memory budget.
 var ErrNoMemory = errors.New("the server has no memory for its input (see docs/operations.md#memory-is-full)")
@@ -37,6 +38,11 @@ func (s *secure) countInput() {
 		kept = s.hs.fed
 	case s.open && s.conn != nil && recordBuffer != 0:
 		kept += (*bytes.Buffer)(unsafe.Add(unsafe.Pointer(s.conn), recordBuffer)).Cap()
+	}
+	if s.frames != nil {
+		if f, ok := s.frames.Framing.(interface{ Kept() int }); ok {
+			kept += f.Kept()
+		}
 	}
 	s.c.loop.chunks.held += int64(kept - s.kept)
 	s.kept = kept
@@ -68,7 +74,7 @@ func (q *queues) senders(b *memory.Budget) []queueSize {
 	}
 	own := ofLargestAccount(q.inputs)
 	if !b.Overdrawn() {
-		own = slices.DeleteFunc(own, func(s queueSize) bool { return s.idle < keptPatience })
+		own = slices.DeleteFunc(own, func(s queueSize) bool { return s.idle < keptPatience && s.bytes <= readBufferSize+fillMin })
 	}
 	slices.SortFunc(own, func(a, b queueSize) int { return cmp.Compare(b.bytes, a.bytes) })
 	return own[:(len(own)+7)/8]

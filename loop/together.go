@@ -142,7 +142,7 @@ func (l *Loop) joinLimit() (limit time.Duration, ring bool) {
 		if t.joined && len(l.unread) > 0 && t.output < most {
 			return asideTime, false
 		}
-	case c.tls != nil:
+	case c.tls != nil, c.pauses&pauseInbound != 0: // no turn follows while c waits for memory
 	case (c.aside || (c.more && c.costly > 0)) && l.turn.output < most:
 		// The next turn is that of Woken, which has time to write, or that of the next
 		// read, which is probably as expensive.

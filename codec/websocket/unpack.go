@@ -103,3 +103,12 @@ func (u *unpacker) read(p []byte, maxPayload int) (int, error) {
 	u.size += n
 	return n, err
 }
+
+// Kept returns about the memory of the compressed message that is being received or decompressed.
+func (r *Reader) Kept() int {
+	const inflaterBytes = 44 << 10
+	if r.message == nil {
+		return 0
+	}
+	return inflaterBytes + cap(r.message.buf)
+}

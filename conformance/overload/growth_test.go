@@ -3,12 +3,14 @@
 package overload
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/binary"
 	"fmt"
 	"io"
 	"net"
 	"strings"
+	"time"
 )
 
 // A growth is one way in which clients make a server use memory. It knows no limit of the server, and ignores all refusals.
@@ -146,6 +148,93 @@ var growths = []growth{
 		for _, c := range all {
 			a.sendLater(c, bytes.Repeat(frame, 4))
 		}
+	}},
+	{"schedules", func(a *actor) {
+		name := a.name
+		header := "Nats-Schedule: * * * * * *\r\nNats-Schedule-Target: %s.target\r\nNats-Schedule-Source: %[1]s.source\r\n"
+		var schedules []byte
+		a.times(a.pick(20, 150), func(i int) {
+			a.name = fmt.Sprint(name, "-", i)
+			a.stream(`"allow_msg_schedules":true,"max_msgs_per_subject":1`)
+			a.request(a.name+".source", "%s", filler[:900_000])
+			schedules = a.appendPublish(schedules, a.name+".schedule", fmt.Sprintf(header, a.name), nil)
+		})
+		a.sendLater(a.nats(fast, ""), schedules)
+	}},
+	{"mirrors", func(a *actor) {
+		a.stream(`"max_msgs":2`)
+		a.times(2, func(int) { a.request(a.name+".x", "%s", filler[:900_000]) })
+		a.times(150, func(i int) {
+			name := fmt.Sprint(a.name, "-", i)
+			a.request("$JS.API.STREAM.CREATE."+name, `{"name":%q,"mirror":{"name":%q}}`, name, a.name)
+		})
+	}},
+	{"transforms", func(a *actor) {
+		a.stream(fmt.Sprintf(`"max_msgs":10,"republish":{"src":"%s.*","dest":"out%s"}`, a.name, strings.Repeat(".$1", a.pick(8, 1000, 20_000))))
+		a.flood(1, func(b []byte, _ int) []byte { return a.appendPublish(b, a.name+"."+string(filler[:3000]), "", nil) })
+	}},
+	{"consumer-filters", func(a *actor) {
+		a.stream(`"max_msgs":10`)
+		tail := strings.Repeat(".t", a.pick(0, 100, 500))
+		a.times(2000, func(i int) {
+			var filters []string
+			for k := range 50 {
+				filters = append(filters, fmt.Sprintf(`"%s.%d.%d%s"`, a.name, i, k, tail))
+			}
+			a.request(fmt.Sprintf("$JS.API.CONSUMER.CREATE.%s.c%d", a.name, i),
+				`{"stream_name":%q,"config":{"durable_name":"c%d","filter_subjects":[%s]}}`, a.name, i, strings.Join(filters, ","))
+		})
+	}},
+	{"unsubscribes", func(a *actor) {
+		var subscribe, unsubscribe []byte
+		for i := range 30_000 {
+			subscribe = fmt.Appendf(subscribe, "SUB %s %d\r\n", a.name, i)
+			unsubscribe = fmt.Appendf(unsubscribe, "UNSUB %d\r\n", i+1)
+		}
+		a.times(60, func(int) {
+			if c := a.nats(idle, "%s%sPING\r\n", subscribe, unsubscribe); c != nil {
+				for lines := bufio.NewScanner(c); lines.Scan() && lines.Text() != "PONG"; {
+				}
+			}
+		})
+	}},
+	{"partial-compressed-messages", func(a *actor) {
+		frame := append([]byte{0xc2, 0xff, 0, 0, 0, 0, 0, 0x10, 0, 0, 0, 0, 0, 0}, filler[:a.pick(10, 900_000)]...)
+		a.times(2000, func(int) { a.sendLater(a.webSocket(idle, "", deflateHeader), frame) })
+	}},
+	{"replays", func(a *actor) {
+		a.stream(`"max_msgs":40`)
+		a.times(40, func(i int) {
+			a.request(a.name+".x", "%s", filler[:min(i, 1)*900_000])
+			if i == 0 {
+				time.Sleep(5 * time.Second) // the consumers repeat this gap
+			}
+		})
+		a.nats(idle, "SUB in.%s.* 1\r\n", a.name)
+		a.times(400, func(i int) {
+			a.request("$JS.API.CONSUMER.CREATE."+a.name,
+				`{"stream_name":%q,"config":{"deliver_subject":"in.%[1]s.%d","replay_policy":"original","ack_policy":"none"}}`, a.name, i)
+		})
+	}},
+	{"settled-backlogs", func(a *actor) {
+		const backlog = 60_000
+		a.stream(`"max_msgs":100000`)
+		a.times(backlog, func(int) { a.admins[a.user].Publish(a.name+".x", nil) })
+		a.times(100, func(i int) {
+			name := fmt.Sprintf("%s.c%d", a.name, i)
+			a.request("$JS.API.CONSUMER.CREATE."+name,
+				`{"stream_name":%q,"config":{"durable_name":"c%d","ack_policy":"all","max_ack_pending":-1}}`, a.name, i)
+			c := a.nats(idle, "SUB in.%s 1\r\nPUB $JS.API.CONSUMER.MSG.NEXT.%[1]s in.%[1]s 5\r\n%d\r\n", name, backlog)
+			if c == nil {
+				return
+			}
+			for lines := bufio.NewScanner(c); lines.Scan(); {
+				if bytes.HasSuffix(lines.Bytes(), []byte(".1 0")) { // one message is left
+					fmt.Fprintf(c, "PUB %s 0\r\n\r\n", strings.Fields(lines.Text())[3])
+					return
+				}
+			}
+		})
 	}},
 	{"file-stream", func(a *actor) {
 		a.stream(`"max_bytes":200000000`)

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+"maps"
 	"slices"
 
 	"peregrine/jetstream/internal/base/nanos"
@@ -182,6 +183,23 @@ func (c *Consumer) forget(p store.PendingMessage) {
 		c.rebuildOrder()
 	}
 }
+
+// compactPending frees the memory that a much larger number of pending messages has left, beyond room for spare messages.
+func compactPending(c *Consumer, spare int) {
+	if max(cap(c.due), cap(c.order.seqs), len(c.receipts)/2) <= 8*c.pending+spare {
+		return
+	}
+	c.due = append(dueHeap(nil), c.due...)
+	c.rebuildOrder()
+	c.order.seqs = append([]store.Seq(nil), c.order.seqs...)
+	c.rebuildAgain()
+	c.queued = maps.Collect(maps.All(c.queued))
+	c.receipts.shrink(c.state.Delivered().Delivery, 2*c.pending+spare/2)
+	c.state.Shrink()
+}
+
+// Compact is the part of Cool for a consumer that is still in use.
+func Compact(c *Consumer) { compactPending(c, 4<<10) }
 
 // moveFloor moves the ack floor after p was settled.
 func (c *Consumer) moveFloor(p store.PendingMessage) {

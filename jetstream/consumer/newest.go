@@ -18,7 +18,7 @@ func (c *Consumer) newest() (candidate, outcome) {
 			c.ahead.done(seq)
 			continue
 		case result == found && seq == want:
-			if c.ahead.behind() {
+			if readsAhead(c) {
 				c.readNewest()
 			}
 			return candidate{seq: seq, source: fromSkip}, found

@@ -34,6 +34,19 @@ func (r *receipts) add(delivery store.DeliverySeq, seq store.Seq, stored int64, 
 	(*r)[int(delivery&store.DeliverySeq(len(*r)-1))] = receiptOf(delivery, seq, stored)
 }
 
+// shrink keeps at least the n deliveries up to last.
+func (r *receipts) shrink(last store.DeliverySeq, n int) {
+	old := *r
+	size := len(old)
+	for size/2 >= max(n, receiptsMin) {
+		size /= 2
+	}
+	*r = make(receipts, size)
+	for back := range store.DeliverySeq(size) {
+		(*r)[(last-back)&store.DeliverySeq(size-1)] = old[(last-back)&store.DeliverySeq(len(old)-1)]
+	}
+}
+
 func (r receipts) has(a *Ack) bool {
 	return len(r) > 0 && r[int(a.Delivery&store.DeliverySeq(len(r)-1))] == receiptOf(a.Delivery, a.Seq, a.Time)
 }

@@ -356,7 +356,7 @@ func (c *Consumer) following() (candidate, outcome) {
 	for {
 		seq, result := c.ahead.first(&c.buffer.message)
 		if result != nothing {
-			if result == found && c.ahead.behind() {
+			if result == found && readsAhead(c) {
 				c.readOn()
 			}
 			return candidate{seq: seq}, result
@@ -413,6 +413,13 @@ func (c *Consumer) lookAhead() bool {
 	c.ahead = l
 	c.add(views, next)
 	return true
+}
+
+// readsAhead reports whether the next read begins before the delivery of c.buffer.message. A consumer keeps its messages while that
+// read waits for memory.
+func readsAhead(c *Consumer) bool {
+	m := &c.buffer.message
+	return c.ahead.behind() && len(m.Header)+len(m.Payload) <= 8*c.readBytes()
 }
 
 // readOn starts reading the messages after those already in the lookahead. If there are none, lookAhead finds that out later.

@@ -126,6 +126,18 @@ func (st *StreamAsset) Measure() {
 	s.memory.count(st, f)
 }
 
+// MeasureGrowth is a cheap Measure for the end of a task. Any lookup may load a chunk into the cache of its stream, and one turn
+// may run tasks of thousands of streams.
+func (st *StreamAsset) MeasureGrowth() {
+	if st.removed || st.owner == nil || st.paused() {
+		return
+	}
+	if f := st.Messages.Footprint(); f.Recent+f.Columns > st.memory.Recent+st.memory.Columns+2*measureBytes {
+		st.Measure()
+		st.shard.memory.adjustLevel(false)
+	}
+}
+
 // changed measures a stream that has changed in this step, unless the change is small.
 func (st *StreamAsset) changed() {
 	if st.unmeasured >= measureBytes {
@@ -191,13 +203,7 @@ func (m *memoryBalancer) balance(now int64) {
 	m.countConsumers()
 	m.streams.Set(int64(len(m.shard.list)) * streamBytes)
 	tick := now >= m.at
-	if m.recent > 0 {
-		if most := m.allowance(); m.recent > most && (m.level == 0 || m.grown >= most/8 || tick) {
-			m.setLevel(most / 4 * 3)
-		} else if tick && m.recent < most/4*3 {
-			m.level += m.level / 2
-		}
-	}
+	m.adjustLevel(tick)
 	if m.recent == 0 || m.level > recentMax {
 		m.level = 0
 	}
@@ -205,6 +211,17 @@ func (m *memoryBalancer) balance(now int64) {
 		m.at = now + trimEvery
 		m.trimToBudgets()
 		m.returnMemory()
+	}
+}
+
+func (m *memoryBalancer) adjustLevel(tick bool) {
+	if m.recent <= 0 {
+		return
+	}
+	if most := m.allowance(); m.recent > most && (m.level == 0 || m.grown >= most/8 || tick) {
+		m.setLevel(most / 4 * 3)
+	} else if tick && m.recent < most/4*3 {
+		m.level += m.level / 2
 	}
 }
 

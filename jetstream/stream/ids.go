@@ -158,6 +158,9 @@ func (d *ids) expire(now int64, most int) (more bool) {
 	return false
 }
 
+// HalveIDs forgets the older half of the message ids of a stream.
+func HalveIDs(s *Stream) { s.ids.expire(nanos.Never, len(s.ids.index)/2) }
+
 // adopt moves an id with the given hash from clashes to the index, after the
 // entry there was removed.
 func (d *ids) adopt(hash uint64) {

@@ -118,7 +118,9 @@ func (s *Stream) mark(subject string, now int64, out *Effects) {
 	h = codec.AppendHeaderLine(h, api.HeaderTTL.String(), s.config.SubjectDeleteMarkerTTL.String())
 	h = codec.AppendHeaderLine(h, api.HeaderRollup.String(), "sub")
 	h = codec.AppendHeaderEnd(h)
+	s.marking = true
 	ack, _ := s.Publish(&Message{Subject: name, Header: h, Sourced: true, kept: true}, now, out)
+	s.marking = false
 	out.noteRefusal(ack.Error) // a full stream gets no marker
 }
 

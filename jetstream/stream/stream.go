@@ -48,6 +48,7 @@ type IDKeeper interface {
 type Stream struct {
 	options   Options
 	config    *api.StreamConfig
+	marking   bool // a delete marker is being published
 	messages  *store.Messages
 	transform *transform.Transform // for incoming subjects; nil: none
 	republish *transform.Transform // nil: none

@@ -17,6 +17,18 @@ func (t *Transform) Apply(dst, subject []byte, random Random) []byte {
 	return t.apply(dst, subject, subject, random)
 }
 
+// Copies returns how often the destination has the token of a subject that it repeats most.
+func (t *Transform) Copies() (most int) {
+	uses := map[int]int{}
+	for _, p := range t.pieces {
+		if p.kind != kindPartition && len(p.args) > 0 {
+			uses[p.args[0]]++
+			most = max(most, uses[p.args[0]])
+		}
+	}
+	return most
+}
+
 // apply is like Apply. whole holds the bytes that a partition of the whole
 // subject hashes.
 func (t *Transform) apply(dst, subject, whole []byte, random Random) []byte {

@@ -21,19 +21,23 @@ func TestFullQueuesFitTheHeap(t *testing.T) {
 			}
 		}
 		last := []Use{Entries, SmallEntries, Votes, PeerMessages, DeadLetters} // these must advance when clients have filled all others
-		for u := range useCount {
-			for uses[u].part > 0 && u != Credit && !slices.Contains(last, u) && b.Pool(u).Reserve(Portion) {
+		fill := func(u Use) {
+			for uses[u].part > 0 && b.Pool(u).Reserve(Portion) {
 				if b.Pool(u).Used() > max(uses[u].floor, Portion) && b.used.Load() > heap/8*7 {
 					t.Fatalf("%s exceeds its floor with the memory for garbage: %v", uses[u].name, b.Usage())
 				}
+			}
+		}
+		for u := range useCount {
+			if u != Credit && !slices.Contains(last, u) {
+				fill(u)
 			}
 		}
 		if used := b.used.Load(); used > heap/16*15 { // only floors may use the memory for garbage, because each queue must advance
 			t.Errorf("%d of %d bytes are used: %v", used, heap, b.Usage())
 		}
 		for _, u := range last {
-			for b.Pool(u).Reserve(Portion) {
-			}
+			fill(u)
 			if b.Pool(u).Used() < uses[u].floor || b.used.Load() > heap {
 				t.Errorf("the heap has no reserve for %s: %v", uses[u].name, b.Usage())
 			}

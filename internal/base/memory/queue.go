@@ -89,8 +89,10 @@ func (q *Queue) giveBack(a *Account, bytes int64) {
 
 // Enqueue calls granted when the bytes are reserved, possibly at once. granted must not block or use q. If it returns false,
 // the bytes go back. The caller must have no other reservation of q.
-func (q *Queue) Enqueue(a *Account, bytes int64, granted func() (taken bool)) {
-	q.enqueue(a, &request{bytes, granted})
+func (q *Queue) Enqueue(a *Account, bytes int64, granted func() (taken bool)) (withdraw func()) {
+	r := &request{bytes, granted}
+	q.enqueue(a, r)
+	return func() { q.withdraw(r) }
 }
 
 func (q *Queue) enqueue(a *Account, r *request) {

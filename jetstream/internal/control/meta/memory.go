@@ -5,6 +5,7 @@ import (
 
 	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
+	"peregrine/sublist/transform"
 )
 
 // configBytes estimates the memory of a stream's configuration, beyond the usual size that each stream is charged for. Every server
@@ -22,8 +23,38 @@ func configBytes(cfg *api.StreamConfig) int64 {
 	return max(bytes-usualBytes, 0)
 }
 
+// inflatesSubjects reports whether a transform can make a small message large, after the limits of queues have counted it.
+func inflatesSubjects(cfg *api.StreamConfig) (inflates bool) {
+	const destinationMax, copiesMax = 4 << 10, 8
+	check := func(source, destination string) {
+		if len(destination) > destinationMax {
+			inflates = true
+		} else if t, err := transform.New(source, destination); err == nil && t != nil && t.Copies() > copiesMax {
+			inflates = true
+		}
+	}
+	if t := cfg.SubjectTransform; t != nil {
+		check(t.Source, t.Destination)
+	}
+	if r := cfg.Republish; r != nil {
+		check(r.Source, r.Destination)
+	}
+	for _, origin := range append([]*api.StreamSource{cfg.Mirror}, cfg.Sources...) {
+		if origin == nil {
+			continue
+		}
+		for _, t := range origin.SubjectTransforms {
+			check(t.Source, t.Destination)
+		}
+	}
+	return inflates
+}
+
 // admitConfig returns an error if there is no memory for a new stream, or for the larger configuration of an existing one.
 func (a *Account) admitConfig(cfg *api.StreamConfig) *api.Error {
+	if b := a.m.config.Memory; b.Pool(memory.Streams).Enforced() && (configBytes(cfg) > b.Heap()/8 || inflatesSubjects(cfg)) {
+		return api.ErrStreamInvalidConfig.With("the configuration, or the result of a subject transform, is too large for the server's memory")
+	}
 	if old := a.configs.Stream(cfg.Name); old != nil && configBytes(cfg) <= configBytes(old) {
 		return nil
 	}

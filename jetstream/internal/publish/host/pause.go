@@ -198,11 +198,19 @@ func (st *Stream) proceed(c *coroutine) (more bool) {
 		return false
 	}
 	more = c.more
+	measureGrowth(st)
 	if p.idle != nil {
 		p.idle.stop()
 	}
 	p.idle = c
 	return more
+}
+
+// measureGrowth counts what a task has loaded, under a hard limit.
+func measureGrowth(st *Stream) {
+	if st.shard.config.Budget.Tree().Hard() && st.asset != nil && st.stores() {
+		st.asset.MeasureGrowth()
+	}
 }
 
 // resume is proceed for a paused stream. It waits for the end of offloaded work.

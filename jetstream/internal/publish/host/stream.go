@@ -102,6 +102,7 @@ func (st *Stream) Attach(asset *engine.StreamAsset) {
 // lead starts the leader of an attached stream.
 func (st *Stream) lead(entry *replica.StreamEntry) (err error) {
 	o := leader.Options{Handle: st.handle, Entry: entry, Host: st, Journal: st.journal, Output: st.out, Meter: &st.meter}
+	o.Throttled = func() bool { return st.handle.Republisher.Waits() || st.shard.engine.Full() }
 	if st.replica != nil {
 		st.replica.CompleteOptions(&o)
 	}
@@ -149,6 +150,7 @@ func (st *Stream) StartLeader(entry *replica.StreamEntry, consumers []replica.St
 		failover = st.replica.Failover()
 	}
 	st.leader.Recover(consumers, fromArchive, failover, done)
+	measureGrowth(st)
 }
 
 // Resign stops serving the stream, which stays as it is.

@@ -71,6 +71,7 @@ func (s *Stream) learn(done func(error)) {
 	if s.gone {
 		return
 	}
+s.memory.limitIDs(s)
 	if !s.rules.Learning() {
 		done(nil)
 		done = func(err error) {

@@ -169,6 +169,9 @@ func (s *Set) cool() {
 	}
 	s.coolAt = s.now + coolAfter
 	s.warm = slices.DeleteFunc(s.warm, func(c *Consumer) bool {
+		if !c.gone && !c.stream.host.Paused() && s.shared.Budget.Tree().Hard() {
+			consumer.Compact(c.rules)
+		}
 		if c.stream.host.Paused() || (!c.gone && (c.rules.LastUsed() > s.now-coolAfter || !c.rules.Cool())) {
 			return false
 		}

@@ -1,8 +1,10 @@
 package leader
 
 import (
+	"bytes"
 	"fmt"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/budget"
 	"peregrine/jetstream/stream"
@@ -35,11 +37,10 @@ func (m *stateMemory) update(s *Stream) {
 	var now stateMemory
 	if !s.gone {
 		ids, schedules := stream.StateBytes(s.rules)
-		definitions := 2 * int64(s.size.definitions) // as text and parsed
 		now = stateMemory{
 			ids:       int64(ids) &^ (precision - 1),
 			schedules: int64(schedules) &^ (precision - 1),
-			consumers: int64(s.size.consumers)*consumerMemory + definitions + int64(s.size.newest),
+			consumers: int64(s.size.consumers)*consumerMemory + int64(s.size.parsed+s.size.newest),
 			pending:   int64(s.size.pending) * pendingMemory &^ (16*precision - 1),
 			pulls:     int64(s.size.pulls) &^ (4*precision - 1),
 		}
@@ -54,6 +55,29 @@ func (m *stateMemory) update(s *Stream) {
 	b.Keep(budget.Pending, now.pending-m.pending)
 	b.Keep(budget.Pulls, now.pulls-m.pulls)
 	*m = now
+}
+
+// limitIDs drops the oldest ids that a start has read, if the state exceeds anything that leaders accept. A larger duplicate window
+// covers messages whose ids had expired, so the server would be killed at each start.
+func (m *stateMemory) limitIDs(s *Stream) {
+	m.update(s)
+	b := s.set.shared.Budget
+	heap := b.Tree().Heap()
+	if !b.Pool(memory.Streams).Enforced() || b.Pool(memory.StreamState).Used() < heap/32*21 || m.ids < heap/128 {
+		return
+	}
+	stream.HalveIDs(s.rules)
+	m.update(s)
+	s.env.Log.Warnf("JetStream stream '%s > %s' has no memory for all message IDs of its duplicate window, and forgets the oldest "+
+		"(see docs/operations.md#memory-is-full)", s.handle.Account.Name, s.handle.Name)
+}
+
+// definitionMemory estimates the memory of a consumer's configuration from its JSON. Each filter or item of metadata follows a
+// comma, and each token of a filter a dot.
+func definitionMemory(text []byte) int {
+	const itemBytes, tokenBytes, usualBytes = 160, 128, 8 << 10
+	parts := itemBytes*bytes.Count(text, []byte(",")) + tokenBytes*bytes.Count(text, []byte("."))
+	return 2*len(text) + max(2*len(text)+parts-usualBytes, 0)
 }
 
 // scarce reports whether this server or another one refuses any state.

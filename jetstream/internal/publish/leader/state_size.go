@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/internal/base/budget"
@@ -29,10 +30,12 @@ func DefaultStateLimits(checkCatalog func() error) StateLimits {
 type stateSize struct {
 	pending     int // messages; attributes count as one for each pendingBytes
 	definitions int // bytes
+	parsed      int // see definitionMemory
 	returned    int // bytes
 	pulls       int // bytes
 	newest      int // bytes
 	consumers   int
+	config      *api.ConsumerConfig // to which parsed refers; nil in a sum
 }
 
 // pendingBytes is the size of a pending message in a checkpoint.
@@ -44,6 +47,11 @@ func (c *Consumer) recount() {
 	if !c.gone {
 		now = stateSize{pending: c.asset.State.NumPending() + c.asset.State.AttributeBytes()/pendingBytes, definitions: len(c.asset.Meta())}
 		now.consumers = 1
+		now.parsed = c.size.parsed
+		now.config = c.config
+		if now.definitions != c.size.definitions || now.config != c.size.config {
+			now.parsed = definitionMemory(c.asset.Meta())
+		}
 		now.pulls = consumer.WaitingBytes(c.rules)
 		now.newest = consumer.NewestBytes(c.rules)
 		if letters := c.rules.Letters(); letters != nil {
@@ -53,6 +61,7 @@ func (c *Consumer) recount() {
 	all := &c.stream.size
 	all.pending += now.pending - c.size.pending
 	all.definitions += now.definitions - c.size.definitions
+	all.parsed += now.parsed - c.size.parsed
 	all.returned += now.returned - c.size.returned
 	all.pulls += now.pulls - c.size.pulls
 	all.newest += now.newest - c.size.newest
@@ -87,8 +96,11 @@ func (s *Stream) tooManyPending() bool {
 // checkDefinitions refuses a new consumer or a larger configuration if the stored configurations are too large, or the
 // memory is full. old may be nil.
 func (s *Stream) checkDefinitions(cfg, old *api.ConsumerConfig) *api.Error {
-	if err := s.refuseGrowth(budget.Consumers); err != nil && (old == nil || encodedSize(cfg) > encodedSize(old)) {
+	if err := s.refuseGrowth(budget.Consumers); err != nil && (old == nil || definitionMemory(encoded(cfg)) > definitionMemory(encoded(old))) {
 		return err
+	}
+	if b := s.set.shared.Budget; b.Pool(memory.Streams).Enforced() && int64(definitionMemory(encoded(cfg))) > b.Tree().Heap()/16 {
+		return api.ErrConsumerCreate.With("the configuration is too large for the server's memory")
 	}
 	var err error
 	switch {
@@ -97,7 +109,7 @@ func (s *Stream) checkDefinitions(cfg, old *api.ConsumerConfig) *api.Error {
 	case !cfg.MemoryStorage && s.rules.Config().Storage != api.StorageMemory:
 		err = s.set.shared.State.CheckCatalog()
 	}
-	if err == nil || (old != nil && encodedSize(cfg) <= encodedSize(old)) {
+	if err == nil || (old != nil && len(encoded(cfg)) <= len(encoded(old))) {
 		return nil
 	}
 	return api.ErrConsumerCreate.WithError(err)
@@ -110,9 +122,9 @@ func (s *Stream) checkReplicatedDefinitions() error {
 	return nil
 }
 
-func encodedSize(cfg *api.ConsumerConfig) int {
-	text, _ := json.Marshal(cfg) // a checked configuration always has an encoding
-	return len(text)
+func encoded(cfg *api.ConsumerConfig) []byte {
+	text, _ := json.Marshal(cfg) // it was decoded from JSON
+	return text
 }
 
 // CheckReplicable returns an error if the consumers have more state than those of a replicated stream may have.

@@ -61,6 +61,8 @@ type Stream struct {
 
 // Options are the parts of a stream that exist without a leader.
 type Options struct {
+	Throttled func() bool // see stream.Options
+
 	Handle   *directory.Stream
 	Entry    *replica.StreamEntry
 	Host     Host
@@ -92,7 +94,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 	st.rules, err = stream.New(stream.Options{
 		Config: &o.Entry.Config, Messages: o.Journal.Messages(), Room: st.admit, Random: st.env.RandomBelow,
 		Batches: batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs, TellsSender: tellsSender,
-		Dropped: st.removedLetters.dropped, Throttled: o.Handle.Republisher.Waits,
+		Dropped: st.removedLetters.dropped, Throttled: o.Throttled,
 	}, s.now)
 	if err != nil {
 		return nil, err
