@@ -47,6 +47,7 @@ func open(o Options, core Core, log Log, disk vfs.FS) (_ *JetStream, err error) 
 	cluster := clusterOf(core)
 	if cluster != nil {
 		js.env.Levels = &cluster.Levels
+		js.budget.Tree().Replicate()
 	}
 	known, err := checkMembership(disk, cluster)
 	if err != nil {

@@ -209,7 +209,7 @@ func (in *inbound) releaseKept() {
 
 // readsLittle reports whether c is read in small pieces, so that each large frame needs a claim.
 func (in *inbound) readsLittle(c *Conn) bool {
-	return (in.waiting() || in.congested()) && in.budgeted(c)
+	return in.limited && (in.waiting() || in.congested()) && in.budgeted(c)
 }
 
 // granted runs on the loop of the connection.

@@ -49,16 +49,17 @@ func TestTheLargestAccountPaysFirst(t *testing.T) {
 }
 
 func TestSendersAreClosedOnlyForMuchKeptInput(t *testing.T) {
-	const heap = 64 << 20
+	const heap = 8 << 20
 	var greedy, modest memory.Account
 	for _, c := range []struct {
 		each, otherMemory int64
 		idle              time.Duration
 		closed            int
 	}{
-		{1 << 20, 0, 0, 0},
-		{1 << 20, 0, keptPatience, 2},
-		{1 << 20, heap, 0, 2},
+		{128 << 10, 0, 0, 0},
+		{128 << 10, 0, keptPatience, 2},
+		{128 << 10, heap, 0, 2},
+		{1 << 20, 0, 0, 2},
 		{1 << 10, heap, keptPatience, 0},
 	} {
 		b := memory.New(heap, true)

@@ -72,6 +72,17 @@ func (s *bufferPool) age() {
 	s.used = false
 }
 
+// DropLargeFrames frees the unused buffers that large entries have left, one for each peer and lane.
+func DropLargeFrames(s *Shard) {
+	for _, p := range s.peers {
+		for lane, frame := range p.frames {
+			if len(frame) == 0 && cap(frame) > 512<<10 {
+				p.frames[lane] = nil
+			}
+		}
+	}
+}
+
 // BufferBytes returns the memory that the shard keeps for later entries and frames.
 func (s *Shard) BufferBytes() int {
 	bytes := s.buffers.bytes

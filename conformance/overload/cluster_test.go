@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -177,7 +178,12 @@ func (c *cluster) requireAlive() {
 	atMost(c.t, "servers killed", dead, 0)
 	pauses := 0
 	for _, s := range c.Servers {
-		pauses += s.Log.Count("Publishers wait, because the server uses")
+		for _, line := range s.Log.Lines() {
+			if strings.Contains(line, "Publishers wait, because the server uses") {
+				c.t.Log(line)
+				pauses++
+			}
+		}
 	}
 	if *inEmulator || c.shrunk {
 		c.t.Logf("emergency pauses: %d", pauses)

@@ -105,6 +105,7 @@ type entryMemory struct {
 // These bound the unused buffers for entries.
 const (
 	buffersMax       = 256
+	largeBuffers     = 4 // the first ones may be large
 	smallBufferBytes = 16 << 10
 )
 
@@ -120,9 +121,21 @@ func (m *entryMemory) buffer() []byte {
 	return b
 }
 
+// trim returns the size of the buffers that may be large. If memory is scarce, it frees large ones.
+func (m *entryMemory) trim(scarce bool) int {
+	bytes := cap(m.scratch) + cap(m.short)
+	for _, b := range m.buffers[:min(len(m.buffers), largeBuffers)] {
+		bytes += cap(b)
+	}
+	if scarce && bytes > entryBytes/2 {
+		*m = entryMemory{captured: m.captured}
+		return 0
+	}
+	return bytes
+}
+
 func (m *entryMemory) recycle(b []byte) {
-	const large = 4 // number of buffers that may be large
-	if n := len(m.buffers); b != nil && n < buffersMax && cap(b) <= 2*entryBytes && (n < large || cap(b) <= smallBufferBytes) {
+	if n := len(m.buffers); b != nil && n < buffersMax && cap(b) <= 2*entryBytes && (n < largeBuffers || cap(b) <= smallBufferBytes) {
 		m.buffers = append(m.buffers, b[:0])
 	}
 }

@@ -66,7 +66,8 @@ type memoryBalancer struct {
 	streams, entries memory.Counter // of all streams without their content, and of raft
 	active           memory.Counter // sum of streamMemory.active
 
-	consumers int // at the last countConsumers
+	consumers int   // at the last countConsumers
+	exemptAt  int64 // see EntriesPileUp
 }
 
 // streamMemory is a stream's part of the totals.
@@ -187,10 +188,30 @@ func (m *memoryBalancer) allowance() int64 {
 	return max(most-others, most/int64(len(s.engine.shards)))
 }
 
+// EntriesPileUp reports whether writers without credit, such as schedules, have to wait for replication under a hard limit.
+// They may write a little each second, because the entries may be those of a group without a quorum.
+func EntriesPileUp(s *Shard, now int64) bool {
+	b := s.engine.options.Budget
+	if !b.Hard() || s.groups.Raft == nil {
+		return false
+	}
+	m := &s.memory
+	if now-m.exemptAt >= 1e9 {
+		m.exemptAt = now
+	}
+	captured := s.groups.memory.captured
+	if now == m.exemptAt && captured < 2*memory.Portion {
+		return false
+	}
+	return int64(captured+s.groups.Raft.Stats().OpenBytes) > max(b.Free()/16/int64(len(s.engine.shards)), 512<<10)
+}
+
 // overBudget reports whether messages arrive faster than jobs write them. The end of a job wakes
-// the shard. Without jobs, waiting would not help.
+// the shard. Without jobs, waiting would not help, except for the chunks that the log writes.
 func (m *memoryBalancer) overBudget() bool {
-	return m.shard.running > 0 && m.level > 0 && m.recent > m.allowance()*3/2
+s := m.shard
+writes := s.running > 0 || (s.engine.options.Budget.Hard() && (s.durable < s.handed || s.early.writing > 0))
+	return writes && m.level > 0 && m.recent > m.allowance()*3/2
 }
 
 // balance keeps the shard's streams within the budgets. Each step calls it.

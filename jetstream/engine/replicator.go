@@ -121,7 +121,11 @@ func (r *replicator) stepRaft(now int64) (wait time.Duration) {
 		wait = r.Raft.Step(time.Duration(now)) - time.Duration(now)
 	}
 	stats := r.Raft.Stats()
-	r.shard.memory.entries.Set(int64(stats.WindowBytes + stats.OpenBytes))
+	spare := 0
+	if b := r.shard.engine.options.Budget; b.Hard() {
+		spare = r.memory.trim(b.Scarce())
+	}
+	r.shard.memory.entries.Set(int64(stats.WindowBytes + stats.OpenBytes + spare))
 	if !r.Raft.Lingering() || r.shard.closing {
 		r.lingersTo = 0
 	}

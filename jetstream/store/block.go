@@ -229,7 +229,9 @@ func (s *Messages) readRecord(b *block, slot int) ([]byte, error) {
 		var m Message
 		var err error
 		if record, ok := s.cache.mapped(s.scratch.record[:0], b, c, from, to); ok {
-			s.scratch.record = record
+			if cap(record) <= 8<<10 { // each of thousands of streams has this buffer
+				s.scratch.record = record
+			}
 			if recordOf(record, &m, s.identity) == nil && m.Seq == b.first+Seq(slot) {
 				return record, nil
 			}

@@ -16,11 +16,12 @@ type Budget struct {
 	// Exact makes counters draw single bytes, so that a simulation finds small leaks. It is set before the first use.
 	Exact bool
 
-	heap atomic.Int64
-	hard atomic.Bool
-	step atomic.Int32 // free follows used in steps of 2^step, so that its readers share an unchanged cache line
-	free atomic.Int64
-	_    [64]byte
+	heap       atomic.Int64
+	hard       atomic.Bool
+	replicates atomic.Bool
+	step       atomic.Int32 // free follows used in steps of 2^step, so that its readers share an unchanged cache line
+	free       atomic.Int64
+	_          [64]byte
 
 	used    atomic.Int64 // of all pools but those of the class Kernel
 	outside atomic.Int64
@@ -66,6 +67,20 @@ func (b *Budget) Free() int64 {
 
 // Overdrawn reports whether the pools exceed a hard limit. Fixed does not count, because most loops and shards use little of it.
 func (b *Budget) Overdrawn() bool { return b.Hard() && b.free.Load()+b.pools[Fixed].Used() <= 0 }
+
+// Scarce reports whether less than a quarter of a hard limit is free.
+func (b *Budget) Scarce() bool { return b.Hard() && b.Free() < b.Heap()/4 }
+
+// Replicate makes connections, subscriptions, streams and messages in memory leave room for the floors of replication.
+func (b *Budget) Replicate() { b.replicates.Store(true) }
+
+// ForReplication returns the size of that room.
+func (b *Budget) ForReplication() int64 {
+	if b.replicates.Load() {
+		return min(8<<20, b.Heap()/8)
+	}
+	return 0
+}
 
 // Pool returns the pool of a use.
 func (b *Budget) Pool(u Use) *Pool {

@@ -10,8 +10,13 @@ import (
 const mib = 1 << 20
 
 func TestFullQueuesFitTheHeap(t *testing.T) {
-	for _, heap := range []int64{72 * mib, 400 * mib} {
+ofClusters := []Use{Entries, SmallEntries, Votes, Credit, PeerMessages}
+	for i, heap := range []int64{72 * mib, 72 * mib, 400 * mib, 400 * mib} {
 		b := New(heap, true)
+clustered := i%2 == 1
+if clustered {
+b.Replicate()
+}
 		for _, u := range []Use{Connections, Subscriptions, Streams} {
 			for p := b.Pool(u); p.Admits(Portion); {
 				p.Add(Portion)
@@ -20,27 +25,22 @@ func TestFullQueuesFitTheHeap(t *testing.T) {
 				t.Errorf("%s get only %d bytes", uses[u].name, b.Pool(u).Used())
 			}
 		}
-		last := []Use{Entries, SmallEntries, Votes, PeerMessages, DeadLetters} // these must advance when clients have filled all others
-		fill := func(u Use) {
+		for u := range useCount {
+if !clustered && slices.Contains(ofClusters, u) {
+continue
+}
 			for uses[u].part > 0 && b.Pool(u).Reserve(Portion) {
 				if b.Pool(u).Used() > max(uses[u].floor, Portion) && b.used.Load() > heap/8*7 {
 					t.Fatalf("%s exceeds its floor with the memory for garbage: %v", uses[u].name, b.Usage())
 				}
 			}
-		}
-		for u := range useCount {
-			if u != Credit && !slices.Contains(last, u) {
-				fill(u)
+			if b.Pool(u).Used() < uses[u].floor {
+				t.Errorf("%s does not get its floor: %v", uses[u].name, b.Usage())
 			}
 		}
-		if used := b.used.Load(); used > heap/16*15 { // only floors may use the memory for garbage, because each queue must advance
+// Only floors and credit may use the memory for garbage, because each queue must advance.
+if used := b.used.Load(); b.counted() > heap/16*15 || used > heap {
 			t.Errorf("%d of %d bytes are used: %v", used, heap, b.Usage())
-		}
-		for _, u := range last {
-			fill(u)
-			if b.Pool(u).Used() < uses[u].floor || b.used.Load() > heap {
-				t.Errorf("the heap has no reserve for %s: %v", uses[u].name, b.Usage())
-			}
 		}
 	}
 }
@@ -120,5 +120,32 @@ func TestResponsesCountWithTheirEscapes(t *testing.T) {
 		if err := New(72*mib, false).CheckJSON(body); err != nil {
 			t.Errorf("%q, without a hard limit: %v", text, err)
 		}
+	}
+}
+
+func TestFullPoolHasAReserveForOtherAccounts(t *testing.T) {
+	p := New(72*mib, true).Pool(Requests)
+	for i := range 1000 {
+		var a Account
+		for p.ReserveFor(&a, Portion) {
+		}
+		if i == 1 && a.Used(Requests) < mib/2 {
+			t.Errorf("the second account gets %d bytes", a.Used(Requests))
+		}
+	}
+	if p.Used() > 2*p.Limit() {
+		t.Errorf("all accounts have %d bytes, and the limit is %d", p.Used(), p.Limit())
+	}
+}
+
+func TestFallingLimitLeavesRoomForAnotherAccount(t *testing.T) {
+	b := New(72*mib, true)
+	q := NewQueue(b, LargeInput, 0)
+	var stalled, other Account
+	for q.Reserve(&stalled, mib) {
+	}
+	b.Pool(Publishes).Add(50 * mib)
+	if !q.Reserve(&other, mib) {
+		t.Errorf("no room beside %d bytes, with a limit of %d", q.Used(), q.Limit())
 	}
 }

@@ -52,6 +52,7 @@ func (p *Pool) Admits(bytes int64) bool {
 	}
 	own := p.Used() + bytes
 	all, limit := p.budget.State()
+	limit -= min(p.budget.ForReplication(), limit/4)
 	return own <= p.budget.Heap()/24 || (own <= limit/8*7 && all+bytes <= limit && !p.budget.Overdrawn())
 }
 

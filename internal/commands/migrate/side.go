@@ -105,7 +105,7 @@ var errUnsteady = errors.New("the answer is incomplete")
 // passing reports whether the same request may succeed later.
 func passing(err error) bool {
 	for _, kind := range []error{context.DeadlineExceeded, nats.ErrNoResponders, nats.ErrReconnectBufExceeded, errUnsteady,
-		api.ErrClusterNotAvail, api.ErrClusterNotLeader, api.ErrStreamOffline, api.ErrConsumerOffline} {
+		api.ErrClusterNotAvail, api.ErrClusterNotLeader, api.ErrStreamOffline, api.ErrConsumerOffline, api.ErrStreamTooManyRequests} {
 		if errors.Is(err, kind) {
 			return true
 		}

@@ -54,6 +54,13 @@ func (s *Service) overflowBytes() int64 {
 
 func (r *runner) overflows() bool { return r.cost.Load() > r.service.overflowBytes() }
 
+// willMemory returns the reservation for a will of that size. It leaves room for its record, and for the wills that other servers
+// accept at the same time, which this one cannot reject.
+func willMemory(size int) int {
+	const usual, copies = 1 << 10, 8
+	return min(size, usual) + copies*max(size-usual, 0)
+}
+
 // addState counts memory that the connection keeps until its end. If that does not fit, it closes the connection and returns false.
 func (c *Conn) addState(bytes int) bool {
 	const little = 1 << 10

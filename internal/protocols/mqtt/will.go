@@ -24,7 +24,7 @@ func (c *Conn) readWill(in *mqtt.Login) {
 	case in.WillQoS == 2 && c.limits.RejectQoS2:
 		c.violation(mqtt.QoSNotSupported, "server does not accept QoS2 for Will messages")
 	case in.WillRetain && c.refusesRetain():
-	case !c.addState(len(subject) + len(in.WillPayload) + len(in.WillProperties)):
+	case !c.addState(willMemory(len(subject) + len(in.WillPayload) + len(in.WillProperties))):
 	default:
 		delay, _ := in.WillProperties.Get(mqtt.WillDelay)
 		c.brokerConn.Will = &broker.Will{

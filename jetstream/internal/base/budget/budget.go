@@ -120,7 +120,7 @@ func (b *Budget) needed() int64 { return min(max(b.tree.Heap()/8, 24<<20), b.tre
 func (b *Budget) least() int64 {
 	heap := b.tree.Heap()
 	if b.Pool(memory.MemoryStreams).Enforced() {
-		return min(max(heap/16, 22<<20), b.needed())
+		return min(max(heap/16, 22<<20), b.needed()) + b.tree.ForReplication()
 	}
 	return min(max(heap/32, 8<<20), b.needed())
 }

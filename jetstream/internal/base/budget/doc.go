@@ -28,7 +28,7 @@
 //   - An idle server returns unused memory from 16 MiB and a quarter of its heap on. It also loads new blocks of buckets below an
 //     eighth of the heap into the page cache.
 //   - With the default of max_memory_store, a stream in memory without max_bytes refuses messages when only an eighth of the heap, or
-//     24 MiB, is left. Under a hard limit, the other streams in memory refuse at a sixteenth, or 22 MiB. With an
+//     24 MiB, is left. Under a hard limit, the other streams in memory refuse at a sixteenth, or 22 MiB, plus 8 MiB in a cluster. With an
 //     explicit max_memory_store, all refuse at a 32nd, or 8 MiB. Followers stop at half of these sizes.
 //   - The state has five eighths of the heap that streams in memory leave. That budget leaves 32 MiB of the heap, but is at least a
 //     quarter of it.

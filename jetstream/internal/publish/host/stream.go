@@ -102,7 +102,10 @@ func (st *Stream) Attach(asset *engine.StreamAsset) {
 // lead starts the leader of an attached stream.
 func (st *Stream) lead(entry *replica.StreamEntry) (err error) {
 	o := leader.Options{Handle: st.handle, Entry: entry, Host: st, Journal: st.journal, Output: st.out, Meter: &st.meter}
-	o.Throttled = func() bool { return st.handle.Republisher.Waits() || st.shard.engine.Full() }
+	o.Throttled = func() bool {
+		s := st.shard
+		return st.handle.Republisher.Waits() || s.engine.Full() || (st.grouped && engine.EntriesPileUp(s.engine, s.Now()))
+	}
 	if st.replica != nil {
 		st.replica.CompleteOptions(&o)
 	}

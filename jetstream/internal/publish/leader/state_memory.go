@@ -63,7 +63,7 @@ func (m *stateMemory) limitIDs(s *Stream) {
 	m.update(s)
 	b := s.set.shared.Budget
 	heap := b.Tree().Heap()
-	if !b.Pool(memory.Streams).Enforced() || b.Pool(memory.StreamState).Used() < heap/32*21 || m.ids < heap/128 {
+	if !s.rules.Learning() || !b.Pool(memory.Streams).Enforced() || b.Pool(memory.StreamState).Used() < heap/32*21 || m.ids < heap/128 {
 		return
 	}
 	stream.HalveIDs(s.rules)

@@ -238,5 +238,9 @@ func (s *Shard) Step() (wait time.Duration) {
 			s.Raft.Resize(o.Sizes())
 		}
 	}
-	return min(s.Raft.Step(now)-now, time.Second-now%time.Second) // together with the heartbeats
+	next := s.Raft.Step(now)
+	if o.Memory.Scarce() {
+		raft.DropLargeFrames(s.Raft)
+	}
+	return min(next-now, time.Second-now%time.Second) // together with the heartbeats
 }

@@ -123,7 +123,7 @@ func (c *Call) FailForMemory() {
 		c.Lose()
 		return
 	}
-	err := *api.ErrInsufficientResources.Err()
+	err := *api.ErrStreamTooManyRequests.Err()
 	err.Description += ": no memory for this API request or its response"
 	c.Fail(&err)
 }

@@ -153,7 +153,7 @@ func (w *world) idle() {
 	w.t.Helper()
 	for _, s := range w.servers[1:] {
 		s.expect(2 * answerTime)
-		if r := s.router; r.Pending() != 0 || r.bytes.Load() != 0 ||
+		if r := s.router; r.Pending() != 0 || r.bytes != 0 ||
 			len(r.queues)+len(r.changing)+len(r.ordered)+len(r.attempts)+len(r.settling)+len(w.timers) != 0 {
 			w.t.Fatalf("server %d keeps %d requests, %d queues, %d attempts, %d timers", s.id, r.Pending(), len(r.queues), len(r.attempts),
 				len(w.timers))
