@@ -32,7 +32,7 @@ func (a *API) Within(b *memory.Budget) {
 	if b.Hard() {
 		a.headers.pool = b.Pool(memory.HTTPRequests)
 		// Requests that wait for memory must not use up the window of their connection, which the others need to finish.
-// net/http documents less than 4 MiB, but accepts any window of HTTP/2. TestWaitingUploadsLeaveTheirConnectionOpen checks that.
+		// net/http documents less than 4 MiB, but accepts any window of HTTP/2. TestWaitingUploadsLeaveTheirConnectionOpen checks that.
 		const streams = 250
 		a.server.HTTP2 = &http.HTTP2Config{
 			MaxReadFrameSize: 16 << 10, MaxConcurrentStreams: streams,

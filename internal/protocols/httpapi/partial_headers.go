@@ -95,6 +95,10 @@ func (c *headerConn) SetReadDeadline(t time.Time) error {
 
 // countPipelined assumes the worst of a header whose beginning has arrived with the previous request.
 func (c *headerConn) countPipelined() {
+	if c.all.counted() > c.all.pool.Limit() { // the header is parsed already, and closing older connections frees memory only later
+		c.Close()
+		return
+	}
 	buffered := int64(4 << 10)
 	if c.secure {
 		buffered += 16 << 10 // a record
@@ -154,6 +158,12 @@ func (h *partialHeaders) recount(c *headerConn) {
 			h.log.Warnf("The HTTP API has no memory for more incomplete headers, and has closed %d connections so far", h.closed)
 		}
 	}
+}
+
+func (h *partialHeaders) counted() int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.bytes
 }
 
 func (h *partialHeaders) set(c *headerConn, bytes int64) {
