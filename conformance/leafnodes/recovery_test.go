@@ -222,6 +222,31 @@ func TestRecoverySparesThePullsAtAnotherHub(t *testing.T) {
 	}
 }
 
+// The link for deliveries is replaced before the consumer's server has seen its end.
+func TestRecoveryOfAPullFromAHalfOpenGateway(t *testing.T) {
+	t.Parallel()
+	const subject = "$JS.near.API.CONSUMER.MSG.NEXT.S.C"
+	w := harness.NewWire(t, "", false)
+	far := openFar(t, "far", w)
+	w.Lead(far.gateway)
+	stream := harness.Connect(t, dialThrough(t, "gateway", w).Server)
+	consumer := harness.Connect(t, far.Server)
+	pulls := harness.Subscribe(t, stream, subject, "")
+	statuses := harness.Subscribe(t, consumer, "status", "")
+	harness.Heard(t, consumer, stream)
+	harness.Heard(t, stream, consumer)
+	if err := consumer.PublishRequest(subject, "status", nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := pulls.NextMsg(harness.Patience); err != nil {
+		t.Fatal(err)
+	}
+	w.CloseNear()
+	if m, err := statuses.NextMsg(harness.Patience); err != nil || m.Header.Get("Status") != "409" {
+		t.Errorf("got %+v, %v", m, err)
+	}
+}
+
 func TestHealthOfGateways(t *testing.T) {
 	t.Parallel()
 	const query = "gateways-connected=true"

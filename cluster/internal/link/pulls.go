@@ -144,7 +144,7 @@ func (l *Link) resumeReaders() {
 	s := l.Registry
 	own := l.Dispatcher.Loop
 	began := own.Now() - int64(outage)
-	if at := s.gatewayLostAt.Load(); l.Traits.Type == TypeGateway && (at == 0 || own.Now()-at > int64(pullMemory)) {
+	if l.Traits.Type == TypeGateway && !l.followsGatewayLoss() {
 		return
 	}
 	resume := func() {
@@ -168,6 +168,23 @@ func (l *Link) resumeReaders() {
 		}
 	})
 }
+
+// followsGatewayLoss reports whether a gateway link has ended lately, or l replaces one that only the other server has closed so far.
+func (l *Link) followsGatewayLoss() bool {
+	s := l.Registry
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for other := range s.all {
+		if other != l && l.inboundGateway() && other.inboundGateway() && other.Neighbour.Name == l.Neighbour.Name {
+			return true
+		}
+	}
+	at := s.gatewayLostAt.Load()
+	return at != 0 && l.Dispatcher.Loop.Now()-at <= int64(pullMemory)
+}
+
+// inboundGateway does not change after the link is ready.
+func (l *Link) inboundGateway() bool { return l.Traits.Type == TypeGateway && l.inquiryKey != "" }
 
 // soundLinks returns the links whose requests need no status: l, and for a link to a hub, the open links to all hubs.
 func (l *Link) soundLinks() (ids []ID) {
@@ -202,7 +219,7 @@ func (l *Link) answerPulls(lost func(p *pull, toLeader bool) bool) {
 }
 
 func (f *forwardedPulls) answer(d *delivery.Dispatcher, l *Link, lost func(p *pull, toLeader bool) bool) {
-	inbound := l.Traits.Type == TypeGateway && l.inquiryKey != "" // the outbound link may still be down, and must answer again
+	inbound := l.inboundGateway() // the outbound link may still be down, and must answer again
 	statuses := new(delivery.Batch)
 	for _, pullers := range [...]map[pullKey]*puller{f.older, f.recent} {
 		for key, from := range pullers {
