@@ -51,16 +51,17 @@ type runner struct {
 	rung        bool // a step is on its way
 
 	// Owned by the runner's loop.
-	broker *broker.Broker
-	taken  []event // taken[next:] wait for the broker
-	next   int
-	spare  replies
-	steps  uint64
-	busy   bool // counts in work
-	bytes  int  // counts in Service.memory
-	timer  loop.Timer
-	due    int64 // of timer
-	output output
+	broker   *broker.Broker
+	taken    []event // taken[next:] wait for the broker
+	next     int
+	spare    replies
+	steps    uint64
+	returned int64 // cost of the events that this step has finished
+	busy     bool  // counts in work
+	bytes    int   // counts in Service.memory
+	timer    loop.Timer
+	due      int64 // of timer
+	output   output
 
 	receipts receipts
 	pressure pressure
@@ -163,9 +164,12 @@ func (r *runner) step() {
 	// Events come first, so the broker knows of a newer retained message before it sends an older one.
 	handled, left := r.handleEvents()
 	answers.passTo(b)
-	next := r.reviewPressure(now, r.receipts.nextReview(now, b.End()))
+	next := r.receipts.nextReview(now, b.End())
+	r.returnCost()
+	next = r.reviewPressure(now, next)
 	r.flush()
-	r.replyBytes.Add(-int64(len(answers.bytes)))
+	r.returnCost()
+	r.replyBytes.Add(-answers.counted())
 	r.spare = answers.emptied()
 	r.report(handled)
 	r.queued.Set(int64(b.QueuedBytes()))
@@ -235,10 +239,18 @@ func (r *runner) handle(e *event) {
 
 // finished gives back the cost of an event. c is nil if no connection has posted it.
 func (r *runner) finished(c *Conn, cost int) {
-	r.cost.Add(-int64(cost))
+	r.returned += int64(cost)
 	r.pressure.moved = true
 	if c != nil {
 		c.cost.Add(-int64(cost))
+	}
+}
+
+// returnCost changes the shared counter once for many events.
+func (r *runner) returnCost() {
+	if r.returned != 0 {
+		r.cost.Add(-r.returned)
+		r.returned = 0
 	}
 }
 
@@ -323,15 +335,21 @@ func (run *runner) Receive(_ *delivery.Dispatcher, m *delivery.Message, _ *deliv
 	header, payload := m.Content()
 	run.mu.Lock()
 	r := &run.replies
-	taken := int64(len(r.bytes))/4 < run.service.overflowBytes()
+	before := r.counted()
+	taken := before == 0 || before/4 < run.service.overflowBytes()
 	if taken {
 		r.bytes = append(append(append(r.bytes, m.Subject...), header...), payload...)
-		run.replyBytes.Add(int64(len(m.Subject) + len(header) + len(payload)))
+		if more := r.counted() - before; more > 0 {
+			run.replyBytes.Add(more)
+		}
 		r.items = append(r.items, reply{subject: len(m.Subject), header: len(header), payload: len(payload)})
 	}
 	run.unlockAndRing()
 	return taken
 }
+
+// counted returns the part of the replies that runner.replyBytes has.
+func (r *replies) counted() int64 { return int64(len(r.bytes)) &^ (memory.Portion - 1) }
 
 func (r *replies) passTo(b *broker.Broker) {
 	if len(r.items) == 0 {

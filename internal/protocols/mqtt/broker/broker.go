@@ -165,6 +165,7 @@ func (b *Broker) Begin(now Time, settings *Settings) {
 	}
 	b.now = now
 	b.settings = settings
+	b.stepShare = 0
 	b.liveness.noticePause()
 }
 

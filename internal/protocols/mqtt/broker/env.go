@@ -25,6 +25,8 @@ type env struct {
 	subject, header, payload []byte // memory for one outgoing message
 	packet                   []byte
 	outgoing                 message.Message
+
+	stepShare int // Settings.Share in this step; 0: not asked yet
 }
 
 func (e *env) newID() string { return base62.Random(idLength, e.host.Random) }

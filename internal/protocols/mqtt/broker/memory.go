@@ -108,7 +108,10 @@ func (e *env) share() int {
 	if e.settings.Share == nil {
 		return ShareMax
 	}
-	return int(e.settings.Share())
+	if e.stepShare == 0 {
+		e.stepShare = int(e.settings.Share())
+	}
+	return e.stepShare
 }
 
 // QueuedBytes returns the memory of the messages that wait for sessions that are not stored, or for an answer of JetStream.

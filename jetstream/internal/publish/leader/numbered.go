@@ -18,7 +18,8 @@ func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
 	if in.Is(wire.Traced) {
 		m.Decision = new(stream.Decision)
 	}
-	ack, answer := decide(s, &m)
+	ack, answer := s.rules.Publish(&m, s.messageTime(), &s.set.effects)
+	noteDecision(s, &m, &ack)
 	r := wire.Result{Outcome: wire.Done, Seq: ack.Seq}
 	details := func() *wire.Details {
 		if r.Details == nil {

@@ -19,7 +19,8 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 	if traced != nil {
 		m.Decision = new(stream.Decision)
 	}
-	ack, answer := decide(s, m)
+	ack, answer := s.rules.Publish(m, s.messageTime(), &s.set.effects)
+	noteDecision(s, m, &ack)
 	if traced != nil {
 		decision := describeDecision(m, &ack)
 		s.out.Then(func() { traced(decision) })
@@ -37,9 +38,8 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 	return ack
 }
 
-// decide applies the rules to a message. The caller sends the effects and the answer.
-func decide(s *Stream, m *stream.Message) (api.PubAck, stream.Answer) {
-	ack, answer := s.rules.Publish(m, s.messageTime(), &s.set.effects)
+// noteDecision logs a refusal, and keeps the id of a stored dead letter.
+func noteDecision(s *Stream, m *stream.Message, ack *api.PubAck) {
 	if ack.Error != nil {
 		s.logRefused(ack.Error)
 		if !m.Trial && Unanswered(s.rules.Config(), m.Reply) {
@@ -48,7 +48,6 @@ func decide(s *Stream, m *stream.Message) (api.PubAck, stream.Answer) {
 	} else if id := queues.IDOf(m.Subject, m.Header); id != nil && ack.Seq != 0 && !ack.Duplicate {
 		s.keepLetterID(id, store.Seq(ack.Seq), s.messageTime())
 	}
-	return ack, answer
 }
 
 // Acknowledge answers a publisher whose message a former leader has stored or refused.
