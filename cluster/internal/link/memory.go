@@ -10,10 +10,13 @@ const noMemory Reason = "Maximum Memory Exceeded"
 // countInterest follows the addition (1) or removal (-1) of a remote interest. The other servers of a cluster count it as state too,
 // so they reject further subscriptions before it fills this one. A leaf node does not, so it is closed if its interest does not fit.
 func (l *Link) countInterest(key string, change int64) {
-	const entryBytes, unit = 250, 4 << 10
+	const entryBytes, announcedBytes, unit = 250, 200, 4 << 10
 	l.numSubs.Add(change)
 	before := l.interestBytes / unit
 	l.interestBytes += change * (entryBytes + memory.OfSubject(key))
+	if l.Traits.Distance == delivery.ViaLeaf { // this server passes it on
+		l.interestBytes += change * announcedBytes
+	}
 	more := (l.interestBytes/unit - before) * unit
 	if more == 0 {
 		return
