@@ -20,7 +20,9 @@ func largeMessagesInManyPlaces(t *testing.T) {
 	c.createStreams(streams)
 	c.infos(streams)
 	f := c.startFlood(load{streams: streams, publishers: streams, window: 10, size: 100_000, subjects: 1})
-	t.Logf("%.0f messages a second", f.rate(10*time.Second))
+	peak := c.watchPeak(10*time.Second, nil, func(int) {})
+	t.Logf("MiB at the peak: %v", peak)
+	atMost(t, "unaccounted % of the heap at its peak", 100*peak["unaccounted"]/peak["live_heap"], 25)
 	f.finish()
 	c.forStreams(streams, func(ctx context.Context, name string) error {
 		_, err := c.js.Publish(ctx, name+".last", make([]byte, 1_000_000))

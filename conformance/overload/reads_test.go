@@ -88,7 +88,7 @@ func parallelObjectGets(t *testing.T) {
 	atMost(t, "slow consumers", s.Servers[0].Log.Count("Slow Consumer"), 0)
 }
 
-// A start reads the last message of each mirror, and the message IDs of a duplicate window that has become longer.
+// A start reads the last message of each mirror, messages that may be schedules, and the IDs of a duplicate window that has become longer.
 func startsWithMuchToRead(t *testing.T) {
 	restart := func(name string, fill func(t *testing.T, js jetstream.JetStream, origin jetstream.StreamConfig)) {
 		t.Run(name, func(t *testing.T) {
@@ -108,6 +108,14 @@ func startsWithMuchToRead(t *testing.T) {
 		must(t, err)
 		for i := range 200 {
 			_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: streamName(i), Mirror: &jetstream.StreamSource{Name: "S"}})
+			must(t, err)
+		}
+	})
+	restart("schedules", func(t *testing.T, js jetstream.JetStream, _ jetstream.StreamConfig) {
+		for i := range 200 {
+			_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: streamName(i), AllowMsgSchedules: true})
+			must(t, err)
+			_, err = js.Publish(t.Context(), streamName(i), filler[:900_000], jetstream.WithMsgID("id"))
 			must(t, err)
 		}
 	})

@@ -203,7 +203,8 @@ func runSeed(t *testing.T, seed uint64) {
 	// On a slow host, a flood would leave no CPU for opening connections.
 	within(*seedTime/2, func() bool { return int(prepared.Load()) == len(names) })
 	close(floods)
-	peak := s.watchPeak(seed, *seedTime*3/4, nil)
+	profile := func(server int) { s.saveProfile(seed, server) }
+	peak := s.watchPeak(*seedTime*3/4, nil, profile)
 	switch victim := r.IntN(servers); {
 	case s.dead() > 0:
 	case event == "crash":
@@ -214,7 +215,7 @@ func runSeed(t *testing.T, seed uint64) {
 	case event == "shrink":
 		s.shrink(mib, victim)
 	}
-	peak = s.watchPeak(seed, *seedTime/4, peak)
+	peak = s.watchPeak(*seedTime/4, peak, profile)
 	stop()
 	workers.Wait()
 	t.Logf("MiB at the peak: %v", peak)
@@ -249,25 +250,27 @@ func (s *site) resize(mib int, servers ...int) {
 	}
 }
 
-// watchPeak waits, and returns the figures with the largest live heap, including an earlier peak.
-func (s *site) watchPeak(seed uint64, d time.Duration, peak map[string]float64) map[string]float64 {
+// watchPeak waits, and returns the figures with the largest live heap, including an earlier peak. It calls risen for each new one.
+func (c *cluster) watchPeak(d time.Duration, peak map[string]float64, risen func(server int)) map[string]float64 {
 	within(d, func() bool {
-		for i, server := range s.Servers {
-			now := memoryOf(server)
-			if now["live_heap"] <= peak["live_heap"] {
-				continue
-			}
-			peak = now
-			if *profileDir == "" {
-				continue
-			}
-			if profile := fetch(s.profilers[i], "/debug/pprof/heap"); len(profile) > 0 {
-				must(s.t, os.WriteFile(filepath.Join(*profileDir, fmt.Sprint(seed, ".heap")), profile, 0o600))
+		for i, server := range c.Servers {
+			if now := memoryOf(server); now["live_heap"] > peak["live_heap"] {
+				peak = now
+				risen(i)
 			}
 		}
-		return s.dead() > 0
+		return c.dead() > 0
 	})
 	return peak
+}
+
+func (s *site) saveProfile(seed uint64, server int) {
+	if *profileDir == "" {
+		return
+	}
+	if profile := fetch(s.profilers[server], "/debug/pprof/heap"); len(profile) > 0 {
+		must(s.t, os.WriteFile(filepath.Join(*profileDir, fmt.Sprint(seed, ".heap")), profile, 0o600))
+	}
 }
 
 // startWitness publishes until ctx ends. lost checks with a new connection that the stream works, and counts the missing messages.

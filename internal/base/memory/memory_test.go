@@ -10,13 +10,13 @@ import (
 const mib = 1 << 20
 
 func TestFullQueuesFitTheHeap(t *testing.T) {
-ofClusters := []Use{Entries, SmallEntries, Votes, Credit, PeerMessages}
+	ofClusters := []Use{Entries, SmallEntries, Votes, Credit, PeerMessages}
 	for i, heap := range []int64{72 * mib, 72 * mib, 400 * mib, 400 * mib} {
 		b := New(heap, true)
-clustered := i%2 == 1
-if clustered {
-b.Replicate()
-}
+		clustered := i%2 == 1
+		if clustered {
+			b.Replicate()
+		}
 		for _, u := range []Use{Connections, Subscriptions, Streams} {
 			for p := b.Pool(u); p.Admits(Portion); {
 				p.Add(Portion)
@@ -26,9 +26,9 @@ b.Replicate()
 			}
 		}
 		for u := range useCount {
-if !clustered && slices.Contains(ofClusters, u) {
-continue
-}
+			if !clustered && slices.Contains(ofClusters, u) {
+				continue
+			}
 			for uses[u].part > 0 && b.Pool(u).Reserve(Portion) {
 				if b.Pool(u).Used() > max(uses[u].floor, Portion) && b.used.Load() > heap/8*7 {
 					t.Fatalf("%s exceeds its floor with the memory for garbage: %v", uses[u].name, b.Usage())
@@ -38,8 +38,8 @@ continue
 				t.Errorf("%s does not get its floor: %v", uses[u].name, b.Usage())
 			}
 		}
-// Only floors and credit may use the memory for garbage, because each queue must advance.
-if used := b.used.Load(); b.counted() > heap/16*15 || used > heap {
+		// Only floors and credit may use the memory for garbage, because each queue must advance.
+		if used := b.used.Load(); b.counted() > heap/16*15 || used > heap {
 			t.Errorf("%d of %d bytes are used: %v", used, heap, b.Usage())
 		}
 	}

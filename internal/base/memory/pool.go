@@ -62,6 +62,9 @@ func (p *Pool) AdmitsLittle() bool {
 		return true
 	}
 	all, limit := p.budget.State()
+	if p.Used() > limit/4 { // the other servers of a cluster admit as much at the same time
+		limit -= p.budget.ForReplication()
+	}
 	return all <= limit+p.budget.Heap()/12
 }
 

@@ -25,7 +25,7 @@ type Queue struct {
 	waiting atomic.Bool // lines is not empty
 	_       [64]byte    // waiting has many more readers than used
 	used    atomic.Int64
-granted atomic.Int64 // used after the last reservation within the limit, which may have fallen since
+	granted atomic.Int64 // used after the last reservation within the limit, which may have fallen since
 
 	mu    sync.Mutex // guards lines
 	lines []*line
@@ -76,9 +76,9 @@ func (q *Queue) take(a *Account, bytes int64) bool {
 			return false
 		}
 		if q.used.CompareAndSwap(used, used+bytes) {
-if used == 0 || used+bytes <= limit {
-q.granted.Store(min(used+bytes, limit))
-}
+			if used == 0 || used+bytes <= limit {
+				q.granted.Store(min(used+bytes, limit))
+			}
 			a.Add(q.use, bytes)
 			q.pool.Add(bytes)
 			return true

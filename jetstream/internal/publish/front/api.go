@@ -53,7 +53,7 @@ func (r apiReceiver) Take(in *port.Incoming) port.Verdict {
 		return port.Taken
 	}
 	c := call.New(f.env, &e.Kind, a, in, args)
-	if !a.Enabled() {
+	if c != nil && !a.Enabled() {
 		c.Fail(api.ErrNotEnabledForAccount.Err())
 		return port.Taken
 	}
@@ -100,7 +100,7 @@ func (r systemReceiver) imported(header []byte) bool {
 // route passes a call to the part that answers it.
 func (f *Front) route(c *call.Call, by *endpoint.Answerer) port.Verdict {
 	switch {
-	case !c.Admit():
+	case c == nil: // rejected
 		return port.Taken
 	case by.Role == endpoint.ThisServer:
 		by.Local(c)

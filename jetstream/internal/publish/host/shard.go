@@ -60,6 +60,7 @@ type Shard struct {
 	next    int                   // index of the next item in work[0]
 	gets    gets
 	pauses  pauses
+	reads   readQueue
 	scratch output.Scratch
 
 	published     int // messages for streams since the consumers have last run

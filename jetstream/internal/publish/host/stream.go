@@ -269,7 +269,7 @@ func (st *Stream) Read(j reads.Job) {
 			}
 		})
 	}
-	st.shard.config.Read(j)
+	st.shard.reads.add(st.shard, j)
 }
 
 // stores reports whether the stream still uses its store.

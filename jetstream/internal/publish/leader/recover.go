@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/publish/replica"
 	"peregrine/jetstream/internal/read/reads"
@@ -65,13 +66,32 @@ func (s *Stream) ConsumerConfigs() (list []*api.ConsumerConfig) {
 	return list
 }
 
+// copyHeaders returns one message without a payload for each view. It has no sequence if its view is among the cold ones. The views
+// of messages in memory would keep their chunks there, while the reads of all streams wait. copyHeaders reuses views.
+func copyHeaders(views []store.View) (msgs []store.Message, cold []store.View) {
+	msgs = make([]store.Message, len(views))
+	cold = views[:0]
+	var buf []byte
+	for i := range views {
+		if m := &msgs[i]; views[i].Load(m) == nil {
+			m.Payload = nil
+			buf = reads.Copy(buf, m)
+		} else {
+			*m = store.Message{}
+			cold = append(cold, views[i])
+		}
+	}
+	clear(views[len(cold):])
+	return msgs, cold
+}
+
 // learn reads stored messages for the stream's tables of message ids and schedules, a part at a time.
 // It calls done when the stream can accept messages, and then reads the rest.
 func (s *Stream) learn(done func(error)) {
 	if s.gone {
 		return
 	}
-s.memory.limitIDs(s)
+	s.memory.limitIDs(s)
 	if !s.rules.Learning() {
 		done(nil)
 		done = func(err error) {
@@ -81,7 +101,11 @@ s.memory.limitIDs(s)
 		}
 	}
 	held, _ := s.journal.Messages().Held()
-	views, err := s.rules.Unlearnt(make([]store.View, 0, min(1024, held+1)))
+	most := uint64(1024)
+	if b := s.set.shared.Budget; b.Tree().Hard() { // all streams may have these lists at once
+		most = uint64(min(max(16*b.Tree().Heap()/max(b.Pool(memory.Streams).Used(), 1), 16), 1024))
+	}
+	views, err := s.rules.Unlearnt(make([]store.View, 0, min(most, held+1)))
 	if len(views) == 0 && s.retryLater(err, func() { s.learn(done) }) {
 		return
 	}
@@ -90,11 +114,16 @@ s.memory.limitIDs(s)
 		done(err)
 		return
 	}
-	s.host.Read(reads.Job{Views: views, Done: func(msgs []store.Message) {
+	msgs, cold := copyHeaders(views)
+	s.host.Read(reads.Job{Views: cold, Done: func(read []store.Message) {
 		if s.gone {
 			return
 		}
 		for i := range msgs {
+			if msgs[i].Seq == 0 {
+				msgs[i] = read[0]
+				read = read[1:]
+			}
 			if msgs[i].Seq == 0 {
 				continue
 			}

@@ -63,15 +63,20 @@ type Call struct {
 // ResponsePrefix is the beginning of the type of every response.
 const ResponsePrefix = "io.nats.jetstream.api.v1."
 
-// New copies a request.
+// New copies a request. It returns nil if Admit has rejected it.
 func New(env *port.Env, kind *Kind, account *directory.Account, in *port.Incoming, args []string) *Call {
 	c := &Call{
 		Kind: kind, Account: account, Loop: in.Loop, Subject: string(in.Subject), Args: args,
-		Header: bytes.Clone(in.Header), Body: bytes.Clone(in.Payload), env: env, reply: bytes.Clone(in.Reply),
+		Header: in.Header, Body: in.Payload, env: env, reply: bytes.Clone(in.Reply),
 	}
 	if in.Client != nil {
 		c.client = in.Client.Describe()
 	}
+	if !c.Admit() {
+		return nil
+	}
+	c.Header = bytes.Clone(c.Header)
+	c.Body = bytes.Clone(c.Body)
 	return c
 }
 

@@ -123,6 +123,9 @@ func (c *Call) FailForMemory() {
 		c.Lose()
 		return
 	}
+	if c.Kind.Empty == nil { // the endpoint never answers
+		return
+	}
 	err := *api.ErrStreamTooManyRequests.Err()
 	err.Description += ": no memory for this API request or its response"
 	c.Fail(&err)
