@@ -199,7 +199,7 @@ func EntriesPileUp(s *Shard, now int64) bool {
 	if now-m.exemptAt >= 1e9 {
 		m.exemptAt = now
 	}
-	captured := s.groups.memory.captured
+	captured := s.groups.capturedBytes()
 	if now == m.exemptAt && captured < 2*memory.Portion {
 		return false
 	}

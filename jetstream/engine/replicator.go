@@ -113,6 +113,9 @@ func (r *replicator) replicate(now int64) {
 	}
 }
 
+// capturedBytes returns the size of the records of this step's turns.
+func (r *replicator) capturedBytes() int { return r.memory.captured }
+
 // stepRaft returns the time until raft has work of its own.
 func (r *replicator) stepRaft(now int64) (wait time.Duration) {
 	if r.Step != nil {

@@ -66,10 +66,9 @@ func (s *Stream) ConsumerConfigs() (list []*api.ConsumerConfig) {
 	return list
 }
 
-// copyHeaders returns one message without a payload for each view. It has no sequence if its view is among the cold ones. The views
-// of messages in memory would keep their chunks there, while the reads of all streams wait. copyHeaders reuses views.
-func copyHeaders(views []store.View) (msgs []store.Message, cold []store.View) {
-	msgs = make([]store.Message, len(views))
+// copyHeaders copies the messages that are in memory to msgs, without their payloads, and removes their views. These would keep
+// whole chunks in memory while the reads of all streams wait.
+func copyHeaders(msgs []store.Message, views []store.View) (cold []store.View) {
 	cold = views[:0]
 	var buf []byte
 	for i := range views {
@@ -82,7 +81,7 @@ func copyHeaders(views []store.View) (msgs []store.Message, cold []store.View) {
 		}
 	}
 	clear(views[len(cold):])
-	return msgs, cold
+	return cold
 }
 
 // learn reads stored messages for the stream's tables of message ids and schedules, a part at a time.
@@ -114,8 +113,11 @@ func (s *Stream) learn(done func(error)) {
 		done(err)
 		return
 	}
-	msgs, cold := copyHeaders(views)
-	s.host.Read(reads.Job{Views: cold, Done: func(read []store.Message) {
+	msgs := make([]store.Message, len(views))
+	if s.set.shared.Budget.Tree().Hard() {
+		views = copyHeaders(msgs, views)
+	}
+	s.host.Read(reads.Job{Views: views, Done: func(read []store.Message) {
 		if s.gone {
 			return
 		}
