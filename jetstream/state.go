@@ -16,6 +16,7 @@ func (js *JetStream) stateChanged(by engine.State) {
 	js.budget.Keep(budget.Timers, by.Deadlines)
 	js.budget.Keep(budget.IDs, by.IDs)
 	js.budget.Keep(budget.Consumers, by.Consumers)
+	js.budget.Keep(budget.Pending, by.Pending)
 }
 
 // KeepSessions counts the memory of all MQTT sessions, in bytes, as a part of the state. It reports whether they must not grow.

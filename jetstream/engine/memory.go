@@ -68,6 +68,7 @@ type memoryBalancer struct {
 
 	consumers int   // at the last countConsumers
 	exemptAt  int64 // see EntriesPileUp
+	followed  State // at the last countFollowed
 }
 
 // streamMemory is a stream's part of the totals.
@@ -209,8 +210,8 @@ func EntriesPileUp(s *Shard, now int64) bool {
 // overBudget reports whether messages arrive faster than jobs write them. The end of a job wakes
 // the shard. Without jobs, waiting would not help, except for the chunks that the log writes.
 func (m *memoryBalancer) overBudget() bool {
-s := m.shard
-writes := s.running > 0 || (s.engine.options.Budget.Hard() && (s.durable < s.handed || s.early.writing > 0))
+	s := m.shard
+	writes := s.running > 0 || (s.engine.options.Budget.Hard() && (s.durable < s.handed || s.early.writing > 0))
 	return writes && m.level > 0 && m.recent > m.allowance()*3/2
 }
 
@@ -230,6 +231,7 @@ func (m *memoryBalancer) balance(now int64) {
 	}
 	if tick {
 		m.at = now + trimEvery
+		m.countFollowed()
 		m.trimToBudgets()
 		m.returnMemory()
 	}

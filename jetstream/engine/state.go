@@ -6,6 +6,7 @@ type State struct {
 	Deadlines int64 // of messages with a TTL
 	IDs       int64 // see Group.KeepID
 	Consumers int64
+	Pending   int64 // messages of the consumers of followers, under a hard limit
 }
 
 const (
@@ -47,4 +48,22 @@ func (m *memoryBalancer) countConsumers() {
 		m.consumers += more
 		m.shard.engine.options.StateChanged(State{Consumers: int64(more) * consumerBytes})
 	}
+}
+
+// countFollowed reports the changes of the consumers that another server leads. A leader counts its own.
+func (m *memoryBalancer) countFollowed() {
+	const pendingBytes, metaCopies = 48, 2
+	options := &m.shard.engine.options
+	if !options.Budget.Hard() {
+		return
+	}
+	var now State
+	for _, c := range m.shard.consumers {
+		if st := c.stream; st.group != nil && !st.group.Leads() && !st.paused() && c.State != nil {
+			now.Pending += int64(c.State.NumPending()) * pendingBytes
+			now.Consumers += int64(len(c.meta)) * metaCopies
+		}
+	}
+	options.StateChanged(State{Pending: now.Pending - m.followed.Pending, Consumers: now.Consumers - m.followed.Consumers})
+	m.followed = now
 }
