@@ -1,7 +1,7 @@
 package consumer
 
 import (
-"maps"
+	"maps"
 	"slices"
 
 	"peregrine/jetstream/internal/base/nanos"

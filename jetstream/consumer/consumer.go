@@ -140,7 +140,7 @@ func (c *Consumer) Cool() bool {
 	c.ahead = c.ahead.clear()
 	c.buffer = nil
 	c.state.Shrink()
-compactPending(c, 4*keepMax)
+	compactPending(c, 4*keepMax)
 	if c.pending+c.spent == 0 {
 		c.pendingIndex = &emptyPendingIndex
 	}
