@@ -252,7 +252,7 @@ func (l *Loop) drain() {
 			l.relieve = true
 		}
 		n.from, n.load = nil, 0
-		if cap(n.items) <= nodeItemsMax {
+		if cap(n.items) <= nodeItemsMax && cap(n.segs) <= segRoomMax {
 			nodePool.Put(n)
 		}
 	}

@@ -221,6 +221,9 @@ func runSeed(t *testing.T, seed uint64) {
 	t.Logf("MiB at the peak: %v", peak)
 	if !within(harness.Patience, func() bool { return s.dead() > 0 || s.healthy() }) {
 		t.Error("the servers do not become healthy")
+		for i, server := range s.Servers {
+			t.Logf("%s\n%s", fetch(server.Monitor, "/healthz"), fetch(s.profilers[i], "/debug/pprof/goroutine?debug=1"))
+		}
 	}
 	s.requireAlive()
 	atMost(t, "lost acknowledged messages", lost(), 0)

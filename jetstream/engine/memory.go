@@ -190,14 +190,17 @@ func (m *memoryBalancer) allowance() int64 {
 }
 
 // EntriesPileUp reports whether writers without credit, such as schedules, have to wait for replication under a hard limit.
-// They may write a little each second, because the entries may be those of a group without a quorum.
+// While memory is free they may write a little each second, because the entries may be those of a group without a quorum.
 func EntriesPileUp(s *Shard, now int64) bool {
 	b := s.engine.options.Budget
 	if !b.Hard() || s.groups.Raft == nil {
 		return false
 	}
+	if b.Free() == 0 && b.Pool(memory.Replication).Used() > b.Heap()/6 {
+		return true
+	}
 	m := &s.memory
-	if now-m.exemptAt >= 1e9 {
+	if now-m.exemptAt >= 1e9 && !b.Scarce() {
 		m.exemptAt = now
 	}
 	captured := s.groups.capturedBytes()

@@ -8,6 +8,7 @@ import (
 
 	"peregrine/codec"
 	"peregrine/internal/base/backpressure"
+	"peregrine/internal/base/machine"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/directory"
@@ -104,7 +105,8 @@ func (st *Stream) lead(entry *replica.StreamEntry) (err error) {
 	o := leader.Options{Handle: st.handle, Entry: entry, Host: st, Journal: st.journal, Output: st.out, Meter: &st.meter}
 	o.Throttled = func() bool {
 		s := st.shard
-		return st.handle.Republisher.Waits() || s.engine.Full() || (st.grouped && engine.EntriesPileUp(s.engine, s.Now()))
+		full := s.engine.Full() || machine.NearlyFull.Load()
+		return full || st.handle.Republisher.Waits() || (st.grouped && engine.EntriesPileUp(s.engine, s.Now()))
 	}
 	if st.replica != nil {
 		st.replica.CompleteOptions(&o)
