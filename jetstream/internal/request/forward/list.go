@@ -31,6 +31,9 @@ type listResponse struct {
 
 // startList returns false if the list has to wait for memory.
 func (q *request) startList() bool {
+	if !q.ReserveResponse(q.pageSize) { // measuring a large page again for each arriving request would block the controller
+		return false
+	}
 	r := q.queue.router
 	request := q.Request.(*api.StreamListRequest)
 	streams := slices.DeleteFunc(r.view.Streams(q.Account.Name), func(s *assignment.Stream) bool {
@@ -39,6 +42,7 @@ func (q *request) startList() bool {
 	})
 	from, to, paged, size := q.Page(request.Offset, len(streams), func(i int) any { return streams[i].Config })
 	if !q.ReserveResponse(size) {
+		q.pageSize = size
 		return false
 	}
 	q.list = &list{paged, slices.Clone(streams[from:to]), map[string]json.RawMessage{}, map[peers.ServerID]*attempt{}, r.now + listTime}

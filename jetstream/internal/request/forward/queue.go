@@ -58,6 +58,7 @@ type request struct {
 	lost     bool          // an attempt may have had its effect
 	orphaned time.Duration // since then the server of the attempt is not the leader; 0: it is
 	list     *list
+	pageSize int64 // of a list that waits for memory
 }
 
 // syncState says whether the view has all that the meta leader had decided when the request arrived.
