@@ -203,12 +203,16 @@ type reader struct {
 func (r *reader) run() {
 	const batch = 100
 	r.seen = map[int]bool{}
-	for !r.done {
+	for pull := 0; !r.done; pull++ {
 		r.connect()
-		r.conn.Publish(node.Message{To: "$JS.API.CONSUMER.MSG.NEXT.S0.D", Reply: r.inbox + "pull",
+		reply := r.inbox + "pull" + strconv.Itoa(pull)
+		r.conn.Publish(node.Message{To: "$JS.API.CONSUMER.MSG.NEXT.S0.D", Reply: reply,
 			Payload: fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, batch, time.Second)})
 		for range batch {
 			m, err := r.conn.Next(2 * time.Second)
+			for err == nil && m.Reply == "" && m.To != reply { // a new pull for each late status would keep a backlog of statuses
+				m, err = r.conn.Next(2 * time.Second)
+			}
 			if err != nil || m.Reply == "" {
 				r.s.Sleep(50 * time.Millisecond)
 				break
