@@ -288,12 +288,11 @@ func TestYardstick(t *testing.T) {
 	yardstick := filepath.Join(t.TempDir(), "yardstick")
 	build(".", yardstick, "./cmd/yardstick")
 	for _, more := range sample(t, 3, [][]string{
-		{"-scenario", "2to10-1k"},
-		{"-scenario", "2to10-1k", "-clients", "goroutines", "-window", "0"},
-		{"-scenario", "rr1-64", "-clients", "goroutines"},
+		{"-scenario", "2to10-1k", "-report", "results/run-2-cores.json"},
+		{"-scenario", "2to10-1k", "-clients", "goroutines", "-window", "0", "-report", "results/run-2-cores.json"},
+		{"-scenario", "rr1-64", "-clients", "goroutines", "-report", "results/headlines-2-cores.json"},
 	}) {
-		args := append(more, "-a", binaries.peregrine, "-b", binaries.reference, "-pairs", "1", "-seconds", "0.01",
-			"-report", "results/run-2-cores.json")
+		args := append(more, "-a", binaries.peregrine, "-b", binaries.reference, "-pairs", "1", "-seconds", "0.01")
 		out, err := exec.Command(yardstick, args...).CombinedOutput()
 		if rows := strings.Count(string(out), more[1]); err != nil || rows == 0 || strings.Count(string(out), "%") != rows {
 			t.Errorf("%v: %v, %d rows:\n%s", more, err, rows, out)

@@ -8,51 +8,44 @@ import (
 	"strings"
 )
 
-// A row names one figure by its report, and by the first two columns there.
-type row struct{ text, report, scenario, figure string }
+// A row names one figure by the first two columns of capacityReport.
+type row struct{ text, scenario, figure string }
 
 const (
-	run      = "run-2-cores.md"
-	everyday = "everyday-2-cores.md"
+	capacityReport = "headlines-2-cores.md"
 
 	rate    = "messages, msg/s" // the only figure here for which more is better
 	latency = "latency p50, µs"
-
-	// The absolute rates of scenarios with this prefix depend too much on the disk to quote.
-	fsyncBound = "10 synchronous publishers, 128 B"
 )
 
 var rows = []row{
-	{"one publisher to one subscriber, 16 B on 100 subjects", run, "1 → 1, 16 B, 100 subjects", rate},
-	{"median request latency", run, "request/reply, 1 pair, 64 B", latency},
-	{"private memory per idle connection", run, "1,000 idle connections", "private memory per connection, KiB"},
-	{"publish to three replicas, 1,000 messages in flight", run, "three replicas: async publish, 128 B, window 1,000", rate},
-	{"pull from three replicas", run, "three replicas: pull with explicit acks, 128 B", rate},
-	{"failover after a leader crash", run, "three replicas: the leader is killed", "fault until all streams acknowledge again, s"},
-	{"median publish latency at 100 msg/s, only Peregrine fsyncs", everyday, "100 publishes/s", latency},
-	{"throughput of ten synchronous publishers, only Peregrine fsyncs", run, fsyncBound, rate},
-	{"the same when both servers fsync", run, fsyncBound + ", both synced", rate},
+	{"one publisher to one subscriber, 16 B on 100 subjects", "1 → 1, 16 B, 100 subjects", rate},
+	{"median request latency", "request/reply, 1 pair, 64 B", latency},
+	{"private memory per idle connection", "1,000 idle connections", "private memory per connection, KiB"},
+	{"publish to three replicas, 1,000 messages in flight", "three replicas: async publish, 128 B, window 1,000", rate},
+	{"failover after a leader crash", "three replicas: the leader is killed", "fault until all streams acknowledge again, s"},
+	{"median publish latency at 100 msg/s, only Peregrine fsyncs", "100 publishes/s", latency},
+	{"throughput of ten synchronous publishers, only Peregrine fsyncs", "10 synchronous publishers, 128 B", rate},
+	{"the same when both servers fsync", "10 synchronous publishers, 128 B, both synced", rate},
 }
 
-// capacityTable returns the results of Peregrine's own load generator from the reports in dir.
+// capacityTable returns the results of Peregrine's own load generator from the report in dir.
 func capacityTable(dir string) (string, error) {
+	report, err := os.ReadFile(filepath.Join(dir, capacityReport))
+	if err != nil {
+		return "", err
+	}
+	origin := describe(string(report))
+	if origin == "" {
+		return "", fmt.Errorf("%s does not name the programs and the machine", capacityReport)
+	}
 	table := "| | Peregrine | nats-server | ratio |\n|---|--:|--:|--:|\n"
-	var origin string
 	for _, r := range rows {
-		report, err := os.ReadFile(filepath.Join(dir, r.report))
-		if err != nil {
-			return "", err
-		}
 		line, err := r.format(string(report))
 		if err != nil {
-			return "", fmt.Errorf("%s: %w", r.report, err)
+			return "", fmt.Errorf("%s: %w", capacityReport, err)
 		}
 		table += line
-		measured := describe(string(report))
-		if measured == "" || (origin != "" && measured != origin) {
-			return "", fmt.Errorf("%s does not name the programs and the machine of the other reports: %q", r.report, measured)
-		}
-		origin = measured
 	}
 	return table + "\n" + origin, nil
 }
@@ -87,9 +80,6 @@ func (r row) format(report string) (string, error) {
 			return "", fmt.Errorf("%s: %w", r.scenario, err)
 		}
 		ratio := formatRatio(values[2], r.figure == rate)
-		if strings.HasPrefix(r.scenario, fsyncBound) {
-			return fmt.Sprintf("| %s | | | %s |\n", r.text, ratio), nil
-		}
 		unit := r.figure[strings.LastIndex(r.figure, " "):]
 		return fmt.Sprintf("| %s | %s | %s | %s |\n", r.text, rounded(values[0])+unit, rounded(values[1])+unit, ratio), nil
 	}

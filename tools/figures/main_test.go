@@ -25,7 +25,7 @@ func TestFormat(t *testing.T) {
 `
 	f := func(scenario, figure, want string) {
 		t.Helper()
-		if got, err := (row{"x", "", scenario, figure}).format(report); got != want || (err != nil) != (want == "") {
+		if got, err := (row{"x", scenario, figure}).format(report); got != want || (err != nil) != (want == "") {
 			t.Errorf("%s, %s: got %q (%v), want %q", scenario, figure, got, err, want)
 		}
 	}

@@ -38,7 +38,7 @@ func formatRatio(ratio float64, higherIsBetter bool) string {
 	switch {
 	case ratio >= 10:
 		decimals = 0
-	case ratio < 0.1:
+	case ratio < 0.2:
 		decimals = 2
 	}
 	text := fmt.Sprintf("%.*f ×", decimals, ratio)
