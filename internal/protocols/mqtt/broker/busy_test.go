@@ -14,8 +14,8 @@ import (
 
 const busyRetained, busySubscribers = 10, 8
 
-// newScans returns a server whose subscribers have just asked JetStream for their retained messages.
-func newScans(t *testing.T, linked bool) *server {
+// newServer returns the only server of a new world.
+func newServer(t *testing.T, linked bool) *server {
 	w := &world{t: t, random: rand.New(rand.NewPCG(1, 0)), now: Time{1, 1e12}, settings: Settings{
 		APIPrefix: "$JS.API.", Linked: linked, Timeout: 5 * time.Second, AckWait: time.Hour, MaxAckPending: 8,
 	}}
@@ -23,6 +23,13 @@ func newScans(t *testing.T, linked bool) *server {
 	w.js.send, w.servers = w.send, []*server{s}
 	w.js.crash()
 	s.restart()
+	return s
+}
+
+// newScans returns a server whose subscribers have just asked JetStream for their retained messages.
+func newScans(t *testing.T, linked bool) *server {
+	s := newServer(t, linked)
+	w := s.world
 	for id := range busySubscribers {
 		d := &device{w: w, id: id, version: mqtt.V311, subscribed: true}
 		w.devices = append(w.devices, d)

@@ -198,8 +198,14 @@ func (lv *liveness) arrival() int64 {
 
 // abandoned reports whether the client of a CONNECT has probably given up, and has connected to another server. The CONNECT
 // would take the session from that connection. If the client is still there, it connects again.
+//
+// Without JetStream, the broker cannot see other connections. It assumes one if the CONNECT could cause a will, which would
+// replace the values of that connection.
 func (lv *liveness) abandoned(s *session, c *Conn) bool {
-	return s.remoteConnectAt > c.arrived && lv.now.Nanos-c.arrived > int64(abandonTime)
+	cutOff := lv.settings.Linked && lv.directory.failure != nil
+	hasWill := c.Will != nil || (s.will != nil && s.will.phase != noWill)
+	moved := s.remoteConnectAt > c.arrived || (cutOff && hasWill)
+	return moved && lv.now.Nanos-c.arrived > int64(abandonTime)
 }
 
 // noteRemoteConnect notes the record of a connection on another server.

@@ -104,7 +104,7 @@ func (b *Broker) remove(s *session) {
 func (b *Broker) advance(s *session) {
 	defer b.countWill(s)
 	if s.next != nil && b.liveness.abandoned(s, s.next) {
-		b.refuseNext(s, mqtt.ServerUnavailable, "the client id has been used on another server while this CONNECT waited")
+		b.refuseNext(s, mqtt.ServerUnavailable, "the client id may have been used on another server while this CONNECT waited")
 	}
 	b.wills.advance(s)
 	if s.conn != nil || s.busy || s.saving.writing || s.writes > 0 || (!b.streams.ready && s.exists && !b.settings.Streamless) {
