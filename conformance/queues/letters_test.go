@@ -289,3 +289,32 @@ func TestNakDelay(t *testing.T) {
 		s.fill("a1")
 	})
 }
+
+// Redriven messages usually have ids from 3<<61 on. The stream's own sequences cross that number, or begin above it.
+func TestSequencesAsHighAsTheIDsOfRedrivenMessages(t *testing.T) {
+	everywhere(t, func(s *site) {
+		for _, first := range []uint64{3<<61 - 1, 9e18} {
+			for _, settings := range []string{"", letters, both} {
+				s.stream(fmt.Sprintf(`"retention":"workqueue","first_seq":%d`, first))
+				s.target("")
+				s.consumer(settings)
+				s.publish("a1 b1 c1")
+				got := s.take("a1 b1 c1")
+				s.reply(got["c1"], "+TERM")
+				if settings != "" {
+					s.letter(1)
+					s.becomes("the work queue", s.holds("S"), fmt.Sprint(2, first+2))
+					s.same("redrive", s.redrive(""), "1 0")
+					s.ack(s.take("c1")["c1"])
+				}
+				s.ack(got["a1"])
+				s.same("state", s.stands(), fmt.Sprint("0 0 1 ", first))
+				s.ack(got["b1"])
+				s.same("state", s.stands(), fmt.Sprint("0 0 0 ", first+2))
+				s.becomes("the work queue", s.holds("S"), fmt.Sprint(0, first+2))
+				s.api("STREAM.DELETE.S", "")
+				s.api("STREAM.DELETE.DLQ", "")
+			}
+		}
+	})
+}

@@ -51,7 +51,7 @@ func (c *Consumer) Ack(a *Ack, now int64) {
 	case counts && a.Kind == Undelivered:
 		c.undelivered(a, now)
 	case !counts || (c.reorders() && holds{c}.late(a, now)):
-	case (a.Seq > c.state.Delivered().Stream && (a.Seq < returnedFirst || c.letters == nil)) || a.Seq == 0:
+	case (a.Seq > c.state.Delivered().Stream && (!c.isReturned(a.Seq) || c.letters == nil)) || a.Seq == 0:
 		// No message with this sequence was delivered, at least since the last reset. The answer has no effect, so the
 		// client is not told that a message is settled when it may still be delivered.
 		if ((a.Kind == Acked || a.Kind == Termed) && a.Seq >= max(c.next, c.drained+1)) || (a.Seq == 0 && a.Kind != AckedNext) {
@@ -143,8 +143,9 @@ func (c *Consumer) settleTo(seq store.Seq) {
 
 // settle settles one message and moves the ack floor if possible.
 func (c *Consumer) settle(p store.PendingMessage) {
+	returned := c.isReturned(p.Stream)
 	c.forget(p)
-	if p.Stream < returnedFirst {
+	if !returned {
 		c.port.Settled(p.Stream)
 	}
 	if p.Time != spentTime {
@@ -399,7 +400,7 @@ func (c *Consumer) exhausted(p store.PendingMessage, now int64) bool {
 	c.port.Advise(&Advisory{Event: MaxDeliveries, Stream: c.shown(p.Stream), Delivery: p.Delivery, Deliveries: p.Deliveries})
 	if c.makesLetter(p.Stream) {
 		c.letters.fail(p.Stream, false, "", now)
-	} else if p.Stream >= returnedFirst {
+	} else if c.isReturned(p.Stream) {
 		holds{c}.lose(p)
 	} else {
 		c.spend(p)
@@ -409,8 +410,9 @@ func (c *Consumer) exhausted(p store.PendingMessage, now int64) bool {
 
 // spend gives up a pending message. It keeps the interest in the message if the stream would remove it otherwise.
 func (c *Consumer) spend(p store.PendingMessage) {
+	returned := c.isReturned(p.Stream)
 	c.forget(p)
-	if c.cfg.HoldsSpent && p.Stream < returnedFirst {
+	if c.cfg.HoldsSpent && !returned {
 		kept := p
 		kept.Time = spentTime
 		c.state.Put(kept)

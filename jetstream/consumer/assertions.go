@@ -12,7 +12,7 @@ import (
 // stream instead. Only the deliberate rewinds bypass it: New, Reset, setBack and TakeOver.
 func (c *Consumer) setPositions(delivered, floor store.Position) {
 	problem := c.checkMove(delivered.Stream, floor.Stream)
-	// A client can choose sequences so high that they collide with the ids of returned messages.
+	// A purge or a restore can move sequences this high past the ids of returned messages.
 	if problem == "" || !c.asserting || max(c.lastStored(), c.state.Delivered().Stream) >= returnedFirst {
 		c.state.Stand(delivered, floor)
 		return

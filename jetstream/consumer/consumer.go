@@ -211,7 +211,7 @@ func (c *Consumer) setBack() {
 		return
 	}
 	for _, p := range c.state.AllPending(nil) {
-		if p.Stream > last && p.Stream < returnedFirst {
+		if p.Stream > last && !c.hasReturned(p.Stream) {
 			c.state.Settle(p.Stream)
 		}
 	}

@@ -36,7 +36,7 @@ func (c *Consumer) raiseFloor() {
 		return
 	}
 	c.floorBehind = false
-	low := returnedFirst
+	low := ^store.Seq(0)
 	c.state.EachFrom(c.state.AckFloor().Stream+1, func(p store.PendingMessage) bool {
 		if p.Time != spentTime {
 			low = min(p.Stream, low)

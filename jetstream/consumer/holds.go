@@ -59,7 +59,7 @@ func (h holds) forget(seq store.Seq) {
 }
 
 // gone reports whether the stream has removed a pending message.
-func (h holds) gone(seq store.Seq) bool { return seq < returnedFirst && !h.c.msgs.Has(seq) }
+func (h holds) gone(seq store.Seq) bool { return !h.c.isReturned(seq) && !h.c.msgs.Has(seq) }
 
 // keyed reports whether a pending message counts towards the limit of a key.
 func (h holds) keyed(seq store.Seq) bool {
@@ -230,7 +230,7 @@ func (h holds) terminate(p store.PendingMessage, reason string, now int64) {
 		c.settle(p)
 	case c.makesLetter(p.Stream):
 		c.letters.fail(p.Stream, true, reason, now)
-	case c.letters != nil && (p.Stream >= returnedFirst || h.gone(p.Stream)):
+	case c.letters != nil && (c.isReturned(p.Stream) || h.gone(p.Stream)):
 		h.lose(p)
 	default:
 		c.settle(p)
@@ -247,7 +247,7 @@ func (h holds) lose(p store.PendingMessage) {
 func (h holds) reportLoss(p store.PendingMessage) {
 	switch c := h.c; {
 	case c.letters == nil || p.Time == spentTime || h.note(p.Stream).verdict == lateAck:
-	case p.Stream >= returnedFirst:
+	case c.isReturned(p.Stream):
 		c.port.Advise(&Advisory{Event: LetterLost, Stream: p.Stream, Reason: lostBySetting})
 	case p.Deliveries == 0: // no worker has had the message
 	case c.cfg.DeadLetters || c.hasFailed(p.Stream):

@@ -219,7 +219,7 @@ func (o *keyOrder) free(seq store.Seq) {
 
 // oldest returns a sequence below which no message is deferred or in the backlog.
 func (o *keyOrder) oldest() store.Seq {
-	low := returnedFirst
+	low := ^store.Seq(0)
 	if len(o.deferring) > 0 {
 		low = o.deferring[0].from
 	}
@@ -288,7 +288,7 @@ func (c *Consumer) loadKey(name string, value []byte) {
 
 // subjectOf returns the subject of a message that is stored or returned. Errors: those of store.Messages.Subject.
 func (c *Consumer) subjectOf(seq store.Seq) (string, error) {
-	if seq < returnedFirst {
+	if !c.isReturned(seq) {
 		return c.msgs.Subject(seq)
 	}
 	if m, ok := c.returnedMessage(seq); ok {

@@ -108,7 +108,7 @@ func (c *Consumer) hasFailed(seq store.Seq) bool {
 
 // makesLetter reports whether a failure of a message leads to a letter.
 func (c *Consumer) makesLetter(seq store.Seq) bool {
-	if !c.cfg.DeadLetters && (!c.cfg.FinishLetters || seq < returnedFirst) {
+	if !c.cfg.DeadLetters && (!c.cfg.FinishLetters || !c.isReturned(seq)) {
 		return false
 	}
 	subject, err := c.subjectOf(seq)

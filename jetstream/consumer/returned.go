@@ -3,6 +3,7 @@ package consumer
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	"peregrine/jetstream/store"
@@ -15,6 +16,26 @@ import (
 // returnedFirst is the lowest id. Clients parse it as a signed number.
 const returnedFirst store.Seq = 3 << 61
 
+// idAbove returns the number halfway between a stream's last sequence and the highest one that clients can parse. It exceeds
+// returnedFirst only for a stream with a very high first_seq.
+func idAbove(last store.Seq) store.Seq {
+	if last >= math.MaxInt64 {
+		return last + (math.MaxUint64-last)/2
+	}
+	return last + (math.MaxInt64-last+1)/2
+}
+
+// isReturned reports whether a number is the id of a returned message, which may be settled, rather than a sequence of the stream.
+func (c *Consumer) isReturned(seq store.Seq) bool { return seq >= returnedFirst && c.isHighID(seq) }
+
+// isHighID is the rare part of isReturned, which must be inlined.
+func (c *Consumer) isHighID(seq store.Seq) bool { return seq > c.lastStored() || c.hasReturned(seq) }
+
+// hasReturned reports whether the state has a returned message with an id.
+func (c *Consumer) hasReturned(id store.Seq) bool {
+	return id >= returnedFirst && c.state.Attribute(numberedKey(attrReturned, id)) != nil
+}
+
 // returnedOverhead is the memory of a returned message beside its bytes.
 const returnedOverhead = 128
 
@@ -23,7 +44,7 @@ func (l *Letters) Bytes() int { return l.bytes }
 
 // Return gives the consumer a message again, with a fresh count. m is borrowed. Call Run afterwards.
 func (l *Letters) Return(m *store.Message) {
-	l.lastID++
+	l.lastID = max(l.lastID+1, idAbove(l.c.lastStored()))
 	shown := m.Seq
 	if !l.mayShow(shown) {
 		shown = l.lastID
@@ -130,7 +151,7 @@ func (c *Consumer) returnedMessage(id store.Seq) (m storedMessage, ok bool) {
 
 // Returned reads a returned message into m. It returns false for a sequence of the stream.
 func (l *Letters) Returned(seq store.Seq, m *store.Message) bool {
-	if seq < returnedFirst {
+	if !l.c.hasReturned(seq) {
 		return false
 	}
 	stored, ok := l.c.returnedMessage(seq)

@@ -270,7 +270,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		at.Delivery++
 		delivery = at.Delivery
 	}
-	if next.seq < returnedFirst {
+	if !c.isReturned(next.seq) {
 		at.Stream = max(at.Stream, next.seq)
 	}
 	switch next.source {

@@ -191,7 +191,7 @@ func (c *Consumer) sortAgain() {
 
 // excludes reports whether the filter matches no stored message with this sequence. After a read error, the message stays.
 func (c *Consumer) excludes(seq store.Seq) bool {
-	if c.cfg.Filter.All() || seq >= returnedFirst {
+	if c.cfg.Filter.All() || c.isReturned(seq) {
 		return false
 	}
 	subject, err := c.msgs.Subject(seq)
