@@ -9,6 +9,8 @@ func (r *Replica) setLeader(leader ReplicaID, oldTerm Term) {
 	}
 	if r.lead != nil && r.role != Leader {
 		switch {
+		case r.term == oldTerm+1 && r.lead.hasAskedSuccessor(): // any message of the new term may precede the vote request
+			r.cause = CauseTransfer
 		case r.term > oldTerm:
 		case r.members.votes(r.id):
 			r.cause = CauseNoQuorum

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -144,4 +145,59 @@ func TestAtomicBatchOutlastsABrokenConnectionToTheNextLeader(t *testing.T) {
 		e.hears(5*time.Second, `"count":2`)
 		e.hears(5*time.Second, `"count":2`)
 	}, roomy)
+}
+
+// slowTransfer starts a leader transfer whose successor cannot commit its first entry for 4 s. The publisher's server has no replica.
+func (c *scene) slowTransfer() (p *steadyPublisher, members []*node.Node) {
+	c.create("S", "file", 3)
+	_, members = c.settle("S")
+	p = &steadyPublisher{ear: c.ear(c.others(members...)[0], "answers.*")}
+	p.run(time.Second)
+	c.askForLeader(members[0].Dial(false), members[1])
+	c.require(c.Wait(time.Second, func() bool { return c.logged("is no longer led here") > 0 }), "the transfer has not begun")
+	members[1].DelayDisk(4 * time.Second)
+	members[2].DelayDisk(4 * time.Second)
+	return p, members
+}
+
+func TestPublishesWaitForASlowTransfer(t *testing.T) {
+	play(t, 4, 12, func(c *scene) {
+		p, _ := c.slowTransfer()
+		before := p.acked
+		p.run(3 * time.Second)
+		c.require(p.acked == before, "the transfer was not slow")
+		p.run(3 * time.Second)
+		c.require(p.acked == len(p.answers), "the publishes got %q", p.answers)
+	}, roomy)
+}
+
+func TestPublishesDoNotWaitForATransferWithoutAMajority(t *testing.T) {
+	play(t, 4, 3, func(c *scene) {
+		p, members := c.slowTransfer()
+		first := len(p.answers)
+		c.network.Partition(members[1:], c.others(members[1:]...), false, 5*time.Second)
+		c.Sleep(100 * time.Millisecond)
+		p.run(3 * time.Second)
+		c.require(strings.HasPrefix(p.answers[first], "NATS/1.0 503"), "the publishes got %q", p.answers)
+		p.run(10 * time.Second)
+		p.succeeds()
+	}, roomy)
+}
+
+// The stream always has a leader, so "no responders" would name the wrong cause.
+func TestPublishThatExpiresInAStallGetsTheErrorForOverload(t *testing.T) {
+	play(t, 4, 3, func(c *scene) {
+		c.create("S", "file", 3)
+		_, members := c.settle("S")
+		entry := c.others(members...)[0]
+		p := steadyPublisher{ear: c.ear(entry, "answers.*")}
+		p.run(time.Second)
+		first := len(p.answers)
+		c.lateEntries(entry, members[0], 14*time.Second)
+		p.run(11 * time.Second)
+		c.askForLeader(members[0].Dial(false), members[1])
+		p.run(5 * time.Second)
+		c.require(strings.Contains(p.answers[first], "10167"), "the first late publish got %q", p.answers[first])
+		p.succeeds()
+	}, roomy, oneEntryLane)
 }

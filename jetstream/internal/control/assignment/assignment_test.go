@@ -107,7 +107,7 @@ func TestLaterLeadershipWins(t *testing.T) {
 	}
 	v.SetLeader(26, 4, 26, 5)
 	v.SetLeader(26, 3, 26, 4)
-	v.SetFollower(26, 3)
+	v.SetFollower(26, 3, false)
 	want(4)
 	v.SetUp(4, false)
 	want(0)

@@ -28,3 +28,18 @@ func (v *View) Leadership(id ID) (leader peers.ServerID, term raft.Term, up bool
 	l := v.leaders[id]
 	return l.server, l.term, v.up[l.server]
 }
+
+// AwaitsSuccessor reports whether the last known leader of a stream has transferred its leadership, and most replicas are up.
+// term is the term of that leader.
+func (v *View) AwaitsSuccessor(s *Stream) (term raft.Term, awaits bool) {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	up := 0
+	for _, m := range s.Assigned {
+		if v.up[m.Replica.Server()] {
+			up++
+		}
+	}
+	l := v.leaders[s.ID]
+	return l.term, l.transferred && up > len(s.Assigned)/2
+}

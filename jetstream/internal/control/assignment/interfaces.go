@@ -89,8 +89,8 @@ type ReplicaEvents interface {
 	Leads(term raft.Term, revision uint64)
 	// Settled reports that the replica leads, and that the voters and the configuration of this revision are committed.
 	Settled(revision uint64)
-	// Follows reports the end of a leadership.
-	Follows()
+	// Follows reports the end of a leadership, and whether a leader transfer has ended it.
+	Follows(transferred bool)
 	// Refused reports that the leader cannot apply a revision, for example because a consumer exceeds new limits. The
 	// stream keeps the configuration kept, and the meta group returns to it with a further revision.
 	Refused(revision uint64, kept *api.StreamConfig, err *api.Error)

@@ -51,6 +51,8 @@ type leadership struct {
 	server    peers.ServerID // 0: the leadership has ended
 	bootstrap uint32         // see Stream.BootstrapGeneration
 	term      raft.Term
+
+	transferred bool // the leadership has ended with a leader transfer
 }
 
 // MetaStatus describes the meta group as this server sees it.
@@ -215,15 +217,15 @@ func (v *View) SetLeader(id ID, server peers.ServerID, bootstrap uint32, term ra
 	defer v.mu.Unlock()
 	deleted := v.streams[id] == nil && id <= v.head.LastID
 	if old := v.leaders[id]; !deleted && cmp.Or(cmp.Compare(bootstrap, old.bootstrap), cmp.Compare(term, old.term)) >= 0 {
-		v.leaders[id] = leadership{server, bootstrap, term}
+		v.leaders[id] = leadership{server: server, bootstrap: bootstrap, term: term}
 	}
 }
 
-// SetFollower records that a server does not lead a stream.
-func (v *View) SetFollower(id ID, server peers.ServerID) {
+// SetFollower records that a server does not lead a stream, and whether it has transferred its leadership.
+func (v *View) SetFollower(id ID, server peers.ServerID, transferred bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.resign(id, server)
+	v.resign(id, server, transferred)
 }
 
 // SetIdle records that a server leads no stream.
@@ -231,13 +233,14 @@ func (v *View) SetIdle(server peers.ServerID) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for id := range v.leaders {
-		v.resign(id, server)
+		v.resign(id, server, false)
 	}
 }
 
-func (v *View) resign(id ID, server peers.ServerID) {
+func (v *View) resign(id ID, server peers.ServerID, transferred bool) {
 	if l := v.leaders[id]; l.server == server {
 		l.server = 0
+		l.transferred = transferred
 		v.leaders[id] = l
 	}
 }

@@ -162,7 +162,7 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 		n.view.SetFailure(id, from, text)
 	}
 	if m.Follows != 0 {
-		n.view.SetFollower(m.Follows, from)
+		n.view.SetFollower(m.Follows, from, m.Transferred)
 	}
 	switch {
 	case m.Status != nil:

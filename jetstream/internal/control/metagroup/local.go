@@ -309,12 +309,16 @@ func (l *localStream) dispose(call func(done func())) {
 	})
 }
 
-func (l *localStream) follow() {
+// follow ends a leadership that has no successor.
+func (l *localStream) follow() { l.resign(false) }
+
+// resign tells all servers that the local replica no longer leads.
+func (l *localStream) resign(transferred bool) {
 	n := l.node
 	if l.leads {
 		l.leads = false
-		n.view.SetFollower(l.id, n.self)
-		n.broadcast(&message{Follows: l.id})
+		n.view.SetFollower(l.id, n.self, transferred)
+		n.broadcast(&message{Follows: l.id, Transferred: transferred})
 		n.owner.Followed(l.assigned)
 		n.notify()
 	}
@@ -439,9 +443,9 @@ func (e *replicaEvents) Leads(term raft.Term, revision uint64) {
 	e.answerQuestions()
 }
 
-func (e *replicaEvents) Follows() {
+func (e *replicaEvents) Follows(transferred bool) {
 	if e.opening == e {
-		e.follow()
+		e.resign(transferred)
 	}
 }
 

@@ -34,6 +34,8 @@ type message struct {
 	Leads    []leadership     `json:"leads,omitempty"`
 	Follows  assignment.ID    `json:"follows,omitempty"`
 	Stopped  []stoppedReplica `json:"stopped,omitempty"`
+	// Transferred says that a leader transfer has ended the leadership of Follows.
+	Transferred bool `json:"transferred,omitempty"`
 	// Consumers has the numbers of consumers of streams.
 	Consumers []streamConsumers `json:"consumers,omitempty"`
 	// Advised has the numbers of advisories that are dealt with.

@@ -49,7 +49,7 @@ func (r *Replica) leaveGroup(deleted bool) {
 		r.barrier.Close()
 		r.stream.DeleteLeader(true)
 	}
-	r.demote()
+	r.demote(false)
 	r.gets.OfferWitness(false)
 	r.data.leaveUnserved(r.cluster)
 }
@@ -94,7 +94,8 @@ func (r *Replica) Follow() {
 		return
 	}
 	st := r.stream
-	switch status := r.group.Raft().Status(); {
+	status := r.group.Raft().Status()
+	switch {
 	case status.Role == raft.Leader && status.Reloading:
 		st.Log().Noticef("JetStream cluster %s is no longer led here (it gives up the changes that are not committed)", st.Title())
 	case status.Cause != raft.CauseNoQuorum:
@@ -106,11 +107,12 @@ func (r *Replica) Follow() {
 			st.Leader().AdviseQuorumLost()
 		}
 	}
-	r.demote()
+	transferred := status.Role == raft.Follower && status.Cause == raft.CauseTransfer
+	r.demote(transferred)
 }
 
 // demote drops the held output, ends the leader if there is one, and tells the controller.
-func (r *Replica) demote() {
+func (r *Replica) demote(transferred bool) {
 	if r.log != nil && r.group.Safe() < r.group.Mark() { // the next leader may lack the list of pull requests
 		r.stream.SetPullsPassed(false)
 	}
@@ -122,7 +124,7 @@ func (r *Replica) demote() {
 	r.endLeadership()
 	r.handover.End()
 	if !r.Closed() {
-		r.report(assignment.ReplicaEvents.Follows)
+		r.report(func(e assignment.ReplicaEvents) { e.Follows(transferred) })
 	}
 }
 
@@ -223,7 +225,7 @@ func (r *Replica) Replaced() {
 	r.handover.ResetDedup()
 	if r.Growing() { // no Follow ends the leader from before the group
 		r.enter(following)
-		r.demote()
+		r.demote(false)
 	}
 	r.becomeFollower()
 	r.handover.MissNotes()
@@ -248,7 +250,7 @@ func (r *Replica) Stopped(err error) {
 	r.gets.Reset()
 	r.stopped(r.stream.Asset().ID(), err)
 	if grew { // no Follow ends the leader from before the group
-		r.demote()
+		r.demote(false)
 	}
 	r.handover.End()
 	r.Resubscribe()

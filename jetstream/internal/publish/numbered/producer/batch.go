@@ -24,8 +24,8 @@ type batch struct {
 	serial  uint64 // never decreases along the queue
 	barrier uint64 // the batch waits until producer.passed has reached this value
 	at      time.Duration
-	resent  bool // it was sent in more than one attempt
-	expired bool // see wire.Expired
+	resent  bool     // it was sent in more than one attempt
+	expired *refusal // the reason for wire.Expired; nil: none
 }
 
 // observer waits for the result of a message, without a reply subject.

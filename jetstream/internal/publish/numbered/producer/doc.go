@@ -30,5 +30,5 @@
 //	no progress for linkPatience  gateways and leaf links are read again, and their messages are refused while the queue is full
 //	no leader for leaderPatience  publishers are read again; unsent messages are refused if their publisher can be notified, or
 //	                              else if the queue is full
-//	no progress for stallPatience the same
+//	no progress for stallPatience the same; only this limit applies during a leader transfer
 package producer

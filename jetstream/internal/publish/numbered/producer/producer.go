@@ -18,7 +18,7 @@ const (
 	leaderPatience = 2 * time.Second
 	// offlinePatience is the same if no replica's server is connected. A connection may just be opening.
 	offlinePatience = 750 * time.Millisecond
-	// stallPatience bounds the wait for a leader that sends no results.
+	// stallPatience bounds the wait for a leader that sends no results, and for the successor in a leader transfer.
 	stallPatience = 10 * time.Second
 	// linkPatience is the same for a link, which carries the messages of other clients, too.
 	linkPatience = 2 * time.Second
@@ -82,6 +82,8 @@ type producer struct {
 	lostAt  time.Duration // when the state searching was entered
 	askedAt time.Duration // the last Hello or Poll
 	usedAt  time.Duration // the last new batch
+
+	failedTransfer raft.Term // the term whose leader had no successor after stallPatience
 
 	scratch  []byte // for one PubAck
 	paused   []pausedClient
@@ -340,7 +342,7 @@ func (p *producer) reviewPatience(now time.Duration) (why *refusal) {
 	}
 	leaving := p.leaving.Load()
 	switch {
-	case p.state == searching && now-p.lostAt >= p.searchPatience():
+	case p.state == searching && now-p.lostAt >= p.searchPatience() && !p.awaitsSuccessor(now):
 		why = leaderless
 	case now-p.movedAt >= stallPatience:
 		why = stalled
@@ -357,8 +359,8 @@ func (p *producer) reviewPatience(now time.Duration) (why *refusal) {
 	if !p.refusing.Swap(true) {
 		p.refuseAwaited(why)
 	}
-	for i := p.numbered - 1; i >= 0 && !p.queue[i].expired; i-- {
-		p.queue[i].expired = true
+	for i := p.numbered - 1; i >= 0 && p.queue[i].expired == nil; i-- {
+		p.queue[i].expired = why
 	}
 	p.retry(now)
 	return why
@@ -369,6 +371,15 @@ func (p *producer) searchPatience() time.Duration {
 		return offlinePatience
 	}
 	return leaderPatience
+}
+
+// awaitsSuccessor reports whether a leader transfer is in progress. On overloaded servers, it can outlast leaderPatience.
+func (p *producer) awaitsSuccessor(now time.Duration) bool {
+	term, awaits := p.set.View.AwaitsSuccessor(p.assigned.Load())
+	if awaits && now-p.lostAt >= stallPatience {
+		p.failedTransfer = term
+	}
+	return awaits && term != p.failedTransfer
 }
 
 // end settles all batches, and refuses later ones.

@@ -133,7 +133,7 @@ func (p *producer) send() {
 		if p.lazy {
 			r.Flags |= wire.Lazy
 		}
-		if b.expired && p.set.Clock()-b.at >= clientPatience {
+		if b.expired != nil && p.set.Clock()-b.at >= clientPatience {
 			r.Flags |= wire.Expired
 		}
 		p.set.Exchange.Send(p.leader, r)

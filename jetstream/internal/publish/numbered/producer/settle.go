@@ -105,6 +105,11 @@ func (p *producer) settle(b *batch, results []byte, from peers.ServerID) {
 		if r.Outcome == wire.Staged || (len(p.staging) > 0 && len(c.Header) > 0) {
 			p.noteStaging(&c.Message, r.Outcome == wire.Staged)
 		}
+		// The leader does not know why a batch has expired.
+		if b.expired == stalled && r.Outcome == wire.Unserved && !c.Is(wire.ForConsumer) && p.hearsRefusal(&c.Message) {
+			r.Answer = wire.BodyAnswer
+			r.Details = p.describe(stalled)
+		}
 		a.add(&c, r)
 	}
 	if last != 0 && a.out != nil && from != p.set.View.Self() {
@@ -134,16 +139,23 @@ func (p *producer) abandon() {
 	p.dropStaging(func(*stagedBatch) bool { return true })
 }
 
+// describe returns the details of a refusal. Only a refusal for overload has a body.
+func (p *producer) describe(why *refusal) *wire.Details {
+	details := &wire.Details{Reason: why.text, TraceError: why.text}
+	if why.overload {
+		ack := api.PubAck{Error: api.ErrStreamTooManyRequests.Err(), Stream: p.assigned.Load().Name(), Domain: p.set.Env.Domain}
+		details.Body = api.AppendPubAck(nil, &ack)
+	}
+	return details
+}
+
 // refuse answers the publishers of a batch without a number (I3), which is not in the queue.
 func (p *producer) refuse(b *batch, why *refusal) {
 	name := p.assigned.Load().Name()
-	details := wire.Details{Reason: why.text, TraceError: why.text}
-	if why.overload {
-		details.Body = api.AppendPubAck(nil, &api.PubAck{Error: api.ErrStreamTooManyRequests.Err(), Stream: name, Domain: p.set.Env.Domain})
-	}
+	details := p.describe(why)
 	a := answers{producer: p}
 	for c := b.read(); c.next(); {
-		r := wire.Result{Outcome: wire.Unserved, Answer: wire.NoResponders, Details: &details}
+		r := wire.Result{Outcome: wire.Unserved, Answer: wire.NoResponders, Details: details}
 		switch {
 		case c.Is(wire.ForConsumer):
 		case why == deleted:
