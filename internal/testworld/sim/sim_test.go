@@ -238,6 +238,7 @@ func TestKeptSeeds(t *testing.T) {
 		}
 		o := Options{kept: true, queues: strings.Contains(line, " queues"), mqtt: strings.Contains(line, " mqtt"),
 			direct: strings.Contains(line, " direct"), edges: strings.Contains(line, " edges"), scarce: strings.Contains(line, " scarce")}
+		o.backup = strings.Contains(line, " backup:")
 		if _, err := fmt.Sscan(line, &o.Servers, &o.Seed); err != nil {
 			t.Fatalf("testdata/seeds.txt: %v", err)
 		}

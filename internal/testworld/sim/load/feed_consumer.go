@@ -22,22 +22,25 @@ type consumer struct {
 	settled   map[*message]bool  // a client has sent an acknowledgement
 	confirmed map[*message]int64 // time of the server's confirmation
 	confirmer map[int64]int      // by the time of a confirmation: its server. A former leader may release an old delivery late
+	firstSent map[*message]int64 // time of the first delivery that a worker has seen; 0 if that was a redelivery
 	floors    []floor            // with AckAll: confirmations, ascending
 	highest   uint64             // with AckAll: highest sequence that a client has acknowledged
 	finished  int64              // time of an answer that showed that nothing is left
 }
 
-// floor is the confirmation that all messages up to seq are acknowledged.
+// floor is the confirmation that all messages up to seq are acknowledged. It does not cover a message that had reached no worker,
+// because it was taken back from one that has left.
 type floor struct {
-	seq uint64
-	at  int64
+	seq     uint64
+	ackedAt int64 // when the worker has sent the acknowledgement
+	at      int64
 }
 
 func newConsumer(f *feed, r virtual.Random, name string, filter ...int) *consumer {
 	k := &consumer{
 		feed: f, filter: filter, workers: 1, asset: asset{path: f.name + "." + name, storage: f.storage},
 		config:  api.ConsumerConfig{Durable: name, AckPolicy: api.AckExplicit, AckWait: r.Duration(200*time.Millisecond, 3*time.Second)},
-		settled: map[*message]bool{}, confirmed: map[*message]int64{}, confirmer: map[int64]int{},
+		settled: map[*message]bool{}, confirmed: map[*message]int64{}, confirmer: map[int64]int{}, firstSent: map[*message]int64{},
 	}
 	for _, subject := range filter {
 		k.config.FilterSubjects = append(k.config.FilterSubjects, subjectOf(f.name, subject))
@@ -69,7 +72,7 @@ func (k *consumer) start() {
 		k.s.Spawn(name, func() {
 			c := k.newClient(name, true)
 			c.run(func() error {
-				return (&worker{consumer: k, c: c, seen: map[delivery]bool{}, asked: map[string]delivery{}}).session()
+				return (&worker{consumer: k, c: c, seen: map[delivery]bool{}, asked: map[string]sentAck{}}).session()
 			})
 		})
 	}
@@ -87,12 +90,18 @@ type worker struct {
 	lastAt     int64  // time of that delivery
 	lastFrom   int    // server of that delivery
 	seen       map[delivery]bool
-	asked      map[string]delivery // by the subject on which the confirmation comes
+	asked      map[string]sentAck // by the subject on which the confirmation comes
 }
 
 type delivery struct {
 	message *message
 	seq     uint64
+}
+
+// sentAck is an acknowledgement that waits for its confirmation.
+type sentAck struct {
+	delivery
+	at int64
 }
 
 func (w *worker) session() error {
@@ -169,6 +178,12 @@ func (w *worker) delivered(m node.Message) delivery {
 	if !w.matches(d.message) {
 		c.fail(virtual.Altered, "%v does not match the filter", d.message)
 	}
+	if _, seen := w.firstSent[d.message]; !seen {
+		w.firstSent[d.message] = 0
+		if ack.Deliveries == 1 {
+			w.firstSent[d.message] = m.Sent
+		}
+	}
 	if at := w.confirmation(d); at != 0 && at < m.Sent && !(m.Late && m.From != w.confirmer[at]) {
 		c.fail(virtual.Forgotten, "%v is delivered again, but its acknowledgement was confirmed at %v", d.message, virtual.Elapsed(at))
 	}
@@ -208,7 +223,8 @@ func (k *consumer) confirmation(d delivery) int64 {
 		return at
 	}
 	for _, f := range k.floors {
-		if f.seq >= d.seq && k.servers.Kept(f.at, k.storage) {
+		unsent := k.workers > 1 && k.firstSent[d.message] > f.ackedAt
+		if f.seq >= d.seq && !unsent && k.servers.Kept(f.at, k.storage) {
 			return f.at
 		}
 	}
@@ -237,14 +253,15 @@ func (w *worker) answer(to string, d delivery) {
 		w.highest = max(w.highest, d.seq)
 	}
 	if confirm {
-		w.asked[c.send(to, nil, []byte(verb))] = d
+		w.asked[c.send(to, nil, []byte(verb))] = sentAck{d, w.s.Now()}
 	} else {
 		c.conn.Publish(node.Message{To: to, Payload: []byte(verb)})
 	}
 }
 
 // confirm notes the server's confirmation of an acknowledgement.
-func (w *worker) confirm(d delivery, at int64) {
+func (w *worker) confirm(ack sentAck, at int64) {
+	d := ack.delivery
 	if d.message == nil {
 		w.c.fail(virtual.Twice, "a confirmation comes that nobody has asked for")
 	}
@@ -252,7 +269,7 @@ func (w *worker) confirm(d delivery, at int64) {
 	switch {
 	case w.confirmation(d) != 0:
 	case w.config.AckPolicy == api.AckAll:
-		w.floors = append(w.floors, floor{d.seq, at})
+		w.floors = append(w.floors, floor{seq: d.seq, ackedAt: ack.at, at: at})
 	default:
 		w.confirmed[d.message] = at
 	}
