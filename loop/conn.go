@@ -209,21 +209,26 @@ func (c *Conn) pause(why uint8) {
 }
 
 func (c *Conn) resume(why uint8) {
+	if polled := c.unpause(why); polled && c.aside {
+		c.loop.queueAside(c)
+	}
+}
+
+// unpause removes one reason for not reading c, and reports whether it was the last one.
+func (c *Conn) unpause(why uint8) (polled bool) {
 	if c.pauses&why == 0 {
-		return
+		return false
 	}
 	c.pauses &^= why
 	if c.pauses != 0 {
-		return
-	}
-	if c.aside {
-		c.loop.queueAside(c)
+		return false
 	}
 	if c.inEngine {
 		if err := c.loop.engine.Resume(c.fd); err != nil {
 			c.Abort(err)
 		}
 	}
+	return true
 }
 
 // PauseReading stops or continues reading for the handler, which waits for

@@ -178,8 +178,18 @@ func (c *Conn) setAside(b []byte) {
 	c.loop.queueAside(c)
 }
 
+// The poller reports a connection with input set aside in every round, and a round may serve only one of them. Connections beyond
+// asidePolled therefore leave the poller until their turn. Otherwise the time to serve all would grow with the square of their number.
+const (
+	asidePolled = 64
+	pauseAside  = pauseInbound << 1 // the connection is in Loop.unread
+)
+
 func (l *Loop) queueAside(c *Conn) {
 	l.unread = append(l.unread, c)
+	if len(l.unread) > asidePolled {
+		c.pause(pauseAside)
+	}
 	l.ring()
 }
 
@@ -189,6 +199,7 @@ func (l *Loop) queueAside(c *Conn) {
 func (l *Loop) readAside() {
 	c := l.unread[0]
 	l.unread = l.unread[:copy(l.unread, l.unread[1:])]
+	c.unpause(pauseAside)
 	if c.closing || c.pauses != 0 {
 		l.EndEvents() // c may have left output to this turn
 		return

@@ -51,9 +51,20 @@ func (g *Group) decide(all *queues) {
 		g.closeAll(readers, ErrMemoryExceeded)
 	} else if senders := all.senders(g.memory.budget); len(senders) > 0 && held >= limit {
 		g.closeAll(senders, ErrNoMemory)
-	} else { // a round visits all connections
-		time.AfterFunc(min(fineTick+4*time.Since(all.begun), stallSoftMax), func() { g.memory.shedding.Store(false) })
+	} else {
+		time.AfterFunc(all.rest(time.Since(all.begun)), func() { g.memory.shedding.Store(false) })
 	}
+}
+
+// rest returns the pause after a round that has closed nothing. A round visits all connections. If only their kept input fills the
+// memory, the loops need the time to handle that input.
+func (q *queues) rest(took time.Duration) time.Duration {
+	const perInput = 100 * time.Microsecond
+	most := stallSoftMax
+	if q.otherBytes+q.linkBytes < q.inputBytes/8 {
+		most = min(most+time.Duration(len(q.inputs))*perInput, 2*shedPatience)
+	}
+	return min(fineTick+4*took, most)
 }
 
 // closeAll ends a round of shed. Queues share their messages, so only the next round can tell what it has freed.

@@ -407,6 +407,37 @@ func TestResumedInputTakesTurns(t *testing.T) {
 	})
 }
 
+// TestCrowdWithInputAsideLeavesThePoller: the cost of a round does not grow with the number of connections that wait for a turn.
+func TestCrowdWithInputAsideLeavesThePoller(t *testing.T) {
+	bounded(t, 1, bounds{cost: 1 << 30, steps: 1, load: 1 << 30}, func(s *sim) {
+		const publishers, each = 200, 4
+		to := s.adopt(0, nil)
+		to.window = wide
+		var crowd []*simSock
+		for range publishers {
+			crowd = append(crowd, s.adopt(0, nil))
+		}
+		f := frame(0, 10, to.index)
+		polled := 0
+		for _, p := range crowd {
+			for range each {
+				p.in = append(p.in, f...)
+			}
+			p.read((each - 1) * len(f))
+			if p.canRead() {
+				polled++
+			}
+		}
+		if polled > publishers/2 {
+			t.Errorf("the poller reports %d connections that cannot be read", polled)
+		}
+		s.settle()
+		if !to.arrived() || to.next[0] != publishers*each {
+			t.Errorf("%d of %d messages in the end", to.next[0], publishers*each)
+		}
+	})
+}
+
 // TestBacklogTurnsAreShorter: only a turn in which a handler has run may write for twice turnTime.
 func TestBacklogTurnsAreShorter(t *testing.T) {
 	bounded(t, 1, defaultBounds, func(s *sim) {
