@@ -89,6 +89,7 @@ type Group struct {
 	inbound inbound
 
 	readBuffers sync.Pool // of *Shared
+	spareSegs   int       // see spareSegsWithin
 	keepMin     int       // least number of unwritten bytes for which a queue keeps a read buffer, so that few bytes cannot pin much memory
 
 	slotMu sync.Mutex // guards the next two
@@ -122,6 +123,7 @@ func NewGroup(cfg Config) (*Group, error) {
 	g.memory.max, g.memory.room, g.memory.over = cfg.OutboundMax, cfg.OutboundRoom, make(chan struct{})
 	g.memory.nearlyFull = &machine.NearlyFull
 	g.memory.budget = cfg.Memory
+	g.spareSegs = spareSegsWithin(cfg.Memory, cfg.Loops)
 	g.sockets = sockets.NewSet(cfg.Memory)
 	cfg.Memory.Pool(memory.Fixed).Add(int64(cfg.Loops) * int64(g.readBufferLen()+chunkSpareBytes))
 	g.noPolling, g.spread, g.wakeGroup = cfg.NoPolling, spreadFrom(g.clients), wakeGroup

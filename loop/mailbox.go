@@ -3,6 +3,7 @@ package loop
 import (
 	"sync"
 	"sync/atomic"
+	"unsafe"
 )
 
 // mailboxMax is the number of nodes that one loop may have under way to another
@@ -38,6 +39,7 @@ type node struct {
 	items []item
 	segs  []seg
 	load  int     // share of the receiver's load
+	held  int64   // bytes of items and segs that count as outbound memory
 	wakes []*Loop // loops that the receiver wakes, see wakers
 }
 
@@ -108,6 +110,9 @@ func (l *Loop) post(to *Loop) *node {
 
 // sendNodes sends the nodes of this turn and wakes their receivers.
 func (l *Loop) sendNodes() {
+	if l.group.memory.budget.Hard() {
+		l.countNodes()
+	}
 	l.chunks.publish() // before other loops return these chunks
 	for i, k := range l.linksOpen {
 		n := k.open
@@ -122,6 +127,17 @@ func (l *Loop) sendNodes() {
 	}
 	l.linksOpen = l.linksOpen[:0]
 	l.wakers.finish()
+}
+
+// countNodes counts the large nodes of this turn. If many receivers share small messages, a node is larger than its messages.
+func (l *Loop) countNodes() {
+	for _, k := range l.linksOpen {
+		n := k.open
+		if bytes := cap(n.items)*int(unsafe.Sizeof(item{})) + cap(n.segs)*int(unsafe.Sizeof(seg{})); bytes >= pageSize {
+			n.held = int64(bytes)
+			l.chunks.held += n.held
+		}
+	}
 }
 
 // starve stops reading c until the receiver of k has handled enough nodes.
@@ -252,7 +268,9 @@ func (l *Loop) drain() {
 			l.relieve = true
 		}
 		n.from, n.load = nil, 0
-		if cap(n.items) <= nodeItemsMax && cap(n.segs) <= segRoomMax {
+		l.chunks.held -= n.held
+		n.held = 0
+		if cap(n.items) <= nodeItemsMax && cap(n.segs) <= l.group.spareSegs {
 			nodePool.Put(n)
 		}
 	}

@@ -24,7 +24,7 @@ func TestQueueAgainstBytes(t *testing.T) {
 	chunks0, shared0 := BuffersInUse()
 	for seed := first; seed <= last; seed++ {
 		r := rand.New(rand.NewPCG(seed, 1))
-		l := &Loop{}
+		l := &Loop{group: &Group{spareSegs: segRoomMax}}
 		a, b := &queueModel{}, &queueModel{}
 		for range 250 {
 			lent := a.step(l, r, b)
@@ -178,7 +178,7 @@ func TestSharedCounts(t *testing.T) {
 // Protocol lines between payloads that are queued by reference take little memory, however
 // long the queue is.
 func TestReferencesCostLittle(t *testing.T) {
-	l := &Loop{}
+	l := &Loop{group: &Group{spareSegs: segRoomMax}}
 	var q Queue
 	const messages, payload = 2000, 4 << 10
 	sh := NewShared(payload)
@@ -224,7 +224,7 @@ func TestFillRun(t *testing.T) {
 
 // Each list that a queue gives back must have come from the spare ones, or these would grow with each incomplete write.
 func TestPrependTakesASpareList(t *testing.T) {
-	l := &Loop{}
+	l := &Loop{group: &Group{spareSegs: segRoomMax}}
 	for range 100 {
 		var q Queue
 		q.prepend(l, []seg{{b: []byte("rest")}})

@@ -1,6 +1,10 @@
 package loop
 
-import "unsafe"
+import (
+	"unsafe"
+
+	"peregrine/internal/base/memory"
+)
 
 // takeList gives an idle queue, which has no list, one of the loop's spare lists.
 func (q *Queue) takeList(l *Loop) {
@@ -86,9 +90,17 @@ const (
 	segListMax = 4096    // longer lists are not kept
 )
 
+// spareSegsWithin returns the room of the spare lists of one loop. Under a hard limit, all loops together keep a 64th of the heap.
+func spareSegsWithin(b *memory.Budget, loops int) int {
+	if !b.Hard() {
+		return segRoomMax
+	}
+	return int(min(b.Heap()/64/int64(loops)/int64(unsafe.Sizeof(seg{})), segRoomMax))
+}
+
 // reset returns the list of segments, which is empty, to the loop.
 func (q *Queue) reset(l *Loop) {
-	if n := cap(q.segs); n > 0 && l.segRoom+n <= segRoomMax && n <= segListMax {
+	if n := cap(q.segs); n > 0 && l.segRoom+n <= l.group.spareSegs && n <= segListMax {
 		l.segSpare = append(l.segSpare, q.segs[:0])
 		l.segRoom += n
 	}
