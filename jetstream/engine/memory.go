@@ -210,6 +210,11 @@ func EntriesPileUp(s *Shard, now int64) bool {
 	return int64(captured+s.groups.Raft.Stats().OpenBytes) > max(b.Free()/16/int64(len(s.engine.shards)), 512<<10)
 }
 
+// ChunksPileUp reports whether schedules have to wait for the writes of chunks under a hard limit. Full misses the time between two jobs.
+func ChunksPileUp(s *Shard) bool {
+	return s.engine.options.Budget.Hard() && s.memory.recent > 2*s.memory.allowance() && !s.engine.DiskFull()
+}
+
 // overBudget reports whether messages arrive faster than jobs write them. The end of a job wakes
 // the shard. Without jobs, waiting would not help, except for the chunks that the log writes.
 func (m *memoryBalancer) overBudget() bool {

@@ -105,7 +105,7 @@ func (st *Stream) lead(entry *replica.StreamEntry) (err error) {
 	o := leader.Options{Handle: st.handle, Entry: entry, Host: st, Journal: st.journal, Output: st.out, Meter: &st.meter}
 	o.Throttled = func() bool {
 		s := st.shard
-		full := s.engine.Full() || machine.NearlyFull.Load()
+		full := s.engine.Full() || engine.ChunksPileUp(s.engine) || machine.NearlyFull.Load()
 		return full || st.handle.Republisher.Waits() || (st.grouped && engine.EntriesPileUp(s.engine, s.Now()))
 	}
 	if st.replica != nil {
