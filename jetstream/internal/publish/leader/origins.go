@@ -32,7 +32,6 @@ type origins struct {
 	retirer retirer
 
 	waiting     []*Source // for room in the stream
-	heldBytes   int       // of their messages
 	msgs, bytes uint64    // in the stream after its last change, while sources wait
 }
 
@@ -41,8 +40,6 @@ const (
 	summaryIndex = "peregrine.origins"
 	// markStep is the number of messages after which the mark moves.
 	markStep = 4096
-	// heldBytesMax bounds the messages that wait for room in one stream. Each source may hold one message beyond it.
-	heldBytesMax = 32 << 20
 )
 
 // useOrigins returns the origins of the stream. Unless always is set, a stream that copies nothing may have none.
@@ -146,11 +143,9 @@ func (src *Source) Refusal() *api.Error { return src.refusal }
 
 // Hold is called by the link.
 func (src *Source) Hold(bytes int) bool {
-	o := src.stream.origins
-	o.heldBytes += bytes
 	all := &src.stream.set.heldCopies
 	all.Add(int64(bytes))
-	return o.heldBytes <= heldBytesMax && !all.Full()
+	return !all.Full()
 }
 
 // Fire implements timers.Owner.

@@ -32,7 +32,7 @@ type Set struct {
 	postponed int         // turns since the last Deliver, see Postpones
 	fetches   fetches
 
-	heldCopies memory.Counter // sum of origins.heldBytes
+	heldCopies memory.Counter // messages of sources that wait for room in their streams
 	interest   interestCache
 	advised    advisorySubject
 }
