@@ -142,6 +142,9 @@ func (b *Budget) State() (used, limit int64) {
 	if b.pools[MemoryStreams].Enforced() {
 		least = left / 4
 	}
+	if b.Hard() {
+		left -= max(b.pools[Fixed].Used()-b.Heap()/4, 0) // the default loops and shards take less
+	}
 	return used, max(min(left/8*5, left-32<<20), least)
 }
 

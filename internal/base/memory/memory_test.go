@@ -149,3 +149,17 @@ func TestFallingLimitLeavesRoomForAnotherAccount(t *testing.T) {
 		t.Errorf("no room beside %d bytes, with a limit of %d", q.Used(), q.Limit())
 	}
 }
+
+func TestManyLoopsShrinkTheState(t *testing.T) {
+	f := func(fixed, want int64) {
+		t.Helper()
+		b := New(72*mib, true)
+		b.Pool(Fixed).Add(fixed * mib)
+		if _, limit := b.State(); limit != want*mib {
+			t.Errorf("the limit is %d, want %d MiB", limit, want)
+		}
+	}
+	f(13, 40)
+	f(28, 30)
+	f(150, 18)
+}
