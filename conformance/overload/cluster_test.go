@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -23,25 +24,26 @@ type limits struct {
 	cores          float64
 	mib            int
 	iops, diskRate int // diskRate is in bytes a second
+	loops          int // and shards
 }
 
 // cluster has three servers in control groups, and a client of n0.
 type cluster struct {
 	*harness.Cluster
-	t      *testing.T
-	limits limits
-	groups []*group
-	shrunk bool // a limit has fallen below the one under which the server accepted its state
-	nc     *nats.Conn
-	js     jetstream.JetStream
+	t        *testing.T
+	limits   limits
+	groups   []*group
+	mayPause bool // emergency pauses are only reported
+	nc       *nats.Conn
+	js       jetstream.JetStream
 }
 
 func startCluster(t *testing.T, l limits) *cluster {
 	t.Helper()
 	// The soak would need hours to fill the default list of closed connections, and would see that as growth.
 	options := harness.ClusterOptions{Size: 3, Config: "prof_port: -1\nmax_closed_clients: 500"}
+	options.Config += fmt.Sprintf("\nperegrine { loops: %d, shards: %[1]d }", l.loops)
 	c := &cluster{Cluster: harness.NewCluster(t, options), t: t, limits: l}
-	var commands [][]string
 	for i := range c.Size {
 		controllers := []string{"cpu", "memory"}
 		if l.iops > 0 {
@@ -58,13 +60,16 @@ func startCluster(t *testing.T, l limits) *cluster {
 			g.limitDisk(mountDisk(t, c.Dir(i)), l.iops, l.diskRate)
 		}
 		c.groups = append(c.groups, g)
-		commands = append(commands, append(g.enter(), harness.Binary(t, harness.Peregrine)))
 	}
-	c.Command = func(i int) []string { return commands[i] }
+	c.Command = c.command
 	c.Start(c.All()...)
 	c.AwaitHealth(c.All()...)
 	c.nc, c.js = c.connect(0)
 	return c
+}
+
+func (c *cluster) command(i int) []string {
+	return slices.Concat(c.groups[i].enter(), tracingCollections, []string{harness.Binary(c.t, harness.Peregrine)})
 }
 
 // connect returns a client that stays with server i.
@@ -185,7 +190,7 @@ func (c *cluster) requireAlive() {
 			}
 		}
 	}
-	if *inEmulator || c.shrunk {
+	if *inEmulator || c.mayPause {
 		c.t.Logf("emergency pauses: %d", pauses)
 	} else {
 		atMost(c.t, "emergency pauses", pauses, 0)

@@ -22,7 +22,7 @@ func largeMessagesInManyPlaces(t *testing.T) {
 	f := c.startFlood(load{streams: streams, publishers: streams, window: 10, size: 100_000, subjects: 1})
 	peak := c.watchPeak(10*time.Second, nil, func(int) {})
 	t.Logf("MiB at the peak: %v", peak)
-	atMost(t, "unaccounted % of the heap at its peak", 100*peak["unaccounted"]/peak["live_heap"], 25)
+	c.judgeUnaccounted(peak)
 	f.finish()
 	c.forStreams(streams, func(ctx context.Context, name string) error {
 		_, err := c.js.Publish(ctx, name+".last", make([]byte, 1_000_000))
@@ -65,4 +65,17 @@ func largeMessagesInManyPlaces(t *testing.T) {
 	})
 	c.requireAlive()
 	atLeast(t, "dead letters", letters, consumers*each)
+}
+
+// The operator has configured the loops, shards and processors of a large host.
+func floodWithTooManyLoops(t *testing.T) {
+	const streams = 64
+	t.Setenv("GOMAXPROCS", "64")
+	c := startCluster(t, limits{mib: 128, loops: 64})
+	c.mayPause = true
+	c.createStreams(streams)
+	c.infos(streams)
+	f := c.startFlood(load{streams: streams, publishers: 192, window: 20, size: 30_000, subjects: 1})
+	t.Logf("MiB at the peak: %v", c.watchPeak(10*time.Second, nil, func(int) {}))
+	f.finish()
 }

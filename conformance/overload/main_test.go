@@ -31,6 +31,8 @@ var rows = []row{
 	{"bucket", bucketOfAMillionKeys},
 	{"consumer", consumerBesideAFlood},
 	{"large", largeMessagesInManyPlaces},
+	{"loops", floodWithTooManyLoops},
+	{"idle", idleReplicatedStreams},
 	{"unread", subscribersThatDoNotRead},
 	{"batch", largeBatchForASteadyReader},
 	{"restores", parallelRestores},

@@ -24,7 +24,8 @@ func (s *site) jetStream() jetstream.JetStream {
 	return js
 }
 
-// Ten clients ask for all subjects at once. They repeat a rejected request.
+// Ten clients ask for all subjects at once, and repeat a rejected request. Before them, a client that does not read asks for subjects
+// whose JSON takes 54 MB.
 func pagesOfManySubjects(t *testing.T) {
 	for _, servers := range []int{1, 3} {
 		t.Run(fmt.Sprint(servers), func(t *testing.T) {
@@ -38,6 +39,14 @@ func pagesOfManySubjects(t *testing.T) {
 			}
 			_, err = js.Publish(t.Context(), "S.last", nil)
 			must(t, err)
+			a := &actor{site: s, ctx: t.Context(), name: "escaped", user: "a"}
+			a.stream(`"storage":"file"`)
+			for i := range 3000 {
+				must(t, s.admins[a.user].Publish(fmt.Sprintf("escaped.%s.%d", bytes.Repeat([]byte("<"), 3000), i), nil))
+			}
+			a.request("escaped.last", "")
+			request := a.appendPublish(nil, "$JS.API.STREAM.INFO.escaped", "", []byte(`{"subjects_filter":">"}`))
+			a.nats(idle, "SUB r.escaped 1\r\n%s", bytes.Repeat(request, 3))
 			var complete atomic.Int64
 			s.forStreams(clients, func(ctx context.Context, _ string) error {
 				stream, err := js.Stream(ctx, "S")
@@ -107,8 +116,14 @@ func startsWithMuchToRead(t *testing.T) {
 		_, err := js.Publish(t.Context(), "S", filler[:900_000])
 		must(t, err)
 		for i := range 200 {
-			_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: streamName(i), Mirror: &jetstream.StreamSource{Name: "S"}})
+			mirror, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: streamName(i), Mirror: &jetstream.StreamSource{Name: "S"}})
 			must(t, err)
+			if !within(harness.Patience, func() bool {
+				info, err := mirror.Info(t.Context())
+				return err == nil && info.State.Msgs == 1
+			}) {
+				t.Fatalf("mirror %d stays empty", i)
+			}
 		}
 	})
 	restart("schedules", func(t *testing.T, js jetstream.JetStream, _ jetstream.StreamConfig) {

@@ -89,7 +89,7 @@ func startSite(t *testing.T, l layout) *site {
 		own, _, _ := strings.Cut(s.clients[i], ":")
 		s.profilers = append(s.profilers, harness.FreeAddress(t, own))
 	}
-	c.Command = func(i int) []string { return append(c.groups[i].enter(), harness.Binary(t, harness.Peregrine)) }
+	c.Command = c.command
 	cert, key := harness.Certificate(t)
 	c.Edit = func(i int, config string) string {
 		if l.gateway {
@@ -181,6 +181,7 @@ func runSeed(t *testing.T, seed uint64) {
 	}
 	t.Logf("%+v, event: %s, %s", l, event, strings.Join(names, ","))
 	s := startSite(t, l)
+	s.mayPause = true
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var workers sync.WaitGroup
@@ -219,6 +220,7 @@ func runSeed(t *testing.T, seed uint64) {
 	stop()
 	workers.Wait()
 	t.Logf("MiB at the peak: %v", peak)
+	ended := time.Now()
 	if !within(harness.Patience, func() bool { return s.dead() > 0 || s.healthy() }) {
 		t.Error("the servers do not become healthy")
 		for i, server := range s.Servers {
@@ -227,8 +229,9 @@ func runSeed(t *testing.T, seed uint64) {
 	}
 	s.requireAlive()
 	atMost(t, "lost acknowledged messages", lost(), 0)
-	if live := peak["live_heap"]; live >= float64(mib)/4 && !*inEmulator {
-		atMost(t, "unaccounted % of the heap at its peak", 100*peak["unaccounted"]/live, 25)
+	t.Logf("recovery and the check took %.0f s", time.Since(ended).Seconds())
+	if peak["live_heap"] >= float64(mib)/4 && !*inEmulator {
+		s.judgeUnaccounted(peak)
 	}
 }
 
@@ -238,7 +241,6 @@ func (s *site) shrink(target, server int) {
 	for next := limit - target/8; next >= target && s.groups[server].usedMiB() < next/4*3; next -= target / 8 {
 		s.resize(next, server)
 		limit = next
-		s.shrunk = true
 	}
 	s.t.Logf("the limit has fallen to %d MiB", limit)
 }
@@ -251,20 +253,6 @@ func (s *site) resize(mib int, servers ...int) {
 	for _, i := range servers {
 		s.Servers[i].Await(fmt.Sprintf("of the container's %d MiB", mib))
 	}
-}
-
-// watchPeak waits, and returns the figures with the largest live heap, including an earlier peak. It calls risen for each new one.
-func (c *cluster) watchPeak(d time.Duration, peak map[string]float64, risen func(server int)) map[string]float64 {
-	within(d, func() bool {
-		for i, server := range c.Servers {
-			if now := memoryOf(server); now["live_heap"] > peak["live_heap"] {
-				peak = now
-				risen(i)
-			}
-		}
-		return c.dead() > 0
-	})
-	return peak
 }
 
 func (s *site) saveProfile(seed uint64, server int) {

@@ -63,6 +63,28 @@ func soak(t *testing.T) {
 	atMost(t, "growth of idle CPU in the second half, % of a core", increase(cpu[soakRounds/2-1:]), 0.2)
 }
 
+// Idle replicated streams must keep nothing of what their heartbeats allocate.
+func idleReplicatedStreams(t *testing.T) {
+	const streams = 1000
+	c := startCluster(t, limits{mib: 256})
+	c.createStreams(streams)
+	c.forStreams(streams, func(ctx context.Context, name string) error {
+		_, err := c.js.Publish(ctx, name+".x", make([]byte, 128))
+		return err
+	})
+	var heap, resident []float64
+	for _, s := range c.Servers {
+		heap = append(heap, liveHeap(t, s))
+		resident = append(resident, float64(s.RSS()>>20))
+	}
+	within(time.Minute, func() bool { return c.dead() > 0 })
+	c.requireAlive()
+	for i, s := range c.Servers {
+		atMost(t, fmt.Sprintf("growth of the resident memory of n%d, MiB", i), float64(s.RSS()>>20)-resident[i], 20)
+		atMost(t, fmt.Sprintf("growth of the heap of n%d, MiB", i), liveHeap(t, s)-heap[i], 1)
+	}
+}
+
 // increase returns the rise of the least-squares line from the first sample to the last.
 func increase(samples []float64) float64 {
 	var products, squares float64
