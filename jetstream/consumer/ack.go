@@ -352,7 +352,7 @@ func (c *Consumer) rebuildDue() {
 	}
 	c.state.Each(func(p store.PendingMessage) bool {
 		if _, queued := c.queued[p.Stream]; !queued && p.Time != spentTime {
-			c.due.push(due{c.deadline(&p), p.Stream})
+			c.due.push(due{max(c.deadline(&p), c.postponed), p.Stream})
 		}
 		return true
 	})
@@ -376,7 +376,8 @@ func (c *Consumer) expire(now int64) {
 		case at > now:
 			c.due.push(due{at, d.seq})
 		case c.transit.mayCarry(&p): // nobody could have answered
-			c.due.push(due{now + transitPause, d.seq})
+			c.postponed = now + transitPause
+			c.due.push(due{c.postponed, d.seq})
 		case c.exhausted(p, now):
 		default:
 			over = append(over, d.seq)

@@ -84,6 +84,8 @@ type pendingIndex struct {
 	copied   map[store.Seq]bool    // the newest delivery had several receivers, see undelivered
 	// skippedAck is the highest cumulative acknowledgement that has left an earlier message pending.
 	skippedAck store.Seq
+	// postponed is the time to which expire has last moved the deadline of a delivery in transit.
+	postponed int64
 }
 
 // modeState is the state that only some kinds of consumers have: those that push, that pin

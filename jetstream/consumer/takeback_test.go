@@ -145,6 +145,13 @@ func TestReadersThatLeaveMissNothing(t *testing.T) {
 	seeds.Each(t, seeds.Count[uint64](200, 5000), func(t *testing.T, seed uint64) { leaveAtRandom(t, rand.New(rand.NewPCG(seed, 0))) })
 }
 
+// With these seeds, the consumer rebuilds its deadlines just after a late delivery has arrived.
+func TestRebuiltDeadlinesStayPostponed(t *testing.T) {
+	for _, seed := range []uint64{2413, 4554} {
+		leaveAtRandom(t, rand.New(rand.NewPCG(seed, 0)))
+	}
+}
+
 func leaveAtRandom(t *testing.T, random *rand.Rand) {
 	cfg := Config{Ack: []AckPolicy{AckNone, AckAll, AckExplicit, AckFlow}[random.IntN(4)], MaxDeliver: 1, MaxAckPending: 5 + random.IntN(100)}
 	workers := make([]string, 1)
