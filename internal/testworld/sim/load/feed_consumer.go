@@ -14,10 +14,11 @@ import (
 // consumer is a durable consumer of a feed, with what its clients have acknowledged.
 type consumer struct {
 	*feed
-	config  api.ConsumerConfig
-	asset   asset
-	filter  []int // subjects; nil: all
-	workers int
+	config   api.ConsumerConfig
+	asset    asset
+	filter   []int // subjects; nil: all
+	workers  int
+	orphaned bool // a session in a cluster has ended with an open pull request
 
 	settled   map[*message]bool  // a client has sent an acknowledgement
 	confirmed map[*message]int64 // time of the server's confirmation
@@ -125,11 +126,16 @@ func (w *worker) session() error {
 			err = w.handle(m)
 		}
 		if err != nil {
+			w.orphaned = w.orphaned || (w.wanted > 0 && w.clustered())
 			return err
 		}
 	}
 	return nil
 }
+
+// concurrent reports whether two pull requests may have been open at once. The leader serves the request of an ended session
+// until it hears that the subscriber has gone.
+func (k *consumer) concurrent() bool { return k.workers > 1 || k.orphaned }
 
 func (w *worker) handle(m node.Message) error {
 	c := w.c
@@ -195,7 +201,7 @@ func (w *worker) delivered(m node.Message) delivery {
 		w.lastFrom = m.From
 		w.lastAt = m.Sent
 		w.lastNumber = ack.ConsumerSeq
-	case w.workers > 1 && d.seq < w.lastNew && ack.ConsumerSeq < w.lastNumber && !w.seen[d]:
+	case w.concurrent() && d.seq < w.lastNew && ack.ConsumerSeq < w.lastNumber && !w.seen[d]:
 		w.s.Count("delivery taken back from another worker") // it keeps its consumer sequence
 	case d.seq <= w.lastNew:
 		c.fail(virtual.Disorder, "%v is first delivered after sequence %d", d.message, w.lastNew)
@@ -223,7 +229,7 @@ func (k *consumer) confirmation(d delivery) int64 {
 		return at
 	}
 	for _, f := range k.floors {
-		unsent := k.workers > 1 && k.firstSent[d.message] > f.ackedAt
+		unsent := k.concurrent() && k.firstSent[d.message] > f.ackedAt
 		if f.seq >= d.seq && !unsent && k.servers.Kept(f.at, k.storage) {
 			return f.at
 		}
