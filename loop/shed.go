@@ -52,8 +52,19 @@ func (g *Group) decide(all *queues) {
 	} else if senders := all.senders(g.memory.budget); len(senders) > 0 && held >= limit {
 		g.closeAll(senders, ErrNoMemory)
 	} else {
-		time.AfterFunc(all.rest(time.Since(all.begun)), func() { g.memory.shedding.Store(false) })
+		g.restFromShedding(all.rest(time.Since(all.begun)), held+limit/8)
 	}
+}
+
+// restFromShedding allows the next round after a time, or earlier if the queues grow beyond most bytes.
+func (g *Group) restFromShedding(d time.Duration, most int64) {
+	time.AfterFunc(min(d, stallSoftMax), func() {
+		if d > stallSoftMax && OutboundBytes() <= most {
+			g.restFromShedding(d-stallSoftMax, most)
+		} else {
+			g.memory.shedding.Store(false)
+		}
+	})
 }
 
 // rest returns the pause after a round that has closed nothing. A round visits all connections. If only their kept input fills the

@@ -3,6 +3,7 @@
 package overload
 
 import (
+	"fmt"
 	"io"
 	"testing"
 	"time"
@@ -44,6 +45,39 @@ func subscribersThatDoNotRead(t *testing.T) {
 	}
 	s.requireAlive()
 	atLeast(t, "messages of the healthy subscriber", received, rounds*each)
+}
+
+// The server has read all requests before their responses fill its memory. Idle connections make the search for slow readers expensive.
+// In a cluster, the responses arrive over a route.
+func getsThatNobodyReads(t *testing.T) {
+	t.Run("1", func(t *testing.T) { getWithoutReading(t, 1) })
+	t.Run("3", func(t *testing.T) { getWithoutReading(t, 3) })
+}
+
+func getWithoutReading(t *testing.T, servers int) {
+	const get = "$JS.API.DIRECT.GET.S"
+	s := startSite(t, layout{servers: servers, mib: 128})
+	send := func(a *actor, server int, commands string) {
+		harness.NewPeer(t, a.dial(s.clients[server:][:1], idle, []byte(a.login()+commands+"PING\r\n"))).Await("PONG")
+	}
+	a := &actor{site: s, ctx: t.Context(), name: "S", user: "a"}
+	a.stream(`"allow_direct":true,"storage":"memory"`)
+	a.request("S.x", "%s", filler[:900_000])
+	var requests []byte
+	a.times(2000, func(i int) {
+		send(a, servers-1, fmt.Sprintf("SUB in.%d 1\r\n", i))
+		if i < 600 {
+			requests = fmt.Appendf(requests, "PUB %s in.%d 19\r\n{\"seq\":1,\"batch\":1}\r\n", get, i)
+		}
+	})
+	send(a, 0, string(requests))
+	served := within(harness.Patience, func() bool {
+		_, err := s.admins[a.user].Request(get, []byte(`{"seq":2,"batch":1}`), 5*time.Second)
+		return err == nil || s.dead() > 0
+	})
+	within(3*time.Second, func() bool { return s.dead() > 0 })
+	s.requireAlive()
+	judge(t, "a later get has a response", fmt.Sprint(served), "true", served)
 }
 
 // A reader that is slower than the disk pulls more than fits into memory.

@@ -20,8 +20,9 @@ type Budget struct {
 	tree   *memory.Budget
 	detach func()
 
-	refused atomic.Uint32 // Status.Refused
-	readers atomic.Int64  // number of store.Readers that consumers have
+	refused      atomic.Uint32 // Status.Refused
+	outboundFull atomic.Bool   // see OutboundFull
+	readers      atomic.Int64  // number of store.Readers that consumers have
 
 	mu      sync.Mutex // guards status and changed, and changes of share and refused
 	status  Status
@@ -102,7 +103,15 @@ func (b *Budget) review() {
 	if old := b.share.Swap(share); old != 0 && old != share {
 		b.wake() // a shard may wait because of the old limit
 	}
+	full := b.Pool(memory.Streams).Enforced() && b.Free() == 0 && b.Pool(memory.Outbound).Used() > b.tree.Heap()/4
+	if was := b.outboundFull.Swap(full); was && !full {
+		b.wake()
+	}
 }
+
+// OutboundFull reports whether the queues of connections have taken all free memory of a container. Consumers and gets then wait
+// until the loops have written the queues or closed their readers. Pausing clients does not stop the requests that were already read.
+func (b *Budget) OutboundFull() bool { return b.outboundFull.Load() }
 
 // Free returns the memory that nobody uses at present.
 func (b *Budget) Free() int64 { return b.tree.Free() }

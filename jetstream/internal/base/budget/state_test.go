@@ -54,3 +54,18 @@ func TestExplicitMemoryStoreEndsWithTheHeap(t *testing.T) {
 		t.Errorf("status %+v", s)
 	}
 }
+
+func TestShardsWakeWhenOutboundQueuesShrink(t *testing.T) {
+	wakes := 0
+	b := Within(memory.New(72<<20, true), 2, func() { wakes++ })
+	b.Pool(memory.Connections).Add(40 << 20)
+	b.Pool(memory.Outbound).Set(30 << 20)
+	if !b.OutboundFull() {
+		t.Error("consumers and gets do not wait")
+	}
+	wakes = 0
+	b.Pool(memory.Outbound).Set(10 << 20)
+	if b.OutboundFull() || wakes == 0 {
+		t.Errorf("full: %v, after %d wake-ups", b.OutboundFull(), wakes)
+	}
+}

@@ -78,7 +78,12 @@ func (s *Set) TurnBytes() int64 { return s.turnBytes }
 // The result is negative if consumers and gets have to wait; the shard is woken when that ends.
 // Other barriers than Local do not count, because one stalled log must not stop the whole shard. The
 // owner of such a barrier bounds it, see Barrier.Held.
-func (s *Set) Room() int64 { return s.budget.Output() - s.inFlight.Load() - s.local.bytes }
+func (s *Set) Room() int64 {
+	if s.budget.OutboundFull() {
+		return -1
+	}
+	return s.budget.Output() - s.inFlight.Load() - s.local.bytes
+}
 
 // Congested reports whether the messages in flight alone exceed the limit.
 func (s *Set) Congested() bool { return s.inFlight.Load() > s.budget.Output() }
