@@ -113,7 +113,7 @@ func (c *cluster) flood(r virtual.Random) (b backlog) {
 		}
 	}
 	c.floodFor(100 - percent)
-	stored := c.unrefused()
+	stored := c.acknowledged() // a server also counts the messages that still wait for its disk
 	for _, n := range c.nodes {
 		if n.Unwell() {
 			stored = 0
@@ -143,6 +143,13 @@ func (c *cluster) floodFor(percent int) {
 func (c *cluster) unrefused() (n int) {
 	for _, p := range c.publishers {
 		n += len(p.records) - p.refused
+	}
+	return n
+}
+
+func (c *cluster) acknowledged() (n int) {
+	for _, p := range c.publishers {
+		n += p.answered - p.refused
 	}
 	return n
 }
