@@ -3,10 +3,13 @@ package link
 import (
 	"bytes"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"time"
 
 	"peregrine/delivery"
+	"peregrine/internal/base/memory"
+	"peregrine/loop"
 	"peregrine/sublist"
 )
 
@@ -18,7 +21,7 @@ import (
 
 const (
 	pullStatus = "NATS/1.0 409 Leadership Change\r\n\r\n"
-	// A loop remembers at least pullersMax pairs of a connection and a consumer, and at most twice as many. Each has its last
+	// A loop remembers at least pullersWithin pairs of a connection and a consumer, and at most twice as many. Each has its last
 	// pullReplies reply subjects, unless they exceed pullReplyBytes. The clients of other requests wait for their own timeouts.
 	pullersMax, pullReplies, pullReplyBytes = 4096, 4, 128
 	// pullMemory is the age from which a request gets no status.
@@ -30,7 +33,10 @@ const (
 var pullSeed = maphash.MakeSeed()
 
 // forwardedPulls has the requests of one loop, which owns it.
-type forwardedPulls struct{ recent, older map[pullKey]*puller }
+type forwardedPulls struct {
+	recent, older map[pullKey]*puller
+	expiry        loop.Timer // armed while there are requests
+}
 
 type pullKey struct {
 	way           way
@@ -100,7 +106,10 @@ func (s *Registry) notePull(d *delivery.Dispatcher, w way, acc *delivery.Account
 		!bytes.HasPrefix(m.Subject, []byte("$JS.")) || !bytes.Contains(m.Subject, []byte(".API.CONSUMER.MSG.NEXT.")) {
 		return nil
 	}
-	from := s.pulls()[d.Index].find(pullKey{w, acc, m.From.Conn.ID(), maphash.Bytes(pullSeed, m.Subject)})
+	all := s.pulls()
+	key := pullKey{w, acc, m.From.Conn.ID(), maphash.Bytes(pullSeed, m.Subject)}
+	from := all[d.Index].find(key, pullersWithin(s.Config.Hub.Memory(), len(all)))
+	all[d.Index].scheduleExpiry(d.Loop)
 	if rest, local := bytes.CutPrefix(m.Subject, []byte("$JS.API.CONSUMER.MSG.NEXT.")); local && from.acks == "" {
 		stream, _, _ := bytes.Cut(rest, []byte("."))
 		from.acks = "$JS.ACK." + string(stream) + ".*.*.*.*.*.*"
@@ -118,7 +127,34 @@ func (s *Registry) notePull(d *delivery.Dispatcher, w way, acc *delivery.Account
 	return p
 }
 
-func (f *forwardedPulls) find(key pullKey) *puller {
+// pullersWithin lowers pullersMax under a hard limit, so that all loops together keep about a sixteenth of the heap.
+func pullersWithin(b *memory.Budget, loops int) int {
+	const pullerBytes = 512
+	if !b.Hard() {
+		return pullersMax
+	}
+	return int(min(b.Heap()/16/int64(2*pullerBytes*loops), pullersMax))
+}
+
+func (f *forwardedPulls) scheduleExpiry(l *loop.Loop) {
+	if f.expiry.Armed() || len(f.recent)+len(f.older) == 0 {
+		return
+	}
+	l.AfterFunc(&f.expiry, time.Minute, func() {
+		f.expire(l.Now())
+		f.scheduleExpiry(l)
+	})
+}
+
+// expire removes the pullers whose requests are all too old for a status.
+func (f *forwardedPulls) expire(now int64) {
+	current := func(p pull) bool { return len(p.reply) > 0 && now-p.at < int64(pullMemory) }
+	expired := func(_ pullKey, from *puller) bool { return !slices.ContainsFunc(from.pulls[:], current) }
+	maps.DeleteFunc(f.recent, expired)
+	maps.DeleteFunc(f.older, expired)
+}
+
+func (f *forwardedPulls) find(key pullKey, most int) *puller {
 	if p := f.recent[key]; p != nil {
 		return p
 	}
@@ -127,7 +163,7 @@ func (f *forwardedPulls) find(key pullKey) *puller {
 		p = new(puller)
 	}
 	delete(f.older, key)
-	if f.recent == nil || len(f.recent) >= pullersMax {
+	if f.recent == nil || len(f.recent) >= most {
 		f.older, f.recent = f.recent, map[pullKey]*puller{}
 	}
 	f.recent[key] = p
