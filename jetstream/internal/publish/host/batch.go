@@ -12,6 +12,7 @@ import (
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/publish/leader"
+	"peregrine/jetstream/internal/publish/numbered/wire"
 	"peregrine/jetstream/internal/request/call"
 	"peregrine/jetstream/stream"
 )
@@ -22,7 +23,7 @@ type Batch struct {
 	shard  *Shard
 	items  []Item
 	buf    []byte
-	filled []*buffer // hold the data of earlier items
+	pooled []wire.Buffer // the memory of buf and of earlier items
 	bytes  int
 	others int      // number of items that are not publishes, see overtake.go
 	after  []func() // run when the shard has handled the items
@@ -84,15 +85,10 @@ const (
 	ItemBytes = 128       // size of an item without its data, for limits
 	bufLeast  = 1 << 10   // first size of the memory for data; each loop may have a batch for each shard
 	bufBytes  = 64 << 10  // size up to which that memory grows for small messages
-	bufMax    = 256 << 10 // size of the memory that a released batch keeps
+	bufMax    = 256 << 10 // size above which that memory is not pooled
 )
 
-type buffer = [bufBytes]byte
-
-var (
-	batches = sync.Pool{New: func() any { return new(Batch) }}
-	buffers = sync.Pool{New: func() any { return new(buffer) }}
-)
+var batches = sync.Pool{New: func() any { return new(Batch) }}
 
 // NewBatch returns an empty batch for the shard. Any goroutine may call it.
 func (s *Shard) NewBatch() *Batch {
@@ -218,14 +214,14 @@ func (b *Batch) addAs(kind ItemKind, st *Stream, subject []byte, in *port.Incomi
 
 // replaceBuffer gives the batch new memory for data. Earlier items keep theirs.
 func (b *Batch) replaceBuffer(size int) {
-	if cap(b.buf) == bufBytes {
-		b.filled = append(b.filled, (*buffer)(b.buf[:bufBytes]))
-	}
-	if size == bufBytes {
-		b.buf = buffers.Get().(*buffer)[:0]
-	} else {
+	if size > bufMax {
 		b.buf = make([]byte, 0, size)
+		return
 	}
+	var buffer wire.Buffer
+	buffer.Grow(size)
+	b.pooled = append(b.pooled, buffer)
+	b.buf = buffer.Bytes
 }
 
 // onlyForLog reports whether all items are messages for unreplicated file-backed streams.
@@ -248,17 +244,16 @@ func (b *Batch) hasOnlyGets() bool {
 	return len(b.items) > 0
 }
 
-// release frees the batch's memory for reuse.
+// release frees the batch's memory for reuse. The batch keeps no buffer, because limits would not count it behind a small message.
 func (b *Batch) release() {
 	if b.kept {
 		return
 	}
 	clear(b.items)
-	for _, filled := range b.filled {
-		buffers.Put(filled)
+	for i := range b.pooled {
+		b.pooled[i].Free()
 	}
-	clear(b.filled)
-	b.filled = b.filled[:0]
+	b.pooled = b.pooled[:0]
 	b.forFollower = false
 	b.notBefore = 0
 	b.others = 0
@@ -266,10 +261,7 @@ func (b *Batch) release() {
 	b.shard = nil
 	b.items = b.items[:0]
 	b.bytes = 0
-	b.buf = b.buf[:0]
-	if cap(b.buf) > bufMax {
-		b.buf = nil
-	}
+	b.buf = nil
 	batches.Put(b)
 }
 
