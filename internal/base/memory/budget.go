@@ -26,7 +26,6 @@ type Budget struct {
 	used    atomic.Int64 // of all pools but those of the class Kernel
 	outside atomic.Int64
 	live    atomic.Int64
-	peak    atomic.Int64 // of counted, since the last call of Observe
 	pools   [useCount]Pool
 
 	mu       sync.Mutex // guards watchers, and changes of free
@@ -105,7 +104,6 @@ func (b *Budget) Watch(changed func()) (stop func()) {
 func (b *Budget) add(bytes int64) {
 	now := b.used.Add(bytes)
 	if step := b.step.Load(); now>>step != (now-bytes)>>step {
-		b.peak.Store(max(b.peak.Load(), b.counted()))
 		b.changed()
 	}
 }
@@ -161,12 +159,23 @@ func (b *Budget) RuntimeLimit() int64 { return max(b.Heap()-b.outside.Load(), b.
 // collection are still live, mostly in a sync.Pool; the rest is unaccounted. Only the owner of the process calls Observe.
 func (b *Budget) Observe(live int64) {
 	b.live.Store(live)
-	counted := b.counted()
-	surplus := max(live-counted, 0)
-	returned := min(max(b.peak.Load()-counted, 0), surplus)
+	surplus := max(live-b.counted(), 0)
+	returned := min(b.takeReturned(), surplus)
 	b.pools[Returned].Set(returned)
 	b.pools[Unaccounted].Set(surplus - returned)
-	b.peak.Store(counted)
+}
+
+// takeReturned returns the bytes by which the pools of the heap are below their peaks since the last call. Each pool counts alone,
+// because a growing queue does not reuse the buffers of another kind.
+func (b *Budget) takeReturned() (bytes int64) {
+	for u := range useCount {
+		if class := uses[u].class; class == Kernel || class == Unknown || u == Returned || u == Credit {
+			continue
+		}
+		used := b.pools[u].Used()
+		bytes += max(b.pools[u].peak.Swap(used)-used, 0)
+	}
+	return bytes
 }
 
 // ObserveSockets takes the kernel's count of all socket buffers. The minimal buffers need no reservation, because most are empty.

@@ -110,6 +110,17 @@ func TestReturnedBuffersAreUnaccountedAfterTwoCollections(t *testing.T) {
 	}
 }
 
+func TestReturnedBuffersCountWhileAnotherQueueGrows(t *testing.T) {
+	b := New(100*mib, true)
+	b.Pool(Publishes).Add(20 * mib)
+	b.Pool(Publishes).Add(-20 * mib)
+	b.Pool(Outbound).Add(30 * mib)
+	b.Observe(55 * mib)
+	if got := [2]int64{b.Pool(Returned).Used(), b.Pool(Unaccounted).Used()}; got != [2]int64{20 * mib, 5 * mib} {
+		t.Errorf("returned and unaccounted: %v", got)
+	}
+}
+
 func TestResponsesCountWithTheirEscapes(t *testing.T) {
 	type page struct{ Subjects map[string][]string }
 	for text, fits := range map[string]bool{"x": true, "<": false} {

@@ -11,8 +11,9 @@ type Pool struct {
 	use    Use
 	used   atomic.Int64
 	most   atomic.Int64 // see Cap
+	peak   atomic.Int64 // of used since Budget.Observe; concurrent changes can leave it too low
 	exempt atomic.Bool
-	_      [28]byte
+	_      [20]byte
 }
 
 // Exempt sets whether a limit that the operator has chosen replaces that of the budget, for a pool of the class State.
@@ -84,6 +85,9 @@ func (p *Pool) Set(bytes int64) {
 }
 
 func (p *Pool) passOn(bytes int64) {
+	if used := p.used.Load(); used > p.peak.Load() {
+		p.peak.Store(used)
+	}
 	if uses[p.use].class != Kernel {
 		p.budget.add(bytes)
 	}
