@@ -202,7 +202,7 @@ func (m *member) drain(patience time.Duration, stopping bool) {
 // raftOptions returns the sizes of each shard. The windows and the unapplied entries may each take a sixteenth of the heap. They do not
 // follow the free memory, because a shorter window would cause snapshots under load. A driver may shrink them.
 func (js *JetStream) raftOptions() raft.Options {
-	share := max(js.budget.Tree().Heap()/16/int64(js.options.Shards), 1<<20)
+	share := max(js.budget.Tree().Heap()/16/int64(js.options.Shards), js.budget.ShardFloor(1<<20))
 	o := raft.Options{WindowBytes: int(min(share, 32<<20)), ShardBytes: int(min(share, 64<<20)), First: assignment.MetaGroup}
 	if d, ok := js.run.(driven); ok {
 		if adjuster, ok := d.Driver.(interface{ AdjustRaft(*raft.Options) }); ok {

@@ -45,7 +45,8 @@ type chunkStore struct {
 	live int64 // taken minus returned since the last publish
 	held int64 // their bytes, and those of lists of segments
 
-	stripe uint8 // of outbound
+	stripe     uint8 // of outbound
+	spareShift uint8 // Group.bufferShift
 
 	agedAt int64 // loop time of the last call of age
 }
@@ -100,7 +101,7 @@ func (s *chunkStore) put(c *chunk) {
 	}
 	scribble(c.buf)
 	c.buf = c.buf[:0]
-	if l := s.free[c.class]; len(l) < chunkSpare && len(l)*cap(c.buf) < chunkSpareBytes {
+	if l := s.free[c.class]; len(l) < chunkSpare && len(l)*cap(c.buf) < chunkSpareBytes>>s.spareShift {
 		s.free[c.class] = append(l, c)
 		return
 	}

@@ -88,6 +88,7 @@ type Group struct {
 
 	inbound inbound
 
+	bufferShift uint8     // see bufferShiftWithin
 	readBuffers sync.Pool // of *Shared
 	spareSegs   int       // see spareSegsWithin
 	keepMin     int       // least number of unwritten bytes for which a queue keeps a read buffer, so that few bytes cannot pin much memory
@@ -103,7 +104,18 @@ func (g *Group) newReadBuffer() *Shared {
 	return newShared(&g.readBuffers, g.readBufferLen(), g.readBufferLen())
 }
 
-func (g *Group) readBufferLen() int { return g.partialMax + bulkReadSize }
+func (g *Group) readBufferLen() int { return g.partialMax + bulkReadSize>>g.bufferShift }
+
+// bufferShiftWithin returns how often loops halve their buffers, so that all of them fit into an eighth of a hard limit.
+// The default number of loops always fits.
+func bufferShiftWithin(b *memory.Budget, loops int) uint8 {
+	const shiftMax = 3 // leaves room for a whole TLS record
+	var shift uint8
+	for b.Hard() && shift < shiftMax && int64(loops)*(bulkReadSize+chunkSpareBytes)>>shift > b.Heap()/8 {
+		shift++
+	}
+	return shift
+}
 
 // NewGroup starts the loops. They run until Stop.
 func NewGroup(cfg Config) (*Group, error) {
@@ -124,8 +136,9 @@ func NewGroup(cfg Config) (*Group, error) {
 	g.memory.nearlyFull = &machine.NearlyFull
 	g.memory.budget = cfg.Memory
 	g.spareSegs = spareSegsWithin(cfg.Memory, cfg.Loops)
+	g.bufferShift = bufferShiftWithin(cfg.Memory, cfg.Loops)
 	g.sockets = sockets.NewSet(cfg.Memory)
-	cfg.Memory.Pool(memory.Fixed).Add(int64(cfg.Loops) * int64(g.readBufferLen()+chunkSpareBytes))
+	cfg.Memory.Pool(memory.Fixed).Add(int64(cfg.Loops) * int64(g.readBufferLen()+chunkSpareBytes>>g.bufferShift))
 	g.noPolling, g.spread, g.wakeGroup = cfg.NoPolling, spreadFrom(g.clients), wakeGroup
 	polling := cfg.Loops
 	if len(cfg.PinCPUs) > 0 {
@@ -142,6 +155,7 @@ func NewGroup(cfg Config) (*Group, error) {
 			l.cpu = cfg.PinLinks[i-g.clients]
 		}
 		l.chunks.stripe = uint8(i)
+		l.chunks.spareShift = g.bufferShift
 		e, err := cfg.NewEngine()
 		if err != nil {
 			for _, o := range g.loops {

@@ -33,6 +33,7 @@ func (c *Conn) readSize() int {
 	if c.stall.limited {
 		size = stallReadSize
 	}
+	size >>= c.loop.group.bufferShift
 	if c.loop.group.inbound.readsLittle(c) || c.braked() {
 		return min(size>>c.costly, max(c.fillNeed-c.filled, readSizeMin))
 	}

@@ -73,3 +73,15 @@ func TestSendersAreClosedOnlyForMuchKeptInput(t *testing.T) {
 		}
 	}
 }
+
+func TestSearchesForSlowReadersAreRareWhileInputFillsTheMemory(t *testing.T) {
+	const took = 50 * time.Millisecond
+	q := queues{inputs: make([]queueSize, 4000), inputBytes: 32 << 20}
+	if rest := q.rest(took); rest < 4*took {
+		t.Errorf("the loops have only %v for the input after a search of %v", rest, took)
+	}
+	q.otherBytes = q.inputBytes
+	if rest := q.rest(took); rest > stallSoftMax {
+		t.Errorf("slow readers keep their memory for %v", rest)
+	}
+}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"peregrine/internal/base/memory"
 )
 
 // sim runs a group of loops on the goroutine of the test: a fake engine hands
@@ -119,9 +121,20 @@ func simRun(t *testing.T, n int, seed uint64, preempt int, body func(s *sim)) {
 		for _, e := range s.engines {
 			<-e.ready
 		}
+		if preempt > 0 && seed%7 < 2 {
+			s.shrinkBuffers()
+		}
 		t.Cleanup(s.shutdown)
 		body(s)
 	})
+}
+
+// shrinkBuffers gives the loops the buffers that very many loops get in a small container.
+func (s *sim) shrinkBuffers() {
+	s.g.bufferShift = bufferShiftWithin(memory.New(72<<20, true), 1000)
+	for _, l := range s.g.loops {
+		l.rbuf = s.g.newReadBuffer()
+	}
 }
 
 func (s *sim) newEngine() (Engine, error) {

@@ -31,7 +31,7 @@ type tlsScratch struct {
 func (l *Loop) plain() []byte {
 	t := &l.tls
 	if t.plain == nil {
-		t.plain = make([]byte, l.group.partialMax+plainSize)
+		t.plain = make([]byte, l.group.partialMax+plainSize>>l.group.bufferShift)
 		t.gather = make([]byte, 0, recordMax)
 	}
 	if turn := l.turns.Load(); t.turn != turn {

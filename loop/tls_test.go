@@ -110,8 +110,11 @@ func TestTLSByteByByte(t *testing.T) {
 func TestTLSFrameSizes(t *testing.T) {
 	for _, n := range []int{0, 100, fillMin - 100, fillMin, recordMax, 100_000, readBufferSize, fillStep + 1, 3 << 20} {
 		for _, flags := range []byte{0, flagLend, flagRefer} {
-			for _, step := range []int{wide, 5000} {
+			for i, step := range []int{wide, wide, 5000} {
 				simTLS(t, 2, func(s *sim) {
+					if i == 0 {
+						s.shrinkBuffers()
+					}
 					o, client := testServer()
 					p, a, b := s.adopt(0, nil), s.adopt(0, nil), s.adopt(1, nil)
 					for _, k := range []*simSock{p, a, b} {

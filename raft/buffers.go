@@ -72,11 +72,16 @@ func (s *bufferPool) age() {
 	s.used = false
 }
 
-// DropLargeFrames frees the unused buffers that large entries have left, one for each peer and lane.
+// DropLargeFrames frees the unused buffers that large entries have left, one for each peer and lane. It also limits the spare
+// memory of entries to the size of the window.
 func DropLargeFrames(s *Shard) {
+	for s.buffers.bytes > s.options.WindowBytes {
+		s.buffers.remove(0)
+	}
+	large := min(s.options.WindowBytes/2, 512<<10)
 	for _, p := range s.peers {
 		for lane, frame := range p.frames {
-			if len(frame) == 0 && cap(frame) > 512<<10 {
+			if len(frame) == 0 && cap(frame) > large {
 				p.frames[lane] = nil
 			}
 		}

@@ -67,11 +67,11 @@ func largeMessagesInManyPlaces(t *testing.T) {
 	atLeast(t, "dead letters", letters, consumers*each)
 }
 
-// The operator has configured four times the loops, shards and processors that the container gets by default.
+// The operator has configured 16 times the loops, shards and processors that the container gets by default.
 func floodWithTooManyLoops(t *testing.T) {
 	const streams = 64
-	t.Setenv("GOMAXPROCS", "16")
-	c := startCluster(t, limits{mib: 128, loops: 16})
+	t.Setenv("GOMAXPROCS", "64")
+	c := startCluster(t, limits{mib: 128, loops: 64})
 	c.mayPause = true
 	c.createStreams(streams)
 	c.infos(streams)

@@ -57,6 +57,17 @@ func Within(tree *memory.Budget, shards int, wake func()) *Budget {
 // shardBytes is about the memory of the buffers of a busy shard.
 const shardBytes = 1 << 20
 
+// ShardFloor returns the least size of a queue that each shard has. Under a hard limit, shards beyond the default number divide the
+// usual floors among them, so that the sum still fits.
+func (b *Budget) ShardFloor(usual int64) int64 {
+	const heapPerShard, divisorMax = 16 << 20, 16
+	fitting := max(b.tree.Heap()/heapPerShard, 2)
+	if !b.tree.Hard() || b.shards <= fitting {
+		return usual
+	}
+	return max(usual*fitting/b.shards, usual/divisorMax)
+}
+
 // Close returns all memory of JetStream to the server, which may run on.
 func (b *Budget) Close() {
 	b.detach()
@@ -97,7 +108,8 @@ func (b *Budget) divide() {
 
 // review follows each change of the sizes. The caller holds the lock.
 func (b *Budget) review() {
-	const floor, ceiling = 512 << 10, 64 << 20
+	const ceiling = 64 << 20
+	floor := b.ShardFloor(512 << 10)
 	b.judge()
 	share := int64(1) << (bits.Len64(uint64(min(max(b.Free()/(32*b.shards), floor), ceiling))) - 1)
 	if old := b.share.Swap(share); old != 0 && old != share {
