@@ -3,6 +3,7 @@
 package overload
 
 import (
+	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,7 +13,7 @@ import (
 )
 
 // tracingCollections precedes a command whose log shall have a line for each garbage collection.
-var tracingCollections = []string{"env", "GODEBUG=gctrace=1"}
+var tracingCollections = []string{"env", "GODEBUG=gctrace=1," + os.Getenv("GODEBUG")}
 
 // collectionLine has the MiB of the heap at the start and the end of a collection, and those that it has marked.
 var collectionLine = regexp.MustCompile(`(\d+)->(\d+)->(\d+) MB`)

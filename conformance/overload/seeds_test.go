@@ -35,7 +35,7 @@ var (
 	seedServers = flag.Int("servers", 0, "number of servers in the row seeds; 0: the seed decides")
 	seedLoops   = flag.Int("loops", 0, "loops and shards of each server in the row seeds; 0: the seed decides")
 	seedGrowths = flag.String("growths", "", "names of the growths in the row seeds, with commas; empty: the seed decides")
-	profileDir  = flag.String("profiles", "", "folder for a heap profile of each seed at its peak")
+	profileDir  = flag.String("profiles", "", "folder for a heap profile of each seed at its peak, and of each round of the soak")
 )
 
 // A layout describes a site.
@@ -204,7 +204,7 @@ func runSeed(t *testing.T, seed uint64) {
 	// On a slow host, a flood would leave no CPU for opening connections.
 	within(*seedTime/2, func() bool { return int(prepared.Load()) == len(names) })
 	close(floods)
-	profile := func(server int) { s.saveProfile(seed, server) }
+	profile := func(server int) { saveProfile(t, s.profilers[server], fmt.Sprint(seed)) }
 	peak := s.watchPeak(*seedTime*3/4, nil, profile)
 	switch victim := r.IntN(servers); {
 	case s.dead() > 0:
@@ -255,12 +255,12 @@ func (s *site) resize(mib int, servers ...int) {
 	}
 }
 
-func (s *site) saveProfile(seed uint64, server int) {
+func saveProfile(t *testing.T, profiler, name string) {
 	if *profileDir == "" {
 		return
 	}
-	if profile := fetch(s.profilers[server], "/debug/pprof/heap"); len(profile) > 0 {
-		must(s.t, os.WriteFile(filepath.Join(*profileDir, fmt.Sprint(seed, ".heap")), profile, 0o600))
+	if profile := fetch(profiler, "/debug/pprof/heap"); len(profile) > 0 {
+		must(t, os.WriteFile(filepath.Join(*profileDir, name+".heap"), profile, 0o600))
 	}
 }
 

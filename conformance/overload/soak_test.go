@@ -50,6 +50,7 @@ func soak(t *testing.T) {
 		time.Sleep(rest / 2)
 		cpu = append(cpu, 100*float64(cpuTime(t, c.Servers[0])-before)/float64(rest/2))
 		heap = append(heap, liveHeap(t, c.Servers[0]))
+		saveProfile(t, profilerOf(t, c.Servers[0]), fmt.Sprint("soak-", i+1))
 		t.Logf("round %d: heap %.1f MiB, idle CPU %.2f %%, resident %d MiB", i+1, heap[i], cpu[i], c.Servers[0].RSS()>>20)
 	}
 	c.requireAlive()
@@ -106,13 +107,18 @@ func cpuTime(t *testing.T, s *harness.Server) time.Duration {
 	return (user + system) * 10 * time.Millisecond
 }
 
-// liveHeap returns the MiB that are in use after two collections. The second one empties the pools.
-func liveHeap(t *testing.T, s *harness.Server) float64 {
+// profilerOf returns the address of the profiling port.
+func profilerOf(t *testing.T, s *harness.Server) string {
 	host, _, err := net.SplitHostPort(s.Addr)
 	must(t, err)
+	return net.JoinHostPort(host, s.Await(`profiling port: (\d+)`)[1])
+}
+
+// liveHeap returns the MiB that are in use after two collections. The second one empties the pools.
+func liveHeap(t *testing.T, s *harness.Server) float64 {
 	var page []byte
 	for range 2 {
-		r, err := http.Get("http://" + net.JoinHostPort(host, s.Await(`profiling port: (\d+)`)[1]) + "/debug/pprof/heap?debug=1&gc=1")
+		r, err := http.Get("http://" + profilerOf(t, s) + "/debug/pprof/heap?debug=1&gc=1")
 		must(t, err)
 		page, err = io.ReadAll(r.Body)
 		must(t, errors.Join(err, r.Body.Close()))
