@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -283,18 +284,21 @@ func (g *Pruning) foldPoint(p *Point) {
 }
 
 // settle turns the states into the points of the new base. It drops deleted streams, and the branches of forks that
-// none of the unfolded indexes can continue.
+// none of the unfolded indexes can continue. The mark of a deletion stays until all earlier rounds are folded, because an index
+// that was written late may still have a point of that stream.
 func (g *Pruning) settle(unfolded []object) {
 	writers := map[uint64]bool{}
+	firstRound := uint64(math.MaxUint64)
 	for _, o := range unfolded {
 		writers[o.a] = true
+		firstRound = min(firstRound, o.b)
 	}
 	for _, k := range sortedKeys(g.states) {
 		list := g.states[k]
 		slices.SortFunc(list, func(a, b state) int { return Compare(&b.Point, &a.Point) })
 		for i := range list {
 			s := &list[i]
-			if i == 0 && s.Deleted && !slices.ContainsFunc(list, func(s state) bool { return g.pinned[s.ID] > 0 }) {
+			if i == 0 && s.Deleted && s.Round < firstRound && !slices.ContainsFunc(list, func(s state) bool { return g.pinned[s.ID] > 0 }) {
 				g.dropped = append(g.dropped, s.Point)
 				break
 			}

@@ -100,16 +100,48 @@ func TestPruningForgetsADeletedStream(t *testing.T) {
 	t.Parallel()
 	w, s := dueForRepacking(t)
 	key := Key{"A", "a"}
-	number := s.table.Head(key).Number + 1
-	r := s.writer.Begin(w.place, &s.table, new(Buffers), testPacks, w.now, w.random.Uint64())
-	var none Seqs
-	r.Include(&Point{Key: key, ID: 1, Number: number, Root: number, Time: w.now, Deleted: true, Whole: true}, none, false)
-	if err := errors.Join(r.Seal(t.Context()), s.finish()); err != nil {
-		t.Fatal(err)
-	}
+	s.markDeleted(key)
 	w.pass(2 * testKeep)
 	s.prune()
 	if s.table.Head(key) != nil || s.table.Head(Key{"A", "b"}) == nil {
 		t.Errorf("the deleted stream has the head %v, another one %v", s.table.Head(key), s.table.Head(Key{"A", "b"}))
+	}
+}
+
+func (s *testServer) markDeleted(key Key) {
+	number := s.table.Head(key).Number + 1
+	r := s.writer.Begin(s.place, &s.table, new(Buffers), testPacks, s.now, s.random.Uint64())
+	var none Seqs
+	r.Include(&Point{Key: key, ID: 1, Number: number, Root: number, Time: s.now, Deleted: true, Whole: true}, none, false)
+	if err := errors.Join(r.Seal(s.Context()), s.finish()); err != nil {
+		s.Fatal(err)
+	}
+}
+
+// One server stores its last point of a stream long after another one has recorded the deletion.
+func TestLateIndexOfADeletedStreamIsNoDamage(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, "")
+	slow, other := w.server(1), w.server(2)
+	key := Key{"A", "a"}
+	w.publish("a", 1, 10)
+	slow.round("a")
+	w.publish("a", 1, 10)
+	must(slow.begin("a"))
+	w.pass(testKeep / 10)
+	other.round("a")
+	other.markDeleted(key)
+	w.stored = nil
+	w.pass(testKeep / 2)
+	if err := slow.finish(); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		w.pass(testKeep * 3 / 4)
+		other.prune()
+		w.verify()
+	}
+	if head := other.table.Head(key); head != nil {
+		t.Errorf("the deleted stream still has the head %v", head)
 	}
 }
