@@ -193,8 +193,11 @@ func (d *damageDrill) run(h harm, nth int, restart bool) {
 func (d *damageDrill) requireCopies() {
 	lacking := func() (names []string) {
 		contents := d.place.Bucket.Contents()
-		for name, data := range contents {
-			if rest, ok := strings.CutPrefix(name, "points/"); ok && points.Intact(name, 0, data) && contents["copies/"+rest] == nil {
+		for _, name := range slices.Sorted(maps.Keys(contents)) {
+			if rest, ok := strings.CutPrefix(name, "points/"); !ok || contents["copies/"+rest] != nil {
+				continue
+			}
+			if data, err := d.place.Bucket.Get(context.Background(), name, 0, 0); err == nil && points.Intact(name, 0, data) {
 				names = append(names, name)
 			}
 		}

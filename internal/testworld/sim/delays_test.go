@@ -109,6 +109,8 @@ func TestStepDownsBesideALateRoute(t *testing.T) {
 			}
 		}
 		senders, operator := c.sendOnce(), first.Dial(false)
+		// An entry server's first batch waits for a round trip on the route, and is rejected if that takes 10 s.
+		c.during(8*time.Millisecond, 4*time.Millisecond, senders)
 		from := r.IntN(3)
 		late := virtual.Pick(r, 9*time.Second, 2*time.Minute)
 		c.After(r.Duration(time.Millisecond, 40*time.Millisecond), func() {
