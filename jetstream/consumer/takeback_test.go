@@ -145,10 +145,25 @@ func TestReadersThatLeaveMissNothing(t *testing.T) {
 	seeds.Each(t, seeds.Count[uint64](200, 5000), func(t *testing.T, seed uint64) { leaveAtRandom(t, rand.New(rand.NewPCG(seed, 0))) })
 }
 
-// With these seeds, the consumer rebuilds its deadlines just after a late delivery has arrived.
+// The worker has time to answer a late delivery, even if the consumer rebuilds its deadlines just after the arrival.
 func TestRebuiltDeadlinesStayPostponed(t *testing.T) {
-	for _, seed := range []uint64{2413, 4554} {
-		leaveAtRandom(t, rand.New(rand.NewPCG(seed, 0)))
+	p := newDelayedPort(t, Config{Ack: AckExplicit})
+	p.store("a")
+	p.subscribe("worker", 0, 2)
+	p.now += p.c.cfg.wait(1)
+	p.turn() // postpones the deadline
+	p.quiesce()
+
+	p.c.rebuildDue()
+	p.now += transitPause - 1
+	p.turn()
+	if p.attempts != 1 {
+		t.Fatalf("%d deliveries before the postponed deadline, want 1", p.attempts)
+	}
+	p.now++
+	p.turn()
+	if p.attempts != 2 {
+		t.Fatalf("%d deliveries at the postponed deadline, want 2", p.attempts)
 	}
 }
 
