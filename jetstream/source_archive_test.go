@@ -124,3 +124,23 @@ func TestForgedSourcePositions(t *testing.T) {
 	c.comesToHold("ALL", "before after")
 	c.stop()
 }
+
+// The source has copied nothing, so it has no message by which to recognize its restored origin.
+func TestRestoredSourceKeepsAStartThatItHasNotReached(t *testing.T) {
+	late := api.StreamConfig{Name: "ALL", Sources: []*api.StreamSource{{Name: "A", OptStartSeq: 2}}}
+	c := newTestCore(t, 2)
+	c.start(vfs.NewMem())
+	c.create(archivedOrigin)
+	c.stored("A", "old")
+	c.create(late)
+	c.until("ALL", following)
+	ofCopy := c.backup("ALL")
+	ofOrigin := c.backup("A")
+	c.must("STREAM.DELETE.ALL", nil)
+	c.must("STREAM.DELETE.A", nil)
+	c.mustRestore(archivedOrigin, ofOrigin)
+	c.mustRestore(late, ofCopy)
+	c.stored("A", "new")
+	c.comesToHold("ALL", "new")
+	c.stop()
+}

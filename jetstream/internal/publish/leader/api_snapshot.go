@@ -54,6 +54,11 @@ func (s *Stream) archiveSources() []byte {
 		p.Identity = src.link.Identity()
 		p.Metadata = progress.Metadata(&src.progress.Record)
 		p.Bookmark.Seq, p.Bookmark.Time = src.link.Bookmark()
+		if p.Bookmark.Seq == 0 && len(src.progress.Spans) == 0 && p.Seq < src.progress.StartOf(src.config).Seq {
+			// Without a copied message, the source would take a restored origin for a new one, and ignore opt_start_seq.
+			p.Seq = 0
+			p.Identity = ""
+		}
 		positions[src.index] = p
 	}
 	text, _ := json.Marshal(positions) // it has only strings and integers
