@@ -392,6 +392,15 @@ func (p *peer) Close(code mqtt.Code, reason string) {
 	p.onLoop(func() { (*Conn)(p).displaced(code, reason) })
 }
 
+var _ broker.SocketPeer = (*peer)(nil)
+
+func (p *peer) CheckSocket() {
+	p.onLoop(func() {
+		closed := p.closing || p.client.Conn.Peer() != loop.PeerThere
+		p.runner.run(func(b *broker.Broker) { b.SocketChecked(&p.brokerConn, closed) })
+	})
+}
+
 func (p *peer) PublishWill() {
 	p.runner.work.Add(1)
 	p.onLoop(func() {

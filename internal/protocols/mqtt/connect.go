@@ -103,6 +103,7 @@ func (c *Conn) LoggedIn() {
 	conn.Peer = (*peer)(c)
 	conn.ClientID = c.clientID
 	conn.Rules = c.client.Rules()
+	conn.ReceivedAt = c.loop().Now()
 	conn.Version = c.version
 	conn.PacketMax = c.packetMax
 	conn.Expiry = c.sessionExpiry()

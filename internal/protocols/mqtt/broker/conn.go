@@ -31,6 +31,12 @@ type Peer interface {
 	EndWatch()
 }
 
+// SocketPeer is a Peer with a socket.
+type SocketPeer interface {
+	// CheckSocket finds out whether the client has closed the connection. The connection then calls Broker.SocketChecked.
+	CheckSocket()
+}
+
 // Resumed is the state with which a connection begins. The connection owns it.
 type Resumed struct {
 	Present       bool
@@ -60,12 +66,15 @@ type Conn struct {
 	Will       *Will  // nil: none
 	WillDenied bool   // the user may not publish the will, so it gets no record
 	AssignedID bool   // the server has chosen ClientID
+	ReceivedAt int64  // Time.Nanos at which the CONNECT was queued for the broker; 0: now
 
 	RejectQoS2    bool // the client gets no retained message that would have QoS 2
 	DowngradeQoS2 bool // new deliveries have at most QoS 1, also for the older subscriptions of its session
 
 	// Discarded says that a takeover ends the session. The broker sets it before Peer.Close, and never afterwards.
 	Discarded bool
+
+	socket socketCheck
 
 	session       *session // nil before admit, and after the connection has lost its session
 	willSession   *session // has the state of its will; nil: none
@@ -105,6 +114,9 @@ func (b *Broker) Connect(c *Conn) {
 	b.conns++
 	b.liveness.start()
 	c.since, c.arrived = b.now.UnixMillis, b.liveness.arrival()
+	if c.ReceivedAt != 0 {
+		c.arrived = min(c.arrived, c.ReceivedAt)
+	}
 	if b.leases.needed(c) && b.leases.stored() { // the write runs beside the other requests of the CONNECT
 		c.lease = b.leases.begin(keyOf(c.ClientID), c)
 	}

@@ -27,6 +27,8 @@ const (
 	yieldTime = 3 * time.Second
 	// abandonTime is the age from which the client of a CONNECT may have given up. It is longer than yieldTime.
 	abandonTime = 4 * time.Second
+	// promptTime is the age up to which a CONNECT is served even from a closed socket. A client need not wait for its CONNACK.
+	promptTime = 100 * time.Millisecond
 	// suspectTime is the silence before a challenge, and answerTime the time for the answer.
 	suspectTime = 3 * time.Second
 	answerTime  = 2 * time.Second
@@ -198,14 +200,46 @@ func (lv *liveness) arrival() int64 {
 
 // abandoned reports whether the client of a CONNECT has probably given up, and has connected to another server. The CONNECT
 // would take the session from that connection. If the client is still there, it connects again.
+func (lv *liveness) abandoned(s *session, c *Conn) bool {
+	return lv.mayHaveMoved(s, c) && (c.socket.closed || lv.now.Nanos-c.arrived > int64(abandonTime))
+}
+
+// mayHaveMoved reports whether the client id may have been used on another server while the CONNECT of c waited.
 //
 // Without JetStream, the broker cannot see other connections. It assumes one if the CONNECT could cause a will, which would
 // replace the values of that connection.
-func (lv *liveness) abandoned(s *session, c *Conn) bool {
+func (lv *liveness) mayHaveMoved(s *session, c *Conn) bool {
 	cutOff := lv.settings.Linked && lv.directory.failure != nil
 	hasWill := c.Will != nil || (s.will != nil && s.will.phase != noWill)
 	moved := s.remoteConnectAt > c.arrived || (cutOff && hasWill)
-	return moved && lv.now.Nanos-c.arrived > int64(abandonTime)
+	return moved && lv.now.Nanos-c.arrived > int64(promptTime)
+}
+
+// socketCheck is the last check of a socket whose CONNECT waits. The server does not read such a socket, so it sees no EOF.
+type socketCheck struct {
+	remoteConnectAt int64 // of the session, when the check began
+	begun           bool
+	pending         bool
+	closed          bool
+}
+
+// awaitsSocketCheck checks the socket of c after each sign that its client has moved. It reports whether the result is pending.
+func (lv *liveness) awaitsSocketCheck(s *session, c *Conn) bool {
+	current := c.socket.pending || (c.socket.begun && c.socket.remoteConnectAt == s.remoteConnectAt)
+	if peer, ok := c.Peer.(SocketPeer); ok && !current && lv.mayHaveMoved(s, c) {
+		c.socket = socketCheck{remoteConnectAt: s.remoteConnectAt, begun: true, pending: true}
+		peer.CheckSocket()
+	}
+	return c.socket.pending
+}
+
+// SocketChecked takes the result of SocketPeer.CheckSocket. It may follow Gone.
+func (b *Broker) SocketChecked(c *Conn, closed bool) {
+	c.socket.pending = false
+	c.socket.closed = closed
+	if s := c.session; s != nil {
+		b.advance(s)
+	}
 }
 
 // noteRemoteConnect notes the record of a connection on another server.

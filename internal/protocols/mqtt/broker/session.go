@@ -106,6 +106,9 @@ func (b *Broker) advance(s *session) {
 	if s.next != nil && b.liveness.abandoned(s, s.next) {
 		b.refuseNext(s, mqtt.ServerUnavailable, "the client id may have been used on another server while this CONNECT waited")
 	}
+	if s.next != nil && b.liveness.awaitsSocketCheck(s, s.next) {
+		return
+	}
 	b.wills.advance(s)
 	if s.conn != nil || s.busy || s.saving.writing || s.writes > 0 || (!b.streams.ready && s.exists && !b.settings.Streamless) {
 		return

@@ -74,3 +74,54 @@ func TestConnectThatWaitsInVainForJetStreamCausesNoWill(t *testing.T) {
 		})
 	}
 }
+
+type socketPeer struct{ notingPeer }
+
+func (p *socketPeer) CheckSocket() { p.calls = append(p.calls, "check") }
+
+// A CONNECT waits through a short partition, during which its client id is used on another server.
+func TestOnlyAnOpenSocketTakesOverFromALaterConnection(t *testing.T) {
+	for want, closed := range map[string]bool{"close": true, "accept": false} {
+		t.Run(want, func(t *testing.T) {
+			s := newServer(t, true)
+			s.settings.Replicated = true
+			first := new(socketPeer)
+			s.do(func(b *Broker) { b.Connect(&Conn{Peer: first, ClientID: "other", Version: mqtt.V5}) })
+			s.exchange(0, nil)
+			first.expect(t, "accept")
+
+			peer := new(socketPeer)
+			c := &Conn{Peer: peer, ClientID: "device", Version: mqtt.V5, Will: new(Will)}
+			s.do(func(b *Broker) { b.Connect(c) })
+			s.pass(abandonTime / 8)
+			s.do(func(b *Broker) { b.noteRemoteConnect(b.session(c.ClientID)) })
+			s.exchange(0, nil)
+			peer.expect(t, "check")
+
+			s.do(func(b *Broker) { b.SocketChecked(c, closed) })
+			s.exchange(0, nil)
+			peer.expect(t, "check", want)
+		})
+	}
+}
+
+// The broker takes no event while an earlier CONNECT waits for JetStream.
+func TestAgeOfAConnectIncludesItsTimeInTheQueue(t *testing.T) {
+	s := newServer(t, true)
+	s.do(func(b *Broker) { b.Connect(&Conn{Peer: new(notingPeer), ClientID: "other", Version: mqtt.V5}) })
+	s.exchange(0, nil)
+
+	peer := new(notingPeer)
+	c := &Conn{Peer: peer, ClientID: "device", Version: mqtt.V5, Will: new(Will), ReceivedAt: s.now.Nanos}
+	for range 21 {
+		s.pass(abandonTime / 20)
+		s.exchange(0, nil)
+	}
+	s.do(func(b *Broker) {
+		b.session(c.ClientID).exists = true
+		b.noteRemoteConnect(b.session(c.ClientID))
+		b.Connect(c)
+	})
+	s.exchange(0, nil)
+	peer.expect(t, "close")
+}
