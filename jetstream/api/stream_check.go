@@ -65,6 +65,7 @@ func (k *streamCheck) numbers() *Error {
 	if err := judge(
 		rule{c.Replicas > MaxReplicas, ErrStreamInvalidConfig, "maximum replicas is " + strconv.Itoa(MaxReplicas)},
 		rule{c.Replicas < 0, ErrReplicasCountCannotBeNegative, ""},
+		rule{c.FirstSeq >= 1<<63, ErrStreamInvalidConfig, "first sequence must be less than 2^63"},
 	); err != nil {
 		return err
 	}

@@ -42,6 +42,7 @@ func (e *StreamEntry) Options(keys []store.Key) engine.StreamOptions {
 	}
 	if e.Restoring { // an archive may contain messages that are removed again at its end
 		o.Options.Limits = store.Limits{IgnoreTTL: true}
+		o.Options.FirstSeq = 1 // an update may have raised first_seq above the messages
 	}
 	if o.Memory {
 		o.Options.Accounting = store.MemorySizes
