@@ -10,7 +10,8 @@ import (
 func TestFirstSeqBeyondTheLastSequenceIsRejected(t *testing.T) {
 	c := newTestCore(t, 2)
 	c.start(vfs.NewMem())
-	c.refuses("STREAM.CREATE.S", api.StreamConfig{Name: "S", FirstSeq: 1 << 63}, api.ErrStreamInvalidConfig, "first sequence must be less than 2^63")
+	config := api.StreamConfig{Name: "S", FirstSeq: 1 << 63}
+	c.refuses("STREAM.CREATE.S", config, api.ErrStreamInvalidConfig, "first sequence must be less than 2^63")
 	c.stop()
 }
 
