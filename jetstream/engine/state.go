@@ -60,6 +60,7 @@ func (m *memoryBalancer) countFollowed() {
 	var now State
 	for _, c := range m.shard.consumers {
 		if st := c.stream; st.group != nil && !st.group.Leads() && !st.paused() && c.State != nil {
+			c.State.Shrink() // the budget counts no spare capacity
 			now.Pending += int64(c.State.NumPending()) * pendingBytes
 			now.Consumers += int64(len(c.meta)) * metaCopies
 		}

@@ -123,6 +123,9 @@ func (c *ConsumerState) apply(ch *ConsumerChange) {
 		c.pending.remove(seq)
 	}
 	c.pending.tidy()
+	if c.pending.oversized() {
+		c.Shrink()
+	}
 	for _, a := range ch.Attributes {
 		c.setAttribute(a.Key, a.Value)
 	}

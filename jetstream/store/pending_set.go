@@ -97,6 +97,9 @@ func (s *pendingSet) tidy() {
 	}
 }
 
+// oversized reports whether a backlog has left much more memory than the usual batches of a consumer need.
+func (s *pendingSet) oversized() bool { return cap(s.entries) > 8*s.live+4096 }
+
 // all yields the messages in order. The loop may remove messages.
 func (s *pendingSet) all(yield func(PendingMessage) bool) {
 	for i := 0; i < len(s.entries); i++ {
