@@ -78,21 +78,25 @@ func TestTargetFollowsTheInstructionsThatItAllows(t *testing.T) {
 			s.Errorf("the first message is %q", first)
 		}
 	})
-	s.run("a client's batch of received copies", func(s *site) {
-		s.create("B", 0, `"allow_atomic":true`)
-		s.create("A", 0, republish("A.>", "copy.>"))
-		copies := s.listen(s.nc, "copy.>")
-		s.publish("A.x", "")
-		m := s.next(copies)
-		m.Subject = "B.x"
-		m.Header.Set("Nats-Batch-Id", "b")
-		m.Header.Set("Nats-Batch-Sequence", "1")
-		s.check(s.nc.PublishMsg(m))
-		if s.last("B") != 0 {
-			s.Error("the message is stored before its commit")
-		}
-		s.publish("B.x", "", "Nats-Batch-Id: b", "Nats-Batch-Sequence: 2", "Nats-Batch-Commit: 1")
-	})
+}
+
+// A client library writes headers in any order, so a client's batch of received copies can look like a republished message.
+func TestClientKeepsItsInstructionsOnAReceivedCopy(t *testing.T) {
+	const header = "NATS/1.0\r\nNats-Batch-Id: b\r\nNats-Batch-Sequence: 1\r\nNats-Stream: A\r\nNats-Subject: A.x\r\nNats-Sequence: 1\r\n" +
+		"Nats-Time-Stamp: 2026-12-18T12:00:00Z\r\nNats-Last-Sequence: 0\r\n\r\n"
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprint(size, " servers"), func(t *testing.T) {
+			s := start(t, size, "")
+			s.create("B", size-1, `"allow_atomic":true`)
+			client := harness.Dial(t, s.servers[0].Addr)
+			client.Send(`CONNECT {"verbose":false,"headers":true}`+"\r\nHPUB B.x %d %[1]d\r\n%s\r\nPING\r\n", len(header), header)
+			client.Await("PONG")
+			if s.last("B") != 0 {
+				s.Error("the message is stored before its commit")
+			}
+			s.publish("B.x", "", "Nats-Batch-Id: b", "Nats-Batch-Sequence: 2", "Nats-Batch-Commit: 1")
+		})
+	}
 }
 
 // A worker retries a job by publishing its copy again. The headers grow as in a cycle, but each round begins with a client.

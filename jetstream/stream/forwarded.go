@@ -9,8 +9,8 @@ import (
 // A forwarded message is one that another stream has republished or delivered. It still has the control headers that its publisher set for
 // that stream. This stream would refuse most of them, and nobody would get the error. So it stores the message without these headers.
 //
-// The message may come from any server, so only its form identifies it. A client can imitate that form, and gains nothing: the
-// headers are removed, never trusted.
+// The message may come from any server, so only its form identifies it. A client that publishes a received message again can produce
+// the same headers, which Message.FromClient rules out. Behind a link it gains nothing: the headers are removed, never trusted.
 
 // forOrigin are the headers that make sense only in the stream that has first stored a message.
 var forOrigin = api.SetOf(api.HeaderExpectedStream, api.HeaderExpectedLastSeq, api.HeaderExpectedLastSubjectSeq,
@@ -29,7 +29,7 @@ func (m *Message) forwarded() bool {
 	if len(m.Reply) > 0 {
 		return bytes.HasPrefix(m.Reply, []byte(api.AckPrefix))
 	}
-	if !bytes.Contains(m.Header, lastSequenceLine[len("\r\nNats-"):]) { // much faster than LastIndex
+	if m.FromClient || !bytes.Contains(m.Header, lastSequenceLine[len("\r\nNats-"):]) { // much faster than LastIndex
 		return false
 	}
 	at := max(bytes.LastIndex(m.Header, lastSequenceLine), 0)

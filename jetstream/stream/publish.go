@@ -24,6 +24,8 @@ type Message struct {
 	Sourced bool
 	// Trial means that the message is only checked, not stored.
 	Trial bool
+	// FromClient means that the publisher is known to be a client, and not a stream or another server.
+	FromClient bool
 	// Decision, if set, receives the outcome for a message that Publish accepts.
 	Decision *Decision
 

@@ -179,6 +179,9 @@ type Incoming struct {
 	Receipt receipt.Receipt
 }
 
+// FromClient reports whether a client of this server has published a message.
+func FromClient(in *Incoming) bool { return in.Client != nil && !in.Linked }
+
 // Share takes a stream's share of the message's receipt. It returns nil for a message without a receipt.
 func (in *Incoming) Share(account, stream string) receipt.Share {
 	if in.Receipt == nil {

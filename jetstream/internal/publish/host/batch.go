@@ -58,7 +58,7 @@ type Item struct {
 	Kind           ItemKind
 	trial          bool // the message is only checked, not stored
 	Held           bool // the get has waited for a replica, or need not wait
-	Own            bool // the get comes from a client of this server
+	Own            bool // the get or publish comes from a client of this server
 	Declined       bool // the replica may lack a write that the get has to show
 	Loop           int32
 	stream         *Stream
@@ -107,6 +107,7 @@ func (b *Batch) AddPublish(st *Stream, in *port.Incoming) port.Verdict {
 		return port.Taken
 	}
 	i := b.add(ItemPublish, st, in)
+	i.Own = port.FromClient(in)
 	i.Fence = st.fenceOf(in)
 	if in.Receipt != nil && !st.replicated.Load() { // without a number, another replica may store the message unnoticed
 		i.share = in.Share(st.handle.Account.Name, st.handle.Name)
@@ -302,7 +303,7 @@ func (i *Item) Size() int64 {
 // Message returns the message of an ItemPublish. It uses the item's memory.
 func (i *Item) Message() stream.Message {
 	subject, reply, header, payload := i.Parts()
-	return stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial}
+	return stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial, FromClient: i.Own}
 }
 
 // isGet reports whether the item is a request for stored messages.

@@ -201,7 +201,7 @@ func (st *Stream) serve(i *Item) {
 		if i.IdempotencyKey.Number != 0 && st.replica != nil && st.replica.PublishOnce(i) {
 			return
 		}
-		m := stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial}
+		m := stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial, FromClient: i.Own}
 		ack := st.leader.Publish(&m, int(i.Loop), i.Traced)
 		if i.share != nil {
 			settleWhenSafe(st, i.share, &ack)

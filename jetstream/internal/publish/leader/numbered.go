@@ -14,7 +14,7 @@ import (
 
 // PublishNumbered is Stream.Publish for a numbered message.
 func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
-	m := stream.Message{Subject: in.Subject, Reply: in.Reply, Header: in.Header, Payload: in.Payload}
+	m := stream.Message{Subject: in.Subject, Reply: in.Reply, Header: in.Header, Payload: in.Payload, FromClient: in.Is(wire.FromClient)}
 	if in.Is(wire.Traced) {
 		m.Decision = new(stream.Decision)
 	}

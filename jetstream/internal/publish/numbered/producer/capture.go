@@ -136,6 +136,9 @@ func (r receiver) describe(m *wire.Message, in *port.Incoming, cfg *api.StreamCo
 			o.traced = in.Trace.Stores(cfg.Name)
 			m.Flags |= wire.Traced
 		}
+		if port.FromClient(in) {
+			m.Flags |= wire.FromClient
+		}
 	} else {
 		m.Flags |= wire.ForConsumer
 		if _, leaf := in.Link(); leaf {

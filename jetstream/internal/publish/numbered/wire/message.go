@@ -20,6 +20,8 @@ const (
 	NoStatus
 	// Explained asks for Details.Reason.
 	Explained
+	// FromClient marks a publish of a client of the producer's server.
+	FromClient
 )
 
 // A Message is an element of a batch. Its bytes are borrowed.
