@@ -171,8 +171,13 @@ func TestTraps(t *testing.T) {
 	}
 	files := map[string]string{
 		"internal/base/step/trap.go":                   "package step\nvar Trap int\n",
-		"jetstream/internal/publish/leader/effects.go": "package leader\nimport \"peregrine/jetstream/stream\"\ntype effects = stream.Effects\n",
+		"jetstream/internal/publish/leader/planted.go": "package leader\nimport \"peregrine/jetstream/stream\"\ntype effects = stream.Effects\n",
 		"internal/testworld/sim/planted_traps_test.go": read("internal/testworld/sim/testdata/traps_test.go.txt"),
+	}
+	for name := range files {
+		if _, err := os.Stat(filepath.Join(root, name)); err == nil {
+			t.Errorf("the overlay would hide %s: give its file another name", name)
+		}
 	}
 	for _, e := range trapEdits {
 		if files[e.file] == "" {
