@@ -80,17 +80,24 @@ func (s *scenario) compare(parties []*party) error {
 			}
 		}
 	}
-	if err := s.sameStreams("after the publishes", parties); err != nil {
-		return err
-	}
-	remaining, err := messagesOf(parties[0].Conn, s.stream)
+	// In an interest stream, the acknowledgements of nats-server may have removed further messages, so the first copy counts.
+	remaining, err := messagesOf(parties[min(1, len(parties)-1)].Conn, s.stream)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		if err := s.ackRemoved(name, stored, remaining, parties); err != nil {
+		acked, err := s.ackRemoved(name, stored, remaining, parties)
+		if err != nil {
 			return err
 		}
+		if acked && s.config["retention"] == "interest" { // a party that has lost the pending messages keeps them in its stream
+			parties = slices.DeleteFunc(parties, func(p *party) bool { return p.excuses(s.stream, name) })
+		}
+	}
+	if err := s.sameStreams("after the publishes", parties); err != nil {
+		return err
+	}
+	for _, name := range names {
 		if err := s.sameDeliveries(name, parties); err != nil {
 			return err
 		}
@@ -111,9 +118,9 @@ func (s *scenario) replacesInCluster(nc *nats.Conn, subject string) bool {
 
 // ackRemoved acknowledges the pending messages that precede one which a limit has removed since the move. Under the ack policy all,
 // only nats-server does that by itself; see docs/compatibility.md.
-func (s *scenario) ackRemoved(name string, before, after []storedMessage, parties []*party) error {
+func (s *scenario) ackRemoved(name string, before, after []storedMessage, parties []*party) (acked bool, err error) {
 	if s.consumers[name]["ack_policy"] != "all" {
-		return nil
+		return false, nil
 	}
 	var kept, passed uint64
 	for _, m := range before {
@@ -129,11 +136,11 @@ func (s *scenario) ackRemoved(name string, before, after []storedMessage, partie
 	for _, p := range parties {
 		if passed > 0 && !p.excuses(s.stream, name) {
 			if _, err := p.Request(s.held[name][passed], nil, settleTime); err != nil {
-				return fmt.Errorf("%s: consumer %s: ack of %d: %w", p.name, name, passed, err)
+				return false, fmt.Errorf("%s: consumer %s: ack of %d: %w", p.name, name, passed, err)
 			}
 		}
 	}
-	return nil
+	return passed > 0, nil
 }
 
 // mayFail returns nil, unless nats-server may keep acknowledged messages of this stream. Only the messages that may have reached
@@ -255,6 +262,9 @@ func (s *scenario) drain(nc *nats.Conn, name string) (got []string, err error) {
 	within(linkTime, func() bool {
 		rounds++
 		idle := look() && info.NumPending == 0 && info.NumAckPending == 0
+		if info.Cluster != nil && len(info.Cluster.Replicas) > 0 && len(got) == 0 && rounds <= roundsMax/2 {
+			idle = false // nats-server may lead the consumer on a follower of the stream, which applies the last publishes later
+		}
 		for msgs := next(); len(msgs) > 0; msgs = next() {
 			for _, m := range msgs {
 				meta, _ := m.Metadata()
