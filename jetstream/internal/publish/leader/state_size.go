@@ -32,6 +32,7 @@ type stateSize struct {
 	definitions int // bytes
 	parsed      int // see definitionMemory
 	returned    int // bytes
+	peakPending int // since the last early cooling; 0 in a sum
 	pulls       int // bytes
 	newest      int // bytes
 	consumers   int
@@ -46,6 +47,7 @@ func (c *Consumer) recount() {
 	var now stateSize
 	if !c.gone {
 		now = stateSize{pending: c.asset.State.NumPending() + c.asset.State.AttributeBytes()/pendingBytes, definitions: len(c.asset.Meta())}
+		now.peakPending = c.coolAfterBacklog(now.pending)
 		now.consumers = 1
 		now.parsed = c.size.parsed
 		now.config = c.config
@@ -68,6 +70,18 @@ func (c *Consumer) recount() {
 	all.consumers += now.consumers - c.size.consumers
 	c.size = now
 	c.stream.memory.update(c.stream)
+}
+
+// coolAfterBacklog frees the memory of a large backlog at the end of the turn that has settled it, because the budget no longer
+// counts that memory. It returns the new peak of pending messages.
+func (c *Consumer) coolAfterBacklog(pending int) (peak int) {
+	const backlogMin = 8 << 10
+	if c.size.peakPending <= 8*pending+backlogMin || !c.set.shared.Budget.Tree().Hard() {
+		return max(c.size.peakPending, pending)
+	}
+	c.set.warmUp(c)
+	c.set.coolAt = c.set.now
+	return pending
 }
 
 // tooManyPending reports whether the consumers have reached a limit of pending messages. A consumer without any may still take
