@@ -35,7 +35,7 @@ func Connect(t *testing.T, s *Server, options ...nats.Option) *nats.Conn {
 	return nc
 }
 
-// Subscribe subscribes without a limit for waiting messages.
+// Subscribe subscribes without a limit for waiting messages. It returns when the client's server has registered the subscription.
 func Subscribe(t *testing.T, nc *nats.Conn, subject, queue string) *nats.Subscription {
 	t.Helper()
 	sub, err := nc.QueueSubscribeSync(subject, queue)
@@ -45,6 +45,7 @@ func Subscribe(t *testing.T, nc *nats.Conn, subject, queue string) *nats.Subscri
 	if err != nil {
 		t.Fatal(err)
 	}
+	Flush(t, nc)
 	return sub
 }
 
