@@ -234,10 +234,19 @@ func (v *visit) ping() (err error) {
 	v.extend()
 	for i := 0; i < 2 && err == nil; i++ {
 		if v.way.speaks == speaksMQTT {
-			_, err = v.exchange([]byte{0xc0, 0}, 2)
+			err = v.pingMQTT()
 		} else if _, err = io.WriteString(v.conn, "PING\r\n"); err == nil {
 			_, err = v.await("PONG")
 		}
+	}
+	return err
+}
+
+// pingMQTT accepts only a PINGRESP. nats-server sends a second CONNACK before it closes a connection that a reload has revoked.
+func (v *visit) pingMQTT() error {
+	answer, err := v.exchange([]byte{0xc0, 0}, 2)
+	if err == nil && answer[0] != 0xd0 {
+		return fmt.Errorf("answer %x to PINGREQ", answer)
 	}
 	return err
 }
