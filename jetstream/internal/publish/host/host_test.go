@@ -280,6 +280,21 @@ func TestMessagesThatFindNoLeader(t *testing.T) {
 	s.Want("p: 503", "pull: 503", "api: error 10009")
 }
 
+// The controller may report the usage to other servers at any time, so it must not drop during a change of leader.
+func TestDemotedStreamCountsTowardItsAccount(t *testing.T) {
+	s := shardtest.New(t)
+	st := s.NewStream("S", inMemory)
+	r := s.Join(st, nil)
+	s.Publish(st, "", "payload")
+	s.Take()
+	before := st.Handle().Account.LocalUsage().Tiers[0].Memory
+	r.Follow()
+	after := st.Handle().Account.LocalUsage().Tiers[0].Memory
+	if before == 0 || after != before {
+		t.Errorf("the account uses %d bytes with a leader, and %d after the demotion", before, after)
+	}
+}
+
 func TestCommandsAreAnsweredAfterTheSync(t *testing.T) {
 	s := shardtest.New(t)
 	st := s.Create(s.NewStream("S", nil))

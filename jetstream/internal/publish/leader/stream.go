@@ -272,11 +272,12 @@ func (s *Stream) Resign() {
 		c.end(textShutdown)
 	}
 	s.end(false)
+	s.meter.Set(0, 0)
 }
 
 // Demote ends a leadership that another server may have taken over. It changes no store. The caller has
 // closed the stream's output; waiting pull requests get their answer through the queue final, and so do
-// those whose messages were dropped.
+// those whose messages were dropped. The stream still counts toward the usage of its account.
 func (s *Stream) Demote(final *output.Queue) {
 	if s.gone {
 		return
@@ -308,6 +309,7 @@ func (s *Stream) Delete() {
 		c.end(textDeleted)
 	}
 	s.end(true)
+	s.meter.Set(0, 0)
 }
 
 // DeleteThrough is Delete for a stream whose own queue is closed.
@@ -324,7 +326,6 @@ func (s *Stream) end(deleted bool) {
 	s.gone = true
 	s.rules.Close()
 	s.set.timers.Disarm(&s.timer)
-	s.meter.Set(0, 0)
 	s.memory.update(s)
 }
 
