@@ -53,6 +53,7 @@ func (js *JetStream) startBackup(disk vfs.FS) {
 		var id uint64
 		c.Controller = js.controller.Do
 		c.Has = js.controller.Has
+		c.EachStream = js.controller.EachStream
 		c.Identity = func() (owner, server uint64, err error) {
 			mu.Lock()
 			defer mu.Unlock()

@@ -86,8 +86,6 @@ func (s *StreamSet) Remove(name string) {
 }
 
 // Names returns the names of all streams, in order.
-//
-// Deprecated: The server does not use it.
 func (s *StreamSet) Names() []string { return slices.Sorted(maps.Keys(s.streams)) }
 
 // ConsumerSet returns the consumers of a stream that exists.

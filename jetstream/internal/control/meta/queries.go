@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/publish/host"
 	"peregrine/jetstream/internal/publish/replica"
 )
@@ -30,6 +31,21 @@ func (m *Controller) Has(account, stream string) bool {
 		return true
 	}
 	return slices.ContainsFunc(m.stored[account], func(s *replica.Stored) bool { return s.Entry.Config.Name == stream })
+}
+
+// EachStream visits the streams of a server without a cluster, including those that are not served. recovering means that the server
+// is about to serve the streams of that account.
+func (m *Controller) EachStream(visit func(account string, c *api.StreamConfig, recovering bool)) {
+	for account, a := range m.accounts {
+		for _, name := range a.configs.Names() {
+			visit(account, a.configs.Stream(name), a.recovering != nil)
+		}
+	}
+	for account, list := range m.stored {
+		for _, s := range list {
+			visit(account, &s.Entry.Config, false)
+		}
+	}
 }
 
 // StoredAccounts returns the accounts that have streams on disk and no JetStream, in order.

@@ -20,9 +20,10 @@ import (
 // back, or as a job that a source or mirror has copied. Its point records how far these targets were. A restore then does not combine
 // the point with an earlier state of a target, see points.Choose. The order of a round only makes such steps back rare.
 
-// routes finds the targets of streams, for one round.
+// routes finds the targets of streams, among the streams that exist at one moment.
 type routes struct {
 	*session
+	existing *inventory
 	accounts map[string]*accountRoutes
 	named    map[[2]string][]points.Key // the streams of all accounts that copy through a named consumer, by origin and consumer
 }
@@ -34,18 +35,12 @@ type accountRoutes struct {
 	letters   []*api.StreamConfig
 }
 
-// configsOf returns the streams of an account that have a backup.
-func (s *session) configsOf(account string) (configs []*api.StreamConfig) {
-	if s.View != nil {
-		for _, a := range s.View.Streams(account) {
-			configs = append(configs, a.Config)
-		}
-	} else if a := s.Directory.Account(account); a != nil {
-		for _, handle := range a.Streams() {
-			configs = append(configs, handle.Config())
-		}
+func (s *session) readRoutes() (*routes, error) {
+	existing, err := s.readInventory()
+	if err != nil {
+		return nil, err
 	}
-	return slices.DeleteFunc(configs, func(c *api.StreamConfig) bool { return c.Metadata[queues.Backup] == "false" })
+	return &routes{session: s, existing: existing, accounts: map[string]*accountRoutes{}}, nil
 }
 
 func originsOf(c *api.StreamConfig) []*api.StreamSource {
@@ -60,7 +55,10 @@ func (r *routes) in(account string) *accountRoutes {
 		return a
 	}
 	a := &accountRoutes{exists: map[string]bool{}, followers: map[string][]string{}}
-	for _, c := range r.configsOf(account) {
+	for _, c := range r.existing.configs[account] {
+		if c.Metadata[queues.Backup] == "false" {
+			continue
+		}
 		a.exists[c.Name] = true
 		for _, source := range originsOf(c) {
 			if source != nil && source.External == nil {
@@ -89,15 +87,9 @@ func (r *routes) through(origin, consumer string) []points.Key {
 			}
 		}
 	}
-	if r.View != nil {
-		for _, a := range r.View.All() {
-			add(a.Account, a.Config)
-		}
-	} else {
-		for _, a := range r.Directory.Enabled() {
-			for _, handle := range a.Streams() {
-				add(a.Name, handle.Config())
-			}
+	for _, account := range slices.Sorted(maps.Keys(r.existing.configs)) {
+		for _, c := range r.existing.configs[account] {
+			add(account, c)
 		}
 	}
 	return r.through(origin, consumer)
@@ -277,7 +269,10 @@ func (s *session) captureInOrder(changed, answered []*tracked) (all []*capture, 
 			}
 		}
 	}()
-	r := &routes{session: s, accounts: map[string]*accountRoutes{}}
+	r, err := s.readRoutes()
+	if err != nil {
+		return nil, err
+	}
 	late := s.Env.Now() + int64(moment)
 	for _, stage := range r.plan(changed, answered) {
 		if slices.ContainsFunc(stage, func(c *capture) bool { return c.takesLetters() }) {
@@ -290,10 +285,17 @@ func (s *session) captureInOrder(changed, answered []*tracked) (all []*capture, 
 			return all, err
 		}
 		stage = slices.DeleteFunc(stage, func(c *capture) bool { return !c.ready.Load() })
-		for _, c := range stage {
-			c.answered, c.targets = true, r.targetsOf(c, &c.taken)
+		if len(stage) == 0 {
+			continue
 		}
-		if err := s.askTargets(stage); err != nil {
+		if r, err = s.readRoutes(); err != nil { // a stream that is newer than the plan may have taken messages
+			return all, err
+		}
+		for _, c := range stage {
+			c.answered = true
+			c.targets = r.targetsOf(c, &c.taken)
+		}
+		if err := s.askTargets(stage, r.existing); err != nil {
 			return all, err
 		}
 		for _, c := range stage {
@@ -330,7 +332,7 @@ func (q *question) Take(in *port.Incoming) port.Verdict {
 }
 
 // askTargets completes the targets of captures that are committed.
-func (s *session) askTargets(list []*capture) error {
+func (s *session) askTargets(list []*capture, existing *inventory) error {
 	questions := map[points.Key]*question{}
 	answers := s.expect(1)
 	for _, c := range list {
@@ -353,6 +355,8 @@ func (s *session) askTargets(list []*capture) error {
 				t.Created = a.Created
 				t.Last = a.Last
 				delete(c.silent, t.Key)
+			} else if existing.recovering[t.Account] { // it will get a newer point soon
+				t.Last = points.LastUnknown
 			} else {
 				t.Created, t.Last = c.unanswered(t.Key, s.table.Head(t.Key))
 			}

@@ -12,6 +12,7 @@ import (
 	"peregrine/internal/seams/objects"
 	"peregrine/internal/seams/peers"
 	"peregrine/internal/seams/survey"
+	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/control/assignment"
@@ -34,11 +35,12 @@ type Config struct {
 	// For RefusalFile, see takeover.go.
 	AgeFile, RefusalFile NumberFile
 
-	// View is the meta state of a cluster. Without a cluster it is nil, and Has, which runs through Controller, tells
-	// whether a stream exists.
+	// View is the meta state of a cluster. Without a cluster it is nil, and Has and EachStream, which run through Controller,
+	// report which streams exist.
 	View       *assignment.View
 	Controller func(func())
 	Has        func(account, stream string) bool
+	EachStream func(visit func(account string, c *api.StreamConfig, recovering bool))
 }
 
 // Uploader runs the backup of one server.
