@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"math"
 	"strings"
 	"testing"
 	"time"
@@ -228,51 +227,21 @@ func TestJobsForAnotherAccountAreNeverLost(t *testing.T) {
 	}
 }
 
-// A server that starts serves its accounts and streams one by one.
-func TestStreamThatIsNotServedStaysATarget(t *testing.T) {
-	t.Parallel()
-	_, settings := newPlace()
-	s := start(t, t.TempDir(), settings, twoAccounts)
-	conn := must(nats.Connect(s.url(), nats.UserInfo("b", "b")))
-	defer conn.Close()
-	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
-	must(must(natsjs.New(conn)).CreateStream(s.ctx, natsjs.StreamConfig{Name: "COPY",
-		Sources: []*natsjs.StreamSource{{Name: "JOBS", External: &natsjs.ExternalStream{APIPrefix: "a.API", DeliverPrefix: "copies"}}}}))
-	must(s.Publish(s.ctx, "JOBS.new", job(1)))
-	s.awaitMessages(jobs, 0)
-	s.settle()
-	s.server.Shutdown()
-
-	s = start(t, s.dir, settings, strings.Replace(twoAccounts, "B { jetstream: enabled,", "B {", 1))
-	must(s.Publish(s.ctx, "JOBS.new", job(2)))
-	s.settle()
-	all := must(s.reader().Place.ReadCatalog(s.ctx, points.ReadOptions{}))
-	p := all.At(points.Key{Account: "A", Name: "JOBS"}, math.MaxInt64)
-	if p.Last != 2 || len(p.Targets) != 1 {
-		t.Errorf("the point ends at %d, and has the targets %v", p.Last, p.Targets)
-	}
-}
-
-// The stream for dead letters has so many message IDs to recover that several rounds pass meanwhile.
-func TestLettersInARecoveringStreamAreNeverLost(t *testing.T) {
+func TestLettersInARecreatedStreamAreNeverLost(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()
 	s := start(t, t.TempDir(), settings)
-	s.create(natsjs.StreamConfig{Name: "Z_DLQ", Subjects: []string{"$DLQ.>", "filler"}, Duplicates: time.Hour})
+	letters := natsjs.StreamConfig{Name: "DLQ", Subjects: []string{"$DLQ.>"}}
+	s.create(letters)
 	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
 	worker := must(jobs.CreateConsumer(s.ctx, withLetters))
 	must(s.Publish(s.ctx, "JOBS.new", job(1)))
 	s.settle()
-	s.reload(func(b *objects.Backup) { b.Every = 1e6 * time.Hour })
-	for i := range 200_000 {
-		must(0, s.Conn().PublishMsg(&nats.Msg{Subject: "filler", Header: nats.Header{natsjs.MsgIDHeader: {fmt.Sprint(i)}}}))
-	}
-	must(s.Publish(s.ctx, "filler", nil))
-	must(0, must(worker.Next(natsjs.FetchMaxWait(patience))).Term())
-	s.awaitMessages(jobs, 0)
-	s.server.Shutdown()
-
-	frequent := *settings
-	frequent.Every = 2 * time.Millisecond
-	start(t, s.dir, &frequent).losesNoJob()
+	must(0, s.DeleteStream(s.ctx, "DLQ"))
+	s.inOneInterval(func() {
+		s.create(letters)
+		must(0, must(worker.Next(natsjs.FetchMaxWait(patience))).Term())
+		s.awaitMessages(jobs, 0)
+	})
+	s.losesNoJob()
 }

@@ -129,12 +129,23 @@ func (c *Catalog) lacking(p *Point, chosen map[Key]*Choice) *Target {
 			}
 		case t.Returned:
 			return t
-		case t.Last == 0, !c.wants(t.Key), target == nil && len(c.Streams[t.Key]) > 0: // it was empty, is not restored, or is deleted
+		case t.Last == 0, !c.wants(t.Key), c.deletedAfter(t): // it was empty, is not restored, or is deleted
 		case target == nil, t.Last == LastUnknown, target.Created < t.Created, target.Created == t.Created && target.Last < t.Last:
 			return t
 		}
 	}
 	return nil
+}
+
+// deletedAfter reports whether a target was deleted after it had taken the messages. An earlier mark belongs to a former stream
+// with the same name.
+func (c *Catalog) deletedAfter(t *Target) bool {
+	list := c.Streams[t.Key]
+	if len(list) == 0 {
+		return false
+	}
+	newest := list[len(list)-1]
+	return newest.Deleted && newest.Time >= max(t.Created, t.Time)
 }
 
 func (t *Target) title() string {

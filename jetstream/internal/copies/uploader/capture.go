@@ -38,6 +38,7 @@ type tracked struct {
 	own          bool
 	refreshed    bool                // the table was read during this leadership
 	diverged     bool                // the stream has messages that its head has removed
+	failed       bool                // the last round has left it out because of its own error
 	uploading    bool                // a large upload has it
 	silent       map[points.Key]bool // the targets that have not answered the last question
 	covered      int64               // the steady time up to which the place has its changes

@@ -1,7 +1,6 @@
 package uploader
 
 import (
-	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -138,7 +137,7 @@ func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []points.Targe
 		return list
 	}
 	for _, t := range c.parent.Targets { // a message may be only in a later point of its target when the route is gone
-		if !t.Returned && (r.recent(t.Time) || t.Last == points.LastUnknown) {
+		if !t.Returned && (r.recent(t.Time) || t.Last == points.LastUnknown || r.awaitsUpload(c, t)) {
 			add(t.Key, t.Time)
 		}
 	}
@@ -148,41 +147,16 @@ func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []points.Targe
 	return list
 }
 
-func (s *session) recent(at int64) bool { return at > s.wall()-int64(s.settings.Load().Keep) }
-
-// skewMax bounds the time of a return, so that a wrong clock does not hold its stream back for long.
-const skewMax = time.Minute
-
-// returnsOf returns the streams to which a capture has given letters back.
-func (s *session) returnsOf(c *capture) (list []points.Target) {
-	returns := map[string]leader.Return{}
-	if c.continues {
-		for _, t := range c.parent.Targets {
-			if t.Returned && t.Name != "" {
-				returns[t.Name] = leader.Return{Leadership: t.Leadership, Time: t.Time}
-			}
-		}
-		// A former leader may have given letters back. Without a cluster, their streams come before this one in the round.
-		if s.View != nil && !c.compared && c.removesMore() && c.takesLetters() {
-			list = append(list, points.Target{Returned: true, Last: points.LastUnknown})
-		}
+// awaitsUpload reports whether a capture may have removed messages that a target on this server has not uploaded yet.
+func (s *session) awaitsUpload(c *capture, t points.Target) bool {
+	if s.streams[t.Key] == nil || c.host.Handle().Config().Retention == api.RetentionLimits {
+		return false
 	}
-	for name, at := range c.taken.Returns {
-		if at.Time > c.point.Time+int64(skewMax) {
-			at.Time = cmp.Or(returns[name].Time, c.point.Time)
-		}
-		if at.After(returns[name]) {
-			returns[name] = at
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(returns)) {
-		if at := returns[name]; name != c.key.Name && s.recent(at.Time) {
-			key := points.Key{Account: c.key.Account, Name: name}
-			list = append(list, points.Target{Key: key, Time: at.Time, Leadership: at.Leadership, Returned: true})
-		}
-	}
-	return list
+	head := s.table.Head(t.Key)
+	return head == nil || head.Created < t.Created || (head.Created == t.Created && head.Last < t.Last)
 }
+
+func (s *session) recent(at int64) bool { return at > s.wall()-int64(s.settings.Load().Keep) }
 
 func (t *tracked) takesLetters() bool { return takes(t.host.Handle().Config(), queues.Space+">") }
 
@@ -299,7 +273,7 @@ func (s *session) captureInOrder(changed, answered []*tracked) (all []*capture, 
 			return all, err
 		}
 		for _, c := range stage {
-			c.targets = append(c.targets, s.returnsOf(c)...)
+			c.targets = append(c.targets, r.returnsOf(c)...)
 		}
 	}
 	return all, nil
@@ -340,7 +314,7 @@ func (s *session) askTargets(list []*capture, existing *inventory) error {
 			if key := target.Key; questions[key] == nil {
 				questions[key] = &question{answers: answers}
 				answers.left.Add(1)
-				defer s.ask(key, questions[key])()
+				defer s.ask(key, questions[key], existing)()
 			}
 		}
 	}
@@ -382,7 +356,7 @@ func (c *capture) unanswered(k points.Key, head *points.Head) (created int64, la
 	return created, points.LastUnknown
 }
 
-func (s *session) ask(key points.Key, q *question) (end func()) {
+func (s *session) ask(key points.Key, q *question, existing *inventory) (end func()) {
 	if t := s.streams[key]; t != nil {
 		st := t.host
 		st.Do(func() {
@@ -397,7 +371,7 @@ func (s *session) ask(key points.Key, q *question) (end func()) {
 		return func() {}
 	}
 	account := s.Directory.Account(key.Account)
-	if account == nil { // no client of that account has come to this server
+	if account == nil || existing.recovering[key.Account] { // this server does not serve the API of that account yet
 		q.set(0, points.LastUnknown)
 		return func() {}
 	}

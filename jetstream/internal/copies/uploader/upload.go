@@ -42,11 +42,12 @@ func (s *session) upload(w *points.Writer, list []*capture, gone []*points.Head,
 	for _, c := range list {
 		err := s.add(r, w, c, &memory)
 		c.release()
+		_, c.failed = errors.AsType[streamError](err)
 		if err == nil {
 			done = append(done, c)
 			continue
 		}
-		if _, alone := errors.AsType[streamError](err); !alone {
+		if !c.failed {
 			return failed, err
 		}
 		r.Discard()

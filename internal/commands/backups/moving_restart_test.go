@@ -1,0 +1,141 @@
+package backups
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	natsjs "github.com/nats-io/nats.go/jetstream"
+
+	"peregrine/internal/formats/points"
+	"peregrine/internal/seams/objects"
+)
+
+func (s *site) suspendBackup() {
+	s.settle()
+	s.reload(func(b *objects.Backup) { b.Every = 1e6 * time.Hour })
+}
+
+// slowDownRecovery gives a stream so many message IDs that several frequent rounds pass while it recovers.
+func (s *site) slowDownRecovery(subject string) {
+	for i := range 200_000 {
+		must(0, s.Conn().PublishMsg(&nats.Msg{Subject: subject, Header: nats.Header{natsjs.MsgIDHeader: {fmt.Sprint(i)}}}))
+	}
+	must(s.Publish(s.ctx, subject, nil))
+}
+
+func (s *site) restartWithFrequentRounds() *site {
+	s.server.Shutdown()
+	settings := *s.settings
+	settings.Every = 2 * time.Millisecond
+	return start(s.T, s.dir, &settings)
+}
+
+// choicesAt returns the points that a restore at the given time uses, by stream.
+func (s *site) choicesAt(at int64) map[string]*points.Choice {
+	_, list, err := s.reader().Place.Choose(s.ctx, points.ReadOptions{}, at)
+	must(0, err)
+	choices := map[string]*points.Choice{}
+	for _, choice := range list {
+		choices[choice.Name] = choice
+	}
+	return choices
+}
+
+// A server that starts serves its accounts and streams one by one.
+func TestStreamThatIsNotServedStaysATarget(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings, twoAccounts)
+	conn := must(nats.Connect(s.url(), nats.UserInfo("b", "b")))
+	defer conn.Close()
+	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
+	must(must(natsjs.New(conn)).CreateStream(s.ctx, natsjs.StreamConfig{Name: "COPY",
+		Sources: []*natsjs.StreamSource{{Name: "JOBS", External: &natsjs.ExternalStream{APIPrefix: "a.API", DeliverPrefix: "copies"}}}}))
+	must(s.Publish(s.ctx, "JOBS.new", job(1)))
+	s.awaitMessages(jobs, 0)
+	s.settle()
+	s.server.Shutdown()
+
+	s = start(t, s.dir, settings, strings.Replace(twoAccounts, "B { jetstream: enabled,", "B {", 1))
+	must(s.Publish(s.ctx, "JOBS.new", job(2)))
+	s.settle()
+	all := must(s.reader().Place.ReadCatalog(s.ctx, points.ReadOptions{}))
+	p := all.At(points.Key{Account: "A", Name: "JOBS"}, math.MaxInt64)
+	if p.Last != 2 || len(p.Targets) != 1 {
+		t.Errorf("the point ends at %d, and has the targets %v", p.Last, p.Targets)
+	}
+}
+
+func TestLettersInARecoveringStreamAreNeverLost(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "Z_DLQ", Subjects: []string{"$DLQ.>", "filler"}, Duplicates: time.Hour})
+	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
+	worker := must(jobs.CreateConsumer(s.ctx, withLetters))
+	must(s.Publish(s.ctx, "JOBS.new", job(1)))
+	s.suspendBackup()
+	s.slowDownRecovery("filler")
+	must(0, must(worker.Next(natsjs.FetchMaxWait(patience))).Term())
+	s.awaitMessages(jobs, 0)
+	s.restartWithFrequentRounds().losesNoJob()
+}
+
+func TestLetterRedrivenBeforeARestartIsNeverLost(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	letters := s.create(natsjs.StreamConfig{Name: "DLQ", Subjects: []string{"$DLQ.>"}})
+	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy, Duplicates: time.Hour})
+	worker := must(jobs.CreateConsumer(s.ctx, withLetters))
+	must(s.Publish(s.ctx, "JOBS.new", job(1)))
+	must(0, must(worker.Next(natsjs.FetchMaxWait(patience))).Term())
+	s.awaitMessages(jobs, 0)
+	s.suspendBackup()
+	before := s.awaitPoint("JOBS", time.Time{})
+	s.redrive("JOBS")
+	s.awaitMessages(letters, 0)
+	s.slowDownRecovery("JOBS.filler")
+
+	restarted := time.Now().UnixNano()
+	s = s.restartWithFrequentRounds()
+	poll(t, "a restore without the letter", func() bool { return s.choicesAt(math.MaxInt64)["DLQ"].Msgs == 0 })
+	all := must(s.reader().Place.ReadCatalog(s.ctx, points.ReadOptions{}))
+	for _, p := range all.Streams[points.Key{Account: "$G", Name: "DLQ"}] {
+		choices := s.choicesAt(max(p.Time, restarted))
+		if choices["DLQ"].Msgs == 0 && choices["JOBS"].ID == before.ID {
+			t.Fatalf("a restore at point %d of DLQ has neither the letter nor its redrive", p.Number)
+		}
+	}
+}
+
+// The upload of the letters lasts for many points of the jobs.
+func TestLettersOfAFormerConsumerStayATargetUntilTheyAreUploaded(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "DLQ", Subjects: []string{"$DLQ.>", "DLQ.>"}})
+	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
+	must(s.Publish(s.ctx, "JOBS.new", job(1)))
+	s.suspendBackup()
+	must(0, must(must(jobs.CreateConsumer(s.ctx, withLetters)).Next(natsjs.FetchMaxWait(patience))).Term())
+	s.awaitMessages(jobs, 0)
+	must(0, jobs.DeleteConsumer(s.ctx, "w"))
+	s.fill("DLQ", 400, 1, 100_000)
+	s.server.Shutdown()
+
+	slow := *settings
+	slow.Rate = 4_000_000
+	s = start(t, s.dir, &slow)
+	s.awaitPoint("JOBS", time.Time{})
+	must(s.Publish(s.ctx, "JOBS.new", job(2)))
+	s.awaitPoint("JOBS", time.Time{})
+	choices := s.choicesAt(math.MaxInt64)
+	if choices["DLQ"].Msgs == 0 && choices["JOBS"].Msgs < choices["JOBS"].Last {
+		t.Error("a restore has neither the first job nor its letter")
+	}
+}

@@ -1,0 +1,79 @@
+package uploader
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"peregrine/internal/formats/points"
+	"peregrine/jetstream/internal/base/directory"
+	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/publish/leader"
+)
+
+// skewMax bounds the time of a return, so that a wrong clock does not hold its stream back for long.
+const skewMax = time.Minute
+
+// returnsOf returns the streams to which a capture has given letters back.
+func (r *routes) returnsOf(c *capture) (list []points.Target) {
+	returns := map[string]leader.Return{}
+	if c.continues {
+		for _, t := range c.parent.Targets {
+			if t.Returned && t.Name != "" {
+				returns[t.Name] = leader.Return{Leadership: t.Leadership, Time: t.Time}
+			}
+		}
+		if r.hasUnknownReturns(c) {
+			list = append(list, points.Target{Returned: true, Last: points.LastUnknown})
+		}
+	}
+	for name, at := range c.taken.Returns {
+		if at.Time > c.point.Time+int64(skewMax) {
+			at.Time = cmp.Or(returns[name].Time, c.point.Time)
+		}
+		if at.After(returns[name]) {
+			returns[name] = at
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(returns)) {
+		if at := returns[name]; name != c.key.Name && r.recent(at.Time) {
+			key := points.Key{Account: c.key.Account, Name: name}
+			list = append(list, points.Target{Key: key, Time: at.Time, Leadership: at.Leadership, Returned: true})
+		}
+	}
+	return list
+}
+
+// hasUnknownReturns reports whether a former leader or an earlier run may have redriven letters to a stream whose newest point
+// lacks them. Only the trail of that leader had the name of the stream.
+func (r *routes) hasUnknownReturns(c *capture) bool {
+	removed := !c.compared && c.removesMore() && c.takesLetters()
+	if removed && r.View != nil { // another server may lead that stream
+		return true
+	}
+	inherited := slices.ContainsFunc(c.parent.Targets, func(t points.Target) bool { return t.Returned && t.Name == "" })
+	return (removed || inherited) && r.originsAwaitUpload(c.host.Handle().Account)
+}
+
+// originsAwaitUpload reports whether a stream on this server that may make dead letters has yet to upload its state. A stream that
+// cannot be uploaded does not count, because it would keep restores at old points indefinitely.
+func (r *routes) originsAwaitUpload(account *directory.Account) bool {
+	if r.existing.recovering[account.Name] {
+		return true
+	}
+	for _, handle := range account.Streams() {
+		t := r.streams[points.Key{Account: account.Name, Name: handle.Name}]
+		if t == nil || t.leader == nil { // it has not answered a probe yet
+			if host.Of(handle).Leads() {
+				return true
+			}
+			continue
+		}
+		behind := t.head == 0 || t.uploading
+		if behind && t.trail.Letters && !t.excluded() && !t.failed {
+			return true
+		}
+	}
+	return false
+}
