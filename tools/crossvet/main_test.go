@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -44,7 +45,10 @@ func TestOnlyLibrariesLoseBodies(t *testing.T) {
 			t.Errorf("%s: has a body: %v, want %v", folder, got, wantBody)
 		}
 	}
-	library := libraryFolders()[0]
-	f(library, false)
-	f(library+"-neighbour", true)
+	for _, library := range libraryFolders() {
+		f(library, false)
+	}
+	// A downloaded toolchain is inside the module cache.
+	outermost := slices.MinFunc(libraryFolders(), func(a, b string) int { return len(a) - len(b) })
+	f(outermost+"-neighbour", true)
 }
