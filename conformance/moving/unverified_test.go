@@ -44,6 +44,23 @@ func TestMigrateNamesTheEffectsOfEarlierFilters(t *testing.T) {
 	}
 }
 
+// The new filter matches more messages than are pending, so the copy restarts at the ack floor, and skips the pending one.
+func TestMigrateNamesWhatARewoundConsumerMaySkip(t *testing.T) {
+	t.Parallel()
+	old := (&trial{t: t, size: 3}).servers(harness.Reference, "").Servers[0]
+	c := connect(t, old, "APP")
+	c.stream("LOG", `,"num_replicas":3`)
+	for _, token := range "bba" {
+		c.send("LOG."+string(token), "")
+	}
+	c.consumer("LOG", "swapped", `,"filter_subject":"LOG.a"`)
+	c.take("LOG", "swapped", 1)
+	c.consumer("LOG", "swapped", `,"filter_subject":"LOG.b"`)
+	ours := newSite(t, "").start(harness.Peregrine)
+	finish(t, startMigrate(t, login(old, "APP"), login(ours, "APP"), "--replicas", "1", "--accept-loss"), 0,
+		`UNVERIFIED: LOG: consumer "swapped": unacknowledged messages that its filter no longer matches`)
+}
+
 func TestDroppedDuplicateStaysDropped(t *testing.T) {
 	t.Parallel()
 	sides := []*harness.Server{newSite(t, "").start(harness.Reference), newSite(t, "").start(harness.Peregrine),

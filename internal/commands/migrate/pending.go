@@ -168,8 +168,11 @@ func (p *consumerPlan) rewind() error {
 	p.rewound[p.info.Name] = true
 	p.lose("the source does not name the %d unacknowledged messages, so all messages after %d are delivered again, "+
 		"without their delays and delivery counts", p.info.NumAckPending, at.Stream)
+	const skipped = "unacknowledged messages that its filter no longer matches are not delivered again"
 	if p.outsideFilter {
-		p.lose("unacknowledged messages that its filter no longer matches are not delivered again")
+		p.lose(skipped)
+	} else if len(p.info.Config.Filters()) > 0 && !isMQTT(p.name) { // an update of the filter leaves no trace
+		p.doubt("consumer %q: %s, if the filter was updated since their delivery", p.info.Name, skipped)
 	}
 	return err
 }
