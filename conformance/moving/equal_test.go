@@ -176,6 +176,9 @@ func (r *trial) byImport() {
 	}
 	r.goOn(nc, "in a cluster, n2 has stopped")
 	r.each(func(s *scenario) error { return s.dropUnplaced(nc) })
+	if r.size > 1 && *older != "" {
+		r.dropDiverged(old)
+	}
 	old.Stop(old.All(2)...)
 
 	// Both sides run on the same store_dir, in which each has its own folder.
