@@ -187,7 +187,9 @@ func (s *scenario) sameDeliveries(name string, parties []*party) error {
 			return !delivered && (deliveries == "1" || !losesPending)
 		})
 		rewound := s.refiltered[name] && strings.Contains(p.announced, "continue after their last delivery")
-		excused := p.excuses(s.stream, name) || losesPending || rewound || s.blamesFilter(p, name, "the source counts fewer")
+		// A purge can advance only the leader of a consumer. The import takes the replica that has skipped less.
+		passedOver := s.refiltered[name] && s.purged && s.restarts && s.replicas > 1
+		excused := p.excuses(s.stream, name) || losesPending || rewound || passedOver || s.blamesFilter(p, name, "the source counts fewer")
 		if skips || (!slices.Equal(all[0], all[i]) && !excused) {
 			return fmt.Errorf("%s: consumer %s delivers\n%q, want\n%q", p.name, name, all[i], all[0])
 		}
