@@ -5,6 +5,7 @@ import (
 	"math"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -96,7 +97,10 @@ func newNetworkWorld(t *testing.T, loops int, o harness.ClusterOptions) *network
 	o.Size = matrix.Servers
 	o.Host = hostIP
 	o.Command = w.command
-	o.Edit = w.configure
+	o.Edit = func(server int, config string) string {
+		// The faulty host may lead MQTT's own streams, and a fault lasts as long as the default timeout, which disconnects publishers.
+		return strings.Replace(w.configure(server, config), "mqtt {", `mqtt { js_api_timeout: "15s",`, 1)
+	}
 	w.cluster = harness.StartCluster(t, o)
 	return w
 }
