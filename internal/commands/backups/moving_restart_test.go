@@ -50,11 +50,8 @@ func TestStreamThatIsNotServedStaysATarget(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()
 	s := start(t, t.TempDir(), settings, twoAccounts)
-	conn := must(nats.Connect(s.url(), nats.UserInfo("b", "b")))
-	defer conn.Close()
 	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
-	must(must(natsjs.New(conn)).CreateStream(s.ctx, natsjs.StreamConfig{Name: "COPY",
-		Sources: []*natsjs.StreamSource{{Name: "JOBS", External: &natsjs.ExternalStream{APIPrefix: "a.API", DeliverPrefix: "copies"}}}}))
+	s.sourceJobsInOtherAccount()
 	must(s.Publish(s.ctx, "JOBS.new", job(1)))
 	s.awaitMessages(jobs, 0)
 	s.settle()

@@ -69,8 +69,7 @@ func (s *site) publishJobs(between func()) {
 
 // inOneInterval makes changes between two points.
 func (s *site) inOneInterval(change func()) {
-	s.settle()
-	s.reload(func(b *objects.Backup) { b.Every = 1e6 * time.Hour })
+	s.suspendBackup()
 	change()
 	s.reload(func(b *objects.Backup) { b.Every = testEvery })
 	s.settle()
@@ -207,17 +206,21 @@ const twoAccounts = `no_auth_user: a, accounts {
 			{service: {account: A, subject: "$JS.FC.>"}}, {stream: {account: A, subject: "copies.>"}}] }
 }`
 
+func (s *site) sourceJobsInOtherAccount() {
+	conn := must(nats.Connect(s.url(), nats.UserInfo("b", "b")))
+	defer conn.Close()
+	must(must(natsjs.New(conn)).CreateStream(s.ctx, natsjs.StreamConfig{Name: "COPY",
+		Sources: []*natsjs.StreamSource{{Name: "JOBS", External: &natsjs.ExternalStream{APIPrefix: "a.API", DeliverPrefix: "copies"}}}}))
+}
+
 func TestJobsForAnotherAccountAreNeverLost(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()
 	s := start(t, t.TempDir(), settings, twoAccounts)
-	conn := must(nats.Connect(s.url(), nats.UserInfo("b", "b")))
-	defer conn.Close()
 	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
 	must(s.Publish(s.ctx, "JOBS.new", job(1)))
 	s.inOneInterval(func() {
-		must(must(natsjs.New(conn)).CreateStream(s.ctx, natsjs.StreamConfig{Name: "COPY",
-			Sources: []*natsjs.StreamSource{{Name: "JOBS", External: &natsjs.ExternalStream{APIPrefix: "a.API", DeliverPrefix: "copies"}}}}))
+		s.sourceJobsInOtherAccount()
 		s.awaitMessages(jobs, 0)
 	})
 	s.losesNoJob()
