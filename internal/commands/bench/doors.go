@@ -17,7 +17,7 @@ import (
 )
 
 // The scenarios of this group measure what nats-server lacks. So each run has its own comparison, and only Peregrine runs them.
-const groupDoors = "HTTP, tokens and limits of rate"
+const groupDoors = "HTTP, tokens and rate limits"
 
 var doorScenarios = []*Scenario{
 	{Name: "http-bearer", Title: "HTTP publishes with an OIDC token, 128 B", Main: "of_bare", Group: groupDoors,

@@ -39,7 +39,7 @@ var queueScenarios = []*Scenario{
 	{Name: "queue-failover", Title: "three replicas: the leader of 10,000 pending keys is killed", Main: "resume_ms", Group: groupQueues,
 		takes: 4 * time.Second, replicas: true,
 		Doc: "Each of these keys also has a deferred message. From SIGKILL to the next delivery.", run: keysFailOver},
-	{Name: "queue-letters", Title: "100,000 dead letters and their second try", Main: "of_plain", Group: groupQueues, takes: 6 * time.Second,
+	{Name: "queue-letters", Title: "100,000 dead letters and their redrive", Main: "of_plain", Group: groupQueues, takes: 6 * time.Second,
 		Doc: "16 workers send term for each message. Then all letters return, and are acknowledged. " +
 			"The slower step against plain pull with acks.", run: lettersAndBack},
 	{Name: "queue-strong", Title: "three replicas: strong gets, 16 clients", Main: "of_plain", Group: groupQueues, takes: 6 * time.Second,

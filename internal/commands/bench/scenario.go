@@ -37,7 +37,7 @@ var Metrics = slices.Concat(failoverMetrics(), edgeMetrics(), backupMetrics(), [
 	{Name: "resume_ms", Title: "fault until the next delivery", Short: "next delivery", Unit: "ms", Lower: true},
 	{Name: "of_bare", Title: "requests against a bare handler", Short: "against a bare handler", Unit: "×", Difference: true},
 	{Name: "bare_per_s", Title: "· requests of the bare handler", Unit: "req/s", Neutral: true},
-	{Name: "rate_error_pct", Title: "distance from the limit of rate", Short: "error of the rate", Unit: "%", Lower: true, Difference: true},
+	{Name: "rate_error_pct", Title: "deviation from the rate limit", Short: "error of the rate", Unit: "%", Lower: true, Difference: true},
 	{Name: "beside_p50_factor", Title: "latency p50 beside the load, against none", Short: "p50 against calm", Unit: "×", Lower: true,
 		Difference: true},
 	{Name: "beside_p99_factor", Title: "latency p99 beside the load, against none", Short: "p99 against calm", Unit: "×", Lower: true,
