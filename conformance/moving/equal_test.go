@@ -127,13 +127,18 @@ func (r *trial) goOn(nc *nats.Conn, event string) {
 }
 
 func (s *scenario) awaitFollower(nc *nats.Conn) error {
+	begun := time.Now()
 	if s.follower != "" && !within(linkTime, func() bool {
+		waited := time.Since(begun)
 		var info nats.StreamInfo
 		if callAPI(nc, "STREAM.INFO."+s.follower, nil, &info) != nil {
 			return false
 		}
 		link := append(info.Sources, info.Mirror)[0]
-		return link != nil && link.Active >= 0 && link.Error == nil
+		if link == nil || link.Active < 0 || link.Error != nil {
+			return false
+		}
+		return s.minor > 10 || link.Active < waited // 2.10 reports no error while a source is stalled
 	}) {
 		return errors.New("nats-server does not reach the origin")
 	}
@@ -178,6 +183,10 @@ func (r *trial) byImport() {
 	r.each(func(s *scenario) error { return s.dropUnplaced(nc) })
 	if r.size > 1 && *older != "" {
 		r.dropDiverged(old)
+		r.each(func(s *scenario) (err error) {
+			s.beforeRestart, err = s.contentOf(nc, s.stream)
+			return err
+		})
 	}
 	old.Stop(old.All(2)...)
 
@@ -201,7 +210,9 @@ func (r *trial) byImport() {
 	old.Start(old.All(2)...)
 	original := r.party("original", old, "")
 	r.each(func(s *scenario) error { return s.awaitLeaders(original.Conn, "n2") })
-	r.compare(original, r.party("import", ours, announced))
+	imported := r.party("import", ours, announced)
+	r.dropChangedByRestart(original, imported)
+	r.compare(original, imported)
 }
 
 // awaitLeaders waits until the streams and consumers have a leader other than a stopped server.
