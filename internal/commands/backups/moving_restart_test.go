@@ -136,3 +136,37 @@ func TestLettersOfAFormerConsumerStayATargetUntilTheyAreUploaded(t *testing.T) {
 		t.Error("a restore has neither the first job nor its letter")
 	}
 }
+
+// The job has left JOBS, and its copy cannot be uploaded. Going back would lose all later jobs instead.
+func TestRestoreWarnsWhileADestinationIsUnavailable(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings, twoAccounts)
+	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
+	s.sourceJobsInOtherAccount()
+	s.suspendBackup()
+	must(s.Publish(s.ctx, "JOBS.new", job(1)))
+	s.awaitMessages(jobs, 0)
+	s.more = []string{strings.Replace(twoAccounts, "B { jetstream: enabled,", "B {", 1)}
+	s.reload(func(*objects.Backup) {})
+	s.reload(func(b *objects.Backup) { b.Every = testEvery })
+	poll(t, "a usable point of JOBS", func() bool { return s.choicesAt(math.MaxInt64)["JOBS"].Last == 1 })
+
+	result := must(s.reader().Into(s.ctx, Selection{}, t.TempDir(), optionsOf(s.dir, nil).JetStream))
+	if !strings.Contains(fmt.Sprint(result.Warnings), "from 'A > JOBS' to 'B > COPY' may be in neither") {
+		t.Errorf("the warnings are %q", result.Warnings)
+	}
+	before := s.choicesAt(math.MaxInt64)["JOBS"]
+	s.settle()
+	s.settle()
+	if s.choicesAt(math.MaxInt64)["JOBS"].ID != before.ID {
+		t.Error("the unchanged stream gets further points")
+	}
+
+	s.more = []string{twoAccounts}
+	s.reload(func(*objects.Backup) {})
+	poll(t, "a restore with the job and without a warning", func() bool {
+		choices := s.choicesAt(math.MaxInt64)
+		return choices["COPY"].Msgs == 1 && choices["JOBS"].Last == 1 && choices["JOBS"].Risk == ""
+	})
+}

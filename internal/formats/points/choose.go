@@ -1,6 +1,7 @@
 package points
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -83,7 +84,7 @@ func (c *Catalog) choose() (list []*Choice, short []Key) {
 		}
 	}
 	for _, ch := range list {
-		if t := c.lacking(ch.Point, chosen); t != nil {
+		if t := cmp.Or(c.lacking(ch.Point, chosen), c.unavailable(ch.Point)); t != nil {
 			ch.Risk = fmt.Sprintf("messages that were moving from '%s' to %s may be in neither", ch.Key, t.title())
 		}
 	}
@@ -131,6 +132,17 @@ func (c *Catalog) lacking(p *Point, chosen map[Key]*Choice) *Target {
 			return t
 		case t.Last == 0, !c.wants(t.Key), c.deletedAfter(t): // it was empty, is not restored, or is deleted
 		case target == nil, t.Last == LastUnknown, target.Created < t.Created, target.Created == t.Created && target.Last < t.Last:
+			return t
+		}
+	}
+	return nil
+}
+
+// unavailable returns a target that was unavailable when p was taken, or nil. That is only a reason for a warning, because going back
+// would lose everything that the stream has received during the outage.
+func (c *Catalog) unavailable(p *Point) *Target {
+	for i := range p.Targets {
+		if t := &p.Targets[i]; t.Unavailable && c.wants(t.Key) && !c.deletedAfter(t) {
 			return t
 		}
 	}

@@ -83,11 +83,15 @@ type Witness struct {
 //
 // With Returned, the messages are letters that have gone back to a consumer of the target, which has last taken some at Time, by
 // the clock of its own leader. A new leader that does not know who has taken letters writes no key, and LastUnknown.
+//
+// With Unavailable, the target has not answered for more than a round. Created and Last are then those of its newest point, which
+// may lack the last messages that it took. Version 0.2.0 ignores this flag.
 type Target struct {
 	Key
 	Created, Time int64
 	Last          uint64 // or LastUnknown
 	Returned      bool
+	Unavailable   bool
 	Leadership    [2]uint64 // of the target at Time: generation and term; only with Returned
 }
 
@@ -143,7 +147,7 @@ func (p *Point) code(c *coder) {
 		c.text(&t.Account, &t.Name)
 		c.int(&t.Created, &t.Time)
 		c.uint(&t.Last)
-		c.flags(&t.Returned)
+		c.flags(&t.Returned, &t.Unavailable)
 		if t.Returned {
 			c.uint(&t.Leadership[0], &t.Leadership[1])
 		}

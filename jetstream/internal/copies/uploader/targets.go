@@ -137,7 +137,7 @@ func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []points.Targe
 		return list
 	}
 	for _, t := range c.parent.Targets { // a message may be only in a later point of its target when the route is gone
-		if !t.Returned && (r.recent(t.Time) || t.Last == points.LastUnknown || r.awaitsUpload(c, t)) {
+		if !t.Returned && (r.recent(t.Time) || isUnanswered(t) || r.awaitsUpload(c, t)) {
 			add(t.Key, t.Time)
 		}
 	}
@@ -160,8 +160,17 @@ func (s *session) recent(at int64) bool { return at > s.wall()-int64(s.settings.
 
 func (t *tracked) takesLetters() bool { return takes(t.host.Handle().Config(), queues.Space+">") }
 
-func hasUnknown(targets []points.Target) bool {
-	return slices.ContainsFunc(targets, func(t points.Target) bool { return t.Last == points.LastUnknown })
+func isUnanswered(t points.Target) bool { return t.Last == points.LastUnknown || t.Unavailable }
+
+// updatesTargets reports whether a capture needs a point even if its stream is unchanged, because of a target that has not answered
+// for the parent.
+func (c *capture) updatesTargets() bool {
+	return slices.ContainsFunc(c.parent.Targets, func(before points.Target) bool {
+		if !before.Unavailable {
+			return before.Last == points.LastUnknown
+		}
+		return !slices.ContainsFunc(c.targets, func(t points.Target) bool { return t.Key == before.Key && isUnanswered(t) })
+	})
 }
 
 // stagesMax bounds the length of a chain of targets that one round takes in order.
@@ -333,6 +342,7 @@ func (s *session) askTargets(list []*capture, existing *inventory) error {
 				t.Last = points.LastUnknown
 			} else {
 				t.Created, t.Last = c.unanswered(t.Key, s.table.Head(t.Key))
+				t.Unavailable = t.Last != points.LastUnknown
 			}
 		}
 	}

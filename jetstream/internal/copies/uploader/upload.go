@@ -75,7 +75,7 @@ func (s *session) upload(w *points.Writer, list []*capture, gone []*points.Head,
 		c.stored = c.print
 		c.diverged = false
 		c.erased = c.taken.Erased
-		if hasUnknown(c.targets) {
+		if slices.ContainsFunc(c.targets, isUnanswered) {
 			c.stored++ // the next round asks again
 		}
 	}
@@ -121,7 +121,7 @@ func (s *session) add(r *points.Round, w *points.Writer, c *capture, memory *rea
 	wanted := p.Added.Count()
 	parent := c.parent
 	if c.continues {
-		if bytes.Equal(present, parent.Present()) && p.Last == parent.Last && p.Sums == parent.Sums && !hasUnknown(parent.Targets) {
+		if bytes.Equal(present, parent.Present()) && p.Last == parent.Last && p.Sums == parent.Sums && !c.updatesTargets() {
 			p.ID = parent.ID
 			return nil
 		}
