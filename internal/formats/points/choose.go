@@ -130,7 +130,7 @@ func (c *Catalog) lacking(p *Point, chosen map[Key]*Choice) *Target {
 			}
 		case t.Returned:
 			return t
-		case t.Last == 0, !c.wants(t.Key), c.deletedAfter(t): // it was empty, is not restored, or is deleted
+		case t.Last == 0, !c.wants(t.Key), c.deletedAfter(p, t): // it was empty, is not restored, or is deleted
 		case target == nil, t.Last == LastUnknown, target.Created < t.Created, target.Created == t.Created && target.Last < t.Last:
 			return t
 		}
@@ -142,7 +142,7 @@ func (c *Catalog) lacking(p *Point, chosen map[Key]*Choice) *Target {
 // would lose everything that the stream has received during the outage.
 func (c *Catalog) unavailable(p *Point) *Target {
 	for i := range p.Targets {
-		if t := &p.Targets[i]; t.Unavailable && c.wants(t.Key) && !c.deletedAfter(t) {
+		if t := &p.Targets[i]; t.Unavailable && c.wants(t.Key) && !c.deletedAfter(p, t) {
 			return t
 		}
 	}
@@ -150,14 +150,14 @@ func (c *Catalog) unavailable(p *Point) *Target {
 }
 
 // deletedAfter reports whether a target was deleted after it had taken the messages. An earlier mark belongs to a former stream
-// with the same name.
-func (c *Catalog) deletedAfter(t *Target) bool {
+// with the same name. Of a target that has not answered, it is only known that it existed when p was taken.
+func (c *Catalog) deletedAfter(p *Point, t *Target) bool {
 	list := c.Streams[t.Key]
 	if len(list) == 0 {
 		return false
 	}
 	newest := list[len(list)-1]
-	return newest.Deleted && newest.Time >= max(t.Created, t.Time)
+	return newest.Deleted && newest.Time >= max(cmp.Or(t.Created, p.Time), t.Time)
 }
 
 func (t *Target) title() string {

@@ -189,6 +189,8 @@ type capture struct {
 	answered bool  // it was ready in time
 	included bool  // it has become a point
 
+	retargeted bool // see targetsOutdated
+
 	// The shard sets these. The job reads them only after ready.
 	ready      atomic.Bool
 	err        error

@@ -18,7 +18,7 @@ const skewMax = time.Minute
 // returnsOf returns the streams to which a capture has given letters back.
 func (r *routes) returnsOf(c *capture) (list []points.Target) {
 	returns := map[string]leader.Return{}
-	if c.continues {
+	if c.parent != nil && !c.parent.Deleted && c.parent.Created == c.point.Created { // a full backup also needs them
 		for _, t := range c.parent.Targets {
 			if t.Returned && t.Name != "" {
 				returns[t.Name] = leader.Return{Leadership: t.Leadership, Time: t.Time}
@@ -48,7 +48,7 @@ func (r *routes) returnsOf(c *capture) (list []points.Target) {
 // hasUnknownReturns reports whether a former leader or an earlier run may have redriven letters to a stream whose newest point
 // lacks them. Only the trail of that leader had the name of the stream.
 func (r *routes) hasUnknownReturns(c *capture) bool {
-	removed := !c.compared && c.removesMore() && c.takesLetters()
+	removed := c.parent.ID != c.head && c.removesMore() && c.takesLetters()
 	if removed && r.View != nil { // another server may lead that stream
 		return true
 	}

@@ -108,13 +108,21 @@ func (s *session) changed(answered []*tracked, now int64) (list []*tracked) {
 		switch {
 		case t.uploading:
 		case t.excluded() && (h == nil || h.Gone()) && (t.refreshed || (s.looked && s.access.Claim == "")),
-			!t.excluded() && h != nil && h.ID == t.head && t.stored == t.probed && !s.table.NeedsFull(h) && h.KeyID == s.place.KeyID():
+			!t.excluded() && s.isCurrent(t, h):
 			t.covered = now
 		default:
 			list = append(list, t)
 		}
 	}
 	return list
+}
+
+// isCurrent reports whether a stream needs no point after its head, which may be nil.
+func (s *session) isCurrent(t *tracked, h *points.Head) bool {
+	if h == nil || h.ID != t.head || t.stored != t.probed {
+		return false
+	}
+	return !s.table.NeedsFull(h) && h.KeyID == s.place.KeyID() && !slices.ContainsFunc(h.Targets, s.mayBeGone)
 }
 
 // checkAccess asks the place whether this server may write.

@@ -98,6 +98,9 @@ func takes(c *api.StreamConfig, filter string) bool {
 	return slices.ContainsFunc(c.Subjects, func(subject string) bool { return sublist.SubjectsCollide(subject, filter) })
 }
 
+// guessed is the Time of a target that only a former leader may have used.
+const guessed = 0
+
 // targetsOf returns the streams that take messages of a capture, without their positions.
 func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []points.Target) {
 	now := r.wall()
@@ -116,7 +119,7 @@ func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []points.Targe
 			}
 		}
 	}
-	if c.host.Handle().Config().Retention != api.RetentionLimits {
+	if c.removesOnAck() {
 		for _, name := range r.in(account).followers[c.key.Name] {
 			add(points.Key{Account: account, Name: name}, now)
 		}
@@ -142,14 +145,15 @@ func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []points.Targe
 		}
 	}
 	if c.parent.ID != c.head { // a consumer may have come and gone under the former leader
-		addLetters(0)
+		addLetters(guessed)
 	}
 	return list
 }
 
-// awaitsUpload reports whether a capture may have removed messages that a target on this server has not uploaded yet.
+// awaitsUpload reports whether a capture may have removed messages that a target has not uploaded yet. For a target on another
+// server, that lasts until the table is read again.
 func (s *session) awaitsUpload(c *capture, t points.Target) bool {
-	if s.streams[t.Key] == nil || c.host.Handle().Config().Retention == api.RetentionLimits {
+	if !c.removesOnAck() {
 		return false
 	}
 	head := s.table.Head(t.Key)
@@ -158,20 +162,11 @@ func (s *session) awaitsUpload(c *capture, t points.Target) bool {
 
 func (s *session) recent(at int64) bool { return at > s.wall()-int64(s.settings.Load().Keep) }
 
-func (t *tracked) takesLetters() bool { return takes(t.host.Handle().Config(), queues.Space+">") }
-
-func isUnanswered(t points.Target) bool { return t.Last == points.LastUnknown || t.Unavailable }
-
-// updatesTargets reports whether a capture needs a point even if its stream is unchanged, because of a target that has not answered
-// for the parent.
-func (c *capture) updatesTargets() bool {
-	return slices.ContainsFunc(c.parent.Targets, func(before points.Target) bool {
-		if !before.Unavailable {
-			return before.Last == points.LastUnknown
-		}
-		return !slices.ContainsFunc(c.targets, func(t points.Target) bool { return t.Key == before.Key && isUnanswered(t) })
-	})
+func (t *tracked) removesOnAck() bool {
+	return t.host.Handle().Config().Retention != api.RetentionLimits
 }
+
+func (t *tracked) takesLetters() bool { return takes(t.host.Handle().Config(), queues.Space+">") }
 
 // stagesMax bounds the length of a chain of targets that one round takes in order.
 const stagesMax = 6
@@ -283,6 +278,7 @@ func (s *session) captureInOrder(changed, answered []*tracked) (all []*capture, 
 		}
 		for _, c := range stage {
 			c.targets = append(c.targets, r.returnsOf(c)...)
+			c.retargeted = r.targetsOutdated(c)
 		}
 	}
 	return all, nil
@@ -336,17 +332,31 @@ func (s *session) askTargets(list []*capture, existing *inventory) error {
 			t := &c.targets[i]
 			if a := questions[t.Key].answer.Load(); a != nil && a.Last != points.LastUnknown {
 				t.Created = a.Created
-				t.Last = a.Last
+				t.Last = min(a.Last, c.lastNeeded(t))
 				delete(c.silent, t.Key)
 			} else if existing.recovering[t.Account] { // it will get a newer point soon
 				t.Last = points.LastUnknown
 			} else {
 				t.Created, t.Last = c.unanswered(t.Key, s.table.Head(t.Key))
-				t.Unavailable = t.Last != points.LastUnknown
+				t.Unavailable = t.Last != points.LastUnknown && (t.Time != guessed || c.removesOnAck())
 			}
 		}
 	}
 	return nil
+}
+
+// lastNeeded returns an upper bound for the position of a target. A guessed target has taken no messages from this leadership, so
+// the position in the parent is still sufficient.
+func (c *capture) lastNeeded(t *points.Target) uint64 {
+	if t.Time != guessed || !c.compared {
+		return points.LastUnknown
+	}
+	for _, before := range c.parent.Targets {
+		if before.Key == t.Key && before.Created == t.Created && !before.Returned && !isUnanswered(before) {
+			return before.Last
+		}
+	}
+	return points.LastUnknown
 }
 
 // unanswered returns the position of a target that does not answer. At first it is unknown, so that a restore skips the

@@ -121,7 +121,7 @@ func (s *session) add(r *points.Round, w *points.Writer, c *capture, memory *rea
 	wanted := p.Added.Count()
 	parent := c.parent
 	if c.continues {
-		if bytes.Equal(present, parent.Present()) && p.Last == parent.Last && p.Sums == parent.Sums && !c.updatesTargets() {
+		if bytes.Equal(present, parent.Present()) && p.Last == parent.Last && p.Sums == parent.Sums && !c.retargeted {
 			p.ID = parent.ID
 			return nil
 		}
