@@ -72,6 +72,8 @@ Options for restore:
   --stream NAME       the stream to restore; with --into, restore only this stream
   --part N/M          with --into: only the Nth of M parts of about equal size, one for
                       each member of a cluster. All parts need the same fixed --at
+  --no-rollback       do not use an earlier restore point to keep messages that were moving
+                      between streams. Pass it to all parts or to none
   --no-expiry         disable max_age, TTLs, and the inactive_threshold of the durable
                       consumers of an interest stream
   --as NAME           with --to: restore under a new name, without subjects, sources, mirror,
@@ -191,6 +193,7 @@ func (r *backupRun) flags() *flag.FlagSet {
 		set.BoolVar(&t.TLSFirst, "tlsfirst", false, "")
 		set.BoolVar(&r.selection.NoExpiry, "no-expiry", false, "")
 		set.BoolVar(&r.selection.AcceptLoss, "accept-loss", false, "")
+		set.BoolVar(&r.selection.NoRollback, "no-rollback", false, "")
 		set.BoolVar(&t.NoPlacement, "no-placement", false, "")
 		set.Func("part", "", r.parsePart)
 		set.IntVar(&t.Replicas, "replicas", 0, "")

@@ -50,7 +50,7 @@ func inParallel(n int, do func(i int)) {
 }
 
 func (r *Reader) options(o *Selection) points.ReadOptions {
-	return points.ReadOptions{Wanted: o.Wanted, Salvage: o.AcceptLoss, Each: inParallel, SkipLocked: true,
+	return points.ReadOptions{Wanted: o.Wanted, Salvage: o.AcceptLoss, NoRollback: o.NoRollback, Each: inParallel, SkipLocked: true,
 		Progress: func(done, total int64) { r.Progress(done, total, "reading the indexes") }}
 }
 

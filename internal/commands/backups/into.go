@@ -50,7 +50,8 @@ func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jets
 	}
 	for _, ch := range choices {
 		if ch.Behind != "" {
-			result.warn("'%s' is from %s, because %s", ch.Key, timeOf(ch.Time).Format(time.RFC3339), ch.Behind)
+			result.warn("'%s' is from %s, because %s. This omits up to %d newer messages; --no-rollback restores those instead",
+				ch.Key, timeOf(ch.Time).Format(time.RFC3339), ch.Behind, ch.Omitted)
 		}
 		if ch.Risk != "" {
 			result.warn("%s", ch.Risk)

@@ -137,7 +137,7 @@ func (r *Reader) alignMirrors(ctx context.Context, sources []*source, o *Selecti
 
 // rewind gives mirrors their last points that are not ahead of their origins.
 func (r *Reader) rewind(ctx context.Context, sources []*source, o *Selection, result *Result) (changed bool, err error) {
-	if o.Part.Of > 1 { // all parts must choose the same points, also if only some have AcceptLoss
+	if o.NoRollback || o.Part.Of > 1 { // all parts must choose the same points, also if only some have AcceptLoss
 		return false, nil
 	}
 	origins := mirrorsOf(sources)

@@ -14,6 +14,7 @@ import (
 	"peregrine/internal/commands/storeimport"
 	"peregrine/internal/formats/points"
 	"peregrine/internal/seams/objects"
+	"peregrine/internal/testworld/bucket"
 	"peregrine/jetstream/store"
 )
 
@@ -133,15 +134,48 @@ func TestRedrivenLetterIsNeverLost(t *testing.T) {
 		must(s.Publish(s.ctx, "JOBS.new", append(job(2), make([]byte, 10_000)...)))
 	})
 	s.losesNoJob()
-	late := indexOf(b.Contents(), s.awaitPoint("JOBS", time.Time{})) // the site is lost before that index
-	s.server.Shutdown()
-	b.Replace(late, nil)
-	b.Replace("copies/"+strings.TrimPrefix(late, "points/"), nil)
+	s.stopWithoutLastIndex(b, "JOBS")
 	other, result := s.restored(Selection{}, nil)
 	other.awaitMessages(must(other.Stream(s.ctx, "DLQ")), 1)
 	if !strings.Contains(fmt.Sprint(result.Warnings), "'$G > DLQ' is from") {
 		t.Errorf("the warnings are %q", result.Warnings)
 	}
+}
+
+// The dead letter stream is lost with its last index, so its origin can keep either the failed job or the newer ones.
+func TestRollbackIsReportedAndOptional(t *testing.T) {
+	t.Parallel()
+	b, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	s.create(lettersConfig)
+	jobs := s.create(natsjs.StreamConfig{Name: "JOBS", Retention: natsjs.WorkQueuePolicy})
+	worker := must(jobs.CreateConsumer(s.ctx, withLetters))
+	must(s.Publish(s.ctx, "JOBS.new", job(1)))
+	s.inOneInterval(func() {
+		s.reload(func(b *objects.Backup) { b.Rate = 100_000 })
+		must(0, must(worker.Next(natsjs.FetchMaxWait(patience))).Term())
+		s.awaitMessages(jobs, 0)
+		s.fill("DLQ", 1, 1, 10_000)
+		s.fill("JOBS", 3, 1, 10)
+	})
+	s.stopWithoutLastIndex(b, "DLQ")
+	expect := func(o Selection, messages uint64, warning string) {
+		other, result := s.restored(o, nil)
+		other.awaitMessages(must(other.Stream(s.ctx, "JOBS")), messages)
+		if !strings.Contains(fmt.Sprint(result.Warnings), warning) {
+			t.Errorf("the warnings %q lack %q", result.Warnings, warning)
+		}
+	}
+	expect(Selection{}, 1, "omits up to 3 newer messages; --no-rollback")
+	expect(Selection{NoRollback: true}, 3, "may be in neither. The destination is from")
+}
+
+// stopWithoutLastIndex leaves the repository as if the site was lost before the newest index of a stream.
+func (s *site) stopWithoutLastIndex(b *bucket.Bucket, stream string) {
+	last := indexOf(b.Contents(), s.awaitPoint(stream, time.Time{}))
+	s.server.Shutdown()
+	b.Replace(last, nil)
+	b.Replace("copies/"+strings.TrimPrefix(last, "points/"), nil)
 }
 
 func indexOf(place map[string][]byte, p *points.Point) string {

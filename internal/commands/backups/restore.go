@@ -22,6 +22,7 @@ type Selection struct {
 	At              time.Time // zero: the newest points
 	NoExpiry        bool
 	AcceptLoss      bool // restore all that is readable
+	NoRollback      bool // use the last points even if moving messages may be lost
 	Part            Part // only for Into
 	Now             time.Time
 }

@@ -46,6 +46,8 @@ type ReadOptions struct {
 	Progress func(done, total int64)
 	// Salvage lets states skip what is damaged, and record it in their Loss.
 	Salvage bool
+	// NoRollback makes Choose report a risk instead of choosing an earlier point.
+	NoRollback bool
 
 	visit func(*Point) // if set, it gets each point that is read, which is borrowed
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // At returns the last selected point of a stream whose time is at or before at, or nil. The point may mark a deletion.
@@ -22,6 +23,8 @@ type Choice struct {
 	*Point
 	// Behind tells why an earlier point was chosen, and Risk which messages may be missing. Either may be empty.
 	Behind, Risk string
+	// Omitted is the number of sequences by which Point ends before the newest selected point.
+	Omitted uint64
 
 	earlier []*Point // the candidates before Point, the oldest first
 	fixed   bool     // no earlier point helps
@@ -42,7 +45,7 @@ func (p *Place) Choose(ctx context.Context, o ReadOptions, at int64) (*Catalog, 
 		if err != nil {
 			return nil, nil, err
 		}
-		list, short := c.choose()
+		list, short := c.choose(o.NoRollback)
 		if len(short) == 0 {
 			return c, list, nil
 		}
@@ -57,11 +60,11 @@ func (p *Place) Choose(ctx context.Context, o ReadOptions, at int64) (*Catalog, 
 const sweepsMax = 16
 
 // choose chooses among the selected points. short has the streams for which those are too few.
-func (c *Catalog) choose() (list []*Choice, short []Key) {
+func (c *Catalog) choose(noRollback bool) (list []*Choice, short []Key) {
 	chosen := map[Key]*Choice{}
 	for _, k := range c.Keys() {
 		if points := c.Streams[k]; len(points) > 0 && !points[len(points)-1].Deleted {
-			chosen[k] = &Choice{Point: points[len(points)-1]}
+			chosen[k] = &Choice{Point: points[len(points)-1], fixed: noRollback}
 			list = append(list, chosen[k])
 		}
 	}
@@ -84,11 +87,25 @@ func (c *Catalog) choose() (list []*Choice, short []Key) {
 		}
 	}
 	for _, ch := range list {
+		points := c.Streams[ch.Key]
+		ch.Omitted = max(points[len(points)-1].Last, ch.Last) - ch.Last
 		if t := cmp.Or(c.lacking(ch.Point, chosen), c.unavailable(ch.Point)); t != nil {
-			ch.Risk = fmt.Sprintf("messages that were moving from '%s' to %s may be in neither", ch.Key, t.title())
+			ch.Risk = describeRisk(ch.Key, t, chosen[t.Key])
 		}
 	}
 	return list, short
+}
+
+// describeRisk returns the text of Choice.Risk. destination is the choice for t, or nil.
+func describeRisk(origin Key, t *Target, destination *Choice) string {
+	text := fmt.Sprintf("messages that were moving from '%s' to %s may be in neither", origin, t.title())
+	switch {
+	case destination != nil:
+		return text + ". The destination is from " + time.Unix(0, destination.Time).UTC().Format(time.RFC3339)
+	case t.Name != "":
+		return text + ". The destination has no restore point"
+	}
+	return text
 }
 
 // stepBack moves the choices until none lacks anything. It returns those for which it gives up.
@@ -100,7 +117,8 @@ func (c *Catalog) stepBack(list []*Choice, chosen map[Key]*Choice) (failed []*Ch
 			if t == nil || ch.fixed {
 				continue
 			}
-			ch.Behind, moved = fmt.Sprintf("%s lacks messages that it has handed over later", t.title()), append(moved, ch)
+			ch.Behind = fmt.Sprintf("the restore point of %s may lack messages that moved there later", t.title())
+			moved = append(moved, ch)
 			for c.lacking(ch.Point, chosen) != nil {
 				n := len(ch.earlier) - 1
 				if n < 0 || ch.earlier[n].Deleted || ch.earlier[n].Created != ch.Created || !c.Sound(ch.earlier[n]) {

@@ -16,6 +16,22 @@ func (c *scene) awaitInterval() {
 	c.Sleep(targetsInterval - time.Duration(c.Now())%targetsInterval + 5*time.Second)
 }
 
+func (c *scene) failOneJob() {
+	c.call("CONSUMER.CREATE.JOBS.W", `{"stream_name":"JOBS","config":{"durable_name":"W","ack_policy":"explicit",`+
+		`"metadata":{"peregrine.dead_letters":"true"}}}`, nil)
+	m, problem := c.try(node.Message{To: "$JS.API.CONSUMER.MSG.NEXT.JOBS.W"}, nil)
+	c.require(problem == "", "%s", problem)
+	c.try(node.Message{To: m.Reply, Payload: []byte("+TERM")}, nil)
+	c.Sleep(time.Second)
+}
+
+// createUnreplicated returns the server of the new stream.
+func (c *scene) createUnreplicated(name, settings string) *node.Node {
+	var created struct{ Cluster struct{ Leader string } }
+	c.call("STREAM.CREATE."+name, `{"name":"`+name+`",`+settings+`}`, &created)
+	return c.nodes[slices.IndexFunc(c.nodes, func(n *node.Node) bool { return n.Name() == created.Cluster.Leader })]
+}
+
 // The new leader of JOBS has never seen the consumer. The leader of DLQ answers, but uploads nothing.
 func TestLetterOfAFormerConsumerOnAnotherServerIsNeverLost(t *testing.T) {
 	play(t, 0, 1, func(c *scene) {
@@ -36,12 +52,7 @@ func TestLetterOfAFormerConsumerOnAnotherServerIsNeverLost(t *testing.T) {
 		c.awaitInterval()
 
 		begun := c.Now()
-		c.call("CONSUMER.CREATE.JOBS.W", `{"stream_name":"JOBS","config":{"durable_name":"W","ack_policy":"explicit",`+
-			`"metadata":{"peregrine.dead_letters":"true"}}}`, nil)
-		m, problem := c.try(node.Message{To: "$JS.API.CONSUMER.MSG.NEXT.JOBS.W"}, nil)
-		c.require(problem == "", "%s", problem)
-		c.try(node.Message{To: m.Reply, Payload: []byte("+TERM")}, nil)
-		c.Sleep(time.Second)
+		c.failOneJob()
 		c.call("CONSUMER.DELETE.JOBS.W", "", nil)
 		c.lead("JOBS", c.nodes[1])
 		for n := 2; n <= 4; n++ {
@@ -62,9 +73,7 @@ func TestLetterOfAFormerConsumerOnAnotherServerIsNeverLost(t *testing.T) {
 
 func TestOutageOfDeadLettersCausesNoWarningForOtherStreams(t *testing.T) {
 	playBackup(t, 3, targetsInterval, time.Hour, func(c *scene, place *node.Place) {
-		var created struct{ Cluster struct{ Leader string } }
-		c.call("STREAM.CREATE.DLQ", `{"name":"DLQ","subjects":["$DLQ.>"]}`, &created)
-		holder := c.nodes[slices.IndexFunc(c.nodes, func(n *node.Node) bool { return n.Name() == created.Cluster.Leader })]
+		holder := c.createUnreplicated("DLQ", `"subjects":["$DLQ.>"]`)
 		c.create("S", "file", 3)
 		c.lead("S", holder)
 		c.awaitInterval()
@@ -78,5 +87,32 @@ func TestOutageOfDeadLettersCausesNoWarningForOtherStreams(t *testing.T) {
 		last := restores[len(restores)-1]
 		c.require(len(last.Risks) == 0, "%q", last.Risks)
 		c.require(last.Points["S"].Last == 1, "the restore lacks the message")
+	})
+}
+
+// One server has JOBS and leads DLQ, so its outage hides both the redriven job and the fact of the redrive.
+func TestRestoreWarnsOfARedriveToAnUnavailableStream(t *testing.T) {
+	playBackup(t, 3, targetsInterval, time.Hour, func(c *scene, place *node.Place) {
+		holder := c.createUnreplicated("JOBS", `"retention":"workqueue"`)
+		c.call("STREAM.CREATE.DLQ", `{"name":"DLQ","subjects":["$DLQ.>"],"num_replicas":3}`, nil)
+		c.lead("DLQ", holder)
+		c.publish("JOBS", 1, 1)
+		c.failOneJob()
+		c.awaitInterval()
+		begun := c.Now()
+		c.call("CONSUMER.REDRIVE.JOBS.W", "", nil)
+		c.Sleep(5 * time.Second)
+		holder.Outage(node.PowerCut, 4*targetsInterval)
+		c.Sleep(7 * targetsInterval)
+
+		var last node.Restore
+		for _, restore := range place.Restores(begun) {
+			c.require(bytes.Contains(restore.Content, numbered("JOBS", 1).Payload) || len(restore.Risks) > 0,
+				"a restore at %v loses the job without a warning", time.Duration(restore.At-begun))
+			if restore.At > last.At {
+				last = restore
+			}
+		}
+		c.require(len(last.Risks) == 0 && last.Points["DLQ"].Msgs == 0, "the last restore has the letter, or warns: %q", last.Risks)
 	})
 }

@@ -18,7 +18,7 @@ const skewMax = time.Minute
 // returnsOf returns the streams to which a capture has given letters back.
 func (r *routes) returnsOf(c *capture) (list []points.Target) {
 	returns := map[string]leader.Return{}
-	if c.parent != nil && !c.parent.Deleted && c.parent.Created == c.point.Created { // a full backup also needs them
+	if c.followsParent() { // a full backup also needs them
 		for _, t := range c.parent.Targets {
 			if t.Returned && t.Name != "" {
 				returns[t.Name] = leader.Return{Leadership: t.Leadership, Time: t.Time}
@@ -45,10 +45,25 @@ func (r *routes) returnsOf(c *capture) (list []points.Target) {
 	return list
 }
 
+// followsParent reports whether a capture was taken, and is of the same stream as its parent rather than of a recreated one.
+func (c *capture) followsParent() bool {
+	return c.answered && c.parent != nil && !c.parent.Deleted && c.parent.Created == c.point.Created
+}
+
+// mayHideRedrives reports whether a former leader or an earlier run may have removed letters since the parent.
+func (c *capture) mayHideRedrives() bool {
+	return c.followsParent() && c.parent.ID != c.head && c.removesMore() && c.takesLetters()
+}
+
+// isTargetOf reports whether another stream is known to hand messages over to this one.
+func (c *capture) isTargetOf(other *points.Head) bool {
+	return slices.ContainsFunc(other.Targets, func(t points.Target) bool { return t.Key == c.key && t.Time > guessed })
+}
+
 // hasUnknownReturns reports whether a former leader or an earlier run may have redriven letters to a stream whose newest point
 // lacks them. Only the trail of that leader had the name of the stream.
 func (r *routes) hasUnknownReturns(c *capture) bool {
-	removed := c.parent.ID != c.head && c.removesMore() && c.takesLetters()
+	removed := c.mayHideRedrives()
 	if removed && r.View != nil { // another server may lead that stream
 		return true
 	}

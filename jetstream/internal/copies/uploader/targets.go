@@ -98,8 +98,11 @@ func takes(c *api.StreamConfig, filter string) bool {
 	return slices.ContainsFunc(c.Subjects, func(subject string) bool { return sublist.SubjectsCollide(subject, filter) })
 }
 
-// guessed is the Time of a target that only a former leader may have used.
-const guessed = 0
+// These values of Time mark the targets that only a former leader may have used.
+const (
+	guessed       = 0  // it may have taken dead letters
+	guessedOrigin = -1 // it may have redriven letters; that needs no position, but a warning if the stream is unavailable
+)
 
 // targetsOf returns the streams that take messages of a capture, without their positions.
 func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []points.Target) {
@@ -146,6 +149,11 @@ func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []points.Targe
 	}
 	if c.parent.ID != c.head { // a consumer may have come and gone under the former leader
 		addLetters(guessed)
+	}
+	if r.View != nil && c.mayHideRedrives() {
+		for _, origin := range r.table.Select(c.isTargetOf) {
+			add(origin.Key, guessedOrigin)
+		}
 	}
 	return list
 }
@@ -348,6 +356,9 @@ func (s *session) askTargets(list []*capture, existing *inventory) error {
 // lastNeeded returns an upper bound for the position of a target. A guessed target has taken no messages from this leadership, so
 // the position in the parent is still sufficient.
 func (c *capture) lastNeeded(t *points.Target) uint64 {
+	if t.Time == guessedOrigin {
+		return 0
+	}
 	if t.Time != guessed || !c.compared {
 		return points.LastUnknown
 	}
