@@ -62,6 +62,9 @@ func (r *trial) servers(seat harness.Seat, program string) *harness.Cluster {
 		c.Edit = func(_ int, config string) string { return clusterBlock.ReplaceAllString(config, "") }
 	}
 	startAs(c, seat, program)
+	if r.size > 1 && program != "" {
+		r.awaitPlacement(c)
+	}
 	return c
 }
 
@@ -209,7 +212,7 @@ func (r *trial) byImport() {
 	old.Command = nil
 	old.Start(old.All(2)...)
 	original := r.party("original", old, "")
-	r.each(func(s *scenario) error { return s.awaitLeaders(original.Conn, "n2") })
+	r.awaitRestart(original)
 	imported := r.party("import", ours, announced)
 	r.dropChangedByRestart(original, imported)
 	r.compare(original, imported)

@@ -5,9 +5,50 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"sync"
 
 	"peregrine/conformance/harness"
 )
+
+// awaitPlacement waits until a cluster of an older nats-server can place three replicas. A new cluster of 2.10 sometimes
+// answers "no suitable peers" for minutes, and is then restarted.
+func (r *trial) awaitPlacement(c *harness.Cluster) {
+	for range 3 {
+		probe := connect(r.t, c.Servers[0], accounts[0])
+		var err error
+		if within(settleTime, func() bool {
+			err = callAPI(probe.Conn, "STREAM.CREATE.PROBE", object{"name": "PROBE", "num_replicas": r.size}, nil)
+			return err == nil
+		}) {
+			probe.api("STREAM.DELETE.PROBE", "")
+			return
+		}
+		r.t.Logf("RETRY: the new cluster of nats-server cannot create a stream: %v", err)
+		probe.Close()
+		c.Stop(c.All()...)
+		c.Start(c.All()...)
+		c.AwaitHealth(c.All()...)
+	}
+	r.t.Fatal("nats-server cannot create a stream")
+}
+
+// awaitRestart waits for the leaders of the original. With the data of 2.10, two members of three elect no leader for some
+// consumers. Those scenarios are left out.
+func (r *trial) awaitRestart(original *party) {
+	var mu sync.Mutex
+	var leaderless []*scenario
+	r.each(func(s *scenario) error {
+		err := s.awaitLeaders(original.Conn, "n2")
+		if err == nil || s.minor > 10 || s.replicas == 1 {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		leaderless = append(leaderless, s)
+		return nil
+	})
+	r.drop(leaderless, "nats-server elects no leader after its restart")
+}
 
 // dropDiverged leaves out the scenarios on which the two running members of an older nats-server disagree for good. What the
 // original delivers after its restart then depends on the election, so it cannot judge an import.
