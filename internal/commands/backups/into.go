@@ -38,7 +38,7 @@ func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jets
 			return nil, fmt.Errorf("that time is before keep: the oldest point of '%s' is from %s. Name a later time, or other streams "+
 				"with --account and --stream", k, timeOf(s.First.Time).Format(time.RFC3339Nano))
 		default:
-			result.warn("'%s' is left out: its first point is from %s", k, timeOf(s.First.Time).Format(time.RFC3339))
+			result.warn("'%s' is left out: its first point is from %s", k, timeOf(s.First.Time).Format(time.RFC3339Nano))
 		}
 	}
 	sources, err := openAll(ctx, c, choices, &o)
@@ -50,8 +50,10 @@ func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jets
 	}
 	for _, ch := range choices {
 		if ch.Behind != "" {
-			result.warn("'%s' is from %s, because %s. This omits up to %d newer messages; --no-rollback restores those instead",
-				ch.Key, timeOf(ch.Time).Format(time.RFC3339), ch.Behind, ch.Omitted)
+			result.warn("'%s' is from %s, because %s", ch.Key, timeOf(ch.Time).Format(time.RFC3339Nano), ch.Behind)
+		}
+		if ch.Omitted > 0 {
+			result.warn("'%s' omits up to %d newer messages; --no-rollback restores them, but may lose moving ones", ch.Key, ch.Omitted)
 		}
 		if ch.Risk != "" {
 			result.warn("%s", ch.Risk)

@@ -101,7 +101,7 @@ func describeRisk(origin Key, t *Target, destination *Choice) string {
 	text := fmt.Sprintf("messages that were moving from '%s' to %s may be in neither", origin, t.title())
 	switch {
 	case destination != nil:
-		return text + ". The destination is from " + time.Unix(0, destination.Time).UTC().Format(time.RFC3339)
+		return text + ". The destination is from " + time.Unix(0, destination.Time).UTC().Format(time.RFC3339Nano)
 	case t.Name != "":
 		return text + ". The destination has no restore point"
 	}
@@ -143,7 +143,7 @@ func (c *Catalog) lacking(p *Point, chosen map[Key]*Choice) *Target {
 		t := &p.Targets[i]
 		switch target := chosen[t.Key]; {
 		case t.Returned && t.Last != LastUnknown:
-			if target != nil && t.returnedAfter(target.Point) {
+			if target != nil && t.returnedAfter(target.Point, p.Owner) {
 				return t
 			}
 		case t.Returned:

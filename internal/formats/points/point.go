@@ -96,9 +96,10 @@ type Target struct {
 }
 
 // returnedAfter reports whether the target has taken the letters after one of its points. The clocks of two leaders may differ, so
-// they count only if the stream has had no group.
-func (t *Target) returnedAfter(p *Point) bool {
-	if order := slices.Compare(t.Leadership[:], p.Leadership[1:]); order != 0 && t.Leadership[1] != 0 && p.Leadership[2] != 0 {
+// terms decide if both are from the same raft group. owner is that of the point that has t.
+func (t *Target) returnedAfter(p *Point, owner uint64) bool {
+	sameGroup := t.Leadership[1] != 0 && p.Leadership[2] != 0 && p.Owner == owner && p.Created <= t.Time
+	if order := slices.Compare(t.Leadership[:], p.Leadership[1:]); order != 0 && sameGroup {
 		return order > 0
 	}
 	return p.Time <= t.Time

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -14,6 +15,10 @@ const targetsInterval = time.Minute
 // awaitInterval waits until the next round of the backup is over.
 func (c *scene) awaitInterval() {
 	c.Sleep(targetsInterval - time.Duration(c.Now())%targetsInterval + 5*time.Second)
+}
+
+func newestRestore(place *node.Place) node.Restore {
+	return slices.MaxFunc(place.Restores(0), func(a, b node.Restore) int { return cmp.Compare(a.At, b.At) })
 }
 
 func (c *scene) failOneJob() {
@@ -78,13 +83,11 @@ func TestOutageOfDeadLettersCausesNoWarningForOtherStreams(t *testing.T) {
 		c.lead("S", holder)
 		c.awaitInterval()
 		c.publish("S", 1, 1)
-		begun := c.Now()
 		holder.Outage(node.PowerCut, time.Hour)
 		for range 3 {
 			c.awaitInterval()
 		}
-		restores := place.Restores(begun)
-		last := restores[len(restores)-1]
+		last := newestRestore(place)
 		c.require(len(last.Risks) == 0, "%q", last.Risks)
 		c.require(last.Points["S"].Last == 1, "the restore lacks the message")
 	})
@@ -105,14 +108,60 @@ func TestRestoreWarnsOfARedriveToAnUnavailableStream(t *testing.T) {
 		holder.Outage(node.PowerCut, 4*targetsInterval)
 		c.Sleep(7 * targetsInterval)
 
-		var last node.Restore
 		for _, restore := range place.Restores(begun) {
 			c.require(bytes.Contains(restore.Content, numbered("JOBS", 1).Payload) || len(restore.Risks) > 0,
 				"a restore at %v loses the job without a warning", time.Duration(restore.At-begun))
-			if restore.At > last.At {
-				last = restore
-			}
 		}
+		last := newestRestore(place)
 		c.require(len(last.Risks) == 0 && last.Points["DLQ"].Msgs == 0, "the last restore has the letter, or warns: %q", last.Risks)
+	})
+}
+
+// The new leader of Q cannot know that Q has no dead letters, and has not seen the newest point of DLQ.
+func TestLaterOutageOfDeadLettersDoesNotAffectOtherQueues(t *testing.T) {
+	playBackup(t, 3, targetsInterval, time.Hour, func(c *scene, place *node.Place) {
+		holder := c.createUnreplicated("DLQ", `"subjects":["$DLQ.>","DLQ"]`)
+		others := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node.Node) bool { return n == holder })
+		c.via = others[0]
+		c.call("STREAM.CREATE.Q", `{"name":"Q","retention":"workqueue","num_replicas":3}`, nil)
+		c.lead("Q", others[0])
+		c.awaitInterval()
+		c.publish("DLQ", 1, 1)
+		place.Delay = 20 * time.Millisecond
+		c.lead("Q", others[1])
+		for n := 1; n <= 5; n++ {
+			c.publish("Q", n, n)
+			if n == 3 {
+				holder.Outage(node.PowerCut, time.Hour)
+			}
+			c.awaitInterval()
+			last := newestRestore(place)
+			c.require(int(last.Points["Q"].Last) == n && len(last.Risks) == 0, "the restore lacks job %d, or warns: %q", n, last.Risks)
+		}
+	})
+}
+
+// The raft terms of the second stream JOBS are lower than those of the first.
+func TestRedrivesToARecreatedStream(t *testing.T) {
+	playBackup(t, 3, targetsInterval, time.Hour, func(c *scene, place *node.Place) {
+		c.call("STREAM.CREATE.DLQ", `{"name":"DLQ","subjects":["$DLQ.>"],"num_replicas":3}`, nil)
+		c.awaitInterval() // only one server claims the repository
+		for _, leaders := range [][]*node.Node{c.nodes, nil} {
+			c.call("STREAM.CREATE.JOBS", `{"name":"JOBS","retention":"workqueue","num_replicas":3}`, nil)
+			for _, n := range leaders {
+				c.lead("JOBS", n)
+			}
+			c.publish("JOBS", 1, 1)
+			c.failOneJob()
+			c.awaitInterval()
+			before := newestRestore(place)
+			c.require(before.Points["DLQ"].Msgs == 1 && len(before.Risks) == 0, "the restore lacks the letter, or warns: %q", before.Risks)
+			c.call("CONSUMER.REDRIVE.JOBS.W", "", nil)
+			c.awaitInterval()
+			letters := newestRestore(place).Points["DLQ"]
+			recorded := len(letters.Targets) == 1 && letters.Targets[0].Time > before.At
+			c.require(letters.Msgs == 0 && recorded, "the point of DLQ has %d letters, and the targets %#v", letters.Msgs, letters.Targets)
+			c.call("STREAM.DELETE.JOBS", "", nil)
+		}
 	})
 }

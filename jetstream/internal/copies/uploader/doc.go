@@ -6,7 +6,7 @@
 //	probe     each shard hashes the state of its streams; without a change, the round ends here     capture.go
 //	access    checks the owner and the newest indexes; a new leader reads the heads of others        round.go
 //	capture   each changed stream gets a pin, which counts when the stream has committed its state   capture.go
-//	targets   streams that hand messages over learn how far their targets are                        targets.go
+//	targets   streams that hand messages over learn how far their targets are                        targets.go, positions.go
 //	upload    the messages go from the pins to packs, and then the index follows                     upload.go
 //	compare   the members of a cluster tell each other which repository they see                          members.go
 //

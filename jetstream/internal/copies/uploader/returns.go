@@ -21,7 +21,11 @@ func (r *routes) returnsOf(c *capture) (list []points.Target) {
 	if c.followsParent() { // a full backup also needs them
 		for _, t := range c.parent.Targets {
 			if t.Returned && t.Name != "" {
-				returns[t.Name] = leader.Return{Leadership: t.Leadership, Time: t.Time}
+				at := leader.Return{Leadership: t.Leadership, Time: t.Time}
+				if c.parent.Owner != r.quick.Owner || r.createdAfter(t.Key, t.Time) { // the terms are those of another raft group
+					at.Leadership = [2]uint64{}
+				}
+				returns[t.Name] = at
 			}
 		}
 		if r.hasUnknownReturns(c) {
@@ -29,6 +33,9 @@ func (r *routes) returnsOf(c *capture) (list []points.Target) {
 		}
 	}
 	for name, at := range c.taken.Returns {
+		if r.createdAfter(points.Key{Account: c.key.Account, Name: name}, at.Time) {
+			at = leader.Return{Time: at.Latest}
+		}
 		if at.Time > c.point.Time+int64(skewMax) {
 			at.Time = cmp.Or(returns[name].Time, c.point.Time)
 		}
@@ -45,6 +52,15 @@ func (r *routes) returnsOf(c *capture) (list []points.Target) {
 	return list
 }
 
+// createdAfter reports whether a stream in a cluster was created after a time.
+func (s *session) createdAfter(k points.Key, at int64) bool {
+	if s.View == nil {
+		return false
+	}
+	a := s.View.Stream(k.Account, []byte(k.Name))
+	return a != nil && a.Created.UnixNano() > at
+}
+
 // followsParent reports whether a capture was taken, and is of the same stream as its parent rather than of a recreated one.
 func (c *capture) followsParent() bool {
 	return c.answered && c.parent != nil && !c.parent.Deleted && c.parent.Created == c.point.Created
@@ -55,9 +71,19 @@ func (c *capture) mayHideRedrives() bool {
 	return c.followsParent() && c.parent.ID != c.head && c.removesMore() && c.takesLetters()
 }
 
-// isTargetOf reports whether another stream is known to hand messages over to this one.
-func (c *capture) isTargetOf(other *points.Head) bool {
-	return slices.ContainsFunc(other.Targets, func(t points.Target) bool { return t.Key == c.key && t.Time > guessed })
+// sendersTo returns the streams whose heads have a stream as a known target.
+func (r *routes) sendersTo(k points.Key) []points.Key {
+	if r.senders == nil {
+		r.senders = map[points.Key][]points.Key{}
+		for _, head := range r.table.Select(func(h *points.Head) bool { return len(h.Targets) > 0 }) {
+			for _, t := range head.Targets {
+				if t.Time > guessed {
+					r.senders[t.Key] = append(r.senders[t.Key], head.Key)
+				}
+			}
+		}
+	}
+	return r.senders[k]
 }
 
 // hasUnknownReturns reports whether a former leader or an earlier run may have redriven letters to a stream whose newest point

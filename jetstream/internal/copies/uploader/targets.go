@@ -1,15 +1,12 @@
 package uploader
 
 import (
-	"encoding/json"
 	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"peregrine/internal/formats/points"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/publish/leader"
 	"peregrine/jetstream/internal/read/queues"
 	"peregrine/sublist"
@@ -24,7 +21,8 @@ type routes struct {
 	*session
 	existing *inventory
 	accounts map[string]*accountRoutes
-	named    map[[2]string][]points.Key // the streams of all accounts that copy through a named consumer, by origin and consumer
+	named    map[[2]string][]points.Key  // the streams of all accounts that copy through a named consumer, by origin and consumer
+	senders  map[points.Key][]points.Key // see sendersTo
 }
 
 // accountRoutes has the possible targets in one account.
@@ -151,8 +149,8 @@ func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []points.Targe
 		addLetters(guessed)
 	}
 	if r.View != nil && c.mayHideRedrives() {
-		for _, origin := range r.table.Select(c.isTargetOf) {
-			add(origin.Key, guessedOrigin)
+		for _, origin := range r.sendersTo(c.key) {
+			add(origin, guessedOrigin)
 		}
 	}
 	return list
@@ -220,7 +218,7 @@ func addTargets(all []*capture, answered []*tracked, add func(*tracked) *capture
 		for _, c := range all {
 			for _, target := range c.targets {
 				t := usable[target.Key]
-				if t == nil {
+				if t == nil || target.Time == guessedOrigin {
 					continue
 				}
 				if captures[t] == nil {
@@ -290,128 +288,4 @@ func (s *session) captureInOrder(changed, answered []*tracked) (all []*capture, 
 		}
 	}
 	return all, nil
-}
-
-// question asks how far a target is.
-type question struct {
-	answers *countdown
-	answer  atomic.Pointer[points.Target]
-}
-
-func (q *question) set(created int64, last uint64) {
-	if q.answer.CompareAndSwap(nil, &points.Target{Created: created, Last: last}) {
-		q.answers.done()
-	}
-}
-
-// Take implements port.Receiver. A refusal counts as an answer, with LastUnknown.
-func (q *question) Take(in *port.Incoming) port.Verdict {
-	var info struct {
-		api.Response
-		*api.StreamInfo
-	}
-	if json.Unmarshal(in.Payload, &info) == nil && info.Error == nil && info.StreamInfo != nil {
-		q.set(info.Created.UnixNano(), info.State.LastSeq)
-	} else {
-		q.set(0, points.LastUnknown)
-	}
-	return port.Taken
-}
-
-// askTargets completes the targets of captures that are committed.
-func (s *session) askTargets(list []*capture, existing *inventory) error {
-	questions := map[points.Key]*question{}
-	answers := s.expect(1)
-	for _, c := range list {
-		for _, target := range c.targets {
-			if key := target.Key; questions[key] == nil {
-				questions[key] = &question{answers: answers}
-				answers.left.Add(1)
-				defer s.ask(key, questions[key], existing)()
-			}
-		}
-	}
-	answers.left.Add(-1)
-	if err := s.await(answers); err != nil {
-		return err
-	}
-	for _, c := range list {
-		for i := range c.targets {
-			t := &c.targets[i]
-			if a := questions[t.Key].answer.Load(); a != nil && a.Last != points.LastUnknown {
-				t.Created = a.Created
-				t.Last = min(a.Last, c.lastNeeded(t))
-				delete(c.silent, t.Key)
-			} else if existing.recovering[t.Account] { // it will get a newer point soon
-				t.Last = points.LastUnknown
-			} else {
-				t.Created, t.Last = c.unanswered(t.Key, s.table.Head(t.Key))
-				t.Unavailable = t.Last != points.LastUnknown && (t.Time != guessed || c.removesOnAck())
-			}
-		}
-	}
-	return nil
-}
-
-// lastNeeded returns an upper bound for the position of a target. A guessed target has taken no messages from this leadership, so
-// the position in the parent is still sufficient.
-func (c *capture) lastNeeded(t *points.Target) uint64 {
-	if t.Time == guessedOrigin {
-		return 0
-	}
-	if t.Time != guessed || !c.compared {
-		return points.LastUnknown
-	}
-	for _, before := range c.parent.Targets {
-		if before.Key == t.Key && before.Created == t.Created && !before.Returned && !isUnanswered(before) {
-			return before.Last
-		}
-	}
-	return points.LastUnknown
-}
-
-// unanswered returns the position of a target that does not answer. At first it is unknown, so that a restore skips the
-// point. A target that stays silent takes no messages, and its own last point is the best state that exists.
-func (c *capture) unanswered(k points.Key, head *points.Head) (created int64, last uint64) {
-	if head != nil {
-		created = head.Created
-		last = head.Last
-	}
-	if c.silent[k] {
-		return created, last
-	}
-	if c.silent == nil {
-		c.silent = map[points.Key]bool{}
-	}
-	c.silent[k] = true
-	return created, points.LastUnknown
-}
-
-func (s *session) ask(key points.Key, q *question, existing *inventory) (end func()) {
-	if t := s.streams[key]; t != nil {
-		st := t.host
-		st.Do(func() {
-			if !st.Leads() {
-				q.set(0, points.LastUnknown)
-				return
-			}
-			created, _ := leader.IdentityOf(st.Leader())
-			_, last := st.Asset().Messages.Bounds()
-			st.Out().Then(func() { q.set(created.UnixNano(), uint64(last)) })
-		})
-		return func() {}
-	}
-	account := s.Directory.Account(key.Account)
-	if account == nil || existing.recovering[key.Account] { // this server does not serve the API of that account yet
-		q.set(0, points.LastUnknown)
-		return func() {}
-	}
-	place := account.Place
-	inbox := "$JSC.R." + s.Env.NewID()
-	leave, err := place.Join(inbox, q)
-	if err != nil {
-		return func() {}
-	}
-	s.Env.Send(0, &port.Outgoing{Place: place, To: []byte("$JS.API.STREAM.INFO." + key.Name), Reply: []byte(inbox), Asks: true})
-	return leave
 }

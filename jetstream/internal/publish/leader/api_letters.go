@@ -99,7 +99,7 @@ func (s *Stream) removeLetters(c *call.Call, r *queues.RemoveRequest) {
 		} else if err == nil && !strings.HasPrefix(subject, queues.Space) {
 			continue
 		} else if err == nil {
-			s.trail.noteReturn(subject, Return{r.Leadership, r.Taken})
+			s.trail.noteReturn(subject, Return{Leadership: r.Leadership, Time: r.Taken})
 		}
 		if err := s.rules.Delete(&api.MsgDeleteRequest{Seq: seq, NoErase: true}, s.set.now, &s.set.effects); err != nil {
 			c.Fail(err)

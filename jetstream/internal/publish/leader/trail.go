@@ -26,6 +26,8 @@ type Trail struct {
 type Return struct {
 	Leadership [2]uint64
 	Time       int64
+	// Latest is the highest Time of all returns to a stream of this name. A recreated stream starts with lower terms.
+	Latest int64
 }
 
 // After orders by the history of the stream, and by the clock only within one leadership or without a group.
@@ -79,12 +81,19 @@ func (t *trail) noteConsumer(c *api.ConsumerConfig) {
 // noteReturn records that the dead letter on subject was redriven to its consumer at the given moment.
 func (t *trail) noteReturn(subject string, at Return) {
 	origin, _, _ := strings.Cut(strings.TrimPrefix(subject, queues.Space), ".")
-	if before, known := t.Returns[origin]; at.After(before) && (known || len(t.Returns) < trailMax) {
-		if t.Returns == nil {
-			t.Returns = map[string]Return{}
-		}
-		t.Returns[strings.Clone(origin)] = at
+	before, known := t.Returns[origin]
+	last := before
+	if at.After(before) {
+		last = at
 	}
+	last.Latest = max(before.Latest, at.Time)
+	if last == before || (!known && len(t.Returns) >= trailMax) {
+		return
+	}
+	if t.Returns == nil {
+		t.Returns = map[string]Return{}
+	}
+	t.Returns[strings.Clone(origin)] = last
 }
 
 // TrailOf returns a copy of a stream's trail. A copier may be in it twice.
