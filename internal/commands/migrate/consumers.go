@@ -30,6 +30,7 @@ type consumerPlan struct {
 
 	counted       int  // messages of info.NumRedelivered that are identified
 	uncounted     bool // some pending messages may be among the others
+	refused       int  // pending messages with a NAK that may have caused a redelivery
 	outsideFilter bool // see underEarlierFilter
 	assumesFilter bool // see doubtPending
 }
@@ -71,12 +72,17 @@ func (p *plan) addConsumers() error {
 		all = append(all, c)
 	}
 	for _, c := range all {
+		unidentified := c.info.NumRedelivered - c.counted
 		if !c.exact && c.holdsSpent() {
 			if err := c.deriveSpent(all); err != nil {
 				return err
 			}
 		}
-		if unknown := c.info.NumRedelivered - c.counted; c.uncounted && unknown > 0 {
+		unknown := c.info.NumRedelivered - c.counted
+		if c.source.Config.Retention == api.RetentionInterest { // nats-server may keep acknowledged messages, which look like failed ones
+			unknown = max(unknown, min(unidentified, c.refused))
+		}
+		if c.uncounted && unknown > 0 {
 			c.loseCounts(min(unknown, c.info.NumAckPending))
 		}
 		if p.toNATS.Load() {

@@ -40,10 +40,14 @@ func (p *consumerPlan) derive() (bool, error) {
 		return false, err
 	}
 	counted := 0
+	p.refused = 0
 	for i, seq := range open {
 		a := p.answers.open[seq]
 		// The true number of the delivery may be higher. It only bounds the ack floor.
 		p.state.Pending[seq] = backup.Pending{Sequence: info.AckFloor.Consumer + uint64(i) + 1, Timestamp: p.waitBegin(a).UnixNano()}
+		if a.nak && time.Since(a.at) >= a.delay {
+			p.refused++
+		}
 		if a.deliveries > 1 {
 			p.state.Redelivered[seq] = a.deliveries - 1
 			if p.isLatest(a) {
