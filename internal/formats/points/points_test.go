@@ -662,3 +662,13 @@ func TestOwnStartWithoutAnAnswerIsNoClone(t *testing.T) {
 		t.Error("the start of another process is not noticed")
 	}
 }
+
+// Version 0.2.0 ignores unknown flags, but could not skip a further field.
+func TestUnavailableIsStoredAsAFlag(t *testing.T) {
+	t.Parallel()
+	c := new(coder)
+	(&Point{ID: 1, Targets: []Target{{Key: Key{"A", "S"}, Last: 7, Unavailable: true}}}).code(c)
+	if want := "\x01A\x01S\x00\x00\x07\x02"; !bytes.HasSuffix(c.b, []byte(want)) {
+		t.Errorf("%q does not end with %q", c.b, want)
+	}
+}
