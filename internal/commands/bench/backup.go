@@ -37,7 +37,7 @@ var backupScenarios = []*Scenario{
 		"The bytes of one interval, after the first backup.", (*backedUp).keys),
 	backupScenario("requests", "1,000 busy streams, and then idle ones", "busy_requests", 15,
 		"Each stream gets one message in each interval.", (*backedUp).requests),
-	backupScenario("space", "a work queue beside a stream that keeps all", "space_factor", 100,
+	backupScenario("space", "a work queue and a stream without limits", "space_factor", 100,
 		"keep is 32 intervals, and the queue has four fifths of the messages. The largest share during the third keep.", (*backedUp).space),
 	backupScenario("first", "first backup of 10 GB", "further_mb", 140,
 		"A reload turns the backup on. The peak of private memory against the server at rest. Later runs start on the data of the first.",

@@ -39,12 +39,12 @@ var edgeScenarios = []*Scenario{
 
 func edgeMetrics() []Metric {
 	return []Metric{
-		{Name: "line_pct", Title: "share of the line that is stored", Short: "share of the line", Unit: "%"},
+		{Name: "line_pct", Title: "goodput as a share of bandwidth", Short: "goodput", Unit: "%"},
 		{Name: "failed_requests", Title: "requests that failed", Unit: "requests", Lower: true, Difference: true},
 		{Name: "backlog_us_per_msg", Title: "hub's CPU per message of a backlog", Short: "CPU in a backlog", Unit: "µs", Lower: true},
-		{Name: "copy_start_s", Title: "start until copying goes on", Short: "after a start", Unit: "s", Lower: true},
-		{Name: "copy_leader_s", Title: "new leader until copying goes on", Short: "after a new leader", Unit: "s", Lower: true},
-		{Name: "copy_source_s", Title: "one more source until copying goes on", Short: "after a new source", Unit: "s", Lower: true},
+		{Name: "copy_start_s", Title: "start until sourcing resumes", Short: "after a start", Unit: "s", Lower: true},
+		{Name: "copy_leader_s", Title: "new leader until sourcing resumes", Short: "after a new leader", Unit: "s", Lower: true},
+		{Name: "copy_source_s", Title: "one more source until sourcing resumes", Short: "after a new source", Unit: "s", Lower: true},
 	}
 }
 
