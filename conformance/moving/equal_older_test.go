@@ -23,7 +23,7 @@ func (r *trial) awaitPlacement(c *harness.Cluster) {
 			probe.api("STREAM.DELETE.PROBE", "")
 			return
 		}
-		r.t.Logf("RETRY: the new cluster of nats-server cannot create a stream: %v", err)
+		r.t.Logf("RETRY: nats-server cannot create a stream in its new cluster: %v", err)
 		probe.Close()
 		c.Stop(c.All()...)
 		c.Start(c.All()...)
