@@ -290,7 +290,7 @@ soak: ## the long variants of the load tests, and ten times the usual streams an
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream -run 'TestThree' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream/clients -run '/three' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestStreamsAndConsumers|TestGetAfterPut|TestUsersWork' -timeout 1h
-	cd conformance && SOAK=1 $(GO) test -count=1 -v ./moving -run 'TestCutoverOfManyStreams|TestMigrateRate' -timeout 1h -burst 20 -load-after 85
+	cd conformance && SOAK=1 $(GO) test -count=1 -v ./moving -run 'TestCutoverOfManyStreams|TestMigrateRate' -timeout 1h
 	cd benchmarks && SOAK=1 $(GO) test -count=1 -v -run 'TestEveryScenario|TestScalingLoads' -timeout 1h .
 
 .PHONY: overload
