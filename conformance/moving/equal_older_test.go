@@ -10,26 +10,40 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// awaitPlacement waits until a cluster of an older nats-server can place three replicas. A new cluster of 2.10 sometimes
-// answers "no suitable peers" for minutes, and is then restarted.
-func (r *trial) awaitPlacement(c *harness.Cluster) {
-	for range 3 {
-		probe := connect(r.t, c.Servers[0], accounts[0])
-		var err error
-		if within(settleTime, func() bool {
-			err = callAPI(probe.Conn, "STREAM.CREATE.PROBE", object{"name": "PROBE", "num_replicas": r.size}, nil)
-			return err == nil
-		}) {
-			probe.api("STREAM.DELETE.PROBE", "")
+// startOlder starts a new cluster of an older nats-server. With 2.10, one member sometimes never joins the others, and the
+// cluster then starts again from scratch.
+func (r *trial) startOlder(c *harness.Cluster, program string) {
+	c.Seat = harness.Reference
+	c.Command = func(int) []string { return []string{program} }
+	for range 4 {
+		c.Start(c.All()...)
+		err := r.placeStream(c)
+		if err == nil {
+			c.AwaitHealth(c.All()...)
+			c.AwaitRoutes()
 			return
 		}
 		r.t.Logf("RETRY: nats-server cannot create a stream in its new cluster: %v", err)
-		probe.Close()
-		c.Stop(c.All()...)
-		c.Start(c.All()...)
-		c.AwaitHealth(c.All()...)
+		c.Kill(c.All()...)
+		for _, i := range c.All() {
+			c.Wipe(i)
+		}
 	}
 	r.t.Fatal("nats-server cannot create a stream")
+}
+
+// placeStream creates and deletes a stream that needs all members.
+func (r *trial) placeStream(c *harness.Cluster) (err error) {
+	probe := connect(r.t, c.Servers[0], accounts[0])
+	defer probe.Close() // a cutover waits until the source has no clients
+	within(settleTime, func() bool {
+		err = callAPI(probe.Conn, "STREAM.CREATE.PROBE", object{"name": "PROBE", "num_replicas": r.size}, nil)
+		return err == nil
+	})
+	if err != nil {
+		return err
+	}
+	return callAPI(probe.Conn, "STREAM.DELETE.PROBE", nil, nil)
 }
 
 // awaitRestart waits for the leaders of the original. With the data of 2.10, two members of three elect no leader for some

@@ -61,9 +61,10 @@ func (r *trial) servers(seat harness.Seat, program string) *harness.Cluster {
 	if r.size == 1 {
 		c.Edit = func(_ int, config string) string { return clusterBlock.ReplaceAllString(config, "") }
 	}
-	startAs(c, seat, program)
 	if r.size > 1 && program != "" {
-		r.awaitPlacement(c)
+		r.startOlder(c, program)
+	} else {
+		startAs(c, seat, program)
 	}
 	return c
 }
