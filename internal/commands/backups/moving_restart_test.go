@@ -82,15 +82,21 @@ func TestLettersInARecoveringStreamAreNeverLost(t *testing.T) {
 	s.restartWithFrequentRounds().losesNoJob()
 }
 
-func TestLetterRedrivenBeforeARestartIsNeverLost(t *testing.T) {
-	t.Parallel()
-	_, settings := newPlace()
-	s := start(t, t.TempDir(), settings)
+// redriveAfterLastPoint suspends the backup and redrives a letter. It returns the last point of JOBS.
+func (s *site) redriveAfterLastPoint() *points.Point {
 	letters := s.backUpOneLetter()
 	s.suspendBackup()
 	before := s.awaitPoint("JOBS", time.Time{})
 	s.redrive("JOBS")
 	s.awaitMessages(letters, 0)
+	return before
+}
+
+func TestLetterRedrivenBeforeARestartIsNeverLost(t *testing.T) {
+	t.Parallel()
+	_, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	before := s.redriveAfterLastPoint()
 	s.slowDownRecovery("JOBS.filler")
 
 	restarted := time.Now().UnixNano()

@@ -53,11 +53,7 @@ func TestLetterRedrivenBeforeAKeyRotationIsNeverLost(t *testing.T) {
 	_, settings := newPlace()
 	settings.Key = strings.Repeat("a", 32)
 	s := start(t, t.TempDir(), settings)
-	letters := s.backUpOneLetter()
-	s.suspendBackup()
-	before := s.awaitPoint("JOBS", time.Time{})
-	s.redrive("JOBS")
-	s.awaitMessages(letters, 0)
+	before := s.redriveAfterLastPoint()
 	s.fill("JOBS", 400, 1, 100_000)
 	s.server.Shutdown()
 
