@@ -107,10 +107,10 @@ func (r *trial) drop(list []*scenario, reason string) {
 	for _, s := range list {
 		r.t.Logf("WEAKENED: %s is not compared further, because %s", s.stream, reason)
 	}
-	if len(list) > len(r.scenarios)/4+1 {
+	r.scenarios = slices.DeleteFunc(r.scenarios, func(s *scenario) bool { return slices.Contains(list, s) })
+	if dropped := r.count - len(r.scenarios); dropped > r.count/4+1 {
 		r.t.Error("too little is left to compare")
 	}
-	r.scenarios = slices.DeleteFunc(r.scenarios, func(s *scenario) bool { return slices.Contains(list, s) })
 }
 
 // replicaCounts returns, for each stream on a member, the pending messages of each consumer. The empty name has the stored messages.
