@@ -38,16 +38,23 @@ func TestRestoredMirrorsFollowTheirOrigin(t *testing.T) {
 	c.Kill(c.All()...)
 	dropLaterUploads(repository, arrived)
 
-	dir := t.TempDir()
-	run(t, "restore", repository, "--into", dir)
-	js = connect(t, harness.Start(t, harness.Peregrine, "-js", "-sd", dir).URL())
-	for _, name := range []string{"A", "B"} {
-		ack := must(js.Publish(ctx, name, []byte("new")))
-		harness.Poll(t, "the new message in the mirror of "+name, func() bool {
-			m, err := must(js.Stream(ctx, "M"+name)).GetMsg(ctx, ack.Sequence)
-			return err == nil && string(m.Data) == "new"
-		})
+	restore := func(mirrored uint64, flags ...string) {
+		dir := t.TempDir()
+		run(t, append([]string{"restore", repository, "--into", dir}, flags...)...)
+		js := connect(t, harness.Start(t, harness.Peregrine, "-js", "-sd", dir).URL())
+		if got := must(js.Stream(ctx, "MA")).CachedInfo().State.Msgs; got != mirrored {
+			t.Errorf("with flags %v, MA has %d messages, want %d", flags, got, mirrored)
+		}
+		for _, name := range []string{"A", "B"} {
+			ack := must(js.Publish(ctx, name, []byte("new")))
+			harness.Poll(t, "the new message in the mirror of "+name, func() bool {
+				m, err := must(js.Stream(ctx, "M"+name)).GetMsg(ctx, ack.Sequence)
+				return err == nil && string(m.Data) == "new"
+			})
+		}
 	}
+	restore(1)
+	restore(2, "--no-rollback")
 }
 
 // dropLaterUploads removes the further indexes of the one writer whose indexes have arrived.
