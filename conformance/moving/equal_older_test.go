@@ -84,35 +84,6 @@ func (r *trial) dropDiverged(old *harness.Cluster) {
 	r.drop(diverged, "the replicas of nats-server disagree")
 }
 
-// dropChangedByRestart leaves out the scenarios in which nats-server drops messages when it restarts, such as jobs that have reached
-// max_deliver. That requires the import to have exactly the messages that nats-server had before it stopped.
-func (r *trial) dropChangedByRestart(original, imported *party) {
-	var changed []*scenario
-	for _, s := range r.scenarios {
-		if s.beforeRestart == "" {
-			continue
-		}
-		theirs, err := s.contentOf(original.Conn, s.stream)
-		must(r.t, err)
-		ours, err := s.contentOf(imported.Conn, s.stream)
-		must(r.t, err)
-		if ours == s.beforeRestart && theirs != s.beforeRestart {
-			changed = append(changed, s)
-		}
-	}
-	r.drop(changed, "only the import has kept all messages")
-}
-
-func (r *trial) drop(list []*scenario, reason string) {
-	for _, s := range list {
-		r.t.Logf("WEAKENED: %s is not compared further, because %s", s.stream, reason)
-	}
-	r.scenarios = slices.DeleteFunc(r.scenarios, func(s *scenario) bool { return slices.Contains(list, s) })
-	if dropped := r.count - len(r.scenarios); dropped > r.count/4+1 {
-		r.t.Error("too little is left to compare")
-	}
-}
-
 // replicaCounts returns, for each stream on a member, the pending messages of each consumer. The empty name has the stored messages.
 func (r *trial) replicaCounts(member *harness.Server) map[string]map[string]int {
 	var page struct {

@@ -26,7 +26,7 @@ type scenario struct {
 	lowered                bool                         // the stream exceeds a limit, so nats-server refuses a plain archive of it
 	purged                 bool                         // by a request or a rollup
 	duplicated             bool                         // the follower may have dropped a message of the stream
-	beforeRestart          string                       // the messages in a cluster of an older nats-server before it stopped
+	beforeRestart          string                       // the messages of nats-server before it stopped
 	published              int
 	story                  []string
 }

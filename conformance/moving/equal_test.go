@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -187,11 +188,11 @@ func (r *trial) byImport() {
 	r.each(func(s *scenario) error { return s.dropUnplaced(nc) })
 	if r.size > 1 && *older != "" {
 		r.dropDiverged(old)
-		r.each(func(s *scenario) (err error) {
-			s.beforeRestart, err = s.contentOf(nc, s.stream)
-			return err
-		})
 	}
+	r.each(func(s *scenario) (err error) {
+		s.beforeRestart, err = s.contentOf(nc, s.stream)
+		return err
+	})
 	old.Stop(old.All(2)...)
 
 	// Both sides run on the same store_dir, in which each has its own folder.
@@ -217,6 +218,35 @@ func (r *trial) byImport() {
 	imported := r.party("import", ours, announced)
 	r.dropChangedByRestart(original, imported)
 	r.compare(original, imported)
+}
+
+// dropChangedByRestart leaves out the scenarios in which nats-server drops messages when it restarts, such as jobs that have reached
+// max_deliver. That requires the import to have exactly the messages that nats-server had before it stopped.
+func (r *trial) dropChangedByRestart(original, imported *party) {
+	var changed []*scenario
+	for _, s := range r.scenarios {
+		if s.beforeRestart == "" {
+			continue
+		}
+		theirs, err := s.contentOf(original.Conn, s.stream)
+		must(r.t, err)
+		ours, err := s.contentOf(imported.Conn, s.stream)
+		must(r.t, err)
+		if ours == s.beforeRestart && theirs != s.beforeRestart {
+			changed = append(changed, s)
+		}
+	}
+	r.drop(changed, "only the import has kept all messages")
+}
+
+func (r *trial) drop(list []*scenario, reason string) {
+	for _, s := range list {
+		r.t.Logf("WEAKENED: %s is not compared further, because %s", s.stream, reason)
+	}
+	r.scenarios = slices.DeleteFunc(r.scenarios, func(s *scenario) bool { return slices.Contains(list, s) })
+	if dropped := r.count - len(r.scenarios); dropped > r.count/4+1 {
+		r.t.Error("too little is left to compare")
+	}
 }
 
 // awaitLeaders waits until the streams and consumers have a leader other than a stopped server.
@@ -264,7 +294,6 @@ func (r *trial) finish(run *harness.Server) (announced string) {
 func (r *trial) byMigrate() {
 	old := r.servers(harness.Reference, *older)
 	ours := r.servers(harness.Peregrine, "")
-	back := r.servers(harness.Reference, "")
 	original := r.party("original", old, "")
 	r.begin(original.Conn, false)
 
@@ -278,6 +307,8 @@ func (r *trial) byMigrate() {
 	stop()
 	forth := r.party("migrate", ours, r.finish(run))
 
+	// It starts late, so that the restores end before its orphan check; see TestOrphanCheckDuringARestore.
+	back := r.servers(harness.Reference, "")
 	announced := forth.announced + r.finish(r.migrate(ours, back, "200ms"))
 	parties := []*party{original, forth, r.party("migrate and back", back, announced)}
 	if r.size == 1 && *older == "" {

@@ -1,0 +1,43 @@
+package moving
+
+import (
+	"crypto/rand"
+	"slices"
+	"testing"
+	"time"
+
+	"peregrine/conformance/harness"
+)
+
+// 30 seconds after it starts, a clustered nats-server deletes the consumers that have no assignment. That includes those of a running
+// restore. migrate must fail then, and a second run must repair the target.
+func TestOrphanCheckDuringARestore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes two minutes; make whole runs it")
+	}
+	t.Parallel()
+	ours := (&trial{t: t, size: 1}).servers(harness.Peregrine, "").Servers[0]
+	source := connect(t, ours, accounts[0])
+	source.stream("S", "")
+	source.consumer("S", "worker", "")
+	incompressible := make([]byte, 256<<10)
+	for range 128 {
+		rand.Read(incompressible)
+		source.send("S.x", string(incompressible))
+	}
+
+	back := (&trial{t: t, size: 3}).servers(harness.Reference, "").Servers
+	hasDeleted := func(s *harness.Server) bool { return s.Log.Count("Detected orphaned durable consumer") > 0 }
+	slowLink := tap(t, back[0], func(data []byte) {
+		if !slices.ContainsFunc(back, hasDeleted) {
+			const bytesPerSecond = 512 << 10
+			time.Sleep(time.Duration(len(data)) * time.Second / bytesPerSecond)
+		}
+	})
+	from := login(ours, accounts[0])
+	finish(t, startMigrate(t, from, slowLink), 3, `it lacks the consumer "worker"`)
+	if !slices.ContainsFunc(back, hasDeleted) {
+		t.Fatal("the consumer is missing for another reason")
+	}
+	finish(t, startMigrate(t, from, login(back[0], accounts[0]), "--replace"), 0, "Both sides are equal")
+}
