@@ -28,6 +28,7 @@ func TestOrphanCheckDuringARestore(t *testing.T) {
 
 	back := (&trial{t: t, size: 3}).servers(harness.Reference, "").Servers
 	hasDeleted := func(s *harness.Server) bool { return s.Log.Count("Detected orphaned durable consumer") > 0 }
+	// nats-server ends a restore after five seconds without a chunk, so the link is throttled instead of blocked.
 	slowLink := tap(t, back[0], func(data []byte) {
 		if !slices.ContainsFunc(back, hasDeleted) {
 			const bytesPerSecond = 512 << 10
