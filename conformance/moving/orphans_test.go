@@ -1,8 +1,10 @@
 package moving
 
 import (
+	"bytes"
 	"crypto/rand"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -41,4 +43,42 @@ func TestOrphanCheckDuringARestore(t *testing.T) {
 		t.Fatal("the consumer is missing for another reason")
 	}
 	finish(t, startMigrate(t, from, login(back[0], accounts[0]), "--replace"), 0, "Both sides are equal")
+}
+
+// The orphan check can also delete only the state of a consumer, which then starts according to its deliver policy.
+func TestGoingBackDetectsASkippedBacklog(t *testing.T) {
+	t.Parallel()
+	for name, settings := range map[string]string{
+		"new":              `,"deliver_policy":"new"`,
+		"last":             `,"deliver_policy":"last"`,
+		"filters":          `,"deliver_policy":"new","filter_subjects":["S.a","S.x"]`,
+		"last_per_subject": `,"deliver_policy":"last_per_subject","filter_subject":"S.*"`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			single := &trial{t: t, size: 1}
+			ours := single.servers(harness.Peregrine, "").Servers[0]
+			source := connect(t, ours, accounts[0])
+			source.stream("S", "")
+			source.consumer("S", "worker", settings)
+			for range 3 {
+				source.send("S.x", "job")
+			}
+
+			back := single.servers(harness.Reference, "").Servers[0]
+			target := connect(t, back, accounts[0])
+			loseState := sync.OnceFunc(func() {
+				target.api("CONSUMER.DELETE.S.worker", "")
+				target.consumer("S", "worker", settings)
+			})
+			to := tap(t, back, func(data []byte) {
+				if bytes.Contains(data, []byte("CONSUMER.LIST.S")) {
+					loseState()
+				}
+			})
+			from := login(ours, accounts[0])
+			finish(t, startMigrate(t, from, to), 2, `consumer "worker": the target has skipped message 1`)
+			finish(t, startMigrate(t, from, to, "--replace"), 0, "Both sides are equal")
+		})
+	}
 }
