@@ -21,6 +21,7 @@ type scenario struct {
 	config, followerConfig object
 	consumers              map[string]object            // configurations
 	held                   map[string]map[uint64]string // the reply subjects of unanswered deliveries, by consumer and sequence
+	lastReceived           map[string]uint64            // the highest delivered sequence, by consumer
 	only                   map[uint64]bool              // if not nil, the sequences that are compared
 	refiltered             map[string]bool              // the consumers whose filters were updated
 	lowered                bool                         // the stream exceeds a limit, so nats-server refuses a plain archive of it
@@ -43,7 +44,7 @@ const answerTime = 5 * time.Second
 
 func newScenario(seed uint64, s setting) *scenario {
 	return &scenario{Rand: rand.New(rand.NewPCG(seed, 0)), setting: s, stream: fmt.Sprint("S", seed), consumers: map[string]object{},
-		held: map[string]map[uint64]string{}, refiltered: map[string]bool{}}
+		held: map[string]map[uint64]string{}, lastReceived: map[string]uint64{}, refiltered: map[string]bool{}}
 }
 
 func pick[T any](s *scenario, choices ...T) T { return choices[s.IntN(len(choices))] }
@@ -251,7 +252,7 @@ func (s *scenario) addConsumer(nc *nats.Conn, name string) {
 	}
 	s.held[name] = map[uint64]string{}
 	if s.restarts && config["deliver_policy"] == "last_per_subject" { // nats-server has the list of these messages only in memory
-		s.receive(nc, name, 3)
+		s.receive(nc, name, 3, initialExpiry)
 	}
 }
 
@@ -269,6 +270,7 @@ func (s *scenario) changeConsumer(nc *nats.Conn, name string) {
 	case n == 0:
 		s.try(nc, "CONSUMER.DELETE."+path, nil)
 		delete(s.consumers, name)
+		delete(s.lastReceived, name)
 	case n == 1 && s.minor >= 11:
 		s.try(nc, "CONSUMER.PAUSE."+path, object{"pause_until": time.Now().Add(10 * time.Hour).UTC()})
 	case n == 2 && s.minor >= 14 && config["deliver_policy"] == nil:
@@ -278,6 +280,7 @@ func (s *scenario) changeConsumer(nc *nats.Conn, name string) {
 		}
 		s.try(nc, "CONSUMER.RESET."+path, request)
 		clear(s.held[name])
+		delete(s.lastReceived, name)
 	case n == 3 && s.config["retention"] == "limits" && config["deliver_policy"] == nil:
 		s.refilter(nc, name, s.subject())
 	default:
@@ -286,7 +289,11 @@ func (s *scenario) changeConsumer(nc *nats.Conn, name string) {
 	}
 }
 
-const pullExpiry = 30 * time.Millisecond
+const (
+	pullExpiry = 30 * time.Millisecond
+	// Under the policy last_per_subject, nats-server skips an initial message whose request has expired.
+	initialExpiry = 3 * time.Second
+)
 
 // pull returns up to n messages that are ready now. It makes a request for each, because in a cluster of nats-server the end of a
 // batch can overtake its messages.
@@ -308,10 +315,11 @@ func (s *scenario) pull(nc *nats.Conn, name string, n int, expiry time.Duration)
 	return msgs
 }
 
-func (s *scenario) receive(nc *nats.Conn, name string, n int) {
+func (s *scenario) receive(nc *nats.Conn, name string, n int, expiry time.Duration) {
 	var got []string
-	for _, m := range s.pull(nc, name, n, pullExpiry) {
+	for _, m := range s.pull(nc, name, n, expiry) {
 		meta, _ := m.Metadata()
+		s.lastReceived[name] = max(s.lastReceived[name], meta.Sequence.Stream)
 		got = append(got, fmt.Sprintf("%d#%d", meta.Sequence.Stream, meta.NumDelivered))
 		if s.consumers[name]["ack_policy"] != "none" {
 			s.held[name][meta.Sequence.Stream] = m.Reply
@@ -326,7 +334,7 @@ func (s *scenario) work(nc *nats.Conn, name string) {
 	if callAPI(nc, "CONSUMER.INFO."+s.stream+"."+name, nil, &info) != nil || info.Paused || info.Config.DeliverSubject != "" {
 		return
 	}
-	s.receive(nc, name, 1+s.IntN(4))
+	s.receive(nc, name, 1+s.IntN(4), pullExpiry)
 	refused := 0
 	var told []string
 	for _, seq := range slices.Sorted(maps.Keys(s.held[name])) {
@@ -343,7 +351,7 @@ func (s *scenario) work(nc *nats.Conn, name string) {
 		}
 	}
 	s.tell("%s answers %s", name, strings.Join(told, ", "))
-	s.receive(nc, name, refused)
+	s.receive(nc, name, refused, pullExpiry)
 }
 
 // dropUnplaced deletes the consumers without a stored position. nats-server gives them a new start when it restarts, and skips

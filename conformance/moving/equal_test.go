@@ -187,7 +187,7 @@ func (r *trial) byImport() {
 	r.goOn(nc, "in a cluster, n2 has stopped")
 	r.each(func(s *scenario) error { return s.dropUnplaced(nc) })
 	if r.size > 1 && *older != "" {
-		r.dropDiverged(old)
+		r.dropDiverged(old.Servers[:2], haveSameCounts)
 	}
 	r.each(func(s *scenario) (err error) {
 		s.beforeRestart, err = s.contentOf(nc, s.stream)
@@ -306,10 +306,16 @@ func (r *trial) byMigrate() {
 	r.goOn(original.Conn, "migrate follows")
 	stop()
 	forth := r.party("migrate", ours, r.finish(run))
+	if r.size > 1 && *older != "" {
+		r.dropDiverged(old.Servers, haveSameSize)
+	}
 
 	// It starts late, so that the restores end before its orphan check; see TestOrphanCheckDuringARestore.
 	back := r.servers(harness.Reference, "")
 	announced := forth.announced + r.finish(r.migrate(ours, back, "200ms"))
+	if r.size > 1 {
+		awaitCatchUp(r.t, back.Servers)
+	}
 	parties := []*party{original, forth, r.party("migrate and back", back, announced)}
 	if r.size == 1 && *older == "" {
 		restored := r.party("backup and restore", r.servers(harness.Reference, ""), announced)

@@ -190,11 +190,27 @@ func (s *scenario) sameDeliveries(name string, parties []*party) error {
 		// A purge can advance only the leader of a consumer. The import takes the replica that has skipped less.
 		passedOver := s.refiltered[name] && s.purged && s.restarts && s.replicas > 1
 		excused := p.excuses(s.stream, name) || losesPending || rewound || passedOver || s.blamesFilter(p, name, "the source counts fewer")
+		excused = excused || s.keepsPurgeBacklog(name, all[0], all[i])
 		if skips || (!slices.Equal(all[0], all[i]) && !excused) {
 			return fmt.Errorf("%s: consumer %s delivers\n%q, want\n%q", p.name, name, all[i], all[0])
 		}
 	}
 	return nil
+}
+
+// keepsPurgeBacklog reports whether an import differs only by earlier messages that the client has never received. A purge of one
+// subject makes the leader of a nats-server consumer skip the backlog of its other filters too. The other replicas keep it.
+func (s *scenario) keepsPurgeBacklog(name string, want, got []string) bool {
+	possible := s.purged && s.restarts && s.replicas > 1 && s.consumers[name]["filter_subjects"] != nil
+	if !possible {
+		return false
+	}
+	rest := slices.DeleteFunc(slices.Clone(got), func(delivery string) bool {
+		var seq uint64
+		_, err := fmt.Sscanf(delivery, "%d", &seq)
+		return err == nil && seq > s.lastReceived[name] && !slices.Contains(want, delivery)
+	})
+	return slices.Equal(rest, want)
 }
 
 // drain refuses the deliveries that the client holds from before the move, and then acknowledges all that the consumer delivers.
@@ -214,6 +230,10 @@ func (s *scenario) drain(nc *nats.Conn, name string) (got []string, err error) {
 		if err := callAPIWithin(settleTime, nc, "CONSUMER.PAUSE."+path, nil, nil); err != nil {
 			return nil, err
 		}
+		// A cluster of nats-server answers before it resumes the consumer. 2.12 then pushes nothing to an earlier subscription.
+		if !within(settleTime, func() bool { return look() && !info.Paused }) {
+			return nil, errors.Join(errors.New("it stays paused"), err)
+		}
 	}
 	for _, seq := range slices.Sorted(maps.Keys(s.held[name])) {
 		if seq > info.Delivered.Stream { // the consumer was set back, and nats-server would not answer
@@ -228,8 +248,8 @@ func (s *scenario) drain(nc *nats.Conn, name string) (got []string, err error) {
 		}
 	}
 	expiry := pullExpiry
-	if info.Config.DeliverPolicy == nats.DeliverLastPerSubjectPolicy { // nats-server skips an initial message whose request has expired
-		expiry = 3 * time.Second
+	if info.Config.DeliverPolicy == nats.DeliverLastPerSubjectPolicy {
+		expiry = initialExpiry
 	}
 	next := func() []*nats.Msg {
 		msgs := s.pull(nc, name, 1000, expiry)

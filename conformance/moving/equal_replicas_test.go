@@ -1,0 +1,99 @@
+package moving
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"testing"
+
+	"peregrine/conformance/harness"
+)
+
+// replica is the state of a stream on one member of a cluster.
+type replica struct {
+	Name  string
+	State struct {
+		Messages int
+		LastSeq  uint64 `json:"last_seq"`
+	}
+	Consumers []struct {
+		Name    string
+		Pending int `json:"num_ack_pending"`
+	} `json:"consumer_detail"`
+}
+
+// replicasOf returns the replicas on the members, by stream.
+func replicasOf(t *testing.T, members []*harness.Server) map[string][]replica {
+	replicas := map[string][]replica{}
+	client := http.Client{Timeout: harness.Patience}
+	for _, member := range members {
+		var page struct {
+			Accounts []struct {
+				Streams []replica `json:"stream_detail"`
+			} `json:"account_details"`
+		}
+		response, err := client.Get(fmt.Sprintf("http://%s/jsz?consumers=true", member.Monitor))
+		must(t, err)
+		err = json.NewDecoder(response.Body).Decode(&page)
+		response.Body.Close()
+		must(t, err)
+		for _, account := range page.Accounts {
+			for _, stream := range account.Streams {
+				replicas[stream.Name] = append(replicas[stream.Name], stream)
+			}
+		}
+	}
+	return replicas
+}
+
+func haveSameSize(replicas []replica) bool {
+	return !slices.ContainsFunc(replicas, func(r replica) bool { return r.State.Messages != replicas[0].State.Messages })
+}
+
+// haveSameCounts compares the stored messages, and the pending messages of each consumer.
+func haveSameCounts(replicas []replica) bool {
+	pending := map[string]int{}
+	for _, r := range replicas {
+		for _, consumer := range r.Consumers {
+			if other, seen := pending[consumer.Name]; seen && other != consumer.Pending {
+				return false
+			}
+			pending[consumer.Name] = consumer.Pending
+		}
+	}
+	return haveSameSize(replicas)
+}
+
+// dropDiverged leaves out the scenarios on which the running members of an older nats-server disagree for good. What the
+// original delivers then depends on its leaders, so it cannot judge a copy.
+func (r *trial) dropDiverged(members []*harness.Server, agree func([]replica) bool) {
+	var diverged []*scenario
+	within(settleTime, func() bool {
+		replicas := replicasOf(r.t, members)
+		diverged = slices.DeleteFunc(slices.Clone(r.scenarios), func(s *scenario) bool { return agree(replicas[s.stream]) })
+		return len(diverged) == 0
+	})
+	r.drop(diverged, "the replicas of nats-server disagree")
+}
+
+// awaitCatchUp waits until all replicas have the restored messages. nats-server can report a replica as current before that, and
+// lead a consumer there. A message that is refused meanwhile comes again only after ack_wait.
+func awaitCatchUp(t *testing.T, members []*harness.Server) {
+	var lagging []replica
+	caughtUp := within(linkTime, func() bool {
+		for _, replicas := range replicasOf(t, members) {
+			end := replicas[0].State.LastSeq
+			uneven := slices.ContainsFunc(replicas, func(r replica) bool { return r.State.LastSeq != end })
+			hasMessages := slices.ContainsFunc(replicas, func(r replica) bool { return r.State.Messages > 0 })
+			if uneven && hasMessages {
+				lagging = replicas
+				return false
+			}
+		}
+		return true
+	})
+	if !caughtUp {
+		t.Fatalf("the replicas of nats-server do not catch up: %+v", lagging)
+	}
+}
