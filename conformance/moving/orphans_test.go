@@ -3,6 +3,7 @@ package moving
 import (
 	"bytes"
 	"crypto/rand"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -48,28 +49,44 @@ func TestOrphanCheckDuringARestore(t *testing.T) {
 // The orphan check can also delete only the state of a consumer, which then starts according to its deliver policy.
 func TestGoingBackDetectsASkippedBacklog(t *testing.T) {
 	t.Parallel()
-	for name, settings := range map[string]string{
-		"new":              `,"deliver_policy":"new"`,
-		"last":             `,"deliver_policy":"last"`,
-		"filters":          `,"deliver_policy":"new","filter_subjects":["S.a","S.x"]`,
-		"last_per_subject": `,"deliver_policy":"last_per_subject","filter_subject":"S.*"`,
+	const onlyNew = `,"deliver_policy":"new"`
+	for name, c := range map[string]struct {
+		stream, consumer string
+		pulled, pushed   bool // it delivers a message on the source, or on the target
+	}{
+		"new":              {consumer: onlyNew},
+		"last":             {consumer: `,"deliver_policy":"last"`},
+		"filters":          {consumer: onlyNew + `,"filter_subjects":["S.a","S.x"]`},
+		"last_per_subject": {consumer: `,"deliver_policy":"last_per_subject","filter_subject":"S.*"`},
+		"interest":         {stream: `,"retention":"interest","max_age":59000000000`, consumer: onlyNew},
+		"pulled":           {consumer: onlyNew, pulled: true},
+		"pushed":           {consumer: `,"deliver_policy":"last","deliver_subject":"push"`, pushed: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			single := &trial{t: t, size: 1}
 			ours := single.servers(harness.Peregrine, "").Servers[0]
 			source := connect(t, ours, accounts[0])
-			source.stream("S", "")
-			source.consumer("S", "worker", settings)
+			source.stream("S", c.stream)
+			source.consumer("S", "worker", c.consumer)
 			for range 3 {
 				source.send("S.x", "job")
+			}
+			if c.pulled {
+				_, err := source.Request("$JS.API.CONSUMER.MSG.NEXT.S.worker", nil, harness.Patience)
+				must(t, err)
 			}
 
 			back := single.servers(harness.Reference, "").Servers[0]
 			target := connect(t, back, accounts[0])
 			loseState := sync.OnceFunc(func() {
 				target.api("CONSUMER.DELETE.S.worker", "")
-				target.consumer("S", "worker", settings)
+				target.consumer("S", "worker", c.consumer)
+				if c.pushed {
+					sub := harness.Subscribe(t, target.Conn, "push", "")
+					_, err := sub.NextMsg(harness.Patience)
+					must(t, errors.Join(err, sub.Unsubscribe(), target.Flush()))
+				}
 			})
 			to := tap(t, back, func(data []byte) {
 				if bytes.Contains(data, []byte("CONSUMER.LIST.S")) {
@@ -77,7 +94,7 @@ func TestGoingBackDetectsASkippedBacklog(t *testing.T) {
 				}
 			})
 			from := login(ours, accounts[0])
-			finish(t, startMigrate(t, from, to), 2, `consumer "worker": the target has skipped message 1`)
+			finish(t, startMigrate(t, from, to), 3, `the consumer "worker" has skipped messages`)
 			finish(t, startMigrate(t, from, to, "--replace"), 0, "Both sides are equal")
 		})
 	}

@@ -265,7 +265,7 @@ func (r *restore) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// awaitConsumers waits for a cluster, which assigns the consumers after it has confirmed the restore.
+// awaitConsumers waits for a cluster, which assigns the consumers after it has confirmed the restore. It then checks their positions.
 func (p *plan) awaitConsumers() error {
 	return p.to.retry(func() error {
 		target, err := p.to.stream(p.name)
@@ -282,7 +282,7 @@ func (p *plan) awaitConsumers() error {
 		if p.delaysRetention() && (starting || !isCurrent(target.Cluster)) {
 			return fmt.Errorf("the target: %w: not all replicas are current", errUnsteady)
 		}
-		return nil
+		return p.checkPositions(target)
 	})
 }
 

@@ -157,11 +157,6 @@ func (c *streamCopy) compare() (r Result, err error) {
 		target.State = source.State
 	}
 	f := c.compareInfo(source, target)
-	if c.planned != nil && c.toNATS.Load() {
-		if err := c.planned.comparePositions(target, &f); err != nil {
-			return r, err
-		}
-	}
 	if len(f.differences) == 0 {
 		err = c.compareMessages(source, &r, &f)
 	}
