@@ -130,6 +130,7 @@ func (q *queues) add(o queues) {
 // fullQueues describes the loop's queues. Bytes that only wait for a turn of the loop do not count against their receiver.
 func (l *Loop) fullQueues() (q queues) {
 	now := l.now()
+	critical := l.group.memory.critical()
 	for c := range l.byFD.Values {
 		if !c.closing && c.socket != nil {
 			q.addInput(c, now)
@@ -145,13 +146,37 @@ func (l *Loop) fullQueues() (q queues) {
 			q.linkBytes += size.bytes
 			q.links = append(q.links, size)
 		default:
-			q.otherBytes += size.bytes
-			q.others = append(q.others, size)
 			segments, _ := c.Backlog()
 			q.pinned += 2*size.bytes + int64(segments)*pageSize // a segment keeps a page or a chunk, or a buffer of up to twice its size
+			if critical {
+				size.bytes -= c.out.sharedWithOthers()
+			}
+			q.otherBytes += size.bytes
+			q.others = append(q.others, size)
 		}
 	}
 	return q
+}
+
+// critical reports whether the queues are far above a hard limit. They are then compared by their share of the memory instead of their
+// length. Otherwise thousands of readers of one large message would be closed first, which frees almost nothing.
+func (m *outboundLimit) critical() bool {
+	if !m.budget.Hard() {
+		return false
+	}
+	held, limit := m.state()
+	return limit > 0 && held >= max(limit+limit/2, m.budget.Heap()/4)
+}
+
+// sharedWithOthers returns the bytes by which q is longer than its share of the buffers that it refers to.
+func (q *Queue) sharedWithOthers() (bytes int64) {
+	for _, s := range q.segs[q.head:] {
+		if s.sh != nil {
+			share := cap(s.sh.buf) / int(s.sh.refs.Load())
+			bytes += int64(max(len(s.b)-share, 0))
+		}
+	}
+	return bytes
 }
 
 // victims returns the connections to close. Nobody else is closed for the memory of living links, because their producers

@@ -3,6 +3,7 @@
 package loop
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -84,4 +85,37 @@ func TestSearchesForSlowReadersAreRareWhileInputFillsTheMemory(t *testing.T) {
 	if rest := q.rest(took); rest > stallSoftMax {
 		t.Errorf("slow readers keep their memory for %v", rest)
 	}
+}
+
+func TestCopiesAreShedBeforeASharedMessage(t *testing.T) {
+	simRun(t, 1, 1, 0, func(s *sim) {
+		var readers, copiers []*Conn
+		for range 16 {
+			readers = append(readers, s.adopt(0, clientLimits).conn)
+			copiers = append(copiers, s.adopt(0, clientLimits).conn)
+		}
+		large := frame(0, 4*chunkMax)
+		l := readers[0].loop
+		l.Post(func() {
+			shared := NewShared(len(large))
+			defer shared.Release()
+			for i := range readers {
+				l.AppendShared(l.Queue(readers[i], len(large)), shared, shared.Bytes())
+				l.Queue(copiers[i], chunkMax).append(l, large[:chunkMax])
+			}
+		})
+		s.settle()
+		s.sleep(2 * shedPatience)
+		var victims []queueSize
+		l.Post(func() {
+			s.g.memory.budget = memory.New(16*chunkMax, true)
+			s.g.memory.max = 4 * chunkMax
+			all := l.fullQueues()
+			victims = all.victims(OutboundBytes(), s.g.memory.max, true)
+		})
+		s.settle()
+		if len(victims) == 0 || !slices.Contains(copiers, victims[0].conn) {
+			t.Errorf("closes %+v, want a queue with a copy first", victims)
+		}
+	})
 }

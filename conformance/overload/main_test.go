@@ -34,6 +34,7 @@ var rows = []row{
 	{"loops", floodWithTooManyLoops},
 	{"idle", idleReplicatedStreams},
 	{"unread", subscribersThatDoNotRead},
+	{"shared", copiesBehindASharedMessage},
 	{"gets", getsThatNobodyReads},
 	{"batch", largeBatchForASteadyReader},
 	{"restores", parallelRestores},

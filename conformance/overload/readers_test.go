@@ -3,8 +3,11 @@
 package overload
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -100,4 +103,27 @@ func largeBatchForASteadyReader(t *testing.T) {
 	}
 	s.requireAlive()
 	atLeast(t, "received MB", received, messages)
+}
+
+// Many stalled readers share one large message. The shorter queues of stalled leaf nodes hold the memory, and their producer cannot wait.
+func copiesBehindASharedMessage(t *testing.T) {
+	s := startSite(t, layout{servers: 1, mib: 160})
+	s.mayPause = true
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	floods := make(chan struct{})
+	a := &actor{site: s, ctx: ctx, name: "g", user: "a", workers: new(sync.WaitGroup), floods: floods}
+	a.times(300, func(int) { a.leaf(idle, "") })
+	tail := strings.Repeat(".t", 100)
+	a.times(5, func(int) {
+		a.repeat(a.leaf(fast, ""), func(b []byte, n int) []byte { return fmt.Appendf(b, "LS+ g.%d%s\r\n", n, tail) })
+	})
+	a.flood(1, func(b []byte, _ int) []byte { return a.appendPublish(b, "s", "", filler[:900_000]) })
+	a.times(3000, func(int) { a.secure(idle, "SUB s 1\r\n") })
+	close(floods)
+	peak := s.watchPeak(20*time.Second, nil, func(int) {})
+	stop()
+	a.workers.Wait()
+	t.Logf("MiB at the peak: %v", peak)
+	s.requireAlive()
 }
