@@ -174,7 +174,8 @@ func Begin(msgs *store.Messages, f store.Filter, policy DeliverPolicy, seq store
 			return Start{Next: end}, nil
 		}
 	case DeliverLastPerSubject:
-		found, err := msgs.MultiLast(f, 0, 0, nil)
+		found, err := msgs.MultiLast(f, 0, 0, takeSeqBuffer())
+		defer returnSeqBuffer(found)
 		if len(found) == 0 {
 			return Start{Next: end}, err
 		}

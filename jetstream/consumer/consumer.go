@@ -228,7 +228,8 @@ func (c *Consumer) findSkipped(delivered store.Seq) {
 	if c.start.Bound == 0 || delivered >= c.start.Bound {
 		return
 	}
-	found, err := c.msgs.MultiLast(c.cfg.Filter, c.start.Bound, 0, nil)
+	found, err := c.msgs.MultiLast(c.cfg.Filter, c.start.Bound, 0, takeSeqBuffer())
+	defer returnSeqBuffer(found)
 	if c.unavailable(err) {
 		c.halfResumed = true
 		return

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sort"
+	"sync"
 
 	"peregrine/jetstream/store"
 )
@@ -36,6 +37,19 @@ var consecutive = func() (offsets [seqPageEntries]uint16) {
 	}
 	return offsets
 }()
+
+// seqBuffers holds temporary lists with a sequence for each subject. Without reuse, many new watchers of a large bucket allocate faster
+// than the garbage collector of a small container frees.
+var seqBuffers = sync.Pool{New: func() any { return new([]store.Seq) }}
+
+func takeSeqBuffer() []store.Seq { return (*seqBuffers.Get().(*[]store.Seq))[:0] }
+
+// returnSeqBuffer drops a buffer that is mostly unused, so that small buckets do not keep the buffer of a large one alive.
+func returnSeqBuffer(seqs []store.Seq) {
+	if len(seqs) > cap(seqs)/4 {
+		seqBuffers.Put(&seqs)
+	}
+}
 
 // newSeqList copies seqs, which must ascend.
 func newSeqList(seqs []store.Seq) *seqList {
