@@ -34,10 +34,11 @@ type answers struct {
 
 // answer is the last NAK or progress report for a message.
 type answer struct {
-	deliveries uint64
-	at         time.Time
-	nak        bool
-	delay      time.Duration
+	deliveries  uint64
+	consumerSeq uint64 // of the answered delivery
+	at          time.Time
+	nak         bool
+	delay       time.Duration
 }
 
 const (
@@ -147,7 +148,8 @@ func (a *answers) add(ack *api.Ack, reply api.Reply) {
 			clear(a.open)
 		}
 		deliveries := max(ack.Deliveries, a.open[seq].deliveries)
-		a.open[seq] = answer{deliveries: deliveries, at: time.Now(), nak: reply.Verb == api.VerbNak, delay: reply.Delay}
+		a.open[seq] = answer{deliveries: deliveries, consumerSeq: ack.ConsumerSeq, at: time.Now(),
+			nak: reply.Verb == api.VerbNak, delay: reply.Delay}
 	}
 }
 

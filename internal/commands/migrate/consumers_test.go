@@ -3,6 +3,7 @@ package migrate
 import (
 	"reflect"
 	"testing"
+	"time"
 
 	"peregrine/internal/testworld/filled"
 	"peregrine/jetstream/api"
@@ -29,5 +30,27 @@ func TestWholeStateComesFromTheSnapshot(t *testing.T) {
 	}
 	if migrated(api.ConsumerConfig{Metadata: map[string]string{"team": "a"}}) != nil {
 		t.Error("a plain consumer costs a snapshot")
+	}
+}
+
+// The server redelivers a refused message before this program sees the NAK.
+func TestLateNAKDoesNotProveTheDeliveryCount(t *testing.T) {
+	for _, redelivered := range []bool{false, true} {
+		info := &api.ConsumerInfo{Name: "C", Config: &api.ConsumerConfig{AckWait: time.Hour}, NumAckPending: 1, NumRedelivered: 1}
+		info.AckFloor = api.SequenceInfo{Consumer: 1, Stream: 1}
+		info.Delivered = api.SequenceInfo{Consumer: 3, Stream: 2, Last: new(time.Now().Add(-time.Second))}
+		if redelivered {
+			info.Delivered.Consumer++
+		}
+		c := &streamCopy{migration: new(migration), source: new(stream)}
+		c.held.Add(1, 2)
+		p := &consumerPlan{plan: &plan{streamCopy: c}, info: info, answers: &answers{open: map[uint64]answer{}}}
+		p.answers.add(&api.Ack{StreamSeq: 2, ConsumerSeq: 3, Deliveries: 2}, api.Reply{Verb: api.VerbNak})
+		if err := p.findState(func() map[string]*backup.ConsumerState { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		if p.uncounted != redelivered {
+			t.Errorf("redelivered: %t, but unknown count: %t", redelivered, p.uncounted)
+		}
 	}
 }

@@ -50,7 +50,7 @@ func (p *consumerPlan) derive() (bool, error) {
 		}
 		if a.deliveries > 1 {
 			p.state.Redelivered[seq] = a.deliveries - 1
-			if p.isLatest(a) {
+			if p.isLatest(a, clockSlack) {
 				counted++
 			}
 		}
@@ -140,19 +140,23 @@ func (p *consumerPlan) ackWait(deliveries uint64) time.Duration {
 	return p.info.Config.AckWait
 }
 
-// isLatest reports whether the message cannot have been delivered again since the answer.
-func (p *consumerPlan) isLatest(a answer) bool {
+// isLatest reports whether the message cannot have been delivered again since the answer. This program sees an answer later than the
+// server does, and by another clock; slack allows for that.
+func (p *consumerPlan) isLatest(a answer, slack time.Duration) bool {
+	if a.consumerSeq == p.info.Delivered.Consumer {
+		return true
+	}
 	wait := a.delay
 	if !a.nak {
 		wait = p.ackWait(a.deliveries)
 	}
 	last := p.info.Delivered.Last
-	return time.Since(a.at) < wait || (last != nil && last.Before(a.at.Add(wait)))
+	return time.Since(a.at) < wait || (last != nil && last.Before(a.at.Add(wait-slack)))
 }
 
 // waitBegin returns the time from which the ack wait of a pending message counts. a is zero for a message without an answer.
 func (p *consumerPlan) waitBegin(a answer) time.Time {
-	switch latest := !a.at.IsZero() && (p.isLatest(a) || p.info.NumRedelivered == 0); {
+	switch latest := !a.at.IsZero() && (p.isLatest(a, 0) || p.info.NumRedelivered == 0); {
 	case latest && a.nak:
 		return a.at.Add(a.delay - p.ackWait(a.deliveries))
 	case latest:
