@@ -143,7 +143,7 @@ func (s *scenario) awaitFollower(nc *nats.Conn) error {
 		if link == nil || link.Active < 0 || link.Error != nil {
 			return false
 		}
-		return s.minor > 10 || link.Active < waited // 2.10 reports no error while a source is stalled
+		return s.minor > 11 || link.Active < waited // 2.10 and 2.11 report no error while a source is stalled
 	}) {
 		return errors.New("nats-server does not reach the origin")
 	}
