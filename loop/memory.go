@@ -34,10 +34,11 @@ const (
 
 // outboundLimit is the state of the common limit. Any goroutine may use it.
 type outboundLimit struct {
-	budget   *memory.Budget // may be nil
-	backlogs atomic.Int64   // sum of Conn.charged
-	debtors  atomic.Int64   // accounts with a backlog
-	nobody   memory.Account // of connections without an account
+	budget    *memory.Budget // may be nil
+	backlogs  atomic.Int64   // sum of Conn.charged
+	debtors   atomic.Int64   // accounts with a backlog
+	keptInput atomic.Int64   // bytes, at the last round of shed
+	nobody    memory.Account // of connections without an account
 
 	max        int64        // 0: no limit
 	room       func() int64 // see Config.OutboundRoom
@@ -162,10 +163,15 @@ func (c *Conn) waitsBeforeInput() bool {
 		c.stall.expired = false
 		return false
 	}
-	if held, limit := m.state(); held < limit+limit/2 || held < m.budget.Heap()/6 || limit == 0 || c.ending != nil {
+	held, limit := m.state()
+	if held < limit+limit/2 || held < m.budget.Heap()/6 || limit == 0 || c.ending != nil {
 		return false
 	}
 	if !m.budget.Pool(memory.Connections).Enforced() { // kept input may stay
+		return false
+	}
+	// If kept input fills the memory, only turns can free it. A client that has left adds no more.
+	if held-m.keptInput.Load() < limit+limit/2 && inputEnded(c.fd) {
 		return false
 	}
 	c.loop.slow(c)

@@ -44,6 +44,7 @@ func (g *Group) shedRound(further bool) {
 // decide closes slow readers before senders.
 func (g *Group) decide(all *queues) {
 	held, limit := g.memory.state()
+	g.memory.keptInput.Store(all.inputBytes)
 	if b := g.memory.budget; b.Hard() {
 		all.spared = b.Heap() / 4
 	}
