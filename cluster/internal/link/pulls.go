@@ -197,7 +197,7 @@ func (l *Link) resumeReaders() {
 		}
 	}
 	own.AfterFunc(&l.resume, resumeDelay+min(time.Since(l.Opened), time.Second), func() { // the handshake was a round trip or more
-		if outage > 0 || l.checks.dials() {
+		if outage > 0 || l.checks.dials() || l.inboundGateway() {
 			l.Flush(resume) // the interest may be stuck, and then the next request would be lost too
 		} else {
 			resume()
