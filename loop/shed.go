@@ -99,9 +99,10 @@ func (g *Group) closeAll(victims []queueSize, reason error) {
 
 // queues describes the connections whose sockets are full. Sizes are in bytes.
 type queues struct {
-	further bool  // see shedRound
-	spared  int64 // memory up to which a hard limit closes no reader that takes bytes, for instance of one large response
-	begun   time.Time
+	further  bool  // see shedRound
+	spared   int64 // memory up to which a hard limit closes no reader that takes bytes, for instance of one large response
+	begun    time.Time
+	critical bool // see outboundLimit.critical
 
 	links, others         []queueSize // links are those whose other end takes bytes
 	linkBytes, otherBytes int64       // linkBytes includes Bounded connections
@@ -124,6 +125,7 @@ func (q *queues) add(o queues) {
 	q.linkBytes += o.linkBytes
 	q.otherBytes += o.otherBytes
 	q.pinned += o.pinned
+	q.critical = q.critical || o.critical
 	q.inputs = append(q.inputs, o.inputs...)
 	q.inputBytes += o.inputBytes
 }
@@ -131,7 +133,7 @@ func (q *queues) add(o queues) {
 // fullQueues describes the loop's queues. Bytes that only wait for a turn of the loop do not count against their receiver.
 func (l *Loop) fullQueues() (q queues) {
 	now := l.now()
-	critical := l.group.memory.critical()
+	q.critical = l.group.memory.critical()
 	for c := range l.byFD.Values {
 		if !c.closing && c.socket != nil {
 			q.addInput(c, now)
@@ -149,8 +151,8 @@ func (l *Loop) fullQueues() (q queues) {
 		default:
 			segments, _ := c.Backlog()
 			q.pinned += 2*size.bytes + int64(segments)*pageSize // a segment keeps a page or a chunk, or a buffer of up to twice its size
-			if critical {
-				size.bytes -= c.out.sharedWithOthers()
+			if q.critical {                                     // Pending lacks the output of this turn
+				size.bytes = int64(c.unsent()) + c.flying.Load() - c.out.sharedWithOthers()
 			}
 			q.otherBytes += size.bytes
 			q.others = append(q.others, size)
@@ -189,6 +191,9 @@ func (q *queues) victims(held, limit int64, producersWait bool) []queueSize {
 	case held < limit && (!producersWait || !q.further || held < limit/4*3): // a hard limit also frees the producers from stopped readers
 	case q.pinned >= limit/2 && q.otherBytes >= min(q.linkBytes, limit/2) && len(q.others) > 0:
 		own := ofLargestAccount(q.others)
+		if q.critical {
+			own = preferStopped(own)
+		}
 		slices.SortFunc(own, longestFirst)
 		longest := own[0]
 		patience := shedPatience // a busy host delays healthy readers too, but for less long
@@ -208,6 +213,24 @@ func (q *queues) victims(held, limit int64, producersWait bool) []queueSize {
 		return []queueSize{slices.MinFunc(q.links, longestFirst)}
 	}
 	return nil
+}
+
+// preferStopped keeps only the receivers that have stopped, if they hold most of the memory. Each of their shares can be smaller than
+// the queue of a healthy reader.
+func preferStopped(all []queueSize) []queueSize {
+	isReading := func(s queueSize) bool { return s.idle < shedPatience }
+	var reading, stopped int64
+	for _, s := range all {
+		if isReading(s) {
+			reading += s.bytes
+		} else {
+			stopped += s.bytes
+		}
+	}
+	if stopped <= max(reading, 0) {
+		return all
+	}
+	return slices.DeleteFunc(all, isReading)
 }
 
 // ofLargestAccount keeps the queues of the account that has most bytes.

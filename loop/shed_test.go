@@ -87,35 +87,61 @@ func TestSearchesForSlowReadersAreRareWhileInputFillsTheMemory(t *testing.T) {
 	}
 }
 
-func TestCopiesAreShedBeforeASharedMessage(t *testing.T) {
-	simRun(t, 1, 1, 0, func(s *sim) {
-		var readers, copiers []*Conn
-		for range 16 {
-			readers = append(readers, s.adopt(0, clientLimits).conn)
-			copiers = append(copiers, s.adopt(0, clientLimits).conn)
-		}
-		large := frame(0, 4*chunkMax)
-		l := readers[0].loop
-		l.Post(func() {
-			shared := NewShared(len(large))
-			defer shared.Release()
-			for i := range readers {
-				l.AppendShared(l.Queue(readers[i], len(large)), shared, shared.Bytes())
-				l.Queue(copiers[i], chunkMax).append(l, large[:chunkMax])
-			}
+// Many stalled readers share large messages. Other connections have shorter queues with copies.
+func TestQueuesThatHoldTheMemoryAreShedFirst(t *testing.T) {
+	for name, c := range map[string]struct {
+		copiers       int
+		copiersStall  bool
+		fanOutPending bool // a further message is not flushed yet
+	}{
+		"stalled copiers":  {copiers: 16, copiersStall: true},
+		"healthy copiers":  {copiers: 3},
+		"during a fan-out": {fanOutPending: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simRun(t, 1, 1, 0, func(s *sim) {
+				var all []*Conn
+				for range c.copiers + 64 {
+					all = append(all, s.adopt(0, clientLimits).conn)
+				}
+				copiers, readers := all[:c.copiers], all[c.copiers:]
+				l := all[0].loop
+				fanOut := func() {
+					shared := NewShared(4 * chunkMax)
+					defer shared.Release()
+					for _, reader := range readers {
+						l.AppendShared(l.Queue(reader, 4*chunkMax), shared, shared.Bytes())
+					}
+				}
+				l.Post(fanOut)
+				l.Post(fanOut)
+				s.settle()
+				s.sleep(2 * shedPatience)
+				l.Post(func() {
+					for _, copier := range copiers {
+						l.Queue(copier, chunkMax).append(l, make([]byte, chunkMax))
+					}
+				})
+				s.settle()
+				if c.copiersStall {
+					s.sleep(4 * shedPatience)
+				}
+				var victims []queueSize
+				l.Post(func() {
+					if c.fanOutPending {
+						fanOut()
+					}
+					s.g.memory.budget = memory.New(16*chunkMax, true)
+					s.g.memory.max = 4 * chunkMax
+					var q queues
+					q.add(l.fullQueues())
+					victims = q.victims(OutboundBytes(), s.g.memory.max, true)
+				})
+				s.settle()
+				if len(victims) == 0 || slices.Contains(copiers, victims[0].conn) != c.copiersStall {
+					t.Errorf("closes %+v", victims)
+				}
+			})
 		})
-		s.settle()
-		s.sleep(2 * shedPatience)
-		var victims []queueSize
-		l.Post(func() {
-			s.g.memory.budget = memory.New(16*chunkMax, true)
-			s.g.memory.max = 4 * chunkMax
-			all := l.fullQueues()
-			victims = all.victims(OutboundBytes(), s.g.memory.max, true)
-		})
-		s.settle()
-		if len(victims) == 0 || !slices.Contains(copiers, victims[0].conn) {
-			t.Errorf("closes %+v, want a queue with a copy first", victims)
-		}
-	})
+	}
 }
