@@ -46,7 +46,7 @@ func takeSeqBuffer() []store.Seq { return (*seqBuffers.Get().(*[]store.Seq))[:0]
 
 // returnSeqBuffer drops a buffer that is mostly unused, so that small buckets do not keep the buffer of a large one alive.
 func returnSeqBuffer(seqs []store.Seq) {
-	if len(seqs) > cap(seqs)/4 {
+	if len(seqs) > cap(seqs)/8 {
 		seqBuffers.Put(&seqs)
 	}
 }

@@ -2,27 +2,32 @@ package consumer
 
 import (
 	"fmt"
+	"math"
 	"runtime"
 	"testing"
 
 	"peregrine/jetstream/store"
 )
 
-// Each watcher searches twice. The limit allows for the race detector, under which a sync.Pool drops a quarter of its buffers.
+// Under the race detector, a sync.Pool drops buffers at random. So the cheapest watcher counts.
 func TestNewWatchersReuseTheirBuffers(t *testing.T) {
-	const keys, watchers, listBytes = 20_000, 100, 20_000 * 8
-	b := newBench(t, Config{Ack: AckNone})
-	for i := range keys {
-		b.publish(fmt.Sprint("key.", i))
-	}
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	for range watchers {
-		b.state = store.NewMemoryConsumer(nil)
-		b.start(Config{Ack: AckNone}, DeliverLastPerSubject)
-	}
-	runtime.ReadMemStats(&after)
-	if each := (after.TotalAlloc - before.TotalAlloc) / watchers; each > listBytes*7/4 {
-		t.Errorf("a watcher of %d keys allocates %d bytes", keys, each)
+	const keys = 20_000
+	for _, messages := range []int{keys, keys + 1} { // a second revision requires sorting
+		b := newBench(t, Config{Ack: AckNone})
+		for i := range messages {
+			b.publish(fmt.Sprint("key.", i%keys))
+		}
+		least := uint64(math.MaxUint64)
+		for range 30 {
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			b.state = store.NewMemoryConsumer(nil)
+			b.start(Config{Ack: AckNone}, DeliverLastPerSubject)
+			runtime.ReadMemStats(&after)
+			least = min(least, after.TotalAlloc-before.TotalAlloc)
+		}
+		if least > 4*keys {
+			t.Errorf("a watcher of %d messages allocates %d bytes", messages, least)
+		}
 	}
 }

@@ -115,6 +115,9 @@ func (se *searcher) multiLast(f Filter, upTo Seq, most int, out []Seq) ([]Seq, e
 	if failed != nil {
 		return out[:from], failed
 	}
+	if n := len(out) - from; n > shortSortMax {
+		out = withRoom(s, out, n) // a caller that reuses out then also reuses the memory for sorting
+	}
 	se.sort(out[from:])
 	return out, nil
 }

@@ -155,15 +155,18 @@ func (se *searcher) followLinks(subjects []*subject, from Seq, budget uint64, fo
 	return true, nil
 }
 
-// sort sorts sequences of the stream. A long list gets a radix sort, which can pause.
+const shortSortMax = 1024
+
+// sort sorts sequences of the stream. A long list gets a radix sort, which can pause. It overwrites the spare capacity of seqs, and
+// allocates unless that is as large as the list.
 func (se *searcher) sort(seqs []Seq) {
-	const bits, short = 11, 1024
-	if len(seqs) <= short {
+	const bits = 11
+	if len(seqs) <= shortSortMax {
 		slices.Sort(seqs)
 		return
 	}
 	s := se.stream
-	source, target := seqs, withRoom(s, []Seq(nil), len(seqs))[:len(seqs)]
+	source, target := seqs, withRoom(s, seqs[len(seqs):], len(seqs))[:len(seqs)]
 	for shift := 0; (s.last-s.first)>>shift > 0; shift += bits {
 		var places [1 << bits]int
 		digit := func(seq Seq) *int { return &places[(seq-s.first)>>shift%(1<<bits)] }
