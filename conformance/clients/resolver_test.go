@@ -134,7 +134,9 @@ func TestURLResolverTLS(t *testing.T) {
 				if known {
 					return outcome(harness.Start(t, seat, "-c", file), customer)
 				}
-				s := harness.Launch(t, seat, "-a", "127.0.0.1", "-p", "-1", "-c", file)
+				// On a busy machine, loading the system's certificates can exceed the resolver's timeout.
+				s := harness.Run(t, seat, "env", "SSL_CERT_FILE=/dev/null", "SSL_CERT_DIR="+t.TempDir(),
+					harness.Binary(t, seat), "-a", "127.0.0.1", "-p", "-1", "-c", file)
 				code := s.Exit()
 				return fmt.Sprint(code, strings.ReplaceAll(s.Log.Tail(1), web.Listener.Addr().String(), "HOST"))
 			})
