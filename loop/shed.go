@@ -151,7 +151,8 @@ func (l *Loop) fullQueues() (q queues) {
 		default:
 			segments, _ := c.Backlog()
 			q.pinned += 2*size.bytes + int64(segments)*pageSize // a segment keeps a page or a chunk, or a buffer of up to twice its size
-			if q.critical {                                     // Pending lacks the output of this turn
+			if q.critical {
+				// Pending lacks the output of this turn
 				size.bytes = int64(c.unsent()) + c.flying.Load() - c.out.sharedWithOthers()
 			}
 			q.otherBytes += size.bytes

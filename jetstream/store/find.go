@@ -79,7 +79,7 @@ func (s *Messages) LoadPrev(f Filter, from Seq, m *Message) error {
 
 // MultiLast appends to out, for each matching subject, the sequence of its newest
 // message at or before upTo, ascending. upTo 0 is no limit. Errors: ErrTooMany if
-// most is positive and there are more results.
+// most is positive and there are more results. It may overwrite the spare capacity of out.
 func (s *Messages) MultiLast(f Filter, upTo Seq, most int, out []Seq) ([]Seq, error) {
 	return s.searcher.multiLast(f, upTo, most, out)
 }
