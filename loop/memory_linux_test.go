@@ -34,7 +34,7 @@ func TestClientThatHasLeftDoesNotWaitForKeptInput(t *testing.T) {
 		g := new(Group)
 		g.memory.budget = memory.New(4*held, true)
 		g.memory.max = OutboundBytes() + held/4
-		g.memory.keptInput.Store(c.keptInput)
+		g.decide(&queues{inputs: make([]queueSize, 1), inputBytes: c.keptInput})
 		conn := &Conn{loop: &Loop{group: g}, fd: pair[0]}
 		conn.stall.stalled = true // starting a stall would need a running loop
 		buffer := NewShared(held)
