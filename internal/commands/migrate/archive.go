@@ -132,6 +132,12 @@ func (p *consumerPlan) adaptToNATS() error {
 
 // sendArchive restores the stream on nats-server.
 func (p *plan) sendArchive() error {
+	// A standalone nats-server reads the account's streams without a lock when a restore starts. It crashes if another restore
+	// adds its stream at that moment.
+	if p.to.ConnectedClusterName() == "" {
+		p.restoring.Lock()
+		defer p.restoring.Unlock()
+	}
 	lifted := p.exceededLimits()
 	if p.delaysRetention() {
 		lifted = append(lifted, "retention")

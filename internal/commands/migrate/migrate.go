@@ -98,6 +98,7 @@ type migration struct {
 	toNATS        atomic.Bool   // the target has turned out to be nats-server
 	takesFeeds    atomic.Bool   // or to be Peregrine
 	detecting     sync.Mutex    // see openFeed
+	restoring     sync.Mutex    // see sendArchive
 	pause         pause
 	mqtt          mqttState
 	snapshots     chan struct{} // has an element for each open snapshot of messages
