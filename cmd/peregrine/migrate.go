@@ -113,7 +113,8 @@ func runCopy(ctx context.Context, o *migrateOptions, out *migrateOutput) (status
 		return printMigrated(out.w, results), nil
 	}
 	if ctx.Err() != nil {
-		err = errors.New("interrupted. The target keeps only complete streams; run the command again")
+		err = errors.New("interrupted. Run the command again. If the target is nats-server, it may keep an incomplete stream, " +
+			"which --replace deletes")
 	}
 	return migrateFailed, err
 }

@@ -36,12 +36,9 @@ func (s *side) checkTarget() error {
 	return nil
 }
 
-// detectNATSCluster offers a feed under a name of its own, because a cluster of nats-server frees the name of a refused restore only
+// detectNATS offers a feed under a name of its own, because a cluster of nats-server frees the name of a refused restore only
 // later. That needs room for a stream, so it is left out if the target answers an unknown subject, as only Peregrine does.
-func (m *migration) detectNATSCluster(ctx context.Context) {
-	if m.to.ConnectedClusterName() == "" {
-		return
-	}
+func (m *migration) detectNATS(ctx context.Context) {
 	s, err := connect(ctx, "target", m.To) // a refused subject must not end the run
 	if err != nil {
 		return
@@ -55,7 +52,16 @@ func (m *migration) detectNATSCluster(ctx context.Context) {
 	if err == nil {
 		u.abandon()
 	}
-	m.toNATS.Store(errors.Is(err, errNoFeeds))
+	if errors.Is(err, errNoFeeds) {
+		m.toNATS.Store(true)
+	}
+	m.toNATSCluster.Store(s.hasClusteredJetStream())
+}
+
+// hasClusteredJetStream sends a request that only a cluster supports, for a stream that does not exist. A cluster name proves nothing,
+// because a standalone leaf node has one too.
+func (s *side) hasClusteredJetStream() bool {
+	return errors.Is(s.ask("STREAM.LEADER.STEPDOWN."+probePrefix+nuid.Next(), nil, nil), api.ErrStreamNotFound)
 }
 
 // sendChunk repeats a chunk that nobody has received. In a cluster of nats-server, the subject of a restore can reach the client before its
@@ -132,12 +138,6 @@ func (p *consumerPlan) adaptToNATS() error {
 
 // sendArchive restores the stream on nats-server.
 func (p *plan) sendArchive() error {
-	// A standalone nats-server reads the account's streams without a lock when a restore starts. It crashes if another restore
-	// adds its stream at that moment.
-	if p.to.ConnectedClusterName() == "" {
-		p.restoring.Lock()
-		defer p.restoring.Unlock()
-	}
 	lifted := p.exceededLimits()
 	if p.delaysRetention() {
 		lifted = append(lifted, "retention")
@@ -146,8 +146,28 @@ func (p *plan) sendArchive() error {
 	if err != nil {
 		return err
 	}
+	if err := p.runRestore(config); err != nil {
+		return err
+	}
+	if err := p.awaitConsumers(); err != nil || len(lifted) == 0 {
+		return err
+	}
+	if config, err = p.configText(); err != nil {
+		return err
+	}
+	return p.to.ask("STREAM.UPDATE."+p.name, config, nil)
+}
+
+// runRestore transfers the archive, and waits until the target confirms the restore.
+func (p *plan) runRestore(config json.RawMessage) error {
+	// A standalone nats-server reads the account's streams without a lock when a restore starts. It crashes if another restore
+	// adds its stream at that moment.
+	if !p.toNATSCluster.Load() {
+		p.restoring.Lock()
+		defer p.restoring.Unlock()
+	}
 	restore := &restore{plan: p, config: config}
-	err = p.writeArchive(restore)
+	err := p.writeArchive(restore)
 	if restore.subject == "" {
 		return err
 	}
@@ -161,13 +181,7 @@ func (p *plan) sendArchive() error {
 	if err != nil {
 		return fmt.Errorf("%v. nats-server may keep an incomplete stream, which --replace deletes", err)
 	}
-	if err := p.awaitConsumers(); err != nil || len(lifted) == 0 {
-		return err
-	}
-	if config, err = p.configText(); err != nil {
-		return err
-	}
-	return p.to.ask("STREAM.UPDATE."+p.name, config, nil)
+	return nil
 }
 
 // delaysRetention reports whether the stream keeps all messages until its consumers and replicas are complete. nats-server starts

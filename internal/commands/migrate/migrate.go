@@ -87,6 +87,7 @@ type migration struct {
 	from, to      *side
 	stop          context.CancelCauseFunc // ends the requests to both sides
 	checkDistinct func() error            // calls probe once
+	detectTarget  func()                  // calls detectNATS once
 	hasLeafNodes  func() bool             // calls findLeafNodes once
 	others        []Result                // the streams that only the target has
 	copies        map[string]*streamCopy
@@ -97,8 +98,9 @@ type migration struct {
 	publishes     *publishWatch // may be nil
 	toNATS        atomic.Bool   // the target has turned out to be nats-server
 	takesFeeds    atomic.Bool   // or to be Peregrine
+	toNATSCluster atomic.Bool   // the target is nats-server, and its JetStream is known to be clustered
 	detecting     sync.Mutex    // see openFeed
-	restoring     sync.Mutex    // see sendArchive
+	restoring     sync.Mutex    // see runRestore
 	pause         pause
 	mqtt          mqttState
 	snapshots     chan struct{} // has an element for each open snapshot of messages
@@ -109,7 +111,7 @@ type migration struct {
 }
 
 // Run copies the streams of the accounts, and returns when the clients of all have paused and both sides are compared. After
-// an error, the target keeps only streams that are complete. The callbacks of different accounts may run at the same time.
+// an error, a Peregrine target keeps only complete streams. The callbacks of different accounts may run at the same time.
 func Run(ctx context.Context, accounts []Options) ([]Result, error) {
 	g := new(group)
 	g.ctx, g.stop = context.WithCancelCause(ctx)
@@ -152,7 +154,10 @@ func openMigration(ctx context.Context, o Options) (_ *migration, err error) {
 	if err := m.to.checkTarget(); err != nil {
 		return nil, err
 	}
-	m.detectNATSCluster(ctx)
+	m.detectTarget = sync.OnceFunc(func() { m.detectNATS(ctx) })
+	if m.to.ConnectedClusterName() != "" {
+		m.detectTarget()
+	}
 	m.acks = watchAcks(ctx, o.From)
 	return m, nil
 }

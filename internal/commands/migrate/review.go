@@ -33,6 +33,9 @@ func (c *streamCopy) review() error {
 			return err
 		}
 	}
+	if !c.toNATS.Load() && !target.Created.Equal(c.source.Created) { // expected on nats-server, but no feed may have detected it yet
+		c.detectTarget()
+	}
 	found := c.compareInfo(c.source, target)
 	if !c.copied { // this run does not know what an earlier one has copied, or what has happened since
 		found.differences = slices.Concat(found.differences, found.remarks, found.doubts, c.source.hiddenState())
