@@ -25,7 +25,7 @@ Copies the streams and consumers of accounts from a running nats-server or
 Peregrine to a running Peregrine. It follows the source until the clients pause,
 and then compares both sides. It only reads from the source. You can interrupt
 and rerun the command; streams that already match are skipped. To migrate back,
-use an empty nats-server 2.15 as the target.
+use an empty nats-server 2.15 as the target; a rerun then needs --replace.
 
 Options:
   --from URL, --to URL
@@ -113,8 +113,7 @@ func runCopy(ctx context.Context, o *migrateOptions, out *migrateOutput) (status
 		return printMigrated(out.w, results), nil
 	}
 	if ctx.Err() != nil {
-		err = errors.New("interrupted. Run the command again. If the target is nats-server, it may keep an incomplete stream, " +
-			"which --replace deletes")
+		err = errors.New("interrupted. Run the command again, with --replace if the target is nats-server")
 	}
 	return migrateFailed, err
 }

@@ -36,9 +36,12 @@ func (s *side) checkTarget() error {
 	return nil
 }
 
-// detectNATS offers a feed under a name of its own, because a cluster of nats-server frees the name of a refused restore only
+// detectNATSCluster offers a feed under a name of its own, because a cluster of nats-server frees the name of a refused restore only
 // later. That needs room for a stream, so it is left out if the target answers an unknown subject, as only Peregrine does.
-func (m *migration) detectNATS(ctx context.Context) {
+func (m *migration) detectNATSCluster(ctx context.Context) {
+	if m.to.ConnectedClusterName() == "" {
+		return
+	}
 	s, err := connect(ctx, "target", m.To) // a refused subject must not end the run
 	if err != nil {
 		return
@@ -52,10 +55,15 @@ func (m *migration) detectNATS(ctx context.Context) {
 	if err == nil {
 		u.abandon()
 	}
-	if errors.Is(err, errNoFeeds) {
-		m.toNATS.Store(true)
+	m.toNATS.Store(errors.Is(err, errNoFeeds))
+	m.toCluster = s.hasClusteredJetStream()
+	if !m.toNATS.Load() || !m.toCluster {
+		return
 	}
-	m.toNATSCluster.Store(s.hasClusteredJetStream())
+	// A cluster can keep the assignment of a refused restore, and every list of streams then waits for it.
+	if err := s.ask("STREAM.DELETE."+name, nil, nil); err != nil && !errors.Is(err, api.ErrStreamNotFound) {
+		m.note("delete the temporary stream %s if the target still lists it: %v", name, err)
+	}
 }
 
 // hasClusteredJetStream sends a request that only a cluster supports, for a stream that does not exist. A cluster name proves nothing,
@@ -162,7 +170,7 @@ func (p *plan) sendArchive() error {
 func (p *plan) runRestore(config json.RawMessage) error {
 	// A standalone nats-server reads the account's streams without a lock when a restore starts. It crashes if another restore
 	// adds its stream at that moment.
-	if !p.toNATSCluster.Load() {
+	if !p.toCluster {
 		p.restoring.Lock()
 		defer p.restoring.Unlock()
 	}

@@ -87,7 +87,6 @@ type migration struct {
 	from, to      *side
 	stop          context.CancelCauseFunc // ends the requests to both sides
 	checkDistinct func() error            // calls probe once
-	detectTarget  func()                  // calls detectNATS once
 	hasLeafNodes  func() bool             // calls findLeafNodes once
 	others        []Result                // the streams that only the target has
 	copies        map[string]*streamCopy
@@ -98,7 +97,7 @@ type migration struct {
 	publishes     *publishWatch // may be nil
 	toNATS        atomic.Bool   // the target has turned out to be nats-server
 	takesFeeds    atomic.Bool   // or to be Peregrine
-	toNATSCluster atomic.Bool   // the target is nats-server, and its JetStream is known to be clustered
+	toCluster     bool          // detectNATSCluster has found a clustered JetStream
 	detecting     sync.Mutex    // see openFeed
 	restoring     sync.Mutex    // see runRestore
 	pause         pause
@@ -154,10 +153,7 @@ func openMigration(ctx context.Context, o Options) (_ *migration, err error) {
 	if err := m.to.checkTarget(); err != nil {
 		return nil, err
 	}
-	m.detectTarget = sync.OnceFunc(func() { m.detectNATS(ctx) })
-	if m.to.ConnectedClusterName() != "" {
-		m.detectTarget()
-	}
+	m.detectNATSCluster(ctx)
 	m.acks = watchAcks(ctx, o.From)
 	return m, nil
 }

@@ -33,12 +33,11 @@ func (c *streamCopy) review() error {
 			return err
 		}
 	}
-	if !c.toNATS.Load() && !target.Created.Equal(c.source.Created) { // expected on nats-server, but no feed may have detected it yet
-		c.detectTarget()
-	}
 	found := c.compareInfo(c.source, target)
 	if !c.copied { // this run does not know what an earlier one has copied, or what has happened since
 		found.differences = slices.Concat(found.differences, found.remarks, found.doubts, c.source.hiddenState())
+		// Only this time identifies an earlier copy. nats-server does not preserve it, so no earlier copy is trusted there.
+		same(&found.differences, "time of creation", c.source.Created.UTC(), target.Created.UTC())
 	}
 	if len(found.differences) == 0 {
 		return nil
@@ -82,6 +81,9 @@ func (c *streamCopy) findUse(target *stream) (string, error) {
 		}
 	}
 	if !target.Created.Equal(src.Created) && !(c.copied && c.toNATS.Load()) {
+		if state.Msgs > 0 && state.LastTime.After(src.State.LastTime) {
+			return "it was created at another time, and has newer messages than the source", nil
+		}
 		return "it was created at another time", nil
 	}
 	for _, theirs := range target.consumers {

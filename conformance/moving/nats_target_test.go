@@ -3,6 +3,7 @@ package moving
 import (
 	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 
 	"peregrine/conformance/harness"
@@ -15,7 +16,7 @@ func TestRestoresDoNotOverlapOnOneServer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const streams = 30
-			from := sourceWithStreams(t, streams)
+			_, from := sourceWithStreams(t, streams)
 			back := (&trial{t: t, size: 1, config: config}).servers(harness.Reference, "").Servers[0]
 			finish(t, startMigrate(t, from, login(back, accounts[0])), 0, "Both sides are equal")
 			back.Stop()
@@ -26,31 +27,44 @@ func TestRestoresDoNotOverlapOnOneServer(t *testing.T) {
 	}
 }
 
-// nats-server gives a restored stream a new creation time. A second run must still recognize the copy.
-func TestRerunKeepsTheCopiesOnOneServer(t *testing.T) {
+// A recreated stream can have the same sequences and sizes as its earlier copy.
+func TestRerunReplacesTheCopiesOnNATS(t *testing.T) {
 	t.Parallel()
-	const streams = 3
-	from := sourceWithStreams(t, streams)
-	back := (&trial{t: t, size: 1}).servers(harness.Reference, "").Servers[0]
-	for range 2 {
-		finish(t, startMigrate(t, from, login(back, accounts[0])), 0, "Both sides are equal")
-	}
-	back.Stop()
-	if completed, _ := countRestores(back); completed != streams {
-		t.Errorf("%d restores completed, want %d", completed, streams)
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprint("servers=", size), func(t *testing.T) {
+			t.Parallel()
+			source, from := sourceWithStreams(t, 1)
+			back := (&trial{t: t, size: size}).servers(harness.Reference, "").Servers[0]
+			target, to := connect(t, back, accounts[0]), login(back, accounts[0])
+			finish(t, startMigrate(t, from, to), 0, "Both sides are equal")
+			names, err := target.Request("$JS.API.STREAM.NAMES", nil, harness.Patience)
+			must(t, err)
+			if !strings.Contains(string(names.Data), `"streams":["S0"]`) {
+				t.Errorf("the target lists %s, want only S0", names.Data)
+			}
+
+			source.api("STREAM.DELETE.S0", "")
+			source.stream("S0", "")
+			source.send("S0.x", "new")
+			finish(t, startMigrate(t, from, to), 3, "created at another time. --replace")
+			finish(t, startMigrate(t, from, to, "--replace"), 0, "Both sides are equal")
+
+			target.send("S0.x", "job")
+			finish(t, startMigrate(t, from, to), 3, "has newer messages than the source")
+		})
 	}
 }
 
-// sourceWithStreams starts a Peregrine whose streams have one message each, and returns its URL.
-func sourceWithStreams(t *testing.T, streams int) string {
+// sourceWithStreams starts a Peregrine whose streams have one message each.
+func sourceWithStreams(t *testing.T, streams int) (source *client, url string) {
 	ours := (&trial{t: t, size: 1}).servers(harness.Peregrine, "").Servers[0]
-	source := connect(t, ours, accounts[0])
+	source = connect(t, ours, accounts[0])
 	for i := range streams {
 		name := fmt.Sprint("S", i)
 		source.stream(name, "")
 		source.send(name+".x", "job")
 	}
-	return login(ours, accounts[0])
+	return source, login(ours, accounts[0])
 }
 
 var restoreEvent = regexp.MustCompile(`(Starting restore|Completed restore|Restore failed).* stream '\w+ > S\d+'`)
