@@ -30,7 +30,7 @@ type consumer struct {
 }
 
 // floor is the confirmation that all messages up to seq are acknowledged. It does not cover a message that had reached no worker,
-// because it was taken back from one that has left.
+// because it was taken back from one that has left, or was still waiting for an event loop.
 type floor struct {
 	seq     uint64
 	ackedAt int64 // when the worker has sent the acknowledgement
@@ -187,7 +187,7 @@ func (w *worker) delivered(m node.Message) delivery {
 	if _, seen := w.firstSent[d.message]; !seen {
 		w.firstSent[d.message] = 0
 		if ack.Deliveries == 1 {
-			w.firstSent[d.message] = m.Sent
+			w.firstSent[d.message] = m.Dispatched
 		}
 	}
 	if at := w.confirmation(d); at != 0 && at < m.Sent && !(m.Late && m.From != w.confirmer[at]) {

@@ -28,6 +28,8 @@ type Message struct {
 	line    *Line        // the last one that it has crossed
 	Sent    int64        // time at which JetStream has released the message
 	From    int          // index of the node that has released it
+	// Dispatched is the time at which an event loop of that node has passed the message on. A stalled loop delays it.
+	Dispatched int64
 	// Late means that this node may have been behind its cluster: it was cut off, paused or slow.
 	Late bool
 }
@@ -99,6 +101,7 @@ func (c *core) turn(l *loop) {
 	l.unfinished = false
 	for _, b := range mailbox {
 		for i := range b.messages {
+			b.messages[i].Dispatched = c.process.node.s.Now()
 			b.trackers[i].Deliver(func() bool {
 				reached := c.deliver(l, &b.messages[i], source{})
 				took = took || reached
