@@ -2,11 +2,10 @@ package websocket
 
 import (
 	"bytes"
+	"compress/flate" // the decoder of klauspost/compress keeps its Huffman tables across Reset, and thus across connections
 	"errors"
 	"io"
 	"sync"
-
-	"github.com/klauspost/compress/flate"
 )
 
 const (
