@@ -365,12 +365,10 @@ func TestInterruptedTransferIsRepeated(t *testing.T) {
 				s.post(event{from: 3 - s.id, change: changeClosed})
 			}
 		},
-		"down for the leader":   func(w *world, _, _ *toy) { w.servers[1].post(event{from: 2, change: changeDown}) },
-		"down for the receiver": func(w *world, _, _ *toy) { w.servers[2].post(event{from: 1, change: changeDown}) },
-		"new term":              func(_ *world, leader, _ *toy) { leader.term++ },
-		"silence":               func(w *world, _, _ *toy) { w.cut = true; w.run(idleTimeout + time.Second); w.cut = false },
-		"lost piece":            func(w *world, _, _ *toy) { w.run(50 * time.Millisecond); w.servers[1].all[0].sent++ },
-		"failed intake":         func(w *world, _, follower *toy) { follower.install.end(errors.New("disk full")) },
+		"new term":      func(_ *world, leader, _ *toy) { leader.term++ },
+		"silence":       func(w *world, _, _ *toy) { w.cut = true; w.run(idleTimeout + time.Second); w.cut = false },
+		"lost piece":    func(w *world, _, _ *toy) { w.run(50 * time.Millisecond); w.servers[1].all[0].sent++ },
+		"failed intake": func(w *world, _, follower *toy) { follower.install.end(errors.New("disk full")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, steps := range []int{0, 1, 2, 5} {
@@ -389,22 +387,27 @@ func TestInterruptedTransferIsRepeated(t *testing.T) {
 	}
 }
 
-func TestLongTransferSurvivesAShortSilence(t *testing.T) {
+func TestTransferSurvivesAShortSilence(t *testing.T) {
 	for silence, want := range map[time.Duration]bool{downTimeout / 2: true, downTimeout + time.Second: false} {
-		w := newWorld(t, 64<<20)
-		_, follower := w.add(2, farBytes+windowBytes)
-		for follower.install == nil || len(follower.install.got) < farBytes {
-			w.run(10 * time.Millisecond)
+		for _, received := range []int{0, 1, 4 * windowBytes} {
+			for _, observers := range [][]peers.ServerID{{1}, {2}, {1, 2}} {
+				w := newWorld(t, 64<<20)
+				_, follower := w.add(2, 6*windowBytes)
+				for follower.install == nil || len(follower.install.got) < received {
+					w.run(10 * time.Millisecond)
+				}
+				w.cut = true
+				w.run(sweepTime) // both sides finish their local work
+				for _, id := range observers {
+					w.servers[id].post(event{from: 3 - id, change: changeDown})
+				}
+				w.run(silence)
+				w.cut = false
+				w.run(time.Second)
+				w.expect(2, want)
+				w.expectClean()
+			}
 		}
-		w.cut = true
-		for _, s := range w.servers[1:] {
-			s.post(event{from: 3 - s.id, change: changeDown})
-		}
-		w.run(silence)
-		w.cut = false
-		w.run(time.Second)
-		w.expect(2, want)
-		w.expectClean()
 	}
 }
 

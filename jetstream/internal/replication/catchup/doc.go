@@ -33,7 +33,7 @@
 //	inbox of a shard          16 MiB: the lane is not read
 //	the receiver's disk       it refuses messages that do not fit, and the leader asks again each second
 //	a minute of silence       the transfer fails
-//	the peer is down          the transfer fails; after its first 8 MiB, only after 10 s of silence
+//	the peer is down          the transfer fails after 10 s of silence, or when the connection closes
 //
 // Raft is notified of a failure after a backoff that doubles from 100 ms to 12.8 s, and then requests another snapshot.
 //

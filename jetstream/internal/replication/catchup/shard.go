@@ -25,7 +25,6 @@ const (
 	windowTime     = 20 * time.Millisecond
 	windowBytesMax = 16 << 20
 	eventBytes     = 128 // the memory of an event
-	farBytes       = 8 << 20
 
 	idleTimeout = time.Minute
 	downTimeout = 10 * time.Second
@@ -183,8 +182,8 @@ func (s *shard) receive() {
 	}
 }
 
-// peerGone ends the transfers with a peer. The peer is told, because it may see no failure. A transfer that is far advanced
-// would cost the receiver a reload if it ended, so it gets a grace period while the connection lasts.
+// peerGone ends the transfers with a peer. The peer is told, because it may see no failure. While the connection lasts,
+// a transfer gets a grace period: a restart costs the receiver a reload, which can make a slow receiver appear down again.
 func (s *shard) peerGone(peer peers.ServerID, closed bool) {
 	if closed {
 		delete(s.unsent, peer)
@@ -192,7 +191,7 @@ func (s *shard) peerGone(peer peers.ServerID, closed bool) {
 	for _, x := range s.all {
 		switch {
 		case x.to.Server() != peer:
-		case !closed && x.stage == sendFlowing && x.sent >= farBytes:
+		case !closed && x.stage < sendPausing:
 			x.deadline = min(x.deadline, s.clock()+downTimeout)
 		default:
 			x.fail(errPeerGone)
@@ -201,7 +200,7 @@ func (s *shard) peerGone(peer peers.ServerID, closed bool) {
 	for _, x := range s.listReceivings() {
 		switch {
 		case x.from != peer:
-		case !closed && x.written >= farBytes:
+		case !closed && x.install != nil:
 			x.deadline = min(x.deadline, s.clock()+downTimeout)
 		default:
 			x.refuse(errPeerGone)
