@@ -23,7 +23,7 @@ type consumer struct {
 	settled   map[*message]bool  // a client has sent an acknowledgement
 	confirmed map[*message]int64 // time of the server's confirmation
 	confirmer map[int64]int      // by the time of a confirmation: its server. A former leader may release an old delivery late
-	firstSent map[*message]int64 // time of the first delivery that a worker has seen; 0 if that was a redelivery
+	firstSent map[*message]int64 // time of the first delivery that a worker has seen
 	floors    []floor            // with AckAll: confirmations, ascending
 	highest   uint64             // with AckAll: highest sequence that a client has acknowledged
 	finished  int64              // time of an answer that showed that nothing is left
@@ -85,6 +85,7 @@ type worker struct {
 	*consumer
 	c          *client
 	pull       string // reply subject of the last pull request
+	redirected string // reply subject of the last request that got "Leadership Change"
 	wanted     int    // messages that this request may still bring
 	lastNew    uint64 // sequence of the last first delivery
 	lastNumber uint64 // consumer sequence of that delivery
@@ -149,9 +150,11 @@ func (w *worker) handle(m node.Message) error {
 		}
 	case code == 408 && m.To == w.pull:
 		w.wanted = 0
+	case code == 408 && m.To == w.redirected: // the old leader has refused a request that its successor has accepted
 	case code == 409 && string(statusText(m)) == "Leadership Change": // the next leader may repeat it for an earlier request
 		if m.To == w.pull {
 			w.wanted = 0
+			w.redirected = m.To
 		}
 	case code == 409 && string(statusText(m)) == "Server Shutdown":
 		return node.ErrClosed
@@ -185,10 +188,7 @@ func (w *worker) delivered(m node.Message) delivery {
 		c.fail(virtual.Altered, "%v does not match the filter", d.message)
 	}
 	if _, seen := w.firstSent[d.message]; !seen {
-		w.firstSent[d.message] = 0
-		if ack.Deliveries == 1 {
-			w.firstSent[d.message] = m.Dispatched
-		}
+		w.firstSent[d.message] = m.Dispatched
 	}
 	if at := w.confirmation(d); at != 0 && at < m.Sent && !(m.Late && m.From != w.confirmer[at]) {
 		c.fail(virtual.Forgotten, "%v is delivered again, but its acknowledgement was confirmed at %v", d.message, virtual.Elapsed(at))
