@@ -74,7 +74,7 @@ func (s *shard) fromLeader(from peers.ServerID, m *message) {
 		x.refuse(errProtocol)
 	default:
 		x.written += uint64(len(m.data))
-		x.deadline = s.clock() + idleTimeout
+		x.deadline = s.deadlineFor(x.from)
 		x.install.Write(m.data)
 		x.watchRoom()
 	}
@@ -151,7 +151,7 @@ func (s *shard) stepReceivings() {
 	for _, x := range s.taking {
 		if x.taken < x.written && x.install.Room() {
 			x.taken = x.written
-			x.deadline = s.clock() + idleTimeout
+			x.deadline = s.deadlineFor(x.from)
 			x.tell(message{kind: kindTaken, offset: x.taken})
 		}
 	}
@@ -174,7 +174,7 @@ func (x *receiving) begin() {
 	if !x.ended {
 		x.install = in
 		x.began = s.clock()
-		x.deadline = s.clock() + idleTimeout
+		x.deadline = s.deadlineFor(x.from)
 		s.used[x.class]++
 		s.held[x.class] += x.bytes
 		s.taking = append(s.taking, x)
@@ -183,7 +183,7 @@ func (x *receiving) begin() {
 
 func (x *receiving) prepared(after store.Seq) {
 	x.ready = true
-	x.deadline = x.shard.clock() + idleTimeout
+	x.deadline = x.shard.deadlineFor(x.from)
 	x.window = min(windowBytes*uint64(1+x.shard.roundTrip(x.from)/windowTime), windowBytesMax)
 	x.tell(message{kind: kindReady, extent: extent{last: after}, offset: x.window})
 }
@@ -225,7 +225,10 @@ func (x *receiving) end() {
 
 func (s *shard) sweepReceivings(now time.Duration) {
 	for _, x := range s.taking {
-		if now >= x.deadline {
+		switch _, err := x.replica(); {
+		case errors.Is(err, raft.ErrNotLeader): // the install would delay the entries of the new leader
+			x.refuse(err)
+		case now >= x.deadline:
 			x.refuse(errSilent)
 		}
 	}

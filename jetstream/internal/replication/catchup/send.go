@@ -99,7 +99,7 @@ func (s *shard) fromReceiver(from raft.ServerID, m *message) {
 	if x == nil || x.group != m.group || x.to.Server() != from {
 		return
 	}
-	x.deadline = s.clock() + idleTimeout
+	x.deadline = s.deadlineFor(from)
 	switch {
 	case m.lacksRoom():
 		x.awaitRoom()

@@ -213,6 +213,14 @@ func (s *shard) peerGone(peer peers.ServerID, closed bool) {
 	}
 }
 
+// deadlineFor returns the time at which a transfer with a peer fails unless it makes further progress.
+func (s *shard) deadlineFor(peer peers.ServerID) time.Duration {
+	if s.up(peer) {
+		return s.clock() + idleTimeout
+	}
+	return s.clock() + downTimeout
+}
+
 // step advances all transfers.
 func (s *shard) step() {
 	s.buffers.Set(int64(s.outstanding) + int64(s.held[classSmall]+s.held[classLarge])/3)
