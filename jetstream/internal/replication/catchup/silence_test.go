@@ -47,3 +47,16 @@ func TestNewTermEndsAnInstall(t *testing.T) {
 		t.Error("the install continues in a later term")
 	}
 }
+
+func TestLateFrameKeepsTheShortTimeout(t *testing.T) {
+	w := newWorld(t, 64<<20)
+	_, follower := w.add(2, 2*windowBytes)
+	follower.slow = true
+	w.run(time.Second)
+	w.silence()
+	w.run(time.Second)
+	leader := w.servers[1]
+	leader.post(event{from: 2, message: message{kind: kindTaken, group: 2, transfer: leader.number, offset: 1}})
+	w.run(downTimeout + time.Second)
+	w.expect(2, false)
+}
