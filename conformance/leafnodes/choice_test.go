@@ -15,6 +15,7 @@ import (
 // each message once, and so has each other group.
 func TestOrderOfChoice(t *testing.T) {
 	t.Parallel()
+	const messages = 100 // one of four random members gets none in fewer than one of 10^12 runs
 	compareMixes(t, func(t *testing.T, seat mix) string {
 		// low ─▶ mid ─▶ hub ═ far ◀─ end
 		hub := open(t, seat(0), "hub", plan{cluster: "H", gateway: true})
@@ -38,15 +39,15 @@ func TestOrderOfChoice(t *testing.T) {
 				harness.Heard(t, clients[from], nc)
 			}
 			for range clients {
-				got := received(t, clients[from], work, 20, 20*7, slices.Concat(members, rest))
+				got := received(t, clients[from], work, messages, messages*7, slices.Concat(members, rest))
 				for i, n := range got[5:] {
-					if n != 20 {
+					if n != messages {
 						t.Errorf("from %s: receiver %d has %d messages", sites[from].name, i, n)
 					}
 				}
 				first := slices.IndexFunc(got[:5], func(n int) bool { return n > 0 })
 				out += fmt.Sprint("from ", sites[from].name, " to ", sites[first].name)
-				if got[first] < 20 { // members that are equally far away share
+				if got[first] < messages { // members that are equally far away share
 					out += " and others"
 				}
 				out += "\n"
