@@ -77,6 +77,11 @@ func (st *Stream) doUrgently(f func()) {
 	st.shard.Post(func() { st.submit(task{do: f, urgent: true}) })
 }
 
+// doFirst is Do for work that releases a resource of the whole shard. It overtakes the stream's backlog.
+func (st *Stream) doFirst(f func()) {
+	st.shard.Post(func() { st.submit(task{do: f, first: true}) })
+}
+
 // Waiting returns the number of batches and functions that the shard has not handled yet.
 func (s *Shard) Waiting() int {
 	n := int(s.inbox.others.Load())

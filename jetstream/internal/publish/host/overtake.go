@@ -104,6 +104,13 @@ func (s *Shard) takeOvertakers() (items []Item) {
 // placeInBacklog returns the index for a new task in the stream's backlog.
 func (st *Stream) placeInBacklog(t *task) int {
 	backlog := st.pause.backlog
+	if t.first {
+		n := 0
+		for n < len(backlog) && backlog[n].first {
+			n++
+		}
+		return n
+	}
 	n := len(backlog)
 	if !queueIsLong(st) || !t.overtakes() {
 		return n

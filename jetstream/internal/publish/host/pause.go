@@ -48,6 +48,7 @@ type task struct {
 	due    int64 // in a backlog: the time that work sees (see RunLast); 0 means now
 	bytes  int64 // in a backlog: its part of Stream.backlog
 	urgent bool  // do need not wait for publishes, see overtake.go
+	first  bool  // do overtakes all tasks without this flag
 	yields bool  // in a backlog: the work of consumers may overtake it
 }
 
@@ -242,6 +243,18 @@ func (st *Stream) pace(periods int) {
 	p.spent += periods
 	if own.spent >= StreamPeriods || (own.spent >= sharedPeriods && p.spent >= shardPeriods) {
 		p.current.yield(struct{}{})
+	}
+}
+
+// chargeEncoding charges the stream for encoding size bytes of JSON. The encoder cannot pause, so the stream
+// pauses afterwards, once for each time slice that it has used.
+func (st *Stream) chargeEncoding(size int) {
+	const (
+		elementBytes = 16       // take as long as one element of Spend
+		periodBytes  = 32 << 10 // take about one period
+	)
+	for ; size > 0; size -= periodBytes {
+		st.asset.Messages.Spend(min(size, periodBytes) / elementBytes)
 	}
 }
 

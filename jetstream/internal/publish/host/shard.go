@@ -165,6 +165,9 @@ func (s *Shard) serveItems() (more bool) {
 			}
 			items += b.items[s.next].weight()
 			bytes += int(b.items[s.next].Size())
+			if b.items[s.next].Kind == ItemCall { // it may take long, and nothing overtakes a part of a task
+				end = bytes
+			}
 		}
 		if st.submit(task{items: b.items[from:s.next]}) {
 			b.kept = true

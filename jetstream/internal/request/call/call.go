@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"peregrine/codec"
@@ -58,6 +59,7 @@ type Call struct {
 	relay        func(Result)  // set in the leader's copy of a forwarded request
 	reserved     *reservation  // nil without a hard limit
 	failed       bool
+	cost         atomic.Int64 // see Cost
 }
 
 // ResponsePrefix is the beginning of the type of every response.
@@ -84,6 +86,10 @@ func New(env *port.Env, kind *Kind, account *directory.Account, in *port.Incomin
 func (c *Call) Size() int {
 	return len(c.Subject) + len(c.reply) + len(c.Header) + len(c.Body) + len(c.client)
 }
+
+// Cost returns the bytes of JSON that have been measured or encoded for the response and its audit.
+// Any goroutine may call it.
+func (c *Call) Cost() int { return int(c.cost.Load()) }
 
 // AnswerThrough makes the answer and its audit wait in the output queue of a stream. The shard of
 // that stream owns the call from now on.
@@ -202,6 +208,7 @@ func (c *Call) encodeAndSend(response any) {
 
 // sendBody sends an encoded response, or logs the error of its encoding.
 func (c *Call) sendBody(body []byte, err error) {
+	c.cost.Add(int64(len(body)))
 	switch {
 	case err != nil:
 		c.env.Log.Errorf("JetStream response on %q: %v", c.Subject, err)
@@ -234,6 +241,7 @@ func (c *Call) send(loop int, m *port.Outgoing) {
 func (c *Call) audit(response any) *port.Outgoing {
 	return c.env.Advisory(c.Account.Place, api.EventAPI, func() any {
 		body, _ := json.Marshal(response)
+		c.cost.Add(int64(len(body)))
 		event := &api.AuditEvent{
 			Event: c.env.Event(api.TypeAPIAudit), Server: c.env.ServerName, Client: c.client, Subject: c.Subject,
 			Request: string(c.Body), Response: string(body), Domain: c.env.Domain,

@@ -110,7 +110,9 @@ func (c *Call) responseFits(response any) bool {
 	if c.reserved == nil || !c.Kind.Reads || (c.Kind.Get && c.relay == nil) {
 		return true
 	}
-	return c.ReserveResponse(memory.OfJSON(response))
+	size := memory.OfJSON(response)
+	c.cost.Add(size)
+	return c.ReserveResponse(size)
 }
 
 // FailForMemory ends a call for which the server has no memory at present. The requester of a forwarded read repeats it.
