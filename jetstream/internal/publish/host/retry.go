@@ -71,7 +71,7 @@ func (r *retriedRead) incomplete(msgs []store.Message) bool {
 
 // Fire implements timers.Owner.
 func (r *retriedRead) Fire() (more bool) {
-	r.stream.Do(r.again)
+	r.stream.doFirst(r.again)
 	return false
 }
 

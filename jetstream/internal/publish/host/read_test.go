@@ -7,7 +7,9 @@ import (
 	"peregrine/jetstream/internal/base/scripted/shardtest"
 	"peregrine/jetstream/internal/publish/host"
 	"peregrine/jetstream/internal/publish/leader"
+	"peregrine/jetstream/internal/read/reads"
 	"peregrine/jetstream/internal/request/call"
+	"peregrine/jetstream/store"
 )
 
 // A read holds memory that the gets of all streams share, so its result must not wait for a pipeline of requests.
@@ -32,4 +34,22 @@ func TestFinishedReadOfAGetWaitsOnlyForTheRunningRequest(t *testing.T) {
 	steps(s)
 	ended = true
 	s.Want("api: ok", "get: old", "api: ok", "api: ok")
+}
+
+// The reads of consumers share memory too.
+func TestEveryFinishedReadOvertakesTheBacklog(t *testing.T) {
+	s := shardtest.New(t)
+	st := s.Create(s.NewStream("S", inMemory))
+	s.HoldReads = true
+	s.Do(st, func() {
+		for n := range 2 {
+			st.Read(reads.Job{Done: func([]store.Message) { s.Record("read %d", n) }})
+		}
+	})
+	end := pause(s, st)
+	st.Do(func() { s.Record("backlog") })
+	s.HoldReads = false
+	steps(s)
+	end()
+	s.Want("task ended", "read 0", "read 1", "backlog")
 }
