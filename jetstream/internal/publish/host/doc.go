@@ -30,7 +30,7 @@
 //	   full; see verdict.go. Consumers and gets wait while the loops have too much undelivered output. Publishers also wait
 //	   while a republish target is full; see backpressure.go.
 //	I3 No request starves the other streams of a shard. A long task pauses, and later work for its stream queues in order; see pause.go.
-//	   Finished reads go first, because they hold memory of the whole shard.
+//	   Finished reads of gets go first, because they hold memory of the whole shard.
 //	I4 A task of a replicated stream begins only while its group may propose. A full group or log never blocks a link for
 //	   long: it refuses the waiting messages, see refuse.go.
 //	I5 Asynchronous work touches its stream only in the Epoch in which it began.

@@ -142,7 +142,7 @@ func (st *Stream) ReadForGet(views []store.View, done func([]store.Message, erro
 		}
 		done(msgs, st.unreadable(views, msgs, r.failure))
 	}
-	st.Read(reads.Job{Reader: reader, Views: views, Failure: &r.failure, Done: r.finish})
+	st.read(reads.Job{Reader: reader, Views: views, Failure: &r.failure, Done: r.finish}, st.doFirst)
 }
 
 // scrubTimeout is the time for which a get waits for the scrub of a damaged block.

@@ -72,7 +72,12 @@ func (s *Shard) Do(f func()) {
 // Do runs f as a task of the stream, after the stream's earlier work. f may use only this stream.
 func (st *Stream) Do(f func()) { st.shard.Post(func() { st.submit(task{do: f}) }) }
 
-// doFirst is Do for the steps of a read, which holds memory that all streams of the shard share. f overtakes the stream's backlog.
+// doUrgently is Do for work that may overtake a flood of publishes.
+func (st *Stream) doUrgently(f func()) {
+	st.shard.Post(func() { st.submit(task{do: f, urgent: true}) })
+}
+
+// doFirst is Do for work that releases a resource of the whole shard. It overtakes the stream's backlog.
 func (st *Stream) doFirst(f func()) {
 	st.shard.Post(func() { st.submit(task{do: f, first: true}) })
 }

@@ -7,7 +7,7 @@ import (
 
 // A consumer makes one round trip for each batch of messages. If its pull requests and acknowledgements waited behind a
 // flood of publishes, it would get one batch while the publishers store everything that they have in flight. So in a
-// replicated stream with a long queue, consumer work (requests, timers and deliveries) overtakes publishes. It
+// replicated stream with a long queue, consumer work (requests, timers, reads and deliveries) overtakes publishes. It
 // overtakes no other request, and keeps its own order. A step-down request does the same.
 //
 // A delivery also waits for the commit of all earlier publishes. So while the server is short of CPU and a consumer lags,
@@ -44,7 +44,7 @@ func (t *task) onlyYields() bool {
 // overtakes reports whether a task need not wait for earlier publishes.
 func (t *task) overtakes() bool {
 	if len(t.items) == 0 {
-		return t.work.ForConsumer()
+		return t.urgent || t.work.ForConsumer()
 	}
 	return !slices.ContainsFunc(t.items, func(i Item) bool { return !i.overtakes() })
 }

@@ -47,6 +47,7 @@ type task struct {
 	do     func()
 	due    int64 // in a backlog: the time that work sees (see RunLast); 0 means now
 	bytes  int64 // in a backlog: its part of Stream.backlog
+	urgent bool  // do need not wait for publishes, see overtake.go
 	first  bool  // do overtakes all tasks without this flag
 	yields bool  // in a backlog: the work of consumers may overtake it
 }

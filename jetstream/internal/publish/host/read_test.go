@@ -36,20 +36,18 @@ func TestFinishedReadOfAGetWaitsOnlyForTheRunningRequest(t *testing.T) {
 	s.Want("api: ok", "get: old", "api: ok", "api: ok")
 }
 
-// The reads of consumers share memory too.
-func TestEveryFinishedReadOvertakesTheBacklog(t *testing.T) {
+// A consumer starts its next read without waiting for the backlog. If its results went first, many consumers would starve the backlog.
+func TestFinishedReadOfAConsumerWaitsForEarlierRequests(t *testing.T) {
 	s := shardtest.New(t)
 	st := s.Create(s.NewStream("S", inMemory))
 	s.HoldReads = true
 	s.Do(st, func() {
-		for n := range 2 {
-			st.Read(reads.Job{Done: func([]store.Message) { s.Record("read %d", n) }})
-		}
+		st.Read(reads.Job{Done: func([]store.Message) { s.Record("read") }})
 	})
 	end := pause(s, st)
 	st.Do(func() { s.Record("backlog") })
 	s.HoldReads = false
 	steps(s)
 	end()
-	s.Want("task ended", "read 0", "read 1", "backlog")
+	s.Want("task ended", "backlog", "read")
 }

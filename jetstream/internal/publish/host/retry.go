@@ -71,7 +71,7 @@ func (r *retriedRead) incomplete(msgs []store.Message) bool {
 
 // Fire implements timers.Owner.
 func (r *retriedRead) Fire() (more bool) {
-	r.stream.doFirst(r.again)
+	r.stream.Do(r.again)
 	return false
 }
 

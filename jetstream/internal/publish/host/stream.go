@@ -254,7 +254,10 @@ func (st *Stream) Receiver(src *leader.Source) port.Receiver {
 
 // Read implements leader.Host. A compaction may move a message before it is read; Read then reads
 // the message in its new place. A job without Failure also waits for messages that are unavailable.
-func (st *Stream) Read(j reads.Job) {
+func (st *Stream) Read(j reads.Job) { st.read(j, st.doUrgently) }
+
+// read is Read with a function that posts the result as a task of the stream.
+func (st *Stream) read(j reads.Job, post func(func())) {
 	if j.Failure == nil {
 		r := &retriedRead{stream: st, epoch: st.epoch, views: j.Views, done: j.Done, abandoned: j.Abandoned}
 		j.Failure = &r.failure
@@ -265,7 +268,7 @@ func (st *Stream) Read(j reads.Job) {
 	epoch := st.epoch
 	failure := j.Failure
 	j.Done = func(msgs []store.Message) {
-		st.doFirst(func() {
+		post(func() {
 			st.asset.Measure() // finding the messages may have loaded columns
 			if st.epoch == epoch && st.stores() {
 				st.readMoved(views, msgs, failure, st.shard.leaders.Now(), false, done)
