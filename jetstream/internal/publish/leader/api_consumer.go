@@ -26,6 +26,10 @@ func (s *Stream) identityHeader() []byte {
 func PutConsumer(d api.ConsumerDecision, old *api.ConsumerConfig) Handler {
 	return func(s *Stream, c *call.Call) {
 		var consumer *Consumer
+		deletedMeanwhile := old != nil && s.consumers[d.Name] == nil // so the controller has removed it
+		if deletedMeanwhile {
+			old = nil
+		}
 		err := s.checkBookmark(c)
 		if err == nil && lacksDurable(d.Config, s.rules.Config().Retention) { // the retention has changed since the decision
 			err = api.ErrClusterNotAvail.Err()
@@ -38,11 +42,11 @@ func PutConsumer(d api.ConsumerDecision, old *api.ConsumerConfig) Handler {
 			c.Fail(err)
 			return
 		}
-		if s.cluster != nil {
+		if s.cluster != nil || deletedMeanwhile {
 			s.consumerChanged(d.Name, d.Config)
-			if old == nil {
-				consumer.adviseElected()
-			}
+		}
+		if s.cluster != nil && old == nil {
+			consumer.adviseElected()
 		}
 		if d.Config.Sourcing {
 			header := s.identityHeader()
