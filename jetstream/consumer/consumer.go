@@ -86,6 +86,8 @@ type pendingIndex struct {
 	skippedAck store.Seq
 	// postponed is the time to which expire has last moved the deadline of a delivery in transit.
 	postponed int64
+	// deadlineScan is the result of lastDeadline, and the value of Consumer.used for which it holds.
+	deadlineScan struct{ latest, used int64 }
 }
 
 // modeState is the state that only some kinds of consumers have: those that push, that pin

@@ -119,8 +119,30 @@ func (c *Consumer) endsAt(now int64) int64 {
 			longest = max(longest, int64(wait))
 		}
 		at = max(at, nanos.Add(nanos.Add(c.lastActive, longest), c.cfg.Inactive))
+		if at <= now {
+			at = max(at, nanos.Add(c.lastDeadline(), c.cfg.Inactive))
+		}
 	}
 	return at
+}
+
+// lastDeadline returns the latest deadline of the pending messages. It includes NAK delays, progress reports and
+// deliveries before a restart. It scans the messages only if the consumer was used since the last scan.
+func (c *Consumer) lastDeadline() int64 {
+	c.openPendingIndex()
+	scan := &c.deadlineScan
+	if scan.used == c.used {
+		return scan.latest
+	}
+	scan.used = c.used
+	scan.latest = 0
+	c.state.Each(func(p store.PendingMessage) bool {
+		if p.Time != spentTime {
+			scan.latest = max(scan.latest, c.deadline(&p))
+		}
+		return true
+	})
+	return scan.latest
 }
 
 // Info is the state of a consumer for clients.
