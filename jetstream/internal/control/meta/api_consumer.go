@@ -49,10 +49,8 @@ func CreateConsumer(a *Account, r *Request) {
 		r.Fail(api.ErrStreamNotFound.Err())
 		return
 	}
-	consumers := a.changeConsumers(target.Stream)
-	old := consumers.Consumer(d.Name)
-	consumers.Put(d.Config, "")
-	s.Answer(r.Call, leader.PutConsumer(d, old))
+	a.changeConsumers(target.Stream).Put(d.Config, "")
+	s.Answer(r.Call, leader.PutConsumer(d))
 }
 
 // led returns a stream that this server leads, or nil.

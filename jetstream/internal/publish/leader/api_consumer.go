@@ -22,13 +22,13 @@ func (s *Stream) identityHeader() []byte {
 }
 
 // PutConsumer returns the handler that creates or changes a consumer as the controller has decided.
-// old is the configuration that the controller had before, or nil.
-func PutConsumer(d api.ConsumerDecision, old *api.ConsumerConfig) Handler {
+// Earlier requests may have changed or deleted the consumer since the decision, so the handler always reports the result.
+func PutConsumer(d api.ConsumerDecision) Handler {
 	return func(s *Stream, c *call.Call) {
-		var consumer *Consumer
-		deletedMeanwhile := old != nil && s.consumers[d.Name] == nil // so the controller has removed it
-		if deletedMeanwhile {
-			old = nil
+		var old *api.ConsumerConfig
+		consumer := s.consumers[d.Name]
+		if consumer != nil {
+			old = consumer.config
 		}
 		err := s.checkBookmark(c)
 		if err == nil && lacksDurable(d.Config, s.rules.Config().Retention) { // the retention has changed since the decision
@@ -42,9 +42,7 @@ func PutConsumer(d api.ConsumerDecision, old *api.ConsumerConfig) Handler {
 			c.Fail(err)
 			return
 		}
-		if s.cluster != nil || deletedMeanwhile {
-			s.consumerChanged(d.Name, d.Config)
-		}
+		s.consumerChanged(d.Name, d.Config)
 		if s.cluster != nil && old == nil {
 			consumer.adviseElected()
 		}

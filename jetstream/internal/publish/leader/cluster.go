@@ -119,7 +119,7 @@ func (s *Stream) decideConsumer(c *call.Call, target api.Target, request *api.Cr
 			return
 		}
 	}
-	PutConsumer(d, old)(s, c)
+	PutConsumer(d)(s, c)
 }
 
 // StepDown answers STREAM.LEADER.STEPDOWN and CONSUMER.LEADER.STEPDOWN in a cluster. A stream and its
