@@ -90,6 +90,20 @@ func (f *fleet) edgeToCut() *edge {
 	return virtual.Pick(f.operator.random, f.edges...)
 }
 
+// backlogTime returns the time that the line needs for the messages after the last copied one. verify waits only for
+// messages that the hub is owed, so others can still be in transit.
+func (e *edge) backlogTime() time.Duration {
+	size := 0
+	for _, m := range e.messages {
+		if m.copied {
+			size = 0
+		} else if m.life == e.life && e.selects(m.subject) {
+			size += m.size
+		}
+	}
+	return time.Duration(size) * time.Second / time.Duration(e.line.Rate)
+}
+
 // verifyCut cuts the line of an edge while all else is well. The hub has to show the cut, to go on soon after it, and to report
 // the messages that the edge has removed meanwhile.
 func (f *fleet) verifyCut(e *edge) {
@@ -112,6 +126,7 @@ func (f *fleet) verifyCut(e *edge) {
 		}
 		return false
 	}
+	limit := resumeTime + e.backlogTime()
 	e.line.Cut()
 	e.line.Break()
 	c.eventually(virtual.Silent, noticeTime, func() error {
@@ -129,8 +144,8 @@ func (f *fleet) verifyCut(e *edge) {
 	f.s.Sleep(c.random.Duration(time.Second, time.Minute))
 	e.line.Mend()
 	f.s.Wait(patience, e.line.Linked)
-	if !f.s.Wait(resumeTime, func() bool { return next.copied }) {
-		f.s.Abort(virtual.Stalled, "ALL lacks %v, %v after the edge has a new link", next, resumeTime)
+	if !f.s.Wait(limit, func() bool { return next.copied }) {
+		f.s.Abort(virtual.Stalled, "ALL lacks %v, %v after the edge has a new link", next, limit)
 	}
 	if gap == [2]uint64{} {
 		return
