@@ -102,12 +102,13 @@ func TestRestoreTellsItsLosses(t *testing.T) {
 	repository := t.TempDir()
 	s := startBackedUp(t, t.TempDir(), fmt.Sprintf("to: %q", repository))
 	s.add("A", 100, "A=1")
-	indexesOfA := filesOf(repository, "*/index-*") // with their copies
+	indexesOfA := filesOf(repository, "points/index-*") // their copies may not be written yet
 	first := s.add("B", 100, "A=1 B=1")
 	s.add("B", 100, "A=1 B=2")
 	s.Stop()
 	for _, name := range indexesOfA {
 		must(0, os.Remove(name))
+		must(0, os.Remove(filepath.Join(repository, "copies", filepath.Base(name))))
 	}
 	if r, status := s.restore(); status != 2 || !strings.Contains(r.Error, "may be missing") || !strings.Contains(r.Error, "--accept-loss") {
 		t.Errorf("without the index of a stream: status %d, %+v", status, r)
