@@ -50,7 +50,25 @@ func CreateConsumer(a *Account, r *Request) {
 		return
 	}
 	a.changeConsumers(target.Stream).Put(d.Config, "")
-	s.Answer(r.Call, leader.PutConsumer(d))
+	key := consumerKey{s.Handle(), d.Name}
+	a.m.queuedPuts[key]++
+	s.PutConsumer(r.Call, d, func() {
+		a.m.queuedPuts[key]--
+		if a.m.queuedPuts[key] == 0 {
+			delete(a.m.queuedPuts, key)
+		}
+	})
+}
+
+type consumerKey struct {
+	stream *directory.Stream
+	name   string
+}
+
+// hasQueuedPut reports whether an accepted change of a consumer waits for its stream. Reports about
+// the consumer are older than that change, so the rules must ignore them.
+func (m *Controller) hasQueuedPut(s *directory.Stream, name string) bool {
+	return m.queuedPuts[consumerKey{s, name}] > 0
 }
 
 // led returns a stream that this server leads, or nil.
@@ -80,7 +98,7 @@ func (m *Controller) ConsumerChanged(s *directory.Stream, name string, cfg *api.
 	m.Do(func() {
 		a := m.serving(s)
 		switch {
-		case a == nil:
+		case a == nil || m.hasQueuedPut(s, name):
 			return
 		case cfg == nil:
 			a.changeConsumers(s.Name).Remove(name)
@@ -94,7 +112,7 @@ func (m *Controller) ConsumerChanged(s *directory.Stream, name string, cfg *api.
 // ConsumerDeleted implements leader.Meta. A new consumer may have the same name already.
 func (m *Controller) ConsumerDeleted(s *directory.Stream, cfg *api.ConsumerConfig) {
 	m.Do(func() {
-		if a := m.serving(s); a != nil {
+		if a := m.serving(s); a != nil && !m.hasQueuedPut(s, cfg.Name) {
 			consumers := a.changeConsumers(s.Name)
 			if have := consumers.Consumer(cfg.Name); have != nil && have.Equal(cfg) {
 				consumers.Remove(cfg.Name)

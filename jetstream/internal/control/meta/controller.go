@@ -58,6 +58,8 @@ type Controller struct {
 	executor  executor
 	node      *metagroup.Node // nil without a cluster
 	left      bool            // see LeaveAPI
+
+	queuedPuts map[consumerKey]int // number of accepted changes that wait for the consumer's stream
 }
 
 // queue holds the work of the controller.
@@ -92,7 +94,7 @@ type Request struct {
 // New returns a controller. The caller must call Attach before the first Step.
 func New(config Config) *Controller {
 	return &Controller{config: config, env: config.Env, accounts: map[string]*Account{}, stored: map[string][]*replica.Stored{},
-		executor: alone{}}
+		executor: alone{}, queuedPuts: map[consumerKey]int{}}
 }
 
 // Attach gives the controller the shards, the receivers for loops, and the streams of earlier runs.

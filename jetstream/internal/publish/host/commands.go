@@ -110,16 +110,27 @@ func (st *Stream) Suspend(entry *replica.StreamEntry) *replica.Stored {
 
 // Answer passes a prepared call to the leader. The shard owns the call from now on.
 func (st *Stream) Answer(c *call.Call, h leader.Handler) {
+	st.Do(func() { st.passToLeader(c, h) })
+}
+
+// PutConsumer creates or changes a consumer as the controller has decided, and answers the call.
+// dequeued runs on the controller, after the reports of earlier changes and before the report of this one.
+func (st *Stream) PutConsumer(c *call.Call, d api.ConsumerDecision, dequeued func()) {
 	st.Do(func() {
-		c.AnswerThrough(st.out)
-		if st.Leads() {
-			st.leader.Serve(c, h)
-		} else if st.replica != nil {
-			c.Fail(api.ErrClusterNotLeader.Err())
-		} else {
-			c.Fail(api.ErrStreamNotFound.Err())
-		}
+		st.shard.config.Controller(dequeued)
+		st.passToLeader(c, leader.PutConsumer(d))
 	})
+}
+
+func (st *Stream) passToLeader(c *call.Call, h leader.Handler) {
+	c.AnswerThrough(st.out)
+	if st.Leads() {
+		st.leader.Serve(c, h)
+	} else if st.replica != nil {
+		c.Fail(api.ErrClusterNotLeader.Err())
+	} else {
+		c.Fail(api.ErrStreamNotFound.Err())
+	}
 }
 
 // Linked reports a new link to another server, which may have the stream's origins.
