@@ -208,7 +208,7 @@ func TestWriteTimeoutRetry(t *testing.T) {
 			// and not all of what waits.
 			pace := time.NewTicker(20 * time.Millisecond)
 			defer pace.Stop()
-			read := int64(0)
+			var read bytes.Buffer
 			for waiting := true; waiting; {
 				select {
 				case ok := <-late:
@@ -217,17 +217,22 @@ func TestWriteTimeoutRetry(t *testing.T) {
 					}
 					waiting = false
 				case <-pace.C:
-					n, err := io.CopyN(io.Discard, slow.in, 64<<10)
-					read += n
-					if err != nil {
-						t.Fatalf("after %d bytes: %v\n%s", read, err, server.Log.Tail(5))
+					if _, err := io.CopyN(&read, slow.in, 64<<10); err != nil {
+						t.Fatalf("after %d bytes: %v\n%s", read.Len(), err, server.Log.Tail(5))
 					}
 				}
 			}
-			all := int64(count*(len("MSG flood 1 262144\r\n\r\n")+size) + len("MSG flood 1 3\r\nend\r\n"))
-			n, err := io.CopyN(io.Discard, slow.in, all-read)
-			if err != nil {
-				t.Fatalf("after %d of %d bytes: %v", read+n, all, err)
+			for !bytes.HasSuffix(read.Bytes(), []byte("end\r\n")) {
+				line, err := slow.in.ReadBytes('\n')
+				if err != nil {
+					t.Fatalf("after %d bytes: %v", read.Len(), err)
+				}
+				read.Write(line)
+			}
+			const ping = "PING\r\n" // the server may send it between the messages
+			got := read.Len() - len(ping)*bytes.Count(read.Bytes(), []byte(ping))
+			if want := count*(len("MSG flood 1 262144\r\n\r\n")+size) + len("MSG flood 1 3\r\nend\r\n"); got != want {
+				t.Errorf("read %d bytes of messages, want %d", got, want)
 			}
 			if err := <-produced; err != nil {
 				t.Errorf("the producer: %v", err)
