@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -173,4 +174,33 @@ func TestMessageLostEverywhere(t *testing.T) {
 		logged += s.Log.Count("has lost 1 messages between the sequences 20 and 20")
 	}
 	c.equal("true", logged > 0)
+}
+
+// With max_age, a leader reads the oldest message when it starts, and each other message when it expires.
+func TestExpiryOfDamagedMessages(t *testing.T) {
+	t.Parallel()
+	for name, damaged := range map[string][3]int{ // the damaged sequence on each server
+		"oldest on two replicas": {2, 2, 40},
+		"later on each replica":  {20, 30, 40},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster := harness.StartCluster(t, options(3))
+			c := connect(t, cluster)
+			c.create(fmt.Sprintf(`"max_age":%d`, time.Hour))
+			fillNoise(c)
+			c.api("STREAM.PURGE.§", `{"seq":2}`) // the time of a block's first message is known without a read
+			c.current()
+			cluster.StopInTurn()
+			for i, seq := range damaged {
+				flipBlock(c, i, inMessage(seq))
+			}
+			cluster.Start(cluster.All()...)
+			c = c.via(0)
+			c.onEach(func() { c.holds(fmt.Sprint(damagedMessages-1, 2, damagedMessages)) })
+
+			c.update(fmt.Sprintf(`"max_age":%d`, time.Second))
+			c.onEach(func() { c.holds(fmt.Sprint(0, damagedMessages+1, damagedMessages)) })
+		})
+	}
 }

@@ -74,7 +74,13 @@ func (s *Shard) schedule(st *StreamAsset, now int64) {
 	s.reschedule(st, now)
 }
 
+// reschedule reads nothing until the stream is served. A new leader may be waiting for a repair, and a failed
+// read would reload the replica and discard that repair.
 func (s *Shard) reschedule(st *StreamAsset, now int64) {
+	if !s.hearsExpiry(st) {
+		s.timers.set(st, 0) // until ResumeExpiry
+		return
+	}
 	at, some, err := st.Messages.NextExpiryAt(now + s.offset)
 	switch {
 	case !st.expires():
