@@ -179,28 +179,37 @@ func TestMessageLostEverywhere(t *testing.T) {
 // With max_age, a leader reads the oldest message when it starts, and each other message when it expires.
 func TestExpiryOfDamagedMessages(t *testing.T) {
 	t.Parallel()
-	for name, damaged := range map[string][3]int{ // the damaged sequence on each server
-		"oldest on two replicas": {2, 2, 40},
-		"later on each replica":  {20, 30, 40},
+	const config = `"max_age":%d,"duplicate_window":100000000` // with 100 ms, no leader reads old message ids
+	for name, test := range map[string]struct {
+		damaged [3]int // the sequence on each server
+		first   int    // the first sequence after the repair
+	}{
+		"oldest on two replicas": {[3]int{2, 2, 40}, 2},
+		"oldest on all replicas": {[3]int{2, 2, 2}, 3},
+		"later on each replica":  {[3]int{20, 30, 40}, 2},
+		"later on all replicas":  {[3]int{20, 20, 20}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cluster := harness.StartCluster(t, options(3))
 			c := connect(t, cluster)
-			c.create(fmt.Sprintf(`"max_age":%d`, time.Hour))
+			c.create(fmt.Sprintf(config, time.Hour))
 			fillNoise(c)
 			c.api("STREAM.PURGE.§", `{"seq":2}`) // the time of a block's first message is known without a read
 			c.current()
 			cluster.StopInTurn()
-			for i, seq := range damaged {
+			for i, seq := range test.damaged {
 				flipBlock(c, i, inMessage(seq))
 			}
 			cluster.Start(cluster.All()...)
 			c = c.via(0)
-			c.onEach(func() { c.holds(fmt.Sprint(damagedMessages-1, 2, damagedMessages)) })
+			c.onEach(func() { c.holds(fmt.Sprint(damagedMessages+1-test.first, test.first, damagedMessages)) })
 
-			c.update(fmt.Sprintf(`"max_age":%d`, time.Second))
+			c.update(fmt.Sprintf(config, time.Second))
 			c.onEach(func() { c.holds(fmt.Sprint(0, damagedMessages+1, damagedMessages)) })
+			for _, s := range cluster.Servers { // a reload discards repairs, so expiry might never pass several damaged blocks
+				c.equal("0", s.Log.Count("reloads after a failed read"))
+			}
 		})
 	}
 }

@@ -189,6 +189,11 @@ func (s *Messages) load(b *block, slot int, m *Message) error {
 	if err != nil {
 		return err
 	}
+	return s.decodeSlot(b, slot, raw, m)
+}
+
+// decodeSlot checks the bytes of a slot's record, and reads them into m.
+func (s *Messages) decodeSlot(b *block, slot int, raw []byte, m *Message) error {
 	if err := recordOf(raw, m, s.identity); err != nil || m.Seq != b.first+Seq(slot) {
 		return s.unreadable(b, fmt.Errorf("store: load %d: block %d at %d: %w", b.first+Seq(slot), b.id, b.ix.offset[slot], ErrCorrupt))
 	}
@@ -202,6 +207,19 @@ func (s *Messages) raw(b *block, slot int) ([]byte, error) {
 		return nil, s.unreadable(b, err)
 	}
 	return record, nil
+}
+
+// rawOrUnavailable is raw for a caller that changes nothing after ErrUnavailable. A replica returns that error for
+// a damaged record and does not reload, because a reload would discard the repairs that are not written yet.
+func (s *Messages) rawOrUnavailable(b *block, slot int) ([]byte, error) {
+	record, err := s.tryRaw(b, slot)
+	if err == nil {
+		return record, nil
+	}
+	if isDamage(err) && s.repairs() {
+		return nil, unavailableError{err}
+	}
+	return nil, s.unreadable(b, err)
 }
 
 // tryRaw is raw for a caller that can do without the record. So a replica does not reload after an error.

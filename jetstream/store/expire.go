@@ -137,7 +137,7 @@ func (ex *expiry) expireAge(from *Seq, cutoff, future int64, limit int) (more bo
 		if err != nil {
 			return false, err
 		}
-		raw, err := s.raw(b, slot)
+		raw, err := s.rawOrUnavailable(b, slot)
 		if err != nil {
 			return false, err
 		}

@@ -45,6 +45,9 @@ func (f *Files) report(err error) {
 // directory that was moved may come back.
 func isDamage(err error) bool { return isBroken(err) && !errors.Is(err, fs.ErrNotExist) }
 
+// awaitsRepair reports whether err is damage for which a reader has to wait.
+func awaitsRepair(err error) bool { return isDamage(err) && errors.Is(err, ErrUnavailable) }
+
 // reportDamage reports err if it is damage in the block that has seq. Any goroutine may call it.
 func (f *Files) reportDamage(file fileKey, seq Seq, err error) {
 	if isDamage(err) {

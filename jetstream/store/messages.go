@@ -253,7 +253,8 @@ func (s *Messages) slotReported(b *block, slot int) uint64 {
 }
 
 // State returns a summary of the stream. Errors: those of reading the first
-// message's time, in a replica. Other streams report the oldest time of its block instead.
+// message's time, in a replica. Other streams report the oldest time of its block instead,
+// as does a replica while it repairs that message.
 func (s *Messages) State() (State, error) {
 	st := State{
 		Msgs: s.msgs, Bytes: s.bytes, First: s.first, Last: s.last,
@@ -267,7 +268,7 @@ func (s *Messages) State() (State, error) {
 	}
 	var err error
 	st.FirstTime, err = s.timeOf(s.first)
-	if err != nil && s.standalone() {
+	if err != nil && (s.standalone() || awaitsRepair(err)) {
 		b, _ := s.blocks.slotOf(s.first)
 		st.FirstTime = b.minTime
 		return st, nil
@@ -287,7 +288,7 @@ func (s *Messages) timeOf(seq Seq) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	raw, err := s.raw(b, slot)
+	raw, err := s.rawOrUnavailable(b, slot)
 	if err != nil {
 		return 0, err
 	}

@@ -35,7 +35,7 @@ func (re *replayer) overlap() (o *Overlap, after Seq) {
 	}
 	if err == nil {
 		o.seq, o.after = seq, seq-1
-	} else if errors.Is(err, ErrUnavailable) {
+	} else if errors.Is(err, ErrUnavailable) && !awaitsRepair(err) {
 		o.err = err
 	}
 	return o, o.after

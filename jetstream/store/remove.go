@@ -79,8 +79,12 @@ func (s *Messages) drop(seq Seq, reason Reason) error {
 	}
 	r := Removal{Seq: seq, Reason: reason}
 	if s.options.Removed != nil && (reason == ByAge || reason == ByTTL) {
+		raw, err := s.rawOrUnavailable(b, slot)
+		if err != nil {
+			return err
+		}
 		var m Message
-		if err := s.load(b, slot, &m); err != nil {
+		if err := s.decodeSlot(b, slot, raw, &m); err != nil {
 			return err
 		}
 		r.Header = m.Header
