@@ -228,7 +228,12 @@ func (r *trial) dropChangedByRestart(original, imported *party) {
 		if s.beforeRestart == "" {
 			continue
 		}
-		theirs, err := s.contentOf(original.Conn, s.stream)
+		var theirs string
+		var err error
+		within(2*settleTime, func() bool { // nats-server may elect its meta leader after the stream leaders
+			theirs, err = s.contentOf(original.Conn, s.stream)
+			return err == nil
+		})
 		must(r.t, err)
 		ours, err := s.contentOf(imported.Conn, s.stream)
 		must(r.t, err)
