@@ -151,6 +151,10 @@ func TestFindsShardThatSpins(t *testing.T) {
 	finds(t, virtual.Restless, afterTurn(func(bool) bool { return true }))
 }
 
+func TestFindsScrubberThatNeverPauses(t *testing.T) {
+	finds(t, virtual.Restless, node.Plants{Engine: func(o *engine.Options) { o.ScrubRest = time.Millisecond }})
+}
+
 func TestFindsPanic(t *testing.T) {
 	finds(t, virtual.Panic, afterTurn(func(bool) bool { panic("planted") }))
 }

@@ -171,39 +171,3 @@ func (w *world) heal() {
 		}
 	}
 }
-
-// A server without clients has settleTime for its background work. In restTime after that, it may
-// run restSteps steps for each server: timers, the scrubber, and heartbeats. A pass of the scrubber
-// over many small blocks can take more, but then the scrubber rests for longer than restTime.
-const (
-	settleTime = 15 * time.Second
-	restTime   = 5 * time.Second
-	restSteps  = 1000
-)
-
-// rest checks that servers without clients come to rest.
-func (w *world) rest() {
-	w.s.Sleep(settleTime)
-	server, steps := w.restless()
-	if server > 0 { // perhaps it was the scrubber
-		server, steps = w.restless()
-	}
-	if server > 0 {
-		w.s.Abort(virtual.Restless, "server %d has run %d steps in %v without clients", server, steps, restTime)
-	}
-}
-
-// restless waits for restTime. It returns the number of a server that has run too many steps meanwhile, or 0.
-func (w *world) restless() (server, steps int) {
-	var before []int
-	for _, n := range w.nodes {
-		before = append(before, n.Steps())
-	}
-	w.s.Sleep(restTime)
-	for i, n := range w.nodes {
-		if steps := n.Steps() - before[i]; steps > restSteps*len(w.nodes) {
-			return i + 1, steps
-		}
-	}
-	return 0, 0
-}
