@@ -294,8 +294,8 @@ soak: ## the long variants of the load tests, and ten times the usual streams an
 	cd benchmarks && SOAK=1 $(GO) test -count=1 -v -run 'TestEveryScenario|TestScalingLoads' -timeout 1h .
 
 .PHONY: overload
-overload: ## three servers in control groups with little CPU, memory and disk, against floors (needs root on Linux; ROWS="disk soak" runs some, SOAK_MINUTES=60)
-	@[ "$$($(GO) env GOOS)" = linux ] || { echo "make overload needs the control groups of Linux"; exit 1; }
+overload: ## three servers in cgroups with little CPU, memory and disk, against floors (needs root on Linux; ROWS="disk soak" runs some, SOAK_MINUTES=60)
+	@[ "$$($(GO) env GOOS)" = linux ] || { echo "make overload needs Linux cgroups"; exit 1; }
 	cd conformance && CGO_ENABLED=0 $(GO) test -count=1 -v -timeout $$(( $(or $(SOAK_MINUTES),60) + 150 ))m -tags overload ./overload \
 		-rows "$(ROWS)" -kernel "$(KERNEL)" -soak $(or $(SOAK_MINUTES),60)m
 
@@ -420,7 +420,7 @@ reference: ## build bin/nats-server, the version that the tests compare with
 ##@ Installation and packages
 
 # packaging/install gets PREFIX, DESTDIR and SYSCONFDIR in its environment.
-# sudo often hides Go. Then the program of an earlier `make build` is installed.
+# sudo often hides Go. Then the binary of an earlier `make build` is installed.
 .PHONY: install
 install: $(if $(shell command -v $(GO)),build) ## install the binary, its unit, configuration and manual (PREFIX=/usr/local DESTDIR=)
 	packaging/install $(PEREGRINE)
