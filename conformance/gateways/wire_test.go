@@ -188,6 +188,7 @@ func TestAnswers(t *testing.T) {
 				}
 				fmt.Fprintf(&out, "%s %q\n", m.Subject, m.Data)
 			}
+			harness.Flush(t, service) // otherwise another client's message may overtake the last answer
 			if err := asker.Publish("answers.end", []byte("end")); err != nil {
 				t.Fatal(err)
 			}
