@@ -220,8 +220,11 @@ func (s *site) pull(path, options, words string) batch {
 	for {
 		m, err := sub.NextMsg(harness.Patience)
 		s.check(err)
-		if m.Header.Get("Status") != "" {
-			s.same("deliveries", strings.Join(order, " "), words)
+		if m.Header.Get("Description") == "Leadership Change" {
+			continue // a follower may answer for a leader that has just started, and that leader must still serve the request
+		}
+		if status := m.Header.Get("Status"); status != "" {
+			s.same(fmt.Sprintf("deliveries before %s %q", status, m.Header.Get("Description")), strings.Join(order, " "), words)
 			return got
 		}
 		got[string(m.Data)], order = m, append(order, string(m.Data))
