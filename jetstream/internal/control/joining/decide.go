@@ -116,9 +116,12 @@ func compareCopies(a, b *Inventory) int {
 }
 
 // rank orders copies with equal raft logs. nats-server 2.10 removes acknowledged messages without an entry in the stream's log,
-// so an intact queue with fewer messages is newer. Otherwise no message is given up.
+// so an intact work queue with fewer messages is newer. Otherwise no message is given up.
+//
+// An interest stream can have fewer messages for another reason: a replica of nats-server skips a message if it has not yet created
+// the consumer. The fuller copy is safe, because each new leader removes the messages that no consumer needs.
 func rank(r *Inventory) uint64 {
-	if r.Stream.Copy.Intact && r.Config.Retention != api.RetentionLimits {
+	if r.Stream.Copy.Intact && r.Config.Retention == api.RetentionWorkQueue {
 		return math.MaxUint64 - r.Stream.Copy.Messages
 	}
 	return r.Stream.Copy.Messages

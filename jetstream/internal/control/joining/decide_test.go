@@ -68,6 +68,27 @@ func TestOutcomes(t *testing.T) {
 	}))
 }
 
+func TestChoiceBetweenEqualLogsFollowsTheRetention(t *testing.T) {
+	winners := map[api.Retention]string{api.RetentionLimits: "fuller", api.RetentionInterest: "fuller", api.RetentionWorkQueue: "emptier"}
+	for retention, want := range winners {
+		var inventories []*Inventory
+		for server, messages := range map[string]uint64{"fuller": 9, "emptier": 8} {
+			r := inventory(server, 1, 9)
+			r.Servers = []string{"emptier", "fuller"}
+			r.Stream.Servers = r.Servers
+			r.Config.Retention = retention
+			r.Stream.Copy.Intact = true
+			r.Stream.Copy.Messages = messages
+			inventories = append(inventories, r)
+		}
+		for _, own := range inventories {
+			if offered := Decide(own, inventories, nil).Outcome == Offer; offered != (own.Server == want) {
+				t.Errorf("retention %v: the %s copy is offered: %t", retention, own.Server, offered)
+			}
+		}
+	}
+}
+
 func TestExactlyOneOfEqualCopiesIsOffered(t *testing.T) {
 	inventories, offers := []*Inventory{inventory("a", 1, 9), inventory("b", 1, 9), inventory("c", 1, 9)}, 0
 	for _, own := range inventories {

@@ -16,6 +16,7 @@
 //  2. It needs the inventories of all servers of the stream. A majority is not enough: a message that the leader has
 //     acknowledged may be only in the raft logs of the others, and those are not imported.
 //  3. The best copy has the highest sequence. Among equals, the one with the longer raft log has the later deletions.
+//     Between equal logs, the copy with more messages wins, except for an intact work queue.
 //  4. Each consumer takes its most advanced state from any server, and its configuration from the newest server that has
 //     it. A state does not count if another server has committed its whole raft log and has a longer one. The stream's
 //     configuration comes from the newest server with a copy.
