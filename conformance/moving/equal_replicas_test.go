@@ -18,8 +18,11 @@ type replica struct {
 		LastSeq  uint64 `json:"last_seq"`
 	}
 	Consumers []struct {
-		Name    string
-		Pending int `json:"num_ack_pending"`
+		Name      string
+		Pending   int `json:"num_ack_pending"`
+		Delivered struct {
+			Count int `json:"consumer_seq"`
+		}
 	} `json:"consumer_detail"`
 }
 

@@ -176,6 +176,24 @@ func announcements(output string) string {
 	return strings.Join(announcement.FindAllString(output, -1), "\n") + "\n"
 }
 
+// importCluster imports the stopped members of old, and starts Peregrine. Both sides use the same store_dir, in which each has its own
+// folder.
+func (r *trial) importCluster(old *harness.Cluster) (ours *harness.Cluster, announced string) {
+	ours = harness.NewCluster(r.t, old.ClusterOptions)
+	ours.Edit = func(i int, config string) string {
+		if old.Edit != nil {
+			config = old.Edit(i, config)
+		}
+		return strings.Replace(config, fmt.Sprintf("%q", ours.Dir(i)), fmt.Sprintf("%q", old.Dir(i)), 1)
+	}
+	for _, i := range old.All() {
+		member := &site{t: r.t, config: old.Dir(i) + ".conf"}
+		announced += announcements(member.peregrine(0, "store import", "Imported and verified"))
+	}
+	startAs(ours, harness.Peregrine, "")
+	return ours, announced
+}
+
 func (r *trial) byImport() {
 	old := r.servers(harness.Reference, *older)
 	nc := r.party("", old, "").Conn
@@ -195,20 +213,7 @@ func (r *trial) byImport() {
 	})
 	old.Stop(old.All(2)...)
 
-	// Both sides run on the same store_dir, in which each has its own folder.
-	ours := harness.NewCluster(r.t, old.ClusterOptions)
-	ours.Edit = func(i int, config string) string {
-		if old.Edit != nil {
-			config = old.Edit(i, config)
-		}
-		return strings.Replace(config, fmt.Sprintf("%q", ours.Dir(i)), fmt.Sprintf("%q", old.Dir(i)), 1)
-	}
-	announced := ""
-	for _, i := range old.All() {
-		member := &site{t: r.t, config: old.Dir(i) + ".conf"}
-		announced += announcements(member.peregrine(0, "store import", "Imported and verified"))
-	}
-	startAs(ours, harness.Peregrine, "")
+	ours, announced := r.importCluster(old)
 	// The lagging member stays away, because nats-server may elect it, and then brings finished jobs back itself.
 	// The reference stands in for an older version, because 2.10 drops failed messages when it restarts.
 	old.Command = nil

@@ -119,7 +119,7 @@ func compareCopies(a, b *Inventory) int {
 // so an intact work queue with fewer messages is newer. Otherwise no message is given up.
 //
 // An interest stream can have fewer messages for another reason: a replica of nats-server skips a message if it has not yet created
-// the consumer. The fuller copy is safe, because each new leader removes the messages that no consumer needs.
+// the consumer. The fuller copy loses nothing, and each new leader removes the messages that no consumer needs.
 func rank(r *Inventory) uint64 {
 	if r.Stream.Copy.Intact && r.Config.Retention == api.RetentionWorkQueue {
 		return math.MaxUint64 - r.Stream.Copy.Messages
@@ -188,6 +188,22 @@ func supersedes(a, b *Inventory, name string) bool {
 
 // compareStates orders the states of one consumer by their age. A consumer that has skipped less loses nothing.
 func compareStates(a, b *store.ConsumerChange) int {
-	return cmp.Or(cmp.Compare(a.Delivered.Delivery, b.Delivered.Delivery), cmp.Compare(len(b.Pending), len(a.Pending)),
-		cmp.Compare(a.AckFloor.Delivery, b.AckFloor.Delivery), cmp.Compare(b.Delivered.Stream, a.Delivered.Stream))
+	if order := cmp.Compare(a.Delivered.Delivery, b.Delivered.Delivery); order != 0 {
+		return order
+	}
+	switch x, y := hasFirstDelivery(a), hasFirstDelivery(b); {
+	case x && !y:
+		return 1
+	case y && !x:
+		return -1
+	}
+	return cmp.Or(cmp.Compare(len(b.Pending), len(a.Pending)), cmp.Compare(a.AckFloor.Delivery, b.AckFloor.Delivery),
+		cmp.Compare(b.Delivered.Stream, a.Delivered.Stream))
+}
+
+// hasFirstDelivery reports whether a state records the consumer's first delivery as acknowledged or pending. A replica of nats-server
+// 2.10 that creates a consumer late starts it at a later message, and records no delivery of an earlier one. Its shorter list of
+// pending messages is then no evidence of acknowledgements.
+func hasFirstDelivery(s *store.ConsumerChange) bool {
+	return s.AckFloor.Delivery > 0 || slices.ContainsFunc(s.Pending, func(p store.PendingMessage) bool { return p.Delivery == 1 })
 }

@@ -117,6 +117,37 @@ func TestConsumersComeFromAllServers(t *testing.T) {
 	}
 }
 
+func TestStateOfALateReplicaLoses(t *testing.T) {
+	// state builds a state in which each message has the sequence of its delivery.
+	state := func(deliveries store.DeliverySeq, position store.Seq, floor int, pending ...int) store.ConsumerChange {
+		s := store.ConsumerChange{Delivered: store.Position{Delivery: deliveries, Stream: position},
+			AckFloor: store.Position{Delivery: store.DeliverySeq(floor), Stream: store.Seq(floor)}}
+		for _, seq := range pending {
+			s.Pending = append(s.Pending, store.PendingMessage{Stream: store.Seq(seq), Delivery: store.DeliverySeq(seq)})
+		}
+		return s
+	}
+	// A late replica has started the consumer after message 3.
+	cases := map[string]struct{ winner, loser store.ConsumerChange }{
+		"no delivery":                {state(0, 0, 0), state(0, 3, 0)},
+		"one delivery":               {state(1, 1, 0, 1), state(1, 3, 0)},
+		"one acknowledgement":        {state(2, 2, 1, 2), state(2, 3, 0)},
+		"deliveries after the start": {state(4, 4, 0, 1, 2, 3, 4), state(4, 4, 0, 4)},
+		"not late, first ack":        {state(2, 2, 1, 2), state(2, 2, 0, 1, 2)},
+		"not late, second ack":       {state(2, 2, 0, 1), state(2, 2, 0, 1, 2)},
+	}
+	for name, c := range cases {
+		for _, states := range [][]store.ConsumerChange{{c.winner, c.loser}, {c.loser, c.winner}} {
+			a, b := inventory("a", 1, 9).consumer("C", 1, 0, 0), inventory("b", 1, 8).consumer("C", 1, 0, 0)
+			a.Consumers[0].State = states[0]
+			b.Consumers[0].State = states[1]
+			if got := Decide(a, []*Inventory{a, b}, []string{"c"}).Consumers[0].State; !reflect.DeepEqual(got, c.winner) {
+				t.Errorf("%s: got %+v, want %+v", name, got, c.winner)
+			}
+		}
+	}
+}
+
 func TestResetBeatsALaggingServer(t *testing.T) {
 	for committed, want := range map[uint64]store.DeliverySeq{0: 7, 9: 7, 10: 0, 12: 0} {
 		lagging, reset := inventory("a", 1, 9).consumer("C", 1, 7, 0), inventory("b", 1, 8).consumer("C", 1, 0, 0)
