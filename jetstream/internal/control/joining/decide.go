@@ -188,22 +188,26 @@ func supersedes(a, b *Inventory, name string) bool {
 
 // compareStates orders the states of one consumer by their age. A consumer that has skipped less loses nothing.
 func compareStates(a, b *store.ConsumerChange) int {
-	if order := cmp.Compare(a.Delivered.Delivery, b.Delivered.Delivery); order != 0 {
-		return order
-	}
-	switch x, y := hasFirstDelivery(a), hasFirstDelivery(b); {
-	case x && !y:
-		return 1
-	case y && !x:
-		return -1
-	}
-	return cmp.Or(cmp.Compare(len(b.Pending), len(a.Pending)), cmp.Compare(a.AckFloor.Delivery, b.AckFloor.Delivery),
+	return cmp.Or(cmp.Compare(a.Delivered.Delivery, b.Delivered.Delivery), cmp.Compare(firstRecorded(b), firstRecorded(a)),
+		cmp.Compare(len(b.Pending), len(a.Pending)), cmp.Compare(a.AckFloor.Delivery, b.AckFloor.Delivery),
 		cmp.Compare(b.Delivered.Stream, a.Delivered.Stream))
 }
 
-// hasFirstDelivery reports whether a state records the consumer's first delivery as acknowledged or pending. A replica of nats-server
-// 2.10 that creates a consumer late starts it at a later message, and records no delivery of an earlier one. Its shorter list of
-// pending messages is then no evidence of acknowledgements.
-func hasFirstDelivery(s *store.ConsumerChange) bool {
-	return s.AckFloor.Delivery > 0 || slices.ContainsFunc(s.Pending, func(p store.PendingMessage) bool { return p.Delivery == 1 })
+// firstRecorded returns the earliest delivery that a state records as acknowledged or pending. A replica of nats-server 2.10 that
+// creates a consumer late starts it at a later message, and records no delivery of an earlier one. Its shorter list of pending
+// messages is then no evidence of acknowledgements.
+//
+// The ack floor also stays at zero if the first message reaches max_deliver. A lagging state can then win, which repeats deliveries
+// but loses none.
+func firstRecorded(s *store.ConsumerChange) store.DeliverySeq {
+	if s.AckFloor.Delivery > 0 {
+		return 1
+	}
+	first := store.DeliverySeq(math.MaxUint64)
+	for _, p := range s.Pending {
+		if p.Delivery > 0 { // a message that has reached max_deliver has no delivery sequence
+			first = min(first, p.Delivery)
+		}
+	}
+	return first
 }

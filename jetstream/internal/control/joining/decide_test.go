@@ -133,6 +133,7 @@ func TestStateOfALateReplicaLoses(t *testing.T) {
 		"one delivery":               {state(1, 1, 0, 1), state(1, 3, 0)},
 		"one acknowledgement":        {state(2, 2, 1, 2), state(2, 3, 0)},
 		"deliveries after the start": {state(4, 4, 0, 1, 2, 3, 4), state(4, 4, 0, 4)},
+		"first message at its limit": {state(3, 2, 0, 2), state(3, 3, 0)},
 		"not late, first ack":        {state(2, 2, 1, 2), state(2, 2, 0, 1, 2)},
 		"not late, second ack":       {state(2, 2, 0, 1), state(2, 2, 0, 1, 2)},
 	}

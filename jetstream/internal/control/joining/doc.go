@@ -19,7 +19,7 @@
 //     Between equal logs, the copy with more messages wins, except for an intact work queue.
 //  4. Each consumer takes its most advanced state from any server, and its configuration from the newest server that has
 //     it. A state does not count if another server has committed its whole raft log and has a longer one. Between equal
-//     counts of deliveries, a state that has missed the first delivery loses. The stream's configuration comes from the
+//     counts of deliveries, the state whose records begin earlier wins. The stream's configuration comes from the
 //     newest server with a copy.
 //  5. A work queue then loses the jobs that these consumers have acknowledged (natsstate.RemoveFinished).
 //
