@@ -56,7 +56,7 @@ func TestImportWithALateReplica(t *testing.T) {
 	}
 }
 
-// streamsWithAFollower creates interest streams until a member other than the meta leader is a follower of three. It returns those.
+// streamsWithAFollower returns three new interest streams, and a member that leads neither them nor the meta group.
 func streamsWithAFollower(t *testing.T, old *harness.Cluster) (streams []string, follower int) {
 	c := connect(t, old.Servers[0], accounts[0])
 	if harness.Page(t, old.Servers[0], "/jsz")["meta_cluster"].(object)["leader"] == "n0" {
