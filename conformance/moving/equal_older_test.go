@@ -1,6 +1,9 @@
 package moving
 
 import (
+	"fmt"
+	"slices"
+	"strings"
 	"sync"
 
 	"peregrine/conformance/harness"
@@ -58,4 +61,14 @@ func (r *trial) awaitRestart(original *party) {
 		return nil
 	})
 	r.drop(leaderless, "nats-server elects no leader after its restart")
+}
+
+// lostFollower reports whether err comes from a mirror that the restarted original has disabled. The reference can fail to replay the
+// raft log that an older version wrote for a filtered mirror.
+func (r *trial) lostFollower(s *scenario, err error) bool {
+	if *older == "" || !strings.HasPrefix(err.Error(), "the original: "+s.follower+" ") {
+		return false
+	}
+	line := fmt.Sprintf("%s' critical write error: expected sequence does not match store", s.follower)
+	return slices.ContainsFunc(r.restarted, func(member *harness.Server) bool { return member.Log.Count(line) > 0 })
 }
