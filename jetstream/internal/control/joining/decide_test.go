@@ -118,7 +118,7 @@ func TestConsumersComeFromAllServers(t *testing.T) {
 }
 
 func TestStateOfALateReplicaLoses(t *testing.T) {
-	// state builds a state in which each message has the sequence of its delivery.
+	// state builds a state in which each message has the sequence of its delivery. A pending 0 has reached max_deliver.
 	state := func(deliveries store.DeliverySeq, position store.Seq, floor int, pending ...int) store.ConsumerChange {
 		s := store.ConsumerChange{Delivered: store.Position{Delivery: deliveries, Stream: position},
 			AckFloor: store.Position{Delivery: store.DeliverySeq(floor), Stream: store.Seq(floor)}}
@@ -134,6 +134,7 @@ func TestStateOfALateReplicaLoses(t *testing.T) {
 		"one acknowledgement":        {state(2, 2, 1, 2), state(2, 3, 0)},
 		"deliveries after the start": {state(4, 4, 0, 1, 2, 3, 4), state(4, 4, 0, 4)},
 		"first message at its limit": {state(3, 2, 0, 2), state(3, 3, 0)},
+		"spent message on both":      {state(3, 2, 0, 0, 2), state(3, 3, 0, 0)},
 		"not late, first ack":        {state(2, 2, 1, 2), state(2, 2, 0, 1, 2)},
 		"not late, second ack":       {state(2, 2, 0, 1), state(2, 2, 0, 1, 2)},
 	}
