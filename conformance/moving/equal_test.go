@@ -168,14 +168,19 @@ func (r *trial) compare(parties ...*party) {
 			r.t.Errorf("too little is left to compare:\n%s", p.announced)
 		}
 	}
+	var mu sync.Mutex
+	var unreplayed []*scenario
 	r.each(func(s *scenario) error {
 		err := s.compare(parties)
-		if err != nil && r.lostFollower(s, err) {
-			r.t.Logf("WEAKENED: %s is not compared further, because nats-server cannot replay the log of %s", s.stream, s.follower)
-			return nil
+		if err == nil || !r.lostFollower(s, err) {
+			return err
 		}
-		return err
+		mu.Lock()
+		defer mu.Unlock()
+		unreplayed = append(unreplayed, s)
+		return nil
 	})
+	r.drop(unreplayed, "nats-server cannot replay the log of its mirror")
 }
 
 var announcement = regexp.MustCompile(`(?m)^(NOT COPIED:.*|UNVERIFIED:.*|note: .*/streams/.* (is unknown|may drop|had skipped).*)$`)
