@@ -23,6 +23,7 @@ type scenario struct {
 	held                   map[string]map[uint64]string // the reply subjects of unanswered deliveries, by consumer and sequence
 	lastReceived           map[string]uint64            // the highest delivered sequence, by consumer
 	only                   map[uint64]bool              // if not nil, the sequences that are compared
+	except                 []uint64                     // sequences that are not compared
 	refiltered             map[string]bool              // the consumers whose filters were updated
 	lowered                bool                         // the stream exceeds a limit, so nats-server refuses a plain archive of it
 	purged                 bool                         // by a request or a rollup

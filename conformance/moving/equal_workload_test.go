@@ -60,6 +60,10 @@ func (s *scenario) compare(parties []*party) error {
 	if err != nil {
 		return err
 	}
+	forgotten, err := s.failedAtAckFloors(parties[0].Conn)
+	if err != nil {
+		return err
+	}
 	var publishes []*nats.Msg
 	for _, m := range stored {
 		if id := codec.HeaderGet(m.Hdrs, "Nats-Msg-Id"); len(id) > 0 && (s.only == nil || s.only[m.Seq]) {
@@ -104,6 +108,7 @@ func (s *scenario) compare(parties []*party) error {
 	}
 	exact := slices.DeleteFunc(slices.Clone(parties), func(p *party) bool { return p.excuses(s.stream, "") })
 	s.only = s.mayFail()
+	s.except = forgotten
 	return s.sameStreams("at the end", exact)
 }
 
@@ -149,17 +154,25 @@ func (s *scenario) mayFail() map[uint64]bool {
 	leaks, failed := false, map[uint64]bool{}
 	for name, config := range s.consumers {
 		leaks = leaks || config["deliver_policy"] != nil || config["ack_policy"] != "explicit"
-		for seq, reply := range s.held[name] {
-			ack, _ := api.ParseAck([]byte(reply))
-			if config["max_deliver"] == int(ack.Deliveries) && config["ack_policy"] == "explicit" {
-				failed[seq] = true
-			}
-		}
+		maps.Copy(failed, s.lastAttempts(name))
 	}
 	if !leaks || s.config["retention"] != "interest" {
 		return nil
 	}
 	return failed
+}
+
+// lastAttempts returns the sequences of the unacknowledged messages that a consumer with explicit acks has delivered max_deliver times.
+func (s *scenario) lastAttempts(name string) map[uint64]bool {
+	config := s.consumers[name]
+	seqs := map[uint64]bool{}
+	for seq, reply := range s.held[name] {
+		ack, _ := api.ParseAck([]byte(reply))
+		if config["max_deliver"] == int(ack.Deliveries) && config["ack_policy"] == "explicit" {
+			seqs[seq] = true
+		}
+	}
+	return seqs
 }
 
 func (s *scenario) sameDeliveries(name string, parties []*party) error {
@@ -333,7 +346,7 @@ func messagesOf(nc *nats.Conn, stream string) (all []storedMessage, err error) {
 func (s *scenario) contentOf(nc *nats.Conn, stream string) (text string, err error) {
 	all, err := messagesOf(nc, stream)
 	for _, m := range all {
-		if s.only != nil && !s.only[m.Seq] {
+		if (s.only != nil && !s.only[m.Seq]) || slices.Contains(s.except, m.Seq) {
 			continue
 		}
 		text += fmt.Sprintf("%d:%s:%s ", m.Seq, m.Subject[len(m.Subject)-1:], m.Data)
