@@ -173,7 +173,11 @@ func TestLog(t *testing.T) {
 	}
 }
 
+// descriptors returns 0 on Windows, which has no /dev/fd. Under Wine, that directory lists the handles of all Windows processes.
 func descriptors(t *testing.T) int {
+	if runtime.GOOS == "windows" {
+		return 0
+	}
 	list, err := os.ReadDir("/dev/fd")
 	if err != nil {
 		t.Fatal(err)
@@ -184,6 +188,9 @@ func descriptors(t *testing.T) int {
 // TestShutdownLeavesNothing: neither goroutines nor descriptors are left, also after a
 // start that failed, and with clients that are connected.
 func TestShutdownLeavesNothing(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Log("WEAKENED: only goroutines are counted on Windows")
+	}
 	start(t, peregrine.Options{StoreDir: t.TempDir()}).Shutdown() // what the process needs once
 	goroutines, files := runtime.NumGoroutine(), descriptors(t)
 	for range 5 {
