@@ -335,7 +335,13 @@ func (s *scenario) work(nc *nats.Conn, name string) {
 	if callAPI(nc, "CONSUMER.INFO."+s.stream+"."+name, nil, &info) != nil || info.Paused || info.Config.DeliverSubject != "" {
 		return
 	}
-	s.receive(nc, name, 1+s.IntN(4), pullExpiry)
+	expiry := pullExpiry
+	const subjects = 3
+	initial := info.Config.DeliverPolicy == nats.DeliverLastPerSubjectPolicy && info.Delivered.Consumer < subjects
+	if initial && info.NumPending > 0 {
+		expiry = initialExpiry
+	}
+	s.receive(nc, name, 1+s.IntN(4), expiry)
 	refused := 0
 	var told []string
 	for _, seq := range slices.Sorted(maps.Keys(s.held[name])) {
