@@ -2,6 +2,7 @@ package load
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -42,8 +43,10 @@ type jobDelivery struct {
 }
 
 type letter struct {
+	job     *job
 	first   uint64 // the first delivery of the try that has failed
 	triedAt int64
+	inDoubt bool // a standalone server has shown it only after a disk failure, so a restart may reuse its sequence
 }
 
 func (j *job) poisoned() bool { return j.number%4 == 0 && j.triedAt == 0 }
@@ -185,14 +188,14 @@ func (k *jobs) handle(c *client, m node.Message) {
 func (k *jobs) tryAgain(c *client) error {
 	for seq := uint64(1); ; seq++ {
 		var r api.MsgGetResponse
-		_, err := c.call("STREAM.MSG.GET."+k.target.Name, &api.MsgGetRequest{Seq: seq, NextFor: ">"}, &r)
+		at, err := c.call("STREAM.MSG.GET."+k.target.Name, &api.MsgGetRequest{Seq: seq, NextFor: ">"}, &r)
 		if is(err, api.ErrNoMessageFound) {
 			return nil
 		} else if err != nil {
 			return err
 		}
 		seq = r.Message.Sequence
-		k.record(c, r.Message)
+		k.record(c, r.Message, at)
 		request := map[string]uint64{"seq": seq}
 		if c.random.Percent(30) {
 			c.send(api.Prefix+".CONSUMER.REDRIVE."+k.consumer.path, nil, encode(request))
@@ -208,18 +211,27 @@ func (k *jobs) tryAgain(c *client) error {
 	}
 }
 
-func (k *jobs) record(c *client, m *api.StoredMsg) {
-	if k.letters[m.Sequence] != nil {
-		return
-	}
+// record notes a dead letter that a get has returned at a time.
+func (k *jobs) record(c *client, m *api.StoredMsg, at int64) {
 	j := k.jobOf(c, strings.TrimPrefix(m.Subject, "$DLQ."+k.consumer.path+"."), m.Data)
 	id := strings.Split(string(codec.HeaderGet(m.Header, "Nats-Msg-Id")), ".") // stream, consumer, sequence, delivery, time
 	if len(id) != 5 {
 		c.fail(virtual.Altered, "letter %d has the header %q", m.Sequence, m.Header)
 	}
 	first, _ := strconv.ParseUint(id[3], 10, 64)
-	l := &letter{first, k.s.Now()}
-	k.letters[m.Sequence], j.letters = l, append(j.letters, l)
+	l := &letter{job: j, first: first, triedAt: k.s.Now(), inDoubt: !c.clustered() && k.servers.Failing(at)}
+	switch earlier := k.letters[m.Sequence]; {
+	case earlier == nil:
+	case earlier.job == j && earlier.first == first:
+		earlier.inDoubt = earlier.inDoubt && l.inDoubt
+		return
+	case earlier.inDoubt:
+		earlier.job.letters = slices.DeleteFunc(earlier.job.letters, func(other *letter) bool { return other == earlier })
+	default:
+		c.fail(virtual.Altered, "letter %d belonged to job %d, and now belongs to job %d", m.Sequence, earlier.job.number, j.number)
+	}
+	k.letters[m.Sequence] = l
+	j.letters = append(j.letters, l)
 	k.s.Count("dead letter")
 	if j.triedAt == 0 {
 		j.triedAt = l.triedAt
