@@ -15,7 +15,7 @@ import (
 const (
 	// keepAlive is the longest time without bytes for the reader. Proxies close silent connections.
 	keepAlive = 15 * time.Second
-	// eventsFlush is the size in bytes from which gathered events are sent.
+	// eventsFlush is the size in bytes from which gathered events are sent, unless memory has a hard limit.
 	eventsFlush = 32 << 10
 )
 
@@ -29,6 +29,7 @@ type streaming struct {
 	begun    bool
 	events   bool    // the response is server-sent events
 	gathered *[]byte // nil: nothing
+	flushAt  int     // size of gathered in bytes
 	wroteAt  time.Time
 }
 
@@ -55,10 +56,12 @@ func (x *exchange) openStreaming(cookies Cookies) (*streaming, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &streaming{exchange: x, pipe: p, reader: x.ctx, detach: context.AfterFunc(x.ctx, p.interrupt)}
-	if x.api.memory.budget.Hard() {
-		p.reserve = s.reserveEvent
+	s := &streaming{exchange: x, pipe: p, reader: x.ctx, flushAt: eventsFlush}
+	if !s.reserveBuffers() {
+		p.Close()
+		return nil, errResponseMemory
 	}
+	s.detach = context.AfterFunc(x.ctx, p.interrupt)
 	return s, nil
 }
 
@@ -194,7 +197,7 @@ func (s *streaming) flush() error {
 	if err == nil {
 		err = errors.Join(control.Flush(), control.SetWriteDeadline(time.Time{})) // HTTP/2 would end an idle stream at the deadline
 	}
-	if *b = (*b)[:0]; cap(*b) <= 2*eventsFlush {
+	if *b = (*b)[:0]; cap(*b) <= 2*s.flushAt {
 		buffers.Put(b)
 	}
 	if err == nil {
@@ -216,7 +219,7 @@ func (s *streaming) next(until time.Time) (*codec.Frame, error) {
 		return until
 	}
 	for {
-		if s.gathered != nil && len(*s.gathered) >= eventsFlush {
+		if s.gathered != nil && len(*s.gathered) >= s.flushAt {
 			if err := s.flush(); err != nil {
 				return nil, err
 			}

@@ -26,7 +26,7 @@ type exchange struct {
 
 	caller   *caller // nil before the login of a short exchange
 	reserved reservation
-	state    int64 // see reserveState
+	state    int64 // see addState
 	bodyRead bool
 }
 

@@ -8,8 +8,10 @@ import (
 )
 
 const (
-	// smallBody is the size in bytes up to which a body or an event needs no reservation.
+	// smallBody is the size in bytes up to which a body or an event needs no reservation of its own.
 	smallBody = 8 << 10
+	// streamingBytes is about the memory of a stalled reader of small events: a read buffer, and the events encoded from it.
+	streamingBytes = 3 * smallBody
 	// A request is also in a batch of its caller, which grows by copying. An event is encoded in several steps.
 	requestCopies, eventCopies = 3, 5
 	// streamWindow bounds the unread body of an HTTP/2 request under a hard limit, and streamBytes is about its other memory.
@@ -94,16 +96,32 @@ func (x *exchange) reserveState() error {
 	if x.r.ProtoMajor > 1 {
 		bytes += streamBytes + int64(min(uint64(x.r.ContentLength), streamWindow)) // an unknown length is -1
 	}
-	if bytes <= usualHeaderBytes {
-		return nil
-	}
-	pool := x.api.memory.budget.Pool(memory.Connections)
-	if !pool.AdmitsLittle() {
+	if bytes > usualHeaderBytes && !x.addState(bytes) {
 		return errRequestMemory
 	}
-	pool.Add(bytes)
-	x.state = bytes
 	return nil
+}
+
+// addState counts memory until the exchange ends. It returns false if the budget has no room.
+func (x *exchange) addState(bytes int64) bool {
+	pool := x.api.memory.budget.Pool(memory.Connections)
+	if !pool.AdmitsLittle() {
+		return false
+	}
+	pool.Add(bytes)
+	x.state += bytes
+	return true
+}
+
+// reserveBuffers bounds the buffers of a response under a hard limit. It returns false if the budget has no room for them.
+// Small events use state instead of the queue of reserveEvent, so that stalled readers cannot delay them for other readers.
+func (s *streaming) reserveBuffers() bool {
+	if !s.api.memory.budget.Hard() {
+		return true
+	}
+	s.pipe.reserve = s.reserveEvent
+	s.flushAt = smallBody
+	return s.addState(streamingBytes)
 }
 
 // reserveResponse replaces the reservation of the request, without a wait.
