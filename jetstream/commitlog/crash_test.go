@@ -112,6 +112,9 @@ func (w *world) goOn(disk *vfs.Mem, clean bool, skip func(vfs.Call) bool) error 
 			return fmt.Errorf("going on: %w", err)
 		}
 	}
+	if err := w.checkFileSizes(); err != nil {
+		return err
+	}
 	if clean {
 		if err := w.finish(true); err != nil {
 			return err

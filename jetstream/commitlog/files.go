@@ -167,7 +167,11 @@ func (f *files) segmentFile(t task, log uint64) (*segment, error) {
 // recycle gives an existing file a new segment number. The two copies of its
 // header change one after the other; the first sync also covers a larger size.
 func (f *files) recycle(s *segment, h segmentHeader, t task) error {
-	if s.size > t.segment.size {
+	size, err := s.file.Size() // a crash during that sync can leave a file that is shorter than its header says
+	if err != nil {
+		return err
+	}
+	if size < s.size {
 		if err := s.file.Allocate(0, s.size); err != nil {
 			return err
 		}
