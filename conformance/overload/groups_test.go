@@ -133,18 +133,28 @@ func (g *group) limitMemory(mib int) {
 
 // usedMiB returns the memory that the kernel cannot reclaim.
 func (g *group) usedMiB() int {
-	read := func(file, key string) (n int) {
-		text, err := os.ReadFile(filepath.Join(g.dirs["memory"], file))
-		must(g.t, err)
-		_, value, _ := strings.Cut("\n"+string(text), "\n"+key)
-		_, err = fmt.Sscan(value, &n)
-		must(g.t, err)
-		return n >> 20
-	}
 	if g.unified {
-		return read("memory.current", "") - read("memory.stat", "file ")
+		return g.readMiB("memory.current", "") - g.readMiB("memory.stat", "file ")
 	}
-	return read("memory.usage_in_bytes", "") - read("memory.stat", "cache ")
+	return g.readMiB("memory.usage_in_bytes", "") - g.readMiB("memory.stat", "cache ")
+}
+
+// kernelMiB includes the buffers of Unix sockets, but not those of TCP.
+func (g *group) kernelMiB() int {
+	if g.unified {
+		return g.readMiB("memory.stat", "kernel ")
+	}
+	return g.readMiB("memory.kmem.usage_in_bytes", "")
+}
+
+func (g *group) readMiB(file, key string) int {
+	text, err := os.ReadFile(filepath.Join(g.dirs["memory"], file))
+	must(g.t, err)
+	_, value, _ := strings.Cut("\n"+string(text), "\n"+key)
+	var bytes int
+	_, err = fmt.Sscan(value, &bytes)
+	must(g.t, err)
+	return bytes >> 20
 }
 
 // mountDisk mounts an empty file system at dir until the test ends, and returns the number of the device to limit. A control group

@@ -35,6 +35,7 @@ var rows = []row{
 	{"idle", idleReplicatedStreams},
 	{"unread", subscribersThatDoNotRead},
 	{"shared", copiesBehindASharedMessage},
+	{"events", streamReadersThatKeepStalling},
 	{"gets", getsThatNobodyReads},
 	{"batch", largeBatchForASteadyReader},
 	{"restores", parallelRestores},

@@ -127,3 +127,20 @@ func copiesBehindASharedMessage(t *testing.T) {
 	t.Logf("MiB at the peak: %v", peak)
 	s.requireAlive()
 }
+
+// The server ends the sessions of these HTTP readers one after the other. Their socket pairs stay full while the handlers wait.
+func streamReadersThatKeepStalling(t *testing.T) {
+	s := startSite(t, layout{servers: 1, mib: 160})
+	a := &actor{site: s, ctx: t.Context(), name: "S", user: "a"}
+	a.stream(`"storage":"file"`)
+	a.times(40, func(int) { a.request("S.x", "%s", filler[:250_000]) })
+	most := 0
+	pace := time.Tick(20 * time.Millisecond)
+	a.times(1000, func(int) {
+		<-pace
+		a.http(idle, "GET /v1/streams/S/messages?from=first", 0)
+		most = max(most, s.groups[0].kernelMiB())
+	})
+	s.requireAlive()
+	atMost(t, "MiB of kernel memory", most, 24)
+}

@@ -5,6 +5,7 @@
 // Sending: the writer asks for Room before each write. The kernel's own sizes stay, because SO_SNDBUF would end autotuning and can
 // be exceeded by 64 KiB. While half of the pool is free, any socket may grow. The other half is only for bytes that fit into the
 // peer's window, so clients that do not read cannot take it. A closed socket keeps its reservation until it is empty.
+// No reset empties a Unix socket, so it has no time limit for that.
 //
 // Receiving: the buffer has a fixed size. It grows while the connection fills it within a second, and the buffers of idle connections
 // shrink when the pool is half used. This needs SO_BUF_LOCK of Linux 5.14; older kernels size receive buffers themselves.

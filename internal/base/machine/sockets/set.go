@@ -50,7 +50,7 @@ func (set *Set) Open(fd int, link bool, stalled func()) *Socket {
 		return nil
 	}
 	set.budget.AddOutside(kernelBytes)
-	s := &Socket{set: set, fd: fd, link: link, stalled: stalled}
+	s := &Socket{set: set, fd: fd, link: link, pair: isUnix(fd), stalled: stalled}
 	s.Charge(ConnectionBytes)
 	s.mu.Lock()
 	defer s.mu.Unlock()

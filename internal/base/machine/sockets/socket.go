@@ -18,6 +18,7 @@ const (
 type Socket struct {
 	set     *Set
 	link    bool
+	pair    bool // a Unix socket, whose sent bytes stay in memory until the other end reads them or is closed
 	stalled func()
 
 	mu       sync.Mutex // guards the rest
@@ -153,6 +154,10 @@ func (s *Socket) reviewOutput(regular bool) {
 	pool := s.set.send
 	inTheWay := s.idle > stalledSweeps && pool.Used() > pool.Limit()/8*7
 	switch {
+	case s.closed && s.pair:
+		if s.queued <= sendBase {
+			s.endLinger()
+		}
 	case s.closed:
 		if s.queued == 0 || inTheWay || s.idle > lingerSweeps || isReset(s.fd) {
 			s.endLinger()
@@ -165,7 +170,7 @@ func (s *Socket) reviewOutput(regular bool) {
 	}
 }
 
-// Close precedes the close of the descriptor. With discard, bytes that the peer has no room for are dropped by a reset.
+// Close precedes the close of the descriptor. With discard, bytes that a TCP peer has no room for are dropped by a reset.
 func (s *Socket) Close(discard bool) {
 	if s == nil {
 		return
@@ -175,21 +180,32 @@ func (s *Socket) Close(discard bool) {
 	if s.fd < 0 || s.closed {
 		return
 	}
-	if !hasUnsent(s.fd) {
-		s.end()
-		return
-	}
-	if !discard {
-		if fd, ok := keepOpen(s.fd); ok {
-			s.fd = fd
-			s.closed = true
-			s.writing = false
-			s.reserve(s.queued)
+	switch {
+	case s.pair:
+		if outputBytes(s.fd) > sendBase && s.linger() {
+			dropInput(s.fd) // otherwise two closed ends would wait for each other
 			return
 		}
+	case hasUnsent(s.fd):
+		if !discard && s.linger() {
+			return
+		}
+		resetAtClose(s.fd)
 	}
-	resetAtClose(s.fd)
 	s.end()
+}
+
+// linger keeps the reservations of a closed connection. It returns false if the process has no descriptor for that.
+func (s *Socket) linger() bool {
+	fd, ok := keepOpen(s.fd)
+	if !ok {
+		return false
+	}
+	s.fd = fd
+	s.closed = true
+	s.writing = false
+	s.reserve(s.queued)
+	return true
 }
 
 func (s *Socket) endLinger() {

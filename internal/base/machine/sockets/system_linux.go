@@ -76,6 +76,21 @@ func keepOpen(fd int) (int, bool) {
 	return copied, err == nil
 }
 
+func isUnix(fd int) bool {
+	domain, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DOMAIN)
+	return domain == unix.AF_UNIX
+}
+
+// dropInput empties the receive buffer of a socket that is shut down.
+func dropInput(fd int) {
+	var scratch [8 << 10]byte
+	for {
+		if n, _, _ := unix.Recvfrom(fd, scratch[:], unix.MSG_DONTWAIT); n <= 0 {
+			return
+		}
+	}
+}
+
 func closeCopy(fd int) { _ = unix.Close(fd) }
 
 // prepareListener leaves the size unlocked. Otherwise the handshake would choose a window scale for this size.

@@ -15,6 +15,8 @@ func segmentBytes(int) int64              { return 0 }
 func roundTrip(int) time.Duration         { return 0 }
 func isBroken(int) bool                   { return false }
 func isReset(int) bool                    { return false }
+func isUnix(int) bool                     { return false }
+func dropInput(int)                       {}
 func resetAtClose(int)                    {}
 func keepOpen(int) (int, bool)            { return 0, false }
 func closeCopy(int)                       {}
