@@ -85,6 +85,31 @@ func TestListAndWatch(t *testing.T) {
 	expect("a.1 9 del ")
 }
 
+// The values exceed the buffers on their way, so the last ones are still in the bucket when the writer continues.
+func TestWatchIsReadyWhenItHasSentAllKeys(t *testing.T) {
+	t.Parallel()
+	const keys = 600
+	value := make([]byte, 64<<10)
+	for name, written := range map[string]int{"overwritten": keys - 2, "added": keys} {
+		t.Run(name, func(t *testing.T) {
+			s := start(t, onlyAPI+withStore)
+			kv := must(jetStream(s.connect()).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
+			for key := range keys {
+				must(kv.Put(t.Context(), fmt.Sprint(key), value))
+			}
+			e := s.listen("/v1/kvm/buckets/b/watch")
+			must(kv.Put(t.Context(), fmt.Sprint(written), value))
+			sent := map[string]bool{}
+			for v := e.next(); v.name != "ready"; v = e.next() {
+				var m message
+				check(t, json.Unmarshal([]byte(v.data), &m))
+				sent[m.Key] = true
+			}
+			same(t, "keys before ready", len(sent), keys)
+		})
+	}
+}
+
 func TestPathsOfJetStreamWithoutIt(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI)

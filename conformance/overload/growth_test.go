@@ -427,4 +427,29 @@ var growths = []growth{
 			a.workers.Go(func() { a.restore(fmt.Sprint(a.name, "-", i)) })
 		})
 	}},
+	{"key-listings", func(a *actor) {
+		a.request("$JS.API.STREAM.CREATE.KV_"+a.name,
+			`{"name":"KV_%s","subjects":["$KV.%[1]s.>"],"num_replicas":%d,"max_msgs_per_subject":1}`, a.name, a.servers)
+		a.times(30_000, func(i int) { a.admins[a.user].Publish(fmt.Sprint("$KV.", a.name, ".", i), nil) })
+		a.request("$KV."+a.name+".last", "")
+		a.times(400, func(int) { a.http(fast, "GET /v1/kvm/buckets/"+a.name+"/keys", 0) })
+	}},
+	{"early-deliveries", func(a *actor) {
+		a.stream(`"consumer_limits":{"inactive_threshold":5000000000}`)
+		a.times(200, func(int) { a.request(a.name+".x", "%s", filler[:60_000]) })
+		a.times(400, func(int) { a.http(idle, "GET /v1/streams/"+a.name+"/messages?from=first", 0) })
+	}},
+	{"expanding-events", func(a *actor) {
+		format := []string{"text", "json"}[a.pick(0, 1)]
+		header, payload := "", bytes.Repeat([]byte("\n"), 8000)
+		if format == "json" {
+			header, payload = "a: "+strings.Repeat("<", 8000)+"\r\n", nil
+		}
+		a.flood(1, func(b []byte, _ int) []byte { return a.appendPublish(b, a.name, header, payload) })
+		a.times(1000, func(int) {
+			if c := a.http(idle, "GET /v1/nats/subjects/"+a.name+"?format="+format, 0); c != nil {
+				c.Read(make([]byte, 1000))
+			}
+		})
+	}},
 }

@@ -10,7 +10,7 @@
 // other, and its position is the last sequence that the reader has got.
 //
 //	request ─▶ routes.go ─▶ subjects.go, buckets.go ─▶ caller.go ─▶ pipe.go ─▶ Session
-//	                    └─▶ subjects.go, streams.go ─▶ feed.go ───▶ pipe.go ─▶ Session
+//	                    └─▶ subjects.go, streams.go, keys.go ─▶ feed.go ─▶ pipe.go ─▶ Session
 //	                                 └─▶ events.go ─▶ response
 //
 // # Ownership

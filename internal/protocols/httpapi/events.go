@@ -44,11 +44,22 @@ func (x *exchange) openEvents() (*streaming, error) {
 	s, err := x.openStreaming(x.settings.Cookies)
 	if err == nil {
 		s.text, s.events = format == "text", true
-	} else if f := failureOf(err); x.api.leaving.Load() || f.Description == LoginUnavailable ||
-		(x.r.Header.Get(lastEventHeader) != "" && f.Code >= http.StatusInternalServerError) {
+	} else if x.shouldReconnect(failureOf(err)) {
 		panic(http.ErrAbortHandler) // an EventSource tries again after a broken connection, but never after a status
 	}
 	return s, err
+}
+
+// shouldReconnect reports whether a reader of events must try again after the failure.
+func (x *exchange) shouldReconnect(f *failure) bool {
+	switch {
+	case x.api.leaving.Load(), f.Description == LoginUnavailable:
+		return true
+	case x.r.Header.Get(lastEventHeader) != "":
+		return f.Code >= http.StatusInternalServerError
+	}
+	isFull := f == errResponseMemory || f == errNoSession
+	return isFull && x.r.Header.Get("Accept") == "text/event-stream" // a subscription has no ids
 }
 
 func (x *exchange) openStreaming(cookies Cookies) (*streaming, error) {
@@ -167,15 +178,36 @@ type messageEvent struct {
 }
 
 // message adds the event for a frame. e has the members that the frame does not tell.
-func (s *streaming) message(f *codec.Frame, id string, e messageEvent) {
+func (s *streaming) message(f *codec.Frame, id string, e messageEvent) error {
+	data, size := s.eventData(f, e)
+	if !s.exceedsBuffers(size) {
+		s.event("msg", id, data)
+		return nil
+	}
+	if err := s.flush(); err != nil {
+		return err
+	}
+	if !s.reserved.await(s.reader, s.api.memory.events, s.pipe.Session, 2*int64(size)) { // the buffer grows by copying
+		return s.reader.Err()
+	}
+	defer s.reserved.release()
+	data, _ = s.eventData(f, e) // the first copy had no reservation for the wait
+	s.event("msg", id, data)
+	return s.flush()
+}
+
+// eventData returns the data of a frame's event, and at least its size after appendEvent has split it into lines.
+func (s *streaming) eventData(f *codec.Frame, e messageEvent) (data []byte, size int) {
 	if s.text {
-		s.event("msg", id, f.Body())
-		return
+		data = f.Body()
+		breaks := bytes.Count(data, []byte("\n")) + bytes.Count(data, []byte("\r"))
+		return data, len(data) + breaks*len("data: ")
 	}
 	e.Subject = string(f.Subject)
 	e.Header = headerMap(f.Header())
 	e.Data = append([]byte{}, f.Body()...)
-	s.event("msg", id, encode(&e))
+	data = encode(&e)
+	return data, len(data)
 }
 
 var errReaderGone = errors.New("the reader has gone")

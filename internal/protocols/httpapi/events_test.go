@@ -14,19 +14,20 @@ import (
 	"peregrine/internal/base/memory"
 )
 
-// backlogHost has sessions in which many messages of one size are waiting.
+// backlogHost has sessions in which many copies of a message are waiting.
 type backlogHost struct {
 	strictHost
-	size int
+	header, payload string
 }
 
 func (h backlogHost) Open(*Login) (Session, error) {
-	frame := fmt.Sprintf("MSG s 1 %d\r\n%s\r\n", h.size, strings.Repeat("x", h.size))
+	header := "NATS/1.0\r\n" + h.header + "\r\n"
+	frame := fmt.Sprintf("HMSG s 1 %d %d\r\n%s%s\r\n", len(header), len(header)+len(h.payload), header, h.payload)
 	return &backlogSession{input: strings.NewReader("PONG\r\n" + strings.Repeat(frame, 1+(200<<10)/len(frame)))}, nil
 }
 
 type backlogSession struct {
-	strictSession
+	payingSession
 	input io.Reader
 }
 
@@ -48,44 +49,59 @@ func (w observedWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func eventsExchange(b *memory.Budget, size int, w http.ResponseWriter) *exchange {
-	a := &API{host: backlogHost{size: size}, server: new(http.Server)}
+func eventsExchange(b *memory.Budget, h Host, w http.ResponseWriter) *exchange {
+	a := &API{host: h, server: new(http.Server)}
 	a.Within(b)
 	r := httptest.NewRequest("GET", "/", nil)
 	return &exchange{api: a, w: w, r: r, ctx: r.Context()}
 }
 
 func TestBudgetCoversTheBuffersOfSmallEvents(t *testing.T) {
+	hosts := []backlogHost{{payload: strings.Repeat("\n", 8000)}, {header: "a: " + strings.Repeat("<", 8000) + "\r\n"}}
 	for _, size := range []int{0, 100, 2000, 4000, 8000} {
+		hosts = append(hosts, backlogHost{payload: strings.Repeat("x", size)})
+	}
+	for i, h := range hosts {
 		b := memory.New(64<<20, true)
 		var s *streaming
-		held, events := 0, 0
-		x := eventsExchange(b, size, observedWriter{httptest.NewRecorder(), func(gathered []byte) {
-			held = max(held, cap(s.pipe.buf)+len(gathered))
+		var events int
+		var excess int64
+		x := eventsExchange(b, h, observedWriter{httptest.NewRecorder(), func(gathered []byte) {
+			reserved := b.Pool(memory.Connections).Used() + b.Pool(memory.HTTPEvents).Used()
+			excess = max(excess, int64(cap(s.pipe.buf)+len(gathered))-reserved)
 			events += bytes.Count(gathered, []byte("event: msg"))
 		}})
 		s, err := x.openEvents()
 		if err != nil {
 			t.Fatal(err)
 		}
+		s.text = strings.Contains(h.payload, "\n")
 		if err := s.end(s.relay("s", nil)); err != nil || events == 0 {
-			t.Fatalf("%d events of %d bytes, error %v", events, size, err)
+			t.Fatalf("case %d has %d events, error %v", i, events, err)
 		}
-		pool := b.Pool(memory.Connections)
-		if int64(held) > pool.Used() {
-			t.Errorf("events of %d bytes hold %d bytes, and the budget counts %d", size, held, pool.Used())
+		if excess > 0 {
+			t.Errorf("case %d holds %d bytes more than the budget counts", i, excess)
 		}
 		x.release()
-		if pool.Used() != 0 {
-			t.Errorf("%d bytes stay reserved", pool.Used())
-		}
+		requireUnused(t, b)
 	}
 }
 
-func TestFullBudgetRefusesAReaderOfEvents(t *testing.T) {
+type fullHost struct{ strictHost }
+
+func (fullHost) Open(*Login) (Session, error) { return nil, errors.New("full") }
+
+func TestFullServerRefusesAReaderOfEvents(t *testing.T) {
 	b := memory.New(64<<20, true)
 	b.Pool(memory.Connections).Add(b.Heap())
-	if _, err := eventsExchange(b, 0, httptest.NewRecorder()).openEvents(); !errors.Is(err, errResponseMemory) {
-		t.Errorf("the error is %v", err)
+	for want, h := range map[error]Host{errResponseMemory: backlogHost{}, errNoSession: fullHost{}} {
+		x := eventsExchange(b, h, httptest.NewRecorder())
+		if _, err := x.openEvents(); !errors.Is(err, want) {
+			t.Errorf("the error is %v, want %v", err, want)
+		}
+		x.r.Header.Set("Accept", "text/event-stream")
+		if !x.shouldReconnect(failureOf(want)) {
+			t.Errorf("an EventSource gives up after: %v", want)
+		}
 	}
 }

@@ -11,8 +11,6 @@ import (
 	"os"
 	"strconv"
 	"time"
-
-	"peregrine/internal/base/memory"
 )
 
 // exchange is one request with its response.
@@ -24,10 +22,11 @@ type exchange struct {
 	settings Settings
 	query    url.Values
 
-	caller   *caller // nil before the login of a short exchange
-	reserved reservation
-	state    int64 // see addState
-	bodyRead bool
+	caller       *caller // nil before the login of a short exchange
+	reserved     reservation
+	reservedKeys reservation // of a listing
+	state        int64       // see addState
+	bodyRead     bool
 }
 
 const (
@@ -173,7 +172,8 @@ func (x *exchange) openPipe(cookies Cookies) (*pipe, error) {
 
 func (x *exchange) release() {
 	x.reserved.release()
-	x.api.memory.budget.Pool(memory.Connections).Add(-x.state)
+	x.reservedKeys.release()
+	x.returnState(x.state)
 	if x.caller != nil {
 		x.api.callers.release(x.caller)
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+	"unsafe"
 
 	"peregrine/codec"
 )
@@ -30,21 +31,23 @@ type feed struct {
 	*streaming
 	stream, filter string // without a filter, each missing sequence is a gap
 	start          start
-	listing        bool                         // the feed reads headers only, sends no events, and ends at the present
-	take           func(*codec.Frame, delivery) // gets each message
-	caughtUp       func() (goOn bool)           // runs when the reader has reached the present; may be nil
+	listing        bool                               // the feed reads headers only, sends no events, and ends at the present
+	expect         func(pending uint64) error         // runs before each consumer is read; may be nil
+	take           func(*codec.Frame, delivery) error // gets each message; an error ends the response
+	caughtUp       func() (goOn bool)                 // runs when the reader has reached the present; may be nil
 
 	inbox      string // ends with a dot
 	asked      uint64 // counts requests, and so names inboxes and subscriptions
 	at         position
 	valuesUpTo uint64 // with startValues: the messages up to here were written before the reader began
-	present    uint64 // the stream's last sequence when the consumer was made
-	behind     bool   // caughtUp is still due
-	replicated bool   // the account allows no consumer with fewer replicas than the stream has
+	backlog    backlog
+	behind     bool // caughtUp is still due
+	replicated bool // the account allows no consumer with fewer replicas than the stream has
 
-	sid       string // of the consumer's deliveries; "": there is no consumer
-	delivered uint64
-	early     []codec.Frame // deliveries that have come during createConsumer; flow control bounds them
+	sid        string // of the consumer's deliveries; "": there is no consumer
+	delivered  uint64
+	early      []codec.Frame // deliveries that have come during createConsumer
+	earlyBytes int64         // reserved for early
 }
 
 // prepare checks what depends on the limits of the server.
@@ -141,12 +144,31 @@ func (f *feed) ask(subject string, body []byte, v any) error {
 			answer, err := answerIn(m)
 			return decodeAnswer(answer, err, v)
 		case isMessage(m) && string(m.SID) == f.sid:
-			f.early = append(f.early, codec.Frame{
-				Op: m.Op, Subject: bytes.Clone(m.Subject), SID: []byte(f.sid), Reply: bytes.Clone(m.Reply),
-				Payload: bytes.Clone(m.Payload), HeaderLen: m.HeaderLen, Size: m.Size,
-			})
+			if !f.keepEarly(m) {
+				return errResponseMemory
+			}
 		}
 	}
+}
+
+// keepEarly copies a delivery for later. It returns false if the budget has no room.
+func (f *feed) keepEarly(m *codec.Frame) bool {
+	size := 2*int64(unsafe.Sizeof(*m)) + int64(len(m.Subject)+len(m.Reply)+len(m.Payload)) // the list grows by doubling
+	if !f.addState(size) {
+		return false
+	}
+	f.earlyBytes += size
+	f.early = append(f.early, codec.Frame{
+		Op: m.Op, Subject: bytes.Clone(m.Subject), SID: []byte(f.sid), Reply: bytes.Clone(m.Reply),
+		Payload: bytes.Clone(m.Payload), HeaderLen: m.HeaderLen, Size: m.Size,
+	})
+	return true
+}
+
+func (f *feed) dropEarly() {
+	f.returnState(f.earlyBytes)
+	f.earlyBytes = 0
+	f.early = nil
 }
 
 // dropConsumer ends the deliveries. The server removes the consumer later, because the client may lack the permission for that.
@@ -155,7 +177,7 @@ func (f *feed) dropConsumer() {
 		_, _ = f.pipe.Write(codec.AppendUnsub(nil, []byte(f.sid), 0))
 	}
 	f.sid = ""
-	f.early = nil
+	f.dropEarly()
 }
 
 // listenTo subscribes to the deliveries of a consumer, once.
@@ -222,7 +244,13 @@ func (f *feed) createConsumer() error {
 	if f.listing && after.isOther(f.at) {
 		return failf(http.StatusConflict, "the bucket was created again")
 	}
-	f.delivered, f.present = 0, after.State.Last
+	if f.expect != nil {
+		if err := f.expect(created.Pending); err != nil {
+			return err
+		}
+	}
+	f.delivered = 0
+	f.backlog = newBacklog(from, &before, created.Pending)
 	f.listenTo(deliver)
 	f.begin()
 	f.moveTo(from, &before, &after, created.Delivered.Sequence)
@@ -376,7 +404,7 @@ func (f *feed) read() error {
 // nextDelivery returns the next frame; nil after silenceMax.
 func (f *feed) nextDelivery() (*codec.Frame, error) {
 	if len(f.early) == 0 {
-		f.early = nil
+		f.dropEarly()
 		return f.next(time.Now().Add(silenceMax))
 	}
 	m := &f.early[0]
@@ -394,9 +422,12 @@ func (f *feed) deliver(m *codec.Frame, d delivery) error {
 			f.skipTo(d.sequence - 1)
 		}
 		f.at.sequence = d.sequence
-		f.take(m, d)
+		if err := f.take(m, d); err != nil {
+			return err
+		}
 	}
-	if d.pending == 0 || (d.sequence >= f.present && !f.listing) {
+	f.backlog.count(d.sequence)
+	if d.pending == 0 || (f.backlog.isRead(d.sequence) && !f.listing) {
 		return f.reachedPresent()
 	}
 	return nil

@@ -12,6 +12,8 @@ const (
 	smallBody = 8 << 10
 	// streamingBytes is about the memory of a stalled reader of small events: a read buffer, and the events encoded from it.
 	streamingBytes = 3 * smallBody
+	// memoryWait is the longest wait for memory before a response begins.
+	memoryWait = bodyTimeout / 3
 	// A request is also in a batch of its caller, which grows by copying. An event is encoded in several steps.
 	requestCopies, eventCopies = 3, 5
 	// streamWindow bounds the unread body of an HTTP/2 request under a hard limit, and streamBytes is about its other memory.
@@ -22,6 +24,7 @@ const (
 type reservations struct {
 	budget                      *memory.Budget
 	requests, responses, events *memory.Queue
+	listings                    *memory.Queue   // apart from responses, which are refused while their queue has a wait
 	anonymous                   *memory.Account // pays for responses without a login
 }
 
@@ -29,7 +32,8 @@ type reservations struct {
 func (a *API) Within(b *memory.Budget) {
 	a.memory = reservations{
 		budget: b, requests: memory.NewQueue(b, memory.HTTPRequests, 0), responses: memory.NewQueue(b, memory.HTTPResponses, 0),
-		events: memory.NewQueue(b, memory.HTTPEvents, 0), anonymous: new(memory.Account),
+		events: memory.NewQueue(b, memory.HTTPEvents, 0), listings: memory.NewQueue(b, memory.HTTPResponses, 0),
+		anonymous: new(memory.Account),
 	}
 	if b.Hard() {
 		a.headers.pool = b.Pool(memory.HTTPRequests)
@@ -113,6 +117,11 @@ func (x *exchange) addState(bytes int64) bool {
 	return true
 }
 
+func (x *exchange) returnState(bytes int64) {
+	x.api.memory.budget.Pool(memory.Connections).Add(-bytes)
+	x.state -= bytes
+}
+
 // reserveBuffers bounds the buffers of a response under a hard limit. It returns false if the budget has no room for them.
 // Small events use state instead of the queue of reserveEvent, so that stalled readers cannot delay them for other readers.
 func (s *streaming) reserveBuffers() bool {
@@ -150,7 +159,7 @@ func (x *exchange) reserveBody(size int64) error {
 	if size <= smallBody || sharesWindow {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(x.ctx, bodyTimeout/3)
+	ctx, cancel := context.WithTimeout(x.ctx, memoryWait)
 	defer cancel()
 	if !x.reserved.await(ctx, x.api.memory.requests, x.caller.Session, requestCopies*size) {
 		return errRequestMemory
@@ -166,4 +175,10 @@ func (s *streaming) reserveEvent(size int) error {
 		return s.reader.Err()
 	}
 	return nil
+}
+
+// exceedsBuffers reports whether an event of that size needs a reservation although its frame is small.
+// Line breaks in text, and escapes in JSON, make an event up to seven times as large as its frame.
+func (s *streaming) exceedsBuffers(size int) bool {
+	return size > streamingBytes/2 && s.pipe.reserve != nil && s.reserved.bytes == 0
 }

@@ -59,7 +59,7 @@ func (a *API) openPipe(ctx context.Context, l *Login) (*pipe, error) {
 	}
 	s, err := a.host.Open(l)
 	if err != nil {
-		return nil, err
+		return nil, errNoSession
 	}
 	p := &pipe{Session: s, parser: codec.Parser{Side: codec.ClientSide, MaxControlLine: 1 << 20, MaxPayload: -1, HeadersOK: true}}
 	defer context.AfterFunc(ctx, func() { s.Close() })()

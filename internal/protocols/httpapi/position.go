@@ -36,10 +36,11 @@ type streamState struct {
 		} `json:"consumer_limits"`
 	} `json:"config"`
 	State struct {
-		Holes   uint64   `json:"num_deleted"`
-		Deleted []uint64 `json:"deleted"` // only on request
-		First   uint64   `json:"first_seq"`
-		Last    uint64   `json:"last_seq"`
+		Holes    uint64   `json:"num_deleted"`
+		Subjects uint64   `json:"num_subjects"`
+		Deleted  []uint64 `json:"deleted"` // only on request
+		First    uint64   `json:"first_seq"`
+		Last     uint64   `json:"last_seq"`
 	} `json:"state"`
 }
 

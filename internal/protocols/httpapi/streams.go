@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"cmp"
-	"hash/maphash"
 	"net/http"
 	"strconv"
 	"strings"
@@ -11,7 +10,7 @@ import (
 	"peregrine/codec"
 )
 
-// This file has the three readers of a feed: the events of a stream, those of a bucket, and the list of keys.
+// This file has the feeds that send events: those of a stream, and those of a bucket.
 
 // followStream serves the messages of a stream.
 func (x *exchange) followStream(stream string) error {
@@ -29,8 +28,8 @@ func (x *exchange) followStream(stream string) error {
 	if err != nil {
 		return err
 	}
-	f.take = func(m *codec.Frame, d delivery) {
-		f.message(m, f.at.String(), messageEvent{Sequence: d.sequence, Time: d.time})
+	f.take = func(m *codec.Frame, d delivery) error {
+		return f.message(m, f.at.String(), messageEvent{Sequence: d.sequence, Time: d.time})
 	}
 	return f.serveEvents(x)
 }
@@ -71,11 +70,13 @@ func (x *exchange) watchKeys(bucket string) error {
 	if err != nil {
 		return err
 	}
-	f.take = func(m *codec.Frame, d delivery) {
-		if operation := operationOf(m.Header()); operation == operationPut || d.sequence > f.valuesUpTo {
-			key := strings.TrimPrefix(string(m.Subject), prefix)
-			f.message(m, f.at.String(), messageEvent{Time: d.time, Key: key, Revision: d.sequence, Operation: operation})
+	f.take = func(m *codec.Frame, d delivery) error {
+		operation := operationOf(m.Header())
+		if operation != operationPut && d.sequence <= f.valuesUpTo {
+			return nil
 		}
+		key := strings.TrimPrefix(string(m.Subject), prefix)
+		return f.message(m, f.at.String(), messageEvent{Time: d.time, Key: key, Revision: d.sequence, Operation: operation})
 	}
 	f.caughtUp = func() (goOn bool) {
 		f.at.sequence = max(f.at.sequence, f.valuesUpTo) // what was removed before the values were read is no gap
@@ -83,42 +84,6 @@ func (x *exchange) watchKeys(bucket string) error {
 		return true
 	}
 	return f.serveEvents(x)
-}
-
-// listKeys sends the keys while it reads them.
-func (x *exchange) listKeys(bucket string) error {
-	f, prefix, err := x.bucketFeed(bucket)
-	if err != nil {
-		return err
-	}
-	f.listing = true
-	seed, listed := maphash.MakeSeed(), make(map[uint64]bool) // a key that changes meanwhile comes twice
-	f.take = func(m *codec.Frame, _ delivery) {
-		sum := maphash.Bytes(seed, m.Subject)
-		if operationOf(m.Header()) != operationPut || listed[sum] {
-			return
-		}
-		separator := ","
-		if len(listed) == 0 {
-			separator = "["
-		}
-		f.add(separator + string(encode(strings.TrimPrefix(string(m.Subject), prefix))))
-		listed[sum] = true
-	}
-	f.caughtUp = func() (goOn bool) {
-		if len(listed) == 0 {
-			f.add("[")
-		}
-		f.add("]\n")
-		return false
-	}
-	if err := f.prepare(x); err != nil {
-		return err
-	}
-	if f.streaming, err = x.openStreaming(Cookies{}); err != nil {
-		return err
-	}
-	return f.end(f.run())
 }
 
 func (f *feed) serveEvents(x *exchange) (err error) {

@@ -134,8 +134,11 @@ func (s *streaming) relay(subject string, queue []byte) error {
 			return err
 		}
 		s.begin()
-		if isMessage(f) {
-			s.message(f, "", messageEvent{Reply: string(f.Reply)})
+		if !isMessage(f) {
+			continue
+		}
+		if err := s.message(f, "", messageEvent{Reply: string(f.Reply)}); err != nil {
+			return err
 		}
 	}
 }
