@@ -91,7 +91,7 @@ func (s *server) step() {
 	}
 	waited := !b.Proceed()
 	for _, m := range replies {
-		if strings.HasPrefix(m.To, "$MQTT.JSA.") && !bytes.HasPrefix(m.Header, []byte("NATS/1.0 503")) {
+		if strings.HasPrefix(m.To, "$MQTT.JSA.") && !isUnavailable(m) {
 			s.answeredAt = s.now()
 		}
 		b.Receive(messageOf(m))
@@ -123,6 +123,11 @@ func (s *server) Publish(m *message.Message, request uint64) {
 		s.askedAt = s.now()
 	}
 	s.Resident.Publish(nodeMessage(m))
+}
+
+// isUnavailable reports whether a reply only says that JetStream cannot be reached. A server that is cut off sends these itself.
+func isUnavailable(m node.Message) bool {
+	return bytes.HasPrefix(m.Header, []byte("NATS/1.0 503")) || bytes.Contains(m.Payload, []byte(`"err_code":10008`))
 }
 
 // unanswered reports whether JetStream has left the broker without any answer for a whole timeout.
