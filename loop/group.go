@@ -359,6 +359,7 @@ func (g *Group) finish() {
 		l.chunks.publish()
 		_ = l.engine.Close()
 	}
+	g.sockets.Close()
 	close(g.memory.over)
 }
 

@@ -63,3 +63,13 @@ func TestClosedEndOfAPairKeepsItsUnreadBytesReserved(t *testing.T) {
 		}
 	}
 }
+
+func TestClosedSetKeepsNoEndOfAPair(t *testing.T) {
+	set := NewSet(memory.New(64<<20, true))
+	ends := fullPair(t, set, 64<<10)
+	ends[0].Close()
+	set.Close()
+	if ends[0].socket.fd >= 0 || ends[1].socket.fd < 0 {
+		t.Errorf("the closed end has descriptor %d, and the open end %d", ends[0].socket.fd, ends[1].socket.fd)
+	}
+}

@@ -58,6 +58,17 @@ func (set *Set) Open(fd int, link bool, stalled func()) *Socket {
 	return s
 }
 
+// Close gives up the closed socket pairs, which could otherwise outlive their owner without a limit.
+func (set *Set) Close() {
+	for _, s := range set.members(set.senders) {
+		s.mu.Lock()
+		if s.fd >= 0 && s.closed && s.pair {
+			s.endLinger()
+		}
+		s.mu.Unlock()
+	}
+}
+
 // list adds s to senders or readers, or removes it.
 func (set *Set) list(in map[*Socket]struct{}, s *Socket, listed bool) {
 	set.mu.Lock()
