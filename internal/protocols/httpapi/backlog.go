@@ -1,8 +1,7 @@
 package httpapi
 
 // backlog counts the messages that were stored before a consumer was made. It lets a watch become ready although writers stay
-// ahead of its reader. If one of the messages is removed before its delivery, the key may have a later value, so the count never
-// ends. The watch is then ready when the consumer has nothing pending.
+// ahead of its reader.
 type backlog struct {
 	last   uint64 // sequence
 	unread uint64
@@ -17,11 +16,18 @@ func newBacklog(from start, before *streamState, pending uint64) backlog {
 	return backlog{last: before.State.Last, unread: pending}
 }
 
-func (b *backlog) count(sequence uint64) {
-	if sequence <= b.last && b.unread > 0 {
+// count reports whether the reader has a value for each key that existed before the consumer.
+func (b *backlog) count(d delivery) (isRead bool) {
+	if d.sequence <= b.last && b.unread > 0 {
 		b.unread--
 	}
+	if d.sequence < b.last {
+		return false
+	}
+	if b.unread == 0 {
+		return true
+	}
+	// A message was removed before its delivery. If a later value replaced it, that has been delivered or is pending.
+	*b = backlog{last: d.sequence + d.pending, unread: d.pending}
+	return false
 }
-
-// isRead reports whether the deliveries up to a sequence include the whole backlog.
-func (b *backlog) isRead(sequence uint64) bool { return b.unread == 0 && sequence >= b.last }

@@ -63,6 +63,7 @@ var (
 
 // Error codes of JetStream.
 const (
+	codeNoResources    = 10023
 	codeConsumersMax   = 10026
 	codeNoMessage      = 10037
 	codeNoStream       = 10059

@@ -58,8 +58,13 @@ func (x *exchange) shouldReconnect(f *failure) bool {
 	case x.r.Header.Get(lastEventHeader) != "":
 		return f.Code >= http.StatusInternalServerError
 	}
-	isFull := f == errResponseMemory || f == errNoSession
-	return isFull && x.r.Header.Get("Accept") == "text/event-stream" // a subscription has no ids
+	return x.refusesEventSource(f)
+}
+
+// refusesEventSource reports whether the failure is a lack of memory, and the reader may be an EventSource without an id.
+func (x *exchange) refusesEventSource(f *failure) bool {
+	isFull := f == errResponseMemory || f == errNoSession || f.ErrCode == codeNoResources
+	return isFull && x.r.Header.Get("Accept") == "text/event-stream"
 }
 
 func (x *exchange) openStreaming(cookies Cookies) (*streaming, error) {
@@ -110,6 +115,8 @@ func (s *streaming) end(why error) error {
 	s.detach()
 	s.pipe.Close()
 	switch {
+	case !s.begun && s.events && s.refusesEventSource(failureOf(why)):
+		panic(http.ErrAbortHandler)
 	case !s.begun:
 		return why
 	case s.events:
@@ -187,11 +194,12 @@ func (s *streaming) message(f *codec.Frame, id string, e messageEvent) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	if !s.reserved.await(s.reader, s.api.memory.events, s.pipe.Session, 2*int64(size)) { // the buffer grows by copying
+	release, ok := s.reserveExpanded(size)
+	if !ok {
 		return s.reader.Err()
 	}
-	defer s.reserved.release()
-	data, _ = s.eventData(f, e) // the first copy had no reservation for the wait
+	defer release()
+	data, _ = s.eventData(f, e) // the first copy had no reservation for a wait
 	s.event("msg", id, data)
 	return s.flush()
 }

@@ -61,7 +61,7 @@ func TestBudgetCoversTheBuffersOfSmallEvents(t *testing.T) {
 	for _, size := range []int{0, 100, 2000, 4000, 8000} {
 		hosts = append(hosts, backlogHost{payload: strings.Repeat("x", size)})
 	}
-	for i, h := range hosts {
+	for i, h := range append(hosts, hosts...) {
 		b := memory.New(64<<20, true)
 		var s *streaming
 		var events int
@@ -75,6 +75,11 @@ func TestBudgetCoversTheBuffersOfSmallEvents(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		var others int64 // in the second pass, they fill the state budget
+		if i >= len(hosts) {
+			others = b.Heap()
+		}
+		b.Pool(memory.Subscriptions).Add(others)
 		s.text = strings.Contains(h.payload, "\n")
 		if err := s.end(s.relay("s", nil)); err != nil || events == 0 {
 			t.Fatalf("case %d has %d events, error %v", i, events, err)
@@ -83,6 +88,7 @@ func TestBudgetCoversTheBuffersOfSmallEvents(t *testing.T) {
 			t.Errorf("case %d holds %d bytes more than the budget counts", i, excess)
 		}
 		x.release()
+		b.Pool(memory.Subscriptions).Add(-others)
 		requireUnused(t, b)
 	}
 }
@@ -104,4 +110,19 @@ func TestFullServerRefusesAReaderOfEvents(t *testing.T) {
 			t.Errorf("an EventSource gives up after: %v", want)
 		}
 	}
+}
+
+func TestEventSourceRetriesIfItsConsumerDoesNotFit(t *testing.T) {
+	x := eventsExchange(memory.New(64<<20, true), backlogHost{}, httptest.NewRecorder())
+	x.r.Header.Set("Accept", "text/event-stream")
+	s, err := x.openEvents()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if recover() != http.ErrAbortHandler {
+			t.Error("the connection is not broken")
+		}
+	}()
+	_ = s.end(&failure{Code: http.StatusServiceUnavailable, ErrCode: codeNoResources})
 }

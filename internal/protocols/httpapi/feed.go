@@ -426,8 +426,8 @@ func (f *feed) deliver(m *codec.Frame, d delivery) error {
 			return err
 		}
 	}
-	f.backlog.count(d.sequence)
-	if d.pending == 0 || (f.backlog.isRead(d.sequence) && !f.listing) {
+	isRead := f.backlog.count(d)
+	if d.pending == 0 || (isRead && !f.listing) {
 		return f.reachedPresent()
 	}
 	return nil

@@ -3,21 +3,24 @@ package httpapi
 import (
 	"context"
 	"errors"
-	"hash/maphash"
+	"net/http"
 	"strings"
 
 	"peregrine/codec"
 )
 
 const (
-	// keyBytes is the most memory that a Go map needs for one hash of a key.
-	keyBytes = 42
-	// keysStep is the number of keys that a listing reserves without a wait.
-	keysStep = smallBody / keyBytes
+	// smallTable is the size in bytes up to which the keys of a listing are state, and do not wait behind other listings.
+	smallTable = 64 << 10
+	// overflowStep is the number of unexpected keys that a listing reserves at a time.
+	overflowStep = smallBody / overflowBytes
 )
 
-// errKeysMemory has no status, so the feed does not try again.
-var errKeysMemory = errors.New("the server has no memory for the keys that were added during the listing")
+var (
+	errTooManyKeys = failf(http.StatusBadRequest, "the server has too little memory to list so many keys: use a filter")
+	// errKeysMemory has no status, so the feed does not try again.
+	errKeysMemory = errors.New("the server has no memory for the keys that were added during the listing")
+)
 
 // listKeys sends the keys while it reads them.
 func (x *exchange) listKeys(bucket string) error {
@@ -25,7 +28,7 @@ func (x *exchange) listKeys(bucket string) error {
 	if err != nil {
 		return err
 	}
-	l := &keyList{feed: f, prefix: prefix, seed: maphash.MakeSeed(), listed: make(map[uint64]bool)}
+	l := &keyList{feed: f, prefix: prefix}
 	f.listing = true
 	f.expect = l.reserve
 	f.take = l.addKey
@@ -42,61 +45,56 @@ func (x *exchange) listKeys(bucket string) error {
 // keyList writes the JSON array of a listing. It remembers the keys, because one that changes meanwhile is delivered twice.
 type keyList struct {
 	*feed
-	prefix string // of the bucket's subjects
-	seed   maphash.Seed
-	listed map[uint64]bool // by the hash of the subject
-	room   int64           // number of keys whose memory is reserved
+	prefix  string  // of the bucket's subjects
+	listed  *keySet // nil before reserve
+	hasKeys bool
 }
 
 // reserve takes the memory for the keys that exist when the listing begins. A large listing waits for its turn.
 func (l *keyList) reserve(keys uint64) error {
-	if l.room > 0 {
+	if l.listed != nil {
 		return nil
 	}
-	if keys > keysStep {
-		room := int64(min(keys, 1<<40)) // the answer may be forged
-		ctx, cancel := context.WithTimeout(l.reader, memoryWait)
-		defer cancel()
-		if !l.reservedKeys.await(ctx, l.api.memory.listings, l.pipe.Session, room*keyBytes) {
+	m := &l.api.memory
+	bytes := int64(slotsFor(min(keys, 1<<40))) * slotBytes // the count may be forged
+	switch {
+	case bytes <= smallTable:
+		if !l.addState(bytes) {
 			return errResponseMemory
 		}
-		l.room = room
-		return nil
+	case bytes > m.budget.Heap()/6: // enough for a bucket that fills the state budget
+		return errTooManyKeys
+	default:
+		ctx, cancel := context.WithTimeout(l.reader, memoryWait)
+		defer cancel()
+		if !l.reservedKeys.await(ctx, m.listings, l.pipe.Session, bytes) {
+			return errResponseMemory
+		}
 	}
-	if !l.grow() {
-		return errResponseMemory
-	}
+	l.listed = newKeySet(keys)
 	return nil
 }
 
-// grow reserves a few more keys. It does not wait, because listings that hold memory could wait for each other.
-func (l *keyList) grow() bool {
-	if !l.addState(keysStep * keyBytes) {
-		return false
-	}
-	l.room += keysStep
-	return true
-}
-
+// addKey does not wait for memory, because listings that hold some could wait for each other.
 func (l *keyList) addKey(m *codec.Frame, _ delivery) error {
-	sum := maphash.Bytes(l.seed, m.Subject)
-	if operationOf(m.Header()) != operationPut || l.listed[sum] {
+	if operationOf(m.Header()) != operationPut || !l.listed.add(m.Subject) {
 		return nil
 	}
-	if int64(len(l.listed)) == l.room && !l.grow() {
+	beginsStep := len(l.listed.overflow)%overflowStep == 1
+	if beginsStep && !l.addState(overflowStep*overflowBytes) {
 		return errKeysMemory
 	}
-	separator := ","
-	if len(l.listed) == 0 {
-		separator = "["
+	separator := "["
+	if l.hasKeys {
+		separator = ","
 	}
+	l.hasKeys = true
 	l.add(separator + string(encode(strings.TrimPrefix(string(m.Subject), l.prefix))))
-	l.listed[sum] = true
 	return nil
 }
 
 func (l *keyList) finish() (goOn bool) {
-	if len(l.listed) == 0 {
+	if !l.hasKeys {
 		l.add("[")
 	}
 	l.add("]\n")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"net/http"
 	"testing"
 
@@ -17,7 +16,7 @@ func budgetedFeed(ctx context.Context, a *API, s Session) *feed {
 }
 
 func budgetedList(ctx context.Context, a *API, s Session) *keyList {
-	return &keyList{feed: budgetedFeed(ctx, a, s), seed: maphash.MakeSeed(), listed: map[uint64]bool{}}
+	return &keyList{feed: budgetedFeed(ctx, a, s)}
 }
 
 func requireUnused(t *testing.T, b *memory.Budget) {
@@ -30,7 +29,7 @@ func requireUnused(t *testing.T, b *memory.Budget) {
 }
 
 func TestListingReservesEachKeyUntilTheBudgetIsFull(t *testing.T) {
-	for _, expected := range []uint64{0, keysStep, 10_000} {
+	for _, expected := range []uint64{0, 100, 10_000} {
 		b := memory.New(16<<20, true)
 		a := &API{server: new(http.Server)}
 		a.Within(b)
@@ -38,10 +37,13 @@ func TestListingReservesEachKeyUntilTheBudgetIsFull(t *testing.T) {
 		err := l.reserve(expected)
 		for n := int64(0); err == nil; n++ {
 			reserved := b.Pool(memory.Connections).Used() + b.Pool(memory.HTTPResponses).Used()
-			if reserved < n*keyBytes || reserved > b.Heap() {
+			if reserved < int64(len(l.listed.table)*slotBytes+len(l.listed.overflow)*overflowBytes) || reserved > b.Heap() {
 				t.Fatalf("%d keys have %d bytes", n, reserved)
 			}
 			err = l.addKey(&codec.Frame{Subject: fmt.Append(nil, n)}, delivery{})
+			if l.listed.add(fmt.Append(nil, n/2)) {
+				t.Fatalf("key %d of %d is forgotten", n/2, n)
+			}
 		}
 		if !errors.Is(err, errKeysMemory) || l.passes(err) {
 			t.Errorf("the error is %v", err)
@@ -52,7 +54,7 @@ func TestListingReservesEachKeyUntilTheBudgetIsFull(t *testing.T) {
 }
 
 func TestLargeListingsTakeTurns(t *testing.T) {
-	const keys = 1_000_000
+	const keys = 800_000
 	b := memory.New(64<<20, false)
 	a := new(API)
 	a.Within(b)
@@ -62,11 +64,14 @@ func TestLargeListingsTakeTurns(t *testing.T) {
 	first := budgetedList(gone, a, s)
 	second := budgetedList(gone, a, s)
 	small := budgetedList(gone, a, s)
-	if err := errors.Join(first.reserve(keys), small.reserve(keysStep)); err != nil {
+	if err := errors.Join(first.reserve(keys), small.reserve(6000)); err != nil {
 		t.Fatal(err)
 	}
 	if err := second.reserve(keys); !errors.Is(err, errResponseMemory) {
 		t.Errorf("beside the first listing, the error is %v", err)
+	}
+	if err := second.reserve(2 * keys); !errors.Is(err, errTooManyKeys) || second.passes(err) {
+		t.Errorf("for more than a sixth of the heap, the error is %v", err)
 	}
 	first.release()
 	if err := second.reserve(keys); err != nil {

@@ -182,3 +182,12 @@ func (s *streaming) reserveEvent(size int) error {
 func (s *streaming) exceedsBuffers(size int) bool {
 	return size > streamingBytes/2 && s.pipe.reserve != nil && s.reserved.bytes == 0
 }
+
+// reserveExpanded takes the memory for such an event. It waits behind large events only if the state budget is full.
+func (s *streaming) reserveExpanded(size int) (release func(), ok bool) {
+	bytes := 2 * int64(size) // the buffer grows by copying
+	if s.addState(bytes) {
+		return func() { s.returnState(bytes) }, true
+	}
+	return s.reserved.release, s.reserved.await(s.reader, s.api.memory.events, s.pipe.Session, bytes)
+}
