@@ -50,7 +50,7 @@ var (
 	errSessionEnded = failf(http.StatusServiceUnavailable,
 		"the server has ended the session; it is unknown whether the request has taken effect")
 	errNotSent      = failf(http.StatusServiceUnavailable, "the server has ended the session before the request was sent")
-	errNoSession    = failf(http.StatusServiceUnavailable, "the server has no memory or no file descriptors for another client, or is stopping")
+	errNoSession    = failf(http.StatusServiceUnavailable, "the server has no memory or file descriptors for another client, or is stopping")
 	errLeaving      = failf(http.StatusServiceUnavailable, "the server is stopping")
 	errNoResponders = failf(http.StatusServiceUnavailable, "nobody listens on the subject")
 	errNoJetStream  = failf(http.StatusServiceUnavailable, "JetStream is not enabled, or does not answer")
