@@ -21,6 +21,8 @@ type group struct {
 	t       *testing.T
 	unified bool              // version 2
 	dirs    map[string]string // by controller
+
+	setDiskRate func(bytes int) // per second; nil without a slow disk
 }
 
 var groupsMade int
@@ -201,12 +203,16 @@ func newGroupWithSlowDisk(t *testing.T, dir string) *group {
 	const operations, rate = 1000, 10_000_000
 	lower := mountDisk(t, dir)
 	if g := newGroup(t, "memory", "io"); g.unified {
-		g.limitDisk(lower, operations, rate)
+		g.setDiskRate = func(bytes int) { g.limitDisk(lower, operations, bytes) }
+		g.setDiskRate(rate)
 		return g
 	}
 	upper, err := exec.Command("mountpoint", "-d", dir).Output()
 	must(t, err)
 	g := newGroup(t, "memory", "blkio")
-	g.write(g.dirs["blkio"], "blkio.throttle.write_bps_device", "%s %d", strings.TrimSpace(string(upper)), rate)
+	g.setDiskRate = func(bytes int) {
+		g.write(g.dirs["blkio"], "blkio.throttle.write_bps_device", "%s %d", strings.TrimSpace(string(upper)), bytes)
+	}
+	g.setDiskRate(rate)
 	return g
 }

@@ -38,6 +38,7 @@ var rows = []row{
 	{"events", streamReadersThatKeepStalling},
 	{"gets", getsThatNobodyReads},
 	{"batch", largeBatchForASteadyReader},
+	{"wills", largeWillsOnASlowDisk},
 	{"restores", parallelRestores},
 	{"pages", pagesOfManySubjects},
 	{"objects", parallelObjectGets},

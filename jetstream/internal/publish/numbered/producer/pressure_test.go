@@ -10,6 +10,7 @@ import (
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/publish/numbered/wire"
 )
 
 type noTimers struct{ port.Runtime }
@@ -87,4 +88,23 @@ func TestLinkWaitsForDownstreamPressureForALimitedTime(t *testing.T) {
 		target.full = false
 		after(0, false, round+1)
 	}
+}
+
+func TestOnlyRequestsThatCannotWaitAreShedAtTheOverrun(t *testing.T) {
+	credit := budget.Credit{Overrun: 8 << 20}
+	f := func(queued int64, m wire.Message, in port.Incoming, want bool) {
+		t.Helper()
+		p := &producer{stream: &stream{set: new(Set)}}
+		p.set.queued.Add(queued)
+		if got := p.sheds(&m, &in, &credit); got != want {
+			t.Errorf("shed: %t, want %t", got, want)
+		}
+	}
+	request := wire.Message{Flags: wire.Awaited}
+	f(credit.Overrun, request, port.Incoming{}, true)
+	f(credit.Overrun-1, request, port.Incoming{}, false)
+	f(credit.Overrun, wire.Message{}, port.Incoming{}, false)
+	f(credit.Overrun, wire.Message{Flags: wire.Awaited | wire.ForConsumer}, port.Incoming{}, false)
+	f(credit.Overrun, request, port.Incoming{Client: new(connection)}, false)
+	f(credit.Overrun, request, port.Incoming{Sender: new(backpressure.Sender)}, false)
 }
