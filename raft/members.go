@@ -72,8 +72,10 @@ func (r *Replica) changeMembers() {
 	switch {
 	case !m.joint():
 		r.approach(m, *ls.wanted)
-	case slices.Contains(m.Voters, r.id):
+	case slices.Contains(m.Voters, r.id), r.rescuing() && m.votes(r.id): // a rescue has no transfers
 		r.proposeChange(&pb.ConfChangeV2{}) // leaves the joint configuration
+	case r.rescuing(): // a learner has won before it applied the joint change, and all living voters have its log now
+		r.do(abdicate)
 	case ls.rest == 0:
 		_ = r.Transfer(0) // without a successor, the next tick tries again
 	}

@@ -85,7 +85,7 @@ func (r *Replica) mayWin() bool {
 		return r.members.votes(r.id) && r.members.quorum(r.reachable)
 	}
 	living := r.live.living
-	candidate := slices.Contains(r.members.Voters, r.id) || (slices.Contains(living, r.id) && !r.members.joint())
+	candidate := r.members.votes(r.id) || (slices.Contains(living, r.id) && !r.members.joint())
 	unlisted := slices.ContainsFunc(without(r.members.all(), living), func(id ReplicaID) bool { return !r.isLost(id) })
 	return candidate && !unlisted && !slices.ContainsFunc(living, func(id ReplicaID) bool { return !r.reachable(id) })
 }

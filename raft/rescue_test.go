@@ -165,6 +165,55 @@ func TestRemovedReplicaRescuesItsGroup(t *testing.T) {
 	}
 }
 
+// The winner of the rescue has a joint change that removes it, and applies that only after its election.
+func TestRescuerCompletesTheChangeThatRemovesIt(t *testing.T) {
+	w := newWorld(1, 4, settings{})
+	a, b, leaving, joining := w.servers[0], w.servers[1], w.servers[2], w.servers[3]
+	w.filter = func(from, _ *server, m *body) bool { return m.kind != kindPreVote || from == a }
+	g := w.found(false, a, b, leaving)
+	g.write(t, 3)
+	leader, r := a.registers[1].replica, leaving.registers[1].replica
+	if leader.role != Leader {
+		t.Fatal(g.describe())
+	}
+	joint := leader.tail.last() + 2 // follows the entry that adds the learner
+	g.filter = func(_, to *server, m *body) bool {
+		isBefore := m.index+Index(len(m.entries)) < joint
+		return isBefore || to == leaving || (m.kind != kindAppend && m.kind != kindAppendAnswer)
+	}
+	g.place(a, b, joining)
+	g.mustAwait(t, func() bool { return r.tail.last() == joint })
+	g.wanted = append(g.wanted, r.id)
+	g.renew(a)
+	g.renew(b)
+	hasLed := false
+	g.filter = func(from, _ *server, m *body) bool {
+		hasLed = hasLed || (from == leaving && m.kind == kindAppend)
+		return true
+	}
+	w.tellLiving()
+	g.mustAwait(t, func() bool { return hasLed })
+	g.write(t, 1)
+	g.mustConverge(t, 4)
+}
+
+// The only new voter loses its state during the joint change.
+func TestOutgoingVoterRescuesItsGroup(t *testing.T) {
+	w := newWorld(1, 2, settings{})
+	leaving, joining := w.servers[0], w.servers[1]
+	g := w.found(false, leaving)
+	g.write(t, 3)
+	r := leaving.registers[1].replica
+	g.place(joining)
+	g.mustAwait(t, func() bool { return r.members.joint() })
+	g.wanted = append(g.wanted, r.id)
+	g.renew(joining)
+	w.tellLiving()
+	g.mustConverge(t, 3)
+	g.write(t, 1)
+	g.mustConverge(t, 4)
+}
+
 // This is figure 8 of the Raft paper. The survivor c has the newer log, but d has a committed entry in its place.
 func TestRescueKeepsAnEntryThatASurvivorHasApplied(t *testing.T) {
 	g := rescuable(5)
