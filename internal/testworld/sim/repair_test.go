@@ -149,6 +149,33 @@ func (c *scene) rescue(stream string) {
 	})
 }
 
+// Two replicas wait for a block that only the stopped third one has, until another stream fills their commit logs.
+// The third one lacks a different block, so the stream needs a rescue, which loses nothing.
+func TestRescueAfterAFullLogHasEndedTheRepair(t *testing.T) {
+	smallLog := func(s *node.Settings) { s.Segment, s.LogSegments = 32<<10, 3 }
+	play(t, 3, 3, func(c *scene) {
+		c.createReadable("S", 3)
+		c.create("T", "file", 3)
+		c.publish("S", 1, 150)
+		c.checkpoint("S")
+		c.publish("S", 151, 155) // each replica needs its log for these
+		c.settle("S")
+		c.nodes[2].EndUntilRestart(node.Kill)
+		c.halt(node.Kill, c.nodes[:2]...)
+		for i, number := range []int{20, 20, 120} {
+			n := c.nodes[i]
+			c.require(n.DamageAt(node.Missing, ".blk", numbered("S", number).Payload), "files %v", n.Files())
+		}
+		c.Sleep(10 * time.Second)
+		c.publish("T", 1, 1000)
+		c.require(c.logged("replaces the replica") == 2, "the two replicas have not given up their repair")
+		c.nodes[2].Restart()
+		c.rescue("S")
+		c.expectEach("S", 155)
+		c.expect("T", 1, 1000)
+	}, readableFiles, smallLog)
+}
+
 // The log of each replica is damaged in another place, and one message is damaged in all of them. Some replicas lose a
 // block, too. The rescue loses only that message, and names it.
 func TestRescueMergesTheLogsOfAllReplicas(t *testing.T) {

@@ -102,6 +102,7 @@ func (w *world) ends() (n int) {
 // followRecoveries notes each time at which the cluster has recovered.
 func (w *world) followRecoveries() {
 	for ; ; w.s.Sleep(100 * time.Millisecond) {
+		w.rescueOffline()
 		if w.ends() == w.calmEnds && !w.lacking {
 			continue
 		}

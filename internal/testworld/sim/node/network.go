@@ -24,6 +24,7 @@ type Network struct {
 	slowUntil int64
 	dialing   map[pair]bool
 	shadows   shadows
+	offline   offlineStreams
 }
 
 type direction struct{ from, to *Node }

@@ -296,7 +296,12 @@ func (p *process) Warnf(format string, args ...any) {
 
 // Errorf implements jetstream.Log. Crashes must not make the server log an error.
 func (p *process) Errorf(format string, args ...any) {
-	switch n, text := p.node, fmt.Sprintf(format, args...); {
+	n := p.node
+	text := fmt.Sprintf(format, args...)
+	if !p.dead {
+		n.links.offline.noteError(text)
+	}
+	switch {
 	case p.backupFails(text):
 		return
 	case n.settings.MemoryLimit > 0 && strings.Contains(text, "has no memory for more"):
