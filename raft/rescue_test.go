@@ -277,7 +277,7 @@ func TestRescueSimulation(t *testing.T) {
 		s.after(300*ms, s.fault)
 		for range 40 {
 			s.run(between(random, 0, pick(random, 50*ms, time.Second)))
-			if victim := pick(random, s.servers...); g.hasCopyBeside(victim) {
+			if victim := pick(random, s.servers...); g.hasCopyBeside(victim, g.wanted) {
 				s.logf("%v is wiped", victim)
 				s.renew(victim)
 			}
@@ -297,9 +297,9 @@ func TestRescueSimulation(t *testing.T) {
 }
 
 // hasCopyBeside reports whether the disk of another server has all entries that may be committed with the help of one.
-func (g *group) hasCopyBeside(victim *server) bool {
+func (g *group) hasCopyBeside(victim *server, living []ReplicaID) bool {
 	last := func(s *server) (at position) {
-		if st := s.disk.replicas[g.id]; st != nil && slices.Contains(g.wanted, st.id) {
+		if st := s.disk.replicas[g.id]; st != nil && slices.Contains(living, st.id) {
 			rec := NewRecovery(st.data, func(Entry) {})
 			s.disk.replay(st, rec)
 			if rec.Finish() == nil {
