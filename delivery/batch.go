@@ -46,6 +46,8 @@ type Outgoing struct {
 	// Asks is set if the message may become a request to JetStream of another account. Answers of the server and
 	// messages of consumers may not, because clients choose their subjects.
 	Asks bool
+	// Retried is set if the server sends the message again until it succeeds. A receiver that overflows may then refuse it.
+	Retried bool
 	// Sender waits if a receiver of the message is full. It may be nil.
 	Sender *backpressure.Sender
 	// Tracker, if set, learns whether a subscription has taken the message. The loop discards the messages of a failed tracker.
@@ -67,6 +69,7 @@ type batchItem struct {
 	// These are lengths, in this order from the start of the bytes.
 	subject, as, reply int32
 	asks, reached      bool
+	retried            bool
 }
 
 // The memory for small messages grows in steps, up to batchChunk at once. While a disk is slow, thousands of batches wait
@@ -116,6 +119,7 @@ func (b *Batch) Add(m *Outgoing) {
 	item.to = m.To
 	item.shared = large
 	item.asks = m.Asks
+	item.retried = m.Retried
 	item.tracker = m.Tracker
 	item.sizes, item.header = int32(len(at)), int32(len(m.Header))
 	item.sender = m.Sender

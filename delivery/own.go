@@ -17,6 +17,7 @@ import (
 type ownMessage struct {
 	sender     *backpressure.Sender // may be nil
 	unpaced    bool                 // see Dispatcher.OwnSender
+	retried    bool                 // see Outgoing.Retried
 	gated      bool                 // the gate sees the message
 	checkLinks bool                 // a link with a backlog slows the sender
 }
@@ -44,13 +45,16 @@ func (d *Dispatcher) OwnSender() (sender *backpressure.Sender, unpaced bool) {
 	return d.own.sender, d.own.unpaced
 }
 
+// OwnRetried reports Outgoing.Retried of the server's message to a Receiver.
+func (d *Dispatcher) OwnRetried() bool { return d.own.retried }
+
 // describeOwn prepares the delivery of an item.
 func (d *Dispatcher) describeOwn(item *batchItem) ownMessage {
 	if item.sender != nil {
 		return ownMessage{sender: item.sender, gated: item.reply == 0 || d.hub.alerted(), checkLinks: d.linkChecks.due(item)}
 	}
 	awaitsAnswer := item.reply > 0 && item.as == 0
-	return ownMessage{unpaced: !awaitsAnswer && !item.asks, gated: item.mayBeKept()}
+	return ownMessage{unpaced: !awaitsAnswer && !item.asks, retried: item.retried, gated: item.mayBeKept()}
 }
 
 // mayBeKept reports whether the gate keeps the item for a stream without a leader: it is a republished message or an advisory.

@@ -160,7 +160,7 @@ func (b *streamBatch) Add(m jetstream.Outgoing) { addOutgoing(&b.batch, &m) }
 func addOutgoing(b *delivery.Batch, m *jetstream.Outgoing) {
 	b.Add(&delivery.Outgoing{
 		Account: m.Place.(*place).acc, Subject: m.To, As: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Asks: m.Asks,
-		Sender: m.Sender, Tracker: m.Tracker, To: m.Place.(*place).to,
+		Retried: m.Retried, Sender: m.Sender, Tracker: m.Tracker, To: m.Place.(*place).to,
 	})
 }
 
@@ -395,6 +395,7 @@ func (r *streamReceiver) Receive(d *delivery.Dispatcher, m *delivery.Message, _ 
 		in.Routed = in.Linked && m.From.Kind == account.Routes
 	} else {
 		in.Sender, in.Unpaced = d.OwnSender()
+		in.Retried = d.OwnRetried()
 	}
 	if receipt := d.Receipt(); receipt != nil && !r.asked {
 		in.Receipt = receipt

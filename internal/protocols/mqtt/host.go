@@ -45,7 +45,11 @@ const (
 	spareMessages = 4 << 10
 )
 
-func (h host) Publish(m *message.Message, request uint64) {
+func (h host) Publish(m *message.Message, request uint64) { h.publish(m, request, false) }
+
+func (h host) Attempt(m *message.Message, request uint64) { h.publish(m, request, true) }
+
+func (h host) publish(m *message.Message, request uint64, retried bool) {
 	o := &h.output
 	subject := m.Subject
 	// Mappings lead the API of a domain to this server, or the plain API to another domain.
@@ -58,7 +62,9 @@ func (h host) Publish(m *message.Message, request uint64) {
 	if o.batch == nil {
 		o.batch = h.newBatch()
 	}
-	o.batch.Add(&delivery.Outgoing{Account: h.account, Subject: subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Asks: true})
+	o.batch.Add(&delivery.Outgoing{
+		Account: h.account, Subject: subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Asks: true, Retried: retried,
+	})
 	o.batch.requests = append(o.batch.requests, request)
 }
 

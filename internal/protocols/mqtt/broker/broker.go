@@ -14,6 +14,8 @@ type Host interface {
 	// Publish publishes m, which is borrowed, after all earlier messages and subscriptions. If request is not 0 and
 	// m has no receiver, the host calls Broker.Unreached.
 	Publish(m *message.Message, request uint64)
+	// Attempt is Publish for a message that the broker sends again if it fails. An overloaded stream may refuse it.
+	Attempt(m *message.Message, request uint64)
 	// Listen passes the messages on subject to Broker.Receive until stop is called.
 	Listen(subject string) (stop func())
 	// Watch picks the target with that subject and group for messages of QoS 1 and 2, until stop is called.

@@ -50,6 +50,12 @@ func (e *env) publish(subject, reply, header, payload []byte, request uint64) {
 	e.host.Publish(&e.outgoing, request)
 }
 
+// attempt is publish for a request with a repetition, and for the other messages of its batch.
+func (e *env) attempt(subject, reply, header, payload []byte, request uint64) {
+	e.outgoing = message.Message{Subject: subject, Reply: reply, Header: header, Payload: payload}
+	e.host.Attempt(&e.outgoing, request)
+}
+
 // fits reports whether a message of size bytes can reach the streams.
 func (e *env) fits(size int) bool {
 	return e.settings.StoredMax == 0 || size <= e.settings.StoredMax

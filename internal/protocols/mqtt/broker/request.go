@@ -162,7 +162,7 @@ func (rq *requests) ask(subject, header, payload []byte, q request) {
 		return
 	}
 	m := (&message.Message{Subject: subject, Header: header, Payload: payload}).Clone()
-	q.again = &repetition{send: func(reply []byte, id uint64) { rq.publish(m.Subject, reply, m.Header, m.Payload, id) }}
+	q.again = &repetition{send: func(reply []byte, id uint64) { rq.attempt(m.Subject, reply, m.Header, m.Payload, id) }}
 	rq.start(q)
 }
 

@@ -104,7 +104,7 @@ func (rt *retention) write(c *Conn, m *message.Message, done func(seq uint64, er
 	answered := false
 	again.send = func(reply []byte, id uint64) {
 		if again.count == 0 {
-			rt.publish(n.Subject, reply, n.Header, n.Payload, id)
+			rt.attempt(n.Subject, reply, n.Header, n.Payload, id)
 			return
 		}
 		c.lease.markInDoubt()
@@ -116,7 +116,7 @@ func (rt *retention) write(c *Conn, m *message.Message, done func(seq uint64, er
 				rt.requests.answered(id, nil, errFenced)
 			default:
 				n.conn.lease.markInDoubt()
-				rt.publish(n.Subject, reply, n.Header, n.Payload, id)
+				rt.attempt(n.Subject, reply, n.Header, n.Payload, id)
 			}
 		})
 	}

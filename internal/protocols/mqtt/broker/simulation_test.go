@@ -73,6 +73,8 @@ func (s *server) Replicas(done func(int)) { s.post(func(*Broker) { done(3) }) }
 
 func (s *server) Publish(m *message.Message, _ uint64) { s.requests = append(s.requests, m.Clone()) }
 
+func (s *server) Attempt(m *message.Message, request uint64) { s.Publish(m, request) }
+
 func (s *server) Listen(subject string) func() {
 	listening := s.listening
 	listening[subject]++

@@ -215,11 +215,11 @@ func (wr *writer) publishBatch(id string, reply []byte, request uint64) {
 		}
 		if i < len(writes)-1 {
 			wr.header = codec.AppendHeaderEnd(header)
-			wr.publish(w.Subject, nil, wr.header, w.Payload, 0)
+			wr.attempt(w.Subject, nil, wr.header, w.Payload, 0)
 			continue
 		}
 		wr.header = codec.AppendHeaderEnd(codec.AppendHeaderLine(header, "Nats-Batch-Commit", "1"))
-		wr.publish(w.Subject, reply, wr.header, w.Payload, request)
+		wr.attempt(w.Subject, reply, wr.header, w.Payload, request)
 	}
 }
 

@@ -118,11 +118,19 @@ func nodeMessage(m *message.Message) node.Message {
 	return node.Message{To: string(m.Subject), Reply: string(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)}
 }
 
-func (s *server) Publish(m *message.Message, request uint64) {
+func (s *server) Publish(m *message.Message, request uint64) { s.send(nodeMessage(m), request) }
+
+func (s *server) Attempt(m *message.Message, request uint64) {
+	retried := nodeMessage(m)
+	retried.Retried = true
+	s.send(retried, request)
+}
+
+func (s *server) send(m node.Message, request uint64) {
 	if request != 0 {
 		s.askedAt = s.now()
 	}
-	s.Resident.Publish(nodeMessage(m))
+	s.Resident.Publish(m)
 }
 
 // isUnavailable reports whether a reply only says that JetStream cannot be reached. A server that is cut off sends these itself.

@@ -20,6 +20,7 @@ type Message struct {
 	Reply   string
 	Header  []byte
 	Payload []byte
+	Retried bool // see jetstream.Incoming
 	mark    mark
 	key     peers.IdempotencyKey
 	after   peers.Position
@@ -232,6 +233,7 @@ func (c *core) take(l *loop, s *subscription, m *Message, from source) bool {
 	if from.conn != nil {
 		in.Client = ownClient{from.conn}
 	}
+	in.Retried = m.Retried && from.route == nil && from.leaf == nil
 	in.After = m.after
 	in.Fence = c.account.routes.openFence(from.route)
 	in.Linked, in.Routed = from.route != nil, from.route != nil
@@ -276,8 +278,8 @@ func (b *batch) Add(m jetstream.Outgoing) {
 	_, system := m.Place.(systemAccount)
 	b.trackers = append(b.trackers, m.Tracker)
 	b.messages = append(b.messages, Message{
-		system: system,
-		To:     string(m.To), Subject: string(m.Subject), Reply: string(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload),
+		system: system, Retried: m.Retried,
+		To: string(m.To), Subject: string(m.Subject), Reply: string(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload),
 	})
 }
 

@@ -16,7 +16,7 @@ type Credit struct {
 	// Staged bounds the copies of open atomic batches on an entry server.
 	Staged int64
 	// Overrun is the size of the records in one queue at which further ones are dropped. Only repeated resends, or a peer
-	// that ignores its credit, get so far. It also bounds the queues of all producers for the requests of the server itself.
+	// that ignores its credit, get so far. Producers refuse retried requests only if all their queues have reached it.
 	Overrun int64
 }
 

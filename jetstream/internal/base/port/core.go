@@ -57,6 +57,7 @@ type Outgoing struct {
 	Header  []byte // a complete header block; nil: none
 	Payload []byte
 	Asks    bool // the message may be a request to JetStream of another account
+	Retried bool // see Incoming.Retried
 	// Sender waits if a receiver of the message is full. It may be nil.
 	Sender *backpressure.Sender
 	// Tracker, if set, learns whether a subscriber has taken the message.
@@ -171,6 +172,8 @@ type Incoming struct {
 	Sender *backpressure.Sender
 	// Unpaced says that nothing can slow the publisher down.
 	Unpaced bool
+	// Retried says that the server itself sends the message again until it succeeds, so a refusal loses nothing.
+	Retried bool
 	// NoStatus says that the publisher does not understand "no responders".
 	NoStatus bool
 	// After names the numbered publishes that a request must not overtake.

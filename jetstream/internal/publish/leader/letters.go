@@ -314,7 +314,7 @@ func (l *letterSender) send(r *letterRound, e *exchange) {
 		buf = append(append(buf[:0], l.prefix...), m.Subject...)
 		to := len(buf)
 		buf = queues.AppendHeader(buf, c.stream.handle.Name, c.handle.Name, &r.failures[at], m)
-		out = port.Outgoing{To: buf[:to], Header: buf[to:], Payload: m.Payload}
+		out = port.Outgoing{To: buf[:to], Header: buf[to:], Payload: m.Payload, Retried: true}
 		e.send(i, &out, true)
 	}
 	c.set.scratch.Return(buf)

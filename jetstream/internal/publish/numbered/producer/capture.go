@@ -106,7 +106,7 @@ func (r receiver) Take(in *port.Incoming) port.Verdict {
 	open := l.slot(p)
 	full := p.isFull(&l.credit, m.Is(wire.ForConsumer))
 	congested := in.Linked && r.kind == forPublishes && p.congested.Load()
-	if m.Size() > wire.MessageBytesMax || congested || (full && p.sheds(&m, in, &l.credit)) {
+	if m.Size() > wire.MessageBytesMax || congested || (full && p.sheds(in, &l.credit)) {
 		p.refuseOne(&m, o, in.Loop)
 		return port.Taken
 	}

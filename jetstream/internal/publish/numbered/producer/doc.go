@@ -27,7 +27,7 @@
 //
 //	credit                        batches wait here; acknowledgements of other connections overtake them
 //	the queues                    publishers are not read, and senders inside the server wait
-//	Overrun                       requests of the server itself are refused if their sender cannot wait
+//	Overrun                       a stream whose own queue overflows refuses the requests that the server retries
 //	no progress for linkPatience  gateways and leaf links are read again, and their messages are refused while the queue is full
 //	no leader for leaderPatience  publishers are read again; unsent messages are refused if their publisher can be notified, or
 //	                              else if the queue is full

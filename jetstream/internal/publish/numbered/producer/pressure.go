@@ -8,7 +8,6 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/budget"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/publish/numbered/wire"
 )
 
 // pausedClient is a connection that is not read.
@@ -40,12 +39,13 @@ func (s *Set) lowMarks() budget.Credit {
 }
 
 // sheds reports whether a message for a full queue is refused, because its sender cannot wait.
-func (p *producer) sheds(m *wire.Message, in *port.Incoming, c *budget.Credit) bool {
+func (p *producer) sheds(in *port.Incoming, c *budget.Credit) bool {
+	overflows := p.queued.Load() >= 4*c.Queue
 	if in.Unpaced {
-		return p.queued.Load() >= 4*c.Queue
+		return overflows
 	}
-	if in.Client == nil && in.Sender == nil && m.Is(wire.Awaited) && !m.Is(wire.ForConsumer) {
-		return p.set.queued.Load() >= c.Overrun // a sender inside the server bounds its open requests, but not their repetitions
+	if in.Retried { // its sender bounds its open requests, but not their earlier attempts
+		return overflows && p.set.queued.Load() >= c.Overrun
 	}
 	return in.Linked && p.stuck.Load() && !p.refusing.Load()
 }

@@ -10,7 +10,6 @@ import (
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/publish/numbered/wire"
 )
 
 type noTimers struct{ port.Runtime }
@@ -90,21 +89,20 @@ func TestLinkWaitsForDownstreamPressureForALimitedTime(t *testing.T) {
 	}
 }
 
-func TestOnlyRequestsThatCannotWaitAreShedAtTheOverrun(t *testing.T) {
-	credit := budget.Credit{Overrun: 8 << 20}
-	f := func(queued int64, m wire.Message, in port.Incoming, want bool) {
+func TestOnlyAnOverflowingStreamShedsRetriedRequests(t *testing.T) {
+	credit := budget.Credit{Queue: 1 << 20, Overrun: 8 << 20}
+	f := func(own, all int64, in port.Incoming, want bool) {
 		t.Helper()
 		p := &producer{stream: &stream{set: new(Set)}}
-		p.set.queued.Add(queued)
-		if got := p.sheds(&m, &in, &credit); got != want {
+		p.queued.Add(own)
+		p.set.queued.Add(all)
+		if got := p.sheds(&in, &credit); got != want {
 			t.Errorf("shed: %t, want %t", got, want)
 		}
 	}
-	request := wire.Message{Flags: wire.Awaited}
-	f(credit.Overrun, request, port.Incoming{}, true)
-	f(credit.Overrun-1, request, port.Incoming{}, false)
-	f(credit.Overrun, wire.Message{}, port.Incoming{}, false)
-	f(credit.Overrun, wire.Message{Flags: wire.Awaited | wire.ForConsumer}, port.Incoming{}, false)
-	f(credit.Overrun, request, port.Incoming{Client: new(connection)}, false)
-	f(credit.Overrun, request, port.Incoming{Sender: new(backpressure.Sender)}, false)
+	retried := port.Incoming{Retried: true}
+	f(4*credit.Queue, credit.Overrun, retried, true)
+	f(4*credit.Queue, credit.Overrun-1, retried, false)
+	f(4*credit.Queue-1, 10*credit.Overrun, retried, false)                      // the backlog belongs to other streams
+	f(credit.Overrun, credit.Overrun, port.Incoming{Reply: []byte("r")}, false) // as a will with a response topic
 }
