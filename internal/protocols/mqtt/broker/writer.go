@@ -130,9 +130,13 @@ func (wr *writer) nextBatch() (n int) {
 	return n
 }
 
-// sendBatch sends the writes that are under way as one request.
+// sendBatch sends the writes that are under way as one request, with the message id id.
+//
+// The batch id is always new. The stream may still hold the first parts of an earlier batch with the same message id but
+// other writes, and must not complete it with parts of this one.
 func (wr *writer) sendBatch(id string) {
-	again := &repetition{send: func(reply []byte, request uint64) { wr.publishBatch(id, reply, request) }}
+	batchID := wr.newMessageID()
+	again := &repetition{send: func(reply []byte, request uint64) { wr.publishBatch(batchID, id, reply, request) }}
 	wr.requests.start(request{again: again, stored: func(seq uint64, err error) {
 		_, refused := errors.AsType[*api.Error](err)
 		n := wr.sent
@@ -161,7 +165,7 @@ func (wr *writer) sendBatch(id string) {
 func (w write) identified() bool { return w.written.identified }
 
 // separateIdentified handles a batch with a duplicate, which may be the batch itself or one of its entries. The entries with
-// message ids go first, one at a time. All other writes follow as one batch with the same id.
+// message ids go first, one at a time. All other writes follow as one batch with the same message id.
 func (wr *writer) separateIdentified(id string) {
 	var identified, others []write
 	for _, w := range wr.queue[:wr.sent] {
@@ -198,9 +202,9 @@ func replaced(batch []write) (indexes map[int]bool) {
 	return indexes
 }
 
-func (wr *writer) publishBatch(id string, reply []byte, request uint64) {
+func (wr *writer) publishBatch(batchID, messageID string, reply []byte, request uint64) {
 	writes := wr.queue[:wr.sent]
-	batch := atomicBatch{id: id}
+	batch := atomicBatch{id: batchID}
 	skipped := replaced(writes)
 	named := false
 	for i := range writes {
@@ -211,7 +215,7 @@ func (wr *writer) publishBatch(id string, reply []byte, request uint64) {
 		header := batch.appendLines(append(codec.AppendHeaderStart(wr.header[:0]), w.Header...))
 		if !named && !w.written.identified {
 			named = true
-			header = codec.AppendHeaderLine(header, "Nats-Msg-Id", id)
+			header = codec.AppendHeaderLine(header, "Nats-Msg-Id", messageID)
 		}
 		if i < len(writes)-1 {
 			wr.header = codec.AppendHeaderEnd(header)
