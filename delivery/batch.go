@@ -46,7 +46,7 @@ type Outgoing struct {
 	// Asks is set if the message may become a request to JetStream of another account. Answers of the server and
 	// messages of consumers may not, because clients choose their subjects.
 	Asks bool
-	// Retried is set if the server sends the message again until it succeeds. A receiver that overflows may then refuse it.
+	// Retried is set if the server sends the message again after a refusal. A receiver that overflows may then refuse it.
 	Retried bool
 	// Sender waits if a receiver of the message is full. It may be nil.
 	Sender *backpressure.Sender

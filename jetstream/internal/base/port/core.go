@@ -172,7 +172,7 @@ type Incoming struct {
 	Sender *backpressure.Sender
 	// Unpaced says that nothing can slow the publisher down.
 	Unpaced bool
-	// Retried says that the server itself sends the message again until it succeeds, so a refusal loses nothing.
+	// Retried says that the server itself sends the message again after a refusal, and handles a final failure.
 	Retried bool
 	// NoStatus says that the publisher does not understand "no responders".
 	NoStatus bool
