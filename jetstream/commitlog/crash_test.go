@@ -254,6 +254,9 @@ func findMutant(t *testing.T, site string) error {
 				return err
 			}
 		}
+		if err := l.crashesTwice(); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -48,7 +48,8 @@
 //	I4 A segment's file is reused only when no owner needs a position in it or before
 //	   it, and after the metadata say so.
 //	I5 Segment headers and metadata are there twice, and one copy changes after the
-//	   other. A file with a segment's name is complete.
+//	   other. The second copy is valid and on disk before the first one changes, also
+//	   after a crash. A file with a segment's name is complete.
 //	I6 Everything that Open replays is on disk before Open returns.
 //	I7 Data that a record refers to (Direct) is on disk before the record is written,
 //	   also with a sync interval. So every replayed reference is good. direct.go has the two ways.

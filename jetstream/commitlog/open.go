@@ -38,6 +38,7 @@ type opening struct {
 	report   *Report
 	lock     interface{ Close() error }
 	hasMeta  bool
+	metaCopy int        // the copy that files.meta comes from
 	segments []*segment // identified, by number
 	repairs  []repair
 	slot     uint64 // largest number in a file name
@@ -98,6 +99,9 @@ func (o *opening) run(replay Replay) (*Log, error) {
 		return nil, err
 	}
 	if err := o.secure(r); err != nil {
+		return nil, err
+	}
+	if err := o.secureCopies(r); err != nil {
 		return nil, err
 	}
 	if err := o.files.removeStaging(); err != nil {
@@ -162,7 +166,9 @@ func (o *opening) readMeta() error {
 		if !ok {
 			bad = append(bad, fmt.Sprintf("%s, copy %d", metaName, i+1))
 		} else if !o.hasMeta || m.generation > f.meta.generation {
-			f.meta, o.hasMeta = m, true
+			f.meta = m
+			o.hasMeta = true
+			o.metaCopy = i
 		}
 	}
 	if o.hasMeta {
@@ -416,6 +422,29 @@ func (o *opening) secure(r *recovery) error {
 		o.report.Repaired = append(o.report.Repaired, fmt.Sprintf("%s, copy %d", s.name, repair.copy+1))
 	}
 	return nil
+}
+
+// secureCopies prepares the metadata and the headers of free segments for their next change (I5).
+// A crash during the last change can leave the second copy torn, outdated or not yet synced.
+func (o *opening) secureCopies(r *recovery) error {
+	for _, s := range o.segments {
+		if r.used[s] {
+			continue
+		}
+		if err := s.file.SyncData(); err != nil {
+			return err
+		}
+	}
+	if !o.hasMeta {
+		return nil
+	}
+	f := o.files
+	if err := f.metaFile.SyncData(); err != nil {
+		return err
+	}
+	other := 1 - o.metaCopy
+	putMeta(f.block, f.meta, other)
+	return f.writeBlock(f.metaFile, other)
 }
 
 // rewrite writes the blocks again that no later batch proves to be on disk, and

@@ -1,0 +1,72 @@
+package commitlog
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"peregrine/vfs"
+)
+
+// A crash can leave one copy of the metadata or of a segment header torn, outdated or not yet synced. A second crash must
+// not then destroy the other copy.
+func TestTwoCrashesLeaveAValidCopy(t *testing.T) {
+	for _, l := range lives(t) {
+		must(t, l.crashesTwice())
+	}
+}
+
+// crashesTwice crashes in each write of a copy, and again in each such write after the restart.
+func (l life) crashesTwice() (failed error) {
+	mem := l.disk()
+	var first *world
+	fsys := l.atCopyWrites(mem, &failed, func(n int64) error {
+		random := rand.New(rand.NewPCG(l.seed, uint64(n)))
+		afterKill := mem.Clone()
+		afterPowerCut := mem.Clone().Crash(random, vfs.CrashOptions{Survive: 0.5})
+		return errors.Join(l.crashesAgain(first.fork(random), afterKill), l.crashesAgain(first.fork(random), afterPowerCut))
+	})
+	first = newWorld(fsys, l.options, l.seed)
+	err := first.script(l.openings, l.acts)
+	return errors.Join(failed, err)
+}
+
+// crashesAgain restarts on disk, and cuts the power in each write of a copy.
+func (l life) crashesAgain(w *world, disk *vfs.Mem) (failed error) {
+	w.fs = l.atCopyWrites(disk, &failed, func(n int64) error {
+		random := rand.New(rand.NewPCG(w.random.Uint64(), uint64(n)))
+		last := w.fork(random)
+		last.fs = disk.Clone().Crash(random, vfs.CrashOptions{Survive: 0.5})
+		if err := last.open(); err != nil {
+			return err
+		}
+		if last.report.MetadataLost {
+			return errors.New("the metadata are lost")
+		}
+		return last.finish(true)
+	})
+	err := w.open()
+	for acts := 0; acts < 40 && err == nil; acts++ {
+		err = w.act()
+	}
+	return errors.Join(failed, err)
+}
+
+// atCopyWrites returns disk with a hook that calls crash between each write of a copy and its sync. It sets failed to the first error.
+func (l life) atCopyWrites(disk *vfs.Mem, failed *error, crash func(call int64) error) vfs.FS {
+	return vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+		fault := vfs.Fault{Skip: l.skip != nil && c.Op.Syncs() && l.skip(c)}
+		if *failed != nil || c.Op != vfs.OpWriteSync || c.Off >= segmentHead {
+			return fault
+		}
+		fault.Crash = true
+		fault.After = func() error {
+			if err := crash(c.Number); err != nil {
+				*failed = fmt.Errorf("seed %d, crash in %s at offset %d (call %d): %w", l.seed, c.Name, c.Off, c.Number, err)
+			}
+			return nil
+		}
+		return fault
+	})
+}
