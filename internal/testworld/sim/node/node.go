@@ -39,6 +39,8 @@ type Node struct {
 	shutDown    bool  // no further process starts
 	keptDown    bool  // no process starts before Restart
 
+	mayBeStuckUntil int64 // until this time, a long disk call explains that the server leaves its groups
+
 	ended       int64   // time at which the last process ended
 	unsyncedAt  int64   // with a sync interval: answers from this time on may not be on disk
 	voided      periods // in which the answers about files were voided by a power cut

@@ -291,6 +291,10 @@ func (p *process) Warnf(format string, args ...any) {
 	if n := p.node; n.settings.Domain != "" && !p.dead {
 		n.warnings = append(n.warnings, fmt.Sprintf(format, args...))
 	}
+	if n := p.node; n.s.Now() < n.mayBeStuckUntil && strings.Contains(format, "has left its groups") {
+		n.s.Count("server that leaves its groups after a long disk call")
+		n.overwhelmed = true
+	}
 	p.log("warning", format, args)
 }
 

@@ -74,8 +74,14 @@ func (n *Node) handle(bytes int) {
 // pauseLeast is the wait for the processor from which the peers may take a server for down.
 const pauseLeast = 500 * time.Millisecond
 
-// Overwhelmed reports whether scarcity has had the effect of a fault: the process has stood still for pauseLeast, or a leader has
-// given up changes whose commit slow followers have delayed by seconds.
+// stuckTime is the time without progress after which a server leaves its groups, see raft.LivenessOptions.
+const stuckTime = 5 * time.Second
+
+// Overwhelmed reports whether scarcity has had the effect of a fault, in one of three ways:
+//   - The process has stood still for pauseLeast.
+//   - A leader has given up changes whose commit slow followers have delayed by seconds.
+//   - The server has left its groups, and a single disk call has taken half of stuckTime. A new segment of the log needs several
+//     calls in a row, so such a disk cannot make progress in time.
 func (n *Node) Overwhelmed() bool { return n.overwhelmed }
 
 // occupy charges the processor and the disk for a call. The caller waits for the disk if it may be suspended.
@@ -95,6 +101,9 @@ func (d *disk) occupy(c vfs.Call) {
 	}
 	if wait := d.device.use(n.s.Now(), n.limits.Transfer(operations, bytes)); wait > 0 && n.s.MayBlock() {
 		n.s.Count("wait for a scarce disk")
+		if wait >= stuckTime/2 {
+			n.mayBeStuckUntil = n.s.Now() + int64(wait+stuckTime/2)
+		}
 		n.s.Sleep(wait)
 	}
 }
