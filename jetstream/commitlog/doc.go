@@ -49,7 +49,8 @@
 //	   it, and after the metadata say so.
 //	I5 Segment headers and metadata are there twice, and one copy changes after the
 //	   other. The second copy is valid and on disk before the first one changes, also
-//	   after a crash. A file with a segment's name is complete.
+//	   after a crash. A failed sync of a copy voids this until that copy is written
+//	   again. A file with a segment's name is complete.
 //	I6 Everything that Open replays is on disk before Open returns.
 //	I7 Data that a record refers to (Direct) is on disk before the record is written,
 //	   also with a sync interval. So every replayed reference is good. direct.go has the two ways.
@@ -116,7 +117,8 @@
 //	both headers bad       The file is identified by its first batch. If that is bad, too,
 //	                       the file moves to quarantine/ and its range is damage.
 //	a header or metadata
-//	written elsewhere      Noticed at once, because they are read back: the log stops.
+//	written elsewhere      Noticed at once, because they are read back: the log stops. The exception
+//	                       is a copy that Open rewrites with the same bytes.
 //	last batch destroyed
 //	after a kill, before
 //	the log settled        Treated as a write cut short, and reported as that if any part of
