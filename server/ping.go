@@ -90,11 +90,11 @@ var pongLine = []byte("PONG\r\n")
 // spreadRoutes is a delivery.Ledger whose routes may give each loop a connection of its own.
 type spreadRoutes interface {
 	Undrained(*delivery.Dispatcher) bool
-	Drain(*delivery.Dispatcher)
+	DrainAfterFlush(d *delivery.Dispatcher, done func())
 }
 
 // onPing answers when the client's messages are ahead of all that any client of this server publishes later. For routes with
-// several connections that takes until the next turn, because Drain covers only flushed messages.
+// several connections that takes until the next turn, because a barrier covers only flushed messages.
 func (c *session) onPing() {
 	if c.w.Trace {
 		c.tracef("<<- [PING]")
@@ -114,10 +114,13 @@ func drainAndAnswerPing(c *session) {
 		c.stage.published = false
 		if routes, ok := delivery.ExchangeOf(c.Account).Ledger().(spreadRoutes); ok && routes.Undrained(c.Dispatcher) {
 			c.Hold()
-			if c.w.Loop.Post(func() { routes.Drain(c.Dispatcher); answerPing(c); c.Release() }) {
-				return
-			}
-			c.Release()
+			routes.DrainAfterFlush(c.Dispatcher, func() {
+				c.w.Loop.Post(func() {
+					answerPing(c)
+					c.Release()
+				})
+			})
+			return
 		}
 	}
 	answerPing(c)

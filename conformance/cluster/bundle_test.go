@@ -144,6 +144,19 @@ func (v *valves) hold(selects func(index int) bool) {
 
 func (v *valves) release() { v.hold(func(int) bool { return false }) }
 
+// passUpTo passes the held bytes of a connection that precede text, and releases all other connections.
+func (v *valves) passUpTo(text string) {
+	late := v.await(text)
+	v.change(func() {
+		c := v.all[late]
+		n := bytes.Index(c.waiting, []byte(text))
+		_, _ = c.far.Write(c.waiting[:n])
+		c.passed = append(c.passed, c.waiting[:n]...)
+		c.waiting = c.waiting[n:]
+	})
+	v.hold(func(i int) bool { return i == late })
+}
+
 // await returns the index of a connection that has got text, held or not.
 func (v *valves) await(text string) (index int) {
 	v.t.Helper()
@@ -273,6 +286,51 @@ func TestBundleKeepsFlushedMessagesAheadUnderLoad(t *testing.T) {
 			expectData(t, sub, fmt.Sprint(n))
 		}
 	}
+}
+
+// A busy loop flushes the output of several turns together. The barrier for a client's flush must still follow its message.
+func TestBundleKeepsFlushedMessagesAheadOnABusyLoop(t *testing.T) {
+	t.Parallel()
+	a, b, v := startBundled(t, settings{})
+	receiver := connect(t, a)
+	sub := harness.Subscribe(t, receiver, "x", "")
+	first := connectRaw(t, b)
+	second := connect(t, b)
+	connect(t, b)
+	connect(t, b)
+	var neighbours []*harness.Peer
+	for range 4 { // one on each loop
+		neighbours = append(neighbours, connectRaw(t, b))
+	}
+	harness.Heard(t, second, receiver)
+
+	burst := strings.Repeat("PUB unheard 0\r\n\r\n", 2000)
+	for round := range 200 {
+		early := fmt.Sprintf("first of round %d.", round)
+		late := fmt.Sprintf("second of round %d.", round)
+		v.hold(isData)
+		freeze(t, b.Server) // the loop gets the input of both clients together
+		first.Send("PUB x %d\r\n%s\r\nPING\r\n", len(early), early)
+		neighbour := neighbours[round%len(neighbours)]
+		neighbour.Send("%sPING\r\n", burst)
+		thaw(t, b.Server)
+		first.Await("PONG")
+		neighbour.Await("PONG")
+		publish(t, second, "x", "", late)
+		v.await(late)
+		v.passUpTo(early)
+		settle(t, receiver)
+		v.release()
+		expectData(t, sub, early, late)
+	}
+}
+
+func connectRaw(t *testing.T, n *node) *harness.Peer {
+	t.Helper()
+	p := harness.Dial(t, n.Addr)
+	p.Send("CONNECT {\"verbose\":false}\r\nPING\r\n")
+	p.Await("PONG")
+	return p
 }
 
 // A server that stops closes its route, which must not overtake the last messages.

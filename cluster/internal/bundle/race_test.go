@@ -81,7 +81,7 @@ func TestManyGoroutines(t *testing.T) {
 		writers.Go(func() {
 			for n := range int32(rounds) {
 				s.Line(func(dst []byte) []byte { return append(dst, byte(loop)) })
-				conn, after := s.Message(loop, int64(n))
+				conn, after := s.Message(loop)
 				data[conn] <- piece{Mark{Number: after}, func() {
 					if got := lines[loop].Load(); got <= n || messages[loop].Add(1) != n+1 {
 						t.Errorf("loop %d: message %d has come after %d lines, or out of order", loop, n, got)

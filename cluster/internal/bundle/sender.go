@@ -24,8 +24,7 @@ type Sender struct {
 type senderLoop struct {
 	conn   int
 	marked uint64 // number of the loop's last mark
-	turn   int64  // in which the loop has sent its last message
-	used   bool   // a message may follow the loop's last Drain
+	used   bool   // a message follows the loop's last DrainFlushed
 	_      [64]byte
 }
 
@@ -62,10 +61,9 @@ func (s *Sender) Open() {
 }
 
 // Message returns the data connection for the next message of a loop, on that loop. If after is not 0, a mark with that number
-// must precede the message. turn differs between two turns of the loop, or else delays only the end of Drain.
-func (s *Sender) Message(loop int, turn int64) (conn int, after uint64) {
+// must precede the message.
+func (s *Sender) Message(loop int) (conn int, after uint64) {
 	l := &s.loops[loop]
-	l.turn = turn
 	l.used = true
 	if newest := s.newest.Load(); newest != l.marked {
 		l.marked, after = newest, newest
@@ -89,18 +87,21 @@ func (s *Sender) Barrier(conns Conns, line []byte) {
 	s.unlockAndWake()
 }
 
-// Drain puts the flushed messages of a loop ahead of the later ones of all loops. It runs on that loop. If it returns false, the
-// present turn has messages that are not flushed yet, and a later turn has to call it again.
-func (s *Sender) Drain(loop int, turn int64) (complete bool) {
+// Drain puts the flushed messages of a loop ahead of the later ones of all loops. It runs on that loop. Its barrier can overtake
+// messages that the loop has not flushed yet, which may also be from earlier turns.
+func (s *Sender) Drain(loop int) {
 	if l := &s.loops[loop]; l.used {
 		s.Barrier(1<<l.conn, nil)
-		l.used = l.turn == turn
-		return !l.used
 	}
-	return true
 }
 
-// Undrained reports whether a loop may have sent a message since its last Drain. It runs on that loop.
+// DrainFlushed is Drain for a loop that has flushed all its messages.
+func (s *Sender) DrainFlushed(loop int) {
+	s.Drain(loop)
+	s.loops[loop].used = false
+}
+
+// Undrained reports whether a loop has sent a message since its last DrainFlushed. It runs on that loop.
 func (s *Sender) Undrained(loop int) bool { return s.loops[loop].used }
 
 func (s *Sender) unlockAndWake() {

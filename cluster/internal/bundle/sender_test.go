@@ -8,7 +8,7 @@ func TestNoLoopSendsOnItsOwnConnection(t *testing.T) {
 		s := NewSender(len(want), len(owners), func() {})
 		s.AvoidOwners(func(conn int) int { return owners[conn] })
 		for loop := range want {
-			if conn, _ := s.Message(loop, 1); conn != want[loop] {
+			if conn, _ := s.Message(loop); conn != want[loop] {
 				t.Errorf("owners %v: loop %d has the connection %d, want %d", owners, loop, conn, want[loop])
 			}
 		}

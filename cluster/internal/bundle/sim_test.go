@@ -29,8 +29,7 @@ type simLoop struct {
 	messages []int          // of this turn
 	flushed  []int          // messages of earlier turns
 	last     int            // its last message, or -1
-	turn     int64
-	settled  bool // it has finished a turn since the start of the bundle
+	settled  bool           // it has finished a turn since the start of the bundle
 	redrain  bool
 }
 
@@ -105,7 +104,7 @@ func (s *sim) publish(loop int) {
 	conn := Control
 	if s.started {
 		var after uint64
-		conn, after = s.sender.Message(loop, l.turn)
+		conn, after = s.sender.Message(loop)
 		if s.fault == noAffinity {
 			conn, after = s.rng.IntN(len(s.conns)-1), s.sender.newest.Load()
 		}
@@ -136,10 +135,16 @@ func (s *sim) ping() {
 // drain is the end of a publisher whose next connection may be on any loop.
 func (s *sim) drain(loop int) {
 	l := &s.loops[loop]
-	s.ordered = slices.DeleteFunc(append(s.ordered, l.flushed...), func(i int) bool { return s.events[i].done })
+	s.orderFlushed(l)
 	if s.fault != noDrain {
-		l.redrain = !s.sender.Drain(loop, l.turn)
+		s.sender.Drain(loop)
+		l.redrain = true
 	}
+}
+
+// orderFlushed requires the flushed messages of a loop to precede all later messages.
+func (s *sim) orderFlushed(l *simLoop) {
+	s.ordered = slices.DeleteFunc(append(s.ordered, l.flushed...), func(i int) bool { return s.events[i].done })
 }
 
 func (s *sim) flushLoop(loop int) {
@@ -150,9 +155,10 @@ func (s *sim) flushLoop(loop int) {
 	clear(l.staged)
 	l.flushed = slices.DeleteFunc(append(l.flushed, l.messages...), func(i int) bool { return s.events[i].done })
 	l.messages, l.settled = nil, s.started
-	l.turn++
 	if l.redrain {
-		s.drain(loop)
+		s.orderFlushed(l)
+		s.sender.DrainFlushed(loop)
+		l.redrain = false
 	}
 }
 

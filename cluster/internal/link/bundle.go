@@ -185,7 +185,7 @@ func (l *Link) To(d *delivery.Dispatcher) *loop.Conn {
 }
 
 func (b *Bundle) to(d *delivery.Dispatcher) *loop.Conn {
-	index, after := b.sender.Message(d.Index, d.Loop.Now())
+	index, after := b.sender.Message(d.Index)
 	c := b.data[index].Conn
 	if after != 0 {
 		queueMark(d.Loop, c, after)
@@ -350,24 +350,33 @@ func (s *Registry) Drain(d *delivery.Dispatcher) {
 	if all == nil {
 		return
 	}
-	complete := true
 	for _, b := range *all {
-		complete = b.sender.Drain(d.Index, d.Loop.Now()) && complete
+		b.sender.Drain(d.Index)
 	}
-	if !complete {
-		d.Loop.Post(func() { s.drainFlushed(d) })
-	}
+	s.drainAfterFlush(d, func() {})
 }
 
-// drainFlushed repeats Drain once. Other publishers of the loop may keep it from ever being complete.
-func (s *Registry) drainFlushed(d *delivery.Dispatcher) {
-	for _, b := range *s.bundles.Load() {
-		b.sender.Drain(d.Index, d.Loop.Now())
-	}
+// drainAfterFlush waits until the loop of d has flushed its messages, and puts them ahead of later ones. It then calls done, which
+// must not queue output. A posted function would be too early, because a loop can leave its output to a later turn.
+func (s *Registry) drainAfterFlush(d *delivery.Dispatcher, done func()) {
+	d.Loop.AfterFlush(func() {
+		if all := s.bundles.Load(); all != nil {
+			for _, b := range *all {
+				b.sender.DrainFlushed(d.Index)
+			}
+		}
+		done()
+	})
 }
 
 // Drain is Registry.Drain for protocols, which know only the delivery.Ledger of an account.
 func (table *InterestTable) Drain(d *delivery.Dispatcher) { table.registry.Drain(d) }
+
+// DrainAfterFlush calls done when all messages of the loop of d so far precede later messages of any loop. It runs on that loop, and
+// so does done, which must not queue output.
+func (table *InterestTable) DrainAfterFlush(d *delivery.Dispatcher, done func()) {
+	table.registry.drainAfterFlush(d, done)
+}
 
 // Undrained reports whether Drain has anything to do on the loop of d.
 func (table *InterestTable) Undrained(d *delivery.Dispatcher) bool {
