@@ -61,6 +61,26 @@ func TestMigrateNamesWhatARewoundConsumerMaySkip(t *testing.T) {
 		`UNVERIFIED: LOG: consumer "swapped": unacknowledged messages that its filter no longer matches`)
 }
 
+// The rollup removes the second pending message. nats-server moves the ack floor past the first one, and still counts that as pending.
+func TestMigrateNamesPendingMessagesBelowTheAckFloor(t *testing.T) {
+	t.Parallel()
+	old := newSite(t, "").start(harness.Reference)
+	c := connect(t, old, "APP")
+	c.stream("LOG", `,"allow_rollup_hdrs":true`)
+	c.send("LOG.a", "")
+	c.send("LOG.b", "")
+	c.api("CONSUMER.CREATE.LOG.all", `{"stream_name":"LOG","config":{"durable_name":"all","ack_policy":"all","ack_wait":3600000000000}}`)
+	c.answer(c.take("LOG", "all", 2)[0], "-NAK")
+	c.take("LOG", "all", 1)
+	c.send("LOG.b", "", "Nats-Rollup", "sub")
+	harness.Poll(t, "the ack floor passes the pending message", func() bool {
+		info := c.api("CONSUMER.INFO.LOG.all", "")
+		return number(info["ack_floor"].(object)["stream_seq"]) == 2 && number(info["num_ack_pending"]) == 1
+	})
+	ours := newSite(t, "").start(harness.Peregrine)
+	finish(t, startMigrate(t, login(old, "APP"), login(ours, "APP")), 0, `UNVERIFIED: LOG: consumer "all": the source counts more`)
+}
+
 func TestDroppedDuplicateStaysDropped(t *testing.T) {
 	t.Parallel()
 	sides := []*harness.Server{newSite(t, "").start(harness.Reference), newSite(t, "").start(harness.Peregrine),

@@ -62,6 +62,7 @@ func (p *plan) addConsumers() error {
 				break
 			}
 		}
+		c.doubtBelowFloor()
 		if c.assumesFilter {
 			p.doubt("consumer %q: its unacknowledged messages are derived from its filter, and are wrong if they were delivered under an "+
 				"earlier filter", info.Name)

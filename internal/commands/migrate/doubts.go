@@ -63,6 +63,20 @@ func (p *consumerPlan) doubtPending(first uint64, done *seqset.Set, open []uint6
 	return err
 }
 
+// doubtBelowFloor names counted messages that derive has not found. A purge or a rollup can move the ack floor of nats-server past
+// pending messages, and derive searches only above it.
+func (p *consumerPlan) doubtBelowFloor() {
+	if p.exact || p.busy || p.rewound[p.info.Name] || isMQTT(p.name) {
+		return
+	}
+	stream := &p.source.State
+	missing := p.info.NumAckPending - len(p.state.Pending)
+	if missing > 0 && stream.Msgs > 0 && stream.FirstSeq <= p.info.AckFloor.Stream {
+		p.doubt("consumer %q: the source counts more unacknowledged messages than the stream has above its ack floor. "+
+			"If a purge or a rollup has moved the floor past them, the copy does not deliver them again", p.info.Name)
+	}
+}
+
 // A consumer passes over messages that its filter does not match, and does not return to them after an update of the filter. Only its
 // count of waiting messages shows that. Such counts can be wrong, so the copy does not skip a message because of them.
 
