@@ -68,16 +68,23 @@ func haveSameCounts(replicas []replica) bool {
 	return haveSameSize(replicas)
 }
 
-// dropDiverged leaves out the scenarios on which the running members of an older nats-server disagree for good. What the
-// original delivers then depends on its leaders, so it cannot judge a copy.
-func (r *trial) dropDiverged(members []*harness.Server, agree func([]replica) bool) {
-	var diverged []*scenario
+// findDiverged records the scenarios on which the running members of nats-server keep disagreeing. On a busy machine, a replica of
+// an interest stream can lose messages that a consumer still needs. What the original delivers then depends on its leaders.
+//
+// The scenarios of an older nats-server are left out at once, because it diverges often and each difference takes minutes to confirm.
+func (r *trial) findDiverged(members []*harness.Server, agree func([]replica) bool) {
 	within(settleTime, func() bool {
 		replicas := replicasOf(r.t, members)
-		diverged = slices.DeleteFunc(slices.Clone(r.scenarios), func(s *scenario) bool { return agree(replicas[s.stream]) })
-		return len(diverged) == 0
+		r.diverged = slices.DeleteFunc(slices.Clone(r.scenarios), func(s *scenario) bool { return agree(replicas[s.stream]) })
+		return len(r.diverged) == 0
 	})
-	r.drop(diverged, "the replicas of nats-server disagree")
+	if *older != "" {
+		r.drop(r.diverged, "the replicas of nats-server disagree")
+		return
+	}
+	for _, s := range r.diverged {
+		r.t.Logf("the replicas of %s disagree in the original", s.stream)
+	}
 }
 
 // awaitCatchUp waits until all replicas have the restored messages. nats-server can report a replica as current before that, and

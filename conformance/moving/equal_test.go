@@ -53,6 +53,7 @@ type trial struct {
 	config      string // further lines for each server
 	scenarios   []*scenario
 	restarted   []*harness.Server // the members of the original after an import
+	diverged    []*scenario       // the replicas of the original disagree about these
 }
 
 var clusterBlock = regexp.MustCompile(`(?s)cluster \{.*?\}`)
@@ -169,18 +170,25 @@ func (r *trial) compare(parties ...*party) {
 		}
 	}
 	var mu sync.Mutex
-	var unreplayed []*scenario
+	var unreplayed, undecided []*scenario
 	r.each(func(s *scenario) error {
 		err := s.compare(parties)
-		if err == nil || !r.lostFollower(s, err) {
-			return err
-		}
 		mu.Lock()
 		defer mu.Unlock()
-		unreplayed = append(unreplayed, s)
+		switch {
+		case err == nil:
+		case r.lostFollower(s, err):
+			unreplayed = append(unreplayed, s)
+		case slices.Contains(r.diverged, s):
+			r.t.Logf("%s: %v", s.stream, err)
+			undecided = append(undecided, s)
+		default:
+			return err
+		}
 		return nil
 	})
 	r.drop(unreplayed, "nats-server cannot replay the log of its mirror")
+	r.drop(undecided, "the replicas of nats-server disagree")
 }
 
 var announcement = regexp.MustCompile(`(?m)^(NOT COPIED:.*|UNVERIFIED:.*|note: .*/streams/.* (is unknown|may drop|had skipped).*)$`)
@@ -217,8 +225,8 @@ func (r *trial) byImport() {
 	}
 	r.goOn(nc, "in a cluster, n2 has stopped")
 	r.each(func(s *scenario) error { return s.dropUnplaced(nc) })
-	if r.size > 1 && *older != "" {
-		r.dropDiverged(old.Servers[:2], haveSameCounts)
+	if r.size > 1 {
+		r.findDiverged(old.Servers[:2], haveSameCounts)
 	}
 	r.each(func(s *scenario) (err error) {
 		s.beforeRestart, err = s.contentOf(nc, s.stream)
@@ -330,8 +338,8 @@ func (r *trial) byMigrate() {
 	r.goOn(original.Conn, "migrate follows")
 	stop()
 	forth := r.party("migrate", ours, r.finish(run))
-	if r.size > 1 && *older != "" {
-		r.dropDiverged(old.Servers, haveSameSize)
+	if r.size > 1 {
+		r.findDiverged(old.Servers, haveSameSize)
 	}
 
 	// It starts late, so that the restores end before its orphan check; see TestOrphanCheckDuringARestore.

@@ -50,7 +50,8 @@ func (s *scenario) compare(parties []*party) error {
 		return strings.Contains(p.announced, " "+s.stream+": the retention") || kept || (p.alone && s.lowered)
 	})
 	names := slices.Sorted(maps.Keys(s.consumers))
-	if s.restarts && s.minor <= 12 { // Peregrine removes the acknowledged messages that these versions have kept
+	// The import removes the acknowledged messages that nats-server has kept. That is common up to 2.12, and rare later.
+	if s.restarts && (s.minor <= 12 || s.originalHasMore(parties)) {
 		s.only = s.mayFail()
 	}
 	if err := s.sameStreams("after the move", parties); err != nil {
@@ -110,6 +111,20 @@ func (s *scenario) compare(parties []*party) error {
 	s.only = s.mayFail()
 	s.except = forgotten
 	return s.sameStreams("at the end", exact)
+}
+
+// originalHasMore reports whether the original has all messages of the copy, and further ones. If a consumer needs one of those,
+// sameDeliveries still fails.
+func (s *scenario) originalHasMore(parties []*party) bool {
+	original, err := messagesOf(parties[0].Conn, s.stream)
+	if err != nil {
+		return false
+	}
+	copied, err := messagesOf(parties[len(parties)-1].Conn, s.stream)
+	isNew := func(m storedMessage) bool {
+		return !slices.ContainsFunc(original, func(other storedMessage) bool { return other.Seq == m.Seq })
+	}
+	return err == nil && len(copied) < len(original) && !slices.ContainsFunc(copied, isNew)
 }
 
 // replacesInCluster reports whether a publish to a replicated stream would replace the oldest message of its subject. If the stream is
@@ -193,7 +208,8 @@ func (s *scenario) sameDeliveries(name string, parties []*party) error {
 	for i, p := range parties {
 		// An announced loss may repeat messages. It skips none, except for pending ones that it names.
 		losesPending := s.blamesFilter(p, name, "unacknowledged messages that its filter no longer matches") ||
-			s.blamesFilter(p, name, "its unacknowledged messages are derived")
+			s.blamesFilter(p, name, "its unacknowledged messages are derived") ||
+			strings.Contains(p.announced, fmt.Sprintf(" %s: consumer %q: the source counts more unacknowledged", s.stream, name))
 		skips := slices.ContainsFunc(all[0], func(want string) bool {
 			message, deliveries, _ := strings.Cut(want, "#")
 			delivered := slices.ContainsFunc(all[i], func(got string) bool { return strings.HasPrefix(got, message+"#") })
