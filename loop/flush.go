@@ -39,7 +39,7 @@ func (l *Loop) flush() {
 	if len(l.kept) > 0 || l.rbufKept {
 		l.endLoans()
 	}
-	if len(l.flushed) > 0 {
+	if len(l.flushed) > 0 && (!l.Withholds() || l.stopping) {
 		l.tellFlushed()
 	}
 }
@@ -181,12 +181,14 @@ func (l *Loop) tellUnflushed() {
 }
 
 // AfterFlush runs fn when all output of this turn is written or on its way to the
-// loops that write it. Messages that fn posts, such as a close, arrive after that
-// output. fn must not queue output. Only the owner may call AfterFlush.
+// loops that write it. That is in a later turn if the loop withholds output. Messages
+// that fn posts, such as a close, arrive after that output. fn must not queue output.
+// Only the owner may call AfterFlush.
 func (l *Loop) AfterFlush(fn func()) { l.flushed = append(l.flushed, fn) }
 
 func (l *Loop) tellFlushed() {
-	for i, fn := range l.flushed {
+	for i := 0; i < len(l.flushed); i++ { // a function may add another one
+		fn := l.flushed[i]
 		l.flushed[i] = nil
 		fn()
 	}

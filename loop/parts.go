@@ -54,6 +54,10 @@ func (l *Loop) Part(from *Conn, fn func() (more bool)) (again bool) {
 	return true
 }
 
+// Withholds reports whether output for connections of other loops waits for the last part of a message. Output of those
+// loops can overtake it meanwhile. Only the owner may call Withholds.
+func (l *Loop) Withholds() bool { return len(l.parts.staged) > 0 }
+
 // AfterMail is like Later, but fn waits until the loop with the fullest mailbox has emptied it. That
 // loop does so in one turn, so messages for very many receivers must not pile up there.
 func (l *Loop) AfterMail(fn func()) {

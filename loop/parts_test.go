@@ -79,6 +79,40 @@ func TestPartsLeaveTogether(t *testing.T) {
 	})
 }
 
+// Output for a receiver of the parts waits for the last part, and so must a function that relies on the flush of that output.
+func TestAfterFlushWaitsForParts(t *testing.T) {
+	bounded(t, 2, bounds{cost: 1 << 30, steps: 1, load: 1 << 30}, func(s *sim) {
+		p, receiver := s.adopt(0, nil), s.adopt(1, nil)
+		receiver.window = wide
+		p.feed(frame(flagParts, 10, receiver.index, receiver.index, receiver.index))
+		s.wake(0)
+		l := s.g.loops[0]
+		ran := false
+		l.Post(func() { l.AfterFlush(func() { ran = true }) })
+		s.wake(0)
+		if ran {
+			t.Error("the function has run before the last part")
+		}
+		s.settle()
+		if !ran {
+			t.Error("the function has never run")
+		}
+	})
+}
+
+func TestAfterFlushWithinAfterFlush(t *testing.T) {
+	bounded(t, 1, defaultBounds, func(s *sim) {
+		l := s.g.loops[0]
+		ran := false
+		inner := func() { ran = true }
+		l.Post(func() { l.AfterFlush(func() { l.AfterFlush(inner) }) })
+		s.settle()
+		if !ran {
+			t.Error("the inner function has never run")
+		}
+	})
+}
+
 // TestAfterMail: the function waits for a loop with a full mailbox, and for no other.
 func TestAfterMail(t *testing.T) {
 	bounded(t, 2, bounds{cost: 1 << 30, steps: 1 << 20, load: 1 << 20}, func(s *sim) {

@@ -1,0 +1,65 @@
+package cluster
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"peregrine/conformance/harness"
+)
+
+// A loop queues a message for thousands of subscriptions in several turns, and withholds its other output for these receivers
+// meanwhile. The flush of another publisher on that loop must wait too.
+func TestFlushedMessagesStayAheadDuringAWideFanOut(t *testing.T) {
+	t.Parallel()
+	const loops, subscriptions, rounds, pairs = 4, 20000, 160, 3
+	server := start(t, harness.Peregrine, "a", settings{top: withLoops(loops)})
+	receiver := connect(t, server)
+	harness.Subscribe(t, receiver, "wide", "")
+	sub := harness.Subscribe(t, receiver, "x", "")
+	harness.Flush(t, receiver)
+	var senders, broadcasters []*harness.Peer
+	for range loops { // one on each loop
+		senders = append(senders, connectRaw(t, server))
+	}
+	for range loops {
+		broadcasters = append(broadcasters, connectRaw(t, server))
+	}
+	subscribeAndDiscard(t, connectRaw(t, server), "wide", subscriptions)
+
+	for round := range rounds {
+		broadcaster := broadcasters[round/loops%loops]
+		broadcaster.Send("PUB wide 0\r\n\r\n") // with further input behind it, the server would deliver it in one turn
+		var sent []string
+		for i := range 2 * pairs {
+			data := fmt.Sprint(round, ".", i)
+			sender := senders[(round+i%2)%loops]
+			sender.Send("PUB x %d\r\n%s\r\nPING\r\n", len(data), data)
+			sender.Await("PONG")
+			sent = append(sent, data)
+		}
+		broadcaster.Send("PING\r\n")
+		broadcaster.Await("PONG")
+		expectData(t, sub, sent...)
+	}
+}
+
+func subscribeAndDiscard(t *testing.T, p *harness.Peer, subject string, count int) {
+	t.Helper()
+	var lines strings.Builder
+	for sid := range count {
+		fmt.Fprintf(&lines, "SUB %s %d\r\n", subject, sid)
+	}
+	p.Send("%sPING\r\n", lines.String())
+	p.Await("PONG")
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_, _ = io.Copy(io.Discard, p)
+	}()
+	t.Cleanup(func() {
+		p.Close()
+		<-ended
+	})
+}
