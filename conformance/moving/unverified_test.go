@@ -62,23 +62,35 @@ func TestMigrateNamesWhatARewoundConsumerMaySkip(t *testing.T) {
 }
 
 // The rollup removes the second pending message. nats-server moves the ack floor past the first one, and still counts that as pending.
+// With a filter, the message LOG.other must not be taken for the missing one without a warning.
 func TestMigrateNamesPendingMessagesBelowTheAckFloor(t *testing.T) {
 	t.Parallel()
 	old := newSite(t, "").start(harness.Reference)
 	c := connect(t, old, "APP")
 	c.stream("LOG", `,"allow_rollup_hdrs":true`)
-	c.send("LOG.a", "")
-	c.send("LOG.b", "")
-	c.api("CONSUMER.CREATE.LOG.all", `{"stream_name":"LOG","config":{"durable_name":"all","ack_policy":"all","ack_wait":3600000000000}}`)
-	c.answer(c.take("LOG", "all", 2)[0], "-NAK")
-	c.take("LOG", "all", 1)
+	for _, token := range []string{"a", "b", "other", "c"} {
+		c.send("LOG."+token, "")
+	}
+	consumers := []struct {
+		name, filters string
+		matches       int
+	}{{"all", `[]`, 4}, {"some", `["LOG.a","LOG.b","LOG.c"]`, 3}}
+	const create = `{"stream_name":"LOG","config":{"durable_name":%q,"ack_policy":"all","ack_wait":3600000000000,"filter_subjects":%s}}`
+	for _, consumer := range consumers {
+		c.api("CONSUMER.CREATE.LOG."+consumer.name, fmt.Sprintf(create, consumer.name, consumer.filters))
+		c.answer(c.take("LOG", consumer.name, consumer.matches)[0], "-NAK")
+		c.take("LOG", consumer.name, 1)
+	}
 	c.send("LOG.b", "", "Nats-Rollup", "sub")
-	harness.Poll(t, "the ack floor passes the pending message", func() bool {
-		info := c.api("CONSUMER.INFO.LOG.all", "")
-		return number(info["ack_floor"].(object)["stream_seq"]) == 2 && number(info["num_ack_pending"]) == 1
-	})
+	for _, consumer := range consumers {
+		harness.Poll(t, "the ack floor passes the pending message", func() bool {
+			info := c.api("CONSUMER.INFO.LOG."+consumer.name, "")
+			return number(info["ack_floor"].(object)["stream_seq"]) == 2
+		})
+	}
 	ours := newSite(t, "").start(harness.Peregrine)
-	finish(t, startMigrate(t, login(old, "APP"), login(ours, "APP")), 0, `UNVERIFIED: LOG: consumer "all": the source counts more`)
+	finish(t, startMigrate(t, login(old, "APP"), login(ours, "APP"), "--accept-loss"), 0,
+		`UNVERIFIED: LOG: consumer "all": the source counts more`, `UNVERIFIED: LOG: consumer "some": the source counts more`)
 }
 
 func TestDroppedDuplicateStaysDropped(t *testing.T) {

@@ -32,6 +32,7 @@ type consumerPlan struct {
 	uncounted     bool // some pending messages may be among the others
 	refused       int  // pending messages with a NAK that may have caused a redelivery
 	outsideFilter bool // see underEarlierFilter
+	unmatched     bool // derive has used messages that the filter does not match
 	assumesFilter bool // see doubtPending
 }
 

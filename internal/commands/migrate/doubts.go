@@ -70,10 +70,11 @@ func (p *consumerPlan) doubtBelowFloor() {
 		return
 	}
 	stream := &p.source.State
-	missing := p.info.NumAckPending - len(p.state.Pending)
-	if missing > 0 && stream.Msgs > 0 && stream.FirstSeq <= p.info.AckFloor.Stream {
-		p.doubt("consumer %q: the source counts more unacknowledged messages than the stream has above its ack floor. "+
-			"If a purge or a rollup has moved the floor past them, the copy does not deliver them again", p.info.Name)
+	tooFew := p.unmatched || len(p.state.Pending) < p.info.NumAckPending
+	if tooFew && stream.Msgs > 0 && stream.FirstSeq <= p.info.AckFloor.Stream {
+		p.doubt("consumer %q: the source counts more unacknowledged messages than its filter matches above its ack floor. "+
+			"If a purge or a rollup has moved the floor past them, the copy does not deliver them again, and may deliver others",
+			p.info.Name)
 	}
 }
 

@@ -72,6 +72,7 @@ func (p *consumerPlan) underEarlierFilter(first uint64, done *seqset.Set, matchi
 	for seq := done.NextAbsent(first); seq <= last && unanswered <= p.info.NumAckPending; seq = done.NextAbsent(seq + 1) {
 		unanswered++
 	}
+	p.unmatched = true
 	p.outsideFilter = unanswered != p.info.NumAckPending
 	return all, nil
 }
@@ -91,6 +92,7 @@ func (p *consumerPlan) deriveForCutover() (bool, error) {
 		p.counted = 0
 		p.uncounted = false
 		p.assumesFilter = false
+		p.unmatched = false
 		return false, err
 	}
 	for _, c := range earlier.consumers {
