@@ -173,6 +173,9 @@ func (r *trial) compare(parties ...*party) {
 	var unreplayed, undecided []*scenario
 	r.each(func(s *scenario) error {
 		err := s.compare(parties)
+		if s.keptAcked {
+			r.t.Logf("WEAKENED: %s is compared by its deliveries, because only the original has some messages", s.stream)
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		switch {

@@ -51,7 +51,8 @@ func (s *scenario) compare(parties []*party) error {
 	})
 	names := slices.Sorted(maps.Keys(s.consumers))
 	// The import removes the acknowledged messages that nats-server has kept. That is common up to 2.12, and rare later.
-	if s.restarts && (s.minor <= 12 || s.originalHasMore(parties)) {
+	s.keptAcked = s.restarts && s.minor > 12 && s.mayFail() != nil && s.originalHasMore(parties)
+	if s.keptAcked || (s.restarts && s.minor <= 12) {
 		s.only = s.mayFail()
 	}
 	if err := s.sameStreams("after the move", parties); err != nil {
