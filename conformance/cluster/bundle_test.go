@@ -296,8 +296,9 @@ func TestBundleKeepsFlushedMessagesAheadOnABusyLoop(t *testing.T) {
 	sub := harness.Subscribe(t, receiver, "x", "")
 	first := connectRaw(t, b)
 	second := connect(t, b)
-	connect(t, b)
-	connect(t, b)
+	for range 2 { // each loop needs one client, or the neighbours could miss the loop of first
+		connect(t, b)
+	}
 	var neighbours []*harness.Peer
 	for range 4 { // one on each loop
 		neighbours = append(neighbours, connectRaw(t, b))
