@@ -29,7 +29,8 @@
 //
 // # Invariants
 //
-//	I1  Bytes queued for one connection by one loop reach it in that order.
+//	I1  Bytes queued for one connection by one loop reach it in that order. A message
+//	    that is queued in parts may take its place as late as its last part (parts.go).
 //	I2  Messages that are in a loop's mailbox when it sees an event are handled
 //	    before the bytes of that event are parsed. So a PONG that a client has
 //	    received proves that earlier messages are ahead of later ones.

@@ -39,7 +39,7 @@ func (l *Loop) flush() {
 	if len(l.kept) > 0 || l.rbufKept {
 		l.endLoans()
 	}
-	if len(l.flushed) > 0 && (!l.Withholds() || l.stopping) {
+	if len(l.flushed) > 0 {
 		l.tellFlushed()
 	}
 }
@@ -181,9 +181,9 @@ func (l *Loop) tellUnflushed() {
 }
 
 // AfterFlush runs fn when all output of this turn is written or on its way to the
-// loops that write it. That is in a later turn if the loop withholds output. Messages
-// that fn posts, such as a close, arrive after that output. fn must not queue output.
-// Only the owner may call AfterFlush.
+// loops that write it. If a part of a message calls it, that is after the last part.
+// Messages that fn posts, such as a close, arrive after that output. fn must not queue
+// output. Only the owner may call AfterFlush.
 func (l *Loop) AfterFlush(fn func()) { l.flushed = append(l.flushed, fn) }
 
 func (l *Loop) tellFlushed() {

@@ -1,13 +1,20 @@
 package loop
 
+import "peregrine/loop/internal/table"
+
 // parts is output of one message that is queued in several turns, because the message has very
 // many receivers. It leaves when the message is queued for all of them. Otherwise the answer of an
-// early receiver could reach a late one before the message does (I2). Output of other turns for the
-// same receivers waits behind it (I1).
+// early receiver could reach a late one before the message does (I2).
+//
+// Output of other turns never waits where another loop could overtake it. For a connection of this
+// loop, it waits behind the message in the one queue that all output passes. For a connection of
+// another loop, it leaves ahead of the message, which has its own staging queues.
 type parts struct {
-	conns  []*Conn  // connections of this loop; they stay dirty
-	staged []*Queue // output for connections of other loops; it stays staged
-	queued bool     // the message is queued for all receivers, and conns are being released
+	conns   []*Conn             // connections of this loop; they stay dirty
+	staged  []*Queue            // output for connections of other loops
+	stages  table.Table[*Queue] // the same by slot; it replaces Loop.stages while a part is queued
+	flushed []func()            // the functions that the parts have passed to AfterFlush
+	queued  bool                // the message is queued for all receivers, and conns are being released
 }
 
 // releaseMax is the number of the loop's own receivers that one call of Part releases.
@@ -26,37 +33,48 @@ func (l *Loop) Part(from *Conn, fn func() (more bool)) (again bool) {
 		l.current = from
 	}
 	p := &l.parts
-	switch {
-	case p.queued:
-		keep := max(len(p.conns)-min(releaseMax, l.group.bounds.steps), 0)
-		for _, c := range p.conns[keep:] {
-			c.out.withheld = false
-			l.dirty = append(l.dirty, c)
-		}
-		clear(p.conns[keep:])
-		p.conns = p.conns[:keep]
-		p.queued = keep > 0
+	if p.queued {
+		l.releaseOwn()
 		return p.queued
-	case fn():
-		l.withhold()
-	default:
-		// Other loops get all of their share at once. The loop's own receivers can wait, because no
-		// other output overtakes their queues.
-		for i, q := range p.staged {
-			q.withheld = false
-			p.staged[i] = nil
-			l.staged = append(l.staged, q)
-		}
-		p.staged = p.staged[:0]
-		p.queued = true
-		l.flush()
 	}
+	l.stages, p.stages = p.stages, l.stages
+	if fn() {
+		l.withhold()
+	} else {
+		l.releaseStaged()
+	}
+	l.stages, p.stages = p.stages, l.stages
 	return true
 }
 
-// Withholds reports whether output for connections of other loops waits for the last part of a message. Output of those
-// loops can overtake it meanwhile. Only the owner may call Withholds.
-func (l *Loop) Withholds() bool { return len(l.parts.staged) > 0 }
+// releaseStaged gives other loops all of their share of the message at once. The loop's own receivers can wait, because no
+// other output overtakes their queues.
+func (l *Loop) releaseStaged() {
+	p := &l.parts
+	for i, q := range p.staged {
+		q.withheld = false
+		p.staged[i] = nil
+		l.staged = append(l.staged, q)
+	}
+	p.staged = p.staged[:0]
+	l.flushed = append(p.flushed, l.flushed...)
+	p.flushed = nil
+	p.queued = true
+	l.flush()
+}
+
+// releaseOwn lets this turn write the message to some of the loop's own receivers.
+func (l *Loop) releaseOwn() {
+	p := &l.parts
+	keep := max(len(p.conns)-min(releaseMax, l.group.bounds.steps), 0)
+	for _, c := range p.conns[keep:] {
+		c.out.withheld = false
+		l.dirty = append(l.dirty, c)
+	}
+	clear(p.conns[keep:])
+	p.conns = p.conns[:keep]
+	p.queued = keep > 0
+}
 
 // AfterMail is like Later, but fn waits until the loop with the fullest mailbox has emptied it. That
 // loop does so in one turn, so messages for very many receivers must not pile up there.
@@ -87,8 +105,11 @@ func (l *Loop) withhold() {
 		c.out.withhold(l)
 		p.conns = append(p.conns, c)
 	}
+	p.flushed = append(p.flushed, l.flushed...)
+	clear(l.flushed)
 	l.staged = l.staged[:0]
 	l.dirty = l.dirty[:0]
+	l.flushed = l.flushed[:0]
 }
 
 func (q *Queue) withhold(l *Loop) {

@@ -2,13 +2,17 @@
 
 package loop
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 // simPart is a message that is queued for one target a turn. Its publisher is not read meanwhile.
 type simPart struct {
 	from    *simHandler
 	to      []*simSock
 	payload []byte
+	staged  []*simSock // connections of other loops for which it is queued
 }
 
 // queueInParts queues a message of h for one target after the other.
@@ -16,7 +20,7 @@ func (s *sim) queueInParts(h *simHandler, to []*simSock, payload []byte) {
 	l := h.k.conn.loop
 	h.held = true
 	h.k.conn.PauseReading(true)
-	s.parts[l] = append(s.parts[l], &simPart{h, to, append([]byte(nil), payload...)})
+	s.parts[l] = append(s.parts[l], &simPart{from: h, to: to, payload: append([]byte(nil), payload...)})
 	if len(s.parts[l]) == 1 {
 		l.Later(func() { s.nextPart(l) })
 	}
@@ -25,8 +29,14 @@ func (s *sim) queueInParts(h *simHandler, to []*simSock, payload []byte) {
 func (s *sim) nextPart(l *Loop) {
 	p := s.parts[l][0]
 	more := l.Part(p.from.k.conn, func() bool {
-		s.record(l, p.to[0], p.payload, nil, 0)
+		k := p.to[0]
 		p.to = p.to[1:]
+		if s.record(l, k, p.payload, nil, flagParts) && k.conn.loop != l {
+			p.staged = append(p.staged, k)
+		}
+		if len(p.to) == 0 {
+			s.number(l, p.staged)
+		}
 		return len(p.to) > 0
 	})
 	if !more {
@@ -36,6 +46,17 @@ func (s *sim) nextPart(l *Loop) {
 	}
 	if len(s.parts[l]) > 0 {
 		l.Later(func() { s.nextPart(l) })
+	}
+}
+
+// number gives the next numbers of l to the unnumbered records of a message.
+func (s *sim) number(l *Loop, receivers []*simSock) {
+	for _, k := range receivers {
+		if k.parted == nil {
+			k.parted = map[[2]uint32]bool{}
+		}
+		k.parted[[2]uint32{uint32(l.index), s.seq[l.index][k.index]}] = true
+		s.seq[l.index][k.index]++
 	}
 }
 
@@ -79,23 +100,47 @@ func TestPartsLeaveTogether(t *testing.T) {
 	})
 }
 
-// Output for a receiver of the parts waits for the last part, and so must a function that relies on the flush of that output.
-func TestAfterFlushWaitsForParts(t *testing.T) {
+// If other output for a receiver on another loop waited for the last part, that loop could overtake it.
+func TestOutputForOtherLoopsDoesNotWaitForParts(t *testing.T) {
 	bounded(t, 2, bounds{cost: 1 << 30, steps: 1, load: 1 << 30}, func(s *sim) {
-		p, receiver := s.adopt(0, nil), s.adopt(1, nil)
+		p, q, receiver := s.adopt(0, nil), s.adopt(0, nil), s.adopt(1, nil)
 		receiver.window = wide
-		p.feed(frame(flagParts, 10, receiver.index, receiver.index, receiver.index))
+		var sizes []int
+		receiver.onRecord = func(size int) { sizes = append(sizes, size) }
+		p.feed(frame(flagParts, 10, slices.Repeat([]int{receiver.index}, 4)...))
 		s.wake(0)
-		l := s.g.loops[0]
-		ran := false
-		l.Post(func() { l.AfterFlush(func() { ran = true }) })
-		s.wake(0)
-		if ran {
-			t.Error("the function has run before the last part")
+		q.feed(frame(0, 20, receiver.index))
+		s.wake(1)
+		if !slices.Equal(sizes, []int{20}) {
+			t.Errorf("before the last part, the receiver has records of the sizes %v, want [20]", sizes)
 		}
 		s.settle()
-		if !ran {
-			t.Error("the function has never run")
+		if want := []int{20, 10, 10, 10, 10}; !slices.Equal(sizes, want) {
+			t.Errorf("the receiver has records of the sizes %v, want %v", sizes, want)
+		}
+	})
+}
+
+// The output of a part leaves with the last part, and a function that relies on its flush must wait as long.
+func TestAfterFlushInAPart(t *testing.T) {
+	bounded(t, 1, defaultBounds, func(s *sim) {
+		l, from := s.g.loops[0], s.adopt(0, nil)
+		var ran []string
+		part := func(name string, more bool) {
+			l.Post(func() {
+				l.Part(from.conn, func() bool {
+					l.AfterFlush(func() { ran = append(ran, name) })
+					return more
+				})
+			})
+			s.settle()
+		}
+		part("first", true)
+		l.Post(func() { l.AfterFlush(func() { ran = append(ran, "other") }) })
+		s.settle()
+		part("last", false)
+		if want := []string{"other", "first", "last"}; !slices.Equal(ran, want) {
+			t.Errorf("the functions have run in the order %v, want %v", ran, want)
 		}
 	})
 }

@@ -82,6 +82,7 @@ type simSock struct {
 
 	got      []byte // received by the peer, not parsed yet
 	next     []uint32
+	parted   map[[2]uint32]bool // the loops and numbers of the records that have no number, see unnumbered
 	onRecord func(payload int)
 }
 

@@ -176,18 +176,27 @@ func (h *simHandler) Closed(c *Conn, err error) {
 // loop queued for one target.
 const recordHead = 16
 
-func (s *sim) record(l *Loop, to *simSock, payload []byte, sh *Shared, flags byte) {
+// unnumbered replaces the number in a part of a message for a connection of another loop. That number is known only at the last part.
+const unnumbered = 1<<32 - 1
+
+// record queues a record, unless the connection takes no more output.
+func (s *sim) record(l *Loop, to *simSock, payload []byte, sh *Shared, flags byte) (queued bool) {
 	q := l.Queue(to.conn, recordHead+len(payload))
 	if q == nil {
-		return
+		return false
+	}
+	seq := s.seq[l.index][to.index]
+	if flags&flagParts != 0 && to.conn.loop != l {
+		seq = unnumbered
+	} else {
+		s.seq[l.index][to.index]++
 	}
 	var head [recordHead]byte
 	binary.LittleEndian.PutUint16(head[0:], uint16(to.index))
 	binary.LittleEndian.PutUint16(head[2:], uint16(l.index))
-	binary.LittleEndian.PutUint32(head[4:], s.seq[l.index][to.index])
+	binary.LittleEndian.PutUint32(head[4:], seq)
 	binary.LittleEndian.PutUint32(head[8:], uint32(len(payload)))
 	binary.LittleEndian.PutUint32(head[12:], crc32.ChecksumIEEE(payload))
-	s.seq[l.index][to.index]++
 	q.Msgs++
 	q.Payload += int64(len(payload))
 	if len(payload) > 0 && q.TakesTemplate(l, 1) && s.rng.IntN(2) == 0 {
@@ -199,7 +208,7 @@ func (s *sim) record(l *Loop, to *simSock, payload []byte, sh *Shared, flags byt
 		t.Append(payload[cut+1:])
 		q.AppendTemplate(l, &t, string(payload[cut:cut+1]))
 		t.Release()
-		return
+		return true
 	}
 	if flags&(flagRefer|flagLend) != 0 && len(payload) > 0 {
 		l.Commit(q, append(l.Reserve(q, recordHead), head[:]...))
@@ -208,10 +217,11 @@ func (s *sim) record(l *Loop, to *simSock, payload []byte, sh *Shared, flags byt
 		} else {
 			l.Lend(q, payload)
 		}
-		return
+		return true
 	}
 	b := append(l.Reserve(q, recordHead+len(payload)), head[:]...)
 	l.Commit(q, append(b, payload...))
+	return true
 }
 
 // parse checks what the peer has received: its own records, each whole, in the
@@ -229,6 +239,9 @@ func (k *simSock) parse() {
 		}
 		target, from := int(binary.LittleEndian.Uint16(b)), int(binary.LittleEndian.Uint16(b[2:]))
 		seq := binary.LittleEndian.Uint32(b[4:])
+		if seq == unnumbered && from < len(k.next) && k.parted[[2]uint32{uint32(from), k.next[from]}] {
+			seq = k.next[from]
+		}
 		switch {
 		case target != k.index:
 			panic(fmt.Sprintf("conn %d received a record for %d", k.index, target))

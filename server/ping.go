@@ -108,33 +108,22 @@ func (c *session) onPing() {
 	drainAndAnswerPing(c)
 }
 
-// drainAndAnswerPing answers a PING when no output of another loop can overtake the client's earlier messages.
+// drainAndAnswerPing answers a PING after the routes have the client's earlier messages.
 func drainAndAnswerPing(c *session) {
-	if !c.stage.published || c.stage.closing {
-		answerPing(c)
-		return
+	if c.stage.published && !c.stage.closing {
+		c.stage.published = false
+		if routes, ok := delivery.ExchangeOf(c.Account).Ledger().(spreadRoutes); ok && routes.Undrained(c.Dispatcher) {
+			c.Hold()
+			routes.DrainAfterFlush(c.Dispatcher, func() {
+				c.w.Loop.Post(func() {
+					answerPing(c)
+					c.Release()
+				})
+			})
+			return
+		}
 	}
-	c.stage.published = false
-	routes, ok := delivery.ExchangeOf(c.Account).Ledger().(spreadRoutes)
-	switch {
-	case ok && routes.Undrained(c.Dispatcher):
-		routes.DrainAfterFlush(c.Dispatcher, postponePong(c))
-	case c.w.Loop.Withholds():
-		c.w.Loop.AfterFlush(postponePong(c))
-	default:
-		answerPing(c)
-	}
-}
-
-// postponePong stops reading from the client. The returned function lets the next turn answer the PING and resume reading.
-func postponePong(c *session) (resume func()) {
-	c.Hold()
-	return func() {
-		c.w.Loop.Post(func() {
-			answerPing(c)
-			c.Release()
-		})
-	}
+	answerPing(c)
 }
 
 // answerPing answers with PONG. After the first PING behind CONNECT it also sends INFO with

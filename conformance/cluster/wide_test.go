@@ -9,8 +9,8 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// A loop queues a message for thousands of subscriptions in several turns, and withholds its other output for these receivers
-// meanwhile. The flush of another publisher on that loop must wait too.
+// A loop queues a message for thousands of subscriptions in several turns. A message that another publisher on that loop
+// flushes meanwhile must not wait for it, or a third publisher could overtake that message.
 func TestFlushedMessagesStayAheadDuringAWideFanOut(t *testing.T) {
 	t.Parallel()
 	const loops, subscriptions, rounds, pairs = 4, 20000, 160, 3
