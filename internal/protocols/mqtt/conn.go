@@ -341,6 +341,7 @@ func (c *Conn) stop() {
 }
 
 // leave posts the last event of the connection. Only its will and the messages of its backlog may follow.
+// The event lets the client's next connection publish, so it waits for the flush of the messages of this one.
 func (c *Conn) leave() {
 	if c.stage < awaitingSession {
 		return
@@ -350,7 +351,12 @@ func (c *Conn) leave() {
 	}
 	c.runner.drain(c.client.Dispatcher)
 	d := broker.Disconnect{Expiry: c.sessionExpiry(), Will: !c.revoked && c.stage == connected}
-	c.runner.post(event{conn: c, ordered: true, call: func(b *broker.Broker) { b.Gone(&c.brokerConn, d) }})
+	c.brokerConn.Leaving.Store(true)
+	c.runner.work.Add(1)
+	c.loop().AfterFlush(func() {
+		c.runner.post(event{conn: c, ordered: true, call: func(b *broker.Broker) { b.Gone(&c.brokerConn, d) }})
+		c.runner.work.Add(-1)
+	})
 }
 
 // peer is a Conn as the broker sees it. It implements broker.Peer; the methods run on the runner's loop.

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"math"
+	"sync/atomic"
 	"time"
 
 	"peregrine/account"
@@ -73,6 +74,8 @@ type Conn struct {
 
 	// Discarded says that a takeover ends the session. The broker sets it before Peer.Close, and never afterwards.
 	Discarded bool
+	// Leaving says that the call of Gone is on its way, so a further connection is no takeover. The connection sets it at any time.
+	Leaving atomic.Bool
 
 	socket socketCheck
 
@@ -150,7 +153,7 @@ func (b *Broker) admit(c *Conn) {
 		b.advance(s)
 		return
 	}
-	if old := s.conn; old != nil && !old.closed {
+	if old := s.conn; old != nil && !old.closed && !old.Leaving.Load() {
 		if old.tookOver != 0 && b.now.Nanos-old.tookOver < int64(flapTime) {
 			c.close(mqtt.ConnectionRateExceeded, "the client id was taken over less than a second ago")
 			return
