@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
+	"syscall"
 	"testing"
 
 	"peregrine/vfs"
@@ -21,8 +23,8 @@ func TestTwoCrashesLeaveAValidCopy(t *testing.T) {
 func (l life) crashesTwice() (failed error) {
 	mem := l.disk()
 	var first *world
-	fsys := l.atCopyWrites(mem, &failed, func(n int64) error {
-		random := rand.New(rand.NewPCG(l.seed, uint64(n)))
+	fsys := l.atCopyWrites(mem, &failed, func(c vfs.Call) error {
+		random := rand.New(rand.NewPCG(l.seed, uint64(c.Number)))
 		afterKill := mem.Clone()
 		afterPowerCut := mem.Clone().Crash(random, vfs.CrashOptions{Survive: 0.5})
 		return errors.Join(l.crashesAgain(first.fork(random), afterKill), l.crashesAgain(first.fork(random), afterPowerCut))
@@ -32,10 +34,52 @@ func (l life) crashesTwice() (failed error) {
 	return errors.Join(failed, err)
 }
 
+// After a failed sync, a restart reads a copy from the page cache that the disk may have only in part.
+func TestFailedSyncAndCrashLeaveAValidCopy(t *testing.T) {
+	for _, l := range lives(t) {
+		must(t, l.failsAndCrashes())
+	}
+}
+
+// failsAndCrashes fails the sync of each write of a copy, and crashes in each such write after the restart.
+func (l life) failsAndCrashes() (failed error) {
+	mem := l.disk()
+	var first *world
+	fsys := l.atCopyWrites(mem, &failed, func(c vfs.Call) error {
+		disk := mem.Clone()
+		name := strings.TrimSuffix(c.Name, freshSuffix) // an open file keeps the name that it was created with
+		if err := failSync(disk, name); err != nil {
+			return err
+		}
+		return l.crashesAgain(first.fork(rand.New(rand.NewPCG(l.seed, uint64(c.Number)))), disk)
+	})
+	first = newWorld(fsys, l.options, l.seed)
+	err := first.script(l.openings, l.acts)
+	return errors.Join(failed, err)
+}
+
+// failSync lets a sync of a file fail, so that no later sync makes its pending writes durable.
+func failSync(disk *vfs.Mem, name string) error {
+	file, err := vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+		if c.Op.Syncs() {
+			return vfs.Fault{Err: syscall.EIO}
+		}
+		return vfs.Fault{}
+	}).Open(name, vfs.Write)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if err := file.SyncData(); !errors.Is(err, syscall.EIO) {
+		return fmt.Errorf("the sync of %s returned %v, want EIO", name, err)
+	}
+	return nil
+}
+
 // crashesAgain restarts on disk, and cuts the power in each write of a copy.
 func (l life) crashesAgain(w *world, disk *vfs.Mem) (failed error) {
-	w.fs = l.atCopyWrites(disk, &failed, func(n int64) error {
-		random := rand.New(rand.NewPCG(w.random.Uint64(), uint64(n)))
+	w.fs = l.atCopyWrites(disk, &failed, func(c vfs.Call) error {
+		random := rand.New(rand.NewPCG(w.random.Uint64(), uint64(c.Number)))
 		last := w.fork(random)
 		last.fs = disk.Clone().Crash(random, vfs.CrashOptions{Survive: 0.5})
 		if err := last.open(); err != nil {
@@ -54,7 +98,7 @@ func (l life) crashesAgain(w *world, disk *vfs.Mem) (failed error) {
 }
 
 // atCopyWrites returns disk with a hook that calls crash between each write of a copy and its sync. It sets failed to the first error.
-func (l life) atCopyWrites(disk *vfs.Mem, failed *error, crash func(call int64) error) vfs.FS {
+func (l life) atCopyWrites(disk *vfs.Mem, failed *error, crash func(vfs.Call) error) vfs.FS {
 	return vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
 		fault := vfs.Fault{Skip: l.skip != nil && c.Op.Syncs() && l.skip(c)}
 		if *failed != nil || c.Op != vfs.OpWriteSync || c.Off >= segmentHead {
@@ -62,7 +106,7 @@ func (l life) atCopyWrites(disk *vfs.Mem, failed *error, crash func(call int64) 
 		}
 		fault.Crash = true
 		fault.After = func() error {
-			if err := crash(c.Number); err != nil {
+			if err := crash(c); err != nil {
 				*failed = fmt.Errorf("seed %d, crash in %s at offset %d (call %d): %w", l.seed, c.Name, c.Off, c.Number, err)
 			}
 			return nil

@@ -76,6 +76,12 @@ func (f *files) writeMeta(m metadata) error {
 	return nil
 }
 
+// rewriteHeader writes copy i of the header of s again.
+func (f *files) rewriteHeader(s *segment, i int) error {
+	putSegmentHead(f.block, segmentHeader{log: f.meta.log, number: s.number, slot: s.slot, size: s.size, made: s.made}, i)
+	return f.writeBlock(s.file, i)
+}
+
 // writeBlock writes the block as copy i of a header or of the metadata, and
 // reads it back. A block that the disk has written to another place would
 // mislead every later opening.

@@ -38,12 +38,15 @@ type opening struct {
 	report   *Report
 	lock     interface{ Close() error }
 	hasMeta  bool
-	metaCopy int        // the copy that files.meta comes from
 	segments []*segment // identified, by number
 	repairs  []repair
 	slot     uint64 // largest number in a file name
 	number   uint64 // largest segment number
 	missing  uint64 // first missing segment at the beginning of the log
+
+	// Of two copies, only the one that was written last may be missing on disk. That is the second one if it is as new as the first.
+	secondMetaIsLast bool       // also set if only the first copy is valid
+	equalHeaders     []*segment // their two headers are valid and equally new
 }
 
 // repair is an invalid copy of a segment's header.
@@ -161,6 +164,8 @@ func (o *opening) readMeta() error {
 		return err
 	}
 	var bad []string
+	var copies [2]metadata
+	var valid [2]bool
 	for i := range 2 {
 		m, ok := metaOf(f.block[i*vfs.BlockSize:], i)
 		if !ok {
@@ -168,9 +173,10 @@ func (o *opening) readMeta() error {
 		} else if !o.hasMeta || m.generation > f.meta.generation {
 			f.meta = m
 			o.hasMeta = true
-			o.metaCopy = i
 		}
+		copies[i], valid[i] = m, ok
 	}
+	o.secondMetaIsLast = valid[0] && (!valid[1] || copies[1].generation == copies[0].generation)
 	if o.hasMeta {
 		o.report.Repaired = bad
 	}
@@ -237,6 +243,9 @@ func (o *opening) readSegment(name string, slot uint64) error {
 			continue
 		}
 		f.meta.log = h.log // the metadata may be lost
+		if i == 1 && h.number == s.number {
+			o.equalHeaders = append(o.equalHeaders, s)
+		}
 		if h.number > s.number {
 			s.number, s.size, s.made = h.number, h.size, h.made
 		}
@@ -412,11 +421,9 @@ func (o *opening) secure(r *recovery) error {
 			}
 		}
 	}
-	f := o.files
 	for _, repair := range o.repairs {
 		s := repair.segment
-		putSegmentHead(f.block, segmentHeader{log: f.meta.log, number: s.number, slot: s.slot, size: s.size, made: s.made}, repair.copy)
-		if err := f.writeBlock(s.file, repair.copy); err != nil {
+		if err := o.files.rewriteHeader(s, repair.copy); err != nil {
 			return err
 		}
 		o.report.Repaired = append(o.report.Repaired, fmt.Sprintf("%s, copy %d", s.name, repair.copy+1))
@@ -425,13 +432,13 @@ func (o *opening) secure(r *recovery) error {
 }
 
 // secureCopies prepares the metadata and the headers of free segments for their next change (I5).
-// A crash during the last change can leave the second copy torn, outdated or not yet synced.
+// A crash or a failed sync during the last change can leave one copy torn, outdated or only in the page cache.
 func (o *opening) secureCopies(r *recovery) error {
-	for _, s := range o.segments {
+	for _, s := range o.equalHeaders {
 		if r.used[s] {
 			continue
 		}
-		if err := s.file.SyncData(); err != nil {
+		if err := o.files.rewriteHeader(s, 1); err != nil {
 			return err
 		}
 	}
@@ -439,12 +446,11 @@ func (o *opening) secureCopies(r *recovery) error {
 		return nil
 	}
 	f := o.files
-	if err := f.metaFile.SyncData(); err != nil {
-		return err
+	if !o.secondMetaIsLast {
+		return f.writeMeta(f.meta)
 	}
-	other := 1 - o.metaCopy
-	putMeta(f.block, f.meta, other)
-	return f.writeBlock(f.metaFile, other)
+	putMeta(f.block, f.meta, 1)
+	return f.writeBlock(f.metaFile, 1)
 }
 
 // rewrite writes the blocks again that no later batch proves to be on disk, and
