@@ -27,11 +27,53 @@ func (l life) crashesTwice() (failed error) {
 		random := rand.New(rand.NewPCG(l.seed, uint64(c.Number)))
 		afterKill := mem.Clone()
 		afterPowerCut := mem.Clone().Crash(random, vfs.CrashOptions{Survive: 0.5})
-		return errors.Join(l.crashesAgain(first.fork(random), afterKill), l.crashesAgain(first.fork(random), afterPowerCut))
+		return errors.Join(
+			l.killsRepair(first.fork(random), afterPowerCut.Clone()),
+			l.crashesAgain(first.fork(random), afterKill),
+			l.crashesAgain(first.fork(random), afterPowerCut),
+		)
 	})
 	first = newWorld(fsys, l.options, l.seed)
 	err := first.script(l.openings, l.acts)
 	return errors.Join(failed, err)
+}
+
+// killsRepair restarts on disk, and kills the process in each write of a first header. Whenever the next start writes the second
+// header of that file, the first one must be valid on disk.
+func (l life) killsRepair(w *world, disk *vfs.Mem) (failed error) {
+	w.fs = l.atCopyWrites(disk, &failed, func(repair vfs.Call) (err error) {
+		if repair.Off != 0 || !strings.HasSuffix(repair.Name, segmentSuffix) {
+			return nil
+		}
+		afterKill := disk.Clone()
+		next := w.fork(w.random)
+		next.fs = l.atCopyWrites(afterKill, &err, func(c vfs.Call) error {
+			if c.Name != repair.Name || c.Off == 0 {
+				return nil
+			}
+			return checkFirstHeader(afterKill.Clone().Crash(w.random, vfs.CrashOptions{}), c.Name)
+		})
+		opened := next.open()
+		return errors.Join(err, opened)
+	})
+	err := w.open()
+	return errors.Join(failed, err)
+}
+
+func checkFirstHeader(disk *vfs.Mem, name string) error {
+	file, err := disk.Open(name, vfs.Write)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	block := make([]byte, vfs.BlockSize)
+	if _, err := file.ReadAt(block, 0); err != nil {
+		return err
+	}
+	if _, ok := segmentHeadOf(block, 0); !ok {
+		return errors.New("the first header is not valid on disk")
+	}
+	return nil
 }
 
 // After a failed sync, a restart reads a copy from the page cache that the disk may have only in part.

@@ -438,6 +438,9 @@ func (o *opening) secureCopies(r *recovery) error {
 		if r.used[s] {
 			continue
 		}
+		if err := s.file.SyncData(); err != nil { // a kill can have interrupted the repair of the first header
+			return err
+		}
 		if err := o.files.rewriteHeader(s, 1); err != nil {
 			return err
 		}
