@@ -62,19 +62,20 @@ func TestMigrateNamesWhatARewoundConsumerMaySkip(t *testing.T) {
 }
 
 // The rollup removes the second pending message. nats-server moves the ack floor past the first one, and still counts that as pending.
-// With a filter, the message LOG.other must not be taken for the missing one without a warning.
+// With a filter, the message LOG.other must not be taken for the missing one without a warning. With two such messages, the
+// consumer is rewound, but not to below the floor.
 func TestMigrateNamesPendingMessagesBelowTheAckFloor(t *testing.T) {
 	t.Parallel()
 	old := newSite(t, "").start(harness.Reference)
 	c := connect(t, old, "APP")
 	c.stream("LOG", `,"allow_rollup_hdrs":true`)
-	for _, token := range []string{"a", "b", "other", "c"} {
+	for _, token := range []string{"a", "b", "other", "more", "c"} {
 		c.send("LOG."+token, "")
 	}
 	consumers := []struct {
 		name, filters string
 		matches       int
-	}{{"all", `[]`, 4}, {"some", `["LOG.a","LOG.b","LOG.c"]`, 3}}
+	}{{"all", `[]`, 5}, {"some", `["LOG.a","LOG.b","LOG.more","LOG.c"]`, 4}, {"few", `["LOG.a","LOG.b","LOG.c"]`, 3}}
 	const create = `{"stream_name":"LOG","config":{"durable_name":%q,"ack_policy":"all","ack_wait":3600000000000,"filter_subjects":%s}}`
 	for _, consumer := range consumers {
 		c.api("CONSUMER.CREATE.LOG."+consumer.name, fmt.Sprintf(create, consumer.name, consumer.filters))
@@ -90,7 +91,8 @@ func TestMigrateNamesPendingMessagesBelowTheAckFloor(t *testing.T) {
 	}
 	ours := newSite(t, "").start(harness.Peregrine)
 	finish(t, startMigrate(t, login(old, "APP"), login(ours, "APP"), "--accept-loss"), 0,
-		`UNVERIFIED: LOG: consumer "all": the source counts more`, `UNVERIFIED: LOG: consumer "some": the source counts more`)
+		`UNVERIFIED: LOG: consumer "all": the source counts more`, `UNVERIFIED: LOG: consumer "some": the source counts more`,
+		`UNVERIFIED: LOG: consumer "few": the source counts more`)
 }
 
 func TestDroppedDuplicateStaysDropped(t *testing.T) {

@@ -66,7 +66,7 @@ func (p *consumerPlan) doubtPending(first uint64, done *seqset.Set, open []uint6
 // doubtBelowFloor names counted messages that derive has not found. A purge or a rollup can move the ack floor of nats-server past
 // pending messages, and derive searches only above it.
 func (p *consumerPlan) doubtBelowFloor() {
-	if p.exact || p.busy || p.rewound[p.info.Name] || isMQTT(p.name) {
+	if p.exact || p.busy || (p.rewound[p.info.Name] && !p.unmatched) || isMQTT(p.name) {
 		return
 	}
 	stream := &p.source.State
