@@ -15,7 +15,7 @@ import (
 // drains counts the sessions of a server that drain.
 type drains struct {
 	open      atomic.Int64
-	lostBytes atomic.Int64 // input of slowed or draining sessions that was never handled
+	lostBytes atomic.Int64 // input of slowed, draining or displaced sessions that was never handled
 }
 
 // OutputFailed implements loop.Drainer.
@@ -43,10 +43,10 @@ func mayDrain(c *session) bool {
 func (d *drains) instead(c *session, r Reason) bool {
 	waits := c.stage.draining || c.throttle.slows(c.w.Loop.Now())
 	switch r {
-	case AuthenticationExpired:
+	case AuthenticationExpired, listener.DuplicateClientID:
 		waits = waits || c.Conn.Unread() > 0
 	case ServerShutdown, ClientClosed, AuthenticationFailure, ProxyNotTrusted, ProxyRequired, // all but the first: by a reload
-		MaxConnectionsExceeded, MaxAccountConnectionsExceeded, MaxSubscriptionsExceeded, listener.DuplicateClientID:
+		MaxConnectionsExceeded, MaxAccountConnectionsExceeded, MaxSubscriptionsExceeded:
 	default:
 		return false
 	}
@@ -73,9 +73,11 @@ func (d *drains) begin(c *session) {
 
 // end runs when the connection of a session has closed for r. It reports input that is lost.
 func (d *drains) end(c *session, r Reason) {
-	if c.stage.draining {
+	switch {
+	case c.stage.draining:
 		d.open.Add(-1)
-	} else if !c.throttle.hasSlowed() || c.pipe() != nil || (r == ClientClosed && !c.stage.closing) {
+	case r == listener.DuplicateClientID:
+	case !c.throttle.hasSlowed(), c.pipe() != nil, r == ClientClosed && !c.stage.closing:
 		return
 	}
 	if !c.stage.socketless {
@@ -91,13 +93,14 @@ func (d *drains) lose(c *session, n int, r Reason) {
 }
 
 // Drain implements listener.Session.
-func (c adaptedSession) Drain() bool {
+func (c adaptedSession) Drain(onlySlowed bool) bool {
 	t := c.throttle
-	if !t.hasSlowed() || !c.w.srv.drains.instead(c.session, listener.DuplicateClientID) {
+	slowed := t.slows(c.w.Loop.Now()) || (t.hasSlowed() && c.stage.draining)
+	if (onlySlowed && !slowed) || !c.w.srv.drains.instead(c.session, listener.DuplicateClientID) {
 		return false
 	}
 	c.stage.kept = true
-	if t.timer.Armed() {
+	if t != nil && t.timer.Armed() {
 		c.w.Loop.Cancel(&t.timer)
 		c.Release()
 	}

@@ -8,17 +8,20 @@ import (
 	"peregrine/internal/protocols/mqtt/message"
 )
 
-// backlog holds the packets that a slowed connection had not handled when another one took its client id. The new connection must
-// not wait for them, but the will depends on a DISCONNECT among them. So they are read at once, and published later.
+// backlog holds the packets that a connection had not handled when another one took its client id. The will depends on a
+// DISCONNECT among them. So they are read at once, and published later.
 //
-//	takeover ─▶ collect ─ the input ends ─▶ scan ─▶ up to the last state, ahead of the rate ─▶ Conn.leave ─▶ the rest, at the rate
+//	takeover ─▶ collect ─ the input ends ─▶ scan ─▶ the early packets, ahead of the rate ─▶ Conn.leave ─▶ the rest, at the rate
+//
+// All messages are early, unless the client is over its rate. The new connection must not wait for that rate, so the early packets
+// then end with the last state.
 //
 // A state is a message that must not follow a newer value or the will of its client, see broker.Conn.NeedsFencing. After Conn.leave
 // nothing orders or fences it, so it is dropped. No packet gets an answer. The connection's loop owns a backlog.
 type backlog struct {
 	conn    *Conn
 	packets []byte // not handled yet
-	early   int    // bytes of packets up to the end of the last state
+	early   int    // bytes at the start of packets that precede Conn.leave
 	size    int    // its part of Service.backlogBytes
 	lost    int    // bytes
 	full    bool   // later input is dropped
@@ -30,14 +33,15 @@ const (
 	advanceMax = 10 * time.Second
 	// backlogPackets bounds the packets of one step.
 	backlogPackets = 256
-	// These bound the time between two steps. A reload or a stop may lift the limit of rate at any time.
+	// These bound the time between two steps that wait for the rate or the broker. A reload or a stop may lift the limit of rate at any time.
 	backlogWaitMin, backlogWaitMax = 5 * time.Millisecond, 250 * time.Millisecond
 )
 
-// yield ends a connection whose client id another one has taken.
+// yield ends a connection whose client id another one has taken. A connection on another server does not wait for a backlog, and
+// would overtake it. Only a slowed client gets one then, because it can have minutes of input.
 func yield(c *Conn, reason string) {
 	c.sendReason(mqtt.SessionTakenOver, reason)
-	if c.stage == connected && !c.closing && c.session.Drain() {
+	if c.stage == connected && !c.closing && c.session.Drain(!c.brokerConn.Awaited) {
 		c.backlog = &backlog{conn: c}
 		c.loop().Cancel(&c.timer)
 		return
@@ -59,10 +63,11 @@ func (b *backlog) collect(input []byte) {
 	b.size += len(input)
 }
 
-// scan finds the last state and the DISCONNECT. It cuts the packets off at a DISCONNECT or an error.
+// scan finds the early packets and the DISCONNECT. It cuts the packets off at a DISCONNECT or an error.
 func (b *backlog) scan() {
 	c := b.conn
 	parser, aliases, p, end := c.parser, c.aliases, &c.scratch().packet, 0
+	withinRate := c.brokerConn.Awaited && c.session.Pause() <= 0
 	c.aliases = nil
 	for _, subject := range aliases {
 		c.aliases = append(c.aliases, bytes.Clone(subject))
@@ -82,7 +87,7 @@ func (b *backlog) scan() {
 			if subject == nil {
 				break
 			}
-			if b.isState(p, subject) {
+			if withinRate || b.isState(p, subject) {
 				b.early = end + size
 			}
 		}
@@ -102,12 +107,20 @@ func (b *backlog) step() {
 	c := b.conn
 	c.limits = c.session.Limits()
 	pause := c.session.Pause()
+	wait := backlogWaitMin
 	for n := 0; ; n++ {
 		if b.early <= 0 || pause > advanceMax {
 			b.leave()
 		}
-		if len(b.packets) == 0 || n == backlogPackets || (b.left && pause > 0) ||
-			c.runner.reaches(c.cost.Load(), connShares) || c.runner.full() {
+		if b.left && pause > 0 {
+			wait = min(max(pause, backlogWaitMin), backlogWaitMax)
+			break
+		}
+		if len(b.packets) == 0 || c.runner.reaches(c.cost.Load(), connShares) || c.runner.full() {
+			break
+		}
+		if n == backlogPackets || (n > 0 && c.loop().Overdue()) {
+			wait = 0
 			break
 		}
 		b.handleNext()
@@ -118,10 +131,7 @@ func (b *backlog) step() {
 		b.end()
 		return
 	}
-	if !b.left {
-		pause = 0
-	}
-	c.loop().AfterFunc(&c.timer, min(max(pause, backlogWaitMin), backlogWaitMax), b.step)
+	c.loop().AfterFunc(&c.timer, wait, b.step)
 }
 
 func (b *backlog) handleNext() {

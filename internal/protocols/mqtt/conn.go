@@ -21,9 +21,9 @@ type Session interface {
 	Spend(size int)
 	// Close closes the connection. code is Success after a DISCONNECT.
 	Close(code mqtt.Code)
-	// Drain closes the connection of a slowed client, and passes all input that has arrived to Conn.Data without a pause.
-	// The client may publish until Drained. Drain returns false and does nothing if no input can be waiting.
-	Drain() bool
+	// Drain closes the connection, and passes all input that has arrived to Conn.Data without a pause. The client may publish
+	// until Drained. Drain returns false and does nothing if no input can be waiting, or with onlySlowed if the client is not slowed.
+	Drain(onlySlowed bool) bool
 	// Drained ends the session after Drain. lost is the number of bytes that were dropped.
 	Drained(lost int)
 	// Pause returns how long the client has to wait before its next message.
@@ -98,7 +98,7 @@ type Conn struct {
 	filters      int                            // includes the suspended ones, and so does filterBytes
 	filterBytes  int
 	status       *statusFeed // nil: no filter has matched a topic of the status
-	backlog      *backlog    // nil, except after the takeover of a slowed client
+	backlog      *backlog    // nil, except after a takeover
 }
 
 // NewConn starts the protocol for a client, on its loop.
@@ -350,8 +350,8 @@ func (c *Conn) leave() {
 		c.aliases = nil // a delayed will keeps the connection
 	}
 	c.runner.drain(c.client.Dispatcher)
-	d := broker.Disconnect{Expiry: c.sessionExpiry(), Will: !c.revoked && c.stage == connected}
-	c.brokerConn.Leaving.Store(true)
+	d := broker.Disconnect{Expiry: c.sessionExpiry(), Will: !c.revoked && c.stage == connected, Normal: c.revoked}
+	c.runner.post(event{conn: c, ordered: true, call: func(b *broker.Broker) { b.Leaving(&c.brokerConn) }})
 	c.runner.work.Add(1)
 	c.loop().AfterFlush(func() {
 		c.runner.post(event{conn: c, ordered: true, call: func(b *broker.Broker) { b.Gone(&c.brokerConn, d) }})

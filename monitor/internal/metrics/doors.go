@@ -19,8 +19,9 @@ var doorMetrics = group[*survey.Doors]{
 			func(d *survey.Doors) float64 { return when(d.OIDC, float64(d.RefusedTokens)) }),
 		counter("peregrine_slowed_clients_total", "Connections that have been over a limit of rate. Absent without rate_limits.",
 			func(d *survey.Doors) float64 { return when(d.RateLimits, float64(d.SlowedClients)) }),
-		counter("peregrine_lost_input_bytes_total", "Bytes of slowed clients that arrived but were never read. Absent without rate_limits.",
-			func(d *survey.Doors) float64 { return when(d.RateLimits, float64(d.LostInput)) }),
+		counter("peregrine_lost_input_bytes_total",
+			"Bytes of throttled clients, or of MQTT connections that were taken over, that arrived but were never read.",
+			func(d *survey.Doors) float64 { return float64(d.LostInput) }),
 	},
 }
 

@@ -62,7 +62,7 @@ func (p *protocol) Limits() mqtt.Limits {
 func (p *protocol) Spend(size int) { p.session.Spend(size) }
 
 // Drain implements mqtt.Session.
-func (p *protocol) Drain() bool { return p.session.Drain() }
+func (p *protocol) Drain(onlySlowed bool) bool { return p.session.Drain(onlySlowed) }
 
 // Drained implements mqtt.Session.
 func (p *protocol) Drained(lost int) { p.session.Drained(lost) }

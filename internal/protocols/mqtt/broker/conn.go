@@ -2,7 +2,6 @@ package broker
 
 import (
 	"math"
-	"sync/atomic"
 	"time"
 
 	"peregrine/account"
@@ -74,8 +73,8 @@ type Conn struct {
 
 	// Discarded says that a takeover ends the session. The broker sets it before Peer.Close, and never afterwards.
 	Discarded bool
-	// Leaving says that the call of Gone is on its way, so a further connection is no takeover. The connection sets it at any time.
-	Leaving atomic.Bool
+	// Awaited says that the client's next connection is on this server, and waits for Gone. The broker sets it like Discarded.
+	Awaited bool
 
 	socket socketCheck
 
@@ -94,6 +93,7 @@ type Conn struct {
 	resumes       bool // the session has existed before
 	ready         bool
 	closed        bool // nothing is sent any more
+	leaving       bool // see Broker.Leaving
 	gone          bool // no packet follows
 	takenOver     bool
 	ended         bool // the takeover has ended the session
@@ -105,6 +105,7 @@ type Conn struct {
 // Disconnect describes the end of a connection.
 type Disconnect struct {
 	Will   bool   // the will is due
+	Normal bool   // the client has sent a DISCONNECT without an error
 	Expiry uint32 // of the session; a DISCONNECT may change it
 }
 
@@ -153,12 +154,13 @@ func (b *Broker) admit(c *Conn) {
 		b.advance(s)
 		return
 	}
-	if old := s.conn; old != nil && !old.closed && !old.Leaving.Load() {
+	if old := s.conn; old != nil && !old.closed && !old.leaving {
 		if old.tookOver != 0 && b.now.Nanos-old.tookOver < int64(flapTime) {
 			c.close(mqtt.ConnectionRateExceeded, "the client id was taken over less than a second ago")
 			return
 		}
 		c.tookOver = b.now.Nanos
+		old.Awaited = true
 		old.displace(c.CleanStart)
 	}
 	b.refuseNext(s, mqtt.SessionTakenOver, takenOver)
@@ -208,6 +210,9 @@ func (b *Broker) Ready(c *Conn, denied []string) {
 	b.scanner.resume(s)
 }
 
+// Leaving reports that a connection has ended, and calls Gone when its messages are flushed. A further connection is no takeover.
+func (b *Broker) Leaving(c *Conn) { c.leaving = true }
+
 // Gone reports that a connection parses no more packets. It is the last call for the connection, except for its will and
 // for messages without an answer that need no fencing.
 func (b *Broker) Gone(c *Conn, d Disconnect) {
@@ -226,6 +231,9 @@ func (b *Broker) Gone(c *Conn, d Disconnect) {
 			b.advance(c.willSession)
 		}
 		return
+	}
+	if d.Normal && s.next != nil {
+		s.next.tookOver = 0 // the two connections do not compete for the client id
 	}
 	b.detach(s)
 	s.left = b.now.UnixMillis
