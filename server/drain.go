@@ -92,15 +92,20 @@ func (d *drains) lose(c *session, n int, r Reason) {
 	}
 }
 
+// CloseAfterInput implements listener.Session.
+func (c adaptedSession) CloseAfterInput() bool {
+	return c.w.srv.drains.instead(c.session, listener.DuplicateClientID)
+}
+
 // Drain implements listener.Session.
-func (c adaptedSession) Drain(onlySlowed bool) bool {
+func (c adaptedSession) Drain() bool {
 	t := c.throttle
 	slowed := t.slows(c.w.Loop.Now()) || (t.hasSlowed() && c.stage.draining)
-	if (onlySlowed && !slowed) || !c.w.srv.drains.instead(c.session, listener.DuplicateClientID) {
+	if !slowed || !c.CloseAfterInput() {
 		return false
 	}
 	c.stage.kept = true
-	if t != nil && t.timer.Armed() {
+	if t.timer.Armed() {
 		c.w.Loop.Cancel(&t.timer)
 		c.Release()
 	}

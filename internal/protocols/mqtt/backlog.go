@@ -8,20 +8,17 @@ import (
 	"peregrine/internal/protocols/mqtt/message"
 )
 
-// backlog holds the packets that a connection had not handled when another one took its client id. The will depends on a
-// DISCONNECT among them. So they are read at once, and published later.
+// backlog holds the packets that a slowed connection had not handled when another one took its client id. The new connection must
+// not wait for them, but the will depends on a DISCONNECT among them. So they are read at once, and published later.
 //
-//	takeover ─▶ collect ─ the input ends ─▶ scan ─▶ the early packets, ahead of the rate ─▶ Conn.leave ─▶ the rest, at the rate
-//
-// All messages are early, unless the client is over its rate. The new connection must not wait for that rate, so the early packets
-// then end with the last state.
+//	takeover ─▶ collect ─ the input ends ─▶ scan ─▶ up to the last state, ahead of the rate ─▶ Conn.leave ─▶ the rest, at the rate
 //
 // A state is a message that must not follow a newer value or the will of its client, see broker.Conn.NeedsFencing. After Conn.leave
 // nothing orders or fences it, so it is dropped. No packet gets an answer. The connection's loop owns a backlog.
 type backlog struct {
 	conn    *Conn
 	packets []byte // not handled yet
-	early   int    // bytes at the start of packets that precede Conn.leave
+	early   int    // bytes of packets up to the end of the last state
 	size    int    // its part of Service.backlogBytes
 	lost    int    // bytes
 	full    bool   // later input is dropped
@@ -33,21 +30,32 @@ const (
 	advanceMax = 10 * time.Second
 	// backlogPackets bounds the packets of one step.
 	backlogPackets = 256
-	// These bound the time between two steps that wait for the rate or the broker. A reload or a stop may lift the limit of rate at any time.
+	// These bound the time between two steps. A reload or a stop may lift the limit of rate at any time.
 	backlogWaitMin, backlogWaitMax = 5 * time.Millisecond, 250 * time.Millisecond
 )
 
-// yield ends a connection whose client id another one has taken. A connection on another server does not wait for a backlog, and
-// would overtake it. Only a slowed client gets one then, because it can have minutes of input.
+// takeoverWaitMax bounds the time for which a new connection waits for the unread input of the old one.
+const takeoverWaitMax = 3 * time.Second
+
+// yield ends a connection whose client id another one has taken. If the new connection waits for this one, the input that has
+// arrived is first handled as usual, but without answers. A slowed client can have minutes of input, so it gets a backlog instead.
 func yield(c *Conn, reason string) {
 	c.sendReason(mqtt.SessionTakenOver, reason)
-	if c.stage == connected && !c.closing && c.session.Drain(!c.brokerConn.Awaited) {
+	end := func() {
+		c.Closed()
+		c.session.Close(mqtt.SessionTakenOver)
+	}
+	switch {
+	case c.stage != connected || c.closing:
+		end()
+	case c.session.Drain():
 		c.backlog = &backlog{conn: c}
 		c.loop().Cancel(&c.timer)
-		return
+	case c.brokerConn.Awaited && c.session.CloseAfterInput():
+		c.loop().AfterFunc(&c.timer, takeoverWaitMax, end)
+	default:
+		end()
 	}
-	c.Closed()
-	c.session.Close(mqtt.SessionTakenOver)
 }
 
 // collect copies input.
@@ -63,11 +71,10 @@ func (b *backlog) collect(input []byte) {
 	b.size += len(input)
 }
 
-// scan finds the early packets and the DISCONNECT. It cuts the packets off at a DISCONNECT or an error.
+// scan finds the last state and the DISCONNECT. It cuts the packets off at a DISCONNECT or an error.
 func (b *backlog) scan() {
 	c := b.conn
 	parser, aliases, p, end := c.parser, c.aliases, &c.scratch().packet, 0
-	withinRate := c.brokerConn.Awaited && c.session.Pause() <= 0
 	c.aliases = nil
 	for _, subject := range aliases {
 		c.aliases = append(c.aliases, bytes.Clone(subject))
@@ -87,7 +94,7 @@ func (b *backlog) scan() {
 			if subject == nil {
 				break
 			}
-			if withinRate || b.isState(p, subject) {
+			if b.isState(p, subject) {
 				b.early = end + size
 			}
 		}
@@ -107,20 +114,12 @@ func (b *backlog) step() {
 	c := b.conn
 	c.limits = c.session.Limits()
 	pause := c.session.Pause()
-	wait := backlogWaitMin
 	for n := 0; ; n++ {
 		if b.early <= 0 || pause > advanceMax {
 			b.leave()
 		}
-		if b.left && pause > 0 {
-			wait = min(max(pause, backlogWaitMin), backlogWaitMax)
-			break
-		}
-		if len(b.packets) == 0 || c.runner.reaches(c.cost.Load(), connShares) || c.runner.full() {
-			break
-		}
-		if n == backlogPackets || (n > 0 && c.loop().Overdue()) {
-			wait = 0
+		if len(b.packets) == 0 || n == backlogPackets || (b.left && pause > 0) ||
+			c.runner.reaches(c.cost.Load(), connShares) || c.runner.full() {
 			break
 		}
 		b.handleNext()
@@ -131,7 +130,10 @@ func (b *backlog) step() {
 		b.end()
 		return
 	}
-	c.loop().AfterFunc(&c.timer, wait, b.step)
+	if !b.left {
+		pause = 0
+	}
+	c.loop().AfterFunc(&c.timer, min(max(pause, backlogWaitMin), backlogWaitMax), b.step)
 }
 
 func (b *backlog) handleNext() {

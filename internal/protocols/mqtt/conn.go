@@ -21,9 +21,12 @@ type Session interface {
 	Spend(size int)
 	// Close closes the connection. code is Success after a DISCONNECT.
 	Close(code mqtt.Code)
-	// Drain closes the connection, and passes all input that has arrived to Conn.Data without a pause. The client may publish
-	// until Drained. Drain returns false and does nothing if no input can be waiting, or with onlySlowed if the client is not slowed.
-	Drain(onlySlowed bool) bool
+	// CloseAfterInput ends the output of a connection whose client id was taken, and closes it when Conn.Data has handled the
+	// input that has arrived. It returns false and does nothing if no input can be waiting.
+	CloseAfterInput() bool
+	// Drain closes the connection of a slowed client, and passes all input that has arrived to Conn.Data without a pause.
+	// The client may publish until Drained. Drain returns false and does nothing if no input can be waiting.
+	Drain() bool
 	// Drained ends the session after Drain. lost is the number of bytes that were dropped.
 	Drained(lost int)
 	// Pause returns how long the client has to wait before its next message.
@@ -98,7 +101,7 @@ type Conn struct {
 	filters      int                            // includes the suspended ones, and so does filterBytes
 	filterBytes  int
 	status       *statusFeed // nil: no filter has matched a topic of the status
-	backlog      *backlog    // nil, except after a takeover
+	backlog      *backlog    // nil, except after the takeover of a slowed client
 }
 
 // NewConn starts the protocol for a client, on its loop.
@@ -351,7 +354,7 @@ func (c *Conn) leave() {
 	}
 	c.runner.drain(c.client.Dispatcher)
 	d := broker.Disconnect{Expiry: c.sessionExpiry(), Will: !c.revoked && c.stage == connected, Normal: c.revoked}
-	c.runner.post(event{conn: c, ordered: true, call: func(b *broker.Broker) { b.Leaving(&c.brokerConn) }})
+	c.runner.run(func(b *broker.Broker) { b.Leaving(&c.brokerConn) }) // not ordered, so a later CONNECT cannot overtake it
 	c.runner.work.Add(1)
 	c.loop().AfterFlush(func() {
 		c.runner.post(event{conn: c, ordered: true, call: func(b *broker.Broker) { b.Gone(&c.brokerConn, d) }})

@@ -39,10 +39,13 @@ type Session interface {
 	Spend(size int)
 	// Close closes the connection after all queued output is written.
 	Close(r Reason)
-	// Drain closes the connection of a client whose client id was taken. The protocol gets all input that has arrived without
+	// CloseAfterInput ends the output of a client whose client id was taken, and closes the connection when the protocol has handled
+	// the input that has arrived. It returns false and does nothing if no input can be waiting.
+	CloseAfterInput() bool
+	// Drain closes the connection of a slowed client whose client id was taken. The protocol gets all input that has arrived without
 	// a pause, and then Ended. The session keeps its login and its budgets, and counts as a connection, until Drained.
-	// Drain returns false and does nothing if no input can be waiting, or with onlySlowed if the client is not slowed.
-	Drain(onlySlowed bool) bool
+	// Drain returns false and does nothing if no input can be waiting.
+	Drain() bool
 	// Drained ends the session after Drain. lost is the number of bytes that the protocol has dropped.
 	Drained(lost int)
 	// Pause returns how long the client has to wait before its next message, by the rate limits.

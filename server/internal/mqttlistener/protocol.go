@@ -61,8 +61,11 @@ func (p *protocol) Limits() mqtt.Limits {
 // Spend implements mqtt.Session.
 func (p *protocol) Spend(size int) { p.session.Spend(size) }
 
+// CloseAfterInput implements mqtt.Session.
+func (p *protocol) CloseAfterInput() bool { return p.session.CloseAfterInput() }
+
 // Drain implements mqtt.Session.
-func (p *protocol) Drain(onlySlowed bool) bool { return p.session.Drain(onlySlowed) }
+func (p *protocol) Drain() bool { return p.session.Drain() }
 
 // Drained implements mqtt.Session.
 func (p *protocol) Drained(lost int) { p.session.Drained(lost) }

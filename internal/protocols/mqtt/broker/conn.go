@@ -154,12 +154,14 @@ func (b *Broker) admit(c *Conn) {
 		b.advance(s)
 		return
 	}
-	if old := s.conn; old != nil && !old.closed && !old.leaving {
-		if old.tookOver != 0 && b.now.Nanos-old.tookOver < int64(flapTime) {
+	if rival := s.rival(); rival != nil {
+		if rival.tookOver != 0 && b.now.Nanos-rival.tookOver < int64(flapTime) {
 			c.close(mqtt.ConnectionRateExceeded, "the client id was taken over less than a second ago")
 			return
 		}
 		c.tookOver = b.now.Nanos
+	}
+	if old := s.conn; old.isOpen() {
 		old.Awaited = true
 		old.displace(c.CleanStart)
 	}
@@ -168,6 +170,20 @@ func (b *Broker) admit(c *Conn) {
 	c.session = s
 	b.advance(s)
 }
+
+// rival returns the connection from which a new one takes the client id, or nil.
+func (s *session) rival() *Conn {
+	switch {
+	case s.conn.isOpen():
+		return s.conn
+	case s.next.isOpen() && s.next.tookOver != 0: // it waits for the connection that it has displaced
+		return s.next
+	}
+	return nil
+}
+
+// isOpen reports whether c exists and has not ended.
+func (c *Conn) isOpen() bool { return c != nil && !c.closed && !c.leaving }
 
 const takenOver = "another connection has the same client id"
 
