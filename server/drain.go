@@ -43,10 +43,10 @@ func mayDrain(c *session) bool {
 func (d *drains) instead(c *session, r Reason) bool {
 	waits := c.stage.draining || c.throttle.slows(c.w.Loop.Now())
 	switch r {
-	case AuthenticationExpired, listener.DuplicateClientID:
+	case AuthenticationExpired:
 		waits = waits || c.Conn.Unread() > 0
 	case ServerShutdown, ClientClosed, AuthenticationFailure, ProxyNotTrusted, ProxyRequired, // all but the first: by a reload
-		MaxConnectionsExceeded, MaxAccountConnectionsExceeded, MaxSubscriptionsExceeded:
+		MaxConnectionsExceeded, MaxAccountConnectionsExceeded, MaxSubscriptionsExceeded, listener.DuplicateClientID:
 	default:
 		return false
 	}
@@ -76,7 +76,7 @@ func (d *drains) end(c *session, r Reason) {
 	switch {
 	case c.stage.draining:
 		d.open.Add(-1)
-	case r == listener.DuplicateClientID:
+	case r == listener.DuplicateClientID: // a takeover drops the input of any client
 	case !c.throttle.hasSlowed(), c.pipe() != nil, r == ClientClosed && !c.stage.closing:
 		return
 	}
@@ -92,16 +92,10 @@ func (d *drains) lose(c *session, n int, r Reason) {
 	}
 }
 
-// CloseAfterInput implements listener.Session.
-func (c adaptedSession) CloseAfterInput() bool {
-	return c.w.srv.drains.instead(c.session, listener.DuplicateClientID)
-}
-
 // Drain implements listener.Session.
 func (c adaptedSession) Drain() bool {
 	t := c.throttle
-	slowed := t.slows(c.w.Loop.Now()) || (t.hasSlowed() && c.stage.draining)
-	if !slowed || !c.CloseAfterInput() {
+	if !t.hasSlowed() || !c.w.srv.drains.instead(c.session, listener.DuplicateClientID) {
 		return false
 	}
 	c.stage.kept = true

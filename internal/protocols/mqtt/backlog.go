@@ -34,28 +34,16 @@ const (
 	backlogWaitMin, backlogWaitMax = 5 * time.Millisecond, 250 * time.Millisecond
 )
 
-// takeoverWaitMax bounds the time for which a new connection waits for the unread input of the old one.
-const takeoverWaitMax = 3 * time.Second
-
-// yield ends a connection whose client id another one has taken. If the new connection waits for this one, the input that has
-// arrived is first handled as usual, but without answers. A slowed client can have minutes of input, so it gets a backlog instead.
+// yield ends a connection whose client id another one has taken.
 func yield(c *Conn, reason string) {
 	c.sendReason(mqtt.SessionTakenOver, reason)
-	end := func() {
-		c.Closed()
-		c.session.Close(mqtt.SessionTakenOver)
-	}
-	switch {
-	case c.stage != connected || c.closing:
-		end()
-	case c.session.Drain():
+	if c.stage == connected && !c.closing && c.session.Drain() {
 		c.backlog = &backlog{conn: c}
 		c.loop().Cancel(&c.timer)
-	case c.brokerConn.Awaited && c.session.CloseAfterInput():
-		c.loop().AfterFunc(&c.timer, takeoverWaitMax, end)
-	default:
-		end()
+		return
 	}
+	c.Closed()
+	c.session.Close(mqtt.SessionTakenOver)
 }
 
 // collect copies input.

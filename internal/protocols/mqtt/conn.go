@@ -21,9 +21,6 @@ type Session interface {
 	Spend(size int)
 	// Close closes the connection. code is Success after a DISCONNECT.
 	Close(code mqtt.Code)
-	// CloseAfterInput ends the output of a connection whose client id was taken, and closes it when Conn.Data has handled the
-	// input that has arrived. It returns false and does nothing if no input can be waiting.
-	CloseAfterInput() bool
 	// Drain closes the connection of a slowed client, and passes all input that has arrived to Conn.Data without a pause.
 	// The client may publish until Drained. Drain returns false and does nothing if no input can be waiting.
 	Drain() bool
@@ -353,7 +350,7 @@ func (c *Conn) leave() {
 		c.aliases = nil // a delayed will keeps the connection
 	}
 	c.runner.drain(c.client.Dispatcher)
-	d := broker.Disconnect{Expiry: c.sessionExpiry(), Will: !c.revoked && c.stage == connected, Normal: c.revoked}
+	d := broker.Disconnect{Expiry: c.sessionExpiry(), Will: !c.revoked && c.stage == connected}
 	c.runner.run(func(b *broker.Broker) { b.Leaving(&c.brokerConn) }) // not ordered, so a later CONNECT cannot overtake it
 	c.runner.work.Add(1)
 	c.loop().AfterFlush(func() {

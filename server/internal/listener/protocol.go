@@ -39,9 +39,6 @@ type Session interface {
 	Spend(size int)
 	// Close closes the connection after all queued output is written.
 	Close(r Reason)
-	// CloseAfterInput ends the output of a client whose client id was taken, and closes the connection when the protocol has handled
-	// the input that has arrived. It returns false and does nothing if no input can be waiting.
-	CloseAfterInput() bool
 	// Drain closes the connection of a slowed client whose client id was taken. The protocol gets all input that has arrived without
 	// a pause, and then Ended. The session keeps its login and its budgets, and counts as a connection, until Drained.
 	// Drain returns false and does nothing if no input can be waiting.

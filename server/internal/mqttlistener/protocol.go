@@ -61,9 +61,6 @@ func (p *protocol) Limits() mqtt.Limits {
 // Spend implements mqtt.Session.
 func (p *protocol) Spend(size int) { p.session.Spend(size) }
 
-// CloseAfterInput implements mqtt.Session.
-func (p *protocol) CloseAfterInput() bool { return p.session.CloseAfterInput() }
-
 // Drain implements mqtt.Session.
 func (p *protocol) Drain() bool { return p.session.Drain() }
 

@@ -73,8 +73,6 @@ type Conn struct {
 
 	// Discarded says that a takeover ends the session. The broker sets it before Peer.Close, and never afterwards.
 	Discarded bool
-	// Awaited says that the client's next connection is on this server, and waits for Gone. The broker sets it like Discarded.
-	Awaited bool
 
 	socket socketCheck
 
@@ -105,7 +103,6 @@ type Conn struct {
 // Disconnect describes the end of a connection.
 type Disconnect struct {
 	Will   bool   // the will is due
-	Normal bool   // the client has sent a DISCONNECT without an error
 	Expiry uint32 // of the session; a DISCONNECT may change it
 }
 
@@ -154,15 +151,12 @@ func (b *Broker) admit(c *Conn) {
 		b.advance(s)
 		return
 	}
-	if rival := s.rival(); rival != nil {
-		if rival.tookOver != 0 && b.now.Nanos-rival.tookOver < int64(flapTime) {
+	if old := s.conn; old != nil && !old.closed && !old.leaving {
+		if old.tookOver != 0 && b.now.Nanos-old.tookOver < int64(flapTime) {
 			c.close(mqtt.ConnectionRateExceeded, "the client id was taken over less than a second ago")
 			return
 		}
 		c.tookOver = b.now.Nanos
-	}
-	if old := s.conn; old.isOpen() {
-		old.Awaited = true
 		old.displace(c.CleanStart)
 	}
 	b.refuseNext(s, mqtt.SessionTakenOver, takenOver)
@@ -170,20 +164,6 @@ func (b *Broker) admit(c *Conn) {
 	c.session = s
 	b.advance(s)
 }
-
-// rival returns the connection from which a new one takes the client id, or nil.
-func (s *session) rival() *Conn {
-	switch {
-	case s.conn.isOpen():
-		return s.conn
-	case s.next.isOpen() && s.next.tookOver != 0: // it waits for the connection that it has displaced
-		return s.next
-	}
-	return nil
-}
-
-// isOpen reports whether c exists and has not ended.
-func (c *Conn) isOpen() bool { return c != nil && !c.closed && !c.leaving }
 
 const takenOver = "another connection has the same client id"
 
@@ -247,9 +227,6 @@ func (b *Broker) Gone(c *Conn, d Disconnect) {
 			b.advance(c.willSession)
 		}
 		return
-	}
-	if d.Normal && s.next != nil {
-		s.next.tookOver = 0 // the two connections do not compete for the client id
 	}
 	b.detach(s)
 	s.left = b.now.UnixMillis
