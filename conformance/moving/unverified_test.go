@@ -63,7 +63,7 @@ func TestMigrateNamesWhatARewoundConsumerMaySkip(t *testing.T) {
 
 // The rollup removes the second pending message. nats-server moves the ack floor past the first one, and still counts that as pending.
 // With a filter, the message LOG.other must not be taken for the missing one without a warning. With two such messages, the
-// consumer is rewound, but not to below the floor.
+// consumer is rewound, but not to below the floor. Since 2.15.4, the floor stays, so there is nothing to doubt.
 func TestMigrateNamesPendingMessagesBelowTheAckFloor(t *testing.T) {
 	t.Parallel()
 	old := newSite(t, "").start(harness.Reference)
@@ -83,13 +83,23 @@ func TestMigrateNamesPendingMessagesBelowTheAckFloor(t *testing.T) {
 		c.take("LOG", consumer.name, 1)
 	}
 	c.send("LOG.b", "", "Nats-Rollup", "sub")
+	keepsFloor := harness.Since(t, harness.Reference, "2.15.4")
 	for _, consumer := range consumers {
-		harness.Poll(t, "the ack floor passes the pending message", func() bool {
+		harness.Poll(t, "the consumer notices the rollup", func() bool {
 			info := c.api("CONSUMER.INFO.LOG."+consumer.name, "")
+			if keepsFloor {
+				return int(number(info["num_ack_pending"])) == consumer.matches-1
+			}
 			return number(info["ack_floor"].(object)["stream_seq"]) == 2
 		})
 	}
 	ours := newSite(t, "").start(harness.Peregrine)
+	if keepsFloor {
+		if out := finish(t, startMigrate(t, login(old, "APP"), login(ours, "APP")), 0); strings.Contains(out, "UNVERIFIED") {
+			t.Fatalf("migrate doubts a correct ack floor:\n%s", out)
+		}
+		return
+	}
 	finish(t, startMigrate(t, login(old, "APP"), login(ours, "APP"), "--accept-loss"), 0,
 		`UNVERIFIED: LOG: consumer "all": the source counts more`, `UNVERIFIED: LOG: consumer "some": the source counts more`,
 		`UNVERIFIED: LOG: consumer "few": the source counts more`)
