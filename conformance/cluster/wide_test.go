@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"io"
-	"strings"
 	"testing"
 
 	"peregrine/conformance/harness"
@@ -26,7 +24,7 @@ func TestFlushedMessagesStayAheadDuringAWideFanOut(t *testing.T) {
 	for range loops {
 		broadcasters = append(broadcasters, connectRaw(t, server))
 	}
-	subscribeAndDiscard(t, connectRaw(t, server), "wide", subscriptions)
+	harness.SubscribeAndDiscard(t, connectRaw(t, server), "wide", subscriptions)
 
 	for round := range rounds {
 		broadcaster := broadcasters[round/loops%loops]
@@ -43,23 +41,4 @@ func TestFlushedMessagesStayAheadDuringAWideFanOut(t *testing.T) {
 		broadcaster.Await("PONG")
 		expectData(t, sub, sent...)
 	}
-}
-
-func subscribeAndDiscard(t *testing.T, p *harness.Peer, subject string, count int) {
-	t.Helper()
-	var lines strings.Builder
-	for sid := range count {
-		fmt.Fprintf(&lines, "SUB %s %d\r\n", subject, sid)
-	}
-	p.Send("%sPING\r\n", lines.String())
-	p.Await("PONG")
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		_, _ = io.Copy(io.Discard, p)
-	}()
-	t.Cleanup(func() {
-		p.Close()
-		<-ended
-	})
 }

@@ -2,7 +2,6 @@ package mqtt
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -25,7 +24,7 @@ func TestReconnectKeepsOrder(t *testing.T) {
 		harness.Subscribe(t, nc, "wide", "")
 		sub := harness.Subscribe(t, nc, "x", "")
 		harness.Flush(t, nc)
-		x.discard("wide", 50000)
+		harness.SubscribeAndDiscard(t, x.rawNATS(), "wide", 50000)
 		var broadcasters []*harness.Peer
 		for range loops {
 			broadcasters = append(broadcasters, x.rawNATS())
@@ -79,24 +78,4 @@ func (x *stage) rawNATS() *harness.Peer {
 	p.Send("CONNECT {\"verbose\":false}\r\nPING\r\n")
 	p.Await("PONG")
 	return p
-}
-
-// discard adds a NATS client that has many subscriptions to subject, and ignores their messages.
-func (x *stage) discard(subject string, subscriptions int) {
-	p := x.rawNATS()
-	var lines strings.Builder
-	for sid := range subscriptions {
-		fmt.Fprintf(&lines, "SUB %s %d\r\n", subject, sid)
-	}
-	p.Send("%sPING\r\n", lines.String())
-	p.Await("PONG")
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		_, _ = io.Copy(io.Discard, p)
-	}()
-	x.t.Cleanup(func() {
-		p.Close()
-		<-ended
-	})
 }
