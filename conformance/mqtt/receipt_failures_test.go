@@ -81,12 +81,16 @@ func TestUnavailableCapturingStream(t *testing.T) {
 	})
 }
 
-func unavailableStream(t *testing.T, fail func(*cluster) (restore func())) {
-	c := &cluster{harness.StartCluster(t, harness.ClusterOptions{
-		Size: 3, Seat: harness.Peregrine,
-		Config: `mqtt { listen: "127.0.0.1:-1", js_api_timeout: "20s", stream_replicas: 3 }` + receiptAccounts,
-		Edit:   func(i int, config string) string { return fmt.Sprintf("%s\nserver_tags: [t%d]", config, i) },
+// startTaggedCluster starts three servers with the tags t0 to t2.
+func startTaggedCluster(t *testing.T, config string) *cluster {
+	return &cluster{harness.StartCluster(t, harness.ClusterOptions{
+		Size: 3, Seat: harness.Peregrine, Config: config,
+		Edit: func(i int, config string) string { return fmt.Sprintf("%s\nserver_tags: [t%d]", config, i) },
 	}), t}
+}
+
+func unavailableStream(t *testing.T, fail func(*cluster) (restore func())) {
+	c := startTaggedCluster(t, `mqtt { listen: "127.0.0.1:-1", js_api_timeout: "20s", stream_replicas: 3 }`+receiptAccounts)
 	x := c.server(publisherServer).plain(t, 5)
 	device := x.insist(login{id: "device", keep: true})
 	for user, name := range map[string]string{"a": "own", "b": "news"} {

@@ -2,18 +2,19 @@ package mqtt
 
 import (
 	"bytes"
-	"fmt"
 	"testing"
 	"time"
 
 	"peregrine/conformance/harness"
 )
 
+const patientMQTT = `mqtt { listen: "127.0.0.1:-1", stream_replicas: 3, js_api_timeout: "1h" }`
+
 // The server does not read the old connection, because a stream does not answer. The new one must not wait for that stream, and the
 // loss of the unread input must be reported.
 func TestTakeoverOfAHeldConnection(t *testing.T) {
 	t.Parallel()
-	c := startTaggedCluster(t)
+	c := startTaggedCluster(t, patientMQTT)
 	x := c.server(1).plain(t, 5)
 	old := x.insist(login{id: "device"})
 	api(t, x.nats(), "STREAM.CREATE.own", `{"name":"own","subjects":["own.a"],"placement":{"tags":["t0"]}}`)
@@ -34,7 +35,7 @@ func TestTakeoverOfAHeldConnection(t *testing.T) {
 // A connection that has closed is not taken over, even if its last QoS 2 message still waits for a stream. So its will is due.
 func TestWillOfAConnectionWithAnUnstoredMessage(t *testing.T) {
 	t.Parallel()
-	c := startTaggedCluster(t)
+	c := startTaggedCluster(t, patientMQTT)
 	x := c.server(1).plain(t, 4)
 	device := login{id: "device", keep: true, will: &msg{topic: "will", payload: "offline"}}
 	old := x.insist(device)
@@ -51,13 +52,4 @@ func TestWillOfAConnectionWithAnUnstoredMessage(t *testing.T) {
 	resume()
 	young.expect("CONNACK 00 present")
 	next(t, wills)
-}
-
-// startTaggedCluster starts three servers with the tags t0 to t2.
-func startTaggedCluster(t *testing.T) *cluster {
-	return &cluster{harness.StartCluster(t, harness.ClusterOptions{
-		Size: 3, Seat: harness.Peregrine,
-		Config: `mqtt { listen: "127.0.0.1:-1", stream_replicas: 3, js_api_timeout: "1h" }`,
-		Edit:   func(i int, config string) string { return fmt.Sprintf("%s\nserver_tags: [t%d]", config, i) },
-	}), t}
 }
