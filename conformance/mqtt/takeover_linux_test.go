@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"bytes"
+	"regexp"
 	"testing"
 	"time"
 
@@ -30,6 +31,9 @@ func TestTakeoverOfAHeldConnection(t *testing.T) {
 	}
 	x.clean("device")
 	x.Await(`At least \d+ bytes that the client has sent are lost.*Duplicate Client ID`)
+	if !regexp.MustCompile(`(?m)^peregrine_lost_input_bytes_total\S* [1-9]`).MatchString(x.page(t, "/metrics")) {
+		t.Error("the metrics do not count the lost input")
+	}
 }
 
 // A connection that has closed is not taken over, even if its last QoS 2 message still waits for a stream. So its will is due.
