@@ -50,7 +50,7 @@
 //	I5 Segment headers and metadata are there twice, and one copy changes after the
 //	   other. The second copy is valid and on disk before the first one changes, also
 //	   after a crash or a failed sync. The exception is a failed sync in the repair of
-//	   a first header. A file with a segment's name is complete.
+//	   a header. A file with a segment's name is complete.
 //	I6 Everything that Open replays is on disk before Open returns.
 //	I7 Data that a record refers to (Direct) is on disk before the record is written,
 //	   also with a sync interval. So every replayed reference is good. direct.go has the two ways.
