@@ -36,6 +36,32 @@ func TestTakeoverOfAHeldConnection(t *testing.T) {
 	}
 }
 
+// A member whose connection has closed gets no turns, even if its last QoS 2 message still waits for a stream. A clean start would
+// discard them.
+func TestClosedMemberWithAnUnstoredMessageGetsNoTurns(t *testing.T) {
+	t.Parallel()
+	const jobs = 20
+	c := startTaggedCluster(t, patientMQTT)
+	x := c.server(1).plain(t, 5)
+	closed := x.insist(login{id: "closed", keep: true}).sub("$share/g/jobs", 1)
+	healthy := x.insist(login{id: "healthy", keep: true}).sub("$share/g/jobs", 1).sub("end", 1)
+	api(t, x.nats(), "STREAM.CREATE.own", `{"name":"own","subjects":["own.a"],"placement":{"tags":["t0"]}}`)
+	closed.pub("own/a", 1, "stored")
+	resume := c.Pause(0)
+	defer resume()
+
+	closed.send(closed.publishPacket(msg{topic: "own/a", qos: 2, id: 9, payload: "waits"}), frame(0xe0))
+	closed.expect("EOF")
+	publisher := x.insist(login{})
+	for range jobs {
+		publisher.pub("jobs", 1, "job")
+	}
+	publisher.pub("end", 1, "end")
+	if n := len(payloadsUntilEnd(t, healthy)); n != jobs {
+		t.Errorf("the healthy member has %d of %d jobs", n, jobs)
+	}
+}
+
 // A connection that has closed is not taken over, even if its last QoS 2 message still waits for a stream. So its will is due.
 func TestWillOfAConnectionWithAnUnstoredMessage(t *testing.T) {
 	t.Parallel()

@@ -91,7 +91,6 @@ type Conn struct {
 	resumes       bool // the session has existed before
 	ready         bool
 	closed        bool // nothing is sent any more
-	leaving       bool // see Broker.Leaving
 	gone          bool // no packet follows
 	takenOver     bool
 	ended         bool // the takeover has ended the session
@@ -151,7 +150,7 @@ func (b *Broker) admit(c *Conn) {
 		b.advance(s)
 		return
 	}
-	if old := s.conn; old != nil && !old.closed && !old.leaving {
+	if old := s.conn; old != nil && !old.closed {
 		if old.tookOver != 0 && b.now.Nanos-old.tookOver < int64(flapTime) {
 			c.close(mqtt.ConnectionRateExceeded, "the client id was taken over less than a second ago")
 			return
@@ -206,8 +205,9 @@ func (b *Broker) Ready(c *Conn, denied []string) {
 	b.scanner.resume(s)
 }
 
-// Leaving reports that a connection has ended, and calls Gone when its messages are flushed. A further connection is no takeover.
-func (b *Broker) Leaving(c *Conn) { c.leaving = true }
+// Leaving reports that a connection has ended. Its session counts as offline, and a further connection is no takeover.
+// The connection calls Gone when its messages are flushed.
+func (b *Broker) Leaving(c *Conn) { c.closed = true }
 
 // Gone reports that a connection parses no more packets. It is the last call for the connection, except for its will and
 // for messages without an answer that need no fencing.

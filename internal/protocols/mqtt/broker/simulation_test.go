@@ -234,7 +234,7 @@ func (w *world) act(faults bool) {
 	}
 }
 
-// noticeClosed ends the connections that the broker has closed.
+// noticeClosed ends the connections that the broker or the client has closed.
 func (s *server) noticeClosed() {
 	for _, c := range slices.Clone(s.conns) {
 		if c.closed {
@@ -267,6 +267,7 @@ type conn struct {
 	resumed  *Resumed
 	ready    bool
 	closed   bool
+	left     bool // the broker knows that the socket has ended
 	ids      IDSet
 	inFlight map[uint16]bool
 }
@@ -274,12 +275,28 @@ type conn struct {
 func (c *conn) WatchRetained() uint64                  { return 1 }
 func (c *conn) Superseded(string, []byte, uint64) bool { return false }
 func (c *conn) EndWatch()                              {}
-func (c *conn) Send(packet []byte)                     { c.in = append(c.in, slices.Clone(packet)) }
+func (c *conn) Send(packet []byte)                     { c.receive(slices.Clone(packet)) }
 func (c *conn) Backlog() int                           { return 0 }
 func (c *conn) Accept(r Resumed)                       { c.resumed = &r }
 func (c *conn) Close(mqtt.Code, string)                { c.closed = true }
 func (c *conn) PublishWill()                           { c.d.w.fail("there is no will") }
-func (c *conn) SendMessage(head, payload []byte)       { c.in = append(c.in, slices.Concat(head, payload)) }
+func (c *conn) SendMessage(head, payload []byte)       { c.receive(slices.Concat(head, payload)) }
+
+func (c *conn) receive(packet []byte) {
+	if c.left {
+		c.d.w.fail("%d: the broker sends to a connection that has ended", c.d.id)
+	}
+	c.in = append(c.in, packet)
+}
+
+// leave reports the end of the socket. Its last event follows in noticeClosed.
+func (c *conn) leave() {
+	c.closed = true
+	c.do(func(b *Broker) {
+		b.Leaving(&c.state)
+		c.left = true
+	})
+}
 
 func (c *conn) end() {
 	if c.d.conn == c {
@@ -295,7 +312,7 @@ func (d *device) cut() {
 		d.w.note("%d: cut", d.id)
 		d.conn = nil
 		if !d.w.js.replicated || d.w.random.IntN(2) == 0 {
-			c.end()
+			c.leave()
 		}
 	}
 }

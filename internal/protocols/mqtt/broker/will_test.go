@@ -42,6 +42,23 @@ func TestNextConnectionWaitsForTheWill(t *testing.T) {
 	peer.expect(t, "accept", "close", "will", "accept")
 }
 
+// The limit for takeovers must not refuse a client that closes its socket before each reconnect.
+func TestReconnectAfterACloseIsNoTakeover(t *testing.T) {
+	settings, peer := &Settings{Streamless: true}, new(notingPeer)
+	b := New(bareHost{}, settings)
+	b.Begin(Time{Nanos: 1}, settings)
+	former := &Conn{Peer: peer, ClientID: "device", Version: mqtt.V5}
+	b.Connect(former)
+	for range 2 {
+		next := &Conn{Peer: peer, ClientID: "device", Version: mqtt.V5}
+		b.Leaving(former)
+		b.Connect(next)
+		b.Gone(former, Disconnect{})
+		former = next
+	}
+	peer.expect(t, "accept", "accept", "accept")
+}
+
 // The client may give up while its CONNECT waits, and connect to a server that has JetStream. Neither its former will nor that of the
 // abandoned CONNECT may follow. A client that is still there is served at its next attempt.
 func TestConnectThatWaitsInVainForJetStreamCausesNoWill(t *testing.T) {
