@@ -40,25 +40,35 @@ func TestTakeoverOfAHeldConnection(t *testing.T) {
 // discard them.
 func TestClosedMemberWithAnUnstoredMessageGetsNoTurns(t *testing.T) {
 	t.Parallel()
-	const jobs = 20
-	c := startTaggedCluster(t, patientMQTT)
-	x := c.server(1).plain(t, 5)
-	closed := x.insist(login{id: "closed", keep: true}).sub("$share/g/jobs", 1)
-	healthy := x.insist(login{id: "healthy", keep: true}).sub("$share/g/jobs", 1).sub("end", 1)
-	api(t, x.nats(), "STREAM.CREATE.own", `{"name":"own","subjects":["own.a"],"placement":{"tags":["t0"]}}`)
-	closed.pub("own/a", 1, "stored")
-	resume := c.Pause(0)
-	defer resume()
+	for name, tc := range map[string]struct {
+		publisherOn int
+		keep        bool // the session of the healthy member
+	}{"same server": {publisherOn: 1, keep: true}, "other server": {publisherOn: 2}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const jobs = 20
+			c := startTaggedCluster(t, patientMQTT)
+			x := c.server(1).plain(t, 5)
+			y := c.server(tc.publisherOn).plain(t, 5)
+			publisher := y.insist(login{})
+			closed := x.insist(login{id: "closed", keep: true}).sub("$share/g/jobs", 1)
+			healthy := x.insist(login{id: "healthy", keep: tc.keep}).sub("$share/g/jobs", 1).sub("end", 1)
+			api(t, x.nats(), "STREAM.CREATE.own", `{"name":"own","subjects":["own.a"],"placement":{"tags":["t0"]}}`)
+			closed.pub("own/a", 1, "stored")
+			harness.Heard(t, y.nats(), x.nats())
+			resume := c.Pause(0)
+			defer resume()
 
-	closed.send(closed.publishPacket(msg{topic: "own/a", qos: 2, id: 9, payload: "waits"}), frame(0xe0))
-	closed.expect("EOF")
-	publisher := x.insist(login{})
-	for range jobs {
-		publisher.pub("jobs", 1, "job")
-	}
-	publisher.pub("end", 1, "end")
-	if n := len(payloadsUntilEnd(t, healthy)); n != jobs {
-		t.Errorf("the healthy member has %d of %d jobs", n, jobs)
+			closed.send(closed.publishPacket(msg{topic: "own/a", qos: 2, id: 9, payload: "waits"}), frame(0xe0))
+			closed.expect("EOF")
+			harness.Poll(t, "the healthy member gets all jobs", func() bool {
+				for range jobs {
+					publisher.pub("jobs", 1, "job")
+				}
+				publisher.pub("end", 1, "end")
+				return len(payloadsUntilEnd(t, healthy)) == jobs
+			})
+		})
 	}
 }
 

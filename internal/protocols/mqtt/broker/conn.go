@@ -207,7 +207,12 @@ func (b *Broker) Ready(c *Conn, denied []string) {
 
 // Leaving reports that a connection has ended. Its session counts as offline, and a further connection is no takeover.
 // The connection calls Gone when its messages are flushed.
-func (b *Broker) Leaving(c *Conn) { c.closed = true }
+func (b *Broker) Leaving(c *Conn) {
+	c.closed = true
+	if s := c.session; s != nil {
+		b.filters.markAll(s)
+	}
+}
 
 // Gone reports that a connection parses no more packets. It is the last call for the connection, except for its will and
 // for messages without an answer that need no fencing.
