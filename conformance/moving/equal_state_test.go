@@ -15,7 +15,8 @@ import (
 
 // A scenario is the random state of one seed: a stream with consumers, and perhaps a mirror or a stream that sources it.
 type scenario struct {
-	keptAcked bool // see originalHasMore
+	keptAcked        bool // see originalHasMore
+	changedByRestore bool // see findChangedByRestore
 
 	*rand.Rand
 	setting

@@ -360,9 +360,34 @@ func (r *trial) byMigrate() {
 				copyByArchive(&client{r.t, forth.Conn}, &client{r.t, restored.Conn}, s.stream)
 			}
 		}
+		r.findChangedByRestore(original, restored)
 		parties = append(parties, restored)
 	}
 	r.compare(parties...)
+}
+
+// findChangedByRestore marks the scenarios in which nats-server drops messages from Peregrine's archive, and the same ones from its own.
+// It does so with messages of an interest stream that have reached max_deliver and lie below all ack floors.
+func (r *trial) findChangedByRestore(original, restored *party) {
+	control := r.party("control", r.servers(harness.Reference, ""), "")
+	for _, s := range r.scenarios {
+		if s.lowered || s.config["retention"] != "interest" {
+			continue
+		}
+		content := func(p *party) string {
+			text, err := s.contentOf(p.Conn, s.stream)
+			must(r.t, err)
+			return text
+		}
+		if content(restored) == content(original) {
+			continue
+		}
+		copyByArchive(&client{r.t, original.Conn}, &client{r.t, control.Conn}, s.stream)
+		if content(control) == content(restored) {
+			s.changedByRestore = true
+			r.t.Logf("WEAKENED: %s is not compared after a restore, because nats-server restores its own archive the same way", s.stream)
+		}
+	}
 }
 
 // keepBusy returns a URL of the server for migrate. Until stop is called, each round of the command finds a new message, however slow

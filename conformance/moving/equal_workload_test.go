@@ -47,7 +47,8 @@ func (s *scenario) compare(parties []*party) error {
 	// With fewer messages, the limits of the stream have other effects.
 	parties = slices.DeleteFunc(slices.Clone(parties), func(p *party) bool {
 		kept := s.purged && strings.Contains(p.announced, s.stream+": nats-server may drop unacknowledged")
-		return strings.Contains(p.announced, " "+s.stream+": the retention") || kept || (p.alone && s.lowered)
+		unrestored := p.alone && (s.lowered || s.changedByRestore)
+		return strings.Contains(p.announced, " "+s.stream+": the retention") || kept || unrestored
 	})
 	names := slices.Sorted(maps.Keys(s.consumers))
 	// The import removes the acknowledged messages that nats-server has kept. That is common up to 2.12, and rare later.
@@ -77,7 +78,7 @@ func (s *scenario) compare(parties []*party) error {
 	}
 	for _, m := range publishes {
 		want := outcomeOf(parties[0].Conn, m)
-		if want == "error 10077" && s.replacesInCluster(parties[0].Conn, m.Subject) {
+		if want == "error 10077" && s.needsNoRoomInCluster(parties[0].Conn, m.Subject) {
 			continue
 		}
 		for _, p := range parties[1:] {
@@ -128,13 +129,31 @@ func (s *scenario) originalHasMore(parties []*party) bool {
 	return err == nil && len(copied) < len(original) && !slices.ContainsFunc(copied, isNew)
 }
 
-// replacesInCluster reports whether a publish to a replicated stream would replace the oldest message of its subject. If the stream is
-// full, only nats-server refuses that; see docs/compatibility.md#streams.
-func (s *scenario) replacesInCluster(nc *nats.Conn, subject string) bool {
+// needsNoRoomInCluster reports whether a publish to a replicated stream would replace the oldest message of its subject, or would not
+// be stored for lack of interest. If the stream is full, only nats-server refuses that; see docs/compatibility.md#streams.
+func (s *scenario) needsNoRoomInCluster(nc *nats.Conn, subject string) bool {
 	var info nats.StreamInfo
 	err := callAPI(nc, "STREAM.INFO."+s.stream, object{"subjects_filter": subject}, &info)
+	if err != nil || info.Config.Replicas <= 1 {
+		return false
+	}
 	limit := info.Config.MaxMsgsPerSubject
-	return err == nil && info.Config.Replicas > 1 && limit > 0 && info.State.Subjects[subject] >= uint64(limit)
+	replaces := limit > 0 && info.State.Subjects[subject] >= uint64(limit)
+	unwanted := info.Config.Retention == nats.InterestPolicy && !s.hasConsumerFor(subject)
+	return replaces || unwanted
+}
+
+func (s *scenario) hasConsumerFor(subject string) bool {
+	for _, config := range s.consumers {
+		filters, _ := config["filter_subjects"].([]string)
+		if filter, _ := config["filter_subject"].(string); filter != "" {
+			filters = []string{filter}
+		}
+		if len(filters) == 0 || slices.Contains(filters, subject) || slices.Contains(filters, s.stream+".*") {
+			return true
+		}
+	}
+	return false
 }
 
 // ackRemoved acknowledges the pending messages that precede one which a limit has removed since the move. Under the ack policy all,
