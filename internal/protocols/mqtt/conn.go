@@ -323,11 +323,20 @@ func (c *Conn) Closed() {
 		return
 	}
 	c.stop()
+	c.goOffline()
 	if b := c.backlog; b != nil {
 		b.scan()
 		c.loop().AfterFunc(&c.timer, 0, b.step)
 	} else if !c.parsing {
 		c.leave()
+	}
+}
+
+// goOffline tells the broker that the connection has ended. It runs before the socket closes, and its event is not ordered.
+// So nothing that the client does after it has seen the close can overtake that event.
+func (c *Conn) goOffline() {
+	if c.stage >= awaitingSession {
+		c.runner.run(func(b *broker.Broker) { b.Leaving(&c.brokerConn) })
 	}
 }
 
@@ -351,7 +360,6 @@ func (c *Conn) leave() {
 	}
 	c.runner.drain(c.client.Dispatcher)
 	d := broker.Disconnect{Expiry: c.sessionExpiry(), Will: !c.revoked && c.stage == connected}
-	c.runner.run(func(b *broker.Broker) { b.Leaving(&c.brokerConn) }) // not ordered, so a later CONNECT cannot overtake it
 	c.runner.work.Add(1)
 	c.loop().AfterFlush(func() {
 		c.runner.post(event{conn: c, ordered: true, call: func(b *broker.Broker) { b.Gone(&c.brokerConn, d) }})
