@@ -323,7 +323,6 @@ func (c *Conn) Closed() {
 		return
 	}
 	c.stop()
-	c.goOffline()
 	if b := c.backlog; b != nil {
 		b.scan()
 		c.loop().AfterFunc(&c.timer, 0, b.step)
@@ -332,16 +331,12 @@ func (c *Conn) Closed() {
 	}
 }
 
-// goOffline tells the broker that the connection has ended. It runs before the socket closes, and its event is not ordered.
+// stop ends the input and the timers, and takes the session offline. It runs before the socket closes, and its event is not ordered.
 // So nothing that the client does after it has seen the close can overtake that event.
-func (c *Conn) goOffline() {
-	if c.stage >= awaitingSession {
+func (c *Conn) stop() {
+	if c.stage >= awaitingSession && !c.closing {
 		c.runner.run(func(b *broker.Broker) { b.Leaving(&c.brokerConn) })
 	}
-}
-
-// stop ends the input and the timers.
-func (c *Conn) stop() {
 	c.closing = true
 	if c.status != nil {
 		c.loop().Cancel(&c.status.timer)
