@@ -71,6 +71,15 @@ func newTestCore(t *testing.T, loops int) *testCore {
 	return c
 }
 
+// drainLoops returns when the loops have run all that is queued, so that none of it reaches a restarted server.
+func (c *testCore) drainLoops() {
+	for _, loop := range c.loops {
+		done := make(chan struct{})
+		loop <- func() { close(done) }
+		<-done
+	}
+}
+
 func (c *testCore) Loops() int { return len(c.loops) }
 
 func (c *testCore) Room() {

@@ -146,6 +146,7 @@ func TestSourcesCrash(t *testing.T) {
 			}
 			crashed := disk.Crash(random, vfs.CrashOptions{Survive: 0.5})
 			_ = c.js.Load().Close() // its disk is gone
+			c.drainLoops()
 			disk = crashed
 			c.start(disk)
 			var r api.StreamInfoResponse

@@ -84,11 +84,7 @@ func (p *testPlace) forget() {
 // crash cuts the power of a side and starts it again.
 func (s *side) crash(random *rand.Rand) {
 	s.down.Store(true)
-	for _, loop := range s.loops { // the last turn ends
-		done := make(chan struct{})
-		loop <- func() { close(done) }
-		<-done
-	}
+	s.drainLoops()
 	left := s.disk.Crash(random, vfs.CrashOptions{Survive: 0.5})
 	_ = s.js.Load().Close() // its disk is gone
 	s.place.forget()
