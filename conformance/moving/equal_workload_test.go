@@ -78,7 +78,7 @@ func (s *scenario) compare(parties []*party) error {
 	}
 	for _, m := range publishes {
 		want := outcomeOf(parties[0].Conn, m)
-		if want == "error 10077" && s.needsNoRoomInCluster(parties[0].Conn, m.Subject) {
+		if want == "error 10077" && (s.needsNoRoomInCluster(parties[0].Conn, m.Subject) || s.importMadeRoom(parties)) {
 			continue
 		}
 		for _, p := range parties[1:] {
@@ -127,6 +127,11 @@ func (s *scenario) originalHasMore(parties []*party) bool {
 		return !slices.ContainsFunc(original, func(other storedMessage) bool { return other.Seq == m.Seq })
 	}
 	return err == nil && len(copied) < len(original) && !slices.ContainsFunc(copied, isNew)
+}
+
+// importMadeRoom reports whether the original is fuller than the copy, because it has kept acknowledged messages.
+func (s *scenario) importMadeRoom(parties []*party) bool {
+	return s.only != nil && s.originalHasMore(parties)
 }
 
 // needsNoRoomInCluster reports whether a publish to a replicated stream would replace the oldest message of its subject, or would not
