@@ -43,6 +43,18 @@ func (l *quietLog) has(part string) bool {
 	return false
 }
 
+// hasLevel reports whether a line has that level. A search of the whole line could match a random server ID.
+func (l *quietLog) hasLevel(level string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, line := range l.lines {
+		if strings.HasPrefix(line, level+" ") {
+			return true
+		}
+	}
+	return false
+}
+
 // newEngine makes the engines of the tests. On Linux, the environment variable ENGINE can
 // choose others.
 var newEngine = gnet.New

@@ -72,7 +72,7 @@ func TestRouteNameIncludesItself(t *testing.T) {
 	eventually(t, "all routes exist", nil, func() bool {
 		return len(a.RouteInfos(false)) == a.options().Cluster.PoolSize+len(a.options().Cluster.Accounts)
 	})
-	if log.has("ERR") {
+	if log.hasLevel("ERR") {
 		t.Errorf("errors in the log: %q", log.lines)
 	}
 }

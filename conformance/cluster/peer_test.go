@@ -3,6 +3,7 @@ package cluster
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -206,14 +207,14 @@ func TestTools(t *testing.T) {
 			})
 		}
 		connect(t, b, as("imp"), nats.Name("guest"))
+		clusterOrAccount := regexp.MustCompile(`town|\bIMP\b`) // a random server ID may contain IMP
 		var out strings.Builder
 		for _, args := range [][]string{
 			{"server", "list", "2"}, {"server", "ping", "2"}, {"server", "report", "connections", "--account", "IMP"},
 			{"server", "report", "routes"}, {"server", "report", "accounts"}, {"server", "request", "variables", "2"},
 		} {
 			text := harness.Nats(t, a.Server, append([]string{"--user", "sys", "--password", "x"}, args...)...)
-			fmt.Fprintln(&out, args, strings.Contains(text, "town") || strings.Contains(text, "IMP"), strings.Contains(text, "guest"),
-				strings.Contains(text, "rror"))
+			fmt.Fprintln(&out, args, clusterOrAccount.MatchString(text), strings.Contains(text, "guest"), strings.Contains(text, "rror"))
 		}
 		return out.String()
 	})

@@ -97,11 +97,11 @@ func TestSilentCluster(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if text := said(c); strings.Contains(text, "PING") {
+			if text := said(c); strings.Contains(text, "PING\r\n") {
 				t.Errorf("the server that dials says %q", text)
 			}
 		}
-		if text := said(harness.Dial(t, n.gateway)); strings.Contains(text, "PING") || !strings.HasPrefix(text, "INFO") {
+		if text := said(harness.Dial(t, n.gateway)); strings.Contains(text, "PING\r\n") || !strings.HasPrefix(text, "INFO") {
 			t.Errorf("the server that is dialled says %q", text)
 		}
 	})

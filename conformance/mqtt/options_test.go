@@ -278,7 +278,7 @@ func TestStop(t *testing.T) {
 			x.Signal(signal)
 			x.closed(c, "DISCONNECT 8b")
 			x.Exit()
-			if x.Log.Count("Timed out|ERR") > 0 {
+			if x.Log.Count(`Timed out|\[ERR\]`) > 0 {
 				t.Error("the stop has an error")
 			}
 			x = x.at(x.again(t))
