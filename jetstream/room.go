@@ -61,7 +61,7 @@ func (m *member) tellShards(server peers.ServerID) {
 	view := m.node.View()
 	for i, s := range m.js.engine.Shards() {
 		s.Do(func(s *engine.Shard) {
-			m.fabric.Shard(i).Raft.SetDiskFull(server, view.Room(server) == assignment.RoomFull || (server == view.Self() && s.DiskFull()))
+			m.fabric.Shard(i).Raft.SetDiskFull(server, view.Room(server) >= assignment.RoomNoMemory || (server == view.Self() && s.DiskFull()))
 		})
 	}
 }

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -54,4 +55,40 @@ func TestSmallServerDeclinesWhatDoesNotFit(t *testing.T) {
 	f("snapshot in memory", "memory", 8<<10)
 	f("entries with subjects", "file", 32<<20)
 	f("entries in memory", "memory", 32<<20)
+}
+
+// addCostlyConsumers gives a stream consumers with many filters. They take much more memory on the leader than on a follower.
+func (c *scene) addCostlyConsumers(stream string, count int) {
+	for i := range count {
+		var filters []string
+		for k := range 20 {
+			filters = append(filters, fmt.Sprintf(`"%s.%d.%d%s"`, stream, i, k, strings.Repeat(".t", 400)))
+		}
+		c.putConsumer(stream, fmt.Sprint("c", i), fmt.Sprintf(`"durable_name":"c%d","filter_subjects":[%s]`, i, strings.Join(filters, ",")))
+	}
+}
+
+// A stream fits into the memory of a follower, but of no leader. Its leadership moves rarely, and ends on the server that gets
+// more memory.
+func TestLeaderThatFitsNowhereMovesRarely(t *testing.T) {
+	const elected = "new stream leader for"
+	play(t, 3, 3, func(c *scene) {
+		c.call("STREAM.CREATE.S", `{"name":"S","subjects":["S.>"],"num_replicas":3}`, nil)
+		c.addCostlyConsumers("S", 12)
+		c.settle("S")
+		before := c.logged(elected)
+		for _, n := range c.nodes {
+			n.Memory().Resize(8<<20, true)
+		}
+		c.Sleep(time.Minute)
+		c.require(c.logged("no memory for more replicated messages") >= 3, "the test has not filled three servers")
+		c.require(c.logged(elected)-before <= 9, "%d elections in the first minute", c.logged(elected)-before)
+		c.insist(node.Message{To: "S.during"})
+
+		_, members := c.settle("S")
+		members[1].Memory().Resize(512<<20, true)
+		c.Sleep(5 * time.Minute)
+		_, after := c.settle("S")
+		c.require(after[0] == members[1], "%s leads, and %s has the memory", c.name(after[0]), c.name(members[1]))
+	}, roomy, func(s *node.Settings) { s.MemoryLimit = 512 << 20 })
 }

@@ -70,8 +70,12 @@ func (w *roomWatch) own(room assignment.Room) assignment.Room {
 
 func (f *nodeStatus) room() assignment.Room {
 	switch {
-	case f.DiskFull, f.Overfull, f.MaxStorage >= 0 && f.Storage-f.MaxStorage > max(f.MaxStorage/limitSlackPart, limitSlackLeast):
+	case f.DiskFull, f.MaxStorage >= 0 && f.Storage-f.MaxStorage > max(f.MaxStorage/limitSlackPart, limitSlackLeast):
 		return assignment.RoomFull
+	case f.Overfull && f.MaxStorage > 0 && f.Storage > f.MaxStorage:
+		return assignment.RoomFull
+	case f.Overfull:
+		return assignment.RoomNoMemory
 	case f.MaxStorage <= 0:
 		return assignment.RoomEnough
 	case f.Storage > f.MaxStorage:

@@ -21,6 +21,8 @@ type leaderState struct {
 	retry   timers.Timer
 	retries int      // see nextRetry
 	served  *Replica // nil if the group has no clients
+
+	memoryTransfers transferBackoff
 }
 
 // drainRetry is the time between two attempts to hand a leadership over in lame duck mode.
@@ -89,7 +91,7 @@ func (l *leaderState) drain() {
 	}
 	if to := l.betterConnectedSuccessor(); to != 0 && !l.endsWithServer() {
 		_ = l.handOver(to) // the timer tries again
-	} else if (avoidsLeading || (full && l.successorWithRoom() != 0)) && !l.endsWithServer() {
+	} else if (avoidsLeading || (full && l.leavesForRoom())) && !l.endsWithServer() {
 		_ = l.handOver(0) // no other voter may be reachable at the moment
 	}
 	l.shard.ArmIn(&l.retry, l.nextRetry())

@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"slices"
+	"time"
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
@@ -41,4 +42,44 @@ func (l *leaderState) successorWithRoom() raft.ReplicaID {
 		}
 	}
 	return best.Replica
+}
+
+// leavesForRoom reports whether a leader that lacks room should transfer its leadership now.
+func (l *leaderState) leavesForRoom() bool {
+	if l.successorWithRoom() == 0 {
+		return false
+	}
+	view := l.cluster.config.View
+	return view.Room(view.Self()) != assignment.RoomNoMemory || l.memoryTransfers.admit(l.term, l.shard.Env().Now())
+}
+
+// transferBackoff limits how often a replica transfers its leadership for lack of memory. A leader needs more memory than a
+// follower, so a transfer can free this server and fill the next one, which then transfers the leadership back.
+type transferBackoff struct {
+	term  raft.Term // of the last admitted transfer
+	next  int64     // Env.Now; no transfer in another term is admitted before
+	pause time.Duration
+}
+
+// The pause between two transfers doubles from transferPauseMin to transferPauseMax.
+const (
+	transferPauseMin = 10 * time.Second
+	transferPauseMax = 10 * time.Minute
+)
+
+// admit reports whether the leader of a term may transfer, and records that it does. It admits each retry in the same term.
+func (b *transferBackoff) admit(term raft.Term, now int64) bool {
+	if term == b.term {
+		return true
+	}
+	if now < b.next {
+		return false
+	}
+	if now-b.next > int64(2*transferPauseMax) { // the leadership has rested for longer than any pause of another server
+		b.pause = 0
+	}
+	b.term = term
+	b.pause = min(max(2*b.pause, transferPauseMin), transferPauseMax)
+	b.next = now + int64(b.pause)
+	return true
 }
