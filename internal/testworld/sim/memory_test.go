@@ -92,3 +92,31 @@ func TestLeaderThatFitsNowhereMovesRarely(t *testing.T) {
 		c.require(after[0] == members[1], "%s leads, and %s has the memory", c.name(after[0]), c.name(members[1]))
 	}, roomy, func(s *node.Settings) { s.MemoryLimit = 512 << 20 })
 }
+
+// All servers hold each stream's configuration, so the meta leader rejects a large one while another server is full.
+func TestLargeConfigNeedsMemoryOnAllServers(t *testing.T) {
+	large := func(verb, name string) node.Message {
+		body := fmt.Appendf(nil, `{"name":%q,"metadata":{"a":"%s"}}`, name, strings.Repeat("a", 20_000))
+		return node.Message{To: "$JS.API.STREAM." + verb + "." + name, Payload: body}
+	}
+	play(t, 3, 1, func(c *scene) {
+		c.call("STREAM.CREATE.S", `{"name":"S","subjects":["S.>"],"num_replicas":3}`, nil)
+		c.addCostlyConsumers("S", 12)
+		for _, n := range c.nodes {
+			n.Memory().Resize(512<<20, true)
+		}
+		small := c.others(c.metaLeader())[0]
+		c.lead("S", small)
+		small.Memory().Resize(32<<20, true)
+		c.Sleep(5 * time.Second)
+		c.require(c.logged("no memory for more consumers") > 0, "the test has not filled the server")
+
+		c.call("STREAM.CREATE.USUAL", `{"name":"USUAL"}`, nil)
+		for _, m := range []node.Message{large("CREATE", "LARGE"), large("UPDATE", "USUAL")} {
+			_, problem := c.try(m, nil)
+			c.require(strings.Contains(problem, "10023") && strings.Contains(problem, c.name(small)), "%s: %q", m.To, problem)
+		}
+		small.Memory().Resize(512<<20, true)
+		c.insist(large("CREATE", "LARGE"))
+	}, roomy, func(s *node.Settings) { s.MemoryLimit = 512 << 20 })
+}

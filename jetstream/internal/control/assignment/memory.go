@@ -1,6 +1,9 @@
 package assignment
 
 import (
+	"maps"
+	"slices"
+
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/base/budget"
 )
@@ -36,6 +39,18 @@ func (v *View) Refusing(stream uint64, kinds budget.Kinds) (server string, refus
 		}
 	}
 	return "", 0
+}
+
+// AnyRefusing returns the name of another running server that refuses some of the kinds, or "".
+func (v *View) AnyRefusing(kinds budget.Kinds) (server string) {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	for _, id := range slices.Sorted(maps.Keys(v.obstacles)) {
+		if known := v.servers[id]; known != nil && v.up[id] && v.obstacles[id].refused&kinds != 0 {
+			return known.Name
+		}
+	}
+	return ""
 }
 
 // Generation returns the BootstrapGeneration of a stream, or 0 if there is no such stream.

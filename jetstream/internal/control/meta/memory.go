@@ -2,9 +2,11 @@ package meta
 
 import (
 	"encoding/json"
+	"fmt"
 
 	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/base/budget"
 	"peregrine/sublist/transform"
 )
 
@@ -58,5 +60,22 @@ func (a *Account) admitConfig(cfg *api.StreamConfig) *api.Error {
 	if old := a.configs.Stream(cfg.Name); old != nil && configBytes(cfg) <= configBytes(old) {
 		return nil
 	}
-	return a.m.config.Directory.AdmitStream()
+	if err := a.m.config.Directory.AdmitStream(); err != nil || configBytes(cfg) == 0 {
+		return err
+	}
+	return a.m.admitOnPeers()
+}
+
+// admitOnPeers returns an error if another server of the cluster has no memory for a configuration beyond the usual size.
+func (m *Controller) admitOnPeers() *api.Error {
+	if m.node == nil || !m.config.Memory.Pool(memory.Streams).Enforced() {
+		return nil
+	}
+	server := m.node.View().AnyRefusing(^budget.Messages)
+	if server == "" {
+		return nil
+	}
+	err := *api.ErrInsufficientResources.Err()
+	err.Description += fmt.Sprintf(": server %q has no memory for more large stream configurations", server)
+	return &err
 }
