@@ -95,10 +95,6 @@ func TestLeaderThatFitsNowhereMovesRarely(t *testing.T) {
 
 // All servers hold each stream's configuration, so the meta leader rejects a large one while another server is full.
 func TestLargeConfigNeedsMemoryOnAllServers(t *testing.T) {
-	large := func(verb, name string) node.Message {
-		body := fmt.Appendf(nil, `{"name":%q,"metadata":{"a":"%s"}}`, name, strings.Repeat("a", 20_000))
-		return node.Message{To: "$JS.API.STREAM." + verb + "." + name, Payload: body}
-	}
 	play(t, 3, 1, func(c *scene) {
 		c.call("STREAM.CREATE.S", `{"name":"S","subjects":["S.>"],"num_replicas":3}`, nil)
 		c.addCostlyConsumers("S", 12)
@@ -111,12 +107,75 @@ func TestLargeConfigNeedsMemoryOnAllServers(t *testing.T) {
 		c.Sleep(5 * time.Second)
 		c.require(c.logged("no memory for more consumers") > 0, "the test has not filled the server")
 
-		c.call("STREAM.CREATE.USUAL", `{"name":"USUAL"}`, nil)
-		for _, m := range []node.Message{large("CREATE", "LARGE"), large("UPDATE", "USUAL")} {
+		c.insist(withMetadata("CREATE", "USUAL", 3000))
+		for _, m := range []node.Message{withMetadata("CREATE", "LARGE", 20_000), withMetadata("UPDATE", "USUAL", 20_000)} {
 			_, problem := c.try(m, nil)
 			c.require(strings.Contains(problem, "10023") && strings.Contains(problem, c.name(small)), "%s: %q", m.To, problem)
 		}
 		small.Memory().Resize(512<<20, true)
-		c.insist(large("CREATE", "LARGE"))
+		c.insist(withMetadata("CREATE", "LARGE", 20_000))
 	}, roomy, func(s *node.Settings) { s.MemoryLimit = 512 << 20 })
+}
+
+// A server with little memory gets a costly stream back several times. When a third server stops, the publishers need its replica,
+// so the stream leaves without a pause.
+func TestLeaderWithoutMemoryLeavesWhenPublishersWait(t *testing.T) {
+	play(t, 3, 2, func(c *scene) {
+		c.call("STREAM.CREATE.S", `{"name":"S","subjects":["S.>"],"num_replicas":3}`, nil)
+		c.addCostlyConsumers("S", 12)
+		small, large, third := c.nodes[0], c.nodes[1], c.nodes[2]
+		c.via = large
+		c.lead("S", large)
+		small.Memory().Resize(8<<20, true)
+		for _, rest := range []time.Duration{15 * time.Second, 25 * time.Second, 45 * time.Second, 3 * time.Second, 3 * time.Second} {
+			c.call("STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"n1"}}`, nil)
+			c.Sleep(rest)
+		}
+		c.require(c.leaderOf("S") == small, "the test has not caused a pause")
+		third.Outage(node.Stop, 30*time.Second)
+		c.Sleep(8 * time.Second)
+		_, problem := c.try(node.Message{To: "S.x"}, nil)
+		c.require(problem == "", "%s", problem)
+		c.Sleep(30 * time.Second)
+	}, roomy, func(s *node.Settings) { s.MemoryLimit = 512 << 20 })
+}
+
+// Configurations alone fill a follower that has less memory than the meta leader.
+func TestLargeConfigsStopAtTheSmallestServer(t *testing.T) {
+	play(t, 3, 1, func(c *scene) {
+		for _, n := range c.nodes {
+			n.Memory().Resize(512<<20, true)
+		}
+		c.via = c.metaLeader()
+		small := c.others(c.via)[0]
+		small.Memory().Resize(32<<20, true)
+		problem := ""
+		for i := 0; i < 80 && problem == ""; i++ {
+			_, problem = c.try(withMetadata("CREATE", fmt.Sprint("L", i), 100_000), nil)
+			c.Sleep(200 * time.Millisecond)
+		}
+		c.require(strings.Contains(problem, "10023") && strings.Contains(problem, c.name(small)), "the last answer: %q", problem)
+	}, roomy, func(s *node.Settings) { s.MemoryLimit = 512 << 20 })
+}
+
+// An operator frees memory with limits, so a full server accepts them although they make a large configuration longer.
+func TestFullServerAcceptsLimits(t *testing.T) {
+	play(t, 1, 1, func(c *scene) {
+		c.nodes[0].Memory().Resize(32<<20, true)
+		problem := ""
+		for i := 0; i < 80 && problem == ""; i++ {
+			_, problem = c.try(withMetadata("CREATE", fmt.Sprint("L", i), 100_000), nil)
+		}
+		c.require(strings.Contains(problem, "10023"), "the test has not filled the server: %q", problem)
+		m := withMetadata("UPDATE", "L0", 100_000)
+		m.Payload = append([]byte(`{"max_msgs":1000,"max_bytes":1000000,"max_age":3600000000000,"max_msgs_per_subject":100,`), m.Payload[1:]...)
+		_, problem = c.try(m, nil)
+		c.require(problem == "", "%s", problem)
+	}, roomy, func(s *node.Settings) { s.MemoryLimit = 512 << 20 })
+}
+
+// withMetadata returns a request to create or update a stream whose metadata has so many bytes.
+func withMetadata(verb, name string, size int) node.Message {
+	body := fmt.Appendf(nil, `{"name":%q,"metadata":{"a":"%s"}}`, name, strings.Repeat("a", size))
+	return node.Message{To: "$JS.API.STREAM." + verb + "." + name, Payload: body}
 }

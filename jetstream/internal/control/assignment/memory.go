@@ -41,16 +41,31 @@ func (v *View) Refusing(stream uint64, kinds budget.Kinds) (server string, refus
 	return "", 0
 }
 
-// AnyRefusing returns the name of another running server that refuses some of the kinds, or "".
-func (v *View) AnyRefusing(kinds budget.Kinds) (server string) {
+// WithoutMemory returns the name of a running server that refuses state or has RoomNoMemory, or "".
+func (v *View) WithoutMemory() (server string) {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	for _, id := range slices.Sorted(maps.Keys(v.obstacles)) {
-		if known := v.servers[id]; known != nil && v.up[id] && v.obstacles[id].refused&kinds != 0 {
+		o := v.obstacles[id]
+		full := o.refused&^budget.Messages != 0 || o.room == RoomNoMemory
+		if known := v.servers[id]; known != nil && v.up[id] && full {
 			return known.Name
 		}
 	}
 	return ""
+}
+
+// SetLackedMemory records a time, from Env.Now, at which a server has had RoomNoMemory.
+func (v *View) SetLackedMemory(server peers.ServerID, at int64) {
+	v.changeObstacles(server, func(o *serverObstacles) { o.lackedMemoryUntil = at })
+}
+
+// LackedMemory reports whether the last time of SetLackedMemory is later than since.
+func (v *View) LackedMemory(server peers.ServerID, since int64) bool {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	o := v.obstacles[server]
+	return o != nil && o.lackedMemoryUntil != 0 && o.lackedMemoryUntil > since
 }
 
 // Generation returns the BootstrapGeneration of a stream, or 0 if there is no such stream.

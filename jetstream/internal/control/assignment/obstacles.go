@@ -15,6 +15,8 @@ type serverObstacles struct {
 	room     Room
 	refused  budget.Kinds
 	failures map[ID]string
+
+	lackedMemoryUntil int64 // Env.Now; 0: never
 }
 
 // changeObstacles calls f with the obstacles of a server, under the lock.

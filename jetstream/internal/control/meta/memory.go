@@ -6,7 +6,6 @@ import (
 
 	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/base/budget"
 	"peregrine/sublist/transform"
 )
 
@@ -17,7 +16,13 @@ func configBytes(cfg *api.StreamConfig) int64 {
 	if cfg == nil {
 		return 0
 	}
-	text, _ := json.Marshal(cfg) // it was decoded from JSON
+	unlimited := *cfg // a limit is no growth: operators set one to free memory
+	unlimited.MaxMsgs = 0
+	unlimited.MaxMsgsPerSubject = 0
+	unlimited.MaxBytes = 0
+	unlimited.MaxAge = 0
+	unlimited.DuplicateWindow = 0
+	text, _ := json.Marshal(&unlimited) // it was decoded from JSON
 	bytes := int64(copies*len(text) + itemBytes*(len(cfg.Subjects)+len(cfg.Metadata)) + sourceBytes*len(cfg.Sources))
 	for _, subject := range cfg.Subjects {
 		bytes += memory.OfSubject(subject)
@@ -57,21 +62,24 @@ func (a *Account) admitConfig(cfg *api.StreamConfig) *api.Error {
 	if b := a.m.config.Memory; b.Pool(memory.Streams).Enforced() && (configBytes(cfg) > b.Heap()/8 || inflatesSubjects(cfg)) {
 		return api.ErrStreamInvalidConfig.With("the configuration, or the result of a subject transform, is too large for the server's memory")
 	}
-	if old := a.configs.Stream(cfg.Name); old != nil && configBytes(cfg) <= configBytes(old) {
+	const largeGrowth = 16 << 10
+	old := a.configs.Stream(cfg.Name)
+	growth := configBytes(cfg) - configBytes(old)
+	if old != nil && growth <= 0 {
 		return nil
 	}
-	if err := a.m.config.Directory.AdmitStream(); err != nil || configBytes(cfg) == 0 {
+	if err := a.m.config.Directory.AdmitStream(); err != nil || growth < largeGrowth {
 		return err
 	}
 	return a.m.admitOnPeers()
 }
 
-// admitOnPeers returns an error if another server of the cluster has no memory for a configuration beyond the usual size.
+// admitOnPeers returns an error if another server of the cluster has no memory for a large configuration.
 func (m *Controller) admitOnPeers() *api.Error {
 	if m.node == nil || !m.config.Memory.Pool(memory.Streams).Enforced() {
 		return nil
 	}
-	server := m.node.View().AnyRefusing(^budget.Messages)
+	server := m.node.View().WithoutMemory()
 	if server == "" {
 		return nil
 	}

@@ -45,6 +45,9 @@ func (w *roomWatch) review() {
 		if id == n.self {
 			room = w.own(room)
 		}
+		if n.view.Room(id) == assignment.RoomNoMemory {
+			n.view.SetLackedMemory(id, n.env.Now())
+		}
 		if n.view.SetRoom(id, room) {
 			w.changed(id)
 		}

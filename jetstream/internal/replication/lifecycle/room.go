@@ -46,11 +46,22 @@ func (l *leaderState) successorWithRoom() raft.ReplicaID {
 
 // leavesForRoom reports whether a leader that lacks room should transfer its leadership now.
 func (l *leaderState) leavesForRoom() bool {
-	if l.successorWithRoom() == 0 {
-		return false
-	}
+	to := l.successorWithRoom()
 	view := l.cluster.config.View
-	return view.Room(view.Self()) != assignment.RoomNoMemory || l.memoryTransfers.admit(l.term, l.shard.Env().Now())
+	switch {
+	case to == 0:
+		return false
+	case view.Room(view.Self()) != assignment.RoomNoMemory:
+		return true
+	case l.group.Raft().LacksRoom() && !l.lackedMemory(to.Server()): // publishes fail, and the successor may have the memory
+		return true
+	}
+	return l.memoryTransfers.admit(l.term, l.shard.Env().Now())
+}
+
+// lackedMemory reports whether a server has lacked memory within transferHistory.
+func (l *leaderState) lackedMemory(server peers.ServerID) bool {
+	return l.cluster.config.View.LackedMemory(server, l.shard.Env().Now()-int64(transferHistory))
 }
 
 // transferBackoff limits how often a replica transfers its leadership for lack of memory. A leader needs more memory than a
@@ -61,10 +72,12 @@ type transferBackoff struct {
 	pause time.Duration
 }
 
-// The pause between two transfers doubles from transferPauseMin to transferPauseMax.
 const (
+	// The pause between two transfers doubles from transferPauseMin to transferPauseMax.
 	transferPauseMin = 10 * time.Second
 	transferPauseMax = 10 * time.Minute
+	// transferHistory is the time for which a lack of memory counts. It outlasts the pause of any other server.
+	transferHistory = 2 * transferPauseMax
 )
 
 // admit reports whether the leader of a term may transfer, and records that it does. It admits each retry in the same term.
@@ -75,7 +88,7 @@ func (b *transferBackoff) admit(term raft.Term, now int64) bool {
 	if now < b.next {
 		return false
 	}
-	if now-b.next > int64(2*transferPauseMax) { // the leadership has rested for longer than any pause of another server
+	if now-b.next > int64(transferHistory) {
 		b.pause = 0
 	}
 	b.term = term
