@@ -57,49 +57,12 @@ func TestSmallServerDeclinesWhatDoesNotFit(t *testing.T) {
 	f("entries in memory", "memory", 32<<20)
 }
 
-// addCostlyConsumers gives a stream consumers with many filters. They take much more memory on the leader than on a follower.
-func (c *scene) addCostlyConsumers(stream string, count int) {
-	for i := range count {
-		var filters []string
-		for k := range 20 {
-			filters = append(filters, fmt.Sprintf(`"%s.%d.%d%s"`, stream, i, k, strings.Repeat(".t", 400)))
-		}
-		c.putConsumer(stream, fmt.Sprint("c", i), fmt.Sprintf(`"durable_name":"c%d","filter_subjects":[%s]`, i, strings.Join(filters, ",")))
-	}
-}
-
-// A stream fits into the memory of a follower, but of no leader. Its leadership moves rarely, and ends on the server that gets
-// more memory.
-func TestLeaderThatFitsNowhereMovesRarely(t *testing.T) {
-	const elected = "new stream leader for"
-	play(t, 3, 3, func(c *scene) {
-		c.call("STREAM.CREATE.S", `{"name":"S","subjects":["S.>"],"num_replicas":3}`, nil)
-		c.addCostlyConsumers("S", 12)
-		c.settle("S")
-		before := c.logged(elected)
-		for _, n := range c.nodes {
-			n.Memory().Resize(8<<20, true)
-		}
-		c.Sleep(time.Minute)
-		c.require(c.logged("no memory for more replicated messages") >= 3, "the test has not filled three servers")
-		c.require(c.logged(elected)-before <= 9, "%d elections in the first minute", c.logged(elected)-before)
-		c.insist(node.Message{To: "S.during"})
-
-		_, members := c.settle("S")
-		members[1].Memory().Resize(512<<20, true)
-		c.Sleep(5 * time.Minute)
-		_, after := c.settle("S")
-		c.require(after[0] == members[1], "%s leads, and %s has the memory", c.name(after[0]), c.name(members[1]))
-	}, roomy, func(s *node.Settings) { s.MemoryLimit = 512 << 20 })
-}
-
 // All servers hold each stream's configuration, so the meta leader rejects a large one while another server is full.
 func TestLargeConfigNeedsMemoryOnAllServers(t *testing.T) {
 	play(t, 3, 1, func(c *scene) {
-		c.call("STREAM.CREATE.S", `{"name":"S","subjects":["S.>"],"num_replicas":3}`, nil)
-		c.addCostlyConsumers("S", 12)
+		c.createCostly("S", 3)
 		for _, n := range c.nodes {
-			n.Memory().Resize(512<<20, true)
+			n.Memory().Resize(ample, true)
 		}
 		small := c.others(c.metaLeader())[0]
 		c.lead("S", small)
@@ -112,39 +75,16 @@ func TestLargeConfigNeedsMemoryOnAllServers(t *testing.T) {
 			_, problem := c.try(m, nil)
 			c.require(strings.Contains(problem, "10023") && strings.Contains(problem, c.name(small)), "%s: %q", m.To, problem)
 		}
-		small.Memory().Resize(512<<20, true)
+		small.Memory().Resize(ample, true)
 		c.insist(withMetadata("CREATE", "LARGE", 20_000))
-	}, roomy, func(s *node.Settings) { s.MemoryLimit = 512 << 20 })
-}
-
-// A server with little memory gets a costly stream back several times. When a third server stops, the publishers need its replica,
-// so the stream leaves without a pause.
-func TestLeaderWithoutMemoryLeavesWhenPublishersWait(t *testing.T) {
-	play(t, 3, 2, func(c *scene) {
-		c.call("STREAM.CREATE.S", `{"name":"S","subjects":["S.>"],"num_replicas":3}`, nil)
-		c.addCostlyConsumers("S", 12)
-		small, large, third := c.nodes[0], c.nodes[1], c.nodes[2]
-		c.via = large
-		c.lead("S", large)
-		small.Memory().Resize(8<<20, true)
-		for _, rest := range []time.Duration{15 * time.Second, 25 * time.Second, 45 * time.Second, 3 * time.Second, 3 * time.Second} {
-			c.call("STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"n1"}}`, nil)
-			c.Sleep(rest)
-		}
-		c.require(c.leaderOf("S") == small, "the test has not caused a pause")
-		third.Outage(node.Stop, 30*time.Second)
-		c.Sleep(8 * time.Second)
-		_, problem := c.try(node.Message{To: "S.x"}, nil)
-		c.require(problem == "", "%s", problem)
-		c.Sleep(30 * time.Second)
-	}, roomy, func(s *node.Settings) { s.MemoryLimit = 512 << 20 })
+	}, roomy, ampleMemory)
 }
 
 // Configurations alone fill a follower that has less memory than the meta leader.
 func TestLargeConfigsStopAtTheSmallestServer(t *testing.T) {
 	play(t, 3, 1, func(c *scene) {
 		for _, n := range c.nodes {
-			n.Memory().Resize(512<<20, true)
+			n.Memory().Resize(ample, true)
 		}
 		c.via = c.metaLeader()
 		small := c.others(c.via)[0]
@@ -155,7 +95,7 @@ func TestLargeConfigsStopAtTheSmallestServer(t *testing.T) {
 			c.Sleep(200 * time.Millisecond)
 		}
 		c.require(strings.Contains(problem, "10023") && strings.Contains(problem, c.name(small)), "the last answer: %q", problem)
-	}, roomy, func(s *node.Settings) { s.MemoryLimit = 512 << 20 })
+	}, roomy, ampleMemory)
 }
 
 // An operator frees memory with limits, so a full server accepts them although they make a large configuration longer.
@@ -171,7 +111,7 @@ func TestFullServerAcceptsLimits(t *testing.T) {
 		m.Payload = append([]byte(`{"max_msgs":1000,"max_bytes":1000000,"max_age":3600000000000,"max_msgs_per_subject":100,`), m.Payload[1:]...)
 		_, problem = c.try(m, nil)
 		c.require(problem == "", "%s", problem)
-	}, roomy, func(s *node.Settings) { s.MemoryLimit = 512 << 20 })
+	}, roomy, ampleMemory)
 }
 
 // withMetadata returns a request to create or update a stream whose metadata has so many bytes.

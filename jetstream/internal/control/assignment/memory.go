@@ -55,17 +55,19 @@ func (v *View) WithoutMemory() (server string) {
 	return ""
 }
 
-// SetLackedMemory records a time, from Env.Now, at which a server has had RoomNoMemory.
+// SetLackedMemory records a time, from Env.Now, at which a server has had RoomNoMemory. 0 forgets it.
 func (v *View) SetLackedMemory(server peers.ServerID, at int64) {
 	v.changeObstacles(server, func(o *serverObstacles) { o.lackedMemoryUntil = at })
 }
 
-// LackedMemory reports whether the last time of SetLackedMemory is later than since.
-func (v *View) LackedMemory(server peers.ServerID, since int64) bool {
+// LackedMemory returns the last value of SetLackedMemory, or 0.
+func (v *View) LackedMemory(server peers.ServerID) (at int64) {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
-	o := v.obstacles[server]
-	return o != nil && o.lackedMemoryUntil != 0 && o.lackedMemoryUntil > since
+	if o := v.obstacles[server]; o != nil {
+		return o.lackedMemoryUntil
+	}
+	return 0
 }
 
 // Generation returns the BootstrapGeneration of a stream, or 0 if there is no such stream.

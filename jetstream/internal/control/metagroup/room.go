@@ -22,13 +22,14 @@ const (
 type roomWatch struct {
 	node        *Node
 	changed     func(peers.ServerID)
-	beyondLimit time.Duration // since then this server has exceeded its limit; 0: it has not
+	starts      map[peers.ServerID]uint64 // nodeStatus.Start at the last review
+	beyondLimit time.Duration             // since then this server has exceeded its limit; 0: it has not
 }
 
 // WatchRoom makes the controller keep assignment.View.Room up to date, and call changed after each change. Any
 // goroutine may call it, once.
 func (n *Node) WatchRoom(changed func(peers.ServerID)) {
-	w := &roomWatch{node: n, changed: changed}
+	w := &roomWatch{node: n, changed: changed, starts: map[peers.ServerID]uint64{}}
 	n.do(func() {
 		n.watchers = append(n.watchers, w.review)
 		w.review()
@@ -45,12 +46,21 @@ func (w *roomWatch) review() {
 		if id == n.self {
 			room = w.own(room)
 		}
-		if n.view.Room(id) == assignment.RoomNoMemory {
-			n.view.SetLackedMemory(id, n.env.Now())
-		}
+		w.noteLackOfMemory(id)
 		if n.view.SetRoom(id, room) {
 			w.changed(id)
 		}
+	}
+}
+
+// noteLackOfMemory runs before the room of a server changes. A new process begins without a record, because it may have more memory.
+func (w *roomWatch) noteLackOfMemory(id peers.ServerID) {
+	n := w.node
+	if start := n.peers[id].status.Start; start != w.starts[id] {
+		w.starts[id] = start
+		n.view.SetLackedMemory(id, 0)
+	} else if n.view.Room(id) == assignment.RoomNoMemory {
+		n.view.SetLackedMemory(id, n.env.Now())
 	}
 }
 

@@ -27,6 +27,7 @@ type balancer struct {
 	next     assignment.ID
 	slow     bool  // see SetSlow
 	calmAt   int64 // Env.Now; the end of the delay after the last change of a peer
+	now      int64 // Env.Now; the time of the present round
 	window   int
 	underWay []*move
 }
@@ -118,6 +119,7 @@ func (c *Cluster) balanceIn(d time.Duration) {
 // balance is one round. It returns false if there was nothing to move.
 func (c *Cluster) balance() bool {
 	b := &c.balancer
+	b.now = c.shards[0].Env().Now()
 	begun := b.round(c.config.View, c.shards[0].Config().Busy(), func(id assignment.ID) (exists, chosen bool) {
 		h := c.replicas[id]
 		return h != nil, h != nil && h.replica.chosen.Load()
@@ -171,7 +173,7 @@ func (b *balancer) round(view *assignment.View, busy bool, local func(assignment
 	// A stream that could not be moved must not starve the others.
 	first, _ := slices.BinarySearchFunc(own, b.next, func(s *assignment.Stream, id assignment.ID) int { return cmp.Compare(s.ID, id) })
 	for _, s := range slices.Concat(own[first:], own[:first]) {
-		to := idlestReplica(view, s, led)
+		to := idlestReplica(view, s, led, b.now)
 		if to == 0 || (!b.slow && led[self]-led[to.Server()] < 2) {
 			continue
 		}
@@ -188,10 +190,10 @@ func (b *balancer) round(view *assignment.View, busy bool, local func(assignment
 }
 
 // idlestReplica returns the other replica of a stream whose server leads the fewest streams, or 0.
-func idlestReplica(view *assignment.View, s *assignment.Stream, led map[peers.ServerID]int) (best raft.ReplicaID) {
+func idlestReplica(view *assignment.View, s *assignment.Stream, led map[peers.ServerID]int, now int64) (best raft.ReplicaID) {
 	for _, id := range s.Voters() {
 		if server := id.Server(); server != view.Self() && view.Up(server) && !view.Unwilling(server, s.Account) && hasRoomFor(view, server, s) &&
-			!view.Slow(server) && (best == 0 || led[server] < led[best.Server()]) {
+			!view.Slow(server) && !lackedMemory(view, server, now) && (best == 0 || led[server] < led[best.Server()]) {
 			best = id
 		}
 	}

@@ -18,7 +18,8 @@ func (l *leaderState) betterConnectedSuccessor() raft.ReplicaID {
 		_, current := Progress(&status, f)
 		server := f.Replica.Server()
 		if current && f.Match > best.Match && slices.Contains(status.Members.Voters, f.Replica) &&
-			slices.Contains(view.BetterConnected(), server) && !l.losesRoom(server) && !view.Unwilling(server, l.account) {
+			slices.Contains(view.BetterConnected(), server) && !l.losesRoom(server) && !view.Unwilling(server, l.account) &&
+			!lackedMemory(view, server, l.shard.Env().Now()) {
 			best = f
 		}
 	}

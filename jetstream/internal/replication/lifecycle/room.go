@@ -28,7 +28,8 @@ func (l *leaderState) losesRoom(server peers.ServerID) bool {
 	return l.lacksRoom(server) && !l.lacksRoom(l.cluster.config.View.Self())
 }
 
-// successorWithRoom returns the current voter with the most entries whose server has room and is willing to lead, or 0.
+// successorWithRoom returns a current voter whose server has room and is willing to lead, or 0. It prefers the server that has
+// not lacked memory for the longest time, and then the voter with the most entries.
 func (l *leaderState) successorWithRoom() raft.ReplicaID {
 	view := l.cluster.config.View
 	status := l.group.Raft().Status()
@@ -36,7 +37,9 @@ func (l *leaderState) successorWithRoom() raft.ReplicaID {
 	for _, f := range status.Followers {
 		_, current := Progress(&status, f)
 		server := f.Replica.Server()
-		if current && f.Match > best.Match && slices.Contains(status.Members.Voters, f.Replica) &&
+		lacked, bestLacked := view.LackedMemory(server), view.LackedMemory(best.Replica.Server())
+		better := best.Replica == 0 || lacked < bestLacked || (lacked == bestLacked && f.Match > best.Match)
+		if current && f.Match > 0 && better && slices.Contains(status.Members.Voters, f.Replica) &&
 			view.Room(server) == assignment.RoomEnough && !view.Unwilling(server, l.account) {
 			best = f
 		}
@@ -48,20 +51,22 @@ func (l *leaderState) successorWithRoom() raft.ReplicaID {
 func (l *leaderState) leavesForRoom() bool {
 	to := l.successorWithRoom()
 	view := l.cluster.config.View
+	now := l.shard.Env().Now()
 	switch {
 	case to == 0:
 		return false
 	case view.Room(view.Self()) != assignment.RoomNoMemory:
 		return true
-	case l.group.Raft().LacksRoom() && !l.lackedMemory(to.Server()): // publishes fail, and the successor may have the memory
+	case l.group.Raft().LacksRoom() && !lackedMemory(view, to.Server(), now): // publishes fail, and the successor may have the memory
 		return true
 	}
-	return l.memoryTransfers.admit(l.term, l.shard.Env().Now())
+	return l.memoryTransfers.admit(l.term, now)
 }
 
-// lackedMemory reports whether a server has lacked memory within transferHistory.
-func (l *leaderState) lackedMemory(server peers.ServerID) bool {
-	return l.cluster.config.View.LackedMemory(server, l.shard.Env().Now()-int64(transferHistory))
+// lackedMemory reports whether a server has lacked memory within transferHistory before now, which is from Env.Now.
+func lackedMemory(view *assignment.View, server peers.ServerID, now int64) bool {
+	at := view.LackedMemory(server)
+	return at != 0 && now-at < int64(transferHistory)
 }
 
 // transferBackoff limits how often a replica transfers its leadership for lack of memory. A leader needs more memory than a
