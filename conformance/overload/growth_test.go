@@ -252,6 +252,16 @@ var growths = []growth{
 			return a.appendPublish(b, a.name+"."+id, "Nats-Msg-Id: "+id+"\r\nNats-TTL: 1h\r\n", nil)
 		})
 	}},
+	{"subjects-in-many-streams", func(a *actor) {
+		const streams = 9
+		a.times(streams, func(i int) {
+			name := fmt.Sprint(a.name, "-", i)
+			a.request("$JS.API.STREAM.CREATE."+name, `{"name":%q,"subjects":["%[1]s.>"],"num_replicas":%d}`, name, a.servers)
+		})
+		a.flood(1, func(b []byte, n int) []byte {
+			return fmt.Appendf(b, "PUB %s-%d.%d-%s r 0\r\n\r\n", a.name, n%streams, n, filler[:200])
+		})
+	}},
 	{"streams", func(a *actor) {
 		a.times(10_000, func(i int) {
 			name := fmt.Sprint(a.name, "-", i)

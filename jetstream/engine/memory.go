@@ -66,6 +66,8 @@ type memoryBalancer struct {
 	streams, entries memory.Counter // of all streams without their content, and of raft
 	active           memory.Counter // sum of streamMemory.active
 
+	activeLeft int64 // of active, after the last limitActive
+
 	consumers int   // at the last countConsumers
 	exemptAt  int64 // see EntriesPileUp
 	followed  State // at the last countFollowed
@@ -234,6 +236,7 @@ func (m *memoryBalancer) balance(now int64) {
 	m.streams.Set(int64(len(m.shard.list)) * streamBytes)
 	tick := now >= m.at
 	m.adjustLevel(tick)
+	m.limitActive(tick)
 	if m.recent == 0 || m.level > recentMax {
 		m.level = 0
 	}

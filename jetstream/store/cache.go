@@ -59,6 +59,21 @@ func (s *Messages) ActiveColumns() int {
 	return 0
 }
 
+// SealActive seals the block that is being filled, so that its columns can be freed when Work has written them. It reports
+// whether it has.
+func (s *Messages) SealActive() bool {
+	if s.disk == nil || s.stopped != nil || len(s.blocks) == 0 {
+		return false
+	}
+	b := s.blocks[len(s.blocks)-1]
+	if b.sealed || b.end == 0 || s.blockFiles.expects(b) {
+		return false
+	}
+	s.seal(b)
+	s.tidy(b)
+	return true
+}
+
 func (cc *chunkCache) footprint() Footprint {
 	if cc == nil {
 		return Footprint{}

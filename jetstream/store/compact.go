@@ -21,6 +21,14 @@ type compactor struct {
 	share     int64 // see Reclaim; 0: not running
 	unsettled bool  // Reclaim has not written the blocks yet
 	blockMax  int   // see LimitBlocks; 0: none
+	mergeMax  int   // see LimitMerges; 0: none
+}
+
+// LimitMerges bounds the records of small blocks that are merged into one, because the job holds all their columns. 0 removes the bound.
+func (s *Messages) LimitMerges(bytes int) {
+	if s.compactor != nil {
+		s.compactor.mergeMax = bytes
+	}
 }
 
 // wake reports that a block may be worth compacting.
@@ -106,6 +114,9 @@ func (co *compactor) worth(b *block, oldest bool) bool {
 func (co *compactor) smallRun(i int) (n int) {
 	s := co.stream
 	bytes, live, largest, full := 0, 0, 0, s.blockBytes(s.options.BlockBytes)
+	if co.mergeMax > 0 {
+		full = min(full, 2*co.mergeMax)
+	}
 	for _, b := range s.blocks[i:] {
 		span := uint64(b.next() - s.blocks[i].first)
 		if !b.sealed || b.unreadable() || b.heal || s.blockFiles.erasing[b] || b.live == 0 || !b.settled() || s.direct.blockPending(b) || b.bytes > full/4 ||

@@ -73,6 +73,9 @@ func (pl *play) run(seed uint64, below *vfs.Mem, hook vfs.Hook) error {
 		if r.IntN(5) == 0 {
 			s.Shed(0)
 		}
+		if r.IntN(12) == 0 {
+			s.SealActive()
+		}
 		if r.IntN(3) > 0 {
 			s.Wipe()
 		}

@@ -119,3 +119,32 @@ func withMetadata(verb, name string, size int) node.Message {
 	body := fmt.Appendf(nil, `{"name":%q,"metadata":{"a":"%s"}}`, name, strings.Repeat("a", size))
 	return node.Message{To: "$JS.API.STREAM." + verb + "." + name, Payload: body}
 }
+
+// The columns of the block that a stream is filling cannot be freed, and they repeat each new subject in full. Under a hard limit
+// they stay small, and the blocks that are sealed early survive a power cut.
+func TestActiveBlocksFitTheBudget(t *testing.T) {
+	const heap, streams, each = 64 << 20, 6, 1000
+	subject := func(stream, i int) string { return fmt.Sprintf("S%d.%03000d", stream, i) }
+	play(t, 3, 2, func(c *scene) {
+		for i := range streams {
+			c.call(fmt.Sprint("STREAM.CREATE.S", i), fmt.Sprintf(`{"name":"S%d","subjects":["S%[1]d.*"],"num_replicas":3}`, i), nil)
+		}
+		peak := int64(0)
+		for _, n := range c.nodes {
+			b := n.Memory()
+			b.Resize(heap, true)
+			b.Watch(func() { peak = max(peak, b.Pool(memory.ReadCaches).Used()) })
+		}
+		for i := range streams * each {
+			c.insist(node.Message{To: subject(i%streams, i/streams)})
+		}
+		c.Sleep(5 * time.Second)
+		c.require(peak > 0 && peak < heap/5, "the columns have taken %d bytes", peak)
+		c.endAll(node.PowerCut)
+		for i := range streams {
+			info, _ := c.settle(fmt.Sprint("S", i))
+			c.require(info.State.Msgs == each && info.State.NumSubjects == each, "S%d has %+v", i, info.State)
+			c.call(fmt.Sprint("STREAM.MSG.GET.S", i), fmt.Sprintf(`{"last_by_subj":%q}`, subject(i, each/2)), nil)
+		}
+	}, roomy, ampleMemory, func(s *node.Settings) { s.Roomy = true })
+}

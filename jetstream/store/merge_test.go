@@ -1,0 +1,44 @@
+package store
+
+import (
+	"fmt"
+	"testing"
+
+	"peregrine/vfs"
+)
+
+func TestMergesStayWithinTheirLimit(t *testing.T) {
+	const limit = 16 << 10
+	disk := vfs.NewMem()
+	if err := disk.MkdirAll("streams"); err != nil {
+		t.Fatal(err)
+	}
+	s, _, err := Open(Options{}, Files{FS: disk, Dir: "streams/s"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	s.LimitMerges(limit)
+	const blocks = 200
+	for i := range blocks {
+		if _, err := s.Append(&Message{Time: int64(i), Subject: fmt.Appendf(nil, "s.%01000d", i)}); err != nil {
+			t.Fatal(err)
+		}
+		if !s.SealActive() || s.ActiveColumns() != 0 {
+			t.Fatalf("block %d is not sealed", i)
+		}
+		s.Checkpoint()
+		for j := s.Work(); j != nil; j = s.Work() {
+			j.Run()
+			s.Finish(j)
+		}
+	}
+	if len(s.blocks) > blocks/2 {
+		t.Errorf("%d of %d blocks are left", len(s.blocks), blocks)
+	}
+	for _, b := range s.blocks {
+		if b.bytes > limit {
+			t.Errorf("block %d has %d bytes", b.id, b.bytes)
+		}
+	}
+}
