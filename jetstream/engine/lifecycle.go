@@ -169,7 +169,7 @@ func (s *Shard) DeleteStream(st *StreamAsset) {
 
 // leave undoes join.
 func (s *Shard) leave(st *StreamAsset) {
-	s.memory.count(st, store.Footprint{})
+	s.memory.count(st, store.Footprint{}, 0)
 	st.setState(State{})
 	delete(s.streams, st.id)
 	last := len(s.list) - 1

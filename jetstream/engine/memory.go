@@ -127,7 +127,7 @@ func (st *StreamAsset) Measure() {
 		}
 	}
 	f.Recent = max(f.Recent-recentFree, 0)
-	s.memory.count(st, f)
+	s.memory.count(st, f, st.Messages.ActiveColumns())
 }
 
 // MeasureGrowth is a cheap Measure for the end of a task. Any lookup may load a chunk into the cache of its stream, and one turn
@@ -152,12 +152,8 @@ func (st *StreamAsset) changed() {
 }
 
 // count replaces the stream's part of the totals.
-func (m *memoryBalancer) count(st *StreamAsset, f store.Footprint) {
+func (m *memoryBalancer) count(st *StreamAsset, f store.Footprint, active int) {
 	s := m.shard
-	active := 0
-	if f != (store.Footprint{}) { // a stream that ends has none
-		active = st.Messages.ActiveColumns()
-	}
 	if active != st.memory.active {
 		m.active.Add(int64(active - st.memory.active))
 		st.memory.active = active

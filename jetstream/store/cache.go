@@ -70,6 +70,7 @@ func (s *Messages) SealActive() bool {
 		return false
 	}
 	s.seal(b)
+	s.cache.columnsChanged()
 	s.tidy(b)
 	return true
 }

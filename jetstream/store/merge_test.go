@@ -24,8 +24,12 @@ func TestMergesStayWithinTheirLimit(t *testing.T) {
 		if _, err := s.Append(&Message{Time: int64(i), Subject: fmt.Appendf(nil, "s.%01000d", i)}); err != nil {
 			t.Fatal(err)
 		}
+		columns := s.Footprint().Columns + s.ActiveColumns()
 		if !s.SealActive() || s.ActiveColumns() != 0 {
 			t.Fatalf("block %d is not sealed", i)
+		}
+		if got := s.Footprint().Columns; got != columns {
+			t.Fatalf("the footprint has %d bytes of columns after seal %d, want %d", got, i, columns)
 		}
 		s.Checkpoint()
 		for j := s.Work(); j != nil; j = s.Work() {

@@ -148,3 +148,19 @@ func TestActiveBlocksFitTheBudget(t *testing.T) {
 		}
 	}, roomy, ampleMemory, func(s *node.Settings) { s.Roomy = true })
 }
+
+// The active columns of a stream still count when it has written all its chunks and emptied its cache.
+func TestActiveBlocksOfIdleStreamsCount(t *testing.T) {
+	const heap, each = 64 << 20, 100
+	play(t, 1, 1, func(c *scene) {
+		b := c.nodes[0].Memory()
+		b.Resize(heap, true)
+		c.call("STREAM.CREATE.S", `{"name":"S","subjects":["S.*"]}`, nil)
+		for i := range each {
+			c.insist(node.Message{To: fmt.Sprintf("S.%03000d", i)})
+		}
+		c.Sleep(2 * time.Minute)
+		used := b.Pool(memory.ReadCaches).Used()
+		c.require(used >= each*3000, "%d bytes are counted", used)
+	}, roomy, ampleMemory, func(s *node.Settings) { s.Roomy = true })
+}
