@@ -45,6 +45,9 @@ func (l *Link) continueSync(t *interestSync) {
 			return
 		case len(t.keys) > 0:
 			n := min(len(t.keys), syncLines)
+			if l.Traits.Type == TypeRoute {
+				t.table.syncs.Add(1)
+			}
 			l.sendInterest(t.table, t.keys[:n])
 			t.keys = t.keys[n:]
 			seen += n
@@ -76,6 +79,17 @@ func (l *Link) continueSync(t *interestSync) {
 			t.stripe = 0
 		}
 	}
+}
+
+// InterestSyncs returns a number that grows before a new route is sent existing subscriptions of an account, or of an account from
+// which it imports a stream. Any goroutine may call it.
+func (s *Registry) InterestSyncs(account string) (n uint64) {
+	for _, name := range s.SourceAccounts(account) {
+		if acc := s.Config.Account(name); acc != nil {
+			n += TableOf(acc).syncs.Load()
+		}
+	}
+	return n
 }
 
 // all returns the nodes of the stripe that have entries now.

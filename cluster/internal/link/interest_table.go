@@ -19,6 +19,7 @@ type InterestTable struct {
 	stripes  atomic.Pointer[[tableStripes]tableStripe] // nil until the first subscription
 	audience atomic.Pointer[[]*Link]                   // the links that carry the account; never nil
 	version  atomic.Uint64                             // see Version
+	syncs    atomic.Uint64                             // see Registry.InterestSyncs
 }
 
 // Interest is a subject, perhaps with a queue group. It does not name the account.

@@ -58,6 +58,9 @@ func (w *waiter) goesOn() bool { return w.s.Now() < w.bursts[len(w.bursts)-1]+in
 func (w *waiter) try(c *client, server int, since int64) {
 	conn := w.servers.Dial(server, false)
 	defer conn.Close()
+	if conn.LacksRoute() { // the request would not reach the leader, so it would never wait there
+		return
+	}
 	w.sent++
 	inbox := fmt.Sprintf("_INBOX.waiter.%d.", w.sent)
 	open := map[string]bool{}

@@ -99,6 +99,23 @@ func NewNetwork(s *virtual.Scheduler) *Network {
 	return n
 }
 
+// routed reports whether both nodes have opened the route between them.
+func (n *Network) routed(a, b *Node) bool {
+	l := n.route(a, b)
+	return l != nil && l.ends[0].open && l.ends[1].open
+}
+
+// route returns the route between two nodes, or nil if they have none or it is broken.
+func (n *Network) route(a, b *Node) *link {
+	for _, l := range n.links {
+		between := l.direction == direction{a, b} || l.direction == direction{b, a}
+		if between && l.kind == routeLink && !l.broken {
+			return l
+		}
+	}
+	return nil
+}
+
 func (n *Network) passes(from, to *Node) bool { return n.cuts[direction{from, to}] == 0 }
 
 // redial lets each pair of nodes that lacks a link try to make it.
@@ -320,6 +337,14 @@ func (n *Network) BreakLinks(of *Node) {
 			n.sever(l, 100*time.Millisecond)
 		}
 	}
+}
+
+// BreakRoute breaks the route between two nodes, which must exist. Their peer link stays open.
+func (n *Network) BreakRoute(a, b *Node) {
+	n.s.Record("fault", "route breaks "+a.name+" "+b.name)
+	a.disturb(time.Second)
+	b.disturb(time.Second)
+	n.sever(n.route(a, b), closeNotice)
 }
 
 // Slow delays packets for a time.

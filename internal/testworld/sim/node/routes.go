@@ -47,6 +47,9 @@ func (a *account) Fence(answered func()) uint64 {
 	return r.lastFence
 }
 
+// InterestSyncs implements the fenced place of JetStream. A simulated route gets all subscriptions when it opens.
+func (a *account) InterestSyncs() uint64 { return uint64(a.routes.lastID) }
+
 // openFence returns the oldest fence that a route has not answered, or 0.
 func (r *routes) openFence(e *end) uint64 {
 	for _, f := range r.flushes {
@@ -171,4 +174,13 @@ func (r *routes) closed(e *end) {
 	for _, f := range slices.Clone(r.flushes) {
 		r.answered(f, e)
 	}
+}
+
+// LacksRoute reports whether the server of a connection depends on routes for its requests to streams, and has none to a
+// running server. A route reconnects some time after a restart.
+func (c *Conn) LacksRoute() bool {
+	own := c.node
+	return own.settings.Unnumbered && slices.ContainsFunc(own.links.nodes, func(other *Node) bool {
+		return other != own && !other.Unwell() && !own.links.routed(own, other)
+	})
 }

@@ -18,11 +18,12 @@ type attempt struct {
 	*Handover
 	state     attemptState
 	to        raft.ReplicaID
-	far       bool   // a successor of this attempt is in another cluster
-	stopWatch func() // nil until a successor was told to stand by
-	note      []byte // the last note "stand by"
-	repeats   int    // of that note
-	flush     *flush // in the state flushing
+	far       bool     // a successor of this attempt is in another cluster
+	stopWatch func()   // nil until a successor was told to stand by
+	note      []byte   // the last note "stand by"
+	repeats   int      // of that note
+	flush     *flush   // in the state flushing
+	senders   *senders // of the present or the planned call
 	timer     timers.Timer
 
 	deadline int64
@@ -34,7 +35,7 @@ type attempt struct {
 type attemptState string
 
 const (
-	planned      attemptState = "planned"      // the note for the successor waits for a task
+	planned      attemptState = "planned"      // the note for the successor waits for a flush
 	calling      attemptState = "calling"      // the successor was told to stand by
 	flushing     attemptState = "flushing"     // the successor is ready
 	transferring attemptState = "transferring" // the stream takes no work, and raft has the transfer
@@ -79,7 +80,7 @@ func (h *Handover) Begin(to raft.ReplicaID) error {
 	h.attempt = a
 	a.timer = timers.New(a)
 	h.stream.ArmIn(&a.timer, reviewInterval)
-	h.stream.Do(a.callSuccessor)
+	a.planCall()
 	return nil
 }
 
@@ -157,8 +158,20 @@ func (a *attempt) called() bool { return a.stopWatch != nil }
 func (a *attempt) callAgain() {
 	if a.state != planned {
 		a.enter(planned)
-		a.stream.Do(a.callSuccessor)
+		a.planCall()
 	}
+}
+
+// planCall calls the successor once the routed servers know the subscriptions of the leader (I6).
+func (a *attempt) planCall() {
+	s := watchSenders(a.stream)
+	a.senders = s
+	a.stream.AfterFlush(false, func() {
+		s.flushed = true
+		if a.senders == s {
+			a.callSuccessor()
+		}
+	})
 }
 
 // callSuccessor runs as a task.
@@ -213,6 +226,10 @@ func (a *attempt) transfer() {
 		a.cancel("it has taken too long")
 		return
 	}
+	if a.senders.changed() {
+		a.callAgain()
+		return
+	}
 	a.enter(transferring)
 	a.match = 0
 	_ = a.replica.Transfer(a.to) // Fire tries again
@@ -244,7 +261,7 @@ func (a *attempt) end() {
 
 // delays has the reason for a hand-over that stays in a state until attemptTimeout.
 var delays = map[attemptState]string{
-	planned:  "the stream is too busy",
+	planned:  "the stream is too busy, or a route is late",
 	calling:  "the successor is not ready, or one of its routes is late",
 	flushing: "a route is late",
 	resting:  "the successor does not catch up",

@@ -4,8 +4,8 @@
 // For a moment the leader and its successor both subscribe, so both get each message. The leader goes on working, and
 // notes in its entries which messages it has taken. The successor keeps the other ones, and takes them when it leads.
 //
-//	leader      note: stand by ─▶ works, notes its messages ─────▶ flush ─▶ raft's transfer ─▶ unsubscribes
-//	successor                  └─▶ fence ─▶ subscribes ─▶ flush ─▶ ready ─┘      └─▶ leads ─▶ takes the rest ─▶ flush
+//	leader      flush ─▶ note: stand by ─▶ works, notes its messages ─────▶ flush ─▶ raft's transfer ─▶ unsubscribes
+//	successor                           └─▶ fence ─▶ subscribes ─▶ flush ─▶ ready ─┘      └─▶ leads ─▶ takes the rest ─▶ flush
 //
 // # Words
 //
@@ -19,9 +19,11 @@
 //	   election, or before the successor subscribes.
 //	I2 The leader notes each message from the note "stand by" until the note "cancel" or the end of its leadership.
 //	I3 The successor keeps these notes until all routes have answered a fence from after its election.
-//	I4 Raft's transfer begins only after both flushes. A timeout cancels a hand-over, and never skips one of its steps.
+//	I4 Raft's transfer begins only after the three flushes. A timeout cancels a hand-over, and never skips one of its steps.
 //	I5 A successor that has given up declines raft's transfer. From its campaign on it does not give up, and raft elects no other replica
 //	   while it is reachable and can win.
+//	I6 A routed server that sends to the leader knows its subscriptions before those of the successor. So no held publish precedes
+//	   one that the leader has stored. If a route connects before raft's transfer, the leader calls again, which drops the held ones.
 //
 // # Limits and what full means
 //

@@ -12,6 +12,7 @@ type Stream interface {
 	SetStandsBy(bool)
 	AfterFlush(far bool, f func())
 	Fence(answered func()) uint64
+	InterestSyncs() uint64
 	ServeFirst([]host.Item)
 	CountBacklog(bytes int64)
 }

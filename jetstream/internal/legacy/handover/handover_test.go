@@ -98,7 +98,7 @@ func TestSuccessorThatHasGivenUpDeclinesTheTransfer(t *testing.T) {
 	next.get(item(host.ItemPublish, strings.Repeat("x", heldMax), "1"))
 	next.Want("stands by false", "end signal", "resubscribe", "flush")
 	old.signal(false)
-	old.Want("end watch", "tell stand by", "watch")
+	old.wantCall("end watch")
 	old.replicate(next)
 	next.endFlush()
 	next.Want("stands by true", "resubscribe", "flush")
@@ -142,7 +142,7 @@ func TestHandOverWaitsForADistantSuccessor(t *testing.T) {
 		}
 	}
 	old.begin(b, nil)
-	old.Want("tell stand by", "watch")
+	old.wantCall()
 	pass(roundTrip / 2)
 	old.replicate(next)
 	next.Want("stands by true", "resubscribe", "flush far")
@@ -184,7 +184,7 @@ func TestLeaderCancelsInsteadOfSkippingAStep(t *testing.T) {
 	} {
 		old := newSide(t, a)
 		old.begin(b, nil)
-		old.Want("tell stand by", "watch")
+		old.wantCall()
 		reach(old)
 		old.Pass(attemptTimeout - 1)
 		old.wantRepeats()
@@ -216,6 +216,30 @@ func TestLeaderWaitsForASilentRouteUnlessAServerStaysDown(t *testing.T) {
 		old.Want("flush")
 		old.endFlush()
 		old.Want("transfer to 2")
+	}
+}
+
+// I6
+func TestLeaderCallsAgainIfARouteConnectsOrResumes(t *testing.T) {
+	for name, change := range map[string]func(*side){
+		"connects": func(s *side) { s.syncs++ },
+		"resumes":  (*side).answerFences,
+	} {
+		t.Run(name, func(t *testing.T) {
+			old := newSide(t, a)
+			old.silent = name == "resumes"
+			old.begin(b, nil)
+			old.wantCall()
+			change(old)
+			old.signal(true)
+			old.Want("flush")
+			old.endFlush()
+			old.wantCall("end watch")
+			old.signal(true)
+			old.Want("flush")
+			old.endFlush()
+			old.Want("transfer to 2")
+		})
 	}
 }
 
@@ -264,7 +288,7 @@ func TestLeaderWaitsWhileItsSuccessorCatchesUp(t *testing.T) {
 func TestLeaderRepeatsItsCall(t *testing.T) {
 	old, next := newSide(t, a), newSide(t, b)
 	old.begin(b, nil)
-	old.Want("tell stand by", "watch")
+	old.wantCall()
 	old.notes = nil // the successor was not open yet
 	old.Pass(repeatDelay)
 	old.Want("tell stand by")
@@ -283,8 +307,9 @@ func TestSignalCountsForOneCall(t *testing.T) {
 	}
 	first := old.signal
 	first(true)
+	old.Want("flush")
 	first(false) // the successor has given up
-	old.Want("flush", "end watch", "tell stand by", "watch")
+	old.wantCall("end watch")
 	first(true)
 	old.endFlush()
 	old.Want()
@@ -299,7 +324,7 @@ func TestOperatorReplacesTheSuccessor(t *testing.T) {
 	if err := errors.Join(old.Insist(b), old.Insist(c)); err != nil || old.Successor() != c {
 		t.Fatalf("the successor is %v: %v", old.Successor(), err)
 	}
-	old.Want("end watch", "tell stand by", "watch")
+	old.wantCall("end watch")
 }
 
 // The leader may need longer for its own queue than a route may stay unread.
@@ -349,7 +374,7 @@ func TestNextHandOverWaitsForTheMessagesOfACancelledOne(t *testing.T) {
 	old.Pass(1)
 	old.Want(cancelled(delays[calling]), "tell cancel", "end watch")
 	old.begin(b, nil)
-	old.Want("tell stand by", "watch")
+	old.wantCall()
 	old.replicate(next)
 	next.get(publish("taken without a note"))
 	next.Want("stands by false", "end signal", "resubscribe", "flush")
@@ -430,7 +455,7 @@ func TestLeaderDropsPublishesUntilADistantHandOverIsFlushed(t *testing.T) {
 	old := newSide(t, a)
 	old.far = true
 	old.begin(b, nil)
-	old.Want("tell stand by", "watch")
+	old.wantCall()
 	old.term, old.leads = 0, false
 	old.End()
 	old.Want("end watch", "resubscribe", "flush far")
@@ -446,7 +471,7 @@ func TestLeaderDropsPublishesUntilADistantHandOverIsFlushed(t *testing.T) {
 func TestOnlyTheNamedReplicaOfTheTermStandsBy(t *testing.T) {
 	old, third, later := newSide(t, a), newSide(t, c), newSide(t, b)
 	old.begin(b, nil)
-	old.Want("tell stand by", "watch")
+	old.wantCall()
 	later.status.Term = 2
 	for n := range len(old.notes[0]) + 1 { // cut notes, too
 		third.Hear(old.notes[0][:n])
@@ -469,5 +494,5 @@ func TestBeginChecksTheSuccessor(t *testing.T) {
 	old.leads = true
 	old.begin(b, nil)
 	old.begin(b, raft.ErrBusy)
-	old.Want("tell stand by", "watch")
+	old.wantCall()
 }

@@ -32,6 +32,7 @@ type side struct {
 	down      bool // a member is down
 	backlog   int64
 	fences    uint64
+	syncs     uint64
 	holdsLink bool     // a route is not read
 	silent    bool     // a route answers no fence
 	open      uint64   // the oldest fence that this route has not answered
@@ -81,6 +82,7 @@ func (s *side) AfterFlush(far bool, f func()) {
 func (s *side) DeclineTransfer(on bool)  { s.declines = on }
 func (s *side) AllUp() bool              { return !s.down }
 func (s *side) HoldsLink() bool          { return s.holdsLink }
+func (s *side) InterestSyncs() uint64    { return s.syncs }
 func (s *side) NumbersCalls() bool       { return true }
 func (s *side) CountBacklog(bytes int64) { s.backlog += bytes }
 
@@ -134,6 +136,16 @@ func (s *side) wantRepeats() {
 			s.T.Fatalf("effect %q", effect)
 		}
 	}
+}
+
+// wantCall ends the flush that precedes a call, which is the newest one. It expects some effects, and then the call.
+func (s *side) wantCall(before ...string) {
+	s.T.Helper()
+	s.Want("flush")
+	last := len(s.flushes) - 1
+	s.Do(s.flushes[last])
+	s.flushes = s.flushes[:last]
+	s.Want(append(before, "tell stand by", "watch")...)
 }
 
 // endFlush ends the oldest flush.
@@ -216,7 +228,7 @@ func cancelled(reason string) string {
 func standingBy(t *testing.T) (old, next *side) {
 	old, next = newSide(t, a), newSide(t, b)
 	old.begin(b, nil)
-	old.Want("tell stand by", "watch")
+	old.wantCall()
 	old.replicate(next)
 	next.Want("stands by true", "resubscribe", "flush")
 	next.endFlush()

@@ -19,6 +19,14 @@ func (st *Stream) Fence(answered func()) uint64 {
 	return number
 }
 
+// InterestSyncs is that of port.FencedPlace. It is constant on a server without routes.
+func (st *Stream) InterestSyncs() uint64 {
+	if place, ok := st.handle.Account.Place.(port.FencedPlace); ok {
+		return place.InterestSyncs()
+	}
+	return 0
+}
+
 // fenceOf returns Item.Fence for a message that arrives now. Any goroutine may call it.
 func (st *Stream) fenceOf(in *port.Incoming) uint64 {
 	next := st.fence.Load() + 1
