@@ -104,6 +104,17 @@ func (c *cluster) createStreams(n int) {
 // forStreams repeats a request for each stream until it succeeds, for 16 streams at a time.
 func (c *cluster) forStreams(n int, request func(ctx context.Context, name string) error) {
 	c.t.Helper()
+	c.inParallel(n, func(ctx context.Context, i int) error {
+		if err := request(ctx, streamName(i)); err != nil {
+			return fmt.Errorf("%s: %w", streamName(i), err)
+		}
+		return nil
+	})
+}
+
+// inParallel makes n requests, 16 at a time, and repeats each until it succeeds.
+func (c *cluster) inParallel(n int, request func(ctx context.Context, i int) error) {
+	c.t.Helper()
 	var next atomic.Int64
 	var failure atomic.Pointer[error]
 	var workers sync.WaitGroup
@@ -111,8 +122,8 @@ func (c *cluster) forStreams(n int, request func(ctx context.Context, name strin
 		workers.Go(func() {
 			for i := int(next.Add(1)); i <= n && failure.Load() == nil; i = int(next.Add(1)) {
 				var err error
-				if !within(harness.Patience, func() bool { err = request(c.t.Context(), streamName(i-1)); return err == nil }) {
-					failure.Store(new(fmt.Errorf("%s: %w", streamName(i-1), err)))
+				if !within(harness.Patience, func() bool { err = request(c.t.Context(), i-1); return err == nil }) {
+					failure.Store(&err)
 				}
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -291,31 +292,36 @@ func (s *site) startWitness(ctx context.Context, workers *sync.WaitGroup) (lost 
 			time.Sleep(20 * time.Millisecond)
 		}
 	})
-	return func() (missing int) {
+	return func() int {
+		var stream jetstream.Stream
 		s.forStreams(1, func(ctx context.Context, name string) error {
 			nc, err := nats.Connect(s.URL(s.All()...), nats.UserInfo("witness", "p"))
 			if err != nil {
 				return err
 			}
-			defer nc.Close()
+			t.Cleanup(nc.Close)
 			js, _ = jetstream.New(nc)
-			stream, err := js.Stream(ctx, name)
-			if err := cmp.Or(err, publish(ctx, "last")); err != nil {
-				return err
-			}
-			missing = 0
-			for seq, text := range acknowledged {
-				m, err := stream.GetMsg(ctx, seq)
-				if err != nil && !errors.Is(err, jetstream.ErrMsgNotFound) {
-					return err
-				}
-				if err != nil || string(m.Data) != text {
-					missing++
-				}
-			}
-			return nil
+			stream, err = js.Stream(ctx, name)
+			return cmp.Or(err, publish(ctx, "last"))
 		})
 		t.Logf("the witness has %d acknowledgements", len(acknowledged))
-		return missing
+		return s.countMissing(stream, acknowledged)
 	}
+}
+
+// countMissing counts the messages that a stream lacks. Schedules keep a slow disk saturated after the load, so a read can take seconds.
+func (s *site) countMissing(stream jetstream.Stream, want map[uint64]string) int {
+	sequences := slices.Sorted(maps.Keys(want))
+	var missing atomic.Int64
+	s.inParallel(len(sequences), func(ctx context.Context, i int) error {
+		m, err := stream.GetMsg(ctx, sequences[i])
+		if err != nil && !errors.Is(err, jetstream.ErrMsgNotFound) {
+			return fmt.Errorf("message %d of the witness: %w", sequences[i], err)
+		}
+		if err != nil || string(m.Data) != want[sequences[i]] {
+			missing.Add(1)
+		}
+		return nil
+	})
+	return int(missing.Load())
 }
