@@ -115,7 +115,7 @@ func (s *Links) Fence(routes *Routes, account string, done func()) uint64 {
 	return route.Fence(s.registry, routes, account, done)
 }
 
-// InterestSyncs returns a number that changes when a new route is sent the subscriptions of an account. It is only for package server.
+// InterestSyncs returns a number that changes when a route is sent existing subscriptions of an account. It is only for package server.
 func (s *Links) InterestSyncs(account string) uint64 { return s.registry.InterestSyncs(account) }
 
 // FlushRetained is Flush with otherClusters and without imports. It includes Config.AwaitRetained on the routed servers.

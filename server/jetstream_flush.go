@@ -19,7 +19,7 @@ func (p *place) Fence(answered func()) uint64 {
 	return s.links.Fence(s.routes.Load(), p.acc.Name, answered)
 }
 
-// InterestSyncs returns a number that changes when a new route is sent the account's subscriptions.
+// InterestSyncs returns a number that changes when a route is sent existing subscriptions of the account.
 func (p *place) InterestSyncs() uint64 { return p.j.srv.links.InterestSyncs(p.acc.Name) }
 
 // fenced is a link to another server.

@@ -45,9 +45,7 @@ func (l *Link) continueSync(t *interestSync) {
 			return
 		case len(t.keys) > 0:
 			n := min(len(t.keys), syncLines)
-			if l.Traits.Type == TypeRoute {
-				t.table.syncs.Add(1)
-			}
+			t.table.countSync(l)
 			l.sendInterest(t.table, t.keys[:n])
 			t.keys = t.keys[n:]
 			seen += n
@@ -81,7 +79,14 @@ func (l *Link) continueSync(t *interestSync) {
 	}
 }
 
-// InterestSyncs returns a number that grows before a new route is sent existing subscriptions of an account, or of an account from
+// countSync precedes the sending of existing subscriptions to a link.
+func (table *InterestTable) countSync(l *Link) {
+	if l.Traits.Type == TypeRoute {
+		table.syncs.Add(1)
+	}
+}
+
+// InterestSyncs returns a number that grows before a route is sent existing subscriptions of an account, or of an account from
 // which it imports a stream. Any goroutine may call it.
 func (s *Registry) InterestSyncs(account string) (n uint64) {
 	for _, name := range s.SourceAccounts(account) {
@@ -176,6 +181,7 @@ func (l *Link) SendFilterChange(table *InterestTable, before, now func(subject s
 	if stripes == nil {
 		return
 	}
+	table.countSync(l)
 	for n := range stripes {
 		s := &stripes[n]
 		s.mu.Lock()

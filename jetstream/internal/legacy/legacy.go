@@ -35,6 +35,7 @@ type Path interface {
 	Insist(to raft.ReplicaID) error
 	Successor() raft.ReplicaID
 	Transferring() bool
+	Subscribed()
 
 	// On the successor.
 	Hear(note []byte)

@@ -132,7 +132,7 @@ type FencedPlace interface {
 	// Fence sends a PING on each route, before all later subscriptions, and returns a number above all earlier ones. It calls
 	// answered, on any goroutine, when each of these routes has answered or ended. Silence does not count.
 	Fence(answered func()) uint64
-	// InterestSyncs returns a number that changes before a new route is sent subscriptions that already exist. A later Flush
+	// InterestSyncs returns a number that changes before a route is sent subscriptions that already exist. A later Flush
 	// follows these subscriptions.
 	InterestSyncs() uint64
 }

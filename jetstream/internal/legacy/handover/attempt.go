@@ -134,8 +134,12 @@ func (h *Handover) Note(items []host.Item) {
 	}
 	note := notes.Taken.Append(nil)
 	for k := range items {
-		if i := &items[k]; onlyOnce(i) {
+		i := &items[k]
+		if onlyOnce(i) {
 			note = binary.LittleEndian.AppendUint64(note, fingerprint(i))
+		}
+		if i.Kind == host.ItemPublish {
+			h.attempt.senders.tookPublish()
 		}
 	}
 	if len(note) > 1 {
@@ -226,7 +230,7 @@ func (a *attempt) transfer() {
 		a.cancel("it has taken too long")
 		return
 	}
-	if a.senders.changed() {
+	if a.senders.mayHaveOvertaken() {
 		a.callAgain()
 		return
 	}

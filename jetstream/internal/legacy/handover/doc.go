@@ -23,7 +23,8 @@
 //	I5 A successor that has given up declines raft's transfer. From its campaign on it does not give up, and raft elects no other replica
 //	   while it is reachable and can win.
 //	I6 A routed server that sends to the leader knows its subscriptions before those of the successor. So no held publish precedes
-//	   one that the leader has stored. If a route connects before raft's transfer, the leader calls again, which drops the held ones.
+//	   one that the leader has stored. If a route connects or a subject is added while the leader takes publishes, the leader calls
+//	   again. That drops the held ones.
 //
 // # Limits and what full means
 //

@@ -2,6 +2,7 @@ package handover
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -220,26 +221,35 @@ func TestLeaderWaitsForASilentRouteUnlessAServerStaysDown(t *testing.T) {
 }
 
 // I6
-func TestLeaderCallsAgainIfARouteConnectsOrResumes(t *testing.T) {
+func TestLeaderCallsAgainIfAPublishMayHaveOvertakenAHeldOne(t *testing.T) {
 	for name, change := range map[string]func(*side){
-		"connects": func(s *side) { s.syncs++ },
-		"resumes":  (*side).answerFences,
+		"connects":   func(s *side) { s.syncs++ },
+		"resumes":    (*side).answerFences,
+		"subscribes": (*side).Subscribed,
 	} {
-		t.Run(name, func(t *testing.T) {
-			old := newSide(t, a)
-			old.silent = name == "resumes"
-			old.begin(b, nil)
-			old.wantCall()
-			change(old)
-			old.signal(true)
-			old.Want("flush")
-			old.endFlush()
-			old.wantCall("end watch")
-			old.signal(true)
-			old.Want("flush")
-			old.endFlush()
-			old.Want("transfer to 2")
-		})
+		for _, busy := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", busy ", busy), func(t *testing.T) {
+				old := newSide(t, a)
+				old.silent = name == "resumes"
+				old.begin(b, nil)
+				old.wantCall()
+				change(old)
+				if busy {
+					old.get(publish("1"))
+					old.Want("tell taken", "serve 1")
+					old.signal(true)
+					old.Want("flush")
+					old.endFlush()
+					old.wantCall("end watch")
+					old.get(publish("2"))
+					old.Want("tell taken", "serve 2")
+				}
+				old.signal(true)
+				old.Want("flush")
+				old.endFlush()
+				old.Want("transfer to 2")
+			})
+		}
 	}
 }
 

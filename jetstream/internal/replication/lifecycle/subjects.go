@@ -92,6 +92,9 @@ func (r *subjects) update() {
 			delete(old, s)
 		} else if unsubscribe, err := r.subscribe(s); err == nil {
 			r.subscriptions[s] = unsubscribe
+			if s.kind == forMessages {
+				r.handover.Subscribed()
+			}
 		} else {
 			r.shard.Env().Log.Errorf("JetStream %s takes nothing from subject %q: %v", r.stream.Title(), s.subject, err)
 		}
