@@ -12,6 +12,7 @@ type routes struct {
 	core      *core
 	ends      []*end   // open ones
 	flushes   []*flush // not done
+	finished  []*flush // answered, oldest first; their functions have not run yet
 	lastID    peers.LinkID
 	lastFence uint64
 }
@@ -78,13 +79,19 @@ func (r *routes) answered(f *flush, e *end) {
 	}
 	if f.left = slices.DeleteFunc(f.left, func(o *end) bool { return o == e }); len(f.left) == 0 {
 		r.flushes = slices.DeleteFunc(r.flushes, func(o *flush) bool { return o == f })
-		r.core.process.actors.After(0, func() {
-			for _, l := range r.core.loops { // a loop ends its turn before it reads the answer
-				r.core.js.EndTurn(l.index)
-			}
-			f.done()
-		})
+		r.finished = append(r.finished, f)
+		r.core.process.actors.After(0, r.finishOldest)
 	}
+}
+
+// finishOldest reports flushes in the order of their answers, as the loop of a route does.
+func (r *routes) finishOldest() {
+	f := r.finished[0]
+	r.finished = r.finished[1:]
+	for _, l := range r.core.loops { // a loop ends its turn before it reads the answer
+		r.core.js.EndTurn(l.index)
+	}
+	f.done()
 }
 
 // suspect implements peers.Cluster.Suspect.

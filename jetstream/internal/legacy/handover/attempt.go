@@ -230,7 +230,7 @@ func (a *attempt) transfer() {
 		a.cancel("it has taken too long")
 		return
 	}
-	if a.senders.mayHaveOvertaken() {
+	if a.replica.NumbersCalls() && a.senders.mayHaveOvertaken() { // without a number, one signal would count for both calls
 		a.callAgain()
 		return
 	}

@@ -241,8 +241,8 @@ func TestLeaderCallsAgainIfAPublishMayHaveOvertakenAHeldOne(t *testing.T) {
 					old.Want("flush")
 					old.endFlush()
 					old.wantCall("end watch")
-					old.get(publish("2"))
-					old.Want("tell taken", "serve 2")
+					old.wantTransferAfterAPublish()
+					return
 				}
 				old.signal(true)
 				old.Want("flush")
@@ -251,6 +251,15 @@ func TestLeaderCallsAgainIfAPublishMayHaveOvertakenAHeldOne(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestLeaderCallsOnceIfCallsHaveNoNumber(t *testing.T) {
+	old := newSide(t, a)
+	old.unnumbered = true
+	old.begin(b, nil)
+	old.wantCall()
+	old.Subscribed()
+	old.wantTransferAfterAPublish()
 }
 
 // I2

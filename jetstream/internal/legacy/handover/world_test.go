@@ -28,15 +28,16 @@ type side struct {
 	signal  func(ready bool) // of the last watch
 	call    Call             // of the last watch or signal
 
-	declines  bool // raft ignores a transfer
-	down      bool // a member is down
-	backlog   int64
-	fences    uint64
-	syncs     uint64
-	holdsLink bool     // a route is not read
-	silent    bool     // a route answers no fence
-	open      uint64   // the oldest fence that this route has not answered
-	answers   []func() // wait for that route
+	declines   bool // raft ignores a transfer
+	down       bool // a member is down
+	backlog    int64
+	fences     uint64
+	syncs      uint64
+	unnumbered bool     // a member does not know Call.Number
+	holdsLink  bool     // a route is not read
+	silent     bool     // a route answers no fence
+	open       uint64   // the oldest fence that this route has not answered
+	answers    []func() // wait for that route
 }
 
 func newSide(t *testing.T, self raft.ReplicaID) *side {
@@ -83,7 +84,7 @@ func (s *side) DeclineTransfer(on bool)  { s.declines = on }
 func (s *side) AllUp() bool              { return !s.down }
 func (s *side) HoldsLink() bool          { return s.holdsLink }
 func (s *side) InterestSyncs() uint64    { return s.syncs }
-func (s *side) NumbersCalls() bool       { return true }
+func (s *side) NumbersCalls() bool       { return !s.unnumbered }
 func (s *side) CountBacklog(bytes int64) { s.backlog += bytes }
 
 func (s *side) Fence(answered func()) uint64 {
@@ -146,6 +147,17 @@ func (s *side) wantCall(before ...string) {
 	s.Do(s.flushes[last])
 	s.flushes = s.flushes[:last]
 	s.Want(append(before, "tell stand by", "watch")...)
+}
+
+// wantTransferAfterAPublish lets a leader that has called its successor take a publish. The successor's signal must lead to the transfer.
+func (s *side) wantTransferAfterAPublish() {
+	s.T.Helper()
+	s.get(publish("new"))
+	s.Want("tell taken", "serve new")
+	s.signal(true)
+	s.Want("flush")
+	s.endFlush()
+	s.Want("transfer to 2")
 }
 
 // endFlush ends the oldest flush.
