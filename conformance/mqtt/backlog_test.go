@@ -38,15 +38,15 @@ func (c *cluster) fillEntryServer(t *testing.T) (resume func()) {
 		clients = append(clients, connect())
 	}
 	resume = c.Pause(2)
-	for i, nc := range clients {
+	for _, nc := range clients { // the messages wait only for some seconds, so there is no time for a check after each
 		if err := nc.Publish(stream, make([]byte, size)); err != nil {
 			t.Fatal(err)
 		}
-		harness.Poll(t, "the message waits in the entry server", func() bool {
-			match := waitingPublishes.FindStringSubmatch(c.server(0).page(t, "/metrics"))
-			return match != nil && must(strconv.ParseFloat(match[1], 64)) >= float64((i+1)*size)
-		})
 	}
+	harness.Poll(t, "the messages wait in the entry server", func() bool {
+		match := waitingPublishes.FindStringSubmatch(c.server(0).page(t, "/metrics"))
+		return match != nil && must(strconv.ParseFloat(match[1], 64)) >= publishers*size
+	})
 	return resume
 }
 
