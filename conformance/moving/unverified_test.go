@@ -61,13 +61,9 @@ func TestMigrateNamesWhatARewoundConsumerMaySkip(t *testing.T) {
 		`UNVERIFIED: LOG: consumer "swapped": unacknowledged messages that its filter no longer matches`)
 }
 
-// The rollup removes the second pending message. nats-server moves the ack floor past the first one, and still counts that as pending.
-// With a filter, the message LOG.other must not be taken for the missing one without a warning. With two such messages, the
-// consumer is rewound, but not to below the floor. Since 2.15.4, the floor stays, so there is nothing to doubt.
-func TestMigrateNamesPendingMessagesBelowTheAckFloor(t *testing.T) {
-	t.Parallel()
-	old := newSite(t, "").start(harness.Reference)
-	c := connect(t, old, "APP")
+// rollUpPendingMessage creates the stream LOG with three consumers, and removes their second pending message. It reports whether all
+// still count the first one as pending. In nats-server, the rollup races with an internal ack, which also covers the first message.
+func rollUpPendingMessage(t *testing.T, c *client, keepsFloor bool) (kept bool) {
 	c.stream("LOG", `,"allow_rollup_hdrs":true`)
 	for _, token := range []string{"a", "b", "other", "more", "c"} {
 		c.send("LOG."+token, "")
@@ -83,16 +79,38 @@ func TestMigrateNamesPendingMessagesBelowTheAckFloor(t *testing.T) {
 		c.take("LOG", consumer.name, 1)
 	}
 	c.send("LOG.b", "", "Nats-Rollup", "sub")
-	keepsFloor := harness.Since(t, harness.Reference, "2.15.4")
+	kept = true
 	for _, consumer := range consumers {
+		pending := 0
 		harness.Poll(t, "the consumer notices the rollup", func() bool {
 			info := c.api("CONSUMER.INFO.LOG."+consumer.name, "")
+			pending = int(number(info["num_ack_pending"]))
 			if keepsFloor {
-				return int(number(info["num_ack_pending"])) == consumer.matches-1
+				return pending < consumer.matches
 			}
 			return number(info["ack_floor"].(object)["stream_seq"]) == 2
 		})
+		kept = kept && pending == consumer.matches-1
 	}
+	return kept
+}
+
+// The rollup removes the second pending message. nats-server moves the ack floor past the first one, and still counts that as pending.
+// With a filter, the message LOG.other must not be taken for the missing one without a warning. With two such messages, the
+// consumer is rewound, but not to below the floor. Since 2.15.4, the floor stays, so there is nothing to doubt.
+func TestMigrateNamesPendingMessagesBelowTheAckFloor(t *testing.T) {
+	t.Parallel()
+	old := newSite(t, "").start(harness.Reference)
+	c := connect(t, old, "APP")
+	keepsFloor := harness.Since(t, harness.Reference, "2.15.4")
+	harness.Poll(t, "the first message stays pending", func() bool {
+		if rollUpPendingMessage(t, c, keepsFloor) {
+			return true
+		}
+		t.Log("nats-server has acknowledged the first message itself, so the stream is made again")
+		c.api("STREAM.DELETE.LOG", "")
+		return false
+	})
 	ours := newSite(t, "").start(harness.Peregrine)
 	if keepsFloor {
 		if out := finish(t, startMigrate(t, login(old, "APP"), login(ours, "APP")), 0); strings.Contains(out, "UNVERIFIED") {
