@@ -193,10 +193,14 @@ var storing = []behaviour{
 			kept.hasHeader(2, "Nats-TTL: 4s")
 		}
 	}},
-	{"no delete marker after a newer message, and a short TTL is raised (ADR-43)", func(c *client) {
-		c.create(`"allow_msg_ttl":true,"subject_delete_marker_ttl":3000000000,"allow_rollup_hdrs":true`)
+	{"a short TTL is raised to that of delete markers (ADR-43)", func(c *client) {
+		c.create(`"allow_msg_ttl":true,"subject_delete_marker_ttl":3600000000000,"allow_rollup_hdrs":true`)
 		c.publish("a", "", "Nats-TTL: 1s")
-		c.hasHeader(1, "Nats-TTL: 3")
+		c.hasHeader(1, "Nats-TTL: 3600")
+	}},
+	{"no delete marker after a newer message (ADR-43)", func(c *client) {
+		c.create(`"allow_msg_ttl":true,"subject_delete_marker_ttl":3000000000,"allow_rollup_hdrs":true`)
+		c.must(c.nc.PublishMsg(c.entry("a", "", "Nats-TTL: 1s"))) // waiting for its ack could outlast the TTL
 		c.publish("a", "")
 		c.move(theStream)
 		c.agree("1 2 2")
