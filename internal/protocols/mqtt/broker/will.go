@@ -107,6 +107,11 @@ func (ws *wills) exchange(s *session, c *Conn) bool {
 		ws.release(s)
 		w = s.will
 	}
+	needsStreams := c.Expiry > 0 || s.stored // c will be refused without JetStream, so the will has to stay due
+	if w != nil && ws.cannotBeFenced(w) && !needsStreams {
+		ws.publishLive(w)
+		w.drop()
+	}
 	if w == nil || w.conn != c {
 		if w != nil && (w.owner != nil || w.phase == armed || w.phase == confirming || w.phase == sending) {
 			return false
@@ -205,7 +210,8 @@ func (ws *wills) advance(s *session) {
 		w.within = max(w.within, publishTime)
 		w.dirty = w.dirty || ws.settings.Linked
 	}
-	if w.phase == confirming && (!ws.settings.Linked || !w.recorded || (s.next != nil && ws.directory.failure != nil)) {
+	urgent := s.next != nil && ws.directory.failure != nil && !ws.cannotBeFenced(w)
+	if w.phase == confirming && (!ws.settings.Linked || !w.recorded || urgent) {
 		ws.publishNow(s, w)
 	} else if w.phase == confirming {
 		ws.preview(w)
@@ -317,6 +323,19 @@ func (ws *wills) preview(w *willState) {
 		return
 	}
 	w.early = true
+	ws.publishLive(w)
+}
+
+// cannotBeFenced reports whether a due will from a record has no fencing token, and JetStream does not answer. A later connection on
+// another server would not fence the writes of such a will, so they could follow its messages (I13).
+func (ws *wills) cannotBeFenced(w *willState) bool {
+	cutOff := ws.settings.Linked && ws.directory.failure != nil
+	hasToken := w.lease != nil && w.lease.token != 0
+	return cutOff && w.phase == confirming && w.conn == nil && !hasToken
+}
+
+// publishLive publishes a will without storing it. It is not retained, and persistent sessions do not get it.
+func (ws *wills) publishLive(w *willState) {
 	if m, ok := ws.host.WillMessage(w.will, ws.streams.messages.id); ok {
 		ws.host.Publish(&m, 0)
 	}
