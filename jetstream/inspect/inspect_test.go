@@ -258,41 +258,49 @@ func TestDamage(t *testing.T) {
 				last = path.Join("log", s.File)
 			}
 		}
-		judge := func(broken *vfs.Mem, name, what string) {
+		judge := func(t *testing.T, broken *vfs.Mem, name, what string) store.Severity {
 			r := check(t, broken, Options{})
-			seen[r.Severity()]++
 			if disk == running && name == last {
-				return // the last batch of a log that is not settled: see package commitlog, Failure
+				return r.Severity() // the last batch of a log that is not settled: see package commitlog, Failure
 			}
 			if err := readable(t, broken, nil); err != nil && r.Severity() != store.Damage {
 				t.Errorf("%s: %v, but the findings are %+v", what, err, r.Findings)
 			}
+			return r.Severity()
 		}
 		for range 250 {
 			name := all[random.IntN(len(all))]
 			broken, what := damaged(t, disk, name, random)
-			judge(broken, name, what)
+			seen[judge(t, broken, name, what)]++
 		}
 		if !seeds.Whole() {
 			continue
 		}
 		for _, name := range all {
-			content, err := vfs.ReadFile(disk, name, 1<<20)
-			must(t, err)
-			used := int64(len(bytes.TrimRight(content, "\x00"))) // behind it all bytes are the same to everybody
-			t.Logf("%s: %d of %d bytes", name, used, len(content))
-			for at := range used {
-				broken := disk.Clone()
-				must(t, broken.FlipBit(name, at*8+at%8))
-				judge(broken, name, fmt.Sprintf("byte %d of %s", at, name))
-				broken = disk.Clone()
-				must(t, broken.Cut(name, at))
-				judge(broken, name, fmt.Sprintf("%s cut to %d", name, at))
-			}
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				damageEveryByte(t, disk, name, func(broken *vfs.Mem, what string) { judge(t, broken, name, what) })
+			})
 		}
 	}
 	if len(seen) < 3 {
 		t.Errorf("only these severities were seen: %v", seen)
+	}
+}
+
+// damageEveryByte calls judge with each byte of a file flipped, and with the file cut at each length.
+func damageEveryByte(t *testing.T, disk *vfs.Mem, name string, judge func(broken *vfs.Mem, what string)) {
+	content, err := vfs.ReadFile(disk, name, 1<<20)
+	must(t, err)
+	used := int64(len(bytes.TrimRight(content, "\x00"))) // behind it all bytes are the same to everybody
+	t.Logf("%s: %d of %d bytes", name, used, len(content))
+	for at := range used {
+		broken := disk.Clone()
+		must(t, broken.FlipBit(name, at*8+at%8))
+		judge(broken, fmt.Sprintf("byte %d of %s", at, name))
+		broken = disk.Clone()
+		must(t, broken.Cut(name, at))
+		judge(broken, fmt.Sprintf("%s cut to %d", name, at))
 	}
 }
 
