@@ -150,3 +150,20 @@ func TestLeafNodesNeverVote(t *testing.T) {
 		}), "a leaf node has led, or the stream is in %s", info.Cluster.Name)
 	})
 }
+
+// The stream's server exits before its answer has reached the other site.
+func TestPullFromAnotherSiteGetsAStatusAtShutdown(t *testing.T) {
+	play(t, 0, 2, func(c *scene) {
+		c.addSite("A", 3)
+		c.via = c.addSite("B", 2)[0]
+		c.Sleep(10 * time.Second)
+		c.insist(node.Message{To: "$JS.API.STREAM.CREATE.S", Payload: []byte(`{"name":"S","placement":{"cluster":"A"}}`)})
+		c.putConsumer("S", "D", `"durable_name":"D"`)
+		leader := c.leaderOf("S")
+		e := c.ear(c.via, "answers")
+		e.pull("D", "answers", longPull)
+		c.Sleep(time.Second)
+		leader.EndUntilRestart(node.Stop)
+		e.hears(5*time.Second, "409 Server Shutdown")
+	})
+}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -262,10 +263,29 @@ const (
 // leave breaks the links of a process that has ended.
 func (n *Network) leave(p *process, notice time.Duration) {
 	for _, l := range slices.Clone(n.links) {
-		if l.ends[0].process == p || l.ends[1].process == p {
+		i := slices.IndexFunc(l.ends[:], func(e *end) bool { return e.process == p })
+		if i < 0 {
+			continue
+		}
+		if d := l.ends[i].lingerTime(); d > 0 {
+			l.ends[i].open = false
+			n.s.After(d, func() { n.sever(l, notice) })
+		} else {
 			n.sever(l, notice)
 		}
 	}
+}
+
+// lingerTime returns how long a link outlives the process of this end. After a clean shutdown, the messages that are on
+// their way to a distant cluster still arrive. Other links lose their packets, as after a TCP reset.
+func (e *end) lingerTime() time.Duration {
+	l := e.link
+	packets := e.pipes[0].packets
+	if !e.process.node.stopped || l.broken || l.kind != routeLink || l.from.near(l.to) || len(packets) == 0 {
+		return 0
+	}
+	last := slices.MaxFunc(packets, func(a, b packet) int { return cmp.Compare(a.arrival, b.arrival) })
+	return time.Duration(last.arrival-e.network.s.Now()) + time.Millisecond
 }
 
 // Partition holds back the packets from some nodes to others, for a time. With oneWay, packets in
