@@ -193,23 +193,7 @@ func (w *worker) delivered(m node.Message) delivery {
 	if at := w.confirmation(d); at != 0 && at < m.Sent && !(m.Late && m.From != w.confirmer[at]) {
 		c.fail(virtual.Forgotten, "%v is delivered again, but its acknowledgement was confirmed at %v", d.message, virtual.Elapsed(at))
 	}
-	switch {
-	case ack.Deliveries > 1:
-		w.s.Count("redelivery")
-	case m.From != w.lastFrom || !w.servers.Kept(w.lastAt, w.storage): // the deliveries of two leaders take different ways
-		w.lastNew = d.seq
-		w.lastFrom = m.From
-		w.lastAt = m.Sent
-		w.lastNumber = ack.ConsumerSeq
-	case w.concurrent() && d.seq < w.lastNew && ack.ConsumerSeq < w.lastNumber && !w.seen[d]:
-		w.s.Count("delivery taken back from another worker") // it keeps its consumer sequence
-	case d.seq <= w.lastNew:
-		c.fail(virtual.Disorder, "%v is first delivered after sequence %d", d.message, w.lastNew)
-	default:
-		w.lastNew = d.seq
-		w.lastAt = m.Sent
-		w.lastNumber = ack.ConsumerSeq
-	}
+	w.checkOrder(d, &ack, m)
 	w.seen[d] = true
 	if w.config.IsPush() {
 		w.s.Count("push delivery")
@@ -217,6 +201,35 @@ func (w *worker) delivered(m node.Message) delivery {
 		w.s.Count("pull delivery")
 	}
 	return d
+}
+
+// checkOrder checks that first deliveries come in the order of the stream.
+func (w *worker) checkOrder(d delivery, ack *api.Ack, m node.Message) {
+	switch {
+	case ack.Deliveries > 1:
+		w.s.Count("redelivery")
+	case m.From != w.lastFrom || w.lastForgotten(m.Sent): // the deliveries of two leaders take different ways
+		w.lastNew = d.seq
+		w.lastFrom = m.From
+		w.lastAt = m.Sent
+		w.lastNumber = ack.ConsumerSeq
+	case w.concurrent() && d.seq < w.lastNew && ack.ConsumerSeq < w.lastNumber && !w.seen[d]:
+		w.s.Count("delivery taken back from another worker") // it keeps its consumer sequence
+	case d.seq <= w.lastNew:
+		w.c.fail(virtual.Disorder, "%v is first delivered after sequence %d", d.message, w.lastNew)
+	default:
+		w.lastNew = d.seq
+		w.lastAt = m.Sent
+		w.lastNumber = ack.ConsumerSeq
+	}
+}
+
+// lastForgotten reports whether a restart before a time may have removed the record of the last first delivery. An unreplicated
+// consumer keeps delivering after its disk has failed, and a worker on another server stays connected during the restart.
+func (w *worker) lastForgotten(at int64) bool {
+	unrecorded := w.storage.Replicas == 1 && w.servers.Failing(w.lastAt)
+	restarted := !w.servers.Failing(at)
+	return !w.servers.Kept(w.lastAt, w.storage) || (unrecorded && restarted)
 }
 
 func (k *consumer) matches(m *message) bool {
