@@ -73,7 +73,8 @@ func (k *consumer) start() {
 		k.s.Spawn(name, func() {
 			c := k.newClient(name, true)
 			c.run(func() error {
-				return (&worker{consumer: k, c: c, seen: map[delivery]bool{}, asked: map[string]sentAck{}}).session()
+				w := &worker{consumer: k, c: c, seen: map[delivery]bool{}, redirected: map[string]bool{}, asked: map[string]sentAck{}}
+				return w.session()
 			})
 		})
 	}
@@ -85,13 +86,13 @@ type worker struct {
 	*consumer
 	c          *client
 	pull       string // reply subject of the last pull request
-	redirected string // reply subject of the last request that got "Leadership Change"
 	wanted     int    // messages that this request may still bring
 	lastNew    uint64 // sequence of the last first delivery
 	lastNumber uint64 // consumer sequence of that delivery
 	lastAt     int64  // time of that delivery
 	lastFrom   int    // server of that delivery
 	seen       map[delivery]bool
+	redirected map[string]bool    // reply subjects of the requests that got "Leadership Change"
 	asked      map[string]sentAck // by the subject on which the confirmation comes
 }
 
@@ -150,18 +151,20 @@ func (w *worker) handle(m node.Message) error {
 		}
 	case code == 408 && m.To == w.pull:
 		w.wanted = 0
-	case code == 408 && m.To == w.redirected: // the old leader has refused a request that its successor has accepted
+	case code == 408 && w.redirected[m.To]: // the old leader has refused a request that its successor has accepted
 	case code == 409 && string(statusText(m)) == "Leadership Change": // the next leader may repeat it for an earlier request
 		if m.To == w.pull {
 			w.wanted = 0
-			w.redirected = m.To
+			w.redirected[m.To] = true
 		}
 	case code == 409 && string(statusText(m)) == "Server Shutdown":
 		return node.ErrClosed
 	case code != 0:
 		return c.statusError(m)
 	case m.Reply != "":
-		w.wanted--
+		if !w.redirected[m.To] { // the successor may serve a request that the old leader has refused
+			w.wanted--
+		}
 		w.answer(m.Reply, w.delivered(m))
 	default:
 		w.confirmer[m.Sent] = m.From
