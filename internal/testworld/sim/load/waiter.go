@@ -71,7 +71,10 @@ func (w *waiter) try(c *client, server int, since int64) {
 		return !slices.ContainsFunc(servers, func(s int) bool { return !slices.Contains(all, s) })
 	}
 	first, ok := w.leader(conn, inbox, open)
-	for i, now := 0, first; ok && now == first; i++ {
+	if !ok || !conn.Reaches(first.server) { // the leader can answer on its peer link, but pull requests need a route
+		return
+	}
+	for i, now := 0, first; now == first; i++ {
 		if !w.goesOn() || !sound(server) {
 			return
 		}

@@ -191,3 +191,10 @@ func (c *Conn) LacksRoute() bool {
 		return other != own && !other.Unwell() && !own.links.routed(own, other)
 	})
 }
+
+// Reaches reports whether the server of a connection is the node with an index, or has a route to it.
+func (c *Conn) Reaches(index int) bool {
+	own := c.node
+	other := own.links.nodes[index]
+	return other == own || own.links.routed(own, other)
+}
