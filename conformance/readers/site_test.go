@@ -37,6 +37,8 @@ accounts {
 type site struct {
 	servers []*harness.Server
 	streams int // created so far
+	// latePulls means that other servers may learn of a consumer's pull subject only after its creation is confirmed.
+	latePulls bool
 }
 
 func startSingle(t *testing.T, flags ...string) *site {
@@ -45,7 +47,8 @@ func startSingle(t *testing.T, flags ...string) *site {
 }
 
 func startCluster(t *testing.T, seat harness.Seat) *site {
-	return &site{servers: harness.StartCluster(t, harness.ClusterOptions{Seat: seat, Size: 3, Config: accounts}).Servers}
+	cluster := harness.StartCluster(t, harness.ClusterOptions{Seat: seat, Size: 3, Config: accounts})
+	return &site{servers: cluster.Servers, latePulls: seat == harness.Reference}
 }
 
 // queue is a stream with the consumer C and a publisher.
@@ -72,6 +75,9 @@ func (s *site) newQueue(t *testing.T, retention string, push bool, consumer stri
 	if _, rest, ok := strings.Cut(info, `"leader":"n`); ok {
 		q.leader = number(t, rest[:1])
 	}
+	if s.latePulls && !push {
+		s.awaitPulls(t, q)
+	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -87,6 +93,18 @@ func (s *site) newQueue(t *testing.T, retention string, push bool, consumer stri
 	}()
 	t.Cleanup(func() { <-done })
 	return q
+}
+
+// awaitPulls waits until each server passes pull requests to the consumer. The stream must be empty.
+func (s *site) awaitPulls(t *testing.T, q *queue) {
+	for _, server := range s.servers {
+		nc := harness.Connect(t, server, nats.UserInfo("admin", "p"))
+		harness.Poll(t, "an answer to a pull request", func() bool {
+			_, err := nc.Request("$JS.API.CONSUMER.MSG.NEXT."+q.name+".C", []byte(`{"batch":1,"no_wait":true}`), harness.Patience)
+			return err == nil
+		})
+		nc.Close()
+	}
 }
 
 func (q *queue) request(t *testing.T, subject, body string) string {
