@@ -26,6 +26,7 @@ type Network struct {
 	dialing   map[pair]bool
 	shadows   shadows
 	offline   offlineStreams
+	diverted  map[string]bool // see Diverted
 }
 
 type direction struct{ from, to *Node }
@@ -95,7 +96,8 @@ type packet struct {
 
 // NewNetwork returns a network without nodes.
 func NewNetwork(s *virtual.Scheduler) *Network {
-	n := &Network{s: s, random: s.Random("links"), cuts: map[direction]int{}, dialing: map[pair]bool{}, shadows: shadows{}}
+	n := &Network{s: s, random: s.Random("links"), cuts: map[direction]int{}, dialing: map[pair]bool{}, shadows: shadows{},
+		diverted: map[string]bool{}}
 	s.Explain = n.recordGroups
 	return n
 }
