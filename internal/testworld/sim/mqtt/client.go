@@ -78,7 +78,7 @@ func (c *client) try() bool {
 	if len(up) == 0 {
 		return false
 	}
-	x := &conn{server: c.servers[virtual.Pick(c.random, up...)], client: c, filters: map[string]*filter{}}
+	x := &conn{server: c.servers[virtual.Pick(c.random, up...)], client: c, began: c.s.Now(), filters: map[string]*filter{}}
 	x.state = broker.Conn{Peer: x, ClientID: c.id, Version: c.version, CleanStart: !c.kept || c.fresh}
 	if c.kept {
 		x.state.Expiry = broker.Forever

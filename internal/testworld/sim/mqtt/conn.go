@@ -16,6 +16,7 @@ type conn struct {
 	server *server
 	client *client
 	state  broker.Conn
+	began  int64
 
 	// The server's side.
 	unread     []func()
@@ -34,8 +35,8 @@ type conn struct {
 	outbound   int64 // likewise for the client
 	silent     bool  // no packet arrives any more, in either direction
 	onRevoke   func()
-	unrecorded bool   // see broker.Resumed
-	token      string // likewise
+	unrecorded bool   // see broker.Resumed and mayLackRecord
+	token      string // see broker.Resumed
 
 	// The client's side.
 	accepted, present, ended bool
@@ -108,7 +109,7 @@ func (c *conn) Accept(r broker.Resumed) {
 		c.connected = true
 		c.held = false
 		c.received = r.Received
-		c.unrecorded = r.Unrecorded
+		c.unrecorded = r.Unrecorded && c.mayLackRecord()
 		c.token = r.FencingToken
 		c.travel(&c.outbound, func() { c.accepted, c.present = true, r.Present })
 		for _, sub := range r.Subscriptions {
@@ -116,6 +117,13 @@ func (c *conn) Accept(r broker.Resumed) {
 		}
 		c.server.post(func() { c.server.broker.Ready(&c.state, nil) })
 	})
+}
+
+// mayLackRecord reports whether the server has a reason to accept the connection before its will is stored. The checks of wills leave
+// out such a connection, so the broker's own report is not enough.
+func (c *conn) mayLackRecord() bool {
+	run := c.client.Run
+	return run.replicas == 1 || run.troubled(c.began, run.s.Now())
 }
 
 func (c *conn) Close(mqtt.Code, string) { c.onLoop(c.end) }
