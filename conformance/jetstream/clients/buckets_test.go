@@ -282,7 +282,7 @@ func TestOldBuckets(t *testing.T) {
 		_, nc := start(t, seat)
 		js, err := nc.JetStream(nats.MaxWait(harness.Patience))
 		check(t, err)
-		kv, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B", Replicas: replicas(t), History: 2})
+		kv, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B", Replicas: replicas(t), History: 3})
 		check(t, err)
 		w, err := kv.WatchAll()
 		check(t, err)
