@@ -107,7 +107,7 @@ func (c *core) forRoute(l *loop, e *end, m *Message) *Message {
 	case m.leader == e.id:
 	case m.leader != 0, g != nil && e.silent() && !m.system && m.key.Number == 0 && g.Guards(l.index, c.account.Name(), []byte(m.To)):
 		routed.mark = markSkip
-		if e.silent() && m.mark == unmarked && m.Reply != "" {
+		if e.silent() && m.mark == unmarked && c.process.node.settings.Unnumbered {
 			e.network.diverted[m.Reply] = true
 		}
 	}
@@ -115,7 +115,7 @@ func (c *core) forRoute(l *loop, e *end, m *Message) *Message {
 }
 
 // Diverted reports whether the server of the publish with a reply subject has withheld it from a silent server, and has passed it
-// to the others at once. Only the path of publishes without a number does that.
+// to the others at once. It is always false if publishes are numbered.
 func (n *Network) Diverted(reply string) bool { return n.diverted[reply] }
 
 // excludes reports whether the mark of a message keeps it from a subscription of this server.
