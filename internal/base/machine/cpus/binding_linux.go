@@ -1,6 +1,7 @@
 package cpus
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"runtime"
@@ -25,10 +26,15 @@ type Binding struct {
 // bound records which threads have a Binding.
 var bound struct {
 	sync.Mutex
-	free    unix.CPUSet // the affinity of all other threads
-	used    unix.CPUSet // the CPUs of all Bindings so far
-	threads map[int]*Binding
+	free      unix.CPUSet // the affinity of all other threads
+	used      unix.CPUSet // the CPUs of all Bindings so far
+	threads   map[int]*Binding
+	locked    map[int]bool // the threads of Pin, which may share a CPU with a Binding
+	searching bool         // a call of searchRegularly is scheduled
 }
+
+// searchEvery is the interval between searches for threads with an inherited affinity.
+const searchEvery = time.Second
 
 // ThreadID returns the id of the calling thread.
 func ThreadID() int { return unix.Gettid() }
@@ -94,9 +100,28 @@ func (b *Binding) move(thread int) {
 		bound.threads[thread] = b
 		_ = restrict(thread, b.cpu)
 	}
+	scheduleSearch()
 }
 
-// CheckThreads frees new threads, which inherit the affinity of their creator. Follow calls it regularly.
+// scheduleSearch keeps the regular search running while any thread is bound. The caller holds the lock of bound.
+func scheduleSearch() {
+	if len(bound.threads) > 0 && !bound.searching {
+		bound.searching = true
+		time.AfterFunc(searchEvery, searchRegularly)
+	}
+}
+
+// searchRegularly frees the threads that CheckThreads misses: on a busy machine, a thread can appear long after the
+// runtime has counted it, and the count stays the same if another thread ends.
+func searchRegularly() {
+	freeInherited()
+	bound.Lock()
+	defer bound.Unlock()
+	bound.searching = false
+	scheduleSearch()
+}
+
+// CheckThreads frees most new threads at once. They inherit the affinity of their creator. Follow calls it regularly.
 func (b *Binding) CheckThreads() {
 	n, _ := runtime.ThreadCreateProfile(nil)
 	if n != b.threads {
@@ -112,13 +137,28 @@ func freeInherited() {
 			freeIfUnbound(thread)
 		}
 	}
+	forgetEnded()
+}
+
+// forgetEnded removes the threads of Pin that have ended, because the kernel reuses their IDs.
+func forgetEnded() {
+	bound.Lock()
+	defer bound.Unlock()
+	for thread := range bound.locked {
+		if errors.Is(unix.Tgkill(os.Getpid(), thread, 0), unix.ESRCH) {
+			delete(bound.locked, thread)
+		}
+	}
 }
 
 func freeIfUnbound(thread int) {
 	bound.Lock()
 	defer bound.Unlock()
+	if bound.threads[thread] != nil || bound.locked[thread] {
+		return
+	}
 	var set unix.CPUSet
-	if bound.threads[thread] != nil || unix.SchedGetaffinity(thread, &set) != nil || set.Count() != 1 {
+	if unix.SchedGetaffinity(thread, &set) != nil || set.Count() != 1 {
 		return
 	}
 	for cpu := range cpusMax {
@@ -126,6 +166,20 @@ func freeIfUnbound(thread int) {
 			free(thread, cpu)
 		}
 	}
+}
+
+// lockTo restricts the calling thread to a CPU until the thread ends.
+func lockTo(cpu int) error {
+	bound.Lock()
+	defer bound.Unlock()
+	if err := restrict(0, cpu); err != nil {
+		return err
+	}
+	if bound.locked == nil {
+		bound.locked = map[int]bool{}
+	}
+	bound.locked[ThreadID()] = true
+	return nil
 }
 
 // free moves a thread away from a CPU, and then allows it all CPUs.
