@@ -1,11 +1,8 @@
 package cpus
 
 import (
-	"errors"
 	"fmt"
-	"os"
 	"runtime"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,12 +26,9 @@ var bound struct {
 	free      unix.CPUSet // the affinity of all other threads
 	used      unix.CPUSet // the CPUs of all Bindings so far
 	threads   map[int]*Binding
-	locked    map[int]bool // the threads of Pin, which may share a CPU with a Binding
+	settled   map[int]bool // threads that searchRegularly has examined; an operator may have set their affinity since
 	searching bool         // a call of searchRegularly is scheduled
 }
-
-// searchEvery is the interval between searches for threads with an inherited affinity.
-const searchEvery = time.Second
 
 // ThreadID returns the id of the calling thread.
 func ThreadID() int { return unix.Gettid() }
@@ -51,6 +45,7 @@ func Bind(cpu int) (*Binding, error) {
 	}
 	if bound.threads == nil {
 		bound.threads = map[int]*Binding{}
+		bound.settled = map[int]bool{}
 		bound.free = before
 	}
 	if err := restrict(0, cpu); err != nil {
@@ -103,83 +98,13 @@ func (b *Binding) move(thread int) {
 	scheduleSearch()
 }
 
-// scheduleSearch keeps the regular search running while any thread is bound. The caller holds the lock of bound.
-func scheduleSearch() {
-	if len(bound.threads) > 0 && !bound.searching {
-		bound.searching = true
-		time.AfterFunc(searchEvery, searchRegularly)
-	}
-}
-
-// searchRegularly frees the threads that CheckThreads misses: on a busy machine, a thread can appear long after the
-// runtime has counted it, and the count stays the same if another thread ends.
-func searchRegularly() {
-	freeInherited()
-	bound.Lock()
-	defer bound.Unlock()
-	bound.searching = false
-	scheduleSearch()
-}
-
 // CheckThreads frees most new threads at once. They inherit the affinity of their creator. Follow calls it regularly.
 func (b *Binding) CheckThreads() {
 	n, _ := runtime.ThreadCreateProfile(nil)
 	if n != b.threads {
 		b.threads = n
-		time.AfterFunc(time.Millisecond, freeInherited) // the runtime counts a thread before it exists
+		time.AfterFunc(time.Millisecond, searchEarly) // the runtime counts a thread before it exists
 	}
-}
-
-func freeInherited() {
-	entries, _ := os.ReadDir("/proc/self/task")
-	for _, entry := range entries {
-		if thread, err := strconv.Atoi(entry.Name()); err == nil {
-			freeIfUnbound(thread)
-		}
-	}
-	forgetEnded()
-}
-
-// forgetEnded removes the threads of Pin that have ended, because the kernel reuses their IDs.
-func forgetEnded() {
-	bound.Lock()
-	defer bound.Unlock()
-	for thread := range bound.locked {
-		if errors.Is(unix.Tgkill(os.Getpid(), thread, 0), unix.ESRCH) {
-			delete(bound.locked, thread)
-		}
-	}
-}
-
-func freeIfUnbound(thread int) {
-	bound.Lock()
-	defer bound.Unlock()
-	if bound.threads[thread] != nil || bound.locked[thread] {
-		return
-	}
-	var set unix.CPUSet
-	if unix.SchedGetaffinity(thread, &set) != nil || set.Count() != 1 {
-		return
-	}
-	for cpu := range cpusMax {
-		if set.IsSet(cpu) && bound.used.IsSet(cpu) {
-			free(thread, cpu)
-		}
-	}
-}
-
-// lockTo restricts the calling thread to a CPU until the thread ends.
-func lockTo(cpu int) error {
-	bound.Lock()
-	defer bound.Unlock()
-	if err := restrict(0, cpu); err != nil {
-		return err
-	}
-	if bound.locked == nil {
-		bound.locked = map[int]bool{}
-	}
-	bound.locked[ThreadID()] = true
-	return nil
 }
 
 // free moves a thread away from a CPU, and then allows it all CPUs.

@@ -29,7 +29,7 @@ func listOf(set *unix.CPUSet) (list []int) {
 // goroutine inherits its affinity.
 func Pin(cpu int) error {
 	runtime.LockOSThread()
-	if err := lockTo(cpu); err != nil {
+	if err := restrict(0, cpu); err != nil {
 		runtime.UnlockOSThread()
 		return fmt.Errorf("pinning to CPU %d: %w", cpu, err)
 	}
