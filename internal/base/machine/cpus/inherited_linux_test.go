@@ -9,9 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newThread starts a thread that ends with the test, and returns its ID.
-func newThread(t *testing.T) int {
-	existing := threadIDs()
+// takeThread returns the ID of a thread that ends with the test.
+func takeThread(t *testing.T) int {
 	ids := make(chan int)
 	for {
 		go func() {
@@ -19,7 +18,7 @@ func newThread(t *testing.T) int {
 			ids <- ThreadID()
 			<-t.Context().Done()
 		}()
-		if id := <-ids; !slices.Contains(existing, id) {
+		if id := <-ids; id != unix.Getpid() { // Go never ends the main thread
 			return id
 		}
 	}
@@ -29,7 +28,10 @@ func newThread(t *testing.T) int {
 func inheritingThread(t *testing.T, cpu int) int {
 	bound.Lock()
 	defer bound.Unlock()
-	thread := newThread(t)
+	thread := takeThread(t)
+	for bound.settled[thread] {
+		thread = takeThread(t)
+	}
 	if err := restrict(thread, cpu); err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +91,7 @@ func TestALateThreadIsFreed(t *testing.T) {
 func TestASearchKeepsAnAffinityThatWasSetLater(t *testing.T) {
 	_, first, _ := twoBindings(t)
 	first.Follow(ThreadID())
-	thread := newThread(t)
+	thread := takeThread(t)
 	awaitSearch(t, thread)
 	if err := restrict(thread, first.cpu); err != nil {
 		t.Fatal(err)
@@ -105,7 +107,7 @@ func TestASearchForgetsAnEndedThread(t *testing.T) {
 	first.Follow(ThreadID())
 	var thread int
 	t.Run("the thread runs", func(t *testing.T) {
-		thread = newThread(t)
+		thread = takeThread(t)
 		awaitSearch(t, thread)
 	})
 	await(t, "the thread is forgotten", func() bool { return !isSettled(thread) })
