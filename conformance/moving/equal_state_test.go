@@ -30,6 +30,7 @@ type scenario struct {
 	refiltered             map[string]bool              // the consumers whose filters were updated
 	lowered                bool                         // the stream exceeds a limit, so nats-server refuses a plain archive of it
 	purged                 bool                         // by a request or a rollup
+	failedAtPurge          []uint64                     // the messages that were at their last attempt during a purge
 	duplicated             bool                         // the follower may have dropped a message of the stream
 	beforeRestart          string                       // the messages of nats-server before it stopped
 	published              int
@@ -169,7 +170,7 @@ func (s *scenario) publish(nc *nats.Conn) {
 		m.Header.Set("Nats-Msg-Id", string(m.Data))
 	case s.oneIn(20) && s.follower == "":
 		m.Header.Set("Nats-Rollup", "sub")
-		s.purged = true
+		s.notePurge()
 	case s.oneIn(3) && s.config["allow_msg_ttl"] != nil && s.follower == "":
 		m.Header.Set("Nats-TTL", "10h")
 	}
@@ -208,10 +209,17 @@ func (s *scenario) sequence(more int) int {
 	return max(first, 1) + s.IntN(max(s.published, 1)+more)
 }
 
+func (s *scenario) notePurge() {
+	s.purged = true
+	for name := range s.consumers {
+		s.failedAtPurge = slices.AppendSeq(s.failedAtPurge, maps.Keys(s.lastAttempts(name)))
+	}
+}
+
 func (s *scenario) changeStream(nc *nats.Conn) {
 	switch n := s.IntN(5); {
 	case n == 0:
-		s.purged = true
+		s.notePurge()
 		s.try(nc, "STREAM.PURGE."+s.stream, pick(s, object{}, object{"keep": 3}, object{"filter": s.subject()}))
 	case n == 1:
 		s.config["max_msgs"] = 8 + s.IntN(20)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -247,6 +248,7 @@ func (r *trial) byImport() {
 	r.awaitRestart(original)
 	imported := r.party("import", ours, announced)
 	r.dropChangedByRestart(original, imported)
+	r.dropForgottenByPurge(original, imported)
 	r.compare(original, imported)
 }
 
@@ -272,6 +274,51 @@ func (r *trial) dropChangedByRestart(original, imported *party) {
 		}
 	}
 	r.drop(changed, "only the import has kept all messages")
+}
+
+// dropForgottenByPurge leaves out the scenarios in which the import lacks only failed messages that a purge has made nats-server record
+// as acknowledged. The restarted original usually removes them too, but a cluster may keep them.
+func (r *trial) dropForgottenByPurge(original, imported *party) {
+	var forgotten []*scenario
+	for _, s := range r.scenarios {
+		if len(s.failedAtPurge) == 0 || s.config["retention"] == "limits" {
+			continue
+		}
+		theirs, err := messagesOf(original.Conn, s.stream)
+		must(r.t, err)
+		ours, err := messagesOf(imported.Conn, s.stream)
+		must(r.t, err)
+		if lacksOnly(ours, theirs, s.failedAtPurge) {
+			forgotten = append(forgotten, s)
+		}
+	}
+	r.drop(forgotten, "a purge has made nats-server forget a failed message")
+}
+
+// lacksOnly reports whether copied differs from original, and only by the absence of some of the given sequences.
+func lacksOnly(copied, original []storedMessage, seqs []uint64) bool {
+	expected := slices.DeleteFunc(slices.Clone(original), func(m storedMessage) bool {
+		kept := slices.ContainsFunc(copied, func(other storedMessage) bool { return other.Seq == m.Seq })
+		return !kept && slices.Contains(seqs, m.Seq)
+	})
+	return len(copied) < len(original) && slices.EqualFunc(copied, expected, func(a, b storedMessage) bool { return reflect.DeepEqual(a, b) })
+}
+
+func TestLacksOnly(t *testing.T) {
+	original := []storedMessage{{Seq: 1}, {Seq: 2}, {Seq: 3}}
+	for name, c := range map[string]struct {
+		copied []storedMessage
+		want   bool
+	}{
+		"a failed message is missing": {[]storedMessage{{Seq: 1}, {Seq: 3}}, true},
+		"nothing is missing":          {original, false},
+		"another message is missing":  {[]storedMessage{{Seq: 1}}, false},
+		"another message differs":     {[]storedMessage{{Seq: 1}, {Seq: 3, Data: []byte("x")}}, false},
+	} {
+		if got := lacksOnly(c.copied, original, []uint64{2}); got != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
 }
 
 func (r *trial) drop(list []*scenario, reason string) {

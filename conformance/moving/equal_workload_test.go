@@ -1,6 +1,7 @@
 package moving
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -246,7 +247,9 @@ func (s *scenario) sameDeliveries(name string, parties []*party) error {
 		excused := p.excuses(s.stream, name) || losesPending || rewound || passedOver || s.blamesFilter(p, name, "the source counts fewer")
 		excused = excused || s.keepsPurgeBacklog(name, all[0], all[i])
 		if skips || (!slices.Equal(all[0], all[i]) && !excused) {
-			return fmt.Errorf("%s: consumer %s delivers\n%q, want\n%q", p.name, name, all[i], all[0])
+			var info json.RawMessage
+			err := callAPI(parties[0].Conn, "CONSUMER.INFO."+s.stream+"."+name, nil, &info)
+			return errors.Join(fmt.Errorf("%s: consumer %s delivers\n%q, want\n%q\nthe original reports %s", p.name, name, all[i], all[0], info), err)
 		}
 	}
 	return nil
