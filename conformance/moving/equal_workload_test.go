@@ -248,8 +248,9 @@ func (s *scenario) sameDeliveries(name string, parties []*party) error {
 		excused = excused || s.keepsPurgeBacklog(name, all[0], all[i])
 		if skips || (!slices.Equal(all[0], all[i]) && !excused) {
 			var info json.RawMessage
-			err := callAPI(parties[0].Conn, "CONSUMER.INFO."+s.stream+"."+name, nil, &info)
-			return errors.Join(fmt.Errorf("%s: consumer %s delivers\n%q, want\n%q\nthe original reports %s", p.name, name, all[i], all[0], info), err)
+			infoErr := callAPI(parties[0].Conn, "CONSUMER.INFO."+s.stream+"."+name, nil, &info)
+			err := fmt.Errorf("%s: consumer %s delivers\n%q, want\n%q\nthe original reports %s", p.name, name, all[i], all[0], info)
+			return errors.Join(err, infoErr)
 		}
 	}
 	return nil
