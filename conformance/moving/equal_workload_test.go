@@ -87,19 +87,9 @@ func (s *scenario) compare(parties []*party) error {
 				return fmt.Errorf("%s: a publish to %s %v gets %s, want %s", p.name, m.Subject, m.Header, got, want)
 			}
 		}
-	}
-	// In an interest stream, the acknowledgements of nats-server may have removed further messages, so the first copy counts.
-	remaining, err := messagesOf(parties[min(1, len(parties)-1)].Conn, s.stream)
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		acked, err := s.ackRemoved(name, stored, remaining, parties)
-		if err != nil {
+		// These acknowledgements can make room for the next publish.
+		if parties, err = s.ackAllRemoved(stored, parties); err != nil {
 			return err
-		}
-		if acked && s.config["retention"] == "interest" { // a party that has lost the pending messages keeps them in its stream
-			parties = slices.DeleteFunc(parties, func(p *party) bool { return p.excuses(s.stream, name) })
 		}
 	}
 	if err := s.sameStreams("after the publishes", parties); err != nil {
@@ -162,12 +152,34 @@ func (s *scenario) hasConsumerFor(subject string) bool {
 	return false
 }
 
+// ackAllRemoved calls ackRemoved for each consumer with the ack policy all. It returns the parties that are still comparable.
+func (s *scenario) ackAllRemoved(stored []storedMessage, parties []*party) ([]*party, error) {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(s.consumers)), func(name string) bool {
+		return s.consumers[name]["ack_policy"] != "all"
+	})
+	if len(names) == 0 {
+		return parties, nil
+	}
+	// In an interest stream, the acknowledgements of nats-server may have removed further messages, so the first copy counts.
+	remaining, err := messagesOf(parties[min(1, len(parties)-1)].Conn, s.stream)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		acked, err := s.ackRemoved(name, stored, remaining, parties)
+		if err != nil {
+			return nil, err
+		}
+		if acked && s.config["retention"] == "interest" { // a party that has lost the pending messages keeps them in its stream
+			parties = slices.DeleteFunc(parties, func(p *party) bool { return p.excuses(s.stream, name) })
+		}
+	}
+	return parties, nil
+}
+
 // ackRemoved acknowledges the pending messages that precede one which a limit has removed since the move. Under the ack policy all,
 // only nats-server does that by itself; see docs/compatibility.md.
 func (s *scenario) ackRemoved(name string, before, after []storedMessage, parties []*party) (acked bool, err error) {
-	if s.consumers[name]["ack_policy"] != "all" {
-		return false, nil
-	}
 	var kept, passed uint64
 	for _, m := range before {
 		if s.held[name][m.Seq] == "" {
