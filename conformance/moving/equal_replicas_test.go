@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"testing"
 
@@ -85,6 +86,30 @@ func (r *trial) findDiverged(members []*harness.Server, agree func([]replica) bo
 	for _, s := range r.diverged {
 		r.t.Logf("the replicas of %s disagree in the original", s.stream)
 	}
+}
+
+// findDivergedAtShutdown adds the scenarios in which a message may have reached max_deliver, and two members have stopped with different
+// numbers of messages. nats-server can remove such a message from one replica while the cluster shuts down.
+func (r *trial) findDivergedAtShutdown(report, otherReport string) {
+	for _, s := range r.scenarios {
+		mayHaveFailed := false
+		for name := range s.consumers {
+			mayHaveFailed = mayHaveFailed || len(s.lastAttempts(name)) > 0
+		}
+		if mayHaveFailed && r.importedMessages(report, s) != r.importedMessages(otherReport, s) {
+			r.t.Logf("the replicas of %s disagree after the shutdown", s.stream)
+			r.diverged = append(r.diverged, s)
+		}
+	}
+}
+
+// importedMessages returns the column MESSAGES of a stream in the output of an import.
+func (r *trial) importedMessages(report string, s *scenario) string {
+	row := regexp.MustCompile(`(?m)^\S+ +` + s.stream + ` +(\S+) `).FindStringSubmatch(report)
+	if row == nil {
+		r.t.Fatalf("the import does not list %s:\n%s", s.stream, report)
+	}
+	return row[1]
 }
 
 // awaitCatchUp waits until all replicas have the restored messages. nats-server can report a replica as current before that, and

@@ -54,6 +54,7 @@ type trial struct {
 	config      string // further lines for each server
 	scenarios   []*scenario
 	restarted   []*harness.Server // the members of the original after an import
+	reports     []string          // the output of each member's import
 	diverged    []*scenario       // the replicas of the original disagree about these
 }
 
@@ -213,7 +214,9 @@ func (r *trial) importCluster(old *harness.Cluster) (ours *harness.Cluster, anno
 	}
 	for _, i := range old.All() {
 		member := &site{t: r.t, config: old.Dir(i) + ".conf"}
-		announced += announcements(member.peregrine(0, "store import", "Imported and verified"))
+		report := member.peregrine(0, "store import", "Imported and verified")
+		r.reports = append(r.reports, report)
+		announced += announcements(report)
 	}
 	startAs(ours, harness.Peregrine, "")
 	return ours, announced
@@ -239,6 +242,9 @@ func (r *trial) byImport() {
 	old.Stop(old.All(2)...)
 
 	ours, announced := r.importCluster(old)
+	if r.size > 1 {
+		r.findDivergedAtShutdown(r.reports[0], r.reports[1])
+	}
 	// The lagging member stays away, because nats-server may elect it, and then brings finished jobs back itself.
 	// The reference stands in for an older version, because 2.10 drops failed messages when it restarts.
 	old.Command = nil
