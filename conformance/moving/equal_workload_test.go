@@ -228,12 +228,23 @@ func (s *scenario) lastAttempts(name string) map[uint64]bool {
 	return seqs
 }
 
+// describe returns the info of a consumer for a failure message.
+func (s *scenario) describe(p *party, consumer string) string {
+	var info json.RawMessage
+	if err := callAPI(p.Conn, "CONSUMER.INFO."+s.stream+"."+consumer, nil, &info); err != nil {
+		return err.Error()
+	}
+	return string(info)
+}
+
 func (s *scenario) sameDeliveries(name string, parties []*party) error {
 	all := make([][]string, len(parties))
+	before := make([]string, len(parties))
 	errs := make([]error, len(parties))
 	var group sync.WaitGroup
 	for i, p := range parties {
 		group.Go(func() {
+			before[i] = s.describe(p, name)
 			if all[i], errs[i] = s.drain(p.Conn, name); errs[i] != nil {
 				errs[i] = fmt.Errorf("%s: consumer %s: %w", p.name, name, errs[i])
 			}
@@ -259,10 +270,8 @@ func (s *scenario) sameDeliveries(name string, parties []*party) error {
 		excused := p.excuses(s.stream, name) || losesPending || rewound || passedOver || s.blamesFilter(p, name, "the source counts fewer")
 		excused = excused || s.keepsPurgeBacklog(name, all[0], all[i])
 		if skips || (!slices.Equal(all[0], all[i]) && !excused) {
-			var info json.RawMessage
-			infoErr := callAPI(parties[0].Conn, "CONSUMER.INFO."+s.stream+"."+name, nil, &info)
-			err := fmt.Errorf("%s: consumer %s delivers\n%q, want\n%q\nthe original reports %s", p.name, name, all[i], all[0], info)
-			return errors.Join(err, infoErr)
+			return fmt.Errorf("%s: consumer %s delivers\n%q, want\n%q\nbefore: %s\nafter:  %s\nthe original before: %s\nthe original after:  %s",
+				p.name, name, all[i], all[0], before[i], s.describe(p, name), before[0], s.describe(parties[0], name))
 		}
 	}
 	return nil
