@@ -267,7 +267,7 @@ moving: ## move random state from the last release of each line of nats-server a
 	for line in $(notdir $(wildcard conformance/moving/testdata/releases/*)); do \
 		server="$(abspath $(BIN))/nats-server-$$line"; \
 		GOWORK=off $(GO) -C conformance/moving/testdata/releases/$$line build -o "$$server" github.com/nats-io/nats-server/v2 && \
-		SEED=$(or $(SEED),random) $(GO) -C conformance test -count=1 -v -timeout 2h ./moving -run 'TestEqual|TestGoingBack|NoBacklog|StalePull|LooksUp|LateReplica' \
+		SEED=$(or $(SEED),random) $(GO) -C conformance test -count=1 -v -timeout 2h ./moving -run 'TestEqual|TestGoingBack|NoBacklog|StalePull|LooksUp|LateReplica|Recreation' \
 			-seeds $(or $(MOVES),200) -source "$$server" || exit; \
 	done
 

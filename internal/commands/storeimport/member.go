@@ -99,16 +99,22 @@ func (c *conversion) planMember() error {
 }
 
 func describeLog(log natsstore.LogState) storedir.ConsumerLog {
-	if log.Crashed { // the consumer's file may lack committed changes
-		return storedir.ConsumerLog{Last: log.Index}
+	described := storedir.ConsumerLog{Last: log.Index, Period: periodOf(log)}
+	if !log.Crashed { // otherwise the consumer's file may lack committed changes
+		described.Committed = log.Committed()
 	}
-	return storedir.ConsumerLog{Committed: log.Committed(), Last: log.Index}
+	return described
+}
+
+func periodOf(log natsstore.LogState) storedir.Period {
+	begin, end := log.Period()
+	return storedir.Period{Begin: begin, End: end}
 }
 
 // place describes one stream. p is nil if the member has no replica.
 func (c *conversion) place(name natsstore.StreamName, a *natsstore.Assignment, p *plan) (*storedir.Placed, error) {
 	placed := &storedir.Placed{Account: name.Account, Name: name.Name, Origin: "nats-server " + api.Hash(a.Sync), Servers: a.Group.Peers,
-		Consumers: map[string]time.Time{}}
+		Created: a.Created, Consumers: map[string]time.Time{}}
 	for name, consumer := range a.Consumers {
 		placed.Consumers[name] = consumer.Created
 	}
@@ -119,7 +125,7 @@ func (c *conversion) place(name natsstore.StreamName, a *natsstore.Assignment, p
 	var stored int64
 	if p != nil {
 		stored = p.LastTime
-		placed.Copy = &storedir.Copy{Index: log.Index, Logs: map[string]storedir.ConsumerLog{}}
+		placed.Copy = &storedir.Copy{Index: log.Index, Period: periodOf(log), Logs: map[string]storedir.ConsumerLog{}}
 		p.copy = placed.Copy
 		for _, consumer := range p.consumers {
 			if consumer.config != nil && consumer.unplaced {

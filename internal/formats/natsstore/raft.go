@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"time"
 
 	"github.com/klauspost/compress/s2"
 
@@ -194,6 +195,17 @@ func (c *Cluster) Log(group string) (LogState, error) {
 		return LogState{}, err
 	}
 	return LogState{Index: log.Last, Crashed: log.newer, log: log}, err
+}
+
+// Period returns the times at which the member created the log and wrote its last record. An unknown time is zero.
+func (l LogState) Period() (begin, end time.Time) {
+	if l.log == nil {
+		return begin, end
+	}
+	if l.log.LastTime > 0 {
+		end = time.Unix(0, l.log.LastTime).UTC()
+	}
+	return l.log.Created, end
 }
 
 // Committed returns the highest index that the member has known to be committed. It is lower if files are damaged.

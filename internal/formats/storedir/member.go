@@ -32,8 +32,11 @@ type Placed struct {
 	Account string `json:"account"`
 	Name    string `json:"name"`
 	// Origin tells the stream from earlier and later streams of its name.
-	Origin  string   `json:"origin"`
-	Servers []string `json:"servers"`
+	Origin string `json:"origin"`
+	// Created is the time of the last request that created the stream. nats-server 2.10 and 2.11 also change it if the stream
+	// exists already.
+	Created time.Time `json:"created,omitzero"`
+	Servers []string  `json:"servers"`
 	// Consumers has the time at which the cluster has created each consumer.
 	Consumers map[string]time.Time `json:"consumers,omitempty"`
 	// Converted marks a stream of MQTT sessions, which the import makes only if there are any.
@@ -47,6 +50,8 @@ type Copy struct {
 	Progress uint64 `json:"progress"` // the last sequence
 	Index    uint64 `json:"index"`    // of the last entry in the replica's raft log
 	Messages uint64 `json:"messages"`
+	// Period is that of the replica's raft log.
+	Period Period `json:"period,omitzero"`
 	// Intact means that the import has found no damage, so nats-server has removed each missing message.
 	Intact bool `json:"intact,omitempty"`
 	// Unplaced has the consumers whose position the member does not have.
@@ -59,6 +64,13 @@ type Copy struct {
 type ConsumerLog struct {
 	Committed uint64 `json:"committed"`
 	Last      uint64 `json:"last"`
+	Period    Period `json:"period,omitzero"`
+}
+
+// Period has the times at which a member created a raft log and wrote its last entry, by that member's clock. Unknown times are zero.
+type Period struct {
+	Begin time.Time `json:"begin,omitzero"`
+	End   time.Time `json:"end,omitzero"`
 }
 
 // ReadMember returns the Member of a data directory, or nil if the directory does not come from a member.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"peregrine/internal/formats/storedir"
 	"peregrine/jetstream/api"
@@ -70,7 +71,7 @@ type Verdict struct {
 // Decide decides about the copy in own. inventories has own and the inventories of other servers.
 func Decide(own *Inventory, inventories []*Inventory, without []string) Verdict {
 	inventories = slices.SortedFunc(slices.Values(inventories), func(a, b *Inventory) int {
-		return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index), cmp.Compare(a.Server, b.Server))
+		return cmp.Or(compareMetaLogs(b, a), cmp.Compare(a.Server, b.Server))
 	})
 	newest := inventories[0]
 	silent := func(servers []string) []string {
@@ -98,7 +99,7 @@ func Decide(own *Inventory, inventories []*Inventory, without []string) Verdict 
 	if len(copies) == 0 {
 		return Verdict{Outcome: Stray}
 	}
-	if best := slices.MaxFunc(copies, compareCopies); best != own {
+	if best := slices.MaxFunc(withoutPredecessors(copies, len(servers)), compareCopies); best != own {
 		return Verdict{Outcome: Yield, Best: best.Server}
 	}
 	v := Verdict{Outcome: Offer, Config: copies[0].Config, Skipped: silent(servers)}
@@ -141,7 +142,8 @@ func mergeConsumers(stream *storedir.Placed, copies []*Inventory) (list []Consum
 			standIns[name] = true
 		}
 		for name := range r.Stream.Copy.Logs {
-			if slices.ContainsFunc(copies, func(other *Inventory) bool { return supersedes(other, r, name) }) {
+			superseded := slices.ContainsFunc(copies, func(other *Inventory) bool { return supersedes(other, r, name) })
+			if superseded || consumerIsObsolete(r, name, copies, len(stream.Servers)) {
 				standIns[name] = true
 			}
 		}
@@ -179,11 +181,20 @@ func supersedes(a, b *Inventory, name string) bool {
 	if x.Last <= y.Last || x.Committed < y.Last {
 		return false
 	}
-	if cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index)) < 0 { // its log may be that of an earlier raft group
+	if compareMetaLogs(a, b) < 0 { // its log may be that of an earlier raft group
 		return false
 	}
-	return a.Stream.Consumers[name].Equal(b.Stream.Consumers[name]) && !slices.Contains(a.Stream.Copy.Unplaced, name) &&
-		slices.ContainsFunc(a.Consumers, func(c Consumer) bool { return c.Name == name })
+	return a.hasState(name, b.Stream.Consumers[name])
+}
+
+// hasState reports whether a copy has a position of the consumer with this name and creation time.
+func (r *Inventory) hasState(name string, created time.Time) bool {
+	return r.Stream.Consumers[name].Equal(created) && !slices.Contains(r.Stream.Copy.Unplaced, name) &&
+		slices.ContainsFunc(r.Consumers, func(c Consumer) bool { return c.Name == name })
+}
+
+func compareMetaLogs(a, b *Inventory) int {
+	return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index))
 }
 
 // compareStates orders the states of one consumer by their age. A consumer that has skipped less loses nothing.
