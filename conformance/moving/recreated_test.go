@@ -1,16 +1,30 @@
 package moving
 
 import (
+	"archive/zip"
+	"bytes"
+	"encoding/json"
+	"flag"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"testing"
+	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/formats/storedir"
 )
+
+const savedRecreation = "testdata/recreated.zip"
+
+var recordRecreated = flag.Bool("record-recreated", false, "write the archive of TestSavedRecreation")
 
 // If the meta leader of nats-server 2.10 or 2.11 has not yet applied a deletion, a new stream or consumer of the same name gets the
 // identity and the raft group of its predecessor. The import must not take the predecessor's state from a member that was down.
 func TestImportAfterRecreation(t *testing.T) {
 	const count, published, finished = 12, 10, 3
+	const ackWait = 100 * 365 * 24 * time.Hour // the archive must not redeliver
 	r := &trial{t: t, size: 3}
 	old := r.servers(harness.Reference, *older)
 	c := connect(t, old.Servers[0], accounts[0])
@@ -25,7 +39,8 @@ func TestImportAfterRecreation(t *testing.T) {
 		streams = append(streams, &asset{name: stream, kind: "STREAM", path: stream, progress: progress,
 			request: fmt.Sprintf(`{"name":%q,"subjects":["%s.>"],"num_replicas":3}`, stream, stream)})
 		consumers = append(consumers, &asset{name: consumer, kind: "CONSUMER", path: "JOBS." + consumer, progress: progress,
-			request: fmt.Sprintf(`{"stream_name":"JOBS","config":{"durable_name":%q,"ack_policy":"explicit"}}`, consumer)})
+			request: fmt.Sprintf(`{"stream_name":"JOBS","config":{"durable_name":%q,"ack_policy":"explicit","ack_wait":%d}}`,
+				consumer, ackWait)})
 	}
 	for i := range count {
 		streams[i].create(c)
@@ -50,21 +65,91 @@ func TestImportAfterRecreation(t *testing.T) {
 	awaitProgress(t, old.Servers[:2], streams, consumers, func(a *asset) int { return a.progress })
 	old.Stop(0, 1)
 
-	ours, _ := r.importCluster(old)
-	c = connect(t, ours.Servers[0], accounts[0])
+	want := recreated{Messages: map[string]int{}, Pending: map[string]int{}}
 	for _, stream := range streams {
-		messages, err := messagesOf(c.Conn, stream.name)
-		must(t, err)
-		if len(messages) != stream.progress || (len(messages) > 0 && string(messages[0].Data) != "job") {
-			t.Errorf("%s: has %q, want %d jobs", stream.name, messages, stream.progress)
-		}
+		want.Messages[stream.name] = stream.progress
 	}
 	for _, consumer := range consumers {
-		want := published - consumer.progress
-		if got := number(c.api("CONSUMER.INFO."+consumer.path, "")["num_pending"]); got != int64(want) {
-			t.Errorf("%s: %d messages await a delivery, want %d", consumer.name, got, want)
+		want.Pending[consumer.name] = published - consumer.progress
+	}
+	if *recordRecreated {
+		want.save(t, old)
+		return
+	}
+	ours, _ := r.importCluster(old)
+	want.check(t, ours)
+}
+
+// The archive is from TestImportAfterRecreation with nats-server 2.11. It has that server's folders, and their import by 0.3.0.
+func TestSavedRecreation(t *testing.T) {
+	t.Parallel()
+	for _, imports := range []bool{true, false} {
+		t.Run(fmt.Sprint("imports=", imports), func(t *testing.T) {
+			t.Parallel()
+			m := newMembers(t, harness.Peregrine, "")
+			archive, err := zip.OpenReader(savedRecreation)
+			must(t, err)
+			defer archive.Close()
+			must(t, os.CopyFS(filepath.Dir(m.Dir(0)), archive))
+			for i := range m.Size {
+				if imports {
+					must(t, os.RemoveAll(filepath.Join(m.Dir(i), storedir.Imported)))
+					m.site(i).peregrine(0, "store import", "Imported and verified")
+				} else {
+					must(t, os.RemoveAll(filepath.Join(m.Dir(i), "jetstream")))
+				}
+			}
+			text, err := fs.ReadFile(archive, "want.json")
+			must(t, err)
+			var want recreated
+			must(t, json.Unmarshal(text, &want))
+			m.Start(m.All()...)
+			m.AwaitHealth(m.All()...)
+			want.check(t, m.Cluster)
+			m.Servers[2].Await("it was deleted and created again while this server was away")
+		})
+	}
+}
+
+// recreated is the state of the new streams and consumers.
+type recreated struct {
+	Messages map[string]int // by stream
+	Pending  map[string]int // by consumer of JOBS
+}
+
+func (want recreated) check(t *testing.T, ours *harness.Cluster) {
+	t.Helper()
+	c := connect(t, ours.Servers[0], accounts[0])
+	for stream, count := range want.Messages {
+		messages, err := messagesOf(c.Conn, stream)
+		must(t, err)
+		if len(messages) != count || (count > 0 && string(messages[0].Data) != "job") {
+			t.Errorf("%s: has %q, want %d jobs", stream, messages, count)
 		}
 	}
+	for consumer, count := range want.Pending {
+		if got := number(c.api("CONSUMER.INFO.JOBS."+consumer, "")["num_pending"]); got != int64(count) {
+			t.Errorf("%s: %d messages await a delivery, want %d", consumer, got, count)
+		}
+	}
+}
+
+// save imports the members, and writes their folders to the archive.
+func (want recreated) save(t *testing.T, old *harness.Cluster) {
+	top := t.TempDir()
+	for _, i := range old.All() {
+		member := &site{t: t, config: old.Dir(i) + ".conf"}
+		member.peregrine(0, "store import", "Imported and verified")
+		must(t, os.CopyFS(filepath.Join(top, filepath.Base(old.Dir(i))), os.DirFS(old.Dir(i))))
+	}
+	text, err := json.Marshal(want)
+	must(t, err)
+	must(t, os.WriteFile(filepath.Join(top, "want.json"), text, 0o600))
+	var archive bytes.Buffer
+	w := zip.NewWriter(&archive)
+	must(t, w.AddFS(os.DirFS(top)))
+	must(t, w.Close())
+	must(t, os.WriteFile(savedRecreation, archive.Bytes(), 0o644))
 }
 
 // An asset is a stream or a consumer.

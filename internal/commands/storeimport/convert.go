@@ -136,6 +136,7 @@ func (c *conversion) convert(ctx context.Context) error {
 		if p.copy != nil {
 			p.copy.Progress = uint64(p.result.Last)
 			p.copy.Messages = p.result.Msgs
+			p.copy.LastTime = p.LastTime
 			p.copy.Intact = c.report.Losses == 0
 		}
 	}

@@ -41,6 +41,7 @@ func (c *conversion) read(ctx context.Context, p *plan, verb string, visit func(
 	sources := natsstate.NewSources(p.config, false)
 	err := p.Read(func(m *store.Message) error {
 		sources.Add(uint64(m.Seq), m.Header)
+		p.recordTime(m)
 		return checked(m)
 	}, c.progress(ctx, verb, p))
 	if err == nil {

@@ -15,6 +15,7 @@ import (
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
 
@@ -51,7 +52,8 @@ func (c *conversion) addAbsentConsumers(p *plan) {
 // planMember makes the record of a member.
 func (c *conversion) planMember() error {
 	cluster := c.cluster
-	c.member = &storedir.Member{Term: cluster.Term, Index: cluster.Index, Servers: slices.Sorted(slices.Values(cluster.Servers))}
+	c.member = &storedir.Member{Term: cluster.Term, Index: cluster.Index, Servers: slices.Sorted(slices.Values(cluster.Servers)),
+		Joined: cluster.Joined}
 	if err := leaveOut(c.member, c.Without); err != nil {
 		return err
 	}
@@ -127,6 +129,7 @@ func (c *conversion) place(name natsstore.StreamName, a *natsstore.Assignment, p
 		stored = p.LastTime
 		placed.Copy = &storedir.Copy{Index: log.Index, Period: periodOf(log), Logs: map[string]storedir.ConsumerLog{}}
 		p.copy = placed.Copy
+		p.created = placed.Created
 		for _, consumer := range p.consumers {
 			if consumer.config != nil && consumer.unplaced {
 				p.copy.Unplaced = append(p.copy.Unplaced, consumer.config.Name)
@@ -146,6 +149,19 @@ func (c *conversion) place(name natsstore.StreamName, a *natsstore.Assignment, p
 		c.loss(dir, "nats-server did not stop regularly, and only the raft log has the last %d messages of the stream %q. %s", n, title, advice)
 	}
 	return placed, nil
+}
+
+// recordTime notes the time of a message in the record of a member. Messages arrive in the order of their sequences.
+func (p *plan) recordTime(m *store.Message) {
+	if p.copy == nil {
+		return
+	}
+	p.copy.NewestTime = max(p.copy.NewestTime, m.Time)
+	if time.Unix(0, m.Time).Before(p.created) {
+		p.copy.LastOld = uint64(m.Seq)
+	} else if p.copy.FirstNew == 0 {
+		p.copy.FirstNew = uint64(m.Seq)
+	}
 }
 
 // placeMQTT places the converted MQTT sessions where nats-server had its own. Both converted streams of an account get

@@ -31,10 +31,11 @@ type plan struct {
 	// produce, if set, makes the messages of a stream that has no files of nats-server.
 	produce func(context.Context, func(*store.Message) error) error
 
-	id     engine.ID
-	held   Held
-	result store.State
-	copy   *storedir.Copy // in the record of a member; may be nil
+	id      engine.ID
+	held    Held
+	result  store.State
+	copy    *storedir.Copy // in the record of a member; may be nil
+	created time.Time      // see storedir.Placed.Created; only with copy
 }
 
 // consumerPlan is a consumer, or the position of a source, which the engine stores in the same way.

@@ -21,8 +21,9 @@ const groupsFolder = "_js_"
 // been committed.
 type Cluster struct {
 	Dir         string
-	Term, Index uint64   // of the last entry
-	Servers     []string // peer ids
+	Term, Index uint64    // of the last entry
+	Servers     []string  // peer ids
+	Joined      time.Time // when the member created its meta log; zero if unknown
 	Streams     map[StreamName]*Assignment
 
 	folder *Folder
@@ -109,6 +110,7 @@ func (c *Cluster) read(dir string) (err error) {
 	if !ok || err != nil {
 		return cmp.Or(err, damage)
 	}
+	c.Joined = log.Created
 	term, index, skipped, err := readLog(log, c.Index, c.apply)
 	if skipped > 0 {
 		return fmt.Errorf("the log lacks record %d", skipped)

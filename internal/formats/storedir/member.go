@@ -21,6 +21,8 @@ type Member struct {
 	Term    uint64   `json:"term"`
 	Index   uint64   `json:"index"`
 	Servers []string `json:"servers"`
+	// Joined is the time at which the member created its meta log. A wiped member creates it again.
+	Joined time.Time `json:"joined,omitzero"`
 	// Without has the servers for which the operator does not want to wait.
 	Without []string `json:"without,omitempty"`
 	// Streams has all streams in files that the cluster had, also those of other servers.
@@ -50,6 +52,13 @@ type Copy struct {
 	Progress uint64 `json:"progress"` // the last sequence
 	Index    uint64 `json:"index"`    // of the last entry in the replica's raft log
 	Messages uint64 `json:"messages"`
+	// LastTime is the time of the last sequence, whose message may be gone. NewestTime is that of the newest message that exists.
+	// Both are in Unix nanoseconds, or 0.
+	LastTime   int64 `json:"last_time,omitempty"`
+	NewestTime int64 `json:"newest_time,omitempty"`
+	// LastOld is the sequence of the last message from before Placed.Created, and FirstNew that of the first later one. 0 means none.
+	LastOld  uint64 `json:"last_old,omitempty"`
+	FirstNew uint64 `json:"first_new,omitempty"`
 	// Period is that of the replica's raft log.
 	Period Period `json:"period,omitzero"`
 	// Intact means that the import has found no damage, so nats-server has removed each missing message.

@@ -15,10 +15,11 @@ import (
 // An Inventory is the knowledge of one server about one stream.
 type Inventory struct {
 	Server string `json:"server"` // peer id
-	// Term and Index are those of storedir.Member.
-	Term    uint64   `json:"term"`
-	Index   uint64   `json:"index"`
-	Servers []string `json:"servers"`
+	// Term, Index, Joined and Servers are those of storedir.Member.
+	Term    uint64    `json:"term"`
+	Index   uint64    `json:"index"`
+	Joined  time.Time `json:"joined,omitzero"`
+	Servers []string  `json:"servers"`
 	// Stream is nil if the server's meta state does not have the name.
 	Stream *storedir.Placed `json:"stream,omitempty"`
 

@@ -1,56 +1,74 @@
 package joining
 
 import (
+	"slices"
+	"time"
+
 	"peregrine/internal/formats/storedir"
 )
 
-// If the meta leader of nats-server 2.10 or 2.11 has not yet applied a deletion, a new stream or consumer of the same name gets the
-// identity and the raft group of its predecessor. A server that was down then still has the predecessor, and no record says so.
-// Only the raft logs show it: the other servers created theirs after that server had written its last entry.
+// A server that was down while a stream or consumer was deleted and created again can hold the predecessor under the current identity:
 //
-// That compares the clocks of different servers. To limit the harm of a wrong clock, a replica yields only to a majority that has
-// newer meta logs. A majority has each committed change in its raft logs.
+//   - nats-server 2.10 and 2.11 reuse the identity and the raft group, if the meta leader has not yet applied the deletion.
+//   - Up to 2.14, a returning server keeps its files, if it learns of the change from a snapshot of the meta group.
+//
+// No record says so, but two things show it:
+//
+//   - The copy has a message from before the stream's creation, where another copy has a later one.
+//   - The other servers created their raft logs after the last entry of that server. This also covers consumers and empty streams,
+//     but only while that server stays down.
+//
+// Both compare the clocks of different servers. A copy that loses with a higher sequence stays on the disk.
 
-// A replica is one server's part of a raft group.
-type replica struct {
-	server *Inventory
-	period storedir.Period
+// EndsBefore reports whether all sequences of a copy are known to be older than t.
+func EndsBefore(c *storedir.Copy, t time.Time) bool {
+	return c.LastTime > 0 && time.Unix(0, max(c.LastTime, c.NewestTime)).Before(t)
 }
 
-// isObsolete reports whether a majority of a group of this size has begun after r had ended.
-func (r replica) isObsolete(others []replica, size int) bool {
-	if r.period.End.IsZero() {
-		return false
-	}
-	successors := 0
-	for _, other := range others {
-		if compareMetaLogs(other.server, r.server) > 0 && other.period.Begin.After(r.period.End) {
-			successors++
-		}
-	}
-	return 2*successors > size
-}
-
-// withoutPredecessors removes the obsolete copies of a stream that was created again while their servers were down. copies are ordered
-// from the newest to the oldest, and size is the number of the stream's servers.
+// withoutPredecessors removes the copies of a stream's predecessor, and keeps at least one copy. copies are ordered from the newest to
+// the oldest, and size is the number of the stream's servers.
 func withoutPredecessors(copies []*Inventory, size int) []*Inventory {
 	var replicas []replica
 	for _, r := range copies {
-		replicas = append(replicas, replica{r, r.Stream.Copy.Period})
+		if !slices.ContainsFunc(copies, func(other *Inventory) bool { return lacksNewMessages(r, other) || hasOldMessages(r, other) }) {
+			replicas = append(replicas, replica{r, r.Stream.Copy.Period})
+		}
+	}
+	if len(replicas) == 0 { // the times contradict each other
+		return copies
 	}
 	var current []*Inventory
 	for _, r := range replicas {
-		recreated := !r.server.Stream.Created.Equal(copies[0].Stream.Created)
-		if !recreated || !r.isObsolete(replicas, size) {
+		recreated := !r.server.Stream.Created.Equal(replicas[0].server.Stream.Created)
+		replaced := 2*r.successors(replicas) > size
+		if !recreated || !replaced {
 			current = append(current, r.server)
 		}
 	}
 	return current
 }
 
+// lacksNewMessages reports whether only the other copy has messages from after the stream's creation. If a client has merely repeated
+// its request to create the stream, r lags, and would lose anyway.
+func lacksNewMessages(r, other *Inventory) bool {
+	created := other.Stream.Created
+	return EndsBefore(r.Stream.Copy, created) && time.Unix(0, other.Stream.Copy.NewestTime).After(created)
+}
+
+// hasOldMessages reports whether r has a message from before the stream's creation, at a sequence where the other copy has later ones.
+// Such a server has returned to nats-server, and has appended new messages to the predecessor.
+func hasOldMessages(r, other *Inventory) bool {
+	theirs := other.Stream.Copy
+	ordered := theirs.LastOld < theirs.FirstNew // the times of a mirror, or of leaders with different clocks, can go backwards
+	return ordered && r.Stream.Created.Equal(other.Stream.Created) && r.Stream.Copy.LastOld >= theirs.FirstNew
+}
+
 // consumerIsObsolete reports whether r has the state of a consumer's predecessor. servers is the number of the stream's servers.
+//
+// A server without a copy counts as a member that agrees with the successors. A wrong guess then repeats deliveries, but skips none.
 func consumerIsObsolete(r *Inventory, name string, copies []*Inventory, servers int) bool {
-	size := servers - len(copies) // a server without a copy may have been a member
+	absent := servers - len(copies)
+	size := absent
 	var replicas []replica
 	for _, other := range copies {
 		log, isMember := other.Stream.Copy.Logs[name]
@@ -62,5 +80,25 @@ func consumerIsObsolete(r *Inventory, name string, copies []*Inventory, servers 
 			replicas = append(replicas, replica{other, log.Period})
 		}
 	}
-	return replica{r, r.Stream.Copy.Logs[name].Period}.isObsolete(replicas, size)
+	successors := replica{r, r.Stream.Copy.Logs[name].Period}.successors(replicas)
+	return successors > 0 && 2*(successors+absent) > size
+}
+
+// A replica is one server's part of a raft group.
+type replica struct {
+	server *Inventory
+	period storedir.Period
+}
+
+// successors counts the servers that ran longer than r, and began their raft logs after its last entry. A server that was wiped or added
+// later does not count, because it has another reason for a new log.
+func (r replica) successors(replicas []replica) (count int) {
+	end := r.period.End
+	for _, other := range replicas {
+		wasMember := other.server.Joined.Before(end) && slices.Contains(r.server.Stream.Servers, other.server.Server)
+		if wasMember && other.period.Begin.After(end) && compareMetaLogs(other.server, r.server) > 0 {
+			count++
+		}
+	}
+	return count
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"peregrine/internal/formats/storedir"
+	"peregrine/jetstream/store"
 )
 
 // In each case, the server c has made more progress than a and b. The meta log of a has 5 entries, and that of c has 3.
@@ -86,5 +87,93 @@ func TestObsoleteCopyKeepsItsOwnConsumers(t *testing.T) {
 	v := Decide(a, []*Inventory{a, b, c}, nil)
 	if len(v.Consumers) != 1 || v.Consumers[0].State.Delivered.Delivery != 7 {
 		t.Errorf("%+v", v)
+	}
+}
+
+func TestNewLogsOfNewServersReplaceNothing(t *testing.T) {
+	changes := map[string]func(b, c *Inventory){
+		"wiped": func(b, c *Inventory) { b.Joined = time.Unix(15, 0) },
+		"added": func(b, c *Inventory) { c.Stream.Servers = []string{"a", "c", "d"} },
+	}
+	for name, change := range changes {
+		a := streamCopy("a", 5, 0, 2, period(20, 30)).consumer("C", 1, 0, 0)
+		b := streamCopy("b", 5, 0, 2, period(20, 30)).consumer("C", 1, 0, 0)
+		c := streamCopy("c", 3, 7, 1, period(1, 10)).consumer("C", 1, 4, 0)
+		inventories := []*Inventory{a, b, c}
+		for _, r := range inventories {
+			r.Stream.Copy.Logs = map[string]storedir.ConsumerLog{"C": {Last: 4, Period: r.Stream.Copy.Period}}
+		}
+		change(b, c)
+		if v := Decide(c, inventories, nil); v.Outcome != Offer || v.Consumers[0].State.Delivered.Delivery != 4 {
+			t.Errorf("%s: %+v", name, v)
+		}
+	}
+}
+
+func TestPredecessorOfAConsumerLosesWithoutTheThirdServer(t *testing.T) {
+	for begin, want := range map[int64]store.DeliverySeq{20: 2, 2: 7} {
+		a := inventory("a", 5, 9).consumer("C", 1, 2, 0)
+		a.Stream.Copy.Logs = map[string]storedir.ConsumerLog{"C": {Last: 4, Period: period(begin, 30)}}
+		c := inventory("c", 3, 8).consumer("C", 1, 7, 0)
+		c.Stream.Copy.Logs = map[string]storedir.ConsumerLog{"C": {Last: 4, Period: period(1, 10)}}
+		if got := Decide(a, []*Inventory{a, c}, []string{"b"}).Consumers[0].State.Delivered.Delivery; got != want {
+			t.Errorf("the log of a begins at %d: %d deliveries, want %d", begin, got, want)
+		}
+	}
+}
+
+// The server c has returned to nats-server, so it has the current meta log. The stream was created at second 20.
+func TestMessagesFromAfterTheCreationWin(t *testing.T) {
+	cases := map[string]struct {
+		lastOfA, newestOfA, lastOfC int64 // seconds
+		want                        string
+	}{
+		"c has the predecessor":           {25, 25, 10, "a"},
+		"a lags":                          {25, 25, 30, "c"},
+		"a lags, and the stream was idle": {5, 5, 10, "c"},
+		"a has skipped a sequence late":   {25, 5, 10, "c"},
+		"the time of c is unknown":        {25, 25, 0, "c"},
+	}
+	for name, times := range cases {
+		a := streamCopy("a", 5, 2, 20, period(0, 0))
+		a.Stream.Copy.LastTime = times.lastOfA * int64(time.Second)
+		a.Stream.Copy.NewestTime = times.newestOfA * int64(time.Second)
+		c := streamCopy("c", 5, 7, 20, period(0, 0))
+		c.Stream.Copy.LastTime = times.lastOfC * int64(time.Second)
+		inventories := []*Inventory{a, c}
+		for _, own := range inventories {
+			if offered := Decide(own, inventories, []string{"b"}).Outcome == Offer; offered != (own.Server == times.want) {
+				t.Errorf("%s: the copy of %s is offered: %t", name, own.Server, offered)
+			}
+		}
+	}
+}
+
+// The server c has returned to nats-server, and has the most messages.
+func TestPredecessorWithAppendedMessagesLoses(t *testing.T) {
+	cases := map[string]struct {
+		lastOldOfA, firstNewOfA, lastOldOfC uint64
+		createdOfC                          int64
+		want                                string
+	}{
+		"c has appended to the predecessor":  {0, 1, 10, 20, "a"},
+		"the creation was repeated":          {10, 11, 10, 20, "c"},
+		"a has no new message":               {8, 0, 10, 20, "c"},
+		"the times go backwards on both":     {10, 5, 10, 20, "c"},
+		"only c knows of a further creation": {0, 1, 10, 30, "c"},
+	}
+	for name, seqs := range cases {
+		a := streamCopy("a", 5, 12, 20, period(0, 0))
+		a.Stream.Copy.LastOld = seqs.lastOldOfA
+		a.Stream.Copy.FirstNew = seqs.firstNewOfA
+		c := streamCopy("c", 5, 15, seqs.createdOfC, period(0, 0))
+		c.Stream.Copy.LastOld = seqs.lastOldOfC
+		c.Stream.Copy.FirstNew = 11
+		inventories := []*Inventory{a, c}
+		for _, own := range inventories {
+			if offered := Decide(own, inventories, []string{"b"}).Outcome == Offer; offered != (own.Server == seqs.want) {
+				t.Errorf("%s: the copy of %s is offered: %t", name, own.Server, offered)
+			}
+		}
 	}
 }

@@ -249,7 +249,7 @@ func (pre *preexistingState) hearAskInventory(from peers.ServerID, q *inventoryC
 		return
 	}
 	name := streamName{q.Account, q.Name}
-	r := &joining.Inventory{Server: pre.peer, Term: m.Term, Index: m.Index, Servers: m.Servers, Stream: pre.placed[name]}
+	r := &joining.Inventory{Server: pre.peer, Term: m.Term, Index: m.Index, Joined: m.Joined, Servers: m.Servers, Stream: pre.placed[name]}
 	send := func(consumers []joining.Consumer) {
 		r.Consumers = consumers
 		if text, err := json.Marshal(r); err == nil { // everything in it comes from JSON

@@ -180,6 +180,7 @@ func (pre *preexistingState) reconcile(now time.Duration) {
 func (pre *preexistingState) yield(b *preexistingStream, s *assignment.Stream) {
 	pre.endGathering(b)
 	b.offered, b.yields = nil, !pre.isFor(b, s)
+	skipped := s.Offer != nil && slices.Contains(s.Offer.Skipped, pre.peer)
 	switch {
 	case !b.yields:
 		if !pre.node.owner.Enabled(b.account) && !pre.awaitsAccount(b) {
@@ -187,11 +188,13 @@ func (pre *preexistingState) yield(b *preexistingStream, s *assignment.Stream) {
 		}
 	case b.placed == nil:
 		pre.keep(b, fmt.Sprintf("the cluster has another copy of this stream, from server %q", s.Offer.Server))
+	case joining.EndsBefore(b.placed.Copy, s.Created) && b.placed.Copy.Progress > s.Offer.Progress && !skipped:
+		pre.keep(b, "it was deleted and created again while this server was away")
 	case b.placed.Copy.Progress > s.Offer.Progress:
 		pre.keep(b,
 			fmt.Sprintf("the cluster went on without this server from sequence %d, and lacks the later messages of this replica, up to %d",
 				s.Offer.Progress, b.placed.Copy.Progress))
-	case slices.Contains(s.Offer.Skipped, pre.peer) && b.placed.Copy.Progress > 0 && len(b.placed.Consumers) > 0:
+	case skipped && b.placed.Copy.Progress > 0 && len(b.placed.Consumers) > 0:
 		pre.keep(b, "the cluster went on without this server, and has all messages of this replica, but not the positions of its consumers")
 	case pre.node.view.Leader(s.ID) != 0:
 		pre.discard(b, func() {})
