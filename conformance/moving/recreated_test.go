@@ -106,7 +106,7 @@ func TestSavedRecreation(t *testing.T) {
 			m.Start(m.All()...)
 			m.AwaitHealth(m.All()...)
 			want.check(t, m.Cluster)
-			m.Servers[2].Await("it was deleted and created again while this server was away")
+			m.Servers[2].Await("it seems to have been deleted and created again while this server was away")
 		})
 	}
 }
@@ -124,7 +124,7 @@ func (want recreated) check(t *testing.T, ours *harness.Cluster) {
 		messages, err := messagesOf(c.Conn, stream)
 		must(t, err)
 		if len(messages) != count || (count > 0 && string(messages[0].Data) != "job") {
-			t.Errorf("%s: has %q, want %d jobs", stream, messages, count)
+			t.Errorf("%s: has %v, want %d jobs", stream, messages, count)
 		}
 	}
 	for consumer, count := range want.Pending {

@@ -156,6 +156,10 @@ func (p *plan) recordTime(m *store.Message) {
 	if p.copy == nil {
 		return
 	}
+	if p.copy.First == 0 {
+		p.copy.First = uint64(m.Seq)
+		p.copy.FirstTime = m.Time
+	}
 	p.copy.NewestTime = max(p.copy.NewestTime, m.Time)
 	if time.Unix(0, m.Time).Before(p.created) {
 		p.copy.LastOld = uint64(m.Seq)

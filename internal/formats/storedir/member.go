@@ -56,6 +56,9 @@ type Copy struct {
 	// Both are in Unix nanoseconds, or 0.
 	LastTime   int64 `json:"last_time,omitempty"`
 	NewestTime int64 `json:"newest_time,omitempty"`
+	// First is the sequence of the first message, and FirstTime its time. Both are 0 without a message.
+	First     uint64 `json:"first,omitempty"`
+	FirstTime int64  `json:"first_time,omitempty"`
 	// LastOld is the sequence of the last message from before Placed.Created, and FirstNew that of the first later one. 0 means none.
 	LastOld  uint64 `json:"last_old,omitempty"`
 	FirstNew uint64 `json:"first_new,omitempty"`

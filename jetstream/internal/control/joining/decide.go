@@ -100,14 +100,18 @@ func Decide(own *Inventory, inventories []*Inventory, without []string) Verdict 
 	if len(copies) == 0 {
 		return Verdict{Outcome: Stray}
 	}
-	if best := slices.MaxFunc(withoutPredecessors(copies, len(servers)), compareCopies); best != own {
+	current := withoutPredecessors(copies, len(servers))
+	if best := slices.MaxFunc(current, compareCopies); best != own {
 		return Verdict{Outcome: Yield, Best: best.Server}
 	}
 	v := Verdict{Outcome: Offer, Config: copies[0].Config, Skipped: silent(servers)}
+	if compareMetaLogs(current[0], copies[0]) == 0 { // a predecessor can have its old configuration beside a current meta log
+		v.Config = current[0].Config
+	}
 	if own.Stream.Converted { // each import has drawn its own subjects
 		v.Config = own.Config
 	}
-	v.Consumers, v.Unplaced = mergeConsumers(newest.Stream, copies)
+	v.Consumers, v.Unplaced = mergeConsumers(newest.Stream, copies, current)
 	return v
 }
 
@@ -133,8 +137,9 @@ func rank(r *Inventory) uint64 {
 // an account have one origin, and so get the same lots.
 func lot(r *Inventory) string { return api.Hash(r.Server+r.Stream.Origin) + r.Server }
 
-// mergeConsumers returns the consumers that a stream had. copies are ordered from the newest to the oldest.
-func mergeConsumers(stream *storedir.Placed, copies []*Inventory) (list []Consumer, unplaced []string) {
+// mergeConsumers returns the consumers that a stream had. copies are ordered from the newest to the oldest, and current has
+// those that are no predecessors.
+func mergeConsumers(stream *storedir.Placed, copies, current []*Inventory) (list []Consumer, unplaced []string) {
 	merged := map[string]Consumer{}
 	placed := map[string]bool{}
 	for _, r := range copies {
@@ -144,7 +149,7 @@ func mergeConsumers(stream *storedir.Placed, copies []*Inventory) (list []Consum
 		}
 		for name := range r.Stream.Copy.Logs {
 			superseded := slices.ContainsFunc(copies, func(other *Inventory) bool { return supersedes(other, r, name) })
-			if superseded || consumerIsObsolete(r, name, copies, len(stream.Servers)) {
+			if superseded || !slices.Contains(current, r) || consumerIsObsolete(r, name, copies, len(stream.Servers)) {
 				standIns[name] = true
 			}
 		}

@@ -12,13 +12,14 @@ import (
 //   - nats-server 2.10 and 2.11 reuse the identity and the raft group, if the meta leader has not yet applied the deletion.
 //   - Up to 2.14, a returning server keeps its files, if it learns of the change from a snapshot of the meta group.
 //
-// No record says so, but two things show it:
+// No record says so, but three things show it:
 //
+//   - The times of its messages contradict those of a majority.
 //   - The copy has a message from before the stream's creation, where another copy has a later one.
 //   - The other servers created their raft logs after the last entry of that server. This also covers consumers and empty streams,
 //     but only while that server stays down.
 //
-// Both compare the clocks of different servers. A copy that loses with a higher sequence stays on the disk.
+// The last two compare the clocks of different servers. A copy that loses with a higher sequence stays on the disk.
 
 // EndsBefore reports whether all sequences of a copy are known to be older than t.
 func EndsBefore(c *storedir.Copy, t time.Time) bool {
@@ -30,11 +31,14 @@ func EndsBefore(c *storedir.Copy, t time.Time) bool {
 func withoutPredecessors(copies []*Inventory, size int) []*Inventory {
 	var replicas []replica
 	for _, r := range copies {
-		if !slices.ContainsFunc(copies, func(other *Inventory) bool { return lacksNewMessages(r, other) || hasOldMessages(r, other) }) {
+		outdated := slices.ContainsFunc(copies, func(other *Inventory) bool { return lacksNewMessages(r, other) || hasOldMessages(r, other) })
+		outvoted := 2*contradictions(r, copies) > size
+		if !outdated && !outvoted {
 			replicas = append(replicas, replica{r, r.Stream.Copy.Period})
 		}
 	}
-	if len(replicas) == 0 { // the times contradict each other
+	// A majority cannot have missed the new stream's messages, so the times are wrong.
+	if removed := len(copies) - len(replicas); len(replicas) == 0 || 2*removed > size {
 		return copies
 	}
 	var current []*Inventory
@@ -48,19 +52,40 @@ func withoutPredecessors(copies []*Inventory, size int) []*Inventory {
 	return current
 }
 
-// lacksNewMessages reports whether only the other copy has messages from after the stream's creation. If a client has merely repeated
-// its request to create the stream, r lags, and would lose anyway.
+// contradictions counts the copies that cannot have the same history as r. The leader gives a message one time for all replicas.
+func contradictions(r *Inventory, copies []*Inventory) (count int) {
+	ours := r.Stream.Copy
+	for _, other := range copies {
+		theirs := other.Stream.Copy
+		beginsDifferently := ours.First == theirs.First && ours.FirstTime != theirs.FirstTime
+		endsEarlier := ours.Progress >= theirs.Progress && EndsBefore(ours, time.Unix(0, theirs.NewestTime))
+		if beginsDifferently || endsEarlier {
+			count++
+		}
+	}
+	return count
+}
+
+// lacksNewMessages reports whether only the other copy has messages from after the stream's creation, although r does not lag.
 func lacksNewMessages(r, other *Inventory) bool {
+	ours, theirs := r.Stream.Copy, other.Stream.Copy
 	created := other.Stream.Created
-	return EndsBefore(r.Stream.Copy, created) && time.Unix(0, other.Stream.Copy.NewestTime).After(created)
+	return ours.Progress >= theirs.Progress && EndsBefore(ours, created) && time.Unix(0, theirs.NewestTime).After(created)
 }
 
 // hasOldMessages reports whether r has a message from before the stream's creation, at a sequence where the other copy has later ones.
 // Such a server has returned to nats-server, and has appended new messages to the predecessor.
 func hasOldMessages(r, other *Inventory) bool {
-	theirs := other.Stream.Copy
-	ordered := theirs.LastOld < theirs.FirstNew // the times of a mirror, or of leaders with different clocks, can go backwards
-	return ordered && r.Stream.Created.Equal(other.Stream.Created) && r.Stream.Copy.LastOld >= theirs.FirstNew
+	ours, theirs := r.Stream.Copy, other.Stream.Copy
+	if !r.Stream.Created.Equal(other.Stream.Created) || goesBackwards(ours) || goesBackwards(theirs) {
+		return false
+	}
+	return theirs.FirstNew > 0 && ours.LastOld >= theirs.FirstNew
+}
+
+// goesBackwards reports whether an old message follows a new one. A mirror, or leaders with different clocks, can cause that.
+func goesBackwards(c *storedir.Copy) bool {
+	return c.FirstNew > 0 && c.LastOld > c.FirstNew
 }
 
 // consumerIsObsolete reports whether r has the state of a consumer's predecessor. servers is the number of the stream's servers.

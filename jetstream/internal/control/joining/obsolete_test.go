@@ -177,3 +177,66 @@ func TestPredecessorWithAppendedMessagesLoses(t *testing.T) {
 		}
 	}
 }
+
+// The times go backwards after message 2, which is the last one of the lagging server a.
+func TestLaggingServerLosesWhenTimesGoBackwards(t *testing.T) {
+	cases := map[string]struct {
+		firstNew uint64 // of the current copies; 0 if they have removed the first messages
+		servers  []string
+	}{
+		"all messages exist":         {1, []string{"b", "c"}},
+		"the first ones are removed": {0, []string{"b", "c"}},
+		"without the third server":   {1, []string{"c"}},
+	}
+	for name, c := range cases {
+		lagging := streamCopy("a", 5, 2, 20, period(0, 0))
+		lagging.Stream.Copy.FirstNew = 1
+		inventories := []*Inventory{lagging}
+		for _, server := range c.servers {
+			current := streamCopy(server, 5, 100, 20, period(0, 0))
+			current.Stream.Copy.FirstNew = c.firstNew
+			current.Stream.Copy.LastOld = 100
+			inventories = append(inventories, current)
+		}
+		if v := Decide(lagging, inventories, []string{"b"}); v.Outcome != Yield {
+			t.Errorf("%s: %+v", name, v)
+		}
+	}
+}
+
+// The server a has returned to nats-server. A client has repeated the creation since the last message, so its time tells nothing.
+func TestMajorityOutvotesAnotherHistory(t *testing.T) {
+	cases := map[string]struct {
+		copyOfA, copyOfC storedir.Copy
+		outvoted         bool
+	}{
+		"a ends earlier":       {history(3, 1, 30, 10), history(1, 20, 5, 25), true},
+		"a begins differently": {history(1, 1, 30, 40), history(1, 20, 5, 25), true},
+		"a is ahead":           {history(1, 20, 30, 40), history(1, 20, 5, 25), false},
+		"a has removed more":   {history(3, 22, 30, 40), history(1, 20, 5, 25), false},
+		"c agrees with a":      {history(1, 1, 30, 10), history(1, 1, 29, 9), false},
+	}
+	for name, c := range cases {
+		copies := []storedir.Copy{c.copyOfA, history(1, 20, 6, 26), c.copyOfC}
+		var inventories []*Inventory
+		for i, server := range abc {
+			r := streamCopy(server, 5, 0, 100, period(0, 0))
+			r.Stream.Copy = &copies[i]
+			r.Stream.Copy.Logs = map[string]storedir.ConsumerLog{"C": {Last: 4}}
+			inventories = append(inventories, r.consumer("C", 1, store.DeliverySeq(copies[i].Progress), 0))
+		}
+		winner := inventories[0]
+		if c.outvoted {
+			winner = inventories[1]
+		}
+		v := Decide(winner, inventories, nil)
+		if v.Outcome != Offer || v.Config != winner.Config || v.Consumers[0].State.Delivered != winner.Consumers[0].State.Delivered {
+			t.Errorf("%s: %+v", name, v)
+		}
+	}
+}
+
+// history describes a copy by the sequences and times of its first and last message.
+func history(first uint64, firstTime int64, last uint64, lastTime int64) storedir.Copy {
+	return storedir.Copy{First: first, FirstTime: firstTime, Progress: last, LastTime: lastTime, NewestTime: lastTime}
+}
