@@ -127,11 +127,14 @@ func ConsumerName(stream, account, domain, distinction string, mirror bool) stri
 		id += " " + domain
 	}
 	id = api.Hash(id)
-	if mirror {
+	if mirror && distinction == "" {
 		return "JS_MIRROR_" + id
 	}
 	if distinction != "" {
 		id += " " + distinction
+	}
+	if mirror {
+		return "JS_MIRROR_" + api.Hash(id)
 	}
 	return "JS_SRC_" + api.Hash(id)
 }

@@ -307,6 +307,7 @@ func (u *update) name(fresh, ended []*Source) {
 			name = src.consumerName(src.index + " " + strconv.Itoa(n))
 		}
 		u.taken[[2]string{src.config.Name, name}] = true
+		src.unnamed = src.unnamed || src.mirror // a mirror has no position that stores the name
 		src.progress.Consumer = name
 		src.progress.Changed = true
 	}

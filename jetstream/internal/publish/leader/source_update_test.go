@@ -1,0 +1,70 @@
+package leader_test
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/base/port"
+	"peregrine/jetstream/internal/base/scripted/shardtest"
+	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/publish/leader"
+)
+
+// grantConsumer answers the next request for a consumer of the stream O, and returns the consumer's configuration.
+func grantConsumer(t *testing.T, s *shardtest.Shard) api.ConsumerConfig {
+	t.Helper()
+	s.Config.SourceReceiver = func(*host.Stream, *leader.Source) port.Receiver { return nil } // O sends no message
+	s.Pass(3 * time.Second)
+	for _, effect := range s.Take() {
+		subject, _, _ := strings.Cut(effect, ": ")
+		if !strings.HasPrefix(subject, api.Prefix+".CONSUMER.CREATE.O") {
+			continue
+		}
+		var request struct{ Config api.ConsumerConfig }
+		if err := json.Unmarshal([]byte(s.Last[subject].Payload), &request); err != nil {
+			t.Fatal(err)
+		}
+		granted := request.Config
+		granted.Durable = granted.Name
+		granted.AckPolicy = api.AckFlowControl
+		answer, err := json.Marshal(api.ConsumerInfo{Stream: "O", Name: granted.Name, Config: &granted})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Place.Deliver(shardtest.Incoming(s.Last[subject].Reply, "", string(answer)))
+		s.Take()
+		return granted
+	}
+	t.Fatal("the mirror has asked for no consumer")
+	return api.ConsumerConfig{}
+}
+
+// The API refuses to change a mirror. But an imported copy can have another configuration than the cluster gives it.
+func TestChangedMirrorGetsAnotherConsumerAndKeepsIt(t *testing.T) {
+	s := shardtest.New(t)
+	st := s.Create(s.NewStream("M", func(c *api.StreamConfig) {
+		c.Subjects = nil
+		c.Mirror = &api.StreamSource{Name: "O"}
+	}))
+	before := grantConsumer(t, s)
+
+	cfg := st.Handle().Config().Clone()
+	cfg.Mirror.FilterSubject = "a"
+	st.Configure(cfg, func(err error) {
+		if err != nil {
+			t.Error(err)
+		}
+	})
+	after := grantConsumer(t, s)
+	if after.Name == before.Name || after.FilterSubject != "a" {
+		t.Errorf("after %s, the mirror asks for %s with the filter %q", before.Name, after.Name, after.FilterSubject)
+	}
+
+	s.Recover(s.Restart()[0])
+	if restarted := grantConsumer(t, s); restarted.Name != after.Name {
+		t.Errorf("a restart has replaced %s with %s", after.Name, restarted.Name)
+	}
+}
