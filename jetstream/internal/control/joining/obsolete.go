@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"peregrine/internal/formats/storedir"
+	"peregrine/jetstream/api"
 )
 
 // A server that was down while a stream or consumer was deleted and created again can hold the predecessor under the current identity:
@@ -14,7 +15,7 @@ import (
 //
 // No record says so, but three things show it:
 //
-//   - The times of its messages contradict those of a majority.
+//   - The times of its messages, or its mirror settings, contradict those of a majority.
 //   - The copy has a message from before the stream's creation, where another copy has a later one.
 //   - The other servers created their raft logs after the last entry of that server. This also covers consumers and empty streams,
 //     but only while that server stays down.
@@ -59,11 +60,17 @@ func contradictions(r *Inventory, copies []*Inventory) (count int) {
 		theirs := other.Stream.Copy
 		beginsDifferently := ours.First == theirs.First && ours.FirstTime != theirs.FirstTime
 		endsEarlier := ours.Progress >= theirs.Progress && EndsBefore(ours, time.Unix(0, theirs.NewestTime))
-		if beginsDifferently || endsEarlier {
+		if beginsDifferently || endsEarlier || mirrorsDiffer(r.Config, other.Config) {
 			count++
 		}
 	}
 	return count
+}
+
+// mirrorsDiffer reports whether both streams are mirrors with different settings. An update can remove a mirror, but cannot change it.
+func mirrorsDiffer(a, b *api.StreamConfig) bool {
+	ours, theirs := api.StreamConfig{Mirror: a.Mirror}, api.StreamConfig{Mirror: b.Mirror}
+	return a.Mirror != nil && b.Mirror != nil && !ours.Equal(&theirs)
 }
 
 // lacksNewMessages reports whether only the other copy has messages from after the stream's creation, although r does not lag.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"peregrine/internal/formats/storedir"
+	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )
 
@@ -232,6 +233,27 @@ func TestMajorityOutvotesAnotherHistory(t *testing.T) {
 		v := Decide(winner, inventories, nil)
 		if v.Outcome != Offer || v.Config != winner.Config || v.Consumers[0].State.Delivered != winner.Consumers[0].State.Delivered {
 			t.Errorf("%s: %+v", name, v)
+		}
+	}
+}
+
+// Both mirrors have the same first and last message of their origin, so the times tell nothing.
+func TestMajorityOutvotesAnotherMirror(t *testing.T) {
+	for filter, want := range map[string]string{"new": "a", "old": "b"} {
+		copies := []storedir.Copy{history(1, 1, 9, 9), history(1, 1, 8, 8), history(1, 1, 7, 7)}
+		var inventories []*Inventory
+		for i, server := range abc {
+			r := streamCopy(server, 5, 0, 100, period(0, 0))
+			r.Stream.Copy = &copies[i]
+			r.Config.Mirror = &api.StreamSource{Name: "O", FilterSubject: "new"}
+			inventories = append(inventories, r)
+		}
+		inventories[0].Config.Mirror.FilterSubject = filter
+		for _, own := range inventories {
+			v := Decide(own, inventories, nil)
+			if offered := v.Outcome == Offer; offered != (own.Server == want) || (offered && v.Config.Mirror.FilterSubject != "new") {
+				t.Errorf("a has the %s filter: %s decides %+v", filter, own.Server, v)
+			}
 		}
 	}
 }
