@@ -327,15 +327,11 @@ compare-api: build reference ## ask both servers about streams at random, for MI
 		$(GO) test -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestRandom' ./jetstream
 
 .PHONY: next
-next: next-reference ## all tests under NEXT_GO (go1.27.3), and against that nats-server
-	$(GO) version
+next: next-reference ## all tests against the nats-server release NEXT_REFERENCE
 	$(BIN)/next/nats-server --version
 	env -u PEREGRINE_BIN REFERENCE_BIN="$(abspath $(BIN))/next/nats-server" $(SUBMAKE) suites
 
-# The newest nats-server needs a newer Go than go.mod names. The go command fetches that toolchain as a module.
-NEXT_GO ?= go1.27.3
 NEXT_REFERENCE ?= v2.15.4
-next next-reference: export GOTOOLCHAIN := $(NEXT_GO)
 
 .PHONY: next-reference
 next-reference: ## build bin/next/nats-server, the release NEXT_REFERENCE (v2.15.4)
@@ -415,7 +411,7 @@ monitoring-cost: ## CPU time of scrapes and a dashboard with 9,000 connections, 
 .PHONY: reference
 reference: ## build bin/nats-server, the version that the tests compare with
 	@mkdir -p $(BIN)
-	cd conformance && CGO_ENABLED=0 $(GO) build -o ../$(REFERENCE) $(REFERENCE_PACKAGE)
+	CGO_ENABLED=0 $(GO) -C conformance/testdata/reference build -o "$(abspath $(REFERENCE))" $(REFERENCE_PACKAGE)
 
 ##@ Installation and packages
 
@@ -474,6 +470,7 @@ analysers:
 .PHONY: programs
 programs: check-deps
 	cd conformance && $(FEW_COLLECTIONS) $(GO) build -buildvcs=false tool peregrine
+	$(FEW_COLLECTIONS) $(GO) -C conformance/testdata/reference build -buildvcs=false -o /dev/null $(REFERENCE_PACKAGE)
 	$(FEW_COLLECTIONS) $(GO) -C tools build -buildvcs=false -tags nfpm -o /dev/null ./package
 
 .PHONY: check-deps

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/testworld/recorded"
 	"peregrine/jetstream/api"
 	"peregrine/vfs"
 )
@@ -84,7 +83,7 @@ func (r *recording) play(text string) {
 			}
 			r.ask(subject, body, silences[line])
 		case "<":
-			if got := r.told(); !recorded.Same(got, rest) {
+			if got := r.told(); got != rest {
 				r.c.t.Errorf("%s\n got %.300s\nwant %.300s", r.place, got, rest)
 			}
 		case "=":

@@ -8,7 +8,7 @@
 #   docker run -v streams:/var/lib/peregrine -p 4222:4222 peregrine -c /etc/peregrine/peregrine.conf -js
 
 # This stage is for `docker build` and Compose. `make image` skips it, and supplies /out itself.
-FROM golang:1.26-alpine AS build
+FROM golang:1.27-alpine AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

@@ -84,17 +84,6 @@ func isVersion1(token string) bool {
 	return strings.EqualFold(header.Algorithm, jwt.AlgorithmNkeyOld)
 }
 
-// asksForStrictSigning reports whether an account forbids its own key to sign. The library knows that claim from 2.9 on.
-func asksForStrictSigning(token string) bool {
-	var claims struct {
-		Nats struct {
-			Strict bool `json:"strict_signing_key_usage"`
-		}
-	}
-	part(token, 1, &claims)
-	return claims.Nats.Strict
-}
-
 // DecodeAccount parses an account's token and verifies its signature.
 func DecodeAccount(token string) (*jwt.AccountClaims, error) {
 	return decode[*jwt.AccountClaims](token, "account")

@@ -257,8 +257,8 @@ func TestHostilePushes(t *testing.T) {
 		{"ten megabytes, signed", claims(limits + `,"x":"` + strings.Repeat("a", 7<<20) + `"`)},
 		{"at the end", claims(limits)},
 	}
-	if harness.Since(t, harness.Reference, "2.15.4") { // its libraries for JWTs and JSON have other texts, and refuse a null key
-		other := []string{"null signing key", "scope of a kind that is none", "export of a type that is a number", "deep"}
+	if harness.Before(t, harness.Reference, "2.15.4") { // see TestMalformedSigningKeysAreRefused
+		other := []string{"null signing key", "scope of a kind that is none"}
 		pushes = slices.DeleteFunc(pushes, func(p [2]string) bool { return slices.Contains(other, p[0]) })
 	}
 	sysUser, customer := r.user(r.sys, nil), r.user(r.acc, nil)

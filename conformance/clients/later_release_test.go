@@ -138,6 +138,24 @@ func TestPostQuantumIsRefused(t *testing.T) {
 	s.Await(`\[ERR\].*post-quantum keys`)
 }
 
+func TestMalformedSigningKeysAreRefused(t *testing.T) {
+	t.Parallel()
+	harness.EachFrom(t, "2.15.4", func(t *testing.T, seat harness.Seat) {
+		r := newRealm(t)
+		s := r.start(t, seat, fmt.Sprintf("resolver { type: full, dir: %q }\n%s", t.TempDir(), r.preload(nil)))
+		nc := connect(t, s, r.user(r.sys, nil))
+		scope := func(kind string) string { return fmt.Sprintf(`{"kind":%q,"key":%q}`, kind, r.sysKey) }
+		for keys, want := range map[string]string{
+			"null":     "invalid signing key entry",
+			scope("x"): "unknown signing key scope",
+			fmt.Sprintf("%s,%q", scope("user_scope"), r.sysKey): "duplicate signing key",
+		} {
+			token := resigned(t, r.tenant(nil).token(), r.op, jwt.AlgorithmNkey, `"nats":{`, `"nats":{"signing_keys":[`+keys+`],`)
+			expectAnswer(t, nc, updateSubject, token, want)
+		}
+	})
+}
+
 // resigned returns a token with another header, whose claims have gone through replace. A token of version 1 signs only its claims.
 func resigned(t *testing.T, token string, signer nkeys.KeyPair, algorithm string, replace ...string) string {
 	t.Helper()

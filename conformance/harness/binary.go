@@ -44,7 +44,7 @@ type source struct{ env, pkg, module string }
 
 var sources = map[Seat]source{
 	Peregrine: {env: "PEREGRINE_BIN", pkg: "./cmd/peregrine", module: ".."},
-	Reference: {env: "REFERENCE_BIN", pkg: "github.com/nats-io/nats-server/v2", module: "."},
+	Reference: {env: "REFERENCE_BIN", pkg: "github.com/nats-io/nats-server/v2", module: "testdata/reference"},
 }
 
 var built = map[Seat]func() (string, error){

@@ -3,7 +3,6 @@ package harness
 import (
 	"fmt"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -61,17 +60,14 @@ func SkipSince(tb testing.TB, release, difference string) {
 	}
 }
 
-// jsonError matches the texts of package encoding/json, up to a quote. Go 1.27 has changed them.
-var jsonError = regexp.MustCompile(`(invalid JSON|json): (?:[^"\\\n]|\\.)*`)
-
 // SameVersion prepares a text of either server for a comparison with a later reference server. It replaces that server's
-// release by Version, and removes the details of errors in JSON.
+// release by Version.
 func SameVersion(text string) string {
 	version, err := referenceVersion()
 	if err != nil || version == "" || version == Version { // a test that starts the reference server reports the error
 		return text
 	}
-	return jsonError.ReplaceAllString(strings.ReplaceAll(text, version, Version), "$1: <details>")
+	return strings.ReplaceAll(text, version, Version)
 }
 
 // NewInVarz are the keys that /varz has from nats-server 2.15.4 on, and Peregrine lacks by default.

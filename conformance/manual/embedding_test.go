@@ -14,7 +14,7 @@ func TestEmbeddingPage(t *testing.T) {
 	t.Parallel()
 	p := Open(t, "docs/embedding.md", "Adding the module")
 	root := Root(t)
-	p.Write("app/go.mod", "module app\n\ngo 1.26.0\n")
+	p.Write("app/go.mod", "module app\n\ngo 1.27.0\n")
 	p.Write("app/main.go", "package main\n\nimport \"peregrine\"\n\n"+
 		"func main() {\ns, err := peregrine.Start(peregrine.Options{})\nif err != nil {\npanic(err)\n}\ns.Shutdown()\n}\n")
 	if err := os.Symlink(root, filepath.Join(p.Dir, "peregrine")); err != nil {

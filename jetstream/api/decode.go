@@ -84,8 +84,6 @@ var serverWords = map[string]string{
 	"StreamPurgeRequest":    "JSApiStreamPurgeRequest",
 	"StreamRestoreRequest":  "JSApiStreamRestoreRequest",
 	"StreamSnapshotRequest": "JSApiStreamSnapshotRequest",
-	"nextRequest":           "JSApiConsumerGetNextRequest",
-	"nextGroup":             "PriorityGroup",
 
 	"ConsumerLimits":   "StreamConsumerLimits",
 	"LostData":         "LostStreamData",

@@ -1,20 +1,11 @@
 package api
 
 import (
-	"go/build"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 )
-
-// sameText compares two errors. Package encoding/json words its own errors differently from Go 1.27 on, so any error does then.
-func sameText(got, want string) bool {
-	ofPackage := strings.Contains(want, "cannot unmarshal") || strings.HasPrefix(want, "invalid character") ||
-		strings.Contains(want, "UnmarshalJSON")
-	return got == want || ofPackage && got != "" && slices.Contains(build.Default.ReleaseTags, "go1.27")
-}
 
 // TestDecodeTexts has the texts of nats-server 2.15.3, as observed.
 func TestDecodeTexts(t *testing.T) {
@@ -24,7 +15,7 @@ func TestDecodeTexts(t *testing.T) {
 		if err := Decode([]byte(body), v, true); err != nil {
 			got = strings.TrimPrefix(err.Description, "invalid JSON: ")
 		}
-		if !sameText(got, want) {
+		if got != want {
 			t.Errorf("%.200s:\n%s, not\n%s", body, got, want)
 		}
 	}
@@ -36,30 +27,30 @@ func TestDecodeTexts(t *testing.T) {
 	stream(`{"name":"a"} x`, "invalid character 'x' looking for beginning of value at offset 14")
 	stream(`{"name":"a",}`, "invalid character '}' looking for beginning of object key string at offset 13")
 	stream(`{"name":"a"`, "unexpected EOF")
-	stream(`{"name":3}`, "json: cannot unmarshal number into Go struct field StreamConfigRequest.StreamConfig.name of type string")
-	stream(`{"placement":3}`, "json: cannot unmarshal number into Go struct field StreamConfigRequest.StreamConfig.placement of type server.Placement")
-	stream(`{"sources":3}`, "json: cannot unmarshal number into Go struct field StreamConfigRequest.StreamConfig.sources of type []*server.StreamSource")
-	stream(`{"consumer_limits":{"max_ack_pending":"x"}}`, "json: cannot unmarshal string into Go struct field StreamConsumerLimits.StreamConfig.consumer_limits.max_ack_pending of type int")
-	stream(`{"mirror":{"subject_transforms":[3]}}`, "json: cannot unmarshal number into Go struct field StreamSource.StreamConfig.mirror.subject_transforms of type server.SubjectTransformConfig")
-	stream(`{"republish":[]}`, "json: cannot unmarshal array into Go struct field StreamConfigRequest.StreamConfig.republish of type server.RePublish")
-	stream(`{"first_seq":-1}`, "json: cannot unmarshal number -1 into Go struct field StreamConfigRequest.StreamConfig.first_seq of type uint64")
-	stream(`{"max_age":"1s"}`, "json: cannot unmarshal string into Go struct field StreamConfigRequest.StreamConfig.max_age of type time.Duration")
+	stream(`{"name":3}`, "json: cannot unmarshal number into Go struct field StreamConfigRequest.name of type string")
+	stream(`{"placement":3}`, "json: cannot unmarshal number into Go struct field StreamConfigRequest.placement of type server.Placement")
+	stream(`{"sources":3}`, "json: cannot unmarshal number into Go struct field StreamConfigRequest.sources of type []*server.StreamSource")
+	stream(`{"consumer_limits":{"max_ack_pending":"x"}}`, "json: cannot unmarshal string into Go struct field StreamConfigRequest.consumer_limits.max_ack_pending of type int")
+	stream(`{"mirror":{"subject_transforms":[3]}}`, "json: cannot unmarshal number into StreamConfigRequest.mirror.subject_transforms.0 of type server.SubjectTransformConfig")
+	stream(`{"republish":[]}`, "json: cannot unmarshal array into Go struct field StreamConfigRequest.republish of type server.RePublish")
+	stream(`{"first_seq":-1}`, "json: cannot unmarshal number -1 into Go struct field StreamConfigRequest.first_seq of type uint64")
+	stream(`{"max_age":"1s"}`, "json: cannot unmarshal string into Go struct field StreamConfigRequest.max_age of type time.Duration")
 	stream(`[]`, "json: cannot unmarshal array into Go value of type server.StreamConfigRequest")
 	stream(`{"retention":3}`, `can not unmarshal "3"`)
 	stream(`{"retention":"x"}`, `can not unmarshal "\"x\""`)
 	stream(`{"discard":"NEW","persist_mode":""}`, "")
 	stream(`{"compression":""}`, "unknown compression algorithm")
-	stream(`{"compression":3}`, "json: cannot unmarshal number into Go struct field StreamConfigRequest.StreamConfig.compression of type string")
+	stream(`{"compression":3}`, "json: cannot unmarshal number into Go value of type string")
 	stream(`{"mirror":{"opt_start_time":"x"}}`, `parsing time "x" as "2006-01-02T15:04:05Z07:00": cannot parse "x" as "2006"`)
-	stream(strings.Repeat(`{"mirror":`, 20000), "invalid character '{' exceeded max depth at offset 100001")
+	stream(strings.Repeat(`{"mirror":`, 20000), "exceeded max depth at offset 100001")
 	consumer := func(body, want string) { t.Helper(); test(new(CreateConsumerRequest), body, want) }
-	consumer(`{"config":{"name":3}}`, "json: cannot unmarshal number into Go struct field ConsumerConfig.config.name of type string")
+	consumer(`{"config":{"name":3}}`, "json: cannot unmarshal number into Go struct field CreateConsumerRequest.config.name of type string")
 	consumer(`{"action":"x"}`, `unknown consumer action: "x"`)
 	consumer(`{"config":{"priority_policy":"x"}}`, `unknown priority policy: "x"`)
 	consumer(`{"config":{"deliver_policy":"undefined"}}`, "")
-	test(new(StreamNamesRequest), `{"offset":"x"}`, "json: cannot unmarshal string into Go struct field JSApiStreamNamesRequest.ApiPagedRequest.offset of type int")
-	test(new(StreamListRequest), `{"offset":"x"}`, "json: cannot unmarshal string into Go struct field JSApiStreamListRequest.ApiPagedRequest.offset of type int")
-	test(new(StreamRestoreRequest), `{"state":{"lost":3}}`, "json: cannot unmarshal number into Go struct field StreamState.state.lost of type server.LostStreamData")
+	test(new(StreamNamesRequest), `{"offset":"x"}`, "json: cannot unmarshal string into Go struct field JSApiStreamNamesRequest.offset of type int")
+	test(new(StreamListRequest), `{"offset":"x"}`, "json: cannot unmarshal string into Go struct field JSApiStreamListRequest.offset of type int")
+	test(new(StreamRestoreRequest), `{"state":{"lost":3}}`, "json: cannot unmarshal number into Go struct field JSApiStreamRestoreRequest.state.lost of type server.LostStreamData")
 }
 
 func TestDecodeLoose(t *testing.T) {
@@ -153,15 +144,15 @@ func TestParsePull(t *testing.T) {
 		PullRequest{Group: []byte("A"), ID: []byte("x"), Priority: 2, MinPending: -3, MinAckPending: 4, Options: true})
 	test(`{"Batch":10,"other":[{}],"group":"\u0041"}`, PullRequest{Batch: 10, Options: true, Group: []byte("A"), ID: []byte{}})
 	for body, want := range map[string]string{
-		`{"batch":"x"}`:                        "json: cannot unmarshal string into Go struct field JSApiConsumerGetNextRequest.batch of type int",
-		`{"group":3}`:                          "json: cannot unmarshal number into Go struct field JSApiConsumerGetNextRequest.PriorityGroup.group of type string",
-		`{"batch":1.5}`:                        "json: cannot unmarshal number 1.5 into Go struct field JSApiConsumerGetNextRequest.batch of type int",
+		`{"batch":"x"}`:                        "json: cannot unmarshal string into Go struct field .batch of type int",
+		`{"group":3}`:                          "json: cannot unmarshal number into Go struct field .group of type string",
+		`{"batch":1.5}`:                        "json: cannot unmarshal number 1.5 into Go struct field .batch of type int",
 		`{"batch":01}`:                         "invalid character '1' after object key:value pair",
 		`{"batch":1`:                           "unexpected end of JSON input",
 		`{"expires":19,"idle_heartbeat":10}`:   "heartbeat value too large",
 		"{" + strings.Repeat(" ", 1<<20) + "x": "request too large",
 	} {
-		if r, err := ParsePull([]byte(body)); err == nil || !sameText(err.Error(), want) {
+		if r, err := ParsePull([]byte(body)); err == nil || err.Error() != want {
 			t.Errorf("%.50q: %+v %v, not %s", body, r, err, want)
 		}
 	}

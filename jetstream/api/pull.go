@@ -127,7 +127,8 @@ func anyPull(body []byte) (PullRequest, error) {
 		return PullRequest{}, errors.New("request too large")
 	}
 	var r nextRequest
-	if err := json.Unmarshal(body, &r); err != nil {
+	// With a pointer to a pointer, the error omits the name of the struct, as in nats-server.
+	if err := json.Unmarshal(body, new(&r)); err != nil {
 		return PullRequest{}, errors.New(jsonText(err))
 	}
 	return PullRequest{

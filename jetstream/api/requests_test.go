@@ -12,8 +12,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"peregrine/internal/testworld/recorded"
 )
 
 var otherRequests = flag.String("requests", "", "also play this `file` of requests, as default.txt")
@@ -92,7 +90,7 @@ func playRequests(t *testing.T, m *model, text string) (refused int) {
 				}
 				continue
 			}
-			if !recorded.Same(got[0], rest) {
+			if got[0] != rest {
 				t.Errorf("%s\n got %.300s\nwant %.300s", place, got[0], rest)
 			}
 			if rest != "ok" && rest != "silent" && rest != "empty" {

@@ -62,6 +62,7 @@ const (
 // Shape: attachmentVersion | length of the raft state | raft state | records, compressed with S2.
 func (k *groupCheckpoint) attachment() []byte {
 	out := append(appendNumbers(nil, attachmentVersion, uint64(len(k.raft.Data))), k.raft.Data...)
+	//lint:ignore SA1019 the stored format is S2
 	return append(out, s2.Encode(nil, k.content.records())...)
 }
 

@@ -63,6 +63,7 @@ func (f *format) appendChunk(dst []byte, kind uint8, raw []byte, start uint32, a
 	beginChunkHead(head, kind)
 	payload := raw
 	if f.compress && len(raw) > 256 {
+		//lint:ignore SA1019 the stored format is S2
 		f.packed = s2.Encode(f.packed[:cap(f.packed)], raw)
 		if len(f.packed) < len(raw)-len(raw)/16 {
 			payload, head[6] = f.packed, codecS2

@@ -18,7 +18,7 @@ type server struct{ name, variable, module, pkg string }
 
 var (
 	peregrine = server{"peregrine", "PEREGRINE_BIN", "", "./cmd/peregrine"}
-	reference = server{"reference", "REFERENCE_BIN", "conformance", "github.com/nats-io/nats-server/v2"}
+	reference = server{"reference", "REFERENCE_BIN", "conformance/testdata/reference", "github.com/nats-io/nats-server/v2"}
 )
 
 // retriesMax is the number of tests that a suite may repeat.

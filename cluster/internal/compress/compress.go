@@ -221,10 +221,12 @@ func (c *Framing) Pack(dst, b []byte) []byte {
 		room := dst[data:data:cap(dst)]
 		var packed []byte
 		if level == Fast {
+			//lint:ignore SA1019 the protocol of nats-server uses S2
 			packed = s2.Encode(room[:cap(room)], b)
 		} else {
 			// s2.EncodeBest takes milliseconds for the smallest block, and no other connection of the loop
 			// is served meanwhile. Its output is 4 % smaller.
+			//lint:ignore SA1019 the protocol of nats-server uses S2
 			packed = s2.EncodeBetter(room[:cap(room)], b)
 		}
 		if len(packed) < len(b)-len(b)/8 {

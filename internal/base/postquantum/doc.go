@@ -1,5 +1,5 @@
 // Package postquantum recognises the post-quantum keys and tokens of nats-server 2.15.4, so that they are refused
-// with a clear message. The libraries that verify them need Go 1.27.
+// with a clear message. The libraries can verify them, but Peregrine does not implement their rules for identities and nonces.
 //
 // # Sources
 //

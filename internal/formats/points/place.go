@@ -123,6 +123,7 @@ func (p *Place) appendFrame(dst []byte, name string, content []byte) ([]byte, er
 	at, most := len(dst), s2.MaxEncodedLen(len(content))
 	dst = slices.Grow(dst, frameHead+most+tag+frameSum)
 	head, room := dst[at:at+frameHead], dst[at+frameHead:cap(dst)]
+	//lint:ignore SA1019 the stored format is S2
 	body := s2.Encode(room, content)
 	head[4], head[5] = version, flagCompressed
 	if len(body) >= len(content) {

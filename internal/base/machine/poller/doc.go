@@ -18,7 +18,7 @@
 //
 // # Sources
 //
-// epoll(7), eventfd(2), timerfd_create(2); runtime/proc.go, where these functions are the same in Go 1.26 and 1.27.
+// epoll(7), eventfd(2), timerfd_create(2); runtime/proc.go of Go 1.27.
 package poller
 
 // An event has the key that Add was given, or one of these.
