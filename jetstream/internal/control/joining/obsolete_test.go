@@ -237,6 +237,25 @@ func TestMajorityOutvotesAnotherHistory(t *testing.T) {
 	}
 }
 
+// In a cluster of five, two servers of a stream can miss its recreation at time 100, and return with the predecessor.
+func TestMajorityOfPredecessorsLoses(t *testing.T) {
+	for _, last := range []uint64{3, 20} {
+		copies := []storedir.Copy{history(1, 110, last, 120), history(1, 20, 9, 30), history(1, 20, 9, 30)}
+		var inventories []*Inventory
+		for i, server := range abc {
+			r := inventory(server, 5, 0)
+			r.Stream.Created = time.Unix(0, 100)
+			r.Stream.Copy = &copies[i]
+			inventories = append(inventories, r)
+		}
+		for _, own := range inventories {
+			if offered := Decide(own, inventories, nil).Outcome == Offer; offered != (own.Server == "a") {
+				t.Errorf("a ends at %d: the copy of %s is offered: %t", last, own.Server, offered)
+			}
+		}
+	}
+}
+
 // Both mirrors have the same first and last message of their origin, so the times tell nothing.
 func TestMajorityOutvotesAnotherMirror(t *testing.T) {
 	for filter, want := range map[string]string{"new": "a", "old": "b"} {

@@ -307,9 +307,12 @@ func (u *update) name(fresh, ended []*Source) {
 			name = src.consumerName(src.index + " " + strconv.Itoa(n))
 		}
 		u.taken[[2]string{src.config.Name, name}] = true
-		src.unnamed = src.unnamed || src.mirror // a mirror has no position that stores the name
 		src.progress.Consumer = name
 		src.progress.Changed = true
+		if src.mirror { // it has no position that stores the name
+			u.summary.Mirror = name
+			u.changed = true
+		}
 	}
 }
 
@@ -349,7 +352,7 @@ func (u *update) start(src *Source, at startingPoint) (err error) {
 func (u *update) retire(ended []*Source) {
 	var list []progress.Retired
 	for _, old := range ended {
-		if old.mirror && u.summary.Mirror != "" {
+		if old.mirror && u.summary.Mirror != "" && u.summary.Mirror == old.progress.Consumer {
 			u.summary.Mirror = ""
 			u.changed = true
 		}

@@ -7,16 +7,12 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/base/scripted/shardtest"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/leader"
 )
 
-// grantConsumer answers the next request for a consumer of the stream O, and returns the consumer's configuration.
-func grantConsumer(t *testing.T, s *shardtest.Shard) api.ConsumerConfig {
+// requestedConsumer returns the consumer that a mirror requests next from the stream O, which does not answer.
+func requestedConsumer(t *testing.T, s *shardtest.Shard) api.ConsumerConfig {
 	t.Helper()
-	s.Config.SourceReceiver = func(*host.Stream, *leader.Source) port.Receiver { return nil } // O sends no message
 	s.Pass(3 * time.Second)
 	for _, effect := range s.Take() {
 		subject, _, _ := strings.Cut(effect, ": ")
@@ -27,16 +23,7 @@ func grantConsumer(t *testing.T, s *shardtest.Shard) api.ConsumerConfig {
 		if err := json.Unmarshal([]byte(s.Last[subject].Payload), &request); err != nil {
 			t.Fatal(err)
 		}
-		granted := request.Config
-		granted.Durable = granted.Name
-		granted.AckPolicy = api.AckFlowControl
-		answer, err := json.Marshal(api.ConsumerInfo{Stream: "O", Name: granted.Name, Config: &granted})
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.Place.Deliver(shardtest.Incoming(s.Last[subject].Reply, "", string(answer)))
-		s.Take()
-		return granted
+		return request.Config
 	}
 	t.Fatal("the mirror has asked for no consumer")
 	return api.ConsumerConfig{}
@@ -49,7 +36,7 @@ func TestChangedMirrorGetsAnotherConsumerAndKeepsIt(t *testing.T) {
 		c.Subjects = nil
 		c.Mirror = &api.StreamSource{Name: "O"}
 	}))
-	before := grantConsumer(t, s)
+	before := requestedConsumer(t, s)
 
 	cfg := st.Handle().Config().Clone()
 	cfg.Mirror.FilterSubject = "a"
@@ -58,13 +45,13 @@ func TestChangedMirrorGetsAnotherConsumerAndKeepsIt(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	after := grantConsumer(t, s)
+	after := requestedConsumer(t, s)
 	if after.Name == before.Name || after.FilterSubject != "a" {
 		t.Errorf("after %s, the mirror asks for %s with the filter %q", before.Name, after.Name, after.FilterSubject)
 	}
 
 	s.Recover(s.Restart()[0])
-	if restarted := grantConsumer(t, s); restarted.Name != after.Name {
+	if restarted := requestedConsumer(t, s); restarted.Name != after.Name {
 		t.Errorf("a restart has replaced %s with %s", after.Name, restarted.Name)
 	}
 }
