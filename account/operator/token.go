@@ -68,20 +68,34 @@ func decode[C jwt.Claims](token, what string) (C, error) {
 // errVersion1 refuses a token that allowed_algorithms leaves out.
 var errVersion1 = errors.New(`algorithm "ed25519" is not allowed`)
 
-// part reads the header (0) or the claims (1) of a token that has been decoded before.
-func part(token string, index int, into any) {
+// readClaims reads the claims of a token that has been decoded before.
+func readClaims(token string, into any) {
 	if parts := strings.SplitN(token, ".", 3); len(parts) == 3 {
-		if b, err := base64.RawURLEncoding.DecodeString(parts[index]); err == nil {
+		if b, err := base64.RawURLEncoding.DecodeString(parts[1]); err == nil {
 			_ = json.Unmarshal(b, into)
 		}
 	}
 }
 
-// isVersion1 reports whether a token names the algorithm of the first version of tokens.
+// isVersion1 reports whether a token has the first version of tokens. The claims decide, because that version does not sign the header.
 func isVersion1(token string) bool {
-	var header jwt.Header
-	part(token, 0, &header)
-	return strings.EqualFold(header.Algorithm, jwt.AlgorithmNkeyOld)
+	var claims struct {
+		Type string // version 2 has it in Nats
+		Nats struct{ Version int }
+	}
+	readClaims(token, &claims)
+	return claims.Type != "" || claims.Nats.Version < 2
+}
+
+// asksForStrictSigning reports whether an account forbids its own key to sign. The library ignores that claim in version 1.
+func asksForStrictSigning(token string) bool {
+	var claims struct {
+		Nats struct {
+			Strict bool `json:"strict_signing_key_usage"`
+		}
+	}
+	readClaims(token, &claims)
+	return claims.Nats.Strict
 }
 
 // DecodeAccount parses an account's token and verifies its signature.

@@ -110,7 +110,7 @@ func (t *Trust) Account(token string, now time.Time) (*Account, error) {
 	if t.onlyVersion2 && isVersion1(token) {
 		return nil, errVersion1
 	}
-	a := compile(token, c, t.strict[c.Issuer] || c.StrictSigningKeyUsage)
+	a := compile(token, c, t.strict[c.Issuer] || asksForStrictSigning(token))
 	a.onlyVersion2 = t.onlyVersion2
 	return a, nil
 }

@@ -181,17 +181,27 @@ func TestAccountClaimsOfLaterRelease(t *testing.T) {
 	t.Parallel()
 	r := newRealm(t)
 	old, strict, moved := r.tenant(nil), r.tenant(nil), r.tenant(nil)
+	oldStrict, disguised := r.tenant(nil), r.tenant(nil)
+	version1 := func(token, members string) string {
+		return resigned(t, token, r.op, jwt.AlgorithmNkeyOld, `"type":"account","version":2`, members, `"nats":`, `"type":"account","nats":`)
+	}
+	_, unsigned, _ := strings.Cut(version1(disguised.token(), `"exports":[]`), ".") // version 1 does not sign the header
+	twoAlgorithms := base64.RawURLEncoding.EncodeToString([]byte(`{"typ":"jwt","alg":"ed25519","ALG":"ed25519-nkey"}`))
 	config := "resolver: MEMORY\n" + r.preload(map[string]string{
-		old.key: resigned(t, old.token(), r.op, jwt.AlgorithmNkeyOld, `"type":"account","version":2`, `"exports":[]`, `"nats":`,
-			`"type":"account","nats":`),
-		strict.key: resigned(t, strict.token(), r.op, jwt.AlgorithmNkey, `"nats":{`, `"nats":{"strict_signing_key_usage":true,`),
+		old.key:       version1(old.token(), `"exports":[]`),
+		oldStrict.key: version1(oldStrict.token(), `"strict_signing_key_usage":true`),
+		disguised.key: twoAlgorithms + "." + unsigned,
+		strict.key:    resigned(t, strict.token(), r.op, jwt.AlgorithmNkey, `"nats":{`, `"nats":{"strict_signing_key_usage":true,`),
 	})
 	s := r.start(t, harness.Peregrine, config+"allowed_algorithms: ed25519")
 	expectAdmitted(t, s, old.user(nil), true)
 	expectAdmitted(t, s, strict.user(nil), false)
+	expectAdmitted(t, s, oldStrict.user(nil), false)
 	token := resigned(t, moved.token(), r.op, jwt.AlgorithmNkey, `"nats":{`, `"nats":{"public_key":"APQ2`+strings.Repeat("A", 2104)+`",`)
 	expectAnswer(t, connect(t, s, r.user(r.sys, nil)), claimsOf(moved.key, "UPDATE"), token, "post-quantum")
-	expectAdmitted(t, r.start(t, harness.Peregrine, config+"allowed_algorithms: ed25519-nkey"), old.user(nil), false)
+	s = r.start(t, harness.Peregrine, config+"allowed_algorithms: ed25519-nkey")
+	expectAdmitted(t, s, old.user(nil), false)
+	expectAdmitted(t, s, disguised.user(nil), false)
 }
 
 func TestHealthOfOperators(t *testing.T) {

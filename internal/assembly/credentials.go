@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
 
 	"peregrine/config"
 )
@@ -31,7 +32,7 @@ func credentialEnds(o *config.Options) (ends map[string]time.Time) {
 		if err != nil {
 			continue
 		}
-		token, err := jwt.ParseDecoratedJWT(content)
+		token, err := tokenOf(content)
 		if err != nil {
 			continue
 		}
@@ -54,4 +55,13 @@ func CredentialWarnings(o *config.Options, now time.Time) (lines []string) {
 		}
 	}
 	return lines
+}
+
+// tokenOf returns the JWT in a credentials file. Like the Go client, it accepts any label on the first block.
+func tokenOf(content []byte) (string, error) {
+	first, err := nkeys.ParseDecoratedJWT(content)
+	if err != nil {
+		return "", err
+	}
+	return jwt.ParseDecoratedJWT([]byte(first)) // refuses a seed, which must not reach the hub
 }

@@ -179,7 +179,7 @@ func credentials(file string) (string, nkeys.KeyPair, error) {
 	if err != nil {
 		return "", nil, err
 	}
-	token, err := jwt.ParseDecoratedJWT(content)
+	token, err := tokenOf(content)
 	if err != nil {
 		return "", nil, err
 	}
@@ -187,6 +187,9 @@ func credentials(file string) (string, nkeys.KeyPair, error) {
 		return "", nil, postquantum.Err
 	}
 	key, err := jwt.ParseDecoratedUserNKey(content)
+	if err == nil && key.Algorithm().IsPostQuantum() {
+		return "", nil, postquantum.Err
+	}
 	return token, key, err
 }
 

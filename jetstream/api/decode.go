@@ -92,14 +92,26 @@ var serverWords = map[string]string{
 	"SubjectTransform": "SubjectTransformConfig",
 }
 
+// jsonTextMax bounds the characters of an error, which can quote a key or a value of the request.
+const jsonTextMax = 1000
+
 // jsonText returns the text of an error of encoding/json, with the reference's names for
 // the types in it.
 func jsonText(err error) string {
-	if wrong := (*json.UnmarshalTypeError)(nil); !errors.As(err, &wrong) {
-		return err.Error()
+	text := err.Error()
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		renamed := *wrong
+		renamed.Struct = withServerWords(wrong.Struct)
+		text = renamed.Error()
+		if before, kind, found := strings.CutLast(text, " of type "); found { // the path before it has the client's keys
+			text = before + " of type " + withServerWords(kind)
+		}
 	}
+	return fmt.Sprintf("%.*s", jsonTextMax, text)
+}
+
+func withServerWords(rest string) string {
 	var b strings.Builder
-	rest := err.Error()
 	for rest != "" {
 		n := strings.IndexFunc(rest, func(r rune) bool { return !isWordRune(r) })
 		if n < 0 {

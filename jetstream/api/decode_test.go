@@ -53,6 +53,19 @@ func TestDecodeTexts(t *testing.T) {
 	test(new(StreamRestoreRequest), `{"state":{"lost":3}}`, "json: cannot unmarshal number into Go struct field JSApiStreamRestoreRequest.state.lost of type server.LostStreamData")
 }
 
+func TestDecodeQuotesKeysUnchangedAndBriefly(t *testing.T) {
+	describe := func(body string) string { return Decode([]byte(body), new(StreamConfigRequest), true).Description }
+	if got := describe(`{"metadata":{"api":1}}`); !strings.Contains(got, ".metadata.api ") {
+		t.Error(got)
+	}
+	long := strings.Repeat("<", 1<<20)
+	for _, body := range []string{`{"metadata":{"` + long + `":1}}`, `{"` + long + `":1}`} {
+		if got := describe(body); len(got) > 2000 {
+			t.Errorf("%.20s: the error has %d bytes", body, len(got))
+		}
+	}
+}
+
 func TestDecodeLoose(t *testing.T) {
 	var r StreamConfigRequest
 	if err := Decode([]byte(`{"foo":1,"name":"a"}`), &r, false); err != nil || r.Name != "a" {

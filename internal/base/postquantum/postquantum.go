@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 )
 
@@ -29,21 +30,24 @@ func IsAlgorithm(name string) bool {
 	return name == "ML-DSA-44" || name == "ML-DSA-65" || name == "ML-DSA-87"
 }
 
-// IsToken reports whether text is a JWT with a post-quantum signature or subject. That includes a subject that has moved
-// on to such a key: its earlier key must sign nothing any more. IsToken verifies nothing.
+// IsToken reports whether text is a JWT with a post-quantum signature, subject, auth callout or activation. That includes a subject
+// that has moved on to such a key: its earlier key must sign nothing any more. IsToken verifies nothing.
 func IsToken(text string) bool {
-	if !strings.HasPrefix(text, "eyJ") {
-		return false
-	}
 	parts := strings.SplitN(text, ".", 3)
 	if len(parts) != 3 {
 		return false
 	}
 	var header struct{ Alg string }
 	var claims struct {
-		Sub  string
-		Nats struct {
-			PublicKey string `json:"public_key"`
+		Iss, Sub string
+		Nats     struct {
+			PublicKey     string `json:"public_key"`
+			Imports       []struct{ Token string }
+			Authorization struct {
+				XKey     string
+				Users    []string `json:"auth_users"`
+				Accounts []string `json:"allowed_accounts"`
+			}
 		}
 	}
 	for i, into := range []any{&header, &claims} {
@@ -51,5 +55,12 @@ func IsToken(text string) bool {
 			_ = json.Unmarshal(b, into) // the caller finds out whether the token is well-formed
 		}
 	}
-	return IsAlgorithm(header.Alg) || IsKey(claims.Sub) || IsKey(claims.Nats.PublicKey)
+	for _, imported := range claims.Nats.Imports {
+		if IsToken(imported.Token) { // each level is a quarter shorter, which bounds the work
+			return true
+		}
+	}
+	callout := claims.Nats.Authorization
+	keys := slices.Concat([]string{claims.Iss, claims.Sub, claims.Nats.PublicKey, callout.XKey}, callout.Users, callout.Accounts)
+	return IsAlgorithm(header.Alg) || slices.ContainsFunc(keys, IsKey)
 }

@@ -1,0 +1,45 @@
+package assembly
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nkeys"
+)
+
+func TestCredentialsFiles(t *testing.T) {
+	const token = "eyJ0.e30.x"
+	block := func(label, text string) string {
+		return "-----BEGIN " + label + "-----\n" + text + "\n------END------\n"
+	}
+	seed := func(algorithm nkeys.Alg) string {
+		key, err := nkeys.CreatePairWithAlg(nkeys.PrefixByteUser, algorithm)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, err := key.Seed()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return block("USER NKEY SEED", string(text))
+	}
+	for name, c := range map[string]struct{ content, refusal string }{
+		"any label":           {block("TOKEN", token) + seed(nkeys.AlgEd25519), ""},
+		"only a seed":         {seed(nkeys.AlgEd25519), "seed rather than a JWT"},
+		"a post-quantum seed": {block("NATS USER JWT", token) + seed(nkeys.AlgMLDSA44), "post-quantum"},
+	} {
+		file := filepath.Join(t.TempDir(), "user.creds")
+		if err := os.WriteFile(file, []byte(c.content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got, _, err := credentials(file)
+		if c.refusal == "" && (err != nil || got != token) {
+			t.Errorf("%s: %q, %v", name, got, err)
+		}
+		if c.refusal != "" && (err == nil || !strings.Contains(err.Error(), c.refusal)) {
+			t.Errorf("%s: %v, want %q", name, err, c.refusal)
+		}
+	}
+}
