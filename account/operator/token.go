@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -100,7 +101,19 @@ func asksForStrictSigning(token string) bool {
 
 // DecodeAccount parses an account's token and verifies its signature.
 func DecodeAccount(token string) (*jwt.AccountClaims, error) {
-	return decode[*jwt.AccountClaims](token, "account")
+	c, err := decode[*jwt.AccountClaims](token, "account")
+	if err == nil && usesPostQuantum(c) {
+		return nil, postquantum.Err
+	}
+	return c, err
+}
+
+// usesPostQuantum reports whether an account has a post-quantum key in its auth callout, or such an activation.
+func usesPostQuantum(c *jwt.AccountClaims) bool {
+	callout := c.Authorization
+	keys := slices.Concat(callout.AuthUsers, callout.AllowedAccounts, jwt.StringList{callout.XKey})
+	hasSuchToken := func(im *jwt.Import) bool { return im != nil && postquantum.IsToken(im.Token) }
+	return slices.ContainsFunc(keys, postquantum.IsKey) || slices.ContainsFunc(c.Imports, hasSuchToken)
 }
 
 // DecodeUser parses a user's token and verifies its signature.

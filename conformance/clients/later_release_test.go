@@ -138,6 +138,25 @@ func TestPostQuantumIsRefused(t *testing.T) {
 	s.Await(`\[ERR\].*post-quantum keys`)
 }
 
+// The library accepts these claims in an account with a classical signature.
+func TestPostQuantumCalloutsAndActivationsAreRefused(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	s := r.start(t, harness.Peregrine, fmt.Sprintf("resolver { type: full, dir: %q }\n%s", t.TempDir(), r.preload(nil)))
+	nc := connect(t, s, r.user(r.sys, nil))
+	id := func(role string) string { return role + "PQ2Q" + strings.Repeat("A", 55) }
+	activation := base64.RawURLEncoding.EncodeToString([]byte(`{"typ":"JWT","alg":"ML-DSA-44"}`)) + ".e30.AA"
+	for _, member := range []string{
+		fmt.Sprintf(`"authorization":{"auth_users":[%q]}`, id("U")),
+		fmt.Sprintf(`"authorization":{"allowed_accounts":[%q]}`, id("A")),
+		fmt.Sprintf(`"authorization":{"xkey":%q}`, id("X")),
+		fmt.Sprintf(`"imports":[null,{"subject":"a","type":"stream","account":%q,"token":%q}]`, r.sysKey, activation),
+	} {
+		token := resigned(t, r.tenant(nil).token(), r.op, jwt.AlgorithmNkey, `"nats":{`, `"nats":{`+member+`,`)
+		expectAnswer(t, nc, updateSubject, token, "post-quantum keys")
+	}
+}
+
 func TestMalformedSigningKeysAreRefused(t *testing.T) {
 	t.Parallel()
 	harness.EachFrom(t, "2.15.4", func(t *testing.T, seat harness.Seat) {

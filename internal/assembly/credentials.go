@@ -1,9 +1,11 @@
 package assembly
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"time"
 
@@ -57,11 +59,17 @@ func CredentialWarnings(o *config.Options, now time.Time) (lines []string) {
 	return lines
 }
 
+var tokenForm = regexp.MustCompile(`^[\w=-]+\.[\w=-]+\.[\w=-]+$`)
+
 // tokenOf returns the JWT in a credentials file. Like the Go client, it accepts any label on the first block.
 func tokenOf(content []byte) (string, error) {
-	first, err := nkeys.ParseDecoratedJWT(content)
+	token, err := jwt.ParseDecoratedJWT(content)
 	if err != nil {
-		return "", err
+		token, err = nkeys.ParseDecoratedJWT(content)
 	}
-	return jwt.ParseDecoratedJWT([]byte(first)) // refuses a seed, which must not reach the hub
+	// Both functions can return a seed or the whole file, which must not reach the hub.
+	if err != nil || !tokenForm.MatchString(token) {
+		return "", errors.New("the credentials file has no JWT between BEGIN and END lines")
+	}
+	return token, nil
 }

@@ -12,7 +12,7 @@ import (
 func TestCredentialsFiles(t *testing.T) {
 	const token = "eyJ0.e30.x"
 	block := func(label, text string) string {
-		return "-----BEGIN " + label + "-----\n" + text + "\n------END------\n"
+		return "-----BEGIN " + label + "-----\n" + text + "\n------END " + label + "------\n"
 	}
 	seed := func(algorithm nkeys.Alg) string {
 		key, err := nkeys.CreatePairWithAlg(nkeys.PrefixByteUser, algorithm)
@@ -23,12 +23,18 @@ func TestCredentialsFiles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return block("USER NKEY SEED", string(text))
+		return string(text)
 	}
+	bare := seed(nkeys.AlgEd25519)
+	classical := block("USER NKEY SEED", bare)
+	postQuantum := block("USER NKEY SEED", seed(nkeys.AlgMLDSA44))
 	for name, c := range map[string]struct{ content, refusal string }{
-		"any label":           {block("TOKEN", token) + seed(nkeys.AlgEd25519), ""},
-		"only a seed":         {seed(nkeys.AlgEd25519), "seed rather than a JWT"},
-		"a post-quantum seed": {block("NATS USER JWT", token) + seed(nkeys.AlgMLDSA44), "post-quantum"},
+		"any label":            {block("TOKEN", token) + classical, ""},
+		"the seed first":       {classical + block("NATS USER JWT", token), ""},
+		"only a seed":          {classical, "no JWT"},
+		"a comment and a seed": {"# leaf\n" + bare + "\n", "no JWT"},
+		"no blocks":            {token + "\n" + bare + "\n", "no JWT"},
+		"a post-quantum seed":  {block("NATS USER JWT", token) + postQuantum, "post-quantum"},
 	} {
 		file := filepath.Join(t.TempDir(), "user.creds")
 		if err := os.WriteFile(file, []byte(c.content), 0o600); err != nil {

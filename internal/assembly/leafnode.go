@@ -2,6 +2,7 @@ package assembly
 
 import (
 	"crypto/tls"
+	"fmt"
 	"net/url"
 	"os"
 	"time"
@@ -181,7 +182,7 @@ func credentials(file string) (string, nkeys.KeyPair, error) {
 	}
 	token, err := tokenOf(content)
 	if err != nil {
-		return "", nil, err
+		return "", nil, fmt.Errorf("%s: %w", file, err)
 	}
 	if postquantum.IsToken(token) {
 		return "", nil, postquantum.Err

@@ -4,7 +4,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
-	"slices"
 	"strings"
 )
 
@@ -30,8 +29,8 @@ func IsAlgorithm(name string) bool {
 	return name == "ML-DSA-44" || name == "ML-DSA-65" || name == "ML-DSA-87"
 }
 
-// IsToken reports whether text is a JWT with a post-quantum signature, subject, auth callout or activation. That includes a subject
-// that has moved on to such a key: its earlier key must sign nothing any more. IsToken verifies nothing.
+// IsToken reports whether text is a JWT with a post-quantum signature or subject. That includes a subject that has moved
+// on to such a key: its earlier key must sign nothing any more. IsToken verifies nothing.
 func IsToken(text string) bool {
 	parts := strings.SplitN(text, ".", 3)
 	if len(parts) != 3 {
@@ -41,13 +40,7 @@ func IsToken(text string) bool {
 	var claims struct {
 		Iss, Sub string
 		Nats     struct {
-			PublicKey     string `json:"public_key"`
-			Imports       []struct{ Token string }
-			Authorization struct {
-				XKey     string
-				Users    []string `json:"auth_users"`
-				Accounts []string `json:"allowed_accounts"`
-			}
+			PublicKey string `json:"public_key"`
 		}
 	}
 	for i, into := range []any{&header, &claims} {
@@ -55,12 +48,5 @@ func IsToken(text string) bool {
 			_ = json.Unmarshal(b, into) // the caller finds out whether the token is well-formed
 		}
 	}
-	for _, imported := range claims.Nats.Imports {
-		if IsToken(imported.Token) { // each level is a quarter shorter, which bounds the work
-			return true
-		}
-	}
-	callout := claims.Nats.Authorization
-	keys := slices.Concat([]string{claims.Iss, claims.Sub, claims.Nats.PublicKey, callout.XKey}, callout.Users, callout.Accounts)
-	return IsAlgorithm(header.Alg) || slices.ContainsFunc(keys, IsKey)
+	return IsAlgorithm(header.Alg) || IsKey(claims.Iss) || IsKey(claims.Sub) || IsKey(claims.Nats.PublicKey)
 }

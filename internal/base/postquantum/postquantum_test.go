@@ -25,21 +25,14 @@ func TestIsKey(t *testing.T) {
 
 func FuzzIsToken(f *testing.F) {
 	const classical = `{"alg":"ed25519-nkey"}`
-	id := key("UPQ2Q", 60)
 	for text, want := range map[string]bool{
 		token(`{"alg":"ML-DSA-65"}`, `{}`):                                     true,
 		token(classical, `{"sub":"`+key("UPQ2Q", 60)+`"}`):                     true,
 		token(classical, `{"nats":{"public_key":"`+key("APQ2", 2108)+`"}}`):    true,
 		token(classical, `{"name":"`+key("UPQ2Q", 60)+`","nats":"no object"}`): false,
+		token(`{ "alg":"ML-DSA-65"}`, `{}`):                                    true,
+		token(classical, `{"iss":"`+key("OPQ2Q", 60)+`"}`):                     true,
 		"eyJ.": false,
-
-		token(`{ "alg":"ML-DSA-65"}`, `{}`):                                                                true,
-		token(classical, `{"iss":"`+id+`"}`):                                                               true,
-		token(classical, `{"nats":{"authorization":{"xkey":"`+id+`"}}}`):                                   true,
-		token(classical, `{"nats":{"authorization":{"auth_users":["`+id+`"]}}}`):                           true,
-		token(classical, `{"nats":{"authorization":{"allowed_accounts":["`+id+`"]}}}`):                     true,
-		token(classical, `{"nats":{"imports":[null,{"token":"`+token(`{"alg":"ML-DSA-44"}`, `{}`)+`"}]}}`): true,
-		token(classical, `{"nats":{"imports":[{"token":"`+token(classical, `{}`)+`"}]}}`):                  false,
 	} {
 		f.Add(text)
 		if IsToken(text) != want {

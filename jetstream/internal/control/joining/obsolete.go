@@ -30,7 +30,7 @@ func EndsBefore(c *storedir.Copy, t time.Time) bool {
 // withoutPredecessors removes the copies of a stream's predecessor, and keeps at least one copy. copies are ordered from the newest to
 // the oldest, and size is the number of the stream's servers.
 func withoutPredecessors(copies []*Inventory, size int) []*Inventory {
-	copies = withoutOldBeginnings(copies)
+	copies = withoutOldMajority(copies, size)
 	var replicas []replica
 	for _, r := range copies {
 		outdated := slices.ContainsFunc(copies, func(other *Inventory) bool { return lacksNewMessages(r, other) || hasOldMessages(r, other) })
@@ -39,7 +39,7 @@ func withoutPredecessors(copies []*Inventory, size int) []*Inventory {
 			replicas = append(replicas, replica{r, r.Stream.Copy.Period})
 		}
 	}
-	// Without a difference in the first message, wrong times are more likely than a majority of predecessors.
+	// Wrong times are more likely than any other majority of predecessors.
 	if removed := len(copies) - len(replicas); len(replicas) == 0 || 2*removed > size {
 		return copies
 	}
@@ -54,15 +54,22 @@ func withoutPredecessors(copies []*Inventory, size int) []*Inventory {
 	return current
 }
 
-// withoutOldBeginnings removes each copy whose first message is from before the stream's creation, if another copy begins at the same
-// sequence with a message from after it. Wrong clocks cannot make two replicas differ like this, so no majority is needed.
-func withoutOldBeginnings(copies []*Inventory) []*Inventory {
+// withoutOldMajority removes a majority of predecessors. They have only messages from before the stream's creation, and another copy
+// begins at the same sequence with a later one. A restored backup can look like that too, so they are removed only if the meta group
+// had a quorum without them.
+func withoutOldMajority(copies []*Inventory, size int) []*Inventory {
 	created := copies[0].Stream.Created
 	beginsOld := func(r *Inventory) bool { return time.Unix(0, r.Stream.Copy.FirstTime).Before(created) }
-	return slices.DeleteFunc(slices.Clone(copies), func(r *Inventory) bool {
-		replaces := func(other *Inventory) bool { return other.Stream.Copy.First == r.Stream.Copy.First && !beginsOld(other) }
-		return beginsOld(r) && slices.ContainsFunc(copies, replaces)
+	rest := slices.DeleteFunc(slices.Clone(copies), func(r *Inventory) bool {
+		replaces := func(other *Inventory) bool {
+			return other.Stream.Copy.First == r.Stream.Copy.First && !beginsOld(other)
+		}
+		return beginsOld(r) && r.Stream.Copy.FirstNew == 0 && slices.ContainsFunc(copies, replaces)
 	})
+	if old := len(copies) - len(rest); 2*old > size && 2*old < len(copies[0].Servers) {
+		return rest
+	}
+	return copies
 }
 
 // contradictions counts the copies that cannot have the same history as r. The leader gives a message one time for all replicas.

@@ -237,20 +237,35 @@ func TestMajorityOutvotesAnotherHistory(t *testing.T) {
 	}
 }
 
-// In a cluster of five, two servers of a stream can miss its recreation at time 100, and return with the predecessor.
-func TestMajorityOfPredecessorsLoses(t *testing.T) {
-	for _, last := range []uint64{3, 20} {
-		copies := []storedir.Copy{history(1, 110, last, 120), history(1, 20, 9, 30), history(1, 20, 9, 30)}
+// The stream was created at time 100. The copy of a begins after that, and those of b and c before it. They are either predecessors,
+// or a restored backup whose predecessor on a has accepted a message during a partition.
+func TestMajorityLosesOnlyIfItCanHaveMissedTheRecreation(t *testing.T) {
+	five := []string{"a", "b", "c", "d", "e"}
+	cases := map[string]struct {
+		cluster          []string
+		lastOfA, newOfBC uint64
+		want             string
+	}{
+		"a is behind":               {five, 3, 0, "a"},
+		"a is ahead":                {five, 20, 0, "a"},
+		"b and c were needed":       {abc, 3, 0, "b"},
+		"b and c have new messages": {five, 3, 8, "b"},
+	}
+	for name, c := range cases {
+		copies := []storedir.Copy{history(1, 110, c.lastOfA, 120), history(1, 20, 9, 30), history(1, 20, 8, 29)}
+		copies[1].FirstNew = c.newOfBC
+		copies[2].FirstNew = c.newOfBC
 		var inventories []*Inventory
 		for i, server := range abc {
 			r := inventory(server, 5, 0)
+			r.Servers = c.cluster
 			r.Stream.Created = time.Unix(0, 100)
 			r.Stream.Copy = &copies[i]
 			inventories = append(inventories, r)
 		}
 		for _, own := range inventories {
-			if offered := Decide(own, inventories, nil).Outcome == Offer; offered != (own.Server == "a") {
-				t.Errorf("a ends at %d: the copy of %s is offered: %t", last, own.Server, offered)
+			if offered := Decide(own, inventories, nil).Outcome == Offer; offered != (own.Server == c.want) {
+				t.Errorf("%s: the copy of %s is offered: %t", name, own.Server, offered)
 			}
 		}
 	}

@@ -352,13 +352,16 @@ func (u *update) start(src *Source, at startingPoint) (err error) {
 func (u *update) retire(ended []*Source) {
 	var list []progress.Retired
 	for _, old := range ended {
-		if old.mirror && u.summary.Mirror != "" && u.summary.Mirror == old.progress.Consumer {
+		p := &old.progress
+		next := u.running[old.index]
+		if p.Consumer == "" || (next != nil && next.progress.Consumer == p.Consumer) {
+			continue
+		}
+		if old.mirror && u.summary.Mirror == p.Consumer {
 			u.summary.Mirror = ""
 			u.changed = true
 		}
-		p := &old.progress
-		next := u.running[old.index]
-		if p.Consumer == "" || (p.Reached && !p.Durable) || (next != nil && next.progress.Consumer == p.Consumer) {
+		if p.Reached && !p.Durable {
 			continue
 		}
 		r := progress.Retired{Place: placeOf(old.config), Consumer: p.Consumer, Index: old.index}

@@ -38,18 +38,23 @@ func TestChangedMirrorGetsAnotherConsumerAndKeepsIt(t *testing.T) {
 	}))
 	before := requestedConsumer(t, s)
 
-	cfg := st.Handle().Config().Clone()
-	cfg.Mirror.FilterSubject = "a"
-	st.Configure(cfg, func(err error) {
-		if err != nil {
-			t.Error(err)
-		}
-	})
+	configure := func(mirror api.StreamSource) {
+		cfg := st.Handle().Config().Clone()
+		cfg.Mirror = &mirror
+		st.Configure(cfg, func(err error) {
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	configure(api.StreamSource{Name: "O", FilterSubject: "a"})
 	after := requestedConsumer(t, s)
 	if after.Name == before.Name || after.FilterSubject != "a" {
 		t.Errorf("after %s, the mirror asks for %s with the filter %q", before.Name, after.Name, after.FilterSubject)
 	}
 
+	configure(api.StreamSource{Name: "O", FilterSubject: "a", OptStartSeq: 2})
+	requestedConsumer(t, s)
 	s.Recover(s.Restart()[0])
 	if restarted := requestedConsumer(t, s); restarted.Name != after.Name {
 		t.Errorf("a restart has replaced %s with %s", after.Name, restarted.Name)
