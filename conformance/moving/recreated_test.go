@@ -60,7 +60,9 @@ func TestImportAfterRecreation(t *testing.T) {
 		c.publishTo(stream.name, stream.progress)
 	}
 	for _, consumer := range consumers {
-		c.take("JOBS", consumer.name, consumer.progress)
+		if consumer.progress > 0 { // a pull with a batch of 0 can get a message
+			c.take("JOBS", consumer.name, consumer.progress)
+		}
 	}
 	awaitProgress(t, old.Servers[:2], streams, consumers, func(a *asset) int { return a.progress })
 	old.Stop(0, 1)
