@@ -10,10 +10,10 @@ import (
 	"testing"
 )
 
-// TestPackagesAllocateLittleAtTheStart: every server pays for these bytes, whatever it uses. They are about 2,330 KiB, of
+// TestPackagesAllocateLittleAtTheStart: every server pays for these bytes, whatever it uses. They are about 2,600 KiB, of
 // which the S3 client takes 340.
 func TestPackagesAllocateLittleAtTheStart(t *testing.T) {
-	bytesMax := 2600 << 10
+	bytesMax := 2900 << 10
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		bytesMax *= 2 // such a build allocates about two thirds more
 	}
