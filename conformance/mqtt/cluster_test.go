@@ -231,7 +231,8 @@ var clusterScripts = map[string]func(x []*stage){
 		for i, at := range x {
 			p, other := at.clean(""), x[(i+1)%len(x)].clean("")
 			p.retain("~/a", 1, fmt.Sprint(i))
-			other.sub("~/a", 0).receiveRetained(fmt.Sprint("~/a q0 retain: ", i))
+			heard(at.t, at.server, other.stage.server) // a live copy that is still under way would replace the stored one
+			other.sub("~/a", 0).receive(fmt.Sprint("~/a q0 retain: ", i))
 			p.flood(20, func(n int) msg { return msg{topic: fmt.Sprint("~/", i, "/", n), payload: "m", retain: true} })
 			for n := range 20 {
 				want = append(want, fmt.Sprint("PUBLISH ~/", i, "/", n, " q0 retain: m"))
@@ -291,16 +292,6 @@ func (c *client) receiveNew(text string) {
 			return
 		}
 		c.send(pubComp(c.read().id))
-	}
-}
-
-// receiveRetained expects a retained message. Its live copy from another server may come first.
-func (c *client) receiveRetained(text string) {
-	c.t.Helper()
-	for p := c.read(); p.text != "PUBLISH "+text; p = c.read() {
-		if !strings.HasPrefix(p.text, "PUBLISH") || strings.Contains(p.text, " retain:") {
-			c.t.Fatalf("got %q, want %q", p.text, text)
-		}
 	}
 }
 
