@@ -144,17 +144,50 @@ func TestPostQuantumCalloutsAndActivationsAreRefused(t *testing.T) {
 	r := newRealm(t)
 	s := r.start(t, harness.Peregrine, fmt.Sprintf("resolver { type: full, dir: %q }\n%s", t.TempDir(), r.preload(nil)))
 	nc := connect(t, s, r.user(r.sys, nil))
-	id := func(role string) string { return role + "PQ2Q" + strings.Repeat("A", 55) }
-	activation := base64.RawURLEncoding.EncodeToString([]byte(`{"typ":"JWT","alg":"ML-DSA-44"}`)) + ".e30.AA"
-	for _, member := range []string{
-		fmt.Sprintf(`"authorization":{"auth_users":[%q]}`, id("U")),
-		fmt.Sprintf(`"authorization":{"allowed_accounts":[%q]}`, id("A")),
-		fmt.Sprintf(`"authorization":{"xkey":%q}`, id("X")),
-		fmt.Sprintf(`"imports":[null,{"subject":"a","type":"stream","account":%q,"token":%q}]`, r.sysKey, activation),
+	_, user := key(t, nkeys.CreateUser)
+	_, authUser := postQuantumKey(t, nkeys.PrefixByteUser, nkeys.AlgMLDSA44)
+	exporter, exporterID := postQuantumKey(t, nkeys.PrefixByteAccount, nkeys.AlgMLDSA44)
+	_, xkey := key(t, func() (nkeys.KeyPair, error) {
+		return nkeys.CreatePairWithAlg(nkeys.PrefixByteCurve, nkeys.AlgXWingMLDSA44)
+	})
+	for name, change := range map[string]func(c *jwt.AccountClaims){
+		"auth user": func(c *jwt.AccountClaims) { c.Authorization.AuthUsers.Add(authUser) },
+		"allowed account": func(c *jwt.AccountClaims) {
+			c.Authorization.AuthUsers.Add(user)
+			c.Authorization.AllowedAccounts.Add(exporterID)
+		},
+		"xkey": func(c *jwt.AccountClaims) { c.Authorization.XKey = xkey },
+		"activation": func(c *jwt.AccountClaims) {
+			activation := jwt.NewActivationClaims(c.Subject)
+			activation.ImportSubject = "a"
+			activation.ImportType = jwt.Stream
+			c.Imports.Add(&jwt.Import{Subject: "a", Type: jwt.Stream, Account: exporterID, Token: encode(t, activation, exporter)})
+		},
 	} {
-		token := resigned(t, r.tenant(nil).token(), r.op, jwt.AlgorithmNkey, `"nats":{`, `"nats":{`+member+`,`)
+		account := r.tenant(change)
+		token := account.token()
+		var results jwt.ValidationResults
+		account.claims.Validate(&results)
+		if results.IsBlocking(true) {
+			t.Errorf("%s: the library rejects the claims: %v", name, results.Errors())
+		}
 		expectAnswer(t, nc, updateSubject, token, "post-quantum keys")
 	}
+
+	// The search for activations must pass over a null import.
+	token := resigned(t, r.tenant(nil).token(), r.op, jwt.AlgorithmNkey, `"nats":{`, `"nats":{"imports":[null],`)
+	expectAnswer(t, nc, updateSubject, token, "null import is not allowed")
+}
+
+// postQuantumKey returns a new key pair and its ID, which JWTs contain in place of the long public key.
+func postQuantumKey(t *testing.T, role nkeys.PrefixByte, algorithm nkeys.Alg) (nkeys.KeyPair, string) {
+	t.Helper()
+	pair, _ := key(t, func() (nkeys.KeyPair, error) { return nkeys.CreatePairWithAlg(role, algorithm) })
+	id, err := pair.ID()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pair, id
 }
 
 func TestMalformedSigningKeysAreRefused(t *testing.T) {
