@@ -54,6 +54,8 @@ func drawPlan(r virtual.Random, settings *node.Settings) plan {
 	if scarce&disk != 0 {
 		p.Limits.Operations = virtual.Pick[int64](r, 50, 100, 300)
 		p.Limits.DiskRate = virtual.Pick[int64](r, 1e6, 3e6, 10e6)
+		// The scrubber reads each chunk separately, and the simulation runs it every few seconds. Small chunks would spend the disk on that.
+		settings.Chunk = 0
 	}
 	if p.NewSubjects = scarce&memory != 0; p.NewSubjects {
 		settings.MemoryLimit = virtual.Pick[int64](r, 256<<10, 512<<10)
