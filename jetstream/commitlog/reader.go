@@ -1,15 +1,29 @@
 package commitlog
 
-import "fmt"
+import (
+	"fmt"
 
-// A Reader reads records by position. It has a buffer, so reading forward needs
-// one transfer per MiB. It belongs to one goroutine, which must be allowed to
-// wait for the disk.
+	"peregrine/vfs"
+)
+
+// A Reader reads records by position. It belongs to one goroutine, which must be allowed to wait for the disk.
+//
+// A run is a series of records that closely follow each other. The reader reads as far ahead as the current run is long, so a long run
+// needs one transfer per MiB. It skips larger gaps: the log bypasses the page cache, so otherwise each of many owners would read all of it.
 type Reader struct {
 	log    *Log
 	window window
 	copied []byte // copy of a record that is not on disk yet
+	end    int64  // offset after the previous record in the window's segment
+	run    int64  // bytes from the start of the run to end
 }
+
+const (
+	// runGapMax is the largest gap in a run. A cloud disk transfers about that much in the time of one operation.
+	runGapMax = 64 << 10
+	// readBytesMin is the size of the first transfer of a run. Most records fit into it.
+	readBytesMin = 16 << 10
+)
 
 // NewReader returns a reader of the log.
 func (l *Log) NewReader() *Reader { return &Reader{log: l} }
@@ -81,9 +95,18 @@ func (r *Reader) load(s *segment, limit int64, p Position) ([]byte, error) {
 	w := &r.window
 	if w.segment != s {
 		w.reset(s, limit)
+		r.end = 0
 	}
 	w.limit = limit
+	if gap := p.Offset() - r.end; gap >= 0 && gap <= runGapMax {
+		r.run += gap
+	} else {
+		r.run = 0
+	}
+	w.readBytes = min(max(vfs.AlignUp(r.run), readBytesMin), windowBytes)
 	b, err := w.recordAt(p.Offset())
+	r.end = p.Offset() + int64(len(b))
+	r.run += int64(len(b))
 	if err == nil && b == nil {
 		err = fmt.Errorf("%w in %s at %d", ErrCorrupt, s.name, p.Offset())
 	}

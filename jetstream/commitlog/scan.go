@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"io"
 
@@ -59,6 +60,8 @@ type window struct {
 	fence bool // unreadable blocks read as zero and are recorded in bad
 	bad   bool // a requested block was unreadable
 
+	readBytes int64 // size of one read, a multiple of a block; 0: windowBytes
+
 	segment *segment
 	limit   int64 // end of the readable range
 	memory  []byte
@@ -96,7 +99,7 @@ func (w *window) load(off int64, n int) error {
 		w.ahead.begin(w.segment, w.off+int64(w.length), w.limit)
 		return nil
 	}
-	size := min(max(need, int64(windowBytes)), vfs.AlignUp(w.limit)-start)
+	size := min(max(need, cmp.Or(w.readBytes, windowBytes)), vfs.AlignUp(w.limit)-start)
 	if int64(len(w.memory)) < size {
 		w.memory = vfs.Buffer(int(size))
 	}

@@ -1,0 +1,90 @@
+package commitlog
+
+import (
+	"encoding/binary"
+	"fmt"
+	"sync/atomic"
+	"testing"
+
+	"peregrine/vfs"
+)
+
+// readCost counts the transfers from a disk.
+type readCost struct{ calls, bytes atomic.Int64 }
+
+func (c *readCost) count(call vfs.Call) vfs.Fault {
+	if call.Op == vfs.OpRead {
+		c.calls.Add(1)
+		c.bytes.Add(call.Len)
+	}
+	return vfs.Fault{}
+}
+
+// readInterleaved writes 16 MiB of records, whose owners take turns, and returns the cost of reading those of the first owners.
+// Each owner has its own reader, like a replica that reloads.
+func readInterleaved(t *testing.T, size, owners, readers int) (calls, bytes int64) {
+	var cost readCost
+	log, _, err := Open(vfs.NewFaulty(vfs.NewMem(), cost.count), "log", Options{}, Replay{})
+	must(t, err)
+	log.Start()
+	defer log.Close()
+	s := newSignal()
+	w := log.NewWriter(keeper{s})
+	owner := w.Owner(1)
+	var positions []Position
+	var b Batch
+	for len(positions)*size < 16<<20 {
+		const records = 64
+		for i := range records {
+			payload := make([]byte, size)
+			binary.LittleEndian.PutUint64(payload, uint64(len(positions)+i))
+			b.Add(owner, 1, payload)
+		}
+		s.append(t, w, &b)
+		for i := range records {
+			positions = append(positions, b.Position(i))
+		}
+		s.wait(t, b.End())
+		b.Reset()
+	}
+
+	calls = cost.calls.Load()
+	bytes = cost.bytes.Load()
+	for first := range readers {
+		reader := log.NewReader()
+		for i := first; i < len(positions); i += owners {
+			record, _, err := reader.Read(positions[i])
+			must(t, err)
+			if got := binary.LittleEndian.Uint64(record.Data); got != uint64(i) {
+				t.Fatalf("read record %d, want %d", got, i)
+			}
+		}
+	}
+	return cost.calls.Load() - calls, cost.bytes.Load() - bytes
+}
+
+// The replicas of a server can all reload at once. Together, they must not read the log once for each of them.
+func TestReadersSkipDistantRecords(t *testing.T) {
+	for _, owners := range []int{30, 300} {
+		t.Run(fmt.Sprint(owners), func(t *testing.T) {
+			const size, records = 4000, 16 << 20 / 4000
+			calls, bytes := readInterleaved(t, size, owners, owners)
+			t.Logf("%d transfers, %d MiB", calls, bytes>>20)
+			if calls > 2*records || bytes > 6*16<<20 {
+				t.Errorf("%d transfers read %d MiB for %d records of 16 MiB in all", calls, bytes>>20, records)
+			}
+		})
+	}
+}
+
+func TestReaderReadsNearbyRecordsTogether(t *testing.T) {
+	for _, owners := range []int{1, 100} {
+		t.Run(fmt.Sprint(owners), func(t *testing.T) {
+			calls, _ := readInterleaved(t, 200, owners, 1)
+			t.Logf("%d transfers", calls)
+			if calls == 0 || calls > 40 {
+				t.Errorf("%d transfers for 16 MiB, want 1 to 40", calls)
+			}
+		})
+	}
+}
