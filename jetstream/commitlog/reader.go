@@ -9,19 +9,21 @@ import (
 // A Reader reads records by position. It belongs to one goroutine, which must be allowed to wait for the disk.
 //
 // A run is a series of records that closely follow each other. The reader reads as far ahead as the current run is long, so a long run
-// needs one transfer per MiB. It skips larger gaps: the log bypasses the page cache, so otherwise each of many owners would read all of it.
+// needs one transfer per MiB. It skips larger gaps, because the log bypasses the page cache, and each of many owners would read all of it.
+// A record therefore costs one small transfer, or about runGapMax further bytes.
 type Reader struct {
 	log    *Log
 	window window
 	copied []byte // copy of a record that is not on disk yet
 	end    int64  // offset after the previous record in the window's segment
 	run    int64  // bytes from the start of the run to end
+	last   int64  // size of the previous record
 }
 
 const (
 	// runGapMax is the largest gap in a run. A cloud disk transfers about that much in the time of one operation.
 	runGapMax = 64 << 10
-	// readBytesMin is the size of the first transfer of a run. Most records fit into it.
+	// readBytesMin is the least read-ahead. Most records fit into it.
 	readBytesMin = 16 << 10
 )
 
@@ -103,10 +105,12 @@ func (r *Reader) load(s *segment, limit int64, p Position) ([]byte, error) {
 	} else {
 		r.run = 0
 	}
-	w.readBytes = min(max(vfs.AlignUp(r.run), readBytesMin), windowBytes)
+	similar := r.last + vfs.BlockSize // a record of the same size, anywhere in its first block
+	w.readBytes = min(vfs.AlignUp(max(r.run, similar, readBytesMin)), windowBytes)
 	b, err := w.recordAt(p.Offset())
-	r.end = p.Offset() + int64(len(b))
-	r.run += int64(len(b))
+	r.last = int64(len(b))
+	r.end = p.Offset() + r.last
+	r.run += r.last
 	if err == nil && b == nil {
 		err = fmt.Errorf("%w in %s at %d", ErrCorrupt, s.name, p.Offset())
 	}

@@ -88,3 +88,11 @@ func TestReaderReadsNearbyRecordsTogether(t *testing.T) {
 		})
 	}
 }
+
+func TestReaderNeedsOneTransferForALargeRecord(t *testing.T) {
+	const size, owners = 20_000, 5
+	const records = 16 << 20 / size / owners
+	if calls, _ := readInterleaved(t, size, owners, 1); calls > records*5/4 {
+		t.Errorf("%d transfers for about %d records", calls, records)
+	}
+}
