@@ -306,6 +306,7 @@ func TestTLSOnPlain(t *testing.T) {
 					s.upgrade(tls.VersionName(version)+" first", c, true)
 				}
 				s.closedFor(4)
+				s.AwaitCount(`\[ERR\]`, 4) // the log can arrive after the monitoring shows the close
 				s.fields("varz", s.get("/varz"), "tls_required", "connections", "total_connections", "in_msgs", "slow_consumers")
 				for _, line := range s.Log.Lines() {
 					if i := strings.Index(line, "[ERR]"); i >= 0 {
