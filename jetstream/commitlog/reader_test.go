@@ -20,9 +20,9 @@ func (c *readCost) count(call vfs.Call) vfs.Fault {
 	return vfs.Fault{}
 }
 
-// readInterleaved writes 16 MiB of records, whose owners take turns, and returns the cost of reading those of the first owners.
-// Each owner has its own reader, like a replica that reloads.
-func readInterleaved(t *testing.T, size, owners, readers int) (calls, bytes int64) {
+// readInterleaved writes 16 MiB of records, and returns the cost of reading them. Reader n takes every stride-th record from the nth on,
+// like a replica that reloads among that many others.
+func readInterleaved(t *testing.T, size, stride, readers int) (calls, bytes int64) {
 	var cost readCost
 	log, _, err := Open(vfs.NewFaulty(vfs.NewMem(), cost.count), "log", Options{}, Replay{})
 	must(t, err)
@@ -52,7 +52,7 @@ func readInterleaved(t *testing.T, size, owners, readers int) (calls, bytes int6
 	bytes = cost.bytes.Load()
 	for first := range readers {
 		reader := log.NewReader()
-		for i := first; i < len(positions); i += owners {
+		for i := first; i < len(positions); i += stride {
 			record, _, err := reader.Read(positions[i])
 			must(t, err)
 			if got := binary.LittleEndian.Uint64(record.Data); got != uint64(i) {
@@ -82,8 +82,9 @@ func TestReaderReadsNearbyRecordsTogether(t *testing.T) {
 		t.Run(fmt.Sprint(owners), func(t *testing.T) {
 			calls, _ := readInterleaved(t, 200, owners, 1)
 			t.Logf("%d transfers", calls)
-			if calls == 0 || calls > 40 {
-				t.Errorf("%d transfers for 16 MiB, want 1 to 40", calls)
+			const least = 16 << 20 / windowBytes // fewer would need a larger buffer
+			if calls < least || calls > 40 {
+				t.Errorf("%d transfers for 16 MiB, want %d to 40", calls, least)
 			}
 		})
 	}
@@ -94,5 +95,14 @@ func TestReaderNeedsOneTransferForALargeRecord(t *testing.T) {
 	const records = 16 << 20 / size / owners
 	if calls, _ := readInterleaved(t, size, owners, 1); calls > records*5/4 {
 		t.Errorf("%d transfers for about %d records", calls, records)
+	}
+}
+
+// A new reader knows no earlier record's size.
+func TestReaderNeedsOneTransferForItsFirstRecord(t *testing.T) {
+	const readers = 20
+	const beyondTheEnd = 1 << 20
+	if calls, _ := readInterleaved(t, 10_000, beyondTheEnd, readers); calls != readers {
+		t.Errorf("%d transfers for %d records", calls, readers)
 	}
 }
