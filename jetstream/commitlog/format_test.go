@@ -137,10 +137,11 @@ func FuzzOpen(f *testing.F) {
 }
 
 // readings counts what is read.
-type readings struct{ bytes int64 }
+type readings struct{ calls, bytes int64 }
 
 func (r *readings) hook(c vfs.Call) vfs.Fault {
 	if c.Op == vfs.OpRead {
+		r.calls++
 		r.bytes += c.Len
 	}
 	return vfs.Fault{}

@@ -3,28 +3,16 @@ package commitlog
 import (
 	"encoding/binary"
 	"fmt"
-	"sync/atomic"
 	"testing"
 
 	"peregrine/vfs"
 )
 
-// readCost counts the transfers from a disk.
-type readCost struct{ calls, bytes atomic.Int64 }
-
-func (c *readCost) count(call vfs.Call) vfs.Fault {
-	if call.Op == vfs.OpRead {
-		c.calls.Add(1)
-		c.bytes.Add(call.Len)
-	}
-	return vfs.Fault{}
-}
-
 // readInterleaved writes 16 MiB of records, and returns the cost of reading them. Reader n takes every stride-th record from the nth on,
 // like a replica that reloads among that many others.
 func readInterleaved(t *testing.T, size, stride, readers int) (calls, bytes int64) {
-	var cost readCost
-	log, _, err := Open(vfs.NewFaulty(vfs.NewMem(), cost.count), "log", Options{}, Replay{})
+	var cost readings
+	log, _, err := Open(vfs.NewFaulty(vfs.NewMem(), cost.hook), "log", Options{}, Replay{})
 	must(t, err)
 	log.Start()
 	defer log.Close()
@@ -48,8 +36,7 @@ func readInterleaved(t *testing.T, size, stride, readers int) (calls, bytes int6
 		b.Reset()
 	}
 
-	calls = cost.calls.Load()
-	bytes = cost.bytes.Load()
+	cost = readings{}
 	for first := range readers {
 		reader := log.NewReader()
 		for i := first; i < len(positions); i += stride {
@@ -60,7 +47,7 @@ func readInterleaved(t *testing.T, size, stride, readers int) (calls, bytes int6
 			}
 		}
 	}
-	return cost.calls.Load() - calls, cost.bytes.Load() - bytes
+	return cost.calls, cost.bytes
 }
 
 // The replicas of a server can all reload at once. Together, they must not read the log once for each of them.
