@@ -32,9 +32,11 @@ const (
 	LevelVersion02 Level = 7
 	// LevelVersion03 has the frames and records that version 0.3 adds. Publishes get numbers.
 	LevelVersion03 Level = 8
+	// LevelVersion04 has the frames and records that version 0.4 adds.
+	LevelVersion04 Level = 9
 
 	// LevelLatest is the level of this program.
-	LevelLatest = LevelVersion03
+	LevelLatest = LevelVersion04
 )
 
 // Levels tells which frames and records a server may use now. The meta group writes it, and any goroutine may read it. A nil
