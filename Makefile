@@ -390,7 +390,7 @@ bench-engines: build ## compare two engines of the event loops (A=io_uring B=epo
 
 .PHONY: bench-stock
 bench-stock: build reference ## run the stock `nats bench` against both servers (ARGS="-rows request,get -duration 1s"; ARGS=-h lists all)
-	@cd conformance && $(BUILD) -o "$(abspath $(BIN))/nats" github.com/nats-io/natscli/nats
+	@cd conformance/testdata/tools && $(BUILD) -o "$(abspath $(BIN))/nats" github.com/nats-io/natscli/nats
 	@cd benchmarks && $(BUILD) -o "$(abspath $(BIN))/bench-stock" ./cmd/stock
 	@$(BIN)/bench-stock -peregrine $(PEREGRINE) -reference $(REFERENCE) -nats $(BIN)/nats -dir $(BIN) $(ARGS)
 
@@ -469,8 +469,9 @@ analysers:
 # The binaries that tests start are compiled first, because a compiler would starve the servers.
 .PHONY: programs
 programs: check-deps
-	cd conformance && $(FEW_COLLECTIONS) $(GO) build -buildvcs=false tool peregrine
-	$(FEW_COLLECTIONS) $(GO) -C conformance/testdata/reference build -buildvcs=false -o /dev/null $(REFERENCE_PACKAGE)
+	cd conformance && $(FEW_COLLECTIONS) $(GO) build -buildvcs=false peregrine
+	$(FEW_COLLECTIONS) $(GO) -C conformance/testdata/reference build -buildvcs=false tool ./embedded
+	$(FEW_COLLECTIONS) $(GO) -C conformance/testdata/tools build -buildvcs=false tool
 	$(FEW_COLLECTIONS) $(GO) -C tools build -buildvcs=false -tags nfpm -o /dev/null ./package
 
 .PHONY: check-deps

@@ -51,7 +51,7 @@ type userKey struct {
 
 func newUserKey(t testing.TB) userKey {
 	t.Helper()
-	pair, err := nkeys.CreateUser()
+	pair, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}

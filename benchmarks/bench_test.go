@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	binaries.peregrine = filepath.Join(dir, "peregrine")
 	binaries.reference = filepath.Join(dir, "nats-server")
 	build("..", binaries.peregrine, "./cmd/peregrine")
-	build(".", binaries.reference, "github.com/nats-io/nats-server/v2")
+	build("../conformance/testdata/reference", binaries.reference, "github.com/nats-io/nats-server/v2")
 	code := m.Run()
 	os.RemoveAll(dir)
 	os.Exit(code)

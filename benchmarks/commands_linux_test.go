@@ -34,7 +34,7 @@ func reportHas(t *testing.T, report string, parts ...string) {
 
 func TestStock(t *testing.T) {
 	cli := filepath.Join(t.TempDir(), "nats")
-	build("../conformance", cli, "github.com/nats-io/natscli/nats")
+	build("../conformance/testdata/tools", cli, "github.com/nats-io/natscli/nats")
 	stock := measuringCommand(t, "stock")
 	rows := "all"
 	if testing.Short() {

@@ -21,6 +21,6 @@ func isKey(kind nkeyKind, text string) bool {
 
 // isUserSeed reports whether text is the seed of a user's key.
 func isUserSeed(text string) bool {
-	kind, _, err := nkeys.DecodeSeed([]byte(text))
+	kind, _, _, err := nkeys.DecodeSeed([]byte(text))
 	return err == nil && kind == nkeyUser
 }

@@ -16,7 +16,7 @@ import (
 // signedAccount returns the key of a new account and its token.
 func signedAccount(t *testing.T, by nkeys.KeyPair, name string, expires time.Duration) (key, token string) {
 	t.Helper()
-	pair, err := nkeys.CreateAccount()
+	pair, err := nkeys.CreateAccount(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestCheckPreload(t *testing.T) {
 	var public [2]string
 	for i := range keys {
 		var err error
-		if keys[i], err = nkeys.CreateOperator(); err != nil {
+		if keys[i], err = nkeys.CreateOperator(nkeys.AlgEd25519); err != nil {
 			t.Fatal(err)
 		}
 		if public[i], err = keys[i].PublicKey(); err != nil {

@@ -77,7 +77,7 @@ func TestLateConnectionsInShutdown(t *testing.T) {
 
 // A log-in that waits for the answer of the auth callout service ends with the server.
 func TestCalloutDuringShutdown(t *testing.T) {
-	pair, err := nkeys.CreateAccount()
+	pair, err := nkeys.CreateAccount(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ func blockHashes(t testing.TB, s *Server) (release func(), waiting func() int) {
 // Signatures, tokens and plain passwords never wait for hashes, nor does a password
 // that has matched its hash before.
 func TestQuickProofsPassHashes(t *testing.T) {
-	pair, err := nkeys.CreateUser()
+	pair, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}

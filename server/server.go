@@ -171,7 +171,7 @@ func hubOptions(o *Options) delivery.HubOptions {
 // newID returns a new server key. Its public part is the server's id, in the form that
 // other servers accept.
 func newID() (pair nkeys.KeyPair, id string, err error) {
-	pair, err = nkeys.CreateServer()
+	pair, err = nkeys.CreateServer(nkeys.AlgEd25519)
 	if err == nil {
 		id, err = pair.PublicKey()
 	}

@@ -20,11 +20,11 @@ import (
 	"peregrine/account/operator"
 )
 
-var operatorPair = sync.OnceValue(func() nkeys.KeyPair { kp, _ := nkeys.CreateOperator(); return kp })
+var operatorPair = sync.OnceValue(func() nkeys.KeyPair { kp, _ := nkeys.CreateOperator(nkeys.AlgEd25519); return kp })
 
 func newKey(t testing.TB) string {
 	t.Helper()
-	kp, err := nkeys.CreateAccount()
+	kp, err := nkeys.CreateAccount(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +108,7 @@ func TestSaveLoadReopen(t *testing.T) {
 
 func TestNamesThatAreNoKeysTouchNothing(t *testing.T) {
 	s := open(t, Options{Deletion: Remove})
-	user, _ := nkeys.CreateUser()
+	user, _ := nkeys.CreateUser(nkeys.AlgEd25519)
 	userKey, _ := user.PublicKey()
 	good := newKey(t)
 	for _, name := range []string{

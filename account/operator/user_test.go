@@ -15,9 +15,9 @@ import (
 	"peregrine/account"
 )
 
-func newPair(t testing.TB, create func() (nkeys.KeyPair, error)) (nkeys.KeyPair, string) {
+func newPair(t testing.TB, create func(nkeys.Alg) (nkeys.KeyPair, error)) (nkeys.KeyPair, string) {
 	t.Helper()
-	kp, err := create()
+	kp, err := create(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}

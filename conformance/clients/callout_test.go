@@ -125,7 +125,7 @@ func testCallout(t *testing.T, sealed bool) {
 	xkey := ""
 	if sealed {
 		var pub string
-		curve, pub = key(t, nkeys.CreateCurveKeys)
+		curve, pub = curveKey(t, nkeys.AlgX25519)
 		xkey = "xkey: " + pub
 	}
 	config := fmt.Sprintf(`

@@ -282,7 +282,7 @@ func operatorCallout(t *testing.T, sealed bool) {
 	r.account.Authorization.AllowedAccounts.Add(placedKey)
 	if sealed {
 		var pub string
-		curve, pub = key(t, nkeys.CreateCurveKeys)
+		curve, pub = curveKey(t, nkeys.AlgX25519)
 		r.account.Authorization.XKey = pub
 	}
 	user := r.user(r.acc, func(u *jwt.UserClaims) { u.BearerToken = true; u.Pub.Deny.Add(">"); u.Sub.Deny.Add(">") })

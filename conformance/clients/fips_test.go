@@ -64,7 +64,7 @@ func TestOperatorCalloutInFIPSMode(t *testing.T) {
 	var service string
 	serviceUser := r.user(r.acc, func(u *jwt.UserClaims) { service = u.Subject })
 	r.account.Authorization.AuthUsers.Add(service)
-	_, r.account.Authorization.XKey = key(t, nkeys.CreateCurveKeys)
+	_, r.account.Authorization.XKey = curveKey(t, nkeys.AlgX25519)
 	user := r.user(r.acc, func(u *jwt.UserClaims) { u.BearerToken = true })
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
 		s := fips(t, seat, "on",

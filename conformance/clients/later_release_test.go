@@ -147,9 +147,7 @@ func TestPostQuantumCalloutsAndActivationsAreRefused(t *testing.T) {
 	_, user := key(t, nkeys.CreateUser)
 	_, authUser := postQuantumKey(t, nkeys.PrefixByteUser, nkeys.AlgMLDSA44)
 	exporter, exporterID := postQuantumKey(t, nkeys.PrefixByteAccount, nkeys.AlgMLDSA44)
-	_, xkey := key(t, func() (nkeys.KeyPair, error) {
-		return nkeys.CreatePairWithAlg(nkeys.PrefixByteCurve, nkeys.AlgXWingMLDSA44)
-	})
+	_, xkey := curveKey(t, nkeys.AlgXWingMLDSA44)
 	for name, change := range map[string]func(c *jwt.AccountClaims){
 		"auth user": func(c *jwt.AccountClaims) { c.Authorization.AuthUsers.Add(authUser) },
 		"allowed account": func(c *jwt.AccountClaims) {
@@ -182,7 +180,7 @@ func TestPostQuantumCalloutsAndActivationsAreRefused(t *testing.T) {
 // postQuantumKey returns a new key pair and its ID, which JWTs contain in place of the long public key.
 func postQuantumKey(t *testing.T, role nkeys.PrefixByte, algorithm nkeys.Alg) (nkeys.KeyPair, string) {
 	t.Helper()
-	pair, _ := key(t, func() (nkeys.KeyPair, error) { return nkeys.CreatePairWithAlg(role, algorithm) })
+	pair, _ := key(t, func(nkeys.Alg) (nkeys.KeyPair, error) { return nkeys.CreatePair(role, algorithm) })
 	id, err := pair.ID()
 	if err != nil {
 		t.Fatal(err)

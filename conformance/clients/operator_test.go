@@ -29,9 +29,9 @@ type realm struct {
 	account           *jwt.AccountClaims
 }
 
-func key(t *testing.T, create func() (nkeys.KeyPair, error)) (nkeys.KeyPair, string) {
+func key(t *testing.T, create func(nkeys.Alg) (nkeys.KeyPair, error)) (nkeys.KeyPair, string) {
 	t.Helper()
-	kp, err := create()
+	kp, err := create(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,6 +40,11 @@ func key(t *testing.T, create func() (nkeys.KeyPair, error)) (nkeys.KeyPair, str
 		t.Fatal(err)
 	}
 	return kp, pub
+}
+
+func curveKey(t *testing.T, algorithm nkeys.Alg) (nkeys.KeyPair, string) {
+	t.Helper()
+	return key(t, func(nkeys.Alg) (nkeys.KeyPair, error) { return nkeys.CreateCurveKeys(algorithm) })
 }
 
 func newRealm(t *testing.T) *realm {

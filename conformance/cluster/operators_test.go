@@ -32,7 +32,7 @@ func must[T any](t *testing.T) func(T, error) T {
 }
 
 func newHouse(t *testing.T) *house {
-	h := &house{t: t, key: must[nkeys.KeyPair](t)(nkeys.CreateOperator())}
+	h := &house{t: t, key: must[nkeys.KeyPair](t)(nkeys.CreateOperator(nkeys.AlgEd25519))}
 	c := jwt.NewOperatorClaims(must[string](t)(h.key.PublicKey()))
 	h.system, h.sysToken, h.sys = h.account("SYS")
 	c.SystemAccount = h.system
@@ -43,7 +43,8 @@ func newHouse(t *testing.T) *house {
 // account returns the name and the token of a new account, and the login of a user in it.
 func (h *house) account(name string) (public, token string, login nats.Option) {
 	h.t.Helper()
-	account, user := must[nkeys.KeyPair](h.t)(nkeys.CreateAccount()), must[nkeys.KeyPair](h.t)(nkeys.CreateUser())
+	account := must[nkeys.KeyPair](h.t)(nkeys.CreateAccount(nkeys.AlgEd25519))
+	user := must[nkeys.KeyPair](h.t)(nkeys.CreateUser(nkeys.AlgEd25519))
 	public = must[string](h.t)(account.PublicKey())
 	c := jwt.NewAccountClaims(public)
 	c.Name = name

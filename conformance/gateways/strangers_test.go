@@ -187,9 +187,9 @@ func TestSharedAddress(t *testing.T) {
 // Another cluster may have interest in an account that this server must ask for. It does not have to wait for the answer.
 func TestSlowResolver(t *testing.T) {
 	t.Parallel()
-	operator, _ := nkeys.CreateOperator()
-	system, _ := nkeys.CreateAccount()
-	unknown, _ := nkeys.CreateAccount()
+	operator, _ := nkeys.CreateOperator(nkeys.AlgEd25519)
+	system, _ := nkeys.CreateAccount(nkeys.AlgEd25519)
+	unknown, _ := nkeys.CreateAccount(nkeys.AlgEd25519)
 	public := func(k nkeys.KeyPair) string { name, _ := k.PublicKey(); return name }
 	c := jwt.NewOperatorClaims(public(operator))
 	c.SystemAccount = public(system)

@@ -19,7 +19,7 @@ type Key struct {
 // NewKey returns a new key of a kind.
 func NewKey(t *testing.T, kind nkeys.PrefixByte) Key {
 	t.Helper()
-	pair, err := nkeys.CreatePair(kind)
+	pair, err := nkeys.CreatePair(kind, nkeys.AlgEd25519)
 	key := Key{KeyPair: pair, t: t}
 	if err == nil {
 		key.ID, err = pair.PublicKey()

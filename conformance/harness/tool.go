@@ -9,18 +9,26 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 )
 
 var tools sync.Map // func() (string, error) by package
 
-// Tool builds a command that go.mod lists as a tool, and returns the path of its executable.
+// Tool builds a command of the repository, or one that testdata/tools/go.mod lists, and returns the path of its executable.
 func Tool(tb testing.TB, pkg string) string {
 	tb.Helper()
 	requireServer(tb)
 	once, _ := tools.LoadOrStore(pkg, sync.OnceValues(func() (string, error) {
-		return build(path.Base(pkg), source{pkg: pkg, module: "."})
+		module := "testdata/tools"
+		switch {
+		case strings.HasPrefix(pkg, "peregrine/conformance/reference/"):
+			module = sources[Reference].module
+		case strings.HasPrefix(pkg, "peregrine/"):
+			module = "."
+		}
+		return build(path.Base(strings.TrimSuffix(pkg, "/v2")), source{pkg: pkg, module: module})
 	}))
 	file, err := once.(func() (string, error))()
 	if err != nil {

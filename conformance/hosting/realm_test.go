@@ -18,7 +18,7 @@ import (
 func keyOf(p *player, kind nkeys.PrefixByte, name string) (kp nkeys.KeyPair, public string) {
 	p.t.Helper()
 	seed := sha256.Sum256([]byte(name))
-	kp, err := nkeys.FromRawSeed(kind, seed[:])
+	kp, err := nkeys.FromRawSeed(kind, nkeys.AlgEd25519, seed[:])
 	if err == nil {
 		public, err = kp.PublicKey()
 	}

@@ -23,7 +23,7 @@ func TestExpiringCredentialsAreReported(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "edge.creds")
 	issue := func(left time.Duration) (end int64) {
-		user, _ := nkeys.CreateUser()
+		user, _ := nkeys.CreateUser(nkeys.AlgEd25519)
 		public, _ := user.PublicKey()
 		seed, _ := user.Seed()
 		claims := jwt.NewUserClaims(public)

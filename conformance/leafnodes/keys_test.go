@@ -92,7 +92,7 @@ func TestLeafNodeBehindTrustedProxy(t *testing.T) {
 	var proxies [2]nkeys.KeyPair
 	var keys [2]string
 	for i := range proxies {
-		proxies[i], _ = nkeys.CreateUser() // fails only without random numbers
+		proxies[i], _ = nkeys.CreateUser(nkeys.AlgEd25519) // fails only without random numbers
 		keys[i], _ = proxies[i].PublicKey()
 	}
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) (out string) {

@@ -53,7 +53,7 @@ func echo(t *testing.T, p *pair) string {
 // A leaf node logs in with a key, and belongs to the account of its user.
 func TestNkeyAndAccount(t *testing.T) {
 	t.Parallel()
-	key, err := nkeys.CreateUser()
+	key, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ func attempt(t *testing.T, seat harness.Seat, hub *harness.Server, port, remote,
 // Leaf nodes log in like clients, or with users of their own. Their account is that of the user.
 func TestLogins(t *testing.T) {
 	t.Parallel()
-	key, err := nkeys.CreateUser()
+	key, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,8 +85,8 @@ func TestCredentials(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	pair := func(create func() (nkeys.KeyPair, error)) (nkeys.KeyPair, string) {
-		key, err := create()
+	pair := func(create func(nkeys.Alg) (nkeys.KeyPair, error)) (nkeys.KeyPair, string) {
+		key, err := create(nkeys.AlgEd25519)
 		check(err)
 		public, err := key.PublicKey()
 		check(err)

@@ -24,7 +24,7 @@ type keyHolder struct {
 }
 
 func newKeyHolder(t *testing.T, kind nkeys.PrefixByte) keyHolder {
-	pair, err := nkeys.CreatePair(kind)
+	pair, err := nkeys.CreatePair(kind, nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,6 @@ import (
 	"testing"
 
 	"github.com/nats-io/jwt/v2"
-	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"peregrine"
@@ -29,7 +28,7 @@ type site struct {
 	address map[string]string // by listener
 	path    string            // of the configuration
 
-	process   *harness.Server          // nil for a server within this process
+	process   *harness.Server          // nil for an embedded server
 	inProcess func() (net.Conn, error) // nil for the other kind
 	questions sync.Map                 // what the auth callout service has seen, by id of the connection or MQTT's client id
 }
@@ -54,7 +53,9 @@ func start(t *testing.T, k *keys, c *setting, seat harness.Seat, embedded bool) 
 		t.Cleanup(server.Shutdown)
 		s.inProcess = server.InProcessConn
 	default:
-		s.inProcess = s.embedReference().InProcessConn
+		relay := harness.FreeAddress(t, host)
+		harness.Run(t, seat, harness.Tool(t, "peregrine/conformance/reference/embedded"), s.path, relay).Await("Relaying connections")
+		s.inProcess = func() (net.Conn, error) { return net.Dial("tcp", relay) }
 	}
 	if c.served {
 		s.serve(c.service)
@@ -67,20 +68,6 @@ func (s *site) check(err error) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-}
-
-func (s *site) embedReference() *reference.Server {
-	o, err := reference.ProcessConfigFile(s.path)
-	s.check(err)
-	o.NoSigs, o.NoLog = true, true
-	server, err := reference.NewServer(o)
-	s.check(err)
-	server.Start()
-	s.t.Cleanup(func() { server.Shutdown(); server.WaitForShutdown() })
-	if !server.ReadyForConnections(harness.Patience) {
-		s.t.Fatal("nats-server does not start")
-	}
-	return server
 }
 
 func (s *site) reload() {

@@ -86,9 +86,9 @@ func shippedAlerts(t *testing.T) map[string]string {
 var metricName = regexp.MustCompile(`\b((peregrine|gnatsd|jetstream)_\w+|up\b)`)
 
 func expiringCredentials(t *testing.T) string {
-	account, err := nkeys.CreateAccount()
+	account, err := nkeys.CreateAccount(nkeys.AlgEd25519)
 	check(t, err)
-	user, err := nkeys.CreateUser()
+	user, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	check(t, err)
 	public, err := user.PublicKey()
 	check(t, err)

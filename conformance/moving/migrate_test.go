@@ -284,7 +284,7 @@ func TestMigrateKeepsAndReportsLaterChanges(t *testing.T) {
 func TestMigrateLogsIn(t *testing.T) {
 	t.Parallel()
 	cert, key := harness.Certificate(t)
-	user, err := nkeys.CreateUser()
+	user, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	must(t, err)
 	public, _ := user.PublicKey()
 	seed, _ := user.Seed()

@@ -250,12 +250,12 @@ func TestConnectTimeout(t *testing.T) {
 }
 
 func TestOperator(t *testing.T) {
-	operator, account := must(nkeys.CreateOperator()), must(nkeys.CreateAccount())
-	system, name := must(must(nkeys.CreateAccount()).PublicKey()), must(account.PublicKey())
+	operator, account := must(nkeys.CreateOperator(nkeys.AlgEd25519)), must(nkeys.CreateAccount(nkeys.AlgEd25519))
+	system, name := must(must(nkeys.CreateAccount(nkeys.AlgEd25519)).PublicKey()), must(account.PublicKey())
 	claims := jwt.NewAccountClaims(name)
 	claims.Limits.DiskStorage = -1
 	user := func(change func(u *jwt.UserClaims)) login {
-		u := jwt.NewUserClaims(must(must(nkeys.CreateUser()).PublicKey()))
+		u := jwt.NewUserClaims(must(must(nkeys.CreateUser(nkeys.AlgEd25519)).PublicKey()))
 		u.BearerToken = true
 		change(u)
 		return login{user: "ignored", password: must(u.Encode(account))}
@@ -278,7 +278,7 @@ func TestOperator(t *testing.T) {
 }
 
 func TestCallout(t *testing.T) {
-	issuer := must(nkeys.CreateAccount())
+	issuer := must(nkeys.CreateAccount(nkeys.AlgEd25519))
 	each(t, "", fmt.Sprintf(`accounts { AUTH { users: [{user: auth, password: p}] }, APP { jetstream: enabled } }
 		authorization { %s, auth_callout { issuer: %s, account: AUTH, auth_users: [auth] } }`, slowLogin, must(issuer.PublicKey())), func(t *testing.T, x *stage) {
 		nc := harness.Connect(t, x.Server, nats.UserInfo("auth", "p"))

@@ -157,7 +157,7 @@ var keyName = regexp.MustCompile(`<nkey:([a-z0-9]+)>`)
 // same and only for tests.
 func userKeys(name string) (nkeys.KeyPair, string) {
 	seed := sha256.Sum256([]byte("peregrine script " + name))
-	raw, err := nkeys.EncodeSeed(nkeys.PrefixByteUser, seed[:])
+	raw, err := nkeys.EncodeSeed(nkeys.PrefixByteUser, nkeys.AlgEd25519, seed[:])
 	if err != nil {
 		panic(err) // 32 bytes are always a valid seed
 	}

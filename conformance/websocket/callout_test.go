@@ -50,7 +50,7 @@ authorization { timeout: 60, auth_callout { issuer: %s, account: AUTH, auth_user
 // TestCallout: what an auth callout service is told of a browser. On request, Peregrine adds
 // headers.
 func TestCallout(t *testing.T) {
-	issuer, err := nkeys.CreateAccount()
+	issuer, err := nkeys.CreateAccount(nkeys.AlgEd25519)
 	check(t, err)
 	key, err := issuer.PublicKey()
 	check(t, err)

@@ -121,8 +121,8 @@ func TestCookies(t *testing.T) {
 
 // TestTokensOfOperators: a browser brings its JWT in a cookie.
 func TestTokensOfOperators(t *testing.T) {
-	pair := func(create func() (nkeys.KeyPair, error)) (nkeys.KeyPair, string) {
-		kp, err := create()
+	pair := func(create func(nkeys.Alg) (nkeys.KeyPair, error)) (nkeys.KeyPair, string) {
+		kp, err := create(nkeys.AlgEd25519)
 		check(t, err)
 		pub, err := kp.PublicKey()
 		check(t, err)
@@ -174,7 +174,7 @@ func TestAuthTimeout(t *testing.T) {
 
 // TestNkeys: users with nkeys may be limited to kinds of connections as well.
 func TestNkeys(t *testing.T) {
-	kp, err := nkeys.CreateUser()
+	kp, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	check(t, err)
 	key, err := kp.PublicKey()
 	check(t, err)

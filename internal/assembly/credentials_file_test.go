@@ -15,7 +15,7 @@ func TestCredentialsFiles(t *testing.T) {
 		return "-----BEGIN " + label + "-----\n" + text + "\n------END " + label + "------\n"
 	}
 	seed := func(algorithm nkeys.Alg) string {
-		key, err := nkeys.CreatePairWithAlg(nkeys.PrefixByteUser, algorithm)
+		key, err := nkeys.CreatePair(nkeys.PrefixByteUser, algorithm)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// referencePackage is the reference server. Its version is in go.mod.
+// referencePackage is the reference server. Its version is in conformance/testdata/reference/go.mod.
 const referencePackage = "github.com/nats-io/nats-server/v2"
 
 // seats describes the two servers to compare.
@@ -22,7 +22,7 @@ type seats struct {
 // prepare builds the servers for which own has no path, and writes them to dir.
 func prepare(dir string, own map[string]string) (s seats, err error) {
 	a, b, base := own["a"], own["b"], own["base"]
-	if a == "" || base != "" {
+	if a == "" || b == "" || base != "" {
 		if s.tree, err = rootModule(); err != nil {
 			return s, err
 		}
@@ -48,7 +48,7 @@ func prepare(dir string, own map[string]string) (s seats, err error) {
 		s.flags = append(s.flags, "--changes", "--server-name", "new", "--reference-name", base)
 	}
 	if b == "" {
-		if b, err = build("", dir, "nats-server", referencePackage); err != nil {
+		if b, err = build(filepath.Join(s.tree, "conformance", "testdata", "reference"), dir, "nats-server", referencePackage); err != nil {
 			return s, err
 		}
 	}

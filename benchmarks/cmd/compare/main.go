@@ -1,5 +1,5 @@
 // Command compare runs the benchmark on two servers: Peregrine, built from this working tree,
-// and the reference server in the version of this module's go.mod.
+// and the reference server of conformance/testdata/reference.
 //
 //	compare [-a PATH] [-b PATH] [-base COMMIT|REPORT.json] [-micro ROUNDS [-packages LIST]] [flags of peregrine bench]
 //

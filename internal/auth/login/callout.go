@@ -249,7 +249,7 @@ func (w *calloutWait) over() bool {
 
 // question describes a client to a service.
 func question(c *account.Client, v finding) (*operator.Question, error) {
-	pair, err := nkeys.CreateUser()
+	pair, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	if err != nil {
 		return nil, fmt.Errorf("creating a user key: %w", err)
 	}

@@ -26,7 +26,7 @@ type calloutHost struct {
 }
 
 func newCalloutHost(t *testing.T) *calloutHost {
-	issuer, _ := nkeys.CreateAccount()
+	issuer, _ := nkeys.CreateAccount(nkeys.AlgEd25519)
 	key, _ := issuer.PublicKey()
 	return &calloutHost{t: t, issuer: issuer, settings: Settings{
 		Callout: &CalloutOptions{Issuer: key, Account: "AUTH", AuthUsers: []string{"auth"}}, CalloutTimeout: time.Minute,
@@ -60,7 +60,7 @@ func (h *calloutHost) decide(d *account.Directory, c account.Client) (id *accoun
 	if h.settings.Directory == nil {
 		h.settings.Directory = d
 	}
-	key, _ := nkeys.CreateServer()
+	key, _ := nkeys.CreateServer(nkeys.AlgEd25519)
 	h.id, _ = key.PublicKey()
 	s, err := New(Config{Host: h, Key: key, Workers: func() int { return 1 }, Log: new(warnings)})
 	if err != nil {

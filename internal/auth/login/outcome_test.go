@@ -36,7 +36,7 @@ func TestRevocationEndsOnlyTheRevokedUser(t *testing.T) {
 
 // refuse ends an authentication with a denial, and returns the error that the connection gets.
 func refuse(t *testing.T, c account.Credentials, denial error) (l *decision, told error) {
-	key, _ := nkeys.CreateServer()
+	key, _ := nkeys.CreateServer(nkeys.AlgEd25519)
 	s, err := New(Config{Host: newCalloutHost(t), Key: key, Workers: func() int { return 1 }, Log: new(warnings)})
 	if err != nil {
 		t.Fatal(err)

@@ -136,7 +136,7 @@ func newCurveKeys() (pair nkeys.KeyPair, public string, err error) {
 	if fips140.Enabled() {
 		return nil, "", nil
 	}
-	pair, err = nkeys.CreateCurveKeys()
+	pair, err = nkeys.CreateCurveKeys(nkeys.AlgX25519)
 	if err == nil {
 		public, err = pair.PublicKey()
 	}

@@ -141,7 +141,7 @@ func TestFiles(t *testing.T) {
 func route(name string) survey.Link { return survey.Link{Kind: survey.Route, Remote: name} }
 
 func serverID(t *testing.T) string {
-	pair, _ := nkeys.CreateServer()
+	pair, _ := nkeys.CreateServer(nkeys.AlgEd25519)
 	id, err := pair.PublicKey()
 	if err != nil {
 		t.Fatal(err)
