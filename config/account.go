@@ -163,7 +163,7 @@ func (r *reader) account(name string, v *grammar.Value, o *Options, known map[st
 var accountBlock = block[*Account]{entries: []entry[*Account]{
 	custom("nkey", kindText, func(r *reader, k key, a *Account) {
 		if k.Kind != grammar.String || !isKey(nkeyAccount, k.Str) {
-			r.errorf(k.Value, "Not a valid public nkey for an account: %q", grammar.Plain(k.Value))
+			r.errorf(k.Value, "Not a valid public nkey for an account: %q", k.Value)
 			return
 		}
 		a.Nkey = k.Str
@@ -216,7 +216,7 @@ func readMsgTrace(r *reader, k key, a *Account) {
 	case grammar.Map:
 		for name, v := range k.Map.All() {
 			if e := traceBlock.keys().find(name); e != nil {
-				e.read(r, key{name: name, Value: v}, &a.Trace)
+				e.readKey(r, key{name: name, Value: v}, &a.Trace)
 			} else if !v.Used {
 				r.errorf(v, "Unknown field %q parsing account message trace map/struct %q", name, k.name)
 			}
@@ -328,7 +328,7 @@ var accountJetStreamBlock = block[*AccountJetStream]{entries: []entry[*AccountJe
 func accountSize[N number](name string, aliases []string, use string, at func(*AccountJetStream) *N, doc string) entry[*AccountJetStream] {
 	return custom(name, kindSize, func(r *reader, k key, j *AccountJetStream) {
 		if k.Kind != grammar.Int {
-			r.errorf(k.Value, "Expected a parseable size for %q, got %v", k.name, k.Value)
+			r.errorf(k.Value, "Expected a parseable size for %q, got %v%s", k.name, k.Value, help(k.Value, grammar.Int))
 			return
 		}
 		*at(j) = fit[N](k.Int)

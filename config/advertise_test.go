@@ -10,8 +10,8 @@ import (
 // A server does not start with an address for others that nobody can dial, and names the option.
 func TestAdvertisedAddresses(t *testing.T) {
 	for block, text := range map[string]string{
-		"ClientAdvertise": "client_advertise: %", "Cluster": "cluster { name: c, port: -1, advertise: % }",
-		"Gateway": "gateway { name: A, port: -1, advertise: % }", "LeafNode": "leafnodes { port: -1, advertise: % }",
+		"client_advertise": "client_advertise: %", "cluster.advertise": "cluster { name: c, port: -1, advertise: % }",
+		"gateway.advertise": "gateway { name: A, port: -1, advertise: % }", "leafnodes.advertise": "leafnodes { port: -1, advertise: % }",
 	} {
 		for address, ok := range map[string]bool{`"addr:::123"`: false, `"addr:x"`: false, `"addr:1"`: true, `"addr"`: true, `"[::1]:1"`: true} {
 			file := filepath.Join(t.TempDir(), "test.conf")

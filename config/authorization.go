@@ -49,7 +49,7 @@ type AuthCallout struct {
 }
 
 var accessOptions = []entry[*Options]{
-	then(nested("authorization", "interface conversion: interface {} is %s, not map[string]interface {}",
+	then(nested("authorization", notBlock,
 		func(o *Options) **Authorization { return &o.Authorization }, &authorizationBlock,
 		Spec{Unset: "none", Reload: Partly, ReloadNote: "depends on the key", Doc: "Client authentication."}),
 		checkAuthorization),
@@ -94,12 +94,12 @@ func deref[T any](p *T) any {
 // authorizationBlock has the keys of authorization blocks with users: those for
 // clients, clusters and gateways.
 var authorizationBlock = block[*Authorization]{entries: []entry[*Authorization]{
-	text("user", func(a *Authorization) *string { return &a.User },
+	credential("user", func(a *Authorization) *string { return &a.User },
 		Spec{Aliases: []string{"username"}, Unset: "none", Reload: Live, Log: "authorization username", Flag: commandFlag(AccessFlags, "user", "<user>", "User required for connections"), Doc: "User name for all clients."}),
-	text("password", func(a *Authorization) *string { return &a.Password },
+	credential("password", func(a *Authorization) *string { return &a.Password },
 		Spec{Aliases: []string{"pass"}, Unset: "none", Range: "text or a bcrypt hash", Reload: Live, Log: "authorization password", Flag: commandFlag(AccessFlags, "pass", "<password>", "Password required for connections"),
 			Secret: true, Doc: "Password for all clients."}),
-	text("token", func(a *Authorization) *string { return &a.Token },
+	credential("token", func(a *Authorization) *string { return &a.Token },
 		Spec{Unset: "none", Range: "text or a bcrypt hash; not with users", Reload: Live, Log: "authorization token", Flag: commandFlag(AccessFlags, "auth", "<token>", "Authorization token required for connections"),
 			Secret: true, Doc: "Token for all clients."}),
 	authTimeout("error parsing authorization config, 'timeout'", func(a *Authorization) *time.Duration { return &a.Timeout }),
@@ -115,7 +115,7 @@ var authorizationBlock = block[*Authorization]{entries: []entry[*Authorization]{
 			a.Callout = c
 		}
 	}, func(a *Authorization) any { return deref(a.Callout) },
-		Spec{Aliases: []string{"auth_hook"}, Unset: "none", Field: "AuthCallout", Use: "Callout", Doc: "Delegate authentication to a service."}), &calloutBlock),
+		Spec{Aliases: []string{"auth_hook"}, Unset: "none", Use: "Callout", Doc: "Delegate authentication to a service."}), &calloutBlock),
 	boolean("proxy_required", func(a *Authorization) *bool { return &a.ProxyRequired },
 		Spec{Doc: "Require clients to connect through a trusted proxy."}),
 }}
@@ -181,9 +181,9 @@ func (u *User) kind() string {
 }
 
 var userBlock = block[*User]{entries: []entry[*User]{
-	text("user", func(u *User) *string { return &u.Name },
+	credential("user", func(u *User) *string { return &u.Name },
 		Spec{Aliases: []string{"username"}, Unset: "required without `nkey`", Range: "a unique name", Reload: Live, Doc: "User name."}),
-	text("password", func(u *User) *string { return &u.Password },
+	credential("password", func(u *User) *string { return &u.Password },
 		Spec{Aliases: []string{"pass"}, Unset: "none", Range: "text or a bcrypt hash", Reload: Live, Secret: true, Doc: "The user's password."}),
 	text("nkey", func(u *User) *string { return &u.Nkey },
 		Spec{Unset: "required without `user`", Range: "a public user key", Reload: Live, Doc: "Public NKey, used instead of a name and password."}),
@@ -300,15 +300,15 @@ var calloutBlock = block[*AuthCallout]{
 	unknown: "Unknown field %q parsing authorization callout",
 	entries: []entry[*AuthCallout]{
 		keyed("issuer", nkeyAccount, "Expected callout user to be a valid public account nkey, got %q", func(c *AuthCallout) *string { return &c.Issuer },
-			Spec{Unset: "required", Range: "a public account key", Field: "AuthCallout", Use: "Issuer", Doc: "Key that signs callout responses."}),
+			Spec{Unset: "required", Range: "a public account key", Use: "Issuer", Doc: "Key that signs callout responses."}),
 		text("account", func(c *AuthCallout) *string { return &c.Account },
-			Spec{Aliases: []string{"acc"}, Default: `"$G"`, Range: "an account", Field: "AuthCallout", Doc: "Account in which the service runs."}),
+			Spec{Aliases: []string{"acc"}, Default: `"$G"`, Range: "an account", Doc: "Account in which the service runs."}),
 		names("auth_users", "Expected auth_users field to be an array, got %s", func(c *AuthCallout) *[]string { return &c.AuthUsers },
-			Spec{Aliases: []string{"users"}, Unset: "required", Range: "users or nkeys", Field: "AuthCallout", Use: "AuthUsers", Doc: "The service's own users, who bypass the callout."}),
+			Spec{Aliases: []string{"users"}, Unset: "required", Range: "users or nkeys", Use: "AuthUsers", Doc: "The service's own users, who bypass the callout."}),
 		keyed("xkey", nkeyCurve, "Expected callout xkey to be a valid public xkey, got %q", func(c *AuthCallout) *string { return &c.XKey },
-			Spec{Aliases: []string{"key"}, Unset: "none", Range: "a public curve key", Field: "AuthCallout", Use: "XKey", Doc: "Key that encrypts requests."}),
+			Spec{Aliases: []string{"key"}, Unset: "none", Range: "a public curve key", Use: "XKey", Doc: "Key that encrypts requests."}),
 		names("allowed_accounts", "Expected allowed accounts field to be an array, got %s", func(c *AuthCallout) *[]string { return &c.AllowedAccounts },
-			Spec{Unset: "all", Range: "configured accounts", Field: "AuthCallout", Use: "AllowedAccounts", Doc: "Accounts whose configured users go through the callout. Users in other accounts bypass it."}),
+			Spec{Unset: "all", Range: "configured accounts", Use: "AllowedAccounts", Doc: "Accounts whose configured users go through the callout. Users in other accounts bypass it."}),
 	},
 }
 
@@ -335,7 +335,7 @@ func keyed[T any](name string, kind nkeyKind, wrong string, at func(T) *string, 
 func names[T any](name, wrong string, at func(T) *[]string, s Spec) entry[T] {
 	return custom(name, "list of strings", func(r *reader, k key, into T) {
 		if k.Kind != grammar.List {
-			r.errorf(k.Value, wrong, "*conf.token")
+			r.errorf(k.Value, wrong, k.Kind)
 			return
 		}
 		for _, e := range k.List {

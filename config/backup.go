@@ -93,11 +93,7 @@ func period(name string, at func(*Backup) *time.Duration, s Spec) entry[*Backup]
 	s.Range = "1s to 36500d, with one of the units s, m, h and d"
 	e := duration(name, "", at, s)
 	e.read = func(r *reader, k key, into any) {
-		text := k.Str
-		if k.Kind == grammar.Int && k.Unit == "m" { // the grammar reads 5m as five millions; 5M may mean months
-			text = strconv.FormatInt(k.Int/1e6, 10) + "m"
-		}
-		d, ok := ParsePeriod(text)
+		d, ok := ParsePeriod(k.Str)
 		if !ok || d < time.Second {
 			r.errorf(k.Value, "%s must be a time of at least 1s with a unit, such as 30s, 5m, 12h or 7d", name)
 			return

@@ -55,7 +55,7 @@ func TestBackupBlock(t *testing.T) {
 	refused(`to: "s3://bucket", server_side_encryption: kms`, "", "AES256")
 	refused(`to: "s3://bucket", kms_key_id: a`, "", "needs server_side_encryption")
 	refused(`to: "s3://bucket", storage_class: GLACIER`, "", "immediate reads")
-	for _, value := range []string{"500ms", "1M", "60000000", "10", "0", "true", `"-1d"`, "99999d", `"1d-23h"`} {
+	for _, value := range []string{"500ms", "60000000", "10", "0", "true", `"-1d"`, "99999d", `"1d-23h"`} {
 		refused("to: dir, every: "+value, "", "at least 1s")
 	}
 	refused("to: dir, key_file: short", "", "at least 16 bytes")

@@ -42,11 +42,11 @@ var clusterBlock = block[*Cluster]{entries: []entry[*Cluster]{
 	clusterName("name", "cluster", PartCluster, func(c *Cluster) *string { return &c.Name },
 		Spec{Unset: "the gateway's name, else generated", Reload: Live, Flag: commandFlag(ClusterFlags, "cluster_name", "<name>", "Cluster name (default: generated)"), Doc: "Cluster name. Must be the same on every server."}),
 	address("listen", func(c *Cluster) *string { return &c.Host }, func(c *Cluster) *int { return &c.Port },
-		Spec{Field: "cluster host or port", Flag: commandFlag(ClusterFlags, "cluster cluster_listen", "<url>", "Listen URL for routes, including any required credentials"), Part: PartCluster, Doc: "Listen address for routes."}),
+		Spec{Flag: commandFlag(ClusterFlags, "cluster cluster_listen", "<url>", "Listen URL for routes, including any required credentials"), Part: PartCluster, Doc: "Listen address for routes."}),
 	text("host", func(c *Cluster) *string { return &c.Host },
-		Spec{Aliases: []string{"net"}, Default: "0.0.0.0", Range: "a host name or address", Field: "cluster host", Part: PartCluster, Doc: "Host for routes."}),
+		Spec{Aliases: []string{"net"}, Default: "0.0.0.0", Range: "a host name or address", Part: PartCluster, Doc: "Host for routes."}),
 	integer("port", func(c *Cluster) *int { return &c.Port },
-		Spec{Unset: "none", Range: "-1 (any free port) to 65535", Field: "cluster port", Part: PartCluster, Doc: "Port for routes."}),
+		Spec{Unset: "none", Range: "-1 (any free port) to 65535", Part: PartCluster, Doc: "Port for routes."}),
 	serverAuth("Cluster", func(c *Cluster) **Authorization { return &c.Authorization }, PartCluster, func(r *reader, k key, c *Cluster) {
 		p := c.Authorization.DefaultPermissions
 		if p == nil {
@@ -140,7 +140,7 @@ func clusterName[T any](name, what string, part Part, at func(T) *string, s Spec
 // serverAuth is the authorization block for links between servers, with one user at most.
 // Messages begin with what. after is called when the block has been read.
 func serverAuth[T any](what string, at func(T) **Authorization, part Part, after func(*reader, key, T)) entry[T] {
-	e := nested("authorization", "interface conversion: interface {} is %s, not map[string]interface {}", at, &authorizationBlock,
+	e := nested("authorization", notBlock, at, &authorizationBlock,
 		Spec{Unset: "none", Reload: Live, Part: part, Doc: "Credentials for inbound and outbound connections."})
 	all := e.rows
 	e.rows = func(path string, find func(*Options) any) []draft {

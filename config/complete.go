@@ -127,7 +127,7 @@ func (o *Options) completeCluster(c *Cluster) {
 func (o *Options) Check() error {
 	for _, check := range []func() error{
 		o.checkLimits, o.checkPorts, o.checkOperators, o.checkLeafNode, o.checkAuth, o.checkGateway,
-		o.checkCluster, o.checkMQTT, o.checkJetStream, o.checkWebSocket, o.checkHTTPAPI, o.checkBackup,
+		o.checkCluster, o.checkMQTT, o.checkJetStream, o.checkWebSocket, o.checkHTTPAPI, o.checkBackup, o.checkOpenings,
 	} {
 		if err := check(); err != nil {
 			return err
@@ -145,7 +145,7 @@ func (o *Options) checkAuth() error {
 		return err
 	}
 	if _, _, err := o.Advertised(); err != nil {
-		return fmt.Errorf("invalid ClientAdvertise value of %s, err=%w", o.ClientAdvertise, err)
+		return fmt.Errorf("invalid client_advertise value of %s, err=%w", o.ClientAdvertise, err)
 	}
 	return o.checkAdvertised()
 }
@@ -155,17 +155,17 @@ func (o *Options) checkAdvertised() error {
 	type address struct{ block, text string }
 	var all []address
 	if c := o.Cluster; c != nil {
-		all = append(all, address{"Cluster", c.Advertise})
+		all = append(all, address{"cluster", c.Advertise})
 	}
 	if g := o.Gateway; g != nil {
-		all = append(all, address{"Gateway", g.Advertise})
+		all = append(all, address{"gateway", g.Advertise})
 	}
 	if l := o.LeafNode; l != nil {
-		all = append(all, address{"LeafNode", l.Advertise})
+		all = append(all, address{"leafnodes", l.Advertise})
 	}
 	for _, a := range all {
 		if _, _, err := SplitAdvertised(a.text); err != nil {
-			return fmt.Errorf("invalid %s.Advertise value of %s, err=%w", a.block, a.text, err)
+			return fmt.Errorf("invalid %s.advertise value of %s, err=%w", a.block, a.text, err)
 		}
 	}
 	return nil
@@ -188,6 +188,9 @@ func SplitAdvertised(address string) (host string, port int, err error) {
 	}
 	if err == nil {
 		port, err = strconv.Atoi(strings.TrimSpace(text))
+		if err != nil {
+			err = fmt.Errorf("%q is not a port", text)
+		}
 	}
 	if err != nil {
 		return "", 0, err

@@ -277,7 +277,7 @@ func TestOwnBlock(t *testing.T) {
 		"peregrine { pin_links: [2, 2 ] }": "pin_links: 2 is not the number of one more CPU",
 		"peregrine { shards: 257 }":        "shards must be between 0 and 256, not 257",
 		"peregrine { pins: 1 }":            `unknown field "pins"`,
-		"peregrine: 5":                     "expected peregrine to be a map, got int64",
+		"peregrine: 5":                     "expected peregrine to be a map, got integer",
 	} {
 		if _, _, err := Parse(src, "test.conf", Env{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", src, err)

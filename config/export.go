@@ -198,7 +198,7 @@ func readLatency(r *reader, k key, x *exportReading) {
 	for i := range latencyBlock.entries {
 		e := &latencyBlock.entries[i]
 		if v := k.Map.Get(e.name); v != nil {
-			e.read(r, key{name: e.name, Value: v}, l)
+			e.readKey(r, key{name: e.name, Value: v}, l)
 		}
 	}
 	if len(r.Errors) > before {
@@ -224,7 +224,7 @@ var latencyBlock = block[*Latency]{entries: []entry[*Latency]{
 			}
 			parsed, err := strconv.Atoi(strings.TrimSuffix(k.Str, "%"))
 			if err != nil {
-				r.errorf(k.Value, "Failed to parse latency sample: %v", err)
+				r.errorf(k.Value, "Failed to parse latency sample: %q is not a percentage", k.Str)
 				return
 			}
 			n = int64(parsed)

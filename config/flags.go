@@ -148,9 +148,12 @@ func setCluster(o *Options, text string) error {
 	}
 	c.Authorization.User, c.Authorization.Password = "", ""
 	if u.User != nil {
-		password, has := u.User.Password()
-		if !has {
+		password, _ := u.User.Password()
+		if password == "" {
 			return errors.New("expected cluster password to be set")
+		}
+		if u.User.Username() == "" {
+			return errors.New("expected cluster user to be set")
 		}
 		c.Authorization.User, c.Authorization.Password = u.User.Username(), password
 	}
@@ -183,6 +186,9 @@ func (o *Options) ApplyFlags(flags []Flag, env Env) error {
 			set = row.set
 		default:
 			continue
+		}
+		if f.Value == "" && contains([]string{"user", "pass", "auth"}, f.Name) {
+			return fmt.Errorf("option --%s is empty: is a variable not set?", f.Name)
 		}
 		if err := set(o, f.Value); err != nil {
 			return err

@@ -39,38 +39,38 @@ const gatewayPingMax = 15 * time.Second
 
 var gatewayBlock = block[*Gateway]{entries: []entry[*Gateway]{
 	clusterName("name", "gateway", PartGateway, func(g *Gateway) *string { return &g.Name },
-		Spec{Unset: "required", Field: "Gateway", Doc: "Name of this cluster."}),
+		Spec{Unset: "required", Doc: "Name of this cluster."}),
 	address("listen", func(g *Gateway) *string { return &g.Host }, func(g *Gateway) *int { return &g.Port },
-		Spec{Field: "Gateway", Part: PartGateway, Doc: "Listen address for gateways."}),
+		Spec{Part: PartGateway, Doc: "Listen address for gateways."}),
 	text("host", func(g *Gateway) *string { return &g.Host },
-		Spec{Aliases: []string{"net"}, Default: "0.0.0.0", Range: "a host name or address", Field: "Gateway", Part: PartGateway, Doc: "Host for gateways."}),
+		Spec{Aliases: []string{"net"}, Default: "0.0.0.0", Range: "a host name or address", Part: PartGateway, Doc: "Host for gateways."}),
 	integer("port", func(g *Gateway) *int { return &g.Port },
-		Spec{Unset: "required", Range: "-1 (any free port) to 65535", Field: "Gateway", Part: PartGateway, Doc: "Port for gateways."}),
+		Spec{Unset: "required", Range: "-1 (any free port) to 65535", Part: PartGateway, Doc: "Port for gateways."}),
 	serverAuth("Gateway", func(g *Gateway) **Authorization { return &g.Authorization }, PartGateway, nil),
 	tlsBlockAs("tls", &gatewayTLSBlock, func(g *Gateway) **TLS { return &g.TLS },
 		Spec{Reload: Live, Part: PartGateway, Doc: "Mutual TLS for gateways."}),
 	text("advertise", func(g *Gateway) *string { return &g.Advertise },
-		Spec{Unset: "the listen address", Range: "host or host:port", Field: "Gateway", Part: PartGateway, Doc: "Address advertised to other clusters."}),
+		Spec{Unset: "the listen address", Range: "host or host:port", Part: PartGateway, Doc: "Address advertised to other clusters."}),
 	integer("connect_retries", func(g *Gateway) *int { return &g.ConnectRetries },
-		Spec{Unset: "0", Range: "0 or more", Field: "Gateway", Part: PartGateway, Doc: "Connection retries for discovered clusters."}),
+		Spec{Unset: "0", Range: "0 or more", Part: PartGateway, Doc: "Connection retries for discovered clusters."}),
 	boolean("connect_backoff", func(g *Gateway) *bool { return &g.ConnectBackoff },
-		Spec{Field: "Gateway", Part: PartGateway, Doc: "Increase the delay after each failed attempt."}),
+		Spec{Part: PartGateway, Doc: "Increase the delay after each failed attempt."}),
 	boolean("reject_unknown_cluster", func(g *Gateway) *bool { return &g.RejectUnknown },
-		Spec{Aliases: []string{"reject_unknown"}, Field: "Gateway", Part: PartGateway, Doc: "Reject clusters that are not in `gateways`."}),
+		Spec{Aliases: []string{"reject_unknown"}, Part: PartGateway, Doc: "Reject clusters that are not in `gateways`."}),
 	then(duration("ping_interval", "", func(g *Gateway) *time.Duration { return &g.PingInterval },
-		Spec{Unset: "as for clients, up to 15s", Field: "Gateway", Part: PartGateway, Doc: "Ping interval. Values above 15s are capped, with a warning."}),
+		Spec{Unset: "as for clients, up to 15s", Part: PartGateway, Doc: "Ping interval. Values above 15s are capped, with a warning."}),
 		func(r *reader, k key, g *Gateway) {
 			if g.PingInterval > gatewayPingMax {
 				r.warnf(k.Value, "Gateway 'ping_interval' will reset to %v which is the max for gateways", gatewayPingMax)
 			}
 		}),
 	integer("ping_max", func(g *Gateway) *int { return &g.MaxPingsOut },
-		Spec{Unset: "as for clients", Range: "1 or more", Field: "Gateway", Part: PartGateway, Doc: "Unanswered pings allowed before the connection is closed."}),
+		Spec{Unset: "as for clients", Range: "1 or more", Part: PartGateway, Doc: "Unanswered pings allowed before the connection is closed."}),
 	duration("write_deadline", "", func(g *Gateway) *time.Duration { return &g.WriteDeadline },
-		Spec{Unset: "as for clients", Field: "Gateway", Part: PartGateway, Doc: "Socket write timeout."}),
-	writeTimeout(func(g *Gateway) *WriteTimeout { return &g.WriteTimeout }, Spec{Default: `"retry"`, Field: "Gateway", Part: PartGateway}),
+		Spec{Unset: "as for clients", Part: PartGateway, Doc: "Socket write timeout."}),
+	writeTimeout(func(g *Gateway) *WriteTimeout { return &g.WriteTimeout }, Spec{Default: `"retry"`, Part: PartGateway}),
 	listed(custom("gateways", kindBlocks, readGateways, func(g *Gateway) any { return g.Gateways },
-		Spec{Use: "Gateways", Unset: "none", Range: "see the keys below", Field: "Gateway", Part: PartGateway, Doc: "Remote clusters. The list may also include this cluster."}),
+		Spec{Use: "Gateways", Unset: "none", Range: "see the keys below", Part: PartGateway, Doc: "Remote clusters. The list may also include this cluster."}),
 		&remoteGatewayBlock, func(g *Gateway) []*RemoteGateway { return g.Gateways }),
 }}
 
@@ -92,19 +92,19 @@ func readGateways(r *reader, k key, g *Gateway) {
 
 var remoteGatewayBlock = block[*RemoteGateway]{entries: []entry[*RemoteGateway]{
 	text("name", func(g *RemoteGateway) *string { return &g.Name },
-		Spec{Unset: "required", Range: "the name of a cluster", Field: "Gateway", Part: PartGateway, Doc: "Name of the remote cluster."}),
+		Spec{Unset: "required", Range: "the name of a cluster", Part: PartGateway, Doc: "Name of the remote cluster."}),
 	custom("url", kindText, func(r *reader, k key, g *RemoteGateway) {
 		if _, ok := r.str(k.Value); ok {
 			if u, ok := r.url(k.Value, "gateway"); ok {
 				g.URLs = append(g.URLs, u)
 			}
 		}
-	}, nil, Spec{Use: "URLs", Unset: "`urls` is needed", Range: "a URL", Field: "Gateway", Part: PartGateway, Doc: "URL of the remote cluster."}),
+	}, nil, Spec{Use: "URLs", Unset: "`urls` is needed", Range: "a URL", Part: PartGateway, Doc: "URL of the remote cluster."}),
 	custom("urls", "list of URLs", func(r *reader, k key, g *RemoteGateway) {
 		if list, ok := r.list(k.Value); ok {
 			g.URLs = r.urls(list, "gateway")
 		}
-	}, nil, Spec{Use: "URLs", Unset: "`url` is needed", Range: "URLs", Field: "Gateway", Part: PartGateway, Doc: "URLs of the remote cluster."}),
+	}, nil, Spec{Use: "URLs", Unset: "`url` is needed", Range: "URLs", Part: PartGateway, Doc: "URLs of the remote cluster."}),
 	tlsBlockAs("tls", &gatewayTLSBlock, func(g *RemoteGateway) **TLS { return &g.TLS },
 		Spec{Unset: "inherited from the gateway", Reload: Live, Part: PartGateway, Doc: "TLS for connections to the remote cluster."}),
 }}

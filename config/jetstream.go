@@ -5,6 +5,7 @@ import (
 	"crypto/fips140"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -128,7 +129,7 @@ type TPM struct {
 
 // fixedTPM makes the Spec of an option of the trusted platform module.
 func fixedTPM(s Spec) Spec {
-	s.Field, s.Part = "JetStreamTpm", PartTPM
+	s.Part = PartTPM
 	return s
 }
 
@@ -162,8 +163,8 @@ var jetStreamEntry = func() entry[*Options] {
 }()
 
 // fixedJS makes the Spec of an option that a reload cannot change.
-func fixedJS(field string, s Spec) Spec {
-	s.Field, s.Part = field, cmp.Or(s.Part, PartJetStream)
+func fixedJS(s Spec) Spec {
+	s.Part = cmp.Or(s.Part, PartJetStream)
 	return s
 }
 
@@ -181,19 +182,19 @@ var jetStreamBlock = block[*JetStream]{entries: []entry[*JetStream]{
 		Spec{Aliases: []string{"store", "storedir"}, Use: "Options.StoreDir", Unset: "the top-level `store_dir`", Range: "a path; data is stored in a subdirectory", Reload: Partly, ReloadNote: "only while JetStream is disabled",
 			Part: PartJetStream, Doc: "JetStream data directory."}),
 	jsSize("max_memory_store", []string{"max_mem_store", "max_mem"}, "max_mem_store", func(j *JetStream) *int64 { return &j.MaxMemory },
-		Spec{Default: "-1", ZeroCounts: true, Reload: Partly, ReloadNote: "an explicit size can be increased", Field: "JetStreamMaxMemory", Use: "MaxMemory", Doc: "Total size limit for memory-backed streams; -1 means 75 % of usable memory."}),
+		Spec{Default: "-1", ZeroCounts: true, Reload: Partly, ReloadNote: "an explicit size can be increased", Use: "MaxMemory", Doc: "Total size limit for memory-backed streams; -1 means 75 % of usable memory."}),
 	jsSize("max_file_store", []string{"max_file"}, "max_file_store", func(j *JetStream) *int64 { return &j.MaxStore },
-		Spec{Default: "-1", ZeroCounts: true, Reload: Partly, ReloadNote: "an explicit size can be increased", Field: "JetStreamMaxStore", Use: "MaxStore", Doc: "Total size limit for file-backed streams; -1 means 75 % of free disk space."}),
+		Spec{Default: "-1", ZeroCounts: true, Reload: Partly, ReloadNote: "an explicit size can be increased", Use: "MaxStore", Doc: "Total size limit for file-backed streams; -1 means 75 % of free disk space."}),
 	text("domain", func(j *JetStream) *string { return &j.Domain },
-		fixedJS("JetStreamDomain", Spec{Unset: "none", Range: "a token of a subject", Doc: "JetStream domain, which identifies these streams across leaf node connections."})),
+		fixedJS(Spec{Unset: "none", Range: "a token of a subject", Doc: "JetStream domain, which identifies these streams across leaf node connections."})),
 	custom("strict", kindBool, func(r *reader, k key, j *JetStream) {
 		if k.Kind != grammar.Bool {
-			r.errorf(k.Value, "Expected 'true' or 'false' for bool value, got '%s'", wrongVerb(k.Value))
+			r.errorf(k.Value, "Expected 'true' or 'false' for bool value, got '%s'", k.Value)
 			return
 		}
 		j.Strict = k.Bool
 	}, func(j *JetStream) any { return j.Strict },
-		fixedJS("NoJetStreamStrict", Spec{Use: "Strict", Default: "true", ZeroCounts: true, Range: "true or false", Doc: "Reject requests with unknown fields."})),
+		fixedJS(Spec{Use: "Strict", Default: "true", ZeroCounts: true, Range: "true or false", Doc: "Reject requests with unknown fields."})),
 	custom("sync_interval", "duration or `always`", func(r *reader, k key, j *JetStream) {
 		if k.Kind == grammar.String && strings.EqualFold(k.Str, "always") {
 			j.SyncAlways, j.SyncInterval = true, 0
@@ -207,21 +208,21 @@ var jetStreamBlock = block[*JetStream]{entries: []entry[*JetStream]{
 			return "always"
 		}
 		return j.SyncInterval
-	}, fixedJS("SyncInterval", Spec{Use: "SyncInterval", Aliases: []string{"sync"}, Default: `"always"`, ZeroCounts: true, Range: "`always` or a duration",
+	}, fixedJS(Spec{Use: "SyncInterval", Aliases: []string{"sync"}, Default: `"always"`, ZeroCounts: true, Range: "`always` or a duration",
 		Doc: "When to fsync messages: before acknowledging them (`always`), or at this interval. Replicated streams always fsync first. nats-server defaults to 2m."})),
-	text("encryption_key", func(j *JetStream) *string { return &j.EncryptionKey },
-		fixedJS("JetStreamKey", Spec{Aliases: []string{"key", "ek"}, Unset: "none", Secret: true, Doc: "Key for encryption at rest."})),
+	credential("encryption_key", func(j *JetStream) *string { return &j.EncryptionKey },
+		fixedJS(Spec{Aliases: []string{"key", "ek"}, Unset: "none", Secret: true, Doc: "Key for encryption at rest."})),
 	text("prev_encryption_key", func(j *JetStream) *string { return &j.PrevKey },
-		fixedJS("JetStreamOldKey", Spec{Aliases: []string{"prev_key", "prev_ek"}, Unset: "none", Secret: true, Doc: "Previous encryption key, used during key rotation."})),
+		fixedJS(Spec{Aliases: []string{"prev_key", "prev_ek"}, Unset: "none", Secret: true, Doc: "Previous encryption key, used during key rotation."})),
 	jsCipher(func(j *JetStream) *string { return &j.Cipher }, PartJetStream),
 	text("extension_hint", func(j *JetStream) *string { return &j.ExtensionHint },
-		fixedJS("JetStreamExtHint", Spec{Use: "ExtensionHint", Part: PartStreamCluster, Aside: true, Unset: "none", Range: "`will_extend` or `no_extend`", Doc: "Whether a leaf node that shares its hub's system account and domain joins the hub's JetStream cluster. A standalone server that already has streams requires `will_extend`."})),
+		fixedJS(Spec{Use: "ExtensionHint", Part: PartStreamCluster, Aside: true, Unset: "none", Range: "`will_extend` or `no_extend`", Doc: "Whether a leaf node that shares its hub's system account and domain joins the hub's JetStream cluster. A standalone server that already has streams requires `will_extend`."})),
 	custom("unique_tag", kindText, func(r *reader, k key, j *JetStream) {
 		if tag, ok := r.str(k.Value); ok {
 			j.UniqueTag = strings.ToLower(strings.TrimSpace(tag))
 		}
 	}, func(j *JetStream) any { return j.UniqueTag },
-		fixedJS("JetStreamUniqueTag", Spec{Use: "UniqueTag", Part: PartStreamCluster, Aside: true, Unset: "none", Range: "a tag prefix, such as `az:`", Doc: "Place a stream's replicas on servers with different values for this tag."})),
+		fixedJS(Spec{Use: "UniqueTag", Part: PartStreamCluster, Aside: true, Unset: "none", Range: "a tag prefix, such as `az:`", Doc: "Place a stream's replicas on servers with different values for this tag."})),
 	inside(custom("limits", kindBlock, func(r *reader, k key, j *JetStream) {
 		if k.Kind != grammar.Map {
 			r.errorf(k.Value, "Expected a map to define JetStreamLimits, got %s", k.Kind)
@@ -241,15 +242,15 @@ var jetStreamBlock = block[*JetStream]{entries: []entry[*JetStream]{
 	}, func(j *JetStream) any { return j.TPM },
 		fixedTPM(Spec{Use: "TPM", Unset: "none", Doc: "Keep the encryption key in the machine's trusted platform module."})), &tpmBlock),
 	jsSize("max_outstanding_catchup", nil, "", func(j *JetStream) *int64 { return &j.MaxCatchup },
-		fixedJS("JetStreamMaxCatchup", Spec{Part: PartStreamCluster, Aside: true, Standard: "64MB", Range: "0 or more bytes", Doc: "Maximum bytes in flight to replicas that are catching up. On servers with little memory, the default is a sixteenth of the heap."})),
+		fixedJS(Spec{Part: PartStreamCluster, Aside: true, Standard: "64MB", Range: "0 or more bytes", Doc: "Maximum bytes in flight to replicas that are catching up. On servers with little memory, the default is a sixteenth of the heap."})),
 	jsSize("max_buffered_size", nil, "", func(j *JetStream) *int64 { return &j.MaxBufferedSize },
-		fixedJS("StreamMaxBufferedSize", Spec{Use: "MaxBufferedSize", Unset: "a share of the usable memory, at most 32 MiB", Range: "0 or more bytes", Doc: "Maximum bytes queued for storage, per shard."})),
+		fixedJS(Spec{Use: "MaxBufferedSize", Unset: "a share of the usable memory, at most 32 MiB", Range: "0 or more bytes", Doc: "Maximum bytes queued for storage, per shard."})),
 	jsCount("max_buffered_msgs", func(j *JetStream) *int { return &j.MaxBufferedMsgs },
-		fixedJS("StreamMaxBufferedMsgs", Spec{Use: "MaxBufferedMsgs", Standard: "100000", Range: "0 or more", Doc: "Maximum messages queued for storage, per shard."})),
+		fixedJS(Spec{Use: "MaxBufferedMsgs", Standard: "100000", Range: "0 or more", Doc: "Maximum messages queued for storage, per shard."})),
 	jsCount("request_queue_limit", func(j *JetStream) *int64 { return &j.RequestQueue },
-		fixedJS("JetStreamRequestQueueLimit", Spec{Use: "RequestQueue", Default: "10000", Range: "1 or more", Doc: "Maximum number of queued API requests."})),
+		fixedJS(Spec{Use: "RequestQueue", Default: "10000", Range: "1 or more", Doc: "Maximum number of queued API requests."})),
 	jsCount("info_queue_limit", func(j *JetStream) *int64 { return &j.InfoQueue },
-		fixedJS("JetStreamInfoQueueLimit", Spec{Use: "InfoQueue", Unset: "`request_queue_limit`", Range: "1 or more", Doc: "Maximum number of queued info requests."})),
+		fixedJS(Spec{Use: "InfoQueue", Unset: "`request_queue_limit`", Range: "1 or more", Doc: "Maximum number of queued info requests."})),
 	custom("meta_compact", kindInt, func(r *reader, k key, j *JetStream) {
 		if k.Kind != grammar.Int || k.Int < 0 {
 			r.errorf(k.Value, "Expected an absolute size for %q, got %v", k.name, k.Value)
@@ -279,18 +280,8 @@ var jetStreamBlock = block[*JetStream]{entries: []entry[*JetStream]{
 		}
 		j.MaxConcurrentIO = int(k.Int)
 	}, func(j *JetStream) any { return j.MaxConcurrentIO },
-		fixedJS("JetStreamConcurrentIOs", Spec{Use: "MaxConcurrentIO", Default: "4096", Range: "4 to 8192", Doc: "Maximum number of concurrent disk operations."})),
+		fixedJS(Spec{Use: "MaxConcurrentIO", Default: "4096", Range: "4 to 8192", Doc: "Maximum number of concurrent disk operations."})),
 }}
-
-// wrongVerb formats v as nats-server prints a value of the wrong type in place
-// of a string.
-func wrongVerb(v *grammar.Value) string {
-	switch v.Kind {
-	case grammar.String, grammar.Time, grammar.List, grammar.Map:
-		return v.String()
-	}
-	return fmt.Sprintf("%%!s(%s=%v)", v.Kind, v)
-}
 
 // storageSize reads a size in bytes, or a string that ends in K, M, G or T.
 func storageSize(v *grammar.Value) (int64, error) {
@@ -298,20 +289,21 @@ func storageSize(v *grammar.Value) (int64, error) {
 	case v.Kind == grammar.Int:
 		return v.Int, nil
 	case v.Kind != grammar.String:
-		return 0, errors.New("must be int64 or string")
+		return 0, errors.New("must be a size")
 	case v.Str == "":
 		return 0, nil
 	}
 	last := len(v.Str) - 1
 	n, err := strconv.ParseInt(v.Str[:last], 10, 64)
-	if err != nil {
-		return 0, err
+	unit := strings.IndexByte("KMGT", v.Str[last])
+	if err != nil || unit < 0 {
+		return 0, errors.New("sizes defined as strings must end in K, M, G, T" + help(v, grammar.Int))
 	}
-	shift := strings.IndexByte("KMGT", v.Str[last])
-	if shift < 0 {
-		return 0, errors.New("sizes defined as strings must end in K, M, G, T")
+	shift := 10 * (unit + 1)
+	if n > math.MaxInt64>>shift || n < math.MinInt64>>shift {
+		return 0, errors.New("is too big")
 	}
-	return n << (10 * (shift + 1)), nil
+	return n << shift, nil
 }
 
 // jsSize makes an option for a storage size. called is its name in messages; ""
@@ -340,7 +332,7 @@ func jsSize(name string, aliases []string, called string, at func(*JetStream) *i
 func jsCount[N number](name string, at func(*JetStream) *N, s Spec) entry[*JetStream] {
 	return custom(name, kindInt, func(r *reader, k key, j *JetStream) {
 		if k.Kind != grammar.Int {
-			r.errorf(k.Value, "Expected a parseable size for %q, got %v", k.name, k.Value)
+			r.errorf(k.Value, "Expected a parseable size for %q, got %v%s", k.name, k.Value, help(k.Value, grammar.Int))
 			return
 		}
 		*at(j) = fit[N](k.Int)
@@ -365,7 +357,7 @@ func jsCipher[T any](at func(T) *string, part Part) entry[T] {
 			r.errorf(k.Value, "Unknown cipher type: %q", name)
 		}
 	}, func(t T) any { return *at(t) },
-		Spec{Use: "Cipher", Default: `"chacha"`, Range: "`chacha`, `chachapoly` or `aes`", Field: "JetStreamCipher", Part: part, Doc: "Cipher for encryption at rest."})
+		Spec{Use: "Cipher", Default: `"chacha"`, Range: "`chacha`, `chachapoly` or `aes`", Part: part, Doc: "Cipher for encryption at rest."})
 }
 
 // jsLimit makes an option for a limit on requests of clients. s has its default

@@ -162,6 +162,19 @@ func durationField(name, called string, p place, s *Spec) *field {
 	}
 }
 
+// withTimeUnit returns v as the value of an option for a length of time. The grammar takes the suffix of an integer as a factor, so
+// it reads 5m as five million. Here it means five minutes, and all other suffixes are errors.
+func (r *reader) withTimeUnit(v *grammar.Value) (_ *grammar.Value, ok bool) {
+	switch v.Unit {
+	case "":
+		return v, true
+	case "m":
+		return &grammar.Value{Kind: grammar.String, Pos: v.Pos, Str: strconv.FormatInt(v.Int/1e6, 10) + "m"}, true
+	}
+	r.errorf(v, "%s: %s is not a unit of time: use ms, s, m or h", r.key, v.Unit)
+	return nil, false
+}
+
 // duration reads a duration for the field of the given name.
 func (r *reader) duration(v *grammar.Value, field string) (time.Duration, bool) {
 	if v.Kind == grammar.String {
@@ -287,8 +300,7 @@ func refusing[T any](e entry[T], refuse func(*reader, key) bool) entry[T] {
 // used is place.named for the option that at returns.
 func used[T, F any](s Spec, at func(T) *F) Spec { return placeOf(at).named(s) }
 
-// named sets s.Use, and s.Field for options that a reload cannot change, to the name
-// of the option's field in its struct. It keeps values that s has already.
+// named sets s.Use to the name of the option's field in its struct, unless s has one already.
 func (p place) named(s Spec) Spec {
 	found, fields := p.at(p.zero), reflect.ValueOf(p.zero).Elem()
 	if fields.Kind() != reflect.Struct {
@@ -296,11 +308,7 @@ func (p place) named(s Spec) Spec {
 	}
 	for i := range fields.NumField() {
 		if field := fields.Field(i); field.CanSet() && field.Addr().Interface() == found {
-			name := fields.Type().Field(i).Name
-			s.Use = cmp.Or(s.Use, name)
-			if s.Reload != Live {
-				s.Field = cmp.Or(s.Field, name)
-			}
+			s.Use = cmp.Or(s.Use, fields.Type().Field(i).Name)
 		}
 	}
 	return s

@@ -47,14 +47,14 @@ type LeafAuthorization struct {
 
 var leafBlock = block[*LeafNode]{entries: []entry[*LeafNode]{
 	address("listen", func(l *LeafNode) *string { return &l.Host }, func(l *LeafNode) *int { return &l.Port },
-		Spec{Field: "Host or Port", Part: PartLeafNode, Doc: "Listen address for leaf nodes."}),
+		Spec{Part: PartLeafNode, Doc: "Listen address for leaf nodes."}),
 	text("host", func(l *LeafNode) *string { return &l.Host },
 		Spec{Aliases: []string{"net"}, Default: "0.0.0.0", Range: "a host name or address", Part: PartLeafNode, Doc: "Host for leaf nodes."}),
 	integer("port", func(l *LeafNode) *int { return &l.Port },
 		Spec{Unset: "none", Range: "-1 (any free port) to 65535", Part: PartLeafNode, Doc: "Port for leaf nodes."}),
-	then(nested("authorization", "interface conversion: interface {} is %s, not map[string]interface {}",
+	then(nested("authorization", notBlock,
 		func(l *LeafNode) **LeafAuthorization { return &l.Authorization }, &leafAuthBlock,
-		Spec{Unset: "leaf nodes are clients of the global account", Field: "Username", Part: PartLeafNode, Doc: "Leaf node authentication."}),
+		Spec{Unset: "leaf nodes are clients of the global account", Part: PartLeafNode, Doc: "Leaf node authentication."}),
 		func(r *reader, k key, l *LeafNode) {
 			if err := l.Authorization.check(); err != nil {
 				r.errorf(k.Value, "%v", err)
@@ -65,9 +65,9 @@ var leafBlock = block[*LeafNode]{entries: []entry[*LeafNode]{
 	text("advertise", func(l *LeafNode) *string { return &l.Advertise },
 		Spec{Aliases: []string{"leafnode_advertise"}, Unset: "the listen address", Range: "host or host:port", Part: PartLeafNode, Doc: "Address advertised to leaf nodes."}),
 	boolean("no_advertise", func(l *LeafNode) *bool { return &l.NoAdvertise },
-		Spec{Part: PartLeafNode, Field: "NoAdvertise", Doc: "Prevent any server from advertising this server's address to leaf nodes."}),
+		Spec{Part: PartLeafNode, Doc: "Prevent any server from advertising this server's address to leaf nodes."}),
 	duration("reconnect", "reconnect", func(l *LeafNode) *time.Duration { return &l.Reconnect },
-		Spec{Aliases: []string{"reconnect_delay", "reconnect_interval"}, Default: `"1s"`, Field: "ReconnectInterval", Part: PartLeafNode, Doc: "Delay before reconnecting to a remote."}),
+		Spec{Aliases: []string{"reconnect_delay", "reconnect_interval"}, Default: `"1s"`, Part: PartLeafNode, Doc: "Delay before reconnecting to a remote."}),
 	duration("dial_timeout", "", func(l *LeafNode) *time.Duration { return &l.DialTimeout },
 		Spec{Default: `"1s"`, Part: PartLeafNode, Doc: "Timeout for connecting to a remote."}),
 	custom("min_version", kindText, func(r *reader, k key, l *LeafNode) {
@@ -81,42 +81,42 @@ var leafBlock = block[*LeafNode]{entries: []entry[*LeafNode]{
 		}
 		l.MinVersion = version
 	}, func(l *LeafNode) any { return l.MinVersion },
-		Spec{Use: "MinVersion", Aliases: []string{"minimum_version"}, Unset: "all", Range: "2.8.0 or later", Field: "MinVersion", Part: PartLeafNode, Doc: "Minimum server version for leaf nodes."}),
+		Spec{Use: "MinVersion", Aliases: []string{"minimum_version"}, Unset: "all", Range: "2.8.0 or later", Part: PartLeafNode, Doc: "Minimum server version for leaf nodes."}),
 	compression(CompressionS2Auto, func(l *LeafNode) *Compression { return &l.Compression },
 		Spec{Unset: "s2_auto", Reload: Live, Log: "LeafNode Compression value is: %v", Part: PartLeafNode}),
 	boolean("isolate_leafnode_interest", func(l *LeafNode) *bool { return &l.Isolate },
-		Spec{Aliases: []string{"isolate"}, Field: "IsolateLeafnodeInterest", Part: PartLeafNode, Doc: "Do not send the subscriptions of one leaf node to another."}),
+		Spec{Aliases: []string{"isolate"}, Part: PartLeafNode, Doc: "Do not send the subscriptions of one leaf node to another."}),
 	duration("ping_interval", "", func(l *LeafNode) *time.Duration { return &l.PingInterval },
 		Spec{Unset: "as for clients", Part: PartLeafNode, Doc: "Ping interval."}),
 	integer("ping_max", func(l *LeafNode) *int { return &l.MaxPingsOut },
 		Spec{Unset: "as for clients", Range: "1 or more", Part: PartLeafNode, Doc: "Unanswered pings allowed before the connection is closed."}),
 	duration("write_deadline", "", func(l *LeafNode) *time.Duration { return &l.WriteDeadline },
 		Spec{Unset: "as for clients", Part: PartLeafNode, Doc: "Socket write timeout."}),
-	writeTimeout(func(l *LeafNode) *WriteTimeout { return &l.WriteTimeout }, Spec{Default: `"retry"`, Field: "WriteTimeout", Part: PartLeafNode}),
+	writeTimeout(func(l *LeafNode) *WriteTimeout { return &l.WriteTimeout }, Spec{Default: `"retry"`, Part: PartLeafNode}),
 	listed(custom("remotes", kindBlocks, readRemotes, func(l *LeafNode) any { return l.Remotes },
 		Spec{Use: "Remotes", Unset: "none", Range: "see the keys below", Reload: Partly, ReloadNote: "remotes can be added and removed; other changes depend on the key", Part: PartLeafNode, Doc: "Servers to connect to."}),
 		&remoteBlock, func(l *LeafNode) []*LeafRemote { return l.Remotes }),
 }}
 
 var leafAuthBlock = block[*LeafAuthorization]{entries: []entry[*LeafAuthorization]{
-	text("user", func(a *LeafAuthorization) *string { return &a.User },
-		Spec{Aliases: []string{"username"}, Unset: "none", Field: "Username", Part: PartLeafNode, Doc: "User name for all leaf nodes."}),
-	text("password", func(a *LeafAuthorization) *string { return &a.Password },
+	credential("user", func(a *LeafAuthorization) *string { return &a.User },
+		Spec{Aliases: []string{"username"}, Unset: "none", Part: PartLeafNode, Doc: "User name for all leaf nodes."}),
+	credential("password", func(a *LeafAuthorization) *string { return &a.Password },
 		Spec{Aliases: []string{"pass"}, Unset: "none", Secret: true, Part: PartLeafNode, Doc: "Password for all leaf nodes."}),
 	keyed("nkey", nkeyUser, "Not a valid public nkey for leafnode authorization", func(a *LeafAuthorization) *string { return &a.Nkey },
-		Spec{Unset: "none", Range: "a public user key", Field: "Nkey", Part: PartLeafNode, Doc: "Public NKey for all leaf nodes."}),
+		Spec{Unset: "none", Range: "a public user key", Part: PartLeafNode, Doc: "Public NKey for all leaf nodes."}),
 	text("account", func(a *LeafAuthorization) *string { return &a.Account },
 		Spec{Unset: "$G", Range: "an account", Part: PartLeafNode, Doc: "Account that leaf nodes bind to."}),
 	fixedTimeout(authTimeout("error parsing leafnode authorization config, 'timeout'", func(a *LeafAuthorization) *time.Duration { return &a.Timeout })),
 	boolean("proxy_required", func(a *LeafAuthorization) *bool { return &a.ProxyRequired },
 		Spec{Part: PartLeafNode, Doc: "Require leaf nodes to connect through a trusted proxy."}),
 	listed(custom("users", kindBlocks, readLeafUsers, func(a *LeafAuthorization) any { return a.Users },
-		Spec{Use: "Users", Unset: "none", Range: "see the keys below", Field: "Users", Part: PartLeafNode, Doc: "Users for leaf nodes."}),
+		Spec{Use: "Users", Unset: "none", Range: "see the keys below", Part: PartLeafNode, Doc: "Users for leaf nodes."}),
 		&leafUserBlock, func(a *LeafAuthorization) []*User { return a.Users }),
 }}
 
 func fixedTimeout(e entry[*LeafAuthorization]) entry[*LeafAuthorization] {
-	e.Reload, e.Field, e.Log, e.Use, e.Part = Restart, "AuthTimeout", "", "Timeout", PartLeafNode
+	e.Reload, e.Log, e.Use, e.Part = Restart, "", "Timeout", PartLeafNode
 	return e
 }
 
@@ -137,14 +137,14 @@ func readLeafUsers(r *reader, k key, a *LeafAuthorization) {
 }
 
 var leafUserBlock = block[*User]{entries: []entry[*User]{
-	text("user", func(u *User) *string { return &u.Name },
-		Spec{Aliases: []string{"username"}, Unset: "none", Field: "Users", Part: PartLeafNode, Doc: "User name."}),
-	text("password", func(u *User) *string { return &u.Password },
-		Spec{Aliases: []string{"pass"}, Unset: "none", Field: "Users", Secret: true, Part: PartLeafNode, Doc: "The user's password."}),
+	credential("user", func(u *User) *string { return &u.Name },
+		Spec{Aliases: []string{"username"}, Unset: "none", Part: PartLeafNode, Doc: "User name."}),
+	credential("password", func(u *User) *string { return &u.Password },
+		Spec{Aliases: []string{"pass"}, Unset: "none", Secret: true, Part: PartLeafNode, Doc: "The user's password."}),
 	text("account", func(u *User) *string { return &u.Account },
-		Spec{Unset: "$G", Range: "an account", Field: "Users", Part: PartLeafNode, Doc: "Account that the user binds to."}),
+		Spec{Unset: "$G", Range: "an account", Part: PartLeafNode, Doc: "Account that the user binds to."}),
 	boolean("proxy_required", func(u *User) *bool { return &u.ProxyRequired },
-		Spec{Field: "Users", Part: PartLeafNode, Doc: "Require the user to connect through a trusted proxy."}),
+		Spec{Part: PartLeafNode, Doc: "Require the user to connect through a trusted proxy."}),
 }}
 
 // check returns an error if options contradict each other.

@@ -119,8 +119,8 @@ const (
 )
 
 // remote makes the Spec of an option of remotes that a reload cannot change.
-func remote(s Spec, field string) Spec {
-	s.Field, s.Part = field, PartLeafNode
+func remote(s Spec) Spec {
+	s.Part = PartLeafNode
 	return s
 }
 
@@ -136,9 +136,9 @@ var remoteBlock = block[*LeafRemote]{entries: []entry[*LeafRemote]{
 		default:
 			r.errorf(k.Value, "Expected remote leafnode url to be an array or string, got %v", k.Value)
 		}
-	}, nil, remote(Spec{Use: "URLs", Aliases: []string{"url"}, Unset: "required", Range: "URLs of the schemes nats, tls, ws or wss; without a port, 7422", Doc: "URLs of the remote. A reload identifies a remote by its URLs, `account` and credentials."}, "URLs")),
+	}, nil, remote(Spec{Use: "URLs", Aliases: []string{"url"}, Unset: "required", Range: "URLs of the schemes nats, tls, ws or wss; without a port, 7422", Doc: "URLs of the remote. A reload identifies a remote by its URLs, `account` and credentials."})),
 	text("account", func(m *LeafRemote) *string { return &m.Account },
-		remote(Spec{Aliases: []string{"local"}, Default: `"$G"`, Range: "an account", Doc: "Local account to bind to the remote."}, "LocalAccount")),
+		remote(Spec{Aliases: []string{"local"}, Default: `"$G"`, Range: "an account", Doc: "Local account to bind to the remote."})),
 	custom("credentials", kindPath, func(r *reader, k key, m *LeafRemote) {
 		file, ok := r.str(k.Value)
 		if !ok {
@@ -153,7 +153,7 @@ var remoteBlock = block[*LeafRemote]{entries: []entry[*LeafRemote]{
 		default:
 			m.Credentials = file
 		}
-	}, nil, remote(Spec{Use: "Credentials", Aliases: []string{"creds"}, Unset: "none", Range: "a file; ~ and $NAME are expanded", Doc: "Credentials file for the remote."}, "Credentials")),
+	}, nil, remote(Spec{Use: "Credentials", Aliases: []string{"creds"}, Unset: "none", Range: "a file; ~ and $NAME are expanded", Doc: "Credentials file for the remote."})),
 	custom("nkey", kindText, func(r *reader, k key, m *LeafRemote) {
 		seed, ok := r.str(k.Value)
 		switch {
@@ -165,19 +165,19 @@ var remoteBlock = block[*LeafRemote]{entries: []entry[*LeafRemote]{
 		default:
 			m.Nkey = seed
 		}
-	}, nil, remote(Spec{Use: "Nkey", Aliases: []string{"seed"}, Unset: "none", Range: "the seed of a user key", Secret: true, Doc: "NKey seed for authenticating to the remote."}, "Nkey")),
+	}, nil, remote(Spec{Use: "Nkey", Aliases: []string{"seed"}, Unset: "none", Range: "the seed of a user key", Secret: true, Doc: "NKey seed for authenticating to the remote."})),
 	tlsBlockAs("tls", &leafTLSBlock, func(m *LeafRemote) **TLS { return &m.TLS },
 		Spec{Reload: Live, Part: PartLeafNode, Doc: "TLS for the connection to the remote."}),
 	boolean("hub", func(m *LeafRemote) *bool { return &m.Hub },
-		remote(Spec{Doc: "Treat this server as the hub, and the remote as the leaf node."}, "Hub")),
-	deny("deny_imports", "deny_import", func(m *LeafRemote) *[]string { return &m.DenyImports }, "Subjects that are not received from the remote.", "DenyImports"),
-	deny("deny_exports", "deny_export", func(m *LeafRemote) *[]string { return &m.DenyExports }, "Subjects that are not sent to the remote.", "DenyExports"),
+		remote(Spec{Doc: "Treat this server as the hub, and the remote as the leaf node."})),
+	deny("deny_imports", "deny_import", func(m *LeafRemote) *[]string { return &m.DenyImports }, "Subjects that are not received from the remote."),
+	deny("deny_exports", "deny_export", func(m *LeafRemote) *[]string { return &m.DenyExports }, "Subjects that are not sent to the remote."),
 	boolean("no_randomize", func(m *LeafRemote) *bool { return &m.NoRandomize },
-		remote(Spec{Aliases: []string{"dont_randomize"}, Doc: "Try the URLs in order."}, "NoRandomize")),
+		remote(Spec{Aliases: []string{"dont_randomize"}, Doc: "Try the URLs in order."})),
 	boolean("ws_compression", func(m *LeafRemote) *bool { return &m.WSCompression },
-		remote(Spec{Aliases: []string{"ws_compress", "websocket_compress", "websocket_compression"}, Doc: "Offer WebSocket compression."}, "Websocket")),
+		remote(Spec{Aliases: []string{"ws_compress", "websocket_compress", "websocket_compression"}, Doc: "Offer WebSocket compression."})),
 	boolean("ws_no_masking", func(m *LeafRemote) *bool { return &m.WSNoMasking },
-		remote(Spec{Aliases: []string{"websocket_no_masking"}, Doc: "Request unmasked WebSocket frames."}, "Websocket")),
+		remote(Spec{Aliases: []string{"websocket_no_masking"}, Doc: "Request unmasked WebSocket frames."})),
 	custom("jetstream_cluster_migrate", "boolean or block", func(r *reader, k key, m *LeafRemote) {
 		switch k.Kind {
 		case grammar.Bool:
@@ -185,28 +185,32 @@ var remoteBlock = block[*LeafRemote]{entries: []entry[*LeafRemote]{
 		case grammar.Map:
 			m.Migrate = true
 			// All other keys are ignored.
-			if v := k.Map.Get("leader_migrate_delay"); v != nil {
+			v := k.Map.Get("leader_migrate_delay")
+			if v == nil {
+				return
+			}
+			if v, ok := r.withTimeUnit(v); ok {
 				r.blaming(k.Value, func() { m.MigrateDelay, _ = r.duration(v, "leader_migrate_delay") })
 			}
 		default:
 			r.errorf(k.Value, "Expected boolean or map for jetstream_cluster_migrate, got %s", k.Kind)
 		}
 	}, nil, remote(Spec{Use: "Migrate", Aliases: []string{"js_cluster_migrate"}, Default: "false", Range: "true, false or a block with `leader_migrate_delay`",
-		Doc: "While the connection is down, transfer leadership of the account's streams to other servers in the cluster. `leader_migrate_delay` delays the transfer."}, "JetStreamClusterMigrate")),
+		Doc: "While the connection is down, transfer leadership of the account's streams to other servers in the cluster. `leader_migrate_delay` delays the transfer."})),
 	boolean("isolate_leafnode_interest", func(m *LeafRemote) *bool { return &m.Isolate },
-		remote(Spec{Aliases: []string{"isolate"}, Doc: "Do not send the subscriptions of other leaf nodes to the remote."}, "LocalIsolation")),
+		remote(Spec{Aliases: []string{"isolate"}, Doc: "Do not send the subscriptions of other leaf nodes to the remote."})),
 	boolean("request_isolation", func(m *LeafRemote) *bool { return &m.RequestIsolation },
-		remote(Spec{Doc: "Ask the remote not to send the subscriptions of its other leaf nodes."}, "RequestIsolation")),
+		remote(Spec{Doc: "Ask the remote not to send the subscriptions of its other leaf nodes."})),
 	compression(CompressionS2Auto, func(m *LeafRemote) *Compression { return &m.Compression },
 		Spec{Unset: "s2_auto", Reload: Live, Part: PartLeafNode}),
 	durationAsWritten("first_info_timeout", func(m *LeafRemote) *time.Duration { return &m.FirstInfoTimeout },
-		remote(Spec{Default: `"1s"`, Doc: "Timeout for receiving the remote's INFO."}, "FirstInfoTimeout")),
+		remote(Spec{Default: `"1s"`, Doc: "Timeout for receiving the remote's INFO."})),
 	durationAsWritten("dial_timeout", func(m *LeafRemote) *time.Duration { return &m.DialTimeout },
-		remote(Spec{Unset: "that of `leafnodes`", Doc: "Connection timeout."}, "DialTimeout")),
+		remote(Spec{Unset: "that of `leafnodes`", Doc: "Connection timeout."})),
 	boolean("disabled", func(m *LeafRemote) *bool { return &m.Disabled },
 		Spec{Reload: Live, Part: PartLeafNode, Doc: "Do not connect to this remote."}),
 	boolean("ignore_discovered_servers", func(m *LeafRemote) *bool { return &m.IgnoreDiscovered },
-		remote(Spec{Doc: "Connect only to the servers in `urls`."}, "IgnoreDiscoveredServers")),
+		remote(Spec{Doc: "Connect only to the servers in `urls`."})),
 	nested("proxy", "Expected proxy to be a map, got %s", func(m *LeafRemote) **LeafProxy { return &m.Proxy }, &leafProxyBlock,
 		Spec{Unset: "none", Reload: Partly, ReloadNote: "only TLS", Part: PartLeafNode, Doc: "HTTP proxy for the connection."}),
 }}
@@ -223,21 +227,21 @@ func durationAsWritten[T any](name string, at func(T) *time.Duration, s Spec) en
 	return e
 }
 
-func deny(name, alias string, at func(*LeafRemote) *[]string, doc, field string) entry[*LeafRemote] {
+func deny(name, alias string, at func(*LeafRemote) *[]string, doc string) entry[*LeafRemote] {
 	return custom(name, kindTexts, func(r *reader, k key, m *LeafRemote) {
 		*at(m), _ = r.subjects(k.Value, false)
-	}, nil, remote(used(Spec{Aliases: []string{alias}, Unset: "none", Range: "subjects or wildcards", Doc: doc}, at), field))
+	}, nil, remote(used(Spec{Aliases: []string{alias}, Unset: "none", Range: "subjects or wildcards", Doc: doc}, at)))
 }
 
 var leafProxyBlock = block[*LeafProxy]{entries: []entry[*LeafProxy]{
 	text("url", func(p *LeafProxy) *string { return &p.URL },
-		remote(Spec{Unset: "required", Range: "an http or https URL", Doc: "Proxy URL."}, "Proxy")),
+		remote(Spec{Unset: "required", Range: "an http or https URL", Doc: "Proxy URL."})),
 	text("username", func(p *LeafProxy) *string { return &p.Username },
-		remote(Spec{Unset: "none", Doc: "User name for the proxy."}, "Proxy")),
+		remote(Spec{Unset: "none", Doc: "User name for the proxy."})),
 	text("password", func(p *LeafProxy) *string { return &p.Password },
-		remote(Spec{Unset: "none", Secret: true, Doc: "Password for the proxy."}, "Proxy")),
+		remote(Spec{Unset: "none", Secret: true, Doc: "Password for the proxy."})),
 	duration("timeout", "proxy timeout", func(p *LeafProxy) *time.Duration { return &p.Timeout },
-		remote(Spec{Unset: "inherited from the remote", Doc: "Timeout for the proxy's response."}, "Proxy")),
+		remote(Spec{Unset: "inherited from the remote", Doc: "Timeout for the proxy's response."})),
 	proxyTLS,
 }}
 

@@ -47,7 +47,7 @@ var limitOptions = []entry[*Options]{
 	duration("write_deadline", "", func(o *Options) *time.Duration { return &o.WriteDeadline },
 		Spec{Default: `"10s"`, Reload: Live, Log: "write_deadline = %s", Varz: "write_deadline",
 			Doc: "Socket write timeout."}),
-	writeTimeout(func(o *Options) *WriteTimeout { return &o.WriteTimeout }, Spec{Field: "WriteTimeout", Varz: "write_timeout", Use: "WriteTimeout"}),
+	writeTimeout(func(o *Options) *WriteTimeout { return &o.WriteTimeout }, Spec{Varz: "write_timeout", Use: "WriteTimeout"}),
 	boolean("no_fast_producer_stall", func(o *Options) *bool { return &o.NoFastProducerStall },
 		Spec{Reload: Live, Doc: "Disable backpressure on publishers from slow subscribers."}),
 	custom("lame_duck_duration", kindDuration, func(r *reader, k key, o *Options) {
@@ -57,7 +57,7 @@ var limitOptions = []entry[*Options]{
 			o.LameDuckDuration = d
 		}
 	}, func(o *Options) any { return o.LameDuckDuration },
-		Spec{Default: `"2m"`, Range: "30s or more, above `lame_duck_grace_period`", Field: "LameDuckDuration",
+		Spec{Default: `"2m"`, Range: "30s or more, above `lame_duck_grace_period`",
 			Use: "LameDuckDuration", Doc: "Period over which lame duck mode disconnects clients."}),
 	custom("lame_duck_grace_period", kindDuration, func(r *reader, k key, o *Options) {
 		if d, ok := r.lameDuck(k); ok && d < 0 {
@@ -66,7 +66,7 @@ var limitOptions = []entry[*Options]{
 			o.LameDuckGracePeriod = d
 		}
 	}, func(o *Options) any { return o.LameDuckGracePeriod },
-		Spec{Default: `"10s"`, Range: "0s or more", Field: "LameDuckGracePeriod",
+		Spec{Default: `"10s"`, Range: "0s or more",
 			Use: "LameDuckGracePeriod", Doc: "Delay before lame duck mode disconnects the first client."}),
 }
 

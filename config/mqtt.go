@@ -27,7 +27,7 @@ type MQTT struct {
 // fixedMQTT makes the Spec of an option that a reload cannot change, liveMQTT
 // that of one that it can change.
 func fixedMQTT(s Spec) Spec {
-	s.Field, s.Part = "MQTT", PartMQTT
+	s.Part = PartMQTT
 	return s
 }
 
@@ -45,7 +45,7 @@ var mqttBlock = block[*MQTT]{entries: []entry[*MQTT]{
 		fixedMQTT(Spec{Unset: "none", Range: "-1 (any free port) to 65535", Doc: "Port for MQTT clients."})),
 	tlsBlockAs("tls", &mqttTLSBlock, func(m *MQTT) **TLS { return &m.TLS },
 		Spec{Reload: Live, Part: PartMQTT, Doc: "TLS for MQTT clients."}),
-	simpleAuth(func(m *MQTT) **SimpleAuth { return &m.Authorization }, PartMQTT, "MQTT"),
+	simpleAuth(func(m *MQTT) **SimpleAuth { return &m.Authorization }, PartMQTT),
 	text("no_auth_user", func(m *MQTT) *string { return &m.NoAuthUser },
 		fixedMQTT(Spec{Unset: "the top-level `no_auth_user`", Range: "a user or nkey that exists", Doc: "User for clients without credentials."})),
 	duration("ack_wait", "ack_wait", func(m *MQTT) *time.Duration { return &m.AckWait },

@@ -30,7 +30,7 @@ func readOCSP(r *reader, k key, o *Options) {
 		r.blaming(k.Value, func() {
 			for name, v := range k.Map.All() {
 				if e := ocspBlock.keys().find(name); e != nil && e.name == name {
-					e.read(r, key{name: name, Value: v}, o.OCSP)
+					e.readKey(r, key{name: name, Value: v}, o.OCSP)
 				} else {
 					r.errorf(v, "error parsing ocsp config: unsupported field string")
 				}
@@ -60,7 +60,7 @@ var ocspBlock = block[*OCSP]{entries: []entry[*OCSP]{
 	custom("urls", "list of strings", func(r *reader, k key, _ *OCSP) {
 		// nats-server wants a type here that no value of a file has, so it
 		// refuses every value.
-		r.mismatch(k.Value, "[]string")
+		r.errorf(k.Value, "urls is not supported: name one responder with url")
 	}, nil, Spec{Unset: "taken from the certificates", Range: "none: nats-server refuses every value, and so does this server", Reload: Live, Use: "URLs", Doc: "OCSP responder URLs."}),
 	custom("allowed_clockskew", kindDuration, readStapleSkew, nil, Spec{Standard: `"30s"`, Range: "0s to 5m, or whole seconds", Reload: Live, Use: "ClockSkew",
 		Doc: "How far ahead a responder's clock may be. Applies to staples from this server and its peers."}),
@@ -200,7 +200,7 @@ func readOCSPPeer(r *reader, k key, t *TLS) {
 			r.Errors[i] = Problem{k.Pos, r.Errors[i].String()}
 		}
 	default:
-		r.errorf(k.Value, "error parsing ocsp peer config: unsupported type map[string]interface {}")
+		r.errorf(k.Value, "error parsing ocsp peer config: unsupported type block")
 		return
 	}
 	t.OCSPPeer = p

@@ -119,6 +119,9 @@ func readCondition(r *reader, claim string, v *grammar.Value) OIDCCondition {
 		}
 	case grammar.Int:
 		c.Value = strconv.FormatInt(v.Int, 10)
+		if v.Unit != "" {
+			r.errorf(v, "claim %q: the value is read as a size, put it in quotes", claim)
+		}
 	case grammar.Bool:
 		c.Value = strconv.FormatBool(v.Bool)
 	default:

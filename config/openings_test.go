@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -15,31 +16,20 @@ func TestAdviceAboutOpenings(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{``, ""},
 		{`authorization { timeout: 5 }`, ""},
-		{`authorization { token: "" }`, "n.conf:1:16: authorization has neither a user name nor a token"},
-		{`authorization { password: "x" }`, "everybody may connect"},
-		{`authorization { user: "", password: "" }`, "everybody may connect"},
-		{`authorization { users: [] }`, "everybody may connect"},
 		{`authorization { token: "t" }`, ""},
 		{`authorization { user: u, password: p }`, ""},
 		{`authorization { user: u }`, `user "u" has no password`},
 		{`authorization { users: [{user: u}, {user: v, password: x}] }`, `user "u" has no password`},
-		{`accounts { A { users: [{user: u, password: ""}] } }`, `user "u" has no password`},
 		{`authorization { users: [{nkey: UCBSBJIZO7MMHDFIUSJHYZYN6WBB4REXMGKF4FPJ56ZGUFIJ2IYOUTOH}] }`, ""},
 		{`authorization { }`, ""},
 		{`accounts { A { users: [] } }`, "n.conf:1:0: no account has a user, so everybody may connect"},
 		{`accounts: ""`, "no account has a user"},
 		{`accounts { $SYS { users: [{user: admin, password: x}] } }`, ""},
-		{`operator: []`, "list of operators is empty"},
-		{`trusted_keys: []`, "list of operators is empty"},
 		{`tls {}`, "n.conf:1:0: tls has no certificate"},
 		{`tls { cert_file: "", key_file: "" }`, "tls has no certificate"},
 		{pair + `}`, ""},
-		{pair + `, verify: true, ca_file: "" }`, "every authority that this machine trusts"},
-		{pair + `, verify_and_map: true }`, "every authority that this machine trusts"},
 		{pair + `, verify: true, ca_file: ca.pem }`, ""},
-		{pair + `, verify: true, ca_file: ca.pem, pinned_certs: [] }`, "pinned_certs is empty"},
 		{pair + `, verify: true, pinned_certs: ["` + strings.Repeat("a1", 32) + `"] }`, ""},
-		{`proxy_protocol: true`, "any address"},
 		{`proxy_protocol: false`, ""},
 		{`proxy_protocol: true, peregrine { proxy_addresses: ["10.0.0.0/8"] }`, ""},
 	} {
@@ -59,6 +49,58 @@ func TestAdviceAboutOpenings(t *testing.T) {
 			t.Errorf("%s: advice %q, want %q", c.text, all, c.want)
 		}
 	}
+}
+
+func TestOpeningsAreRefused(t *testing.T) {
+	files := map[string]string{}
+	for _, name := range []string{"ca.pem", "cert.pem", "key.pem"} {
+		files[name] = readTestdata(t, name)
+	}
+	env := memoryFiles(files)
+	env.LookupEnv = func(string) (string, bool) { return "", true }
+	refused := func(text, want string, flags ...Flag) {
+		t.Helper()
+		o, _, err := Parse(text, "n.conf", env)
+		if err == nil {
+			err = o.ApplyFlags(flags, env)
+		}
+		if err == nil {
+			err = o.Complete()
+		}
+		if err == nil || !strings.Contains(err.Error(), want) || (flags == nil && !strings.Contains(err.Error(), "n.conf:1:")) {
+			t.Errorf("%s %v: got %v, want %q with its position", text, flags, err, want)
+		}
+	}
+	const pair = `tls { cert_file: cert.pem, key_file: key.pem`
+	clients := []string{"%s", "leafnodes { port: -1, %s }", "websocket { port: -1, no_tls: true, %s }", "jetstream {}, mqtt { port: -1, %s }"}
+	links := []string{"cluster { port: -1, %s }", "gateway { name: g, port: -1, %s }"}
+	for _, block := range append(links, clients...) {
+		refused(fmt.Sprintf(block, `authorization { user: "", password: p }`), "user is empty")
+		refused(fmt.Sprintf(block, `authorization { user: u, password: "" }`), "password is empty")
+		refused(fmt.Sprintf(block, `authorization { user: u, pass: $SECRET }`), "set the environment variable SECRET")
+		refused(fmt.Sprintf(block, `authorization { password: p }`), "has no user")
+		refused(fmt.Sprintf(block, pair+`, verify: true, ca_file: ca.pem, pinned_certs: [] }`), "pinned_certs is empty")
+	}
+	for _, block := range append(clients, "peregrine { http_api { port: -1, %s } }") {
+		for _, verify := range []string{"verify: true", `verify: true, ca_file: ""`, "verify_and_map: true", "verify: optional"} {
+			refused(fmt.Sprintf(block, pair+", "+verify+" }"), "without a ca_file")
+		}
+	}
+	refused(`authorization { token: "" }`, "token is empty")
+	refused(`websocket { port: -1, no_tls: true, authorization { token: $SECRET } }`, "token is empty")
+	refused(`accounts { A { users: [{user: u, password: ""}] } }`, "password is empty")
+	refused(`leafnodes { port: -1, authorization { users: [{user: u, password: ""}] } }`, "password is empty")
+	refused(`authorization { users: [] }`, "has no user")
+	refused(`leafnodes { port: -1, authorization { users: [] } }`, "list of users is empty")
+	refused(`operator: []`, "list of operators is empty")
+	refused(`trusted_keys: []`, "list of operators is empty")
+	refused(`jetstream { key: $SECRET }`, "key is empty")
+	refused(`proxy_protocol: true`, "any address")
+	for _, name := range []string{"user", "pass", "auth"} {
+		refused("", "option --"+name+" is empty", Flag{name, ""})
+	}
+	refused("", "cluster password", Flag{"cluster", "nats://u:@127.0.0.1:-1"})
+	refused("", "cluster user", Flag{"cluster", "nats://:p@127.0.0.1:-1"})
 }
 
 func TestProxyAddresses(t *testing.T) {

@@ -184,17 +184,17 @@ func TestUnquoted(t *testing.T) {
 	env := memoryFiles(nil)
 	env.LookupEnv = func(name string) (string, bool) { return "12345", name == "PW" }
 	for value, want := range map[string]string{
-		"12345":                "int64, not string: the value is read as a number, put it in quotes",
-		"0123":                 "int64, not string: the value is read as a number, put it in quotes",
-		"10k":                  "int64, not string: the value is read as a number, put it in quotes",
-		"1.5":                  "float64, not string: the value is read as a number, put it in quotes",
-		"true":                 "bool, not string: the value is read as a switch, put it in quotes",
-		"off":                  "bool, not string: the value is read as a switch, put it in quotes",
-		"2016-05-04T18:53:41Z": "time.Time, not string: the value is read as a time, put it in quotes",
-		"$PW":                  `int64, not string: the environment's PW is read as a number, put quotes into it: PW='"…"'`,
+		"12345":                "integer: put it in quotes",
+		"0123":                 "integer: put it in quotes",
+		"10k":                  "integer: put it in quotes",
+		"1.5":                  "decimal number: put it in quotes",
+		"true":                 "boolean: put it in quotes",
+		"off":                  "boolean: put it in quotes",
+		"2016-05-04T18:53:41Z": "date: put it in quotes",
+		"$PW":                  `integer: put quotes into the environment's PW: PW='"…"'`,
 	} {
 		_, _, err := Parse("authorization { user: app, password: "+value+" }", "n.conf", env)
-		if err == nil || !strings.Contains(err.Error(), "interface {} is "+want+"\n") {
+		if err == nil || !strings.Contains(err.Error(), "password: expected string, got "+want+"\n") {
 			t.Errorf("%s: %v", value, err)
 		}
 		if err != nil && strings.Contains(err.Error(), "12345") {
@@ -202,7 +202,7 @@ func TestUnquoted(t *testing.T) {
 		}
 	}
 	_, _, err := Parse(`max_connections: "5"`, "n.conf", env)
-	if err == nil || !strings.Contains(err.Error(), "string, not int64: leave the quotes out") {
+	if err == nil || !strings.Contains(err.Error(), "expected integer, got string: leave the quotes out") {
 		t.Error(err)
 	}
 }

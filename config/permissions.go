@@ -204,11 +204,9 @@ var responseBlock = block[*ResponsePermission]{
 	},
 }
 
-// highTimeout returns a warning for a timeout so long that its quotes are
-// probably missing.
+// highTimeout returns the warning about a long authentication timeout.
 func highTimeout(v *grammar.Value, d time.Duration) string {
-	return fmt.Sprintf("timeout of %v (%f seconds) is high, consider keeping it under 60 seconds. "+
-		"possibly caused by unquoted duration; use '1m' instead of 1m, for example", v, d.Seconds())
+	return fmt.Sprintf("timeout of %v (%f seconds) is high, consider keeping it under 60 seconds", v, d.Seconds())
 }
 
 func contains(list []string, s string) bool { return slices.Contains(list, s) }

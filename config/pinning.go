@@ -23,13 +23,13 @@ const (
 var (
 	pinCPUsOption = custom("pin_cpus", kindCPUs,
 		func(r *reader, k key, p *Peregrine) { p.PinCPUs = readCPUs(r, k, "pin_cpus", parseLoopCPUs) }, loopCPUs,
-		Spec{Unset: "not pinned", Range: rangeCPUs + "; or `auto`", Field: "PinCPUs", Use: "PinCPUs",
+		Spec{Unset: "not pinned", Range: rangeCPUs + "; or `auto`", Use: "PinCPUs",
 			Flag: commandFlag(LoopFlags, "pin-cpus", "<list>", "Pin loops to CPUs, e.g. 0,2-5, or auto (default: not pinned)"),
 			Doc:  "CPUs to pin event loops to, one each. `auto` also pins shards and link loops. See [tuning.md](tuning.md#pinning)."})
 	pinLinksOption = custom("pin_links", kindCPUs,
 		func(r *reader, k key, p *Peregrine) { p.PinLinks = readCPUs(r, k, "pin_links", ParseCPUs) },
 		func(p *Peregrine) any { return p.PinLinks },
-		Spec{Unset: "not pinned", Range: rangeCPUs, Field: "PinLinks", Use: "PinLinks",
+		Spec{Unset: "not pinned", Range: rangeCPUs, Use: "PinLinks",
 			Flag: commandFlag(LoopFlags, "pin-links", "<list>", "Pin server-to-server loops to CPUs, one each"),
 			Doc:  "CPUs to pin the `cluster_loops` to, one each."})
 	shardsOption = bounded(integer("shards", func(p *Peregrine) *int { return &p.Shards },
@@ -39,7 +39,7 @@ var (
 	pinShardsOption = custom("pin_shards", kindCPUs,
 		func(r *reader, k key, p *Peregrine) { p.PinShards = readCPUs(r, k, "pin_shards", ParseCPUs) },
 		func(p *Peregrine) any { return p.PinShards },
-		Spec{Unset: "not pinned", Range: rangeCPUs, Field: "PinShards", Use: "PinShards",
+		Spec{Unset: "not pinned", Range: rangeCPUs, Use: "PinShards",
 			Flag: commandFlag(LoopFlags, "pin-shards", "<list>", "Pin shards to CPUs, one each"),
 			Doc:  "CPUs to pin shards to, one each."})
 )

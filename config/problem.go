@@ -3,8 +3,6 @@ package config
 import (
 	"fmt"
 	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 
 	"peregrine/config/grammar"
@@ -60,6 +58,7 @@ type reader struct {
 	env   Env
 	opts  *Options
 	where map[string]grammar.Pos
+	key   string // the innermost key that is being read, as written
 	// blame is the place for errors about wrong types, nil for the place of the
 	// value. In some blocks, nats-server reports such errors at the key of the
 	// block.
@@ -86,43 +85,47 @@ func (r *reader) misuse(v *grammar.Value, field, reason string) {
 	r.warnf(v, "invalid use of field %q: %s", field, reason)
 }
 
-// mismatch reports a value of the wrong type. want is the Go type that the
-// option needs.
-func (r *reader) mismatch(v *grammar.Value, want string) {
+// notBlock is the message for another type in place of a block, with a verb for that type.
+const notBlock = "expected block, got %s"
+
+// mismatch reports a value of the wrong type.
+func (r *reader) mismatch(v *grammar.Value, want grammar.Kind) {
 	pos := v.Pos
 	if r.blame != nil {
 		pos = *r.blame
 	}
-	r.errorAt(pos, "interface conversion: interface {} is %s, not %s%s", v.Kind, want, help(v, want))
+	r.errorAt(pos, "%s: expected %s, got %s%s", r.key, want, v.Kind, help(v, want))
 }
 
 // help returns advice about a value of the wrong type. It does not contain the
 // value, which may be a password.
-func help(v *grammar.Value, want string) string {
-	read := map[grammar.Kind]string{
-		grammar.Int: "a number", grammar.Float: "a number", grammar.Bool: "a switch", grammar.Time: "a time",
-	}[v.Kind]
+func help(v *grammar.Value, want grammar.Kind) string {
+	scalar := v.Kind != grammar.List && v.Kind != grammar.Map
 	switch {
-	case want == "string" && read != "" && v.Variable != "":
-		return fmt.Sprintf(`: the environment's %s is read as %s, put quotes into it: %[1]s='"…"'`, v.Variable, read)
-	case want == "string" && read != "":
-		return fmt.Sprintf(": the value is read as %s, put it in quotes", read)
-	case v.Kind == grammar.String && quoted(v.Str, want):
+	case want == grammar.String && scalar && v.Variable != "":
+		return fmt.Sprintf(`: put quotes into the environment's %s: %[1]s='"…"'`, v.Variable)
+	case want == grammar.String && scalar:
+		return ": put it in quotes"
+	case v.Kind == grammar.String && kindWithoutQuotes(v.Str) == want:
 		return ": leave the quotes out"
 	}
 	return ""
 }
 
-// quoted reports whether text would be a number or a switch without its quotes.
-func quoted(text, want string) bool {
-	switch want {
-	case "int64":
-		_, err := strconv.ParseInt(text, 10, 64)
-		return err == nil
-	case "bool":
-		return slices.Contains([]string{"true", "false", "yes", "no", "on", "off"}, strings.ToLower(text))
+var (
+	integerText = regexp.MustCompile(`(?i)^-?\d+([kmgtpe](b|i|ib)?)?$`)
+	booleanText = regexp.MustCompile(`(?i)^(true|false|yes|no|on|off)$`)
+)
+
+// kindWithoutQuotes returns the kind that a quoted text would have without its quotes.
+func kindWithoutQuotes(text string) grammar.Kind {
+	switch {
+	case integerText.MatchString(text):
+		return grammar.Int
+	case booleanText.MatchString(text):
+		return grammar.Bool
 	}
-	return false
+	return grammar.String
 }
 
 // blaming runs f. Errors about wrong types in f are reported at v.
@@ -135,7 +138,7 @@ func (r *reader) blaming(v *grammar.Value, f func()) {
 
 func (r *reader) str(v *grammar.Value) (string, bool) {
 	if v.Kind != grammar.String {
-		r.mismatch(v, "string")
+		r.mismatch(v, grammar.String)
 		return "", false
 	}
 	return v.Str, true
@@ -143,7 +146,7 @@ func (r *reader) str(v *grammar.Value) (string, bool) {
 
 func (r *reader) boolean(v *grammar.Value) (bool, bool) {
 	if v.Kind != grammar.Bool {
-		r.mismatch(v, "bool")
+		r.mismatch(v, grammar.Bool)
 		return false, false
 	}
 	return v.Bool, true
@@ -151,7 +154,7 @@ func (r *reader) boolean(v *grammar.Value) (bool, bool) {
 
 func (r *reader) integer(v *grammar.Value) (int64, bool) {
 	if v.Kind != grammar.Int {
-		r.mismatch(v, "int64")
+		r.mismatch(v, grammar.Int)
 		return 0, false
 	}
 	return v.Int, true
@@ -159,7 +162,7 @@ func (r *reader) integer(v *grammar.Value) (int64, bool) {
 
 func (r *reader) list(v *grammar.Value) ([]*grammar.Value, bool) {
 	if v.Kind != grammar.List {
-		r.mismatch(v, "[]interface {}")
+		r.mismatch(v, grammar.List)
 		return nil, false
 	}
 	return v.List, true
@@ -167,7 +170,7 @@ func (r *reader) list(v *grammar.Value) ([]*grammar.Value, bool) {
 
 func (r *reader) table(v *grammar.Value) (*grammar.Table, bool) {
 	if v.Kind != grammar.Map {
-		r.mismatch(v, "map[string]interface {}")
+		r.mismatch(v, grammar.Map)
 		return nil, false
 	}
 	return v.Map, true

@@ -34,8 +34,8 @@ func (c Changes) Need(taker Taker) bool {
 }
 
 // Diff compares two complete configurations. It returns the changes, or an error for the
-// first option that cannot change while the server runs. The error has the text that
-// nats-server logs after "Failed to reload server configuration: ". In place of a port
+// first option that cannot change while the server runs. The error begins like the text that
+// nats-server logs after "Failed to reload server configuration: ", and names the key. In place of a port
 // of -1, both must have the port in use.
 func Diff(old, new *Options) (Changes, error) {
 	d := &differ{old: old, new: new, rows: Table()}
@@ -67,12 +67,12 @@ var reloadRules = map[string]func(*differ) error{
 	"no_fast_producer_stall": (*differ).stall,
 	"feature_flags":          (*differ).featureFlags,
 	"cluster":                (*differ).cluster,
-	"gateway":                func(d *differ) error { return d.protocol("gateway", "Gateway") },
+	"gateway":                (*differ).gateway,
 	"leafnodes":              (*differ).leafNode,
 	"jetstream":              (*differ).jetStream,
 	"store_dir":              (*differ).storeDir,
-	"websocket":              func(d *differ) error { return d.protocol("websocket", "Websocket") },
-	"mqtt":                   func(d *differ) error { return d.protocol("mqtt", "MQTT") },
+	"websocket":              func(d *differ) error { return d.inside("websocket", unsupported) },
+	"mqtt":                   func(d *differ) error { return d.inside("mqtt", unsupported) },
 	"peregrine":              func(d *differ) error { return d.inside("peregrine", unsupported) },
 }
 
@@ -105,10 +105,10 @@ func (d *differ) add(path, log string, value any) {
 
 // unsupported returns the error for a changed option that a reload cannot
 // change.
-func unsupported(row *Option, old, new any) error { return refuse(row.Field, old, new) }
+func unsupported(row *Option, old, new any) error { return refuse(row.Path, old, new) }
 
-func refuse(field string, old, new any) error {
-	return fmt.Errorf("config reload not supported for %s: old=%v, new=%v", field, old, new)
+func refuse(path string, old, new any) error {
+	return fmt.Errorf("config reload not supported for %s: old=%v, new=%v", path, plainValue(old), plainValue(new))
 }
 
 // redacted replaces secrets in messages.
@@ -207,14 +207,13 @@ func told(rows []Option, i int) bool {
 	return slices.ContainsFunc(rows[i+1:i+1+rows[i].keys], func(o Option) bool { return o.get != nil })
 }
 
-// protocol compares the block of a protocol. name is its name in errors.
-func (d *differ) protocol(path, name string) error {
-	return d.inside(path, func(row *Option, old, new any) error {
+func (d *differ) gateway() error {
+	return d.inside("gateway", func(row *Option, old, new any) error {
 		if row.Path == "gateway.gateways" && sameGateways(d.old.Gateway, d.new.Gateway) {
 			d.add("gateway.gateways", "", nil)
 			return nil
 		}
-		return fmt.Errorf("config reload not supported for %s: field %q: old=%v, new=%v", name, row.Name(), plainValue(old), plainValue(new))
+		return unsupported(row, old, new)
 	})
 }
 
@@ -230,6 +229,9 @@ func plainValue(v any) any {
 	}
 	switch r := reflect.ValueOf(v); r.Kind() {
 	case reflect.Struct, reflect.Pointer:
+		if r.IsZero() {
+			return ""
+		}
 		return redacted
 	case reflect.Slice:
 		if k := r.Type().Elem().Kind(); k == reflect.Pointer || k == reflect.Struct {
@@ -264,10 +266,10 @@ func (d *differ) authorization() error {
 		new = *d.new.Authorization
 	}
 	if !reflect.DeepEqual(old.Callout, new.Callout) {
-		return refuse("AuthCallout", old.Callout, new.Callout)
+		return refuse("authorization.auth_callout", old.Callout, new.Callout)
 	}
 	if old.ProxyRequired != new.ProxyRequired {
-		return refuse("ProxyRequired", old.ProxyRequired, new.ProxyRequired)
+		return refuse("authorization.proxy_required", old.ProxyRequired, new.ProxyRequired)
 	}
 	if old.User != new.User {
 		d.add("authorization.user", "authorization username", nil)
@@ -360,7 +362,7 @@ func (d *differ) noAuthUser() error {
 	}
 	stays := slices.ContainsFunc(d.new.AllUsers(), func(u *User) bool { return u.ID() == old })
 	if new != "" || stays {
-		return refuse("NoAuthUser", old, new)
+		return refuse("no_auth_user", old, new)
 	}
 	d.add("no_auth_user", "", nil)
 	return nil
@@ -369,7 +371,7 @@ func (d *differ) noAuthUser() error {
 func (d *differ) systemAccount() error {
 	old, new := d.old.SystemAccount, d.new.SystemAccount
 	if old != new && (old != SystemAccount || new != "") {
-		return refuse("SystemAccount", old, new)
+		return refuse("system_account", old, new)
 	}
 	return nil
 }

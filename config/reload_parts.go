@@ -26,10 +26,10 @@ func (d *differ) tls() error {
 		return nil
 	}
 	if old.Map != new.Map {
-		return refuse("TLSMap", old.Map, new.Map)
+		return refuse("tls.verify_and_map", old.Map, new.Map)
 	}
 	if old.RateLimit != new.RateLimit {
-		return refuse("TLSRateLimit", old.RateLimit, new.RateLimit)
+		return refuse("tls.connection_rate_limit", old.RateLimit, new.RateLimit)
 	}
 	state := "disabled"
 	if d.new.TLS != nil {
@@ -60,10 +60,10 @@ func (d *differ) cluster() error {
 		new = *d.new.Cluster
 	}
 	if old.Host != new.Host {
-		return refuse("cluster host", old.Host, new.Host)
+		return refuse("cluster.host", old.Host, new.Host)
 	}
 	if old.Port != new.Port {
-		return refuse("cluster port", old.Port, new.Port)
+		return refuse("cluster.port", old.Port, new.Port)
 	}
 	before := len(d.changes)
 	if err := d.inside("cluster", unsupported); err != nil {
@@ -78,11 +78,8 @@ func (d *differ) cluster() error {
 }
 
 func (d *differ) leafNode() error {
-	refuseField := func(row *Option, old, new any) error {
-		return fmt.Errorf("config reload not supported for LeafNode: field %q: old=%v, new=%v", row.Field, plainValue(old), plainValue(new))
-	}
 	before := len(d.changes)
-	if err := d.inside("leafnodes", refuseField); err != nil {
+	if err := d.inside("leafnodes", unsupported); err != nil {
 		return err
 	}
 	// remotes compares the remotes one by one, so the change of the whole list
@@ -112,7 +109,7 @@ func (d *differ) remotes() error {
 			continue
 		}
 		if err := d.remote(was, m); err != nil {
-			return fmt.Errorf("config reload not supported for LeafNode: remote %s: %w", m, err)
+			return fmt.Errorf("%w, in the remote %s", err, m)
 		}
 	}
 	for _, name := range oldNames {
@@ -137,13 +134,13 @@ func (d *differ) remote(old, new *LeafRemote) error {
 	sameProxyTLS := reflect.DeepEqual(p.TLS, q.TLS)
 	p.TLS, q.TLS = nil, nil
 	if p != q {
-		return errors.New(`field "Proxy": only the proxy TLS configuration can be changed`)
+		return errors.New("config reload not supported for leafnodes.remotes[].proxy: only its tls block can change")
 	}
 	a.Proxy = b.Proxy
 	x, y := reflect.ValueOf(a), reflect.ValueOf(b)
 	for i := range x.NumField() {
 		if !reflect.DeepEqual(x.Field(i).Interface(), y.Field(i).Interface()) {
-			return fmt.Errorf("field %q: old=%v, new=%v", x.Type().Field(i).Name, x.Field(i).Interface(), y.Field(i).Interface())
+			return d.refuseRemote(x.Type().Field(i).Name, x.Field(i).Interface(), y.Field(i).Interface())
 		}
 	}
 	if !reflect.DeepEqual(old.Compression, new.Compression) {
@@ -156,6 +153,16 @@ func (d *differ) remote(old, new *LeafRemote) error {
 		d.add("leafnodes.remotes", "", nil)
 	}
 	return nil
+}
+
+// refuseRemote returns the error for a changed field of LeafRemote.
+func (d *differ) refuseRemote(field string, old, new any) error {
+	for _, row := range d.rows {
+		if row.owner == "LeafRemote" && row.Use == field && !row.Secret {
+			return refuse(row.Path, old, new)
+		}
+	}
+	return refuse("leafnodes.remotes", redacted, redacted)
 }
 
 // jetStreamOf returns the block jetstream, or the values without such a block.
@@ -178,9 +185,7 @@ func (d *differ) jetStream() error {
 	a, b := *d.old, *d.new
 	a.JetStream, b.JetStream = old, new
 	in := &differ{old: &a, new: &b, rows: d.rows}
-	err := in.inside("jetstream", func(row *Option, from, to any) error {
-		return unsupported(row, shownJS(row, from), shownJS(row, to))
-	})
+	err := in.inside("jetstream", unsupported)
 	if err != nil {
 		return err
 	}
@@ -217,22 +222,6 @@ func (d *differ) jetStream() error {
 		}
 	}
 	return nil
-}
-
-// shownJS returns the value of a JetStream option as the error of a reload shows it.
-// nats-server shows strict inverted, and has longer names for ciphers there.
-func shownJS(row *Option, value any) any {
-	switch row.Path {
-	case "jetstream.strict":
-		on, _ := value.(bool)
-		return !on
-	case "jetstream.cipher":
-		if value == "aes" {
-			return "AES-GCM"
-		}
-		return "ChaCha20-Poly1305"
-	}
-	return plainValue(value)
 }
 
 // inUnits formats a number of bytes in the largest unit of which there is at

@@ -88,7 +88,7 @@ func (v *resolverReading) read(r *reader, k key) {
 		if e.kind == kindDuration && value.Kind == grammar.String {
 			at.Pos = k.Pos
 		}
-		e.read(r, key{name: e.name, Value: &at}, v)
+		e.readKey(r, key{name: e.name, Value: &at}, v)
 	}
 	if len(r.Errors) > before {
 		return
@@ -165,23 +165,23 @@ func resolverTime(name string, at func(*resolverReading) *time.Duration, s Spec)
 
 var resolverBlock = block[*resolverReading]{entries: []entry[*resolverReading]{
 	resolverKey("type", kindText, func(r *reader, k key, v *resolverReading) { v.kind, _ = r.str(k.Value) },
-		Spec{Unset: "required", Range: "`full`, `cache` or `memory`, in any case", Field: "AccountResolver", Use: "Resolver.Type", Doc: "Whether to store all JWTs, only those in use, or only those in `resolver_preload`."}),
+		Spec{Unset: "required", Range: "`full`, `cache` or `memory`, in any case", Use: "Resolver.Type", Doc: "Whether to store all JWTs, only those in use, or only those in `resolver_preload`."}),
 	resolverKey("dir", kindPath, func(r *reader, k key, v *resolverReading) { v.Dir, _ = r.str(k.Value) },
-		Spec{Unset: "required for full and cache", Range: "a folder", Field: "AccountResolver", Use: "Resolver.Dir", Doc: "Directory for account JWTs."}),
+		Spec{Unset: "required for full and cache", Range: "a folder", Use: "Resolver.Dir", Doc: "Directory for account JWTs."}),
 	resolverKey("limit", kindInt, func(r *reader, k key, v *resolverReading) { v.Limit, _ = r.integer(k.Value) },
-		Spec{Unset: "no limit for full, 1000 for cache", Range: "0 or more", Field: "AccountResolver", Use: "Resolver.Limit", Doc: "Maximum number of JWTs to store."}),
+		Spec{Unset: "no limit for full, 1000 for cache", Range: "0 or more", Use: "Resolver.Limit", Doc: "Maximum number of JWTs to store."}),
 	resolverTime("ttl", func(v *resolverReading) *time.Duration { return &v.TTL },
-		Spec{Unset: "for ever", Field: "AccountResolver", Use: "Resolver.TTL", Doc: "How long a cache stores a JWT."}),
+		Spec{Unset: "for ever", Use: "Resolver.TTL", Doc: "How long a cache stores a JWT."}),
 	resolverTime("interval", func(v *resolverReading) *time.Duration { return &v.Interval },
-		Spec{Unset: "1 minute", Field: "AccountResolver", Use: "Resolver.Interval", Doc: "Interval for synchronizing JWTs with other servers."}),
+		Spec{Unset: "1 minute", Use: "Resolver.Interval", Doc: "Interval for synchronizing JWTs with other servers."}),
 	resolverTime("timeout", func(v *resolverReading) *time.Duration { return &v.Timeout },
-		Spec{Unset: "2 seconds", Field: "AccountResolver", Use: "Resolver.Timeout", Doc: "Account lookup timeout."}),
+		Spec{Unset: "2 seconds", Use: "Resolver.Timeout", Doc: "Account lookup timeout."}),
 	resolverKey("allow_delete", kindBool, func(r *reader, k key, v *resolverReading) { v.AllowDelete, _ = r.boolean(k.Value) },
-		Spec{Default: "false", Range: "true or false; not for cache", Field: "AccountResolver", Use: "Resolver.AllowDelete", Doc: "Allow the deletion of accounts."}),
+		Spec{Default: "false", Range: "true or false; not for cache", Use: "Resolver.AllowDelete", Doc: "Allow the deletion of accounts."}),
 	resolverKey("hard_delete", kindBool, func(r *reader, k key, v *resolverReading) {
 		v.HardDelete, v.hardSet = k.Bool, true
 		r.boolean(k.Value)
-	}, Spec{Default: "false", Range: "true or false; with `allow_delete`", Field: "AccountResolver", Use: "Resolver.HardDelete", Doc: "Remove the files of deleted accounts instead of renaming them."}),
+	}, Spec{Default: "false", Range: "true or false; with `allow_delete`", Use: "Resolver.HardDelete", Doc: "Remove the files of deleted accounts instead of renaming them."}),
 }}
 
 func operatorIDs(all []*OperatorJWT) []string {
@@ -200,7 +200,7 @@ func readOperators(r *reader, k key, o *Options) {
 	case grammar.List:
 		for _, e := range k.List {
 			if e.Kind != grammar.String {
-				r.errorf(k.Value, "error parsing operators: unsupported type %s where string is expected", "*conf.token")
+				r.errorf(k.Value, "error parsing operators: unsupported type %s where string is expected", e.Kind)
 				break
 			}
 			texts = append(texts, e.Str)
@@ -293,7 +293,7 @@ func (o *Options) checkOperators() error {
 	case len(o.AllUsers()) > 0:
 		return errors.New("operators do not allow users to be configured directly")
 	case len(o.TrustedKeys) > 0:
-		return errors.New("conflicting options for 'TrustedKeys' and 'TrustedOperators'")
+		return errors.New("conflicting options for 'trusted_keys' and 'operator'")
 	}
 	if err := o.checkOperatorSystem(); err != nil {
 		return err

@@ -51,7 +51,6 @@ type Spec struct {
 	Reload     Reload
 	ReloadNote string
 	Taken      Taker  // applies a change of a live option
-	Field      string // name of the option in the error of a refused reload
 	Log        string // log line for a change, with a verb for the new value
 
 	Flag CommandFlag // the command line flag, if there is one
@@ -195,8 +194,22 @@ func (b *keyTable) read(r *reader, t *grammar.Table, path string, into any) {
 			}
 			r.where[k.path] = v.Pos
 		}
+		e.readKey(r, k, into)
+	}
+}
+
+// readKey reads a key of the file.
+func (e *field) readKey(r *reader, k key, into any) {
+	outer := r.key
+	r.key = k.name
+	ok := true
+	if strings.Contains(e.kind, kindDuration) {
+		k.Value, ok = r.withTimeUnit(k.Value)
+	}
+	if ok {
 		e.read(r, k, into)
 	}
+	r.key = outer
 }
 
 // join appends a key to a path. The path "." stands for the top.

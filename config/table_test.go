@@ -41,9 +41,6 @@ func TestTable(t *testing.T) {
 		if o.Range == "" || o.Type == "" {
 			problem("no range or type")
 		}
-		if o.Reload == Restart && o.Field == "" && o.Ignored == "" {
-			problem("a reload cannot refuse it by name")
-		}
 		if (o.Reload == Partly) != (o.ReloadNote != "") {
 			problem("a partly live option needs a note, others none")
 		}

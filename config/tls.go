@@ -71,7 +71,7 @@ const (
 // tlsBlockAs makes an option for a TLS block.
 func tlsBlockAs[T any](name string, b *block[*TLS], at func(T) **TLS, s Spec) entry[T] {
 	s = unset(s, "none")
-	e := nested(name, "interface conversion: interface {} is %s, not map[string]interface {}", at, b, s)
+	e := nested(name, notBlock, at, b, s)
 	read := e.read
 	e.read = func(r *reader, k key, into any) {
 		before := len(r.Errors)
@@ -114,8 +114,8 @@ func tlsKeys(use tlsUse, part Part) []entry[*TLS] {
 		s.Reload, s.Part = Live, part
 		return s
 	}
-	fixed := func(field string, s Spec) Spec {
-		s.Field, s.Part = field, part
+	fixed := func(s Spec) Spec {
+		s.Part = part
 		return s
 	}
 	file := func(name string, at func(*TLS) *string, doc, unset string) entry[*TLS] {
@@ -132,7 +132,7 @@ func tlsKeys(use tlsUse, part Part) []entry[*TLS] {
 			live(Spec{Default: "false", Range: "true, false or `optional`",
 				Doc: "Require a valid peer certificate. `optional` also accepts peers without one, except for cluster peers."})),
 		tlsFlag("verify_and_map", func(t *TLS, on bool) { t.Map, t.Verify = on, t.Verify || on }, func(t *TLS) any { return t.Map },
-			fixed("TLSMap", Spec{Doc: "Require a valid peer certificate, and authenticate the peer as the user that it identifies."})),
+			fixed(Spec{Doc: "Require a valid peer certificate, and authenticate the peer as the user that it identifies."})),
 		custom("verify_cert_and_check_known_urls", kindBool, func(r *reader, k key, t *TLS) {
 			switch {
 			case k.Kind != grammar.Bool:
@@ -169,7 +169,7 @@ func tlsKeys(use tlsUse, part Part) []entry[*TLS] {
 			}
 			t.RateLimit = k.Int
 		}, func(t *TLS) any { return t.RateLimit },
-			fixed("TLSRateLimit", Spec{Unset: "unlimited", Range: "0 is unlimited", Doc: "Maximum client handshakes per second."})),
+			fixed(Spec{Unset: "unlimited", Range: "0 is unlimited", Doc: "Maximum client handshakes per second."})),
 		custom("handshake_first", "boolean, `auto` or duration", readHandshakeFirst, func(t *TLS) any { return t.HandshakeFirst },
 			live(Spec{Aliases: []string{"first", "immediate"}, Default: "false", Range: "`auto` is 50 ms",
 				Log: "Client TLS handshake first: %v", Doc: "Begin with the TLS handshake instead of INFO. With a duration, fall back to INFO after that time."})),
@@ -251,7 +251,7 @@ func tlsText(name, kind string, at func(*TLS) *string, wrong string, s Spec) ent
 func readCerts(r *reader, k key, t *TLS) {
 	if k.Kind != grammar.List {
 		// nats-server names the type of the block here, not that of the value.
-		r.errorf(k.Value, "error parsing certificates config: unsupported type map[string]interface {}")
+		r.errorf(k.Value, "error parsing certificates config: unsupported type block")
 		return
 	}
 	for _, v := range k.List {
@@ -362,7 +362,7 @@ func readCACertsMatch(r *reader, k key, t *TLS) {
 	case grammar.List:
 		for _, e := range k.List {
 			if e.Kind != grammar.String {
-				r.errorf(k.Value, "error parsing ca_cert_match: unsupported type %s where string is expected", "*conf.token")
+				r.errorf(k.Value, "error parsing ca_cert_match: unsupported type %s where string is expected", e.Kind)
 				return
 			}
 			t.Store.CACerts = append(t.Store.CACerts, e.Str)

@@ -19,7 +19,7 @@ var topBlock = block[*Options]{entries: slices.Concat(
 // clientOptions are the options for client connections.
 var clientOptions = []entry[*Options]{
 	address("listen", func(o *Options) *string { return &o.Host }, func(o *Options) *int { return &o.Port },
-		Spec{Field: "Host or Port", Use: "Port", Doc: "Listen address for clients. An empty host means all interfaces."}),
+		Spec{Use: "Port", Doc: "Listen address for clients. An empty host means all interfaces."}),
 	text("host", func(o *Options) *string { return &o.Host },
 		Spec{Aliases: []string{"net"}, Default: "0.0.0.0", Range: "a host name or address", Flag: commandFlag(ServerFlags, "a addr net", "<host>", "Bind to host address (default: %s)"),
 			Varz: "host", Doc: "Host for clients."}),
@@ -62,7 +62,7 @@ func readTags(r *reader, k key, o *Options) {
 	case grammar.List:
 		for _, e := range k.List {
 			if e.Kind != grammar.String {
-				r.errorf(k.Value, "error parsing tags: unsupported type %s where string is expected", "*conf.token")
+				r.errorf(k.Value, "error parsing tags: unsupported type %s where string is expected", e.Kind)
 				return
 			}
 			words = append(words, e.Str)
@@ -94,12 +94,12 @@ func readMetadata(r *reader, k key, o *Options) {
 // monitorOptions are the options for files and ports that operators use.
 var monitorOptions = []entry[*Options]{
 	address("http", func(o *Options) *string { return &o.HTTPHost }, func(o *Options) *int { return &o.HTTPPort },
-		Spec{Unset: "none", Field: "HTTPHost or HTTPPort", Use: "HTTPPort", Doc: "Listen address for HTTP monitoring."}),
+		Spec{Unset: "none", Use: "HTTPPort", Doc: "Listen address for HTTP monitoring."}),
 	integer("http_port", func(o *Options) *int { return &o.HTTPPort },
 		Spec{Aliases: []string{"monitor_port"}, Unset: "none", Range: "-1 (any free port) to 65535", Flag: commandFlag(ServerFlags, "m http_port", "<port>", "Use port for http monitoring (-1 = random)"),
 			Varz: "http_port", Doc: "HTTP monitoring port, on the same host as the client port."}),
 	address("https", func(o *Options) *string { return &o.HTTPHost }, func(o *Options) *int { return &o.HTTPSPort },
-		Spec{Unset: "none", Field: "HTTPHost or HTTPSPort", Use: "HTTPSPort", Doc: "Listen address for HTTPS monitoring."}),
+		Spec{Unset: "none", Use: "HTTPSPort", Doc: "Listen address for HTTPS monitoring."}),
 	integer("https_port", func(o *Options) *int { return &o.HTTPSPort },
 		Spec{Unset: "none", Range: "-1 (any free port) to 65535", Flag: commandFlag(ServerFlags, "ms https_port", "<port>", "Use port for https monitoring (-1 = random)"),
 			Varz: "https_port", Doc: "HTTPS monitoring port."}),
@@ -176,10 +176,10 @@ func traceToo(name string, at func(*Options) *bool, s Spec) entry[*Options] {
 var operatorOptions = []entry[*Options]{
 	custom("operator", "path or JWT, or list of them", readOperators, func(o *Options) any { return operatorIDs(o.Operators) },
 		Spec{Aliases: []string{"operators", "root", "roots", "root_operator", "root_operators"}, Unset: "accounts come from this file",
-			Range: "files with operator JWTs, or the JWTs", Field: "TrustedOperators", Use: "Operators",
+			Range: "files with operator JWTs, or the JWTs", Use: "Operators",
 			Doc: "Trusted operators. If there is only one, its account server and system account are the defaults for `resolver` and `system_account`."}),
 	custom("trusted_keys", kindTexts, readTrustedKeys, func(o *Options) any { return o.TrustedKeys },
-		Spec{Aliases: []string{"trusted"}, Unset: "taken from the operators", Range: "public operator keys", Field: "TrustedKeys", Use: "TrustedKeys",
+		Spec{Aliases: []string{"trusted"}, Unset: "taken from the operators", Range: "public operator keys", Use: "TrustedKeys",
 			Doc: "Keys trusted to sign account JWTs."}),
 	inside(custom("resolver", "`MEMORY`, `URL(…)` or block", readResolver, func(o *Options) any { return o.Resolver.id() },
 		Spec{Aliases: []string{"account_resolver", "accounts_resolver"}, Unset: "the account server of the operator",
@@ -193,7 +193,7 @@ var operatorOptions = []entry[*Options]{
 		Spec{Unset: "all accounts", Range: "public account keys", Reload: Live, Log: "accounts", Use: "PinnedAccounts", Doc: "Accept only these accounts and the system account."}),
 	custom("allowed_algorithms", kindTexts, readAllowedAlgorithms, func(o *Options) any { return o.AllowedAlgorithms },
 		Spec{Unset: "both JWT versions", Range: "`ed25519-nkey`, or `ed25519` for tokens of version 1 too; `ML-DSA-44`, `ML-DSA-65` and `ML-DSA-87` have no effect",
-			Field: "AllowedAlgorithms", Use: "AllowsVersion1", Varz: "allowed_algorithms", Doc: "Accepted JWT signature algorithms."}),
+			Use: "AllowsVersion1", Varz: "allowed_algorithms", Doc: "Accepted JWT signature algorithms."}),
 	text("default_sentinel", func(o *Options) *string { return &o.DefaultSentinel },
 		Spec{Unset: "none", Range: "a bearer user JWT", Reload: Live, Log: "default_sentinel = %s", Secret: true,
 			Doc: "Default user JWT for clients that send none."}),
@@ -214,9 +214,9 @@ var partOptions = []entry[*Options]{
 			Flag: commandFlag(JetStreamFlags, "sd store_dir", "<dir>", "JetStream data directory"), Aside: true, Part: PartJetStream, Doc: "JetStream data directory. Can also be set in the `jetstream` block."}),
 		func(r *reader, k key) bool { return secondStoreDir(r, k.Value) }),
 	custom("default_js_domain", "map of accounts to domains", readDefaultDomain, func(o *Options) any { return o.DefaultJSDomain },
-		Spec{Unset: "none", Range: "accounts without JetStream", Field: "JsAccDefaultDomain", Use: "DefaultJSDomain", Aside: true, Part: PartLeafNode, Doc: "Default JetStream domain for each account."}),
+		Spec{Unset: "none", Range: "accounts without JetStream", Use: "DefaultJSDomain", Aside: true, Part: PartLeafNode, Doc: "Default JetStream domain for each account."}),
 	nested("websocket", "Expected websocket to be a map, got %s", func(o *Options) **WebSocket { return &o.WebSocket }, &webSocketBlock,
-		Spec{Aliases: []string{"ws"}, Unset: "none", Reload: Partly, ReloadNote: "only certificates", Field: "Websocket", Part: PartWebSocket, Varz: "websocket", Doc: "Listener for WebSocket clients."}),
+		Spec{Aliases: []string{"ws"}, Unset: "none", Reload: Partly, ReloadNote: "only certificates", Part: PartWebSocket, Varz: "websocket", Doc: "Listener for WebSocket clients."}),
 	nested("mqtt", "Expected mqtt to be a map, got %s", func(o *Options) **MQTT { return &o.MQTT }, &mqttBlock,
 		Spec{Unset: "none", Reload: Partly, ReloadNote: "depends on the key", Part: PartMQTT, Varz: "mqtt", Doc: "Listener for MQTT clients."}),
 	custom("feature_flags", "map of booleans", readFeatureFlags, func(o *Options) any { return o.FeatureFlags },
@@ -272,7 +272,7 @@ func readFeatureFlags(r *reader, k key, o *Options) {
 	o.FeatureFlags = make(map[string]bool, k.Map.Len())
 	for name, v := range k.Map.All() {
 		if v.Kind != grammar.Bool {
-			r.errorf(v, "error parsing feature flag %q: expected bool, got %s", name, v.Kind)
+			r.errorf(v, "error parsing feature flag %q: expected boolean, got %s", name, v.Kind)
 			continue
 		}
 		o.FeatureFlags[name] = v.Bool
@@ -311,7 +311,7 @@ var peregrineBlock = block[*Peregrine]{entries: []entry[*Peregrine]{
 	duration("stop_timeout", "", func(p *Peregrine) *time.Duration { return &p.StopTimeout },
 		Spec{Default: `"25s"`, Doc: "Graceful shutdown timeout, after which the server logs its goroutine stacks and exits with status 1. 0 or less selects the default."}),
 	custom("proxy_addresses", kindTexts, readProxyAddresses, func(p *Peregrine) any { return p.ProxyAddresses },
-		Spec{Unset: "everybody", Range: `addresses and networks, such as "10.0.0.0/8"`, Reload: Live, Log: "proxy_addresses = %v",
+		Spec{Unset: "required with `proxy_protocol`", Range: `addresses and networks, such as "10.0.0.0/8"`, Reload: Live, Log: "proxy_addresses = %v",
 			Use: "ProxyAddresses", Doc: "Addresses trusted to send `proxy_protocol` headers. Other connections are treated as ordinary clients."}),
 	texts("callout_headers", "callout headers", func(p *Peregrine) *[]string { return &p.CalloutHeaders },
 		Spec{Unset: "none", Range: "names of headers, such as `Cookie`", Reload: Live, Log: "callout_headers = %v",

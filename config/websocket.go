@@ -38,36 +38,30 @@ type SimpleAuth struct {
 }
 
 // simpleAuth makes the option for a SimpleAuth.
-func simpleAuth[T any](at func(T) **SimpleAuth, part Part, field string) entry[T] {
+func simpleAuth[T any](at func(T) **SimpleAuth, part Part) entry[T] {
 	fixed := func(s Spec) Spec {
-		s.Field, s.Part = field, part
+		s.Part = part
 		return s
 	}
 	b := &block[*SimpleAuth]{entries: []entry[*SimpleAuth]{
-		text("user", func(a *SimpleAuth) *string { return &a.User },
+		credential("user", func(a *SimpleAuth) *string { return &a.User },
 			fixed(Spec{Aliases: []string{"username"}, Unset: "none", Doc: "User name for all clients."})),
-		text("password", func(a *SimpleAuth) *string { return &a.Password },
+		credential("password", func(a *SimpleAuth) *string { return &a.Password },
 			fixed(Spec{Aliases: []string{"pass"}, Unset: "none", Secret: true, Doc: "Password for all clients."})),
-		text("token", func(a *SimpleAuth) *string { return &a.Token },
+		credential("token", func(a *SimpleAuth) *string { return &a.Token },
 			fixed(Spec{Unset: "none", Secret: true, Doc: "Token for all clients."})),
-		custom("timeout", "seconds", func(r *reader, k key, a *SimpleAuth) {
-			a.Timeout = time.Second
-			switch k.Kind {
-			case grammar.Int:
-				a.Timeout = seconds(float64(k.Int))
-			case grammar.Float:
-				a.Timeout = seconds(k.Float)
-			}
+		custom("timeout", kindSeconds, func(r *reader, k key, a *SimpleAuth) {
+			a.Timeout, _ = r.timeout(k.Value, "error parsing authorization config, 'timeout'")
 		}, func(a *SimpleAuth) any { return a.Timeout },
-			fixed(Spec{Use: "Timeout", Unset: "that of `authorization`", Range: "may be fractional; any other value means 1", Doc: "Client authentication timeout."})),
+			fixed(Spec{Use: "Timeout", Unset: "that of `authorization`", Range: "0 or more", Doc: "Client authentication timeout."})),
 	}}
-	return nested("authorization", "interface conversion: interface {} is %s, not map[string]interface {}", at, b,
+	return nested("authorization", notBlock, at, b,
 		fixed(Spec{Aliases: []string{"authentication"}, Unset: "the top-level `authorization`", Doc: "Authentication for this listener."}))
 }
 
 // fixedWS makes the Spec of an option that a reload cannot change.
 func fixedWS(s Spec) Spec {
-	s.Field, s.Part = "Websocket", PartWebSocket
+	s.Part = PartWebSocket
 	return s
 }
 
@@ -106,7 +100,7 @@ var webSocketBlock = block[*WebSocket]{entries: []entry[*WebSocket]{
 		fixedWS(Spec{Use: "HandshakeTimeout", Unset: "1 minute", Range: "whole seconds or a duration", Doc: "Timeout for the TLS and WebSocket handshakes."})),
 	boolean("compression", func(w *WebSocket) *bool { return &w.Compression },
 		fixedWS(Spec{Aliases: []string{"compress"}, Doc: "Offer compression."})),
-	simpleAuth(func(w *WebSocket) **SimpleAuth { return &w.Authorization }, PartWebSocket, "Websocket"),
+	simpleAuth(func(w *WebSocket) **SimpleAuth { return &w.Authorization }, PartWebSocket),
 	text("no_auth_user", func(w *WebSocket) *string { return &w.NoAuthUser },
 		fixedWS(Spec{Unset: "the top-level `no_auth_user`", Range: "a user or nkey that exists", Doc: "User for clients without credentials."})),
 	text("jwt_cookie", func(w *WebSocket) *string { return &w.JWTCookie },

@@ -74,7 +74,7 @@ func checkHTTPReload(before, after *Options) error {
 	if old != nil && o != nil && ((old.TLS == nil) != (o.TLS == nil) || old.TLS.maps() != o.TLS.maps()) {
 		return errors.New("config reload not supported for turning TLS or verify_and_map of http_api on or off")
 	}
-	return checkBlockReload("HTTPAPI", old, o)
+	return checkBlockReload("peregrine.http_api", old, o)
 }
 
 // httpListener is the listener of the HTTP API.

@@ -104,7 +104,7 @@ func mqttSettings(o *Options) clientSettings {
 }
 
 func checkMQTTReload(before, after *Options) error {
-	return checkBlockReload("MQTT", before.MQTT, after.MQTT)
+	return checkBlockReload("mqtt", before.MQTT, after.MQTT)
 }
 
 func newMQTTListener(e *endpoint) listener.Listener {

@@ -91,8 +91,8 @@ func (c *session) tooManyConnections() {
 
 // takesHeaderFrom reports whether a peer at address may send a PROXY header.
 func (o *Options) takesHeaderFrom(address netip.Addr) bool {
-	return o.ProxyProtocol && (len(o.ProxyAddresses) == 0 ||
-		slices.ContainsFunc(o.ProxyAddresses, func(p netip.Prefix) bool { return p.Contains(address.Unmap()) }))
+	return o.ProxyProtocol &&
+		slices.ContainsFunc(o.ProxyAddresses, func(p netip.Prefix) bool { return p.Contains(address.Unmap()) })
 }
 
 // await enters phase f. It calls then if the phase has not ended after d.

@@ -21,7 +21,7 @@ const proxyAddress = "\x01\x02\x03\x04\x05\x06\x07\x08\x00\x50\x10\x7e" // 1.2.3
 
 // TestProxyProtocol: with and without a header, in one piece and byte by byte.
 func TestProxyProtocol(t *testing.T) {
-	s, _ := startServer(t, func(o *Options) { o.ProxyProtocol = true })
+	s, _ := startServer(t, behindProxy)
 	for header, want := range map[string]string{
 		"":                                       "127.0.0.1",
 		"PROXY TCP4 1.2.3.4 5.6.7.8 80 4222\r\n": "1.2.3.4:80",
@@ -69,7 +69,7 @@ func addressOf(hostPort string) string {
 // TestProxySmuggling: a header counts once and at the beginning only; a bad one
 // ends the connection with nothing said.
 func TestProxySmuggling(t *testing.T) {
-	s, log := startServer(t, func(o *Options) { o.ProxyProtocol = true })
+	s, log := startServer(t, behindProxy)
 	for text, want := range map[string]string{
 		"PROXY TCP4 1.2.3.4 5.6.7.8 80 4222\r\nPROXY TCP4 9.9.9.9 5.6.7.8 80 4222\r\nPING\r\n": "-ERR 'Unknown Protocol Operation'",
 		"PING\r\nPROXY TCP4 9.9.9.9 5.6.7.8 80 4222\r\n":                                       "PONG\r\n-ERR 'Unknown Protocol Operation'",
@@ -116,7 +116,7 @@ func TestProxyBeforeTLS(t *testing.T) {
 		"fallback": func(o *TLSOptions) { o.HandshakeFirst, o.HandshakeFallback = true, time.Minute },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, _ := startTLSServer(t, a, func(o *Options) { o.ProxyProtocol = true; change(o.TLS) })
+			s, _ := startTLSServer(t, a, func(o *Options) { behindProxy(o); change(o.TLS) })
 			nc := rawDial(t, s)
 			first := name == "first" || name == "fallback"
 			if !first {
@@ -167,4 +167,9 @@ func TestProxyAddresses(t *testing.T) {
 			t.Errorf("%+v", infos)
 		}
 	}
+}
+
+func behindProxy(o *Options) {
+	o.ProxyProtocol = true
+	o.ProxyAddresses = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
 }

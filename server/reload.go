@@ -96,7 +96,7 @@ func (o *Options) followLeafNodes(old *Options) error {
 	was := old.LeafNode != nil && old.LeafNode.Used
 	switch {
 	case !was && o.LeafNode != nil && o.LeafNode.Used && o.LeafNode.Port != 0:
-		return fmt.Errorf("config reload not supported for LeafNode: field \"Port\": old=0, new=%d", o.LeafNode.Port)
+		return fmt.Errorf("config reload not supported for leafnodes.port: old=0, new=%d", o.LeafNode.Port)
 	case was:
 		own := LeafNodeOptions{}
 		if o.LeafNode != nil {
@@ -125,10 +125,10 @@ func fixed(old, o *Options) error {
 		name     string
 		old, new any
 	}{
-		{"Engine", old.Engine, o.Engine},
-		{"AllowNonTLS", old.TLS.allowsNonTLS(), o.TLS.allowsNonTLS()},
-		{"TLSMap", old.TLS.maps(), o.TLS.maps()},
-		{"TLSRateLimit", old.TLS.rateLimit(), o.TLS.rateLimit()},
+		{"peregrine.engine", old.Engine, o.Engine},
+		{"allow_non_tls", old.TLS.allowsNonTLS(), o.TLS.allowsNonTLS()},
+		{"tls.verify_and_map", old.TLS.maps(), o.TLS.maps()},
+		{"tls.connection_rate_limit", old.TLS.rateLimit(), o.TLS.rateLimit()},
 	} {
 		if f.old != f.new {
 			return fmt.Errorf("config reload not supported for %s: old=%v, new=%v", f.name, f.old, f.new)
@@ -141,7 +141,7 @@ func fixed(old, o *Options) error {
 		return err
 	}
 	if o.ServerName != "" && o.ServerName != old.ServerName {
-		return fmt.Errorf("config reload not supported for ServerName: old=%v, new=%v", old.ServerName, o.ServerName)
+		return fmt.Errorf("config reload not supported for server_name: old=%v, new=%v", old.ServerName, o.ServerName)
 	}
 	return resolver.CheckReload(old.Operator, o.Operator)
 }

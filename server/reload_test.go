@@ -59,10 +59,10 @@ func TestReloadRefusesWhatIsFixed(t *testing.T) {
 			t.Fatalf("%s: half of it was applied, max_payload = %d", want, got)
 		}
 	}
-	check("config reload not supported for Host: old=127.0.0.1, new=::1", func(o *Options) { o.Host = "::1" })
-	check("config reload not supported for Loops: old=2, new=3", func(o *Options) { o.Loops = 3 })
-	check("config reload not supported for PinCPUs: old=[], new=[0 1]", func(o *Options) { o.PinCPUs = []int{0, 1} })
-	check("config reload not supported for ServerName", func(o *Options) { o.ServerName = "other" })
+	check("config reload not supported for host: old=127.0.0.1, new=::1", func(o *Options) { o.Host = "::1" })
+	check("config reload not supported for peregrine.loops: old=2, new=3", func(o *Options) { o.Loops = 3 })
+	check("config reload not supported for peregrine.pin_cpus: old=[], new=[0 1]", func(o *Options) { o.PinCPUs = []int{0, 1} })
+	check("config reload not supported for server_name", func(o *Options) { o.ServerName = "other" })
 	check("cannot be higher than max_pending", func(o *Options) { o.MaxPending = 1 })
 }
 

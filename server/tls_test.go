@@ -403,7 +403,7 @@ func TestTLSReload(t *testing.T) {
 	changed := pinned
 	changed.RateLimit = 7
 	o.TLS = &changed
-	if err := s.Reload(o); err == nil || !strings.Contains(err.Error(), "config reload not supported for TLSRateLimit: old=0, new=7") {
+	if err := s.Reload(o); err == nil || !strings.Contains(err.Error(), "config reload not supported for tls.connection_rate_limit: old=0, new=7") {
 		t.Errorf("%v", err)
 	}
 	o.TLS = nil

@@ -17,11 +17,7 @@ const errNoCheckFile = "must specify [-c, --config] option to check configuratio
 // apart from the error.
 func (s *settings) readFile() (*config.Options, []config.Problem, error) {
 	if s.configFile == "" {
-		o := config.New()
-		if s.noFile {
-			o.Advice = append(o.Advice, config.Problem{Text: "option -c names no file, so the server has no configuration"})
-		}
-		return o, nil, nil
+		return config.New(), nil, nil
 	}
 	return config.Load(s.configFile, config.Env{})
 }

@@ -14,7 +14,6 @@ import (
 // settings are the result of parsing the command line.
 type settings struct {
 	configFile string
-	noFile     bool // the option for the configuration file is there, and empty
 	checkOnly  bool
 	reloadFile string // with checkOnly: the file that a server with configFile would reload
 	signal     string
@@ -48,7 +47,7 @@ const sectionCommon config.FlagSection = "Common Options"
 
 // ownOptions are the options that a configuration cannot have.
 var ownOptions = []option{
-	own("c config", "<file>", config.ServerFlags, "Configuration file", func(s *settings, value string) { s.configFile, s.noFile = value, value == "" }),
+	own("c config", "<file>", config.ServerFlags, "Configuration file", func(s *settings, value string) { s.configFile = value }).filled(),
 	own("t", "", config.ServerFlags, "Test configuration and exit", func(s *settings, value string) { s.checkOnly = value == "true" }),
 	own("test_reload", "<file>", config.ServerFlags, "With -t, test whether this file can be reloaded", func(s *settings, value string) { s.reloadFile = value }).filled(),
 	own("sl signal", "<signal>[=<pid>]", config.ServerFlags, "Send ldm, stop, quit, term, reopen or reload to a server",

@@ -79,10 +79,10 @@ func TestReloadOnTheRunningServer(t *testing.T) {
 		}
 	}
 	refused("max_payload: 5\nfoo: 1\n", "")
-	refused("max_payload: 5\nmax_pending: 1MB\n", "config reload not supported for MaxPending: old=67108864, new=1048576\n")
-	refused("max_payload: 5\nperegrine { loops: 7 }\n", "config reload not supported for Loops: ")
-	refused("max_payload: 5\ngateway { name: a, port: -1 }\n", "config reload not supported for Gateway: ")
-	refused("max_payload: 5\nwebsocket { port: -1, no_tls: true }\n", "config reload not supported for Websocket: ")
+	refused("max_payload: 5\nmax_pending: 1MB\n", "config reload not supported for max_pending: old=67108864, new=1048576\n")
+	refused("max_payload: 5\nperegrine { loops: 7 }\n", "config reload not supported for peregrine.loops: ")
+	refused("max_payload: 5\ngateway { name: a, port: -1 }\n", "config reload not supported for gateway")
+	refused("max_payload: 5\nwebsocket { port: -1, no_tls: true }\n", "config reload not supported for websocket")
 	refused("max_payload: 5\nlog_file: \"/no/such/x.log\"\n", "error opening file: open /no/such/x.log: no such file or directory\n")
 	refused("max_payload: 10\nlame_duck_grace_period: \"3m\"\n", "lame duck grace period (3m0s) should be strictly lower than lame duck duration (2m0s)\n")
 	out = c.reload("max_payload: 2\ndebug: true\n")

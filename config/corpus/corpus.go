@@ -69,9 +69,14 @@ func Refused(text string) Outcome {
 
 var place = regexp.MustCompile(`^\S+\.conf:\d+:\d+: `)
 
+// GoText matches the names of Go's types, packages and struct fields, which mean nothing to the author of a configuration.
+var GoText = regexp.MustCompile(`interface (conversion|\{\})|\b(u?int(32|64)|float64|time\.Time|conf\.token|strconv)\b|` +
+	`(got|expected|type) bool\b|map\[|%!|<nil>|0x[0-9a-f]{6}|runtime error|\b(Client|\w+\.)Advertise|'TrustedKeys'`)
+
 // Compare returns an error if the outcomes differ, else nil. Their texts must be
-// the same, line by line, with two exceptions: our line may name a place where
-// nats-server names none, and may end with advice.
+// the same, line by line, with three exceptions: our line may name a place where
+// nats-server names none, it may end with advice, and it has only the place in common
+// with a line that shows Go's own names.
 func Compare(reference, ours Outcome) error {
 	if reference.Accepted != ours.Accepted {
 		return fmt.Errorf("reference: %s; ours: %s", reference, ours)
@@ -87,6 +92,9 @@ func Compare(reference, ours Outcome) error {
 		i := slices.IndexFunc(rest, func(our string) bool {
 			if !place.MatchString(line) && place.MatchString(our) {
 				our = place.ReplaceAllString(our, "")
+			}
+			if GoText.MatchString(line) {
+				return place.FindString(our) == place.FindString(line) && !slices.Contains(reference.Lines, our)
 			}
 			return our == line || strings.HasPrefix(our, line+": ") // with advice
 		})

@@ -45,10 +45,12 @@
 //
 //   - an integer directly before "]" swallows the bracket
 //   - "key }" inside a map gives the key the map itself as value
-//   - a number with an unknown suffix, such as 1kbb, sets nothing
 //   - a NUL byte ends the file at some places and a value at others
 //   - a quote at the very end of a file is ignored
 //   - a single "/" before a key of a map or behind a value is ignored
+//
+// Two oddities would lose a value, and are not kept: nats-server skips a number with an unknown suffix, such as 1kbb, and lets a
+// size wrap around. The first is a string here, and the second an error.
 //
 // # Failure
 //

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -324,9 +325,7 @@ var units = map[string]int64{
 	"kib": 1 << 10, "mib": 1 << 20, "gib": 1 << 30, "tib": 1 << 40, "pib": 1 << 50, "eib": 1 << 60,
 }
 
-// putInt puts the integer just read. With an unknown suffix it puts nothing,
-// and the key keeps waiting for a value, as in nats-server. A product that is
-// too large wraps around.
+// putInt puts the integer just read. With an unknown suffix, such as in 1kbb, the text is a string.
 func (p *parser) putInt() error {
 	text := p.text()
 	digits := 0
@@ -345,8 +344,10 @@ func (p *parser) putInt() error {
 	}
 	factor, known := units[strings.ToLower(text[digits:])]
 	if !known {
-		p.dangling = false
-		return nil
+		return p.putString(text)
+	}
+	if n > math.MaxInt64/factor || n < math.MinInt64/factor {
+		return p.bad("integer '%s' is out of the range", text)
 	}
 	return p.put(&Value{Kind: Int, Int: n * factor, Unit: text[digits:], Pos: p.at(len(text)), size: 1})
 }

@@ -23,18 +23,12 @@ const (
 	Map
 )
 
-var goTypes = [...]string{
-	String: "string", Bool: "bool", Int: "int64", Float: "float64", Time: "time.Time",
-	List: "[]interface {}", Map: "map[string]interface {}",
+var kindNames = [...]string{
+	0: "nothing", String: "string", Bool: "boolean", Int: "integer", Float: "decimal number", Time: "date", List: "list", Map: "block",
 }
 
-// String returns the name of a Go type, as error messages of nats-server do.
-func (k Kind) String() string {
-	if int(k) < len(goTypes) && goTypes[k] != "" {
-		return goTypes[k]
-	}
-	return "nil"
-}
+// String returns the name of the kind in the manual.
+func (k Kind) String() string { return kindNames[k] }
 
 // Pos is a place in a file.
 type Pos struct {
@@ -89,7 +83,7 @@ func (v *Value) String() string {
 		}
 	case Map:
 		if v.Map.Len() == 0 {
-			return "map[]"
+			return "{}"
 		}
 	}
 	return v.Kind.String()

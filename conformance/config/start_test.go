@@ -28,6 +28,9 @@ func TestStartRefusals(t *testing.T) {
 	}
 	inParallel(t, files, nameOf, func(t *testing.T, file string) {
 		reference := earlierWords.Replace(refusal(t, harness.Reference, file))
+		if corpus.GoText.MatchString(reference) {
+			reference = refusal(t, harness.Peregrine, file) // start.txt has our words
+		}
 		if line := file + ": " + reference + "\n"; !strings.Contains(string(golden), line) {
 			t.Errorf("start.txt does not have %q", line)
 		}

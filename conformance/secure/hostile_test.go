@@ -22,7 +22,7 @@ func everywhere(t *testing.T, config string, fn func(s *seat)) {
 		if flags == nil {
 			which = harness.Reference
 		}
-		s := newSeat(t, config)
+		s := newSeat(t, configFor(which, config))
 		s.Server = harness.Start(t, which, append([]string{"-c", s.file, "-m", "-1", "-D"}, flags...)...)
 		fn(s)
 		return s.out.String()

@@ -76,9 +76,11 @@ func (s *seat) behindProxy(header string, step int) {
 	_ = nc.Close()
 }
 
+const behindProxy = "proxy_protocol: true\n" + ownKeys + "proxy_addresses: 127.0.0.1 }\n"
+
 // TestProxyHeaders: every header in one piece and cut.
 func TestProxyHeaders(t *testing.T) {
-	everywhere(t, "proxy_protocol: true\n", func(s *seat) {
+	everywhere(t, behindProxy, func(s *seat) {
 		for _, header := range proxyHeaders {
 			for _, step := range []int{1 << 20, 1, 5} {
 				if step < len(header)/200 {
@@ -109,7 +111,7 @@ func TestProxyBeforeTLS(t *testing.T) {
 			if strings.HasPrefix(mode, "allow") {
 				inner, outer = "", mode
 			}
-			everywhere(t, "proxy_protocol: true\n"+block(a, server, "timeout: 20", inner)+outer+"\n", func(s *seat) {
+			everywhere(t, behindProxy+block(a, server, "timeout: 20", inner)+outer+"\n", func(s *seat) {
 				first := strings.HasPrefix(inner, "handshake_first")
 				for _, header := range []string{"", proxyLine, proxyBlock(0x21, 0x11, proxyFour+"\x03\x00\x01x"), proxyBlock(0x20, 0, "")} {
 					for _, step := range []int{1 << 20, 1} {
@@ -156,7 +158,7 @@ func TestProxyBeforeTLS(t *testing.T) {
 // TestProxyLate: a header that does not come in time.
 func TestProxyLate(t *testing.T) {
 	t.Parallel()
-	compare(t, "proxy_protocol: true\n", func(s *seat) {
+	compare(t, behindProxy, func(s *seat) {
 		begun := time.Now()
 		for _, text := range []string{"", "PROX", "PROXY TCP4 1.2.3.4", "\r\n\r\n\x00\r\nQUIT\n\x21"} {
 			nc := s.dial()

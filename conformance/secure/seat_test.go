@@ -60,9 +60,19 @@ func inTurn(t *testing.T, config string, fn func(s *seat)) {
 
 func start(t *testing.T, which harness.Seat, config string) *seat {
 	t.Helper()
-	s := newSeat(t, config)
+	s := newSeat(t, configFor(which, config))
 	s.Server = harness.Start(t, which, "-c", s.file, "-m", "-1", "-D")
 	return s
+}
+
+// ownKeys begins a line of a configuration that nats-server does not get.
+const ownKeys = "peregrine { "
+
+func configFor(which harness.Seat, config string) string {
+	if which == harness.Reference {
+		return strings.ReplaceAll(config, "\n"+ownKeys, "\n# ")
+	}
+	return config
 }
 
 // newSeat writes the configuration of a server. In it <folder> is one that is

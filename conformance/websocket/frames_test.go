@@ -298,7 +298,7 @@ func TestHandshakeTimeout(t *testing.T) {
 func TestProxyHeader(t *testing.T) {
 	secured, secure := certificate(t)
 	for _, block := range []string{"", secured} {
-		s := start(t, harness.Peregrine, block, "proxy_protocol: true")
+		s := start(t, harness.Peregrine, block, "proxy_protocol: true, peregrine { proxy_addresses: 127.0.0.1 }")
 		for _, header := range []string{"", "PROXY TCP4 1.2.3.4 5.6.7.8 80 4222\r\n"} {
 			k := &client{Conn: s.dial(), s: s}
 			_, err := io.WriteString(k, header)

@@ -86,7 +86,7 @@ func CheckReload(old, o *Mode) error {
 	case !old.Resolver.keepsFolder() && !o.Resolver.keepsFolder():
 		return nil
 	case old.Resolver.withoutTLS() != o.Resolver.withoutTLS():
-		return errors.New("config reload not supported for AccountResolver")
+		return errors.New("config reload not supported for the options of a resolver with a directory")
 	}
 	return nil
 }
