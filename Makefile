@@ -80,8 +80,8 @@ PLATFORMS ?= windows/amd64 darwin/arm64 freebsd/amd64 linux/arm64 linux/arm
 ##@ Everyday
 
 .PHONY: run
-run: build ## build, then serve on 127.0.0.1:4222 (ARGS="-DV -m 8222" adds options)
-	exec $(PEREGRINE) -a $(ADDR) -p $(PORT) $(ARGS)
+run: build ## build, then serve on 127.0.0.1:4222 (ARGS="-js -m 8222" adds options; streams are in bin/run)
+	exec env STATE_DIRECTORY="$${STATE_DIRECTORY:-$(BIN)/run}" $(PEREGRINE) -a $(ADDR) -p $(PORT) $(ARGS)
 
 .PHONY: build
 build: ## build bin/peregrine

@@ -14,19 +14,18 @@ import (
 
 // importData converts the data of nats-server, if the directory has no other.
 func (o *Options) importData(js *jetstream.Options, log *logging.Logger) error {
-	if js == nil || (js.Temporary && !o.Import) {
+	if js == nil {
 		return nil
 	}
-	contents, err := storedir.Look(js.Dir)
-	if err == nil {
-		_, err = contents.Check()
-	}
+	contents, err := storedir.Find(js.Dir, js.TemporaryDir)
 	if !errors.Is(err, storedir.ErrForeign) {
 		return nil // the start of JetStream reports any other problem
 	}
 	if !o.Import {
-		return fmt.Errorf("%s: %w; a program can set Options.Import instead", js.Dir, err)
+		return fmt.Errorf("%w; a program can set Options.Import instead", err)
 	}
+	js = new(*js)
+	js.Dir = contents.Dir
 	log.Noticef("Importing the data of nats-server in %s", js.Dir)
 	var firstLoss string
 	report, err := storeimport.Run(context.Background(), storeimport.Options{

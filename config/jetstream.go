@@ -56,14 +56,21 @@ func (j *JetStream) complete(r *reader, storeDir string) {
 	jsLimitsBlock.keys().complete(r, "", &j.Limits)
 }
 
-// DefaultStoreDir returns the folder that stands for an empty store_dir. systemd names the folder
-// of a service in STATE_DIRECTORY, and so does the container image. Without it the folder is
-// temporary: the system may empty it.
-func DefaultStoreDir() (dir string, temporary bool) {
+// DefaultStoreDir returns the folder that stands for an empty store_dir, or "" if the user has no home directory. systemd names the
+// folder of a service in STATE_DIRECTORY, and so does the container image. Without that variable, temporary is the folder in which
+// nats-server and versions before 0.4 store their streams.
+func DefaultStoreDir() (dir, temporary string) {
 	if dir, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":"); dir != "" {
-		return dir, false
+		return dir, ""
 	}
-	return filepath.Join(os.TempDir(), "nats"), true
+	temporary = filepath.Join(os.TempDir(), "nats")
+	if state := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(state) {
+		return filepath.Join(state, "peregrine"), temporary
+	}
+	if home, _ := os.UserHomeDir(); filepath.IsAbs(home) {
+		return filepath.Join(home, ".local", "state", "peregrine"), temporary
+	}
+	return "", temporary
 }
 
 // InForce returns a copy of j with the standard values of limits that are not

@@ -18,10 +18,10 @@ func completed(t *testing.T, src string) *Options {
 
 // The numbers are those that nats-server 2.15.3 shows in /varz and /jsz.
 func TestJetStreamOptions(t *testing.T) {
-	t.Setenv("TMPDIR", "/tmp/of-a-test")
+	t.Setenv("XDG_STATE_HOME", "/state")
 	t.Setenv("STATE_DIRECTORY", "")
 	standard := JetStream{
-		Enabled: true, Strict: true, StoreDir: "/tmp/of-a-test/nats/jetstream", MaxMemory: -1, MaxStore: -1, SyncAlways: true, Cipher: "chacha",
+		Enabled: true, Strict: true, StoreDir: "/state/peregrine/jetstream", MaxMemory: -1, MaxStore: -1, SyncAlways: true, Cipher: "chacha",
 		Limits: JetStreamLimits{DefaultMaxConsumers: 1000}, RequestQueue: 10000, InfoQueue: 10000, MaxConcurrentIO: 4096,
 	}
 	check := func(src string, change func(*JetStream)) {
@@ -59,11 +59,14 @@ func TestDefaultStoreDir(t *testing.T) {
 			t.Errorf("%s with %q: %s, not %s", src, state, have, want)
 		}
 	}
-	t.Setenv("TMPDIR", "/t")
+	t.Setenv("HOME", "/h")
+	t.Setenv("XDG_STATE_HOME", "/s")
 	check("/var/lib/peregrine", "jetstream: true", "/var/lib/peregrine/jetstream")
 	check("/a:/b", "jetstream: true", "/a/jetstream")
 	check("/a", "jetstream { store_dir: /c }", "/c/jetstream")
-	check("", "jetstream: true", "/t/nats/jetstream")
+	check("", "jetstream: true", "/s/peregrine/jetstream")
+	t.Setenv("XDG_STATE_HOME", "relative")
+	check("", "jetstream: true", "/h/.local/state/peregrine/jetstream")
 }
 
 func TestJetStreamInForce(t *testing.T) {

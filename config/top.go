@@ -210,7 +210,7 @@ var partOptions = []entry[*Options]{
 			Part: PartLeafNode, Varz: "leaf", Doc: "Leaf node connections, which extend an account to other servers."}),
 	jetStreamEntry,
 	refusing(filePath("store_dir", func(o *Options) *string { return &o.StoreDir },
-		Spec{Aliases: []string{"storedir"}, Unset: "`$STATE_DIRECTORY`, else a temporary directory", Range: "a path", Reload: Partly, ReloadNote: "only while JetStream is disabled",
+		Spec{Aliases: []string{"storedir"}, Unset: "`$STATE_DIRECTORY`, else `$XDG_STATE_HOME/peregrine`, else `~/.local/state/peregrine`", Range: "a path", Reload: Partly, ReloadNote: "only while JetStream is disabled",
 			Flag: commandFlag(JetStreamFlags, "sd store_dir", "<dir>", "JetStream data directory"), Aside: true, Part: PartJetStream, Doc: "JetStream data directory. Can also be set in the `jetstream` block."}),
 		func(r *reader, k key) bool { return secondStoreDir(r, k.Value) }),
 	custom("default_js_domain", "map of accounts to domains", readDefaultDomain, func(o *Options) any { return o.DefaultJSDomain },

@@ -69,13 +69,12 @@ func Open(o Options, core Core, log Log) (*JetStream, error) {
 		o.choose(driver.Disk())
 		return open(o, core, log, driver.Disk())
 	}
-	if o.Temporary {
-		log.Warnf("Temporary storage directory used, data could be lost on system reboot")
-	}
-	dir, err := locate(o.Dir, log)
+	contents, err := locate(&o, log)
 	if err != nil {
-		return nil, fmt.Errorf("JetStream in %s: %w", dir, err)
+		return nil, err
 	}
+	o.Dir = contents.Dir
+	dir := contents.Data
 	disk, err := vfs.OpenDisk(dir, vfs.DiskOptions{Logf: log.Noticef, NoDescriptors: func(err error) {
 		log.Warnf("JetStream waits for a free file descriptor: %v (see docs/operations.md#a-limit-is-reached)", err)
 	}})
@@ -107,20 +106,6 @@ func (js *JetStream) banner(dir string) {
 	}
 	js.env.Log.Noticef("  API Level:       %d", api.APILevel)
 	js.env.Log.Noticef("-------------------------------------------")
-}
-
-// locate returns the folder with the data in a store_dir. Errors: ErrForeign if it has data of
-// nats-server that were not imported.
-func locate(storeDir string, log Log) (dir string, err error) {
-	contents, err := storedir.Look(storeDir)
-	if err != nil {
-		return contents.Data, err
-	}
-	warning, err := contents.Check()
-	if warning != "" {
-		log.Warnf("%s", warning)
-	}
-	return contents.Data, err
 }
 
 // Enable gives an account JetStream, or other limits if it has it. Without limits, the

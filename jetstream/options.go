@@ -10,10 +10,9 @@ import (
 
 // Options are the settings of the operator.
 type Options struct {
-	// Dir is the folder for the data. It is created if necessary. Temporary means that
-	// the operator has not chosen it, and that the system may delete its content.
-	Dir       string
-	Temporary bool
+	// Dir is the folder for the data. It is created if necessary. If the operator has not chosen it, TemporaryDir is the default of
+	// nats-server and of earlier versions, see storedir.Find.
+	Dir, TemporaryDir string
 	// MaxMemory and MaxStorage bound the bytes that all accounts together may store. A
 	// negative value is three quarters of the usable memory, or of the free disk
 	// space.

@@ -171,6 +171,10 @@ func (r *importRun) serverOptions() (*jetstream.Options, error) {
 			return nil, err
 		}
 		o = cmp.Or(assembly.JetStreamOptions(c), &jetstream.Options{Dir: c.StoreDir}) // -js may turn JetStream on
+		if o.TemporaryDir != "" {
+			contents, _ := storedir.Find(o.Dir, o.TemporaryDir) // the command may be the remedy for the error
+			o.Dir = contents.Dir
+		}
 	}
 	if r.dir != "" {
 		// nats-server's log names the folder jetstream as its store directory.
@@ -250,19 +254,14 @@ func printable(text string) string {
 	return text
 }
 
-// checkStoreDir adds to v what a start would say about data of nats-server in the store_dir.
+// checkStoreDir adds to v the error of a start about the content of the store_dir.
 func checkStoreDir(v *config.Verdict) {
 	o := assembly.JetStreamOptions(v.Options)
-	if o == nil || o.Temporary { // the temporary folder depends on the environment of the server
+	if o == nil {
 		return
 	}
-	contents, err := storedir.Look(o.Dir)
-	if err != nil {
-		return // the server may have another user or machine
-	}
-	if warning, err := contents.Check(); err != nil {
-		v.Errors = append(v.Errors, config.Problem{Text: fmt.Sprintf("JetStream in %s: %v", contents.Data, err)})
-	} else if warning != "" {
-		v.Warnings = append(v.Warnings, config.Problem{Text: warning})
+	_, err := storedir.Find(o.Dir, o.TemporaryDir)
+	if err != nil && !errors.Is(err, storedir.ErrUnreadable) { // the server may have another user or machine
+		v.Errors = append(v.Errors, config.Problem{Text: err.Error()})
 	}
 }

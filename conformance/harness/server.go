@@ -114,7 +114,7 @@ func Run(tb testing.TB, seat Seat, command ...string) *Server {
 	tb.Helper()
 	s := &Server{Seat: seat, Log: newLog(), Output: newLog(), tb: tb, exited: make(chan struct{})}
 	s.cmd = exec.Command(command[0], command[1:]...)
-	s.cmd.Env = append(os.Environ(), "NO_COLOR=1")
+	s.cmd.Env = append(os.Environ(), "NO_COLOR=1", "STATE_DIRECTORY="+tb.TempDir()) // no server shares its default store_dir
 	endWithParent(s.cmd)
 	stderr, err := s.cmd.StderrPipe()
 	if err != nil {

@@ -69,7 +69,8 @@ func (p *Page) prepareShell() {
 		quote(realMake), quote(Root(p.t)), quote(filepath.Join(dir, "go-for-make")), quote(filepath.Join(p.Dir, "built")), port)
 	must(os.WriteFile(filepath.Join(dir, "make"), []byte(makeScript), 0o755))
 	p.prelude = fmt.Sprintf("set -e -o pipefail\ncd %s\nunset MAKEFLAGS MAKELEVEL STATE_DIRECTORY\n"+
-		"export PATH=%[2]s:\"$PATH\" XDG_CONFIG_HOME=%[2]s TMPDIR=%[2]s/tmp NATS_URL=nats://127.0.0.1:%d NO_PROXY='*' no_proxy='*'\n",
+		"export PATH=%[2]s:\"$PATH\" XDG_CONFIG_HOME=%[2]s XDG_STATE_HOME=%[2]s/state TMPDIR=%[2]s/tmp\n"+
+		"export NATS_URL=nats://127.0.0.1:%d NO_PROXY='*' no_proxy='*'\n",
 		quote(p.Dir), quote(dir), port)
 }
 

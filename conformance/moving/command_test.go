@@ -70,19 +70,16 @@ func TestThereAndBackAgain(t *testing.T) {
 	c.send("ORDERS.x", "third")
 	old.Stop()
 
-	const warning = `does not have these changes: "APP > ORDERS". ` + "`peregrine store import --again`"
-	ours = s.start(harness.Peregrine)
-	ours.Await(`\[WRN\] nats-server has changed its data .*` + warning)
-	connect(t, ours, accounts[0]).await("ORDERS", 2)
-	ours.Stop()
-	s.peregrine(0, "config check", warning)
-	s.peregrine(3, "store import", warning)
+	const outdated = `does not have these changes: "APP > ORDERS". ` + "`peregrine store import --again`"
+	s.refusedStart(outdated)
+	s.peregrine(1, "config check", outdated)
+	s.peregrine(3, "store import", outdated)
 	s.peregrine(0, "store import --again", "messages: 3", "previous data is in "+filepath.Join(s.dir, "jetstream.peregrine.until-"))
 
 	must(t, os.RemoveAll(filepath.Join(s.dir, "jetstream")))
 	ours = s.start(harness.Peregrine)
-	if n := number(connect(t, ours, accounts[0]).state("ORDERS")["messages"]); n != 3 || ours.Log.Count("nats-server has changed") > 0 {
-		t.Errorf("%d messages without the files of nats-server, want 3 and no warning:\n%s", n, ours.Log.Tail(30))
+	if n := number(connect(t, ours, accounts[0]).state("ORDERS")["messages"]); n != 3 {
+		t.Errorf("%d messages without the files of nats-server, want 3:\n%s", n, ours.Log.Tail(30))
 	}
 }
 

@@ -37,7 +37,7 @@ func JetStreamOptions(o *config.Options) *jetstream.Options {
 		options.Cipher = store.AES
 	}
 	if options.Dir == "" {
-		options.Dir, options.Temporary = config.DefaultStoreDir()
+		options.Dir, options.TemporaryDir = config.DefaultStoreDir()
 	}
 	return options
 }

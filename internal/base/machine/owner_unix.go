@@ -21,6 +21,26 @@ func Separate(folder, dir string) bool {
 	return inner.Sys().(*syscall.Stat_t).Dev != outer.Sys().(*syscall.Stat_t).Dev
 }
 
+// Mounted reports whether a folder is the root of a file system, or a link that this user or root has made.
+func Mounted(folder string) bool {
+	inner, err := os.Lstat(folder)
+	outer, outerErr := os.Stat(filepath.Dir(folder))
+	if err != nil || outerErr != nil {
+		return false
+	}
+	stat := inner.Sys().(*syscall.Stat_t)
+	if inner.Mode()&fs.ModeSymlink != 0 {
+		return stat.Uid == 0 || int(stat.Uid) == os.Geteuid()
+	}
+	return stat.Dev != outer.Sys().(*syscall.Stat_t).Dev
+}
+
+// Owned reports whether a file belongs to the user of this process.
+func Owned(name string) bool {
+	info, err := os.Lstat(name)
+	return err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == os.Geteuid()
+}
+
 // GiveTo gives the files in dir to the owner of model, if root runs this process. The server usually has a
 // user of its own.
 func GiveTo(dir, model string) error {

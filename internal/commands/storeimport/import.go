@@ -123,8 +123,8 @@ func refuse(c *storedir.Contents, dir string, again bool) (*Report, error) {
 	case c.Own:
 		return &Report{Data: c.Data, Nothing: "the folder has Peregrine's own data"}, nil
 	case c.Imported && !again && c.Foreign:
-		if warning := c.Outdated(); warning != "" {
-			return nil, errors.New(warning)
+		if err := c.Outdated(); err != nil {
+			return nil, err
 		}
 		fallthrough
 	case c.Imported && !again:

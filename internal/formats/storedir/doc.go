@@ -10,6 +10,8 @@
 // account and would fail its health check. If jetstream/ is a separate disk, the data is stored inside it anyway: the
 // parent folder may be small, or vanish with a container.
 //
+// Without a store_dir, nats-server and versions before 0.4 use the temporary directory. Find looks there too.
+//
 // # Invariants
 //
 //	I1 jetstream.peregrine is complete and verified. It gets its name by one rename.

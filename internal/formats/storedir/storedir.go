@@ -29,20 +29,20 @@ var ErrForeign = errors.New("this folder has the streams of another server, nats
 
 // Contents tells what a store_dir has.
 type Contents struct {
-	// Data is the folder that Peregrine uses. It need not exist.
-	Data string
+	// Dir is the store_dir, and Data is the folder in it that Peregrine uses. They need not exist.
+	Dir, Data string
 	// Own means that the folder Native has Peregrine's data. Imported means that Data comes from an import.
 	Own, Imported bool
 	// Foreign means that the folder Native has accounts or raft groups of nats-server.
 	Foreign bool
-
-	dir string
+	// Temporary means that the system may delete Dir, so a server must move Data before it starts. Only Find sets it.
+	Temporary bool
 }
 
 // Look examines a store_dir, which need not exist.
 func Look(dir string) (c Contents, err error) {
 	native := filepath.Join(dir, Native)
-	c = Contents{Data: native, Own: hasCatalog(native), dir: dir}
+	c = Contents{Data: native, Own: hasCatalog(native), Dir: dir}
 	for _, data := range []string{filepath.Join(native, Imported), filepath.Join(dir, Imported)} {
 		if exists(data) {
 			c.Data = data
@@ -74,29 +74,38 @@ func exists(name string) bool {
 	return err == nil
 }
 
-// Check returns the reason why no server can start with these contents, and a warning for a server that
-// can. Errors: ErrForeign and others.
-func (c *Contents) Check() (warning string, err error) {
-	native := filepath.Join(c.dir, Native)
+// check returns the reason why no server can start with these contents. Errors: ErrForeign and others.
+func (c *Contents) check() error {
+	native := filepath.Join(c.Dir, Native)
 	switch {
 	case c.Own && c.Imported:
-		return "", fmt.Errorf("both %s and %s have data of Peregrine: move one of them away", native, c.Data)
-	case c.Own && c.Foreign:
-		if streams := Survey(os.DirFS(native)); len(streams) > 0 {
-			return fmt.Sprintf("nats-server has stored streams in %s too, which Peregrine does not serve: %s (docs/migrating.md)",
-				native, listNames(slices.Sorted(maps.Keys(streams)))), nil
-		}
-	case c.Imported && c.Foreign:
-		return c.Outdated(), nil
+		return fmt.Errorf("both %s and %s have data of Peregrine: move one of them away", native, c.Data)
+	case c.Foreign && c.ours():
+		return c.checkBeside(native)
 	case c.Foreign:
-		return "",
-			fmt.Errorf("%w. Stop nats-server and convert them with `peregrine store import -c FILE`, where FILE is the server's configuration, "+
-				"or with `peregrine store import %s`. The files of nats-server stay as they are (docs/migrating.md)", ErrForeign, c.dir)
-	case !c.Own && !c.Imported && exists(filepath.Join(c.dir, Importing)):
-		return "", fmt.Errorf("a restore or export into %s has not ended: run it again, or remove %s to start without data", c.dir,
-			filepath.Join(c.dir, Importing))
+		return fmt.Errorf("%w. Stop nats-server and convert them with `peregrine store import -c FILE`, where FILE is the server's "+
+			"configuration, or with `peregrine store import %s`. The files of nats-server stay as they are (docs/migrating.md)", ErrForeign, c.Dir)
+	case !c.ours() && exists(filepath.Join(c.Dir, Importing)):
+		return fmt.Errorf("a restore or export into %s has not ended: run it again, or remove %s to start without data", c.Dir,
+			filepath.Join(c.Dir, Importing))
 	}
-	return "", nil
+	return nil
+}
+
+// ours reports whether Data has data of Peregrine.
+func (c *Contents) ours() bool { return c.Own || c.Imported }
+
+// checkBeside returns an error if nats-server has streams or changes in its folder native that Data lacks.
+func (c *Contents) checkBeside(native string) error {
+	if c.Imported {
+		return c.outdated(native)
+	}
+	if streams := Survey(os.DirFS(native)); len(streams) > 0 {
+		return fmt.Errorf("nats-server has stored streams in %s, which Peregrine would not serve: %s. Move the folders of their accounts "+
+			"to another store_dir, where you can import them, or remove them (docs/migrating.md)",
+			native, listNames(slices.Sorted(maps.Keys(streams))))
+	}
+	return nil
 }
 
 // A Record describes an import.
@@ -106,9 +115,12 @@ type Record struct {
 	Streams map[string]string `json:"streams"`
 }
 
-// Outdated returns a warning if nats-server has changed its folder since the import, or else "".
-func (c *Contents) Outdated() string {
-	native := filepath.Join(c.dir, Native)
+// Outdated returns an error if nats-server has changed its folder since the import.
+func (c *Contents) Outdated() error { return c.outdated(filepath.Join(c.Dir, Native)) }
+
+func (c *Contents) outdated(native string) error {
+	const waysOut = "`peregrine store import --again` takes the data of nats-server instead of Peregrine's; " +
+		"to keep Peregrine's, move the files of nats-server away (docs/migrating.md)"
 	name := filepath.Join(c.Data, RecordName)
 	var r Record
 	text, err := os.ReadFile(name)
@@ -116,16 +128,14 @@ func (c *Contents) Outdated() string {
 		err = json.Unmarshal(text, &r)
 	}
 	if err != nil {
-		return fmt.Sprintf("cannot tell whether nats-server has used %s since the import: %s: %v", native, name, err)
+		return fmt.Errorf("cannot tell whether nats-server has used %s since the import: %s: %v. %s", native, name, err, waysOut)
 	}
 	changed := Changed(r.Streams, Survey(os.DirFS(native)))
 	if len(changed) == 0 {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("nats-server has changed its data in %s since the import of %s, and Peregrine does not have these changes: %s. "+
-		"`peregrine store import --again` takes the data of nats-server instead of Peregrine's; "+
-		"removing the files of nats-server ends this warning (docs/migrating.md)",
-		native, r.Time.UTC().Format(time.RFC3339), listNames(changed))
+	return fmt.Errorf("nats-server has changed its data in %s since the import of %s, and Peregrine does not have these changes: %s. %s",
+		native, r.Time.UTC().Format(time.RFC3339), listNames(changed), waysOut)
 }
 
 // Changed returns the sorted names of the streams that differ between two surveys.

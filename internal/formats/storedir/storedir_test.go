@@ -8,40 +8,81 @@ import (
 	"testing/fstest"
 )
 
-func TestCheck(t *testing.T) {
-	// check expects the folder with the data, and a text in the error or in the warning.
+const own, stream, record = "jetstream/catalog.a", "jetstream/A/streams/S/meta.inf", Imported + "/" + RecordName
+
+func folderWith(t *testing.T, files ...string) string {
+	t.Helper()
+	dir, tree := t.TempDir(), fstest.MapFS{}
+	for _, name := range files {
+		tree[name] = &fstest.MapFile{Data: []byte("{}")}
+	}
+	if err := os.CopyFS(dir, tree); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// expect checks the folder with the data, and a text in the error. An empty text stands for no error.
+func expect(t *testing.T, dir, temporary, data, text string) Contents {
+	t.Helper()
+	c, err := Find(dir, temporary)
+	if c.Data != data || (err == nil) != (text == "") || (err != nil && !strings.Contains(err.Error(), text)) {
+		t.Errorf("data in %s, error %v; want %s and %q", c.Data, err, data, text)
+	}
+	return c
+}
+
+func TestFind(t *testing.T) {
 	check := func(data, text string, files ...string) {
 		t.Helper()
-		dir, tree := t.TempDir(), fstest.MapFS{}
-		for _, name := range files {
-			tree[name] = &fstest.MapFile{Data: []byte("{}")}
-		}
-		if err := os.CopyFS(dir, tree); err != nil {
-			t.Fatal(err)
-		}
-		c, err := Look(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		said, err := c.Check()
-		if err != nil {
-			said = "error: " + err.Error()
-		}
-		if c.Data != filepath.Join(dir, data) || !strings.HasPrefix(said, text) || (text == "" && said != "") {
-			t.Errorf("%q: data in %s, %q", files, c.Data, said)
-		}
+		dir := folderWith(t, files...)
+		expect(t, dir, "", filepath.Join(dir, data), text)
 	}
-	const own, stream, record = "jetstream/catalog.a", "jetstream/A/streams/S/meta.inf", Imported + "/" + RecordName
 	check(Native, "")
 	check(Native, "", own, "jetstream/streams/1/messages/state.a", "jetstream/quarantine/streams/x")
-	check(Native, "error: this folder has the streams of another server", stream, Importing+"/catalog.a")
-	check(Native, "error: a restore or export into", Importing+"/catalog.a")
+	check(Native, "this folder has the streams of another server", stream, Importing+"/catalog.a")
+	check(Native, "a restore or export into", Importing+"/catalog.a")
 	check(Native, "nats-server has stored streams in", own, stream)
+	check(Native, "", own, "jetstream/A/streams/.none")
 	check(Imported, "", record)
 	check(Imported, "nats-server has changed its data", record, stream)
 	check(Imported, "cannot tell", Imported+"/catalog.a", stream)
-	check(Imported, "error: both", record, own)
+	check(Imported, "both", record, own)
 	check(Native+"/"+Imported, "", Native+"/"+record, Native+"/"+Imported+"/streams/x")
+}
+
+func TestFindLooksAtTheTemporaryDirectory(t *testing.T) {
+	// check expects the data in "state" or in "temporary".
+	check := func(state, temporary []string, where, data, text string) {
+		t.Helper()
+		dirs := map[string]string{"state": folderWith(t, state...), "temporary": folderWith(t, temporary...)}
+		c := expect(t, dirs["state"], dirs["temporary"], filepath.Join(dirs[where], data), text)
+		if text == "" && c.Temporary != (where == "temporary") {
+			t.Errorf("%+v", c)
+		}
+	}
+	check(nil, nil, "state", Native, "")
+	check([]string{own}, nil, "state", Native, "")
+	check(nil, []string{own}, "temporary", Native, "")
+	check(nil, []string{record}, "temporary", Imported, "")
+	check(nil, []string{stream}, "temporary", Native, ErrForeign.Error())
+	check(nil, []string{own, stream}, "temporary", Native, "nats-server has stored streams in")
+	check([]string{own}, []string{own}, "state", Native, "has data of Peregrine too")
+	check([]string{own}, []string{stream}, "temporary", Native, "nats-server has stored streams in")
+	check([]string{record}, []string{stream}, "temporary", Native, "nats-server has changed its data")
+	expect(t, "", t.TempDir(), "", "no home directory")
+}
+
+func TestFindKeepsAVolumeInThePlaceOfTheTemporaryDirectory(t *testing.T) {
+	for _, files := range [][]string{nil, {own}} {
+		link := filepath.Join(t.TempDir(), "nats")
+		if err := os.Symlink(folderWith(t, files...), link); err != nil {
+			t.Fatal(err)
+		}
+		if c := expect(t, t.TempDir(), link, filepath.Join(link, Native), ""); c.Temporary {
+			t.Errorf("%q would be moved", files)
+		}
+	}
 }
 
 // TestSurveyNeverChanges: the records in existing folders have these fingerprints.
