@@ -549,3 +549,18 @@ func TestBundlesInMixedCluster(t *testing.T) {
 		t.Errorf("%d routes have had data connections", n)
 	}
 }
+
+// A proxy may close an idle connection, and the end of one connection ends the route.
+func TestBundleHasNoIdleConnection(t *testing.T) {
+	t.Parallel()
+	_, _, v := startBundled(t, settings{})
+	const fillers = 2
+	harness.Poll(t, "fillers on the route and on each data connection", func() (all bool) {
+		v.change(func() {
+			all = !slices.ContainsFunc(v.all[:5], func(c *valve) bool {
+				return min(bytes.Count(c.passed, []byte("+OK\r\n")), bytes.Count(c.answers, []byte("+OK\r\n"))) < fillers
+			})
+		})
+		return all
+	})
+}

@@ -34,6 +34,8 @@ type Bundle struct {
 	spare    []byte
 	complete uint64 // newest number for bundle.Receiver.Complete
 	told     bool   // the receiver has that number
+	timer    loop.Timer
+	written  []uint32 // at the last keepAlive, by each data connection and then by control
 }
 
 type bundleState uint8
@@ -110,8 +112,34 @@ func (b *Bundle) Start() bool {
 	l.started.Store(b)
 	// Loops may have output for the link itself in their present turns. It is ahead of this call in the mailbox.
 	l.Registry.AfterTurns(func() { l.Dispatcher.Loop.Post(b.sender.Open) })
+	b.written = make([]uint32, len(b.data)+1)
+	b.keepAlive()
 	l.Noticef("%s uses %d connections for messages", l.Traits.Name, len(b.data))
 	return true
+}
+
+// keepAliveInterval is half the longest time without output on a connection of a bundle.
+const keepAliveInterval = time.Second
+
+// keepAlive writes a filler to each connection that has had no output since the last call. A proxy may close an idle connection, and
+// that would end the busy ones too. keepAlive runs on the link's loop until the link ends.
+func (b *Bundle) keepAlive() {
+	for i := range b.written {
+		l := b.control
+		if i < len(b.data) {
+			l = b.data[i]
+		}
+		written, _, _ := l.Conn.Progress()
+		if written == b.written[i] && l.Conn.Pending() == 0 {
+			l.Dispatcher.Loop.Post(func() {
+				if !l.closing {
+					l.fill()
+				}
+			})
+		}
+		b.written[i] = written
+	}
+	b.control.Dispatcher.Loop.AfterFunc(&b.timer, keepAliveInterval, b.keepAlive)
 }
 
 // Fail ends a bundle that is forming. It returns false if the bundle has started or ended. Any goroutine may call it.
@@ -324,6 +352,7 @@ func (b *Bundle) end(why Reason, done func()) {
 	b.state = over
 	b.mu.Unlock()
 	b.control.Registry.setStarted(b, false)
+	b.control.Dispatcher.Loop.Cancel(&b.timer)
 	// The marks of this turn must be ahead of the closes.
 	own := b.control.Dispatcher.Loop
 	own.AfterFlush(func() { b.each(func(l *Link) { l.Close(why) }, done) })
