@@ -55,7 +55,8 @@ func (s *Server) startParts() error {
 		s.startGateways, s.startLeafNodes, s.startCluster,
 		s.startStep(open, startsLast),
 		func() error { s.startTLS(); return nil },
-		s.startStep(serve, startsBeforeLinks), s.serveLinks, s.startStep(serve, startsAfterLinks), s.startStep(serve, startsLast),
+		s.startStep(serve, startsBeforeLinks), s.serveLinks, s.synchronizeResolver,
+		s.startStep(serve, startsAfterLinks), s.startStep(serve, startsLast),
 	} {
 		if err := step(); err != nil {
 			return err

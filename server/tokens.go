@@ -56,6 +56,13 @@ func (s *Server) startResolver() error {
 	return s.tokens.Start()
 }
 
+// synchronizeResolver runs when the links have started.
+func (s *Server) synchronizeResolver() error {
+	o := s.options()
+	s.tokens.Synchronize(o.routed() || o.Gateway.used() || (o.LeafNode != nil && len(o.LeafNode.Remotes) > 0))
+	return nil
+}
+
 // resolverHost implements resolver.Host.
 type resolverHost struct{ srv *Server }
 

@@ -163,6 +163,9 @@ func TestDeletedAccountStaysDeleted(t *testing.T) {
 				to = "{name: a, url: " + to + "}"
 			}
 			b := start(c.seat, "b", dirs[1], c.returns, to)
+			if c.seat == harness.Peregrine { // it synchronizes before it admits anybody
+				expectAdmitted(t, b, user, false)
+			}
 			harness.Poll(t, "the second server has deleted the token", func() bool {
 				expectAdmitted(t, a, user, false)
 				return !strings.Contains(jwtFiles(t, dirs[1])+" ", acme.key+".jwt ")

@@ -232,9 +232,22 @@ func (s *Service) noteDecision(c *account.Client, r *account.Decision) {
 	}
 }
 
-// judge decides by the client's token. If its account has to be fetched first,
-// the fetch waits for its turn, because it may take long.
+// judge decides by the client's token, when the server has synchronized its accounts.
 func (l *decision) judge() {
+	s := l.service
+	if s.accounts.Synchronized() {
+		l.judgeNow()
+		return
+	}
+	l.await(&s.lookups, func() {
+		s.accounts.AwaitSynchronization()
+		s.proofs.do(l, l.judgeNow)
+	})
+}
+
+// judgeNow is judge without that wait. If the client's account has to be fetched first,
+// the fetch waits for its turn, because it may take long.
+func (l *decision) judgeNow() {
 	s, missing := l.service, ""
 	u, err := l.judgeBy(func(name string) (*operator.Account, error) {
 		a, err := s.accounts.Loaded(name)

@@ -35,6 +35,8 @@ type Accounts struct {
 
 	tokens   atomic.Pointer[source] // replaced by a reload
 	fetching chan struct{}          // bounds the accounts that are being fetched
+	// synchronized is closed when logins may use the tokens, see Synchronize.
+	synchronized chan struct{}
 
 	// now holds the valid accounts, *operator.Account by name. Loops read it,
 	// since they must not wait for mu. Expired accounts are not in it.

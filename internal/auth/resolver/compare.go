@@ -22,10 +22,10 @@ import (
 const tombstoneMark = "-"
 
 // compare asks other servers for their tokens.
-func (r *folderSource) compare(sys *delivery.Account, inbox string) {
+func (r *folderSource) compare(sys *delivery.Account) {
 	hash := r.folder.Hash()
 	r.c.log.Debugf("DirResolver - Checking store state: %x", hash)
-	_ = r.c.hub.Publish(sys, &delivery.OwnedMessage{Subject: claimsPack, Reply: inbox, Payload: hash[:]}, nil)
+	_ = r.c.hub.Publish(sys, &delivery.OwnedMessage{Subject: claimsPack, Reply: r.inbox, Payload: hash[:]}, nil)
 }
 
 // onPack sends all tokens and tombstones to another server, if that has different tokens.

@@ -19,6 +19,7 @@
 //	I2  A token takes effect only if a trusted operator has signed it, whatever its source.
 //	I3  A folder answers a push only after all sessions have applied the new token.
 //	I4  An account never goes back to a token with an earlier time of issue, or to one from before its deletion.
+//	I5  After a restart, no login uses a folder before it is compared with another server's, unless none answers.
 //
 // # Format
 //

@@ -38,6 +38,8 @@ type folderSource struct {
 	timeout time.Duration
 	every   time.Duration // between comparisons with other servers; for a full resolver
 
+	inbox    string      // for the answers to comparisons
+	reopened bool        // the folder had tokens at the start
 	compared atomic.Bool // another server has answered a comparison since the start
 	// missed has the tombstones of accounts that another server has just sent. Owned by the queue of updates.
 	missed map[string]struct{}
@@ -60,7 +62,9 @@ func newFolderSource(c *Accounts, o Options) (*folderSource, error) {
 		r.every = time.Minute
 	}
 	var err error
+	r.inbox = delivery.NewInbox()
 	r.folder, err = claimstore.Open(so)
+	r.reopened = err == nil && len(r.folder.Keys()) > 0
 	return r, err
 }
 
@@ -179,18 +183,17 @@ func (r *folderSource) start() error {
 		_, err := c.host.Queues().Lookups.ListenToOthers(sys, subject, group, handle)
 		return err
 	}
-	inbox := delivery.NewInbox()
 	err := errors.Join(
 		listen(updates, claimsUpdateOf, "", r.onUpdateOf),
 		listen(updates, claimsUpdateOfOld, "", r.onUpdateOf),
 		listen(updates, claimsUpdate, "", r.onUpdate),
 		listen(updates, claimsList, "", r.onList),
 		listen(updates, claimsDelete, "", r.onDelete),
-		listen(updates, inbox, "", r.onMerge),
+		listen(updates, r.inbox, "", r.onMerge),
 	)
 	if r.cache {
 		c.log.Noticef("Managing some jwt in exclusive directory %s", r.folder.Dir())
-		c.hub.Go(func() { r.keep(sys, inbox) })
+		c.hub.Go(func() { r.keep(sys) })
 		return err
 	}
 	err = errors.Join(err,
@@ -202,7 +205,7 @@ func (r *folderSource) start() error {
 		err = errors.Join(err, answer(claimsPack, "responder."+cluster, r.onPack))
 	}
 	c.log.Noticef("Managing all jwt in exclusive directory %s", r.folder.Dir())
-	c.hub.Go(func() { r.keep(sys, inbox) })
+	c.hub.Go(func() { r.keep(sys) })
 	return err
 }
 
@@ -211,7 +214,7 @@ const firstComparison = time.Second
 
 // keep removes expired tokens, and compares the tokens with those of other servers. The first comparison comes early,
 // because the server may have missed deletions and revocations while it was down. A cache makes only that one.
-func (r *folderSource) keep(sys *delivery.Account, inbox string) {
+func (r *folderSource) keep(sys *delivery.Account) {
 	expire := time.NewTicker(r.folder.Interval())
 	defer expire.Stop()
 	early := min(firstComparison, r.every)
@@ -228,7 +231,7 @@ func (r *folderSource) keep(sys *delivery.Account, inbox string) {
 				continue
 			}
 			if r.c.host.OtherServers() > 0 || early == r.every {
-				r.compare(sys, inbox)
+				r.compare(sys)
 			}
 			if early = min(2*early, r.every); r.compared.Load() {
 				early = r.every

@@ -58,7 +58,7 @@ type Config struct {
 func New(c Config) *Accounts {
 	return &Accounts{
 		host: c.Host, hub: c.Hub, sys: c.System, log: c.Log, quit: c.Quit,
-		fetching: make(chan struct{}, FetchesMax),
+		fetching: make(chan struct{}, FetchesMax), synchronized: make(chan struct{}),
 		accounts: make(map[string]*entry), fetches: make(map[string]*accountFetch),
 	}
 }
