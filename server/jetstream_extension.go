@@ -95,10 +95,17 @@ func (e *extension) Offer() *peers.Offer {
 	e.switching.Lock()
 	defer e.switching.Unlock()
 	o := e.srv.options()
-	if len(e.remotes()) > 0 && (e.replicating() || o.hint() == willExtend || (o.domain() != "" && e.withoutStreams())) {
-		return &peers.Offer{Cluster: e.Cluster()}
+	switch {
+	case len(e.remotes()) == 0:
+		return nil
+	case e.replicating():
+	case o.hint() != willExtend && (o.domain() == "" || !e.withoutStreams()):
+		return nil
+	case e.usesMemory():
+		e.srv.log.Warnf("JetStream is not extended: %v, and then restart this server", peers.ErrMemoryStreams)
+		return nil
 	}
-	return nil
+	return &peers.Offer{Cluster: e.Cluster()}
 }
 
 // Accept implements peers.Extender.
@@ -120,8 +127,12 @@ func (e *extension) Accept(offer peers.Offer) error {
 		return errors.New(
 			"the hub is a single server with streams. Set extension_hint: will_extend on the hub, or give each server a domain of its own")
 	}
-	e.hosts.Store(true)
-	return e.become(true)
+	hosted := e.hosts.Swap(true)
+	err := e.become(true)
+	if errors.Is(err, peers.ErrMemoryStreams) {
+		e.hosts.Store(hosted)
+	}
+	return err
 }
 
 // Answered implements peers.Extender.
@@ -166,6 +177,8 @@ func (e *extension) become(member bool) error {
 		return peers.ErrLeaving
 	case s.jetStream.Load() == nil:
 		return errors.New("JetStream is not running")
+	case member && e.usesMemory():
+		return peers.ErrMemoryStreams
 	}
 	s.log.Noticef("JetStream restarts as %s", map[bool]string{true: "a member of an extended domain", false: "a single server"}[member])
 	restart := func(member bool) error {
@@ -190,6 +203,12 @@ func (e *extension) become(member bool) error {
 func (e *extension) withoutStreams() bool {
 	j := e.srv.jetStream.Load()
 	return j != nil && j.js.Totals().Streams == 0 && len(j.js.Stored()) == 0 && len(j.js.Troubles("", "", "")) == 0
+}
+
+// usesMemory reports whether a restart of JetStream would delete messages. It must not be called on a loop.
+func (e *extension) usesMemory() bool {
+	j := e.srv.jetStream.Load()
+	return j != nil && j.js.Totals().Memory > 0
 }
 
 // migrationInterval is the time between two checks of the remotes with jetstream_cluster_migrate.

@@ -337,6 +337,38 @@ func TestSingleLeafExtendsSingleHub(t *testing.T) {
 	hub.equal("0", w.logged("JetStream restarts"))
 }
 
+// An extension restarts the JetStream of a single server.
+func TestExtensionWaitsForMessagesInMemory(t *testing.T) {
+	t.Parallel()
+	for i, name := range []string{"hub", "edge"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := pairOfSingles(t, extending, extending)
+			defer w.showLogs()
+			w.site("edge").accounts = ""
+			w.run("hub", "edge")
+			c := w.at(t, name)
+			w.at(t, "edge").sibling("file").create(`"num_replicas":1`) // without a stream, the leaf node would wait for its hub
+			w.Stop(1)
+			w.site("edge").accounts = "SYS A"
+			w.uplinks[1].Lead("")
+			w.Start(1)
+			c = c.via(i)
+			c.storage = "memory"
+			c.create(`"num_replicas":1`)
+			c.fill(3, "a")
+			w.uplinks[1].Lead(w.hubs[0])
+			w.Servers[i].Await("has messages in memory streams")
+			c.holds("3 1 3")
+
+			c.deletes("STREAM.DELETE.§", "")
+			w.Stop(1)
+			w.Start(1)
+			w.members(2)
+		})
+	}
+}
+
 // Servers that had streams of their own keep them, also under one name. Their logs say how to extend the domain.
 func TestSingleServersWithStreamsStayApart(t *testing.T) {
 	t.Parallel()

@@ -10,6 +10,10 @@ var ErrMember = errors.New("this folder belongs to a member of a JetStream clust
 // ErrLeaving means that a hub is shutting down. The leaf node must repeat its offer later.
 var ErrLeaving = errors.New("the server is shutting down")
 
+// ErrMemoryStreams means that a single server cannot join a domain now. A leaf node must repeat its offer later.
+var ErrMemoryStreams = errors.New("a standalone server has messages in memory streams, which the extension would delete. " +
+	"Move them to file-backed streams, or purge them")
+
 // An Offer is the wish of a leaf node to extend the JetStream of its hub. It is part of the CONNECT of each of its links.
 type Offer struct {
 	Cluster ClusterID `json:"cluster_id,string"` // of the leaf node; 0: it has none yet
