@@ -116,6 +116,8 @@ func (m *member) findPlaced(account, stream string) []placed {
 				}
 				if _, here := s.On(view.Self()); here {
 					list = append(list, placed{s, byID[s.ID], m.whyClosed(s)})
+				} else if m.replaces(s) && s.HasOneCopy() {
+					list = append(list, placed{s, nil, assignment.MissingVolume(m.js.env.ServerName)})
 				} else if m.replaces(s) {
 					list = append(list, placed{s, nil, "stream catching up"})
 				}
@@ -137,8 +139,9 @@ func (m *member) whyClosed(s *assignment.Stream) string {
 func (m *member) replaces(s *assignment.Stream) bool {
 	view := m.node.View()
 	self := view.Server(view.Self())
-	return self != nil && s.Group != 0 && slices.ContainsFunc(s.Assigned, func(member assignment.AssignedReplica) bool {
-		return slices.Contains(self.Former, member.Replica.Server())
+	return self != nil && slices.ContainsFunc(s.Assigned, func(member assignment.AssignedReplica) bool {
+		id := member.Replica.Server()
+		return slices.Contains(self.Former, id) && view.Server(id) == nil
 	})
 }
 

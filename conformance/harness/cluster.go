@@ -25,6 +25,9 @@ type ClusterOptions struct {
 
 	// A test may change the following options before each Start.
 
+	// Unlisted servers are missing from the routes of the others, so a new cluster does not wait for them.
+	Unlisted []int
+
 	Other   []int                             // these servers are of the other seat
 	Command func(i int) []string              // runs server i instead of the seat's program; may be nil
 	Edit    func(i int, config string) string // changes the configuration of server i; may be nil
@@ -102,6 +105,12 @@ func (c *Cluster) config(i int) string {
 	if c.links != nil {
 		routes, advertise = slices.Clone(c.links.addresses), fmt.Sprintf("advertise: %q", c.links.addresses[i])
 		routes[i] = c.routes[i]
+	}
+	if !slices.Contains(c.Unlisted, i) {
+		for _, unlisted := range c.Unlisted {
+			routes[unlisted] = ""
+		}
+		routes = slices.DeleteFunc(routes, func(address string) bool { return address == "" })
 	}
 	jetStream := fmt.Sprintf("jetstream { store_dir: %q\n%s }", c.Dir(i), c.JetStream)
 	if slices.Contains(c.Without, i) {

@@ -89,16 +89,20 @@ func numbered(name string, n int) string {
 // configure makes server 1 a single server with further settings.
 func (d *drill) configure(more string) { d.Write("peregrine.conf", d.config+more) }
 
-// configureCluster makes the three servers members with the names and tags n1, n2 and n3.
-func (d *drill) configureCluster() {
+// configureCluster makes the three servers members with the names and tags n1, n2 and n3. Their routes have the listed ones.
+func (d *drill) configureCluster(listed ...int) {
 	const member = `server_name: n%[1]d
 server_tags: [n%[1]d]
-cluster { name: c, listen: 127.0.0.1:%d, routes: [nats://127.0.0.1:6222, nats://127.0.0.1:6223, nats://127.0.0.1:6224] }
+cluster { name: c, listen: 127.0.0.1:%d, routes: [%s] }
 `
+	var routes []string
+	for _, n := range listed {
+		routes = append(routes, fmt.Sprint("nats://127.0.0.1:", 6221+n))
+	}
 	for n := 1; n <= 3; n++ {
 		own := strings.NewReplacer("4222", fmt.Sprint(4221+n), "8222", fmt.Sprint(8221+n),
 			"data", numbered("data", n), "peregrine.pid", numbered("peregrine.pid", n))
-		config := own.Replace(d.config) + fmt.Sprintf(member, n, 6221+n)
+		config := own.Replace(d.config) + fmt.Sprintf(member, n, 6221+n, strings.Join(routes, ", "))
 		d.findPorts(config)
 		d.Write(numbered("peregrine.conf", n), config)
 	}
@@ -112,7 +116,7 @@ func (d *drill) startSingle() {
 
 // startCluster starts three servers, which all have the stream ORDERS and its message "first".
 func (d *drill) startCluster() {
-	d.configureCluster()
+	d.configureCluster(1, 2, 3)
 	d.start(1, 2, 3)
 	d.awaitHealth(1, 2, 3)
 	d.createOrders(3)

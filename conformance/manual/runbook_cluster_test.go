@@ -68,8 +68,7 @@ func lostVolume(d *drill) {
 	d.startAsWritten()
 	d.Retry("healthz")
 	d.awaitLogged("a-volume-is-lost")
-	d.Retry("stream report", "ORDERS", "LOCAL")
-	d.RetryShell("nats stream info LOCAL --json", `"messages": 0`)
+	d.repeatUntil("stream rm", "curl -s 127.0.0.1:8222/healthz", `"ok"`)
 	d.awaitMessages(1, 1)
 	d.expectRecovery()
 }
@@ -139,7 +138,7 @@ func unservedData(d *drill) {
 		d.t.Errorf("the stream of the account is left:\n%s", stats)
 	}
 
-	d.configureCluster()
+	d.configureCluster(2, 3)
 	d.start(2, 3)
 	d.awaitHealth(2, 3)
 	d.RetryShell("nats -s 127.0.0.1:4223 stream add ORDERS --subjects orders --defaults")
@@ -150,11 +149,12 @@ func unservedData(d *drill) {
 	d.repeatUntil("UNASSIGNED.DELETE", "curl -s 127.0.0.1:8222/jsz | jq -e '.meta_cluster.unassigned == null'")
 }
 
-// Servers 1 and 2 start empty, and get a stream before server 3 returns with the old one.
+// Servers 1 and 2 start empty and without a route to server 3, and get a stream before server 3 returns with the old one.
 func twoClusters(d *drill) {
 	d.startCluster()
 	d.kill(1, 2, 3)
 	d.Shell("rm -r data data2")
+	d.configureCluster(1, 2)
 	d.start(1, 2)
 	d.awaitHealth(1, 2)
 	d.createOrders(1)

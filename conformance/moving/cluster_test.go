@@ -257,6 +257,7 @@ func TestStoppedCluster(t *testing.T) {
 			}
 			m.site(0).refusedStart("imported from a member of a JetStream cluster")
 
+			m.Unlisted = []int{1}
 			m.Start(2, 0)
 			m.Servers[2].Await("waits for the imported streams")
 			m.Servers[2].Await("'APP > LOCAL2' has joined")
@@ -310,6 +311,7 @@ func TestStoppedClusterWithoutItsBestMembers(t *testing.T) {
 	last.peregrine(3, "store import --accept-loss --without n7", `the cluster had no server "n7"`)
 	last.peregrine(0, "store import --accept-loss --without n0 --without n1", "does not wait")
 	m.Wipe(0)
+	m.Unlisted = []int{1}
 	m.Start(0, 2)
 	m.Servers[2].Await(`'APP > ORDERS' goes on at sequence 10 without the replicas of`)
 	m.Servers[2].Await(`no position of the consumers \["only0" "only1"\] of stream 'APP > ORDERS'`)

@@ -33,6 +33,7 @@ func TestSingleServerJoinsACluster(t *testing.T) {
 	want := report(t, alone)
 	alone.Stop()
 
+	cluster.Unlisted = []int{0}
 	cluster.Start(1, 2)
 	cluster.AwaitHealth(1, 2)
 	c = connect(t, cluster.Servers[1], accounts[0])

@@ -33,21 +33,10 @@ func TestInstallationGetsItsNameServerByServerAndRefusesAnother(t *testing.T) {
 	}
 }
 
-func TestInstallationNeedsAllServersOnlyForItsFirstStart(t *testing.T) {
-	cluster := harness.NewCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3, Config: installation("shop")})
-	cluster.Start(0, 1)
-	cluster.Servers[1].Await("2 of 3 are connected, and a new installation needs all")
-	cluster.Start(2)
-	cluster.AwaitHealth(0, 1, 2)
-	cluster.Stop(0, 1, 2)
-	cluster.Start(0, 1)
-	cluster.AwaitHealth(0, 1)
-}
-
 // A majority of the hub is up, and none of these servers has JetStream.
-func TestInstallationKeepsALeafClusterWaitingForItsJetStream(t *testing.T) {
+func TestLeafClusterWaitsForAllServersOfItsHub(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, &site{name: "hub", size: 5, without: []int{0, 1, 2}, config: installation("shop")},
+	w := newWorld(t, &site{name: "hub", size: 5, without: []int{0, 1, 2}},
 		&site{name: "edge", size: 2, hub: "hub", accounts: "SYS A"})
 	w.Start(0, 1, 2)
 	harness.Poll(t, "the routes of the majority", func() bool { return harness.Page(t, w.Servers[0], "/varz")["remotes"] == 2.0 })

@@ -72,6 +72,7 @@ func (c *client) measure(what string, work func()) {
 func TestEvacuationOfManyStreams(t *testing.T) {
 	t.Parallel()
 	cluster := harness.NewCluster(t, options(4))
+	cluster.Unlisted = []int{3}
 	cluster.Start(0, 1, 2)
 	cluster.AwaitHealth(0, 1, 2)
 	c, streams := connect(t, cluster, 1), sizeOfChange(20, 2000)

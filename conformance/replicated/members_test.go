@@ -34,10 +34,14 @@ func TestMixedCluster(t *testing.T) {
 	c.equal("2 [1 2]", c.publish("a", "").Seq, c.take("C", 2))
 }
 
-// Two of three servers found a cluster, and the third one joins later.
+// Two servers wait for a third one until it leaves their routes. It joins later.
 func TestLateServer(t *testing.T) {
 	t.Parallel()
 	cluster := harness.NewCluster(t, options(3))
+	cluster.Start(0, 1)
+	cluster.Servers[1].Await("2 of 3 are connected. A new cluster needs all.*remove those that do not exist from the routes")
+	cluster.Stop(0, 1)
+	cluster.Unlisted = []int{2}
 	cluster.Start(0, 1)
 	cluster.AwaitHealth(0, 1)
 	c := connect(t, cluster, 0)

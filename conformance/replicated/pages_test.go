@@ -185,7 +185,7 @@ func (p probe) describesSnapshots() {
 	p.cluster.Wipe(2)
 	before := time.Now()
 	p.cluster.Start(2)
-	p.cluster.AwaitHealth(2)
+	p.shows(2, "/healthz?js-meta-only=true", "ok", "status") // its unreplicated streams are offline
 	p.await("a snapshot", func() error {
 		s := snapshot()
 		return p.differs("true UTC true", s.Time.After(before), s.Time.Location(), s.Took >= 0)

@@ -147,6 +147,7 @@ func TestChangeWaitsForItsTarget(t *testing.T) {
 func TestServersComeAndGo(t *testing.T) {
 	t.Parallel()
 	cluster := harness.NewCluster(t, tagged(4))
+	cluster.Unlisted = []int{3}
 	cluster.Start(0, 1, 2)
 	cluster.AwaitHealth(0, 1, 2)
 	short := connect(t, cluster, 1)

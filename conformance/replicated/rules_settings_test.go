@@ -187,6 +187,7 @@ func tieredAccount(t *testing.T) {
 		"tiers.R3.storage", "tiers.R3.reserved_storage", "tiers.R3.streams", "tiers.R3.consumers", "tiers.R1.storage", "tiers.R1.streams")
 
 	// A stream above a lowered limit comes back on a wiped server that no client of the account uses. It may shrink to the limit.
+	p.other("single").remove()
 	push(5000)
 	cluster.Stop(2)
 	cluster.Wipe(2)

@@ -82,6 +82,8 @@ func (t *dialect) decide(l *link.Link, c *Connect, id *account.Identity, acc *de
 				case l.IsClosing():
 				case errors.Is(err, peers.ErrLeaving):
 					l.Refuse(notExtended, leavingText)
+				case errors.Is(err, peers.ErrMemoryStreams):
+					l.Refuse(notExtended, "The hub cannot extend JetStream yet: "+err.Error())
 				default:
 					done(answerOf(err))
 				}
@@ -97,18 +99,14 @@ const (
 		"or set extension_hint: no_extend on the leaf node"
 )
 
-// expectsRoutes reports whether a server with JetStream may be among the configured routes that are not connected yet. Without a
-// domain, nothing hints at such a server, so a majority is enough if the routes may list servers that never start.
+// expectsRoutes reports whether a server with JetStream may be among the configured routes that are not connected yet.
 func (n *Nodes) expectsRoutes() bool {
 	routes, ok := n.registry.Cluster().(link.LaneRoutes)
 	if !ok {
 		return false
 	}
 	c := routes.CountServers()
-	if c.Routed <= c.Configured/2 {
-		return true
-	}
-	return c.Routed < c.Configured && (c.NeedsAll || n.o().Self.Domain != "")
+	return c.Routed == 0 || c.Routed < c.Configured
 }
 
 // renewRefused ends the links that a hub without JetStream has answered before it had a route to a server with JetStream.

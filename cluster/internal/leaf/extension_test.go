@@ -7,19 +7,19 @@ import (
 	"peregrine/internal/seams/peers"
 )
 
-// loneServer is a cluster of three of which two are absent.
-type loneServer struct {
+// incompleteCluster is a cluster of three of which one is absent.
+type incompleteCluster struct {
 	link.Cluster
 	link.LaneRoutes
 }
 
-func (loneServer) CountServers() peers.ServerCount {
-	return peers.ServerCount{Configured: 3, Routed: 1}
+func (incompleteCluster) CountServers() peers.ServerCount {
+	return peers.ServerCount{Configured: 3, Routed: 2}
 }
 
 func TestHubWaitsForItsRoutes(t *testing.T) {
 	n := &Nodes{registry: link.NewRegistry()}
-	n.registry.SetCluster(loneServer{})
+	n.registry.SetCluster(incompleteCluster{})
 	if !n.expectsRoutes() {
 		t.Error("the hub does not wait")
 	}

@@ -16,8 +16,8 @@ import (
 // lists the addresses that have never answered.
 const addressPatience = 30 * time.Second
 
-// countServers counts the servers of the cluster. A count that is too low lets a minority found a JetStream cluster, and one that
-// is too high prevents the founding. So the addresses of several names are not added up: a host often has several.
+// countServers counts the servers of the cluster. A count that is too low lets empty servers found a second JetStream cluster, and one
+// that is too high prevents the founding. So the addresses of several names are not added up: a host often has several.
 // age is the time since the start. silent has the addresses that have never answered, if the count would be lower without them.
 // They still count: their servers may have the data, or may found a cluster of their own.
 func (m *Mesh) countServers(age time.Duration) (c peers.ServerCount, silent []string) {
@@ -27,7 +27,7 @@ func (m *Mesh) countServers(age time.Duration) (c peers.ServerCount, silent []st
 	for _, u := range m.o.Routes {
 		addresses := m.addressesOf(u.Host)
 		if !m.itself[u.Host] && !slices.ContainsFunc(addresses, func(at string) bool { return m.itself[at] }) {
-			others[u.Host] = true
+			others[m.serverBehind(u.Host, addresses)] = true
 		}
 		for _, at := range addresses {
 			listed[m.found[cmp.Or(at, u.Host)]] = true
@@ -48,7 +48,6 @@ func (m *Mesh) countServers(age time.Duration) (c peers.ServerCount, silent []st
 	c.Configured = max(c.Configured, withSilent)
 	if m.self.Installation != "" || listsChartPods(m.o.Routes) { // each server is listed once, so a second name that leads here is stale
 		c.Configured = max(c.Configured, len(m.names))
-		c.NeedsAll = true
 	}
 	named := func(u *url.URL) bool { return net.ParseIP(u.Hostname()) == nil }
 	c.OnlyItself = len(m.o.Routes) > 0 && c.Configured == 1 && c.Routed == 1 &&
@@ -62,6 +61,20 @@ func (m *Mesh) countServers(age time.Duration) (c peers.ServerCount, silent []st
 		}
 	}
 	return c, silent
+}
+
+// serverBehind returns the id of the only server to which a route of the configuration has led, or else the route's host. So two
+// names of one server count once.
+func (m *Mesh) serverBehind(host string, addresses []string) string {
+	server := ""
+	for _, at := range addresses {
+		id := m.found[cmp.Or(at, host)]
+		if id != "" && server != "" && id != server {
+			return host
+		}
+		server = cmp.Or(server, id)
+	}
+	return cmp.Or(server, host)
 }
 
 // serversAt counts the servers at the addresses of one name. A server may have an IPv4 and an IPv6 address.
@@ -82,7 +95,7 @@ func (m *Mesh) serversAt(addresses []string) int {
 }
 
 // listsChartPods reports whether the routes are those that the NATS Helm chart generates: NAME-0.NAME-headless and so on, one for each
-// pod. Unlike a handwritten list, that one has no server that will never start.
+// pod. Unlike a handwritten list, that one names no server twice.
 func listsChartPods(routes []*url.URL) bool {
 	if len(routes) < 2 {
 		return false

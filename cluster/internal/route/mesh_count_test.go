@@ -38,7 +38,7 @@ func TestServerCountCountsTheServersBehindAName(t *testing.T) {
 	})
 }
 
-// Three servers are no majority of six addresses, however long they wait. The other three may be cut off from them.
+// Three servers wait for all six addresses, however long that takes. The other three may be cut off from them.
 func TestServerCountKeepsAddressesThatNeverAnswer(t *testing.T) {
 	w := named(t, rand.New(rand.NewPCG(1, 2)), 6, 6)
 	var addresses []string
@@ -99,12 +99,24 @@ func TestInstallationCountsAStaleNameThatLeadsToItself(t *testing.T) {
 	w.records = map[string]string{"n0:1": a.address, "n1:1": w.servers[1].address, "n2:1": a.address}
 	w.start()
 	w.run(time.Minute)
-	if c, _ := a.mesh.countServers(time.Minute); c.Configured != 3 || !c.NeedsAll {
+	if c, _ := a.mesh.countServers(time.Minute); c.Configured != 3 {
 		t.Errorf("%+v", c)
 	}
 }
 
-func TestPodsOfTheChartNeedAllServers(t *testing.T) {
+func TestServerCountCountsTwoNamesOfAServerOnce(t *testing.T) {
+	w := named(t, rand.New(rand.NewPCG(1, 2)), 2, 0)
+	a, b := w.servers[0], w.servers[1]
+	a.o.Routes = []*url.URL{{Host: "n0:1"}, {Host: "n1:1"}, {Host: "alias:1"}, {Host: b.address}}
+	w.records = map[string]string{"n0:1": a.address, "n1:1": b.address, "alias:1": b.address}
+	w.start()
+	w.run(time.Minute)
+	if c, _ := a.mesh.countServers(time.Minute); c.Configured != 2 {
+		t.Errorf("%+v", c)
+	}
+}
+
+func TestRoutesOfTheChartAreRecognized(t *testing.T) {
 	for hosts, want := range map[string]bool{
 		"nats-0.nats-headless nats-1.nats-headless nats-2.nats-headless":      true,
 		"a-b-0.a-b-headless.shop.svc.local a-b-1.a-b-headless.shop.svc.local": true,
@@ -116,8 +128,8 @@ func TestPodsOfTheChartNeedAllServers(t *testing.T) {
 		for host := range strings.FieldsSeq(hosts) {
 			o.Routes = append(o.Routes, &url.URL{Host: host + ":6222"})
 		}
-		if c, _ := NewMesh(o, 1).countServers(0); c.NeedsAll != want {
-			t.Errorf("%s: %+v", hosts, c)
+		if listsChartPods(o.Routes) != want {
+			t.Errorf("%s: want %t", hosts, want)
 		}
 	}
 }

@@ -168,8 +168,6 @@ type ServerCount struct {
 	Alone bool
 	// OnlyItself is set if the configuration has routes, and all of them lead to this server. A name counts only a while after the start.
 	OnlyItself bool
-	// NeedsAll is set if a majority of the servers must not found a cluster, because an absent server may have its data.
-	NeedsAll bool
 }
 
 // A Gateway is another cluster, for the founding.

@@ -131,6 +131,9 @@ func TestCountersOfLosses(t *testing.T) {
 		home.Wipe()
 		c.Sleep(2 * node.RecoveryTime)
 		_, rescues = c.losses()
+		c.require(rescues == 0, "%d rescues while a stream waits for its volume", rescues)
+		c.call("STREAM.PEER.REMOVE.ONE", peer(c.name(home)), nil)
+		_, rescues = c.losses()
 		c.require(rescues == 1, "%d rescues after the loss of a stream with one replica", rescues)
 	}, searchable)
 }

@@ -37,6 +37,7 @@ func (c *scene) warned(nodes []*node.Node, text string) bool {
 }
 
 // wipeMajority stops all nodes, and wipes most of them. These start within 4 s, and the others after late.
+// The wiped nodes do not list all servers.
 func (c *scene) wipeMajority(r virtual.Random, late time.Duration) (kept, wiped []*node.Node) {
 	nodes := slices.Clone(c.nodes)
 	r.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
@@ -47,6 +48,7 @@ func (c *scene) wipeMajority(r virtual.Random, late time.Duration) (kept, wiped 
 	for _, n := range nodes[count:] {
 		n.Outage(node.Kill, r.Duration(time.Millisecond, 4*time.Second))
 		n.Wipe()
+		n.ListMajority(late)
 		n.ExpectRemoval() // it may found a second cluster, and give that up
 	}
 	return nodes[:count], nodes[count:]
@@ -72,6 +74,28 @@ func TestDataWinsOverAWipedMajorityInAnyOrder(t *testing.T) {
 				c.awaitHealthy(c.nodes...)
 			})
 		}
+	}
+}
+
+func TestWipedMajorityWaitsForTheListedServers(t *testing.T) {
+	for _, servers := range []int{3, 5} {
+		play(t, servers, 1, func(c *scene) {
+			c.create("S", "file", servers)
+			c.publish("S", 1, 10)
+			c.rest("S")
+			_, wiped := c.wipeMajority(c.Random("script"), time.Minute)
+			for _, n := range wiped {
+				n.ListMajority(0)
+			}
+			c.Sleep(30 * time.Second)
+			c.says(wiped, "A new cluster needs all")
+			c.Sleep(40 * time.Second)
+			c.says(c.nodes, "a majority has lost its data")
+			c.require(c.logged("gives way") == 0, "there was a second cluster")
+			c.demand("META.RESCUE", `{"quorum_needed":1}`, servers, `"new_quorum":1`)
+			c.publish("S", 10, 11)
+			c.expect("S", 1, 11)
+		})
 	}
 }
 
@@ -185,7 +209,7 @@ func TestAServerSaysWhatItWaitsFor(t *testing.T) {
 		for _, n := range up {
 			n.Wipe()
 		}
-		c.says(up, "2 of 5 are connected, and a new cluster needs 3")
+		c.says(up, "2 of 5 are connected. A new cluster needs all")
 		c.Sleep(45 * time.Second)
 		c.awaitHealthy(members...)
 	})

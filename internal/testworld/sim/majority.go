@@ -22,6 +22,7 @@ func (w *world) loseMajority(r virtual.Random) (complete bool) {
 		n.Outage(node.Kill, d)
 		if !slices.Contains(kept, n) {
 			n.Wipe()
+			n.ListMajority(10 * time.Second)
 			n.ExpectRemoval() // it may found a second cluster, and give that up
 		}
 		last = max(last, d)

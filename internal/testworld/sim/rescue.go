@@ -7,8 +7,8 @@ import (
 	"peregrine/internal/testworld/sim/node"
 )
 
-// rescueOffline acts as the operator of streams whose replicas have all given up their repair. The checks excuse no loss
-// for that, because each message is still intact on some replica.
+// rescueOffline acts as the operator of streams whose replicas have all given up their repair, or are all wiped. The checks excuse no
+// loss for the former, because each message is still intact on some replica.
 func (w *world) rescueOffline() {
 	for _, stream := range w.network.TakeOffline() {
 		w.s.Count("rescue of a stream")

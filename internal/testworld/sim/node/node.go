@@ -39,6 +39,8 @@ type Node struct {
 	shutDown    bool  // no further process starts
 	keptDown    bool  // no process starts before Restart
 
+	listsMajorityUntil int64 // see ListMajority
+
 	mayBeStuckUntil int64 // until this time, a long disk call explains that the server leaves its groups
 
 	ended       int64   // time at which the last process ended

@@ -8,9 +8,10 @@ import (
 var (
 	abandonedRepair = regexp.MustCompile(`^JetStream stream "([^"]+)" .* the log cannot wait for copies`)
 	offlineStream   = regexp.MustCompile(`^JetStream stream '\S+ > (\S+)' is offline, because all its replicas are damaged`)
+	missingFiles    = regexp.MustCompile(`^JetStream stream '\S+ > (\S+)' is offline, because none of its servers has its files`)
 )
 
-// offlineStreams finds the streams that are offline because a full commit log has ended their repair.
+// offlineStreams finds the streams that are offline because a full commit log has ended their repair, or because all their disks are wiped.
 type offlineStreams struct {
 	abandoned []string // a replica has stopped waiting for copies
 	pending   []string // for TakeOffline
@@ -28,8 +29,15 @@ func (o *offlineStreams) noteError(text string) {
 	}
 }
 
-// TakeOffline returns each stream once that is offline because a full commit log has ended its repair. It omits streams
-// that are offline for other reasons, so that these fail the run.
+// noteWarning is noteError for a warning.
+func (o *offlineStreams) noteWarning(text string) {
+	if match := missingFiles.FindStringSubmatch(text); match != nil {
+		o.pending = append(o.pending, match[1])
+	}
+}
+
+// TakeOffline returns each stream once that offlineStreams has found. It omits streams that are offline for other reasons, so that
+// these fail the run.
 func (n *Network) TakeOffline() []string {
 	streams := n.offline.pending
 	n.offline.pending = nil

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"time"
 
 	"peregrine/internal/seams/peers"
 	"peregrine/internal/testworld/sim/virtual"
@@ -83,6 +84,9 @@ func (p *process) newCluster() *peers.Cluster {
 		Leaf:         func() bool { return p.node.settings.Leaf },
 		CountServers: func() peers.ServerCount {
 			c := peers.ServerCount{Configured: max(servers, configured), Routed: 1}
+			if p.node.s.Now() < p.node.listsMajorityUntil {
+				c.Configured = c.Configured/2 + 1
+			}
 			for _, e := range p.account.routes.ends {
 				if p.node.near(e.other.process.node) {
 					c.Routed++
@@ -92,6 +96,9 @@ func (p *process) newCluster() *peers.Cluster {
 		},
 	}
 }
+
+// ListMajority makes the node expect only a majority of the servers for a while, as if its routes omitted the others.
+func (n *Node) ListMajority(d time.Duration) { n.listsMajorityUntil = n.s.Now() + int64(d) }
 
 // near reports whether two nodes are in the same cluster.
 func (n *Node) near(other *Node) bool { return n.settings.cluster() == other.settings.cluster() }

@@ -295,6 +295,9 @@ func (p *process) Warnf(format string, args ...any) {
 		n.s.Count("server that leaves its groups after a long disk call")
 		n.overwhelmed = true
 	}
+	if links := p.node.links; !p.dead && strings.Contains(format, "is offline") && links.mayBeSplit() { // most disks are wiped
+		links.offline.noteWarning(fmt.Sprintf(format, args...))
+	}
 	p.log("warning", format, args)
 }
 

@@ -204,7 +204,7 @@ type Server struct {
 	Name    string         `json:"name"`
 	// Joined is the revision of the meta state that has added the server. The oldest servers vote.
 	Joined uint64 `json:"joined"`
-	// Former has the ids that a server of this name had before its directory was replaced, while they may still vote.
+	// Former has the ids that a server of this name had before its directory was replaced, while they may still vote or have streams.
 	Former []peers.ServerID `json:"former,omitempty"`
 	// Evacuating is set until no stream wants this server any more.
 	Evacuating bool `json:"evacuating,omitempty"`

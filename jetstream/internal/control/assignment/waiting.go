@@ -26,6 +26,13 @@ func (v *View) Awaited(s *Stream) string {
 	if reason := v.Stuck(); reason != "" {
 		return reason
 	}
+	if id := s.Servers()[0]; s.HasOneCopy() && v.Server(id) == nil {
+		for _, server := range v.Servers() {
+			if slices.Contains(server.Former, id) {
+				return MissingVolume(server.Name)
+			}
+		}
+	}
 	if absent := v.Absent(s); len(absent) > 0 {
 		return fmt.Sprintf("it has no leader, and waits for servers that are down or cut off: %s", strings.Join(absent, ", "))
 	}
@@ -34,5 +41,9 @@ func (v *View) Awaited(s *Stream) string {
 			return fmt.Sprintf("it has no leader, and waits for server %s: %s", v.Peer(id).Name, obstacle)
 		}
 	}
-	return "all its servers are up, and it waits for an election"
+	const election = "all its servers are up, and it waits for an election"
+	if s.AllReplaced() {
+		return election + ". If that lasts, none of them has its files. " + MissingVolumes
+	}
+	return election
 }

@@ -66,8 +66,8 @@ type Bootstrapper struct {
 	expected   int // see Statement
 	leaf       bool
 	ready      bool
-	majority   bool // the server hears a majority since majorityAt
-	majorityAt time.Duration
+	completeAt time.Duration // the last time at which the server began to hear all others
+	complete   bool
 	attempt    peers.ClusterID
 	attemptAt  time.Duration
 	loggedAt   time.Duration
@@ -78,7 +78,7 @@ type Bootstrapper struct {
 }
 
 const (
-	stragglerTimeout = 2 * time.Second // for servers beyond the majority, which would otherwise have to copy the meta state
+	stragglerTimeout = 2 * time.Second // for servers that are still connecting
 	attemptTime      = time.Second     // for all promises; a majority of them may take three times as long
 	// gatewayTimeout lets other clusters dial this one, and their servers appear behind a server without JetStream.
 	gatewayTimeout = 4 * time.Second
@@ -198,19 +198,13 @@ func (b *Bootstrapper) count(others []peers.ServerID, member string) sites {
 	c := b.expect()
 	all, sure := b.survey(others)
 	takesPart := all[b.options.Site] != nil
-	incomplete := c.NeedsAll && !all.complete()
-	majority := takesPart && !incomplete && member == "" && c.Routed > 0 && all.quorum(func(peers.ServerID) bool { return true })
-	if majority && !b.majority {
-		b.majorityAt = b.now
+	uncounted := func(peer peers.ServerID) bool { return b.heard[peer].Expected == 0 }
+	complete := takesPart && member == "" && c.Routed > 0 && all.complete() && !slices.ContainsFunc(others, uncounted)
+	if complete && !b.complete {
+		b.completeAt = b.now
 	}
-	wait := stragglerTimeout
-	if !sure {
-		wait = gatewayTimeout
-	} else if all.complete() {
-		wait = 0
-	}
-	b.majority = majority
-	b.ready = majority && b.id.Promise.Attempt == 0 && b.now-b.majorityAt >= wait && (all.complete() || !b.returning())
+	b.complete = complete
+	b.ready = complete && b.id.Promise.Attempt == 0 && (sure || b.now-b.completeAt >= gatewayTimeout)
 	switch p := b.id.Promise; {
 	case p.Attempt != 0:
 		b.waiting = fmt.Sprintf("waits for server %q, which has begun to found the cluster", p.Name)
@@ -219,10 +213,9 @@ func (b *Bootstrapper) count(others []peers.ServerID, member string) sites {
 	case member != "":
 		b.waiting = fmt.Sprintf("waits for a server that has the state of the cluster, because %q is a member without state. "+
 			"Start all servers. If none of them has any state, they begin again", member)
-	case incomplete:
-		b.waiting = "waits for other servers: " + all.attendance() + ", and a new installation needs all"
-	case !majority:
-		b.waiting = "waits for other servers: " + all.lack()
+	case !complete:
+		b.waiting = "waits for other servers: " + all.attendance() + ". A new cluster needs all, because an absent server may have its " +
+			"streams. Start them, or remove those that do not exist from the routes and gateways of all servers"
 	default:
 		b.waiting = ""
 	}

@@ -148,18 +148,27 @@ func TestAllServersBootstrapTogether(t *testing.T) {
 	w.want(3, 3)
 }
 
-func TestMinorityNeverBootstrapsAndLateServersJoin(t *testing.T) {
+func TestMajorityNeverBootstraps(t *testing.T) {
 	w := newWorld(t, 1, 5)
-	w.connect(0, 1)
-	w.connect(3, 4)
+	w.connect(0, 1, 2, 3)
 	w.run(15 * time.Second)
 	w.want(0, 0)
-	w.connect(0, 1, 2)
-	w.run(10 * time.Second)
-	w.want(3, 3)
-	w.connect(2, 3)
+	w.connect(0, 1, 2, 3, 4)
 	w.run(5 * time.Second)
-	w.want(5, 3)
+	w.want(5, 5)
+}
+
+func TestServerWaitsForAServerThatOnlyItsPeerLists(t *testing.T) {
+	for seed := range uint64(4) {
+		w := newWorld(t, seed, 3)
+		w.servers[1].bootstrapper.options.CountServers = func() peers.ServerCount { return peers.ServerCount{Configured: 2, Routed: 2} }
+		w.connect(0, 1)
+		w.run(15 * time.Second)
+		w.want(0, 0)
+		w.connect(0, 1, 2)
+		w.run(5 * time.Second)
+		w.want(3, 3)
+	}
 }
 
 func TestServersWithoutJetStreamDoNotCount(t *testing.T) {
@@ -251,9 +260,8 @@ func TestClustersOfOneServerBootstrapOnlyWithGateways(t *testing.T) {
 	}
 }
 
-func TestEmptyMajorityOfAnInstallationWaitsForTheServerWithTheData(t *testing.T) {
+func TestEmptyMajorityWaitsForTheServerWithTheData(t *testing.T) {
 	w := newWorld(t, 1, 3)
-	w.count.NeedsAll = true
 	w.connect(0, 1, 2)
 	w.run(15 * time.Second)
 	w.want(3, 3)

@@ -13,8 +13,7 @@
 // A server without a cluster joins the cluster of the first peer that has one, unless that peer has no state. It then
 // waits, because the cluster may have lost its state on all servers. If no peer has a cluster:
 //
-//  1. A server is ready when it hears all expected servers, or has heard a majority of them for two seconds.
-//     With peers.ServerCount.NeedsAll, a majority is not enough.
+//  1. A server is ready when it hears all expected servers. A majority is not enough, because an absent server may have the state.
 //  2. The ready server with the lowest id starts an attempt.
 //  3. Each server that has no promise and no attempt stores a promise, and then announces it.
 //  4. With the promises of a majority, its own included, the server stores the cluster and its initial voters.
@@ -25,9 +24,10 @@
 //
 // The expected servers are those of the configured routes, or all routed servers if there are more of those, excluding servers that run no
 // JetStream. At least two are expected, unless the server has no port for routes, or has gateways and routes that lead only to itself.
+// The highest number that any server of a cluster expects applies to all of them.
 //
-// With gateways, a majority is a majority of the expected servers in a majority of the clusters. A cluster does not count if
-// it has no JetStream. Leaf nodes that extend the domain do not count, make no promise, and join later.
+// With gateways, a server must hear all clusters, and a majority is a majority of the expected servers in a majority of the clusters.
+// A cluster does not count if it has no JetStream. Leaf nodes that extend the domain do not count, make no promise, and join later.
 //
 // # Invariants
 //

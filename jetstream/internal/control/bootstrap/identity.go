@@ -21,6 +21,8 @@ type Identity struct {
 	Serial uint64         `json:"serial"` // counts the writes
 	Server peers.ServerID `json:"server"`
 	Start  uint64         `json:"start"` // see raft.Identity
+	// Former has the last server ids under which the directory has stored its present streams, oldest first. It is immutable.
+	Former []peers.ServerID `json:"former,omitempty"`
 
 	Cluster       peers.ClusterID  `json:"cluster,omitempty"`
 	InitialVoters []peers.ServerID `json:"founders,omitempty"` // the initiator first
@@ -88,6 +90,7 @@ const (
 	fileVersion = 1
 	headBytes   = len(magic) + 2 + 4
 	fileMax     = 1 << 20
+	formerMax   = 16
 )
 
 var (
@@ -182,6 +185,7 @@ func Open(disk vfs.FS, fresh bool, random func() uint64) (*File, error) {
 	_, err = f.Update(func(id *Identity) {
 		if fresh || id.Server == 0 {
 			id.Renew(random)
+			id.Former = nil
 		}
 		id.Start++
 		id.Outdated = false
@@ -191,6 +195,7 @@ func Open(disk vfs.FS, fresh bool, random func() uint64) (*File, error) {
 
 // Renew gives the directory a new server id, because it has lost state. It stays in its cluster.
 func (id *Identity) Renew(random func() uint64) {
+	id.Former = append(slices.Clone(id.Former[max(len(id.Former)-formerMax+1, 0):]), id.Server)
 	id.Server = peers.ServerID(1 + random()%peers.ServerIDMax)
 	id.Generation = 0
 	id.Rescue = nil

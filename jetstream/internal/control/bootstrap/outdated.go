@@ -12,7 +12,7 @@ const acceptName = "accept-outdated"
 
 // OutdatedAdvice lists an operator's choices for an outdated directory.
 const OutdatedAdvice = "attach the right volume. If that is lost, start this server with an empty store_dir, or create the file " +
-	acceptName + " beside identity.a and restart this server. Streams with one replica then lose all their messages, or the newer ones"
+	acceptName + " beside identity.a and restart this server. Streams with one replica then stay offline, or lose their newer messages"
 
 var errOutdated = errors.New("an earlier start has found this data directory outdated; " + OutdatedAdvice +
 	" (see docs/operations.md#a-directory-is-outdated)")

@@ -29,10 +29,7 @@ func (b *Bootstrapper) survey(others []peers.ServerID) (all sites, sure bool) {
 		}
 		at := all[s.Site]
 		at.servers = append(at.servers, peer)
-		at.expected = max(at.expected, len(at.servers))
-		if s.Site != b.options.Site {
-			at.expected = max(at.expected, s.Expected)
-		}
+		at.expected = max(at.expected, len(at.servers), s.Expected)
 	}
 	sure = true
 	if b.options.Gateways != nil {
@@ -84,16 +81,6 @@ func (all sites) servers() (list []peers.ServerID) {
 	}
 	slices.Sort(list)
 	return list
-}
-
-// lack says for the log which servers a new cluster lacks.
-func (all sites) lack() string {
-	if len(all) == 1 {
-		for _, s := range all {
-			return fmt.Sprintf("%s, and a new cluster needs %d", all.attendance(), s.expected/2+1)
-		}
-	}
-	return all.attendance() + ". The first start needs most servers of most clusters"
 }
 
 // attendance says for the log how many servers are connected.

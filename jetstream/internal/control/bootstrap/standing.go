@@ -23,6 +23,7 @@ func (b *Bootstrapper) SetStanding(s peers.Standing) (changed bool) {
 func (id *Identity) Leave(random func() uint64) {
 	if id.Cluster != 0 {
 		id.Renew(random)
+		id.Former = nil
 		id.Cluster, id.Left, id.Outside = 0, id.Cluster, true
 	}
 }

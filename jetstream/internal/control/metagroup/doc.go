@@ -43,6 +43,7 @@
 //	I3 Only a tombstone, a release or an operator deletes data. Data without an assignment is kept, not served, and reported.
 //	I4 Each callback runs exactly once, unless the server stops.
 //	I5 The cost of a change does not grow with the number of streams. A new leader or member costs one pass over them.
+//	I6 Only an operator lets a file-backed stream begin again without its data. A directory that is missing may be an unmounted volume.
 //
 // # Messages
 //

@@ -302,6 +302,7 @@ func (n *Node) ownStatus() nodeStatus {
 		f.MaxHAAssets = most()
 	}
 	f.Avoids = n.avoids
+	f.Former = n.identity.Former
 	f.Leaf = n.config.Cluster.Leaf != nil && n.config.Cluster.Leaf()
 	f.Joining = n.preexisting.status()
 	f.DiskFull = n.config.DiskFull != nil && n.config.DiskFull()

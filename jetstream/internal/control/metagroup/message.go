@@ -78,6 +78,8 @@ type nodeStatus struct {
 	// Hears has the sender and the members of its cluster that are up, in order. Cut says that it misses one, see reach.go.
 	Hears []peers.ServerID `json:"hears,omitempty"`
 	Cut   bool             `json:"cut,omitempty"`
+	// Former is that of the sender's identity.
+	Former []peers.ServerID `json:"former,omitempty"`
 	// Fsync is the rough time that its disk needs.
 	Fsync time.Duration `json:"fsync,omitempty"`
 	// Rescue is that of the sender's view.

@@ -188,14 +188,21 @@ func TestWipedServerTakesItsPlaceAgain(t *testing.T) {
 		w.await(w.create(streamConfig(fmt.Sprint("S", i), 1+i%2*2)), 0)
 	}
 	s := w.follower()
+	former := s.node.self
 	w.stop(s)
 	w.await(w.delete("S1"), 0)
 	s.wipe()
 	w.start(s)
 	w.run(time.Second)
+	for _, stream := range w.leader.node.view.All() {
+		if _, waits := stream.On(former); waits && stream.HasOneCopy() && s.data[stream.ID] == nil {
+			w.await(w.delete(stream.Name()), 0)
+		}
+	}
+	w.run(time.Second)
 	w.checkSettled()
 	if m, _ := w.stream("S3").On(s.node.self); m.Replica.Generation() != 1 || len(w.members.Voters) != 3 ||
-		!w.leader.logged("had its only replica") {
+		!w.leader.logged("its only replica is in another data directory") {
 		t.Fatalf("member %+v, voters %v", m, w.members.Voters)
 	}
 }
@@ -223,7 +230,9 @@ func TestLostReplicasGetNewGenerations(t *testing.T) {
 
 func TestGroupIsBootstrappedAgainOnlyIfAllAreEmpty(t *testing.T) {
 	w := newWorld(t, 1, 3)
-	w.await(w.create(streamConfig("S", 3)), 0)
+	cfg := streamConfig("S", 3)
+	cfg.Storage = api.StorageMemory // a file-backed stream would wait for an operator
+	w.await(w.create(cfg), 0)
 	id := w.stream("S").ID
 	lose := func(s *server) {
 		m, _ := w.stream("S").On(s.node.self)

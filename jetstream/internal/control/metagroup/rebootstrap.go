@@ -43,6 +43,11 @@ func (ls *leaderState) hearEmpty(s *assignment.Stream, from peers.ServerID, e as
 			"Their files stay until the stream is rescued or deleted (see docs/operations.md#a-stream-is-offline)", s.Account, s.Name())
 		return
 	}
+	if s.AllReplaced() {
+		log.Warnf("JetStream stream '%s > %s' is offline, because none of its servers has its files. %s", s.Account, s.Name(),
+			assignment.MissingVolumes)
+		return
+	}
 	log.Warnf("JetStream stream '%s > %s' has lost the messages of all its replicas, "+
 		"and begins again without messages (see docs/operations.md#messages-are-lost)", s.Account, s.Name())
 	ls.node.env.Losses.Rescues.Add(1)

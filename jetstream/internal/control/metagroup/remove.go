@@ -59,12 +59,17 @@ func (n *Node) RemovePeer(id assignment.ID, peer string, evacuate bool, done fun
 	}
 	ls := n.lead
 	server := ls.find(peer)
-	if server == nil || !slices.Contains(s.Servers(), server.ID()) {
+	i := slices.IndexFunc(s.Servers(), func(id peers.ServerID) bool { return server != nil && ls.holder(id) == server })
+	if i < 0 {
 		done("", api.ErrClusterPeerNotMember.Err())
 		return
 	}
-	from := server.ID()
-	servers := ls.replacements(s, server.ID())
+	from := s.Servers()[i]
+	if evacuate && from != server.ID() {
+		done("", api.ErrStreamOffline.Err())
+		return
+	}
+	servers := ls.replacements(s, from)
 	if len(servers) < len(s.Assigned) {
 		done("", api.ErrPeerRemap.Err())
 		return
@@ -260,7 +265,7 @@ func (ls *leaderState) reconcile(id assignment.ID) (warnings []string) {
 	s := old
 	for _, from := range old.Servers() {
 		evacuates := ls.servers[from] != nil && ls.servers[from].Evacuating && slices.Contains(s.Wanted(), from)
-		if ls.removed[from] == nil && !evacuates {
+		if holder := ls.holder(from); !evacuates && (holder == nil || !holder.Removed) {
 			continue
 		}
 		choose := ls.replacements
@@ -323,4 +328,19 @@ func (n *Node) noteRemoval(d assignment.Delta) {
 // recorded returns the record of a server, also of a removed one, or nil.
 func (ls *leaderState) recorded(id peers.ServerID) *assignment.Server {
 	return cmp.Or(ls.servers[id], ls.removed[id])
+}
+
+// holder is recorded, but also finds the server that has had another data directory with this id.
+func (ls *leaderState) holder(id peers.ServerID) *assignment.Server {
+	if s := ls.recorded(id); s != nil {
+		return s
+	}
+	for _, records := range []map[peers.ServerID]*assignment.Server{ls.servers, ls.removed} {
+		for _, key := range sortedKeys(records) {
+			if slices.Contains(records[key].Former, id) {
+				return records[key]
+			}
+		}
+	}
+	return nil
 }

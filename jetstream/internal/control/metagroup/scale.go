@@ -134,7 +134,7 @@ func (ls *leaderState) home(s *assignment.Stream, p *api.Placement) string {
 		return p.Cluster
 	}
 	for _, id := range s.Servers() {
-		if server := ls.recorded(id); server != nil && server.Cluster != "" {
+		if server := ls.holder(id); server != nil && server.Cluster != "" {
 			return server.Cluster
 		}
 	}

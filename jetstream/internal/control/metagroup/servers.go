@@ -35,8 +35,11 @@ func (ls *leaderState) record(id peers.ServerID, p *peer) {
 		s.Level = p.status.Level
 		s.LevelIn = p.status.Start
 	}
-	if removed := ls.removed[id]; removed != nil && p.status.Start <= removed.RemovedIn {
-		return
+	if removed := ls.removed[id]; removed != nil {
+		if p.status.Start <= removed.RemovedIn {
+			return
+		}
+		s.Former = slices.DeleteFunc(slices.Clone(removed.Former), func(former peers.ServerID) bool { return !ls.awaitsDirectory(former) })
 	}
 	old, sameName := ls.servers[id], ls.named(s.Name)
 	switch {
@@ -53,7 +56,7 @@ func (ls *leaderState) record(id peers.ServerID, p *peer) {
 	case sameName != nil && ls.node.view.Up(sameName.ID()):
 		return // the server of that name may have ended a moment ago, see watchDuplicateNames
 	case sameName != nil:
-		ls.replace(sameName, s)
+		ls.replace(sameName, s, &p.status)
 		return
 	default:
 		ls.node.env.Log.Noticef("JetStream cluster adds server %q", s.Name)
@@ -73,26 +76,26 @@ func (ls *leaderState) named(name string) *assignment.Server {
 	return nil
 }
 
-// replace gives a server that has returned with another data directory the place of its former self. The record of the
-// server changes last, so that the next leader can finish the work.
-func (ls *leaderState) replace(old, s *assignment.Server) {
+// replace gives a server that has returned with another data directory the place of its former self. A stream whose only copy is
+// in a former directory stays assigned to that directory, and so is offline. The record of the server changes last, so that the next
+// leader can finish the work.
+func (ls *leaderState) replace(old, s *assignment.Server, status *nodeStatus) {
 	n := ls.node
-	n.env.Log.Warnf("JetStream server %q has returned without its data. It copies its replicas from the other servers", s.Name)
+	n.env.Log.Warnf("JetStream server %q has returned with another data directory. It copies its replicas from the other servers", s.Name)
+	directories := slices.DeleteFunc(slices.Clone(old.Former), func(id peers.ServerID) bool { return ls.recorded(id) != nil })
+	directories = without(append(directories, old.ID()), s.ID())
 	for _, id := range ls.all() {
-		stream := ls.stream(id)
-		if stream == nil || stream.Unsupported != "" || !slices.Contains(stream.Servers(), old.ID()) {
-			continue
+		for _, former := range directories {
+			if stream := ls.stream(id); stream != nil && stream.Unsupported == "" && slices.Contains(stream.Servers(), former) {
+				// An earlier version does not tell whether its directory is a renewed one.
+				renewed := slices.Contains(status.Former, former) || status.Level < peers.LevelVersion04
+				ls.inherit(stream, former, s, renewed)
+			}
 		}
-		if stream.Group == 0 {
-			n.env.Log.Warnf("JetStream stream '%s > %s' had its only replica in the former directory of server %q (see "+
-				"docs/operations.md#a-volume-is-lost)", stream.Account, stream.Name(), s.Name)
-			n.env.Losses.Rescues.Add(1)
-		}
-		ls.put(ls.withReplica(stream, old.ID(), s.ID()), nil)
 	}
 	s.Joined = old.Joined
-	s.Former = slices.DeleteFunc(append(slices.Clone(old.Former), old.ID()), func(id peers.ServerID) bool {
-		return id == s.ID() || (id != old.ID() && ls.voterOn(id) == 0)
+	s.Former = slices.DeleteFunc(without(append(slices.Clone(old.Former), old.ID()), s.ID()), func(id peers.ServerID) bool {
+		return id != old.ID() && ls.voterOn(id) == 0 && !ls.awaitsDirectory(id)
 	})
 	delete(ls.servers, old.ID())
 	delete(ls.removed, s.ID())
@@ -100,6 +103,27 @@ func (ls *leaderState) replace(old, s *assignment.Server) {
 	ls.propose(batch{changes: []assignment.Change{old.Delete(), s.Put()}}, nil)
 	ls.forgetDeletions(old.ID())
 	ls.reconcileAll()
+}
+
+// inherit gives a server the replica of a stream that it had in a former directory, unless that would replace the only copy with
+// an empty one. renewed says that the server still has that directory, and only its id has changed.
+func (ls *leaderState) inherit(stream *assignment.Stream, former peers.ServerID, s *assignment.Server, renewed bool) {
+	env := ls.node.env
+	if stream.HasOneCopy() && !renewed {
+		env.Log.Warnf("JetStream stream '%s > %s' is offline: %s", stream.Account, stream.Name(), assignment.MissingVolume(s.Name))
+		return
+	}
+	if stream.Group == 0 {
+		env.Log.Warnf("JetStream stream '%s > %s' had its only replica on server %q, and may have lost messages (see "+
+			"docs/operations.md#messages-are-lost)", stream.Account, stream.Name(), s.Name)
+		env.Losses.Rescues.Add(1)
+	}
+	ls.put(ls.withReplica(stream, former, s.ID()), nil)
+}
+
+// awaitsDirectory reports whether streams are assigned to a directory that no recorded server has.
+func (ls *leaderState) awaitsDirectory(id peers.ServerID) bool {
+	return ls.recorded(id) == nil && ls.loads[id] != nil && ls.loads[id].Streams > 0
 }
 
 // voterOn returns the present voter of the meta group on a server, or 0.
@@ -166,6 +190,7 @@ func (ls *leaderState) cluster(ids []peers.ServerID) *placement.Cluster {
 			continue
 		}
 		s := placement.Server{ID: id, Name: record.Name, Resources: record.Resources, Up: n.view.Up(id), Load: *ls.load(id)}
+		s.LacksVolume = slices.ContainsFunc(record.Former, ls.awaitsDirectory)
 		if p := n.peers[id]; p != nil {
 			s.Draining = p.status.Draining
 			s.Used = placement.Bytes{Memory: p.status.Memory, Storage: p.status.Storage}

@@ -9,8 +9,8 @@ import (
 	"peregrine/jetstream/internal/control/bootstrap"
 )
 
-// Servers with empty directories bootstrap a second cluster if they start before the one with the state. Clusters never merge,
-// so one of them must go:
+// Servers with empty directories bootstrap a second cluster if they start before the one with the state, and do not list it.
+// Clusters never merge, so one of them must go:
 //
 //	one side has streams     the servers of the other side leave their cluster, restart JetStream, and join that side
 //	no side has streams      the side with the lower peers.Standing gives way, or else the one with the higher id

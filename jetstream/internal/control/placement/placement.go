@@ -17,6 +17,7 @@ type Server struct {
 	Name string
 	assignment.Resources
 	Up, Draining bool
+	LacksVolume  bool // streams wait for its former data directory, so its present one may be given up
 	Used         Bytes
 	Load
 }
@@ -196,7 +197,7 @@ func rank(cfg *api.StreamConfig, a, b *Server) int {
 }
 
 func availability(a, b *Server) int {
-	return cmp.Or(trueFirst(a.Up, b.Up), trueFirst(!a.Draining, !b.Draining))
+	return cmp.Or(trueFirst(a.Up, b.Up), trueFirst(!a.Draining, !b.Draining), trueFirst(!a.LacksVolume, !b.LacksVolume))
 }
 
 func trueFirst(a, b bool) int {
