@@ -74,19 +74,10 @@ func NewStapler(s StapleOptions, o *Options, log Logger) (*Stapler, error) {
 		if leaf == nil {
 			return nil, errors.New("no certificate found")
 		}
-		wanted := mustStaple(leaf)
-		fatal := false
-		switch s.Mode {
-		case "never":
-			if wanted {
-				log.Warnf("Certificate at '%s' has MustStaple but OCSP is disabled", o.CertFile)
-			}
-			continue
-		case "always":
-			wanted, fatal = true, true
-		case "must":
-			fatal = wanted
+		if s.Mode == "never" && mustStaple(leaf) {
+			log.Warnf("Certificate at '%s' has MustStaple but OCSP is disabled", o.CertFile)
 		}
+		wanted, fatal := s.staples(leaf)
 		if !wanted {
 			continue
 		}
@@ -100,6 +91,32 @@ func NewStapler(s StapleOptions, o *Options, log Logger) (*Stapler, error) {
 		return nil, nil
 	}
 	return st, nil
+}
+
+// staples reports whether a certificate gets a staple, and whether its revocation stops the server.
+func (s *StapleOptions) staples(leaf *x509.Certificate) (wanted, fatal bool) {
+	wanted = s.Mode == "always" || (s.Mode != "never" && mustStaple(leaf))
+	return wanted, wanted && (s.Mode == "always" || s.Mode == "must")
+}
+
+// CheckStapling returns the errors of NewStapler that need no responder to see.
+func CheckStapling(s StapleOptions, o *Options) error {
+	for i := range o.Certificates {
+		leaf := leafOf(&o.Certificates[i])
+		if leaf == nil {
+			continue
+		}
+		if wanted, _ := s.staples(leaf); !wanted {
+			continue
+		}
+		if _, err := issuerOf(&o.Certificates[i], o.Authorities); err != nil {
+			return err
+		}
+		if len(leaf.OCSPServer)+len(s.Responders) == 0 {
+			return fmt.Errorf("the certificate at '%s' names no OCSP responder: set ocsp { url }", o.CertFile)
+		}
+	}
+	return nil
 }
 
 // Plug makes handshakes with c send the certificates with their staples.

@@ -1,6 +1,9 @@
 package server
 
 import (
+	"cmp"
+	"errors"
+
 	"peregrine/certs"
 	"peregrine/internal/auth/resolver"
 )
@@ -18,7 +21,61 @@ func Check(o Options) error {
 	if _, err := plan(&o); err != nil {
 		return err
 	}
-	return resolver.Check(o.Operator, o.Directory.System())
+	if o.Operator == nil {
+		if err := resolver.StartIdle(o.IdleResolver); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(resolver.Check(o.Operator, o.Directory.System()), o.checkStapling(), o.checkJetStream(), o.checkReservations(),
+		o.checkMember(o.LeafNode != nil && len(o.LeafNode.Remotes) > 0))
+}
+
+// checkStapling returns an error if a certificate needs an OCSP staple that no responder could give.
+func (o *Options) checkStapling() error {
+	var all []*TLSOptions
+	for _, spec := range listenerTable {
+		all = append(all, spec.settings(o).tls)
+	}
+	if o.Cluster != nil {
+		all = append(all, o.Cluster.TLS)
+	}
+	if o.Gateway != nil {
+		all = append(all, o.Gateway.TLS)
+	}
+	if o.LeafNode != nil {
+		all = append(all, o.LeafNode.TLS)
+	}
+	for _, t := range all {
+		if t == nil {
+			continue
+		}
+		if err := certs.CheckStapling(o.Staple, &t.Options); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkReservations returns an error if the accounts of a single server reserve more than its configured limits.
+func (o *Options) checkReservations() error {
+	js := o.JetStream
+	if js == nil || o.replicates() {
+		return nil
+	}
+	var memory, storage float64 // their sums cannot overflow
+	for _, def := range o.Directory.Accounts() {
+		if def.JetStream != nil {
+			memory += float64(max(def.JetStream.MaxMemory, 0))
+			storage += float64(max(def.JetStream.MaxStore, 0))
+		}
+	}
+	if js.MaxMemory >= 0 && memory > float64(js.MaxMemory) {
+		return errors.New("the accounts reserve more memory for JetStream than max_memory_store")
+	}
+	if js.MaxStorage >= 0 && storage > float64(js.MaxStorage) {
+		return errors.New("the accounts reserve more storage for JetStream than max_file_store")
+	}
+	return nil
 }
 
 // CheckLoops returns the reason why the event loops of a server with these options could

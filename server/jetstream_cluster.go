@@ -20,19 +20,30 @@ func (o *Options) routed() bool { return o.Cluster != nil && o.Cluster.Port != 0
 // memberCluster returns the cluster of a member for placement. A server without one is a cluster of its own.
 func (o *Options) memberCluster() string { return cmp.Or(o.ClusterName, o.ServerName) }
 
+// checkMember returns an error if JetStream cannot form a cluster over the routes. hasHubs says whether a hub could be its peer.
+// The texts are the reference's.
+func (o *Options) checkMember(hasHubs bool) error {
+	const prefix = "Can't start JetStream: JetStream cluster requires "
+	switch {
+	case o.JetStream == nil || !o.routed():
+	case o.Cluster.Name == "" && !o.Gateway.used():
+		return errors.New(prefix + "cluster name")
+	case len(o.Cluster.Routes) == 0 && !hasHubs:
+		return errors.New(prefix + "configured routes or solicited leafnode for the system account")
+	}
+	return nil
+}
+
 // joinCluster prepares the connections to the JetStream of the other servers, if this server replicates.
 func (j *jetStream) joinCluster() error {
 	s := j.srv
 	o := j.srv.options()
 	j.closeLanes = func() {}
-	switch {
-	case !s.extension.replicating():
+	if !s.extension.replicating() {
 		return nil
-	case o.routed() && o.Cluster.Name == "" && !o.Gateway.used():
-		return errors.New("Can't start JetStream: JetStream cluster requires cluster name") //nolint:staticcheck // the text is the reference's
-	case o.routed() && len(o.Cluster.Routes) == 0 && len(s.extension.remotes()) == 0:
-		// nolint:staticcheck // the same
-		return errors.New("Can't start JetStream: JetStream cluster requires configured routes or solicited leafnode for the system account")
+	}
+	if err := o.checkMember(len(s.extension.remotes()) > 0); err != nil {
+		return err
 	}
 	j.cluster, j.closeLanes = s.links.Peers(s.group, peers.Place{
 		Cluster: o.memberCluster(), Domain: o.domain(), Routes: o.routed(), Gateways: o.Gateway.used(), Joined: s.extension.joined,

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -17,9 +18,9 @@ Usage: peregrine config check <file>
        peregrine config show [-all] [server options]
        peregrine config explain <key>
 
-check    Reports everything that would prevent startup: the errors that -t finds,
-         invalid accounts and tokens, unsupported features, and nats-server data
-         that has not been imported. Warns about valid settings that are probably
+check    Reports everything that would prevent startup and needs no network to see:
+         the errors that -t finds, invalid accounts and tokens, conflicting ports,
+         missing folders, and data that cannot be opened. Warns about valid settings that are probably
          mistakes. Exits with 0 if a server can start with the file, and 1 if not.
 show     Prints the effective configuration for the given server options, and where
          each value is set. -all includes defaults.
@@ -95,7 +96,7 @@ func checkServer(v *config.Verdict) {
 		err = server.Check(options)
 	}
 	if err == nil {
-		err = checkPorts(v.Options)
+		err = cmp.Or(checkPorts(v.Options), checkPaths(v.Options))
 	}
 	if err != nil {
 		v.Errors = append(v.Errors, config.Problem{Text: err.Error()})
@@ -103,34 +104,6 @@ func checkServer(v *config.Verdict) {
 	for _, line := range append(options.Warnings(), assembly.CredentialWarnings(v.Options, time.Now())...) {
 		v.Warnings = append(v.Warnings, config.Problem{Text: line})
 	}
-}
-
-// checkPorts returns an error if two listeners of o have the same port. A start finds that
-// out when the second one cannot listen.
-func checkPorts(o *config.Options) error {
-	type listener struct {
-		kind, host string
-		port       int
-	}
-	all := []listener{{"clients", o.Host, o.Port}, {"monitoring", o.HTTPHost, o.HTTPPort}, {"monitoring", o.HTTPHost, o.HTTPSPort}}
-	if w := o.WebSocket; w != nil {
-		all = append(all, listener{"WebSocket", w.Host, w.Port})
-	}
-	if m := o.MQTT; m != nil {
-		all = append(all, listener{"MQTT", m.Host, m.Port})
-	}
-	if h := o.Peregrine.HTTPAPI; h != nil {
-		all = append(all, listener{"the HTTP API", h.Host, h.Port})
-	}
-	everywhere := []string{"", "0.0.0.0", "::"}
-	for i, a := range all {
-		for _, b := range all[:i] {
-			if a.port > 0 && a.port == b.port && (a.host == b.host || slices.Contains(everywhere, a.host) || slices.Contains(everywhere, b.host)) {
-				return fmt.Errorf("port %d is that of %s and of %s", a.port, b.kind, a.kind)
-			}
-		}
-	}
-	return nil
 }
 
 func configExplain(key string, stdout, stderr io.Writer) int {

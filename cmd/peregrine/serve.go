@@ -138,6 +138,9 @@ func (p *process) use(o *config.Options) {
 	p.effective.Store(assembly.NewEffective(o))
 }
 
+// profilerHost keeps the profiler off the network, because it has no authentication.
+const profilerHost = "127.0.0.1"
+
 // beforeListen does everything that has to happen, or fail, before clients can
 // connect. Start returns its errors.
 func (p *process) beforeListen() (err error) {
@@ -158,7 +161,7 @@ func (p *process) beforeListen() (err error) {
 		}
 	}
 	if o.ProfPort != 0 {
-		if p.profiler, err = monitor.StartProfiler(o.Host, o.ProfPort, p.log); err != nil {
+		if p.profiler, err = monitor.StartProfiler(profilerHost, o.ProfPort, p.log); err != nil {
 			return err
 		}
 	}

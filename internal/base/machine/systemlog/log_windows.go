@@ -28,6 +28,9 @@ func Open(remote, _ string) (*Log, error) {
 	return &Log{events}, nil
 }
 
+// CheckRemote accepts every remote, because only the network knows the names of machines.
+func CheckRemote(string) error { return nil }
+
 var kinds = [...]struct {
 	label  string
 	id     uint32
