@@ -37,6 +37,17 @@ func blockList[T, B any](name string, at func(T) *[]B, b *block[B], check func(r
 	return listed(e, b, func(t T) []B { return *at(t) })
 }
 
+// onByDefault makes a boolean option for a block in a list, where a default cannot be told from a written false. off returns the
+// field with the inverse of the option.
+func onByDefault[T any](name string, off func(T) *bool, s Spec) entry[T] {
+	s.Unset, s.Range = "true", "true or false"
+	return custom(name, kindBool, func(r *reader, k key, into T) {
+		if on, ok := r.boolean(k.Value); ok {
+			*off(into) = !on
+		}
+	}, func(t T) any { return !*off(t) }, used(s, off))
+}
+
 // accountKey makes the option that names the account of a block.
 func accountKey[T any](at func(T) *string, doc string) entry[T] {
 	return text("account", at, Spec{Default: `"$G"`, Range: "a name; with operators a public key", Reload: Live, Doc: doc})

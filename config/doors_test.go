@@ -7,6 +7,18 @@ import (
 	"testing"
 )
 
+func TestOIDCProtectsTokensByDefault(t *testing.T) {
+	for keys, want := range map[string]bool{"": false, "only_audience: false, token_only_to_issuer: false": true} {
+		o, err := parseComplete(`peregrine { oidc { issuer: "https://a", audience: n, rules: {}, ` + keys + ` } }`)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if i := o.Peregrine.OIDC[0]; i.OtherAudiences != want || i.TokenToOtherHosts != want {
+			t.Errorf("%q gives %+v", keys, i)
+		}
+	}
+}
+
 func TestMistakesInDoorsAreFoundWithTheirPlace(t *testing.T) {
 	env := Env{ReadFile: func(path string) ([]byte, error) {
 		if strings.HasSuffix(path, "empty") {

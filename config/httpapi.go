@@ -17,7 +17,7 @@ type HTTPAPI struct {
 	NoTLS          bool
 	TLS            *TLS
 	AllowedOrigins []string // as browsers send them
-	AllowedHosts   []string // in small letters, with a port or without; nil: all
+	AllowedHosts   []string // in small letters, with a port or without
 	PassHeaders    []string // in the spelling that messages get
 }
 
@@ -39,33 +39,44 @@ var httpAPIBlock = block[*HTTPAPI]{entries: []entry[*HTTPAPI]{
 		Spec{Use: "TLS", Doc: "Serve plaintext HTTP. Otherwise `tls` is required."}),
 	tlsBlockAs("tls", &httpTLSBlock, func(h *HTTPAPI) **TLS { return &h.TLS },
 		Spec{Unset: "required without `no_tls`", Reload: Live, Doc: "TLS for HTTP clients."}),
-	then(texts("allowed_origins", "allowed origins", func(h *HTTPAPI) *[]string { return &h.AllowedOrigins },
-		Spec{Unset: "none", Range: `origins such as "https://shop.example.com"`, Reload: Live, Log: "http_api allowed_origins = %v",
-			Doc: "Origins that may send requests from a browser (CORS)."}), readOrigins),
-	then(texts("allowed_hosts", "allowed hosts", func(h *HTTPAPI) *[]string { return &h.AllowedHosts },
-		Spec{Unset: "all", Range: `hosts such as "api.example.com" or "10.0.0.5:8080"`, Reload: Live, Log: "http_api allowed_hosts = %v",
-			Doc: "Accepted values of the `Host` header. An entry without a port matches any port."}), readHosts),
+	originList("allowed_origins", func(h *HTTPAPI) *[]string { return &h.AllowedOrigins },
+		Spec{Reload: Live, Log: "http_api allowed_origins = %v", Doc: "Origins that may send requests from a browser (CORS)."}),
+	hostList("allowed_hosts", func(h *HTTPAPI) *[]string { return &h.AllowedHosts },
+		Spec{Reload: Live, Log: "http_api allowed_hosts = %v", Doc: "Accepted values of the `Host` header."}),
 	then(texts("pass_headers", "headers to pass", func(h *HTTPAPI) *[]string { return &h.PassHeaders },
 		Spec{Unset: "none", Range: "names of headers, such as `X-Hub-Signature-256`", Reload: Live, Log: "http_api pass_headers = %v",
 			Doc: "Request headers to copy to the message without a `NatsH-` prefix, for [webhooks](http.md#webhooks)."}), readPassHeaders),
 }}
 
+// originList makes an option for the origins of web pages.
+func originList[T any](name string, at func(T) *[]string, s Spec) entry[T] {
+	s.Unset, s.Range = "none", `origins such as "https://shop.example.com"`
+	return then(texts(name, name, at, s), func(r *reader, k key, into T) { readOrigins(r, k, *at(into)) })
+}
+
+// hostList makes an option for values of the header Host.
+func hostList[T any](name string, at func(T) *[]string, s Spec) entry[T] {
+	s.Unset = "all but those of [other sites](security.md#other-sites)"
+	s.Range = `hosts such as "api.example.com" or "10.0.0.5:8080"; without a port, any port matches`
+	return then(texts(name, name, at, s), func(r *reader, k key, into T) { readHosts(r, k, *at(into)) })
+}
+
 // readHosts gives each host the form in which requests are compared with it.
-func readHosts(r *reader, k key, h *HTTPAPI) {
-	if len(h.AllowedHosts) == 0 {
-		r.errorf(k.Value, "allowed_hosts needs a host; leave the key out to serve all")
+func readHosts(r *reader, k key, hosts []string) {
+	if len(hosts) == 0 {
+		r.errorf(k.Value, "%s needs a host; leave the key out for the default", k.name)
 	}
 	form := regexp.MustCompile(`^([a-z0-9_-]+(?:\.[a-z0-9_-]+)*|\[[0-9a-f:.]+\])\.?(?::([1-9][0-9]*))?$`)
-	for i, host := range h.AllowedHosts {
+	for i, host := range hosts {
 		parts := form.FindStringSubmatch(strings.ToLower(host))
 		if parts == nil {
 			r.errorf(k.Value, `%q is no host: write it without a scheme or a wildcard, such as "api.example.com" or "[::1]:8080"`, host)
 		} else if parts[2] == "" {
-			h.AllowedHosts[i] = parts[1]
+			hosts[i] = parts[1]
 		} else if _, err := strconv.ParseUint(parts[2], 10, 16); err != nil {
 			r.errorf(k.Value, "the port of %q is above 65535", host)
 		} else {
-			h.AllowedHosts[i] = parts[1] + ":" + parts[2]
+			hosts[i] = parts[1] + ":" + parts[2]
 		}
 	}
 }
@@ -88,8 +99,8 @@ func readPassHeaders(r *reader, k key, h *HTTPAPI) {
 }
 
 // readOrigins gives each origin the form in which browsers send it.
-func readOrigins(r *reader, k key, h *HTTPAPI) {
-	for i, origin := range h.AllowedOrigins {
+func readOrigins(r *reader, k key, origins []string) {
+	for i, origin := range origins {
 		u, err := url.Parse(strings.ToLower(origin))
 		if err != nil || u.Scheme == "" || u.Host == "" || u.User != nil || strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment != "" ||
 			strings.Contains(origin, "*") {
@@ -98,7 +109,7 @@ func readOrigins(r *reader, k key, h *HTTPAPI) {
 			continue
 		}
 		standardPort := map[string]string{"http": ":80", "https": ":443"}[u.Scheme]
-		h.AllowedOrigins[i] = u.Scheme + "://" + strings.TrimSuffix(u.Host, standardPort)
+		origins[i] = u.Scheme + "://" + strings.TrimSuffix(u.Host, standardPort)
 	}
 }
 

@@ -14,14 +14,14 @@ import (
 
 // OIDC has the options of one issuer of OpenID Connect tokens. Its files are read together with the configuration.
 type OIDC struct {
-	Issuer                         string
-	Audience                       []string
-	UserClaim                      string
-	JWKSFile, CAFile, TokenFile    string
-	JWKSURL                        string
-	OnlyAudience, AllowBoundTokens bool
-	TokenOnlyToIssuer              bool
-	Rules                          []*OIDCRule
+	Issuer                           string
+	Audience                         []string
+	UserClaim                        string
+	JWKSFile, CAFile, TokenFile      string
+	JWKSURL                          string
+	OtherAudiences, AllowBoundTokens bool
+	TokenToOtherHosts                bool
+	Rules                            []*OIDCRule
 
 	Keys        string // content of JWKSFile
 	Authorities string // content of CAFile
@@ -51,8 +51,8 @@ var oidcBlock = block[*OIDC]{entries: []entry[*OIDC]{
 			Doc: "Token issuer. Its keys are found through discovery unless `jwks_url` or `jwks_file` is set."}),
 	texts("audience", "audience", func(i *OIDC) *[]string { return &i.Audience },
 		Spec{Unset: "required", Reload: Live, Doc: "The `aud` claim must contain one of these values."}),
-	boolean("only_audience", func(i *OIDC) *bool { return &i.OnlyAudience },
-		Spec{Default: "false", Reload: Live, Doc: "Reject tokens whose `aud` claim contains any value not in `audience`. Recommended."}),
+	onByDefault("only_audience", func(i *OIDC) *bool { return &i.OtherAudiences },
+		Spec{Reload: Live, Doc: "Reject tokens whose `aud` claim contains any value not in `audience`."}),
 	boolean("allow_bound_tokens", func(i *OIDC) *bool { return &i.AllowBoundTokens },
 		Spec{Default: "false", Reload: Live, Doc: "Accept key-bound tokens (`cnf` claim) without proof of possession."}),
 	text("user_claim", func(i *OIDC) *string { return &i.UserClaim },
@@ -67,9 +67,9 @@ var oidcBlock = block[*OIDC]{entries: []entry[*OIDC]{
 	filePath("token_file", func(i *OIDC) *string { return &i.TokenFile },
 		Spec{Unset: "none", Reload: Live,
 			Doc: "File containing a bearer token for discovery and key requests. It is reread for each request."}),
-	boolean("token_only_to_issuer", func(i *OIDC) *bool { return &i.TokenOnlyToIssuer },
-		Spec{Default: "false", Reload: Live,
-			Doc: "Send the `token_file` token only to the host and port of `jwks_url`, or of `issuer` if that is unset. Recommended."}),
+	onByDefault("token_only_to_issuer", func(i *OIDC) *bool { return &i.TokenToOtherHosts },
+		Spec{Reload: Live,
+			Doc: "Send the `token_file` token only to the host and port of `jwks_url`, or of `issuer` if that is unset."}),
 	blockList("rules", func(i *OIDC) *[]*OIDCRule { return &i.Rules }, &oidcRuleBlock, checkOIDCRule,
 		Spec{Unset: "required", Doc: "The first matching rule applies. A token that matches no rule is rejected."}),
 }}

@@ -192,11 +192,12 @@ type Peregrine struct {
 	LeaderBalancingDelay time.Duration
 	NoLeaderBalancing    bool
 
-	NoDashboard        bool
-	NoMetrics          bool
-	MetricsLimit       int
-	MetricsPrefix      string
-	MetricsConnections bool
+	MonitorOrigins, MonitorHosts []string
+	NoDashboard                  bool
+	NoMetrics                    bool
+	MetricsLimit                 int
+	MetricsPrefix                string
+	MetricsConnections           bool
 
 	Backup            *Backup
 	HTTPAPI           *HTTPAPI

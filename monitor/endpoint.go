@@ -154,10 +154,7 @@ func query[Q request](q Q, r *http.Request) (Q, error) {
 	return q, p.err
 }
 
-func setJSONHeaders(w http.ResponseWriter) {
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Access-Control-Allow-Origin", "*")
-}
+func setJSONHeaders(w http.ResponseWriter) { w.Header().Set("Content-Type", "application/json") }
 
 // requestCounts returns a copy of http_req_stats.
 func (m *Monitor) requestCounts() map[string]uint64 {

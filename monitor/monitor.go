@@ -39,6 +39,9 @@ type Options struct {
 	BasePath string
 	TLS      *tls.Config // nil: without TLS
 
+	AllowedOrigins []string `option:"peregrine.monitor_origins"` // whose pages may read the answers
+	AllowedHosts   []string `option:"peregrine.monitor_hosts"`   // see rebinding.Allows
+
 	NoDashboard bool `option:"peregrine.no_dashboard"` // turns /dashboard/ off
 	NoMetrics   bool `option:"peregrine.no_metrics"`   // turns /metrics off
 	// MetricsLimit is the number of streams, of consumers and so on that have series; 0: the default.
@@ -94,7 +97,7 @@ func (m *Monitor) Listen(o Options) error {
 		l = tls.NewListener(l, o.TLS)
 	}
 	m.options, m.listener = o, l
-	m.server = newHTTPServer(m.withObservers(m.handler()), m.log)
+	m.server = newHTTPServer(o.forNamedSites(l.Addr(), m.withObservers(m.handler())), m.log)
 	m.log.Noticef("Starting %s monitor on %s", scheme, net.JoinHostPort(o.Host, strconv.Itoa(port)))
 	if !o.NoDashboard {
 		m.log.Noticef("Dashboard at %s", m.dashboardURL(scheme, port))
@@ -108,7 +111,7 @@ func (m *Monitor) Listen(o Options) error {
 func (m *Monitor) Handler(o Options) http.Handler {
 	o.Host, o.Port, o.TLS = "", 0, nil
 	m.options = o
-	return m.withObservers(m.handler())
+	return o.forNamedSites(nil, m.withObservers(m.handler()))
 }
 
 // Addr returns the address of the HTTP pages, or nil without Listen.

@@ -159,7 +159,7 @@ func get(t *testing.T, m *Monitor, path string) (int, string, http.Header) {
 func getJSON(t *testing.T, m *Monitor, path string, v any) {
 	t.Helper()
 	code, body, header := get(t, m, path)
-	if code != http.StatusOK || header.Get("Content-Type") != "application/json" || header.Get("Access-Control-Allow-Origin") != "*" {
+	if code != http.StatusOK || header.Get("Content-Type") != "application/json" || header.Get("Access-Control-Allow-Origin") != "" {
 		t.Fatalf("%s: %d %v %s", path, code, header, body)
 	}
 	if err := json.Unmarshal([]byte(body), v); err != nil {

@@ -35,7 +35,7 @@ func StartProfiler(host string, port int, log Logger) (*Profiler, error) {
 	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	mux.Handle("/debug/vars", expvar.Handler())
-	p := &Profiler{listener: l, server: newHTTPServer(mux, log)}
+	p := &Profiler{listener: l, server: newHTTPServer(new(Options).forNamedSites(l.Addr(), mux), log)}
 	// The client chooses how long a profile takes, so there is no time limit.
 	p.server.WriteTimeout = 0
 	if tcp, ok := l.Addr().(*net.TCPAddr); ok {

@@ -14,7 +14,7 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w" -o /out/peregrine ./cmd/peregrine
-RUN mkdir /out/state && install -m 644 /etc/ssl/certs/ca-certificates.crt packaging/peregrine.conf /out
+RUN mkdir /out/state && install -m 644 /etc/ssl/certs/ca-certificates.crt /out && install -m 644 packaging/image.conf /out/peregrine.conf
 
 # tools/package/oci.go writes the same image without Docker.
 FROM scratch

@@ -42,3 +42,10 @@ config:
   cluster:
     enabled: true
     replicas: 3
+
+# Without credentials, every pod that reaches port 6222 could join the cluster and read all accounts. This key only makes Helm
+# stop unless config.cluster.routeURLs has a user and a password.
+routeCredentials:
+  $tplYaml: >-
+    {{ with .Values.config.cluster }}{{ if and .enabled (not (and .routeURLs.user .routeURLs.password)) }}
+    {{ fail "set config.cluster.routeURLs.user and config.cluster.routeURLs.password" }}{{ end }}{{ end }}true

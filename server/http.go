@@ -25,7 +25,7 @@ type HTTPOptions struct {
 	Host           string      `option:"peregrine.http_api.host"`
 	Port           int         `option:"peregrine.http_api.port"` // -1 is any free one
 	AllowedOrigins []string    `option:"peregrine.http_api.allowed_origins"`
-	AllowedHosts   []string    `option:"peregrine.http_api.allowed_hosts"` // in small letters; nil is all
+	AllowedHosts   []string    `option:"peregrine.http_api.allowed_hosts"` // see rebinding.Allows
 	PassHeaders    []string    `option:"peregrine.http_api.pass_headers"`
 	TLS            *TLSOptions // nil is without
 

@@ -86,6 +86,7 @@ func (w *WebSocketOptions) authorizes() bool {
 func (w *WebSocketOptions) terms() *websocket.Terms {
 	return &websocket.Terms{
 		Packs: w.Compression, Secure: w.TLS != nil, SameOrigin: w.SameOrigin, Origins: w.AllowedOrigins, Headers: w.Headers,
+		Verifies: w.TLS != nil && (w.TLS.Verify || w.TLS.Map),
 	}
 }
 

@@ -241,8 +241,11 @@ func TestHealthcheck(t *testing.T) {
 // The configuration that is packaged is one that this version starts with.
 func TestPackagedConfiguration(t *testing.T) {
 	expect(t, "config check ../../packaging/peregrine.conf", 0, "fine (sha256:", "")
-	o := configured(t, "-c ../../packaging/peregrine.conf")
-	if o.Port != 4222 || o.HTTPPort != 8222 {
+	if host := configured(t, "-c ../../packaging/peregrine.conf").HTTPHost; host != "127.0.0.1" {
+		t.Errorf("the packages open monitoring on %s", host)
+	}
+	o := configured(t, "-c ../../packaging/image.conf")
+	if o.Port != 4222 || o.HTTPPort != 8222 || o.HTTPHost != "0.0.0.0" {
 		t.Errorf("ports %d and %d, which the Dockerfile exposes", o.Port, o.HTTPPort)
 	}
 	t.Setenv("NAME", "a")

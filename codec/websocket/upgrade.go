@@ -42,6 +42,7 @@ const (
 type Terms struct {
 	Packs      bool              // permessage-deflate is offered
 	Secure     bool              // the listener uses TLS
+	Verifies   bool              // the listener asks for client certificates
 	SameOrigin bool              // pages must come from the host that they connect to
 	Origins    []string          // where pages may come from, as URLs; none is everywhere
 	Headers    map[string]string // further headers of the answer
@@ -55,8 +56,8 @@ type Peer struct {
 	Unmasked  bool // frames have no masks
 	Agent     string
 	Cookies   []*http.Cookie
-	Header    http.Header
-	Forwarded netip.Addr // that a proxy names; not valid without one
+	Header    http.Header // nil for a foreign page, like Cookies
+	Forwarded netip.Addr  // that a proxy names; not valid without one
 }
 
 // Reply says how to go on after bytes of a client.
@@ -134,7 +135,7 @@ func headEnd(b []byte) int {
 
 // agree checks a request in the order of nats-server.
 func (t *Terms) agree(r *http.Request) (*Peer, int, error) {
-	p := &Peer{Agent: r.UserAgent(), Header: r.Header}
+	p := &Peer{Agent: r.UserAgent()}
 	switch where := r.URL.EscapedPath(); {
 	case strings.HasSuffix(where, "/leafnode"):
 		p.Kind = Leaf
@@ -170,6 +171,14 @@ func (t *Terms) agree(r *http.Request) (*Peer, int, error) {
 	p.Packs = t.Packs && deflateAnswer(r.Header) != ""
 	p.Unmasked = r.Header.Get("Nats-No-Masking") == "true"
 	p.Forwarded, _ = netip.ParseAddr(r.Header.Get("X-Forwarded-For"))
+	// A browser adds its user's cookies, passwords and certificate to the requests of every page.
+	if t.isForeignPage(r) {
+		if t.Verifies {
+			return nil, http.StatusForbidden, fmt.Errorf("origin not allowed: with client certificates, list it in allowed_origins")
+		}
+		return p, http.StatusSwitchingProtocols, nil
+	}
+	p.Header = r.Header
 	if p.Kind != Leaf {
 		p.Cookies = r.Cookies()
 	}
@@ -228,11 +237,22 @@ func splitHost(text string, secure bool) (host, port string, err error) {
 	return strings.ToLower(u.Hostname()), port, nil
 }
 
-func (t *Terms) checkOrigin(r *http.Request) error {
-	from := r.Header.Get("Origin")
-	if from == "" {
-		from = r.Header.Get("Sec-Websocket-Origin")
+func originOf(r *http.Request) string {
+	return cmp.Or(r.Header.Get("Origin"), r.Header.Get("Sec-Websocket-Origin"))
+}
+
+// isForeignPage reports whether a request that has passed checkOrigin comes from a page of another host that is not listed.
+func (t *Terms) isForeignPage(r *http.Request) bool {
+	from := originOf(r)
+	if from == "" || t.SameOrigin || len(t.Origins) > 0 {
+		return false
 	}
+	page, err := url.Parse(from)
+	return err != nil || !strings.EqualFold(page.Host, r.Host) || (t.Secure && page.Scheme == "http")
+}
+
+func (t *Terms) checkOrigin(r *http.Request) error {
+	from := originOf(r)
 	if from == "" || (!t.SameOrigin && len(t.Origins) == 0) {
 		return nil
 	}

@@ -135,8 +135,9 @@ func TestCodeOfTheScripts(t *testing.T) {
 	t.Parallel()
 	dir := scripts(t)
 	for _, line := range []string{
-		"tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2023 --module nodenext --types node page.mjs provider.mjs",
-		"oxlint --deny-warnings --config " + must(filepath.Abs("../monitoring/testdata/oxlintrc.json")) + " page.mjs provider.mjs",
+		"tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2023 --module nodenext --types node " +
+			"page.mjs provider.mjs sites.mjs",
+		"oxlint --deny-warnings --config " + must(filepath.Abs("../monitoring/testdata/oxlintrc.json")) + " page.mjs provider.mjs sites.mjs",
 	} {
 		words := strings.Fields(line)
 		command := exec.CommandContext(t.Context(), filepath.Join(dir, "node_modules", ".bin", words[0]), words[1:]...)

@@ -61,7 +61,7 @@ func TestHostsAndPagesWithoutAnOrigin(t *testing.T) {
 
 	// Behind a proxy, the page's address may differ from the header Host.
 	harness.Reload(t, s.Server, ", "+hosts, "")
-	same(t, "any host", health("evil.example"), 200)
+	same(t, "a foreign host on loopback", health("evil.example"), 403)
 	s.want(200, join, "", asUser, browser, "Referer: http://proxy.example/", "Accept: text/event-stream")
 	s.want(403, join, "", asUser, browser, "Accept: image/avif,image/webp,*/*;q=0.8")
 }

@@ -208,5 +208,5 @@ func TestKeysFromTheAPIServerOfAManagedCluster(t *testing.T) {
 	const public = "https://issuer.invalid/id/1"
 	s := start(t, example(t, "managed.conf", "https://oidc.cloud.example.com/id/1234", public, "https://kubernetes.default.svc", a.URL,
 		"/var/run/secrets/kubernetes.io/serviceaccount", a.files))
-	s.want(204, "PUT "+subjects+"a", "", a.token(claims{"iss": public, "aud": []string{"nats", "other"}}).header())
+	s.want(204, "PUT "+subjects+"a", "", a.token(claims{"iss": public}).header())
 }

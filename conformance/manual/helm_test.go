@@ -13,6 +13,7 @@ func TestHelmValuesHaveOneUserAndAnInstallation(t *testing.T) {
 	for _, pattern := range []string{
 		`podTemplate:\s+merge:\s+spec:\s+securityContext:\s+runAsUser: ` + user + `\s+runAsGroup: ` + user + `\s`,
 		`server_metadata:\s+peregrine\.installation:\s+\$tplYaml: .*"nats\.namespace"`,
+		`routeCredentials:\s+\$tplYaml: >-\s.*routeURLs\.password.*\s+\{\{ fail `,
 	} {
 		if !regexp.MustCompile(pattern).MatchString(values) {
 			t.Errorf("the values do not match %s", pattern)

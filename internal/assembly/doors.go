@@ -53,9 +53,9 @@ func issuer(i *config.OIDC) *oidc.Issuer {
 	out := &oidc.Issuer{
 		Source: oidc.Source{
 			URL: i.Issuer, KeysURL: i.JWKSURL, File: i.JWKSFile, Keys: i.Keys,
-			Authorities: i.Authorities, TokenFile: i.TokenFile, TokenStays: i.TokenOnlyToIssuer,
+			Authorities: i.Authorities, TokenFile: i.TokenFile, TokenStays: !i.TokenToOtherHosts,
 		},
-		Audience: i.Audience, OnlyAudience: i.OnlyAudience, AllowBound: i.AllowBoundTokens, UserClaim: i.UserClaim,
+		Audience: i.Audience, OnlyAudience: !i.OtherAudiences, AllowBound: i.AllowBoundTokens, UserClaim: i.UserClaim,
 	}
 	shared := make(map[*config.Permissions]*account.Permissions)
 	for _, r := range i.Rules {

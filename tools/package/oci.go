@@ -104,7 +104,7 @@ func imageLayer(r release, s stage) ([]byte, error) {
 		mode         int64
 	}{
 		{"peregrine", filepath.Join(s.local(), "bin/peregrine"), 0o755},
-		{imageConfig, filepath.Join(s.dir, "local", imageConfig), 0o644},
+		{imageConfig, filepath.Join(s.local(), docs, "packaging/image.conf"), 0o644},
 		{"etc/ssl/certs/ca-certificates.crt", r.certificates, 0o644},
 		{"LICENSE", filepath.Join(s.local(), docs, "LICENSE"), 0o644},
 		{"THIRD-PARTY-LICENSES.txt", filepath.Join(s.local(), docs, "THIRD-PARTY-LICENSES.txt"), 0o644},

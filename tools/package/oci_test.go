@@ -20,7 +20,7 @@ func TestImage(t *testing.T) {
 		s := openStage(filepath.Join(t.TempDir(), "linux-"+arch))
 		r := release{version: "1.2.3", number: "4", time: undated, certificates: filepath.Join(s.dir, "roots")}
 		for _, name := range []string{
-			"roots", "local/usr/local/bin/peregrine", "local/" + imageConfig,
+			"roots", "local/usr/local/bin/peregrine", "local/usr/local/" + docs + "/packaging/image.conf",
 			"local/usr/local/" + docs + "/LICENSE", "local/usr/local/" + docs + "/THIRD-PARTY-LICENSES.txt",
 		} {
 			path := filepath.Join(s.dir, name)

@@ -234,7 +234,7 @@ func (t *Token) validUntil(c jwt.Claims, now time.Time) (end time.Time, err erro
 	}
 	for _, audience := range c.Audience {
 		if t.issuer.OnlyAudience && !slices.Contains(t.issuer.Audience, audience) {
-			return end, fmt.Errorf("it has the further audience %.200q, and only_audience is set", audience)
+			return end, fmt.Errorf("it has the further audience %.200q: add that to audience", audience)
 		}
 	}
 	if end = c.Expiry.Time(); !end.After(now) {
