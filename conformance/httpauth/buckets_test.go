@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"peregrine/conformance/harness"
 )
 
 func TestKeys(t *testing.T) {
@@ -143,53 +145,88 @@ func TestResumedWatchIsToldOfARemovedMarker(t *testing.T) {
 	same(t, "the key after a gap that was told", s.listen(watch, "Last-Event-ID: "+e.lastID).message().Key, "a.new")
 }
 
-func TestDroppedChangeIsNoSuccess(t *testing.T) {
+func TestIdempotencyKeyDropsOnlyRetries(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
 	must(jetStream(s.connect()).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
 	const id = "Idempotency-Key: 1"
-	for range 2 {
-		same(t, "revision", s.want(204, "PUT /v1/kv/b/a", "", id).Header.Get("ETag"), `"1"`)
+	writes := []struct{ request, body, condition string }{
+		{"PUT /v1/kv/b/a", "", "If-None-Match: "},
+		{"PUT /v1/kv/b/a", "other", `If-Match: "1"`},
+		{"PUT /v1/kv/b/b", "", "If-None-Match: *"},
+		{"DELETE /v1/kv/b/a", "", "If-Match: *"},
+		{"PUT /v1/kv/b/a", "again", "If-None-Match: *"},
 	}
-	s.want(409, "PUT /v1/kv/b/a", "other", id)
-	s.want(409, "PUT /v1/kv/b/b", "", id)
-	s.want(409, "PUT /v1/kv/b/b", "", id, "If-None-Match: *")
-	s.want(409, "DELETE /v1/kv/b/a", "", id)
-	for range 2 {
-		s.want(204, "DELETE /v1/kv/b/a", "", "Idempotency-Key: 2")
+	for i, w := range writes {
+		for _, duplicate := range []string{"", "true"} {
+			h := s.want(204, w.request, w.body, id, w.condition).Header
+			same(t, w.request+" "+w.body, h.Get("ETag")+h.Get("X-Nats-Duplicate"), fmt.Sprintf(`"%d"%s`, i+1, duplicate))
+		}
+	}
+	s.want(412, "PUT /v1/kv/b/none", "", id, "If-Match: *")
+	contains(t, s.want(200, "POST "+subjects+"$KV.b.c", "", id).body, `"seq":6`)
+	contains(t, s.want(200, "POST "+subjects+"$KV.b.d", "", id).body, `"seq":7`)
+	contains(t, s.want(200, "POST "+subjects+"$KV.b.c", "", id, "NatsH-Attempt: 2").body, `"seq":6`, `"duplicate"`)
+}
+
+func TestMirroredBucket(t *testing.T) {
+	t.Parallel()
+	s := start(t, onlyAPI+withStore)
+	js := jetStream(s.connect())
+	must(must(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "origin"})).PutString(t.Context(), "colour", "blue"))
+	renamed := []jetstream.SubjectTransformConfig{{Source: "$KV.origin.>", Destination: "$KV.renamed.>"}}
+	for name, transforms := range map[string][]jetstream.SubjectTransformConfig{"plain": nil, "indirect": nil, "renamed": renamed} {
+		mirror := must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "KV_" + name, MaxMsgsPerSubject: 1,
+			AllowDirect: name != "indirect", Mirror: &jetstream.StreamSource{Name: "KV_origin", SubjectTransforms: transforms}}))
+		harness.Poll(t, "the copy", func() bool { return must(mirror.Info(t.Context())).State.Msgs == 1 })
+		same(t, name, s.want(200, "GET /v1/kv/"+name+"/colour", "").body, "blue")
+		s.want(404, "GET /v1/kv/"+name+"/none", "")
+		same(t, name, s.want(200, "GET /v1/kvm/buckets/"+name+"/keys?filter=*", "").body, `["colour"]`+"\n")
+		same(t, name, s.listen("/v1/kvm/buckets/"+name+"/watch").message().Key, "colour")
+		contains(t, s.want(400, "PUT /v1/kv/"+name+"/colour", "red").body, "mirror")
 	}
 }
 
-func TestRepeatedChangeSucceeds(t *testing.T) {
+func TestWatchKeepsNoRemovedKey(t *testing.T) {
 	t.Parallel()
-	s := start(t, onlyAPI+withStore+`authorization { users: [
-		{ user: admin, password: p }
-		{ user: second, password: p }
-		{ user: writer, password: p, permissions: { publish: "$KV.>" } }
-		{ user: reader, password: p, permissions: { publish: ["$KV.>", "$JS.API.DIRECT.GET.>"] } }
-	] }`)
-	must(jetStream(s.connect(nats.UserInfo("admin", "p"))).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b", History: 2}))
-	put := func(status int, user, key, value, id string) string {
-		t.Helper()
-		h := s.want(status, "PUT /v1/kv/b/"+key, value, basic(user, "p"), "Idempotency-Key: "+id).Header
-		return h.Get("ETag") + h.Get("X-Nats-Duplicate")
+	s := start(t, onlyAPI+withStore)
+	js := jetStream(s.connect())
+	watch := func(t *testing.T, config jetstream.KeyValueConfig) (jetstream.KeyValue, *events) {
+		t.Parallel()
+		kv := must(js.CreateKeyValue(t.Context(), config))
+		e := s.in(t).listen("/v1/kvm/buckets/" + config.Bucket + "/watch")
+		e.expect("ready {}")
+		must(kv.PutString(t.Context(), "goes", ""))
+		same(t, "the key", e.message().Key, "goes")
+		return kv, e
 	}
-	same(t, "first", put(204, "writer", "a", "one", "1"), `"1"`)
-	for i, next := range []string{"2", "3", "4"} { // revision 1 is the value, then in the history, and then removed
-		same(t, "repeated", put(204, "writer", "a", "one", "1"), `"1"true`)
-		put(409, "writer", "a", "other", "1")
-		put(409, "writer", "b", "one", "1")
-
-		// The server remembers nothing for these logins, as if another server had taken the first request.
-		for _, user := range []string{"second", "reader"} {
-			same(t, "repeated by "+user, put(204, user, "a", "one", "1"), `"1"true`)
-			put(409, user, "b", "one", "1")
+	const gap = `gap {"first":1,"last":1,"reason":"removed"}`
+	t.Run("expiry", func(t *testing.T) {
+		_, e := watch(t, jetstream.KeyValueConfig{Bucket: "expiry", TTL: 2 * time.Second})
+		e.expect(gap)
+		e.expect("ready {}")
+	})
+	t.Run("purge", func(t *testing.T) {
+		kv, e := watch(t, jetstream.KeyValueConfig{Bucket: "purge"})
+		check(t, must(js.Stream(t.Context(), "KV_purge")).Purge(t.Context()))
+		must(kv.PutString(t.Context(), "new", ""))
+		after := e.next()
+		if after.name == "msg" { // the new key may come first
+			after = e.next()
 		}
-		if i < 2 {
-			put(409, "second", "a", "other", "1")
-		}
-		put(204, "admin", "a", "newer", next)
-	}
-	same(t, "repeated without the right to read", put(204, "writer", "a", "newer", "4"), `"4"true`)
-	s.want(204, "PUT /v1/kv/b/a", "", basic("admin", "p"), "If-None-Match: ")
+		same(t, "the event", after.name, "gap")
+		same(t, "the only key", e.message().Key, "new")
+		e.expect("ready {}")
+	})
+	t.Run("purge while disconnected", func(t *testing.T) {
+		_, e := watch(t, jetstream.KeyValueConfig{Bucket: "away"})
+		e.close()
+		check(t, must(js.Stream(t.Context(), "KV_away")).Purge(t.Context()))
+		s.in(t).listen("/v1/kvm/buckets/away/watch", "Last-Event-ID: "+e.lastID).expect(gap)
+	})
+	t.Run("deletion", func(t *testing.T) {
+		_, e := watch(t, jetstream.KeyValueConfig{Bucket: "deletion"})
+		check(t, js.DeleteKeyValue(t.Context(), "deletion"))
+		e.expect(`end {"error":{"code":404,"err_code":10059,"description":"stream not found"}}`)
+	})
 }

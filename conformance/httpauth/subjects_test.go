@@ -25,7 +25,7 @@ func TestPublish(t *testing.T) {
 	s := start(t, onlyAPI+`mappings { "old.name": "new.name" }`)
 	sub := subscribe(t, s.connect(), ">")
 
-	s.want(204, "PUT "+subjects+"a.b?reply=back.here", "\x00\xff\r\n", "NatsH-Colour: red", "NatsH-Colour: blue", "Idempotency-Key: 7",
+	s.want(204, "PUT "+subjects+"a.b?reply=back.here", "\x00\xff\r\n", "NatsH-Colour: red", "NatsH-Colour: blue", "NatsH-Nats-Msg-Id: 7",
 		"Cookie: secret=1")
 	m := next(t, sub)
 	same(t, "message", fmt.Sprint(m.Subject, " ", m.Reply, " ", m.Header, m.Data),

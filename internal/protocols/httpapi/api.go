@@ -23,7 +23,7 @@ type Host interface {
 // Settings are the present options of the server.
 type Settings struct {
 	AllowedOrigins []string
-	AllowedHosts   []string // in small letters, with a port or without; none: all
+	AllowedHosts   []string // see rebinding.Allows
 	PassHeaders    []string
 	Cookies        Cookies
 	CalloutHeaders []string
@@ -60,7 +60,6 @@ type API struct {
 	memory  reservations
 	headers partialHeaders
 	callers callers
-	changes recentChanges
 	leaving atomic.Bool
 
 	responses  [statusMax]atomic.Int64 // by status
@@ -75,6 +74,9 @@ func New(host Host, healthy func() bool, logger logging.DebugLog) *API {
 	a.server = &http.Server{
 		Handler: a, MaxHeaderBytes: headerBytesMax, ErrorLog: log.New(debugWriter{logger}, "", 0),
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: bodyTimeout, WriteTimeout: exchangeTimeout, IdleTimeout: idleTimeout,
+		BaseContext: func(ln net.Listener) context.Context {
+			return context.WithValue(context.Background(), listenerKey{}, ln.Addr())
+		},
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			return context.WithValue(ctx, connectionKey{}, a.conns.admit(c, host.Settings().MaxConnections))
 		},

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"errors"
+	"math"
 	"net/http"
 	"strconv"
 	"strings"
@@ -16,6 +17,7 @@ const (
 	bucketSubject = "$KV."
 
 	operationHeader = "KV-Operation"
+	duplicateHeader = "X-Nats-Duplicate" // marks the response to a retry
 	revisionHeader  = "X-Nats-Kv-Revision"
 	expectedHeader  = "Nats-Expected-Last-Subject-Sequence"
 	operationPut    = "put"
@@ -42,8 +44,7 @@ func parseKey(path string) (key, error) {
 
 // entry is a message of a key.
 type entry struct {
-	Revision uint64 `json:"seq"`     // 0: there is none
-	Subject  string `json:"subject"` // only from loadFromLeader
+	Revision uint64 `json:"seq"` // 0: there is none
 	Header   []byte `json:"hdrs"`
 	Data     []byte `json:"data"`
 }
@@ -54,7 +55,7 @@ func (e *entry) exists() bool { return e.Revision != 0 && operationOf(e.Header) 
 func (x *exchange) load(k key) (e entry, err error) {
 	m, err := x.ask(message{subject: "$JS.API.DIRECT.GET." + k.stream + "." + k.subject}, answerTimeout)
 	if errors.Is(err, errNoResponders) { // the bucket is missing, or allows no direct gets
-		return x.loadFromLeader(k.stream, map[string]string{"last_by_subj": k.subject})
+		return x.loadFromLeader(k)
 	} else if err != nil {
 		return e, err
 	}
@@ -75,12 +76,13 @@ func (x *exchange) load(k key) (e entry, err error) {
 	return e, nil
 }
 
-// loadFromLeader reads the message that a request of STREAM.MSG.GET names.
-func (x *exchange) loadFromLeader(stream string, request any) (entry, error) {
+// loadFromLeader reads a key with STREAM.MSG.GET.
+func (x *exchange) loadFromLeader(k key) (entry, error) {
+	request := map[string]string{"last_by_subj": k.subject}
 	var v struct {
 		Message entry `json:"message"`
 	}
-	m, err := x.ask(message{subject: "$JS.API.STREAM.MSG.GET." + stream, data: encode(request)}, answerTimeout)
+	m, err := x.ask(message{subject: "$JS.API.STREAM.MSG.GET." + k.stream, data: encode(request)}, answerTimeout)
 	if err = decodeAnswer(m, err, &v); hasCode(err, codeNoMessage) {
 		return entry{}, nil
 	}
@@ -126,7 +128,7 @@ func (x *exchange) getKey(path string) error {
 	if err != nil {
 		return err
 	}
-	e, err := x.load(k)
+	e, err := x.loadKey(k)
 	if err != nil {
 		return err
 	} else if !e.exists() {
@@ -175,6 +177,7 @@ var errCondition = failf(http.StatusPreconditionFailed, "the key has another rev
 // change stores a message for a key if the conditions of the request hold.
 func (x *exchange) change(k key, m message) error {
 	m.subject = k.subject
+	x.identify(&m)
 	match, unless := x.condition("If-Match"), x.condition("If-None-Match")
 	if unless == noTags { // this condition always holds
 		unless = ""
@@ -224,6 +227,9 @@ func (x *exchange) storeIf(k key, m message, exists bool) (uint64, error) {
 			return revision, err
 		}
 	}
+	if len(codec.HeaderGet(m.header, msgID)) > 0 { // an earlier attempt may be the reason; no key has this revision
+		return x.storeAfter(k, m, math.MaxInt64)
+	}
 	return 0, errCondition
 }
 
@@ -240,9 +246,11 @@ func (x *exchange) storeAfter(k key, m message, expected uint64) (uint64, error)
 func (x *exchange) store(k key, m message) (revision uint64, err error) {
 	answer, err := x.ask(m, answerTimeout)
 	if errors.Is(err, errNoResponders) || errors.Is(err, errTimeout) {
-		info, failed := x.ask(message{subject: streamInfo + k.stream}, answerTimeout)
-		if failed = decodeAnswer(info, failed, &struct{}{}); hasCode(failed, codeNoStream) {
+		s, failed := x.stateOf(k.stream)
+		if hasCode(failed, codeNoStream) {
 			return 0, failed
+		} else if origin := s.Config.Mirror; origin != nil {
+			return 0, failf(http.StatusBadRequest, "the bucket is a mirror of the stream %s: write to that bucket", origin.Name)
 		}
 	}
 	var ack struct {
@@ -252,8 +260,8 @@ func (x *exchange) store(k key, m message) (revision uint64, err error) {
 	if err = decodeAnswer(answer, err, &ack); err == nil && ack.Sequence == 0 {
 		err = errBadAnswer
 	}
-	if err == nil {
-		err = x.checkRepeat(k, m, ack.Sequence, ack.Duplicate)
+	if err == nil && ack.Duplicate {
+		x.w.Header().Set(duplicateHeader, "true")
 	}
 	return ack.Sequence, err
 }

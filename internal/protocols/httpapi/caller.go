@@ -28,6 +28,7 @@ type caller struct {
 	*pipe // set before lease.ready is closed
 	lease
 	ended       atomic.Bool
+	bucket      atomic.Pointer[knownPrefix]
 	wake        chan struct{} // for the writer
 	subscribing sync.Mutex    // held while an inbox is added
 

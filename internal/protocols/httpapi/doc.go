@@ -36,9 +36,6 @@
 //     end at such a close.
 //   - HEAD joins no queue group and makes no consumer, and so does not check the permissions for these. A read of a key
 //     takes lists in If-Match and If-None-Match.
-//   - The server remembers its last 50,000 changes of buckets with an id. For others, and for those of another login, it reads the
-//     key, and then that revision with STREAM.MSG.GET. If the user may not read the revision, or the bucket has removed it, the
-//     request counts as the same change, unless the key shows an older revision or none.
 //   - A watch that returns may also get a gap if the bucket lacks more than 20,000 revisions after its oldest one.
 //
 // # Sources

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 	"unsafe"
 
@@ -29,7 +30,9 @@ const (
 // consumer is silent, the feed makes another one at its position (I5).
 type feed struct {
 	*streaming
-	stream, filter string // without a filter, each missing sequence is a gap
+	stream, filter string    // without a filter, each missing sequence is a gap
+	prefix         string    // of the subjects of a bucket; "" for other streams
+	removals       *removals // nil unless the feed watches a bucket
 	start          start
 	listing        bool                               // the feed reads headers only, sends no events, and ends at the present
 	expect         func(pending uint64) error         // runs before each consumer is read; may be nil
@@ -111,7 +114,8 @@ func (f *feed) run() error {
 // passes reports whether an error may be over at the next attempt.
 func (f *feed) passes(err error) bool {
 	e, ok := errors.AsType[*failure](err)
-	return ok && (e.Code >= http.StatusInternalServerError || (f.begun && (e.busy || (e.ErrCode == codeNoStream && f.events))))
+	awaitsStream := f.events && f.removals == nil // the reader of a watch would keep the keys of a deleted bucket
+	return ok && (e.Code >= http.StatusInternalServerError || (f.begun && (e.busy || (e.ErrCode == codeNoStream && awaitsStream))))
 }
 
 func (f *feed) wait(d time.Duration) error {
@@ -215,6 +219,14 @@ func (f *feed) createConsumer() error {
 	} else if f.headOnly() {
 		return errComplete
 	}
+	if f.prefix != "" {
+		keys := strings.TrimPrefix(f.filter, f.prefix)
+		f.prefix = before.subjectPrefix(f.stream)
+		f.filter = f.prefix + keys
+	}
+	if f.removals != nil {
+		f.removals.compare(&before, f.at)
+	}
 	from := f.resumeAt(&before)
 	name := rand.Text()
 	deliver := f.inbox + "to." + strconv.FormatUint(f.asked, 10)
@@ -277,6 +289,8 @@ func explainRefusal(err error) error {
 func (f *feed) resumeAt(s *streamState) start {
 	placed := f.at.created != 0
 	switch {
+	case f.removals != nil && f.removals.found:
+		return f.start
 	case f.start.policy == startValues && (!placed || f.listing || s.isOther(f.at) || s.lastMissing() > f.at.sequence):
 		return f.start
 	case s.isOther(f.at), !placed && f.start.policy == startSequence && f.start.sequence == 0:
@@ -346,12 +360,17 @@ func (f *feed) moveTo(from start, before, after *streamState, skipped uint64) {
 	switch {
 	case after.isOther(was):
 		f.event("gap", f.at.String(), []byte(`{"reason":"recreated"}`))
-	case from.policy == startValues && was.created != 0:
+	case from.policy == startValues && was.created != 0 && after.lastMissing() > was.sequence:
 		f.gap(was.sequence+1, after.lastMissing())
+	case from.policy == startValues && was.created != 0:
+		f.gap(min(f.removals.first, was.sequence), was.sequence)
 	case from.policy == startSequence && after.removed() > f.at.sequence:
 		f.skipTo(after.removed())
 	case from.policy != startValues:
 		f.tellPosition()
+	}
+	if from.policy == startValues {
+		f.removals.restart(before)
 	}
 }
 
@@ -395,10 +414,32 @@ func (f *feed) read() error {
 				err = f.control(m)
 			}
 		}
+		if err == nil && f.removals != nil {
+			err = f.checkRemovals(m)
+		}
 		if err != nil {
 			return err
 		}
 	}
+}
+
+// checkRemovals asks for the state of a watched bucket when that is due, and gives up the consumer if the answer m shows removed keys.
+func (f *feed) checkRemovals(m *codec.Frame) error {
+	r := f.removals
+	if isMessage(m) && string(m.Subject) == r.reply {
+		var s streamState
+		answer, err := answerIn(m)
+		if err = decodeAnswer(answer, err, &s); err == nil {
+			r.compare(&s, f.at)
+		}
+		if r.found || hasCode(err, codeNoStream) {
+			return errConsumerLost
+		}
+	} else if now := time.Now(); now.Sub(r.asked) >= stateInterval {
+		r.asked = now
+		r.reply = f.send(streamInfo+f.stream, nil)
+	}
+	return nil
 }
 
 // nextDelivery returns the next frame; nil after silenceMax.

@@ -1,6 +1,9 @@
 package httpapi
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -30,10 +33,6 @@ func messageHeader(r *http.Request, pass []string) ([]byte, error) {
 	h := r.Header
 	for field, values := range h {
 		name, ok := strings.CutPrefix(field, headerPrefix)
-		if field == idempotencyKey {
-			name = msgID
-			ok = h[headerPrefix+msgID] == nil
-		}
 		if !ok {
 			continue
 		}
@@ -72,6 +71,19 @@ func messageHeader(r *http.Request, pass []string) ([]byte, error) {
 		}
 	}
 	return codec.AppendHeaderEnd(block), nil
+}
+
+// identify gives m an id if the request has an idempotency key. The id also depends on the write, so a stream takes only a retry for
+// a duplicate, whoever else uses that key. Other headers do not count, because a retry may have a new signature or trace.
+func (x *exchange) identify(m *message) {
+	key := x.r.Header.Get(idempotencyKey)
+	if key == "" || len(codec.HeaderGet(m.header, msgID)) > 0 {
+		return
+	}
+	sum := sha256.New()
+	fmt.Fprintf(sum, "%s %s ", m.subject, operationOf(m.header))
+	sum.Write(m.data)
+	m.header = codec.AppendHeaderSet(nil, m.header, msgID, key+"."+base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:16]))
 }
 
 // headerMap returns the lines of a header block; nil if it has none.

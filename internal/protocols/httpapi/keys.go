@@ -24,11 +24,11 @@ var (
 
 // listKeys sends the keys while it reads them.
 func (x *exchange) listKeys(bucket string) error {
-	f, prefix, err := x.bucketFeed(bucket)
+	f, err := x.bucketFeed(bucket)
 	if err != nil {
 		return err
 	}
-	l := &keyList{feed: f, prefix: prefix}
+	l := &keyList{feed: f}
 	f.listing = true
 	f.expect = l.reserve
 	f.take = l.addKey
@@ -45,7 +45,6 @@ func (x *exchange) listKeys(bucket string) error {
 // keyList writes the JSON array of a listing. It remembers the keys, because one that changes meanwhile is delivered twice.
 type keyList struct {
 	*feed
-	prefix  string  // of the bucket's subjects
 	listed  *keySet // nil before reserve
 	hasKeys bool
 }

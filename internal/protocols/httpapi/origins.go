@@ -2,30 +2,26 @@ package httpapi
 
 import (
 	"cmp"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
+
+	"peregrine/internal/base/rebinding"
 )
 
 // This file keeps foreign pages out. A browser sends their requests with the user's cookies, and from inside the user's network.
 
+// listenerKey finds the address of the listener in the context of a request.
+type listenerKey struct{}
+
 // checkHost refuses a name that is not the server's. A foreign page can point its own name at the server (DNS rebinding), and is
 // then of the same origin.
 func (x *exchange) checkHost() error {
-	allowed := x.settings.AllowedHosts
-	if len(allowed) == 0 {
+	listener, _ := x.r.Context().Value(listenerKey{}).(net.Addr)
+	if rebinding.Allows(x.r, listener, x.settings.AllowedHosts) {
 		return nil
-	}
-	name, ports := strings.ToLower(x.r.Host), []string{":80", ":443"} // a proxy may have ended TLS
-	if i := strings.LastIndexByte(name, ':'); i > strings.LastIndexByte(name, ']') {
-		name, ports = name[:i], []string{name[i:]}
-	}
-	name = strings.TrimSuffix(name, ".")
-	for _, entry := range allowed {
-		if port, ok := strings.CutPrefix(entry, name); ok && (port == "" || slices.Contains(ports, port)) {
-			return nil
-		}
 	}
 	return failf(http.StatusForbidden, "host %.200q is not in allowed_hosts of the block http_api", x.r.Host)
 }

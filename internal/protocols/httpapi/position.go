@@ -28,19 +28,24 @@ func parsePosition(id string) (p position, ok bool) {
 // streamState is the part of a stream's info that a feed needs.
 type streamState struct {
 	Created time.Time `json:"created"`
+	Now     time.Time `json:"ts"`
 	Config  struct {
-		Retention string `json:"retention"`
-		Replicas  int    `json:"num_replicas"`
+		Mirror    *mirrorConfig `json:"mirror"`
+		MaxAge    time.Duration `json:"max_age"`
+		MarkerTTL time.Duration `json:"subject_delete_marker_ttl"`
+		Retention string        `json:"retention"`
+		Replicas  int           `json:"num_replicas"`
 		Limits    struct {
 			Inactive time.Duration `json:"inactive_threshold"`
 		} `json:"consumer_limits"`
 	} `json:"config"`
 	State struct {
-		Holes    uint64   `json:"num_deleted"`
-		Subjects uint64   `json:"num_subjects"`
-		Deleted  []uint64 `json:"deleted"` // only on request
-		First    uint64   `json:"first_seq"`
-		Last     uint64   `json:"last_seq"`
+		Holes     uint64    `json:"num_deleted"`
+		Subjects  uint64    `json:"num_subjects"`
+		Deleted   []uint64  `json:"deleted"` // only on request
+		First     uint64    `json:"first_seq"`
+		FirstTime time.Time `json:"first_ts"`
+		Last      uint64    `json:"last_seq"`
 	} `json:"state"`
 }
 

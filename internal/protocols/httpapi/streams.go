@@ -53,29 +53,32 @@ func parseStart(from string) (start, error) {
 	return start{}, failf(http.StatusBadRequest, "from must be first, last, new, a sequence, or a time such as 2030-01-31T12:00:00Z")
 }
 
-// bucketFeed returns the feed for the present values of a bucket, and the beginning of its subjects.
-func (x *exchange) bucketFeed(bucket string) (f *feed, prefix string, err error) {
+// bucketFeed returns the feed for the present values of a bucket.
+func (x *exchange) bucketFeed(bucket string) (*feed, error) {
 	filter := ">"
 	if x.query.Has("filter") {
 		filter = x.query.Get("filter")
 	}
-	prefix = bucketSubject + bucket + "."
-	f = &feed{stream: bucketStream + bucket, filter: prefix + filter, start: start{policy: startValues}}
-	return f, prefix, cmp.Or(checkBucket(bucket), checkFilter("filter", filter))
+	f := &feed{stream: bucketStream + bucket, start: start{policy: startValues}}
+	f.prefix = subjectPrefix(f.stream)
+	f.filter = f.prefix + filter
+	return f, cmp.Or(checkBucket(bucket), checkFilter("filter", filter))
 }
 
 // watchKeys serves the present values of a bucket, and then its changes.
 func (x *exchange) watchKeys(bucket string) error {
-	f, prefix, err := x.bucketFeed(bucket)
+	f, err := x.bucketFeed(bucket)
 	if err != nil {
 		return err
 	}
+	f.removals = new(removals)
 	f.take = func(m *codec.Frame, d delivery) error {
 		operation := operationOf(m.Header())
+		f.removals.delivered(m, d.sequence, operation == operationPut)
 		if operation != operationPut && d.sequence <= f.valuesUpTo {
 			return nil
 		}
-		key := strings.TrimPrefix(string(m.Subject), prefix)
+		key := strings.TrimPrefix(string(m.Subject), f.prefix)
 		return f.message(m, f.at.String(), messageEvent{Time: d.time, Key: key, Revision: d.sequence, Operation: operation})
 	}
 	f.caughtUp = func() (goOn bool) {

@@ -30,6 +30,7 @@ func (x *exchange) publish(subject string) error {
 		return err
 	}
 	m.subject, m.reply = subject, reply
+	x.identify(&m)
 	if err := x.call(func(c *caller) error { return c.publish(x.ctx, &m) }); err != nil {
 		return err
 	}
@@ -69,6 +70,7 @@ func (x *exchange) request(subject string) error {
 		return err
 	}
 	m.subject = subject
+	x.identify(&m)
 	if isPull(subject) {
 		if err := checkPull(m.data); err != nil {
 			return err
