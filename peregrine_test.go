@@ -139,7 +139,7 @@ func TestRefused(t *testing.T) {
 		"Options.Config:2:":                  {Config: "port: -1\nfoo: 1"},
 		"does not have yet":                  {Config: "jetstream { tpm { keys_file: k, encryption_password: p } }"},
 		"config has no values or is empty":   {Config: "{"},
-		"is string, not int64":               {Config: "port:"},
+		"expected integer, got string":       {Config: "port:"},
 		"address already in use":             {Config: "host: 127.0.0.1, port: " + port},
 	} {
 		s, err := peregrine.Start(o)

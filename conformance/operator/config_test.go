@@ -37,7 +37,7 @@ func TestCheckConfig(t *testing.T) {
 		"warning":           "ping_interval: 20\n",
 		"empty":             "# nothing\n",
 		"unknown":           "port: 4222\nfoo: 1\n",
-		"type":              "port: x\n",
+		"type":              "listen: x\n",
 		"syntax":            "a: [1,2]\n",
 		"warning and error": "ping_interval: 20\nfoo: 1\n",
 		"not together":      "max_payload: 10\nmax_pending: 5\n",
@@ -71,7 +71,7 @@ func TestStartConfig(t *testing.T) {
 	t.Parallel()
 	for name, content := range map[string]string{
 		"unknown":       "port: -1\nfoo: 1\n",
-		"type":          "port: x\n",
+		"type":          "listen: x\n",
 		"lame duck":     "port: -1\nlame_duck_duration: \"30s\"\nlame_duck_grace_period: \"40s\"\n",
 		"max payload":   "port: -1\nmax_payload: 10\nmax_pending: 5\n",
 		"warning first": "ping_interval: 20\nfoo: 1\n",
