@@ -300,8 +300,8 @@ overload: ## three servers in cgroups with little CPU, memory and disk, against 
 		-rows "$(ROWS)" -kernel "$(KERNEL)" -soak $(or $(SOAK_MINUTES),60)m
 
 # harness.PreviousRelease names the same revision.
-LAST_RELEASE ?= 98f9f1c4
-EARLIER_RELEASES := 75665f8b
+LAST_RELEASE ?= 5b5ef353
+EARLIER_RELEASES := 75665f8b 98f9f1c4
 .PHONY: upgrade update
 update: upgrade
 upgrade: ## upgrade a cluster under load from each release, and downgrade it again (needs git)

@@ -12,7 +12,7 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// The key has other line ends than `od` has given it, and the previous release knows only that form.
+// The key has other line ends than `od` has given it.
 func TestMixedClusterSharesItsRepository(t *testing.T) {
 	t.Parallel()
 	previous, ok := harness.PreviousBinary(t)
@@ -52,7 +52,7 @@ func TestMixedClusterSharesItsRepository(t *testing.T) {
 		t.Fatalf("the previous release cannot read the repository: %v\n%s", err, out)
 	}
 
-	// A member of the previous release ignores the notice of damage. Its stream is healed after its upgrade.
+	// Members of both releases heal their streams.
 	for _, name := range early {
 		must(0, os.Remove(name))
 	}

@@ -11,8 +11,8 @@ import (
 
 // A cluster must be able to upgrade from these revisions, and to downgrade to them.
 const (
-	// PreviousRelease is version 0.2.0. LAST_RELEASE in the Makefile names the same revision.
-	PreviousRelease = "98f9f1c4"
+	// PreviousRelease is version 0.3.0. LAST_RELEASE in the Makefile names the same revision.
+	PreviousRelease = "5b5ef353"
 	// OldestRelease has feature level 0, so it lacks every feature that waits for a level.
 	OldestRelease = "3b144cf8"
 )

@@ -62,10 +62,12 @@ func saveDirectory(t *testing.T, dir string) {
 	}
 }
 
-// TestLayout1 opens the directory that TestSave has made with the first version that had MQTT.
+// TestLayout1 opens the directory that TestSave has made with the first version that had MQTT, and with version 0.3.0.
 func TestLayout1(t *testing.T) {
 	t.Parallel()
-	checkSaved(startSaved(t, "layout1.zip"))
+	for _, name := range []string{"layout1.zip", "5b5ef353.zip"} {
+		checkSaved(startSaved(t, name))
+	}
 }
 
 func startSaved(t *testing.T, name string) *stage {

@@ -213,7 +213,7 @@ func (r *receiptRun) stream(p receiptPath) func(*testing.T) []string {
 		var info *nats.StreamInfo
 		harness.Poll(t, "the stream answers", func() bool {
 			info, _ = js.StreamInfo(p.received)
-			return info != nil && (r.old == nil || info.State.Msgs >= 2*receiptMessages) // the previous release has no receipts
+			return info != nil
 		})
 		for seq := range info.State.LastSeq {
 			payloads = append(payloads, string(must(js.GetMsg(p.received, seq+1)).Data))

@@ -26,7 +26,7 @@ func TestUpdateFromSavedDirectories(t *testing.T) {
 		old.Command = func(int) []string { return []string{previous} }
 		writeSavedMembers(t, old, "testdata/"+harness.PreviousRelease+".zip")
 	}
-	for _, release := range []string{harness.OldestRelease, harness.PreviousRelease} {
+	for _, release := range []string{harness.OldestRelease, "98f9f1c4", harness.PreviousRelease} {
 		t.Run(release, func(t *testing.T) { checkSavedMembers(t, unpackMembers(t, savedOptions(), "testdata/"+release+".zip")) })
 	}
 }
