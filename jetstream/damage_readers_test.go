@@ -71,17 +71,37 @@ var storeReaders = []storeReader{
 	{name: "direct get", run: func(d *damageTest) {
 		d.getVictim("DIRECT.GET.S."+victimSubject, "")
 		if d.loses() {
-			d.request(victimSubject, "created again", "Nats-Expected-Last-Subject-Sequence: 0")
+			if m := d.ask(apiPrefix+"DIRECT.GET.S."+victimSubject, ""); !failed(m) {
+				d.t.Errorf("after the scrub: %+v", m)
+			}
+			if !failed(d.ask(victimSubject, "created again", "Nats-Expected-Last-Subject-Sequence: 0")) {
+				d.t.Error("the lost key has lost its revision")
+			}
+			d.request(victimSubject, "updated", "Nats-Expected-Last-Subject-Sequence: 21")
+			d.request(apiPrefix+"DIRECT.GET.S."+victimSubject, "")
 		}
 	}},
 	{name: "batch get", run: func(d *damageTest) { d.batch(`{"seq":1,"batch":100}`, d.readable(1, 1)) }},
-	{name: "multi-last get", run: func(d *damageTest) { d.batch(`{"multi_last":["s.1.*"]}`, d.readable(1, 2)) }},
+	{name: "multi-last get", run: func(d *damageTest) {
+		if d.loses() {
+			d.getVictim("DIRECT.GET.S", `{"seq":21}`)
+			if m := d.ask(apiPrefix+"DIRECT.GET.S", `{"multi_last":["s.1.*"]}`); !failed(m) {
+				d.t.Errorf("a key is left out: %+v", m)
+			}
+			d.request(apiPrefix+"STREAM.MSG.DELETE.S", `{"seq":21}`)
+		}
+		d.batch(`{"multi_last":["s.1.*"]}`, d.readable(1, 2))
+	}},
 	{name: "get by time", run: func(d *damageTest) {
 		d.batch(`{"batch":2,"start_time":"`+d.middle.Format(time.RFC3339Nano)+`"}`, []int{10, 11})
 	}},
 	{name: "counter", config: `,"allow_msg_counter":true`, run: func(d *damageTest) {
 		if d.loses() && !failed(d.ask(victimSubject, "", "Nats-Incr: 1")) {
 			d.t.Error("a damaged total was used")
+		}
+		d.getVictim("DIRECT.GET.S", `{"seq":21}`)
+		if d.loses() && !failed(d.ask(victimSubject, "", "Nats-Incr: 1")) {
+			d.t.Error("the counter has begun again")
 		}
 		if !d.loses() {
 			d.stores(`"val":"22"`, victimSubject, "", "Nats-Incr: 1")

@@ -186,6 +186,7 @@ func TestFailingLog(t *testing.T) {
 	disk := newTestDisk(mem)
 	c.start(disk)
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
+	c.consumer("S", "C", api.ConsumerConfig{AckPolicy: api.AckExplicit})
 	c.ask("s", "one")
 	part := "log/"
 	disk.fails.Store(&part)
@@ -200,6 +201,18 @@ func TestFailingLog(t *testing.T) {
 	if m := c.ask("$JS.API.STREAM.MSG.GET.S", `{"seq":1}`); !strings.Contains(m.Payload, `"data":"b25l"`) {
 		t.Errorf("the message is %+v", m)
 	}
+	for _, body := range []string{`{"seq":2}`, `{"last_by_subj":"s"}`, `{"seq":2,"next_by_subj":"s"}`} {
+		if m := c.ask("$JS.API.STREAM.MSG.GET.S", body); !strings.Contains(m.Payload, api.MessageUnavailable) {
+			t.Errorf("%s answers %s", body, m.Payload)
+		}
+	}
+	if m := c.ask("$JS.API.CONSUMER.MSG.NEXT.S.C", `{"batch":1,"no_wait":true}`); m.Payload != "one" {
+		t.Errorf("the consumer delivers %+v", m)
+	}
+	if m := c.ask("$JS.API.CONSUMER.MSG.NEXT.S.C", `{"batch":1,"no_wait":true}`); m.Payload != "" {
+		t.Errorf("the consumer delivers %+v", m)
+	}
+	c.until("S", func(info *api.StreamInfo) bool { return info.State.Msgs == 1 && info.State.LastSeq == 1 })
 	if len(lost.got) > 0 {
 		t.Errorf("a lost message is answered by %+v", <-lost.got)
 	}

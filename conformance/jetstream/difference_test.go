@@ -14,7 +14,7 @@ var timeName = regexp.MustCompile(`<time \d+>`)
 
 // sameTimes gives the times in got the names that they have in want, where equal times of
 // nats-server are equal times of Peregrine. That is not asked the other way round: Peregrine reads
-// the clock once for messages that come together. known is kept through a case.
+// the clock once for events that come together. known is kept through a case.
 func sameTimes(want, got string, known map[string]string) string {
 	names := timeName.FindAllString(want, -1)
 	return timeName.ReplaceAllStringFunc(got, func(name string) string {

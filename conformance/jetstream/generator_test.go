@@ -243,7 +243,23 @@ func (g *generator) config(s string) string {
 	}
 	maybe("metadata", 10, object{"a": "b"})
 	maybe("subject_transform", 12, object{"src": lower + ".*", "dest": lower + ".t.{{wildcard(1)}}"})
+	avoidDifferences(c)
 	return text(c)
+}
+
+// avoidDifferences removes the settings with which nats-server refuses a change that makes room, or shrinks a sealed stream.
+func avoidDifferences(c object) {
+	replaces := c["allow_rollup_hdrs"] != nil || c["allow_msg_schedules"] != nil
+	history := c["max_msgs_per_subject"] != nil
+	if c["discard"] != nil && (replaces || history) {
+		delete(c, "max_bytes")
+	}
+	if c["discard"] != nil && (replaces || (history && c["allow_atomic"] != nil)) {
+		delete(c, "max_msgs")
+	}
+	if c["retention"] != "limits" || history {
+		delete(c, "sealed")
+	}
 }
 
 func text(v object) string {

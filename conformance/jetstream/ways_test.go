@@ -42,7 +42,7 @@ var rules = map[string]rule{
 	"rollup in capitals": {config: rollups, origin: rollups, header: "Nats-Rollup: SUB"},
 	"rollup not allowed": {origin: rollups, header: "Nats-Rollup: sub"},
 	"rollup invalid":     {config: rollups, origin: rollups, header: "Nats-Rollup: some"},
-	"rollup when full":   {config: rollups + `,"discard":"new","max_msgs":2`, origin: rollups, header: "Nats-Rollup: sub"},
+	"rollup when full":   {config: rollups + `,"discard":"new","max_msgs":2`, origin: rollups, subject: "c", header: "Nats-Rollup: sub"},
 	"rollup, no delete":  {config: rollups + `,"deny_delete":true`, origin: rollups, header: "Nats-Rollup: sub"},
 	"no purge":           {config: `"deny_purge":true`, origin: rollups, header: "Nats-Rollup: all"},
 	"ttl":                {config: lifetimes, origin: lifetimes, header: "Nats-TTL: 1h"},

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -166,7 +167,7 @@ func Begin(msgs *store.Messages, f store.Filter, policy DeliverPolicy, seq store
 		}
 		return Start{Next: next}, nil
 	case DeliverLast:
-		found, err := msgs.Last(f)
+		found, err := msgs.Newest(f)
 		switch {
 		case !errors.Is(err, store.ErrNotFound):
 			return Start{Next: found}, err
@@ -179,7 +180,7 @@ func Begin(msgs *store.Messages, f store.Filter, policy DeliverPolicy, seq store
 		if len(found) == 0 {
 			return Start{Next: end}, err
 		}
-		return Start{Next: found[0], Bound: st.Last}, err
+		return Start{Next: found[0], Bound: st.Last}, cmp.Or(err, msgs.CheckCurrent(found[0], st.Last))
 	}
 	return Start{Next: first}, nil
 }

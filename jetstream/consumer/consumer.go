@@ -232,6 +232,9 @@ func (c *Consumer) findSkipped(delivered store.Seq) {
 	}
 	found, err := c.msgs.MultiLast(c.cfg.Filter, c.start.Bound, 0, takeSeqBuffer())
 	defer returnSeqBuffer(found)
+	if err == nil {
+		found, _, err = c.msgs.DropOutdated(found, c.cfg.Filter, c.start.Bound)
+	}
 	if c.unavailable(err) {
 		c.halfResumed = true
 		return

@@ -128,6 +128,9 @@ func (a *asset) Append(kind uint8, head, body []byte) {
 	if !a.touched {
 		a.touched = true
 		a.shard.touched = append(a.shard.touched, a)
+		if a.stream != nil && a.owner != nil && a.shard.failed == nil {
+			a.shard.unsynced.add(a.stream)
+		}
 	}
 	a.bytes += len(head) + len(body)
 	a.unmeasured += len(head) + len(body)

@@ -41,7 +41,7 @@ const (
 // SetClockOffset sets the difference between the clock of message times and the clock of steps, which never jumps. now is
 // the time of this step. Only the shard's goroutine may call it.
 func (s *Shard) SetClockOffset(offset, now int64) {
-	s.offset = offset
+	s.jumps.Set(offset, now)
 	for _, st := range s.list {
 		if st.expiry != 0 && !st.paused() {
 			s.reschedule(st, now)
@@ -60,7 +60,7 @@ func (s *Shard) schedule(st *StreamAsset, now int64) {
 		return
 	}
 	ttl, some := st.Messages.NextTTL()
-	ttl = nanos.Add(ttl, -s.offset)
+	ttl = nanos.Add(ttl, -s.jumps.Offset())
 	if st.expiry != 0 && !st.retimed {
 		if some && ttl < st.expiry {
 			s.timers.set(st, max(ttl, 1))
@@ -81,7 +81,8 @@ func (s *Shard) reschedule(st *StreamAsset, now int64) {
 		s.timers.set(st, 0) // until ResumeExpiry
 		return
 	}
-	at, some, err := st.Messages.NextExpiryAt(now + s.offset)
+	st.Messages.FollowJumps(&s.jumps)
+	at, some, err := st.Messages.NextExpiryAt(now + s.jumps.Offset())
 	switch {
 	case !st.expires():
 		at = 0
@@ -92,7 +93,7 @@ func (s *Shard) reschedule(st *StreamAsset, now int64) {
 	case !some:
 		at = 0
 	default:
-		at = max(nanos.Add(at, -s.offset), 1)
+		at = max(nanos.Add(at, -s.jumps.Offset()), 1)
 	}
 	s.timers.set(st, at)
 }
@@ -118,8 +119,9 @@ func (s *Shard) expire(now int64) (more bool) {
 			}
 			continue
 		}
+		st.Messages.FollowJumps(&s.jumps) // a replica may have reloaded its store
 		before, _ := st.Messages.Held()
-		left, err := st.Messages.Expire(now+s.offset, expireBatch)
+		left, err := st.Messages.Expire(now+s.jumps.Offset(), expireBatch)
 		st.expiring = left
 		if after, _ := st.Messages.Held(); after < before && s.app != nil {
 			s.app.Expired(st, now)

@@ -8,6 +8,7 @@ import (
 	"peregrine/internal/base/memory"
 	"peregrine/internal/base/park"
 	"peregrine/jetstream/commitlog"
+	"peregrine/jetstream/internal/base/clock"
 	"peregrine/jetstream/store"
 )
 
@@ -62,7 +63,8 @@ type Shard struct {
 	writer    *commitlog.Writer
 	sealer    *recordSealer // nil: records are not encrypted
 	scratch   []byte
-	offset    int64 // see SetClockOffset
+	jumps     clock.Jumps // see SetClockOffset
+	unsynced  unsyncedList
 	streams   map[ID]*StreamAsset
 	consumers map[ID]*ConsumerAsset
 	list      []*StreamAsset // all streams, for visiting them in turn
@@ -364,6 +366,7 @@ func (s *Shard) confirm() {
 	for ; n < s.landed && s.flights[n].end <= synced; n++ {
 		s.synced = s.flights[n].mark
 	}
+	s.unsynced.confirm(s.durable)
 	if err := s.engine.log.Err(); err != nil && s.failed == nil {
 		s.fail(err)
 	}
@@ -472,6 +475,7 @@ func (s *Shard) settle(now int64) {
 		}
 	}
 	s.touched = s.touched[:0]
+	s.unsynced.seal(s.mark)
 }
 
 // fail stops the whole shard, because nothing can become durable any more.
@@ -481,6 +485,7 @@ func (s *Shard) fail(err error) {
 	}
 	s.failed = err
 	s.engine.failures.Store(true)
+	s.unsynced.hide(s.durable)
 	for _, st := range s.list {
 		if st.stop(err); st.group != nil {
 			st.group.Stop(err)

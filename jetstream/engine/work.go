@@ -310,7 +310,7 @@ func (s *Shard) trim(now int64) {
 		s.trimmed++
 		st.age(st.Messages.Read(), now)
 		if st.group != nil {
-			st.group.age(now + s.offset)
+			st.group.age(now + s.jumps.Offset())
 		}
 	}
 }

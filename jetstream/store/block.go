@@ -168,6 +168,9 @@ func (s *Messages) locate(seq Seq) (*block, int, error) {
 	if seq < s.first || seq > s.last || s.msgs == 0 {
 		return nil, 0, ErrNotFound
 	}
+	if seq > s.lastReadable() {
+		return nil, 0, errUnsynced
+	}
 	i := s.blocks.indexOf(seq)
 	if i < 0 || seq >= s.blocks[i].next() {
 		return nil, 0, ErrNotFound

@@ -248,7 +248,7 @@ type listing struct {
 // newListing returns a listing for the blocks of a checkpoint. next is the first id that the checkpoint has not used.
 func (bf *blockFiles) newListing(blocks []*block, next uint32) *listing {
 	l := &listing{known: map[string]bool{}, blocks: map[uint32]*block{}, garbage: slices.Clone(bf.garbage), begun: next, next: next}
-	for _, name := range stateNames {
+	for _, name := range append(stateNames[:], lossesName) {
 		l.known[name], l.known[vfs.Unfinished(name)] = true, true // a crash left them; the next checkpoint removes them
 	}
 	for _, b := range blocks {

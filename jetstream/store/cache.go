@@ -254,7 +254,7 @@ func (s *Messages) Resident() int64 {
 // deadlines of messages with a TTL.
 func (s *Messages) Indexes() (subjects, deadlines int) {
 	const deadline = 24
-	return s.subjects.Bytes(), deadline * s.expiry.wheel.Len()
+	return s.subjects.Bytes(), deadline * (s.expiry.wheel.Len() + s.expiry.overdue.Len() + s.expiry.extended.Len())
 }
 
 // add counts bytes of a block that are in memory and have a place on disk.

@@ -29,7 +29,8 @@ type checkpointer struct {
 type checkpoint struct {
 	position uint64
 	state    *frozenState
-	head     []byte // the blocks, encoded
+	losses   *losses // nil: their file is up to date
+	head     []byte  // the blocks, encoded
 	blocks   []block
 	refs     []*block // the originals of the copies in blocks
 	sizes    []uint32 // sizes of their chunks
@@ -80,7 +81,7 @@ func (cp *checkpointer) job() *Job {
 func (cp *checkpointer) checkpointJob() *Job {
 	s := cp.stream
 	cp.want = false
-	c := &checkpoint{direct: s.direct.newest}
+	c := &checkpoint{direct: s.direct.newest, losses: s.losses.takeChanged()}
 	if !cp.partial.held {
 		c.garbage, c.freed = s.blockFiles.removable()
 		c.partial = cp.partial.filed
@@ -173,6 +174,11 @@ func (cp *checkpointer) stateJob(c *checkpoint) *Job {
 			content, err := d.encodeState(attach(append(c.state.append(nil), c.head...)), generation)
 			if err != nil {
 				return err
+			}
+			if c.losses != nil {
+				if err := j.writeLosses(c.losses, &d); err != nil {
+					return err
+				}
 			}
 			if err := j.writeState(content, proven); err != nil {
 				return err

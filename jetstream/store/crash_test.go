@@ -540,6 +540,7 @@ func TestMutants(t *testing.T) {
 		reopenScenario,
 		partialScenario,
 		onlyCopyScenario,
+		func(skip func(vfs.Call) bool) error { return lossesScenario(t, skip) },
 		func(skip func(vfs.Call) bool) error { return mendScenario(t, false, skip) },
 		func(skip func(vfs.Call) bool) error { return mendScenario(t, true, skip) },
 		func(skip func(vfs.Call) bool) error { return consumerScenario(false, skip) },

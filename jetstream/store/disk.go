@@ -82,7 +82,9 @@ type disk struct {
 	busy       *Job
 	full       bool       // see Full
 	lost       seqset.Set // messages in damaged data
-	lostBefore uint64     // size of lost in the checkpoint that Open has read
+	losses     losses
+	unsynced   Seq    // see HideUnsynced; 0: none
+	lostBefore uint64 // size of lost in the checkpoint that Open has read
 }
 
 // blockFile holds the fields of a block that concern its file.

@@ -46,7 +46,7 @@
 // Messages itself stores, removes and loads messages, and applies the limits. It forwards all other calls to its parts:
 //
 //	searcher      finds and counts matching messages                      search.go, scan.go, find.go
-//	expiry        removes messages by age and TTL                         expire.go
+//	expiry        removes messages by age and TTL                         expire.go, expire_jumps.go
 //	replayer      applies the records of a log, a leader or a Pin         journal.go
 //	blockFiles    owns the files of blocks: names, opening, places,       blockfiles.go, reserved.go
 //	              garbage and reservations
@@ -91,6 +91,7 @@
 //
 //	<stream>/state.a, state.b      checkpoint, twice       appendState
 //	<stream>/<block>.<gen>.blk     chunks of one block     appendChunk
+//	<stream>/losses                lost subjects, if any   losses_file.go
 //	<stream>.partial               progress of a catch-up  partial.go
 //	<stream>/quarantine/           unknown files, and evidence of damage
 //	<folder>/<consumer>.a, .b      consumer, twice         ConsumerState.encode
@@ -149,7 +150,8 @@
 //
 //	a write or sync fails      The stream stops: changes answer ErrStopped, reads go
 //	                           on. The failed change may be in the log: whether it
-//	                           happened is open until the next start.
+//	                           happened is open until the next start. If the log has
+//	                           failed, reads end before it, see HideUnsynced.
 //	a block cannot be read     The call answers ErrUnavailable, and may be repeated. Compaction
 //	now                        waits for the next Trim. A replica stops within a removal, and
 //	                           reloads. Other streams continue, see prepare.go.
@@ -160,7 +162,8 @@
 //	columns are bad            They are made again from records.
 //	records are bad            They are lost: Load answers ErrCorrupt, LoadNext a
 //	                           LostError. Counts leave them out, and checkpoints
-//	                           remember them.
+//	                           remember them. No older message takes their
+//	                           place, see losses.go.
 //	a file is unknown          It moves to quarantine.
 //
 // In a bad chunk in the clear, records whose own sums are good are not lost. They move to a

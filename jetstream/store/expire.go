@@ -16,6 +16,11 @@ type expiry struct {
 	wheel    timewheel.Wheel // the deadlines of messages with a TTL
 	ageFrom  Seq             // MaxAge does not remove messages before it
 	ageAhead Seq             // the same for its second search, see expire_ahead.go
+
+	// See expire_jumps.go.
+	jumps    *clock.Jumps
+	overdue  timewheel.Wheel
+	extended timewheel.Wheel // in steady time; it keeps the entries of removed messages
 }
 
 // NextExpiry returns the time of the next Expire in Unix nanoseconds, or false
@@ -39,7 +44,7 @@ func (ex *expiry) nextExpiry() (int64, bool, error) {
 	if err != nil {
 		return 0, false, err
 	}
-	if due := nanos.Add(stored, s.options.Limits.MaxAge); !some || due < at {
+	if due := nanos.Add(ex.corrected(stored), s.options.Limits.MaxAge); !some || due < at {
 		at = due
 	}
 	return at, true, nil
@@ -49,10 +54,20 @@ func (ex *expiry) nextExpiry() (int64, bool, error) {
 func (s *Messages) NextTTL() (int64, bool) { return s.expiry.nextTTL() }
 
 func (ex *expiry) nextTTL() (int64, bool) {
+	at := ex.nextLoss()
+	some := at != nanos.Never
 	if ex.stream.options.Limits.IgnoreTTL {
-		return 0, false
+		return at, some
 	}
-	return ex.wheel.Next()
+	if due, ok := ex.wheel.Next(); ok {
+		at = min(at, due)
+		some = true
+	}
+	if steady, ok := ex.extended.Next(); ok {
+		at = min(at, nanos.Add(steady, ex.jumps.Offset()))
+		some = true
+	}
+	return at, some
 }
 
 // Expire removes messages that are expired at now because of MaxAge or their
@@ -77,31 +92,43 @@ func (ex *expiry) expire(now int64, limit int) (more bool, err error) {
 		s.logSet(s.removing)
 	}
 	if err != nil {
-		err = s.stopUnlessUnavailable(err)
+		return more, s.stopUnlessUnavailable(err)
 	}
-	return more, err
+	if !more { // the older messages of a lost one go first
+		ex.expireLosses(now)
+	}
+	return more, nil
 }
 
 // ttlBatch is worth one search of the timer wheel.
 const ttlBatch = 1000
 
 func (ex *expiry) expireTTL(now int64, most int) (n int, more bool, err error) {
-	s := ex.stream
-	if s.options.Limits.IgnoreTTL {
+	if ex.stream.options.Limits.IgnoreTTL {
 		return 0, false, nil
 	}
+	n, more, err = expireWheel(&ex.extended, now-ex.jumps.Offset(), most, ex.expireExtended)
+	if more || err != nil {
+		return n, more, err
+	}
+	others, more, err := expireWheel(&ex.wheel, now, most, ex.expireOrExtend)
+	return n + others, more, err
+}
+
+// expireWheel passes the due entries to handle. After an error, the rest stays in the wheel.
+func expireWheel(w *timewheel.Wheel, now int64, most int, handle func(e timewheel.Entry, now int64) error) (n int, more bool, err error) {
 	var left []timewheel.Entry
-	more = ex.wheel.ExpireSome(now, most, func(e timewheel.Entry) {
+	more = w.ExpireSome(now, most, func(e timewheel.Entry) {
 		if err == nil {
 			n++
-			err = s.drop(Seq(e.Seq), ByTTL)
+			err = handle(e, now)
 		}
 		if err != nil {
 			left = append(left, e)
 		}
 	})
 	for _, e := range left {
-		ex.wheel.Add(e.Seq, e.Deadline)
+		w.Add(e.Seq, e.Deadline)
 	}
 	return n, more, err
 }
@@ -141,7 +168,7 @@ func (ex *expiry) expireAge(from *Seq, cutoff, future int64, limit int) (more bo
 		if err != nil {
 			return false, err
 		}
-		if at := recordTime(raw); at > future {
+		if at := ex.corrected(recordTime(raw)); at > future {
 			if limit--; limit < 0 {
 				return true, nil
 			}
@@ -171,9 +198,9 @@ func (ex *expiry) strikeTimed(b *block, slot int) error {
 		return err
 	}
 	if !read {
-		ex.wheel.Forget(seq, seq)
-	} else if timed {
-		ex.wheel.Remove(seq, deadline)
+		ex.forget(seq, seq)
+	} else if timed && !ex.wheel.Remove(seq, deadline) {
+		ex.overdue.Remove(seq, deadline)
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (ex *expiry) passes(oldest, now int64) bool {
 	return oldest > now+clock.Future || ex.ageAhead > ex.ageFrom
 }
 
-// timeFromSeq returns the time of the first message at or after a sequence.
+// timeFromSeq returns the corrected time of the first message at or after a sequence.
 func (ex *expiry) timeFromSeq(from Seq) (at int64, found bool, err error) {
 	s := ex.stream
 	seq, err := s.searcher.nextMatch(Filter{}, from)
@@ -52,5 +52,5 @@ func (ex *expiry) timeFromSeq(from Seq) (at int64, found bool, err error) {
 	if err == ErrNotFound {
 		return 0, false, nil
 	}
-	return at, err == nil, err
+	return ex.corrected(at), err == nil, err
 }

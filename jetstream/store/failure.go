@@ -119,3 +119,24 @@ func (rp *repairer) scanBlock(b *block) (ix *columns, end uint32, err error) {
 	ix.ids = nil
 	return ix, end, nil
 }
+
+var errUnsynced = unavailableError{errors.New("store: the log has failed before the message was synced")}
+
+// HideUnsynced ends the reads of a stream in files before a sequence, because its log has failed to store the messages from there on.
+// Searches and State leave these messages out. Reading one of them returns ErrUnavailable, so no older value takes its place.
+func (s *Messages) HideUnsynced(first Seq) {
+	if s.disk != nil && first <= s.last {
+		s.unsynced = first
+	}
+}
+
+// HidesUnsynced reports whether HideUnsynced has hidden any message.
+func (s *Messages) HidesUnsynced() bool { return s.disk != nil && s.unsynced != 0 }
+
+// lastReadable returns the last sequence that is not hidden.
+func (s *Messages) lastReadable() Seq {
+	if s.HidesUnsynced() {
+		return s.unsynced - 1
+	}
+	return s.last
+}

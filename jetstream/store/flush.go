@@ -179,7 +179,7 @@ const indexBytes = 64 << 10
 
 // indexWanted reports whether the columns should be written, because a restart
 // has to read all records that they do not cover. A repair needs the columns of a
-// damaged record, so a store with repairs writes them in each checkpoint.
+// damaged record, so a store with repairs writes them in each checkpoint. So does a store of keys, which needs the subject of a loss.
 func (fl *flusher) indexWanted(b *block) bool {
 	covered := 0
 	if n := b.indexed(); n > 0 {
@@ -188,7 +188,8 @@ func (fl *flusher) indexWanted(b *block) bool {
 	}
 	since := int(b.end) - covered
 	s := fl.stream
-	return since > min(indexBytes, s.options.BlockBytes/8) || (since > 0 && (s.checkpoints.leaving || s.repairs()))
+	always := s.checkpoints.leaving || s.repairs() || s.options.Limits.MaxMsgsPerSubject > 0
+	return since > min(indexBytes, s.options.BlockBytes/8) || (since > 0 && always)
 }
 
 // write does the work of a writeJob.

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"peregrine/jetstream/store/seqset"
-	"peregrine/jetstream/store/timewheel"
 )
 
 // frozenMemory is a stream in memory at one moment. It shares records and columns with the stream,
@@ -17,7 +16,7 @@ type frozenMemory struct {
 	nextBlock   uint32
 	blocks      []block
 	deleted     seqset.Set
-	wheel       timewheel.Wheel
+	deadlines   frozenDeadlines
 }
 
 // Freeze is the checkpoint of a stream in memory. Its cost grows with the number of chunks, not of
@@ -26,7 +25,7 @@ type frozenMemory struct {
 // not change.
 func (s *Messages) Freeze() (thaw func(o Options) *Messages) {
 	f := &frozenMemory{limits: s.options.Limits, first: s.first, last: s.last, started: s.started, lastTime: s.lastTime,
-		nextBlock: s.nextBlock, deleted: s.deleted.Clone(), wheel: s.expiry.wheel.Clone()}
+		nextBlock: s.nextBlock, deleted: s.deleted.Clone(), deadlines: s.expiry.freeze()}
 	for _, b := range s.blocks {
 		if b.live > 0 {
 			f.blocks = append(f.blocks, b.frozen())
@@ -61,7 +60,7 @@ func (f *frozenMemory) thaw(o Options) *Messages {
 	s.lastTime = f.lastTime
 	s.nextBlock = f.nextBlock
 	s.deleted = f.deleted.Clone()
-	s.expiry.wheel = f.wheel.Clone()
+	s.expiry.wheel = *f.deadlines.merged()
 	for i := range f.blocks {
 		b := new(f.blocks[i].frozen())
 		ix := b.ix

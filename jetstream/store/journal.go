@@ -203,6 +203,7 @@ func (re *replayer) reach(seq Seq) {
 	s := re.stream
 	if seq > s.last {
 		s.lost.Add(uint64(s.last)+1, uint64(seq))
+		s.losses.addUnnamed(uint64(s.last)+1, uint64(seq))
 		s.pass(seq)
 	}
 }
@@ -231,6 +232,9 @@ func (re *replayer) replayOne(kind uint8, first, second uint64) (err error) {
 	case logRemove:
 		if first > second || Seq(second) > s.last {
 			return ErrCorrupt
+		}
+		if s.hasLosses() && s.lost.CountIn(first, second) > 0 {
+			s.losses.removed(first, second)
 		}
 		for ; seq <= Seq(second) && err == nil; seq++ {
 			if err = s.removeQuiet(seq); re.missed(err) {

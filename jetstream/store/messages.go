@@ -126,6 +126,9 @@ func (s *Messages) arrive(m *Message, size int, header bool, onDisk func()) erro
 	if err != nil {
 		return err
 	}
+	if s.disk != nil && len(s.losses.named) > 0 {
+		s.losses.written(m, v)
+	}
 	s.pass(m.Seq - 1)
 	back := uint32(chainNone)
 	if v.count > 0 {
@@ -160,7 +163,7 @@ func (s *Messages) subjectFor(m *Message, size uint64) (*subject, error) {
 	l := &s.options.Limits
 	single := s.batch.last == 0
 	if single && l.evicts(s.msgs+1, s.bytes+size) && s.standalone() {
-		if err := s.prepareTotals(1, size); err != nil {
+		if _, err := s.prepareTotals(1, size); err != nil {
 			return nil, err
 		}
 	}
@@ -263,7 +266,12 @@ func (s *Messages) State() (State, error) {
 	if !s.started && s.last == 0 {
 		st.First = 0
 	}
-	if s.msgs == 0 {
+	if s.HidesUnsynced() {
+		st.Last = s.lastReadable()
+		st.First = min(st.First, st.Last+1)
+		st.Msgs = s.searcher.countIn(s.first, st.Last)
+	}
+	if st.Msgs == 0 {
 		return st, nil
 	}
 	var err error

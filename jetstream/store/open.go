@@ -65,6 +65,12 @@ func Open(o Options, f Files) (*Messages, *Report, error) {
 	}
 	r.Position, r.Attachment, s.checkpoints.attached = s.checkpoints.position, s.checkpoints.attached, nil
 	s.lostBefore = s.lost.Len()
+	if err := s.readLosses(); err != nil {
+		return nil, nil, err
+	}
+	if _, replica := o.Log.(groupLog); replica {
+		s.IgnoreLosses()
+	}
 	if s.checkpoints.findPartial(); s.checkpoints.partial.filed {
 		if err := s.checkpoints.claimStrays(); err != nil {
 			return nil, nil, err
@@ -93,6 +99,7 @@ func (s *Messages) LostSinceOpen() uint64 {
 func newOnDisk(o Options, f Files) *Messages {
 	s := newStream(o)
 	s.disk = &disk{files: f.withDefaults()}
+	_, s.losses.ignored = o.Log.(groupLog)
 	s.blockFiles = newBlockFiles(&s.files)
 	s.cache, s.flusher, s.direct = &chunkCache{stream: s}, &flusher{stream: s}, &directWriter{stream: s}
 	s.checkpoints, s.compactor, s.repairer = &checkpointer{stream: s}, &compactor{stream: s}, &repairer{stream: s}

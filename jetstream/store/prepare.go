@@ -131,7 +131,8 @@ func (s *Messages) prepareBatch(p Plan) error {
 			return err
 		}
 	}
-	return s.prepareTotals(uint64(p.Batch), bytes)
+	_, err := s.prepareTotals(uint64(p.Batch), bytes)
+	return err
 }
 
 // prepareOldest loads the columns of the n oldest messages of a subject.
@@ -160,24 +161,24 @@ func (s *Messages) prepareFirst(v *subject) error {
 	return s.columns(b)
 }
 
-// prepareTotals loads the columns of the messages that MaxMsgs and MaxBytes remove after an addition.
-func (s *Messages) prepareTotals(addedMsgs, addedBytes uint64) error {
+// prepareTotals loads the columns of the messages that MaxMsgs and MaxBytes remove after an addition, and returns their amount.
+func (s *Messages) prepareTotals(addedMsgs, addedBytes uint64) (evicted Amount, err error) {
 	l := &s.options.Limits
 	msgs := s.msgs + addedMsgs
 	bytes := s.bytes + addedBytes
-	for seq := s.first; l.evicts(msgs, bytes); seq++ {
+	for seq := s.first; l.evicts(msgs-evicted.Msgs, bytes-evicted.Bytes); seq++ {
 		seq = Seq(s.deleted.NextAbsent(uint64(seq)))
 		if seq > s.last {
 			break
 		}
 		b, slot, err := s.locate(seq)
 		if err != nil {
-			return err
+			return Amount{}, err
 		}
-		msgs--
-		bytes -= s.slotReported(b, slot)
+		evicted.Msgs++
+		evicted.Bytes += s.slotReported(b, slot)
 	}
-	return nil
+	return evicted, nil
 }
 
 // evicts reports whether a stream of this size has to remove its oldest message. With DiscardNew it refuses new ones instead.

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -16,22 +17,23 @@ type Purge struct {
 
 // Purge removes messages and returns their number. Errors: ErrStopped; ErrUnavailable, after
 // which a purge of millions of messages may be partly done.
-func (s *Messages) Purge(p Purge) (uint64, error) {
+func (s *Messages) Purge(p Purge) (n uint64, err error) {
 	if s.stopped != nil {
 		return 0, s.stopped
-	}
-	if p.Filter.All() && p.Keep == 0 {
-		before := p.Before
-		if before == 0 {
-			before = s.last + 1
-		}
-		return s.Compact(before)
 	}
 	limit := s.last
 	if p.Before > 0 {
 		limit = min(p.Before-1, s.last)
 	}
-	return s.purge(p, limit)
+	if p.Filter.All() && p.Keep == 0 {
+		n, err = s.Compact(cmp.Or(p.Before, s.last+1))
+	} else {
+		n, err = s.purge(p, limit)
+	}
+	if err == nil && p.Keep == 0 && s.hasLosses() {
+		s.purgeLosses(p.Filter, limit)
+	}
+	return n, err
 }
 
 // purge removes the selected messages up to limit one by one and calls the hook
@@ -136,6 +138,8 @@ func (s *Messages) clear() {
 	s.subjects.Clear()
 	s.deleted.Clear()
 	s.expiry.wheel.Clear()
+	s.expiry.overdue.Clear()
+	s.expiry.extended.Clear()
 	s.msgs, s.bytes = 0, 0
 	s.first = s.last + 1
 }

@@ -36,7 +36,27 @@ func (s *Messages) loadBlocks(r *Report) error {
 			s.blockFiles.closeBlock(b)
 		}
 	}
-	return s.repairer.fence(r)
+	known := s.lost.Clone()
+	if err := s.repairer.fence(r); err != nil {
+		return err
+	}
+	if s.options.Limits.MaxMsgsPerSubject != 1 { // otherwise a lost message has replaced all older ones of its subject
+		s.lostSince(&known).Each(0, uint64(firstStale), func(lost seqset.Range) bool {
+			s.losses.addUnnamed(lost.First, lost.Last)
+			return true
+		})
+	}
+	return nil
+}
+
+// lostSince returns the lost messages that an earlier copy of their set lacks.
+func (s *Messages) lostSince(known *seqset.Set) *seqset.Set {
+	fresh := s.lost.Clone()
+	known.Each(0, uint64(firstStale), func(lost seqset.Range) bool {
+		fresh.Remove(lost.First, lost.Last)
+		return true
+	})
+	return &fresh
 }
 
 // recoverBlock loads a block's columns into memory. It uses the columns on disk
@@ -360,7 +380,7 @@ func (rp *repairer) lose(first, end Seq) {
 		})
 		s.lost.Add(uint64(first), uint64(last))
 		s.deleted.Add(uint64(first), uint64(last))
-		s.expiry.wheel.Forget(uint64(first), uint64(last))
+		s.expiry.forget(uint64(first), uint64(last))
 		first = last + 1
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"strings"
 
 	"peregrine/internal/base/machine"
 	"peregrine/jetstream/store/seqset"
@@ -319,8 +320,11 @@ func (rp *repairer) fenceChunk(b *block, c *scrubChunk, lost *seqset.Set) error 
 func (rp *repairer) loseSlot(b *block, slot int) error {
 	seq := b.first + Seq(slot)
 	s := rp.stream
+	if name := b.nameOf(slot); s.subjects.FindString(name).last == seq {
+		s.losses.add(strings.Clone(name), s.lossOf(b, seq))
+	}
 	if b.ix.subject[slot]&slotTTL != 0 {
-		s.expiry.wheel.Forget(uint64(seq), uint64(seq))
+		s.expiry.forget(uint64(seq), uint64(seq))
 	}
 	if err := s.strike(b, slot); err != nil {
 		return err
@@ -417,28 +421,22 @@ func (rp *repairer) recount(sc *Scrub, remade *block) error {
 			return err
 		}
 	}
+	s.subjects.Walk(func(name string, v *subject) bool {
+		if b, slot := s.blocks.loaded(v.last); b != nil && b.ix.subject[slot]&slotAbsent != 0 {
+			s.losses.add(strings.Clone(name), s.lossOf(b, v.last))
+		}
+		return true
+	})
 	s.subjects.Clear()
 	s.bytes, s.msgs = 0, 0
 	for _, b := range s.blocks {
 		s.countSubjects(b)
 	}
-	var known []seqset.Range
-	s.lost.Each(0, uint64(firstStale), func(lost seqset.Range) bool {
-		known = append(known, lost)
-		return true
-	})
-	r := &Report{Damage: sc.Damage}
-	if err := rp.fence(r); err != nil {
+	known := s.lost.Clone()
+	if err := rp.fence(&Report{Damage: sc.Damage}); err != nil {
 		return err
 	}
-	fresh := &seqset.Set{}
-	for _, lost := range r.Lost {
-		fresh.Add(lost.First, lost.Last)
-	}
-	for _, lost := range known {
-		fresh.Remove(lost.First, lost.Last)
-	}
-	rp.tellLost(sc, fresh)
+	rp.tellLost(sc, s.lostSince(&known))
 	return nil
 }
 

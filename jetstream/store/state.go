@@ -49,12 +49,12 @@ func (cp *checkpointer) appendState(dst []byte, position uint64) []byte {
 type frozenState struct {
 	front, back   []byte
 	deleted, lost seqset.Set
-	wheel         timewheel.Wheel
+	deadlines     frozenDeadlines
 }
 
 func (f *frozenState) append(dst []byte) []byte {
 	dst = f.deleted.Append(append(dst, f.front...))
-	dst = f.wheel.Append(dst)
+	dst = f.deadlines.merged().Append(dst)
 	return append(f.lost.Append(dst), f.back...)
 }
 
@@ -70,7 +70,7 @@ func (cp *checkpointer) freeze(position uint64) *frozenState {
 	for _, v := range []uint64{s.msgs, s.bytes, uint64(s.nextBlock)} {
 		dst = binary.AppendUvarint(dst, v)
 	}
-	f := &frozenState{front: dst, deleted: s.deleted.Clone(), lost: s.lost.Clone(), wheel: s.expiry.wheel.Clone()}
+	f := &frozenState{front: dst, deleted: s.deleted.Clone(), lost: s.lost.Clone(), deadlines: s.expiry.freeze()}
 	unneeded := s.blockFiles.unneeded()
 	dst = binary.AppendUvarint(nil, uint64(len(unneeded)))
 	for _, g := range unneeded {

@@ -92,14 +92,14 @@ func (s *Messages) Views(f Filter, from Seq, out []View) ([]View, Seq, error) {
 // FirstViews is Views for a caller that expects n matches. The search ends at the last of them instead of at the end of the
 // stream. 0 means that the number is unknown.
 func (s *Messages) FirstViews(f Filter, from Seq, n uint64, out []View) ([]View, Seq, error) {
-	from, to := max(from, s.first), s.last
+	from, to := max(from, s.first), s.lastReadable()
 	var gap error // the lost messages after to
 	if s.disk != nil && s.lost.Len() > 0 {
 		if lost, ok := s.lostBetween(from, 0).(*LostError); ok {
 			if lost.First <= from {
 				return out, from, lost
 			}
-			to = lost.First - 1
+			to = min(to, lost.First-1)
 			gap = lost
 		}
 	}

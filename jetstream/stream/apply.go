@@ -14,6 +14,9 @@ import (
 // change applies an operation that this stream has decided, together with its
 // consequences.
 func (s *Stream) change(op *Op, out *Effects) (seq store.Seq, n uint64, err error) {
+	if (op.Kind == OpStore || op.Kind == OpSkip) && op.Seq == 0 { // a mirror keeps the times of its origin
+		op.Time = s.timestamp(op.Time)
+	}
 	if s.applied != nil {
 		s.applied = AppendOp(s.applied, op)
 	}

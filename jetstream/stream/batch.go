@@ -353,6 +353,11 @@ func (s *Stream) commit(b *atomicBatch, end bool, now int64, out *Effects) (ack 
 		op.Scheduler = nil
 		batch.add(s)
 	}
+	if batch.tight {
+		if err := s.roomAfter(ops.list, purges, store.Amount{Msgs: uint64(batch.msgs), Bytes: batch.bytes}); err != nil {
+			return refuse(err)
+		}
+	}
 	plan := store.Plan{Batch: len(ops.list), Purges: appendFilters(nil, purges), Message: func(i int) store.Message {
 		op := &ops.list[i]
 		return store.Message{Subject: op.Subject, Header: op.Header, Payload: op.Payload}
@@ -436,6 +441,7 @@ func appendReplaced(dst []Op, op *Op, seq store.Seq) []Op {
 // messages are checked against them.
 type staged struct {
 	detailed bool // a message or the stream's configuration needs ids or subjects
+	tight    bool // the batch fits only if it makes room, see roomAfter
 	msgs     int
 	bytes    uint64 // reported sizes
 	size     uint64 // of the message that was decided last
@@ -482,21 +488,18 @@ func (b *staged) add(s *Stream) {
 	}
 }
 
-// admitStaged returns an error if a stream that discards new messages has no room for the
-// message of a batch that is being decided.
+// admitStaged checks the stream's limits for the message of a batch that is being decided. It returns an error if the message's
+// subject is full.
 func (s *Stream) admitStaged(b *staged) error {
 	c := s.config
 	b.size = s.messages.SizeOf(&store.Message{Subject: s.op.Subject, Header: s.op.Header, Payload: s.op.Payload})
 	if c.Discard != api.DiscardNew {
 		return nil
 	}
-	msgs, held := s.messages.Held()
-	switch {
-	case c.MaxMsgs > 0 && msgs+uint64(b.msgs) >= uint64(c.MaxMsgs):
-		return store.ErrMaxMsgs
-	case c.MaxBytes > 0 && held+b.bytes+b.size > uint64(c.MaxBytes):
-		return store.ErrMaxBytes
-	case !c.DiscardNewPerSubject || s.header.Has(api.HeaderRollup):
+	if s.overflow(store.Amount{Msgs: uint64(b.msgs) + 1, Bytes: b.bytes + b.size}, store.Amount{}) != nil {
+		b.tight = true
+	}
+	if !c.DiscardNewPerSubject || s.header.Has(api.HeaderRollup) {
 		return nil
 	}
 	on := uint64(0)

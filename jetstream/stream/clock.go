@@ -12,11 +12,20 @@ import (
 	"peregrine/jetstream/stream/schedule"
 )
 
+// timestamp returns the time of the next message: now, or the nanosecond after the last message. A last message from a clock that was
+// far ahead does not count, because it would keep all later messages from expiring.
+func (s *Stream) timestamp(now int64) int64 {
+	if last := s.messages.LastTime(); last >= now && last-now <= clock.Future {
+		return last + 1
+	}
+	return now
+}
+
 // Shift reports that the clock has jumped by the given number of nanoseconds, and that its new reading is now. The duplicate window and the
 // timeouts of batches keep their durations. A schedule that repeats does not wait for a time that the wrong clock has chosen.
 func (s *Stream) Shift(by, now int64) {
 	s.ids.shift(by)
-	nanos.Shift(by, &s.batches.due, &s.schedules.rest, &s.learning.now)
+	nanos.Shift(by, &s.batches.due, &s.schedules.rest, &s.learning.now, &s.removals.retryAt)
 	if s.retries != nil {
 		nanos.Shift(by, &s.retries.at)
 	}

@@ -127,7 +127,7 @@ func (s *Stream) total(batch *staged) (*total, error) {
 		}
 	}
 	t := &total{}
-	seq := s.messages.LastOf(s.op.Subject)
+	seq := s.messages.NewestOf(s.op.Subject)
 	if seq == 0 {
 		return t, nil
 	}

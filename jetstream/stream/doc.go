@@ -34,6 +34,8 @@
 //	I4 In an interest stream, a message that no member needs is removed immediately or by Sweep.
 //	I5 A partial atomic batch is never visible. If a crash leaves one, the next startup removes it. Messages that the batch
 //	   replaces are removed after its last message is stored.
+//	I6 Timestamps rise strictly, unless a mirror copies them or the clock is set far back.
+//	I7 No limit refuses a change that frees as much as it stores, and nothing but GiveUp removes a message from a sealed stream.
 //
 // # Failure
 //

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"peregrine/jetstream/api"
@@ -18,8 +19,9 @@ func unreadable(err error) bool { return err != nil && !errors.Is(err, store.Err
 
 // ReadError returns the answer to STREAM.MSG.GET after a failed read.
 func ReadError(err error) *api.Error {
-	if store.IsLost(err) {
-		return api.ErrStreamGeneral.With("the message was lost to damage on disk")
+	if lost, ok := errors.AsType[*store.LostError](err); ok {
+		return api.ErrStreamGeneral.With(fmt.Sprintf("the message was lost to damage on disk: "+
+			"to read its subject again, publish to it, or delete message %d to accept the loss", lost.First))
 	}
 	return api.ErrStreamGeneral.With(api.MessageUnavailable)
 }
@@ -183,12 +185,19 @@ func (s *Stream) directMulti(g *Get, r *api.MsgGetRequest) (*Get, string) {
 	if len(subjects) == 0 {
 		return nil, api.StatusNoResults
 	}
-	seqs, err := s.messages.MultiLast(store.NewFilter(subjects...), g.UpTo, multiMost, nil)
+	filter := store.NewFilter(subjects...)
+	seqs, err := s.messages.MultiLast(filter, g.UpTo, multiMost, nil)
+	lost := store.Seq(0)
+	if err == nil {
+		seqs, lost, err = s.messages.DropOutdated(seqs, filter, g.UpTo)
+	}
 	switch {
 	case errors.Is(err, store.ErrTooMany):
 		return nil, api.StatusTooManyResults
 	case err != nil:
 		return nil, string(api.AppendStatus(nil, 500, err.Error()))
+	case lost != 0, len(seqs) > 0 && s.messages.CheckCurrent(seqs[0], g.UpTo) != nil:
+		return nil, notFound(store.ErrCorrupt)
 	case len(seqs) == 0:
 		return nil, api.StatusNoResults
 	}

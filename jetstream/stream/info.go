@@ -1,7 +1,10 @@
 package stream
 
 import (
+	"bytes"
+	"encoding/json/jsontext"
 	"math"
+	"strconv"
 	"time"
 
 	"peregrine/jetstream/api"
@@ -37,46 +40,82 @@ func timeOf(nanos int64) time.Time {
 	return time.Unix(0, nanos).UTC()
 }
 
-// AddDetails adds the details that a request for STREAM.INFO asks for: the deleted
-// sequences, and the subjects that match a filter with their numbers of messages. It
-// returns the description of the page of subjects.
-func (s *Stream) AddDetails(st *api.StreamState, r *api.StreamInfoRequest) (p api.Paged) {
-	return s.AddDetailsWhile(st, r, func(string) bool { return true })
+// A SubjectPage is a page of the subjects for STREAM.INFO, with their numbers of messages. It is valid until the stream changes.
+//
+//	Stream.SubjectPage ─▶ Reserve ─▶ the caller encodes the response ─▶ Fill
+type SubjectPage struct {
+	Paged api.Paged
+	Bytes int64 // of its JSON; 0 if it is empty
+
+	messages *store.Messages
+	filter   store.Filter
+	count    int
 }
 
-// AddDetailsWhile is AddDetails with a page that ends after the first subject for which more returns false.
-func (s *Stream) AddDetailsWhile(st *api.StreamState, r *api.StreamInfoRequest, more func(subject string) bool) (p api.Paged) {
-	if r.DeletedDetails {
-		st.Deleted = s.messages.AppendDeleted(st.Deleted)
-	}
+// SubjectPage measures the page that a request asks for. The page ends early only if its JSON would exceed most bytes.
+func (s *Stream) SubjectPage(r *api.StreamInfoRequest, most int64) SubjectPage {
 	if r.SubjectsFilter == "" {
-		return p
+		return SubjectPage{}
 	}
-	filter := store.NewFilter(r.SubjectsFilter)
-	total, known := s.messages.NumSubjects(filter)
+	p := SubjectPage{messages: s.messages, filter: store.NewFilter(r.SubjectsFilter)}
+	total, known := s.messages.NumSubjects(p.filter)
 	from, at := max(r.Offset, 0), 0
 	limit := api.SubjectDetailsLimit
-	subjects := make(map[string]uint64) // it grows in small steps
+	var member []byte
 	if !known || from < total {
-		s.messages.Subjects(filter, func(subject string, msgs uint64) bool {
-			if at++; at > from && len(subjects) < limit {
-				s.messages.Spend(3)
-				subjects[subject] = msgs
-				if !more(subject) {
-					limit = len(subjects)
+		s.messages.Subjects(p.filter, func(subject string, msgs uint64) bool {
+			if at++; at > from && p.count < limit {
+				s.messages.Spend(1)
+				member = appendSubject(member[:0], subject, msgs)
+				if p.count > 0 && p.Bytes+int64(len(member)) > most {
+					limit = p.count
+				} else {
+					p.count++
+					p.Bytes += int64(len(member))
 				}
 			}
-			return !known || len(subjects) < limit
+			return !known || p.count < limit
 		})
 	}
 	if !known {
 		total = at
 	}
-	if total == 0 {
-		return p
+	if total > 0 {
+		_, _, p.Paged = api.Page(r.Offset, total, limit)
+		p.Paged.Offset = from
 	}
-	_, _, p = api.Page(r.Offset, total, limit)
-	p.Offset = from
-	st.Subjects = subjects
 	return p
+}
+
+// appendSubject appends a member of the JSON object, and a comma.
+func appendSubject(dst []byte, subject string, msgs uint64) []byte {
+	dst, _ = jsontext.AppendQuote(dst, subject) // it replaces invalid UTF-8
+	return append(strconv.AppendUint(append(dst, ':'), msgs, 10), ',')
+}
+
+// Reserve gives a state the placeholder that Fill replaces.
+func (p *SubjectPage) Reserve(st *api.StreamState) {
+	if p.count > 0 {
+		st.Subjects = map[string]uint64{"": 0}
+	}
+}
+
+// Fill returns an encoded response with the page in place of the placeholder.
+func (p *SubjectPage) Fill(response []byte) []byte {
+	const begin, placeholder = `"subjects":{`, `"":0` // in a string, the quotes would be escaped
+	before, after, found := bytes.Cut(response, []byte(begin+placeholder))
+	if !found {
+		return response
+	}
+	body := make([]byte, 0, int64(len(response))+p.Bytes)
+	body = append(append(body, before...), begin...)
+	at := 0
+	p.messages.Subjects(p.filter, func(subject string, msgs uint64) bool {
+		if at++; at > p.Paged.Offset {
+			p.messages.Spend(1)
+			body = appendSubject(body, subject, msgs)
+		}
+		return at < p.Paged.Offset+p.count
+	})
+	return append(body[:len(body)-1], after...)
 }

@@ -17,6 +17,7 @@ type naive struct {
 	c         *api.StreamConfig
 	msgs      []naiveMsg
 	last      uint64
+	lastTime  int64
 	lastID    string
 	ids       []naiveMsg // with message ids, also of messages that are gone
 	consumers []*naiveConsumer
@@ -139,6 +140,8 @@ func (w *naive) publish(m naiveMsg, now int64) (problem string, dup uint64) {
 		}
 	}
 	w.last++
+	now = max(now, w.lastTime+1)
+	w.lastTime = now
 	m.seq, m.time, w.lastID = w.last, now, id
 	if id != "" && c.DuplicateWindow > 0 {
 		w.ids = append(w.ids, naiveMsg{seq: m.seq, time: now, payload: id})
@@ -162,7 +165,7 @@ func (w *naive) check(m *naiveMsg) string {
 	if c.Sealed {
 		return refused(10109, "invalid operation on sealed stream")
 	}
-	if size := len(m.header()) + len(m.payload); c.MaxMsgSize >= 0 && size > int(c.MaxMsgSize) {
+	if size := len(m.header()) + len(m.payload); c.MaxMsgSize >= 0 && size > int(c.MaxMsgSize) && m.get("Nats-Marker-Reason") == "" {
 		return refused(10054, "message size exceeds maximum allowed")
 	}
 	if name := m.get("Nats-Expected-Stream"); name != "" && name != c.Name {
@@ -215,7 +218,7 @@ func (w *naive) prepare(m *naiveMsg) string {
 		m.ttl = ttl
 		break
 	}
-	if c.Discard != api.DiscardNew {
+	if c.Discard != api.DiscardNew || m.get("Nats-Marker-Reason") != "" {
 		return ""
 	}
 	same := w.on(m.subject)
@@ -223,10 +226,20 @@ func (w *naive) prepare(m *naiveMsg) string {
 	if full && c.DiscardNewPerSubject && m.get("Nats-Rollup") == "" {
 		return refused(10077, "maximum messages per subject exceeded")
 	}
-	if c.MaxMsgs > 0 && len(w.msgs) >= int(c.MaxMsgs) && !full {
+	var replaced naive
+	replaced.c = c
+	switch {
+	case m.get("Nats-Rollup") == "all":
+		replaced.msgs = w.msgs
+	case m.get("Nats-Rollup") == "sub":
+		replaced.msgs = same
+	case full:
+		replaced.msgs = same[:1]
+	}
+	if c.MaxMsgs > 0 && len(w.msgs) >= int(c.MaxMsgs) && len(replaced.msgs) == 0 {
 		return refused(10077, "maximum messages exceeded")
 	}
-	if room := w.bytes() + w.size(m); c.MaxBytes > 0 && room > c.MaxBytes && (!full || w.size(&same[0]) < w.size(m)) {
+	if growth := w.size(m) - replaced.bytes(); c.MaxBytes > 0 && growth > 0 && w.bytes()+growth > c.MaxBytes {
 		return refused(10077, "maximum bytes exceeded")
 	}
 	return ""

@@ -231,7 +231,7 @@ func (s *Stream) checkLimits(size int) *api.Error {
 	switch {
 	case s.config.Sealed:
 		return api.ErrStreamSealed.Err()
-	case s.config.MaxMsgSize >= 0 && size > int(s.config.MaxMsgSize):
+	case s.config.MaxMsgSize >= 0 && size > int(s.config.MaxMsgSize) && !s.marking:
 		return api.ErrStreamMessageExceedsMaximum.Err()
 	}
 	return nil
@@ -430,12 +430,12 @@ func wrongLast(last store.Seq) *api.Error {
 }
 
 // lastOf returns the newest message on a subject or pattern, or 0 if there is
-// none.
+// none. The message may be lost.
 func (s *Stream) lastOf(subject []byte) (store.Seq, error) {
 	if !bytes.ContainsAny(subject, "*>") {
-		return s.messages.LastOf(subject), nil
+		return s.messages.NewestOf(subject), nil
 	}
-	last, err := s.messages.Last(store.NewFilter(string(subject)))
+	last, err := s.messages.Newest(store.NewFilter(string(subject)))
 	if err == store.ErrNotFound {
 		return 0, nil
 	}
@@ -505,22 +505,10 @@ func (s *Stream) checkRoom(batch *staged) *api.Error {
 			return err
 		}
 	}
-	msg := store.Message{Subject: op.Subject, Header: op.Header, Payload: op.Payload}
-	if s.options.Room != nil {
-		size := s.messages.SizeOf(&msg)
-		if batch != nil {
-			size += batch.bytes
-		}
-		if err := s.options.Room(size); err != nil {
-			return err
-		}
+	if batch != nil {
+		return s.roomInBatch(batch)
 	}
-	if batch == nil && s.config.Discard == api.DiscardNew {
-		if err := s.messages.Admit(&msg, h.Has(api.HeaderRollup)); err != nil {
-			return api.ErrStreamStoreFailed.WithError(err)
-		}
-	}
-	return nil
+	return s.roomForMessage()
 }
 
 // ReplacesMQTTState reports whether the message for which Options.Room runs replaces the state of an MQTT session that

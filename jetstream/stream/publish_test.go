@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -15,7 +16,7 @@ func TestPublishLimits(t *testing.T) {
 	h.pub("message too large", "a", strings.Repeat("x", 32<<20))
 	h.pub(`"seq":1`, "a", "next")
 	h.pub("10097", "a", "", "X: "+strings.Repeat("x", 1<<16))
-	h.s.options.Room = func(bytes uint64) *api.Error {
+	h.s.options.Room = func(bytes, _ uint64) *api.Error {
 		if bytes > 100 {
 			return api.ErrAccountResourcesExceeded.Err()
 		}
@@ -91,8 +92,9 @@ func TestRepublish(t *testing.T) {
 		}
 	}
 	line := func(to string, seq, last int, more, body string) string {
+		stamp := time.Date(2026, 12, 18, 12, 0, 0, seq-1, time.UTC).Format(time.RFC3339Nano)
 		return to + fmt.Sprintf(` "NATS/1.0\r\nX: 1\r\nNats-Stream: S\r\nNats-Subject: a.1\r\nNats-Sequence: %d\r\n`+
-			`Nats-Time-Stamp: 2026-12-18T12:00:00Z\r\nNats-Last-Sequence: %d\r\n%s\r\n" %s`, seq, last, more, body)
+			`Nats-Time-Stamp: %s\r\nNats-Last-Sequence: %d\r\n%s\r\n" %s`, seq, stamp, last, more, body)
 	}
 	try(api.Republish{Source: "a.*", Destination: "r.$1"}, line("r.1", 1, 0, "", "body"), line("r.1", 3, 1, "", "body"))
 	try(api.Republish{Source: "a.*", Destination: "r.$1", HeadersOnly: true},
@@ -154,21 +156,26 @@ func TestStateAndDetails(t *testing.T) {
 	}
 	if st, err = h.s.State(); err != nil || st.Msgs != 3 || st.LastSeq != 4 || st.NumDeleted != 1 || st.NumSubjects != 2 ||
 		st.Consumers != 1 ||
-		st.LastTime.UnixNano() != h.now {
+		st.LastTime.UnixNano() != h.now+3 {
 		t.Errorf("%+v, %v", st, err)
 	}
-	p := h.s.AddDetails(&st, &api.StreamInfoRequest{DeletedDetails: true, SubjectsFilter: ">"})
-	if fmt.Sprint(st.Deleted, st.Subjects, p) != "[2] map[a:2 c.x:1] {2 0 100000}" {
-		t.Error(st.Deleted, st.Subjects, p)
+	page := func(filter string, offset int, most int64, want string) {
+		t.Helper()
+		p := h.s.SubjectPage(&api.StreamInfoRequest{SubjectsFilter: filter, Offset: offset}, most)
+		var st, got api.StreamState
+		p.Reserve(&st)
+		text, _ := json.Marshal(&st)
+		if err := json.Unmarshal(p.Fill(text), &got); err != nil || fmt.Sprint(got.Subjects, p.Paged) != want {
+			t.Errorf("%s from %d: %v %v, %v; want %s", filter, offset, got.Subjects, p.Paged, err, want)
+		}
 	}
-	st.Subjects = nil
-	if p = h.s.AddDetails(&st, &api.StreamInfoRequest{SubjectsFilter: "none"}); p != (api.Paged{}) || st.Subjects != nil {
-		t.Error(p, st.Subjects)
-	}
-	p = h.s.AddDetails(&st, &api.StreamInfoRequest{SubjectsFilter: ">", PagedRequest: api.PagedRequest{Offset: 1}})
-	if fmt.Sprint(st.Subjects, p) != "map[c.x:1] {2 1 100000}" {
-		t.Error(st.Subjects, p)
-	}
+	page(">", 0, 100, "map[a:2 c.x:1] {2 0 100000}")
+	page("none", 0, 100, "map[] {0 0 0}")
+	page(">", 1, 100, "map[c.x:1] {2 1 100000}")
+	page(">", 2, 100, "map[] {2 2 100000}")
+	page(">", 0, 10, "map[a:2] {2 0 1}")
+	h.pub("", `c."\<`, "")
+	page("c.*", 0, 100, `map[c."\<:1 c.x:1] {2 0 100000}`)
 }
 
 // Publishing does not allocate, with the headers that clients send most.

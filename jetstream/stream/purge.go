@@ -33,6 +33,8 @@ func (s *Stream) Delete(r *api.MsgDeleteRequest, now int64, out *Effects) *api.E
 	first, last := s.messages.Bounds()
 	seq := store.Seq(r.Seq)
 	switch {
+	case s.messages.AcceptLoss(seq): // this removes no data
+		return nil
 	case s.config.Sealed:
 		return api.ErrStreamSealed.Err()
 	case s.config.DenyDelete:

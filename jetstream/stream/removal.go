@@ -20,6 +20,8 @@ type removals struct {
 	list       []removal // not reported to consumers yet
 	overflowed bool      // there were more than fit into list
 	markers    []string  // subjects that need a delete marker
+	waiting    []string  // the same, for markers that a full disk has refused
+	retryAt    int64     // for waiting, Unix nanoseconds
 }
 
 // removalsMost is the number of removals that are reported one by one. If there are
@@ -102,16 +104,35 @@ func (s *Stream) markAll(now int64, out *Effects) {
 		subjects := s.removals.markers
 		s.removals.markers = nil
 		for _, subject := range subjects {
-			s.mark(subject, now, out)
+			if !s.mark(subject, now, out) {
+				s.removals.waiting = append(s.removals.waiting, subject)
+			}
 		}
 	}
 }
 
-// mark publishes a delete marker, unless the subject has a new message.
-func (s *Stream) mark(subject string, now int64, out *Effects) {
+// retryMarkers publishes waiting markers if that is due, up to the limit most. more means that others are due.
+func (s *Stream) retryMarkers(now int64, most int, out *Effects) (more bool) {
+	r := &s.removals
+	for ; len(r.waiting) > 0 && r.retryAt <= now; most-- {
+		if most == 0 {
+			return true
+		}
+		if s.mark(r.waiting[0], now, out) {
+			r.waiting = r.waiting[1:]
+		}
+	}
+	if len(r.waiting) == 0 {
+		r.waiting = nil
+	}
+	return false
+}
+
+// mark publishes a delete marker, unless the subject has a new message. It returns false if the marker has to wait until retryAt.
+func (s *Stream) mark(subject string, now int64, out *Effects) bool {
 	name := []byte(subject)
-	if s.messages.LastOf(name) != 0 {
-		return
+	if s.messages.NewestOf(name) != 0 {
+		return true
 	}
 	h := codec.AppendHeaderStart(nil)
 	h = codec.AppendHeaderLine(h, api.HeaderMarkerReason.String(), "MaxAge")
@@ -119,9 +140,15 @@ func (s *Stream) mark(subject string, now int64, out *Effects) {
 	h = codec.AppendHeaderLine(h, api.HeaderRollup.String(), "sub")
 	h = codec.AppendHeaderEnd(h)
 	s.marking = true
+	s.unavailable = false
 	ack, _ := s.Publish(&Message{Subject: name, Header: h, Sourced: true, kept: true}, now, out)
 	s.marking = false
-	out.noteRefusal(ack.Error) // a full stream gets no marker
+	if ack.Error != nil && (ack.Error.Code == api.ErrInsufficientResources || s.unavailable) {
+		s.removals.retryAt = now + retryPause
+		return false
+	}
+	out.noteRefusal(ack.Error)
+	return true
 }
 
 // tellPurge informs the members that may have counted removed messages.

@@ -9,6 +9,14 @@ import (
 	"peregrine/jetstream/store/seqset"
 )
 
+// retention returns the policy in force. Consumers remove nothing from a sealed stream.
+func (s *Stream) retention() api.Retention {
+	if s.config.Sealed {
+		return api.RetentionLimits
+	}
+	return s.config.Retention
+}
+
 // Add adds a consumer. It will be informed about messages that match its filters, or
 // about all messages without filters. Clients do not see a hidden consumer in the
 // number of consumers. Errors: sublist.ErrInvalidSubject.
@@ -34,7 +42,7 @@ func narrow(filters []string) []string {
 // consumer, otherwise through Sweep.
 func (s *Stream) Drop(m *Member, now int64, out *Effects) error {
 	s.members.remove(m)
-	if s.config.Retention != api.RetentionInterest {
+	if s.retention() != api.RetentionInterest {
 		return nil
 	}
 	if len(s.members.all) == 0 && s.config.AllowMsgSchedules {
@@ -61,7 +69,7 @@ func (s *Stream) Refilter(m *Member, filters []string) error {
 		m.filters = old
 		return errors.Join(err, s.members.add(m))
 	}
-	if s.config.Retention == api.RetentionInterest {
+	if s.retention() == api.RetentionInterest {
 		s.sweepFor(old, m.consumer.Oldest())
 	}
 	return nil
@@ -71,7 +79,7 @@ func (s *Stream) Refilter(m *Member, filters []string) error {
 // messages again, or none of those before its new position.
 func (s *Stream) Moved(m *Member) {
 	s.members.floor = 0
-	if s.config.Retention == api.RetentionInterest {
+	if s.retention() == api.RetentionInterest {
 		s.sweepFor(m.filters, 0)
 	}
 }
@@ -88,7 +96,7 @@ func (s *Stream) Settled(m *Member, seq store.Seq, now int64, out *Effects) erro
 }
 
 func (s *Stream) removeSettled(m *Member, seq store.Seq, now int64, out *Effects) error {
-	switch s.config.Retention {
+	switch s.retention() {
 	case api.RetentionLimits:
 		return nil
 	case api.RetentionInterest:
@@ -122,7 +130,7 @@ func (s *Stream) needed(subject string, seq store.Seq, done *Member) (bool, erro
 // the time after a restart, when all consumers are there again, because some may need
 // fewer messages than before.
 func (s *Stream) Recheck() {
-	if s.config.Retention == api.RetentionInterest {
+	if s.retention() == api.RetentionInterest {
 		s.sweepFor(nil, 0)
 	}
 }
@@ -148,7 +156,7 @@ func (s *Stream) sweepFor(filters []string, from store.Seq) {
 // further ones to examine.
 func (s *Stream) Sweep(now int64, most int, out *Effects) (more bool, err error) {
 	w := &s.sweep
-	if !w.active || s.config.Retention != api.RetentionInterest {
+	if !w.active || s.retention() != api.RetentionInterest {
 		*w = sweep{}
 		return false, nil
 	}

@@ -229,6 +229,9 @@ func (s *Stream) runSchedules(now int64, most int, out *Effects) (more bool) {
 // the schedule's next time. It returns false if a message is unavailable, or if the server or the account
 // has no room now. It adds the size of the copy to bytes.
 func (s *Stream) fire(due dueAt, now int64, out *Effects, bytes *int) bool {
+	if s.config.Sealed {
+		return true
+	}
 	var m store.Message
 	if err := s.messages.Load(due.seq, &m); err != nil || s.messages.LastOf(m.Subject) != due.seq {
 		return !errors.Is(err, store.ErrUnavailable)
@@ -245,7 +248,7 @@ func (s *Stream) fire(due dueAt, now int64, out *Effects, bytes *int) bool {
 	rollup := string(h.Value(m.Header, api.HeaderScheduleRollup))
 	content := store.Message{Header: append([]byte{}, m.Header...), Payload: append([]byte{}, m.Payload...)}
 	if source := h.Value(m.Header, api.HeaderScheduleSource); source != nil {
-		if err := s.messages.Load(s.messages.LastOf(source), &m); errors.Is(err, store.ErrUnavailable) {
+		if err := s.messages.Load(s.messages.NewestOf(source), &m); errors.Is(err, store.ErrUnavailable) {
 			return false
 		} else if err == nil {
 			content = store.Message{Header: append([]byte{}, m.Header...), Payload: append([]byte{}, m.Payload...)}

@@ -108,7 +108,7 @@ func TestScheduleWithoutRoom(t *testing.T) {
 	h.pub("", "s", "once", toTarget, h.at(5*time.Second))
 	h.pub("", "s2", "often", toTarget, "Nats-Schedule: @every 5s")
 	full := true
-	h.s.options.Room = func(uint64) *api.Error {
+	h.s.options.Room = func(_, _ uint64) *api.Error {
 		if full {
 			return api.ErrInsufficientResources.Err()
 		}

@@ -1,6 +1,8 @@
 package stream
 
 import (
+	"strings"
+
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/publish/fastpath"
 	"peregrine/jetstream/store"
@@ -13,9 +15,9 @@ type Options struct {
 	Config *api.StreamConfig
 	// Messages stores the messages. The stream sets its function for removals.
 	Messages *store.Messages
-	// Room returns an error if the account or the server has no room for a message of that
-	// many bytes. nil means that there is always room.
-	Room func(bytes uint64) *api.Error
+	// Room returns an error if the account or the server has no room for a change that stores so many bytes, and frees
+	// so many others. nil means that there is always room.
+	Room func(bytes, freed uint64) *api.Error
 	// Random returns random numbers for subject transforms.
 	Random  transform.Random
 	Batches BatchLimits
@@ -96,6 +98,9 @@ func New(o Options, now int64) (*Stream, error) {
 		return nil, err
 	}
 	s.messages.OnRemoved(s.removed)
+	if strings.HasPrefix(s.config.Name, "$MQTT_") { // a device must be able to replace its lost session
+		s.messages.IgnoreLosses()
+	}
 	if s.messages.Stopped() == nil && s.messages.Limits() != Limits(s.config) { // a failed read has postponed them
 		s.retries = &retries{at: now + retryPause, limits: true}
 	}
@@ -139,8 +144,11 @@ func (s *Stream) Config() *api.StreamConfig { return s.config }
 // change it.
 func (s *Stream) Messages() *store.Messages { return s.messages }
 
-// Limits returns the limits of a configuration for its store.
+// Limits returns the limits of a configuration for its store. Those of a sealed stream remove nothing.
 func Limits(c *api.StreamConfig) store.Limits {
+	if c.Sealed {
+		return store.Limits{Discard: store.DiscardNew, IgnoreTTL: true}
+	}
 	l := store.Limits{
 		MaxMsgs: c.MaxMsgs, MaxBytes: c.MaxBytes, MaxMsgsPerSubject: c.MaxMsgsPerSubject, MaxAge: c.MaxAge,
 		DiscardNewPerSubject: c.DiscardNewPerSubject, IgnoreTTL: !c.AllowMsgTTL,

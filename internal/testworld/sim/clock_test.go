@@ -111,3 +111,24 @@ func TestAStreamGoesOnAfterClocksThatWereAhead(t *testing.T) {
 		}
 	}
 }
+
+func TestJumpOfAllClocksExpiresNothing(t *testing.T) {
+	for _, servers := range []int{1, 3} {
+		t.Run(fmt.Sprint(servers), func(t *testing.T) {
+			play(t, servers, 1, func(c *scene) {
+				c.call("STREAM.CREATE.L",
+					fmt.Sprintf(`{"name":"L","subjects":["L"],"num_replicas":%d,"max_age":20000000000,"allow_msg_ttl":true}`, servers), nil)
+				c.publish("L", 1, 1)
+				_, problem := c.try(node.Message{To: "L", Header: []byte("NATS/1.0\r\nNats-TTL: 10\r\n\r\n")}, nil)
+				c.require(problem == "", "%s", problem)
+				for _, n := range c.nodes {
+					n.SpoilClock(time.Hour)
+				}
+				for _, want := range []uint64{2, 1, 0} {
+					c.Sleep(8 * time.Second)
+					c.require(c.locks().Msgs == want, "%+v, want %d messages", c.locks(), want)
+				}
+			})
+		})
+	}
+}

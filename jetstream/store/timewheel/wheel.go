@@ -167,6 +167,17 @@ func (w *Wheel) Remove(seq uint64, deadline int64) bool {
 	return true
 }
 
+// Deadline returns the deadline of a sequence, or false if it has no entry. It has to search all slots.
+func (w *Wheel) Deadline(seq uint64) (int64, bool) {
+	for i := range w.slots {
+		s := &w.slots[i]
+		if at, there := s.find(seq); there && s.entries[at].Deadline != gone {
+			return s.entries[at].Deadline, true
+		}
+	}
+	return 0, false
+}
+
 // Forget removes all entries from first to last if the caller does not know their
 // deadlines. It has to search all slots.
 func (w *Wheel) Forget(first, last uint64) {

@@ -11,5 +11,5 @@
 //
 // # Ownership
 //
-// Any goroutine may use a Clock. One goroutine calls SetOthers.
+// Any goroutine may use a Clock. One goroutine calls SetOthers. Each shard has its own Jumps.
 package clock

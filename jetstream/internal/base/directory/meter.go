@@ -74,6 +74,13 @@ func (m *Meter) AdmitWithin(bytes uint64, reserve int64) *api.Error {
 	return m.admit(bytes, reserve, true)
 }
 
+// OutOfMemory reports whether the stream is in memory, and the heap has no room for its messages. Small messages need much more memory
+// than is reported for them. Limits of the operator and sizes that were reserved for a stream have precedence over this check.
+func (m *Meter) OutOfMemory() bool {
+	cfg, d := m.stream.Config(), m.stream.Account.directory
+	return cfg.Storage == api.StorageMemory && cfg.MaxBytes <= 0 && d.Capacity().MemoryGuessed && d.budget.Exhausted()
+}
+
 // admit decides with the exact totals, or with their upper bounds. These are cheaper, and enough far from a limit.
 func (m *Meter) admit(bytes uint64, reserve int64, exact bool) *api.Error {
 	a := m.stream.Account
@@ -84,9 +91,7 @@ func (m *Meter) admit(bytes uint64, reserve int64, exact bool) *api.Error {
 	limits, ok := all.forReplicas(cfg.Replicas)
 	limit, server := limits.MaxStorage, most.MaxStorage
 	if cfg.Storage == api.StorageMemory {
-		// Small messages need much more memory than is reported for them. Limits of the operator and
-		// sizes that were reserved for a stream have precedence over this check.
-		if most.MemoryGuessed && cfg.MaxBytes <= 0 && d.budget.Exhausted() {
+		if m.OutOfMemory() {
 			return api.ErrInsufficientResources.Err()
 		}
 		limit, server = limits.MaxMemory, most.MaxMemory

@@ -71,7 +71,7 @@ func answerSimpleGet(st *Stream, i *Item) bool {
 		return false
 	}
 	if key != nil {
-		seq = st.asset.Messages.LastOf(key)
+		seq = st.asset.Messages.NewestOf(key)
 	}
 	var m store.Message
 	if v, ok := st.asset.Messages.InMemory(seq); !ok || v.Load(&m) != nil {

@@ -115,7 +115,7 @@ func (st *Stream) GetNow(in *port.Incoming) bool {
 // sequenceOf returns the sequence for the results of parseSimpleGet.
 func sequenceOf(st *Stream, key []byte, seq store.Seq) store.Seq {
 	if key != nil {
-		return st.asset.Messages.LastOf(key)
+		return st.asset.Messages.NewestOf(key)
 	}
 	return seq
 }

@@ -114,6 +114,9 @@ func (s *Shard) Turn(now int64) (more bool) {
 		s.load.measure(now, s.engine.TurnTimes().Busy)
 	}
 	funcs := s.collect()
+	if len(s.work) > 0 { // no message gets a time before its arrival
+		s.leaders.SetNow(max(now, s.config.Env.Now()))
+	}
 	more = s.timers.Fire(now)
 	more = s.serveBacklogs() || more
 	for _, f := range funcs {
@@ -242,6 +245,11 @@ func (s *Shard) Failed(st *engine.StreamAsset, c *engine.ConsumerAsset, err erro
 	default:
 		s.output.Local().Fail()
 		s.config.Health.Fail(err)
+		for _, st := range s.LedStreams() {
+			if !st.grouped && st.asset.Messages.HidesUnsynced() {
+				s.Lost(st.asset.ID()) // its consumers may have looked these messages up
+			}
+		}
 	}
 }
 

@@ -3,7 +3,6 @@ package leader
 import (
 	"time"
 
-	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/read/queues"
 	"peregrine/jetstream/internal/request/call"
@@ -41,13 +40,14 @@ func StreamUpdated(s *Stream, c *call.Call) {
 	c.Answer(&api.StreamUpdateResponse{Response: c.Response(), StreamInfo: info})
 }
 
-// detailsInTurn is the number of subjects whose JSON takes about a millisecond.
-const detailsInTurn = 1000
+// bytesInTurn is the size of the details whose JSON takes about a millisecond.
+const bytesInTurn = 64 << 10
 
-// These sizes count towards a response for each deleted message, and for each subject beside its name.
-const deletedBytes, subjectBytes = 8, 24
+// deletedBytes counts towards a response for each deleted message.
+const deletedBytes = 8
 
-// StreamInfo answers STREAM.INFO.
+// StreamInfo answers STREAM.INFO. The subjects go from the store directly into the JSON, so that a full page needs little more memory
+// than its own size.
 func StreamInfo(s *Stream, c *call.Call) {
 	r := c.Request.(*api.StreamInfoRequest)
 	info, err := s.info(formFull)
@@ -57,34 +57,41 @@ func StreamInfo(s *Stream, c *call.Call) {
 	}
 	// A sequence takes at least two bytes, and no client is sent more than MaxPending at once.
 	tooMany := s.env.MaxPending > 0 && info.State.NumDeleted > s.env.MaxPending/2
-	page := c.PageBytes()
 	size := int64(0)
 	if r.DeletedDetails {
 		size = deletedBytes * int64(info.State.NumDeleted)
 	}
-	if r.DeletedDetails && (tooMany || size > page) {
+	if r.DeletedDetails && (tooMany || size > c.PageBytes()) {
 		c.Fail(api.ErrStreamGeneral.With("too many deleted messages for one response"))
 		return
 	}
-	reserved := c.ReserveResponse(size)
-	var paged api.Paged
-	if reserved {
-		paged = s.rules.AddDetailsWhile(&info.State, r, func(subject string) bool {
-			size += subjectBytes + memory.OfJSONString(subject)
-			reserved = c.ReserveResponse(size)
-			return reserved && size < page
-		})
-	}
-	if !reserved {
+	size *= 2 // the sequences also exist as Go values
+	page := s.rules.SubjectPage(r, c.EncodedPageBytes()-size)
+	if size += page.Bytes; !c.ReserveEncoded(size) {
 		c.FailForMemory()
 		return
 	}
-	answer := &api.StreamInfoResponse{Response: c.Response(), Paged: paged, StreamInfo: info}
-	if len(info.State.Subjects)+len(info.State.Deleted)/8 > detailsInTurn {
-		c.AnswerLarge(answer, s.host.Offload)
+	if r.DeletedDetails {
+		info.State.Deleted = s.rules.Messages().AppendDeleted(nil)
+	}
+	answer := &api.StreamInfoResponse{Response: c.Response(), Paged: page.Paged, StreamInfo: info}
+	if size == 0 {
+		c.Answer(answer)
 		return
 	}
-	c.Answer(answer)
+	offload := s.host.Offload
+	if size <= bytesInTurn {
+		offload = func(work func()) { work() }
+	}
+	page.Reserve(&info.State)
+	var body []byte
+	var failed error
+	offload(func() { body, failed = c.Encode(answer) })
+	if failed != nil {
+		c.Fail(api.ErrStreamGeneral.WithError(failed))
+		return
+	}
+	c.AnswerPage(page.Fill(body), offload)
 }
 
 // PurgeStream answers STREAM.PURGE.

@@ -1,7 +1,5 @@
 package leader
 
-import "peregrine/jetstream/internal/base/clock"
-
 // Leaders work in wall time, because they store and show their times. When the wall time jumps, they shift all their timeouts by the same
 // amount. So a timeout keeps its duration, while an absolute time, such as a schedule or the end of a pause, is unchanged.
 
@@ -29,7 +27,6 @@ func (s *Stream) FollowClock() {
 
 func (s *Stream) shift(by int64) {
 	s.offset, s.quiet = s.offset+by, 0
-	s.setFloor(s.floor)
 	s.rules.Shift(by, s.set.now)
 	for _, c := range s.byName() {
 		c.rules.Shift(by)
@@ -41,12 +38,4 @@ func (s *Stream) shift(by int64) {
 		src.logged.quiet, src.logged.gapQuiet = 0, 0
 	}
 	s.afterChange()
-}
-
-// setFloor keeps new timestamps from falling below last, unless that time comes from a wrong clock.
-func (s *Stream) setFloor(last int64) {
-	s.floor = last
-	if last > s.set.now+clock.Future {
-		s.floor = 0
-	}
 }

@@ -18,7 +18,7 @@ func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
 	if in.Is(wire.Traced) {
 		m.Decision = new(stream.Decision)
 	}
-	ack, answer := s.rules.Publish(&m, s.messageTime(), &s.set.effects)
+	ack, answer := s.rules.Publish(&m, s.set.now, &s.set.effects)
 	noteDecision(s, &m, &ack)
 	r := wire.Result{Outcome: wire.Done, Seq: ack.Seq}
 	details := func() *wire.Details {
@@ -71,7 +71,7 @@ func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
 // Restage repeats a former leader's decision about a message of an atomic batch: it was staged, or it has ended its batch.
 func Restage(s *Stream, in *wire.Message, staged bool) {
 	if len(in.Header) > 0 && !in.Is(wire.ForConsumer) {
-		s.rules.Restage(&stream.Message{Subject: in.Subject, Header: in.Header, Payload: in.Payload}, staged, s.messageTime())
+		s.rules.Restage(&stream.Message{Subject: in.Subject, Header: in.Header, Payload: in.Payload}, staged, s.set.now)
 		s.afterChange()
 	}
 }

@@ -19,7 +19,7 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 	if traced != nil {
 		m.Decision = new(stream.Decision)
 	}
-	ack, answer := s.rules.Publish(m, s.messageTime(), &s.set.effects)
+	ack, answer := s.rules.Publish(m, s.set.now, &s.set.effects)
 	noteDecision(s, m, &ack)
 	if traced != nil {
 		decision := describeDecision(m, &ack)
@@ -46,7 +46,7 @@ func noteDecision(s *Stream, m *stream.Message, ack *api.PubAck) {
 			s.env.Dropped(s.handle.Account.Name, s.handle.Name, ack.Error.Description)
 		}
 	} else if id := queues.IDOf(m.Subject, m.Header); id != nil && ack.Seq != 0 && !ack.Duplicate {
-		s.keepLetterID(id, store.Seq(ack.Seq), s.messageTime())
+		s.keepLetterID(id, store.Seq(ack.Seq), s.set.now)
 	}
 }
 

@@ -345,7 +345,7 @@ func (src *Source) Copy(c *origin.Copy) origin.Result {
 	if src.config.External != nil && bytes.Contains(m.Header, requestInfo) { // this account has not verified the sender
 		m.Header = api.AppendStored(nil, m.Header, 0)
 	}
-	ack, _ := s.rules.Publish(&m, s.messageTime(), &s.set.effects)
+	ack, _ := s.rules.Publish(&m, s.set.now, &s.set.effects)
 	switch {
 	case ack.Error != nil:
 		return src.refuse(c, ack.Error)

@@ -32,7 +32,6 @@ type Stream struct {
 	rules   *stream.Stream
 	created time.Time
 	id      uint64 // of the assignment
-	floor   int64  // lower bound for message timestamps
 	offset  int64  // of the wall time for its timeouts, see FollowClock
 	loop    int    // delivers the output that must stay in stream order
 	gone    bool
@@ -99,9 +98,6 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.IDs != nil { // the clock of the last leader may be ahead of this server's
-		st.setFloor(st.rules.Messages().LastTime())
-	}
 	st.afterChange()
 	return st, nil
 }
@@ -113,9 +109,6 @@ func (s *Stream) Replicate(o Options) {
 	s.activity = o.Activity
 	s.rules.Replicate(o.IDs)
 }
-
-// messageTime returns the time for operations that may store messages.
-func (s *Stream) messageTime() int64 { return max(s.set.now, s.floor) }
 
 // Gone reports whether the stream was deleted or has resigned.
 func (s *Stream) Gone() bool { return s.gone }
@@ -132,8 +125,9 @@ type Finder interface {
 // Finder returns the stream's Finder.
 func (s *Stream) Finder() Finder { return s.rules }
 
-// admit returns an error if the stream may not store a message of that size.
-func (s *Stream) admit(bytes uint64) *api.Error {
+// admit implements stream.Options.Room. A change that frees as much as it stores passes all limits. If memory is exhausted, the change
+// has to free twice as much, because removed messages keep their memory until most of their block is unused.
+func (s *Stream) admit(bytes, freed uint64) *api.Error {
 	if err := s.journal.Admit(); err != nil {
 		return err
 	}
@@ -142,6 +136,10 @@ func (s *Stream) admit(bytes uint64) *api.Error {
 			return err
 		}
 	}
+	if freed >= 2*bytes || (freed >= bytes && !s.meter.OutOfMemory()) {
+		return nil
+	}
+	bytes -= min(freed, bytes)
 	err := s.meter.Admit(bytes)
 	if err != nil && s.rules != nil && s.rules.ReplacesMQTTState() {
 		return s.meter.AdmitWithin(bytes, mqttReserve)
@@ -185,7 +183,7 @@ func (s *Stream) inMemory() bool { return s.handle.Config().Storage == api.Stora
 // Expired reports that the engine has removed messages because of their age. The stream may have to
 // add markers for them.
 func (s *Stream) Expired() {
-	s.rules.Expired(s.messageTime(), &s.set.effects)
+	s.rules.Expired(s.set.now, &s.set.effects)
 	s.afterChange()
 }
 
@@ -200,7 +198,7 @@ func (s *Stream) Title() string {
 func (s *Stream) ended() bool { return s.gone }
 
 func (s *Stream) tick() (more bool) {
-	more, err := s.rules.Tick(s.messageTime(), &s.set.effects)
+	more, err := s.rules.Tick(s.set.now, &s.set.effects)
 	s.rules.SaveBatches()
 	s.afterChange()
 	if more = more && err == nil; more {

@@ -153,18 +153,13 @@ func (c *Call) AnswerEncoded(body []byte) {
 // Succeed sends the response that only reports success.
 func (c *Call) Succeed() { c.Answer(&api.SuccessResponse{Response: c.Response(), Success: true}) }
 
-// AnswerLarge is Answer for a response whose encoding would take too long for a shard. offload runs a
-// function elsewhere and waits for it. The response must not refer to anything that changes. The caller has used ReserveResponse.
-func (c *Call) AnswerLarge(response any, offload func(func())) {
-	var body []byte
+// AnswerPage is Answer for an encoded response, which may be large. offload runs a function, perhaps elsewhere, and waits for it.
+// The caller has used ReserveEncoded.
+func (c *Call) AnswerPage(body []byte, offload func(func())) {
 	var audit *port.Outgoing
-	var err error
-	offload(func() {
-		body, err = json.Marshal(response)
-		audit = c.audit(json.RawMessage(body))
-	})
+	offload(func() { audit = c.audit(json.RawMessage(body)) })
 	c.Account.CountCall(false)
-	c.sendBody(body, err)
+	c.sendBody(body, nil)
 	c.send(0, audit)
 }
 
@@ -200,7 +195,7 @@ func (c *Call) NotFound(code api.Code) {
 
 func (c *Call) encodeAndSend(response any) {
 	if len(c.reply) > 0 || c.relay != nil {
-		c.sendBody(json.Marshal(response))
+		c.sendBody(c.Encode(response))
 	} else {
 		c.release()
 	}
@@ -240,7 +235,10 @@ func (c *Call) send(loop int, m *port.Outgoing) {
 // audit returns the advisory about the request and its response, or nil if nobody listens.
 func (c *Call) audit(response any) *port.Outgoing {
 	return c.env.Advisory(c.Account.Place, api.EventAPI, func() any {
-		body, _ := json.Marshal(response)
+		body, encoded := response.(json.RawMessage)
+		if !encoded {
+			body, _ = json.Marshal(response)
+		}
 		c.cost.Add(int64(len(body)))
 		event := &api.AuditEvent{
 			Event: c.env.Event(api.TypeAPIAudit), Server: c.env.ServerName, Client: c.client, Subject: c.Subject,

@@ -2,6 +2,8 @@ package call
 
 import (
 	"bytes"
+	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"runtime"
 	"sync/atomic"
 
@@ -16,8 +18,8 @@ const (
 	callBytes, objectBytes, valueBytes = 512, 256, 64
 	// smallBytes is the size up to which decoding a request and encoding a response need no reservation.
 	smallBytes = 4 << 10
-	// A response exists as Go values, in the growing buffer of the encoder, as its result, and as a message.
-	responseCopies = 5
+	// A response exists as Go values, as JSON, and as a message. An encoded one has no Go values.
+	responseCopies, encodedCopies = 3, 2
 	// pageBytesMin has room for a whole page of ordinary streams or consumers.
 	pageBytesMin = 1 << 20
 )
@@ -82,6 +84,9 @@ func (c *Call) PageBytes() int64 {
 	return max(c.env.Memory.Free()/(4*responseCopies), pageBytesMin)
 }
 
+// EncodedPageBytes is PageBytes for a response that the caller encodes.
+func (c *Call) EncodedPageBytes() int64 { return c.PageBytes() / encodedCopies * responseCopies }
+
 // Page is api.Page for a list of streams or consumers, which ends early if their configurations exceed PageBytes.
 // size estimates the encoded page.
 func (c *Call) Page(offset, total int, config func(i int) any) (from, to int, p api.Paged, size int64) {
@@ -99,9 +104,26 @@ func (c *Call) Page(offset, total int, config func(i int) any) (from, to int, p 
 }
 
 // ReserveResponse reports whether there is memory for a response of that encoded size. It replaces a smaller reservation.
-func (c *Call) ReserveResponse(size int64) bool {
+func (c *Call) ReserveResponse(size int64) bool { return c.reserve(size, responseCopies) }
+
+// ReserveEncoded is ReserveResponse for a response that the caller encodes.
+func (c *Call) ReserveEncoded(size int64) bool { return c.reserve(size, encodedCopies) }
+
+func (c *Call) reserve(size, copies int64) bool {
 	r := c.reserved
-	return r == nil || size <= smallBytes || r.raise(&r.response, memory.Responses, responseCopies*(size|(smallBytes-1)))
+	return r == nil || size <= smallBytes || r.raise(&r.response, memory.Responses, copies*(size|(smallBytes-1)))
+}
+
+// Encode returns the JSON of a response. Under a hard limit, it writes a large one directly to memory of the reserved size.
+// Any goroutine may call it.
+func (c *Call) Encode(response any) ([]byte, error) {
+	if c.reserved == nil || c.reserved.response.Load() == 0 {
+		return json.Marshal(response)
+	}
+	size := memory.OfJSON(response)
+	body := bytes.NewBuffer(make([]byte, 0, size+size/8))
+	err := jsonv2.MarshalWrite(body, response, json.DefaultOptionsV1())
+	return body.Bytes(), err
 }
 
 // responseFits reserves the memory of a response, unless that has to be sent anyway. The response to a change is about as large

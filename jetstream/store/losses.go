@@ -1,0 +1,245 @@
+package store
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"peregrine/jetstream/internal/base/nanos"
+	"peregrine/jetstream/store/seqset"
+)
+
+// losses keeps an older message from taking the place of a lost one. A lost message stays the newest of its subject until the
+// subject is written again, or until the message would have been removed. If its subject is lost too, it may be the newest of each
+// subject whose messages are all older. Only a stream in files without replicas has losses; losses_file.go stores them.
+type losses struct {
+	named   map[string]loss // by subject
+	unnamed seqset.Set      // lost together with their subjects
+
+	oldest, soonest int64 // lower bounds of time and deadline in named, unless that is empty
+	ignored         bool  // see IgnoreLosses
+	changed         bool  // the file is outdated
+}
+
+// A loss is the newest lost message of a subject.
+type loss struct {
+	seq      Seq
+	time     int64 // upper bound of its timestamp
+	deadline int64 // of its TTL, or nanos.Never
+}
+
+func (l *losses) empty() bool { return len(l.named) == 0 && l.unnamed.Len() == 0 }
+
+func (s *Messages) hasLosses() bool { return s.disk != nil && !s.losses.empty() }
+
+func (l *losses) add(subject string, e loss) {
+	if l.ignored || l.named[subject].seq > e.seq {
+		return
+	}
+	if len(l.named) == 0 {
+		l.named = map[string]loss{}
+		l.oldest = e.time
+		l.soonest = e.deadline
+	}
+	l.named[subject] = e
+	l.oldest = min(l.oldest, e.time)
+	l.soonest = min(l.soonest, e.deadline)
+	l.changed = true
+}
+
+func (l *losses) addUnnamed(first, last uint64) {
+	if !l.ignored {
+		l.unnamed.Add(first, last)
+		l.changed = true
+	}
+}
+
+// lossOf describes a message of a block, before the stream gives it up.
+func (s *Messages) lossOf(b *block, seq Seq) loss {
+	e := loss{seq: seq, time: b.maxTime, deadline: nanos.Never}
+	if deadline, ok := s.expiry.wheel.Deadline(uint64(seq)); ok {
+		e.deadline = deadline
+	} else if deadline, ok := s.expiry.overdue.Deadline(uint64(seq)); ok {
+		e.deadline = deadline
+	}
+	return e
+}
+
+// written is called for a new message, before the figures v of its subject count it. A loss stays while older messages do, because the
+// new message may be removed before them.
+func (l *losses) written(m *Message, v *subject) {
+	if e, ok := l.named[string(m.Subject)]; ok && e.seq < m.Seq && (v.count == 0 || v.oldest() > e.seq) {
+		delete(l.named, string(m.Subject))
+		l.changed = true
+	}
+}
+
+// removed is called for the replayed removal of a range.
+func (l *losses) removed(first, last uint64) {
+	before := uint64(len(l.named)) + l.unnamed.Len()
+	l.unnamed.Remove(first, last)
+	maps.DeleteFunc(l.named, func(_ string, e loss) bool { return uint64(e.seq) >= first && uint64(e.seq) <= last })
+	l.changed = l.changed || uint64(len(l.named))+l.unnamed.Len() < before
+}
+
+// removeLosses removes the named losses that gone selects, and logs that.
+func (s *Messages) removeLosses(gone func(subject string, e loss) bool) (n uint64) {
+	l := &s.losses
+	var seqs seqset.Set
+	l.oldest = nanos.Never
+	l.soonest = nanos.Never
+	for subject, e := range l.named {
+		if gone(subject, e) {
+			seqs.Add(uint64(e.seq), uint64(e.seq))
+			delete(l.named, subject)
+			l.changed = true
+		} else {
+			l.oldest = min(l.oldest, e.time)
+			l.soonest = min(l.soonest, e.deadline)
+		}
+	}
+	s.logSet(&seqs)
+	return seqs.Len()
+}
+
+// purgeLosses removes the named losses that match f, up to a sequence.
+func (s *Messages) purgeLosses(f Filter, last Seq) {
+	if name, ok := f.literal(); ok && s.losses.named[name].seq == 0 {
+		return
+	}
+	s.removeLosses(func(subject string, e loss) bool { return e.seq <= last && f.Matches(subject) })
+}
+
+// expiryOf returns the time at which a lost message would have expired, or nanos.Never.
+func (ex *expiry) expiryOf(e loss) int64 {
+	at := int64(nanos.Never)
+	limits := &ex.stream.options.Limits
+	if !limits.IgnoreTTL {
+		at = e.deadline
+	}
+	if limits.MaxAge > 0 {
+		at = min(at, nanos.Add(e.time, limits.MaxAge))
+	}
+	return at
+}
+
+// nextLoss returns a time before which no loss expires, or nanos.Never.
+func (ex *expiry) nextLoss() int64 {
+	s := ex.stream
+	if s.disk == nil || len(s.losses.named) == 0 {
+		return nanos.Never
+	}
+	return ex.expiryOf(loss{time: s.losses.oldest, deadline: s.losses.soonest})
+}
+
+// expireLosses removes the losses whose messages would have expired.
+func (ex *expiry) expireLosses(now int64) {
+	if ex.nextLoss() <= now {
+		ex.stream.removeLosses(func(_ string, e loss) bool { return nanos.Add(ex.expiryOf(e), ex.jumps.Lag(e.time)) <= now })
+	}
+}
+
+// AcceptLoss lets older messages take the place of a lost one. If its subject is unknown, that applies to all such messages. The
+// result is false if seq hides no older message.
+func (s *Messages) AcceptLoss(seq Seq) bool {
+	if !s.hasLosses() || s.stopped != nil {
+		return false
+	}
+	if l := &s.losses; l.unnamed.Contains(uint64(seq)) {
+		s.logSet(&l.unnamed)
+		l.unnamed.Clear()
+		l.changed = true
+		return true
+	}
+	return s.removeLosses(func(_ string, e loss) bool { return e.seq == seq }) > 0
+}
+
+// IgnoreLosses lets older messages take the place of all lost ones, until the stream is closed.
+func (s *Messages) IgnoreLosses() {
+	if s.disk != nil {
+		s.losses = losses{ignored: true, changed: s.losses.changed || !s.losses.empty()}
+	}
+}
+
+// lastUnnamed returns the newest unnamed loss after a message and up to a sequence, or 0.
+func (l *losses) lastUnnamed(after, upTo Seq) (seq Seq) {
+	if after != 0 && after < upTo {
+		l.unnamed.Each(uint64(after)+1, uint64(upTo), func(r seqset.Range) bool {
+			seq = min(Seq(r.Last), upTo)
+			return true
+		})
+	}
+	return seq
+}
+
+// NewestOf is LastOf, but returns a lost message if that is, or may be, newer. It does not allocate and never reads the disk.
+func (s *Messages) NewestOf(subject []byte) Seq {
+	last := s.LastOf(subject)
+	if !s.hasLosses() {
+		return last
+	}
+	if e := s.losses.named[string(subject)]; e.seq > last {
+		return e.seq
+	}
+	return cmp.Or(s.losses.lastUnnamed(last, s.last), last)
+}
+
+// Newest is NewestOf for a filter. Errors: those of Last.
+func (s *Messages) Newest(f Filter) (Seq, error) {
+	last, err := s.Last(f)
+	if !s.hasLosses() || (err != nil && err != ErrNotFound) {
+		return last, err
+	}
+	last = cmp.Or(s.losses.lastUnnamed(last, s.last), last)
+	for subject, e := range s.losses.named {
+		if e.seq > last && f.Matches(subject) {
+			last = e.seq
+		}
+	}
+	if last == 0 {
+		return 0, ErrNotFound
+	}
+	return last, nil
+}
+
+// DropOutdated takes a result of MultiLast, and removes each message whose subject has a newer one that is lost. lost is the newest
+// of these, or 0. Errors: those of loading columns.
+func (s *Messages) DropOutdated(found []Seq, f Filter, upTo Seq) (current []Seq, lost Seq, err error) {
+	if !s.hasLosses() {
+		return found, 0, nil
+	}
+	var outdated seqset.Set
+	for _, subject := range slices.Sorted(maps.Keys(s.losses.named)) {
+		s.spend(stepsNode)
+		seq := s.losses.named[subject].seq
+		if seq > upTo || !f.Matches(subject) {
+			continue
+		}
+		last := Seq(0)
+		if v := s.subjects.FindString(subject); v != nil && v.last <= upTo {
+			last = v.last
+		} else if v != nil {
+			if last, err = s.searcher.atOrBefore(subject, v, upTo); err != nil && err != ErrNotFound {
+				return found, 0, err
+			}
+		}
+		if last < seq {
+			outdated.Add(uint64(last), uint64(last))
+			lost = max(lost, seq)
+		}
+	}
+	return slices.DeleteFunc(found, func(seq Seq) bool { return outdated.Contains(uint64(seq)) }), lost, nil
+}
+
+// CheckCurrent returns a LostError if a message with an unknown subject is lost after a message, and up to a sequence.
+func (s *Messages) CheckCurrent(message, upTo Seq) error {
+	if !s.hasLosses() {
+		return nil
+	}
+	seq := s.losses.lastUnnamed(message, upTo)
+	if seq == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w, so older values may be outdated: delete message %d to accept the loss", &LostError{seq, seq}, seq)
+}

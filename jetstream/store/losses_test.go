@@ -1,0 +1,196 @@
+package store
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"peregrine/vfs"
+)
+
+func (w *world) mustOpen(t *testing.T, o Options) *Messages {
+	t.Helper()
+	s, _, err := w.open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// lossTest is a bucket whose messages 3 and 4 are damaged: the second value of the key old, and the only one of lock.
+type lossTest struct {
+	*testing.T
+	w *world
+	o Options
+	s *Messages
+}
+
+const lossTime = int64(1e18)
+
+// newLossTest damages the records, and the index if that is set, while the stream is running or stopped. Then it scrubs the stream.
+func newLossTest(t *testing.T, index, running bool) *lossTest {
+	l := &lossTest{T: t, o: Options{Limits: Limits{MaxMsgsPerSubject: 5, MaxAge: time.Hour}}}
+	l.w = newWorld(rand.New(rand.NewPCG(1, 1)), &l.o)
+	l.w.files.Compress = false
+	l.w.files.Keys = nil
+	l.s = l.w.mustOpen(t, l.o)
+	t.Cleanup(func() { l.s.Close() })
+	l.put("other", "1", 0)
+	l.put("old", "1", 0)
+	l.put("old", "VICTIM", 0)
+	l.put("lock", "VICTIM", 10)
+	l.put("later", "1", 0)
+	l.s.seal(l.s.blocks[0])
+	l.restart(true)
+	if err := l.w.disk.Corrupt(blockPaths(t, l.w.disk)[0], func(b []byte) []byte {
+		if index {
+			b[bytes.LastIndex(b, []byte("later"))] ^= 1
+		}
+		return bytes.ReplaceAll(b, []byte("VICTIM"), []byte("victim"))
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if !running {
+		l.restart(false)
+	}
+	scrub(t, l.s)
+	return l
+}
+
+func (l *lossTest) put(key, value string, ttl uint32) {
+	if _, err := l.s.Append(&Message{Subject: []byte(key), Payload: []byte(value), Time: lossTime, TTL: ttl}); err != nil {
+		l.Fatal(err)
+	}
+}
+
+func (l *lossTest) restart(checkpoint bool) {
+	for i := 0; checkpoint && i < 3; i++ {
+		l.s.Checkpoint()
+		l.w.settle(l.s)
+	}
+	l.s.Close()
+	l.s = l.w.mustOpen(l.T, l.o)
+}
+
+// newest checks the keys other, old, lock and later: now, after a replay, and after checkpoints.
+func (l *lossTest) newest(want string, replay bool) {
+	l.Helper()
+	for round := range 3 {
+		var got []Seq
+		for _, key := range []string{"other", "old", "lock", "later"} {
+			got = append(got, l.s.NewestOf([]byte(key)))
+		}
+		if fmt.Sprint(got) != want {
+			l.Fatalf("after %d restarts: %v, want %s", round, got, want)
+		}
+		l.restart(round > 0 || !replay)
+	}
+}
+
+func TestLostMessageStaysTheNewestOfItsSubject(t *testing.T) {
+	for _, c := range []struct{ index, running bool }{{false, false}, {false, true}, {true, true}} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			l := newLossTest(t, c.index, c.running)
+			l.newest("[1 3 4 5]", !c.index)
+			if found, lost, err := l.s.DropOutdated([]Seq{1, 2, 5}, Filter{}, 5); fmt.Sprint(found, lost, err) != "[1 5] 4 <nil>" {
+				t.Errorf("current messages: %v, %d, %v", found, lost, err)
+			}
+			if seq, err := l.s.Newest(NewFilter("old", "other")); seq != 3 || err != nil {
+				t.Errorf("the newest of two keys is %d, %v", seq, err)
+			}
+			l.put("old", "2", 0)
+			l.newest("[1 6 4 5]", true)
+			l.s.Remove(6)
+			l.newest("[1 3 4 5]", true)
+		})
+	}
+}
+
+func TestLossEndsAsItsMessageWould(t *testing.T) {
+	f := func(want string, change func(s *Messages)) {
+		t.Helper()
+		l := newLossTest(t, false, false)
+		l.restart(true)
+		change(l.s)
+		l.newest(want, true)
+	}
+	expire := func(s *Messages) {
+		at, _, _ := s.NextExpiry()
+		s.Expire(at, 100)
+	}
+	f("[1 3 0 5]", expire)
+	f("[0 0 0 0]", func(s *Messages) { s.Expire(lossTime+int64(time.Hour), 100) })
+	f("[1 0 4 5]", func(s *Messages) { s.Purge(Purge{Filter: NewFilter("old")}) })
+	f("[1 3 0 5]", func(s *Messages) { s.Purge(Purge{Filter: NewFilter("lock")}) })
+	f("[0 0 4 5]", func(s *Messages) { s.Purge(Purge{Before: 4}) })
+	f("[1 2 4 5]", func(s *Messages) { s.AcceptLoss(3) })
+}
+
+func TestLossWithoutASubjectHidesAllOlderValues(t *testing.T) {
+	l := newLossTest(t, true, false)
+	l.newest("[4 4 0 5]", true)
+	if !IsLost(l.s.CheckCurrent(1, 5)) || l.s.CheckCurrent(5, 5) != nil || l.s.CheckCurrent(1, 2) != nil {
+		t.Error("the wrong messages count as current")
+	}
+	l.put("other", "2", 0)
+	l.newest("[6 4 0 5]", true)
+	l.s.AcceptLoss(3)
+	l.newest("[6 2 0 5]", true)
+	if _, err := l.w.disk.Stat("streams/s/" + lossesName); err == nil {
+		t.Error("the file stays")
+	}
+}
+
+func TestDamagedFileOfLosses(t *testing.T) {
+	l := newLossTest(t, false, false)
+	l.restart(true)
+	if err := l.w.disk.FlipBit("streams/s/"+lossesName, 8*stateHead); err != nil {
+		t.Fatal(err)
+	}
+	l.restart(false)
+	l.newest("[4 4 0 5]", true)
+}
+
+func TestSavedLosses(t *testing.T) {
+	const saved = "\x01\x01\t\x01\x01\x03key\x03\n\x0e"
+	var l losses
+	if err := l.decode([]byte(saved)); err != nil || l.named["key"] != (loss{3, 5, 7}) || l.unnamed.Len() != 2 || !l.unnamed.Contains(9) {
+		t.Errorf("%+v, %v", l, err)
+	}
+	if got := l.append(nil); string(got) != saved {
+		t.Errorf("encoded as %q", got)
+	}
+}
+
+// lossesScenario checks that the file of losses is durable with its checkpoint, and so is its removal.
+func lossesScenario(t *testing.T, skip func(vfs.Call) bool) error {
+	l := newLossTest(t, false, false)
+	l.restart(true)
+	l.s.Close()
+	files := l.w.files
+	files.FS = vfs.NewFaulty(l.w.disk, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
+	s, _, err := Open(l.o, files)
+	if err != nil {
+		return err
+	}
+	l.s = s
+	s.Checkpoint() // later ones overwrite the state, and do not sync the folder
+	l.w.settle(s)
+	for _, accepted := range []Seq{3, 4} {
+		s.AcceptLoss(accepted)
+		s.Checkpoint()
+		l.w.settle(s)
+		files.FS = l.w.disk.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+		after, _, err := Open(Options{}, files)
+		if err != nil {
+			return err
+		}
+		after.Close()
+		if !bytes.Equal(after.losses.append(nil), s.losses.append(nil)) {
+			return fmt.Errorf("the losses are %+v after a crash", after.losses.named)
+		}
+	}
+	return nil
+}
