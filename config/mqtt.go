@@ -64,7 +64,7 @@ var mqttBlock = block[*MQTT]{entries: []entry[*MQTT]{
 	text("js_domain", func(m *MQTT) *string { return &m.JSDomain },
 		fixedMQTT(Spec{Unset: "none", Range: "a JetStream domain", Doc: "JetStream domain for the MQTT streams."})),
 	integer("stream_replicas", func(m *MQTT) *int { return &m.StreamReplicas },
-		liveMQTT(Spec{Unset: "in a cluster, the number of route addresses, up to 3", Range: "1 to 5", Log: "MQTT stream_replicas = %v", Doc: "Number of replicas for the MQTT streams."})),
+		liveMQTT(Spec{Unset: "the number of JetStream servers, up to 3", Range: "1 to 5", Log: "MQTT stream_replicas = %v", Doc: "Number of replicas for the MQTT streams. Existing streams are scaled up, but never down."})),
 	custom("consumer_replicas", kindInt, func(r *reader, k key, _ *MQTT) {
 		r.misuse(k.Value, k.name, "consumer replicas setting ignored in this server version")
 	}, nil, Spec{Unset: "those of the stream", Range: "anything, with a warning", Reload: Live, Ignored: "consumers have the replicas of their stream", Doc: "Number of consumer replicas."}),

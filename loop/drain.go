@@ -1,5 +1,10 @@
 package loop
 
+import (
+	"slices"
+	"time"
+)
+
 // A connection drains when its output has ended but its input has not (I6). The socket is shut down in both directions, so it
 // receives nothing more, and reads end after the bytes that it has already. The handler gets these at its own pace.
 //
@@ -38,6 +43,15 @@ func (c *Conn) Unread() int {
 		fd = c.ending.fd
 	}
 	return n + socketInput(fd)
+}
+
+// Silence returns the time since the last read, or 0 if input may wait for the handler. The beginning of a frame does not wait.
+// Only the owner may call it.
+func (c *Conn) Silence() time.Duration {
+	if c.aside || c.pauses != 0 || slices.Contains(c.loop.resumed, c) || socketInput(c.fd) > 0 {
+		return 0
+	}
+	return time.Duration(c.loop.turnAt - c.heardAt)
 }
 
 func (c *Conn) canDrain() bool {

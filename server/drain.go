@@ -10,7 +10,8 @@ import (
 )
 
 // The messages of a slowed client wait in its socket. If the connection ends meanwhile, the session drains: the client gets nothing
-// more and can send nothing more, but the bytes that have arrived are published under its login, at its rate.
+// more and can send nothing more, but the bytes that have arrived are published under its login, at its rate. A protocol can also
+// ask for that, see adaptedSession.Drain.
 
 // drains counts the sessions of a server that drain.
 type drains struct {
@@ -46,7 +47,7 @@ func (d *drains) instead(c *session, r Reason) bool {
 	case AuthenticationExpired:
 		waits = waits || c.Conn.Unread() > 0
 	case ServerShutdown, ClientClosed, AuthenticationFailure, ProxyNotTrusted, ProxyRequired, // all but the first: by a reload
-		MaxConnectionsExceeded, MaxAccountConnectionsExceeded, MaxSubscriptionsExceeded, listener.DuplicateClientID:
+		MaxConnectionsExceeded, MaxAccountConnectionsExceeded, MaxSubscriptionsExceeded:
 	default:
 		return false
 	}
@@ -76,7 +77,7 @@ func (d *drains) end(c *session, r Reason) {
 	switch {
 	case c.stage.draining:
 		d.open.Add(-1)
-	case r == listener.DuplicateClientID: // a takeover drops the input of any client
+	case r == listener.DuplicateClientID: // also of a client without a limit of rate
 	case !c.throttle.hasSlowed(), c.pipe() != nil, r == ClientClosed && !c.stage.closing:
 		return
 	}
@@ -94,16 +95,21 @@ func (d *drains) lose(c *session, n int, r Reason) {
 
 // Drain implements listener.Session.
 func (c adaptedSession) Drain() bool {
-	t := c.throttle
-	if !t.hasSlowed() || !c.w.srv.drains.instead(c.session, listener.DuplicateClientID) {
+	s := c.w.srv
+	if !mayDrain(c.session) || s.accounts.find(c.Account.Name) != c.Account {
 		return false
 	}
+	s.drains.begin(c.session)
 	c.stage.kept = true
-	if t.timer.Armed() {
-		c.w.Loop.Cancel(&t.timer)
-		c.Release()
-	}
+	c.Conn.PauseReading(false)
 	return true
+}
+
+// EndInput implements listener.Session.
+func (c adaptedSession) EndInput() {
+	if !c.Conn.CloseAfterInput(listener.DuplicateClientID) {
+		c.Conn.Close(listener.DuplicateClientID)
+	}
 }
 
 // outlive runs when the connection of a session has closed between Drain and Drained.

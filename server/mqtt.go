@@ -31,7 +31,7 @@ type MQTTOptions struct {
 	RejectQoS2        bool          `option:"mqtt.reject_qos2_publish"`
 	DowngradeQoS2     bool          `option:"mqtt.downgrade_qos2_subscribe"`
 	WillOnTakeover    bool          `option:"peregrine.mqtt_will_on_takeover"`
-	ReportRefusals    bool          `option:"peregrine.mqtt_report_stream_refusals"`
+	IgnoreRefusals    bool          // the opposite of peregrine.mqtt_report_stream_refusals
 	MaxQueuedMessages int64         `option:"peregrine.mqtt_max_queued_messages"` // of each session; 0: no limit
 	MaxQueuedBytes    int64         `option:"peregrine.mqtt_max_queued_bytes"`
 	WithoutJetStream  bool          `option:"peregrine.mqtt_without_jetstream"`
@@ -77,7 +77,7 @@ func completeMQTT(o *Options) (err error) {
 		AckWait: m.AckWait, InactiveThreshold: m.InactiveThreshold, APITimeout: m.APITimeout,
 		MaxAckPending: m.MaxAckPending, StreamReplicas: m.StreamReplicas,
 		MaxQueuedMessages: m.MaxQueuedMessages, MaxQueuedBytes: m.MaxQueuedBytes,
-		RejectQoS2: m.RejectQoS2, DowngradeQoS2: m.DowngradeQoS2, ReportRefusals: m.ReportRefusals,
+		RejectQoS2: m.RejectQoS2, DowngradeQoS2: m.DowngradeQoS2, ReportRefusals: !m.IgnoreRefusals,
 		WillOnTakeover: m.WillOnTakeover, WithoutJetStream: m.WithoutJetStream, Domain: m.Domain,
 	}
 	m.directory, err = o.Directory.Variant(func(c *account.Contents) {
@@ -130,7 +130,6 @@ func (s *Server) describeForMQTT() mqttlistener.Server {
 		MaxPayload: int(o.MaxPayload),
 	}
 	if o.Cluster != nil {
-		d.Routes = o.Cluster.Routes
 		d.Cluster = o.Cluster.Name
 	}
 	if j := s.jetStream.Load(); j != nil && j.cluster != nil {

@@ -144,6 +144,7 @@ func New(o Options, log Logger) (*Server, error) {
 		WriteDeadline: o.WriteDeadline, MaxControlLine: codec.LinkControlLineFor(o.MaxControlLine),
 		System: func() string { return s.directory().System() }, AwaitRetained: s.mqtt().AwaitRetained,
 		Fetch: resolverHost{s}.fetch, Rerouted: s.rerouted,
+		RouteRestored: func(carries func(string) bool) { s.mqtt().RouteRestored(carries) },
 	})
 	s.accounts.setLearned(s.links.Learned)
 	s.linkAll(book)

@@ -88,16 +88,16 @@ func TestFailover(t *testing.T) {
 		harness.Reload(t, c.Servers[i], "stream_replicas: "+from, "stream_replicas: "+to)
 	}
 
-	// More replicas than servers are refused, and another number than that of the streams causes a warning.
+	// More replicas than servers are refused.
 	harness.Poll(t, "the creation fails", func() bool {
 		x[0].try(login{}, "CONNACK 88", "EOF")
 		return x[0].Log.Count("10005") > 0
 	})
 	configure(0, "5", "3")
-	configure(1, "5", "2")
+	configure(1, "5", "3")
+	configure(2, "5", "3")
 	x[0].insist(login{})
 	x[1].insist(login{})
-	x[1].Await("current is 3 but configuration is 2")
 
 	// A server is cut off. Its client moves, and the former owner can change the session no more.
 	old, p := x[2].kept("c").sub("~/a", 2), x[0].kept("p")

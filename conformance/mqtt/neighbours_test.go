@@ -98,7 +98,8 @@ func TestSessionsResumeWithAFullDisk(t *testing.T) {
 		p.send(p.publishPacket(msg{topic: "b", qos: 1, id: 1, payload: "m", retain: true}))
 		return p.read().text == "PUBACK 1 97"
 	})
-	p.pub("captured", 1, "refused, and still acknowledged")
+	p.send(p.publishPacket(msg{topic: "captured", qos: 1, id: 1, payload: "m"}))
+	p.expect("PUBACK 1 97")
 	c := x.try(device("collector", true), "CONNACK 00 present")
 	c.receive("a q1: queued")
 	c.sub("a", 1)

@@ -17,49 +17,71 @@ func storedIn(t *testing.T, nc *nats.Conn, stream string) int {
 	return int(must(must(nc.JetStream()).StreamInfo(stream)).State.Msgs)
 }
 
-// A full stream fails a publish only if the operator asks for that, and never from another account.
+// A full stream fails a publish in its own account, and never from another one.
 func TestFullCapturingStream(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size, " servers"), func(t *testing.T) {
 			x := startReceiptRun(t, receiptEvent{size: size}).on(t, publisherServer)
 			old := x.plain(t, 4).insist(login{id: "old", keep: true})
-			for user, name := range map[string]string{"a": "own", "b": "news"} {
-				nc := x.nats(nats.UserInfo(user, "p"))
-				advisories := harness.Subscribe(t, nc, "$JS.EVENT.ADVISORY.MQTT.UNSTORED", "")
-				api(t, nc, "STREAM.CREATE."+name,
-					fmt.Sprintf(`{"name":%q,"subjects":["%s.a"],"max_msgs":1,"discard":"new","num_replicas":%d}`, name, name, size))
+			nc, importer := x.nats(), x.nats(nats.UserInfo("b", "p"))
+			for name, nc := range map[string]*nats.Conn{"own": nc, "news": importer} {
+				api(t, nc, "STREAM.CREATE."+name, fmt.Sprintf(
+					`{"name":%q,"subjects":["%s.a"],"max_msgs":1,"discard":"new","max_msg_size":500,"num_replicas":%d}`, name, name, size))
 				old.pub(name+"/a", 1, "stored")
-				old.pub(name+"/a", 1, "refused")
-				old.pub(name+"/a", 2, "refused")
-				if got := string(next(t, advisories).Data); !strings.Contains(got, `"stream":"`+name+`","messages":1,"reason":"maximum messages`) {
+			}
+			reported := func(nc *nats.Conn, want string, publish func()) {
+				advisories := harness.Subscribe(t, nc, "$JS.EVENT.ADVISORY.MQTT.UNSTORED", "")
+				harness.Flush(t, nc)
+				publish()
+				if got := string(next(t, advisories).Data); !strings.Contains(got, want) {
 					t.Errorf("the advisory is %s", got)
 				}
 			}
+			reported(importer, `"stream":"news","messages":1,"reason":"maximum messages`, func() { old.pub("news/a", 2, "refused") })
 			x.Await(`stream 'B > news' has not stored 1 acknowledged messages`)
-			harness.Poll(t, "the metric counts four messages", func() bool {
-				return regexp.MustCompile(`(?m)^peregrine_mqtt_unstored_messages_total\S* 4$`).MatchString(x.page(t, "/metrics"))
-			})
 
-			harness.Reload(t, x.Server, "sender_info:", "mqtt_report_stream_refusals: true, sender_info:")
-			old.pub("news/a", 2, "refused by the importer")
-			modern := x.clean("modern")
-			modern.send(modern.publishPacket(msg{topic: "own/a", qos: 1, id: 1}))
-			modern.expect("PUBACK 1 97")
-			modern.ping()
-			refused := old.publishPacket(msg{topic: "own/a", qos: 2, id: 100})
-			old.send(refused)
-			old.expect("EOF")
+			// Version 3.1.1 would send this message forever.
+			large := strings.Repeat("x", 501)
+			reported(nc, `"stream":"own","messages":1,"reason":"message size`, func() { old.pub("own/a", 1, large) })
+
+			// After a reason code, the packet id is free.
+			for _, l := range []login{{id: "clean"}, {id: "kept", keep: true}} {
+				modern := x.insist(l)
+				for _, payload := range []string{"refused", large} {
+					for qos, answer := range map[int]string{1: "PUBACK 1 97", 2: "PUBREC 1 97"} {
+						modern.send(modern.publishPacket(msg{topic: "own/a", qos: qos, id: 1, payload: payload}))
+						modern.expect(answer)
+					}
+				}
+				api(t, nc, "STREAM.PURGE.own", "")
+				modern.pub("own/a", 2, "refused")
+				if n := storedIn(t, nc, "own"); n != 1 {
+					t.Errorf("the stream has %d messages of %s", n, l.id)
+				}
+			}
+			x.Await(`client "clean" fails, because stream "own" has rejected a message: maximum messages`)
 
 			// The session must not take the second attempt for a duplicate.
-			nc := x.nats()
-			api(t, nc, "STREAM.PURGE.own", "")
-			old = x.plain(t, 4).resume("old")
-			old.send(refused)
-			old.expect("PUBREC 100")
-			if n := storedIn(t, nc, "own"); n != 1 {
-				t.Errorf("the stream has %d messages", n)
+			for qos, answer := range map[int]string{1: "PUBACK 100", 2: "PUBREC 100"} {
+				refused := old.publishPacket(msg{topic: "own/a", qos: qos, id: 100})
+				old.send(refused)
+				old.expect("EOF")
+				api(t, nc, "STREAM.PURGE.own", "")
+				old = x.plain(t, 4).resume("old")
+				old.send(refused)
+				old.expect(answer)
+				if n := storedIn(t, nc, "own"); n != 1 {
+					t.Errorf("the stream has %d messages of QoS %d", n, qos)
+				}
 			}
+			x.Await(`"old" - .* stream "own" has rejected a message: maximum messages`)
+
+			harness.Reload(t, x.Server, "sender_info:", "mqtt_report_stream_refusals: false, sender_info:")
+			old.pub("own/a", 1, "refused")
+			harness.Poll(t, "the metric counts three messages", func() bool {
+				return regexp.MustCompile(`(?m)^peregrine_mqtt_unstored_messages_total\S* 3$`).MatchString(x.page(t, "/metrics"))
+			})
 		})
 	}
 }
@@ -162,19 +184,18 @@ func TestSecondAttemptAcrossImport(t *testing.T) {
 		t.Run(fmt.Sprint(size, " servers"), func(t *testing.T) {
 			r := startReceiptRun(t, receiptEvent{size: size})
 			x := r.on(t, publisherServer)
-			harness.Reload(t, x.Server, "sender_info:", "mqtt_report_stream_refusals: true, sender_info:")
 			importer := func(id string) *client {
 				return r.on(t, homeServer).insist(login{id: id, keep: true, user: "c", password: "p"})
 			}
 			importer("once").sub("own/a", 2).disconnect()
 			importer("twice").sub("own/a", 1).disconnect()
-			api(t, x.nats(), "STREAM.CREATE.S", `{"name":"S","subjects":["own.a"],"max_msg_size":1}`)
-			device := x.insist(login{id: "device", keep: true})
+			api(t, x.nats(), "STREAM.CREATE.S", `{"name":"S","subjects":["own.a"],"max_bytes":1,"discard":"new"}`)
+			device := x.plain(t, 4).insist(login{id: "device", keep: true})
 			first := device.publishPacket(msg{topic: "own/a", qos: 2, id: 1, payload: "first"})
 			device.send(first)
-			device.expect("DISCONNECT 80", "EOF")
+			device.expect("EOF")
 			api(t, x.nats(), "STREAM.UPDATE.S", `{"name":"S","subjects":["own.a"]}`)
-			device = r.on(t, bystander).resume("device")
+			device = r.on(t, bystander).plain(t, 4).resume("device")
 			device.send(first, device.publishPacket(msg{topic: "own/a", qos: 2, id: 2, payload: "second"}))
 			device.expect("PUBREC 1", "PUBREC 2")
 			importer("once").receive("own/a q2: first", "own/a q2: second")
@@ -218,7 +239,6 @@ func TestReceiptsOnEveryEntryServer(t *testing.T) {
 
 	limitEntries(2048)
 	for entry := range size {
-		harness.Reload(t, r.on(t, entry).Server, "sender_info:", "mqtt_report_stream_refusals: true, sender_info:")
 		refused := r.on(t, entry).insist(login{})
 		refused.send(refused.publishPacket(msg{topic: "small", qos: 1, id: 1, payload: "too large"}))
 		refused.expect("PUBACK 1 97")
@@ -304,7 +324,7 @@ func TestSecondAttemptOfWideFanOut(t *testing.T) {
 	}
 }
 
-// A second attempt cannot pass the permissions of a route either, so the device must not be disconnected.
+// The permissions of a route keep a message from its stream, so the publish fails.
 func TestRoutePermissionsRefuseACapturedMessage(t *testing.T) {
 	t.Parallel()
 	const restricted = `cluster { permissions { export { deny: ["own.out"] }, import { deny: ["own.in"] } },`
@@ -315,15 +335,16 @@ func TestRoutePermissionsRefuseACapturedMessage(t *testing.T) {
 			return fmt.Sprintf("%s\nserver_tags: [t%d]", strings.Replace(config, "cluster {", restricted, 1), i)
 		},
 	}), t}
-	x := c.server(publisherServer).plain(t, 4)
+	x := c.server(publisherServer).plain(t, 5)
 	device := x.insist(login{id: "device", keep: true})
 	nc := x.nats(nats.UserInfo("a", "p"))
 	api(t, nc, "STREAM.CREATE.own", `{"name":"own","subjects":["own.*"],"placement":{"tags":["t0"]}}`)
 	harness.Poll(t, "the entry server reports the refusals", func() bool {
-		device.pub("own/out", 1, "")
-		device.pub("own/in", 2, "")
-		return regexp.MustCompile(`(?m)^peregrine_mqtt_unstored_messages_total\S* [1-9]`).MatchString(x.page(t, "/metrics"))
+		device.send(device.publishPacket(msg{topic: "own/out", qos: 1, id: 1}))
+		return device.read().text == "PUBACK 1 97"
 	})
+	device.send(device.publishPacket(msg{topic: "own/in", qos: 2, id: 1}))
+	device.expect("PUBREC 1 97")
 	device.pub("own/allowed", 1, "")
 	if n := storedIn(t, nc, "own"); n != 1 {
 		t.Errorf("the stream has %d messages", n)

@@ -64,8 +64,7 @@ func TestReconnectKeepsOrder(t *testing.T) {
 			for !slices.Contains(got, "end") {
 				got = append(got, string(next(t, sub).Data))
 			}
-			// A takeover can close the old connection before its message is read.
-			if order := strings.Join(got, " "); order != "old new end" && order != "new end" {
+			if order := strings.Join(got, " "); order != "old new end" {
 				t.Fatalf("round %d: got %s", round, order)
 			}
 			young.cut()

@@ -2,38 +2,99 @@ package mqtt
 
 import (
 	"bytes"
-	"regexp"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"strings"
 	"testing"
-	"time"
 
 	"peregrine/conformance/harness"
 )
 
 const patientMQTT = `mqtt { listen: "127.0.0.1:-1", stream_replicas: 3, js_api_timeout: "1h" }`
 
-// The server does not read the old connection, because a stream does not answer. The new one must not wait for that stream, and the
-// loss of the unread input must be reported.
+// A device sends more than the server's socket holds, closes its connection, and connects again at once. Its DISCONNECT cancels the will.
+func TestReconnectPublishesUnreadInput(t *testing.T) {
+	t.Parallel()
+	const rounds, messages = 3, 2000
+	cert, key := harness.Certificate(t)
+	pool := x509.NewCertPool()
+	pool.AppendCertsFromPEM(must(os.ReadFile(cert)))
+	overTLS := func(x *stage) *client {
+		return x.over(must(tls.Dial("tcp", x.mqtt, &tls.Config{RootCAs: pool})))
+	}
+	for name, way := range map[string]struct {
+		block string
+		dial  func(*stage) *client
+	}{
+		"TCP":       {"", (*stage).dial},
+		"TLS":       {fmt.Sprintf("tls { cert_file: %q, key_file: %q, timeout: 120 }", cert, key), overTLS},
+		"WebSocket": {"", (*stage).web},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ours(t, way.block, webBlock+"peregrine { mqtt_will_on_takeover: true }", func(t *testing.T, x *stage) {
+				nc := x.nats()
+				sub := harness.Subscribe(t, nc, "a", "")
+				harness.Flush(t, nc)
+				payload := func(n int) string { return fmt.Sprint(n, strings.Repeat(".", 200)) }
+				old := way.dial(x).login(login{id: "device", will: &msg{topic: "a", payload: "will"}}, "CONNACK 00")
+				for range rounds {
+					var packets [][]byte
+					for n := range messages {
+						packets = append(packets, old.publishPacket(msg{topic: "a", payload: payload(n), retain: n%100 == 0}))
+					}
+					young := way.dial(x)
+					old.send(append(packets, frame(0xe0))...)
+					old.conn.Close()
+					old = young.login(login{id: "device", will: &msg{topic: "a", payload: "will"}}, "CONNACK 00")
+					old.pub("a", 0, payload(messages))
+					for n := range messages + 1 {
+						if got := string(next(t, sub).Data); got != payload(n) {
+							t.Fatalf("got %.10q instead of message %d", got, n)
+						}
+					}
+				}
+			})
+		})
+	}
+}
+
+// The server does not read the old connection, because a stream does not answer. The new one must not wait for that stream, which gets
+// the unread messages later.
 func TestTakeoverOfAHeldConnection(t *testing.T) {
 	t.Parallel()
+	const messages = 1500 // the server stops reading after about 1,350
 	c := startTaggedCluster(t, patientMQTT)
 	x := c.server(1).plain(t, 5)
 	old := x.insist(login{id: "device"})
-	api(t, x.nats(), "STREAM.CREATE.own", `{"name":"own","subjects":["own.a"],"placement":{"tags":["t0"]}}`)
+	nc := x.nats()
+	api(t, nc, "STREAM.CREATE.own", `{"name":"own","subjects":["own.a"],"placement":{"tags":["t0"]}}`)
 	old.pub("own/a", 1, "stored")
 	resume := c.Pause(0)
-	defer resume()
-
-	// The write ends when the server has stopped reading and the sockets are full.
-	burst := bytes.Repeat(old.publishPacket(msg{topic: "own/a", qos: 1, id: 1, payload: "waits"}), 4096)
-	for err := error(nil); err == nil; {
-		_ = old.conn.SetWriteDeadline(time.Now().Add(300 * time.Millisecond))
-		_, err = old.conn.Write(burst)
-	}
+	old.send(bytes.Repeat(old.publishPacket(msg{topic: "own/a", qos: 1, id: 1, payload: strings.Repeat("x", 1000)}), messages))
 	x.clean("device")
-	x.Await(`At least \d+ bytes that the client has sent are lost.*Duplicate Client ID`)
-	if !regexp.MustCompile(`(?m)^peregrine_lost_input_bytes_total\S* [1-9]`).MatchString(x.page(t, "/metrics")) {
-		t.Error("the metrics do not count the lost input")
-	}
+	old.expect("DISCONNECT 8e", "EOF")
+	resume()
+	harness.Poll(t, "the stream has all messages", func() bool { return stored(t, nc, "own") == 1+messages })
+}
+
+// A client that never stops sending does not keep its client id.
+func TestTakeoverOfABusyConnection(t *testing.T) {
+	t.Parallel()
+	x := start(t, harness.Peregrine, "", "").plain(t, 5)
+	old := x.clean("device")
+	burst := bytes.Repeat(old.publishPacket(msg{topic: "a", payload: strings.Repeat("x", 1000)}), 64)
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		for err == nil {
+			_, err = old.conn.Write(burst)
+		}
+		ended <- err
+	}()
+	x.clean("device").ping()
+	within(t, ended)
 }
 
 // A member whose connection has closed gets no turns, even if its last QoS 2 message still waits for a stream. A clean start would

@@ -14,6 +14,7 @@ func mqttOptions(o *config.Options) (*server.MQTTOptions, error) {
 	}
 	m := new(server.MQTTOptions)
 	o.Fill(m)
+	m.IgnoreRefusals = !o.Peregrine.MQTTReportStreamRefusals
 	if t := o.MQTT.TLS; t != nil {
 		of, err := certOptions(t)
 		if err != nil {

@@ -183,6 +183,10 @@ func (l *Link) resumeReaders() {
 	if l.Traits.Type == TypeGateway && !l.followsGatewayLoss() {
 		return
 	}
+	carries := func(account string) bool { return l.dialect.Carries(l, account) }
+	if outage > 0 && s.Config.RouteRestored != nil {
+		s.Config.RouteRestored(carries)
+	}
 	resume := func() {
 		before := own.Now()
 		if l.closing {
@@ -193,7 +197,7 @@ func (l *Link) resumeReaders() {
 			return p.at < before && !slices.Contains(sound, p.link) && (p.link != 0 || len(p.avoided) > 0 || p.at >= began)
 		})
 		if outage > 0 && s.Config.Rerouted != nil {
-			s.Config.Rerouted(func(account string) bool { return l.dialect.Carries(l, account) })
+			s.Config.Rerouted(carries)
 		}
 	}
 	own.AfterFunc(&l.resume, resumeDelay+min(time.Since(l.Opened), time.Second), func() { // the handshake was a round trip or more

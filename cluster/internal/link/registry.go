@@ -34,6 +34,8 @@ type Config struct {
 	AwaitRetained func(account string, done func())
 	// Rerouted is called when a route has replaced one that may have lost messages. It must not block, and may be nil.
 	Rerouted func(carries func(account string) bool)
+	// RouteRestored is like Rerouted, but is called as soon as the new route is ready.
+	RouteRestored func(carries func(account string) bool)
 	// MaxControlLine bounds the lines of other servers, see codec.LinkParser.
 	MaxControlLine int32
 	// WriteDeadline is how long output may wait for a link.

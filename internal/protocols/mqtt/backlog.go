@@ -8,19 +8,20 @@ import (
 	"peregrine/internal/protocols/mqtt/message"
 )
 
-// backlog holds the packets that a slowed connection had not handled when another one took its client id. The new connection must
-// not wait for them, but the will depends on a DISCONNECT among them. So they are read at once, and published later.
+// backlog holds the packets that a connection could not handle during its takeover, because of its rate or of its receivers. The
+// will depends on a DISCONNECT among them. So they are read at once, and published later.
 //
-//	takeover ─▶ collect ─ the input ends ─▶ scan ─▶ up to the last state, ahead of the rate ─▶ Conn.leave ─▶ the rest, at the rate
+//	collect ─▶ scan ─▶ up to the last state, ahead of the rate ─▶ until it has to wait ─▶ Conn.leave ─▶ the rest
 //
 // A state is a message that must not follow a newer value or the will of its client, see broker.Conn.NeedsFencing. After Conn.leave
-// nothing orders or fences it, so it is dropped. No packet gets an answer. The connection's loop owns a backlog.
+// nothing orders or fences it, so it is dropped. The connection's loop owns a backlog.
 type backlog struct {
 	conn    *Conn
 	packets []byte // not handled yet
 	early   int    // bytes of packets up to the end of the last state
 	size    int    // its part of Service.backlogBytes
 	lost    int    // bytes
+	movedAt int64  // loop time of the last packet that was handled, or of scan
 	full    bool   // later input is dropped
 	left    bool   // Conn.leave has run
 }
@@ -31,20 +32,8 @@ const (
 	// backlogPackets bounds the packets of one step.
 	backlogPackets = 256
 	// These bound the time between two steps. A reload or a stop may lift the limit of rate at any time.
-	backlogWaitMin, backlogWaitMax = 5 * time.Millisecond, 250 * time.Millisecond
+	backlogWaitMin, backlogWaitMax = time.Millisecond, 250 * time.Millisecond
 )
-
-// yield ends a connection whose client id another one has taken.
-func yield(c *Conn, reason string) {
-	c.sendReason(mqtt.SessionTakenOver, reason)
-	if c.stage == connected && !c.closing && c.session.Drain() {
-		c.backlog = &backlog{conn: c}
-		c.loop().Cancel(&c.timer)
-		return
-	}
-	c.Closed()
-	c.session.Close(mqtt.SessionTakenOver)
-}
 
 // collect copies input.
 func (b *backlog) collect(input []byte) {
@@ -57,6 +46,11 @@ func (b *backlog) collect(input []byte) {
 	total.Add(int64(len(input)))
 	b.packets = append(b.packets, input...)
 	b.size += len(input)
+}
+
+// large reports whether the input has to end.
+func (b *backlog) large() bool {
+	return b.full || int64(b.size) >= min(b.conn.service.Share()/2, takeoverBytesMax)
 }
 
 // scan finds the last state and the DISCONNECT. It cuts the packets off at a DISCONNECT or an error.
@@ -102,15 +96,17 @@ func (b *backlog) step() {
 	c := b.conn
 	c.limits = c.session.Limits()
 	pause := c.session.Pause()
+	now := c.loop().Now()
+	stalled := time.Duration(now-b.movedAt) >= takeoverPatience && b.receiversBehind(pause)
 	for n := 0; ; n++ {
-		if b.early <= 0 || pause > advanceMax {
+		if (b.early <= 0 && (pause > 0 || stalled)) || pause > advanceMax {
 			b.leave()
 		}
-		if len(b.packets) == 0 || n == backlogPackets || (b.left && pause > 0) ||
-			c.runner.reaches(c.cost.Load(), connShares) || c.runner.full() {
+		if len(b.packets) == 0 || n == backlogPackets || (b.left && pause > 0) || b.receiversBehind(pause) {
 			break
 		}
 		b.handleNext()
+		b.movedAt = now
 		pause = c.session.Pause()
 	}
 	c.client.Dispatcher.PublishTally(&c.client.Origin)
@@ -121,7 +117,14 @@ func (b *backlog) step() {
 	if !b.left {
 		pause = 0
 	}
+	pause = max(pause, time.Duration(now-b.movedAt)/4)
 	c.loop().AfterFunc(&c.timer, min(max(pause, backlogWaitMin), backlogWaitMax), b.step)
+}
+
+// receiversBehind reports whether the broker or a stream slows the client. During a pause, the client is held for its rate.
+func (b *backlog) receiversBehind(pause time.Duration) bool {
+	c := b.conn
+	return c.runner.reaches(c.cost.Load(), connShares) || c.runner.full() || (pause == 0 && c.client.Held())
 }
 
 func (b *backlog) handleNext() {
@@ -146,21 +149,11 @@ func (b *backlog) handleNext() {
 // publish returns false if the message is lost.
 func (b *backlog) publish(p *mqtt.Packet) bool {
 	c := b.conn
-	s := c.scratch()
 	subject := c.subjectOf(p)
-	if p.QoS == 2 {
-		// Without a PUBREC, the client of a session that goes on sends the message again. The session cannot learn its id any more.
-		if c.received.Has(p.ID) || (c.sessionExpiry() > 0 && !c.brokerConn.Discarded) {
-			return true
-		}
-		c.received.Add(p.ID)
+	if (b.left || c.unfenced()) && b.isState(p, subject) {
+		return c.resends(p)
 	}
-	var ok bool
-	s.reply, ok = replyOf(s.reply[:0], p.Properties, subject)
-	if !ok || (p.QoS == 2 && c.limits.RejectQoS2) || (b.left && b.isState(p, subject)) {
-		return false
-	}
-	return c.publish(p, subject, s.reply, 0) != mqtt.PacketTooLarge
+	return c.publishUnanswered(p, subject)
 }
 
 // leave lets the will and the next connection go on, after the subscribers have the messages so far.

@@ -21,9 +21,11 @@ type Session interface {
 	Spend(size int)
 	// Close closes the connection. code is Success after a DISCONNECT.
 	Close(code mqtt.Code)
-	// Drain closes the connection of a slowed client, and passes all input that has arrived to Conn.Data without a pause.
-	// The client may publish until Drained. Drain returns false and does nothing if no input can be waiting.
+	// Drain passes all further input to Conn.Data, even while the client is held. The client may publish until Drained.
+	// Drain returns false and does nothing if the client may not publish.
 	Drain() bool
+	// EndInput closes the connection after Drain. Conn.Data still gets the input that has arrived.
+	EndInput()
 	// Drained ends the session after Drain. lost is the number of bytes that were dropped.
 	Drained(lost int)
 	// Pause returns how long the client has to wait before its next message.
@@ -65,8 +67,9 @@ type Conn struct {
 	clientID   string
 
 	// Shared with the runner's loop.
-	cost   atomic.Int64 // of the unfinished events
-	recent recent
+	cost     atomic.Int64 // of the unfinished events
+	recent   recent
+	rejected atomic.Pointer[rejectedID]
 
 	// Owned by the runner's loop.
 	staged     int // bytes that the broker has sent in the step stagedStep
@@ -84,6 +87,7 @@ type Conn struct {
 	bridge       bool
 	revoked      bool // a DISCONNECT has dropped the will
 	wantsInbox   bool
+	resuming     bool   // see resumePublishes
 	complained   bool   // the log has a line about a refused filter of the last packet
 	expiry       uint32 // of the session, in seconds
 	keepAlive    time.Duration
@@ -98,7 +102,8 @@ type Conn struct {
 	filters      int                            // includes the suspended ones, and so does filterBytes
 	filterBytes  int
 	status       *statusFeed // nil: no filter has matched a topic of the status
-	backlog      *backlog    // nil, except after the takeover of a slowed client
+	takeover     *takeover   // nil: the connection still has its client id
+	backlog      *backlog    // nil, except during a takeover
 }
 
 // NewConn starts the protocol for a client, on its loop.
@@ -168,6 +173,10 @@ func (c *Conn) checkReadDeadline() {
 func (c *Conn) handle(p *mqtt.Packet) {
 	if c.client.Dispatcher.Trace {
 		c.trace(p)
+	}
+	if c.takeover != nil {
+		c.takeover.handle(p)
+		return
 	}
 	switch p.Type {
 	case mqtt.Publish:
@@ -278,7 +287,7 @@ func (c *Conn) close(code mqtt.Code, reason string) {
 
 // Closing tells the client why the server closes the connection, if its version has a way.
 func (c *Conn) Closing(code mqtt.Code, reason string) {
-	if b := c.backlog; b != nil { // the client has its reason
+	if b := c.backlog; b != nil {
 		c.stop()
 		b.end()
 	} else if !c.closing {
@@ -325,6 +334,7 @@ func (c *Conn) Closed() {
 	c.stop()
 	if b := c.backlog; b != nil {
 		b.scan()
+		b.movedAt = c.loop().Now()
 		c.loop().AfterFunc(&c.timer, 0, b.step)
 	} else if !c.parsing {
 		c.leave()

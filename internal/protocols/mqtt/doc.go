@@ -18,7 +18,7 @@
 // shares of it, and the answer waits for them (receipts.go).
 //
 // The topics below $SYS/broker take none of these paths, see status.go.
-// The messages that a slowed connection leaves at a takeover take them later, see backlog.go.
+// The messages that a connection has not handled at a takeover take them without an answer, see takeover.go.
 //
 // # Ownership
 //
@@ -37,6 +37,6 @@
 //
 //	Service.Share   the unfinished events of an account: their sources wait, see pressure.go
 //	KeepSessions    the stored sessions of all accounts: a new stored session is refused, and so is a new filter of one
-//	overflowBytes   messages and answers whose sources do not wait: they are dropped
-//	four shares     the input that slowed connections have left at takeovers: further input is dropped, and counted as lost
+//	overflowBytes   messages and answers whose sources do not wait: they are dropped, which ends clean sessions
+//	four shares     the input that waiting connections have left at takeovers: further input is dropped, and counted as lost
 package mqtt

@@ -147,13 +147,6 @@ func (h host) Mark(subject, group string) (stop func()) {
 	return h.listen(delivery.Listen, subject, group, marker{})
 }
 
-func (h host) Replicas(done func(n int)) {
-	go func() {
-		n := h.service.Replicas()
-		h.run(func(*broker.Broker) { done(n) })
-	}()
-}
-
 func (h host) Flush(done func()) {
 	after := func() { h.run(func(*broker.Broker) { done() }) }
 	if h.settings.Load().Linked {
@@ -229,6 +222,7 @@ func (r *runner) pick(d *delivery.Dispatcher, m *delivery.Message, sub *delivery
 		return true
 	}
 	if !r.admits(m.From) {
+		r.noteMissed(pick)
 		return false
 	}
 	header, payload := m.Content()

@@ -9,6 +9,7 @@ import (
 	"peregrine/account"
 	"peregrine/delivery"
 	"peregrine/internal/base/backpressure"
+	"peregrine/internal/protocols/mqtt/broker"
 )
 
 // When the unfinished events of a broker reach Service.Share, every source of its messages waits:
@@ -19,7 +20,8 @@ import (
 //	a leaf or gateway link     is not read, if this server has JetStream
 //	any other link             is not read just before its messages would be dropped
 //
-// A link may carry the answers of JetStream that the broker needs. So it waits only while the broker makes progress.
+// A link may carry the answers of JetStream that the broker needs. So it waits only while the broker makes progress. Publishers wait
+// for as long as it is behind, because they would get acknowledgements for messages that it drops.
 
 // pressure is the state of that wait.
 type pressure struct {
@@ -53,9 +55,6 @@ func (p *progress) step(now int64, moved bool, patience time.Duration) {
 		p.backoff = min(2*(p.backoff+patience), time.Minute)
 	}
 }
-
-// peerPatience bounds the time for which the publishers of other servers wait for a broker without progress.
-const peerPatience = 30 * time.Second
 
 // pausedSender is a connection that is not read. conn is nil unless it is an MQTT client.
 type pausedSender struct {
@@ -144,7 +143,7 @@ func (r *runner) reviewPressure(now, next int64) int64 {
 	p.moved = false
 	update(&p.stalled, p.progress.stalled)
 	update(&p.peersBehind, peersBehind)
-	slowsPeers := behind && p.fromLink.Load() && now-p.progress.movedAt < int64(peerPatience)
+	slowsPeers := behind && p.fromLink.Load()
 	r.broker.SetBehind(slowsPeers)
 	if slowsPeers && now >= max(p.logAt, p.progress.since+int64(time.Second)) {
 		p.logAt = now + int64(time.Minute)
@@ -192,4 +191,14 @@ func (r *runner) admits(from *delivery.Origin) bool {
 			r.account.Name, n)
 	}
 	return false
+}
+
+// noteMissed tells the broker of a dropped message, even while it takes no events. Any goroutine may call it.
+func (r *runner) noteMissed(pick broker.Pick) {
+	r.mu.Lock()
+	if r.missed == nil {
+		r.missed = make(map[broker.Pick]struct{})
+	}
+	r.missed[pick] = struct{}{}
+	r.unlockAndRing()
 }

@@ -93,6 +93,7 @@ func replyOf(dst []byte, ps mqtt.Properties, subject []byte) ([]byte, bool) {
 
 // takesQoS2 reports whether a PUBLISH of QoS 2 is a new message. Otherwise it answers, or closes the connection.
 func (c *Conn) takesQoS2(p *mqtt.Packet) bool {
+	c.forgetRejected()
 	switch {
 	case c.limits.RejectQoS2:
 		c.violation(mqtt.QoSNotSupported, "QoS=2 is disabled for PUBLISH messages")
@@ -106,6 +107,27 @@ func (c *Conn) takesQoS2(p *mqtt.Packet) bool {
 	return false
 }
 
+// rejectedID is an element of a list of packet ids whose PUBREC has an error code. No PUBREL follows, and the client may use them again.
+type rejectedID struct {
+	id   uint16
+	next *rejectedID
+}
+
+// noteRejected runs on the runner's loop, before the PUBREC is sent.
+func (c *Conn) noteRejected(id uint16) {
+	e := &rejectedID{id: id, next: c.rejected.Load()}
+	for !c.rejected.CompareAndSwap(e.next, e) {
+		e.next = c.rejected.Load()
+	}
+}
+
+// forgetRejected brings c.received up to date.
+func (c *Conn) forgetRejected() {
+	for e := c.rejected.Swap(nil); e != nil; e = e.next {
+		c.received.Remove(e.id)
+	}
+}
+
 // refusesRetain closes a connection of version 5 that asks to retain a message although the server cannot. Version 3.1.1
 // has no way to tell the client, so its message is only delivered.
 func (c *Conn) refusesRetain() bool {
@@ -116,6 +138,7 @@ func (c *Conn) refusesRetain() bool {
 }
 
 func (c *Conn) onRelease(p *mqtt.Packet) {
+	c.forgetRejected()
 	code := mqtt.Success
 	if c.received.Remove(p.ID) {
 		c.keys.Release(p.ID)

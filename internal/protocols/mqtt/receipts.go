@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/codec/mqtt"
 	"peregrine/internal/base/receipt"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/jetstream/api"
@@ -13,7 +14,7 @@ import (
 // receipts delays the answers of a runner's jobs until their shares are settled. The runner's loop owns it.
 //
 //	outcome             in the publisher's account                       in another account
-//	Refused             a loss; with ReportRefusals, the job fails       a loss
+//	Refused             the job fails, see reject                        a loss
 //	Failed              the job fails, and the client sends it again     a loss, and the receiver lags
 //	none within Timeout likewise, unless earlier messages get outcomes   the receiver lags
 //
@@ -52,10 +53,11 @@ type receiverName struct{ account, stream string }
 
 // receiverState describes a receiver that has lately taken shares.
 type receiverState struct {
-	heardAt    int64 // of its last outcome or timeout
-	lastIssued int64 // of the message with that outcome
-	lagging    bool
-	losses     lossReport
+	heardAt        int64 // of its last outcome or timeout
+	lastIssued     int64 // of the message with that outcome
+	lagging        bool
+	losses         lossReport
+	rejectionLogAt int64 // earliest time of the next line of reject
 }
 
 // settlement is a call of receipt.Share.
@@ -130,12 +132,33 @@ func (rs *receipts) take(e settlement, now int64) {
 	case e.outcome == receipt.Failed && s.binding():
 		s.of.err = errUnconfirmed
 	case s.of.err != nil: // the client gets no acknowledgement
-	case settings.ReportRefusals && s.binding():
-		s.of.err = api.ErrInsufficientResources.Err()
+	case settings.ReportRefusals && s.binding() && (s.of.job.Conn.TakesReasonCodes() || !permanent(e.reason)):
+		rs.reject(s, state, e.reason, now)
 	default:
 		rs.runner.countLoss(s.name, &state.losses, e.reason, now)
 	}
 	rs.release(s)
+}
+
+// permanent reports whether a stream refuses each further attempt for the same reason. Version 3.1.1 has no negative answer, so its
+// client would send such a message forever, and no other one. The reason is all that a stream's leader reports.
+func permanent(reason string) bool {
+	codes := []api.Code{api.ErrStreamMessageExceedsMaximum, api.ErrStreamHeaderExceedsMaximum, api.ErrStreamSealed}
+	return slices.ContainsFunc(codes, func(code api.Code) bool { return code.Err().Description == reason })
+}
+
+// reject fails the job of a share. The client gets a reason code, or else the broker closes its connection.
+func (rs *receipts) reject(s *pendingShare, state *receiverState, reason string, now int64) {
+	j := s.of.job
+	s.of.err = &broker.Rejection{Stream: s.name.stream, Reason: reason}
+	if j.Answer == mqtt.PubRec && j.Conn.TakesReasonCodes() {
+		(*Conn)(j.Conn.Peer.(*peer)).noteRejected(j.ID)
+	}
+	if now >= state.rejectionLogAt {
+		state.rejectionLogAt = now + int64(lossInterval)
+		rs.runner.service.Log.Warnf("MQTT in account %q: a publish of client %.100q fails, because %v",
+			s.name.account, j.Conn.ClientID, s.of.err)
+	}
 }
 
 func (rs *receipts) setLagging(s *pendingShare, state *receiverState, lagging bool) {

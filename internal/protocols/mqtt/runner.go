@@ -42,7 +42,8 @@ type runner struct {
 	// arriving has the jobs that the publication of each loop is about to post. Each loop owns its element.
 	arriving [][]*broker.Job
 
-	mu          sync.Mutex // guards the next six
+	mu          sync.Mutex               // guards the next seven
+	missed      map[broker.Pick]struct{} // the targets of dropped messages
 	settlements []settlement
 	events      []event
 	replies     replies
@@ -152,11 +153,16 @@ func (r *runner) step() {
 	r.replies = r.spare
 	settlements := r.settlements
 	r.settlements = nil
+	missed := r.missed
+	r.missed = nil
 	r.mu.Unlock()
 
 	b := r.broker
 	now := r.d.Loop.Clock() + 1
 	b.Begin(broker.Time{Nanos: now, UnixMillis: unixMillis()}, r.settings.Load())
+	for pick := range missed {
+		b.Missed(pick)
+	}
 	for _, s := range settlements {
 		r.receipts.take(s, now)
 	}

@@ -26,8 +26,6 @@ type Config struct {
 	Version string
 	// Settings returns the present settings for an account. Any goroutine calls it.
 	Settings func(*delivery.Account) *broker.Settings
-	// Replicas returns the number of replicas for new streams in a cluster, if none is configured. It may block.
-	Replicas func() int
 	// Flush does the part of broker.Host.Flush that concerns other servers. done may run on any goroutine.
 	Flush func(acc *delivery.Account, done func())
 	// User returns the user that the configuration has now in an account, or nil. Any goroutine calls it.
@@ -167,6 +165,16 @@ func (s *Service) Reload(exists func(*delivery.Account) bool) {
 			r.ring() // its sessions count no more
 			delete(s.runners, acc)
 			s.index.Delete(acc)
+		}
+	}
+}
+
+// RouteRestored ends the clean sessions that may have missed messages on a broken route. carries names the accounts of that route.
+func (s *Service) RouteRestored(carries func(account string) bool) {
+	overRoute := func(i account.Import) bool { return !i.Service && carries(i.Account) }
+	for _, r := range s.all() {
+		if carries(r.account.Name) || slices.ContainsFunc(r.account.Definition.Load().Imports, overRoute) {
+			r.run((*broker.Broker).RouteRestored)
 		}
 	}
 }

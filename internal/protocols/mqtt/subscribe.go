@@ -315,7 +315,7 @@ func (c *Conn) suspendedFilters() []string {
 
 // Review applies the client's new permissions. It returns the filters that it has suspended.
 func (c *Conn) Review() (lost []string) {
-	if c.stage < awaitingSession || c.closing {
+	if c.stage < awaitingSession || c.closing || c.takeover != nil {
 		return nil
 	}
 	c.client.ReviewSubs()

@@ -8,19 +8,28 @@ import (
 
 // resumePublishes holds the client until the messages that it has left with nats-server are published, see broker.Unpublished.
 func (c *Conn) resumePublishes() {
+	c.resuming = true
 	c.client.Hold()
 	c.runner.run(func(b *broker.Broker) {
 		b.ReadUnpublished(&c.brokerConn, func(u *broker.Unpublished) { (*peer)(c).onLoop(func() { c.resumePublish(u) }) })
 	})
 }
 
+// endResumedPublishes reads the client again. The stream keeps the remaining messages for the next connection.
+func (c *Conn) endResumedPublishes() {
+	if c.resuming {
+		c.resuming = false
+		c.client.Release()
+	}
+}
+
 // resumePublish drops a message that the client may no longer publish. A closed connection would fail again on each attempt.
 func (c *Conn) resumePublish(u *broker.Unpublished) {
 	switch {
-	case c.closing || c.backlog != nil:
+	case c.closing || !c.resuming:
 		return
 	case u == nil:
-		c.client.Release()
+		c.endResumedPublishes()
 		return
 	case c.received.Has(u.ID):
 		c.answer(answerEvent, mqtt.PubRec, u.ID, mqtt.Success)

@@ -93,6 +93,17 @@ type MemberLevel struct {
 	Level Level
 }
 
+// Members returns the number of members, or 0 until this server knows them.
+func (l *Levels) Members() int {
+	if l == nil {
+		return 1
+	}
+	if members := l.members.Load(); members != nil {
+		return len(*members)
+	}
+	return 0
+}
+
 // SetMembers sets the levels of all members, this server included. The caller must not change the list afterwards.
 func (l *Levels) SetMembers(members []MemberLevel) {
 	if l == nil || len(members) == 0 {

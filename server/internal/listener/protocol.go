@@ -39,10 +39,11 @@ type Session interface {
 	Spend(size int)
 	// Close closes the connection after all queued output is written.
 	Close(r Reason)
-	// Drain closes the connection of a slowed client whose client id was taken. The protocol gets all input that has arrived without
-	// a pause, and then Ended. The session keeps its login and its budgets, and counts as a connection, until Drained.
-	// Drain returns false and does nothing if no input can be waiting.
+	// Drain passes the input of a client whose client id was taken to the protocol, even while the client is held. The session keeps
+	// its login and its budgets, and counts as a connection, until Drained. Drain returns false if the client may not publish.
 	Drain() bool
+	// EndInput closes the connection after Drain. The protocol gets the input that has arrived, and then Ended.
+	EndInput()
 	// Drained ends the session after Drain. lost is the number of bytes that the protocol has dropped.
 	Drained(lost int)
 	// Pause returns how long the client has to wait before its next message, by the rate limits.

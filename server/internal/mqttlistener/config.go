@@ -1,9 +1,6 @@
 package mqttlistener
 
 import (
-	"context"
-	"net"
-	"net/url"
 	"time"
 
 	"peregrine/account"
@@ -56,7 +53,6 @@ type Server struct {
 	Linked     bool   // it has links to other servers
 	Replicated bool   // its JetStream is part of a cluster
 	MaxPayload int
-	Routes     []*url.URL    // the configured ones
 	Levels     *peers.Levels // nil without a JetStream cluster
 }
 
@@ -87,11 +83,16 @@ func (c *Config) settings(a *delivery.Account) *broker.Settings {
 	if o.Domain != "" {
 		b.APIPrefix = "$JS." + o.Domain + ".API."
 	}
-	if !c.streamsHere(a) && s.MaxPayload > 0 { // a larger message would close the link
+	if c.streamsHere(a) {
+		b.Members = c.members
+	} else if s.MaxPayload > 0 { // a larger message would close the link
 		b.StoredMax = max(s.MaxPayload-storedRoom, storedRoom)
 	}
 	return b
 }
+
+// members implements broker.Settings.Members.
+func (c *Config) members() int { return c.Server().Levels.Members() }
 
 // user implements mqtt.Config.User.
 func (c *Config) user(a *delivery.Account, id string) *account.User {
@@ -105,20 +106,4 @@ func (c *Config) user(a *delivery.Account, id string) *account.User {
 func (c *Config) streamsHere(a *delivery.Account) bool {
 	domain := c.Options().Domain
 	return c.JetStream(a) && (domain == "" || domain == c.Server().Domain)
-}
-
-// replicasMax bounds the number of replicas that the server chooses.
-const replicasMax = 3
-
-// replicas counts the addresses of the configured routes, as nats-server does. It waits for the resolver.
-func (c *Config) replicas() (n int) {
-	ctx, cancel := context.WithTimeout(context.Background(), c.Options().APITimeout)
-	defer cancel()
-	for _, route := range c.Server().Routes {
-		if n < replicasMax {
-			addresses, _ := net.DefaultResolver.LookupHost(ctx, route.Hostname()) // an unknown name has none
-			n += len(addresses)
-		}
-	}
-	return min(max(n, 1), replicasMax) // gateways or an extended domain replicate without routes
 }

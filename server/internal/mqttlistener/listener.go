@@ -43,7 +43,7 @@ func (l *Listener) Open() error {
 	}
 	l.service.Store(mqtt.New(mqtt.Config{
 		Hub: c.Hub, Log: c.Log, Version: "peregrine (nats-server " + c.Version + ")",
-		Settings: l.settings, Replicas: c.replicas, Flush: c.Flush, User: c.user, KeepSessions: c.KeepSessions,
+		Settings: l.settings, Flush: c.Flush, User: c.user, KeepSessions: c.KeepSessions,
 		Account: c.Account, StreamsHere: c.streamsHere,
 		StoresWills: func() bool { return l.allHave(peers.LevelWills) },
 		Fences:      func() bool { return l.allHave(peers.LevelFences) },
@@ -149,6 +149,13 @@ func (l *Listener) AwaitRetained(account string, done func()) {
 		service.AwaitRetained(l.config.Account(account), done)
 	} else {
 		done()
+	}
+}
+
+// RouteRestored implements cluster.Config.RouteRestored.
+func (l *Listener) RouteRestored(carries func(account string) bool) {
+	if service := l.service.Load(); service != nil {
+		service.RouteRestored(carries)
 	}
 }
 

@@ -64,6 +64,9 @@ func (p *protocol) Spend(size int) { p.session.Spend(size) }
 // Drain implements mqtt.Session.
 func (p *protocol) Drain() bool { return p.session.Drain() }
 
+// EndInput implements mqtt.Session.
+func (p *protocol) EndInput() { p.session.EndInput() }
+
 // Drained implements mqtt.Session.
 func (p *protocol) Drained(lost int) { p.session.Drained(lost) }
 

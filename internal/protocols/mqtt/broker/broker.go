@@ -23,8 +23,6 @@ type Host interface {
 	Watch(subject, group string) (stop func())
 	// Mark subscribes to subject in a queue group until stop is called, and takes no message.
 	Mark(subject, group string) (stop func())
-	// Replicas calls done in a later step with the number of replicas for new streams.
-	Replicas(done func(n int))
 	// Flush calls done in a later step, after the events that wait now. With links, it also waits until the other servers know
 	// the subscriptions so far, and have stored the retained messages that were published there before.
 	Flush(done func())
@@ -57,6 +55,9 @@ type Settings struct {
 	Streamless bool   // there are no streams, so the caller asks for no kept session, filter of QoS 1 or 2, or retained message
 	Replicated bool   // this server's JetStream is part of a cluster
 	Replicas   int    // 0: not configured
+	// Members returns the number of servers that share this server's JetStream, or 0 if that is not known yet. It is nil if the
+	// streams belong to the JetStream of other servers.
+	Members func() int
 	// StoredMax bounds a stored message with its header, in bytes. 0: no limit.
 	StoredMax      int
 	Timeout        time.Duration // for answers of JetStream
@@ -95,6 +96,7 @@ type Broker struct {
 	// JetStream.
 	requests requests
 	streams  streams
+	scaler   scaler
 	writer   writer
 
 	// Other brokers.
@@ -138,7 +140,8 @@ func (b *Broker) wire() {
 	sch := &b.scheduler
 	sd := &b.sender
 	b.requests = requests{env: e, broker: b, directory: dir, streams: st}
-	b.streams = streams{env: e, broker: b, directory: dir, liveness: &b.liveness, requests: rq}
+	b.streams = streams{env: e, broker: b, directory: dir, liveness: &b.liveness, requests: rq, scaler: &b.scaler}
+	b.scaler = scaler{env: e, broker: b, streams: st}
 	b.writer = writer{env: e, broker: b, limits: &b.limits, requests: rq, sender: sd, streams: st}
 	b.directory = directory{env: e, broker: b, requests: rq, streams: st}
 	b.liveness = liveness{env: e, broker: b, directory: dir, streams: st, wills: &b.wills}
@@ -166,6 +169,9 @@ func (b *Broker) Begin(now Time, settings *Settings) {
 		b.streams.checkAt = now.Nanos
 	}
 	b.now = now
+	if settings.Replicas != b.settings.Replicas {
+		b.scaler.restart()
+	}
 	b.settings = settings
 	b.stepShare = 0
 	b.liveness.noticePause()
@@ -180,6 +186,7 @@ func (b *Broker) End() (next int64) {
 		b.wake(b.scheduler.takeDue())
 	}
 	b.streams.tick()
+	b.scaler.tick()
 	b.liveness.tick()
 	b.leases.review()
 	b.flushes.expire()
@@ -200,7 +207,7 @@ func (b *Broker) End() (next int64) {
 		next = b.scheduler.timers[0].due
 	}
 	for _, at := range [...]int64{b.requests.deadline(), b.requests.repeatAt, b.streams.checkAt, b.directory.pollAt, b.liveness.tickAt,
-		b.flushes.deadline, b.sender.recent.clearAt} {
+		b.flushes.deadline, b.sender.recent.clearAt, b.scaler.dueAt} {
 		next = earlier(next, at)
 	}
 	return earlier(next, b.leases.reviewAt)

@@ -18,6 +18,7 @@ const busyRetained, busySubscribers = 10, 8
 func newServer(t *testing.T, linked bool) *server {
 	w := &world{t: t, random: rand.New(rand.NewPCG(1, 0)), now: Time{1, 1e12}, settings: Settings{
 		APIPrefix: "$JS.API.", Linked: linked, Timeout: 5 * time.Second, AckWait: time.Hour, MaxAckPending: 8,
+		Members: func() int { return 1 },
 	}}
 	s := &server{world: w, name: "n"}
 	w.js.send, w.servers = w.send, []*server{s}

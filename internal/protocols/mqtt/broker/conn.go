@@ -71,8 +71,9 @@ type Conn struct {
 	RejectQoS2    bool // the client gets no retained message that would have QoS 2
 	DowngradeQoS2 bool // new deliveries have at most QoS 1, also for the older subscriptions of its session
 
-	// Discarded says that a takeover ends the session. The broker sets it before Peer.Close, and never afterwards.
-	Discarded bool
+	// The broker sets the next two before Peer.Close, and never afterwards.
+	Discarded bool // a takeover ends the session
+	Overtaken bool // the next connection is on another server, and does not wait for this one
 
 	socket socketCheck
 
@@ -156,7 +157,7 @@ func (b *Broker) admit(c *Conn) {
 			return
 		}
 		c.tookOver = b.now.Nanos
-		old.displace(c.CleanStart)
+		old.handOver(c.CleanStart)
 	}
 	b.refuseNext(s, mqtt.SessionTakenOver, takenOver)
 	s.next = c
@@ -166,8 +167,16 @@ func (b *Broker) admit(c *Conn) {
 
 const takenOver = "another connection has the same client id"
 
-// displace closes c for a takeover. discarded is true if the session is known to end with it.
+// displace is handOver for a next connection that does not wait.
 func (c *Conn) displace(discarded bool) {
+	if !c.closed {
+		c.Overtaken = true
+	}
+	c.handOver(discarded)
+}
+
+// handOver closes c for a takeover. discarded is true if the session is known to end with it.
+func (c *Conn) handOver(discarded bool) {
 	if !c.closed {
 		c.Discarded = discarded
 	}
@@ -232,6 +241,9 @@ func (b *Broker) Gone(c *Conn, d Disconnect) {
 			b.advance(c.willSession)
 		}
 		return
+	}
+	if s.next != nil && c.accepted && !d.Will { // the client has said DISCONNECT, so it is no rival
+		s.next.tookOver = 0
 	}
 	b.detach(s)
 	s.left = b.now.UnixMillis

@@ -23,6 +23,7 @@
 // for each other component that it calls.
 //
 //	requests, streams, writer             JetStream's API; the three streams; ordered writes
+//	scaler                                the replicas of the streams
 //	directory, liveness, leases, flushes  other brokers: their records, their heartbeats, fencing, round trips
 //	filterIndex, fanOut, sender           from a message to its sessions, and from a queue to the client
 //	memoryBudget, queueLimits             the bounds of the queues
@@ -54,6 +55,7 @@
 //	lease.go      the connections of a client id have leases with fencing tokens
 //	fence.go      a retained message with a lower token follows none with a higher token
 //	lag.go        a broker that falls behind slows the publishers of the others
+//	missed.go     a clean session that may have missed a message ends
 //	scan.go       a new subscription gets each retained message live or from the stream
 //	queue.go      the size of a queue, and its limit
 //
@@ -77,7 +79,7 @@
 //	I8  The stream takes the progress of a session only from the connection with the last claim.
 //	I9  A record replaces only the record that its writer knows, and the end of a session removes no message of the next one.
 //	I10 A connection gets its CONNACK after the will of an earlier one, unless that will is dropped.
-//	I11 A broker that has lost a client id publishes no will for it, repeats none of its writes, and reads no more of its packets
+//	I11 A broker that has lost a client id publishes no will for it, repeats none of its writes, and answers no more of its packets
 //	    after a pause.
 //	I12 A subscription gets each retained message live or from the stream, and no stored value after a newer message.
 //	I13 A message with RETAIN, or on the topic of the will, does not replace or follow the value of a later connection of its
@@ -127,7 +129,7 @@
 //   - A queue also drops messages when it has grown by an eighth of its limit.
 //   - A server watches the wills of others from its start only if it had the account's JetStream, and a cluster, gateway or leaf node.
 //     A user that is unknown to a server with links keeps its rights for a will after a crash or from another server.
-//   - After a takeover, a waiting DISCONNECT drops the will. States (RETAIN, the will's topic, Sparkplug births) are published at once
+//   - After the takeover of a slowed client, states (RETAIN, the will's topic, Sparkplug births) are published at once
 //     with all messages before them, and the budget keeps that debt. If the client has moved and had no will, a fence may refuse to
 //     store them. A server holds up to 128 MiB of waiting messages, and their connections count towards the limits.
 //   - A SUBSCRIBE does not wait for the retained messages of other clusters. If a session's server is down while its client was

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"fmt"
 
 	"peregrine/codec/mqtt"
 	"peregrine/internal/base/receipt"
@@ -102,7 +103,7 @@ func (b *Broker) finish(j *Job, err error) {
 	if j.err != nil && j.QoS > 0 && j.Answer != 0 && j.closes() {
 		j.Conn.failed = true
 	}
-	if err != nil && !refused(err) {
+	if _, rejected := err.(*Rejection); err != nil && !rejected && !refused(err) {
 		j.lease.markInDoubt()
 	}
 	if j.waits--; j.waits > 0 {
@@ -135,8 +136,26 @@ func (b *Broker) finish(j *Job, err error) {
 	}
 }
 
+// Rejection is the error for Settle if a capturing stream has refused the message.
+type Rejection struct{ Stream, Reason string }
+
+func (r *Rejection) Error() string {
+	return fmt.Sprintf("stream %q has rejected a message: %.200s", r.Stream, r.Reason)
+}
+
+func (j *Job) rejected() bool {
+	_, is := j.err.(*Rejection)
+	return is
+}
+
+// TakesReasonCodes reports whether the PUBACK or PUBREC of c can report a Rejection.
+func (c *Conn) TakesReasonCodes() bool { return c.Version == mqtt.V5 && c.onPubRec == nil }
+
 // closes reports whether the client has to send the packet of a failed job again on a new connection.
 func (j *Job) closes() bool {
+	if j.rejected() {
+		return !j.Conn.TakesReasonCodes()
+	}
 	_, refused := errors.AsType[*api.Error](j.err)
 	return j.Conn.Version != mqtt.V5 || j.Answer != mqtt.PubAck || (!refused && j.err != errTooLarge)
 }
@@ -147,7 +166,11 @@ func (b *Broker) answer(c *Conn, j *Job) {
 	j.answered = true
 	if j.err != nil {
 		j.Code = mqtt.QuotaExceeded
-		if j.closes() {
+		switch {
+		case !j.closes():
+		case j.rejected():
+			c.close(mqtt.UnspecifiedError, j.err.Error())
+		default:
 			c.close(mqtt.UnspecifiedError, notStored)
 		}
 	}

@@ -51,6 +51,9 @@ func (b *Broker) Publish(j *Job) {
 
 // match finds the filters for a message. err says why the directory may lack some.
 func (fan *fanOut) match(j *Job, err error) {
+	if j.rejected() { // the session must not keep the packet id
+		return
+	}
 	// The client sends the message again. A message of QoS 2 would arrive twice if its packet id were not stored in the session.
 	if j.Answer != 0 && (err != nil || j.Conn.failed || (j.Answer == mqtt.PubRec && j.Conn.session == nil)) {
 		j.err = errGone
@@ -234,6 +237,7 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 	if !b.fits(len(b.payload)) {
 		b.complain("store a message", errTooLarge)
 		j.err = errTooLarge
+		(&written{s, *e}).entryFailed(errTooLarge)
 		return
 	}
 	b.subject = append(append(append(b.subject[:0], b.streams.messages.stored...), s.key...), queueToken...)
@@ -278,6 +282,7 @@ func (b *Broker) entryHeader(s *session, e *entry, batch *atomicBatch) []byte {
 func (b *Broker) entryStored(w *written, seq uint64, err error) {
 	if err != nil {
 		b.complain("store a message", err)
+		w.entryFailed(err)
 	} else if w.identified && seq <= b.streams.messages.durable { // perhaps a duplicate
 		b.sender.readAgain(w.session)
 	} else {

@@ -14,6 +14,7 @@ import (
 func newSubscriber(t *testing.T) *device {
 	w := &world{t: t, random: rand.New(rand.NewPCG(1, 0)), now: Time{1, 1e12}, settings: Settings{
 		APIPrefix: "$JS.API.", Timeout: 5 * time.Second, AckWait: time.Hour, MaxAckPending: 1,
+		Members: func() int { return 1 },
 	}}
 	s := &server{world: w, name: "n"}
 	w.js.send = w.send

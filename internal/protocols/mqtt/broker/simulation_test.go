@@ -67,9 +67,8 @@ func (w *world) DeliverWill(*Job) bool {
 	return false
 }
 
-func (s *server) Flush(done func())       { s.post(func(*Broker) { done() }) }
-func (s *server) Finished(*Job)           { s.jobs-- }
-func (s *server) Replicas(done func(int)) { s.post(func(*Broker) { done(3) }) }
+func (s *server) Flush(done func()) { s.post(func(*Broker) { done() }) }
+func (s *server) Finished(*Job)     { s.jobs-- }
 
 func (s *server) Publish(m *message.Message, _ uint64) { s.requests = append(s.requests, m.Clone()) }
 
@@ -460,6 +459,7 @@ func simulate(t *testing.T, seed uint64, servers int) {
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), now: Time{1, 1e12}, settings: Settings{
 		APIPrefix: "$JS.API.", Linked: seed%2 == 0, Timeout: time.Hour, AckWait: time.Duration(1+seed%3*20) * time.Second, MaxAckPending: 8,
 	}}
+	w.settings.Members = func() int { return servers }
 	w.js.send, w.js.replicated = w.send, servers > 1
 	w.js.crash()
 	if servers > 1 {

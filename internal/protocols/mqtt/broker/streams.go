@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -45,12 +46,12 @@ type streams struct {
 	directory *directory
 	liveness  *liveness
 	requests  *requests
+	scaler    *scaler
 
 	sessions, messages stream
 	domain             string // of the streams, if the server has links
 	retainedTTL        bool   // the stream of retained messages accepts Nats-TTL
 
-	replicas  int      // for new streams; 0: not counted yet
 	elections []func() // end the subscriptions to the advisories about new leaders
 
 	ready   bool    // all records have been read
@@ -174,7 +175,6 @@ func (st *streams) open() {
 	}
 	st.opening = true
 	st.checkAt = 0
-	st.replicas = 0
 	synced, durable := st.directory.synced, st.messages.durable
 	st.openStream(&sessionsKind, func(sessions stream) {
 		st.openStream(&messagesKind, func(messages stream) {
@@ -268,6 +268,9 @@ func (st *streams) opened(err error) {
 	st.opening = false
 	st.early = nil
 	st.ready = st.ready || err == nil
+	if err == nil {
+		st.scaler.restart()
+	}
 	switch {
 	case err == errNoStreams && len(early) > 0: // the clients have come during Recover
 		st.early = early
@@ -388,17 +391,25 @@ func (st *streams) update(info *streamInfo, changes map[string]any, then func(*s
 		then(info)
 		return
 	}
+	config := info.wholeConfig()
+	maps.Copy(config, changes)
+	st.manage("UPDATE."+info.Config.Name, config, then, 0, nil)
+}
+
+// wholeConfig returns a copy of all settings, including those that the broker does not know.
+func (info *streamInfo) wholeConfig() map[string]any {
 	var whole struct{ Config map[string]json.RawMessage }
-	_ = json.Unmarshal(info.text, &whole) // manage has read the same text
-	for key, value := range changes {
-		whole.Config[key] = encoded(value)
+	_ = json.Unmarshal(info.text, &whole) // describe has read the same text
+	config := make(map[string]any, len(whole.Config))
+	for key, value := range whole.Config {
+		config[key] = value
 	}
-	st.manage("UPDATE."+info.Config.Name, whole.Config, then, 0, nil)
+	return config
 }
 
 func (st *streams) config(name, subject string) *api.StreamConfig {
 	return &api.StreamConfig{
-		Name: name, Subjects: []string{subject}, Storage: api.StorageFile, Replicas: max(st.settings.Replicas, 1),
+		Name: name, Subjects: []string{subject}, Storage: api.StorageFile, Replicas: st.settings.firstReplicas(),
 		AllowDirect: true, AllowMsgTTL: true,
 		Metadata: map[string]string{readsKey: strongReads},
 	}
@@ -427,13 +438,7 @@ func (st *streams) openRetained(then func()) {
 }
 
 func (st *streams) lookUp(name string, found func(*streamInfo), missing func()) {
-	st.manage("INFO."+name, nil, func(info *streamInfo) {
-		if want := st.settings.Replicas; want > 0 && want != info.Config.Replicas && !st.ready {
-			st.host.Warnf("MQTT stream %q replicas mismatch: current is %d but configuration is %d for '%s > %s'",
-				name, info.Config.Replicas, want, st.settings.Account, name)
-		}
-		found(info)
-	}, api.ErrStreamNotFound, missing)
+	st.manage("INFO."+name, nil, found, api.ErrStreamNotFound, missing)
 }
 
 func (st *streams) create(c *api.StreamConfig, then func(*streamInfo)) {
@@ -441,36 +446,48 @@ func (st *streams) create(c *api.StreamConfig, then func(*streamInfo)) {
 		st.opened(errNoStreams)
 		return
 	}
-	if st.settings.Replicas == 0 && st.settings.Replicated {
-		c.Replicas = st.replicas
-		if st.replicas == 0 {
-			st.host.Replicas(func(n int) {
-				st.replicas = n
-				st.create(c, then)
-			})
-			return
+	st.describe("CREATE."+c.Name, c, func(info *streamInfo, err error) {
+		switch {
+		case err == nil:
+			then(info)
+		case errors.Is(err, api.ErrStreamNameExist): // another server was faster
+			st.manage("INFO."+c.Name, nil, then, 0, nil)
+		case st.settings.Replicas == 0 && c.Replicas > 1 && tooManyReplicas(err):
+			c.Replicas--
+			st.create(c, then)
+		default:
+			st.opened(err)
 		}
-	}
-	st.manage("CREATE."+c.Name, c, then, api.ErrStreamNameExist, func() { // another server was faster
-		st.manage("INFO."+c.Name, nil, then, 0, nil)
 	})
 }
 
-// manage calls an endpoint that answers with the description of a stream. The error expected calls otherwise.
+// manage is describe for a step of open. The error expected calls otherwise, and any other one ends open.
 func (st *streams) manage(endpoint string, body any, then func(*streamInfo), expected api.Code, otherwise func()) {
-	st.requests.callAs(lookupRequest, "STREAM."+endpoint, body, func(answer []byte, err error) {
-		info := &streamInfo{text: answer}
-		if err == nil && (json.Unmarshal(answer, info) != nil || info.Config.Name == "") {
-			err = errAnswer
-		}
+	st.describe(endpoint, body, func(info *streamInfo, err error) {
 		switch {
 		case err == nil:
 			then(info)
 		case otherwise != nil && errors.Is(err, expected):
 			otherwise()
 		default:
-			st.opened(fmt.Errorf("STREAM.%s: %w", endpoint, err))
+			st.opened(err)
 		}
+	})
+}
+
+// describe calls an endpoint that answers with the description of a stream.
+func (st *streams) describe(endpoint string, body any, done func(*streamInfo, error)) {
+	st.requests.callAs(lookupRequest, "STREAM."+endpoint, body, func(answer []byte, err error) {
+		info := &streamInfo{text: answer}
+		if err == nil && (json.Unmarshal(answer, info) != nil || info.Config.Name == "") {
+			err = errAnswer
+		}
+		if err != nil {
+			done(nil, fmt.Errorf("STREAM.%s: %w", endpoint, err))
+			return
+		}
+		st.scaler.note(info)
+		done(info, nil)
 	})
 }
 

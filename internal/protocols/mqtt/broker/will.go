@@ -524,7 +524,7 @@ func (ws *wills) takeOver(s *session, w *willState) bool {
 // yield ends the connection whose will has a record up to seq, because its client has connected to another server.
 func (ws *wills) yield(s *session, seq uint64, clean bool) {
 	if w := s.will; w != nil && w.owner == nil && w.conn != nil && w.phase == armed && w.seq <= seq {
-		w.conn.displace(clean)
+		w.conn.handOver(clean)
 	}
 }
 

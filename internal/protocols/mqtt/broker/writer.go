@@ -250,6 +250,9 @@ func (wr *writer) finish(n int, seq uint64, err error) {
 		if s := one.written.session; err == nil && s.stopPushes == nil {
 			wr.limits.grown(s, len(one.Payload))
 		}
+		if err != nil {
+			one.written.entryFailed(err)
+		}
 		wr.broker.finish(one.written.job, err)
 	}
 	clear(done)

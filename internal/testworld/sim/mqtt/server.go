@@ -201,7 +201,6 @@ func (s *server) Finished(j *broker.Job) {
 }
 
 func (s *server) Mark(_, _ string) func()          { return func() {} }
-func (s *server) Replicas(done func(int))          { s.post(func() { done(s.run.replicas) }) }
 func (s *server) StoresWills() bool                { return s.Has(peers.LevelWills) }
 func (s *server) Fences() bool                     { return s.Has(peers.LevelFences) }
 func (s *server) Interested(subject []byte) bool   { return s.Listening(string(subject)) }
