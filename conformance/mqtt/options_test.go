@@ -102,7 +102,7 @@ func TestMaxAckPending(t *testing.T) {
 			c.expect("PUBLISH a q1: m")
 		}
 		harness.Reload(t, x.Server, `ack_wait: "1h"`, "reject_qos2_publish: true")
-		x.Await(`Failed to reload.*not supported for MQTT`)
+		x.Await(`Failed to reload.*not supported for mqtt.reject_qos2_publish`)
 	})
 }
 
