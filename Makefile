@@ -326,17 +326,6 @@ compare-api: build reference ## ask both servers about streams at random, for MI
 		PEREGRINE_BIN=$(CURDIR)/$(PEREGRINE) REFERENCE_BIN=$(CURDIR)/$(REFERENCE) \
 		$(GO) test -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestRandom' ./jetstream
 
-.PHONY: next
-next: next-reference ## all tests against the nats-server release NEXT_REFERENCE
-	$(BIN)/next/nats-server --version
-	env -u PEREGRINE_BIN REFERENCE_BIN="$(abspath $(BIN))/next/nats-server" $(SUBMAKE) suites
-
-NEXT_REFERENCE ?= v2.15.4
-
-.PHONY: next-reference
-next-reference: ## build bin/next/nats-server, the release NEXT_REFERENCE (v2.15.4)
-	CGO_ENABLED=0 GOBIN="$(abspath $(BIN))/next" $(GO) install $(REFERENCE_PACKAGE)@$(NEXT_REFERENCE)
-
 ##@ Tests with other software
 
 .PHONY: windows

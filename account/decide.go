@@ -1,11 +1,6 @@
 package account
 
-import (
-	"encoding/base64"
-	"fmt"
-
-	"github.com/nats-io/nkeys"
-)
+import "fmt"
 
 // Decision is the answer of a directory about a client, before any slow computation.
 type Decision struct {
@@ -86,30 +81,8 @@ func (d *Directory) decideNkey(c *Client, key string, cred *Credentials) (r Deci
 	if key == d.contents.NoAuthUser {
 		return Decision{Identity: id}
 	}
-	sig, nonce := cred.Sig, c.Nonce
-	return Decision{Identity: id, Proof: func() error { return VerifyNonce(key, nonce, sig) }}
-}
-
-// VerifyNonce checks that sig is key's signature of nonce, in the encoding that clients
-// use. The error is a *Denial.
-func VerifyNonce(key, nonce, sig string) error {
-	if sig == "" {
-		return Denied("Signature missing")
-	}
-	raw, err := base64.RawURLEncoding.DecodeString(sig)
-	if err != nil {
-		if raw, err = base64.StdEncoding.DecodeString(sig); err != nil {
-			return Denied("Signature not valid base64")
-		}
-	}
-	pub, err := nkeys.FromPublicKey(key)
-	if err != nil {
-		return Denied(fmt.Sprintf("User nkey not valid: %v", err))
-	}
-	if nonce == "" || pub.Verify([]byte(nonce), raw) != nil {
-		return Denied("Signature not verified")
-	}
-	return nil
+	id.Algorithms = AlgorithmOf(key)
+	return Decision{Identity: id, Proof: func() error { return c.VerifyNonce(key) }}
 }
 
 // decideUser decides about a client that sent a user name; u is nil if there is no such

@@ -32,7 +32,7 @@
 //
 // # Sources
 //
-// nats-server 2.15.3 for the rules of exports and imports, the definition of a cycle
+// nats-server 2.15.4 for the rules of exports and imports, the definition of a cycle
 // and the texts of errors. If several wildcard exports cover an import, nats-server
 // takes one at random; here the first one counts.
 package account

@@ -149,11 +149,13 @@ type Identity struct {
 	JWT      string // the token that the user sent, for events and services
 	NameTag  string
 	Tags     []string
-	IssuedBy string // key that signed the JWT
-	Key      string // the user's public key in the JWT; JWT itself may be empty
+	IssuedBy string // id of the key that signed the JWT; "": the key that names the account
+	Key      string // id of the user's key in the JWT; JWT itself may be empty
 	IssuedAt int64  // when the JWT was issued, in Unix seconds
 	Bearer   bool   // the JWT alone was sufficient, without a signature
 	ProxyKey string // key of the trusted proxy that the client used
+
+	Algorithms Algorithms // of the signatures that the login rests on, apart from the account's and the proxy's
 
 	// DefaultPermissions is set if Permissions are the defaults of the account and
 	// change with them.

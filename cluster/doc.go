@@ -29,5 +29,5 @@
 //
 // # Sources
 //
-// The running reference server 2.15.3; the NATS documentation of clusters.
+// The running reference server 2.15.4; the NATS documentation of clusters.
 package cluster

@@ -1,35 +1,24 @@
 package config
 
 import (
-	"encoding/base64"
 	"strings"
 	"testing"
 	"time"
 )
 
-// The keys of nats-server 2.15.4, which the reference server does not know.
-func TestKeysOfLaterRelease(t *testing.T) {
-	const refused = "post-quantum keys (ML-DSA, X-Wing) are not supported"
-	tail := strings.Repeat("A", 2104)
-	token := base64.RawURLEncoding.EncodeToString([]byte(`{"typ":"JWT","alg":"ML-DSA-44"}`)) + ".e30.x"
-	env := Env{ReadFile: func(string) ([]byte, error) { return []byte(token), nil }}
+func TestRangesOfLoginOptions(t *testing.T) {
 	for src, want := range map[string]string{
-		"max_connect_line: 8KB":                                   "",
-		"max_connect_line: -1":                                    "max_connect_line value cannot be negative",
-		"allowed_algorithms: [ML-DSA-44, ED25519]":                "",
-		"allowed_algorithms: []":                                  "allowed_algorithms cannot be empty",
-		"allowed_algorithms: ml-dsa-44":                           `unsupported algorithm "ml-dsa-44"`,
-		"allowed_algorithms: ML-DSA-87":                           refused,
-		"ocsp { allowed_clockskew: 301 }":                         "5m1s is not between 0 and 5m0s",
-		`ocsp { allowed_clockskew: "-1s" }`:                       "-1s is not between 0 and 5m0s",
-		"ocsp { allowed_clockskew: true }":                        "unsupported type bool",
-		"authorization { users: [{nkey: UPQ2" + tail + "}] }":     refused,
-		"trusted_keys: OPQ2" + tail:                               refused,
-		"leafnodes { remotes: [{nkey: SUPQ3" + tail[:56] + "}] }": refused,
-		"operator: operator.jwt":                                  refused,
-		`default_sentinel: "` + token + `"`:                       refused,
+		"max_connect_line: 8KB":                    "",
+		"max_connect_line: -1":                     "max_connect_line value cannot be negative",
+		"allowed_algorithms: [ML-DSA-44, ED25519]": "",
+		"allowed_algorithms: []":                   "allowed_algorithms cannot be empty",
+		"allowed_algorithms: ml-dsa-44":            `unsupported algorithm "ml-dsa-44"`,
+		"allowed_algorithms: ML-DSA-87":            "",
+		"ocsp { allowed_clockskew: 301 }":          "5m1s is not between 0 and 5m0s",
+		`ocsp { allowed_clockskew: "-1s" }`:        "-1s is not between 0 and 5m0s",
+		"ocsp { allowed_clockskew: true }":         "unsupported type bool",
 	} {
-		_, _, err := Parse(src, "test.conf", env)
+		_, _, err := Parse(src, "test.conf", Env{})
 		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%.60s: %.200v, want %q", src, err, want)
 		}

@@ -27,6 +27,7 @@ func (o *Options) Complete() error {
 		panic("config: " + r.Error())
 	}
 	o.completeTop()
+	o.completeConnectLine()
 	o.adviseOpenings()
 	o.completePermissions()
 	if c := o.Cluster; c != nil {
@@ -126,7 +127,7 @@ func (o *Options) completeCluster(c *Cluster) {
 // final form.
 func (o *Options) Check() error {
 	for _, check := range []func() error{
-		o.checkLimits, o.checkPorts, o.checkOperators, o.checkLeafNode, o.checkAuth, o.checkGateway,
+		o.checkLimits, o.checkPorts, o.checkOperators, o.checkAlgorithms, o.checkLeafNode, o.checkAuth, o.checkGateway,
 		o.checkCluster, o.checkMQTT, o.checkJetStream, o.checkWebSocket, o.checkHTTPAPI, o.checkBackup, o.checkOpenings,
 	} {
 		if err := check(); err != nil {

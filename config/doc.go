@@ -56,6 +56,6 @@
 //
 // # Sources
 //
-// The running nats-server 2.15.3: conformance/config gives it every file of testdata.
+// The running nats-server 2.15.4: conformance/config gives it every file of testdata.
 // The documentation of nkeys and JWTs.
 package config

@@ -476,7 +476,7 @@ func (o *Options) checkDefaultDomain() error {
 	for name, domain := range o.DefaultJSDomain {
 		a := o.account(name)
 		switch {
-		case len(o.Operators) > 0 && !isKey(nkeyAccount, name):
+		case len(o.Operators) > 0 && !isAccountID(name):
 			return fmt.Errorf("default_js_domain contains account name %q, which is not a valid public account nkey", name)
 		case len(o.Operators) == 0 && a != nil && a.JetStream != nil && domain != "":
 			return fmt.Errorf("default_js_domain contains account name %q with enabled JetStream", name)

@@ -16,7 +16,7 @@ func completed(t *testing.T, src string) *Options {
 	return o
 }
 
-// The numbers are those that nats-server 2.15.3 shows in /varz and /jsz.
+// The numbers are those that nats-server 2.15.4 shows in /varz and /jsz.
 func TestJetStreamOptions(t *testing.T) {
 	t.Setenv("XDG_STATE_HOME", "/state")
 	t.Setenv("STATE_DIRECTORY", "")

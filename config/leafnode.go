@@ -249,13 +249,13 @@ func (o *Options) checkLeafAccounts(l *LeafNode) error {
 			return errors.New("operator mode does not allow specifying users in leafnode config")
 		}
 		for _, m := range l.Remotes {
-			if !isKey(nkeyAccount, m.Account) {
+			if !isAccountID(m.Account) {
 				return errors.New("operator mode requires account nkeys in remotes. " +
 					"Please add an `account` key to each remote in your `leafnodes` section, to assign it to an account. " +
-					"Each account value should be a 56 character public key, starting with the letter 'A'")
+					"Each account value should be a valid account NKey ID starting with the letter 'A'")
 			}
 		}
-		if l.Port != 0 && auth.Account != "" && !isKey(nkeyAccount, auth.Account) {
+		if l.Port != 0 && auth.Account != "" && !isAccountID(auth.Account) {
 			return errors.New("operator mode and non account nkeys are incompatible")
 		}
 		return nil

@@ -11,7 +11,8 @@ var limitOptions = []entry[*Options]{
 		Spec{Default: "4096", Range: "up to 2147483647 bytes", Reload: Live, Log: "max_control_line = %d", Varz: "max_control_line",
 			Doc: "Maximum length of a protocol line, excluding the payload."}), tooBig),
 	checked(size("max_connect_line", func(o *Options) *int32 { return &o.MaxConnectLine },
-		Spec{Unset: "`max_control_line`; with operators, an auth callout or `oidc` at least 64KB, unless `max_control_line` is below its default",
+		Spec{Unset: "`max_control_line`; with operators, ML-DSA keys, an auth callout or `oidc` at least 64KB, " +
+			"unless `max_control_line` is below its default",
 			Range: "up to 2147483647 bytes", Reload: Live, Log: "max_connect_line = %d", Varz: "max_connect_line",
 			Doc: "Maximum length of a client's CONNECT line."}), lineLength),
 	checked(size("max_payload", func(o *Options) *int32 { return &o.MaxPayload },

@@ -99,7 +99,6 @@ func (o *Options) fromTree(tree *grammar.Table, path string, env Env) (*Options,
 			return nil, nil, &r.Problems
 		}
 	}
-	r.refusePostQuantum(&grammar.Value{Kind: grammar.Map, Map: tree})
 	if len(r.Errors) > 0 {
 		return nil, nil, &r.Problems
 	}

@@ -19,6 +19,9 @@ func isKey(kind nkeyKind, text string) bool {
 	return nkeys.IsValidPublicKey(text) && nkeys.Prefix(text) == kind
 }
 
+// isAccountID reports whether text can name an account of an operator.
+func isAccountID(text string) bool { return nkeys.IsValidAccountID(text) }
+
 // isUserSeed reports whether text is the seed of a user's key.
 func isUserSeed(text string) bool {
 	kind, _, _, err := nkeys.DecodeSeed([]byte(text))

@@ -77,7 +77,7 @@ type Options struct {
 	NoAuthUser      string
 	SystemAccount   string
 	NoSystemAccount bool
-	// AllowedAlgorithms are the algorithms of tokens that the file allows and the server knows; nil: all.
+	// AllowedAlgorithms are the algorithms of tokens and keys that the file allows; nil: all.
 	AllowedAlgorithms []string
 	DefaultSentinel   string
 	TLS               *TLS

@@ -62,6 +62,8 @@ var reloadRules = map[string]func(*differ) error{
 	"no_auth_user":           (*differ).noAuthUser,
 	"system_account":         (*differ).systemAccount,
 	"tls":                    (*differ).tls,
+	"operator":               (*differ).operators,
+	"trusted_keys":           (*differ).trustedKeys,
 	"resolver":               (*differ).resolver,
 	"proxies":                (*differ).proxies,
 	"no_fast_producer_stall": (*differ).stall,
@@ -374,6 +376,40 @@ func (d *differ) systemAccount() error {
 		return refuse("system_account", old, new)
 	}
 	return nil
+}
+
+// operators accepts new tokens of the same operators.
+func (d *differ) operators() error {
+	const refused = "config reload not supported for operator: "
+	if len(d.old.Operators) != len(d.new.Operators) {
+		return errors.New(refused + "operator count changed")
+	}
+	if slices.Equal(operatorIDs(d.old.Operators), operatorIDs(d.new.Operators)) {
+		return nil
+	}
+	rest := slices.Clone(d.new.Operators)
+	for _, was := range d.old.Operators {
+		i := slices.IndexFunc(rest, func(o *OperatorJWT) bool { return o.Subject == was.Subject })
+		switch {
+		case i < 0:
+			return fmt.Errorf(refused+"operator subject change from %q requires a server restart", was.Subject)
+		case rest[i].SystemAccount != was.SystemAccount:
+			return fmt.Errorf(refused+"system_account changed for operator %q", was.Subject)
+		case rest[i].Token != was.Token && rest[i].issuer != was.Subject:
+			return fmt.Errorf(refused+"updated operator %q must be self-signed", was.Subject)
+		}
+		rest = slices.Delete(rest, i, i+1)
+	}
+	d.add("operator", "trusted operators", nil)
+	return nil
+}
+
+// trustedKeys passes over keys that follow from the operators.
+func (d *differ) trustedKeys() error {
+	if len(d.new.Operators) > 0 || slices.Equal(d.old.TrustedKeys, d.new.TrustedKeys) {
+		return nil
+	}
+	return refuse("trusted_keys", d.old.TrustedKeys, d.new.TrustedKeys)
 }
 
 func (d *differ) resolver() error {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -9,6 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
+
+	"peregrine/account"
 	"peregrine/config/grammar"
 )
 
@@ -220,15 +224,11 @@ func readOperators(r *reader, k key, o *Options) {
 	// The key operator may replace two other keys, which may come after it, so
 	// the check comes last.
 	r.later = append(r.later, func() {
-		if len(o.Operators) != 1 {
-			return
+		if len(o.Operators) == 1 && o.Resolver == nil && len(r.Errors) == 0 {
+			o.Resolver = &Resolver{Type: "url", URL: strings.TrimSuffix(o.Operators[0].AccountServerURL, "/") + "/accounts/"}
 		}
-		one := o.Operators[0]
-		if o.Resolver == nil && len(r.Errors) == 0 {
-			o.Resolver = &Resolver{Type: "url", URL: strings.TrimSuffix(one.AccountServerURL, "/") + "/accounts/"}
-		}
-		if o.SystemAccount == "" {
-			o.SystemAccount = one.SystemAccount
+		for _, one := range o.Operators {
+			o.SystemAccount = cmp.Or(o.SystemAccount, one.SystemAccount)
 		}
 	})
 }
@@ -244,11 +244,11 @@ func readPreload(r *reader, k key, o *Options) {
 			r.errorf(v, "preload map value should be a string JWT")
 			continue
 		}
-		if _, err := decodeJWT(v.Str, "account", nkeyAccount, nkeyOperator); err != nil {
+		if _, err := decodeJWT[*jwt.AccountClaims](v.Str, "account"); err != nil {
 			r.errorf(v, "invalid account JWT")
 			continue
 		}
-		o.Preload[name] = v.Str
+		o.Preload[account.KeyID(name)] = v.Str
 	}
 }
 
@@ -299,26 +299,27 @@ func (o *Options) checkOperators() error {
 		return err
 	}
 	for _, op := range o.Operators {
+		if op.problem != "" {
+			return fmt.Errorf("operator %s is not valid: %s", op.Subject, op.problem)
+		}
 		if err := op.checkVersion(); err != nil {
 			return err
 		}
 		if !op.StrictSigning {
-			o.TrustedKeys = append(o.TrustedKeys, op.Subject)
+			o.TrustedKeys = append(o.TrustedKeys, op.key)
 		}
 		for _, key := range op.SigningKeys {
-			if key != op.Subject || !op.StrictSigning { // a strict operator's own key signs nothing, even if it is listed
+			if key != op.key || !op.StrictSigning { // a strict operator's own key signs nothing, even if it is listed
 				o.TrustedKeys = append(o.TrustedKeys, key)
 			}
 		}
 	}
-	for _, key := range o.TrustedKeys {
-		if !isKey(nkeyOperator, key) {
-			return fmt.Errorf("trusted Keys %q are required to be a valid public operator nkey", key)
-		}
+	if len(o.TrustedKeys) == 0 {
+		return errors.New("trusted operators produced no usable signing keys")
 	}
 	for _, key := range o.PinnedAccounts {
-		if !isKey(nkeyAccount, key) {
-			return fmt.Errorf("pinned account key %q is not a valid public account nkey", key)
+		if !isAccountID(key) {
+			return fmt.Errorf("pinned account key %q is not a valid account ID", key)
 		}
 	}
 	if len(o.PinnedAccounts) > 0 && o.SystemAccount != "" && !contains(o.PinnedAccounts, o.SystemAccount) {
@@ -337,31 +338,30 @@ func checkSentinel(token string) error {
 	if token == "" {
 		return nil
 	}
-	c, err := decodeJWT(token, "user", nkeyAccount)
+	c, err := decodeJWT[*jwt.UserClaims](token, "user")
 	if err != nil {
 		return errors.New("default sentinel JWT not valid")
 	}
-	if !c.Nats.BearerToken && c.Nats.IssuerAccount == "" {
+	if !c.BearerToken && c.IssuerAccount == "" {
 		return errors.New("default sentinel must be a bearer token")
 	}
 	return nil
 }
 
 func (o *Options) checkOperatorSystem() error {
-	if o.SystemAccount == "" {
-		if o.Operators[0].SystemAccount == "" && (o.Resolver.Type == "full" || o.Resolver.Type == "cache") {
-			return errors.New("using nats based account resolver - the system account needs to be specified in configuration or the operator jwt")
-		}
-		return nil
-	}
-	named := false
+	named := ""
 	for _, op := range o.Operators {
-		if op.SystemAccount == o.SystemAccount {
-			return nil
+		if named = cmp.Or(named, op.SystemAccount); op.SystemAccount != "" && op.SystemAccount != named {
+			return errors.New("system_account in operator JWTs must be identical")
 		}
-		named = named || op.SystemAccount != ""
 	}
-	if named {
+	switch {
+	case o.SystemAccount == "" && (o.Resolver.Type == "full" || o.Resolver.Type == "cache"):
+		return errors.New("using nats based account resolver - " +
+			"the system account needs to be specified in configuration or the operator jwt")
+	case o.SystemAccount != "" && !isAccountID(o.SystemAccount):
+		return fmt.Errorf("system_account %q is not a valid account ID", o.SystemAccount)
+	case named != "" && named != o.SystemAccount:
 		return errors.New("system_account in config and operator JWT must be identical")
 	}
 	return nil
@@ -369,7 +369,7 @@ func (o *Options) checkOperatorSystem() error {
 
 // compatible is the version of nats-server with which this server is
 // compatible.
-var compatible = [3]int{2, 15, 3}
+var compatible = [3]int{2, 15, 4}
 
 // checkVersion returns an error if the operator needs a newer server.
 func (op *OperatorJWT) checkVersion() error {

@@ -1,4 +1,4 @@
-// Package conformance compares Peregrine with nats-server v2.15.3 from outside.
+// Package conformance compares Peregrine with nats-server v2.15.4 from outside.
 //
 // Both servers run as separate processes from their real binaries. The tests
 // reach them only over loopback and see what a user sees. From the product's module

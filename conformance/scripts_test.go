@@ -1,7 +1,6 @@
 package conformance
 
 import (
-	"bytes"
 	"flag"
 	"fmt"
 	"os"
@@ -33,7 +32,7 @@ func TestScripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			want := expected(t, s, name, path)
+			want := expected(t, s)
 			if t.Failed() {
 				return
 			}
@@ -52,51 +51,25 @@ func TestScripts(t *testing.T) {
 							return fmt.Sprintf("%s\nthe reference's transcript:\n%s\nPeregrine's:\n%s", diff, want, got)
 						}
 						return ""
-					}, func(t *testing.T) script.Transcript { return expected(t, s, name, path) })
+					}, func(t *testing.T) script.Transcript { return expected(t, s) })
 				})
 			}
 		})
 	}
 }
 
-// widerFilters names the scripts in which a filter "x.>" meets a permission for "x.*", with their x. nats-server 2.15.3 takes
-// the one for the other; 2.15.4 and Peregrine do not. For "x.*.>", 2.15.3 gives the right answers.
-var widerFilters = map[string]string{
-	"auth_perm_allow_and_deny_same": "b", "auth_perm_allow_not_checked_again": "a", "auth_perm_queue_wildcard_subject": "a",
-	"auth_perm_queue_wildcards": "bar", "auth_perm_sub_deny": "b", "auth_perm_sub_list": "b", "config_permissions": "foo",
-}
-
-// laterAnswers turns answers of nats-server 2.15.4 into those of 2.15.3 and Peregrine. docs/compatibility.md lists these differences.
-var laterAnswers = strings.NewReplacer(
+// ownAnswers turns answers of nats-server into those of Peregrine. differences.md lists them.
+var ownAnswers = strings.NewReplacer(
 	`-ERR 'Permissions Violation for Subscription to "a.>.c"'`, `-ERR 'Invalid Subject'`,
 	" <n>\r\n{\"type\":\"io.nats.server.metric", "  <n>\r\n{\"type\":\"io.nats.server.metric",
 )
 
 // expected returns the reference's transcript of a script.
-func expected(t *testing.T, s *script.Script, name, path string) script.Transcript {
+func expected(t *testing.T, s *script.Script) script.Transcript {
 	t.Helper()
-	if harness.Since(t, harness.Reference, "2.15.4") {
-		want := play(t, s, harness.Reference)
-		for i := range want {
-			want[i].Data = []byte(laterAnswers.Replace(string(want[i].Data)))
-		}
-		return want
-	}
-	x, ok := widerFilters[name]
-	if !ok {
-		return play(t, s, harness.Reference)
-	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err = script.ReadFile(name, harness.File(t, name, strings.ReplaceAll(string(text), "SUB "+x+".> ", "SUB "+x+".*.> ")))
-	if err != nil {
-		t.Fatal(err)
-	}
 	want := play(t, s, harness.Reference)
 	for i := range want {
-		want[i].Data = bytes.ReplaceAll(want[i].Data, []byte(x+".*.>"), []byte(x+".>"))
+		want[i].Data = []byte(ownAnswers.Replace(string(want[i].Data)))
 	}
 	return want
 }

@@ -46,5 +46,5 @@
 //
 // # Sources
 //
-// The JetStream API as nats-server 2.15.3 speaks it.
+// The JetStream API as nats-server 2.15.4 speaks it.
 package jetstream

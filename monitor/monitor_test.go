@@ -32,7 +32,7 @@ var epoch = time.Date(2026, 5, 4, 3, 2, 1, 5, time.UTC)
 
 func (f *fakeServer) Identity() Identity {
 	id := Identity{
-		ID: "NID", Name: "srv", Version: "2.15.3", OwnVersion: "0.1.0", Proto: 1, Port: 4222, Engine: "gnet",
+		ID: "NID", Name: "srv", Version: "2.15.4", OwnVersion: "0.1.0", Proto: 1, Port: 4222, Engine: "gnet",
 		Options: map[string]any{
 			"host": "127.0.0.1", "max_connections": 65536, "max_control_line": int32(4096), "max_payload": int32(1 << 20), "max_pending": int64(64 << 20),
 			"ping_interval": 2 * time.Minute, "ping_max": 2, "write_deadline": 10 * time.Second,
@@ -175,7 +175,7 @@ func TestVarz(t *testing.T) {
 	}
 	// Order and values as the reference prints them; times and loads vary.
 	wantInOrder := []string{
-		`"server_id": "NID"`, `"server_name": "srv"`, `"version": "2.15.3"`, `"proto": 1`, `"go": "go`, `"host": "127.0.0.1"`, `"port": 4222`,
+		`"server_id": "NID"`, `"server_name": "srv"`, `"version": "2.15.4"`, `"proto": 1`, `"go": "go`, `"host": "127.0.0.1"`, `"port": 4222`,
 		`"max_connections": 65536`, `"ping_interval": 120000000000`, `"ping_max": 2`, `"http_host": "127.0.0.1"`, `"http_port": -1`,
 		`"http_base_path": ""`, `"https_port": 0`, `"auth_timeout": 2`, `"max_control_line": 4096`, `"max_payload": 1048576`, `"max_pending": 67108864`,
 		`"cluster": {}`, `"gateway": {}`, `"leaf": {}`, `"mqtt": {}`, `"websocket": {}`, `"jetstream": {}`, `"tls_timeout": 2`,
@@ -397,7 +397,7 @@ func TestOtherPaths(t *testing.T) {
 			t.Errorf("%s: %d %s", path, got, body)
 		}
 	}
-	check("/", 200, "Peregrine 0.1.0, speaking NATS 2.15.3")
+	check("/", 200, "Peregrine 0.1.0, speaking NATS 2.15.4")
 	check("/nope", 404, "404 page not found")
 	check("/connz/", 404, "404 page not found")
 	check("/routez", 200, `"routes": []`)

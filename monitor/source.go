@@ -56,6 +56,7 @@ type Identity struct {
 	OperatorJWTs   []string
 	OperatorClaims []any
 	TrustedProxies []string // public keys
+	KeyAlgorithms  []string // of the server's key and the trusted keys
 
 	// Options are values of the configuration, by their names in /varz.
 	Options      map[string]any

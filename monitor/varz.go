@@ -124,6 +124,7 @@ type varz struct {
 	Metadata         map[string]string `json:"metadata,omitempty"`
 	FeatureFlags     map[string]bool   `json:"feature_flags,omitempty"`
 	Algorithms       []string          `json:"allowed_algorithms,omitempty"`
+	KeyAlgorithms    []string          `json:"key_algorithms,omitempty"`
 	OperatorJWTs     []string          `json:"trusted_operators_jwt,omitempty"`
 	OperatorClaims   []any             `json:"trusted_operators_claim,omitempty"`
 	SystemAccount    string            `json:"system_account,omitempty"`
@@ -179,6 +180,7 @@ func (m *Monitor) varzWithoutJetStream(now time.Time) *varz {
 		AuthRequired: id.AuthRequired, AuthTimeout: id.AuthTimeout.Seconds(), TLSTimeout: tlsTimeoutSeconds,
 		OperatorJWTs:   id.OperatorJWTs,
 		OperatorClaims: id.OperatorClaims,
+		KeyAlgorithms:  id.KeyAlgorithms,
 		SystemAccount:  id.SystemAccount,
 
 		Start: id.Start.UTC(), Now: now.UTC(), Uptime: uptime(now.Sub(id.Start)),

@@ -245,7 +245,7 @@ func (c *session) denied(err error) (acc *liveAccount, reason string) {
 	} else {
 		c.errorf("authentication error")
 	}
-	c.sendErr(login.Refusal(d))
+	c.sendErr(errAuthorization)
 	r, reason := reasonsOf(d)
 	c.close(r)
 	c.tellAuthError(r)

@@ -63,7 +63,7 @@ func TestCheckPreload(t *testing.T) {
 		o := DefaultOptions()
 		o.NewEngine = gnet.New
 		o.Directory = d
-		o.Operator = &OperatorMode{Trust: operator.NewTrust(public[:1], []operator.Operator{{Subject: public[0]}}), Preload: preload}
+		o.Operator = &OperatorMode{Trust: operator.NewTrust(public[:1], []operator.Operator{{Subject: public[0]}}, 0), Preload: preload}
 		if got := strings.Join(o.Warnings(), "\n"); got != warnings {
 			t.Errorf("warnings %q, want %q", got, warnings)
 		}

@@ -37,7 +37,7 @@ func (o *Options) login() login.Settings {
 	return login.Settings{
 		Directory: o.Directory, Authenticator: o.Authenticator, Operator: o.Operator, Callout: o.Callout,
 		Issuers: o.OIDC, TrustedProxies: o.TrustedProxies, CalloutTimeout: o.AuthTimeout, Debug: o.Debug,
-		Tags: o.Tags, VerifiesCertificates: o.TLS.verifies(),
+		Algorithms: o.Algorithms, Tags: o.Tags, VerifiesCertificates: o.TLS.verifies(),
 	}
 }
 
@@ -80,7 +80,9 @@ func (s *Server) prepareLogins(key nkeys.KeyPair) (err error) {
 	if s.options().Operator != nil {
 		s.tokens = resolver.New(resolver.Config{Host: resolverHost{s}, Hub: s.hub, System: s.sys, Log: s.log, Quit: s.quit})
 	}
-	s.logins, err = login.New(login.Config{Host: loginHost{s}, Accounts: s.tokens, Key: key, Workers: loginWorkers, Log: s.log, Quit: s.quit})
+	s.logins, err = login.New(login.Config{
+		Host: loginHost{s}, Accounts: s.tokens, Key: key, Alias: s.addAlias, Workers: loginWorkers, Log: s.log, Quit: s.quit,
+	})
 	return err
 }
 

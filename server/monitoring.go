@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 
 	"peregrine/codec"
@@ -43,11 +44,7 @@ var quickServices = map[string]bool{"STATSZ": true, "VARZ": true, "HEALTHZ": tru
 // one goroutine, which delivers one answer before it makes the next, so the load
 // stays the same however many requests wait.
 func (s *Server) listenForRequests(sys *liveAccount) {
-	listen := func(q *delivery.HandlerQueue, subject string, handle func(*delivery.OwnedMessage)) {
-		if _, err := q.Listen(sys, subject, "", handle); err != nil {
-			s.log.Errorf("Error listening on %s: %v", subject, err)
-		}
-	}
+	listen := s.listenerIn(sys)
 	if s.options().linked() {
 		s.remote.listen(sys)
 	}
@@ -61,17 +58,40 @@ func (s *Server) listenForRequests(sys *liveAccount) {
 	listen(q.info, accountRequest+"*.CONNS", s.onConnsRequest)
 	listen(q.accounts, accountRequest+"NSUBS", s.onSubscriptionsRequest)
 	listenHere(q.counts, system.SubscribersSubject, s.onSubscribersRequest)
-	for _, server := range []string{everyServer, s.id} {
-		listen(q.info, serverRequest+server+".IDZ", s.onIdentityRequest)
-	}
+	s.listenAs(sys, everyServer)
+	s.listenAs(sys, s.id)
 	if s.options().Program == nil {
 		return
 	}
-	listen(q.control, serverRequest+s.id+".RELOAD", s.onReloadRequest)
-	listen(q.control, serverRequest+s.id+".KICK", s.onKickRequest)
-	listen(q.control, serverRequest+s.id+".LDM", s.onLameDuckRequest)
 	listen(q.info, serverRequest+everyServer, s.onStatsRequest)
-	services, accountServices := monitor.Services()
+	_, accountServices := monitor.Services()
+	for _, name := range accountServices {
+		listen(q.accounts, accountRequest+"*."+name, func(m *delivery.OwnedMessage) { s.onPageRequest(m, name, subjectAccount(m.Subject)) })
+	}
+}
+
+// listenerIn returns a function that subscribes in the system account, and logs a failure.
+func (s *Server) listenerIn(sys *liveAccount) func(*delivery.HandlerQueue, string, func(*delivery.OwnedMessage)) {
+	return func(q *delivery.HandlerQueue, subject string, handle func(*delivery.OwnedMessage)) {
+		if _, err := q.Listen(sys, subject, "", handle); err != nil {
+			s.log.Errorf("Error listening on %s: %v", subject, err)
+		}
+	}
+}
+
+// listenAs subscribes to the requests for an id of this server, or for everyServer.
+func (s *Server) listenAs(sys *liveAccount, id string) {
+	q, listen := &s.queues, s.listenerIn(sys)
+	listen(q.info, serverRequest+id+".IDZ", s.onIdentityRequest)
+	if s.options().Program == nil {
+		return
+	}
+	if id != everyServer {
+		listen(q.control, serverRequest+id+".RELOAD", s.onReloadRequest)
+		listen(q.control, serverRequest+id+".KICK", s.onKickRequest)
+		listen(q.control, serverRequest+id+".LDM", s.onLameDuckRequest)
+	}
+	services, _ := monitor.Services()
 	for _, name := range services {
 		queue, handle := q.pages, func(m *delivery.OwnedMessage) { s.onPageRequest(m, name, "") }
 		switch {
@@ -82,12 +102,15 @@ func (s *Server) listenForRequests(sys *liveAccount) {
 		case quickServices[name]:
 			queue = q.info
 		}
-		for _, server := range []string{everyServer, s.id} {
-			listen(queue, serverRequest+server+"."+name, handle)
-		}
+		listen(queue, serverRequest+id+"."+name, handle)
 	}
-	for _, name := range accountServices {
-		listen(q.accounts, accountRequest+"*."+name, func(m *delivery.OwnedMessage) { s.onPageRequest(m, name, subjectAccount(m.Subject)) })
+}
+
+// addAlias makes the server answer to the id under which it asks an auth callout service, so that the service can kick a client.
+func (s *Server) addAlias(id string) {
+	if sys := s.systemAccount(); sys != nil {
+		s.aliases.Store(id, nil)
+		s.listenAs(sys, id)
 	}
 }
 
@@ -122,10 +145,17 @@ type serverID struct {
 	Name string `json:"name"`
 	Host string `json:"host"`
 	ID   string `json:"id"`
+
+	Aliases []string `json:"alt_ids,omitempty"`
 }
 
 func (s *Server) onIdentityRequest(m *delivery.OwnedMessage) {
-	s.sys.Reply(m, &serverID{s.options().ServerName, s.info.Load().Host, s.id}, delivery.CodingNone)
+	answer := &serverID{Name: s.options().ServerName, Host: s.info.Load().Host, ID: s.id}
+	for id := range s.aliases.Range {
+		answer.Aliases = append(answer.Aliases, id.(string))
+	}
+	slices.Sort(answer.Aliases)
+	s.sys.Reply(m, answer, delivery.CodingNone)
 }
 
 // onConnsRequest answers with the number of an account's connections, if there are any.

@@ -20,7 +20,7 @@ import (
 
 // Version is the NATS version that this server is compatible with. Clients read
 // it in INFO.
-const Version = "2.15.3"
+const Version = "2.15.4"
 
 // Options configure a server. They do not change after New. The tags name options of
 // the configuration file: package config fills these fields and has their defaults.
@@ -75,7 +75,7 @@ type Options struct {
 
 	MaxPayload     int32 `option:"max_payload"`       // bytes of headers and payload
 	MaxControlLine int32 `option:"max_control_line"`  // bytes of a line's arguments
-	MaxConnectLine int32 `option:"max_connect_line"`  // the same for CONNECT; 0 follows MaxControlLine and the kind of logins
+	MaxConnectLine int32 `option:"max_connect_line"`  // the same for CONNECT; 0 follows MaxControlLine
 	MaxPending     int64 `option:"max_pending"`       // bytes of output that may wait for one client
 	MaxConn        int   `option:"max_connections"`   // connections; 0 is DefaultMaxConn, a negative value refuses all
 	MaxSubs        int   `option:"max_subscriptions"` // subscriptions per connection; 0 is no limit
@@ -118,6 +118,8 @@ type Options struct {
 	Callout *CalloutOptions
 	// TrustedProxies are the public keys of proxies that may vouch for clients.
 	TrustedProxies []string
+	// Algorithms are those that keys and tokens may use; 0: all. Operator has its own copy.
+	Algorithms account.Algorithms
 	// AlwaysNonce sends a nonce in INFO even if no user of Directory has to
 	// sign it.
 	AlwaysNonce bool

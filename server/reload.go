@@ -151,7 +151,7 @@ func (w *worker) reload(old, new *Options) {
 	o, limits := w.srv.options(), w.srv.clientLimits.Load()
 	w.Dispatcher.Reload()
 	w.each(func(c *session) {
-		c.parser.MaxControlLine, c.parser.MaxConnectLine = o.MaxControlLine, o.connectLine()
+		c.parser.MaxControlLine, c.parser.MaxConnectLine = o.MaxControlLine, o.MaxConnectLine
 		c.Conn.SetLimits(limits)
 		c.auth.told = false
 		c.reviewIdentity(old, new)

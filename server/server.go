@@ -47,6 +47,7 @@ type Server struct {
 	accounts  *liveAccounts
 	global    *liveAccount
 	logins    *login.Service
+	aliases   sync.Map           // has the ids of addAlias as keys
 	tokens    *resolver.Accounts // the accounts of operator mode; nil without operators
 	started   time.Time
 
@@ -141,7 +142,7 @@ func New(o Options, log Logger) (*Server, error) {
 	}
 	s.links.Set(cluster.Config{
 		Hub: s.hub, Log: log, Account: s.accounts.named, Accounts: s.accounts.all, CheckPassword: s.logins.CheckLinkPassword,
-		WriteDeadline: o.WriteDeadline, MaxControlLine: codec.LinkControlLineFor(o.MaxControlLine),
+		WriteDeadline: o.WriteDeadline, MaxControlLine: o.linkLine(),
 		System: func() string { return s.directory().System() }, AwaitRetained: s.mqtt().AwaitRetained,
 		Fetch: resolverHost{s}.fetch, Rerouted: s.rerouted,
 		RouteRestored: func(carries func(string) bool) { s.mqtt().RouteRestored(carries) },
@@ -241,9 +242,14 @@ func gitCommit() string {
 	return cmp.Or(revision, "not set")
 }
 
+// linkLine returns the limit for the lines of other servers. The CONNECT of a leaf node may be as long as that of a client.
+func (o *Options) linkLine() int32 {
+	return max(codec.LinkControlLineFor(o.MaxControlLine), o.MaxConnectLine)
+}
+
 func (s *Server) startLoops() (*loop.Group, error) {
 	s.workers = make([]*worker, s.options().allLoops())
-	partial := int(max(codec.LinkControlLineFor(s.options().MaxControlLine), s.options().MaxConnectLine)) // a reload may add the first link
+	partial := int(s.options().linkLine()) // a reload may add the first link
 	return loop.NewGroup(loop.Config{
 		Loops: s.options().allLoops(), LinkLoops: s.options().LinkLoops, PinCPUs: s.options().PinCPUs, NewEngine: s.options().NewEngine,
 		PinLinks: s.options().pinned().Links, PartialMax: partial + 1<<10,

@@ -100,7 +100,9 @@ func (w *worker) newSession(e *endpoint, c *loop.Conn, peer netip.AddrPort, kind
 	s.Door = door
 	s.Dispatcher, s.Conn, s.Peer, s.Opened, s.Account = w.Dispatcher, c, peer, time.Now(), w.srv.global
 	o := w.srv.options()
-	s.parser = codec.Parser{MaxControlLine: o.MaxControlLine, MaxConnectLine: o.connectLine(), MaxPayload: o.MaxPayload, Side: codec.ServerSide}
+	s.parser = codec.Parser{
+		MaxControlLine: o.MaxControlLine, MaxConnectLine: o.MaxConnectLine, MaxPayload: o.MaxPayload, Side: codec.ServerSide,
+	}
 	s.setConnect(&defaultConnect)
 	c.SetLimits(w.srv.clientLimits.Load())
 	c.SetAccount(&s.Account.Memory)

@@ -53,7 +53,7 @@
 //
 // # Sources
 //
-// Behaviour: nats-server 2.15.3, subject matching, queue groups, interest
+// Behaviour: nats-server 2.15.4, subject matching, queue groups, interest
 // notification. One difference: in SubsetMatch and SubjectsCollide a token such as
 // `*x` is a literal, as everywhere; the server compares its first byte only.
 package sublist

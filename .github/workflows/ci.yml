@@ -35,3 +35,17 @@ jobs:
         with:
           name: test-logs
           path: bin/test-logs
+
+  # A job of its own, because it needs Go's database of vulnerabilities, and .ci/run must work without it.
+  govulncheck:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    container:
+      image: golang:1.27-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
+        env:
+          GOFLAGS: -buildvcs=false

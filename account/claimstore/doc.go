@@ -2,7 +2,7 @@
 //
 // # Words
 //
-// A token is an account's JWT. Its key is the account's public key, which is also
+// A token is an account's JWT. Its key is the id of the account's key, which is also
 // the name of its file. Two stores with the same hash have the same tokens. A
 // store that evicts is a cache: when it is full, it drops the token that was not
 // used for the longest time.
@@ -14,7 +14,7 @@
 //
 // # Invariants
 //
-//	I1  A name that is not a public account key touches no file.
+//	I1  A name that is not such an id touches no file.
 //	I2  The file of a key holds one whole token, the old or the new one, after a
 //	    crash too.
 //	I3  Nothing outside of the folder is read or written, whatever is in it.

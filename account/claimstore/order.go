@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/nats-io/jwt/v2"
+
 	"peregrine/account/operator"
 )
 
@@ -15,15 +17,13 @@ var (
 	ErrOlder    = errors.New("jwt is older than the stored jwt, it must be re-issued")
 	ErrDeleted  = errors.New("jwt was deleted, it must be re-issued")
 	ErrReissued = errors.New("jwt was re-issued after the delete")
-
-	errUntrusted = errors.New("account JWT issuer is not trusted")
 )
 
 // Update is Save for a token that an operator pushes. It refuses a token that belongs to another account, that is older
-// than the stored one (ErrOlder), or that is not newer than a deletion (ErrDeleted). A token with an untrusted issuer
-// does not replace a trusted one.
+// than the stored one (ErrOlder), or that is not newer than a deletion (ErrDeleted). The error for a token
+// of an untrusted issuer is operator.ErrUntrusted.
 func (s *Store) Update(key, token string) (changed bool, err error) {
-	c, err := claimsOf(key, token)
+	c, err := s.claimsOf(key, token)
 	if err != nil {
 		return false, err
 	}
@@ -35,9 +35,12 @@ func (s *Store) Update(key, token string) (changed bool, err error) {
 	return s.save(key, token)
 }
 
-// SaveIfNewer is Update for tokens from other servers. It ignores a token that comes too late.
+// SaveIfNewer is Update for tokens from other servers. It ignores a token that comes too late, or whose issuer is not trusted.
 func (s *Store) SaveIfNewer(key, token string) (changed bool, err error) {
-	c, err := claimsOf(key, token)
+	c, err := s.claimsOf(key, token)
+	if errors.Is(err, operator.ErrUntrusted) {
+		return false, nil
+	}
 	if err != nil {
 		return false, err
 	}
@@ -54,48 +57,58 @@ func (s *Store) SaveIfNewer(key, token string) (changed bool, err error) {
 	return s.save(key, token)
 }
 
-func claimsOf(key, token string) (*signedToken, error) {
+// claimsOf verifies that a trusted issuer has signed token for the account key.
+func (s *Store) claimsOf(key, token string) (*signedToken, error) {
 	if fileOf(key) == "" {
 		return nil, errKey
 	}
-	c, err := decode(token)
-	if err == nil && c.Subject != key {
+	parsed, err := operator.ParseGeneric(token)
+	if err != nil {
+		return nil, err
+	}
+	c, err := operator.VerifyGeneric(parsed, s.o.Key)
+	if err != nil {
+		return nil, err
+	}
+	if c.Subject != key {
 		return nil, errors.New("jwt subject nkey and provided nkey do not match")
 	}
-	return c, err
+	return &signedToken{token, c.ClaimsData}, nil
 }
 
 // signedToken is a token or a request with the claims that order it.
 type signedToken struct {
-	token               string
-	ID, Subject, Issuer string
-	IssuedAt            int64
+	token string
+	jwt.ClaimsData
 }
 
-func decode(token string) (*signedToken, error) {
-	c, err := operator.DecodeGeneric(token)
+// parse does not verify the signature.
+func parse(token string) (*signedToken, error) {
+	parsed, err := operator.ParseGeneric(token)
 	if err != nil {
 		return nil, err
 	}
-	return &signedToken{token, c.ID, c.Subject, c.Issuer, c.IssuedAt}, nil
+	return &signedToken{token, *parsed.UnverifiedClaims().Claims()}, nil
 }
 
-// decodeFile returns the token in a file, or nil if the file has none.
-func (s *Store) decodeFile(name string) *signedToken {
+// parseFile returns the token in a file, or nil if the file has none.
+func (s *Store) parseFile(name string) *signedToken {
 	token, err := s.read(name)
 	if err != nil {
 		return nil
 	}
-	t, _ := decode(token)
+	t, _ := parse(token)
 	return t
 }
 
 // trusted returns the token in one of an account's files, if it belongs to the account and has a trusted issuer.
 func (s *Store) trusted(key, suffix string) *signedToken {
-	if t := s.decodeFile(key + suffix); t != nil && t.Subject == key && s.o.Trusts(t.Issuer) {
-		return t
+	token, err := s.read(key + suffix)
+	if err != nil {
+		return nil
 	}
-	return nil
+	t, _ := s.claimsOf(key, token)
+	return t
 }
 
 // checkOrder returns an error if c must not become the token of an account. Otherwise it returns the trusted token
@@ -106,10 +119,7 @@ func (s *Store) checkOrder(key string, c *signedToken) (old *signedToken, err er
 		return nil, ErrDeleted
 	}
 	if old = s.trusted(key, suffix); old != nil {
-		switch {
-		case !s.o.Trusts(c.Issuer):
-			return nil, errUntrusted
-		case c.IssuedAt < old.IssuedAt:
+		if c.IssuedAt < old.IssuedAt {
 			return nil, ErrOlder
 		}
 		return old, nil
@@ -124,11 +134,11 @@ func (s *Store) checkOrder(key string, c *signedToken) (old *signedToken, err er
 	return nil, nil
 }
 
-// tombstone returns the newest request that has deleted an account, or nil.
+// tombstone returns the newest request that has deleted an account, or nil. It counts even if its key has lost the trust since.
 func (s *Store) tombstone(key string) *signedToken {
-	own := s.decodeFile(key + tombstoneSuffix)
+	own := s.parseFile(key + tombstoneSuffix)
 	// nats-server 2.15.4 writes the request in place of the deleted token.
-	if t := s.decodeFile(key + deletedSuffix); t != nil && t.Subject != key && (own == nil || t.IssuedAt > own.IssuedAt) {
+	if t := s.parseFile(key + deletedSuffix); t != nil && t.Subject != key && (own == nil || t.IssuedAt > own.IssuedAt) {
 		return t
 	}
 	return own
@@ -140,14 +150,14 @@ func (s *Store) outlived(key, token string) bool {
 	if t == nil {
 		return false
 	}
-	c, err := operator.DecodeGeneric(token)
+	c, err := parse(token)
 	return err == nil && c.IssuedAt <= t.IssuedAt
 }
 
 // DeleteBy is Delete for the signed request of an operator, which the caller has checked. The request stays as the account's
 // tombstone, even if there is no token. The error is ErrReissued if the stored token is newer than the request.
 func (s *Store) DeleteBy(key, request string) (bool, error) {
-	c, err := operator.DecodeGeneric(request)
+	c, err := parse(request)
 	switch {
 	case fileOf(key) == "":
 		return false, errKey

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
+
+	"peregrine/account/operator"
 )
 
 // issuedAt returns a token of the tests' operator with a time of issue. Without an account, it deletes accounts.
@@ -60,8 +63,19 @@ func TestExpiredTokenKeepsOlderOnesOut(t *testing.T) {
 }
 
 func TestUntrustedTokenKeepsNothingOut(t *testing.T) {
-	s, key := open(t, Options{Trusts: func(string) bool { return false }}), newKey(t)
-	s.mustUpdate(t, key, issuedAt(t, key, 20, 0), nil)
+	trusted, key := false, newKey(t)
+	s := open(t, Options{Key: func(issuer string) (string, bool) { return issuer, trusted }})
+	s.mustUpdate(t, key, issuedAt(t, key, 20, 0), operator.ErrUntrusted)
+	stranger, err := nkeys.CreateOperator(nkeys.AlgMLDSA44)
+	if err != nil {
+		t.Fatal(err)
+	}
+	foreign, err := jwt.NewAccountClaims(key).Encode(stranger)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.mustSave(t, key, foreign, true)
+	trusted = true
 	s.mustUpdate(t, key, issuedAt(t, key, 10, 0), nil)
 }
 

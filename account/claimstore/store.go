@@ -38,8 +38,8 @@ type Options struct {
 	TTL      time.Duration
 	Deletion Deletion
 	Now      func() time.Time // nil: time.Now
-	// Trusts reports whether the server accepts the tokens of an issuer. nil: of every issuer.
-	Trusts func(issuer string) bool
+	// Key returns the public key of an issuer whose tokens the server accepts. nil: every issuer with an Ed25519 key.
+	Key func(issuer string) (key string, ok bool)
 
 	sync func(*os.File) error // nil: (*os.File).Sync; tests replace it
 }
@@ -77,9 +77,6 @@ type item struct {
 func Open(o Options) (*Store, error) {
 	if o.Now == nil {
 		o.Now = time.Now
-	}
-	if o.Trusts == nil {
-		o.Trusts = func(string) bool { return true }
 	}
 	if o.sync == nil {
 		o.sync = (*os.File).Sync
@@ -155,13 +152,9 @@ const (
 	tombstoneSuffix = ".jwt.tombstone"
 )
 
-// keyLen is the length of a key. The nkeys library also accepts longer keys.
-const keyLen = 56
-
-// fileOf returns the file name for a key, or "" if key is not a public account
-// key (I1).
+// fileOf returns the file name for a key, or "" if key is not the id of an account's key (I1).
 func fileOf(key string) string {
-	if len(key) != keyLen || !nkeys.IsValidPublicAccountKey(key) {
+	if !nkeys.IsValidAccountID(key) {
 		return ""
 	}
 	return key + suffix
@@ -339,7 +332,7 @@ func (s *Store) Each(f func(key, token string) bool) {
 		if err != nil || token == "" {
 			continue
 		}
-		if c, err := operator.DecodeGeneric(token); err == nil && c.Expires > 0 && c.Expires < s.o.Now().Unix() {
+		if c, err := parse(token); err == nil && c.Expires > 0 && c.Expires < s.o.Now().Unix() {
 			continue
 		}
 		if !f(key, token) {
@@ -438,7 +431,7 @@ func (s *Store) track(key, token string) {
 	s.mix(it.hash)
 	if s.o.TTL > 0 {
 		it.expires = s.o.Now().Add(s.o.TTL)
-	} else if c, err := operator.DecodeGeneric(token); err == nil && c.Expires > 0 {
+	} else if c, err := parse(token); err == nil && c.Expires > 0 {
 		it.expires = time.Unix(c.Expires, 0)
 	}
 }

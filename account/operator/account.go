@@ -17,27 +17,32 @@ import (
 
 // Account is an account with a valid token.
 type Account struct {
-	Name   string // the account's public key
+	Name   string // the id of the key that the account was made with
 	Token  string
 	Claims *jwt.AccountClaims // read only
 
 	Definition *account.Definition
 
-	signers map[string]*jwt.UserScope // keys that may sign users, with their scopes; nil: no scope
-
-	onlyVersion2 bool // see Trust.OnlyVersion2
+	signers map[string]signer // keys that may sign users, by their ids
+	rules   rules
 }
 
-func compile(token string, c *jwt.AccountClaims, strict bool) *Account {
-	a := &Account{Name: c.Subject, Token: token, Claims: c, signers: make(map[string]*jwt.UserScope, len(c.SigningKeys)+1)}
+type signer struct {
+	key   string
+	scope *jwt.UserScope // nil: none
+}
+
+func compile(token string, c *jwt.AccountClaims, r rules) *Account {
+	a := &Account{Name: c.Subject, Token: token, Claims: c, signers: make(map[string]signer, len(c.SigningKeys)+1), rules: r}
 	for key, scope := range c.SigningKeys {
 		s, _ := scope.(*jwt.UserScope)
-		a.signers[key] = s
+		a.signers[account.KeyID(key)] = signer{key, s}
 	}
-	if strict {
-		delete(a.signers, c.Subject) // also if the account lists it as a signing key
+	// An account that has moved to another key keeps its name, and its first key signs nothing.
+	if own := c.PrincipalPublicKey(); r.strict || own == "" {
+		delete(a.signers, c.PrincipalID()) // also if the account lists it as a signing key
 	} else {
-		a.signers[c.Subject] = nil
+		a.signers[c.PrincipalID()] = signer{key: own}
 	}
 	a.Definition = define(c)
 	exchange(c, a.Definition)
@@ -55,18 +60,24 @@ func unix(seconds int64) time.Time {
 	return time.Unix(seconds, 0)
 }
 
-// Signer reports whether key may sign users of the account. scope is the key's
+// Signer reports whether the key with this id may sign users of the account. scope is the key's
 // scope, or nil.
-func (a *Account) Signer(key string) (scope *jwt.UserScope, ok bool) {
-	scope, ok = a.signers[key]
-	return scope, ok
+func (a *Account) Signer(id string) (scope *jwt.UserScope, ok bool) {
+	s, ok := a.signers[id]
+	return s.scope, ok
 }
 
-// SameSigner reports whether key has the same rights as a signer in a and b.
-func (a *Account) SameSigner(b *Account, key string) bool {
-	x, ok := a.signers[key]
-	y, ok2 := b.signers[key]
-	return ok && ok2 && sameScope(x, y)
+// key implements jwt.KeyResolver for the signers.
+func (a *Account) key(id string) (string, bool) {
+	s, ok := a.signers[id]
+	return s.key, ok
+}
+
+// SameSigner reports whether the key with this id has the same rights as a signer in a and b.
+func (a *Account) SameSigner(b *Account, id string) bool {
+	x, ok := a.signers[id]
+	y, ok2 := b.signers[id]
+	return ok && ok2 && sameScope(x.scope, y.scope)
 }
 
 func sameScope(x, y *jwt.UserScope) bool {

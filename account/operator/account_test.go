@@ -143,18 +143,23 @@ func TestActivations(t *testing.T) {
 func TestTrust(t *testing.T) {
 	_, op := newPair(t, nkeys.CreateOperator)
 	_, sign := newPair(t, nkeys.CreateOperator)
-	loose := NewTrust([]string{op, sign}, []Operator{{Subject: op, SigningKeys: []string{sign}}})
-	strict := NewTrust([]string{sign}, []Operator{{Subject: op, SigningKeys: []string{sign}, Strict: true}})
-	if !loose.MayDelete(op) || !loose.MayDelete(sign) || strict.MayDelete(op) || !strict.MayDelete(sign) || loose.MayDelete("") {
-		t.Error("who may delete accounts")
+	now := time.Now()
+	expired := Operator{Subject: op, SigningKeys: []string{sign}, Expires: now.Unix()}
+	running := NewTrust([]string{op, sign}, []Operator{expired}, 0)
+	if running.CheckTime(sign, now) == nil || running.CheckTime(op, now.Add(-time.Second)) != nil {
+		t.Error("when the keys of an operator count")
 	}
-	if NewTrust(nil, nil).HasOperator() || NewTrust(nil, nil).MayDelete("") || !strict.HasOperator() {
+	if running.CheckOperators(nil, now) == nil || running.CheckOperators(running, now) != nil {
+		t.Error("an expired operator must prevent a start, and no reload")
+	}
+	if shared := NewTrust([]string{sign}, []Operator{expired, {SigningKeys: []string{sign}}}, 0); shared.CheckTime(sign, now) != nil {
+		t.Error("a key of a valid operator does not count")
+	}
+	if NewTrust([]string{op}, nil, 0).HasOperator() || !running.HasOperator() {
 		t.Error("who is an operator")
 	}
-	c := jwt.NewAccountClaims("A")
-	c.Issuer = op
-	if loose.CheckIssuer(c) != nil || strict.CheckIssuer(c) == nil {
-		t.Error("who may sign a pushed account")
+	if NewTrust([]string{op}, nil, account.MLDSA44).Trusts(op) {
+		t.Error("a key with another algorithm is trusted")
 	}
 }
 

@@ -12,13 +12,12 @@ import (
 
 // Activates reports whether the activation token of im allows account importer
 // to import ex, an export of a. until is the time at which the token expires,
-// zero if it never does. until is also set for tokens that are refused for
-// another reason.
+// zero if it never does.
 func (a *Account) Activates(ex *account.Export, importer *Account, im *account.Import, now time.Time) (until time.Time, ok bool) {
 	if im.Token == "" {
 		return time.Time{}, false
 	}
-	c, err := decode[*jwt.ActivationClaims](im.Token, "activation")
+	c, err := decode[*jwt.ActivationClaims](im.Token, jwt.ActivationClaim, "activation", a.key)
 	if err != nil {
 		return time.Time{}, false
 	}
@@ -26,7 +25,7 @@ func (a *Account) Activates(ex *account.Export, importer *Account, im *account.I
 	switch {
 	case len(issues(c, now)) > 0, !until.IsZero() && !until.After(now):
 	case c.Subject != importer.Name:
-	case !a.signedActivation(c), a.onlyVersion2 && isVersion1(im.Token):
+	case !a.signedActivation(c), !a.rules.allowed.Allows(algorithmsOf(c)):
 	case (c.ImportType == jwt.Service) != im.Service:
 	case !jwt.Subject(im.Subject).IsContainedIn(c.ImportSubject):
 	case revoked(ex.Revocations, c.Subject, c.IssuedAt):
@@ -40,7 +39,7 @@ func (a *Account) Activates(ex *account.Export, importer *Account, im *account.I
 // by one of its signing keys. A key with a scope may only sign users, and with a
 // strict operator the account's own key signs nothing.
 func (a *Account) signedActivation(c *jwt.ActivationClaims) bool {
-	scope, ok := a.signers[c.Issuer]
+	scope, ok := a.Signer(c.Issuer)
 	return ok && scope == nil && cmp.Or(c.IssuerAccount, c.Issuer) == a.Name
 }
 
@@ -51,11 +50,11 @@ func (a *Account) ActivationsEnd(now time.Time) (first time.Time) {
 		if im == nil || im.Token == "" {
 			continue
 		}
-		c, err := decode[*jwt.ActivationClaims](im.Token, "activation")
+		parsed, err := parse(im.Token, jwt.ActivationClaim, "activation") // only the exporter can verify it
 		if err != nil {
 			continue
 		}
-		if t := unix(c.Expires); t.After(now) && (first.IsZero() || t.Before(first)) {
+		if t := unix(parsed.UnverifiedClaims().Claims().Expires); t.After(now) && (first.IsZero() || t.Before(first)) {
 			first = t
 		}
 	}

@@ -31,13 +31,15 @@ type Callout struct {
 	Account string
 	// Claims is the same account in operator mode, else nil.
 	Claims *Account
-	// Issuer is the key that signs answers. It is used only without operators.
+	// Trust tells whether the operator of an account is valid; nil: always.
+	Trust *Trust
+	// Issuer is the public key that signs answers. It is used only without operators.
 	Issuer string
 	// XKey is the service's public curve key for encryption, or "" for clear
 	// text.
 	XKey string
 
-	Server    jwt.ServerID
+	Server    jwt.ServerID  // its ID and PublicKey belong to ServerKey
 	ServerKey nkeys.KeyPair // signs questions
 	CurveKey  nkeys.KeyPair // of the server
 
@@ -65,7 +67,7 @@ type Question struct {
 func (s *Callout) Ask(q *Question, now time.Time, timeout time.Duration) (body []byte, xkey string, err error) {
 	subject := s.Account
 	if s.Claims == nil {
-		subject = s.Issuer
+		subject = account.KeyID(s.Issuer)
 	}
 	c := jwt.NewAuthorizationRequestClaims(subject)
 	c.Audience, c.UserNkey, c.Server = CalloutAudience, q.UserKey, s.Server
@@ -120,7 +122,11 @@ func encodeRequest(c *jwt.AuthorizationRequestClaims, headers map[string][]strin
 // Answer checks the service's answer to q and returns the identity in it. The
 // error is an *account.Denial; its text is for the log and for events.
 func (s *Callout) Answer(q *Question, body []byte, now time.Time) (*account.Identity, error) {
-	c, err := s.open(q, body, now)
+	r, err := s.open(q, body, now)
+	if err != nil {
+		return nil, denial(err)
+	}
+	c, claims, err := s.user(r.Jwt, now)
 	if err != nil {
 		return nil, denial(err)
 	}
@@ -133,7 +139,7 @@ func (s *Callout) Answer(q *Question, body []byte, now time.Time) (*account.Iden
 	if c.Subject != q.UserKey {
 		return nil, account.Denied(fmt.Sprintf("Expected authorized user of %q but got %q on account %q", q.UserKey, c.Subject, s.Account))
 	}
-	target, claims, err := s.place(c)
+	target, err := s.place(c, claims)
 	if err != nil {
 		return nil, denial(err)
 	}
@@ -144,7 +150,9 @@ func (s *Callout) Answer(q *Question, body []byte, now time.Time) (*account.Iden
 	if c.ProxyRequired && !q.Proxied {
 		return nil, proxyRequired()
 	}
-	return s.identity(q, c, target, claims, until), nil
+	id := s.identity(q, c, target, claims, until)
+	id.Algorithms = algorithmsOf(r) | algorithmsOf(c)
+	return id, nil
 }
 
 func proxyRequired() *account.Denial {
@@ -162,8 +170,8 @@ func denial(err error) *account.Denial {
 	return account.Denied(string(unicode.ToUpper(r)) + text[n:])
 }
 
-// open decrypts an answer, checks it and returns the user's claims.
-func (s *Callout) open(q *Question, body []byte, now time.Time) (*jwt.UserClaims, error) {
+// open decrypts an answer and checks it.
+func (s *Callout) open(q *Question, body []byte, now time.Time) (*jwt.AuthorizationResponseClaims, error) {
 	if len(body) == 0 {
 		return nil, fmt.Errorf("auth callout violation: %q on account %q", "no reason supplied", s.Account)
 	}
@@ -173,7 +181,10 @@ func (s *Callout) open(q *Question, body []byte, now time.Time) (*jwt.UserClaims
 			return nil, fmt.Errorf("error decrypting auth callout response on account %q: %w", s.Account, err)
 		}
 	}
-	r, err := decode[*jwt.AuthorizationResponseClaims](string(body), "an authorization response")
+	r, err := decode[*jwt.AuthorizationResponseClaims](string(body), jwt.AuthorizationResponseClaim, "an authorization response", s.key)
+	if errors.Is(err, ErrUntrusted) {
+		return nil, errUnknownSigner
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -192,65 +203,91 @@ func (s *Callout) open(q *Question, body []byte, now time.Time) (*jwt.UserClaims
 	if r.Error != "" {
 		return nil, fmt.Errorf("auth callout service returned an error: %s", r.Error)
 	}
-	return DecodeUser(r.Jwt)
+	return r, nil
 }
 
-// signer returns an error if the key that signed an answer may not do so.
+var errUnknownSigner = errors.New("auth callout signing key is unknown")
+
+// key implements jwt.KeyResolver for the keys of the service.
+func (s *Callout) key(id string) (string, bool) {
+	if s.Claims != nil {
+		return s.Claims.key(id)
+	}
+	return s.Issuer, id == account.KeyID(s.Issuer)
+}
+
+// signer returns an error if the key of the service that signed an answer may not do so.
 func (s *Callout) signer(r *jwt.AuthorizationResponseClaims) error {
-	if s.Claims == nil {
-		if r.Issuer != s.Issuer {
-			return errors.New("auth callout signing key is unknown")
-		}
+	switch {
+	case s.Claims == nil:
 		return nil
-	}
-	if r.IssuerAccount != "" && r.IssuerAccount != s.Account {
+	case r.IssuerAccount != "" && r.IssuerAccount != s.Account:
 		return fmt.Errorf("auth callout response issuer account %q is not the callout account", r.IssuerAccount)
+	case r.IssuerAccount == "" && r.Issuer != s.Account && account.AlgorithmOf(r.Issuer) != account.Ed25519:
+		return fmt.Errorf("auth callout response signed by %q must set issuer_account to the callout account %q", r.Issuer, s.Account)
 	}
-	if scope, ok := s.Claims.Signer(r.Issuer); !ok || scope != nil { // a key with a scope signs only users
-		return errors.New("auth callout signing key is unknown")
+	if scope, _ := s.Claims.Signer(r.Issuer); scope != nil { // a key with a scope signs only users
+		return errUnknownSigner
 	}
 	return nil
 }
 
-// place returns the account into which the service puts a user, with the
-// account's claims in operator mode. If the user's signing key has a scope,
-// place applies the scope to c.
-func (s *Callout) place(c *jwt.UserClaims) (string, *Account, error) {
-	if s.Claims == nil {
-		switch {
-		case c.IssuerAccount != "":
-			return "", nil, fmt.Errorf("error non operator mode account %q: attempted to use issuer_account", s.Account)
-		case c.Issuer != s.Issuer:
-			return "", nil, fmt.Errorf("wrong issuer for auth callout response on account %q, expected %q got %q", s.Account, s.Issuer, c.Issuer)
-		}
-		if _, err := s.Lookup(c.Audience); err != nil {
-			return "", nil, fmt.Errorf("no valid account %q for auth callout response on account %q: %w", c.Audience, s.Account, err)
-		}
-		return c.Audience, nil, nil
+// user verifies the token that the service has issued. In operator mode it also returns the user's account.
+func (s *Callout) user(token string, now time.Time) (*jwt.UserClaims, *Account, error) {
+	parsed, err := parse(token, jwt.UserClaim, "user")
+	if err != nil {
+		return nil, nil, err
 	}
-	name := issuerAccount(c)
+	if s.Claims == nil {
+		c, err := verify[*jwt.UserClaims](parsed, s.key)
+		if errors.Is(err, ErrUntrusted) {
+			err = fmt.Errorf("wrong issuer for auth callout response on account %q, expected %q got %q",
+				s.Account, account.KeyID(s.Issuer), parsed.Issuer())
+		}
+		return c, nil, err
+	}
+	name := issuerAccount(parsed)
 	if name != s.Account && !s.Claims.MayPlace(name) {
-		return "", nil, fmt.Errorf("account %q not permitted as valid account option for auth callout for account %q", c.Issuer, s.Account)
+		return nil, nil, fmt.Errorf("account %q not permitted as valid account option for auth callout for account %q",
+			parsed.Issuer(), s.Account)
 	}
 	target, err := s.Lookup(name)
+	if err == nil {
+		err = s.Trust.CheckTime(target.Claims.Issuer, now)
+	}
 	if err != nil {
-		return "", nil, fmt.Errorf("no valid account %q for auth callout response on account %q: %w", name, s.Account, err)
+		return nil, nil, fmt.Errorf("no valid account %q for auth callout response on account %q: %w", name, s.Account, err)
 	}
-	scope, ok := target.Signer(c.Issuer)
-	if !ok {
-		return "", nil, fmt.Errorf("user JWT issuer %q is not known", c.Issuer)
+	c, err := verify[*jwt.UserClaims](parsed, target.key)
+	if errors.Is(err, ErrUntrusted) {
+		err = fmt.Errorf("user JWT issuer %q is not known", parsed.Issuer())
 	}
-	if scope != nil {
+	return c, target, err
+}
+
+// place returns the name of the account into which the service puts a user. target is nil without operators.
+// If the user's signing key has a scope, place applies the scope to c.
+func (s *Callout) place(c *jwt.UserClaims, target *Account) (string, error) {
+	if target == nil {
+		if c.IssuerAccount != "" {
+			return "", fmt.Errorf("error non operator mode account %q: attempted to use issuer_account", s.Account)
+		}
+		if _, err := s.Lookup(c.Audience); err != nil {
+			return "", fmt.Errorf("no valid account %q for auth callout response on account %q: %w", c.Audience, s.Account, err)
+		}
+		return c.Audience, nil
+	}
+	if scope, _ := target.Signer(c.Issuer); scope != nil {
 		if err := scope.ValidateScopedSigner(c); err != nil {
-			return "", nil, fmt.Errorf("user JWT is not valid: %w", err)
+			return "", fmt.Errorf("user JWT is not valid: %w", err)
 		}
 		filled, err := filler{c, target}.fill(scope.Template)
 		if err != nil {
-			return "", nil, fmt.Errorf("user JWT generated invalid permissions: %w", err)
+			return "", fmt.Errorf("user JWT generated invalid permissions: %w", err)
 		}
 		c.UserPermissionLimits = filled
 	}
-	return name, target, nil
+	return target.Name, nil
 }
 
 // allowed checks the client's network, the time of day and the connection type. until

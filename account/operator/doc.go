@@ -9,6 +9,9 @@
 // with values from the user's JWT. A bearer token is a user JWT that is enough by
 // itself: the client need not prove that it has the user's key.
 //
+// A token names keys by their ids (account.KeyID). The id of an ML-DSA key is a hash, so the key for a signature comes from the
+// token one step up, never from the signed token. An account's name is the id of its first key, and stays when the key changes.
+//
 //	operator key ─┬▶ account JWT ─┬▶ user JWT ──▶ account.Identity
 //	 signing keys ┘   signing keys ┤
 //	                        scopes ┘
@@ -30,7 +33,7 @@
 //
 // # Sources
 //
-// nats-server 2.15.3 for the order of the checks, texts and templates. There are two
+// nats-server 2.15.4 for the order of the checks, texts and templates. There are two
 // differences. Each token has only one spelling: base64 with unused bits set, or with
 // line ends inside, is refused. And a name or tag that is put into a template is not
 // expanded as a template again.

@@ -46,7 +46,7 @@ func FuzzAccount(f *testing.F) {
 	other := &account.Definition{Name: w.signKey, Exports: []account.Export{{Subject: ">"}, {Subject: ">", Service: true}}}
 	f.Fuzz(func(t *testing.T, claims string) {
 		token := signed(t, claims, w.op)
-		if c, err := DecodeAccount(token); err == nil {
+		if c, err := trust.DecodeAccount(token); err == nil {
 			_ = CheckPush(c)
 		}
 		a, err := trust.Account(token, now)

@@ -8,15 +8,15 @@ import (
 // Issues returns the reasons why users of the account name could not log in if
 // token were the account's token. It returns nil if they could.
 func (t *Trust) Issues(name, token string, now time.Time) []string {
-	c, err := DecodeAccount(token)
-	if err != nil {
+	c, err := t.DecodeAccount(token)
+	if c == nil {
 		return []string{err.Error()}
 	}
 	var list []string
 	if c.Subject != name {
 		list = append(list, fmt.Sprintf("this is the token of account %s (%s)", c.Subject, c.Name))
 	}
-	if !t.Trusts(c.Issuer) {
+	if err != nil {
 		list = append(list, fmt.Sprintf("its issuer %s is no trusted operator", c.Issuer))
 	}
 	if err := checkSize(c); err != nil {

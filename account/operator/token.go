@@ -5,13 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
 
-	"peregrine/internal/base/postquantum"
+	"peregrine/account"
 )
 
 // TokenMax is the size limit of a token in bytes.
@@ -23,13 +22,10 @@ var errSpelling = errors.New("token is not in its canonical form")
 func trimmed(token string) string { return strings.TrimRight(token, "\r\n") }
 
 // canonical refuses a token that differs from the issued one but would still
-// verify, and one whose keys this server cannot check.
+// verify.
 func canonical(token string) error {
 	if len(token) > TokenMax {
 		return fmt.Errorf("token size %d exceeds maximum of %d bytes: %w", len(token), TokenMax, jwt.ErrTokenTooLarge)
-	}
-	if postquantum.IsToken(token) {
-		return postquantum.Err
 	}
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {
@@ -46,88 +42,91 @@ func canonical(token string) error {
 	return nil
 }
 
-// decode parses a token with claims of type C and verifies its signature with
-// the issuer's key in the token. It does not check whether that issuer is
-// trusted.
-func decode[C jwt.Claims](token, what string) (C, error) {
-	var none C
+// parse parses a token of a kind, without verifying its signature. what names the kind in an error.
+func parse(token string, kind jwt.ClaimType, what string) (*jwt.UnverifiedToken, error) {
 	token = trimmed(token)
 	if err := canonical(token); err != nil {
-		return none, err
+		return nil, err
 	}
-	claims, err := jwt.Decode(token)
+	parsed, err := jwt.ParseUnverified(token)
+	if err == nil && parsed.Type() != kind {
+		return nil, errors.New("not " + what + " claim")
+	}
+	return parsed, err
+}
+
+// verify returns the claims of a token if its issuer has signed it. A token has only the id of the issuer, so keys supplies
+// the key. If keys is nil, the token must have the key itself. The error is ErrUntrusted if keys does not know the issuer.
+func verify[C jwt.Claims](parsed *jwt.UnverifiedToken, keys jwt.KeyResolver) (none C, err error) {
+	claims, err := parsed.Verify(keys)
+	if errors.Is(err, jwt.ErrUnknownIssuer) {
+		return none, ErrUntrusted
+	}
 	if err != nil {
 		return none, err
 	}
 	c, ok := claims.(C)
 	if !ok {
-		return none, errors.New("not " + what + " claim")
+		return none, errors.New("the token names two kinds of claims")
 	}
 	return c, nil
 }
 
-// errVersion1 refuses a token that allowed_algorithms leaves out.
-var errVersion1 = errors.New(`algorithm "ed25519" is not allowed`)
-
-// readClaims reads the claims of a token that has been decoded before.
-func readClaims(token string, into any) {
-	if parts := strings.SplitN(token, ".", 3); len(parts) == 3 {
-		if b, err := base64.RawURLEncoding.DecodeString(parts[1]); err == nil {
-			_ = json.Unmarshal(b, into)
-		}
+// decode is parse and verify.
+func decode[C jwt.Claims](token string, kind jwt.ClaimType, what string, keys jwt.KeyResolver) (none C, err error) {
+	parsed, err := parse(token, kind, what)
+	if err != nil {
+		return none, err
 	}
+	return verify[C](parsed, keys)
 }
 
-// isVersion1 reports whether a token has the first version of tokens. The claims decide, because that version does not sign the header.
-func isVersion1(token string) bool {
-	var claims struct {
-		Type string // version 2 has it in Nats
-		Nats struct{ Version int }
+// algorithmsOf returns the algorithms of a verified token. The library keeps the version of the claims that it has converted.
+func algorithmsOf(c jwt.Claims) account.Algorithms {
+	version := 2
+	switch c := c.(type) {
+	case *jwt.AccountClaims:
+		version = c.Version
+	case *jwt.UserClaims:
+		version = c.Version
+	case *jwt.ActivationClaims:
+		version = c.Version
 	}
-	readClaims(token, &claims)
-	return claims.Type != "" || claims.Nats.Version < 2
+	if version < 2 {
+		return account.Ed25519 | account.Version1
+	}
+	return account.AlgorithmOf(c.Claims().Issuer)
 }
 
 // asksForStrictSigning reports whether an account forbids its own key to sign. The library ignores that claim in version 1.
-func asksForStrictSigning(token string) bool {
+func asksForStrictSigning(token string, c *jwt.AccountClaims) bool {
+	if c.Version >= 2 {
+		return c.StrictSigningKeyUsage
+	}
 	var claims struct {
 		Nats struct {
 			Strict bool `json:"strict_signing_key_usage"`
 		}
 	}
-	readClaims(token, &claims)
+	if b, err := base64.RawURLEncoding.DecodeString(strings.Split(token, ".")[1]); err == nil {
+		_ = json.Unmarshal(b, &claims) // the library has parsed the same text
+	}
 	return claims.Nats.Strict
 }
 
-// DecodeAccount parses an account's token and verifies its signature.
-func DecodeAccount(token string) (*jwt.AccountClaims, error) {
-	c, err := decode[*jwt.AccountClaims](token, "account")
-	if err == nil && usesPostQuantum(c) {
-		return nil, postquantum.Err
-	}
-	return c, err
-}
-
-// usesPostQuantum reports whether an account has a post-quantum key in its auth callout, or such an activation.
-func usesPostQuantum(c *jwt.AccountClaims) bool {
-	callout := c.Authorization
-	keys := slices.Concat(callout.AuthUsers, callout.AllowedAccounts, jwt.StringList{callout.XKey})
-	hasSuchToken := func(im *jwt.Import) bool { return im != nil && postquantum.IsToken(im.Token) }
-	return slices.ContainsFunc(keys, postquantum.IsKey) || slices.ContainsFunc(c.Imports, hasSuchToken)
-}
-
-// DecodeUser parses a user's token and verifies its signature.
-func DecodeUser(token string) (*jwt.UserClaims, error) {
-	return decode[*jwt.UserClaims](token, "user")
-}
-
-// DecodeGeneric parses a token of any kind and verifies its signature.
-func DecodeGeneric(token string) (*jwt.GenericClaims, error) {
+// ParseGeneric parses a token of any kind. It does not verify the signature.
+func ParseGeneric(token string) (*jwt.UnverifiedToken, error) {
 	token = trimmed(token)
 	if err := canonical(token); err != nil {
 		return nil, err
 	}
-	return jwt.DecodeGeneric(token)
+	return jwt.ParseGenericUnverified(token)
+}
+
+// VerifyGeneric returns the claims of a result of ParseGeneric, if one of keys has signed it. The error is ErrUntrusted for
+// any other issuer.
+func VerifyGeneric(parsed *jwt.UnverifiedToken, keys jwt.KeyResolver) (*jwt.GenericClaims, error) {
+	return verify[*jwt.GenericClaims](parsed, keys)
 }
 
 // issues returns the problems of claims at the given time. The library uses the

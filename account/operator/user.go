@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -17,6 +18,8 @@ type Judge struct {
 	// Lookup returns an account. It may take long. For an expired account it
 	// returns an error.
 	Lookup func(name string) (*Account, error)
+	// Trust tells whether the operator of an account is valid; nil: always.
+	Trust *Trust
 	// Pinned are the accounts whose users may log in; nil: all accounts.
 	Pinned []string
 	// Sentinel is the token for clients that send none.
@@ -48,14 +51,25 @@ type User struct {
 // instead.
 func (j *Judge) User(c *account.Client, proxied bool, now time.Time) (*User, error) {
 	token := c.JWT
-	claims, err := DecodeUser(token)
+	parsed, err := parse(token, jwt.UserClaim, "user")
 	if err != nil && j.Sentinel != "" {
 		token = j.Sentinel
-		claims, err = DecodeUser(token)
+		parsed, err = parse(token, jwt.UserClaim, "user")
 	} else if err != nil {
 		return nil, account.Denied("Authentication requires a user JWT")
 	}
+	if err != nil {
+		return nil, account.Denied(fmt.Sprintf("User JWT not valid: %v", err))
+	}
+	// The account comes first, because it has the key for the signature.
+	a, err := j.accountOf(issuerAccount(parsed), now)
+	if err != nil {
+		return nil, err
+	}
+	claims, err := verify[*jwt.UserClaims](parsed, a.key)
 	switch {
+	case errors.Is(err, ErrUntrusted):
+		return nil, account.Denied("User JWT issuer is not known")
 	case err != nil:
 		return nil, account.Denied(fmt.Sprintf("User JWT not valid: %v", err))
 	case claims.ProxyRequired && !proxied:
@@ -64,18 +78,13 @@ func (j *Judge) User(c *account.Client, proxied bool, now time.Time) (*User, err
 	if list := issues(claims, now); len(list) > 0 {
 		return nil, account.Denied("User JWT no longer valid: " + strings.Join(list, ", "))
 	}
-	a, err := j.accountOf(claims)
-	if err != nil {
-		return nil, err
-	}
 	u := &User{Claims: claims, Account: a, Token: token}
 	u.Verdict = u.judge(c, proxied, now)
 	return u, u.Verdict
 }
 
 // accountOf returns the account of a user.
-func (j *Judge) accountOf(c *jwt.UserClaims) (*Account, error) {
-	name := issuerAccount(c)
+func (j *Judge) accountOf(name string, now time.Time) (*Account, error) {
 	if j.Pinned != nil && !slices.Contains(j.Pinned, name) {
 		if j.NotPinned != nil {
 			j.NotPinned()
@@ -86,15 +95,15 @@ func (j *Judge) accountOf(c *jwt.UserClaims) (*Account, error) {
 	if err != nil {
 		return nil, account.Denied(fmt.Sprintf("Account JWT lookup error: %v", err))
 	}
+	if err := j.Trust.CheckTime(a.Claims.Issuer, now); err != nil {
+		return nil, &account.Denial{Detail: err.Error(), Loud: true}
+	}
 	return a, nil
 }
 
 // issuerAccount returns the account in whose name a user was signed.
-func issuerAccount(c *jwt.UserClaims) string {
-	if c.IssuerAccount != "" {
-		return c.IssuerAccount
-	}
-	return c.Issuer
+func issuerAccount(user *jwt.UnverifiedToken) string {
+	return cmp.Or(user.IssuerAccount(), user.Issuer())
 }
 
 // judge makes the checks that need the account.
@@ -107,8 +116,6 @@ func (u *User) judge(c *account.Client, proxied bool, now time.Time) error {
 	switch {
 	case claims.ProxyRequired && !proxied:
 		return &account.Denial{Kind: account.ProxyRequired}
-	case u.Account.onlyVersion2 && isVersion1(u.Token):
-		return account.Denied("User JWT not valid: " + errVersion1.Error())
 	case expired(u.Account.Claims, now):
 		return account.Denied("Account JWT has expired")
 	case claims.BearerToken && u.Account.Claims.Limits.DisallowBearer:
@@ -118,10 +125,15 @@ func (u *User) judge(c *account.Client, proxied bool, now time.Time) error {
 	case !types.Allows(c.Type):
 		return account.Denied("Connection type not allowed")
 	}
+	used := algorithmsOf(claims)
 	if !claims.BearerToken {
-		if err := account.VerifyNonce(claims.Subject, c.Nonce, c.Sig); err != nil {
+		if err := c.VerifyNonce(claims.SubjectPublicKey()); err != nil {
 			return err
 		}
+		used |= account.AlgorithmOf(claims.Subject)
+	}
+	if err := u.Account.rules.allowed.Check(used); err != nil {
+		return account.Denied("User JWT not valid: " + err.Error())
 	}
 	if u.Account.Revoked(claims.Subject, claims.IssuedAt) {
 		return account.Denied("User authentication revoked")
@@ -134,6 +146,7 @@ func (u *User) judge(c *account.Client, proxied bool, now time.Time) error {
 		return &account.Denial{Detail: "Outside connect times", Loud: true}
 	}
 	u.Identity = u.identity(until)
+	u.Identity.Algorithms = used
 	return nil
 }
 
@@ -149,14 +162,10 @@ func expired(c *jwt.AccountClaims, now time.Time) bool {
 	return c.Expires != 0 && c.Expires <= now.Unix()
 }
 
-// scope checks that the issuer may sign users of the account, and applies the
-// issuer's scope to the user.
+// scope applies the issuer's scope to the user.
 func (u *User) scope() error {
 	claims := u.Claims
-	scope, ok := u.Account.Signer(claims.Issuer)
-	if !ok {
-		return errors.New("User JWT issuer is not known") //nolint:staticcheck // a log line
-	}
+	scope, _ := u.Account.Signer(claims.Issuer)
 	if scope == nil {
 		return nil
 	}

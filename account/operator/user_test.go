@@ -94,13 +94,13 @@ func (w *world) asScoped() {
 func (w *world) trust() *Trust {
 	if w.mistrust {
 		_, other := newPair(w.t, nkeys.CreateOperator)
-		return NewTrust([]string{other}, nil)
+		return NewTrust([]string{other}, nil, 0)
 	}
 	o := Operator{Subject: w.opKey, Strict: w.strict}
 	if w.strict {
 		o.SigningKeys = []string{w.opKey}
 	}
-	return NewTrust([]string{w.opKey}, []Operator{o})
+	return NewTrust([]string{w.opKey}, []Operator{o}, 0)
 }
 
 func (w *world) accountToken() string {
@@ -177,7 +177,7 @@ func TestEveryCheck(t *testing.T) {
 			token, _ := w.claims.Encode(w.signer)
 			last := token[len(token)-10]
 			w.client.JWT = token[:len(token)-10] + string('A'+(last+1)%26) + token[len(token)-9:]
-		}, "Authentication requires a user JWT"},
+		}, "User JWT not valid: claim failed V2 signature verification"},
 		"expired":               {func(w *world) { w.claims.Expires = w.now.Unix() - 1 }, "User JWT no longer valid"},
 		"not yet valid":         {func(w *world) { w.claims.NotBefore = w.now.Unix() + 60 }, "User JWT no longer valid"},
 		"network that is none":  {func(w *world) { w.claims.Src.Add("10.0.0.0/99") }, "User JWT no longer valid"},
@@ -369,6 +369,10 @@ func TestIdentityOfUser(t *testing.T) {
 	}
 }
 
+func decodeUser(token string) (*jwt.UserClaims, error) {
+	return decode[*jwt.UserClaims](token, jwt.UserClaim, "user", nil)
+}
+
 func TestTokenHasOneSpelling(t *testing.T) {
 	w := newWorld(t)
 	token, err := w.claims.Encode(w.acc)
@@ -376,7 +380,7 @@ func TestTokenHasOneSpelling(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, same := range []string{token, token + "\n", token + "\r\n"} {
-		if _, err := DecodeUser(same); err != nil {
+		if _, err := decodeUser(same); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -390,12 +394,12 @@ func TestTokenHasOneSpelling(t *testing.T) {
 		if _, err := jwt.DecodeUserClaims(other); err != nil {
 			t.Fatalf("the library refuses %q itself: %v", other[len(other)-4:], err)
 		}
-		if _, err := DecodeUser(other); err == nil {
+		if _, err := decodeUser(other); err == nil {
 			t.Errorf("another spelling was taken: …%q", other[len(other)-4:])
 		}
 	}
 	for _, other := range []string{"\n" + token, token + "\n=", token[:len(token)-9] + "\n" + token[len(token)-9:], token + "=", strings.Replace(token, ".", ".\r\n", 1), token + ".", "." + token} {
-		if _, err := DecodeUser(other); err == nil {
+		if _, err := decodeUser(other); err == nil {
 			t.Errorf("another spelling was taken: %q", other)
 		}
 	}
@@ -404,7 +408,7 @@ func TestTokenHasOneSpelling(t *testing.T) {
 	sig, _ := base64.RawURLEncoding.DecodeString(parts[2])
 	addOrder(sig[32:])
 	other := parts[0] + "." + parts[1] + "." + base64.RawURLEncoding.EncodeToString(sig)
-	if _, err := DecodeUser(other); err == nil {
+	if _, err := decodeUser(other); err == nil {
 		t.Error("a signature with S + L was taken")
 	}
 }
@@ -431,13 +435,13 @@ func TestBombs(t *testing.T) {
 		"no issuer": segment(`{"typ":"JWT","alg":"ed25519-nkey"}`) + "." + segment(`{"nats":{"type":"user","version":2}}`) + "." + segment(strings.Repeat("x", 64)),
 		"alg none":  segment(`{"typ":"JWT","alg":"none"}`) + "." + segment(`{"nats":{"type":"user","version":2}}`) + ".",
 	} {
-		if _, err := DecodeUser(token); err == nil {
+		if _, err := decodeUser(token); err == nil {
 			t.Errorf("%s was taken", name)
 		}
-		if _, err := DecodeAccount(token); err == nil {
+		if _, err := new(Trust).DecodeAccount(token); err == nil {
 			t.Errorf("%s was taken for an account", name)
 		}
-		if _, err := DecodeGeneric(token); err == nil {
+		if _, err := ParseGeneric(token); err == nil {
 			t.Errorf("%s was taken for anything", name)
 		}
 	}

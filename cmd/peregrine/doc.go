@@ -53,6 +53,6 @@
 //
 // # Sources
 //
-// The running nats-server 2.15.3: texts, statuses and files are compared with it
+// The running nats-server 2.15.4: texts, statuses and files are compared with it
 // by the tests in conformance/operator.
 package main

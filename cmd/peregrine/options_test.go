@@ -29,7 +29,7 @@ func expect(t *testing.T, args string, status int, out, err string) {
 	check("stderr", stderr.String(), err)
 }
 
-var versionLine = "nats-server: v2.15.3 (peregrine " + version.String() + ")\n"
+var versionLine = "nats-server: v2.15.4 (peregrine " + version.String() + ")\n"
 
 // I2, I3: words, help, version and syntax errors, as nats-server has them.
 func TestHelpAndVersion(t *testing.T) {

@@ -193,7 +193,7 @@ func TestStartAndGracefulStop(t *testing.T) {
 		if status != 0 {
 			t.Errorf("%v: status %d", sig, status)
 		}
-		expectOrder(t, log, "[INF] Starting nats-server\n", "[INF]   Version:  2.15.3\n",
+		expectOrder(t, log, "[INF] Starting nats-server\n", "[INF]   Version:  2.15.4\n",
 			"[INF]   Release:  Peregrine "+version.String()+"\n", "[INF]   Git:      [", "[DBG]   Go build: go",
 			"[INF]   Name:     srv\n", "[INF]   ID:       N", "[INF] Listening for client", "[INF] Server is ready\n",
 			" - Client connection created\n", fmt.Sprintf("[INF] Trapped %q signal\n", sig.String()), "[INF] Initiating Shutdown...\n",

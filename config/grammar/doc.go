@@ -60,6 +60,6 @@
 //
 // # Sources
 //
-// The running nats-server 2.15.3, compared value by value and error by error on
+// The running nats-server 2.15.4, compared value by value and error by error on
 // the corpus in config/testdata and on random input.
 package grammar

@@ -136,9 +136,6 @@ func TestActivations(t *testing.T) {
 			w.note("service %s: %s", name, asked(in, "service."+name+".only.x"))
 			in.Close()
 		}
-		if harness.Before(t, seat, "2.15.4") { // later, a key with a scope signs only users
-			return strings.NewReplacer("scoped: 1 received", "scoped: 0 received", "scoped: served", "scoped: nobody").Replace(w.out.String())
-		}
 		return w.out.String()
 	})
 }

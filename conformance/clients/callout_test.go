@@ -145,11 +145,7 @@ authorization { timeout: 5, auth_callout { issuer: %s, account: AUTH, auth_users
 			"answered twice", "good", "denied", "placed wrong", "other user", "other server", "wrong signer", "wrong user signer",
 			"restricted", "expired", "outside", "elsewhere", "here", "empty", "garbage",
 		} {
-			user := name
-			if sealed && name == "wrong signer" && harness.Before(t, seat, "2.15.4") { // it accepts any signer of a sealed answer
-				user = "denied"
-			}
-			fmt.Fprintf(&out, "%s: %s\n", name, outcome(s, nats.UserInfo(user, "x")))
+			fmt.Fprintf(&out, "%s: %s\n", name, outcome(s, nats.UserInfo(name, "x")))
 		}
 		fmt.Fprintf(&out, "service with a wrong password: %s\n", outcome(s, nats.UserInfo("auth", "no")))
 		fmt.Fprintf(&out, "nobody: %s\n", outcome(s))

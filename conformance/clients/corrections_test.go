@@ -16,7 +16,7 @@ import (
 
 func TestStrictOperatorIsNotItsOwnSigningKey(t *testing.T) {
 	t.Parallel()
-	harness.EachFrom(t, "2.15.4", func(t *testing.T, seat harness.Seat) {
+	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		r := newRealm(t)
 		signer, signerKey := key(t, nkeys.CreateOperator)
 		o := jwt.NewOperatorClaims(r.opKey())
@@ -47,7 +47,7 @@ func TestOperatorMayAssertTheReportedVersion(t *testing.T) {
 // The callout would get the password of a client that has not proved its key.
 func TestWrongSignatureCausesNoCallout(t *testing.T) {
 	t.Parallel()
-	harness.EachFrom(t, "2.15.4", func(t *testing.T, seat harness.Seat) {
+	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		r := newRealm(t)
 		service := r.user(r.acc, func(u *jwt.UserClaims) { r.account.Authorization.AuthUsers.Add(u.Subject) })
 		s := r.memory(t, seat, "")
@@ -77,7 +77,7 @@ func TestWrongSignatureCausesNoCallout(t *testing.T) {
 
 func TestAtomicBatchCountsWholeAgainstTheAccount(t *testing.T) {
 	t.Parallel()
-	harness.EachFrom(t, "2.15.4", func(t *testing.T, seat harness.Seat) {
+	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		s := harness.Start(t, seat, "-c", harness.File(t, "server", fmt.Sprintf(`jetstream { store_dir: %q }
 			accounts { A { jetstream { max_mem: 2500, max_file: 2500 }, users: [{user: a, password: x}] } }
 			no_auth_user: a`, t.TempDir())))
@@ -127,7 +127,7 @@ func pullOne(t *testing.T, nc *nats.Conn) *nats.Msg {
 
 func TestRemovalAcknowledgesNoEarlierMessage(t *testing.T) {
 	t.Parallel()
-	harness.EachFrom(t, "2.15.4", func(t *testing.T, seat harness.Seat) {
+	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		for endpoint, body := range map[string]string{"PURGE": `{"filter":"s.b"}`, "MSG.DELETE": `{"seq":2}`} {
 			nc, _ := consumerOf(t, seat, `"ack_policy":"all","ack_wait":3600000000000`, "s.a", "s.b", "s.c")
 			expectAnswer(t, nc, "$JS.API.STREAM."+endpoint+".S", body, `"success":true`)
@@ -145,7 +145,7 @@ func TestRemovalAcknowledgesNoEarlierMessage(t *testing.T) {
 
 func TestNakOutlivesThePurgeOfAnotherSubject(t *testing.T) {
 	t.Parallel()
-	harness.EachFrom(t, "2.15.4", func(t *testing.T, seat harness.Seat) {
+	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		nc, delivered := consumerOf(t, seat, `"ack_policy":"explicit","ack_wait":3600000000000`, "s.a", "s.b", "s.c")
 		for _, m := range delivered {
 			expectAnswer(t, nc, m.Reply, "-NAK", "")
@@ -159,7 +159,7 @@ func TestNakOutlivesThePurgeOfAnotherSubject(t *testing.T) {
 
 func TestLastDeliveryEndsWithoutAnotherPull(t *testing.T) {
 	t.Parallel()
-	harness.EachFrom(t, "2.15.4", func(t *testing.T, seat harness.Seat) {
+	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		nc, _ := consumerOf(t, seat, `"ack_policy":"explicit","ack_wait":50000000,"max_deliver":2`, "s.a")
 		advisories := harness.Subscribe(t, nc, "$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.S.C", "")
 		pullOne(t, nc)
@@ -171,7 +171,7 @@ func TestLastDeliveryEndsWithoutAnotherPull(t *testing.T) {
 
 func TestAccountFromAReloadHasItsImports(t *testing.T) {
 	t.Parallel()
-	harness.EachFrom(t, "2.15.4", func(t *testing.T, seat harness.Seat) {
+	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		s := harness.Start(t, seat, "-c", harness.File(t, "server", `accounts {
 			A { users: [{user: a, password: x}], exports: [{service: work}] }
 			# later

@@ -92,7 +92,7 @@ func TestDamagedFolder(t *testing.T) {
 				}
 				a.ask("list", "$SYS.REQ.CLAIMS.LIST", "")
 				for _, name := range cases {
-					if (name == "swapped" || name == "user") && harness.Since(t, seat, "2.15.4") {
+					if (name == "swapped" || name == "user") && seat == harness.Reference {
 						rewrite(t, filepath.Join(dir, keys[name]+".jwt"), "") // it replaces no token of another subject
 					}
 					a.ask("mend "+name, "$SYS.REQ.CLAIMS.UPDATE", tokens[name])

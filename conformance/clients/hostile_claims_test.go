@@ -257,10 +257,6 @@ func TestHostilePushes(t *testing.T) {
 		{"ten megabytes, signed", claims(limits + `,"x":"` + strings.Repeat("a", 7<<20) + `"`)},
 		{"at the end", claims(limits)},
 	}
-	if harness.Before(t, harness.Reference, "2.15.4") { // see TestMalformedSigningKeysAreRefused
-		other := []string{"null signing key", "scope of a kind that is none"}
-		pushes = slices.DeleteFunc(pushes, func(p [2]string) bool { return slices.Contains(other, p[0]) })
-	}
 	sysUser, customer := r.user(r.sys, nil), r.user(r.acc, nil)
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
 		s := r.start(t, seat, fmt.Sprintf("max_payload: 16MB\nresolver { type: full, dir: %q, timeout: 100ms }\n%s", t.TempDir(), r.preload(nil)))

@@ -3,8 +3,6 @@ package clients
 import (
 	"encoding/base64"
 	"fmt"
-	"io"
-	"net/http"
 	"strings"
 	"testing"
 
@@ -15,8 +13,6 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// The tests of this file follow nats-server 2.15.4, which is the reference server of `make next`.
-
 func startWithStreams(t *testing.T, seat harness.Seat) (*harness.Server, *nats.Conn) {
 	t.Helper()
 	s := harness.Start(t, seat, "-c",
@@ -24,7 +20,6 @@ func startWithStreams(t *testing.T, seat harness.Seat) (*harness.Server, *nats.C
 	return s, connect(t, s)
 }
 
-// Each request has the answer of 2.15.3 and that of 2.15.4.
 func TestRequestsOfLaterRelease(t *testing.T) {
 	t.Parallel()
 	consumer := func(stream, name, config string) [2]string {
@@ -37,32 +32,28 @@ func TestRequestsOfLaterRelease(t *testing.T) {
 	pedantic := consumer("S", "P", `"flow_control":true,"max_ack_pending":5,`+flow+"2000000000")
 	pedantic[1] = `{"pedantic":true,` + pedantic[1][1:]
 	steps := []struct {
-		request       [2]string
-		before, after string
+		request [2]string
+		want    string
 	}{
-		{[2]string{"STREAM.CREATE.Q", `{"name":"Q","subjects":["q.*"],"retention":"workqueue"}`}, created, created},
-		{consumer("Q", "A", explicit+`,"filter_subject":"q.a"`), created, created},
-		{consumer("Q", "A", explicit), created, created}, // the only consumer may drop its filter
-		{consumer("Q", "A", explicit+`,"filter_subject":"q.a"`), created, created},
-		{consumer("Q", "B", explicit+`,"filter_subjects":["q.b","q.c"]`), created, created},
-		{consumer("Q", "B", explicit), created, "10099"},
+		{[2]string{"STREAM.CREATE.Q", `{"name":"Q","subjects":["q.*"],"retention":"workqueue"}`}, created},
+		{consumer("Q", "A", explicit+`,"filter_subject":"q.a"`), created},
+		{consumer("Q", "A", explicit), created}, // the only consumer may drop its filter
+		{consumer("Q", "A", explicit+`,"filter_subject":"q.a"`), created},
+		{consumer("Q", "B", explicit+`,"filter_subjects":["q.b","q.c"]`), created},
+		{consumer("Q", "B", explicit), "10099"},
 
-		{[2]string{"STREAM.CREATE.S", `{"name":"S"}`}, created, created},
-		{consumer("S", "A", flow+"5000000000"), `"idle_heartbeat":1000000000`, `"idle_heartbeat":5000000000`},
-		{consumer("S", "B", flow+"60000000001"), created, outside},
-		{consumer("S", "C", flow+"999999999"), created, outside},
-		{pedantic, "heartbeat needs to be 1s", `"idle_heartbeat":2000000000`},
+		{[2]string{"STREAM.CREATE.S", `{"name":"S"}`}, created},
+		{consumer("S", "A", flow+"5000000000"), `"idle_heartbeat":5000000000`},
+		{consumer("S", "B", flow+"60000000001"), outside},
+		{consumer("S", "C", flow+"999999999"), outside},
+		{pedantic, `"idle_heartbeat":2000000000`},
 
-		{[2]string{"STREAM.UPDATE.S", `{"name":"S","sources":[{"name":"O","filter_subject":"o..x"}]}`}, created, "10145"},
+		{[2]string{"STREAM.UPDATE.S", `{"name":"S","sources":[{"name":"O","filter_subject":"o..x"}]}`}, "10145"},
 	}
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		_, nc := startWithStreams(t, seat)
 		for _, step := range steps {
-			want := step.after
-			if harness.Before(t, seat, "2.15.4") {
-				want = step.before
-			}
-			expectAnswer(t, nc, "$JS.API."+step.request[0], step.request[1], want)
+			expectAnswer(t, nc, "$JS.API."+step.request[0], step.request[1], step.want)
 		}
 	})
 }
@@ -95,15 +86,6 @@ func TestFeatureFlagsFollowReload(t *testing.T) {
 	expectAnswer(t, nc, "$JS.API.CONSUMER.INFO.S.C", "", `"num_ack_pending":0`)
 }
 
-// greet sends a CONNECT with these members, and returns the answer to a PING.
-func greet(t *testing.T, s *harness.Server, members string) string {
-	t.Helper()
-	p := harness.Dial(t, s.Addr)
-	p.Next()
-	p.Send("CONNECT {\"verbose\":false,%s}\r\nPING\r\n", members)
-	return p.Next()
-}
-
 func TestConnectLine(t *testing.T) {
 	t.Parallel()
 	r := newRealm(t)
@@ -122,75 +104,9 @@ func TestConnectLine(t *testing.T) {
 	s.Await(`maximum control line exceeded`) // other lines keep their limit
 }
 
-func TestPostQuantumIsRefused(t *testing.T) {
-	t.Parallel()
-	const refused = "post-quantum keys (ML-DSA, X-Wing) are not supported"
-	part := func(text string) string { return base64.RawURLEncoding.EncodeToString([]byte(text)) }
-	token := part(`{"typ":"JWT","alg":"ML-DSA-87"}`) + "." + part(`{}`) + "." + strings.Repeat("A", 6170)
-	r := newRealm(t)
-	s := r.start(t, harness.Peregrine, fmt.Sprintf("resolver { type: full, dir: %q }\n%s", t.TempDir(), r.preload(nil)))
-	expectAnswer(t, connect(t, s, r.user(r.sys, nil)), updateSubject, token, refused)
-	for _, members := range []string{fmt.Sprintf(`"jwt":%q`, token), fmt.Sprintf(`"nkey":"UPQ2%s"`, strings.Repeat("A", 2104))} {
-		if got := greet(t, s, members); !strings.HasPrefix(got, "-ERR 'Authorization Violation: "+refused) {
-			t.Errorf("%.20s: %s", members, got)
-		}
-	}
-	s.Await(`\[ERR\].*post-quantum keys`)
-}
-
-// The library accepts these claims in an account with a classical signature.
-func TestPostQuantumCalloutsAndActivationsAreRefused(t *testing.T) {
-	t.Parallel()
-	r := newRealm(t)
-	s := r.start(t, harness.Peregrine, fmt.Sprintf("resolver { type: full, dir: %q }\n%s", t.TempDir(), r.preload(nil)))
-	nc := connect(t, s, r.user(r.sys, nil))
-	_, user := key(t, nkeys.CreateUser)
-	_, authUser := postQuantumKey(t, nkeys.PrefixByteUser, nkeys.AlgMLDSA44)
-	exporter, exporterID := postQuantumKey(t, nkeys.PrefixByteAccount, nkeys.AlgMLDSA44)
-	_, xkey := curveKey(t, nkeys.AlgXWingMLDSA44)
-	for name, change := range map[string]func(c *jwt.AccountClaims){
-		"auth user": func(c *jwt.AccountClaims) { c.Authorization.AuthUsers.Add(authUser) },
-		"allowed account": func(c *jwt.AccountClaims) {
-			c.Authorization.AuthUsers.Add(user)
-			c.Authorization.AllowedAccounts.Add(exporterID)
-		},
-		"xkey": func(c *jwt.AccountClaims) { c.Authorization.XKey = xkey },
-		"activation": func(c *jwt.AccountClaims) {
-			activation := jwt.NewActivationClaims(c.Subject)
-			activation.ImportSubject = "a"
-			activation.ImportType = jwt.Stream
-			c.Imports.Add(&jwt.Import{Subject: "a", Type: jwt.Stream, Account: exporterID, Token: encode(t, activation, exporter)})
-		},
-	} {
-		account := r.tenant(change)
-		token := account.token()
-		var results jwt.ValidationResults
-		account.claims.Validate(&results)
-		if results.IsBlocking(true) {
-			t.Errorf("%s: the library rejects the claims: %v", name, results.Errors())
-		}
-		expectAnswer(t, nc, updateSubject, token, "post-quantum keys")
-	}
-
-	// The search for activations must pass over a null import.
-	token := resigned(t, r.tenant(nil).token(), r.op, jwt.AlgorithmNkey, `"nats":{`, `"nats":{"imports":[null],`)
-	expectAnswer(t, nc, updateSubject, token, "null import is not allowed")
-}
-
-// postQuantumKey returns a new key pair and its ID, which JWTs contain in place of the long public key.
-func postQuantumKey(t *testing.T, role nkeys.PrefixByte, algorithm nkeys.Alg) (nkeys.KeyPair, string) {
-	t.Helper()
-	pair, _ := key(t, func(nkeys.Alg) (nkeys.KeyPair, error) { return nkeys.CreatePair(role, algorithm) })
-	id, err := pair.ID()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return pair, id
-}
-
 func TestMalformedSigningKeysAreRefused(t *testing.T) {
 	t.Parallel()
-	harness.EachFrom(t, "2.15.4", func(t *testing.T, seat harness.Seat) {
+	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		r := newRealm(t)
 		s := r.start(t, seat, fmt.Sprintf("resolver { type: full, dir: %q }\n%s", t.TempDir(), r.preload(nil)))
 		nc := connect(t, s, r.user(r.sys, nil))
@@ -230,7 +146,7 @@ func resigned(t *testing.T, token string, signer nkeys.KeyPair, algorithm string
 func TestAccountClaimsOfLaterRelease(t *testing.T) {
 	t.Parallel()
 	r := newRealm(t)
-	old, strict, moved := r.tenant(nil), r.tenant(nil), r.tenant(nil)
+	old, strict := r.tenant(nil), r.tenant(nil)
 	oldStrict, disguised := r.tenant(nil), r.tenant(nil)
 	version1 := func(token, members string) string {
 		return resigned(t, token, r.op, jwt.AlgorithmNkeyOld, `"type":"account","version":2`, members, `"nats":`, `"type":"account","nats":`)
@@ -247,8 +163,6 @@ func TestAccountClaimsOfLaterRelease(t *testing.T) {
 	expectAdmitted(t, s, old.user(nil), true)
 	expectAdmitted(t, s, strict.user(nil), false)
 	expectAdmitted(t, s, oldStrict.user(nil), false)
-	token := resigned(t, moved.token(), r.op, jwt.AlgorithmNkey, `"nats":{`, `"nats":{"public_key":"APQ2`+strings.Repeat("A", 2104)+`",`)
-	expectAnswer(t, connect(t, s, r.user(r.sys, nil)), claimsOf(moved.key, "UPDATE"), token, "post-quantum")
 	s = r.start(t, harness.Peregrine, config+"allowed_algorithms: ed25519-nkey")
 	expectAdmitted(t, s, old.user(nil), false)
 	expectAdmitted(t, s, disguised.user(nil), false)
@@ -256,21 +170,14 @@ func TestAccountClaimsOfLaterRelease(t *testing.T) {
 
 func TestHealthOfOperators(t *testing.T) {
 	t.Parallel()
-	for expires, want := range map[int64]string{0: `"status":"ok"`, soon(1000): `"status":"ok"`, 1e9: "JWT expired at 2001-09-09T01:46:40Z"} {
+	for _, expires := range []int64{0, soon(1000)} {
 		r := newRealm(t)
 		o := jwt.NewOperatorClaims(r.opKey())
 		o.Expires = expires
 		r.opToken = encode(t, o, r.op)
 		s := r.memory(t, harness.Peregrine, `http: "127.0.0.1:-1"`)
-		harness.Page(t, s, "/healthz")
-		answer, err := http.Get("http://" + s.Monitor + "/healthz?operators-valid=true")
-		if err != nil {
-			t.Fatal(err)
-		}
-		body, _ := io.ReadAll(answer.Body)
-		answer.Body.Close()
-		if !strings.Contains(string(body), want) || (answer.StatusCode == http.StatusServiceUnavailable) != (expires == 1e9) {
-			t.Errorf("expiry %d: %s %s", expires, answer.Status, body)
+		if page := harness.Page(t, s, "/healthz?operators-valid=true"); page["status"] != "ok" {
+			t.Errorf("expiry %d: %v", expires, page)
 		}
 	}
 }

@@ -274,11 +274,7 @@ func TestOperatorFullResolver(t *testing.T) {
 		fmt.Fprintln(&out, "after:", outcome(s, customer))
 		ask("lookup", of(r.accKey, "LOOKUP"), "")
 		ask("list", "$SYS.REQ.CLAIMS.LIST", "")
-		want := "account JWT issuer is not trusted"
-		if harness.Before(t, seat, "2.15.4") { // it replaces the trusted token
-			want = "jwt updated"
-		}
-		expectAnswer(t, nc, "$SYS.REQ.CLAIMS.UPDATE", foreign, want)
+		ask("foreign", "$SYS.REQ.CLAIMS.UPDATE", foreign)
 		ask("delete by a stranger", "$SYS.REQ.CLAIMS.DELETE", badDelete)
 		ask("delete garbage", "$SYS.REQ.CLAIMS.DELETE", "x")
 		ask("delete system", "$SYS.REQ.CLAIMS.DELETE", sysDelete)

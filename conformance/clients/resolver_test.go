@@ -147,7 +147,6 @@ func TestURLResolverTLS(t *testing.T) {
 // TestResolverReload goes from one web server to another, and to a list in the
 // configuration.
 func TestResolverReload(t *testing.T) {
-	harness.SkipSince(t, "2.15.4", "refuses more changes of the resolver in a reload")
 	r := newRealm(t)
 	next, nextKey := key(t, nkeys.CreateAccount)
 	last, lastKey := key(t, nkeys.CreateAccount)
@@ -162,7 +161,10 @@ func TestResolverReload(t *testing.T) {
 			defer web.Close()
 			configs = append(configs, base+fmt.Sprintf("resolver: URL(%s/accounts/)", web.URL))
 		}
-		configs = append(configs, base+fmt.Sprintf("resolver: MEMORY\nresolver_preload { %s: %q, %s: %q }", r.sysKey, r.sysToken, lastKey, tokens[2]))
+		if seat == harness.Peregrine { // nats-server cannot change the kind of its resolver
+			configs = append(configs,
+				base+fmt.Sprintf("resolver: MEMORY\nresolver_preload { %s: %q, %s: %q }", r.sysKey, r.sysToken, lastKey, tokens[2]))
+		}
 		file := filepath.Join(t.TempDir(), "server.conf")
 		rewrite(t, file, configs[0])
 		s := harness.Start(t, seat, "-c", file)
@@ -177,7 +179,11 @@ func TestResolverReload(t *testing.T) {
 			rewrite(t, file, config)
 			s.Signal(syscall.SIGHUP)
 			s.AwaitCount("Reloaded server configuration", i+1)
-			see()
+			if i == 0 {
+				see()
+			} else {
+				expectAdmitted(t, s, users[2], true)
+			}
 		}
 		return out.String()
 	})
@@ -201,7 +207,7 @@ func TestURLResolverPassword(t *testing.T) {
 	})
 }
 
-// jwtFiles lists the folder of a resolver, without the tombstones and expired tokens that the reference server does not have.
+// jwtFiles lists the folder of a resolver, without expired tokens and the records of deletions, which the servers name differently.
 func jwtFiles(t *testing.T, dir string) string {
 	t.Helper()
 	all, err := filepath.Glob(filepath.Join(dir, "*"))
@@ -209,7 +215,7 @@ func jwtFiles(t *testing.T, dir string) string {
 		t.Fatal(err)
 	}
 	all = slices.DeleteFunc(all, func(name string) bool {
-		return strings.HasSuffix(name, ".tombstone") || strings.HasSuffix(name, ".expired")
+		return strings.HasSuffix(name, ".tombstone") || strings.HasSuffix(name, ".expired") || strings.HasSuffix(name, ".deleted")
 	})
 	for i := range all {
 		all[i] = filepath.Base(all[i])
@@ -274,7 +280,6 @@ func (r *realm) opKey() string {
 }
 
 func TestFullResolverFolder(t *testing.T) {
-	harness.SkipSince(t, "2.15.4", "keeps other files for deletions, and checks a request before allow_delete")
 	r := newRealm(t)
 	keys, tokens, users := r.others()
 	customer, sysUser := r.user(r.acc, nil), r.user(r.sys, nil)

@@ -45,9 +45,6 @@ func pageShape(data []byte) string {
 		switch v := v.(type) {
 		case map[string]any:
 			delete(v, "peregrine")
-			for _, key := range harness.NewInVarz {
-				delete(v, key)
-			}
 			if owed, ok := v["responses"].(map[string]any); ok { // by random subjects
 				v["responses"] = slices.Collect(maps.Values(owed))
 			}

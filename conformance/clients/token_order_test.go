@@ -15,8 +15,6 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// The tests of this file follow nats-server 2.15.4. The reference server, 2.15.3, takes any token.
-
 // issued returns the tenant's present token, issued some seconds after the other tokens of the tests.
 func (t *tenant) issued(seconds int64) string {
 	return harness.IssuedAt(t.r.t, t.token(), t.r.op, accountsIssued+seconds)

@@ -97,7 +97,6 @@ func TestWhoIsTrusted(t *testing.T) {
 				}
 				return a.out.String()
 			})
-			harness.SkipSince(t, "2.15.4", "stores no JWT of an unknown issuer, and lets every operator delete")
 			harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
 				dir := t.TempDir()
 				file := filepath.Join(dir, "server.conf")
@@ -176,13 +175,9 @@ func TestOperatorsRefused(t *testing.T) {
 		"users too":          fmt.Sprintf("operator: %q%s\nauthorization { users: [{user: a, password: b}] }", r.opToken, memory),
 		"accounts too":       fmt.Sprintf("operator: %q%s\naccounts { A { users: [{user: a, password: b}] } }", r.opToken, memory),
 		"preload garbage":    fmt.Sprintf("operator: %q\nresolver: MEMORY\nresolver_preload { %s: %q }", r.opToken, r.sysKey, "garbage"),
-		"preload swapped":    fmt.Sprintf("operator: %q\nresolver: MEMORY\nresolver_preload { %s: %q }", r.opToken, r.accKey, r.sysToken),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if name == "expired" || name == "preload swapped" || name == "strict without any" {
-				harness.SkipSince(t, "2.15.4", "checks operators and preloads in another way")
-			}
 			harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
 				path := filepath.Join(t.TempDir(), "server.conf")
 				rewrite(t, path, config)

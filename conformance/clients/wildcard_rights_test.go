@@ -10,7 +10,7 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// One allowed entry must cover the whole subscription, as in nats-server 2.15.4. The reference server takes "a.*" for "a.>".
+// One allowed entry must cover the whole subscription, as in nats-server 2.15.4.
 func TestSubscriptionWiderThanAllowed(t *testing.T) {
 	t.Parallel()
 	s := harness.Start(t, harness.Peregrine, "-c", harness.File(t, "server", `

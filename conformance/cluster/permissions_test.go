@@ -10,7 +10,7 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// A wildcard does not widen the permissions of a route. The reference server, 2.15.3, takes "a.*" for a permission for "a.>".
+// A wildcard does not widen the permissions of a route.
 func TestRoutePermissionsCoverInterest(t *testing.T) {
 	t.Parallel()
 	const needed = `"probe.>", "_INBOX.>"`

@@ -69,10 +69,6 @@ func reload(t *testing.T, seat harness.Seat, c corpus.Reload) string {
 	for _, line := range server.Log.Lines()[start:] {
 		_, line, _ = strings.Cut(line, "] ") // the process
 		_, line, _ = strings.Cut(line, "] ") // the level
-		if strings.HasPrefix(line, "Reloaded: max_connect_line") && !strings.Contains(c.Before+c.After, "max_connect_line") &&
-			harness.Since(t, seat, "2.15.4") {
-			continue // it logs the value that follows from max_control_line
-		}
 		lines = append(lines, line)
 	}
 	return corpus.ReloadOutcome(lines, file)

@@ -9,12 +9,6 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// earlierWords turns the texts of nats-server 2.15.4 into those of 2.15.3, which Peregrine keeps.
-var earlierWords = strings.NewReplacer(
-	"a valid account NKey ID starting", "a 56 character public key, starting",
-	"not a valid account ID", "not a valid public account nkey",
-)
-
 // TestStartRefusals compares why servers do not start with files that -t accepts.
 func TestStartRefusals(t *testing.T) {
 	inTestdata(t)
@@ -27,7 +21,7 @@ func TestStartRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	inParallel(t, files, nameOf, func(t *testing.T, file string) {
-		reference := earlierWords.Replace(refusal(t, harness.Reference, file))
+		reference := refusal(t, harness.Reference, file)
 		if corpus.GoText.MatchString(reference) {
 			reference = refusal(t, harness.Peregrine, file) // start.txt has our words
 		}

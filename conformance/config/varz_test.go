@@ -53,9 +53,6 @@ func TestEffectiveValues(t *testing.T) {
 		if rules[nameOf(file)] == "ours" {
 			t.Skip("the servers read it differently, see exceptions.txt")
 		}
-		if nameOf(file) == "operator-list" && harness.Since(t, harness.Reference, "2.15.4") {
-			t.Skip("this nats-server takes a system account from several operators, see docs/compatibility.md")
-		}
 		if nameOf(file) == "js-tpm" {
 			t.Skip("not started: it needs a TPM")
 		}
@@ -178,7 +175,7 @@ func effective(t *testing.T, seat harness.Seat, file string) map[string]string {
 	values := make(map[string]string)
 	for key, value := range all {
 		text := string(value)
-		if slices.Contains(moving, key) || slices.Contains(harness.NewInVarz, key) || key == "server_name" && text == string(all["server_id"]) {
+		if slices.Contains(moving, key) || key == "server_name" && text == string(all["server_id"]) {
 			continue
 		}
 		text = chosen.ReplaceAllString(notCompared.ReplaceAllString(text, ""), "")

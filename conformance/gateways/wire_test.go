@@ -41,7 +41,7 @@ func call(t *testing.T, n *node, own string) *caller {
 	v := &caller{Peer: harness.NewPeer(t, c), t: t}
 	v.Next()
 	v.Send("CONNECT {\"name\":\"NX\",\"gateway\":\"B\"}\r\n")
-	v.Send("INFO {\"server_id\":\"NX\",\"server_name\":\"x\",\"version\":\"2.15.3\",\"proto\":1,\"headers\":true,\"gateway\":\"B\","+
+	v.Send("INFO {\"server_id\":\"NX\",\"server_name\":\"x\",\"version\":\"2.15.4\",\"proto\":1,\"headers\":true,\"gateway\":\"B\","+
 		"\"gateway_urls\":[%q],\"gateway_url\":%[1]q,\"gateway_nrp\":true,\"gateway_iom\":true}\r\n", own)
 	for !strings.Contains(v.note(), `"gateway_cmd":3,"gateway_cmd_payload":"JEc="`) { // the interest of the account $G is complete
 	}
@@ -214,7 +214,7 @@ func accept(t *testing.T, ln net.Listener) *harness.Peer {
 		t.Fatal(err)
 	}
 	far := harness.NewPeer(t, c)
-	far.Send("INFO {\"server_id\":\"NX\",\"server_name\":\"x\",\"version\":\"2.15.3\",\"proto\":1,\"headers\":true,\"gateway\":\"B\","+
+	far.Send("INFO {\"server_id\":\"NX\",\"server_name\":\"x\",\"version\":\"2.15.4\",\"proto\":1,\"headers\":true,\"gateway\":\"B\","+
 		"\"gateway_urls\":[%q],\"gateway_url\":%[1]q,\"gateway_nrp\":true,\"gateway_iom\":true}\r\n", ln.Addr())
 	far.Await("INFO")
 	return far

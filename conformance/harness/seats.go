@@ -29,17 +29,6 @@ const (
 	repeatTime             = time.Minute
 )
 
-// EachFrom is Each for a behaviour that a release of nats-server has introduced. An older reference takes no part.
-func EachFrom(t *testing.T, release string, fn func(t *testing.T, seat Seat)) {
-	t.Helper()
-	Each(t, func(t *testing.T, seat Seat) {
-		if Before(t, seat, release) {
-			t.Skipf("the reference is older than %s", release)
-		}
-		fn(t, seat)
-	})
-}
-
 // Compare runs fn in both seats concurrently and fails if Peregrine's outcome is none of the reference server's, see Accept.
 // fn has a test of its own and must not call FailNow of a parent test.
 func Compare(t *testing.T, fn func(t *testing.T, seat Seat) string) {
@@ -108,7 +97,7 @@ func Same(got map[string]string) func(want string) string {
 	return func(want string) string {
 		wrong := ""
 		for _, name := range slices.Sorted(maps.Keys(got)) {
-			if SameVersion(got[name]) == SameVersion(want) {
+			if got[name] == want {
 				delete(got, name)
 			} else if wrong == "" {
 				wrong = fmt.Sprintf("outcomes differ\nreference:\n%s\n\n%s:\n%s", want, name, got[name])

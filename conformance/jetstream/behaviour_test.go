@@ -142,8 +142,7 @@ func (b *behaviour) compare(t *testing.T, user string, shared map[harness.Seat]*
 	differ := ""
 	times := map[string]string{}
 	for i := range want {
-		want[i] = harness.SameVersion(want[i])
-		if answer := sameTimes(want[i], harness.SameVersion(got[i]), times); want[i] != answer && !strings.HasPrefix(want[i], "loose ") {
+		if answer := sameTimes(want[i], got[i], times); want[i] != answer && !strings.HasPrefix(want[i], "loose ") {
 			differ += "\n" + differing(want[i], answer)
 		} else if strings.Contains(answer, "\n    "+inVain) {
 			differ += "\n" + answer

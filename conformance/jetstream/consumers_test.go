@@ -92,7 +92,6 @@ func playBoth(t *testing.T, cases []stepCase) {
 
 // judge returns what is wrong with the outcomes of a case.
 func judge(want, got string) string {
-	want, got = harness.SameVersion(want), harness.SameVersion(got)
 	switch {
 	case want != got:
 		return "outcomes differ\n" + difference(want, got)

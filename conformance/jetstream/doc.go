@@ -4,7 +4,7 @@
 // of the feature if there is one. Both servers take the same steps, and all answers must be equal.
 // streams.txt explains the steps.
 //
-// testdata/requests has tables of requests with the answers of nats-server 2.15.3; the first lines
+// testdata/requests has tables of requests with the answers of nats-server 2.15.4; the first lines
 // of default.txt explain their format. The configuration of the server is next to each table. Both
 // servers must answer as recorded.
 //

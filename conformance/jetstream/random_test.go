@@ -111,10 +111,10 @@ func (a *arena) compare(steps []string, ours map[int]string) string {
 	inexact := regexp.MustCompile(`<time( \d+)?>(\.\d+$)?`)
 	untimed := func(answer string) string { return inexact.ReplaceAllString(answer, "<time>") }
 	for i, step := range steps {
-		want := harness.SameVersion(untimed(players[harness.Reference].play(steps[i : i+1])[i]))
+		want := untimed(players[harness.Reference].play(steps[i : i+1])[i])
 		got := cmp.Or(ours[i], untimed(players[harness.Peregrine].play(steps[i : i+1])[i]))
 		ours[i] = got
-		if want != harness.SameVersion(got) && !strings.HasPrefix(step, "loose ") {
+		if want != got && !strings.HasPrefix(step, "loose ") {
 			return differing(want, got)
 		}
 	}

@@ -98,8 +98,8 @@ func (o outcomes) differences() (text string) {
 		report, accepted := "", strings.HasPrefix(got, "loose ") || slices.Contains(ownAnswers, strings.TrimSpace(got))
 		for s, name := range []string{"one nats-server", "three nats-servers"} {
 			if i < len(o[s]) {
-				want := harness.SameVersion(o[s][i])
-				answer := sameTimes(want, harness.SameVersion(got), times[s])
+				want := o[s][i]
+				answer := sameTimes(want, got, times[s])
 				accepted = accepted || answer == want
 				report += "\n" + name + ": " + differing(want, answer)
 			}

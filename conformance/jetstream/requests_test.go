@@ -57,7 +57,7 @@ func playTable(t *testing.T, file, text string, ours *harness.Verdict[*recorder]
 	}
 	differ = compare(text, want.table.String()) + compare(text, got.table.String())
 	for i := range min(len(want.answers), len(got.answers)) { // whole answers; the tables have parts of them
-		if harness.SameVersion(want.answers[i]) != harness.SameVersion(got.answers[i]) {
+		if want.answers[i] != got.answers[i] {
 			differ += "\n" + differing(want.answers[i], got.answers[i])
 		}
 	}
@@ -67,7 +67,7 @@ func playTable(t *testing.T, file, text string, ours *harness.Verdict[*recorder]
 // compare returns the first requests whose answers differ from a table.
 func compare(want, got string) (text string) {
 	const most = 20
-	wants, gots := strings.Split(harness.SameVersion(want), "\n> "), strings.Split(harness.SameVersion(got), "\n> ")
+	wants, gots := strings.Split(want, "\n> "), strings.Split(got, "\n> ")
 	differ := 0
 	for i, w := range wants {
 		if gots[i] == w {

@@ -127,9 +127,6 @@ func TestWays(t *testing.T) {
 		for title, r := range rules {
 			all.Go(func() {
 				t.Run(way+"/"+title, func(t *testing.T) {
-					if way == "fast" && title == "wrong id" {
-						harness.SkipSince(t, "2.15.4", "has another error for a wrong id in a fast batch")
-					}
 					name := regexp.MustCompile(`\W+`).ReplaceAllString(way+"_"+title, "_")
 					want, got := &cell{t: t, nc: reference, name: name, rule: r}, &cell{t: t, nc: peregrine, name: name, rule: r}
 					for _, c := range []*cell{want, got} {
@@ -147,13 +144,17 @@ func TestWays(t *testing.T) {
 	}
 }
 
+// ownRefusal turns nats-server's error for a wrong id in a fast batch into that of other publishes. differences.md lists it.
+var ownRefusal = strings.NewReplacer(`503,"err_code":10077,"description":"last msgid mismatch: \"other\" vs \"\""`,
+	`400,"err_code":10070,"description":"wrong last msg ID: "`)
+
 // converge waits until both cells are equal, and remain so for a while. Nothing announces that a
 // copy or a schedule was refused.
 func converge(t *testing.T, want, got *cell) {
 	const rest = 3 * harness.Quiet
 	var last string
 	for end := time.Now().Add(*patience); ; time.Sleep(rest) {
-		a, b := want.outcome(), got.outcome()
+		a, b := ownRefusal.Replace(want.outcome()), got.outcome()
 		settled := a == b && !strings.Contains(a, "Nats-TTL: 1s")
 		switch {
 		case settled && a == last:

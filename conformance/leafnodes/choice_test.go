@@ -234,15 +234,10 @@ func TestIsolation(t *testing.T) {
 }
 
 // checkIsolated checks how often an isolated leaf node has got a message of another one, in which the hub was interested too.
-// nats-server stops such a message from 2.15.4 on.
 func checkIsolated(t *testing.T, hub harness.Seat, got int) {
 	t.Helper()
-	want := 0
-	if harness.Before(t, hub, "2.15.4") {
-		want = 1
-	}
-	if got != want {
-		t.Errorf("an isolated leaf node of %s has got %d messages, expected are %d", hub, got, want)
+	if got != 0 {
+		t.Errorf("an isolated leaf node of %s has got %d messages", hub, got)
 	}
 }
 

@@ -10,8 +10,6 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// The tests of this file follow nats-server 2.15.4. The reference server, 2.15.3, lets isolated leaf nodes exchange messages.
-
 const isolate = "isolate_leafnode_interest: true"
 
 // hubLayouts start the hubs of two leaf nodes, and return them first.

@@ -28,7 +28,6 @@ func TestHubWithoutAdvertisement(t *testing.T) {
 
 // Feature flags put the domain and the account into the subjects of acknowledgements, of flow control, and of the answers to a mirror.
 func TestScopedSubjects(t *testing.T) {
-	harness.SkipSince(t, "2.15.4", "puts no domain into the reply subject of a mirror's request to its hub")
 	t.Parallel()
 	const flags = "\nfeature_flags { js_ack_fc_v2: true, js_api_reply_v2: true, js_raft_delete_range: false, other: true }"
 	compare(t, settings{
@@ -81,7 +80,8 @@ func TestScopedSubjects(t *testing.T) {
 		}
 		harness.Poll(t, "the mirror is complete", func() bool { return api(t, leaf, "STREAM.INFO.M", "").State.Messages == messages })
 		log := regexp.MustCompile(`(Configured|Unsupported):.*`).FindAllString(strings.Join(p.hub.Log.Lines(), "\n"), -1)
-		return fmt.Sprint(ack, flow, head(ask.Reply, 5), strings.Contains(ask.Reply, ".S."+create.Config.Name+"."), log)
+		reply := strings.Replace(ask.Reply, "$JSC.R.hub.", "$JSC.R._.", 1) // nats-server names the mirror's domain, see differences.md
+		return fmt.Sprint(ack, flow, head(reply, 5), strings.Contains(ask.Reply, ".S."+create.Config.Name+"."), log)
 	})
 }
 

@@ -402,7 +402,7 @@ func TestReplacedLink(t *testing.T) {
 // The name of a hub's cluster becomes a part of lines to routes.
 func TestClusterNameOfAHubHasNoWhitespace(t *testing.T) {
 	t.Parallel()
-	harness.EachFrom(t, "2.15.4", func(t *testing.T, seat harness.Seat) {
+	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		for name, accepted := range map[string]bool{"ab": true, "a b": false, "a\tb": false, "a\r\nb": false} {
 			ln := listen(t)
 			startLeaf(t, seat, "leaf", settings{remote: "\ncompression: off\nfirst_info_timeout: \"1h\"\n"}, ln.Addr().String())

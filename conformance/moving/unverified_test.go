@@ -102,7 +102,7 @@ func TestMigrateNamesPendingMessagesBelowTheAckFloor(t *testing.T) {
 	t.Parallel()
 	old := newSite(t, "").start(harness.Reference)
 	c := connect(t, old, "APP")
-	keepsFloor := harness.Since(t, harness.Reference, "2.15.4")
+	keepsFloor := harness.Since(t, "2.15.4")
 	harness.Poll(t, "the first message stays pending", func() bool {
 		if rollUpPendingMessage(t, c, keepsFloor) {
 			return true

@@ -339,7 +339,7 @@ func TestPermissions(t *testing.T) {
 	})
 }
 
-// "foo/#" is wider than the allowed "foo.*". The reference server, 2.15.3, grants it.
+// "foo/#" is wider than the allowed "foo.*".
 func TestFilterWiderThanAllowed(t *testing.T) {
 	const users = `authorization { ` + slowLogin + `, users: [
 		{user: all, password: p}

@@ -147,9 +147,6 @@ func TestReload(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if name == "limits" {
-				harness.SkipSince(t, "2.15.4", "also logs the max_connect_line that follows from max_control_line")
-			}
 			compareLogs(t, func(t *testing.T, seat harness.Seat) []string {
 				path := configFile(t, "server_name: n\nmax_pending: 10MB\n")
 				server := harness.Start(t, seat, "-c", path)

@@ -70,11 +70,6 @@ func TestMonitorShapes(t *testing.T) {
 			if err := json.Unmarshal(gotBody, &got); err != nil {
 				t.Fatalf("%v\n%s", err, gotBody)
 			}
-			if object, ok := want.(map[string]any); ok && page == "/varz" {
-				for _, key := range harness.NewInVarz {
-					delete(object, key)
-				}
-			}
 			var complaints []string
 			compareShape(&complaints, "", want, got)
 			for _, complaint := range complaints {

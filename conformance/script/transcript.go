@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"peregrine/conformance/harness"
 )
 
 // Transcript is the result of one run of a script.
@@ -57,7 +55,7 @@ func Normalise(b []byte) []byte {
 	for _, v := range volatile {
 		b = v.pattern.ReplaceAll(b, []byte(v.name))
 	}
-	return []byte(harness.SameVersion(string(b)))
+	return b
 }
 
 // String shows the transcript, one line of protocol per line. Long runs of one

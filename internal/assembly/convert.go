@@ -22,7 +22,7 @@ func ServerOptions(o *config.Options) (server.Options, error) {
 	engine := engineName(o.Peregrine.Engine)
 	options := server.Options{
 		ClientAdvertise: advertised(o), Engine: engine, NewEngine: engines[engine], Directory: d, FeatureFlags: o.Features(),
-		Callout: calloutOptions(o.Authorization), TrustedProxies: trustedProxies(o.Proxies),
+		Callout: calloutOptions(o.Authorization), TrustedProxies: trustedProxies(o.Proxies), Algorithms: o.Algorithms(),
 	}
 	o.Fill(&options)
 	if options.IdleResolver, err = idleResolver(o); err != nil {

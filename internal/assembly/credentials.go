@@ -38,7 +38,11 @@ func credentialEnds(o *config.Options) (ends map[string]time.Time) {
 		if err != nil {
 			continue
 		}
-		if user, err := jwt.DecodeUserClaims(token); err == nil && user.Expires > 0 {
+		parsed, err := jwt.ParseUnverified(token) // only the hub has the key
+		if err != nil {
+			continue
+		}
+		if user, ok := parsed.UnverifiedClaims().(*jwt.UserClaims); ok && user.Expires > 0 {
 			ends[m.Credentials] = time.Unix(user.Expires, 0)
 		}
 	}

@@ -34,7 +34,7 @@ func TestCredentialsFiles(t *testing.T) {
 		"only a seed":          {classical, "no JWT"},
 		"a comment and a seed": {"# leaf\n" + bare + "\n", "no JWT"},
 		"no blocks":            {token + "\n" + bare + "\n", "no JWT"},
-		"a post-quantum seed":  {block("NATS USER JWT", token) + postQuantum, "post-quantum"},
+		"a post-quantum seed":  {block("NATS USER JWT", token) + postQuantum, ""},
 	} {
 		file := filepath.Join(t.TempDir(), "user.creds")
 		if err := os.WriteFile(file, []byte(c.content), 0o600); err != nil {

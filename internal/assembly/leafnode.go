@@ -14,7 +14,6 @@ import (
 	"peregrine/certs"
 	"peregrine/cluster"
 	"peregrine/config"
-	"peregrine/internal/base/postquantum"
 	"peregrine/server"
 )
 
@@ -184,13 +183,7 @@ func credentials(file string) (string, nkeys.KeyPair, error) {
 	if err != nil {
 		return "", nil, fmt.Errorf("%s: %w", file, err)
 	}
-	if postquantum.IsToken(token) {
-		return "", nil, postquantum.Err
-	}
 	key, err := jwt.ParseDecoratedUserNKey(content)
-	if err == nil && key.Algorithm().IsPostQuantum() {
-		return "", nil, postquantum.Err
-	}
 	return token, key, err
 }
 

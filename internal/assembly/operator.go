@@ -24,7 +24,10 @@ func operatorMode(o *config.Options) (*server.OperatorMode, error) {
 	}
 	var operators []operator.Operator
 	for _, one := range o.Operators {
-		operators = append(operators, operator.Operator{Subject: one.Subject, SigningKeys: one.SigningKeys, Strict: one.StrictSigning})
+		operators = append(operators, operator.Operator{
+			Subject: one.Subject, SigningKeys: one.SigningKeys, Strict: one.StrictSigning,
+			NotBefore: one.NotBefore, Expires: one.Expires,
+		})
 		claims, lines, err := operator.Describe(one.Token)
 		if err != nil {
 			return nil, err
@@ -35,10 +38,7 @@ func operatorMode(o *config.Options) (*server.OperatorMode, error) {
 	if len(mode.Banner) > 0 {
 		mode.Banner = append([]string{"Trusted Operators"}, mode.Banner...)
 	}
-	mode.Trust = operator.NewTrust(o.TrustedKeys, operators)
-	if !o.AllowsVersion1() {
-		mode.Trust = mode.Trust.OnlyVersion2()
-	}
+	mode.Trust = operator.NewTrust(o.TrustedKeys, operators, o.Algorithms())
 	return mode, nil
 }
 

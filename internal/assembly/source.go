@@ -51,7 +51,7 @@ func (s Source) Identity() monitor.Identity {
 	if o.Operator != nil {
 		id.OperatorJWTs, id.OperatorClaims = o.Operator.Tokens, o.Operator.Claims
 	}
-	id.TrustedProxies = o.TrustedProxies
+	id.TrustedProxies, id.KeyAlgorithms = o.TrustedProxies, config.Options.KeyAlgorithms()
 	id.TLS = monitorTLS(s.Server.TLSStats())
 	id.WebSocket, id.Cluster = s.webSocket(config.Options), s.Server.ClusterInfo()
 	id.MQTT = s.mqtt(config.Options)

@@ -26,7 +26,7 @@
 //
 // # Sources
 //
-// nats-server 2.15.3: JSON members, error codes and texts. Its recorded answers to 670 requests
+// nats-server 2.15.4: JSON members, error codes and texts. Its recorded answers to 670 requests
 // are in conformance/jetstream/testdata/requests; TestRequests plays them. Two answers
 // differ on purpose: see Equal and checkEndless.
 package api

@@ -27,5 +27,5 @@
 //
 // # Sources
 //
-// nats-server 2.15.3 writes version 2, servers up to 2.14 version 1.
+// nats-server 2.15.4 writes version 2, servers up to 2.14 version 1.
 package backup

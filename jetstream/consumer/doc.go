@@ -50,6 +50,6 @@
 //
 // # Sources
 //
-// Behaviour: nats-server 2.15.3. One difference: if a message that has reached MaxDeliver still holds interest, it keeps
+// Behaviour: nats-server 2.15.4. One difference: if a message that has reached MaxDeliver still holds interest, it keeps
 // that interest after a restart.
 package consumer

@@ -52,5 +52,5 @@
 //
 // # Sources
 //
-// Behaviour, names of consumers and the header Nats-Stream-Source: nats-server 2.15.3.
+// Behaviour, names of consumers and the header Nats-Stream-Source: nats-server 2.15.4.
 package origin

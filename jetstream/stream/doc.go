@@ -44,7 +44,7 @@
 //
 // # Sources
 //
-// Behaviour, headers and error texts: nats-server 2.15.3. Two differences: an atomic batch
+// Behaviour, headers and error texts: nats-server 2.15.4. Two differences: an atomic batch
 // waits in memory, not in files; a delete marker keeps the subject of its message where a
 // subject transform would match it again.
 package stream

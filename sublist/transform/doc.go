@@ -22,7 +22,7 @@
 //
 // # Sources
 //
-// nats-server 2.15.3 for behaviour and error texts. Its surprising results are the
+// nats-server 2.15.4 for behaviour and error texts. Its surprising results are the
 // same here, because they decide where messages go: placeholders with a number
 // below 1 stand for the first token, and splitting a token that starts with two
 // delimiters gives a result that starts with a dot. Reverse differs on purpose: it

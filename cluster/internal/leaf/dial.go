@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"peregrine/account"
 	"peregrine/cluster/internal/dial"
 	"peregrine/cluster/internal/link"
 	"peregrine/internal/seams/peers"
@@ -85,7 +86,7 @@ func (n *Nodes) connect(d *dialAttempt) (fd int, peer netip.AddrPort, err error)
 func (d *dialAttempt) sign(nonce string) (c LeafLogin, err error) {
 	if d.key != nil {
 		var sig []byte
-		if sig, err = d.key.Sign([]byte(nonce)); err != nil {
+		if sig, err = d.key.SignWithContext([]byte(nonce), account.NonceContext(d.key, nkeys.ContextLeafAuthNonceV1)); err != nil {
 			return c, err
 		}
 		c.Sig, c.JWT = base64.RawURLEncoding.EncodeToString(sig), d.jwt

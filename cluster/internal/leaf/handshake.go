@@ -16,7 +16,6 @@ import (
 	"peregrine/codec"
 	"peregrine/delivery"
 	"peregrine/internal/base/nonce"
-	"peregrine/internal/base/postquantum"
 	"peregrine/loop"
 )
 
@@ -373,12 +372,7 @@ func (t *dialect) admit(l *link.Link, c *Connect, id *account.Identity, err erro
 	if err != nil {
 		l.Errorf("authentication error")
 		l.Debugf("%v", err)
-		text := "Authorization Violation"
-		if postquantum.IsKey(c.Nkey) || postquantum.IsToken(c.JWT) {
-			text += ": " + postquantum.Err.Error()
-			l.Errorf("%v", postquantum.Err)
-		}
-		l.Refuse(link.AuthenticationFailure, text)
+		l.Refuse(link.AuthenticationFailure, "Authorization Violation")
 		return
 	}
 	t.decide(l, c, id, acc, func(a *answer) { t.welcome(l, c, id, acc, a) })

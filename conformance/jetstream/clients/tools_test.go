@@ -207,7 +207,7 @@ consumer next S c --no-ack
 				restored := play(t, tool, b.URL(), "backup restore stream "+backup+" --no-progress")
 				unknown := regexp.MustCompile(` Last (delivery|Ack): \S+ ago`) // a backup does not have these times
 				want, got := unknown.ReplaceAllString(play(t, tool, a.URL(), shown), ""), play(t, tool, b.URL(), shown)
-				if harness.SameVersion(want) != harness.SameVersion(got) {
+				if want != got {
 					t.Errorf("%s\nrestored\n%s\nwas\n%s", restored, got, want)
 				}
 			})

@@ -44,7 +44,7 @@ func (s *Service) calloutFor(c *account.Client, v finding) (service *operator.Ca
 			return nil, false
 		}
 		service = s.service(u.Account.Name, x.XKey)
-		service.Claims = u.Account
+		service.Claims, service.Trust = u.Account, s.host.Settings().Operator.Trust
 		service.Lookup = s.accounts.Lookup
 		return service, u.Account.Judges(u.Claims.Subject)
 	}
@@ -116,10 +116,9 @@ func (v finding) presented(c *account.Client) *account.Client {
 func (s *Service) service(name, xkey string) *operator.Callout {
 	info := s.host.Describe()
 	return &operator.Callout{
-		Account: name, XKey: xkey, ServerKey: s.pair, CurveKey: s.curve,
+		Account: name, XKey: xkey,
 		Server: jwt.ServerID{
-			Name: info.Name, Host: info.Host, ID: info.ID, Version: info.Version, Cluster: info.Cluster, XKey: s.xkey,
-			Tags: s.host.Settings().Tags,
+			Name: info.Name, Host: info.Host, ID: info.ID, Version: info.Version, Cluster: info.Cluster, Tags: s.host.Settings().Tags,
 		},
 	}
 }
@@ -143,11 +142,12 @@ func (s *Service) callout(service *operator.Callout, c *account.Client, v findin
 	case s.ending():
 		s.refuseCallout(service, done, errCalloutEnding)
 		return
-	case service.XKey != "" && s.curve == nil:
-		s.refuseCallout(service, done, fmt.Errorf("auth callout not available for account %q", service.Account))
-		return
 	case !s.host.HasAccount(service.Account):
 		s.refuseCallout(service, done, fmt.Errorf("No valid account %q for auth callout request: %w", service.Account, operator.ErrMissing)) //nolint:staticcheck // a log line
+		return
+	}
+	if err := s.keys.choose(service, s.host.Settings()); err != nil {
+		s.refuseCallout(service, done, err)
 		return
 	}
 	q, err := question(c, v)

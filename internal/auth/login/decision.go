@@ -11,7 +11,6 @@ import (
 	"peregrine/account"
 	"peregrine/account/operator"
 	"peregrine/internal/auth/resolver"
-	"peregrine/internal/base/postquantum"
 	"peregrine/loop"
 )
 
@@ -45,26 +44,18 @@ type requester interface {
 
 // done ends the login.
 func (l *decision) done(id *account.Identity, err error) {
+	if err == nil && id != nil && id.Algorithms != 0 {
+		if why := l.service.host.Settings().Algorithms.Check(id.Algorithms); why != nil {
+			id, err = nil, account.Denied(why.Error())
+		}
+	}
 	if d, ok := errors.AsType[*account.Denial](err); !ok || !d.Unjudged {
 		l.service.failures.note(l.client.Peer.Addr(), l.claimed(), err != nil)
-	}
-	if c := l.client; err != nil && (postquantum.IsKey(c.Nkey) || postquantum.IsToken(c.JWT)) {
-		err = &account.Denial{Detail: postquantum.Err.Error(), Loud: true}
 	}
 	if d, ok := errors.AsType[*account.Denial](err); ok && l.notToken != nil && d.Kind == account.BadCredentials && d.Detail == "" {
 		err = l.service.refuseToken(l.notToken)
 	}
 	l.answer(id, err)
-}
-
-// Refusal returns the text of the error line for a refused login. It gives a reason only if that tells nothing about the
-// server's users.
-func Refusal(err error) string {
-	const text = "Authorization Violation"
-	if d, ok := errors.AsType[*account.Denial](err); ok && d.Detail == postquantum.Err.Error() {
-		return text + ": " + d.Detail
-	}
-	return text
 }
 
 // claimed returns the key or the user name that the client sent.
@@ -154,8 +145,13 @@ func (s *Service) proxyKey(c *account.Client) string {
 	if err != nil || c.Nonce == "" {
 		return ""
 	}
-	for _, key := range s.host.Settings().TrustedProxies {
-		if pub, err := nkeys.FromPublicKey(key); err == nil && pub.Verify([]byte(c.Nonce), sig) == nil {
+	settings := s.host.Settings()
+	for _, key := range settings.TrustedProxies {
+		pub, err := nkeys.FromPublicKey(key)
+		if err != nil || !settings.Algorithms.Allows(account.AlgorithmOf(key)) {
+			continue
+		}
+		if pub.VerifyWithContext([]byte(c.Nonce), sig, account.NonceContext(pub, nkeys.ContextProxyAuthNonceV1)) == nil {
 			return key
 		}
 	}
@@ -270,7 +266,7 @@ func (l *decision) judgeBy(lookup func(string) (*operator.Account, error)) (*ope
 	s := l.service
 	mode := s.host.Settings().Operator
 	j := operator.Judge{
-		Lookup: lookup, Pinned: mode.Pinned, Sentinel: mode.Sentinel,
+		Lookup: lookup, Trust: mode.Trust, Pinned: mode.Pinned, Sentinel: mode.Sentinel,
 		NotPinned: func() { s.notPinned.Add(1) },
 	}
 	return j.User(l.client, l.client.ProxyKey != "", time.Now())

@@ -39,5 +39,5 @@
 //
 // # Sources
 //
-// nats-server 2.15.3 for the order of the rules and the log lines.
+// nats-server 2.15.4 for the order of the rules and the log lines.
 package login

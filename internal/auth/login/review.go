@@ -1,6 +1,7 @@
 package login
 
 import (
+	"cmp"
 	"slices"
 
 	"peregrine/account"
@@ -23,8 +24,8 @@ func (s *Service) Check(id *account.Identity) error {
 	case id.Bearer && a.Claims.Limits.DisallowBearer:
 		return account.Denied("Account does not allow bearer tokens")
 	}
-	if id.IssuedBy != "" {
-		if _, ok := a.Signer(id.IssuedBy); !ok {
+	if id.Key != "" {
+		if _, ok := a.Signer(cmp.Or(id.IssuedBy, id.Account)); !ok {
 			return account.Denied("User JWT issuer is not known")
 		}
 	}
@@ -55,6 +56,8 @@ const (
 // Review returns the verdict about m when the settings change. The identity is set for Update.
 func Review(before, after Settings, m Member) (Verdict, *account.Identity) {
 	switch {
+	case !after.Algorithms.Allows(m.Identity.Algorithms):
+		return Reconnect, nil
 	case after.Authenticator != nil, !resolver.SameRules(before.Operator, after.Operator):
 		return Reauthenticate, nil
 	case m.AccountGone:
@@ -131,7 +134,10 @@ func reviewWithoutUser(m Member) Verdict {
 // TrustsProxyOf reports whether the client with the identity id used no proxy, or one that is
 // trusted. id may be nil.
 func (o Settings) TrustsProxyOf(id *account.Identity) bool {
-	return id == nil || id.ProxyKey == "" || slices.Contains(o.TrustedProxies, id.ProxyKey)
+	if id == nil || id.ProxyKey == "" {
+		return true
+	}
+	return slices.Contains(o.TrustedProxies, id.ProxyKey) && o.Algorithms.Allows(account.AlgorithmOf(id.ProxyKey))
 }
 
 // Cause is the reason why a new token of an account ends a login.
@@ -153,6 +159,10 @@ func Revocation(id *account.Identity, from, to *operator.Account) Cause {
 	case id.Key != "" && to.Revoked(id.Key, id.IssuedAt):
 		return UserRevoked
 	case id.IssuedBy != "" && !from.SameSigner(to, id.IssuedBy):
+		return SignerChanged
+	}
+	// The key that names an account loses its rights when the account moves to another key, or becomes strict.
+	if _, signed := from.Signer(from.Name); signed && id.Key != "" && id.IssuedBy == "" && !from.SameSigner(to, from.Name) {
 		return SignerChanged
 	}
 	return NotRevoked

@@ -1,8 +1,6 @@
 package login
 
 import (
-	"crypto/fips140"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +37,7 @@ type Settings struct {
 	Callout        *CalloutOptions    // nil: none, or operator mode
 	TrustedProxies []string           // public keys
 	Issuers        []*oidc.Issuer     // of OpenID Connect tokens
+	Algorithms     account.Algorithms // that logins may use; 0: all
 	CalloutTimeout time.Duration
 	Debug          bool
 
@@ -83,6 +82,7 @@ type Config struct {
 	Host     Host
 	Accounts *resolver.Accounts // nil: no operator mode
 	Key      nkeys.KeyPair      // of the server's id; it signs questions to auth callout services
+	Alias    func(id string)    // is called once for each other id under which the server asks such services; may be nil
 	Workers  func() int         // returns the number of goroutines that may compute hashes, and as many for signatures
 	Log      logging.DebugLog
 	Quit     <-chan struct{} // closed when the server stops
@@ -94,9 +94,7 @@ type Service struct {
 	accounts *resolver.Accounts
 	log      logging.DebugLog
 	quit     <-chan struct{}
-	pair     nkeys.KeyPair // of the server's id
-	xkey     string        // "" in FIPS 140 mode
-	curve    nkeys.KeyPair // of xkey
+	keys     serverKeys
 
 	failures *failures
 	proofs   proofs
@@ -115,13 +113,13 @@ type Service struct {
 
 // New returns a Service. It has goroutines only while logins wait.
 func New(c Config) (*Service, error) {
-	curve, xkey, err := newCurveKeys()
+	keys, err := newServerKeys(c.Key, c.Alias)
 	if err != nil {
 		return nil, err
 	}
 	f := newFailures()
 	return &Service{
-		host: c.Host, accounts: c.Accounts, log: c.Log, quit: c.Quit, pair: c.Key, xkey: xkey, curve: curve,
+		host: c.Host, accounts: c.Accounts, log: c.Log, quit: c.Quit, keys: keys,
 		failures: f, linkPasswords: account.NewPasswords(),
 		proofs:   proofs{workers: c.Workers, yieldThread: machine.YieldThread},
 		hashes:   turns{failures: f, max: c.Workers()},
@@ -130,24 +128,8 @@ func New(c Config) (*Service, error) {
 	}, nil
 }
 
-// newCurveKeys returns the keys for encrypted requests to auth callout services. In FIPS 140 mode there are none,
-// because that standard does not allow their algorithm.
-func newCurveKeys() (pair nkeys.KeyPair, public string, err error) {
-	if fips140.Enabled() {
-		return nil, "", nil
-	}
-	pair, err = nkeys.CreateCurveKeys(nkeys.AlgX25519)
-	if err == nil {
-		public, err = pair.PublicKey()
-	}
-	if err != nil {
-		return nil, "", fmt.Errorf("creating the server's curve key: %w", err)
-	}
-	return pair, public, nil
-}
-
 // XKey returns the server's public curve key. It is "" in FIPS 140 mode.
-func (s *Service) XKey() string { return s.xkey }
+func (s *Service) XKey() string { return s.keys.x25519.public }
 
 // NotPinned returns the number of logins of users whose account is not pinned.
 func (s *Service) NotPinned() int64 { return s.notPinned.Load() }

@@ -53,7 +53,9 @@ type entry struct {
 	updated time.Time
 	expired bool // the token has expired, or the account was deleted
 	removed bool // the account was deleted
-	expiry  *time.Timer
+	// distrusted is set with expired if a reload has withdrawn the trust in the token.
+	distrusted bool
+	expiry     *time.Timer
 	// activations fires when the first activation token of the account's
 	// imports expires.
 	activations *time.Timer
@@ -177,7 +179,7 @@ func (c *Accounts) fetchOnce(name string) error {
 
 // fetch asks the resolver for the token of an account.
 func (c *Accounts) fetch(name string) (string, error) {
-	if !nkeys.IsValidPublicAccountKey(name) {
+	if !nkeys.IsValidAccountID(name) {
 		return "", errors.New("will only fetch valid account keys")
 	}
 	c.fetching <- struct{}{}
@@ -303,7 +305,11 @@ func (c *Accounts) commit(all []*operator.Account) error {
 	var changes []change
 	definitions := make([]*account.Definition, 0, len(all))
 	for i, a := range all {
-		if err := c.checkOrderLocked(a.Claims); err != nil {
+		err := operator.ErrValidation
+		if a = c.trust().Review(a); a != nil { // a reload may have come since the check
+			err = c.checkOrderLocked(a.Claims)
+		}
+		if err != nil {
 			if i == 0 {
 				return err
 			}
@@ -321,10 +327,7 @@ func (c *Accounts) commit(all []*operator.Account) error {
 			old = k.current
 		}
 		c.log.Debugf("Updating account claims: %s/%s", a.Name, a.Claims.Name)
-		k.current, k.updated, k.expired, k.removed = a, time.Now(), false, false
-		c.now.Store(a.Name, a)
-		c.armExpiry(k)
-		c.armActivations(k)
+		c.use(k, a)
 		definitions = append(definitions, a.Definition)
 		changes = append(changes, change{old, a})
 	}
@@ -335,6 +338,42 @@ func (c *Accounts) commit(all []*operator.Account) error {
 		}
 	}
 	return nil
+}
+
+// use makes a the current state of its account. The caller holds the lock, and tells the Host.
+func (c *Accounts) use(k *entry, a *operator.Account) {
+	k.current, k.updated = a, time.Now()
+	k.expired, k.removed, k.distrusted = false, false, false
+	c.now.Store(a.Name, a)
+	c.armExpiry(k)
+	c.armActivations(k)
+}
+
+// review applies the present trust to a loaded account. It reports whether the account has regained the trust.
+func (c *Accounts) review(name string) (regained bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k := c.accounts[name]
+	old := k.current
+	switch a := c.trust().Review(old); {
+	case k.removed:
+	case k.distrusted:
+		return a != nil
+	case a == nil:
+		c.log.Warnf("Account %s is closed, because its JWT is not trusted any more; sign it with a trusted key", c.label(name))
+		k.expired, k.distrusted = true, true
+		c.now.Delete(name)
+		stop(&k.activations)
+		closed := *old.Definition // it keeps its streams
+		closed.Exports, closed.Imports = nil, nil
+		c.define(&closed)
+		c.host.Expired(name)
+	case a != old && !k.expired:
+		c.use(k, a)
+		c.define(a.Definition)
+		c.host.Changed(old, a)
+	}
+	return false
 }
 
 // define defines accounts on the server and logs the parts that do not take

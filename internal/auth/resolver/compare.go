@@ -105,10 +105,10 @@ func (r *folderSource) mergeTombstone(name, request string) error {
 	}
 	d, err := r.parseDeletion(request)
 	if err != nil {
-		return fmt.Errorf("deletion of account %.56q: %w", name, err)
+		return fmt.Errorf("deletion of account %.111q: %w", name, err)
 	}
 	if !slices.Contains(d.names, name) {
-		return fmt.Errorf("delete claim does not include account %.56q", name)
+		return fmt.Errorf("delete claim does not include account %.111q", name)
 	}
 	if err := r.delete(name, &d); !errors.Is(err, claimstore.ErrReissued) {
 		return err

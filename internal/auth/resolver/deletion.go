@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
+	"peregrine/account"
 	"peregrine/account/claimstore"
 	"peregrine/account/operator"
 	"peregrine/delivery"
@@ -30,6 +31,9 @@ func (r *folderSource) onDelete(m *delivery.OwnedMessage) {
 	d, err := r.parseDeletion(string(m.Payload))
 	if err == nil && d.expired() {
 		err = errors.New("delete claim is expired")
+	}
+	if err == nil {
+		err = c.trust().CheckTime(d.Issuer, time.Now())
 	}
 	if err != nil {
 		c.answer(m, "", fmt.Sprintf("delete accounts request by %s failed", d.Subject), err)
@@ -63,19 +67,23 @@ func (r *folderSource) delete(name string, d *deletion) error {
 
 // parseDeletion parses and checks a request to delete accounts. With an error, the result has at most its claims.
 func (r *folderSource) parseDeletion(token string) (d deletion, err error) {
-	claims, err := operator.DecodeGeneric(token)
+	parsed, err := operator.ParseGeneric(token)
+	if err != nil {
+		return d, err
+	}
+	claims, err := operator.VerifyGeneric(parsed, r.c.trust().Key)
+	if errors.Is(err, operator.ErrUntrusted) {
+		d.Subject = parsed.Subject()
+		return d, errors.New("not trusted")
+	}
 	if err != nil {
 		return d, err
 	}
 	d.ClaimsData = claims.ClaimsData
 	d.token = token
 	switch {
-	case r.folder.Deletes() == claimstore.NoDeletion:
-		return d, errors.New("delete must be enabled in server config")
-	case claims.Subject != claims.Issuer:
+	case account.KeyID(claims.Subject) != claims.Issuer:
 		return d, errors.New("not self signed")
-	case !r.c.trust().MayDelete(claims.Issuer):
-		return d, errors.New("not trusted")
 	case claims.NotBefore > time.Now().Unix():
 		return d, errors.New("delete claim is not yet valid")
 	}
@@ -87,12 +95,15 @@ func (r *folderSource) parseDeletion(token string) (d deletion, err error) {
 	for _, one := range list {
 		name, ok := one.(string)
 		switch {
-		case !ok || !nkeys.IsValidPublicAccountKey(name):
+		case !ok || !nkeys.IsValidAccountID(name):
 			return d, errors.New("malformed request")
 		case name == r.c.host.SystemAccount():
 			return d, errors.New("not allowed to delete system account")
 		}
 		names = append(names, name)
+	}
+	if r.folder.Deletes() == claimstore.NoDeletion {
+		return d, errors.New("delete must be enabled in server config")
 	}
 	d.names = names
 	return d, nil

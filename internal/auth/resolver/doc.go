@@ -16,7 +16,7 @@
 // # Invariants
 //
 //	I1  The Host learns the changes of one account in the order in which they happened.
-//	I2  A token takes effect only if a trusted operator has signed it, whatever its source.
+//	I2  A token takes effect only if a trusted operator has signed it, whatever its source. A reload that withdraws the key ends it.
 //	I3  A folder answers a push only after all sessions have applied the new token.
 //	I4  An account never goes back to a token with an earlier time of issue, or to one from before its deletion.
 //	I5  After a restart, no login uses a folder before it is compared with another server's, unless none answers.
@@ -27,5 +27,5 @@
 //
 // # Sources
 //
-// nats-server 2.15.3 for the subjects, answers and log lines; 2.15.4 for the order of tokens and for tombstones.
+// nats-server 2.15.4 for the subjects, answers, log lines, the order of tokens and tombstones.
 package resolver

@@ -48,7 +48,7 @@ type folderSource struct {
 func newFolderSource(c *Accounts, o Options) (*folderSource, error) {
 	r := &folderSource{c: c, cache: o.Kind == Cache, timeout: o.Timeout, every: o.Interval, missed: make(map[string]struct{})}
 	so := claimstore.Options{Dir: o.Dir, Limit: o.Limit, Deletion: o.Deletion}
-	so.Trusts = func(issuer string) bool { return c.trust().Trusts(issuer) }
+	so.Key = func(issuer string) (string, bool) { return c.trust().Key(issuer) }
 	if r.cache {
 		so.Evict, so.TTL, so.Deletion = true, o.TTL, claimstore.Remove
 		if so.Limit <= 0 {

@@ -84,11 +84,10 @@ func CheckReload(old, o *Mode) error {
 	case o.Resolver.Kind == URL && len(o.Preload) > 0:
 		return errPreload
 	case !old.Resolver.keepsFolder() && !o.Resolver.keepsFolder():
-		return nil
 	case old.Resolver.withoutTLS() != o.Resolver.withoutTLS():
 		return errors.New("config reload not supported for the options of a resolver with a directory")
 	}
-	return nil
+	return o.Trust.CheckOperators(old.Trust, time.Now())
 }
 
 // keepsFolder reports whether the resolver has a folder. Such a resolver cannot change
@@ -105,6 +104,9 @@ var errPreload = errors.New("resolver preloads only available for writeable reso
 func Check(m *Mode, system string) error {
 	if m == nil {
 		return nil
+	}
+	if err := m.Trust.CheckOperators(nil, time.Now()); err != nil {
+		return err
 	}
 	if m.Resolver.Kind == URL && len(m.Preload) > 0 {
 		return errPreload
@@ -137,11 +139,12 @@ func (m *Mode) unresolved(system string, err error) error {
 	return fmt.Errorf("error resolving system account: %w%s", err, why)
 }
 
-// Warnings returns log lines about the preloaded tokens. m may be nil.
+// Warnings returns log lines about the operators and the preloaded tokens. m may be nil.
 func Warnings(m *Mode) (lines []string) {
 	if m == nil {
 		return nil
 	}
+	lines = m.Trust.Warnings()
 	for _, name := range slices.Sorted(maps.Keys(m.Preload)) {
 		issues := m.Trust.Issues(name, m.Preload[name], time.Now())
 		if len(issues) == 0 {

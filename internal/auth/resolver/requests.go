@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"time"
 
 	"github.com/nats-io/jwt/v2"
 
@@ -58,7 +59,7 @@ func (r *folderSource) onUpdateOf(m *delivery.OwnedMessage) {
 	_, failed, invalid, unknown := r.words()
 	name := subjectAccount(m.Subject)
 	token := string(m.Payload)
-	claims, err := operator.DecodeAccount(token)
+	claims, err := c.trust().DecodeAccount(token)
 	switch {
 	case err != nil && r.cache:
 		c.answer(m, name, failed, err)
@@ -77,19 +78,21 @@ func (r *folderSource) onUpdateOf(m *delivery.OwnedMessage) {
 func (r *folderSource) onUpdate(m *delivery.OwnedMessage) {
 	_, failed, _, unknown := r.words()
 	token := string(m.Payload)
-	claims, err := operator.DecodeAccount(token)
-	if err != nil {
+	switch claims, err := r.c.trust().DecodeAccount(token); {
+	case errors.Is(err, operator.ErrUntrusted):
+		r.c.answer(m, claims.Subject, failed, err)
+	case err != nil:
 		r.c.answer(m, unknown, failed, err)
-		return
+	default:
+		r.update(m, claims, token)
 	}
-	r.update(m, claims, token)
 }
 
 // update stores a token. It takes effect at once if the account is in use.
 func (r *folderSource) update(m *delivery.OwnedMessage, claims *jwt.AccountClaims, token string) {
 	c, name := r.c, claims.Subject
 	updated, failed, invalid, _ := r.words()
-	if err := r.c.trust().CheckIssuer(claims); err != nil {
+	if err := r.c.trust().CheckIssuer(claims, time.Now()); err != nil {
 		c.answer(m, name, failed, err)
 		return
 	}
@@ -181,7 +184,7 @@ func (c *Accounts) onUpdateOf(m *delivery.OwnedMessage) {
 		return
 	}
 	const failed = "jwt update resulted in error"
-	claims, err := operator.DecodeAccount(token)
+	claims, err := c.trust().DecodeAccount(token)
 	switch {
 	case err != nil:
 		c.answer(m, name, failed, err)

@@ -67,6 +67,9 @@ func New(c Config) *Accounts {
 // possible before the server runs.
 func (c *Accounts) Open() error {
 	mode := c.host.Mode()
+	if err := mode.Trust.CheckOperators(nil, time.Now()); err != nil {
+		return err
+	}
 	from, err := newSource(c, mode.Resolver)
 	if err != nil {
 		return err
@@ -98,7 +101,7 @@ func (c *Accounts) preload(mode *Mode) error {
 		if mode.Resolver.Kind == URL {
 			return errPreload
 		}
-		if _, err := operator.DecodeAccount(token); err != nil {
+		if _, err := mode.Trust.DecodeAccount(token); err != nil && !errors.Is(err, operator.ErrUntrusted) { // Warnings names those
 			return fmt.Errorf("preload account error for %q: %w", name, err)
 		}
 		if err := c.source().store(name, token); err != nil {
@@ -160,11 +163,20 @@ func StartIdle(o *Options) error {
 	return nil
 }
 
-// Reload checks whether the tokens of accounts in use have changed without a push. c may be nil.
+// Reload checks whether the tokens of accounts in use have changed without a push, and whether they are still trusted. c may be nil.
 func (c *Accounts) Reload() {
 	if c == nil {
 		return
 	}
+	c.reloadTokens() // first, because an operator that drops a key signs its accounts with another one
+	for _, name := range c.names() {
+		if c.review(name) {
+			_ = c.fetchOnce(name) // the next login tries again
+		}
+	}
+}
+
+func (c *Accounts) reloadTokens() {
 	mode := c.host.Mode()
 	if !mode.Resolver.keepsFolder() {
 		c.replaceSource(mode.Resolver)

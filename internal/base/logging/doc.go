@@ -55,6 +55,6 @@
 //
 // # Sources
 //
-// The running nats-server 2.15.3 for forms, names and rotation; package log/syslog
+// The running nats-server 2.15.4 for forms, names and rotation; package log/syslog
 // for the prefix.
 package logging

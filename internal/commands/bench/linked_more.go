@@ -141,7 +141,7 @@ func dialLeaf(address string, n int, patience time.Duration) (net.Conn, error) {
 	_, err = in.ReadString('\n') // INFO
 	if err == nil {
 		_, err = fmt.Fprintf(c,
-			"CONNECT {\"name\":\"leaf%d\",\"server_id\":\"LEAF%[1]d\",\"version\":\"2.15.3\",\"headers\":true,\"protocol\":3,"+
+			"CONNECT {\"name\":\"leaf%d\",\"server_id\":\"LEAF%[1]d\",\"version\":\"2.15.4\",\"headers\":true,\"protocol\":3,"+
 				"\"remote_account\":\"$G\"}\r\n"+
 				"LS+ leaf.%[1]d\r\nPING\r\n", n)
 	}

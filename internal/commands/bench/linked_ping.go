@@ -77,7 +77,7 @@ func (r *run) dialRoute() (*conn, error) {
 		return nil, fmt.Errorf("route: %w", err)
 	}
 	const greeting = `CONNECT {"echo":true,"verbose":false,"pedantic":false,"headers":true,"name":"GENERATOR","cluster":"bench"}` + "\r\n" +
-		`INFO {"server_id":"GENERATOR","server_name":"generator","version":"2.15.3","proto":1,"headers":true,"cluster":"bench"}` + "\r\n"
+		`INFO {"server_id":"GENERATOR","server_name":"generator","version":"2.15.4","proto":1,"headers":true,"cluster":"bench"}` + "\r\n"
 	if err := c.roundTrip([]byte(greeting)); err != nil {
 		return nil, fmt.Errorf("route: %w", err)
 	}

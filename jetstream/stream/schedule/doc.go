@@ -10,5 +10,5 @@
 // A field has numbers, names of months and days, `*` or `?`, ranges and steps, separated by commas. If neither day of month
 // nor day of week is `*`, one of them has to match. The package has no clock: callers pass the time.
 //
-// Behaviour: nats-server 2.15.3.
+// Behaviour: nats-server 2.15.4.
 package schedule

@@ -142,7 +142,7 @@ func nextPeers(known []peer, s *survey.Server) []peer {
 	for _, p := range known {
 		switch _, connected := index[p.Name]; {
 		case connected || s.Now.Sub(p.Seen) > memory:
-		case newcomers > 0 && nkeys.IsValidPublicServerKey(p.Name):
+		case newcomers > 0 && nkeys.IsValidServerID(p.Name):
 			newcomers-- // a server without a server_name comes back under a new name
 		default:
 			peers = append(peers, peer{Name: p.Name, Seen: p.Seen})

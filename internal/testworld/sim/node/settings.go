@@ -123,7 +123,7 @@ func (s *Settings) cluster() string {
 // options returns the configuration of the server.
 func (s *Settings) options(name string) jetstream.Options {
 	o := jetstream.Options{
-		Dir: "/" + name, ServerName: name, ServerID: name, Version: "2.15.3", Strict: true,
+		Dir: "/" + name, ServerName: name, ServerID: name, Version: "2.15.4", Strict: true,
 		MaxMemory: 64 << 20, MaxStorage: 128 << 20, MemoryLimit: cmp.Or(s.MemoryLimit, 128<<20), MaxPayload: 1 << 20, MaxPending: 64 << 20,
 		SyncInterval: s.SyncInterval, Shards: s.Shards, BufferedMsgs: s.BufferedMsgs, Domain: s.Domain,
 	}
