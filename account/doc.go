@@ -19,6 +19,11 @@
 // each account. Streams flow from the exporter to the importers, requests from an
 // importer to the exporter's service.
 //
+// # Permissions
+//
+// Rules are compiled permissions. They also cover the copies of a message that the server
+// publishes on subjects of its own, such as dead letters: see copies.go.
+//
 // # Ownership
 //
 // Users, definitions, directories and identities are immutable. All loops share an

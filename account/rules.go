@@ -23,6 +23,8 @@ type Rules struct {
 	denied            []choice // the entries of subDeny
 	complaints        []string
 	answers           bool
+
+	restrictsPublish, restrictsSubscribe bool // the lists close any subject
 }
 
 // subjects is a compiled list of permitted or denied subjects.
@@ -75,7 +77,17 @@ func compile(p *Permissions) *Rules {
 		r.pubAllow, _ = r.list("publish", nil, false)
 	}
 	r.answers = p.Responses != nil
+	r.restrictsPublish = r.pubDeny != nil || !allowsAll(r.pubAllow)
+	r.restrictsSubscribe = r.subDeny != nil || !allowsAll(r.subAllow)
 	return r
+}
+
+func allowsAll(allow *subjects) bool {
+	if allow == nil {
+		return true
+	}
+	all, _ := covering(allow, ">")
+	return all
 }
 
 // list compiles a list. It leaves out invalid entries.
@@ -115,9 +127,11 @@ func (r *Rules) Complaints() []string { return r.complaints }
 // LimitsPublish reports whether any subject is closed for publishing.
 func (r *Rules) LimitsPublish() bool { return r.pubAllow != nil || r.pubDeny != nil }
 
-// MayPublish reports whether a message may be published to subject, which is borrowed.
-// It ignores the permission to answer requests. It does not allocate.
-func (r *Rules) MayPublish(subject []byte) bool {
+// RestrictsSubscribe reports whether MayReceive is false for any subject.
+func (r *Rules) RestrictsSubscribe() bool { return r.restrictsSubscribe }
+
+// ListsAllowPublish is MayPublish without the rules for copies. It is for links to other servers.
+func (r *Rules) ListsAllowPublish(subject []byte) bool {
 	if r.pubAllow != nil {
 		if n, _ := listOf(r.pubAllow).NumInterest(subject); n == 0 {
 			return false
@@ -176,8 +190,11 @@ func endsInFullWildcard(subject string) bool {
 	return subject == ">" || strings.HasSuffix(subject, ".>")
 }
 
-// denies reports whether the deny list contains subject for that queue.
-func (r *Rules) denies(subject []byte, queue string) bool {
+// DeniesSubscribe reports whether the deny list contains subject for that queue. Unlike MayReceive, it has no rules for copies.
+func (r *Rules) DeniesSubscribe(subject []byte, queue string) bool {
+	if r.subDeny == nil {
+		return false
+	}
 	if queue == "" {
 		n, _ := listOf(r.subDeny).NumInterest(subject)
 		return n > 0
@@ -205,12 +222,6 @@ func (r *Rules) Filters(subject, queue string) bool {
 		return false
 	}
 	return slices.ContainsFunc(r.denied, func(c choice) bool { return sublist.SubjectsCollide(c.subject, subject) })
-}
-
-// MayReceive reports whether a message on subject may go to a subscription for which
-// Filters is true. Without a queue it does not allocate.
-func (r *Rules) MayReceive(subject []byte, queue string) bool {
-	return r.subDeny == nil || !r.denies(subject, queue)
 }
 
 // Responses returns the permission to answer requests, or nil.
@@ -257,6 +268,28 @@ func (p *Permissions) Equal(o *Permissions) bool {
 		return false
 	}
 	return p == o || p.Publish.equal(o.Publish) && p.Subscribe.equal(o.Subscribe)
+}
+
+// Equivalent is Equal, but ignores the order of entries and their repetitions.
+func (p *Permissions) Equivalent(o *Permissions) bool { return p.sorted().Equal(o.sorted()) }
+
+func (p *Permissions) sorted() *Permissions {
+	if p == nil {
+		return nil
+	}
+	return &Permissions{Publish: p.Publish.sorted(), Subscribe: p.Subscribe.sorted(), Responses: p.Responses}
+}
+
+func (s *SubjectPermission) sorted() *SubjectPermission {
+	if s == nil {
+		return nil
+	}
+	out := &SubjectPermission{Allow: slices.Clone(s.Allow), Deny: slices.Clone(s.Deny)}
+	slices.Sort(out.Allow)
+	slices.Sort(out.Deny)
+	out.Allow = slices.Compact(out.Allow)
+	out.Deny = slices.Compact(out.Deny)
+	return out
 }
 
 func (s *SubjectPermission) equal(o *SubjectPermission) bool {

@@ -181,6 +181,23 @@ func (id *Identity) SetPermissions(p *Permissions) {
 	}
 }
 
+// Restricted reports whether the user's own permissions close any subject. The subjects in Withheld do not count.
+func (id *Identity) Restricted() bool {
+	p := id.Permissions
+	if w := id.Withheld; p == nil || (w != nil && p.Equal((*Permissions)(nil).Deny(w.Publish, w.Subscribe))) {
+		return false
+	}
+	return p.Rules().restrictsPublish || p.Rules().restrictsSubscribe
+}
+
+// OwnName returns User, or "" if that is a replacement which different users share.
+func (id *Identity) OwnName() string {
+	if id.User == redacted {
+		return ""
+	}
+	return id.User
+}
+
 // ShownJWT returns the user's token for events and services. It returns "" for a bearer
 // token, because anybody who has that token can use it.
 func (id *Identity) ShownJWT() string {

@@ -1,12 +1,14 @@
 package certs
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -64,10 +66,7 @@ func (o *Options) Config() *tls.Config {
 		c.CurvePreferences = curves
 	}
 	if len(o.Authorities) > 0 {
-		pool := x509.NewCertPool()
-		for _, cert := range o.Authorities {
-			pool.AddCert(cert)
-		}
+		pool := poolOf(o.Authorities)
 		c.ClientCAs, c.RootCAs = pool, pool
 	}
 	switch {
@@ -95,6 +94,66 @@ func (o *Options) CheckPinned(peer []*x509.Certificate) (note string, err error)
 		}
 	}
 	return "Failed pinned cert test for key id: " + key, ErrNotPinned
+}
+
+// CheckPeer returns an error if a listener with these options does not accept the peer of a finished handshake, which may have had other
+// options. note explains the error for the debug log.
+func (o *Options) CheckPeer(state *tls.ConnectionState) (note string, err error) {
+	if note, err := o.CheckPinned(state.PeerCertificates); err != nil {
+		return note, err
+	}
+	switch {
+	case o.Custom != nil, !o.Verify && !o.IfGiven:
+		return "", nil
+	case o.Verify && len(state.PeerCertificates) == 0:
+		err = errNoCertificate
+	default:
+		err = o.CheckIssuer(state)
+	}
+	if err != nil {
+		note = "Failed certificate test: " + err.Error()
+	}
+	return note, err
+}
+
+var (
+	errNoCertificate = errors.New("the peer has not provided a certificate")
+	errNoAuthority   = errors.New("no authority in ca_file has signed the certificate")
+)
+
+// CheckIssuer returns an error if the certificate that a handshake has verified does not lead to one of Authorities. It checks
+// signatures only if the certificate has to take another path than in the handshake.
+func (o *Options) CheckIssuer(state *tls.ConnectionState) error {
+	if len(o.Authorities) == 0 || len(state.VerifiedChains) == 0 {
+		return nil
+	}
+	for _, authority := range o.Authorities {
+		same := func(c *x509.Certificate) bool {
+			return bytes.Equal(c.RawSubject, authority.RawSubject) && bytes.Equal(c.RawSubjectPublicKeyInfo, authority.RawSubjectPublicKeyInfo)
+		}
+		if slices.ContainsFunc(state.VerifiedChains, func(chain []*x509.Certificate) bool { return slices.ContainsFunc(chain, same) }) {
+			return nil
+		}
+	}
+	issuers := slices.DeleteFunc(slices.Clone(o.Authorities), func(authority *x509.Certificate) bool {
+		issued := func(c *x509.Certificate) bool { return bytes.Equal(c.RawIssuer, authority.RawSubject) }
+		return !slices.ContainsFunc(state.PeerCertificates, issued)
+	})
+	if len(issuers) == 0 {
+		return errNoAuthority
+	}
+	_, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{
+		Roots: poolOf(issuers), Intermediates: poolOf(state.PeerCertificates[1:]), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+	})
+	return err
+}
+
+func poolOf(list []*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, cert := range list {
+		pool.AddCert(cert)
+	}
+	return pool
 }
 
 // KeySum returns the hex SHA-256 of a certificate's public key.

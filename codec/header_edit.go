@@ -188,3 +188,15 @@ func headerOrNil(hdr []byte) []byte {
 	}
 	return hdr
 }
+
+// AppendHeaderReplacing appends a header block in which each line whose key ends with suffix has the given value.
+func AppendHeaderReplacing(dst, block []byte, suffix string, value []byte) []byte {
+	for line := range bytes.Lines(block) {
+		if key, _, ok := bytes.Cut(line, []byte{':'}); ok && bytes.HasSuffix(key, []byte(suffix)) {
+			dst = AppendHeaderLine(dst, string(key), value)
+		} else {
+			dst = append(dst, line...)
+		}
+	}
+	return dst
+}

@@ -151,7 +151,7 @@ func NewAnswers(p *account.Permissions) *Answers {
 
 // Note opens the reply subject of a request that is being sent to the leaf node.
 func (a *Answers) Note(reply []byte, now int64) {
-	if _, api := jetStreamSubject(reply); !api && !a.a.rules.MayPublish(reply) {
+	if _, api := jetStreamSubject(reply); !api && !a.a.rules.ListsAllowPublish(reply) {
 		a.a.note(reply, now)
 	}
 }

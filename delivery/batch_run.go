@@ -46,7 +46,8 @@ func (d *Dispatcher) deliverSame(items []batchItem, r *Receivers) bool {
 	}
 	sub := r.Plain[0]
 	to := sub.Client
-	if to == nil || sub.guard.Load() != nil {
+	g := sub.guard.Load()
+	if to == nil || (g != nil && g.answers != nil) {
 		return false
 	}
 	headers := to.Headers.Load()
@@ -56,6 +57,9 @@ func (d *Dispatcher) deliverSame(items []batchItem, r *Receivers) bool {
 	for i := range items {
 		item := &items[i]
 		if (item.header > 0 && !headers) || (hasGate && item.mayBeKept()) {
+			return false
+		}
+		if g != nil && !d.judge(g, item.matched(), item.bytes[item.subject:][:item.as], sub.Queue) {
 			return false
 		}
 		length += item.line(sub)

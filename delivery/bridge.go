@@ -176,9 +176,7 @@ func (s *bridgeImport) enter(d *Dispatcher, m *Message) *hop {
 	if h != nil {
 		h.subject = s.source.im.AppendLocal(h.subject[:0], m.Subject)
 		h.frame.Subject = h.subject
-		if d.senders != nil {
-			h.nameAccount(d, s.source.from.Account, s.b.into)
-		}
+		h.nameAccount(d, s.source.from.Account, s.b.into)
 	}
 	return h
 }

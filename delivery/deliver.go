@@ -44,7 +44,9 @@ type Message struct {
 	whole    []byte
 	returned bool // see Anew
 	stamped  bool // see offerGet
-	skipped  bool // a subscriber will never get this message, see NoteTooLarge and alwaysDenied
+	skipped  bool // a subscriber will never get this message, see NoteTooLarge
+	denied   bool // permissions have withheld a consumer's message from a subscriber
+	filtered bool // they have done so since the subscription began, see noteDenied
 	copied   bool // a message of the server itself has several receivers
 	noStatus bool // see NoStatus
 	// See offerToGroup.
@@ -228,8 +230,8 @@ func (d *Dispatcher) deliver(m *Message, sub *Subscription) bool {
 	}
 	g := sub.guard.Load()
 	if g != nil && !d.passes(g, m, sub) {
-		if d.tracking && d.alwaysDenied(g, m, sub) {
-			m.skipped = true
+		if d.tracking {
+			d.noteDenied(g, m, sub)
 		}
 		return false
 	}

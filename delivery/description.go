@@ -24,13 +24,16 @@ type describedFacts struct {
 	rtt     int64
 }
 
-// InfoJSON returns the detailed Info as JSON. The result is shared and immutable. On the origin's loop.
+// InfoJSON returns the detailed Info as JSON, without the JWT, which other users must not get.
+// The result is shared and immutable. On the origin's loop.
 func (o *Origin) InfoJSON() []byte {
 	facts := describedFacts{o.Account, o.Who, o.Ident.Load(), o.Dispatcher.hub.options(), o.RTT.Load()}
 	if d := o.described; d != nil && d.from == facts {
 		return d.text
 	}
-	text, _ := json.Marshal(o.Info(true))
+	info := o.Info(true)
+	info.JWT = ""
+	text, _ := json.Marshal(info)
 	o.described = nil
 	if len(text) <= descriptionMax {
 		o.described = &description{facts, text}

@@ -18,9 +18,23 @@ import (
 // a client whose permissions change gives its subscriptions new guards.
 type guard struct {
 	deny    *account.Rules // nil if every message is allowed
+	scope   scope          // the messages that deny judges
 	answers *answers       // nil: the client has no permission to answer requests
 	initial *guard         // with which the subscription began; nil: this one
 }
+
+// scope selects the messages that a guard checks. Each scope includes the previous ones.
+type scope uint8
+
+const (
+	// onlyCopies are the messages for which account.IsCopy is true.
+	onlyCopies scope = iota
+	// storedSubjects adds the deliveries of consumers. As in nats-server, it applies to all subscriptions of a connection as soon
+	// as one of them needs allSubjects. Until then, the permissions for the JetStream API alone decide what the client consumes.
+	storedSubjects
+	// allSubjects is for a subscription that overlaps a denied subject.
+	allSubjects
+)
 
 // replacing returns g as the successor of a subscription's guard. Both may be nil.
 func (g *guard) replacing(old *guard) *guard {
@@ -41,8 +55,9 @@ type permissions struct {
 	rules     *account.Rules // nil: no restrictions
 	allowed   []byte         // the last subject that the rules allowed for publishing
 	answering bool           // only the permission to answer requests allows the current message
-	open      *guard         // for subscriptions that no denied subject overlaps; may be nil
-	closed    *guard         // for all other subscriptions
+	least     scope          // of the subscriptions that no denied subject overlaps
+
+	guards [allSubjects + 1]*guard // by scope; nil if there is nothing to check or to note
 }
 
 // SetPermissions replaces the client's permissions. Subscriptions keep their guards
@@ -64,27 +79,47 @@ func (c *Client) SetPermissions(p *account.Permissions) {
 	var a *answers
 	if rules.Responses() != nil {
 		a = newAnswers(rules, old.answers())
-		c.perms.open = &guard{answers: a}
 	}
-	c.perms.closed = &guard{deny: rules, answers: a}
+	for s := range c.perms.guards {
+		switch {
+		case rules.RestrictsSubscribe():
+			c.perms.guards[s] = &guard{deny: rules, scope: scope(s), answers: a}
+		case a != nil:
+			c.perms.guards[s] = &guard{answers: a}
+		}
+	}
 }
 
 // Rules returns the client's compiled permissions; nil means no restrictions.
 func (c *Client) Rules() *account.Rules { return c.perms.rules }
 
 func (p *permissions) answers() *answers {
-	if p.open == nil {
+	if p.guards[onlyCopies] == nil {
 		return nil
 	}
-	return p.open.answers
+	return p.guards[onlyCopies].answers
 }
 
 // guardOf returns the guard for a subscription that the rules allow.
 func (p *permissions) guardOf(subject, queue string) *guard {
 	if p.rules.Filters(subject, queue) {
-		return p.closed
+		return p.guards[allSubjects]
 	}
-	return p.open
+	return p.guards[p.least]
+}
+
+// protect gives a new subscription its guard, before it joins c.Subs.
+func (c *Client) protect(sub *Subscription) {
+	p := &c.perms
+	g := p.guardOf(sub.Subject, sub.Queue)
+	sub.guard.Store(g)
+	if g == nil || g.scope != allSubjects || p.least == storedSubjects {
+		return
+	}
+	p.least = storedSubjects
+	for _, earlier := range c.Subs {
+		earlier.guard.Store(p.guardOf(earlier.Subject, earlier.Queue))
+	}
 }
 
 // MayPublish reports whether the client may publish to subject. If the subject is
@@ -121,14 +156,24 @@ func (c *Client) rulesAllow(subject []byte) bool {
 
 // passes reports whether a message may go to a subscription with guard g.
 func (d *Dispatcher) passes(g *guard, m *Message, sub *Subscription) bool {
-	return g.deny == nil || d.verdicts.mayReceive(g.deny, m.Shown(), sub.Queue)
+	return g.deny == nil || d.judge(g, m.Subject, m.as, sub.Queue)
+}
+
+// judge is passes for a guard with rules. stored is the subject that a consumer's delivery shows, and is otherwise empty.
+func (d *Dispatcher) judge(g *guard, subject, stored []byte, queue string) bool {
+	if (g.scope == allSubjects || account.IsCopy(subject)) && !d.verdicts.mayReceive(g.deny, subject, queue) {
+		return false
+	}
+	return len(stored) == 0 || (g.scope == onlyCopies && !account.IsCopy(stored)) || d.verdicts.mayReceive(g.deny, stored, queue)
 }
 
 // noteReply allows to, the receiver of the request m, to answer it. Users who ask
 // themselves could name any subject, so a subject that is denied to them stays denied.
+// No answer may pass for a copy of another message.
 func (d *Dispatcher) noteReply(g *guard, m *Message, to *Client) {
 	rules := g.answers.rules
 	if _, api := jetStreamSubject(m.Reply); api || d.verdicts.mayPublish(rules, m.Reply) ||
+		(m.Reply[0] == '$' && account.IsCopy(m.Reply)) ||
 		m.From != nil && m.From.sameUser(&to.Origin) && rules.DeniesPublish(m.Reply) {
 		return
 	}
@@ -222,6 +267,14 @@ func (c *Client) MaySubscribe(subject, queue []byte) bool {
 // ReviewSubs checks every subscription again after the permissions changed. It returns
 // the subscriptions that are not allowed any more; the caller ends them.
 func (c *Client) ReviewSubs() (lost []*Subscription) {
+	if rules := c.perms.rules; rules != nil {
+		for _, sub := range c.Subs {
+			if rules.Filters(sub.Subject, sub.Queue) && rules.MaySubscribe(sub.Subject, sub.Queue) {
+				c.perms.least = storedSubjects
+				break
+			}
+		}
+	}
 	for _, sub := range c.Subs {
 		if c.perms.rules == nil {
 			sub.guard.Store(nil)

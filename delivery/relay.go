@@ -5,6 +5,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
+	"peregrine/internal/base/tracking"
 	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 	"peregrine/sublist"
@@ -48,12 +49,12 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	d.once.end()
 	d.fan = len(r.Plain)
 	d.tracking = m.as != nil && o.Kind == account.Routes
-	undelivered := d.tracking
+	undelivered, reached := d.tracking, false
 	for _, sub := range r.Plain {
 		taken := d.offer(m, sub)
 		undelivered = undelivered && !taken && (sub.hasLeft() || sub.Role != 0)
+		reached = reached || taken
 	}
-	d.tracking = false
 	for i := range r.Groups {
 		g := &r.Groups[i]
 		taken := true
@@ -65,7 +66,9 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 			taken = d.relayGroup(m, g)
 		}
 		undelivered = undelivered && !taken && membersHaveLeft(g.Members)
+		reached = reached || taken
 	}
+	d.tracking = false
 	d.fan = fan
 	d.once.end()
 	if len(d.ends) > 0 {
@@ -75,8 +78,11 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 		m.shared.Release()
 	}
 	m.Trace.Send()
-	if undelivered {
-		d.reportUndelivered(acc, m.Reply)
+	switch {
+	case undelivered:
+		d.reportUndelivered(acc, m.Reply, tracking.Undelivered)
+	case m.denied && !reached:
+		d.reportUndelivered(acc, m.Reply, tracking.Denied)
 	}
 	return 0
 }

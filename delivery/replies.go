@@ -357,7 +357,7 @@ func (t *replyTable) answer(d *Dispatcher, h *hop, m *Message, id uint64, tracke
 	if m.Trace != nil {
 		h.markTraced(m, false)
 	}
-	reached = d.cross(h, p.asker)
+	reached = d.cross(h, t.x, p.asker)
 	if !reached {
 		waits.giveUp(noDelivery)
 	}

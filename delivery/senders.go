@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"bytes"
 	"encoding/json"
 	"slices"
 
@@ -14,6 +15,8 @@ import (
 //	from a client or a leaf node                 all details of that connection, see WithSender
 //	as a request to an exported service          as the import allows, see request_info.go
 //	by a stream import, or as an answer          only the name of the other account, see nameAccount
+//
+// The details of a sender never leave its account, whatever entries the other account has.
 //
 // Routes and gateways pass the header on, so all servers of a cluster need the option.
 
@@ -80,27 +83,30 @@ func wellFormed(header []byte) []byte {
 	}
 }
 
-// nameAccount sets RequestInfoHeader in a message that comes into an account from another one, if its subject needs that. The other
-// account has not agreed to share details of its clients.
+// nameAccount is for a message that comes into an account from another one, and is no request of a client. The other account has not
+// agreed to share details of its clients. So RequestInfoHeader gets only its name, if the message has that header or its subject needs it.
 func (h *hop) nameAccount(d *Dispatcher, from, into *Account) {
-	if h.msg.From != nil && d.senders.has(into, h.frame.Subject) {
-		h.name(from)
+	if d.senders != nil || h.msg.as != nil { // stored senders outlive the option
+		h.replaceSender(d, from, into)
 	}
 }
 
-// hideStoredSender is for a message that a stream sends to a service of another account. The service would mistake a stored
-// sender for the requester.
-func (h *hop) hideStoredSender(d *Dispatcher, from *Account) {
-	if h.msg.From == nil && d.senders[from.Name] != nil && codec.HeaderGet(h.frame.Header(), RequestInfoHeader) != nil {
-		h.name(from)
+func (h *hop) replaceSender(d *Dispatcher, from, into *Account) {
+	m := &h.msg
+	if (d.senders[from.Name] != nil || m.as != nil) && bytes.Contains(h.frame.Header(), []byte(RequestInfoHeader)) {
+		h.frame = *withHead(&h.frame, codec.AppendHeaderReplacing(nil, h.frame.Header(), RequestInfoHeader, accountInfo(from)), h.frame.Body())
+		m.shared = nil
+	}
+	if m.From != nil && d.senders.has(into, h.frame.Subject) {
+		h.frame = *withSender(&h.frame, accountInfo(from))
+		m.shared = nil
 	}
 }
 
-func (h *hop) name(from *Account) {
-	value, err := json.Marshal(ClientInfo{Account: from.Name})
+func accountInfo(acc *Account) []byte {
+	value, err := json.Marshal(ClientInfo{Account: acc.Name})
 	if err != nil {
 		panic(err) // a string can always be encoded
 	}
-	h.frame = *withSender(&h.frame, value)
-	h.msg.shared = nil
+	return value
 }

@@ -186,7 +186,7 @@ func (d *Dispatcher) deliverSeries(seen []seriesItem, size int, sub *Subscriptio
 	if to == s.from && !to.Echo {
 		return
 	}
-	if g := sub.guard.Load(); g != nil && g.deny != nil {
+	if g := sub.guard.Load(); g != nil && g.scope == allSubjects { // a series contains no copies
 		d.deliverSeen(seen, sub)
 		return
 	}

@@ -89,7 +89,7 @@ func (s *serviceImport) Receive(d *Dispatcher, m *Message, _ *Subscription) bool
 	if m.Trace != nil {
 		h.markTraced(m, export.AllowTrace)
 	}
-	reached := d.cross(h, t.to)
+	reached := d.cross(h, s.from, t.to)
 	if !reached {
 		waits.giveUp(noDelivery)
 	} else if m.Trace != nil && m.Trace.record.Only {
@@ -119,9 +119,6 @@ func (s *serviceImport) enter(d *Dispatcher, m *Message, t *serviceTarget) *hop 
 	}
 	h.frame.Subject, h.frame.Tail = h.subject, nil
 	h.info, h.into = nextInfo(m, s.from, t), t.to.Account
-	if d.senders != nil {
-		h.hideStoredSender(d, s.from.Account)
-	}
 	if m.hop != nil {
 		h.traceDest = m.hop.traceDest
 	}
@@ -186,7 +183,7 @@ func (s *serviceImport) ReceiveRun(d *Dispatcher, r *Run) {
 }
 
 // cross applies the mappings of the account of to and delivers h's message there.
-func (d *Dispatcher) cross(h *hop, to *Exchange) bool {
+func (d *Dispatcher) cross(h *hop, from, to *Exchange) bool {
 	m := &h.msg
 	if ms := to.Account.Mappings.Load(); ms != nil {
 		var changed bool
@@ -197,8 +194,8 @@ func (d *Dispatcher) cross(h *hop, to *Exchange) bool {
 			m.Subject = h.mapped
 		}
 	}
-	if d.senders != nil && !h.info.asked && m.From != nil {
-		h.nameAccount(d, m.From.Account, to.Account)
+	if !h.info.asked {
+		h.nameAccount(d, from.Account, to.Account)
 	}
 	t := m.Trace
 	if t != nil && !h.crossTraced(d, to) {

@@ -50,15 +50,15 @@ func (s *shadow) enter(d *Dispatcher, m *Message) *hop {
 	if h != nil {
 		h.subject = s.source.im.AppendLocal(h.subject[:0], m.Subject)
 		h.frame.Subject = h.subject
-		if d.senders != nil {
-			h.nameAccount(d, s.source.from.Account, s.into)
-		}
+		h.nameAccount(d, s.source.from.Account, s.into)
 	}
 	return h
 }
 
 // Repeats implements RunReceiver.
-func (s *shadow) Repeats(d *Dispatcher, _ *Message) bool { return d.senders[s.into.Name] == nil }
+func (s *shadow) Repeats(d *Dispatcher, _ *Message) bool {
+	return d.senders[s.into.Name] == nil && d.senders[s.source.from.Account.Name] == nil
+}
 
 func (s *shadow) ReceiveRun(d *Dispatcher, r *Run) {
 	if h := s.enter(d, &r.first); h != nil {

@@ -87,7 +87,7 @@ func (c *Client) Subscribe(f *codec.Frame) bool {
 func (c *Client) add(sub *Subscription) bool {
 	sub.Began = Began(c.Dispatcher.Loop.Now())
 	if c.perms.rules != nil {
-		sub.guard.Store(c.perms.guardOf(sub.Subject, sub.Queue))
+		c.protect(sub)
 	}
 	if err := c.Account.Interest.Insert(sub.Subject, sub.Queue, c.Dispatcher.Index, 1, sub); err != nil {
 		return false

@@ -1,9 +1,6 @@
 package delivery
 
-import (
-	"peregrine/account"
-	"peregrine/internal/base/tracking"
-)
+import "peregrine/account"
 
 // A consumer counts a message as delivered when a subscription has taken it. This file reports that result, and makes sure
 // that a draining client reads such a message before the PONG that ends its drain.
@@ -33,7 +30,7 @@ func (d *Dispatcher) deliverTracked(items []batchItem, r *Receivers) {
 			if d.msg.copied {
 				tracker.NoteCopies()
 			}
-			return items[i].reached || d.msg.skipped
+			return items[i].reached || d.msg.skipped || (d.msg.filtered && tracker.Sender.MaySkip())
 		})
 	}
 	d.tracking = false
@@ -64,10 +61,10 @@ func membersHaveLeft(members []*Subscription) bool {
 	return true
 }
 
-// reportUndelivered tells a consumer on another server that its reader has left while a message crossed the route. The report
+// reportUndelivered tells a consumer on another server why no reader has got a message that crossed the route. The report
 // leaves in this turn, so that it precedes the acknowledgements of later messages. It overwrites d.msg.
-func (d *Dispatcher) reportUndelivered(acc *Account, ackSubject []byte) {
-	d.filled.Add(&Outgoing{Account: acc, Subject: ackSubject, Payload: []byte(tracking.Undelivered)})
+func (d *Dispatcher) reportUndelivered(acc *Account, ackSubject []byte, why string) {
+	d.filled.Add(&Outgoing{Account: acc, Subject: ackSubject, Payload: []byte(why)})
 	d.deliverItem(&d.filled.items[0])
 	d.filled.Reset()
 }
@@ -76,10 +73,14 @@ func (d *Dispatcher) reportUndelivered(acc *Account, ackSubject []byte) {
 // so that the message can reach max_deliver and does not block the others.
 func (m *Message) NoteTooLarge() { m.skipped = true }
 
-// alwaysDenied reports whether a message that g denies was also denied when the subscription began. Such permissions act as a
-// filter, as in nats-server, so the delivery counts. A message that only a reload has denied is taken back.
-func (d *Dispatcher) alwaysDenied(g *guard, m *Message, sub *Subscription) bool {
-	return g.initial == nil || !d.passes(g.initial, m, sub)
+// noteDenied records that g withholds a consumer's message. If the message was also denied when the subscription began, the permissions
+// act as a filter, as in nats-server: the delivery counts, unless the stream would delete the message. A message that only a reload
+// has denied is always taken back.
+func (d *Dispatcher) noteDenied(g *guard, m *Message, sub *Subscription) {
+	d.msg.denied = true
+	if g.initial == nil || !d.passes(g.initial, m, sub) {
+		d.msg.filtered = true
+	}
 }
 
 // noteConsumerOutput tells other loops that this turn delivers messages of consumers. The call must precede the check of the

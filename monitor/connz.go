@@ -17,6 +17,7 @@ type connz struct {
 	Offset      int        `json:"offset"`
 	Limit       int        `json:"limit"`
 	List        []connInfo `json:"connections"`
+	Withheld    int        `json:"withheld,omitempty"` // connections of other users, see connzRequest.Asker
 }
 
 type connInfo struct {
@@ -135,6 +136,8 @@ type connzRequest struct {
 	User          string `json:"user"`
 	Account       string `json:"acc"`
 	FilterSubject string `json:"filter_subject"` // selects connections with a subscription that overlaps this subject; needs Account
+	// Asker is the name of a restricted user, who sees only its own connections. Its server adds it to the request.
+	Asker *string `json:"asker"`
 	page
 }
 
@@ -184,6 +187,11 @@ func (r *connzRequest) answer(m *Monitor) (any, error) {
 	conns := m.collect(Query{
 		State: r.State, CID: r.CID, Account: r.Account, Subscriptions: r.List || r.Detail || r.FilterSubject != "",
 	}, r.gone)
+	if r.Asker != nil {
+		all := len(conns)
+		conns = slices.DeleteFunc(conns, func(c Conn) bool { return c.User == "" || c.User != *r.Asker })
+		body.Withheld = all - len(conns)
+	}
 	conns = slices.DeleteFunc(conns, r.excludes)
 	body.Total = len(conns)
 	slices.SortFunc(conns, func(a, b Conn) int { return order.compare(&a, &b) })

@@ -233,8 +233,8 @@ func (w *worker) openHTTP(e *endpoint, conn *loop.Conn, l *httpapi.Login, r *req
 	c.request = r
 	r.http.session.Store(c)
 	r.http.account.Store(&c.Account.Memory)
-	// A reload may have changed the pinned keys since the handshake.
-	if c.admit(full) && (l.TLS == nil || c.isPinned(w.srv.options().HTTP.TLS, l.TLS)) {
+	// A reload may have changed the accepted certificates since the handshake.
+	if c.admit(full) && (l.TLS == nil || c.isTrusted(w.srv.options().HTTP.TLS, l.TLS)) {
 		c.begin()
 	}
 	return c

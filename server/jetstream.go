@@ -382,6 +382,7 @@ func (r *streamReceiver) Receive(d *delivery.Dispatcher, m *delivery.Message, _ 
 	in.Payload = payload
 	in.Trial = m.TraceOnly()
 	in.Ticket = m.Ticket()
+	in.Imported = m.Imported()
 	in.CrossedLeafLink = r.asked && m.CrossedLeafLink()
 	if m.Trace != nil {
 		in.Trace = &streamTrace{m.Trace, j.srv.directory().System(), in.Subject}

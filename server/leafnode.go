@@ -165,6 +165,9 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 		TrustedProxies: o.TrustedProxies,
 		ErrorReports:   o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
 		Authenticate: s.authenticateLeaf, Event: s.onLeafNode, Extender: &s.extension,
+		Review: func(c *account.Client, id *account.Identity) (*account.Identity, bool) {
+			return reviewLeaf(o, s.options(), c, id)
+		},
 		Cluster: s.clusterName,
 		System:  func() string { return s.directory().System() },
 		MaxPayload: func(a *delivery.Account) int32 {
@@ -175,7 +178,7 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 	c.Self.JetStream = o.JetStream != nil
 	c.Self.Domain = o.domain()
 	if w := o.WebSocket; w != nil && w.TLS != nil {
-		c.WebTLS = &loop.TLS{Verify: w.TLS.verifyPinned}
+		c.WebTLS = &loop.TLS{Verify: w.TLS.verifyPeer}
 	}
 	if t := l.TLS; t != nil {
 		c.TLS = s.linkTLS.Load().leaf.side()

@@ -83,13 +83,13 @@ func (s *Server) prepareLink(o *Options, t *TLSOptions, kind string) (*listenerT
 		c.peers = true
 		config.VerifyConnection = s.peersOf(o, p, false).Verify
 	}
-	c.loop = &loop.TLS{Config: config, Timeout: cmp.Or(t.Timeout, DefaultTLSTimeout), Verify: t.verifyPinned}
+	c.loop = &loop.TLS{Config: config, Timeout: cmp.Or(t.Timeout, DefaultTLSTimeout), Verify: t.verifyPeer}
 	return c, nil
 }
 
-// verifyPinned refuses a peer whose key is not pinned.
-func (t *TLSOptions) verifyPinned(peer tls.ConnectionState) error {
-	_, err := t.CheckPinned(peer.PeerCertificates)
+// verifyPeer refuses a peer whose key is not pinned, or whose authority is not trusted.
+func (t *TLSOptions) verifyPeer(peer tls.ConnectionState) error {
+	_, err := t.CheckPeer(&peer)
 	return err
 }
 

@@ -101,7 +101,7 @@ func (s *Server) eachListener(step func(listener.Listener)) {
 // reloadListeners applies new options. The sessions have been reviewed already.
 func (s *Server) reloadListeners(before, after *Options) {
 	for _, e := range s.endpoints {
-		e.recheckPinned(e.spec.settings(before).tls, e.spec.settings(after).tls)
+		e.recheckPeers(e.spec.settings(before).tls, e.spec.settings(after).tls)
 	}
 	s.eachListener(func(l listener.Listener) { l.Reload(before.Directory, after.Directory) })
 }

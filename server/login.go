@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"runtime"
 
 	"github.com/nats-io/nkeys"
@@ -134,4 +135,21 @@ func (s *Server) authenticateLeaf(link *loop.Conn, c *account.Client, done func(
 		}
 		done(id, err)
 	})
+}
+
+// reviewLeaf implements cluster.LeafOptions.Review. It spares resolvers and auth callout services the logins that a reload cannot affect.
+func reviewLeaf(before, after *Options, c *account.Client, id *account.Identity) (now *account.Identity, known bool) {
+	m := login.Member{
+		Identity: id, Claimed: cmp.Or(c.Nkey, c.User), Account: cmp.Or(id.Account, account.Global),
+		Before: before.LeafNode.directoryFor(c.Type), After: after.LeafNode.directoryFor(c.Type),
+	}
+	switch verdict, updated := login.Review(before.login(), after.login(), m); {
+	case verdict == login.Update:
+		return updated, true
+	case verdict == login.Reconnect && id.Configured != nil && !id.ByService:
+		return nil, true
+	case verdict == login.Keep && (id.ByService || id.Key != "") && m.Before.SameLogins(m.After):
+		return id, true
+	}
+	return nil, false
 }

@@ -49,6 +49,9 @@ func (c *session) accept(f *codec.Frame, sh *loop.Shared, t *delivery.Trace, in 
 		c.errorf("Publish Violation - Reply %q", f.Reply)
 		return 0, false
 	}
+	if narrowed := c.WithAsker(c.Account, f); narrowed != f {
+		f, sh, in = narrowed, nil, nil
+	}
 	if d.TellsSenders() {
 		return c.acceptWithSender(f, original, sh, t, in)
 	}

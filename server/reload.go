@@ -14,8 +14,8 @@ import (
 // line that the loops can keep), max_payload, max_pending, max_subscriptions and
 // max_sub_tokens, pings, users, accounts with their permissions and limits,
 // write_deadline, lame duck times, the stalling of producers, client_advertise,
-// TLS for later connections, and pinned keys for all connections. All other
-// options must be the same as before.
+// TLS for later connections, and pinned keys and authorities for all connections.
+// All other options must be the same as before.
 //
 // On an error nothing has changed. Reload returns when all loops use the new
 // options, so it must not be called on a loop.

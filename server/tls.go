@@ -292,11 +292,11 @@ func (c *session) Secured(_ *loop.Conn, err error) {
 	state, _ := c.Conn.TLSState()
 	if err == nil {
 		o := c.preface.tls.o
-		if now := c.settings(c.w.srv.options()).tls; now != nil { // a reload may have changed the pinned keys since the handshake began
+		if now := c.settings(c.w.srv.options()).tls; now != nil { // a reload may have changed the accepted certificates
 			o = now
 		}
 		var note string
-		if note, err = o.CheckPinned(state.PeerCertificates); err != nil {
+		if note, err = o.CheckPeer(&state); err != nil {
 			c.debugf("%s", note)
 		}
 	}
@@ -382,30 +382,34 @@ func peerCert(cert *x509.Certificate) PeerCert {
 	return PeerCert{Subject: cert.Subject.String(), KeySum: certs.KeySum(cert), CertSum: hex.EncodeToString(sum[:])}
 }
 
-// recheckPinned closes the sessions that have made their handshake with this listener, and whose keys are no longer pinned.
-func (e *endpoint) recheckPinned(old, new *TLSOptions) {
-	if new == nil || old != nil && slices.Equal(old.Pinned, new.Pinned) {
+// recheckPeers closes the sessions that have made their handshake with this listener, and whose certificates it does not accept any more.
+func (e *endpoint) recheckPeers(old, new *TLSOptions) {
+	if new == nil || (old != nil && old.acceptsLike(new)) {
 		return
 	}
 	web := e.srv.webSocket().endpoint
-	for _, w := range e.srv.workers {
-		w.Loop.Post(func() {
-			w.each(func(c *session) {
-				secured := c.endpoint
-				if c.preface.tls == nil && c.pipe() == nil { // a handshake, if any, was part of the upgrade
-					secured = web
-				}
-				if state := c.tlsState(); state != nil && !c.stage.closing && secured == e {
-					c.isPinned(new, state)
-				}
-			})
+	e.srv.onLoops(func(w *worker) {
+		w.each(func(c *session) {
+			secured := c.endpoint
+			if c.preface.tls == nil && c.pipe() == nil { // a handshake, if any, was part of the upgrade
+				secured = web
+			}
+			if state := c.tlsState(); state != nil && !c.stage.closing && secured == e {
+				c.isTrusted(new, state)
+			}
 		})
-	}
+	})
 }
 
-// isPinned closes the session unless t accepts its key.
-func (c *session) isPinned(t *TLSOptions, state *tls.ConnectionState) bool {
-	note, err := t.CheckPinned(state.PeerCertificates)
+// acceptsLike reports whether both options accept the same certificates.
+func (t *TLSOptions) acceptsLike(o *TLSOptions) bool {
+	return t.Verify == o.Verify && t.IfGiven == o.IfGiven && slices.Equal(t.Pinned, o.Pinned) &&
+		slices.EqualFunc(t.Authorities, o.Authorities, (*x509.Certificate).Equal)
+}
+
+// isTrusted closes the session unless t accepts its certificate.
+func (c *session) isTrusted(t *TLSOptions, state *tls.ConnectionState) bool {
+	note, err := t.CheckPeer(state)
 	if err != nil {
 		c.debugf("%s", note)
 		c.close(TLSHandshakeError)

@@ -99,7 +99,13 @@ func (h resolverHost) Changed(from, to *operator.Account) {
 	if !s.hub.Running() {
 		return
 	}
-	s.endLeafLogins(to.Name, func(id *account.Identity) (Reason, string) { return revocation(login.Revocation(id, from, to)) })
+	s.endLeafLogins(to.Name, func(id *account.Identity) (Reason, string) {
+		cause := login.Revocation(id, from, to)
+		if cause == login.NotRevoked && login.FollowDefaults(id, to) != nil {
+			return ClientClosed, "" // only the handshake tells a leaf node its permissions
+		}
+		return revocation(cause)
+	})
 	s.withYoungest(to.Name, to.Definition.Limits.Connections, func(w *worker, over map[uint64]bool) {
 		w.eachOf(to.Name, func(c *session) {
 			if over[c.Conn.ID()] {

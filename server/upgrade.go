@@ -145,11 +145,11 @@ func (u *webUpgrade) Secured(_ *loop.Conn, err error) {
 	u.checkHandshake(err)
 }
 
-// checkHandshake closes the connection if its handshake has failed with err, or if its key is not pinned now.
+// checkHandshake closes the connection if its handshake has failed with err, or if its certificate is not accepted now.
 func (u *webUpgrade) checkHandshake(err error) (ok bool) {
 	if o := u.w.srv.options().WebSocket.TLS; err == nil && o != nil {
 		state, _ := u.conn.TLSState()
-		err = o.verifyPinned(state)
+		err = o.verifyPeer(state)
 	}
 	if err != nil {
 		u.w.srv.log.Errorf("websocket: TLS handshake error from %s: %v", u.peer, err)

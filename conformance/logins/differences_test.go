@@ -21,6 +21,9 @@ func isListed(s *setting, want map[cell]outcome, at cell, ours outcome) bool {
 	switch {
 	case at.phase != kept:
 		return false
+	case strings.HasPrefix(at.way, "leaf") && refused && anew.account != theirs.account:
+		// A reload closes a leaf node whose login has another result. nats-server keeps it.
+		return true
 	case theirs.account == "":
 		// A reload keeps a client whose login is still right. nats-server closes some, and admits them again.
 		return ours.account == anew.account

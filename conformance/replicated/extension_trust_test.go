@@ -13,7 +13,7 @@ import (
 // A reload of the hub ends the extension of a leaf node that has lost the right to it, and keeps any other.
 func TestReloadEndsAnExtension(t *testing.T) {
 	t.Parallel()
-	const login, ended = "user: SYS, password: x", "may no longer extend JetStream"
+	const login, ended = "user: SYS, password: x", "is no longer valid|closed: Permissions Changed"
 	for changed, outcome := range map[string]string{
 		"user: SYS, password: changed":                       "authentication error",
 		`permissions: {publish: {deny: "$NRG.>"}}, ` + login: "JetStream is not extended.*lacks the permissions",

@@ -34,7 +34,9 @@ func TestReload(t *testing.T) {
 			}
 			slices.Sort(said)
 			s.note("%s: %s", what, strings.Join(said, "; "))
-			s.note("%s: ann %s", what, kept.ping())
+			if kept != nil {
+				s.note("%s: ann %s", what, kept.ping())
+			}
 			s.fields(what, s.get("/varz"), "tls_required", "tls_timeout", "tls_cert_not_after")
 			if config != "" { // without TLS, the reference goes on saying that it verifies
 				s.fields(what, s.get("/varz"), "tls_verify")
@@ -61,6 +63,8 @@ func TestReload(t *testing.T) {
 		}
 		step("first with fallback", block(a, one, "handshake_first: 100ms"))
 		s.try("later", a.client(), "")
+		check(s.t, kept.Close()) // Peregrine would close it, see TestWithdrawals
+		kept = nil
 		step("authority", block(newAuthority(s.t, "other"), one, "verify: true"))
 		s.try("ann, not trusted", a.client(ann), "")
 		step("off", "")

@@ -122,12 +122,14 @@ func leafRemote(l *config.LeafNode, m *config.LeafRemote) (*cluster.LeafRemote, 
 		if t.Timeout > 0 {
 			r.TLSTimeout = t.Timeout
 		}
-		if len(t.PinnedCerts) > 0 {
-			r.CheckPinned = func(s tls.ConnectionState) error {
-				_, err := of.CheckPinned(s.PeerCertificates)
+		r.CheckHub = func(s tls.ConnectionState) error {
+			if _, err := of.CheckPinned(s.PeerCertificates); err != nil {
 				return err
 			}
-			r.TLS.VerifyConnection = r.CheckPinned
+			return of.CheckIssuer(&s)
+		}
+		if len(t.PinnedCerts) > 0 {
+			r.TLS.VerifyConnection = r.CheckHub
 		}
 	}
 	switch {

@@ -19,6 +19,7 @@ const (
 	AckedNext   // acknowledged, and a request for more
 	Unclear     // an unknown answer: only a confirmation is sent
 	Undelivered // the reader's server has found no subscriber
+	Denied      // the permissions of the reader have withheld the message on its server
 )
 
 // An Ack is a client's answer to a delivery.
@@ -48,8 +49,9 @@ func (c *Consumer) Ack(a *Ack, now int64) {
 		a = &own
 	}
 	switch {
-	case counts && a.Kind == Undelivered:
+	case counts && (a.Kind == Undelivered || (a.Kind == Denied && c.losesSkipped())):
 		c.undelivered(a, now)
+	case a.Kind == Denied:
 	case !counts || (c.reorders() && holds{c}.late(a, now)):
 	case (a.Seq > c.state.Delivered().Stream && (!c.isReturned(a.Seq) || c.letters == nil)) || a.Seq == 0:
 		// No message with this sequence was delivered, at least since the last reset. The answer has no effect, so the

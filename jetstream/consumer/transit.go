@@ -99,7 +99,13 @@ func (c *Consumer) readerFor(r *request) *reader {
 	if c.awaitsResults() {
 		t.sender.Watch()
 	}
+	t.sender.SetStrict(c.losesSkipped())
 	return t.last
+}
+
+// losesSkipped reports whether the stream can remove a message that has counted as delivered, although no reader has seen it.
+func (c *Consumer) losesSkipped() bool {
+	return (c.cfg.Ack != AckExplicit || c.cfg.MaxDeliver > 0) && c.transit != nil && c.transit.port.RemovesSettled()
 }
 
 func (c *Consumer) openTransit() bool {

@@ -194,6 +194,7 @@ func (t *dialect) review(l *link.Link, old *Options) {
 func (t *dialect) admit(l *link.Link, c *wire.Connect, ok bool) {
 	switch {
 	case !ok:
+		t.g.withdraw(l)
 		l.Refuse(link.AuthenticationFailure, "Authorization Violation")
 	case t.connected: // the login is still valid after a reload
 	case t.g.mesh.rejects(c.Gateway):

@@ -161,6 +161,16 @@ func (g *Gateways) Reload(o Options) {
 	}
 }
 
+// withdraw closes the outbound link that has depended on the login of an inbound one.
+func (g *Gateways) withdraw(in *link.Link) {
+	g.conns.Mu.Lock()
+	id := g.mesh.Withdraw(in.ID())
+	g.conns.Mu.Unlock()
+	if l, _ := g.conns.Find(id); l != nil {
+		l.Dispatcher.Loop.Post(func() { l.Close(link.AuthenticationFailure) })
+	}
+}
+
 // sameLogin reports whether both options ask the same of a server that dials.
 func (o *Options) sameLogin(p *Options) bool {
 	return o.User == p.User && o.Password == p.Password && o.ByCertificate == p.ByCertificate

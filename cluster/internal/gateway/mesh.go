@@ -65,7 +65,7 @@ func (m *Mesh) Start(out []Effect) []Effect {
 // connect dials a cluster after a pause, unless there is a link or an attempt.
 func (m *Mesh) connect(name string, after time.Duration, out []Effect) []Effect {
 	n := m.neighbours[name]
-	if n == nil || n.out != 0 || n.dialling {
+	if n == nil || n.out != 0 || n.dialling || n.withdrawn {
 		return out
 	}
 	n.dialling = true
@@ -100,7 +100,7 @@ func (m *Mesh) Discover(name string, urls []string, out []Effect) []Effect {
 // Register records the outbound link to a cluster. It returns false if the cluster already has one.
 func (m *Mesh) Register(name string, id link.ID) bool {
 	n := m.neighbours[name]
-	if n == nil || n.out != 0 {
+	if n == nil || n.out != 0 || n.withdrawn {
 		return false
 	}
 	n.out = id
@@ -116,6 +116,7 @@ func (m *Mesh) Inbound(id link.ID, i *Info, out []Effect) []Effect {
 	m.neighbours.discover(i.Gateway, i.URLs)
 	if n := m.neighbours[i.Gateway]; n != nil {
 		n.in++
+		n.withdrawn = false
 		m.in[id] = i.Gateway
 	}
 	out = m.connect(i.Gateway, 0, out)
@@ -126,6 +127,23 @@ func (m *Mesh) Inbound(id link.ID, i *Info, out []Effect) []Effect {
 		}
 	}
 	return out
+}
+
+// Withdraw forgets an inbound link whose login a reload has made invalid. If the cluster was known only by such links, it must not get
+// messages any more, and Withdraw returns the outbound link to close. Otherwise the result is 0. In a cluster of several servers, another
+// one may have a valid link.
+func (m *Mesh) Withdraw(id link.ID) link.ID {
+	n := m.neighbours[m.in[id]]
+	if n == nil {
+		return 0
+	}
+	delete(m.in, id)
+	n.in--
+	if n.in > 0 || n.remote != nil || len(m.urls) > 1 {
+		return 0
+	}
+	n.withdrawn = true
+	return n.out
 }
 
 // Renewed takes the addresses that a server advertises for its own cluster, and passes them on to the servers of

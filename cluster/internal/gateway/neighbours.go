@@ -28,6 +28,8 @@ type neighbour struct {
 	linked   bool // this server has had a link
 	foreign  bool // it runs the JetStream of nats-server, see streams.go
 	attempts int  // since the last link
+
+	withdrawn bool // it is not dialled until one of its servers logs in again, see Mesh.Withdraw
 }
 
 // Remote is another cluster in the configuration.

@@ -1,6 +1,7 @@
 package leaf
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -215,7 +216,7 @@ func (t *dialect) CarriesReplies(*link.Link) bool { return t.answers.Load() }
 // Forwarding implements link.Dialect.
 func (t *dialect) Forwarding(*link.Link, string) link.Forwarding {
 	j := t.joined.Load()
-	return link.Forwarding{Answers: j.answers, DeniedGroups: j.rules.groups}
+	return link.Forwarding{Answers: j.answers, DeniedGroups: j.rules.groups, Restricted: j.rules.own}
 }
 
 // Envelope implements link.Dialect.
@@ -244,6 +245,9 @@ func (t *dialect) handleMessage(l *link.Link, acc *delivery.Account, f *codec.Li
 		}
 		return true
 	}
+	if r.admit != nil && r.admit.DeniesOriginal(subject) { // other servers do not check this, so the link stays
+		return true
+	}
 	// A client chooses the destination of a trace, and its server does not check it against the link's permissions. So the link stays.
 	if dest := delivery.TraceDest(&f.Frame); dest != "" && !r.admits([]byte(dest)) {
 		if r.strict {
@@ -261,6 +265,10 @@ func (t *dialect) handleMessage(l *link.Link, acc *delivery.Account, f *codec.Li
 			}
 			own = told
 		}
+	}
+	request := cmp.Or(own, &f.Frame)
+	if narrowed := l.WithAsker(acc, request); narrowed != request {
+		own = narrowed
 	}
 	if own != nil {
 		asked := *f

@@ -178,33 +178,12 @@ func (t *dialect) extend(l *link.Link, j *session, domain string, streams bool) 
 		l.Noticef("Extending JetStream domain %q as System Account connected %s server %s", domain,
 			map[bool]string{true: "to", false: "from"}[t.dial != nil], j.name)
 		l.StartRelay(link.CostLeafNode, true)
-		t.recheckExtension(l) // a reload may have overtaken the handshake
 	case a.Refusal != "":
 		l.Warnf("JetStream is not extended between this server and %q: %.400s", j.name, a.Refusal)
 	case t.n.sharesDomain(domain, streams):
 		l.Warnf("JetStream is not extended: this server and %q share the system account and the domain %q, but each keeps its own streams. "+
 			"Give each server a domain of its own. Or, if both run Peregrine, set extension_hint: will_extend on both", j.name, domain)
 	}
-}
-
-// recheckExtension ends the link of a leaf node that extends JetStream, if a reload has made its login invalid for that.
-// As for clients, an auth callout service is not asked again.
-func (t *dialect) recheckExtension(l *link.Link) {
-	s := &t.handshake
-	j := t.joined.Load()
-	o := t.n.o()
-	if s.client == nil || j == nil || !j.answer.Extends || s.checked == o || s.identity.ByService || l.IsClosing() {
-		return
-	}
-	s.checked = o
-	o.Authenticate(l.Conn, s.client, func(id *account.Identity, err error) {
-		l.Dispatcher.Loop.Post(func() {
-			if !l.IsClosing() && (err != nil || t.n.account(id.Account) != j.acc || !mayRelay(id)) {
-				l.Warnf("The login of leaf node %q may no longer extend JetStream", j.name)
-				l.Close(notExtended)
-			}
-		})
-	})
 }
 
 // RenewSharing is called when this server has joined a JetStream cluster, or has become a single server again. The links

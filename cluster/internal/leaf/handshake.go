@@ -40,7 +40,7 @@ type handshake struct {
 	compression string // mode of compression that both servers have agreed on; "": none yet
 	sent        bool   // CONNECT was sent or has arrived
 	identity    *account.Identity
-	client      *account.Client // the login of a leaf node that offers to extend JetStream, for recheckExtension
+	client      *account.Client // the login of a leaf node, for recheckLogin
 	checked     *Options        // the options at the last check of that login
 }
 
@@ -346,10 +346,8 @@ func (t *dialect) connect(l *link.Link, arg []byte) {
 	if state, ok := l.Conn.TLSState(); ok {
 		client.TLS = &state
 	}
-	if c.Offer != nil && c.Offer.System {
-		t.handshake.client = client
-		t.handshake.checked = t.n.o()
-	}
+	t.handshake.client = client
+	t.handshake.checked = t.n.o()
 	l.Hold()
 	t.n.o().Authenticate(l.Conn, client, func(id *account.Identity, err error) {
 		l.Dispatcher.Loop.Post(func() {
@@ -465,7 +463,7 @@ func (t *dialect) join(l *link.Link, i *Info) {
 
 // ready makes the link carry interest and messages. The other server has a JetStream domain, and runs JetStream if streams is set.
 func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
-	if !l.RecheckCertificate(t.pins()) { // a reload may have come during the handshake
+	if !l.RecheckCertificate(t.trust()) { // a reload may have come during the handshake
 		return
 	}
 	old, replaces, looped := t.n.register(l.ID(), j.leafPeer)
@@ -515,6 +513,7 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 	x := t.status(l)
 	t.n.o().Event(&x, &l.Origin, "")
 	t.extend(l, j, domain, streams)
+	t.recheckLogin(l) // a reload may have overtaken the handshake
 }
 
 // Closed implements link.Dialect.

@@ -58,6 +58,9 @@ type Options struct {
 	Extender peers.Extender
 	// Authenticate decides about a leaf node. It calls done once, on any goroutine, unless the connection ends first.
 	Authenticate func(link *loop.Conn, c *account.Client, done func(*account.Identity, error))
+	// Review returns what a login that was valid under these options gives under the present ones: an identity, or nil if it is
+	// refused. known is false if only another call of Authenticate can tell. It must not wait.
+	Review func(c *account.Client, id *account.Identity) (now *account.Identity, known bool)
 	// Event is called on the link's loop when a link is ready, and when it has ended because of why.
 	Event func(x *link.Status, o *delivery.Origin, why link.Reason)
 	// Cluster returns the name of this server's cluster, or the server's name without one.
@@ -77,7 +80,7 @@ type Remote struct {
 	DenyExports      []string
 	NoRandomize      bool
 	TLS              *tls.Config                     // nil: TLS only if the hub asks for it
-	CheckPinned      func(tls.ConnectionState) error // decides whether an open link may stay; it must not wait. nil: all may
+	CheckHub         func(tls.ConnectionState) error // decides whether an open link may stay; it must not wait. nil: all may
 	TLSTimeout       time.Duration
 	HandshakeFirst   bool
 	Compression      string
@@ -245,8 +248,8 @@ func (n *Nodes) Reload(o Options) {
 			if l.Who != nil && l.Who.ProxyKey != "" && !slices.Contains(o.TrustedProxies, l.Who.ProxyKey) {
 				l.Refuse(proxyNotTrusted, "Authorization Violation")
 			}
-			if l.RecheckCertificate(t.pins()) && t.dial == nil {
-				t.recheckExtension(l)
+			if l.RecheckCertificate(t.trust()) {
+				t.recheckLogin(l)
 			}
 			t.sendExtras(l)
 			t.renewLimit(l)
@@ -257,14 +260,18 @@ func (n *Nodes) Reload(o Options) {
 // proxyNotTrusted ends the link of a leaf node whose proxy has left the configuration.
 const proxyNotTrusted link.Reason = "Proxy Not Trusted"
 
-// outdated reports whether the remote was removed, has another compression, or has got TLS since this server has dialled.
+// outdated reports whether the remote was removed, has another compression, has got TLS or has lost its ca_file since this server
+// has dialled.
 func (t *dialect) outdated() bool {
 	was, now := t.dial.remote, t.n.settings(t.dial.remote)
-	return now == nil || now.Compression != was.Compression || (now.TLS != nil && was.TLS == nil)
+	return now == nil || now.Compression != was.Compression || (now.TLS != nil && was.TLS == nil) ||
+		(was.hasAuthorities() && !now.hasAuthorities())
 }
 
-// pins returns the present settings that decide about the key of the other server, or nil.
-func (t *dialect) pins() *loop.TLS {
+func (r *Remote) hasAuthorities() bool { return r.TLS != nil && r.TLS.RootCAs != nil }
+
+// trust returns the present settings that decide about the certificate of the other server, or nil.
+func (t *dialect) trust() *loop.TLS {
 	switch {
 	case t.web:
 		return t.n.o().WebTLS
@@ -272,7 +279,7 @@ func (t *dialect) pins() *loop.TLS {
 		return t.n.o().TLS
 	}
 	if now := t.n.settings(t.dial.remote); now != nil {
-		return &loop.TLS{Verify: now.CheckPinned}
+		return &loop.TLS{Verify: now.CheckHub}
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 type leafRules struct {
 	send   *account.Rules             // messages for the other server, without JetStream's own subjects
 	groups *account.Rules             // the queue groups there that get no messages on some subjects; nil: none
+	own    *account.Rules             // the user's and the remote's part of send, as lists for both publishing and subscribing
 	admit  *account.Rules             // messages of the other server
 	ask    *account.SubjectPermission // interest that the other server gets
 	api    *account.SubjectPermission // as ask, for the API of JetStream
@@ -50,7 +51,7 @@ func buildLeafRules(send, receive *account.SubjectPermission, deny, keep []strin
 		api = denying(receive, deny)
 	}
 	return &leafRules{
-		send: publishing(denying(denying(send, deny), keep)), groups: deniedGroups(send),
+		send: publishing(denying(denying(send, deny), keep)), groups: deniedGroups(send), own: restrictions(send),
 		admit: publishing(receive), ask: denying(receive, deny), api: api, strict: strict,
 	}
 }
@@ -67,6 +68,18 @@ func publishing(p *account.SubjectPermission) *account.Rules {
 		}
 	}
 	return (&account.Permissions{Publish: whole}).Rules()
+}
+
+// restrictions returns the rules for copies that leave this server, or nil if p closes no subject.
+func restrictions(p *account.SubjectPermission) *account.Rules {
+	if p == nil {
+		return nil
+	}
+	whole := publishing(p).Permissions().Publish
+	if r := (&account.Permissions{Publish: whole, Subscribe: whole}).Rules(); r.RestrictsSubscribe() {
+		return r
+	}
+	return nil
 }
 
 // deniedGroups returns rules with the entries of p that deny a subject to one queue group, or nil.
@@ -100,13 +113,15 @@ func denying(p *account.SubjectPermission, subjects []string) *account.SubjectPe
 }
 
 // sends reports whether a message may leave on a subject.
-func (r *leafRules) sends(subject []byte) bool { return r.send == nil || r.send.MayPublish(subject) }
+func (r *leafRules) sends(subject []byte) bool {
+	return r.send == nil || (r.send.ListsAllowPublish(subject) && (r.own == nil || !r.own.DeniesOriginal(subject)))
+}
 
 // admits reports whether the other server may publish to a subject. Answers between accounts are always allowed, and acknowledgements
 // for this server if it is the leaf node.
 func (r *leafRules) admits(subject []byte) bool {
 	return r.admit == nil || link.HasPrefix(subject, "_R_.") || (!r.strict && link.HasPrefix(subject, "$JS.ACK.")) ||
-		r.admit.MayPublish(subject)
+		r.admit.ListsAllowPublish(subject)
 }
 
 // asks reports whether the other server gets an interest. A wildcard passes if a part of it is allowed.
@@ -127,7 +142,7 @@ func (r *leafRules) asks(subject string) bool {
 // grants reports whether the other server may ask for a subject. Wildcards are granted; the messages are
 // checked one by one.
 func (r *leafRules) grants(subject string) bool {
-	return r.send == nil || isServerSubject(subject) || strings.ContainsAny(subject, "*>") || r.send.MayPublish([]byte(subject))
+	return r.send == nil || isServerSubject(subject) || strings.ContainsAny(subject, "*>") || r.send.ListsAllowPublish([]byte(subject))
 }
 
 // isServerSubject reports whether a subject belongs to the servers themselves. No permission concerns it.

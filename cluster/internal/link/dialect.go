@@ -64,6 +64,7 @@ type Forwarding struct {
 	ReplyPrefix  []byte            // see delivery.ForwardAway; nil for links within the cluster
 	Answers      *delivery.Answers // records the requests that the other server may answer; nil: none are recorded
 	DeniedGroups *account.Rules    // denies messages to queue groups of the other server; nil: none
+	Restricted   *account.Rules    // withholds copies from the wildcards of a leaf node, see Rules.Overhears; nil: none
 	// LeafPrefix returns the beginning of the control line for a message from the leaf nodes of a cluster. If it is nil
 	// or returns "", these messages have the usual envelope.
 	LeafPrefix func(cluster string) string

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"peregrine/account"
 	"peregrine/codec"
 	"peregrine/delivery"
 	"peregrine/internal/seams/peers"
@@ -109,7 +110,8 @@ func (fw *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *d
 	n := len(t.waiting)
 	begins := n == 0 || t.waiting[n-1].m != m
 	if fw.l.Conn.Gone() || !fw.l.dialect.Passes(fw.l, m) || avoids(m, sub.SID) ||
-		(fw.rules.DeniedGroups != nil && sub.Queue != "" && !fw.rules.DeniedGroups.MayReceive(m.Subject, sub.Queue)) {
+		(fw.rules.DeniedGroups != nil && sub.Queue != "" && fw.rules.DeniedGroups.DeniesSubscribe(m.Subject, sub.Queue)) ||
+		(fw.rules.Restricted != nil && sub.Subject != "" && fw.rules.Restricted.Overhears(sub.Subject, m.Subject, m.Shown())) {
 		t.skipped = begins
 		return false
 	}
@@ -186,6 +188,9 @@ func (fw *Forwarder) Admits(m *delivery.Message, from *delivery.Account, sub *de
 // Repeats implements delivery.RunReceiver. Receive got a message with this control line just
 // before.
 func (fw *Forwarder) Repeats(d *delivery.Dispatcher, m *delivery.Message) bool {
+	if fw.rules.Restricted != nil && account.IsCopy(m.Subject) { // the subscriptions of the link may fare differently
+		return false
+	}
 	t := &fw.loops[d.Index]
 	return t.skipped || (t.alone && m.CanRepeat(&fw.env))
 }

@@ -84,7 +84,8 @@ func (l *Link) handleInterest(f *codec.LinkFrame) {
 		f = &tagged
 	}
 	fw := l.Forwarder(acc)
-	if f.Queue == nil && f.Origin == nil && fw.interest.untimed {
+	judged := fw.rules.Restricted != nil && fw.rules.Restricted.MayOverhear(string(f.Subject))
+	if f.Queue == nil && f.Origin == nil && fw.interest.untimed && !judged {
 		fw.handlePlain(f)
 		return
 	}
@@ -104,6 +105,11 @@ func (l *Link) handleInterest(f *codec.LinkFrame) {
 	isNew := sub == nil
 	if isNew {
 		sub = fw.subscription(i.Queue, origin)
+	}
+	if isNew && judged { // Forwarder.Receive needs the subject, so this subscription is not shared
+		sub = &delivery.Subscription{
+			Via: fw, Remote: true, Subject: i.Subject, Distance: sub.Distance, Began: sub.Began, Queue: sub.Queue, SID: sub.SID, Role: sub.Role,
+		}
 	}
 	if err := acc.Interest.Insert(i.Subject, i.Queue, l.Dispatcher.Index, f.Weight, sub); err != nil {
 		l.Send(codec.AppendErr(nil, "Invalid Subscription"))

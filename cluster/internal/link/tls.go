@@ -15,8 +15,8 @@ func (s *Registry) WarnInsecure(old, t *loop.TLS, kind string) {
 	}
 }
 
-// RecheckCertificate ends the link if its certificate is not accepted any more, because a reload has changed the pinned keys since the
-// handshake began. It runs on the link's loop.
+// RecheckCertificate ends the link if its certificate is not accepted any more, because a reload has changed the pinned keys or
+// the authorities since the handshake began. It runs on the link's loop.
 func (l *Link) RecheckCertificate(t *loop.TLS) (ok bool) {
 	if t == nil || t.Verify == nil {
 		return true

@@ -76,6 +76,10 @@ func (t *dialect) connect(l *link.Link, arg []byte) {
 	}
 	own := append([]byte(nil), arg...)
 	l.CheckPassword(want, c.Password, func(matches bool) {
+		if t.r.password() != want { // a reload has overtaken the check
+			t.connect(l, own)
+			return
+		}
 		t.r.step(l, func(m *Mesh, out []Effect) []Effect { return m.Connect(l.ID(), own, &matches, out) })
 	})
 }

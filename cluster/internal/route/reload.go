@@ -18,21 +18,8 @@ import (
 // routes again, which takes about a second.
 func (r *Routes) Reload(o Options) {
 	old := r.o()
-	r.conns.Mu.Lock()
-	logins := make(map[link.ID]wire.Connect)
-	for id, t := range r.mesh.links {
-		if !t.solicited && t.connected {
-			logins[id] = t.login
-		}
-	}
-	r.conns.Mu.Unlock()
-
-	refused := make(map[link.ID]bool)
-	for id, c := range logins {
-		if o.User != "" && !o.ByCertificate && (c.User != o.User || !account.SamePassword(o.Password, c.Password)) {
-			refused[id] = true
-		}
-	}
+	checked := make(map[link.ID]bool)
+	refused := r.refusedLogins(old, &o, checked)
 	again := old.PoolSize != o.PoolSize || !slices.Equal(old.Accounts, o.Accounts) || (old.TLS == nil) != (o.TLS == nil) ||
 		(old.Compression != o.Compression && !(compress.IsLevel(old.Compression) && compress.IsLevel(o.Compression)))
 	o.Host = old.Host
@@ -54,6 +41,9 @@ func (r *Routes) Reload(o Options) {
 		r.set(o)
 		return m.Reload(o.MeshOptions, refused, again, rules, out)
 	})
+	if late := r.refusedLogins(old, &o, checked); len(late) > 0 { // they have logged in while hashes were compared
+		r.step(nil, func(m *Mesh, out []Effect) []Effect { return m.Reload(o.MeshOptions, late, false, false, out) })
+	}
 	r.recheckLanes(old, &o, dropped)
 	r.registry.WarnInsecure(old.TLS, o.TLS, "routes")
 	reload := func(l *link.Link) {
@@ -67,6 +57,34 @@ func (r *Routes) Reload(o Options) {
 		reload(l)
 		l.EachDataConn(reload)
 	})
+}
+
+// refusedLogins returns the connections whose logins o refuses. It skips those in checked, and adds the others to it.
+//
+// A discovered server that this one has dialled has sent no login. It counts with the login that it has accepted.
+func (r *Routes) refusedLogins(old, o *Options, checked map[link.ID]bool) map[link.ID]bool {
+	changed := o.User != old.User || o.Password != old.Password
+	r.conns.Mu.Lock()
+	logins := make(map[link.ID]wire.Connect)
+	for id, t := range r.mesh.links {
+		switch {
+		case checked[id]:
+		case !t.solicited && t.connected:
+			logins[id] = t.login
+		case changed && t.discovered():
+			logins[id] = wire.Connect{User: t.dial.User, Password: t.dial.Password}
+		}
+	}
+	r.conns.Mu.Unlock()
+
+	refused := make(map[link.ID]bool)
+	for id, c := range logins {
+		checked[id] = true
+		if o.asksForLogin() && (c.User != o.User || !account.SamePassword(o.Password, c.Password)) {
+			refused[id] = true
+		}
+	}
+	return refused
 }
 
 func sameRule(a, b *account.SubjectPermission) bool {
@@ -130,6 +148,12 @@ func removedHosts(before, now []*url.URL) (hosts []string) {
 	return hosts
 }
 
+// discovered reports whether this server has dialled a server that the configuration does not name.
+func (r *conn) discovered() bool {
+	configured := func(c *conn) bool { return c.dial != nil && c.dial.Explicit }
+	return r.solicited && r.dial != nil && !r.dial.Explicit && (r.peer == nil || !slices.ContainsFunc(r.peer.routes(), configured))
+}
+
 // belongsTo reports whether the connection stands for a URL of the configuration with one of these hosts.
 func (r *conn) belongsTo(hosts []string) bool {
 	return r.dial != nil && r.dial.Explicit && slices.Contains(hosts, r.dial.Address)
@@ -169,6 +193,9 @@ func (m *Mesh) Reload(o MeshOptions, refused map[link.ID]bool, again, update boo
 		switch r := m.links[id]; {
 		case r.closing:
 		case refused[id]:
+			if r.discovered() {
+				r.dial = nil // that server must not learn the new password
+			}
 			out = m.refuse(r, link.AuthenticationFailure, "Authorization Violation", out)
 		case r.peer != nil && slices.Contains(dropped, r.peer.info.ID): // all its routes, because a pool with gaps loses messages
 			if r.dial != nil && !r.dial.Explicit {

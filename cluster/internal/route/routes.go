@@ -90,7 +90,7 @@ func newRule(p *account.SubjectPermission) *rule {
 func (r *rule) allows(subject string) bool { return r.r == nil || r.r.MaySubscribe(subject, "") }
 
 // passes reports whether a message may go to an interest that the rule allows.
-func (r *rule) passes(subject []byte) bool { return r.r == nil || r.r.MayReceive(subject, "") }
+func (r *rule) passes(subject []byte) bool { return r.r == nil || !r.r.DeniesSubscribe(subject, "") }
 
 // asks reports whether the other server gets an interest of this one. The other server does not filter its messages
 // by this rule, so a denied "a.*" also keeps "a.>" back.

@@ -10,6 +10,9 @@ import (
 // releases and nats-server ignore it, like any unknown kind of acknowledgement.
 const Undelivered = "-UNDELIVERED"
 
+// Denied is like Undelivered, for a message that permissions have withheld from its subscriber.
+const Denied = "-DENIED"
+
 // Sender is the state that all trackers of one sender share.
 type Sender struct {
 	// Wake runs on a loop after a failure, and after the first delivery that follows Watch. It must not block.
@@ -19,7 +22,18 @@ type Sender struct {
 
 	failed   atomic.Bool
 	watching atomic.Bool
+	strict   atomic.Bool
 }
+
+// SetStrict says whether a message would be lost if it counted as delivered although permissions withhold it.
+func (s *Sender) SetStrict(strict bool) {
+	if s.strict.Load() != strict {
+		s.strict.Store(strict)
+	}
+}
+
+// MaySkip reports whether a message that permissions withhold may count as delivered.
+func (s *Sender) MaySkip() bool { return !s.strict.Load() }
 
 // Watch requests one call of Wake for the next delivery. The caller reads its trackers afterwards, so that it misses no result.
 func (s *Sender) Watch() {

@@ -38,6 +38,7 @@ type serverAnswer struct {
 	Data   struct {
 		Account     string
 		Total       int
+		Withheld    int // from a restricted user
 		Connections []connection
 		Accounts    []struct {
 			ID, Name string
@@ -175,7 +176,7 @@ func (f *fence) clients() (found []string, err error) {
 				found = append(found, fmt.Sprintf("%s %q from %s:%d at %s", c.Kind, c.Name, c.IP, c.Port, server))
 			}
 		}
-		if unlisted := a.Data.Total - len(a.Data.Connections); unlisted > 0 {
+		if unlisted := a.Data.Total + a.Data.Withheld - len(a.Data.Connections); unlisted > 0 {
 			found = append(found, fmt.Sprintf("%d further connections at %s", unlisted, server))
 		}
 	}

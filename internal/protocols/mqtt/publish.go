@@ -185,6 +185,7 @@ func (c *Conn) publish(p *mqtt.Packet, subject, reply []byte, answer mqtt.Type) 
 		c.client.Errorf("Publish Violation - Subject %q", f.Subject)
 		return mqtt.NotAuthorized
 	}
+	f = c.client.WithAsker(c.client.Account, f)
 	if c.client.Dispatcher.TellsSenders() {
 		if f, _ = c.client.WithSender(c.client.Account, f, subject); c.limits.ServerPayload >= 0 && f.Size > c.limits.ServerPayload &&
 			!announced {

@@ -225,7 +225,7 @@ func (c *Conn) allowed(f topic.Filter, qos uint8) []string {
 		return nil
 	case rules == nil:
 		return subjects
-	case qos > 0 && !rules.MayReceive(qosPermission, ""), !rules.MaySubscribe(f.Subject, f.Group):
+	case qos > 0 && rules.DeniesSubscribe(qosPermission, ""), !rules.MaySubscribe(f.Subject, f.Group):
 		return nil
 	case len(subjects) == 1 || rules.MaySubscribe(subjects[1], f.Group):
 		return subjects

@@ -159,6 +159,8 @@ type Incoming struct {
 	// Trial asks only whether the message would be taken. It must not be
 	// stored.
 	Trial bool
+	// Imported says that the message has come from another account of this server.
+	Imported bool
 	// CrossedLeafLink says that the message had the same subject on the other side of a leaf link.
 	CrossedLeafLink bool
 	// Linked says that the message has come from another server, and Routed that it has come over a route.

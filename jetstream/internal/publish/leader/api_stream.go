@@ -166,7 +166,8 @@ func (s *Stream) getMessage(c *call.Call, removed store.Seq) {
 
 func answerMessage(c *call.Call, m *store.Message, noHeaders bool) {
 	stored := &api.StoredMsg{
-		Subject: string(m.Subject), Sequence: uint64(m.Seq), Header: m.Header, Data: m.Payload, Time: time.Unix(0, m.Time).UTC(),
+		Subject: string(m.Subject), Sequence: uint64(m.Seq), Header: c.ShownHeader(m.Header), Data: m.Payload,
+		Time: time.Unix(0, m.Time).UTC(),
 	}
 	if noHeaders {
 		stored.Header = nil

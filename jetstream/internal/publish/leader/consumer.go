@@ -120,8 +120,12 @@ func (c *Consumer) Ack(a Acked, reply string, loop int, body []byte) {
 	case api.VerbTerm:
 		ack.Reason = string(said.Rest)
 	case api.VerbUnknown:
-		if string(body) == tracking.Undelivered {
+		switch string(body) {
+		case tracking.Undelivered:
 			ack.Kind = consumer.Undelivered
+			c.collect()
+		case tracking.Denied:
+			ack.Kind = consumer.Denied
 			c.collect()
 		}
 	}

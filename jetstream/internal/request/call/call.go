@@ -71,7 +71,10 @@ func New(env *port.Env, kind *Kind, account *directory.Account, in *port.Incomin
 		Kind: kind, Account: account, Loop: in.Loop, Subject: string(in.Subject), Args: args,
 		Header: in.Header, Body: in.Payload, env: env, reply: bytes.Clone(in.Reply),
 	}
-	if in.Client != nil {
+	if in.Imported { // the advisories of this account show only what the other one shares
+		c.client = bytes.Clone(c.importer())
+	}
+	if c.client == nil && in.Client != nil {
 		c.client = in.Client.Describe()
 	}
 	if !c.Admit() {
@@ -80,6 +83,32 @@ func New(env *port.Env, kind *Kind, account *directory.Account, in *port.Incomin
 	c.Header = bytes.Clone(c.Header)
 	c.Body = bytes.Clone(c.Body)
 	return c
+}
+
+// importer returns the description of the client if the request has come from another account, and otherwise nil.
+func (c *Call) importer() json.RawMessage {
+	if len(c.Header) == 0 {
+		return nil
+	}
+	info := codec.HeaderGet(c.Header, api.HeaderRequestInfo.String())
+	var client struct{ Acc, Host string }
+	if info == nil || json.Unmarshal(info, &client) != nil {
+		return nil
+	}
+	if client.Acc == c.Account.Name && client.Host != "" { // a leaf link changes the name, but adds no details
+		return nil
+	}
+	return info
+}
+
+// ShownHeader returns a stored header block as the client may see it. Another account learns only the account of a stored sender.
+func (c *Call) ShownHeader(stored []byte) []byte {
+	key := api.HeaderRequestInfo.String()
+	if len(c.Header) == 0 || !bytes.Contains(stored, []byte(key)) || c.importer() == nil {
+		return stored
+	}
+	value, _ := json.Marshal(map[string]string{"acc": c.Account.Name}) // strings can always be encoded
+	return codec.AppendHeaderReplacing(nil, stored, key, value)
 }
 
 // Size returns the size of the request in bytes, for limits.
