@@ -168,7 +168,8 @@ var copyWays = []struct {
 	{"republish", "copied.", func(x *shop) string { x.send("secret.republished"); return "" }},
 	{"a trace", "secret.", func(x *shop) string {
 		events := subscribe(x.t, x.admin, "open.trace")
-		check(x.t, x.alice.PublishMsg(&nats.Msg{Subject: "secret.a", Data: []byte("SECRET"), Header: nats.Header{"Nats-Trace-Dest": {"open.trace"}}}))
+		header := nats.Header{"Nats-Trace-Dest": {"open.trace"}}
+		check(x.t, x.alice.PublishMsg(&nats.Msg{Subject: "secret.a", Data: []byte("SECRET"), Header: header}))
 		next(x.t, events)
 		return ""
 	}},

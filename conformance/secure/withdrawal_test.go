@@ -54,7 +54,8 @@ var withdrawals = []withdrawal{
 	{name: "a changed password", apply: func(g *guest) { g.replace("password: old", "password: new") }},
 	{name: "a changed permission", not: "gateway", narrows: true, apply: func(g *guest) { g.replace("unused.a", "news.secret") }},
 	{name: "another account", not: withoutUsers, apply: func(g *guest) {
-		g.replace("B { users: [] }", "B { jetstream: true, users: [ { user: guest, password: old } ] }", "user: guest, password: old,", "user: x,")
+		g.replace("B { users: [] }", "B { jetstream: true, users: [ { user: guest, password: old } ] }",
+			"user: guest, password: old,", "user: x,")
 	}},
 	{name: "a changed ca_file", apply: func(g *guest) { g.trust(g.bundle, g.home) }},
 	{name: "a changed ca_file of the server that dials", not: "client, WebSocket, MQTT, HTTP", apply: func(g *guest) {
@@ -196,7 +197,8 @@ func (g *guest) operatorMode() string {
 	creds, err := jwt.FormatUserConfig(g.userJWT, seed)
 	check(g.t, err)
 	g.creds = harness.File(g.t, "guest.creds", string(creds))
-	return fmt.Sprintf("authorization { timeout: 50 }\noperator: %q\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %[2]s: %q, %s: %q }\n",
+	return fmt.Sprintf("authorization { timeout: 50 }\noperator: %q\nsystem_account: %s\nresolver: MEMORY\n"+
+		"resolver_preload { %[2]s: %q, %s: %q }\n",
 		g.operator.Issue(jwt.NewOperatorClaims(g.operator.ID)), system.ID, g.operator.Issue(jwt.NewAccountClaims(system.ID)),
 		g.account.ID, g.accountJWT)
 }
