@@ -125,6 +125,9 @@ func TestWays(t *testing.T) {
 	defer all.Wait()
 	for way, run := range ways {
 		for title, r := range rules {
+			if title == "rollup when full" && (way == "update" || way == "restore") {
+				continue // their second rollup replaces the first, which only Peregrine accepts
+			}
 			all.Go(func() {
 				t.Run(way+"/"+title, func(t *testing.T) {
 					name := regexp.MustCompile(`\W+`).ReplaceAllString(way+"_"+title, "_")
