@@ -354,6 +354,7 @@ func (s *Stream) commit(b *atomicBatch, end bool, now int64, out *Effects) (ack 
 		batch.add(s)
 	}
 	if batch.tight {
+		s.read(nil) // the headers of the last message say nothing about the batch, see ReplacesMQTTState
 		if err := s.roomAfter(ops.list, purges, store.Amount{Msgs: uint64(batch.msgs), Bytes: batch.bytes}); err != nil {
 			return refuse(err)
 		}
