@@ -103,6 +103,9 @@ func TestSnapshotAndRestore(t *testing.T) {
 			if got := c.ask("s.1", "again", "Nats-Msg-Id: 400").Payload; got != `{"stream":"S","seq":401,"duplicate": true}` {
 				t.Errorf("answer %s", got)
 			}
+			if got := c.ask("s.1", "removed", "Nats-Msg-Id: 99").Payload; got != `{"stream":"S","seq":100,"duplicate": true}` {
+				t.Errorf("answer %s", got)
+			}
 			if got := c.ask("s.1", "new").Payload; got != `{"stream":"S","seq":501}` {
 				t.Errorf("answer %s", got)
 			}

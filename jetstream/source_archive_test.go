@@ -98,11 +98,27 @@ func TestSavedSourceArchives(t *testing.T) {
 	c.stop()
 }
 
+func TestSourceWithoutAPositionStartsAtTheFirstMessage(t *testing.T) {
+	c := newTestCore(t, 2)
+	c.start(vfs.NewMem())
+	c.create(archivedOrigin)
+	c.stored("A", "backlog")
+	c.create(api.StreamConfig{Name: "ALL", Subjects: archivedCopy.Subjects})
+	c.stored("own", "removed")
+	c.must("STREAM.PURGE.ALL", nil)
+	c.stored("own", "own")
+	archive := c.backup("ALL")
+	c.must("STREAM.DELETE.ALL", nil)
+	c.mustRestore(archivedCopy, archive)
+	c.comesToHold("ALL", "own backlog")
+	c.stop()
+}
+
 func TestForgedSourcePositions(t *testing.T) {
 	archive := func(position string) []byte {
 		var out bytes.Buffer
 		sources := fmt.Appendf(nil, `{%q:%s}`, origin.IndexName(archivedCopy.Sources[0]), position)
-		w, err := backup.NewWriterWithSources(&out, api.StreamState{}, nil, sources, 1)
+		w, err := backup.NewWriterWithExtras(&out, api.StreamState{}, nil, backup.Extras{Sources: sources}, 1)
 		if err != nil || w.Close() != nil {
 			t.Fatal("cannot write the archive:", err)
 		}

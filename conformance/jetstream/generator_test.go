@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 )
 
@@ -110,7 +111,7 @@ func (g *generator) step() {
 	case 20, 21, 22:
 		g.batch(s)
 	default:
-		g.headers(s)
+		g.headers(s, false)
 		g.add("ask %s %s", g.subject(s), g.body())
 	}
 }
@@ -129,18 +130,33 @@ func (g *generator) batch(s string) {
 			seq = g.IntN(5)
 		}
 		if g.one(3) {
-			g.headers(s)
+			g.headers(s, true)
 		}
 		g.add("batch %s %d %s %s %s", id, seq, end, g.subject(s), g.body())
 	}
 }
 
-// headers adds header lines to the next message, none most of the time.
-func (g *generator) headers(s string) {
+// headers adds header lines to the next message, none most of the time. Peregrine answers a duplicate before its other checks, and
+// nats-server after them. So an id is repeated only where no other check can fail.
+func (g *generator) headers(s string, inBatch bool) {
+	var lines [][2]string
 	for g.one(2) {
 		name, value := g.header(s)
-		g.add("header %s: %s", name, value)
+		lines = append(lines, [2]string{name, value})
 	}
+	for _, line := range lines {
+		if line[0] == "Nats-Msg-Id" && (len(lines) > 1 || inBatch || g.refuses()) {
+			line[1] = fmt.Sprint("new", len(g.steps))
+		}
+		g.add("header %s: %s", line[0], line[1])
+	}
+}
+
+// refuses reports whether a stream may refuse a message without conditions.
+func (g *generator) refuses() bool {
+	return slices.ContainsFunc(g.steps, func(step string) bool {
+		return strings.Contains(step, `"sealed"`) || strings.Contains(step, `"max_msg_size"`)
+	})
 }
 
 func (g *generator) header(s string) (name, value string) {

@@ -158,6 +158,7 @@ func (s *steadier) text(key, v string) string {
 // header writes the lines of a header block in their order.
 func (s *steadier) header(block string) string {
 	lines := strings.Split(strings.TrimPrefix(block, "NATS/1.0\r\n"), "\r\n")
+	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "Peregrine-Republished: ") })
 	for i, line := range lines {
 		name, value, _ := strings.Cut(line, ": ")
 		switch name {

@@ -140,6 +140,10 @@ func TestWays(t *testing.T) {
 						harness.Poll(t, "the schedule has fired", func() bool { return strings.Contains(got.outcome(), "Messages:0 First:5 Last:4") })
 						return
 					}
+					if way == "source" && title == "duplicate" { // nats-server drops a message that its origin has stored
+						harness.Poll(t, "the third copy", func() bool { return got.state().Last == 3 })
+						return
+					}
 					converge(t, want, got)
 				})
 			})

@@ -221,6 +221,10 @@ func TestStatuses(t *testing.T) {
 		"NATS/1.0 100 Idle Heartbeat\r\nNats-Last-Consumer: 1\r\nNats-Last-Stream: 2\r\nNats-Consumer-Stalled: $JS.FC.S.C.1234\r\n\r\n")
 	test(AppendDirect(nil, nil, o), "NATS/1.0\r\n"+origin+"\r\n")
 	test(AppendDirectBatch(nil, stored, o, 4, 5), "NATS/1.0\r\nA: b\r\n"+origin+"Nats-Num-Pending: 4\r\nNats-Last-Sequence: 5\r\n\r\n")
+	copied := []byte("NATS/1.0\r\nNats-Sequence: 1\r\nNats-Stream-Source: O\r\nNats-Last-Sequence: 0\r\n\r\n")
+	const renamed = "NATS/1.0\r\nPeregrine-Origin-Sequence: 1\r\nNats-Stream-Source: O\r\nPeregrine-Origin-Last-Sequence: 0\r\n"
+	test(AppendDirect(nil, copied, o), renamed+origin+"\r\n")
+	test(AppendDirectBatch(nil, copied, o, 4, 5), renamed+origin+"Nats-Num-Pending: 4\r\nNats-Last-Sequence: 5\r\n\r\n")
 	test(AppendDirectEnd(nil, 4, 5, 0), "NATS/1.0 204 EOB\r\nNats-Num-Pending: 4\r\nNats-Last-Sequence: 5\r\n\r\n")
 	test(AppendDirectEnd(nil, 4, 5, 6), "NATS/1.0 204 EOB\r\nNats-Num-Pending: 4\r\nNats-Last-Sequence: 5\r\nNats-UpTo-Sequence: 6\r\n\r\n")
 	test(AppendRepublished(nil, stored, o, 3, -1), "NATS/1.0\r\nA: b\r\n"+origin+"Nats-Last-Sequence: 3\r\n\r\n")

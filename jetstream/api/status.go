@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"strconv"
 	"time"
 
@@ -94,13 +95,13 @@ type Origin struct {
 // AppendDirect appends the header block of a direct get: stored, which is the block of the
 // message, with its origin. stored is borrowed and must not overlap dst.
 func AppendDirect(dst, stored []byte, o *Origin) []byte {
-	return codec.AppendHeaderEnd(appendOrigin(dst, stored, o))
+	return codec.AppendHeaderEnd(appendOrigin(appendUnshadowed(dst, stored), o))
 }
 
 // AppendDirectBatch is AppendDirect for a request with several messages. pending messages follow;
 // lastSeq is the sequence of the previous message, or 0.
 func AppendDirectBatch(dst, stored []byte, o *Origin, pending, lastSeq uint64) []byte {
-	dst = appendNumber(appendOrigin(dst, stored, o), "Nats-Num-Pending: ", pending)
+	dst = appendNumber(appendOrigin(appendUnshadowed(dst, stored), o), "Nats-Num-Pending: ", pending)
 	return codec.AppendHeaderEnd(appendNumber(dst, "Nats-Last-Sequence: ", lastSeq))
 }
 
@@ -119,7 +120,7 @@ func AppendDirectEnd(dst []byte, pending, lastSeq, upTo uint64) []byte {
 // the previous message with its subject, or 0. size is the size of the payload if only headers
 // are republished, else -1.
 func AppendRepublished(dst, stored []byte, o *Origin, lastSeq uint64, size int) []byte {
-	dst = appendNumber(appendOrigin(dst, stored, o), "Nats-Last-Sequence: ", lastSeq)
+	dst = appendNumber(appendOrigin(appendOpen(dst, stored), o), "Nats-Last-Sequence: ", lastSeq)
 	if size >= 0 {
 		dst = appendNumber(dst, "Nats-Msg-Size: ", uint64(size))
 	}
@@ -144,8 +145,40 @@ func appendOpen(dst, stored []byte) []byte {
 	return append(dst, stored[:len(stored)-2]...)
 }
 
-func appendOrigin(dst, stored []byte, o *Origin) []byte {
-	dst = codec.AppendHeaderLine(appendOpen(dst, stored), "Nats-Stream", o.Stream)
+// appendUnshadowed is appendOpen for a direct get. A stored line with a key that the get adds, as in a republished message or a dead
+// letter, gets the prefix Peregrine-Origin- instead of Nats-. Some clients read the first line of a key, and others the last.
+func appendUnshadowed(dst, stored []byte) []byte {
+	if len(stored) < len(codec.HeaderEmpty) {
+		return codec.AppendHeaderStart(dst)
+	}
+	rest := stored[:len(stored)-2]
+	for len(rest) > 0 {
+		end := bytes.IndexByte(rest, '\n') + 1
+		if end == 0 {
+			break
+		}
+		dst = append(dst, rest[:end]...)
+		rest = rest[end:]
+		if name, ok := bytes.CutPrefix(rest, []byte(headerPrefix)); ok && addedByGet(name) {
+			dst = append(dst, "Peregrine-Origin-"...)
+			rest = name
+		}
+	}
+	return append(dst, rest...)
+}
+
+// addedByGet reports whether a line, given without "Nats-", has a key of AppendDirectBatch.
+func addedByGet(line []byte) bool {
+	switch key, _, _ := bytes.Cut(line, []byte(":")); string(key) {
+	case "Stream", "Subject", "Sequence", "Time-Stamp", "Last-Sequence", "Num-Pending":
+		return true
+	}
+	return false
+}
+
+// appendOrigin appends lines to an open block.
+func appendOrigin(dst []byte, o *Origin) []byte {
+	dst = codec.AppendHeaderLine(dst, "Nats-Stream", o.Stream)
 	dst = codec.AppendHeaderLine(dst, "Nats-Subject", o.Subject)
 	dst = appendNumber(dst, "Nats-Sequence: ", o.Seq)
 	dst = append(dst, "Nats-Time-Stamp: "...)

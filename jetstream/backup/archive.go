@@ -11,8 +11,10 @@ import (
 	"math"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/klauspost/compress/s2"
 
+	"peregrine/internal/formats/idlist"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/seqset"
@@ -64,6 +66,20 @@ type stateEntry struct {
 	Sources json.RawMessage `json:"peregrine_sources,omitempty"`
 }
 
+// Extras are the parts of an archive that only Peregrine has.
+type Extras struct {
+	// Sources has the positions of the stream's sources in the server's own format, or is empty.
+	Sources json.RawMessage
+	// IDs has the ids of removed messages, see package idlist.
+	IDs [][]byte
+}
+
+const (
+	// idsChunk is the type of the skippable S2 chunks with Extras.IDs. Each has a list and its xxh64, little-endian.
+	idsChunk    = 0xb7
+	idsChunkMax = idlist.ListBytes + store.HeaderBytesMax + 64
+)
+
 // A Writer writes an archive.
 type Writer struct {
 	s2    *s2.Writer
@@ -73,17 +89,23 @@ type Writer struct {
 // NewWriter starts an archive with the stream's state and its consumers. Errors: those of
 // out.
 func NewWriter(out io.Writer, st api.StreamState, consumers []*Consumer, now int64) (*Writer, error) {
-	return NewWriterWithSources(out, st, consumers, nil, now)
+	return NewWriterWithExtras(out, st, consumers, Extras{}, now)
 }
 
-// NewWriterWithSources is like NewWriter, and also writes the value of Reader.Sources.
-func NewWriterWithSources(out io.Writer, st api.StreamState, consumers []*Consumer, sources json.RawMessage, now int64) (*Writer, error) {
+// NewWriterWithExtras is like NewWriter, and also writes extras.
+func NewWriterWithExtras(out io.Writer, st api.StreamState, consumers []*Consumer, extras Extras, now int64) (*Writer, error) {
 	w := &Writer{s2: s2.NewWriter(out, s2.WriterConcurrency(1), s2.WriterBlockSize(256<<10))}
+	for _, list := range extras.IDs {
+		w.entry = binary.LittleEndian.AppendUint64(append(w.entry[:0], list...), xxhash.Sum64(list))
+		if err := w.s2.AddSkippableBlock(idsChunk, w.entry); err != nil {
+			return nil, err
+		}
+	}
 	if _, err := w.s2.Write([]byte(magic)); err != nil {
 		return nil, err
 	}
 	st.Consumers = len(consumers)
-	if err := w.addJSON(stateName, &stateEntry{&st, sources}, now); err != nil {
+	if err := w.addJSON(stateName, &stateEntry{&st, extras.Sources}, now); err != nil {
 		return nil, err
 	}
 	for _, c := range consumers {
@@ -138,9 +160,9 @@ type Reader struct {
 	// not be applied before that, because archives of old servers also contain deleted
 	// messages.
 	Gone seqset.Set
-	// Sources has the positions of the stream's sources in the server's own format, or is empty.
-	Sources json.RawMessage
+	Extras
 
+	ids  idlist.Newest
 	in   *bufio.Reader
 	buf  []byte
 	last uint64
@@ -151,7 +173,8 @@ type Reader struct {
 // NewReader starts reading an archive of either version. Errors: ErrArchive, and those of
 // in.
 func NewReader(in io.Reader) (*Reader, error) {
-	r := &Reader{in: bufio.NewReaderSize(s2.NewReader(in, s2.ReaderMaxBlockSize(4<<20)), 64<<10)}
+	r := new(Reader)
+	r.in = bufio.NewReaderSize(s2.NewReader(in, s2.ReaderMaxBlockSize(4<<20), s2.ReaderSkippableCB(idsChunk, r.readIDs)), 64<<10)
 	begin, err := r.in.Peek(len(magic))
 	if err != nil {
 		return nil, broken("it ends early", err)
@@ -187,6 +210,23 @@ func NewReader(in io.Reader) (*Reader, error) {
 		r.Consumers = append(r.Consumers, c)
 	}
 	return r, nil
+}
+
+// readIDs reads a chunk with a list of ids.
+func (r *Reader) readIDs(chunk io.Reader) error {
+	b, err := io.ReadAll(io.LimitReader(chunk, idsChunkMax))
+	if err != nil {
+		return err
+	}
+	end := len(b) - 8
+	if end < 0 || xxhash.Sum64(b[:end]) != binary.LittleEndian.Uint64(b[end:]) {
+		return errors.New("the message IDs are damaged")
+	}
+	for id := range idlist.All(b[:end]) {
+		r.ids.Add(id)
+	}
+	r.IDs = r.ids.Lists
+	return nil
 }
 
 func broken(what string, cause error) error {

@@ -22,6 +22,7 @@
 // the payload, name, header, payload. The entries are state.json, then consumers/<name>,
 // then the messages by sequence with their subject as the name, and finally an entry of
 // zeros. The sizes in an archive may be forged, so memory is allocated only as bytes arrive.
+// Skippable S2 chunks before the first entry have the ids of removed messages. Other readers ignore them.
 //
 // Version 1 is read only, see old.go.
 //

@@ -155,13 +155,9 @@ func (l *Link) startSource(c *api.ConsumerConfig) {
 		c.OptStartSeq = max(l.progress.StartOf(s).Seq, 1)
 		return
 	}
-	from := s.OptStartTime
-	if guess := time.Unix(0, l.progress.Guess).UTC(); l.progress.Guess != 0 && (from == nil || from.Before(guess)) {
-		from = &guess
-	}
-	if from != nil {
+	if s.OptStartTime != nil {
 		c.DeliverPolicy = api.DeliverByStartTime
-		c.OptStartTime = from
+		c.OptStartTime = s.OptStartTime
 	}
 }
 

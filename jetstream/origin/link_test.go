@@ -97,13 +97,13 @@ func TestStart(t *testing.T) {
 	first(api.StreamSource{OptStartSeq: 7}, true, 20, fmt.Sprintln(api.DeliverByStartSequence, 21, (*time.Time)(nil)))
 }
 
-// The messages of other sources do not move the start. Only the guess for a stream without positions does.
+// The messages of other sources do not move the start, nor does the guess of an earlier release.
 func TestStartTimeBesideAnotherSource(t *testing.T) {
 	at := time.Unix(0, 5e17).UTC()
 	source := &api.StreamSource{Name: "O", OptStartTime: &at}
 	w := newWorld(t, 1, source, false)
 	w.end, w.newest = 1, at.Add(time.Hour)
-	for guess, want := range map[int64]time.Time{0: at, 4e17: at, 6e17: time.Unix(0, 6e17)} {
+	for guess, want := range map[int64]time.Time{0: at, 4e17: at, 6e17: at} {
 		w.requests = nil
 		w.begin(Options{Source: source, Progress: &progress.State{Record: progress.Record{Guess: guess}}})
 		w.run(time.Second)

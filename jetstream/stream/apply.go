@@ -20,6 +20,7 @@ func (s *Stream) change(op *Op, out *Effects) (seq store.Seq, n uint64, err erro
 	if s.applied != nil {
 		s.applied = AppendOp(s.applied, op)
 	}
+	s.saveIDsBefore(op)
 	if op.Rollup != api.RollupNone || len(op.Scheduler) > 0 {
 		seq, n, err = s.applyReplacing(op, out)
 	} else {
@@ -127,6 +128,9 @@ func (s *Stream) remember(op *Op, seq store.Seq) {
 	s.lastID = append(s.lastID[:0], op.ID...)
 	if len(op.ID) > 0 {
 		s.ids.add(op.ID, seq, op.Time)
+		if _, held := s.messages.Held(); op.Kind == OpSkip || expires(op.TTL) || held == 0 { // or it exceeds max_bytes
+			s.ids.due = seq
+		}
 		if k := s.options.IDs; k != nil {
 			k.KeepID(op.ID, seq, op.Time, nanos.Add(op.Time, s.ids.window))
 		}
@@ -192,6 +196,9 @@ func (s *Stream) applyConfigure(op *Op, out *Effects) error {
 	old := s.config
 	for s.ids.expire(op.Time, tickIDs) { // otherwise a longer window would bring them back
 		s.messages.Spend(tickIDs)
+	}
+	if Limits(c) != Limits(old) {
+		s.saveIDs(allIDs)
 	}
 	if err := s.adopt(c); err != nil {
 		return err

@@ -322,6 +322,11 @@ func (s *Stream) Close() {
 // replaces are removed only after its last message is stored. So if a crash leaves a part of
 // the batch in the log, no old message is lost, and the store removes that part.
 func (s *Stream) commit(b *atomicBatch, end bool, now int64, out *Effects) (ack api.PubAck) {
+	if b.headers.Any(api.SetOf(api.HeaderMsgID)) {
+		if ack, decided := s.checkBatchIDs(b.buffer, now); decided {
+			return ack
+		}
+	}
 	s.markAll(now, out) // a delete marker must not use up a sequence between the messages
 	batch := &staged{detailed: !s.plainBatch(b.headers)}
 	_, last := s.messages.Bounds()

@@ -105,11 +105,12 @@ func TestHeaderLimitLeavesOutAddedHeaders(t *testing.T) {
 	const id, source = "Nats-Msg-Id: x", "Nats-Stream-Source: O 1 > > a"
 	h := begin(t, func(*api.StreamConfig) {})
 	full := "A: " + strings.Repeat("b", api.MaxHeaderSize-len(block("A: ", id)))
-	copied := func(line string) api.PubAck {
+	copied := func(line, id string) api.PubAck {
 		ack, _ := h.s.Publish(&Message{Subject: []byte("a"), Header: []byte(block(line, id, source)), Sourced: true}, h.now, &h.out)
 		return ack
 	}
-	if first, again, larger := copied(full), copied(full), copied(full+"b"); first.Error != nil || !again.Duplicate || larger.Error == nil {
+	first, again, larger := copied(full, id), copied(full, id), copied(full, id+"y")
+	if first.Error != nil || !again.Duplicate || larger.Error == nil {
 		t.Errorf("%+v, %+v, %+v", first, again, larger)
 	}
 }

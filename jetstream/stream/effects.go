@@ -2,6 +2,7 @@ package stream
 
 import (
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/publish/serverheaders"
 	"peregrine/jetstream/store"
 	"peregrine/sublist"
 )
@@ -117,8 +118,21 @@ func (e *Effects) repeat(s *Stream, m *store.Message, before store.Seq) {
 	from = len(e.memory)
 	origin := api.Origin{Stream: s.config.Name, Subject: m.Subject, Seq: uint64(m.Seq), Time: m.Time}
 	e.memory = api.AppendRepublished(e.memory, m.Header, &origin, uint64(before), size)
+	if len(m.Header) > 0 {
+		e.mark(m.Header)
+	}
 	header := e.cut(from)
 	from = len(e.memory)
 	e.memory = append(e.memory, payload...)
 	e.Publishes = append(e.Publishes, Outgoing{subject, header, e.cut(from)})
+}
+
+// mark adds the mark of forwarded.go to the header block at the end of the memory, if the stored header has conditions.
+func (e *Effects) mark(stored []byte) {
+	var h api.Headers
+	h.Parse(stored)
+	if h.Set.Any(markedSet) {
+		e.memory = append(e.memory[:len(e.memory)-len("\r\n")], serverheaders.Republished+": "...)
+		e.memory = append(appendMark(e.memory, stored, &h), "\r\n\r\n"...)
+	}
 }

@@ -2,20 +2,51 @@ package stream
 
 import (
 	"bytes"
+	"strconv"
+
+	"github.com/cespare/xxhash/v2"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/publish/serverheaders"
 )
 
 // A forwarded message is one that another stream has republished or delivered. It still has the control headers that its publisher set for
 // that stream. This stream would refuse most of them, and nobody would get the error. So it stores the message without these headers.
 //
 // The message may come from any server, so only its form identifies it. A client that publishes a received message again can produce
-// the same headers, which Message.FromClient rules out. Behind a link it gains nothing: the headers are removed, never trusted.
+// the same headers, which Message.FromClient rules out. Behind a link, the form does not tell whose conditions a message has. So the
+// republishing stream adds a mark with a hash of them. Conditions without their mark are the publisher's, and apply. A forged mark gains
+// nothing: the headers are removed, never trusted.
 
 // forOrigin are the headers that make sense only in the stream that has first stored a message.
 var forOrigin = api.SetOf(api.HeaderExpectedStream, api.HeaderExpectedLastSeq, api.HeaderExpectedLastSubjectSeq,
 	api.HeaderExpectedLastSubjectSeqSubject, api.HeaderExpectedLastMsgID, api.HeaderStreamSource, api.HeaderCounterSources,
 	api.HeaderScheduleTTL, api.HeaderScheduleRollup, api.HeaderScheduleTarget, api.HeaderScheduleSource) | scheduleHeaders | batchHeaders
+
+// marked are the headers that decide whether or when a client's message is stored.
+var marked = [...]api.Header{api.HeaderExpectedStream, api.HeaderExpectedLastSeq, api.HeaderExpectedLastSubjectSeq,
+	api.HeaderExpectedLastSubjectSeqSubject, api.HeaderExpectedLastMsgID, api.HeaderBatchID, api.HeaderBatchSeq, api.HeaderBatchCommit,
+	api.HeaderSchedule}
+
+var markedSet = api.SetOf(marked[:]...)
+
+// appendMark appends the mark for a header block, which h has parsed.
+func appendMark(dst, header []byte, h *api.Headers) []byte {
+	var sum uint64
+	for _, key := range marked {
+		sum = sum*31 + xxhash.Sum64(h.Value(header, key))
+	}
+	return strconv.AppendUint(dst, sum, 36)
+}
+
+// vouched reports whether the conditions of a forwarded message, whose headers are parsed, were meant for another stream.
+func (s *Stream) vouched(m *Message) bool {
+	if len(m.Reply) > 0 || !s.header.Set.Any(markedSet) || (s.options.Unmarked != nil && s.options.Unmarked()) {
+		return true
+	}
+	var room [16]byte
+	return bytes.Equal(lastValue(m.Header, "\r\n"+serverheaders.Republished+": "), appendMark(room[:0], m.Header, &s.header))
+}
 
 // republishesMax bounds the number of times that a stored message was republished. It ends a cycle of streams, in which each
 // message would grow until its header is too large.
@@ -43,6 +74,7 @@ func (m *Message) forwarded() bool {
 
 // withoutInstructions returns a forwarded message, whose headers are parsed, as this stream takes it. It parses the new headers.
 func (s *Stream) withoutInstructions(m Message) Message {
+	m.copied = true
 	drop := forOrigin
 	if !s.config.AllowMsgTTL {
 		drop |= api.SetOf(api.HeaderTTL)

@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -26,6 +27,13 @@ type ids struct {
 	chunks  [][]byte
 	first   uint32 // the number of chunks[0]
 	read    int    // offset of the oldest entry in chunks[0]
+
+	// See ids_saved.go.
+	unsaved place     // the entries before it are saved
+	saved   store.Seq // an earlier run has saved the ids up to it
+	due     store.Seq // SaveDueIDs saves the ids up to it
+
+	forgotten int64 // HalveIDs has dropped ids up to this time; 0: none
 
 	hash func([]byte) uint64 // for tests; nil: xxh64
 }
@@ -77,6 +85,9 @@ func (d *ids) add(id []byte, seq store.Seq, at int64) {
 	}
 	d.expire(at, idExpire)
 	p := d.append(id, seq, at)
+	if seq <= d.saved {
+		d.unsaved = p&^math.MaxUint32 | place(len(d.chunks[len(d.chunks)-1]))
+	}
 	if d.index == nil {
 		d.index = make(map[uint64]place)
 	}
@@ -128,6 +139,9 @@ func (d *ids) entry(p place) (at int64, seq store.Seq, id []byte, next int) {
 
 // expire removes expired entries, up to the limit most. more means that there may be others.
 func (d *ids) expire(now int64, most int) (more bool) {
+	if d.forgotten != 0 && now-d.forgotten >= d.window {
+		d.forgotten = 0
+	}
 	for ; len(d.chunks) > 0; most-- {
 		if d.read == len(d.chunks[0]) {
 			d.chunks[0] = nil
@@ -158,8 +172,15 @@ func (d *ids) expire(now int64, most int) (more bool) {
 	return false
 }
 
-// HalveIDs forgets the older half of the message ids of a stream.
-func HalveIDs(s *Stream) { s.ids.expire(nanos.Never, len(s.ids.index)/2) }
+// HalveIDs forgets the older half of the message ids of a stream. Until those would have expired, the stream refuses unknown ids.
+func HalveIDs(s *Stream) {
+	d := &s.ids
+	d.expire(nanos.Never, len(d.index)/2)
+	for oldest := range d.from(0) {
+		d.forgotten = oldest.Time
+		break
+	}
+}
 
 // adopt moves an id with the given hash from clashes to the index, after the
 // entry there was removed.

@@ -107,21 +107,14 @@ const idsHandedOver = 32 << 20
 // The next leader cannot rely on their messages, which may be gone by then.
 func (s *Stream) Replicate(k IDKeeper) {
 	s.options.IDs = k
+	s.options.Saver = nil
 	d := &s.ids
 	oldest := len(d.chunks)
 	for size := 0; oldest > 0 && size < idsHandedOver; oldest-- {
 		size += len(d.chunks[oldest-1])
 	}
-	for i := oldest; i < len(d.chunks); i++ {
-		from := 0
-		if i == 0 {
-			from = d.read
-		}
-		for from < len(d.chunks[i]) {
-			at, seq, id, next := d.entry(place(uint64(d.first)+uint64(i))<<32 | place(from))
-			k.KeepID(id, seq, at, nanos.Add(at, d.window))
-			from = next
-		}
+	for id := range d.from(place(d.first+uint32(oldest)) << 32) {
+		k.KeepID(id.ID, id.Seq, id.Time, nanos.Add(id.Time, d.window))
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.batches.fast)) {
 		s.noteFast(s.batches.fast[id])
@@ -206,6 +199,9 @@ func (s *Stream) Learn(m *store.Message) error {
 		if k := s.options.IDs; k == nil || m.Seq < k.KeptFrom() {
 			s.ids.add(id, m.Seq, min(m.Time, l.now))
 		}
+		if expires(m.TTL) {
+			s.ids.due = m.Seq
+		}
 		if _, last := s.messages.Bounds(); m.Seq == last {
 			s.lastID = append(s.lastID[:0], id...)
 		}
@@ -224,8 +220,13 @@ func (s *Stream) LearnRemoved(id []byte, seq store.Seq, at int64) {
 			return
 		}
 	}
-	if _, last := s.messages.Bounds(); seq <= last && s.messages.Missing(seq) {
-		s.ids.add(id, seq, at)
+	_, last := s.messages.Bounds()
+	if len(id) == 0 || seq > last || !s.messages.Missing(seq) {
+		return
+	}
+	s.ids.add(id, seq, at)
+	if seq == last {
+		s.lastID = append(s.lastID[:0], id...)
 	}
 }
 

@@ -24,5 +24,8 @@ func (s *Stream) Light(m *Message) bool {
 	if s.header.Has(api.HeaderExpectedLastSubjectSeq) && bytes.ContainsAny(m.Subject, "*>") {
 		return false
 	}
+	if s.savesIDs(m) || (s.header.Has(api.HeaderMsgID) && m.forwarded()) { // see repeats
+		return false
+	}
 	return s.messages.Light(m.Subject, len(m.Subject)+len(m.Header)+len(m.Payload))
 }

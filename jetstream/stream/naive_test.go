@@ -111,16 +111,16 @@ func (w *naive) publish(m naiveMsg, now int64) (problem string, dup uint64) {
 	if t := c.SubjectTransform; t != nil && strings.HasPrefix(m.subject, "a.") {
 		m.subject = "t." + m.subject[2:]
 	}
-	if problem = w.check(&m); problem != "" {
-		return problem, 0
-	}
 	id := m.get("Nats-Msg-Id")
-	if id != "" {
+	if name := m.get("Nats-Expected-Stream"); id != "" && (name == "" || name == c.Name) {
 		for i := len(w.ids) - 1; i >= 0; i-- {
 			if w.ids[i].payload == id && now-w.ids[i].time < int64(c.DuplicateWindow) {
 				return "", w.ids[i].seq
 			}
 		}
+	}
+	if problem = w.check(&m); problem != "" {
+		return problem, 0
 	}
 	if want := m.get("Nats-Expected-Last-Msg-Id"); want != "" && want != w.lastID {
 		return refused(10070, "wrong last msg ID: "+w.lastID), 0
@@ -159,7 +159,7 @@ func (w *naive) publish(m naiveMsg, now int64) (problem string, dup uint64) {
 	return "", 0
 }
 
-// check is what is wrong with a message before anybody asks whether it is a duplicate.
+// check returns the problem of a message that is no duplicate.
 func (w *naive) check(m *naiveMsg) string {
 	c := w.c
 	if c.Sealed {

@@ -29,7 +29,8 @@ type Message struct {
 	// Decision, if set, receives the outcome for a message that Publish accepts.
 	Decision *Decision
 
-	kept bool // the subject is in its stored form, so it is not transformed
+	kept   bool // the subject is in its stored form, so it is not transformed
+	copied bool // another stream has republished or delivered the message
 }
 
 // Decision describes the outcome for a message.
@@ -56,7 +57,7 @@ const (
 // refused message changes nothing.
 func (s *Stream) Publish(m *Message, now int64, out *Effects) (ack api.PubAck, answer Answer) {
 	s.read(m.Header)
-	if len(m.Header) > 0 && !m.Sourced && m.forwarded() {
+	if len(m.Header) > 0 && !m.Sourced && m.forwarded() && s.vouched(m) {
 		if err := checkCycle(m, s.config.Name); err != nil {
 			return refuse(err), AnswerNone
 		}
@@ -136,6 +137,11 @@ func (s *Stream) decide(m *Message, now int64, batch *staged) (ack api.PubAck) {
 	if s.transform != nil && !m.kept {
 		op.Subject = s.transformed(op.Subject)
 	}
+	if batch == nil && h.Has(api.HeaderMsgID) {
+		if ack, decided := s.checkID(m, now); decided {
+			return ack
+		}
+	}
 	if err := s.checkSize(op, m.Sourced); err != nil {
 		return refuse(err)
 	}
@@ -145,19 +151,13 @@ func (s *Stream) decide(m *Message, now int64, batch *staged) (ack api.PubAck) {
 		}
 	}
 	if batch != nil {
-		if err := s.checkStaged(m, now, batch); err != nil {
+		if err := s.checkStaged(m, batch); err != nil {
 			return refuse(err)
 		}
 		return api.PubAck{Error: s.checkRoom(batch)}
 	}
 	if err := s.checkConditions(m); err != nil {
 		return refuse(err)
-	}
-	if h.Has(api.HeaderMsgID) {
-		op.ID = h.Value(op.Header, api.HeaderMsgID)
-		if seq, known := s.known(op.ID, now); known {
-			return api.PubAck{Seq: uint64(seq), Duplicate: true}
-		}
 	}
 	if err := s.checkLate(m, nil); err != nil {
 		return refuse(err)
@@ -276,16 +276,7 @@ func (s *Stream) setHeader(key api.Header, value string) {
 	}
 }
 
-// known reports whether a message id is in the duplicate window. A mirror accepts every
-// message of its origin.
-func (s *Stream) known(id []byte, now int64) (store.Seq, bool) {
-	if s.config.Mirror != nil {
-		return 0, false
-	}
-	return s.ids.find(id, now)
-}
-
-// conditions are the headers that are checked before duplicates are found.
+// conditions are the headers that checkConditions checks.
 var conditions = api.SetOf(api.HeaderIncr, api.HeaderExpectedStream, api.HeaderTTL,
 	api.HeaderExpectedLastSubjectSeq, api.HeaderExpectedLastSubjectSeqSubject, api.HeaderExpectedLastSeq,
 	api.HeaderSchedule, api.HeaderScheduleTimeZone, api.HeaderScheduler, api.HeaderScheduleNext, api.HeaderStreamSource)
@@ -319,7 +310,7 @@ func (s *Stream) checkConditions(m *Message) *api.Error {
 }
 
 // checkStaged performs the checks of decide for a message of an atomic batch. They are mostly the same, but run in a different order.
-func (s *Stream) checkStaged(m *Message, now int64, batch *staged) *api.Error {
+func (s *Stream) checkStaged(m *Message, batch *staged) *api.Error {
 	op := &s.op
 	h := &s.header
 	if s.plainBatch(h.Set) {
@@ -328,10 +319,9 @@ func (s *Stream) checkStaged(m *Message, now int64, batch *staged) *api.Error {
 	if err := s.checkKind(m, true); err != nil {
 		return err
 	}
-	if op.ID = h.Value(op.Header, api.HeaderMsgID); len(op.ID) > 0 {
-		if _, known := s.known(op.ID, now); known || batch.hasID(op.ID) {
-			return api.ErrAtomicPublishContainsDuplicateMessage.Err()
-		}
+	op.ID = h.Value(op.Header, api.HeaderMsgID)
+	if batch.hasID(op.ID) {
+		return api.ErrAtomicPublishContainsDuplicateMessage.Err()
 	}
 	if h.Has(api.HeaderStreamSource) {
 		return api.ErrMessageSourceHdrNotAllowed.Err()
@@ -363,7 +353,7 @@ func (s *Stream) checkKind(m *Message, strict bool) *api.Error {
 			return err
 		}
 	}
-	if name := h.Value(op.Header, api.HeaderExpectedStream); name != nil && string(name) != s.config.Name {
+	if s.forOtherStream(op.Header) {
 		return api.ErrStreamNotMatch.Err()
 	}
 	if m.Sourced || !h.Has(api.HeaderTTL) {
@@ -442,7 +432,7 @@ func (s *Stream) lastOf(subject []byte) (store.Seq, error) {
 	return last, err
 }
 
-// checkLate checks the conditions that do not matter for a duplicate.
+// checkLate checks the expected message id and the rollup.
 func (s *Stream) checkLate(m *Message, batch *staged) *api.Error {
 	op := &s.op
 	h := &s.header

@@ -26,9 +26,13 @@ type Options struct {
 	MaxPayload int
 	// IDs is set for a replicated stream.
 	IDs IDKeeper
+	// Saver is set for an unreplicated stream in files.
+	Saver IDSaver
 	// TellsSender reports whether the server has written HeaderRequestInfo of the messages on a subject, so that it is stored.
 	// nil means never.
 	TellsSender func(subject []byte) bool
+	// Unmarked, if set, reports whether a server of the cluster republishes messages without a mark, see forwarded.go.
+	Unmarked func() bool
 	// Dropped, if set, is called for each message that a limit or its age removes. It must not call the stream or its store.
 	Dropped func(subject string)
 	// Throttled, if set, reports whether the stream's publishers have to wait. Its schedules then wait, too.
@@ -85,6 +89,7 @@ type buffers struct {
 	payload []byte
 	match   []byte
 	fast    []byte
+	ids     []byte
 
 	forwarded []byte
 }

@@ -14,6 +14,7 @@ import (
 	"peregrine/internal/commands/storeimport"
 	"peregrine/internal/formats/catalog"
 	"peregrine/internal/formats/feed"
+	"peregrine/internal/formats/idlist"
 	"peregrine/internal/formats/points"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
@@ -115,13 +116,20 @@ func (to *Target) changes(o *Selection) map[string]any {
 	return changes
 }
 
-// sendMessages also gives end the positions of the sources. The headers of the messages after a stored position may know more.
+// sendMessages also gives end the ids of removed messages and the positions of the sources. The headers of the messages after a
+// stored position may know more.
 func (s *source) sendMessages(ctx context.Context, add func(func([]byte) []byte) error, end *feed.End,
 	progress func(done, total int64, doing string)) error {
 	end.Sources = map[string]uint64{}
 	end.Origins = map[string]feed.Origin{}
 	covered := map[string]uint64{}
 	for i, c := range s.Consumers {
+		if idlist.Is(c.Source) {
+			for _, list := range s.States[i].Attributes {
+				end.RemovedIDs = append(end.RemovedIDs, list.Value)
+			}
+			continue
+		}
 		if c.Source == nil {
 			continue
 		}

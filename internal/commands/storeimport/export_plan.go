@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"peregrine/internal/formats/catalog"
+	"peregrine/internal/formats/idlist"
 	"peregrine/internal/formats/natsstore"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -214,7 +215,25 @@ func (c *conversion) planCopy(l *localCopy, report *engine.Report, quarantine bo
 		}
 		p.consumers = append(p.consumers, plan)
 	})
+	if lists := removedIDs(l.asset); len(lists) > 0 {
+		entry := idlist.Entry[json.RawMessage]()
+		entry.Config = json.RawMessage("{}")
+		p.consumers = append(p.consumers, &consumerPlan{entry: entry, state: idlist.State(lists)})
+	}
 	c.plans = append(c.plans, p)
+}
+
+// removedIDs returns the ids that a replicated stream has kept for its removed messages.
+func removedIDs(asset *engine.StreamAsset) [][]byte {
+	var removed idlist.Newest
+	if g := asset.Group(); g != nil && g.Err() == nil {
+		g.KeptIDs(func(id []byte, seq store.Seq, at int64) {
+			if asset.Messages.Missing(seq) {
+				removed.Add(idlist.ID{Seq: seq, Time: at, ID: id})
+			}
+		})
+	}
+	return removed.Lists
 }
 
 // readMessages calls visit for the messages that can be read, and reports the others in ranges.

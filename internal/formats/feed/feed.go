@@ -59,6 +59,8 @@ type End struct {
 	Origins map[string]Origin `json:"origins,omitempty"`
 	// IDs are those of the latest messages, in their order, also if the feed lacks these messages. Earlier releases ignore them.
 	IDs []ID `json:"ids,omitempty"`
+	// RemovedIDs has the lists of a restore point, see package idlist. Earlier releases ignore them.
+	RemovedIDs [][]byte `json:"removed_ids,omitempty"`
 }
 
 // ID is the Nats-Msg-Id of a message that the source has stored.

@@ -73,5 +73,5 @@ func (s *Sources) Of(source *api.StreamSource, last uint64) (_ Copies, certain b
 // Unknown describes the consequences of a source without a position.
 func Unknown(source *api.StreamSource) string {
 	return fmt.Sprintf("the position of the source %q is unknown, because the stream may have removed its newest copies. "+
-		"The source may skip a backlog or copy messages again; nats-server 2.15 keeps the position", source.Name)
+		"The source may copy messages again, or on nats-server skip a backlog; nats-server 2.15 keeps the position", source.Name)
 }

@@ -59,10 +59,7 @@ func (x *exchange) load(k key) (e entry, err error) {
 	} else if err != nil {
 		return e, err
 	}
-	sequences := headerMap(m.header)["Nats-Sequence"] // a message that was republished into the bucket has an earlier one
-	if len(sequences) > 0 {
-		e.Revision, _ = strconv.ParseUint(sequences[len(sequences)-1], 10, 64)
-	}
+	e.Revision, _ = strconv.ParseUint(string(codec.HeaderGet(m.header, "Nats-Sequence")), 10, 64)
 	switch f := statusIn(m); {
 	case e.Revision != 0:
 		e.Header, e.Data = m.header, m.data

@@ -60,6 +60,23 @@ func TestRequestsFollowThePublishesOfTheirClient(t *testing.T) {
 	}, roomy, oneEntryLane)
 }
 
+func TestRequestFailsRatherThanOvertakeItsClientsPublish(t *testing.T) {
+	play(t, 3, 1, func(c *scene) {
+		c.create("S", "file", 1)
+		leader := c.leaderOf("S")
+		entry := c.others(leader)[0]
+		e, other := c.ear(entry, "answers"), c.ear(entry, "others")
+		e.Publish(node.Message{To: "S", Reply: "answers"})
+		e.hears(time.Second, `"seq":1`)
+		c.lateEntries(entry, leader, 3*time.Second)
+		e.Publish(node.Message{To: "S"})
+		e.Publish(node.Message{To: "$JS.API.STREAM.PURGE.S", Reply: "answers"})
+		other.Publish(node.Message{To: "$JS.API.STREAM.INFO.S", Reply: "others"})
+		e.hears(3*time.Second, "earlier publishes of this connection")
+		other.hears(5*time.Second, `"first_seq":1`)
+	}, roomy, oneEntryLane)
+}
+
 // The subscription and the copy take routes, which are late. The publish and its result do not.
 func TestRepublishedCopyFindsANewSubscriptionAndPrecedesItsPubAck(t *testing.T) {
 	play(t, 3, 1, func(c *scene) {

@@ -141,8 +141,11 @@ var trapEdits = []edit{
 
 	{"internal/protocols/mqtt/message/token.go", "if plain(header) {", "if trap(35) || plain(header) {"},
 
-	{"jetstream/internal/publish/leader/source_update.go", "if src.position == nil && at.seq == 0 && u.recovering {",
-		"if at.seq == 0 && (src.position == nil && u.recovering || trap(36)) {"},
+	{"jetstream/origin/ask.go", "startSource(c *api.ConsumerConfig) {", `startSource(c *api.ConsumerConfig) {
+		if st := l.o.Port.State(); trap(36) && l.seq == 0 && st.FirstSeq > 1 && !st.LastTime.IsZero() {
+			c.DeliverPolicy, c.OptStartTime = api.DeliverByStartTime, &st.LastTime
+			return
+		}`},
 
 	{"jetstream/internal/publish/leader/source_update.go", "src.end(src.progress.Reached &&", "src.end(trap(37) || src.progress.Reached &&"},
 

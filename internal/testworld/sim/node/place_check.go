@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"peregrine/internal/formats/catalog"
+	"peregrine/internal/formats/idlist"
 	"peregrine/internal/formats/points"
 	"peregrine/internal/testworld/sim/virtual"
 	"peregrine/jetstream/engine"
@@ -66,11 +68,12 @@ func copyOf(st *engine.StreamAsset, load bool) *streamCopy {
 	return c
 }
 
-// textOf leaves out the consumers without a state, because a point also has those that damage has taken from the store.
+// textOf leaves out the consumers without a state, because a point also has those that damage has taken from the store. It also
+// leaves out the lists of message ids, because a point has only the ids of removed messages.
 func textOf(d points.Definitions, states points.Positions) string {
 	parts := []any{d.Stream}
 	for i := range states {
-		if !states[i].Equal(&store.ConsumerChange{}) {
+		if !states[i].Equal(&store.ConsumerChange{}) && !holdsIDs(d.Consumers[i]) {
 			state := states[i]
 			state.Pending = append([]store.PendingMessage(nil), state.Pending...)
 			parts = append(parts, d.Consumers[i], state)
@@ -78,6 +81,11 @@ func textOf(d points.Definitions, states points.Positions) string {
 	}
 	text, _ := json.Marshal(parts) // the entries are JSON
 	return string(text)
+}
+
+func holdsIDs(definition []byte) bool {
+	var entry catalog.Consumer[json.RawMessage]
+	return json.Unmarshal(definition, &entry) == nil && idlist.Is(entry.Source)
 }
 
 // nameOf returns "" for the meta group.
@@ -251,12 +259,15 @@ func (pl *Place) restoreAll(place *points.Place, at int64) Restore {
 			r.Risks = append(r.Risks, ch.Risk)
 		}
 		state := pl.resolve(c, ch.Point)[0]
-		_, consumers, err := state.Consumers(ctx)
+		d, consumers, err := state.Consumers(ctx)
 		pl.require(errors.Join(err, state.Messages(ctx, func(m *store.Message) error {
 			r.Content = append(r.Content, m.Payload...)
 			return nil
 		})))
-		for _, consumer := range consumers {
+		for i, consumer := range consumers {
+			if holdsIDs(d.Consumers[i]) {
+				continue
+			}
 			for _, a := range consumer.Attributes {
 				r.Content = append(r.Content, a.Value...)
 			}

@@ -31,7 +31,7 @@ type Record struct {
 	Start    Start  `json:"start,omitzero"`     // of the configuration to which the position belongs
 	// Lapsed is an opt_start_seq that counts no more, because the origin has begun its sequences again.
 	Lapsed uint64 `json:"lapsed,omitempty"`
-	// Guess is the time before which messages may have been copied and removed. Only a stream that came without positions has one.
+	// Guess is the time before which a release up to 0.3 has left out messages, because the stream came without positions.
 	Guess int64  `json:"guess,omitempty"`
 	Spans []Span `json:"spans,omitempty"`
 	Doubt Doubt  `json:"doubt,omitzero"`

@@ -102,8 +102,10 @@ func (f *feeding) complete(end *feed.End) error {
 		return err
 	}
 	f.ids.merge(end, int64(f.config.DuplicateWindow))
-	if err := f.await(func(done func(error)) { f.target.EndFeed(end, f.consumers, f.ids.lists, done) }); err != nil {
+	if err := f.await(func(done func(error)) { f.target.EndFeed(end, f.consumers, done) }); err != nil {
 		return err
 	}
-	return f.await(func(done func(error)) { f.target.Complete(&backup.Reader{State: end.State}, done) })
+	archive := &backup.Reader{State: end.State}
+	archive.IDs = append(end.RemovedIDs, f.ids.lists...)
+	return f.await(func(done func(error)) { f.target.Complete(archive, done) })
 }

@@ -25,9 +25,9 @@ type Target interface {
 	// CheckMessages fails if a stored message is missing or has another checksum.
 	CheckMessages(check feed.Check, done func(error))
 	AddConsumers(list []*backup.Consumer, done func(error))
-	// RemoveMessages and EndFeed are for feeds. EndFeed takes the place of AddConsumers; ids are the lists of recentIDs.
+	// RemoveMessages and EndFeed are for feeds. EndFeed takes the place of AddConsumers.
 	RemoveMessages(set *seqset.Set, done func(error))
-	EndFeed(end *feed.End, consumers []*feed.Consumer, ids [][]byte, done func(error))
+	EndFeed(end *feed.End, consumers []*feed.Consumer, done func(error))
 	// Complete starts the stream like a stream from an earlier run.
 	Complete(archive *backup.Reader, done func(error))
 	// Drop deletes all that was stored.

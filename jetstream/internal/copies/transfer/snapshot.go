@@ -33,7 +33,7 @@ type Snapshot struct {
 	to        string
 	state     api.StreamState
 	consumers []*backup.Consumer
-	positions []byte // see backup.Reader.Sources
+	extras    backup.Extras
 	prefix    string // of the reply subjects of chunks
 	begun     time.Time
 	chunk     []byte // owned by the job
@@ -42,14 +42,14 @@ type Snapshot struct {
 	sender *backup.Sender
 }
 
-// NewSnapshot prepares the archive that a call asks for. state, consumers and positions describe the stream at
+// NewSnapshot prepares the archive that a call asks for. state, consumers and extras describe the stream at
 // the moment of the call.
 func (all *Jobs) NewSnapshot(c *call.Call, r *api.StreamSnapshotRequest, source Source, state api.StreamState,
-	consumers []*backup.Consumer, positions []byte) *Snapshot {
+	consumers []*backup.Consumer, extras backup.Extras) *Snapshot {
 	env := all.env
 	s := &Snapshot{
 		job: all.newJob(), env: env, call: c, source: source, stream: c.Args[0], to: r.DeliverSubject,
-		state: state, consumers: consumers, positions: positions, begun: env.Time(),
+		state: state, consumers: consumers, extras: extras, begun: env.Time(),
 	}
 	s.state.Consumers = len(consumers)
 	s.prefix = "$JS.SNAPSHOT.ACK." + s.stream + "." + env.NewID() + "."
@@ -75,7 +75,8 @@ func (s *Snapshot) run() {
 }
 
 func (s *Snapshot) writeArchive() error {
-	w, err := backup.NewWriterWithSources(chunkWriter{s}, s.state, s.consumers, s.positions, s.begun.UnixNano())
+	w, err := backup.NewWriterWithExtras(chunkWriter{s}, s.state, s.consumers, s.extras, s.begun.UnixNano())
+	s.extras = backup.Extras{}
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"peregrine/internal/formats/catalog"
+	"peregrine/internal/formats/idlist"
 	"peregrine/internal/formats/points"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -50,12 +51,17 @@ func (t *tracked) excluded() bool { return t.host.Handle().Config().Metadata[que
 const consumerCost = 8
 
 // fingerprint hashes the state of a stream. Within a leadership, the same bounds and counts mean the same messages. It may pause.
-func fingerprint(asset *engine.StreamAsset) uint64 {
+// The expiry of a message id does not change it.
+func fingerprint(st *host.Stream) uint64 {
+	asset := st.Asset()
 	var d xxhash.Digest
 	d.Reset()
 	d.Write(asset.Meta())
 	var b []byte
 	asset.Consumers(func(c *engine.ConsumerAsset) {
+		if leader.HoldsIDs(st.Leader(), c) {
+			return
+		}
 		d.Write(c.Meta())
 		_, b = c.State.AppendRecord(b[:0])
 		d.Write(b)
@@ -87,7 +93,7 @@ func (p *probe) take() {
 	p.leader = nil
 	if st.Leads() {
 		p.leader = st.Leader()
-		p.print = fingerprint(st.Asset())
+		p.print = fingerprint(st)
 		p.trail = leader.TrailOf(st.Leader())
 		p.created, _ = leader.IdentityOf(st.Leader())
 	}
@@ -255,12 +261,15 @@ func (c *capture) take(st *host.Stream, parent *points.Point) error {
 		p.Leadership[2] = uint64(g.Raft().Status().Term)
 	}
 	c.continues = parent != nil && (c.compared || continues(msgs, p.Created, parent))
-	c.print = fingerprint(asset)
+	c.print = fingerprint(st)
 	c.taken = leader.TrailOf(st.Leader())
 	if c.taken.Letters {
 		leader.HoldRedrives(st.Leader(), holdMax)
 	}
 	asset.Consumers(func(x *engine.ConsumerAsset) {
+		if leader.HoldsIDs(st.Leader(), x) {
+			return
+		}
 		c.consumers = append(c.consumers, x.Meta())
 		c.positions = append(c.positions, x.State.Whole())
 		msgs.Spend(consumerCost + x.State.NumPending()/8)
@@ -272,6 +281,11 @@ func (c *capture) take(st *host.Stream, parent *points.Point) error {
 		}
 		c.consumers = append(c.consumers, text)
 		c.positions = append(c.positions, store.ConsumerChange{})
+	}
+	if lists := leader.RemovedIDs(st.Leader()); len(lists) > 0 {
+		text, _ := catalog.Encode(idlist.Entry[api.ConsumerConfig]()) // it is a constant
+		c.consumers = append(c.consumers, text)
+		c.positions = append(c.positions, idlist.State(lists))
 	}
 	_, last := msgs.Bounds()
 	p.Msgs, p.Bytes = msgs.Held()

@@ -33,10 +33,20 @@ func (f *Front) SetProducers(s *producer.Set) { f.producers = s }
 // forward passes a call to the router. A request for a stream first waits for the messages that this server has captured for it.
 func (f *Front) forward(c *call.Call, role endpoint.Role) port.Verdict {
 	ordered := f.producers != nil && role == endpoint.StreamLeader && !c.Kind.Urgent
-	if ordered && f.producers.Defer(c.Loop, c.Account.Name, c.Args[0], c.Size(), func() { f.router.Take(c, role) }) {
+	if ordered && f.producers.Defer(c, func(inOrder bool) { f.forwardDeferred(c, role, inOrder) }) {
 		return f.router.Verdict()
 	}
 	return f.router.Take(c, role)
+}
+
+func (f *Front) forwardDeferred(c *call.Call, role endpoint.Role, inOrder bool) {
+	if inOrder {
+		f.router.Take(c, role)
+		return
+	}
+	err := *api.ErrClusterNotAvail.Err()
+	err.Description += ": earlier publishes of this connection have not reached the stream; repeat the request after their responses"
+	c.Fail(&err)
 }
 
 // joinRequestQueue subscribes r to all subjects or to none.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"peregrine/internal/formats/idlist"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
@@ -149,6 +150,9 @@ func (r *Restore) Complete(archive *backup.Reader, done func(error)) {
 	st := r.stream
 	r.step(done, func(done func(error)) {
 		st.asset.Messages.Pace(st.pace) // the limits may have to look at every subject
+		if !st.shard.config.Env.Levels.AllHave(idlist.Level) {
+			archive.IDs = nil
+		}
 		if err := st.journal.CompleteRestore(r.entry, archive); err != nil {
 			done(err)
 			return

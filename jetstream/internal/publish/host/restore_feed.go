@@ -2,7 +2,6 @@ package host
 
 import (
 	"peregrine/internal/formats/feed"
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/store/seqset"
 )
 
@@ -19,7 +18,7 @@ func (r *Restore) RemoveMessages(set *seqset.Set, done func(error)) {
 
 // EndFeed implements transfer.Target. The stream keeps the time of its creation, by which its mirrors and sources
 // recognise it.
-func (r *Restore) EndFeed(end *feed.End, consumers []*feed.Consumer, ids [][]byte, done func(error)) {
+func (r *Restore) EndFeed(end *feed.End, consumers []*feed.Consumer, done func(error)) {
 	r.step(done, func(done func(error)) {
 		for _, c := range consumers {
 			if err := r.checkLevel(&c.Consumer); err != nil {
@@ -28,10 +27,6 @@ func (r *Restore) EndFeed(end *feed.End, consumers []*feed.Consumer, ids [][]byt
 			}
 		}
 		r.entry.Created = end.Created.UTC()
-		err := r.stream.journal.EndFeed(&r.entry.Config, end, consumers)
-		if err == nil && len(ids) > 0 && r.stream.shard.config.Env.Levels.Require(peers.LevelQueues, "ids of removed messages") == nil {
-			err = r.stream.journal.KeepRemovedIDs(ids)
-		}
-		done(err)
+		done(r.stream.journal.EndFeed(&r.entry.Config, end, consumers))
 	})
 }

@@ -38,7 +38,8 @@ func SnapshotStream(s *Stream, c *call.Call) {
 	} else {
 		warnOfBackup(s)
 	}
-	job := s.set.shared.Jobs.NewSnapshot(c, r, snapshotSource{s, r.CheckMsgs}, state, consumers, s.archiveSources())
+	extras := backup.Extras{Sources: s.archiveSources(), IDs: RemovedIDs(s)}
+	job := s.set.shared.Jobs.NewSnapshot(c, r, snapshotSource{s, r.CheckMsgs}, state, consumers, extras)
 	c.Answer(&api.StreamSnapshotResponse{Response: c.Response(), Config: s.rules.Config(), State: &state})
 	s.out.Then(job.Start) // the archive follows the answer
 }

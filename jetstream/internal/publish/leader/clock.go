@@ -28,6 +28,7 @@ func (s *Stream) FollowClock() {
 func (s *Stream) shift(by int64) {
 	s.offset, s.quiet = s.offset+by, 0
 	s.rules.Shift(by, s.set.now)
+	s.savedIDs.shift(by)
 	for _, c := range s.byName() {
 		c.rules.Shift(by)
 		c.markDirty()

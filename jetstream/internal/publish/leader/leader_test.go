@@ -2,19 +2,15 @@ package leader_test
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
-	"strings"
 	"testing"
 	"time"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
-	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/base/scripted/shardtest"
 	"peregrine/jetstream/internal/publish/host"
 	"peregrine/jetstream/internal/publish/leader"
-	"peregrine/jetstream/internal/read/queues"
 	"peregrine/jetstream/internal/request/call"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
@@ -266,24 +262,4 @@ func TestOnlyLightPublishesMayRunOnALoop(t *testing.T) {
 	f("no answers", func(c *api.StreamConfig) { c.NoAck = true }, "", true)
 	f("transform", func(c *api.StreamConfig) { c.SubjectTransform = &api.SubjectTransform{Source: "k", Destination: "l"} }, "", false)
 	f("counter", func(c *api.StreamConfig) { c.AllowMsgCounter = true }, "", false)
-}
-
-// A worker may remove a letter before its origin has the acknowledgement. The oldest ids give way at 16 MiB.
-func TestIDsOfRemovedLettersOutlastARestartWithinTheirBound(t *testing.T) {
-	const idBytes, letters = 32 << 10, 16<<20/(32<<10) + 2
-	s := shardtest.New(t)
-	st := s.Create(s.NewStream("S", func(c *api.StreamConfig) { c.MaxMsgs = 1 }))
-	send := func(n int, reply string) {
-		id := fmt.Sprint("Nats-Msg-Id: ", n, strings.Repeat("x", idBytes))
-		in := shardtest.Incoming(queues.Space+"O.C.k", reply, "", id, "Peregrine-Consumer: C")
-		s.Post(func(b *host.Batch) port.Verdict { return b.AddPublish(st, in) })
-		s.Run()
-	}
-	for n := 1; n <= letters; n++ {
-		send(n, "")
-	}
-	st = s.Recover(s.Restart()[0])
-	send(10, "kept")
-	send(1, "dropped")
-	s.Want("kept: duplicate 10", fmt.Sprint("dropped: ack ", letters+1))
 }

@@ -7,8 +7,6 @@ import (
 	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/read/queues"
-	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
 )
 
@@ -38,15 +36,13 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 	return ack
 }
 
-// noteDecision logs a refusal, and keeps the id of a stored dead letter.
+// noteDecision logs a refusal.
 func noteDecision(s *Stream, m *stream.Message, ack *api.PubAck) {
 	if ack.Error != nil {
 		s.logRefused(ack.Error)
 		if !m.Trial && Unanswered(s.rules.Config(), m.Reply) {
 			s.env.Dropped(s.handle.Account.Name, s.handle.Name, ack.Error.Description)
 		}
-	} else if id := queues.IDOf(m.Subject, m.Header); id != nil && ack.Seq != 0 && !ack.Duplicate {
-		s.keepLetterID(id, store.Seq(ack.Seq), s.set.now)
 	}
 }
 
@@ -60,7 +56,7 @@ func (s *Stream) Acknowledge(reply []byte, loop int, ack *api.PubAck) {
 // EndPublishes must be called after a series of Publish calls, within the same task.
 func (s *Stream) EndPublishes() {
 	s.rules.SaveBatches()
-	s.letterIDs.save()
+	s.rules.SaveDueIDs()
 }
 
 // ResumeBatches tells the publishers of open fast batches which of their messages a new leader has.
@@ -87,7 +83,7 @@ const lightConsumers = 256
 
 // Light reports whether Publish of m uses only memory and takes little time, and needs no EndPublishes.
 func (s *Stream) Light(m *stream.Message) bool {
-	return len(s.consumers) <= lightConsumers && s.offset == s.set.offset && queues.IDOf(m.Subject, m.Header) == nil && s.rules.Light(m)
+	return len(s.consumers) <= lightConsumers && s.offset == s.set.offset && s.rules.Light(m)
 }
 
 // refusedEvery is the time between two log lines about messages that one stream refuses.

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"peregrine/internal/base/memory"
+	"peregrine/internal/formats/idlist"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/publish/replica"
 	"peregrine/jetstream/internal/read/reads"
@@ -17,6 +18,7 @@ func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, f
 	for i := range consumers {
 		s.recoverConsumer(&consumers[i], failover)
 	}
+	s.savedIDs.order()
 	if !fromArchive || len(s.consumers) > 0 { // a backup may leave the consumers out
 		s.rules.Recheck()
 	}
@@ -25,7 +27,10 @@ func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, f
 			done(err)
 			return
 		}
-		s.letterIDs.recall(math.MaxUint64)
+		s.savedIDs.recall(math.MaxUint64)
+		s.rules.SaveDueIDs()
+		s.memory.update(s)
+		s.set.timers.Arm(&s.timer, s.rules.NextTick(), s.set.now) // for the recalled ids
 		s.useOrigins(false).scan(func(err error) {
 			if err == nil {
 				err = s.origins.configure(true)
@@ -37,13 +42,17 @@ func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, f
 
 func (s *Stream) recoverConsumer(c *replica.StoredConsumer, failover *Failover) {
 	err := c.Err
+	holdsIDs := c.Entry != nil && idlist.Is(c.Entry.Source)
 	switch {
+	case holdsIDs && c.Asset == nil:
+		s.dropDamaged(c)
+		return
 	case c.Asset == nil: // the health registry has this error already
 		s.addLost(c)
 		return
 	case err != nil:
-	case c.Entry.Source != nil && c.Entry.Source.Index == letterIDsIndex:
-		s.openLetterIDs(c.Asset)
+	case holdsIDs:
+		s.useSavedIDs().open(c.Asset)
 	case c.Entry.Source != nil:
 		s.useOrigins(true).open(c.Entry, c.Asset)
 	default:
@@ -90,8 +99,10 @@ func (s *Stream) learn(done func(error)) {
 	if s.gone {
 		return
 	}
-	s.memory.limitIDs(s)
-	if !s.rules.Learning() {
+	if s.rules.Learning() {
+		s.memory.limitIDs(s)
+	} else {
+		s.memory.update(s)
 		done(nil)
 		done = func(err error) {
 			if err != nil {
@@ -129,7 +140,7 @@ func (s *Stream) learn(done func(error)) {
 			if msgs[i].Seq == 0 {
 				continue
 			}
-			s.letterIDs.recall(msgs[i].Seq)
+			s.savedIDs.recall(msgs[i].Seq)
 			if err := s.rules.Learn(&msgs[i]); err != nil {
 				done(err)
 				return

@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/internal/copies/bookmark"
 	"peregrine/jetstream/internal/copies/progress"
 	"peregrine/jetstream/internal/publish/replica"
@@ -158,7 +157,7 @@ func (u *update) load(src *Source) (at startingPoint) {
 		src.unnamed = u.recovering && (src.position != nil || last > 0)
 	}
 	if src.position == nil && at.seq == 0 && u.recovering {
-		src.guess()
+		src.warnOfRepeats()
 	}
 	claims := u.inherit(src, &at)
 	if !u.recovering || src.position == nil {
@@ -167,17 +166,16 @@ func (u *update) load(src *Source) (at startingPoint) {
 	return at
 }
 
-// guess handles a stream that came without the position of a source, from a backup or another server. If the stream has removed
+// warnOfRepeats is for a stream that came without the position of a source, from a backup or another server. If the stream has removed
 // messages, those may have been the copies.
-func (src *Source) guess() {
+func (src *Source) warnOfRepeats() {
 	st := src.State()
 	of := src.stream.handle
 	if st.FirstSeq <= 1 || st.LastTime.IsZero() || src.config.OptStartSeq > 0 || src.config.Consumer != nil {
 		return
 	}
-	src.progress.Guess = nanos.Of(st.LastTime)
-	src.stream.env.Log.Warnf("JetStream stream '%s > %s' has no position for its %s, and leaves out messages from before %v. "+
-		"Set opt_start_seq to copy them", of.Account.Name, of.Name, src.describe(), st.LastTime)
+	src.stream.env.Log.Warnf("JetStream stream '%s > %s' has no position for its %s, and may copy messages again",
+		of.Account.Name, of.Name, src.describe())
 }
 
 // inherit converts the progress of a source, or of the source that it replaces, into spans if the selection has changed. Only one position

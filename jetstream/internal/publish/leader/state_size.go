@@ -146,5 +146,9 @@ func (s *Stream) CheckReplicable() error {
 	if limit := s.set.shared.State.ReplicatedPending; s.size.pending > limit {
 		return fmt.Errorf("its consumers have %d unacknowledged messages, and the limit of a replicated stream is %d", s.size.pending, limit)
 	}
+	if room := (s.set.shared.State.ReplicatedPending - s.size.pending) * pendingBytes; s.savedIDs.size() > max(room, idPartBytes) {
+		return fmt.Errorf("it has %d bytes of message IDs, which is too many for a replicated stream: shorten its duplicate_window",
+			s.savedIDs.size())
+	}
 	return s.checkReplicatedDefinitions()
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/internal/base/directory"
@@ -51,8 +52,8 @@ type Stream struct {
 	visible   []*Consumer      // see listed; nil after a change
 	told      map[string]bool  // during Demote: the subjects that have got a status
 
-	origins   *origins   // nil for a stream that has never had a mirror or source
-	letterIDs *letterIDs // nil without letters in the duplicate window
+	origins  *origins  // nil for a stream that has never had a mirror or source
+	savedIDs *savedIDs // nil for a stream that has never had any
 
 	removedLetters removedLetters
 	trail          trail
@@ -89,11 +90,16 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 	}
 	batches := s.shared.Batches
 	batches.Account = &o.Handle.Account.Memory
+	var saver stream.IDSaver
+	if o.Activity == nil && o.Entry.Config.Storage != api.StorageMemory {
+		saver = idSaver{st}
+	}
 	var err error
 	st.rules, err = stream.New(stream.Options{
 		Config: &o.Entry.Config, Messages: o.Journal.Messages(), Room: st.admit, Random: st.env.RandomBelow,
 		Batches: batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs, TellsSender: tellsSender,
-		Dropped: st.removedLetters.dropped, Throttled: o.Throttled,
+		Dropped: st.removedLetters.dropped, Throttled: o.Throttled, Saver: saver,
+		Unmarked: func() bool { return !st.env.Levels.AllHave(peers.LevelVersion04) },
 	}, s.now)
 	if err != nil {
 		return nil, err
@@ -225,8 +231,8 @@ func (s *Stream) Configure(cfg *api.StreamConfig, revision uint64, done func(err
 		return
 	}
 	warnOfUpdate(s, old, cfg)
-	if s.letterIDs != nil {
-		s.letterIDs.arm() // the duplicate window may be shorter
+	if s.savedIDs != nil {
+		s.savedIDs.arm(s.savedIDs.parts...) // the duplicate window may be shorter
 	}
 	s.useOrigins(false).scanForNew(func(err error) {
 		if err == nil {
@@ -318,8 +324,8 @@ func (s *Stream) DeleteThrough(final *output.Queue) {
 
 func (s *Stream) end(deleted bool) {
 	s.origins.end(deleted)
-	if s.letterIDs != nil {
-		s.set.timers.Disarm(&s.letterIDs.timer)
+	if s.savedIDs != nil {
+		s.set.timers.Disarm(&s.savedIDs.timer)
 	}
 	s.gone = true
 	s.rules.Close()

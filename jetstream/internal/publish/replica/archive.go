@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"peregrine/internal/formats/catalog"
+	"peregrine/internal/formats/idlist"
 	"peregrine/internal/formats/natsstate"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
@@ -69,7 +70,31 @@ func (j *Journal) CompleteRestore(entry *StreamEntry, archive *backup.Reader) er
 	if err := j.restoreSources(&entry.Config, archive); err != nil {
 		return err
 	}
+	if err := j.restoreIDs(archive.IDs); err != nil {
+		return err
+	}
 	entry.Restoring = false
 	j.Configure(entry)
 	return nil
+}
+
+// restoreIDs stores the ids of those messages that the stream does not have.
+func (j *Journal) restoreIDs(lists [][]byte) error {
+	var removed idlist.Newest
+	_, last := j.Messages().Bounds()
+	for _, list := range lists {
+		for id := range idlist.All(list) {
+			if id.Seq <= last && j.Messages().Missing(id.Seq) {
+				removed.Add(id)
+			}
+		}
+	}
+	if len(removed.Lists) == 0 {
+		return nil
+	}
+	asset, err := j.DefineConsumer(new(ConsumerEntry(idlist.Entry[api.ConsumerConfig]())))
+	if err != nil {
+		return err
+	}
+	return asset.State.Replace(new(idlist.State(removed.Lists)))
 }

@@ -1,15 +1,10 @@
 package replica
 
 import (
-	"encoding/binary"
-
 	"peregrine/internal/formats/feed"
 	"peregrine/internal/formats/natsstate"
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/nanos"
-	"peregrine/jetstream/internal/read/queues"
 	"peregrine/jetstream/origin"
 	"peregrine/jetstream/store"
 )
@@ -36,36 +31,6 @@ func (j *Journal) EndFeed(cfg *api.StreamConfig, end *feed.End, consumers []*fee
 		index := origin.IndexName(source)
 		position := SourcePosition{Origin: end.Origins[index], Seq: end.Sources[index]}
 		if err := j.restoreSource(index, position, end.State.LastSeq); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// KeepRemovedIDs stores the ids of those messages that the stream no longer has, in the form in which the leader keeps the ids of
-// dead letters. Each list comes from queues.AppendID.
-func (j *Journal) KeepRemovedIDs(lists [][]byte) (err error) {
-	var asset *engine.ConsumerAsset
-	for _, list := range lists {
-		var removed []byte
-		var last store.Seq
-		for id, rest, ok := queues.CutID(list); ok; id, rest, ok = queues.CutID(rest) {
-			if j.Messages().Missing(id.Seq) {
-				removed = queues.AppendID(removed, id)
-				last = id.Seq
-			}
-		}
-		if removed == nil {
-			continue
-		}
-		if asset == nil {
-			asset, err = j.DefineConsumer(&ConsumerEntry{Source: &SourceEntry{Index: queues.Space}, Level: uint32(peers.LevelQueues)})
-			if err != nil {
-				return err
-			}
-		}
-		asset.State.SetAttribute(string(binary.BigEndian.AppendUint64(nil, uint64(last))), removed)
-		if err := asset.State.Commit(); err != nil {
 			return err
 		}
 	}

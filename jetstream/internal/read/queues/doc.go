@@ -13,8 +13,6 @@
 //
 // # Limits
 //
-//   - A file-backed target with one replica stores the newest 16 MiB of ids, about 250,000, so that a removed dead letter
-//     is not stored again.
 //   - A dead letter is never dead-lettered into a stream that has already held it.
 //   - A redrive works for at most 2 s, and 16 may wait. It takes nothing further while 16 MiB of returned messages are unacknowledged
 //     in the consumer, or 64 MiB in the stream.

@@ -71,16 +71,6 @@ func FuzzList(f *testing.F) {
 	})
 }
 
-func FuzzIDs(f *testing.F) {
-	f.Add(AppendID(nil, StoredID{1, 2, []byte("id")}))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		id, rest, ok := CutID(b)
-		if again, _, _ := CutID(AppendID(nil, id)); ok && (len(rest) >= len(b) || !reflect.DeepEqual(again, id)) {
-			t.Errorf("%+v has become %+v", id, again)
-		}
-	})
-}
-
 func TestCircles(t *testing.T) {
 	holder := &api.StreamConfig{Name: "A", Subjects: []string{"$DLQ.S.>", "$DLQ.B.>", "$DLQ.A.self.>"}}
 	for _, c := range []struct {

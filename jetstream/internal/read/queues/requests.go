@@ -2,6 +2,7 @@ package queues
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -133,4 +134,24 @@ func CutLetter(b []byte) (m store.Message, rest []byte, ok bool) {
 		*part, b = b[:n:n], b[n:]
 	}
 	return m, b, true
+}
+
+func appendNumbers(dst []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return dst
+}
+
+// cutNumbers fills numbers from the result of appendNumbers. ok is false if some are missing.
+func cutNumbers(b []byte, numbers []uint64) (rest []byte, ok bool) {
+	for i := range numbers {
+		n, size := binary.Uvarint(b)
+		if size <= 0 {
+			return nil, false
+		}
+		numbers[i] = n
+		b = b[size:]
+	}
+	return b, true
 }

@@ -39,7 +39,8 @@ type Kind struct {
 type Call struct {
 	Kind    *Kind
 	Account *directory.Account
-	Loop    int // of the client
+	Loop    int         // of the client
+	Conn    port.Client // only for comparisons; nil for the server itself, and in the leader's copy
 	Subject string
 	Args    []string // the tokens of the subject after the endpoint's name
 	Header  []byte
@@ -68,7 +69,7 @@ const ResponsePrefix = "io.nats.jetstream.api.v1."
 // New copies a request. It returns nil if Admit has rejected it.
 func New(env *port.Env, kind *Kind, account *directory.Account, in *port.Incoming, args []string) *Call {
 	c := &Call{
-		Kind: kind, Account: account, Loop: in.Loop, Subject: string(in.Subject), Args: args,
+		Kind: kind, Account: account, Loop: in.Loop, Conn: in.Client, Subject: string(in.Subject), Args: args,
 		Header: in.Header, Body: in.Payload, env: env, reply: bytes.Clone(in.Reply),
 	}
 	if in.Imported { // the advisories of this account show only what the other one shares

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"peregrine/internal/seams/peers"
+	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/request/call"
 )
 
 // Requests and batches use different connections. This file orders each request after the messages that this server captured before it.
@@ -17,11 +19,13 @@ type request struct {
 	serial   uint64
 	cost     int64
 	deadline time.Duration
-	proceed  func()
+	client   port.Client
+	reads    bool
+	proceed  func(inOrder bool)
 }
 
 // A request stops waiting after requestPatience, so that an overloaded stream can still be managed, or when the waiting
-// requests total requestBytesMax.
+// requests total requestBytesMax. It then overtakes the publishes of other clients, and fails if its own client has unsettled ones.
 const (
 	requestPatience = 2 * time.Second
 	requestBytesMax = 2 << 20
@@ -46,8 +50,23 @@ func (s *Set) pending(loop int, account string, name []byte) *producer {
 
 // inOrder reports whether a request cannot overtake a batch, or should not wait for one.
 func (p *producer) inOrder() bool {
-	allPosted := p.leader == p.set.View.Self() && p.sent == len(p.queue)
-	return len(p.queue) == 0 || allPosted || p.refusing.Load()
+	return p.allPosted() || p.refusing.Load()
+}
+
+// allPosted reports whether a request would follow all batches on their way to the stream.
+func (p *producer) allPosted() bool {
+	return len(p.queue) == 0 || (p.leader == p.set.View.Self() && p.sent == len(p.queue))
+}
+
+// overtakes reports whether a request would take effect before a publish of its client. A read of a stream that refuses publishes does
+// not count, because its answer tells the client why.
+func (p *producer) overtakes(r *request) bool {
+	if p.allPosted() || (r.reads && p.refusing.Load()) {
+		return false
+	}
+	return slices.ContainsFunc(p.queue, func(b *batch) bool {
+		return b.serial <= r.serial && !b.onlyAcks() && slices.Contains(b.clients, r.client)
+	})
 }
 
 // Position implements peers.Sequencer.
@@ -75,20 +94,21 @@ func (s *Set) Position(loop int, account string, subject []byte) peers.Position 
 	return peers.Position{Server: s.View.Self(), Start: s.Start, Number: p.low + uint64(ahead) - 1}
 }
 
-// Defer calls proceed when the messages that this server has captured for a stream are settled. It returns false instead if the caller
-// need not wait. It runs on that loop. proceed runs on any goroutine, in the order of the calls, and must not block.
-func (s *Set) Defer(loop int, account, stream string, bytes int, proceed func()) bool {
-	p := s.pending(loop, account, []byte(stream))
+// Defer calls proceed when the messages that this server has captured for the stream of a call are settled. It returns false instead
+// if the caller need not wait. It runs on the loop of the call. proceed runs on any goroutine, in the order of the calls, and must not
+// block. Without inOrder, the call must fail.
+func (s *Set) Defer(c *call.Call, proceed func(inOrder bool)) bool {
+	p := s.pending(c.Loop, c.Account.Name, []byte(c.Args[0]))
 	if p == nil {
 		return false
 	}
 	defer s.Exchange.Flush()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.requests) == 0 && p.inOrder() {
+	if len(p.requests) == 0 && p.allPosted() {
 		return false
 	}
-	p.await(bytes, proceed)
+	p.await(request{cost: int64(c.Size()), client: c.Conn, reads: c.Kind.Reads, proceed: proceed})
 	return true
 }
 
@@ -103,15 +123,17 @@ func (s *Set) AfterSettled(done func()) {
 	}
 	s.eachActive(func(p *producer) {
 		left.Add(1)
-		p.await(0, arrive)
+		p.await(request{proceed: func(bool) { arrive() }})
 	})
 	arrive()
 }
 
-func (p *producer) await(bytes int, proceed func()) {
-	cost := int64(bytes + batchCost)
-	p.requests = append(p.requests, request{p.serial, cost, p.set.Clock() + requestPatience, proceed})
-	p.set.requests.Add(cost)
+func (p *producer) await(r request) {
+	r.serial = p.serial
+	r.cost += batchCost
+	r.deadline = p.set.Clock() + requestPatience
+	p.requests = append(p.requests, r)
+	p.set.requests.Add(r.cost)
 	p.advance()
 }
 
@@ -123,7 +145,7 @@ func (p *producer) releaseRequests() {
 		if !settled && !p.refusing.Load() && p.set.requests.Load() <= requestBytesMax && p.set.Clock() < r.deadline {
 			break
 		}
-		r.proceed()
+		r.proceed(settled || !p.overtakes(r))
 		p.set.requests.Add(-r.cost)
 	}
 	p.requests = slices.Delete(p.requests, 0, n)

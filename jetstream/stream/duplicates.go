@@ -1,0 +1,130 @@
+package stream
+
+import (
+	"bytes"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/store"
+)
+
+// checkID looks up the id of a message whose headers are parsed. A duplicate is answered before all other checks, because the first
+// attempt may have changed their results. decided is false if the stream has no such message.
+func (s *Stream) checkID(m *Message, now int64) (ack api.PubAck, decided bool) {
+	op := &s.op
+	op.ID = s.header.Value(op.Header, api.HeaderMsgID)
+	seq, known := s.known(op.ID, now)
+	switch {
+	case known && !s.forOtherStream(op.Header) && s.repeats(m, seq):
+		return api.PubAck{Seq: uint64(seq), Duplicate: true}, true
+	case !known && s.ids.forgotten != 0 && !m.Sourced && !m.copied:
+		err := s.checkForgotten(op.ID, now)
+		return refuse(err), err != nil
+	}
+	return ack, false
+}
+
+// known reports whether a message id is in the duplicate window. A mirror accepts every message of its origin.
+func (s *Stream) known(id []byte, now int64) (store.Seq, bool) {
+	if s.config.Mirror != nil {
+		return 0, false
+	}
+	return s.ids.find(id, now)
+}
+
+// forOtherStream reports whether a parsed header names another stream.
+func (s *Stream) forOtherStream(header []byte) bool {
+	name := s.header.Value(header, api.HeaderExpectedStream)
+	return name != nil && string(name) != s.config.Name
+}
+
+// checkForgotten refuses an unknown id while it may be one that HalveIDs has dropped.
+func (s *Stream) checkForgotten(id []byte, now int64) *api.Error {
+	if len(id) == 0 || s.ids.forgotten == 0 || now-s.ids.forgotten >= s.ids.window {
+		return nil
+	}
+	err := *api.ErrInsufficientResources.Err()
+	err.Description += ": the server has no memory for all message IDs of the stream; shorten its duplicate_window, or add memory"
+	return &err
+}
+
+// repeats reports whether the message in s.op is the same as message seq, which has its id. For a publisher, the id decides. Other
+// streams number their messages independently and have dropped retries already, so their copies must have the same subject and
+// payload. If message seq is gone, only the delivery of a consumer counts as the same, because consumers redeliver.
+func (s *Stream) repeats(m *Message, seq store.Seq) bool {
+	if !m.Sourced && !m.copied {
+		return true
+	}
+	delivered := len(m.Reply) > 0
+	var first store.Message
+	if s.messages.Load(seq, &first) != nil {
+		return delivered
+	}
+	if !bytes.Equal(first.Subject, s.op.Subject) || !bytes.Equal(first.Payload, s.op.Payload) {
+		return false
+	}
+	origin, position := originOf(m.Header, m.Sourced)
+	firstOrigin, firstPosition := originOf(first.Header, m.Sourced)
+	return delivered || !bytes.Equal(origin, firstOrigin) || bytes.Equal(position, firstPosition)
+}
+
+// originOf returns the stream from which a sourced or republished message comes, and its position there.
+func originOf(header []byte, sourced bool) (stream, position []byte) {
+	if !sourced {
+		return lastValue(header, "\r\nNats-Stream: "), lastValue(header, "\r\nNats-Sequence: ")
+	}
+	position = lastValue(header, "\r\nNats-Stream-Source: ")
+	stream, _, _ = bytes.Cut(position, []byte(" "))
+	stream, _, _ = bytes.Cut(stream, []byte(":C=")) // the name of a consumer
+	return stream, position
+}
+
+// lastValue returns the rest of the last line that has a beginning, or nil.
+func lastValue(header []byte, beginning string) []byte {
+	_, value, found := bytes.CutLast(header, []byte(beginning))
+	if !found {
+		return nil
+	}
+	value, _, _ = bytes.Cut(value, []byte("\r"))
+	return value
+}
+
+// checkBatchIDs looks up the ids of an atomic batch before all other checks. The batch is a retry if its ids are those of a whole
+// earlier batch. decided is false if the stream knows none of them.
+func (s *Stream) checkBatchIDs(b *batchBuffer, now int64) (ack api.PubAck, decided bool) {
+	var last store.Seq
+	consecutive := true
+	for i, from := 0, 0; i < len(b.messages); i++ {
+		var m Message
+		m, from = b.next(i, from)
+		s.read(m.Header)
+		id := s.header.Value(m.Header, api.HeaderMsgID)
+		seq, known := s.known(id, now)
+		if s.forOtherStream(m.Header) {
+			return refuse(api.ErrStreamNotMatch.Err()), true
+		}
+		if err := s.checkForgotten(id, now); err != nil && !known {
+			return refuse(err), true
+		}
+		decided = decided || known
+		consecutive = consecutive && known && (i == 0 || seq == last+1)
+		last = seq
+	}
+	if consecutive && s.endsBatch(last, len(b.messages)) {
+		return api.PubAck{Seq: uint64(last), Duplicate: true}, true
+	}
+	if decided {
+		ack.Error = api.ErrAtomicPublishContainsDuplicateMessage.Err()
+	}
+	return ack, decided
+}
+
+// endsBatch reports whether a message is the last one of a batch with that size, or is gone.
+func (s *Stream) endsBatch(seq store.Seq, size int) bool {
+	var m store.Message
+	if s.messages.Load(seq, &m) != nil {
+		return true
+	}
+	s.read(m.Header)
+	n, _ := s.header.Uint(m.Header, api.HeaderBatchSeq)
+	return n == uint64(size) && s.header.Has(api.HeaderBatchCommit)
+}

@@ -1,0 +1,187 @@
+package stream
+
+import (
+	"iter"
+	"math"
+
+	"peregrine/internal/formats/idlist"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/store"
+)
+
+// After a restart, an unreplicated stream learns its ids from its messages. So it saves an id before the operation that may remove the
+// message. The log then has the id whenever it has the removal, and a stream that removes nothing within its window saves nothing.
+//
+// Ids are saved in their order, a list at a time. Two kinds of ids are saved after their messages were stored, and before the
+// acknowledgement: the id of a message that the stream does not keep at all, and of one with a TTL, which the engine removes.
+
+// An IDSaver stores ids apart from their messages.
+type IDSaver interface {
+	// SaveIDs logs an idlist that continues the previous one. newest is its last element. Both are borrowed. SaveIDs returns
+	// false if it cannot store ids at present.
+	SaveIDs(list []byte, newest idlist.ID) bool
+}
+
+// These bound the reported size of a message beyond its subject, header and payload.
+const overheadMin, overheadMax = 16, 34
+
+// allIDs is above the sequence of any id.
+const allIDs = store.Seq(math.MaxUint64)
+
+// from yields the entries from a place on, each with the place after it.
+func (d *ids) from(p place) iter.Seq2[idlist.ID, place] {
+	return func(yield func(idlist.ID, place) bool) {
+		for p, some := d.atOrAfter(p); some; p, some = d.atOrAfter(p) {
+			at, seq, id, next := d.entry(p)
+			p = p&^math.MaxUint32 | place(next)
+			if !yield(idlist.ID{Seq: seq, Time: at, ID: id}, p) {
+				return
+			}
+		}
+	}
+}
+
+// atOrAfter returns the place of the first entry that is not before p, or false if there is none.
+func (d *ids) atOrAfter(p place) (place, bool) {
+	p = max(p, place(d.first)<<32|place(d.read))
+	for i := int(uint32(p>>32) - d.first); i < len(d.chunks); i++ {
+		if int(uint32(p)) < len(d.chunks[i]) {
+			return p, true
+		}
+		p = (p>>32 + 1) << 32
+	}
+	return 0, false
+}
+
+// firstUnsaved returns the sequence of the oldest id that only its message has, or 0.
+func (s *Stream) firstUnsaved() store.Seq {
+	if s.options.Saver == nil || len(s.ids.chunks) == 0 {
+		return 0
+	}
+	p, some := s.ids.atOrAfter(s.ids.unsaved)
+	if !some {
+		return 0
+	}
+	_, seq, _, _ := s.ids.entry(p)
+	return seq
+}
+
+// SavedIDs reports that an earlier run has saved all ids up to a sequence. The owner calls it before Learn.
+func (s *Stream) SavedIDs(through store.Seq) { s.ids.saved = max(s.ids.saved, through) }
+
+// saveIDsBefore saves the ids of the messages that an operation may remove.
+func (s *Stream) saveIDsBefore(op *Op) {
+	unsaved := s.firstUnsaved()
+	if unsaved == 0 {
+		return
+	}
+	through := allIDs
+	switch {
+	case op.Kind == OpRemove:
+		through = op.Seq
+	case op.Kind == OpPurge && op.Seq > 0:
+		through = op.Seq - 1
+	case (op.Kind == OpStore || op.Kind == OpSkip) && op.Rollup != api.RollupAll && len(op.Scheduler) == 0:
+		through = s.displaced(op.Subject, len(op.Header)+len(op.Payload), unsaved)
+		if op.Rollup == api.RollupSubject {
+			through = max(through, s.messages.LastOf(op.Subject))
+		}
+	case op.Kind == OpConfigure: // see applyConfigure
+		return
+	}
+	s.saveIDs(through)
+}
+
+// displaced returns a sequence that is below unsaved if the limits remove no message from unsaved on for a new one. Otherwise it is
+// at least the newest sequence that they may remove. size is that of header and payload.
+func (s *Stream) displaced(subject []byte, size int, unsaved store.Seq) (through store.Seq) {
+	c := s.config
+	msgs, held := s.messages.Held()
+	var removed uint64 // an upper bound
+	if c.MaxMsgs > 0 && msgs >= uint64(c.MaxMsgs) {
+		removed = msgs + 1 - uint64(c.MaxMsgs)
+	}
+	if after := held + uint64(len(subject)+size+overheadMax); c.MaxBytes > 0 && after > uint64(c.MaxBytes) {
+		removed = max(removed, (after-uint64(c.MaxBytes))/overheadMin+1)
+	}
+	if removed > 0 {
+		_, last := s.messages.Bounds()
+		if older := msgs - min(msgs, uint64(last+1-unsaved)); removed > older {
+			through = unsaved + store.Seq(removed)
+		}
+	}
+	if c.MaxMsgsPerSubject > 0 {
+		through = max(through, s.messages.LastOf(subject))
+	}
+	return through
+}
+
+// savesIDs reports whether the publish of m, whose headers are parsed, may save ids.
+func (s *Stream) savesIDs(m *Message) bool {
+	c := s.config
+	size := len(m.Header) + len(m.Payload)
+	fleeting := c.Retention == api.RetentionInterest || (c.MaxBytes > 0 && int64(len(m.Subject)+size+overheadMax) > c.MaxBytes)
+	if fleeting && s.options.Saver != nil && s.header.Has(api.HeaderMsgID) {
+		return true
+	}
+	unsaved := s.firstUnsaved()
+	return unsaved != 0 && s.displaced(m.Subject, size, unsaved) >= unsaved
+}
+
+// SaveDueIDs saves the ids of messages that were not kept, or have a TTL. The owner calls it before their acknowledgements leave.
+func (s *Stream) SaveDueIDs() {
+	if due := s.ids.due; due != 0 {
+		s.ids.due = 0
+		s.saveIDs(due)
+	}
+}
+
+// saveIDs saves the ids up to a sequence, and as many later ones as fit into the last list. It may pause between lists.
+func (s *Stream) saveIDs(through store.Seq) {
+	const idsPerElement = 16 // take as long as one element of Spend
+	d := &s.ids
+	for n := 0; ; {
+		if unsaved := s.firstUnsaved(); unsaved == 0 || unsaved > through {
+			return
+		}
+		s.messages.Spend(n / idsPerElement)
+		n = 0
+		list := s.buffer.ids[:0]
+		var newest idlist.ID
+		var end place
+		for newest, end = range d.from(d.unsaved) {
+			list = idlist.Append(list, newest)
+			n++
+			if len(list) >= idlist.ListBytes {
+				break
+			}
+		}
+		if cap(list) <= idChunkLeast { // an idle stream keeps little memory
+			s.buffer.ids = list
+		}
+		if !s.options.Saver.SaveIDs(list, newest) {
+			return
+		}
+		d.unsaved = end
+	}
+}
+
+// RemovedIDs returns the newest ids of the duplicate window whose messages are gone, as lists for a copy of the stream. It may pause.
+func (s *Stream) RemovedIDs(now int64) [][]byte {
+	var removed idlist.Newest
+	first, last := s.messages.Bounds()
+	msgs, _ := s.messages.Held()
+	gapless := msgs == uint64(last+1-first)
+	for id := range s.ids.from(0) {
+		if gapless && id.Seq >= first && s.options.IDs == nil { // a replicated stream may have recalled older ids later
+			break
+		}
+		if s.messages.Missing(id.Seq) && now-id.Time < s.ids.window {
+			removed.Add(id)
+		}
+	}
+	return removed.Lists
+}
+
+// expires reports whether a TTL ever ends.
+func expires(ttl uint32) bool { return ttl != 0 && ttl != store.TTLNever }
