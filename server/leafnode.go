@@ -162,7 +162,7 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 		PingInterval: l.PingInterval, MaxPingsOut: l.MaxPingsOut,
 		WriteDeadline: l.WriteDeadline, CloseSlow: l.CloseSlow, Compression: l.Compression, Thresholds: l.Thresholds,
 		MinVersion: l.MinVersion, Isolate: l.Isolate, Reconnect: l.Reconnect, Remotes: s.linkTLS.Load().hubs, PlainStreams: l.PlainStreams,
-		TrustedProxies: o.TrustedProxies,
+		TrustedProxies: o.login().UsableProxies(),
 		ErrorReports:   o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
 		Authenticate: s.authenticateLeaf, Event: s.onLeafNode, Extender: &s.extension,
 		Review: func(c *account.Client, id *account.Identity) (*account.Identity, bool) {

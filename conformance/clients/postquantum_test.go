@@ -278,6 +278,8 @@ func TestPostQuantumLeafNodes(t *testing.T) {
 				harness.File(t, "leaf", fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s", %s}] }`, address, login)))
 			links := func() any { return harness.Page(t, hub, "/leafz")["leafnodes"] }
 			harness.Poll(t, "the leaf node has logged in", func() bool { return links() == 1.0 })
+			harness.Reload(t, hub, "# algorithms", "allowed_algorithms: ML-DSA-87")
+			harness.Poll(t, "the link has ended with its algorithm", func() bool { return links() == 0.0 })
 		}
 	}
 }

@@ -145,10 +145,9 @@ func (s *Service) proxyKey(c *account.Client) string {
 	if err != nil || c.Nonce == "" {
 		return ""
 	}
-	settings := s.host.Settings()
-	for _, key := range settings.TrustedProxies {
+	for _, key := range s.host.Settings().UsableProxies() {
 		pub, err := nkeys.FromPublicKey(key)
-		if err != nil || !settings.Algorithms.Allows(account.AlgorithmOf(key)) {
+		if err != nil {
 			continue
 		}
 		if pub.VerifyWithContext([]byte(c.Nonce), sig, account.NonceContext(pub, nkeys.ContextProxyAuthNonceV1)) == nil {

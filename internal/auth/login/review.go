@@ -134,10 +134,7 @@ func reviewWithoutUser(m Member) Verdict {
 // TrustsProxyOf reports whether the client with the identity id used no proxy, or one that is
 // trusted. id may be nil.
 func (o Settings) TrustsProxyOf(id *account.Identity) bool {
-	if id == nil || id.ProxyKey == "" {
-		return true
-	}
-	return slices.Contains(o.TrustedProxies, id.ProxyKey) && o.Algorithms.Allows(account.AlgorithmOf(id.ProxyKey))
+	return id == nil || id.ProxyKey == "" || slices.Contains(o.UsableProxies(), id.ProxyKey)
 }
 
 // Cause is the reason why a new token of an account ends a login.

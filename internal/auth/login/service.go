@@ -1,6 +1,7 @@
 package login
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -48,6 +49,15 @@ type Settings struct {
 
 // External reports whether something else than a directory decides about logins.
 func (o Settings) External() bool { return o.Authenticator != nil || o.Operator != nil }
+
+// UsableProxies returns the trusted proxies whose algorithms are allowed.
+func (o Settings) UsableProxies() []string {
+	if o.Algorithms == 0 {
+		return o.TrustedProxies
+	}
+	forbidden := func(key string) bool { return !o.Algorithms.Allows(account.AlgorithmOf(key)) }
+	return slices.DeleteFunc(slices.Clone(o.TrustedProxies), forbidden)
+}
 
 // Required reports whether the clients of a listener with the directory d have to log in.
 func (o Settings) Required(d *account.Directory) bool {
