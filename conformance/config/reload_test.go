@@ -23,7 +23,8 @@ func TestReloads(t *testing.T) {
 			t.Skip("a server with it would listen on a port that may be in use; config tests the case")
 		}
 		if !c.Ours() {
-			if theirs := reload(t, harness.Reference, c); withoutOption(theirs) != withoutOption(c.Outcome) {
+			theirs := harness.WithoutRefusedOption(reload(t, harness.Reference, c))
+			if theirs != harness.WithoutRefusedOption(c.Outcome) {
 				t.Errorf("reference:\n%s\nreload.txt:\n%s", theirs, c.Outcome)
 			}
 		}
@@ -31,15 +32,6 @@ func TestReloads(t *testing.T) {
 			t.Errorf("peregrine:\n%s\nreload.txt:\n%s", ours, c.Outcome)
 		}
 	})
-}
-
-// withoutOption cuts the option off a refusal. nats-server names a field of its Go structs there, and Peregrine the key.
-func withoutOption(outcome string) string {
-	const refusal = "config reload not supported for "
-	if before, _, refused := strings.Cut(outcome, refusal); refused {
-		return before + refusal
-	}
-	return outcome
 }
 
 // reload lets a server start with a configuration and read another. It returns

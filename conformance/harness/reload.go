@@ -2,6 +2,7 @@ package harness
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -25,3 +26,9 @@ func Reload(t *testing.T, s *Server, from, to string) {
 	s.Signal(syscall.SIGHUP)
 	s.AwaitCount(done, before+1)
 }
+
+var refusedOption = regexp.MustCompile(`(config reload not supported for ).*`)
+
+// WithoutRefusedOption cuts the option off the refusals of a reload. nats-server names a field of its Go structs there, and Peregrine
+// the key.
+func WithoutRefusedOption(text string) string { return refusedOption.ReplaceAllString(text, "$1") }

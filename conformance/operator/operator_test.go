@@ -35,7 +35,7 @@ var volatile = []struct {
 func normalise(lines []string) []string {
 	out := make([]string, len(lines))
 	for i, line := range lines {
-		out[i] = string(script.Normalise([]byte(line)))
+		out[i] = harness.WithoutRefusedOption(string(script.Normalise([]byte(line))))
 		for _, v := range volatile {
 			out[i] = v.pattern.ReplaceAllString(out[i], v.name)
 		}

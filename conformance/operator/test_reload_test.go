@@ -36,7 +36,7 @@ func TestTestReload(t *testing.T) {
 			harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
 				args := append([]string{"-t", "-c", before, "--test_reload", after}, c.args...)
 				code, stdout, stderr := finish(harness.Launch(t, seat, args...))
-				return fmt.Sprintf("%d\n%q\n%s", code, stdout, strings.Join(stderr, "\n"))
+				return fmt.Sprintf("%d\n%q\n%s", code, stdout, harness.WithoutRefusedOption(strings.Join(stderr, "\n")))
 			})
 		})
 	}

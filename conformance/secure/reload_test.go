@@ -28,7 +28,7 @@ func TestReload(t *testing.T) {
 			for _, line := range s.Log.Lines()[before:] {
 				for _, part := range []string{"Reloaded: tls", "Reloaded: Client TLS", "Reloaded: allow", "pinned_certs", "Failed to reload"} {
 					if i := strings.Index(line, part); i >= 0 {
-						said = append(said, paths.ReplaceAllString(line[i:], "$1"))
+						said = append(said, harness.WithoutRefusedOption(paths.ReplaceAllString(line[i:], "$1")))
 					}
 				}
 			}

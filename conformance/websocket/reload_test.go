@@ -68,7 +68,7 @@ func TestReloadWithoutTLS(t *testing.T) {
 		for _, instead := range []string{"", "no_tls: true", "compression: true\n" + block, "same_origin: true\n" + block} {
 			s.reload(block, instead+"\n# end")
 			s.note("%s: %v", strings.ReplaceAll(instead, block, "tls"),
-				s.Log.Count(`Failed to reload server configuration: .*(not supported for Websocket|TLS configuration)`))
+				s.Log.Count(`Failed to reload server configuration: .*(not supported for [Ww]ebsocket|TLS configuration)`))
 			s.enter("after it", "")
 			s.reload(instead+"\n# end", block)
 		}
