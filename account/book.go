@@ -403,6 +403,7 @@ func (b *Book) addService(p, other *page, i int, had bool) error {
 	}
 	m.Export, m.place = x.compiled, i
 	p.links.Services = append(p.links.Services, m)
+	p.addLongAcks(m)
 	return nil
 }
 

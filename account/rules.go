@@ -94,7 +94,7 @@ func allowsAll(allow *subjects) bool {
 func (r *Rules) list(name string, entries []string, queues bool) (*subjects, []choice) {
 	l := sublist.New[choice](sublist.Options{Shards: 1})
 	var all []choice
-	for _, text := range entries {
+	for _, text := range WithLongAcks(entries) {
 		fields := strings.Fields(text)
 		if len(fields) == 0 || len(fields) > 2 || len(fields) == 2 && !queues ||
 			!sublist.IsValidSubject(fields[0]) || len(fields) == 2 && !sublist.IsValidSubject(fields[1]) {

@@ -46,13 +46,17 @@ func newLeafRules(send, receive *account.SubjectPermission, deny, keep []string,
 var usualHubRules = sync.OnceValue(func() *leafRules { return buildLeafRules(nil, nil, streamSubjects, nil, true) })
 
 func buildLeafRules(send, receive *account.SubjectPermission, deny, keep []string, strict bool) *leafRules {
+	admit := publishing(receive)
+	if receive != nil {
+		receive = &account.SubjectPermission{Allow: account.WithLongAcks(receive.Allow), Deny: receive.Deny}
+	}
 	api := receive
 	if slices.Equal(deny, streamSystemSubjects) { // a nats-server with this domain would send the requests of all its accounts
 		api = denying(receive, deny)
 	}
 	return &leafRules{
 		send: publishing(denying(denying(send, deny), keep)), groups: deniedGroups(send), own: restrictions(send),
-		admit: publishing(receive), ask: denying(receive, deny), api: api, strict: strict,
+		admit: admit, ask: denying(receive, deny), api: api, strict: strict,
 	}
 }
 
