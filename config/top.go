@@ -223,7 +223,7 @@ var partOptions = []entry[*Options]{
 	nested("mqtt", "Expected mqtt to be a map, got %s", func(o *Options) **MQTT { return &o.MQTT }, &mqttBlock,
 		Spec{Unset: "none", Reload: Partly, ReloadNote: "depends on the key", Part: PartMQTT, Varz: "mqtt", Doc: "Listener for MQTT clients."}),
 	custom("feature_flags", "map of booleans", readFeatureFlags, func(o *Options) any { return o.FeatureFlags },
-		Spec{Unset: "only js_raft_delete_range is enabled", Range: "true or false for any name; unknown names are logged and change nothing", Reload: Live, Use: "Features",
+		Spec{Unset: "js_raft_delete_range is enabled, and js_ack_fc_v2 if JetStream has a domain", Range: "true or false for any name; unknown names are logged and change nothing", Reload: Live, Use: "Features",
 			Aside: true, Part: PartJetStream, Doc: "The flags are js_ack_fc_v2, js_api_reply_v2, js_raft_delete_range, js_snapshot_sources."}),
 }
 
@@ -259,6 +259,7 @@ var features = map[string]bool{
 // Features returns all feature flags with their values.
 func (o *Options) Features() map[string]bool {
 	all := maps.Clone(features)
+	all["js_ack_fc_v2"] = o.JetStream != nil && o.JetStream.Domain != ""
 	for name := range all {
 		if on, set := o.FeatureFlags[name]; set {
 			all[name] = on

@@ -25,6 +25,8 @@ type Options struct {
 	// ScopedAcks and ScopedReplies put the domain and the account into the subjects of
 	// acknowledgements, and of the answers to mirrors and sources.
 	ScopedAcks, ScopedReplies bool
+	// ShortAcks leaves them out of the subjects of acknowledgements, although there is a Domain.
+	ShortAcks bool
 	// SyncInterval is the time between syncs of the log; 0 syncs before each
 	// answer.
 	SyncInterval time.Duration

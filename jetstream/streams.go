@@ -31,3 +31,16 @@ func (s allStreams) All(a *directory.Account) (list []*api.StreamConfig) {
 	}
 	return list
 }
+
+func (s allStreams) InOtherCluster(a *directory.Account, name string) bool {
+	m := s.js.member
+	if m == nil {
+		return false
+	}
+	assigned := m.view.Stream(a.Name, []byte(name))
+	if assigned == nil {
+		return false
+	}
+	home := m.view.Home(assigned)
+	return home != "" && home != m.view.ClusterOf(m.view.Self())
+}

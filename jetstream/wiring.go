@@ -216,5 +216,6 @@ func (o *Options) batchLimits(b *memory.Budget) stream.BatchLimits {
 
 func (js *JetStream) setFeatureFlags(o *Options) {
 	js.env.ScopedAcks.Store(o.ScopedAcks)
+	js.env.ShortAcks.Store(o.ShortAcks)
 	js.env.ScopedReplies.Store(o.ScopedReplies)
 }

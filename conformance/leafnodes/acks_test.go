@@ -3,6 +3,7 @@ package leafnodes
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -52,7 +53,7 @@ func TestAnswersOfAnotherDomainSettleNothing(t *testing.T) {
 	}
 }
 
-// A mirror has the sequences and times of its origin, so the subjects of their acknowledgements are equal.
+// A mirror has the sequences and times of its origin, so only the domain distinguishes their acknowledgements.
 func TestAnswersToTheOriginSettleNothingInItsMirror(t *testing.T) {
 	t.Parallel()
 	s := settings{hub: `jetstream { domain: hub, store_dir: "STORE" }`, leaf: `jetstream { domain: leaf, store_dir: "STORE" }`}
@@ -78,6 +79,52 @@ func TestAnswersToTheOriginSettleNothingInItsMirror(t *testing.T) {
 	}
 	if n := pendingOnLeaf(t, hub, "S"); n != 1 {
 		t.Fatalf("after the answer of its worker on the hub, the mirror has %d pending messages, want 1", n)
+	}
+}
+
+// The origin and its mirror have consumers of one name. Workers of the hub must not settle the leaf node's messages, whichever
+// form their own subjects have.
+func TestAnswersToAMirrorSettleNothingInItsOrigin(t *testing.T) {
+	t.Parallel()
+	for _, hubDomain := range []string{"domain: hub,", ""} {
+		s := settings{hub: `jetstream { ` + hubDomain + ` store_dir: "STORE" }`, leaf: `jetstream { domain: leaf, store_dir: "STORE" }`}
+		server, port := startHub(t, harness.Peregrine, s)
+		hub, leaf := harness.Connect(t, server), harness.Connect(t, startLeaf(t, harness.Peregrine, "leaf", s, port))
+		const consumer = `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","ack_wait":3600000000000}}`
+		api(t, leaf, "STREAM.CREATE.S", `{"name":"S","subjects":["job"]}`)
+		harness.Heard(t, hub, leaf)
+		harness.Heard(t, leaf, hub)
+		api(t, hub, "STREAM.CREATE.S", `{"name":"S","mirror":{"name":"S","external":{"api":"$JS.leaf.API"}}}`)
+		api(t, hub, "CONSUMER.CREATE.S.C", consumer)
+		api(t, leaf, "CONSUMER.CREATE.S.C", consumer)
+		answerTo(t, leaf, "job", "")
+		answerTo(t, leaf, "$JS.API.CONSUMER.MSG.NEXT.S.C", "")
+		answerTo(t, hub, answerTo(t, hub, "$JS.API.CONSUMER.MSG.NEXT.S.C", "").Reply, "+ACK")
+		if n := pendingOnLeaf(t, hub, "S"); n != 1 {
+			t.Fatalf("hub with %q: the origin has %d pending messages, want 1", hubDomain, n)
+		}
+	}
+}
+
+func TestPermissionsAndImportsOfShortAcksWorkInADomain(t *testing.T) {
+	t.Parallel()
+	server := harness.Start(t, harness.Peregrine, "-c", harness.File(t, "server", fmt.Sprintf(`
+		jetstream { domain: hub, store_dir: %q }
+		accounts {
+			A { jetstream: on, exports: [{service: "$JS.ACK.S.C.>"}], users: [{user: owner, password: x},
+				{user: allowed, password: x, permissions: {publish: "$JS.ACK.S.C.>"}}] }
+			B { imports: [{service: {account: A, subject: "$JS.ACK.S.C.>"}}], users: [{user: importer, password: x}] }
+		}`, t.TempDir())))
+	owner := harness.Connect(t, server, nats.UserInfo("owner", "x"))
+	api(t, owner, "STREAM.CREATE.S", `{"name":"S","subjects":["job"]}`)
+	api(t, owner, "CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"}}`)
+	for _, user := range []string{"allowed", "importer"} {
+		answerTo(t, owner, "job", "")
+		reply := answerTo(t, owner, "$JS.API.CONSUMER.MSG.NEXT.S.C", "").Reply
+		if !strings.HasPrefix(reply, "$JS.ACK.hub.") {
+			t.Fatalf("the reply subject is %s", reply)
+		}
+		answerTo(t, harness.Connect(t, server, nats.UserInfo(user, "x")), reply, "+ACK")
 	}
 }
 

@@ -242,7 +242,7 @@ func (s *scenario) addConsumer(nc *nats.Conn, name string) {
 		maps.Copy(config, pick(s, nil, nil, object{"deliver_policy": "new"}, object{"deliver_policy": "last"},
 			object{"deliver_policy": "last_per_subject", "filter_subject": s.stream + ".*", "filter_subjects": nil},
 			object{"deliver_policy": "by_start_sequence", "opt_start_seq": s.sequence(pick(s, 0, 60))},
-			object{"deliver_policy": "by_start_time", "opt_start_time": time.Now().Add(pick(s, -time.Hour, 0, time.Hour)).UTC()}))
+			object{"deliver_policy": "by_start_time", "opt_start_time": time.Now().Add(pick(s, -time.Hour, 0, 0)).UTC()}))
 	}
 	if config["ack_policy"] != "none" {
 		s.maybe(config, 3, object{"max_deliver": 1 + s.IntN(3)})

@@ -37,7 +37,12 @@ var fates = []fate{
 		s.consumer(`"metadata":{"team":"x"}`)
 		s.reply(s.take("r1")["r1"], "+TERM")
 		s.letter(3)
-	}, "r t w", `has lost the metadata \["peregrine.dead_letters"\]`, ""},
+	}, "r t w", "", ""},
+	{"an update removes the setting", "", func(s *site) {
+		s.consumer(`"metadata":{"peregrine.dead_letters":""}`)
+		s.reply(s.take("r1")["r1"], "+TERM")
+		s.letter(3)
+	}, "r t w", "", ""},
 	{"an update turns it off", "", func(s *site) { s.consumer(lettersOff) }, "r t", "lost 1 dead letters: the setting was turned", lost + "1"},
 	{"a returned message fails while it is off", "", func(s *site) {
 		s.consumer(lettersOff)

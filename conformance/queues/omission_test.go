@@ -1,6 +1,8 @@
 package queues
 
 import (
+	"maps"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -31,8 +33,9 @@ func TestStockClientsKeepTheField(t *testing.T) {
 			s.refused(s.tryConsumer("S.C", `"metadata":{"peregrine.order_limits":"`+bad+`"}`), 10230, "for example")
 		}
 		s.consumer("")
+		s.take("")
+		s.consumer(`"metadata":{"peregrine.order_limits":""}`)
 		s.take("a3")
-		s.logs(`\[WRN\].*S > C' has lost the metadata \["peregrine.order_limits"\]`)
 	})
 }
 
@@ -47,14 +50,52 @@ func TestCommandSetsAndKeepsTheField(t *testing.T) {
 	s.take("a1 a2")
 }
 
-func TestSettingsThatEndOrCannotApplyAreLogged(t *testing.T) {
+// settings returns Peregrine's keys in the metadata of a stream or consumer.
+func (s *site) settings(endpoint string) map[string]string {
+	metadata := s.api(endpoint, "").Config.Metadata
+	maps.DeleteFunc(metadata, func(key, _ string) bool { return !strings.HasPrefix(key, "peregrine.") })
+	return metadata
+}
+
+func TestOmittedSettingsKeepTheirValues(t *testing.T) {
 	everywhere(t, func(s *site) {
-		bucket := jetstream.KeyValueConfig{Bucket: "B", Metadata: map[string]string{"peregrine.reads": "strong"}}
+		bucket := jetstream.KeyValueConfig{Bucket: "B", Metadata: map[string]string{"peregrine.reads": "strong", "peregrine.backup": "false"}}
 		must(s.js.CreateKeyValue(s.Context(), bucket))
 		bucket.Metadata = nil
+		must(s.js.CreateKeyValue(s.Context(), bucket))
 		must(s.js.CreateOrUpdateKeyValue(s.Context(), bucket))
-		s.logs(`\[WRN\].*KV_B' has lost the metadata \["peregrine.reads"\]`)
+		s.same("settings", s.settings("STREAM.INFO.KV_B"), "map[peregrine.backup:false peregrine.reads:strong]")
+		bucket.Metadata = map[string]string{"peregrine.reads": ""}
+		for range 2 {
+			must(s.js.CreateOrUpdateKeyValue(s.Context(), bucket))
+			s.same("settings", s.settings("STREAM.INFO.KV_B"), "map[peregrine.backup:false]")
+		}
 
+		s.stream("")
+		s.target("")
+		config := jetstream.ConsumerConfig{Durable: "C",
+			Metadata: map[string]string{"peregrine.order_by": "s.*", "peregrine.dead_letters": "true", "peregrine.nak_delay": "1s"}}
+		must(s.js.CreateConsumer(s.Context(), "S", config))
+		config.Metadata = nil
+		must(s.js.CreateConsumer(s.Context(), "S", config))
+		config.Metadata = map[string]string{"team": "x", "peregrine.nak_delay": ""}
+		must(s.js.UpdateConsumer(s.Context(), "S", config))
+		s.same("settings", s.settings("CONSUMER.INFO.S.C"), "map[peregrine.dead_letters:true peregrine.order_by:s.*]")
+	})
+}
+
+func TestCommandEndsASetting(t *testing.T) {
+	t.Parallel()
+	s := alone(t)
+	s.stream("")
+	s.target("")
+	s.consumer(both)
+	harness.Nats(t, s.single, "consumer", "edit", "S", "C", "--metadata", "peregrine.order_by=", "--force")
+	s.same("settings", s.settings("CONSUMER.INFO.S.C"), "map[peregrine.dead_letters:true]")
+}
+
+func TestSettingsThatCannotApplyAreLogged(t *testing.T) {
+	everywhere(t, func(s *site) {
 		s.stream(`"metadata":{"peregrine.reads":"strong"}`)
 		s.logs(`\[WRN\].*without effect: peregrine.reads is for direct gets`)
 		s.consumer(`"metadata":{"peregrine.order_by":"typo.*"}`)

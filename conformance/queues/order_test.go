@@ -99,10 +99,12 @@ func TestBadSettings(t *testing.T) {
 		s.publish("a1 a2")
 		s.take("a1") // nothing has changed
 
-		s.consumer(`"metadata":{"peregrine.order":"s.*"}`)
-		s.api("STREAM.UPDATE.S", s.streamConfig("S", "s.>", `"metadata":{"peregrine.read":"strong"}`))
-		s.logs(`\[WRN\].*consumer.* unknown metadata.*"peregrine.order"`)
-		s.logs(`\[WRN\].*stream.* unknown metadata.*"peregrine.read"`)
+		bad(`"metadata":{"peregrine.order":"s.*"}`, 10012, `"peregrine.order" is unknown`, "peregrine.order_by")
+		bad(`"metadata":{"Peregrine.Order_By":"s.*"}`, 10012, "is unknown")
+		for _, key := range []string{"peregrine.read", "peregrine.dead_letters"} {
+			s.refused(s.ask("STREAM.UPDATE.S", s.streamConfig("S", "s.>", `"metadata":{"`+key+`":"true"}`)), 10052, key, "is unknown")
+			s.refused(s.ask("STREAM.CREATE.T", s.streamConfig("T", "t", `"metadata":{"`+key+`":"true"}`)), 10052, key, "is unknown")
+		}
 		s.same("level", s.api("CONSUMER.INFO.S.C", "").Config.Metadata["_nats.level"], "5")
 	})
 }
@@ -142,7 +144,7 @@ func TestUpdateAndReset(t *testing.T) {
 		s.take("a.y1 a.z1")
 		s.ack(got["a.x1"])
 		s.take("") // b.x1 still has the key x
-		s.consumer("")
+		s.consumer(`"metadata":{"peregrine.order_by":""}`)
 		s.take("a.x2 b.y1")
 		s.consumer(`"metadata":{"peregrine.order_by":"s.*.>"}`)
 		s.publish("a.x3")

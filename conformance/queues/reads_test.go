@@ -69,3 +69,19 @@ func TestStrongReadsInAPartition(t *testing.T) {
 		s.becomes("the value", func() string { return shows(time.Second) }, "new")
 	}
 }
+
+func TestMirrorAnswersNoGetsInTheClusterOfItsOrigin(t *testing.T) {
+	t.Parallel()
+	s := clustered(t, harness.ClusterOptions{})
+	s.api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"allow_direct":true}`)
+	s.api("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"S"},"num_replicas":3}`)
+	beside := (s.leader("S") + 1) % 3
+	s.lead("M", beside)
+	s = s.connect(s.cluster.Servers[beside])
+	for i := 1; i <= 50; i++ {
+		s.publish(fmt.Sprint("a", i))
+		m := must(s.nc.Request("$JS.API.DIRECT.GET.S.s.a", nil, harness.Patience))
+		s.same("the get", m.Header.Get("Nats-Stream")+" "+string(m.Data), fmt.Sprint("S a", i))
+		s.becomes("the mirror", s.holds("M"), fmt.Sprint(i, i))
+	}
+}

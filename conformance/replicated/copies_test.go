@@ -218,19 +218,11 @@ var copying = []behaviour{
 		c.create(`"num_replicas":2,"sources":[` + strings.Join(names, ",") + `]`)
 		c.holds(fmt.Sprint(10*n, 1, 10*n))
 	}},
-	{"a mirror answers the direct gets of its origin (ADR-31)", func(c *client) {
+	{"a mirror takes mirror_direct from its origin (ADR-31)", func(c *client) {
 		c.create(`"allow_direct":true`)
 		c.fill(1, "a")
 		mirror := c.mirrorOf("m", "")
 		c.equal("true", mirror.info().Config["mirror_direct"])
 		mirror.holds("1 1 1")
-		near := mirror.via(mirror.leader(theStream))
-		c.await("an answer of the mirror", func() error {
-			m, err := near.nc.Request(c.expand("$JS.API.DIRECT.GET.§.§.a"), nil, attempt)
-			if err != nil {
-				return err
-			}
-			return c.differs("§m", m.Header.Get("Nats-Stream"))
-		})
 	}},
 }

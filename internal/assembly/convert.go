@@ -33,7 +33,9 @@ func ServerOptions(o *config.Options) (server.Options, error) {
 	}
 	options.JetStream, options.FeatureLog = JetStreamOptions(o), featureLog(o)
 	if j := options.JetStream; j != nil {
-		j.ScopedAcks, j.ScopedReplies = options.FeatureFlags["js_ack_fc_v2"], options.FeatureFlags["js_api_reply_v2"]
+		j.ScopedAcks = o.FeatureFlags["js_ack_fc_v2"] // JetStream applies the default itself, because that depends on the feature level
+		j.ShortAcks = !options.FeatureFlags["js_ack_fc_v2"]
+		j.ScopedReplies = options.FeatureFlags["js_api_reply_v2"]
 		if j.Backup, err = Backup(o.Peregrine.Backup); err != nil {
 			return server.Options{}, err
 		}

@@ -1,6 +1,9 @@
 package api
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // Target is the parsed subject of a request that creates a consumer.
 type Target struct {
@@ -87,6 +90,9 @@ func (r *Rules) CreateConsumer(t Target, req *CreateConsumerRequest, identity st
 			return d, ErrConsumerOfflineReason.With(reason)
 		}
 		c.PauseUntil = copied(old.PauseUntil) // only CONSUMER.PAUSE changes it
+		if !c.Direct {
+			c.Durable = cmp.Or(c.Durable, old.Durable)
+		}
 		if c.Sourcing && c.Durable != "" {
 			c.DeliverPolicy = old.DeliverPolicy
 			c.OptStartSeq = old.OptStartSeq
@@ -114,13 +120,10 @@ func (r *Rules) CreateConsumer(t Target, req *CreateConsumerRequest, identity st
 	return ConsumerDecision{c.Name, c, old != nil}, nil
 }
 
-// temporary reports whether the consumer needs an InactiveThreshold. old is its configuration before
-// the update, or nil. As in nats-server, only new consumers become durable by their name.
+// temporary reports whether the consumer needs an InactiveThreshold. old is its configuration before the update, or nil.
+// Earlier releases have stored consumers that have lost their durable name, and these stay without a threshold.
 func temporary(old, c *ConsumerConfig) bool {
-	if old == nil {
-		return c.Durable == ""
-	}
-	return old.Durable == "" && c.InactiveThreshold != old.InactiveThreshold
+	return c.Durable == "" && (old == nil || c.InactiveThreshold != old.InactiveThreshold)
 }
 
 // forSource adapts the consumer of a mirror or source to the stream. With interest and workqueue

@@ -10,8 +10,8 @@ import (
 )
 
 // The reply subject of a delivered message is its ack subject: a client acknowledges by
-// publishing to it. There are two forms. Servers send the second one only if a feature flag
-// says so, and understand both:
+// publishing to it. There are two forms. Servers send the second one if they have a domain or
+// a feature flag says so, and understand both:
 //
 //	$JS.ACK.<stream>.<consumer>.<deliveries>.<stream seq>.<consumer seq>.<time>.<pending>
 //	$JS.ACK.<domain or _>.<account hash>.<the same from stream on>[.<anything>…]
@@ -154,6 +154,13 @@ func ParseAck(subject []byte) (a Ack, ok bool) {
 	a.Deliveries, a.StreamSeq, a.ConsumerSeq = numbers[0], numbers[1], numbers[2]
 	a.Time, a.Pending = int64(numbers[3]), numbers[4]
 	return a, true
+}
+
+// IsShort reports whether subject has the first form. a is the result of ParseAck for that subject.
+func (a *Ack) IsShort(subject []byte) bool {
+	first, rest := cutToken(subject[len(AckPrefix):])
+	second, _ := cutToken(rest)
+	return bytes.Equal(first, a.Stream) && bytes.Equal(second, a.Consumer)
 }
 
 var dot = []byte(".")

@@ -52,6 +52,10 @@ type Config struct {
 	// HoldsSpent keeps the interest in messages that have reached MaxDeliver. It is
 	// for streams that remove acknowledged messages.
 	HoldsSpent bool
+	// WorkQueue lets a wider filter reach the messages that were stored since the last delivery.
+	WorkQueue bool
+	// NotBefore is the start time in Unix nanoseconds. The first delivery is a message of that time or later.
+	NotBefore int64
 	// Original replays messages with the same intervals at which they were stored.
 	Original bool
 	// LastPerSubject makes Reset continue with the newest message of each subject, as DeliverLastPerSubject begins.

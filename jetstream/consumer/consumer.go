@@ -39,6 +39,7 @@ type Consumer struct {
 	counted bool
 	hint    store.Seq // while counted is set, no message from next up to it matches; 0: unknown
 	drained store.Seq // the stream's last sequence when nothing was left to deliver
+	refused store.Seq // the same when a no_wait request has found nothing
 	passed  Skipped
 
 	pending       int // messages that wait for an acknowledgement, without spent ones
@@ -60,6 +61,8 @@ type Consumer struct {
 	used        int64 // time of the last request, delivery or acknowledgement
 	lastActive  int64 // time of the last delivery
 	lastAck     int64
+	resumed     int64 // time of New
+	early       bool  // no matching message has reached Config.NotBefore, see skipEarly
 	closed      bool
 	throttled   bool
 	retrying    bool // a message was unavailable since the last Tick
@@ -76,7 +79,7 @@ type pendingIndex struct {
 	due    dueHeap              // deadlines of pending messages
 
 	receipts receipts
-	delayed  map[store.Seq]bool // with keys or letters: messages that wait for the delay of a NAK
+	delayed  map[store.Seq]bool // messages that wait for the delay of a NAK
 
 	unsent   int                   // pending messages whose only delivery was taken back
 	resent   map[store.Seq]attempt // such messages that are in transit again
@@ -178,11 +181,13 @@ func New(o Options, now int64) *Consumer {
 
 // resume restores the fields that are only in memory from the stored state.
 func (c *Consumer) resume(now int64) {
+	c.resumed = now
 	c.setBack()
 	c.leaveFuture(now)
 	delivered := c.state.Delivered().Stream
 	c.next = max(delivered+1, c.start.Next)
 	c.findSkipped(delivered)
+	c.skipEarly()
 	c.state.Each(func(p store.PendingMessage) bool {
 		if p.Time == spentTime {
 			c.spent++
@@ -259,8 +264,31 @@ func (c *Consumer) Config() *Config { return c.cfg }
 // configuration. A restart needs it to continue at the right position.
 func (c *Consumer) Start() Start { return c.start }
 
-// Stored reports a new message that matches the filter. Call Run afterwards.
-func (c *Consumer) Stored(seq store.Seq, _ int64) {
+// skipEarly moves a consumer that has delivered nothing past the messages that are older than its start time. If these are
+// all messages, Stored does the same with the next ones.
+func (c *Consumer) skipEarly() {
+	c.early = false
+	if c.cfg.NotBefore == 0 || c.state.Delivered().Delivery > 0 {
+		return
+	}
+	first, err := c.msgs.SequenceFromTime(c.cfg.NotBefore)
+	if c.unavailable(err) {
+		c.halfResumed = true
+	}
+	if err == nil {
+		c.next = max(c.next, first)
+		c.early = first > c.lastStored()
+	}
+}
+
+// Stored reports a new message that matches the filter. at is its timestamp. Call Run afterwards.
+func (c *Consumer) Stored(seq store.Seq, at int64) {
+	if c.early {
+		c.early = at < c.cfg.NotBefore
+	}
+	if c.early {
+		c.next = max(c.next, seq+1)
+	}
 	if c.counted && seq >= c.next {
 		if c.rest++; c.rest == 1 {
 			c.hint = seq
@@ -440,55 +468,6 @@ func (c *Consumer) Commit() error {
 	return c.state.Commit()
 }
 
-// Update applies a new configuration. The caller has checked that the change is
-// allowed.
-func (c *Consumer) Update(cfg *Config, start Start, now int64) {
-	c.raiseFloor()
-	old, rekeyed := c.cfg, c.changesKeys(cfg)
-	if rekeyed {
-		c.replaceBacklog(c.collectBacklog())
-		holds{c}.rekey()
-	}
-	c.cfg = cfg
-	c.start = start
-	c.uncount()
-	// The position stays, even after a restart. Messages below it are not delivered, even if they match only the new filter.
-	c.start.Next = max(c.start.Next, c.next)
-	c.openModeState()
-	c.push.update(c, old, now)
-	if old.AccountHash != cfg.AccountHash {
-		c.buffer = nil // it has the beginning of the reply subjects
-	}
-	if old.AckWait != cfg.AckWait || len(old.Backoff)+len(cfg.Backoff) > 0 {
-		c.rebuildDue()
-	}
-	if old.DeliverSubject != cfg.DeliverSubject {
-		c.repeatAll()
-	}
-	if cfg.Priority != old.Priority && c.pin.id != "" {
-		c.pin = pinState{}
-	}
-	if rekeyed || c.reorders() || cfg.DeadLetters {
-		c.arrange(now)
-	}
-	if c.unsent > 0 { // the new filter may exclude some
-		c.unsorted = true
-	}
-	if c.passed != (Skipped{}) && c.count() > 0 { // the new filter may match skipped messages
-		c.passed = Skipped{}
-	}
-	c.used = now
-}
-
-// repeatAll queues all pending messages for another delivery.
-func (c *Consumer) repeatAll() {
-	for _, p := range c.state.AllPending(nil) {
-		if p.Time != spentTime && !c.hasFailed(p.Stream) {
-			c.repeat(p.Stream)
-		}
-	}
-}
-
 // Reset forgets all pending and deferred messages, but keeps the returned ones, and continues at seq. 0 stands for the
 // message after the ack floor. Deliveries are numbered from 1 again. Reset returns the sequence at which it continues.
 func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
@@ -521,6 +500,7 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	c.next = seq
 	c.counted = false
 	c.drained = 0
+	c.refused = 0
 	c.passed = Skipped{}
 	c.replaceBacklog(nil)
 	if c.keys != nil {
@@ -530,6 +510,7 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 		c.start.Bound = c.lastStored()
 	}
 	c.findSkipped(seq - 1)
+	c.skipEarly()
 	c.arrange(now)
 	c.lastActive = 0
 	c.lastAck = 0

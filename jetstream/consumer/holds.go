@@ -76,12 +76,11 @@ func (h holds) atWorker(p *store.PendingMessage, now int64) bool {
 
 // delay notes that a NAK with a delay has ended a delivery.
 func (h holds) delay(seq store.Seq) {
-	if c := h.c; c.reorders() {
-		if c.delayed == nil {
-			c.delayed = map[store.Seq]bool{}
-		}
-		c.delayed[seq] = true
+	c := h.c
+	if c.delayed == nil {
+		c.delayed = map[store.Seq]bool{}
 	}
+	c.delayed[seq] = true
 }
 
 // keeps is called after the removal of a pending message, and reports whether the message stays pending. subject is empty if it is unknown.

@@ -255,8 +255,9 @@ func (m *keyModel) redrive() {
 
 func (m *keyModel) update() {
 	cfg := m.drawConfig()
-	m.waiting = slices.DeleteFunc(m.waiting, func(seq store.Seq) bool { return seq >= m.c.next || !cfg.Filter.Matches(m.subjects[seq]) })
-	for seq := m.c.next; seq <= m.c.lastStored(); seq++ {
+	unexamined := max(m.c.next, m.c.drained+1, m.c.refused+1)
+	m.waiting = slices.DeleteFunc(m.waiting, func(seq store.Seq) bool { return seq >= unexamined || !cfg.Filter.Matches(m.subjects[seq]) })
+	for seq := unexamined; seq <= m.c.lastStored(); seq++ {
 		if !m.msgs.Missing(seq) && cfg.Filter.Matches(m.subjects[seq]) {
 			m.waiting = append(m.waiting, seq)
 		}

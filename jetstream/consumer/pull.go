@@ -213,6 +213,9 @@ func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
 	}
 	if there == 0 {
 		if q.Expires == 0 && !c.awaitsDepartedReader() {
+			if c.counted {
+				c.refused = c.lastStored()
+			}
 			return 404, "No Messages"
 		}
 		return 0, ""

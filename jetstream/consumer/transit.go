@@ -152,6 +152,24 @@ func (c *Consumer) track(r *reader, seq, before store.Seq, delivery store.Delive
 	t.spans = append(t.spans, span{reader: r, offset: r.sent - 1, first: seq, count: 1, before: before, delivery: delivery, time: now})
 }
 
+// AppendTags appends those tags of the deliveries that may still be on their way which dst lacks.
+func (c *Consumer) AppendTags(dst []int) []int {
+	t := c.transit
+	if t == nil || t.last == nil {
+		return dst
+	}
+	add := func(tag int) {
+		if !slices.Contains(dst, tag) {
+			dst = append(dst, tag)
+		}
+	}
+	add(t.last.tag) // a loop reports a result before it passes the message to the subscriber's loop
+	for _, s := range t.open() {
+		add(s.reader.tag)
+	}
+	return dst
+}
+
 // SlowReaders returns the subscribers that deliveries must wait for, or nil.
 func (c *Consumer) SlowReaders() *backpressure.Sender {
 	if c.transit == nil || !c.transit.sender.Readers.Waits() {

@@ -26,6 +26,7 @@ func (c *Consumer) completeResume(now int64) bool {
 		c.halfResumed = false
 		c.uncount()
 		c.findSkipped(c.state.Delivered().Stream)
+		c.skipEarly()
 		c.arrange(now)
 	}
 	return !c.halfResumed

@@ -7,6 +7,7 @@ import (
 	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/copies/bookmark"
+	"peregrine/jetstream/internal/copies/progress"
 )
 
 // A Message is a message from the origin's consumer. Its bytes are borrowed.
@@ -76,11 +77,30 @@ func (l *Link) follow(m *Message, now int64) bool {
 		}
 	case !next && !(l.o.Mirror && ack.StreamSeq == l.seq+1):
 		l.missed(now)
-	case l.progress.Copied(m.Subject, ack.StreamSeq, ack.Time) || l.store(m, &ack):
+	case l.skipsEarly(&ack) || l.progress.Copied(m.Subject, ack.StreamSeq, ack.Time) || l.store(m, &ack):
 		l.advance(&ack, now)
 		l.window.delivered(ack.Pending, now)
 	default:
 		return false
+	}
+	return true
+}
+
+// isEarly reports whether a time of the origin lies before the configured start.
+func (l *Link) isEarly(at int64) bool {
+	start := progress.StartOf(l.o.Source).Time
+	return start != 0 && at < start
+}
+
+// skipsEarly leaves out a message from before the configured start. Such a message arrives if the link has asked again by
+// sequence, or if the origin ignores a start time in the future. The message of a durable consumer is copied anyway, because
+// a work queue would remove it.
+func (l *Link) skipsEarly(ack *api.Ack) bool {
+	if !l.isEarly(ack.Time) || l.progress.Durable {
+		return false
+	}
+	if l.o.Mirror {
+		l.o.Port.Advance(ack.StreamSeq)
 	}
 	return true
 }
@@ -94,7 +114,8 @@ func (l *Link) store(m *Message, ack *api.Ack) bool {
 
 // advance moves the position behind a delivery.
 func (l *Link) advance(ack *api.Ack, now int64) {
-	if ack.StreamSeq > l.seq+1 && l.seq > 0 && len(l.progress.Filters) == 0 {
+	starts := ack.ConsumerSeq == 1 && l.isEarly(l.bookmark.Time) // the origin has skipped the messages before the start time
+	if ack.StreamSeq > l.seq+1 && l.seq > 0 && len(l.progress.Filters) == 0 && !starts {
 		l.progress.Miss(l.seq+1, ack.StreamSeq-1)
 	}
 	l.seq = ack.StreamSeq

@@ -21,13 +21,11 @@ type Stream struct {
 	Republisher backpressure.Sender
 }
 
-// Consumer is the handle of a consumer. Its exported fields are immutable, except for Remote.
+// Consumer is the handle of a consumer. Its exported fields are immutable.
 type Consumer struct {
 	Name   string
 	Hidden bool // the consumer serves a mirror or source, so clients do not see it
 	Acks   bool // clients can acknowledge deliveries
-	// Remote is set once a delivery may have gone to another server. Any goroutine may set it.
-	Remote atomic.Bool
 	// State is the *leader.Consumer. Only the shard of the stream may use it.
 	State any
 }

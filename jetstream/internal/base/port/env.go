@@ -57,9 +57,16 @@ type Env struct {
 	Levels *peers.Levels
 	// ScopedAcks and ScopedReplies put the domain and the account into subjects. A reload changes them.
 	ScopedAcks, ScopedReplies atomic.Bool
+	ShortAcks                 atomic.Bool // see ScopesAcks
 	Losses                    Losses
 	Drops                     Drops
 	Rejected                  atomic.Uint64 // API requests, for lack of memory
+}
+
+// ScopesAcks reports whether the subjects of acknowledgements have the domain and the account. That is the default in a
+// domain, as soon as all members apply permissions and imports to that form.
+func (e *Env) ScopesAcks() bool {
+	return e.ScopedAcks.Load() || (e.Domain != "" && !e.ShortAcks.Load() && e.Levels.AllHave(peers.LevelVersion04))
 }
 
 // Time returns the wall time in UTC.

@@ -3,12 +3,10 @@ package meta
 import (
 	"strings"
 
-	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/publish/host"
 	"peregrine/jetstream/internal/publish/leader"
-	"peregrine/jetstream/internal/read/queues"
 	"peregrine/jetstream/internal/request/call"
 )
 
@@ -26,10 +24,6 @@ func CreateConsumer(a *Account, r *Request) {
 		r.Fail(api.ErrRequiredApiLevel.Err())
 		return
 	}
-	if err := queues.AdoptLimits(&request.Config); err != nil {
-		r.Fail(err)
-		return
-	}
 	_, rest, _ := strings.Cut(r.Subject, "CONSUMER.")
 	target, ok := api.ParseConsumerTarget(rest)
 	if !ok || a.deferIfChanging(r, target.Stream) {
@@ -40,7 +34,7 @@ func CreateConsumer(a *Account, r *Request) {
 		a.refuseNotLed(r, target.Stream)
 		return
 	}
-	d, err := a.rules().CreateConsumer(target, &request, string(codec.HeaderGet(r.Header, leader.IdentityHeader)))
+	d, err := leader.DecideConsumer(a.rules(), target, &request, r.Header)
 	if err != nil {
 		r.Fail(err)
 		return

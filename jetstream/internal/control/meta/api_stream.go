@@ -12,7 +12,7 @@ import (
 
 // CreateStream answers STREAM.CREATE.
 func CreateStream(a *Account, r *Request) {
-	if !a.mayChange(r) || a.m.answerRepeated(r, answerCreated) {
+	if !a.mayChange(r) || a.m.answerRepeated(r, answerCreated) || !a.completeMetadata(r) {
 		return
 	}
 	cfg, exists, err := a.rules().CreateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))
@@ -29,6 +29,15 @@ func CreateStream(a *Account, r *Request) {
 	}
 }
 
+// completeMetadata adds the stored settings of Peregrine that a request omits. It returns false if it has refused the request.
+func (a *Account) completeMetadata(r *Request) bool {
+	err := queues.CompleteStream(&r.Request.(*api.StreamConfigRequest).StreamConfig, a.configs.Stream(r.Args[0]))
+	if err != nil {
+		r.Fail(err)
+	}
+	return err == nil
+}
+
 // checkMetadata refuses a bad setting of Peregrine in the metadata of a stream, or one that a member does not know.
 func (a *Account) checkMetadata(cfg *api.StreamConfig) *api.Error {
 	if err := queues.CheckStream(cfg); err != nil {
@@ -38,9 +47,6 @@ func (a *Account) checkMetadata(cfg *api.StreamConfig) *api.Error {
 		if err := a.m.env.Levels.Require(peers.LevelQueues, queues.Reads); err != nil {
 			return api.ErrStreamInvalidConfig.WithError(err)
 		}
-	}
-	if keys := queues.UnknownOfStream(cfg.Metadata); len(keys) > 0 {
-		a.m.env.Log.Warnf("JetStream stream '%s > %s' has unknown metadata, which has no effect: %.80q", a.shared.Name, cfg.Name, keys)
 	}
 	if reason := queues.IdleOfStream(cfg); reason != "" {
 		a.m.env.Log.Warnf("JetStream stream '%s > %s' has a setting without effect: %s", a.shared.Name, cfg.Name, reason)
@@ -112,7 +118,7 @@ func (alone) create(a *Account, r *Request, cfg *api.StreamConfig) {
 
 // UpdateStream answers STREAM.UPDATE.
 func UpdateStream(a *Account, r *Request) {
-	if !a.mayChange(r) || a.m.answerRepeated(r, answerUpdated) {
+	if !a.mayChange(r) || a.m.answerRepeated(r, answerUpdated) || !a.completeMetadata(r) {
 		return
 	}
 	cfg, err := a.rules().UpdateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))

@@ -91,27 +91,29 @@ func (r ackReceiver) Take(in *port.Incoming) port.Verdict {
 	if !ok {
 		return port.Passed
 	}
-	// In the long form, the domain and the account come before the stream.
-	if rest := in.Subject[len(api.AckPrefix):]; !bytes.HasPrefix(rest, ack.Stream) && !bytes.HasPrefix(rest, r.account.Scope) {
+	if !r.isOwn(&ack, in) {
 		return port.Passed
 	}
 	st, c := findConsumer(r.account, ack.Stream, ack.Consumer)
 	if c == nil && st != nil && st.StandsBy() {
 		return r.front.batch(in.Loop, st).AddEarlyAck(st, &ack, in)
 	}
-	if c == nil || !c.Acks || r.forOtherMirror(st, c, in) {
+	if c == nil || !c.Acks {
 		return port.Passed
 	}
 	return r.front.batch(in.Loop, st).AddAck(st, c, &ack, in)
 }
 
-// forOtherMirror reports whether an acknowledgement may be meant for a mirror behind a leaf link.
-func (r ackReceiver) forOtherMirror(st *host.Stream, c *directory.Consumer, in *port.Incoming) bool {
-	if !leader.MaybeForOtherMirror(st.Handle(), c, in.Subject) {
-		return false
+// isOwn reports whether an acknowledgement can answer a delivery of this domain and account.
+func (r ackReceiver) isOwn(ack *api.Ack, in *port.Incoming) bool {
+	if !ack.IsShort(in.Subject) {
+		return bytes.HasPrefix(in.Subject[len(api.AckPrefix):], r.account.Scope)
+	}
+	if !r.front.env.ScopesAcks() {
+		return true
 	}
 	_, leaf := in.Link()
-	return leaf
+	return !leaf
 }
 
 // flowReceiver receives answers to flow control requests.

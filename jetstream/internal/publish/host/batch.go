@@ -129,9 +129,6 @@ func (b *Batch) AddCopy(st *Stream, src *leader.Source, in *port.Incoming) port.
 
 // AddPull adds a pull request.
 func (b *Batch) AddPull(st *Stream, c *directory.Consumer, in *port.Incoming) port.Verdict {
-	if linked, _ := in.Link(); linked && c != nil && !c.Remote.Load() {
-		c.Remote.Store(true)
-	}
 	i := b.add(ItemPull, st, in)
 	i.Consumer = c
 	i.After = positionOf(st, in)

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"peregrine/jetstream/internal/base/budget"
 	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/internal/copies/progress"
+	"peregrine/jetstream/internal/read/queues"
 	"peregrine/jetstream/internal/request/call"
 	"peregrine/jetstream/store"
 )
@@ -19,6 +21,18 @@ const IdentityHeader = "Nats-Stream-Identity"
 
 func (s *Stream) identityHeader() []byte {
 	return codec.AppendHeaderEnd(codec.AppendHeaderLine(codec.AppendHeaderStart(nil), IdentityHeader, api.StreamIdentity(s.created)))
+}
+
+// DecideConsumer applies the rules to a request that creates or changes a consumer. It owns the request. Any goroutine may call it.
+func DecideConsumer(rules *api.Rules, target api.Target, r *api.CreateConsumerRequest, header []byte) (api.ConsumerDecision, *api.Error) {
+	var old *api.ConsumerConfig
+	if rules.Streams.Stream(target.Stream) != nil {
+		old = rules.Streams.Consumers(target.Stream).Consumer(cmp.Or(target.Consumer, r.Config.Name))
+	}
+	if err := queues.CompleteConsumer(&r.Config, old); err != nil {
+		return api.ConsumerDecision{}, err
+	}
+	return rules.CreateConsumer(target, r, string(codec.HeaderGet(header, IdentityHeader)))
 }
 
 // PutConsumer returns the handler that creates or changes a consumer as the controller has decided.
@@ -60,6 +74,7 @@ func PutConsumer(d api.ConsumerDecision) Handler {
 			}
 			c.SetAnswerHeader(header)
 		}
+		s.followDeliveries(c, consumer)
 		c.Answer(&api.ConsumerInfoResponse{Response: c.Response(), ConsumerInfo: consumer.info(formChange)})
 		if consumer.rules.Paused() > s.set.now {
 			consumer.advisePause()
@@ -87,6 +102,7 @@ func ListConsumers(s *Stream, c *call.Call) {
 	for _, consumer := range list[from:to] {
 		answer.Consumers = append(answer.Consumers, consumer.info(formList))
 	}
+	s.followDeliveries(c, list[from:to]...)
 	c.Answer(answer)
 }
 
@@ -106,6 +122,7 @@ func (s *Stream) withConsumer(c *call.Call, serve func(*Consumer)) {
 // ConsumerInfo answers CONSUMER.INFO.
 func ConsumerInfo(s *Stream, c *call.Call) {
 	s.withConsumer(c, func(consumer *Consumer) {
+		s.followDeliveries(c, consumer)
 		c.Answer(&api.ConsumerInfoResponse{Response: c.Response(), ConsumerInfo: consumer.info(formFull)})
 	})
 }
@@ -172,7 +189,7 @@ func ResetConsumer(s *Stream, c *call.Call) {
 		}
 		if !consumer.paced && codec.HeaderGet(c.Header, progress.PaceHeader) != nil {
 			consumer.paced = true
-			consumer.rules.Update(consumer.settings(), consumer.rules.Start(), s.set.now)
+			consumer.refreshSettings()
 			expectFlowEarly(consumer)
 		}
 		seq := consumer.reset(store.Seq(r.Seq))

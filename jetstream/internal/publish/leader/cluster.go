@@ -5,12 +5,10 @@ import (
 	"errors"
 	"strings"
 
-	"peregrine/codec"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/read/queues"
 	"peregrine/jetstream/internal/request/call"
 )
 
@@ -78,8 +76,6 @@ func CreateConsumer(s *Stream, c *call.Call) {
 		err = api.ErrRequiredApiLevel.Err()
 	case limits == nil:
 		err = api.ErrNotEnabledForAccount.Err()
-	default:
-		err = queues.AdoptLimits(&request.Config)
 	}
 	if err != nil {
 		c.Fail(err)
@@ -106,7 +102,7 @@ func (s *Stream) decideConsumer(c *call.Call, target api.Target, request *api.Cr
 	// Mirrors and sources get the same consumers as on a single server, so that messages of a work
 	// queue wait for their copy.
 	rules.Server.Clustered = !request.Config.Direct || !request.Config.Sourcing
-	d, err := rules.CreateConsumer(target, request, string(codec.HeaderGet(c.Header, IdentityHeader)))
+	d, err := DecideConsumer(&rules, target, request, c.Header)
 	if err != nil {
 		c.Fail(err)
 		return

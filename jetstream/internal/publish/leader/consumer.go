@@ -43,7 +43,7 @@ type Consumer struct {
 	confirmed bool // see byResult
 
 	gone     bool
-	scoped   bool // port.Env.ScopedAcks when the rules got their settings
+	scoped   bool // the result of scopesAcks when the rules got their settings
 	paced    bool // a mirror or source has reset the consumer, see progress.PaceHeader
 	inactive bool // the consumer was unused for too long and must be deleted
 	ready    bool // in Set.ready, or in the backlog of its stream
@@ -263,6 +263,10 @@ func (c *Consumer) tick() (more bool) {
 // Stored implements stream.Consumer.
 func (c *Consumer) Stored(seq store.Seq, now int64) {
 	c.rules.Stored(seq, now)
+	mayStartLater := c.config.OptStartTime != nil || c.config.OptStartSeq > uint64(seq)
+	if mayStartLater && c.stream.rules.Config().Retention == api.RetentionInterest && !c.rules.Needs(seq) {
+		c.Settled(seq) // the stream has stored the message for this consumer
+	}
 	c.wake()
 }
 

@@ -12,7 +12,6 @@ import (
 	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/internal/base/timers"
 	"peregrine/jetstream/internal/publish/replica"
-	"peregrine/jetstream/internal/read/queues"
 	"peregrine/jetstream/store"
 )
 
@@ -62,12 +61,9 @@ func (s *Stream) createConsumer(cfg *api.ConsumerConfig) (*Consumer, *api.Error)
 
 // defineConsumer stores and starts a new consumer. It sets the start of the entry.
 func (s *Stream) defineConsumer(cfg *api.ConsumerConfig, entry replica.ConsumerEntry) (*Consumer, error) {
-	var at int64
-	if cfg.OptStartTime != nil {
-		at = nanos.Of(*cfg.OptStartTime)
-	}
-	start, err := consumer.Begin(s.rules.Messages(), s.settings(cfg).Filter, deliverPolicies[cfg.DeliverPolicy],
-		store.Seq(cfg.OptStartSeq), at)
+	settings := s.settings(cfg)
+	start, err := consumer.Begin(s.rules.Messages(), settings.Filter, deliverPolicies[cfg.DeliverPolicy],
+		store.Seq(cfg.OptStartSeq), settings.NotBefore)
 	if err != nil {
 		return nil, err
 	}
@@ -98,9 +94,8 @@ func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.Consu
 	isNew bool) (*Consumer, error) {
 	c := &Consumer{set: s.set, stream: s, asset: asset, config: cfg, created: entry.Created}
 	c.handle = &directory.Consumer{Name: cfg.Name, Hidden: cfg.Direct, Acks: cfg.AckPolicy != api.AckNone, State: c}
-	c.handle.Remote.Store(cfg.IsPush())
 	c.timer = timers.New(c)
-	c.scoped = s.env.ScopedAcks.Load()
+	c.scoped = s.scopesAcks(cfg)
 	c.readQueueing(entry.Level > 0 || asset.State.AttributeBytes() > 0)
 	o := consumer.Options{
 		Name: cfg.Name, Config: c.settings(), Start: entry.Start, Messages: s.rules.Messages(), State: asset.State, Port: c, Fresh: isNew,
@@ -183,13 +178,10 @@ func (c *Consumer) update(cfg *api.ConsumerConfig) *api.Error {
 	}
 	old := c.config
 	c.config = cfg
-	c.scoped = s.env.ScopedAcks.Load()
+	c.scoped = s.scopesAcks(cfg)
 	c.readQueueing(true)
 	c.warnOfIdleSettings()
-	if keys := queues.Removed(queues.ShowLimits(old).Metadata, queues.ShowLimits(cfg).Metadata); len(keys) > 0 {
-		s.env.Log.Warnf("JetStream %s "+queues.RemovedFormat, c.Title(), keys)
-	}
-	c.rules.Update(c.settings(), c.rules.Start(), c.set.now)
+	c.refreshSettings()
 	if c.queue != nil { // the stored keys must not outlive the configuration that has made them
 		c.queue.letters.forgetCounts()
 		_ = c.rules.Commit() // the engine reports a consumer that has stopped

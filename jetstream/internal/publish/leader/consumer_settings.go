@@ -20,6 +20,7 @@ func (s *Stream) settings(c *api.ConsumerConfig) *consumer.Config {
 		Stream: s.handle.Name, Filter: store.NewFilter(filtersOf(c)...),
 		AckWait: c.AckWait, Backoff: c.Backoff, MaxDeliver: max(c.MaxDeliver, 0), MaxAckPending: max(c.MaxAckPending, 0),
 		HeadersOnly: c.HeadersOnly, Inactive: inactiveThreshold(c), HoldsSpent: stream.Retention != api.RetentionLimits,
+		WorkQueue:      stream.Retention == api.RetentionWorkQueue,
 		Original:       c.ReplayPolicy == api.ReplayOriginal,
 		LastPerSubject: deliverPolicies[c.DeliverPolicy] == consumer.DeliverLastPerSubject,
 		DeliverSubject: c.DeliverSubject, DeliverGroup: c.DeliverGroup, Heartbeat: c.Heartbeat, FlowControl: c.FlowControl,
@@ -28,7 +29,10 @@ func (s *Stream) settings(c *api.ConsumerConfig) *consumer.Config {
 		MaxRequestMaxBytes: c.MaxRequestMaxBytes,
 		Groups:             c.PriorityGroups, PriorityTimeout: c.PinnedTTL,
 	}
-	if s.env.ScopedAcks.Load() { // the permissions of a leaf node can then name one consumer
+	if c.OptStartTime != nil {
+		out.NotBefore = nanos.Of(*c.OptStartTime)
+	}
+	if s.scopesAcks(c) {
 		out.Domain = s.env.Domain
 		out.AccountHash = api.Hash(s.handle.Account.Name)
 	}
@@ -55,13 +59,25 @@ func (s *Stream) settings(c *api.ConsumerConfig) *consumer.Config {
 	return s.common
 }
 
-// followFeatureFlags switches the consumer to the ack subject format that a reload has selected.
+// scopesAcks reports whether the subjects of a consumer's acknowledgements and flow control have the domain and the account.
+// The consumers of mirrors and sources have unique names, and nats-server before 2.14 can copy only with the short form.
+func (s *Stream) scopesAcks(c *api.ConsumerConfig) bool {
+	if c.Direct || c.Sourcing {
+		return s.env.ScopedAcks.Load()
+	}
+	return s.env.ScopesAcks()
+}
+
+// followFeatureFlags switches the consumer to the ack subject format that a reload or an upgrade has selected.
 func (c *Consumer) followFeatureFlags() {
-	if scoped := c.stream.env.ScopedAcks.Load(); scoped != c.scoped {
+	if scoped := c.stream.scopesAcks(c.config); scoped != c.scoped {
 		c.scoped = scoped
-		c.rules.Update(c.settings(), c.rules.Start(), c.set.now)
+		c.refreshSettings()
 	}
 }
+
+// refreshSettings passes the present settings to the rules.
+func (c *Consumer) refreshSettings() { c.rules.Update(c.settings(), c.rules.Start(), c.set.now) }
 
 // inactiveThreshold returns the time after which an unused consumer is deleted. For a pull consumer
 // it is a little longer than configured, so that clients which pull exactly that often are not

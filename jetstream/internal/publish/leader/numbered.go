@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/publish/numbered/wire"
 	"peregrine/jetstream/stream"
 )
@@ -96,7 +95,7 @@ func SettleNumbered(s *Stream, m *wire.Message) wire.Result {
 		return wire.Result{Outcome: wire.Done}
 	case !c.handle.Acks || bytes.HasPrefix(m.Payload, []byte("+NXT")): // a request for messages travels over the routes
 		return absent
-	case m.Is(wire.FromLeaf) && MaybeForOtherMirror(s.handle, c.handle, m.Subject):
+	case m.Is(wire.FromLeaf) && s.env.ScopesAcks() && ack.IsShort(m.Subject): // it is for a consumer of another domain
 		return absent
 	}
 	reply := ""
@@ -110,11 +109,4 @@ func SettleNumbered(s *Stream, m *wire.Message) wire.Result {
 		return wire.Result{Outcome: wire.Done, Answer: wire.BodyAnswer}
 	}
 	return wire.Result{Outcome: wire.Done}
-}
-
-// MaybeForOtherMirror reports whether an acknowledgement from a leaf link must be ignored, because all workers of the consumer are on
-// this server. The mirrors of one stream have the same sequences and times, so their consumers cannot tell such an answer from their own.
-// Any goroutine may call it.
-func MaybeForOtherMirror(s *directory.Stream, c *directory.Consumer, subject []byte) bool {
-	return s.Config().Mirror != nil && !c.Remote.Load() && !bytes.HasPrefix(subject[len(api.AckPrefix):], s.Account.Scope)
 }

@@ -57,9 +57,11 @@ func durableFor(c *Consumer, name string, listening bool) *api.ConsumerConfig {
 	cfg.AckWait = 0
 	cfg.MaxDeliver = -1
 	cfg.MaxAckPending = api.DefaultMaxAckPending
-	cfg.DeliverPolicy = api.DeliverByStartSequence
-	cfg.OptStartSeq = uint64(max(c.rules.Start().Next, c.processed+1))
-	cfg.OptStartTime = nil
+	if cfg.OptStartTime == nil || c.processed > 0 { // else the start time may still be ahead
+		cfg.DeliverPolicy = api.DeliverByStartSequence
+		cfg.OptStartSeq = uint64(max(c.rules.Start().Next, c.processed+1))
+		cfg.OptStartTime = nil
+	}
 	if listening {
 		cfg.InactiveThreshold = 0
 	}

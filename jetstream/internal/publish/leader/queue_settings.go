@@ -30,6 +30,8 @@ type Streams interface {
 	Stream(a *directory.Account, name string) *api.StreamConfig
 	// All returns the streams of an account, ordered by name.
 	All(a *directory.Account) []*api.StreamConfig
+	// InOtherCluster reports whether a stream exists, and is in another cluster than this server.
+	InOtherCluster(a *directory.Account, name string) bool
 }
 
 // usesQueueing reports whether a configuration has valid settings for queues.
@@ -43,10 +45,6 @@ func (s *Stream) checkQueueing(cfg *api.ConsumerConfig, old *Consumer) *api.Erro
 	settings, err := queues.Parse(cfg)
 	if err != nil {
 		return err
-	}
-	if keys := queues.UnknownOfConsumer(cfg.Metadata); len(keys) > 0 {
-		s.env.Log.Warnf("JetStream consumer '%s > %s > %s' has unknown metadata, which has no effect: %.80q", s.handle.Account.Name,
-			s.handle.Name, cfg.Name, keys)
 	}
 	if feature := settings.Feature(); feature != "" {
 		if err := s.env.Levels.Require(peers.LevelQueues, feature); err != nil {
@@ -77,9 +75,6 @@ func warnOfTarget(s *Stream, target *api.StreamConfig) {
 
 // warnOfUpdate logs the guarantees that an update of the stream has ended.
 func warnOfUpdate(s *Stream, old, cfg *api.StreamConfig) {
-	if keys := queues.Removed(old.Metadata, cfg.Metadata); len(keys) > 0 {
-		s.env.Log.Warnf("JetStream %s "+queues.RemovedFormat, s.Title(), keys)
-	}
 	if _, only := queues.TakesLetters(cfg); only && queues.Risk(cfg) != queues.Risk(old) {
 		warnOfTarget(s, cfg)
 	}

@@ -77,9 +77,13 @@ func (in *standIn) allowed(s *Stream) bool {
 	if cfg.Mirror == nil || in.doubted || in.lacks || !mirrorcheck.SelectsAll(cfg) {
 		return false
 	}
-	local := s.set.shared.Streams.Stream(s.handle.Account, cfg.Mirror.Name)
+	streams := s.set.shared.Streams
+	local := streams.Stream(s.handle.Account, cfg.Mirror.Name)
 	switch {
-	case apiOfOrigin(s, cfg) == "" && local != nil:
+	case apiOfOrigin(s, cfg) == "":
+		if local == nil || !streams.InOtherCluster(s.handle.Account, local.Name) { // the origin's clients must read their own writes
+			return false
+		}
 		o := mirrorcheck.Describe(local)
 		return o.Allows(cfg)
 	case local != nil && local.Name != cfg.Name, in.hasRival(s, cfg): // the gets are for another stream of that name

@@ -231,6 +231,13 @@ func (s *Stream) Configure(cfg *api.StreamConfig, revision uint64, done func(err
 		return
 	}
 	warnOfUpdate(s, old, cfg)
+	if old.Retention != cfg.Retention || old.MaxMsgSize != cfg.MaxMsgSize {
+		for _, c := range s.byName() {
+			c.refreshSettings()
+			c.markDirty()
+			c.wake()
+		}
+	}
 	if s.savedIDs != nil {
 		s.savedIDs.arm(s.savedIDs.parts...) // the duplicate window may be shorter
 	}

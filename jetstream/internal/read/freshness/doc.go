@@ -21,8 +21,9 @@
 //   - A get can miss the newest writes of other connections. A replica holds gets after 450 ms without a heartbeat, which is before
 //     the others elect a leader unless its connections have closed. The follower of a leader without a majority answers until that
 //     leader steps down.
-//   - A mirror with mirror_direct answers for its origin only if it has no filter, transform, start or lower limit, and nobody has
-//     removed messages from it. It notices a removal when both are idle, unless messages expire. A mirror of another domain does not
+//   - A mirror with mirror_direct answers only for an origin in another cluster, domain or account, and only if it has no filter,
+//     transform, start or lower limit, and nobody has removed messages from it.
+//     It notices a removal when both are idle, unless messages expire. A mirror of another domain does not
 //     answer for a local stream of the same name. The limits of an origin on nats-server are unknown, and do not count.
 //   - A follower passes a get on after 250 ms, and takes no more until it has caught up.
 //   - During an election, gets wait for up to 2 s. After that, a follower that is cut off answers none. If its connections to the other

@@ -31,14 +31,6 @@ func limitsOf(c *api.ConsumerConfig) (entries []api.SubjectLimit, err *api.Error
 	return entries, nil
 }
 
-// AdoptLimits moves OrderLimits of a request into the field. It changes the request's metadata.
-func AdoptLimits(c *api.ConsumerConfig) (err *api.Error) {
-	if c.MaxAckPendingPerSubject, err = limitsOf(c); err == nil {
-		delete(c.Metadata, OrderLimits)
-	}
-	return err
-}
-
 // ShowLimits returns a configuration for an answer. It does not change c.
 func ShowLimits(c *api.ConsumerConfig) *api.ConsumerConfig {
 	if len(c.MaxAckPendingPerSubject) == 0 {
@@ -54,20 +46,6 @@ func ShowLimits(c *api.ConsumerConfig) *api.ConsumerConfig {
 	shown.Metadata[OrderLimits] = strings.TrimSpace(text.String())
 	return &shown
 }
-
-// Removed returns the keys with Peregrine's prefix that an update removes, in order.
-func Removed(old, updated map[string]string) (keys []string) {
-	for key := range old {
-		if _, kept := updated[key]; !kept && strings.HasPrefix(key, ownPrefix) {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	return keys[:min(len(keys), keysLogged)]
-}
-
-// RemovedFormat is the end of the log line about a result of Removed.
-const RemovedFormat = "has lost the metadata %.80q: an update replaces all metadata (see docs/queues.md#operation)"
 
 // Idle describes the settings of a consumer that can never apply.
 func (s *Settings) Idle(stream *api.StreamConfig, c *api.ConsumerConfig) (reasons []string) {

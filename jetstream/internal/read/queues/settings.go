@@ -2,7 +2,6 @@ package queues
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -205,7 +204,7 @@ func keyLimit(e api.SubjectLimit) (l consumer.KeyLimit, reason string) {
 // CheckStream refuses a bad value in the metadata of a stream.
 func CheckStream(c *api.StreamConfig) *api.Error {
 	if value, set := c.Metadata[Reads]; set && value != "strong" {
-		return api.ErrStreamInvalidConfig.With(fmt.Sprintf(`metadata %s is %.80q, but must be "strong", or be left out`, Reads, value))
+		return api.ErrStreamInvalidConfig.With(fmt.Sprintf(`metadata %s is %.80q, but must be "strong", or "" to end the setting`, Reads, value))
 	}
 	if value, set := c.Metadata[Backup]; set && value != "true" && value != "false" {
 		return api.ErrStreamInvalidConfig.With(fmt.Sprintf(`metadata %s is %.80q, but must be "false" or "true"`, Backup, value))
@@ -220,22 +219,4 @@ func StrongReads(c *api.StreamConfig) bool { return c.Metadata[Reads] == "strong
 // setting, and their brokers rely on that, also those of leaf nodes, whose release no feature level tells.
 func AlwaysStrong(c *api.StreamConfig) bool {
 	return c.Metadata[mqttLayout] != "" || (len(c.Subjects) > 0 && c.Subjects[0] == mqttRetained)
-}
-
-// UnknownOfConsumer returns the keys with Peregrine's prefix that have no effect on a consumer, in order.
-func UnknownOfConsumer(metadata map[string]string) []string {
-	return unknown(metadata, OrderBy, OrderLimits, DeadLetters, NakDelay)
-}
-
-// UnknownOfStream is UnknownOfConsumer for a stream.
-func UnknownOfStream(metadata map[string]string) []string { return unknown(metadata, Reads, Backup) }
-
-func unknown(metadata map[string]string, known ...string) (keys []string) {
-	for key := range maps.Keys(metadata) {
-		if strings.HasPrefix(strings.ToLower(key), ownPrefix) && !strings.HasPrefix(key, mqttPrefix) && !slices.Contains(known, key) {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	return keys[:min(len(keys), keysLogged)]
 }

@@ -51,14 +51,17 @@ type Call struct {
 	Clusters []string
 	// Number is the same in all attempts of a change that the server of the client may send again. It is 0 otherwise.
 	Number uint64
+	// FromPeer is set in the leader's copy of a request that another server has forwarded.
+	FromPeer bool
 
 	env          *port.Env
 	reply        []byte
 	client       json.RawMessage // describes the client for advisories
 	answerHeader []byte
-	queue        *output.Queue // nil: answers leave at once
-	relay        func(Result)  // set in the leader's copy of a forwarded request
-	reserved     *reservation  // nil without a hard limit
+	queue        *output.Queue     // nil: answers leave at once
+	relay        func(Result)      // set in the leader's copy of a forwarded request
+	hold         func(send func()) // see HoldAnswer
+	reserved     *reservation      // nil without a hard limit
 	failed       bool
 	cost         atomic.Int64 // see Cost
 }
@@ -124,6 +127,21 @@ func (c *Call) Cost() int { return int(c.cost.Load()) }
 // AnswerThrough makes the answer and its audit wait in the output queue of a stream. The shard of
 // that stream owns the call from now on.
 func (c *Call) AnswerThrough(q *output.Queue) { c.queue = q }
+
+// HoldAnswer delays an answer that is about to leave its queue, until hold calls send. Any goroutine may call send.
+func (c *Call) HoldAnswer(hold func(send func())) { c.hold = hold }
+
+// Relayed reports whether the call is the leader's copy of a request in a cluster.
+func (c *Call) Relayed() bool { return c.relay != nil }
+
+// whenDue calls send when the answer may leave its queue.
+func (c *Call) whenDue(send func()) {
+	if c.hold == nil {
+		c.queue.Then(send)
+	} else {
+		c.queue.Then(func() { c.hold(send) })
+	}
+}
 
 // Prepare checks and parses the request. If the request cannot be served, Prepare answers with the
 // error and returns false.
@@ -243,6 +261,8 @@ func (c *Call) sendBody(body []byte, err error) {
 		c.passBack(Result{Outcome: Succeeded, Header: c.answerHeader, Body: body})
 	case c.queue == nil || len(c.reply) == 0:
 		c.Deliver(Result{Header: c.answerHeader, Body: body}, func() {})
+	case c.hold != nil:
+		c.whenDue(func() { c.Deliver(Result{Header: c.answerHeader, Body: body}, func() {}) })
 	default:
 		c.queue.Add(c.Loop, &port.Outgoing{Place: c.Account.Place, To: c.reply, Header: c.answerHeader, Payload: body})
 		if c.reserved != nil {

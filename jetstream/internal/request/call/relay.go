@@ -19,6 +19,8 @@ type Forwarded struct {
 	Number       uint64          // see Call.Number
 	// Absent is set if this server is to say why the stream of the request is not served. It is never sent.
 	Absent bool
+	// FromPeer is set by the server that has received the request from another one.
+	FromPeer bool
 }
 
 // Outcome says how the leader has dealt with a forwarded request. The numbers are part of the protocol.
@@ -53,7 +55,7 @@ func (c *Call) Forward() Forwarded {
 // called if the leadership ends while the answer waits for a commit.
 func NewRelayed(env *port.Env, kind *Kind, account *directory.Account, f Forwarded, args []string, relay func(Result)) *Call {
 	return &Call{Kind: kind, Account: account, Subject: f.Subject, Args: args, Header: f.Header, Body: f.Body, Clusters: f.Clusters,
-		Number: f.Number, env: env, client: f.Client, relay: relay}
+		Number: f.Number, FromPeer: f.FromPeer, env: env, client: f.Client, relay: relay}
 }
 
 // Deliver publishes the response of the leader. done runs on a loop when the client's connection has the response.
@@ -82,6 +84,6 @@ func (c *Call) passBack(r Result) {
 	if c.queue == nil {
 		c.relay(r)
 	} else {
-		c.queue.Then(func() { c.relay(r) })
+		c.whenDue(func() { c.relay(r) })
 	}
 }

@@ -108,6 +108,7 @@ func (r *Router) handle(from *channel, m *message) {
 	case kindAnswer:
 		r.hearAnswer(from, m)
 	case kindRequest, kindSystemRequest:
+		m.FromPeer = from != nil
 		r.config.Local.Serve(m.account, m.kind == kindSystemRequest, m.Forwarded, func(result call.Result) {
 			r.post(func() { r.answer(from, m.id, result) })
 		})
