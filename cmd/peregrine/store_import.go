@@ -40,12 +40,14 @@ Options:
                  read the store_dir and encryption keys from this configuration.
                  A store_dir on the command line takes precedence.
   --dry-run      read and verify everything without writing
-  --accept-loss  skip corrupt data and import the rest
+  --accept-loss  skip corrupt data and import the rest. In a cluster, also follow the
+                 majority if replicas disagree; that applies to an imported directory too
   --again        reimport after nats-server has run again. Existing Peregrine data
                  is moved to another directory and no longer used.
   --without NAME do not wait for this cluster member, given by name or peer ID.
-                 Data held only by that member is lost. May be repeated, and also
-                 applies to a directory that has already been imported.
+                 Data held only by that member is lost, and its replicas lose if they
+                 disagree with others. May be repeated, and also applies to a
+                 directory that has already been imported.
   --alone        import a member's replicas for a standalone server, even though
                  other members may have more data
   --no-progress  do not show progress on standard error
@@ -199,6 +201,9 @@ func (r *importRun) print(w io.Writer, report *storeimport.Report, took time.Dur
 		fmt.Fprintf(w,
 			"From the next start of this server, the cluster does not wait for %q. What only those members have is lost: their streams "+
 				"with one replica, the positions of their consumers, and perhaps the last acknowledged messages of other streams.\n", r.Without)
+	}
+	if report.Amended && r.AcceptLoss && !r.DryRun {
+		fmt.Fprintln(w, "From the next start of this server, the cluster follows the majority if the replicas of a stream disagree.")
 	}
 	if report.Amended {
 		return

@@ -204,7 +204,7 @@ func announcements(output string) string {
 
 // importCluster imports the stopped members of old, and starts Peregrine. Both sides use the same store_dir, in which each has its own
 // folder.
-func (r *trial) importCluster(old *harness.Cluster) (ours *harness.Cluster, announced string) {
+func (r *trial) importCluster(old *harness.Cluster, flags ...string) (ours *harness.Cluster, announced string) {
 	ours = harness.NewCluster(r.t, old.ClusterOptions)
 	ours.Edit = func(i int, config string) string {
 		if old.Edit != nil {
@@ -214,7 +214,7 @@ func (r *trial) importCluster(old *harness.Cluster) (ours *harness.Cluster, anno
 	}
 	for _, i := range old.All() {
 		member := &site{t: r.t, config: old.Dir(i) + ".conf"}
-		report := member.peregrine(0, "store import", "Imported and verified")
+		report := member.peregrine(0, strings.Join(append([]string{"store import"}, flags...), " "), "Imported and verified")
 		r.reports = append(r.reports, report)
 		announced += announcements(report)
 	}

@@ -78,7 +78,7 @@ func TestImportAfterRecreation(t *testing.T) {
 		want.save(t, old)
 		return
 	}
-	ours, _ := r.importCluster(old)
+	ours, _ := r.importCluster(old, "--accept-loss")
 	want.check(t, ours)
 }
 
@@ -106,9 +106,18 @@ func TestSavedRecreation(t *testing.T) {
 			var want recreated
 			must(t, json.Unmarshal(text, &want))
 			m.Start(m.All()...)
+			m.Servers[0].Await(`'APP > S\d+' is not served, because .* disagree about the messages.*--without`)
+			m.Servers[0].Await(`'APP > JOBS' is not served, because .* disagree about the consumer`)
+			m.Stop(0)
+			if imports {
+				m.site(0).peregrine(0, "store import --without n2", "does not wait")
+			} else {
+				m.site(0).peregrine(0, "store import --accept-loss", "follows the majority")
+			}
+			m.Start(0)
 			m.AwaitHealth(m.All()...)
 			want.check(t, m.Cluster)
-			m.Servers[2].Await("it seems to have been deleted and created again while this server was away")
+			m.Servers[2].Await("stays on the disk.*went on without this server")
 		})
 	}
 }

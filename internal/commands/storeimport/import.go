@@ -28,7 +28,7 @@ type Options struct {
 	Server *jetstream.Options
 	// DryRun reads everything and writes nothing.
 	DryRun bool
-	// AcceptLoss imports the rest if a part of the data cannot be read.
+	// AcceptLoss imports the rest if a part of the data cannot be read. For a member, see also storedir.Member.
 	AcceptLoss bool
 	// Again replaces the result of an earlier import, which is kept under another name.
 	Again bool
@@ -53,7 +53,7 @@ type Report struct {
 	Previous string
 	// Inside means that Data lies in the folder of nats-server.
 	Inside bool
-	// Member means that Data is for a member of a cluster. Amended means that only Options.Without was stored.
+	// Member means that Data is for a member of a cluster. Amended means that only Options.Without and AcceptLoss were stored.
 	Member, Amended bool
 	// Resumed means that a restore has gone on with the work of an interrupted one.
 	Resumed bool
@@ -83,7 +83,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if contents.Imported && !o.Again && len(o.Without) > 0 {
+	if contents.Imported && o.amends(contents.Data) {
 		return &Report{Data: contents.Data, Amended: true}, amend(&o, contents.Data)
 	}
 	if report, err := refuse(&contents, dir, o.Again); report != nil || err != nil {

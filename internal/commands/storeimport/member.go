@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -53,7 +54,7 @@ func (c *conversion) addAbsentConsumers(p *plan) {
 func (c *conversion) planMember() error {
 	cluster := c.cluster
 	c.member = &storedir.Member{Term: cluster.Term, Index: cluster.Index, Servers: slices.Sorted(slices.Values(cluster.Servers)),
-		Joined: cluster.Joined}
+		Joined: cluster.Joined, AcceptLoss: c.AcceptLoss}
 	if err := leaveOut(c.member, c.Without); err != nil {
 		return err
 	}
@@ -231,7 +232,13 @@ func writeMember(data vfs.FS, m *storedir.Member) error {
 
 var errNoMember = errors.New("--without is for the folder of a member of a cluster")
 
-// amend applies Options.Without to a finished import. The server reads the record only at its start.
+// amends reports whether the options change the record of a finished import in the folder data.
+func (o *Options) amends(data string) bool {
+	_, err := os.Stat(filepath.Join(data, storedir.MemberName))
+	return !o.Again && (len(o.Without) > 0 || (o.AcceptLoss && err == nil))
+}
+
+// amend applies Options.Without and Options.AcceptLoss to a finished import. The server reads the record only at its start.
 func amend(o *Options, data string) error {
 	disk, err := vfs.OpenDisk(data, vfs.DiskOptions{ReadOnly: o.DryRun})
 	if err != nil {
@@ -241,6 +248,7 @@ func amend(o *Options, data string) error {
 	if m == nil {
 		return cmp.Or(err, errNoMember)
 	}
+	m.AcceptLoss = m.AcceptLoss || o.AcceptLoss
 	if err := leaveOut(m, o.Without); err != nil || o.DryRun {
 		return err
 	}

@@ -25,6 +25,8 @@ type Member struct {
 	Joined time.Time `json:"joined,omitzero"`
 	// Without has the servers for which the operator does not want to wait.
 	Without []string `json:"without,omitempty"`
+	// AcceptLoss lets the cluster choose between replicas that disagree.
+	AcceptLoss bool `json:"accept_loss,omitempty"`
 	// Streams has all streams in files that the cluster had, also those of other servers.
 	Streams []*Placed `json:"streams"`
 }

@@ -20,6 +20,8 @@ type Inventory struct {
 	Index   uint64    `json:"index"`
 	Joined  time.Time `json:"joined,omitzero"`
 	Servers []string  `json:"servers"`
+	// AcceptLoss is that of storedir.Member.
+	AcceptLoss bool `json:"accept_loss,omitempty"`
 	// Stream is nil if the server's meta state does not have the name.
 	Stream *storedir.Placed `json:"stream,omitempty"`
 
@@ -53,6 +55,8 @@ const (
 	Deleted
 	// Stray means that the stream had left this server, and that its servers have no copy.
 	Stray
+	// Ask means that the copies disagree, so that the operator has to choose. Verdict.Reason describes them.
+	Ask
 )
 
 // A Verdict is the decision about one copy.
@@ -60,13 +64,14 @@ type Verdict struct {
 	Outcome Outcome
 	Missing []string // peer ids
 	Best    string   // peer id
+	Reason  string
 
 	// The rest is for Offer.
 	Config    *api.StreamConfig
 	Consumers []Consumer // ordered by name
 	// Skipped has the servers of the stream that the operator has left out. Unplaced has the consumers whose position
-	// no server has.
-	Skipped, Unplaced []string
+	// no server has. Ignored has the servers whose copies disagree with this one.
+	Skipped, Unplaced, Ignored []string
 }
 
 // Decide decides about the copy in own. inventories has own and the inventories of other servers.
@@ -100,13 +105,19 @@ func Decide(own *Inventory, inventories []*Inventory, without []string) Verdict 
 	if len(copies) == 0 {
 		return Verdict{Outcome: Stray}
 	}
-	current := withoutPredecessors(copies, len(servers))
+	acceptLoss := slices.ContainsFunc(inventories, func(r *Inventory) bool { return r.AcceptLoss })
+	current, open := agreeing(copies, len(servers), without, acceptLoss)
+	if open != nil {
+		return Verdict{Outcome: Ask, Reason: open.String()}
+	}
 	if best := slices.MaxFunc(current, compareCopies); best != own {
 		return Verdict{Outcome: Yield, Best: best.Server}
 	}
-	v := Verdict{Outcome: Offer, Config: copies[0].Config, Skipped: silent(servers)}
-	if compareMetaLogs(current[0], copies[0]) == 0 { // a predecessor can have its old configuration beside a current meta log
-		v.Config = current[0].Config
+	v := Verdict{Outcome: Offer, Config: current[0].Config, Skipped: silent(servers)}
+	for _, r := range copies {
+		if !slices.Contains(current, r) {
+			v.Ignored = append(v.Ignored, r.Server)
+		}
 	}
 	if own.Stream.Converted { // each import has drawn its own subjects
 		v.Config = own.Config
@@ -116,9 +127,12 @@ func Decide(own *Inventory, inventories []*Inventory, without []string) Verdict 
 }
 
 func compareCopies(a, b *Inventory) int {
+	return cmp.Or(compareProgress(a, b), cmp.Compare(rank(a), rank(b)), cmp.Compare(lot(a), lot(b)))
+}
+
+func compareProgress(a, b *Inventory) int {
 	x, y := a.Stream.Copy, b.Stream.Copy
-	return cmp.Or(cmp.Compare(x.Progress, y.Progress), cmp.Compare(x.Index, y.Index), cmp.Compare(rank(a), rank(b)),
-		cmp.Compare(lot(a), lot(b)))
+	return cmp.Or(cmp.Compare(x.Progress, y.Progress), cmp.Compare(x.Index, y.Index))
 }
 
 // rank orders copies with equal raft logs. nats-server 2.10 removes acknowledged messages without an entry in the stream's log,
@@ -138,7 +152,7 @@ func rank(r *Inventory) uint64 {
 func lot(r *Inventory) string { return api.Hash(r.Server+r.Stream.Origin) + r.Server }
 
 // mergeConsumers returns the consumers that a stream had. copies are ordered from the newest to the oldest, and current has
-// those that are no predecessors.
+// those that agree.
 func mergeConsumers(stream *storedir.Placed, copies, current []*Inventory) (list []Consumer, unplaced []string) {
 	merged := map[string]Consumer{}
 	placed := map[string]bool{}
@@ -149,7 +163,7 @@ func mergeConsumers(stream *storedir.Placed, copies, current []*Inventory) (list
 		}
 		for name := range r.Stream.Copy.Logs {
 			superseded := slices.ContainsFunc(copies, func(other *Inventory) bool { return supersedes(other, r, name) })
-			if superseded || !slices.Contains(current, r) || consumerIsObsolete(r, name, copies, len(stream.Servers)) {
+			if superseded || !slices.Contains(current, r) {
 				standIns[name] = true
 			}
 		}

@@ -21,9 +21,10 @@
 //     it. A state does not count if another server has committed its whole raft log and has a longer one. Between equal
 //     counts of deliveries, the state whose records begin earlier wins. The stream's configuration comes from the
 //     newest server with a copy.
-//  5. A stream or consumer can have the identity of a deleted predecessor. Rules 3 and 4 ignore the replicas of that
-//     predecessor; obsolete.go says how they are recognized.
+//  5. A stream or consumer can have the identity of a deleted predecessor. If copies differ in a way that lag cannot
+//     explain, no server offers the stream until the operator has chosen (disagree.go).
 //  6. A work queue then loses the jobs that these consumers have acknowledged (natsstate.RemoveFinished).
 //
 // The operator can name servers that will never join (storedir.Member.Without). They count as having reported nothing.
+// If such a server joins, its copy counts unless it disagrees with another one.
 package joining

@@ -249,7 +249,8 @@ func (pre *preexistingState) hearAskInventory(from peers.ServerID, q *inventoryC
 		return
 	}
 	name := streamName{q.Account, q.Name}
-	r := &joining.Inventory{Server: pre.peer, Term: m.Term, Index: m.Index, Joined: m.Joined, Servers: m.Servers, Stream: pre.placed[name]}
+	r := &joining.Inventory{Server: pre.peer, Term: m.Term, Index: m.Index, Joined: m.Joined, Servers: m.Servers, AcceptLoss: m.AcceptLoss,
+		Stream: pre.placed[name]}
 	send := func(consumers []joining.Consumer) {
 		r.Consumers = consumers
 		if text, err := json.Marshal(r); err == nil { // everything in it comes from JSON
@@ -325,6 +326,8 @@ func (pre *preexistingState) decide(b *preexistingStream, inventories []*joining
 	switch v.Outcome {
 	case joining.Wait:
 		pre.wait(b, v.Missing)
+	case joining.Ask:
+		pre.ask(b, v.Reason)
 	case joining.Yield:
 		b.reason = fmt.Sprintf("the nats-server peer %q has a better replica", v.Best)
 		b.missing = []string{v.Best}
@@ -356,6 +359,17 @@ func (pre *preexistingState) wait(b *preexistingStream, missing []string) {
 	}
 }
 
+// ask reports that the operator has to choose between the replicas of a stream.
+func (pre *preexistingState) ask(b *preexistingStream, reason string) {
+	if b.reason == reason {
+		return
+	}
+	b.reason = reason
+	pre.node.env.Log.Errorf("JetStream stream '%s > %s' is not served, because %s. On one member, stop the server, run "+
+		"`peregrine store import -c FILE --without PEER` to ignore the outdated replica, or --accept-loss to follow the majority, "+
+		"and start it again (docs/migrating.md#replicas-that-disagree)", b.account, b.name, reason)
+}
+
 // offerBest stores the merged consumers, and then offers the stream.
 func (pre *preexistingState) offerBest(b *preexistingStream, v *joining.Verdict) {
 	n := pre.node
@@ -371,6 +385,10 @@ func (pre *preexistingState) offerBest(b *preexistingStream, v *joining.Verdict)
 			n.env.Log.Warnf(
 				"JetStream stream '%s > %s' goes on at sequence %d without the replicas of the nats-server peers %q, which may have had later messages",
 				b.account, b.name, b.placed.Copy.Progress, v.Skipped)
+		}
+		if len(v.Ignored) > 0 {
+			n.env.Log.Warnf("JetStream stream '%s > %s' goes on without the disagreeing replicas of the nats-server peers %q", b.account,
+				b.name, v.Ignored)
 		}
 		if len(v.Unplaced) > 0 {
 			n.env.Log.Warnf("JetStream has no position of the consumers %.100q of stream '%s > %s', so they begin again", v.Unplaced,

@@ -188,8 +188,6 @@ func (pre *preexistingState) yield(b *preexistingStream, s *assignment.Stream) {
 		}
 	case b.placed == nil:
 		pre.keep(b, fmt.Sprintf("the cluster has another copy of this stream, from server %q", s.Offer.Server))
-	case joining.EndsBefore(b.placed.Copy, s.Created) && b.placed.Copy.Progress > s.Offer.Progress && !skipped:
-		pre.keep(b, "it seems to have been deleted and created again while this server was away")
 	case b.placed.Copy.Progress > s.Offer.Progress:
 		pre.keep(b,
 			fmt.Sprintf("the cluster went on without this server from sequence %d, and lacks the later messages of this replica, up to %d",
