@@ -41,7 +41,7 @@ Options:
   --no-placement drop each stream's placement tags and cluster
   --replace      delete a different stream of the same name on the target
   --compare-all  compare every message instead of a sample
-  --accept-loss  continue even if some state cannot be copied
+  --accept-loss  continue even if some state cannot be copied or verified
   --no-progress  do not show progress on standard error
 
 Options for a cutover, which moves running clients by switching their endpoint:
@@ -62,9 +62,9 @@ Source connection options (--to and --system have equivalents):
   --from-tlscert FILE, --from-tlskey FILE, --from-tlsca FILE, --from-tlsfirst
   --from-inbox-prefix PREFIX
 
-Exit status: 0 success; 2 the sides differ, or the rehearsal found a problem;
-3 the copy failed or was interrupted; 4 the cutover was undone; 5 the endpoint
-may be closed, so run the command again.
+Exit status: 0 success; 2 the sides differ or may differ, or the rehearsal found a
+problem; 3 the copy failed or was interrupted; 4 the cutover was undone; 5 the
+endpoint may be closed, so run the command again.
 
 `
 
@@ -197,6 +197,9 @@ func printMigrated(w io.Writer, results []migrate.Result) int {
 	status := printResults(w, results)
 	if status == migrateDiffers {
 		fmt.Fprintln(w, "The two sides differ. If clients still use the source, stop them and run the command again.")
+	} else if slices.ContainsFunc(results, func(r migrate.Result) bool { return r.Unaccepted }) {
+		fmt.Fprintln(w, "The two sides may differ, see the lines with UNVERIFIED. Remove the cause, or run the command again with --accept-loss.")
+		return migrateDiffers
 	} else if slices.ContainsFunc(results, func(r migrate.Result) bool { return len(r.Losses) > 0 }) {
 		fmt.Fprintln(w, "The streams are copied, without the state in the lines with NOT COPIED. Later changes of the source are not copied.")
 	} else if slices.ContainsFunc(results, func(r migrate.Result) bool { return len(r.Doubts) > 0 }) {

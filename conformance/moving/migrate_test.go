@@ -269,8 +269,9 @@ func TestMigrateKeepsAndReportsLaterChanges(t *testing.T) {
 	source.api("STREAM.DELETE.AGING", "")
 	const named = `{"stream_name":"EDITED","config":{"name":%q,"ack_policy":"explicit","inactive_threshold":3600000000000}}`
 	source.api("CONSUMER.CREATE.EDITED.first", fmt.Sprintf(named, "first"))
-	finish(t, startMigrate(t, from, to), 0, `only the source has the consumer "first"`, "only the target has AGING",
-		"UNVERIFIED: AGING", "check the lines with UNVERIFIED")
+	finish(t, startMigrate(t, from, to), 3, `only the source has the consumer "first"`, "only the target has AGING", "--accept-loss")
+	finish(t, startMigrate(t, from, to, "--accept-loss"), 0, "UNVERIFIED: AGING", "check the lines with UNVERIFIED")
+	target.api("STREAM.DELETE.AGING", "")
 	source.consumer("EDITED", "worker", "")
 	job := source.take("EDITED", "worker", 3)[0]
 	finish(t, startMigrate(t, from, to), 0)

@@ -34,14 +34,32 @@ func TestMigrateNamesTheEffectsOfEarlierFilters(t *testing.T) {
 			c.pour("LOG", 2000, 1)
 		}
 		ours := newSite(t, "").start(harness.Peregrine)
-		out := finish(t, startMigrate(t, login(old, "APP"), login(ours, "APP"), "--replicas", "1"), 0, "check the lines with UNVERIFIED",
-			fmt.Sprintf("note: LOG: consumer %q:", doubted[0]))
+		from, to := login(old, "APP"), login(ours, "APP")
+		finish(t, startMigrate(t, from, to, "--replicas", "1"), 3, fmt.Sprintf("note: LOG: consumer %q:", doubted[0]), "--accept-loss")
+		out := finish(t, startMigrate(t, from, to, "--replicas", "1", "--accept-loss"), 0, "check the lines with UNVERIFIED")
 		for _, name := range doubted {
 			if !strings.Contains(out, `UNVERIFIED: LOG: consumer "`+name) || strings.Count(out, "UNVERIFIED:") != len(doubted) {
 				t.Fatalf("want a line for each of %v:\n%s", doubted, out)
 			}
 		}
 	}
+}
+
+// The backlog is too large for the plan to count it.
+func TestDoubtOfTheComparisonNeedsConsent(t *testing.T) {
+	t.Parallel()
+	old := newSite(t, "").start(harness.Reference)
+	c := connect(t, old, "APP")
+	c.stream("LOG", "")
+	c.send("LOG.x", "")
+	c.consumer("LOG", "backlog", `,"filter_subject":"LOG.none"`)
+	_, err := c.Request("$JS.API.CONSUMER.MSG.NEXT.LOG.backlog", []byte(`{"batch":1,"expires":100000000}`), harness.Patience)
+	must(t, err)
+	c.consumer("LOG", "backlog", `,"filter_subject":"LOG.x"`)
+	c.pour("LOG", 2000, 1)
+	from, to := login(old, "APP"), login(newSite(t, "").start(harness.Peregrine), "APP")
+	finish(t, startMigrate(t, from, to), 2, `UNVERIFIED: LOG: consumer "backlog"`, "--accept-loss")
+	finish(t, startMigrate(t, from, to, "--accept-loss"), 0, "check the lines with UNVERIFIED")
 }
 
 // The new filter matches more messages than are pending, so the copy restarts at the ack floor, and skips the pending one.
@@ -161,7 +179,8 @@ func TestGoingBackNamesTheSourcesOfLeafNodes(t *testing.T) {
 	c.stream("LOG", "")
 	c.send("LOG.x", "")
 	back := newSite(t, "domain: hub").start(harness.Reference)
-	finish(t, startMigrate(t, login(hub, "APP"), login(back, "log")), 0, "UNVERIFIED: LOG: nats-server gives the stream a new identity")
+	finish(t, startMigrate(t, login(hub, "APP"), login(back, "log"), "--accept-loss"), 0,
+		"UNVERIFIED: LOG: nats-server gives the stream a new identity")
 
 	leaf := harness.Connect(t, harness.Start(t, harness.Reference, "-c", harness.File(t, "leaf.conf",
 		fmt.Sprintf(`leafnodes { remotes: [{url: "nats://APP:x@%s"}] }`, address))))

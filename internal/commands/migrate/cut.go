@@ -110,7 +110,7 @@ func (c *streamCopy) confirmOrPlan(all map[string]*stream, retryLosses bool) (er
 		}
 	}
 	unchanged := c.cut.stream != nil && slices.EqualFunc(c.cut.consumers, now.consumers, now.sameProgress)
-	if unchanged && retryLosses && len(c.planned.losses) > 0 {
+	if unchanged && retryLosses && len(c.planned.losses)+len(c.planned.doubts) > 0 {
 		c.cut = cut{}
 		return sleep(c.from.alive, pollTime)
 	}

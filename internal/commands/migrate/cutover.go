@@ -158,6 +158,9 @@ func firstDifference(results []Result) error {
 		if len(r.Differences) > 0 {
 			return fmt.Errorf("stream %q differs: %s", r.Name, some(r.Differences))
 		}
+		if r.Unaccepted {
+			return fmt.Errorf("stream %q may differ: %s. --accept-loss moves it", r.Name, some(r.Doubts))
+		}
 	}
 	return nil
 }

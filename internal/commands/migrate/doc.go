@@ -7,7 +7,7 @@
 //	target    the Peregrine that gets them
 //	round     one look at all streams of the source, after which the copies are brought up to date
 //	loss      state that the copy is known to lack; it needs Options.AcceptLoss
-//	doubt     state that may differ (doubts.go)
+//	doubt     state that may differ; it needs Options.AcceptLoss too (doubts.go)
 //	pause     no stream and no consumer of the source has changed for Options.Quiet
 //
 // # Steps

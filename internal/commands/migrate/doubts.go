@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -11,22 +10,11 @@ import (
 	"peregrine/jetstream/store/seqset"
 )
 
-// A doubt is a possible difference that the source gives no means to confirm or to rule out. Unlike a loss, it needs no consent, because
-// most installations that raise one lose nothing. It is named before the move, and a result with a doubt is not equal.
+// A doubt is a possible difference that the source gives no means to confirm or to rule out. Like a loss, it needs
+// Options.AcceptLoss.
 
 func (p *plan) doubt(format string, args ...any) {
 	p.doubts = append(p.doubts, fmt.Sprintf(format, args...))
-}
-
-// noteDoubts names the doubts of the current plans.
-func (m *migration) noteDoubts() {
-	for _, name := range slices.Sorted(maps.Keys(m.copies)) {
-		if p := m.copies[name].planned; p != nil {
-			for _, doubt := range p.doubts {
-				m.note("%s: %s", name, doubt)
-			}
-		}
-	}
 }
 
 func isMQTT(stream string) bool { return strings.HasPrefix(stream, "$MQTT_") }

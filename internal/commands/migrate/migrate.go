@@ -31,7 +31,7 @@ type Options struct {
 	Replace bool
 	// CompareAll compares every message instead of a sample.
 	CompareAll bool
-	// AcceptLoss goes on although some state cannot be copied.
+	// AcceptLoss goes on although some state cannot be copied or verified.
 	AcceptLoss bool
 
 	// These are called one at a time. Note gets each text once.
@@ -70,6 +70,7 @@ type Result struct {
 	Differences []string
 	Losses      []string // state that was not copied, with Options.AcceptLoss
 	Doubts      []string // state that may differ
+	Unaccepted  bool     // only the comparison has found Doubts, and Options.AcceptLoss is not set
 }
 
 // mode tells what ends the copy.
@@ -89,6 +90,7 @@ type migration struct {
 	checkDistinct func() error            // calls probe once
 	hasLeafNodes  func() bool             // calls findLeafNodes once
 	others        []Result                // the streams that only the target has
+	otherNames    []string                // of these streams, without the account
 	copies        map[string]*streamCopy
 	replaced      []string // the streams of the target that a cutover deletes after its checks
 	mode          mode
@@ -354,7 +356,7 @@ func (m *migration) compareAll() (results []Result, err error) {
 	if err != nil || m.mode != awaitingPause {
 		return append(results, m.others...), err
 	}
-	if err := m.noteOtherStreams(); err != nil {
+	if err := m.findOtherStreams(); err != nil {
 		return nil, err
 	}
 	results = append(results, m.others...)

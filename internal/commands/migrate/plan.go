@@ -13,8 +13,8 @@ import (
 	"peregrine/sublist"
 )
 
-// ErrLoss means that some state cannot be copied, and that Options.AcceptLoss is not set.
-var ErrLoss = errors.New("some state cannot be copied")
+// ErrLoss means that some state cannot be copied or verified, and that Options.AcceptLoss is not set.
+var ErrLoss = errors.New("some state cannot be copied or verified")
 
 // A plan has all that the target gets of a stream beside its messages, and names what it does not get. The warning before
 // the move and the move itself use the same plan.
@@ -85,11 +85,20 @@ func (m *migration) planAll(busy bool) (losses []string, err error) {
 	return m.plannedLosses(), err
 }
 
+// plannedLosses names all that needs AcceptLoss, including the doubts.
 func (m *migration) plannedLosses() (losses []string) {
 	for _, name := range slices.Sorted(maps.Keys(m.copies)) {
-		for _, loss := range m.copies[name].lost() {
+		c := m.copies[name]
+		found := c.lost()
+		if c.planned != nil {
+			found = slices.Concat(found, c.planned.doubts)
+		}
+		for _, loss := range found {
 			losses = append(losses, name+": "+loss)
 		}
+	}
+	if len(m.otherNames) > 0 {
+		losses = append(losses, "only the target has "+some(m.otherNames)+". Delete earlier copies, and name other streams with --exclude")
 	}
 	return append(losses, m.mqttLosses()...)
 }
@@ -116,7 +125,7 @@ func (c *streamCopy) lost() []string {
 
 // losses names the state that could not be copied now. The clients may still work.
 func (m *migration) losses() ([]string, error) {
-	if err := m.noteOtherStreams(); err != nil {
+	if err := m.findOtherStreams(); err != nil {
 		return nil, err
 	}
 	if m.toNATS.Load() {
@@ -127,7 +136,6 @@ func (m *migration) losses() ([]string, error) {
 	if err := m.listAllConsumers(); err != nil {
 		return nil, err
 	}
-	defer m.noteDoubts()
 	return m.planAll(true)
 }
 
@@ -142,7 +150,6 @@ func (m *migration) warnOfLosses() error {
 
 // refuse returns ErrLoss if the final plans have losses that the operator has not accepted.
 func (m *migration) refuse(losses []string) error {
-	m.noteDoubts()
 	if len(losses) == 0 || m.AcceptLoss {
 		return nil
 	}

@@ -126,22 +126,19 @@ func (c *streamCopy) findEdit(target *stream) string {
 	return ""
 }
 
-// noteOtherStreams names the streams that only the target has.
-func (m *migration) noteOtherStreams() error {
+// findOtherStreams lists the streams that only the target has.
+func (m *migration) findOtherStreams() error {
 	all, err := list[api.StreamInfo](m.to, "STREAM.LIST", func(string) bool { return false }) // an offline stream is no obstacle
-	var others []string
+	m.otherNames = nil
 	m.others = nil
 	for _, d := range all {
 		name := d.info.Config.Name
 		own := slices.Contains(natssessions.Converted, name) || strings.HasPrefix(name, probePrefix)
 		if m.wanted(name) && m.copies[name] == nil && !own {
-			others = append(others, name)
+			m.otherNames = append(m.otherNames, name)
 			m.others = append(m.others, Result{Name: m.qualify(name), State: d.info.State, Consumers: d.info.State.Consumers, Skipped: true,
 				Doubts: []string{"only the target has this stream; delete it if it is an earlier copy"}})
 		}
-	}
-	if len(others) > 0 {
-		m.note("only the target has %s. Delete copies of streams that the source no longer has", some(others))
 	}
 	return err
 }
