@@ -92,6 +92,31 @@ func TestRestoreRules(t *testing.T) {
 	})
 }
 
+// The limits are younger than the consumers, which therefore have no inactive_threshold. nats-server gives them one.
+func TestRestoreKeepsConsumersUnchanged(t *testing.T) {
+	t.Parallel()
+	nc := begin(t, harness.Peregrine)
+	api(t, nc, "STREAM.CREATE.S", object{"name": "S"}, nil)
+	consumers := map[string]object{"pull": {"ack_policy": "explicit"}, "push": {"ack_policy": "none", "deliver_subject": "workers"}}
+	for name, config := range consumers {
+		config["durable_name"] = name
+		api(t, nc, "CONSUMER.CREATE.S."+name, object{"stream_name": "S", "config": config}, nil)
+	}
+	api(t, nc, "STREAM.UPDATE.S", object{"name": "S", "consumer_limits": object{"inactive_threshold": 3600e9, "max_ack_pending": 5000}}, nil)
+	describe := func() string {
+		var list struct{ Consumers []struct{ Config object } }
+		api(t, nc, "CONSUMER.LIST.S", object{}, &list)
+		return fmt.Sprint(list)
+	}
+	want := describe()
+	config, archive := backup(t, nc, "S")
+	api(t, nc, "STREAM.DELETE.S", nil, nil)
+	restore(t, nc, "S", config, archive)
+	if got := describe(); got != want {
+		t.Errorf("the consumers are\n%s\ninstead of\n%s", got, want)
+	}
+}
+
 // TestRestoredSources shows that a source copies nothing twice if its origin comes back from a
 // backup, and misses nothing if its origin is a new stream. nats-server copies a restored origin again.
 func TestRestoredSources(t *testing.T) {

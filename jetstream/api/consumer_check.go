@@ -13,11 +13,12 @@ import (
 
 // consumerCheck completes and checks the configuration of a consumer.
 type consumerCheck struct {
-	c        *ConsumerConfig
-	stream   *StreamConfig
-	server   *ServerLimits
-	account  AccountLimits
-	pedantic bool
+	c         *ConsumerConfig
+	stream    *StreamConfig
+	server    *ServerLimits
+	account   AccountLimits
+	pedantic  bool
+	restoring bool
 }
 
 // CheckConsumer completes c, which is owned, and refuses it if no consumer of stream can have it.
@@ -27,7 +28,7 @@ func (r *Rules) CheckConsumer(stream *StreamConfig, c *ConsumerConfig, pedantic 
 	if !ok {
 		return ErrNoLimits.Err()
 	}
-	k := consumerCheck{c, stream, &r.Server, account, pedantic}
+	k := consumerCheck{c, stream, &r.Server, account, pedantic, r.Restoring}
 	// The first refusal is the answer, so the order matters.
 	for _, step := range []func() *Error{
 		k.numbers, k.defaults, k.names, k.waits, k.flowControl, k.delivery, k.limits, k.filters, k.start, k.rest, k.groups,
@@ -107,7 +108,10 @@ func (k *consumerCheck) streamLimits() ConsumerLimits {
 // defaults completes the configuration.
 func (k *consumerCheck) defaults() *Error {
 	c := k.c
-	of := k.streamLimits()
+	var of ConsumerLimits
+	if !k.restoring {
+		of = k.streamLimits()
+	}
 	pull := !c.IsPush()
 	if pull && c.MaxWaiting == 0 {
 		c.MaxWaiting = DefaultMaxWaiting

@@ -38,6 +38,8 @@ type Rules struct {
 	HasInterest func(subject string) bool
 	// NewName returns a random name of a consumer, as Hash makes them.
 	NewName func() string
+	// Restoring means that the consumers have existed before, and so take no defaults from the stream's consumer_limits.
+	Restoring bool
 }
 
 // ServerLimits are those of the server. Sizes are bytes.

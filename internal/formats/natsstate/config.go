@@ -13,5 +13,7 @@ func Rules() *api.Rules {
 		Server:  api.ServerLimits{MaxMemory: math.MaxInt64, MaxStorage: math.MaxInt64, Clustered: true},
 		Account: map[string]api.AccountLimits{"": {MaxMemory: -1, MaxStorage: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1}},
 		Streams: new(api.StreamSet),
+
+		Restoring: true,
 	}
 }

@@ -120,6 +120,7 @@ func (r *restoration) CheckSize(bytes uint64, done func(error)) {
 // CheckConsumers implements transfer.Admission.
 func (r *restoration) CheckConsumers(list []*backup.Consumer, strict bool, done func(error)) {
 	r.check(done, func(rules *api.Rules) error {
+		rules.Restoring = true
 		cfg := r.config
 		consumers := r.account.changeConsumers(cfg.Name)
 		for _, c := range list {
