@@ -151,6 +151,9 @@ func (s *Server) Err() error {
 	if err == nil && s.server.Abandoned() {
 		return errors.New("peregrine: the server has not stopped within peregrine.stop_timeout")
 	}
+	if failure := s.server.BackupErr(); err == nil && failure != nil {
+		return fmt.Errorf("peregrine: %w", failure)
+	}
 	return err
 }
 

@@ -192,6 +192,9 @@ func (m *member) startRouter(view *assignment.View, writes *watermarks.Table) {
 func (m *member) drain(patience time.Duration, stopping bool) {
 	done := make(chan struct{})
 	finish := sync.OnceFunc(func() { close(done) })
+	if stopping {
+		m.js.uploader.AnnounceStop()
+	}
 	m.node.Drain()
 	m.host.Drain(stopping, finish)
 	stop := m.js.run.After(patience, finish)

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -32,10 +33,17 @@ const backupBirthName = "backup.birth"
 // backupRefusalName is the file that exists after the repository of another owner has refused this server.
 const backupRefusalName = "backup.refused"
 
+// backupClaimName is the file that exists after this server has seen its own claim in the repository.
+const backupClaimName = "backup.claimed"
+
+// backupEmptiedName is the file with the time at which the repository has last lost its content, in Unix nanoseconds.
+const backupEmptiedName = "backup.emptied"
+
 // startBackup connects the uploader. It does nothing until it has settings.
 func (js *JetStream) startBackup(disk vfs.FS) {
 	c := uploader.Config{Env: js.env, Jobs: js.jobs, Directory: js.directory, Room: js.engine.Room,
-		AgeFile: numberFile{disk, backupAgeName}, RefusalFile: numberFile{disk, backupRefusalName}}
+		AgeFile: numberFile{disk, backupAgeName}, RefusalFile: numberFile{disk, backupRefusalName},
+		ClaimFile: numberFile{disk, backupClaimName}, EmptiedFile: numberFile{disk, backupEmptiedName}}
 	var inode uint64 // 0 if the system does not tell it
 	if d, ok := disk.(interface{ Stamp(string) vfs.Stamp }); ok {
 		inode = d.Stamp(".").Inode
@@ -66,6 +74,12 @@ func (js *JetStream) startBackup(disk vfs.FS) {
 	}
 	js.uploader = uploader.New(c)
 	js.uploader.Configure(js.options.Backup)
+}
+
+// FinishBackup writes the last restore points of the streams that this server leads, if it has a backup. With allMembers, it also
+// waits for those of the other members of its cluster. It gives up when ctx ends.
+func (js *JetStream) FinishBackup(ctx context.Context, allMembers bool) error {
+	return js.uploader.Finish(ctx, allMembers && js.member != nil)
 }
 
 // loadRestored brings the streams back into memory that a restore has stored in files, as far as max_memory_store has room.

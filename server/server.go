@@ -65,9 +65,10 @@ type Server struct {
 	slowedClients atomic.Int64
 	drains        drains
 
-	ready     atomic.Bool // Start has succeeded
-	leaving   atomic.Bool // LameDuck or Shutdown has begun: no new clients
-	abandoned atomic.Bool // Shutdown has missed its deadline
+	ready     atomic.Bool           // Start has succeeded
+	leaving   atomic.Bool           // LameDuck or Shutdown has begun: no new clients
+	abandoned atomic.Bool           // Shutdown has missed its deadline
+	backupErr atomic.Pointer[error] // see BackupErr
 
 	watchdog  *watchdog.Watchdog
 	loopParts []*watchdog.Part // owned by the watchdog's goroutine

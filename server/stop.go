@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"time"
 
 	"peregrine/internal/base/watchdog"
@@ -44,8 +45,31 @@ func (s *Server) Shutdown() {
 // start recovers the streams as after a crash.
 func (s *Server) Abandoned() bool { return s.abandoned.Load() }
 
+// BackupErr returns the reason why Shutdown has not written the last restore points of a backup, or nil.
+func (s *Server) BackupErr() error {
+	if err := s.backupErr.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// finishBackup writes the last restore points. The clients must be closed.
+func (s *Server) finishBackup(deadline time.Time, allMembers bool) {
+	j := s.jetStream.Load()
+	if j == nil || j.stopped.Load() {
+		return
+	}
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	defer cancel()
+	if err := j.js.FinishBackup(ctx, allMembers); err != nil && s.backupErr.CompareAndSwap(nil, &err) {
+		s.log.Errorf("The last backup before the shutdown has failed. Keep the data directory, because %v", err)
+	}
+}
+
 // stopParts ends all parts of the server and waits for them.
 func (s *Server) stopParts(running bool) {
+	begun := time.Now()
+	timeout := s.options().StopTimeout
 	if running {
 		<-s.prepared
 		s.drains.finish(s)
@@ -58,6 +82,10 @@ func (s *Server) stopParts(running bool) {
 		s.eachListener(listener.Listener.StopAccepting)
 		if j := s.jetStream.Load(); j != nil {
 			j.js.Farewell(shutdownFlush) // before the links end, because pulls also wait on other servers
+			if j.cluster != nil && s.options().JetStream != nil && s.options().JetStream.Backup != nil {
+				s.closeAll()
+				s.finishBackup(begun.Add(timeout/5*3), true) // before the links end, because restore points need a quorum
+			}
 		}
 		if r := s.routes.Load(); r != nil {
 			r.Stop()
@@ -71,6 +99,7 @@ func (s *Server) stopParts(running bool) {
 		s.log.Debugf("Client accept loop exiting..")
 		s.closeAll()
 		s.eachListener(listener.Listener.Close)
+		s.finishBackup(begun.Add(timeout/5*4), false)
 		s.extension.switching.Lock()
 		s.stopJetStream()
 		s.extension.switching.Unlock()

@@ -67,7 +67,8 @@ Options for check:
 Options for restore:
   --at TIME           use the last restore point at or before TIME (default: the newest):
                       RFC 3339, "2026-05-04 15:00" in local time, or 2h for two hours ago
-  --accept-loss       restore what is readable from a damaged backup, and list the losses
+  --accept-loss       restore although the backup is damaged or messages may be omitted,
+                      and list the losses
   --account NAME      the stream's original account; with --into, restore only this account
   --stream NAME       the stream to restore; with --into, restore only this stream
   --part N/M          with --into: only the Nth of M parts of about equal size, one for
@@ -77,15 +78,16 @@ Options for restore:
   --no-expiry         disable max_age, TTLs, and the inactive_threshold of the durable
                       consumers of an interest stream
   --as NAME           with --to: restore under a new name, without subjects, sources, mirror,
-                      republish, schedules or dead letters; push consumers are paused
+                      republish, schedules or dead letters; push consumers are paused.
+                      KV_NEW or OBJ_NEW makes the copy of a bucket the bucket NEW
   --replicas N        with --to: override the number of replicas
   --no-placement      with --to: drop the stream's placement tags and cluster
   --creds FILE, --nkey FILE, --tlscert FILE, --tlskey FILE, --tlsca FILE, --tlsfirst,
   --inbox-prefix PREFIX
                       with --to: connection options
 
-Exit status: 0 success; 2 the backup is damaged or too old; 3 the command failed or
-was interrupted.
+Exit status: 0 success; 2 the backup is damaged or too old, or a restore needs
+--accept-loss; 3 the command failed or was interrupted.
 
 `
 
@@ -122,6 +124,8 @@ func backupCommand(args []string, stdout, stderr io.Writer) int {
 			err = fmt.Errorf("interrupted; %w", storeimport.ErrResumable)
 		case ctx.Err() != nil:
 			err = errors.New("interrupted")
+		case errors.Is(err, backups.ErrLoss):
+			err = fmt.Errorf("%w. Nothing was restored. --accept-loss restores the rest; another --at may be whole", err)
 		case status == backups.StatusDamaged && r.verb == "restore" && !r.selection.AcceptLoss:
 			err = fmt.Errorf("%w. Nothing was restored. --accept-loss restores all that is readable; an earlier --at may be whole", err)
 		}
@@ -449,13 +453,13 @@ func (r *backupRun) print(w io.Writer, result any) {
 		for _, name := range result.Recovered {
 			fmt.Fprintf(w, "DAMAGE: %s is unreadable, so its copy was used\n", name)
 		}
-		for _, text := range result.Losses {
+		for _, text := range slices.Concat(result.Losses, result.Omissions) {
 			fmt.Fprintf(w, "LOSS: %s\n", printable(text))
 		}
 		if result.Resumed {
 			fmt.Fprintln(w, "Resumed an interrupted restore.")
 		}
-		if len(result.Losses) > 0 {
+		if len(result.Losses)+len(result.Omissions) > 0 {
 			fmt.Fprintf(w, "Restored only a part of the state of %s.\n", shownTime(result.Time))
 		} else {
 			fmt.Fprintf(w, "Restored the state of %s.\n", shownTime(result.Time))

@@ -198,7 +198,7 @@ func printMigrated(w io.Writer, results []migrate.Result) int {
 	if status == migrateDiffers {
 		fmt.Fprintln(w, "The two sides differ. If clients still use the source, stop them and run the command again.")
 	} else if slices.ContainsFunc(results, func(r migrate.Result) bool { return r.Unaccepted }) {
-		fmt.Fprintln(w, "The two sides may differ, see the lines with UNVERIFIED. Remove the cause, or run the command again with --accept-loss.")
+		fmt.Fprintln(w, "The two sides may differ, see the lines with UNVERIFIED. Remove the cause, or run it again with --accept-loss.")
 		return migrateDiffers
 	} else if slices.ContainsFunc(results, func(r migrate.Result) bool { return len(r.Losses) > 0 }) {
 		fmt.Fprintln(w, "The streams are copied, without the state in the lines with NOT COPIED. Later changes of the source are not copied.")

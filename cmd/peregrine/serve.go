@@ -88,7 +88,7 @@ func serve(s *settings, stderr io.Writer) int {
 	p.attend(signals)
 	p.closeMonitors()
 	p.removePorts()
-	if p.server.Abandoned() {
+	if p.server.Abandoned() || p.server.BackupErr() != nil {
 		return 1
 	}
 	return 0

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -38,30 +39,31 @@ func TestRestoredMirrorsFollowTheirOrigin(t *testing.T) {
 	c.Kill(c.All()...)
 	dropLaterUploads(repository, arrived)
 
-	restore := func(mirrored uint64, flags ...string) {
-		dir := t.TempDir()
-		run(t, append([]string{"restore", repository, "--into", dir}, flags...)...)
-		js := connect(t, harness.Start(t, harness.Peregrine, "-js", "-sd", dir).URL())
-		if got := must(js.Stream(ctx, "MA")).CachedInfo().State.Msgs; got != mirrored {
-			t.Errorf("with flags %v, MA has %d messages, want %d", flags, got, mirrored)
-		}
-		for _, name := range []string{"A", "B"} {
-			ack := must(js.Publish(ctx, name, []byte("new")))
-			harness.Poll(t, "the new message in the mirror of "+name, func() bool {
-				m, err := must(js.Stream(ctx, "M"+name)).GetMsg(ctx, ack.Sequence)
-				return err == nil && string(m.Data) == "new"
-			})
-		}
+	dir := t.TempDir()
+	var r restoreResult
+	if status := command(t, &r, "restore", repository, "--into", dir); status != 2 || !strings.Contains(r.Error, "only its mirror") {
+		t.Errorf("without --accept-loss: status %d, %+v", status, r)
 	}
-	restore(1)
-	restore(2, "--no-rollback")
+	run(t, "restore", repository, "--into", dir, "--accept-loss")
+	js = connect(t, harness.Start(t, harness.Peregrine, "-js", "-sd", dir).URL())
+	if got := must(js.Stream(ctx, "MA")).CachedInfo().State.Msgs; got != 2 {
+		t.Errorf("MA has %d messages", got)
+	}
+	for _, name := range []string{"A", "B"} {
+		ack := must(js.Publish(ctx, name, []byte("new")))
+		harness.Poll(t, "the new message in the mirror of "+name, func() bool {
+			m, err := must(js.Stream(ctx, "M"+name)).GetMsg(ctx, ack.Sequence)
+			return err == nil && string(m.Data) == "new"
+		})
+	}
 }
 
-// dropLaterUploads removes the further indexes of the one writer whose indexes have arrived.
+// dropLaterUploads removes the further indexes and packs of the one writer whose indexes have arrived.
 func dropLaterUploads(repository string, arrived []string) {
 	writer := strings.Split(filepath.Base(arrived[0]), "-")[1]
-	for _, name := range filesOf(repository, "*/index-"+writer+"-*") {
-		if filepath.Base(name) > filepath.Base(arrived[len(arrived)-1]) {
+	round := func(name string) string { return strings.Split(filepath.Base(name), "-")[2] }
+	for _, name := range slices.Concat(filesOf(repository, "*/index-"+writer+"-*"), filesOf(repository, "packs/pack-"+writer+"-*")) {
+		if round(name) > round(arrived[len(arrived)-1]) {
 			must(0, os.Remove(name))
 		}
 	}
@@ -109,7 +111,8 @@ func TestRestoredMirrorFollowsAnotherAccount(t *testing.T) {
 
 	dir := t.TempDir()
 	var r restoreResult
-	if command(t, &r, "restore", repository, "--into", dir) != 0 || r.Streams[1].Last > r.Streams[0].Last || r.Streams[2].Last != 1 {
+	status := command(t, &r, "restore", repository, "--into", dir, "--accept-loss")
+	if status != 0 || r.Streams[1].Last > r.Streams[0].Last || r.Streams[2].Last != 1 {
 		t.Fatalf("the restore gives %+v", r)
 	}
 	url := harness.Start(t, harness.Peregrine, "-js", "-sd", dir, "-c", harness.File(t, "accounts", accounts)).URL()

@@ -46,7 +46,9 @@ func TestRedriveBeforeARestoreDoesNotHoldBackLaterRestores(t *testing.T) {
 	c.Kill(c.All()...)
 
 	run(t, "adopt", repository)
-	c = startTagged(t, config, func(dir string) { run(t, "restore", repository, "--into", dir) })
+	c = startTagged(t, config, func(dir string) {
+		run(t, "restore", repository, "--into", dir, "--accept-loss") // the kill may have interrupted an upload
+	})
 	js = connect(t, c.URL(c.All()...))
 	for _, name := range []string{"JOBS", "DLQ"} {
 		harness.Poll(t, "the replicas of "+name, func() bool {

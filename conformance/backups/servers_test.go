@@ -159,7 +159,7 @@ func TestClusterIsLostAndComesBack(t *testing.T) {
 	run(t, "check", place)
 
 	next := harness.NewCluster(t, options)
-	run(t, "restore", place, "--into", next.Dir(0))
+	run(t, "restore", place, "--into", next.Dir(0), "--accept-loss") // a kill may have interrupted an upload
 	next.Start(next.All()...)
 	next.Servers[0].Await("belongs to another server or cluster")
 	js = connect(t, next.URL(next.All()...))

@@ -3,7 +3,8 @@
 // A restore of everything fills a data directory through package storeimport (into.go). A restore of one stream sends a
 // feed to a running server through package migrate (send.go). The results are also the JSON of the commands.
 //
-// A restore either is complete or fails. With Selection.AcceptLoss it salvages instead, and reports each loss (loss.go).
+// A restore either is complete or fails. With Selection.AcceptLoss it goes on, and reports each loss and omission (loss.go).
+// The copy of a bucket gets the subjects of its new name (bucket.go).
 // Requests to S3 are retried (retry.go), and each object is downloaded once (cache.go).
 //
 // # Memory

@@ -28,13 +28,14 @@ func TestCommandsWarnOfPossibleLosses(t *testing.T) {
 	b, settings := newPlace()
 	s := start(t, t.TempDir(), settings)
 	s.create(natsjs.StreamConfig{Name: "S"})
-	newest := slices.Max(s.added(b, "points", func() { s.fill("S", 1, 1, 10) }))
+	s.fill("S", 1, 1, 10)
 	s.server.Shutdown()
 	f := func(lost, warning string) {
 		t.Helper()
 		for _, want := range []bool{false, true} {
 			r := s.reader()
-			for _, result := range []any{must(r.Check(s.ctx)), must(r.Into(s.ctx, Selection{}, t.TempDir(), new(jetstream.Options)))} {
+			restored := must(r.Into(s.ctx, Selection{}, t.TempDir(), new(jetstream.Options)))
+			for _, result := range []any{must(r.Check(s.ctx)), restored} {
 				if strings.Contains(fmt.Sprint(result), warning) != want || Damaged(result, nil) {
 					t.Errorf("%s is lost: %v; the result is %+v", lost, want, result)
 				}
@@ -42,9 +43,22 @@ func TestCommandsWarnOfPossibleLosses(t *testing.T) {
 			removeMatching(b, lost)
 		}
 	}
-	f(path.Base(newest), "has no index")
 	f("copies/", "folder copies")
 	f("meta/", "folder meta")
+}
+
+func TestLossOfTheNewestIndexAndItsCopyNeedsConsent(t *testing.T) {
+	t.Parallel()
+	b, settings := newPlace()
+	s := start(t, t.TempDir(), settings)
+	s.create(natsjs.StreamConfig{Name: "S"})
+	newest := slices.Max(s.added(b, "points", func() { s.fill("S", 1, 1, 10) }))
+	s.server.Shutdown()
+	removeMatching(b, path.Base(newest))
+	s.demandConsent(Selection{}, "has no index")
+	if l := must(s.reader().Check(s.ctx)); !strings.Contains(fmt.Sprint(l.Warnings), "has no index") {
+		t.Errorf("the check gives %+v", l)
+	}
 }
 
 func TestSalvageReportsTheRestoredSize(t *testing.T) {
@@ -66,8 +80,7 @@ func TestSalvageReportsTheRestoredSize(t *testing.T) {
 	}
 }
 
-// An operator adds --accept-loss only to the part that has failed.
-func TestPartsAgreeIfOneAcceptsLoss(t *testing.T) {
+func TestMirrorAheadOfItsOriginNeedsConsentInAllParts(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()
 	s := start(t, t.TempDir(), settings)
@@ -97,7 +110,9 @@ func TestPartsAgreeIfOneAcceptsLoss(t *testing.T) {
 	must(0, w.Finish(s.ctx, place, table, now))
 
 	var restored []string
-	for _, o := range []Selection{{Part: Part{1, 2}}, {Part: Part{2, 2}, AcceptLoss: true}} {
+	for _, o := range []Selection{{Part: Part{1, 2}}, {Part: Part{2, 2}}} {
+		s.demandConsent(o, "which only its mirror")
+		o.AcceptLoss = true
 		for _, stream := range must(s.reader().Into(s.ctx, o, t.TempDir(), new(jetstream.Options))).Streams {
 			restored = append(restored, fmt.Sprint(stream.Stream, "=", stream.Last))
 		}

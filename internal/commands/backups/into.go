@@ -45,7 +45,7 @@ func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jets
 	if err != nil {
 		return nil, err
 	}
-	if err := r.alignMirrors(ctx, sources, &o, result); err != nil {
+	if err := alignMirrors(ctx, sources, result); err != nil {
 		return nil, err
 	}
 	for _, ch := range choices {
@@ -53,11 +53,14 @@ func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jets
 			result.warn("'%s' is from %s, because %s", ch.Key, timeOf(ch.Time).Format(time.RFC3339Nano), ch.Behind)
 		}
 		if ch.Omitted > 0 {
-			result.warn("'%s' omits up to %d newer messages; --no-rollback restores them, but may lose moving ones", ch.Key, ch.Omitted)
+			result.omit("'%s' omits up to %d newer messages; --no-rollback restores them, but may lose moving ones", ch.Key, ch.Omitted)
 		}
-		if ch.Risk != "" {
-			result.warn("%s", ch.Risk)
+		if risk := cmp.Or(ch.Risk, ch.Doubt); risk != "" {
+			result.omit("%s", risk)
 		}
+	}
+	if err := result.checkOmissions(&o); err != nil {
+		return nil, err
 	}
 	sources = o.Part.streams(sources)
 	warnOfLimits(sources, server, result)
@@ -111,9 +114,6 @@ func openAll(ctx context.Context, c *points.Catalog, choices []*points.Choice, o
 	inParallel(len(states), func(i int) { sources[i], errs[i] = open(ctx, states[i], o) })
 	if err := cmp.Or(errs...); err != nil {
 		return nil, err
-	}
-	for _, s := range sources {
-		s.begunAgain = c.Before(&s.state.Point) != nil
 	}
 	return sources, nil
 }

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"peregrine/internal/formats/catalog"
 	"peregrine/internal/formats/points"
@@ -18,10 +20,13 @@ const (
 	StatusFailed  = 3
 )
 
+// ErrLoss means that a restore may omit messages although it has met no damage, and that Selection.AcceptLoss is not set.
+var ErrLoss = errors.New("the restore may omit messages")
+
 // Status returns the exit status of a command with this result and error.
 func Status(result any, err error) int {
 	switch {
-	case Damaged(result, err):
+	case Damaged(result, err), errors.Is(err, ErrLoss):
 		return StatusDamaged
 	case err != nil:
 		return StatusFailed
@@ -62,8 +67,36 @@ func newResult(ctx context.Context, c *points.Catalog, o *Selection) (*Result, e
 	if c.Locked > 0 {
 		r.warn("%d objects are %v. Their points are left out", c.Locked, points.ErrKey)
 	}
-	r.Warnings = append(r.Warnings, c.Gaps(ctx, o.at())...)
+	if r.Omissions, err = awaitIndexes(ctx, c, o.at()); err != nil {
+		return nil, err
+	}
+	r.Warnings = append(r.Warnings, slices.DeleteFunc(c.Gaps(ctx, o.at()), func(gap string) bool {
+		return slices.Contains(r.Omissions, gap)
+	})...)
 	return r, nil
+}
+
+// awaitIndexes is Catalog.Unindexed, but leaves a running upload two seconds to store its index.
+func awaitIndexes(ctx context.Context, c *points.Catalog, at int64) ([]string, error) {
+	for pause := 128 * time.Millisecond; ; pause *= 2 {
+		unindexed, err := c.Unindexed(ctx, at)
+		if len(unindexed) == 0 || err != nil || pause > 2*time.Second {
+			return unindexed, err
+		}
+		time.Sleep(pause)
+	}
+}
+
+func (r *Result) omit(format string, args ...any) {
+	r.Omissions = append(r.Omissions, fmt.Sprintf(format, args...))
+}
+
+// checkOmissions returns ErrLoss if the operator has yet to accept the omissions.
+func (r *Result) checkOmissions(o *Selection) error {
+	if len(r.Omissions) == 0 || o.AcceptLoss {
+		return nil
+	}
+	return fmt.Errorf("%w: %s", ErrLoss, strings.Join(r.Omissions[:min(len(r.Omissions), shownMax)], ". "))
 }
 
 func (r *Result) lose(format string, args ...any) {

@@ -28,7 +28,7 @@ func (s *site) slowDownRecovery(subject string) {
 }
 
 func (s *site) restartWithFrequentRounds() *site {
-	s.server.Shutdown()
+	s.stopWithoutBackup()
 	settings := *s.settings
 	settings.Every = 2 * time.Millisecond
 	return start(s.T, s.dir, &settings)
@@ -124,7 +124,7 @@ func TestLettersOfAFormerConsumerStayATargetUntilTheyAreUploaded(t *testing.T) {
 	s.awaitMessages(jobs, 0)
 	must(0, jobs.DeleteConsumer(s.ctx, "w"))
 	s.fill("DLQ", 400, 1, 100_000)
-	s.server.Shutdown()
+	s.stopWithoutBackup()
 
 	slow := *settings
 	slow.Rate = 4_000_000
@@ -136,10 +136,11 @@ func TestLettersOfAFormerConsumerStayATargetUntilTheyAreUploaded(t *testing.T) {
 	if choices["DLQ"].Msgs == 0 && choices["JOBS"].Msgs < choices["JOBS"].Last {
 		t.Error("a restore has neither the first job nor its letter")
 	}
+	s.stopWithoutBackup()
 }
 
 // The job has left JOBS, and its copy cannot be uploaded. Going back would lose all later jobs instead.
-func TestRestoreWarnsWhileADestinationIsUnavailable(t *testing.T) {
+func TestRestoreNeedsConsentWhileADestinationIsUnavailable(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()
 	s := start(t, t.TempDir(), settings, twoAccounts)
@@ -153,10 +154,7 @@ func TestRestoreWarnsWhileADestinationIsUnavailable(t *testing.T) {
 	s.reload(func(b *objects.Backup) { b.Every = testEvery })
 	poll(t, "a usable point of JOBS", func() bool { return s.choicesAt(math.MaxInt64)["JOBS"].Last == 1 })
 
-	result := must(s.reader().Into(s.ctx, Selection{}, t.TempDir(), optionsOf(s.dir, nil).JetStream))
-	if !strings.Contains(fmt.Sprint(result.Warnings), "from 'A > JOBS' to 'B > COPY' may be in neither") {
-		t.Errorf("the warnings are %q", result.Warnings)
-	}
+	s.demandConsent(Selection{}, "from 'A > JOBS' to 'B > COPY' may be in neither")
 	before := s.choicesAt(math.MaxInt64)["JOBS"]
 	s.settle()
 	s.settle()

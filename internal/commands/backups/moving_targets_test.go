@@ -55,7 +55,7 @@ func TestLetterRedrivenBeforeAKeyRotationIsNeverLost(t *testing.T) {
 	s := start(t, t.TempDir(), settings)
 	before := s.redriveAfterLastPoint()
 	s.fill("JOBS", 400, 1, 100_000)
-	s.server.Shutdown()
+	s.stopWithoutBackup()
 
 	rotated := *settings
 	rotated.Rate = 4_000_000

@@ -135,7 +135,7 @@ func TestRedrivenLetterIsNeverLost(t *testing.T) {
 	})
 	s.losesNoJob()
 	s.stopWithoutLastIndex(b, "JOBS")
-	other, result := s.restored(Selection{}, nil)
+	other, result := s.restored(Selection{AcceptLoss: true}, nil)
 	other.awaitMessages(must(other.Stream(s.ctx, "DLQ")), 1)
 	if !strings.Contains(fmt.Sprint(result.Warnings), "'$G > DLQ' is from") {
 		t.Errorf("the warnings are %q", result.Warnings)
@@ -159,11 +159,13 @@ func TestRollbackIsReportedAndOptional(t *testing.T) {
 		s.fill("JOBS", 3, 1, 10)
 	})
 	s.stopWithoutLastIndex(b, "DLQ")
-	expect := func(o Selection, messages uint64, warning string) {
+	expect := func(o Selection, messages uint64, omission string) {
+		s.demandConsent(o, omission)
+		o.AcceptLoss = true
 		other, result := s.restored(o, nil)
 		other.awaitMessages(must(other.Stream(s.ctx, "JOBS")), messages)
-		if !strings.Contains(fmt.Sprint(result.Warnings), warning) {
-			t.Errorf("the warnings %q lack %q", result.Warnings, warning)
+		if !strings.Contains(fmt.Sprint(result.Omissions), omission) || Status(result, nil) != StatusSound {
+			t.Errorf("the result %+v lacks %q", result, omission)
 		}
 	}
 	expect(Selection{}, 1, "omits up to 3 newer messages; --no-rollback")
@@ -173,9 +175,8 @@ func TestRollbackIsReportedAndOptional(t *testing.T) {
 // stopWithoutLastIndex leaves the repository as if the site was lost before the newest index of a stream.
 func (s *site) stopWithoutLastIndex(b *bucket.Bucket, stream string) {
 	last := indexOf(b.Contents(), s.awaitPoint(stream, time.Time{}))
-	s.server.Shutdown()
-	b.Replace(last, nil)
-	b.Replace("copies/"+strings.TrimPrefix(last, "points/"), nil)
+	s.stopWithoutBackup()
+	removeMatching(b, strings.TrimPrefix(last, "points/index-")[:33]) // its writer and round, which its copy and its packs also have
 }
 
 func indexOf(place map[string][]byte, p *points.Point) string {
@@ -201,7 +202,7 @@ func TestLettersOfAFormerConsumerAreNeverLost(t *testing.T) {
 		s.awaitMessages(jobs, 0)
 		must(0, jobs.DeleteConsumer(s.ctx, "w"))
 		if restart {
-			s.server.Shutdown()
+			s.stopWithoutBackup()
 			s = start(t, s.dir, settings)
 		} else {
 			s.reload(func(b *objects.Backup) { b.Every = testEvery })

@@ -21,7 +21,7 @@ type Selection struct {
 	Account, Stream string    // empty: any
 	At              time.Time // zero: the newest points
 	NoExpiry        bool
-	AcceptLoss      bool // restore all that is readable
+	AcceptLoss      bool // restore all that is readable, also with omissions
 	NoRollback      bool // use the last points even if moving messages may be lost
 	Part            Part // only for Into
 	Now             time.Time
@@ -50,6 +50,8 @@ type Result struct {
 	Warnings []string   `json:"warnings"`
 	Losses   []string   `json:"losses"`
 	Resumed  bool       `json:"resumed,omitempty"`
+	// Omissions has the messages that may be missing although no object is damaged.
+	Omissions []string `json:"omissions,omitempty"`
 	// Recovered has the damaged objects whose copies were read instead.
 	Recovered []string `json:"recovered,omitempty"`
 }
@@ -98,14 +100,14 @@ func (r *Result) add(s *source) {
 // source is a point on its way.
 type source struct {
 	storeimport.Restored
-	state      *points.State
-	config     *api.StreamConfig
-	expired    uint64
-	readBytes  uint64   // those from before an interruption count as in a file
-	begunAgain bool     // the stream had later sequences before a break in its history
-	fleeting   []string // consumers of an interest stream that expire without clients
+	state     *points.State
+	config    *api.StreamConfig
+	expired   uint64
+	readBytes uint64   // those from before an interruption count as in a file
+	fleeting  []string // consumers of an interest stream that expire without clients
 
 	originAccount string // of a mirror; empty if it is unknown
+	renaming      renaming
 }
 
 func open(ctx context.Context, state *points.State, o *Selection) (*source, error) {
@@ -225,7 +227,7 @@ func changed(text json.RawMessage, changes map[string]any) (json.RawMessage, err
 	for name, value := range changes {
 		delete(members, name)
 		if value != nil {
-			members[name], _ = json.Marshal(value) // it is a number, a boolean or a text
+			members[name], _ = json.Marshal(value) // the callers pass only plain values and valid JSON
 		}
 	}
 	return json.Marshal(members)

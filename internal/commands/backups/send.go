@@ -47,13 +47,19 @@ func (r *Reader) Send(ctx context.Context, o Selection, to Target) (*Result, err
 	if err != nil {
 		return nil, errors.Join(append(c.Damage, err)...)
 	}
+	if err := result.checkOmissions(&o); err != nil {
+		return nil, err
+	}
 	states, err := c.Resolve(ctx, point)
 	if err != nil {
 		return nil, err
 	}
 	s, err := open(ctx, states[0], &o)
 	if err == nil {
-		err = s.change(to.changes(&o))
+		s.renaming = renamingOf(s.config, to.As)
+		changes := to.changes(&o)
+		s.renaming.adapt(changes, s)
+		err = s.change(changes)
 	}
 	if err != nil {
 		return nil, err
@@ -62,8 +68,8 @@ func (r *Reader) Send(ctx context.Context, o Selection, to Target) (*Result, err
 	if deleted := c.Summary(point.Key).DeletedAt; deleted != 0 && o.At.IsZero() {
 		result.warn("'%s' was deleted or left out of the backup by %s; this is its last point", point.Key, timeOf(deleted).Format(time.RFC3339))
 	}
-	if to.As != "" && (strings.HasPrefix(point.Name, "KV_") || strings.HasPrefix(point.Name, "OBJ_")) {
-		result.warn("the subjects in the copy still name the bucket of %s: read it as a stream, or restore it under its own name", point.Name)
+	if _, bucket := bucketOf(point.Name); bucket != "" && to.As != "" && s.renaming == (renaming{}) {
+		result.warn("the copy is a plain stream. For a bucket, use --as %s%s", strings.TrimSuffix(point.Name, bucket), to.As)
 	}
 	err = migrate.Send(ctx, to.Endpoint, s.config.Name, s.Entry.Config, func(add func(func([]byte) []byte) error) ([]byte, error) {
 		end := &feed.End{Created: s.Entry.Created, State: api.StreamState{LastSeq: s.Last, LastTime: timeOf(s.LastTime)}}
@@ -163,10 +169,9 @@ func (s *source) sendMessages(ctx context.Context, add func(func([]byte) []byte)
 		}
 		done += int64(len(m.Subject) + len(m.Header) + len(m.Payload))
 		progress(done, max(done, int64(s.Bytes)), doing)
-		return add(func(dst []byte) []byte {
-			return feed.AppendMessage(dst, &api.StoredMsg{Sequence: uint64(m.Seq), Time: timeOf(m.Time), Subject: string(m.Subject),
-				Header: m.Header, Data: m.Payload})
-		})
+		stored := api.StoredMsg{Sequence: uint64(m.Seq), Time: timeOf(m.Time), Subject: string(m.Subject), Header: m.Header, Data: m.Payload}
+		s.renaming.message(&stored)
+		return add(func(dst []byte) []byte { return feed.AppendMessage(dst, &stored) })
 	})
 }
 
@@ -189,6 +194,7 @@ func (s *source) lastRecords(to *Target, end *feed.End, result *Result) (records
 		if config.Direct || config.Sourcing {
 			continue
 		}
+		s.renaming.consumer(config)
 		if to.Replicas > 0 {
 			config.Replicas = 0
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -120,6 +121,12 @@ func (s *site) reload(change func(*objects.Backup)) {
 	must(0, s.server.Reload(optionsOf(s.dir, s.settings, s.more...)))
 }
 
+// stopWithoutBackup leaves the repository as a crash would.
+func (s *site) stopWithoutBackup() {
+	must(0, s.server.Reload(optionsOf(s.dir, nil, s.more...)))
+	s.server.Shutdown()
+}
+
 func (s *site) reader() *Reader { return must(NewReader(s.settings)) }
 
 func (s *site) awaitLog(text string) {
@@ -200,6 +207,16 @@ func (s *site) restored(o Selection, settings *objects.Backup) (*site, *Result) 
 	o.Now = time.Now()
 	result := must(s.reader().Into(s.ctx, o, dir, new(jetstream.Options)))
 	return start(s.T, dir, settings), result
+}
+
+// demandConsent demands that a restore of everything fails for a reason, and writes nothing.
+func (s *site) demandConsent(o Selection, reason string) {
+	s.Helper()
+	dir := s.TempDir()
+	_, err := s.reader().Into(s.ctx, o, dir, new(jetstream.Options))
+	if Status(nil, err) != StatusDamaged || !strings.Contains(fmt.Sprint(err), reason) || len(must(os.ReadDir(dir))) > 0 {
+		s.Errorf("a restore ends with %v instead of %q", err, reason)
+	}
 }
 
 func (s *site) send(o Selection, to *site, as string) (*Result, error) {

@@ -23,6 +23,8 @@ type Choice struct {
 	*Point
 	// Behind tells why an earlier point was chosen, and Risk which messages may be missing. Either may be empty.
 	Behind, Risk string
+	// Doubt names a redrive that only clocks place before the point of its destination. It may be empty.
+	Doubt string
 	// Omitted is the number of sequences by which Point ends before the newest selected point.
 	Omitted uint64
 
@@ -91,6 +93,12 @@ func (c *Catalog) choose(noRollback bool) (list []*Choice, short []Key) {
 		ch.Omitted = max(points[len(points)-1].Last, ch.Last) - ch.Last
 		if t := cmp.Or(c.lacking(ch.Point, chosen), c.unavailable(ch.Point)); t != nil {
 			ch.Risk = describeRisk(ch.Key, t, chosen[t.Key])
+		}
+		for _, t := range ch.Targets {
+			if target := chosen[t.Key]; t.Returned && target != nil && t.orderedByClocks(target.Point, ch.Owner) {
+				ch.Doubt = fmt.Sprintf("%s was created about when '%s' redrove to it. Those messages are lost if the clocks differed",
+					t.title(), ch.Key)
+			}
 		}
 	}
 	return list, short

@@ -20,10 +20,26 @@ func (c *Catalog) Gaps(ctx context.Context, at int64) (warnings []string) {
 		return append(warnings, fmt.Sprintf("cannot search for packs without an index: %v", err))
 	}
 	for _, o := range packs {
-		warnings = append(warnings, fmt.Sprintf("%s from %s has no index: an upload is running or was interrupted, "+
-			"or the newest restore points of a server are lost", o.name, time.Unix(0, o.time()).UTC().Format(time.RFC3339)))
+		warnings = append(warnings, describeUnindexed(o))
 	}
 	return warnings
+}
+
+func describeUnindexed(o object) string {
+	return fmt.Sprintf("%s from %s has no index: an upload is running or was interrupted, or the newest restore points of a server are lost",
+		o.name, time.Unix(0, o.time()).UTC().Format(time.RFC3339))
+}
+
+// Unindexed describes the packs up to a time whose messages a restore may omit, because they have no index. It leaves out a pack if
+// the backup has gone on for a while since, because a later round has then uploaded the same messages.
+func (c *Catalog) Unindexed(ctx context.Context, at int64) (texts []string, err error) {
+	packs, err := c.unindexedPacks(ctx, at)
+	for _, pack := range packs {
+		if !slices.ContainsFunc(c.indexes, func(o object) bool { return o.time()-pack.time() > int64(SkewMax) }) {
+			texts = append(texts, describeUnindexed(pack))
+		}
+	}
+	return texts, err
 }
 
 // unindexedPacks returns the newest pack of each writer, if it is newer than all indexes of that writer.

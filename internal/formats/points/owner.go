@@ -56,6 +56,8 @@ type Access struct {
 	Succession uint64
 	// Free means that nobody has claimed the place.
 	Free bool
+	// Taken means that the place was free, and that this access has claimed it.
+	Taken bool
 	// Owner is 0 if the place is free. NextOwner, unless it is 0, is the only one that may claim it then.
 	Owner, NextOwner uint64
 
@@ -134,6 +136,7 @@ func (p *Place) AccessAfter(ctx context.Context, owner, succession uint64, take 
 	if access, err = p.AccessAfter(ctx, owner, succession, false, random); err == nil && access.Claim == "" {
 		err = errors.New("the place does not list an object that it has stored")
 	}
+	access.Taken = true
 	return access, err
 }
 

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"time"
 
 	"peregrine/jetstream/store"
 )
@@ -96,13 +97,26 @@ type Target struct {
 }
 
 // returnedAfter reports whether the target has taken the letters after one of its points. The clocks of two leaders may differ, so
-// terms decide if both are from the same raft group. owner is that of the point that has t.
+// terms decide if both are from the same stream. A stream gets its first term when it first moves. owner is that of the point that has t.
 func (t *Target) returnedAfter(p *Point, owner uint64) bool {
-	sameGroup := t.Leadership[1] != 0 && p.Leadership[2] != 0 && p.Owner == owner && p.Created <= t.Time
-	if order := slices.Compare(t.Leadership[:], p.Leadership[1:]); order != 0 && sameGroup {
+	sameStream := t.Leadership[1] != 0 && p.Owner == owner && p.Created <= t.Time
+	if sameStream && p.Leadership[2] == 0 {
+		return true
+	}
+	if order := slices.Compare(t.Leadership[:], p.Leadership[1:]); order != 0 && sameStream {
 		return order > 0
 	}
 	return p.Time <= t.Time
+}
+
+// SkewMax is the largest difference between the clocks of two servers that a backup allows for.
+const SkewMax = time.Minute
+
+// orderedByClocks reports whether only the clocks of different servers say that a point has the returned letters. That is so if the
+// target seems to be created after the return, because the terms of two streams cannot be compared.
+func (t *Target) orderedByClocks(p *Point, owner uint64) bool {
+	inCluster := p.Leadership[0] != 0
+	return inCluster && p.Owner == owner && p.Created > t.Time && p.Time-t.Time < int64(SkewMax)
 }
 
 // LastUnknown is the last sequence of a target that has not answered.

@@ -41,6 +41,7 @@ type tracked struct {
 	diverged     bool                // the stream has messages that its head has removed
 	failed       bool                // the last round has left it out because of its own error
 	uploading    bool                // a large upload has it
+	deferred     bool                // it is large, and waits for the end of other work
 	silent       map[points.Key]bool // the targets that have not answered the last question
 	covered      int64               // the steady time up to which the place has its changes
 }

@@ -11,7 +11,7 @@
 //	compare   the members of a cluster tell each other which repository they see                          members.go
 //
 // Between rounds, the job prunes (prune.go) and verifies (verify.go). A large upload, pruning and an audit
-// let further rounds run between their requests.
+// let further rounds run between their requests. A server that stops requests its last rounds (finish.go).
 //
 // # Ownership
 //

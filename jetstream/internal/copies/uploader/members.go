@@ -59,9 +59,10 @@ type members struct {
 	news atomic.Bool // another member has read a new notice
 
 	// Owned by the job.
-	leave   func()                   // nil until it listens
-	missed  map[peers.ServerID]int64 // the steady time since which a leader of streams has no message
-	differs int                      // rounds in a row after which another member has had another claim
+	leave         func()                   // nil until it listens
+	leaveRequests func()                   // the same for the requests of finish.go
+	missed        map[peers.ServerID]int64 // the steady time since which a leader of streams has no message
+	differs       int                      // rounds in a row after which another member has had another claim
 }
 
 // silenceOf returns the time after which a member has missed some rounds.
@@ -81,6 +82,16 @@ func (m *members) Take(in *port.Incoming) port.Verdict {
 		m.heard[st.Server] = st
 	}
 	return port.Taken
+}
+
+// unsubscribe ends the subscriptions. m may be nil.
+func (m *members) unsubscribe() {
+	if m != nil && m.leave != nil {
+		m.leave()
+	}
+	if m != nil && m.leaveRequests != nil {
+		m.leaveRequests()
+	}
 }
 
 // any reports whether the present message of some member satisfies a condition. m may be nil.
@@ -171,12 +182,14 @@ const differsMax = 4
 // compare sends this member's message, and returns the reason why the place lacks the streams of other members.
 func (s *session) compare() error {
 	m := s.members
-	accounts := s.Directory.Accounts()
 	every := s.settings.Load().Every
-	if m == nil || s.quick.Owner == 0 || len(accounts) == 0 || accounts[0].System() == nil {
+	if m == nil || s.quick.Owner == 0 {
 		return nil
 	}
-	system := accounts[0].System()
+	system := s.system()
+	if system == nil {
+		return nil
+	}
 	subject := fmt.Sprintf("$JSC.BACKUP.%016x", s.quick.Owner)
 	if m.leave == nil {
 		var err error

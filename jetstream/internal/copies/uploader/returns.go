@@ -4,16 +4,12 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"time"
 
 	"peregrine/internal/formats/points"
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/publish/host"
 	"peregrine/jetstream/internal/publish/leader"
 )
-
-// skewMax bounds the time of a return, so that a wrong clock does not hold its stream back for long.
-const skewMax = time.Minute
 
 // returnsOf returns the streams to which a capture has given letters back.
 func (r *routes) returnsOf(c *capture) (list []points.Target) {
@@ -36,7 +32,7 @@ func (r *routes) returnsOf(c *capture) (list []points.Target) {
 		if r.createdAfter(points.Key{Account: c.key.Account, Name: name}, at.Time) {
 			at = leader.Return{Time: at.Latest}
 		}
-		if at.Time > c.point.Time+int64(skewMax) {
+		if at.Time > c.point.Time+int64(points.SkewMax) { // a wrong clock must not hold its stream back for long
 			at.Time = cmp.Or(returns[name].Time, c.point.Time)
 		}
 		if at.After(returns[name]) {

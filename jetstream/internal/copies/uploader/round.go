@@ -152,14 +152,10 @@ func (s *session) checkAccess(take bool) error {
 	default: // the member has only moved, or has a place of its own
 		return s.settle(s.succession, take)
 	}
+	if err == nil {
+		s.noteClaim(access)
+	}
 	if access.Claim != s.access.Claim {
-		settings := s.settings.Load()
-		if s.access.Claim != "" && err == nil && !access.Displaces(s.access) {
-			s.Env.Log.Warnf("Backup to %s: the place was emptied or exchanged, or has gone back, so it gets all that it lacks again",
-				settings.Place)
-			s.totals.damage.Add(1)
-			s.waryUntil = s.Env.Now() + int64(settings.Keep) // a folder that was not mounted may return
-		}
 		s.forget(access)
 	}
 	s.access = access
@@ -305,6 +301,7 @@ func (s *session) write(changed, answered []*tracked, gone []*points.Head, neste
 	}
 	var quick, large []*capture
 	for _, c := range all {
+		c.deferred = c.answered && c.bytesAhead > limit && nested
 		switch {
 		case !c.answered:
 		case c.bytesAhead <= limit:

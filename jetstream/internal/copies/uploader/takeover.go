@@ -22,8 +22,8 @@ type takeover struct {
 	unrelatedTo uint64
 }
 
-// refusalID is the content of Config.RefusalFile after a refusal by the present repository.
-func (s *session) refusalID() int64 { return int64(xxhash.Sum64String(s.settings.Load().Place)>>1 | 1) }
+// placeID stands for the present repository in Config.RefusalFile and Config.ClaimFile.
+func (s *session) placeID() int64 { return int64(xxhash.Sum64String(s.settings.Load().Place)>>1 | 1) }
 
 func (s *session) setRefused(refused bool) {
 	if refused == s.refused {
@@ -32,7 +32,7 @@ func (s *session) setRefused(refused bool) {
 	s.refused = refused
 	var id int64
 	if refused {
-		id = s.refusalID()
+		id = s.placeID()
 	}
 	if err := s.RefusalFile.Write(id); err != nil {
 		s.Env.Log.Warnf("Backup to %s: cannot record who owns the repository: %v", s.settings.Load().Place, err)

@@ -32,8 +32,8 @@ type Config struct {
 	Room func() int64
 	Home Home
 	// AgeFile has the wall time up to which the repository has had all changes, while the backup is behind.
-	// For RefusalFile, see takeover.go.
-	AgeFile, RefusalFile NumberFile
+	// For RefusalFile, see takeover.go. For ClaimFile and EmptiedFile, see emptied.go.
+	AgeFile, RefusalFile, ClaimFile, EmptiedFile NumberFile
 
 	// View is the meta state of a cluster. Without a cluster it is nil, and Has and EachStream, which run through Controller,
 	// report which streams exist.
@@ -51,6 +51,8 @@ type Uploader struct {
 	current *session   // nil without a backup
 
 	failures, damage, requests, sent atomic.Uint64
+
+	closingClients atomic.Bool // see AnnounceStop
 }
 
 // New returns an uploader without settings.
@@ -114,6 +116,8 @@ type session struct {
 
 	damagedStreams atomic.Int64 // that this server leads, and whose newest point depends on known damage
 
+	requests roundRequests
+
 	uploading, pruning, verifying, comparing trouble
 	members                                  *members // nil without a cluster
 
@@ -131,7 +135,6 @@ type session struct {
 	copied       bool   // see Home
 	start        string // see points.Place.Announce
 	succession   uint64 // see Home
-	waryUntil    int64  // steady time until which also an idle round looks at the place, because that has lost its content
 	streams      map[points.Key]*tracked
 	looks        uint // counts the calls of track
 
@@ -146,6 +149,7 @@ type session struct {
 	verifier  verifier
 	age       savedAge
 	takeover
+	claimMemory
 }
 
 // startDelay leaves a starting server the time to serve its streams.
@@ -153,18 +157,16 @@ const startDelay = 500 * time.Millisecond
 
 func (s *session) run() {
 	defer s.cancel()
-	defer func() {
-		if m := s.members; m != nil && m.leave != nil {
-			m.leave()
-		}
-	}()
+	defer s.members.unsubscribe()
 	settings := s.settings.Load()
 	s.Env.Log.Noticef("Backing up to %s every %v, and keeping %v", settings.Place, settings.Every, settings.Keep)
 	s.recallAge()
-	s.refused = s.RefusalFile.Read() == s.refusalID()
+	s.refused = s.RefusalFile.Read() == s.placeID()
+	s.recallClaim()
 	s.lastRound = s.wall()
 	s.retryAt = s.Env.Now() + int64(min(startDelay, settings.Every))
 	for s.ctx.Err() == nil {
+		s.subscribeToRequests()
 		if s.roundDue() {
 			s.roundNow(false)
 		}
@@ -182,6 +184,9 @@ func (s *session) wall() int64 { return s.Env.Time().UnixNano() }
 
 // untilRound aligns rounds with the wall clock, so that the points of all servers are close to each other.
 func (s *session) untilRound() time.Duration {
+	if s.requests.count() > 0 {
+		return 0
+	}
 	every, now := int64(s.settings.Load().Every), s.wall()
 	s.lastRound = min(s.lastRound, now) // the clock may have been set back
 	wait := (s.lastRound/every+1)*every - now
@@ -202,6 +207,8 @@ func (s *session) roundNow(nested bool) {
 		s.retries = 0
 	}
 	s.lastRound, s.retryAt = now, 0
+	requests := s.requests.take()
+	begun := s.Env.Now()
 	err := s.round(nested)
 	s.saveAge(err != nil)
 	if _, refused := errors.AsType[writeError](err); refused {
@@ -215,6 +222,9 @@ func (s *session) roundNow(nested bool) {
 	if s.retries < retriesMax && err != nil {
 		s.retryAt = s.Env.Now() + int64(min(every/4, time.Second))<<s.retries
 		s.retries++
+	}
+	for _, done := range requests {
+		done(s.outcomeOf(begun, err))
 	}
 }
 

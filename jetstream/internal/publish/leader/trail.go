@@ -30,9 +30,9 @@ type Return struct {
 	Latest int64
 }
 
-// After orders by the history of the stream, and by the clock only within one leadership or without a group.
+// After orders by the history of the stream, and by the clock only within one leadership or if r has no group.
 func (r Return) After(other Return) bool {
-	if r.Leadership[1] != 0 && other.Leadership[1] != 0 && r.Leadership != other.Leadership {
+	if r.Leadership[1] != 0 && r.Leadership != other.Leadership {
 		return slices.Compare(r.Leadership[:], other.Leadership[:]) > 0
 	}
 	return r.Time > other.Time
