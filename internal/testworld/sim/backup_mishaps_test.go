@@ -82,6 +82,9 @@ func TestDrillIndexesComeBack(t *testing.T) {
 					d.flip(name)
 				}
 				d.endAll(node.Stop)
+				if servers > 1 { // the returning points would hide those of another leader until the next audit
+					d.lead("IDLE", d.nodes[1])
+				}
 				d.change("IDLE")
 				for _, name := range indexes {
 					d.place.Bucket.Corrupt(name, contents[name])
