@@ -86,7 +86,7 @@ func TestCommandsCalledWrongly(t *testing.T) {
 		{"--signal|", 1, "option --signal is empty: is a variable not set?"},
 		{"-sl=", 1, "option -sl is empty"},
 		{"-t|-c|" + file + "|--test_reload|", 1, "option --test_reload is empty"},
-		{"-t|-c|", 1, errNoCheckFile},
+		{"-t|-c|", 1, "option -c is empty"},
 		{"-t|-c|" + file + "|--engine|nosuch", 1, `engine "nosuch" is not part of this build`},
 		{"-t|-c|" + file + "|--loops|9999", 1, "loops must be between 1 and 256, not 9999"},
 		{"|", 1, `unrecognized command: ""`},

@@ -166,7 +166,8 @@ func TestIdempotencyKeyDropsOnlyRetries(t *testing.T) {
 	s.want(412, "PUT /v1/kv/b/none", "", id, "If-Match: *")
 	contains(t, s.want(200, "POST "+subjects+"$KV.b.c", "", id).body, `"seq":6`)
 	contains(t, s.want(200, "POST "+subjects+"$KV.b.d", "", id).body, `"seq":7`)
-	contains(t, s.want(200, "POST "+subjects+"$KV.b.c", "", id, "NatsH-Attempt: 2").body, `"seq":6`, `"duplicate"`)
+	contains(t, s.want(200, "POST "+subjects+"$KV.b.c", "", id, "NatsH-traceparent: 2").body, `"seq":6`, `"duplicate"`)
+	contains(t, s.want(200, "POST "+subjects+"$KV.b.c", "", id, "NatsH-Amount: 5").body, `"seq":8`)
 }
 
 func TestMirroredBucket(t *testing.T) {

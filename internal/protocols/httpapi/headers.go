@@ -74,7 +74,7 @@ func messageHeader(r *http.Request, pass []string) ([]byte, error) {
 }
 
 // identify gives m an id if the request has an idempotency key. The id also depends on the write, so a stream takes only a retry for
-// a duplicate, whoever else uses that key. Other headers do not count, because a retry may have a new signature or trace.
+// a duplicate, whoever else uses that key. Passed headers and trace context do not count, because a retry may have new ones.
 func (x *exchange) identify(m *message) {
 	key := x.r.Header.Get(idempotencyKey)
 	if key == "" || len(codec.HeaderGet(m.header, msgID)) > 0 {
@@ -82,6 +82,12 @@ func (x *exchange) identify(m *message) {
 	}
 	sum := sha256.New()
 	fmt.Fprintf(sum, "%s %s ", m.subject, operationOf(m.header))
+	for _, name := range slices.Sorted(maps.Keys(x.r.Header)) {
+		if strings.HasPrefix(name, headerPrefix) && !strings.HasPrefix(name, headerPrefix+"Trace") {
+			fmt.Fprintf(sum, "%s %q\n", name, x.r.Header[name])
+		}
+	}
+	sum.Write([]byte{0})
 	sum.Write(m.data)
 	m.header = codec.AppendHeaderSet(nil, m.header, msgID, key+"."+base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:16]))
 }
