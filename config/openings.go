@@ -30,8 +30,8 @@ func (o *Options) checkOpenings() error {
 		if path := o.firstSet("authorization.password", "authorization.users"); path != "" {
 			return o.problemAt(path, "authorization has no user, so everybody could connect: add one, or remove the key")
 		}
-		if path := o.firstSet("operator", "trusted_keys"); path != "" {
-			return o.problemAt(path, "this list of operators is empty, so everybody could connect: add one, or remove the key")
+		if path := o.firstSet("operator", "trusted_keys", "peregrine.oidc"); path != "" {
+			return o.problemAt(path, "this list of issuers is empty, so everybody could connect: add one, or remove the key")
 		}
 	}
 	if o.ProxyProtocol && len(o.peregrine().ProxyAddresses) == 0 {

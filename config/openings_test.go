@@ -92,8 +92,9 @@ func TestOpeningsAreRefused(t *testing.T) {
 	refused(`leafnodes { port: -1, authorization { users: [{user: u, password: ""}] } }`, "password is empty")
 	refused(`authorization { users: [] }`, "has no user")
 	refused(`leafnodes { port: -1, authorization { users: [] } }`, "list of users is empty")
-	refused(`operator: []`, "list of operators is empty")
-	refused(`trusted_keys: []`, "list of operators is empty")
+	refused(`operator: []`, "list of issuers is empty")
+	refused(`trusted_keys: []`, "list of issuers is empty")
+	refused(`peregrine { oidc: [] }`, "list of issuers is empty")
 	refused(`jetstream { key: $SECRET }`, "key is empty")
 	refused(`proxy_protocol: true`, "any address")
 	for _, name := range []string{"user", "pass", "auth"} {
@@ -116,5 +117,27 @@ func TestProxyAddresses(t *testing.T) {
 			!strings.Contains(err.Error(), "n.conf:1:") {
 			t.Errorf("%s: %v", wrong, err)
 		}
+	}
+}
+
+func TestReloadThatRemovesAUser(t *testing.T) {
+	reload := func(before, after string) error {
+		t.Helper()
+		old, err := parseComplete(before)
+		next, nextErr := parseComplete(after)
+		if err != nil || nextErr != nil {
+			t.Fatal(err, nextErr)
+		}
+		_, err = Diff(old, next)
+		return err
+	}
+	const leafUsers = "leafnodes { port: 1, authorization { users: [{ user: l, password: p }] } }"
+	const a, b = "{ user: a, password: p }\n", "{ user: b, password: p }\n"
+	users := func(list string) string { return "accounts { A { users: [" + list + "] } }\n" + leafUsers }
+	if err := reload(users(a+b), users(a)); err != nil {
+		t.Errorf("above the users of leaf nodes: %v", err)
+	}
+	if err := reload(users(a), users("")); err == nil || !strings.Contains(err.Error(), "admit everybody") {
+		t.Errorf("the last one: %v", err)
 	}
 }

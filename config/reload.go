@@ -120,6 +120,11 @@ const redacted = "[REDACTED]"
 func (d *differ) values(row *Option) (old, new any, differ bool) {
 	old, _ = row.Get(d.old)
 	new, _ = row.Get(d.new)
+	if was, ok := old.([]*User); ok {
+		if is, _ := new.([]*User); sameUsers(was, is) {
+			return nil, nil, false
+		}
+	}
 	if row.Ignored != "" || reflect.DeepEqual(old, new) || isEmpty(old) && isEmpty(new) ||
 		old == nil && isDefault(row, new) || new == nil && isDefault(row, old) {
 		return nil, nil, false
@@ -328,6 +333,9 @@ func sameUsers(a, b []*User) bool {
 }
 
 func (d *differ) accounts() error {
+	if d.new.open() && !d.old.open() && d.new.firstSet("accounts") != "" {
+		return d.new.problemAt("accounts", "without its last user, the server would admit everybody: keep a user, or restart it")
+	}
 	same := slices.EqualFunc(d.old.Accounts, d.new.Accounts, sameAccount) && reflect.DeepEqual(d.old.Mappings, d.new.Mappings)
 	path := "accounts"
 	if same {

@@ -342,7 +342,7 @@ var peregrineBlock = block[*Peregrine]{entries: []entry[*Peregrine]{
 	originList("monitor_origins", func(p *Peregrine) *[]string { return &p.MonitorOrigins },
 		Spec{Doc: "Origins whose pages may read the monitoring endpoints (CORS)."}),
 	hostList("monitor_hosts", func(p *Peregrine) *[]string { return &p.MonitorHosts },
-		Spec{Doc: "Accepted values of the `Host` header on the monitoring port."}),
+		Spec{Doc: "Accepted values of the `Host` header on the monitoring port, besides addresses and `localhost`."}),
 	boolean("no_dashboard", func(p *Peregrine) *bool { return &p.NoDashboard },
 		Spec{Default: "false", Doc: "Disable `/dashboard/` on the monitoring port."}),
 	boolean("no_metrics", func(p *Peregrine) *bool { return &p.NoMetrics },

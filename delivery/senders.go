@@ -86,14 +86,19 @@ func wellFormed(header []byte) []byte {
 // nameAccount is for a message that comes into an account from another one, and is no request of a client. The other account has not
 // agreed to share details of its clients. So RequestInfoHeader gets only its name, if the message has that header or its subject needs it.
 func (h *hop) nameAccount(d *Dispatcher, from, into *Account) {
-	if d.senders != nil || h.msg.as != nil { // stored senders outlive the option
+	if d.senders != nil || h.isStored() { // stored senders outlive the option
 		h.replaceSender(d, from, into)
 	}
 }
 
+// isStored reports whether the message is a consumer's delivery or the answer to a direct get.
+func (h *hop) isStored() bool {
+	return h.msg.as != nil || (h.msg.answer && h.frame.HeaderLen > 0 && codec.HeaderGet(h.frame.Header(), "Nats-Stream") != nil)
+}
+
 func (h *hop) replaceSender(d *Dispatcher, from, into *Account) {
 	m := &h.msg
-	if (d.senders[from.Name] != nil || m.as != nil) && bytes.Contains(h.frame.Header(), []byte(RequestInfoHeader)) {
+	if (d.senders[from.Name] != nil || h.isStored()) && bytes.Contains(h.frame.Header(), []byte(RequestInfoHeader)) {
 		h.frame = *withHead(&h.frame, codec.AppendHeaderReplacing(nil, h.frame.Header(), RequestInfoHeader, accountInfo(from)), h.frame.Body())
 		m.shared = nil
 	}

@@ -16,7 +16,7 @@ func (o *Options) forNamedSites(listener net.Addr, next http.Handler) http.Handl
 	hosts, origins := o.AllowedHosts, o.AllowedOrigins
 	checksHost := listener != nil || len(hosts) > 0
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if checksHost && !rebinding.Allows(r, listener, hosts) {
+		if checksHost && !rebinding.IsLocal(r) && !rebinding.Allows(r, listener, hosts) { // health checks use addresses
 			http.Error(w, fmt.Sprintf("host %.200q is not in monitor_hosts of the block peregrine", r.Host), http.StatusForbidden)
 			return
 		}

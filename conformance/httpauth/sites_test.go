@@ -52,7 +52,7 @@ func monitorURL(s *site) string { return "http://" + s.Await(`Starting http moni
 
 func TestLoopbackListenersRefuseForeignHosts(t *testing.T) {
 	t.Parallel()
-	s := start(t, onlyAPI+"prof_port: -1")
+	s := start(t, "peregrine { monitor_hosts: nats.example, "+api+" }, prof_port: -1")
 	status := func(address, host string, forwarded bool) int {
 		r := must(http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil))
 		r.Host = host + ":" + r.URL.Port()
@@ -70,7 +70,8 @@ func TestLoopbackListenersRefuseForeignHosts(t *testing.T) {
 		same(t, address+" under a foreign name", status(address, "other.example", false), 403)
 		same(t, address+" with a forged header", status(address, "other.example", true), 403)
 	}
-	proxy := httptest.NewServer(httputil.NewSingleHostReverseProxy(must(url.Parse(monitor))))
+	same(t, "a named host", status(monitor+"/connz", "nats.example", false), 200)
+	proxy := httptest.NewServer(httputil.NewSingleHostReverseProxy(must(url.Parse(monitorURL(start(t, onlyAPI))))))
 	defer proxy.Close()
 	same(t, "the dashboard behind a proxy that keeps its host", status(proxy.URL+"/dashboard/", "nats.example", false), 200)
 }

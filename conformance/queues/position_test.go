@@ -23,6 +23,9 @@ func TestUpdateDoesNotMakeADurableConsumerExpire(t *testing.T) {
 		put(`,"durable_name":"C"`, `"C" 0s`)
 		put(`,"inactive_threshold":3600000000000`, `"C" 1h0m0s`)
 		put("", `"C" 0s`)
+		s.api("CONSUMER.DELETE.S.C", "")
+		put("", `"" 5s`)
+		put(`,"durable_name":"C","inactive_threshold":5000000000`, `"C" 0s`) // the client sends the default back
 	})
 }
 

@@ -93,6 +93,10 @@ func (r *Rules) CreateConsumer(t Target, req *CreateConsumerRequest, identity st
 		if !c.Direct {
 			c.Durable = cmp.Or(c.Durable, old.Durable)
 		}
+		becomesDurable := old.Durable == "" && c.Durable != ""
+		if becomesDurable && old.InactiveThreshold == DefaultInactiveThreshold && c.InactiveThreshold == DefaultInactiveThreshold {
+			c.InactiveThreshold = 0 // the client has only sent the server's default back
+		}
 		if c.Sourcing && c.Durable != "" {
 			c.DeliverPolicy = old.DeliverPolicy
 			c.OptStartSeq = old.OptStartSeq

@@ -78,6 +78,12 @@ func (c *Consumer) undelivered(a *Ack, now int64) {
 	if c.cfg.Push() && c.push.active { // the interest of that server may be outdated
 		c.push.retry = nanos.Add(now, refusalPause)
 	}
+	if a.Kind == Denied { // the report does not name the request, which would get the message again at once
+		c.requests.each(func(r *request) {
+			r.retry = max(r.retry, nanos.Add(now, refusalPause))
+			c.requests.note(r)
+		})
+	}
 }
 
 // undoDelivery queues a pending message as if its newest delivery had not happened.

@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 
+	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )
@@ -12,15 +13,31 @@ import (
 func (s *Stream) checkID(m *Message, now int64) (ack api.PubAck, decided bool) {
 	op := &s.op
 	op.ID = s.header.Value(op.Header, api.HeaderMsgID)
+	s.gotCopies = s.gotCopies || m.copied
 	seq, known := s.known(op.ID, now)
 	switch {
-	case known && !s.forOtherStream(op.Header) && s.repeats(m, seq):
-		return api.PubAck{Seq: uint64(seq), Duplicate: true}, true
+	case known && !s.forOtherStream(op.Header):
+		original := s.original(m, seq)
+		return api.PubAck{Seq: uint64(original), Duplicate: original != 0}, original != 0
 	case !known && s.ids.forgotten != 0 && !m.Sourced && !m.copied:
 		err := s.checkForgotten(op.ID, now)
 		return refuse(err), err != nil
 	}
 	return ack, false
+}
+
+// sharersMax bounds the search among the messages that share an id.
+const sharersMax = 16
+
+// original returns the newest message that m repeats, or 0. seq is the last message with its id.
+func (s *Stream) original(m *Message, seq store.Seq) store.Seq {
+	for n := 0; seq != 0 && n < sharersMax; n++ {
+		if s.repeats(m, seq) {
+			return seq
+		}
+		seq = s.ids.earlier[seq]
+	}
+	return 0
 }
 
 // known reports whether a message id is in the duplicate window. A mirror accepts every message of its origin.
@@ -47,24 +64,45 @@ func (s *Stream) checkForgotten(id []byte, now int64) *api.Error {
 	return &err
 }
 
-// repeats reports whether the message in s.op is the same as message seq, which has its id. For a publisher, the id decides. Other
-// streams number their messages independently and have dropped retries already, so their copies must have the same subject and
-// payload. If message seq is gone, only the delivery of a consumer counts as the same, because consumers redeliver.
+// repeats reports whether the message in s.op is the same as message seq, which has its id. For a publisher, the id decides, unless
+// message seq is a copy. Other streams number their messages independently and have dropped retries already, so their copies must
+// have the same content. If message seq is gone, only a consumer's redelivery counts as the same.
 func (s *Stream) repeats(m *Message, seq store.Seq) bool {
+	var first store.Message
 	if !m.Sourced && !m.copied {
-		return true
+		mayBeCopy := s.gotCopies || len(s.config.Sources) > 0
+		return !mayBeCopy || s.messages.Load(seq, &first) != nil || !isCopy(first.Header) || s.sameContent(m, &first)
 	}
 	delivered := len(m.Reply) > 0
-	var first store.Message
 	if s.messages.Load(seq, &first) != nil {
-		return delivered
+		ack, ok := api.ParseAck(m.Reply)
+		return ok && ack.Deliveries > 1
 	}
-	if !bytes.Equal(first.Subject, s.op.Subject) || !bytes.Equal(first.Payload, s.op.Payload) {
+	if !s.sameContent(m, &first) {
 		return false
 	}
 	origin, position := originOf(m.Header, m.Sourced)
 	firstOrigin, firstPosition := originOf(first.Header, m.Sourced)
 	return delivered || !bytes.Equal(origin, firstOrigin) || bytes.Equal(position, firstPosition)
+}
+
+// sameContent compares m, which is in s.op, with a stored message.
+func (s *Stream) sameContent(m *Message, stored *store.Message) bool {
+	if !bytes.Equal(stored.Subject, s.op.Subject) {
+		return false
+	}
+	if s.config.AllowMsgCounter && !m.Sourced { // the stored payload is this stream's total
+		key := api.HeaderIncr.String()
+		return bytes.Equal(codec.HeaderGet(stored.Header, key), codec.HeaderGet(m.Header, key))
+	}
+	return bytes.Equal(stored.Payload, s.op.Payload)
+}
+
+// isCopy reports whether a stored header is that of a sourced or republished message.
+func isCopy(header []byte) bool {
+	sourced, _ := originOf(header, true)
+	republished, _ := originOf(header, false)
+	return sourced != nil || republished != nil
 }
 
 // originOf returns the stream from which a sourced or republished message comes, and its position there.

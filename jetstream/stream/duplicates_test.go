@@ -85,10 +85,45 @@ func TestCopyIsDroppedOnlyIfTheStreamHasIt(t *testing.T) {
 		copied(true, "A", 2, "a", "x")
 		copied(true, "B", 8, "a", "y")
 		copied(true, "A", 3, "b", "y")
+		h.s.gotCopies = true // a stream with sources needs no flag
+		h.pub(`{"seq":5}`, "b", "own", "Nats-Msg-Id: 1")
+		h.pub("duplicate\": true", "b", "retry", "Nats-Msg-Id: 1")
 		if _, err := h.s.Purge(&api.StreamPurgeRequest{}, h.now, &h.out); err != nil {
 			t.Fatal(err)
 		}
 		copied(true, "B", 9, "b", "z")
+	}
+}
+
+// deliver publishes a message with the id 1 as a push consumer of another stream does.
+func deliver(h *harness, origin string, deliveries int, payload string, headers ...string) api.PubAck {
+	m := &Message{Subject: []byte("a"), Reply: fmt.Appendf(nil, "$JS.ACK.%s.C.%d.1.1.1.0", origin, deliveries),
+		Header: []byte(block(append(headers, "Nats-Msg-Id: 1")...)), Payload: []byte(payload)}
+	ack, _ := h.s.Publish(m, h.now, &h.out)
+	return ack
+}
+
+func TestRedeliveriesAreStoredOnce(t *testing.T) {
+	expect := func(ack api.PubAck, seq uint64, duplicate bool) {
+		t.Helper()
+		if ack.Error != nil || ack.Seq != seq || ack.Duplicate != duplicate {
+			t.Errorf("%+v, want sequence %d and duplicate %v", ack, seq, duplicate)
+		}
+	}
+	h := begin(t, nil)
+	for deliveries := 1; deliveries <= 3; deliveries++ {
+		expect(deliver(h, "A", deliveries, "x"), 1, deliveries > 1)
+		expect(deliver(h, "B", deliveries, "y"), 2, deliveries > 1)
+	}
+	if _, err := h.s.Purge(&api.StreamPurgeRequest{}, h.now, &h.out); err != nil {
+		t.Fatal(err)
+	}
+	expect(deliver(h, "A", 4, "x"), 2, true)
+	expect(deliver(h, "C", 1, "z"), 3, false)
+
+	h = begin(t, func(c *api.StreamConfig) { c.AllowMsgCounter = true })
+	for deliveries := 1; deliveries <= 2; deliveries++ {
+		expect(deliver(h, "A", deliveries, `{"val":"5"}`, "Nats-Incr: +5"), 1, deliveries > 1)
 	}
 }
 

@@ -35,6 +35,8 @@ type ids struct {
 
 	forgotten int64 // HalveIDs has dropped ids up to this time; 0: none
 
+	earlier map[store.Seq]store.Seq // of a copy whose id was known: the previous message with that id
+
 	hash func([]byte) uint64 // for tests; nil: xxh64
 }
 
@@ -93,12 +95,19 @@ func (d *ids) add(id []byte, seq store.Seq, at int64) {
 	}
 	hash := d.sum(id)
 	if old, ok := d.index[hash]; ok {
-		if _, _, found, _ := d.entry(old); !bytes.Equal(found, id) {
+		was, before, found, _ := d.entry(old)
+		if !bytes.Equal(found, id) {
 			if d.clashes == nil {
 				d.clashes = make(map[string]place)
 			}
 			d.clashes[string(id)] = p
 			return
+		}
+		if at-was < d.window && before < seq {
+			if d.earlier == nil {
+				d.earlier = make(map[store.Seq]store.Seq)
+			}
+			d.earlier[seq] = before
 		}
 	}
 	d.index[hash] = p
@@ -151,7 +160,7 @@ func (d *ids) expire(now int64, most int) (more bool) {
 			continue
 		}
 		p := place(d.first)<<32 | place(d.read)
-		at, _, id, next := d.entry(p)
+		at, seq, id, next := d.entry(p)
 		if now-at < d.window {
 			return false
 		}
@@ -164,10 +173,11 @@ func (d *ids) expire(now int64, most int) (more bool) {
 		} else if len(d.clashes) > 0 && d.clashes[string(id)] == p {
 			delete(d.clashes, string(id))
 		}
+		delete(d.earlier, seq)
 		d.read = next
 	}
 	if len(d.index) == 0 {
-		d.index, d.clashes = nil, nil // maps do not shrink
+		d.index, d.clashes, d.earlier = nil, nil, nil // maps do not shrink
 	}
 	return false
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )
@@ -21,7 +22,8 @@ func (s *Stream) roomForMessage() *api.Error {
 	}
 	refusal := s.room(size, 0)
 	tight := refusal != nil
-	if s.config.Discard == api.DiscardNew {
+	mirroredMarker := s.config.Mirror != nil && s.header.Has(api.HeaderMarkerReason) // the origin has exceeded its limits for it
+	if s.config.Discard == api.DiscardNew && !mirroredMarker {
 		switch err := s.messages.Admit(&m, s.header.Has(api.HeaderRollup)); err {
 		case nil:
 		case store.ErrMaxMsgs, store.ErrMaxBytes:
@@ -33,7 +35,29 @@ func (s *Stream) roomForMessage() *api.Error {
 	if !tight {
 		return nil
 	}
-	return s.roomAfter([]Op{*op}, appendReplaced(nil, op, 0), store.Amount{Msgs: 1, Bytes: size})
+	refusal = s.roomAfter([]Op{*op}, appendReplaced(nil, op, 0), store.Amount{Msgs: 1, Bytes: size})
+	if refusal != nil && s.deletesKey() {
+		return s.room(size, math.MaxUint64)
+	}
+	return refusal
+}
+
+// keyMarkerMax bounds the header of a client's delete marker that is exempt from limits.
+const keyMarkerMax = 256
+
+// deletesKey reports whether s.op is the marker with which a client deletes a key that has a value. It may be larger than that value,
+// or join it in the history. Each key can exceed the limits by one such marker.
+func (s *Stream) deletesKey() bool {
+	isMarker := func(header []byte) bool {
+		operation := string(codec.HeaderGet(header, "KV-Operation"))
+		return operation == "DEL" || operation == "PURGE"
+	}
+	op := &s.op
+	if len(op.Payload) > 0 || len(op.Header) > keyMarkerMax || !isMarker(op.Header) {
+		return false
+	}
+	var last store.Message
+	return s.messages.Load(s.messages.NewestOf(op.Subject), &last) == nil && !isMarker(last.Header)
 }
 
 // roomInBatch checks the account and the server for a message of an atomic batch. If only their limits refuse it, commit decides,

@@ -154,3 +154,15 @@ func TestTimestampsRiseStrictly(t *testing.T) {
 		}
 	}
 }
+
+func TestFullStreamAcceptsOneDeleteMarkerForEachKey(t *testing.T) {
+	eachLimit(t, func(c *api.StreamConfig) { c.MaxMsgsPerSubject = 5 }, func(h *harness) {
+		h.pub("exceeded", "c", "", "KV-Operation: DEL")
+		h.pub("exceeded", "b", "a value", "KV-Operation: DEL")
+		h.pub(`"seq":5`, "b", "", "KV-Operation: DEL")
+		h.pub("exceeded", "b", "", "KV-Operation: DEL")
+		if msgs, _ := h.s.messages.Held(); msgs != 5 {
+			h.t.Errorf("the stream has %d messages, want 5", msgs)
+		}
+	})
+}

@@ -55,6 +55,7 @@ type Stream struct {
 	options   Options
 	config    *api.StreamConfig
 	marking   bool // a delete marker is being published
+	gotCopies bool // another stream has republished a message with an id into this one
 	messages  *store.Messages
 	transform *transform.Transform // for incoming subjects; nil: none
 	republish *transform.Transform // nil: none

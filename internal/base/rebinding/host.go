@@ -41,6 +41,12 @@ func Allows(r *http.Request, listener net.Addr, named []string) bool {
 	return isProxied(r.Header) && !slices.Contains(ports, strconv.Itoa(own.Port))
 }
 
+// IsLocal reports whether the Host of a request is an address, or a name that no site can own.
+func IsLocal(r *http.Request) bool {
+	host := url.URL{Host: strings.ToLower(r.Host)}
+	return isLocal(strings.TrimSuffix(host.Hostname(), "."))
+}
+
 // isLocal reports whether no site can own a name.
 func isLocal(name string) bool {
 	_, err := netip.ParseAddr(name)
