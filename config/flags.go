@@ -187,9 +187,6 @@ func (o *Options) ApplyFlags(flags []Flag, env Env) error {
 		default:
 			continue
 		}
-		if f.Value == "" && contains([]string{"user", "pass", "auth"}, f.Name) {
-			return fmt.Errorf("option --%s is empty: is a variable not set?", f.Name)
-		}
 		if err := set(o, f.Value); err != nil {
 			return err
 		}

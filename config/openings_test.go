@@ -97,9 +97,6 @@ func TestOpeningsAreRefused(t *testing.T) {
 	refused(`peregrine { oidc: [] }`, "list of issuers is empty")
 	refused(`jetstream { key: $SECRET }`, "key is empty")
 	refused(`proxy_protocol: true`, "any address")
-	for _, name := range []string{"user", "pass", "auth"} {
-		refused("", "option --"+name+" is empty", Flag{name, ""})
-	}
 	refused("", "cluster password", Flag{"cluster", "nats://u:@127.0.0.1:-1"})
 	refused("", "cluster user", Flag{"cluster", "nats://:p@127.0.0.1:-1"})
 }

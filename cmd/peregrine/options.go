@@ -67,7 +67,7 @@ func own(names, arg string, section config.FlagSection, help string, set func(*s
 var options = func() []option {
 	all := slices.Clone(ownOptions)
 	for _, f := range config.CommandFlags() {
-		all = append(all, option{CommandFlag: f})
+		all = append(all, option{CommandFlag: f, needed: slices.Contains([]string{"user", "pass", "auth"}, f.Names[0])})
 	}
 	return all
 }()

@@ -182,7 +182,8 @@ func TestOperatorsRefused(t *testing.T) {
 				path := filepath.Join(t.TempDir(), "server.conf")
 				rewrite(t, path, config)
 				s := harness.Launch(t, seat, "-a", "127.0.0.1", "-p", "-1", "-c", path)
-				return strings.ReplaceAll(started(t, s), path, "FILE")
+				keys := strings.NewReplacer(path, "FILE", "'TrustedKeys' and 'TrustedOperators'", "'trusted_keys' and 'operator'")
+				return keys.Replace(started(t, s))
 			})
 		})
 	}

@@ -182,6 +182,9 @@ func effective(t *testing.T, seat harness.Seat, file string) map[string]string {
 		if !strings.Contains(string(configuration), "sync_interval") {
 			text = syncs.ReplaceAllString(text, "")
 		}
+		if key == "feature_flags" && strings.Contains(string(all["jetstream"]), `"domain"`) { // Peregrine turns this flag on with a domain
+			text = strings.Replace(text, `"js_ack_fc_v2": false`, `"js_ack_fc_v2": true`, 1)
+		}
 		values[key] = sortLists(text)
 	}
 	return values

@@ -211,7 +211,7 @@ func flatten(path string, v any, line func(string)) {
 // differing are the fields with a deliberate difference. docs/compatibility.md has the reasons.
 var differing = regexp.MustCompile(strings.Join([]string{
 	`varz peregrine |jetstream config sync_always`,
-	`^leaf/varz feature_flags js_ack_fc_v2 `,                                   // it has a domain
+	`^(leaf|web)/varz feature_flags js_ack_fc_v2 `,                             // they have domains
 	`(subscriptions|num_subs|num_inserts|num_removes|subsz.* total) = [0-9]+$`, // nats-server has more subscriptions of its own
 	` (avg_fanout|max_fanout|cache_hit_rate|num_cache|num_matches) `,
 	`(routes \[.*|\[(B|leaf A|web A)\]) subscriptions_list_detail \[\S+\] msgs`, // messages are not counted for the interest of links

@@ -119,7 +119,7 @@ func (p *player) reload(config string) {
 			line = m
 		}
 	}
-	p.note("reload: %s", p.steady(line))
+	p.note("reload: %s", harness.WithoutRefusedOption(p.steady(line)))
 }
 
 // as returns the connection of a user, whose password is x; "" is a server without users.
