@@ -33,7 +33,7 @@ func (s *seat) shown() []byte {
 }
 
 // TestReloadOfCertificates: new connections get the new certificate and need one themselves
-// if the new configuration says so. Old connections stay.
+// if the new configuration says so. Old connections outlive a new certificate.
 func TestReloadOfCertificates(t *testing.T) {
 	first, client := certificate(t)
 	second, newClient := certificate(t)
@@ -44,19 +44,19 @@ func TestReloadOfCertificates(t *testing.T) {
 		s.reload(first, second)
 		s.secure = newClient
 		s.note("another certificate: %v", string(s.shown()) != string(old))
+		_, _, err := k.read()
+		check(s.t, err)
+		k.talk("old connection", frame(0x82, hello))
 		s.reload(second, strings.Replace(second, "tls {", "tls { verify: true,", 1))
 		s.enter("with a certificate", "")
 		s.secure = newClient.Clone()
 		s.secure.Certificates = nil
 		nc := s.dial()
-		_, err := nc.Write([]byte(request("/")))
+		_, err = nc.Write([]byte(request("/")))
 		if err == nil {
 			_, err = nc.Read(make([]byte, 1))
 		}
 		s.note("without a certificate: %v", err)
-		_, _, err = k.read()
-		check(s.t, err)
-		k.talk("old connection", frame(0x82, hello))
 	})
 }
 

@@ -166,3 +166,19 @@ func TestFullStreamAcceptsOneDeleteMarkerForEachKey(t *testing.T) {
 		}
 	})
 }
+
+func TestFullMirrorAcceptsTheMarkersOfItsOrigin(t *testing.T) {
+	h := begin(t, func(c *api.StreamConfig) {
+		c.Discard = api.DiscardNew
+		c.MaxMsgs = 1
+	})
+	h.pub(`"seq":1`, "a", "")
+	h.s.config.Mirror = &api.StreamSource{Name: "ORIGIN"}
+	for header, accepted := range map[string]bool{"Other: x": false, "Nats-Marker-Reason: MaxAge": true} {
+		m := &Message{Subject: []byte("b"), Header: []byte(block(header)), Sourced: true}
+		h.s.read(m.Header)
+		if ack := h.s.decide(m, h.now, nil); (ack.Error == nil) != accepted {
+			t.Errorf("%s: %+v", header, ack)
+		}
+	}
+}

@@ -44,7 +44,9 @@ func (c *scene) joinAndCrash(nth int) (crashed bool) {
 	c.Sleep(node.RecoveryTime)
 	single.Join(3)
 	for range 2 {
-		c.nodes = append(c.nodes, c.network.Start(single.Settings(), node.Plants{}))
+		member := c.network.Start(single.Settings(), node.Plants{})
+		member.ListMajority(20 * time.Second) // a new cluster would wait for the single server
+		c.nodes = append(c.nodes, member)
 	}
 	c.via = c.nodes[1]
 	c.create("NAME", "file", 2)
