@@ -200,7 +200,7 @@ func TestPinnedLinks(t *testing.T) {
 		before := p.links()
 		harness.Reload(p.t, p.a.Server, both, fmt.Sprintf("pinned_certs: [%q]", one.pin()))
 		after := p.await("B")
-		harness.Reload(p.t, p.a.Server, fmt.Sprintf("pinned_certs: [%q]", one.pin()), "pinned_certs: []")
+		harness.Reload(p.t, p.a.Server, fmt.Sprintf("pinned_certs: [%q]", one.pin()), "")
 		p.await("B", "C")
 		return fmt.Sprint("the same links to B: ", before["B"] == after["B"])
 	})

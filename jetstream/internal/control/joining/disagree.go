@@ -59,11 +59,18 @@ func disagreements(copies []*Inventory, size int) (list []disagreement) {
 	return list
 }
 
+// skipClockLag bounds the error of the coarse clock with which a replica of nats-server dates the sequences that it skips.
+const skipClockLag = time.Second
+
 // messagesDiffer reports whether two copies have different times for a sequence. The leader gives a message one time for all replicas.
 func messagesDiffer(r, other *Inventory) bool {
 	ours, theirs := r.Stream.Copy, other.Stream.Copy
 	beginsDifferently := ours.First == theirs.First && ours.FirstTime != theirs.FirstTime
-	endsEarlier := ours.Progress >= theirs.Progress && endsBefore(ours, time.Unix(0, theirs.NewestTime))
+	newest := time.Unix(0, theirs.NewestTime)
+	if ours.First == 0 && ours.Progress == theirs.Progress {
+		newest = newest.Add(-skipClockLag)
+	}
+	endsEarlier := ours.Progress >= theirs.Progress && endsBefore(ours, newest)
 	// r has a message from before the stream's creation, where the other copy has later ones.
 	isOlder := r.Stream.Created.Equal(other.Stream.Created) && theirs.FirstNew > 0 && ours.LastOld >= theirs.FirstNew &&
 		!goesBackwards(ours) && !goesBackwards(theirs)
