@@ -89,7 +89,7 @@ var diskRules = []clusterRule{
 		}
 
 		cluster.Stop(2)
-		cluster.JetStream = strings.Replace(cluster.JetStream, "a key for tests", "", 1)
+		cluster.JetStream = strings.Replace(cluster.JetStream, `, key: "a key for tests"`, "", 1)
 		p.refusesToStart(2, "wrong encryption key, or none")
 	}},
 	{"damage of the log hides a new replica", func(t *testing.T) {
