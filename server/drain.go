@@ -77,7 +77,7 @@ func (d *drains) end(c *session, r Reason) {
 	switch {
 	case c.stage.draining:
 		d.open.Add(-1)
-	case r == listener.DuplicateClientID: // also of a client without a limit of rate
+	case r == listener.DuplicateClientID: // also of a client without a rate limit
 	case !c.throttle.hasSlowed(), c.pipe() != nil, r == ClientClosed && !c.stage.closing:
 		return
 	}

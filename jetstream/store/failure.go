@@ -122,7 +122,7 @@ func (rp *repairer) scanBlock(b *block) (ix *columns, end uint32, err error) {
 
 var errUnsynced = unavailableError{errors.New("store: the log has failed before the message was synced")}
 
-// HideUnsynced ends the reads of a stream in files before a sequence, because its log has failed to store the messages from there on.
+// HideUnsynced ends the reads of a file-backed stream before a sequence, because its log has failed to store the messages from there on.
 // Searches and State leave these messages out. Reading one of them returns ErrUnavailable, so no older value takes its place.
 func (s *Messages) HideUnsynced(first Seq) {
 	if s.disk != nil && first <= s.last {

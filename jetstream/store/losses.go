@@ -12,7 +12,7 @@ import (
 
 // losses keeps an older message from taking the place of a lost one. A lost message stays the newest of its subject until the
 // subject is written again, or until the message would have been removed. If its subject is lost too, it may be the newest of each
-// subject whose messages are all older. Only a stream in files without replicas has losses; losses_file.go stores them.
+// subject whose messages are all older. Only a file-backed stream without replicas has losses; losses_file.go stores them.
 type losses struct {
 	named   map[string]loss // by subject
 	unnamed seqset.Set      // lost together with their subjects

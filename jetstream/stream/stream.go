@@ -26,7 +26,7 @@ type Options struct {
 	MaxPayload int
 	// IDs is set for a replicated stream.
 	IDs IDKeeper
-	// Saver is set for an unreplicated stream in files.
+	// Saver is set for an unreplicated file-backed stream.
 	Saver IDSaver
 	// TellsSender reports whether the server has written HeaderRequestInfo of the messages on a subject, so that it is stored.
 	// nil means never.

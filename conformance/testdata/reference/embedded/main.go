@@ -1,4 +1,4 @@
-// Embedded runs nats-server as a library, and joins each connection to an address with an in-process connection.
+// Command embedded runs nats-server as a library, and joins each connection to an address with an in-process connection.
 //
 //	embedded CONFIGURATION ADDRESS
 package main

@@ -16,7 +16,7 @@ import (
 )
 
 // savedIDs holds the message ids that a stream has stored apart from their messages, in the hidden consumers of package idlist. An
-// unreplicated stream in files adds to them, see stream.IDSaver. Any stream gets them from a restore.
+// unreplicated file-backed stream adds to them, see stream.IDSaver. Any stream gets them from a restore.
 //
 // A checkpoint writes a whole consumer. So the ids are divided into parts of a bounded size. Only the newest part grows, and a part is
 // deleted when its newest id expires.
