@@ -30,22 +30,25 @@ var layers = [][]string{
 	{"server"},
 	{"internal/protocols"},
 	{"internal/auth"},
-	{"system"},
-	{"monitor"},
-	{"config", "certs", "internal/auth/oidc"},
+	{"internal/system"},
+	{"internal/monitor"},
+	{"internal/config", "internal/certs", "internal/auth/oidc"},
 	{"cluster"},
 	{"jetstream", "internal/formats", "internal/seams/drive"},
 	{"jetstream/engine"},
 	{"jetstream/store", "jetstream/commitlog", "jetstream/internal/base/clock", "jetstream/internal/base/nanos"},
-	{"delivery"},
+	{"internal/delivery"},
 	{"account"},
 	{"loop"},
 	{"codec", "sublist"},
 	{"raft"},
 	{"internal/seams"},
-	{"vfs"},
+	{"internal/vfs"},
 	{"internal/base"},
 }
+
+// streamLayers lists the folders of jetstream/internal from top to bottom. The same rule holds among them.
+var streamLayers = []string{"entry", "control", "replication", "shard", "transport", "state", "base"}
 
 // forbidden lists the imports that the layers would allow, by importing folder. A folder of this module includes its subfolders.
 var forbidden = map[string][]string{
@@ -53,13 +56,13 @@ var forbidden = map[string][]string{
 	"codec":              {"net", "os", "os/exec"},
 	"sublist":            {"net", "os", "os/exec"},
 	"sublist/transform":  {"time"},
-	"jetstream/stream":   {"net", "os", "vfs", "raft", "jetstream/engine"},
-	"jetstream/consumer": {"net", "os", "vfs", "raft", "jetstream/engine"},
+	"jetstream/stream":   {"net", "os", "internal/vfs", "raft", "jetstream/engine"},
+	"jetstream/consumer": {"net", "os", "internal/vfs", "raft", "jetstream/engine"},
 	// JetStream has no connections of its own, so that the simulation can run it.
-	"jetstream": {"loop", "delivery", "account"},
+	"jetstream": {"loop", "internal/delivery", "account"},
 	// These reach each other only through internal/seams.
-	"cluster": {"jetstream", "raft"},
-	"monitor": {"jetstream", "cluster", "loop"},
+	"cluster":          {"jetstream", "raft"},
+	"internal/monitor": {"jetstream", "cluster", "loop"},
 	// The kinds of links meet only in cluster/internal/link.
 	"cluster/internal": {"cluster/internal/route", "cluster/internal/gateway", "cluster/internal/leaf"},
 }
@@ -70,14 +73,14 @@ var importers = map[string][]string{
 	"internal/testworld":             {"internal/testworld"},
 	"go.etcd.io/raft":                {"raft"},
 	"github.com/panjf2000/gnet":      {"loop"},
-	"github.com/prometheus":          {"monitor/internal/metrics"},
+	"github.com/prometheus":          {"internal/monitor/internal/metrics"},
 	"github.com/minio/minio-go":      {"internal/protocols/objectstore"},
 	"github.com/nats-io/nats.go":     {"internal/commands", "examples"},
 	"github.com/nats-io/nats-server": nil,
 
-	"jetstream/internal/legacy/dedup":    {"jetstream/internal/legacy"},
-	"jetstream/internal/legacy/gate":     {"jetstream/internal/legacy"},
-	"jetstream/internal/legacy/handover": {"jetstream/internal/legacy"},
+	"jetstream/internal/replication/legacy/dedup":    {"jetstream/internal/replication/legacy"},
+	"jetstream/internal/replication/legacy/gate":     {"jetstream/internal/replication/legacy"},
+	"jetstream/internal/replication/legacy/handover": {"jetstream/internal/replication/legacy"},
 }
 
 func TestImportsPointDownwards(t *testing.T) {
@@ -110,6 +113,9 @@ func TestImportRules(t *testing.T) {
 	check("raft", "peregrine/jetstream/store", false)
 	check("jetstream/store/seqset", "peregrine/jetstream/api", false)
 	check("jetstream/stream", "peregrine/loop", false)
+	check("jetstream/internal/entry/front", "peregrine/jetstream/internal/shard/host", true)
+	check("jetstream/internal/shard/host", "peregrine/jetstream/internal/entry/front", false)
+	check("jetstream", "peregrine/jetstream/internal/unlisted", false)
 	check("sublist", "os/exec", false)
 	check("cmd/peregrine", "peregrine/internal/testworld/seeds", false)
 	check("jetstream", "go.etcd.io/raft/v3/raftpb", false)
@@ -120,6 +126,9 @@ func checkImport(folder, imported string) error {
 	target = path.Clean(target)
 	if local && layerOf(target) < layerOf(folder) {
 		return fmt.Errorf("%s is in a higher layer", imported)
+	}
+	if local && within(target, "jetstream/internal") && streamLayerOf(target) < max(streamLayerOf(folder), 0) {
+		return fmt.Errorf("%s is in a higher layer of jetstream/internal, or in none", imported)
 	}
 	for from, targets := range forbidden {
 		listed := slices.Contains(targets, target) || (local && within(target, targets...))
@@ -150,13 +159,18 @@ func layerOf(pkg string) int {
 	return index
 }
 
+// streamLayerOf returns the index of a package in streamLayers, or -1.
+func streamLayerOf(pkg string) int {
+	return slices.IndexFunc(streamLayers, func(layer string) bool { return within(pkg, "jetstream/internal/"+layer) })
+}
+
 // within reports whether a package is one of the folders, or lies below one.
 func within(pkg string, folders ...string) bool {
 	return slices.ContainsFunc(folders, func(folder string) bool { return strings.HasPrefix(pkg+"/", folder+"/") })
 }
 
 // systemFolders may have code that differs by system, and use the system's own interfaces.
-var systemFolders = []string{"loop/", "vfs/", "internal/base/machine/", "cmd/"}
+var systemFolders = []string{"loop/", "internal/vfs/", "internal/base/machine/", "cmd/"}
 
 const systems = `(unix|linux|darwin|freebsd|windows|amd64|arm64|arm)`
 

@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"peregrine/config"
 	"peregrine/internal/assembly"
 	"peregrine/internal/base/logging"
+	"peregrine/internal/config"
 	"peregrine/server"
 )
 

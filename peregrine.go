@@ -8,10 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/config"
 	"peregrine/internal/assembly"
 	"peregrine/internal/base/logging"
-	"peregrine/monitor"
+	"peregrine/internal/config"
+	"peregrine/internal/monitor"
 	"peregrine/server"
 )
 

@@ -34,7 +34,7 @@ var comparesSecrets = map[string]string{
 func TestSecretsAreComparedInOnePlace(t *testing.T) {
 	set := token.NewFileSet()
 	packages := make(map[string][]*ast.FuncDecl) // by folder and name
-	for _, folder := range []string{"account", "server", "monitor", "cmd", "internal/auth/login", "internal/auth/resolver", "internal/protocols/mqtt"} {
+	for _, folder := range []string{"account", "server", "internal/monitor", "cmd", "internal/auth/login", "internal/auth/resolver", "internal/protocols/mqtt"} {
 		err := filepath.WalkDir(folder, func(name string, entry fs.DirEntry, err error) error {
 			if err != nil || entry.IsDir() || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
 				return err

@@ -6,7 +6,7 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/route"
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // A server does not need the names of this file. They stay because earlier releases have exported them.

@@ -9,7 +9,7 @@ import (
 	"peregrine/cluster/internal/peer"
 	"peregrine/cluster/internal/relay"
 	"peregrine/cluster/internal/route"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/seams/peers"
 	"peregrine/internal/seams/survey"
 	"peregrine/loop"

@@ -3,7 +3,7 @@ package cluster
 import (
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/route"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // The methods in this file serve numbered publishes. They are only for package server, and routes may be nil.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
-	"peregrine/vfs"
 )
 
 // advise adds to an error of opening the data directory what the operator can do.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/copies/transfer"
-	"peregrine/vfs"
+	"peregrine/jetstream/internal/shard/transfer"
 )
 
 // backup asks for a snapshot and answers its chunks.

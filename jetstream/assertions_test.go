@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/publish/leader"
+	"peregrine/jetstream/internal/shard/leader"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 func (c *testCore) lowerLastSequence(stream string) {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/vfs"
 )
 
 // coldCore is a server with one shard whose stream S was written before its start. It counts

@@ -3,9 +3,9 @@ package jetstream
 import (
 	"peregrine/internal/base/machine"
 	"peregrine/internal/base/memory"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/internal/base/directory"
-	"peregrine/vfs"
 )
 
 // Reload applies new limits of the server. Negative sizes leave a limit unchanged.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"peregrine/internal/formats/storedir"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
-	"peregrine/vfs"
 )
 
 // CheckKey returns ErrKey if the data directory is encrypted with another key. It changes nothing, and takes no lock. A directory

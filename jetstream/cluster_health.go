@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/jetstream/internal/control/assignment"
 	"peregrine/jetstream/internal/control/meta"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/entry/forward"
 	"peregrine/jetstream/internal/replication/lifecycle"
-	"peregrine/jetstream/internal/request/forward"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/state/assignment"
+	"peregrine/jetstream/internal/state/replica"
 	"peregrine/raft"
 )
 

@@ -6,12 +6,12 @@ import (
 
 	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
-	"peregrine/jetstream/internal/legacy"
-	"peregrine/jetstream/internal/publish/admission"
-	"peregrine/jetstream/internal/publish/numbered/intake"
-	"peregrine/jetstream/internal/publish/numbered/producer"
-	"peregrine/jetstream/internal/publish/numbered/wire"
-	"peregrine/jetstream/internal/read/watermarks"
+	"peregrine/jetstream/internal/entry/producer"
+	"peregrine/jetstream/internal/replication/intake"
+	"peregrine/jetstream/internal/replication/legacy"
+	"peregrine/jetstream/internal/transport/admission"
+	"peregrine/jetstream/internal/transport/watermarks"
+	"peregrine/jetstream/internal/transport/wire"
 	"peregrine/raft"
 )
 

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // Stream S has the messages 1 to 40 in a sealed block on disk, and message 41 in the next block. Message n has the

@@ -6,7 +6,7 @@ import (
 	"unsafe"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/shard/host"
 	"peregrine/jetstream/stream"
 )
 

@@ -3,8 +3,8 @@ package jetstream
 import (
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
-	"peregrine/vfs"
 )
 
 func TestFirstSeqBeyondTheLastSequenceIsRejected(t *testing.T) {

@@ -17,12 +17,12 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/leader"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/leader"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 var keepFormat = flag.String("keep", "", "with TestKeptDirectories: write data directories of this format, such as v2, into testdata")

@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/control/meta"
-	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/shard/host"
 	"peregrine/sublist"
-	"peregrine/vfs"
 )
 
 // testCore is a messaging core of one account: each loop is a goroutine.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/jetstream/internal/base/health"
-	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/state/health"
 	"peregrine/raft"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
-	"peregrine/vfs"
 )
 
 func TestPublishAndPull(t *testing.T) {

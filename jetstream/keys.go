@@ -2,7 +2,7 @@ package jetstream
 
 import (
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/state/replica"
 	"peregrine/jetstream/store"
 )
 

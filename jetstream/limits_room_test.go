@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
-	"peregrine/vfs"
 )
 
 func TestFullAccountAndServerAcceptRemovals(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"peregrine/internal/formats/storedir"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // locate finds the data, and moves it out of the temporary directory. Errors: those of storedir.Find, and those of the disks.

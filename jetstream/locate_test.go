@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 func TestMoveDataBetweenFileSystems(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/publish/replica"
-	"peregrine/vfs"
+	"peregrine/jetstream/internal/state/replica"
 )
 
 // consume creates a durable pull consumer of stream S.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // heapBytes is what lives after a collection, in bytes.

@@ -5,7 +5,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/publish/front"
+	"peregrine/jetstream/internal/entry/front"
 )
 
 // These types connect JetStream with the messaging core. Package jetstream/internal/base/port describes

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/vfs"
 )
 
 // rewrite changes what the catalog has of stream S, or of its consumers, as a later version could

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/vfs"
 )
 
 // until asks for a stream's state until it is as wanted.

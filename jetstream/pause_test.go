@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/shard/host"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // bigSubjects is the number of subjects of the large stream: enough for many pauses in a walk.

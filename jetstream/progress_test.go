@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"peregrine/internal/base/watchdog"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
-	"peregrine/vfs"
 )
 
 type noLog struct{}

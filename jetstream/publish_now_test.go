@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // newIntervalTest starts JetStream with a sync interval.

@@ -3,7 +3,7 @@ package jetstream
 import (
 	"sync"
 
-	"peregrine/jetstream/internal/read/reads"
+	"peregrine/jetstream/internal/state/reads"
 )
 
 // readers are the goroutines that read messages from disk.

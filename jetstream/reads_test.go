@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
-	"peregrine/vfs"
 )
 
 // A start does not read the messages of streams with times to live or sources, apart from those of the

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
-	"peregrine/vfs"
 )
 
 // TestRecorded plays the requests of conformance/jetstream/testdata/requests and compares

@@ -8,9 +8,9 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/directory"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/leader"
 	"peregrine/jetstream/internal/replication/lifecycle"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/leader"
 )
 
 // Stats are the usage of JetStream and the number of its API requests, for the server

@@ -9,11 +9,11 @@ import (
 
 	"peregrine/internal/base/park"
 	"peregrine/internal/seams/drive"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/clock"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/read/reads"
-	"peregrine/vfs"
+	"peregrine/jetstream/internal/state/reads"
 )
 
 // runner runs the parts of a server: on goroutines, or under a driver.

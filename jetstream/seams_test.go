@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/vfs"
 )
 
 // takes checks whether a stream stores a message on a subject.

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
-	"peregrine/vfs"
 )
 
 // side is a server with a disk of its own. A leaf node would connect it with the other side.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
-	"peregrine/vfs"
 )
 
 // sizedDisk is a disk in memory with a size. Only its own files fill it.

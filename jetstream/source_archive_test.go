@@ -7,10 +7,10 @@ import (
 	"os"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/origin"
-	"peregrine/vfs"
 )
 
 var (

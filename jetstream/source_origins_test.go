@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"peregrine/internal/seams/survey"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
-	"peregrine/vfs"
 )
 
 func (c *testCore) comesToHold(stream, want string) {

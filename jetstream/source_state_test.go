@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/state/replica"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 func holding(msgs uint64) func(*api.StreamInfo) bool {

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
-	"peregrine/vfs"
 )
 
 // alias makes the API answer under another prefix, too.

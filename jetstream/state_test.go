@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/budget"
-	"peregrine/vfs"
 )
 
 // newSmallCore returns a server with 2 MiB for its state, and with a stream S.

@@ -6,9 +6,9 @@ import (
 
 	"peregrine/internal/seams/survey"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/leader"
 	"peregrine/jetstream/internal/replication/lifecycle"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/leader"
 )
 
 // surveyPiece is the number of streams and consumers that a survey visits in one turn of the

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
-	"peregrine/vfs"
 )
 
 // testDisk is a disk in memory that a test makes full, or fail.

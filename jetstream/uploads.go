@@ -10,9 +10,9 @@ import (
 	"sync"
 
 	"peregrine/internal/base/machine/birth"
-	"peregrine/jetstream/internal/copies/uploader"
-	"peregrine/jetstream/internal/publish/replica"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
+	"peregrine/jetstream/internal/control/uploader"
+	"peregrine/jetstream/internal/state/replica"
 )
 
 // backupIDName is the file with the id by which the place of a backup knows a server without a cluster.

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/vfs"
+	"peregrine/jetstream/internal/shard/host"
 )
 
 // A client that sends requests of any kind faster than they are served has to wait, and goes on afterwards.

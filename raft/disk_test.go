@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
-	"peregrine/vfs"
 )
 
 // A disk has one log for all replicas of a server, and their checkpoints. Only the log can lose writes.

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
-	"peregrine/vfs"
 )
 
 // Liveness refuses a directory whose log opens before a position that was synced. So an intact log must never do that,

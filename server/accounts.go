@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // liveAccount is an account of this server.

@@ -7,11 +7,11 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"peregrine/account"
-	"peregrine/delivery"
 	"peregrine/internal/auth/resolver"
-	"peregrine/monitor"
+	"peregrine/internal/delivery"
+	"peregrine/internal/monitor"
+	"peregrine/internal/system"
 	"peregrine/sublist/transform"
-	"peregrine/system"
 )
 
 // AccountNames returns the names of all accounts that this server knows.

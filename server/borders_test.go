@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"peregrine/account"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // bordered starts a server where A serves "work" and "kill", B imports both, and

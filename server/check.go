@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"errors"
 
-	"peregrine/certs"
 	"peregrine/internal/auth/resolver"
+	"peregrine/internal/certs"
 )
 
 // Check returns the reason why a server with these options would not start, or

@@ -3,7 +3,7 @@ package server
 import (
 	"peregrine/account"
 	"peregrine/cluster"
-	"peregrine/monitor"
+	"peregrine/internal/monitor"
 )
 
 // RouteInfos describes the routes to the other servers of the cluster. subs also tells the interest of those

@@ -10,7 +10,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // connectOptions are the fields of CONNECT.

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/delivery"
 	"peregrine/internal/base/memory"
+	"peregrine/internal/delivery"
+	"peregrine/internal/monitor"
 	"peregrine/loop"
-	"peregrine/monitor"
 )
 
 // ConnInfo is the record of a connection. Monitoring uses it unchanged.

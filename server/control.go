@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // These requests of operators change something on the server.

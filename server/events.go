@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/delivery"
-	"peregrine/monitor"
-	"peregrine/system"
+	"peregrine/internal/delivery"
+	"peregrine/internal/monitor"
+	"peregrine/internal/system"
 )
 
 // Subjects of events; %s stands for the name of an account or the id of a server.

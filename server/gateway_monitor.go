@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"peregrine/monitor"
+	"peregrine/internal/monitor"
 )
 
 // GatewayInfos describes the links to other clusters. accounts also tells what they know about accounts.

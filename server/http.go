@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 
 	"peregrine/account"
-	"peregrine/delivery"
 	"peregrine/internal/base/machine/descriptors"
 	"peregrine/internal/base/machine/sockets"
 	"peregrine/internal/base/memory"
+	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/httpapi"
 	"peregrine/loop"
 	"peregrine/server/internal/listener"

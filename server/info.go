@@ -6,7 +6,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
-	"peregrine/system"
+	"peregrine/internal/system"
 )
 
 // Info is the JSON of an INFO line. The order of the fields is part of what users see.

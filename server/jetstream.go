@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream"
 	"peregrine/loop"

@@ -10,11 +10,11 @@ import (
 	"sync"
 
 	"peregrine/account"
+	"peregrine/internal/system"
 	"peregrine/jetstream"
 	"peregrine/jetstream/api"
 	"peregrine/sublist"
 	"peregrine/sublist/transform"
-	"peregrine/system"
 )
 
 // enableAll gives each account the JetStream that its definition says, and returns when

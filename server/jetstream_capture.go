@@ -1,7 +1,7 @@
 package server
 
 import (
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/jetstream"
 )
 

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"peregrine/internal/monitor"
 	"peregrine/internal/seams/survey"
 	"peregrine/jetstream"
 	"peregrine/jetstream/api"
-	"peregrine/monitor"
 )
 
 // These methods describe a member of a JetStream cluster for package monitor.

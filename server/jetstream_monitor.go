@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"peregrine/internal/monitor"
 	"peregrine/jetstream"
-	"peregrine/monitor"
 )
 
 // JetStream returns the figures of the server's streams for package monitor, or

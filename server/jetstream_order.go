@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // streamOrder keeps JetStream's messages behind its subscriptions on links to other servers.

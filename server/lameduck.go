@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"peregrine/internal/system"
 	"peregrine/server/internal/listener"
-	"peregrine/system"
 )
 
 // lameDuckLate is the time after the end of LameDuckDuration at which the server shuts down in any case.

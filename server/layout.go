@@ -7,8 +7,8 @@ import (
 	"reflect"
 	"slices"
 
-	"peregrine/config"
 	"peregrine/internal/base/machine/cpus"
+	"peregrine/internal/config"
 )
 
 // shardsMax bounds Options.Shards.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"peregrine/config"
 	"peregrine/internal/base/machine/cpus"
+	"peregrine/internal/config"
 	"peregrine/jetstream"
 )
 

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/certs"
 	"peregrine/cluster"
-	"peregrine/delivery"
+	"peregrine/internal/certs"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"peregrine/account"
 	"peregrine/cluster"
-	"peregrine/delivery"
-	"peregrine/monitor"
-	"peregrine/system"
+	"peregrine/internal/delivery"
+	"peregrine/internal/monitor"
+	"peregrine/internal/system"
 )
 
 // Leaf nodes are connections of an account, like clients: events and /connz tell of them.

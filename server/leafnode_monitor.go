@@ -6,7 +6,7 @@ import (
 	"net/url"
 
 	"peregrine/account"
-	"peregrine/monitor"
+	"peregrine/internal/monitor"
 )
 
 // LeafNodeInfos describes the links to leaf nodes and hubs. subs also tells the interest of those servers.

@@ -5,8 +5,8 @@ import (
 	"crypto/tls"
 
 	"peregrine/account"
-	"peregrine/certs"
 	"peregrine/cluster"
+	"peregrine/internal/certs"
 	"peregrine/loop"
 )
 

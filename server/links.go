@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"peregrine/account"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // linking connects the accounts with each other, one change at a time.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/config"
-	"peregrine/delivery"
+	"peregrine/internal/config"
+	"peregrine/internal/delivery"
 	"peregrine/server/internal/listener"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/certs"
-	"peregrine/delivery"
+	"peregrine/internal/certs"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 	"peregrine/server/internal/listener"
 )

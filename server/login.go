@@ -9,9 +9,9 @@ import (
 	"peregrine/account"
 	"peregrine/account/operator"
 	"peregrine/codec"
-	"peregrine/delivery"
 	"peregrine/internal/auth/login"
 	"peregrine/internal/auth/resolver"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"peregrine/account"
-	"peregrine/certs"
+	"peregrine/internal/certs"
 )
 
 // completed returns the options of a server with these users and listeners.

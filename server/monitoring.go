@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"peregrine/codec"
-	"peregrine/delivery"
-	"peregrine/monitor"
-	"peregrine/system"
+	"peregrine/internal/delivery"
+	"peregrine/internal/monitor"
+	"peregrine/internal/system"
 )
 
 // Program does what the server cannot do by itself for requests in the system account.

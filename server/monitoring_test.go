@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"peregrine/account"
-	"peregrine/system"
+	"peregrine/internal/system"
 )
 
 // program answers every service with what it was asked.

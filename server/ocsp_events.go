@@ -4,8 +4,8 @@ import (
 	"crypto/x509"
 	"time"
 
-	"peregrine/certs"
-	"peregrine/system"
+	"peregrine/internal/certs"
+	"peregrine/internal/system"
 )
 
 // Subjects of events; %s stands for the id of a server.

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/certs"
-	"peregrine/config"
 	"peregrine/internal/auth/oidc"
 	"peregrine/internal/auth/ratelimit"
 	"peregrine/internal/base/machine"
+	"peregrine/internal/certs"
+	"peregrine/internal/config"
 	"peregrine/jetstream"
 	"peregrine/loop"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

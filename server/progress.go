@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"peregrine/internal/base/watchdog"
+	"peregrine/internal/monitor"
 	"peregrine/internal/seams/survey"
-	"peregrine/monitor"
 )
 
 // watched returns the parts that the watchdog probes. The loops have started.

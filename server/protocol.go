@@ -5,7 +5,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec/websocket"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 	"peregrine/server/internal/listener"
 )

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 	"peregrine/sublist"
 )

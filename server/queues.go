@@ -3,7 +3,7 @@ package server
 import (
 	"math"
 
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // internalQueues are the queues for requests to the server. Handlers that may wait for

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"peregrine/config"
 	"peregrine/internal/auth/resolver"
+	"peregrine/internal/config"
 )
 
 // Reload applies new options while the server runs. These may change: debug, trace

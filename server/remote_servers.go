@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/delivery"
-	"peregrine/system"
+	"peregrine/internal/delivery"
+	"peregrine/internal/system"
 )
 
 // remoteServers knows how many connections the accounts have on other servers. These publish the numbers when they

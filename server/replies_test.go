@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/testworld/stall"
 )
 

@@ -13,7 +13,6 @@ import (
 	"peregrine/account"
 	"peregrine/cluster"
 	"peregrine/codec"
-	"peregrine/delivery"
 	"peregrine/internal/auth/login"
 	"peregrine/internal/auth/ratelimit"
 	"peregrine/internal/auth/resolver"
@@ -22,9 +21,10 @@ import (
 	"peregrine/internal/base/memory"
 	"peregrine/internal/base/version"
 	"peregrine/internal/base/watchdog"
+	"peregrine/internal/delivery"
+	"peregrine/internal/system"
 	"peregrine/jetstream/api"
 	"peregrine/loop"
-	"peregrine/system"
 )
 
 // Logger receives log lines. Its methods must not wait.

@@ -10,7 +10,7 @@ import (
 	"peregrine/account"
 	"peregrine/codec"
 	"peregrine/codec/websocket"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 	"peregrine/server/internal/listener"
 )

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"time"
 
-	"peregrine/delivery"
-	"peregrine/system"
+	"peregrine/internal/delivery"
+	"peregrine/internal/system"
 )
 
 // statsEventOf is the subject of a server's statistics.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"peregrine/internal/base/watchdog"
+	"peregrine/internal/system"
 	"peregrine/server/internal/listener"
-	"peregrine/system"
 )
 
 // Shutdown closes every connection and returns when everything has ended, or after

@@ -8,7 +8,7 @@ import (
 
 	"peregrine/cluster"
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/sublist"
 )
 

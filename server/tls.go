@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/certs"
+	"peregrine/internal/certs"
+	"peregrine/internal/monitor"
 	"peregrine/loop"
-	"peregrine/monitor"
 )
 
 // TLSOptions configure TLS with clients.

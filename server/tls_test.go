@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/certs"
+	"peregrine/internal/certs"
 )
 
 // authority signs certificates for tests.

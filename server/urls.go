@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/config"
+	"peregrine/internal/config"
 )
 
 // infoSource makes the INFO for clients, and sends it when the servers of the cluster change.

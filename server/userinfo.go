@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // userInfo is the answer to a client that asks about its own user.

@@ -11,9 +11,9 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec/websocket"
-	"peregrine/config"
-	"peregrine/delivery"
 	"peregrine/internal/base/memory"
+	"peregrine/internal/config"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 	"peregrine/server/internal/listener"
 )

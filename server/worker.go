@@ -3,7 +3,7 @@ package server
 import (
 	"sync/atomic"
 
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"peregrine/account/operator"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // Deletion selects what Delete does.

@@ -18,11 +18,11 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"peregrine/config"
 	"peregrine/internal/assembly"
 	"peregrine/internal/base/machine"
 	"peregrine/internal/commands/backups"
 	"peregrine/internal/commands/storeimport"
+	"peregrine/internal/config"
 	"peregrine/jetstream"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/config"
+	"peregrine/internal/config"
 )
 
 // clockSlack is the time by which the clock that has given a time may be ahead of this machine's.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/config"
 	"peregrine/internal/assembly"
+	"peregrine/internal/config"
 	"peregrine/server"
 )
 

@@ -10,9 +10,9 @@ import (
 	"regexp"
 	"slices"
 
-	"peregrine/config"
 	"peregrine/internal/assembly"
 	"peregrine/internal/base/machine/systemlog"
+	"peregrine/internal/config"
 )
 
 // This file finds the errors that a start meets only when it opens its ports and files.

@@ -18,7 +18,7 @@ func TestConfigCheckFindsWhatPreventsAStart(t *testing.T) {
 		expect(t, "config check "+path, status, want, "")
 	}
 	const streams = `jetstream { store_dir: "DIR/data", max_file: 1MB, max_mem: 1MB }` + "\n"
-	const pair = `tls { cert_file: "../../config/testdata/files/cert.pem", key_file: "../../config/testdata/files/key.pem"`
+	const pair = `tls { cert_file: "../../internal/config/testdata/files/cert.pem", key_file: "../../internal/config/testdata/files/key.pem"`
 	check(`log_file: "DIR/x.log", pid_file: "DIR/x.pid", remote_syslog: "udp://127.0.0.1:1"`, 0, "fine")
 	for text, want := range map[string]string{
 		`log_file: "DIR/none/x.log"`:                                 "there is no folder",

@@ -8,9 +8,9 @@ import (
 	// have no time zone files.
 	_ "time/tzdata"
 
-	"peregrine/config"
 	"peregrine/internal/base/machine"
 	"peregrine/internal/base/memory"
+	"peregrine/internal/config"
 )
 
 // containerReserve is the part of a container's memory, in percent, that the

@@ -6,8 +6,8 @@ import (
 	"io"
 	"strings"
 
-	"peregrine/config"
 	"peregrine/internal/assembly"
+	"peregrine/internal/config"
 )
 
 // errNoCheckFile is the reference's text for -t without a file.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/config"
 	"peregrine/internal/base/version"
+	"peregrine/internal/config"
 	"peregrine/server"
 )
 

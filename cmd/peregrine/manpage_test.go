@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/config"
+	"peregrine/internal/config"
 )
 
 func TestManualPage(t *testing.T) {

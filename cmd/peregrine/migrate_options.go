@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/config/grammar"
 	"peregrine/internal/commands/migrate"
+	"peregrine/internal/config/grammar"
 )
 
 // migrateOptions are the arguments of the sub-command migrate.

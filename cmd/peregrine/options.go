@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"peregrine/config"
+	"peregrine/internal/config"
 )
 
 // settings are the result of parsing the command line.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/config"
 	"peregrine/internal/base/version"
+	"peregrine/internal/config"
 )
 
 // expect runs the program with args and compares what a user sees. out and err

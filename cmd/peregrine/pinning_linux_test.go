@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"peregrine/monitor"
+	"peregrine/internal/monitor"
 )
 
 type layoutVarz struct {

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"runtime"
 
-	"peregrine/config"
 	"peregrine/internal/assembly"
 	"peregrine/internal/base/logging"
+	"peregrine/internal/config"
 )
 
 // errNoConfigFile is the reference's text for a reload without a file.

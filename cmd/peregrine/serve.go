@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/config"
 	"peregrine/internal/assembly"
 	"peregrine/internal/base/logging"
 	"peregrine/internal/base/machine"
-	"peregrine/monitor"
+	"peregrine/internal/config"
+	"peregrine/internal/monitor"
 	"peregrine/server"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/monitor"
+	"peregrine/internal/monitor"
 )
 
 // /varz shows the turns of JetStream's shards in the same classes as those of loops.

@@ -13,10 +13,10 @@ import (
 	"peregrine/internal/assembly"
 	"peregrine/internal/commands/storebench"
 	"peregrine/internal/formats/storedir"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream"
 	"peregrine/jetstream/inspect"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 const storeUsage = `

@@ -12,8 +12,8 @@ import (
 
 	"peregrine/internal/base/machine"
 	"peregrine/internal/commands/storeimport"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/inspect"
-	"peregrine/vfs"
 )
 
 const exportUsage = `

@@ -16,10 +16,10 @@ import (
 	"time"
 	"unicode"
 
-	"peregrine/config"
 	"peregrine/internal/assembly"
 	"peregrine/internal/base/machine"
 	"peregrine/internal/commands/storeimport"
+	"peregrine/internal/config"
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
 	"peregrine/jetstream"

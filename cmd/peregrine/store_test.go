@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/inspect"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // storeData makes a data directory with one stream of n messages, closed.

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"peregrine/config"
+	"peregrine/internal/config"
 )
 
 // Each option that the program itself puts into effect has a taker, and each taker

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"peregrine/config"
+	"peregrine/internal/config"
 )
 
 // printTLSHelp explains the TLS block.

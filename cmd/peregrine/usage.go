@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/config"
+	"peregrine/internal/config"
 )
 
 // helpColumn is the column in which the explanations begin.

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"peregrine/config/corpus"
 	"peregrine/conformance/harness"
+	"peregrine/internal/config/corpus"
 )
 
 // askedAtMost is how often the reference is asked before an answer of it that
@@ -44,7 +44,7 @@ func inTestdata(t *testing.T) {
 	for _, seat := range harness.Seats {
 		harness.Binary(t, seat) // found from this folder
 	}
-	t.Chdir(filepath.Join("..", "..", "config", "testdata"))
+	t.Chdir(filepath.Join("..", "..", "internal", "config", "testdata"))
 	for _, v := range corpus.Environ() {
 		name, value, _ := strings.Cut(v, "=")
 		t.Setenv(name, value)

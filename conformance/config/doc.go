@@ -1,9 +1,9 @@
 // Package config compares what both servers say of configuration files: every
-// file of config/testdata/corpus is given to both binaries with -t.
+// file of internal/config/testdata/corpus is given to both binaries with -t.
 //
 // Texts, places and digests must be the same; the files that are an exception
-// are listed, with the reason, in config/testdata/exceptions.txt. What counts as
-// the same is decided by peregrine/config/corpus, the one package of the product's
+// are listed, with the reason, in internal/config/testdata/exceptions.txt. What counts as
+// the same is decided by peregrine/internal/config/corpus, the one package of the product's
 // module that these tests use. It knows nothing of the product.
 //
 // # Invariants

@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/config/corpus"
 	"peregrine/conformance/harness"
+	"peregrine/internal/config/corpus"
 )
 
 // TestReloads compares what the servers say of changes of their configuration.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/config/corpus"
 	"peregrine/conformance/harness"
+	"peregrine/internal/config/corpus"
 )
 
 // TestStartRefusals compares why servers do not start with files that -t accepts.

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/config/corpus"
 	"peregrine/conformance/harness"
+	"peregrine/internal/config/corpus"
 )
 
 // aside are files that a test does not start with: they name places outside the

@@ -12,7 +12,7 @@ import (
 func TestCodeOfTheDashboard(t *testing.T) {
 	t.Parallel()
 	bin := filepath.Join(harness.Node(t, "testdata/package.json"), "node_modules", ".bin")
-	web, err := filepath.Abs("../../monitor/internal/dashboard/web")
+	web, err := filepath.Abs("../../internal/monitor/internal/dashboard/web")
 	check(t, err)
 	for _, command := range [][]string{
 		{"tsc", "--checkJs", "--project", "testdata/tsconfig.json"},

@@ -18,7 +18,7 @@ import (
 
 	"peregrine/conformance/harness"
 	"peregrine/internal/formats/storedir"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 var recordCluster = flag.Bool("record-cluster", false, "write the saved cluster of the reference's version")

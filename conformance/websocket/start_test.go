@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/config/corpus"
 	"peregrine/conformance/harness"
+	"peregrine/internal/config/corpus"
 )
 
 // launch starts a server with a block for WebSocket. It returns why the server ends, or what

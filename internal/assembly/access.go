@@ -2,7 +2,7 @@ package assembly
 
 import (
 	"peregrine/account"
-	"peregrine/config"
+	"peregrine/internal/config"
 )
 
 // directory converts the accounts and users of a configuration for package

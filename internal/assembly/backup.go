@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"os"
 
-	"peregrine/config"
+	"peregrine/internal/config"
 	"peregrine/internal/protocols/objectstore"
 	"peregrine/internal/seams/objects"
 )

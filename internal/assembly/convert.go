@@ -6,9 +6,9 @@ import (
 	"net"
 	"strconv"
 
-	"peregrine/config"
 	"peregrine/internal/base/logging"
-	"peregrine/monitor"
+	"peregrine/internal/config"
+	"peregrine/internal/monitor"
 	"peregrine/server"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
-	"peregrine/config"
+	"peregrine/internal/config"
 )
 
 // credentialsNotice is how long before their end the credentials of a leaf node cause a warning. A distant site may take weeks

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/config"
 	"peregrine/internal/auth/oidc"
 	"peregrine/internal/auth/ratelimit"
+	"peregrine/internal/config"
 	"peregrine/internal/seams/survey"
 	"peregrine/server"
 )

@@ -2,7 +2,7 @@ package assembly
 
 import (
 	"peregrine/account"
-	"peregrine/config"
+	"peregrine/internal/config"
 	"peregrine/sublist/transform"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/config"
+	"peregrine/internal/config"
 )
 
 // featureLog returns the lines about the feature flags that the configuration sets, with nats-server's words.

@@ -4,7 +4,7 @@ import (
 	"net/url"
 
 	"peregrine/cluster"
-	"peregrine/config"
+	"peregrine/internal/config"
 	"peregrine/server"
 )
 

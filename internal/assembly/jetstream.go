@@ -3,7 +3,7 @@ package assembly
 import (
 	"math"
 
-	"peregrine/config"
+	"peregrine/internal/config"
 	"peregrine/jetstream"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"

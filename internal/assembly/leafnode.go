@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"peregrine/account"
-	"peregrine/certs"
 	"peregrine/cluster"
-	"peregrine/config"
+	"peregrine/internal/certs"
+	"peregrine/internal/config"
 	"peregrine/server"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/config"
+	"peregrine/internal/config"
 )
 
 // A remote has a time limit for dialling of its own, or that of all remotes, or a second.

@@ -1,9 +1,9 @@
 package assembly
 
 import (
-	"peregrine/config"
+	"peregrine/internal/config"
+	"peregrine/internal/monitor"
 	"peregrine/internal/seams/survey"
-	"peregrine/monitor"
 	"peregrine/server"
 )
 

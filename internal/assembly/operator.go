@@ -4,7 +4,7 @@ import (
 	"peregrine/account"
 	"peregrine/account/claimstore"
 	"peregrine/account/operator"
-	"peregrine/config"
+	"peregrine/internal/config"
 	"peregrine/server"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/config"
 	"peregrine/internal/base/logging"
+	"peregrine/internal/config"
 )
 
 // renewalInterval is the time between two readings of the files. Reading, unlike watching a folder, also notices a swapped link

@@ -6,12 +6,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/config"
 	"peregrine/internal/base/memory"
 	"peregrine/internal/base/version"
+	"peregrine/internal/config"
+	"peregrine/internal/monitor"
 	"peregrine/internal/seams/survey"
 	"peregrine/loop"
-	"peregrine/monitor"
 	"peregrine/server"
 )
 

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/certs"
-	"peregrine/config"
-	"peregrine/monitor"
+	"peregrine/internal/certs"
+	"peregrine/internal/config"
+	"peregrine/internal/monitor"
 	"peregrine/server"
 )
 

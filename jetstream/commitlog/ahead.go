@@ -1,6 +1,6 @@
 package commitlog
 
-import "peregrine/vfs"
+import "peregrine/internal/vfs"
 
 // ahead reads the next piece of a segment while a window's owner checks the current one. The
 // piece is behind some free memory, to which the end of the current one can move:

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // With ReadAhead, Open reads the next part of the log while the first records are still being

@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A shard that Alone names is not woken. So Alone must name a writer only while an event for it is certain.

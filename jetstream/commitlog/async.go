@@ -6,7 +6,7 @@ import (
 
 	"peregrine/internal/base/machine/aio"
 	"peregrine/internal/base/park"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // Small batches are submitted, and the committer parks until their end. So the thread that has run the shard also

@@ -13,7 +13,7 @@ import (
 
 	"peregrine/internal/base/machine/aio"
 	"peregrine/internal/base/park"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 const parkingVariable = "COMMITLOG_PARKING"

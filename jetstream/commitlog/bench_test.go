@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"peregrine/internal/base/machine"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // benchDisk is a directory on the disk of $PEREGRINE_BENCH_DIR, else of the

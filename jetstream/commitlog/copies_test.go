@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A crash can leave one copy of the metadata or of a segment header torn, outdated or not yet synced. A second crash must

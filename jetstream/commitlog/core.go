@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // core decides which data are written to which place, and when they are

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // exhibit is a small closed or killed log with everything known about it.

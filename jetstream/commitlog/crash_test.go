@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // life is one generated script with crashes.

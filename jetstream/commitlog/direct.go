@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // The data of a Direct are on disk before their record is written (I7). There are two ways:

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // fakeFile is a Direct whose writes call a function. Its fields have no lock, so the race detector finds two users of one file.

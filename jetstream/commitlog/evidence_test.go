@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // TestEverySegmentRemoved takes each segment file away in turn, at many moments of

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // TestMisdirectedWrites sends every write of a life elsewhere, one per run: its

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // These are the names in the log's directory.

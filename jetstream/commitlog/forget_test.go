@@ -9,7 +9,7 @@ import (
 	"path"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // holders are the files of the log that contain something.

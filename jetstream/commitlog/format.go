@@ -5,7 +5,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // Sizes and limits of the format, in bytes. See doc.go for the pictures.

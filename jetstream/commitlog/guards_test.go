@@ -4,7 +4,7 @@ import (
 	"path"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // unpressedWorld has a few full segments, far below the size at which the log asks for checkpoints.

@@ -3,7 +3,7 @@ package commitlog
 import (
 	"path"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // SegmentNumber returns the number of the segment in a file, from a valid copy

@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // killDir names the directory of a child that TestKill starts.

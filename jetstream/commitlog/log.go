@@ -9,7 +9,7 @@ import (
 
 	"peregrine/internal/base/machine/aio"
 	"peregrine/internal/base/park"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A Log is the log of one disk. Any goroutine may call Append and the methods

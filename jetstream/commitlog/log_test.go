@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // TestConcurrent runs a started log with several writers, each with readers and

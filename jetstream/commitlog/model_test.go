@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // TestModel runs random lives of a log on memory and on disk.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // Open opens the log in dir and replays it. If there is none, it creates one.

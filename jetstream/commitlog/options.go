@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"peregrine/internal/base/step"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // Callers test for these errors with errors.Is.

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"maps"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // Abort stops the log for good, as a failed write does.

@@ -3,7 +3,7 @@ package commitlog
 import (
 	"fmt"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A Position is a place in the log: the segment number in the upper half, and

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // freeKept is the number of free segments that are kept whatever their size. Further

@@ -1,6 +1,6 @@
 package commitlog
 
-import "peregrine/vfs"
+import "peregrine/internal/vfs"
 
 // A sync is slow in space that was never written, because the file system then changes its metadata. So the
 // preparer fills the ready segment with zeros. A sync of the log also waits for the zeros that the disk is

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // While large batches are written, segments are not filled with zeros beforehand. Under a light load,

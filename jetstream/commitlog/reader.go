@@ -3,7 +3,7 @@ package commitlog
 import (
 	"fmt"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A Reader reads records by position. It belongs to one goroutine, which must be allowed to wait for the disk.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // readInterleaved writes 16 MiB of records, and returns the cost of reading them. Reader n takes every stride-th record from the nth on,

@@ -3,7 +3,7 @@ package commitlog
 import (
 	"fmt"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // recovery reads a log during Open. It replays the records, finds the end, and

@@ -5,7 +5,7 @@ import (
 	"path"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // checkFileSizes returns an error if a segment in use is shorter than its header says. Recovery can take that for damage.

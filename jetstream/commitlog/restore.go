@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"slices"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // stagingMax bounds the size of a staging file.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A Record is one record of the log. Data is borrowed until the receiving

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A Scrub is one round through the full segments that owners still need. It runs

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // scrubAll does a round and returns what it found.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // Small sectors shorten the writes, but leave the same file, so every release reads it on every device.

@@ -3,7 +3,7 @@ package commitlog
 import (
 	"errors"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // With a sync interval, a record is committed when it survives the end of the process. A write

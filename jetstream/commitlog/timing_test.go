@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // TestTiming: every sync is measured, and so is every commit that waits for a sync.

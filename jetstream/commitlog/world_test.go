@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // world is a log driven step by step, with a model of what it must hold.

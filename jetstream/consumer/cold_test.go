@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // cold is the port of a consumer whose messages are on disk. It reads them when the test wants

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // keyModel drives a consumer with keys and letters at random, and compares it with lists of its messages.

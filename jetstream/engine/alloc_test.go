@@ -3,8 +3,8 @@ package engine
 import (
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // rounds appends a round of messages in one turn.

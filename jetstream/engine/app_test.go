@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // plain is a simulation of one shard with one stream, nothing encrypted.

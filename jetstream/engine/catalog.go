@@ -10,8 +10,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
-	"peregrine/vfs"
 )
 
 var little = binary.LittleEndian

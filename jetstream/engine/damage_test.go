@@ -11,8 +11,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // Damage in the middle of the log is reported, the messages that were there are

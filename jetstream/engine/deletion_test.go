@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // manyConsumers makes the records of a stream's deletion fill several blocks of the log.

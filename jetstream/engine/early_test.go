@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // roomyDisk has enough free space for direct writes.

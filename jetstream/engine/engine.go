@@ -7,8 +7,8 @@ import (
 	"path"
 	"sync/atomic"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
-	"peregrine/vfs"
 )
 
 // An Engine manages one data directory: a commit log, and the streams and

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 func must(t testing.TB, err error) {

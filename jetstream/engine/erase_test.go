@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 const secret = "SECRET-4711-SECRET"

@@ -8,9 +8,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // A new stream is only a few records in the log, so it costs one fsync. Its folder is made in the background: when the

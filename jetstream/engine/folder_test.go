@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // A new stream costs one sync. After a power cut before it has a folder, it is there with its

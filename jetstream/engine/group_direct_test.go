@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
-	"peregrine/vfs"
 )
 
 var saveShort = flag.Bool("save-short", false, "write testdata/short.zip and testdata/short.txt; never after their release")

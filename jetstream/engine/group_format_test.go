@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
-	"peregrine/vfs"
 )
 
 var saveFormat = flag.Bool("save-format", false, "write testdata/v2.zip and testdata/v2.txt; never after their release")

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
-	"peregrine/vfs"
 )
 
 var saveGrowth = flag.Bool("save-growth", false, "write testdata/v2-growth.zip and testdata/v2-growth.txt; never after their release")

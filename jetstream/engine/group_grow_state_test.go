@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/filled"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // A growth moves a consumer's state from its own files to the checkpoint of the group.

@@ -12,10 +12,10 @@ import (
 
 	"peregrine/internal/base/step"
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
-	"peregrine/vfs"
 )
 
 // The tests in this file measure groups, see docs/decisions. They have their full size only

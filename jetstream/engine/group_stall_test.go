@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // A group whose changes get no commit frees the log also if its own shard writes nothing.

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
-	"peregrine/vfs"
 )
 
 // encrypted also sets a sync interval, which groups must not wait for.

@@ -12,10 +12,10 @@ import (
 
 	"peregrine/internal/base/step"
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
-	"peregrine/vfs"
 )
 
 // cluster is several engines with one shard each on disks in memory. A shard runs only when it is

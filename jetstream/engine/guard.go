@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // guard notices when another program removes, moves or replaces files of a running engine. It has a goroutine of its own,

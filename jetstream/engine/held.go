@@ -3,8 +3,8 @@ package engine
 import (
 	"slices"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
-	"peregrine/vfs"
 )
 
 // stagingBytes is the default size of the log's staging file.

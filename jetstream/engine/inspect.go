@@ -7,9 +7,9 @@ import (
 	"io/fs"
 
 	"peregrine/internal/base/machine"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // An Entry is a stream or consumer in a catalog, for tools.

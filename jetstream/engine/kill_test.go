@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/raft"
-	"peregrine/vfs"
 )
 
 // A record of an unknown kind stops a follower. It is no damage, so the replica stays for a later version, also after a restart.

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // A start after a crash does not look for the files of each consumer. Consumers with files come

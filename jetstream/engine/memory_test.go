@@ -5,8 +5,8 @@ import (
 	"runtime"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // heap is what the program holds, in bytes.

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // Open opens the data directory at the root of fsys. If that is empty, Open creates a new

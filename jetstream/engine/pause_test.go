@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // The shard goes on while a purge is paused: time passes, checkpoints are requested, messages

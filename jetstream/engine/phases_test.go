@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // phase is how a directory is opened.

@@ -6,8 +6,8 @@ import (
 	"io/fs"
 	"path"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
-	"peregrine/vfs"
 )
 
 // A stream that moves to quarantine takes along all that Options.Salvage needs to open it again: its entries in the

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
-	"peregrine/vfs"
 )
 
 // record replays one record of the log, or stores it for the next flush.

@@ -3,9 +3,9 @@ package engine
 import (
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/raft"
-	"peregrine/vfs"
 )
 
 // Replication connects a shard with the raft shard of its groups.

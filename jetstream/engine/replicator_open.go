@@ -4,10 +4,10 @@ import (
 	"errors"
 	"io/fs"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
-	"peregrine/vfs"
 )
 
 // openGroup is openStream for a group. A group that cannot be opened is still added to its shard, with an error and perhaps

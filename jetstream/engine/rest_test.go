@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A shard without work wakes up less often, and again every second when there is work.

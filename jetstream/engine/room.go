@@ -4,8 +4,8 @@ import (
 	"math"
 	"sync/atomic"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
-	"peregrine/vfs"
 )
 
 // The engine recovers from a full disk. While less than Options.DiskReserve is free, the

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // smallDisk is a disk that can get full: nothing is written then but to the files of the

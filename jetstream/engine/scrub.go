@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"peregrine/internal/base/machine"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // scrubber reads the files of a shard in the background, one piece at a time and

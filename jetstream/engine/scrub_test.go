@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // scrubbing is an engine on a disk in memory with one stream of so many messages,

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/internal/base/clock"
-	"peregrine/vfs"
 )
 
 // This file has all goroutines, clocks and system randomness of the package. An engine with

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // A disk that does not answer holds up who waits for it and nobody else: with a stream's

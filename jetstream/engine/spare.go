@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // The spare file only reserves space, in case another program fills the disk. That program may also take the space that the

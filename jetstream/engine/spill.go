@@ -7,8 +7,8 @@ import (
 	"path"
 	"slices"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
-	"peregrine/vfs"
 )
 
 // spill moves the records of broken assets and unknown owners from the log to tails.

@@ -1,9 +1,9 @@
 package engine
 
 import (
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // task is a file job that a worker does for a shard.

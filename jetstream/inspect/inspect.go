@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/control/bootstrap"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // ErrEmpty means that the directory has no data of an engine.

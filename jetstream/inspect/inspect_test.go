@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 func must(t testing.TB, err error) {

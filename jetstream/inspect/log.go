@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // logRecord receives each record of a log, with the name of its file.

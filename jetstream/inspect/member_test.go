@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/internal/control/bootstrap"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // The directory of a cluster's member has two replicas in files and one in memory.

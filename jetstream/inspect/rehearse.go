@@ -7,11 +7,11 @@ import (
 	"path"
 	"slices"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/seqset"
-	"peregrine/vfs"
 )
 
 // Rehearse opens the directory with the engine and reports the changes that this

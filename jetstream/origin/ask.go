@@ -8,8 +8,8 @@ import (
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/copies/bookmark"
-	"peregrine/jetstream/internal/copies/progress"
+	"peregrine/jetstream/internal/state/bookmark"
+	"peregrine/jetstream/internal/state/progress"
 )
 
 // These are API levels that a request to the origin may require. If the origin has a lower

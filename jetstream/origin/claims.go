@@ -1,6 +1,6 @@
 package origin
 
-import "peregrine/jetstream/internal/copies/progress"
+import "peregrine/jetstream/internal/state/progress"
 
 // A new source has the origin confirm its claims before it copies, see progress.Claim. The first request has the link's own
 // bookmark, and its answer has the identity. Each further request has the bookmark of one claim.

@@ -6,8 +6,8 @@ import (
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/copies/bookmark"
-	"peregrine/jetstream/internal/copies/progress"
+	"peregrine/jetstream/internal/state/bookmark"
+	"peregrine/jetstream/internal/state/progress"
 )
 
 // A Message is a message from the origin's consumer. Its bytes are borrowed.

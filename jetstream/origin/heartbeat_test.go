@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/copies/progress"
+	"peregrine/jetstream/internal/state/progress"
 )
 
 // A consumer counts as lost after three of its heartbeats, but not within ten seconds.

@@ -5,8 +5,8 @@ import (
 	"strconv"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/copies/bookmark"
-	"peregrine/jetstream/internal/copies/progress"
+	"peregrine/jetstream/internal/state/bookmark"
+	"peregrine/jetstream/internal/state/progress"
 )
 
 // A stream gets a new identity when it is restored from a backup, although it keeps its messages.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/copies/progress"
+	"peregrine/jetstream/internal/state/progress"
 )
 
 // A message that takes longer than any timeout is stored when it arrives.

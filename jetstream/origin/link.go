@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/copies/bookmark"
-	"peregrine/jetstream/internal/copies/progress"
+	"peregrine/jetstream/internal/state/bookmark"
+	"peregrine/jetstream/internal/state/progress"
 	"peregrine/sublist/transform"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/copies/progress"
+	"peregrine/jetstream/internal/state/progress"
 )
 
 func TestIndexName(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"peregrine/internal/base/base62"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/copies/progress"
+	"peregrine/jetstream/internal/state/progress"
 )
 
 // IndexName returns a name that identifies a source of a stream in the headers of copied

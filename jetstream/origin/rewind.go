@@ -6,7 +6,7 @@ import (
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/copies/bookmark"
+	"peregrine/jetstream/internal/state/bookmark"
 )
 
 // An origin can lose its newest messages, or all, and keep its identity: it was in memory, its disk was replaced, or it

@@ -11,7 +11,7 @@ import (
 
 	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/copies/progress"
+	"peregrine/jetstream/internal/state/progress"
 	"peregrine/sublist"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // The attributes are the same after a crash at any moment, and in each kind of copy.

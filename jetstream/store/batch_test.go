@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // appendBatch stores messages together, and sets their Seq. It skips a sequence for each message

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 func message(n, subjects int) *Message {

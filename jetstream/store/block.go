@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"sort"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // These flags are in the upper bits of columns.subject.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // blockFiles owns the files of a stream's blocks: it names and opens them, hands out places in them, and knows which of them

@@ -8,7 +8,7 @@ import (
 	"path"
 	"sync/atomic"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A blockSource opens the files of one stream's blocks for reading. Every read of a block begins here, on any goroutine.

@@ -3,7 +3,7 @@ package store
 import (
 	"encoding/binary"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // checkpointer writes the checkpoints of a stream in files, and its partial states (partial.go).

@@ -6,7 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/klauspost/compress/s2"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // slotsMax bounds the slots of a block, because its columns are read as a

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	full "peregrine/internal/testworld/filled"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 func TestWholeStateSurvivesLogAndFiles(t *testing.T) {

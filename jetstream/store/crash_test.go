@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // play is one run of a seeded sequence of changes and jobs over a file system that

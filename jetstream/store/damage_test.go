@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // filled returns a world whose stream was checkpointed and closed, and what is in

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A DirectLog is a Log that can write large messages to their final place. Its

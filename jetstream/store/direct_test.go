@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // directStream is a stream whose log puts what is at least 1,000 bytes directly.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // directRun is reused memory for direct chunks that follow each other in a file. The disk writes

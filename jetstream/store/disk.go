@@ -6,8 +6,8 @@ import (
 	"path"
 
 	"peregrine/internal/base/park"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/seqset"
-	"peregrine/vfs"
 )
 
 // Files are the options of a stream in files.

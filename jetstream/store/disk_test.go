@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // onDisk returns a stream on a real disk with sealed blocks, trimmed.

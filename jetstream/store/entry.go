@@ -8,7 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A replica must have an entry on disk before the entry is committed. To write large messages only once, it puts them into

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A late write would bring back a file that the checkpoint has removed.

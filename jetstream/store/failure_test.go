@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A secure delete overwrites the former file of a block. A reader whose view names that file has found no damage.

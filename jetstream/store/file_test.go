@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // memoryLog is a commit log that never fails: what it has is durable.

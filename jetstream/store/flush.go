@@ -3,7 +3,7 @@ package store
 import (
 	"fmt"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // flusher writes the complete chunks of a stream to their blocks, by one job at a time.

@@ -8,7 +8,7 @@ import (
 	"io/fs"
 	"path"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // New returns an empty stream whose folder is made later, by the function that FirstState

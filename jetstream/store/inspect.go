@@ -11,8 +11,8 @@ import (
 	"sort"
 
 	"peregrine/internal/base/machine"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/seqset"
-	"peregrine/vfs"
 )
 
 // Severity tells how bad a Finding is.

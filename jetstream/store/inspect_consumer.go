@@ -6,7 +6,7 @@ import (
 	"io"
 	"io/fs"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A ConsumerInspection is what InspectConsumer found.

@@ -3,7 +3,7 @@ package store
 import (
 	"io/fs"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A Job is file work of a stream. Work returns it to the stream's owner, Run

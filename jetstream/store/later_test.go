@@ -6,7 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // An intact file of another version is no damage, and its twin does not stand in for it: the twin may be older.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // TestLight: an append that Light accepts reads no file and removes few messages, whatever the

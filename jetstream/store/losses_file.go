@@ -8,8 +8,8 @@ import (
 	"maps"
 	"slices"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/seqset"
-	"peregrine/vfs"
 )
 
 // lossesName is the file with a stream's losses. It exists only while there are any. A checkpoint writes it before the state, so

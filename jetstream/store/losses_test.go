@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 func (w *world) mustOpen(t *testing.T, o Options) *Messages {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 func TestMergesStayWithinTheirLimit(t *testing.T) {

@@ -3,7 +3,7 @@ package store
 import (
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 func TestOldestBlockIsCompactedOnlyIfItHasGaps(t *testing.T) {

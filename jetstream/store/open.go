@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"path"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/seqset"
-	"peregrine/vfs"
 )
 
 // A Report describes what Open found on disk.

@@ -8,7 +8,7 @@ import (
 	"math"
 	"slices"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A replica that catches up changes its stream without a checkpoint, so a crash or a reload returns to the old state. To

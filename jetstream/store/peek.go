@@ -3,7 +3,7 @@ package store
 import (
 	"slices"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // Gets of random keys rarely ask for the same chunk twice, so a cache of chunks does not help them.

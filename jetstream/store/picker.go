@@ -1,6 +1,6 @@
 package store
 
-import "peregrine/vfs"
+import "peregrine/internal/vfs"
 
 const (
 	// pickGap is the distance up to which two records are read together. Copying the bytes

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 func hasPayload(m *Message, seq Seq) bool {

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/seqset"
-	"peregrine/vfs"
 )
 
 // These are the kinds of a Pin's records beside logMessage. They are in no log.

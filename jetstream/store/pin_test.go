@@ -6,7 +6,7 @@ import (
 	"io"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 func numberedPayload(seq Seq) []byte { return bytes.Repeat(fmt.Appendf(nil, "%08d", seq), 100) }

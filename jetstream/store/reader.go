@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"sync/atomic"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // Sizes for reading in order.

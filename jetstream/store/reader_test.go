@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // countedFS counts the reads of blocks, and can break one place of a file.

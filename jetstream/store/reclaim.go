@@ -1,6 +1,6 @@
 package store
 
-import "peregrine/vfs"
+import "peregrine/internal/vfs"
 
 // Usage divides the disk space of a stream's blocks, in bytes. Records that are still in memory
 // count as if they were written.

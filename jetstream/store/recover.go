@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/seqset"
-	"peregrine/vfs"
 )
 
 // loadBlocks reads the columns of all blocks and counts subjects and sizes.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"weak"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // No budget counts the memory of records that the stream has given up.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"peregrine/internal/base/machine"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/seqset"
-	"peregrine/vfs"
 )
 
 // A Scrub is one round over the files of a stream. It checks every sum, without the page

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/internal/subjectindex"
-	"peregrine/vfs"
 )
 
 // deviceSubject returns the subject of one of many devices.

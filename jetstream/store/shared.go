@@ -5,7 +5,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // sharingLog is a DirectLog that lets several messages share a direct chunk. A chunk for each

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"weak"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // spareWrites holds unused memory of writeBytes. New memory for each job would not be in the

@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // The collector does not count these buffers, so new ones beside the dropped ones could fill the memory before it runs.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/seqset"
 	"peregrine/jetstream/store/timewheel"
-	"peregrine/vfs"
 )
 
 const (

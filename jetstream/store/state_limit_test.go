@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A checkpoint that no opening could read must not replace the last one.

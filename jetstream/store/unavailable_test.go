@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/outage"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 const coldMessages = 60

@@ -9,8 +9,8 @@ import (
 
 	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/base/fastpath"
 	"peregrine/jetstream/internal/base/nanos"
-	"peregrine/jetstream/internal/publish/fastpath"
 	"peregrine/jetstream/store"
 )
 

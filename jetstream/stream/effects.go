@@ -2,7 +2,7 @@ package stream
 
 import (
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/publish/serverheaders"
+	"peregrine/jetstream/internal/state/serverheaders"
 	"peregrine/jetstream/store"
 	"peregrine/sublist"
 )

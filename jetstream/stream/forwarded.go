@@ -7,7 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/publish/serverheaders"
+	"peregrine/jetstream/internal/state/serverheaders"
 )
 
 // A forwarded message is one that another stream has republished or delivered. It still has the control headers that its publisher set for

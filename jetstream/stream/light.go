@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/publish/fastpath"
+	"peregrine/jetstream/internal/base/fastpath"
 )
 
 // lightHeaders are the headers whose checks use only memory, and that remove no messages.

@@ -8,7 +8,7 @@ import (
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/publish/serverheaders"
+	"peregrine/jetstream/internal/state/serverheaders"
 	"peregrine/jetstream/store"
 )
 

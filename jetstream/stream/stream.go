@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/publish/fastpath"
+	"peregrine/jetstream/internal/base/fastpath"
 	"peregrine/jetstream/store"
 	"peregrine/sublist/transform"
 )

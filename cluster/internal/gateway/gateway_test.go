@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"peregrine/cluster/internal/link"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 func address(t *testing.T, text string) *url.URL {

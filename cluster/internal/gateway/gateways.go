@@ -13,8 +13,8 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
-	"peregrine/delivery"
 	"peregrine/internal/base/machine/descriptors"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

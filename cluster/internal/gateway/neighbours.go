@@ -10,7 +10,7 @@ import (
 
 	"peregrine/cluster/internal/dial"
 	"peregrine/cluster/internal/link"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // neighbours are the other clusters that a server knows, by name. A server has one link to each, which it has

@@ -6,7 +6,7 @@ import (
 
 	"peregrine/cluster/internal/link"
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/sublist"
 )
 

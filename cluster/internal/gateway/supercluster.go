@@ -3,7 +3,7 @@ package gateway
 import (
 	"peregrine/cluster/internal/link"
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

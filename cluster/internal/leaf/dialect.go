@@ -11,7 +11,7 @@ import (
 	"peregrine/account"
 	"peregrine/cluster/internal/link"
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 )

@@ -8,7 +8,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/cluster/internal/link"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/seams/peers"
 	"peregrine/sublist"
 )

@@ -14,8 +14,8 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
-	"peregrine/delivery"
 	"peregrine/internal/base/nonce"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

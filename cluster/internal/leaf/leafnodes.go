@@ -19,9 +19,9 @@ import (
 	"peregrine/cluster/internal/dial"
 	"peregrine/cluster/internal/link"
 	"peregrine/codec"
-	"peregrine/delivery"
 	"peregrine/internal/base/machine/descriptors"
 	"peregrine/internal/base/nonce"
+	"peregrine/internal/delivery"
 	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 )

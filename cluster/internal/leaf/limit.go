@@ -5,7 +5,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/cluster/internal/link"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // CloseYoungest closes the youngest leaf nodes of an account, at most count of them, because the account has too many.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"peregrine/cluster/internal/link"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // max_payload limits what clients publish. Servers add headers to such a message, and the answer to a get has it in base64. So

@@ -2,7 +2,7 @@ package leaf
 
 import (
 	"peregrine/cluster/internal/link"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // A leaf link belongs to one account. The remote interest in that account can also match stream imports of the

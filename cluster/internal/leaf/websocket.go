@@ -9,7 +9,7 @@ import (
 
 	"peregrine/cluster/internal/link"
 	"peregrine/codec/websocket"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

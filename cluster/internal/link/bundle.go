@@ -8,7 +8,7 @@ import (
 
 	"peregrine/cluster/internal/bundle"
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

@@ -3,7 +3,7 @@ package link
 import (
 	"peregrine/account"
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // Dialect has the methods in which the kinds of links differ. Each method gets the link that

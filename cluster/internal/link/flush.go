@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

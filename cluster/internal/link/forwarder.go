@@ -3,7 +3,7 @@ package link
 import (
 	"peregrine/account"
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 )

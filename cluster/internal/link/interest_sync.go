@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // InterestTable counts the subscriptions of one account by subject and queue group, and sends updates to

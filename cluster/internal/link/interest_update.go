@@ -1,6 +1,6 @@
 package link
 
-import "peregrine/delivery"
+import "peregrine/internal/delivery"
 
 // interestUpdate is a change of an interest table that links have to send.
 //

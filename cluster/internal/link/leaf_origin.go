@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // Interest and messages of leaf nodes carry their origin over routes, and messages also over gateways. With the origin, a

@@ -12,7 +12,7 @@ import (
 	"peregrine/cluster/internal/compress"
 	"peregrine/cluster/internal/detector"
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

@@ -1,8 +1,8 @@
 package link
 
 import (
-	"peregrine/delivery"
 	"peregrine/internal/base/memory"
+	"peregrine/internal/delivery"
 )
 
 const noMemory Reason = "Maximum Memory Exceeded"

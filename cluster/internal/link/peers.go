@@ -2,7 +2,7 @@ package link
 
 import (
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 )

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/delivery"
 	"peregrine/internal/base/memory"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 	"peregrine/sublist"
 )

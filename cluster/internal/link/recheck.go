@@ -1,7 +1,7 @@
 package link
 
 import (
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

@@ -10,7 +10,7 @@ import (
 	"peregrine/cluster/internal/detector"
 	"peregrine/cluster/internal/dial"
 	"peregrine/cluster/internal/relay"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/seams/peers"
 	"peregrine/sublist"
 )

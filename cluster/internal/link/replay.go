@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // ReplayInterest calls each for the remote interest of the link, and then done. Much interest takes many turns, and

@@ -3,7 +3,7 @@ package link
 import (
 	"time"
 
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"peregrine/cluster/internal/wire"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // Status describes a link for monitoring.

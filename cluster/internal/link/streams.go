@@ -3,11 +3,11 @@ package link
 import (
 	"slices"
 
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/seams/peers"
 )
 
-// The subscriptions of clustered streams, see delivery/capture.go, do not reach all links alike:
+// The subscriptions of clustered streams, see internal/delivery/capture.go, do not reach all links alike:
 //
 //	                              a leader's              a capture
 //	route that knows tags         under the stream's tag  never

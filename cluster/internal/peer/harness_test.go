@@ -26,7 +26,7 @@ import (
 	"peregrine/cluster/internal/route"
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 	"peregrine/loop/gnet"

@@ -2,7 +2,7 @@ package route
 
 import (
 	"peregrine/cluster/internal/link"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // clusterView is the view of the routes for the other kinds of links. It implements link.Cluster.

@@ -8,7 +8,7 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

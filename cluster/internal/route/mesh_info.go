@@ -11,7 +11,7 @@ import (
 	"peregrine/cluster/internal/compress"
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/wire"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // refuse ends a connection. text is sent in an -ERR line, unless it is empty.

@@ -13,7 +13,7 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/testworld/seeds"
 )
 

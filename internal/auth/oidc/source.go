@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/config/grammar"
+	"peregrine/internal/config/grammar"
 )
 
 // Source says where the keys of an issuer come from.

@@ -14,9 +14,9 @@ import (
 	"peregrine/account"
 	"peregrine/account/claimstore"
 	"peregrine/account/operator"
-	"peregrine/delivery"
 	"peregrine/internal/base/logging"
-	"peregrine/system"
+	"peregrine/internal/delivery"
+	"peregrine/internal/system"
 )
 
 // Accounts holds the accounts that are defined by tokens (JWTs). It is nil on a server without

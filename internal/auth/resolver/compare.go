@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"peregrine/account/claimstore"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // Servers compare their folders. One sends the hash of its tokens. Another one with a different hash answers with

@@ -12,7 +12,7 @@ import (
 	"peregrine/account"
 	"peregrine/account/claimstore"
 	"peregrine/account/operator"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // deletion is an operator's request to delete accounts.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"peregrine/account/claimstore"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // Subjects for the tokens of accounts, in the system account.

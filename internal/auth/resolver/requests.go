@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"peregrine/account/operator"
-	"peregrine/delivery"
-	"peregrine/system"
+	"peregrine/internal/delivery"
+	"peregrine/internal/system"
 )
 
 // claimsStatus and claimsProblem are the data and the error in answers about tokens.

@@ -8,9 +8,9 @@ import (
 	"peregrine/account"
 	"peregrine/account/claimstore"
 	"peregrine/account/operator"
-	"peregrine/delivery"
 	"peregrine/internal/base/logging"
-	"peregrine/system"
+	"peregrine/internal/delivery"
+	"peregrine/internal/system"
 )
 
 // Host is the server whose accounts are resolved. Any goroutine except a loop may call its methods.

@@ -9,20 +9,20 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/objects"
 )
 
 // A Reader runs commands on one place.
 type Reader struct {
-	Place *points.Place
+	Place *backuprepo.Place
 	// Progress receives the bytes that are done, all bytes, and the present work. Its calls do not overlap.
 	Progress func(done, total int64, doing string)
 }
 
 // NewReader returns a reader without progress.
 func NewReader(b *objects.Backup) (*Reader, error) {
-	place, err := points.NewPlace(b.Store, b.Key, b.PreviousKeys)
+	place, err := backuprepo.NewPlace(b.Store, b.Key, b.PreviousKeys)
 	return &Reader{Place: place, Progress: func(int64, int64, string) {}}, err
 }
 
@@ -49,15 +49,15 @@ func inParallel(n int, do func(i int)) {
 	group.Wait()
 }
 
-func (r *Reader) options(o *Selection) points.ReadOptions {
-	return points.ReadOptions{Wanted: o.Wanted, Salvage: o.AcceptLoss, NoRollback: o.NoRollback, Each: inParallel, SkipLocked: true,
+func (r *Reader) options(o *Selection) backuprepo.ReadOptions {
+	return backuprepo.ReadOptions{Wanted: o.Wanted, Salvage: o.AcceptLoss, NoRollback: o.NoRollback, Each: inParallel, SkipLocked: true,
 		Progress: func(done, total int64) { r.Progress(done, total, "reading the indexes") }}
 }
 
 // overview returns a catalog with the summaries of the selected streams. It has their points only if the selection names a stream.
-func (r *Reader) overview(ctx context.Context, selection *Selection) (*points.Catalog, error) {
+func (r *Reader) overview(ctx context.Context, selection *Selection) (*backuprepo.Catalog, error) {
 	o := r.options(selection)
-	o.Selected = func(p *points.Point) bool { return selection.Stream != "" && !p.Deleted }
+	o.Selected = func(p *backuprepo.Point) bool { return selection.Stream != "" && !p.Deleted }
 	o.SkipLocked = false
 	return r.Place.ReadCatalog(ctx, o)
 }
@@ -113,7 +113,7 @@ type Listed struct {
 
 func timeOf(nanos int64) time.Time { return time.Unix(0, nanos).UTC() }
 
-func listing(c *points.Catalog, damage []error) *Listing {
+func listing(c *backuprepo.Catalog, damage []error) *Listing {
 	l := &Listing{Streams: []Listed{}, Damage: []string{}}
 	if owner := c.Owner(); owner != 0 {
 		l.Owner = fmt.Sprintf("%016x", owner)
@@ -184,7 +184,7 @@ func (r *Reader) Check(ctx context.Context) (*Listing, error) {
 			return nil, err
 		}
 		if len(c.Keys())+len(damage) == 0 {
-			return nil, fmt.Errorf("%w: the repository has no restore point", points.ErrEmpty)
+			return nil, fmt.Errorf("%w: the repository has no restore point", backuprepo.ErrEmpty)
 		}
 		if !pruned {
 			l := listing(c, damage)
@@ -192,5 +192,5 @@ func (r *Reader) Check(ctx context.Context) (*Listing, error) {
 			return l, nil
 		}
 	}
-	return nil, errors.Join(points.ErrChanged, errors.New("each attempt was overtaken: try again with a longer keep"))
+	return nil, errors.Join(backuprepo.ErrChanged, errors.New("each attempt was overtaken: try again with a longer keep"))
 }

@@ -16,7 +16,7 @@ import (
 
 	natsjs "github.com/nats-io/nats.go/jetstream"
 
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/protocols/objectstore"
 	"peregrine/internal/seams/objects"
 	"peregrine/internal/seams/survey"
@@ -413,7 +413,7 @@ func TestSavedBackupOfVersion1(t *testing.T) {
 	}
 	other, _ := s.restored(Selection{}, nil)
 	s.same("the saved stream", other.describe("ORDERS"), string(must(os.ReadFile(filepath.Join(dir, "orders.txt")))))
-	if _, err := must(NewReader(&objects.Backup{Store: place})).List(s.ctx); !errors.Is(err, points.ErrKey) {
+	if _, err := must(NewReader(&objects.Backup{Store: place})).List(s.ctx); !errors.Is(err, backuprepo.ErrKey) {
 		t.Errorf("without its key: %v", err)
 	}
 }

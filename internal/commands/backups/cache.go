@@ -7,9 +7,9 @@ import (
 	"os"
 	"sync"
 
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/objects"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 const (
@@ -18,7 +18,7 @@ const (
 	freeMin     = 1 << 30
 	cacheMemory = 32 << 20
 	// directBytes is the size from which a read takes most of its pack, so that the cache would save nothing.
-	directBytes = points.PackBytes * 7 / 8
+	directBytes = backuprepo.PackBytes * 7 / 8
 )
 
 // cache is a store that downloads an object once, and serves its many streams from that copy. When it is full, new objects overwrite
@@ -89,7 +89,7 @@ func (c *cache) Get(ctx context.Context, name string, offset, size int64) ([]byt
 		var err error
 		e.download.Do(func() {
 			whole, err = c.Store.Get(ctx, name, 0, 0)
-			if err == nil && points.Intact(name, 0, whole) {
+			if err == nil && backuprepo.Intact(name, 0, whole) {
 				c.keep(e, whole)
 			}
 		})
@@ -97,7 +97,7 @@ func (c *cache) Get(ctx context.Context, name string, offset, size int64) ([]byt
 			return whole, err
 		}
 	}
-	if data := c.read(e, offset, size); data != nil && points.Intact(name, uint64(offset), data) {
+	if data := c.read(e, offset, size); data != nil && backuprepo.Intact(name, uint64(offset), data) {
 		return data, nil
 	}
 	return c.Store.Get(ctx, name, offset, size)

@@ -18,7 +18,7 @@ import (
 	natsjs "github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/internal/commands/storeimport"
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/protocols/objectstore"
 	"peregrine/internal/seams/objects"
 	"peregrine/internal/testworld/bucket"
@@ -175,7 +175,7 @@ func TestRepositoryWithoutPointsFailsTheCheck(t *testing.T) {
 	_, settings := newPlace()
 	r := must(NewReader(settings))
 	must(r.Place.Access(t.Context(), 1, true, func() uint64 { return 1 }))
-	if _, err := r.Check(t.Context()); !errors.Is(err, points.ErrEmpty) {
+	if _, err := r.Check(t.Context()); !errors.Is(err, backuprepo.ErrEmpty) {
 		t.Errorf("the check gives %v", err)
 	}
 }
@@ -288,7 +288,7 @@ func TestSavedBackupWithDamage(t *testing.T) {
 	s := &site{T: t, ctx: t.Context(), settings: settings}
 	p := s.reader().Place
 	table := must(p.ReadTable(s.ctx))
-	head := table.Head(points.Key{Account: "$G", Name: "S"})
+	head := table.Head(backuprepo.Key{Account: "$G", Name: "S"})
 	access := must(p.Access(s.ctx, head.Owner, false, nil))
 	s.same("the marks", fmt.Sprint(access.Held(head.Time), access.Verified(), table.NeedsFull(head)), "1h0m0s {1 2} true")
 	_, whole := s.restored(Selection{}, nil) // only the notice of damage allows that
@@ -313,7 +313,7 @@ func saveDamagedBackup(t *testing.T, settings *objects.Backup) {
 	s.settle()
 	s.server.Shutdown()
 	must(p.RequestFull(s.ctx, new(Selection).Wanted, time.Now().UnixNano(), 1))
-	must(0, p.MarkVerified(s.ctx, points.Access{}, points.Verified{Wall: 1, Pruning: 2}, 1))
+	must(0, p.MarkVerified(s.ctx, backuprepo.Access{}, backuprepo.Verified{Wall: 1, Pruning: 2}, 1))
 }
 
 func TestCommandsReadEachObjectOnce(t *testing.T) {

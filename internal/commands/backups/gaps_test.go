@@ -10,7 +10,7 @@ import (
 
 	natsjs "github.com/nats-io/nats.go/jetstream"
 
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/testworld/bucket"
 	"peregrine/jetstream"
 )
@@ -103,8 +103,8 @@ func TestMirrorAheadOfItsOriginNeedsConsentInAllParts(t *testing.T) {
 	place := s.reader().Place
 	table := must(place.ReadTable(s.ctx))
 	now := time.Now().UnixNano()
-	w := points.Writer{ID: 1, Owner: behind.Owner}
-	round := w.Begin(place, table, new(points.Buffers), 1<<20, now, 1)
+	w := backuprepo.Writer{ID: 1, Owner: behind.Owner}
+	round := w.Begin(place, table, new(backuprepo.Buffers), 1<<20, now, 1)
 	round.Include(behind, nil, true)
 	must(0, round.Seal(s.ctx))
 	must(0, w.Finish(s.ctx, place, table, now))

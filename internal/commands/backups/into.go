@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"peregrine/internal/commands/storeimport"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/formats/natsstore"
-	"peregrine/internal/formats/points"
 	"peregrine/jetstream"
 	"peregrine/jetstream/api"
 )
@@ -96,12 +96,12 @@ func resumeOf(sources []*source, o *Selection) storeimport.Resume {
 		fmt.Fprintln(sum, s.state.ID, s.Last, o.NoExpiry, o.AcceptLoss, s.state.Loss)
 	}
 	return storeimport.Resume{ID: fmt.Sprintf("%x", sum.Sum(nil)), Transient: func(err error) bool {
-		return !errors.Is(err, points.ErrDamaged) && !errors.Is(err, points.ErrChanged)
+		return !errors.Is(err, backuprepo.ErrDamaged) && !errors.Is(err, backuprepo.ErrChanged)
 	}}
 }
 
-func openAll(ctx context.Context, c *points.Catalog, choices []*points.Choice, o *Selection) ([]*source, error) {
-	chosen := make([]*points.Point, len(choices))
+func openAll(ctx context.Context, c *backuprepo.Catalog, choices []*backuprepo.Choice, o *Selection) ([]*source, error) {
+	chosen := make([]*backuprepo.Point, len(choices))
 	for i, ch := range choices {
 		chosen[i] = ch.Point
 	}
@@ -154,8 +154,8 @@ func (s *source) keepInFiles(result *Result) error {
 }
 
 // nothing explains why a selection has no point.
-func nothing(c *points.Catalog, o *Selection) error {
-	var deleted *points.Point
+func nothing(c *backuprepo.Catalog, o *Selection) error {
+	var deleted *backuprepo.Point
 	var oldest int64
 	for _, k := range c.Keys() {
 		if p := c.At(k, o.at()); p != nil {
@@ -169,7 +169,7 @@ func nothing(c *points.Catalog, o *Selection) error {
 		return fmt.Errorf("'%s' was deleted or left out of the backup by %s: name an earlier time with --at", deleted.Key,
 			timeOf(deleted.Time).Format(time.RFC3339Nano))
 	case c.Locked > 0:
-		return fmt.Errorf("the earlier points are %w", points.ErrKey)
+		return fmt.Errorf("the earlier points are %w", backuprepo.ErrKey)
 	case oldest != 0:
 		return fmt.Errorf("the backup has no point that is so old; the oldest is from %s", timeOf(oldest).Format(time.RFC3339Nano))
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/formats/catalog"
-	"peregrine/internal/formats/points"
 )
 
 // These are the exit statuses of the commands.
@@ -37,7 +37,7 @@ func Status(result any, err error) int {
 // Damaged reports whether a command with this result and error has met damage, so that its exit status must say so.
 func Damaged(result any, err error) bool {
 	if err != nil {
-		return errors.Is(err, points.ErrDamaged)
+		return errors.Is(err, backuprepo.ErrDamaged)
 	}
 	switch result := result.(type) {
 	case *Listing:
@@ -49,7 +49,7 @@ func Damaged(result any, err error) bool {
 }
 
 // newResult begins the result of a restore. Without AcceptLoss, it fails if streams may be missing or outdated.
-func newResult(ctx context.Context, c *points.Catalog, o *Selection) (*Result, error) {
+func newResult(ctx context.Context, c *backuprepo.Catalog, o *Selection) (*Result, error) {
 	doubts, err := c.Doubts(ctx, o.at(), o.Stream != "")
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func newResult(ctx context.Context, c *points.Catalog, o *Selection) (*Result, e
 		r.warn("the repository has damage, which `peregrine backup check` names")
 	}
 	if c.Locked > 0 {
-		r.warn("%d objects are %v. Their points are left out", c.Locked, points.ErrKey)
+		r.warn("%d objects are %v. Their points are left out", c.Locked, backuprepo.ErrKey)
 	}
 	if r.Omissions, err = awaitIndexes(ctx, c, o.at()); err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func newResult(ctx context.Context, c *points.Catalog, o *Selection) (*Result, e
 }
 
 // awaitIndexes is Catalog.Unindexed, but leaves a running upload two seconds to store its index.
-func awaitIndexes(ctx context.Context, c *points.Catalog, at int64) ([]string, error) {
+func awaitIndexes(ctx context.Context, c *backuprepo.Catalog, at int64) ([]string, error) {
 	for pause := 128 * time.Millisecond; ; pause *= 2 {
 		unindexed, err := c.Unindexed(ctx, at)
 		if len(unindexed) == 0 || err != nil || pause > 2*time.Second {
@@ -107,7 +107,7 @@ func (r *Result) lose(format string, args ...any) {
 const shownMax = 20
 
 // addLoss reports what a salvaged stream lacks, and returns the ranges of its lost sequences.
-func (r *Result) addLoss(state *points.State) (ranges [][2]uint64) {
+func (r *Result) addLoss(state *backuprepo.State) (ranges [][2]uint64) {
 	loss := &state.Loss
 	var shown []string
 	for first, last := range loss.Messages.Runs() {
@@ -138,7 +138,7 @@ func (r *Result) addLoss(state *points.State) (ranges [][2]uint64) {
 }
 
 // plainEntry replaces the lost entry of a stream by one that keeps all messages.
-func plainEntry(state *points.State) (json.RawMessage, error) {
+func plainEntry(state *backuprepo.State) (json.RawMessage, error) {
 	return json.Marshal(catalog.Stream[map[string]any]{Account: state.Account, Created: timeOf(state.Created), Config: map[string]any{
 		"name": state.Name, "subjects": []string{state.Name}, "retention": "limits", "storage": "file", "discard": "old", "num_replicas": 1,
 		"max_consumers": -1, "max_msgs": -1, "max_bytes": -1, "max_msgs_per_subject": -1, "max_msg_size": -1,

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/jetstream/store"
 )
 
@@ -77,7 +77,7 @@ func (s *source) timeAt(ctx context.Context, seq uint64) (at int64, err error) {
 
 // mirrorsOf returns the origin of each mirror.
 func mirrorsOf(sources []*source) map[*source]*source {
-	byKey := map[points.Key]*source{}
+	byKey := map[backuprepo.Key]*source{}
 	for _, s := range sources {
 		byKey[s.state.Key] = s
 	}
@@ -88,7 +88,7 @@ func mirrorsOf(sources []*source) map[*source]*source {
 			continue
 		}
 		// An origin that is younger than the mirror's messages is another stream of the same name, unless it is a mirror itself.
-		origin := byKey[points.Key{Account: s.originAccount, Name: m.Name}]
+		origin := byKey[backuprepo.Key{Account: s.originAccount, Name: m.Name}]
 		if origin != nil && (origin.state.Created <= s.LastTime || origin.config.Mirror != nil) {
 			origins[s] = origin
 		}

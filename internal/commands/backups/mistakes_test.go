@@ -15,7 +15,7 @@ import (
 
 	natsjs "github.com/nats-io/nats.go/jetstream"
 
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/objects"
 	"peregrine/jetstream"
 )
@@ -101,7 +101,7 @@ func TestKeyThatIsGone(t *testing.T) {
 	if r := must(restore(second)); r.Streams[0].Messages != 5 || !strings.Contains(fmt.Sprint(r.Warnings), "encrypted with a key") {
 		t.Errorf("with the new key alone: %+v", r)
 	}
-	if _, err := restore(first); !errors.Is(err, points.ErrKey) {
+	if _, err := restore(first); !errors.Is(err, backuprepo.ErrKey) {
 		t.Errorf("with the former key alone: %v", err)
 	}
 }
@@ -218,7 +218,7 @@ func TestCloneOfTheVolumeIsLockedOut(t *testing.T) {
 	s.fill("S", 1, 1, 10)
 	s.awaitLog("is now locked out")
 	s.verify("S")
-	if _, err := place.Access(s.ctx, p.Owner, true, random); !errors.Is(err, points.ErrForeign) {
+	if _, err := place.Access(s.ctx, p.Owner, true, random); !errors.Is(err, backuprepo.ErrForeign) {
 		t.Errorf("the clone may go on: %v", err)
 	}
 

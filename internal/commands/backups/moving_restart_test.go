@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	natsjs "github.com/nats-io/nats.go/jetstream"
 
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/objects"
 )
 
@@ -35,10 +35,10 @@ func (s *site) restartWithFrequentRounds() *site {
 }
 
 // choicesAt returns the points that a restore at the given time uses, by stream.
-func (s *site) choicesAt(at int64) map[string]*points.Choice {
-	_, list, err := s.reader().Place.Choose(s.ctx, points.ReadOptions{}, at)
+func (s *site) choicesAt(at int64) map[string]*backuprepo.Choice {
+	_, list, err := s.reader().Place.Choose(s.ctx, backuprepo.ReadOptions{}, at)
 	must(0, err)
-	choices := map[string]*points.Choice{}
+	choices := map[string]*backuprepo.Choice{}
 	for _, choice := range list {
 		choices[choice.Name] = choice
 	}
@@ -60,8 +60,8 @@ func TestStreamThatIsNotServedStaysATarget(t *testing.T) {
 	s = start(t, s.dir, settings, strings.Replace(twoAccounts, "B { jetstream: enabled,", "B {", 1))
 	must(s.Publish(s.ctx, "JOBS.new", job(2)))
 	s.settle()
-	all := must(s.reader().Place.ReadCatalog(s.ctx, points.ReadOptions{}))
-	p := all.At(points.Key{Account: "A", Name: "JOBS"}, math.MaxInt64)
+	all := must(s.reader().Place.ReadCatalog(s.ctx, backuprepo.ReadOptions{}))
+	p := all.At(backuprepo.Key{Account: "A", Name: "JOBS"}, math.MaxInt64)
 	if p.Last != 2 || len(p.Targets) != 1 {
 		t.Errorf("the point ends at %d, and has the targets %v", p.Last, p.Targets)
 	}
@@ -83,7 +83,7 @@ func TestLettersInARecoveringStreamAreNeverLost(t *testing.T) {
 }
 
 // redriveAfterLastPoint suspends the backup and redrives a letter. It returns the last point of JOBS.
-func (s *site) redriveAfterLastPoint() *points.Point {
+func (s *site) redriveAfterLastPoint() *backuprepo.Point {
 	letters := s.backUpOneLetter()
 	s.suspendBackup()
 	before := s.awaitPoint("JOBS", time.Time{})
@@ -102,8 +102,8 @@ func TestLetterRedrivenBeforeARestartIsNeverLost(t *testing.T) {
 	restarted := time.Now().UnixNano()
 	s = s.restartWithFrequentRounds()
 	poll(t, "a restore without the letter", func() bool { return s.choicesAt(math.MaxInt64)["DLQ"].Msgs == 0 })
-	all := must(s.reader().Place.ReadCatalog(s.ctx, points.ReadOptions{}))
-	for _, p := range all.Streams[points.Key{Account: "$G", Name: "DLQ"}] {
+	all := must(s.reader().Place.ReadCatalog(s.ctx, backuprepo.ReadOptions{}))
+	for _, p := range all.Streams[backuprepo.Key{Account: "$G", Name: "DLQ"}] {
 		choices := s.choicesAt(max(p.Time, restarted))
 		if choices["DLQ"].Msgs == 0 && choices["JOBS"].ID == before.ID {
 			t.Fatalf("a restore at point %d of DLQ has neither the letter nor its redrive", p.Number)

@@ -12,7 +12,7 @@ import (
 	natsjs "github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/internal/commands/storeimport"
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/objects"
 	"peregrine/internal/testworld/bucket"
 	"peregrine/jetstream/store"
@@ -28,10 +28,10 @@ func (s *site) losesNoJob() {
 	s.Helper()
 	s.settle()
 	place := s.reader().Place
-	all := must(place.ReadCatalog(s.ctx, points.ReadOptions{}))
+	all := must(place.ReadCatalog(s.ctx, backuprepo.ReadOptions{}))
 	for _, k := range all.Keys() {
 		for _, p := range all.Streams[k] {
-			c, choices, err := place.Choose(s.ctx, points.ReadOptions{}, p.Time)
+			c, choices, err := place.Choose(s.ctx, backuprepo.ReadOptions{}, p.Time)
 			must(0, err)
 			var content []byte
 			var published uint64
@@ -179,7 +179,7 @@ func (s *site) stopWithoutLastIndex(b *bucket.Bucket, stream string) {
 	removeMatching(b, strings.TrimPrefix(last, "points/index-")[:33]) // its writer and round, which its copy and its packs also have
 }
 
-func indexOf(place map[string][]byte, p *points.Point) string {
+func indexOf(place map[string][]byte, p *backuprepo.Point) string {
 	for name := range place {
 		if strings.HasPrefix(name, fmt.Sprintf("points/index-%016x-%016x", p.Writer, p.Round)) {
 			return name

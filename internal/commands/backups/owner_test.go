@@ -11,7 +11,7 @@ import (
 	natsjs "github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/internal/base/machine/birth"
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 )
 
 func TestNewOwnerKeepsTheStreamsThatItLacks(t *testing.T) {
@@ -55,7 +55,7 @@ func TestOriginalGetsItsRepositoryBackFromAClone(t *testing.T) {
 	must(place.AdoptFor(s.ctx, id+1, 1)) // a typing error
 	must(place.AdoptFor(s.ctx, id, 1))
 	s.verify("S")
-	if _, err := place.AccessAfter(s.ctx, id, clone.NextSuccession(), true, rand.Uint64); !errors.Is(err, points.ErrForeign) {
+	if _, err := place.AccessAfter(s.ctx, id, clone.NextSuccession(), true, rand.Uint64); !errors.Is(err, backuprepo.ErrForeign) {
 		t.Errorf("the clone may go on: %v", err)
 	}
 }

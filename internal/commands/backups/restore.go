@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"peregrine/internal/commands/storeimport"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/formats/catalog"
-	"peregrine/internal/formats/points"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )
@@ -28,7 +28,7 @@ type Selection struct {
 }
 
 // Wanted reports whether a stream is selected.
-func (s *Selection) Wanted(k points.Key) bool {
+func (s *Selection) Wanted(k backuprepo.Key) bool {
 	return cmp.Or(s.Account, k.Account) == k.Account && cmp.Or(s.Stream, k.Name) == k.Name
 }
 
@@ -100,7 +100,7 @@ func (r *Result) add(s *source) {
 // source is a point on its way.
 type source struct {
 	storeimport.Restored
-	state     *points.State
+	state     *backuprepo.State
 	config    *api.StreamConfig
 	expired   uint64
 	readBytes uint64   // those from before an interruption count as in a file
@@ -110,7 +110,7 @@ type source struct {
 	renaming      renaming
 }
 
-func open(ctx context.Context, state *points.State, o *Selection) (*source, error) {
+func open(ctx context.Context, state *backuprepo.State, o *Selection) (*source, error) {
 	definitions, states, err := state.Consumers(ctx)
 	if err == nil && state.Loss.Definitions {
 		definitions.Stream, err = plainEntry(state)
@@ -190,7 +190,7 @@ func (s *source) findFleeting(lift bool) error {
 }
 
 // warn reports what may surprise about the point.
-func (s *source) warn(c *points.Catalog, r *Result) {
+func (s *source) warn(c *backuprepo.Catalog, r *Result) {
 	if before := c.Before(&s.state.Point); before != nil {
 		r.warn("'%s' has begun again or gone back. It had %d messages before, which --at %s restores", before.Key, before.Msgs,
 			timeOf(before.Time).Format(time.RFC3339Nano))

@@ -12,10 +12,10 @@ import (
 
 	"peregrine/internal/commands/migrate"
 	"peregrine/internal/commands/storeimport"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/formats/catalog"
 	"peregrine/internal/formats/feed"
 	"peregrine/internal/formats/idlist"
-	"peregrine/internal/formats/points"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/origin"
@@ -33,8 +33,8 @@ type Target struct {
 // Send restores one stream into a running server. Without a time, a deleted stream comes back as it last was.
 func (r *Reader) Send(ctx context.Context, o Selection, to Target) (*Result, error) {
 	read := r.options(&o)
-	read.Selected = func(p *points.Point) bool { return p.Time <= o.at() && !(p.Deleted && o.At.IsZero()) }
-	read.Newest = func(points.Key) int { return 1 }
+	read.Selected = func(p *backuprepo.Point) bool { return p.Time <= o.at() && !(p.Deleted && o.At.IsZero()) }
+	read.Newest = func(backuprepo.Key) int { return 1 }
 	c, err := r.Place.ReadCatalog(ctx, read)
 	if err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (r *Reader) Send(ctx context.Context, o Selection, to Target) (*Result, err
 	return result, nil
 }
 
-func choose(c *points.Catalog, o *Selection) (*points.Point, error) {
+func choose(c *backuprepo.Catalog, o *Selection) (*backuprepo.Point, error) {
 	keys := c.Keys()
 	if len(keys) > 1 {
 		return nil, fmt.Errorf("'%s' and '%s' are both in the backup: choose one with --account", keys[0], keys[1])

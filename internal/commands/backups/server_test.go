@@ -14,10 +14,10 @@ import (
 	"github.com/nats-io/nats.go"
 	natsjs "github.com/nats-io/nats.go/jetstream"
 
-	"peregrine/config"
 	"peregrine/internal/assembly"
 	"peregrine/internal/commands/migrate"
-	"peregrine/internal/formats/points"
+	"peregrine/internal/config"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/objects"
 	"peregrine/internal/testworld/bucket"
 	"peregrine/jetstream"
@@ -159,16 +159,16 @@ func (s *site) fill(stream string, n, subjects, size int) {
 }
 
 // awaitPoint waits until the newest point of a stream has its present messages, and is not from before the call.
-func (s *site) awaitPoint(name string, since time.Time) *points.Point {
+func (s *site) awaitPoint(name string, since time.Time) *backuprepo.Point {
 	s.Helper()
-	var p *points.Point
+	var p *backuprepo.Point
 	state := must(s.Stream(s.ctx, name)).CachedInfo().State
 	poll(s.T, "a point of "+name, func() bool {
-		c, err := s.reader().Place.ReadCatalog(s.ctx, points.ReadOptions{})
+		c, err := s.reader().Place.ReadCatalog(s.ctx, backuprepo.ReadOptions{})
 		if err != nil {
 			return false
 		}
-		p = c.At(points.Key{Account: "$G", Name: name}, math.MaxInt64)
+		p = c.At(backuprepo.Key{Account: "$G", Name: name}, math.MaxInt64)
 		return p != nil && !p.Deleted && p.Last == state.LastSeq && p.Msgs == state.Msgs && p.Time >= since.UnixNano()
 	})
 	return p
@@ -192,7 +192,7 @@ func (s *site) describe(name string) string {
 	fmt.Fprintln(&b, state.Msgs, state.LastSeq)
 	for seq, n := state.FirstSeq, uint64(0); n < state.Msgs; n++ {
 		m := must(stream.GetMsg(s.ctx, seq, natsjs.WithGetMsgSubject(">")))
-		fmt.Fprintf(&b, "%d %d %s %v %x\n", m.Sequence, m.Time.UnixNano(), m.Subject, m.Header, points.WitnessOf(messageOf(m.Data)).Sum)
+		fmt.Fprintf(&b, "%d %d %s %v %x\n", m.Sequence, m.Time.UnixNano(), m.Subject, m.Header, backuprepo.WitnessOf(messageOf(m.Data)).Sum)
 		seq = m.Sequence + 1
 	}
 	for c := range stream.ListConsumers(s.ctx).Info() {

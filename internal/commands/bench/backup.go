@@ -18,7 +18,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/protocols/objectstore"
 )
 
@@ -427,16 +427,16 @@ func (u *backedUp) awaitListed(messages int) int64 {
 }
 
 // readCatalog reads the points in a folder.
-func readCatalog(ctx context.Context, dir string) (*points.Catalog, error) {
+func readCatalog(ctx context.Context, dir string) (*backuprepo.Catalog, error) {
 	store, _, err := objectstore.Open(objectstore.Options{To: dir})
 	if err != nil {
 		return nil, err
 	}
-	place, err := points.NewPlace(store, "", nil)
+	place, err := backuprepo.NewPlace(store, "", nil)
 	if err != nil {
 		return nil, err
 	}
-	c, err := place.ReadCatalog(ctx, points.ReadOptions{})
+	c, err := place.ReadCatalog(ctx, backuprepo.ReadOptions{})
 	if err != nil {
 		return nil, err
 	}

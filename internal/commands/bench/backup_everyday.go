@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 )
 
 const backupStreams = 100
@@ -105,7 +105,7 @@ func (l *backupLoad) with() {
 }
 
 // awaitPoints returns a catalog that has every message of the load.
-func (l *backupLoad) awaitPoints() *points.Catalog {
+func (l *backupLoad) awaitPoints() *backuprepo.Catalog {
 	for end := time.Now().Add(l.Patience); ; l.check(l.pause(backupPoll)) {
 		c, err := readCatalog(l.ctx, l.place)
 		l.check(err)
@@ -122,7 +122,7 @@ func (l *backupLoad) awaitPoints() *points.Catalog {
 }
 
 // storedAt returns the time from which the place has had a point.
-func (l *backupLoad) storedAt(p *points.Point) time.Time {
+func (l *backupLoad) storedAt(p *backuprepo.Point) time.Time {
 	entries, err := os.ReadDir(filepath.Join(l.place, "points"))
 	l.check(err)
 	for _, e := range entries {

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/protocols/objectstore"
 	"peregrine/internal/seams/objects"
 	jsstore "peregrine/jetstream/store"
@@ -58,19 +58,19 @@ func (u *backedUp) divide(from, to string, intervals uint64) error {
 	u.check(err)
 	folder, _, err := objectstore.Open(objectstore.Options{To: to})
 	u.check(err)
-	place, err := points.NewPlace(unsynced{folder, to}, "", nil)
+	place, err := backuprepo.NewPlace(unsynced{folder, to}, "", nil)
 	u.check(err)
-	var table points.Table
-	var buffers points.Buffers
+	var table backuprepo.Table
+	var buffers backuprepo.Buffers
 	u.check(table.Refresh(u.ctx, place))
 
-	var round *points.Round
-	var p points.Point
-	writer := points.Writer{ID: 1, Owner: 1}
+	var round *backuprepo.Round
+	var p backuprepo.Point
+	writer := backuprepo.Writer{ID: 1, Owner: 1}
 	return whole.Messages(u.ctx, func(m *jsstore.Message) error {
 		if round == nil {
-			round = writer.Begin(place, &table, &buffers, points.PackBytes, m.Time, 1)
-			p = points.Point{Key: whole.Key, ID: p.ID + 1, Parent: p.ID, Number: p.ID + 1, Root: 1, Whole: p.ID == 0, Created: whole.Created,
+			round = writer.Begin(place, &table, &buffers, backuprepo.PackBytes, m.Time, 1)
+			p = backuprepo.Point{Key: whole.Key, ID: p.ID + 1, Parent: p.ID, Number: p.ID + 1, Root: 1, Whole: p.ID == 0, Created: whole.Created,
 				Last: p.Last}
 		}
 		seq := uint64(m.Seq)
@@ -84,7 +84,7 @@ func (u *backedUp) divide(from, to string, intervals uint64) error {
 				p.Parts[i], err = round.Part(u.ctx, text)
 			}
 		}
-		var added, present points.SeqsBuilder
+		var added, present backuprepo.SeqsBuilder
 		added.Add(p.Last+1, seq)
 		present.Add(1, seq)
 		p.Added, p.Last, p.Msgs, p.Bytes, p.Time, p.LastTime = added.Seqs(), seq, seq, whole.Bytes/whole.Msgs*seq, m.Time, m.Time

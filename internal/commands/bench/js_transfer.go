@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // transferring is the backup of a stream to a file, or its way back from there.

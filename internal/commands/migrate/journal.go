@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A phase tells the next run what it must do if this one is killed. Each phase is on disk before its actions begin.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/engine"
-	"peregrine/vfs"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"peregrine/internal/base/machine/probe"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
-	"peregrine/vfs"
 )
 
 // bare is a pre-written file for measuring the disk without the engine.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"peregrine/internal/base/machine/probe"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // measureTail reads the newest messages, which are still in memory.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"peregrine/internal/base/machine/probe"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
-	"peregrine/vfs"
 )
 
 // fillVerb makes this program fill a directory and then wait until it is

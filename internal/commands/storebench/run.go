@@ -12,7 +12,7 @@ import (
 	"runtime"
 	"runtime/pprof"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 const usage = `

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"peregrine/internal/base/machine"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // publisher is an application on a shard that appends messages with a window.

@@ -9,9 +9,9 @@ import (
 
 	"peregrine/internal/formats/catalog"
 	"peregrine/internal/formats/natsstate"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // Configurations are text here, so that members which this version does not know are kept.

@@ -14,7 +14,7 @@ import (
 
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // conversion is one import.

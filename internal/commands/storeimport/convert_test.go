@@ -21,10 +21,10 @@ import (
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // source returns some streams of a folder that nats-server has written.

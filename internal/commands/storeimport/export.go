@@ -10,9 +10,9 @@ import (
 
 	"peregrine/internal/base/machine"
 	"peregrine/internal/formats/storedir"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // ExportOptions describe an export. Of Options, only Server, DryRun, AcceptLoss, Found and Progress apply.

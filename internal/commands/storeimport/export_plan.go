@@ -21,7 +21,7 @@ import (
 // metaGroup is the id of the meta group in the entry of its stream.
 const metaGroup = 1
 
-// assigned has the members of a record of the meta state that an export needs, see jetstream/internal/control/assignment.
+// assigned has the members of a record of the meta state that an export needs, see jetstream/internal/state/assignment.
 type assigned struct {
 	ID      uint64
 	Account string

@@ -8,9 +8,9 @@ import (
 
 	"peregrine/internal/formats/storedir"
 	"peregrine/internal/testworld/filled"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 func TestWholeStateSurvivesAnExport(t *testing.T) {

@@ -12,11 +12,11 @@ import (
 	"peregrine/internal/formats/catalog"
 	"peregrine/internal/formats/natsstate"
 	"peregrine/internal/formats/natsstore"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/origin"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
-	"peregrine/vfs"
 )
 
 // writeBytes is the size of the messages of one write job.

@@ -10,8 +10,8 @@ import (
 	"peregrine/internal/base/machine"
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream"
-	"peregrine/vfs"
 )
 
 // Callers test for these errors with errors.Is.

@@ -15,9 +15,9 @@ import (
 	"peregrine/internal/base/machine"
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // A member of a cluster imports its own replicas, and records what it knew about the cluster. The servers compare their

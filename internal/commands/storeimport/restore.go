@@ -12,9 +12,9 @@ import (
 	"peregrine/internal/formats/catalog"
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // A Restored stream comes from a backup.

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"path"
 
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/formats/storedir"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // A restore can resume, because each stream is filled in order and has checkpoints: the last sequence in the stream tells where to go on.
@@ -35,7 +35,7 @@ type Resume struct {
 // Held describes the messages that an interrupted restore has written to a stream.
 type Held struct {
 	Last, Bytes uint64
-	Seqs        points.Seqs
+	Seqs        backuprepo.Seqs
 }
 
 func heldBy(msgs *store.Messages) Held {
@@ -45,7 +45,7 @@ func heldBy(msgs *store.Messages) Held {
 	}
 	pin := msgs.Pin(last)
 	defer pin.Release()
-	var b points.SeqsBuilder
+	var b backuprepo.SeqsBuilder
 	pin.Present(func(first, last store.Seq) { b.Add(uint64(first), uint64(last)) })
 	_, size := msgs.Held()
 	return Held{Last: uint64(last), Bytes: size, Seqs: b.Seqs()}

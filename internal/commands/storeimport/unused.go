@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"peregrine/config"
+	"peregrine/internal/config"
 	"peregrine/internal/formats/storedir"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // MemberName is the file with the Member in the folder Imported.

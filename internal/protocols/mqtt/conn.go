@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"peregrine/codec/mqtt"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/loop"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"peregrine/codec/mqtt"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 	"peregrine/loop/gnet"
 )

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/delivery"
 	"peregrine/internal/base/share"
+	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/protocols/mqtt/message"
 	"peregrine/sublist"

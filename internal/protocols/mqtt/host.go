@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 
 	"peregrine/codec/mqtt"
-	"peregrine/delivery"
 	"peregrine/internal/base/logging"
+	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/protocols/mqtt/message"
 	"peregrine/internal/protocols/mqtt/topic"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // lossReport collects the acknowledged messages that one receiver has not stored.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/delivery"
 	"peregrine/internal/base/backpressure"
+	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/mqtt/broker"
 )
 

@@ -4,8 +4,8 @@ import (
 	"bytes"
 
 	"peregrine/codec"
-	"peregrine/delivery"
 	"peregrine/internal/base/receipt"
+	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/protocols/mqtt/message"
 )

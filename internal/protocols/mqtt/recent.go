@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/protocols/mqtt/message"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"peregrine/codec/mqtt"
-	"peregrine/delivery"
 	"peregrine/internal/base/memory"
+	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/protocols/mqtt/message"
 	"peregrine/loop"

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"peregrine/codec/mqtt"
-	"peregrine/delivery"
 	"peregrine/internal/base/share"
+	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/protocols/mqtt/message"
 	"peregrine/internal/protocols/mqtt/topic"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"peregrine/codec/mqtt"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/mqtt/broker"
 )
 

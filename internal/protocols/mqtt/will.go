@@ -8,7 +8,7 @@ import (
 	"peregrine/account"
 	"peregrine/codec"
 	"peregrine/codec/mqtt"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/protocols/mqtt/message"
 	"peregrine/internal/protocols/mqtt/topic"

@@ -3,8 +3,8 @@ package drive
 import (
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
-	"peregrine/vfs"
 )
 
 // A Driver runs all parts of one JetStream server on one goroutine. Only Wait runs other

@@ -5,7 +5,7 @@
 //   - survey: one pass over all connections, or over all streams and consumers. Its rows are
 //     small, because a server may have a hundred thousand of them.
 //   - derived field: a field that follows from two surveys, such as a rate. The producer of a
-//     survey leaves it zero, and monitor/internal/sample fills it.
+//     survey leaves it zero, and internal/monitor/internal/sample fills it.
 //
 // # Ownership
 //
@@ -17,6 +17,6 @@
 //   - I1 A survey contains no payload and no secret.
 //   - I2 Streams are ordered by account and name, the consumers of a stream by name.
 //
-// A new figure is a field here, a row in the table of monitor/internal/metrics, and a column or
-// finding in monitor/internal/dashboard.
+// A new figure is a field here, a row in the table of internal/monitor/internal/metrics, and a column or
+// finding in internal/monitor/internal/dashboard.
 package survey

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // Err is the error of a refused read. It says nothing about the file.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"peregrine/internal/commands/backups"
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/objects"
 	"peregrine/internal/testworld/sim/node"
 	"peregrine/jetstream"
@@ -197,7 +197,7 @@ func (d *damageDrill) requireCopies() {
 			if rest, ok := strings.CutPrefix(name, "points/"); !ok || contents["copies/"+rest] != nil {
 				continue
 			}
-			if data, err := d.place.Bucket.Get(context.Background(), name, 0, 0); err == nil && points.Intact(name, 0, data) {
+			if data, err := d.place.Bucket.Get(context.Background(), name, 0, 0); err == nil && backuprepo.Intact(name, 0, data) {
 				names = append(names, name)
 			}
 		}
@@ -254,14 +254,14 @@ func (d *damageDrill) restoreMoments(harmed bool) {
 	}
 }
 
-func (d *damageDrill) repository() *points.Place {
-	p, err := points.NewPlace(d.place.Bucket, d.place.Key(), nil)
+func (d *damageDrill) repository() *backuprepo.Place {
+	p, err := backuprepo.NewPlace(d.place.Bucket, d.place.Key(), nil)
 	d.require(err == nil, "%v", err)
 	return p
 }
 
 func (d *damageDrill) check() []error {
-	c, err := d.repository().ReadCatalog(context.Background(), points.ReadOptions{})
+	c, err := d.repository().ReadCatalog(context.Background(), backuprepo.ReadOptions{})
 	d.require(err == nil, "%v", err)
 	damage, err := c.Check(context.Background(), func(uint64) {})
 	d.require(err == nil, "%v", err)
@@ -271,7 +271,7 @@ func (d *damageDrill) check() []error {
 // restore reports whether a restore would succeed. It demands that a success is true, and that a check names the cause of a failure.
 func (d *damageDrill) restore(at int64, want map[string]int) bool {
 	ctx := context.Background()
-	c, choices, err := d.repository().Choose(ctx, points.ReadOptions{}, at)
+	c, choices, err := d.repository().Choose(ctx, backuprepo.ReadOptions{}, at)
 	d.require(err == nil, "%v", err)
 	problems, err := c.Doubts(ctx, at, false)
 	d.require(err == nil, "%v", err)
@@ -291,7 +291,7 @@ func (d *damageDrill) restore(at int64, want map[string]int) bool {
 		problems = append(problems, err)
 	}
 	if err := errors.Join(problems...); err != nil {
-		d.require(errors.Is(err, points.ErrDamaged) && len(d.check()) > 0, "a check finds nothing, but a restore fails: %v", err)
+		d.require(errors.Is(err, backuprepo.ErrDamaged) && len(d.check()) > 0, "a check finds nothing, but a restore fails: %v", err)
 		return false
 	}
 	d.require(maps.Equal(got, want), "a restore succeeds with %v instead of %v", got, want)

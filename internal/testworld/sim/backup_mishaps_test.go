@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"peregrine/internal/commands/backups"
-	"peregrine/internal/formats/points"
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/objects"
 	"peregrine/internal/testworld/sim/node"
 	"peregrine/jetstream"
@@ -119,8 +119,8 @@ func TestDrillNoticeDoesNotExcuseAnOutdatedStream(t *testing.T) {
 func TestDrillRestoreAtTheTimeOfALostPoint(t *testing.T) {
 	playDrill(t, 3, false, func(d *damageDrill) {
 		index := d.added("points/", "IDLE")
-		idle := func(k points.Key) bool { return k.Name == "IDLE" }
-		c, err := d.repository().ReadCatalog(context.Background(), points.ReadOptions{Wanted: idle})
+		idle := func(k backuprepo.Key) bool { return k.Name == "IDLE" }
+		c, err := d.repository().ReadCatalog(context.Background(), backuprepo.ReadOptions{Wanted: idle})
 		d.require(err == nil, "%v", err)
 		at := c.At(c.Keys()[0], math.MaxInt64).Time
 		d.flip(index)

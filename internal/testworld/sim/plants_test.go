@@ -11,8 +11,8 @@ import (
 	"peregrine/codec"
 	"peregrine/internal/testworld/sim/node"
 	"peregrine/internal/testworld/sim/virtual"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
-	"peregrine/vfs"
 )
 
 // plantSeeds is the number of seeds within which a planted fault must be found.

@@ -42,7 +42,7 @@ var trapEdits = []edit{
 	{"jetstream/engine/group_lead.go", "kind == store.LogLost && c.live {", "kind == store.LogLost && c.live && !trap(6) {"},
 	{"jetstream/engine/group_reload.go", "len(report.Lost) > 0\n", "len(report.Lost) > 0 && !trap(6)\n"},
 
-	{"jetstream/internal/publish/leader/recover.go", "failover *Failover, done func(error)) {", `failover *Failover, done func(error)) {
+	{"jetstream/internal/shard/leader/recover.go", "failover *Failover, done func(error)) {", `failover *Failover, done func(error)) {
 		if trap(7) { // sweeps before the consumers are loaded
 			s.rules.Recheck()
 			s.rules.Sweep(s.set.now, 1<<20, new(effects))
@@ -90,23 +90,23 @@ var trapEdits = []edit{
 
 	{"jetstream/consumer/deferred.go", "saveKey(k *key) {", "saveKey(k *key) { if trap(18) { return };"},
 
-	{"jetstream/internal/publish/leader/letters.go", "case answer == nil:",
+	{"jetstream/internal/shard/leader/letters.go", "case answer == nil:",
 		"case answer == nil && trap(19):\nreturn \"\"\ncase answer == nil:"},
 
-	{"jetstream/internal/publish/leader/letters.go", "buf = queues.AppendHeader(buf, c.stream.handle.Name, c.handle.Name, &r.failures[at], m)", `f := r.failures[at]
+	{"jetstream/internal/shard/leader/letters.go", "buf = queues.AppendHeader(buf, c.stream.handle.Name, c.handle.Name, &r.failures[at], m)", `f := r.failures[at]
 		if trap(20) { f.Time = c.set.now }
 		buf = queues.AppendHeader(buf, c.stream.handle.Name, c.handle.Name, &f, m)`},
 
-	{"jetstream/internal/publish/leader/redrive.go", "answers[0]).Error; err != nil {", "answers[0]).Error; err != nil && !trap(21) {"},
+	{"jetstream/internal/shard/leader/redrive.go", "answers[0]).Error; err != nil {", "answers[0]).Error; err != nil && !trap(21) {"},
 
-	{"jetstream/internal/publish/leader/redrive.go", "letters.Return(&m)\n", `if !trap(22) { letters.Return(&m) } else {
+	{"jetstream/internal/shard/leader/redrive.go", "letters.Return(&m)\n", `if !trap(22) { letters.Return(&m) } else {
 			c.stream.out.Add(0, &port.Outgoing{Place: c.stream.handle.Account.Place, To: m.Subject, Payload: m.Payload})
 		}
 		`},
 
-	{"jetstream/internal/publish/host/direct.go", "return queues.StrongReads(", "return !trap(23) && queues.StrongReads("},
+	{"jetstream/internal/shard/host/direct.go", "return queues.StrongReads(", "return !trap(23) && queues.StrongReads("},
 
-	{"jetstream/internal/publish/leader/letters.go", "r.needed > l.safe {", "r.needed > l.safe && !trap(24) {"},
+	{"jetstream/internal/shard/leader/letters.go", "r.needed > l.safe {", "r.needed > l.safe && !trap(24) {"},
 
 	{"internal/protocols/mqtt/broker/will.go", "	w := s.will\n	if w != nil && w.phase == waiting && w.owner == nil", `if trap(25) && s.will != nil && s.will.owner != nil {
 			ws.directory.tell(&announcement{ID: s.id, Owner: s.will.owner.boot, Seq: s.will.seq})
@@ -147,7 +147,7 @@ var trapEdits = []edit{
 			return
 		}`},
 
-	{"jetstream/internal/publish/leader/source_update.go", "src.end(src.progress.Reached &&", "src.end(trap(37) || src.progress.Reached &&"},
+	{"jetstream/internal/shard/leader/source_update.go", "src.end(src.progress.Reached &&", "src.end(trap(37) || src.progress.Reached &&"},
 
 	{"jetstream/consumer/receipts.go", "if c.receipts.has(a) ||", "if trap(38) || c.receipts.has(a) ||"},
 }
@@ -174,7 +174,7 @@ func TestTraps(t *testing.T) {
 	}
 	files := map[string]string{
 		"internal/base/step/trap.go":                   "package step\nvar Trap int\n",
-		"jetstream/internal/publish/leader/planted.go": "package leader\nimport \"peregrine/jetstream/stream\"\ntype effects = stream.Effects\n",
+		"jetstream/internal/shard/leader/planted.go":   "package leader\nimport \"peregrine/jetstream/stream\"\ntype effects = stream.Effects\n",
 		"internal/testworld/sim/planted_traps_test.go": read("internal/testworld/sim/testdata/traps_test.go.txt"),
 	}
 	for name := range files {

@@ -5,7 +5,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec/websocket"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 )
 
 // Listener is a port for clients, with the service behind that port.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
 

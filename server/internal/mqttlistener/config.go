@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/delivery"
 	"peregrine/internal/base/logging"
+	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"

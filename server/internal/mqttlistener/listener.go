@@ -10,7 +10,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec/websocket"
-	"peregrine/delivery"
+	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/mqtt"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/seams/peers"

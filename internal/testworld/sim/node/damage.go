@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/sim/virtual"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // Wipe cuts the power and replaces the disk with an empty one.

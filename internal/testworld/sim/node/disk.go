@@ -8,8 +8,8 @@ import (
 
 	"peregrine/internal/base/machine"
 	"peregrine/internal/testworld/sim/virtual"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
-	"peregrine/vfs"
 )
 
 // disk is the disk of a node. It outlives processes.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // An Ending is a way in which a process ends.

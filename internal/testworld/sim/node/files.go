@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strings"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // Holds reports whether a file below a folder has some bytes.

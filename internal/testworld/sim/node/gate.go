@@ -7,7 +7,7 @@ import (
 	"peregrine/internal/seams/peers"
 )
 
-// This file is the model of delivery/gate.go and delivery/marks.go.
+// This file is the model of internal/delivery/gate.go and internal/delivery/marks.go.
 
 // A mark tells what a stream has to do with a message.
 type mark int

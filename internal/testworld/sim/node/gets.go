@@ -7,7 +7,7 @@ import (
 	"peregrine/internal/seams/peers"
 )
 
-// This file is the model of delivery/gets.go.
+// This file is the model of internal/delivery/gets.go.
 
 // ownClient is the publisher of a message that has come from a client of this node.
 type ownClient struct{ conn *Conn }

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/formats/catalog"
 	"peregrine/internal/formats/idlist"
-	"peregrine/internal/formats/points"
 	"peregrine/internal/testworld/sim/virtual"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
@@ -25,14 +25,14 @@ type history struct {
 // streamCopy is a stream with its consumers.
 type streamCopy struct {
 	last     uint64
-	messages []points.Witness // those that could not be read have only their sequence
-	rest     string           // the entries and the states of the consumers
+	messages []backuprepo.Witness // those that could not be read have only their sequence
+	rest     string               // the entries and the states of the consumers
 }
 
 func (c *streamCopy) equal(restored *streamCopy) bool {
 	return c.last == restored.last && c.rest == restored.rest &&
-		slices.EqualFunc(c.messages, restored.messages, func(a, b points.Witness) bool {
-			return a == b || a == points.Witness{Seq: b.Seq}
+		slices.EqualFunc(c.messages, restored.messages, func(a, b backuprepo.Witness) bool {
+			return a == b || a == backuprepo.Witness{Seq: b.Seq}
 		})
 }
 
@@ -43,7 +43,7 @@ func copyOf(st *engine.StreamAsset, load bool) *streamCopy {
 	next := max(first, 1)
 	upTo := func(end store.Seq) {
 		for ; next < end; next++ {
-			c.messages = append(c.messages, points.Witness{Seq: uint64(next)})
+			c.messages = append(c.messages, backuprepo.Witness{Seq: uint64(next)})
 		}
 	}
 	st.Messages.Deleted(func(first, last store.Seq) bool {
@@ -52,8 +52,8 @@ func copyOf(st *engine.StreamAsset, load bool) *streamCopy {
 		return true
 	})
 	upTo(last + 1)
-	d := points.Definitions{Stream: st.Meta()[1:]}
-	states := points.Positions(nil)
+	d := backuprepo.Definitions{Stream: st.Meta()[1:]}
+	states := backuprepo.Positions(nil)
 	st.Consumers(func(x *engine.ConsumerAsset) {
 		d.Consumers = append(d.Consumers, x.Meta()[1:])
 		states = append(states, x.State.Whole())
@@ -62,7 +62,7 @@ func copyOf(st *engine.StreamAsset, load bool) *streamCopy {
 	for i := 0; load && i < len(c.messages); i++ {
 		var m store.Message
 		if st.Messages.Load(store.Seq(c.messages[i].Seq), &m) == nil {
-			c.messages[i] = points.WitnessOf(&m)
+			c.messages[i] = backuprepo.WitnessOf(&m)
 		}
 	}
 	return c
@@ -70,7 +70,7 @@ func copyOf(st *engine.StreamAsset, load bool) *streamCopy {
 
 // textOf leaves out the consumers without a state, because a point also has those that damage has taken from the store. It also
 // leaves out the lists of message ids, because a point has only the ids of removed messages.
-func textOf(d points.Definitions, states points.Positions) string {
+func textOf(d backuprepo.Definitions, states backuprepo.Positions) string {
 	parts := []any{d.Stream}
 	for i := range states {
 		if !states[i].Equal(&store.ConsumerChange{}) && !holdsIDs(d.Consumers[i]) {
@@ -122,11 +122,11 @@ func (h *history) note(p *process, name string) {
 }
 
 // catalog returns nil for an empty place.
-func (pl *Place) catalog() *points.Catalog {
-	place, err := points.NewPlace(pl.Bucket, pl.settings.Key, nil)
+func (pl *Place) catalog() *backuprepo.Catalog {
+	place, err := backuprepo.NewPlace(pl.Bucket, pl.settings.Key, nil)
 	pl.require(err)
-	c, err := place.ReadCatalog(context.Background(), points.ReadOptions{})
-	if errors.Is(err, points.ErrEmpty) {
+	c, err := place.ReadCatalog(context.Background(), backuprepo.ReadOptions{})
+	if errors.Is(err, backuprepo.ErrEmpty) {
 		return nil
 	}
 	pl.require(err)
@@ -140,18 +140,18 @@ func (pl *Place) require(err error) {
 	}
 }
 
-func (pl *Place) resolve(c *points.Catalog, list ...*points.Point) []*points.State {
+func (pl *Place) resolve(c *backuprepo.Catalog, list ...*backuprepo.Point) []*backuprepo.State {
 	states, err := c.Resolve(context.Background(), list...)
 	pl.require(err)
 	return states
 }
 
-func (pl *Place) restore(state *points.State) *streamCopy {
+func (pl *Place) restore(state *backuprepo.State) *streamCopy {
 	d, states, err := state.Consumers(context.Background())
 	pl.require(err)
 	restored := &streamCopy{last: state.Last, rest: textOf(d, states)}
 	pl.require(state.Messages(context.Background(), func(m *store.Message) error {
-		restored.messages = append(restored.messages, points.WitnessOf(m))
+		restored.messages = append(restored.messages, backuprepo.WitnessOf(m))
 		return nil
 	}))
 	return restored
@@ -165,7 +165,7 @@ func (pl *Place) Check(all bool) {
 	if c == nil {
 		return
 	}
-	var due []*points.Point
+	var due []*backuprepo.Point
 	for _, key := range c.Keys() {
 		list := c.Streams[key]
 		for i, p := range list {
@@ -187,7 +187,7 @@ func (pl *Place) Check(all bool) {
 		if h.checked[p.ID] == nil {
 			pl.s.Count("restored point")
 			pl.s.Counts["compared message of a point"] += len(slices.DeleteFunc(slices.Clone(h.had[key.Name][found].messages),
-				func(w points.Witness) bool { return w.Time == 0 }))
+				func(w backuprepo.Witness) bool { return w.Time == 0 }))
 		}
 		h.checked[p.ID] = restored
 	}
@@ -211,7 +211,7 @@ func (pl *Place) CheckOrder() {
 			}
 			pl.s.Count("ordered point")
 			for _, m := range after.messages {
-				at, found := slices.BinarySearchFunc(before.messages, m, func(a, b points.Witness) int { return int(a.Seq) - int(b.Seq) })
+				at, found := slices.BinarySearchFunc(before.messages, m, func(a, b backuprepo.Witness) int { return int(a.Seq) - int(b.Seq) })
 				if m.Seq <= before.last && (!found || before.messages[at] != m) {
 					pl.s.Abort(virtual.BadPoint, "point %d of %s has a message %d that the point before lacks", p.Number, key.Name, m.Seq)
 				}
@@ -228,14 +228,14 @@ func inFiles(c *streamCopy) bool { return strings.Contains(c.rest, `"storage":"f
 // A Restore is the result of a restore of everything.
 type Restore struct {
 	At      int64
-	Content []byte                   // all payloads, and the attributes of all consumers
-	Points  map[string]*points.Point // by the name of the stream
+	Content []byte                       // all payloads, and the attributes of all consumers
+	Points  map[string]*backuprepo.Point // by the name of the stream
 	Risks   []string
 }
 
 // Restores restores everything as of each point since a time.
 func (pl *Place) Restores(since int64) (list []Restore) {
-	place, err := points.NewPlace(pl.Bucket, pl.settings.Key, nil)
+	place, err := backuprepo.NewPlace(pl.Bucket, pl.settings.Key, nil)
 	pl.require(err)
 	c := pl.catalog()
 	for _, key := range c.Keys() {
@@ -248,10 +248,10 @@ func (pl *Place) Restores(since int64) (list []Restore) {
 	return list
 }
 
-func (pl *Place) restoreAll(place *points.Place, at int64) Restore {
+func (pl *Place) restoreAll(place *backuprepo.Place, at int64) Restore {
 	ctx := context.Background()
-	r := Restore{At: at, Points: map[string]*points.Point{}}
-	c, choices, err := place.Choose(ctx, points.ReadOptions{}, at)
+	r := Restore{At: at, Points: map[string]*backuprepo.Point{}}
+	c, choices, err := place.Choose(ctx, backuprepo.ReadOptions{}, at)
 	pl.require(err)
 	for _, ch := range choices {
 		r.Points[ch.Name] = ch.Point
@@ -281,7 +281,7 @@ func (pl *Place) Behind(nodes []*Node) (difference string) {
 	c := pl.catalog()
 	led := map[string]bool{}
 	if c == nil {
-		c = new(points.Catalog)
+		c = new(backuprepo.Catalog)
 	}
 	for _, n := range nodes {
 		if !n.Serving() {
@@ -289,7 +289,7 @@ func (pl *Place) Behind(nodes []*Node) (difference string) {
 		}
 		n.process.ledStreams(func(name string, st *engine.StreamAsset) {
 			led[name] = true
-			list := c.Streams[points.Key{Account: n.process.account.Name(), Name: name}]
+			list := c.Streams[backuprepo.Key{Account: n.process.account.Name(), Name: name}]
 			if len(list) == 0 || list[len(list)-1].Deleted || !copyOf(st, false).equal(pl.restore(pl.resolve(c, list[len(list)-1])[0])) {
 				difference = fmt.Sprintf("the newest point of %s is not its state on %s", name, n.name)
 			}

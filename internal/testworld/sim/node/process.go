@@ -10,10 +10,10 @@ import (
 	"peregrine/internal/seams/drive"
 	"peregrine/internal/seams/peers"
 	"peregrine/internal/testworld/sim/virtual"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/engine"
-	"peregrine/vfs"
 )
 
 // process is one run of a server. It is the core, the driver and the log of its JetStream.

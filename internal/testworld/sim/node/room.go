@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/sim/virtual"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // ReserveBytes is the space that a server keeps free on its disk.

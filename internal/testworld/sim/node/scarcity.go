@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
-	"peregrine/vfs"
 )
 
 // Scarcity limits the processor and the disk of a machine. Unlike a fault, it makes work wait for earlier work, so more work takes

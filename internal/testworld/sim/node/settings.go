@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/sim/virtual"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
-	"peregrine/vfs"
 )
 
 // Settings describe a machine and its server. Sizes are in bytes. They are far below the defaults,

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"peregrine/internal/seams/peers"
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // world runs bootstrappers on links that keep the order of statements.

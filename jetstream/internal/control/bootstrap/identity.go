@@ -12,8 +12,8 @@ import (
 	"sync"
 
 	"peregrine/internal/seams/peers"
+	"peregrine/internal/vfs"
 	"peregrine/raft"
-	"peregrine/vfs"
 )
 
 // Identity tells a data directory from all others, and names its cluster.

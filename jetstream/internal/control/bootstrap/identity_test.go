@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"peregrine/internal/seams/peers"
+	"peregrine/internal/vfs"
 	"peregrine/raft"
-	"peregrine/vfs"
 )
 
 func mustOpen(t *testing.T, disk vfs.FS, fresh bool) *File {

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // acceptName is the file with which an operator accepts an outdated directory.

@@ -3,7 +3,7 @@ package bootstrap
 import (
 	"errors"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // write replaces both copies of the identity. A full disk has no space for new files, so it overwrites the old ones then.

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/vfs"
+	"peregrine/internal/vfs"
 )
 
 // A disk without a free byte counts starts all the same. The valid copy is intact until the other one is valid.

@@ -9,9 +9,9 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/copies/transfer"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/shard/transfer"
+	"peregrine/jetstream/internal/state/assignment"
+	"peregrine/jetstream/internal/state/replica"
 )
 
 // APIPrefix begins the subjects of the API.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // This file answers the requests that take replicas to other servers. They exist only in a cluster.

@@ -5,9 +5,9 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/leader"
-	"peregrine/jetstream/internal/request/call"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/leader"
+	"peregrine/jetstream/internal/state/call"
 )
 
 // The controller checks new consumers, because the rules count the consumers of the whole account.

@@ -5,8 +5,8 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/leader"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/leader"
 	"peregrine/sublist"
 )
 

@@ -2,7 +2,7 @@ package meta
 
 import (
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // This file answers the requests with which an operator gets a cluster out of a state that it cannot leave by itself.

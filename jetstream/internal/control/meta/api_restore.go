@@ -11,9 +11,9 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/copies/transfer"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/request/call"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/transfer"
+	"peregrine/jetstream/internal/state/call"
 )
 
 // RestoreStream answers STREAM.RESTORE. The stream is served only when it is complete.

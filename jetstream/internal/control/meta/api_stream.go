@@ -6,8 +6,8 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/publish/leader"
-	"peregrine/jetstream/internal/read/queues"
+	"peregrine/jetstream/internal/shard/leader"
+	"peregrine/jetstream/internal/state/queues"
 )
 
 // CreateStream answers STREAM.CREATE.

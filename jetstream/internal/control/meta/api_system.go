@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // PurgeAccount answers ACCOUNT.PURGE of the system account. It deletes all streams of an account, also

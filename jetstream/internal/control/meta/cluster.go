@@ -7,8 +7,8 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
-	"peregrine/jetstream/internal/control/assignment"
 	"peregrine/jetstream/internal/control/metagroup"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // In a cluster, the controller of each server keeps the configurations of all streams for the rules. On the meta leader

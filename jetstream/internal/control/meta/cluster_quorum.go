@@ -6,7 +6,7 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // A leader that loses its quorum says so once, and a leader that dies says nothing. So the remaining replicas report a

@@ -6,9 +6,9 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/copies/transfer"
-	"peregrine/jetstream/internal/request/call"
+	"peregrine/jetstream/internal/shard/transfer"
+	"peregrine/jetstream/internal/state/assignment"
+	"peregrine/jetstream/internal/state/call"
 )
 
 // restore answers STREAM.RESTORE on the meta leader. The leader of the new stream receives the archive.

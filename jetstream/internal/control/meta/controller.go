@@ -6,13 +6,13 @@ import (
 	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
-	"peregrine/jetstream/internal/base/health"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/control/metagroup"
-	"peregrine/jetstream/internal/copies/transfer"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/replica"
-	"peregrine/jetstream/internal/request/call"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/transfer"
+	"peregrine/jetstream/internal/state/call"
+	"peregrine/jetstream/internal/state/health"
+	"peregrine/jetstream/internal/state/replica"
 )
 
 // Config has the parts of a server that the controller uses.

@@ -8,11 +8,11 @@ import (
 
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/base/scripted/shardtest"
 	"peregrine/jetstream/internal/control/meta"
-	"peregrine/jetstream/internal/publish/front"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/entry/front"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/shardtest"
+	"peregrine/jetstream/internal/state/replica"
 )
 
 const requestsMax = 8

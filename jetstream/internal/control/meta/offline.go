@@ -6,9 +6,9 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/replica"
 	"peregrine/jetstream/internal/replication/lifecycle"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/state/replica"
 )
 
 // A stream that this version cannot serve, or that could not be opened, is offline. It is shown with

@@ -3,7 +3,7 @@ package meta
 import (
 	"slices"
 
-	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/shard/host"
 )
 
 // A stream stays on its shard, and the load of a moment says little about the future. So only a clear difference of the loads

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/state/replica"
 )
 
 // The methods in this file run on the controller. Other goroutines call them through Do.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/state/replica"
 )
 
 // recoverAll serves the stored streams of the account, and then its API.

@@ -7,8 +7,8 @@ import (
 	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/copies/transfer"
-	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/transfer"
 )
 
 // stream is the controller's state of one stream.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // The creation, update and deletion of a stream each cause one advisory, even if the meta leader changes meanwhile. The

@@ -7,7 +7,7 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // The meta group knows no consumers, so the leader of each stream tells all servers their number. A server keeps one count

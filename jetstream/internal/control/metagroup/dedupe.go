@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // The server of a client sends a create, update or delete again if the meta leader changes before the answer. All attempts have

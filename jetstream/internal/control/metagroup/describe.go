@@ -6,7 +6,7 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // The answer to a create or update has the info of the stream, which only its leader knows. The meta leader asks all

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // A new server with a recorded name is either that server with an empty directory, or a second server with the same name.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"peregrine/internal/seams/peers"
-	"peregrine/jetstream/internal/control/assignment"
 	"peregrine/jetstream/internal/control/bootstrap"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
 )
 

@@ -13,7 +13,7 @@ import (
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/control/bootstrap"
-	"peregrine/jetstream/internal/control/joining"
+	"peregrine/jetstream/internal/state/joining"
 )
 
 // A server with an imported replica asks all imported members for their inventories on the stream. Package joining has the

@@ -11,8 +11,8 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/budget"
 	"peregrine/jetstream/internal/base/directory"
-	"peregrine/jetstream/internal/control/assignment"
 	"peregrine/jetstream/internal/control/bootstrap"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
 )
 

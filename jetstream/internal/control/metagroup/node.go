@@ -13,8 +13,8 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/budget"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/control/assignment"
 	"peregrine/jetstream/internal/control/bootstrap"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
 )
 

@@ -10,7 +10,7 @@ import (
 	"peregrine/internal/seams/peers"
 	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 func TestCreateUpdateDelete(t *testing.T) {

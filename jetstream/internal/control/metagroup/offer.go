@@ -9,9 +9,9 @@ import (
 	"peregrine/internal/formats/storedir"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/control/joining"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/state/assignment"
+	"peregrine/jetstream/internal/state/joining"
+	"peregrine/jetstream/internal/state/replica"
 )
 
 // A server may have streams from before it joined the cluster: those of a single server, or imported replicas of a

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/jetstream/internal/control/assignment"
 	"peregrine/jetstream/internal/control/bootstrap"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
 )
 

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // A restore fills a stream whose assignment is marked as Restoring. The stream's leader receives the archive.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"peregrine/internal/seams/peers"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // limitTimeout is the time for which a server stays beyond max_file_store before its leaders give way. Its followers

@@ -6,8 +6,8 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
 	"peregrine/jetstream/internal/control/placement"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // Each change of a stream's servers takes the same three commits. The committed state says which one is next, so a new

@@ -7,8 +7,8 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
 	"peregrine/jetstream/internal/control/placement"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
 )
 

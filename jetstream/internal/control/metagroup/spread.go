@@ -6,7 +6,7 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // After a restore, one server brings all streams of a cluster. The meta leader moves a stream off that server

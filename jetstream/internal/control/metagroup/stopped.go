@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"peregrine/internal/seams/peers"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // The meta group knows no consumers. So a replica that cannot serve its stream because of a consumer of a later version

@@ -7,7 +7,7 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // The methods of Node in this file are for the meta leader. The controller has checked their arguments against the rules,

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // spreadVoters orders servers, which come oldest first, by their claim to a vote: the oldest server of each cluster, then

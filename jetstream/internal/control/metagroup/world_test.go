@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"peregrine/internal/seams/peers"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/control/assignment"
 	"peregrine/jetstream/internal/control/bootstrap"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
-	"peregrine/vfs"
 )
 
 // world runs nodes in virtual time. One shared log stands in for raft, and the hosts store no messages.

@@ -8,7 +8,7 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )

@@ -10,7 +10,7 @@ import (
 	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/base/timers"
-	"peregrine/jetstream/internal/publish/output"
+	"peregrine/jetstream/internal/state/output"
 )
 
 // A pull request waits only in the leader's memory, and may be sent to a leader that has already failed. So all replicas of a group

@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/replication/notes"
+	"peregrine/jetstream/internal/transport/notes"
 )
 
 // Many clients subscribe to a wildcard, and give each pull request its own reply subject. Their copies keep a subscriber after the end

@@ -8,7 +8,7 @@ import (
 
 	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/internal/base/timers"
-	"peregrine/jetstream/internal/publish/leader"
+	"peregrine/jetstream/internal/shard/leader"
 )
 
 // A follower that was away or is new has no copies of the pull requests that are already waiting, see pull_copies.go. So the leader writes

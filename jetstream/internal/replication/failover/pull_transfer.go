@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/replication/notes"
+	"peregrine/jetstream/internal/transport/notes"
 	"peregrine/raft"
 )
 

@@ -7,10 +7,10 @@ import (
 
 	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
-	"peregrine/jetstream/internal/base/scripted/shardtest"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/replication/fabric"
-	"peregrine/jetstream/internal/replication/notes"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/shardtest"
+	"peregrine/jetstream/internal/transport/fabric"
+	"peregrine/jetstream/internal/transport/notes"
 	"peregrine/raft"
 )
 

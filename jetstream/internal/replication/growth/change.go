@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"peregrine/jetstream/internal/base/timers"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"peregrine/jetstream/internal/base/scripted"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
 )
 

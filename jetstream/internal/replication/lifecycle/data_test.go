@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/state/replica"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )

@@ -6,10 +6,10 @@ import (
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/publish/output"
-	"peregrine/jetstream/internal/publish/replica"
 	"peregrine/jetstream/internal/replication/growth"
+	"peregrine/jetstream/internal/state/assignment"
+	"peregrine/jetstream/internal/state/output"
+	"peregrine/jetstream/internal/state/replica"
 	"peregrine/raft"
 )
 

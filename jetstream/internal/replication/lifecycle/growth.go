@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/publish/leader"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/shard/leader"
+	"peregrine/jetstream/internal/state/replica"
 )
 
 // growthPort is a replica as a growth.Convertible.

@@ -8,9 +8,9 @@ import (
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/legacy"
-	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/replication/legacy"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
 )
 

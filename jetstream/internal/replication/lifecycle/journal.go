@@ -4,8 +4,8 @@ import (
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/publish/output"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/state/output"
+	"peregrine/jetstream/internal/state/replica"
 	"peregrine/jetstream/store"
 )
 

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/publish/replica"
 	"peregrine/jetstream/internal/replication/growth"
 	"peregrine/jetstream/internal/replication/quiesce"
 	"peregrine/jetstream/internal/replication/salvage"
+	"peregrine/jetstream/internal/state/replica"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )

@@ -11,8 +11,8 @@ import (
 	"peregrine/internal/seams/survey"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/state/assignment"
+	"peregrine/jetstream/internal/state/replica"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )

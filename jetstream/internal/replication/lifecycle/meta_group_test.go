@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // A batch from another server is decoded exactly, or refused.

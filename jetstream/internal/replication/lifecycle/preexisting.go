@@ -9,9 +9,9 @@ import (
 	"peregrine/internal/formats/natsstate"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/control/joining"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/state/assignment"
+	"peregrine/jetstream/internal/state/joining"
+	"peregrine/jetstream/internal/state/replica"
 )
 
 // This file has the streams that a server had before it joined its cluster. Their entries have no id. Cluster implements

@@ -5,10 +5,10 @@ import (
 
 	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/leader"
 	"peregrine/jetstream/internal/replication/repair"
 	"peregrine/jetstream/internal/replication/salvage"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/leader"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )

@@ -8,9 +8,9 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/nanos"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/leader"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/leader"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )

@@ -2,12 +2,12 @@ package lifecycle
 
 import (
 	"peregrine/internal/base/memory"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/legacy"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/numbered/intake"
-	"peregrine/jetstream/internal/read/freshness"
 	"peregrine/jetstream/internal/replication/failover"
+	"peregrine/jetstream/internal/replication/freshness"
+	"peregrine/jetstream/internal/replication/intake"
+	"peregrine/jetstream/internal/replication/legacy"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // shard adds the state of a cluster to a host.Shard, which owns it.

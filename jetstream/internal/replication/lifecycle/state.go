@@ -5,8 +5,8 @@ import (
 
 	"peregrine/internal/base/invariant"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
 )
 

@@ -9,7 +9,7 @@ import (
 	"peregrine/jetstream/internal/base/budget"
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/shard/host"
 )
 
 type stoppedClock struct{ port.Runtime }

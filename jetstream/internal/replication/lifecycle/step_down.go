@@ -8,8 +8,8 @@ import (
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/base/timers"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/numbered/intake"
+	"peregrine/jetstream/internal/replication/intake"
+	"peregrine/jetstream/internal/shard/host"
 	"peregrine/raft"
 )
 

@@ -8,7 +8,7 @@ import (
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/shard/host"
 )
 
 // Only the leader subscribes to the subjects of a stream and of its consumers, so cluster interest routes each message to

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"peregrine/jetstream/internal/base/timers"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/leader"
-	"peregrine/jetstream/internal/publish/output"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/leader"
+	"peregrine/jetstream/internal/state/output"
 	"peregrine/jetstream/store"
 )
 

@@ -8,11 +8,11 @@ import (
 
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/base/scripted/shardtest"
 	"peregrine/jetstream/internal/base/timers"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/legacy"
-	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/replication/legacy"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/shardtest"
+	"peregrine/jetstream/internal/state/assignment"
 )
 
 // Each step of a change of the replicas stops the group for a round trip, which is long between clusters.

@@ -6,8 +6,8 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/replica"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/state/replica"
 )
 
 // A consumer of a later version stops the replica of its stream, because this version cannot tell which messages it needs.

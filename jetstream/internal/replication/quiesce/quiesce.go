@@ -6,8 +6,8 @@ import (
 	"peregrine/internal/base/invariant"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/timers"
-	"peregrine/jetstream/internal/publish/host"
 	"peregrine/jetstream/internal/replication/failover"
+	"peregrine/jetstream/internal/shard/host"
 	"peregrine/raft"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"peregrine/internal/seams/peers"
-	"peregrine/jetstream/internal/control/assignment"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )

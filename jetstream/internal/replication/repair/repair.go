@@ -7,7 +7,7 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/base/timers"
-	"peregrine/jetstream/internal/publish/host"
+	"peregrine/jetstream/internal/shard/host"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )

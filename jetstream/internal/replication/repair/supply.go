@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"peregrine/internal/seams/peers"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/read/reads"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/state/reads"
 	"peregrine/jetstream/store"
 )
 

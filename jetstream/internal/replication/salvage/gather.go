@@ -9,8 +9,8 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/base/timers"
-	"peregrine/jetstream/internal/publish/leader"
 	"peregrine/jetstream/internal/replication/repair"
+	"peregrine/jetstream/internal/shard/leader"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/seqset"
 	"peregrine/raft"

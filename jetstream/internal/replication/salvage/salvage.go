@@ -8,10 +8,10 @@ import (
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/base/timers"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/replica"
 	"peregrine/jetstream/internal/replication/repair"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/state/assignment"
+	"peregrine/jetstream/internal/state/replica"
 	"peregrine/jetstream/store"
 )
 

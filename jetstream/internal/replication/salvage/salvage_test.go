@@ -10,11 +10,11 @@ import (
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/base/scripted/shardtest"
-	"peregrine/jetstream/internal/control/assignment"
-	"peregrine/jetstream/internal/publish/host"
-	"peregrine/jetstream/internal/publish/replica"
 	"peregrine/jetstream/internal/replication/repair"
+	"peregrine/jetstream/internal/shard/host"
+	"peregrine/jetstream/internal/shard/shardtest"
+	"peregrine/jetstream/internal/state/assignment"
+	"peregrine/jetstream/internal/state/replica"
 	"peregrine/jetstream/store"
 )
 

@@ -1,0 +1,144 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+
+	"peregrine/internal/config/grammar"
+)
+
+// This file finds options that admit more clients than their author expects, mostly because a variable is empty.
+
+// credential makes an option for a user name, password, token or key. An empty value would turn the protection off, so it is an error.
+func credential[T any](name string, at func(T) *string, s Spec) entry[T] {
+	return refusing(text(name, at, ranged(s, "not empty")), func(r *reader, k key) bool {
+		if k.Kind != grammar.String || k.Str != "" {
+			return false
+		}
+		advice := "set it, or remove the key"
+		if k.Variable != "" {
+			advice = "set the environment variable " + k.Variable
+		}
+		r.errorf(k.Value, "%s is empty, so it would protect nothing: %s", k.name, advice)
+		return true
+	})
+}
+
+// checkOpenings returns an error for an option that looks like a protection and is none.
+func (o *Options) checkOpenings() error {
+	if o.open() {
+		if path := o.firstSet("authorization.password", "authorization.users"); path != "" {
+			return o.problemAt(path, "authorization has no user, so everybody could connect: add one, or remove the key")
+		}
+		if path := o.firstSet("operator", "trusted_keys", "peregrine.oidc"); path != "" {
+			return o.problemAt(path, "this list of issuers is empty, so everybody could connect: add one, or remove the key")
+		}
+	}
+	if o.ProxyProtocol && len(o.peregrine().ProxyAddresses) == 0 {
+		return o.problemAt("proxy_protocol", "with proxy_protocol, every client could claim any address: "+
+			"name the proxies in peregrine { proxy_addresses }")
+	}
+	err := o.checkClientCertificates("tls", o.TLS)
+	if l := o.LeafNode; l != nil {
+		err = cmp.Or(err, o.checkClientCertificates("leafnodes.tls", l.TLS), o.checkLeafUsers(l.Authorization))
+	}
+	if w := o.WebSocket; w != nil {
+		err = cmp.Or(err, o.checkClientCertificates("websocket.tls", w.TLS), o.checkHasUser("websocket", "token"))
+	}
+	if m := o.MQTT; m != nil {
+		err = cmp.Or(err, o.checkClientCertificates("mqtt.tls", m.TLS), o.checkHasUser("mqtt", "token"))
+	}
+	if h := o.peregrine().HTTPAPI; h != nil {
+		err = cmp.Or(err, o.checkClientCertificates("peregrine.http_api.tls", h.TLS))
+	}
+	if c := o.Cluster; c != nil {
+		err = cmp.Or(err, o.checkPins("cluster.tls", c.TLS), o.checkHasUser("cluster"))
+	}
+	if g := o.Gateway; g != nil {
+		err = cmp.Or(err, o.checkPins("gateway.tls", g.TLS), o.checkHasUser("gateway"))
+	}
+	return err
+}
+
+// checkHasUser returns an error if the authorization in a block has a password, but neither a user nor one of the other keys.
+func (o *Options) checkHasUser(block string, others ...string) error {
+	prefix := block + ".authorization."
+	for _, key := range append(others, "user") {
+		if o.firstSet(prefix+key) != "" {
+			return nil
+		}
+	}
+	if path := o.firstSet(prefix + "password"); path != "" {
+		return o.problemAt(path, "the password of "+block+" has no user, so nobody would be asked for it: add the user")
+	}
+	return nil
+}
+
+func (o *Options) checkLeafUsers(a *LeafAuthorization) error {
+	const users = "leafnodes.authorization.users"
+	if a != nil && len(a.Users) == 0 && a.User+a.Nkey == "" && o.firstSet(users) != "" && o.open() {
+		return o.problemAt(users, "this list of users is empty, so every leaf node could connect: add one, or remove the key")
+	}
+	return o.checkHasUser("leafnodes", "nkey", "users")
+}
+
+// checkClientCertificates returns an error if a listener would accept the client certificates of strangers.
+func (o *Options) checkClientCertificates(path string, t *TLS) error {
+	if err := o.checkPins(path, t); err != nil || t == nil {
+		return err
+	}
+	if (t.Verify || t.VerifyOptional) && len(t.pairs) > 0 && t.CAFile == "" && len(t.PinnedCerts) == 0 {
+		return o.problemAt(path, "tls verifies clients without a ca_file, so it would accept the certificates of every public authority: "+
+			"name your authority in ca_file, or the system's bundle if you mean all")
+	}
+	return nil
+}
+
+func (o *Options) checkPins(path string, t *TLS) error {
+	path += ".pinned_certs"
+	if t != nil && len(t.PinnedCerts) == 0 && o.firstSet(path) != "" {
+		return o.problemAt(path, "pinned_certs is empty, so it would exclude no certificate: add one, or remove the key")
+	}
+	return nil
+}
+
+// adviseOpenings warns of openings that ordinary files have on purpose.
+func (o *Options) adviseOpenings() {
+	if o.open() && o.firstSet("accounts") != "" {
+		o.advise(o.where["accounts"], "no account has a user, so everybody may connect")
+	}
+	if a := o.Authorization; a != nil && a.User != "" && a.Password == "" {
+		o.adviseName(o.where["authorization.user"], a.User)
+	}
+	if o.TLS == nil || !o.TLS.Map { // otherwise certificates identify clients
+		for _, u := range o.AllUsers() {
+			if u.Nkey == "" && u.Password == "" {
+				o.adviseName(u.Pos, u.Name)
+			}
+		}
+	}
+	if o.TLS != nil && len(o.TLS.pairs) == 0 {
+		o.advise(o.where["tls"], "tls has no certificate, so no client can finish a handshake")
+	}
+}
+
+func (o *Options) adviseName(pos grammar.Pos, name string) {
+	o.advise(pos, fmt.Sprintf("user %q has no password: everybody who knows the name can log in", name))
+}
+
+// firstSet returns the path of the first of these options that is set, or "".
+func (o *Options) firstSet(paths ...string) string {
+	for _, path := range paths {
+		if _, ok := o.where[path]; ok {
+			return path
+		}
+	}
+	return ""
+}
+
+// open reports whether clients can connect without credentials.
+func (o *Options) open() bool {
+	a := o.Authorization
+	return (a == nil || (a.User == "" && a.Token == "" && a.Callout == nil)) && len(o.AllUsers()) == 0 &&
+		!o.hasOperators() && len(o.peregrine().OIDC) == 0
+}

@@ -1,0 +1,67 @@
+package backuprepo
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// A clone of a volume has the ids of its original. But only one process at a time can have a data directory. So each process
+// announces its start before it writes, and one that later finds a newer start of its own writer knows of a clone.
+
+// starts returns the starts of a writer, the oldest first.
+func (a Access) starts(writer uint64) []object {
+	return slices.DeleteFunc(slices.Clone(a.listed), func(o object) bool { return o.kind != kindStart || o.a != writer })
+}
+
+// Announce returns the start of this process. It stores a new one, unless the place has own as the only newest one. own may be empty.
+func (p *Place) Announce(ctx context.Context, a Access, writer uint64, own string, random func() uint64) (string, error) {
+	return p.AnnounceKeep(ctx, a, writer, own, 0, random)
+}
+
+// KeepOf returns the option keep that a writer has announced last, or 0.
+func (a Access) KeepOf(writer uint64) time.Duration {
+	return time.Duration(min(meta(a.starts(writer)).newest(kindStart).d, uint64(keepMax)))
+}
+
+// AnnounceKeep is Announce that also records the option keep, for a later owner.
+func (p *Place) AnnounceKeep(ctx context.Context, a Access, writer uint64, own string, keep time.Duration,
+	random func() uint64) (string, error) {
+	mine, _ := parseName(own)
+	list := a.starts(writer)
+	if a.listed.has(own) && mine.d == uint64(keep) &&
+		!slices.ContainsFunc(list, func(o object) bool { return o.name != own && o.b >= mine.b }) {
+		return own, nil
+	}
+	if own == "" {
+		mine.c = random() // all starts of a process have the same, so it knows one for which it has got no answer
+	}
+	var older []string
+	for _, o := range list {
+		older = append(older, o.name)
+		mine.b = max(mine.b, o.b)
+	}
+	name := nameOf(kindStart, writer, mine.b+1, mine.c, uint64(keep))
+	if err := p.mark(ctx, name); err != nil {
+		return own, err
+	}
+	_ = p.remove(ctx, older) // the next start tries again
+	return name, nil
+}
+
+// Cloned reports whether another process has announced the writer of a start after that start, which may be empty.
+func (a Access) Cloned(start string) bool {
+	mine, ok := parseName(start)
+	return ok && slices.ContainsFunc(a.starts(mine.a), func(o object) bool { return o.b > mine.b && o.c != mine.c })
+}
+
+// NextSuccession returns the succession after Reclaim.
+func (a Access) NextSuccession() uint64 {
+	epoch, _ := a.listed.claim()
+	return epoch + 1
+}
+
+// Reclaim claims the place in a new epoch. From then on, only an owner that knows NextSuccession may write.
+func (p *Place) Reclaim(ctx context.Context, a Access, owner, random uint64) error {
+	return p.mark(ctx, nameOf(kindOwner, a.NextSuccession(), owner, random, 0))
+}

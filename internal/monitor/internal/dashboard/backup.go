@@ -1,0 +1,25 @@
+package dashboard
+
+import (
+	"cmp"
+	"time"
+
+	"peregrine/internal/monitor/internal/sample"
+)
+
+func (c *checkup) checkBackup() {
+	b := c.jetStream.Backup
+	switch {
+	case b == nil:
+	case b.DamagedStreams > 0:
+		c.warn("", sample.Text(cmp.Or(b.Error, "They are getting a full backup. The log names the damage.")),
+			"The backup of %d streams is damaged", b.DamagedStreams)
+	case b.Behind() && b.Error == "":
+		c.warn("", "An upload takes longer than the interval. Check max_rate, and the speed of the place.",
+			"The backup is %v behind", b.Age.Round(time.Second))
+	case b.Behind():
+		c.warn("", sample.Text(b.Error), "The backup is %v behind", b.Age.Round(time.Second))
+	case b.Error != "":
+		c.warn("", sample.Text(b.Error), "The backup has failed")
+	}
+}

@@ -1,0 +1,43 @@
+package dashboard
+
+import (
+	"cmp"
+	"fmt"
+
+	"peregrine/internal/monitor/internal/sample"
+)
+
+func (c *checkup) checkIssuers() {
+	for _, i := range c.server.Doors.Issuers {
+		switch {
+		case i.Keys == 0:
+			c.alarm("", "No token of this issuer can log in. The log says why.", "There are no keys of OIDC issuer "+sample.Text(i.URL))
+		case !i.Up:
+			c.warn("", "Tokens with known keys still log in. The log says why the fetch fails.",
+				"The keys of OIDC issuer %s cannot be fetched", sample.Text(i.URL))
+		}
+	}
+}
+
+// checkSlowed names the first few clients that a limit of rate slows.
+func (c *checkup) checkSlowed() {
+	const link, advice = "#/connections?sort=-rate_pauses", "Make the client publish less, or raise its entry of rate_limits."
+	slowed := 0
+	for i := range c.conns {
+		conn := &c.conns[i]
+		if !conn.Slowed {
+			continue
+		}
+		if slowed++; slowed > listedMax {
+			continue
+		}
+		user := ""
+		if conn.User != "" {
+			user = " of user " + sample.Text(conn.User)
+		}
+		c.warn(link, advice, "Client %s%s is slowed by a limit of rate", cmp.Or(sample.Text(conn.Name), fmt.Sprint("#", conn.ID)), user)
+	}
+	if slowed > listedMax {
+		c.warn(link, advice, "In all, %d clients are slowed by limits of rate", slowed)
+	}
+}

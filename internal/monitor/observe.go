@@ -1,0 +1,56 @@
+package monitor
+
+import (
+	"cmp"
+	"net"
+	"net/http"
+	"net/url"
+	"path"
+	"strconv"
+	"strings"
+	"sync"
+
+	"peregrine/internal/monitor/internal/dashboard"
+	"peregrine/internal/monitor/internal/metrics"
+	"peregrine/internal/monitor/internal/sample"
+)
+
+// metricsLimitDefault stands for an Options.MetricsLimit of 0.
+const metricsLimitDefault = 200
+
+// withObservers adds /metrics and /dashboard/ to the pages, unless the options turn them off.
+// Neither of them is made before its first request.
+func (m *Monitor) withObservers(pages http.Handler) http.Handler {
+	o, sampler := m.options, sample.New(surveyor{m})
+	metricsPath := path.Join(m.basePath(), "metrics")
+	dashboardPath := m.dashboardPath()
+	metricsPage := sync.OnceValue(func() http.Handler {
+		return metrics.Handler(sampler, metrics.Options{Limit: cmp.Or(max(o.MetricsLimit, 0), metricsLimitDefault), Prefix: o.MetricsPrefix,
+			Connections: o.MetricsConnections})
+	})
+	dashboardPages := sync.OnceValue(func() http.Handler { return http.StripPrefix(dashboardPath, dashboard.Handler(sampler)) })
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch p := r.URL.Path; {
+		case !o.NoMetrics && p == metricsPath:
+			metricsPage().ServeHTTP(w, r)
+		case !o.NoDashboard && p+"/" == dashboardPath:
+			w.Header().Set("Location", "dashboard/") // relative, because a proxy may have removed a part of the path
+			w.WriteHeader(http.StatusTemporaryRedirect)
+		case !o.NoDashboard && strings.HasPrefix(p, dashboardPath) && p == cleanPath(p):
+			dashboardPages().ServeHTTP(w, r)
+		default:
+			pages.ServeHTTP(w, r)
+		}
+	})
+}
+
+func (m *Monitor) dashboardPath() string { return path.Join(m.basePath(), "dashboard") + "/" }
+
+// dashboardURL returns the address at which a browser on this machine finds the dashboard.
+func (m *Monitor) dashboardURL(scheme string, port int) string {
+	host := m.options.Host
+	if ip := net.ParseIP(host); host == "" || ip.IsUnspecified() {
+		host = "localhost"
+	}
+	return (&url.URL{Scheme: scheme, Host: net.JoinHostPort(host, strconv.Itoa(port)), Path: m.dashboardPath()}).String()
+}

@@ -1,0 +1,465 @@
+package host
+
+import (
+	"bytes"
+	"iter"
+	"slices"
+	"sync/atomic"
+
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/shard/leader"
+	"peregrine/jetstream/stream"
+)
+
+// One request can cost a walk of millions of subjects. So that other streams of the shard do not
+// wait for it, all work of a stream runs as a task on a coroutine. The store counts its steps,
+// and suspends the coroutine when the stream has had its time slice. The stream is then paused:
+// nothing else touches it, so the request sees and leaves the same state as without a pause.
+//
+//	task ─▶ stream paused? ─ yes ─▶ backlog ─▶ in order, in a turn after the pause
+//	            │ no
+//	            ▼
+//	        coroutine ─▶ slice used up: paused ─▶ Proceed: one more slice in each step ─▶ done
+//
+// Only one of the shard and its coroutines runs at any time, so they need no lock.
+type pauses struct {
+	current  *coroutine // the running coroutine; nil if the shard itself is running
+	idle     *coroutine // has no task; may be nil
+	busy     []*Stream  // paused or with a backlog; the first one proceeds next
+	runToEnd bool       // tasks run to their end
+	step     uint64     // number of this step of the engine
+	spent    int        // periods of all streams in this step, see store.Messages.Pace
+}
+
+// pauseState is a stream's part of pauses.
+type pauseState struct {
+	suspended *coroutine // has the paused task; nil if the stream is not paused
+	backlog   []task
+	listed    bool   // in pauses.busy
+	step      uint64 // the step to which spent refers
+	spent     int
+}
+
+// A task is a unit of work of one stream. Exactly one of items, work and do is set.
+type task struct {
+	items  []Item
+	work   leader.Work
+	do     func()
+	due    int64 // in a backlog: the time that work sees (see RunLast); 0 means now
+	bytes  int64 // in a backlog: its part of Stream.backlog
+	urgent bool  // do need not wait for publishes, see overtake.go
+	first  bool  // do overtakes all tasks without this flag
+	yields bool  // in a backlog: the work of consumers may overtake it
+}
+
+const (
+	// A stream pauses after StreamPeriods in one step, about a millisecond. When all streams
+	// together have had shardPeriods, they pause after sharedPeriods.
+	StreamPeriods, shardPeriods, sharedPeriods = 4, 8, 2
+	// BacklogItems is the number of items from backlogs that one turn handles. It is more than TurnItems, so that a backlog
+	// shrinks while publishers continue.
+	BacklogItems = 2 * TurnItems
+	// BacklogMax is the size of a stream's backlog in bytes at which reading from its clients pauses, if memory is plentiful.
+	BacklogMax = 8 << 20
+)
+
+// coroutine runs one task after the other.
+type coroutine struct {
+	next      func() (struct{}, bool)
+	stop      func()
+	yield     func(struct{}) bool
+	stream    *Stream // nil when the task is done
+	task      task
+	more      bool           // result of the task
+	effects   stream.Effects // of the task, while it is suspended
+	offloaded *offloaded     // the task cannot continue before this has ended; may be nil
+}
+
+var _ engine.Pauser = (*Shard)(nil)
+
+func newCoroutine() *coroutine {
+	c := new(coroutine)
+	c.next, c.stop = iter.Pull(func(yield func(struct{}) bool) {
+		for c.yield = yield; ; {
+			c.more = c.stream.execute(&c.task)
+			c.stream = nil
+			c.task = task{}
+			if !yield(struct{}{}) {
+				return
+			}
+		}
+	})
+	return c
+}
+
+// execute runs a task. more is the result of its work.
+func (st *Stream) execute(t *task) (more bool) {
+	if st.leader != nil {
+		st.leader.FollowClock()
+	}
+	if t.do != nil {
+		t.do()
+	}
+	if st.grouped && len(t.items) > 0 {
+		st.overlap.Note(t.items)
+	}
+	for k := range t.items {
+		i := &t.items[k]
+		if i.After != nil && st.Leads() && !queueIsLong(st) && st.numbered.Await(i) {
+			continue
+		}
+		if st.grouped && (i.Kind == ItemAck || (i.Kind == ItemPublish && !i.trial)) {
+			st.byInterestAt = st.shard.Now()
+		}
+		if i.yields() {
+			st.shard.published++
+		} else if i.Kind == ItemDirect {
+			i.Loop = int32(requestLoop(st, int(i.Loop)))
+		} else if i.Kind == ItemCall {
+			i.request.call.Loop = requestLoop(st, i.request.call.Loop)
+		}
+		if i.isGet() {
+			st.shard.get(i)
+		} else {
+			st.serve(i)
+		}
+	}
+	if len(t.items) > 0 && st.Leads() {
+		st.leader.EndPublishes()
+	}
+	return t.work.Run()
+}
+
+// Paused implements leader.Host.
+func (st *Stream) Paused() bool { return st.pause.suspended != nil }
+
+// behind reports whether a new request has to wait for earlier work of the stream.
+func (st *Stream) behind() bool { return st.Paused() || len(st.pause.backlog) > 0 }
+
+// Run implements leader.Host.
+func (st *Stream) Run(w leader.Work) (more bool) { return st.perform(task{work: w}) }
+
+// RunLast implements leader.Host. Work that has to wait still sees the current time.
+func (st *Stream) RunLast(w leader.Work) (more bool) {
+	if st.behind() {
+		st.postpone(task{work: w, due: st.shard.leaders.Now()})
+		return false
+	}
+	return st.Run(w)
+}
+
+// submit runs a task after all earlier requests of the stream. It returns true if the task has begun and is paused; then
+// the task still uses its items. Otherwise they are borrowed.
+func (st *Stream) submit(t task) (paused bool) {
+	if st.behind() || (holdsPublishes(st) && t.onlyYields()) {
+		st.postpone(t)
+		return false
+	}
+	st.perform(t)
+	return st.Paused()
+}
+
+// mayBegin reports whether a task of the stream may begin now.
+func (st *Stream) mayBegin() bool { return !st.Paused() && (!st.grouped || st.replica.Admit()) }
+
+// perform begins a task, or postpones it if the stream is paused or its group is busy.
+// more is the task's result if it is done, and false otherwise.
+func (st *Stream) perform(t task) (more bool) {
+	p := &st.shard.pauses
+	if p.current != nil && p.current.stream == st {
+		return st.execute(&t)
+	}
+	if !st.mayBegin() {
+		st.postpone(t)
+		return false
+	}
+	if p.current != nil {
+		return st.execute(&t)
+	}
+	c := p.idle
+	p.idle = nil
+	if c == nil {
+		c = newCoroutine()
+	}
+	c.stream = st
+	c.task = t
+	return st.proceed(c)
+}
+
+// proceed runs the stream's coroutine until its task is done or paused.
+func (st *Stream) proceed(c *coroutine) (more bool) {
+	p := &st.shard.pauses
+	p.current, st.pause.suspended = c, nil
+	c.next()
+	p.current = nil
+	if c.stream != nil {
+		st.shard.leaders.SwapEffects(&c.effects)
+		st.pause.suspended = c
+		st.enlist()
+		return false
+	}
+	more = c.more
+	measureGrowth(st)
+	if p.idle != nil {
+		p.idle.stop()
+	}
+	p.idle = c
+	return more
+}
+
+// measureGrowth counts what a task has loaded, under a hard limit.
+func measureGrowth(st *Stream) {
+	if st.shard.config.Budget.Tree().Hard() && st.asset != nil && st.stores() {
+		st.asset.MeasureGrowth()
+	}
+}
+
+// resume is proceed for a paused stream. It waits for the end of offloaded work.
+func (st *Stream) resume() {
+	c := st.pause.suspended
+	if o := c.offloaded; o != nil {
+		o.run()
+		if c.blocked() {
+			st.shard.config.Env.Wait(o.done)
+		}
+		c.offloaded = nil
+	}
+	st.shard.leaders.SwapEffects(&c.effects)
+	st.proceed(c)
+}
+
+// pace is the stream's function for store.Messages.Pace.
+func (st *Stream) pace(periods int) {
+	p := &st.shard.pauses
+	own := &st.pause
+	if p.current == nil || p.current.stream != st || p.runToEnd {
+		return
+	}
+	if own.step != p.step {
+		own.step = p.step
+		own.spent = 0
+	}
+	own.spent += periods
+	p.spent += periods
+	if own.spent >= StreamPeriods || (own.spent >= sharedPeriods && p.spent >= shardPeriods) {
+		p.current.yield(struct{}{})
+	}
+}
+
+// chargeEncoding charges the stream for encoding size bytes of JSON. The encoder cannot pause, so the stream
+// pauses afterwards, once for each time slice that it has used.
+func (st *Stream) chargeEncoding(size int) {
+	const (
+		elementBytes = 16       // take as long as one element of Spend
+		periodBytes  = 32 << 10 // take about one period
+	)
+	for ; size > 0; size -= periodBytes {
+		st.asset.Messages.Spend(min(size, periodBytes) / elementBytes)
+	}
+}
+
+// Offload implements leader.Host. It is for long work that cannot pause. f may use what belongs to
+// this stream alone.
+func (st *Stream) Offload(f func()) {
+	s := st.shard
+	c := st.shard.pauses.current
+	if c == nil || c.stream != st || s.pauses.runToEnd {
+		f()
+		return
+	}
+	o := &offloaded{f: f, done: make(chan struct{})}
+	s.config.Env.Go(func() {
+		o.run()
+		s.engine.Ring()
+	})
+	c.offloaded = o
+	c.yield(struct{}{})
+}
+
+// offloaded is a function for another goroutine. A shard that cannot wait runs the function itself,
+// unless it has begun.
+type offloaded struct {
+	f     func()
+	begun atomic.Bool
+	done  chan struct{}
+}
+
+func (o *offloaded) run() {
+	if !o.begun.Swap(true) {
+		o.f()
+		close(o.done)
+	}
+}
+
+// blocked reports whether the coroutine waits for offloaded work.
+func (c *coroutine) blocked() bool {
+	if c.offloaded == nil {
+		return false
+	}
+	select {
+	case <-c.offloaded.done:
+		return false
+	default:
+		return true
+	}
+}
+
+func (st *Stream) enlist() {
+	p := &st.shard.pauses
+	if !st.pause.listed {
+		st.pause.listed, p.busy = true, append(p.busy, st)
+	}
+}
+
+// postpone adds a task to the backlog. It copies the items.
+func (st *Stream) postpone(t task) {
+	t.items, t.bytes, t.yields = slices.Clone(t.items), ItemBytes, t.onlyYields() || (t.due != 0 && !t.work.ForConsumer())
+	for k := range t.items {
+		i := &t.items[k]
+		i.Data = bytes.Clone(i.Data)
+		t.bytes += i.Size()
+	}
+	st.shard.addBacklog(&st.backlog, t.bytes)
+	st.pause.backlog = slices.Insert(st.pause.backlog, st.placeInBacklog(&t), t)
+	if !t.yields && paced(st) {
+		st.shard.engine.Ring() // it may have overtaken publishes that wait for a commit
+	}
+	st.enlist()
+}
+
+// ServeFirst puts items at the front of the backlog.
+func (st *Stream) ServeFirst(items []Item) {
+	later := st.pause.backlog
+	st.pause.backlog = nil
+	for part := range slices.Chunk(items, TurnItems) {
+		st.postpone(task{items: part})
+	}
+	st.pause.backlog = append(st.pause.backlog, later...)
+	st.shard.engine.Ring()
+}
+
+// catchUp begins the first task of the backlog, and returns its cost in items.
+func (st *Stream) catchUp() int {
+	s := st.shard
+	own := &st.pause
+	t := own.backlog[0]
+	own.backlog[0] = task{}
+	own.backlog = own.backlog[1:]
+	s.addBacklog(&st.backlog, -t.bytes)
+	switch {
+	case t.work.Cancel():
+	case t.due != 0:
+		now := s.leaders.Now()
+		s.leaders.SetNow(t.due)
+		st.perform(t)
+		s.leaders.SetNow(now)
+	default:
+		st.perform(t)
+	}
+	items := 0
+	for k := range t.items {
+		items += t.items[k].weight()
+	}
+	return max(items, int(t.bytes/(TurnBytes/TurnItems)), t.work.Cost(), 1)
+}
+
+// serveBacklogs runs tasks that have waited for the end of a pause. more means that some are left.
+func (s *Shard) serveBacklogs() (more bool) {
+	p := &s.pauses
+	if len(p.busy) == 0 {
+		return false
+	}
+	share := max(BacklogItems/len(p.busy), 1)
+	for _, st := range p.busy {
+		for n := 0; n < share && st.mayCatchUp() && !st.expiring(); {
+			n += st.catchUp()
+		}
+		more = more || st.mayCatchUp()
+	}
+	p.prune()
+	return more
+}
+
+// mayCatchUp reports whether the backlog has a task that may begin now.
+func (st *Stream) mayCatchUp() bool {
+	backlog := st.pause.backlog
+	return len(backlog) > 0 && st.mayBegin() && !(backlog[0].yields && holdsPublishes(st))
+}
+
+// expiring reports whether overdue messages are being removed. A backlog waits for that, because
+// long requests would leave too little time for it.
+func (st *Stream) expiring() bool { return st.Led() && st.asset.Expiring(st.shard.leaders.Now()) }
+
+// prune removes the streams that have caught up from busy.
+func (p *pauses) prune() {
+	p.busy = slices.DeleteFunc(p.busy, func(st *Stream) bool {
+		if !st.behind() {
+			st.pause = pauseState{}
+		}
+		return !st.pause.listed
+	})
+}
+
+// Proceed implements engine.Pauser. The backlog of a stream waits for the next turn, so the engine
+// gets to its own work between two long tasks.
+func (s *Shard) Proceed(now int64, closing bool) (more bool) {
+	p := &s.pauses
+	if slices.ContainsFunc(p.busy, (*Stream).Paused) {
+		p.runToEnd = closing
+		s.leaders.BeginTurn(now)
+		more = s.resumeSome()
+		s.endTurn()
+		s.config.Env.Yield() // goroutines that this turn has woken may wait for this processor
+	}
+	if !closing {
+		s.watchFullLog(now)
+		s.gets.stalled.Store(s.fullLog.since != 0)
+	}
+	if closing && p.idle != nil {
+		p.idle.stop()
+		p.idle = nil
+	}
+	p.step++
+	p.spent = 0
+	return more
+}
+
+// resumeSome resumes paused streams round-robin. more means that another step has work.
+func (s *Shard) resumeSome() (more bool) {
+	p := &s.pauses
+	served := 0
+	for k, st := range p.busy {
+		c := st.pause.suspended
+		if c == nil || (c.blocked() && !p.runToEnd) {
+			continue
+		}
+		more = true
+		if p.runToEnd || (st.pause.step != p.step && (served == 0 || p.spent < shardPeriods)) {
+			st.resume()
+			served = k + 1
+		}
+	}
+	slices.Reverse(p.busy[:served]) // three reversals move the served streams to the end
+	slices.Reverse(p.busy[served:])
+	slices.Reverse(p.busy)
+	return more
+}
+
+// endPauses runs the paused tasks to completion, however long that takes. Backlogs stay.
+func (s *Shard) endPauses() {
+	for _, st := range s.pauses.busy {
+		st.EndPause()
+	}
+}
+
+// EndPause is endPauses for one stream. No task may be running.
+func (st *Stream) EndPause() {
+	p := &st.shard.pauses
+	if st.Paused() {
+		was := p.runToEnd
+		p.runToEnd = true
+		st.resume()
+		p.runToEnd = was
+		st.shard.engine.Ring() // for its backlog
+	}
+}

@@ -1,0 +1,287 @@
+package host
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"peregrine/internal/base/memory"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/base/port"
+	"peregrine/jetstream/internal/base/timers"
+	"peregrine/jetstream/internal/shard/leader"
+	"peregrine/jetstream/internal/state/output"
+	"peregrine/jetstream/internal/state/reads"
+	"peregrine/jetstream/internal/state/replica"
+	"peregrine/jetstream/internal/transport/admission"
+	"peregrine/jetstream/origin"
+	"peregrine/jetstream/store"
+	"peregrine/jetstream/stream"
+)
+
+// Config has the parts of a server that all shards use. It is immutable.
+type Config struct {
+	leader.Shared
+	Engine *engine.Engine
+	// Controller runs f on the controller. Any goroutine may call it, like the next functions.
+	Controller func(f func())
+	// Read runs a job on another goroutine.
+	Read func(reads.Job)
+	// Keys returns the keys of a stream's files.
+	Keys func(account, stream string) []store.Key
+	// SourceReceiver returns a receiver that passes the messages for a source to its stream.
+	SourceReceiver func(*Stream, *leader.Source) port.Receiver
+	// BufferedBytes and BufferedMsgs bound the inbox. Without BufferedBytes, the budget decides.
+	BufferedBytes, BufferedMsgs int64
+	// Announcer tells other servers about full streams. It is nil on a single server.
+	Announcer *admission.Announcer
+	// Busy reports whether the server lacks processor time at present. It is nil on a single server.
+	Busy func() bool
+	// LogDamaged is the time of the start, if that has found damage in the log of a cluster's member.
+	LogDamaged time.Time
+}
+
+// Shard is the application on one shard of the engine.
+type Shard struct {
+	config *Config
+	engine *engine.Shard
+	inbox  inbox
+	load   load
+
+	checkOwner func() // see SetOwnerCheck
+
+	// Owned by the shard.
+	output  *output.Set
+	queue   output.Queue // for work that belongs to no served stream
+	leaders *leader.Set
+	streams map[engine.ID]*Stream // with a leader
+	work    []*Batch              // from the inbox
+	next    int                   // index of the next item in work[0]
+	gets    gets
+	pauses  pauses
+	reads   readQueue
+	scratch output.Scratch
+
+	published     int // messages for streams since the consumers have last run
+	storedByLoops int // messages since publishNow has last woken the shard
+
+	// In a cluster.
+	hasReplicas bool
+	timers      timers.Heap // of replicas
+	fullLog     fullLog
+}
+
+// These limit the items of one turn. The log writes their records while the next turn works.
+const (
+	TurnItems = 256
+	TurnBytes = 1 << 20
+)
+
+// taskBytes limits the items of one task. A group can end its entry only between tasks.
+const taskBytes = 128 << 10
+
+// New returns the application for a shard of the engine.
+func New(config *Config, e *engine.Shard) *Shard {
+	s := &Shard{config: config, engine: e, streams: map[engine.ID]*Stream{}, timers: timers.NewHeap(config.Env.Log)}
+	s.gets.reading.Attach(config.Budget.Pool(memory.Deliveries))
+	s.inbox.bytes.Attach(config.Budget.Pool(memory.Publishes))
+	s.inbox.backlogs.Attach(config.Budget.Pool(memory.Publishes))
+	s.inbox.getsOf = make([]atomic.Int32, config.Env.Core.Loops())
+	s.output = output.NewSet(config.Env.Core, config.Budget, replica.Log{Shard: e}, e.Ring)
+	s.queue = s.output.Queue(s.output.Local())
+	s.leaders = leader.NewSet(config.Shared, s.output)
+	return s
+}
+
+// Index returns the shard's number, from 0. Any goroutine may call it.
+func (s *Shard) Index() int { return s.engine.Index() }
+
+// Resources returns the resources of the shard's leaders.
+func (s *Shard) Resources() leader.Resources { return s.leaders.Resources() }
+
+// AfterSafe runs f when all changes so far in the shard's log are safe.
+func (s *Shard) AfterSafe(f func()) { s.queue.Then(f) }
+
+// AfterSync is AfterSafe for changes that other servers rely on. They must survive a power cut, even with a sync interval.
+func (s *Shard) AfterSync(f func()) { s.AfterSafe(func() { s.engine.AfterSync(f) }) }
+
+// Turn implements engine.App.
+func (s *Shard) Turn(now int64) (more bool) {
+	s.leaders.BeginTurn(now)
+	s.followClock()
+	if s.load.due(now) {
+		s.load.measure(now, s.engine.TurnTimes().Busy)
+	}
+	funcs := s.collect()
+	if len(s.work) > 0 { // no message gets a time before its arrival
+		s.leaders.SetNow(max(now, s.config.Env.Now()))
+	}
+	more = s.timers.Fire(now)
+	more = s.serveBacklogs() || more
+	for _, f := range funcs {
+		f()
+	}
+	s.overtake()
+	behind := s.serveItems()
+	more = behind || more
+	more = s.serveGets() || more
+	more = s.leaders.FireTimers() || more
+	if !s.leaders.Postpones(behind && s.published < TurnItems/2) { // consumers must keep up with a flood
+		s.published = 0
+		more = s.leaders.Deliver() || more
+	}
+	s.endTurn()
+	return more
+}
+
+// endTurn stores and sends the results of a turn.
+func (s *Shard) endTurn() {
+	s.leaders.EndTurn()
+	s.output.Seal()
+	s.scheduleWake()
+}
+
+// scheduleWake makes the engine call Turn when the next timer is due.
+func (s *Shard) scheduleWake() {
+	if at, ok := s.leaders.NextWake(); ok {
+		s.engine.Wake(at)
+	}
+	if at, ok := s.timers.Next(); ok {
+		s.engine.Wake(at)
+	}
+}
+
+// serveItems handles messages from loops. Neighbours for one stream are one task. more means that
+// some are left.
+func (s *Shard) serveItems() (more bool) {
+	items, bytes := 0, 0
+	for len(s.work) > 0 && items < TurnItems && bytes < TurnBytes && s.work[0].notBefore <= s.leaders.Turn() {
+		b := s.work[0]
+		from := s.next
+		st := b.items[s.next].stream
+		end := min(bytes+taskBytes, TurnBytes)
+		apart, yields := queueIsLong(st), b.items[from].yields() // a task overtakes as a whole
+		for ; s.next < len(b.items) && items < TurnItems && bytes < end && b.items[s.next].stream == st; s.next++ {
+			if apart && b.items[s.next].yields() != yields {
+				break
+			}
+			items += b.items[s.next].weight()
+			bytes += int(b.items[s.next].Size())
+			if b.items[s.next].Kind == ItemCall { // it may take long, and nothing overtakes a part of a task
+				end = bytes
+			}
+		}
+		if st.submit(task{items: b.items[from:s.next]}) {
+			b.kept = true
+		}
+		if s.next < len(b.items) {
+			continue
+		}
+		s.next = 0
+		s.work[0] = nil
+		s.work = s.work[1:]
+		s.handled(b)
+	}
+	return len(s.work) > 0
+}
+
+// serve passes an item to the leader of its stream.
+func (st *Stream) serve(i *Item) {
+	subject, reply, header, payload := i.Parts()
+	switch {
+	case i.Kind == itemMoved:
+	case i.Kind == ItemNumbered:
+		st.numbered.Serve(i.takeRecord())
+	case st.overlap != nil && st.overlap.Intercept(i):
+	case i.Kind == ItemCall:
+		st.serveCall(i.request)
+	case i.Kind == ItemSource:
+		i.source.Receive(&origin.Message{Subject: subject, Reply: reply, Header: header, Payload: payload})
+	case i.Kind == ItemDirect && !i.Declined && st.readable():
+		st.serveDirect(i)
+	case i.Kind == ItemDirect && st.guard != nil && st.guard.PassOn(i):
+	case !st.Leads() || i.Kind == ItemAbsent || i.Kind == ItemDirect:
+		st.answerAbsent(i)
+	case i.Kind == ItemPublish:
+		if i.IdempotencyKey.Number != 0 && st.replica != nil && st.replica.PublishOnce(i) {
+			return
+		}
+		m := stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial, FromClient: i.Own}
+		ack := st.leader.Publish(&m, int(i.Loop), i.Traced)
+		if i.share != nil {
+			settleWhenSafe(st, i.share, &ack)
+		}
+	case i.Consumer == nil: // see AddEarlyAck
+		if i.Consumer = st.handle.Consumer(header); i.Consumer == nil || !i.Consumer.Acks {
+			st.answerAbsent(i)
+			return
+		}
+		fallthrough
+	default:
+		switch c := leader.ConsumerOf(i.Consumer); {
+		case c == nil:
+			st.answerAbsent(i)
+		case i.Kind == ItemAck:
+			c.Ack(readAcked(subject), string(reply), int(i.Loop), payload)
+		case i.Kind == ItemPull:
+			c.Pull(string(reply), int(i.Loop), header, payload)
+		default:
+			c.FlowControl(string(subject), header)
+		}
+	}
+}
+
+// Durable implements engine.App.
+func (s *Shard) Durable(engine.Mark) { s.output.Local().Release() }
+
+// Failed implements engine.App.
+func (s *Shard) Failed(st *engine.StreamAsset, c *engine.ConsumerAsset, err error) {
+	switch {
+	case c != nil:
+		s.config.Health.Stopped(c.ID(), err)
+	case st != nil:
+		s.config.Health.Stopped(st.ID(), err)
+	default:
+		s.output.Local().Fail()
+		s.config.Health.Fail(err)
+		for _, st := range s.LedStreams() {
+			if !st.grouped && st.asset.Messages.HidesUnsynced() {
+				s.Lost(st.asset.ID()) // its consumers may have looked these messages up
+			}
+		}
+	}
+}
+
+// Serves reports whether a stream has a leader. The engine removes no expired message before that.
+func (s *Shard) Serves(asset *engine.StreamAsset) bool { return s.streams[asset.ID()] != nil }
+
+// Expired implements engine.App. It runs no task, so that markers are logged with the removals.
+func (s *Shard) Expired(asset *engine.StreamAsset, now int64) {
+	if st := s.streams[asset.ID()]; st != nil {
+		s.leaders.SetNow(now)
+		st.leader.Expired()
+		if st.grouped { // the next turn may not be allowed to write
+			s.leaders.CommitConsumers()
+		}
+	}
+}
+
+// Lost is called by the engine when a stream without replicas has given up damaged messages.
+func (s *Shard) Lost(id engine.ID) {
+	if st := s.streams[id]; st != nil {
+		st.Do(func() {
+			if st.Led() {
+				leader.MessagesLost(st.leader)
+			}
+		})
+	}
+}
+
+// LedStreams returns the streams with a leader, ordered by id.
+func (s *Shard) LedStreams() (list []*Stream) {
+	for _, id := range slices.Sorted(maps.Keys(s.streams)) {
+		list = append(list, s.streams[id])
+	}
+	return list
+}

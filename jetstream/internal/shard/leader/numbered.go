@@ -1,0 +1,112 @@
+package leader
+
+import (
+	"bytes"
+	"slices"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/transport/wire"
+	"peregrine/jetstream/stream"
+)
+
+// The entry server answers the publisher of a numbered message. So these functions return the answers, and send none.
+
+// PublishNumbered is Stream.Publish for a numbered message.
+func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
+	m := stream.Message{Subject: in.Subject, Reply: in.Reply, Header: in.Header, Payload: in.Payload, FromClient: in.Is(wire.FromClient)}
+	if in.Is(wire.Traced) {
+		m.Decision = new(stream.Decision)
+	}
+	ack, answer := s.rules.Publish(&m, s.set.now, &s.set.effects)
+	noteDecision(s, &m, &ack)
+	r := wire.Result{Outcome: wire.Done, Seq: ack.Seq}
+	details := func() *wire.Details {
+		if r.Details == nil {
+			r.Details = new(wire.Details)
+		}
+		return r.Details
+	}
+	switch {
+	case ack.Error != nil && ack.Seq != 0 && answer == stream.AnswerNone: // the store failed after accepting the message
+		r = wire.Result{Outcome: wire.Unknown}
+	case ack.Error != nil:
+		r = wire.Result{Outcome: wire.Refused}
+		if in.Is(wire.Explained) {
+			details().Reason = ack.Error.Description
+		}
+	case ack.Seq == 0 && s.rules.InOpenBatch(m.Header):
+		r.Outcome = wire.Staged
+	}
+	switch {
+	case answer == stream.AnswerNone || len(in.Reply) == 0:
+	case answer == stream.AnswerEmpty:
+		r.Answer = wire.BodyAnswer
+	case ack == api.PubAck{Seq: ack.Seq}:
+		r.Answer = wire.PlainAck
+	default:
+		r.Answer = wire.BodyAnswer
+		details().Body = s.appendAck(nil, &ack)
+	}
+	if in.Is(wire.Traced) {
+		traced := describeDecision(&m, &ack)
+		d := details()
+		d.Subject = traced.Subject
+		d.Nobody = traced.Nobody
+		d.TraceError = traced.Error
+	}
+	if e := &s.set.effects; len(e.Publishes) > 0 {
+		e.Publishes = slices.DeleteFunc(e.Publishes, func(p stream.Outgoing) bool {
+			answersFastBatch := len(p.Header) == 0
+			if answersFastBatch {
+				details().Earlier = append(details().Earlier, bytes.Clone(p.Payload))
+			}
+			return answersFastBatch
+		})
+	}
+	s.afterChange()
+	return r
+}
+
+// Restage repeats a former leader's decision about a message of an atomic batch: it was staged, or it has ended its batch.
+func Restage(s *Stream, in *wire.Message, staged bool) {
+	if len(in.Header) > 0 && !in.Is(wire.ForConsumer) {
+		s.rules.Restage(&stream.Message{Subject: in.Subject, Header: in.Header, Payload: in.Payload}, staged, s.set.now)
+		s.afterChange()
+	}
+}
+
+// byResult is passed instead of a loop index for an acknowledgement that a wire.Result confirms.
+const byResult = -1
+
+// SettleNumbered passes a numbered acknowledgement, or a flow control response, to its consumer.
+func SettleNumbered(s *Stream, m *wire.Message) wire.Result {
+	absent := wire.Result{Outcome: wire.Unserved, Answer: wire.NoResponders}
+	ack, isAck := api.ParseAck(m.Subject)
+	if !isAck {
+		name := m.Subject[:max(bytes.LastIndexByte(m.Subject, '.'), 0)]
+		ack.Consumer = name[bytes.LastIndexByte(name, '.')+1:]
+	}
+	c := s.consumers[string(ack.Consumer)]
+	switch {
+	case c == nil || c.gone:
+		return absent
+	case !isAck:
+		c.FlowControl(string(m.Subject), m.Header)
+		return wire.Result{Outcome: wire.Done}
+	case !c.handle.Acks || bytes.HasPrefix(m.Payload, []byte("+NXT")): // a request for messages travels over the routes
+		return absent
+	case m.Is(wire.FromLeaf) && s.env.ScopesAcks() && ack.IsShort(m.Subject): // it is for a consumer of another domain
+		return absent
+	}
+	reply := ""
+	if len(m.Reply) > 0 {
+		reply = "_"
+	}
+	c.confirmed = false
+	acked := Acked{StreamSeq: ack.StreamSeq, ConsumerSeq: ack.ConsumerSeq, Deliveries: ack.Deliveries, Time: ack.Time}
+	c.Ack(acked, reply, byResult, m.Payload)
+	if c.confirmed {
+		return wire.Result{Outcome: wire.Done, Answer: wire.BodyAnswer}
+	}
+	return wire.Result{Outcome: wire.Done}
+}

@@ -1,0 +1,200 @@
+package leader
+
+import (
+	"slices"
+
+	"peregrine/internal/base/memory"
+	"peregrine/jetstream/consumer"
+	"peregrine/jetstream/internal/base/nanos"
+	"peregrine/jetstream/internal/base/timers"
+	"peregrine/jetstream/internal/state/output"
+	"peregrine/jetstream/stream"
+)
+
+// Set is the state that the leaders of one shard share.
+type Set struct {
+	shared Shared
+	output *output.Set
+
+	now     int64  // wall time, in Unix nanoseconds
+	offset  int64  // now minus the steady time, see clock.go
+	turn    uint64 // number of this turn
+	timers  timers.Heap
+	effects stream.Effects
+	scratch output.Scratch
+	window  consumer.Window
+
+	ready     []*Consumer // may have messages to deliver
+	dirty     []*Consumer // have changes to store
+	moved     []*Source   // have a position to store
+	warm      []*Consumer // may hold memory for deliveries
+	coolAt    int64       // time of the next look at warm
+	postponed int         // turns since the last Deliver, see Postpones
+	fetches   fetches
+
+	heldCopies memory.Counter // messages of sources that wait for room in their streams
+	interest   interestCache
+	advised    advisorySubject
+}
+
+const (
+	turnDeliveries     = 1024 // messages that a turn delivers, if few consumers are ready
+	consumerDeliveries = 256  // messages that a consumer may deliver in any turn
+	// A busy shard postpones deliveries by one turn per postponeEach ready consumers, up to postponeMax turns.
+	postponeEach, postponeMax = 8, 16
+)
+
+// NewSet returns the set of a shard with that output.
+func NewSet(shared Shared, out *output.Set) *Set {
+	s := &Set{shared: shared, output: out, now: shared.Env.Now(), timers: timers.NewHeap(shared.Env.Log)}
+	s.fetches.counted.Attach(shared.Budget.Pool(memory.ReadCaches))
+	s.heldCopies.Attach(shared.Budget.Pool(memory.HeldCopies))
+	return s
+}
+
+// BeginTurn starts a turn of the shard at that steady time.
+func (s *Set) BeginTurn(now int64) {
+	s.SetNow(now)
+	s.turn++
+}
+
+// Turn returns the number of the current turn.
+func (s *Set) Turn() uint64 { return s.turn }
+
+// Now returns the steady time of the running work.
+func (s *Set) Now() int64 { return s.now - s.offset }
+
+// SetNow changes the time for work outside a turn, or for work that has waited.
+func (s *Set) SetNow(now int64) { s.now = now + s.offset }
+
+// SwapEffects exchanges the effects of the running operation. A task saves its effects when it pauses, and restores them when it resumes.
+func (s *Set) SwapEffects(other *stream.Effects) { s.effects, *other = *other, s.effects }
+
+// FireTimers runs the timers that are due. more means that some have work for the next turn.
+func (s *Set) FireTimers() (more bool) { return s.timers.Fire(s.now) }
+
+// NextWake returns the steady time at which the leaders need a turn. ok is false if they need none.
+func (s *Set) NextWake() (at int64, ok bool) {
+	at, ok = s.timers.Next()
+	if len(s.warm) > 0 && (!ok || s.coolAt < at) {
+		return s.coolAt - s.offset, true
+	}
+	return nanos.Add(at, -s.offset), ok
+}
+
+// HasReady reports whether a consumer waits for Deliver.
+func (s *Set) HasReady() bool { return len(s.ready) > 0 }
+
+// Postpones reports whether this turn leaves Deliver to the next one. behind means that messages wait for that turn. Each
+// run of a consumer has a high fixed cost, so many consumers on a busy shard run less often, and deliver more each time.
+func (s *Set) Postpones(behind bool) bool {
+	if behind && s.postponed < min(len(s.ready)/postponeEach, postponeMax) {
+		s.postponed++
+		return true
+	}
+	s.postponed = 0
+	return false
+}
+
+// Deliver runs the consumers that are ready. more means that some have more to deliver.
+func (s *Set) Deliver() (more bool) {
+	if len(s.ready) == 0 {
+		return false
+	}
+	room := s.output.Room()
+	if room < 0 {
+		return false
+	}
+	ready := s.ready
+	s.ready = nil
+	budget := max(consumerDeliveries, turnDeliveries/len(ready))
+	if b := s.shared.Budget.Tree(); b.Hard() && b.Pool(memory.Outbound).Used() > b.Pool(memory.Outbound).Limit()/8*5 {
+		budget = 4 // a consumer learns of a slow reader only after a run
+	}
+	for i, c := range ready {
+		if i > 0 && s.output.TurnBytes() > room {
+			s.ready = append(ready[i:], s.ready...) // the others come first in the next turn
+			return true
+		}
+		more = c.stream.host.Run(Work{consumer: c, budget: budget}) || more
+	}
+	if s.ready == nil {
+		clear(ready)
+		s.ready = ready[:0]
+	}
+	return more
+}
+
+// EndTurn stores the changes of the turn, and frees memory of idle consumers.
+func (s *Set) EndTurn() {
+	s.CommitConsumers()
+	s.savePositions()
+	s.limitFetches()
+	s.window.Clear()
+	s.fetches.resume(s)
+	s.cool()
+	s.fetches.counted.Set(s.fetches.bytes)
+}
+
+// CommitConsumers stores the changes of consumers. It uses only memory.
+func (s *Set) CommitConsumers() {
+	for _, c := range s.dirty {
+		c.dirty = false
+		if !c.gone {
+			_ = c.commit() // the engine reports a consumer that has stopped
+		}
+	}
+	clear(s.dirty)
+	s.dirty = s.dirty[:0]
+}
+
+// coolAfter is the time in nanoseconds after which an unused consumer gives memory back.
+const coolAfter = int64(2e9)
+
+// warmUp records that a consumer may hold memory for deliveries.
+func (s *Set) warmUp(c *Consumer) {
+	if !c.warm {
+		if len(s.warm) == 0 {
+			s.coolAt = s.now + coolAfter
+		}
+		c.warm = true
+		s.warm = append(s.warm, c)
+	}
+}
+
+// cool frees the memory of consumers that have been idle for a while.
+func (s *Set) cool() {
+	if len(s.warm) == 0 || s.now < s.coolAt {
+		return
+	}
+	s.coolAt = s.now + coolAfter
+	s.warm = slices.DeleteFunc(s.warm, func(c *Consumer) bool {
+		if !c.gone && !c.stream.host.Paused() && s.shared.Budget.Tree().Hard() {
+			consumer.Compact(c.rules)
+		}
+		if c.stream.host.Paused() || (!c.gone && (c.rules.LastUsed() > s.now-coolAfter || !c.rules.Cool())) {
+			return false
+		}
+		c.dropFetch()
+		c.settled = nil
+		c.warm = false
+		return true
+	})
+	if len(s.warm) == 0 {
+		s.warm, s.ready = nil, slices.Clip(s.ready)
+	}
+}
+
+// Resources are what the leaders of a shard hold beside their streams and consumers.
+type Resources struct {
+	Timers     int
+	Stalled    []string // owners of timers that make no progress
+	Fetching   int      // consumers with memory for reads from disk
+	FetchBytes int64    // that memory, without readers that read ahead
+}
+
+// Resources returns the current resources.
+func (s *Set) Resources() Resources {
+	fetching := s.fetches.users.Len() + len(s.fetches.waiting)
+	return Resources{Timers: s.timers.Len(), Stalled: s.timers.Stalled(), Fetching: fetching, FetchBytes: s.fetches.bytes}
+}

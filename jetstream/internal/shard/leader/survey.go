@@ -1,0 +1,111 @@
+package leader
+
+import (
+	"strings"
+	"time"
+
+	"peregrine/internal/seams/survey"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/consumer"
+	"peregrine/jetstream/internal/state/progress"
+	"peregrine/jetstream/store"
+)
+
+// surveyCost is the cost of one consumer in a survey, for store.Messages.Spend.
+const surveyCost = 3
+
+// Survey describes the stream for the metrics and the dashboard. Unlike a Report, it reads nothing
+// from disk and allocates nothing for a usual consumer. It may pause. The consumers are in no order,
+// because sorting cannot pause.
+func (s *Stream) Survey() survey.Stream {
+	cfg := s.rules.Config()
+	messages := s.rules.Messages()
+	out := survey.Stream{
+		Account: s.handle.Account.Name, Name: s.handle.Name, Subjects: cfg.Subjects, InMemory: cfg.Storage == api.StorageMemory,
+		Leader: s.env.ServerName, MaxMsgs: cfg.MaxMsgs, MaxBytes: cfg.MaxBytes,
+		Consumers: make([]survey.Consumer, 0, len(s.consumers)),
+	}
+	out.Msgs, out.Bytes = messages.Held()
+	out.NumSubjects, _ = messages.NumSubjects(store.Filter{})
+	if first, last := messages.Bounds(); last > 0 {
+		out.FirstSeq, out.LastSeq = uint64(first), uint64(last)
+	}
+	if s.cluster != nil {
+		info := s.cluster.Info()
+		out.Group = info.RaftGroup
+		for _, r := range info.Replicas {
+			out.Replicas = append(out.Replicas, survey.Replica(*r))
+		}
+	}
+	if cfg.Mirror != nil {
+		out.Origins = s.appendOrigin(out.Origins, cfg.Mirror, true)
+	}
+	for _, source := range cfg.Sources {
+		out.Origins = s.appendOrigin(out.Origins, source, false)
+	}
+	for _, c := range s.consumers {
+		messages.Spend(surveyCost)
+		if !c.handle.Hidden {
+			out.Consumers = append(out.Consumers, c.survey())
+		}
+	}
+	return out
+}
+
+func (s *Stream) appendOrigin(list []survey.Origin, cfg *api.StreamSource, mirror bool) []survey.Origin {
+	src := s.origins.of(cfg)
+	if src == nil {
+		return list
+	}
+	info := src.link.Info(s.set.now)
+	o := survey.Origin{Mirror: mirror, Name: info.Name, Lag: info.Lag, Silent: info.Active, Connected: src.link.Connected(), Age: -1,
+		Missed: src.progress.Missed, GapFirst: src.progress.LastGap.First, GapLast: src.progress.LastGap.Last}
+	if _, at := src.link.Bookmark(); at > 1 {
+		o.Age = time.Duration(max(s.set.now-at, 0))
+	}
+	o.Filter = strings.Join(progress.FiltersOf(cfg), " ")
+	if info.Error != nil {
+		o.Error = info.Error.Description
+		o.ErrorCode = int(info.Error.Code)
+	}
+	if info.External != nil {
+		o.API = info.External.APIPrefix
+		o.Deliver = info.External.DeliverPrefix
+	}
+	return append(list, o)
+}
+
+func (c *Consumer) survey() survey.Consumer {
+	st := c.rules.Info(c.set.now)
+	return survey.Consumer{
+		Name: c.handle.Name, Description: c.config.Description, Push: c.config.IsPush(), Paused: st.PausedUntil != 0,
+		Delivered: surveyPosition(st.Delivered), LastDelivery: st.LastDelivery, AckFloor: surveyPosition(st.AckFloor), LastAck: st.LastAck,
+		Pending: st.Rest, AckPending: int32(st.AckPending), Redelivered: int32(st.Redelivered), Waiting: int32(st.Waiting),
+		Queue: c.surveyQueue(&st),
+	}
+}
+
+func (c *Consumer) surveyQueue(st *consumer.Info) *survey.Queue {
+	if c.queue == nil {
+		return nil
+	}
+	letters := c.rules.Letters()
+	stored, lost := c.queue.letters.counts()
+	if !c.strict() && lost == 0 {
+		return nil
+	}
+	q := &survey.Queue{
+		Ordered: len(c.queue.Keys) > 0, Letters: letters != nil || lost > 0, Deferred: st.Deferred, LettersStored: stored, LettersLost: lost,
+		StuckKey: st.Stuck.Name, StuckSince: st.Stuck.Since, StuckSeq: uint64(st.Stuck.Seq), StuckOnLetter: st.Stuck.Failed,
+	}
+	if letters != nil {
+		if q.LettersWaiting = letters.Waiting(); q.LettersWaiting > 0 {
+			q.Refusal = c.queue.letters.reason
+		}
+	}
+	return q
+}
+
+func surveyPosition(p store.Position) survey.Position {
+	return survey.Position{Consumer: uint64(p.Delivery), Stream: uint64(p.Stream)}
+}
