@@ -46,6 +46,8 @@ type Server struct {
 	Loops  []Worker `json:"loops"`
 	Shards []Worker `json:"shards"`
 
+	SlowEvents []SlowEvent `json:"-"` // of the last hour, oldest first; shared, so it does not change
+
 	Health       Health        `json:"-"`
 	Links        []Link        `json:"-"`
 	Network      []PeerNetwork `json:"-"`
