@@ -232,11 +232,6 @@ func (r *Rules) Responses() *ResponsePermission {
 	return r.of.Responses
 }
 
-// DenyPublish returns a copy of p that also denies publishing to subjects. p may be nil.
-//
-// Deprecated: Use Deny.
-func (p *Permissions) DenyPublish(subjects ...string) *Permissions { return p.Deny(subjects, nil) }
-
 // Deny returns a copy of p that denies further subjects. p may be nil.
 func (p *Permissions) Deny(publish, subscribe []string) *Permissions {
 	more := new(Permissions)

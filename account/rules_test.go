@@ -226,10 +226,10 @@ func TestRulesOfBrokenListsAreNotOpen(t *testing.T) {
 	}
 }
 
-func TestDenyPublishAddsToWhatThereIs(t *testing.T) {
+func TestDenyAddsToWhatThereIs(t *testing.T) {
 	for _, p := range []*Permissions{nil, {}, {Publish: &SubjectPermission{Allow: []string{"a.>"}, Deny: []string{"a.b"}}, Responses: &ResponsePermission{1, 1}}} {
 		before := fmt.Sprint(p)
-		more := p.DenyPublish("a.secret", "b")
+		more := p.Deny([]string{"a.secret", "b"}, nil)
 		r := more.Rules()
 		if r.MayPublish([]byte("a.secret")) || r.MayPublish([]byte("b")) || !r.MayPublish([]byte("a.x")) {
 			t.Errorf("%s: not just that was denied", before)

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"peregrine/cluster/internal/compress"
 	"peregrine/cluster/internal/dial"
 	"peregrine/cluster/internal/gateway"
 	"peregrine/cluster/internal/leaf"
@@ -64,12 +63,6 @@ type Status = link.Status
 // LinkTLS is the result of the TLS handshake of a link.
 type LinkTLS = link.TLSState
 
-// GatewayAccount describes the interest of another cluster in an account.
-type GatewayAccount = link.GatewayAccount
-
-// Heard is one subscription of another server.
-type Heard = link.RemoteSub
-
 // Traffic counts the messages of links.
 type Traffic = link.Traffic
 
@@ -85,42 +78,3 @@ const (
 
 // Reason is why a link has ended. The log shows the reason.
 type Reason = link.Reason
-
-// All reasons.
-const (
-	ClientClosed          = link.ClientClosed
-	SlowConsumer          = link.SlowConsumer
-	WriteError            = link.WriteError
-	ReadError             = link.ReadError
-	ParseError            = link.ParseError
-	StaleConnection       = link.StaleConnection
-	ProtocolViolation     = link.ProtocolViolation
-	AuthenticationTimeout = link.AuthenticationTimeout
-	AuthenticationFailure = link.AuthenticationFailure
-	TLSHandshakeError     = link.TLSHandshakeError
-	MissingAccount        = link.MissingAccount
-	ControlLineExceeded   = link.ControlLineExceeded
-	ServerShutdown        = link.ServerShutdown
-	WrongPort             = link.WrongPort
-	WrongGateway          = link.WrongGateway
-	DuplicateRoute        = link.DuplicateRoute
-	DuplicateServerName   = link.DuplicateServerName
-	ClusterNameConflict   = link.ClusterNameConflict
-	RouteRemoved          = link.RouteRemoved
-	ClusterNamesIdentical = link.ClusterNamesIdentical
-	MinimumVersion        = link.MinimumVersion
-	DuplicateLeafNode     = link.DuplicateLeafNode
-	Kicked                = link.Kicked
-	TooManyConnections    = link.TooManyConnections
-)
-
-// Modes of compression, as servers name them in INFO.
-const (
-	CompressionOff          = compress.Off
-	CompressionAccept       = compress.Accept
-	CompressionAuto         = compress.Auto
-	CompressionUncompressed = compress.Uncompressed
-	CompressionFast         = compress.Fast
-	CompressionBetter       = compress.Better
-	CompressionBest         = compress.Best
-)

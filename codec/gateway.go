@@ -41,17 +41,3 @@ func gatewayAccount(_ *LinkParser, b []byte, a span, f *LinkFrame) bool {
 	f.Account = name.of(b)
 	return name.hi != 0 && name.hi == a.hi
 }
-
-// AppendAccountOn appends an A+ line.
-//
-// Deprecated: The server reads this line, but never sends it.
-func AppendAccountOn(dst []byte, account string) []byte {
-	return appendInterest(dst, "A+ ", "", "", account, "", 0)
-}
-
-// AppendAccountOff appends an A- line.
-//
-// Deprecated: The server reads this line, but never sends it.
-func AppendAccountOff(dst []byte, account string) []byte {
-	return appendInterest(dst, "A- ", "", "", account, "", 0)
-}

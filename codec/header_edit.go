@@ -170,18 +170,6 @@ func HeaderDeletePrefix(hdr []byte, prefix string) []byte {
 	return headerOrNil(hdr[:w])
 }
 
-// HeaderDeleteStatus replaces the status line by one without a code, in place. It
-// returns the block, or nil if no line is left.
-//
-// Deprecated: The server does not use this function.
-func HeaderDeleteStatus(hdr []byte) []byte {
-	end := bytes.Index(hdr, crlfBytes)
-	if end <= len(headerMagic) || string(hdr[:len(headerMagic)]) != headerMagic {
-		return hdr
-	}
-	return headerOrNil(append(hdr[:len(headerMagic)], hdr[end:]...))
-}
-
 func headerOrNil(hdr []byte) []byte {
 	if len(hdr) <= len(HeaderEmpty) {
 		return nil

@@ -139,11 +139,9 @@ func TestHeaderEdit(t *testing.T) {
 	check(HeaderDelete([]byte("NATS/1.0 503\r\nA: 1\r\n\r\n"), "A"), "NATS/1.0 503\r\n\r\n")
 	check(HeaderDeletePrefix(hdr("Nats-A: 1", "B: 2", "Nats-C: 3"), "Nats-"), "NATS/1.0\r\nB: 2\r\n\r\n")
 	check(HeaderDeletePrefix(hdr("A: 1"), "NATS"), "NATS/1.0\r\nA: 1\r\n\r\n")
-	check(HeaderDeleteStatus([]byte("NATS/1.0 503 x\r\nA: 1\r\n\r\n")), "NATS/1.0\r\nA: 1\r\n\r\n")
-	check(HeaderDeleteStatus(abc()), string(abc()))
 	for _, left := range [][]byte{
 		HeaderDelete(hdr("A: 1", "A: 2"), "A"), HeaderDeletePrefix(hdr("A: 1", "A: 2"), "A"),
-		HeaderDeletePrefix(hdr("A: 1", "B: 2"), ""), HeaderDeleteStatus([]byte("NATS/1.0 503\r\n\r\n")),
+		HeaderDeletePrefix(hdr("A: 1", "B: 2"), ""),
 	} {
 		if left != nil {
 			t.Errorf("left %q", left)
@@ -195,6 +193,5 @@ func FuzzHeaders(f *testing.F) {
 				t.Fatalf("%q without %q: %q", hdr, key, left)
 			}
 		}
-		HeaderDeleteStatus(bytes.Clone(hdr))
 	})
 }

@@ -151,8 +151,6 @@ func TestLinkEncoders(t *testing.T) {
 		"LS+ LC A foo q 2\r\n": AppendRouteSub(nil, "LC", "A", "foo", "q", 2),
 		"RS- A foo q\r\n":      AppendRouteUnsub(nil, "", "A", "foo", "q"),
 		"LS- LC A foo\r\n":     AppendRouteUnsub(nil, "LC", "A", "foo", ""),
-		"A+ A\r\n":             AppendAccountOn(nil, "A"),
-		"A- A\r\n":             AppendAccountOff(nil, "A"),
 		"LS+ foo q 1\r\n":      AppendLeafSub(nil, "foo", "q", 1),
 		"LS- foo\r\n":          AppendLeafUnsub(nil, "foo", ""),
 	} {

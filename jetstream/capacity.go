@@ -32,10 +32,6 @@ func (js *JetStream) Reload(o *Options) {
 	js.engine.SetRoom(js.options.room(c.MaxStorage))
 }
 
-// MemoryLeft returns the memory in bytes that the streams in memory and the state of all streams leave to the
-// rest of the server. Any goroutine may call it.
-func (js *JetStream) MemoryLeft() int64 { return js.budget.Left() }
-
 // memoryOf returns the budget that a core shares with JetStream, or else a new one.
 func memoryOf(core Core, heap int64) *memory.Budget {
 	if c, ok := core.(interface{ Memory() *memory.Budget }); ok {

@@ -51,9 +51,6 @@ type JetStream struct {
 	closed      chan struct{} // closed when the controller has ended
 }
 
-// ErrForeign means that the data directory has files of another server.
-var ErrForeign = storedir.ErrForeign
-
 // ErrKey says that the data directory was encrypted with a key that is not configured.
 var ErrKey = errors.New(
 	"wrong encryption key, or none: set encryption_key, and prev_encryption_key if it has just changed; nothing was changed")

@@ -25,10 +25,6 @@ type (
 	Incoming = port.Incoming
 	// Verdict is the result of Receiver.Take.
 	Verdict = port.Verdict
-	// Client is the publisher of a message.
-	Client = port.Client
-	// Tracer records what becomes of a message whose publisher asked for a trace.
-	Tracer = port.Tracer
 	// Traced is the decision of a stream about a traced message.
 	Traced = port.Traced
 )
@@ -59,13 +55,3 @@ func Unlimited() *AccountLimits {
 
 // Stream is the Receiver for the subjects of a stream.
 type Stream = front.Stream
-
-// Account has no use.
-//
-// Deprecated: no function takes or returns an Account.
-type Account struct{}
-
-// Consumer has no use.
-//
-// Deprecated: no function takes or returns a Consumer.
-type Consumer struct{}

@@ -147,10 +147,6 @@ func (c *Conn) ID() uint64 { return c.id }
 // Loop returns the loop that owns the connection.
 func (c *Conn) Loop() *Loop { return c.loop }
 
-// FD returns the descriptor, for setting socket options when the connection
-// opens.
-func (c *Conn) FD() int { return c.fd }
-
 // Pending returns the number of bytes that wait for the socket. It does not
 // include bytes that another loop has staged in its current turn. Any goroutine
 // may call it.

@@ -47,9 +47,6 @@ type stallState struct {
 	link  *Conn // a link that has stopped the producer, see memory_links.go; nil: none
 }
 
-// StallCounters hold the number of stalls and their total duration.
-type StallCounters struct{ Stalls, Nanos int64 }
-
 // overThreshold reports whether a queue with this many pending bytes slows its
 // producers, and returns the time limit of the stall.
 func (c *Conn) overThreshold(lim *Limits, pending, now int64) (bool, time.Duration) {

@@ -24,7 +24,7 @@ func (s *Server) GatewayInfos(accounts bool) []monitor.Gateway {
 			},
 		}
 		for _, a := range x.Accounts {
-			account := monitor.GatewayAccount{Name: a.Name, Mode: a.Mode, Unwanted: a.Unwanted}
+			account := monitor.GatewayAccount{Name: a.Name, Mode: a.Mode}
 			for _, sub := range a.Subs {
 				account.Subs = append(account.Subs, monitor.RouteSub(sub))
 			}

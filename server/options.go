@@ -26,7 +26,7 @@ const Version = "2.15.4"
 // the configuration file: package config fills these fields and has their defaults.
 type Options struct {
 	Host        string `option:"host"`        // listen address; "" is 0.0.0.0
-	Port        int    `option:"port"`        // 0 is DefaultPort, -1 any free port
+	Port        int    `option:"port"`        // 0 is 4222, -1 any free port
 	ServerName  string `option:"server_name"` // "" is the server's id
 	DontListen  bool   // no port for clients is opened; they use InProcessConn
 	ClusterName string // selects the mappings of this cluster; "" is no cluster, or the name in Cluster
@@ -184,18 +184,10 @@ type Options struct {
 
 // These defaults are nats-server's.
 const (
-	DefaultPort                = 4222
-	DefaultMaxPayload          = 1 << 20
-	DefaultMaxControlLine      = 4096
-	DefaultMaxPending          = 64 << 20
-	DefaultMaxConn             = 64 << 10
-	DefaultPingInterval        = 2 * time.Minute
-	DefaultMaxPingsOut         = 2
-	DefaultWriteDeadline       = 10 * time.Second
-	DefaultLameDuckDuration    = 2 * time.Minute
-	DefaultLameDuckGracePeriod = 10 * time.Second
-	DefaultMaxClosedClients    = 10000
-	DefaultAuthTimeout         = 2 * time.Second
+	DefaultMaxPayload  = 1 << 20
+	DefaultMaxPending  = 64 << 20
+	DefaultMaxConn     = 64 << 10
+	DefaultAuthTimeout = 2 * time.Second
 )
 
 // loopsMax bounds Options.Loops.

@@ -24,7 +24,7 @@ func TestBenchmarksRun(t *testing.T) {
 	}
 	for _, f := range []func(*testing.B){
 		BenchmarkMatch, BenchmarkHit, BenchmarkReply, BenchmarkInsertRemove,
-		BenchmarkRemoveBatch, BenchmarkWide, BenchmarkChurn, BenchmarkMemory,
+		BenchmarkWide, BenchmarkChurn, BenchmarkMemory,
 	} {
 		testing.Benchmark(f)
 	}
@@ -201,24 +201,6 @@ func BenchmarkInsertRemove(b *testing.B) {
 			}
 		})
 	}
-}
-
-// BenchmarkRemoveBatch is the close of a connection with many subscriptions.
-func BenchmarkRemoveBatch(b *testing.B) {
-	patterns, _ := mixedPatterns(manySubs)
-	for b.Loop() {
-		b.StopTimer()
-		l := New[sub](Options{})
-		batch := make([]Subscription[sub], 0, len(patterns))
-		for _, s := range fill(b, l, patterns) {
-			batch = append(batch, Subscription[sub]{Subject: s.subject, Sub: s})
-		}
-		b.StartTimer()
-		if n := l.RemoveBatch(batch); n != len(batch) {
-			b.Fatal(n)
-		}
-	}
-	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*len(patterns)), "ns/sub")
 }
 
 // BenchmarkWide is a match on a subject with many subscribers right after one of

@@ -43,11 +43,6 @@ func listMatch(h listHandle, subject []byte, r unsafe.Pointer) {
 }
 
 //go:noinline
-func listReverseMatch(h listHandle, pattern string, r unsafe.Pointer) {
-	(*list)(h).reverseMatch(pattern, (*result)(r))
-}
-
-//go:noinline
 func listHasSubject(h listHandle, subject string) bool { return (*list)(h).hasSubject(subject) }
 
 //go:noinline
@@ -74,9 +69,9 @@ func listWithKey(h listHandle, key uint64, sub unsafe.Pointer, yield func(string
 }
 
 //go:noinline
-func listRange(h listHandle, want func(subject, pattern string) bool, pattern string, f func(string, string, unsafe.Pointer) bool) {
+func listRange(h listHandle, f func(string, string, unsafe.Pointer) bool) {
 	if h != nil { // a zero List is empty
-		(*list)(h).rangeIf(want, pattern, func(subject, queue string, sub *subscriber) bool { return f(subject, queue, unsafe.Pointer(sub)) })
+		(*list)(h).each(func(subject, queue string, sub *subscriber) bool { return f(subject, queue, unsafe.Pointer(sub)) })
 	}
 }
 

@@ -208,12 +208,10 @@ func TestRandomOps(t *testing.T) {
 			}
 		}
 		checkRange(t, l, n)
-		var batch []Subscription[sub]
 		for s := range n {
-			batch = append(batch, Subscription[sub]{s.subject, s.queue, s})
-		}
-		if got := l.RemoveBatch(batch); got != len(n) {
-			t.Fatalf("removed %d of %d", got, len(n))
+			if !l.Remove(s.subject, s.queue, s) {
+				t.Fatalf("%v is missing", s)
+			}
 		}
 		checkBare(t, l)
 		c.Sweep(1 << 20)
@@ -259,28 +257,6 @@ func checkRange(t *testing.T, l *List[sub], n naive) {
 		return true
 	})
 	checkSame(t, "range", want, got)
-	for _, pattern := range []string{">", "a.*", "a.>", "*.*.*", "a.b", "*.b.>"} {
-		want, got = nil, nil
-		var overlap, gotOverlap []*sub
-		for s := range n {
-			if SubsetMatch(s.subject, pattern) {
-				want = append(want, s)
-			}
-			if SubjectsCollide(s.subject, pattern) {
-				overlap = append(overlap, s)
-			}
-		}
-		l.RangeWithin(pattern, func(_, _ string, s *sub) bool { got = append(got, s); return true })
-		checkSame(t, "within "+pattern, want, got)
-		l.RangeColliding(pattern, func(_, _ string, s *sub) bool { gotOverlap = append(gotOverlap, s); return true })
-		checkSame(t, "colliding "+pattern, overlap, gotOverlap)
-		var r Result[sub]
-		l.ReverseMatch(pattern, &r)
-		for i := range r.Groups {
-			r.Plain = append(r.Plain, r.Groups[i].Members...)
-		}
-		checkSame(t, "reverse "+pattern, want, r.Plain)
-	}
 }
 
 // checkBare proves I5: an empty list holds no table, node or entry.

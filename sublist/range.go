@@ -1,26 +1,13 @@
 package sublist
 
-// rangeIf calls f for the subscriptions whose subject satisfies want, or for all if want is nil.
-func (l *list) rangeIf(want func(subject, pattern string) bool, pattern string, f func(subject, queue string, sub *subscriber) bool) {
+// each calls f for all subscriptions until f returns false.
+func (l *list) each(f func(subject, queue string, sub *subscriber) bool) {
 	l.entries(func(e *entry) bool {
 		s := e.set.Load()
-		return s == nil || want != nil && !want(e.subject, pattern) || s.each(func(queue string, sub *subscriber) bool {
+		return s == nil || s.each(func(queue string, sub *subscriber) bool {
 			return f(e.subject, queue, sub)
 		})
 	})
-}
-
-// reverseMatch fills r with the subscriptions that pattern covers.
-func (l *list) reverseMatch(pattern string, r *result) {
-	var sets []*set
-	l.entries(func(e *entry) bool {
-		if s := e.set.Load(); s != nil && subsetMatch(e.subject, pattern) {
-			sets = append(sets, s)
-		}
-		return true
-	})
-	var m merger
-	m.build(r, sets)
 }
 
 // entries calls f for every subject subscribed to until f returns false.

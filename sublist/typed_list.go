@@ -49,27 +49,6 @@ func (l *List[T]) Remove(subject, queue string, sub *T) bool {
 	return listRemove(l.core, subject, queue, unsafe.Pointer(sub))
 }
 
-// Subscription is an argument of RemoveBatch.
-type Subscription[T any] struct {
-	Subject, Queue string
-	Sub            *T
-}
-
-// RemoveBatch ends many subscriptions, for example of a closed connection. It returns
-// the number of those that existed. Each takes less than a microsecond: to keep turns
-// short, pass a few thousand at a time.
-//
-// Deprecated: Call Remove for each subscription.
-func (l *List[T]) RemoveBatch(subs []Subscription[T]) int {
-	n := 0
-	for i := range subs {
-		if l.Remove(subs[i].Subject, subs[i].Queue, subs[i].Sub) {
-			n++
-		}
-	}
-	return n
-}
-
 // Match fills r with the receivers of a message on subject, which is borrowed. r is the
 // caller's scratch, whose slices are reused: it must not be a Result from a Cache.
 func (l *List[T]) Match(subject []byte, r *Result[T]) { listMatch(l.core, subject, unsafe.Pointer(r)) }
@@ -122,32 +101,6 @@ func (l *List[T]) Watch(subject, queue string, call func(interested bool)) (*Wat
 // Range calls f for every subscription until f returns false. It takes no lock. It
 // includes every subscription that exists during the whole call, and perhaps some that
 // begin or end meanwhile.
-func (l *List[T]) Range(f func(subject, queue string, sub *T) bool) { l.rangeIf(nil, "", f) }
-
-// RangeWithin is Range for the subscriptions that pattern covers: every message for
-// them also matches pattern. It examines every subject of the list.
-//
-// Deprecated: Use Range, and compare the subjects in its callback.
-func (l *List[T]) RangeWithin(pattern string, f func(subject, queue string, sub *T) bool) {
-	l.rangeIf(subsetMatch, pattern, f)
-}
-
-// RangeColliding is Range for the subscriptions that have a subject in common with
-// pattern. It examines every subject of the list.
-//
-// Deprecated: Use Range, and compare the subjects in its callback.
-func (l *List[T]) RangeColliding(pattern string, f func(subject, queue string, sub *T) bool) {
-	l.rangeIf(collide, pattern, f)
-}
-
-func (l *List[T]) rangeIf(want func(subject, pattern string) bool, pattern string, f func(subject, queue string, sub *T) bool) {
-	listRange(l.core, want, pattern, func(subject, queue string, sub unsafe.Pointer) bool { return f(subject, queue, (*T)(sub)) })
-}
-
-// ReverseMatch fills r with the subscriptions that pattern covers: literal subjects
-// that match pattern, and narrower patterns. r is the caller's scratch, as for Match.
-//
-// Deprecated: Use Range, and compare the subjects in its callback.
-func (l *List[T]) ReverseMatch(pattern string, r *Result[T]) {
-	listReverseMatch(l.core, pattern, unsafe.Pointer(r))
+func (l *List[T]) Range(f func(subject, queue string, sub *T) bool) {
+	listRange(l.core, func(subject, queue string, sub unsafe.Pointer) bool { return f(subject, queue, (*T)(sub)) })
 }

@@ -2,7 +2,6 @@ package operator
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
@@ -59,12 +58,4 @@ func (a *Account) ActivationsEnd(now time.Time) (first time.Time) {
 		}
 	}
 	return first
-}
-
-// ImportsFrom reports whether the account imports anything from the account
-// other.
-//
-// Deprecated: Search Claims.Imports.
-func (a *Account) ImportsFrom(other string) bool {
-	return slices.ContainsFunc(a.Claims.Imports, func(im *jwt.Import) bool { return im != nil && im.Account == other })
 }

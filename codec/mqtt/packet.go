@@ -46,7 +46,6 @@ type Code uint8
 // The reason codes that a server sends or acts on.
 const (
 	Success                 Code = 0x00
-	DisconnectWithWill      Code = 0x04
 	NoSubscriptionExisted   Code = 0x11
 	UnspecifiedError        Code = 0x80
 	MalformedPacket         Code = 0x81

@@ -11,13 +11,6 @@ import (
 
 // StapledPeer returns a check for the end of a handshake. It only accepts another server that sends a valid OCSP staple with
 // the status "good". kind names the connections in errors: "Router".
-//
-// Deprecated: Use StapleOptions.StapledPeer.
-func StapledPeer(kind string) func(tls.ConnectionState) error {
-	return new(StapleOptions).StapledPeer(kind)
-}
-
-// StapledPeer is the function StapledPeer with the ClockSkew of s.
 func (s *StapleOptions) StapledPeer(kind string) func(tls.ConnectionState) error {
 	skew := s.skew()
 	return func(state tls.ConnectionState) error {

@@ -31,7 +31,7 @@ func TestStapledPeer(t *testing.T) {
 		"of another": {other.sign(answer(ocsp.Good, soon), other), "failed to parse OCSP Staple"},
 		"garbage":    {[]byte("staple"), "failed to parse OCSP Staple"},
 	} {
-		err := StapledPeer("Router")(tls.ConnectionState{OCSPResponse: c.staple, VerifiedChains: [][]*x509.Certificate{{leaf, a.cert}}})
+		err := new(StapleOptions).StapledPeer("Router")(tls.ConnectionState{OCSPResponse: c.staple, VerifiedChains: [][]*x509.Certificate{{leaf, a.cert}}})
 		if (err == nil) != (c.want == "") || (err != nil && !strings.HasPrefix(err.Error(), c.want)) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
@@ -43,7 +43,7 @@ func TestStapledPeerClockSkew(t *testing.T) {
 	leaf := a.issue("server", asked).Leaf
 	staple := a.sign(&ocsp.Response{Status: ocsp.Good, SerialNumber: leaf.SerialNumber, ThisUpdate: time.Now().Add(3 * time.Minute)}, a)
 	state := tls.ConnectionState{OCSPResponse: staple, VerifiedChains: [][]*x509.Certificate{{leaf, a.cert}}}
-	if err := StapledPeer("Router")(state); err == nil {
+	if err := new(StapleOptions).StapledPeer("Router")(state); err == nil {
 		t.Error("the default accepts a staple that is three minutes early")
 	}
 	if err := (&StapleOptions{ClockSkew: new(5 * time.Minute)}).StapledPeer("Router")(state); err != nil {

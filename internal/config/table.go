@@ -63,11 +63,6 @@ type Spec struct {
 	Aside   bool   // the option only tunes others, so it does not need Part by itself
 	Secret  bool   // the value is never shown
 	Doc     string
-
-	// Deprecated: Use Flag.Names.
-	Flags []string
-	// Deprecated: Use Part and Part.Missing.
-	Waiting Part
 }
 
 // Option is a row of the table.
@@ -325,10 +320,6 @@ var table = sync.OnceValue(func() []Option {
 	for i, d := range drafts {
 		o := &all[i]
 		*o = Option{Path: d.path, Type: d.kind, Spec: *d.spec, owner: d.owner, get: d.get, set: d.set, keys: d.keys}
-		o.Flags = o.Flag.Names
-		if o.Part.Missing() {
-			o.Waiting = o.Part
-		}
 	}
 	return all
 })

@@ -111,9 +111,6 @@ func (x *Exchange) Connect(links *account.Links, of func(name string) *Exchange)
 	return streamsChanged
 }
 
-// ImportsVersion returns a number that grows after each change of the result of an exchange's Links.
-func (h *Hub) ImportsVersion() uint64 { return h.connects.Load() }
-
 func sameSources(a, b []streamSource) bool {
 	if len(a) != len(b) {
 		return false

@@ -38,19 +38,6 @@ type Conn struct {
 	Account    string
 	AccountTag string   // name in the account's claims; "": the same as Account
 	TLS        *ConnTLS // nil without TLS
-
-	// Deprecated: Use ID.
-	CID uint64
-	// Deprecated: Use Peer.
-	IP string
-	// Deprecated: Use Peer.
-	Port int
-	// Deprecated: Use Opened and Closed.
-	Start, Stop time.Time
-	// Deprecated: Use Pending.
-	PendingBytes int64
-	// Deprecated: Use NumSubs.
-	Subscriptions int
 }
 
 // ConnTLS is the result of a TLS handshake.
@@ -73,7 +60,4 @@ type Sub struct {
 	Subject, Queue, SID string
 	Delivered           int64 // messages
 	Max                 int64 // limit of UNSUB with a number; 0: none
-
-	// Deprecated: Use Delivered.
-	Msgs int64
 }

@@ -14,7 +14,6 @@ type Gateway struct {
 // GatewayAccount describes what another cluster has told about an account, or knows about it.
 type GatewayAccount struct {
 	Name, Mode string
-	Unwanted   int // subjects that the other cluster does not want
 	Subs       []RouteSub
 }
 
@@ -68,7 +67,6 @@ type gatewayzLink struct {
 type gatewayzAccount struct {
 	Name      string    `json:"name"`
 	Mode      string    `json:"interest_mode,omitempty"`
-	Unwanted  int       `json:"no_interest_count,omitempty"`
 	Threshold int       `json:"interest_only_threshold,omitempty"`
 	NumSubs   int       `json:"num_subs,omitempty"`
 	NumQueues int       `json:"num_queue_subs,omitempty"`
@@ -150,7 +148,7 @@ func (r *gatewayzRequest) accounts(g *Gateway) (all []gatewayzAccount) {
 		if r.AccountName != "" && r.AccountName != a.Name {
 			continue
 		}
-		x := gatewayzAccount{Name: a.Name, Mode: a.Mode, Unwanted: a.Unwanted, Threshold: interestOnlyThreshold, NumSubs: len(a.Subs)}
+		x := gatewayzAccount{Name: a.Name, Mode: a.Mode, Threshold: interestOnlyThreshold, NumSubs: len(a.Subs)}
 		for _, sub := range a.Subs {
 			if sub.Queue != "" {
 				x.NumQueues++

@@ -73,21 +73,6 @@ type Identity struct {
 	Cluster      Cluster
 	LeafNodes    LeafNodes
 	Gateways     Gateways
-
-	// Deprecated: Use Options.
-	Host, WriteTimeout string
-	// Deprecated: Use Options.
-	MaxConnections, MaxSubscriptions, PingMax int
-	// Deprecated: Use Options.
-	MaxControlLine, MaxPayload int32
-	// Deprecated: Use Options.
-	MaxPending int64
-	// Deprecated: Use Options.
-	PingInterval, WriteDeadline time.Duration
-	// Deprecated: Use Options.
-	Tags []string
-	// Deprecated: Use Options.
-	Metadata map[string]string
 }
 
 // MQTT describes the listener for MQTT clients; the zero value is none.

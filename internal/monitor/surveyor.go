@@ -37,7 +37,7 @@ func (s surveyor) Server() *survey.Server {
 	totals := source.Totals()
 	figures := source.Figures()
 	v := new(varz)
-	setOptions(reflect.ValueOf(v).Elem(), id.options())
+	setOptions(reflect.ValueOf(v).Elem(), id.Options)
 	v.setTotals(totals)
 	out := &survey.Server{
 		ID: id.ID, Name: id.Name, Version: id.OwnVersion, NATSVersion: id.Version, Engine: id.Engine, Cluster: id.Cluster.Name,

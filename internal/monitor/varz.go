@@ -192,7 +192,7 @@ func (m *Monitor) varzWithoutJetStream(now time.Time) *varz {
 		Proxies:   trustedProxies(id.TrustedProxies),
 		Peregrine: m.own(id),
 	}
-	setOptions(reflect.ValueOf(v).Elem(), id.options())
+	setOptions(reflect.ValueOf(v).Elem(), id.Options)
 	v.setTLS(id.TLS)
 	v.ConnectURLs, v.WSConnectURLs = id.Cluster.ConnectURLs, id.Cluster.WSConnectURLs
 	if m.options.TLS != nil {

@@ -32,9 +32,6 @@ func (m *Monitor) collect(q Query, gone <-chan struct{}) []Conn {
 	}
 	begun := time.Now()
 	conns := m.source.Conns(q)
-	for i := range conns {
-		conns[i].upgrade()
-	}
 	now := time.Now()
 	v.next = now.Add(min(restFactor*now.Sub(begun), restMax))
 	return conns

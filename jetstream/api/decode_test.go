@@ -214,7 +214,6 @@ func TestStatuses(t *testing.T) {
 	stored := []byte("NATS/1.0\r\nA: b\r\n\r\n")
 	o := &Origin{Stream: "S", Subject: []byte("a.b"), Seq: 7, Time: 1700000000120000000}
 	const origin = "Nats-Stream: S\r\nNats-Subject: a.b\r\nNats-Sequence: 7\r\nNats-Time-Stamp: 2023-11-14T22:13:20.12Z\r\n"
-	test(AppendEnding(nil, EndRequestTimeout, 3, 0), "NATS/1.0 408 Request Timeout\r\nNats-Pending-Messages: 3\r\nNats-Pending-Bytes: 0\r\n\r\n")
 	test(AppendStatus(nil, 400, "Bad Request - x\r\ny"), "NATS/1.0 400 Bad Request - x  y\r\n\r\n")
 	test(AppendHeartbeat(nil, 1, 2, nil), "NATS/1.0 100 Idle Heartbeat\r\nNats-Last-Consumer: 1\r\nNats-Last-Stream: 2\r\n\r\n")
 	test(AppendHeartbeat(nil, 1, 2, []byte("$JS.FC.S.C.1234")),

@@ -8,9 +8,7 @@ import (
 // Subjects of advisories and metrics. The name of the stream follows those that end with a dot, and
 // behind a further dot the name of the consumer.
 const (
-	EventAPI             = "$JS.EVENT.ADVISORY.API"
-	EventAPILimitReached = "$JS.EVENT.ADVISORY.API.LIMIT_REACHED"
-	EventOutOfStorage    = "$JS.EVENT.ADVISORY.SERVER.OUT_OF_STORAGE"
+	EventAPI = "$JS.EVENT.ADVISORY.API"
 
 	EventStreamCreated        = "$JS.EVENT.ADVISORY.STREAM.CREATED."
 	EventStreamUpdated        = "$JS.EVENT.ADVISORY.STREAM.UPDATED."
@@ -35,8 +33,6 @@ const (
 // Types of advisories and metrics, for Event.Type.
 const (
 	TypeAPIAudit         = "io.nats.jetstream.advisory.v1.api_audit"
-	TypeAPILimitReached  = "io.nats.jetstream.advisory.v1.api_limit_reached"
-	TypeOutOfStorage     = "io.nats.jetstream.advisory.v1.server_out_of_space"
 	TypeStreamAction     = "io.nats.jetstream.advisory.v1.stream_action"
 	TypeBatchAbandoned   = "io.nats.jetstream.advisory.v1.stream_batch_abandoned"
 	TypeSnapshotCreate   = "io.nats.jetstream.advisory.v1.snapshot_create"
@@ -148,14 +144,6 @@ type TransferEvent struct {
 	Error  string          `json:"error,omitempty"`
 }
 
-// Values of BatchEvent.Reason.
-const (
-	BatchTimeout     = "timeout"
-	BatchTooLarge    = "large"
-	BatchIncomplete  = "incomplete"
-	BatchUnsupported = "unsupported"
-)
-
 // BatchEvent reports an atomic batch that was given up.
 type BatchEvent struct {
 	Event
@@ -164,22 +152,4 @@ type BatchEvent struct {
 	Domain  string `json:"domain,omitempty"`
 	Batch   string `json:"batch"`
 	Reason  string `json:"reason"`
-}
-
-// LimitEvent reports dropped API requests to the system account.
-type LimitEvent struct {
-	Event
-	Server  string `json:"server"`
-	Domain  string `json:"domain,omitempty"`
-	Dropped int64  `json:"dropped"`
-}
-
-// StorageEvent reports a full disk to the system account.
-type StorageEvent struct {
-	Event
-	Server   string `json:"server"`
-	ServerID string `json:"server_id"`
-	Stream   string `json:"stream,omitempty"`
-	Cluster  string `json:"cluster"`
-	Domain   string `json:"domain,omitempty"`
 }

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"time"
 )
@@ -136,36 +134,4 @@ func anyPull(body []byte) (PullRequest, error) {
 		Options: true, Group: []byte(r.Group), ID: []byte(r.ID),
 		MinPending: r.MinPending, MinAckPending: r.MinAckPending, Priority: r.Priority,
 	}, nil
-}
-
-// Check compares a request with the configuration of its consumer. It returns the code and the
-// description of the status that refuses the request, or 0.
-//
-// Deprecated: The server does not use it.
-func (r *PullRequest) Check(c *ConsumerConfig) (code int, description string) {
-	switch {
-	case c.IsPush():
-		return 409, "Consumer is push based"
-	case c.MaxRequestBatch > 0 && r.Batch > c.MaxRequestBatch:
-		return 409, fmt.Sprintf("Exceeded MaxRequestBatch of %d", c.MaxRequestBatch)
-	case c.MaxRequestExpires > 0 && r.Expires > c.MaxRequestExpires:
-		return 409, fmt.Sprintf("Exceeded MaxRequestExpires of %v", c.MaxRequestExpires)
-	case c.MaxRequestMaxBytes > 0 && r.MaxBytes > c.MaxRequestMaxBytes:
-		return 409, fmt.Sprintf("Exceeded MaxRequestMaxBytes of %d", c.MaxRequestMaxBytes)
-	case !r.Options:
-		return 0, ""
-	case (r.MinPending != 0 || r.MinAckPending != 0) && c.PriorityPolicy != PriorityOverflow:
-		return 400, "Bad Request - Not a Overflow Priority consumer"
-	case len(r.ID) != 0 && c.PriorityPolicy != PriorityPinnedClient:
-		return 400, "Bad Request - Not a Pinned Client Priority consumer"
-	case r.Priority < 0 || r.Priority > 9:
-		return 400, "Bad Request - Priority must be between 0 and 9"
-	case c.PriorityPolicy == PriorityNone:
-		return 0, ""
-	case len(r.Group) == 0:
-		return 400, "Bad Request - Priority Group missing"
-	case !slices.ContainsFunc(c.PriorityGroups, func(group string) bool { return group == string(r.Group) }):
-		return 400, "Bad Request - Invalid Priority Group"
-	}
-	return 0, ""
 }

@@ -1,28 +1,8 @@
 package api
 
-// Check refuses to purge a stream that does not allow it.
-//
-// Deprecated: The server does not use it.
-func (r *StreamPurgeRequest) Check(c *StreamConfig) *Error {
-	return judge(
-		rule{c.Sealed, ErrStreamSealed, ""},
-		rule{c.DenyPurge, ErrStreamPurgeFailed, "stream purge not permitted"},
-	)
-}
-
 // Valid reports whether the members go together. The answer to others is ErrBadRequest, also if
 // there is no such stream.
 func (r *StreamPurgeRequest) Valid() bool { return r.Sequence == 0 || r.Keep == 0 }
-
-// Check refuses to delete a message of a stream that does not allow it.
-//
-// Deprecated: The server does not use it.
-func (r *MsgDeleteRequest) Check(c *StreamConfig) *Error {
-	return judge(
-		rule{c.Sealed, ErrStreamSealed, ""},
-		rule{c.DenyDelete, ErrStreamMsgDeleteFailed, "message delete not permitted"},
-	)
-}
 
 // Valid reports whether STREAM.MSG.GET accepts the request: it selects one message, in one way. The
 // answer to others is ErrBadRequest.
@@ -37,35 +17,6 @@ func (r *MsgGetRequest) Valid() bool {
 		}
 	}
 	return chosen == 1 || (chosen == 0 && r.NextFor != "")
-}
-
-// CheckDirect returns the status frame that refuses a direct get, or "". subject is the part of the
-// request's subject behind the name of the stream. If it is there, the body may not select a
-// message.
-//
-// Deprecated: The server does not use it.
-func (r *MsgGetRequest) CheckDirect(subject string) (status string) {
-	chosen := r.Seq > 0 || r.LastFor != "" || r.NextFor != "" || r.StartTime != nil || len(r.MultiLast) > 0
-	if subject != "" {
-		if chosen {
-			return StatusBadRequest
-		}
-		return ""
-	}
-	switch {
-	case !chosen:
-		return StatusEmptyRequest
-	case r.Seq > 0 && r.LastFor != "",
-		r.Seq > 0 && r.StartTime != nil,
-		r.StartTime != nil && r.LastFor != "",
-		r.LastFor != "" && r.NextFor != "",
-		r.LastFor != "" && r.Batch > 0,
-		r.LastFor != "" && len(r.MultiLast) > 0,
-		r.NextFor != "" && len(r.MultiLast) > 0,
-		r.UpToSeq > 0 && r.UpToTime != nil:
-		return StatusBadRequest
-	}
-	return ""
 }
 
 // DecodeUnpin reads the body of CONSUMER.UNPIN. It ignores unknown members also in strict mode.

@@ -463,7 +463,7 @@ func (m *model) next(names, level string, body []byte) string {
 	case err != nil:
 		return "status 503"
 	case c.IsPush():
-		return statusOf(StatusPushBased)
+		return "status 409 Consumer is push based"
 	case LevelTooHigh([]byte(level)):
 		return statusOf(StatusRequiredAPILevel)
 	}
@@ -475,7 +475,7 @@ func (m *model) next(names, level string, body []byte) string {
 		return fmt.Sprintf("status %d %s", code, text)
 	}
 	if req.NoWait {
-		return statusOf(StatusNoMessages)
+		return "status 404 No Messages"
 	}
 	return "status 408 Request Timeout"
 }

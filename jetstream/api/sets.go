@@ -229,11 +229,6 @@ func (s *ConsumerSet) Remove(name string) {
 	}
 }
 
-// Names returns the names of all consumers, in order.
-//
-// Deprecated: The server does not use it.
-func (s *ConsumerSet) Names() []string { return slices.Sorted(maps.Keys(s.consumers)) }
-
 func (s *ConsumerSet) Consumer(name string) *ConsumerConfig { return s.consumers[name] }
 
 func (s *ConsumerSet) Count() int { return s.counted }

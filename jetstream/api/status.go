@@ -10,15 +10,8 @@ import (
 
 // Status frames: header blocks without a message.
 const (
-	StatusFlowControl       = "NATS/1.0 100 FlowControl Request\r\n\r\n"
-	StatusNoMessages        = "NATS/1.0 404 No Messages\r\n\r\n"
-	StatusRequestsPending   = "NATS/1.0 408 Requests Pending\r\n\r\n"
-	StatusMaxWaiting        = "NATS/1.0 409 Exceeded MaxWaiting\r\n\r\n"
-	StatusConsumerDeleted   = "NATS/1.0 409 Consumer Deleted\r\n\r\n"
 	StatusLeadershipChange  = "NATS/1.0 409 Leadership Change\r\n\r\n"
-	StatusPushBased         = "NATS/1.0 409 Consumer is push based\r\n\r\n"
 	StatusRequiredAPILevel  = "NATS/1.0 412 Required Api Level\r\n\r\n"
-	StatusPinMismatch       = "NATS/1.0 423 Nats-Pin-Id mismatch\r\n\r\n"
 	StatusTooManyRequests   = "NATS/1.0 429 Too Many Requests\r\n\r\n"
 	StatusEmptyRequest      = "NATS/1.0 408 Empty Request\r\n\r\n"
 	StatusMalformedRequest  = "NATS/1.0 408 Malformed Request\r\n\r\n"
@@ -30,39 +23,6 @@ const (
 	StatusSnapshotDeaf      = "NATS/1.0 408 No Interest\r\n\r\n"
 	StatusSnapshotUnclaimed = "NATS/1.0 408 No Flow Response\r\n\r\n"
 )
-
-// Ending is the reason why a pull request ends early. Its status frame tells the client how many
-// messages and bytes were left.
-type Ending uint8
-
-const (
-	EndRequestTimeout Ending = iota
-	EndInterestExpired
-	EndMaxBytes // the next message is larger than what is left of max_bytes
-	EndBatchCompleted
-	EndServerShutdown
-	EndWrongPinID
-)
-
-var endings = [...]string{
-	EndRequestTimeout:  "408 Request Timeout",
-	EndInterestExpired: "408 Interest Expired",
-	EndMaxBytes:        "409 Message Size Exceeds MaxBytes",
-	EndBatchCompleted:  "409 Batch Completed",
-	EndServerShutdown:  "409 Server Shutdown",
-	EndWrongPinID:      "423 Nats-Wrong-Pin-Id",
-}
-
-// AppendEnding appends the status frame of an Ending: msgs messages and bytes bytes of the request
-// are left.
-//
-// Deprecated: The server does not use it.
-func AppendEnding(dst []byte, e Ending, msgs, bytes int) []byte {
-	dst = append(append(append(dst, "NATS/1.0 "...), endings[e]...), "\r\nNats-Pending-Messages: "...)
-	dst = strconv.AppendInt(dst, int64(msgs), 10)
-	dst = strconv.AppendInt(append(dst, "\r\nNats-Pending-Bytes: "...), int64(bytes), 10)
-	return append(dst, "\r\n\r\n"...)
-}
 
 // AppendStatus appends a status frame with any code and description.
 func AppendStatus(dst []byte, code int, description string) []byte {

@@ -5,7 +5,6 @@ import (
 	"math"
 	"strconv"
 
-	"peregrine/internal/base/base62"
 	"peregrine/sublist"
 )
 
@@ -61,16 +60,6 @@ func appendConsumerPrefix(dst []byte, domain, hash, stream, consumer string) []b
 		dst = append(append(append(append(dst, domain...), '.'), hash...), '.')
 	}
 	return append(append(append(append(dst, stream...), '.'), consumer...), '.')
-}
-
-// AckPatterns returns the subjects that a consumer listens on for acks of both forms.
-//
-// Deprecated: The server does not use it.
-func AckPatterns(domain, hash, stream, consumer string) [2]string {
-	return [2]string{
-		string(append(AppendAckPrefix(nil, "", "", stream, consumer), "*.*.*.*.*"...)),
-		string(append(AppendAckPrefix(nil, domain, hash, stream, consumer), "*.*.*.*.>"...)),
-	}
 }
 
 // AppendAck appends an ack subject: prefix, of AppendAckPrefix, and a's numbers.
@@ -189,14 +178,6 @@ func cutToken(s []byte) (token, rest []byte) {
 		return s[:i:i], s[i+1:]
 	}
 	return s, nil
-}
-
-// AppendFlowControl appends a flow control subject: prefix, of AppendFlowControlPrefix,
-// and four characters out of random.
-//
-// Deprecated: The server does not use it.
-func AppendFlowControl(dst, prefix []byte, random uint64) []byte {
-	return base62.Append(append(dst, prefix...), 4, random)
 }
 
 // Hash returns the 8 characters that stand for a name in subjects: of an account in the

@@ -102,10 +102,7 @@ func TestAckSubject(t *testing.T) {
 			t.Errorf("%q: %+v", bad, a)
 		}
 	}
-	if p := AckPatterns("", "h", "S", "C"); p != [2]string{"$JS.ACK.S.C.*.*.*.*.*", "$JS.ACK._.h.S.C.*.*.*.*.>"} {
-		t.Error(p)
-	}
-	if s := string(AppendFlowControl(nil, AppendFlowControlPrefix(nil, "", "", "S", "C"), 62*62)); s != "$JS.FC.S.C.0010" {
+	if s := string(AppendFlowControlPrefix(nil, "", "", "S", "C")); s != "$JS.FC.S.C." {
 		t.Error(s)
 	}
 }
@@ -153,14 +150,12 @@ func TestNoAllocations(t *testing.T) {
 		},
 		"ttl": func() { ParseTTL([]byte("1h30m")); ParseTTL([]byte("3600")) },
 		"status": func() {
-			AppendEnding(buf, EndRequestTimeout, 1, 2)
 			AppendHeartbeat(buf, 1, 2, nil)
 			AppendDirectBatch(buf, b, origin, 1, 2)
 		},
 		"ack": func() {
 			a, _ := ParseAck(subject)
 			AppendAck(buf, prefix, &a)
-			AppendFlowControl(buf, prefix, 7)
 		},
 	} {
 		if n := testing.AllocsPerRun(100, f); n != 0 {

@@ -76,37 +76,6 @@ func TestArchive(t *testing.T) {
 	}
 }
 
-// The store reads what a Writer has written, and the other way round.
-func TestArchiveOfTheStore(t *testing.T) {
-	want := messages(20)
-	s := store.NewMemory(store.Options{})
-	if err := s.Restore(bytes.NewReader(write(t, want)), nil, nil); err != nil {
-		t.Fatal(err)
-	}
-	if msgs, _ := s.Held(); msgs != 20 {
-		t.Error(msgs)
-	}
-	sn, err := s.Snapshot(nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	all, err := sn.Next(1 << 30)
-	if err != io.EOF {
-		t.Fatal(err)
-	}
-	r, err := NewReader(bytes.NewReader(all))
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, m := 0, store.Message{}
-	for ; err == nil; n++ {
-		err = r.Next(&m)
-	}
-	if err != io.EOF || n != 21 || r.State.LastSeq != 65 {
-		t.Error(n, err, r.State)
-	}
-}
-
 // readAll reads an archive to its end or to what is wrong with it.
 func readAll(b []byte) error {
 	r, err := NewReader(bytes.NewReader(b))

@@ -83,16 +83,6 @@ func (b *Batch) Extend(owner *Owner, kind Kind, payload []byte, most int) bool {
 	return true
 }
 
-// AddForwarded adds a copy of an older record of the same owner, which is then
-// no longer needed. It copies payload. Replay delivers the copy with Forwarded
-// set, after newer records.
-//
-// Deprecated: The server does not use it.
-func (b *Batch) AddForwarded(owner *Owner, kind Kind, payload []byte) {
-	b.AddParts(owner, kind, payload, nil)
-	b.entries[len(b.entries)-1].flags = flagForwarded
-}
-
 // AddDrop adds a record which says that the owner was deleted. Then a replay
 // does not deliver the owner's earlier records. Once the record is committed,
 // call Owner.Release.

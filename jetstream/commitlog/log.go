@@ -380,15 +380,6 @@ func (l *Log) Full() bool {
 	return l.core.reaches(l.core.options.LiveBytesMax)
 }
 
-// Damages returns the fenced ranges that Open and scrubs have found.
-//
-// Deprecated: The server does not use it.
-func (l *Log) Damages() []Damage {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clone(l.damages)
-}
-
 // DamageNoted reports that every owner has durably recorded the damage that
 // Open has found. Until then each Open reports it again, and its segments are
 // kept. Afterwards they move to quarantine when no owner needs them.

@@ -35,7 +35,7 @@ var (
 type Options struct {
 	// SyncInterval is the time between syncs. With 0, a batch is committed when
 	// it is on disk. Otherwise it is committed when it is written, and Tick
-	// syncs; see Log.TickAfter.
+	// syncs.
 	SyncInterval time.Duration
 	// StagingBytes, with a sync interval, is the size of a file in which records survive the
 	// end of the process until their batch is written. Most records are then committed when

@@ -122,23 +122,3 @@ func (r *Reader) load(s *segment, limit int64, p Position) ([]byte, error) {
 	}
 	return b, err
 }
-
-// Forward reads the records of an owner at the given positions and adds copies
-// to the batch, which becomes urgent. Once the batch is committed, the old
-// records are no longer needed.
-//
-// Deprecated: The server does not use it.
-func (r *Reader) Forward(b *Batch, owner *Owner, positions []Position) error {
-	for _, p := range positions {
-		rec, _, err := r.Read(p)
-		if err != nil {
-			return err
-		}
-		if rec.Owner != owner.id {
-			return fmt.Errorf("commitlog: forward %v: record of owner %d: %w", p, rec.Owner, ErrCorrupt)
-		}
-		b.AddForwarded(owner, rec.Kind, rec.Data)
-	}
-	b.Urgent = true
-	return nil
-}

@@ -27,16 +27,6 @@ type timer interface {
 	Stop() bool
 }
 
-// TickAfter returns the time until the next call of Tick, or 0 if none is
-// needed. After Start, the log calls Tick itself.
-//
-// Deprecated: The server does not use it.
-func (l *Log) TickAfter() time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.core.tickAfter()
-}
-
 func (c *core) tickAfter() time.Duration {
 	switch {
 	case c.stopped != nil:

@@ -14,7 +14,7 @@ type Record struct {
 	Position  Position
 	Owner     OwnerID
 	Kind      Kind
-	Forwarded bool // a copy of an older record, see Batch.AddForwarded
+	Forwarded bool // a copy of an older record; no release writes one any more
 	Dropped   bool // the owner was deleted: drop everything replayed for it
 	Data      []byte
 }

@@ -6,7 +6,6 @@ import (
 
 	"peregrine/internal/base/minheap"
 	"peregrine/jetstream/store"
-	"peregrine/jetstream/store/subjecttree"
 )
 
 // A KeyLimit bounds the pending messages of each key among the subjects of a filter.
@@ -105,7 +104,7 @@ func (o *keyOrder) nameOf(limits []KeyLimit, subject string) (name []byte, limit
 func appendName(name []byte, limits []KeyLimit, subject string) (_ []byte, limit int) {
 	for i := range limits {
 		l := &limits[i]
-		if !subjecttree.Matches(l.Filter, subject) {
+		if !store.Matches(l.Filter, subject) {
 			continue
 		}
 		if l.Tokens == nil {

@@ -82,16 +82,6 @@ func (d *Directory) Close() {
 	d.locks = nil
 }
 
-// Streams returns the folders of streams.
-//
-// Deprecated: The server does not use it.
-func (d *Directory) Streams() []string { return d.streams }
-
-// Logs returns the folders of commit logs.
-//
-// Deprecated: The server does not use it.
-func (d *Directory) Logs() []string { return d.logs }
-
 const quarantineDir = "quarantine"
 
 // walk finds the parts in a folder and in the folders below it.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -305,59 +304,6 @@ func TestErase(t *testing.T) {
 		}
 		if bytes.Contains(content, secret) {
 			t.Errorf("still in %s", name)
-		}
-	}
-}
-
-// A snapshot restored is the same stream, in files or in memory.
-func TestSnapshot(t *testing.T) {
-	w, o, m := filled(t, 7, nil, false)
-	s, _, err := w.open(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
-	s.Remove(1)
-	m.delete(1)
-	s.Remove(m.last)
-	m.delete(m.last)
-	sn, err := s.Snapshot([]string{"c1"}, func(string) []byte { return []byte(`{"x":1}`) })
-	if err != nil {
-		t.Fatal(err)
-	}
-	var archive bytes.Buffer
-	for err == nil {
-		var b []byte
-		b, err = sn.Next(100)
-		archive.Write(b)
-	}
-	if err != io.EOF {
-		t.Fatal(err)
-	}
-	fresh := NewMemory(Options{})
-	told := ""
-	consumer := func(name string, content []byte) error {
-		told = name + string(content)
-		return nil
-	}
-	flags := map[int64]bool{}
-	for _, msg := range m.msgs {
-		flags[msg.Time] = msg.Flagged
-	}
-	read := func(m *Message) { m.Flagged = flags[m.Time] } // as a header would tell
-	if err := fresh.Restore(bytes.NewReader(archive.Bytes()), read, consumer); err != nil {
-		t.Fatal(err)
-	}
-	if err := (&play{m: m}).same(fresh); err != nil {
-		t.Fatal(err)
-	}
-	if told != `c1{"x":1}` {
-		t.Fatalf("consumer %q", told)
-	}
-	for n := range archive.Len() {
-		cut := NewMemory(Options{})
-		if err := cut.Restore(bytes.NewReader(archive.Bytes()[:n]), nil, consumer); err == nil && n < archive.Len()-20 {
-			t.Fatalf("cut to %d of %d: no error", n, archive.Len())
 		}
 	}
 }

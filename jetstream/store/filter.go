@@ -37,6 +37,9 @@ func NewFilter(subjects ...string) Filter {
 	return f
 }
 
+// Matches reports whether a literal subject matches one pattern, as it would in a Filter.
+func Matches(pattern, subject string) bool { return subjectindex.Matches(pattern, subject) }
+
 // All reports whether the filter matches everything.
 func (f Filter) All() bool { return len(f.literals) == 0 && len(f.patterns) == 0 }
 

@@ -109,20 +109,6 @@ func FuzzReplay(f *testing.F) {
 	})
 }
 
-func FuzzRestore(f *testing.F) {
-	s := NewMemory(Options{})
-	s.Append(&Message{Subject: []byte("a"), Payload: []byte("x")})
-	sn, err := s.Snapshot(nil, nil)
-	if err != nil {
-		f.Fatal(err)
-	}
-	b, _ := sn.Next(1 << 20)
-	f.Add(bytes.Clone(b))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		NewMemory(Options{}).Restore(bytes.NewReader(b), nil, func(string, []byte) error { return nil })
-	})
-}
-
 // Any bytes as a consumer's file are refused or are a state that is written the same.
 func FuzzConsumerFile(f *testing.F) {
 	key := Key{Cipher: ChaCha}

@@ -71,12 +71,6 @@ func (s *Messages) Has(seq Seq) bool {
 // of loading columns.
 func (s *Messages) NextHeader(from Seq) (Seq, error) { return s.searcher.nextMarked(from, slotHeader) }
 
-// NextFlagged is like NextHeader for messages that were stored with Message.Flagged.
-// These are the few messages that the owner needs again after a restart.
-//
-// Deprecated: The server does not use it.
-func (s *Messages) NextFlagged(from Seq) (Seq, error) { return s.searcher.nextMarked(from, slotFlag) }
-
 func (se *searcher) nextMarked(from Seq, mark uint32) (Seq, error) {
 	s := se.stream
 	from = max(from, s.first)

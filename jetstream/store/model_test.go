@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -314,9 +313,6 @@ func (p *pair) compare() {
 		p.compareViews(f, from)
 	}
 	p.compareHoles()
-	if r.IntN(100) == 0 {
-		p.compareArchive()
-	}
 	at := p.now - r.Int64N(60e9)
 	want := m.last + 1
 	for _, msg := range m.msgs {
@@ -404,8 +400,6 @@ func (p *pair) compareSequences(f Filter, from Seq, last []Message) {
 	sequence("last", seq, err, last, len(last)-1)
 	seq, err = s.NextHeader(from)
 	sequence("next header", seq, err, slices.DeleteFunc(m.match(Filter{}, from, m.last), func(m Message) bool { return len(m.Header) == 0 }), 0)
-	seq, err = s.NextFlagged(from)
-	sequence("next flagged", seq, err, slices.DeleteFunc(m.match(Filter{}, from, m.last), func(m Message) bool { return !m.Flagged }), 0)
 	name := names[p.r.IntN(len(names))]
 	want := Seq(0)
 	for _, msg := range m.on(name) {
@@ -467,33 +461,6 @@ func (p *pair) compareHoles() {
 	}
 }
 
-// compareArchive takes an archive and restores it to another stream.
-func (p *pair) compareArchive() {
-	sn, err := p.s.Snapshot(nil, nil)
-	p.same(err, nil)
-	var archive []byte
-	for err == nil {
-		var b []byte
-		b, err = sn.Next(1000)
-		archive = append(archive, b...)
-	}
-	p.same(err, io.EOF)
-	restored := NewMemory(Options{Accounting: p.m.o.Accounting})
-	p.same(restored.Restore(bytes.NewReader(archive), nil, nil), nil)
-	got, err := restored.State()
-	p.same(err, nil)
-	if want := p.m.state(); got.Msgs != want.Msgs || got.First != want.First || got.Last != want.Last || got.Bytes != want.Bytes {
-		p.fail("restored %+v, want %+v", got, want)
-	}
-	for _, want := range p.m.msgs {
-		want.TTL, want.Flagged = 0, false // what headers say, the caller reads
-		var m Message
-		if err := restored.Load(want.Seq, &m); err != nil || !m.equal(&want) {
-			p.fail("restored %v, %v, want %v", m, err, want)
-		}
-	}
-}
-
 func (p *pair) compareCounts(f Filter, from Seq) {
 	s, m := p.s, p.m
 	match := m.match(f, from, m.last)
@@ -501,15 +468,6 @@ func (p *pair) compareCounts(f Filter, from Seq) {
 	p.same(err, nil)
 	if n != uint64(len(match)) {
 		p.fail("pending %v from %d: %d want %d", f, from, n, len(match))
-	}
-	st, err := s.FilteredState(f, from)
-	p.same(err, nil)
-	want := SimpleState{}
-	if len(match) > 0 {
-		want = SimpleState{uint64(len(match)), match[0].Seq, match[len(match)-1].Seq}
-	}
-	if st != want {
-		p.fail("filtered state %v from %d: %v want %v", f, from, st, want)
 	}
 	lasts := uint64(0)
 	totals := map[string]uint64{}
@@ -535,17 +493,6 @@ func (p *pair) compareCounts(f Filter, from Seq) {
 	})
 	if len(totals) > 0 {
 		p.fail("subjects not told: %v", totals)
-	}
-	name := names[p.r.IntN(len(names))]
-	on := m.on(name)
-	want = SimpleState{}
-	if len(on) > 0 {
-		want = SimpleState{uint64(len(on)), on[0].Seq, on[len(on)-1].Seq}
-	}
-	st, err = s.SubjectState(name)
-	p.same(err, nil)
-	if st != want {
-		p.fail("subject state %s: %v want %v", name, st, want)
 	}
 }
 

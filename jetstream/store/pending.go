@@ -87,26 +87,6 @@ func (se *searcher) countMatches(f Filter, from, to Seq) (n uint64, err error) {
 	return n, err
 }
 
-// FilteredState returns a summary of the matching messages at or after from.
-//
-// Deprecated: The server does not use it.
-func (s *Messages) FilteredState(f Filter, from Seq) (SimpleState, error) {
-	return s.searcher.filteredState(f, from)
-}
-
-func (se *searcher) filteredState(f Filter, from Seq) (SimpleState, error) {
-	n, err := se.stream.NumPending(f, from, false)
-	if n == 0 || err != nil {
-		return SimpleState{}, err
-	}
-	st := SimpleState{Msgs: n}
-	if st.First, err = se.nextMatch(f, from); err != nil {
-		return SimpleState{}, err
-	}
-	st.Last, err = se.lastMatch(f)
-	return st, err
-}
-
 // Subjects calls visit for each matching subject with its number of messages,
 // until visit returns false. The names are shared and immutable. Subjects that
 // match one pattern are visited in order.
@@ -145,20 +125,4 @@ func (s *Messages) AppendDeleted(out []uint64) []uint64 {
 		return true
 	})
 	return out
-}
-
-// SubjectState returns a summary of the messages on one literal subject.
-//
-// Deprecated: The server does not use it.
-func (s *Messages) SubjectState(name string) (SimpleState, error) {
-	return s.searcher.subjectState(name)
-}
-
-func (se *searcher) subjectState(name string) (SimpleState, error) {
-	v := se.stream.subjects.FindString(name)
-	if v == nil {
-		return SimpleState{}, nil
-	}
-	first, err := se.firstOf(v)
-	return SimpleState{Msgs: v.count, First: first, Last: v.last}, err
 }

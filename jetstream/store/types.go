@@ -46,9 +46,6 @@ var (
 	// ErrStopped rejects every change after a failed write or sync. Reading is
 	// still possible.
 	ErrStopped = errors.New("store: stopped")
-	// ErrInvalid means that the bytes of a snapshot or a state are not in the
-	// expected format.
-	ErrInvalid = errors.New("store: invalid encoding")
 	// ErrVersion means that a record or a file is intact, but has a kind or a version that this program does not know. It is
 	// never damage.
 	ErrVersion = errors.New("written by a later version of Peregrine")
@@ -137,12 +134,6 @@ type State struct {
 	LastTime   int64 // time of the last stored message, 0 if there never was one
 	Subjects   int
 	NumDeleted uint64 // number of missing messages between First and Last
-}
-
-// SimpleState is a summary of some messages of a stream.
-type SimpleState struct {
-	Msgs        uint64
-	First, Last Seq
 }
 
 // A Log gives a store access to the commit log: it is the shard's batch for one

@@ -67,7 +67,6 @@ const (
 	chunkCompressed   = 0x00
 	chunkPlain        = 0x01
 	chunkReserved     = 0x80 // from here on, unknown chunks may be skipped
-	chunkIdentifier   = 0xff
 	chunkHeader       = 4
 	chunkSum          = 4
 	chunkPlainMax     = 4 << 20 // plain bytes in a chunk of other servers

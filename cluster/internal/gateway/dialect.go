@@ -36,16 +36,20 @@ type dialect struct {
 	joined atomic.Pointer[session]
 
 	// Owned by the loop.
-	timer      loop.Timer    // ends a handshake that takes too long
-	encrypted  bool          // TLS has begun
-	login      *wire.Connect // of a server that has dialled; nil before its CONNECT
-	connected  bool          // CONNECT has arrived
-	checking   bool          // the password of a CONNECT is being checked
-	optimistic bool          // the other server does not send all of its interest
+	timer     loop.Timer    // ends a handshake that takes too long
+	encrypted bool          // TLS has begun
+	login     *wire.Connect // of a server that has dialled; nil before its CONNECT
+	connected bool          // CONNECT has arrived
+	checking  bool          // the password of a CONNECT is being checked
 	// the interest mode of each account; the other server sets the modes of an outbound link
-	modes              map[string]string
-	optimisticAccounts map[*delivery.Account]*optimisticAccount // accounts in optimistic mode
+	modes map[string]string
 }
+
+// The interest modes of an account.
+const (
+	modeTransitioning = "Transitioning"
+	modeInterestOnly  = "Interest-Only"
+)
 
 // session describes a link that is ready. It is immutable.
 type session struct {
@@ -121,12 +125,10 @@ func (t *dialect) Line(l *link.Link, f *codec.LinkFrame) {
 		} else {
 			t.handleInboundInfo(l, &i)
 		}
-	case codec.LinkAccountOn, codec.LinkAccountOff:
+	case codec.LinkAccountOn, codec.LinkAccountOff: // they mean nothing in interest-only mode
 		if t.dial == nil || !l.IsReady() {
 			l.Refuse(link.ProtocolViolation, "")
-			return
 		}
-		t.handleAccount(l, f)
 	}
 }
 
@@ -315,6 +317,17 @@ func (t *dialect) handleOutboundInfo(l *link.Link, i *Info) {
 	}
 }
 
+// switchToInterestOnly handles a server that begins to send all interest of an account, or has sent all of it.
+func (t *dialect) switchToInterestOnly(l *link.Link, name string, complete bool) {
+	text := ""
+	t.modes[name] = modeTransitioning
+	if complete {
+		t.modes[name] = modeInterestOnly
+		text = " complete"
+	}
+	l.Debugf("Gateway %q: switching account %q to %s mode%s", t.joined.Load().name, name, modeInterestOnly, text)
+}
+
 // handleFirstInfo answers the first INFO line of the server that this one has dialled.
 func (t *dialect) handleFirstInfo(l *link.Link, i *Info) {
 	o := t.g.o()
@@ -338,6 +351,10 @@ func (t *dialect) handleFirstInfo(l *link.Link, i *Info) {
 	case t.g.streamsRefusal(i) != "":
 		l.Refuse(link.WrongGateway, t.g.streamsRefusal(i))
 		return
+	case !i.InterestOnly:
+		l.Refuse(link.MinimumVersion, fmt.Sprintf("Rejecting gateway %q, server %q does not send all of its interest: "+
+			"upgrade it to nats-server 2.9 or later", d.name, i.Name))
+		return
 	}
 	t.g.conns.Mu.Lock()
 	isNew := t.g.mesh.Register(d.name, l.ID())
@@ -354,16 +371,12 @@ func (t *dialect) handleFirstInfo(l *link.Link, i *Info) {
 	t.joined.Store(&session{name: d.name, id: i.ID, headers: i.Headers, replicates: i.PeerProtocol != 0, leafOrigin: i.LeafOrigin,
 		replyPrefix: t.g.replyPrefix})
 	t.modes = make(map[string]string)
-	t.optimisticAccounts = make(map[*delivery.Account]*optimisticAccount)
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindGateway, Name: i.Name, Traces: i.Proto >= wire.ProtoTracing}
 	l.OnMessage = t.refuseMessage
 	t.ready(l)
 	l.StartChecks(i.ID, i.InquiryKey, t.dialInquiry)
 	t.startRelay(l, i, link.CostGatewayOutbound)
-	if probe := t.watchStreams(l); !i.InterestOnly && !probe {
-		t.optimistic = true
-		t.beginOptimisticAll(l)
-	}
+	t.watchStreams(l)
 	l.Noticef("Outbound gateway connection to %q (%s) registered", d.name, i.ID)
 	t.renewed(i.URLs)
 }
@@ -446,9 +459,6 @@ func (t *dialect) Closed(l *link.Link, why link.Reason) {
 		l.Registry.Dialer.Failed(t.dial.at)
 	}
 	l.Dispatcher.Loop.Cancel(&t.timer)
-	for _, opt := range t.optimisticAccounts {
-		opt.end()
-	}
 	about, to := "", ""
 	if l.Neighbour != nil {
 		about = " - Remote: " + l.Neighbour.Name

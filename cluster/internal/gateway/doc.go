@@ -7,7 +7,6 @@
 //	gateways.go              listens, dials and applies the effects of the mesh
 //	dialect.go               handshake, interest and messages on one link
 //	inquiry.go               the second connection for a link that does not answer
-//	optimistic.go            optimistic mode, for servers before 2.9
 //	streams.go               which JetStream may be behind a link
 //	supercluster.go          link.Supercluster, for the other kinds of links
 //

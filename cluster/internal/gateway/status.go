@@ -39,11 +39,6 @@ func (t *dialect) accounts(life context.Context, l *link.Link) []link.GatewayAcc
 		for name, mode := range t.modes {
 			byName[name] = &link.GatewayAccount{Name: name, Mode: mode}
 		}
-		for acc, o := range t.optimisticAccounts {
-			o.mu.Lock()
-			byName[acc.Name].Unwanted = len(o.unwanted)
-			o.mu.Unlock()
-		}
 		l.EachInterest(func(name string, i link.Interest) {
 			if a := byName[name]; a != nil {
 				a.Subs = append(a.Subs, link.RemoteSub{Account: name, Subject: i.Subject, Queue: i.Queue})

@@ -50,12 +50,11 @@ func (t *dialect) startRelay(l *link.Link, i *Info, cost uint8) {
 	}
 }
 
-// watchStreams sets the OnInterest of an outbound link, which also looks for the JetStream of nats-server. It returns true if the link is a
-// probe.
-func (t *dialect) watchStreams(l *link.Link) (probe bool) {
+// watchStreams sets the OnInterest of an outbound link, which also looks for the JetStream of nats-server.
+func (t *dialect) watchStreams(l *link.Link) {
 	g := t.g
 	name := t.dial.name
-	probe = g.isForeign(name)
+	probe := g.isForeign(name)
 	l.OnInterest = func(l *link.Link, f *codec.LinkFrame) bool {
 		switch o := g.o(); {
 		case string(f.Subject) != foreignSubject || f.Verb != codec.LinkSub || !g.isSystem(string(f.Account)):
@@ -66,7 +65,7 @@ func (t *dialect) watchStreams(l *link.Link) (probe bool) {
 		case o.FoundJetStream != nil:
 			o.FoundJetStream(true)
 		}
-		return probe || t.handleOptimisticInterest(l, f)
+		return probe
 	}
 	if probe {
 		l.Dispatcher.Loop.AfterFunc(&t.timer, probeTime, func() {
@@ -74,7 +73,6 @@ func (t *dialect) watchStreams(l *link.Link) (probe bool) {
 			l.Close(link.ClientClosed)
 		})
 	}
-	return probe
 }
 
 func (*dialect) refuseForeign(l *link.Link, cluster string) {

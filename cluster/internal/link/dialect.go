@@ -27,8 +27,6 @@ type Dialect interface {
 	PeerError(l *Link, text string)
 	// MayTrace is called for a message with headers. If the result is false, the link drops the message.
 	MayTrace(l *Link, f *codec.LinkFrame) bool
-	// AccountAdded is called when this server has learned of an account, before the link sends the account's interest.
-	AccountAdded(l *Link, acc *delivery.Account)
 	// Forwarding returns the settings for the messages of an account. It is called once for each account.
 	Forwarding(l *Link, account string) Forwarding
 	// Closed is called once. The interest of the other server is forgotten in later turns.
@@ -84,9 +82,6 @@ func (Defaults) PeerError(l *Link, text string) {
 
 // MayTrace allows each message.
 func (Defaults) MayTrace(*Link, *codec.LinkFrame) bool { return true }
-
-// AccountAdded does nothing.
-func (Defaults) AccountAdded(*Link, *delivery.Account) {}
 
 // Apart puts all subscribers into one line.
 func (Defaults) Apart(*Link, *Behind) bool { return false }

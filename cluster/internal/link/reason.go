@@ -15,7 +15,6 @@ const (
 	ClientClosed          Reason = "Client Closed"
 	SlowConsumer          Reason = "Slow Consumer (Write Deadline)"
 	OutboundLimit         Reason = "Slow Consumer (Outbound Limit)"
-	WriteError            Reason = "Write Error"
 	ReadError             Reason = "Read Error"
 	ParseError            Reason = "Parse Error"
 	StaleConnection       Reason = "Stale Connection"

@@ -227,7 +227,6 @@ func (l *Link) accountAdded(acc *delivery.Account) {
 	if !l.ready || l.closing {
 		return
 	}
-	l.dialect.AccountAdded(l, acc)
 	l.syncAccounts([]*delivery.Account{acc})
 	pending := l.unknownAccounts[acc.Name]
 	delete(l.unknownAccounts, acc.Name)

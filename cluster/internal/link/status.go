@@ -47,7 +47,6 @@ type TLSState struct {
 // GatewayAccount describes the interest of another cluster in an account.
 type GatewayAccount struct {
 	Name, Mode string
-	Unwanted   int // subjects that the other cluster does not want
 	Subs       []RemoteSub
 }
 

@@ -75,10 +75,10 @@ func TestHelpAndList(t *testing.T) {
 	}
 }
 
-// js-replicated stands for replicated-async, which a single running server cannot serve. It is refused in words.
-func TestEarlierNameOfReplicatedScenario(t *testing.T) {
+// A single running server cannot serve a replicated scenario. It is refused in words.
+func TestReplicatedScenarioNeedsCluster(t *testing.T) {
 	target := startFake(t, &fakeServer{})
-	code, stdout, stderr := command("--url", target.Addr, "--scenario", "js-replicated")
+	code, stdout, stderr := command("--url", target.Addr, "--scenario", "replicated-async")
 	if code != exitUsage || !strings.Contains(stdout, scenarioNamed("replicated-async").Title) || !strings.Contains(stderr, "nothing was run") {
 		t.Fatalf("code %d\n%s\n%s", code, stdout, stderr)
 	}

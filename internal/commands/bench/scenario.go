@@ -181,7 +181,7 @@ func FindScenarios(list string) ([]*Scenario, error) {
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupReplicated && s.Name != replicatedMany }), nil
 	case "failover":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupFailover }), nil
-	case "http-auth", "doors": // "doors" is the name in 0.2.0
+	case "http-auth":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupDoors }), nil
 	case "queues":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupQueues }), nil
@@ -220,9 +220,6 @@ func selectScenarios(want func(*Scenario) bool) (out []*Scenario) {
 }
 
 func scenarioNamed(name string) *Scenario {
-	if name == "js-replicated" { // its name in earlier versions
-		name = "replicated-async"
-	}
 	for _, s := range catalogue {
 		if s.Name == name {
 			return s

@@ -50,8 +50,6 @@ func (s *Set) Clone() Set {
 func (s *Set) Len() uint64 { return s.count }
 
 // Ranges returns the number of ranges in the set.
-//
-// Deprecated: The server does not use it.
 func (s *Set) Ranges() int { return s.parts }
 
 // Clear empties the set.

@@ -10,11 +10,11 @@
 // # Ownership
 //
 // One goroutine owns a Wheel. It has no clock: the caller passes the time to
-// Expire. Clone makes a copy for another goroutine.
+// ExpireSome. Clone makes a copy for another goroutine.
 //
 // # Invariants
 //
-//	I1 Expire returns each entry whose deadline has passed once, ordered by deadline and
+//	I1 ExpireSome returns each entry whose deadline has passed once, ordered by deadline and
 //	   then by sequence.
 //	I2 Next is never later than the earliest deadline.
 //

@@ -200,18 +200,12 @@ func (w *Wheel) Forget(first, last uint64) {
 }
 
 // Next returns a time before which no entry is due, or false if the wheel is
-// empty. Only Expire updates this time by searching the slots, when all earlier
+// empty. Only ExpireSome updates this time by searching the slots, when all earlier
 // entries are gone.
 func (w *Wheel) Next() (int64, bool) { return w.low, w.count > 0 }
 
-// Expire removes the entries that are due at now and passes them to expired in
-// order.
-//
-// Deprecated: Use ExpireSome, which limits the cost.
-func (w *Wheel) Expire(now int64, expired func(Entry)) { w.ExpireSome(now, math.MaxInt, expired) }
-
-// ExpireSome is Expire for at most most entries, which need not be the earliest. more means that
-// others may be due.
+// ExpireSome removes at most most entries that are due, which need not be the earliest, and calls expired for each.
+// more means that others may be due.
 func (w *Wheel) ExpireSome(now int64, most int, expired func(Entry)) (more bool) {
 	if w.count == 0 || now < w.low {
 		return false

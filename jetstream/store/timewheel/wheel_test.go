@@ -48,7 +48,7 @@ func TestAgainstList(t *testing.T) {
 			case 3:
 				now += r.Int64N([]int64{1e6, 2e9, 1e11}[r.IntN(3)])
 				var got, want []Entry
-				w.Expire(now, func(e Entry) { got = append(got, e) })
+				w.ExpireSome(now, len(model)+1, func(e Entry) { got = append(got, e) })
 				for n, deadline := range model {
 					if deadline <= now {
 						want = append(want, Entry{n, deadline})

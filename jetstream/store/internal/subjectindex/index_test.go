@@ -196,3 +196,39 @@ func BenchmarkFind(b *testing.B) {
 		})
 	}
 }
+
+func naive(pattern, subject string) bool {
+	p, s := strings.Split(pattern, "."), strings.Split(subject, ".")
+	for i, token := range p {
+		if token == ">" && i == len(p)-1 {
+			return i < len(s) && (i < len(s)-1 || s[i] != "")
+		}
+		if i >= len(s) || (token != "*" && token != s[i]) || (token == "*" && s[i] == "") {
+			return false
+		}
+	}
+	return len(p) == len(s)
+}
+
+func FuzzMatches(f *testing.F) {
+	f.Add("a.*.>", "a.b.c")
+	f.Add("*", "")
+	f.Add("a..b", "a..b")
+	f.Fuzz(func(t *testing.T, pattern, subject string) {
+		want := naive(pattern, subject)
+		if got := Matches(pattern, subject); got != want {
+			t.Fatalf("match %q %q: got %v want %v", pattern, subject, got, want)
+		}
+		var x Index[int]
+		x.Insert([]byte(subject))
+		x.Insert([]byte(subject + ".x"))
+		found := false
+		x.Search(pattern, func() bool { return true }, func(s string, _ *int) bool {
+			found = found || s == subject
+			return true
+		})
+		if found != want {
+			t.Fatalf("search %q for %q: got %v", pattern, subject, found)
+		}
+	})
+}
