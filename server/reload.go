@@ -53,7 +53,7 @@ func (s *Server) Reload(o Options) error {
 	o.Directory.Follow(old.Directory)
 	s.accounts.follow(o.Directory, s.tokens.Known)
 	if running {
-		s.configureDoors(&o) // first, so that a login with the new directory does not meet the old issuers
+		s.configureClientAccess(&o) // first, so that a login with the new directory does not meet the old issuers
 	}
 	s.opts.Store(&o)
 	s.ResizeMemory()

@@ -30,7 +30,7 @@ func (s *Server) Start() error {
 	s.running = true
 	s.mu.Unlock()
 	s.hub.Start()
-	s.configureDoors(s.options())
+	s.configureClientAccess(s.options())
 	s.info.refresh() // the first event of the system account may leave before the client port is chosen
 	s.startQueues()
 	s.hub.Go(func() { s.watchdog.Run(s.quit) })

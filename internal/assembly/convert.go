@@ -60,7 +60,7 @@ func ServerOptions(o *config.Options) (server.Options, error) {
 	if options.MQTT, err = mqttOptions(o); err != nil {
 		return server.Options{}, err
 	}
-	if err := setDoors(&options, o); err != nil {
+	if err := setClientAccess(&options, o); err != nil {
 		return server.Options{}, err
 	}
 	return options, setTLS(&options, o)

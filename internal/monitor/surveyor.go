@@ -22,8 +22,8 @@ type surveyedJetStream interface {
 	Survey() *survey.JetStream
 }
 
-// surveyedDoors is a Source that has these figures.
-type surveyedDoors interface{ Doors() survey.Doors }
+// surveyedAccess is a Source that has these figures.
+type surveyedAccess interface{ ClientAccess() survey.ClientAccess }
 
 // surveyedMemory is a Source that has a memory budget.
 type surveyedMemory interface{ Memory() *memory.Budget }
@@ -61,9 +61,9 @@ func (s surveyor) Server() *survey.Server {
 	if q, ok := source.(surveyedMQTT); ok {
 		out.MQTTQueues = q.MQTTQueues()
 	}
-	if d, ok := source.(surveyedDoors); ok {
-		if out.Doors = d.Doors(); !out.Doors.HTTPCertificate.IsZero() {
-			out.Certificates = append(out.Certificates, survey.Certificate{Listener: "http", NotAfter: out.Doors.HTTPCertificate})
+	if d, ok := source.(surveyedAccess); ok {
+		if out.ClientAccess = d.ClientAccess(); !out.ClientAccess.HTTPCertificate.IsZero() {
+			out.Certificates = append(out.Certificates, survey.Certificate{Listener: "http", NotAfter: out.ClientAccess.HTTPCertificate})
 		}
 	}
 	for _, l := range figures.Loops {

@@ -41,7 +41,7 @@ type Server struct {
 	MQTTSessions int        `json:"mqtt_sessions"` // with or without a connection
 	MQTTQueues   MQTTQueues `json:"-"`
 
-	Doors Doors `json:"doors"`
+	ClientAccess ClientAccess `json:"access"`
 
 	Loops  []Worker `json:"loops"`
 	Shards []Worker `json:"shards"`
@@ -66,8 +66,8 @@ type Budget struct {
 	Pauses   int64 `json:"pauses"` // see machine.NearlyFull
 }
 
-// Doors has the figures of the HTTP API, of OpenID Connect tokens, of limits of rate and of certificates.
-type Doors struct {
+// ClientAccess has the figures of the HTTP API, of OpenID Connect tokens, of limits of rate and of certificates.
+type ClientAccess struct {
 	// These say which parts are configured.
 	HTTP       bool `json:"http"`
 	OIDC       bool `json:"oidc"`

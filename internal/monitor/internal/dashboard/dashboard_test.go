@@ -215,7 +215,7 @@ func TestFindings(t *testing.T) {
 		s.conns = []survey.Conn{{ID: 3, RatePauses: 9}, {ID: 4, Name: "shop", User: "ann", Slowed: true}}
 	})
 	finds("!There are no keys of OIDC issuer a;The keys of OIDC issuer b cannot be fetched;", func(s *source) {
-		s.server.Doors.Issuers = []survey.Issuer{{URL: "a"}, {URL: "b", Keys: 1}, {URL: "c", Keys: 1, Up: true}}
+		s.server.ClientAccess.Issuers = []survey.Issuer{{URL: "a"}, {URL: "b", Keys: 1}, {URL: "c", Keys: 1, Up: true}}
 	})
 	finds("Waiting messages use 80 % of outbound_limit;", func(s *source) { s.server.Outbound = 80 })
 	finds("Publishers are being slowed down;An event loop is busy 100 % of the time;", func(s *source) {

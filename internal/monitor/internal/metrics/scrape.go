@@ -62,7 +62,7 @@ func newScrape(ctx context.Context, sampler *sample.Sampler, o Options) *scrape 
 	if o.Connections {
 		s.conns = choose(s, "connections", o.Limit, pointers(s.open.Value), func(c *survey.Conn) uint64 { return uint64(c.InBytes + c.OutBytes) })
 	}
-	if s.server.Doors.RateLimits {
+	if s.server.ClientAccess.RateLimits {
 		s.slowed = choose(s, "slowed_clients", o.Limit, func(yield func(*survey.Conn)) {
 			for i := range s.open.Value {
 				if c := &s.open.Value[i]; c.Slowed {

@@ -9,7 +9,7 @@ import (
 // table lists all metrics, in the order of the documentation.
 var table = []section{
 	&serverMetrics, &memoryMetrics,
-	&infoMetrics, &certificateMetrics, &certificateFileMetrics, &credentialFileMetrics, &doorMetrics, &responseMetrics,
+	&infoMetrics, &certificateMetrics, &certificateFileMetrics, &credentialFileMetrics, &accessMetrics, &responseMetrics,
 	&issuerMetrics, &slowedMetrics,
 	&loopMetrics, &shardMetrics, &routeMetrics, &networkMetrics,
 	&storageMetrics, &backupMetrics, &memberMetrics, &groupMetrics, &replicaMetrics, &surveyMetrics, &leftOutMetrics,

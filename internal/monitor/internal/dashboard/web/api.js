@@ -19,7 +19,7 @@
  *   start: string, now: string, jetstream: boolean, cpu_time: number, memory: number, memory_limit: number,
  *   budget: { size: number, live_heap: number, uses: { class: string, use: string, bytes: number }[] | null },
  *   connections: number, connections_max: number, subscriptions: number, slow_consumers: number,
- *   outbound: number, outbound_limit: number, mqtt: boolean, mqtt_sessions: number, doors: Doors, loops: Worker[], shards: Worker[]
+ *   outbound: number, outbound_limit: number, mqtt: boolean, mqtt_sessions: number, access: ClientAccess, loops: Worker[], shards: Worker[]
  * }} Server
  */
 
@@ -27,7 +27,7 @@
  * @typedef {{
  *   http: boolean, oidc: boolean, rate_limits: boolean, responses: Record<string, number> | null,
  *   open_events: number, refused_tokens: number, slowed_clients: number
- * }} Doors
+ * }} ClientAccess
  */
 
 /**

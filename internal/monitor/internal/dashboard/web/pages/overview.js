@@ -11,7 +11,7 @@ import { slowReceivers, topSenders } from './connections.js';
 import { mostBehind } from './consumers.js';
 import { largestStreams } from './streams.js';
 
-/** @import { Doors, Finding, Status } from '../api.js' */
+/** @import { ClientAccess, Finding, Status } from '../api.js' */
 /** @import { Page } from '../main.js' */
 
 const icons = { good: 'm6.5 10.2 2.5 2.5 4.5-5', warning: 'M10 6v4.5M10 13.6v.1', critical: 'm7.3 7.3 5.4 5.4m0-5.4-5.4 5.4' };
@@ -51,22 +51,22 @@ function tiles({ server, jetstream }) {
  * Returns the tiles of the parts that are off by default.
  * @param {Status} status
  */
-function doorTiles({ server: { doors } }) {
-  const requests = last(rates((s) => responses(s.doors, 0)));
+function accessTiles({ server: { access } }) {
+  const requests = last(rates((s) => responses(s.access, 0)));
   return [
-    doors.http && tile('HTTP requests', requests === undefined ? none : rate(requests), `${compact(responses(doors, 0))} since the start, ${compact(responses(doors, 400))} refused`),
-    doors.http && tile('Open events', count(doors.open_events), 'readers over HTTP', link('connections', { q: 'http' })),
-    doors.oidc && tile('Refused tokens', count(doors.refused_tokens), 'the log has the reasons'),
-    doors.rate_limits && tile('Slowed clients', count(doors.slowed_clients), 'by rate_limits, since the start'),
+    access.http && tile('HTTP requests', requests === undefined ? none : rate(requests), `${compact(responses(access, 0))} since the start, ${compact(responses(access, 400))} refused`),
+    access.http && tile('Open events', count(access.open_events), 'readers over HTTP', link('connections', { q: 'http' })),
+    access.oidc && tile('Refused tokens', count(access.refused_tokens), 'the log has the reasons'),
+    access.rate_limits && tile('Slowed clients', count(access.slowed_clients), 'by rate_limits, since the start'),
   ];
 }
 
 /**
  * Counts the responses of the HTTP API.
- * @param {Doors} doors
+ * @param {ClientAccess} access
  * @param {number} least The lowest status that counts.
  */
-const responses = (doors, least) => Object.entries(doors.responses ?? {}).reduce((sum, [status, n]) => sum + (Number(status) >= least ? n : 0), 0);
+const responses = (access, least) => Object.entries(access.responses ?? {}).reduce((sum, [status, n]) => sum + (Number(status) >= least ? n : 0), 0);
 
 /**
  * @param {Status} first
@@ -84,7 +84,7 @@ export function overview(first) {
     elements: [findings, figures, h('div', { class: 'pair' }, ...[...charts, ...lists].map((part) => part.element))],
     update(status) {
       render(findings, ...verdicts(status));
-      render(figures, ...tiles(status), ...doorTiles(status));
+      render(figures, ...tiles(status), ...accessTiles(status));
       for (const c of charts) c.update();
     },
     refresh: () => Promise.all(lists.map((list) => list.refresh())),

@@ -2,10 +2,10 @@ package server
 
 import "peregrine/internal/seams/survey"
 
-// Doors returns the counters of the HTTP API, of tokens and of limits of rate. Any goroutine may call it.
-func (s *Server) Doors() survey.Doors {
+// ClientAccess returns the counters of the HTTP API, of tokens and of limits of rate. Any goroutine may call it.
+func (s *Server) ClientAccess() survey.ClientAccess {
 	o := s.options()
-	d := survey.Doors{
+	d := survey.ClientAccess{
 		HTTP: o.HTTP != nil, OIDC: len(o.OIDC) > 0, RateLimits: len(o.RateLimits) > 0,
 		RefusedTokens: s.logins.RefusedTokens(), SlowedClients: s.slowedClients.Load(), LostInput: s.drains.lostBytes.Load(),
 	}
@@ -18,8 +18,8 @@ func (s *Server) Doors() survey.Doors {
 	return d
 }
 
-// configureDoors applies the options for tokens, rates and senders. The caller then lets the loops review their sessions.
-func (s *Server) configureDoors(o *Options) {
+// configureClientAccess applies the options for tokens, rates and senders. The caller then lets the loops review their sessions.
+func (s *Server) configureClientAccess(o *Options) {
 	s.logins.ConfigureIssuers(o.OIDC)
 	s.rates.Configure(o.RateLimits)
 	s.hub.SetSenderInfo(o.SenderInfo)

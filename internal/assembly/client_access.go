@@ -11,8 +11,8 @@ import (
 	"peregrine/server"
 )
 
-// setDoors converts the options of the HTTP API, of tokens, rates and senders into s.
-func setDoors(s *server.Options, o *config.Options) error {
+// setClientAccess converts the options of the HTTP API, of tokens, rates and senders into s.
+func setClientAccess(s *server.Options, o *config.Options) error {
 	p := o.Peregrine
 	for _, i := range p.OIDC {
 		s.OIDC = append(s.OIDC, issuer(i))
@@ -68,9 +68,9 @@ func issuer(i *config.OIDC) *oidc.Issuer {
 	return out
 }
 
-// Doors returns the figures of the HTTP API, of tokens, rates and certificates.
-func (s Source) Doors() survey.Doors {
-	d := s.Server.Doors()
+// ClientAccess returns the figures of the HTTP API, of tokens, rates and certificates.
+func (s Source) ClientAccess() survey.ClientAccess {
+	d := s.Server.ClientAccess()
 	e := s.Effective.Load()
 	d.CredentialFiles = credentialEnds(e.Options)
 	d.CertificateFiles = e.certificateEnds

@@ -9,19 +9,19 @@ import (
 	"peregrine/internal/seams/survey"
 )
 
-var doorMetrics = group[*survey.Doors]{
+var accessMetrics = group[*survey.ClientAccess]{
 	title: "HTTP, tokens and limits of rate",
-	rows:  func(s *scrape, add func(*survey.Doors, ...string)) { add(&s.server.Doors) },
-	metrics: []metric[*survey.Doors]{
+	rows:  func(s *scrape, add func(*survey.ClientAccess, ...string)) { add(&s.server.ClientAccess) },
+	metrics: []metric[*survey.ClientAccess]{
 		gauge("peregrine_http_open_events", "Open responses with server-sent events. Absent without http_api.",
-			func(d *survey.Doors) float64 { return when(d.HTTP, float64(d.OpenEvents)) }),
+			func(d *survey.ClientAccess) float64 { return when(d.HTTP, float64(d.OpenEvents)) }),
 		counter("peregrine_oidc_refused_tokens_total", "Refused OpenID Connect tokens. Absent without oidc.",
-			func(d *survey.Doors) float64 { return when(d.OIDC, float64(d.RefusedTokens)) }),
+			func(d *survey.ClientAccess) float64 { return when(d.OIDC, float64(d.RefusedTokens)) }),
 		counter("peregrine_slowed_clients_total", "Connections that have been over a limit of rate. Absent without rate_limits.",
-			func(d *survey.Doors) float64 { return when(d.RateLimits, float64(d.SlowedClients)) }),
+			func(d *survey.ClientAccess) float64 { return when(d.RateLimits, float64(d.SlowedClients)) }),
 		counter("peregrine_lost_input_bytes_total",
 			"Bytes of throttled clients, or of MQTT connections that were taken over, that arrived but were never read.",
-			func(d *survey.Doors) float64 { return float64(d.LostInput) }),
+			func(d *survey.ClientAccess) float64 { return float64(d.LostInput) }),
 	},
 }
 
@@ -29,7 +29,7 @@ var issuerMetrics = group[survey.Issuer]{
 	title:  "Each issuer of OpenID Connect tokens",
 	labels: []string{"issuer"},
 	rows: func(s *scrape, add func(survey.Issuer, ...string)) {
-		for _, i := range s.server.Doors.Issuers {
+		for _, i := range s.server.ClientAccess.Issuers {
 			add(i, i.URL)
 		}
 	},
@@ -63,7 +63,7 @@ var responseMetrics = group[int64]{
 	title:  "Each status of the HTTP API",
 	labels: []string{"code"},
 	rows: func(s *scrape, add func(int64, ...string)) {
-		responses := s.server.Doors.Responses
+		responses := s.server.ClientAccess.Responses
 		for _, status := range slices.Sorted(maps.Keys(responses)) {
 			add(responses[status], strconv.Itoa(status))
 		}
@@ -75,7 +75,7 @@ var certificateFileMetrics = group[time.Time]{
 	title:  "Each certificate in use",
 	labels: []string{"file"},
 	rows: func(s *scrape, add func(time.Time, ...string)) {
-		ends := s.server.Doors.CertificateFiles
+		ends := s.server.ClientAccess.CertificateFiles
 		for _, file := range slices.Sorted(maps.Keys(ends)) {
 			add(ends[file], file)
 		}
@@ -90,7 +90,7 @@ var credentialFileMetrics = group[time.Time]{
 	title:  "Each file with credentials of this leaf node that expire",
 	labels: []string{"file"},
 	rows: func(s *scrape, add func(time.Time, ...string)) {
-		ends := s.server.Doors.CredentialFiles
+		ends := s.server.ClientAccess.CredentialFiles
 		for _, file := range slices.Sorted(maps.Keys(ends)) {
 			add(ends[file], file)
 		}

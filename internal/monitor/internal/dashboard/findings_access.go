@@ -8,7 +8,7 @@ import (
 )
 
 func (c *checkup) checkIssuers() {
-	for _, i := range c.server.Doors.Issuers {
+	for _, i := range c.server.ClientAccess.Issuers {
 		switch {
 		case i.Keys == 0:
 			c.alarm("", "No token of this issuer can log in. The log says why.", "There are no keys of OIDC issuer "+sample.Text(i.URL))
