@@ -68,12 +68,7 @@ func (a *Account) Limits() *Limits { return a.limits.Load() }
 func (a *Account) Capacity() *Capacity { return a.directory.Capacity() }
 
 // System returns the system account of the account's server, or nil.
-func (a *Account) System() port.Place {
-	if place := a.directory.system.Load(); place != nil {
-		return *place
-	}
-	return nil
-}
+func (a *Account) System() port.Place { return a.directory.System() }
 
 // Enabled reports whether the account has JetStream.
 func (a *Account) Enabled() bool { return a.limits.Load() != nil }

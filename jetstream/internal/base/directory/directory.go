@@ -22,6 +22,7 @@ type Directory struct {
 	budget   *budget.Budget
 	capacity atomic.Pointer[Capacity]
 	system   atomic.Pointer[port.Place]
+	onSystem atomic.Pointer[func()]
 
 	mu       sync.RWMutex // guards accounts
 	accounts map[string]*Account
@@ -82,7 +83,23 @@ func (d *Directory) AdmitStream() *api.Error {
 }
 
 // SetSystem records the system account.
-func (d *Directory) SetSystem(place port.Place) { d.system.Store(&place) }
+func (d *Directory) SetSystem(place port.Place) {
+	d.system.Store(&place)
+	if notify := d.onSystem.Load(); notify != nil {
+		(*notify)()
+	}
+}
+
+// OnSystem makes each later SetSystem call notify, which must not block. It replaces the function of an earlier call.
+func (d *Directory) OnSystem(notify func()) { d.onSystem.Store(&notify) }
+
+// System returns the system account, or nil.
+func (d *Directory) System() port.Place {
+	if place := d.system.Load(); place != nil {
+		return *place
+	}
+	return nil
+}
 
 // NewAccount returns an account without JetStream that is not listed.
 func (d *Directory) NewAccount(place port.Place) *Account {

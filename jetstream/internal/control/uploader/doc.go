@@ -1,5 +1,5 @@
 // Package uploader writes the continuous backup of the streams that a server leads, and prunes the backup repository.
-// Package points defines the format and its terms.
+// Package backuprepo defines the format and its terms.
 //
 // # Steps of a round
 //

@@ -30,6 +30,7 @@ type outcome struct {
 	Unsettled bool `json:"unsettled,omitempty"`
 
 	unconfirmed bool // Error is about a stream that has not confirmed its state
+	alone       bool // no other member was asked
 }
 
 // roundRequests has the callbacks that wait for the next round. Any goroutine may use it.
@@ -100,21 +101,12 @@ func roundSubject(server peers.ServerID) string {
 	return fmt.Sprintf("$JSC.BACKUP.ROUND.%016x", uint64(server))
 }
 
-// system returns the system account, or nil.
-func (s *session) system() port.Place {
-	accounts := s.Directory.Accounts()
-	if len(accounts) == 0 {
-		return nil
-	}
-	return accounts[0].System()
-}
-
 // subscribeToRequests does nothing if it has succeeded before.
 func (s *session) subscribeToRequests() {
 	if s.members == nil || s.members.leaveRequests != nil {
 		return
 	}
-	if system := s.system(); system != nil {
+	if system := s.Directory.System(); system != nil {
 		s.members.leaveRequests, _ = system.Join(roundSubject(s.View.Self()), roundServer{s, system}) // the job tries again
 	}
 }
@@ -200,7 +192,7 @@ func (s *session) finish(ctx context.Context, allMembers bool) error {
 			return err
 		case o.Error != "":
 			failures++
-			withoutQuorum := o.unconfirmed && s.View != nil && !allMembers // the next round would no longer see the stream
+			withoutQuorum := o.unconfirmed && s.View != nil && o.alone // the next round would no longer see the stream
 			if withoutQuorum || failures == finishFailuresMax {
 				return errors.New(o.Error)
 			}
@@ -229,7 +221,7 @@ func (s *session) after(d time.Duration) <-chan struct{} {
 
 // pass requests one round from each server, and merges the outcomes.
 func (s *session) pass(ctx context.Context, allMembers bool) (all outcome, err error) {
-	system := s.system()
+	system := s.Directory.System()
 	answers := func(server peers.ServerID) bool { return s.View.Up(server) && system.Listening(roundSubject(server)) }
 	awaited := map[peers.ServerID]string{} // the names of other members
 	if allMembers && system != nil {
@@ -239,6 +231,7 @@ func (s *session) pass(ctx context.Context, allMembers bool) (all outcome, err e
 			}
 		}
 	}
+	all.alone = len(awaited) == 0
 	results := make(outcomes, len(awaited)+1)
 	if len(awaited) > 0 {
 		inbox := "$JSC.R." + s.Env.NewID()

@@ -186,7 +186,7 @@ func (s *session) compare() error {
 	if m == nil || s.quick.Owner == 0 {
 		return nil
 	}
-	system := s.system()
+	system := s.Directory.System()
 	if system == nil {
 		return nil
 	}

@@ -163,6 +163,9 @@ func (s *session) run() {
 	s.recallAge()
 	s.refused = s.RefusalFile.Read() == s.placeID()
 	s.recallClaim()
+	if s.members != nil {
+		s.Directory.OnSystem(s.task.Wake) // a member that stops relies on the subscription below
+	}
 	s.lastRound = s.wall()
 	s.retryAt = s.Env.Now() + int64(min(startDelay, settings.Every))
 	for s.ctx.Err() == nil {
