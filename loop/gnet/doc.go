@@ -2,10 +2,6 @@
 // exports (epoll, kqueue). On Windows, gnet has no poller and serves its sockets through
 // package net. So does this engine, with loop/internal/netsock.
 //
-// # Words
-//
-// Interest is the set of events that the poller reports for a descriptor.
-//
 // # Ownership
 //
 // An Engine belongs to the goroutine that calls Run. Other goroutines may only
@@ -15,6 +11,11 @@
 //
 //	I1  Write interest is on exactly while the socket does not accept more bytes.
 //	I2  No event is reported for a descriptor after Remove.
+//
+// # Why events are edge-triggered
+//
+// With kqueue, gnet's poller cannot stop the read events of a descriptor, so a paused socket would be reported without end.
+// The engine therefore remembers which sockets may have input, and reads each of them once in a turn.
 //
 // # Why the poller and not the engine
 //

@@ -20,19 +20,26 @@ import (
 type Engine struct {
 	poller *netpoll.Poller
 	ev     loop.Events
-	fds    table.Table[interest] // by descriptor
+	fds    table.Table[socket] // by descriptor
 	chore  queue.Func
 	end    error
+
+	// unread lists the descriptors that get a read without an event. spare is the list of the previous turn.
+	unread, spare []int
 
 	// A Wake during Woken goes through a pipe, see doc.go.
 	inside atomic.Bool // Woken runs
 	pipe   [2]int
 }
 
-// interest describes which events are registered for a descriptor.
-type interest struct {
-	known       bool
-	read, write bool
+// socket is the state of a descriptor.
+type socket struct {
+	known    bool
+	paused   bool
+	readable bool // the poller has reported input that may not be read yet
+	ended    bool // the peer has closed its side, so the reads must go on until they fail
+	listed   bool // in Engine.unread
+	write    bool // the poller reports when the socket takes bytes again
 }
 
 // New opens a poller.
@@ -88,25 +95,70 @@ func (e *Engine) event(fd int, event netpoll.IOEvent, flags netpoll.IOFlags) err
 	if fd == e.pipe[0] {
 		var rings [64]byte
 		_, _ = unix.Read(fd, rings[:])
+		e.readListed()
 		return e.woken()
 	}
-	if !e.fds.Get(fd).known {
+	s := e.fds.Ref(fd)
+	if s == nil {
 		return nil
 	}
-	if netpoll.IsWriteEvent(event) && e.fds.Get(fd).write {
+	broken := netpoll.IsErrorEvent(event, flags)
+	s.ended = s.ended || broken || event&peerClosed != 0
+	s.readable = s.readable || s.ended || netpoll.IsReadEvent(event)
+	if s.write && (broken || netpoll.IsWriteEvent(event)) {
 		e.ev.Writable(fd)
 	}
-	// Errors and hang-ups are returned by the next read, even if the connection
-	// is paused. Otherwise the poller would report them again and again,
-	// because it is level-triggered.
-	w := e.fds.Get(fd)
-	if broken := netpoll.IsErrorEvent(event, flags); !w.known || !(broken || w.read && netpoll.IsReadEvent(event)) {
-		return nil
+	if !e.fds.Get(fd).listed {
+		e.read(fd)
+	}
+	return nil
+}
+
+// read reads a descriptor once, if it has input and is not paused. It lists the descriptor if more input may be left.
+func (e *Engine) read(fd int) {
+	if s := e.fds.Get(fd); !s.readable || s.paused {
+		return
 	}
 	if b := e.ev.ReadBuffer(fd); b != nil {
-		if n, err := loop.ReadFD(fd, b); err != loop.ErrAgain {
+		n, err := loop.ReadFD(fd, b)
+		s := e.fds.Ref(fd)
+		s.readable = err != loop.ErrAgain && (err != nil || n == len(b) || s.ended)
+		if err != loop.ErrAgain {
 			e.ev.Received(fd, n, err)
 		}
+	}
+	e.list(fd)
+}
+
+// list schedules a read for the next turn, if the descriptor needs one.
+func (e *Engine) list(fd int) {
+	s := e.fds.Ref(fd)
+	if s == nil || !s.readable || s.paused || s.listed {
+		return
+	}
+	s.listed = true
+	e.unread = append(e.unread, fd)
+	if len(e.unread) == 1 {
+		_ = e.ring() // fails only after Close
+	}
+}
+
+func (e *Engine) readListed() {
+	listed := e.unread
+	e.unread = e.spare[:0]
+	for _, fd := range listed {
+		if s := e.fds.Ref(fd); s != nil && s.listed {
+			s.listed = false
+			e.read(fd)
+		}
+	}
+	e.spare = listed
+}
+
+// ring causes an event of the pipe.
+func (e *Engine) ring() error {
+	if _, err := unix.Write(e.pipe[1], []byte{0}); err != nil && err != unix.EAGAIN { // if the pipe is full, the bell has already rung
+		return os.NewSyscallError("write", err)
 	}
 	return nil
 }
@@ -114,83 +166,61 @@ func (e *Engine) event(fd int, event netpoll.IOEvent, flags netpoll.IOFlags) err
 // Wake implements loop.Engine. Any goroutine.
 func (e *Engine) Wake() error {
 	if e.inside.Load() {
-		if _, err := unix.Write(e.pipe[1], []byte{0}); err != nil && err != unix.EAGAIN { // if the pipe is full, the bell has already rung
-			return os.NewSyscallError("write", err)
-		}
-		return nil
+		return e.ring()
 	}
 	return e.poller.Trigger(queue.HighPriority, e.chore, nil)
 }
 
 // Add implements loop.Engine.
 func (e *Engine) Add(fd int) error {
-	e.fds.Put(fd, interest{known: true})
-	if err := e.set(fd, true, false); err != nil {
-		e.fds.Delete(fd)
+	if err := e.poller.AddRead(&netpoll.PollAttachment{FD: fd}, true); err != nil {
 		return err
 	}
+	e.fds.Put(fd, socket{known: true})
 	return nil
-}
-
-// set changes the registered events of fd to (read, write) with the calls that
-// the poller has. They can add and modify events, but they cannot turn off
-// reading when both are on.
-func (e *Engine) set(fd int, read, write bool) (err error) {
-	w := e.fds.Ref(fd)
-	if w == nil || w.read == read && w.write == write {
-		return nil
-	}
-	pa := netpoll.PollAttachment{FD: fd}
-	registered := w.read || w.write
-	switch {
-	case !read && !write:
-		err = e.poller.Delete(fd)
-	case read && write && registered:
-		err = e.poller.ModReadWrite(&pa, false)
-	case read && write:
-		err = e.poller.AddReadWrite(&pa, false)
-	case read && registered:
-		err = e.poller.ModRead(&pa, false)
-	case read:
-		err = e.poller.AddRead(&pa, false)
-	default: // write only
-		if registered {
-			if err = e.poller.Delete(fd); err != nil {
-				return err
-			}
-			*w = interest{known: w.known}
-		}
-		err = e.poller.AddWrite(&pa, false)
-	}
-	if err == nil {
-		w.read, w.write = read, write
-	}
-	return err
 }
 
 // Remove implements loop.Engine.
 func (e *Engine) Remove(fd int) error {
-	err := e.set(fd, false, false)
+	if !e.fds.Get(fd).known {
+		return nil
+	}
 	e.fds.Delete(fd)
-	return err
+	return e.poller.Delete(fd)
 }
 
 // Pause implements loop.Engine.
-func (e *Engine) Pause(fd int) error { return e.set(fd, false, e.fds.Get(fd).write) }
+func (e *Engine) Pause(fd int) error {
+	if s := e.fds.Ref(fd); s != nil {
+		s.paused = true
+	}
+	return nil
+}
 
 // Resume implements loop.Engine.
-func (e *Engine) Resume(fd int) error { return e.set(fd, true, e.fds.Get(fd).write) }
+func (e *Engine) Resume(fd int) error {
+	if s := e.fds.Ref(fd); s != nil {
+		s.paused = false
+		e.list(fd)
+	}
+	return nil
+}
 
 // Write implements loop.Engine.
 func (e *Engine) Write(fd int, iov [][]byte) (int, error) {
 	n, err := loop.WriteFD(fd, iov)
-	if !e.fds.Get(fd).known {
-		return n, err // the connection was rejected before Add; its last bytes may be lost
+	s := e.fds.Ref(fd)
+	full := err == loop.ErrAgain
+	if s == nil || (!full && !s.write) {
+		return n, err // without s, the connection was rejected before Add; its last bytes may be lost
 	}
-	if w := e.fds.Get(fd); (err == loop.ErrAgain) != w.write {
-		if serr := e.set(fd, w.read, !w.write); serr != nil && (err == nil || err == loop.ErrAgain) {
-			err = serr
-		}
+	modify := e.poller.ModRead
+	if full {
+		modify = e.poller.ModReadWrite
+	}
+	s.write = full
+	if failed := modify(&netpoll.PollAttachment{FD: fd}, true); failed != nil && (err == nil || full) {
+		err = failed
 	}
 	return n, err
 }
