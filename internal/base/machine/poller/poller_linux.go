@@ -27,6 +27,7 @@ type Poller struct {
 	found     func(uintptr) bool // for gateConn, allocated once
 	MayHold   bool               // the runtime's signal can end a hold
 	holds     bool
+	slept     bool // during the present Wait
 	yieldedAt time.Time
 	events    [32]unix.EpollEvent
 	keys      []int32
@@ -61,7 +62,7 @@ func New() (p *Poller, err error) {
 		}
 		return nil, err
 	}
-	p.found = func(uintptr) bool { return len(p.Look()) > 0 }
+	p.found = p.hasEvents
 	return p, nil
 }
 
@@ -84,8 +85,29 @@ func (p *Poller) openGate() (err error) {
 // Wait returns the keys of the next events, which are borrowed until the next call.
 func (p *Poller) Wait() []int32 {
 	p.setHolds(false)
+	p.slept = false
 	_ = p.gateConn.Read(p.found) // fails only for a closed file
 	return p.keys
+}
+
+// hasEvents fetches the events. It returns false only after a wait has found the gate empty: Go's poller is edge-triggered, and
+// epoll(7) promises another event only then. gVisor depends on that.
+func (p *Poller) hasEvents(uintptr) bool {
+	if p.slept && len(p.Look()) > 0 {
+		return true
+	}
+	for !p.gateIsEmpty() {
+		if len(p.Look()) > 0 {
+			return true
+		}
+	}
+	p.slept = true
+	return false
+}
+
+func (p *Poller) gateIsEmpty() bool {
+	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.gate), uintptr(unsafe.Pointer(&p.events)), 1, 0, 0, 0)
+	return n == 0 && errno == 0
 }
 
 // yieldEvery is less than the 10 ms after which the runtime interrupts a goroutine, which might be within a loop's turn.
