@@ -61,10 +61,7 @@ func moveData(data, storeDir string, rename func(from, to string) error) error {
 	if err := vfs.RemoveAll(source, part); err != nil {
 		return err
 	}
-	if err := source.Rename(name, part); err != nil {
-		return err
-	}
-	return errors.Join(source.SyncDir("."), vfs.RemoveAll(source, part))
+	return vfs.RemoveFolder(source, name, part)
 }
 
 // copyData copies a data folder while no server can open it. The copy gets its name when it is complete and durable.

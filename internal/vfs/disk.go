@@ -213,7 +213,7 @@ func (d *Disk) SyncDir(dir string) error {
 	if err != nil {
 		return wrap(err)
 	}
-	err = syncFailed(f.Sync())
+	err = syncFailed(syncFolder(f))
 	if closeErr := f.Close(); err == nil {
 		err = closeErr
 	}

@@ -46,7 +46,15 @@ func syncAbove(dir string) error {
 		return err
 	}
 	defer f.Close()
-	if err := f.Sync(); err != nil && !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) && !machine.IsReadOnly(err) {
+	if err := syncFolder(f); !machine.IsReadOnly(err) {
+		return err
+	}
+	return nil
+}
+
+// syncFolder does nothing on a file system that has no fsync for directories.
+func syncFolder(f *os.File) error {
+	if err := f.Sync(); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
 	return nil

@@ -3,6 +3,8 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"strings"
 	"testing"
 
 	"peregrine/internal/vfs"
@@ -78,5 +80,33 @@ func TestOpeningDeletesTheConsumersOfADeletedStream(t *testing.T) {
 	closed := w.e.Close()
 	if gone, err := wholeOrGone(w, disk.Crash(w.r, vfs.CrashOptions{})); !gone || errors.Join(closed, err) != nil {
 		t.Fatalf("gone: %t, %v", gone, errors.Join(closed, err))
+	}
+}
+
+func TestOpeningSurvivesFilesThatCannotBeRemoved(t *testing.T) {
+	for _, refused := range []vfs.Op{vfs.OpRename, vfs.OpRemove} {
+		w, disk := newSim(1), vfs.NewMem()
+		st := streamWithConsumers(t, w, disk)
+		w.e.catalog.doom(st.id)
+		if err := w.e.Close(); err != nil {
+			t.Fatal(err)
+		}
+		disk = disk.Crash(w.r, vfs.CrashOptions{})
+		w = w.fork(w.r)
+		report, err := w.open(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+			if c.Op == refused && strings.HasPrefix(c.Name, streamDir(st.id)) {
+				return vfs.Fault{Err: fs.ErrPermission}
+			}
+			return vfs.Fault{}
+		}))
+		if err != nil || report.Streams != 0 || len(report.Quarantined) > 0 {
+			t.Fatalf("%v is refused: %+v, %v", refused, report, err)
+		}
+		closed := w.e.Close()
+		disk = disk.Crash(w.r, vfs.CrashOptions{})
+		gone, err := wholeOrGone(w, disk)
+		if left, _ := disk.List(streamsDir); !gone || len(left) > 0 || errors.Join(closed, err) != nil {
+			t.Errorf("after %v was refused, gone: %t, left: %v, %v", refused, gone, left, errors.Join(closed, err))
+		}
 	}
 }

@@ -158,14 +158,7 @@ const goneSuffix = ".gone"
 // removeStream removes a stream's folder.
 func (e *Engine) removeStream(id ID) error {
 	dir := streamDir(id)
-	err := e.fs.Rename(dir, dir+goneSuffix)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := e.fs.SyncDir(streamsDir); err != nil {
-		return err
-	}
-	return vfs.RemoveAll(e.fs, dir+goneSuffix)
+	return vfs.RemoveFolder(e.fs, dir, dir+goneSuffix)
 }
 
 // removeConsumer removes a consumer's files.

@@ -413,11 +413,12 @@ func (p *opening) tidy() error {
 			remove = func() error { return e.removeConsumer(x.id, x.stream) }
 			delete(p.files, x.stream)
 		}
+		p.gone[x.id] = true
 		if err := remove(); err != nil {
-			return fmt.Errorf("engine: remove %d, which was deleted: %w", x.id, err)
+			e.options.Logf("engine: files of %d are left until the next start: %v", x.id, err)
+			continue
 		}
 		e.catalog.gone(x.id)
-		p.gone[x.id] = true
 	}
 	return p.orphans()
 }
@@ -434,7 +435,7 @@ func (p *opening) orphans() error {
 		if base, gone := strings.CutSuffix(f.Name, goneSuffix); gone {
 			if _, ok := idOfName(base); ok {
 				if err := vfs.RemoveAll(e.fs, path.Join(streamsDir, f.Name)); err != nil {
-					return fmt.Errorf("engine: remove %s: %w", path.Join(streamsDir, f.Name), err)
+					e.options.Logf("engine: %s is left until the next start: %v", path.Join(streamsDir, f.Name), err)
 				}
 				continue
 			}
@@ -442,6 +443,9 @@ func (p *opening) orphans() error {
 		id, known := idOfName(f.Name)
 		p.largest = max(p.largest, id)
 		if x := e.catalog.find(id); known && x != nil && x.stream == 0 {
+			if x.doomed {
+				continue
+			}
 			if err := p.orphanConsumers(id); err != nil {
 				return err
 			}
@@ -522,10 +526,10 @@ func (e *Engine) quarantine(dir, name string) (to string, err error) {
 			return to, err
 		}
 	}
-	if err := fsys.Rename(path.Join(dir, name), to); err != nil {
+	if err := vfs.Move(fsys, path.Join(dir, name), to); err != nil {
 		return to, err
 	}
-	return to, fsys.SyncDir(target) // a renaming is atomic
+	return to, fsys.SyncDir(target)
 }
 
 // claim registers all assets as owners in the log, and releases the records

@@ -141,7 +141,7 @@ func (p *opening) revive() error {
 			p.broken(id, fmt.Errorf("engine: %s: %w", dir, err))
 			continue
 		}
-		if err := e.fs.Rename(dir, streamDir(id)); err != nil {
+		if err := vfs.Move(e.fs, dir, streamDir(id)); err != nil {
 			return err
 		}
 		for _, x := range entries {
