@@ -40,10 +40,13 @@ func memoryOf(core Core, heap int64) *memory.Budget {
 	return memory.New(heap, false)
 }
 
+// ShardsMax bounds Options.Shards.
+const ShardsMax = 256
+
 // complete sets the defaults for the number of shards and the limits of queues.
 func (o *Options) complete() {
 	if o.Shards == 0 {
-		o.Shards = machine.UsableCPUs
+		o.Shards = min(machine.UsableCPUs, ShardsMax)
 	}
 	if o.RequestsMax <= 0 {
 		o.RequestsMax = 10_000

@@ -241,7 +241,7 @@ func (l *Loop) PostFrom(from *Loop, fn func()) {
 // own continuation would otherwise never leave the turn.
 func (l *Loop) drain() {
 	fetched := false
-	for range drainMax {
+	for range l.drainMax() {
 		if l.mail.list == nil {
 			if fetched {
 				return
@@ -284,7 +284,7 @@ const nodeItemsMax = 8 << 10
 // drainMax bounds one drain. It is larger than the number of nodes that all
 // loops together may have under way to this one, so I2 holds. Only a flood of
 // Posts reaches it.
-const drainMax = 1 << 14
+func (l *Loop) drainMax() int { return max(2*len(l.group.loops), 32) * mailboxMax }
 
 func (l *Loop) receive(n *node) {
 	for i := range n.items {

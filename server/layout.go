@@ -9,10 +9,8 @@ import (
 
 	"peregrine/internal/base/machine/cpus"
 	"peregrine/internal/config"
+	"peregrine/jetstream"
 )
-
-// shardsMax bounds Options.Shards.
-const shardsMax = 256
 
 // layout holds the options that say how many loops and shards there are, and where they run.
 type layout struct {
@@ -53,8 +51,8 @@ func (o *Options) completeLayout() error {
 	if o.Loops < 0 || o.Loops > loopsMax {
 		return fmt.Errorf("loops must be between 1 and %d, not %d", loopsMax, o.Loops)
 	}
-	if o.Shards < 0 || o.Shards > shardsMax {
-		return fmt.Errorf("shards must be between 1 and %d, not %d", shardsMax, o.Shards)
+	if o.Shards < 0 || o.Shards > jetstream.ShardsMax {
+		return fmt.Errorf("shards must be between 1 and %d, not %d", jetstream.ShardsMax, o.Shards)
 	}
 	if slices.Equal(o.PinCPUs, []int{config.AutoCPUs}) {
 		if err := o.planLayout(); err != nil {

@@ -1,8 +1,8 @@
 package cpus
 
 import (
-	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,8 +23,8 @@ type Binding struct {
 // bound records which threads have a Binding.
 var bound struct {
 	sync.Mutex
-	free      unix.CPUSet // the affinity of all other threads
-	used      unix.CPUSet // the CPUs of all Bindings so far
+	free      unix.CPUSetDynamic // the affinity of all other threads
+	used      unix.CPUSetDynamic // the CPUs of all Bindings so far
 	threads   map[int]*Binding
 	settled   map[int]bool // threads that searchRegularly has examined; an operator may have set their affinity since
 	searching bool         // a call of searchRegularly is scheduled
@@ -35,34 +35,23 @@ func ThreadID() int { return unix.Gettid() }
 
 // Bind returns a Binding without a thread, or an error if the process cannot use the CPU.
 func Bind(cpu int) (*Binding, error) {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
+	if err := Check(cpu); err != nil {
+		return nil, err
+	}
 	bound.Lock()
 	defer bound.Unlock()
-	var before unix.CPUSet
-	if err := unix.SchedGetaffinity(0, &before); err != nil {
-		return nil, fmt.Errorf("reading the CPU affinity: %w", err)
-	}
 	if bound.threads == nil {
+		free, err := affinityOf(0)
+		if err != nil {
+			return nil, err
+		}
+		bound.free = free
+		bound.used = unix.NewCPUSet(cpusMax)
 		bound.threads = map[int]*Binding{}
 		bound.settled = map[int]bool{}
-		bound.free = before
-	}
-	if err := restrict(0, cpu); err != nil {
-		return nil, fmt.Errorf("pinning to CPU %d: %w", cpu, err)
 	}
 	bound.used.Set(cpu)
-	return &Binding{cpu: cpu}, unix.SchedSetaffinity(0, &before)
-}
-
-// usable is Allowed without the effect of Bindings: any goroutine can run on a bound thread.
-func usable() ([]int, error) {
-	bound.Lock()
-	defer bound.Unlock()
-	if bound.threads == nil {
-		return Allowed()
-	}
-	return listOf(&bound.free), nil
+	return &Binding{cpu: cpu}, nil
 }
 
 // Follow gives the CPU to a thread, and frees the previous one. It makes no system call if the thread has the CPU already.
@@ -109,14 +98,14 @@ func (b *Binding) CheckThreads() {
 
 // free moves a thread away from a CPU, and then allows it all CPUs.
 func free(thread, cpu int) {
-	others := bound.free
+	others := slices.Clone(bound.free)
 	others.Clear(cpu)
-	_ = unix.SchedSetaffinity(thread, &others)
-	_ = unix.SchedSetaffinity(thread, &bound.free)
+	_ = unix.SchedSetaffinityDynamic(thread, others)
+	_ = unix.SchedSetaffinityDynamic(thread, bound.free)
 }
 
 func restrict(thread, cpu int) error {
-	var set unix.CPUSet
+	set := unix.NewCPUSet(cpusMax)
 	set.Set(cpu)
-	return unix.SchedSetaffinity(thread, &set)
+	return unix.SchedSetaffinityDynamic(thread, set)
 }

@@ -41,16 +41,31 @@ func TestABindingTakesItsThreadBack(t *testing.T) {
 	}
 }
 
-// Any goroutine can run on a bound thread for a moment, such as the one that checks the options of a reload.
-func TestCheckIgnoresABinding(t *testing.T) {
-	allowed, first, last := twoBindings(t)
+// The CPUs of isolcpus are outside the inherited affinity. The options of a reload may be checked on a bound thread.
+func TestCheckIgnoresTheAffinity(t *testing.T) {
+	allowed, first, _ := twoBindings(t)
 	first.Follow(ThreadID())
 	for _, cpu := range allowed {
 		if err := Check(cpu); err != nil {
 			t.Error(err)
 		}
 	}
-	if Check(last.cpu+1) == nil {
-		t.Error("a CPU beyond the allowed ones is accepted")
+	if own, _ := Allowed(); !slices.Equal(own, []int{first.cpu}) {
+		t.Errorf("the check has changed the thread's CPUs to %v", own)
+	}
+	if Check(cpusMax-1) == nil {
+		t.Error("a CPU that does not exist is accepted")
+	}
+}
+
+func TestTheSearchPinsAThreadAgain(t *testing.T) {
+	_, first, last := twoBindings(t)
+	first.Follow(ThreadID())
+	if err := restrict(0, last.cpu); err != nil {
+		t.Fatal(err)
+	}
+	searchRegularly()
+	if own, _ := Allowed(); !slices.Equal(own, []int{first.cpu}) {
+		t.Errorf("the thread has CPUs %v, want %d", own, first.cpu)
 	}
 }

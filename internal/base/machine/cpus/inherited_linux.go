@@ -44,6 +44,9 @@ func searchRegularly() {
 	}
 	bound.Lock()
 	defer bound.Unlock()
+	for thread, b := range bound.threads {
+		_ = restrict(thread, b.cpu) // taskset or a change of the cpuset may have reset the affinity
+	}
 	if len(bound.settled) > len(threads) {
 		forgetEnded()
 	}
@@ -66,8 +69,8 @@ func freeIfInherited(thread int) {
 	if bound.threads[thread] != nil || bound.settled[thread] {
 		return
 	}
-	var set unix.CPUSet
-	if unix.SchedGetaffinity(thread, &set) != nil || set.Count() != 1 {
+	set, err := affinityOf(thread)
+	if err != nil || set.Count() != 1 {
 		return
 	}
 	for cpu := range cpusMax {

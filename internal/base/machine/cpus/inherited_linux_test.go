@@ -39,11 +39,11 @@ func inheritingThread(t *testing.T, cpu int) int {
 }
 
 func cpusOf(t *testing.T, thread int) []int {
-	var set unix.CPUSet
-	if err := unix.SchedGetaffinity(thread, &set); err != nil {
+	set, err := affinityOf(thread)
+	if err != nil {
 		t.Fatal(err)
 	}
-	return listOf(&set)
+	return listOf(set)
 }
 
 func await(t *testing.T, what string, holds func() bool) {

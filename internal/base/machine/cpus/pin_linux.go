@@ -9,14 +9,37 @@ import (
 
 // Allowed returns the CPUs on which the calling thread may run, in ascending order.
 func Allowed() ([]int, error) {
-	var set unix.CPUSet
-	if err := unix.SchedGetaffinity(0, &set); err != nil {
-		return nil, fmt.Errorf("reading the CPU affinity: %w", err)
-	}
-	return listOf(&set), nil
+	set, err := affinityOf(0)
+	return listOf(set), err
 }
 
-func listOf(set *unix.CPUSet) (list []int) {
+// affinityOf returns the affinity of a thread, or with 0 that of the calling thread.
+func affinityOf(thread int) (unix.CPUSetDynamic, error) {
+	set := unix.NewCPUSet(cpusMax)
+	if err := unix.SchedGetaffinityDynamic(thread, set); err != nil {
+		return nil, fmt.Errorf("reading the CPU affinity: %w", err)
+	}
+	return set, nil
+}
+
+// Check returns an error if the kernel does not let this process run on cpu. The inherited affinity is no limit, because it
+// lacks the CPUs of isolcpus.
+func Check(cpu int) error {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	bound.Lock() // the calling thread may have a Binding
+	defer bound.Unlock()
+	before, err := affinityOf(0)
+	if err != nil {
+		return err
+	}
+	if cpu < 0 || restrict(0, cpu) != nil {
+		return fmt.Errorf("CPU %d is not there, or this process may not use it", cpu)
+	}
+	return unix.SchedSetaffinityDynamic(0, before)
+}
+
+func listOf(set unix.CPUSetDynamic) (list []int) {
 	for cpu := range cpusMax {
 		if set.IsSet(cpu) {
 			list = append(list, cpu)

@@ -12,7 +12,8 @@ var errNoPinning = errors.New("pinning to CPUs is not supported on " + runtime.G
 // Allowed reports that this system cannot pin.
 func Allowed() ([]int, error) { return nil, errNoPinning }
 
-func usable() ([]int, error) { return Allowed() }
+// Check reports that this system cannot pin.
+func Check(int) error { return errNoPinning }
 
 // Pin reports that this system cannot pin.
 func Pin(int) error { return errNoPinning }

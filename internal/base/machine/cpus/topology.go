@@ -9,17 +9,8 @@ import (
 	"strings"
 )
 
-// cpusMax bounds the numbers of CPUs. It is the size of the set that sched_getaffinity fills.
-const cpusMax = 1024
-
-// Check returns an error if the process may not run on cpu.
-func Check(cpu int) error {
-	allowed, err := usable()
-	if err == nil && !slices.Contains(allowed, cpu) {
-		err = fmt.Errorf("CPU %d is not there, or this process may not use it (usable: %s)", cpu, Format(allowed))
-	}
-	return err
-}
+// cpusMax bounds the numbers of CPUs. It is the largest NR_CPUS of Linux.
+const cpusMax = 8192
 
 // Core is a physical core.
 type Core struct {
