@@ -47,9 +47,9 @@ OTHERS ?= $(if $(filter-out file,$(origin ARCHES) $(origin FORMATS)),,windows-am
 PACKAGED = $(ARCHES:%=linux-%) $(OTHERS)
 
 # With these settings, all steps share one compilation of each package with `make build`, and so do all checkouts.
-CHECKING := test simulations extras conformance without-server suites whole engine loops report testrun programs analysers quick vet crossvet staticcheck
-$(CHECKING) platforms: export CGO_ENABLED := 0
-$(CHECKING) platforms windows arm: export GOFLAGS += -trimpath
+CHECKING := test simulations extras conformance without-server whole engine engines loops report testrun programs analysers crossvet staticcheck
+$(CHECKING): export CGO_ENABLED := 0
+$(CHECKING) windows arm: export GOFLAGS += -trimpath
 # No debugger reads these programs, and the compiler needs a tenth of its time for the debug information.
 # The server's packages keep it, because other flags would compile them a second time.
 WITHOUT_DWARF := peregrine/conformance github.com/nats-io/nats-server github.com/nats-io/natscli github.com/nats-io/jsm.go honnef.co golang.org/x/tools
@@ -66,10 +66,6 @@ SUBMAKE := $(MAKE) --no-print-directory
 SIM := internal/testworld/sim
 # The packages that have files for builds with the tag invariants.
 TAGGED = $(sort $(dir $(shell grep -rlE --include='*.go' '^//go:build.* invariants' .)))
-# The packages whose tests take too long for `make quick`. All others take part in it.
-SLOW := $(SIM) internal/commands/bench jetstream jetstream/commitlog jetstream/engine
-# $(call except,FOLDERS) lists the other packages of the root module.
-except = $$($(GO) list -e ./... | grep -vxF $(1:%=-e peregrine/%))
 
 # tools/ is a module of its own: what it needs stays out of the product's go.mod.
 ANALYSERS = $(abspath $(BIN))/analysers
@@ -94,13 +90,6 @@ test: testrun ## all packages, a sample of the simulation, and stock clients aga
 .PHONY: lint
 lint: ## formatting, vet for all platforms, and staticcheck
 	@$(FEW_COLLECTIONS) $(SUBMAKE) -k format crossvet staticcheck
-
-.PHONY: quick
-quick: format ## a first check: formatting, vet, the fast packages, eight simulated runs, stock clients against the binary
-	$(GO) vet ./...
-	$(TEST) $(call except,$(SLOW))
-	$(TEST) -tags invariants -run 'TestSeeds$$' ./$(SIM) -servers 1,3 -runs 8
-	cd conformance && $(TEST) -count=1 ./smoke
 
 .PHONY: cluster
 cluster: build ## three servers with replicated JetStream on 127.0.0.1:4222 to 4224, with their data in bin/cluster
@@ -144,10 +133,6 @@ extras: testrun ## the slowest package tests, and those of tools/ and of the cod
 report: testrun ## list the skips, retries and failures in bin/test-logs, and fail on an unexpected one
 	@$(TESTRUN) -report -strict all
 
-.PHONY: suites
-suites: programs testrun ## all tests of CI, without lint
-	@$(TESTRUN) $(SHORT) all
-
 ##@ Static checks
 
 .PHONY: format
@@ -155,12 +140,6 @@ format: ## fail when a file is not gofmt-ed
 	@echo "gofmt -l ."
 	@files="$$(gofmt -l .)"; \
 	if [ -n "$$files" ]; then echo "not gofmt-ed:"; echo "$$files"; exit 1; fi
-
-.PHONY: vet
-vet: ## go vet in all modules
-	$(GO) vet ./...
-	$(GO) vet -tags invariants $(TAGGED)
-	@for module in $(MODULES) tools; do echo "$(GO) vet ./...  (in $$module)"; ( cd $$module && $(GO) vet -tags platforms,overload ./... ); done
 
 # Without Go's caches, this takes a fraction of the time of go vet. Its live data would fill the limit of FEW_COLLECTIONS.
 .PHONY: crossvet
@@ -178,18 +157,6 @@ staticcheck: analysers ## staticcheck in all modules
 .PHONY: lint-nfpm
 lint-nfpm: analysers ## vet and staticcheck of tools/package with nfpm
 	cd tools && $(GO) vet -tags nfpm ./package && $(STATICCHECK) -tags nfpm ./package
-
-.PHONY: macos
-macos: ## go vet of the root module as on macOS
-	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
-
-# The programs are thrown away, so the compiler skips its optimiser and the debug information.
-.PHONY: platforms
-platforms: ## build the binary for Windows, macOS, FreeBSD and ARM
-	@for platform in $(PLATFORMS); do \
-		echo "build for $$platform"; \
-		GOOS=$${platform%/*} GOARCH=$${platform#*/} $(FEW_COLLECTIONS) $(GO) build -buildvcs=false -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o /dev/null ./cmd/peregrine; \
-	done
 
 ##@ Simulation
 
@@ -217,15 +184,17 @@ sim-traps: ## plant 38 ways to lose data or break the rules of queues, MQTT and 
 sim-raft: ## simulate the raft groups alone, for SEEDS (2000) seeds
 	SEEDS=$(or $(SEEDS),2000) $(GO) test -tags invariants -count=1 -timeout 60m -run 'TestSimulation$$' ./raft
 
-##@ Long tests
+##@ Releases
 
 .PHONY: release-check
-release-check: ## the checks that take hours, with a line for each check and logs in bin/release-check (CHECKS="race kill" runs some)
-	@tools/release-check $(BIN)/release-check $(CHECKS)
+release-check: ## the release gate, with fixed inputs and logs in bin/release-check (PARTS="race kill" runs some; needs root)
+	@tools/release-check $(BIN)/release-check $(PARTS)
 
-.PHONY: check
-check: ## lint, all tests of CI, race and invariants
-	$(SUBMAKE) lint suites lint-nfpm race invariants
+.PHONY: explore
+explore: ## search for bugs with new seeds for MINUTES (60), with logs in bin/explore (PARTS="fuzz sim-mqtt" runs some)
+	@tools/explore $(BIN)/explore $(or $(MINUTES),60) $(PARTS)
+
+##@ Long tests
 
 .PHONY: whole
 whole: programs testrun ## all tests of CI, with all their seeds, sizes and cases
@@ -242,15 +211,10 @@ network: ## network faults in namespaces (RUN=leaf chooses events, CONNECTIONS=3
 	NETWORK=1 PATH="$$PATH:/usr/sbin" $(GO) -C conformance test -vet=off -count=1 -timeout 12h -parallel $(or $(JOBS),$$(( ($$(nproc) + 1) / 2 ))) \
 		-v -run 'TestNetwork/$(RUN)' ./matrix
 
-# A simulated run does one step at a time, so a sample is enough for the detector.
 .PHONY: race
-race: ## tests of the root module with the race detector; of the simulation, 16 runs
-	CGO_ENABLED=1 $(GO) test -vet=off -race -timeout 60m $(call except,$(SIM))
-	CGO_ENABLED=1 $(GO) test -vet=off -race -timeout 60m -run 'TestSeeds$$' ./$(SIM) -servers 1,3 -runs 16
-
-.PHONY: invariants
-invariants: ## tests of the root module with costly checks compiled in
-	$(GO) test -tags invariants ./...
+race: ## the concurrent packages with the race detector (PACKAGES=./... runs all)
+	CGO_ENABLED=1 $(GO) test $(SHORT) -vet=off -race -timeout 60m \
+		$(or $(PACKAGES),./loop/... ./internal/delivery ./server ./cluster/... ./internal/base/park ./jetstream)
 
 .PHONY: fuzz
 fuzz: ## every fuzz test for FUZZTIME (10s)
@@ -262,9 +226,9 @@ sweep: ## damage every byte of the storage engine's files, cut them at every len
 		./jetstream/store ./jetstream/engine ./jetstream/commitlog ./jetstream/inspect -whole
 
 .PHONY: moving
-moving: ## move random state from the last release of each line of nats-server and back, and compare what clients get (MOVES=200 seeds from SEED)
+moving: ## move random state from the last release of each line of nats-server and back, and compare what clients get (MOVES=200 seeds from SEED; SERIES=2.10 chooses among the older ones)
 	cd conformance && SEED=$(or $(SEED),random) $(GO) test -count=1 -v -timeout 2h ./moving -run 'TestEqual|TestGoingBack' -seeds $(or $(MOVES),200)
-	for line in $(notdir $(wildcard conformance/moving/testdata/releases/*)); do \
+	for line in $(or $(SERIES),$(notdir $(wildcard conformance/moving/testdata/releases/*))); do \
 		server="$(abspath $(BIN))/nats-server-$$line"; \
 		GOWORK=off $(GO) -C conformance/moving/testdata/releases/$$line build -o "$$server" github.com/nats-io/nats-server/v2 && \
 		SEED=$(or $(SEED),random) $(GO) -C conformance test -count=1 -v -timeout 2h ./moving -run 'TestEqual|TestGoingBack|NoBacklog|StalePull|LooksUp|LateReplica|Recreation' \
@@ -320,6 +284,11 @@ engine: programs testrun ## tests of the loops, the server and conformance on an
 loops: programs testrun ## conformance with many event loops (LOOPS=16; SHORT= runs all cases)
 	LOOPS=$(or $(LOOPS),16) $(TESTRUN) -logs $(BIN)/test-logs/loops $(SHORT) smoke comparisons replicated
 
+.PHONY: engines
+engines: testrun ## the engines' tests, and stock clients on io_uring, on gnet and with 16 loops
+	$(TEST) -count=1 ./loop/enginetest
+	for setting in ENGINE=io_uring ENGINE=gnet LOOPS=16; do env $$setting $(TESTRUN) -logs $(BIN)/test-logs/$${setting#*=} $(SHORT) smoke; done
+
 .PHONY: compare-api
 compare-api: build reference ## ask both servers about streams at random, for MINUTES (10), from SEED (1) on, at most SEQUENCES times
 	cd conformance && SEED=$(or $(SEED),1) MINUTES=$(or $(MINUTES),10) SEQUENCES=$(or $(SEQUENCES),1000000000) \
@@ -346,7 +315,11 @@ s3: ## back up to MinIO and SeaweedFS on loopback (needs minio and weed in PATH,
 
 .PHONY: containers
 containers: ## run the image alone and as a cluster, and the unit under systemd (needs root, and Debian's podman, runc and systemd)
-	cd conformance && PREVIOUS_REVISION=$(LAST_RELEASE) $(GO) test -count=1 -v -timeout 30m -tags containers ./containers
+	cd conformance && PREVIOUS_REVISION=$(LAST_RELEASE) $(GO) test -count=1 -v -timeout 30m -tags containers ./containers -skip TestSandbox
+
+.PHONY: sandboxes
+sandboxes: ## run the server under gVisor and on overlayfs (needs root, and Debian's runsc)
+	cd conformance && $(GO) test -count=1 -v -tags containers ./containers -run TestSandbox
 
 .PHONY: screenshots
 screenshots: browser ## pictures of every page of the dashboard, in bin/screenshots

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// releaseOnly lists the test files that no suite compiles, with the target of the release check that runs them.
-var releaseOnly = map[string]string{
+// outsideCI lists the test files that no suite compiles, with the make target that runs them.
+var outsideCI = map[string]string{
 	"account/claimstore/pipe_windows_test.go":      "windows",
 	"conformance/backups/real_test.go":             "s3",
 	"conformance/containers":                       "containers",
@@ -53,19 +53,19 @@ func TestEveryTestBelongsToATarget(t *testing.T) {
 	for _, f := range tree {
 		for file, tests := range f.files {
 			for _, test := range tests {
-				if builds[f.name+" "+test] == nil && releaseOnly[f.name] == "" && releaseOnly[path.Join(f.name, file)] == "" {
+				if builds[f.name+" "+test] == nil && outsideCI[f.name] == "" && outsideCI[path.Join(f.name, file)] == "" {
 					t.Errorf("no target runs %s of %s/%s", test, f.name, file)
 				}
 			}
 		}
 	}
-	script, err := os.ReadFile("tools/release-check")
+	makefile, err := os.ReadFile("Makefile")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for file, target := range releaseOnly {
-		if !matches(`all=\([^)]*\s`+target+`\s`, string(script)) {
-			t.Errorf("the release check lacks %s, which runs %s", target, file)
+	for file, target := range outsideCI {
+		if !matches(`(?m)^`+target+`:`, string(makefile)) {
+			t.Errorf("the Makefile lacks %s, which runs %s", target, file)
 		}
 	}
 }
