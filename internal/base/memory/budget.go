@@ -117,7 +117,9 @@ func (b *Budget) counted() int64 {
 func (b *Budget) changed() {
 	b.mu.Lock()
 	step := b.step.Load()
-	free := b.Heap() - b.used.Load()>>step<<step
+	used := b.used.Load()
+	used &^= 1<<step - 1 // so that only a whole step changes the free memory
+	free := b.Heap() - used
 	if b.Hard() {
 		free -= b.Heap() / 8 // for garbage
 	}

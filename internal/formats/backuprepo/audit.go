@@ -139,7 +139,7 @@ func (f *findings) checkIndexes() {
 		f.causes[objectOf(err)] = err
 	}
 	for name := range f.suspects {
-		if o, _ := parseName(name); o.kind == kindIndex && o.b > c.folded[o.a] && !listed(c.indexes, name) {
+		if o, _ := parseName(name); o.kind == kindIndex && o.round() > c.folded[o.writer()] && !listed(c.indexes, name) {
 			f.causes[name] = missing(name)
 		}
 	}
@@ -343,7 +343,7 @@ func (a *Audit) repairNotices(ctx context.Context) error {
 		case errors.Is(err, objects.ErrNotFound):
 		case looksDamaged(n.name, 0, data, err):
 			a.Damage(damaged(n.name, "wrong checksum"), 0)
-			if err := a.Place.writeNotice(ctx, n, n.a, n.time(), a.Random()); err != nil {
+			if err := a.Place.writeNotice(ctx, n, n.noticeType(), n.time(), a.Random()); err != nil {
 				return err
 			}
 			if err := a.Place.remove(ctx, []string{n.name}); err != nil {
@@ -385,5 +385,7 @@ func (a *Audit) repairMeta(ctx context.Context, m meta) error {
 // contested reports whether an object is a claim whose time decides between two owners, so that it must not be written again.
 func (m meta) contested(claim object) bool {
 	return claim.kind == kindOwner &&
-		slices.ContainsFunc(m, func(o object) bool { return o.kind == kindOwner && o.a == claim.a && o.b != claim.b })
+		slices.ContainsFunc(m, func(o object) bool {
+			return o.kind == kindOwner && o.epoch() == claim.epoch() && o.owner() != claim.owner()
+		})
 }

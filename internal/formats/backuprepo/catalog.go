@@ -138,7 +138,7 @@ func (p *Place) readCatalog(ctx context.Context, o ReadOptions) (*Catalog, error
 	c := &Catalog{Streams: map[Key][]*Point{}, place: p, options: o, meta: l.meta, runs: map[Key][]*run{}, cut: map[Key]bool{},
 		copies: copies, recovered: map[string]bool{}}
 	if c.options.SkipLocked = o.SkipLocked && len(l.indexes) > 0; c.options.SkipLocked {
-		newest := slices.MaxFunc(l.indexes, func(a, b object) int { return cmp.Compare(a.b, b.b) })
+		newest := slices.MaxFunc(l.indexes, func(a, b object) int { return cmp.Compare(a.round(), b.round()) })
 		if err := p.read(ctx, newest.name, new(index).code); errors.Is(err, ErrKey) {
 			return nil, err
 		}
@@ -148,7 +148,7 @@ func (p *Place) readCatalog(ctx context.Context, o ReadOptions) (*Catalog, error
 		return nil, err
 	}
 	c.folded = b.folded
-	c.indexes = slices.DeleteFunc(l.indexes, func(o object) bool { return o.b <= b.folded[o.a] })
+	c.indexes = slices.DeleteFunc(l.indexes, func(o object) bool { return o.round() <= b.folded[o.writer()] })
 	c.findLostIndexes()
 	recovered := map[Key][]*Point{}
 	ofBase := c.Streams
@@ -189,7 +189,7 @@ func (p *Place) readCatalog(ctx context.Context, o ReadOptions) (*Catalog, error
 // readForks returns the ids of the points that may have several children.
 func (c *Catalog) readForks(ctx context.Context) (map[uint64]bool, error) {
 	forks := map[uint64]bool{}
-	resuming := slices.DeleteFunc(slices.Clone(c.indexes), func(o object) bool { return o.d == 0 })
+	resuming := slices.DeleteFunc(slices.Clone(c.indexes), func(o object) bool { return !o.resumes() })
 	return forks, c.scan(ctx, resuming, nil, func(x *index, _ error) error {
 		for i := range x.points {
 			if p := &x.points[i]; p.Whole && c.wants(p.Key) {

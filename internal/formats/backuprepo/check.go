@@ -97,7 +97,7 @@ func (c *Catalog) lostHeads(ctx context.Context) ([]Head, error) {
 	}
 	newer = slices.DeleteFunc(newer, func(o object) bool { return listed(c.indexes, o.name) })
 	return slices.DeleteFunc(ahead, func(h Head) bool {
-		return slices.ContainsFunc(newer, func(o object) bool { return o.a == h.Writer && o.b == h.Round })
+		return slices.ContainsFunc(newer, func(o object) bool { return o.writer() == h.Writer && o.round() == h.Round })
 	}), nil
 }
 

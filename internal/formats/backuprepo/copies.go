@@ -82,7 +82,7 @@ func (c *Catalog) pointsInCopy(ctx context.Context, o object) ([]Point, error) {
 
 // needs reports whether an object is the base of the catalog, or an index that this base does not replace.
 func (c *Catalog) needs(o object) bool {
-	return o.name == c.meta.baseWith(c.copies) || (o.kind == kindIndex && o.b > c.folded[o.a])
+	return o.name == c.meta.baseWith(c.copies) || (o.kind == kindIndex && o.round() > c.folded[o.writer()])
 }
 
 // findLostIndexes compares the copies with the indexes. A salvage then reads the copies of the lost ones.

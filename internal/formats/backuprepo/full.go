@@ -62,7 +62,7 @@ func (g *Pruning) removeExpired(ctx context.Context, parent string, listed []obj
 	}
 	var names []string
 	for _, o := range listed {
-		if needed[o.name] == nil && (before[o.name] || (o.a != 0 && o.b <= g.base.folded[o.a])) {
+		if needed[o.name] == nil && (before[o.name] || (o.writer() != pruningWriter && o.round() <= g.base.folded[o.writer()])) {
 			names = append(names, o.name)
 		}
 	}

@@ -51,19 +51,19 @@ func (c *Catalog) unindexedPacks(ctx context.Context, at int64) ([]object, error
 	newest := rounds{}
 	for _, o := range slices.Concat(c.indexes, c.copies) {
 		if o.kind == kindIndex {
-			newest[o.a] = max(newest[o.a], o.b)
+			newest[o.writer()] = max(newest[o.writer()], o.round())
 		}
 	}
 	packs = slices.DeleteFunc(packs, func(o object) bool {
-		return o.a == 0 || o.time() > at || o.b <= max(newest[o.a], c.folded[o.a]) // pruning is writer 0
+		return o.writer() == pruningWriter || o.time() > at || o.round() <= max(newest[o.writer()], c.folded[o.writer()])
 	})
 	if len(packs) == 0 {
 		return nil, nil
 	}
 	slices.Reverse(packs)
-	packs = slices.CompactFunc(packs, func(a, b object) bool { return a.a == b.a })
+	packs = slices.CompactFunc(packs, func(a, b object) bool { return a.writer() == b.writer() })
 	indexes, err := c.place.list(ctx, "points") // a running server has written more since the catalog was read
 	return slices.DeleteFunc(packs, func(pack object) bool {
-		return slices.ContainsFunc(indexes, func(o object) bool { return o.a == pack.a && o.b >= pack.b })
+		return slices.ContainsFunc(indexes, func(o object) bool { return o.writer() == pack.writer() && o.round() >= pack.round() })
 	}), err
 }

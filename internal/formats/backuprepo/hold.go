@@ -15,7 +15,8 @@ const keepMax = 36500 * 24 * time.Hour
 // Hold makes sure that a keep applies until the present points have expired.
 func (p *Place) Hold(ctx context.Context, a Access, keep time.Duration, now int64, random func() uint64) error {
 	until := uint64(now) + uint64(keep)
-	if slices.ContainsFunc(a.listed, func(o object) bool { return o.kind == kindHold && o.a >= uint64(keep) && o.b >= until }) {
+	covers := func(o object) bool { return o.kind == kindHold && o.holdKeep() >= uint64(keep) && o.holdEnd() >= until }
+	if slices.ContainsFunc(a.listed, covers) {
 		return nil
 	}
 	return p.mark(ctx, nameOf(kindHold, uint64(keep), until+uint64(keep/8), random(), 0)) // the margin serves the next rounds
@@ -24,8 +25,8 @@ func (p *Place) Hold(ctx context.Context, a Access, keep time.Duration, now int6
 // Held returns the longest keep of the holds in force, or 0.
 func (a Access) Held(now int64) (keep time.Duration) {
 	for _, o := range a.listed {
-		if o.kind == kindHold && o.b > uint64(now) {
-			keep = max(keep, time.Duration(min(o.a, uint64(keepMax))))
+		if o.kind == kindHold && o.holdEnd() > uint64(now) {
+			keep = max(keep, time.Duration(min(o.holdKeep(), uint64(keepMax))))
 		}
 	}
 	return keep

@@ -27,10 +27,10 @@ const (
 
 var kinds = []string{kindOwner, kindFree, kindStart, kindBase, kindHeads, kindIndex, kindPack, kindNotice, kindVerified, kindHold}
 
-// object is a name with its parts. The format describes the numbers a to d for each kind.
+// object is a name with its parts. The methods in numbers.go give the meaning of the numbers for each kind.
 type object struct {
 	name, kind string
-	a, b, c, d uint64
+	numbers    [4]uint64
 	size       int64
 	modified   int64 // Unix nanoseconds
 }
@@ -46,10 +46,10 @@ func parseName(name string) (o object, ok bool) {
 		return o, false
 	}
 	o.name, o.kind = name, parts[0]
-	for i, n := range []*uint64{&o.a, &o.b, &o.c, &o.d} {
-		*n, _ = strconv.ParseUint(parts[i+1], 16, 64) // the comparison below finds an error
+	for i := range o.numbers {
+		o.numbers[i], _ = strconv.ParseUint(parts[i+1], 16, 64) // the comparison below finds an error
 	}
-	return o, nameOf(o.kind, o.a, o.b, o.c, o.d) == name
+	return o, nameOf(o.kind, o.numbers[0], o.numbers[1], o.numbers[2], o.numbers[3]) == name
 }
 
 // isMark reports whether an object records ownership by its name alone.
@@ -58,7 +58,7 @@ func (o *object) isMark() bool {
 }
 
 // time returns the time of an index, a pack of a round or a notice by its writer's clock.
-func (o *object) time() int64 { return int64(min(o.b, 1<<53)) * 1000 }
+func (o *object) time() int64 { return int64(min(o.numbers[1], 1<<53)) * 1000 }
 
 // written returns the time from which an index or a pack ages. Its round is a time in microseconds. The later of the two
 // clocks counts, unless the writer's clock was ahead by more than keep.
@@ -128,12 +128,14 @@ func (m meta) base() string {
 	switch heads := m.newest(kindHeads); {
 	case heads.name == "":
 		return m.newest(kindBase).name
-	case heads.a == 0:
+	case heads.generation() == 0:
 		return ""
 	default:
-		return nameOf(kindBase, heads.a, heads.b, 0, 0)
+		return nameOf(kindBase, heads.generation(), heads.baseID(), 0, 0)
 	}
 }
 
 // generation returns the highest generation of a base, committed or not.
-func (m meta) generation() uint64 { return max(m.newest(kindBase).a, m.newest(kindHeads).a) }
+func (m meta) generation() uint64 {
+	return max(m.newest(kindBase).generation(), m.newest(kindHeads).generation())
+}

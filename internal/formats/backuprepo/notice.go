@@ -114,7 +114,7 @@ func (list notices) find(name string) *notice {
 }
 
 func (list notices) ofType(noticeType uint64) notices {
-	return slices.DeleteFunc(slices.Clone(list), func(n *notice) bool { return n.a != noticeType })
+	return slices.DeleteFunc(slices.Clone(list), func(n *notice) bool { return n.noticeType() != noticeType })
 }
 
 // expired returns the notices of damage that no point within keep depends on.
@@ -179,7 +179,7 @@ func (t *Table) applyDamage(n *notice) {
 	lostRounds := map[[2]uint64]bool{}
 	for _, name := range n.objects {
 		if o, _ := parseName(name); o.kind == kindIndex {
-			lostRounds[[2]uint64{o.a, o.b}] = true
+			lostRounds[[2]uint64{o.writer(), o.round()}] = true
 		}
 	}
 	for _, h := range t.heads { // the author of the notice may never have read that index
@@ -231,7 +231,7 @@ func (t *Table) HasNotices(a Access) bool {
 // NoticeSum identifies the notices that the table has read. It is 0 without any.
 func (t *Table) NoticeSum() (sum uint64) {
 	for _, n := range t.notices {
-		sum += n.c
+		sum += n.random()
 	}
 	return sum
 }

@@ -13,13 +13,13 @@ var ErrForeign = errors.New("the place belongs to another server or cluster")
 
 // claim returns the newest epoch, and the first claim in it. The claim has no name if the place is free.
 func (m meta) claim() (epoch uint64, first object) {
-	epoch = max(m.newest(kindOwner).a, m.newest(kindFree).a)
+	epoch = max(m.newest(kindOwner).epoch(), m.newest(kindFree).epoch())
 	return epoch, m.claimIn(epoch)
 }
 
 func (m meta) claimIn(epoch uint64) (first object) {
 	for _, o := range m {
-		if o.kind == kindOwner && o.a == epoch && (first.name == "" || o.modified < first.modified) {
+		if o.kind == kindOwner && o.epoch() == epoch && (first.name == "" || o.modified < first.modified) {
 			first = o
 		}
 	}
@@ -29,7 +29,7 @@ func (m meta) claimIn(epoch uint64) (first object) {
 // renewed returns the last renewal of a claim, or the claim itself.
 func (m meta) renewed(claim object) object {
 	for _, o := range m {
-		if o.kind == kindOwner && o.a == claim.a && o.b == claim.b && o.d > 0 && o.d >= claim.d {
+		if o.kind == kindOwner && o.epoch() == claim.epoch() && o.owner() == claim.owner() && o.turn() > 0 && o.turn() >= claim.turn() {
 			claim = o
 		}
 	}
@@ -42,7 +42,7 @@ func (p *Place) Renew(ctx context.Context, a Access, random uint64) error {
 	if !ok {
 		return nil
 	}
-	return p.mark(ctx, nameOf(kindOwner, claim.a, claim.b, random, claim.d+1))
+	return p.mark(ctx, nameOf(kindOwner, claim.epoch(), claim.owner(), random, claim.turn()+1))
 }
 
 // Access is the result of one look at the owner of a place.
@@ -73,7 +73,7 @@ func (a Access) Adopted() bool {
 // freed returns the last mark of "backup adopt" in an epoch.
 func (m meta) freed(epoch uint64) (last object) {
 	for _, o := range m {
-		if o.kind == kindFree && o.a == epoch && o.d >= last.d {
+		if o.kind == kindFree && o.epoch() == epoch && o.turn() >= last.turn() {
 			last = o
 		}
 	}
@@ -83,7 +83,7 @@ func (m meta) freed(epoch uint64) (last object) {
 // Owner returns the id of the repository's owner, or 0.
 func (c *Catalog) Owner() uint64 {
 	_, claim := c.meta.claim()
-	return claim.b
+	return claim.owner()
 }
 
 // Displaces reports whether the claim differs from a former one only because members of one cluster have claimed the place at
@@ -91,7 +91,7 @@ func (c *Catalog) Owner() uint64 {
 func (a Access) Displaces(former Access) bool {
 	now, _ := parseName(a.Claim)
 	before, ok := parseName(former.Claim)
-	return ok && now.a == before.a && now.b == before.b && now.d == 0 && a.listed.has(former.Claim)
+	return ok && now.epoch() == before.epoch() && now.owner() == before.owner() && now.turn() == 0 && a.listed.has(former.Claim)
 }
 
 // Access checks that an owner may write, with one request. With take, it claims a place that is free.
@@ -111,10 +111,11 @@ func (p *Place) AccessAfter(ctx context.Context, owner, succession uint64, take 
 	}
 	m := meta(list)
 	epoch, claim := m.claim()
-	access := Access{Heads: m.newest(kindHeads).name, Free: claim.name == "", Owner: claim.b, NextOwner: m.freed(epoch).b, listed: m}
+	access := Access{Heads: m.newest(kindHeads).name, Free: claim.name == "",
+		Owner: claim.owner(), NextOwner: m.freed(epoch).owner(), listed: m}
 	entitled := cmp.Or(access.Owner, access.NextOwner, owner)
 	foreign := entitled != owner
-	if !foreign && epoch > 0 && m.claimIn(epoch-1).b == owner {
+	if !foreign && epoch > 0 && m.claimIn(epoch-1).owner() == owner {
 		access.Succession = epoch
 	}
 	switch {
@@ -167,10 +168,10 @@ func (p *Place) AdoptFor(ctx context.Context, next, random uint64) (former uint6
 	}
 	epoch, claim := meta(list).claim()
 	if claim.name != "" {
-		return claim.b, p.mark(ctx, nameOf(kindFree, epoch+1, next, random, 0))
+		return claim.owner(), p.mark(ctx, nameOf(kindFree, epoch+1, next, random, 0))
 	}
-	if last := meta(list).freed(epoch); last.name == "" || last.b != next {
-		return 0, p.mark(ctx, nameOf(kindFree, epoch, next, random, last.d+1))
+	if last := meta(list).freed(epoch); last.name == "" || last.owner() != next {
+		return 0, p.mark(ctx, nameOf(kindFree, epoch, next, random, last.turn()+1))
 	}
 	return 0, nil
 }

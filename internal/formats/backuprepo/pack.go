@@ -27,7 +27,7 @@ type Packer struct {
 	place   *Place
 	buffers *Buffers
 	limit   int
-	a, b, c uint64     // of the names
+	names   packPrefix
 	stored  []packInfo // without times
 	name    string     // of the open pack
 
@@ -35,9 +35,16 @@ type Packer struct {
 	lastTime int64
 }
 
-func (p *Place) newPacker(buffers *Buffers, limit int, a, b, c uint64) *Packer {
+// packPrefix has the numbers that the names of a Packer's packs share. For pruning, round is the generation of the base.
+type packPrefix struct{ writer, round, random uint64 }
+
+func (n packPrefix) name(pack int) string {
+	return nameOf(kindPack, n.writer, n.round, n.random, uint64(pack))
+}
+
+func (p *Place) newPacker(buffers *Buffers, limit int, names packPrefix) *Packer {
 	buffers.pack, buffers.frame = buffers.pack[:0], buffers.frame[:0]
-	return &Packer{place: p, buffers: buffers, limit: limit, a: a, b: b, c: c, name: nameOf(kindPack, a, b, c, 0)}
+	return &Packer{place: p, buffers: buffers, limit: limit, names: names, name: names.name(0)}
 }
 
 // WitnessOf identifies a message.
@@ -141,7 +148,8 @@ func (k *Packer) flush(ctx context.Context) error {
 		return err
 	}
 	k.stored = append(k.stored, packInfo{name: k.name, size: uint64(len(data))})
-	k.buffers.pack, k.name = data[:0], nameOf(kindPack, k.a, k.b, k.c, uint64(len(k.stored)))
+	k.buffers.pack = data[:0]
+	k.name = k.names.name(len(k.stored))
 	return nil
 }
 

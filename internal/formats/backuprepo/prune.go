@@ -93,7 +93,7 @@ func (g *Pruning) run(ctx context.Context) (due int64, err error) {
 		g.states[point.Key] = append(g.states[point.Key], state{Point: point})
 	}
 	g.base.points = nil
-	left := slices.DeleteFunc(slices.Clone(l.indexes), func(o object) bool { return o.b <= g.base.folded[o.a] })
+	left := slices.DeleteFunc(slices.Clone(l.indexes), func(o object) bool { return o.round() <= g.base.folded[o.writer()] })
 	stale := len(left) < len(l.indexes) // an earlier pass has not ended
 	rest, err := g.foldAll(ctx, left)
 	if err != nil {
@@ -131,8 +131,8 @@ func (g *Pruning) mayDrop(name string) bool {
 // foldIdleWriters lets a pass remove the packs of writers whose indexes were all in a lost base.
 func (g *Pruning) foldIdleWriters(indexes []object) {
 	for writer, round := range g.Table.seen {
-		last := object{b: round}
-		if last.time() < g.Now-2*int64(g.Keep) && !slices.ContainsFunc(indexes, func(o object) bool { return o.a == writer }) {
+		last := object{numbers: [4]uint64{writer, round}}
+		if last.time() < g.Now-2*int64(g.Keep) && !slices.ContainsFunc(indexes, func(o object) bool { return o.writer() == writer }) {
 			g.base.folded[writer] = round
 		}
 	}
@@ -186,7 +186,7 @@ func (g *Pruning) foldAll(ctx context.Context, list []object) (rest []object, er
 		return list, nil
 	}
 	for _, o := range list {
-		if o.d == 0 {
+		if !o.resumes() {
 			continue
 		}
 		x, err := g.readIndex(ctx, o.name)
@@ -200,20 +200,20 @@ func (g *Pruning) foldAll(ctx context.Context, list []object) (rest []object, er
 			g.pinned[p.Parent]++
 		}
 	}
-	slices.SortStableFunc(list, func(a, b object) int { return cmp.Compare(a.b, b.b) })
+	slices.SortStableFunc(list, func(a, b object) int { return cmp.Compare(a.round(), b.round()) })
 	for ; ; list = rest {
 		rest = nil
 		waits := map[uint64]bool{}
 		for _, o := range list {
 			folded := false
-			if o.written(g.Keep) <= cutoff && !waits[o.a] && g.extents < foldedMax {
+			if o.written(g.Keep) <= cutoff && !waits[o.writer()] && g.extents < foldedMax {
 				if folded, err = g.fold(ctx, o); err != nil {
 					return nil, err
 				}
 			}
 			if !folded {
 				rest = append(rest, o)
-				waits[o.a] = true
+				waits[o.writer()] = true
 			}
 		}
 		if len(rest) == len(list) {
@@ -228,7 +228,7 @@ func (g *Pruning) fold(ctx context.Context, o object) (folded bool, err error) {
 	if err != nil || x == nil {
 		return false, err
 	}
-	if before, ok := parseName(x.previous); ok && before.b > g.base.folded[o.a] {
+	if before, ok := parseName(x.previous); ok && before.round() > g.base.folded[o.writer()] {
 		switch _, err := g.Place.get(ctx, before.name, 0, 0); {
 		case err == nil:
 			return false, fmt.Errorf("%w, or the listing lacks %s", ErrChanged, before.name)
@@ -239,18 +239,19 @@ func (g *Pruning) fold(ctx context.Context, o object) (folded bool, err error) {
 		}
 	}
 	waits := func(p Point) bool {
-		return p.Parent != 0 && g.parentOf(&p) < 0 && !g.superseded(&p) && !g.expired.hasOrphans(orphanRun{p.Key, o.a, o.b, o.b})
+		run := orphanRun{p.Key, o.writer(), o.round(), o.round()}
+		return p.Parent != 0 && g.parentOf(&p) < 0 && !g.superseded(&p) && !g.expired.hasOrphans(run)
 	}
 	if slices.ContainsFunc(x.points, waits) {
 		return false, nil
 	}
 	for i := range x.points {
-		if o.d != 0 {
+		if o.resumes() {
 			g.pinned[x.points[i].Parent]--
 		}
 		g.foldPoint(&x.points[i])
 	}
-	g.base.folded[o.a] = o.b
+	g.base.folded[o.writer()] = o.round()
 	return true, nil
 }
 
@@ -290,8 +291,8 @@ func (g *Pruning) settle(unfolded []object) {
 	writers := map[uint64]bool{}
 	firstRound := uint64(math.MaxUint64)
 	for _, o := range unfolded {
-		writers[o.a] = true
-		firstRound = min(firstRound, o.b)
+		writers[o.writer()] = true
+		firstRound = min(firstRound, o.round())
 	}
 	for _, k := range sortedKeys(g.states) {
 		list := g.states[k]
@@ -325,7 +326,9 @@ func (g *Pruning) commit(ctx context.Context, parent string, packs []object) err
 		return err
 	}
 	alone := func(m meta) bool {
-		return m.has(name) && !slices.ContainsFunc(m, func(o object) bool { return o.kind == kindBase && o.a >= g.generation && o.name != name })
+		return m.has(name) && !slices.ContainsFunc(m, func(o object) bool {
+			return o.kind == kindBase && o.generation() >= g.generation && o.name != name
+		})
 	}
 	l, err := p.look(ctx)
 	if err == nil {
@@ -363,6 +366,24 @@ func (g *Pruning) commit(ctx context.Context, parent string, packs []object) err
 	return errors.Join(err, g.removeGarbage(ctx, l.indexes, packs, m))
 }
 
+// isObsolete reports whether the base of this pass replaces an object, or whether a hold has ended.
+func (g *Pruning) isObsolete(o object) bool {
+	switch o.kind {
+	case kindPack:
+		if o.writer() == pruningWriter {
+			return o.packGeneration() <= g.generation
+		}
+		return o.round() <= g.base.folded[o.writer()]
+	case kindIndex:
+		return o.round() <= g.base.folded[o.writer()]
+	case kindBase, kindHeads:
+		return o.generation() < g.generation
+	case kindHold:
+		return o.holdEnd() <= uint64(g.Now)
+	}
+	return false
+}
+
 // removeGarbage removes the indexes last, so that the next pass sees that this one has not ended.
 func (g *Pruning) removeGarbage(ctx context.Context, indexes, packs, meta []object) error {
 	needed := map[string]bool{}
@@ -371,7 +392,7 @@ func (g *Pruning) removeGarbage(ctx context.Context, indexes, packs, meta []obje
 	}
 	g.Table.oldest = object{}
 	for _, o := range indexes {
-		if o.b > g.base.folded[o.a] {
+		if o.round() > g.base.folded[o.writer()] {
 			g.Table.note(o)
 		}
 	}
@@ -381,17 +402,12 @@ func (g *Pruning) removeGarbage(ctx context.Context, indexes, packs, meta []obje
 	}
 	var names []string
 	for _, o := range copies {
-		if (o.kind == kindIndex && o.b <= g.base.folded[o.a]) || (o.kind == kindBase && o.a < g.generation) {
+		if g.isObsolete(o) {
 			names = append(names, copyOf(o.name))
 		}
 	}
 	for _, o := range slices.Concat(packs, meta, indexes) {
-		switch {
-		case needed[o.name]:
-		case o.kind == kindPack && o.a == 0 && o.b <= g.generation,
-			(o.kind == kindPack || o.kind == kindIndex) && o.a != 0 && o.b <= g.base.folded[o.a],
-			o.kind == kindHold && o.b <= uint64(g.Now),
-			(o.kind == kindBase || o.kind == kindHeads) && o.a < g.generation:
+		if !needed[o.name] && g.isObsolete(o) {
 			names = append(names, o.name)
 		}
 	}

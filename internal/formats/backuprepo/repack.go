@@ -49,7 +49,8 @@ func (g *Pruning) repack(ctx context.Context, listed []object) error {
 		p.time = 0
 		known[p.name] = p
 	}
-	m := &mover{Pruning: g, uses: uses, packer: g.Place.newPacker(g.Buffers, g.PackBytes, 0, g.generation, g.random)}
+	names := packPrefix{writer: pruningWriter, round: g.generation, random: g.random}
+	m := &mover{Pruning: g, uses: uses, packer: g.Place.newPacker(g.Buffers, g.PackBytes, names)}
 	err := m.run(ctx)
 	g.room.uncommitted, g.room.tried = m.packer.written()
 	if err != nil {
@@ -137,7 +138,8 @@ func (g *Pruning) choose(uses map[string]*packUse) {
 		o, _ := parseName(name)
 		switch {
 		case u.fixed:
-		case u.dirty && (3*u.live < 2*float64(u.size) || u.time+int64(g.Keep) <= g.Now), o.a != 0 && u.size/u.extents < extentSmall:
+		case u.dirty && (3*u.live < 2*float64(u.size) || u.time+int64(g.Keep) <= g.Now),
+			o.writer() != pruningWriter && u.size/u.extents < extentSmall:
 			u.moves = true
 		case u.dirty && dirty+u.live <= float64(g.PackBytes):
 			u.moves = true

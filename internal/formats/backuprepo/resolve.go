@@ -216,7 +216,9 @@ func (c *Catalog) fold(ctx context.Context, points []*Point, withExtents bool) (
 		}
 		take(b.points)
 	}
-	needed := slices.DeleteFunc(slices.Clone(c.indexes), func(o object) bool { return o.b < spans[o.a][0] || o.b > spans[o.a][1] })
+	needed := slices.DeleteFunc(slices.Clone(c.indexes), func(o object) bool {
+		return o.round() < spans[o.writer()][0] || o.round() > spans[o.writer()][1]
+	})
 	return folds, c.scan(ctx, needed, c.options.Progress, func(x *index, err error) error {
 		take(x.points)
 		if c.skips(err) ||

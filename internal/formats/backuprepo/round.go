@@ -33,15 +33,16 @@ type Round struct {
 func (w *Writer) Begin(p *Place, t *Table, buffers *Buffers, packBytes int, now int64, random uint64) *Round {
 	// An earlier process may have one round on its way that no listing has shown.
 	w.round = max(w.round+1, t.seen[w.ID]+2, uint64(max(now, 0)/1000))
-	return &Round{Packer: p.newPacker(buffers, packBytes, w.ID, w.round, random), writer: w, previous: t.newest[w.ID].name}
+	names := packPrefix{writer: w.ID, round: w.round, random: random}
+	return &Round{Packer: p.newPacker(buffers, packBytes, names), writer: w, previous: t.newest[w.ID].name}
 }
 
 // Include adds a point whose extents are from this round. present has all messages of the stream. resumes
 // says that the parent is from the table, so that another server may have continued it too.
 func (r *Round) Include(p *Point, present Seqs, resumes bool) {
 	p.Owner = r.writer.Owner
-	p.Writer = r.a
-	p.Round = r.b
+	p.Writer = r.names.writer
+	p.Round = r.names.round
 	p.KeyID = r.place.KeyID()
 	if b := r.points.b; cap(b)-len(b) < 1<<10 {
 		r.points.b = slices.Grow(b, len(b)+1<<10)
@@ -66,7 +67,7 @@ func (r *Round) Seal(ctx context.Context) (err error) {
 	if r.resumes {
 		flag = 1
 	}
-	r.name = nameOf(kindIndex, r.a, r.b, r.c, flag)
+	r.name = nameOf(kindIndex, r.names.writer, r.names.round, r.names.random, flag)
 	if r.data, err = r.place.encode(r.name, r.codeIndex); err == nil {
 		r.writer.unsure = r
 		r.points = coder{}
@@ -100,9 +101,9 @@ func (w *Writer) Finish(ctx context.Context, p *Place, t *Table, now int64) erro
 	for _, h := range r.heads {
 		t.enter(h)
 	}
-	t.seen[w.ID] = max(t.seen[w.ID], r.b)
+	t.seen[w.ID] = max(t.seen[w.ID], r.names.round)
 	t.loaded = t.loaded && !t.behind // it may lack an earlier index of this writer, which seen now covers
-	t.note(object{name: r.name, a: r.a, b: r.b, modified: now})
+	t.note(object{name: r.name, numbers: [4]uint64{r.names.writer, r.names.round}, modified: now})
 	return nil
 }
 

@@ -89,7 +89,7 @@ func (c *Catalog) wouldChoose(lost *Point, at int64) bool {
 func (c *Catalog) follows(o object, at int64) bool {
 	return len(c.runs) > 0 && !slices.ContainsFunc(c.Keys(), func(k Key) bool {
 		p := c.At(k, at)
-		return p == nil || (o.kind == kindIndex && p.Round <= o.b)
+		return p == nil || (o.kind == kindIndex && p.Round <= o.round())
 	})
 }
 

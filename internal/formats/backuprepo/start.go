@@ -11,7 +11,7 @@ import (
 
 // starts returns the starts of a writer, the oldest first.
 func (a Access) starts(writer uint64) []object {
-	return slices.DeleteFunc(slices.Clone(a.listed), func(o object) bool { return o.kind != kindStart || o.a != writer })
+	return slices.DeleteFunc(slices.Clone(a.listed), func(o object) bool { return o.kind != kindStart || o.writer() != writer })
 }
 
 // Announce returns the start of this process. It stores a new one, unless the place has own as the only newest one. own may be empty.
@@ -21,7 +21,7 @@ func (p *Place) Announce(ctx context.Context, a Access, writer uint64, own strin
 
 // KeepOf returns the option keep that a writer has announced last, or 0.
 func (a Access) KeepOf(writer uint64) time.Duration {
-	return time.Duration(min(meta(a.starts(writer)).newest(kindStart).d, uint64(keepMax)))
+	return time.Duration(min(meta(a.starts(writer)).newest(kindStart).startKeep(), uint64(keepMax)))
 }
 
 // AnnounceKeep is Announce that also records the option keep, for a later owner.
@@ -29,19 +29,21 @@ func (p *Place) AnnounceKeep(ctx context.Context, a Access, writer uint64, own s
 	random func() uint64) (string, error) {
 	mine, _ := parseName(own)
 	list := a.starts(writer)
-	if a.listed.has(own) && mine.d == uint64(keep) &&
-		!slices.ContainsFunc(list, func(o object) bool { return o.name != own && o.b >= mine.b }) {
+	if a.listed.has(own) && mine.startKeep() == uint64(keep) &&
+		!slices.ContainsFunc(list, func(o object) bool { return o.name != own && o.startNumber() >= mine.startNumber() }) {
 		return own, nil
 	}
+	process := mine.random()
+	number := mine.startNumber()
 	if own == "" {
-		mine.c = random() // all starts of a process have the same, so it knows one for which it has got no answer
+		process = random() // all starts of a process have the same, so it knows one for which it has got no answer
 	}
 	var older []string
 	for _, o := range list {
 		older = append(older, o.name)
-		mine.b = max(mine.b, o.b)
+		number = max(number, o.startNumber())
 	}
-	name := nameOf(kindStart, writer, mine.b+1, mine.c, uint64(keep))
+	name := nameOf(kindStart, writer, number+1, process, uint64(keep))
 	if err := p.mark(ctx, name); err != nil {
 		return own, err
 	}
@@ -52,7 +54,9 @@ func (p *Place) AnnounceKeep(ctx context.Context, a Access, writer uint64, own s
 // Cloned reports whether another process has announced the writer of a start after that start, which may be empty.
 func (a Access) Cloned(start string) bool {
 	mine, ok := parseName(start)
-	return ok && slices.ContainsFunc(a.starts(mine.a), func(o object) bool { return o.b > mine.b && o.c != mine.c })
+	return ok && slices.ContainsFunc(a.starts(mine.writer()), func(o object) bool {
+		return o.startNumber() > mine.startNumber() && o.random() != mine.random()
+	})
 }
 
 // NextSuccession returns the succession after Reclaim.

@@ -165,7 +165,7 @@ func (t *Table) followWith(ctx context.Context, p *Place, l *listing, visit func
 	t.behind = true
 	for _, o := range l.indexes {
 		t.note(o)
-		if o.b <= t.seen[o.a] {
+		if o.round() <= t.seen[o.writer()] {
 			continue
 		}
 		var x index
@@ -182,7 +182,7 @@ func (t *Table) followWith(ctx context.Context, p *Place, l *listing, visit func
 			visit(&x.points[i])
 			t.apply(&x.points[i])
 		}
-		t.seen[o.a] = o.b
+		t.seen[o.writer()] = o.round()
 		t.applied = append(t.applied, o.name)
 	}
 	list, err := p.readNotices(ctx, l.meta, t.notices)
@@ -197,7 +197,7 @@ func (t *Table) followWith(ctx context.Context, p *Place, l *listing, visit func
 // Lost reports whether the place has lost an index that it had stored. That takes one request for a sound place. It is false
 // if the heads have that index, or if the table is outdated.
 func (t *Table) Lost(ctx context.Context, p *Place, name string) (bool, error) {
-	if o, ok := parseName(name); !ok || o.kind != kindIndex || !t.loaded || o.b <= t.saved[o.a] {
+	if o, ok := parseName(name); !ok || o.kind != kindIndex || !t.loaded || o.round() <= t.saved[o.writer()] {
 		return false, nil
 	}
 	for range readsMax {
@@ -215,8 +215,8 @@ func (t *Table) Lost(ctx context.Context, p *Place, name string) (bool, error) {
 }
 
 func (t *Table) note(o object) {
-	if o.b >= t.newest[o.a].b {
-		t.newest[o.a] = o
+	if o.round() >= t.newest[o.writer()].round() {
+		t.newest[o.writer()] = o
 	}
 	if t.oldest.name == "" || o.modified < t.oldest.modified {
 		t.oldest = o
@@ -324,7 +324,8 @@ func (t *Table) Save(ctx context.Context, p *Place, now int64, random uint64) er
 func (t *Table) replaceHeads(ctx context.Context, p *Place, m meta, now int64, random uint64) error {
 	b, _ := parseName(m.base())
 	before := m.newest(kindHeads)
-	if err := t.store(ctx, p, nameOf(kindHeads, b.a, b.b, max(uint64(now), before.c+1), random)); err != nil || before.name == "" {
+	name := nameOf(kindHeads, b.generation(), b.baseID(), max(uint64(now), before.headsTime()+1), random)
+	if err := t.store(ctx, p, name); err != nil || before.name == "" {
 		return err
 	}
 	return p.store.Delete(ctx, []string{before.name})

@@ -52,7 +52,7 @@ type Verified struct {
 // Verified returns the last verification. Without one, Wall is the time of the oldest claim.
 func (a Access) Verified() Verified {
 	if o := a.listed.newest(kindVerified); o.name != "" {
-		return Verified{Wall: int64(o.a), Pruning: int64(o.b)}
+		return Verified{Wall: int64(o.verifiedTime()), Pruning: int64(o.prunedTime())}
 	}
 	return Verified{Wall: a.listed.claimIn(0).modified}
 }
