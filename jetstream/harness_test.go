@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/seams/delays"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -29,6 +30,7 @@ type testCore struct {
 
 	options *Options // nil: those of most tests
 	limits  *AccountLimits
+	delays  *delays.Recorder  // may be nil
 	events  atomic.Int64      // advisories that JetStream has sent
 	mute    atomic.Bool       // requests of JetStream itself are lost
 	logged  func(line string) // also gets the warnings and errors of the log; may be nil
@@ -81,6 +83,8 @@ func (c *testCore) drainLoops() {
 }
 
 func (c *testCore) Loops() int { return len(c.loops) }
+
+func (c *testCore) Delays() *delays.Recorder { return c.delays }
 
 func (c *testCore) Room() {
 	select {
@@ -274,6 +278,7 @@ func newTest(t *testing.T) *testCore { return newTestOn(t, vfs.NewMem()) }
 
 func newTestOn(t *testing.T, disk vfs.FS) *testCore {
 	c := newTestCore(t, 2)
+	c.delays = delays.New()
 	c.start(disk)
 	t.Cleanup(func() {
 		c.stop()

@@ -52,7 +52,7 @@ func runnerFor(core Core) runner {
 // native uses goroutines, the clock of the system and its random source.
 type native struct{}
 
-func (native) Now() int64                { return clock.Steady(time.Now()) }
+func (native) Now() int64                { return clock.Now() }
 func (native) Random() uint64            { return rand.Uint64() }
 func (native) Go(f func())               { go f() }
 func (native) Wait(done <-chan struct{}) { <-done }

@@ -14,6 +14,7 @@ func (m *member) watchSlowness() func(now, delay time.Duration) {
 	var syncs slowness.Disk
 	var state slowness.State
 	return func(now, delay time.Duration) {
+		m.js.env.Delays.TimerFired(delay)
 		count, total := m.js.engine.Log().SyncTimes()
 		diskDelay := syncs.Delay(now, count, total, m.node.CompareDisk(syncs.Class()))
 		was := state

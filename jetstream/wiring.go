@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"peregrine/internal/base/memory"
+	"peregrine/internal/seams/delays"
 	"peregrine/internal/seams/drive"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
@@ -32,6 +33,9 @@ func open(o Options, core Core, log Log, disk vfs.FS) (_ *JetStream, err error) 
 	js.env = &port.Env{Settings: o.settings(), Runtime: js.run, Clock: clock.New(js.run.clocks), Core: core, Log: log}
 	if c, ok := core.(interface{ LinkLoops() int }); ok {
 		js.env.LinkLoops = c.LinkLoops()
+	}
+	if c, ok := core.(interface{ Delays() *delays.Recorder }); ok {
+		js.env.Delays = c.Delays()
 	}
 	js.setFeatureFlags(&o)
 	js.budget = budget.Within(memoryOf(core, o.heap), o.Shards, js.wakeShards)

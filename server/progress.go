@@ -3,11 +3,24 @@ package server
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"peregrine/internal/base/watchdog"
 	"peregrine/internal/monitor"
+	"peregrine/internal/seams/delays"
 	"peregrine/internal/seams/survey"
 )
+
+// watch runs until the server stops. The watchdog and the search for stalls share their timer, so an idle server wakes up only once.
+func (s *Server) watch() {
+	s.watchdog.Run(func(d time.Duration) bool { return s.delays.Sleep(d, s.quit) })
+}
+
+// Delays gives JetStream the recorder for its latency.
+func (j *jetStream) Delays() *delays.Recorder { return j.srv.delays }
+
+// Latency returns the times of publishes and requests, and the slow events. It is only for package monitor.
+func (s *Server) Latency() (survey.Latency, []survey.SlowEvent) { return s.delays.Survey() }
 
 // watched returns the parts that the watchdog probes. The loops have started.
 func (s *Server) watched() []*watchdog.Part {

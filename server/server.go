@@ -22,6 +22,7 @@ import (
 	"peregrine/internal/base/version"
 	"peregrine/internal/base/watchdog"
 	"peregrine/internal/delivery"
+	"peregrine/internal/seams/delays"
 	"peregrine/internal/system"
 	"peregrine/jetstream/api"
 	"peregrine/loop"
@@ -70,6 +71,7 @@ type Server struct {
 	abandoned atomic.Bool           // Shutdown has missed its deadline
 	backupErr atomic.Pointer[error] // see BackupErr
 
+	delays    *delays.Recorder
 	watchdog  *watchdog.Watchdog
 	loopParts []*watchdog.Part // owned by the watchdog's goroutine
 
@@ -112,6 +114,7 @@ func New(o Options, log Logger) (*Server, error) {
 		prepared: make(chan struct{}), quit: make(chan struct{}), done: make(chan struct{}), started: time.Now(),
 	}
 	s.info.srv, s.remote.srv, s.extension.srv = s, s, s
+	s.delays = delays.New()
 	s.watchdog = watchdog.New(s.watched, log)
 	s.underOperators(&o)
 	book, err := plan(&o)

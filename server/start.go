@@ -33,7 +33,7 @@ func (s *Server) Start() error {
 	s.configureClientAccess(s.options())
 	s.info.refresh() // the first event of the system account may leave before the client port is chosen
 	s.startQueues()
-	s.hub.Go(func() { s.watchdog.Run(s.quit) })
+	s.hub.Go(s.watch)
 	if err = s.startParts(); err == nil {
 		s.ready.Store(true)
 		s.log.Noticef("Server is ready")

@@ -20,7 +20,7 @@ import (
 )
 
 // pages are the fragments of all pages.
-var pages = []string{"", "connections", "closed", "streams", "consumers", "sources", "cluster", "loops", "accounts",
+var pages = []string{"", "connections", "closed", "streams", "consumers", "sources", "cluster", "latency", "loops", "accounts",
 	"subjects?subject=orders.eu.created"}
 
 func dashboardOf(s *harness.Server) string { return "http://" + s.Monitor + "/dashboard/" }
@@ -77,7 +77,7 @@ func TestDashboard(t *testing.T) {
 	}{
 		{"live figures", testLiveFigures}, {"tables", testTables}, {"hostile names", testHostileNames}, {"subjects", testSubjects},
 		{"themes and phone", testThemesAndPhone}, {"HTTPS, base path and proxy", testProxy}, {"replicas", testReplicas},
-		{"killed servers", testKilledServers},
+		{"latency", testLatencyPage}, {"killed servers", testKilledServers},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			b.t = t

@@ -212,3 +212,6 @@ func (s Source) JetStream() monitor.JetStream { return s.Server.JetStream() }
 
 // Memory returns the memory budget.
 func (s Source) Memory() *memory.Budget { return s.Server.Memory() }
+
+// Latency is for the metrics and the dashboard.
+func (s Source) Latency() (survey.Latency, []survey.SlowEvent) { return s.Server.Latency() }

@@ -28,6 +28,11 @@ type surveyedAccess interface{ ClientAccess() survey.ClientAccess }
 // surveyedMemory is a Source that has a memory budget.
 type surveyedMemory interface{ Memory() *memory.Budget }
 
+// surveyedLatency is a Source that has these figures.
+type surveyedLatency interface {
+	Latency() (survey.Latency, []survey.SlowEvent)
+}
+
 // surveyedMQTT is a Source that has these figures.
 type surveyedMQTT interface{ MQTTQueues() survey.MQTTQueues }
 
@@ -57,6 +62,9 @@ func (s surveyor) Server() *survey.Server {
 	if m, ok := source.(surveyedMemory); ok {
 		b := m.Memory()
 		out.Budget = survey.Budget{Size: b.Heap(), Uses: b.Usage(), LiveHeap: b.Live(), Pauses: machine.EmergencyPauses.Load()}
+	}
+	if l, ok := source.(surveyedLatency); ok {
+		out.Latency, out.SlowEvents = l.Latency()
 	}
 	if q, ok := source.(surveyedMQTT); ok {
 		out.MQTTQueues = q.MQTTQueues()

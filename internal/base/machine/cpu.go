@@ -34,18 +34,20 @@ func usableCPUs(processors int, quota float64, memory int64) int {
 // groupQuota is CPUQuota for the file system at root.
 func groupQuota(root fs.FS) (lowest float64) {
 	for _, dir := range groupDirs(root, "cpu") {
-		read := func(name string) string {
-			text, _ := fs.ReadFile(root, path.Join(dir, name))
-			return string(text)
-		}
-		// Version 2 has one file, version 1 has two.
-		for _, text := range []string{read("cpu.max"), read("cpu.cfs_quota_us") + " " + read("cpu.cfs_period_us")} {
-			if cpus := parseQuota(text); cpus > 0 && (lowest == 0 || cpus < lowest) {
-				lowest = cpus
-			}
+		if cpus := quotaOf(root, dir); cpus > 0 && (lowest == 0 || cpus < lowest) {
+			lowest = cpus
 		}
 	}
 	return lowest
+}
+
+// quotaOf returns the quota of one cgroup, or 0. Version 2 has one file, version 1 has two.
+func quotaOf(root fs.FS, dir string) float64 {
+	read := func(name string) string {
+		text, _ := fs.ReadFile(root, path.Join(dir, name))
+		return string(text)
+	}
+	return max(parseQuota(read("cpu.max")), parseQuota(read("cpu.cfs_quota_us")+" "+read("cpu.cfs_period_us")))
 }
 
 // parseQuota parses a quota and its period. Version 2 writes no quota as "max", version 1 as -1.

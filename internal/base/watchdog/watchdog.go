@@ -42,18 +42,10 @@ func New(parts func() []*Part, log logging.NoticeLog) *Watchdog {
 	return &Watchdog{parts: parts, log: log}
 }
 
-// Run makes a round every Period, until quit is closed.
-func (w *Watchdog) Run(quit <-chan struct{}) {
-	timer := time.NewTimer(Period)
-	defer timer.Stop()
-	for {
-		select {
-		case <-quit:
-			return
-		case <-timer.C:
-			w.Round()
-			timer.Reset(Period) // unlike a ticker, this gives the parts a whole period after a late round
-		}
+// Run makes a round every Period, until sleep returns false. Unlike a ticker, this gives the parts a whole period after a late round.
+func (w *Watchdog) Run(sleep func(time.Duration) bool) {
+	for sleep(Period) {
+		w.Round()
 	}
 }
 

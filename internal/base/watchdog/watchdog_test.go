@@ -58,9 +58,11 @@ func TestRunMakesRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		silent := &Part{Name: "Silent", Patience: Patience, Probe: func(func(bool)) {}}
 		w := New(func() []*Part { return []*Part{silent} }, new(lines))
-		quit := make(chan struct{})
-		time.AfterFunc(9*time.Second, func() { close(quit) })
-		w.Run(quit)
+		end := time.Now().Add(9 * time.Second)
+		w.Run(func(d time.Duration) bool {
+			time.Sleep(d)
+			return time.Now().Before(end)
+		})
 		if len(w.Stuck()) != 1 {
 			t.Errorf("stuck after 9 s: %q", w.Stuck())
 		}

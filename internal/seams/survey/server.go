@@ -46,6 +46,7 @@ type Server struct {
 	Loops  []Worker `json:"loops"`
 	Shards []Worker `json:"shards"`
 
+	Latency    Latency     `json:"-"`
 	SlowEvents []SlowEvent `json:"-"` // of the last hour, oldest first; shared, so it does not change
 
 	Health       Health        `json:"-"`

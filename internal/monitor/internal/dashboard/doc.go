@@ -2,6 +2,7 @@
 // as they are, and the JSON that they ask for.
 //
 //	api/status        the figures of the server, and the findings
+//	api/latency       the percentiles and slow events of the last hour
 //	api/table/NAME    one page of a table; the server filters and sorts, so a browser gets few rows
 //
 // The JSON is private to the files in web/ and may change with them.

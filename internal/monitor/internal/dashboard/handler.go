@@ -86,6 +86,8 @@ func (h *handler) serveAPI(w http.ResponseWriter, r *http.Request) {
 	switch t := tables[name]; {
 	case r.URL.Path == "api/status":
 		body = h.status(r.Context())
+	case r.URL.Path == "api/latency":
+		body = h.latency()
 	case isTable && t != nil:
 		body, err = t.answer(r.Context(), h.sampler, r.URL.Query())
 	default:

@@ -12,6 +12,7 @@ var table = []section{
 	&infoMetrics, &certificateMetrics, &certificateFileMetrics, &credentialFileMetrics, &accessMetrics, &responseMetrics,
 	&issuerMetrics, &slowedMetrics,
 	&loopMetrics, &shardMetrics, &routeMetrics, &networkMetrics,
+	&latencyMetrics, &stageMetrics, &delayMetrics,
 	&storageMetrics, &backupMetrics, &memberMetrics, &groupMetrics, &replicaMetrics, &surveyMetrics, &leftOutMetrics,
 
 	pageMetrics{}, &healthMetrics, &healthValueMetrics, &connSumMetrics, &connMetrics, &accountMetrics, &accountDetailMetrics,

@@ -9,6 +9,7 @@ import (
 	"peregrine/internal/base/base62"
 	"peregrine/internal/base/logging"
 	"peregrine/internal/base/memory"
+	"peregrine/internal/seams/delays"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/clock"
@@ -51,6 +52,8 @@ type Env struct {
 	Log   logging.DebugLog
 	// Memory is the budget of the server. It may be nil.
 	Memory *memory.Budget
+	// Delays takes the times of publishes and requests. It is nil in a simulation.
+	Delays *delays.Recorder
 	// LinkLoops is how many of the core's loops, the last ones, serve only links.
 	LinkLoops int
 	// Levels tells which frames and records all servers understand. It is nil on a single server, and allows everything then.

@@ -54,6 +54,9 @@ func (l *leadership) execute(r *row, batch *wire.Record) {
 			results.Add(leader.SettleNumbered(st.Leader(), &m))
 		default:
 			publishes++
+			if m.Is(wire.Awaited) {
+				host.Awaited(st)
+			}
 			results.Add(leader.PublishNumbered(st.Leader(), &m))
 		}
 	}

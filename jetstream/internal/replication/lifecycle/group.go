@@ -73,7 +73,7 @@ func (r *Replica) Lead(term raft.Term) {
 	r.begin(term)
 	_, last := st.Asset().Messages.Bounds()
 	r.handover.Elected(last == 0 || r.Growing())
-	r.log = &groupLog{shard: r.shard, group: r.group}
+	r.log = &groupLog{cluster: r.cluster, shard: r.shard, group: r.group}
 	r.change = growth.Change{}
 	r.salvage = nil
 	if r.Growing() {

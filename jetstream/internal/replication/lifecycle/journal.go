@@ -1,6 +1,9 @@
 package lifecycle
 
 import (
+	"slices"
+	"strings"
+
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -11,6 +14,7 @@ import (
 
 // groupLog is the log of one leadership. It implements output.SharedLog.
 type groupLog struct {
+	cluster   *Cluster
 	shard     *shard
 	group     *engine.Group
 	confirmed output.Round
@@ -41,6 +45,20 @@ func (l *groupLog) Confirm() output.Round {
 		return ^output.Round(0) // the leadership has ended, and Follow drops the output
 	}
 	return output.Round(round)
+}
+
+// Followers implements host.Followed.
+func (l *groupLog) Followers() string {
+	var names []string
+	for _, f := range l.group.Raft().Status().Followers {
+		name := l.cluster.serverName(f.Replica.Server())
+		if !f.Reachable {
+			name += " (offline)"
+		}
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return strings.Join(names, ", ")
 }
 
 // committedLog is the log of a follower, which holds only committed changes.

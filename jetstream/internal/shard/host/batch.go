@@ -34,6 +34,7 @@ type Batch struct {
 
 	// Post sets these.
 	link    posted
+	posted  int64         // the steady time; 0 for a batch without publishes
 	counter *atomic.Int32 // of the inbox
 }
 
@@ -255,6 +256,7 @@ func (b *Batch) release() {
 	b.forFollower = false
 	b.notBefore = 0
 	b.others = 0
+	b.posted = 0
 	b.counter = nil
 	b.shard = nil
 	b.items = b.items[:0]

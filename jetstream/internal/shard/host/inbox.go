@@ -38,6 +38,9 @@ func (b *Batch) Post() {
 	bytes := s.inbox.bytes.Add(int64(b.bytes))
 	msgs := s.inbox.msgs.Add(int64(len(b.items)))
 	patient := msgs < WakeItems && bytes < wakeBytes && b.onlyForLog()
+	if b.others < len(b.items) {
+		b.posted = s.config.Env.Now()
+	}
 	b.link.batch = b
 	b.counter = &s.inbox.others
 	if b.hasOnlyGets() {

@@ -51,6 +51,7 @@ func (s *Shard) publishNow(b *Batch) {
 	n := 0
 	for ok := true; ok; ok = n < len(b.items) && b.items[n].light() {
 		b.items[n].stream.serve(&b.items[n])
+		timeTask(b.items[n].stream, now, 1)
 		n++
 	}
 	s.leaders.CommitConsumers()

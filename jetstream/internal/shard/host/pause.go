@@ -42,14 +42,15 @@ type pauseState struct {
 
 // A task is a unit of work of one stream. Exactly one of items, work and do is set.
 type task struct {
-	items  []Item
-	work   leader.Work
-	do     func()
-	due    int64 // in a backlog: the time that work sees (see RunLast); 0 means now
-	bytes  int64 // in a backlog: its part of Stream.backlog
-	urgent bool  // do need not wait for publishes, see overtake.go
-	first  bool  // do overtakes all tasks without this flag
-	yields bool  // in a backlog: the work of consumers may overtake it
+	items   []Item
+	work    leader.Work
+	do      func()
+	arrived int64 // the time at which items were posted; 0: unknown
+	due     int64 // in a backlog: the time that work sees (see RunLast); 0 means now
+	bytes   int64 // in a backlog: its part of Stream.backlog
+	urgent  bool  // do need not wait for publishes, see overtake.go
+	first   bool  // do overtakes all tasks without this flag
+	yields  bool  // in a backlog: the work of consumers may overtake it
 }
 
 const (
@@ -127,6 +128,7 @@ func (st *Stream) execute(t *task) (more bool) {
 	if len(t.items) > 0 && st.Leads() {
 		st.leader.EndPublishes()
 	}
+	timeTask(st, t.arrived, len(t.items))
 	return t.work.Run()
 }
 

@@ -62,6 +62,7 @@ type Shard struct {
 	pauses  pauses
 	reads   readQueue
 	scratch output.Scratch
+	timing  timing
 
 	published     int // messages for streams since the consumers have last run
 	storedByLoops int // messages since publishNow has last woken the shard
@@ -91,6 +92,7 @@ func New(config *Config, e *engine.Shard) *Shard {
 	s.output = output.NewSet(config.Env.Core, config.Budget, replica.Log{Shard: e}, e.Ring)
 	s.queue = s.output.Queue(s.output.Local())
 	s.leaders = leader.NewSet(config.Shared, s.output)
+	s.startTiming()
 	return s
 }
 
@@ -113,6 +115,7 @@ func (s *Shard) Turn(now int64) (more bool) {
 	if s.load.due(now) {
 		s.load.measure(now, s.engine.TurnTimes().Busy)
 	}
+	s.sampleBusy(now)
 	funcs := s.collect()
 	if len(s.work) > 0 { // no message gets a time before its arrival
 		s.leaders.SetNow(max(now, s.config.Env.Now()))
@@ -172,7 +175,7 @@ func (s *Shard) serveItems() (more bool) {
 				end = bytes
 			}
 		}
-		if st.submit(task{items: b.items[from:s.next]}) {
+		if st.submit(task{items: b.items[from:s.next], arrived: b.posted}) {
 			b.kept = true
 		}
 		if s.next < len(b.items) {
@@ -209,6 +212,9 @@ func (st *Stream) serve(i *Item) {
 		}
 		m := stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial, FromClient: i.Own}
 		ack := st.leader.Publish(&m, int(i.Loop), i.Traced)
+		if len(reply) > 0 {
+			Awaited(st)
+		}
 		if i.share != nil {
 			settleWhenSafe(st, i.share, &ack)
 		}

@@ -57,6 +57,7 @@ type Stream struct {
 	pause     pauseState
 
 	byInterestAt int64 // see TookByInterest
+	awaited      int   // see Awaited
 }
 
 // NewStream returns a stream that has neither a store nor a leader yet. Any goroutine may call it.

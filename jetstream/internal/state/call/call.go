@@ -55,6 +55,7 @@ type Call struct {
 	FromPeer bool
 
 	env          *port.Env
+	arrived      int64 // the steady time; 0: the call is not timed
 	reply        []byte
 	client       json.RawMessage // describes the client for advisories
 	answerHeader []byte
@@ -74,6 +75,9 @@ func New(env *port.Env, kind *Kind, account *directory.Account, in *port.Incomin
 	c := &Call{
 		Kind: kind, Account: account, Loop: in.Loop, Conn: in.Client, Subject: string(in.Subject), Args: args,
 		Header: in.Header, Body: in.Payload, env: env, reply: bytes.Clone(in.Reply),
+	}
+	if env.Delays != nil && !kind.Get {
+		c.arrived = env.Now()
 	}
 	if in.Imported { // the advisories of this account show only what the other one shares
 		c.client = bytes.Clone(c.importer())
@@ -268,6 +272,16 @@ func (c *Call) sendBody(body []byte, err error) {
 		if c.reserved != nil {
 			c.queue.Then(c.release)
 		}
+		if c.arrived != 0 {
+			c.queue.Then(c.recordTime)
+		}
+	}
+}
+
+// recordTime is called when the response leaves.
+func (c *Call) recordTime() {
+	if c.arrived != 0 {
+		c.env.Delays.Request(time.Duration(c.env.Now() - c.arrived))
 	}
 }
 

@@ -65,6 +65,7 @@ func (c *Call) Deliver(r Result, done func()) {
 		done()
 		return
 	}
+	c.recordTime()
 	b := c.env.Core.Batch()
 	b.Add(port.Outgoing{Place: c.Account.Place, To: c.reply, Header: r.Header, Payload: r.Body})
 	b.Send(c.Loop, func() {

@@ -36,11 +36,12 @@ type Barrier struct {
 	shared SharedLog // log, if it is one
 	open   *batch    // collects the output of this turn; may be nil
 	held   []*batch
-	bytes  int64  // size of held
-	opened uint64 // number of the newest batch
-	left   uint64 // all batches up to this number were sent or dropped
-	needed Mark   // the highest mark that a batch has waited for
-	active bool   // the barrier is in Set.active
+	timed  []Publishes // see Queue.Time
+	bytes  int64       // size of held
+	opened uint64      // number of the newest batch
+	left   uint64      // all batches up to this number were sent or dropped
+	needed Mark        // the highest mark that a batch has waited for
+	active bool        // the barrier is in Set.active
 
 	closed  bool
 	dropped []Waiter // of the batches that Close has dropped
@@ -62,6 +63,7 @@ func (l *Barrier) Close() {
 	}
 	l.drop(l.open)
 	l.set.held.Add(-l.bytes)
+	l.timed = nil
 	l.closed, l.open, l.held, l.bytes = true, nil, nil, 0
 }
 
@@ -139,6 +141,7 @@ func (l *Barrier) Release() {
 		l.set.send(l.held[n])
 	}
 	l.held = slices.Delete(l.held, 0, n)
+	l.releaseTiming(safe)
 	switch {
 	case len(l.held) > 0:
 		l.left = l.held[0].number - 1

@@ -23,6 +23,7 @@ type Set struct {
 	ready     *batch     // output of this turn that waits for nothing; may be nil
 	spare     []*batch
 	turnBytes int64
+	timing    timing
 
 	held     memory.Counter // bytes behind all barriers
 	inFlight memory.Counter // bytes that loops have not delivered yet
@@ -115,6 +116,7 @@ func (s *Set) Seal() {
 		l.active = l.failed || l.open != nil
 		return !l.active
 	})
+	s.sealTiming()
 }
 
 // Send sends messages of that size to a loop, past all queues. The caller must know that they

@@ -86,3 +86,13 @@ export function getStatus() {
 export function getRows(table, parameters) {
   return get(`api/table/${table}?${parameters}`);
 }
+
+/** @typedef {{count: number, p50: number, p99: number, p999: number}} Percentiles */
+/** @typedef {'publish' | 'queue' | 'fsync' | 'quorum' | 'api'} Measure */
+/** @typedef {{start: string, end: string, cause: string, longest: number, text: string}} SlowEvent */
+/** @typedef {{interval: number, history: ({end: string} & Partial<Record<Measure, Percentiles>>)[] | null, events: SlowEvent[] | null}} Latency */
+
+/** @returns {Promise<Latency>} */
+export function getLatency() {
+  return get('api/latency');
+}

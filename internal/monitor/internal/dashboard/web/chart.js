@@ -3,7 +3,7 @@
 
 import { h, render, svg } from './dom.js';
 import { age, clock, none } from './format.js';
-import { kept, now } from './samples.js';
+import { now } from './samples.js';
 import { card } from './widgets.js';
 
 /** @import { Point } from './samples.js' */
@@ -63,7 +63,7 @@ export function chart(title, scale, getSeries) {
   function update() {
     const series = getSeries();
     const all = series.flatMap((s) => s.points);
-    const span = Math.min(all.reduce((longest, p) => Math.max(longest, now() - p.time), spanMin), kept);
+    const span = all.reduce((longest, p) => Math.max(longest, now() - p.time), spanMin);
     const top = roundUp(all.reduce((most, p) => Math.max(most, p.value), scale.least), scale.binary ?? false);
     const axes = { from: now() - span, span, top };
     const time = axes.from + span * (pointer ?? 1);

@@ -7,6 +7,7 @@ import { accounts } from './pages/accounts.js';
 import { cluster } from './pages/cluster.js';
 import { closed, connections } from './pages/connections.js';
 import { consumers } from './pages/consumers.js';
+import { latency } from './pages/latency.js';
 import { loops } from './pages/loops.js';
 import { overview } from './pages/overview.js';
 import { sources } from './pages/sources.js';
@@ -35,6 +36,7 @@ const pages = new Map([
   ['consumers', { title: 'Consumers', make: consumers }],
   ['sources', { title: 'Sources', make: sources }],
   ['cluster', { title: 'Cluster', make: cluster }],
+  ['latency', { title: 'Latency', make: latency }],
   ['loops', { title: 'Loops and shards', make: loops }],
   ['accounts', { title: 'Accounts', make: accounts }],
   ['subjects', { title: 'Subjects', make: subjects }],

@@ -4,7 +4,7 @@
 /** @typedef {{time: number, value: number}} Point The time is in Unix milliseconds. */
 
 /** The time in milliseconds for which answers are kept. */
-export const kept = 600_000;
+const kept = 600_000;
 
 /** @type {{time: number, status: Status}[]} */
 let samples = [];
