@@ -39,6 +39,9 @@ type TLS struct {
 	// network. Other handshakes continue in the meantime. The same holds for
 	// Config.VerifyConnection, which is called before it.
 	Verify func(tls.ConnectionState) error
+	// Review, if set, lets a handler apply these settings to a connection that has made its handshake with earlier ones. It must not
+	// wait. It refuses the peer by returning an error, or by calling refuse later on any goroutine. The loop does not call it.
+	Review func(state tls.ConnectionState, refuse func()) error
 
 	once   sync.Once // guards the initialization of shared
 	shared *tls.Config
@@ -71,6 +74,7 @@ type secure struct {
 	wire   wire
 	out    Queue // bytes for the socket as they are: ciphertext, frames, and data queued before TLS began
 	hs     *handshake
+	roots  bool  // the handshake had authorities of its own, instead of the system's
 	open   bool  // the handshake succeeded
 	bye    bool  // close_notify was sent
 	mute   bool  // an alert was sent, after which nothing can be encrypted
@@ -97,7 +101,7 @@ func (c *Conn) StartTLS(o *TLS, from netip.Addr, early []byte) {
 		return
 	}
 	c.socket.Charge(tlsBytes)
-	s := &secure{c: c}
+	s := &secure{c: c, roots: o.Config.RootCAs != nil}
 	s.wire.s = s
 	s.out.conn = c
 	s.adopt(l, &s.out, &c.out)
@@ -124,6 +128,9 @@ func (c *Conn) TLSState() (tls.ConnectionState, bool) {
 	}
 	return c.tls.conn.ConnectionState(), true
 }
+
+// HadRootCAs reports whether the handshake was made with a configuration that has RootCAs. Owner only.
+func (c *Conn) HadRootCAs() bool { return c.tls != nil && c.tls.roots }
 
 // shut releases all memory when the descriptor is closed.
 func (s *secure) shut(l *Loop) {

@@ -14,6 +14,7 @@ import (
 	"peregrine/internal/base/machine/descriptors"
 	"peregrine/internal/base/machine/sockets"
 	"peregrine/internal/base/memory"
+	"peregrine/internal/certs"
 	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/httpapi"
 	"peregrine/loop"
@@ -208,6 +209,8 @@ const httpConnectionBytes, httpSessionBytes = 20 << 10, 8 << 10
 
 func (h httpHost) Open(l *httpapi.Login) (httpapi.Session, error) {
 	s := h.srv
+	secured := h.tls.Load()
+	refusal := secured.verifyAgain(l.TLS)
 	fd, far, err := loop.Pipe()
 	if err != nil {
 		s.log.Errorf("Cannot open a session for an HTTP request: %v", err)
@@ -220,6 +223,8 @@ func (h httpHost) Open(l *httpapi.Login) (httpapi.Session, error) {
 	}
 	p := &httpPipe{Conn: h.sockets.Wrap(far, httpSessionBytes), tls: l.TLS, shared: l.Shared}
 	r := &request{jwt: l.JWT, user: l.User, pass: l.Pass, token: l.Token, headers: l.Headers, http: p}
+	p.verified = secured
+	p.refusal = refusal
 	if !s.adopt(fd, func(w *worker, c *loop.Conn, full bool) loop.Handler { return w.openHTTP(h.endpoint, c, l, r, full) }) {
 		p.Close()
 		return nil, net.ErrClosed
@@ -233,11 +238,27 @@ func (w *worker) openHTTP(e *endpoint, conn *loop.Conn, l *httpapi.Login, r *req
 	c.request = r
 	r.http.session.Store(c)
 	r.http.account.Store(&c.Account.Memory)
-	// A reload may have changed the accepted certificates since the handshake.
-	if c.admit(full) && (l.TLS == nil || c.isTrusted(w.srv.options().HTTP.TLS, l.TLS)) {
+	switch now := e.tls.Load(); {
+	case !c.admit(full):
+	case r.http.refusal != nil:
+		c.debugf("Failed certificate test: %v", r.http.refusal)
+		c.close(TLSHandshakeError)
+	case l.TLS == nil || now == r.http.verified || c.isTrusted(now.o, l.TLS):
 		c.begin()
 	}
 	return c
+}
+
+// verifyAgain checks the certificate of an HTTP connection for a new session, because the connection outlives sessions and reloads.
+// It may wait for OCSP responders. state is nil without TLS.
+func (c *listenerTLS) verifyAgain(state *tls.ConnectionState) error {
+	if state == nil {
+		return nil
+	}
+	if err := certs.Decide(c.o.verifyPeer(*state)); err != nil || !c.peers {
+		return err
+	}
+	return c.loop.Verify(*state)
 }
 
 // httpPipe is the far end of a session of the HTTP API. It implements httpapi.Session.
@@ -245,6 +266,9 @@ type httpPipe struct {
 	net.Conn
 	tls    *tls.ConnectionState // of the HTTP connection; nil: without TLS
 	shared bool                 // see httpapi.Login
+
+	verified *listenerTLS // the settings that have checked the certificate
+	refusal  error        // the result of that check
 
 	// Written by the session's loop.
 	session    atomic.Pointer[session]

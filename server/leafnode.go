@@ -177,8 +177,8 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 	c.Self.WSConnectURLs = s.info.webSocketURLs()
 	c.Self.JetStream = o.JetStream != nil
 	c.Self.Domain = o.domain()
-	if w := o.WebSocket; w != nil && w.TLS != nil {
-		c.WebTLS = &loop.TLS{Verify: w.TLS.verifyPeer}
+	if t := s.webSocket().tls.Load(); t != nil {
+		c.WebTLS = &loop.TLS{Config: t.loop.Config, Verify: t.o.verifyPeer, Review: t.check.Add}
 	}
 	if t := l.TLS; t != nil {
 		c.TLS = s.linkTLS.Load().leaf.side()

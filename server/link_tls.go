@@ -48,11 +48,9 @@ func (s *Server) prepareLinks(o *Options) (*linkSides, error) {
 			return nil, err
 		}
 		for _, r := range l.Remotes {
-			if p := l.HubPeers[r]; p != nil {
-				r = s.checkHub(o, r, p)
-				all.checksHubs = true
-			}
-			all.hubs = append(all.hubs, r)
+			p := l.HubPeers[r]
+			all.checksHubs = all.checksHubs || p != nil
+			all.hubs = append(all.hubs, s.checkHub(o, r, p))
 		}
 	}
 	return all, nil
@@ -67,7 +65,7 @@ func (s *Server) prepareLink(o *Options, t *TLSOptions, kind string) (*listenerT
 	if t == nil {
 		return nil, nil
 	}
-	c, config := &listenerTLS{o: t}, t.Config()
+	c, config := &listenerTLS{o: t, check: s.checkOf(t)}, t.Config()
 	if kind != leafKind {
 		var err error
 		if c.stapler, err = s.staple(o, t, kind, config); err != nil {
@@ -81,9 +79,10 @@ func (s *Server) prepareLink(o *Options, t *TLSOptions, kind string) (*listenerT
 			return nil, certs.ErrMTLSRequired
 		}
 		c.peers = true
-		config.VerifyConnection = s.peersOf(o, p, false).Verify
+		c.check.Peers = s.peersOf(o, p, false)
+		config.VerifyConnection = c.check.Peers.Verify
 	}
-	c.loop = &loop.TLS{Config: config, Timeout: cmp.Or(t.Timeout, DefaultTLSTimeout), Verify: t.verifyPeer}
+	c.loop = &loop.TLS{Config: config, Timeout: cmp.Or(t.Timeout, DefaultTLSTimeout), Verify: t.verifyPeer, Review: c.check.Add}
 	return c, nil
 }
 
@@ -116,9 +115,19 @@ func describeLinkTLS(t *cluster.LinkTLS) *ConnTLS {
 	return describeTLS(&tls.ConnectionState{Version: t.Version, CipherSuite: t.CipherSuite, PeerCertificates: t.Peer}, false)
 }
 
-// checkHub returns a copy of a remote that also checks the certificate of the hub by OCSP.
+// checkHub returns a copy of a remote whose open link is reviewed at a reload. Unless p is nil, the copy also checks the certificate of
+// the hub by OCSP.
 func (s *Server) checkHub(o *Options, r *cluster.LeafRemote, p *certs.PeerOptions) *cluster.LeafRemote {
-	out, before, peers := *r, r.TLS.VerifyConnection, s.peersOf(o, p, true)
+	out := *r
+	check := &certs.Check{Review: &s.review, Quick: r.CheckHub}
+	if r.CheckHub != nil {
+		out.ReviewHub = check.Add
+	}
+	if p == nil {
+		return &out
+	}
+	before, peers := r.TLS.VerifyConnection, s.peersOf(o, p, true)
+	check.Peers = peers
 	out.TLS = r.TLS.Clone()
 	out.TLS.VerifyConnection = func(state tls.ConnectionState) error {
 		if before != nil {

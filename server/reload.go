@@ -86,6 +86,7 @@ func (s *Server) Reload(o Options) error {
 	}
 	s.extension.startWatchingHubs()
 	s.reloadListeners(old, &o)
+	s.finishReview()
 	s.evict(o.MaxConn)
 	s.evictFrom()
 	return s.reloadJetStream()

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"runtime"
 	"sync"
@@ -21,6 +22,7 @@ import (
 	"peregrine/internal/base/memory"
 	"peregrine/internal/base/version"
 	"peregrine/internal/base/watchdog"
+	"peregrine/internal/certs"
 	"peregrine/internal/delivery"
 	"peregrine/internal/seams/delays"
 	"peregrine/internal/system"
@@ -56,6 +58,8 @@ type Server struct {
 	rates         ratelimit.Table
 	handshakes    rateLimit
 	peerCache     peerCache
+	review        certs.Review // of open connections, see reload_tls.go
+	cancelReview  atomic.Pointer[context.CancelFunc]
 	info          infoSource
 	clientLimits  atomic.Pointer[loop.Limits]
 	connections   atomic.Int64 // open or being opened

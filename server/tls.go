@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -44,6 +43,7 @@ type listenerTLS struct {
 	loop    *loop.TLS
 	stapler *certs.Stapler // nil: no OCSP stapling
 	peers   bool           // the certificates of clients are checked by OCSP
+	check   *certs.Check   // for open connections
 	pages   *tls.Config    // for monitoring pages
 }
 
@@ -106,7 +106,7 @@ func (s *Server) prepareTLS(o *Options, t *TLSOptions, kind string) (*listenerTL
 		return nil, nil
 	}
 	config := t.Config()
-	c := &listenerTLS{o: t}
+	c := &listenerTLS{o: t, check: s.checkOf(t)}
 	var err error
 	if c.stapler, err = s.staple(o, t, kind, config); err != nil {
 		return nil, err
@@ -119,7 +119,8 @@ func (s *Server) prepareTLS(o *Options, t *TLSOptions, kind string) (*listenerTL
 			return nil, certs.ErrMTLSRequired
 		}
 		c.peers = true
-		c.loop.Verify = s.peersOf(o, t.OCSPPeer, false).Verify
+		c.check.Peers = s.peersOf(o, t.OCSPPeer, false)
+		c.loop.Verify = c.check.Peers.Verify
 	}
 	c.pages = config.Clone()
 	if c.peers {
@@ -380,31 +381,6 @@ func describeTLS(state *tls.ConnectionState, first bool) *ConnTLS {
 func peerCert(cert *x509.Certificate) PeerCert {
 	sum := sha256.Sum256(cert.Raw)
 	return PeerCert{Subject: cert.Subject.String(), KeySum: certs.KeySum(cert), CertSum: hex.EncodeToString(sum[:])}
-}
-
-// recheckPeers closes the sessions that have made their handshake with this listener, and whose certificates it does not accept any more.
-func (e *endpoint) recheckPeers(old, new *TLSOptions) {
-	if new == nil || (old != nil && old.acceptsLike(new)) {
-		return
-	}
-	web := e.srv.webSocket().endpoint
-	e.srv.onLoops(func(w *worker) {
-		w.each(func(c *session) {
-			secured := c.endpoint
-			if c.preface.tls == nil && c.pipe() == nil { // a handshake, if any, was part of the upgrade
-				secured = web
-			}
-			if state := c.tlsState(); state != nil && !c.stage.closing && secured == e {
-				c.isTrusted(new, state)
-			}
-		})
-	})
-}
-
-// acceptsLike reports whether both options accept the same certificates.
-func (t *TLSOptions) acceptsLike(o *TLSOptions) bool {
-	return t.Verify == o.Verify && t.IfGiven == o.IfGiven && slices.Equal(t.Pinned, o.Pinned) &&
-		slices.EqualFunc(t.Authorities, o.Authorities, (*x509.Certificate).Equal)
 }
 
 // isTrusted closes the session unless t accepts its certificate.

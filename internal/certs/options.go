@@ -121,8 +121,8 @@ var (
 	errNoAuthority   = errors.New("no authority in ca_file has signed the certificate")
 )
 
-// CheckIssuer returns an error if the certificate that a handshake has verified does not lead to one of Authorities. It checks
-// signatures only if the certificate has to take another path than in the handshake.
+// CheckIssuer returns an error if the certificate that a handshake has verified does not lead to one of Authorities. It verifies no
+// signatures, so it also refuses a certificate that has to take another path than in the handshake. See Decide and Review.
 func (o *Options) CheckIssuer(state *tls.ConnectionState) error {
 	if len(o.Authorities) == 0 || len(state.VerifiedChains) == 0 {
 		return nil
@@ -142,10 +142,7 @@ func (o *Options) CheckIssuer(state *tls.ConnectionState) error {
 	if len(issuers) == 0 {
 		return errNoAuthority
 	}
-	_, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{
-		Roots: poolOf(issuers), Intermediates: poolOf(state.PeerCertificates[1:]), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
-	})
-	return err
+	return &uncheckedPath{peer: state.PeerCertificates, roots: issuers}
 }
 
 func poolOf(list []*x509.Certificate) *x509.CertPool {

@@ -94,18 +94,22 @@ type link struct {
 	responders   []string
 }
 
+func linksOf(chain []*x509.Certificate) (links []link) {
+	for i := range chain[:len(chain)-1] {
+		if r := responders(chain[i]); len(r) > 0 {
+			links = append(links, link{chain[i], chain[i+1], r})
+		}
+	}
+	return links
+}
+
 func (p *Peers) goodChain(index int, chain []*x509.Certificate) bool {
 	p.log.Debugf("Chain [%d]: %d total link(s)", index, len(chain))
 	if len(chain) == 1 {
 		p.log.Debugf("Chain [%d] is self-signed, thus peer is valid", index)
 		return true
 	}
-	var links []link
-	for i := range chain[:len(chain)-1] {
-		if r := responders(chain[i]); len(r) > 0 {
-			links = append(links, link{chain[i], chain[i+1], r})
-		}
-	}
+	links := linksOf(chain)
 	if len(links) == 0 {
 		p.log.Debugf("Chain [%d] has no OCSP eligible links, thus peer is valid", index)
 		return true
@@ -133,11 +137,16 @@ func (p *Peers) wrongWith(l link) string {
 	if answer == nil {
 		var reason string
 		var err error
-		if answer, reason, err = p.ask(l, subject); err != nil {
+		if answer, reason, err = p.ask(context.Background(), l, subject); err != nil {
 			return p.despite(subject, reason, err, revoked)
 		}
 		p.cache.put(key, answer, subject, p.log)
 	}
+	return p.judge(subject, answer)
+}
+
+// judge returns the reason why an answer refuses its certificate, or "".
+func (p *Peers) judge(subject string, answer *ocsp.Response) string {
 	if answer.Status == ocsp.Revoked || answer.Status != ocsp.Good && !p.options.UnknownIsGood {
 		p.log.Warnf("OCSP verify fail for [%s] with CA status [%s]", subject, statusText(answer.Status))
 		return p.unlessWarned(subject, "Invalid OCSP response status: "+statusText(answer.Status))
@@ -196,8 +205,8 @@ func (p *Peers) cached(l link, subject, key string) (answer *ocsp.Response, revo
 
 // ask returns a valid answer from one of the responders of a link. reason explains why
 // there is none.
-func (p *Peers) ask(l link, subject string) (answer *ocsp.Response, reason string, err error) {
-	raw, err := p.fetch(l)
+func (p *Peers) ask(ctx context.Context, l link, subject string) (answer *ocsp.Response, reason string, err error) {
+	raw, err := p.fetch(ctx, l)
 	if err != nil {
 		p.log.Warnf("Attempt to obtain OCSP response from CA responder for [%s] failed: %s", subject, err)
 		return nil, "Failed OCSP response fetch", err
@@ -218,7 +227,7 @@ func (p *Peers) ask(l link, subject string) (answer *ocsp.Response, reason strin
 	return answer, "", nil
 }
 
-func (p *Peers) fetch(l link) ([]byte, error) {
+func (p *Peers) fetch(ctx context.Context, l link) ([]byte, error) {
 	request, err := newRequest(l.leaf, l.issuer)
 	if err != nil {
 		return nil, err
@@ -226,7 +235,7 @@ func (p *Peers) fetch(l link) ([]byte, error) {
 	for _, r := range l.responders {
 		p.log.Debugf("Trying OCSP responder url [%s]", r)
 		var raw []byte
-		if raw, err = get(context.Background(), p.client, r, request, true); err == nil && len(raw) > 0 {
+		if raw, err = get(ctx, p.client, r, request, true); err == nil && len(raw) > 0 {
 			return raw, nil
 		}
 		if err == nil {

@@ -79,8 +79,9 @@ type Remote struct {
 	DenyImports      []string
 	DenyExports      []string
 	NoRandomize      bool
-	TLS              *tls.Config                     // nil: TLS only if the hub asks for it
-	CheckHub         func(tls.ConnectionState) error // decides whether an open link may stay; it must not wait. nil: all may
+	TLS              *tls.Config                             // nil: TLS only if the hub asks for it
+	CheckHub         func(tls.ConnectionState) error         // decides whether an open link may stay; it must not wait. nil: all may
+	ReviewHub        func(tls.ConnectionState, func()) error // see loop.TLS.Review; only for package server
 	TLSTimeout       time.Duration
 	HandshakeFirst   bool
 	Compression      string
@@ -248,7 +249,7 @@ func (n *Nodes) Reload(o Options) {
 			if l.Who != nil && l.Who.ProxyKey != "" && !slices.Contains(o.TrustedProxies, l.Who.ProxyKey) {
 				l.Refuse(proxyNotTrusted, "Authorization Violation")
 			}
-			if l.RecheckCertificate(t.trust()) {
+			if l.ReviewCertificate(t.trust()) {
 				t.recheckLogin(l)
 			}
 			t.sendExtras(l)
@@ -279,7 +280,7 @@ func (t *dialect) trust() *loop.TLS {
 		return t.n.o().TLS
 	}
 	if now := t.n.settings(t.dial.remote); now != nil {
-		return &loop.TLS{Verify: now.CheckHub}
+		return &loop.TLS{Config: now.TLS, Verify: now.CheckHub, Review: now.ReviewHub}
 	}
 	return nil
 }

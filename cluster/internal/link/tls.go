@@ -16,12 +16,28 @@ func (s *Registry) WarnInsecure(old, t *loop.TLS, kind string) {
 }
 
 // RecheckCertificate ends the link if its certificate is not accepted any more, because a reload has changed the pinned keys or
-// the authorities since the handshake began. It runs on the link's loop.
+// the authorities since the handshake began. It runs on the link's loop, after the handshake.
 func (l *Link) RecheckCertificate(t *loop.TLS) (ok bool) {
-	if t == nil || t.Verify == nil {
+	return t == nil || t.Verify == nil || l.checkCertificate(t, t.Verify)
+}
+
+// ReviewCertificate is RecheckCertificate for a reload. It may also end the link later, after checks that take time.
+func (l *Link) ReviewCertificate(t *loop.TLS) (ok bool) {
+	if t == nil || t.Review == nil {
+		return l.RecheckCertificate(t)
+	}
+	refuse := func() { l.Dispatcher.Loop.Post(func() { l.Close(TLSHandshakeError) }) }
+	return l.checkCertificate(t, func(state tls.ConnectionState) error { return t.Review(state, refuse) })
+}
+
+func (l *Link) checkCertificate(t *loop.TLS, check func(tls.ConnectionState) error) (ok bool) {
+	state, secured := l.Conn.TLSState()
+	if !secured {
 		return true
 	}
-	if state, ok := l.Conn.TLSState(); ok && t.Verify(state) != nil {
+	// Only a new handshake can tell whether the system's authorities accept the certificate.
+	lostAuthorities := len(state.VerifiedChains) > 0 && l.Conn.HadRootCAs() && (t.Config == nil || t.Config.RootCAs == nil)
+	if lostAuthorities || check(state) != nil {
 		l.Close(TLSHandshakeError)
 		return false
 	}

@@ -51,7 +51,7 @@ func (r *Routes) Reload(o Options) {
 		l.Reload(o.PingInterval, o.MaxPingsOut, o.Compression, o.Thresholds)
 	}
 	r.each(func(l *link.Link, t *dialect) {
-		if l.RecheckCertificate(o.TLS) && o.ByCertificate && t.dial == nil && t.opened {
+		if l.ReviewCertificate(o.TLS) && o.ByCertificate && t.dial == nil && t.opened {
 			l.CheckKnownHost(o.Known)
 		}
 		reload(l)
