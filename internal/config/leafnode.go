@@ -54,7 +54,7 @@ var leafBlock = block[*LeafNode]{entries: []entry[*LeafNode]{
 		Spec{Unset: "none", Range: "-1 (any free port) to 65535", Part: PartLeafNode, Doc: "Port for leaf nodes."}),
 	then(nested("authorization", notBlock,
 		func(l *LeafNode) **LeafAuthorization { return &l.Authorization }, &leafAuthBlock,
-		Spec{Unset: "leaf nodes are clients of the global account", Part: PartLeafNode, Doc: "Leaf node authentication."}),
+		Spec{Unset: "leaf nodes are clients of the global account", Reload: Partly, ReloadNote: "all keys except timeout", Part: PartLeafNode, Doc: "Leaf node authentication."}),
 		func(r *reader, k key, l *LeafNode) {
 			if err := l.Authorization.check(); err != nil {
 				r.errorf(k.Value, "%v", err)
@@ -100,18 +100,18 @@ var leafBlock = block[*LeafNode]{entries: []entry[*LeafNode]{
 
 var leafAuthBlock = block[*LeafAuthorization]{entries: []entry[*LeafAuthorization]{
 	credential("user", func(a *LeafAuthorization) *string { return &a.User },
-		Spec{Aliases: []string{"username"}, Unset: "none", Part: PartLeafNode, Doc: "User name for all leaf nodes."}),
+		Spec{Aliases: []string{"username"}, Unset: "none", Reload: Live, Part: PartLeafNode, Doc: "User name for all leaf nodes."}),
 	credential("password", func(a *LeafAuthorization) *string { return &a.Password },
-		Spec{Aliases: []string{"pass"}, Unset: "none", Secret: true, Part: PartLeafNode, Doc: "Password for all leaf nodes."}),
+		Spec{Aliases: []string{"pass"}, Unset: "none", Secret: true, Reload: Live, Part: PartLeafNode, Doc: "Password for all leaf nodes."}),
 	keyed("nkey", nkeyUser, "Not a valid public nkey for leafnode authorization", func(a *LeafAuthorization) *string { return &a.Nkey },
-		Spec{Unset: "none", Range: "a public user key", Part: PartLeafNode, Doc: "Public NKey for all leaf nodes."}),
+		Spec{Unset: "none", Range: "a public user key", Reload: Live, Part: PartLeafNode, Doc: "Public NKey for all leaf nodes."}),
 	text("account", func(a *LeafAuthorization) *string { return &a.Account },
-		Spec{Unset: "$G", Range: "an account", Part: PartLeafNode, Doc: "Account that leaf nodes bind to."}),
+		Spec{Unset: "$G", Range: "an account", Reload: Live, Part: PartLeafNode, Doc: "Account that leaf nodes bind to."}),
 	fixedTimeout(authTimeout("error parsing leafnode authorization config, 'timeout'", func(a *LeafAuthorization) *time.Duration { return &a.Timeout })),
 	boolean("proxy_required", func(a *LeafAuthorization) *bool { return &a.ProxyRequired },
-		Spec{Part: PartLeafNode, Doc: "Require leaf nodes to connect through a trusted proxy."}),
+		Spec{Reload: Live, Part: PartLeafNode, Doc: "Require leaf nodes to connect through a trusted proxy."}),
 	listed(custom("users", kindBlocks, readLeafUsers, func(a *LeafAuthorization) any { return a.Users },
-		Spec{Use: "Users", Unset: "none", Range: "see the keys below", Part: PartLeafNode, Doc: "Users for leaf nodes."}),
+		Spec{Use: "Users", Unset: "none", Range: "see the keys below", Reload: Live, Part: PartLeafNode, Doc: "Users for leaf nodes."}),
 		&leafUserBlock, func(a *LeafAuthorization) []*User { return a.Users }),
 }}
 
@@ -138,14 +138,23 @@ func readLeafUsers(r *reader, k key, a *LeafAuthorization) {
 
 var leafUserBlock = block[*User]{entries: []entry[*User]{
 	credential("user", func(u *User) *string { return &u.Name },
-		Spec{Aliases: []string{"username"}, Unset: "none", Part: PartLeafNode, Doc: "User name."}),
+		Spec{Aliases: []string{"username"}, Unset: "none", Reload: Live, Part: PartLeafNode, Doc: "User name."}),
 	credential("password", func(u *User) *string { return &u.Password },
-		Spec{Aliases: []string{"pass"}, Unset: "none", Secret: true, Part: PartLeafNode, Doc: "The user's password."}),
+		Spec{Aliases: []string{"pass"}, Unset: "none", Secret: true, Reload: Live, Part: PartLeafNode, Doc: "The user's password."}),
 	text("account", func(u *User) *string { return &u.Account },
-		Spec{Unset: "$G", Range: "an account", Part: PartLeafNode, Doc: "Account that the user binds to."}),
+		Spec{Unset: "$G", Range: "an account", Reload: Live, Part: PartLeafNode, Doc: "Account that the user binds to."}),
 	boolean("proxy_required", func(u *User) *bool { return &u.ProxyRequired },
-		Spec{Part: PartLeafNode, Doc: "Require the user to connect through a trusted proxy."}),
+		Spec{Reload: Live, Part: PartLeafNode, Doc: "Require the user to connect through a trusted proxy."}),
 }}
+
+// hasUsers reports whether leaf nodes have credentials of their own. l may be nil.
+func (l *LeafNode) hasUsers() bool {
+	if l == nil || l.Authorization == nil {
+		return false
+	}
+	a := l.Authorization
+	return a.User != "" || a.Nkey != "" || len(a.Users) > 0
+}
 
 // check returns an error if options contradict each other.
 func (a *LeafAuthorization) check() error {
