@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
+	"golang.org/x/crypto/ocsp"
 
 	"peregrine/conformance/harness"
 )
@@ -43,11 +44,22 @@ type withdrawal struct {
 	name     string
 	not      string // the kinds to which it does not apply
 	operator bool
-	narrows  bool // the guest loses only news.secret
+	narrows  bool           // the guest loses only news.secret
+	prepare  func(g *guest) // changes the first configuration; may be nil
 	apply    func(g *guest)
 }
 
-const withoutUsers = "route, gateway"
+const (
+	withoutUsers = "route, gateway"
+	clientKinds  = "client, WebSocket, MQTT, HTTP"
+	allButLeaves = clientKinds + ", " + withoutUsers
+)
+
+// leafUsers gives leaf nodes users of their own.
+func leafUsers(g *guest) {
+	g.replace("authorization { timeout: 50 } }", `authorization { timeout: 50, users: [
+		{ user: "guest", password: "old", account: A }, { user: bystander, password: p } ] } }`)
+}
 
 var withdrawals = []withdrawal{
 	{name: "a removed user", apply: func(g *guest) { g.replace("user: guest", "user: successor") }},
@@ -58,10 +70,24 @@ var withdrawals = []withdrawal{
 			"user: guest, password: old,", "user: x,")
 	}},
 	{name: "a changed ca_file", apply: func(g *guest) { g.trust(g.bundle, g.home) }},
-	{name: "a changed ca_file of the server that dials", not: "client, WebSocket, MQTT, HTTP", apply: func(g *guest) {
+	{name: "a changed ca_file of the server that dials", not: clientKinds, apply: func(g *guest) {
 		g.trust(g.peerBundle, g.abroad)
 		g.peer.reload(g.peerConfig)
 	}},
+	{name: "a removed user of leafnodes", not: allButLeaves, prepare: leafUsers, apply: func(g *guest) { g.replace(`"guest"`, "successor") }},
+	{name: "a changed password in leafnodes", not: allButLeaves, prepare: leafUsers, apply: func(g *guest) { g.replace(`"old"`, "new") }},
+	{name: "another account in leafnodes", not: allButLeaves, prepare: leafUsers, apply: func(g *guest) { g.replace("account: A", "account: B") }},
+	{name: "the first users of leafnodes", not: allButLeaves, apply: func(g *guest) {
+		leafUsers(g)
+		g.replace(`"guest"`, "successor")
+	}},
+	{name: "a removed ca_file", apply: func(g *guest) {
+		pins := fmt.Sprintf("pinned_certs: [%q]", g.own.pin())
+		g.config = regexp.MustCompile(`ca_file: "[^"]*"`).ReplaceAllLiteralString(g.config, pins)
+	}},
+	{name: "another authority of the same name", apply: func(g *guest) { g.trust(g.bundle, g.home, newAuthority(g.t, "abroad")) }},
+	{name: "a revoked certificate", not: withoutUsers, prepare: func(g *guest) { g.replace("verify: true", "verify: true, ocsp_peer: true") },
+		apply: func(g *guest) { g.responder.say(g.responder.state(ocsp.Revoked)) }},
 	{name: "a revocation", not: withoutUsers, operator: true, apply: func(g *guest) {
 		g.reissue(func(c *jwt.AccountClaims) { c.RevokeAt(g.userKey, time.Now().Add(time.Hour)) })
 	}},
@@ -80,7 +106,7 @@ func TestWithdrawals(t *testing.T) {
 			}
 			t.Run(kind.name+"/"+w.name, func(t *testing.T) {
 				t.Parallel()
-				g := newGuest(t, kind, w.operator)
+				g := newGuest(t, kind, w)
 				kind.connect(g)
 				g.await("before", "news.secret")
 				before := g.connections()
@@ -128,6 +154,7 @@ type guest struct {
 	bundle, peerBundle string     // the ca_file of each server
 	home, abroad       *authority // of the server A, and of the guest
 	own                identity
+	responder          *responder // of abroad
 
 	// Only in operator mode.
 	operator, account harness.Key
@@ -137,12 +164,13 @@ type guest struct {
 	creds             string
 }
 
-func newGuest(t *testing.T, kind guestKind, operator bool) *guest {
+func newGuest(t *testing.T, kind guestKind, w withdrawal) *guest {
 	g := &guest{
 		t: t, kind: kind, got: make(chan string, 10_000), home: newAuthority(t, "home"), abroad: newAuthority(t, "abroad"),
 		bundle: t.TempDir() + "/ca.pem", peerBundle: t.TempDir() + "/ca.pem",
 	}
-	g.own = g.abroad.issue(t, "guest", nil)
+	g.responder = newResponder(t, g.abroad)
+	g.own = g.abroad.issue(t, "guest", g.responder.ask)
 	g.trust(g.bundle, g.home, g.abroad)
 	g.trust(g.peerBundle, g.home, g.abroad)
 	server := g.home.issue(t, "server", nil)
@@ -162,10 +190,13 @@ func newGuest(t *testing.T, kind guestKind, operator bool) *guest {
 	default:
 		g.config += "leafnodes {" + listen + secure + "authorization { timeout: 50 } }\n"
 	}
-	if operator {
+	if w.operator {
 		g.config += g.operatorMode()
 	} else {
 		g.config += g.accounts()
+	}
+	if w.prepare != nil {
+		w.prepare(g)
 	}
 	g.a = start(t, harness.Peregrine, g.config)
 	g.publisher = g.connect("tls://"+g.a.Addr, g.login("publisher"), server)
@@ -390,4 +421,41 @@ func TestRollingChangeOfRoutePassword(t *testing.T) {
 	change("C")
 	expect("A", "B", "C")
 	expect("B", "A", "C")
+}
+
+// The servers A1 and A2 have discovered the cluster B, whose only server has dialled A1. After a change of their password, neither
+// has a link to B, until B has logged in with that password.
+func TestChangeOfGatewayPasswordInCluster(t *testing.T) {
+	t.Parallel()
+	const login = "authorization { user: g, password: one, timeout: 50 }"
+	const member = "server_name: %s\ngateway { name: A, listen: \"127.0.0.1:-1\"\n" + login + "}\ncluster { listen: \"127.0.0.1:-1\"\n%s }"
+	first := start(t, harness.Peregrine, fmt.Sprintf(member, "A1", ""))
+	// B stays with A1, because A2 announces the address of A1.
+	second := start(t, harness.Peregrine, strings.Replace(
+		fmt.Sprintf(member, "A2", `routes: ["nats://`+first.Await(linkKinds[0].listening)[1]+`"]`),
+		"name: A,", fmt.Sprintf("name: A, advertise: %q,", first.Await(linkKinds[1].listening)[1]), 1))
+	b := start(t, harness.Peregrine, fmt.Sprintf(linkKinds[1].dial, "B", login, first.Await(linkKinds[1].listening)[1]))
+	expect := func(linked bool) {
+		t.Helper()
+		for _, s := range []*seat{first, second} {
+			harness.Poll(t, fmt.Sprint("a link to B: ", linked), func() bool {
+				outbound, _ := s.get("/gatewayz")["outbound_gateways"].(map[string]any)
+				return (outbound["B"] != nil) == linked
+			})
+		}
+	}
+	expect(true)
+	harness.Reload(t, first.Server, "password: one", "password: two")
+	harness.Reload(t, second.Server, "password: one", "password: two")
+	expect(false)
+	harness.Reload(t, b.Server, "password: one", "password: two")
+	expect(true)
+}
+
+// A reload that would admit every leaf node is rejected.
+func TestReloadKeepsLastLeafUser(t *testing.T) {
+	t.Parallel()
+	s := start(t, harness.Peregrine, fmt.Sprintf(linkKinds[2].listen, "authorization { user: u, password: p }"))
+	s.reload(fmt.Sprintf(linkKinds[2].listen, ""))
+	s.Await("without its last user")
 }

@@ -39,6 +39,7 @@ type dialect struct {
 	timer     loop.Timer    // ends a handshake that takes too long
 	encrypted bool          // TLS has begun
 	login     *wire.Connect // of a server that has dialled; nil before its CONNECT
+	passed    string        // the loginID of the options that have accepted login
 	connected bool          // CONNECT has arrived
 	checking  bool          // the password of a CONNECT is being checked
 	// the interest mode of each account; the other server sets the modes of an outbound link
@@ -159,14 +160,14 @@ func (t *dialect) checkLogin(l *link.Link) {
 	o := t.g.o()
 	c := t.login
 	if o.User == "" || o.ByCertificate {
-		t.admit(l, c, true)
+		t.admit(l, o, true)
 		return
 	}
 	t.checking = true
 	l.CheckPassword(o.Password, c.Password, func(ok bool) {
 		t.checking = false
 		if o.sameLogin(t.g.o()) {
-			t.admit(l, c, ok && c.User == o.User)
+			t.admit(l, o, ok && c.User == o.User)
 		} else {
 			t.checkLogin(l)
 		}
@@ -181,7 +182,7 @@ func (t *dialect) review(l *link.Link, old *Options) {
 		l.Close(link.ClientClosed)
 		return
 	}
-	if !l.RecheckCertificate(side) || t.dial != nil {
+	if !l.ReviewCertificate(side) || t.dial != nil {
 		return
 	}
 	if _, secured := l.Conn.TLSState(); secured && o.ByCertificate && !l.CheckKnownHost(o.Known) {
@@ -192,13 +193,15 @@ func (t *dialect) review(l *link.Link, old *Options) {
 	}
 }
 
-// admit answers the CONNECT of a server. ok is set if the credentials are right.
-func (t *dialect) admit(l *link.Link, c *wire.Connect, ok bool) {
+// admit answers the CONNECT of a server. ok is set if o accepts the credentials.
+func (t *dialect) admit(l *link.Link, o *Options, ok bool) {
+	c := t.login
+	t.passed = o.loginID()
 	switch {
 	case !ok:
-		t.g.withdraw(l)
 		l.Refuse(link.AuthenticationFailure, "Authorization Violation")
 	case t.connected: // the login is still valid after a reload
+		t.g.step(l, func(m *Mesh, out []Effect) []Effect { return m.Passed(l.ID(), t.passed, out) })
 	case t.g.mesh.rejects(c.Gateway):
 		l.Refuse(link.WrongGateway, fmt.Sprintf("Connection to gateway %q rejected", t.g.o().Name))
 	default:
@@ -214,7 +217,7 @@ func (t *dialect) handleInboundInfo(l *link.Link, i *Info) {
 		l.Refuse(link.AuthenticationFailure, "Authorization Violation")
 		return
 	case l.IsReady():
-		t.g.discover(i.Gateway, i.URLs)
+		t.g.discover(i.Gateway, i.URLs, "")
 		return
 	case t.g.nameTaken(i.Name):
 		t.refuseName(l, i.Name)
@@ -242,7 +245,7 @@ func (t *dialect) handleInboundInfo(l *link.Link, i *Info) {
 	}
 	t.startRelay(l, i, link.CostGatewayInbound)
 	l.Noticef("Inbound gateway connection from %q (%s) registered", j.name, j.id)
-	t.g.step(l, func(m *Mesh, out []Effect) []Effect { return m.Inbound(l.ID(), i, out) })
+	t.g.step(l, func(m *Mesh, out []Effect) []Effect { return m.Inbound(l.ID(), i, t.passed, out) })
 }
 
 func (t *dialect) refuseName(l *link.Link, name string) {
@@ -300,7 +303,7 @@ func (t *dialect) handleOutboundInfo(l *link.Link, i *Info) {
 		t.renewed(i.URLs)
 	case CommandGossip:
 		if i.Gateway != j.name && !t.g.mesh.rejects(i.Gateway) {
-			t.g.discover(i.Gateway, i.URLs)
+			t.g.discover(i.Gateway, i.URLs, i.Login)
 		}
 	case commandBegin, commandComplete:
 		if len(i.About) == 0 {

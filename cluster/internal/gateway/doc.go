@@ -4,6 +4,7 @@
 // # Files
 //
 //	mesh.go, neighbours.go   decides which clusters to dial, and keeps their addresses
+//	logins.go                which discovered clusters keep their access after a change of the login
 //	gateways.go              listens, dials and applies the effects of the mesh
 //	dialect.go               handshake, interest and messages on one link
 //	inquiry.go               the second connection for a link that does not answer

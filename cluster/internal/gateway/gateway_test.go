@@ -124,17 +124,17 @@ func TestOneAttemptAtATime(t *testing.T) {
 		}
 		return n
 	}
-	if n := dials(m.Discover("B", []string{"b:1"}, nil)); n != 1 {
+	if n := dials(m.Discover("B", []string{"b:1"}, "", nil)); n != 1 {
 		t.Fatalf("%d attempts after the first news", n)
 	}
 	other := &Info{Gateway: "B", URLs: []string{"b:1", "b:2"}}
-	if n := dials(m.Inbound(1, other, nil)) + dials(m.Discover("B", []string{"b:3"}, nil)); n != 0 {
+	if n := dials(m.Inbound(1, other, "", nil)) + dials(m.Discover("B", []string{"b:3"}, "", nil)); n != 0 {
 		t.Errorf("%d more attempts", n)
 	}
 	if !m.Register("B", 2) || m.Register("B", 3) {
 		t.Error("there is not exactly one link")
 	}
-	if n := dials(m.Inbound(4, other, nil)); n != 0 {
+	if n := dials(m.Inbound(4, other, "", nil)); n != 0 {
 		t.Errorf("%d attempts although there is a link", n)
 	}
 }

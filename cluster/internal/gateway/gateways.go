@@ -130,6 +130,10 @@ func (g *Gateways) step(at *link.Link, event func(m *Mesh, out []Effect) []Effec
 			if r := g.registry.Cluster(); r != nil {
 				r.Broadcast(e.Bytes)
 			}
+		case Close:
+			if l, _ := g.conns.Find(e.Link); l != nil {
+				l.Dispatcher.Loop.Post(func() { l.Close(link.AuthenticationFailure) })
+			}
 		case Send:
 			if at != nil && at.ID() == e.Link {
 				at.Send(e.Bytes)
@@ -156,18 +160,9 @@ func (g *Gateways) Reload(o Options) {
 	now.Known = o.Known
 	now.ByCertificate = o.ByCertificate
 	g.options.Store(&now)
+	g.step(nil, func(m *Mesh, out []Effect) []Effect { return m.SetLogin(now.loginID(), out) })
 	for l, t := range g.conns.All() {
 		l.Dispatcher.Loop.Post(func() { t.review(l, old) })
-	}
-}
-
-// withdraw closes the outbound link that has depended on the login of an inbound one.
-func (g *Gateways) withdraw(in *link.Link) {
-	g.conns.Mu.Lock()
-	id := g.mesh.Withdraw(in.ID())
-	g.conns.Mu.Unlock()
-	if l, _ := g.conns.Find(id); l != nil {
-		l.Dispatcher.Loop.Post(func() { l.Close(link.AuthenticationFailure) })
 	}
 }
 
@@ -208,7 +203,7 @@ func (g *Gateways) tlsFor(d *dialAttempt) *loop.TLS {
 	if side == nil {
 		return nil
 	}
-	out := &loop.TLS{Config: side.Config.Clone(), Client: true, Timeout: side.Timeout, Verify: side.Verify}
+	out := &loop.TLS{Config: side.Config.Clone(), Client: true, Timeout: side.Timeout, Verify: side.Verify, Review: side.Review}
 	out.Config.ServerName = d.host
 	return out
 }
@@ -236,6 +231,9 @@ func (g *Gateways) dial(name string, pause time.Duration) {
 	kind := n.kind()
 	attempt := n.attempts + 1
 	addresses := g.mesh.Addresses(name, g.mesh.rng)
+	if !g.mesh.mayDial(n) { // a reload has come during the pause
+		addresses = nil
+	}
 	reports := g.o().ErrorReports
 	if n.linked {
 		reports = g.o().LostErrorReports

@@ -20,8 +20,17 @@ type Mesh struct {
 	o          *Options
 	rng        *rand.Rand
 	neighbours neighbours
-	in         map[link.ID]string // links that servers of other clusters have dialled, with the names of the clusters
-	urls       []string           // "host:port" of all servers of this cluster, sorted
+	in         map[link.ID]inbound
+	urls       []string // "host:port" of all servers of this cluster, sorted
+
+	login        string // identifies the login that other servers need; "": none
+	loginChanged bool   // by a reload
+}
+
+// inbound is a link that a server of another cluster has dialled.
+type inbound struct {
+	cluster string
+	login   string // that it has passed
 }
 
 // Effect is a task for the caller of a Mesh.
@@ -41,12 +50,14 @@ const (
 	Send      Action = iota // send Bytes to Link
 	Connect                 // dial the cluster Text after a pause of After
 	Broadcast               // send Bytes to each other server of this cluster
+	Close                   // close Link, because its cluster has lost its access
 )
 
 // NewMesh returns the mesh of one server. seed makes its random choices repeatable.
 func NewMesh(o *Options, seed uint64) *Mesh {
 	return &Mesh{
-		o: o, rng: rand.New(rand.NewPCG(seed, 0)), neighbours: make(neighbours), in: make(map[link.ID]string), urls: []string{o.Self.URL},
+		o: o, rng: rand.New(rand.NewPCG(seed, 0)), neighbours: make(neighbours), in: make(map[link.ID]inbound), urls: []string{o.Self.URL},
+		login: o.loginID(),
 	}
 }
 
@@ -65,7 +76,7 @@ func (m *Mesh) Start(out []Effect) []Effect {
 // connect dials a cluster after a pause, unless there is a link or an attempt.
 func (m *Mesh) connect(name string, after time.Duration, out []Effect) []Effect {
 	n := m.neighbours[name]
-	if n == nil || n.out != 0 || n.dialling || n.withdrawn {
+	if n == nil || n.out != 0 || n.dialling || !m.mayDial(n) {
 		return out
 	}
 	n.dialling = true
@@ -89,18 +100,21 @@ func (m *Mesh) rejects(name string) bool {
 	return m.o.RejectUnknown && !slices.ContainsFunc(m.o.Remotes, func(r *Remote) bool { return r.Name == name })
 }
 
-// Discover connects to a cluster that another server has announced.
-func (m *Mesh) Discover(name string, urls []string, out []Effect) []Effect {
-	if name != m.o.Name && m.neighbours.discover(name, urls) {
-		return m.connect(name, 0, out)
+// Discover connects to a cluster that another server has announced. login identifies a login that the cluster has passed, or is "".
+func (m *Mesh) Discover(name string, urls []string, login string, out []Effect) []Effect {
+	if name == m.o.Name {
+		return out
 	}
-	return out
+	if m.neighbours.discover(name, urls) {
+		out = m.connect(name, 0, out)
+	}
+	return m.noteLogin(name, login, out)
 }
 
 // Register records the outbound link to a cluster. It returns false if the cluster already has one.
 func (m *Mesh) Register(name string, id link.ID) bool {
 	n := m.neighbours[name]
-	if n == nil || n.out != 0 || n.withdrawn {
+	if n == nil || n.out != 0 || !m.mayDial(n) {
 		return false
 	}
 	n.out = id
@@ -110,40 +124,34 @@ func (m *Mesh) Register(name string, id link.ID) bool {
 	return true
 }
 
-// Inbound records a link that a server of another cluster has dialled. This server dials that cluster, too, and
-// announces all further clusters to the other server.
-func (m *Mesh) Inbound(id link.ID, i *Info, out []Effect) []Effect {
+// Inbound records a link that a server of another cluster has dialled, and the login that it has passed. This server dials that
+// cluster, too, and announces all further clusters to the other server.
+func (m *Mesh) Inbound(id link.ID, i *Info, login string, out []Effect) []Effect {
 	m.neighbours.discover(i.Gateway, i.URLs)
+	out = m.noteLogin(i.Gateway, login, out)
+	in := inbound{cluster: i.Gateway, login: login}
 	if n := m.neighbours[i.Gateway]; n != nil {
 		n.in++
-		n.withdrawn = false
-		m.in[id] = i.Gateway
+		m.in[id] = in
 	}
 	out = m.connect(i.Gateway, 0, out)
 	for _, name := range slices.Sorted(maps.Keys(m.neighbours)) {
-		if n := m.neighbours[name]; name != i.Gateway && len(n.urls) > 0 {
-			update := Info{ServerInfo: wire.ServerInfo{ID: m.o.Self.ID}, Gateway: name, URLs: n.urls, Command: CommandGossip}
-			out = append(out, Effect{Do: Send, Link: id, Bytes: update.Line()})
-		}
+		out = m.gossip(id, in, name, out)
 	}
 	return out
 }
 
-// Withdraw forgets an inbound link whose login a reload has made invalid. If the cluster was known only by such links, it must not get
-// messages any more, and Withdraw returns the outbound link to close. Otherwise the result is 0. In a cluster of several servers, another
-// one may have a valid link.
-func (m *Mesh) Withdraw(id link.ID) link.ID {
-	n := m.neighbours[m.in[id]]
-	if n == nil {
-		return 0
+// gossip announces a cluster over an inbound link.
+func (m *Mesh) gossip(id link.ID, in inbound, name string, out []Effect) []Effect {
+	n := m.neighbours[name]
+	if name == in.cluster || len(n.urls) == 0 || !m.mayDial(n) {
+		return out
 	}
-	delete(m.in, id)
-	n.in--
-	if n.in > 0 || n.remote != nil || len(m.urls) > 1 {
-		return 0
+	update := Info{ServerInfo: wire.ServerInfo{ID: m.o.Self.ID}, Gateway: name, URLs: n.urls, Command: CommandGossip}
+	if in.login == m.login {
+		update.Login = m.loginOf(n)
 	}
-	n.withdrawn = true
-	return n.out
+	return append(out, Effect{Do: Send, Link: id, Bytes: update.Line()})
 }
 
 // Renewed takes the addresses that a server advertises for its own cluster, and passes them on to the servers of
@@ -160,9 +168,9 @@ func (m *Mesh) broadcast(out []Effect) []Effect {
 	self := &m.o.Self
 	var lines []byte
 	for _, name := range slices.Sorted(maps.Keys(m.neighbours)) {
-		if n := m.neighbours[name]; n.out != 0 {
+		if n := m.neighbours[name]; (n.out != 0 && m.mayDial(n)) || m.loginOf(n) != "" {
 			update := wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "GW" + self.ID, Name: self.Name}, Gateway: name, GatewayURLs: n.urls,
-				GatewayCommand: CommandGossip}
+				GatewayCommand: CommandGossip, GatewayLogin: m.loginOf(n)}
 			lines = append(lines, update.Line()...)
 		}
 	}
@@ -207,8 +215,9 @@ func (m *Mesh) Info() Info {
 // has dialled.
 func (m *Mesh) Closed(id link.ID, to string, out []Effect) []Effect {
 	if to == "" {
-		if n := m.neighbours[m.in[id]]; n != nil {
+		if n := m.neighbours[m.in[id].cluster]; n != nil {
 			n.in--
+			out = m.withdraw(n, out)
 		}
 		delete(m.in, id)
 		return out

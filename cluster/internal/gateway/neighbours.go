@@ -29,7 +29,7 @@ type neighbour struct {
 	foreign  bool // it runs the JetStream of nats-server, see streams.go
 	attempts int  // since the last link
 
-	withdrawn bool // it is not dialled until one of its servers logs in again, see Mesh.Withdraw
+	logins []string // that its servers have passed, oldest first; see logins.go
 }
 
 // Remote is another cluster in the configuration.

@@ -23,8 +23,8 @@ func (g *Gateways) nameTaken(name string) bool {
 }
 
 // discover connects to a cluster that another server has announced.
-func (g *Gateways) discover(name string, urls []string) {
-	g.step(nil, func(m *Mesh, out []Effect) []Effect { return m.Discover(name, urls, out) })
+func (g *Gateways) discover(name string, urls []string, login string) {
+	g.step(nil, func(m *Mesh, out []Effect) []Effect { return m.Discover(name, urls, login, out) })
 }
 
 // linkTo returns the link to a cluster by its name in reply subjects, or nil if there is none that is ready.
@@ -42,7 +42,9 @@ func (g *Gateways) linkTo(cluster []byte) *link.Link {
 type supercluster struct{ *Gateways }
 
 // Discover implements link.Supercluster.
-func (g supercluster) Discover(name string, urls []string) { g.discover(name, urls) }
+func (g supercluster) Discover(name string, urls []string, login string) {
+	g.discover(name, urls, login)
+}
 
 // MembersChanged implements link.MemberWatcher.
 func (g supercluster) MembersChanged(all link.Members) {

@@ -23,6 +23,8 @@ type Info struct {
 
 	LeafOrigin bool `json:"peregrine_leaf_origin,omitempty"` // the sender understands LMSG, which marks the messages of leaf nodes
 
+	Login string `json:"peregrine_login,omitempty"` // in gossip: identifies a login that the cluster has passed, see logins.go
+
 	InquiryKey string `json:"peregrine_inquiry_key,omitempty"` // see link.Inquiry
 }
 

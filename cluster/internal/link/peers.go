@@ -31,7 +31,7 @@ type Cluster interface {
 // Supercluster gives access to other clusters. Gateways implement it.
 type Supercluster interface {
 	// Discover connects to a cluster that another server has announced.
-	Discover(name string, urls []string)
+	Discover(name string, urls []string, login string)
 	// SendBack sends a reply to the cluster that its subject names. It returns false if no link leads there.
 	SendBack(d *delivery.Dispatcher, acc *delivery.Account, m *delivery.Message, subject []byte) bool
 	// RouteReply delivers or forwards a reply that has arrived on l. The subject names a cluster and a server.

@@ -175,6 +175,7 @@ type Effect struct {
 	After  time.Duration
 	Route  *Joined
 	URLs   []string
+	Login  string // for Neighbour: identifies a login that the cluster has passed
 }
 
 // Joined describes a route that is ready.

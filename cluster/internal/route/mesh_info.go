@@ -368,7 +368,7 @@ func (m *Mesh) handleUpdate(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
 	case i.AccountRequest != "":
 		return m.confirmAccountRoute(r, i, out)
 	case i.Gateway != "" && m.o.Gateways:
-		return append(out, Effect{Do: Neighbour, Text: i.Gateway, URLs: i.GatewayURLs})
+		return append(out, Effect{Do: Neighbour, Text: i.Gateway, URLs: i.GatewayURLs, Login: i.GatewayLogin})
 	case i.Gateway != "":
 		return append(out, Effect{Do: LogError, Link: r.id,
 			Text: fmt.Sprintf("Received information about gateway %q from %s, but gateway is not configured", i.Gateway, r.peer.info.ID)})

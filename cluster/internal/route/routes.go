@@ -258,7 +258,7 @@ func (r *Routes) step(at *link.Link, event func(m *Mesh, out []Effect) []Effect)
 			r.announceURLs()
 			continue
 		case Neighbour:
-			r.registry.Supercluster().Discover(e.Text, e.URLs)
+			r.registry.Supercluster().Discover(e.Text, e.URLs, e.Login)
 			continue
 		case Rename:
 			r.registry.Config.Log.Noticef("Cluster name updated to %s", e.Text)

@@ -84,7 +84,9 @@ func (s *simServer) outside(event func(m *gateway.Mesh, out []gateway.Effect) []
 func (s *simServer) tellOutside(e *Effect) {
 	switch e.Do {
 	case Neighbour:
-		s.outside(func(m *gateway.Mesh, out []gateway.Effect) []gateway.Effect { return m.Discover(e.Text, e.URLs, out) })
+		s.outside(func(m *gateway.Mesh, out []gateway.Effect) []gateway.Effect {
+			return m.Discover(e.Text, e.URLs, e.Login, out)
+		})
 	case URLs:
 		var urls []string
 		for _, p := range s.mesh.Peers() {
@@ -142,10 +144,10 @@ func (e *simEnd) readOutside(f *codec.LinkFrame) {
 	switch {
 	case e.to == "" && e.link == nil: // the other server has dialled
 		e.ready(gateway.Simulated(false))
-		s.outside(func(m *gateway.Mesh, out []gateway.Effect) []gateway.Effect { return m.Inbound(e.id, &i, out) })
+		s.outside(func(m *gateway.Mesh, out []gateway.Effect) []gateway.Effect { return m.Inbound(e.id, &i, "", out) })
 	case e.to == "" || i.Command == gateway.CommandGossip:
 		s.outside(func(m *gateway.Mesh, out []gateway.Effect) []gateway.Effect {
-			return m.Discover(i.Gateway, i.URLs, out)
+			return m.Discover(i.Gateway, i.URLs, i.Login, out)
 		})
 	default:
 		if e.link == nil {

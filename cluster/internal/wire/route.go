@@ -49,6 +49,7 @@ type RouteInfo struct {
 	Gateway        string   `json:"gateway,omitempty"`
 	GatewayURLs    []string `json:"gateway_urls,omitempty"`
 	GatewayCommand byte     `json:"gateway_cmd,omitempty"`
+	GatewayLogin   string   `json:"peregrine_gateway_login,omitempty"` // identifies a login that the cluster has passed
 	LeafNodeURLs   []string `json:"leafnode_urls,omitempty"`
 }
 
