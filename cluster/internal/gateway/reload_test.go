@@ -7,7 +7,7 @@ import (
 
 // A reload may restrict which servers of other clusters can connect.
 func TestGatewaysReloadKnownHosts(t *testing.T) {
-	g := &Gateways{}
+	g := &Gateways{mesh: NewMesh(new(Options), 1)}
 	g.conns.Init()
 	g.options.Store(&Options{})
 	g.Reload(Options{Known: func(tls.ConnectionState) bool { return false }})
