@@ -70,6 +70,11 @@ func isInternal(subject []byte) bool {
 	return false
 }
 
+// IsSessionTraffic reports whether subject carries the sessions, queues or wills of MQTT clients.
+func IsSessionTraffic(subject []byte) bool {
+	return hasPrefix(subject, mqttPrefix) && original(subject) == nil
+}
+
 // IsCopy reports whether the server uses subject for copies of other messages.
 func IsCopy(subject []byte) bool {
 	return len(subject) > 0 && (subject[0] == '$' || subject[0] == '_') && (isInternal(subject) || original(subject) != nil)

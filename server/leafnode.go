@@ -177,6 +177,9 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 	c.Self.WSConnectURLs = s.info.webSocketURLs()
 	c.Self.JetStream = o.JetStream != nil
 	c.Self.Domain = o.domain()
+	if o.MQTT != nil {
+		c.SessionDomain = o.MQTT.Domain
+	}
 	if t := s.webSocket().tls.Load(); t != nil {
 		c.WebTLS = &loop.TLS{Config: t.loop.Config, Verify: t.o.verifyPeer, Review: t.check.Add}
 	}

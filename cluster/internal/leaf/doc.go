@@ -6,6 +6,7 @@
 //	peers.go, limit.go           decides which links may exist and stay, and keeps the addresses of hubs
 //	handshake.go, websocket.go   TLS, WebSocket, compression and authentication
 //	login.go                     ends the links whose logins a reload has withdrawn
+//	sessions.go                  which links get the traffic of MQTT sessions
 //	dialect.go, rules.go         interest, messages and permissions on one link
 //	extension.go                 one JetStream for a leaf node and its hub; the API of a domain
 //	streams.go                   stream imports of the link's account

@@ -466,6 +466,9 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 	if !l.RecheckCertificate(t.trust()) { // a reload may have come during the handshake
 		return
 	}
+	if j.rules.own != nil { // so no other link has these rules
+		j.rules.withoutSessions = !t.n.sharesSessions(j, domain)
+	}
 	old, replaces, looped := t.n.register(l.ID(), j.leafPeer)
 	switch {
 	case looped:

@@ -50,6 +50,7 @@ type Options struct {
 	Remotes           []*Remote
 	TrustedProxies    []string // public keys; a reload ends the links that came through other proxies
 	PlainStreams      []string // accounts that use the hub's JetStream without naming its domain
+	SessionDomain     string   // the JetStream domain that stores MQTT sessions; "": that of this server
 
 	// ErrorReports and LostErrorReports are as in route.Options.
 	ErrorReports, LostErrorReports int

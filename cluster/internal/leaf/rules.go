@@ -21,6 +21,8 @@ type leafRules struct {
 	ask    *account.SubjectPermission // interest that the other server gets
 	api    *account.SubjectPermission // as ask, for the API of JetStream
 	strict bool                       // this server is the hub: a message or an interest that is not allowed ends the link
+
+	withoutSessions bool // the other server is restricted, and has no use for the traffic of MQTT sessions; see sessions.go
 }
 
 // streamAPI is the interest in requests to the JetStream of an account. A hub sends it, and the leaf node decides whether requests
@@ -118,6 +120,9 @@ func denying(p *account.SubjectPermission, subjects []string) *account.SubjectPe
 
 // sends reports whether a message may leave on a subject.
 func (r *leafRules) sends(subject []byte) bool {
+	if r.withoutSessions && account.IsSessionTraffic(subject) {
+		return false
+	}
 	return r.send == nil || (r.send.ListsAllowPublish(subject) && (r.own == nil || !r.own.DeniesOriginal(subject)))
 }
 
