@@ -1,14 +1,17 @@
 package httpauth
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/url"
 	"slices"
 	"strings"
 	"testing"
 
 	paho "github.com/eclipse/paho.mqtt.golang"
+	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -148,12 +151,33 @@ var copyWays = []struct {
 		})
 	}},
 	{"a dead letter", "$DLQ.S.C.", func(x *shop) string { x.deadLetter(); return "" }},
+	{"a dead letter that outlives sender_info", "$DLQ.S.C.", func(x *shop) string {
+		x.send("secret.a")
+		harness.Reload(x.t, x.Server, `, sender_info: [ { account: SHOP, subjects: ["secret.>"] } ]`, "")
+		check(x.t, must(x.consumer("S").Next()).Term())
+		contains(x.t, x.stored(x.js, "DLQ"), "alice")
+		return ""
+	}},
 	{"a redrive", "$JSC.R.", func(x *shop) string {
 		x.deadLetter()
 		contains(x.t, string(x.ask(x.admin, "$JS.API.CONSUMER.REDRIVE.S.C", "{}").Data), `"redriven":1`)
 		return ""
 	}},
 	{"an MQTT session", "$MQTT.", func(x *shop) string { x.device("secret/a", false); return "" }},
+	{"an MQTT session that a leaf node names", "$MQTT.", func(x *shop) string {
+		x.device("secret/a", false)
+		queues := must(x.js.Stream(x.t.Context(), "$MQTT_msgs")).CachedInfo().Config.Subjects[0]
+		leaf := leafOf(x.site, "guest").connect()
+		sub := subscribe(x.t, leaf, queues)
+		harness.Heard(x.t, x.admin, leaf)
+		x.device("secret/a", false)
+		harness.Heard(x.t, leaf, x.admin)
+		harness.Heard(x.t, x.admin, leaf)
+		if m, err := sub.NextMsg(0); err == nil {
+			x.t.Errorf("the leaf node gets %s", m.Subject)
+		}
+		return ""
+	}},
 	{"a retained message", "$MQTT.rmsgs.", func(x *shop) string { x.device("secret/a", true); return "" }},
 	{"a mirror", "secret.", func(x *shop) string {
 		return x.copy(func(s *jetstream.StreamSource) jetstream.StreamConfig {
@@ -184,6 +208,12 @@ var copyWays = []struct {
 			}
 		}
 		return ""
+	}},
+	{"a backup", "secret.", func(x *shop) string {
+		x.send("secret.a")
+		chunks := subscribe(x.t, x.bob, "secret.backup.a")
+		x.ask(x.bob, "shop.API.STREAM.SNAPSHOT.S", `{"deliver_subject":"secret.backup.a"}`)
+		return string(must(io.ReadAll(s2.NewReader(bytes.NewReader(next(x.t, chunks).Data)))))
 	}},
 	{"a restore of a backup", "$JS.SNAPSHOT.RESTORE.", func(x *shop) string {
 		var v struct {

@@ -91,9 +91,9 @@ func (h *hop) nameAccount(d *Dispatcher, from, into *Account) {
 	}
 }
 
-// isStored reports whether the message is a consumer's delivery or the answer to a direct get.
+// isStored reports whether the message is a consumer's delivery, the answer to a direct get, a dead letter or a republished copy.
 func (h *hop) isStored() bool {
-	return h.msg.as != nil || (h.msg.answer && h.frame.HeaderLen > 0 && codec.HeaderGet(h.frame.Header(), "Nats-Stream") != nil)
+	return h.msg.as != nil || (h.frame.HeaderLen > 0 && codec.HeaderGet(h.frame.Header(), "Nats-Stream") != nil)
 }
 
 func (h *hop) replaceSender(d *Dispatcher, from, into *Account) {

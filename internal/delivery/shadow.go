@@ -55,8 +55,11 @@ func (s *shadow) enter(d *Dispatcher, m *Message) *hop {
 	return h
 }
 
-// Repeats implements RunReceiver.
-func (s *shadow) Repeats(d *Dispatcher, _ *Message) bool {
+// Repeats implements RunReceiver. Any dead letter may have a stored sender.
+func (s *shadow) Repeats(d *Dispatcher, m *Message) bool {
+	if m.HeaderLen > 0 && account.IsCopy(m.Subject) {
+		return false
+	}
 	return d.senders[s.into.Name] == nil && d.senders[s.source.from.Account.Name] == nil
 }
 

@@ -100,6 +100,7 @@ func (s *Snapshot) writeArchive() error {
 			case m.Seq > last:
 				return w.Close()
 			}
+			m.Header = s.call.ShownHeader(m.Header)
 			if err := w.Add(&m); err != nil {
 				return err
 			}
