@@ -53,25 +53,44 @@ func TestDeniedMessageIsNotDeleted(t *testing.T) {
 	t.Parallel()
 	config := strings.Replace(accounts, `["nothing"]`, `["*.secret"]`, 1)
 	cluster := harness.StartCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3, Config: config})
-	for i, c := range []struct {
-		retention, consumer string
-		remote              bool
-	}{
-		{"interest", `"ack_policy":"none"`, false},
-		{"interest", `"ack_policy":"all"`, false},
-		{"interest", `"ack_policy":"all"`, true},
-		{"workqueue", `"ack_policy":"explicit","max_deliver":1`, false},
-		{"workqueue", `"ack_policy":"explicit","max_deliver":1`, true},
+	linked := startLinked(t, config)
+	for i, c := range []struct{ retention, consumer, behind string }{
+		{"interest", `"ack_policy":"none"`, ""},
+		{"interest", `"ack_policy":"all"`, ""},
+		{"interest", `"ack_policy":"all"`, "route"},
+		{"interest", `"ack_policy":"all"`, "gateway"},
+		{"interest", `"ack_policy":"all"`, "leaf"},
+		{"interest", `"ack_policy":"explicit","max_deliver":1`, "gateway"},
+		{"interest", `"ack_policy":"explicit","max_deliver":1`, "leaf"},
+		{"workqueue", `"ack_policy":"explicit","max_deliver":1`, ""},
+		{"workqueue", `"ack_policy":"explicit","max_deliver":1`, "route"},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			name := fmt.Sprint("S", i)
-			q := &queue{nc: harness.Connect(t, cluster.Servers[0], nats.UserInfo("admin", "p"))}
-			q.request(t, "STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":["%[1]s.*"],"retention":%q,"num_replicas":3}`, name, c.retention))
+			home, replicas := cluster.Servers[0], 3
+			at := linked[c.behind]
+			if at != nil {
+				home, replicas = linked["hub"], 1
+			}
+			q := &queue{nc: harness.Connect(t, home, nats.UserInfo("admin", "p"))}
+			q.request(t, "STREAM.CREATE."+name,
+				fmt.Sprintf(`{"name":%q,"subjects":["%[1]s.*"],"retention":%q,"num_replicas":%d}`, name, c.retention, replicas))
 			info := q.request(t, "CONSUMER.CREATE."+name+".C", fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":"C",%s}}`, name, c.consumer))
-			_, leader, _ := strings.Cut(info, `"leader":"n`)
-			at := number(t, leader[:1])
-			if c.remote {
-				at = (at + 1) % 3
+			api := "$JS.API"
+			if c.behind == "leaf" {
+				api = "$JS.hub.API"
+			}
+			if at != nil {
+				other := harness.Connect(t, at, nats.UserInfo("admin", "p"))
+				harness.Heard(t, other, q.nc)
+				harness.Heard(t, q.nc, other)
+			} else {
+				_, leader, _ := strings.Cut(info, `"leader":"n`)
+				index := number(t, leader[:1])
+				if c.behind == "route" {
+					index = (index + 1) % 3
+				}
+				at = cluster.Servers[index]
 			}
 			for _, subject := range []string{".secret", ".job"} {
 				if _, err := q.nc.Request(name+subject, nil, harness.Patience); err != nil {
@@ -79,22 +98,47 @@ func TestDeniedMessageIsNotDeleted(t *testing.T) {
 				}
 			}
 			var denied, allowed []delivery
-			const pull = "SUB %s.* 1\r\nPUB $JS.API.CONSUMER.MSG.NEXT.%s.C %[1]s.1 1\r\n2\r\n"
-			w := connectWorker(t, cluster.Servers[at], "own", true, &denied)
-			w.Send(pull, "in", name)
-			if c.remote {
+			const pull = "SUB %s.* 1\r\nPUB %s.CONSUMER.MSG.NEXT.%s.C %[1]s.1 1\r\n2\r\n"
+			w := connectWorker(t, at, "own", true, &denied)
+			w.Send(pull, "in", api, name)
+			if c.behind != "" {
 				w.awaitMessage("1") // the job was in flight, and its acknowledgement must not cover the denied message
 			} else {
-				cluster.Servers[at].Await(name + ".*cannot deliver message 1")
+				at.Await(name + ".*cannot deliver message 1")
 			}
 			w.Send("UNSUB 1\r\n")
 			w.flush()
-			w = connectWorker(t, cluster.Servers[at], "admin", true, &allowed)
-			w.Send(pull, "other", name)
+			w = connectWorker(t, at, "admin", true, &allowed)
+			w.Send(pull, "other"+name, api, name)
 			w.awaitMessage("1")
 			if got := allowed[0]; got.stream != 1 || got.count != 1 {
 				t.Errorf("got %+v, want the first delivery of message 1", got)
 			}
 		})
 	}
+}
+
+// startLinked starts a hub with the JetStream domain "hub", and a server without JetStream behind a gateway and behind a leaf link.
+func startLinked(t *testing.T, config string) map[string]*harness.Server {
+	start := func(name, more string) *harness.Server {
+		return harness.Start(t, harness.Peregrine, "-c", harness.File(t, "server.conf", "server_name: "+name+"\n"+more))
+	}
+	config = strings.Replace(config, "accounts {", "system_account: SYS\naccounts { SYS {}", 1)
+	const listen = `listen: "127.0.0.1:-1"`
+	hub := start("hub", fmt.Sprintf("%sjetstream { store_dir: %q, domain: hub }\ngateway { name: hub, %s }\nleafnodes { %[3]s }",
+		config, t.TempDir(), listen))
+	config = strings.Replace(config, "jetstream: enabled", "", 1)
+	servers := map[string]*harness.Server{
+		"hub": hub,
+		"gateway": start("far", fmt.Sprintf(`%sgateway { name: far, %s, gateways: [{name: hub, url: "nats://%s"}] }`,
+			config, listen, hub.Await(`Listening for gateways connections on (\S+)`)[1])),
+		"leaf": start("edge", fmt.Sprintf(`%sleafnodes { remotes: [{url: "nats://admin:p@%s", account: A}] }`,
+			config, hub.Await(`Listening for leafnode connections on (\S+)`)[1])),
+	}
+	nc := harness.Connect(t, hub, nats.UserInfo("admin", "p"))
+	harness.Poll(t, "JetStream on the hub", func() bool {
+		answer, err := nc.Request("$JS.API.STREAM.CREATE.READY", []byte(`{"name":"READY"}`), harness.Patience)
+		return err == nil && !strings.Contains(string(answer.Data), `"error"`)
+	})
+	return servers
 }

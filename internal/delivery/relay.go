@@ -48,8 +48,8 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	fan := d.fan
 	d.once.end()
 	d.fan = len(r.Plain)
-	d.tracking = m.as != nil && o.Kind == account.Routes
-	undelivered, reached := d.tracking, false
+	d.tracking = m.as != nil
+	undelivered, reached := d.tracking && o.Kind == account.Routes, false
 	for _, sub := range r.Plain {
 		taken := d.offer(m, sub)
 		undelivered = undelivered && !taken && (sub.hasLeft() || sub.Role != 0)
@@ -128,7 +128,7 @@ func (d *Dispatcher) RelayMapped(o *Origin, acc *Account, f *codec.Frame, sh *lo
 	if g := d.hub.gate.Load(); g != nil {
 		d.sequence(g, acc, m)
 	}
-	d.deliverAll(m, r)
+	d.deliverRelayed(acc, m, r)
 	return true
 }
 

@@ -225,7 +225,7 @@ func (d *Dispatcher) RelayAnswer(o *Origin, acc *Account, f *codec.Frame, subjec
 	*m = Message{Frame: &d.mapFrame, From: o, shared: sh, returned: true}
 	r := d.cache.MatchInto(acc.Interest, subject, &d.scratch)
 	d.arrived(m, acc, r)
-	d.deliverAll(m, r)
+	d.deliverRelayed(acc, m, r)
 }
 
 // Anew reports whether the message begins a new path through the servers: it has become a request or an answer in another

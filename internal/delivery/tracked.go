@@ -1,6 +1,9 @@
 package delivery
 
-import "peregrine/account"
+import (
+	"peregrine/account"
+	"peregrine/internal/base/tracking"
+)
 
 // A consumer counts a message as delivered when a subscription has taken it. This file reports that result, and makes sure
 // that a draining client reads such a message before the PONG that ends its drain.
@@ -61,7 +64,24 @@ func membersHaveLeft(members []*Subscription) bool {
 	return true
 }
 
-// reportUndelivered tells a consumer on another server why no reader has got a message that crossed the route. The report
+// deliverRelayed is deliverAll for d.msg, which another server has sent. If permissions withhold it, its consumer is told.
+func (d *Dispatcher) deliverRelayed(acc *Account, m *Message, r *Receivers) {
+	d.tracking = m.as != nil
+	reached := d.deliverAll(m, r)
+	d.tracking = false
+	if m.denied && !reached {
+		d.reportUndelivered(acc, m.Reply, tracking.Denied)
+	}
+}
+
+// NoteDeniedToLink records that the permissions of a link withhold the message that is being delivered.
+func (d *Dispatcher) NoteDeniedToLink() {
+	if d.tracking {
+		d.msg.denied = true
+	}
+}
+
+// reportUndelivered tells a consumer on another server why no reader has got a message that crossed a link. The report
 // leaves in this turn, so that it precedes the acknowledgements of later messages. It overwrites d.msg.
 func (d *Dispatcher) reportUndelivered(acc *Account, ackSubject []byte, why string) {
 	d.filled.Add(&Outgoing{Account: acc, Subject: ackSubject, Payload: []byte(why)})

@@ -167,6 +167,28 @@ func TestRebuiltDeadlinesStayPostponed(t *testing.T) {
 	}
 }
 
+// The report of a denial does not name its request, so the open requests pause instead of getting the message again at once.
+func TestPullsPauseAfterDenial(t *testing.T) {
+	p := newDelayedPort(t, Config{Ack: AckAll})
+	p.store("a")
+	p.subscribe("worker", 0, 5)
+	p.quiesce()
+	first := p.received[0]
+	p.c.Ack(&Ack{Kind: Denied, Seq: store.Seq(first.StreamSeq), Delivery: store.DeliverySeq(first.ConsumerSeq), Deliveries: 1}, p.now)
+
+	p.now += int64(refusalPause) - 1
+	p.turn()
+	if p.attempts != 1 {
+		t.Fatalf("%d deliveries during the pause, want 1", p.attempts)
+	}
+	p.now++
+	p.turn()
+	p.quiesce()
+	if len(p.received) != 2 || p.received[1].StreamSeq != first.StreamSeq || p.received[1].Deliveries != 1 {
+		t.Fatalf("after the pause, got %+v, want the first delivery again", p.received)
+	}
+}
+
 func leaveAtRandom(t *testing.T, random *rand.Rand) {
 	cfg := Config{Ack: []AckPolicy{AckNone, AckAll, AckExplicit, AckFlow}[random.IntN(4)], MaxDeliver: 1, MaxAckPending: 5 + random.IntN(100)}
 	workers := make([]string, 1)

@@ -109,9 +109,13 @@ func (fw *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *d
 	t := &fw.loops[d.Index]
 	n := len(t.waiting)
 	begins := n == 0 || t.waiting[n-1].m != m
-	if fw.l.Conn.Gone() || !fw.l.dialect.Passes(fw.l, m) || avoids(m, sub.SID) ||
-		(fw.rules.DeniedGroups != nil && sub.Queue != "" && fw.rules.DeniedGroups.DeniesSubscribe(m.Subject, sub.Queue)) ||
+	if fw.l.Conn.Gone() || !fw.l.dialect.Passes(fw.l, m) || avoids(m, sub.SID) {
+		t.skipped = begins
+		return false
+	}
+	if (fw.rules.DeniedGroups != nil && sub.Queue != "" && fw.rules.DeniedGroups.DeniesSubscribe(m.Subject, sub.Queue)) ||
 		(fw.rules.Restricted != nil && sub.Subject != "" && fw.rules.Restricted.Overhears(sub.Subject, m.Subject, m.Shown())) {
+		d.NoteDeniedToLink()
 		t.skipped = begins
 		return false
 	}
