@@ -17,6 +17,7 @@ var commands = map[string]func(args []string, stdout, stderr io.Writer) int{
 	"healthcheck": healthcheck,
 	"migrate":     migrateCommand,
 	"passwd":      passwd,
+	"selftest":    selftest,
 	"store":       storeCommand,
 }
 

@@ -1,5 +1,6 @@
 // Package storebench compares the storage engine with the speed of its disk, and
-// with the figures that the engine must reach.
+// with the figures that the engine must reach. Selftest is the short form for operators: it
+// measures fsync, and then what publishers get from a server on that disk.
 //
 // # Words
 //
