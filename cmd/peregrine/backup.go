@@ -109,7 +109,11 @@ func backupCommand(args []string, stdout, stderr io.Writer) int {
 		io.WriteString(stdout, backupUsage)
 		return storeSound
 	} else if err != nil {
-		fmt.Fprintf(stderr, "peregrine backup: %v\n%s", err, backupUsage)
+		help := "See peregrine backup --help.\n"
+		if len(args) == 0 {
+			help = backupUsage
+		}
+		fmt.Fprintf(stderr, "peregrine backup: %v\n%s", err, help)
 		return storeFailed
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, machine.Terminate)

@@ -78,6 +78,8 @@ func TestCommandsCalledWrongly(t *testing.T) {
 		{"store|dump|--from|5|--to|3|" + dir, 3, "store: there is nothing from 5 to 3"},
 		{"store|bench", 1, "store bench: say which directory"},
 		{"store|bench|", 1, "store bench: say which directory"},
+		{"selftest", 2, "selftest: the directory is missing"},
+		{"selftest|" + missing, 1, "no such file"},
 		{"passwd|--cost|", 2, `passwd: invalid value ""`},
 		{"passwd|--cost|3", 1, "passwd: cost must be between 4 and 31, not 3"},
 		{"passwd|secret", 2, "passwd: a password is not taken from the command line"},
@@ -99,9 +101,12 @@ func TestCommandsCalledWrongly(t *testing.T) {
 		if status != c.status || !strings.Contains(stderr.String(), c.why) || stdout.Len() > 0 {
 			t.Errorf("%s: status %d, want %d; %q, want %q; standard output %q", c.args, status, c.status, stderr.String(), c.why, stdout.String())
 		}
+		if strings.Contains(c.args, "--at|") && strings.Count(stderr.String(), "\n") > 2 {
+			t.Errorf("%s: the usage hides the reason:\n%s", c.args, stderr.String())
+		}
 	}
 	for _, args := range []string{"store help", "store check --help", "store -h", "store bench --help", "config show -h", "healthcheck help",
-		"help store", "help config", "passwd -h"} {
+		"help store", "help config", "passwd -h", "selftest -h"} {
 		expect(t, args, 0, "\nUsage: peregrine ", "")
 	}
 }
