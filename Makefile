@@ -351,7 +351,7 @@ bench-engines: build ## compare two engines of the event loops (A=io_uring B=epo
 		--scenario $(if $(filter file,$(origin SCENARIO)),2to10-1k$(comma)rr16-64$(comma)rr64-1k$(comma)fan200-paced$(comma)trickle9k,$(SCENARIO)) --pairs $(PAIRS)
 
 .PHONY: bench-stock
-bench-stock: build reference ## run the stock `nats bench` against both servers (ARGS="-rows request,get -duration 1s"; ARGS=-h lists all)
+bench-stock: build reference ## run the stock `nats bench` against both servers, for an hour (ARGS="-rows request,get -duration 1s"; ARGS=-h lists all)
 	@cd conformance/testdata/tools && $(BUILD) -o "$(abspath $(BIN))/nats" github.com/nats-io/natscli/nats
 	@cd benchmarks && $(BUILD) -o "$(abspath $(BIN))/bench-stock" ./cmd/stock
 	@$(BIN)/bench-stock -peregrine $(PEREGRINE) -reference $(REFERENCE) -nats $(BIN)/nats -dir $(BIN) $(ARGS)

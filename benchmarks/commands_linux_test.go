@@ -44,7 +44,7 @@ func TestStock(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, report)
 	}
-	reportHas(t, report, "## fetch", "| tuned | 1/1 |", "| default / nats-fsync |")
+	reportHas(t, report, " runs of 100 messages", "## fetch", "| tuned | 1/1 |", "| default / nats-fsync |")
 
 	// The server rejects the client, which has no token.
 	report, err = stock("-nats", cli, "-duration", "10ms", "-rows", "request", "-variants", "default,nats", "-peregrine-args", "--auth x")

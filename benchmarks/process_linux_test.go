@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go"
 )
 
 // patience bounds every wait here; reaching it is a failure.
@@ -284,6 +286,28 @@ func TestForeignServers(t *testing.T) {
 		g.await("the run", func() bool { return strings.Contains(g.out.String(), "pair 1/1") })
 		syscall.Kill(pid, syscall.SIGKILL)
 		g.exit(1, "FAILED: 1to1-16 on ", "FAILED: ")
+	})
+	t.Run("has streams", func(t *testing.T) {
+		t.Parallel()
+		dir := t.TempDir()
+		_, url := serve(t, "-js", "-sd", dir)
+		nc, err := nats.Connect(url, nats.Timeout(time.Minute))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer nc.Close()
+		ask := func(subject, body, want string) {
+			t.Helper()
+			if m, err := nc.Request("$JS.API.STREAM."+subject, []byte(body), time.Minute); err != nil {
+				t.Fatal(err)
+			} else if !strings.Contains(string(m.Data), want) {
+				t.Fatalf("%s: %s, want %s", subject, m.Data, want)
+			}
+		}
+		ask("CREATE.BENCH", `{"name":"BENCH","subjects":["bench.>"]}`, `"did_create":true`)
+		generate(t, "--url", url, "--scenario", "js-sync10,js-kv", "--duration", "50ms", "--warmup", "10ms", "--pairs", "1").exit(0, "key-value")
+		ask("NAMES", "", `"streams":["BENCH"]`)
+		ask("INFO.BENCH", "", `"messages":0`)
 	})
 	t.Run("wants a password", func(t *testing.T) {
 		t.Parallel()

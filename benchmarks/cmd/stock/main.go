@@ -64,6 +64,8 @@ func run() error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, machine.Terminate)
 	defer stop()
+	o.announce(selected)
+	rig.WarnIfBusy(ctx)
 	failures := 0
 	for _, r := range selected {
 		variants := slices.DeleteFunc(slices.Clone(o.Variants), r.excludes)
@@ -78,6 +80,21 @@ func run() error {
 		return fmt.Errorf("failed runs: %d", failures)
 	}
 	return nil
+}
+
+// announce tells how long the rows take.
+func (o *options) announce(selected []row) {
+	runs := 0
+	for _, r := range selected {
+		runs += len(slices.DeleteFunc(slices.Clone(o.Variants), r.excludes)) * o.Rounds
+	}
+	if o.messages > 0 {
+		fmt.Fprintf(os.Stderr, "stock: %d runs of %d messages\n", runs, o.messages)
+		return
+	}
+	const overhead = 2 * time.Second // to start a server, to fill its stream, and for a share of the pilot run
+	fmt.Fprintf(os.Stderr, "stock: %d runs take about %v; -rows, -rounds and -duration make that shorter\n", runs,
+		time.Duration(runs)*(o.Duration+overhead).Round(time.Second))
 }
 
 // measure runs all rounds of a row. nats bench takes a count and no duration, so the rate of each run sets the count of the next.

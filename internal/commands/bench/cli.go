@@ -81,6 +81,9 @@ Benchmarks NATS servers on this machine. Without --url, it starts servers on
 loopback, alternating between this binary (server A) and, if available, a
 reference (server B: --reference, or nats-server in PATH).
 
+With --url, it measures a running server of either kind. The basic JetStream
+scenarios then create streams with random names, and remove them.
+
 `
 
 // texts are flags whose values need more than package flag to parse.
@@ -300,6 +303,7 @@ func (s *settings) useURL(address, ca string, pid int) error {
 		return err
 	}
 	s.bench.A.Version = c.info.Version
+	t.jetStream = c.info.JetStream
 	c.close()
 	s.bench.A.Name, s.bench.URL = t.Name, t
 	return nil

@@ -42,7 +42,11 @@ func (s *settings) run(ctx context.Context, args []string, stdout, stderr io.Wri
 			break
 		}
 		for _, c := range all {
-			report.writeText(stdout, report.add(c))
+			row := report.add(c)
+			if s.bench.URL != nil && c.Scenario.runsAsGuest() {
+				row.Sync = "own (as the server is configured)"
+			}
+			report.writeText(stdout, row)
 		}
 		c := all[0] // a shared run has one outcome
 		if c.Skipped == "" {

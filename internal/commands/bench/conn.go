@@ -43,6 +43,7 @@ type conn struct {
 // serverInfo holds the fields of INFO that the generator uses.
 type serverInfo struct {
 	Version     string `json:"version"`
+	JetStream   bool   `json:"jetstream"`
 	TLSRequired bool   `json:"tls_required"`
 }
 

@@ -28,7 +28,7 @@ func (s consuming) run(r *run) error {
 	if err != nil {
 		return err
 	}
-	subject := func(int) string { return "bench.00000" }
+	subject := r.target.subject
 	if err := m.streams(1, subject, ""); err != nil {
 		return err
 	}

@@ -20,14 +20,15 @@ func (s getting) run(r *run) error {
 	if err != nil {
 		return err
 	}
-	m.name = "KV_bench"
+	m.name = r.target.bucketStream()
+	prefix := "$KV." + r.target.bucket()
 	const bucket = `,"max_msgs_per_subject":1,"discard":"new","allow_direct":true,"allow_rollup_hdrs":true,"deny_delete":true`
-	if err := m.streams(1, func(int) string { return "$KV.bench.>" }, bucket); err != nil {
+	if err := m.streams(1, func(int) string { return prefix + ".>" }, bucket); err != nil {
 		return err
 	}
 	var keys []string
 	for i := range s.keys {
-		keys = append(keys, fmt.Sprintf("$KV.bench.key%05d", i))
+		keys = append(keys, fmt.Sprintf("%s.key%05d", prefix, i))
 	}
 	if err := r.fill(s.keys, contents{subjects: keys, payload: s.payload}); err != nil {
 		return fmt.Errorf("fill the bucket: %w", err)

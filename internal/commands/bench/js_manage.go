@@ -28,11 +28,15 @@ func (r *run) manager() (*manager, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &manager{c: c, name: "BENCH"}
+	m, err := newManager(c, r.target)
 	if r.target.members != nil {
 		m.cluster = r
 	}
-	return m, c.roundTrip([]byte("SUB " + manageInbox + " 1\r\n"))
+	return m, err
+}
+
+func newManager(c *conn, t *Target) (*manager, error) {
+	return &manager{c: c, name: "BENCH" + t.scope}, c.roundTrip([]byte("SUB " + manageInbox + " 1\r\n"))
 }
 
 // underway is how many requests wait for an answer at a time.

@@ -27,7 +27,7 @@ func (s storing) run(r *run) error {
 	if err != nil {
 		return err
 	}
-	subjects := s.subjects()
+	subjects := s.subjects(r.target)
 	interest := func(i int) string { return subjects[i] }
 	if s.consumers > 0 {
 		interest = func(int) string { return "bench.*" }
@@ -83,7 +83,7 @@ func (s storing) begin(r *run) (*flow, error) {
 	if err != nil {
 		return nil, err
 	}
-	subjects := s.subjects()
+	subjects := s.subjects(r.target)
 	if err := m.streams(s.streams, func(i int) string { return subjects[i] }, ""); err != nil {
 		return nil, fmt.Errorf("make %d streams: %w", s.streams, err)
 	}
@@ -95,9 +95,9 @@ func (s storing) begin(r *run) (*flow, error) {
 func (s storing) deliveryBytes() int { return 0 }
 
 // subjects are what a publisher takes in turn.
-func (s storing) subjects() (all []string) {
+func (s storing) subjects(t *Target) (all []string) {
 	for i := range max(s.streams, s.consumers) {
-		all = append(all, fmt.Sprintf("bench.%05d", i))
+		all = append(all, t.subject(i))
 	}
 	return all
 }

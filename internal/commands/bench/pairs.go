@@ -155,8 +155,10 @@ func (b *Bench) feasible(s *Scenario) error {
 		return fmt.Errorf("%w: %d loops want %d cores, this machine has %d", ErrSkipped, s.Loops, s.Loops, runtime.NumCPU())
 	case s.ownOnly() && (b.URL != nil || !b.A.Peregrine), s.Group == groupQueues && b.URL != nil:
 		return fmt.Errorf("%w: the scenario starts a server with options that only Peregrine has", ErrSkipped)
-	case b.URL == nil:
+	case b.URL == nil, s.runsAsGuest() && b.URL.jetStream:
 		return nil
+	case s.runsAsGuest():
+		return fmt.Errorf("%w: the server of --url has no JetStream", ErrSkipped)
 	case s.Loops > 0 || s.TLS || s.Web != webNothing || s.Linked != nil || s.Leafs || s.Config != "" || s.Sync != syncNothing || s.Group == groupReal || s.Group == groupEveryday,
 		s.Group == groupEdges:
 		return fmt.Errorf("%w: the scenario decides how the server is started, and --url names one that runs already", ErrSkipped)
@@ -178,6 +180,9 @@ func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error
 	}
 	if s.parts != nil && s.sharing.waitOnly {
 		return b.overlap(ctx, s.parts, c)
+	}
+	if b.URL != nil && s.runsAsGuest() {
+		return runAsGuest(ctx, s, b.URL, o)
 	}
 	if b.URL != nil {
 		return runScenario(ctx, s, b.URL, o)

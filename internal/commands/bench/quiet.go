@@ -47,25 +47,33 @@ func mostStolen(runs []Result) float64 { return spreadOf(column(runs, stolenPct)
 // a moment. It gives up at the deadline; the report then shows the disturbance.
 func (b *Bench) awaitQuiet(ctx context.Context, deadline time.Time) error {
 	for time.Now().Before(deadline) {
-		before, err := probe.ReadMachine()
-		if err != nil {
-			return nil // the system does not tell
-		}
-		self := selfCPU().Total()
-		select {
-		case <-time.After(quietLook):
-		case <-ctx.Done():
+		if _, busy := MachineIsBusy(ctx); !busy {
 			return ctx.Err()
-		}
-		after, err := probe.ReadMachine()
-		if err != nil {
-			return nil
-		}
-		others := after.Busy - before.Busy - (selfCPU().Total() - self)
-		if others.Seconds() < disturbedCores*quietLook.Seconds() {
-			return nil
 		}
 		b.Progress("waiting for the machine to calm down")
 	}
 	return nil
+}
+
+// MachineIsBusy watches the other processes for a moment, and returns the number of cores that they use. busy is false if the system
+// does not tell, or if ctx ends.
+func MachineIsBusy(ctx context.Context) (cores float64, busy bool) {
+	before, err := probe.ReadMachine()
+	if err != nil {
+		return 0, false
+	}
+	self := selfCPU().Total()
+	begun := time.Now()
+	select {
+	case <-time.After(quietLook):
+	case <-ctx.Done():
+		return 0, false
+	}
+	after, err := probe.ReadMachine()
+	if err != nil {
+		return 0, false
+	}
+	others := after.Busy - before.Busy - (selfCPU().Total() - self)
+	cores = others.Seconds() / time.Since(begun).Seconds()
+	return cores, cores >= disturbedCores
 }

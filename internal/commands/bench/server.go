@@ -22,6 +22,10 @@ import (
 
 // Target is a server under load.
 type Target struct {
+	// These are for a server of --url, see guest.go.
+	scope     string // ends the names of streams, and the first token of their subjects
+	jetStream bool
+
 	Name     string // seat name in reports
 	Addr     string // host:port
 	PID      int    // 0: unknown, so there are no figures about the process
