@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+	"encoding/json"
 	"time"
 
 	"peregrine/account"
@@ -34,11 +36,45 @@ type shownResponses struct {
 	TTL time.Duration `json:"ttl"`
 }
 
-// onUserInfo answers a client's request for its own user.
+// onUserInfo answers a client's request for its own user. An unrestricted user of the system account may also look others up.
 func (s *Server) onUserInfo(m *delivery.OwnedMessage) {
-	if m.From != nil {
-		s.sys.Answer(m, s.userInfo(m.From, m.Who), nil)
+	if m.From == nil {
+		return
 	}
+	var request struct {
+		LookUp *string `json:"look_up"`
+	}
+	operator := m.From.Name == s.options().Directory.System() && m.Who != nil && !m.Who.Restricted()
+	if operator && json.Unmarshal(m.Payload, &request) == nil && request.LookUp != nil {
+		s.sys.Answer(m, s.lookUpUser(*request.LookUp), nil)
+		return
+	}
+	s.sys.Answer(m, s.userInfo(m.From, m.Who), nil)
+}
+
+// userLookup tells a migration whether the clients of a user could log in here.
+type userLookup struct {
+	Login       string            `json:"login"` // "known", "unknown", or "undecided" if that depends on a token or on a service
+	Permissions *shownPermissions `json:"permissions,omitempty"`
+}
+
+// lookUpUser takes the name under which /connz shows a client.
+func (s *Server) lookUpUser(name string) userLookup {
+	o := s.options()
+	d := o.Directory
+	contents := d.Contents()
+	u := d.User(cmp.Or(name, contents.NoAuthUser))
+	switch {
+	case o.Operator != nil || o.Callout != nil || o.Authenticator != nil || (u == nil && len(o.OIDC) > 0):
+		return userLookup{Login: "undecided"}
+	case u != nil:
+		return userLookup{Login: "known", Permissions: shown(u.Permissions)}
+	case !d.Required() || (name != "" && name == contents.User):
+		return userLookup{Login: "known"}
+	case contents.Token != "" || (contents.NoAuthUser != "" && d.Announced()): // such clients have no name, or a generated one
+		return userLookup{Login: "undecided"}
+	}
+	return userLookup{Login: "unknown"}
 }
 
 func (s *Server) userInfo(acc *liveAccount, who *account.Identity) *userInfo {

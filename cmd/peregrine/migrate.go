@@ -41,7 +41,8 @@ Options:
   --no-placement drop each stream's placement tags and cluster
   --replace      delete a different stream of the same name on the target
   --compare-all  compare every message instead of a sample
-  --accept-loss  continue even if some state cannot be copied or verified
+  --accept-loss  continue even if some state cannot be copied or verified; after a
+                 rehearsal, only state that an earlier run has listed
   --no-progress  do not show progress on standard error
 
 Options for a cutover, which moves running clients by switching their endpoint:
@@ -56,8 +57,12 @@ Options for a cutover, which moves running clients by switching their endpoint:
                  (default: peregrine-migrate.json)
   --system URL   system account URL on the source, used to detect omitted accounts
                  (or the variable PEREGRINE_MIGRATE_SYSTEM)
+  --to-system URL
+                 system account URL on the target, where a rehearsal checks the users
+                 and subscriptions (or PEREGRINE_MIGRATE_TO_SYSTEM; default: the
+                 credentials of --system)
 
-Source connection options (--to and --system have equivalents):
+Source connection options (--to, --system and --to-system have equivalents):
   --from-creds FILE, --from-nkey FILE
   --from-tlscert FILE, --from-tlskey FILE, --from-tlsca FILE, --from-tlsfirst
   --from-inbox-prefix PREFIX
@@ -172,6 +177,8 @@ func printResults(w io.Writer, results []migrate.Result) (status int) {
 			status = migrateDiffers
 		} else if r.Skipped {
 			result = "not copied"
+		} else if len(r.Losses) > 0 {
+			result = "partly copied"
 		} else if r.Copied {
 			result = "copied"
 		}
@@ -179,18 +186,26 @@ func printResults(w io.Writer, results []migrate.Result) (status int) {
 			r.Consumers, r.Compared, cmp.Or(result, "equal already"))
 	}
 	table.Flush()
+	printRemarks(w, "NOT COPIED", results, func(r migrate.Result) []string { return r.Losses })
+	printRemarks(w, "UNVERIFIED", results, func(r migrate.Result) []string { return r.Doubts })
 	for _, r := range results {
-		for _, loss := range r.Losses {
-			fmt.Fprintf(w, "NOT COPIED: %s: %s\n", printable(r.Name), printable(loss))
-		}
-		for _, doubt := range r.Doubts {
-			fmt.Fprintf(w, "UNVERIFIED: %s: %s\n", printable(r.Name), printable(doubt))
-		}
 		for _, difference := range r.Differences {
 			fmt.Fprintf(w, "DIFFERS: %s: %s\n", printable(r.Name), printable(difference))
 		}
 	}
 	return status
+}
+
+func printRemarks(w io.Writer, label string, results []migrate.Result, remarks func(migrate.Result) []string) {
+	var lines []string
+	for _, r := range results {
+		for _, remark := range remarks(r) {
+			lines = append(lines, r.Name+": "+remark)
+		}
+	}
+	for _, line := range migrate.Condense(lines) {
+		fmt.Fprintf(w, "%s: %s\n", label, printable(line))
+	}
 }
 
 func printMigrated(w io.Writer, results []migrate.Result) int {

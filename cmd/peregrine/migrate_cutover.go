@@ -50,6 +50,12 @@ func runCutover(ctx context.Context, o *migrateOptions, out *migrateOutput, stde
 		printResults(out.w, report.Results)
 		out.line("The endpoint was closed for %v.", report.Pause.Round(time.Millisecond))
 	}
+	if report.Clients > 0 {
+		out.line("%d of %d clients have come back.", min(report.Returned, report.Clients), report.Clients)
+	}
+	if report.Returned < report.Clients {
+		out.line("The others may still be reconnecting. If they do not, look for refused logins in the target's log.")
+	}
 	out.line("The move is complete. Stop the old servers now.")
 	return migrateEqual, nil
 }

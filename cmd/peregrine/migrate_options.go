@@ -27,8 +27,10 @@ func parseMigrate(args []string) (*migrateOptions, error) {
 	common.From.URL = os.Getenv("PEREGRINE_MIGRATE_FROM")
 	common.To.URL = os.Getenv("PEREGRINE_MIGRATE_TO")
 	o.System.URL = os.Getenv("PEREGRINE_MIGRATE_SYSTEM")
+	o.TargetSystem.URL = os.Getenv("PEREGRINE_MIGRATE_TO_SYSTEM")
 	set := accountFlags(&common)
 	endpointFlags(set, "system", &o.System)
+	endpointFlags(set, "to-system", &o.TargetSystem)
 	file := set.String("accounts", "", "")
 	set.DurationVar(&common.Quiet, "quiet", 10*time.Second, "")
 	set.BoolVar(&o.noProgress, "no-progress", false, "")
@@ -59,6 +61,8 @@ func parseMigrate(args []string) (*migrateOptions, error) {
 		return nil, errors.New("--max-pause, --state and --system need --close or --rehearse")
 	case o.State == "" || (isBlank(o.System.URL) && (given["system"] || o.System != migrate.Endpoint{})):
 		return nil, errors.New("--state or --system is empty: is a variable not set?")
+	case given["to-system"] && (isBlank(o.TargetSystem.URL) || o.System.URL == ""):
+		return nil, errors.New("--to-system needs a URL, and --system")
 	case !given["accounts"]:
 		o.Accounts = []migrate.Options{common}
 		return o, checkAccount(&common)

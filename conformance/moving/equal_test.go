@@ -2,6 +2,7 @@ package moving
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -198,8 +199,19 @@ func (r *trial) compare(parties ...*party) {
 
 var announcement = regexp.MustCompile(`(?m)^(NOT COPIED:.*|UNVERIFIED:.*|note: .*/streams/.* (is unknown|may drop|had skipped).*)$`)
 
-func announcements(output string) string {
-	return strings.Join(announcement.FindAllString(output, -1), "\n") + "\n"
+// announcements returns one line for each stream, also where the command has listed several.
+func announcements(output string) (lines string) {
+	for _, line := range announcement.FindAllString(output, -1) {
+		parts := strings.SplitN(line, ": ", 3)
+		if len(parts) < 3 || parts[0] == "note" {
+			lines += line + "\n"
+			continue
+		}
+		for stream := range strings.SplitSeq(parts[1], ", ") {
+			lines += parts[0] + ": " + stream + ": " + parts[2] + "\n"
+		}
+	}
+	return cmp.Or(lines, "\n")
 }
 
 // importCluster imports the stopped members of old, and starts Peregrine. Both sides use the same store_dir, in which each has its own

@@ -170,7 +170,7 @@ func (c *streamCopy) compare() (r Result, err error) {
 		f.doubts = append(f.doubts, c.planned.doubts...)
 	}
 	r.Doubts = slices.Compact(slices.Sorted(slices.Values(f.doubts)))
-	r.Unaccepted = len(r.Doubts) > 0 && !c.AcceptLoss
+	r.Unaccepted = len(c.unaccepted(ofStream(c.name, r.Doubts))) > 0
 	r.Differences = f.differences
 	return r, err
 }

@@ -37,7 +37,7 @@ func (m *migration) settle(patience time.Duration) error {
 		}
 		m.acks.catchUp()
 		all := m.sources()
-		retryLosses := !m.AcceptLoss && time.Now().Before(end)
+		retryLosses := time.Now().Before(end)
 		err := m.eachOf(lightWorkers, func(c *streamCopy) error {
 			return c.attempt(func() error { return c.confirmOrPlan(all, retryLosses) })
 		})
@@ -110,7 +110,7 @@ func (c *streamCopy) confirmOrPlan(all map[string]*stream, retryLosses bool) (er
 		}
 	}
 	unchanged := c.cut.stream != nil && slices.EqualFunc(c.cut.consumers, now.consumers, now.sameProgress)
-	if unchanged && retryLosses && len(c.planned.losses)+len(c.planned.doubts) > 0 {
+	if unchanged && retryLosses && !c.acceptsAll(ofStream(c.name, c.planned.losses, c.planned.doubts)) {
 		c.cut = cut{}
 		return sleep(c.from.alive, pollTime)
 	}

@@ -14,6 +14,8 @@ type Cutover struct {
 	Accounts []Options
 	// System is a user of the source's system account. Its URL may be empty.
 	System Endpoint
+	// TargetSystem is a user of the target's system account, for a rehearsal. Without a URL, the credentials of System are tried.
+	TargetSystem Endpoint
 	// State is the path of the state file. The caller ensures that no other run uses it.
 	State string
 	// MaxPause limits the time from the start of Close to the commit.
@@ -31,8 +33,11 @@ type Report struct {
 	Results []Result
 	// Pause is the time for which the endpoint was closed. The estimate of a rehearsal lacks the time of Close and Open.
 	Pause time.Duration
-	// Obstacles are the reasons, found by a rehearsal, why a cutover would be refused or undone.
+	// Obstacles are the reasons, found by a rehearsal, why a cutover would be refused or undone, or would lock clients out.
 	Obstacles []string
+	// Clients is the number of connections that the source had before a cutover, and Returned the number that the target has after it.
+	// Clients is 0 if that is unknown.
+	Clients, Returned int
 }
 
 // These errors tell where the endpoint leads. After any other error, this run has not changed the endpoint.
@@ -64,14 +69,21 @@ func (c *Cutover) Run(ctx context.Context) (report Report, err error) {
 		c.Step("an earlier run has finished this move, according to " + c.State)
 		return report, c.finish(j)
 	}
-	g, err := c.prepare(ctx, j)
+	g, err := c.prepare(ctx, j, newShownLosses(j.Losses, j.Rehearsed))
 	if err != nil {
 		return report, err
 	}
 	defer g.close()
+	defer func() {
+		if j.Rehearsed && j.Phase == copying { // the next attempt may accept what this one has shown
+			j.Losses = g.shown.all()
+			err = errors.Join(err, j.save(copying))
+		}
+	}()
 	if err := g.refuseLosses(); err != nil {
 		return report, err
 	}
+	clients := countClients(g.sources)
 	if err := g.each((*migration).watchPublishes); err != nil {
 		return report, err
 	}
@@ -97,17 +109,24 @@ func (c *Cutover) Run(ctx context.Context) (report Report, err error) {
 		return report, err
 	}
 	report.Pause = time.Since(closed)
-	return report, c.finish(j)
+	if err := c.finish(j); err != nil || clients <= 0 {
+		return report, err
+	}
+	c.Step("waiting for the clients")
+	if report.Returned = g.awaitClients(clients); report.Returned >= 0 {
+		report.Clients = clients
+	}
+	return report, nil
 }
 
 // prepare does all that precedes the pause. The clients notice nothing.
-func (c *Cutover) prepare(ctx context.Context, j *journal) (*group, error) {
+func (c *Cutover) prepare(ctx context.Context, j *journal, shown *shownLosses) (*group, error) {
 	if err := c.dropCopies(ctx, j); err != nil {
 		return nil, err
 	}
 	j.Copies = nil
 	c.Step("checking both sides")
-	g, err := c.connect(ctx)
+	g, err := c.connect(ctx, shown)
 	if err == nil {
 		err = j.save(copying)
 	}
@@ -159,7 +178,7 @@ func firstDifference(results []Result) error {
 			return fmt.Errorf("stream %q differs: %s", r.Name, some(r.Differences))
 		}
 		if r.Unaccepted {
-			return fmt.Errorf("stream %q may differ: %s. --accept-loss moves it", r.Name, some(r.Doubts))
+			return fmt.Errorf("stream %q may differ: %s. Another run with --accept-loss moves it", r.Name, some(r.Doubts))
 		}
 	}
 	return nil
@@ -243,7 +262,7 @@ func (c *Cutover) Rehearse(ctx context.Context) (report Report, err error) {
 	if j.Phase != copying {
 		return report, fmt.Errorf("%s records a cutover that is %s; run the command without --rehearse", c.State, j.Phase)
 	}
-	g, err := c.prepare(ctx, j)
+	g, err := c.prepare(ctx, j, newShownLosses(j.Losses, false))
 	if err != nil {
 		return report, err
 	}
@@ -254,6 +273,7 @@ func (c *Cutover) Rehearse(ctx context.Context) (report Report, err error) {
 	if report.Obstacles, err = g.losses(); err != nil {
 		return report, err
 	}
+	report.Obstacles = append(report.Obstacles, c.refusedClients(g)...)
 	if err := g.each((*migration).watchPublishes); err != nil { // shows missing permissions
 		return report, err
 	}
@@ -278,5 +298,7 @@ func (c *Cutover) Rehearse(ctx context.Context) (report Report, err error) {
 	if report.Pause > c.MaxPause {
 		report.Obstacles = append(report.Obstacles, fmt.Sprintf("the pause would exceed --max-pause %v", c.MaxPause))
 	}
-	return report, nil
+	j.Rehearsed = true
+	j.Losses = g.shown.all()
+	return report, j.save(copying)
 }

@@ -28,6 +28,8 @@
 //	close     prove that the source has no clients; complete and compare    fence.go, cut.go, use.go, record.go, mqtt.go
 //	commit    record the decision, and open; or else undo                   journal.go, cleanup.go
 //
+// A rehearsal also asks the target about the users of the live clients (clients.go), and records its losses (losses.go).
+//
 // # Ownership
 //
 // One goroutine at a time works on a copy. Each open feed has a further goroutine, which keeps the feed alive.

@@ -48,8 +48,10 @@ type serverAnswer struct {
 }
 
 type connection struct {
-	Kind, Name, IP, Account string
-	Port                    int
+	Kind, Type, Name, IP, Account string
+	Port                          int
+	User                          string         `json:"authorized_user"`
+	Subscriptions                 []subscription `json:"subscriptions_list_detail"`
 }
 
 // newFence finds the servers of a side: those that have a replica of one of the streams, and those that answer.
@@ -171,8 +173,7 @@ func (f *fence) clients() (found []string, err error) {
 	answers, err := f.gather(f.subject, connectionsRequest, 0)
 	for server, a := range answers {
 		for _, c := range a.Data.Connections {
-			own := c.Kind == "Client" && c.Name == clientName
-			if !own && (f.ignored == "" || c.Account != f.ignored) {
+			if f.foreign(&c) {
 				found = append(found, fmt.Sprintf("%s %q from %s:%d at %s", c.Kind, c.Name, c.IP, c.Port, server))
 			}
 		}
@@ -181,6 +182,12 @@ func (f *fence) clients() (found []string, err error) {
 		}
 	}
 	return found, err
+}
+
+// foreign reports whether a connection belongs neither to this command nor to the ignored account.
+func (f *fence) foreign(c *connection) bool {
+	own := c.Kind == "Client" && c.Name == clientName
+	return !own && (f.ignored == "" || c.Account != f.ignored)
 }
 
 // errInUse means that a side has clients, or has changed, when it must not.

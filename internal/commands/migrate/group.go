@@ -17,6 +17,7 @@ type group struct {
 	stop     context.CancelCauseFunc
 	maxPause time.Duration
 	system   *side // may be nil
+	shown    *shownLosses
 
 	mu               sync.Mutex // guards the rest while a step changes it
 	accounts         []*migration
@@ -25,8 +26,8 @@ type group struct {
 }
 
 // connect checks all that can be known before the copy. The caller closes the group, also after an error.
-func (c *Cutover) connect(ctx context.Context) (*group, error) {
-	g := &group{maxPause: c.MaxPause}
+func (c *Cutover) connect(ctx context.Context, shown *shownLosses) (*group, error) {
+	g := &group{maxPause: c.MaxPause, shown: shown}
 	g.ctx, g.stop = context.WithCancelCause(ctx)
 	if err := g.open(c.Accounts); err != nil {
 		return g, err
@@ -34,6 +35,7 @@ func (c *Cutover) connect(ctx context.Context) (*group, error) {
 	for _, m := range g.accounts {
 		m.Waiting = func(what string) { g.setActivity("waiting for " + what) }
 		m.mode = cuttingOver
+		m.shown = shown
 	}
 	first := g.accounts[0]
 	if urls := first.from.DiscoveredServers(); len(urls) > 0 {
@@ -47,7 +49,7 @@ func (c *Cutover) connect(ctx context.Context) (*group, error) {
 		return g, err
 	}
 	if c.System.URL == "" {
-		first.note("without --system, the streams and clients of other accounts go unnoticed")
+		first.note("without --system, the streams and clients of other accounts go unnoticed, and no user is checked")
 	} else if err := g.connectSystem(c.System); err != nil {
 		return g, err
 	}
@@ -222,29 +224,26 @@ func (m *migration) restarting() bool {
 	return false
 }
 
-// losses names the state that a cutover would not copy. With AcceptLoss, it only causes notes.
+// losses names the state that a cutover would not copy. Accepted losses only cause notes.
 func (g *group) losses() (all []string, err error) {
 	err = g.each(func(m *migration) error {
 		losses, err := m.cutoverLosses()
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		for _, loss := range losses {
-			if m.AcceptLoss {
-				m.note("%s", loss)
-			} else {
-				all = append(all, m.qualify(loss))
-			}
+		for _, loss := range m.unaccepted(losses) {
+			all = append(all, m.qualify(loss))
 		}
+		m.noteAll(slices.DeleteFunc(losses, func(loss string) bool { return !m.accepts(loss) }))
 		return err
 	})
 	slices.Sort(all)
-	return all, err
+	return Condense(all), err
 }
 
 func (g *group) refuseLosses() error {
 	losses, err := g.losses()
 	if err == nil && len(losses) > 0 {
-		return fmt.Errorf("%s. --accept-loss moves the rest", some(losses))
+		return fmt.Errorf("%s. %s", some(losses), g.accounts[0].lossAdvice())
 	}
 	return err
 }
@@ -255,7 +254,7 @@ func (m *migration) cutoverLosses() (losses []string, err error) {
 		if losses, err = m.losses(); err != nil {
 			return nil, err
 		}
-		if len(losses) == 0 || m.AcceptLoss || attempt == attempts {
+		if m.acceptsAll(losses) || attempt == attempts {
 			break
 		}
 		if err := sleep(m.from.alive, retryPause); err != nil {
@@ -324,7 +323,8 @@ func (m *migration) freeze() error {
 			}
 		}
 	}
-	_, err := m.planAll(true)
+	losses, err := m.planAll(true)
+	m.unaccepted(losses) // the results show them
 	return err
 }
 

@@ -33,6 +33,9 @@ type journal struct {
 	Accounts []string `json:"accounts"`
 	// Copies has the streams that the target may serve, by account and name.
 	Copies map[string]map[string]recordedCopy `json:"copies,omitempty"`
+	// Losses has what the rehearsal and later attempts have shown, see shownLosses.
+	Rehearsed bool     `json:"rehearsed,omitempty"`
+	Losses    []string `json:"losses,omitempty"`
 
 	path string
 }

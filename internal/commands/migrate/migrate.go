@@ -94,6 +94,7 @@ type migration struct {
 	copies        map[string]*streamCopy
 	replaced      []string // the streams of the target that a cutover deletes after its checks
 	mode          mode
+	shown         *shownLosses  // nil in a plain copy
 	fence         *fence        // of the source, in a cutover
 	acks          *ackWatch     // may be nil
 	publishes     *publishWatch // may be nil

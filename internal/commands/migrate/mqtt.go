@@ -74,8 +74,8 @@ func (m *migration) moveMQTT() error {
 	if err != nil {
 		return err
 	}
-	if len(losses) > 0 && !m.AcceptLoss {
-		return fmt.Errorf("%w: %s. --accept-loss moves the rest", ErrLoss, some(losses))
+	if refused := m.unaccepted(losses); len(refused) > 0 {
+		return fmt.Errorf("%w: %s. %s", ErrLoss, some(refused), m.lossAdvice())
 	}
 	m.mqtt.unconverted = losses
 	if err := m.dropConvertedMQTT(); err != nil {

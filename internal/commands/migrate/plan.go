@@ -93,9 +93,7 @@ func (m *migration) plannedLosses() (losses []string) {
 		if c.planned != nil {
 			found = slices.Concat(found, c.planned.doubts)
 		}
-		for _, loss := range found {
-			losses = append(losses, name+": "+loss)
-		}
+		losses = append(losses, ofStream(name, found)...)
 	}
 	if len(m.otherNames) > 0 {
 		losses = append(losses, "only the target has "+some(m.otherNames)+". Delete earlier copies, and name other streams with --exclude")
@@ -150,13 +148,17 @@ func (m *migration) warnOfLosses() error {
 
 // refuse returns ErrLoss if the final plans have losses that the operator has not accepted.
 func (m *migration) refuse(losses []string) error {
-	if len(losses) == 0 || m.AcceptLoss {
+	if losses = m.unaccepted(losses); len(losses) == 0 {
 		return nil
 	}
-	for _, loss := range losses {
+	m.noteAll(losses)
+	return fmt.Errorf("%w, see the notes. %s", ErrLoss, m.lossAdvice())
+}
+
+func (m *migration) noteAll(losses []string) {
+	for _, loss := range Condense(losses) {
 		m.note("%s", loss)
 	}
-	return fmt.Errorf("%w, see the notes. --accept-loss moves the rest", ErrLoss)
 }
 
 // mayDrop reports whether the target may remove messages at its start. nats-server sometimes keeps a message that its retention
