@@ -21,7 +21,8 @@ var stageMetrics = group[*survey.Histogram]{
 	title:  "The stages of a publish: queue, fsync and quorum",
 	labels: []string{"stage"},
 	rows: func(s *scrape, add func(*survey.Histogram, ...string)) {
-		if l := &s.server.Latency; s.server.JetStream {
+		if s.server.JetStream {
+			l := &s.server.Latency
 			add(&l.Queue, "queue")
 			add(&l.Fsync, "fsync")
 			add(&l.Quorum, "quorum")
