@@ -265,15 +265,11 @@ overload: ## three servers in cgroups with little CPU, memory and disk, against 
 
 # harness.PreviousRelease names the same revision.
 LAST_RELEASE ?= 5b5ef353
-EARLIER_RELEASES := 75665f8b 98f9f1c4
 .PHONY: upgrade update
 update: upgrade
-upgrade: ## upgrade a cluster under load from each release, and downgrade it again (needs git)
-	git rev-list --quiet --no-walk $(LAST_RELEASE) $(EARLIER_RELEASES)
+upgrade: ## upgrade a cluster under load from the last release, and downgrade it again (needs git)
+	git rev-list --quiet --no-walk $(LAST_RELEASE)
 	cd conformance && SOAK=1 PREVIOUS_REVISION=$(LAST_RELEASE) $(GO) test -count=1 -v ./replicated -run TestUpdateFrom -timeout 30m
-	cd conformance && for release in $(EARLIER_RELEASES); do \
-		SOAK=1 PREVIOUS_REVISION=$$release $(GO) test -count=1 -v ./replicated -run 'TestUpdateFromThePreviousRelease$$' -timeout 30m; \
-	done
 
 .PHONY: engine
 engine: programs testrun ## tests of the loops, the server and conformance on another engine (ENGINE=io_uring or gnet; SHORT= runs all cases)

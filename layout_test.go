@@ -77,10 +77,6 @@ var importers = map[string][]string{
 	"github.com/minio/minio-go":      {"internal/protocols/objectstore"},
 	"github.com/nats-io/nats.go":     {"internal/commands", "examples"},
 	"github.com/nats-io/nats-server": nil,
-
-	"jetstream/internal/replication/legacy/dedup":    {"jetstream/internal/replication/legacy"},
-	"jetstream/internal/replication/legacy/gate":     {"jetstream/internal/replication/legacy"},
-	"jetstream/internal/replication/legacy/handover": {"jetstream/internal/replication/legacy"},
 }
 
 func TestImportsPointDownwards(t *testing.T) {

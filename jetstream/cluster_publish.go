@@ -8,29 +8,15 @@ import (
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/entry/producer"
 	"peregrine/jetstream/internal/replication/intake"
-	"peregrine/jetstream/internal/replication/legacy"
 	"peregrine/jetstream/internal/transport/admission"
 	"peregrine/jetstream/internal/transport/watermarks"
 	"peregrine/jetstream/internal/transport/wire"
-	"peregrine/raft"
 )
 
-// sequencingGate is the peers.Gate of a member.
-type sequencingGate struct {
-	peers.Gate
-	peers.Sequencer
-}
-
-// startPublishing connects both paths of a publish to its leader, and returns the leaders' end of the numbered one.
+// startPublishing connects the producers of numbered publishes to their leaders, and returns the leaders' end.
 func (m *member) startPublishing(writes *watermarks.Table) *intake.Router {
 	js := m.js
-	gate := legacy.NewGate(js.env, js.run.monotonic, m.view)
-	m.fabric.Watch(func(peer raft.PeerState) {
-		if !peer.Up {
-			gate.PeerLost()
-		}
-	})
-	throttle := admission.NewThrottle(m.admission(), gate)
+	throttle := admission.NewThrottle(m.admission())
 	m.fabric.Handle(peers.PartAdmission, throttle)
 
 	exchange := &wire.Exchange{Self: m.view.Self(), Network: m.Network, Levels: js.env.Levels, Channels: js.env.LinkLoops}
@@ -39,7 +25,7 @@ func (m *member) startPublishing(writes *watermarks.Table) *intake.Router {
 		Env: js.env, Clock: js.run.monotonic, Start: m.fabric.Identity().Start, View: m.view, Directory: js.directory, Exchange: exchange,
 		Budget: js.budget, BatchTimeout: cmp.Or(max(js.options.Batches.Timeout, 0), 10*time.Second),
 		Controller: js.controller.Do, LoadAccount: m.LoadAccount, Stored: writes.Stored,
-		Reported: throttle.Cause, Downstream: leaders.Downstream, LegacyWaits: gate.Waits, HearsWhileStuck: m.fabric.HearsWhileStuck,
+		Reported: throttle.Cause, Downstream: leaders.Downstream, HearsWhileStuck: m.fabric.HearsWhileStuck,
 	})
 	leaders.Credit = m.producers.Credit
 	exchange.Limit = func() int64 { return m.producers.Credit().Overrun }
@@ -48,6 +34,6 @@ func (m *member) startPublishing(writes *watermarks.Table) *intake.Router {
 	exchange.Producers = m.producers.Receive
 	m.fabric.Handle(peers.PartPublish, exchange)
 	js.front.SetProducers(m.producers)
-	m.Gate = sequencingGate{throttle, m.producers}
+	m.Sequencer = m.producers
 	return leaders
 }

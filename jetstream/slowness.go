@@ -3,7 +3,6 @@ package jetstream
 import (
 	"time"
 
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/replication/slowness"
 )
 
@@ -30,7 +29,7 @@ func (m *member) watchSlowness() func(now, delay time.Duration) {
 			m.node.SetSlow(state != slowness.Prompt)
 		}
 		if (state == slowness.Slow) != (was == slowness.Slow) {
-			m.host.SetSlow(state == slowness.Slow && m.js.env.Levels.AllHave(peers.LevelVersion02)) // an earlier release tells no slowness
+			m.host.SetSlow(state == slowness.Slow)
 		}
 	}
 }

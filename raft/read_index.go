@@ -17,7 +17,7 @@ type question struct {
 
 // AskCommit asks the leader, which may be this replica, for its commit index. number must exceed that of any earlier
 // question. A question may be lost, and the leader ignores it while an earlier one is open. Machine.Changed reports the
-// answer. A release that announces no feature level treats the question as a malformed message.
+// answer.
 func (r *Replica) AskCommit(number uint64) {
 	r.readIndex.asked = number
 	switch {

@@ -55,7 +55,7 @@ const (
 	kindResign     kind = 13 // the sender does not lead in term or before; flag: extra is its successor's server, index its generation
 	kindWake       kind = 14 // the sender wants to hear from its leader
 	kindAbsent     kind = 15 // the server does not run the replica that is named as the sender
-	kindAskCommit  kind = 16 // extra: the number of the question; needs peers.LevelFailover
+	kindAskCommit  kind = 16 // extra: the number of the question
 	kindCommit     kind = 17 // commit: the answer; extra: the number of the question
 	kindMax             = kindCommit
 )

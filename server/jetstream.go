@@ -72,7 +72,7 @@ func (s *Server) startJetStream() error {
 		return err
 	}
 	if j.cluster != nil {
-		s.hub.SetGate(j.cluster.Gate)
+		s.hub.SetSequencer(j.cluster.Sequencer)
 	}
 	s.jetStream.Store(j)
 	j.findStored()
@@ -121,7 +121,7 @@ func (s *Server) stopJetStream() {
 	if err := j.js.Close(); err != nil {
 		s.log.Errorf("JetStream: %v", err)
 	}
-	s.hub.SetGate(nil)
+	s.hub.SetSequencer(nil)
 	s.log.Noticef("JetStream Shutdown")
 }
 
@@ -160,7 +160,7 @@ func (b *streamBatch) Add(m jetstream.Outgoing) { addOutgoing(&b.batch, &m) }
 func addOutgoing(b *delivery.Batch, m *jetstream.Outgoing) {
 	b.Add(&delivery.Outgoing{
 		Account: m.Place.(*place).acc, Subject: m.To, As: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Asks: m.Asks,
-		Retried: m.Retried, Sender: m.Sender, Tracker: m.Tracker, To: m.Place.(*place).to,
+		Retried: m.Retried, Sender: m.Sender, Tracker: m.Tracker,
 	})
 }
 
@@ -171,7 +171,7 @@ func (b *streamBatch) AddLater(cost int, fill func(add func(*jetstream.Outgoing)
 
 // Answer implements jetstream.Batch.
 func (b *streamBatch) Answer(in jetstream.Place, to, payload []byte) {
-	b.batch.Add(&delivery.Outgoing{Account: in.(*place).acc, To: in.(*place).to, Subject: to, Payload: payload})
+	b.batch.Add(&delivery.Outgoing{Account: in.(*place).acc, Subject: to, Payload: payload})
 }
 
 // Send implements jetstream.Batch.
@@ -240,17 +240,11 @@ func (j *jetStream) hold(o *delivery.Origin, rooms uint64) {
 type place struct {
 	j   *jetStream
 	acc *delivery.Account
-	to  *delivery.Subscription // see BehindRoute; nil: all subscribers
 }
 
 func (j *jetStream) place(a *delivery.Account) *place {
 	p, _ := j.places.LoadOrStore(a, &place{j: j, acc: a})
 	return p.(*place)
-}
-
-// BehindRoute returns a place whose messages take only one route.
-func (p *place) BehindRoute(route peers.LinkID) jetstream.Place {
-	return &place{j: p.j, acc: p.acc, to: delivery.BehindRoute(p.acc, route)}
 }
 
 // Name implements jetstream.Place.
@@ -381,7 +375,6 @@ func (r *streamReceiver) Receive(d *delivery.Dispatcher, m *delivery.Message, _ 
 	in.Header = m.Kept(header)
 	in.Payload = payload
 	in.Trial = m.TraceOnly()
-	in.Ticket = m.Ticket()
 	in.Imported = m.Imported()
 	in.CrossedLeafLink = r.asked && m.CrossedLeafLink()
 	if m.Trace != nil {

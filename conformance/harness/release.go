@@ -9,29 +9,16 @@ import (
 	"testing"
 )
 
-// A cluster must be able to upgrade from these revisions, and to downgrade to them.
-const (
-	// PreviousRelease is version 0.3.0. LAST_RELEASE in the Makefile names the same revision.
-	PreviousRelease = "5b5ef353"
-	// OldestRelease has feature level 0, so it lacks every feature that waits for a level.
-	OldestRelease = "3b144cf8"
-)
+// PreviousRelease is version 0.3.0. A cluster must be able to upgrade from it, and to downgrade to it.
+// LAST_RELEASE in the Makefile names the same revision.
+const PreviousRelease = "5b5ef353"
 
 // PreviousBinary returns the binary of PreviousRelease: the file that PREVIOUS_BIN names, or else a build from the history of
 // this checkout. PREVIOUS_REVISION names another revision. A checkout builds it once. ok is false if git lacks that revision.
 func PreviousBinary(tb testing.TB) (path string, ok bool) {
 	tb.Helper()
-	return releaseBinary(tb, "PREVIOUS_BIN", cmp.Or(os.Getenv("PREVIOUS_REVISION"), PreviousRelease))
-}
-
-// OldestBinary is PreviousBinary for OldestRelease and OLDEST_BIN.
-func OldestBinary(tb testing.TB) (path string, ok bool) {
-	tb.Helper()
-	return releaseBinary(tb, "OLDEST_BIN", OldestRelease)
-}
-
-func releaseBinary(tb testing.TB, env, revision string) (path string, ok bool) {
-	tb.Helper()
+	const env = "PREVIOUS_BIN"
+	revision := cmp.Or(os.Getenv("PREVIOUS_REVISION"), PreviousRelease)
 	var err error
 	if os.Getenv(env) != "" {
 		path, err = locate("", source{env: env})

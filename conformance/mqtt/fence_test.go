@@ -40,7 +40,7 @@ func TestFormerConnectionsAreFenced(t *testing.T) {
 	c := startCluster(t, harness.ClusterOptions{Size: 3, Cuttable: true}, ", stream_replicas: 3")
 	x, next, former := c.server(0).plain(t, 5), c.server(1).plain(t, 5), c.server(2).plain(t, 4)
 	for i, at := range []*stage{x, next, former} {
-		at.awaitLevel(fmt.Sprint("first", i))
+		at.awaitWills(fmt.Sprint("first", i))
 	}
 	type move struct {
 		login
@@ -112,7 +112,7 @@ func TestNoLateOnlineWithoutRetain(t *testing.T) {
 	c := startCluster(t, harness.ClusterOptions{Size: 3, Cuttable: true}, ", stream_replicas: 3")
 	x, former := c.server(0).plain(t, 5), c.server(2).plain(t, 4)
 	for i := range 3 {
-		c.server(i).plain(t, 5).awaitLevel(fmt.Sprint("first", i))
+		c.server(i).plain(t, 5).awaitWills(fmt.Sprint("first", i))
 	}
 	var devices [3]*client
 	for qos := range devices {
@@ -145,8 +145,8 @@ func TestNoLateOnlineWithoutRetain(t *testing.T) {
 	}
 }
 
-// awaitLevel waits until the server knows the feature level of its cluster, and so stores wills.
-func (x *stage) awaitLevel(id string) {
+// awaitWills waits until the server stores wills.
+func (x *stage) awaitWills(id string) {
 	x.t.Helper()
 	c, nc := x.insist(device(id, false)), x.nats()
 	harness.Poll(x.t, "the will has its record", func() bool { return hasWillRecord(x.t, nc, id) })
@@ -185,30 +185,4 @@ func TestBrokerLetsFencesExpire(t *testing.T) {
 	if got := info.Config; err != nil || got.Metadata["owner"] != "me" || !got.TTL {
 		t.Errorf("got %+v and %v", got, err)
 	}
-}
-
-// TestGoingBackWithFences starts the oldest release on streams that have fences and the records of connections.
-func TestGoingBackWithFences(t *testing.T) {
-	t.Parallel()
-	previous, ok := harness.OldestBinary(t)
-	if !ok {
-		t.Skip("the oldest release needs the history of git, or OLDEST_BIN")
-	}
-	program := harness.Binary(t, harness.Peregrine)
-	c := startCluster(t, harness.ClusterOptions{Size: 3, Command: func(int) []string { return []string{program} }}, ", stream_replicas: 3")
-	for i := range 2 {
-		x := c.server(i).plain(t, 5)
-		x.awaitLevel(fmt.Sprint("first", i))
-		x.insist(login{id: "moves"}).retain("a", 1, fmt.Sprint(i))
-	}
-	if n := stored(t, harness.Connect(t, c.Servers[0]), "$MQTT_rmsgs"); n < 2 {
-		t.Fatalf("the stream has %d messages, want a value and a fence", n)
-	}
-	c.Stop(2)
-	program = previous
-	c.Start(2)
-	c.AwaitHealth(c.All()...)
-	old := c.server(2).plain(t, 5).insist(login{id: "moves"})
-	old.retain("b", 1, "old")
-	old.sub("#", 0).receive("a q0 retain: 1", "b q0 retain: old")
 }

@@ -216,34 +216,6 @@ func TestWillsInACluster(t *testing.T) {
 	}
 }
 
-// TestWillsInARollingUpdate has a server of the oldest release. Wills get their records when it is updated.
-func TestWillsInARollingUpdate(t *testing.T) {
-	t.Parallel()
-	program, ok := harness.OldestBinary(t)
-	if !ok {
-		t.Skip("the oldest release needs the history of git, or OLDEST_BIN")
-	}
-	c := startCluster(t, harness.ClusterOptions{Size: 3, Command: func(i int) []string {
-		return []string{map[bool]string{true: program, false: harness.Binary(t, harness.Peregrine)}[i == 2]}
-	}}, ", stream_replicas: 3")
-	x, nc := c.server(0).plain(t, 5), harness.Connect(t, c.Servers[0])
-	x.online(device("cut", false)).cut()
-	x.awaitOffline("cut")
-	c.server(1).plain(t, 5).online(device("waits", false))
-	c.server(2).plain(t, 5).online(device("stopped", false))
-	if n := stored(t, nc, "$MQTT_sess"); n != 0 {
-		t.Errorf("%d records are written while a server has the oldest release", n)
-	}
-	c.Stop(2)
-	x.awaitOffline("stopped")
-	program = harness.Binary(t, harness.Peregrine)
-	c.Start(2)
-	c.AwaitHealth(c.All()...)
-	harness.Poll(t, "the will has its record", func() bool { return hasWillRecord(t, nc, "waits") })
-	c.Kill(1)
-	x.awaitOffline("waits")
-}
-
 // TestWillOnALeafNodeWithoutItsHub expects the will at once on the leaf node, and on the hub when that is back.
 func TestWillOnALeafNodeWithoutItsHub(t *testing.T) {
 	t.Parallel()

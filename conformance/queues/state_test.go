@@ -124,44 +124,6 @@ func (s *site) peregrine(args ...string) {
 	}
 }
 
-// A cluster with a server of an earlier release refuses the settings, and names that server.
-func TestSettingsWaitForAllServers(t *testing.T) {
-	previous, ok := harness.OldestBinary(t)
-	t.Parallel()
-	if !ok {
-		t.Skip("git does not have the oldest release, and OLDEST_BIN is not set: only the simulation tests feature levels")
-	}
-	program := previous
-	s := clustered(t, harness.ClusterOptions{Config: "peregrine { no_leader_balancing: true }", Command: func(i int) []string {
-		return []string{map[bool]string{true: program, false: harness.Binary(t, harness.Peregrine)}[i == 2]}
-	}})
-	s.stream("")
-	s.target("")
-	s.lead("S", 2)
-	s.consumer(byKey) // that release stores any metadata
-	s.lead("S", 0)
-	s.publish("a1 a2")
-	s.take("a1 a2")
-	s.logs(`\[WRN\].*runs without its settings for queues`)
-	for _, more := range []string{byKey, letters, `"metadata":{"peregrine.nak_delay":"1s"}`} {
-		s.becomes("error", func() string {
-			_, reason, _ := bytes.Cut([]byte(s.tryConsumer("S.NEW", more).Error.Description), []byte(" needs "))
-			return string(reason)
-		}, "feature level 2 on all servers: update or remove n2")
-	}
-	s.cluster.Stop(2) // it may have led the meta group
-	strong := s.streamConfig("S", "s.>", `"metadata":{"peregrine.reads":"strong"}`)
-	s.refused(s.ask("STREAM.UPDATE.S", strong), 10052, "feature level 2", "n2")
-
-	program = harness.Binary(t, harness.Peregrine)
-	s.cluster.Start(2)
-	s.becomes("error", func() string {
-		return fmt.Sprint(s.tryConsumer("S.C", byKey).Error, s.ask("STREAM.UPDATE.S", strong).Error)
-	}, "<nil> <nil>")
-	s.publish("a3 b1")
-	s.take("b1")
-}
-
 var save = flag.Bool("save", false, "write the saved directories in testdata; never after their release")
 
 // The directories of feature level 2 open with all their state. That of the single server has it in its files, and the

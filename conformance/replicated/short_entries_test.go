@@ -11,9 +11,9 @@ import (
 )
 
 // Replicas write a flood of large messages only to their blocks. They have all of it after a kill, and after a stop the
-// oldest release has it, too.
+// previous release has it, too.
 func TestKillAfterAFloodOfLargeMessages(t *testing.T) {
-	previous, hasPrevious := harness.OldestBinary(t)
+	previous, hasPrevious := harness.PreviousBinary(t)
 	t.Parallel()
 	program, o := harness.Binary(t, harness.Peregrine), options(3)
 	o.Command = func(int) []string { return []string{program} }
@@ -49,7 +49,7 @@ func TestKillAfterAFloodOfLargeMessages(t *testing.T) {
 	}
 	restart("13 1 13")
 	if !hasPrevious {
-		t.Log("WEAKENED: git does not have the oldest release, so the way back is not tested")
+		t.Log("WEAKENED: git does not have the previous release, so the way back is not tested")
 		return
 	}
 	c.flood(12, body)

@@ -26,7 +26,7 @@ func TestUpdateFromSavedDirectories(t *testing.T) {
 		old.Command = func(int) []string { return []string{previous} }
 		writeSavedMembers(t, old, "testdata/"+harness.PreviousRelease+".zip")
 	}
-	for _, release := range []string{harness.OldestRelease, "98f9f1c4", harness.PreviousRelease} {
+	for _, release := range []string{"3b144cf8", "98f9f1c4", harness.PreviousRelease} {
 		t.Run(release, func(t *testing.T) { checkSavedMembers(t, unpackMembers(t, savedOptions(), "testdata/"+release+".zip")) })
 	}
 }
@@ -50,21 +50,6 @@ func TestUpdateFromThePreviousRelease(t *testing.T) {
 	if !ok {
 		t.Skip("git does not have the previous release, and PREVIOUS_BIN is not set: only TestUpdateFromSavedDirectories tests the update")
 	}
-	upgradeAndDowngrade(t, previous, func(*update, int, string) {})
-}
-
-// The oldest release lacks all feature levels, so this test also checks that new features wait for its servers.
-func TestUpdateFromTheOldestRelease(t *testing.T) {
-	oldest, ok := harness.OldestBinary(t)
-	t.Parallel()
-	if !ok {
-		t.Skip("git does not have the oldest release, and OLDEST_BIN is not set")
-	}
-	upgradeAndDowngrade(t, oldest, (*update).refusesNewFeature)
-}
-
-// upgradeAndDowngrade calls whileMixed with an upgraded server and the name of the only old one.
-func upgradeAndDowngrade(t *testing.T, previous string, whileMixed func(u *update, upgraded int, old string)) {
 	u := &update{T: t, random: rand.New(rand.NewPCG(harness.Seed(t), 0))}
 	o := options(3)
 	o.Cuttable = true
@@ -87,10 +72,8 @@ func upgradeAndDowngrade(t *testing.T, previous string, whileMixed func(u *updat
 
 	u.install(0, true)
 	u.install(1, true)
-	whileMixed(u, 0, "n2")
 	u.install(2, true)
 	u.install(1, false)
-	whileMixed(u, 2, "n1")
 	u.install(0, false)
 	u.install(2, false)
 	u.load.verify()
@@ -127,25 +110,6 @@ func (u *update) noReplicaIsLost(i int) {
 	if len(kept) > 0 || err != nil || s.Log.Count(`replaces the replica|copies the meta state|is not started|is not opened`) > 0 {
 		u.Fatalf("n%d has lost data: %v %v\n%s", i, kept, err, s.Log.Tail(40))
 	}
-}
-
-// refusesNewFeature asks a new server for something that the oldest release would get wrong.
-func (u *update) refusesNewFeature(leader int, old string) {
-	u.Helper()
-	c := u.load.log.sibling("new").via(leader)
-	c.create("")
-	c.lead(theStream, leader)
-	refuses := func(level, config string) {
-		u.Helper()
-		a, err := c.request(c.consumer("C", config))
-		c.must(err)
-		if !strings.HasSuffix(a.Error.Description, "needs feature level "+level+" on all servers: update or remove "+old) {
-			u.Fatalf("the answer does not name level %s and %s: %+v", level, old, a.Error)
-		}
-	}
-	refuses("1", `"ack_policy":"flow_control","flow_control":true,"deliver_subject":"d","idle_heartbeat":5000000000,"ack_wait":0`)
-	refuses("2", `"metadata":{"peregrine.order_by":">"}`)
-	c.api("STREAM.DELETE.§", "")
 }
 
 // checkLogs fails if a server has received a frame or a record that it does not know.

@@ -31,7 +31,8 @@ func TestStapledPeer(t *testing.T) {
 		"of another": {other.sign(answer(ocsp.Good, soon), other), "failed to parse OCSP Staple"},
 		"garbage":    {[]byte("staple"), "failed to parse OCSP Staple"},
 	} {
-		err := new(StapleOptions).StapledPeer("Router")(tls.ConnectionState{OCSPResponse: c.staple, VerifiedChains: [][]*x509.Certificate{{leaf, a.cert}}})
+		state := tls.ConnectionState{OCSPResponse: c.staple, VerifiedChains: [][]*x509.Certificate{{leaf, a.cert}}}
+		err := new(StapleOptions).StapledPeer("Router")(state)
 		if (err == nil) != (c.want == "") || (err != nil && !strings.HasPrefix(err.Error(), c.want)) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}

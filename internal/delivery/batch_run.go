@@ -53,10 +53,9 @@ func (d *Dispatcher) deliverSame(items []batchItem, r *Receivers) bool {
 	headers := to.Headers.Load()
 	length := 0
 	size := 0
-	hasGate := d.hub.gate.Load() != nil
 	for i := range items {
 		item := &items[i]
-		if (item.header > 0 && !headers) || (hasGate && item.mayBeKept()) {
+		if item.header > 0 && !headers {
 			return false
 		}
 		if g != nil && !d.judge(g, item.matched(), item.bytes[item.subject:][:item.as], sub.Queue) {

@@ -71,7 +71,7 @@ func (m *Message) capturable(sub *Subscription) bool {
 // bypasses reports whether the message takes another path into the stream of a subscription with a role.
 func (m *Message) bypasses(sub *Subscription) bool {
 	switch {
-	case m.among == nil: // an import or the gate has chosen the subscription
+	case m.among == nil: // an import has chosen the subscription
 		return false
 	case m.overRoute():
 		n := m.From.Neighbour
@@ -107,47 +107,24 @@ func (sub *Subscription) source() *account.StreamImport {
 	return nil
 }
 
-// captured reports whether a stream of the message's own account captures it. The gate must not see such a message.
-func (m *Message) captured() bool {
-	if m.among == nil {
-		return false
-	}
-	for _, sub := range m.among.Plain {
-		if sub.Role == StreamCapture && sub.source() == nil {
-			return m.capturable(sub)
-		}
-	}
-	return false
-}
-
 var apiPrefix = []byte("$JS.API.")
 
 // sequence marks a request with the position of the captured messages that it has to follow.
-func (d *Dispatcher) sequence(g *gating, acc *Account, m *Message) {
-	if len(m.Reply) == 0 || m.marking != nil || g.sequencer == nil || !bytes.HasPrefix(m.Subject, apiPrefix) || !m.entersHere() {
+func (d *Dispatcher) sequence(s *sequencing, acc *Account, m *Message) {
+	if len(m.Reply) == 0 || m.marking != nil || !bytes.HasPrefix(m.Subject, apiPrefix) || !m.entersHere() {
 		return
 	}
-	if p := g.sequencer.Position(d.Index, acc.Name, m.Subject); p.Number != 0 {
-		m.marking = g.on(d).newMarking(markPosition, peers.IdempotencyKey{Origin: uint64(p.Server), Number: p.Number, Term: p.Start})
+	if p := s.Position(d.Index, acc.Name, m.Subject); p.Number != 0 {
+		m.marking = s.newMarking(d, p)
 	}
 }
 
 // After returns the position of the captured messages that a request has to follow.
 func (m *Message) After() peers.Position {
-	if m.marking == nil || m.marking.mark != markPosition {
+	if m.marking == nil {
 		return peers.Position{}
 	}
-	key := &m.marking.key
-	return peers.Position{Server: peers.ServerID(key.Origin), Start: key.Term, Number: key.Number}
-}
-
-// forwardSequenced passes a request with a position to a link.
-func (d *Dispatcher) forwardSequenced(m *Message, sub *Subscription, link *Origin) bool {
-	taken := d.forward(m, sub)
-	if taken && link.Neighbour != nil && link.Neighbour.StreamTags {
-		d.forwardMarked(m, sub, m.marking.name)
-	}
-	return taken
+	return m.marking.after
 }
 
 // NoStatus reports whether the publisher is a client that has not asked for "no responders".

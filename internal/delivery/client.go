@@ -42,8 +42,8 @@ func (c *Client) Publish(f *codec.Frame, sh *loop.Shared, t *Trace, in []byte) (
 	if d.hub.returning.Load() > 0 && d.sendBack(c.Account, m) {
 		return 0, false
 	}
-	if g := d.hub.gate.Load(); g != nil && d.admit(g, c.Account, m, c.NoResponders) {
-		in = nil // the gate decides about each message
+	if s := d.hub.sequencing.Load(); s != nil {
+		d.sequence(s, c.Account, m)
 	}
 	if sh == nil && f.Tail == nil && len(f.Payload) >= shareMin && len(r.Plain)+len(r.Groups) > 1 {
 		m.share()
@@ -65,7 +65,7 @@ func (c *Client) Publish(f *codec.Frame, sh *loop.Shared, t *Trace, in []byte) (
 	if len(f.Reply) > 0 && len(f.Subject) > 0 && f.Subject[0] == '$' {
 		d.watchRequest(c.Account, m)
 	}
-	reached := d.deliverAll(m, r) || d.rescue(c.Account, m, c.NoResponders)
+	reached := d.deliverAll(m, r)
 	if m.own {
 		m.shared.Release()
 	}

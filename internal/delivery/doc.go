@@ -33,9 +33,9 @@
 //	tracked.go       tells consumers which of their messages have found a subscriber
 //	receipt.go       messages whose publisher waits for all durable receivers
 //	silent.go        what a server gets that hangs or is cut off
-//	own.go           the gate and backpressure for messages of the server itself
+//	own.go           backpressure for messages of the server itself
 //	capture.go   chooses the way of a message into a stream of a cluster
-//	gate.go          publishes that wait for the leader of a stream; marks.go tells other servers
+//	capture.go       the way of a message into a stream of a cluster; marks.go tells other servers
 //
 //	frame ─▶ Client.Publish ─▶ match cache ─▶ deliver ─▶ loop.Queue of each client
 //	                                             └─▶ Receiver.Receive

@@ -78,8 +78,8 @@ type Hub struct {
 	counters    []account.Counters
 	homes       int // number of loops for clients, see Home
 
-	silentLinks atomic.Int32           // see Origin.SetSilent
-	gate        atomic.Pointer[gating] // nil: none
+	silentLinks atomic.Int32               // see Origin.SetSilent
+	sequencing  atomic.Pointer[sequencing] // nil outside of a JetStream cluster
 
 	requestWatcher atomic.Pointer[RequestWatcher] // nil: none
 

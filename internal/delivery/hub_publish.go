@@ -168,7 +168,7 @@ func (d *Dispatcher) publishInternal(acc *Account, f *codec.Frame, shared *loop.
 	d.msg = Message{Frame: f, shared: shared, answer: true}
 	reached = d.hub.returning.Load() > 0 && d.sendBack(acc, &d.msg)
 	if !reached {
-		reached = d.deliverOwn(acc, ownMessage{unpaced: true, gated: len(f.Reply) == 0})
+		reached = d.deliverOwn(acc, ownMessage{unpaced: true})
 	}
 	d.msg = Message{}
 	if shared != nil {

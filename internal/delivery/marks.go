@@ -12,39 +12,55 @@ import (
 	"peregrine/internal/seams/peers"
 )
 
-// A mark tells what a stream has to do with a message. On a route it is the name of a queue group that nobody can join, so a
+// A mark tells what JetStream has to do with a message. On a route it is the name of a queue group that nobody can join, so a
 // server that does not know marks delivers the message as usual.
 //
-//	$JS.MARK.s           for all receivers except streams
-//	$JS.MARK.t<key>   for all receivers; the stream notes the idempotency key
-//	$JS.MARK.r<key>   for streams alone
-//	$JS.MARK.p<key>  a request; the key holds a peers.Position, see capture.go
+//	$JS.MARK.p<key>   a request; the key holds a peers.Position, see capture.go
+//	$JS.MARK.s        for all receivers except streams
+//	$JS.MARK.r<key>   for streams alone; the last byte of the key is 1 if a former leader may have stored the message
 //
-// An idempotency key is in hexadecimal digits: origin u64 | number u64 | term u64 | again u8, little-endian.
+// A key is in hexadecimal digits: server u64 | number u64 | start u64 | u8, little-endian. Only version 0.3.0 sends the last two marks,
+// for a publish without a number that has waited for a leader.
 const markPrefix = "$JS.MARK."
 
 const (
-	markSkip       = 's'
-	markIdempotent = 't'
-	markReplay     = 'r'
-	markPosition   = 'p'
+	markPosition = 'p'
+	markSkip     = 's'
+	markReplay   = 'r'
 
-	idempotencyKeyBytes = 25
+	keyBytes = 25
 )
 
-// marking is the mark of a message with its idempotency key.
+// marking is the mark of a message.
 type marking struct {
-	mark   byte
-	key    peers.IdempotencyKey
-	leader peers.LinkID // if not 0, the mark is markSkip for all other servers
-	name   string       // on a route; it may point into room
-	room   [len(markPrefix) + 1 + 2*idempotencyKeyBytes]byte
+	after peers.Position
+	name  string // on a route; it points into room
+	room  [len(markPrefix) + 1 + 2*keyBytes]byte
 }
 
-// These markings differ only in the reason.
-var keptMarking, refusedMarking = &marking{mark: markSkip, name: skipName}, &marking{mark: markSkip, name: skipName}
+var skipMarking = new(marking)
 
-const skipName = markPrefix + string(markSkip)
+// sequencing is the peers.Sequencer of a hub.
+type sequencing struct {
+	peers.Sequencer
+	loops []markingLoop
+}
+
+// markingLoop belongs to one loop.
+type markingLoop struct {
+	marked   Subscription // stands for a remote subscription, and names a mark as its queue group
+	markings []*marking   // by depth
+	_        [64]byte     // keeps different loops in different cache lines
+}
+
+// SetSequencer lets s mark the requests to JetStream from now on. nil ends that. Any goroutine may call it.
+func (h *Hub) SetSequencer(s peers.Sequencer) {
+	if s == nil {
+		h.sequencing.Store(nil)
+		return
+	}
+	h.sequencing.Store(&sequencing{Sequencer: s, loops: make([]markingLoop, len(h.dispatchers))})
+}
 
 // streamReceiver is implemented by the receivers of JetStream.
 type streamReceiver interface{ IsStream() }
@@ -57,38 +73,28 @@ func isStream(sub *Subscription) bool {
 // isMark reports whether the name of a queue group is reserved for marks.
 func isMark(queue string) bool { return strings.HasPrefix(queue, markPrefix) }
 
-// newMarking returns a marking that is valid until the end of the present message.
-func (l *gateLoop) newMarking(mark byte, t peers.IdempotencyKey) *marking {
-	for len(l.markings) <= l.d.depth {
+// newMarking returns a marking that is valid until the end of the present message of d.
+func (s *sequencing) newMarking(d *Dispatcher, after peers.Position) *marking {
+	l := &s.loops[d.Index]
+	for len(l.markings) <= d.depth {
 		l.markings = append(l.markings, new(marking))
 	}
-	s := l.markings[l.d.depth]
-	s.set(mark, t)
-	return s
+	l.markings[d.depth].set(after)
+	return l.markings[d.depth]
 }
 
-func (s *marking) set(mark byte, t peers.IdempotencyKey) {
-	var raw [idempotencyKeyBytes]byte
-	for i, n := range [...]uint64{t.Origin, t.Number, t.Term} {
-		binary.LittleEndian.PutUint64(raw[8*i:], n)
+func (k *marking) set(after peers.Position) {
+	var key [keyBytes]byte
+	for i, n := range [...]uint64{uint64(after.Server), after.Number, after.Start} {
+		binary.LittleEndian.PutUint64(key[8*i:], n)
 	}
-	if t.Again {
-		raw[idempotencyKeyBytes-1] = 1
-	}
-	name := hex.AppendEncode(append(append(s.room[:0], markPrefix...), mark), raw[:])
-	s.mark = mark
-	s.key = t
-	s.leader = 0
-	s.name = unsafe.String(&name[0], len(name))
-}
-
-// skips reports whether the streams of a server must leave the message alone.
-func (s *marking) skips(server peers.LinkID) bool {
-	return s.mark == markSkip || (s.leader != 0 && s.leader != server)
+	name := hex.AppendEncode(append(append(k.room[:0], markPrefix...), markPosition), key[:])
+	k.after = after
+	k.name = unsafe.String(&name[0], len(name))
 }
 
 // findMark returns the first mark among the queue groups of a message, or 0.
-func findMark(groups codec.Names) (mark byte, t peers.IdempotencyKey) {
+func findMark(groups codec.Names) (mark byte, key [keyBytes]byte) {
 	for len(groups) > 0 {
 		var name []byte
 		name, groups = groups.Next()
@@ -96,72 +102,67 @@ func findMark(groups codec.Names) (mark byte, t peers.IdempotencyKey) {
 		switch {
 		case !ok || len(rest) == 0:
 		case rest[0] == markSkip:
-			return markSkip, t
-		case (rest[0] == markIdempotent || rest[0] == markReplay || rest[0] == markPosition) && len(rest) == 1+2*idempotencyKeyBytes:
-			var raw [idempotencyKeyBytes]byte
-			if _, err := hex.Decode(raw[:], rest[1:]); err == nil {
-				le := binary.LittleEndian
-				return rest[0], peers.IdempotencyKey{Origin: le.Uint64(raw[:]), Number: le.Uint64(raw[8:]), Term: le.Uint64(raw[16:]),
-					Again: raw[24] != 0}
+			return markSkip, key
+		case (rest[0] == markReplay || rest[0] == markPosition) && len(rest) == 1+2*keyBytes:
+			if _, err := hex.Decode(key[:], rest[1:]); err == nil {
+				return rest[0], key
 			}
 		}
 	}
-	return 0, t
+	return 0, key
 }
 
-// arrives looks at a message from a route before any receiver has it. It returns false if nothing is left to do.
-func (d *Dispatcher) arrives(g *gating, m *Message, groups codec.Names, r *Receivers) bool {
-	switch {
-	case m.From.Kind != account.Routes || m.From.Conn == nil:
-		return true
-	case len(m.Reply) == 0 && peers.LooksAnswered(m.Payload) && g.Answered(peers.LinkID(m.From.linkID()), m.Subject):
-		return false
-	case len(groups) == 0:
-		return true
-	}
-	mark, key := findMark(groups)
-	if mark != 0 {
-		key.Route = peers.LinkID(m.From.linkID())
-		m.marking = g.on(d).newMarking(mark, key)
-	}
-	if mark != markReplay {
+func positionOf(key [keyBytes]byte) peers.Position {
+	le := binary.LittleEndian
+	return peers.Position{Server: peers.ServerID(le.Uint64(key[:])), Number: le.Uint64(key[8:]), Start: le.Uint64(key[16:])}
+}
+
+// arrives reads the mark of a message from a link before any receiver has it. It returns false if nothing is left to do.
+func (d *Dispatcher) arrives(s *sequencing, m *Message, groups codec.Names, r *Receivers) bool {
+	if len(groups) == 0 || m.From.Kind != account.Routes || m.From.Conn == nil {
 		return true
 	}
-	for _, sub := range r.Plain {
-		if isStream(sub) {
-			sub.Via.Receive(d, m, sub)
+	switch mark, key := findMark(groups); mark {
+	case markPosition:
+		m.marking = s.newMarking(d, positionOf(key))
+	case markSkip:
+		m.marking = skipMarking
+	case markReplay:
+		mayBeStored := key[keyBytes-1] != 0 // then its publisher gets no answer, rather than a second copy in the stream
+		for _, sub := range r.Plain {
+			if isStream(sub) && !mayBeStored {
+				sub.Via.Receive(d, m, sub)
+			}
 		}
+		return false
 	}
-	return false
+	return true
 }
 
 // receiveMarked is receive for a message with a marking.
 func (d *Dispatcher) receiveMarked(m *Message, sub *Subscription) bool {
-	switch link := linkOf(sub); {
-	case link == nil:
-		return (!m.marking.skips(peers.OwnServer) || !isStream(sub)) && sub.Via.Receive(d, m, sub)
-	case m.marking.mark == markPosition:
-		return d.forwardSequenced(m, sub, link)
-	case sub.Queue != "" || link.Kind != account.Routes || (m.From != nil && m.From.Relays):
-		return d.forward(m, sub)
-	case !m.marking.skips(peers.LinkID(link.Conn.ID())):
-		return d.forwardMarked(m, sub, m.marking.name)
-	default:
-		return d.forwardSkipped(m, sub, link)
+	link := linkOf(sub)
+	if link == nil {
+		return (m.marking != skipMarking || !isStream(sub)) && sub.Via.Receive(d, m, sub)
 	}
+	taken := d.forward(m, sub)
+	if taken && m.marking != skipMarking && link.Neighbour != nil && link.Neighbour.StreamTags {
+		d.forwardMark(m, sub)
+	}
+	return taken
 }
 
-// forwardMarked sends a message with a mark to the route of a plain subscription.
-func (d *Dispatcher) forwardMarked(m *Message, sub *Subscription, name string) bool {
-	g := d.hub.gate.Load()
-	if g == nil {
-		return false
+// forwardMark adds the mark to a message that takes the route of a subscription.
+func (d *Dispatcher) forwardMark(m *Message, sub *Subscription) {
+	s := d.hub.sequencing.Load()
+	if s == nil {
+		return
 	}
-	as := &g.on(d).marked
+	as := &s.loops[d.Index].marked
 	as.Via = sub.Via
 	as.Remote = true
 	as.Distance = sub.Distance
 	as.SID = sub.SID
-	as.Queue = name
-	return sub.Via.Receive(d, m, as)
+	as.Queue = m.marking.name
+	sub.Via.Receive(d, m, as)
 }

@@ -43,9 +43,6 @@ type Origin struct {
 	described *description      // nil until InfoJSON
 	holds     int               // see Hold
 
-	budgetTurn  uint32 // see spendBudget
-	budgetSpent uint8
-
 	slow atomic.Pointer[slowLink] // nil until the connection, a link, has had a backlog
 }
 

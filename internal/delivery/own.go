@@ -1,24 +1,21 @@
 package delivery
 
 import (
-	"bytes"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"peregrine/account"
 	"peregrine/internal/base/backpressure"
 )
 
-// A message of the server itself has no connection that could be paused. This file treats it like a client's publish: it
-// passes the gate, and a full receiver or link throttles its backpressure.Sender.
+// A message of the server itself has no connection that could be paused. Instead, a full receiver or link throttles its
+// backpressure.Sender.
 
 // ownMessage describes the message of the server that a dispatcher is delivering, in all accounts that it reaches.
 type ownMessage struct {
 	sender     *backpressure.Sender // may be nil
 	unpaced    bool                 // see Dispatcher.OwnSender
 	retried    bool                 // see Outgoing.Retried
-	gated      bool                 // the gate sees the message
 	checkLinks bool                 // a link with a backlog slows the sender
 }
 
@@ -51,15 +48,10 @@ func (d *Dispatcher) OwnRetried() bool { return d.own.retried }
 // describeOwn prepares the delivery of an item.
 func (d *Dispatcher) describeOwn(item *batchItem) ownMessage {
 	if item.sender != nil {
-		return ownMessage{sender: item.sender, gated: item.reply == 0 || d.hub.alerted(), checkLinks: d.linkChecks.due(item)}
+		return ownMessage{sender: item.sender, checkLinks: d.linkChecks.due(item)}
 	}
 	awaitsAnswer := item.reply > 0 && item.as == 0
-	return ownMessage{unpaced: !awaitsAnswer && !item.asks, retried: item.retried, gated: item.mayBeKept()}
-}
-
-// mayBeKept reports whether the gate keeps the item for a stream without a leader: it is a republished message or an advisory.
-func (i *batchItem) mayBeKept() bool {
-	return i.reply == 0 && (i.sender != nil || (i.bytes[0] == '$' && bytes.HasPrefix(i.bytes, eventSubject)))
+	return ownMessage{unpaced: !awaitsAnswer && !item.asks, retried: item.retried}
 }
 
 // deliverOwn delivers d.msg, which the server has published in acc.
@@ -67,29 +59,14 @@ func (d *Dispatcher) deliverOwn(acc *Account, own ownMessage) (reached bool) {
 	d.own = own
 	r := d.cache.MatchInto(acc.Interest, d.msg.Subject, &d.scratch)
 	d.msg.among = r
-	d.admitOwn(acc, &d.msg)
+	if s := d.hub.sequencing.Load(); s != nil {
+		d.sequence(s, acc, &d.msg)
+	}
 	d.msg.copied = len(r.Plain)+len(r.Groups) > 1
 	reached = d.deliverAll(&d.msg, r)
 	d.own = ownMessage{}
 	return reached
 }
-
-// admitOwn is admit for a message of the server. It ignores all other messages.
-func (d *Dispatcher) admitOwn(acc *Account, m *Message) {
-	g := d.hub.gate.Load()
-	if g == nil {
-		return
-	}
-	d.sequence(g, acc, m)
-	if d.own.gated {
-		d.ask(g, acc, m, false)
-	}
-}
-
-// fullGate is the backpressure.Cause for peers.KeptFull.
-type fullGate struct{ atomic.Bool }
-
-func (g *fullGate) Pressure() backpressure.Distance { return backpressure.LocalIf(g.Load()) }
 
 const (
 	// slowLinkBytes is the backlog at which a link throttles senders. Clients are throttled at the same size.

@@ -26,11 +26,11 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	if len(m.Reply) > 0 {
 		d.arrived(m, acc, r)
 	}
-	if g := d.hub.gate.Load(); g != nil {
-		if !d.arrives(g, m, groups, r) {
+	if s := d.hub.sequencing.Load(); s != nil {
+		if !d.arrives(s, m, groups, r) {
 			return 0
 		}
-		d.sequence(g, acc, m)
+		d.sequence(s, acc, m)
 	}
 	if m.HeaderLen > 0 && !d.traceRelayed(m, acc, f) {
 		return 0
@@ -125,8 +125,8 @@ func (d *Dispatcher) RelayMapped(o *Origin, acc *Account, f *codec.Frame, sh *lo
 	if len(m.Reply) > 0 {
 		d.arrived(m, acc, r)
 	}
-	if g := d.hub.gate.Load(); g != nil {
-		d.sequence(g, acc, m)
+	if s := d.hub.sequencing.Load(); s != nil {
+		d.sequence(s, acc, m)
 	}
 	d.deliverRelayed(acc, m, r)
 	return true

@@ -57,7 +57,7 @@ func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
 		return 0
 	}
 	d := c.Dispatcher
-	if d.hub.returning.Load() > 0 || d.hub.alerted() { // a message may be an answer to another cluster, or have to wait
+	if d.hub.returning.Load() > 0 || d.hub.silentLinks.Load() > 0 { // a message may answer another cluster, or have to avoid a link
 		return 0
 	}
 	s := &d.series

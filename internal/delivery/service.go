@@ -150,7 +150,7 @@ func (h *hop) mayAsk(t *serviceTarget, subject []byte) bool {
 // are excluded because each needs a header line of its own that says who asks.
 func (s *serviceImport) Repeats(d *Dispatcher, m *Message) bool {
 	t := s.target.Load()
-	if t.im.Export.Latency != nil || m.HeaderLen > 0 || d.hub.alerted() || t.to.Account.Mappings.Load() != nil {
+	if t.im.Export.Latency != nil || m.HeaderLen > 0 || d.hub.silentLinks.Load() > 0 || t.to.Account.Mappings.Load() != nil {
 		return false
 	}
 	h := s.enter(d, m, t)
@@ -209,12 +209,11 @@ func (d *Dispatcher) cross(h *hop, from, to *Exchange) bool {
 	if m.shared == nil && len(m.Payload) >= shareMin && len(r.Plain)+len(r.Groups) > 1 {
 		m.share()
 	}
-	if g := d.hub.gate.Load(); g != nil {
+	if sequencer := d.hub.sequencing.Load(); sequencer != nil {
 		m.among = r
-		d.admit(g, to.Account, m, true)
-		d.admitOwn(to.Account, m)
+		d.sequence(sequencer, to.Account, m)
 	}
-	reached := d.deliverAll(m, r) || d.rescue(to.Account, m, true)
+	reached := d.deliverAll(m, r)
 	if m.own {
 		m.shared.Release()
 	}

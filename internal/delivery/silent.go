@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 
-	"peregrine/account"
 	"peregrine/sublist"
 )
 
@@ -13,8 +12,6 @@ import (
 //
 //	a request to JetStream     does not take the link; if no other server takes it, the client gets "no responders"
 //	an acknowledgement         takes the link until silentBacklog is reached, unless it asks for an answer
-//	a publish to a stream      takes the link until silentBacklog is reached, but only for the subscribers there; a stream with
-//	                           one replica has no other leader, so its publishes count as other messages
 //	a queue group              uses the link only if no other member takes the message
 //	other messages             wait in the link
 
@@ -36,14 +33,6 @@ func linkOf(sub *Subscription) *Origin {
 		return l.Link()
 	}
 	return nil
-}
-
-// linkID returns the id of a link, on whichever of its connections o is.
-func (o *Origin) linkID() uint64 {
-	if n := o.Neighbour; n != nil && n.ID != 0 {
-		return n.ID
-	}
-	return o.Conn.ID()
 }
 
 // linkBacklog returns the bytes that wait for all connections of a link.
@@ -114,8 +103,6 @@ func (d *Dispatcher) forward(m *Message, sub *Subscription) bool {
 			via.Avoided(d, m)
 		}
 		return false
-	case sub.Queue == "" && link.Kind == account.Routes && d.guarded(m, sub):
-		return d.forwardSkipped(m, sub, link)
 	}
 	return sub.Via.Receive(d, m, sub)
 }
@@ -124,12 +111,6 @@ func (d *Dispatcher) forward(m *Message, sub *Subscription) bool {
 func unresponsive(sub *Subscription) bool {
 	via, ok := sub.Via.(interface{ Unresponsive() bool })
 	return ok && via.Unresponsive()
-}
-
-// guarded reports whether the message is for a stream that can get another leader.
-func (d *Dispatcher) guarded(m *Message, sub *Subscription) bool {
-	g := d.hub.gate.Load()
-	return g != nil && m.as == nil && !m.captured() && g.Guards(d.Index, sub.Via.(linked).Account().Name, m.Subject)
 }
 
 // avoids reports whether the message must not go to a subscription behind a silent link.

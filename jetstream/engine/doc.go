@@ -164,7 +164,7 @@
 //   - from 8 KiB on: while 512 KiB of such messages await their acknowledgements in one stream; not with sync_interval
 //
 // With replicas, messages of 8 KiB or more on average are written once when 256 KiB of them arrive together, and then while that goes
-// on. All servers need feature level 6. Until the next checkpoint, damage of such a message counts as damage of the log, so the server
+// on. Until the next checkpoint, damage of such a message counts as damage of the log, so the server
 // copies the whole replica again.
 //
 // A sector counts as 4 KiB, unless the device reports a smaller physical_block_size and minimum_io_size in /sys. Smaller sectors also

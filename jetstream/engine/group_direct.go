@@ -38,7 +38,7 @@ const (
 
 // directWriter is a GroupApp that allows short entries.
 type directWriter interface {
-	// WritesDirectly reports that the log may get records which older releases do not know.
+	// WritesDirectly reports whether the group may write short entries.
 	WritesDirectly() bool
 }
 

@@ -25,6 +25,9 @@ func (r *Routes) announceLanes(o *Options) {
 // foreignStreams returns why a server cannot be in one cluster with this one, or "". Two kinds of JetStream
 // would both store each message and answer each request.
 func (m *Mesh) foreignStreams(i *wire.RouteInfo) string {
+	if m.self.PeerProtocol != 0 && i.PeerProtocol != 0 && !i.StreamTags { // version 0.3.0 has introduced them
+		return "Rejecting route, " + peers.Outdated(i.Name)
+	}
 	if m.self.PeerProtocol == 0 || !i.JetStream || i.PeerProtocol != 0 {
 		return ""
 	}

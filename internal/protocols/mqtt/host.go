@@ -168,8 +168,6 @@ func (h host) listen(subscribe subscriber, subject, group string, r delivery.Rec
 	return l.Close
 }
 
-func (h host) Fences() bool { return h.service.Fences() }
-
 func (h host) Interested(subject []byte) bool { return delivery.Interested(h.account, subject) }
 
 // Random does not use the source of the runner's loop, because broker.New calls it on the loop of the first client.

@@ -34,10 +34,6 @@ type Config struct {
 	Account func(name string) *delivery.Account
 	// StreamsHere reports whether this server's JetStream stores the sessions of an account. Any goroutine calls it.
 	StreamsHere func(*delivery.Account) bool
-	// StoresWills is broker.Host.StoresWills.
-	StoresWills func() bool
-	// Fences is broker.Host.Fences.
-	Fences func() bool
 	// KeepSessions takes the memory of all sessions, and reports whether stored ones must not grow. Any goroutine calls it. nil: no limit.
 	KeepSessions func(bytes int64) (full bool)
 }

@@ -87,8 +87,6 @@ func packetOf(w *broker.Will) *mqtt.Packet {
 	return &mqtt.Packet{QoS: w.QoS, Retain: w.Retain, Properties: w.Properties, Payload: w.Payload}
 }
 
-func (h host) StoresWills() bool { return h.service.StoresWills() }
-
 func (h host) WillMessage(w *broker.Will, kept string) (m message.Message, ok bool) {
 	m.Subject = []byte(w.Subject)
 	h.output.will = true

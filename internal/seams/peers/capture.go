@@ -45,7 +45,7 @@ type Position struct {
 	Start, Number uint64
 }
 
-// A Sequencer is a Gate that keeps requests on the routes behind the messages that this server has captured.
+// A Sequencer keeps requests on the routes behind the messages that this server has captured.
 type Sequencer interface {
 	// Position returns the batch that a request to the JetStream API must not overtake. It runs on that loop.
 	Position(loop int, account string, subject []byte) Position

@@ -14,30 +14,25 @@ type Level uint32
 
 // The feature levels. Their numbers are part of the protocol and of the stored state.
 const (
-	// LevelBase is the level of a release that announces none.
-	LevelBase Level = 0
-	// LevelFailover adds frames between servers, and no record.
-	LevelFailover Level = 1
-	// LevelQueues adds the attributes of consumers, for order by key and dead letters, and strong reads.
+	// LevelUnknown stands for a server that has not announced its level.
+	LevelUnknown Level = 0
+	// LevelQueues is stored with each consumer that has attributes, for order by key or dead letters.
 	LevelQueues Level = 2
-	// LevelWills adds the records of MQTT's wills.
-	LevelWills Level = 3
-	// LevelFences adds the records that fence the former connections of an MQTT client.
-	LevelFences Level = 4
-	// LevelWatchers adds no frame and no record. The gets of a follower do not wait for entries that change only consumers.
-	LevelWatchers Level = 5
-	// LevelShortEntries adds the log records that refer to the messages of an entry. A clean stop leaves none to replay.
-	LevelShortEntries Level = 6
-	// LevelVersion02 has the frames and records that version 0.2 adds.
-	LevelVersion02 Level = 7
-	// LevelVersion03 has the frames and records that version 0.3 adds. Publishes get numbers.
-	LevelVersion03 Level = 8
+	// LevelOldest is that of version 0.3. A server that announces less is refused, so no code has to ask for this level. The record of a
+	// server may have a lower one, after all servers were stopped for an upgrade.
+	LevelOldest Level = 8
 	// LevelVersion04 has the frames and records that version 0.4 adds.
 	LevelVersion04 Level = 9
 
 	// LevelLatest is the level of this program.
 	LevelLatest = LevelVersion04
 )
+
+// Outdated returns the reason for refusing a server below LevelOldest.
+func Outdated(server string) string {
+	return fmt.Sprintf("server %q runs a Peregrine before 0.3.0: upgrade all servers to 0.3.0 first, or stop all of them before the upgrade",
+		server)
+}
 
 // Levels tells which frames and records a server may use now. The meta group writes it, and any goroutine may read it. A nil
 // Levels belongs to a single server, which may use everything.
@@ -55,11 +50,11 @@ func (l *Levels) AllHave(level Level) bool { return l == nil || Level(l.lowest.L
 // MaySend reports whether a frame that needs a level may go to a peer: all members have the level, and the peer has announced it
 // on its present connection.
 func (l *Levels) MaySend(to ServerID, level Level) bool {
-	if l == nil || level == LevelBase {
-		return true
-	}
-	return l.AllHave(level) && l.PeerHas(to, level)
+	return l == nil || (l.AllHave(level) && l.PeerHas(to, level))
 }
+
+// Greeted reports whether a peer has announced its level on its present connection.
+func (l *Levels) Greeted(peer ServerID) bool { return l == nil || l.PeerHas(peer, LevelOldest) }
 
 // PeerHas reports whether a peer has announced a level on its present connection.
 func (l *Levels) PeerHas(to ServerID, level Level) bool {
@@ -120,13 +115,13 @@ func (l *Levels) SetMembers(members []MemberLevel) {
 // Reset forgets all levels, for a new start of JetStream.
 func (l *Levels) Reset() {
 	if l != nil {
-		l.lowest.Store(uint32(LevelBase))
+		l.lowest.Store(uint32(LevelUnknown))
 		l.members.Store(nil)
 		l.peers.Store(nil)
 	}
 }
 
-// SetPeer sets the level that a peer has announced. The end of its connection sets LevelBase.
+// SetPeer sets the level that a peer has announced. The end of its connection sets LevelUnknown.
 func (l *Levels) SetPeer(peer ServerID, level Level) {
 	if l == nil {
 		return
@@ -141,7 +136,7 @@ func (l *Levels) SetPeer(peer ServerID, level Level) {
 		maps.Copy(peers, *old)
 	}
 	peers[peer] = level
-	if level == LevelBase {
+	if level == LevelUnknown {
 		delete(peers, peer)
 	}
 	l.peers.Store(&peers)

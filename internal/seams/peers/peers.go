@@ -146,8 +146,8 @@ type Cluster struct {
 	// Drain is set by jetstream.Open. It moves all leaders away from this server, and keeps new ones away. It returns
 	// when the leaders have gone, or after patience. If the server is stopping, a group that has no majority without it keeps its leader.
 	Drain func(patience time.Duration, stopping bool)
-	// Gate is set by jetstream.Open.
-	Gate Gate
+	// Sequencer is set by jetstream.Open.
+	Sequencer Sequencer
 	// Avoid is set by jetstream.Open. It keeps the leaders of these accounts away from this server, and ends that for all
 	// other accounts. It does not block.
 	Avoid func(accounts []string)

@@ -39,7 +39,7 @@ func (c *scene) sendOnce() (senders []*onceSender) {
 	return senders
 }
 
-// send publishes more messages at once than the gate gives idempotency keys.
+// send publishes many messages at once.
 func (s *onceSender) send() {
 	for range 12 {
 		reply := s.inbox + strconv.Itoa(len(s.seqs))

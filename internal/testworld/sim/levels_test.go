@@ -15,7 +15,12 @@ func TestFeatureLevelIsTheLowestOfAllMembers(t *testing.T) {
 	var old map[string]bool
 	release := func(s *node.Settings) {
 		old = map[string]bool{"n1": true, "n2": true, "n3": true}
-		s.OldRelease = func(server string) bool { return old[server] }
+		s.Level = func(server string) peers.Level {
+			if old[server] {
+				return peers.LevelOldest
+			}
+			return peers.LevelLatest
+		}
 	}
 	play(t, 3, 4, func(c *scene) {
 		install := func(name string, isOld bool) {
@@ -60,5 +65,32 @@ func TestFeatureLevelIsTheLowestOfAllMembers(t *testing.T) {
 
 		install("n2", true)
 		lacking(": update or remove n2", "n1", "n3")
+	}, release)
+}
+
+// A server that returns with a release before 0.3.0 is refused, and the others go on. It is welcome again after its upgrade.
+func TestOutdatedServerIsRefused(t *testing.T) {
+	var outdated string
+	release := func(s *node.Settings) {
+		outdated = ""
+		s.Level = func(server string) peers.Level {
+			if server == outdated {
+				return peers.LevelOldest - 1
+			}
+			return peers.LevelLatest
+		}
+	}
+	play(t, 3, 2, func(c *scene) {
+		c.create("S", "file", 3)
+		c.via = c.node("n1")
+		outdated = "n3"
+		c.node("n3").End(node.Stop)
+		c.Sleep(node.RecoveryTime)
+		c.require(c.logged(`server "n3" runs a Peregrine before 0.3.0`) == 2, "not each of the others has logged the refusal once")
+		c.publish("S", 1, 2)
+		outdated = ""
+		c.node("n3").End(node.Stop)
+		c.Sleep(node.RecoveryTime)
+		c.settle("S")
 	}, release)
 }

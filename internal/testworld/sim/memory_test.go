@@ -20,7 +20,7 @@ func TestLeaderReservesItsCredit(t *testing.T) {
 		c.publish("S", 1, 3)
 		reserved := b.Pool(memory.Credit).Used()
 		c.require(reserved >= idle/9 && b.Free() < idle-reserved/2, "%d of %d free bytes are reserved", reserved, idle)
-	}, roomy, func(s *node.Settings) { s.Unnumbered = false })
+	}, roomy)
 }
 
 // A small server is cut off while its peers accept three times its memory. It lags, and catches up when the stream fits again.

@@ -15,32 +15,6 @@ func (c *scene) lateEntries(from, to *node.Node, d time.Duration) {
 
 func oneEntryLane(s *node.Settings) { s.EntryLanes = 1 }
 
-// One server goes back to an old release and returns. At each switch, the way that the publishes leave is late.
-func TestPublishesKeepTheirOrderWhenTheFeatureLevelChanges(t *testing.T) {
-	var old string
-	release := func(s *node.Settings) {
-		old = ""
-		s.OldRelease = func(server string) bool { return server == old }
-	}
-	play(t, 3, 3, func(c *scene) {
-		leader, entry, third := c.nodes[0], c.nodes[1], c.nodes[2]
-		c.leadWithMessage(leader)
-		senders := c.sendOnce()[:2]
-		for _, old = range []string{third.Name(), ""} {
-			c.during(100*time.Millisecond, 50*time.Millisecond, senders)
-			third.Outage(node.Kill, 100*time.Millisecond)
-			if old != "" {
-				c.lateEntries(entry, leader, 1500*time.Millisecond)
-			} else {
-				c.network.DelayRoute(entry, leader, 3*time.Second)
-			}
-			c.during(4*time.Second, 200*time.Millisecond, senders)
-			c.require(entry.Levels().AllHave(1) == (old == ""), "the level has not changed")
-		}
-		c.storedOnce(senders, true)
-	}, roomy, oneEntryLane, release)
-}
-
 func TestRequestsFollowThePublishesOfTheirClient(t *testing.T) {
 	play(t, 3, 1, func(c *scene) {
 		c.create("S", "file", 1)

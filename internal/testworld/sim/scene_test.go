@@ -49,13 +49,13 @@ func play(t *testing.T, servers int, count uint64, script func(*scene), adjust .
 	})
 }
 
-// unnumbered selects the path of publishes that a cluster takes beside an older release.
+// unnumbered selects the path of publishes that come from a hub, or from a routed server without JetStream.
 func unnumbered(s *node.Settings) { s.Unnumbered = true }
 
 // playBothPaths is play with numbered publishes, and without.
 func playBothPaths(t *testing.T, servers int, count uint64, script func(*scene), adjust ...func(*node.Settings)) {
 	t.Run("numbered", func(t *testing.T) { play(t, servers, count, script, adjust...) })
-	t.Run("legacy", func(t *testing.T) { play(t, servers, count, script, append(adjust, unnumbered)...) })
+	t.Run("unnumbered", func(t *testing.T) { play(t, servers, count, script, append(adjust, unnumbered)...) })
 }
 
 func newScene(seed uint64) *scene {

@@ -70,7 +70,6 @@ func Run(o Options) Result {
 	if settings.Servers > 1 {
 		settings.BalanceDelay = virtual.Pick(s.Random("balance"), 0, 0, time.Second)
 		settings.CreditDivisor = virtual.Pick[int64](s.Random("credit"), 1, 1, 64)
-		settings.Unnumbered = s.Random("path").Percent(15)
 	}
 	if (o.hasQueues() && settings.Servers == 1) || o.mqtt || o.edges { // their checks need every promise
 		settings.SyncInterval = 0

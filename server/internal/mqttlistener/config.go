@@ -69,7 +69,6 @@ func (c *Config) settings(a *delivery.Account) *broker.Settings {
 		Timeout: o.APITimeout, AckWait: o.AckWait, MaxAckPending: o.MaxAckPending,
 		Inactive: o.InactiveThreshold, WillOnTakeover: o.WillOnTakeover, ReportRefusals: o.ReportRefusals,
 		QueueMessages: max(o.MaxQueuedMessages, 0), QueueBytes: max(o.MaxQueuedBytes, 0),
-		StoresTopics: func() bool { return c.Server().Levels.AllHave(peers.LevelVersion02) },
 	}
 	if s.Name != s.ID {
 		b.ServerName = s.Name

@@ -13,7 +13,6 @@ import (
 	"peregrine/internal/delivery"
 	"peregrine/internal/protocols/mqtt"
 	"peregrine/internal/protocols/mqtt/broker"
-	"peregrine/internal/seams/peers"
 	"peregrine/internal/seams/survey"
 	"peregrine/server/internal/listener"
 )
@@ -45,8 +44,6 @@ func (l *Listener) Open() error {
 		Hub: c.Hub, Log: c.Log, Version: "peregrine (nats-server " + c.Version + ")",
 		Settings: l.settings, Flush: c.Flush, User: c.user, KeepSessions: c.KeepSessions,
 		Account: c.Account, StreamsHere: c.streamsHere,
-		StoresWills: func() bool { return l.allHave(peers.LevelWills) },
-		Fences:      func() bool { return l.allHave(peers.LevelFences) },
 	}))
 	c.Host.AdoptWebSockets(websocket.MQTT, l.clientType(account.MQTTWS, "mid_ws"))
 	scheme := "mqtt"
@@ -63,11 +60,6 @@ func (l *Listener) settings(a *delivery.Account) *broker.Settings {
 	s.Full = l.service.Load().Full
 	s.Share = l.service.Load().Share
 	return s
-}
-
-// allHave reports whether all servers that share this JetStream have a feature level.
-func (l *Listener) allHave(level peers.Level) bool {
-	return l.config.Server().Levels.AllHave(level)
 }
 
 func (l *Listener) clientType(kind account.ConnectionTypes, logTag string) *listener.ClientType {

@@ -26,10 +26,6 @@ type Host interface {
 	// Flush calls done in a later step, after the events that wait now. With links, it also waits until the other servers know
 	// the subscriptions so far, and have stored the retained messages that were published there before.
 	Flush(done func())
-	// StoresWills reports whether all servers know the records of wills.
-	StoresWills() bool
-	// Fences reports whether all servers know the records of leases, and their fences.
-	Fences() bool
 	// WillMessage returns the message for a will whose connection is not on this server. kept is the value of
 	// Nmqtt-Kept. The result owns its memory. ok is false if the will must not be published.
 	WillMessage(w *Will, kept string) (m message.Message, ok bool)
@@ -70,8 +66,6 @@ type Settings struct {
 	Alias string
 	// QueueMessages and QueueBytes bound what waits for one session. 0: no limit.
 	QueueMessages, QueueBytes int64
-	// StoresTopics reports whether all servers know the record of live topics. nil: they do not.
-	StoresTopics func() bool
 	// Full reports whether the server lacks the memory for a new stored session. nil: it never does.
 	Full func() bool
 	// Share returns the bytes that each queue of the account may have. nil: ShareMax.

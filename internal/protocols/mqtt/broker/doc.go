@@ -124,8 +124,6 @@
 //     clean sessions on other servers. A NATS queue group gets its own copy if several shared filters of its name match.
 //   - Linked servers add Nmqtt-Kept and Nmqtt-Sum to QoS 1 and 2, Nmqtt-Relayed if another account imports the message, and Nmqtt-Rank
 //     to fenced messages.
-//   - A session remembers the topics that have overtaken its retained messages through restarts and moves from feature level 7 on.
-//     Fences need level 4. While a cluster updates from level 2 or lower, shared subscriptions may get duplicates.
 //   - A queue also drops messages when it has grown by an eighth of its limit.
 //   - A server watches the wills of others from its start only if it had the account's JetStream, and a cluster, gateway or leaf node.
 //     A user that is unknown to a server with links keeps its rights for a will after a crash or from another server.

@@ -113,10 +113,10 @@ func (ls *leases) needed(c *Conn) bool {
 	return ls.settings.Linked && (!c.AssignedID || c.Will != nil || c.Expiry > 0)
 }
 
-// stored reports whether other brokers may share the streams, and all servers know the records.
+// stored reports whether other brokers may share the streams.
 func (ls *leases) stored() bool {
 	shared := ls.settings.Replicated || !ls.settings.Local || len(ls.liveness.remotes) > 0
-	return shared && ls.streams.ready && ls.host.Fences()
+	return shared && ls.streams.ready
 }
 
 // begin starts to write the record of a new lease. c is nil for a will.

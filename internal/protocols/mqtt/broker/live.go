@@ -149,13 +149,12 @@ const savedTopicsMax = 16_000
 // message after a restart, so the session goes on, and the next call repeats the write.
 func (sc *scanner) saveTopics(s *session) {
 	t := s.live
-	known := sc.settings.StoresTopics
 	if t == nil || !t.changed || t.writing {
 		return
 	}
 	from := t.waitingFrom
 	t.waitingFrom = 0
-	if t.count > savedTopicsMax || !s.kept() || known == nil || !known() {
+	if t.count > savedTopicsMax || !s.kept() {
 		return
 	}
 	payload := t.appendTo(nil)

@@ -50,7 +50,6 @@ type liveness struct {
 	disturbedAt          int64              // of the last election
 	paused               bool               // the process has stood still, and the directory has not been read since
 	waiting              []func()           // wait for the end of paused
-	unstored             bool               // a will may have no record, because a server has had an older release
 	answering            bool
 }
 
@@ -114,13 +113,6 @@ func (lv *liveness) tick() {
 		case lv.now.Nanos-r.heardAt > int64(repeatTime):
 			delete(lv.remotes, boot)
 		}
-	}
-	if lv.unstored && lv.host.StoresWills() {
-		lv.unstored = false
-		lv.wills.wakeEach(func(w *willState) bool {
-			w.dirty = w.dirty || (w.owner == nil && !w.recorded)
-			return w.dirty
-		})
 	}
 	if lv.broker.conns > 0 || len(lv.remotes) > 0 {
 		lv.tickAt = lv.now.Nanos + int64(beatInterval)

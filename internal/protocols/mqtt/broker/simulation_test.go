@@ -53,10 +53,6 @@ func (w *world) Mark(_, _ string) func()            { return func() {} }
 func (w *world) Interested([]byte) bool             { return false }
 func (w *world) Random() uint64                     { return w.random.Uint64() }
 
-func (w *world) StoresWills() bool { return true }
-
-func (w *world) Fences() bool { return true }
-
 func (w *world) WillMessage(*Will, string) (m message.Message, ok bool) {
 	w.fail("there is no will")
 	return m, false

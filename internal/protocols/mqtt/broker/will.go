@@ -88,7 +88,7 @@ const (
 
 // storable reports whether the record of a will may have it.
 func (ws *wills) storable(w *willState) bool {
-	return w.will != nil && !ws.settings.Streamless && (w.conn == nil || (!w.conn.WillDenied && (w.exists || ws.host.StoresWills())))
+	return w.will != nil && !ws.settings.Streamless && (w.conn == nil || !w.conn.WillDenied)
 }
 
 func (w *willState) drop() {
@@ -254,8 +254,6 @@ func (ws *wills) write(s *session, w *willState) {
 			rec.Within = 0
 			body = nil
 		}
-	} else if w.will != nil && !w.conn.WillDenied {
-		ws.liveness.unstored = true
 	}
 	if rec.Will == nil && !w.exists {
 		ws.advance(s)

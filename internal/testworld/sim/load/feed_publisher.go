@@ -132,7 +132,7 @@ func (p *publisher) answered(c *client, m *message, answer node.Message) error {
 	return nil
 }
 
-// answeredAgain checks a second answer to one attempt. After a broken route, the gate repeats a publish whose answer may still come.
+// answeredAgain checks a second answer to one attempt. It must repeat the first one.
 func (p *publisher) answeredAgain(c *client, m *message, earlier []byte, answer node.Message) {
 	if _, err := c.decodeAck(answer); err != nil || !p.clustered() || string(answer.Payload) != string(earlier) {
 		c.fail(virtual.Twice, "%v has a second answer: %s%s", m, answer.Header, answer.Payload)

@@ -9,7 +9,6 @@ import (
 	"peregrine/codec/mqtt"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/protocols/mqtt/message"
-	"peregrine/internal/seams/peers"
 	"peregrine/internal/testworld/sim/node"
 	"peregrine/internal/testworld/sim/virtual"
 )
@@ -201,8 +200,6 @@ func (s *server) Finished(j *broker.Job) {
 }
 
 func (s *server) Mark(_, _ string) func()          { return func() {} }
-func (s *server) StoresWills() bool                { return s.Has(peers.LevelWills) }
-func (s *server) Fences() bool                     { return s.Has(peers.LevelFences) }
 func (s *server) Interested(subject []byte) bool   { return s.Listening(string(subject)) }
 func (s *server) Random() uint64                   { return s.run.random.Uint64() }
 func (s *server) Noticef(format string, a ...any)  { s.log(format, a) }

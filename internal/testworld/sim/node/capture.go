@@ -12,6 +12,9 @@ import (
 // It leads straight to the leader, so no server captures its messages.
 
 func (a *account) Capture(pattern, tag string, r jetstream.Receiver) (func(), error) {
+	if a.routes.core.process.node.settings.Unnumbered {
+		return func() {}, nil
+	}
 	return a.join(&subscription{pattern: pattern, receiver: r, tag: tag, captures: true})
 }
 
@@ -24,7 +27,8 @@ func (a *account) HasPattern(pattern string) bool {
 }
 
 func (a *account) HasUncapturedLinks() bool {
-	return slices.ContainsFunc(a.routes.ends, func(e *end) bool { return !e.process.node.near(e.other.process.node) })
+	return a.routes.core.process.node.settings.Unnumbered ||
+		slices.ContainsFunc(a.routes.ends, func(e *end) bool { return !e.process.node.near(e.other.process.node) })
 }
 
 func (a *account) FlushRoutes(server string, done func()) {
@@ -48,7 +52,7 @@ func (a *account) captureOf(m *Message, tag string) *subscription {
 // bypasses reports whether a message takes another way into the stream of a subscription with a tag.
 func (a *account) bypasses(m *Message, s *subscription, from source) bool {
 	if from.route != nil {
-		return s.captures || (m.mark != markReplay && !slices.Contains(from.queues, s.tag))
+		return s.captures || !slices.Contains(from.queues, s.tag)
 	}
 	if slices.ContainsFunc(a.subscriptions, func(other *subscription) bool {
 		return other.tag != "" && !other.captures && peers.Supersedes(other.tag, s.tag) && other.matches(m.To)
@@ -61,12 +65,12 @@ func (a *account) bypasses(m *Message, s *subscription, from source) bool {
 
 // sequence returns a request with the position of the captured messages that it has to follow.
 func (c *core) sequence(l *loop, m *Message) *Message {
-	s, ok := c.gate().(peers.Sequencer)
-	if !ok || m.system || m.Reply == "" || !strings.HasPrefix(m.To, "$JS.API.") {
+	cluster := c.process.cluster
+	if cluster == nil || cluster.Sequencer == nil || m.system || m.Reply == "" || !strings.HasPrefix(m.To, "$JS.API.") {
 		return m
 	}
 	sequenced := *m
-	sequenced.after = s.Position(l.index, c.account.Name(), []byte(m.To))
+	sequenced.after = cluster.Sequencer.Position(l.index, c.account.Name(), []byte(m.To))
 	return &sequenced
 }
 

@@ -26,7 +26,6 @@ type Conn struct {
 	// The server's side.
 	unread   []Message
 	held     bool  // JetStream has no room, so the loop does not read
-	stopped  bool  // the gate has no room, so the loop does not read
 	holds    int   // a stream on another server has no room, so the loop does not read
 	inbounds int64 // time at which the last message reaches the server
 

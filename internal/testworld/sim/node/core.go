@@ -21,14 +21,11 @@ type Message struct {
 	Header  []byte
 	Payload []byte
 	Retried bool // see jetstream.Incoming
-	mark    mark
-	key     peers.IdempotencyKey
 	after   peers.Position
-	leader  peers.LinkID // see peers.Publish
-	system  bool         // it travels in the system account
-	line    *Line        // the last one that it has crossed
-	Sent    int64        // time at which JetStream has released the message
-	From    int          // index of the node that has released it
+	system  bool  // it travels in the system account
+	line    *Line // the last one that it has crossed
+	Sent    int64 // time at which JetStream has released the message
+	From    int   // index of the node that has released it
 	// Dispatched is the time at which an event loop of that node has passed the message on. A stalled loop delays it.
 	Dispatched int64
 	// Late means that this node may have been behind its cluster: it was cut off, paused or slow.
@@ -121,7 +118,7 @@ func (c *core) turn(l *loop) {
 
 // read handles what a client has sent. It reports whether there was anything.
 func (c *core) read(conn *Conn) bool {
-	if conn.held || conn.stopped || conn.holds > 0 || len(conn.unread) == 0 {
+	if conn.held || conn.holds > 0 || len(conn.unread) == 0 {
 		return false
 	}
 	messages := conn.unread
@@ -134,7 +131,7 @@ func (c *core) read(conn *Conn) bool {
 	}
 	for i := range messages {
 		m := &messages[i]
-		if !c.publish(conn, m, i) && m.Reply != "" {
+		if !c.deliver(conn.loop, m, source{conn: conn}) && m.Reply != "" {
 			conn.send(Message{To: m.Reply, Header: []byte("NATS/1.0 503\r\n\r\n"), Sent: c.process.node.s.Now()})
 		}
 	}
@@ -168,7 +165,6 @@ func (c *core) deliver(l *loop, m *Message, from source) (taken bool) {
 		case s.route != nil && s.route.avoids(m):
 		case s.route != nil:
 			remote = append(remote, s)
-		case m.excludes(s):
 		case s.leaf != nil:
 			if !slices.Contains(leaves, s.leaf) && s.leaf.forward(m) {
 				leaves = append(leaves, s.leaf)
@@ -214,9 +210,8 @@ func (c *core) forward(l *loop, m *Message, interest []*subscription, served []s
 			wanted = wanted || (s.route == e && (chosen || s.queue == ""))
 		}
 		if wanted {
-			p.message = c.forRoute(l, e, m)
 			e.send(0, packet{routed: p})
-			sent = sent || p.message.mark != markSkip
+			sent = true
 		}
 	}
 	return sent
@@ -237,9 +232,6 @@ func (c *core) take(l *loop, s *subscription, m *Message, from source) bool {
 	in.After = m.after
 	in.Fence = c.account.routes.openFence(from.route)
 	in.Linked, in.Routed = from.route != nil, from.route != nil
-	if m.key.Number != 0 {
-		in.Ticket = new(m.key)
-	}
 	borrowed := in
 	rooms := c.rooms
 	verdict := s.receiver.Take(&in)

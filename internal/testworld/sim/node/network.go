@@ -26,7 +26,6 @@ type Network struct {
 	dialing   map[pair]bool
 	shadows   shadows
 	offline   offlineStreams
-	diverted  map[string]bool // see Diverted
 }
 
 type direction struct{ from, to *Node }
@@ -73,7 +72,6 @@ type end struct {
 	open    bool            // the process has heard of the link, and not yet of its end
 	over    bool            // the process has heard of its end, or has ended
 	told    peers.ClusterID // of the other end, as this end heard it at the opening
-	id      peers.LinkID    // of an open route
 	probe   *flush          // on a silent route: the ping whose answer ends the silence
 	pipes   []pipe          // towards the other end
 }
@@ -96,8 +94,7 @@ type packet struct {
 
 // NewNetwork returns a network without nodes.
 func NewNetwork(s *virtual.Scheduler) *Network {
-	n := &Network{s: s, random: s.Random("links"), cuts: map[direction]int{}, dialing: map[pair]bool{}, shadows: shadows{},
-		diverted: map[string]bool{}}
+	n := &Network{s: s, random: s.Random("links"), cuts: map[direction]int{}, dialing: map[pair]bool{}, shadows: shadows{}}
 	s.Explain = n.recordGroups
 	return n
 }

@@ -8,11 +8,8 @@ import (
 
 // FeatureLevel returns the level that the server announces.
 func (p *process) FeatureLevel() peers.Level {
-	if old := p.node.settings.OldRelease; old != nil && old(p.node.name) {
-		return peers.LevelBase
-	}
-	if p.node.settings.Unnumbered {
-		return peers.LevelVersion02
+	if level := p.node.settings.Level; level != nil {
+		return level(p.node.name)
 	}
 	return peers.LevelLatest
 }

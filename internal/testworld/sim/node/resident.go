@@ -3,8 +3,6 @@ package node
 import (
 	"slices"
 	"time"
-
-	"peregrine/internal/seams/peers"
 )
 
 // A Resident is a further part of a server, such as MQTT. It uses the messaging core without a network, pauses with its
@@ -38,11 +36,6 @@ func (r *Resident) After(d time.Duration, f func()) {
 
 // Wall returns the time of the machine's clock in Unix nanoseconds.
 func (r *Resident) Wall() int64 { return r.process.Wall() }
-
-// Has reports whether all servers have a feature level.
-func (r *Resident) Has(level peers.Level) bool {
-	return r.process.cluster == nil || r.process.cluster.Levels.AllHave(level)
-}
 
 // Listening reports whether a message on subject would have a receiver.
 func (r *Resident) Listening(subject string) bool { return r.process.account.Listening(subject) }

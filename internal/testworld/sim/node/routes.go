@@ -3,8 +3,6 @@ package node
 import (
 	"slices"
 	"strings"
-
-	"peregrine/internal/seams/peers"
 )
 
 // routes carry interest and messages between the processes of a cluster.
@@ -13,7 +11,7 @@ type routes struct {
 	ends      []*end   // open ones
 	flushes   []*flush // not done
 	finished  []*flush // answered, oldest first; their functions have not run yet
-	lastID    peers.LinkID
+	openings  uint64   // counts the routes
 	lastFence uint64
 }
 
@@ -49,7 +47,7 @@ func (a *account) Fence(answered func()) uint64 {
 }
 
 // InterestSyncs implements the fenced place of JetStream. A simulated route gets all subscriptions when it opens.
-func (a *account) InterestSyncs() uint64 { return uint64(a.routes.lastID) }
+func (a *account) InterestSyncs() uint64 { return a.routes.openings }
 
 // openFence returns the oldest fence that a route has not answered, or 0.
 func (r *routes) openFence(e *end) uint64 {
@@ -132,9 +130,8 @@ func (r *routes) accepts(other endpoint) bool {
 }
 
 func (r *routes) opened(e *end) {
-	r.lastID++
+	r.openings++
 	r.ends = append(r.ends, e)
-	e.id = r.lastID
 	for _, s := range r.core.account.subscriptions {
 		if s.route == nil && !s.captures {
 			e.send(0, packet{routed: routed{subscription: s}})
@@ -163,7 +160,6 @@ func (r *routes) received(e *end, _ int, p *packet) bool {
 		c.account.add(&subscription{
 			pattern: theirs.pattern, queue: theirs.queue, tag: theirs.tag, system: theirs.system, route: e, theirs: theirs,
 		})
-	case c.outdated(e, p.message):
 	default:
 		l := c.loops[e.other.process.node.index%len(c.loops)]
 		if c.deliver(l, p.message, source{route: e, queues: p.queues}) {

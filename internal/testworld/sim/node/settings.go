@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"peregrine/internal/seams/peers"
 	"peregrine/internal/testworld/sim/virtual"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream"
@@ -36,9 +37,9 @@ type Settings struct {
 	Roomy                  bool  // the disk has room for direct writes, unless another program fills it
 	// Pending, ReplicatedPending and Definitions limit the state of a stream's consumers. 0 keeps the limit of a real server.
 	Pending, ReplicatedPending, Definitions int
-	// OldRelease reports whether a server announces no feature level in its next start. It may be nil.
-	OldRelease func(server string) bool
-	// Unnumbered makes the servers announce the feature level of version 0.2, so that publishes take the path of package legacy.
+	// Level returns the feature level that a server announces in its next start. nil: the latest one.
+	Level func(server string) peers.Level
+	// Unnumbered makes the servers capture no messages, so that all of them find their leader by interest, as those of a hub do.
 	Unnumbered bool
 	// CreditDivisor shrinks the credit and the queues of numbered publishes. 0 is 1.
 	CreditDivisor int64

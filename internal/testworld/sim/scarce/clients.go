@@ -136,12 +136,6 @@ type record struct {
 	seq      int // 0: not acknowledged
 }
 
-// mayBeOvertaken reports whether a message falls under an exception of docs/guarantees.md. During an upgrade, a server that finds the
-// leader silent sends to its successor alone. The leader can still store that server's later messages.
-func (p *publisher) mayBeOvertaken(number int) bool {
-	return p.Event == stepDowns && p.network.Diverted(p.inbox+strconv.Itoa(number))
-}
-
 func (p *publisher) run() {
 	p.connect()
 	payload := make([]byte, p.Size)

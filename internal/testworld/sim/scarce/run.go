@@ -231,8 +231,6 @@ func (c *cluster) verifyMessages() {
 					c.fail(virtual.Lost, "message %d of %s has the sequence %d, which is taken or missing", number, p.name, r.seq)
 				case r.seq < last:
 					c.fail(virtual.Disorder, "message %d of %s has the sequence %d, after %d", number, p.name, r.seq, last)
-				case p.mayBeOvertaken(number):
-					taken[r.seq] = true
 				default:
 					taken[r.seq] = true
 					last = r.seq

@@ -9,9 +9,6 @@ const (
 	// OnLoop lets the publisher's loop store a message in place of the shard, see stream.Stream.Light. A setting forbids it if
 	// storing a message may read a file, take long, or use another subject than the published one.
 	OnLoop Paths = 1 << iota
-	// Resend lets the server of a client send a publish again after its leader has failed, see package gate. A setting forbids
-	// it unless each publish has exactly one answer, which the next leader can give from the sequence alone.
-	Resend
 	// PlainBatch lets the messages of an atomic batch skip the checks of headers and the table of the batch's subjects, if they
 	// have no other headers than those of the batch. A setting forbids it if a message depends on earlier ones of its subject.
 	PlainBatch
@@ -44,7 +41,7 @@ var fields = [...]field{
 	{"Discard", none, nil},
 	{"Storage", none, nil},  // package host leaves streams in memory to their shard
 	{"Replicas", none, nil}, // package host asks whether the stream is a group, which it stays with one replica
-	{"NoAck", Resend, func(c *api.StreamConfig) bool { return c.NoAck }},
+	{"NoAck", none, nil},
 	{"DuplicateWindow", none, nil},
 	{"Placement", none, nil},
 	{"Mirror", none, nil},
@@ -66,7 +63,7 @@ var fields = [...]field{
 	{"AllowMsgTTL", none, nil},
 	{"SubjectDeleteMarkerTTL", none, nil},
 	// A counter reads its last message, and its answer has the new total.
-	{"AllowMsgCounter", OnLoop | Resend | PlainBatch, func(c *api.StreamConfig) bool { return c.AllowMsgCounter }},
+	{"AllowMsgCounter", OnLoop | PlainBatch, func(c *api.StreamConfig) bool { return c.AllowMsgCounter }},
 	{"AllowAtomic", none, nil},
 	{"AllowMsgSchedules", none, nil},
 	{"PersistMode", none, nil},

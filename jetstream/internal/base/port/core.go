@@ -137,13 +137,6 @@ type FencedPlace interface {
 	InterestSyncs() uint64
 }
 
-// RestrictablePlace is the Place of a server that can send a message over one chosen route.
-type RestrictablePlace interface {
-	Place
-	// BehindRoute returns a Place for a Batch. Its messages reach only the subscribers behind that route.
-	BehindRoute(peers.LinkID) Place
-}
-
 // Receiver takes messages on the loops of their publishers.
 type Receiver interface {
 	Take(in *Incoming) Verdict
@@ -169,8 +162,6 @@ type Incoming struct {
 	Trace Tracer
 	// Client published the message; nil for the server itself.
 	Client Client
-	// Ticket is set if the server of the client may send the message again.
-	Ticket *peers.IdempotencyKey
 	// Fence is the oldest fence that the route of the message has not answered, or 0.
 	Fence uint64
 	// Sender stands for the connection in a message of the server itself. It may be nil.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"time"
 
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/shard/leader"
 	"peregrine/jetstream/internal/state/queues"
@@ -38,15 +37,10 @@ func (a *Account) completeMetadata(r *Request) bool {
 	return err == nil
 }
 
-// checkMetadata refuses a bad setting of Peregrine in the metadata of a stream, or one that a member does not know.
+// checkMetadata refuses a bad setting of Peregrine in the metadata of a stream.
 func (a *Account) checkMetadata(cfg *api.StreamConfig) *api.Error {
 	if err := queues.CheckStream(cfg); err != nil {
 		return err
-	}
-	if queues.StrongReads(cfg) && !queues.AlwaysStrong(cfg) {
-		if err := a.m.env.Levels.Require(peers.LevelQueues, queues.Reads); err != nil {
-			return api.ErrStreamInvalidConfig.WithError(err)
-		}
 	}
 	if reason := queues.IdleOfStream(cfg); reason != "" {
 		a.m.env.Log.Warnf("JetStream stream '%s > %s' has a setting without effect: %s", a.shared.Name, cfg.Name, reason)

@@ -7,8 +7,7 @@ import (
 )
 
 // Each server measures the wall clocks of its peers with a round trip: when a peer connects, when a clock is set, and once a
-// minute. It warns of clocks that are too far apart, and passes the measurements to its clock.Clock. A release without
-// feature levels ignores the question.
+// minute. It warns of clocks that are too far apart, and passes the measurements to its clock.Clock.
 
 // clockMessage is a question or its answer.
 type clockMessage struct {

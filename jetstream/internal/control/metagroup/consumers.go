@@ -57,30 +57,14 @@ func (n *Node) ShareConsumers() { n.consumers.share() }
 // Consumers counts the consumers of an account on all servers.
 func (n *Node) Consumers(account string) (sum ConsumerCount) {
 	for _, s := range n.view.Streams(account) {
-		if !n.consumers.countsByAccount(n.view.Leader(s.ID)) {
-			for tier, count := range n.consumers.streams[s.ID].Count {
-				sum[tier] += count
-			}
-		}
-	}
-	for id, p := range n.peers {
-		if n.consumers.countsByAccount(id) {
-			for tier, used := range p.usage[account].Tiers {
-				sum[tier] += used.Consumers
-			}
+		for tier, count := range n.consumers.streams[s.ID].Count {
+			sum[tier] += count
 		}
 	}
 	return sum
 }
 
-// countsByAccount reports whether a server is up and of a release that tells only the sum of each account.
-func (cc *consumerCounts) countsByAccount(id peers.ServerID) bool {
-	n := cc.node
-	p := n.peers[id]
-	return p != nil && id != n.self && p.member() && p.status.Level < peers.LevelFailover && n.view.Up(id)
-}
-
-// share tells all members the counts that have changed. An older release ignores them.
+// share tells all members the counts that have changed.
 func (cc *consumerCounts) share() {
 	var changed []streamConsumers
 	for _, id := range sortedKeys(cc.unsent) {

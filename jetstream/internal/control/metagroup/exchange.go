@@ -21,6 +21,7 @@ type peer struct {
 	usage     map[string]Usage
 	clock     peerClock
 
+	outdated       bool // the log has said that its release is too old
 	duplicateTicks int  // ticks in which it had no record, and the recorded server with its name was up
 	duplicate      bool // it must not replace that server
 }
@@ -48,7 +49,7 @@ func (n *Node) Closed(id peers.ServerID) {
 			}
 			p.missed = false
 			p.status.Leads = 0
-			n.env.Levels.SetPeer(id, peers.LevelBase)
+			n.env.Levels.SetPeer(id, peers.LevelUnknown)
 			n.bootstrapper.Closed(id)
 			n.view.SetIdle(id)
 			n.serversChanged()
@@ -102,6 +103,10 @@ func (n *Node) handle(from peers.ServerID, m *message) {
 		n.admit(from)
 	}
 	if !p.member() {
+		return
+	}
+	if m.Status != nil && m.Status.Level < peers.LevelOldest {
+		n.refuseOutdated(from, p)
 		return
 	}
 	n.advisories.hear(m.Advised)
@@ -226,9 +231,7 @@ func (n *Node) send(to peers.ServerID, m *message) {
 
 // AnnounceLink tells the other members of a new leaf link, because they may lead the streams that copy over it.
 func (n *Node) AnnounceLink(account string) {
-	if n.env.Levels.AllHave(peers.LevelVersion02) {
-		n.do(func() { n.broadcast(&message{Linked: account}) })
-	}
+	n.do(func() { n.broadcast(&message{Linked: account}) })
 }
 
 // broadcast sends a message to all other members.
@@ -306,10 +309,10 @@ func (n *Node) ownStatus() nodeStatus {
 	f.Leaf = n.config.Cluster.Leaf != nil && n.config.Cluster.Leaf()
 	f.Joining = n.preexisting.status()
 	f.DiskFull = n.config.DiskFull != nil && n.config.DiskFull()
-	if n.config.Refused != nil && n.env.Levels.AllHave(peers.LevelVersion02) {
+	if n.config.Refused != nil {
 		f.Refused = n.config.Refused()
 	}
-	f.Overfull = n.config.Overfull != nil && n.env.Levels.AllHave(peers.LevelVersion03) && n.config.Overfull()
+	f.Overfull = n.config.Overfull != nil && n.config.Overfull()
 	f.Stall = n.stalled.stall
 	f.Slow = n.slow
 	f.Hears = n.hears()

@@ -1,6 +1,7 @@
 package metagroup
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
@@ -22,6 +23,17 @@ func ownLevel(env *port.Env) peers.Level {
 		return core.FeatureLevel()
 	}
 	return peers.LevelLatest
+}
+
+// refuseOutdated ends the connection to a server whose release is too old. Within one cluster, its route has been refused already.
+func (n *Node) refuseOutdated(id peers.ServerID, p *peer) {
+	reason := peers.Outdated(p.statement.Name)
+	if !p.outdated {
+		p.outdated = true
+		n.env.Log.Errorf("JetStream refuses a peer, %s", reason)
+	}
+	peerTransitions.Enter(&p.state, peerClosed)
+	n.config.Network.Disconnect(id, errors.New(reason))
 }
 
 // update publishes the feature levels of the members. An outdated view may lack a member, so it waits for a current one.
@@ -86,7 +98,7 @@ func (fl *featureLevels) of(s *assignment.Server) peers.Level {
 		return p.status.Level
 	}
 	if fl.node.identity.Known[s.ID()].Start > s.LevelIn {
-		return peers.LevelBase
+		return peers.LevelUnknown
 	}
 	return s.Level
 }

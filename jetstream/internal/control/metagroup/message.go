@@ -42,7 +42,7 @@ type message struct {
 	Advised []uint64 `json:"advised,omitempty"`
 	// Failures tell the other replicas of streams why the sender does not serve them. An empty text ends a failure.
 	Failures map[assignment.ID]string `json:"failures,omitempty"`
-	// Linked is an account in which the sender has a new leaf link. It needs peers.LevelVersion02.
+	// Linked is an account in which the sender has a new leaf link.
 	Linked string `json:"linked,omitempty"`
 
 	Reports []report `json:"reports,omitempty"` // for the meta leader

@@ -31,10 +31,8 @@ func (ls *leaderState) reviewServers() {
 // record makes the record of a server agree with its status.
 func (ls *leaderState) record(id peers.ServerID, p *peer) {
 	s := &assignment.Server{Replica: p.status.Replica, Name: p.statement.Name, Joined: ls.head.Revision + 1, Resources: p.status.Resources}
-	if p.status.Level != peers.LevelBase {
-		s.Level = p.status.Level
-		s.LevelIn = p.status.Start
-	}
+	s.Level = p.status.Level
+	s.LevelIn = p.status.Start
 	if removed := ls.removed[id]; removed != nil {
 		if p.status.Start <= removed.RemovedIn {
 			return

@@ -126,7 +126,7 @@ var peerTransitions = invariant.Transitions[peerState]{
 		peerClosed, // Node.Closed
 	},
 	peerMember: {
-		peerClosed, // Node.Closed
+		peerClosed, // Node.Closed, or its release is too old
 	},
 }
 

@@ -51,6 +51,6 @@
 //
 // A create or update is answered when all routed servers know the subjects; a server that hangs delays that by up to a second. If the
 // meta leader changes during a create, update or delete, the client's server repeats the request, with one effect and one advisory.
-// That needs feature level 1. An advisory can be lost or repeated if its sender fails at that moment, and is lost if the change takes
+// An advisory can be lost or repeated if its sender fails at that moment, and is lost if the change takes
 // over a minute to reach the stream's leader.
 package forward

@@ -55,7 +55,6 @@ type request struct {
 	sentAt   time.Duration
 	term     uint64        // of the leader at the time of the attempt
 	absent   bool          // the attempt asks for the reason why the stream is not served
-	lost     bool          // an attempt may have had its effect
 	orphaned time.Duration // since then the server of the attempt is not the leader; 0: it is
 	list     *list
 	pageSize int64 // of a list that waits for memory
@@ -150,8 +149,6 @@ func (q *request) start() bool {
 		q.refuse(api.ErrClusterNotAvail)
 	case server != 0 && l.overtakes(server):
 		return false
-	case server != 0 && q.lost && !r.knowsNumbers(server):
-		q.refuse(api.ErrClusterNotAvail)
 	case server != 0:
 		q.send(server, false)
 	case l.key.role == endpoint.MetaLeader:
@@ -302,7 +299,9 @@ func (q *request) refuse(code api.Code) {
 }
 
 func (q *request) send(server peers.ServerID, absent bool) {
-	q.numberFor(server)
+	if q.Number == 0 && q.changesStream() {
+		q.Number = q.queue.router.config.Env.Random()>>12 | 1
+	}
 	m := &message{kind: kindRequest, account: q.Account.Name, Forwarded: q.Forward()}
 	m.Absent = absent
 	if q.Kind.System {
@@ -333,7 +332,6 @@ func (q *request) hear(answer *message) {
 	case o == call.Muted:
 		q.end()
 	case o == call.NotLeader || q.Kind.Reads || q.mayRepeat():
-		q.lost = q.lost || (q.Number != 0 && o != call.NotLeader)
 		q.stalled = cmp.Or(q.stalled, max(r.now, 1))
 		q.retryAt = r.now + pollInterval
 		if q.sync != syncRunning {

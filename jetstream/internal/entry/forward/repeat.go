@@ -11,7 +11,7 @@ import (
 )
 
 // The creation, update and deletion of a stream get a number, by which a meta leader recognises an attempt that has had its
-// effect. So they can be sent again when their answer is lost. A leader of an earlier release ignores the number.
+// effect. So they can be sent again when their answer is lost.
 
 // repeatTime bounds the age of a request that is sent again. The meta group remembers the answers for a minute.
 const repeatTime = 30 * time.Second
@@ -21,22 +21,6 @@ func (q *request) changesStream() bool {
 	name, ok := strings.CutPrefix(q.Subject, "$JS.API.STREAM.")
 	name, _, _ = strings.Cut(name, ".")
 	return ok && q.queue.key.role == endpoint.MetaLeader && (name == "CREATE" || name == "UPDATE" || name == "DELETE")
-}
-
-// knowsNumbers reports whether a server recognises repeated requests.
-func (r *Router) knowsNumbers(server peers.ServerID) bool {
-	levels := r.config.Env.Levels
-	return (server == r.view.Self() && levels.AllHave(peers.LevelFailover)) || levels.MaySend(server, peers.LevelFailover)
-}
-
-// numberFor gives the request its number for an attempt at a server, or takes the number away.
-func (q *request) numberFor(server peers.ServerID) {
-	switch r := q.queue.router; {
-	case !q.changesStream() || !r.knowsNumbers(server):
-		q.Number = 0
-	case q.Number == 0:
-		q.Number = r.config.Env.Random()>>12 | 1
-	}
 }
 
 // mayRepeat reports whether a request whose answer is lost may be sent again.

@@ -174,7 +174,7 @@ func (p *producer) passesBarrier(b *batch) bool {
 		return true
 	}
 	leader := p.set.View.Server(p.leader)
-	if p.flushing || leader == nil || p.set.LegacyWaits() {
+	if p.flushing || leader == nil {
 		return false
 	}
 	p.flushing = true

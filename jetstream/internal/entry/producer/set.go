@@ -39,8 +39,6 @@ type Config struct {
 	Downstream func(assignment.ID) []backpressure.Cause
 	// HearsWhileStuck is that of fabric.Fabric.
 	HearsWhileStuck func(peers.ServerID) bool
-	// LegacyWaits reports whether publishes without a number wait on this server.
-	LegacyWaits func() bool
 }
 
 // A Set has the producers of a server.

@@ -21,7 +21,7 @@ import (
 
 // control is the controller's part of a Set.
 type control struct {
-	enabled  bool     // all members have the feature level, and this server is one of them
+	enabled  bool     // the view has been current, and this server is a member
 	revision uint64   // of the view, when clusters was read
 	clusters []member // of all members
 	loading  map[string]bool
@@ -61,11 +61,11 @@ const (
 	forConsumers
 )
 
-// Changed is called after a change of the leaders, the members or their feature levels.
+// Changed is called after a change of the leaders or the members.
 func (s *Set) Changed() {
 	s.reviewSoon()
 	c := &s.control
-	enabled := s.Env.Levels.AllHave(peers.LevelVersion03) && s.View.Server(s.View.Self()) != nil
+	enabled := s.Env.Levels.Members() > 0 && s.View.Server(s.View.Self()) != nil
 	revision := s.View.Head().Revision
 	if enabled == c.enabled && revision == c.revision {
 		return

@@ -159,7 +159,7 @@ func (s *Successor) noteSent(status raft.Status) {
 }
 
 // Succeed runs as a task when the leader of a group has started, before it takes the messages of a hand-over.
-// The arguments are the results of handover.Handover.Inherited.
+// The arguments are the results of overlap.Handover.Inherited.
 func (s *Successor) Succeed(held map[string]bool, from raft.ReplicaID, handedOver bool) {
 	failover, status := s.failover, s.group.Raft().Status()
 	s.failover = nil

@@ -4,7 +4,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/transport/watermarks"
 	"peregrine/raft"
 )
@@ -67,8 +66,8 @@ func (g *Guard) OfferWitness(offer bool) {
 	}
 }
 
-// shows reports whether the replica has all that a get needs. A leader of an earlier release takes no ReadIndex request, so its
-// followers go by the sequence alone.
+// shows reports whether the replica has all that a get needs. A follower without a connection to its leader cannot send a
+// ReadIndex request, so it goes by the sequence alone.
 func (g *Guard) shows(watermark watermarks.Watermark) bool {
 	if _, last := g.stream.Asset().Messages.Bounds(); watermark.Seq > uint64(last) {
 		return false
@@ -78,7 +77,7 @@ func (g *Guard) shows(watermark watermarks.Watermark) bool {
 
 func (g *Guard) mayAsk() bool {
 	leader := g.group.Raft().Leader()
-	return leader == g.replica.Self() || (leader != 0 && g.shard.Env().Levels.MaySend(leader.Server(), peers.LevelFailover))
+	return leader == g.replica.Self() || (leader != 0 && g.shard.Env().Levels.Greeted(leader.Server()))
 }
 
 // inContact reports whether heartbeats have come lately from the leader, or from a quorum if this replica leads.

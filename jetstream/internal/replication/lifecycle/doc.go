@@ -14,7 +14,7 @@
 // data. Package host runs the shard's turns. The parts of a replica that have a state of their own are packages:
 //
 //	intake      numbered publishes
-//	legacy      a leader transfer while unnumbered publishes arrive; step_down.go has the usual one
+//	overlap     a leader transfer while unnumbered publishes arrive; step_down.go has the usual one
 //	failover    pull requests, deliveries and publishes after a leader has failed
 //	growth      a change of the stream's servers
 //	repair      damaged messages

@@ -3,7 +3,6 @@ package lifecycle
 import (
 	"errors"
 
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/replication/growth"
@@ -28,7 +27,6 @@ func (r *Replica) groupOpened(g *engine.Group, err error) {
 	default:
 		r.setGroup(g)
 		r.stream.Attach(g.Stream())
-		r.handover.ResetDedup()
 		r.tellLiving()
 		r.becomeFollower()
 		g.SetApp(r)
@@ -184,10 +182,8 @@ func (r *Replica) Awaited() engine.Mark {
 	return engine.Mark(r.barrier.Needed())
 }
 
-// WritesDirectly lets the engine write large messages only once, unless a server has still to be updated.
-func (r *Replica) WritesDirectly() bool {
-	return r.shard.Env().Levels.AllHave(peers.LevelShortEntries)
-}
+// WritesDirectly lets the engine write large messages only once.
+func (r *Replica) WritesDirectly() bool { return true }
 
 // ReadsOnlyAtLeader lets the engine tell followers late that messages are committed.
 func (r *Replica) ReadsOnlyAtLeader() bool {
@@ -222,7 +218,6 @@ func (r *Replica) Applied(c engine.Change) {
 
 // Replaced implements engine.GroupApp.
 func (r *Replica) Replaced() {
-	r.handover.ResetDedup()
 	if r.Growing() { // no Follow ends the leader from before the group
 		r.enter(following)
 		r.demote(false)

@@ -5,16 +5,15 @@ import (
 	"slices"
 	"strconv"
 
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
-	"peregrine/jetstream/internal/replication/legacy"
+	"peregrine/jetstream/internal/replication/overlap"
 	"peregrine/jetstream/internal/shard/host"
 	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
 )
 
-// handoverPort is a replica as a legacy.Replica.
+// handoverPort is a replica as a overlap.Replica.
 type handoverPort struct{ *Replica }
 
 func (r handoverPort) Status() raft.Status              { return r.group.Raft().Status() }
@@ -23,14 +22,6 @@ func (r handoverPort) DeclineTransfer(declines bool)    { r.group.Raft().Decline
 func (r handoverPort) Now() int64                       { return r.shard.Now() }
 func (r handoverPort) HoldsLink() bool                  { return r.shard.HoldsLink() }
 func (r handoverPort) Tell(note []byte)                 { r.group.Tell(note) }
-func (r handoverPort) TellLate(note []byte)             { r.group.TellLate(note) }
-
-func (r handoverPort) CurrentTerm() (raft.Term, bool) {
-	if r.group.Raft() == nil {
-		return 0, false
-	}
-	return r.Status().Term, true
-}
 
 func (r handoverPort) IsFar(other raft.ReplicaID) bool {
 	view := r.cluster.config.View
@@ -42,11 +33,9 @@ func (r handoverPort) AllUp() bool {
 	return !slices.ContainsFunc(view.Servers(), func(s *assignment.Server) bool { return s.ID() != view.Self() && !view.Up(s.ID()) })
 }
 
-func (r handoverPort) NumbersCalls() bool { return r.shard.Env().Levels.AllHave(peers.LevelVersion02) }
-
-// readySubjects returns the subjects to which a successor subscribes when it is ready. Earlier releases know
-// only the first one. The second one has no domain, in which two servers differ while their cluster gets a new one.
-func (r handoverPort) readySubjects(call legacy.Call) [2]string {
+// readySubjects returns the subjects to which a successor subscribes when it is ready. The second one has no domain,
+// in which two servers differ while their cluster gets a new one.
+func (r handoverPort) readySubjects(call overlap.Call) [2]string {
 	handle := r.stream.Handle()
 	end := handle.Name + "." + strconv.FormatUint(uint64(call.Term), 10)
 	if call.Number != 0 {
@@ -57,7 +46,7 @@ func (r handoverPort) readySubjects(call legacy.Call) [2]string {
 	}
 }
 
-func (r handoverPort) SignalReady(call legacy.Call) (stop func()) {
+func (r handoverPort) SignalReady(call overlap.Call) (stop func()) {
 	place := r.stream.Handle().Account.Place
 	subjects := r.readySubjects(call)
 	first, err := place.Join(subjects[0], signal{})
@@ -71,7 +60,7 @@ func (r handoverPort) SignalReady(call legacy.Call) (stop func()) {
 	return func() { first(); second() }
 }
 
-func (r handoverPort) WatchReady(call legacy.Call, changed func(ready bool)) (stop func()) {
+func (r handoverPort) WatchReady(call overlap.Call, changed func(ready bool)) (stop func()) {
 	place := r.stream.Handle().Account.Place
 	subjects := r.readySubjects(call)
 	post := func(subscribed bool) { r.shard.Post(func() { changed(subscribed) }) }

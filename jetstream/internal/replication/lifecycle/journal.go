@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/state/output"
@@ -91,7 +90,7 @@ func (j *groupJournal) DefineConsumer(e *replica.ConsumerEntry) (*engine.Consume
 			j.watchers = map[engine.ID]*engine.ConsumerAsset{}
 		}
 		j.watchers[c.ID()] = c
-		j.markWatcher(c)
+		j.group.MarkWatcher(c)
 	}
 	return c, err
 }
@@ -100,13 +99,6 @@ func (j *groupJournal) DeleteConsumer(id engine.ID) {
 	j.Journal.DeleteConsumer(id)
 	if c := j.watchers[id]; c != nil {
 		delete(j.watchers, id)
-		j.markWatcher(c)
-	}
-}
-
-// markWatcher avoids the frames that announce a commit, unless a follower of an earlier release would hold its gets for them.
-func (j *groupJournal) markWatcher(c *engine.ConsumerAsset) {
-	if j.log.shard.Env().Levels.AllHave(peers.LevelWatchers) {
 		j.group.MarkWatcher(c)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"peregrine/jetstream/internal/replication/freshness"
 	"peregrine/jetstream/internal/replication/growth"
 	"peregrine/jetstream/internal/replication/intake"
-	"peregrine/jetstream/internal/replication/legacy"
+	"peregrine/jetstream/internal/replication/overlap"
 	"peregrine/jetstream/internal/replication/repair"
 	"peregrine/jetstream/internal/shard/host"
 	"peregrine/jetstream/internal/state/assignment"
@@ -40,7 +40,7 @@ type Replica struct {
 	// Parts with states of their own.
 	intake     intake.Intake
 	planned    *leaderTransfer // may be nil
-	handover   legacy.Path
+	handover   *overlap.Handover
 	turns      turns
 	subjects   subjects
 	conversion growth.Conversion
@@ -63,7 +63,7 @@ func newReplica(h *Handle, s *shard) *Replica {
 	r.subjects.Replica = r
 	r.served = r
 	r.intake = intake.New(&s.intake, st, intakePort{r})
-	r.handover = legacy.NewPath(&s.legacy, st, handoverPort{r})
+	r.handover = overlap.New(st, handoverPort{r})
 	r.conversion = growth.NewConversion(st, growthPort{r})
 	r.repairer = repair.New(st, repairPort{r})
 	r.gets = freshness.New(&s.freshness, st, r)

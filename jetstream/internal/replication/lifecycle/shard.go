@@ -5,7 +5,6 @@ import (
 	"peregrine/jetstream/internal/replication/failover"
 	"peregrine/jetstream/internal/replication/freshness"
 	"peregrine/jetstream/internal/replication/intake"
-	"peregrine/jetstream/internal/replication/legacy"
 	"peregrine/jetstream/internal/shard/host"
 	"peregrine/jetstream/internal/state/assignment"
 )
@@ -17,7 +16,6 @@ type shard struct {
 	freshness freshness.Shared
 	failover  failover.Shared
 	intake    intake.Shared
-	legacy    legacy.Shared
 }
 
 func (c *Cluster) newShard(s *host.Shard) *shard {

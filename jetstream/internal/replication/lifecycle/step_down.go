@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/base/timers"
 	"peregrine/jetstream/internal/replication/intake"
@@ -63,10 +62,10 @@ func (r *Replica) transferTo(to raft.ReplicaID, insist bool) error {
 	return nil
 }
 
-// needsHandover reports whether unnumbered messages may be in flight. Only package legacy preserves those across a leader transfer.
+// needsHandover reports whether unnumbered messages may be in flight. Only package overlap preserves those across a leader transfer.
 func (r *Replica) needsHandover() bool {
 	place, captures := r.stream.Handle().Account.Place.(port.CapturePlace)
-	return !captures || !r.shard.Env().Levels.AllHave(peers.LevelVersion03) || !r.cluster.config.View.InOwnCluster(r.wanted) ||
+	return !captures || !r.cluster.config.View.InOwnCluster(r.wanted) ||
 		r.handover.Successor() != 0 || r.handover.StandsBy() || place.HasUncapturedLinks() || host.TookByInterest(r.stream, recentTraffic)
 }
 

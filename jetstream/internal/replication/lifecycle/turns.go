@@ -117,15 +117,6 @@ func (t *turns) ReadMark() output.Mark {
 	return t.log.Mark()
 }
 
-// PublishOnce implements host.Replica.
-func (t *turns) PublishOnce(i *host.Item) bool {
-	if t.group == nil {
-		return false
-	}
-	t.handover.PublishOnce(i)
-	return true
-}
-
 // AwaitRepair implements host.Replica.
 func (t *turns) AwaitRepair(seq store.Seq, retry func()) { t.repairer.AwaitMessage(seq, retry) }
 

@@ -9,7 +9,7 @@ import (
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/base/timers"
-	"peregrine/jetstream/internal/replication/legacy"
+	"peregrine/jetstream/internal/replication/overlap"
 	"peregrine/jetstream/internal/shard/host"
 	"peregrine/jetstream/internal/shard/shardtest"
 	"peregrine/jetstream/internal/state/assignment"
@@ -24,7 +24,7 @@ func TestClientsOfABusyGroupWaitLongerDuringAChange(t *testing.T) {
 			s.Join(st, nil).Busy = true
 			r := &Replica{stream: st, state: leading}
 			r.wanted = &assignment.Stream{Assigned: []assignment.AssignedReplica{r.self}, Transition: change}
-			r.shard, r.term, r.handover = new(Cluster).newShard(s.Host), 1, legacy.NewPath(new(legacy.Shared), nil, nil)
+			r.shard, r.term, r.handover = new(Cluster).newShard(s.Host), 1, overlap.New(nil, nil)
 			r.group, r.log = new(engine.Group), new(groupLog) // this group may not write
 			r.turns = turns{Replica: r, timer: timers.New(&r.turns)}
 

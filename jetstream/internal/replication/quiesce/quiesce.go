@@ -64,7 +64,7 @@ func New(st *host.Stream, g *engine.Group, pulls *failover.Successor) *Drain {
 }
 
 // Transfer drains the output, and then calls raft.Replica.Transfer. As with that function, the caller repeats the call while the
-// replica still leads. With passPulls, the successor answers the open pull requests; it needs feature level 8 for that.
+// replica still leads. With passPulls, the successor answers the open pull requests.
 func (d *Drain) Transfer(to raft.ReplicaID, passPulls bool) error {
 	d.to = to // also for an attempt that is in progress
 	if d.state != working || d.group.Raft().Transferring() {

@@ -19,7 +19,7 @@
 // # Thresholds
 //
 // A server is slow if half of its heartbeats are 40 ms late, for 12 s. The hold-down begins at 5 minutes, and ends its doubling at
-// 160. The hand-over needs feature level 7.
+// 160.
 //
 // When leaders are spread evenly, each server hands one stream to a current replica in the first second, and one more in each further
 // second, up to 32. It returns to one at a time while it is busy or a hand-over takes over a second, and gives none to a server that

@@ -53,7 +53,7 @@ func waitForTargets(st *Stream, in *port.Incoming) bool {
 	if _, leaf := in.Link(); !in.Linked || leaf {
 		return true
 	}
-	if in.Routed && config.Announcer.Works() {
+	if in.Routed && config.Announcer != nil {
 		config.Announcer.Note(announced{st})
 	}
 	// A route or gateway waits only to protect this server's memory. If it waited for another server, two of them could wait for each other.

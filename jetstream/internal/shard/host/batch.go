@@ -56,21 +56,21 @@ const (
 
 // Item is one message for a shard.
 type Item struct {
-	Kind           ItemKind
-	trial          bool // the message is only checked, not stored
-	Held           bool // the get has waited for a replica, or need not wait
-	Own            bool // the get or publish comes from a client of this server
-	Declined       bool // the replica may lack a write that the get has to show
-	Loop           int32
-	stream         *Stream
-	Consumer       *directory.Consumer  // for ItemAck, ItemFlow and ItemPull
-	request        *request             // for ItemCall
-	source         *leader.Source       // for ItemSource
-	Traced         func(port.Traced)    // for ItemPublish; nil if nobody asked
-	share          receipt.Share        // for ItemPublish
-	IdempotencyKey peers.IdempotencyKey // for ItemPublish; Origin is also the server of an ItemNumbered
-	After          *peers.Position      // for ItemPull and ItemDirect; may be nil
-	Fence          uint64               // for ItemPublish and ItemAck: the message precedes this fence and all later ones, see Stream.Fence
+	Kind     ItemKind
+	trial    bool // the message is only checked, not stored
+	Held     bool // the get has waited for a replica, or need not wait
+	Own      bool // the get or publish comes from a client of this server
+	Declined bool // the replica may lack a write that the get has to show
+	Loop     int32
+	stream   *Stream
+	Consumer *directory.Consumer // for ItemAck, ItemFlow and ItemPull
+	request  *request            // for ItemCall
+	source   *leader.Source      // for ItemSource
+	Traced   func(port.Traced)   // for ItemPublish; nil if nobody asked
+	share    receipt.Share       // for ItemPublish
+	producer peers.ServerID      // for ItemNumbered
+	After    *peers.Position     // for ItemPull and ItemDirect; may be nil
+	Fence    uint64              // for ItemPublish and ItemAck: the message precedes this fence and all later ones, see Stream.Fence
 
 	Data                            []byte // subject, reply, header and payload, one after the other
 	SubjectLen, ReplyLen, HeaderLen uint32
@@ -112,9 +112,6 @@ func (b *Batch) AddPublish(st *Stream, in *port.Incoming) port.Verdict {
 	i.Fence = st.fenceOf(in)
 	if in.Receipt != nil && !st.replicated.Load() { // without a number, another replica may store the message unnoticed
 		i.share = in.Share(st.handle.Account.Name, st.handle.Name)
-	}
-	if in.Ticket != nil {
-		i.IdempotencyKey = *in.Ticket
 	}
 	if in.Trace != nil {
 		i.Traced = in.Trace.Stores(st.handle.Name)

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/shard/host"
@@ -193,7 +192,7 @@ func TestBusyGroupHoldsItsTasks(t *testing.T) {
 
 // I4: a refusal says that the message is not stored, so it needs the certainty that no other leader has it.
 func TestRefusalOfABacklog(t *testing.T) {
-	f := func(name string, change func(*shardtest.Replica), again bool, want ...string) {
+	f := func(name string, change func(*shardtest.Replica), want ...string) {
 		t.Run(name, func(t *testing.T) {
 			s := shardtest.New(t)
 			st := s.NewStream("S", inMemory)
@@ -202,7 +201,6 @@ func TestRefusalOfABacklog(t *testing.T) {
 			r.Busy = true
 			change(r)
 			in := shardtest.Incoming("k", "p", "")
-			in.Ticket = &peers.IdempotencyKey{Origin: 1, Number: 1, Again: again, Route: 5}
 			s.Post(func(b *host.Batch) port.Verdict { return b.AddPublish(st, in) })
 			s.Pull(st, "pull", `{"batch":7,"max_bytes":900}`)
 			s.Get(st, "get")
@@ -223,9 +221,8 @@ func TestRefusalOfABacklog(t *testing.T) {
 		})
 	}
 	const pull, end = "pull: 429 Too Many Requests", "pull: 408 Request Timeout"
-	f("only leader", func(*shardtest.Replica) {}, false, "p behind route 5: error 10167", pull, end)
-	f("sent again", func(*shardtest.Replica) {}, true, pull, end)
-	f("contested", func(r *shardtest.Replica) { r.Contested = true }, false, pull, end)
+	f("only leader", func(*shardtest.Replica) {}, "p: error 10167", pull, end)
+	f("contested", func(r *shardtest.Replica) { r.Contested = true }, pull, end)
 }
 
 // During a hand-over a publish can be neither refused nor dropped, because it is open which server takes it.

@@ -26,7 +26,7 @@ func SetNumbered(st *Stream, n Numbered) { st.numbered = n }
 func PostNumbered(st *Stream, from peers.ServerID, head, body []byte) {
 	b := st.shard.NewBatch()
 	i := b.add(ItemNumbered, st, &port.Incoming{Header: head, Payload: body})
-	i.IdempotencyKey.Origin = uint64(from)
+	i.producer = from
 	st.shard.inbox.credited.Add(i.Size())
 	b.Post()
 }
@@ -37,7 +37,7 @@ func (s *Shard) Credited() int64 { return s.inbox.credited.Load() }
 // takeRecord returns the arguments of PostNumbered for an item that leaves the queues.
 func (i *Item) takeRecord() (from peers.ServerID, record []byte) {
 	i.stream.shard.inbox.credited.Add(-i.Size())
-	return peers.ServerID(i.IdempotencyKey.Origin), i.Data
+	return i.producer, i.Data
 }
 
 // weight returns the approximate cost of the item to a turn, in units of small messages.
@@ -58,7 +58,7 @@ func Published(st *Stream, messages int, remote bool) {
 	if announcer.LacksMemory() {
 		announcer.NoteGrowth(announced{st}.Names())
 	}
-	if st.handle.Republisher.Waits() && announcer.Works() {
+	if st.handle.Republisher.Waits() && announcer != nil {
 		watchTargets(st)
 		announcer.Note(announced{st})
 	}

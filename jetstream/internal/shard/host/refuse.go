@@ -65,10 +65,10 @@ func refuse(items []Item, out *output.Queue) (staying []Item) {
 		case len(reply) == 0:
 		case i.Kind == ItemPublish && st.handle.Config().NoAck: // the publisher awaits the answer of another receiver
 		case shared: // the other server may take the message
-		case i.Kind == ItemPublish && (i.IdempotencyKey.Again || (st.grouped && !st.replica.OnlyLeader())): // another leader may have stored it
+		case i.Kind == ItemPublish && st.grouped && !st.replica.OnlyLeader(): // another leader may have stored it
 		case i.Kind == ItemPublish:
 			body := api.AppendPubAck(st.shard.scratch.Take(), &refusal)
-			out.Answer(int(i.Loop), st.refusalPlace(i), reply, body)
+			out.Answer(int(i.Loop), st.handle.Account.Place, reply, body)
 			st.shard.scratch.Return(body)
 		case i.Kind == ItemPull || i.Kind == ItemDirect:
 			out.Add(i.StatusLoop(), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: []byte(api.StatusTooManyRequests)})
@@ -81,17 +81,6 @@ func refuse(items []Item, out *output.Queue) (staying []Item) {
 		}
 	}
 	return staying
-}
-
-// refusalPlace returns the place for a refusal that the log does not record, so that the next leader cannot know it. If the item has
-// an idempotency key, its gate must see the refusal before any client does. Otherwise the gate could resend a refused publish.
-func (st *Stream) refusalPlace(i *Item) port.Place {
-	place := st.handle.Account.Place
-	key := &i.IdempotencyKey
-	if p, ok := place.(port.RestrictablePlace); ok && key.Number != 0 && key.Route != 0 {
-		return p.BehindRoute(key.Route)
-	}
-	return place
 }
 
 // pullEnd returns the status that ends a refused pull. Client libraries report a 429, but keep waiting for the messages of

@@ -25,8 +25,6 @@ type Replica interface {
 	OnlyLeader() bool
 	// ReadMark returns the mark for which the answer to a direct get waits.
 	ReadMark() output.Mark
-	// PublishOnce serves a publish with an idempotency key. It returns false if the stream has no use for such keys.
-	PublishOnce(*Item) bool
 	// AwaitRepair calls retry as a task when the read of a damaged message may work.
 	AwaitRepair(seq store.Seq, retry func())
 	// CompleteOptions adds the replica's parts to the options of a new leader.

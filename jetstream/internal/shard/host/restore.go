@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
-	"peregrine/internal/formats/idlist"
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/commitlog"
@@ -124,11 +121,7 @@ func (r *Restore) addMessages(msgs []store.Message) error {
 func (r *Restore) AddConsumers(list []*backup.Consumer, done func(error)) {
 	r.step(done, func(done func(error)) {
 		for _, c := range list {
-			err := r.checkLevel(c)
-			if err == nil {
-				err = r.stream.journal.RestoreConsumer(&r.entry.Config, c, r.entry.Created)
-			}
-			if err != nil {
+			if err := r.stream.journal.RestoreConsumer(&r.entry.Config, c, r.entry.Created); err != nil {
 				done(err)
 				return
 			}
@@ -137,22 +130,11 @@ func (r *Restore) AddConsumers(list []*backup.Consumer, done func(error)) {
 	})
 }
 
-// checkLevel refuses a consumer that a replica of the cluster could not store.
-func (r *Restore) checkLevel(c *backup.Consumer) error {
-	if (c.State == nil || c.State.Whole == nil) && len(c.Config.MaxAckPendingPerSubject) == 0 {
-		return nil
-	}
-	return r.stream.shard.config.Env.Levels.Require(peers.LevelQueues, fmt.Sprintf("consumer %q", c.Config.Name))
-}
-
 // Complete implements transfer.Target.
 func (r *Restore) Complete(archive *backup.Reader, done func(error)) {
 	st := r.stream
 	r.step(done, func(done func(error)) {
 		st.asset.Messages.Pace(st.pace) // the limits may have to look at every subject
-		if !st.shard.config.Env.Levels.AllHave(idlist.Level) {
-			archive.IDs = nil
-		}
 		if err := st.journal.CompleteRestore(r.entry, archive); err != nil {
 			done(err)
 			return

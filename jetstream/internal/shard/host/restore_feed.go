@@ -20,12 +20,6 @@ func (r *Restore) RemoveMessages(set *seqset.Set, done func(error)) {
 // recognise it.
 func (r *Restore) EndFeed(end *feed.End, consumers []*feed.Consumer, done func(error)) {
 	r.step(done, func(done func(error)) {
-		for _, c := range consumers {
-			if err := r.checkLevel(&c.Consumer); err != nil {
-				done(err)
-				return
-			}
-		}
 		r.entry.Created = end.Created.UTC()
 		done(r.stream.journal.EndFeed(&r.entry.Config, end, consumers))
 	})

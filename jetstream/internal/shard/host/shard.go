@@ -207,9 +207,6 @@ func (st *Stream) serve(i *Item) {
 	case !st.Leads() || i.Kind == ItemAbsent || i.Kind == ItemDirect:
 		st.answerAbsent(i)
 	case i.Kind == ItemPublish:
-		if i.IdempotencyKey.Number != 0 && st.replica != nil && st.replica.PublishOnce(i) {
-			return
-		}
 		m := stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial, FromClient: i.Own}
 		ack := st.leader.Publish(&m, int(i.Loop), i.Traced)
 		if len(reply) > 0 {

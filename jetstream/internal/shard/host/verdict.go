@@ -92,7 +92,7 @@ func (st *Stream) verdict(in *port.Incoming, a allowance) port.Verdict {
 	if !st.exceeds(a) {
 		return port.Taken
 	}
-	if announcer := st.shard.config.Announcer; in.Routed && announcer.Works() {
+	if announcer := st.shard.config.Announcer; in.Routed && announcer != nil {
 		if a == forWriters {
 			announcer.Note(announced{st})
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strings"
 
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/base/port"
@@ -106,14 +105,6 @@ func (s *Stream) decideConsumer(c *call.Call, target api.Target, request *api.Cr
 	if err != nil {
 		c.Fail(err)
 		return
-	}
-	old := s.configs.ConsumerSet(s.handle.Name).Consumer(d.Name)
-	// An earlier release refuses each update of such a consumer, and its sources interpret the silence as a lost consumer.
-	if old == nil && d.Config.AckPolicy == api.AckFlowControl && d.Config.Heartbeat > api.SourceHeartbeat {
-		if err := s.env.Levels.Require(peers.LevelFailover, "a flow_control heartbeat above 1s"); err != nil {
-			c.Fail(api.ErrConsumerCreate.WithError(err))
-			return
-		}
 	}
 	PutConsumer(d)(s, c)
 }

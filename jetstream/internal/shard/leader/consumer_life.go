@@ -96,7 +96,7 @@ func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.Consu
 	c.handle = &directory.Consumer{Name: cfg.Name, Hidden: cfg.Direct, Acks: cfg.AckPolicy != api.AckNone, State: c}
 	c.timer = timers.New(c)
 	c.scoped = s.scopesAcks(cfg)
-	c.readQueueing(entry.Level > 0 || asset.State.AttributeBytes() > 0)
+	c.readQueueing()
 	o := consumer.Options{
 		Name: cfg.Name, Config: c.settings(), Start: entry.Start, Messages: s.rules.Messages(), State: asset.State, Port: c, Fresh: isNew,
 	}
@@ -179,7 +179,7 @@ func (c *Consumer) update(cfg *api.ConsumerConfig) *api.Error {
 	old := c.config
 	c.config = cfg
 	c.scoped = s.scopesAcks(cfg)
-	c.readQueueing(true)
+	c.readQueueing()
 	c.warnOfIdleSettings()
 	c.refreshSettings()
 	if c.queue != nil { // the stored keys must not outlive the configuration that has made them

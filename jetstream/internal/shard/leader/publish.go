@@ -46,13 +46,6 @@ func noteDecision(s *Stream, m *stream.Message, ack *api.PubAck) {
 	}
 }
 
-// Acknowledge answers a publisher whose message a former leader has stored or refused.
-func (s *Stream) Acknowledge(reply []byte, loop int, ack *api.PubAck) {
-	body := s.appendAck(s.set.scratch.Take(), ack)
-	s.out.Answer(answerLoop(s, loop, reply), s.handle.Account.Place, reply, body)
-	s.set.scratch.Return(body)
-}
-
 // EndPublishes must be called after a series of Publish calls, within the same task.
 func (s *Stream) EndPublishes() {
 	s.rules.SaveBatches()

@@ -40,16 +40,11 @@ func usesQueueing(cfg *api.ConsumerConfig) bool {
 	return settings.Feature() != ""
 }
 
-// checkQueueing refuses bad settings, and those that a member or a missing target rules out. old may be nil.
+// checkQueueing refuses bad settings, and those that a missing target rules out. old may be nil.
 func (s *Stream) checkQueueing(cfg *api.ConsumerConfig, old *Consumer) *api.Error {
 	settings, err := queues.Parse(cfg)
 	if err != nil {
 		return err
-	}
-	if feature := settings.Feature(); feature != "" {
-		if err := s.env.Levels.Require(peers.LevelQueues, feature); err != nil {
-			return api.ErrConsumerCreate.WithError(err)
-		}
 	}
 	if !settings.DeadLetters || (old != nil && old.queue != nil && old.queue.DeadLetters) {
 		return nil
@@ -151,18 +146,11 @@ func (s *Stream) awaitTarget(c *call.Call, cfg *api.ConsumerConfig, looks int, t
 	})
 }
 
-// readQueueing sets c.queue from the configuration. accepted means that a release that supports these settings has validated them. Earlier
-// releases stored metadata unchecked, so such settings take effect only if they are valid and all members support them.
-func (c *Consumer) readQueueing(accepted bool) {
+// readQueueing sets c.queue from the configuration. Early releases stored metadata unchecked, so the settings may be invalid.
+func (c *Consumer) readQueueing() {
 	s := c.stream
 	s.trail.noteConsumer(c.config)
 	settings, err := queues.Parse(c.config)
-	if feature := settings.Feature(); err == nil && feature != "" && !accepted {
-		if refusal := s.env.Levels.Require(peers.LevelQueues, feature); refusal != nil {
-			settings = queues.Settings{}
-			err = api.ErrConsumerCreate.WithError(refusal)
-		}
-	}
 	if err != nil {
 		s.env.Log.Warnf("JetStream %s runs without its settings for queues: %s", c.Title(), err.Description)
 	}

@@ -57,9 +57,6 @@ type idSaver struct{ *Stream }
 
 // SaveIDs implements stream.IDSaver.
 func (s idSaver) SaveIDs(list []byte, newest idlist.ID) bool {
-	if !s.env.Levels.AllHave(idlist.Level) {
-		return false
-	}
 	ids := s.useSavedIDs()
 	p := ids.growing
 	if p == nil || p.bytes >= idPartBytes || s.set.now-p.begun >= int64(max(s.rules.Config().DuplicateWindow, idPartTime)) {

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"peregrine/internal/base/tracking"
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/sublist"
@@ -76,9 +75,6 @@ type batch struct {
 }
 
 func (b *batch) Add(m port.Outgoing) {
-	if p, ok := m.Place.(routePlace); ok {
-		m.To = fmt.Appendf(nil, "%s behind route %d", m.To, p.route)
-	}
 	b.to = append(b.to, string(m.To))
 	b.messages = append(b.messages, Message{Reply: string(m.Reply), Header: string(m.Header), Payload: string(m.Payload)})
 	b.trackers = append(b.trackers, m.Tracker)
@@ -122,14 +118,6 @@ func NewPlace(name string) *Place {
 
 func (p *Place) Name() string        { return p.name }
 func (p *Place) Imports(string) bool { return false }
-
-// BehindRoute implements port.RestrictablePlace.
-func (p *Place) BehindRoute(route peers.LinkID) port.Place { return routePlace{p, route} }
-
-type routePlace struct {
-	*Place
-	route peers.LinkID
-}
 
 func (p *Place) Listening(subject string) bool {
 	if subscribed, ok := p.Subscribed[subject]; ok {

@@ -21,8 +21,6 @@ type Replica struct {
 	// Records is the result of Uncommitted.
 	Records int
 
-	// Once, if set, serves the publishes with an idempotency key.
-	Once func(*host.Item)
 	// Deliveries, if set, gives the result of Failover.
 	Deliveries func() *leader.Failover
 
@@ -82,13 +80,6 @@ func (r *Replica) CompleteOptions(o *leader.Options) { o.Activity = r.activity }
 func (r *Replica) Shares(*host.Item) bool            { return r.Overlapping }
 func (r *Replica) Note([]host.Item)                  {}
 func (r *Replica) Intercept(*host.Item) bool         { return false }
-
-func (r *Replica) PublishOnce(i *host.Item) bool {
-	if r.Once != nil {
-		r.Once(i)
-	}
-	return r.Once != nil
-}
 
 func (r *Replica) Failover() *leader.Failover {
 	if r.Deliveries == nil {

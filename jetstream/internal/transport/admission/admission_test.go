@@ -18,17 +18,14 @@ import (
 // bench is the announcer of server 1, which leads the stream S, and the throttle of server 2. The test runs their timers.
 type bench struct {
 	port.Runtime
-	port.Core
 	t         *testing.T
 	announcer *Announcer
 	throttle  *Throttle
 	levels    peers.Levels
-	alert     atomic.Int32
 
 	now             time.Duration
 	due             []func()
 	full, cut, down bool
-	held            int // publishers
 }
 
 func newBench(t *testing.T) *bench {
@@ -37,19 +34,13 @@ func newBench(t *testing.T) *bench {
 	view.Apply(assignment.Delta{Streams: map[assignment.ID]*assignment.Stream{
 		2: {ID: 2, Account: "A", Config: &api.StreamConfig{Name: "S", Subjects: []string{"s.*", "t"}}},
 	}})
-	b.setLevel(peers.LevelVersion02)
-	env := &port.Env{Runtime: b, Core: b, Levels: &b.levels}
+	b.levels.SetPeer(2, peers.LevelOldest)
+	env := &port.Env{Runtime: b, Levels: &b.levels}
 	c := Config{Env: env, Clock: func() time.Duration { return b.now }, Network: b, Streams: view}
-	b.announcer, b.throttle = NewAnnouncer(c), NewThrottle(c, gate{alert: &b.alert})
+	b.announcer, b.throttle = NewAnnouncer(c), NewThrottle(c)
 	return b
 }
 
-func (b *bench) setLevel(level peers.Level) {
-	b.levels.SetMembers([]peers.MemberLevel{{Level: level}})
-	b.levels.SetPeer(2, level)
-}
-
-func (b *bench) Loops() int                      { return 1 }
 func (b *bench) Names() (account, stream string) { return "A", "S" }
 func (b *bench) Pressure() backpressure.Distance { return backpressure.LocalIf(b.full) }
 func (b *bench) Peers() []fabric.PeerStatus {
@@ -85,54 +76,26 @@ func (b *bench) pass(d time.Duration) {
 	}
 }
 
-type gate struct {
-	peers.Gate
-	alert *atomic.Int32
-}
-
-func (g gate) Alert() *atomic.Int32                                { return g.alert }
-func (gate) Admit(int, peers.Loop, *peers.Publish) peers.Admission { return peers.Admitted }
-
-type core struct {
-	peers.Loop
-	held *int
-}
-
-func (c core) HoldPublisher() func() {
-	*c.held++
-	return func() { *c.held-- }
-}
-
-func (b *bench) publish(account string, subjects ...string) {
-	for _, subject := range subjects {
-		if got := b.throttle.Admit(0, core{held: &b.held}, &peers.Publish{Account: account, Subject: []byte(subject)}); got != peers.Admitted {
-			b.t.Errorf("admission %d", got)
-		}
-	}
-}
-
-func (b *bench) wantHeld(n int) {
+func (b *bench) wantFull(want bool) {
 	b.t.Helper()
-	if alert := int(b.alert.Load()); b.held != n || alert != min(n, 1) {
-		b.t.Errorf("%d publishers are held instead of %d, and the alert is %d", b.held, n, alert)
+	cause := b.throttle.Cause(2)
+	if got := cause != nil && cause.Pressure() != backpressure.None; got != want {
+		b.t.Errorf("the publishers wait: %t, want %t", got, want)
 	}
 }
 
 func TestPublishersOfAFullStreamWait(t *testing.T) {
 	b := newBench(t)
 	for range 2 {
-		b.publish("A", "s.a")
-		b.wantHeld(0)
+		b.wantFull(false)
 		b.full = true
 		b.announcer.Note(b)
-		b.publish("A", "s.a", "t", "other")
-		b.publish("B", "s.a")
 		b.announcer.Room() // of another stream
 		b.pass(time.Minute)
-		b.wantHeld(2)
+		b.wantFull(true)
 		b.full = false
 		b.announcer.Room()
-		b.wantHeld(0)
+		b.wantFull(false)
 	}
 	b.pass(repeatEvery)
 	if len(b.due) > 0 {
@@ -150,11 +113,10 @@ func TestPublishersWaitForBothServersOfAHandOver(t *testing.T) {
 	}
 	report(1, kindFull)
 	report(3, kindFull)
-	b.publish("A", "t")
 	report(3, kindRoom)
-	b.wantHeld(1)
+	b.wantFull(true)
 	report(1, kindRoom)
-	b.wantHeld(0)
+	b.wantFull(false)
 }
 
 // I2
@@ -163,28 +125,15 @@ func TestWaitEndsWithoutNews(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
 			b.announcer.Note(b)
-			b.publish("A", "t")
-			b.wantHeld(1)
+			b.wantFull(true)
 			change(b)
 			b.pass(within)
-			b.publish("A", "t")
-			b.wantHeld(0)
+			b.wantFull(false)
 		})
 	}
 	f("lost frames", func(b *bench) { b.cut = true }, lease)
 	f("stuck leader", func(b *bench) { b.down = true }, repeatEvery)
 	f("another leader", func(b *bench) { b.full = false }, repeatEvery)
-}
-
-func TestOlderReleaseGetsNoFrame(t *testing.T) {
-	b := newBench(t)
-	b.setLevel(peers.LevelShortEntries)
-	b.announcer.Note(b)
-	b.publish("A", "t")
-	b.wantHeld(0)
-	if b.announcer.Works() {
-		t.Error("routes would get more room")
-	}
 }
 
 func TestBadFrames(t *testing.T) {
@@ -197,23 +146,22 @@ func TestBadFrames(t *testing.T) {
 	if err := b.throttle.Receive(1, peers.LaneControl, slices.Concat(head, []byte{99})); err != nil {
 		t.Errorf("an unknown stream: %v", err)
 	}
-	b.wantHeld(0)
+	b.wantFull(false)
 }
 
 func TestPublishersWaitForTheMemoryOfAnotherServer(t *testing.T) {
 	b := newBench(t)
 	var nearlyFull atomic.Bool
 	b.announcer.config.NearlyFull = &nearlyFull
-	for _, want := range []int{0, 1} {
-		nearlyFull.Store(want > 0)
+	for _, want := range []bool{false, true} {
+		nearlyFull.Store(want)
 		b.announcer.NoteGrowth("A", "S")
-		b.publish("A", "t")
 		b.pass(2 * lease)
-		b.wantHeld(want)
+		b.wantFull(want)
 	}
 	nearlyFull.Store(false)
 	b.pass(repeatEvery)
-	b.wantHeld(0)
+	b.wantFull(false)
 }
 
 // republisher is a stream that is full itself, or waits for its targets.
@@ -228,25 +176,22 @@ func (r *republisher) Pressure() backpressure.Distance {
 
 // The stream waits for its own report, as each stream does in a cycle of republish across servers.
 func TestCycleOfReportsEnds(t *testing.T) {
-	for level, want := range map[peers.Level]int{peers.LevelVersion02: 1, peers.LevelVersion03: int(backpressure.DistanceMax)} {
-		b := newBench(t)
-		b.setLevel(level)
-		r := &republisher{bench: b}
-		b.announcer.Note(r)
-		b.throttle.Admit(0, core{}, &peers.Publish{Account: "A", Subject: []byte("t"), Own: true, Sender: &r.sender})
-		b.publish("A", "t")
-		b.pass(time.Minute)
-		b.wantHeld(1)
-		b.full = false
-		reports := 0
-		for ; r.sender.Waits() && reports <= want; reports++ {
-			b.announcer.Room()
-		}
-		if reports != want {
-			t.Errorf("level %d: the wait has lasted for %d reports instead of %d", level, reports, want)
-		}
-		b.wantHeld(0)
+	const want = int(backpressure.DistanceMax)
+	b := newBench(t)
+	r := &republisher{bench: b}
+	b.announcer.Note(r)
+	r.sender.WaitFor(b.throttle.Cause(2))
+	b.pass(time.Minute)
+	b.wantFull(true)
+	b.full = false
+	reports := 0
+	for ; r.sender.Waits() && reports <= want; reports++ {
+		b.announcer.Room()
 	}
+	if reports != want {
+		t.Errorf("the wait has lasted for %d reports instead of %d", reports, want)
+	}
+	b.wantFull(false)
 }
 
 func TestBadDistances(t *testing.T) {

@@ -79,11 +79,6 @@ func NewAnnouncer(c Config) *Announcer {
 	return &Announcer{config: c, full: map[assignment.ID]reported{}}
 }
 
-// Works reports whether all peers act on the reports. a may be nil.
-func (a *Announcer) Works() bool {
-	return a != nil && a.config.Env.Levels.AllHave(peers.LevelVersion02)
-}
-
 // Note reports that a route has brought a message for a full stream.
 func (a *Announcer) Note(st Stream) {
 	account, name := st.Names()
@@ -121,17 +116,10 @@ func (a *Announcer) Room() {
 // distanceOf returns the distance to report for a stream.
 func (a *Announcer) distanceOf(st Stream) backpressure.Distance {
 	d := st.Pressure()
-	if d > backpressure.DistanceMax || !a.config.Env.Levels.AllHave(levelFor(d)) {
+	if d > backpressure.DistanceMax {
 		return backpressure.None
 	}
 	return d
-}
-
-func levelFor(d backpressure.Distance) peers.Level {
-	if d > backpressure.Local {
-		return peers.LevelVersion03
-	}
-	return peers.LevelVersion02
 }
 
 // review reports the streams whose distance has changed, or all streams. It forgets those that have room.
@@ -181,7 +169,7 @@ func (a *Announcer) send(d backpressure.Distance, ids []assignment.ID) {
 		frame = binary.AppendUvarint(frame, uint64(id))
 	}
 	for _, p := range a.config.Network.Peers() {
-		if a.config.Env.Levels.MaySend(p.Server, levelFor(d)) {
+		if a.config.Env.Levels.Greeted(p.Server) {
 			a.config.Network.Send(p.Server, peers.LaneControl, frame)
 		}
 	}

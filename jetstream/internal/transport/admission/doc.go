@@ -8,7 +8,7 @@
 // that publish to this stream. The excess then waits in the clients, and the routes stay free.
 //
 //	server of the leader                            server of the publisher
-//	Announcer ── full, repeated while it lasts ──▶ Throttle: a publisher is not read after its next publish
+//	Announcer ── full, repeated while it lasts ──▶ Throttle: the producer pauses the publishers
 //	          ── room ───────────────────────────▶           all publishers of the stream are read again
 //
 // A server that is low on memory reports every growing stream, even if it is only a follower; see memory.go.
@@ -24,9 +24,9 @@
 //
 // # Format
 //
-// part u8 | version u8 | kind u8 | ids of streams, as uvarints. The frames use the control lane, and need peers.LevelVersion02.
+// part u8 | version u8 | kind u8 | ids of streams, as uvarints. The frames use the control lane.
 // A stream that republishes into a full stream of another server is reported with kindWaiting. That frame has a distance u8 before the
-// ids, see package backpressure, and needs peers.LevelVersion03.
+// ids, see package backpressure.
 //
 // # Thresholds of overload
 //

@@ -4,7 +4,7 @@ import "peregrine/internal/base/backpressure"
 
 // LacksMemory reports whether NoteGrowth must be called for each stream that grows. a may be nil.
 func (a *Announcer) LacksMemory() bool {
-	return a != nil && a.config.NearlyFull != nil && a.config.NearlyFull.Load() && a.Works()
+	return a != nil && a.config.NearlyFull != nil && a.config.NearlyFull.Load()
 }
 
 // NoteGrowth reports that another server has sent messages or entries for a stream while this one is low on memory. Local clients are

@@ -12,34 +12,22 @@ import (
 	"peregrine/internal/base/backpressure"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/state/assignment"
-	"peregrine/sublist"
 )
 
-// A Throttle pauses the clients of this server that publish to a full stream of another server. It is a peers.Gate that
-// wraps another gate, and the peers.Handler for peers.PartAdmission.
+// A Throttle knows which streams of other servers are full, so that their producers can pause the clients of this server.
+// It is the peers.Handler for peers.PartAdmission.
 type Throttle struct {
-	peers.Gate
-	config   Config
-	some     atomic.Bool // full has entries; the gate is alerted then
-	accounts sync.Map    // *sublist.List[fullStream] by name; changed under mu
-	loops    []loopState
+	config Config
+	some   atomic.Bool // full has entries
 
 	mu    sync.Mutex // guards the rest, and the fields of each fullStream
 	full  map[assignment.ID]*fullStream
 	armed bool // expire will run
 }
 
-// loopState belongs to one loop.
-type loopState struct {
-	matches sublist.Result[fullStream]
-	_       [64]byte // keeps different loops in different cache lines
-}
-
 // fullStream is a stream whose publishers wait.
 type fullStream struct {
-	*assignment.Stream
 	leases   map[peers.ServerID]report // the last one of each reporter; a hand-over has two reporters
-	releases []func()                  // one for each publisher that waits
 	distance atomic.Uint32             // the result of Pressure
 }
 
@@ -63,38 +51,9 @@ func (s *fullStream) updateDistance() {
 	s.distance.Store(uint32(nearest))
 }
 
-// NewThrottle returns a throttle that passes all calls of a peers.Gate on to next.
-func NewThrottle(c Config, next peers.Gate) *Throttle {
-	return &Throttle{Gate: next, config: c, loops: make([]loopState, c.Env.Core.Loops()), full: map[assignment.ID]*fullStream{}}
-}
-
-// Admit implements peers.Gate. The publish is always passed on.
-func (t *Throttle) Admit(loop int, core peers.Loop, p *peers.Publish) peers.Admission {
-	if t.some.Load() {
-		t.hold(&t.loops[loop].matches, core, p)
-	}
-	return t.Gate.Admit(loop, core, p)
-}
-
-func (t *Throttle) hold(matches *sublist.Result[fullStream], core peers.Loop, p *peers.Publish) {
-	list := t.listOf(p.Account)
-	holder, able := core.(peers.Holder)
-	if list == nil || !able {
-		return
-	}
-	list.Match(p.Subject, matches)
-	if len(matches.Plain) == 0 {
-		return
-	}
-	if p.Own {
-		p.Sender.WaitFor(matches.Plain[0])
-		return
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if s := matches.Plain[0]; t.full[s.ID] == s {
-		s.releases = append(s.releases, holder.HoldPublisher())
-	}
+// NewThrottle returns a throttle without full streams.
+func NewThrottle(c Config) *Throttle {
+	return &Throttle{config: c, full: map[assignment.ID]*fullStream{}}
 }
 
 // Cause returns the pressure that other servers report for a stream, or nil.
@@ -108,12 +67,6 @@ func (t *Throttle) Cause(id assignment.ID) backpressure.Cause {
 		return s
 	}
 	return nil
-}
-
-func (t *Throttle) listOf(account string) *sublist.List[fullStream] {
-	value, _ := t.accounts.Load(account)
-	list, _ := value.(*sublist.List[fullStream])
-	return list
 }
 
 var errFrame = errors.New("malformed report of full streams")
@@ -154,7 +107,7 @@ func (t *Throttle) Receive(from peers.ServerID, _ peers.Lane, frame []byte) erro
 			t.begin(id, from, distance)
 		} else if s := t.full[id]; s != nil {
 			delete(s.leases, from)
-			t.endIfFree(s)
+			t.endIfFree(id, s)
 		}
 	}
 	return nil
@@ -164,12 +117,12 @@ func (t *Throttle) Receive(from peers.ServerID, _ peers.Lane, frame []byte) erro
 func (t *Throttle) begin(id assignment.ID, leader peers.ServerID, distance backpressure.Distance) {
 	s := t.full[id]
 	if s == nil {
-		assigned := t.config.Streams.ByID(id)
-		if assigned == nil {
+		if t.config.Streams.ByID(id) == nil {
 			return
 		}
-		s = &fullStream{Stream: assigned, leases: map[peers.ServerID]report{}}
-		t.add(s)
+		s = &fullStream{leases: map[peers.ServerID]report{}}
+		t.full[id] = s
+		t.some.Store(true)
 	}
 	s.leases[leader] = report{t.config.Clock() + lease, distance}
 	s.updateDistance()
@@ -179,40 +132,13 @@ func (t *Throttle) begin(id assignment.ID, leader peers.ServerID, distance backp
 	}
 }
 
-func (t *Throttle) add(s *fullStream) {
-	list := t.listOf(s.Account)
-	if list == nil {
-		list = sublist.New[fullStream](sublist.Options{Shards: 1})
-		t.accounts.Store(s.Account, list)
-	}
-	for _, subject := range s.Config.Subjects {
-		_ = list.Insert(subject, "", 0, 1, s) // no leader subscribes to an invalid subject either
-	}
-	t.full[s.ID] = s
-	if !t.some.Swap(true) {
-		t.Alert().Add(1)
-	}
-}
-
 // endIfFree releases the publishers of a stream that no server reports as full.
-func (t *Throttle) endIfFree(s *fullStream) {
+func (t *Throttle) endIfFree(id assignment.ID, s *fullStream) {
 	s.updateDistance()
-	if len(s.leases) > 0 {
-		return
+	if len(s.leases) == 0 {
+		delete(t.full, id)
+		t.some.Store(len(t.full) > 0)
 	}
-	list := t.listOf(s.Account)
-	for _, subject := range s.Config.Subjects {
-		list.Remove(subject, "", s)
-	}
-	delete(t.full, s.ID)
-	if len(t.full) == 0 {
-		t.some.Store(false)
-		t.Alert().Add(-1)
-	}
-	for _, release := range s.releases {
-		release()
-	}
-	s.releases = nil
 }
 
 // expire ends the waits whose leader is silent or down (I2).
@@ -226,7 +152,7 @@ func (t *Throttle) expire() {
 			leader, _ := t.config.Network.Peer(server)
 			return now >= r.until || !leader.Up
 		})
-		t.endIfFree(s)
+		t.endIfFree(id, s)
 	}
 	if t.armed = len(t.full) > 0; t.armed {
 		t.config.Env.After(repeatEvery, t.expire)

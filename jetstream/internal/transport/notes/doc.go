@@ -1,7 +1,7 @@
 // Package notes lists the kinds of notes of a replicated stream.
 //
 // A note is a record that a leader adds to an entry with engine.Group.Tell. It changes no store. Followers pass each note
-// to the packages legacy and failover, which ignore the kinds of the other one. A replica that restarts or gets a snapshot
+// to the packages overlap and failover, which ignore the kinds of the other one. A replica that restarts or gets a snapshot
 // may miss a note.
 //
 // # Format

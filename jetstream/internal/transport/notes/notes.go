@@ -7,7 +7,7 @@ type Kind byte
 const (
 	// Unknown is no kind of this release.
 	Unknown Kind = 0
-	// StandBy begins a hand-over: successor u64 | term u64 | number u64. The number needs peers.LevelVersion02.
+	// StandBy begins a hand-over: successor u64 | term u64 | number u64. Version 0.3.0 may leave out the number.
 	StandBy Kind = 1
 	// Taken names messages that the leader has taken during a hand-over: a fingerprint u64 for each one.
 	Taken Kind = 2
@@ -21,10 +21,7 @@ const (
 	PullsListed Kind = 18
 	// PullEnded names a pull request that has got its last message: consumer | a space | reply subject.
 	PullEnded Kind = 19
-	// Idempotent is the result of a publish with an idempotency key: producer u64 | number u64 | sequence u64 | duplicate u8.
-	Idempotent Kind = 32
-	// Refused is Idempotent for a publish that got an error: producer u64 | number u64 | status u16 | code u16 | length u16 | description.
-	Refused Kind = 33
+	// The kinds 32 and 33 are in the logs of version 0.3.0 and before, and must get no other meaning.
 )
 
 // sizes has the least size of each kind of note in bytes, with its first byte. Two rows with the same number do not compile.
@@ -36,8 +33,6 @@ var sizes = [256]uint8{
 	MarkPulls:   25,
 	PullsListed: 17,
 	PullEnded:   4,
-	Idempotent:  26,
-	Refused:     23,
 }
 
 // Append appends the beginning of a note to dst.

@@ -65,10 +65,9 @@ func (x *Exchange) session(peer peers.ServerID) *session {
 	return s
 }
 
-// Reaches reports whether a server is connected and understands records. It ignores the other members, because open batches
-// have to be settled after the cluster's feature level has dropped.
+// Reaches reports whether a server is connected.
 func (x *Exchange) Reaches(server peers.ServerID) bool {
-	return server == x.Self || x.Levels.PeerHas(server, peers.LevelVersion03)
+	return server == x.Self || x.Levels.Greeted(server)
 }
 
 // Send queues a record until the next Flush. A record for this server goes to its handler at once.

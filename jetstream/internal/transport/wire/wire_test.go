@@ -31,7 +31,7 @@ func loopback(l *lane, received *[]Record) *Exchange {
 		*received = append(*received, r)
 	}
 	x := &Exchange{Self: 1, Network: l, Levels: new(peers.Levels), Limit: func() int64 { return 1 << 30 }, Leaders: keep, Producers: keep}
-	x.Levels.SetPeer(peer, peers.LevelVersion03)
+	x.Levels.SetPeer(peer, peers.LevelOldest)
 	x.Connected(peers.Peer{Server: peer})
 	return x
 }
@@ -81,7 +81,7 @@ func TestHalfARecordDoesNotReachTheNextSession(t *testing.T) {
 func TestOlderReleaseGetsNoFrame(t *testing.T) {
 	l := &lane{room: 1}
 	x := loopback(l, nil)
-	x.Levels.SetPeer(peer, peers.LevelVersion02)
+	x.Levels.SetPeer(peer, peers.LevelUnknown)
 	x.Send(peer, Record{Kind: Hello})
 	x.Flush()
 	if len(l.frames) > 0 {

@@ -1,4 +1,4 @@
-package handover
+package overlap
 
 import (
 	"peregrine/jetstream/internal/shard/host"
@@ -37,8 +37,6 @@ type Replica interface {
 	AllUp() bool
 	// HoldsLink is that of host.Shard.
 	HoldsLink() bool
-	// NumbersCalls reports whether all members know Call.Number.
-	NumbersCalls() bool
 	// SignalReady tells the leader that its successor is ready. It returns nil after an error.
 	SignalReady(Call) (stop func())
 	// WatchReady calls changed on the shard when that signal begins or ends.
@@ -50,7 +48,7 @@ type Replica interface {
 // A Call names one note "stand by", so that a late signal does not count for a later note.
 type Call struct {
 	Term   raft.Term
-	Number uint64 // 0: the note has none
+	Number uint64 // 0: the note has none, as from version 0.3.0 while it knows no feature level
 }
 
 // Handover has the hand-overs of one replica. It implements host.Overlap.
@@ -76,8 +74,8 @@ type lateCopies struct {
 	fence uint64 // all copies precede it
 }
 
-// New returns a Handover with nothing in flight. It must not be copied after its first use.
-func New(s Stream, r Replica) Handover { return Handover{stream: s, replica: r} }
+// New returns a Handover with nothing in flight.
+func New(s Stream, r Replica) *Handover { return &Handover{stream: s, replica: r} }
 
 // Active reports whether another server may have a copy of each message.
 func (h *Handover) Active() bool { return h.attempt != nil || h.standby != nil || h.unflushed > 0 }

@@ -1,4 +1,4 @@
-package handover
+package overlap
 
 import (
 	"cmp"
@@ -16,7 +16,7 @@ var a, b, c = raft.NewReplicaID(1, 0), raft.NewReplicaID(2, 0), raft.NewReplicaI
 // side is one replica of a script. At the start, a leads in term 1.
 type side struct {
 	*scripted.Script
-	Handover
+	*Handover
 	self    raft.ReplicaID
 	status  raft.Status
 	term    raft.Term
@@ -28,16 +28,15 @@ type side struct {
 	signal  func(ready bool) // of the last watch
 	call    Call             // of the last watch or signal
 
-	declines   bool // raft ignores a transfer
-	down       bool // a member is down
-	backlog    int64
-	fences     uint64
-	syncs      uint64
-	unnumbered bool     // a member does not know Call.Number
-	holdsLink  bool     // a route is not read
-	silent     bool     // a route answers no fence
-	open       uint64   // the oldest fence that this route has not answered
-	answers    []func() // wait for that route
+	declines  bool // raft ignores a transfer
+	down      bool // a member is down
+	backlog   int64
+	fences    uint64
+	syncs     uint64
+	holdsLink bool     // a route is not read
+	silent    bool     // a route answers no fence
+	open      uint64   // the oldest fence that this route has not answered
+	answers   []func() // wait for that route
 }
 
 func newSide(t *testing.T, self raft.ReplicaID) *side {
@@ -84,7 +83,6 @@ func (s *side) DeclineTransfer(on bool)  { s.declines = on }
 func (s *side) AllUp() bool              { return !s.down }
 func (s *side) HoldsLink() bool          { return s.holdsLink }
 func (s *side) InterestSyncs() uint64    { return s.syncs }
-func (s *side) NumbersCalls() bool       { return !s.unnumbered }
 func (s *side) CountBacklog(bytes int64) { s.backlog += bytes }
 
 func (s *side) Fence(answered func()) uint64 {

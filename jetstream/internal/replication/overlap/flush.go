@@ -1,4 +1,4 @@
-package handover
+package overlap
 
 import "peregrine/jetstream/internal/base/timers"
 

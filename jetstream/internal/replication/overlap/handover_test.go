@@ -1,4 +1,4 @@
-package handover
+package overlap
 
 import (
 	"errors"
@@ -251,15 +251,6 @@ func TestLeaderCallsAgainIfAPublishMayHaveOvertakenAHeldOne(t *testing.T) {
 			})
 		}
 	}
-}
-
-func TestLeaderCallsOnceIfCallsHaveNoNumber(t *testing.T) {
-	old := newSide(t, a)
-	old.unnumbered = true
-	old.begin(b, nil)
-	old.wantCall()
-	old.Subscribed()
-	old.wantTransferAfterAPublish()
 }
 
 // I2

@@ -1,4 +1,4 @@
-package handover
+package overlap
 
 // senders detects a routed server that may have begun to send to the leader after a call. That server may have sent earlier messages
 // to the successor alone, which would store them after the later ones (I6).

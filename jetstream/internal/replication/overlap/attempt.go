@@ -1,4 +1,4 @@
-package handover
+package overlap
 
 import (
 	"encoding/binary"
@@ -190,12 +190,9 @@ func (a *attempt) callSuccessor() {
 	a.calls++
 	le := binary.LittleEndian
 	number := a.calls
-	call := Call{Term: a.replica.Term()}
+	call := Call{Term: a.replica.Term(), Number: number}
 	note := le.AppendUint64(le.AppendUint64(notes.StandBy.Append(nil), uint64(a.to)), uint64(call.Term))
-	if a.replica.NumbersCalls() {
-		call.Number = number
-		note = le.AppendUint64(note, number)
-	}
+	note = le.AppendUint64(note, number)
 	a.far = a.far || a.replica.IsFar(a.to)
 	a.calledIn = call.Term
 	a.note = note
@@ -230,7 +227,7 @@ func (a *attempt) transfer() {
 		a.cancel("it has taken too long")
 		return
 	}
-	if a.replica.NumbersCalls() && a.senders.mayHaveOvertaken() { // without a number, one signal would count for both calls
+	if a.senders.mayHaveOvertaken() {
 		a.callAgain()
 		return
 	}
