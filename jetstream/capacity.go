@@ -34,8 +34,8 @@ func (js *JetStream) Reload(o *Options) {
 
 // memoryOf returns the budget that a core shares with JetStream, or else a new one.
 func memoryOf(core Core, heap int64) *memory.Budget {
-	if c, ok := core.(interface{ Memory() *memory.Budget }); ok {
-		return c.Memory()
+	if shared := core.Memory(); shared != nil {
+		return shared
 	}
 	return memory.New(heap, false)
 }

@@ -208,9 +208,7 @@ func (js *JetStream) raftOptions() raft.Options {
 	share := max(js.budget.Tree().Heap()/16/int64(js.options.Shards), js.budget.ShardFloor(1<<20))
 	o := raft.Options{WindowBytes: int(min(share, 32<<20)), ShardBytes: int(min(share, 64<<20)), First: assignment.MetaGroup}
 	if d, ok := js.run.(driven); ok {
-		if adjuster, ok := d.Driver.(interface{ AdjustRaft(*raft.Options) }); ok {
-			adjuster.AdjustRaft(&o)
-		}
+		d.AdjustRaft(&o)
 	}
 	return o
 }
@@ -284,10 +282,6 @@ var started = func(now time.Time) time.Time { return now.Add(-time.Duration(now.
 
 func (native) monotonic() time.Duration { return time.Since(started) }
 
-// monotonic uses the driver's method Monotonic if it has one, because the driver may let Now jump.
 func (d driven) monotonic() time.Duration {
-	if clock, ok := d.Driver.(interface{ Monotonic() time.Duration }); ok {
-		return clock.Monotonic()
-	}
-	return time.Duration(d.Now())
+	return d.Monotonic()
 }

@@ -21,6 +21,7 @@ import (
 
 // testCore is a messaging core of one account: each loop is a goroutine.
 type testCore struct {
+	CoreDefaults
 	t     *testing.T
 	js    atomic.Pointer[JetStream]
 	place *testPlace

@@ -13,6 +13,8 @@ import (
 type (
 	// Core is the part of the messaging core that JetStream uses.
 	Core = port.Core
+	// CoreDefaults has the methods of a Core that a simple one leaves out.
+	CoreDefaults = port.CoreDefaults
 	// Batch holds messages that one loop delivers together.
 	Batch = port.Batch
 	// Outgoing is a message that JetStream publishes.

@@ -133,13 +133,8 @@ type driven struct{ drive.Driver }
 func (driven) Yield()                            {}
 func (driven) Split(n int, f func(from, to int)) { f(0, n) }
 
-// clocks uses the driver's method Wall if it has one.
 func (d driven) clocks() (steady, wall int64) {
-	if jumping, ok := d.Driver.(interface{ Wall() int64 }); ok {
-		return d.Now(), jumping.Wall()
-	}
-	now := d.Now()
-	return now, now
+	return d.Now(), d.Wall()
 }
 
 func (d driven) waitEither(done, closed <-chan struct{}) {

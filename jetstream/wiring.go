@@ -2,10 +2,8 @@ package jetstream
 
 import (
 	"errors"
-	"time"
 
 	"peregrine/internal/base/memory"
-	"peregrine/internal/seams/delays"
 	"peregrine/internal/seams/drive"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
@@ -31,11 +29,11 @@ func open(o Options, core Core, log Log, disk vfs.FS) (_ *JetStream, err error) 
 	js := &JetStream{options: o, run: runnerFor(core), closed: make(chan struct{})}
 	js.maxHAAssets.Store(int64(o.MaxHAAssets))
 	js.env = &port.Env{Settings: o.settings(), Runtime: js.run, Clock: clock.New(js.run.clocks), Core: core, Log: log}
-	if c, ok := core.(interface{ LinkLoops() int }); ok {
-		js.env.LinkLoops = c.LinkLoops()
-	}
-	if c, ok := core.(interface{ Delays() *delays.Recorder }); ok {
-		js.env.Delays = c.Delays()
+	js.env.LinkLoops = core.LinkLoops()
+	js.env.Delays = core.Delays()
+	if d, ok := core.(drive.Driver); ok {
+		js.env.Level = d.FeatureLevel()
+		js.env.CreditDivisor = d.CreditDivisor()
 	}
 	js.setFeatureFlags(&o)
 	js.budget = budget.Within(memoryOf(core, o.heap), o.Shards, js.wakeShards)
@@ -63,8 +61,8 @@ func open(o Options, core Core, log Log, disk vfs.FS) (_ *JetStream, err error) 
 		RoomBytes: new(o.room(o.MaxStorage)), SpareBytes: o.spare(), Keys: o.CatalogKeys(), Budget: js.budget.Tree(),
 		Stream: opening.Options, Consumer: js.options.consumerKeys, Logf: log.Warnf,
 		Headroom:    js.budget.Headroom,
-		CPUs:        shardCPUs(core),
-		BusyPoll:    shardPolling(core),
+		CPUs:        core.ShardCPUs(),
+		BusyPoll:    core.BusyPoll(),
 		Damaged:     js.damaged, // only running shards call it
 		Unavailable: func(id engine.ID, err error) { js.health.Unavailable(id, err) },
 	})
@@ -106,22 +104,6 @@ func open(o Options, core Core, log Log, disk vfs.FS) (_ *JetStream, err error) 
 	js.startBackup(disk)
 	js.watch()
 	return js, nil
-}
-
-// shardPolling returns the time for which a core wants pinned shards to poll.
-func shardPolling(core Core) time.Duration {
-	if c, ok := core.(interface{ BusyPoll() time.Duration }); ok {
-		return c.BusyPoll()
-	}
-	return 0
-}
-
-// shardCPUs returns the CPUs to which a core wants the shards to be pinned, or nil.
-func shardCPUs(core Core) []int {
-	if c, ok := core.(interface{ ShardCPUs() []int }); ok {
-		return c.ShardCPUs()
-	}
-	return nil
 }
 
 // findStored describes the streams that the engine has opened. bytes is their reported size.

@@ -27,6 +27,8 @@ type Framing interface {
 	Last(err error) []byte
 	// Free is called when the connection has closed.
 	Free()
+	// Kept returns the bytes of input that wait for the rest of their frame or message.
+	Kept() int
 }
 
 // framing is the state of a Framing. Owned by the loop.

@@ -60,6 +60,8 @@ type testFraming struct {
 	freed   int
 }
 
+func (*testFraming) Kept() int { return 0 }
+
 func (f *testFraming) From(source io.Reader) { f.source = source }
 
 func (f *testFraming) Read(p []byte) (int, error) {

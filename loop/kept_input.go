@@ -40,9 +40,7 @@ func (s *secure) countInput() {
 		kept += (*bytes.Buffer)(unsafe.Add(unsafe.Pointer(s.conn), recordBuffer)).Cap()
 	}
 	if s.frames != nil {
-		if f, ok := s.frames.Framing.(interface{ Kept() int }); ok {
-			kept += f.Kept()
-		}
+		kept += s.frames.Kept()
 	}
 	s.c.loop.chunks.held += int64(kept - s.kept)
 	s.kept = kept

@@ -59,8 +59,7 @@ func (m *Message) entersHere() bool {
 	if m.From == nil || m.From.Owner == nil || m.Anew() {
 		return true
 	}
-	hub, ok := m.From.Owner.(interface{ LeadsToHub() bool })
-	return m.From.Kind != account.Routes && !(ok && hub.LeadsToHub())
+	return m.From.Kind != account.Routes && !m.From.Owner.LeadsToHub()
 }
 
 // capturable reports whether a capture would take the message.

@@ -206,8 +206,7 @@ func handledElsewhere(from *Origin, acc *Account) bool {
 	if from == nil {
 		return false
 	}
-	link, ok := from.Owner.(interface{ LeadsToHub() bool })
-	return from.Relays || (ok && (from.Account == acc || link.LeadsToHub()))
+	return from.Relays || (from.Owner != nil && (from.Account == acc || from.Owner.LeadsToHub()))
 }
 
 func (q *HandlerQueue) full(size int64, m *Message) bool {

@@ -17,6 +17,8 @@ type notebook struct {
 	done chan struct{}      // gets a value when all members of the group have left
 }
 
+func (*notebook) Drain(*Dispatcher) {}
+
 func (*notebook) Joined(*Dispatcher, string, string) {}
 
 func (b *notebook) Left(_ *Dispatcher, subject, queue string, count int32) {
@@ -69,6 +71,8 @@ func TestGroupLeavesAtOnce(t *testing.T) {
 
 // slowLedger needs the rest of a turn for each subscription that ends.
 type slowLedger struct{ turns chan int64 }
+
+func (slowLedger) Drain(*Dispatcher) {}
 
 func (slowLedger) Joined(*Dispatcher, string, string) {}
 

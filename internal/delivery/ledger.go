@@ -8,6 +8,8 @@ import "hash/maphash"
 type Ledger interface {
 	Joined(d *Dispatcher, subject, queue string)
 	Left(d *Dispatcher, subject, queue string, count int32)
+	// Drain keeps the messages that the loop of d has sent to other servers ahead of later ones of other loops. It runs on that loop.
+	Drain(d *Dispatcher)
 }
 
 // States of a subscription in the ledger of its account. The owner of the subscription and CountSubscriptions may change

@@ -15,6 +15,8 @@ type sums struct {
 	early []string // subjects that have ended before they began
 }
 
+func (*sums) Drain(*Dispatcher) {}
+
 func (s *sums) Joined(d *Dispatcher, subject, queue string) { s.Left(d, subject, queue, -1) }
 
 func (s *sums) Left(_ *Dispatcher, subject, _ string, count int32) {

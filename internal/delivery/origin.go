@@ -25,7 +25,7 @@ type Origin struct {
 	Kind       account.LinkKind // of the link in Owner
 	// Neighbour is the other server; nil for a client. It is set before the first message.
 	Neighbour *Neighbour
-	Owner     any // the link to another server that the origin belongs to; nil for a client
+	Owner     Link // the link to another server that the origin belongs to; nil for a client
 
 	// Written by the owning loop, read by others.
 	InMsgs  atomic.Int64
@@ -228,4 +228,12 @@ func (o *Origin) Issuer() string {
 		return o.Account.Name
 	}
 	return ""
+}
+
+// A Link is a connection to another server, perhaps with several sockets.
+type Link interface {
+	// LeadsToHub reports whether this server is a leaf node of the other one.
+	LeadsToHub() bool
+	// Pending returns the bytes that wait for all sockets.
+	Pending() int64
 }

@@ -78,7 +78,7 @@ const (
 // checkLink slows the current sender if r is a route or gateway with a backlog. A leaf link slows no sender, because one
 // low-bandwidth link would set the rate of a stream for all of its users.
 func (d *Dispatcher) checkLink(r Receiver) {
-	via, ok := r.(linked)
+	via, ok := r.(LinkReceiver)
 	if !ok {
 		return
 	}

@@ -101,7 +101,7 @@ func Destination(sub *Subscription) (local Receiver, link *Origin) {
 	case *bridgeImport:
 		local = via.b.to
 	}
-	if l, ok := local.(linked); ok {
+	if l, ok := local.(LinkReceiver); ok {
 		return nil, l.Link()
 	}
 	return local, nil

@@ -204,8 +204,9 @@ type farServer struct {
 	origin Origin
 }
 
-func (f *farServer) Link() *Origin     { return &f.origin }
-func (f *farServer) Account() *Account { return nil }
+func (f *farServer) Link() *Origin                 { return &f.origin }
+func (f *farServer) Unresponsive() bool            { return false }
+func (f *farServer) Avoided(*Dispatcher, *Message) {}
 
 // A request to a silent server is lost, so a source has to repeat it afterwards.
 func TestSilentServerServesNothing(t *testing.T) {

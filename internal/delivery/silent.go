@@ -19,17 +19,19 @@ import (
 // It is below the size at which a link slows its publishers down.
 const silentBacklog = 4 << 20
 
-// linked is implemented by receivers that forward messages to another server.
-type linked interface {
+// LinkReceiver is implemented by receivers that forward messages to another server.
+type LinkReceiver interface {
 	// Link returns the connection to that server.
 	Link() *Origin
-	// Account returns the account of the messages.
-	Account() *Account
+	// Unresponsive reports whether the link does not answer, but is not silent. That affects only queue groups.
+	Unresponsive() bool
+	// Avoided reports a message that does not take the link, because that is silent.
+	Avoided(*Dispatcher, *Message)
 }
 
 // linkOf returns the link behind a subscription, or nil.
 func linkOf(sub *Subscription) *Origin {
-	if l, ok := sub.Via.(linked); ok {
+	if l, ok := sub.Via.(LinkReceiver); ok {
 		return l.Link()
 	}
 	return nil
@@ -37,8 +39,8 @@ func linkOf(sub *Subscription) *Origin {
 
 // linkBacklog returns the bytes that wait for all connections of a link.
 func (o *Origin) linkBacklog() int64 {
-	if link, ok := o.Owner.(interface{ Pending() int64 }); ok {
-		return link.Pending()
+	if o.Owner != nil {
+		return o.Owner.Pending()
 	}
 	return o.Conn.Pending()
 }
@@ -92,25 +94,17 @@ func (d *Dispatcher) forward(m *Message, sub *Subscription) bool {
 	if isMark(sub.Queue) {
 		return false
 	}
-	link := linkOf(sub)
+	via, ok := sub.Via.(LinkReceiver)
 	switch {
-	case sub.Queue != "" && !m.lastResort && unresponsive(sub):
+	case !ok:
+	case sub.Queue != "" && !m.lastResort && via.Unresponsive():
 		m.avoided = true
 		return false
-	case link == nil || !link.Silent():
-	case m.avoids(sub, link):
-		if via, ok := sub.Via.(interface{ Avoided(*Dispatcher, *Message) }); ok {
-			via.Avoided(d, m)
-		}
+	case via.Link() != nil && via.Link().Silent() && m.avoids(sub, via.Link()):
+		via.Avoided(d, m)
 		return false
 	}
 	return sub.Via.Receive(d, m, sub)
-}
-
-// unresponsive reports whether the link behind a subscription does not answer, but is not silent. That affects only queue groups.
-func unresponsive(sub *Subscription) bool {
-	via, ok := sub.Via.(interface{ Unresponsive() bool })
-	return ok && via.Unresponsive()
 }
 
 // avoids reports whether the message must not go to a subscription behind a silent link.

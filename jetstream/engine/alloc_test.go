@@ -9,6 +9,7 @@ import (
 
 // rounds appends a round of messages in one turn.
 type rounds struct {
+	AppDefaults
 	streams []*StreamAsset
 	left    int
 	next    int

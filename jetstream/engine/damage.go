@@ -148,7 +148,7 @@ func (w *damageWatch) report(d Damage) {
 	if len(d.Errors)+len(d.Lost) > 0 {
 		w.shard.engine.options.Damaged(d)
 	}
-	if app, ok := w.shard.app.(interface{ Lost(ID) }); ok && len(d.Lost) > 0 {
+	if app := w.shard.app; app != nil && len(d.Lost) > 0 {
 		app.Lost(d.ID)
 	}
 }

@@ -24,6 +24,7 @@ func on(s *Shard, f func(*Shard)) {
 
 // marks is an application that does nothing but tell what is durable.
 type marks struct {
+	AppDefaults
 	s       *Shard
 	durable chan Mark
 	failed  chan error

@@ -153,9 +153,7 @@ func (s *Shard) expire(now int64) (more bool) {
 // ResumeExpiry tells the engine that the application has begun to serve the stream.
 func (st *StreamAsset) ResumeExpiry() { st.shard.schedule(st, 0) }
 
-// hearsExpiry reports whether the application is ready for App.Expired. A stream is open, and its group may lead, before it is
-// served. A message that expired then would get no delete marker.
+// hearsExpiry reports whether the application is ready for App.Expired.
 func (s *Shard) hearsExpiry(st *StreamAsset) bool {
-	app, ok := s.app.(interface{ Serves(*StreamAsset) bool })
-	return !ok || app.Serves(st)
+	return s.app == nil || s.app.Serves(st)
 }

@@ -153,7 +153,7 @@ func TestFoldersYieldToALoad(t *testing.T) {
 		s.CreateStream([]byte("s"), w.stream, func(st *StreamAsset, err error) { must(t, err); streams = append(streams, st) })
 		must(t, w.settle())
 	}
-	s.app = quiet{w.apps[0]}
+	s.app = quiet{player: w.apps[0]}
 	load := func(d time.Duration) {
 		for range d / (10 * time.Millisecond) {
 			_, err := streams[0].Messages.Append(&store.Message{Time: w.now, Subject: []byte("a")})

@@ -43,6 +43,7 @@ type cluster struct {
 
 // node is one server. It is the App of its shard and the transport of its raft shard.
 type node struct {
+	AppDefaults
 	c        *cluster
 	id       raft.ServerID
 	disk     *vfs.Mem

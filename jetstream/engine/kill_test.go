@@ -151,6 +151,7 @@ func killPayload(dst []byte, name string, seq uint64) []byte {
 
 // killer is the application of a child's shard.
 type killer struct {
+	AppDefaults
 	s       *Shard
 	t       *testing.T
 	payload []byte

@@ -15,6 +15,7 @@ import (
 // feeder is an application that changes streams as fast as it can and hands views of
 // their messages to readers.
 type feeder struct {
+	AppDefaults
 	s     *Shard
 	r     *rand.Rand
 	t     *testing.T

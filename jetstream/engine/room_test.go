@@ -276,7 +276,7 @@ func TestLogWriteWithoutSpace(t *testing.T) {
 	must(t, err)
 	for range 40 {
 		w.now += 1e9
-		s.app = quiet{w.apps[0]}
+		s.app = quiet{player: w.apps[0]}
 		s.Step(w.now)
 		for w.e.turn() {
 		}

@@ -109,8 +109,8 @@ func (e *Engine) Start(app func(*Shard) App) {
 		if app != nil {
 			s.app = app(s)
 		}
-		if checker, ok := s.app.(interface{ SetOwnerCheck(func()) }); ok {
-			checker.SetOwnerCheck(s.checkOwner)
+		if s.app != nil {
+			s.app.SetOwnerCheck(s.checkOwner)
 		}
 	}
 	e.measure() // the disk may be full before the first message

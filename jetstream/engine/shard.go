@@ -35,7 +35,21 @@ type App interface {
 	// Failed reports that a stream or consumer has stopped, or the whole shard
 	// if both are nil. From now on changes are refused; reads continue.
 	Failed(st *StreamAsset, c *ConsumerAsset, err error)
+	// Serves reports whether the application is ready for Expired. A stream is open, and its group may lead, before it is
+	// served. A message that expired then would get no delete marker.
+	Serves(*StreamAsset) bool
+	// Lost reports that damage has cost a stream messages.
+	Lost(ID)
+	// SetOwnerCheck is called once, before the first turn. check fails if its caller does not own the shard.
+	SetOwnerCheck(check func())
 }
+
+// AppDefaults has the methods of an App that serves each open stream, and keeps no state about its messages.
+type AppDefaults struct{}
+
+func (AppDefaults) Serves(*StreamAsset) bool { return true }
+func (AppDefaults) Lost(ID)                  {}
+func (AppDefaults) SetOwnerCheck(func())     {}
 
 // A Shard owns streams and consumers, on one goroutine. It collects their log
 // records and passes them to the log once in each step, so all changes of a

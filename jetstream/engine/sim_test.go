@@ -36,6 +36,7 @@ type sim struct {
 
 // player is the application of one shard of a sim. It makes random changes.
 type player struct {
+	AppDefaults
 	sim     *sim
 	s       *Shard
 	past    []moment
@@ -398,7 +399,10 @@ func (w *sim) play(rounds int) error {
 }
 
 // quiet is a player that makes no changes.
-type quiet struct{ *player }
+type quiet struct {
+	AppDefaults
+	*player
+}
 
 func (quiet) Turn(int64) bool { return false }
 
@@ -406,7 +410,7 @@ func (quiet) Turn(int64) bool { return false }
 func (w *sim) settle() error {
 	for range 2000 {
 		for _, s := range w.e.shards {
-			s.app = quiet{w.apps[s.index]}
+			s.app = quiet{player: w.apps[s.index]}
 			s.Step(w.now)
 			s.app = w.apps[s.index]
 		}

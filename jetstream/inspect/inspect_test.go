@@ -41,7 +41,10 @@ func options(keys []store.Key) engine.Options {
 }
 
 // application reports what is durable.
-type application struct{ durable chan engine.Mark }
+type application struct {
+	engine.AppDefaults
+	durable chan engine.Mark
+}
 
 func (a application) Turn(int64) bool { return false }
 func (a application) Durable(m engine.Mark) {
@@ -62,7 +65,7 @@ func directory(t testing.TB, keys []store.Key) (running, closed *vfs.Mem) {
 	o := options(keys)
 	e, _, err := engine.Open(disk, o)
 	must(t, err)
-	app := application{make(chan engine.Mark, 1)}
+	app := application{durable: make(chan engine.Mark, 1)}
 	e.Start(func(*engine.Shard) engine.App { return app })
 	on := func(f func(s *engine.Shard)) {
 		done := make(chan struct{})

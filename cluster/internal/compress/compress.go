@@ -104,6 +104,9 @@ func New(level string) *Framing {
 	return c
 }
 
+// Kept implements loop.Framing. The size of a chunk bounds the buffers of a link, so they are not counted.
+func (*Framing) Kept() int { return 0 }
+
 // Mode returns the present level. Any goroutine may call it.
 func (c *Framing) Mode() string { return *c.level.Load() }
 

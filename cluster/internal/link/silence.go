@@ -81,8 +81,7 @@ func (l *Link) watch(down func() bool) {
 // Link returns the connection that the forwarder writes to, so that package delivery can avoid a silent one.
 func (fw *Forwarder) Link() *delivery.Origin { return &fw.l.Origin }
 
-// Account returns the account whose messages the forwarder sends.
-func (fw *Forwarder) Account() *delivery.Account { return fw.acc }
-
 // Unresponsive tells package delivery that queue groups should prefer other members. Unlike silence, that needs no JetStream.
 func (fw *Forwarder) Unresponsive() bool { return fw.l.unresponsive.Load() && !fw.l.Silent() }
+
+var _ delivery.LinkReceiver = (*Forwarder)(nil)

@@ -13,6 +13,7 @@ import (
 
 // publisher is an application on a shard that appends messages with a window.
 type publisher struct {
+	engine.AppDefaults
 	shard   *engine.Shard
 	streams []*engine.StreamAsset
 	next    int // number of the next stream

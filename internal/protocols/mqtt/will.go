@@ -73,7 +73,7 @@ func (c *Conn) publishWill() {
 // drain keeps the messages that the loop of d has sent to other servers ahead of those of a client's next connection, which may be
 // on another loop. It runs on the loop of d.
 func (r *runner) drain(d *delivery.Dispatcher) {
-	if links, ok := delivery.ExchangeOf(r.account).Ledger().(interface{ Drain(*delivery.Dispatcher) }); ok {
+	if links := delivery.ExchangeOf(r.account).Ledger(); links != nil {
 		links.Drain(d)
 	}
 }

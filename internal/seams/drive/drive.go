@@ -3,8 +3,10 @@ package drive
 import (
 	"time"
 
+	"peregrine/internal/seams/peers"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
+	"peregrine/raft"
 )
 
 // A Driver runs all parts of one JetStream server on one goroutine. Only Wait runs other
@@ -27,4 +29,13 @@ type Driver interface {
 	// Wait runs the server until done is closed. The methods of JetStream that wait for a
 	// result call it: Stored, Totals, Report, Troubles and Farewell.
 	Wait(done <-chan struct{})
+	// Wall returns the time of the wall clock in Unix nanoseconds, which may jump. Monotonic never does.
+	Wall() int64
+	Monotonic() time.Duration
+	// AdjustRaft may change the options of all raft groups.
+	AdjustRaft(*raft.Options)
+	// FeatureLevel returns the level that the server announces.
+	FeatureLevel() peers.Level
+	// CreditDivisor returns the number by which the credit for publishes is divided.
+	CreditDivisor() int64
 }

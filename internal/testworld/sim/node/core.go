@@ -34,6 +34,7 @@ type Message struct {
 
 // core is the model of the messaging core. It implements jetstream.Core.
 type core struct {
+	jetstream.CoreDefaults
 	process    *process
 	js         *jetstream.JetStream
 	account    *account

@@ -1,9 +1,13 @@
 package port
 
 import (
+	"time"
+
 	"peregrine/internal/base/backpressure"
+	"peregrine/internal/base/memory"
 	"peregrine/internal/base/receipt"
 	"peregrine/internal/base/tracking"
+	"peregrine/internal/seams/delays"
 	"peregrine/internal/seams/peers"
 )
 
@@ -16,7 +20,28 @@ type Core interface {
 	Batch() Batch
 	// Room lets publishers continue that Take has asked to wait.
 	Room()
+	// LinkLoops returns the number of loops that serve the links to other servers, or 0.
+	LinkLoops() int
+	// ShardCPUs returns the CPUs to which the shards are pinned, or nil. Pinned shards poll for BusyPoll before they sleep.
+	ShardCPUs() []int
+	BusyPoll() time.Duration
+	// Memory returns the budget that the core shares with JetStream, or nil.
+	Memory() *memory.Budget
+	// Delays returns the recorder of slow events, or nil.
+	Delays() *delays.Recorder
+	// AccountUnknown reports whether this server lacks an account, and has no first lookup of it under way.
+	AccountUnknown(name string) bool
 }
+
+// CoreDefaults has the methods of a Core without links, pinned shards, a budget, a recorder or lookups of accounts.
+type CoreDefaults struct{}
+
+func (CoreDefaults) LinkLoops() int             { return 0 }
+func (CoreDefaults) ShardCPUs() []int           { return nil }
+func (CoreDefaults) BusyPoll() time.Duration    { return 0 }
+func (CoreDefaults) Memory() *memory.Budget     { return nil }
+func (CoreDefaults) Delays() *delays.Recorder   { return nil }
+func (CoreDefaults) AccountUnknown(string) bool { return false }
 
 // TrackingCore is a Core whose loops report to Outgoing.Tracker.
 type TrackingCore interface {

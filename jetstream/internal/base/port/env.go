@@ -64,6 +64,10 @@ type Env struct {
 	Losses                    Losses
 	Drops                     Drops
 	Rejected                  atomic.Uint64 // API requests, for lack of memory
+
+	// Only a simulation sets these. 0 stands for peers.LevelLatest, and for 1.
+	Level         peers.Level // that this server announces
+	CreditDivisor int64       // makes credit scarce
 }
 
 // ScopesAcks reports whether the subjects of acknowledgements have the domain and the account. That is the default in a

@@ -1,7 +1,4 @@
 package metagroup
 
 // AccountUnknown reports whether this server lacks an account, and has no first lookup of it under way. Any goroutine may call it.
-func (n *Node) AccountUnknown(name string) bool {
-	core, ok := n.env.Core.(interface{ AccountUnknown(name string) bool })
-	return ok && core.AccountUnknown(name)
-}
+func (n *Node) AccountUnknown(name string) bool { return n.env.Core.AccountUnknown(name) }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"peregrine/internal/seams/peers"
-	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/raft"
 )
@@ -15,14 +14,6 @@ import (
 type featureLevels struct {
 	node    *Node
 	lagging string // the last logged names of the members with a lower level
-}
-
-// ownLevel returns the feature level that this server announces. A simulation may lower it, to stand for an older release.
-func ownLevel(env *port.Env) peers.Level {
-	if core, ok := env.Core.(interface{ FeatureLevel() peers.Level }); ok {
-		return core.FeatureLevel()
-	}
-	return peers.LevelLatest
 }
 
 // refuseOutdated ends the connection to a server whose release is too old. Within one cluster, its route has been refused already.

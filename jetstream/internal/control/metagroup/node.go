@@ -164,7 +164,7 @@ func New(config Config) *Node {
 	if id.Cluster != 0 {
 		membershipTransitions.Enter(&n.membership, joined)
 	}
-	n.level = ownLevel(n.env)
+	n.level = cmp.Or(n.env.Level, peers.LevelLatest)
 	n.env.Levels.Reset()
 	n.local.init()
 	n.advisories = advisories{node: n, pending: map[uint64]*pendingAdvisory{}, answered: map[uint64]bool{}}

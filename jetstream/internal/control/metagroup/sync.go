@@ -74,11 +74,7 @@ func (ss *syncs) answer(to peers.ServerID, answer synced) {
 			n.send(to, &message{Synced: &answer})
 		}
 	}
-	if g, ok := n.config.Group.(interface{ Confirm(done func()) }); ok {
-		g.Confirm(send)
-	} else {
-		send()
-	}
+	n.config.Group.Confirm(send)
 }
 
 func (ss *syncs) hear(answer synced) {

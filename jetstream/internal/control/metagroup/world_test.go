@@ -313,6 +313,8 @@ func (r *run) BeginRestore(*assignment.Stream, assignment.Replica, json.RawMessa
 
 type group struct{ *run }
 
+func (group) Confirm(done func()) { done() }
+
 func (g group) Open(self raft.ReplicaID, initialVoters, _ []raft.ReplicaID, events assignment.GroupEvents) {
 	g.group = events
 	if len(g.members.Voters) == 0 && slices.Contains(initialVoters, self) {

@@ -34,6 +34,7 @@ type timer struct {
 
 // server is everything around one router.
 type server struct {
+	port.CoreDefaults
 	port.Runtime // the router needs only the methods below
 	port.Place
 	w       *world

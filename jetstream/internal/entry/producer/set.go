@@ -71,8 +71,8 @@ func New(c Config) *Set {
 	for _, counter := range [...]*memory.Counter{&s.queued, &s.staged, &s.requests} {
 		counter.Attach(c.Budget.Pool(memory.Publishes))
 	}
-	if simulated, ok := c.Env.Core.(interface{ CreditDivisor() int64 }); ok {
-		s.divisor = simulated.CreditDivisor()
+	if divisor := c.Env.CreditDivisor; divisor != 0 {
+		s.divisor = divisor
 	}
 	c.View.Observe(s.assigned)
 	return s

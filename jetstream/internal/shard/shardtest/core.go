@@ -59,7 +59,10 @@ func (m Message) summary() string {
 }
 
 // core implements port.Core.
-type core struct{ *Shard }
+type core struct {
+	port.CoreDefaults
+	*Shard
+}
 
 func (c core) Loops() int        { return 2 }
 func (c core) TracksDeliveries() {}

@@ -62,7 +62,7 @@ func New(t testing.TB) *Shard {
 	s := &Shard{T: t, script: scripted.New(t), disk: vfs.NewMem(), random: rand.NewChaCha8([32]byte{}), Last: map[string]Message{}}
 	s.now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano()
 	s.Place = NewPlace("A")
-	s.Env = &port.Env{Runtime: runtime{s}, Core: core{s}, Log: log{s.script}}
+	s.Env = &port.Env{Runtime: runtime{s}, Core: core{Shard: s}, Log: log{s.script}}
 	s.Env.MaxPayload, s.Env.MaxPending = 1<<20, 64<<20
 	s.open()
 	t.Cleanup(func() {

@@ -27,6 +27,8 @@ type Group interface {
 	SetMembers(voters, learners []raft.ReplicaID)
 	// SetLiving is raft.Replica.SetLiving. It also applies to the replicas of later calls of Open.
 	SetLiving(living, lost []raft.ReplicaID)
+	// Confirm calls done when a quorum has confirmed that this replica still leads, and never if the leadership ends first.
+	Confirm(done func())
 	// Transfer is raft.Replica.Transfer.
 	Transfer(to raft.ReplicaID, done func(error))
 }

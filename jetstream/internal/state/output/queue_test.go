@@ -10,6 +10,7 @@ import (
 
 // testCore has one loop, which delivers at once.
 type testCore struct {
+	port.CoreDefaults
 	*testing.T
 	set     *Set
 	local   testLog
