@@ -30,8 +30,8 @@ const (
 
 // Outdated returns the reason for refusing a server below LevelOldest.
 func Outdated(server string) string {
-	return fmt.Sprintf("server %q runs a Peregrine before 0.3.0: upgrade all servers to 0.3.0 first, or stop all of them before the upgrade",
-		server)
+	return fmt.Sprintf("server %q runs a Peregrine before 0.3.0: upgrade all servers to 0.3.0 first, "+
+		"or stop all of them before the upgrade", server)
 }
 
 // Levels tells which frames and records a server may use now. The meta group writes it, and any goroutine may read it. A nil

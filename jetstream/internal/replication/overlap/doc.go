@@ -1,6 +1,7 @@
 // Package overlap moves the leadership of a stream to another replica while publishes without a number arrive, and stores none of
 // them twice. Equal messages can be lost (decision 21). Such publishes find their leader by subject interest. They come from a hub, from
-// a routed server without JetStream, from a member that does not know the stream yet, and from everywhere during a move between clusters.
+// a routed server without JetStream, from a member that does not know the stream yet, and from everywhere during a move
+// between clusters.
 //
 // For a moment the leader and its successor both subscribe, so both get each message. The leader goes on working, and
 // notes in its entries which messages it has taken. The successor keeps the other ones, and takes them when it leads.
