@@ -88,7 +88,7 @@ func TestPublishesOutliveTheirLeader(t *testing.T) {
 	} {
 		for _, place := range []string{"follower", "no replica"} {
 			t.Run(fault.name+", client on "+place, func(t *testing.T) {
-				playBothPaths(t, 4, 1, func(c *scene) {
+				play(t, 4, 1, func(c *scene) {
 					c.create("S", "file", 3)
 					_, members := c.settle("S")
 					c.via = members[1]
@@ -124,7 +124,7 @@ func TestPublishesOutliveTheirLeader(t *testing.T) {
 }
 
 func TestPublishesWaitOnlyBrieflyWithoutAMajority(t *testing.T) {
-	playBothPaths(t, 3, 1, func(c *scene) {
+	play(t, 3, 1, func(c *scene) {
 		c.create("S", "file", 3)
 		_, members := c.settle("S")
 		c.via = members[1]

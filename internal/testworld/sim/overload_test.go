@@ -10,7 +10,7 @@ import (
 
 // Clients of all servers publish faster than the disks write. They wait on their own servers, and nothing is refused.
 func TestPublishersSlowDownToTheDisks(t *testing.T) {
-	playBothPaths(t, 3, 1, func(c *scene) {
+	play(t, 3, 1, func(c *scene) {
 		c.create("S", "file", 3)
 		_, members := c.settle("S")
 		var ears []ear
@@ -34,7 +34,7 @@ func TestPublishersSlowDownToTheDisks(t *testing.T) {
 		}
 		_, after := c.settle("S")
 		c.require(after[0] == members[0], "the leader has changed")
-		c.require(c.Counts["publisher held for another server"]+c.Counts["publisher without credit"] > 0, "no server has held a publisher")
+		c.require(c.Counts["publisher without credit"] > 0, "no server has held a publisher")
 	}, func(s *node.Settings) {
 		s.LogSegments, s.Segment, s.Uncommitted, s.BufferedMsgs, s.Shards = 8, 32<<10, 4<<20, 64, 1
 		s.CreditDivisor = 128

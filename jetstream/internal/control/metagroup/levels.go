@@ -21,7 +21,7 @@ func (n *Node) refuseOutdated(id peers.ServerID, p *peer) {
 	reason := peers.Outdated(p.statement.Name)
 	if !p.outdated {
 		p.outdated = true
-		n.env.Log.Errorf("JetStream refuses a peer, %s", reason)
+		n.env.Log.Warnf("JetStream refuses a peer, %s", reason)
 	}
 	peerTransitions.Enter(&p.state, peerClosed)
 	n.config.Network.Disconnect(id, errors.New(reason))
