@@ -2,4 +2,8 @@
 
 package vfs
 
-func readCached(int, []byte, int64) bool { return false }
+func readCached(int, []byte, int64) (read, missing bool) { return false, false }
+
+func prepareWatch(int) bool { return false }
+
+func resident([]byte) bool { return false }

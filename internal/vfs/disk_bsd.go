@@ -4,6 +4,8 @@ package vfs
 
 import "golang.org/x/sys/unix"
 
+func pageIn(b []byte) error { return touchPages(b) }
+
 func adviseHuge([]byte) {}
 
 // blockUnit returns the size of the blocks that statfs counts.

@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"sync/atomic"
@@ -19,6 +18,7 @@ type diskFile struct {
 	direct  atomic.Bool  // transfers bypass the page cache
 	closed  atomic.Bool  // the system may have reused fd for another file
 	unit    atomic.Int64 // see Sector; 0: not known yet
+	watched []byte       // see Watch; nobody touches these pages
 }
 
 func newDiskFile(d *Disk, name string, f *systemFile, aligned, direct bool) *diskFile {
@@ -35,7 +35,9 @@ func (f *diskFile) Fd() uintptr { return uintptr(f.fd) }
 
 // Close implements File.
 func (f *diskFile) Close() error {
-	f.closed.Store(true)
+	if !f.closed.Swap(true) {
+		_ = unmapCounted(f.watched) // no data depend on it
+	}
 	return wrap(f.systemFile.Close())
 }
 
@@ -127,51 +129,3 @@ func (f *diskFile) Size() (int64, error) {
 	}
 	return info.Size(), nil
 }
-
-// mappedBytes is the size of all open Mappings of the process.
-var mappedBytes atomic.Int64
-
-// Map implements File.
-func (f *diskFile) Map(size int64) (Mapping, error) {
-	if size == 0 {
-		return bytesMapping{}, nil
-	}
-	have, err := f.Size()
-	if err != nil {
-		return nil, err
-	}
-	if size < 0 || size > have {
-		return nil, fmt.Errorf("vfs: map %s: %d of %d bytes: %w", f.name, size, have, ErrFault)
-	}
-	if mappedBytes.Add(size) > mappedMax {
-		mappedBytes.Add(-size)
-		return nil, fmt.Errorf("vfs: map %s: beyond %d mapped bytes: %w", f.name, int64(mappedMax), errors.ErrUnsupported)
-	}
-	b, err := mapFile(f.fd, size)
-	if err != nil {
-		mappedBytes.Add(-size)
-		return nil, fmt.Errorf("vfs: map %s: %w", f.name, err)
-	}
-	return &diskMapping{b: b}, nil
-}
-
-// diskMapping is memory mapped from a file.
-type diskMapping struct{ b []byte }
-
-func (m *diskMapping) Bytes() []byte { return m.b }
-
-func (m *diskMapping) Close() error {
-	b := m.b
-	m.b = nil
-	if b == nil {
-		return nil
-	}
-	mappedBytes.Add(-int64(len(b)))
-	return wrap(unmap(b))
-}
-
-// bytesMapping is a mapping that needs no unmapping.
-type bytesMapping struct{ b []byte }
-
-func (m bytesMapping) Bytes() []byte { return m.b }
-func (m bytesMapping) Close() error  { return nil }

@@ -54,6 +54,15 @@ func cannotAllocate(err error) bool {
 	return errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS)
 }
 
+// pageIn brings mapped pages into memory, so that reading them causes no page fault.
+func pageIn(b []byte) error {
+	err := unix.Madvise(b, unix.MADV_POPULATE_READ)
+	if err == unix.EINVAL { // before Linux 5.14
+		return touchPages(b)
+	}
+	return err
+}
+
 // adviseHuge asks for huge pages. An error is ignored, because small pages work
 // too.
 func adviseHuge(b []byte) { _ = unix.Madvise(b, unix.MADV_HUGEPAGE) }

@@ -51,6 +51,14 @@ func mapFile(fd int, size int64) ([]byte, error) {
 	return unix.Mmap(fd, 0, int(size), unix.PROT_READ, unix.MAP_SHARED)
 }
 
+// touchPages brings mapped pages into memory on systems without a call for that purpose.
+func touchPages(b []byte) error {
+	if err := unix.Mlock(b); err != nil {
+		return err
+	}
+	return unix.Munlock(b)
+}
+
 func unmap(b []byte) error { return unix.Munmap(b) }
 
 // lockFile takes a shared or an exclusive lock. On NFS, an exclusive lock needs a file that is

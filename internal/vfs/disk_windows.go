@@ -10,11 +10,11 @@ import (
 // mappedMax is 0, because Windows neither cuts nor replaces a file that is mapped.
 const mappedMax = 0
 
-func mapFile(int, int64) ([]byte, error)         { return nil, errors.ErrUnsupported }
-func unmap([]byte) error                         { return errors.ErrUnsupported }
-func shareDisk(*diskFile, int64) (Shared, error) { return nil, errors.ErrUnsupported }
-func mapPages(int) ([]byte, error)               { return nil, errors.ErrUnsupported }
-func unmapPages([]byte)                          {}
+func mapFile(int, int64) ([]byte, error) { return nil, errors.ErrUnsupported }
+func pageIn([]byte) error                { return errors.ErrUnsupported }
+func unmap([]byte) error                 { return errors.ErrUnsupported }
+func mapPages(int) ([]byte, error)       { return nil, errors.ErrUnsupported }
+func unmapPages([]byte)                  {}
 
 // inode returns 0, because Windows tells the id of a file only through a handle.
 func inode(fs.FileInfo) uint64 { return 0 }

@@ -39,7 +39,8 @@
 // If a file system refuses direct I/O, at open or at the first transfer, Disk uses the
 // page cache and logs that once. Transfers on such a file must still be aligned, so code
 // is right on both kinds of file systems or on neither. Touching a mapping beyond the end
-// of a file that was cut is a bus error; Guard turns it into ErrFault.
+// of a file that was cut is a bus error; Mapping.Read turns it into ErrFault. System calls bring
+// mapped pages into memory, so Go code does not wait for the disk in a page fault.
 //
 // Another program may remove or move files that are in use. While a Disk holds a lock, it refuses
 // changes if its root is no longer the same directory; see Disk.Verify and Disk.Displaced.

@@ -5,10 +5,10 @@ import (
 	"runtime/debug"
 )
 
-// Guard runs read, which reads mapped memory. If the file has been cut and a
-// page is missing, Guard returns ErrFault; without Guard that would end the
+// guard runs access, which reads or writes mapped memory. If the file has been cut and a
+// page is missing, guard returns ErrFault; without guard that would end the
 // process. Other panics pass through. Only the calling goroutine is protected.
-func Guard(read func()) (err error) {
+func guard(access func()) (err error) {
 	before := debug.SetPanicOnFault(true)
 	defer func() {
 		debug.SetPanicOnFault(before)
@@ -23,6 +23,6 @@ func Guard(read func()) (err error) {
 			panic(r)
 		}
 	}()
-	read()
+	access()
 	return nil
 }

@@ -315,25 +315,26 @@ func TestGuard(t *testing.T) {
 	defer m.Close()
 	must(t, f.Truncate(100))
 	sum := 0
-	err = Guard(func() {
-		for _, c := range m.Bytes() {
+	wantIs(t, m.Read(make([]byte, 1), 2*BlockSize), ErrFault)
+	err = guard(func() {
+		for _, c := range m.(*diskMapping).b {
 			sum += int(c)
 		}
 	})
 	wantIs(t, err, ErrFault)
-	must(t, Guard(func() { sum += int(m.Bytes()[0]) }))
+	must(t, m.Read(make([]byte, 1), 0))
 	func() {
 		defer func() {
 			if r := recover(); r != "other" {
 				t.Fatalf("recovered %v", r)
 			}
 		}()
-		Guard(func() { panic("other") })
+		guard(func() { panic("other") })
 	}()
 	err = nil
 	func() {
 		defer func() { err, _ = recover().(error) }()
-		Guard(func() { _ = make([]int, 1)[sum] })
+		guard(func() { _ = make([]int, 1)[sum] })
 	}()
 	if err == nil || errors.Is(err, ErrFault) {
 		t.Fatalf("an index out of range became %v", err)

@@ -51,12 +51,12 @@ func TestShared(t *testing.T) {
 		t.Error("the file has the bytes after Reset")
 	}
 	check(s.Sync())
-	if s.(*diskShared).tells && s.Put(text, 0) {
+	if !s.MayWait() && s.Put(text, 0) {
 		t.Error("Put writes to a page that was written back")
 	}
 	put()
 	check(f.Truncate(0))
-	if err := s.Reset(0, 0, size); s.Put(text, 0) || !errors.Is(err, ErrFault) {
+	if err := s.Reset(0, 0, size); !s.MayWait() && (s.Put(text, 0) || !errors.Is(err, ErrFault)) {
 		t.Errorf("after the file was cut: %v", err)
 	}
 }

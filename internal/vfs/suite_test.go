@@ -288,17 +288,17 @@ func suiteMap(t *testing.T, fsys FS) {
 		return
 	}
 	must(t, err)
-	if string(m.Bytes()) != "hell" {
-		t.Fatalf("mapped %q", m.Bytes())
+	b := make([]byte, 3)
+	if must(t, m.Read(b, 1)); string(b) != "ell" {
+		t.Fatalf("mapped %q", b)
 	}
+	wantIs(t, m.Read(b, 2), ErrFault)
 	must(t, m.Close())
 	_, err = f.Map(6)
 	wantIs(t, err, ErrFault)
 	m, err = f.Map(0)
 	must(t, err)
-	if len(m.Bytes()) != 0 {
-		t.Fatal("bytes in an empty mapping")
-	}
+	wantIs(t, m.Read(b, 0), ErrFault)
 	must(t, m.Close())
 }
 

@@ -39,9 +39,8 @@ var (
 	ErrUnaligned = errors.New("vfs: unaligned direct transfer")
 	// ErrCrashed is the result of every call after a simulated crash.
 	ErrCrashed = errors.New("vfs: crashed")
-	// ErrFault means that a read of mapped memory touched a page that the file
-	// no longer has.
-	ErrFault = errors.New("vfs: mapped file is shorter than its mapping")
+	// ErrFault means that a page of a mapping is beyond the end of the file, or cannot be brought into memory.
+	ErrFault = errors.New("vfs: mapped page is not available")
 	// ErrLocked means that another process or another FS holds the lock.
 	ErrLocked = errors.New("vfs: locked by another process")
 	// ErrReadOnly means that a call would change a disk that was opened
@@ -119,12 +118,12 @@ type File interface {
 	Name() string
 }
 
-// A Mapping is a read-only view of a file.
+// A Mapping is a read-only view of a file. It does not expose its memory: a goroutine that waits in a page fault cannot be
+// preempted, so the next garbage collection would stop the whole process until the disk answers.
 type Mapping interface {
-	// Bytes returns the memory, which is shared and immutable until Close. If
-	// another process may have cut the file, read the memory inside Guard.
-	Bytes() []byte
-	// Close unmaps the memory, which must not be used afterwards.
+	// Read fills p with the bytes at off. It waits for the disk only in a system call. Errors: ErrFault.
+	Read(p []byte, off int64) error
+	// Close unmaps the memory.
 	Close() error
 }
 

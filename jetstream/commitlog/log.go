@@ -165,9 +165,9 @@ func (l *Log) wake() {
 	}
 }
 
-// Staging reports whether records can be committed when Append returns, see
+// Staging reports whether records can be committed when Append returns, and Append never waits for the device. See
 // Options.StagingBytes.
-func (l *Log) Staging() bool { return l.files.staging != nil }
+func (l *Log) Staging() bool { return l.files.staging != nil && !l.files.staging.shared.MayWait() }
 
 // Committed returns the end of the committed records.
 func (l *Log) Committed() Position { return Position(l.committed.Load()) }

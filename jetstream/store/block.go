@@ -249,13 +249,8 @@ func (s *Messages) readRecord(b *block, slot int) ([]byte, error) {
 		s.spend(stepsRead)
 		var m Message
 		var err error
-		if record, ok := s.cache.mapped(s.scratch.record[:0], b, c, from, to); ok {
-			if cap(record) <= 8<<10 { // each of thousands of streams has this buffer
-				s.scratch.record = record
-			}
-			if recordOf(record, &m, s.identity) == nil && m.Seq == b.first+Seq(slot) {
-				return record, nil
-			}
+		if record := s.cache.mapped(b, c, from, to); recordOf(record, &m, s.identity) == nil && m.Seq == b.first+Seq(slot) {
+			return record, nil
 		}
 		s.spend(stepsChunk)
 		if records, err = s.cache.chunkBytes(b, c); err != nil {

@@ -91,10 +91,20 @@ func (bf *blockFiles) mapFile(b *block) bool {
 	return err == nil
 }
 
-// readCached fills p from the page cache, if the file is open and that needs no wait.
+// watch opens the file of a block for readCached. The reader of the block reports an error.
+func (bf *blockFiles) watch(b *block) {
+	if bf.openFile(b) != nil {
+		return
+	}
+	if file, local := b.file.(localFile); local {
+		vfs.Watch(file.File)
+	}
+}
+
+// readCached fills p from the page cache, if the file is watched and that needs no wait.
 func (f *blockFile) readCached(p []byte, off int64) bool {
 	file, local := f.file.(localFile)
-	return local && vfs.ReadCached(file.File, p, off)
+	return local && vfs.ReadResident(file.File, p, off)
 }
 
 // closeBlock closes the open files of a block. They are only for reading, so errors do not matter.

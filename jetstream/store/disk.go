@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 
-	"peregrine/internal/base/park"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/seqset"
 )
@@ -219,32 +219,38 @@ func (cc *chunkCache) chunkBytes(b *block, c *chunk) ([]byte, error) {
 	return c.mem, nil
 }
 
-// mapped reads a record into dst through a memory mapping, without reading its
-// chunk. It returns false if that is impossible: the block must be sealed, and
-// neither compressed nor encrypted.
-func (cc *chunkCache) mapped(dst []byte, b *block, c *chunk, from, to uint32) ([]byte, bool) {
-	if cc == nil || !b.sealed || !c.place.written() {
-		return dst, false
+// mappedRun is the size of a read through a mapping that continues the last one. Each read takes a system call.
+const mappedRun = 4 << 10
+
+// mapped returns the bytes at the place of a record, through a memory mapping and without reading its chunk. They are borrowed. It
+// returns nil unless the block is sealed, and neither compressed nor encrypted. The caller checks the record's sum.
+func (cc *chunkCache) mapped(b *block, c *chunk, from, to uint32) []byte {
+	if cc == nil || !b.sealed || !c.place.written() || !cc.stream.plain() || to-c.start > c.place.stored {
+		return nil
 	}
 	s := cc.stream
 	if b.mapping == nil && (s.direct.blockPending(b) || !s.blockFiles.mapFile(b)) {
-		return dst, false
+		return nil
 	}
-	all := b.mapping.Bytes()
-	at := c.place.off + chunkHead + int64(from-c.start)
-	end := at + int64(to-from)
-	if end > c.place.off+chunkHead+int64(c.place.stored) || end > int64(len(all)) {
-		return dst, false
-	}
-	plain := false
-	park.Share() // a page fault may wait for the disk
-	err := vfs.Guard(func() {
-		head := all[c.place.off : c.place.off+chunkHead]
-		if plain = head[6] == codecNone && head[7] == uint8(NoCipher); plain {
-			dst = append(dst, all[at:end]...)
+	last := &s.scratch
+	off, size := c.place.off+chunkHead+int64(from-c.start), int64(to-from)
+	n := size
+	known := last.recordAt != address{} && last.recordAt.file() == b.key()
+	if at := off - last.recordAt.off; known && at > 0 && at <= int64(len(last.record)) {
+		if at+size <= int64(len(last.record)) {
+			return last.record[at : at+size : at+size]
 		}
-	})
-	return dst, plain && err == nil
+		n = max(size, min(mappedRun, int64(c.place.stored-(from-c.start))))
+	}
+	last.recordAt = address{}
+	bytes := slices.Grow(last.record[:0], int(n))[:n]
+	if b.mapping.Read(bytes, off) != nil {
+		return nil
+	}
+	if cap(bytes) <= 2*mappedRun { // each of thousands of streams has this buffer
+		last.record, last.recordAt = bytes, b.key().at(off)
+	}
+	return bytes[:size:size]
 }
 
 // loadColumns reads a block's columns from disk.

@@ -65,9 +65,10 @@ const firstStale = Seq(1) << 63
 
 // scratch is memory that queries reuse.
 type scratch struct {
-	log     []byte
-	record  []byte
-	viewing viewing
+	log      []byte
+	record   []byte
+	recordAt address // of record in its file, after chunkCache.mapped
+	viewing  viewing
 }
 
 // NewMemory returns an empty stream without files.

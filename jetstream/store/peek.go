@@ -42,7 +42,7 @@ func (s *Messages) Peek(seq Seq, m *Message) bool {
 		return false
 	}
 	record := slices.Grow(s.scratch.record[:0], size)[:size]
-	s.scratch.record = record
+	s.scratch.record, s.scratch.recordAt = record, address{}
 	if !b.readCached(record, c.place.off+chunkHead+int64(from-c.start)) || recordOf(record, m, s.identity) != nil || m.Seq != seq {
 		return false
 	}
@@ -56,7 +56,7 @@ func (s *Messages) Attach(v *View) { s.cache.attach(v) }
 
 func (cc *chunkCache) attach(v *View) {
 	if b, c := cc.chunkOf(v); c != nil && v.Separate() {
-		_ = cc.stream.blockFiles.openFile(b) // the reader reports an error
+		cc.stream.blockFiles.watch(b)
 	}
 }
 
