@@ -177,11 +177,14 @@ func TestCacheFollowsGets(t *testing.T) {
 func TestConsumersShareMemory(t *testing.T) {
 	const n, size, consumers = 8000, 1000, 60
 	c := newColdCore(t, api.StreamConfig{}, n, size, ownSubject)
+	smaller := *c.options
+	smaller.MemoryLimit = 256 << 20
+	c.js.Load().Reload(&smaller)
 	before := heapBytes()
 	for i := range consumers {
 		name, count := fmt.Sprint("C", i), 400
 		if i%10 == 0 {
-			count = 4000 // so many that it reads ahead
+			count = 4000 // so many that its reads grow
 		}
 		c.consumer(name, `"ack_policy":"none"`)
 		c.pull(name, size, upTo(1, count))
@@ -195,7 +198,7 @@ func TestConsumersShareMemory(t *testing.T) {
 	}
 	c.await("cooling", func(a *engine.StreamAsset) bool {
 		held := c.stream("S").Shard().Resources()
-		return held.Fetching == 0 && held.FetchBytes == 0 && c.js.Load().budget.Readers() == 0
+		return held.Fetching == 0 && held.FetchBytes == 0
 	})
 }
 

@@ -20,6 +20,7 @@ type cold struct {
 	views  []store.View
 	rooms  [2][]byte
 	turn   int
+	own    bool
 	seqs   []store.Seq // delivered
 }
 
@@ -33,17 +34,18 @@ func (p *cold) Deliver(d *Delivery) {
 
 func payloadOf(seq store.Seq) string { return fmt.Sprintf("%0100d", seq) }
 
-func (p *cold) Fetch(views []store.View) {
+func (p *cold) Fetch(views []store.View, own bool) {
 	if len(p.views) > 0 {
 		p.t.Fatal("two reads at a time")
 	}
 	p.views = append(p.views, views...)
+	p.own = own
 }
 
 // read ends the read that is under way.
 func (p *cold) read(c *Consumer) {
 	var room []byte
-	if len(p.views) > 1 {
+	if !p.own {
 		p.turn = 1 - p.turn
 		if p.rooms[p.turn] == nil {
 			p.rooms[p.turn] = make([]byte, 0, 1<<20)

@@ -48,6 +48,7 @@ type Consumer struct {
 	*pendingIndex     // emptyPendingIndex while nothing is pending
 
 	ahead   *lookahead      // the next messages; may be nil
+	listed  *readCache      // messages out of order; may be nil
 	buffer  *deliveryBuffer // nil: unused lately
 	transit *transit        // nil: unused lately
 
@@ -134,7 +135,7 @@ type deliveryBuffer struct {
 // Cool gives back memory that only a consumer in use needs. It returns false while messages
 // are being read or are in transit.
 func (c *Consumer) Cool() bool {
-	if c.ahead.busy() || c.keys.reading() {
+	if c.reading() {
 		return false
 	}
 	if len(c.transit.open()) > 0 && (c.awaitsResults() || c.transit.newest() != nil) {
@@ -144,7 +145,7 @@ func (c *Consumer) Cool() bool {
 	if c.keys != nil {
 		c.keys.cool()
 	}
-	c.ahead = c.ahead.clear()
+	c.forgetReads()
 	c.buffer = nil
 	c.state.Shrink()
 	compactPending(c, 4*keepMax)
@@ -405,7 +406,8 @@ func (c *Consumer) Passed(below store.Seq, _ int64) {
 
 // uncount forgets what the consumer knows of the messages that it has not delivered.
 func (c *Consumer) uncount() {
-	c.counted, c.ahead = false, c.ahead.clear()
+	c.counted = false
+	c.forgetReads()
 	if c.keys != nil {
 		c.keys.counted = false
 		c.keys.forgetUpcoming()
@@ -495,7 +497,7 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	c.spent = 0
 	c.pendingIndex = &emptyPendingIndex
 	c.transit = nil
-	c.ahead = c.ahead.clear()
+	c.forgetReads()
 	c.start.Next = seq
 	c.next = seq
 	c.counted = false
@@ -504,7 +506,7 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	c.passed = Skipped{}
 	c.replaceBacklog(nil)
 	if c.keys != nil {
-		c.keys = &keyOrder{cache: c.keys.cache}
+		c.keys = &keyOrder{}
 	}
 	if c.cfg.LastPerSubject { // a subject may have got a newer message since
 		c.start.Bound = c.lastStored()
@@ -543,5 +545,5 @@ func (c *Consumer) Close(code int, text string, ended bool) {
 		})
 	}
 	c.requests = requestList{}
-	c.ahead = c.ahead.clear()
+	c.forgetReads()
 }

@@ -34,7 +34,7 @@ func (c *Consumer) nextByKey(now int64) (candidate, outcome) {
 			if result != found {
 				return candidate{}, result
 			}
-			if result = c.loadListed(next.seq, c.listUpcoming); result == found {
+			if result = c.load(next.seq, c.listUpcoming); result == found {
 				c.readAhead(next.seq)
 			}
 			if result != nothing {
@@ -45,7 +45,7 @@ func (c *Consumer) nextByKey(now int64) (candidate, outcome) {
 		}
 		k := o.open[0].key
 		if len(k.returned) > 0 {
-			return candidate{seq: k.returned[0], key: k, source: fromReturned}, c.load(k.returned[0])
+			return candidate{seq: k.returned[0], key: k, source: fromReturned}, c.load(k.returned[0], nil)
 		}
 		if k.known == 0 && c.searchKey(k, false) != nil {
 			break
@@ -53,7 +53,7 @@ func (c *Consumer) nextByKey(now int64) (candidate, outcome) {
 		if k.known == 0 {
 			continue // the key has ended
 		}
-		if result := c.loadListed(k.next[0], c.listOpen); result != nothing {
+		if result := c.load(k.next[0], c.listOpen); result != nothing {
 			return candidate{seq: k.next[0], key: k, source: fromKey}, result
 		}
 		c.advance(k, now)
@@ -355,7 +355,7 @@ func (c *Consumer) deferred() uint64 {
 func (c *Consumer) listUpcoming(yield func(store.Seq) bool) {
 	o := c.keys
 	long := o.deferred > uint64(2*len(o.deferring)+keyNext) // looking at the keys is worth its time
-	from, _ := o.placeOf(o.cache.readTo + 1)
+	from, _ := o.placeOf(o.readTo + 1)
 	for _, next := range o.upcoming[o.head+from:] {
 		if long {
 			if k := c.keyOf(next.subject); k != nil && k.count >= keyNext {

@@ -64,7 +64,7 @@ func (c *Consumer) raiseFloor() {
 // arrange builds the state of keys and letters from the stored state, after a start or a change.
 func (c *Consumer) arrange(now int64) {
 	c.asserting = false
-	if (len(c.cfg.Keys) > 0 || c.keys.reading()) && c.skip.len() > 0 && c.state.Attribute(string(attrBacklog)) == nil {
+	if len(c.cfg.Keys) > 0 && c.skip.len() > 0 && c.state.Attribute(string(attrBacklog)) == nil {
 		c.replaceBacklog(c.collectBacklog())
 	}
 	c.loadKeys()

@@ -202,7 +202,7 @@ func (b *bench) Confirm(to string, _ int) {
 func (b *bench) Settled(seq store.Seq)    { b.settled = append(b.settled, seq) }
 func (b *bench) Advise(a *Advisory)       { b.events = append(b.events, *a) }
 func (b *bench) Listening(to string) bool { return !b.silent[to] }
-func (b *bench) Fetch(views []store.View) {
+func (b *bench) Fetch(views []store.View, _ bool) {
 	b.t.Fatalf("%d messages of a memory stream are on disk", len(views))
 }
 func (b *bench) NewID() string { b.ids++; return fmt.Sprintf("id%d", b.ids) }

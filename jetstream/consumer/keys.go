@@ -39,8 +39,9 @@ type keyOrder struct {
 
 	backlog  *backlog // may be nil
 	upcoming []located
-	head     int // of upcoming
-	cache    readCache
+	head     int       // of upcoming
+	readFrom store.Seq // the first upcoming message of the last read; at its delivery the next read begins
+	readTo   store.Seq // the last message of that read
 	spare    []*key
 
 	// The argument and the results of the last call of nameOf.
@@ -232,7 +233,7 @@ func (o *keyOrder) oldest() store.Seq {
 func (o *keyOrder) cool() {
 	o.upcoming = nil
 	o.head = 0
-	o.cache = readCache{}
+	o.readFrom, o.readTo = 0, 0
 	o.spare = nil
 	if o.byName.len == 0 {
 		o.byName = keyTable{}
@@ -248,13 +249,12 @@ func (c *Consumer) loadKeys() {
 	c.keys = nil
 	stored := c.state.Attributes()
 	backlog := readBacklog(stored, c.lastStored()+1)
-	if len(c.cfg.Keys) == 0 && backlog == nil && !old.reading() {
+	if len(c.cfg.Keys) == 0 && backlog == nil {
 		return
 	}
 	o := &keyOrder{backlog: backlog}
 	c.keys = o
 	if old != nil {
-		o.cache = old.cache
 		o.advised = old.advised
 	}
 	if backlog != nil {

@@ -17,7 +17,8 @@ type Limiter interface {
 }
 
 const (
-	aheadMin   = 64 // messages per lookup; grows while lookups return full results
+	aheadFirst = 8  // messages of the first lookup for a small pull request
+	aheadMin   = 64 // of the first lookup otherwise; lookups grow while they return full results
 	aheadMax   = 1024
 	aheadBytes = 128 << 10 // bytes per lookup, if the port is not a Limiter
 	aheadEntry = 128       // bytes that a message counts at least
@@ -51,8 +52,6 @@ type lookahead struct {
 	want    int       // number of messages for the next search; 0: aheadMin
 	from    store.Seq // the sequence at which the next search begins
 	waiting int       // number of entries that are being read
-
-	single entry // a message out of order: a repeated delivery, or a second attempt
 }
 
 type entry struct {
@@ -75,7 +74,7 @@ func newLookahead() *lookahead { return lookaheads.Get().(*lookahead) }
 
 // release frees the memory, unless messages are still being read.
 func (l *lookahead) release() *lookahead {
-	if l == nil || l.waiting > 0 || l.single.state == onDisk {
+	if l == nil || l.waiting > 0 {
 		return l
 	}
 	clear(l.entries)
@@ -95,12 +94,8 @@ func (l *lookahead) clear() *lookahead {
 		}
 		l.entries[i].seq = 0
 	}
-	l.single.seq = 0
 	l.from = 0
 	l.newest = false
-	if l.single.state != onDisk {
-		l.single.state = absent
-	}
 	return l.release()
 }
 
@@ -156,7 +151,7 @@ func (l *lookahead) fill(views []store.View, next store.Seq) (cold []store.View)
 	l.from = next
 	l.cold = l.cold[:0]
 	l.entries = slices.Grow(l.entries, len(views))[:n+len(views)]
-	on := 0
+	on, kept := 0, 0
 	for i := range views {
 		v := &views[i]
 		e := &l.entries[n+i]
@@ -167,7 +162,13 @@ func (l *lookahead) fill(views []store.View, next store.Seq) (cold []store.View)
 			on++
 		case v.Load(&e.msg) == nil:
 			e.state = present
+			if v.Kept() {
+				kept += v.Size()
+			}
 		}
+	}
+	if kept > 0 {
+		l.copyKept(views, kept)
 	}
 	l.waiting += on
 	l.cool = on > 0
@@ -180,6 +181,16 @@ func (l *lookahead) fill(views []store.View, next store.Seq) (cold []store.View)
 		}
 	}
 	return l.cold
+}
+
+// copyKept gives the last entries their own memory if they are in chunks that the stream may drop. They have size bytes.
+func (l *lookahead) copyKept(views []store.View, size int) {
+	memory := make([]byte, 0, size)
+	for i := range views {
+		if views[i].Kept() {
+			memory = l.entries[l.latest+i].msg.CopyTo(memory)
+		}
+	}
 }
 
 // first reads the first message into m. The outcome is nothing if there are no
@@ -212,54 +223,13 @@ func (l *lookahead) done(seq store.Seq) *lookahead {
 	return l
 }
 
-// readOne records that a single message is being read.
-func (l *lookahead) readOne(seq store.Seq) *lookahead {
-	if l == nil {
-		l = newLookahead()
-	}
-	l.single = entry{seq: seq, state: onDisk}
-	return l
-}
-
-// busy reports whether messages are being read. There is only one read at a
-// time.
-func (l *lookahead) busy() bool { return l != nil && (l.waiting > 0 || l.single.state == onDisk) }
-
-// doneSingle removes the single message after its delivery.
-func (l *lookahead) doneSingle() {
-	if l != nil && l.single.state != onDisk {
-		l.single = entry{}
-	}
-}
-
-// take reads the single message into m if it has the sequence seq. It also
-// returns true if a read is in progress, which has to end first.
-func (l *lookahead) take(seq store.Seq, m *store.Message) (bool, outcome) {
-	if l == nil {
-		return false, nothing
-	}
-	switch {
-	case l.single.state == onDisk:
-		return true, reading
-	case l.single.seq != seq || l.single.state == absent:
-		return false, nothing
-	}
-	*m = l.single.msg
-	return true, found
-}
+// busy reports whether messages are being read.
+func (l *lookahead) busy() bool { return l != nil && l.waiting > 0 }
 
 // fetched adds the messages that were read.
 func (l *lookahead) fetched(msgs []store.Message) *lookahead {
 	if l == nil {
 		return nil
-	}
-	if l.single.state == onDisk {
-		l.single.state = absent
-		if len(msgs) == 1 && msgs[0].Seq != 0 && msgs[0].Seq == l.single.seq {
-			l.single.state = present
-			l.single.msg = msgs[0]
-		}
-		return l
 	}
 	for i := range l.entries {
 		if e := &l.entries[i]; e.state == onDisk && len(msgs) > 0 {

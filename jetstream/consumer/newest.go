@@ -23,14 +23,14 @@ func (c *Consumer) newest() (candidate, outcome) {
 			}
 			return candidate{seq: seq, source: fromSkip}, found
 		case result == nothing && (c.ahead == nil || c.ahead.from <= want):
-			if c.ahead.busy() {
+			if c.reading() {
 				return candidate{}, reading
 			}
 			c.readNewest()
 			continue
 		}
 		// The message is gone, or reading it has failed.
-		if result = c.load(want); result != nothing {
+		if result = c.load(want, nil); result != nothing {
 			return candidate{seq: want, source: fromSkip}, result
 		}
 		c.skip.dropFirst()

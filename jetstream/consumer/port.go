@@ -21,8 +21,8 @@ type Port interface {
 	// Advise publishes an advisory.
 	Advise(a *Advisory)
 	// Fetch reads messages from disk. Consumer.Fetched receives them in this order. views is borrowed. There is one read at
-	// a time. The messages of a multi-message read stay valid until the read after the next one.
-	Fetch(views []store.View)
+	// a time. With own, the messages stay valid for ever. Otherwise they do until the second next read without own.
+	Fetch(views []store.View, own bool)
 	// Listening reports whether a message to this subject would reach a
 	// subscriber.
 	Listening(subject string) bool

@@ -8,90 +8,101 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// readCache has the messages that a consumer with keys has read from disk. Unlike a lookahead, it gives them out in any order.
+// readCache has the messages that a consumer has read from disk out of order: to repeat them, or because it has keys. Unlike a
+// lookahead, it gives them out in any order. A nil cache is empty.
 type readCache struct {
-	reads  []cachedRead // oldest first
-	asked  []store.Seq  // of the read under way
-	views  []store.View // scratch
-	bytes  int          // of all reads
-	ahead  store.Seq    // the first upcoming message of the last read; at its delivery the next read begins
-	readTo store.Seq    // the last message of that read
+	reads   []cachedRead // oldest first
+	asked   []store.Seq  // of the read under way
+	ignored bool         // the result of that read is not wanted
+	views   []store.View // scratch
+	bytes   int          // of all reads
+	again   int          // the number of messages to repeat that the last read has considered
 }
 
 type cachedRead struct {
-	seqs   []store.Seq     // ascending
-	msgs   []store.Message // like seqs; one without a sequence could not be read
-	memory []byte          // of msgs
+	seqs  []store.Seq     // ascending
+	msgs  []store.Message // like seqs; one without a sequence could not be read
+	left  int             // messages that were not delivered
+	bytes int
 }
-
-func (r *cachedRead) bytes() int { return cap(r.memory) + cap(r.msgs)*aheadEntry }
 
 // A read cache keeps at most cachedReadsMax reads, and the size of cachedFullReads full ones.
 const cachedReadsMax, cachedFullReads = 16, 3
 
-// reading reports whether a read is in progress. o may be nil.
-func (o *keyOrder) reading() bool { return o != nil && o.cache.asked != nil }
+func (s *readCache) reading() bool { return s != nil && s.asked != nil }
 
-func (s *readCache) find(seq store.Seq) *store.Message {
+// clear removes all messages, also those that are being read.
+func (s *readCache) clear() *readCache {
+	if !s.reading() {
+		return nil
+	}
+	return &readCache{asked: s.asked, ignored: true}
+}
+
+// find returns a message and the index of its read, or nil.
+func (s *readCache) find(seq store.Seq) (*store.Message, int) {
+	if s == nil {
+		return nil, 0
+	}
 	for i := len(s.reads) - 1; i >= 0; i-- {
 		r := &s.reads[i]
 		if seq < r.seqs[0] || seq > r.seqs[len(r.seqs)-1] {
 			continue
 		}
-		if at := seq - r.seqs[0]; at < store.Seq(len(r.seqs)) && r.seqs[at] == seq { // there are no gaps
-			return &r.msgs[at]
+		at := int(min(seq-r.seqs[0], store.Seq(len(r.seqs)-1)))
+		if r.seqs[at] != seq { // there are gaps
+			at, _ = slices.BinarySearch(r.seqs, seq)
 		}
-		if at, found := slices.BinarySearch(r.seqs, seq); found {
-			return &r.msgs[at]
+		if r.msgs[at].Seq == seq {
+			return &r.msgs[at], i
 		}
 	}
-	return nil
+	return nil, 0
 }
 
-// fetched keeps copies of the messages, because later reads use their memory again.
+// delivered frees a read after the delivery of its last message.
+func (s *readCache) delivered(seq store.Seq) {
+	if m, i := s.find(seq); m != nil {
+		if s.reads[i].left--; s.reads[i].left == 0 {
+			s.remove(i)
+		}
+	}
+}
+
+func (s *readCache) remove(i int) {
+	s.bytes -= s.reads[i].bytes
+	s.reads = slices.Delete(s.reads, i, i+1)
+}
+
+// fetched adds the messages of the read under way.
 func (s *readCache) fetched(msgs []store.Message, readBytes int) {
-	size := 0
+	r := cachedRead{seqs: s.asked, left: len(s.asked), bytes: len(s.asked) * aheadEntry}
+	s.asked = nil
+	if s.ignored {
+		s.ignored = false
+		return
+	}
+	r.msgs = make([]store.Message, len(r.seqs))
+	copy(r.msgs, msgs)
 	for i := range msgs {
-		size += len(msgs[i].Subject) + len(msgs[i].Header) + len(msgs[i].Payload)
+		r.bytes += len(msgs[i].Subject) + len(msgs[i].Header) + len(msgs[i].Payload)
 	}
-	var old cachedRead
-	for len(s.reads) == cachedReadsMax || (len(s.reads) > 1 && s.bytes+size+len(s.asked)*aheadEntry > cachedFullReads*readBytes) {
-		old = s.reads[0]
-		s.bytes -= old.bytes()
-		s.reads = slices.Delete(s.reads, 0, 1)
+	for len(s.reads) == cachedReadsMax || (len(s.reads) > 1 && s.bytes+r.bytes > cachedFullReads*readBytes) {
+		s.remove(0)
 	}
-	clear(old.msgs)
-	r := cachedRead{s.asked, reuse(old.msgs, len(s.asked)), reuse(old.memory, size)}
-	memory := r.memory[:0]
-	own := func(b []byte) []byte {
-		memory = append(memory, b...)
-		return memory[len(memory)-len(b) : len(memory) : len(memory)]
-	}
-	for i, m := range msgs[:min(len(msgs), len(r.msgs))] {
-		m.Subject = own(m.Subject)
-		m.Header = own(m.Header)
-		m.Payload = own(m.Payload)
-		r.msgs[i] = m
-	}
-	s.reads, s.asked, s.bytes = append(s.reads, r), nil, s.bytes+r.bytes()
+	s.reads = append(s.reads, r)
+	s.bytes += r.bytes
 }
 
-// reuse returns a list of n elements, in the memory of old if that has about the right size.
-func reuse[T any](old []T, n int) []T {
-	if cap(old) < n || cap(old) > n+n/4 {
-		return make([]T, n, n+n/16)
+// load reads one message into c.buffer.message. The outcome is nothing if it was removed. A read from disk includes the first
+// messages of soon, which may be nil.
+func (c *Consumer) load(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
+	if c.letters != nil && c.letters.Returned(seq, &c.buffer.message) {
+		return found
 	}
-	return old[:n]
-}
-
-// loadListed is load for a consumer with keys. A read from disk includes the first messages of soon.
-func (c *Consumer) loadListed(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
-	switch m := c.keys.cache.find(seq); {
-	case m != nil && m.Seq == seq && c.msgs.Has(seq):
+	if m, _ := c.listed.find(seq); m != nil && c.msgs.Has(seq) {
 		c.buffer.message = *m
 		return found
-	case m != nil:
-		return c.load(seq)
 	}
 	switch v, err := c.msgs.View(seq); {
 	case c.unavailable(err):
@@ -102,29 +113,43 @@ func (c *Consumer) loadListed(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
 		return found
 	case v.Hot():
 		return nothing
-	case !c.ahead.busy() && !c.keys.reading():
-		if seq >= c.frontier() { // the read cache has lost the messages that were read ahead, or never had them
-			c.keys.cache.readTo = 0
+	case !c.reading():
+		if c.keys != nil && seq >= c.frontier() { // the read cache has lost the messages that were read ahead, or never had them
+			c.keys.readTo = 0
 		}
 		c.readListed([]store.View{v}, soon)
 	}
 	return reading
 }
 
+// listAgain yields the next messages to repeat. Each call looks twice as far as the last one.
+func (c *Consumer) listAgain(yield func(store.Seq) bool) {
+	s := c.listed
+	s.again = min(max(2*s.again, c.demand()), aheadMax)
+	for i, seq := range c.again.seqs[c.again.head:][:min(s.again, c.again.len())] {
+		if at, queued := c.queued[seq]; queued && at == c.again.popped+uint64(i) && !yield(seq) {
+			return
+		}
+	}
+}
+
 // readListed starts a read of views, which has one element at most, and of the first messages of soon that are on disk.
 func (c *Consumer) readListed(views []store.View, soon iter.Seq[store.Seq]) {
-	s := &c.keys.cache
-	room := c.readBytes()
+	if c.listed == nil {
+		c.listed = &readCache{}
+	}
+	s := c.listed
+	room := c.readBytes() - store.Size(views)
 	views = append(s.views[:0], views...)
 	defer func() {
 		clear(views) // they would keep blocks in memory
 		s.views = views
 	}()
-	if len(views) > 0 {
-		room -= views[0].Size()
+	if soon == nil {
+		soon = func(func(store.Seq) bool) {}
 	}
 	for seq := range soon {
-		if (len(views) > 0 && seq == views[0].Seq()) || s.find(seq) != nil {
+		if m, _ := s.find(seq); m != nil || (len(views) > 0 && seq == views[0].Seq()) {
 			continue
 		}
 		v, err := c.msgs.View(seq)
@@ -144,19 +169,19 @@ func (c *Consumer) readListed(views []store.View, soon iter.Seq[store.Seq]) {
 	for i := range views {
 		s.asked[i] = views[i].Seq()
 	}
-	if s.asked[0] >= c.frontier() {
-		s.ahead, s.readTo = s.asked[0], s.asked[len(s.asked)-1]
+	if o := c.keys; o != nil && s.asked[0] >= c.frontier() {
+		o.readFrom, o.readTo = s.asked[0], s.asked[len(s.asked)-1]
 	}
-	c.port.Fetch(views)
+	c.port.Fetch(views, true)
 }
 
 // readAhead reads the next upcoming messages while those of the last read are delivered.
 func (c *Consumer) readAhead(delivering store.Seq) {
 	o := c.keys
-	if o.cache.ahead == 0 || delivering < o.cache.ahead || o.reading() || c.ahead.busy() {
+	if o.readFrom == 0 || delivering < o.readFrom || c.reading() {
 		return
 	}
-	o.cache.ahead = 0
+	o.readFrom = 0
 	if !o.backlog.unexamined() && len(o.upcoming)-o.head < upcomingAhead {
 		o.upcoming = slices.Delete(o.upcoming, 0, o.head)
 		o.head = 0

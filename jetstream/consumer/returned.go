@@ -228,7 +228,7 @@ func (l *Letters) nextReturned() (next candidate, ok bool) {
 			k = c.keyOf(next.subject)
 		}
 		if k == nil || (k.pending < k.max && len(k.returned) == 0) {
-			return next, c.load(next.seq) == found
+			return next, c.load(next.seq, nil) == found
 		}
 		at, _ := slices.BinarySearchFunc(k.returned, l.rankOf(next.seq), func(id store.Seq, r rank) int { return l.rankOf(id).compare(r) })
 		k.returned = slices.Insert(k.returned, at, next.seq)

@@ -142,7 +142,7 @@ func (c *Consumer) find(now int64) (candidate, outcome) {
 			c.again.pop()
 			continue
 		}
-		switch c.load(seq) {
+		switch c.load(seq, c.listAgain) {
 		case found:
 			return candidate{seq: seq, pending: p, source: fromAgain}, found
 		case reading:
@@ -170,36 +170,6 @@ func (c *Consumer) find(now int64) (candidate, outcome) {
 		return next, result
 	}
 	return c.following()
-}
-
-// load reads one message into c.buffer.message. The outcome is nothing if it was
-// removed.
-func (c *Consumer) load(seq store.Seq) outcome {
-	if c.letters != nil && c.letters.Returned(seq, &c.buffer.message) {
-		return found
-	}
-	if got, result := c.ahead.take(seq, &c.buffer.message); got {
-		return result
-	}
-	v, err := c.msgs.View(seq)
-	if c.unavailable(err) {
-		return reading
-	}
-	if err != nil {
-		return nothing
-	}
-	if v.Hot() {
-		if v.Load(&c.buffer.message) != nil {
-			return nothing
-		}
-		return found
-	}
-	if c.ahead.busy() || c.keys.reading() {
-		return reading
-	}
-	c.ahead = c.ahead.readOne(seq)
-	c.port.Fetch([]store.View{v})
-	return reading
 }
 
 // isDue reports whether a message may leave now. It is for consumers that keep
@@ -273,10 +243,10 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 	if !c.isReturned(next.seq) {
 		at.Stream = max(at.Stream, next.seq)
 	}
+	c.listed.delivered(next.seq)
 	switch next.source {
 	case fromAgain:
 		c.again.pop()
-		c.ahead.doneSingle()
 		delete(c.queued, next.seq)
 		delete(c.delayed, next.seq)
 		delete(c.copied, next.seq)
@@ -290,15 +260,12 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		c.await(&p)
 	case fromUpcoming:
 		c.passUpcoming()
-		c.ahead.doneSingle()
 	case fromKey:
 		c.advance(next.key, now)
-		c.ahead.doneSingle()
 	case fromReturned:
 		c.letters.takeReturned(next.key)
 	case fromSkip:
 		c.skip.dropFirst()
-		c.ahead.doneSingle()
 		c.ahead.done(next.seq)
 	default:
 		c.next = next.seq + 1
@@ -361,7 +328,7 @@ func (c *Consumer) following() (candidate, outcome) {
 			}
 			return candidate{seq: seq}, result
 		}
-		if c.ahead.busy() {
+		if c.reading() {
 			return candidate{}, reading
 		}
 		if c.counted && c.rest == 0 {
@@ -383,6 +350,7 @@ func (c *Consumer) lookAhead() bool {
 	l := c.ahead
 	if l == nil {
 		l = newLookahead()
+		l.want = min(c.demand(), aheadMin)
 	}
 	from := max(c.searchStart(), l.from)
 	var expected uint64
@@ -419,7 +387,7 @@ func (c *Consumer) lookAhead() bool {
 // read waits for memory.
 func readsAhead(c *Consumer) bool {
 	m := &c.buffer.message
-	return c.ahead.behind() && len(m.Header)+len(m.Payload) <= 8*c.readBytes()
+	return c.ahead.behind() && !c.reading() && len(m.Header)+len(m.Payload) <= 8*c.readBytes()
 }
 
 // readOn starts reading the messages after those already in the lookahead. If there are none, lookAhead finds that out later.
@@ -432,6 +400,23 @@ func (c *Consumer) readOn() {
 	if views, next, err := c.msgs.Views(c.cfg.Filter, l.from, l.room(c.readBytes())); err == nil && len(views) > 0 {
 		c.add(views, next)
 	}
+}
+
+// demand returns the number of messages that are worth a first read.
+func (c *Consumer) demand() int {
+	if r := c.requests.first; r != nil {
+		return max(r.Batch, aheadFirst)
+	}
+	return aheadMin
+}
+
+// reading reports whether messages are being read. There is only one read at a time.
+func (c *Consumer) reading() bool { return c.ahead.busy() || c.listed.reading() }
+
+// forgetReads drops all messages that were read in advance.
+func (c *Consumer) forgetReads() {
+	c.ahead = c.ahead.clear()
+	c.listed = c.listed.clear()
 }
 
 // readBytes returns the size of the messages that the consumer looks up at once.
@@ -452,7 +437,7 @@ func (c *Consumer) add(views []store.View, next store.Seq) {
 		views = views[:n]
 	}
 	if cold := c.ahead.fill(views, next); len(cold) > 0 {
-		c.port.Fetch(cold)
+		c.port.Fetch(cold, false)
 		clear(cold)
 	}
 	clear(views) // they would keep messages in memory
@@ -462,8 +447,8 @@ func (c *Consumer) add(views []store.View, next store.Seq) {
 // in the same order. A message without a sequence could not be read. The consumer
 // owns their memory from now on.
 func (c *Consumer) Fetched(msgs []store.Message) {
-	if c.keys.reading() {
-		c.keys.cache.fetched(msgs, c.readBytes())
+	if c.listed.reading() {
+		c.listed.fetched(msgs, c.readBytes())
 	} else {
 		c.ahead = c.ahead.fetched(msgs)
 	}

@@ -10,14 +10,14 @@ import (
 // idle takes what a consumer says and does nothing with it.
 type idle struct{ seq store.Seq }
 
-func (i *idle) Deliver(d *Delivery) { i.seq = d.Message.Seq }
-func (*idle) Tell(*Status)          {}
-func (*idle) Confirm(string, int)   {}
-func (*idle) Settled(store.Seq)     {}
-func (*idle) Advise(*Advisory)      {}
-func (*idle) Fetch([]store.View)    {}
-func (*idle) Listening(string) bool { return true }
-func (*idle) NewID() string         { return "id" }
+func (i *idle) Deliver(d *Delivery)    { i.seq = d.Message.Seq }
+func (*idle) Tell(*Status)             {}
+func (*idle) Confirm(string, int)      {}
+func (*idle) Settled(store.Seq)        {}
+func (*idle) Advise(*Advisory)         {}
+func (*idle) Fetch([]store.View, bool) {}
+func (*idle) Listening(string) bool    { return true }
+func (*idle) NewID() string            { return "id" }
 
 func flow(t testing.TB, cfg Config, n int) (*Consumer, *idle, int64) {
 	msgs, now := store.NewMemory(store.Options{}), int64(time.Hour)

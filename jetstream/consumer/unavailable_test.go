@@ -32,7 +32,7 @@ func newOutageBench(t *testing.T, cfg Config, policy DeliverPolicy, subjects ...
 	return b
 }
 
-func (b *outageBench) Fetch(views []store.View) { b.views = slices.Clone(views) }
+func (b *outageBench) Fetch(views []store.View, _ bool) { b.views = slices.Clone(views) }
 
 // wait lets time pass. Reads end when the disk is up, as the host of a stream does it.
 func (b *outageBench) wait(d time.Duration) {

@@ -16,7 +16,7 @@ import (
 //
 //	recent    Over the budget, the streams that have most write their chunks early and empty
 //	          their caches. At one and a half times the budget, Turn waits for these writes.
-//	popular   At the budget, no more chunks are kept. Each visit of trim frees the oldest ones.
+//	popular   At the budget, new chunks replace old ones. Each visit of trim also frees the oldest ones.
 //	columns   Over the budget, streams free the columns that they do not need repeatedly. At
 //	          four times the budget, they free all that were unused for a tick. Up to half
 //	          of the budget, key-value buckets keep theirs through pauses of up to bucketIdle.
@@ -91,11 +91,13 @@ func (e *Engine) budgets() (recent, popular, columns int64) {
 	return min(max(free/recentPart, recentMin), recentMax), free / popularPart, free / columnsPart
 }
 
-// Keep offers the records of a chunk that store.Messages.Missed has called popular. They stay
-// in memory if the budget has room, else they go to the stream's small cache.
+// Keep offers the records of a chunk from store.Chunks. At the limit of the budget, they replace the oldest such chunks of the stream.
+// If other streams have taken the budget, they go to the stream's small cache.
 func (st *StreamAsset) Keep(v *store.View, records []byte) {
 	e := st.shard.engine
-	if _, popular, _ := e.budgets(); e.memory.popular.Load()+int64(len(records)) <= popular {
+	_, popular, _ := e.budgets()
+	if stay := int64(st.memory.Popular) - max(e.memory.popular.Load()+int64(len(records))-popular, 0); stay >= 0 {
+		st.Messages.Unkeep(int(stay))
 		st.Messages.Keep(v, records)
 	} else {
 		st.Messages.Warm(v, records)

@@ -110,6 +110,7 @@ func (f *blockFile) readCached(p []byte, off int64) bool {
 // closeBlock closes the open files of a block. They are only for reading, so errors do not matter.
 func (bf *blockFiles) closeBlock(b *block) {
 	b.unmap()
+	b.cold = nil
 	if b.file != nil {
 		b.file.Close()
 		b.file = nil

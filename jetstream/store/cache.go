@@ -1,7 +1,5 @@
 package store
 
-import "slices"
-
 // A Footprint is the memory of a stream in files that the owner can get back, in bytes.
 type Footprint struct {
 	// Recent is the chunks that are not written yet, and the cache of written ones. See Shed.
@@ -218,7 +216,8 @@ func (cc *chunkCache) unkeep(bytes int) {
 		}
 		cc.extend(-int(p.c.size))
 	}
-	if cc.popular = slices.Delete(cc.popular, 0, n); len(cc.popular) == 0 {
+	clear(cc.popular[:n])
+	if cc.popular = cc.popular[n:]; len(cc.popular) == 0 {
 		cc.popular = nil
 	}
 }

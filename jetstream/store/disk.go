@@ -36,8 +36,7 @@ type Files struct {
 	// ReuseChunks fills the memory of written chunks again, for an owner that only appends. A message that Load returns is
 	// then valid only until the next call.
 	ReuseChunks bool
-	// Foreground makes a Reader read in advance on its caller's goroutine, and a Picker forget
-	// its chunk in Done. It is for simulations, whose reads must repeat.
+	// Foreground makes a Reader read in advance on its caller's goroutine. It is for simulations, whose reads must repeat.
 	Foreground bool
 	// Logf, if set, receives messages for operators.
 	Logf func(format string, args ...any)
@@ -106,6 +105,7 @@ type blockFile struct {
 	file       blockReader // for reading; nil if not open
 	bare       bool        // file was opened with vfs.Direct, so reads must be aligned
 	mapping    vfs.Mapping // of a sealed block; nil if not mapped
+	cold       *coldBlock  // shared by its views; nil: none was made lately
 	direct     *directFile // the file to which the log writes; nil: none
 	pending    int         // number of chunks that the log still has to write
 }

@@ -39,8 +39,8 @@
 //
 // One goroutine owns a Messages or a ConsumerState. It never waits: jobs write files (Work,
 // Job.Run, Finish), one at a time, on any goroutine. Time and randomness are passed in. One
-// exception: Load reads a message from disk at once if it is not in memory. View and Reader
-// read it on another goroutine instead. The memory of records never changes after it was
+// exception: Load reads a message from disk at once if it is not in memory. A View lets a Picker
+// or a Reader read it on another goroutine instead. The memory of records never changes after it was
 // written, so readers need no lock.
 //
 // Messages itself stores, removes and loads messages, and applies the limits. It forwards all other calls to its parts:
@@ -58,6 +58,15 @@
 //	repairer      finds damage, and replaces or gives up messages         scrub.go, patch.go
 //
 // A stream in memory has only the first three. Every read of a block goes through a blockSource (blockfolder.go).
+//
+// # Reading
+//
+// The page cache is the cache of stored bytes. The heap has only the newest chunks, popular ones, and those that were costly to decode.
+//
+//	the owner, for one record      mapping of a sealed block                 disk.go
+//	a get that must not wait       page cache, if the pages are there        peek.go
+//	consumers and other gets       page cache, on a reader goroutine         picker.go, whole_chunks.go
+//	backups, scrubs, replicas      past the page cache                       reader.go, scrub.go, pin.go
 //
 // # Cost
 //

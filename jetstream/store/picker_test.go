@@ -44,13 +44,16 @@ func TestPicker(t *testing.T) {
 		var p Picker
 		for range 30 {
 			views := someViews(t, s, r, Seq(1+r.IntN(n)), 1+r.IntN(400), 1<<r.IntN(6))
+			msgs := make([]Message, len(views))
+			buf := make([]byte, r.IntN(3)*Size(views)/2+r.IntN(Size(views)/4))
+			keep := Reusable(views, r.IntN(1<<20))
+			p.Read(views, msgs, buf, keep, func(err error) { t.Fatal(err) })
 			for i := range views {
-				var m Message
-				if err := p.Load(views[i:], &m); err != nil || !hasPayload(&m, views[i].seq) {
-					t.Fatalf("load %d: %d, %v", views[i].seq, m.Seq, err)
+				if !hasPayload(&msgs[i], views[i].seq) {
+					t.Fatalf("message %d is %d: %.20q", views[i].seq, msgs[i].Seq, msgs[i].Payload)
 				}
 			}
-			p.Done()
+			keep.Each(s.Keep)
 		}
 	}
 }
@@ -64,13 +67,17 @@ func TestPickerDamage(t *testing.T) {
 	name := views[0].cold.name
 	f := func(want error, first, last Seq) {
 		t.Helper()
-		var p Picker
-		defer p.Done()
-		for i := range views {
-			var m Message
-			seq, err := views[i].seq, p.Load(views[i:], &m)
-			if bad := seq >= first && seq <= last; (bad && !errors.Is(err, want)) || (!bad && (err != nil || !hasPayload(&m, seq))) {
-				t.Fatalf("load %d: %d, %v", seq, m.Seq, err)
+		msgs := make([]Message, len(views))
+		failures := Seq(0)
+		new(Picker).Read(views, msgs, nil, nil, func(err error) {
+			if failures++; !errors.Is(err, want) {
+				t.Fatal(err)
+			}
+		})
+		for i, m := range msgs {
+			seq := views[i].seq
+			if bad := seq >= first && seq <= last; (bad && m.Seq != 0) || (!bad && !hasPayload(&m, seq)) || failures != last-first+1 {
+				t.Fatalf("message %d is %d, with %d failures", seq, m.Seq, failures)
 			}
 		}
 	}
@@ -91,36 +98,6 @@ func TestPickerDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	f(ErrNotFound, 1, 200)
-}
-
-// Lent messages stay as they are during the next round, whatever the reader reads meanwhile.
-func TestLend(t *testing.T) {
-	const n = 20_000
-	s := coldStream(t, vfs.NewMem(), Files{}, n)
-	defer s.Close()
-	r := rand.New(rand.NewPCG(3, 4))
-	var reader Reader
-	var before []Message
-	for next := Seq(1); next <= n; {
-		reader.Round()
-		var now []Message
-		for _, v := range someViews(t, s, r, next, 1+r.IntN(2500), 1+r.IntN(2)) {
-			var m Message
-			if lent, err := reader.Lend(&v, &m); err != nil || !lent {
-				t.Fatalf("message %d: lent %t, %v", v.seq, lent, err)
-			}
-			now, next = append(now, m), v.seq+1
-		}
-		for _, p := range reader.ahead {
-			<-p.done
-		}
-		for _, m := range slices.Concat(before, now) {
-			if !hasPayload(&m, m.Seq) {
-				t.Fatalf("message %d has changed to %.20q", m.Seq, m.Payload)
-			}
-		}
-		before = now
-	}
 }
 
 // The pending messages of a consumer behave like a map.
@@ -189,10 +166,10 @@ func stir(t *testing.T, s *Messages, r *rand.Rand) {
 	case 2:
 		s.Unkeep(r.IntN(2000))
 	default:
-		var reader Reader
-		var m Message
-		if v, err := s.View(s.first + Seq(r.Uint64N(uint64(s.last+2-s.first)))); err == nil && reader.Load(&v, &m) == nil {
-			s.Keep(&v, reader.Chunk())
+		if v, err := s.View(s.first + Seq(r.Uint64N(uint64(s.last+2-s.first)))); err == nil && !v.Hot() {
+			keep := ChunkOf(&v)
+			new(Picker).Read([]View{v}, make([]Message, 1), nil, keep, func(error) {})
+			keep.Each(s.Keep)
 		}
 	}
 	if after := miscounted(s); after > before || after < 0 {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"sync/atomic"
 
 	"peregrine/internal/vfs"
@@ -16,11 +15,9 @@ const (
 	readAhead = 2       // number of pieces that are read in advance
 )
 
-// A Reader reads cold messages, that is messages that are only on disk. One
-// goroutine uses it. It keeps the data it has read. When messages are read in
-// order, it reads large pieces without filling the page cache, and reads the next
-// pieces in advance on goroutines that end by themselves. A Reader that has read
-// in order uses about 4 MiB, and 2 MiB more with Lend.
+// A Reader reads a whole stream once, as for a backup. It reads past the page cache, so it displaces nothing that clients need;
+// they use a Picker. One goroutine uses it. When messages are read in order, it reads large pieces, and the next ones in advance
+// on goroutines that end by themselves. It then uses about 4 MiB.
 //
 //	chunk ─▶ in the current piece ─▶ in a piece read in advance ─▶ read the chunk alone,
 //	         or a whole piece if the chunk follows the last one
@@ -37,11 +34,6 @@ type Reader struct {
 	piece *piece   // piece with the last chunk
 	ahead []*piece // pieces read in advance, in order
 	spare [][]byte // unused memory for pieces
-
-	lent    [2][][]byte // memory of pieces that Lend has used, in this round and in the one before
-	inPlace bool        // chunk is a part of piece
-
-	single bool // it reads each chunk alone, and nothing in advance
 }
 
 // piece is a run of adjacent chunks of one block that are read together.
@@ -52,7 +44,6 @@ type piece struct {
 	n        int // number of bytes that the file had
 	err      error
 	done     chan struct{} // closed when the piece has been read
-	lent     bool          // messages from Lend are in buf
 }
 
 // Load reads the message of a view into m. The content of m is borrowed until
@@ -86,48 +77,33 @@ func (r *Reader) load(v *View, m *Message) error {
 		}
 		return nil
 	}
+	var err error
 	if r.chunk == nil || r.block != v.cold || r.index != v.chunk {
-		if err := r.read(v.cold, v.chunk); err != nil {
-			record, err := v.spared(err)
-			if recordOf(record, m, v.bind) == nil && m.Seq == v.seq {
-				return nil
-			}
-			return err
-		}
+		err = r.read(v.cold, v.chunk)
 	}
-	if int(v.to) > len(r.chunk) {
+	return v.loadFrom(r.chunk, err, m)
+}
+
+// loadFrom reads the message of a cold view from the records of its chunk. err is the error of reading that chunk: the message's own
+// record may be intact then.
+func (v *View) loadFrom(records []byte, err error, m *Message) error {
+	if err != nil {
+		record, err := v.spared(err)
+		if recordOf(record, m, v.bind) == nil && m.Seq == v.seq {
+			return nil
+		}
+		return err
+	}
+	if int(v.to) > len(records) {
 		return fmt.Errorf("store: load %d: short chunk: %w", v.seq, ErrCorrupt)
 	}
 	// The sum of the chunk was already checked, which makes a check of the
 	// record's sum unnecessary.
-	if err := openRecord(r.chunk[v.from:v.to:v.to], m); err != nil || m.Seq != v.seq {
+	if err := openRecord(records[v.from:v.to:v.to], m); err != nil || m.Seq != v.seq {
 		return fmt.Errorf("store: load %d: %w", v.seq, ErrCorrupt)
 	}
 	return nil
 }
-
-// Lend is like Load, but avoids a copy for callers that keep messages for a while. If lent is
-// true, the content of m stays as it is until the second call of Round after this one.
-func (r *Reader) Lend(v *View, m *Message) (lent bool, err error) {
-	if err = r.Load(v, m); err != nil || v.cold == nil || r.chunk == nil || !r.inPlace {
-		return false, err
-	}
-	r.piece.lent = true
-	return true, nil
-}
-
-// Round ends the use of the messages that were lent before the last call of Round.
-func (r *Reader) Round() {
-	for _, buf := range r.lent[1] {
-		r.recycle(buf)
-	}
-	clear(r.lent[1])
-	r.lent[0], r.lent[1] = r.lent[1][:0], r.lent[0]
-}
-
-// Chunk returns the records of the chunk that the last message was in, for Messages.Warm.
-// The Reader must not be used again.
-func (r *Reader) Chunk() []byte { return r.chunk }
 
 // spared calls sparedRecords for the view's record.
 func (v *View) spared(damage error) ([]byte, error) {
@@ -147,7 +123,7 @@ func (r *Reader) read(b *coldBlock, index int) error {
 		r.block, r.index = b, index // the same block, as another view describes it
 		return nil
 	}
-	inOrder := !r.single && r.chunk != nil && r.block.follow(r.index).is(b, index)
+	inOrder := r.chunk != nil && r.block.follow(r.index).is(b, index)
 	if r.chunk = nil; r.codec == nil || r.codec.bind != b.bind || r.block == nil || r.block.files.Dir != b.files.Dir {
 		codec, err := b.format()
 		if err != nil {
@@ -174,11 +150,12 @@ func (r *Reader) read(b *coldBlock, index int) error {
 	return nil
 }
 
-// warm reads a block's columns into the page cache, because the stream's owner
-// will need them soon and should not wait for the disk. Errors are ignored here;
+// warm reads a block's columns into the page cache once, if the stream's owner will have to load them. Errors are ignored here;
 // the owner gets them when it reads the columns.
 func (c *coldBlock) warm() {
-	readThrough(c.source, c.key, c.index.off, c.index.off+c.index.room())
+	if c.index.written() && !c.warmed.Swap(true) {
+		readThrough(c.source, c.key, c.index.off, c.index.off+c.index.room())
+	}
 }
 
 // open checks a chunk of the piece and returns its records.
@@ -189,7 +166,7 @@ func (p *piece) open(r *Reader, b *coldBlock, index int) ([]byte, error) {
 		return nil, fmt.Errorf("store: read %s at %d: cut short: %w", b.name, place.off, ErrCorrupt)
 	}
 	chunk, inPlace, err := r.codec.openInPlace(r.plain[:0], p.buf[at:p.n], kindRecords, b.address(place), place)
-	if r.inPlace = inPlace; !inPlace {
+	if !inPlace {
 		r.plain = chunk
 	}
 	return chunk, err
@@ -215,15 +192,14 @@ func (r *Reader) pieceWith(b *coldBlock, index int, inOrder bool) (*piece, error
 	}
 	r.ahead = r.ahead[:0]
 	p := &piece{block: b, from: index, to: index + 1}
-	flag := vfs.Flag(0)
 	if inOrder {
-		p.to, flag = b.run(index), vfs.Direct
+		p.to = b.run(index)
 	}
 	p.buf = r.memory(p.size())
-	p.load(flag)
+	p.load()
 	if p.err != nil && p.to > p.from+1 {
 		p.to = p.from + 1 // the damage may be in the chunks after this one
-		p.load(0)
+		p.load()
 	}
 	if p.err != nil {
 		return nil, p.err
@@ -234,21 +210,10 @@ func (r *Reader) pieceWith(b *coldBlock, index int, inOrder bool) (*piece, error
 
 // turnTo makes a piece the current one.
 func (r *Reader) turnTo(p *piece) {
-	switch old := r.piece; {
-	case old == nil:
-	case !old.lent:
-		r.recycle(old.buf)
-	case len(r.lent[0]) < readAhead: // the garbage collector frees the others
-		r.lent[0] = append(r.lent[0], old.buf)
+	if r.piece != nil && len(r.spare) < readAhead {
+		r.spare = append(r.spare, r.piece.buf)
 	}
 	r.piece = p
-}
-
-// recycle keeps the memory of a piece for another one.
-func (r *Reader) recycle(buf []byte) {
-	if len(r.spare) < readAhead {
-		r.spare = append(r.spare, buf)
-	}
 }
 
 // memory returns a buffer of size bytes.
@@ -281,7 +246,7 @@ func (r *Reader) askAhead() {
 		p.buf = r.memory(max(p.size(), readBytes))
 		r.ahead = append(r.ahead, p)
 		b.files.background(func() {
-			p.load(vfs.Direct)
+			p.load()
 			close(p.done)
 		})
 	}
@@ -298,15 +263,12 @@ func (p *piece) size() int {
 }
 
 // load reads the piece. If the file ends earlier, that is not an error here.
-func (p *piece) load(flag vfs.Flag) {
+func (p *piece) load() {
 	b := p.block
 	p.n, p.err = 0, nil
-	f, err := b.source.open(b.key, flag)
+	f, err := b.open(vfs.Direct)
 	if err != nil {
-		if errors.Is(err, fs.ErrNotExist) {
-			err = ErrNotFound
-		}
-		p.err = fmt.Errorf("store: read %s: %w", b.name, err)
+		p.err = err
 		return
 	}
 	defer f.Close()

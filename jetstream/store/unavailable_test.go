@@ -74,10 +74,9 @@ func TestReadersDuringAnOutage(t *testing.T) {
 		"LoadPrev":         func(s *Messages) error { return s.LoadPrev(NewFilter("s.1"), 9, &m) },
 		"SequenceFromTime": func(s *Messages) error { _, err := s.SequenceFromTime(5); return err },
 		"Reader":           viewed(func(v View) error { return new(Reader).Load(&v, &m) }),
-		"Picker": viewed(func(v View) error {
-			var p Picker
-			defer p.Done()
-			return p.Load([]View{v}, &m)
+		"Picker": viewed(func(v View) (err error) {
+			new(Picker).Read([]View{v}, make([]Message, 1), nil, nil, func(failure error) { err = failure })
+			return err
 		}),
 		"Compact":     func(s *Messages) error { _, err := s.Compact(5); return err },
 		"Remove":      func(s *Messages) error { return s.Remove(5) },

@@ -1,6 +1,9 @@
 package store
 
-import "sort"
+import (
+	"sort"
+	"sync/atomic"
+)
 
 // A View is the place of a message, for a reader on another goroutine. The
 // stream's owner creates it, and the reader uses it once, soon afterwards. If
@@ -10,10 +13,13 @@ type View struct {
 	bind   uint64
 	record []byte // the record if it is in memory
 	cold   *coldBlock
-	chunk  int    // index of the chunk in the block
+	chunk  int    // index of the chunk in the block, or keptChunk
 	from   uint32 // offset of the record in the chunk
 	to     uint32
 }
+
+// keptChunk is View.chunk for a message in a chunk that Keep has added.
+const keptChunk = -1
 
 // coldBlock has everything needed to read a block from disk. It is shared and
 // immutable.
@@ -23,17 +29,17 @@ type coldBlock struct {
 	bind   uint64
 	source blockSource
 	key    fileKey
-	name   string     // of the file; it also tells the blocks of different streams apart
-	places []place    // places of the chunks, zero for chunks that are not on disk
-	index  place      // place of the columns if the owner will have to load them, otherwise zero
-	next   *coldBlock // next block when reading in order, nil if it is not known yet
+	name   string      // of the file; it also tells the blocks of different streams apart
+	places []place     // places of the chunks, zero for chunks that are not on disk
+	sizes  []uint32    // of their records
+	warmed atomic.Bool // see warm; the only field that changes
+	index  place       // place of the columns if the owner will have to load them, otherwise zero
+	next   *coldBlock  // next block when reading in order, nil if it is not known yet
 }
 
-// viewing is what the owner remembers of the last view on disk, so that
-// consecutive views share one coldBlock.
+// viewing is what the owner remembers of the last view, because the next one is mostly in the same chunk.
 type viewing struct {
 	block *block
-	cold  *coldBlock
 	chunk int
 }
 
@@ -149,23 +155,25 @@ func (s *Messages) view(b *block, slot int) View {
 	}
 	if c.mem != nil {
 		v.record, c.private = c.mem[v.from:v.to:v.to], false
+		if c.popular {
+			v.chunk = keptChunk
+		}
 		return v
 	}
 	if v.record = s.repairer.patchOf(b, slot); v.record != nil {
 		return v
 	}
-	if w.cold == nil || w.cold.key != b.key() || i >= len(w.cold.places) || w.cold.places[i] != c.place {
-		w.cold = s.coldBlock(b)
+	if b.cold == nil || b.cold.key != b.key() || i >= len(b.cold.places) || b.cold.places[i] != c.place {
+		b.cold = s.coldBlock(b)
 		if next := s.blocks.indexOf(b.next()); next >= 0 && s.blocks[next] != b {
-			w.cold.next = s.coldBlock(s.blocks[next])
+			b.cold.next = s.coldBlock(s.blocks[next])
 		}
 	}
-	v.cold = w.cold
+	v.cold = b.cold
 	return v
 }
 
-// Warm puts the records of a chunk into memory that Reader.Chunk returned after it read the
-// message of v. So the next messages of that chunk need no reader.
+// Warm puts the records of a chunk from Chunks.Each into the stream's small cache. So the next messages of that chunk need no reader.
 func (s *Messages) Warm(v *View, records []byte) { s.cache.warm(v, records) }
 
 func (cc *chunkCache) warm(v *View, records []byte) {
@@ -181,7 +189,9 @@ func (s *Messages) coldBlock(b *block) *coldBlock {
 		c.index = b.index()
 	}
 	c.places = make([]place, len(b.chunks))
+	c.sizes = make([]uint32, len(b.chunks))
 	for i, chunk := range b.chunks {
+		c.sizes[i] = chunk.size
 		if !chunk.isPending() {
 			c.places[i] = chunk.place
 		}
@@ -194,3 +204,7 @@ func (c *coldBlock) address(p place) address { return c.key.at(p.off) }
 
 // Hot reports whether Load works without the disk.
 func (v *View) Hot() bool { return v.cold == nil }
+
+// Kept reports whether a Hot message is in a chunk that Keep has added. Who holds such a message for long should copy it, because it
+// would keep its whole chunk in memory after Unkeep.
+func (v *View) Kept() bool { return v.chunk == keptChunk }

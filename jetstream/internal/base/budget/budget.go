@@ -22,7 +22,6 @@ type Budget struct {
 
 	refused      atomic.Uint32 // Status.Refused
 	outboundFull atomic.Bool   // see OutboundFull
-	readers      atomic.Int64  // number of store.Readers that consumers have
 
 	mu      sync.Mutex // guards status and changed, and changes of share and refused
 	status  Status
@@ -172,35 +171,13 @@ func (b *Budget) holdsLittle() bool {
 // Inbox returns the default size of the messages that may wait for a shard.
 func (b *Budget) Inbox() int64 { return min(b.share.Load(), 32<<20) }
 
-// Output returns the size of a shard's undelivered messages at which its consumers and gets wait.
+// Output returns the size of a shard's undelivered messages at which its consumers and gets wait. Its consumers keep as much
+// for messages from disk.
 func (b *Budget) Output() int64 { return b.share.Load() }
 
-// Fetched returns the memory that the consumers of a shard keep for messages from disk.
-func (b *Budget) Fetched() int64 { return min(b.share.Load(), 3<<20) }
+// Decoded returns the size of the chunks that one read may decode for the cache of its stream.
+func (b *Budget) Decoded() int { return int(b.share.Load() / 4) }
 
 // Window returns the largest window of flow control. A client that stops reading leaves so many
 // bytes in the server.
 func (b *Budget) Window() int64 { return max(b.Free()/16, 1<<20) }
-
-// readerBytes is the memory of a consumer that reads ahead.
-const readerBytes = 7 << 20
-
-// TakeReader reports whether one more consumer may read ahead. If so, the caller must call
-// ReturnReader later.
-func (b *Budget) TakeReader() bool {
-	if b.readers.Add(1) <= min(b.Free()/16/readerBytes, max(b.shards, 2)) {
-		b.Pool(memory.ReadCaches).Add(readerBytes)
-		return true
-	}
-	b.readers.Add(-1)
-	return false
-}
-
-// ReturnReader undoes a successful TakeReader.
-func (b *Budget) ReturnReader() {
-	b.readers.Add(-1)
-	b.Pool(memory.ReadCaches).Add(-readerBytes)
-}
-
-// Readers returns the number of consumers that read ahead.
-func (b *Budget) Readers() int64 { return b.readers.Load() }

@@ -6,9 +6,8 @@
 // the memory that is free at present have these sizes, within their floors and ceilings:
 //
 //	1/6    messages that wait to be written, and the newest written ones (package engine)
-//	1/8    caches of streams with many gets (package engine)
+//	1/8    popular chunks, and decoded chunks of compressed or encrypted streams (package engine)
 //	1/16   indexes of blocks (package engine)
-//	1/16   readers that read ahead
 //	1/16   snapshots for other replicas, and as much for those from others (package catchup)
 //	1/32   messages that consumers have read and not delivered, and as much for reads under way
 //	1/32   messages on their way from loops to shards

@@ -46,7 +46,7 @@ func find(source *store.Messages, asked []store.Seq) (views []store.View, damage
 			damaged = append(damaged, seq)
 		} else if v, err := source.Stored(seq); err == nil && v.Size() <= SuppliedMax {
 			views = append(views, v)
-			if reads.Size(views) >= AnswerBytes {
+			if store.Size(views) >= AnswerBytes {
 				break
 			}
 		}

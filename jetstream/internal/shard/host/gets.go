@@ -32,11 +32,10 @@ type gets struct {
 }
 
 const (
-	GetsWaitingMax = 1 << 20   // bytes of queued requests at which reading from their clients pauses, if memory is plentiful
-	GetsReadingMax = 8 << 20   // bytes of running reads at which no other read begins
-	getsBegunMax   = 32        // incomplete answers at which no other answer begins
-	readBytes      = 8 << 10   // memory overhead of a read, excluding its messages
-	chunkBytes     = 128 << 10 // more memory of a read that keeps a whole chunk
+	GetsWaitingMax = 1 << 20 // bytes of queued requests at which reading from their clients pauses, if memory is plentiful
+	GetsReadingMax = 8 << 20 // bytes of running reads at which no other read begins
+	getsBegunMax   = 32      // incomplete answers at which no other answer begins
+	readBytes      = 8 << 10 // memory overhead of a read, excluding its messages
 )
 
 // LeavesGet reports whether a follower leaves a direct get of its server's client to the other replicas, because its shard
@@ -108,8 +107,7 @@ func (s *Shard) roomForGets() bool {
 
 // ReadForGet implements leader.Host.
 //
-// A single message is read alone. Its whole chunk is read and stays in memory if the chunk is popular,
-// or cannot be read in pages. Many messages are read in order, and are not asked for again.
+// A chunk stays in memory if it is popular, or if it had to be decoded for a small part of its content.
 func (st *Stream) ReadForGet(views []store.View, done func([]store.Message, error)) {
 	messages := st.asset.Messages
 	if len(views) == 1 {
@@ -121,28 +119,19 @@ func (st *Stream) ReadForGet(views []store.View, done func([]store.Message, erro
 		}
 	}
 	g := &st.shard.gets
-	size := reads.Size(views) + readBytes
-	var reader *store.Reader
-	popular := len(views) == 1 && messages.Missed(&views[0])
-	if popular || (len(views) == 1 && !views[0].Separate()) {
-		reader = new(store.Reader)
-		size += chunkBytes
+	j := reads.Job{Views: views, Keep: store.Reusable(views, st.shard.config.Budget.Decoded())}
+	if len(views) == 1 && messages.Missed(&views[0]) {
+		j.Keep = store.ChunkOf(&views[0])
 	}
-	g.reading.Add(int64(size))
+	size := j.Size() + readBytes
+	g.reading.Add(size)
 	r := &retriedRead{stream: st, epoch: st.epoch, views: views, deadline: st.shard.leaders.Now() + int64(scrubTimeout)}
 	r.done = func(msgs []store.Message) {
-		g.reading.Add(-int64(size))
-		switch {
-		case reader == nil || st.epoch != r.epoch || !st.stores():
-		case popular:
-			st.asset.Keep(&views[0], reader.Chunk())
-		default:
-			messages.Warm(&views[0], reader.Chunk())
-			st.asset.Measure()
-		}
+		g.reading.Add(-size)
 		done(msgs, st.unreadable(views, msgs, r.failure))
 	}
-	st.read(reads.Job{Reader: reader, Views: views, Failure: &r.failure, Done: r.finish}, st.doFirst)
+	j.Failure, j.Done = &r.failure, r.finish
+	st.read(j, st.doFirst)
 }
 
 // scrubTimeout is the time for which a get waits for the scrub of a damaged block.

@@ -27,7 +27,7 @@ func (q *readQueue) advance(s *Shard) {
 		j := q.waiting[0]
 		q.waiting[0] = reads.Job{}
 		q.waiting = q.waiting[1:]
-		size := int64(reads.Size(j.Views))
+		size := j.Size()
 		q.bytes += size
 		done := j.Done
 		j.Done = func(msgs []store.Message) {

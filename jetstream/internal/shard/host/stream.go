@@ -268,10 +268,12 @@ func (st *Stream) read(j reads.Job, post func(func())) {
 	done := j.Done
 	epoch := st.epoch
 	failure := j.Failure
+	keep := j.Keep
 	j.Done = func(msgs []store.Message) {
 		post(func() {
 			st.asset.Measure() // finding the messages may have loaded columns
 			if st.epoch == epoch && st.stores() {
+				keep.Each(st.asset.Keep)
 				st.readMoved(views, msgs, failure, st.shard.leaders.Now(), false, done)
 			} else {
 				done(msgs)

@@ -10,14 +10,13 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// fetches tracks the disk reads for a shard's consumers. A consumer keeps its buffers between reads. When the total exceeds
-// Budget.Fetched, the least recently used buffers are freed. When many consumers read at the same time, their reads are
-// smaller. Above Budget.Output, reads wait in order.
+// fetches tracks the disk reads for a shard's consumers. A consumer keeps its buffers between reads. Its reads grow with what it has
+// taken, up to an equal part of Budget.Output. When the total exceeds that limit, the least recently used buffers are freed. When the
+// running reads exceed it, further ones wait in order.
 type fetches struct {
 	users   list.List // of *Consumer, except those that wait; the last one has read most recently
-	bytes   int64     // memory of the users without a reader
-	running int       // reads that are in progress or wait
-	reading int64     // total message size of the running reads
+	bytes   int64     // memory of the users
+	reading int64     // memory of the running reads
 	waiting []*Consumer
 	counted memory.Counter // bytes, as of the last turn
 
@@ -30,41 +29,44 @@ type fetches struct {
 type fetch struct {
 	element *list.Element // in fetches.users
 	bytes   int64         // its part of fetches.bytes
-	run     int           // bytes recently read in sequence
-	reader  *store.Reader // reads ahead; nil for a short run, or if no reader is free
+	taken   int           // bytes of its reads so far, up to 2*fetchMax
 	busy    bool          // a read is in progress or waits
+	own     bool          // the messages of that read get their own memory
+	owned   [2]int        // the sizes of the last reads without a buffer, the newer one first
 	views   []store.View
-	// buffers hold the last two multi-message reads: one buffer is delivered while the next read fills the other.
+	// buffers hold the last two other reads: one buffer is delivered while the next read fills the other.
 	buffers [2][]byte
 	turn    int
 }
 
 const (
-	// A read covers fetchFirst bytes, up to fetchMax in a long run, and fetchAhead with a reader.
-	fetchMin, fetchFirst, fetchMax, fetchAhead = 8 << 10, 128 << 10, 512 << 10, 1 << 20
+	// A read covers fetchFirst bytes, and up to fetchMax for a consumer that goes on.
+	fetchMin, fetchFirst, fetchMax = 2 << 10, 128 << 10, 1 << 20
 	// fetchEntry is the list overhead of each message in a read.
 	fetchEntry = 512
-	// aheadAfter is the length of a run from which reading ahead is worth its memory.
-	aheadAfter = 2 << 20
+	// fetchFactor is the memory of a consumer for each byte of a read: two buffers, and the lists of small messages.
+	fetchFactor = 8
 )
 
 // ReadBytes implements consumer.Limiter.
 func (c *Consumer) ReadBytes() int {
 	s := c.set
-	want := fetchFirst
-	if c.fetch != nil && c.fetch.reader != nil {
-		return fetchAhead
-	}
+	want, users := fetchFirst, s.fetches.count()
 	if c.fetch != nil {
-		want = min(max(c.fetch.run/4, want), fetchMax)
+		want = max(c.fetch.taken/2, want)
+	} else {
+		users++
 	}
-	want = max(min(want, int(s.shared.Budget.Fetched())/(4*(s.fetches.running+1))), fetchMin)
+	want = max(min(want, int(s.shared.Budget.Output())/(fetchFactor*users)), fetchMin)
 	if !s.shared.Budget.Tree().Hard() {
 		return want
 	}
 	// Active consumers keep their messages and lists, also if those need no read.
 	return min(want, max(int(s.shared.Budget.Output())/s.fetches.countActive(c), fetchEntry))
 }
+
+// count returns the number of consumers with memory for reads.
+func (all *fetches) count() int { return all.users.Len() + len(all.waiting) }
 
 // countActive returns the number of consumers that have looked up messages lately, including c.
 func (all *fetches) countActive(c *Consumer) int {
@@ -85,7 +87,7 @@ func (all *fetches) countActive(c *Consumer) int {
 func (c *Consumer) WindowBytes() int { return int(min(c.set.shared.Budget.Window(), 1<<30)) }
 
 // Fetch implements consumer.Port.
-func (c *Consumer) Fetch(views []store.View) {
+func (c *Consumer) Fetch(views []store.View, own bool) {
 	s := c.set
 	if c.fetch == nil {
 		c.fetch = &fetch{element: s.fetches.users.PushBack(c)}
@@ -96,9 +98,12 @@ func (c *Consumer) Fetch(views []store.View) {
 	}
 	f.views = append(f.views[:0], views...)
 	f.busy = true
-	s.fetches.running++
+	f.own = own
+	if f.owned = [2]int{0, f.owned[0]}; !own {
+		f.owned[1] = 0
+	}
 	if all := &s.fetches; len(all.waiting) > 0 || all.reading >= s.shared.Budget.Output() {
-		all.charge(f, 0)
+		all.charge(f)
 		all.users.Remove(f.element) // limitFetches looks only at the first few
 		all.waiting = append(all.waiting, c)
 		return
@@ -110,9 +115,9 @@ func (c *Consumer) Fetch(views []store.View) {
 func (all *fetches) begin(c *Consumer) {
 	f := c.fetch
 	j := f.job(c.set.shared.Budget)
-	size := int64(reads.Size(f.views))
+	size := j.Size()
 	all.reading += size
-	all.charge(f, size)
+	all.charge(f)
 	j.Abandoned = c.ended
 	j.Done = func(msgs []store.Message) {
 		all.reading -= size
@@ -129,7 +134,6 @@ func (all *fetches) begin(c *Consumer) {
 func (all *fetches) end(c *Consumer) bool {
 	clear(c.fetch.views)
 	c.fetch.busy = false
-	all.running--
 	if c.gone {
 		c.dropFetch()
 	}
@@ -153,53 +157,32 @@ func (all *fetches) resume(s *Set) {
 
 // job returns the job that reads f.views.
 func (f *fetch) job(b *budget.Budget) reads.Job {
-	size, run := reads.Size(f.views), store.Run(f.views)
-	j := reads.Job{Reader: f.chooseReader(b, run), Views: f.views}
-	switch {
-	case len(f.views) == 1: // a message out of order may wait longer than the buffers do
-	case j.Reader != nil && f.views[0].Separate() && size >= run/4: // with fewer messages, lending would keep much unused memory
-		j.Lend = true
-	default:
-		j.Buffer = f.buffer(size)
+	size := store.Size(f.views)
+	f.taken = min(f.taken+size, 2*fetchMax)
+	j := reads.Job{Views: f.views, Keep: store.Reusable(f.views, b.Decoded())}
+	if f.own || len(f.views) == 1 { // a large message must not stay in a buffer
+		f.owned[0] = size
+	} else {
+		j.Buffer = f.buffer(size, len(f.views))
 	}
 	return j
 }
 
-// chooseReader returns the reader for f.views, or nil if they are read without one. run is the
-// result of store.Run.
-func (f *fetch) chooseReader(b *budget.Budget, run int) *store.Reader {
-	if run == 0 {
-		f.run = 0
-		return nil
-	}
-	if len(f.views) == 1 && run < fetchFirst {
-		return nil // probably a repeated delivery, which would disturb the reader's order
-	}
-	if f.run = min(f.run+run, 1<<30); f.reader == nil && f.run > aheadAfter && b.TakeReader() {
-		f.reader = new(store.Reader)
-	}
-	return f.reader
-}
-
-// buffer returns memory for size bytes of messages.
-func (f *fetch) buffer(size int) []byte {
+// buffer returns memory for n messages of size bytes together. It leaves room for the heads of records and chunks, which saves a copy.
+func (f *fetch) buffer(size, n int) []byte {
+	const recordBytes = 48
+	size += size/16 + n*recordBytes
 	f.turn = 1 - f.turn
 	buffer := &f.buffers[f.turn]
-	if cap(*buffer) < size || cap(*buffer) > 4*size+fetchMin {
-		*buffer = vfs.DirtyBuffer(size + size/8)
+	if cap(*buffer) < size || cap(*buffer) > 2*size+fetchMin {
+		*buffer = vfs.DirtyBuffer(size + size/16)
 	}
 	return (*buffer)[:0]
 }
 
-// charge counts the memory of a read. size is that of its messages, or 0 while it waits.
-func (all *fetches) charge(f *fetch, size int64) {
-	bytes := int64(cap(f.buffers[0]) + cap(f.buffers[1]) + cap(f.views)*fetchEntry)
-	if len(f.views) == 1 {
-		bytes += size
-	}
-	if f.reader != nil {
-		bytes = 0 // the budget counts a reader together with its messages
-	}
+// charge counts the memory of a consumer's reads.
+func (all *fetches) charge(f *fetch) {
+	bytes := int64(cap(f.buffers[0]) + cap(f.buffers[1]) + f.owned[0] + f.owned[1] + cap(f.views)*fetchEntry)
 	all.bytes += bytes - f.bytes
 	f.bytes = bytes
 	all.users.MoveToBack(f.element)
@@ -211,7 +194,7 @@ func (s *Set) limitFetches() {
 	const looks = 32 // bounds the work of a turn when nearly all consumers are active
 	all := &s.fetches
 	e := all.users.Front()
-	for kept := 0; e != nil && kept < looks && all.bytes > s.shared.Budget.Fetched(); {
+	for kept := 0; e != nil && kept < looks && all.bytes > s.shared.Budget.Output(); {
 		c := e.Value.(*Consumer)
 		e = e.Next()
 		if c.fetching() || (!c.gone && !c.rules.Cool()) {
@@ -222,12 +205,8 @@ func (s *Set) limitFetches() {
 	}
 }
 
-// fetching reports whether the consumer uses its memory for reading at present. A consumer that
-// reads ahead has much to lose, so it also keeps its memory between two pull requests.
-func (c *Consumer) fetching() bool {
-	const between = int64(100e6)
-	return c.ready || c.fetch.busy || c.stream.host.Paused() || (c.fetch.reader != nil && c.rules.LastUsed() > c.set.now-between)
-}
+// fetching reports whether the consumer uses its memory for reading at present.
+func (c *Consumer) fetching() bool { return c.ready || c.fetch.busy || c.stream.host.Paused() }
 
 // dropFetch frees the memory for reading. A read that is in progress keeps it.
 func (c *Consumer) dropFetch() {
@@ -235,9 +214,6 @@ func (c *Consumer) dropFetch() {
 	s := c.set
 	if f == nil || f.busy {
 		return
-	}
-	if f.reader != nil {
-		s.shared.Budget.ReturnReader()
 	}
 	s.fetches.users.Remove(f.element)
 	s.fetches.bytes -= f.bytes

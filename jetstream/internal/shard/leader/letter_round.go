@@ -62,7 +62,7 @@ func (r *letterRound) job(done func()) reads.Job {
 	for _, letter := range r.cold {
 		r.sorted = append(r.sorted, r.views[letter.view])
 	}
-	if size := reads.Size(r.sorted); size <= sentBytes {
+	if size := store.Size(r.sorted); size <= sentBytes {
 		r.buffer = slices.Grow(r.buffer, size)
 	}
 	// With Failure the job does not wait for an unavailable message, whose letter counts as refused and is sent again.

@@ -83,7 +83,7 @@ func copyHeaders(msgs []store.Message, views []store.View) (cold []store.View) {
 	for i := range views {
 		if m := &msgs[i]; views[i].Load(m) == nil {
 			m.Payload = nil
-			buf = reads.Copy(buf, m)
+			buf = m.CopyTo(buf)
 		} else {
 			*m = store.Message{}
 			cold = append(cold, views[i])

@@ -190,11 +190,10 @@ type Resources struct {
 	Timers     int
 	Stalled    []string // owners of timers that make no progress
 	Fetching   int      // consumers with memory for reads from disk
-	FetchBytes int64    // that memory, without readers that read ahead
+	FetchBytes int64    // that memory
 }
 
 // Resources returns the current resources.
 func (s *Set) Resources() Resources {
-	fetching := s.fetches.users.Len() + len(s.fetches.waiting)
-	return Resources{Timers: s.timers.Len(), Stalled: s.timers.Stalled(), Fetching: fetching, FetchBytes: s.fetches.bytes}
+	return Resources{Timers: s.timers.Len(), Stalled: s.timers.Stalled(), Fetching: s.fetches.count(), FetchBytes: s.fetches.bytes}
 }

@@ -40,7 +40,7 @@ func (o *origins) scan(done func(error)) {
 	}
 	complete := from == 1
 	scanned := map[string]origin.Position{}
-	s.scanCopies(from, new(store.Reader), func(p origin.Position, m *store.Message) bool {
+	s.scanCopies(from, func(p origin.Position, m *store.Message) bool {
 		complete = complete && (indexes[p.Index] != nil || o.positions[p.Index] != nil) && strings.Contains(p.Index, " ")
 		for _, index := range indexes[p.Index] {
 			if m.Seq > o.covered(index) { // an older header may be from before the origin went back
@@ -78,13 +78,13 @@ func (o *origins) scanForNew(done func(error)) {
 
 // scanCopies calls visit for the copied messages from a sequence on, until it returns false. The
 // message is borrowed. visit and done run on the shard.
-func (s *Stream) scanCopies(from store.Seq, reader *store.Reader, visit func(origin.Position, *store.Message) bool, done func(error)) {
+func (s *Stream) scanCopies(from store.Seq, visit func(origin.Position, *store.Message) bool, done func(error)) {
 	if s.gone {
 		done(api.ErrStreamNotFound.Err())
 		return
 	}
 	views := make([]store.View, 0, 256)
-	for size := 0; len(views) < cap(views) && size < fetchMax; {
+	for size := 0; len(views) < cap(views) && size < fetchMax/2; {
 		seq, err := s.rules.Messages().NextHeader(from)
 		if errors.Is(err, store.ErrNotFound) {
 			break
@@ -97,7 +97,7 @@ func (s *Stream) scanCopies(from store.Seq, reader *store.Reader, visit func(ori
 			break // the next call meets the error again
 		}
 		if err != nil {
-			if !s.retryLater(err, func() { s.scanCopies(from, reader, visit, done) }) {
+			if !s.retryLater(err, func() { s.scanCopies(from, visit, done) }) {
 				done(err)
 			}
 			return
@@ -110,14 +110,14 @@ func (s *Stream) scanCopies(from store.Seq, reader *store.Reader, visit func(ori
 		done(nil)
 		return
 	}
-	s.host.Read(reads.Job{Reader: reader, Views: views, Done: func(msgs []store.Message) {
+	s.host.Read(reads.Job{Views: views, Done: func(msgs []store.Message) {
 		for i := range msgs {
 			if p, ok := sourceOf(&msgs[i]); ok && !visit(p, &msgs[i]) {
 				done(nil)
 				return
 			}
 		}
-		s.scanCopies(from, reader, visit, done)
+		s.scanCopies(from, visit, done)
 	}})
 }
 
@@ -154,7 +154,7 @@ func (src *Source) Compare(number int, want origin.Position, m *api.StoredMsg) {
 		done(err)
 		return
 	}
-	s.scanCopies(from, new(store.Reader), func(p origin.Position, stored *store.Message) bool {
+	s.scanCopies(from, func(p origin.Position, stored *store.Message) bool {
 		same = p.Index == want.Index && p.Seq == want.Seq && bytes.Equal(stored.Payload, m.Data)
 		return !same
 	}, done)

@@ -6,7 +6,6 @@ import (
 
 	"peregrine/internal/formats/feed"
 	"peregrine/jetstream/backup"
-	"peregrine/jetstream/internal/state/reads"
 	"peregrine/jetstream/internal/state/serverheaders"
 	"peregrine/jetstream/store"
 )
@@ -62,7 +61,7 @@ func (f *feeding) add(m store.Message) error {
 		return fmt.Errorf("message sequence %d exceeds maximum payload size", m.Seq)
 	}
 	f.ids.add(&m, int64(f.config.DuplicateWindow))
-	f.bytes = reads.Copy(f.bytes, &m)
+	f.bytes = m.CopyTo(f.bytes)
 	if f.batch = append(f.batch, m); len(f.batch) < batchMessages && len(f.bytes) < batchBytes {
 		return nil
 	}

@@ -9,7 +9,6 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/internal/state/call"
-	"peregrine/jetstream/internal/state/reads"
 	"peregrine/jetstream/internal/state/serverheaders"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/seqset"
@@ -175,7 +174,7 @@ func (r *Restore) copyMessages(archive *backup.Reader, strict bool) error {
 				buf = make([]byte, 0, max(size, batchBytes/16))
 			}
 			bytes += size
-			buf = reads.Copy(buf, &m)
+			buf = m.CopyTo(buf)
 			batch = append(batch, m)
 		}
 		if err := r.await(func(done func(error)) { r.target.AddMessages(batch, done) }); err != nil {

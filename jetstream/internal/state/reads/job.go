@@ -4,16 +4,14 @@ import (
 	"errors"
 	"sync"
 
-	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 )
 
 // Job holds messages to read, in order.
 type Job struct {
-	Reader *store.Reader // only one job at a time uses it; nil: nothing is read in advance
 	Views  []store.View
-	Buffer []byte // memory for the messages; if it is too small, they get new memory
-	Lend   bool   // the messages may stay in the reader's memory, see store.Reader.Lend
+	Buffer []byte        // memory for the messages; if it is too small, they get new memory
+	Keep   *store.Chunks // are read whole, for the stream's cache; may be nil
 	// Done receives one message for each view. A message that could not be read has no sequence.
 	// Done is not called if the server stops first.
 	Done func([]store.Message)
@@ -45,27 +43,16 @@ func (j *Job) load() []store.Message {
 	} else {
 		out = make([]store.Message, len(j.Views))
 	}
-	buf := j.Buffer
-	if j.Lend {
-		j.Reader.Round()
-	} else if size := Size(j.Views); cap(buf) < size {
-		buf = vfs.DirtyBuffer(size)[:0]
-	}
 	picker := pickers.Get().(*store.Picker)
-	for i := range j.Views {
-		switch lent, err := j.loadOne(picker, i, &out[i]); {
-		case err != nil:
-			out[i] = store.Message{}
-			if j.Failure != nil && (*j.Failure == nil || gravity(err) >= max(gravity(*j.Failure), 1)) {
-				*j.Failure = err
-			}
-		case !lent:
-			buf = Copy(buf, &out[i])
-		}
-	}
-	picker.Done()
+	picker.Read(j.Views, out, j.Buffer, j.Keep, j.failed)
 	pickers.Put(picker)
 	return out
+}
+
+func (j *Job) failed(err error) {
+	if j.Failure != nil && (*j.Failure == nil || gravity(err) >= max(gravity(*j.Failure), 1)) {
+		*j.Failure = err
+	}
 }
 
 func gravity(err error) int {
@@ -78,33 +65,5 @@ func gravity(err error) int {
 	return 0
 }
 
-// loadOne reads the message of view i. Unless it is lent, its content is borrowed until the next call.
-func (j *Job) loadOne(picker *store.Picker, i int, m *store.Message) (lent bool, err error) {
-	switch {
-	case j.Reader == nil:
-		return false, picker.Load(j.Views[i:], m)
-	case j.Lend:
-		return j.Reader.Lend(&j.Views[i], m)
-	}
-	return false, j.Reader.Load(&j.Views[i], m)
-}
-
-// Size returns the size of the messages of views in bytes.
-func Size(views []store.View) (n int) {
-	for i := range views {
-		n += views[i].Size()
-	}
-	return n
-}
-
-// Copy appends the content of a message to buf, and makes the message refer to that copy.
-func Copy(buf []byte, m *store.Message) []byte {
-	from := len(buf)
-	buf = append(append(append(buf, m.Subject...), m.Header...), m.Payload...)
-	all := buf[from:len(buf):len(buf)]
-	a, b := len(m.Subject), len(m.Subject)+len(m.Header)
-	m.Subject = all[:a:a]
-	m.Header = all[a:b:b]
-	m.Payload = all[b:]
-	return buf
-}
+// Size returns the memory of the job's results in bytes.
+func (j *Job) Size() int64 { return int64(store.Size(j.Views) + j.Keep.Size()) }
