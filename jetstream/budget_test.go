@@ -28,9 +28,12 @@ type coldCore struct {
 func valueOf(seq, size int) string { return fmt.Sprintf("%-*d", size, seq) }
 
 // newColdCore stores n messages. subject returns the last token of each one's subject.
-func newColdCore(t *testing.T, cfg api.StreamConfig, n, size int, subject func(seq int) int) *coldCore {
+func newColdCore(t *testing.T, cfg api.StreamConfig, n, size int, subject func(seq int) int, changes ...func(*Options)) *coldCore {
 	c := &coldCore{testCore: newTestCore(t, 1)}
 	c.options = &Options{Shards: 1, MaxPayload: 1 << 20, MaxPending: 64 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30, MemoryLimit: 1 << 30}
+	for _, change := range changes {
+		change(c.options)
+	}
 	c.limits = Unlimited()
 	c.disk = vfs.NewFaulty(withoutSyncs(t), func(call vfs.Call) vfs.Fault {
 		if !strings.HasSuffix(call.Name, ".blk") {
@@ -80,17 +83,20 @@ func (c *coldCore) consumer(name, settings string) {
 	}
 }
 
-// pull expects the messages with these sequences.
-func (c *coldCore) pull(name string, size int, seqs []int) {
+// pull expects the messages with these sequences, and returns their reply subjects.
+func (c *coldCore) pull(name string, size int, seqs []int) (replies []string) {
 	c.t.Helper()
 	in := c.inbox("pulled." + name)
 	defer in.leave()
 	c.publish(0, "$JS.API.CONSUMER.MSG.NEXT.S."+name, in.subject, fmt.Sprintf(`{"batch":%d}`, len(seqs)))
 	for _, seq := range seqs {
-		if m := in.next(); m.Payload != valueOf(seq, size) {
+		m := in.next()
+		if m.Payload != valueOf(seq, size) {
 			c.t.Fatalf("%s: %q %.20q instead of message %d", name, m.Header, m.Payload, seq)
 		}
+		replies = append(replies, m.Reply)
 	}
+	return replies
 }
 
 // await waits until done, which runs on the shard of S, returns true.

@@ -1,6 +1,6 @@
 // Package overload runs three servers with too little CPU, memory or disk, and compares what they achieve with floors. Its
 // tests have the build tag overload, and `make overload` runs them. They need Linux, permission to create cgroups of
-// version 1 or 2, and for the row disk permission to mount a loop device.
+// version 1 or 2, and for the rows disk and stall permission to mount a loop device.
 //
 // # Words
 //

@@ -43,6 +43,7 @@ var rows = []row{
 	{"pages", pagesOfManySubjects},
 	{"objects", parallelObjectGets},
 	{"starts", startsWithMuchToRead},
+	{"stall", stalledDisk},
 	{"protocols", subscribersOfAllProtocols},
 	{"seeds", seeds},
 	{"v2", underCgroupV2},

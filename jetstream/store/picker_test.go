@@ -100,6 +100,32 @@ func TestPickerDamage(t *testing.T) {
 	f(ErrNotFound, 1, 200)
 }
 
+// A Picker reads neighbours with one call through the page cache, and allocates nothing for a message. Neither does a view.
+func TestPickerCost(t *testing.T) {
+	fsys := &countedFS{FS: vfs.NewMem()}
+	s := coldStream(t, fsys, Files{}, 6000)
+	defer s.Close()
+	fsys.direct.Store(0)
+	var p Picker
+	allocations := func(n int) float64 {
+		views := someViews(t, s, rand.New(rand.NewPCG(1, 2)), 1, n, 1)
+		msgs, buf := make([]Message, n), make([]byte, 2*Size(views))
+		return testing.AllocsPerRun(10, func() { p.Read(views, msgs, buf, nil, func(err error) { t.Fatal(err) }) })
+	}
+	if few, many := allocations(10), allocations(1000); many > few+4 || cap(p.scratch) > 0 || fsys.direct.Load() > 0 {
+		t.Errorf("%v and %v allocations, %d bytes to copy from, %d reads past the page cache", few, many, cap(p.scratch), fsys.direct.Load())
+	}
+	if n := testing.AllocsPerRun(10, func() {
+		for _, seq := range []Seq{1, 4000} {
+			if v, err := s.View(seq); err != nil || v.Hot() {
+				t.Fatalf("message %d is in memory, or: %v", seq, err)
+			}
+		}
+	}); n > 0 {
+		t.Errorf("%v allocations for views of two blocks", n)
+	}
+}
+
 // The pending messages of a consumer behave like a map.
 func TestPendingSet(t *testing.T) {
 	seeds.Each(t, 10, func(t *testing.T, seed uint64) {

@@ -117,8 +117,12 @@ func TestReadInOrder(t *testing.T) {
 			defer s.Close()
 			s.Remove(17)
 			fsys.direct.Store(0)
+			fsys.other.Store(0)
 			var r Reader
 			readAll(t, s, &r, Filter{}, sequences(n, func(s Seq) bool { return s != 17 }))
+			if cached := fsys.other.Load(); cached > 2*int64(len(s.blocks)) { // for their columns
+				t.Errorf("%d files were read through the page cache", cached)
+			}
 			pieces, chunks := fsys.direct.Load(), int64(r.Misses.Load())
 			if chunks < n/100 || pieces == 0 || pieces > chunks {
 				t.Errorf("%d chunks in %d pieces", chunks, pieces)
