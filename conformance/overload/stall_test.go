@@ -40,7 +40,7 @@ func init() {
 }
 
 const (
-	stallTime = 1500 * time.Millisecond
+	stallTime = 2 * time.Second
 	// A stream of stallMessages has a sealed block that is neither in the server's memory nor in the page cache.
 	stallMessages, stallSize = 3200, 4000
 )
@@ -120,12 +120,14 @@ func stalledDisk(t *testing.T) {
 			js, err := jetstream.New(harness.Connect(t, s), jetstream.WithDefaultTimeout(harness.Patience))
 			must(t, err)
 			for _, w := range streamWorks {
-				stream := coldStream(t, js, w)
-				atMost(t, w.name+", stalled device: longest core delay in ms", w.delayDuringStall(t, s, js, stream, outer, inner), 200)
-				if w.name == "publishes" {
-					atMost(t, w.name+", frozen file system: longest core delay in ms", w.delayDuringStall(t, s, js, stream, inner, inner), 200)
-				}
-				must(t, js.DeleteStream(t.Context(), w.name))
+				t.Run(w.name, func(t *testing.T) {
+					stream := coldStream(t, js, w)
+					atMost(t, "core delay in ms, stalled device", w.delayDuringStall(t, s, js, stream, outer, inner), 200)
+					if w.name == "publishes" {
+						atMost(t, "core delay in ms, frozen file system", w.delayDuringStall(t, s, js, stream, inner, inner), 200)
+					}
+					must(t, js.DeleteStream(t.Context(), w.name))
+				})
 			}
 		})
 	}
@@ -162,7 +164,7 @@ func (w streamWork) delayDuringStall(t *testing.T, s *harness.Server, js jetstre
 	must(t, exec.Command("fsfreeze", "-f", frozen).Run())
 	thaw := exec.Command("sh", "-c", `sleep "$0"; fsfreeze -u "$1"`, fmt.Sprint(stallTime.Seconds()), frozen)
 	must(t, thaw.Start())
-	ctx, cancel := context.WithTimeout(t.Context(), stallTime)
+	ctx, cancel := context.WithTimeout(t.Context(), stallTime*4/5) // the work that has piled up then takes the CPU
 	defer cancel()
 	var running sync.WaitGroup
 	// The device does not read while it waits for a write. This one also makes the kernel write back the server's pages.
