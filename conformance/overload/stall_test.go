@@ -3,7 +3,6 @@
 package overload
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -103,11 +102,12 @@ func stalledDisk(t *testing.T) {
 		t.Run(mode.name, func(t *testing.T) {
 			dir := t.TempDir()
 			outer, inner, config := filepath.Join(dir, "outer"), filepath.Join(dir, "outer", "inner"), filepath.Join(dir, "conf")
+			profiler := harness.FreePort(t)
 			mountDisk(t, outer)
 			mountDisk(t, inner)
-			must(t, os.WriteFile(config, fmt.Appendf(nil, "listen: %q\njetstream { store_dir: %q, sync_interval: %q }\n",
-				"127.0.0.1:-1", inner, mode.interval), 0o600))
-			command := []string{"env", "GOGC=10"} // a goroutine in a page fault stops the others at the next collection
+			must(t, os.WriteFile(config, fmt.Appendf(nil, "listen: %q\nprof_port: %d\njetstream { store_dir: %q, sync_interval: %q }\n",
+				"127.0.0.1:-1", profiler, inner, mode.interval), 0o600))
+			command := []string{"env"}
 			if mode.filtered {
 				program, err := os.Executable()
 				must(t, err)
@@ -116,6 +116,7 @@ func stalledDisk(t *testing.T) {
 			s := harness.Run(t, harness.Peregrine, append(command, harness.Binary(t, harness.Peregrine), "-c", config)...)
 			s.Addr = s.Await(`Listening for client connections on (\S+:\d+)$`)[1]
 			s.Await(`Server is ready$`)
+			s.Monitor = fmt.Sprint("127.0.0.1:", profiler)
 			undoAtEnd(t, `fsfreeze -u "$0" 2>/dev/null; fsfreeze -u "$1" 2>/dev/null; true`, outer, inner)
 			js, err := jetstream.New(harness.Connect(t, s), jetstream.WithDefaultTimeout(harness.Patience))
 			must(t, err)
@@ -176,22 +177,25 @@ func (w streamWork) delayDuringStall(t *testing.T, s *harness.Server, js jetstre
 			time.Sleep(time.Millisecond)
 		}
 	})
+	running.Go(func() { // a goroutine in a page fault stops all others at the next garbage collection
+		for ; ctx.Err() == nil; time.Sleep(stallTime / 8) {
+			if fetch(s.Monitor, "/debug/pprof/heap?gc=1") == nil {
+				t.Error("the profiler does not answer")
+			}
+		}
+	})
 	var longest time.Duration
 	for i := 0; ctx.Err() == nil; i++ {
 		nc := bystanders[i%len(bystanders)]
 		sub, err := nc.SubscribeSync("core")
 		must(t, err)
-		for k := range 50 { // garbage for the server
-			other, err := nc.SubscribeSync(fmt.Sprintf("visit.%d.%d.%s", i, k, bytes.Repeat([]byte("x"), 200)))
-			must(t, err)
-			must(t, other.Unsubscribe())
-		}
 		sent := time.Now()
 		must(t, nc.Publish("core", nil))
 		_, err = sub.NextMsg(harness.Patience)
 		must(t, err)
 		longest = max(longest, time.Since(sent))
 		must(t, sub.Unsubscribe())
+		time.Sleep(time.Millisecond)
 	}
 	must(t, thaw.Wait())
 	running.Wait()
