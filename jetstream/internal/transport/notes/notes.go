@@ -21,7 +21,9 @@ const (
 	PullsListed Kind = 18
 	// PullEnded names a pull request that has got its last message: consumer | a space | reply subject.
 	PullEnded Kind = 19
-	// The kinds 32 and 33 are in the logs of version 0.3.0 and before, and must get no other meaning.
+	// Idempotent and Refused are in the logs of version 0.3.0 and before. Nothing reads them, but their numbers stay reserved.
+	Idempotent Kind = 32
+	Refused    Kind = 33
 )
 
 // sizes has the least size of each kind of note in bytes, with its first byte. Two rows with the same number do not compile.
@@ -33,6 +35,8 @@ var sizes = [256]uint8{
 	MarkPulls:   25,
 	PullsListed: 17,
 	PullEnded:   4,
+	Idempotent:  26,
+	Refused:     23,
 }
 
 // Append appends the beginning of a note to dst.
