@@ -76,7 +76,9 @@ var withdrawals = []withdrawal{
 	}},
 	{name: "a removed user of leafnodes", not: allButLeaves, prepare: leafUsers, apply: func(g *guest) { g.replace(`"guest"`, "successor") }},
 	{name: "a changed password in leafnodes", not: allButLeaves, prepare: leafUsers, apply: func(g *guest) { g.replace(`"old"`, "new") }},
-	{name: "another account in leafnodes", not: allButLeaves, prepare: leafUsers, apply: func(g *guest) { g.replace("account: A", "account: B") }},
+	{name: "another account in leafnodes", not: allButLeaves, prepare: leafUsers, apply: func(g *guest) {
+		g.replace("account: A", "account: B")
+	}},
 	{name: "the first users of leafnodes", not: allButLeaves, apply: func(g *guest) {
 		leafUsers(g)
 		g.replace(`"guest"`, "successor")
