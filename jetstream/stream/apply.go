@@ -128,6 +128,7 @@ func (s *Stream) remember(op *Op, seq store.Seq) {
 	s.lastID = append(s.lastID[:0], op.ID...)
 	if len(op.ID) > 0 {
 		s.ids.add(op.ID, seq, op.Time)
+		s.rememberCopy(op, seq)
 		if _, held := s.messages.Held(); op.Kind == OpSkip || expires(op.TTL) || held == 0 { // or it exceeds max_bytes
 			s.ids.due = seq
 		}

@@ -3,6 +3,8 @@ package stream
 import (
 	"bytes"
 
+	"github.com/cespare/xxhash/v2"
+
 	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
@@ -66,7 +68,8 @@ func (s *Stream) checkForgotten(id []byte, now int64) *api.Error {
 
 // repeats reports whether the message in s.op is the same as message seq, which has its id. For a publisher, the id decides, unless
 // message seq is a copy. Other streams number their messages independently and have dropped retries already, so their copies must
-// have the same content. If message seq is gone, only a consumer's redelivery counts as the same.
+// have the same content. If message seq is gone, only a consumer's redelivery counts as the same,
+// and a copy that matches its digest.
 func (s *Stream) repeats(m *Message, seq store.Seq) bool {
 	var first store.Message
 	if !m.Sourced && !m.copied {
@@ -76,7 +79,7 @@ func (s *Stream) repeats(m *Message, seq store.Seq) bool {
 	delivered := len(m.Reply) > 0
 	if s.messages.Load(seq, &first) != nil {
 		ack, ok := api.ParseAck(m.Reply)
-		return ok && ack.Deliveries > 1
+		return (ok && ack.Deliveries > 1) || (m.Sourced && s.repeatsRemovedCopy(m, seq))
 	}
 	if !s.sameContent(m, &first) {
 		return false
@@ -84,6 +87,40 @@ func (s *Stream) repeats(m *Message, seq store.Seq) bool {
 	origin, position := originOf(m.Header, m.Sourced)
 	firstOrigin, firstPosition := originOf(first.Header, m.Sourced)
 	return delivered || !bytes.Equal(origin, firstOrigin) || bytes.Equal(position, firstPosition)
+}
+
+// copyDigest identifies a sourced message after its removal. Without it, the late copy from a redundant origin would replace the
+// newer value that has removed the first copy from a bucket.
+type copyDigest struct{ subject, payload, origin uint64 }
+
+func digestOf(op *Op, origin []byte) copyDigest {
+	return copyDigest{subject: xxhash.Sum64(op.Subject), payload: xxhash.Sum64(op.Payload), origin: xxhash.Sum64(origin)}
+}
+
+// rememberCopy keeps the digest of a sourced message for as long as its id.
+func (s *Stream) rememberCopy(op *Op, seq store.Seq) {
+	if len(s.config.Sources) < 2 || s.ids.window <= 0 {
+		return
+	}
+	origin, _ := originOf(op.Header, true)
+	if origin == nil {
+		return
+	}
+	if s.ids.copies == nil {
+		s.ids.copies = make(map[store.Seq]copyDigest)
+	}
+	s.ids.copies[seq] = digestOf(op, origin)
+}
+
+// repeatsRemovedCopy reports whether m, which is in s.op, has the content of the removed message seq, and another origin.
+func (s *Stream) repeatsRemovedCopy(m *Message, seq store.Seq) bool {
+	first, known := s.ids.copies[seq]
+	if !known {
+		return false
+	}
+	origin, _ := originOf(m.Header, true)
+	late := digestOf(&s.op, origin)
+	return late.subject == first.subject && late.payload == first.payload && late.origin != first.origin
 }
 
 // sameContent compares m, which is in s.op, with a stored message.

@@ -95,6 +95,32 @@ func TestCopyIsDroppedOnlyIfTheStreamHasIt(t *testing.T) {
 	}
 }
 
+// The late copy from a redundant origin does not replace the newer value that has removed the first copy.
+func TestLateCopyOfAReplacedValueIsDropped(t *testing.T) {
+	h := begin(t, func(c *api.StreamConfig) {
+		c.MaxMsgsPerSubject = 1
+		c.Sources = []*api.StreamSource{{Name: "A"}, {Name: "B"}}
+		c.DuplicateWindow = time.Minute
+	})
+	for i, c := range []struct {
+		origin, id, payload string
+		stored              bool
+	}{
+		{"A", "1", "old", true}, {"A", "2", "new", true}, {"B", "1", "old", false}, {"B", "2", "new", false},
+		{"B", "1", "other", true}, {"A", "2", "new", true},
+	} {
+		header := block("Nats-Msg-Id: "+c.id, fmt.Sprintf("Nats-Stream-Source: %s %d > > a", c.origin, i+1))
+		m := &Message{Subject: []byte("a"), Header: []byte(header), Payload: []byte(c.payload), Sourced: true}
+		if ack, _ := h.s.Publish(m, h.now, &h.out); ack.Error != nil || ack.Duplicate == c.stored {
+			t.Errorf("%+v: %+v", c, ack)
+		}
+	}
+	h.pass(3*time.Minute, time.Minute)
+	if n := len(h.s.ids.copies); n > 0 {
+		t.Errorf("%d digests outlive the duplicate window", n)
+	}
+}
+
 // deliver publishes a message with the id 1 as a push consumer of another stream does.
 func deliver(h *harness, origin string, deliveries int, payload string, headers ...string) api.PubAck {
 	m := &Message{Subject: []byte("a"), Reply: fmt.Appendf(nil, "$JS.ACK.%s.C.%d.1.1.1.0", origin, deliveries),

@@ -35,7 +35,8 @@ type ids struct {
 
 	forgotten int64 // HalveIDs has dropped ids up to this time; 0: none
 
-	earlier map[store.Seq]store.Seq // of a copy whose id was known: the previous message with that id
+	earlier map[store.Seq]store.Seq  // of a copy whose id was known: the previous message with that id
+	copies  map[store.Seq]copyDigest // of sourced messages, if the stream has several sources; not saved
 
 	hash func([]byte) uint64 // for tests; nil: xxh64
 }
@@ -174,10 +175,11 @@ func (d *ids) expire(now int64, most int) (more bool) {
 			delete(d.clashes, string(id))
 		}
 		delete(d.earlier, seq)
+		delete(d.copies, seq)
 		d.read = next
 	}
 	if len(d.index) == 0 {
-		d.index, d.clashes, d.earlier = nil, nil, nil // maps do not shrink
+		d.index, d.clashes, d.earlier, d.copies = nil, nil, nil, nil // maps do not shrink
 	}
 	return false
 }

@@ -18,7 +18,7 @@ func StateBytes(s *Stream, saved int) (ids, schedules int) {
 	if s.options.Saver != nil {
 		saved = max(saved, ids)
 	}
-	return indexEntry*(len(s.ids.index)+len(s.ids.earlier)) + ids + saved, schedule * len(s.schedules.heap)
+	return indexEntry*(len(s.ids.index)+len(s.ids.earlier)+len(s.ids.copies)) + ids + saved, schedule * len(s.schedules.heap)
 }
 
 // Adds reports what the message for which Options.Room runs would add to the memory of the stream: a subject, an id, or a
