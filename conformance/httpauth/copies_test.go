@@ -154,9 +154,23 @@ var copyWays = []struct {
 	{"a dead letter that outlives sender_info", "$DLQ.S.C.", func(x *shop) string {
 		x.send("secret.a")
 		harness.Reload(x.t, x.Server, `, sender_info: [ { account: SHOP, subjects: ["secret.>"] } ]`, "")
+		// Another server imports the letter, and does not know where it comes from.
+		edge := start(x.t, onlyAPI+fmt.Sprintf(`accounts {
+				SHOP { exports: [ { stream: "$DLQ.>" } ] }
+				BILLING { users: [ { user: bob, password: p } ], imports: [ { stream { account: SHOP, subject: "$DLQ.>" } } ] } }
+			leafnodes { remotes: [ { url: "nats://all:p@%s", account: SHOP } ] }`, x.Await(`Listening for leafnode connections on (\S+)`)[1]))
+		letters := subscribe(x.t, edge.connect(nats.UserInfo("bob", "p")), "$DLQ.>")
+		harness.Poll(x.t, "the import", func() bool {
+			check(x.t, x.admin.Publish("$DLQ.probe", nil))
+			_, err := letters.NextMsg(0)
+			return err == nil
+		})
 		check(x.t, must(x.consumer("S").Next()).Term())
-		contains(x.t, x.stored(x.js, "DLQ"), "alice")
-		return ""
+		for {
+			if m := next(x.t, letters); len(m.Data) > 0 {
+				return fmt.Sprint(m.Header, string(m.Data))
+			}
+		}
 	}},
 	{"a redrive", "$JSC.R.", func(x *shop) string {
 		x.deadLetter()
