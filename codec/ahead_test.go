@@ -3,6 +3,7 @@ package codec
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -13,42 +14,62 @@ func checkAhead(t testing.TB, a Ahead, b []byte, f *Frame, n int) {
 	if a.End == 0 {
 		return
 	}
-	if n != a.End || f.Op != OpPub || f.Reply != nil || f.Size != a.Size ||
-		string(f.Subject) != string(b[AheadSubject:a.Subject]) || string(f.Tail) != string(b[a.Subject+1:n]) {
+	if n != a.End || max(f.HeaderLen, 0) != a.Header || f.Size != a.Size || f.Line != a.Line() ||
+		string(f.Subject) != string(b[a.Start():a.Subject]) || string(f.Reply) != string(b[min(a.Subject+1, a.Reply):a.Reply]) ||
+		string(f.Tail) != string(b[a.Subject+1:n]) {
 		t.Fatalf("%.100q: Ahead found %+v, Next %d bytes: %+v", b, a, n, f)
 	}
 }
 
-// TestAhead: plain publishes are recognised, others are left to Next. The corpus of the
-// parser's tests says more about the others.
+// lookAhead returns the zero value for input that Ahead does not take.
+func lookAhead(p *Parser, b []byte) Ahead {
+	var a Ahead
+	if !p.Ahead(b, &a) {
+		return Ahead{}
+	}
+	return a
+}
+
+// Canonical publishes of any length are recognised. They and their neighbours with one changed byte parse as in the model of the grammar.
 func TestAhead(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
-	p := Parser{MaxPayload: 5000}
-	for range 5000 {
-		subject, size := strings.Repeat("s", 1+rng.IntN(40)), rng.IntN(1<<rng.IntN(13))
-		zeros := strings.Repeat("0", rng.IntN(3))
-		b := fmt.Appendf(nil, "PUB %s %s%d\r\n%s\r\nPING\r\n", subject, zeros, size, strings.Repeat("x", size))
-		a := p.Ahead(b)
-		if known := a.End != 0; known != (size <= 5000) {
-			t.Fatalf("%.60q: recognised: %v", b, known)
+	p := Parser{MaxPayload: 12000, HeadersOK: true}
+	for range 3000 {
+		line, size := "PUB "+strings.Repeat("s", 1+rng.IntN(1<<rng.IntN(9))), rng.IntN(1<<rng.IntN(15))
+		if rng.IntN(2) == 0 {
+			line += " " + strings.Repeat("r1"[rng.IntN(2):][:1], 1+rng.IntN(50))
 		}
-		if a.End != 0 {
+		if size > 0 && rng.IntN(2) == 0 {
+			line = fmt.Sprintf("H%s %d", line, 1+rng.IntN(size))
+		}
+		line += fmt.Sprintf(" %s%d\r\n", strings.Repeat("0", rng.IntN(3)), size)
+		b := []byte(line + strings.Repeat("x", size) + "\r\n" + strings.Repeat("PING\r\n", rng.IntN(2)*25))
+		if known := lookAhead(&p, b).End != 0; known != (size <= 12000) {
+			t.Fatalf("%q: recognised: %v", line, known)
+		}
+		if size > 200 { // the model is slow
 			var f Frame
-			n, err := p.Next(b, &f)
-			if err != nil {
-				t.Fatal(err)
+			fresh := p
+			if n, _ := fresh.Next(b, &f); n > 0 && f.Size != size {
+				t.Fatalf("%q has the size %d", line, f.Size)
 			}
-			checkAhead(t, a, b, &f, n)
+			continue
+		}
+		compare(t, p, b)
+		for range 3 {
+			changed := slices.Clone(b)
+			changed[len(line)-1-rng.IntN(min(len(line), 1<<rng.IntN(9)))] = " \t\r\n\x00/09:x\xb1\xff"[rng.IntN(12)]
+			compare(t, p, changed)
 		}
 	}
 	for _, text := range []string{
-		"PUB a b 1\r\nx\r\nPING\r\n", "PUB  a 1\r\nx\r\nPING\r\n", "PUB a 1 \r\nx\r\nPING\r\n", "PUB a 1\r\nxy\r\nPING\r\n",
-		"PUB a 1\nx\r\nPING\r\n",
-		"PUB a 99999999\r\nx\r\n", "PUB a 1x\r\nx\r\nPING\r\n", "PUB a -1\r\nx\r\nPING\r\n", "PUB a \xb01\r\nx\r\nPING\r\n",
-		"PUB a\t1\r\nx\r\nPING\r\n",
+		"PUB  a 1\r\nx", "PUB a  1\r\nx", "PUB a 1 \r\nx", "PUB a 1\r\nxy", "PUB a 1\nx", "PUB a 99999999\r\nx", "PUB a 1x\r\nx", "PUB a -1\r\nx",
+		"PUB a \xb01\r\nx", "PUB a\t1\r\nx", "PUB a b c 1\r\nx", "HPUB a 1\r\nx", "HPUB a 0 1\r\nx", "HPUB a 2 1\r\nx", "HPUB a  1 1\r\nx",
 	} {
-		if a := p.Ahead([]byte(text)); a.End != 0 {
-			t.Errorf("%q taken for a plain publish", text)
+		for _, pings := range []int{0, 5, 25} {
+			if lookAhead(&p, []byte(text+"\r\n"+strings.Repeat("PING\r\n", pings))).End != 0 {
+				t.Errorf("%q taken for a canonical publish", text)
+			}
 		}
 	}
 }
@@ -59,7 +80,7 @@ func TestAlike(t *testing.T) {
 	p := Parser{MaxPayload: 1 << 20}
 	for _, frame := range []string{"PUB a 0\r\n\r\n", "PUB orders.17 2\r\nhi\r\n", "PUB some.longer.subject.of.it 00012\r\nhello, world\r\n"} {
 		b := []byte(strings.Repeat(frame, 4) + "PING\r\nPING\r\nPING\r\n")
-		a := p.Ahead(b)
+		a := lookAhead(&p, b)
 		if all, some, cut := a.Alike(b, 9), a.Alike(b, 2), a.Alike(b[:3*len(frame)-1], 9); all != 3 || some != 2 || cut != 1 {
 			t.Errorf("%q: %d alike, %d with a limit of 2, %d before a cut frame", frame, all, some, cut)
 		}
@@ -67,7 +88,7 @@ func TestAlike(t *testing.T) {
 			old := b[i]
 			for _, b[i] = range []byte(" \t\r\n\x00019xp.\xff") {
 				want := 0
-				for want < 3 && p.Ahead(b[(want+1)*len(frame):]) == a {
+				for want < 3 && lookAhead(&p, b[(want+1)*len(frame):]) == a {
 					want++
 				}
 				if got := a.Alike(b, 9); got != want {

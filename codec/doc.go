@@ -26,8 +26,8 @@
 //
 // # Two paths
 //
-// fast.go parses the frequent verbs, if the frame is complete and written as
-// client libraries write it. It examines eight bytes per step. parser.go parses
+// ahead.go and fast.go parse the frequent verbs, if the frame is complete and written as
+// client libraries write it. Package tokenscan finds the tokens, for publishes with vector instructions. parser.go parses
 // everything else. It has a table of verbs, phases that resume after a cut, and
 // the tolerant grammar of nats-server 2.15.4: any case, several spaces and
 // tabs, LF instead of CRLF, text after PING.

@@ -1,6 +1,10 @@
 package codec
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"peregrine/internal/base/machine/tokenscan"
+)
 
 // These are verbs as the first four bytes of a frame, little-endian, in lower
 // case. OR-ing a byte with 0x20 converts letters to lower case and keeps the
@@ -15,9 +19,10 @@ const (
 	word4Pong = 'p' | 'o'<<8 | 'n'<<16 | 'g'<<24
 	word4Unsu = 'u' | 'n'<<8 | 's'<<16 | 'u'<<24
 	word4Fold = 0x20202020
+	word3Fold = 0x00202020 // for three letters and a space
 )
 
-// fast parses a complete canonical frame: single spaces, CRLF, no control bytes
+// fast parses a complete canonical frame that is no publish: single spaces, CRLF, no control bytes
 // among the arguments, no limit exceeded, payload complete. In all other cases
 // it returns 0 and does not change p; then slow parses the frame.
 func (p *Parser) fast(b []byte, f *Frame) int {
@@ -27,17 +32,9 @@ func (p *Parser) fast(b []byte, f *Frame) int {
 	w := binary.LittleEndian.Uint32(b)
 	blank := w>>24 == ' '
 	switch w | word4Fold {
-	case word4Pub:
-		if blank && p.Side == ServerSide {
-			return p.fastPub(b, f)
-		}
 	case word4Msg:
 		if blank && p.Side == ClientSide {
 			return p.fastMsg(b, f, 4, OpMsg)
-		}
-	case word4HPub:
-		if b[4] == ' ' && p.Side == ServerSide && p.HeadersOK {
-			return p.fastHPub(b, f)
 		}
 	case word4HMsg:
 		if b[4] == ' ' && p.Side == ClientSide {
@@ -77,7 +74,7 @@ func fastBare(b []byte, f *Frame, op Op) int {
 func (p *Parser) tokens(b []byte, at int, t *[tokensMax]span) (n, end int) {
 	start := at
 	for n < tokensMax {
-		e := tokenEnd(b, at)
+		e := tokenscan.End(b, at)
 		if e == at || len(b)-e < 2 {
 			return 0, 0
 		}
@@ -109,93 +106,30 @@ func (p *Parser) whole(b []byte, end, size int) int {
 	return n
 }
 
-func (p *Parser) fastPub(b []byte, f *Frame) int {
-	subject := tokenEnd(b, 4)
-	if subject == 4 || subject == len(b) || b[subject] != ' ' {
-		return 0
-	}
-	lo := subject + 1
-	var reply []byte
-	size, hi := sizeAt(b, lo)
-	if hi == lo || hi < len(b) && b[hi] != '\r' {
-		// There is no number up to the end of the line, so a reply comes first.
-		end := tokenEnd(b, lo)
-		if end == lo || end == len(b) || b[end] != ' ' {
-			return 0
-		}
-		reply = b[lo:end]
-		lo = end + 1
-		size, hi = sizeAt(b, lo)
-	}
-	if hi == lo || len(b)-hi < 2 || b[hi] != '\r' || b[hi+1] != '\n' || hi-4 > p.controlLineMax() {
-		return 0
-	}
-	n := p.whole(b, hi+2, size)
-	if n == 0 {
-		return 0
-	}
-	if f.Op != OpPub {
-		// If the previous frame was a PUB too, the fields that PUB does not set
-		// are zero already.
+// fill sets the fields of f for the publish at the start of b.
+func (a *Ahead) fill(b []byte, f *Frame) {
+	if f.Op != OpPub && f.Op != OpHPub { // after a publish, the other fields are zero already
 		*f = Frame{}
 	}
-	f.Op = OpPub
-	f.Line = hi + 2
-	f.HeaderLen = -1
-	f.Size = size
-	f.Subject = b[4:subject]
+	start, line := a.Start(), a.Line()
+	f.Op, f.HeaderLen = OpPub, -1
+	var reply, header []byte
+	if a.Reply > a.Subject {
+		reply = b[a.Subject+1 : a.Reply]
+	}
+	if a.Header > 0 {
+		f.Op, f.HeaderLen = OpHPub, a.Header
+		header = b[a.Reply+1 : a.sizeAt-1]
+	}
+	f.Line = line
+	f.Size = a.Size
+	f.Subject = b[start:a.Subject]
 	f.Reply = reply
-	f.Payload = b[hi+2 : n-2]
-	f.Tail = b[subject+1 : n]
-	f.SizeToken = b[lo:hi]
-	f.Arg = b[4:hi]
-	return n
-}
-
-// sizeAt reads the digits at b[lo], at most as many as a size may have. hi is
-// the end of the digits, or lo if there are none.
-func sizeAt(b []byte, lo int) (size, hi int) {
-	hi = lo
-	for hi < len(b) && hi-lo < sizeDigitsMax {
-		d := b[hi] - '0'
-		if d > 9 {
-			break
-		}
-		size = size*10 + int(d)
-		hi++
-	}
-	return size, hi
-}
-
-func (p *Parser) fastHPub(b []byte, f *Frame) int {
-	var t [tokensMax]span
-	k, end := p.tokens(b, 5, &t)
-	if k != 3 && k != 4 {
-		return 0
-	}
-	hdr, tok := t[k-2].of(b), t[k-1].of(b)
-	header, size := parseSize(hdr), parseSize(tok)
-	n := p.whole(b, end, size)
-	if n == 0 || header < 0 || header > size {
-		return 0
-	}
-	*f = Frame{}
-	f.Op = OpHPub
-	f.Line = end
-	f.Arg = b[5 : end-2]
-	f.Subject = t[0].of(b)
-	f.HdrToken = hdr
-	f.SizeToken = tok
-	f.HeaderLen = header
-	f.Size = size
-	f.Payload = b[end : n-2]
-	if k == 4 {
-		f.Reply = t[1].of(b)
-	}
-	if header > 0 {
-		f.Tail = b[t[0].hi+1 : n]
-	}
-	return n
+	f.HdrToken = header
+	f.SizeToken = b[a.sizeAt : line-len(crlf)]
+	f.Arg = b[start : line-len(crlf)]
+	f.Payload = b[line : a.End-len(crlf)]
+	f.Tail = b[a.Subject+1 : a.End]
 }
 
 // fastMsg takes MSG and HMSG, whose arguments start at b[at].

@@ -3,6 +3,8 @@ package codec
 import (
 	"bytes"
 	"math"
+
+	"peregrine/internal/base/machine/tokenscan"
 )
 
 // Links are connections between servers. Their three dialects have the same shape, a
@@ -245,7 +247,7 @@ func cutFirst(b []byte, a span) span {
 	}
 	end := int(a.lo)
 	for {
-		if end = tokenEnd(b[:a.hi], end); end == int(a.hi) || isBlank(b[end]) {
+		if end = tokenscan.End(b[:a.hi], end); end == int(a.hi) || isBlank(b[end]) {
 			return span{a.lo, int32(end)}
 		}
 		end++ // another control character is a part of the token
@@ -271,8 +273,8 @@ type shape struct {
 	sizes           int // 2: "<header> <total>"
 }
 
-// head reads the arguments before the subject, and the subject. It returns the rest.
-func (s shape) head(b []byte, a span, f *LinkFrame) (rest span, subject span) {
+// names reads the arguments before the subject. It returns the rest.
+func (s shape) names(b []byte, a span, f *LinkFrame) span {
 	if s.origin {
 		t := cutFirst(b, a)
 		f.Origin = t.of(b)
@@ -283,6 +285,11 @@ func (s shape) head(b []byte, a span, f *LinkFrame) (rest span, subject span) {
 		f.Account = t.of(b)
 		a.lo = max(a.lo, t.hi)
 	}
+	return a
+}
+
+// cutSubject reads the subject. It returns the rest.
+func cutSubject(b []byte, a span, f *LinkFrame) (rest span, subject span) {
 	subject = cutFirst(b, a)
 	f.Subject = subject.of(b)
 	a.lo = max(a.lo, subject.hi)
@@ -296,7 +303,11 @@ func (s shape) head(b []byte, a span, f *LinkFrame) (rest span, subject span) {
 //	[origin] [account] subject + reply groups sizes
 func (s shape) message(b []byte, a span, f *LinkFrame) bool {
 	end := a.hi
-	a, subject := s.head(b, a, f)
+	a = s.names(b, a, f)
+	if s.canonicalMessage(b, int(a.lo), f) {
+		return true
+	}
+	a, subject := cutSubject(b, a, f)
 	if f.Subject == nil {
 		return false
 	}
@@ -339,6 +350,33 @@ func (s shape) message(b []byte, a span, f *LinkFrame) bool {
 	return true
 }
 
+// canonicalMessage reads the arguments from the subject on if they have the form of a canonical publish. The subject begins at
+// b[start], or behind a space there.
+func (s shape) canonicalMessage(b []byte, start int, f *LinkFrame) bool {
+	if b[start] == ' ' {
+		start++
+	}
+	var a Ahead
+	last := a.scan(b, start, s.sizes == 2)
+	if last == 0 {
+		return false
+	}
+	f.Op = OpPub
+	f.Size = a.Size
+	f.Subject = b[start:a.Subject]
+	f.SizeToken = b[a.sizeAt:last]
+	f.Tail = b[a.Subject+1 : f.Line]
+	if a.Reply > a.Subject {
+		f.Reply = b[a.Subject+1 : a.Reply]
+	}
+	if a.Header > 0 {
+		f.Op = OpHPub
+		f.HeaderLen = a.Header
+		f.HdrToken = b[a.Reply+1 : a.sizeAt-1]
+	}
+	return true
+}
+
 // joined reports whether exactly one space is between two tokens.
 func joined(b []byte, first, second span) bool {
 	return second.lo == first.hi+1 && b[first.hi] == ' '
@@ -367,7 +405,7 @@ func groups(b []byte, a, sign span, f *LinkFrame) bool {
 // interest reads "[origin] [account] subject [group [weight]]". A group needs a weight if weighed is
 // set.
 func (s shape) interest(b []byte, a span, f *LinkFrame, weighed bool) bool {
-	a, _ = s.head(b, a, f)
+	a, _ = cutSubject(b, s.names(b, a, f), f)
 	if f.Subject == nil {
 		return false
 	}

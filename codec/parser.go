@@ -75,6 +75,11 @@ type line struct {
 // err: always an *Error. The parser must not be used until Reset.
 func (p *Parser) Next(b []byte, f *Frame) (n int, err error) {
 	if p.phase == phaseVerb {
+		var a Ahead
+		if p.Side == ServerSide && p.Ahead(b, &a) {
+			a.fill(b, f)
+			return a.End, nil
+		}
 		if n := p.fast(b, f); n > 0 {
 			return n, nil
 		}

@@ -1,33 +1,5 @@
 package codec
 
-import (
-	"encoding/binary"
-	"math/bits"
-)
-
-const (
-	everyByte = 0x0101010101010101
-	highBits  = 0x80 * everyByte
-)
-
-// tokenEnd returns the index of the first byte ≤ ' ' in b at or after i, or
-// len(b). It examines eight bytes per step: subtracting 0x21 from each sets the
-// high bit of the bytes below 0x21. The lowest such bit is always right,
-// because only bytes after a right one can be wrong.
-func tokenEnd(b []byte, i int) int {
-	for len(b)-i >= 8 {
-		w := binary.LittleEndian.Uint64(b[i:])
-		if m := (w - 0x21*everyByte) &^ w & highBits; m != 0 {
-			return i + bits.TrailingZeros64(m)>>3
-		}
-		i += 8
-	}
-	for i < len(b) && b[i] > ' ' {
-		i++
-	}
-	return i
-}
-
 // sizeDigitsMax bounds every number of the protocol: 999,999,999.
 const sizeDigitsMax = 9
 

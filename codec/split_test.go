@@ -31,7 +31,7 @@ func (r *reader) feed(chunk []byte) {
 		f := Frame{Op: OpSub, Reply: []byte("stale"), Tail: []byte("stale"), Queue: []byte("stale"), HasMax: true}
 		var ahead Ahead
 		if r.p.phase == phaseVerb && r.p.Side == ServerSide { // only a server looks ahead
-			ahead = r.p.Ahead(r.kept)
+			ahead = lookAhead(&r.p, r.kept)
 		}
 		n, err := r.p.Next(r.kept, &f)
 		checkAhead(r.t, ahead, r.kept, &f, n)
