@@ -70,12 +70,13 @@ type trip struct {
 	subs    []*client
 	in, out []byte
 	deliver string
+	each    int           // messages in deliver
 	step    chan struct{} // the publisher writes in
 }
 
 func newTrip(t *testing.T, dial func() *client, subscribers int, subscribe, publish, deliver string, batch int) *trip {
 	t.Helper()
-	r := &trip{pub: dial(), deliver: deliver, step: make(chan struct{})}
+	r := &trip{pub: dial(), deliver: deliver, each: 1, step: make(chan struct{})}
 	for range subscribers {
 		c := dial()
 		c.send(subscribe + "\r\n")
@@ -120,7 +121,7 @@ func (r *trip) allocates(t *testing.T, times int, known float64) {
 		t.Fatalf("delivered %q, want %q", r.out[:len(r.deliver)], r.deliver)
 	}
 	// Pools that a collection emptied cost a few.
-	messages := times * len(r.out) / len(r.deliver) * len(r.subs)
+	messages := times * len(r.out) / len(r.deliver) * r.each * len(r.subs)
 	if per := n / float64(messages); per > known+0.1 {
 		t.Errorf("%.1f allocations for %d messages: %.3f each", n, messages, per)
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 // publish handles PUB and HPUB. It returns the same as accept.
-func (c *session) publish(f *codec.Frame, sh *loop.Shared, in []byte) (more int, plain bool) {
-	if f.HeaderLen > 0 && delivery.AsksForTrace(f.Header()) {
+func (c *session) publish(f *codec.Frame, sh *loop.Shared, in []byte) (more int, series bool) {
+	if f.HeaderLen > 0 && delivery.AsksForTrace(c.Account, f.Header()) {
 		c.publishTraced(f, sh)
 		return 0, false
 	}
@@ -21,7 +21,7 @@ func (c *session) publish(f *codec.Frame, sh *loop.Shared, in []byte) (more int,
 
 // accept publishes a message if the client may. t is the message's trace, or nil. in and
 // the results are those of delivery.Client.Publish.
-func (c *session) accept(f *codec.Frame, sh *loop.Shared, t *delivery.Trace, in []byte) (more int, plain bool) {
+func (c *session) accept(f *codec.Frame, sh *loop.Shared, t *delivery.Trace, in []byte) (more int, series bool) {
 	d := c.Dispatcher
 	if c.throttle != nil {
 		if in = nil; !c.admitRate(f) { // each message has to be counted
@@ -59,7 +59,7 @@ func (c *session) accept(f *codec.Frame, sh *loop.Shared, t *delivery.Trace, in 
 }
 
 // acceptWithSender is the end of accept on a server with the option sender_info.
-func (c *session) acceptWithSender(f *codec.Frame, original []byte, sh *loop.Shared, t *delivery.Trace, in []byte) (more int, plain bool) {
+func (c *session) acceptWithSender(f *codec.Frame, original []byte, sh *loop.Shared, t *delivery.Trace, in []byte) (more int, series bool) {
 	told, concerned := c.WithSender(c.Account, f, original)
 	if concerned {
 		in = nil // the subject of each message has to be examined
@@ -80,7 +80,7 @@ func (c *session) acceptWithSender(f *codec.Frame, original []byte, sh *loop.Sha
 }
 
 // pass publishes a message that has passed all checks.
-func (c *session) pass(f *codec.Frame, sh *loop.Shared, t *delivery.Trace, in []byte) (more int, plain bool) {
+func (c *session) pass(f *codec.Frame, sh *loop.Shared, t *delivery.Trace, in []byte) (more int, series bool) {
 	if c.connect.Verbose {
 		c.ok()
 		in = nil // each message needs an answer

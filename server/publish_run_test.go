@@ -11,7 +11,7 @@ import (
 	"peregrine/sublist/transform"
 )
 
-// Messages whose control lines repeat, taken as runs, and plain ones to many subjects,
+// Messages whose control lines repeat, taken as runs, and others to many subjects,
 // taken as series, reach every kind of receiver as if each had come alone: whole, in
 // order, as often as allowed.
 func TestRunsAreMessages(t *testing.T) {
@@ -68,7 +68,7 @@ func testRuns(t *testing.T, seed uint64, varied bool, change func(o *Options)) {
 	if small {
 		messages = 400
 	}
-	var subject, payload string
+	var subject, reply, payload string
 	var header bool
 	var size, length int
 	flush := func() {
@@ -90,10 +90,14 @@ func testRuns(t *testing.T, seed uint64, varied bool, change func(o *Options)) {
 			subject = []string{"run.a", "run.b", "run.c"}[rng.IntN(3)]
 			header = rng.IntN(3) == 0
 			if varied {
-				left, header = 1, rng.IntN(100) == 0
+				left, header = 1, rng.IntN(100) < int(seed/2%2)*50+1
+				reply = ""
+				if seed >= 4 && rng.IntN(2) == 0 {
+					reply = "_INBOX." + strings.Repeat("r", 1+rng.IntN(40)) + " "
+				}
 				if rng.IntN(50) != 0 {
 					if rng.IntN(8) == 0 { // most neighbours have frames of the same shape
-						length = rng.IntN(40)
+						length = rng.IntN(20 << rng.IntN(4))
 					}
 					subject = "run." + strings.Repeat("x", length) + string(rune('d'+rng.IntN(3)))
 				}
@@ -102,9 +106,9 @@ func testRuns(t *testing.T, seed uint64, varied bool, change func(o *Options)) {
 				size = 6 + rng.IntN(60)
 			}
 			payload = strings.Repeat("x", size-6)
-			line = fmt.Sprintf("PUB %s %d\r\n", subject, size)
+			line = fmt.Sprintf("PUB %s %s%d\r\n", subject, reply, size)
 			if header {
-				line = fmt.Sprintf("HPUB %s 12 %d\r\n", subject, 12+size)
+				line = fmt.Sprintf("HPUB %s %s12 %d\r\n", subject, reply, 12+size)
 			}
 		}
 		left--
@@ -122,9 +126,9 @@ func testRuns(t *testing.T, seed uint64, varied bool, change func(o *Options)) {
 			r.got++
 			switch {
 			case header && r.headers:
-				fmt.Fprintf(&r.want, "HMSG %s %s 12 %d\r\nNATS/1.0\r\n\r\n%s\r\n", subject, r.sid, 12+len(body), body)
+				fmt.Fprintf(&r.want, "HMSG %s %s %s12 %d\r\nNATS/1.0\r\n\r\n%s\r\n", subject, r.sid, reply, 12+len(body), body)
 			default:
-				fmt.Fprintf(&r.want, "MSG %s %s %d\r\n%s\r\n", subject, r.sid, len(body), body)
+				fmt.Fprintf(&r.want, "MSG %s %s %s%d\r\n%s\r\n", subject, r.sid, reply, len(body), body)
 			}
 		}
 		if small && in.Len() > 512 || in.Len() > 20000+rng.IntN(30000) {

@@ -144,8 +144,8 @@ func (c *session) Data(lc *loop.Conn, b []byte, sh *loop.Shared) (consumed, need
 		}
 		consumed += n
 		if f.Op == codec.OpPub || f.Op == codec.OpHPub {
-			more, plain := c.publish(f, sh, b[consumed-n:])
-			if plain && more == 0 {
+			more, series := c.publish(f, sh, b[consumed-n:])
+			if series && more == 0 {
 				more = c.PublishSeries(&c.parser, b[consumed:])
 			}
 			consumed += more

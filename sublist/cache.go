@@ -14,7 +14,7 @@ const (
 	firstEntries    = 256     // size of a new cache, which doubles when a group is full
 	provenEntries   = 8192    // from this size on it doubles only for subjects that return
 	ways            = 4       // places at which a subject may be stored
-	inlineText      = 48      // bytes of a subject that are stored in a source itself
+	inlineText      = 64      // bytes of a subject that are stored in a source itself
 	longestKey      = 512     // longer subjects are not cached
 )
 
@@ -47,6 +47,7 @@ type cache struct {
 	window   window
 	swept    uint64                 // matches at the last sweep
 	quiet    int                    // see shrinkIfQuiet
+	known    int                    // the line of the last hit of Known
 	fetched  uint64                 // see Fetch
 	next     atomic.Pointer[layout] // memory for a larger cache, see grow
 	asked    bool                   // it is being allocated
@@ -79,8 +80,9 @@ type line struct {
 	res  *result
 	seen uint64 // the value of the list's counter of changes when the result was last checked
 	key  key
-	size int32 // length of the subject in bytes
-	warm bool  // hit since an eviction last spared it
+	note uint32 // see Cache.Note
+	size int16  // length of the subject in bytes
+	warm bool   // hit since an eviction last spared it
 }
 
 // key holds a subject of up to keySize bytes as words, which may overlap. For a longer
@@ -110,12 +112,30 @@ func keyOf(s []byte) key {
 // only for subjects that are not cached.
 func (c *cache) digest(s []byte, k *key) uint64 {
 	h := c.digestEnds(k.first, k.last, len(s))
-	for i := 8; i < len(s)-8; i += 8 {
-		hi, lo := bits.Mul64(h^binary.LittleEndian.Uint64(s[i:]), c.seed|1)
-		h = hi ^ lo
+	switch n := len(s); {
+	case n <= 16:
+		return h
+	case n <= keySize:
+		return h ^ c.mix(k.second, k.third)
+	default:
+		// The products do not depend on each other, and up to inlineText bytes no branch depends on the length.
+		h ^= c.mix(k.second, k.third)
+		at := 24
+		for ; at+40 < n; at += 16 {
+			h = c.mix(h^word(s, at), word(s, at+8))
+		}
+		at = min(at, n-24)
+		return h ^ c.mix(word(s, at), word(s, at+8))*3 ^ c.mix(word(s, n-24), word(s, n-16))*5
 	}
-	return h
 }
+
+// mix hashes two words. Each is combined with the seed, so that no client can make a factor zero.
+func (c *cache) mix(a, b uint64) uint64 {
+	hi, lo := bits.Mul64(a^c.seed, b^bits.RotateLeft64(c.seed, 29))
+	return hi ^ lo
+}
+
+func word(s []byte, at int) uint64 { return binary.LittleEndian.Uint64(s[at:]) }
 
 // digestEnds is the digest of a subject of n bytes without its middle. Up to 16 bytes, there is no middle.
 func (c *cache) digestEnds(first, last uint64, n int) uint64 {
@@ -154,7 +174,8 @@ func cacheKnown(ch cacheHandle, lh listHandle, subject []byte) unsafe.Pointer {
 	if n := len(subject); n >= 8 && n <= 16 { // the usual case without calls
 		first, last := binary.LittleEndian.Uint64(subject), binary.LittleEndian.Uint64(subject[n-8:])
 		tag := c.digestEnds(first, last, n) ^ l.salt
-		if e := &c.lines[c.likely(tag)]; e.key.first == first && e.key.last == last && int(e.size) == n && e.list == l &&
+		c.known = c.likely(tag)
+		if e := &c.lines[c.known]; e.key.first == first && e.key.last == last && int(e.size) == n && e.list == l &&
 			e.warm && e.res != nil && e.seen == l.changes.of(byte(first)).Load() {
 			c.matches++
 			c.hits++
@@ -168,6 +189,7 @@ func cacheKnown(ch cacheHandle, lh listHandle, subject []byte) unsafe.Pointer {
 	}
 	c.matches++
 	c.hits++
+	c.known = i
 	return unsafe.Pointer(c.lines[i].res)
 }
 
@@ -197,7 +219,7 @@ func (c *cache) is(i int, l *list, subject []byte, k *key) bool {
 	e := &c.lines[i]
 	return e.key.first == k.first && e.key.last == k.last && int(e.size) == len(subject) && e.list == l &&
 		(len(subject) <= 16 || e.key.second == k.second && e.key.third == k.third &&
-			(len(subject) <= keySize || c.source(i).subject(len(subject)) == view(subject)))
+			(len(subject) <= keySize || c.source(i).hasMiddle(subject)))
 }
 
 // holds reports whether the result of line i, which belongs to l, is still right.

@@ -8,15 +8,17 @@ const (
 	FetchMax = 32
 )
 
-// fetch reads first all tags and then all lines of the subjects. No read depends on a branch.
+// fetch reads first all tags and then all lines of the subjects, with the texts of long ones. No read depends on a branch.
 func (c *cache) fetch(l *list, n int, subject func(i int) []byte) {
 	if len(c.lines) < fetchEntries {
 		return
 	}
 	var all [FetchMax]uint64
 	tags := all[:min(n, FetchMax)]
+	longest := 0
 	for i := range tags {
 		s := subject(i)
+		longest = max(longest, len(s))
 		k := keyOf(s)
 		tags[i] = c.digest(s, &k) ^ l.salt
 	}
@@ -26,7 +28,12 @@ func (c *cache) fetch(l *list, n int, subject func(i int) []byte) {
 		sum += c.tags[base]
 	}
 	for _, tag := range tags {
-		sum += c.lines[c.likely(tag)].seen
+		i := c.likely(tag)
+		sum += c.lines[i].seen
+		if longest > keySize && c.sources[i/sourcesEach] != nil {
+			text := &c.source(i).text
+			sum += uint64(text[24] + text[inlineText-9]) // see hasMiddle
+		}
 	}
 	c.fetched = sum // otherwise the compiler would drop the reads
 }

@@ -48,6 +48,18 @@ func (e *source) subject(size int) string {
 	return view(e.long)
 }
 
+// hasMiddle compares the bytes of s that its key leaves out. s has the length of the line's subject, which exceeds keySize.
+func (e *source) hasMiddle(s []byte) bool {
+	n := len(s)
+	if n > inlineText {
+		return string(e.long) == string(s)
+	}
+	text, at := e.text[:], min(24, n-24)
+	front := (word(text, at) ^ word(s, at)) | (word(text, at+8) ^ word(s, at+8))
+	back := (word(text, n-24) ^ word(s, n-24)) | (word(text, n-16) ^ word(s, n-16))
+	return front|back == 0
+}
+
 // fresh reports whether the line's result is still right. size is the length of the
 // subject.
 func (e *source) fresh(l *list, size int) bool {
@@ -114,7 +126,8 @@ func (c *cache) miss(l *list, subject []byte, tag uint64, k *key, scratch *resul
 	src := c.source(i)
 	e.list = l
 	e.key = *k
-	e.size = int32(len(s))
+	e.size = int16(len(s))
+	e.note = 0
 	e.warm = false
 	src.hash = hashOf(s)
 	if len(s) <= inlineText {

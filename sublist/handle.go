@@ -108,6 +108,12 @@ func cacheFetch(h *cacheHandle, l listHandle, n int, subject func(i int) []byte)
 }
 
 //go:noinline
+func cacheNote(h cacheHandle) *uint32 {
+	c := (*cache)(h)
+	return &c.lines[c.known].note
+}
+
+//go:noinline
 func cacheSweep(h *cacheHandle, n int) { cacheAt(h).sweep(n) }
 
 //go:noinline

@@ -37,6 +37,10 @@ func (c *Cache[T]) Known(l *List[T], subject []byte) *Result[T] {
 	return (*Result[T])(cacheKnown(c.core, l.core, subject))
 }
 
+// Note returns a word that the caller may keep with the subject for which Known has just returned a result. The word is 0 when
+// the subject enters the cache. The pointer is valid until the next call of another method.
+func (c *Cache[T]) Note() *uint32 { return cacheNote(c.core) }
+
 // Fetch reads the memory that matches of n subjects will need, FetchMax at most. A match waits for
 // its tag and then for its line. Here no read depends on a branch, so the processor waits for all tags
 // at once, and then for all lines. Fetch changes no result, and does nothing in a small cache.

@@ -32,9 +32,9 @@ type Client struct {
 //
 // in is the input that begins with the frame of f; nil means that every message needs a
 // check or an answer of its own. Publish also delivers the following frames that repeat
-// the control line, and returns their length. plain reports that the messages behind
+// the control line, and returns their length. series reports that the messages behind
 // them may be published by PublishSeries.
-func (c *Client) Publish(f *codec.Frame, sh *loop.Shared, t *Trace, in []byte) (more int, plain bool) {
+func (c *Client) Publish(f *codec.Frame, sh *loop.Shared, t *Trace, in []byte) (more int, series bool) {
 	d := c.Dispatcher
 	r := d.cache.MatchInto(c.Account.Interest, f.Subject, &d.scratch)
 	m := &d.msg
@@ -48,15 +48,16 @@ func (c *Client) Publish(f *codec.Frame, sh *loop.Shared, t *Trace, in []byte) (
 	if sh == nil && f.Tail == nil && len(f.Payload) >= shareMin && len(r.Plain)+len(r.Groups) > 1 {
 		m.share()
 	}
-	plain = in != nil && c.repeatable(m, r)
+	together := in != nil && t == nil && m.shared == nil && len(f.Payload) <= copyMax && !d.Trace
+	plain := together && c.repeatable(m, r)
 	if len(r.Plain) > partsMin && m.marking == nil { // a marking does not outlive this call
 		if repeats, wide := d.wide(m, r, in, plain); wide {
 			c.publishInParts(m, r, in, repeats)
 			return d.countRepeats(m, repeats), false
 		}
 	}
-	clients := plain && onlyClients(r)
-	if clients {
+	clients := together && onlyClients(r)
+	if plain && clients {
 		if repeats := d.repeats(m, r, in); repeats > 0 {
 			d.publishRun(m, r, in, repeats+1)
 			return d.countRepeats(m, repeats), true
@@ -80,7 +81,7 @@ func (c *Client) Publish(f *codec.Frame, sh *loop.Shared, t *Trace, in []byte) (
 			more = d.countRepeats(m, repeats)
 		}
 	}
-	return more, plain
+	return more, clients
 }
 
 // repeatable reports whether the next messages with m's control line can go to r
@@ -88,9 +89,8 @@ func (c *Client) Publish(f *codec.Frame, sh *loop.Shared, t *Trace, in []byte) (
 // answered for each message. For instance, a mapping may choose its destination at
 // random, and a reply may be allowed only once.
 func (c *Client) repeatable(m *Message, r *Receivers) bool {
-	d := c.Dispatcher
-	return m.Tail != nil && m.Trace == nil && len(m.Payload) <= copyMax && m.shared == nil && len(m.Reply) == 0 && len(r.Groups) == 0 &&
-		!d.Trace && m.Frame == &d.Frame && !c.Account.Mappings.Load().Concerns(m.Subject) &&
+	return m.Tail != nil && len(m.Reply) == 0 && len(r.Groups) == 0 && m.Frame == &c.Dispatcher.Frame &&
+		!c.Account.Mappings.Load().Concerns(m.Subject) &&
 		(c.perms.rules == nil || !c.perms.rules.LimitsPublish() || bytes.Equal(m.Subject, c.perms.allowed))
 }
 

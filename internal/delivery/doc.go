@@ -27,7 +27,7 @@
 //	client.go        Client.Publish: match the subject, deliver, answer "no responders"
 //	deliver.go       Dispatcher.deliverAll, deliver: queue groups, permissions, the line
 //	run.go           the same for a run
-//	series.go        Client.PublishSeries: the same for a series
+//	series.go        Client.PublishSeries: the same for a series; series_groups.go has its queue groups
 //	template.go      what a wide fan-out leaves to the loops of its receivers
 //	parts.go         the same for very many receivers, in several turns
 //	tracked.go       tells consumers which of their messages have found a subscriber

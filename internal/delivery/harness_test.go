@@ -147,7 +147,7 @@ func (g *guest) Data(_ *loop.Conn, b []byte, sh *loop.Shared) (consumed, need in
 		switch f.Op {
 		case codec.OpPub, codec.OpHPub:
 			d.Count(f)
-			if f.HeaderLen > 0 && AsksForTrace(f.Header()) {
+			if f.HeaderLen > 0 && AsksForTrace(g.Account, f.Header()) {
 				lines, external := TraceHeaders(f.Header())
 				t, _ := g.BeginTrace(f, lines, external)
 				g.Publish(f, sh, t, nil)

@@ -132,8 +132,12 @@ func AskedBy(f *codec.Frame, account string) *codec.Frame {
 	if len(f.Reply) == 0 || f.HeaderLen <= 0 {
 		return nil
 	}
-	var info ClientInfo
-	if value := codec.HeaderGet(f.Header(), RequestInfoHeader); value == nil || json.Unmarshal(value, &info) != nil {
+	value := codec.HeaderGet(f.Header(), RequestInfoHeader)
+	if value == nil {
+		return nil
+	}
+	var info ClientInfo // on the heap, so other messages return before it
+	if json.Unmarshal(value, &info) != nil {
 		return nil
 	}
 	info.Account = account

@@ -45,7 +45,7 @@ func (m *Message) length() int { return m.Line + m.Size + len(crlf) }
 func (d *Dispatcher) repeats(m *Message, r *Receivers, in []byte) int {
 	frames := codec.Run(in, m.Frame, m.length(), d.runLimit(r))
 	if m.HeaderLen > 0 {
-		frames = untraced(in, m.Frame, m.length(), frames)
+		frames = untraced(m.From.Account, in, m.Frame, m.length(), frames)
 	}
 	return frames
 }
@@ -88,9 +88,9 @@ func onlyClients(r *Receivers) bool {
 
 // untraced returns how many of the frames behind the first one come before a frame that
 // asks for a trace.
-func untraced(b []byte, first *codec.Frame, n, frames int) int {
+func untraced(acc *Account, b []byte, first *codec.Frame, n, frames int) int {
 	for i := range frames {
-		if AsksForTrace(b[(i+1)*n+first.Line:][:first.HeaderLen]) {
+		if AsksForTrace(acc, b[(i+1)*n+first.Line:][:first.HeaderLen]) {
 			return i
 		}
 	}

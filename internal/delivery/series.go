@@ -1,14 +1,18 @@
 package delivery
 
 import (
+	"encoding/binary"
+	"math"
+
+	"peregrine/account"
 	"peregrine/codec"
 	"peregrine/loop"
 	"peregrine/sublist"
 )
 
-// A series is a run of consecutive publishes without a reply, to any subjects whose receivers are in the match cache. They
-// are examined together, so that the CPU prefetches the memory for several subjects at once. Adjacent messages with the
-// same receivers are delivered together, and limits and counters are handled once for all of them.
+// A series is a run of consecutive publishes, to any subjects whose receivers are clients. They are examined together, so that
+// the CPU prefetches the memory for several subjects at once. Adjacent messages with the same receivers are delivered
+// together, and limits and counters are handled once for all of them.
 //
 // The number of messages examined adapts to how many could be delivered:
 //
@@ -27,6 +31,9 @@ type series struct {
 	parser *codec.Parser
 	bytes  []byte // borrowed
 	seen   [seriesMax]seriesItem
+	// These tell whether any message of the series has a reply subject, or headers.
+	replies, headers bool
+	picks            [seriesMembersMax]uint8 // see deliverToGroup; zero between calls
 
 	// shared holds the adjacent messages being delivered, encoded for receivers whose lines have middle after the subject.
 	// It is made when the first of several receivers needs it.
@@ -43,6 +50,12 @@ type seriesItem struct {
 	to *Receivers
 }
 
+// itemSet has one bit for each message in a slice of seriesItem.
+type itemSet uint64
+
+// firstItems returns the set of the first n messages.
+func firstItems(n int) itemSet { return 1<<n - 1 }
+
 // PublishSeries delivers messages at the start of b, up to the first one that needs the slow path, and returns the length
 // of their frames. Publish has just allowed that. p is the client's parser, between two frames.
 func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
@@ -51,9 +64,6 @@ func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
 	}
 	if c.lookahead < 0 {
 		c.lookahead++
-		return 0
-	}
-	if c.perms.rules != nil && c.perms.rules.LimitsPublish() {
 		return 0
 	}
 	d := c.Dispatcher
@@ -76,9 +86,7 @@ func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
 		for next < known && s.seen[next].to == s.seen[done].to && s.seen[next].at <= limit {
 			next++
 		}
-		if !d.deliverNeighbours(s.seen[done:next]) {
-			break
-		}
+		d.deliverNeighbours(s.seen[done:next])
 		done = next
 	}
 	if done > 0 {
@@ -99,104 +107,181 @@ func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
 	return consumed
 }
 
-// look finds the next messages, window at most, and who receives them. It returns how
-// many there are.
+// look finds the next messages, most at most, and who receives them. It returns how many there are.
 func (s *series) look(most int) int {
 	n := s.parse(most)
-	cache := s.from.Dispatcher.cache
-	interest := s.from.Account.Interest
-	cache.Fetch(interest, n, s.subject)
-	mappings := s.from.Account.Mappings.Load()
+	c, d := s.from, s.from.Dispatcher
+	interest := c.Account.Interest
+	d.cache.Fetch(interest, n, s.subject)
+	mappings := c.Account.Mappings.Load()
+	limited := c.perms.rules != nil && c.perms.rules.LimitsPublish()
+	var previous *Receivers
 	for i := range s.seen[:n] {
-		a, subject := &s.seen[i], s.subject(i)
+		subject := s.subject(i)
 		if mappings.Concerns(subject) { // the cache may know it from before a reload, or as a destination
 			return i
 		}
-		if s.from.Pedantic && !sublist.IsValidLiteral(subject) {
+		if c.Pedantic && !sublist.IsValidLiteral(subject) {
 			return i
 		}
-		if a.to = cache.Known(interest, subject); a.to == nil {
+		to := d.cache.Known(interest, subject)
+		if limited && !s.permits(subject, to != nil) {
 			return i
+		}
+		if to == nil {
+			to = d.cache.MatchInto(interest, subject, &d.scratch)
+		}
+		if to != previous && !s.reaches(to) {
+			return i
+		}
+		s.seen[i].to, previous = to, to
+		if to == &d.scratch { // the next match would overwrite it
+			return i + 1
 		}
 	}
 	return n
 }
 
-// parse finds the frames of the next messages, window at most, and returns their number.
+// reaches reports whether the series can be delivered to r. Requests to very many subscribers are delivered in parts instead.
+func (s *series) reaches(r *Receivers) bool {
+	inParts := len(r.Plain) > partsMin && (s.replies || len(r.Groups) > 0)
+	return !inParts && onlyClients(r) && groupsTakeSeries(r.Groups)
+}
+
+// permits reports whether the rules of the publisher allow a subject. If the match cache has just found the subject, known is set.
+// The cache then notes the rules that have allowed it last, which saves a second lookup.
+func (s *series) permits(subject []byte, known bool) bool {
+	d, rules := s.from.Dispatcher, s.from.perms.rules
+	if !known {
+		return d.verdicts.mayPublish(rules, subject)
+	}
+	note := d.cache.Note()
+	if uint64(*note) == rules.ID {
+		return true
+	}
+	allowed := d.verdicts.mayPublish(rules, subject)
+	if allowed && rules.ID <= math.MaxUint32 {
+		*note = uint32(rules.ID)
+	}
+	return allowed
+}
+
+// parse finds the frames of the next messages, most at most, and returns their number.
 func (s *series) parse(most int) (n int) {
-	var a codec.Ahead
-	for at, alike := 0, 0; n < most && at < runMax; at, n = at+a.End, n+1 {
+	s.replies, s.headers = false, false
+	for at, end, alike := 0, 0, 0; n < most && at < runMax; at, n = at+end, n+1 {
+		m, b := &s.seen[n], s.bytes[at:]
 		if alike > 0 {
 			alike--
+			m.Ahead = s.seen[n-1].Ahead
 		} else {
-			end := a.End
-			if a = s.parser.Ahead(s.bytes[at:]); a.End == 0 || a.End-a.Subject > lendMin { // long tails are not copied
+			if !s.parser.Ahead(b, &m.Ahead) || m.End-m.Subject > lendMin { // long tails are not copied
 				break
 			}
-			if a.End == end {
-				alike = a.Alike(s.bytes[at:], most-n-1)
+			if (m.Reply > m.Subject || m.Header > 0) && !s.admitExtras(&m.Ahead, b) {
+				break
 			}
+			if m.End == end {
+				alike = m.Alike(b, most-n-1)
+			}
+			end = m.End
 		}
-		if first := s.bytes[at+codec.AheadSubject]; first == '_' || first == '$' { // perhaps reserved
+		m.at = at
+		if first := b[m.Start()]; first == '$' || (first == '_' && (reservedSubject(s.subject(n)) || account.IsCopy(s.subject(n)))) {
 			break
 		}
-		m := &s.seen[n]
-		m.Subject = a.Subject
-		m.Size = a.Size
-		m.End = a.End
-		m.at = at
 	}
 	return n
+}
+
+// admitExtras reports whether the reply subject and the headers of the frame at the start of b fit a series, and notes them.
+func (s *series) admitExtras(a *codec.Ahead, b []byte) bool {
+	if a.Reply > a.Subject {
+		if ReservedReply(b[a.Subject+1 : a.Reply]) {
+			return false
+		}
+		s.replies = true
+	}
+	if a.Header > 0 {
+		if AsksForTrace(s.from.Account, b[a.Line():][:a.Header]) {
+			return false
+		}
+		s.headers = true
+	}
+	return true
 }
 
 // subject returns the subject of message i.
 func (s *series) subject(i int) []byte {
 	a := &s.seen[i]
-	return s.bytes[a.at+codec.AheadSubject : a.at+a.Subject]
+	return s.bytes[a.at+a.Start() : a.at+a.Subject]
 }
 
-// deliverNeighbours delivers messages that have the same receivers. It returns false, with no effect, if any receiver is not a client.
-func (d *Dispatcher) deliverNeighbours(seen []seriesItem) bool {
-	to := seen[0].to
-	if len(to.Groups) > 0 || !onlyClients(to) {
-		return false
+// message parses a message for code that takes one at a time. The result is valid until the next call.
+func (s *series) message(a *seriesItem) *Message {
+	d := s.from.Dispatcher
+	if n, err := s.parser.Next(s.bytes[a.at:a.at+a.End], &d.Frame); n != a.End || err != nil {
+		panic("delivery: a frame changed its length")
 	}
-	size := 0
+	d.msg = Message{Frame: &d.Frame, From: &s.from.Origin}
+	d.fan = 1
+	return &d.msg
+}
+
+// payloadBytes returns the sum of the sizes of messages.
+func payloadBytes(seen []seriesItem) (size int) {
 	for i := range seen {
 		size += seen[i].Size
 	}
+	return size
+}
+
+// deliverNeighbours delivers messages that have the same receivers.
+func (d *Dispatcher) deliverNeighbours(seen []seriesItem) {
+	s := &d.series
+	to, size := seen[0].to, payloadBytes(seen)
 	d.tally.inMsgs += int64(len(seen))
 	d.tally.inBytes += int64(size)
+	var taken itemSet
 	for i, sub := range to.Plain {
 		d.fetch(to.Plain, i)
-		d.deliverSeries(seen, size, sub, len(to.Plain))
+		taken |= d.deliverSeries(seen, size, sub, len(to.Plain))
 	}
-	if s := &d.series; s.shared != nil {
+	if s.shared != nil {
 		s.shared.Release()
 		s.shared = nil
 	}
-	d.series.template.Release()
-	return true
+	s.template.Release()
+	for i := range to.Groups {
+		taken |= d.deliverToGroup(seen, &to.Groups[i])
+	}
+	if !s.replies || !s.from.NoResponders || taken == firstItems(len(seen)) {
+		return
+	}
+	for i := range seen {
+		if a := &seen[i]; taken&(1<<i) == 0 && a.Reply > a.Subject {
+			s.from.noResponders(s.message(a).Frame)
+		}
+	}
 }
 
-// deliverSeries queues messages with size bytes of payload for one subscription.
-func (d *Dispatcher) deliverSeries(seen []seriesItem, size int, sub *Subscription, fan int) {
+// deliverSeries queues adjacent messages with size bytes of payload for one subscription. It returns those that the subscription took.
+func (d *Dispatcher) deliverSeries(seen []seriesItem, size int, sub *Subscription, fan int) (taken itemSet) {
 	s := &d.series
 	to := sub.Client
 	if to == s.from && !to.Echo {
-		return
+		return 0
 	}
-	if g := sub.guard.Load(); g != nil && g.scope == allSubjects { // a series contains no copies
-		d.deliverSeen(seen, sub)
-		return
+	g := sub.guard.Load() // a series contains no copies, so the smaller scopes check nothing
+	if (g != nil && (g.scope == allSubjects || (s.replies && g.answers != nil))) || (s.headers && !to.Headers.Load()) {
+		return d.deliverSeen(seen, sub)
 	}
 	last := &seen[len(seen)-1]
 	// Each line has the middle in place of one blank.
 	length := last.at + last.End - seen[0].at + len(seen)*(len(sub.middle)-1)
 	q, ok := d.Loop.QueueRun(to.Conn, length)
 	if !ok {
-		d.deliverSeen(seen, sub)
-		return
+		return d.deliverSeen(seen, sub)
 	}
 	admitted, ended := sub.admitRun(int64(len(seen)))
 	if ended {
@@ -214,7 +299,7 @@ func (d *Dispatcher) deliverSeries(seen []seriesItem, size int, sub *Subscriptio
 	}
 	switch {
 	case copyOnce(fan, length, q) && d.shareSeries(q, seen, length, sub.middle):
-	case s.queueTemplate(d.Loop, q, seen, length, sub, fan):
+	case fan > 1 && s.queueTemplate(d.Loop, q, seen, length, sub, fan):
 	default:
 		d.copySeries(q, seen, length, sub.middle)
 	}
@@ -222,22 +307,17 @@ func (d *Dispatcher) deliverSeries(seen []seriesItem, size int, sub *Subscriptio
 	q.Payload += int64(size)
 	d.tally.outMsgs += admitted
 	d.tally.outBytes += int64(size)
+	return firstItems(len(seen))
 }
 
-// deliverSeen delivers messages one by one: the receiver has permissions, or is near a
-// limit.
-func (d *Dispatcher) deliverSeen(seen []seriesItem, sub *Subscription) {
-	s := &d.series
-	m := &d.msg
-	d.fan = 1
+// deliverSeen is deliverSeries one by one: the receiver has permissions, needs another form, or is near a limit.
+func (d *Dispatcher) deliverSeen(seen []seriesItem, sub *Subscription) (taken itemSet) {
 	for i := range seen {
-		a := &seen[i]
-		if n, err := s.parser.Next(s.bytes[a.at:a.at+a.End], &d.Frame); n != a.End || err != nil {
-			panic("delivery: a frame changed its length")
+		if d.deliver(d.series.message(&seen[i]), sub) {
+			taken |= 1 << i
 		}
-		*m = Message{Frame: &d.Frame, From: &s.from.Origin}
-		d.deliver(m, sub)
 	}
+	return taken
 }
 
 // copySeries copies messages, length bytes in all, to the queue.
@@ -288,30 +368,50 @@ func (s *series) encode(out []byte, seen []seriesItem, middle string) ([]byte, i
 			return out, i
 		}
 		out = out[:at+n]
-		if short && a.Subject <= 32 && a.End-a.Subject <= 33 && cap(out)-at >= shortRoom && len(s.bytes)-a.at >= shortRoom {
-			encodeShort((*[shortRoom]byte)(out[at:cap(out)]), (*[shortRoom]byte)(s.bytes[a.at:]), a.Subject, &padded, len(middle))
-			continue
+		to, from := out[at:cap(out)], s.bytes[a.at:]
+		verb := uint32(wordMsg)
+		if a.Header > 0 {
+			verb = wordHMsg
 		}
-		to, from := out[at:], s.bytes[a.at:a.at+a.End]
-		copy(to, from[:a.Subject])
-		copy(to, "MSG")
-		copy(to[a.Subject:], middle)
-		copy(to[a.Subject+len(middle):], from[a.Subject+1:])
+		switch {
+		case !short || a.Subject > headMax || len(to) < fixedRoom || len(from) < fixedRoom:
+			copy(to, from[:a.Subject])
+			copy(to[a.Subject:], middle)
+			copy(to[a.Subject+len(middle):], from[a.Subject+1:a.End])
+		case a.Subject <= 32 && a.End-a.Subject <= 33:
+			encodeShort((*[fixedRoom]byte)(to), (*[fixedRoom]byte)(from), a.Subject, &padded, len(middle))
+		default:
+			copy32(to, from)
+			copy32(to[32:], from[32:])
+			copy32(to[64:], from[64:])
+			*(*[8]byte)(to[a.Subject:]) = padded
+			copy(to[a.Subject+len(middle):], from[a.Subject+1:a.End])
+		}
+		binary.LittleEndian.PutUint32(to, verb)
 	}
 	return out, len(seen)
 }
 
-// shortRoom is the number of bytes that encodeShort may read and write.
-const shortRoom = 32 + 8 + 32
+// Fixed-size copies cost less than calls, and need no branch on a length. Each overwrites the excess bytes of the previous one.
+const (
+	headMax   = 96          // bytes of verb and subject that are copied that way
+	fixedRoom = headMax + 8 // bytes that such copies may read and write
 
-// encodeShort encodes a message whose subject ends at most 32 bytes into its frame, and whose tail has at most 32 bytes.
-// Fixed-size copies cost less than calls. Each overwrites the excess bytes of the previous one.
-func encodeShort(to, from *[shortRoom]byte, subject int, middle *[8]byte, middleLen int) {
-	type half = [16]byte
-	*(*half)(to[:]), *(*half)(to[16:]) = half(from[:]), half(from[16:])
-	*(*[4]byte)(to[:]) = [4]byte{'M', 'S', 'G', ' '}
+	// These replace the first four bytes of a PUB and an HPUB.
+	wordMsg  = 'M' | 'S'<<8 | 'G'<<16 | ' '<<24
+	wordHMsg = 'H' | 'M'<<8 | 'S'<<16 | 'G'<<24
+)
+
+// encodeShort copies a message whose subject ends at most 32 bytes into its frame, and whose tail has at most 32 bytes.
+func encodeShort(to, from *[fixedRoom]byte, subject int, middle *[8]byte, middleLen int) {
+	copy32(to[:], from[:])
 	*(*[8]byte)(to[subject:]) = *middle
-	tail, rest := to[subject+middleLen:][:32], from[subject+1:][:32]
-	*(*half)(tail) = half(rest)
-	*(*half)(tail[16:]) = half(rest[16:])
+	copy32(to[subject+middleLen:], from[subject+1:])
+}
+
+// copy32 copies in halves, because the compiler calls a function for a longer array that may overlap.
+func copy32(to, from []byte) {
+	t, f := (*[32]byte)(to), (*[32]byte)(from)
+	*(*[16]byte)(t[:16]) = [16]byte(f[:16])
+	*(*[16]byte)(t[16:]) = [16]byte(f[16:])
 }

@@ -24,8 +24,8 @@ func (s *series) queueTemplate(l *loop.Loop, q *loop.Queue, seen []seriesItem, l
 		for i := range seen {
 			a := &seen[i]
 			frame := s.bytes[a.at : a.at+a.End]
-			t.Append(msgVerb)
-			t.Append(frame[len(msgVerb):a.Subject])
+			t.Append(hmsgVerb[len(hmsgVerb)-a.Start():])
+			t.Append(frame[a.Start():a.Subject])
 			t.Gap()
 			t.Append(frame[a.Subject+1:])
 		}
@@ -34,7 +34,8 @@ func (s *series) queueTemplate(l *loop.Loop, q *loop.Queue, seen []seriesItem, l
 	return true
 }
 
-var msgVerb = []byte("MSG")
+// hmsgVerb ends with the verb for a message without headers.
+var hmsgVerb = []byte("HMSG ")
 
 // queueTemplate queues the whole run as a template, and reports whether it could. head is the result of plainHead for sub.
 func (run *Run) queueTemplate(l *loop.Loop, q *loop.Queue, head []byte, sub *Subscription) bool {

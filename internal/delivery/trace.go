@@ -40,9 +40,11 @@ const (
 	traceGone        = "Not delivered because client is closed"
 )
 
-// AsksForTrace reports whether a header block may ask for a trace. It only compares the
-// beginnings of lines.
-func AsksForTrace(block []byte) bool { return tracing.Asks(block) }
+// AsksForTrace reports whether a header block may ask for a trace in acc. A traceparent header has no effect unless
+// the account has a destination for traces.
+func AsksForTrace(acc *Account, block []byte) bool {
+	return tracing.Asks(block, acc.Definition.Load().Trace.Dest != "")
+}
 
 // TraceHeaders returns the header lines of a block that asks for a trace, and nil for
 // other blocks. Keys keep their case. external is set if a traceparent header asks: the

@@ -31,7 +31,7 @@ const (
 
 // TraceDest returns the subject that a message of another server wants its trace on, or "".
 func TraceDest(f *codec.Frame) string {
-	if f.HeaderLen <= 0 || !AsksForTrace(f.Header()) {
+	if f.HeaderLen <= 0 || !tracing.Asks(f.Header(), false) {
 		return ""
 	}
 	lines, external := TraceHeaders(f.Header())
@@ -44,7 +44,7 @@ func TraceDest(f *codec.Frame) string {
 // traceRelayed begins the trace of m, which another server has sent as f, if its headers ask for one. It returns false
 // for a trace-only message that cannot be traced; the caller drops that message.
 func (d *Dispatcher) traceRelayed(m *Message, acc *Account, f *codec.Frame) (goes bool) {
-	if !AsksForTrace(f.Header()) {
+	if !AsksForTrace(acc, f.Header()) {
 		return true
 	}
 	lines, external := TraceHeaders(f.Header())

@@ -42,6 +42,7 @@ func FuzzTraceHeaders(f *testing.F) {
 		"Nats-Trace-Dest : a\r\n", "nats-trace-Dest: a\r\n", "Nats-Trace-Dest: trace disabled\r\n",
 		"a: b\r\nNats-Trace-Dest: a\r\nNats-Trace-Dest: b\r\n",
 		"traceparent: a-b-c-01\r\n", "TRACEPARENT:a-b-c-01\r\n", "traceparent: a-b-c-00\r\n", "traceparent: 01\r\n",
+		"traceparent: a-b-c-00\r\ntraceparent: a-b-c-0B \r\n", "traceparent: a0\n-b-c-01\r\n",
 		"a: b\nNats-Trace-Dest: a\r\n",
 		": a\r\nNats-Trace-Dest: a\r\n", "Nats-Trace-Dest: a", "Nats-Trace-Dest: a\n", "Nats-Trace-Only: 1\r\n",
 	} {
@@ -54,7 +55,7 @@ func FuzzTraceHeaders(f *testing.F) {
 		if lines == nil {
 			return
 		}
-		if !AsksForTrace(block) {
+		if !tracing.Asks(block, external) {
 			t.Fatalf("%q asks for a trace, but nobody looks", block)
 		}
 		if _, asked := lines[tracing.DestHeader]; asked == external {

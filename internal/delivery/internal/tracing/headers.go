@@ -27,29 +27,42 @@ const (
 
 var crlf = []byte("\r\n")
 
-// Asks reports whether a header block may ask for a trace. It only compares the
-// beginnings of lines.
-func Asks(block []byte) bool {
-	for {
-		at := bytes.IndexByte(block, '\n')
-		if at < 0 {
+// Asks reports whether a header block may ask for a trace. It allocates nothing. If it returns false, the block needs no Headers.
+// parents says whether a ParentHeader counts, which requires a destination in the account.
+func Asks(block []byte, parents bool) bool {
+	return namesTrace(block) || (parents && hasSampledParent(block))
+}
+
+// namesTrace reports whether a line begins with DestHeader or OriginHeader. Their first letter is rarer than a line end.
+func namesTrace(block []byte) bool {
+	for at := 1; at < len(block); at++ {
+		next := bytes.IndexByte(block[at:], DestHeader[0])
+		if next < 0 {
 			return false
 		}
-		block = block[at+1:]
-		if len(block) <= len(ParentHeader) {
-			return false
+		at += next
+		if block[at-1] == '\n' && (hasPrefix(block[at:], DestHeader) || hasPrefix(block[at:], OriginHeader)) {
+			return true
 		}
-		switch block[0] {
-		case 'N':
-			if bytes.HasPrefix(block, []byte(DestHeader)) {
-				return true
-			}
-		case 't', 'T':
-			if strings.EqualFold(string(block[:len(ParentHeader)]), ParentHeader) {
+	}
+	return false
+}
+
+func hasPrefix(b []byte, prefix string) bool {
+	return len(b) >= len(prefix) && string(b[:len(prefix)]) == prefix
+}
+
+// hasSampledParent reports whether a line begins with ParentHeader and does not end with the flags of a trace that is not sampled.
+func hasSampledParent(block []byte) bool {
+	for line := range bytes.Lines(block) {
+		if len(line) > len(ParentHeader) && line[0]|0x20 == 't' && strings.EqualFold(string(line[:len(ParentHeader)]), ParentHeader) {
+			value, ended := bytes.CutSuffix(line, crlf)
+			if !ended || strings.IndexByte("02468aceACE", value[len(value)-1]) < 0 {
 				return true
 			}
 		}
 	}
+	return false
 }
 
 // Headers returns the header lines of a block that asks for a trace, and nil for
