@@ -185,3 +185,33 @@ func TestSavedDirectoryWithSharedChunks(t *testing.T) {
 	}
 	checkFlood(t, unpack(t, name, "."), messages)
 }
+
+// The memory of a flood is reused as soon as it is on disk. Messages that were read before that, even from an open chunk, stay intact.
+func TestFloodIsReadBeforeItIsWritten(t *testing.T) {
+	disk := vfs.NewMem()
+	w := roomy(t, disk, 1<<30)
+	st := w.filedStream(t, store.Limits{})
+	var read []store.Message
+	runs := int32(0)
+	for range 4 {
+		for i := range 12 {
+			w.flood(t, st, i+1)
+			runs = max(runs, w.e.room.runs.Load())
+			var m store.Message
+			_, last := st.Messages.Bounds()
+			must(t, st.Messages.Load(last-store.Seq(i%3*i/2), &m))
+			read = append(read, m)
+		}
+		must(t, w.settle())
+	}
+	if left := w.e.room.runs.Load(); runs == 0 || left != 0 {
+		t.Errorf("the flood has used %d runs, and keeps %d", runs, left)
+	}
+	for _, m := range read {
+		if !bytes.Equal(m.Payload, middlePayload(m.Seq)) {
+			t.Fatalf("message %d has changed", m.Seq)
+		}
+	}
+	_, last := st.Messages.Bounds()
+	checkFlood(t, disk.Crash(w.r, vfs.CrashOptions{}), last)
+}

@@ -70,6 +70,9 @@ func (s *Messages) Pin(after Seq) *Pin {
 		p.end = binary.AppendUvarint(p.end, n)
 	}
 	p.end = appendLimits(p.end, &s.options.Limits)
+	if s.direct != nil {
+		s.direct.endShared() // its place is final then
+	}
 	for _, b := range s.blocks[max(s.blocks.indexOf(after+1), 0):] {
 		if b.live > 0 && b.next() > after+1 {
 			p.blocks = append(p.blocks, b.pinned(max(after+1, s.first)))

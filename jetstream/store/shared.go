@@ -4,8 +4,6 @@ import (
 	"bytes"
 
 	"github.com/cespare/xxhash/v2"
-
-	"peregrine/internal/vfs"
 )
 
 // sharingLog is a DirectLog that lets several messages share a direct chunk. A chunk for each
@@ -26,10 +24,11 @@ type sharedChunk struct {
 	b          *block
 	c          *chunk // nil: no chunk is open
 	references [][]byte
+	spare      []byte // for further references; the log borrows the earlier ones
 }
 
-// sharedMost is the most records in a shared chunk. With the default size of chunks, each has at least 8 KiB.
-const sharedMost = 16
+// sharedMost is the most records in a shared chunk. With the default size of chunks, each has at least 2 KiB.
+const sharedMost = 64
 
 // placeShared puts a message into a shared chunk, and logs a reference to it. It returns false if
 // the message has to take another way.
@@ -48,17 +47,31 @@ func (dw *directWriter) placeShared(b *block, m *Message, size int) bool {
 	within := c.size
 	c.size += uint32(size)
 	c.place.stored = c.size
-	c.mem = c.direct.buf[chunkHead:][:c.size:c.size]
-	putRecord(c.mem[within:], m, s.identity)
+	records := c.direct.buf[chunkHead:][:c.size:c.size]
+	putRecord(records[within:], m, s.identity)
+	if c.direct.run == nil {
+		c.mem = records
+		s.cache.add(b, size)
+	}
 	s.blockFiles.takeUpTo(b, c.place.end())
 
-	reference := appendReference(make([]byte, 0, referenceHead+recordMin+len(m.Subject)), m, b, c.place, s.identity)
+	room := dw.shared.roomForReference(referenceHead+recordMin+len(m.Subject), (s.options.ChunkBytes-int(within))/size)
+	reference := appendReference(room, m, b, c.place, s.identity)
 	little.PutUint32(reference[20:], within)
 	dw.shared.references = append(dw.shared.references, reference)
 	log.AppendShared(logShared, reference, size, c.direct, end)
-	s.cache.add(b, size)
 	s.cache.fit(nil)
 	return true
+}
+
+// roomForReference returns an empty slice with room for size bytes. The chunk has room for so many records like the present one.
+func (o *sharedChunk) roomForReference(size, records int) []byte {
+	if len(o.spare) < size {
+		o.spare = make([]byte, size*records)
+	}
+	room := o.spare[:0:size]
+	o.spare = o.spare[size:]
+	return room
 }
 
 // takes reports whether the next record of b fits, and directly follows the chunk in both the block and its file.
@@ -68,8 +81,11 @@ func (o *sharedChunk) takes(b *block, size, limit int) bool {
 		len(b.chunks) > 0 && b.chunks[len(b.chunks)-1] == c && b.size == c.place.off+c.place.room()
 }
 
-// unchanged reports whether neither a truncation nor an erasure has touched the records.
+// unchanged reports whether neither a truncation nor an erasure has touched the records, and no reader has got a copy of them.
 func (o *sharedChunk) unchanged() bool {
+	if o.c.direct.run != nil {
+		return o.c.mem == nil && o.c.size == o.c.place.stored
+	}
 	return len(o.c.mem) == int(o.c.place.stored) && &o.c.mem[0] == &o.c.direct.buf[chunkHead]
 }
 
@@ -77,7 +93,7 @@ func (o *sharedChunk) unchanged() bool {
 func (dw *directWriter) beginShared(b *block) {
 	dw.endShared()
 	d := dw.begin(b)
-	d.buf = vfs.DirtyBuffer(int(place{stored: uint32(dw.stream.options.ChunkBytes)}.room()))
+	dw.directMemory(d, dw.before(d), int(place{stored: uint32(dw.stream.options.ChunkBytes)}.room()))
 	// Any sum marks the place as taken, so that no job writes the chunk.
 	c := &chunk{start: b.end, place: place{off: d.off, sum: 1}}
 	b.chunks = append(b.chunks, c)
@@ -96,7 +112,9 @@ func (dw *directWriter) endShared() {
 	d := o.c.direct
 	p := &o.c.place
 	buf := d.buf[:p.room()]
-	if len(buf) < len(d.buf)/2 && o.unchanged() { // the cache counts only the records
+	if d.run != nil {
+		d.run.used -= len(d.buf) - len(buf) // the open chunk is the last one of its run
+	} else if len(buf) < len(d.buf)/2 && o.unchanged() { // the cache counts only the records
 		buf = bytes.Clone(buf)
 		c.mem = buf[chunkHead:][:c.size:c.size]
 	}
@@ -110,7 +128,7 @@ func (dw *directWriter) endShared() {
 		little.PutUint64(r[end:], xxhash.Sum64(r[:end])^dw.stream.identity)
 	}
 	clear(o.references)
-	*o = sharedChunk{references: o.references[:0]}
+	*o = sharedChunk{references: o.references[:0], spare: o.spare}
 }
 
 // continued returns the last chunk of b if it has this place and ends at the offset within, or nil.
