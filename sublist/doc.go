@@ -18,7 +18,7 @@
 // # Types
 //
 // List, Cache and Result are thin typed wrappers (typed_*.go) around list, cache and result, which know no type of
-// subscriber and are compiled once. handle.go connects the two.
+// subscriber and are compiled once. handle.go connects the two. Patterns is an index for a fixed list, such as imports or mappings.
 //
 // # Ownership
 //

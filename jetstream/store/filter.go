@@ -2,9 +2,9 @@ package store
 
 import (
 	"slices"
-	"strings"
 
 	"peregrine/jetstream/store/internal/subjectindex"
+	"peregrine/sublist"
 )
 
 // A Filter is a set of subjects and patterns. The zero value matches everything.
@@ -12,7 +12,7 @@ import (
 type Filter struct {
 	literals []string // sorted
 	patterns []string
-	index    *patternIndex // of patterns if there are many, else nil
+	index    *sublist.Patterns // of patterns if there are many, else nil
 }
 
 // NewFilter returns a filter for messages that match any of the given subjects
@@ -32,7 +32,10 @@ func NewFilter(subjects ...string) Filter {
 	slices.Sort(f.literals)
 	f.literals = slices.Compact(f.literals)
 	if len(f.patterns) > fewPatterns {
-		f.index = indexPatterns(f.patterns)
+		f.index = new(sublist.Patterns)
+		for _, pattern := range f.patterns {
+			f.index.Add(pattern)
+		}
 	}
 	return f
 }
@@ -56,7 +59,8 @@ func (f *Filter) matchesBefore(subject string, n int) bool {
 		}
 	}
 	if f.index != nil {
-		return f.index.matches(subject, n)
+		first := sublist.FirstCovering(f.index, subject)
+		return first >= 0 && first < n
 	}
 	for _, pattern := range f.patterns[:n] {
 		if subjectindex.Matches(pattern, subject) {
@@ -76,69 +80,6 @@ func (f Filter) literal() (string, bool) {
 
 // fewPatterns is the number of patterns up to which a subject is compared with each.
 const fewPatterns = 4
-
-// patternIndex is a tree of patterns with one level for each token. The cost of a match does
-// not depend on the number of patterns. end and full are 1 + the index of a pattern, or 0.
-type patternIndex struct {
-	tokens map[string]*patternIndex
-	star   *patternIndex
-	end    int // the first pattern that ends here
-	full   int // the first pattern that continues with `>`
-}
-
-func indexPatterns(patterns []string) *patternIndex {
-	root := &patternIndex{}
-	for i, pattern := range slices.Backward(patterns) {
-		root.add(pattern, i+1)
-	}
-	return root
-}
-
-func (x *patternIndex) add(pattern string, number int) {
-	if pattern == ">" {
-		x.full = number
-		return
-	}
-	token, rest, more := strings.Cut(pattern, ".")
-	next := x.star
-	if token != "*" {
-		next = x.tokens[token]
-	}
-	if next == nil {
-		next = &patternIndex{}
-		switch {
-		case token == "*":
-			x.star = next
-		case x.tokens == nil:
-			x.tokens = map[string]*patternIndex{token: next}
-		default:
-			x.tokens[token] = next
-		}
-	}
-	if more {
-		next.add(rest, number)
-	} else {
-		next.end = number
-	}
-}
-
-// matches reports whether the rest of a subject matches one of the first n patterns.
-func (x *patternIndex) matches(subject string, n int) bool {
-	if x.full > 0 && x.full <= n && subject != "" {
-		return true
-	}
-	token, rest, more := strings.Cut(subject, ".")
-	candidates := [2]*patternIndex{x.tokens[token]}
-	if token != "" {
-		candidates[1] = x.star
-	}
-	for _, next := range candidates {
-		if next != nil && (more && next.matches(rest, n) || !more && next.end > 0 && next.end <= n) {
-			return true
-		}
-	}
-	return false
-}
 
 // widen returns the zero filter if f is known to match all subjects that the stream has now,
 // as the filter of a watcher of all keys does. Otherwise it returns f.

@@ -1,7 +1,6 @@
 package transform
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -20,11 +19,12 @@ type Destination struct {
 }
 
 // Mappings is an account's list of subject mappings. The first mapping whose
-// source matches decides. The zero value is empty. Add and Remove must not be
+// source matches decides. The zero value is empty. Add must not be
 // called after it is shared.
 type Mappings struct {
 	list   []*mapping
-	prefix string // that all sources have
+	index  sublist.Patterns // of the sources in list
+	prefix string           // that all sources have
 }
 
 type mapping struct {
@@ -89,13 +89,12 @@ func (ms *Mappings) Add(source string, destinations ...Destination) error {
 		return err
 	}
 	ms.share(source)
-	for i := range ms.list {
-		if ms.list[i].source == source {
-			ms.list[i] = m
-			return nil
-		}
+	if i := ms.index.Index(source); i >= 0 {
+		ms.list[i] = m
+		return nil
 	}
 	ms.list = append(ms.list, m)
+	ms.index.Add(source)
 	return nil
 }
 
@@ -169,13 +168,6 @@ func settled(choices []choice, same *Transform, keep bool) []choice {
 	return choices
 }
 
-// Remove removes a mapping and reports whether there was one.
-func (ms *Mappings) Remove(source string) bool {
-	n := len(ms.list)
-	ms.list = slices.DeleteFunc(ms.list, func(m *mapping) bool { return m.source == source })
-	return len(ms.list) < n
-}
-
 // Len returns the number of sources.
 func (ms *Mappings) Len() int { return len(ms.list) }
 
@@ -203,27 +195,19 @@ func (ms *Mappings) Map(dst, subject []byte, cluster string, random Random) (_ [
 	if !ms.Concerns(subject) {
 		return dst, false
 	}
-	for i, m := range ms.list {
-		whole := subject
-		if !m.wild {
-			if !bytes.Equal(subject, []byte(m.source)) {
-				continue
-			}
-			if i == 0 {
-				// In this case nats-server has not split the subject into
-				// tokens yet, and hashes an empty subject. Partitions must be
-				// the same here.
-				whole = nil
-			}
-		} else if !sublist.SubsetMatch(subject, m.source) {
-			continue
-		}
-		if t := m.choose(cluster, random); t != nil {
-			dst = t.apply(dst, subject, whole, random)
-		}
-		return dst, true
+	i := sublist.FirstCovering(&ms.index, subject)
+	if i < 0 {
+		return dst, false
 	}
-	return dst, false
+	m, whole := ms.list[i], subject
+	if i == 0 && !m.wild {
+		// In this case nats-server has not split the subject into tokens yet, and hashes an empty subject. Partitions must be the same here.
+		whole = nil
+	}
+	if t := m.choose(cluster, random); t != nil {
+		dst = t.apply(dst, subject, whole, random)
+	}
+	return dst, true
 }
 
 // choose returns a destination by weight, or nil if the message is dropped.

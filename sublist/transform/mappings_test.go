@@ -64,15 +64,15 @@ func TestMappingsChoose(t *testing.T) {
 	check("foo.x", "", 99, "foo.x")
 	add("one", Destination{Subject: "eins", Weight: 100})
 	check("one", "", 0, "eins")
-	if ms.Len() != 6 || !ms.Remove("foo.*") || ms.Remove("foo.*") || ms.Len() != 5 {
+	if ms.Len() != 6 {
 		t.Error("length")
 	}
-	check("foo.x", "", 99, "late")
 	var all []string
 	ms.Choices(func(source string, d Destination) {
 		all = append(all, fmt.Sprint(source, " ", d.Weight, " ", d.Subject, " ", d.Cluster))
 	})
-	const want = "[one 100 eins  loss 30 loss  c.* 100 rest.$1  c.* 100 east.$1 east c.* 50 west.$1 west c.* 100 c.$1 west " +
+	const want = "[one 100 eins  foo.* 10 b.$1  foo.* 30 a.$1  foo.* 100 foo.$1  " +
+		"loss 30 loss  c.* 100 rest.$1  c.* 100 east.$1 east c.* 50 west.$1 west c.* 100 c.$1 west " +
 		"only.* 100 only.$1  only.* 100 east.$1 east foo.x 100 late ]"
 	if got := fmt.Sprint(all); got != want {
 		t.Error(got)
