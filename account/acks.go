@@ -54,12 +54,12 @@ func (p *page) addLongAcks(m *ServiceImport) {
 		defined := slices.ContainsFunc(p.defined.Imports, func(im Import) bool {
 			return im.Service && im.Account == m.Account && sublist.SubsetMatch(long, cmp.Or(im.Local, im.Subject))
 		})
-		added := slices.ContainsFunc(p.links.Services, func(o *ServiceImport) bool { return o.Account == m.Account && o.Local == long })
+		_, added := p.linked[linkKey{true, m.Account, long}]
 		if !defined && !added {
 			scoped := *m
 			scoped.Local = long
 			scoped.Subject = long
-			p.links.Services = append(p.links.Services, &scoped)
+			p.linkService(&scoped)
 		}
 	}
 }

@@ -32,11 +32,41 @@ type page struct {
 	place    int // position in the order of definition
 	links    *Links
 	problems []*Problem
-	taken    map[*Import]bool // the imports that take effect
-	streams  []*Export        // by subject; of equal subjects the last one
-	services []*serviceExport // the same for services
-	mapped   []Mapping        // the mappings that take effect
+	taken    map[*Import]bool   // the imports that take effect
+	linked   map[linkKey]string // while the page is connected: the imports in links, with their subjects in the exporting account
+	streams  exportList[*Export]
+	services exportList[*serviceExport]
+	mapped   []Mapping // the mappings that take effect
 	mappings *transform.Mappings
+}
+
+// linkKey identifies an import: a stream by its subject in the exporting account, a service by its local subject.
+type linkKey struct {
+	service          bool
+	account, subject string
+}
+
+// exportList holds the exports of one kind, each subject once.
+type exportList[E any] struct {
+	all   []E
+	index sublist.Patterns // of their subjects
+}
+
+func (l *exportList[E]) add(subject string, x E) {
+	l.all = append(l.all, x)
+	l.index.Add(subject)
+}
+
+// find returns the export that covers subject, or nil. An export of exactly that subject comes first.
+func (l *exportList[E]) find(subject string) (x E) {
+	i := l.index.Index(subject)
+	if i < 0 {
+		i = sublist.FirstCovering(&l.index, subject)
+	}
+	if i < 0 {
+		return x
+	}
+	return l.all[i]
 }
 
 type serviceExport struct {
@@ -163,8 +193,9 @@ func (b *Book) connect(names []string) (problems []*Problem) {
 	// The links of a page grow while the search for cycles reads those of others.
 	for _, p := range pages {
 		p.links = &Links{Account: p.defined.Name, Mappings: p.mappings}
+		p.linked = make(map[linkKey]string, len(p.defined.Imports))
 		b.touched = append(b.touched, p.defined.Name)
-		for _, x := range p.services {
+		for _, x := range p.services.all {
 			p.links.Exports = append(p.links.Exports, x.compiled)
 		}
 	}
@@ -183,6 +214,7 @@ func (b *Book) connect(names []string) (problems []*Problem) {
 	for _, p := range pages {
 		b.takeGiven(p)
 		p.links.sort()
+		p.linked = nil
 		problems = append(problems, p.problems...)
 	}
 	return problems
@@ -228,21 +260,27 @@ func (b *Book) takeGiven(p *page) {
 // old.
 func export(d *Definition, old *page) *page {
 	p := &page{defined: d, taken: make(map[*Import]bool)}
+	var valid []*Export
+	last := make(map[linkKey]*Export) // of equal subjects the last one counts
 	for i := range d.Exports {
 		x := &d.Exports[i]
 		if err := x.check(); err != nil {
 			p.problems = append(p.problems, &Problem{Account: d.Name, Export: x, Err: err})
 			continue
 		}
-		if !x.Service {
-			p.streams = slices.DeleteFunc(p.streams, func(e *Export) bool { return e.Subject == x.Subject })
-			p.streams = append(p.streams, x)
-			continue
-		}
-		p.services = slices.DeleteFunc(p.services, func(e *serviceExport) bool { return e.Subject == x.Subject })
-		p.services = append(p.services, &serviceExport{x, compileExport(d.Name, x)})
+		valid = append(valid, x)
+		last[linkKey{x.Service, d.Name, x.Subject}] = x
 	}
-	for _, x := range p.services {
+	for _, x := range valid {
+		switch {
+		case last[linkKey{x.Service, d.Name, x.Subject}] != x:
+		case x.Service:
+			p.services.add(x.Subject, &serviceExport{x, compileExport(d.Name, x)})
+		default:
+			p.streams.add(x.Subject, x)
+		}
+	}
+	for _, x := range p.services.all {
 		if l := x.Latency; l != nil {
 			if err := p.checkLatency(x.Export); err != nil {
 				p.problems = append(p.problems, &Problem{Account: d.Name, Export: x.Export, Err: err})
@@ -270,14 +308,15 @@ func compileExport(name string, x *Export) *ServiceExport {
 
 // adopt reuses the compiled export of an earlier page if it is the same.
 func (x *serviceExport) adopt(old *page) {
-	for _, e := range old.services {
-		a, b := *e.compiled, *x.compiled
-		sameLatency := a.Latency == b.Latency || a.Latency != nil && b.Latency != nil && *a.Latency == *b.Latency
-		a.Latency, b.Latency = nil, nil
-		if a == b && sameLatency {
-			x.compiled = e.compiled
-			return
-		}
+	e := old.services.find(x.Subject)
+	if e == nil {
+		return
+	}
+	a, b := *e.compiled, *x.compiled
+	sameLatency := a.Latency == b.Latency || (a.Latency != nil && b.Latency != nil && *a.Latency == *b.Latency)
+	a.Latency, b.Latency = nil, nil
+	if a == b && sameLatency {
+		x.compiled = e.compiled
 	}
 }
 
@@ -294,31 +333,13 @@ func (x *Export) check() error {
 
 func (p *page) checkLatency(x *Export) error {
 	switch {
-	case !sublist.IsValidPublishSubject(x.Latency.Subject) || find(p.services, x.Latency.Subject) != nil:
+	case !sublist.IsValidPublishSubject(x.Latency.Subject) || p.services.find(x.Latency.Subject) != nil:
 		return ErrLatencySubject
 	case x.Response != Singleton:
 		return ErrLatencyType
 	}
 	return nil
 }
-
-// find returns the export that covers subject. An export of exactly that subject comes
-// first.
-func find[E interface{ subject() string }](exports []E, subject string) E {
-	var wider E
-	found := false
-	for _, x := range exports {
-		if x.subject() == subject {
-			return x
-		}
-		if !found && sublist.SubsetMatch(subject, x.subject()) {
-			wider, found = x, true
-		}
-	}
-	return wider
-}
-
-func (x *Export) subject() string { return x.Subject }
 
 // approves reports whether importer may import im from the export; x may be nil.
 func (b *Book) approves(exporter string, x *Export, importer string, im *Import) bool {
@@ -349,7 +370,7 @@ func (b *Book) add(p *page, i int, had bool) error {
 
 func (b *Book) addStream(p, other *page, i int, had bool) error {
 	name, im := p.defined.Name, &p.defined.Imports[i]
-	if !sublist.IsValidSubject(im.Subject) || !b.approves(im.Account, find(other.streams, im.Subject), name, im) {
+	if !sublist.IsValidSubject(im.Subject) || !b.approves(im.Account, other.streams.find(im.Subject), name, im) {
 		return ErrStreamNotAllowed
 	}
 	m, err := connectStream(im)
@@ -363,11 +384,11 @@ func (b *Book) addStream(p, other *page, i int, had bool) error {
 			}
 		}
 	}
-	for _, known := range p.links.Streams {
-		if known.Account == m.Account && known.Subject == m.Subject {
-			return ErrStreamTwice
-		}
+	key := linkKey{false, m.Account, m.Subject}
+	if _, twice := p.linked[key]; twice {
+		return ErrStreamTwice
 	}
+	p.linked[key] = m.Subject
 	m.place = i
 	p.links.Streams = append(p.links.Streams, m)
 	return nil
@@ -382,7 +403,7 @@ func (b *Book) addService(p, other *page, i int, had bool) error {
 	if !sublist.IsValidSubject(local) || !sublist.IsValidSubject(im.Subject) {
 		return ErrExportSubject
 	}
-	x := find(other.services, im.Subject)
+	x := other.services.find(im.Subject)
 	if x == nil || !im.Given && !b.approves(im.Account, x.Export, name, im) {
 		return ErrServiceNotAllowed
 	}
@@ -395,16 +416,18 @@ func (b *Book) addService(p, other *page, i int, had bool) error {
 			return err
 		}
 	}
-	for _, known := range p.links.Services {
-		if known.Account == m.Account && known.Local == m.Local {
-			return fmt.Errorf("duplicate service import subject %q, previously used in import for account %q, subject %q",
-				local, known.Account, known.Subject)
-		}
+	if subject, twice := p.linked[linkKey{true, m.Account, m.Local}]; twice {
+		return fmt.Errorf("duplicate service import subject %q, previously used in import for account %q, subject %q", local, m.Account, subject)
 	}
 	m.Export, m.place = x.compiled, i
-	p.links.Services = append(p.links.Services, m)
+	p.linkService(m)
 	p.addLongAcks(m)
 	return nil
+}
+
+func (p *page) linkService(m *ServiceImport) {
+	p.linked[linkKey{true, m.Account, m.Local}] = m.Subject
+	p.links.Services = append(p.links.Services, m)
 }
 
 // cycleDepth bounds the accounts that one search for cycles visits.
@@ -416,7 +439,7 @@ func (b *Book) cycle(p *page, service bool, subject string, visited map[string]b
 	if len(visited) >= cycleDepth {
 		return ErrCycleDepth
 	}
-	if !service && find(p.streams, subject) == nil {
+	if !service && p.streams.find(subject) == nil {
 		return nil
 	}
 	for w := range p.links.ways(service) {

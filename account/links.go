@@ -122,6 +122,14 @@ func (m *StreamImport) Source(subject string) (source string, ok bool) {
 
 // intersect returns the pattern for all subjects that match both patterns.
 func intersect(a, b string) (string, bool) {
+	switch {
+	case !sublist.SubjectsCollide(a, b):
+		return "", false
+	case sublist.SubsetMatch(a, b):
+		return a, true
+	case sublist.SubsetMatch(b, a):
+		return b, true
+	}
 	var out []string
 	s, t := strings.Split(a, "."), strings.Split(b, ".")
 	for i := 0; ; i++ {

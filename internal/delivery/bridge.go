@@ -14,6 +14,7 @@ type Bridge struct {
 	to      Passage
 	index   int // of the link's loop
 	tell    func(acc *Account, subject, queue string, weight int32)
+	sources *streamSources // in the order of imports
 	imports []*bridgeImport
 }
 
@@ -62,13 +63,14 @@ type bridgeWaiting struct {
 // NewBridge returns a bridge for a link whose loop is d's. tell is called whenever the other server's subscriber count
 // changes for a subject of an exporting account.
 func NewBridge(d *Dispatcher, into *Account, to Passage, tell func(acc *Account, subject, queue string, weight int32)) *Bridge {
-	return &Bridge{into: into, to: to, index: d.Index, tell: tell}
+	return &Bridge{sources: &noSources, into: into, to: to, index: d.Index, tell: tell}
 }
 
 // Set changes the number of the other server's subscribers. A weight of 0 removes the subscription.
 func (b *Bridge) Set(d *Dispatcher, subject, queue string, weight int32) {
-	for _, s := range b.imports {
-		s.set(d, subject, queue, weight)
+	var room [8]int
+	for _, i := range b.sources.index.AppendColliding(room[:0], subject) {
+		b.imports[i].set(d, subject, queue, weight)
 	}
 }
 
@@ -79,8 +81,8 @@ func (b *Bridge) Renew(d *Dispatcher, each func(set func(subject, queue string, 
 	for _, s := range b.imports {
 		old[s.source] = s
 	}
-	b.imports = nil
-	for _, source := range ExchangeOf(b.into).streams() {
+	b.sources, b.imports = ExchangeOf(b.into).sources.Load(), nil
+	for _, source := range b.sources.all {
 		if s := old[source]; s != nil {
 			b.imports = append(b.imports, s)
 			delete(old, source)

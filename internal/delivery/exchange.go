@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 
 	"peregrine/account"
@@ -17,7 +18,7 @@ type Exchange struct {
 
 	// Set by Connect.
 	links   atomic.Pointer[account.Links]
-	sources atomic.Pointer[[]streamSource]
+	sources atomic.Pointer[streamSources]
 	// services are the service imports in the account's interest. Owned by the caller
 	// of Connect.
 	services []*serviceImport
@@ -44,6 +45,7 @@ func newExchange(hub *Hub, acc *Account) *Exchange {
 	x.returns.hub, x.returns.life = hub, returnTime
 	x.measured.hub, x.measured.life = hub, measuredTime
 	x.replies.init(x)
+	x.sources.Store(&noSources)
 	if hub.newLedger != nil {
 		x.ledger = hub.newLedger(acc)
 	}
@@ -74,12 +76,7 @@ func (x *Exchange) Requests() (owed, waiting int) {
 func (x *Exchange) Links() *account.Links { return x.links.Load() }
 
 // streams returns the current stream imports.
-func (x *Exchange) streams() []streamSource {
-	if s := x.sources.Load(); s != nil {
-		return *s
-	}
-	return nil
-}
+func (x *Exchange) streams() []streamSource { return x.sources.Load().all }
 
 // Connect replaces the account's imports and mappings by links. of returns the exchange
 // of an account by its name. Imports that did not change are left alone, and an import
@@ -92,44 +89,47 @@ func (x *Exchange) Connect(links *account.Links, of func(name string) *Exchange)
 	x.Account.Mappings.Store(links.Mappings)
 	x.connectServices(links, of)
 
+	type key struct {
+		from    *Exchange
+		subject string
+	}
+	known := make(map[key]*account.StreamImport, len(x.streams()))
+	for _, source := range x.streams() {
+		known[key{source.from, source.im.Subject}] = source.im
+	}
 	sources := make([]streamSource, 0, len(links.Streams))
 	for _, im := range links.Streams {
 		source := streamSource{im: im, from: of(im.Account)}
-		for _, known := range x.streams() {
-			if known.from == source.from && known.im.Same(im) {
-				source.im = known.im
-			}
+		if old := known[key{source.from, im.Subject}]; old != nil && old.Same(im) {
+			source.im = old
 		}
 		sources = append(sources, source)
 	}
-	streamsChanged = !sameSources(sources, x.streams())
+	streamsChanged = !slices.Equal(sources, x.streams())
 	if streamsChanged {
-		x.sources.Store(&sources)
+		x.sources.Store(indexSources(sources))
 		x.followers.renew(x)
 		x.registerImports()
 	}
 	return streamsChanged
 }
 
-func sameSources(a, b []streamSource) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if a[i] != b[i] {
-			return false
-		}
-	}
-	return true
-}
-
 // connectServices replaces the service imports.
 func (x *Exchange) connectServices(links *account.Links, of func(name string) *Exchange) {
-	old := x.services
+	type key struct {
+		account, local string
+		given          bool
+	}
+	keyOf := func(im *account.ServiceImport) key { return key{im.Account, im.Local, im.Given} }
+	old := make(map[key]*serviceImport, len(x.services))
+	for _, s := range x.services {
+		old[keyOf(s.target.Load().im)] = s
+	}
 	x.services = make([]*serviceImport, 0, len(links.Services))
 	for _, im := range links.Services {
 		target := &serviceTarget{im: im, to: of(im.Account)}
-		if s := takeService(&old, im); s != nil {
+		if s := old[keyOf(im)]; s != nil {
+			delete(old, keyOf(im))
 			s.target.Store(target)
 			x.services = append(x.services, s)
 			continue
@@ -153,18 +153,6 @@ func (x *Exchange) connectServices(links *account.Links, of func(name string) *E
 			x.ownUnsubs.Add(1)
 		}
 	}
-}
-
-// takeService removes from the list the service import that im replaces, and returns
-// it; nil if there is none.
-func takeService(list *[]*serviceImport, im *account.ServiceImport) *serviceImport {
-	for i, s := range *list {
-		if known := s.target.Load().im; known.Account == im.Account && known.Local == im.Local && known.Given == im.Given {
-			*list = append((*list)[:i:i], (*list)[i+1:]...)
-			return s
-		}
-	}
-	return nil
 }
 
 func newReplyPrefix() string {

@@ -50,7 +50,7 @@ func (f *followers) drop(l *Listener) {
 
 // connectFollower connects a listener with the current stream imports. The caller holds the lock of the followers.
 func (x *Exchange) connectFollower(l *Listener) {
-	renewShadows(nil, &l.sub, x.streams(), func(sub *Subscription, source streamSource) *shadow {
+	renewShadows(nil, &l.sub, x.sources.Load(), func(sub *Subscription, source streamSource) *shadow {
 		s, err := newShadow(x.Account, nil, sub, source)
 		if err != nil {
 			x.hub.log.Errorf("Stream import from account %q for %q: %v", source.im.Account, sub.Subject, err)

@@ -73,6 +73,7 @@ func (d *Dispatcher) reportCrossing(h *hop, acc *Account) {
 func (x *Exchange) registerImports() {
 	old := x.registered
 	x.registered = nil
+	tail := &x.registered
 	for _, source := range x.streams() {
 		s := takeShadow(&old, source)
 		if s == nil {
@@ -83,8 +84,9 @@ func (x *Exchange) registerImports() {
 			}
 			_ = source.from.importers.Load().Insert(source.im.Subject, "", 0, 1, &s.sub) // account.Book has checked the subject
 		}
-		s.next = x.registered
-		x.registered = s
+		s.next = nil
+		*tail = s
+		tail = &s.next
 	}
 	for ; old != nil; old = old.next {
 		old.source.from.importers.Load().Remove(old.source.im.Subject, "", &old.sub)

@@ -1,6 +1,9 @@
 package delivery
 
-import "peregrine/account"
+import (
+	"peregrine/account"
+	"peregrine/sublist"
+)
 
 // shadow connects a subscription with a stream import: it subscribes in the exporting
 // account and passes messages to the importer's subscription, its owner. The owner's
@@ -22,6 +25,22 @@ type shadow struct {
 type streamSource struct {
 	im   *account.StreamImport
 	from *Exchange
+}
+
+// streamSources are the stream imports of an account. They are immutable.
+type streamSources struct {
+	all   []streamSource
+	index sublist.Patterns // of their local subjects
+}
+
+var noSources streamSources
+
+func indexSources(all []streamSource) *streamSources {
+	s := &streamSources{all: all}
+	for _, source := range all {
+		s.index.Add(source.im.Local)
+	}
+	return s
 }
 
 // Receive implements Receiver.
@@ -73,10 +92,8 @@ func (s *shadow) ReceiveRun(d *Dispatcher, r *Run) {
 
 // addShadows connects sub with the stream imports of its account.
 func (c *Client) addShadows(sub *Subscription) {
-	for _, source := range ExchangeOf(c.Account).streams() {
-		if s := c.newShadow(sub, source); s != nil {
-			s.next, sub.shadows = sub.shadows, s
-		}
+	if sources := ExchangeOf(c.Account).sources.Load(); len(sources.all) > 0 {
+		renewShadows(c.Dispatcher, sub, sources, c.newShadow)
 	}
 }
 
@@ -139,23 +156,29 @@ func (s *shadow) leave() bool {
 // RenewShadows follows a change of the account's stream imports for all subscriptions.
 // Unchanged shadows stay, and new ones begin before old ones end.
 func (c *Client) RenewShadows() {
-	sources := ExchangeOf(c.Account).streams()
+	sources := ExchangeOf(c.Account).sources.Load()
 	for _, sub := range c.Subs {
 		renewShadows(c.Dispatcher, sub, sources, c.newShadow)
 	}
 }
 
-// renewShadows connects sub with sources. connect makes the shadows that are missing.
-func renewShadows(d *Dispatcher, sub *Subscription, sources []streamSource, connect func(*Subscription, streamSource) *shadow) {
+// renewShadows connects sub with sources. connect makes the shadows that are missing. The shadows have the order of the
+// imports, so that takeShadow finds an unchanged one at once.
+func renewShadows(d *Dispatcher, sub *Subscription, sources *streamSources, connect func(*Subscription, streamSource) *shadow) {
 	old := sub.shadows
 	sub.shadows = nil
-	for _, source := range sources {
+	tail := &sub.shadows
+	var room [8]int
+	for _, i := range sources.index.AppendColliding(room[:0], sub.Subject) {
+		source := sources.all[i]
 		s := takeShadow(&old, source)
 		if s == nil {
 			s = connect(sub, source)
 		}
 		if s != nil {
-			s.next, sub.shadows = sub.shadows, s
+			s.next = nil
+			*tail = s
+			tail = &s.next
 		}
 	}
 	for ; old != nil; old = old.next {
