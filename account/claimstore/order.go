@@ -62,18 +62,27 @@ func (s *Store) claimsOf(key, token string) (*signedToken, error) {
 	if fileOf(key) == "" {
 		return nil, errKey
 	}
-	parsed, err := operator.ParseGeneric(token)
-	if err != nil {
-		return nil, err
-	}
-	c, err := operator.VerifyGeneric(parsed, s.o.Key)
+	c, err := s.o.Verify(token)
 	if err != nil {
 		return nil, err
 	}
 	if c.Subject != key {
 		return nil, errors.New("jwt subject nkey and provided nkey do not match")
 	}
-	return &signedToken{token, c.ClaimsData}, nil
+	return &signedToken{token, *c}, nil
+}
+
+// verifyAny is the default of Options.Verify.
+func verifyAny(token string) (*jwt.ClaimsData, error) {
+	parsed, err := operator.ParseGeneric(token)
+	if err != nil {
+		return nil, err
+	}
+	c, err := operator.VerifyGeneric(parsed, nil)
+	if err != nil {
+		return nil, err
+	}
+	return &c.ClaimsData, nil
 }
 
 // signedToken is a token or a request with the claims that order it.

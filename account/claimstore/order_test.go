@@ -64,7 +64,13 @@ func TestExpiredTokenKeepsOlderOnesOut(t *testing.T) {
 
 func TestUntrustedTokenKeepsNothingOut(t *testing.T) {
 	trusted, key := false, newKey(t)
-	s := open(t, Options{Key: func(issuer string) (string, bool) { return issuer, trusted }})
+	s := open(t, Options{Verify: func(token string) (*jwt.ClaimsData, error) {
+		c, err := verifyAny(token)
+		if err != nil || !trusted {
+			return nil, operator.ErrUntrusted
+		}
+		return c, nil
+	}})
 	s.mustUpdate(t, key, issuedAt(t, key, 20, 0), operator.ErrUntrusted)
 	stranger, err := nkeys.CreateOperator(nkeys.AlgMLDSA44)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
 	"peregrine/account/operator"
@@ -38,8 +39,8 @@ type Options struct {
 	TTL      time.Duration
 	Deletion Deletion
 	Now      func() time.Time // nil: time.Now
-	// Key returns the public key of an issuer whose tokens the server accepts. nil: every issuer with an Ed25519 key.
-	Key func(issuer string) (key string, ok bool)
+	// Verify returns the claims of a token that the server accepts, or operator.ErrUntrusted. nil: every issuer with an Ed25519 key.
+	Verify func(token string) (*jwt.ClaimsData, error)
 
 	sync func(*os.File) error // nil: (*os.File).Sync; tests replace it
 }
@@ -77,6 +78,9 @@ type item struct {
 func Open(o Options) (*Store, error) {
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.Verify == nil {
+		o.Verify = verifyAny
 	}
 	if o.sync == nil {
 		o.sync = (*os.File).Sync

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -43,12 +44,13 @@ func (o *Operator) validAt(now time.Time) error {
 	return nil
 }
 
-// Trust holds the keys that may sign accounts. It is immutable.
+// Trust holds the keys that may sign accounts. The keys never change. Any goroutine may use it.
 type Trust struct {
 	keys      map[string]string     // operator keys and signing keys, by their ids
 	owners    map[string][]Operator // the operators that name a key, by its id
 	operators []Operator
 	allowed   account.Algorithms
+	verified  verifiedTokens
 }
 
 // NewTrust returns a Trust in public keys. operators describe some of these keys in more detail. Tokens must use the algorithms
@@ -136,7 +138,17 @@ func (t *Trust) DecodeAccount(token string) (*jwt.AccountClaims, error) {
 		}
 		return nil, ErrValidation
 	}
-	return verify[*jwt.AccountClaims](parsed, t.Key)
+	digest := sha256.Sum256([]byte(token))
+	if t.verified.has(digest) {
+		if c, ok := parsed.UnverifiedClaims().(*jwt.AccountClaims); ok {
+			return c, nil
+		}
+	}
+	c, err := verify[*jwt.AccountClaims](parsed, t.Key)
+	if err == nil {
+		t.verified.add(digest)
+	}
+	return c, err
 }
 
 // Account parses the token of an account and checks it.

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
+
 	"peregrine/account/claimstore"
 	"peregrine/internal/delivery"
 )
@@ -48,7 +50,13 @@ type folderSource struct {
 func newFolderSource(c *Accounts, o Options) (*folderSource, error) {
 	r := &folderSource{c: c, cache: o.Kind == Cache, timeout: o.Timeout, every: o.Interval, missed: make(map[string]struct{})}
 	so := claimstore.Options{Dir: o.Dir, Limit: o.Limit, Deletion: o.Deletion}
-	so.Key = func(issuer string) (string, bool) { return c.trust().Key(issuer) }
+	so.Verify = func(token string) (*jwt.ClaimsData, error) {
+		claims, err := c.trust().DecodeAccount(token)
+		if err != nil {
+			return nil, err
+		}
+		return &claims.ClaimsData, nil
+	}
 	if r.cache {
 		so.Evict, so.TTL, so.Deletion = true, o.TTL, claimstore.Remove
 		if so.Limit <= 0 {
