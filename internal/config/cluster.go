@@ -142,20 +142,19 @@ func clusterName[T any](name, what string, part Part, at func(T) *string, s Spec
 func serverAuth[T any](what string, at func(T) **Authorization, part Part, after func(*reader, key, T)) entry[T] {
 	e := nested("authorization", notBlock, at, &authorizationBlock,
 		Spec{Unset: "none", Reload: Live, Part: part, Doc: "Credentials for inbound and outbound connections."})
-	all := e.rows
-	e.rows = func(path string, find func(*Options) any) []draft {
-		var rows []draft
-		for _, o := range all(path, find) {
-			switch o.path[strings.LastIndexByte(o.path, '.')+1:] {
+	rows := e.rows
+	e.rows = func(all []Option, path string, find func(*Options) any) []Option {
+		for _, o := range rows(nil, path, find) {
+			switch o.Name() {
 			case "user", "password", "timeout":
-				if !strings.Contains(o.path, "[]") {
-					o.spec = new(*o.spec)
-					o.spec.Part, o.spec.Flag, o.spec.Log = part, CommandFlag{}, ""
-					rows = append(rows, o)
+				if !strings.Contains(o.Path, "[]") {
+					o.Spec = new(*o.Spec)
+					o.Part, o.Flag, o.Log = part, CommandFlag{}, ""
+					all = append(all, o)
 				}
 			}
 		}
-		return rows
+		return all
 	}
 	read := e.read
 	e.read = func(r *reader, k key, into any) {

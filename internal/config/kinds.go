@@ -230,11 +230,11 @@ func nestedField(name, wrong string, p place, b *keyTable, s *Spec) *field {
 			b.read(r, k.Map, k.path, inner(into))
 		},
 		get: inner,
-		rows: func(path string, find func(*Options) any) []draft {
+		rows: func(all []Option, path string, find func(*Options) any) []Option {
 			if find == nil {
-				return b.rows(path+".", nil)
+				return b.rows(all, path+".", nil)
 			}
-			return b.rows(path+".", func(o *Options) any { return inner(find(o)) })
+			return b.rows(all, path+".", func(o *Options) any { return inner(find(o)) })
 		},
 		down: func(r *reader, path string, into any) {
 			if v := inner(into); v != nil {
@@ -254,7 +254,7 @@ func listed[T, B any](e entry[T], b *block[B], items func(T) []B) entry[T] {
 // list makes e a list of blocks. items returns a slice of pointers to their structs.
 func (e *field) list(b *keyTable, items func(into any) any) {
 	e.kind = kindBlocks
-	e.rows = func(path string, _ func(*Options) any) []draft { return b.rows(path+"[].", nil) }
+	e.rows = func(all []Option, path string, _ func(*Options) any) []Option { return b.rows(all, path+"[].", nil) }
 	e.down = func(r *reader, _ string, into any) {
 		all := reflect.ValueOf(items(into))
 		for i := range all.Len() {
@@ -272,7 +272,7 @@ func inside[T, B any](e entry[T], b *block[B]) entry[T] {
 
 func (e *field) document(b *keyTable) {
 	e.Range = cmp.Or(e.Range, "see the keys below")
-	e.rows = func(path string, _ func(*Options) any) []draft { return b.rows(path+".", nil) }
+	e.rows = func(all []Option, path string, _ func(*Options) any) []Option { return b.rows(all, path+".", nil) }
 }
 
 // then adds a step to e and returns e: f runs after each reading of a value.

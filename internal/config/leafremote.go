@@ -253,14 +253,13 @@ var proxyTLS = func() entry[*LeafProxy] {
 	usable := []string{"cert_file", "key_file", "ca_file", "insecure", "cipher_suites", "allow_insecure_cipher_suites", "curve_preferences",
 		"min_version", "timeout", "cert_store", "cert_match_by", "cert_match", "cert_match_skip_invalid", "ca_certs_match", "certs"}
 	rows := e.rows
-	e.rows = func(path string, find func(*Options) any) []draft {
-		var kept []draft
-		for _, o := range rows(path, find) {
-			if key, _, _ := strings.Cut(strings.TrimPrefix(o.path, path+"."), "."); contains(usable, key) {
-				kept = append(kept, o)
+	e.rows = func(all []Option, path string, find func(*Options) any) []Option {
+		for _, o := range rows(nil, path, find) {
+			if key, _, _ := strings.Cut(strings.TrimPrefix(o.Path, path+"."), "."); contains(usable, key) {
+				all = append(all, o)
 			}
 		}
-		return kept
+		return all
 	}
 	read := e.read
 	e.read = func(r *reader, k key, into any) {

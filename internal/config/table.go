@@ -67,9 +67,9 @@ type Spec struct {
 
 // Option is a row of the table.
 type Option struct {
-	Path string // keys from the top, joined by dots; "[]" stands for any item of a list
-	Type string // in words
-	Spec
+	Path  string // keys from the top, joined by dots; "[]" stands for any item of a list
+	Type  string // in words
+	*Spec        // shared with the field
 
 	owner string // type of the struct that holds the option
 	get   func(*Options) any
@@ -96,9 +96,9 @@ type field struct {
 	name string
 	kind string
 	read func(r *reader, k key, into any)
-	get  func(into any) any                               // nil if the option has no single value
-	set  func(into any, text string) error                // sets the option from the text of a flag; nil without a flag
-	rows func(path string, at func(*Options) any) []draft // the options inside
+	get  func(into any) any                                              // nil if the option has no single value
+	set  func(into any, text string) error                               // sets the option from the text of a flag; nil without a flag
+	rows func(all []Option, path string, at func(*Options) any) []Option // appends the options inside
 	// down sets the defaults of the options inside.
 	down func(r *reader, path string, into any)
 }
@@ -259,29 +259,11 @@ func literal(text string) *grammar.Value {
 	return t.Get("v")
 }
 
-// draft is an Option that refers to its Spec. Each enclosing block copies the rows inside it, and copies of whole options would
-// leave a megabyte of garbage at each start.
-type draft struct {
-	path, kind, owner string
-	spec              *Spec // shared with the entry
-	get               func(*Options) any
-	set               func(*Options, string) error
-	keys              int
-}
-
-// rows returns the options of the block and the options inside them. at returns
+// rows appends the options of the block and the options inside them. at returns
 // the block's struct, or nil if the block is absent; at is nil inside lists.
-func (b *keyTable) rows(prefix string, at func(*Options) any) []draft {
-	insides, size := make([][]draft, len(b.fields)), len(b.fields)
-	for i, e := range b.fields {
-		if e.rows != nil {
-			insides[i] = e.rows(prefix+e.name, at)
-			size += len(insides[i])
-		}
-	}
-	all := make([]draft, 0, size)
-	for i, e := range b.fields {
-		o := draft{path: prefix + e.name, kind: e.kind, spec: &e.Spec, owner: b.owner.Name()}
+func (b *keyTable) rows(all []Option, prefix string, at func(*Options) any) []Option {
+	for _, e := range b.fields {
+		o := Option{Path: prefix + e.name, Type: e.kind, Spec: &e.Spec, owner: b.owner.Name()}
 		if at != nil && e.get != nil {
 			o.get = func(opts *Options) any {
 				if t := at(opts); t != nil {
@@ -293,8 +275,12 @@ func (b *keyTable) rows(prefix string, at func(*Options) any) []draft {
 		if at != nil && e.set != nil {
 			o.set = func(opts *Options, text string) error { return e.set(at(opts), text) }
 		}
-		o.keys = len(insides[i])
-		all = append(append(all, o), insides[i]...)
+		row := len(all)
+		all = append(all, o)
+		if e.rows != nil {
+			all = e.rows(all, o.Path, at)
+		}
+		all[row].keys = len(all) - row - 1
 	}
 	return all
 }
@@ -315,11 +301,6 @@ func optionAt(path string) *Option {
 }
 
 var table = sync.OnceValue(func() []Option {
-	drafts := topBlock.keys().rows("", func(o *Options) any { return o })
-	all := make([]Option, len(drafts))
-	for i, d := range drafts {
-		o := &all[i]
-		*o = Option{Path: d.path, Type: d.kind, Spec: *d.spec, owner: d.owner, get: d.get, set: d.set, keys: d.keys}
-	}
-	return all
+	const room = 1024 // for all rows, so that the start leaves no garbage
+	return topBlock.keys().rows(make([]Option, 0, room), "", func(o *Options) any { return o })
 })

@@ -46,6 +46,9 @@ func groupDirs(root fs.FS, controller string) (dirs []string) {
 func mounted(line, controller, group string) (top, below string, ok bool) {
 	// A line is "id parent device root point options … - type source options".
 	before, after, _ := strings.Cut(line, " - ")
+	if !strings.HasPrefix(after, "cgroup") {
+		return "", "", false
+	}
 	place, system := strings.Fields(before), strings.Fields(after)
 	if len(place) < 5 || len(system) < 3 {
 		return "", "", false

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"bytes"
 	"io/fs"
 	"math"
 	"os"
@@ -65,12 +66,21 @@ func limitOf(root fs.FS, dir string) int64 {
 		limit = min(limit, parseLimit(string(text)))
 		if err == nil && name == "memory.limit_in_bytes" {
 			// Version 1 also tells the limit of parents that a container cannot see.
-			if n := readStat(root, dir)["hierarchical_memory_limit"]; n > 0 && n < NoLimit/2 {
-				limit = min(limit, n)
-			}
+			limit = min(limit, statLimit(root, dir))
 		}
 	}
 	return limit
+}
+
+// statLimit returns the limit in the file memory.stat, or NoLimit.
+func statLimit(root fs.FS, dir string) int64 {
+	text, _ := fs.ReadFile(root, path.Join(dir, "memory.stat"))
+	for line := range bytes.Lines(text) {
+		if value, ok := bytes.CutPrefix(line, []byte("hierarchical_memory_limit ")); ok {
+			return parseLimit(string(value))
+		}
+	}
+	return NoLimit
 }
 
 // parseLimit parses a number of bytes. Version 2 writes no limit as "max", and version 1 as a

@@ -12,8 +12,6 @@ func onlyOnce(i *host.Item) bool { return i.Kind == host.ItemPublish || i.Kind =
 // ackNumbers is the size of an acknowledgement's sequences and count. Earlier releases have nothing else in its fingerprint.
 const ackNumbers = 24
 
-var fingerprints = crc64.MakeTable(crc64.ECMA)
-
 // fingerprint is the same for the copies of a message on all servers. Links may change the header and add a prefix
 // to the reply, so both are left out.
 func fingerprint(i *host.Item) (sum uint64) {
@@ -27,7 +25,7 @@ func fingerprint(i *host.Item) (sum uint64) {
 		reply = consumerName(i)
 	}
 	for _, part := range [...][]byte{subject, reply, payload} {
-		sum = crc64.Update(sum+uint64(len(part)), fingerprints, part)
+		sum = crc64.Update(sum+uint64(len(part)), crc64.MakeTable(crc64.ECMA), part)
 	}
 	return sum
 }
