@@ -84,16 +84,30 @@ func (js *JetStream) Serves(account string) bool {
 	return a != nil && a.HasStreams()
 }
 
+// Stats returns the usage of the whole server. It waits for the controller, so it must not be called on a loop or a shard.
+func (js *JetStream) Stats() Stats {
+	s := ask(js, func(answer func(Stats)) { answer(js.usage()) })
+	if js.member != nil {
+		s.HAAssets = js.member.countGroups()
+	}
+	return s
+}
+
+// usage is Stats without HAAssets. It runs on the controller.
+func (js *JetStream) usage() Stats {
+	s := Stats{Accounts: len(js.directory.Enabled()), API: js.directory.Calls()}
+	s.API.Level = api.APILevel
+	s.Memory, s.Storage = js.directory.Usage()
+	s.ReservedMemory, s.ReservedStorage = js.controller.Reserved()
+	return s
+}
+
 // Totals returns the figures of the whole server. It waits for each shard, so it must
 // not be called on a loop or a shard.
 func (js *JetStream) Totals() Totals {
 	var t Totals
 	all := gatherSizes(js, func() []*host.Stream {
-		t.Accounts = len(js.directory.Enabled())
-		t.API = js.directory.Calls()
-		t.API.Level = api.APILevel
-		t.Memory, t.Storage = js.directory.Usage()
-		t.ReservedMemory, t.ReservedStorage = js.controller.Reserved()
+		t.Stats = js.usage()
 		return js.allStreams()
 	})
 	for _, g := range all {

@@ -130,16 +130,16 @@ func (s *Server) OpenConnections(q ConnQuery) []ConnInfo {
 			asked++
 		}
 	}
-	all := s.leafNodeConns(q)
+	parts := [][]ConnInfo{s.leafNodeConns(q)}
 	for range asked {
 		select {
 		case some := <-answers:
-			all = append(all, some...)
+			parts = append(parts, some)
 		case <-s.quit:
-			return all
+			return slices.Concat(parts...)
 		}
 	}
-	return all
+	return slices.Concat(parts...)
 }
 
 // describeBatch bounds the records made in one turn. A connection with more than
@@ -229,8 +229,11 @@ func (s *Server) AccountStats(name string) (st AccountStats, ok bool) {
 	}, true
 }
 
-// Stats returns the server's counters. It does not wait for the loops.
-func (s *Server) Stats() Stats {
+// Started returns the time of the server's start.
+func (s *Server) Started() time.Time { return s.started }
+
+// Counters is Stats without the sums over all accounts: ActiveAccounts, Subscriptions, Inserts and Removes.
+func (s *Server) Counters() Stats {
 	st := Stats{
 		Started: s.started, Connections: s.connections.Load(), TotalConnections: s.totalConns.Load(),
 		SlowConsumers: s.slowConsumers.Load(), StaleConnections: s.staleConns.Load(),
@@ -240,17 +243,6 @@ func (s *Server) Stats() Stats {
 	}
 	st.Clients, st.MQTTSessions = s.ofClients(st.Totals), s.mqtt().Sessions()
 	st.SlowLinks, st.StaleLinks = linkCounts(s.links.Slow), linkCounts(s.links.Stale)
-	j := s.jetStream.Load()
-	for _, a := range s.accounts.all() {
-		// nats-server counts its internal clients, which serve streams and the system account.
-		if a.Connections() > 0 || s.system(a) || j != nil && j.js.Serves(a.Name) {
-			st.ActiveAccounts++
-		}
-		interest := delivery.InterestStats(a)
-		st.Subscriptions += int64(interest.Subscriptions)
-		st.Inserts += interest.Inserts
-		st.Removes += interest.Removes
-	}
 	s.mu.Lock()
 	group := s.group
 	s.mu.Unlock()
@@ -259,5 +251,22 @@ func (s *Server) Stats() Stats {
 	}
 	st.Chunks, st.Shared = loop.BuffersInUse()
 	st.Outbound, st.OutboundLimit = loop.OutboundBytes(), s.outboundLimit.Load()
+	return st
+}
+
+// Stats returns the server's counters. It does not wait for the loops.
+func (s *Server) Stats() Stats {
+	st := s.Counters()
+	j, system := s.jetStream.Load(), s.systemAccount()
+	for _, a := range s.accounts.all() {
+		// nats-server counts its internal clients, which serve streams and the system account.
+		if a.Connections() > 0 || a == system || (j != nil && j.js.Serves(a.Name)) {
+			st.ActiveAccounts++
+		}
+		interest := delivery.InterestStats(a)
+		st.Subscriptions += int64(interest.Subscriptions)
+		st.Inserts += interest.Inserts
+		st.Removes += interest.Removes
+	}
 	return st
 }

@@ -41,9 +41,10 @@ func (s *Server) Shards() (shards []monitor.Shard) {
 // streamMonitor implements monitor.JetStream.
 type streamMonitor struct{ j *jetStream }
 
-// Totals implements monitor.JetStream.
-func (m streamMonitor) Totals() (t monitor.JetStreamTotals) {
-	of := m.j.js.Totals()
+// Stats implements monitor.JetStream.
+func (m streamMonitor) Stats() monitor.JetStreamStats { return shownStats(m.j.js.Stats()) }
+
+func shownStats(of jetstream.Stats) (t monitor.JetStreamStats) {
 	t.Memory = of.Memory
 	t.Storage = of.Storage
 	t.ReservedMemory = of.ReservedMemory
@@ -53,6 +54,13 @@ func (m streamMonitor) Totals() (t monitor.JetStreamTotals) {
 	t.API.Level = of.API.Level
 	t.API.Total = of.API.Total
 	t.API.Errors = of.API.Errors
+	return t
+}
+
+// Totals implements monitor.JetStream.
+func (m streamMonitor) Totals() (t monitor.JetStreamTotals) {
+	of := m.j.js.Totals()
+	t.JetStreamStats = shownStats(of.Stats)
 	t.Streams = of.Streams
 	t.Consumers = of.Consumers
 	t.Messages = of.Messages

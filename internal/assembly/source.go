@@ -44,7 +44,7 @@ func (s Source) Identity() monitor.Identity {
 		ID: s.Server.ID(), Name: s.Server.Name(), Version: server.Version, OwnVersion: version.String(),
 		GitCommit: revision, Proto: 1, Port: o.Port, Engine: o.Engine,
 		SystemAccount: o.Directory.System(),
-		Options:       config.Varz, AuthRequired: s.Server.AuthRequired(), AuthTimeout: o.AuthTimeout, Start: s.Server.Stats().Started,
+		Options:       config.Varz, AuthRequired: s.Server.AuthRequired(), AuthTimeout: o.AuthTimeout, Start: s.Server.Started(),
 		ConfigLoaded: config.Since, ConfigDigest: config.Options.Digest,
 		Features: config.Options.Features(),
 	}
@@ -114,7 +114,7 @@ func (s Source) Totals() monitor.Totals {
 }
 
 func (s Source) Figures() monitor.Figures {
-	st := s.Server.Stats()
+	st := s.Server.Counters()
 	f := monitor.Figures{
 		OutboundBytes: st.Outbound, OutboundLimit: st.OutboundLimit, Chunks: st.Chunks, SharedPayloads: st.Shared,
 		FailedLogins: st.FailedLogins, MQTTSessions: st.MQTTSessions, Loops: make([]monitor.Loop, len(st.Loops)), Shards: s.Server.Shards(),
@@ -141,11 +141,14 @@ func turnClasses(turns []int64) []monitor.TurnClass {
 }
 
 func (s Source) Conns(q monitor.Query) (conns []monitor.Conn) {
-	if q.State != monitor.Closed {
-		conns = s.Server.OpenConnections(server.ConnQuery{CID: q.CID, Account: q.Account, Subs: q.Subscriptions})
-	}
-	if q.State != monitor.Open {
-		conns = append(conns, s.Server.ClosedConnections()...)
+	open := server.ConnQuery{CID: q.CID, Account: q.Account, Subs: q.Subscriptions}
+	switch q.State {
+	case monitor.Open:
+		conns = s.Server.OpenConnections(open)
+	case monitor.Closed:
+		conns = s.Server.ClosedConnections()
+	default:
+		conns = slices.Concat(s.Server.OpenConnections(open), s.Server.ClosedConnections())
 	}
 	return slices.DeleteFunc(conns, func(c monitor.Conn) bool {
 		return q.CID != 0 && q.CID != c.ID || q.Account != "" && q.Account != c.Account

@@ -192,19 +192,29 @@ func (r *connzRequest) answer(m *Monitor) (any, error) {
 		conns = slices.DeleteFunc(conns, func(c Conn) bool { return c.User == "" || c.User != *r.Asker })
 		body.Withheld = all - len(conns)
 	}
-	conns = slices.DeleteFunc(conns, r.excludes)
-	body.Total = len(conns)
-	slices.SortFunc(conns, func(a, b Conn) int { return order.compare(&a, &b) })
-	from, to := r.bounds(len(conns))
-	body.Connections = to - from
+	chosen := sortedConns(conns, r.excludes, order.compare)
+	from, to := r.bounds(len(chosen))
+	body.Total, body.Connections = len(chosen), to-from
 	body.List = make([]connInfo, 0, to-from)
-	for i := range conns[from:to] {
-		body.List = append(body.List, r.entry(&conns[from+i], now))
+	for _, c := range chosen[from:to] {
+		body.List = append(body.List, r.entry(c, now))
 	}
 	return body, nil
 }
 
-func (r *connzRequest) excludes(c Conn) bool {
+// sortedConns returns pointers, because a Conn is too large to be moved by a sort.
+func sortedConns(conns []Conn, excludes func(*Conn) bool, compare func(a, b *Conn) int) []*Conn {
+	chosen := make([]*Conn, 0, len(conns))
+	for i := range conns {
+		if !excludes(&conns[i]) {
+			chosen = append(chosen, &conns[i])
+		}
+	}
+	slices.SortFunc(chosen, compare)
+	return chosen
+}
+
+func (r *connzRequest) excludes(c *Conn) bool {
 	return r.CID != 0 && c.ID != r.CID ||
 		r.User != "" && c.User != r.User ||
 		r.Account != "" && cmp.Or(c.Account, globalAccount) != r.Account ||
@@ -249,6 +259,11 @@ func (r *connzRequest) entry(c *Conn, now time.Time) connInfo {
 		if c.Account != globalAccount {
 			e.Account = c.Account
 		}
+	}
+	if r.Detail {
+		e.SubsDetail = make([]subInfo, 0, len(c.Subs))
+	} else if r.List {
+		e.Subs = make([]string, 0, len(c.Subs))
 	}
 	for _, s := range c.Subs {
 		switch {

@@ -1,12 +1,16 @@
 package monitor
 
 import (
+	"bufio"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"net/http"
 	"net/url"
 	"path"
 	"strings"
+	"sync"
 )
 
 // request holds the options of an endpoint. They come from the query string of a page, or
@@ -138,14 +142,23 @@ func (e *endpoint) serveJSON(m *Monitor, w http.ResponseWriter, r *http.Request)
 	if err != nil {
 		return err
 	}
-	text, err := json.MarshalIndent(body, "", "  ")
-	if err != nil {
-		return err
-	}
 	setJSONHeaders(w)
-	_, _ = w.Write(text) // fails only if the client has disconnected
+	out := pageBuffers.Get().(*bufio.Writer)
+	defer pageBuffers.Put(out)
+	out.Reset(w)
+	defer out.Reset(nil)
+	if jsonv2.MarshalWrite(out, body, pageFormat) != nil {
+		panic(http.ErrAbortHandler) // the client must not take a part for the whole page
+	}
+	_ = out.Flush() // fails only if the client has disconnected
 	return nil
 }
+
+// A page is indented while it is encoded, and goes out in pieces. So no copy of a large page is in memory.
+var (
+	pageFormat  = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.WithIndent("  "))
+	pageBuffers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, 64<<10) }}
+)
 
 // query fills q with the parameters of r.
 func query[Q request](q Q, r *http.Request) (Q, error) {

@@ -11,6 +11,8 @@ import (
 // JetStream gives the monitor the figures of the server's streams. Results of type any
 // are ready for JSON.
 type JetStream interface {
+	// Stats returns the usage of the whole server, without a visit to each stream.
+	Stats() JetStreamStats
 	// Totals returns the usage and the counters of the whole server.
 	Totals() JetStreamTotals
 	// Config returns the configuration of JetStream. It contains the folder only if whole is

@@ -17,8 +17,9 @@ func (f *fakeStreams) Totals() (t JetStreamTotals) {
 	return t
 }
 
-func (f *fakeStreams) Config(bool) any { return map[string]any{"max_memory": 10} }
-func (f *fakeStreams) Limits() any     { return map[string]any{"max_request_batch": 5} }
+func (f *fakeStreams) Stats() JetStreamStats { return f.Totals().JetStreamStats }
+func (f *fakeStreams) Config(bool) any       { return map[string]any{"max_memory": 10} }
+func (f *fakeStreams) Limits() any           { return map[string]any{"max_request_batch": 5} }
 
 func (f *fakeStreams) Accounts(q JetStreamQuery) []any {
 	f.asked = q

@@ -56,7 +56,11 @@ func (f *fakeServer) Figures() Figures {
 }
 
 func (f *fakeServer) Conns(q Query) []Conn {
-	return slices.DeleteFunc(slices.Clone(f.conns), func(c Conn) bool {
+	copies := slices.Clone(f.conns)
+	for i := range copies {
+		copies[i].Subs = slices.Clone(copies[i].Subs)
+	}
+	return slices.DeleteFunc(copies, func(c Conn) bool {
 		return q.State == Open && !c.Closed.IsZero() || q.State == Closed && c.Closed.IsZero() || q.Account != "" && c.Account != q.Account
 	})
 }

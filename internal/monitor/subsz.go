@@ -68,36 +68,40 @@ func (r *subszRequest) answer(m *Monitor) (any, error) {
 	if interest, known := m.source.Interest(r.Account); known {
 		body.set(interest)
 		if r.List {
-			conns := m.collect(Query{Subscriptions: true, Account: r.Account}, r.gone)
-			body.setList(slices.DeleteFunc(conns, func(c Conn) bool { return c.Kind != "" }), r) // /leafz has the interest of links
+			body.setList(m.collect(Query{Subscriptions: true, Account: r.Account}, r.gone), r)
 		}
 	}
 	return body, nil
 }
 
-// setList shows the subscriptions that r selects.
+// setList shows the subscriptions that r selects. It sorts only those of the connections on the page.
 func (b *subsz) setList(conns []Conn, r *subszRequest) {
-	var all []subInfo
-	for _, c := range conns {
-		account := cmp.Or(c.Account, globalAccount)
-		if r.Account != "" && r.Account != account {
-			continue
-		}
-		for _, s := range c.Subs {
-			if r.Test != "" && !collide(s.Subject, r.Test) {
-				continue
-			}
-			all = append(all, subInfo{
-				Account: account, AccountTag: cmp.Or(c.AccountTag, account), Subject: s.Subject, Queue: s.Queue,
-				SID: s.SID, Msgs: s.Delivered, Max: s.Max, CID: c.ID,
-			})
-		}
+	excludes := func(c *Conn) bool { // /leafz has the interest of links
+		return c.Kind != "" || (r.Account != "" && r.Account != cmp.Or(c.Account, globalAccount))
 	}
-	slices.SortStableFunc(all, func(x, y subInfo) int {
-		return cmp.Or(cmp.Compare(x.CID, y.CID), cmp.Compare(x.SID, y.SID), cmp.Compare(x.Subject, y.Subject))
-	})
-	from, to := r.bounds(len(all))
-	b.List, b.Total = append(b.List, all[from:to]...), len(all)
+	chosen := sortedConns(conns, excludes, ascending(byCID))
+	for _, c := range chosen {
+		if r.Test != "" {
+			c.Subs = slices.DeleteFunc(c.Subs, func(s Sub) bool { return !collide(s.Subject, r.Test) })
+		}
+		b.Total += len(c.Subs)
+	}
+	from, to := r.bounds(b.Total)
+	b.List = slices.Grow(b.List, to-from)
+	for _, c := range chosen {
+		if from < len(c.Subs) && to > 0 {
+			slices.SortFunc(c.Subs, func(x, y Sub) int { return cmp.Or(cmp.Compare(x.SID, y.SID), cmp.Compare(x.Subject, y.Subject)) })
+			account := cmp.Or(c.Account, globalAccount)
+			for _, s := range c.Subs[max(from, 0):min(to, len(c.Subs))] {
+				b.List = append(b.List, subInfo{
+					Account: account, AccountTag: cmp.Or(c.AccountTag, account), Subject: s.Subject, Queue: s.Queue,
+					SID: s.SID, Msgs: s.Delivered, Max: s.Max, CID: c.ID,
+				})
+			}
+		}
+		from -= len(c.Subs)
+		to -= len(c.Subs)
+	}
 }
 
 // isLiteral reports whether clients may publish to subject: no token is empty

@@ -217,8 +217,7 @@ type jetStreamVarz struct {
 // jetStream describes JetStream; whole tells its folder, too.
 func (m *Monitor) jetStream(whole bool) (v jetStreamVarz) {
 	if js := m.source.JetStream(); js != nil {
-		held := js.Totals()
-		v = jetStreamVarz{Config: js.Config(whole), Stats: &held.JetStreamStats, Limits: js.Limits()}
+		v = jetStreamVarz{Config: js.Config(whole), Stats: new(js.Stats()), Limits: js.Limits()}
 		if member := memberOf(js); member != nil {
 			v.Meta = member.Meta()
 		}

@@ -1,6 +1,9 @@
 package version
 
-import "runtime/debug"
+import (
+	"runtime/debug"
+	"sync"
+)
 
 // release is Peregrine's version, and the only place that names it: the packages and
 // the manual page ask the program. Binaries built from a repository add the revision.
@@ -21,11 +24,14 @@ func String() string {
 	return release + "+" + revision
 }
 
+// buildInfo is read once, because each monitoring page shows the version.
+var buildInfo = sync.OnceValues(debug.ReadBuildInfo)
+
 // Revision returns the first digits of the commit that the binary was built
 // from, or "" if the build has not recorded it. modified means that there were
 // uncommitted changes.
 func Revision() (revision string, modified bool) {
-	info, ok := debug.ReadBuildInfo()
+	info, ok := buildInfo()
 	if !ok {
 		return "", false
 	}
