@@ -357,6 +357,11 @@ bench-tail: build reference ## p50 to p99.99 at fixed rates, with a plot in bin/
 	@cd benchmarks && $(BUILD) -o "$(abspath $(BIN))/bench-tail" ./cmd/tail
 	@$(BIN)/bench-tail -peregrine $(PEREGRINE) -reference $(REFERENCE) -dir $(BIN) -svg $(BIN)/tail.svg $(ARGS)
 
+.PHONY: bench-wide
+bench-wide: build reference ## CPU time of hundreds of everyday operations, with a chart in bin/wide.svg (ARGS="-only kv -scale 1,10"; ARGS=-h lists all)
+	@cd benchmarks && $(BUILD) -o "$(abspath $(BIN))/bench-wide" ./cmd/wide
+	@$(BIN)/bench-wide -peregrine $(PEREGRINE) -reference $(REFERENCE) -dir $(BIN) -svg $(BIN)/wide.svg $(ARGS)
+
 .PHONY: bench-store
 bench-store: build ## the storage engine against the disk of DIR (default bin/bench), ARGS="--only append"
 	@mkdir -p $(BIN)/bench

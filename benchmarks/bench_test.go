@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -67,12 +66,12 @@ func TestEveryScenario(t *testing.T) {
 	}
 	skipped := map[string]string{
 		"idle5k": "idle1k again", "idle9k": "idle1k again", "slow": "takes seconds; the load tests have one",
-		"fan1000-128": "fan100-128 again", "tls-idle1k": "idle1k and tls1to1-128 again", "tls1to1-1k": "tls1to1-128 again",
-		"pub8": "pub16 again", "pub128": "pub16 again", "pub1k": "pub16 again", "pub64k": "pub1m again",
-		"1to1-128": "1to1-16 again", "1to1-1k": "1to1-16 again", "1to1-256k": "1to1-1m again",
-		"rr1-64": "rr16-64 again", "lat-bg100k": "lat-bg400k again",
-		"js-restart10m": "js-restart again", "js-sync10": "js-sync10-always again", "js-direct": "js-kv again",
-		"neighbour200": "neighbour again", "fan200-paced": "fan200-128 again", "trickle9k": "trickle again",
+		"fan1000-128": "fan100-128 again", "tls1to1-1k": "tls1to1-128 again",
+		"pub128":   "pub16 again",
+		"1to1-128": "1to1-16 again", "1to1-256k": "1to1-1m again",
+		"rr1-64":        "rr16-64 again",
+		"js-restart10m": "js-restart again", "js-sync10": "js-sync10-always again",
+		"fan200-paced": "fan200-128 again", "trickle9k": "trickle again",
 	}
 	// These need a minute or more of a quiet machine. nats-server does not finish all of them on a slow one.
 	for _, name := range []string{
@@ -279,32 +278,6 @@ func TestCommands(t *testing.T) {
 	refuses("-micro", "./cmd/compare", "-micro", "x")
 	refuses("give -base COMMIT", "./cmd/compare", "-micro", "3")
 	refuses("both name seat B", "./cmd/compare", "-a", binaries.peregrine, "-b", "x", "-base", "y")
-	refuses("no such file", "./cmd/yardstick", "-a", binaries.peregrine, "-b", binaries.reference, "-report", "/nonexistent.json")
-}
-
-// The yardstick runs with both kinds of clients, with its window and without.
-func TestYardstick(t *testing.T) {
-	t.Parallel()
-	yardstick := filepath.Join(t.TempDir(), "yardstick")
-	build(".", yardstick, "./cmd/yardstick")
-	for _, more := range sample(t, 3, [][]string{
-		{"-scenario", "2to10-1k", "-report", "results/run-2-cores.json"},
-		{"-scenario", "2to10-1k", "-clients", "goroutines", "-window", "0", "-report", "results/run-2-cores.json"},
-		{"-scenario", "rr1-64", "-clients", "goroutines", "-report", "results/headlines-2-cores.json"},
-	}) {
-		args := append(more, "-a", binaries.peregrine, "-b", binaries.reference, "-pairs", "1", "-seconds", "0.01")
-		out, err := exec.Command(yardstick, args...).CombinedOutput()
-		if rows := strings.Count(string(out), more[1]); err != nil || rows == 0 || strings.Count(string(out), "%") != rows {
-			t.Errorf("%v: %v, %d rows:\n%s", more, err, rows, out)
-		}
-		bounded := !slices.Contains(more, "-window")
-		if strings.Contains(string(out), "at most 16384 KiB") != bounded || strings.Contains(string(out), "no bound") == bounded {
-			t.Errorf("%v: says another window:\n%s", more, out)
-		}
-	}
-	if out, err := exec.Command(yardstick, "-clients", "nobody").CombinedOutput(); err == nil || !strings.Contains(string(out), "want thread or goroutines") {
-		t.Errorf("%v %s", err, out)
-	}
 }
 
 // The committed baseline can be read by the program beside it.

@@ -67,3 +67,26 @@ func TestTail(t *testing.T) {
 		t.Errorf("the plot has %d curves: %v", curves, err)
 	}
 }
+
+func TestWide(t *testing.T) {
+	wide, chart := measuringCommand(t, "wide"), filepath.Join(t.TempDir(), "wide.svg")
+	report, err := wide("-only", "start|operator|mqtt|http|r3-fetch|512m-replay|huge", "-huge", "2", "-limit", "100ms", "-svg", chart)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, report)
+	}
+	reportHas(t, report, "| operator/start |", "| mqtt/resume |", "| http/kv-put |", "| r3-fetch/ack-sync |", "| huge/read |",
+		"| **all against nats-server** | 1 |", "## Worst phases")
+	if !strings.Contains(report, "Skipped 512m-replay: it needs root") {
+		reportHas(t, report, "| 512m-replay/whole |")
+	}
+	if drawn, err := os.ReadFile(chart); err != nil || !strings.Contains(string(drawn), "<title>huge/write: ") {
+		t.Errorf("%v\n%s", err, drawn)
+	}
+
+	// This program knows --version, and is no server.
+	report, err = wide("-only", "start", "-peregrine", "true")
+	if err == nil {
+		t.Error("exit code 0 after a failed run")
+	}
+	reportHas(t, report, "**FAILED** start × 1 on Peregrine")
+}

@@ -8,15 +8,14 @@
 //	cmd/compare     builds both servers and runs the benchmark on them
 //	cmd/stock       runs the stock `nats bench` against both servers
 //	cmd/tail        measures and plots tail latency at fixed rates
-//	cmd/yardstick   an independent, much simpler measurement to check the benchmark
+//	cmd/wide        compares the CPU time of hundreds of everyday operations
 //	results/        the committed baseline
 //
 // # Invariants
 //
 //	B1  every scenario runs to its end on both servers, every delivery accounted for
 //	B2  the same server in both seats gives ratios of 1 within the stated spread
-//	B3  ratios agree with the yardstick's within 15 %
 //
-// B1 is tested. B2 and B3 depend on timing, which tests never assert. The commands
-// compare and yardstick print the figures for them; see README.md.
+// B1 is tested. B2 depends on timing, which tests never assert. The command compare
+// prints the figures for it; see README.md.
 package benchmarks

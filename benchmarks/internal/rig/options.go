@@ -93,11 +93,17 @@ func (o *Options) Resolve() error {
 
 // PrintHeader begins a report with the machine and the variants.
 func (o *Options) PrintHeader(title string) error {
+	method := fmt.Sprintf("Rounds: %d of %v. Latency rows: server CPU %d, client CPU %d.",
+		o.Rounds, o.Duration, o.ServerCPU[0], o.ClientCPU[0])
+	return PrintMachine(title, o.Dir, method, o.Variants)
+}
+
+// PrintMachine is PrintHeader for a command with flags of its own. dir has the servers' data.
+func PrintMachine(title, dir, method string, variants []Variant) error {
 	e := bench.ReadEnvironment()
-	fmt.Printf("# %s\n\n%s, %d CPUs, kernel %s, %s. Rounds: %d of %v. Latency rows: server CPU %d, client CPU %d.\n\n",
-		title, e.CPU, e.Cores, e.Kernel, probe.FileSystem(o.Dir), o.Rounds, o.Duration, o.ServerCPU[0], o.ClientCPU[0])
+	fmt.Printf("# %s\n\n%s, %d CPUs, kernel %s, %s. %s\n\n", title, e.CPU, e.Cores, e.Kernel, probe.FileSystem(dir), method)
 	PrintHead("variant", "version", "flags", "sync_interval")
-	for _, v := range o.Variants {
+	for _, v := range variants {
 		out, err := exec.Command(v.Binary, "--version").Output()
 		if err != nil {
 			return fmt.Errorf("%s --version: %w", v.Binary, err)
