@@ -8,7 +8,7 @@ import (
 
 // catalogue holds all scenarios, in the order of reports.
 var catalogue = concat(
-	publishOnly, pubSub, requestReply, latencies, interest, connections, sockets, encrypted, webSockets, mqttScenarios, linkedServers, accounts, streams, replicated, failovers, doorScenarios, queueScenarios, everydayScenarios,
+	publishOnly, pubSub, trafficScenarios, requestReply, latencies, interest, connections, sockets, encrypted, webSockets, mqttScenarios, linkedServers, accounts, streams, replicated, failovers, doorScenarios, queueScenarios, everydayScenarios,
 	edgeScenarios, backupScenarios, realWork, scaling, scalingScenarios(runtime.NumCPU()),
 )
 
@@ -37,23 +37,15 @@ func flood(name, title, doc string, quick bool, s shape) *Scenario {
 }
 
 var publishOnly = []*Scenario{
-	flood("pub8", "publish only, 8 B", "One publisher, nobody listens: what it costs to take a message in.",
-		false, shape{groups: 1, pubs: 1, payload: 8}),
 	flood("pub16", "publish only, 16 B", "One publisher, nobody listens: what it costs to take a message in.",
 		true, shape{groups: 1, pubs: 1, payload: 16}),
 	flood("pub128", "publish only, 128 B", "The size most published figures use.",
 		false, shape{groups: 1, pubs: 1, payload: 128}),
-	flood("pub1k", "publish only, 1 KiB", "Where bytes begin to matter.",
-		false, shape{groups: 1, pubs: 1, payload: 1 << 10}),
-	flood("pub64k", "publish only, 64 KiB", "The size of a read buffer.",
-		false, shape{groups: 1, pubs: 1, payload: 64 << 10}),
 	flood("pub1m", "publish only, 1 MiB", "The largest message that the default settings allow.",
 		false, shape{groups: 1, pubs: 1, payload: 1 << 20}),
 }
 
 var pubSub = []*Scenario{
-	flood("1to1-8", "1 → 1, 8 B", "One publisher, one subscriber, the smallest message with a number in it.",
-		false, shape{groups: 1, pubs: 1, subs: 1, payload: 8}),
 	flood("1to1-16", "1 → 1, 16 B", "One publisher, one subscriber, tiny messages: the cost per message.",
 		true, shape{groups: 1, pubs: 1, subs: 1, payload: 16}),
 	flood("1to1-16-mixed", "1 → 1, 16 B, 100 subjects", "Tiny messages to a hundred subjects in turn, so that no line repeats the one before.",
@@ -63,8 +55,6 @@ var pubSub = []*Scenario{
 		run: varied{subjects: 10_000, from: 16, to: 4 << 10, messages: 1 << 15}.run},
 	flood("1to1-128", "1 → 1, 128 B", "One publisher, one subscriber.",
 		false, shape{groups: 1, pubs: 1, subs: 1, payload: 128}),
-	flood("1to1-1k", "1 → 1, 1 KiB", "One publisher, one subscriber.",
-		false, shape{groups: 1, pubs: 1, subs: 1, payload: 1 << 10}),
 	flood("1to1-16k", "1 → 1, 16 KiB", "Large messages: the cost per byte.",
 		true, shape{groups: 1, pubs: 1, subs: 1, payload: 16 << 10}),
 	flood("1to1-256k", "1 → 1, 256 KiB", "Messages far beyond any buffer.",
@@ -73,8 +63,6 @@ var pubSub = []*Scenario{
 		false, shape{groups: 1, pubs: 1, subs: 1, payload: 1 << 20}),
 	flood("4to4-128", "4 → 4 pairs, 128 B", "Four publishers, each with a subscriber of its own.",
 		true, shape{groups: 4, pubs: 1, subs: 1, payload: 128}),
-	flood("4to1-128", "4 → 1, 128 B", "Four publishers, one subscriber that receives everything.",
-		false, shape{groups: 1, pubs: 4, subs: 1, payload: 128}),
 	flood("fan8-128", "1 → 8 fan-out, 128 B", "One publisher, eight subscribers that each receive everything.",
 		true, shape{groups: 1, pubs: 1, subs: 8, payload: 128}),
 	flood("fan100-128", "1 → 100 fan-out, 128 B", "One publisher, a hundred subscribers.",
@@ -83,8 +71,6 @@ var pubSub = []*Scenario{
 		false, shape{groups: 1, pubs: 1, subs: 1000, payload: 128}),
 	flood("2to10-1k", "2 → 10, 1 KiB", "Two publishers, ten subscribers that each receive everything.",
 		true, shape{groups: 1, pubs: 2, subs: 10, payload: 1 << 10}),
-	flood("queue8-128", "1 → queue group of 8, 128 B", "One publisher, eight workers that share the messages.",
-		false, shape{groups: 1, pubs: 1, subs: 8, queue: true, payload: 128}),
 }
 
 var requestReply = []*Scenario{
@@ -103,10 +89,6 @@ var latencies = []*Scenario{
 	{Name: "lat10k-128", Title: "1 → 1 at 10,000 msg/s, 128 B", Main: "lat_p99_us", Group: groupLatency, Wire: true,
 		Doc: "Evenly spaced messages, each timed from the moment it was due.",
 		run: pacedLoad{probe: paced{rate: 10_000, burst: 1, payload: 128, subs: 1}}.run},
-	{Name: "lat-bg100k", Title: "latency under 100,000 msg/s", Main: "lat_p99_us", Group: groupLatency, Wire: true,
-		Doc: "A probe of 2,000 msg/s beside 100,000 msg/s of 128 B between two others; all rates are fixed.",
-		run: pacedLoad{probe: paced{rate: 2_000, burst: 1, payload: 128, subs: 1},
-			background: []paced{{rate: 100_000, burst: 50, payload: 128, subs: 1}}}.run},
 	{Name: "lat-bg400k", Title: "latency under 400,000 msg/s", Main: "lat_p99_us", Group: groupLatency, Quick: true, Wire: true,
 		Doc: "A probe of 2,000 msg/s beside 400,000 msg/s of 128 B between four others; all rates are fixed.",
 		run: pacedLoad{probe: paced{rate: 2_000, burst: 1, payload: 128, subs: 1},
@@ -114,7 +96,11 @@ var latencies = []*Scenario{
 				{rate: 200_000, burst: 100, payload: 128, subs: 1},
 				{rate: 200_000, burst: 100, payload: 128, subs: 1},
 			}}.run},
-	neighbourScenario(20, true), neighbourScenario(200, false),
+	{Name: "neighbour", Title: "requests beside a flood to 20", Main: "lat_p99_us", Group: groupLatency, Quick: true,
+		AtLeast: 1500 * time.Millisecond,
+		Doc: "Eight quiet pairs make 1,000 requests a second beside a publisher that sends 128 B to 20 subscribers as fast as it is read: " +
+			"their latency, its messages.",
+		run: besideFlood{flood: floodTo(20), pairs: 8, rate: 1000}.run},
 	{Name: "neighbour-js", Title: "requests beside a publisher into a stream", Main: "lat_p99_us", Group: groupLatency, AtLeast: 1500 * time.Millisecond, Sync: syncDefaults,
 		Doc: "The same quiet pairs beside a publisher with up to 1,000 messages of 128 B that a stream has not acknowledged.",
 		run: besideFlood{flood: storing{pubs: 1, window: 1000, payload: 128, streams: 1}, pairs: 8, rate: 1000}.run},
@@ -127,18 +113,6 @@ var latencies = []*Scenario{
 	{Name: "slow", Title: "others beside a stuck subscriber", Main: "lat_p99_us", Group: groupLatency, AtLeast: 2 * time.Second,
 		Doc: "60 MB/s to three subscribers, a fourth never reads: the latency of the three until and after it is dropped.",
 		run: pacedLoad{probe: paced{rate: 15_000, burst: 1, payload: 4 << 10, subs: 3}, stuck: 1}.run},
-}
-
-// neighbourScenario makes a scenario with a flood to some readers beside quiet
-// clients.
-func neighbourScenario(readers int, quick bool) *Scenario {
-	name := "neighbour"
-	if readers != 20 {
-		name = fmt.Sprintf("neighbour%d", readers)
-	}
-	return &Scenario{Name: name, Title: fmt.Sprintf("requests beside a flood to %d", readers), Main: "lat_p99_us", Group: groupLatency, Quick: quick, AtLeast: 1500 * time.Millisecond,
-		Doc: fmt.Sprintf("Eight quiet pairs make 1,000 requests a second beside a publisher that sends 128 B to %d subscribers as fast as it is read: their latency, its messages.", readers),
-		run: besideFlood{flood: floodTo(readers), pairs: 8, rate: 1000}.run}
 }
 
 func floodTo(readers int) shape {
@@ -180,14 +154,6 @@ var encrypted = []*Scenario{
 	{Name: "tls1to1-1k", Title: "1 → 1 over TLS, 1 KiB", Main: "msgs_per_s", Group: groupTLS, TLS: true,
 		Doc: "One publisher, one subscriber, both over TLS 1.3; the generator encrypts and decrypts too.",
 		run: shape{groups: 1, pubs: 1, subs: 1, payload: 1 << 10}.run},
-	{Name: "tls-rr1-64", Title: "request/reply over TLS, 1 pair, 64 B", Main: "lat_p50_us", Group: groupTLS, TLS: true,
-		Doc: "One request under way at any time, each message a record of its own.",
-		run: requests{pairs: 1, payload: 64}.run},
-	{Name: "tls-idle1k", Title: "1,000 idle connections over TLS", Main: "own_kib_per_conn", Group: groupTLS, TLS: true, Process: true,
-		Doc: "Connections with one subscription and no traffic: what the state of TLS costs in memory.", run: idle{1000}.run},
-	{Name: "tls-storm", Title: "connection storm over TLS", Main: "conns_per_s", Group: groupTLS, TLS: true,
-		Doc: "Eight clients at a time connect, shake hands, log in, subscribe and leave, as fast as they can.",
-		run: storm{dialers: 8}.run},
 }
 
 var scaling = []*Scenario{loopScenario(1), loopScenario(2), loopScenario(4), loopScenario(8)}

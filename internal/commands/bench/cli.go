@@ -97,7 +97,7 @@ type texts struct {
 func (s *settings) define(f *flag.FlagSet) *texts {
 	x, o := &texts{}, &s.bench.Options
 	f.BoolVar(&s.list, "list", false, "list the scenarios and exit")
-	f.StringVar(&x.scenario, "scenario", "quick", "`names` separated by commas, or quick, real, mqtt, replicated, failover, http-auth, queues, everyday, edges, backup, scaling or full")
+	f.StringVar(&x.scenario, "scenario", "quick", "`names` separated by commas, or quick, traffic, real, mqtt, replicated, failover, http-auth, queues, everyday, edges, backup, scaling or full")
 	f.IntVar(&s.bench.Pairs, "pairs", 5, "runs of each server, interleaved")
 	f.DurationVar(&o.Duration, "duration", 700*time.Millisecond, "measurement time per run")
 	f.DurationVar(&o.Warmup, "warmup", 200*time.Millisecond, "warm-up time before each measurement")

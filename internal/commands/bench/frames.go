@@ -98,11 +98,12 @@ const (
 // compared bytes and its stamp. With mixed, each frame has a shape of its own.
 // A reader thread owns it.
 type frames struct {
-	c     *conn
-	order order
-	mixed bool     // frames differ in size, so each control line is parsed
-	next  []uint64 // next expected message number, by publisher
-	done  *flow    // counts every delivery
+	c       *conn
+	order   order
+	mixed   bool     // frames differ in size, so each control line is parsed
+	headers int      // with mixed: bytes of headers before the stamp of each frame
+	next    []uint64 // next expected message number, by publisher
+	done    *flow    // counts every delivery
 	// on, if set, is called for each frame with its line, without the payload,
 	// and its stamp (0 if the payload is too small for one). line is borrowed.
 	on func(line []byte, stamp uint64, now int64)
@@ -164,7 +165,7 @@ func (f *frames) wholeMixed(b []byte, now int64) ([]byte, error) {
 			size += int(b[i]-'0') * digit
 			digit *= 10
 		}
-		f.head, f.size = end+1, end+1+size+2
+		f.head, f.size = end+1+f.headers, end+1+size+2
 		if len(b) < f.size {
 			return f.cut(b), nil
 		}

@@ -12,7 +12,7 @@ import (
 // A server of --url may have the streams and clients of others. So each run there uses names and subjects of its own.
 
 // guestScenarios are the JetStream scenarios that need no setting of the server.
-var guestScenarios = []string{"js-async", "js-sync10", "js-pull", "js-push", "js-ordered", "js-kv", "js-direct"}
+var guestScenarios = []string{"js-async", "js-sync10", "js-pull", "js-push", "js-ordered", "js-kv"}
 
 func (s *Scenario) runsAsGuest() bool { return slices.Contains(guestScenarios, s.Name) }
 

@@ -28,8 +28,6 @@ var streams = []*Scenario{
 		consuming{messages: 1_000_000, payload: 128, push: true, ordered: true}),
 	{Name: "js-kv", Title: "key-value get, 128 B", Main: "lat_p50_us", Group: groupStreams, Quick: true, Sync: syncDefaults,
 		Doc: "One client gets random ones of 10,000 keys, one after the other.", run: getting{keys: 10_000, payload: 128}.run},
-	{Name: "js-direct", Title: "direct get by sequence, 128 B", Main: "lat_p50_us", Group: groupStreams, Sync: syncDefaults,
-		Doc: "One client gets random ones of 10,000 messages, one after the other.", run: getting{keys: 10_000, payload: 128, bySeq: true}.run},
 	{Name: "js-consumers1000", Title: "1,000 consumers, one matches", Main: "cpu_us_per_msg", Group: groupStreams, Sync: syncDefaults,
 		Doc: "Each message is for one of a thousand push consumers with filters of their own.",
 		run: storing{pubs: 1, window: 1000, payload: 128, streams: 1, consumers: 1000}.run},

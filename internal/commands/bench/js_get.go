@@ -8,11 +8,10 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// getting is one client that asks for stored messages, one after the other.
+// getting is one client that asks for values of a bucket, one after the other.
 type getting struct {
 	keys    int
 	payload int
-	bySeq   bool // else by key, as clients read a key-value bucket
 }
 
 func (s getting) run(r *run) error {
@@ -43,13 +42,7 @@ const getInbox = "_INBOX.get"
 func (s getting) requests(r *run, stream string, keys []string) (all [][]byte) {
 	rnd := r.random()
 	for range 1 << 12 {
-		at := rnd.IntN(s.keys)
-		subject := "$JS.API.DIRECT.GET." + stream
-		body := `{"seq":` + strconv.Itoa(at+1) + `}`
-		if !s.bySeq {
-			subject, body = subject+"."+keys[at], ""
-		}
-		all = append(all, fmt.Appendf(nil, "PUB %s %s %d\r\n%s\r\n", subject, getInbox, len(body), body))
+		all = append(all, fmt.Appendf(nil, "PUB $JS.API.DIRECT.GET.%s.%s %s 0\r\n\r\n", stream, keys[rnd.IntN(s.keys)], getInbox))
 	}
 	return all
 }

@@ -20,6 +20,7 @@ type storing struct {
 	// consumers are that many, each with a subject of the stream as its filter: every message
 	// is pushed by exactly one.
 	consumers int
+	what      contents // of the messages, besides subjects and payload
 }
 
 func (s storing) run(r *run) error {
@@ -29,6 +30,11 @@ func (s storing) run(r *run) error {
 	}
 	subjects := s.subjects(r.target)
 	interest := func(i int) string { return subjects[i] }
+	what := s.what
+	what.subjects, what.payload = subjects, s.payload
+	if what.numbered {
+		interest = func(i int) string { return subjects[i] + ".*" }
+	}
 	if s.consumers > 0 {
 		interest = func(int) string { return "bench.*" }
 	}
@@ -45,7 +51,7 @@ func (s storing) run(r *run) error {
 	}
 	var all []*storer
 	for i := range s.pubs {
-		p, err := r.store(i, contents{subjects: subjects, payload: s.payload}, s.window, flows)
+		p, err := r.store(i, what, s.window, flows)
 		if err != nil {
 			return err
 		}
@@ -145,12 +151,14 @@ type storer struct {
 	least  int    // messages that are worth a write while others are under way
 	limit  uint64 // it stops after so many; 0: never
 
-	frame  int    // bytes of one message
-	ring   []byte // prepared messages, one behind the other
-	tokens int    // where the last part of the reply subject is in a message
-	names  int    // where the last part of the subject is, if it is a number; else 0
-	stamps int    // where the payload is
-	slots  int    // messages in ring
+	frame   int    // bytes of one message
+	ring    []byte // prepared messages, one behind the other
+	tokens  int    // where the last part of the reply subject is in a message
+	names   int    // where the last part of the subject is, if it is a number; else 0
+	numbers uint64 // see contents
+	ids     int    // where the number in the message ID is; 0: none
+	stamps  int    // where the payload is
+	slots   int    // messages in ring
 
 	id    int
 	seq   uint64  // of the next message
@@ -165,6 +173,8 @@ type storer struct {
 type contents struct {
 	subjects []string // of one length, taken in turn
 	numbered bool     // each message has a subject of its own below them
+	numbers  uint64   // with numbered: the subjects repeat after so many, in a scattered order; 0: never
+	ids      bool     // each message has a Nats-Msg-Id of its own, in place of header
 	header   string   // lines with their ends; "": none
 	payload  int      // bytes
 	noise    bool     // payloads cannot be compressed
@@ -209,6 +219,9 @@ func (r *run) newStorer(id int, what contents, window int, flows []*flow) (*stor
 	}
 	p := &storer{r: r, c: c, id: id, flows: flows, window: window, least: max(1, window/8), hist: newHistogram(),
 		sent: make([]int64, 1<<15)}
+	if what.ids {
+		what.header = fmt.Sprintf("Nats-Msg-Id: order-%08d%s\r\n", id, strings.Repeat("0", tokenWidth))
+	}
 	inbox := fmt.Sprintf("_INBOX.%022d", id)
 	if err := c.roundTrip([]byte("SUB " + inbox + ".* 1\r\n")); err != nil {
 		return nil, err
@@ -223,7 +236,10 @@ func (r *run) newStorer(id int, what contents, window int, flows []*flow) (*stor
 	p.frame = len(p.ring) / p.slots
 	p.tokens = to + inboxWidth + 1
 	if what.numbered {
-		p.names = to - 1 - tokenWidth
+		p.names, p.numbers = to-1-tokenWidth, what.numbers
+	}
+	if what.ids {
+		p.ids = p.stamps - len("\r\n\r\n") - tokenWidth
 	}
 	p.in = frames{c: c, mixed: true, on: p.acknowledged}
 	return p, nil
@@ -269,7 +285,10 @@ func (p *storer) refill() error {
 			b := p.ring[(at+n)*p.frame:]
 			writeToken(b[p.tokens:p.tokens+tokenWidth], p.seq)
 			if p.names > 0 {
-				writeToken(b[p.names:p.names+tokenWidth], p.seq)
+				writeToken(b[p.names:p.names+tokenWidth], p.subjectNumber())
+			}
+			if p.ids > 0 {
+				writeToken(b[p.ids:p.ids+tokenWidth], p.seq)
 			}
 			putStamp(b[p.stamps:], stamp(p.id, p.seq))
 			p.seq++
@@ -286,6 +305,15 @@ func (p *storer) refill() error {
 		free -= n
 	}
 	return nil
+}
+
+// subjectNumber returns the number in the subject of the next message.
+func (p *storer) subjectNumber() uint64 {
+	const prime = 1_234_577
+	if p.numbers == 0 {
+		return p.seq
+	}
+	return p.seq * prime % p.numbers
 }
 
 // ackBegin is how the acknowledgement of a stored message begins.

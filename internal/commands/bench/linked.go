@@ -13,8 +13,7 @@ import (
 // linked says that there are two servers of one cluster. Publishers and those who ask use the first
 // one, subscribers and services the second one.
 type linked struct {
-	cluster string // further keys of the block cluster
-	late    bool   // the scenario starts the second server
+	late bool // the scenario starts the second server
 }
 
 const groupLinked = "two servers"
@@ -25,7 +24,7 @@ func (l *linked) config(port, to int) string {
 	if to > 0 {
 		routes = fmt.Sprintf("\"nats://127.0.0.1:%d\"", to)
 	}
-	return fmt.Sprintf("cluster { name: bench, listen: \"127.0.0.1:%d\", routes: [%s], %s }\n", port, routes, l.cluster)
+	return fmt.Sprintf("cluster { name: bench, listen: \"127.0.0.1:%d\", routes: [%s] }\n", port, routes)
 }
 
 // startFar starts the second server, which connects to port.
@@ -128,28 +127,14 @@ func words(n int) []byte {
 }
 
 var linkedServers = []*Scenario{
-	{Name: "route-16", Title: "1 → 1 over a route, 16 B", Main: "msgs_per_s", Group: groupLinked, Linked: &linked{},
-		Doc: "The publisher is on one server, the subscriber on another one of the same cluster. CPU is that of both servers.",
-		run: shape{groups: 1, pubs: 1, subs: 1, payload: 16}.run},
 	{Name: "route-128", Title: "1 → 1 over a route, 128 B", Main: "msgs_per_s", Group: groupLinked, Linked: &linked{},
-		Doc: "The same with larger messages.", run: shape{groups: 1, pubs: 1, subs: 1, payload: 128}.run},
-	{Name: "route-16k", Title: "1 → 1 over a route, 16 KiB", Main: "msgs_per_s", Group: groupLinked, Linked: &linked{},
-		Doc: "The same with large messages.", run: shape{groups: 1, pubs: 1, subs: 1, payload: 16 << 10}.run},
-	{Name: "route-1k-packed", Title: "1 → 1 over a compressed route, 1 KiB of text", Main: "msgs_per_s", Group: groupLinked,
-		Linked: &linked{cluster: "compression: s2_fast"}, Doc: "The route compresses with S2.",
-		run: shape{groups: 1, pubs: 1, subs: 1, payload: 1 << 10, text: true}.run},
+		Doc: "The publisher is on one server, the subscriber on another one of the same cluster. CPU is that of both servers.",
+		run: shape{groups: 1, pubs: 1, subs: 1, payload: 128}.run},
 	{Name: "route-rr1", Title: "request/reply over a route, 1 pair", Main: "lat_p50_us", Group: groupLinked, Linked: &linked{},
 		Doc: "One request under way; the service is on the other server.", run: requests{pairs: 1, payload: 16}.run},
-	{Name: "route-rr16", Title: "request/reply over a route, 16 pairs", Main: "msgs_per_s", Group: groupLinked, Linked: &linked{},
-		Doc: "Sixteen requests under way.", run: requests{pairs: 16, payload: 16}.run},
 	{Name: "route-subs1m", Title: "a server joins one with 1,000,000 subscriptions", Main: "start_s", Group: groupLinked,
 		Linked: &linked{late: true},
 		Doc:    "Time from the start of the new server until it knows all of them.", run: joining{subs: 1_000_000}.run},
-	{Name: "route-ping", Title: "PINGs of a route while clients saturate the server", Main: "lat_p99_us", Group: groupLinked,
-		Linked: &linked{late: true},
-		Doc: "The generator is the other server and sends 200 PINGs a second. Meanwhile four publishers send 128 B to a subscriber each, " +
-			"as fast as the server reads.",
-		run: routePing{flood: shape{groups: 4, pubs: 1, subs: 1, payload: 128}, rate: 200}.run},
 	{Name: "leafs-idle1k", Title: "1,000 idle leaf nodes", Main: "own_kib_per_conn", Group: groupLinked, Leafs: true, Process: true,
 		Doc: "Links with one subscription and no traffic: what one costs the hub in memory.", run: idleLeafs{1000}.run},
 }

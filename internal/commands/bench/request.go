@@ -37,38 +37,6 @@ func (r *run) recordLatency(h *hdrhistogram.Histogram) {
 type requests struct {
 	pairs   int
 	payload int
-	// asker and responder are the users of the two sides; "" is no user.
-	asker, responder string
-	imported         bool // the reply subjects have the form of imported services
-}
-
-// names returns the subject of pair i's requests, the subject of its responder,
-// and the length of the reply subject that the responder sees.
-func (q requests) names(i int) (asked, service string, reply int) {
-	switch {
-	case q.imported:
-		return fmt.Sprintf("ask.%02d", i), fmt.Sprintf("bench.%02d", i), len("_R_.xxxxxx.xxxxxx")
-	case q.asker != "":
-		service = fmt.Sprintf("bench.%02d", i)
-	default:
-		service = fmt.Sprintf("service.%02d", i)
-	}
-	return service, service, inboxWidth + 1 + tokenWidth
-}
-
-// dial opens a connection for a user, or without a login for "".
-func (q requests) dial(r *run, user string) (*conn, error) {
-	if user == "" {
-		return r.dial()
-	}
-	return r.dialAs(login{user: user, pass: "bench"})
-}
-
-func (q requests) dialService(r *run) (*conn, error) {
-	if r.target.far != nil {
-		return r.dialFar()
-	}
-	return q.dial(r, q.responder)
 }
 
 func (q requests) run(r *run) error {
@@ -121,10 +89,10 @@ const (
 
 // pair opens a responder and its requester.
 func (q requests) pair(r *run, i int, f *flow) (*requester, error) {
-	asked, service, seen := q.names(i)
+	service := fmt.Sprintf("service.%02d", i)
 	inbox := fmt.Sprintf("_INBOX.%022d", i)
 	reply := inbox + "." + strings.Repeat("0", tokenWidth)
-	answer := newBlock(strings.Repeat("0", seen), "", q.payload, 0, 1)
+	answer := newBlock(strings.Repeat("0", len(reply)), "", q.payload, 0, 1)
 	var rc *conn
 	responder := &frames{order: orderExactly, next: make([]uint64, 1)}
 	responder.on = func(line []byte, v uint64, _ int64) {
@@ -134,7 +102,7 @@ func (q requests) pair(r *run, i int, f *flow) (*requester, error) {
 			r.fail(err)
 		}
 	}
-	rc, err := q.dialService(r)
+	rc, err := r.dialFar()
 	if err != nil {
 		return nil, err
 	}
@@ -144,12 +112,12 @@ func (q requests) pair(r *run, i int, f *flow) (*requester, error) {
 	if err := r.awaitLink(); err != nil {
 		return nil, err
 	}
-	rq := &requester{r: r, flow: f, hist: newHistogram(), question: newBlock(asked, reply, q.payload, 0, 1)}
-	rq.token = rq.question.bytes[len("PUB ")+len(asked)+1+inboxWidth+1:][:tokenWidth]
+	rq := &requester{r: r, flow: f, hist: newHistogram(), question: newBlock(service, reply, q.payload, 0, 1)}
+	rq.token = rq.question.bytes[len("PUB ")+len(service)+1+inboxWidth+1:][:tokenWidth]
 	rq.question.stampFrom(0)
 	rq.first, rq.seq = bytes.Clone(rq.question.bytes), 1
 	in := &frames{order: orderExactly, next: make([]uint64, 1), done: f, on: rq.answered}
-	if rq.c, err = q.dial(r, q.asker); err != nil {
+	if rq.c, err = r.dial(); err != nil {
 		return nil, err
 	}
 	return rq, r.listen(rq.c, []byte("SUB "+inbox+".* 1\r\n"), in)

@@ -163,7 +163,8 @@ type Scenario struct {
 }
 
 // FindScenarios returns the scenarios of a comma-separated list. "quick" is the
-// short set, "real" the scenarios of real work, "mqtt" those of MQTT, "replicated" those of three servers,
+// short set, "traffic" the scenarios of production traffic, "real" those of real work,
+// "mqtt" those of MQTT, "replicated" those of three servers,
 // "failover" those of stock clients beside a fault, "http-auth" those of HTTP, tokens and rate limits, "queues" those of
 // order by key, dead letters and strong reads, "everyday" those with the rates of users, "edges" those of a hub with leaf nodes,
 // "backup" those of the continuous backup, and "scaling" those with more and more cores. "full" is all but those of three servers and
@@ -183,6 +184,8 @@ func FindScenarios(list string) ([]*Scenario, error) {
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupFailover }), nil
 	case "http-auth":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupDoors }), nil
+	case "traffic":
+		return selectScenarios(func(s *Scenario) bool { return s.Group == groupTraffic }), nil
 	case "queues":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupQueues }), nil
 	case "everyday":

@@ -24,8 +24,7 @@ type shape struct {
 	subs    int // per group; each receives all messages, unless queue is set
 	queue   bool
 	payload int
-	text    bool // payloads can be compressed like text
-	spread  int  // number of subjects that a publisher uses in turn; 0: one
+	spread  int // number of subjects that a publisher uses in turn; 0: one
 	// unthrottled publishers have no window; only the server slows them down.
 	unthrottled bool
 }
@@ -82,13 +81,7 @@ func (s shape) block(r *run, group int) *block {
 	if s.payload >= largeMessage {
 		size = largeBlockBytes
 	}
-	b := newMixedBlock(s.subjects(group), "", s.payload, size, max(1, s.windowPerSub(r.Window)/4))
-	if s.text {
-		for _, at := range b.at {
-			copy(b.bytes[at:], words(s.payload))
-		}
-	}
-	return b
+	return newMixedBlock(s.subjects(group), "", s.payload, size, max(1, s.windowPerSub(r.Window)/4))
 }
 
 // deliveryBytes returns the size of one message as a subscriber receives it, or

@@ -29,12 +29,16 @@ func (v varied) run(r *run) error {
 	if err != nil {
 		return err
 	}
+	return r.repeat(c, v.blocks(r.random()), f)
+}
+
+// repeat measures a publisher that sends the blocks again and again.
+func (r *run) repeat(c *conn, blocks []*block, f *flow) error {
 	c.writer = true
 	if err := r.watch(c, &frames{}); err != nil {
 		return err
 	}
 	p := publisher{r: r, c: c, flow: f, copies: 1}
-	blocks := v.blocks(r.random())
 	r.write(func() error {
 		for i := 0; !r.stop.Load(); i = (i + 1) % len(blocks) {
 			p.block = blocks[i]
@@ -58,16 +62,23 @@ func (v varied) run(r *run) error {
 	return r.settle(f)
 }
 
-// blocks encodes the messages in blocks of blockBytes or a little more.
-func (v varied) blocks(rnd *rand.Rand) (all []*block) {
+func (v varied) blocks(rnd *rand.Rand) []*block {
+	return encodeBlocks(v.messages, func(dst []byte) ([]byte, int) {
+		size := int(float64(v.from) * math.Pow(float64(v.to)/float64(v.from), rnd.Float64()))
+		return pubFrame(dst, fmt.Sprintf("varied.%05d", rnd.IntN(v.subjects)), "", size), size
+	})
+}
+
+// encodeBlocks encodes messages in blocks of blockBytes or a little more. frame appends one, and also returns the size of its payload.
+func encodeBlocks(messages int, frame func(dst []byte) ([]byte, int)) (all []*block) {
 	var b *block
-	for range v.messages {
+	for range messages {
 		if b == nil || len(b.bytes) >= blockBytes {
 			b = &block{}
 			all = append(all, b)
 		}
-		size := int(float64(v.from) * math.Pow(float64(v.to)/float64(v.from), rnd.Float64()))
-		b.bytes = pubFrame(b.bytes, fmt.Sprintf("varied.%05d", rnd.IntN(v.subjects)), "", size)
+		var size int
+		b.bytes, size = frame(b.bytes)
 		b.at = append(b.at, len(b.bytes)-2-size)
 		b.frames++
 	}
