@@ -1,6 +1,7 @@
 package logging
 
 import (
+	"bytes"
 	"encoding/json"
 	"hash/maphash"
 	"regexp"
@@ -78,7 +79,10 @@ var aboutClient = regexp.MustCompile(`^(\S+):\d+ - [a-z]id:\d+ - `)
 // clients of one address do if only port, client id, other numbers and quoted text differ.
 // Otherwise a stranger who fails to log in all the time could fill the disk.
 func kindOf(seed maphash.Seed, text []byte) uint64 {
-	start := aboutClient.FindSubmatchIndex(text)
+	var start []int
+	if bytes.Contains(text, []byte("id:")) { // the first use of the expression allocates much, and the start needs none
+		start = aboutClient.FindSubmatchIndex(text)
+	}
 	if start == nil {
 		return maphash.Bytes(seed, text)
 	}

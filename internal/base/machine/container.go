@@ -6,6 +6,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 )
 
@@ -31,6 +32,9 @@ type container struct {
 	root fs.FS
 	dirs []string
 }
+
+// ownContainer finds the cgroups once, because the start asks for the limit many times.
+var ownContainer = sync.OnceValue(func() container { return openContainer(os.DirFS("/")) })
 
 func openContainer(root fs.FS) container { return container{root, groupDirs(root, "memory")} }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"io/fs"
 	"math"
-	"os"
 	"path"
 	"strconv"
 	"strings"
@@ -44,16 +43,16 @@ func least(limits ...int64) (n int64) {
 
 // ContainerMemory returns the lowest memory limit of this process's control groups in
 // bytes, or NoLimit.
-func ContainerMemory() int64 { return groupMemory(os.DirFS("/")) }
+func ContainerMemory() int64 { return ownContainer().limit() }
 
 // memoryFiles have the limits of a control group: two of version 2, one of version 1.
 var memoryFiles = []string{"memory.max", "memory.high", "memory.limit_in_bytes"}
 
-// groupMemory is ContainerMemory for the file system at root.
-func groupMemory(root fs.FS) int64 {
+// limit is ContainerMemory for the cgroups of c.
+func (c container) limit() int64 {
 	limit := int64(NoLimit)
-	for _, dir := range groupDirs(root, "memory") {
-		limit = min(limit, limitOf(root, dir))
+	for _, dir := range c.dirs {
+		limit = min(limit, limitOf(c.root, dir))
 	}
 	return limit
 }

@@ -18,7 +18,7 @@ func TestContainerMemory(t *testing.T) {
 		for i := 0; i < len(files); i += 2 {
 			root[files[i]] = &fstest.MapFile{Data: []byte(files[i+1])}
 		}
-		if got := groupMemory(root); got != want {
+		if got := openContainer(root).limit(); got != want {
 			t.Errorf("%d, want %d", got, want)
 		}
 	}

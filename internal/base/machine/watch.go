@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"os"
 	"runtime"
 	"runtime/debug"
 	"sync/atomic"
@@ -26,7 +25,7 @@ func AvailableMemory() int64 { return least(PhysicalMemory(), leftByOthers.Load(
 // limit it also keeps the limit of the garbage collector and NearlyFull current, and calls warn when it sets NearlyFull. resized gets
 // each change of the memory that the container leaves to this process.
 func WatchMemory(stop <-chan struct{}, b *memory.Budget, resized func(container int64), warn func(used, container int64)) {
-	w := &memoryWatch{budget: b, cgroups: openContainer(os.DirFS("/"))}
+	w := &memoryWatch{budget: b, cgroups: ownContainer()}
 	w.resized = func(container int64) {
 		leftByOthers.Store(container)
 		resized(container)
