@@ -88,6 +88,16 @@ func (s *StreamSet) Remove(name string) {
 // Names returns the names of all streams, in order.
 func (s *StreamSet) Names() []string { return slices.Sorted(maps.Keys(s.streams)) }
 
+// Candidates returns the names of the streams that may have a subject that overlaps filter, in order. Every stream is a candidate for "".
+func (s *StreamSet) Candidates(filter string) []string {
+	names, ok := s.index.Owners(filter)
+	if filter == "" || !ok {
+		return s.Names()
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // ConsumerSet returns the consumers of a stream that exists.
 func (s *StreamSet) ConsumerSet(stream string) *ConsumerSet { return &s.streams[stream].consumers }
 

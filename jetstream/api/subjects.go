@@ -65,6 +65,14 @@ func (s *Subjects[O]) Collides(pattern string, except O) bool {
 	return q.collides(&s.root, pattern)
 }
 
+// Owners returns the owners of the patterns that share a subject with pattern, one entry for each pattern. ok is false if the search
+// takes too many steps.
+func (s *Subjects[O]) Owners(pattern string) (owners []O, ok bool) {
+	q := subjectQuery[O]{steps: maxSubjectSteps, found: &owners}
+	ok = !q.collides(&s.root, pattern)
+	return owners, ok
+}
+
 // collider returns a function that tells whether a pattern shares a subject with one of
 // some subjects. It stays quick when both are many.
 func collider(subjects []string) func(pattern string) bool {
@@ -109,9 +117,14 @@ func firstOverlap(patterns []string) (first, with int) {
 type subjectQuery[O comparable] struct {
 	except O
 	steps  int
+	found  *[]O // if set, the search collects all owners instead of ending at the first
 }
 
 func (q *subjectQuery[O]) other(n *subjectNode[O]) bool {
+	if n != nil && q.found != nil {
+		*q.found = append(*q.found, n.owners...)
+		return false
+	}
 	return n != nil && slices.ContainsFunc(n.owners, func(o O) bool { return o != q.except })
 }
 

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"maps"
 	"slices"
 
 	"peregrine/jetstream/api"
@@ -83,10 +84,8 @@ func StreamNames(a *Account, r *Request) {
 // names returns the names of the streams that match a filter, in order.
 func (a *Account) names(filter string) []string {
 	names := a.offlineMatching(filter)
-	for name, s := range a.streams {
-		if matches(s.config(), filter) {
-			names = append(names, name)
-		}
+	for _, s := range a.served(filter) {
+		names = append(names, s.name)
 	}
 	for _, s := range a.assignments() {
 		if matches(s.Config, filter) && !s.Restoring {
@@ -147,14 +146,28 @@ func (a *Account) matching(filter string) (list []*host.Stream) {
 	if !a.shared.Enabled() {
 		return nil
 	}
-	for _, s := range byName(a.streams) {
-		if matches(s.config(), filter) {
-			list = append(list, s.host)
-		}
+	for _, s := range a.served(filter) {
+		list = append(list, s.host)
 	}
 	for _, s := range a.assignments() {
 		if handle := a.shared.Stream([]byte(s.Name())); handle != nil && matches(s.Config, filter) {
 			list = append(list, host.Of(handle))
+		}
+	}
+	return list
+}
+
+// served returns the streams of a single server that match a filter, ordered by name. Clients ask that for each subscription.
+func (a *Account) served(filter string) (list []*stream) {
+	names := a.configs.Candidates(filter)
+	if len(a.changing) > 0 { // configs may already have their next subjects
+		names = slices.AppendSeq(names, maps.Keys(a.changing))
+		slices.Sort(names)
+		names = slices.Compact(names)
+	}
+	for _, name := range names {
+		if s := a.streams[name]; s != nil && matches(s.config(), filter) {
+			list = append(list, s)
 		}
 	}
 	return list
