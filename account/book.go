@@ -34,8 +34,8 @@ type page struct {
 	problems []*Problem
 	taken    map[*Import]bool   // the imports that take effect
 	linked   map[linkKey]string // while the page is connected: the imports in links, with their subjects in the exporting account
-	streams  exportList[*Export]
-	services exportList[*serviceExport]
+	streams  ExportList[*Export]
+	services ExportList[*serviceExport]
 	mapped   []Mapping // the mappings that take effect
 	mappings *transform.Mappings
 }
@@ -44,29 +44,6 @@ type page struct {
 type linkKey struct {
 	service          bool
 	account, subject string
-}
-
-// exportList holds the exports of one kind, each subject once.
-type exportList[E any] struct {
-	all   []E
-	index sublist.Patterns // of their subjects
-}
-
-func (l *exportList[E]) add(subject string, x E) {
-	l.all = append(l.all, x)
-	l.index.Add(subject)
-}
-
-// find returns the export that covers subject, or nil. An export of exactly that subject comes first.
-func (l *exportList[E]) find(subject string) (x E) {
-	i := l.index.Index(subject)
-	if i < 0 {
-		i = sublist.FirstCovering(&l.index, subject)
-	}
-	if i < 0 {
-		return x
-	}
-	return l.all[i]
 }
 
 type serviceExport struct {
@@ -275,9 +252,9 @@ func export(d *Definition, old *page) *page {
 		switch {
 		case last[linkKey{x.Service, d.Name, x.Subject}] != x:
 		case x.Service:
-			p.services.add(x.Subject, &serviceExport{x, compileExport(d.Name, x)})
+			p.services.Add(x.Subject, &serviceExport{x, compileExport(d.Name, x)})
 		default:
-			p.streams.add(x.Subject, x)
+			p.streams.Add(x.Subject, x)
 		}
 	}
 	for _, x := range p.services.all {
@@ -308,7 +285,7 @@ func compileExport(name string, x *Export) *ServiceExport {
 
 // adopt reuses the compiled export of an earlier page if it is the same.
 func (x *serviceExport) adopt(old *page) {
-	e := old.services.find(x.Subject)
+	e := old.services.Find(x.Subject)
 	if e == nil {
 		return
 	}
@@ -333,7 +310,7 @@ func (x *Export) check() error {
 
 func (p *page) checkLatency(x *Export) error {
 	switch {
-	case !sublist.IsValidPublishSubject(x.Latency.Subject) || p.services.find(x.Latency.Subject) != nil:
+	case !sublist.IsValidPublishSubject(x.Latency.Subject) || p.services.Find(x.Latency.Subject) != nil:
 		return ErrLatencySubject
 	case x.Response != Singleton:
 		return ErrLatencyType
@@ -370,7 +347,7 @@ func (b *Book) add(p *page, i int, had bool) error {
 
 func (b *Book) addStream(p, other *page, i int, had bool) error {
 	name, im := p.defined.Name, &p.defined.Imports[i]
-	if !sublist.IsValidSubject(im.Subject) || !b.approves(im.Account, other.streams.find(im.Subject), name, im) {
+	if !sublist.IsValidSubject(im.Subject) || !b.approves(im.Account, other.streams.Find(im.Subject), name, im) {
 		return ErrStreamNotAllowed
 	}
 	m, err := connectStream(im)
@@ -403,7 +380,7 @@ func (b *Book) addService(p, other *page, i int, had bool) error {
 	if !sublist.IsValidSubject(local) || !sublist.IsValidSubject(im.Subject) {
 		return ErrExportSubject
 	}
-	x := other.services.find(im.Subject)
+	x := other.services.Find(im.Subject)
 	if x == nil || !im.Given && !b.approves(im.Account, x.Export, name, im) {
 		return ErrServiceNotAllowed
 	}
@@ -439,7 +416,7 @@ func (b *Book) cycle(p *page, service bool, subject string, visited map[string]b
 	if len(visited) >= cycleDepth {
 		return ErrCycleDepth
 	}
-	if !service && p.streams.find(subject) == nil {
+	if !service && p.streams.Find(subject) == nil {
 		return nil
 	}
 	for w := range p.links.ways(service) {

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"strings"
 
+	"peregrine/account"
 	"peregrine/internal/config/grammar"
+	"peregrine/sublist"
 	"peregrine/sublist/transform"
 )
 
@@ -26,9 +28,16 @@ var (
 // connected.
 type exchange struct {
 	name              string
-	streams, services []*Export
-	taken             []link // imports of streams
-	asked             []link // imports of services
+	streams, services account.ExportList[*Export]
+	taken             []link             // imports of streams
+	asked             []link             // imports of services
+	linked            map[linkKey]string // the field to of all links
+}
+
+type linkKey struct {
+	service bool
+	other   *exchange
+	from    string
 }
 
 // link is a connected import: a local subject, and the subject in the other
@@ -43,7 +52,7 @@ type link struct {
 func (r *reader) connectAccounts(at *grammar.Value, o *Options) {
 	accounts := make(map[string]*exchange, len(o.Accounts))
 	for _, a := range o.Accounts {
-		accounts[a.Name] = &exchange{name: a.Name}
+		accounts[a.Name] = &exchange{name: a.Name, linked: make(map[linkKey]string, len(a.Imports))}
 	}
 	for _, a := range o.Accounts {
 		for _, x := range a.Exports {
@@ -88,35 +97,20 @@ func (r *reader) connectExport(at *grammar.Value, accounts map[string]*exchange,
 	}
 	e := accounts[a.Name]
 	if !x.Service {
-		e.streams = append(e.streams, x)
+		e.streams.Add(x.Subject, x)
 		return
 	}
-	e.services = append(e.services, x)
+	e.services.Add(x.Subject, x)
 	if l := x.Latency; l != nil {
 		switch {
 		case o.NoSystemAccount:
 			r.errorf(at, "Error adding service latency sampling for %q: %v", x.Subject, errNoSystem)
-		case !isLiteral(l.Subject) || find(e.services, l.Subject) != nil:
+		case !isLiteral(l.Subject) || e.services.Find(l.Subject) != nil:
 			r.errorf(at, "Error adding service latency sampling for %q on subject %q: %v", x.Subject, l.Subject, errLatency)
 		case x.Response != "singleton":
 			r.errorf(at, "Error adding service latency sampling for %q on subject %q: %v", x.Subject, l.Subject, errLatencyType)
 		}
 	}
-}
-
-// find returns the export that covers subject. An export of exactly that
-// subject comes first.
-func find(exports []*Export, subject string) *Export {
-	var wider *Export
-	for _, x := range exports {
-		if x.Subject == subject {
-			return x
-		}
-		if wider == nil && within(subject, x.Subject) {
-			wider = x
-		}
-	}
-	return wider
 }
 
 // allows reports whether the account name may import subject.
@@ -156,7 +150,7 @@ func (r *reader) connectImport(at *grammar.Value, accounts map[string]*exchange,
 // takeStream connects the import of a stream.
 func (a *exchange) takeStream(other *exchange, m *Import) error {
 	from, to := m.Subject, m.To
-	if !validSubject(from) || !find(other.streams, from).allows(a.name, from) {
+	if !validSubject(from) || !other.streams.Find(from).allows(a.name, from) {
 		return errStreamAuth
 	}
 	if m.Prefix != "" {
@@ -179,11 +173,10 @@ func (a *exchange) takeStream(other *exchange, m *Import) error {
 		}
 		to = toWildcards(to)
 	}
-	for _, l := range a.taken {
-		if l.other == other && l.from == from {
-			return errSecondStream
-		}
+	if _, twice := a.linked[linkKey{false, other, from}]; twice {
+		return errSecondStream
 	}
+	a.linked[linkKey{false, other, from}] = to
 	a.taken = append(a.taken, link{other, from, to})
 	return nil
 }
@@ -193,13 +186,13 @@ func (a *exchange) takeStream(other *exchange, m *Import) error {
 func (e *exchange) cycle(service bool, subject string, visited map[string]bool) bool {
 	links := e.asked
 	if !service {
-		if find(e.streams, subject) == nil {
+		if e.streams.Find(subject) == nil {
 			return false
 		}
 		links = e.taken
 	}
 	for _, l := range links {
-		if !collide(subject, l.to) {
+		if !sublist.SubjectsCollide(subject, l.to) {
 			continue
 		}
 		if visited[l.other.name] {
@@ -210,7 +203,7 @@ func (e *exchange) cycle(service bool, subject string, visited map[string]bool) 
 		if service {
 			narrower = l.from
 		}
-		if within(narrower, subject) {
+		if sublist.SubsetMatch(narrower, subject) {
 			next = narrower
 		}
 		if l.other.cycle(service, next, visited) {
@@ -227,7 +220,7 @@ func (a *exchange) askService(other *exchange, m *Import) error {
 	if !validSubject(from) || !validSubject(to) {
 		return errExportSubject
 	}
-	if !find(other.services, to).allows(a.name, to) {
+	if !other.services.Find(to).allows(a.name, to) {
 		return errServiceAuth
 	}
 	local := from
@@ -237,10 +230,8 @@ func (a *exchange) askService(other *exchange, m *Import) error {
 	if other.cycle(true, local, map[string]bool{a.name: true}) {
 		return errCycle
 	}
-	for _, l := range a.asked {
-		if l.other == other && l.from == from {
-			return fmt.Errorf("duplicate service import subject %q, previously used in import for account %q, subject %q", from, other.name, l.to)
-		}
+	if earlier, twice := a.linked[linkKey{true, other, from}]; twice {
+		return fmt.Errorf("duplicate service import subject %q, previously used in import for account %q, subject %q", from, other.name, earlier)
 	}
 	if isWild(to) && to != from {
 		to = toWildcards(to)
@@ -249,6 +240,7 @@ func (a *exchange) askService(other *exchange, m *Import) error {
 		}
 		from = toWildcards(from)
 	}
+	a.linked[linkKey{true, other, from}] = to
 	a.asked = append(a.asked, link{other, from, to})
 	return nil
 }
