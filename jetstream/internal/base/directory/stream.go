@@ -16,6 +16,7 @@ type Stream struct {
 
 	config    atomic.Pointer[api.StreamConfig]
 	consumers names[Consumer]
+	visible   atomic.Int32 // number of consumers that are not hidden
 
 	// Republisher is the sender of the republished messages. While it waits, all input of the stream waits.
 	Republisher backpressure.Sender
@@ -41,22 +42,27 @@ func (s *Stream) Consumer(name []byte) *Consumer { return s.consumers.find(name)
 
 // AddConsumer makes a consumer visible to loops.
 func (s *Stream) AddConsumer(c *Consumer) {
-	s.consumers.change(func(all map[string]*Consumer) { all[c.Name] = c })
+	s.consumers.change(func(all map[string]*Consumer) {
+		s.visible.Add(c.shown() - all[c.Name].shown())
+		all[c.Name] = c
+	})
 }
 
 // RemoveConsumer undoes AddConsumer.
 func (s *Stream) RemoveConsumer(name string) {
-	s.consumers.change(func(all map[string]*Consumer) { delete(all, name) })
+	s.consumers.change(func(all map[string]*Consumer) {
+		s.visible.Add(-all[name].shown())
+		delete(all, name)
+	})
 }
 
 // CountConsumers returns the number of consumers that clients can see.
-func (s *Stream) CountConsumers() (n int) {
-	s.consumers.read(func(all map[string]*Consumer) {
-		for _, c := range all {
-			if !c.Hidden {
-				n++
-			}
-		}
-	})
-	return n
+func (s *Stream) CountConsumers() int { return int(s.visible.Load()) }
+
+// shown is 1 for a consumer that clients can see, and 0 for a hidden one or nil.
+func (c *Consumer) shown() int32 {
+	if c == nil || c.Hidden {
+		return 0
+	}
+	return 1
 }
