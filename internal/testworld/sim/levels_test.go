@@ -88,8 +88,8 @@ func TestOutdatedServerIsRefused(t *testing.T) {
 		c.Sleep(node.RecoveryTime)
 		c.require(c.logged(`server "n3" runs a Peregrine before 0.3.0`) == 2, "not each of the others has logged the refusal once")
 		c.publish("S", 1, 2)
+		c.node("n3").End(node.Kill)
 		outdated = ""
-		c.node("n3").End(node.Stop)
 		c.Sleep(node.RecoveryTime)
 		c.settle("S")
 	}, release)

@@ -129,7 +129,9 @@ func (l *lanes) SetCluster(id peers.ClusterID) {
 // Disconnect implements peers.Network. Simulated links damage no frame.
 func (l *lanes) Disconnect(peer peers.ServerID, reason error) {
 	if e := l.endTo(peer); e != nil {
-		l.process.unexpected("the lanes to %s are closed: %v", e.other.process.node.name, reason)
+		if other := e.other.process; other.FeatureLevel() >= peers.LevelOldest {
+			l.process.unexpected("the lanes to %s are closed: %v", other.node.name, reason)
+		}
 		e.network.sever(e.link, closeNotice)
 	}
 }
