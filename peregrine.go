@@ -24,7 +24,7 @@ type Server struct {
 	log       *logging.Logger
 	effective atomic.Pointer[assembly.Effective]
 	reloading sync.Mutex     // serializes changes of the configuration
-	watching  sync.WaitGroup // the files of certificates
+	watching  sync.WaitGroup // the files of certificates, and the counters for findings
 
 	cause atomic.Pointer[error] // the first reason to stop; it points to nil for Shutdown and LameDuck
 	done  chan struct{}
@@ -67,6 +67,7 @@ func Start(o Options) (*Server, error) {
 		return nil, err
 	}
 	s.watching.Go(func() { source.WatchCertificates(&s.reloading, s.log) })
+	s.watching.Go(func() { s.monitor.Watch(s.server.Ended()) })
 	go s.release()
 	return s, nil
 }
@@ -203,12 +204,13 @@ func portOf(addr net.Addr) int {
 
 // Reload reads the configuration and its files again. The fields of Options keep their precedence, and the log keeps its
 // destination. After an error nothing has changed.
-func (s *Server) Reload() error {
+func (s *Server) Reload() (err error) {
 	s.reloading.Lock()
 	defer s.reloading.Unlock()
 	if s.cause.Load() != nil {
 		return errors.New("peregrine: the server is shut down")
 	}
+	defer func() { s.effective.Store(s.effective.Load().AfterReload(err)) }()
 	next, warnings, err := s.options.configuration()
 	if err != nil {
 		return lineError{err}
@@ -239,6 +241,8 @@ type program struct{ s *Server }
 func (p program) Answer(service, account string, options []byte) (any, error) {
 	return p.s.monitor.Answer(service, account, options)
 }
+
+func (p program) AnswerPeer(question []byte) []byte { return p.s.monitor.AnswerPeer(question) }
 
 func (p program) Reload() error {
 	return errors.New("a server within a program does not reload on request")

@@ -36,7 +36,7 @@ func (js *JetStream) Survey() *survey.JetStream {
 	s.StateMax = state.Limit
 	s.StateFull = state.Refused != 0
 	if space, err := js.engine.Space(); err == nil {
-		s.Disk = &survey.Disk{Size: space.Total, Free: space.Free, Full: js.engine.DiskFull()}
+		s.Disk = &survey.Disk{Size: space.Total, Free: space.Free, Reserved: space.Reserved, Full: js.engine.DiskFull()}
 	}
 	for _, a := range accounts {
 		memory, storage := a.Usage()
@@ -77,17 +77,35 @@ func (js *JetStream) surveyStreams(left []*host.Stream) []survey.Stream {
 		}
 		piece := left[:n]
 		left = left[n:]
-		for _, g := range ask(js, func(answer func([]lifecycle.Gathered[survey.Stream])) {
+		for i, g := range ask(js, func(answer func([]lifecycle.Gathered[survey.Stream])) {
 			lifecycle.Gather(piece, true, (*leader.Stream).Survey, answer)
 		}) {
+			s := g.Led
 			if g.Copy != nil {
-				all = append(all, surveyCopy(g.Copy))
-			} else if g.Leads { // else the stream was deleted meanwhile
-				s := g.Led
-				slices.SortFunc(s.Consumers, func(a, b survey.Consumer) int { return cmp.Compare(a.Name, b.Name) })
-				all = append(all, s)
+				s = surveyCopy(g.Copy)
+			} else if !g.Leads { // the stream was deleted meanwhile
+				continue
 			}
+			s.Shard = piece[i].Shard().Index()
+			slices.SortFunc(s.Consumers, func(a, b survey.Consumer) int { return cmp.Compare(a.Name, b.Name) })
+			all = append(all, s)
 		}
 	}
 	return all
+}
+
+// Unacknowledged returns up to limit pending messages of a consumer that this server leads, the oldest first. It waits for the shard.
+func (js *JetStream) Unacknowledged(account, stream, consumer string, limit int) []survey.PendingMessage {
+	a := js.directory.Account(account)
+	if a == nil {
+		return nil
+	}
+	handle := a.Stream([]byte(stream))
+	if handle == nil {
+		return nil
+	}
+	list := func(s *leader.Stream) []survey.PendingMessage { return s.Unacknowledged(consumer, limit) }
+	return ask(js, func(answer func([]lifecycle.Gathered[[]survey.PendingMessage])) {
+		lifecycle.Gather([]*host.Stream{host.Of(handle)}, false, list, answer)
+	})[0].Led
 }

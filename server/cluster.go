@@ -105,6 +105,10 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 		ErrorReports: o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
 		Servers: s.remote.setNeighbours, URLs: s.info.setPeerURLs, Renamed: s.setClusterName, FoundJetStream: s.foundJetStream,
 	}
+	if o.Program != nil {
+		r.Self.Status = true
+		r.Answer = o.Program.AnswerPeer
+	}
 	r.Known = c.TLS.known(c.User)
 	r.ByCertificate = c.TLS.maps()
 	if r.TLS = s.linkTLS.Load().route.side(); r.TLS != nil {

@@ -1,6 +1,10 @@
 package server
 
-import "peregrine/internal/seams/survey"
+import (
+	"time"
+
+	"peregrine/internal/seams/survey"
+)
 
 // Survey returns all streams and consumers for the metrics and the dashboard. It waits for the shards.
 func (m streamMonitor) Survey() *survey.JetStream {
@@ -16,3 +20,11 @@ func (m streamMonitor) Survey() *survey.JetStream {
 	}
 	return js
 }
+
+// Unacknowledged returns up to limit pending messages of a consumer. It waits for the shard.
+func (m streamMonitor) Unacknowledged(account, stream, consumer string, limit int) []survey.PendingMessage {
+	return m.j.js.Unacknowledged(account, stream, consumer, limit)
+}
+
+// SyncInterval returns the time between two fsyncs, or 0 if each acknowledgement waits for one.
+func (m streamMonitor) SyncInterval() time.Duration { return m.j.js.Options().SyncInterval }

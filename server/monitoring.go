@@ -18,6 +18,8 @@ import (
 type Program interface {
 	// Answer returns the body of a monitoring page, as monitor.Monitor does.
 	Answer(service, account string, options []byte) (body any, err error)
+	// AnswerPeer answers a question of another server's monitor, as monitor.Monitor does.
+	AnswerPeer(question []byte) []byte
 	// Reload reads the configuration file again.
 	Reload() error
 }

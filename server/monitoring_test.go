@@ -18,6 +18,8 @@ type program struct {
 	asked  atomic.Int64
 }
 
+func (p *program) AnswerPeer([]byte) []byte { return nil }
+
 func (p *program) Answer(service, account string, _ []byte) (any, error) {
 	p.asked.Add(1)
 	if p.answer != nil {

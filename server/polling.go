@@ -41,6 +41,19 @@ func (o *Options) checkPolling() error {
 // quota they do not: polls would use up the quota, and the kernel would then stop the process.
 func (o *Options) pollsBriefly() bool { return !o.NoBusyPoll && cpuQuota == 0 }
 
+// Polling describes how the loops poll, for package monitor.
+func (s *Server) Polling() string {
+	switch o := s.options(); {
+	case o.BusyPoll == loop.PollAlways:
+		return "always"
+	case o.BusyPoll > 0:
+		return o.BusyPoll.String()
+	case o.pollsBriefly() && o.Engine != "gnet":
+		return "brief"
+	}
+	return "off"
+}
+
 // BusyPoll returns the time for which pinned shards poll. Package jetstream asks its core for it.
 func (j *jetStream) BusyPoll() time.Duration { return j.srv.options().shardPolling() }
 

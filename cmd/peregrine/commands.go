@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"peregrine/internal/commands/bench"
+	"peregrine/internal/commands/status"
 )
 
 // commands are the sub-commands by name. A sub-command is the first argument.
@@ -18,6 +19,7 @@ var commands = map[string]func(args []string, stdout, stderr io.Writer) int{
 	"migrate":     migrateCommand,
 	"passwd":      passwd,
 	"selftest":    selftest,
+	"status":      status.Main,
 	"store":       storeCommand,
 }
 

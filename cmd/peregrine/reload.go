@@ -23,12 +23,13 @@ var takers = map[string]func(p *process){
 
 // reload reads the configuration file again and applies the options that can
 // change. On an error nothing has changed.
-func (p *process) reload() error {
+func (p *process) reload() (err error) {
 	if p.settings.configFile == "" {
 		return errNoConfigFile
 	}
 	p.reloading.Lock()
 	defer p.reloading.Unlock()
+	defer func() { p.effective.Store(p.effective.Load().AfterReload(err)) }()
 	next, warnings, err := p.settings.load()
 	if err != nil {
 		return err

@@ -81,6 +81,7 @@ func serve(s *settings, stderr io.Writer) int {
 		log.Warnf("Publishers wait, because the server uses %d of its container's %d MiB: %s (see docs/operations.md#memory-is-full)",
 			private>>20, container>>20, largestUses(p.server.Memory()))
 	})
+	go p.monitor.Watch(p.stopped)
 	go source.WatchCertificates(&p.reloading, log)
 	for _, a := range p.later {
 		p.answer(a)
@@ -264,6 +265,9 @@ func (p *process) removePorts() {
 func (p *process) Answer(service, account string, options []byte) (any, error) {
 	return p.monitor.Answer(service, account, options)
 }
+
+// AnswerPeer implements server.Program.
+func (p *process) AnswerPeer(question []byte) []byte { return p.monitor.AnswerPeer(question) }
 
 // Reload implements server.Program.
 func (p *process) Reload() error {

@@ -39,6 +39,7 @@ func failingBackup(d *drill) {
 	d.configure("peregrine { backup { to: place, every: 1s } }\n")
 	d.startSingle()
 	d.servers[1].Await("the upload has failed.*docs/backup.md#when-it-fails")
+	d.awaitFinding("The backup ")
 	d.Shell("rm place")
 	d.servers[1].Await("the upload works again")
 	d.RetryShell("peregrine backup list place", "ORDERS")

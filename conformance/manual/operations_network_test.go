@@ -14,6 +14,8 @@ func partialPartition(d *drill) {
 	n1.Await(`cannot reach n0, although other servers can`)
 	d.RetryShell(get("/metrics")+" | grep '^peregrine_peer_network_fault.* 1$'", `"n0"`)
 	d.RetryShell(get("/healthz?details=1"), "cannot reach n0")
+	d.servers = map[int]*harness.Server{1: n1, 2: cluster.Servers[2]}
+	d.awaitFinding("cannot reach n0")
 	d.RetryShell(get("/healthz?js-enabled-only=true"), `"ok"`)
 	d.RetryShell(get("/healthz?js-server-only=true"), `"ok"`)
 

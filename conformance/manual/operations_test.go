@@ -246,6 +246,7 @@ func exportOfAMember(d *drill) {
 
 func updateOfAMember(d *drill) {
 	d.startCluster()
+	d.Retry("--can-stop")
 	d.stopAsWritten()
 	d.startAsWritten()
 	d.Retry("healthz")

@@ -43,6 +43,7 @@ func fullMemory(d *drill) {
 		return strings.Contains(publish(-n), refusal)
 	})
 	d.awaitLogged("memory-is-full")
+	d.awaitFinding("has no memory for more")
 	d.RetryShell("nats pub --jetstream orders 'a known subject'")
 	d.Retry("metrics", "peregrine_state_limit_bytes")
 	expectText(d.t, d.Run("stream ls"), "ORDERS")

@@ -27,6 +27,7 @@ func fullDisk(d *drill) {
 	d.Shell(`nats request orders "$(printf %100000s)" --count 199`)
 	volume.Fill()
 	d.awaitLogged("disk-full")
+	d.awaitFinding("the disk is almost full")
 	d.Retry("healthz")
 	expectText(d.t, d.Run("stream report"), "ORDERS")
 	d.Run("stream purge")
@@ -39,6 +40,7 @@ func stoppedJetStream(d *drill) {
 	d.startSingle()
 	d.Shell("mv data elsewhere")
 	d.awaitLogged("jetstream-has-stopped")
+	d.awaitFinding("stores nothing any more")
 	d.RetryShell("nats request orders refused", "10077")
 	d.Retry("healthz", "stores nothing any more")
 	d.stopAsWritten()
@@ -64,6 +66,7 @@ func slowConsumer(d *drill) {
 		return d.servers[1].Log.Count("Slow Consumer Detected") > 0
 	})
 	d.Retry("state=closed", "never-reads", "Slow Consumer")
+	d.awaitFinding("There was a slow consumer")
 }
 
 // A dead letter waits for a full target, and takes the only place of its consumer.
@@ -74,6 +77,7 @@ func stuckConsumer(d *drill) {
 	d.Shell("nats consumer add ORDERS billing --pull --max-pending 1 --max-deliver 3 --metadata peregrine.dead_letters=true --defaults")
 	d.Shell("nats consumer next ORDERS billing --term")
 	d.awaitLogged("dead-letters-wait")
+	d.awaitFinding("dead letters wait in consumer billing")
 	expectText(d.t, d.Run("consumer report"), "billing")
 	d.Run("consumer edit")
 	d.RetryShell("nats consumer next ORDERS billing", "second")
@@ -87,6 +91,7 @@ func blockedSource(d *drill) {
 	d.Write("all.json", `{"name":"ALL","discard":"new","max_msgs":1,"sources":[{"name":"ORDERS"}]}`)
 	d.Shell("nats stream add --config all.json")
 	d.servers[1].Await("cannot store message 2 .* maximum messages exceeded")
+	d.awaitFinding("Stream ALL copies nothing")
 	d.Run("stream edit ALL")
 	d.RetryShell("nats stream get ALL 2", "second")
 }
@@ -97,6 +102,7 @@ func connectionLimit(d *drill) {
 	harness.Connect(d.t, d.servers[1])
 	d.RetryShell("! nats pub news refused")
 	d.servers[1].Await("maximum connections exceeded")
+	d.awaitFinding("has reached max_connections")
 	d.configure("max_connections: 20\n")
 	d.Run("--signal reload")
 	d.Retry("varz", `"max_connections": 20`, "max_storage")
@@ -110,6 +116,7 @@ func expiringCertificate(d *drill) {
 	d.start(1)
 	expiry := d.command("metrics").text
 	before := d.Shell(expiry)
+	d.awaitFinding("client connections expires on")
 	d.Shell(issue + "90")
 	d.Run("--signal reload")
 	harness.Poll(d.t, "another time of expiry", func() bool { return d.Shell(expiry) != before })

@@ -77,7 +77,7 @@ func TestDashboard(t *testing.T) {
 	}{
 		{"live figures", testLiveFigures}, {"tables", testTables}, {"hostile names", testHostileNames}, {"subjects", testSubjects},
 		{"themes and phone", testThemesAndPhone}, {"HTTPS, base path and proxy", testProxy}, {"replicas", testReplicas},
-		{"latency", testLatencyPage}, {"killed servers", testKilledServers},
+		{"latency", testLatencyPage}, {"warnings", testWarnings}, {"killed servers", testKilledServers},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			b.t = t
@@ -189,12 +189,12 @@ func testThemesAndPhone(t *testing.T, b *browser, _ *region) {
 	b.activate("#theme", "")
 	b.await("!(" + dark + ")")
 
-	b.resize(375, 700)
+	b.resize(320, 700)
 	defer b.resize(1280, 800)
 	for _, page := range pages {
 		b.show("#/" + page)
 		b.await("document.querySelectorAll('tbody tr').length > 0")
-		if width := b.value("Math.max(innerWidth, document.documentElement.scrollWidth)"); width != "375" {
+		if width := b.value("Math.max(innerWidth, document.documentElement.scrollWidth)"); width != "320" {
 			t.Errorf("#/%s is %s pixels wide on a phone", page, width)
 		}
 	}

@@ -76,7 +76,7 @@ func eventually(t *testing.T, wrong func() []string) {
 			t.Log(strings.Join(last, "\n"))
 		}
 	}()
-	harness.PollFor(t, harness.Patience/4, "the metrics are right", func() bool {
+	harness.Poll(t, "the metrics are right", func() bool {
 		if last = wrong(); len(last) > 0 {
 			time.Sleep(200 * time.Millisecond) // saves CPU time
 		}

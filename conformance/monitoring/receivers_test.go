@@ -56,7 +56,8 @@ func TestReceiversInAccounts(t *testing.T) {
 	awaitReceivers(t, s, "subject=events.x&account=A", "[{client of-a A} {importing account B A}]")
 	awaitReceivers(t, s, "subject=events.x&account=B", "[{client of-b B}]")
 	awaitReceivers(t, s, "subject=ask", "[{service of account A B}]")
-	awaitReceivers(t, s, "subject=old", "[{mapping events.new A}]")
+	awaitReceivers(t, s, "subject=old", "[{client of-a A} {importing account B A} {mapping events.new A}]")
+	awaitReceivers(t, s, "subject=$JS.API.INFO&account=A", "[{JetStream API A}]")
 	for _, query := range []string{"subject=events.*", "subject=x&account=C", ""} {
 		r, err := http.Get(dashboardOf(s) + "api/table/receivers?" + query)
 		check(t, err)

@@ -80,6 +80,12 @@ func testReplicas(t *testing.T, b *browser, _ *region) {
 	measures(1, "peregrine_replica_current", `replica="n2"`)
 	measures(0, "peregrine_repairs_total")
 
+	b.open(dashboardOf(c.Servers[2]) + "#/consumers")
+	shows(".empty", "This server leads no consumers")
+	b.show("#/")
+	shows(".findings li", "Consumer archive of stream ORDERS is stalled", "on n0")
+	b.open(dashboardOf(c.Servers[0]) + "#/streams")
+
 	c.Kill(2)
 	shows("tbody tr", "ORDERS", "degraded", "behind: n2 (offline)")
 	b.show("#/cluster")

@@ -153,7 +153,7 @@ func TestMemberWithStreamsOfAGoneAccountIsHealthy(t *testing.T) {
 		admin.await("a dashboard without findings", func() error {
 			page, want := admin.page(0, "/dashboard/api/status"), "0"
 			if strings.HasPrefix(page.get("findings.0.title"), "The disk is ") { // the machine's own may be nearly full
-				want = "1"
+				want = "3"
 			}
 			return admin.differs(want, page.get("findings.#"))
 		})

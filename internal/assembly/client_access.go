@@ -74,6 +74,7 @@ func (s Source) ClientAccess() survey.ClientAccess {
 	e := s.Effective.Load()
 	d.CredentialFiles = credentialEnds(e.Options)
 	d.CertificateFiles = e.certificateEnds
+	d.AuthorityFiles = e.authorityEnds
 	if e.Options.Peregrine.HTTPAPI != nil {
 		d.HTTPCertificate = notAfter(e.Options.Peregrine.HTTPAPI.TLS)
 	}

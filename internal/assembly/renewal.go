@@ -63,6 +63,7 @@ func (s Source) renew(reloading sync.Locker, log logging.NoticeLog) (problems []
 	}
 	renewed := NewEffective(next)
 	renewed.Since = present.Since
+	renewed.reload = present.reload
 	s.Effective.Store(renewed)
 	log.Noticef("Renewed certificates are in use: %s", strings.Join(slices.Compact(slices.Sorted(slices.Values(files))), ", "))
 	return problems

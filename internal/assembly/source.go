@@ -29,12 +29,21 @@ type Effective struct {
 	Varz    map[string]any // values of options for /varz
 	Since   time.Time
 
-	certificateEnds map[string]time.Time // by file
+	reload                         survey.Reload
+	certificateEnds, authorityEnds map[string]time.Time // by file
 }
 
 // NewEffective returns o, which takes effect now.
 func NewEffective(o *config.Options) *Effective {
-	return &Effective{o, o.Varz(), time.Now(), o.CertificateEnds()}
+	now := time.Now()
+	return &Effective{Options: o, Varz: o.Varz(), Since: now, certificateEnds: o.CertificateEnds(), authorityEnds: o.AuthorityEnds(now)}
+}
+
+// AfterReload returns a copy of e that has the result of a reload which ends now.
+func (e *Effective) AfterReload(err error) *Effective {
+	next := *e
+	next.reload = survey.Reload{Time: time.Now(), Failed: err != nil}
+	return &next
 }
 
 func (s Source) Identity() monitor.Identity {
@@ -46,7 +55,7 @@ func (s Source) Identity() monitor.Identity {
 		SystemAccount: o.Directory.System(),
 		Options:       config.Varz, AuthRequired: s.Server.AuthRequired(), AuthTimeout: o.AuthTimeout, Start: s.Server.Started(),
 		ConfigLoaded: config.Since, ConfigDigest: config.Options.Digest,
-		Features: config.Options.Features(),
+		Features: config.Options.Features(), Reload: config.reload, Polling: s.Server.Polling(),
 	}
 	if o.Operator != nil {
 		id.OperatorJWTs, id.OperatorClaims = o.Operator.Tokens, o.Operator.Claims
@@ -194,6 +203,19 @@ func (s Source) Stuck() []string { return s.Server.Stuck() }
 
 // PeerNetworks describes the connections to the other servers of the cluster.
 func (s Source) PeerNetworks() []survey.PeerNetwork { return s.Server.PeerNetworks() }
+
+// Members returns the other servers of the cluster, and the number of servers in the configured routes.
+func (s Source) Members() (peers []survey.Peer, configured int) {
+	if routes := s.Server.Routes(); routes != nil {
+		return routes.Members()
+	}
+	return nil, 0
+}
+
+// AskPeer waits for the answer of one of the Members.
+func (s Source) AskPeer(name string, question []byte) []byte {
+	return s.Server.Routes().Ask(name, question)
+}
 
 // Queues returns the server's internal queues.
 func (s Source) Queues() map[string]monitor.Queue { return s.Server.Queues() }

@@ -40,6 +40,24 @@ func (o *Options) CertificateEnds() map[string]time.Time {
 	return ends
 }
 
+// AuthorityEnds returns when the next certificate in each ca_file expires. An expired one counts only if the file has no other.
+func (o *Options) AuthorityEnds(now time.Time) map[string]time.Time {
+	ends := make(map[string]time.Time)
+	o.withTLS(func(t *TLS) *TLS {
+		var all []time.Time
+		for _, cert := range certificatesIn(t.authorities) {
+			all = append(all, cert.NotAfter)
+		}
+		if len(all) > 0 {
+			slices.SortFunc(all, time.Time.Compare)
+			next, _ := slices.BinarySearchFunc(all, now, time.Time.Compare)
+			ends[t.CAFile] = all[min(next, len(all)-1)]
+		}
+		return t
+	})
+	return ends
+}
+
 // withTLS returns a copy of o with the results of replace in place of the TLS blocks of listeners and links. The copy shares all
 // other parts with o.
 func (o *Options) withTLS(replace func(*TLS) *TLS) *Options {

@@ -20,6 +20,7 @@ func (d *Dispatcher) deliverTracked(items []batchItem, r *Receivers) {
 		for reached > 0 && !items[reached-1].reached {
 			reached--
 		}
+		tracker.NoteReceiver(soleConnection(r))
 		tracker.Add(reached)
 		if reached < len(items) {
 			tracker.Fail()
@@ -30,6 +31,9 @@ func (d *Dispatcher) deliverTracked(items []batchItem, r *Receivers) {
 	for i := range items {
 		tracker.Deliver(func() bool {
 			d.deliverItem(&items[i])
+			if items[i].reached {
+				tracker.NoteReceiver(soleConnection(d.msg.among))
+			}
 			if d.msg.copied {
 				tracker.NoteCopies()
 			}
@@ -37,6 +41,21 @@ func (d *Dispatcher) deliverTracked(items []batchItem, r *Receivers) {
 		})
 	}
 	d.tracking = false
+}
+
+// soleConnection returns the id of the only connection or link among r, or 0. r may be nil.
+func soleConnection(r *Receivers) uint64 {
+	if r == nil || len(r.Plain) != 1 || len(r.Groups) > 0 {
+		return 0
+	}
+	sub := r.Plain[0]
+	if sub.Client != nil {
+		return sub.Client.Conn.ID()
+	}
+	if link := linkOf(sub); link != nil {
+		return link.Conn.ID()
+	}
+	return 0
 }
 
 // hasLeft reports whether a subscription has declined a message because its subscriber is gone. The interest of another route counts

@@ -59,6 +59,7 @@ var endpoints = []endpoint{
 	{path: "/jsz", counted: "/jsz", service: "JSZ", request: of[jszRequest]},
 	{path: "/ipqueuesz", service: "IPQUEUESZ", request: of[ipqueueszRequest]},
 	{path: "/raftz", service: "RAFTZ", request: of[raftzRequest], serve: (*Monitor).serveRaftz},
+	{path: "/statusz", request: of[statuszRequest]},
 	{path: "/stacksz", serve: (*Monitor).serveStacksz},
 	{path: "/debug/vars", serve: (*Monitor).serveVariables},
 

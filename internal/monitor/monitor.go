@@ -14,6 +14,8 @@ import (
 
 	"peregrine/internal/base/logging"
 	"peregrine/internal/base/machine/descriptors"
+	"peregrine/internal/monitor/internal/findings"
+	"peregrine/internal/monitor/internal/sample"
 )
 
 // Limits on HTTP clients. The limits on headers are nats-server's. The time
@@ -59,6 +61,8 @@ type Monitor struct {
 	process processSampler
 	visits  visits
 	checks  memberChecks
+	sampler *sample.Sampler
+	board   *findings.Board
 
 	// Set by Listen.
 	options  Options
@@ -72,7 +76,10 @@ type Monitor struct {
 // New returns a monitor. Without Listen it has no HTTP pages, and only Answer
 // works.
 func New(source Source, log Logger) *Monitor {
-	return &Monitor{source: source, log: log, requests: map[string]uint64{}, visits: visits{turn: make(chan struct{}, 1)}}
+	m := &Monitor{source: source, log: log, requests: map[string]uint64{}, visits: visits{turn: make(chan struct{}, 1)}}
+	m.sampler = sample.New(surveyor{m})
+	m.board = findings.New(m.sampler)
+	return m
 }
 
 // Listen serves the pages until Close. It may be called once, and only before

@@ -578,7 +578,7 @@ func TestLinks(t *testing.T) {
 				t.Errorf("%q: %s: %d", base, link, code)
 			}
 		}
-		const want = " /dashboard/ /metrics /varz /connz /connz /accountz /accstatz /subsz /routez /leafz /gatewayz /jsz /raftz /healthz /stacksz /debug/vars"
+		const want = " /dashboard/ /metrics /varz /connz /connz /accountz /accstatz /subsz /routez /leafz /gatewayz /jsz /raftz /healthz /statusz /stacksz /debug/vars"
 		if found != want {
 			t.Errorf("%q:%s", base, found)
 		}

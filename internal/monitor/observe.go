@@ -12,7 +12,6 @@ import (
 
 	"peregrine/internal/monitor/internal/dashboard"
 	"peregrine/internal/monitor/internal/metrics"
-	"peregrine/internal/monitor/internal/sample"
 )
 
 // metricsLimitDefault stands for an Options.MetricsLimit of 0.
@@ -21,14 +20,14 @@ const metricsLimitDefault = 200
 // withObservers adds /metrics and /dashboard/ to the pages, unless the options turn them off.
 // Neither of them is made before its first request.
 func (m *Monitor) withObservers(pages http.Handler) http.Handler {
-	o, sampler := m.options, sample.New(surveyor{m})
+	o := m.options
 	metricsPath := path.Join(m.basePath(), "metrics")
 	dashboardPath := m.dashboardPath()
 	metricsPage := sync.OnceValue(func() http.Handler {
-		return metrics.Handler(sampler, metrics.Options{Limit: cmp.Or(max(o.MetricsLimit, 0), metricsLimitDefault), Prefix: o.MetricsPrefix,
-			Connections: o.MetricsConnections})
+		return metrics.Handler(m.sampler, m.board, metrics.Options{Limit: cmp.Or(max(o.MetricsLimit, 0), metricsLimitDefault),
+			Prefix: o.MetricsPrefix, Connections: o.MetricsConnections})
 	})
-	dashboardPages := sync.OnceValue(func() http.Handler { return http.StripPrefix(dashboardPath, dashboard.Handler(sampler)) })
+	dashboardPages := sync.OnceValue(func() http.Handler { return http.StripPrefix(dashboardPath, dashboard.Handler(m.sampler, m.board)) })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch p := r.URL.Path; {
 		case !o.NoMetrics && p == metricsPath:

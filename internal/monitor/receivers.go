@@ -6,35 +6,49 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 
 	"peregrine/internal/seams/survey"
+	"peregrine/sublist/transform"
 )
 
 // search collects the receivers of one subject.
 type search struct {
-	account, subject string            // account "": all
-	names            map[string]string // of the accounts, by id
+	account, subject string              // account "": all
+	names            map[string]string   // of the accounts, by id
+	mapped           map[string][]string // the subjects that replace subject, by the id of an account
 	found            []survey.Receiver
 }
 
 // add adds r, whose Account is an id, if it is in the account and matches the subject.
 func (s *search) add(r survey.Receiver) {
-	if (s.account == "" || s.account == r.Account) && collide(r.Subject, s.subject) {
+	subjects, mapped := s.mapped[r.Account]
+	if !mapped {
+		subjects = []string{s.subject}
+	}
+	if (s.account == "" || s.account == r.Account) && slices.ContainsFunc(subjects, func(x string) bool { return collide(r.Subject, x) }) {
 		r.Account = cmp.Or(s.names[r.Account], r.Account)
 		s.found = append(s.found, r)
 	}
 }
 
-// Receivers implements sample.Source. It shows the first step of a message: it names a mapping or
-// an import, but does not follow it. Permissions of receivers are not applied.
+// Receivers implements sample.Source. It applies the mappings of each account. It names an import, but does not follow
+// it. Permissions of receivers are not applied.
 func (s surveyor) Receivers(ctx context.Context, account, subject string) ([]survey.Receiver, error) {
 	if !isLiteral(subject) {
 		return nil, errors.New("a subject to publish to has no wildcard, no space and no empty token")
 	}
-	q := &search{account: account, subject: subject, names: make(map[string]string)}
+	q := &search{account: account, subject: subject, names: make(map[string]string), mapped: make(map[string][]string)}
 	for _, a := range s.Accounts() {
 		q.names[a.ID] = a.Name
+	}
+	var accounts []*AccountInfo
+	for _, id := range slices.Sorted(maps.Keys(q.names)) {
+		if a, ok := s.m.source.Account(id); ok {
+			accounts = append(accounts, a)
+			q.addMappings(a)
+		}
 	}
 	for _, c := range s.m.collect(Query{Account: account, Subscriptions: true}, ctx.Done()) {
 		for _, sub := range c.Subs {
@@ -45,12 +59,30 @@ func (s surveyor) Receivers(ctx context.Context, account, subject string) ([]sur
 		}
 	}
 	q.addLinks(s.m.source)
-	for _, id := range slices.Sorted(maps.Keys(q.names)) {
-		if a, ok := s.m.source.Account(id); ok {
-			q.addExchange(a)
-		}
+	for _, a := range accounts {
+		q.addImports(a)
+	}
+	if js := s.m.sampler.Streams(ctx, statusAge).Value; js != nil {
+		q.addJetStream(js)
 	}
 	return q.found, nil
+}
+
+func (s *search) addJetStream(js *survey.JetStream) {
+	services := map[string]string{"$JS.API.>": "API", "$JS.ACK.>": "acknowledgements", "$JS.FC.>": "flow control"}
+	if js.Domain != "" {
+		services["$JS."+js.Domain+".API.>"] = "API"
+	}
+	for _, a := range js.Accounts {
+		for pattern, name := range services {
+			s.add(survey.Receiver{Kind: "JetStream", Account: a.ID, Name: name, Subject: pattern})
+		}
+	}
+	for i := range js.Streams {
+		for _, pattern := range js.Streams[i].Subjects {
+			s.add(survey.Receiver{Kind: "stream", Account: js.Streams[i].Account, Name: js.Streams[i].Name, Subject: pattern})
+		}
+	}
 }
 
 func (s *search) addLinks(source Source) {
@@ -75,10 +107,13 @@ func (s *search) addLinks(source Source) {
 	}
 }
 
-// addExchange adds the mappings of an account, the services that it imports, and the streams that
-// it imports from the account of the search.
-func (s *search) addExchange(a *AccountInfo) {
+// addMappings adds the mappings of an account that match, and notes their results.
+func (s *search) addMappings(a *AccountInfo) {
+	var results []string
 	for _, from := range slices.Sorted(maps.Keys(a.Mappings)) {
+		if !collide(from, s.subject) {
+			continue
+		}
 		before := uint8(0)
 		for _, d := range a.Mappings[from] {
 			name := d.Subject
@@ -87,8 +122,20 @@ func (s *search) addExchange(a *AccountInfo) {
 			}
 			before = d.Weight
 			s.add(survey.Receiver{Kind: "mapping", Account: a.Name, Name: name, Subject: from})
+			result := s.subject // the share that a mapping leaves has the source as its destination
+			if t, err := transform.New(from, d.Subject); err == nil && d.Subject != from {
+				result = string(t.Apply(nil, []byte(s.subject), rand.Uint32N))
+			}
+			results = append(results, result)
 		}
 	}
+	if len(results) > 0 {
+		s.mapped[a.Name] = results
+	}
+}
+
+// addImports adds the services that an account imports, and the streams that it imports from the account of the search.
+func (s *search) addImports(a *AccountInfo) {
 	for _, im := range a.Imports {
 		if im.Type == "service" {
 			s.add(survey.Receiver{Kind: "service of account", Account: a.Name, Name: cmp.Or(s.names[im.Account], im.Account),

@@ -56,6 +56,7 @@ func (m *Monitor) serveRoot(w http.ResponseWriter, _ *http.Request) error {
 	link("jsz", "JetStream")
 	link("raftz", "Raft groups")
 	link("healthz", "Health probe")
+	link("statusz", "Status of the cluster")
 	link("stacksz", "Goroutines")
 	link("debug/vars", "Variables of the program")
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")

@@ -1,6 +1,10 @@
 package monitor
 
-import "time"
+import (
+	"time"
+
+	"peregrine/internal/seams/survey"
+)
 
 // Source gives the monitor the figures of a server. Any goroutine may call the methods at
 // any time after the server was made, also before it listens and after it has stopped.
@@ -49,6 +53,7 @@ type Identity struct {
 	Proto      int
 	Port       int // for clients
 	Engine     string
+	Polling    string // see survey.Server
 
 	SystemAccount string // empty if there is none
 	// OperatorJWTs are the tokens of the trusted operators, OperatorClaims their claims,
@@ -65,6 +70,7 @@ type Identity struct {
 	Start        time.Time
 
 	ConfigLoaded time.Time
+	Reload       survey.Reload
 	ConfigDigest string          // of the configuration file; "" without a file
 	Features     map[string]bool // all known feature flags
 	TLS          TLS
@@ -176,6 +182,8 @@ type Shard struct {
 	LongestTurn time.Duration `json:"longest_turn"` // nanoseconds
 	TurnTimes   []TurnClass   `json:"turn_times"`
 	Busy        time.Duration `json:"-"` // sum of all turns
+	// Streams names the streams of the shard by account. /varz has them only on request.
+	Streams map[string][]string `json:"streams,omitempty"`
 }
 
 // Loop is one event loop.

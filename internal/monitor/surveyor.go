@@ -10,6 +10,7 @@ import (
 
 	"peregrine/internal/base/machine"
 	"peregrine/internal/base/memory"
+	"peregrine/internal/monitor/internal/sample"
 	"peregrine/internal/seams/survey"
 )
 
@@ -20,6 +21,15 @@ type surveyor struct{ m *Monitor }
 type surveyedJetStream interface {
 	// Survey waits for the shards.
 	Survey() *survey.JetStream
+	// Unacknowledged waits for a shard.
+	Unacknowledged(account, stream, consumer string, limit int) []survey.PendingMessage
+	SyncInterval() time.Duration
+}
+
+// clusterSource is a Source that knows the other servers of its cluster, see sample.Source.
+type clusterSource interface {
+	Members() (peers []survey.Peer, configured int)
+	AskPeer(name string, question []byte) []byte
 }
 
 // surveyedAccess is a Source that has these figures.
@@ -55,8 +65,8 @@ func (s surveyor) Server() *survey.Server {
 		MQTT:       id.MQTT.Port != 0, MQTTSessions: figures.MQTTSessions,
 		Loops: []survey.Worker{}, Shards: []survey.Worker{},
 		Health: s.health(), Links: s.links(), LostHubs: source.LostHubs(), Certificates: certificates(&id),
-		Network:   s.m.peerNetworks(),
-		RouteURLs: len(slices.Compact(slices.Sorted(slices.Values(id.Cluster.URLs)))),
+		Network: s.m.peerNetworks(),
+		Reload:  id.Reload, Polling: id.Polling, Fsync: s.m.fsync(),
 	}
 	out.CPUTime, out.Memory = machine.CPUTime(), machine.Resident()
 	if m, ok := source.(surveyedMemory); ok {
@@ -262,4 +272,47 @@ func (s surveyor) JetStream() *survey.JetStream {
 		return js.Survey()
 	}
 	return nil
+}
+
+func (s surveyor) Unacknowledged(account, stream, consumer string, limit int) []survey.PendingMessage {
+	if js, ok := s.m.source.JetStream().(surveyedJetStream); ok {
+		return js.Unacknowledged(account, stream, consumer, limit)
+	}
+	return nil
+}
+
+func (s surveyor) Counters() sample.Counters {
+	totals := s.m.source.Totals()
+	figures := s.m.source.Figures()
+	c := sample.Counters{Now: time.Now(), SlowConsumers: totals.SlowConsumers + totals.SlowLinks.sum(), Stalls: totals.StalledClients}
+	for _, l := range figures.Loops {
+		c.Loops = append(c.Loops, l.Busy)
+	}
+	for _, shard := range figures.Shards {
+		c.Shards = append(c.Shards, shard.Busy)
+	}
+	return c
+}
+
+func (s surveyor) Members() (peers []survey.Peer, configured int) {
+	if c, ok := s.m.source.(clusterSource); ok {
+		return c.Members()
+	}
+	return nil, 0
+}
+
+func (s surveyor) AskPeer(name string, question []byte) []byte {
+	return s.m.source.(clusterSource).AskPeer(name, question)
+}
+
+// fsync returns the value for survey.Server.Fsync.
+func (m *Monitor) fsync() string {
+	switch js, ok := m.source.JetStream().(surveyedJetStream); {
+	case !ok:
+		return ""
+	case js.SyncInterval() == 0:
+		return "always"
+	default:
+		return js.SyncInterval().String()
+	}
 }

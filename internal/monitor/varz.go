@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"context"
 	"reflect"
 	"runtime"
 	"time"
@@ -144,6 +145,8 @@ type varz struct {
 type own struct {
 	Version        string        `json:"version"`
 	Engine         string        `json:"engine"`
+	Polling        string        `json:"polling,omitempty"`
+	Fsync          string        `json:"fsync,omitempty"`
 	LongestTurn    time.Duration `json:"longest_turn"`   // nanoseconds; the longest of all loops
 	OutboundBytes  int64         `json:"outbound_bytes"` // memory of what waits for clients
 	OutboundLimit  int64         `json:"outbound_limit"` // 0: none
@@ -156,12 +159,34 @@ type own struct {
 	Shards           []Shard       `json:"shards,omitempty"`
 }
 
-// varzRequest has no options.
-type varzRequest struct{}
+// varzRequest has one option, which nats-server lacks. Only the page reads it.
+type varzRequest struct{ streams bool }
 
-func (*varzRequest) read(*params) {}
+func (r *varzRequest) read(p *params) { r.streams = p.boolean("streams") }
 
-func (*varzRequest) answer(m *Monitor) (any, error) { return m.varz(time.Now()), nil }
+func (r *varzRequest) answer(m *Monitor) (any, error) {
+	v := m.varz(time.Now())
+	if r.streams {
+		listStreams(v.Peregrine.Shards, m.sampler.Streams(context.Background(), 0).Value)
+	}
+	return v, nil
+}
+
+// listStreams fills Shard.Streams. js may be nil.
+func listStreams(shards []Shard, js *survey.JetStream) {
+	if js == nil {
+		return
+	}
+	for i := range js.Streams {
+		if s := &js.Streams[i]; s.Shard < len(shards) {
+			shard := &shards[s.Shard]
+			if shard.Streams == nil {
+				shard.Streams = map[string][]string{}
+			}
+			shard.Streams[s.Account] = append(shard.Streams[s.Account], s.Name)
+		}
+	}
+}
 
 func (m *Monitor) varz(now time.Time) *varz {
 	v := m.varzWithoutJetStream(now)
@@ -253,6 +278,8 @@ func (m *Monitor) own(id Identity) own {
 	for _, l := range f.Loops {
 		o.LongestTurn = max(o.LongestTurn, l.LongestTurn)
 	}
+	o.Polling = id.Polling
+	o.Fsync = m.fsync()
 	o.Shards = f.Shards
 	for _, s := range f.Shards {
 		o.LongestShardTurn = max(o.LongestShardTurn, s.LongestTurn)

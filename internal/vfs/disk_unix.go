@@ -85,7 +85,7 @@ func diskSpace(root string) (Space, error) {
 
 func spaceOf(st *unix.Statfs_t) Space {
 	unit := blockUnit(st)
-	return Space{Total: int64(st.Blocks) * unit, Free: int64(st.Bavail) * unit}
+	return Space{Total: int64(st.Blocks) * unit, Free: int64(st.Bavail) * unit, Reserved: max(int64(st.Bfree)-int64(st.Bavail), 0) * unit}
 }
 
 // allocated returns the disk space that the file occupies, in bytes.

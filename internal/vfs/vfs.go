@@ -138,6 +138,8 @@ type Entry struct {
 type Space struct {
 	Total int64
 	Free  int64 // available to this process
+	// Reserved is neither used nor available: the file system keeps it for root.
+	Reserved int64
 }
 
 // checkName returns ErrPath for names that could lead outside the root.

@@ -195,6 +195,8 @@ func compactPending(c *Consumer, spare int) {
 	c.due = append(dueHeap(nil), c.due...)
 	c.rebuildOrder()
 	c.order.seqs = append([]store.Seq(nil), c.order.seqs...)
+	c.forgetRecipients()
+	c.recipients = recipients{slices.Clone(c.recipients.first), maps.Collect(maps.All(c.recipients.again))}
 	c.rebuildAgain()
 	c.queued = maps.Collect(maps.All(c.queued))
 	c.receipts.shrink(c.state.Delivered().Delivery, 2*c.pending+spare/2)

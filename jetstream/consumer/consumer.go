@@ -58,6 +58,9 @@ type Consumer struct {
 	requests   requestList
 	*modeState // emptyModeState for most pull consumers
 
+	// backlogSince is the time of the message with which the undelivered messages have begun, as far as Stored can tell.
+	backlogSince int64
+
 	paused      int64 // end of the pause; 0: not paused
 	used        int64 // time of the last request, delivery or acknowledgement
 	lastActive  int64 // time of the last delivery
@@ -78,6 +81,8 @@ type pendingIndex struct {
 	again  seqQueue             // messages to deliver again
 	queued map[store.Seq]uint64 // position of each message in again, counted from the queue's first entry ever
 	due    dueHeap              // deadlines of pending messages
+
+	recipients recipients
 
 	receipts receipts
 	delayed  map[store.Seq]bool // messages that wait for the delay of a NAK
@@ -293,7 +298,10 @@ func (c *Consumer) Stored(seq store.Seq, at int64) {
 	if c.counted && seq >= c.next {
 		if c.rest++; c.rest == 1 {
 			c.hint = seq
+			c.backlogSince = at
 		}
+	} else if !c.counted && c.backlogSince <= c.lastActive {
+		c.backlogSince = at
 	}
 }
 

@@ -211,6 +211,7 @@ func (c *Consumer) spanArrived(s *span, n uint64) {
 		c.transit.refusals = 0
 	}
 	if c.pending > 0 {
+		c.noteRecipient(s, n)
 		from, to := s.reader.Copied()
 		for i := max(from, s.offset); i < min(to, s.offset+n); i++ {
 			c.noteCopies(s.first + store.Seq(i-s.offset))

@@ -24,10 +24,11 @@ type dialect struct {
 	spoke  bool       // the other server has sent the CONNECT of a route; owned by the loop
 	ponged bool       // the other server has confirmed the route; owned by the loop
 	// weights has the queue groups of the other server with more than one member, until the interest tables have them. Owned by the loop.
-	weights  map[remoteGroup]int32
-	flushes  flushRequests
-	bundling bundling
-	joined   atomic.Pointer[Joined] // nil until the handshake is over
+	weights   map[remoteGroup]int32
+	flushes   flushRequests
+	questions questions
+	bundling  bundling
+	joined    atomic.Pointer[Joined] // nil until the handshake is over
 }
 
 // Opened implements link.Dialect.
@@ -42,7 +43,7 @@ func (t *dialect) Line(l *link.Link, f *codec.LinkFrame) {
 	case codec.LinkConnect:
 		t.connect(l, f.Arg)
 	case codec.LinkInfo:
-		if t.flushes.take(l, f.Arg) || t.takeOffer(l, f.Arg) || takeLeafNotice(l, f.Arg) {
+		if t.flushes.take(l, f.Arg) || t.takeOffer(l, f.Arg) || takeLeafNotice(l, f.Arg) || t.questions.take(l, f.Arg, t.r.o().Answer) {
 			return
 		}
 		t.r.step(l, func(m *Mesh, out []Effect) []Effect { return m.Info(l.ID(), f.Arg, out) })
@@ -129,6 +130,7 @@ func (t *dialect) InterestChanged(l *link.Link, acc *delivery.Account, i link.In
 // Closed implements link.Dialect.
 func (t *dialect) Closed(l *link.Link, why link.Reason) {
 	t.flushes.end()
+	t.questions.end()
 	t.endAttempt()
 	t.r.closed(l, t, why)
 }

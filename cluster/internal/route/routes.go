@@ -50,6 +50,8 @@ type Options struct {
 	FoundJetStream func(foreign bool)
 	// Renamed is called when the cluster gets another name.
 	Renamed func(name string)
+	// Answer answers Routes.Ask of another server, on a goroutine of its own. It may be nil.
+	Answer func(question []byte) []byte
 }
 
 // Routes connects the servers of a cluster. It applies the effects of its Mesh.
@@ -64,8 +66,9 @@ type Routes struct {
 	bundles          bundles
 
 	mesh    *Mesh
-	started time.Time // of the mesh; zero before Start
-	silent  []string  // of the last count of servers
+	started time.Time         // of the mesh; zero before Start
+	silent  []string          // of the last count of servers
+	members map[string]member // by name
 }
 
 // o returns the present options, which do not change.
@@ -443,6 +446,7 @@ func (r *Routes) announceURLs() {
 		r.conns.Mu.Unlock()
 		return
 	}
+	r.noteMembers(time.Now())
 	streams, foreign := false, false
 	for _, p := range r.mesh.Peers() {
 		ids = append(ids, p.ID)

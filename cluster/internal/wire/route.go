@@ -39,6 +39,8 @@ type RouteInfo struct {
 	StreamTags bool `json:"peregrine_stream_tags,omitempty"`
 	// the server exchanges reports about the progress of its connections
 	Reports bool `json:"peregrine_reports,omitempty"`
+	// the server answers questions about its status
+	Status bool `json:"peregrine_status,omitempty"`
 	// the number of the server's loops for links, if there are several; a route may have so many data connections
 	LinkLoops int `json:"peregrine_link_loops,omitempty"`
 	// tells clusters of the same name apart; may be empty

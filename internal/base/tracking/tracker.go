@@ -52,6 +52,8 @@ type Tracker struct {
 	count  atomic.Uint64
 	failed atomic.Bool
 
+	receiver atomic.Uint64 // see Receiver
+
 	copiedFrom, copiedTo atomic.Uint64 // see Copied
 }
 
@@ -62,6 +64,16 @@ func (t *Tracker) Add(n int) {
 		s.Wake()
 	}
 }
+
+// NoteReceiver records the connection that takes the next messages.
+func (t *Tracker) NoteReceiver(conn uint64) {
+	if t.receiver.Load() != conn {
+		t.receiver.Store(conn)
+	}
+}
+
+// Receiver returns the id of the connection or link that has taken the newest message. It is 0 if several could have.
+func (t *Tracker) Receiver() uint64 { return t.receiver.Load() }
 
 // NoteCopies records that the next message has several receivers.
 func (t *Tracker) NoteCopies() {

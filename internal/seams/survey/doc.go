@@ -17,6 +17,6 @@
 //   - I1 A survey contains no payload and no secret.
 //   - I2 Streams are ordered by account and name, the consumers of a stream by name.
 //
-// A new figure is a field here, a row in the table of internal/monitor/internal/metrics, and a column or
-// finding in internal/monitor/internal/dashboard.
+// A new figure is a field here, a row in the table of internal/monitor/internal/metrics, and a column in
+// internal/monitor/internal/dashboard or a check in internal/monitor/internal/findings.
 package survey

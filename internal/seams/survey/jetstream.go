@@ -1,6 +1,9 @@
 package survey
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // JetStream is a survey of all streams and consumers. Sizes are in bytes.
 type JetStream struct {
@@ -51,9 +54,21 @@ func (b *Backup) Behind() bool { return b.Age > 2*b.Every+5*time.Second }
 
 // Disk describes the file system of the data directory.
 type Disk struct {
-	Size int64 `json:"size"`
-	Free int64 `json:"free"`
-	Full bool  `json:"full"` // JetStream refuses new messages
+	Size     int64 `json:"size"`
+	Free     int64 `json:"free"`
+	Reserved int64 `json:"reserved"` // for root; neither used nor free
+	Full     bool  `json:"full"`     // JetStream refuses new messages
+}
+
+// Used returns the used share of the space that this server could use, like df.
+func (d *Disk) Used() float64 { return Share(d.Size-d.Reserved-d.Free, d.Size-d.Reserved) }
+
+// Share returns used as a part of limit, or -1 if there is no limit.
+func Share(used, limit int64) float64 {
+	if limit <= 0 {
+		return -1
+	}
+	return float64(used) / float64(limit)
 }
 
 // Log describes the commit log.
@@ -83,20 +98,29 @@ type Stream struct {
 	InMemory             bool
 	// Leader is the server that leads the stream and its consumers. Group is their raft group, or
 	// empty for a stream without replicas.
-	Leader, Group string
-	Follows       bool // this server does not lead, so the survey has neither consumers nor origins
-	Term          uint64
-	Replicas      []Replica // the followers; only the leader has them
+	Leader, Group  string
+	Follows        bool // this server does not lead, so the survey has neither consumers nor origins
+	Term           uint64
+	Replicas       []Replica // the followers; only the leader has them
+	WantedReplicas int       // num_replicas, on the leader in a cluster; otherwise 0
+	Shard          int
 
 	Msgs, Bytes       uint64
 	FirstSeq, LastSeq uint64
 	NumSubjects       int
-	MaxMsgs, MaxBytes int64 // -1: no limit
+	MaxMsgs, MaxBytes int64  // -1: no limit
+	DiscardsNew       bool   // at a limit; only the leader tells
+	Refusal           string // why the stream has lately refused messages for lack of room; empty: it has not
 
 	Origins   []Origin
 	Consumers []Consumer // without those that serve mirrors and sources
 
 	MsgRate, Growth float32 // derived: new messages and the change of Bytes, per second
+}
+
+// Used returns the used share of the nearer limit, or -1 without a limit.
+func (s *Stream) Used() float64 {
+	return max(Share(int64(s.Bytes), s.MaxBytes), Share(int64(s.Msgs), s.MaxMsgs))
 }
 
 // Origin is the stream that a mirror copies, or one source.
@@ -117,6 +141,14 @@ type Origin struct {
 	GapFirst, GapLast uint64 // the newest range of them
 }
 
+// Place returns the domain of the origin, or else its API prefix.
+func (o *Origin) Place() string {
+	if rest, ok := strings.CutPrefix(o.API, "$JS."); ok && strings.HasSuffix(rest, ".API") {
+		return strings.TrimSuffix(rest, ".API")
+	}
+	return o.API
+}
+
 // Consumer is one consumer.
 type Consumer struct {
 	Name, Description                string
@@ -127,11 +159,25 @@ type Consumer struct {
 	Push, Paused                     bool
 	Queue                            *Queue // nil for a consumer without order by key and dead letters
 
-	// Derived.
-	DeliveryRate, LagGrowth float32 // per second
-	// StuckSince is the first survey, in Unix nanoseconds, from which on the consumer has had work
-	// and made no progress. 0: it makes progress or has no work.
-	StuckSince int64
+	OldestUnacked time.Duration // since the first delivery of the oldest pending message; 0 without one
+	Stuck         time.Duration // the time for which the consumer has had work and has finished none
+
+	DeliveryRate, LagGrowth float32 // derived, per second
+}
+
+// stalledAfter is the time without progress from which a consumer counts as stalled.
+const stalledAfter = 5 * time.Second
+
+// Stalled reports whether the consumer has been stuck for long enough to matter.
+func (c *Consumer) Stalled() bool { return c.Stuck >= stalledAfter }
+
+// PendingMessage is a delivered message without an acknowledgement.
+type PendingMessage struct {
+	Seq      uint64
+	Attempts int
+	Age      time.Duration // since the first delivery
+	Conn     uint64        // the connection or link of the newest delivery; 0: unknown
+	Due      bool          // the message waits for its next delivery
 }
 
 // Queue has the figures of a consumer with order by key or dead letters.

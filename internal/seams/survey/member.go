@@ -124,7 +124,10 @@ func (m *Meta) Offline() (names []string) {
 	return names
 }
 
-// Degraded reports whether this server leads the stream, and one of the followers is not current.
+// MissingReplicas returns how many replicas the stream lacks to its configured number. Only the leader tells.
+func (s *Stream) MissingReplicas() int { return max(s.WantedReplicas-1-len(s.Replicas), 0) }
+
+// Degraded reports whether this server leads the stream, and a follower is missing or not current.
 func (s *Stream) Degraded() bool {
-	return slices.ContainsFunc(s.Replicas, func(r Replica) bool { return !r.Current })
+	return s.MissingReplicas() > 0 || slices.ContainsFunc(s.Replicas, func(r Replica) bool { return !r.Current })
 }

@@ -21,6 +21,8 @@ type Server struct {
 	Start       time.Time `json:"start"`
 	Now         time.Time `json:"now"`
 	JetStream   bool      `json:"jetstream"`
+	Fsync       string    `json:"fsync"`   // "always" or an interval; empty without JetStream
+	Polling     string    `json:"polling"` // of the loops: "off", "brief", "always" or a duration
 
 	CPUTime     time.Duration `json:"cpu_time"`     // 0 if the system does not tell
 	Memory      int64         `json:"memory"`       // resident bytes
@@ -52,7 +54,7 @@ type Server struct {
 	Health       Health        `json:"-"`
 	Links        []Link        `json:"-"`
 	Network      []PeerNetwork `json:"-"`
-	RouteURLs    int           `json:"-"` // different configured routes; one may lead to this server
+	Reload       Reload        `json:"-"`
 	LostHubs     []string      `json:"-"` // described for people
 	LostGateways []string      `json:"-"` // configured clusters without an outbound link
 	Certificates []Certificate `json:"-"`
@@ -83,6 +85,7 @@ type ClientAccess struct {
 
 	HTTPCertificate  time.Time            `json:"-"` // its end; zero: there is none
 	CertificateFiles map[string]time.Time `json:"-"` // the end of each certificate in use; shared, so it does not change
+	AuthorityFiles   map[string]time.Time `json:"-"` // the same for the files of certificate authorities
 	CredentialFiles  map[string]time.Time `json:"-"` // the end of each user JWT with which this server logs in to a hub, if it has one
 }
 
@@ -215,7 +218,7 @@ type TLS struct{ Version, CipherSuite string }
 
 // Receiver is something that a message with a certain subject would reach.
 type Receiver struct {
-	Kind    string // "client", "stream", "mapping", "service of account", "importing account", or a LinkKind
+	Kind    string // "client", "stream", "mapping", "JetStream", "service of account", "importing account", or a LinkKind
 	Account string
 	Name    string // of the client, stream, server or account; of a mapping: its destination
 	Subject string // the pattern that matches

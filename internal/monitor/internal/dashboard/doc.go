@@ -7,14 +7,9 @@
 //
 // The JSON is private to the files in web/ and may change with them.
 //
-// # Words
-//
-//   - finding: something that an operator should look at, with advice and a link.
-//
 // # Ownership
 //
-// Requests run on goroutines of net/http and read immutable surveys. The only state is that of
-// observer, which has a lock.
+// Requests run on goroutines of net/http and read immutable surveys.
 //
 // # Invariants
 //

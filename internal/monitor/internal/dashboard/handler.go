@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"peregrine/internal/monitor/internal/findings"
 	"peregrine/internal/monitor/internal/gzipped"
 	"peregrine/internal/monitor/internal/sample"
 )
@@ -31,15 +32,15 @@ const surveyAge = 1500 * time.Millisecond
 
 // handler serves the dashboard.
 type handler struct {
-	sampler  *sample.Sampler
-	observer observer
-	api      http.Handler
+	sampler *sample.Sampler
+	board   *findings.Board
+	api     http.Handler
 }
 
 // Handler returns the dashboard. The paths of its requests are relative to the dashboard's
 // address: "" is the page.
-func Handler(s *sample.Sampler) http.Handler {
-	h := &handler{sampler: s}
+func Handler(s *sample.Sampler, b *findings.Board) http.Handler {
+	h := &handler{sampler: s, board: b}
 	h.api = gzipped.Handler(http.HandlerFunc(h.serveAPI))
 	return h
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"strings"
 	"time"
 
 	"peregrine/internal/monitor/internal/sample"
@@ -42,17 +41,9 @@ func (r *sourceRow) state() string {
 	return "up to date"
 }
 
-// place returns the domain of the origin, or else its API prefix.
-func (r *sourceRow) place() string {
-	if rest, ok := strings.CutPrefix(r.API, "$JS."); ok && strings.HasSuffix(rest, ".API") {
-		return strings.TrimSuffix(rest, ".API")
-	}
-	return r.API
-}
-
 var sourceColumns = []column[sourceRow]{
 	text("name", func(r *sourceRow) string { return r.Name }),
-	text("place", (*sourceRow).place),
+	text("place", (*sourceRow).Place),
 	text("filter", func(r *sourceRow) string { return r.Filter }),
 	text("stream", func(r *sourceRow) string { return r.stream.Name }),
 	text("account", func(r *sourceRow) string { return r.stream.AccountName }),

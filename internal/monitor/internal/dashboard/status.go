@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"peregrine/internal/monitor/internal/sample"
@@ -10,11 +11,21 @@ import (
 
 // status is the body of api/status.
 type status struct {
-	Server    *survey.Server `json:"server"`
-	JetStream *jetStream     `json:"jetstream"` // nil if JetStream is off or has not answered yet
-	Peers     []peer         `json:"peers"`
-	Links     int            `json:"links"`
-	Findings  []finding      `json:"findings"` // the critical ones first
+	Server    *survey.Server   `json:"server"`
+	JetStream *jetStream       `json:"jetstream"` // nil if JetStream is off or has not answered yet
+	Peers     []peer           `json:"peers"`
+	Links     int              `json:"links"`
+	Findings  []survey.Finding `json:"findings"` // of the whole cluster
+}
+
+// peer is another server of the cluster.
+type peer struct {
+	survey.MemberStatus
+	Routes  int           `json:"routes"`
+	RTT     time.Duration `json:"rtt"`
+	Pending int64         `json:"pending"`
+	Offline bool          `json:"offline"` // for JetStream, which may be so although its routes are open
+	survey.Traffic
 }
 
 // jetStream has the sums of a survey of JetStream.
@@ -37,20 +48,7 @@ type jetStream struct {
 	Elections  uint64         `json:"elections"`
 	Repairs    uint64         `json:"repairs"`
 	Leaders    map[string]int `json:"leaders,omitempty"` // streams by the name of their leader
-
-	worst   consumerRow    // the stalled consumer with the largest lag
-	stuck   consumerRow    // has the key that has waited for the longest time, which is its field stalled
-	refused []consumerRow  // their targets refuse dead letters
-	failing []sourceRow    // have an error
-	largest *survey.Stream // of those in files; nil if there is none
-	silent  *survey.Stream // a stream whose origin does not answer; nil if there is none
-
-	leaderless []string
-	degraded   []*survey.Stream
 }
-
-// originSilence is the time after which an origin counts as lost. It sends a heartbeat every second.
-const originSilence = 30 * time.Second
 
 func sumUp(r sample.Result[*survey.JetStream]) *jetStream {
 	js := r.Value
@@ -65,7 +63,6 @@ func sumUp(r sample.Result[*survey.JetStream]) *jetStream {
 		sum.Meta = r.Meta
 		sum.Elections = r.Elections
 		sum.Repairs = r.Repairs
-		sum.leaderless = r.Leaderless
 		sum.Leaders = r.Led
 	}
 	for i := range js.Streams {
@@ -73,31 +70,12 @@ func sumUp(r sample.Result[*survey.JetStream]) *jetStream {
 		if !s.Follows {
 			sum.Led++
 		}
-		if s.Degraded() {
-			sum.degraded = append(sum.degraded, s)
-		}
 		sum.Consumers += len(s.Consumers)
 		sum.Msgs += s.Msgs
-		if !s.InMemory && (sum.largest == nil || s.Bytes > sum.largest.Bytes) {
-			sum.largest = s
-		}
-		for k := range s.Origins {
-			if o := &s.Origins[k]; o.Error != "" {
-				sum.failing = append(sum.failing, sourceRow{o, s})
-			} else if o.Silent >= originSilence {
-				sum.silent = s
-			}
-		}
 		for k := range s.Consumers {
-			c := &s.Consumers[k]
-			sum.Lag += c.Lag()
-			if c.Queue != nil {
-				sum.addQueue(consumerRow{c, s, r.At.Sub(time.Unix(0, c.Queue.StuckSince))})
-			}
-			if d := sample.Stalled(c, r.At); d > 0 {
-				if sum.Stalled++; sum.Stalled == 1 || c.Lag() > sum.worst.Lag() {
-					sum.worst = consumerRow{c, s, d}
-				}
+			sum.Lag += s.Consumers[k].Lag()
+			if s.Consumers[k].Stalled() {
+				sum.Stalled++
 			}
 		}
 	}
@@ -105,23 +83,29 @@ func sumUp(r sample.Result[*survey.JetStream]) *jetStream {
 }
 
 func (h *handler) status(ctx context.Context) *status {
-	open := h.sampler.Open(ctx, surveyAge)
-	js := h.sampler.Streams(ctx, surveyAge)
-	server := h.sampler.Server()
-	c := &checkup{server: server, conns: open.Value, jetStream: sumUp(js), loopsOverdue: open.Overdue, shardsOverdue: js.Overdue}
-	c.changes = h.observer.observe(server)
-	if js := c.jetStream; js != nil {
-		c.peers = withOffline(c.peers, js.Meta, js.At)
+	r := h.board.Check(ctx, surveyAge)
+	s := &status{Server: r.Server, JetStream: sumUp(r.Streams), Peers: []peer{}, Links: len(r.Server.Links), Findings: r.Status.Findings}
+	var offline []string
+	if js := s.JetStream; js != nil && js.Meta != nil {
+		offline = js.Meta.Offline()
 	}
-	return &status{Server: server, JetStream: c.jetStream, Peers: c.peers, Links: len(server.Links), Findings: c.run()}
+	for _, m := range r.Status.Members {
+		if m.Name != r.Server.Name {
+			p := peer{MemberStatus: m, Offline: slices.Contains(offline, m.Name)}
+			p.addRoutes(r.Server.Links)
+			s.Peers = append(s.Peers, p)
+		}
+	}
+	return s
 }
 
-// addQueue notes a consumer with order by key or dead letters.
-func (js *jetStream) addQueue(c consumerRow) {
-	if c.Queue.StuckKey != "" && !c.Paused && c.stalled > js.stuck.stalled {
-		js.stuck = c
-	}
-	if c.Queue.Refusal != "" {
-		js.refused = append(js.refused, c)
+func (p *peer) addRoutes(links []survey.Link) {
+	for _, l := range links {
+		if l.Kind == survey.Route && sample.Text(l.Remote) == p.Name {
+			p.Routes++
+			p.RTT = max(p.RTT, l.RTT)
+			p.Pending += l.Pending
+			p.Add(l.Traffic)
+		}
 	}
 }

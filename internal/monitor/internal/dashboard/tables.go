@@ -12,17 +12,17 @@ import (
 
 	"peregrine/internal/monitor/internal/sample"
 	"peregrine/internal/seams/survey"
-	"peregrine/sublist"
 )
 
 // tables has the tables by name. Durations are nanoseconds, and times are Unix nanoseconds.
 var tables = map[string]answerer{
 	"connections": &table[survey.Conn]{openConns, connColumns},
 	"closed":      &table[survey.Conn]{closedConns, connColumns},
-	"accounts":    &table[survey.Account]{accounts, accountColumns},
+	"accounts":    &table[accountRow]{accounts, accountColumns},
 	"links":       &table[survey.Link]{links, linkColumns},
 	"streams":     &table[survey.Stream]{streams, streamColumns},
 	"consumers":   &table[consumerRow]{consumers, consumerColumns},
+	"pending":     &table[pendingRow]{pending, pendingColumns},
 	"sources":     &table[sourceRow]{sources, sourceColumns},
 	"receivers":   &table[survey.Receiver]{receivers, receiverColumns},
 }
@@ -39,12 +39,7 @@ var connColumns = []column[survey.Conn]{
 	number("cid", func(c *survey.Conn) uint64 { return c.ID }),
 	text("id", func(c *survey.Conn) string { return "#" + strconv.FormatUint(c.ID, 10) }),
 	text("name", func(c *survey.Conn) string { return c.Name }),
-	text("address", func(c *survey.Conn) string {
-		if !c.Peer.IsValid() {
-			return "in process"
-		}
-		return c.Peer.String()
-	}),
+	text("address", addressOf),
 	text("account", func(c *survey.Conn) string { return c.AccountTag }),
 	text("user", func(c *survey.Conn) string { return c.User }),
 	text("library", func(c *survey.Conn) string { return strings.TrimSpace(c.Lang + " " + c.Version) }),
@@ -75,21 +70,57 @@ var connColumns = []column[survey.Conn]{
 	number("out_byte_rate", func(c *survey.Conn) float32 { return c.Rates.OutBytes }),
 }
 
-func accounts(_ context.Context, s *sample.Sampler, _ url.Values) ([]survey.Account, error) {
-	return s.Accounts(), nil
+func addressOf(c *survey.Conn) string {
+	if !c.Peer.IsValid() {
+		return "in process"
+	}
+	return c.Peer.String()
 }
 
-var accountColumns = []column[survey.Account]{
-	text("name", func(a *survey.Account) string { return a.Name }),
-	text("id", func(a *survey.Account) string { return a.ID }),
-	number("connections", func(a *survey.Account) int64 { return a.Connections }),
-	number("leaf_nodes", func(a *survey.Account) int64 { return a.LeafNodes }),
-	number("subscriptions", func(a *survey.Account) int64 { return a.Subscriptions }),
-	number("slow_consumers", func(a *survey.Account) int64 { return a.SlowConsumers }),
-	number("in_msgs", func(a *survey.Account) int64 { return a.InMsgs }),
-	number("in_bytes", func(a *survey.Account) int64 { return a.InBytes }),
-	number("out_msgs", func(a *survey.Account) int64 { return a.OutMsgs }),
-	number("out_bytes", func(a *survey.Account) int64 { return a.OutBytes }),
+// accountRow is an account with its use of JetStream, which is zero without JetStream.
+type accountRow struct {
+	survey.Account
+	js survey.JetStreamAccount
+}
+
+func accounts(ctx context.Context, s *sample.Sampler, _ url.Values) (rows []accountRow, _ error) {
+	usage := map[string]survey.JetStreamAccount{}
+	if js := s.Streams(ctx, surveyAge).Value; js != nil {
+		for _, a := range js.Accounts {
+			usage[a.ID] = a
+		}
+	}
+	for _, a := range s.Accounts() {
+		rows = append(rows, accountRow{a, usage[a.ID]})
+	}
+	return rows, nil
+}
+
+// accountID returns the id of an account. The tables show names, which may differ from the ids.
+func accountID(s *sample.Sampler, name string) (string, error) {
+	all := s.Accounts()
+	i := slices.IndexFunc(all, func(a survey.Account) bool { return a.ID == name || a.Name == name })
+	if i < 0 {
+		return "", errors.New("this server knows no account of that name")
+	}
+	return all[i].ID, nil
+}
+
+var accountColumns = []column[accountRow]{
+	text("name", func(a *accountRow) string { return a.Name }),
+	text("id", func(a *accountRow) string { return a.ID }),
+	number("connections", func(a *accountRow) int64 { return a.Connections }),
+	number("leaf_nodes", func(a *accountRow) int64 { return a.LeafNodes }),
+	number("subscriptions", func(a *accountRow) int64 { return a.Subscriptions }),
+	number("slow_consumers", func(a *accountRow) int64 { return a.SlowConsumers }),
+	number("in_msgs", func(a *accountRow) int64 { return a.InMsgs }),
+	number("in_bytes", func(a *accountRow) int64 { return a.InBytes }),
+	number("out_msgs", func(a *accountRow) int64 { return a.OutMsgs }),
+	number("out_bytes", func(a *accountRow) int64 { return a.OutBytes }),
+	number("storage", func(a *accountRow) int64 { return a.js.Storage }),
+	number("storage_max", func(a *accountRow) int64 { return a.js.StorageMax }),
+	number("memory", func(a *accountRow) int64 { return a.js.Memory }),
+	number("memory_max", func(a *accountRow) int64 { return a.js.MemoryMax }),
 }
 
 func links(_ context.Context, s *sample.Sampler, _ url.Values) ([]survey.Link, error) {
@@ -123,14 +154,14 @@ const subjectsShown = 16
 // replicaState describes the replicas of a stream in one word. Only the leader knows whether they are current.
 func replicaState(s *survey.Stream) string {
 	switch {
+	case s.Degraded():
+		return "degraded"
 	case s.Group == "":
 		return "single"
 	case s.Leader == "":
 		return "leaderless"
 	case s.Follows:
 		return "following"
-	case s.Degraded():
-		return "degraded"
 	}
 	return "current"
 }
@@ -167,6 +198,8 @@ var streamColumns = []column[survey.Stream]{
 		}
 		return strings.Join(names, ", ")
 	}),
+	number("missing", (*survey.Stream).MissingReplicas),
+	number("shard", func(s *survey.Stream) int { return s.Shard }),
 	number("replica_lag", func(s *survey.Stream) (lag uint64) {
 		for _, r := range s.Replicas {
 			lag = max(lag, r.Lag)
@@ -184,24 +217,13 @@ var streamColumns = []column[survey.Stream]{
 		}
 		return lag
 	}),
-	number("used", func(s *survey.Stream) float64 { // of the nearer limit; -1 without a limit
-		return max(share(int64(s.Bytes), s.MaxBytes), share(int64(s.Msgs), s.MaxMsgs))
-	}),
-}
-
-// share returns used as a part of limit, or -1 if there is no limit.
-func share(used, limit int64) float64 {
-	if limit <= 0 {
-		return -1
-	}
-	return float64(used) / float64(limit)
+	number("used", (*survey.Stream).Used),
 }
 
 // consumerRow is a consumer with its stream.
 type consumerRow struct {
 	*survey.Consumer
-	stream  *survey.Stream
-	stalled time.Duration
+	stream *survey.Stream
 }
 
 func consumers(ctx context.Context, s *sample.Sampler, _ url.Values) ([]consumerRow, error) {
@@ -213,7 +235,7 @@ func consumers(ctx context.Context, s *sample.Sampler, _ url.Values) ([]consumer
 	for i := range js.Value.Streams {
 		stream := &js.Value.Streams[i]
 		for k := range stream.Consumers {
-			rows = append(rows, consumerRow{&stream.Consumers[k], stream, sample.Stalled(&stream.Consumers[k], js.At)})
+			rows = append(rows, consumerRow{&stream.Consumers[k], stream})
 		}
 	}
 	return rows, nil
@@ -226,7 +248,7 @@ func (c *consumerRow) state() string {
 	switch {
 	case c.Paused:
 		return "paused"
-	case c.stalled > 0:
+	case c.Stalled():
 		return "stalled"
 	case c.LagGrowth > 0 && c.Lag() >= lagNoticed:
 		return "falling behind"
@@ -250,6 +272,7 @@ var consumerColumns = []column[consumerRow]{
 	number("lag", func(c *consumerRow) uint64 { return c.Lag() }),
 	number("growth", func(c *consumerRow) float32 { return c.LagGrowth }),
 	number("ack_pending", func(c *consumerRow) int32 { return c.AckPending }),
+	number("oldest", func(c *consumerRow) time.Duration { return c.OldestUnacked }),
 	number("redelivered", func(c *consumerRow) int32 { return c.Redelivered }),
 	number("waiting", func(c *consumerRow) int32 { return c.Waiting }),
 	number("rate", func(c *consumerRow) float32 { return c.DeliveryRate }),
@@ -263,28 +286,13 @@ func receivers(ctx context.Context, s *sample.Sampler, parameters url.Values) ([
 	if subject == "" {
 		return nil, errors.New("the parameter subject is missing")
 	}
-	if account != "" { // the tables show the names of accounts, which may differ from their ids
-		all := s.Accounts()
-		i := slices.IndexFunc(all, func(a survey.Account) bool { return a.ID == account || a.Name == account })
-		if i < 0 {
-			return nil, errors.New("this server knows no account of that name")
-		}
-		account = all[i].ID
-	}
-	found, err := s.Receivers(ctx, account, subject)
-	if err != nil {
-		return nil, err
-	}
-	all, _ := streams(ctx, s, nil)
-	for i := range all {
-		stream := &all[i]
-		for _, pattern := range stream.Subjects {
-			if (account == "" || account == stream.Account) && sublist.SubsetMatch(subject, pattern) {
-				found = append(found, survey.Receiver{Kind: "stream", Account: stream.AccountName, Name: stream.Name, Subject: pattern})
-			}
+	if account != "" {
+		var err error
+		if account, err = accountID(s, account); err != nil {
+			return nil, err
 		}
 	}
-	return found, nil
+	return s.Receivers(ctx, account, subject)
 }
 
 var receiverColumns = []column[survey.Receiver]{

@@ -72,10 +72,12 @@ var responseMetrics = group[int64]{
 }
 
 var certificateFileMetrics = group[time.Time]{
-	title:  "Each certificate in use",
+	title:  "Each certificate in use, and each ca_file",
 	labels: []string{"file"},
 	rows: func(s *scrape, add func(time.Time, ...string)) {
-		ends := s.server.ClientAccess.CertificateFiles
+		ends := map[string]time.Time{}
+		maps.Copy(ends, s.server.ClientAccess.AuthorityFiles)
+		maps.Copy(ends, s.server.ClientAccess.CertificateFiles)
 		for _, file := range slices.Sorted(maps.Keys(ends)) {
 			add(ends[file], file)
 		}

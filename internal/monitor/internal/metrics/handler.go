@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
 
+	"peregrine/internal/monitor/internal/findings"
 	"peregrine/internal/monitor/internal/gzipped"
 	"peregrine/internal/monitor/internal/sample"
 )
@@ -27,7 +28,7 @@ type Options struct {
 }
 
 // Handler returns the page.
-func Handler(s *sample.Sampler, o Options) http.Handler {
+func Handler(s *sample.Sampler, b *findings.Board, o Options) http.Handler {
 	process := prometheus.NewRegistry()
 	process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return gzipped.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -35,7 +36,7 @@ func Handler(s *sample.Sampler, o Options) http.Handler {
 		// every series, which takes ten times as long.
 		all := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 			families, err := process.Gather()
-			families = append(families, gather(r.Context(), s, o)...)
+			families = append(families, gather(r.Context(), s, b, o)...)
 			slices.SortFunc(families, func(a, b *dto.MetricFamily) int { return strings.Compare(a.GetName(), b.GetName()) })
 			return families, err
 		})
@@ -44,8 +45,8 @@ func Handler(s *sample.Sampler, o Options) http.Handler {
 }
 
 // gather returns the families of the table.
-func gather(ctx context.Context, sampler *sample.Sampler, o Options) []*dto.MetricFamily {
-	s := newScrape(ctx, sampler, o)
+func gather(ctx context.Context, sampler *sample.Sampler, b *findings.Board, o Options) []*dto.MetricFamily {
+	s := newScrape(sampler, b.Check(ctx, 0), o)
 	out := newOutput(o.Prefix)
 	for _, g := range table {
 		g.gather(s, out)

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"peregrine/internal/monitor/internal/sample"
 	"peregrine/internal/seams/survey"
 )
 
@@ -171,10 +170,9 @@ var consumerMetrics = group[consumerRow]{
 		gauge("jetstream_consumer_last_ack_seconds", "Time since the last acknowledgement. Absent before the first one.",
 			func(c consumerRow) float64 { return c.since(c.LastAck) }),
 		gauge("peregrine_consumer_stalled_seconds", "Time for which the consumer has had work and made no progress. Absent below 5 seconds.",
-			func(c consumerRow) float64 {
-				d := sample.Stalled(c.Consumer, *c.at)
-				return when(d > 0, d.Seconds())
-			}),
+			func(c consumerRow) float64 { return when(c.Stalled(), c.Stuck.Seconds()) }),
+		gauge("peregrine_consumer_oldest_unacked_seconds", "Time since the first delivery of the oldest unacknowledged message, or 0.",
+			func(c consumerRow) float64 { return c.OldestUnacked.Seconds() }),
 		gauge("peregrine_consumer_deferred_messages", "Messages that wait for an earlier message of their key. Absent without order by key.",
 			ofKeys(func(c consumerRow) float64 { return float64(c.Queue.Deferred) })),
 		gauge("peregrine_consumer_key_stuck_seconds", "Longest time for which a key at its limit has kept messages deferred.",

@@ -180,11 +180,11 @@ func ofDisk(value func(*survey.Disk) float64) func(storage) float64 {
 }
 
 // overConsumers combines a figure of all consumers, also of those without series.
-func overConsumers(combine func(sum float64, c *survey.Consumer, at time.Time) float64) func(storage) float64 {
+func overConsumers(combine func(sum float64, c *survey.Consumer) float64) func(storage) float64 {
 	return func(s storage) (sum float64) {
 		for i := range s.Value.Streams {
 			for k := range s.Value.Streams[i].Consumers {
-				sum = combine(sum, &s.Value.Streams[i].Consumers[k], s.At)
+				sum = combine(sum, &s.Value.Streams[i].Consumers[k])
 			}
 		}
 		return sum
@@ -240,12 +240,10 @@ var storageMetrics = group[storage]{
 		histogram("peregrine_log_commit_seconds", "Time from the first record of a batch until the batch is on disk. Empty with a sync interval.",
 			func(s storage) *survey.Histogram { return &s.Value.Log.Commits }),
 		gauge("peregrine_consumers_lag_messages", "Undelivered and unacknowledged messages of all consumers, also of those without series.",
-			overConsumers(func(sum float64, c *survey.Consumer, _ time.Time) float64 { return sum + float64(c.Lag()) })),
+			overConsumers(func(sum float64, c *survey.Consumer) float64 { return sum + float64(c.Lag()) })),
 		gauge("peregrine_consumers_stalled",
 			"Consumers that have work and have made no progress for 5 seconds or more, also those without series.",
-			overConsumers(func(sum float64, c *survey.Consumer, at time.Time) float64 {
-				return sum + truth(sample.Stalled(c, at) > 0)
-			})),
+			overConsumers(func(sum float64, c *survey.Consumer) float64 { return sum + truth(c.Stalled()) })),
 	},
 }
 

@@ -8,10 +8,10 @@ import (
 
 // This file has the metrics of a member of a JetStream cluster. A single server has none of them.
 
-// countStreams counts the local replicas of streams that have a group.
+// countStreams counts the local replicas of streams that have a group, or should have one.
 func countStreams(js *survey.JetStream, counts func(*survey.Stream) bool) (n float64) {
 	for i := range js.Streams {
-		if s := &js.Streams[i]; s.Group != "" && counts(s) {
+		if s := &js.Streams[i]; (s.Group != "" || s.WantedReplicas > 1) && counts(s) {
 			n++
 		}
 	}
@@ -56,7 +56,7 @@ var memberMetrics = group[*survey.JetStream]{
 		gauge("peregrine_replicated_streams_led", "Replicated streams that the server leads.", func(j *survey.JetStream) float64 {
 			return countStreams(j, func(s *survey.Stream) bool { return !s.Follows })
 		}),
-		gauge("peregrine_replicated_streams_degraded", "Streams that the server leads, and that have a replica which is not current.",
+		gauge("peregrine_replicated_streams_degraded", "Streams that the server leads, and that lack a replica or have one which is not current.",
 			func(j *survey.JetStream) float64 {
 				return countStreams(j, (*survey.Stream).Degraded)
 			}),

@@ -2,11 +2,11 @@ package metrics
 
 import (
 	"cmp"
-	"context"
 	"math"
 	"math/bits"
 	"time"
 
+	"peregrine/internal/monitor/internal/findings"
 	"peregrine/internal/monitor/internal/sample"
 	"peregrine/internal/seams/survey"
 )
@@ -15,6 +15,7 @@ import (
 type scrape struct {
 	sampler *sample.Sampler
 	server  *survey.Server
+	status  *survey.Status
 	open    sample.Result[[]survey.Conn]
 	js      sample.Result[*survey.JetStream]
 
@@ -47,9 +48,8 @@ type leftOut struct {
 	rows int
 }
 
-func newScrape(ctx context.Context, sampler *sample.Sampler, o Options) *scrape {
-	s := &scrape{sampler: sampler, open: sampler.Open(ctx, 0), js: sampler.Streams(ctx, 0)}
-	s.server = sampler.Server()
+func newScrape(sampler *sample.Sampler, r *findings.Result, o Options) *scrape {
+	s := &scrape{sampler: sampler, server: r.Server, status: r.Status, open: r.Open, js: r.Streams}
 	s.accounts = choose(s, "accounts", o.Limit, pointers(sampler.Accounts()),
 		func(a *survey.Account) uint64 { return uint64(a.Connections + a.LeafNodes) })
 	s.leafNodes = choose(s, "leaf_nodes", o.Limit, func(yield func(*survey.Link)) {

@@ -8,7 +8,7 @@ import (
 
 // table lists all metrics, in the order of the documentation.
 var table = []section{
-	&serverMetrics, &memoryMetrics,
+	&serverMetrics, &statusMetrics, &findingMetrics, &memoryMetrics,
 	&infoMetrics, &certificateMetrics, &certificateFileMetrics, &credentialFileMetrics, &accessMetrics, &responseMetrics,
 	&issuerMetrics, &slowedMetrics,
 	&loopMetrics, &shardMetrics, &routeMetrics, &networkMetrics,

@@ -1,6 +1,7 @@
 package sample
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -29,7 +30,9 @@ type surveyor[T any] func() (value T, keep time.Duration)
 
 // cache has the newest survey of one kind.
 type cache[T any] struct {
-	begin func() surveyor[T] // returns a surveyor without a history
+	begin     func() surveyor[T] // returns a surveyor without a history
+	patience  time.Duration      // 0: the constant
+	forgotten func()             // is called when nobody has asked for long; may be nil
 
 	mu      sync.Mutex  // guards the rest
 	take    surveyor[T] // nil while nobody asks
@@ -80,7 +83,7 @@ func (c *cache[T]) start() {
 	done := make(chan struct{})
 	begun := time.Now()
 	c.running = done
-	c.due = begun.Add(patience)
+	c.due = begun.Add(cmp.Or(c.patience, patience))
 	go func() {
 		value, keep := take()
 		now := time.Now()
@@ -100,4 +103,7 @@ func (c *cache[T]) forget() {
 	defer c.mu.Unlock()
 	c.take = nil
 	c.last = Result[T]{}
+	if c.forgotten != nil {
+		c.forgotten()
+	}
 }

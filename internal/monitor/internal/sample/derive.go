@@ -7,12 +7,8 @@ import (
 	"peregrine/internal/seams/survey"
 )
 
-const (
-	// rateSpan is the shortest time over which a rate is measured.
-	rateSpan = time.Second
-	// stalledAfter is the time without progress from which a consumer counts as stalled.
-	stalledAfter = 5 * time.Second
-)
+// rateSpan is the shortest time over which a rate is measured.
+const rateSpan = time.Second
 
 // baselines keeps two earlier surveys, so that one of them is at least rateSpan old however
 // often surveys are taken.
@@ -78,19 +74,15 @@ func deriveStreams(js, before *survey.JetStream, at, now time.Time) {
 			s.Growth = rate(int64(s.Bytes-old[0].Bytes), span)
 			consumers = old[0].Consumers
 		}
-		deriveConsumers(s.Consumers, consumers, span, now.UnixNano())
+		deriveConsumers(s.Consumers, consumers, span)
 	}
 }
 
-func deriveConsumers(consumers, old []survey.Consumer, span time.Duration, now int64) {
+func deriveConsumers(consumers, old []survey.Consumer, span time.Duration) {
 	for i := range consumers {
 		c := &consumers[i]
 		for len(old) > 0 && old[0].Name < c.Name {
 			old = old[1:]
-		}
-		// A message that is delivered once and awaits its acknowledgement may just take long.
-		if !c.Paused && (c.Pending > 0 || (c.AckPending > 0 && c.Redelivered > 0)) {
-			c.StuckSince = now
 		}
 		if len(old) == 0 || old[0].Name != c.Name || old[0].Delivered.Consumer > c.Delivered.Consumer {
 			continue
@@ -98,24 +90,5 @@ func deriveConsumers(consumers, old []survey.Consumer, span time.Duration, now i
 		was := &old[0]
 		c.DeliveryRate = rate(int64(c.Delivered.Consumer-was.Delivered.Consumer), span)
 		c.LagGrowth = rate(int64(c.Lag()-was.Lag()), span)
-		if c.StuckSince != 0 && was.StuckSince != 0 && !progressed(c, was) {
-			c.StuckSince = was.StuckSince
-		}
 	}
-}
-
-// progressed reports whether a consumer has finished a message. Deliveries count only if they
-// need no acknowledgement.
-func progressed(c, was *survey.Consumer) bool {
-	return c.LastAck != was.LastAck || c.AckFloor.Consumer != was.AckFloor.Consumer ||
-		(c.AckPending == 0 && c.Delivered.Consumer != was.Delivered.Consumer)
-}
-
-// Stalled returns for how long a consumer in the survey of the given time has had work and made
-// no progress. It returns 0 if that is too short to matter.
-func Stalled(c *survey.Consumer, at time.Time) time.Duration {
-	if d := time.Duration(at.UnixNano() - c.StuckSince); c.StuckSince != 0 && d >= stalledAfter {
-		return d
-	}
-	return 0
 }

@@ -1,5 +1,5 @@
 // Package sample takes surveys of a server for the metrics and the dashboard, and shares them
-// between all readers.
+// between all readers. It does the same with the answers of other members.
 //
 // # Words
 //

@@ -95,44 +95,6 @@ func TestRates(t *testing.T) {
 	}
 }
 
-func TestStalledConsumers(t *testing.T) {
-	stalled := func(want bool, at func(second uint64) survey.Consumer) {
-		t.Helper()
-		synctest.Test(t, func(t *testing.T) {
-			second := uint64(0)
-			s := New(&source{streams: func() *survey.JetStream {
-				c := at(second)
-				c.Name = "c"
-				js := &survey.JetStream{Streams: []survey.Stream{{Name: "A"}, {Name: "B", Consumers: []survey.Consumer{{Name: "b"}, c}}}}
-				if second%2 == 1 { // neighbours come and go
-					js.Streams = js.Streams[1:]
-					js.Streams[0].Consumers = js.Streams[0].Consumers[1:]
-				}
-				return js
-			}})
-			for ; second <= 6; second++ {
-				r := s.Streams(t.Context(), 0)
-				consumers := r.Value.Streams[len(r.Value.Streams)-1].Consumers
-				if got := Stalled(&consumers[len(consumers)-1], r.At) > 0; got != (want && second >= 5) {
-					t.Errorf("%+v: stalled %v after %d s", at(second), got, second)
-				}
-				time.Sleep(time.Second)
-			}
-		})
-	}
-	type consumer = survey.Consumer
-	stalled(true, func(n uint64) consumer { return consumer{Pending: 1 + n} })
-	stalled(true, func(n uint64) consumer { // only redeliveries
-		return consumer{AckPending: 1, Redelivered: 1, Delivered: survey.Position{Consumer: n}}
-	})
-	stalled(false, func(uint64) consumer { return consumer{} })
-	stalled(false, func(uint64) consumer { return consumer{Pending: 1, Paused: true} })
-	stalled(false, func(uint64) consumer { return consumer{AckPending: 1} })
-	stalled(false, func(n uint64) consumer { return consumer{Pending: 9, AckPending: 1, LastAck: int64(n)} })
-	stalled(false, func(n uint64) consumer { return consumer{Pending: 9, Delivered: survey.Position{Consumer: n}} })
-	stalled(false, func(n uint64) consumer { return consumer{Pending: n / 6} }) // idle until now
-}
-
 func TestText(t *testing.T) {
 	if name := strings.Repeat("n", 255); Text(name) != name {
 		t.Error("the longest name of a stream is cut")

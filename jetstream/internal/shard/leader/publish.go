@@ -40,6 +40,9 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 func noteDecision(s *Stream, m *stream.Message, ack *api.PubAck) {
 	if ack.Error != nil {
 		s.logRefused(ack.Error)
+		if !m.Trial {
+			s.noteRefusal(ack.Error)
+		}
 		if !m.Trial && Unanswered(s.rules.Config(), m.Reply) {
 			s.env.Dropped(s.handle.Account.Name, s.handle.Name, ack.Error.Description)
 		}

@@ -37,8 +37,9 @@ type Stream struct {
 	loop    int    // delivers the output that must stay in stream order
 	gone    bool
 	timer   timers.Timer
-	ackHead string // beginning of the stream's acknowledgements; empty until the first one
-	quiet   int64  // refused messages are not logged before this time
+	ackHead string   // beginning of the stream's acknowledgements; empty until the first one
+	quiet   int64    // refused messages are not logged before this time
+	refusal *refusal // nil: no message has been refused for lack of room
 
 	lagsUntil       int64 // in steady time, see ConsumerLags
 	warnedOfPending bool  // see tooManyPending

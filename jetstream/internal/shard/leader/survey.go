@@ -22,7 +22,7 @@ func (s *Stream) Survey() survey.Stream {
 	messages := s.rules.Messages()
 	out := survey.Stream{
 		Account: s.handle.Account.Name, Name: s.handle.Name, Subjects: cfg.Subjects, InMemory: cfg.Storage == api.StorageMemory,
-		Leader: s.env.ServerName, MaxMsgs: cfg.MaxMsgs, MaxBytes: cfg.MaxBytes,
+		Leader: s.env.ServerName, MaxMsgs: cfg.MaxMsgs, MaxBytes: cfg.MaxBytes, DiscardsNew: cfg.Discard == api.DiscardNew,
 		Consumers: make([]survey.Consumer, 0, len(s.consumers)),
 	}
 	out.Msgs, out.Bytes = messages.Held()
@@ -30,7 +30,11 @@ func (s *Stream) Survey() survey.Stream {
 	if first, last := messages.Bounds(); last > 0 {
 		out.FirstSeq, out.LastSeq = uint64(first), uint64(last)
 	}
+	if r := s.refusal; r != nil && s.set.now-r.time < int64(refusalShown) {
+		out.Refusal = r.reason
+	}
 	if s.cluster != nil {
+		out.WantedReplicas = cfg.Replicas
 		info := s.cluster.Info()
 		out.Group = info.RaftGroup
 		for _, r := range info.Replicas {
@@ -50,6 +54,44 @@ func (s *Stream) Survey() survey.Stream {
 		}
 	}
 	return out
+}
+
+// refusal is the last message that a stream has refused for lack of room.
+type refusal struct {
+	time   int64
+	reason string
+}
+
+// refusalShown is the time for which a survey reports a refusal.
+const refusalShown = 30 * time.Second
+
+// noteRefusal ignores the errors that concern only one message, such as a wrong sequence or a full subject.
+func (s *Stream) noteRefusal(err *api.Error) {
+	switch err.Code {
+	case api.ErrAccountResourcesExceeded, api.ErrInsufficientResources, api.ErrNoLimits:
+	case api.ErrStreamStoreFailed:
+		if err.Description != store.ErrMaxMsgs.Error() && err.Description != store.ErrMaxBytes.Error() {
+			return
+		}
+	default:
+		return
+	}
+	if s.refusal == nil {
+		s.refusal = new(refusal)
+	}
+	*s.refusal = refusal{s.set.now, err.Description}
+}
+
+// Unacknowledged returns up to limit pending messages of a consumer, the oldest first.
+func (s *Stream) Unacknowledged(name string, limit int) (list []survey.PendingMessage) {
+	c := s.consumers[name]
+	if c == nil || c.handle.Hidden {
+		return nil
+	}
+	for _, u := range c.rules.Unacknowledged(s.set.now, limit) {
+		list = append(list, survey.PendingMessage{Seq: uint64(u.Seq), Attempts: int(u.Deliveries), Age: u.Age, Conn: u.Conn, Due: u.Due})
+	}
+	return list
 }
 
 func (s *Stream) appendOrigin(list []survey.Origin, cfg *api.StreamSource, mirror bool) []survey.Origin {
@@ -77,11 +119,12 @@ func (s *Stream) appendOrigin(list []survey.Origin, cfg *api.StreamSource, mirro
 
 func (c *Consumer) survey() survey.Consumer {
 	st := c.rules.Info(c.set.now)
+	oldest, stuck := c.rules.Delays(c.set.now)
 	return survey.Consumer{
 		Name: c.handle.Name, Description: c.config.Description, Push: c.config.IsPush(), Paused: st.PausedUntil != 0,
 		Delivered: surveyPosition(st.Delivered), LastDelivery: st.LastDelivery, AckFloor: surveyPosition(st.AckFloor), LastAck: st.LastAck,
 		Pending: st.Rest, AckPending: int32(st.AckPending), Redelivered: int32(st.Redelivered), Waiting: int32(st.Waiting),
-		Queue: c.surveyQueue(&st),
+		Queue: c.surveyQueue(&st), OldestUnacked: oldest, Stuck: stuck,
 	}
 }
 

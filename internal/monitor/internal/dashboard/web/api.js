@@ -16,7 +16,7 @@
 /**
  * @typedef {Traffic & {
  *   id: string, name: string, version: string, nats_version: string, engine: string, cluster: string, port: number,
- *   start: string, now: string, jetstream: boolean, cpu_time: number, memory: number, memory_limit: number,
+ *   start: string, now: string, jetstream: boolean, fsync: string, polling: string, cpu_time: number, memory: number, memory_limit: number,
  *   budget: { size: number, live_heap: number, uses: { class: string, use: string, bytes: number }[] | null },
  *   connections: number, connections_max: number, subscriptions: number, slow_consumers: number,
  *   outbound: number, outbound_limit: number, mqtt: boolean, mqtt_sessions: number, access: ClientAccess, loops: Worker[], shards: Worker[]
@@ -42,7 +42,7 @@
  * @property {number} memory_max
  * @property {number} storage
  * @property {number} storage_max
- * @property {{size: number, free: number, full: boolean} | null} disk
+ * @property {{size: number, free: number, reserved: number, full: boolean} | null} disk
  * @property {{size: number, written: number, syncs: Histogram, commits: Histogram}} log
  * @property {Meta | null} meta The meta group; null without a cluster.
  * @property {number} led Streams that this server leads.
@@ -51,9 +51,14 @@
  * @property {Record<string, number>} [leaders] Streams of the cluster by the name of their leader.
  */
 
-/** @typedef {Traffic & {name: string, routes: number, rtt: number, pending: number, seen?: string, offline: boolean}} Peer */
+/**
+ * @typedef {Traffic & {
+ *   name: string, state: string, version?: string, last_seen?: string, routes: number, rtt: number, pending: number, offline: boolean
+ * }} Peer
+ */
+
 /** @typedef {{leader?: string, cluster_size: number, quorum_needed: number, replicas?: {name: string, offline?: boolean}[]}} Meta */
-/** @typedef {{critical: boolean, title: string, advice: string, link: string}} Finding */
+/** @typedef {{server?: string, critical: boolean, title: string, advice: string, link: string}} Finding */
 /** @typedef {{server: Server, jetstream: JetStream | null, peers: Peer[], links: number, findings: Finding[]}} Status */
 
 /** @typedef {Record<string, any>} Row Texts and numbers by the keys of the columns in tables.go. */

@@ -10,6 +10,7 @@ import { consumers } from './pages/consumers.js';
 import { latency } from './pages/latency.js';
 import { loops } from './pages/loops.js';
 import { overview } from './pages/overview.js';
+import { pending } from './pages/pending.js';
 import { sources } from './pages/sources.js';
 import { streams } from './pages/streams.js';
 import { subjects } from './pages/subjects.js';
@@ -34,6 +35,7 @@ const pages = new Map([
   ['closed', { title: 'Connections', make: closed, section: 'connections' }],
   ['streams', { title: 'Streams', make: streams }],
   ['consumers', { title: 'Consumers', make: consumers }],
+  ['pending', { title: 'Pending messages', make: pending, section: 'consumers' }],
   ['sources', { title: 'Sources', make: sources }],
   ['cluster', { title: 'Cluster', make: cluster }],
   ['latency', { title: 'Latency', make: latency }],

@@ -64,14 +64,15 @@ function surveys() {
 export const surveyed = (pick) => surveys().map(({ time, of }) => ({ time, value: pick(of) }));
 
 /**
- * Returns the mean of the durations that a histogram has gained from one survey to the next.
+ * Returns the mean of the durations that a histogram has gained from one survey to the next. A period without
+ * any has no point.
  * @param {(js: JetStream) => Histogram} pick
  */
 export function means(pick) {
   return between(surveys(), (after, before) => {
     const gained = total(pick(after)) - total(pick(before));
-    return gained > 0 ? (pick(after).sum - pick(before).sum) / gained : 0;
-  });
+    return gained > 0 ? (pick(after).sum - pick(before).sum) / gained : NaN;
+  }).filter((p) => !Number.isNaN(p.value));
 }
 
 /** @param {Histogram} histogram */

@@ -120,7 +120,8 @@ export function fullTable(label, table, tabs) {
   const filter = h('input', { type: 'search', placeholder: `Filter ${label}`, 'aria-label': `Filter ${label}`, 'aria-keyshortcuts': '/', spellcheck: 'false' });
   const [head, pages] = [sortingHead(table, apply), pager(apply)];
   const [body, chips, note] = [h('tbody'), h('span', { class: 'chips' }), h('div')];
-  const tools = h('div', { class: 'tools' }, tabs, filter, chips, pages.element);
+  const holding = h('span', { class: 'badge plain', role: 'status', hidden: true }, 'Not updated while a row is selected');
+  const tools = h('div', { class: 'tools' }, tabs, filter, chips, holding, pages.element);
   const grid = h('div', { class: 'scroll', hidden: true }, h('table', { 'aria-label': label }, head.element, body));
 
   const load = loader(table.source, (answer) => {
@@ -158,5 +159,9 @@ export function fullTable(label, table, tabs) {
 
   // Rows must not move while somebody walks through them with the keyboard, or selects their text.
   const held = () => body.querySelector(':focus-visible') || (getSelection()?.type === 'Range' && body.contains(getSelection()?.anchorNode ?? null));
-  return { element: h('section', { class: 'card' }, tools, grid, note), refresh: async () => (held() ? undefined : ask()) };
+  async function refresh() {
+    holding.hidden = !held();
+    if (holding.hidden) await ask();
+  }
+  return { element: h('section', { class: 'card' }, tools, grid, note), refresh };
 }

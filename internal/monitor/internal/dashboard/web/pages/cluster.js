@@ -49,13 +49,14 @@ function self(server, js) {
  * @param {JetStream | null} js
  */
 function other(peer, js) {
-  if (peer.routes === 0) {
-    const seen = peer.seen ? `${age(now() - Date.parse(peer.seen))} ago` : 'not since this start';
+  if (peer.state === 'lost') {
+    const seen = peer.last_seen ? `${age(now() - Date.parse(peer.last_seen))} ago` : 'not since this start';
     return member(peer.name, badge('critical', 'lost'), [['Last seen', seen]]);
   }
-  return member(peer.name, peer.offline ? badge('critical', 'JetStream offline') : badge('good', plural(peer.routes, 'route')), [
+  const trouble = peer.state === 'silent' ? 'does not answer' : peer.offline && 'JetStream offline';
+  return member(peer.name, trouble ? badge('critical', trouble) : badge('good', plural(peer.routes, 'route')), [
     ['Round trip', duration(peer.rtt)], ['Waiting', bytes(peer.pending)], ['Received', bytes(peer.in_bytes)], ['Sent', bytes(peer.out_bytes)],
-    ...leads(peer.name, js),
+    ['Version', peer.version ?? none], ...leads(peer.name, js),
   ]);
 }
 

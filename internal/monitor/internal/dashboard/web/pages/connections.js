@@ -3,7 +3,7 @@
 import { ago, minor, number, text } from '../columns.js';
 import { h } from '../dom.js';
 import { byteRate, bytes, count, duration, rate } from '../format.js';
-import { link } from '../route.js';
+import { current, link } from '../route.js';
 import { latest, values } from '../samples.js';
 import { fullTable } from '../table.js';
 import { badge, empty, name, twoLines } from '../widgets.js';
@@ -40,8 +40,13 @@ export const slowReceivers = {
 
 /** @param {string} page */
 function tabs(page) {
-  return h('div', { class: 'tabs' }, ...[['connections', 'Open'], ['closed', 'Closed']].map(([target, label]) =>
-    h('a', { href: link(target), 'aria-current': target === page && 'page' }, label)));
+  return h('div', { class: 'tabs' }, ...[['connections', 'Open'], ['closed', 'Closed']].map(([target, label]) => {
+    const tab = h('a', { href: link(target), 'aria-current': target === page && 'page' }, label);
+    tab.addEventListener('click', () => { // the other tab keeps the filters
+      tab.href = link(target, new URLSearchParams([...current().parameters].filter(([key]) => key === 'q' || key.startsWith('is.'))));
+    });
+    return tab;
+  }));
 }
 
 /** @returns {Page} */

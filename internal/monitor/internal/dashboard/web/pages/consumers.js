@@ -3,8 +3,9 @@
 import { chart } from '../chart.js';
 import { ago, minor, number, text } from '../columns.js';
 import { h } from '../dom.js';
-import { compact, count, rate, signed } from '../format.js';
-import { surveyed } from '../samples.js';
+import { age, compact, count, rate, signed } from '../format.js';
+import { link } from '../route.js';
+import { latest, surveyed } from '../samples.js';
 import { fullTable } from '../table.js';
 import { badge, empty, jetStreamOff, name, twoLines } from '../widgets.js';
 import { natsCommand } from './connections.js';
@@ -17,7 +18,8 @@ import { natsCommand } from './connections.js';
 /** @type {Record<string, Tone>} */
 const tones = { stalled: 'critical', 'falling behind': 'warning', 'up to date': 'good' };
 
-const consumer = text('name', 'Consumer', (row) => twoLines(name(row.name), row.stream, row.account, row.mode));
+const consumer = text('name', 'Consumer', (row) =>
+  twoLines(name(row.name, link('pending', { account: row.account, stream: row.stream, consumer: row.name })), row.stream, row.account, row.mode));
 const state = text('state', 'State', (row) => badge(tones[row.state] ?? 'plain', row.state));
 const lag = number('lag', 'Lag', count, 'Messages that are not delivered or not acknowledged');
 
@@ -26,6 +28,11 @@ export const mostBehind = {
   source: 'consumers', sort: '-lag', columns: [consumer, state, lag],
   empty: () => empty('No consumer is behind', 'A consumer appears here when messages wait for it.'),
 };
+
+function noConsumers() {
+  if (latest()?.jetstream?.meta) return empty('This server leads no consumers', 'The consumers of a stream are on the dashboard of its leader.');
+  return empty('There are no consumers', 'A consumer reads a stream and remembers its place. Create one:', natsCommand('consumer add ORDERS kitchen --pull --defaults'));
+}
 
 /**
  * @param {Status} first
@@ -38,10 +45,12 @@ export function consumers(first) {
     source: 'consumers', sort: '-lag',
     columns: [
       consumer, state, lag, minor(number('growth', 'Trend', signed(rate), 'Change of the lag per second')), minor(number('rate', 'Delivers', rate, 'Deliveries per second')),
-      minor(number('ack_pending', 'Unacked', count, 'Delivered messages that are not acknowledged')), minor(number('redelivered', 'Redelivered', count)),
+      minor(number('ack_pending', 'Unacked', count, 'Delivered messages that are not acknowledged')),
+      minor(number('oldest', 'Oldest', (nanoseconds) => age(nanoseconds / 1e6), 'Age of the oldest unacknowledged message')), minor(number('redelivered', 'Redelivered', count)),
       minor(number('waiting', 'Pulls', count, 'Pull requests that wait for messages')), minor(number('last_ack', 'Last ack', ago)),
     ],
-    empty: () => empty('There are no consumers', 'A consumer reads a stream and remembers its place. Create one:', natsCommand('consumer add ORDERS kitchen --pull --defaults')),
+    empty: noConsumers,
   });
-  return { elements: [total.element, table.element], update: total.update, refresh: table.refresh };
+  const about = h('p', { class: 'note', hidden: !first.jetstream?.meta }, 'This page has the consumers of the streams that this server leads. Streams names the leaders of the others.');
+  return { elements: [total.element, about, table.element], update: total.update, refresh: table.refresh };
 }

@@ -79,7 +79,7 @@ export function loops(first) {
   ];
   const [loopTable, shardTable, budgetTable] = [h('div'), h('div'), h('div')];
   const pinned = server.loops.some((loop) => loop.cpu >= 0);
-  const about = h('span', { class: 'note' }, `Engine ${server.engine}.`,
+  const about = h('span', { class: 'note' }, `Engine ${server.engine}. Polling: ${server.polling}.`,
     first.links > 0 && ' Links to other servers have loops of their own, with the highest numbers.', !pinned && ' --pin-cpus pins each loop to a CPU.');
   return {
     elements: [

@@ -6,7 +6,7 @@ import { byteRate, bytes, compact, count, none, percent, plural, rate } from '..
 import { link } from '../route.js';
 import { last, rates } from '../samples.js';
 import { topList } from '../table.js';
-import { tile } from '../widgets.js';
+import { name, tile } from '../widgets.js';
 import { slowReceivers, topSenders } from './connections.js';
 import { mostBehind } from './consumers.js';
 import { largestStreams } from './streams.js';
@@ -23,13 +23,20 @@ const icons = { good: 'm6.5 10.2 2.5 2.5 4.5-5', warning: 'M10 6v4.5M10 13.6v.1'
 function verdict(tone, finding) {
   return h('li', { class: tone },
     svg('svg', { viewBox: '0 0 20 20', role: 'img', 'aria-label': tone }, svg('circle', { cx: 10, cy: 10, r: 8 }), svg('path', { d: icons[tone] })),
-    h('div', {}, h('strong', {}, finding.title), h('p', {}, finding.advice)),
+    h('div', {}, h('strong', {}, finding.title), finding.server && h('small', {}, ' on ', name(finding.server)), h('p', {}, finding.advice)),
     finding.link.startsWith('#/') && h('a', { href: finding.link }, 'Details'));
 }
 
 /** @param {Status} status */
-function verdicts({ findings }) {
-  if (findings.length > 0) return findings.map((finding) => verdict(finding.critical ? 'critical' : 'warning', finding));
+function verdicts({ findings, server, peers }) {
+  if (findings.length > 0) {
+    return findings.map((finding) => {
+      const here = !finding.server || finding.server === server.name; // the details are on the dashboard of that server
+      return verdict(finding.critical ? 'critical' : 'warning', { ...finding, server: server.cluster && finding.server, link: here ? finding.link : '' });
+    });
+  }
+  const unchecked = peers.filter((peer) => peer.state !== 'answering').map((peer) => peer.name).join(', ');
+  if (unchecked) return [verdict('good', { title: 'The servers that report are in order', advice: `These run a release that does not report: ${unchecked}.`, link: '' })];
   return [verdict('good', { title: 'Everything is in order', advice: 'The health check passes, no link is lost, nobody is stalled, and no limit is near.', link: '' })];
 }
 

@@ -26,7 +26,7 @@ function answer() {
     source: 'receivers', sort: 'kind',
     columns: [
       text('name', 'Receiver', receiver), text('kind', 'Kind', (row) => badge('plain', row.kind)), minor(text('account', 'Account', (row) => name(row.account))),
-      text('subject', 'Listens on', (row) => h('code', {}, name(row.subject))), minor(text('queue', 'Queue group', (row) => name(row.queue))),
+      text('subject', 'Listens on', (row) => h('code', {}, name(row.subject))), text('queue', 'Queue group', (row) => name(row.queue)),
     ],
     empty: () => empty('Nobody would receive this message', 'Check the spelling and the account. Subjects are case-sensitive.'),
   });

@@ -1,4 +1,4 @@
-package dashboard
+package findings
 
 import (
 	"cmp"
@@ -11,9 +11,10 @@ func (c *checkup) checkIssuers() {
 	for _, i := range c.server.ClientAccess.Issuers {
 		switch {
 		case i.Keys == 0:
-			c.alarm("", "No token of this issuer can log in. The log says why.", "There are no keys of OIDC issuer "+sample.Text(i.URL))
+			c.of("oidc").alarm("", "No token of this issuer can log in. The log says why.",
+				"There are no keys of OIDC issuer %s", sample.Text(i.URL))
 		case !i.Up:
-			c.warn("", "Tokens with known keys still log in. The log says why the fetch fails.",
+			c.of("oidc").warn("", "Tokens with known keys still log in. The log says why the fetch fails.",
 				"The keys of OIDC issuer %s cannot be fetched", sample.Text(i.URL))
 		}
 	}
@@ -23,8 +24,8 @@ func (c *checkup) checkIssuers() {
 func (c *checkup) checkSlowed() {
 	const link, advice = "#/connections?sort=-rate_pauses", "Make the client publish less, or raise its entry of rate_limits."
 	slowed := 0
-	for i := range c.conns {
-		conn := &c.conns[i]
+	for i := range c.open.Value {
+		conn := &c.open.Value[i]
 		if !conn.Slowed {
 			continue
 		}
@@ -35,9 +36,10 @@ func (c *checkup) checkSlowed() {
 		if conn.User != "" {
 			user = " of user " + sample.Text(conn.User)
 		}
-		c.warn(link, advice, "Client %s%s is slowed by a limit of rate", cmp.Or(sample.Text(conn.Name), fmt.Sprint("#", conn.ID)), user)
+		c.of("rate_limit").warn(link, advice, "Client %s%s is slowed by a limit of rate",
+			cmp.Or(sample.Text(conn.Name), fmt.Sprint("#", conn.ID)), user)
 	}
 	if slowed > listedMax {
-		c.warn(link, advice, "In all, %d clients are slowed by limits of rate", slowed)
+		c.of("rate_limit").warn(link, advice, "In all, %d clients are slowed by limits of rate", slowed)
 	}
 }

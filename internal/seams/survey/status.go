@@ -1,0 +1,72 @@
+package survey
+
+import "time"
+
+// Status describes a whole cluster, or a server without one. It is the body of /statusz.
+type Status struct {
+	Server   string         `json:"server"` // the name of the server that was asked
+	Cluster  string         `json:"cluster,omitempty"`
+	Members  []MemberStatus `json:"members"`  // ordered by name
+	Findings []Finding      `json:"findings"` // the critical ones first
+}
+
+// MemberStatus describes one server. Only a member with the state Answering has a version and the fields after it.
+type MemberStatus struct {
+	Name       string      `json:"name"`
+	State      MemberState `json:"state"`
+	LastSeen   time.Time   `json:"last_seen,omitzero"` // of a lost member; zero: not since the start of the asked server
+	Version    string      `json:"version,omitempty"`
+	Start      time.Time   `json:"start,omitzero"`
+	Reload     Reload      `json:"reload,omitzero"`
+	SlowEvents []SlowEvent `json:"slow_events,omitempty"` // the newest ones, oldest first
+}
+
+// MemberState says whether a member has reported its status.
+type MemberState string
+
+// These are the states.
+const (
+	Answering MemberState = "answering"
+	Connected MemberState = "connected" // it cannot report: it runs nats-server, or Peregrine before 0.4
+	Silent    MemberState = "silent"    // it has a route, and has not answered in time
+	Lost      MemberState = "lost"
+)
+
+// Reload is the last attempt to reload the configuration. The zero value is none. The reason of a failure is only in the log, because
+// it may quote the file.
+type Reload struct {
+	Time   time.Time `json:"time"`
+	Failed bool      `json:"failed"`
+}
+
+// Finding is something that an operator should look at.
+type Finding struct {
+	Kind     string `json:"kind"`             // one word of a fixed set, for scripts and alerts
+	Server   string `json:"server,omitempty"` // "": the whole cluster
+	Critical bool   `json:"critical"`         // clients are refused or lose service now
+	Title    string `json:"title"`
+	Advice   string `json:"advice"`
+	Link     string `json:"link"` // the page of that server's dashboard with the details, as the fragment of a URL; may be empty
+}
+
+// StopCheck says whether a server can stop without an outage of JetStream. It is the body of /statusz?can-stop=NAME.
+type StopCheck struct {
+	Server    string     `json:"server"`
+	CanStop   bool       `json:"can_stop"`
+	Obstacles []Obstacle `json:"obstacles"`
+}
+
+// Obstacle is a reason not to stop a server.
+type Obstacle struct {
+	Account string `json:"account,omitempty"`
+	Stream  string `json:"stream,omitempty"` // "": the obstacle is no single stream
+	Reason  string `json:"reason"`
+	Unknown bool   `json:"unknown,omitempty"` // the server that could tell has not answered
+}
+
+// Peer is another server of the cluster.
+type Peer struct {
+	Name    string
+	Answers bool      // it takes questions about its status
+	Lost    time.Time // the end of its last route; zero while it has one
+}
