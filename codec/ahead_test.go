@@ -63,7 +63,8 @@ func TestAhead(t *testing.T) {
 		}
 	}
 	for _, text := range []string{
-		"PUB  a 1\r\nx", "PUB a  1\r\nx", "PUB a 1 \r\nx", "PUB a 1\r\nxy", "PUB a 1\nx", "PUB a 99999999\r\nx", "PUB a 1x\r\nx", "PUB a -1\r\nx",
+		"PUB  a 1\r\nx", "PUB a  1\r\nx", "PUB a 1 \r\nx", "PUB a 1\r\nxy", "PUB a 1\nx", "PUB a 99999999\r\nx",
+		"PUB a 1x\r\nx", "PUB a -1\r\nx",
 		"PUB a \xb01\r\nx", "PUB a\t1\r\nx", "PUB a b c 1\r\nx", "HPUB a 1\r\nx", "HPUB a 0 1\r\nx", "HPUB a 2 1\r\nx", "HPUB a  1 1\r\nx",
 	} {
 		for _, pings := range []int{0, 5, 25} {

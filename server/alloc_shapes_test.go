@@ -49,7 +49,8 @@ func (s shape) message(subject string, size int) (publish, deliver string) {
 func shapeUsers(t *testing.T, change func(o *Options)) func(o *Options) {
 	allowed := &account.SubjectPermission{Allow: []string{"orders.>", "billing.*.events", "_INBOX.>"}}
 	users := withUsers(t, account.Contents{Users: []*account.User{
-		{Name: "any", Password: "x"}, {Name: "limited", Password: "x", Permissions: &account.Permissions{Publish: allowed, Subscribe: allowed}},
+		{Name: "any", Password: "x"},
+		{Name: "limited", Password: "x", Permissions: &account.Permissions{Publish: allowed, Subscribe: allowed}},
 	}})
 	return func(o *Options) {
 		users(o)
@@ -165,7 +166,9 @@ func TestShapesAllocateNothingOverTLS(t *testing.T) {
 	a := newAuthority(t)
 	eachShape(t, shapes[len(shapes)-1:], func(t *testing.T, s shape, size int) {
 		server, _ := startTLSServer(t, a, func(o *Options) { o.Debug = false })
-		s.trip(t, func() *client { return s.logIn(secureConnect(t, server, a.client())) }, "orders.ap-southeast-1", size).allocates(t, 1, float64(size)/8192) // crypto/tls allocates for each record
+		dial := func() *client { return s.logIn(secureConnect(t, server, a.client())) }
+		known := float64(size) / 8192 // crypto/tls allocates for each record
+		s.trip(t, dial, "orders.ap-southeast-1", size).allocates(t, 1, known)
 	})
 }
 
