@@ -1,5 +1,7 @@
 package store
 
+import "sync/atomic"
+
 // A Footprint is the memory of a stream in files that the owner can get back, in bytes.
 type Footprint struct {
 	// Recent is the chunks that are not written yet, and the cache of written ones. See Shed.
@@ -24,8 +26,9 @@ type chunkCache struct {
 	extra   int // size of popular; a part of both cached and Files.CacheBytes
 	reusing reusing
 
-	wasRead    bool   // messages were looked up since the last call of Read
-	prefetched uint64 // value of placed when Prefetch had nothing left to read
+	wasRead     bool        // messages were looked up since the last call of Read
+	prefetched  uint64      // value of placed when Prefetch had nothing left to read
+	prefetching atomic.Bool // a read of PrefetchBlock is running
 
 	columnBytes int
 	columnsOf   blockMark // the blocks for which columnBytes was computed; zero: it is outdated

@@ -97,10 +97,7 @@ func (cc *chunkCache) prefetch(most int64) func() {
 	var spans []span
 	total := int64(0)
 	for _, b := range s.blocks {
-		if b.warm.generation != b.generation {
-			b.warm = warmth{generation: b.generation}
-		}
-		if n := b.size - b.warm.size; n >= prefetchMin && total < prefetchMax {
+		if n := b.size - b.warmth().size; n >= prefetchMin && total < prefetchMax {
 			spans = append(spans, span{b.key(), b.warm.size, b.size})
 			b.warm.size, total = b.size, total+n
 		}
@@ -119,9 +116,44 @@ func (cc *chunkCache) prefetch(most int64) func() {
 	}
 }
 
-// warmth tells which part of a block's file Prefetch has read.
+// prefetchAfter is the number of single reads from the device that cost about as much as reading a whole block.
+const prefetchAfter = 32
+
+// PrefetchBlock counts a get that Peek could not answer. After several of them, it reads their block into the page cache in the
+// background, once, unless the stream holds more than most bytes.
+func (s *Messages) PrefetchBlock(v *View, most int64) {
+	b, c := s.cache.chunkOf(v)
+	if c == nil || !v.Separate() || v.Size() > peekMax || s.bytes > uint64(most) {
+		return
+	}
+	w := b.warmth()
+	if w.misses = min(w.misses+1, prefetchAfter); w.misses < prefetchAfter || b.size-w.size < prefetchMin {
+		return
+	}
+	running := &s.cache.prefetching
+	if running.Swap(true) { // the commit log needs the disk too
+		return
+	}
+	source, file, from, to := s.blockFiles.source, b.key(), w.size, b.size
+	w.size, w.misses = to, 0
+	s.files.background(func() {
+		readThrough(source, file, from, to)
+		running.Store(false)
+	})
+}
+
+// warmth returns the warmth of a block's present file.
+func (b *block) warmth() *warmth {
+	if b.warm.generation != b.generation {
+		b.warm = warmth{generation: b.generation}
+	}
+	return &b.warm
+}
+
+// warmth tells which part of a block's file was read into the page cache.
 type warmth struct {
 	generation uint32
+	misses     uint8 // see PrefetchBlock
 	size       int64
 }
 

@@ -126,6 +126,27 @@ func TestPickerCost(t *testing.T) {
 	}
 }
 
+// Many gets bring their block into the page cache once, unless the stream is too large for it.
+func TestPrefetchBlock(t *testing.T) {
+	fsys := &countedFS{FS: vfs.NewMem()}
+	s := coldStream(t, fsys, Files{Foreground: true}, 4000)
+	defer s.Close()
+	v := someViews(t, s, rand.New(rand.NewPCG(1, 2)), 1, 1, 1)[0]
+	f := func(gets int, most, want int64) {
+		t.Helper()
+		fsys.other.Store(0)
+		for range gets {
+			s.PrefetchBlock(&v, most)
+		}
+		if got := fsys.other.Load(); got != want {
+			t.Errorf("%d gets have read the block %d times", gets, got)
+		}
+	}
+	f(3*prefetchAfter, 1<<20, 0)
+	f(prefetchAfter-1, 1<<30, 0)
+	f(3*prefetchAfter, 1<<30, 1)
+}
+
 // The pending messages of a consumer behave like a map.
 func TestPendingSet(t *testing.T) {
 	seeds.Each(t, 10, func(t *testing.T, seed uint64) {

@@ -117,6 +117,7 @@ func (st *Stream) ReadForGet(views []store.View, done func([]store.Message, erro
 			done(m[:], nil)
 			return
 		}
+		st.prefetchBlock(&views[0])
 	}
 	g := &st.shard.gets
 	j := reads.Job{Views: views, Keep: store.Reusable(views, st.shard.config.Budget.Decoded())}
@@ -132,6 +133,11 @@ func (st *Stream) ReadForGet(views []store.View, done func([]store.Message, erro
 	}
 	j.Failure, j.Done = &r.failure, r.finish
 	st.read(j, st.doFirst)
+}
+
+// prefetchBlock brings a block with many gets into the page cache, if the whole stream would fit there.
+func (st *Stream) prefetchBlock(v *store.View) {
+	st.asset.Messages.PrefetchBlock(v, st.shard.config.Budget.Free()/2)
 }
 
 // scrubTimeout is the time for which a get waits for the scrub of a damaged block.

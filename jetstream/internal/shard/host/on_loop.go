@@ -189,6 +189,7 @@ func (st *Stream) readNow(in *port.Incoming, seq store.Seq) bool {
 	if !ok || !v.Separate() || st.asset.Messages.Missed(&v) {
 		return false
 	}
+	st.prefetchBlock(&v)
 	s := st.shard
 	request := port.Incoming{Loop: in.Loop, Subject: bytes.Clone(in.Subject), Reply: bytes.Clone(in.Reply), Payload: bytes.Clone(in.Payload)}
 	size := int64(v.Size() + bufBytes)
