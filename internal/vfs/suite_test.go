@@ -289,7 +289,8 @@ func suiteMap(t *testing.T, fsys FS) {
 	}
 	must(t, err)
 	b := make([]byte, 3)
-	if must(t, m.Read(b, 1)); string(b) != "ell" {
+	must(t, m.Read(b, 1))
+	if string(b) != "ell" {
 		t.Fatalf("mapped %q", b)
 	}
 	wantIs(t, m.Read(b, 2), ErrFault)

@@ -70,7 +70,8 @@ func TestPickerDamage(t *testing.T) {
 		msgs := make([]Message, len(views))
 		failures := Seq(0)
 		new(Picker).Read(views, msgs, nil, nil, func(err error) {
-			if failures++; !errors.Is(err, want) {
+			failures++
+			if !errors.Is(err, want) {
 				t.Fatal(err)
 			}
 		})

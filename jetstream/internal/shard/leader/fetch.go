@@ -99,7 +99,8 @@ func (c *Consumer) Fetch(views []store.View, own bool) {
 	f.views = append(f.views[:0], views...)
 	f.busy = true
 	f.own = own
-	if f.owned = [2]int{0, f.owned[0]}; !own {
+	f.owned = [2]int{0, f.owned[0]}
+	if !own {
 		f.owned[1] = 0
 	}
 	if all := &s.fetches; len(all.waiting) > 0 || all.reading >= s.shared.Budget.Output() {
