@@ -1,6 +1,9 @@
 package manual
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // awaitFinding waits until peregrine status prints a text on each running server of the drill.
 func (d *drill) awaitFinding(text string) {
@@ -9,7 +12,8 @@ func (d *drill) awaitFinding(text string) {
 		select {
 		case <-s.Exited():
 		default:
-			d.RetryShell(fmt.Sprintf("peregrine status %s || test $? = 1", s.Monitor), text)
+			monitor := cmp.Or(s.Monitor, "127.0.0.1:8222") // the harness does not know that of a server in a volume
+			d.RetryShell(fmt.Sprintf("peregrine status %s || test $? = 1", monitor), text)
 		}
 	}
 }
