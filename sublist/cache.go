@@ -65,7 +65,7 @@ type cache struct {
 type layout struct {
 	tags    []uint64 // tags of the lines, in groups of ways
 	lines   []line
-	sources []*sources // beside lines; made at their first use
+	sources []sources // beside lines; made at their first use
 	// evicted is the tag of the subject that each group has evicted last. From
 	// provenEntries on, the cache grows only if such a subject returns. Inboxes are
 	// used once; if they made the cache grow, it would no longer fit into the
@@ -219,7 +219,7 @@ func (c *cache) is(i int, l *list, subject []byte, k *key) bool {
 	e := &c.lines[i]
 	return e.key.first == k.first && e.key.last == k.last && int(e.size) == len(subject) && e.list == l &&
 		(len(subject) <= 16 || e.key.second == k.second && e.key.third == k.third &&
-			(len(subject) <= keySize || c.source(i).hasMiddle(subject)))
+			(len(subject) <= keySize || c.hasMiddle(i, subject)))
 }
 
 // holds reports whether the result of line i, which belongs to l, is still right.

@@ -30,12 +30,13 @@ type source struct {
 }
 
 // sources are those of neighbouring lines. A loop allocates them one by one, because it has
-// no time to allocate, in one turn, all that a cache needs.
-type sources [sourcesEach]source
+// no time to allocate, in one turn, all that a cache needs. With a pointer to an array, the check for nil would read
+// another line of the processor's cache.
+type sources []source
 
 const sourcesEach = 64
 
-func newSources() *sources { return (*sources)(written(make([]source, sourcesEach))) }
+func newSources() sources { return written(make([]source, sourcesEach)) }
 
 // source returns the source of a line that is or was in use.
 func (c *cache) source(i int) *source { return &c.sources[i/sourcesEach][i%sourcesEach] }
@@ -48,8 +49,9 @@ func (e *source) subject(size int) string {
 	return view(e.long)
 }
 
-// hasMiddle compares the bytes of s that its key leaves out. s has the length of the line's subject, which exceeds keySize.
-func (e *source) hasMiddle(s []byte) bool {
+// hasMiddle compares the bytes of s that its key leaves out. s has the length of the subject of line i, which exceeds keySize.
+func (c *cache) hasMiddle(i int, s []byte) bool {
+	e := c.source(i)
 	n := len(s)
 	if n > inlineText {
 		return string(e.long) == string(s)

@@ -21,7 +21,7 @@ func (c *cache) start() {
 func newLayout(n int) layout {
 	return layout{
 		tags: written(make([]uint64, n)), lines: written(make([]line, n)), evicted: written(make([]uint64, n/ways)),
-		sources: make([]*sources, (n+sourcesEach-1)/sourcesEach),
+		sources: make([]sources, (n+sourcesEach-1)/sourcesEach),
 	}
 }
 
