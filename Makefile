@@ -362,6 +362,11 @@ bench-wide: build reference ## CPU time of hundreds of everyday operations, with
 	@cd benchmarks && $(BUILD) -o "$(abspath $(BIN))/bench-wide" ./cmd/wide
 	@$(BIN)/bench-wide -peregrine $(PEREGRINE) -reference $(REFERENCE) -dir $(BIN) -svg $(BIN)/wide.svg $(ARGS)
 
+.PHONY: bench-slowdisk
+bench-slowdisk: build reference ## disk writes in a row for each operation, on mock cloud volumes (needs root on Linux; ARGS="-delay 20ms"; ARGS=-h lists all)
+	@cd benchmarks && $(BUILD) -o "$(abspath $(BIN))/bench-slowdisk" ./cmd/slowdisk
+	@$(BIN)/bench-slowdisk -peregrine $(PEREGRINE) -reference $(REFERENCE) -dir $(BIN) $(ARGS)
+
 .PHONY: bench-store
 bench-store: build ## the storage engine against the disk of DIR (default bin/bench), ARGS="--only append"
 	@mkdir -p $(BIN)/bench

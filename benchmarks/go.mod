@@ -6,6 +6,7 @@ replace peregrine => ../
 
 require (
 	github.com/eclipse/paho.mqtt.golang v1.5.2
+	github.com/hanwen/go-fuse/v2 v2.12.1
 	github.com/nats-io/jwt/v2 v2.10.0
 	github.com/nats-io/nats.go v1.56.0
 	github.com/nats-io/nkeys v1.0.0
