@@ -37,6 +37,7 @@ var layers = [][]string{
 	{"jetstream", "internal/formats", "internal/seams/drive"},
 	{"jetstream/engine"},
 	{"jetstream/store", "jetstream/commitlog", "jetstream/internal/base/clock", "jetstream/internal/base/nanos"},
+	{"jetstream/internal/base/gather"},
 	{"internal/delivery"},
 	{"account"},
 	{"loop"},

@@ -11,6 +11,7 @@ const lingerTime = time.Millisecond
 type lingering struct {
 	lazy   bool          // the library handles a lazy proposal now
 	prompt bool          // the frames leave at the end of this step
+	held   bool          // see Hold
 	sendBy time.Duration // 0: nothing lingers
 }
 
@@ -22,6 +23,9 @@ func (r *Replica) ProposeLazily(data []byte) (Index, error) {
 	return r.Propose(data)
 }
 
+// Hold suspends the time limit of lingering entries, or applies it again. The caller bounds the time of a hold.
+func (s *Shard) Hold(held bool) { s.held = held }
+
 // Hurry makes the next step send all entries.
 func (s *Shard) Hurry() { s.prompt = true }
 
@@ -29,13 +33,15 @@ func (s *Shard) Hurry() { s.prompt = true }
 func (s *Shard) Lingering() bool { return s.sendBy != 0 && !s.prompt }
 
 // mayLinger reports whether a message on the lane of entries may wait. A commit index may wait if another one will follow.
+// During a hold, so may the probe after a tick, which would otherwise send the held entries.
 func (s *Shard) mayLinger(b *body) bool {
-	return b.kind == kindAppend && (s.lazy || (b.flag && b.commit < b.index))
+	probes := s.repairing && len(b.entries) == 0
+	return b.kind == kindAppend && (s.lazy || (b.flag && b.commit < b.index) || (s.held && probes))
 }
 
 // flush sends the frames that are due.
 func (s *Shard) flush() {
-	due := s.prompt || (s.sendBy != 0 && s.now >= s.sendBy)
+	due := s.prompt || (s.sendBy != 0 && s.now >= s.sendBy && !s.held)
 	kept := s.unsent[:0]
 	for _, p := range s.unsent {
 		s.sendFrame(p, LaneControl)

@@ -33,3 +33,25 @@ func TestLazyEntriesShareAFrame(t *testing.T) {
 		t.Errorf("%d of %d entries are committed, and a follower knows %d", r.commit, r.Tip(), c.replicas[1][0].commit)
 	}
 }
+
+// Ticks and their probes do not send held entries.
+func TestHeldEntriesOutlastTicks(t *testing.T) {
+	c := newTrio(t, 1)
+	c.run(1000 * ms)
+	shard, leader, follower := c.members[0].shard, c.replicas[0][0], c.replicas[1][0]
+	shard.Hold(true)
+	index, err := leader.ProposeLazily([]byte("a"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ticks := shard.Stats().Ticks
+	c.run(600 * ms)
+	if ticks = shard.Stats().Ticks - ticks; ticks == 0 || follower.tail.last() >= index {
+		t.Errorf("after %d ticks, a follower has entry %d of %d", ticks, follower.tail.last(), index)
+	}
+	shard.Hold(false)
+	c.run(10 * ms)
+	if leader.commit != index {
+		t.Errorf("%d of %d entries are committed", leader.commit, index)
+	}
+}

@@ -225,7 +225,7 @@ func (s *Shard) next() time.Duration {
 		return s.now
 	}
 	next := s.exchangeAt
-	if s.sendBy != 0 {
+	if s.sendBy != 0 && !s.held {
 		next = min(next, s.sendBy)
 	}
 	if len(s.busy) > 0 {

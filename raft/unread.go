@@ -21,10 +21,10 @@ func (r *Replica) MarkUnread() {
 	u.to = r.tip.index
 }
 
-// omitsCommit reports whether a commit index would commit only unread entries on a follower.
+// omitsCommit reports whether a commit index would commit only unread entries on a follower, and few enough for LacksOnly.
 func (r *Replica) omitsCommit(f *follower, commit Index) bool {
 	u := r.lead.unread
-	return u.from <= f.told && commit <= u.to
+	return u.from <= f.told && commit <= u.to && r.tip.index <= f.told+lackedMax
 }
 
 // omitsBeat reports whether a tick has nothing to ask a follower: it has confirmed the last entry since the tick before.
@@ -35,7 +35,7 @@ func (r *Replica) omitsBeat(f *follower) bool {
 }
 
 // lackedMax bounds the entries that LacksOnly examines.
-const lackedMax = 8
+const lackedMax = 64
 
 // LacksOnly reports whether a follower holds its leader's entries up to index, and ignorable is true for each one that the
 // machine lacks. index must be above Tip. data is borrowed.

@@ -9,8 +9,8 @@ import (
 
 // startActors is startGoroutines for a simulation.
 func (l *Log) startActors(s step.Scheduler) timer {
-	committer := &loopActor{bell: l.commit, work: l.Step, awake: true}
-	preparer := &loopActor{bell: l.preparer, work: l.Prepare, awake: true}
+	committer := &loopActor{bell: l.commit, work: l.Step, wakeAt: &l.wakeAt, awake: true}
+	preparer := &loopActor{bell: l.preparer, work: l.Prepare, wakeAt: new(int64), awake: true}
 	t := &timerActor{now: s.Now, at: step.Never, fire: l.onTimer}
 	s.Add(step.Actor{Name: "log committer", Blocks: true, Due: committer.due, Step: committer.step})
 	s.Add(step.Actor{Name: "log preparer", Blocks: true, Due: preparer.due, Step: preparer.step})
@@ -28,11 +28,20 @@ func (l *Log) startActors(s step.Scheduler) timer {
 type loopActor struct {
 	bell    *park.Bell
 	work    func() bool
+	wakeAt  *int64
 	awake   bool // it is in a step, or its last step found work
 	stopped bool // the bell no longer wakes it
 }
 
-func (a *loopActor) due() int64 { return step.If(a.awake || (!a.stopped && a.bell.Rung())) }
+func (a *loopActor) due() int64 {
+	switch {
+	case a.awake || (!a.stopped && a.bell.Rung()):
+		return step.Ready
+	case a.stopped || *a.wakeAt == 0:
+		return step.Never
+	}
+	return *a.wakeAt
+}
 
 func (a *loopActor) step(int64) {
 	if !a.awake {

@@ -14,6 +14,10 @@ type Batch struct {
 	// reserved for records which help the log to shrink: those of checkpoints,
 	// and forwarded ones.
 	Urgent bool
+	// Lazy means that nobody waits for the records. On a slow disk, they may then wait for those of a later batch, see Log.Hurry.
+	Lazy bool
+	// Callers is the number of clients whose answers wait for the records. On a slow disk, the next write may wait for their return.
+	Callers int
 
 	entries []entry
 	hashed  int    // number of hashed entries
@@ -131,6 +135,7 @@ func (b *Batch) Reset() {
 	clear(b.directs)
 	b.directs = b.directs[:0]
 	b.bytes, b.direct, b.first, b.end, b.Urgent = 0, 0, 0, 0, false
+	b.Lazy, b.Callers = false, 0
 }
 
 // hash hashes the entries that have no hash yet.

@@ -59,6 +59,7 @@ type core struct {
 
 	prepare preparing
 	round   round
+	pace    pace
 	stats   Stats
 }
 
@@ -75,6 +76,7 @@ type batchBuffer struct {
 	direct  int // bytes that those write
 	slot    int // its slot in the staging file
 	staged  int // bytes of header and records in that slot
+	batchPace
 
 	// copying counts the writers that copy payloads to memory without the lock. It rises only with the lock, and only for
 	// the open batch. It is nil before the first batch.
@@ -257,6 +259,7 @@ func (c *core) beginBatch(s *segment) {
 	o.segment, o.off = s, s.next
 	o.header = batchHeader{epoch: c.epoch, base: c.base, prev: c.end, chain: c.chain}
 	o.used, o.count = batchHead, 0
+	o.batchPace = batchPace{queued: c.busy}
 	c.chain = o.header.seed(s.bind, s.next)
 	c.end = at(s.number, s.next+batchHead)
 }
@@ -298,7 +301,7 @@ func (c *core) roll(need int64, urgent bool) *segment {
 		return nil
 	}
 	c.ready = nil
-	s.raw = s.filled < s.size && c.flood > 0 // without a flood, another segment would be a waste
+	s.raw = s.filled < s.size && c.replacesRaw()
 	c.live = append(c.live, s)
 	c.prepare.retryAt = 0
 	c.stats.Rolls++
@@ -356,14 +359,6 @@ func (c *core) settle() {
 	}
 }
 
-// A batch of largeBatch bytes shows a heavy load. That lasts for one smaller batch for each floodBytes of
-// the large ones, and for floodEnds at most. So the one large batch after a pause of the disk changes little.
-const (
-	largeBatch = 32 << 10
-	floodBytes = 512
-	floodEnds  = 1 << 10
-)
-
 // closeBatch ends the collecting batch and swaps the buffers.
 func (c *core) closeBatch() transfer {
 	o := &c.open
@@ -377,12 +372,8 @@ func (c *core) closeBatch() transfer {
 	t := transfer{directs: o.directs, target: s, buf: o.memory[:o.writeBytes()], off: o.off, slot: o.slot, end: at(s.number, o.off+int64(o.used))}
 	t.copying, t.sync = o.copying, c.options.SyncInterval == 0 || c.syncDue
 	c.syncDue = false
+	c.weigh(padded)
 	s.dirty, s.filled = true, max(s.filled, s.next)
-	if padded >= largeBatch {
-		c.flood = min(c.flood+padded/floodBytes, floodEnds)
-	} else if c.flood > 0 {
-		c.flood--
-	}
 
 	c.busy = true
 	c.open, c.flight = c.flight, c.open
@@ -424,6 +415,11 @@ func (c *core) onlyWriter() (only *Writer) {
 		}
 	}
 	return only
+}
+
+// refuses reports whether a writer waits for room.
+func (c *core) refuses() bool {
+	return slices.ContainsFunc(c.writers, func(w *Writer) bool { return w.waiting })
 }
 
 // room tells refused writers to try again.

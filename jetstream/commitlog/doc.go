@@ -33,7 +33,7 @@
 //	   │ no room                                 Prepare: next segment
 //	   └──▶ ErrFull … Room
 //
-// A batch closes when the sync of the batch before it returns; there is no timer. Append
+// A batch closes when the sync of the batch before it returns. Only on a slow disk, it may wait briefly (pace.go). Append
 // answers ErrFull when the batch is full or the log has reached LiveBytesMax, and publishers
 // are then not read. Urgent batches, which help the log to shrink, are accepted beyond that.
 //

@@ -19,6 +19,7 @@ type Log struct {
 	committed atomic.Uint64
 	synced    atomic.Uint64
 	prepared  atomic.Uint64          // segments that were made ready, see Progress
+	latency   atomic.Int64           // copy of core.pace.latency
 	alone     atomic.Pointer[Writer] // see Alone; changed with mu
 
 	mu      sync.Mutex // guards core, damages, closing, doubt
@@ -42,6 +43,7 @@ type Log struct {
 	armed    time.Duration // with mu: the setting of the running timer; 0: none runs
 	batches  uint64        // with mu: number of batches when the timer was armed
 	events   []event       // belongs to the caller of Step
+	wakeAt   int64         // belongs to the caller of Step: copy of core.pace.wakeAt
 	again    *transfer     // with mu: a transfer that found no disk space
 	retry    bool          // with mu: there may be disk space again
 
@@ -134,6 +136,7 @@ func (w *Writer) reserve(b *Batch) (room []byte, copying *sync.WaitGroup, err er
 	l.alone.Store(nil)
 	if err = l.core.append(w, b); err == nil && b.bytes > 0 {
 		l.noteAppend()
+		l.noteCallers(b)
 		o := &l.core.open
 		room = o.memory[o.used-b.bytes : o.used]
 		switch {
@@ -157,7 +160,7 @@ func (w *Writer) reserve(b *Batch) (room []byte, copying *sync.WaitGroup, err er
 // wake wakes the goroutines that have work. The caller holds the lock.
 func (l *Log) wake() {
 	c := l.core
-	if !c.busy && (c.batchDue() || c.leaves() || c.syncDue || c.settleDue || len(c.events) > 0) {
+	if !c.busy && ((c.batchDue() && !l.sleepsOn()) || c.leaves() || c.syncDue || c.settleDue || len(c.events) > 0) {
 		l.commit.Ring()
 	}
 	if c.taskDue() {
@@ -207,7 +210,12 @@ func (l *Log) Sync() {
 // returns false if there was nothing to do. Only one Step may run at a time.
 func (l *Log) Step() bool {
 	l.mu.Lock()
-	t, ok := l.core.next()
+	var t transfer
+	var ok bool
+	if !l.beginStep() {
+		t, ok = l.core.next()
+	}
+	l.wakeAt = l.core.pace.wakeAt
 	if ok && t.buf != nil {
 		l.noteFlight()
 	}
@@ -215,7 +223,8 @@ func (l *Log) Step() bool {
 		t, ok, l.again = *l.again, true, nil
 	}
 	l.retry = false
-	if ok && t.buf != nil && len(t.directs) == 0 && l.files.staging == nil { // Directs may have to wait for disk space, staged records wait for nothing
+	// Directs may have to wait for disk space, and staged records wait for nothing. On a slow disk, the log times the callers.
+	if ok && t.buf != nil && len(t.directs) == 0 && l.files.staging == nil && l.core.pace.latency == 0 {
 		l.alone.Store(l.core.onlyWriter())
 	}
 	told := l.takeEvents()
@@ -227,7 +236,9 @@ func (l *Log) Step() bool {
 	if t.buf != nil {
 		t.copying.Wait()
 	}
+	begun := l.now()
 	err := l.timedTransfer(t)
+	ended := l.now()
 	if s := l.files.staging; s != nil && err == nil && t.buf != nil {
 		s.reset(t.slot)
 	}
@@ -240,6 +251,9 @@ func (l *Log) Step() bool {
 		return told
 	}
 	l.alone.Store(nil)
+	if err == nil {
+		l.noteTransfer(t, begun, ended)
+	}
 	l.core.done(t, err)
 	if l.core.flood > 0 {
 		l.files.hurry.Store(true)

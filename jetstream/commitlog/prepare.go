@@ -157,7 +157,7 @@ func (c *core) makeDue() bool {
 		return c.large(c.ready) && c.shrinking() && !c.waits()
 	}
 	active := c.active()
-	return !c.waits() && (p.starved || active.next > active.size/2 || c.leaving())
+	return !c.waits() && (p.starved || active.next > active.size/2 || c.leaving() || c.hurries())
 }
 
 // nextSize returns the size of the next segment. It grows when the log has several

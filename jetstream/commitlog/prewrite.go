@@ -1,6 +1,11 @@
 package commitlog
 
-import "peregrine/internal/vfs"
+import (
+	"time"
+
+	"peregrine/internal/vfs"
+	"peregrine/jetstream/internal/base/gather"
+)
 
 // A sync is slow in space that was never written, because the file system then changes its metadata. So the
 // preparer fills the ready segment with zeros. A sync of the log also waits for the zeros that the disk is
@@ -10,6 +15,46 @@ import "peregrine/internal/vfs"
 //	ready                       made │ piece │ … │ piece, sync
 //
 // Only the ready segment gets zeros, and it cannot become active during a piece (I9).
+//
+// A flood gains nothing from zeros. On a slow disk, a change of the metadata costs up to two further writes in a row. There, only
+// batches that the bandwidth limits are a flood, and the preparer hurries if the active segment ends soon or has no zeros.
+
+// A batch of largeBatch bytes shows a flood. That lasts for one smaller batch for each floodBytes of
+// the large ones, and for floodEnds at most. So the one large batch after a pause of the disk changes little.
+const (
+	largeBatch = 32 << 10
+	floodBytes = 512
+	floodEnds  = 1 << 10
+	floodQuiet = 100 * time.Millisecond // on a slow disk, a flood also ends after about this time
+
+	// prepareWrites is a generous estimate of the writes in a row that a filled segment takes.
+	prepareWrites = 64
+)
+
+// weigh classifies the open batch, which is about to be written with that size.
+func (c *core) weigh(size int) {
+	o := &c.open
+	p := &c.pace
+	p.recent = max(int64(size), p.recent-p.recent/8)
+	o.typical = size < largeBatch/2 && c.flood == 0 && o.off+int64(size) <= o.segment.filled
+	o.heavy = size >= largeBatch && (p.latency == 0 || (o.queued && size >= gather.Bytes(p.latency)))
+	if o.heavy {
+		c.flood = min(c.flood+size/floodBytes, floodEnds)
+	} else if c.flood > 0 {
+		c.flood--
+	}
+}
+
+// replacesRaw reports whether a segment that becomes active without all its zeros should be left for a filled one under a light load.
+func (c *core) replacesRaw() bool {
+	return c.flood > 0 || (c.pace.latency > 0 && !c.prepare.fillRefused)
+}
+
+// hurries reports whether a slow disk needs the next segment, with its zeros, as soon as possible.
+func (c *core) hurries() bool {
+	s := c.active()
+	return c.pace.latency > 0 && c.flood == 0 && !c.tight && (c.leaving() || s.size-s.next < prepareWrites*c.pace.recent)
+}
 
 // A piece is a 32nd of its segment, within these bounds.
 const (
@@ -34,7 +79,7 @@ func (c *core) fillDue() bool {
 	if s == nil || s.filled >= s.size || c.flood > 0 || c.prepare.starved || c.prepare.fillRefused {
 		return false
 	}
-	return c.active().next >= c.prepare.fillAt || c.leaving()
+	return c.active().next >= c.prepare.fillAt || c.leaving() || (c.hurries() && c.prepare.fillAt != segmentMax)
 }
 
 // beginFill returns the end of the next piece, and spreads the other pieces over the rest of the active segment.
@@ -42,6 +87,9 @@ func (c *core) beginFill() int64 {
 	s, active := c.ready, c.active()
 	left := s.size - s.filled
 	piece := min(max(vfs.AlignUp(s.size/32), pieceMin), pieceMax, left)
+	if c.hurries() {
+		piece = min(vfs.AlignUp(max(piece, 2*c.pace.recent, int64(gather.Bytes(c.pace.latency)))), left)
+	}
 	c.prepare.filling = true
 	c.prepare.fillAt = active.next + (active.size-active.size/16-active.next)*piece/left
 	return s.filled + piece

@@ -24,16 +24,16 @@ func (l *Log) startGoroutines() timer {
 			l.openAsync()
 			defer l.closeAsync()
 			close(opened)
-			l.loop(l.commit, l.Step)
+			l.loop(l.commit, l.Step, &l.wakeAt)
 		})
 	})
 	<-opened
-	running.Go(func() { l.loop(l.preparer, l.Prepare) })
+	running.Go(func() { l.loop(l.preparer, l.Prepare, new(int64)) })
 	return park.AfterFunc(time.Hour, l.onTimer)
 }
 
-// loop works until there is nothing to do, and then waits for the bell.
-func (l *Log) loop(b *park.Bell, work func() bool) {
+// loop works until there is nothing to do, and then waits for the bell, or until the time that work has set in wakeAt.
+func (l *Log) loop(b *park.Bell, work func() bool, wakeAt *int64) {
 	for {
 		for work() {
 			b.Continues()
@@ -41,7 +41,11 @@ func (l *Log) loop(b *park.Bell, work func() bool) {
 		if l.stop.Load() {
 			return
 		}
-		b.Wait()
+		if *wakeAt == 0 {
+			b.Wait()
+		} else {
+			b.WaitFor(time.Duration(max(*wakeAt-l.now(), 1)))
+		}
 	}
 }
 

@@ -114,13 +114,8 @@ func (c *core) batchDue() bool {
 	if o.used == 0 {
 		return false
 	}
-	if o.staged < o.used || o.used >= min(c.stagedMax/stagedPart, c.options.QueueBytes) || c.syncDue || c.leaving() {
+	if o.staged < o.used || o.used >= min(c.stagedMax/stagedPart, c.options.QueueBytes) || c.syncDue || c.leaving() || c.refuses() {
 		return true
-	}
-	for _, w := range c.writers {
-		if w.waiting {
-			return true
-		}
 	}
 	n := len(c.live)
 	return n > 1 && c.live[n-2].dirty // that segment cannot be released before its sync

@@ -47,6 +47,7 @@ type ConsumerAsset struct {
 
 	stream   *StreamAsset
 	key      uint64    // names the consumer within its group; 0 without a group
+	watcher  bool      // see Group.CreateWatcher
 	activity *[2]int64 // see Group.KeepActivity; nil: none
 }
 
@@ -141,6 +142,9 @@ func (a *asset) Append(kind uint8, head, body []byte) {
 	if a.owner != nil {
 		a.shard.add(a.owner, commitlog.Kind(kind), head, body)
 		a.marked = a.shard.mark
+		if a.stream == nil {
+			a.shard.pace.lazyRecords++
+		}
 		if erases(kind) {
 			a.shard.forgets.marked = a.marked
 		}

@@ -16,9 +16,12 @@ import (
 //	                   interval, only if the publishers do not wait for each acknowledgement
 //	from directLeast   in a run, if the publishers do not wait for each acknowledgement
 //	smaller ones       in shared chunks, during a flood; the store sets their least size
+//
+// On a slow disk, a lone message always goes to the log.
 type directChoice struct {
 	fixed bool // StreamOptions.DirectBytes decides alone
 	run   int  // bytes of recent messages from directLeast on, less those of smaller ones
+	large Mark // see Shard.isLoneOnSlowDisk
 
 	// A flood begins when floodChunks chunks of a stream arrive before the first of their messages is durable. An fsync of
 	// the stream's file then costs less than a second write.
@@ -54,12 +57,25 @@ func (a *asset) TakesDirect(size int) bool {
 	switch {
 	case !a.stream.mayWriteDirectly():
 		return false
-	case c.fixed || size >= directAlways:
+	case c.fixed:
+		return true
+	case s.isLoneOnSlowDisk(&c.large):
+		return false
+	case size >= directAlways:
 		return true
 	case c.run < directRun:
 		return false
 	}
 	return a.marked > s.durable || (size >= directBulk && s.engine.options.Log.SyncInterval <= 0)
+}
+
+// isLoneOnSlowDisk reports whether the disk is slow, and the previous large record of a stream is durable. A direct write would make
+// the publisher wait for four writes in a row: the message, two for the new size of its file, and the log. It sets previous to
+// the mark of the next record.
+func (s *Shard) isLoneOnSlowDisk(previous *Mark) bool {
+	lone := *previous <= s.durable
+	*previous = s.mark + 1
+	return lone && s.engine.log.Latency() > 0
 }
 
 // mayWriteDirectly reports whether the stream has its folder, and its checkpoints keep up. Only a full log makes

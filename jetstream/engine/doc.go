@@ -37,6 +37,7 @@
 //
 //	replicator      runs the groups, which see the shard only as a groupHost   replicator*.go, group*.go
 //	earlyWrites     has large messages written beside the log                  early.go
+//	logPacer        tells the log who waits for a batch                        pace.go
 //	folderMaker     makes the folders of new streams                           folder.go
 //	catalogSaver    writes the catalog's files                                 work.go
 //	memoryBalancer  keeps caches within their budgets                          memory.go
@@ -162,6 +163,8 @@
 //     not wait for each acknowledgement
 //   - from 30 KiB on: after 4 MiB of such messages, if the publisher does not wait for each acknowledgement
 //   - from 8 KiB on: while 512 KiB of such messages await their acknowledgements in one stream; not with sync_interval
+//
+// On a slow disk (commitlog.Log.Latency), the first three rules also need an earlier large message that awaits its acknowledgement.
 //
 // With replicas, messages of 8 KiB or more on average are written once when 256 KiB of them arrive together, and then while that goes
 // on. Until the next checkpoint, damage of such a message counts as damage of the log, so the server

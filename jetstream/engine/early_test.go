@@ -42,7 +42,7 @@ func TestLargeMessageHoldsUpNoOtherShard(t *testing.T) {
 	for i, s := range e.Shards() {
 		made := make(chan error)
 		s.Do(func(s *Shard) {
-			s.CreateStream(nil, StreamOptions{}, func(st *StreamAsset, err error) { streams[i] = st; made <- err })
+			s.CreateStream(nil, StreamOptions{DirectBytes: directAlways}, func(st *StreamAsset, err error) { streams[i] = st; made <- err })
 		})
 		must(t, <-made)
 	}

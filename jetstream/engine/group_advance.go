@@ -43,6 +43,7 @@ func (g *Group) advance(now int64) {
 	if g.long != nil {
 		g.continueLong()
 	}
+	g.countCallers()
 	g.propose()
 	g.watchLingering()
 	if g.state == groupStopping {

@@ -101,7 +101,7 @@ type consumerLog ConsumerAsset
 
 func (l *consumerLog) Append(kind uint8, head, body []byte) {
 	if !l.removed {
-		l.stream.group.content.capture(l.key, kind, head, body)
+		l.stream.group.captureOf((*ConsumerAsset)(l), kind, head, body)
 	}
 }
 
@@ -132,19 +132,22 @@ func (c *groupContent) removeConsumer(i int) {
 	c.consumers = slices.Delete(c.consumers, i, i+1)
 }
 
-// createConsumer is Shard.CreateConsumer for a group.
-func (g *Group) createConsumer(meta []byte) (*ConsumerAsset, error) {
+// createConsumer is Shard.CreateConsumer for a group, or CreateWatcher.
+func (g *Group) createConsumer(meta []byte, watcher bool) (*ConsumerAsset, error) {
 	c := g.content
 	if !c.live {
 		return nil, cmp.Or(g.err, raft.ErrNotLeader)
 	}
-	c.capture(c.nextKey, recordMeta, nil, meta)
-	return c.addConsumer(c.nextKey, meta), nil
+	x := c.addConsumer(c.nextKey, meta)
+	x.watcher = watcher
+	g.captureOf(x, recordMeta, nil, meta)
+	return x, nil
 }
 
 func (g *Group) updateConsumer(x *ConsumerAsset) {
 	if !x.removed {
-		g.content.capture(x.key, recordMeta, nil, x.meta)
+		x.watcher = false
+		g.captureOf(x, recordMeta, nil, x.meta)
 		g.host.saveConsumer(x)
 	}
 }
@@ -152,7 +155,7 @@ func (g *Group) updateConsumer(x *ConsumerAsset) {
 func (g *Group) deleteConsumer(x *ConsumerAsset) {
 	c := g.content
 	if i, found := c.find(x.key); found && c.consumers[i] == x {
-		c.capture(x.key, recordDelete, nil, nil)
+		g.captureOf(x, recordDelete, nil, nil)
 		c.removeConsumer(i)
 	}
 }
@@ -169,7 +172,7 @@ func (g *Group) KeepActivity(x *ConsumerAsset, delivery, ack int64) {
 		r := g.memory
 		x.setActivity(delivery, ack)
 		r.scratch = x.appendActivity(r.scratch[:0])
-		g.content.capture(x.key, recordActivity, nil, r.scratch)
+		g.captureOf(x, recordActivity, nil, r.scratch)
 	}
 }
 

@@ -14,7 +14,8 @@ import (
 //	an entry with two chunks of messages    begins a flood
 //	an entry with a quarter of a chunk      is written directly in a flood, which ends after floodEntries smaller entries
 //
-// The messages must average at least a sixteenth of a chunk, which is 8 KiB. With smaller ones, the CPU is the limit.
+// The messages must average at least a sixteenth of a chunk, which is 8 KiB. With smaller ones, the CPU is the limit. On a slow
+// disk, the entry of a lone message stays whole.
 //
 // Shape of the record: length of raft's head (uvarint) | that head | the short entry.
 
@@ -24,6 +25,7 @@ type directEntries struct {
 	flood     int  // number of entries until the flood ends
 	proposing bool // raft is handling this replica's own proposal
 	marked    Mark // of the newest short entry
+	large     Mark // see Shard.isLoneOnSlowDisk
 	bytes     int  // of such entries since the last checkpoint began
 }
 
@@ -69,6 +71,9 @@ func (g *Group) logShort(head, entry []byte) Mark {
 	}
 	offsets, bytes := messagesOf(entry)
 	if bytes < least || (d.least == 0 && bytes < len(offsets)*(chunk/16)) {
+		return 0
+	}
+	if d.least == 0 && g.host.isLoneOnSlowDisk(&d.large) && len(offsets) == 1 {
 		return 0
 	}
 	var directs []directChunk

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"time"
+
 	"peregrine/internal/base/memory"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -54,6 +56,10 @@ type hostLog interface {
 	// appendRecord logs a record of raft, and returns its mark. size is that of the record before it was made short.
 	appendRecord(g *Group, kind commitlog.Kind, head, body []byte, directs []directChunk, size int) Mark
 	takesShortEntries() bool
+	isLoneOnSlowDisk(previous *Mark) bool
+	latency() time.Duration // see commitlog.Log.Latency
+	// holdEntries keeps lingering entries back during this step, and asks for a step at a time.
+	holdEntries(until int64)
 	// proposeLazily proposes an entry whose record may wait for later ones, if all records before it may.
 	proposeLazily(replica *raft.Replica, piece []byte) (raft.Index, error)
 	syncedMark() Mark

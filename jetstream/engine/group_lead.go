@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"peregrine/jetstream/internal/base/gather"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )
@@ -13,7 +14,8 @@ type leadership struct {
 	term     raft.Term
 	open     []byte // the entry that collects records; nil: there are none
 	flags    byte   // of open
-	watcher  uint64 // the key of a consumer in open, see MarkWatcher; 0: none
+	callers  int    // that wait for open
+	opened   Mark   // before the first record of open
 	steps    uint64 // of the store at the last proposal
 	deferred bool   // a step has ended in the middle of a call of the store, with open records
 	mark     Mark   // number of captured records
@@ -22,6 +24,8 @@ type leadership struct {
 	notable  Mark       // of the newest record that is more than a message, see markUnread
 	inFlight []proposal // not committed, oldest first
 	backlog  backlog
+
+	gathering gather.Callers
 }
 
 // proposal is the last entry of the records up to a mark.
@@ -31,12 +35,14 @@ type proposal struct {
 	round bool // it does not linger, so it ends a round of replication
 	bytes int
 	at    int64 // Unix nanoseconds
+
+	callers int
 }
 
 // expiryRetry is the time after which a leader that may not write tries again to remove expired messages.
 const expiryRetry = int64(20e6)
 
-// Mark returns the number of the group's changes on this server. Output that has seen the stream or a
+// Mark returns the number of the group's changes on this server, without those of watchers. Output that has seen the stream or a
 // consumer may leave when Safe has reached the Mark of that moment within the same leadership.
 func (g *Group) Mark() Mark { return g.mark }
 
@@ -75,6 +81,7 @@ func (c *groupContent) capture(owner uint64, kind uint8, head, body []byte) {
 	}
 	if g.open == nil {
 		g.open = beginEntry(g.memory.buffer(), c.messages.Identity())
+		g.opened = g.mark - 1
 		g.touch()
 	}
 	g.open = appendRecord(g.open, owner, kind, head, body)
@@ -153,11 +160,11 @@ func (g *Group) propose() {
 		g.noteErasure()
 	}
 	g.markUnread()
-	if g.changesOnlyWatcher() {
+	if g.changesOnlyWatchers() {
 		g.raft.MarkUnread()
 	}
 	g.content.reach = Reach{Term: g.term, Index: index}
-	g.inFlight = append(g.inFlight, proposal{index, g.mark, !lazy, len(g.open), g.host.now()})
+	g.inFlight = append(g.inFlight, proposal{index, g.mark, !lazy, len(g.open), g.host.now(), g.callers})
 	g.backlog.uncommitted += len(g.open)
 	if lazy {
 		g.touch()
@@ -169,7 +176,7 @@ func (g *Group) dropOpen() {
 	g.memory.recycle(g.open)
 	g.open = nil
 	g.flags = 0
-	g.watcher = 0
+	g.callers = 0
 	g.deferred = false
 }
 
@@ -207,6 +214,9 @@ func (m *groupMachine) Release(committed raft.Index, confirmed raft.Round) {
 	for ; n < len(g.inFlight) && g.inFlight[n].index <= committed; n++ {
 		g.safe = g.inFlight[n].mark
 		g.backlog.committed(g.inFlight[n], g.host.now())
+	}
+	if n > 0 {
+		g.expectCallers(g.inFlight[:n])
 	}
 	g.inFlight = slices.Delete(g.inFlight, 0, n)
 	g.app.Release(g.safe, confirmed)

@@ -5,6 +5,7 @@ import "peregrine/raft"
 // A round of replication costs as much as a few hundred messages, whatever its size: a frame and an fsync for each replica. So a shard
 // minimizes the number of rounds. It adds the turns of a burst to one entry, and entries that cannot speed up any output linger, in raft's
 // frames and in the shard's batch for the log. They are sent with the next entry that does not linger, or after a millisecond.
+// On slow disks, they may also wait for callers, see group_gather.go.
 
 const (
 	// A step runs up to burstTurns turns, until its entries have burstBytes.
@@ -14,17 +15,14 @@ const (
 	roundsMax = 2
 )
 
-// awaiter is a GroupApp that knows what its output waits for. The entries of other applications never linger.
-type awaiter interface {
-	// Awaited returns the highest mark that held output has needed.
-	Awaited() Mark
-}
-
 // mayLinger reports whether the records after the last round may wait.
 func (g *Group) mayLinger() bool {
 	app, ok := g.app.(awaiter)
 	if !ok || g.host.closing() {
 		return false
+	}
+	if g.gathersUntil() != 0 {
+		return true
 	}
 	rounds := 0
 	sent := g.safe
@@ -57,6 +55,9 @@ func (g *Group) watchLingering() {
 		return
 	}
 	if g.mayLinger() {
+		if until := g.gathersUntil(); until != 0 {
+			g.host.holdEntries(until)
+		}
 		g.touch()
 		return
 	}

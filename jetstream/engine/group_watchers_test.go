@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestOnlyEntriesOfOneWatcherAreAppliedLate(t *testing.T) {
+func TestOnlyEntriesOfWatchersAreAppliedLate(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.create(1)
 	leader := c.commit(1, c.publish(1, 10))
@@ -20,14 +20,17 @@ func TestOnlyEntriesOfOneWatcherAreAppliedLate(t *testing.T) {
 		t.Helper()
 		c.run(time.Second)
 		leader.write(func(g *Group) {
-			g.MarkWatcher(create(g))
+			mark := g.Mark()
+			if _, err := g.CreateWatcher([]byte("w")); err != nil || g.Mark() != mark {
+				t.Errorf("the mark went from %d to %d: %v", mark, g.Mark(), err)
+			}
 			beside(g)
 			leader.awaited = g.Mark()
 			if got, want := changesOnlyConsumers(g.open), g.stored <= g.safe; got != want {
 				t.Errorf("changesOnlyConsumers is %v", got)
 			}
 		})
-		c.run(0)
+		c.run(2 * time.Millisecond)
 		late, index := 0, leader.g.raft.Tip()
 		for _, n := range c.nodes {
 			g := n.replicas[1].g

@@ -29,7 +29,7 @@ func TestUnknownRecordOfAGroupIsALaterVersion(t *testing.T) {
 			c.create(1)
 			c.commit(1, func(g *Group) {
 				c.publish(3, 10)(g)
-				_, err := g.createConsumer([]byte("c"))
+				_, err := g.createConsumer([]byte("c"), false)
 				must(t, err)
 			})
 			c.agree(1)

@@ -111,7 +111,7 @@ func (s *Shard) CreateConsumer(st *StreamAsset, meta []byte) (*ConsumerAsset, er
 // the process, whatever the storage of its stream is. A group stores all its consumers alike.
 func (s *Shard) CreateMemoryConsumer(st *StreamAsset, meta []byte) (*ConsumerAsset, error) {
 	if st.group != nil {
-		return st.group.createConsumer(meta)
+		return st.group.createConsumer(meta, false)
 	}
 	if s.failed != nil {
 		return nil, s.failed

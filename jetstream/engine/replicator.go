@@ -33,6 +33,7 @@ type replicator struct {
 	overdraft       int64      // bytes of records since the log is full
 	urgent          Mark       // of the newest record that may go to a full log
 	lingersTo       Mark       // the records up to this one may wait for later ones; 0: none
+	holdsUntil      int64      // see groupHost.holdEntries; 0: no group holds entries
 	awaitingVersion []func()   // creations that wait for the version of the directory
 	growths         []*growth
 	endMarker       endMarker
@@ -61,6 +62,7 @@ func (r *replicator) start(with Replication) {
 }
 
 func (r *replicator) advance(now int64) {
+	r.holdsUntil = 0
 	list := r.dirty
 	r.dirty, r.spare = r.spare, nil
 	for _, g := range list {
@@ -118,6 +120,7 @@ func (r *replicator) capturedBytes() int { return r.memory.captured }
 
 // stepRaft returns the time until raft has work of its own.
 func (r *replicator) stepRaft(now int64) (wait time.Duration) {
+	r.Raft.Hold(r.holdsUntil != 0)
 	if r.Step != nil {
 		wait = r.Step()
 	} else {

@@ -2,7 +2,9 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"math"
+	"time"
 
 	"peregrine/internal/base/memory"
 	"peregrine/jetstream/commitlog"
@@ -66,6 +68,15 @@ func (h shardHost) appendRecord(g *Group, kind commitlog.Kind, head, body []byte
 func (h shardHost) takesShortEntries() bool {
 	s := h.s
 	return s.sealer == nil && s.failed == nil && !s.closing && !s.refused && !s.relief
+}
+
+func (h shardHost) isLoneOnSlowDisk(previous *Mark) bool { return h.s.isLoneOnSlowDisk(previous) }
+
+func (h shardHost) latency() time.Duration { return h.s.engine.log.Latency() }
+
+func (h shardHost) holdEntries(until int64) {
+	r := &h.s.groups
+	r.holdsUntil = min(cmp.Or(r.holdsUntil, until), until)
 }
 
 func (h shardHost) proposeLazily(replica *raft.Replica, piece []byte) (raft.Index, error) {

@@ -31,7 +31,9 @@ func (r *replicator) writeEndMarker(now int64) {
 	}
 	v.at = now
 	if others+s.mark != v.marks {
+		before := s.mark
 		g.raft.Vouch()
+		s.pace.lazyRecords += int(s.mark - before)
 		v.marks = others + s.mark
 	}
 }

@@ -243,6 +243,11 @@ func (s *Shard) sleep(now int64) time.Duration {
 	if s.wakeAt > 0 {
 		next = min(next, s.wakeAt)
 	}
+	least := time.Millisecond
+	if until := s.groups.holdsUntil; until > 0 {
+		next = min(next, until)
+		least = min(least, time.Duration(max(until-now, 1)))
+	}
 	if s.forgets.at > 0 && s.failed == nil {
 		next = min(next, s.forgets.at)
 	}
@@ -252,5 +257,5 @@ func (s *Shard) sleep(now int64) time.Duration {
 	if c := &s.scrubs; c.at > 0 && !c.running && s.failed == nil {
 		next = min(next, c.at)
 	}
-	return time.Duration(max(next-now, int64(time.Millisecond)))
+	return max(time.Duration(next-now), least)
 }

@@ -91,6 +91,7 @@ type Shard struct {
 	batches []*commitlog.Batch // not taken by the log yet, oldest first; the last one collects records
 	spare   []*commitlog.Batch
 	early   earlyWrites
+	pace    logPacer
 	sharing []func() // see endSharing
 	flights []flight // taken by the log and not on disk, oldest first
 	landed  int      // number of committed batches in flights
@@ -295,9 +296,11 @@ func (s *Shard) Step(now int64) (more bool) {
 	if replicates {
 		s.groups.replicate(now)
 	}
+	s.pace.countCallers(s)
 	if !s.groups.lingers() {
 		s.flush()
 	}
+	s.pace.hurry(s)
 	s.settle(now)
 	s.memory.balance(now)
 	s.clean()
@@ -415,6 +418,7 @@ func (s *Shard) flush() {
 			return
 		}
 		b := s.batches[0]
+		b.Lazy = s.pace.isLazy(s)
 		if s.refused || s.relief {
 			// A full log still accepts urgent batches. They are needed for a
 			// checkpoint to begin, which will free segments.
@@ -439,6 +443,7 @@ func (s *Shard) flush() {
 		if len(s.groups.unplaced) > 0 {
 			s.groups.place(b, s.handed)
 		}
+		s.pace.taken(b, s.handed+1)
 		s.handed += Mark(b.Len())
 		s.early.taken(b.HasDirects(), s.handed)
 		s.wrote(b.Bytes())

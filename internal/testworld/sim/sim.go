@@ -74,6 +74,9 @@ func Run(o Options) Result {
 	if (o.hasQueues() && settings.Servers == 1) || o.mqtt || o.edges { // their checks need every promise
 		settings.SyncInterval = 0
 	}
+	if !o.scarce { // the log paces its writes only on a slow disk
+		settings.WriteTime = virtual.Pick(s.Random("volume"), 0, 0, time.Millisecond)
+	}
 	if o.direct {
 		settings.WriteDirectly(virtual.Pick(s.Random("direct"), 1, 300, 2000))
 	}

@@ -23,6 +23,7 @@ type disk struct {
 	heldUntil int64    // see Node.DelayDisk
 	device    resource // see Scarcity
 	lastRead  vfs.Call
+	volume    volume // see Settings.WriteTime
 
 	endAt  Trigger
 	ending Ending
@@ -113,6 +114,7 @@ func (d *disk) decide(mem *vfs.Mem, c vfs.Call) vfs.Fault {
 	if c.Op != vfs.OpClose && c.Op != vfs.OpSize {
 		d.wait(5*time.Microsecond, 200*time.Microsecond)
 		d.occupy(c)
+		d.awaitVolume(c)
 	}
 	if d.mem != mem {
 		return vfs.Fault{}

@@ -25,6 +25,7 @@ type Settings struct {
 	LaneBytes              int    // that wait for a peer
 	EntryLanes, RaftInbox  int    // connections for entries; memory of entries that wait for the shards; 0: each node draws its own
 	SyncInterval           time.Duration
+	WriteTime              time.Duration // of a cloud volume, see volume; 0: the disk is local
 	BalanceDelay           time.Duration // 0: leaders stay where they are
 	Loops, Shards, Workers int
 	Cipher                 store.Cipher

@@ -185,6 +185,14 @@ func (r *Replica) Awaited() engine.Mark {
 // WritesDirectly lets the engine write large messages only once.
 func (r *Replica) WritesDirectly() bool { return true }
 
+// TakeCallers lets the engine gather the clients that wait for their answers.
+func (r *Replica) TakeCallers() int {
+	if r.log == nil {
+		return 0
+	}
+	return r.barrier.TakeCallers()
+}
+
 // ReadsOnlyAtLeader lets the engine tell followers late that messages are committed.
 func (r *Replica) ReadsOnlyAtLeader() bool {
 	if r.log == nil {

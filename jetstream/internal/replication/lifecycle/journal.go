@@ -73,8 +73,6 @@ type groupJournal struct {
 	log     *groupLog
 	barrier *output.Barrier
 
-	watchers map[engine.ID]*engine.ConsumerAsset // created in this leadership
-
 	lastSeq  store.Seq   // at the last call of DeliveryMark
 	lastMark output.Mark // covers the record of lastSeq
 }
@@ -83,24 +81,11 @@ func (j *groupJournal) Barrier() *output.Barrier { return j.barrier }
 func (j *groupJournal) ReadMark() output.Mark    { return output.Mark(j.group.Mark()) }
 
 func (j *groupJournal) DefineConsumer(e *replica.ConsumerEntry) (*engine.ConsumerAsset, error) {
+	if replica.IsWatcher(&e.Config) {
+		return j.DefineWatcher(e)
+	}
 	defer j.awaitCatalog(j.group.Mark(), &e.Config)
-	c, err := j.Journal.DefineConsumer(e)
-	if err == nil && replica.IsWatcher(&e.Config) {
-		if j.watchers == nil {
-			j.watchers = map[engine.ID]*engine.ConsumerAsset{}
-		}
-		j.watchers[c.ID()] = c
-		j.group.MarkWatcher(c)
-	}
-	return c, err
-}
-
-func (j *groupJournal) DeleteConsumer(id engine.ID) {
-	j.Journal.DeleteConsumer(id)
-	if c := j.watchers[id]; c != nil {
-		delete(j.watchers, id)
-		j.group.MarkWatcher(c)
-	}
+	return j.Journal.DefineConsumer(e)
 }
 
 func (j *groupJournal) RedefineConsumer(c *engine.ConsumerAsset, e *replica.ConsumerEntry) {

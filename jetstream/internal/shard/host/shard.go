@@ -238,6 +238,12 @@ func (st *Stream) serve(i *Item) {
 // Durable implements engine.App.
 func (s *Shard) Durable(engine.Mark) { s.output.Local().Release() }
 
+// Awaited lets the log delay records that no output waits for.
+func (s *Shard) Awaited() engine.Mark { return engine.Mark(s.output.Local().Needed()) }
+
+// TakeCallers lets the log gather the clients that wait for their answers.
+func (s *Shard) TakeCallers() int { return s.output.Local().TakeCallers() }
+
 // Failed implements engine.App.
 func (s *Shard) Failed(st *engine.StreamAsset, c *engine.ConsumerAsset, err error) {
 	switch {

@@ -47,6 +47,9 @@ func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
 		r.Answer = wire.BodyAnswer
 		details().Body = s.appendAck(nil, &ack)
 	}
+	if answer != stream.AnswerNone && len(in.Reply) > 0 {
+		s.out.CountCaller()
+	}
 	if in.Is(wire.Traced) {
 		traced := describeDecision(&m, &ack)
 		d := details()
@@ -106,6 +109,7 @@ func SettleNumbered(s *Stream, m *wire.Message) wire.Result {
 	acked := Acked{StreamSeq: ack.StreamSeq, ConsumerSeq: ack.ConsumerSeq, Deliveries: ack.Deliveries, Time: ack.Time}
 	c.Ack(acked, reply, byResult, m.Payload)
 	if c.confirmed {
+		s.out.CountCaller()
 		return wire.Result{Outcome: wire.Done, Answer: wire.BodyAnswer}
 	}
 	return wire.Result{Outcome: wire.Done}

@@ -27,7 +27,7 @@ type unsettled struct {
 // takeOver lets a consumer that has just started make up for the deliveries that the former leader has not sent.
 func (c *Consumer) takeOver(f *Failover) {
 	sent, ok := f.Sent[c.asset.ID()]
-	// If the former leader has not committed the consumer's creation, it has sent nothing.
+	// If the former leader has not committed the consumer's creation, it has sent nothing, except to a watcher, which may step back.
 	fromStart := f.Sent != nil && c.config.DeliverPolicy == api.DeliverAll
 	if !ok && !fromStart {
 		sent = c.asset.State.Delivered()

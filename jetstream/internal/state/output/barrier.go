@@ -43,6 +43,9 @@ type Barrier struct {
 	needed Mark        // the highest mark that a batch has waited for
 	active bool        // the barrier is in Set.active
 
+	turnCallers int // see Queue.CountCaller
+	callers     int // of earlier turns, whose answers wait
+
 	closed  bool
 	dropped []Waiter // of the batches that Close has dropped
 	failed  bool
@@ -72,6 +75,13 @@ func (l *Barrier) Held() int64 { return l.bytes }
 
 // Needed returns the highest mark that the output of earlier turns has waited for.
 func (l *Barrier) Needed() Mark { return l.needed }
+
+// TakeCallers returns the number of clients whose answers have begun to wait for the log since the last call.
+func (l *Barrier) TakeCallers() int {
+	n := l.callers
+	l.callers = 0
+	return n
+}
 
 // Fail reports that no further record of the log becomes safe.
 func (l *Barrier) Fail() {
@@ -110,6 +120,10 @@ func (l *Barrier) seal() {
 	b, mark, before := l.open, l.log.Mark(), l.sealed
 	l.open = nil
 	l.sealed = mark
+	if mark > l.log.Safe() {
+		l.callers += l.turnCallers
+	}
+	l.turnCallers = 0
 	switch {
 	case b == nil, l.closed:
 		return

@@ -16,9 +16,18 @@ func (s *Set) Queue(barrier *Barrier) Queue { return Queue{set: s, barrier: barr
 // Add adds a message for a loop. The message waits for all changes up to the end of this turn.
 func (q *Queue) Add(loop int, m *port.Outgoing) { q.set.add(q.batch(), loop, m) }
 
-// Answer is a cheaper Add for a message that has only a subject and a payload.
+// Answer is a cheaper Add for a message that has only a subject and a payload. It includes CountCaller.
 func (q *Queue) Answer(loop int, in port.Place, to, payload []byte) {
 	q.set.open(q.batch(), loop, 1, len(payload)).Answer(in, to, payload)
+	q.CountCaller()
+}
+
+// CountCaller counts a client that may send its next request when the output of this turn has left, see Barrier.TakeCallers.
+func (q *Queue) CountCaller() {
+	if l := q.barrier; l != nil {
+		l.turnCallers++
+		l.activate()
+	}
 }
 
 // Then runs f on the shard at the moment when a message of Add would leave.

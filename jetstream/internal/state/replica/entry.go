@@ -26,7 +26,7 @@ type ConsumerEntry catalog.Consumer[api.ConsumerConfig]
 
 // IsWatcher reports whether a consumer is of the kind that clients create for one watcher or ordered reader.
 func IsWatcher(cfg *api.ConsumerConfig) bool {
-	return cfg.Durable == "" && cfg.MemoryStorage && cfg.AckPolicy == api.AckNone && !cfg.Direct && !cfg.Sourcing
+	return cfg.Durable == "" && cfg.MemoryStorage && cfg.AckPolicy == api.AckNone && cfg.Replicas <= 1 && !cfg.Direct && !cfg.Sourcing
 }
 
 // SourceEntry identifies the source whose position a consumer of the engine stores.

@@ -71,6 +71,11 @@ func (j *Journal) DefineConsumer(entry *ConsumerEntry) (*engine.ConsumerAsset, e
 	return j.asset.Shard().CreateConsumer(j.asset, encode(entry))
 }
 
+// DefineWatcher is DefineConsumer for a watcher of a replicated stream, see engine.Group.CreateWatcher.
+func (j *Journal) DefineWatcher(entry *ConsumerEntry) (*engine.ConsumerAsset, error) {
+	return j.asset.Group().CreateWatcher(encode(entry))
+}
+
 // RedefineConsumer implements leader.Journal.
 func (j *Journal) RedefineConsumer(c *engine.ConsumerAsset, entry *ConsumerEntry) {
 	j.asset.Shard().UpdateConsumer(c, encode(entry))
