@@ -146,6 +146,11 @@ func (c *Consumer) Cool() bool {
 	if len(c.transit.open()) > 0 && (c.awaitsResults() || c.transit.newest() != nil) {
 		return false
 	}
+	for _, s := range c.transit.open() {
+		if c.pending > 0 {
+			c.noteRecipient(&s, s.reached())
+		}
+	}
 	c.transit = nil
 	if c.keys != nil {
 		c.keys.cool()
