@@ -55,7 +55,10 @@ func (p *Patterns) Index(pattern string) int {
 }
 
 // FirstCovering returns the lowest number of a pattern for which SubsetMatch(subject, pattern) holds, or -1.
-func FirstCovering[S Text](p *Patterns, subject S) int { return p.root.covering(view(subject)) }
+func FirstCovering[S Text](p *Patterns, subject S) int { return p.root.covering(view(subject), false) }
+
+// FirstMatching is FirstCovering for the subject of a message, in which wildcards are ordinary tokens.
+func FirstMatching(p *Patterns, subject string) int { return p.root.covering(subject, true) }
 
 // AppendColliding appends the numbers of the patterns for which SubjectsCollide(subject, pattern) holds, in ascending order.
 func (p *Patterns) AppendColliding(dst []int, subject string) []int {
@@ -111,15 +114,15 @@ func (n *patternNode) lowest() int {
 }
 
 // covering is FirstCovering for the tokens after n. Its minimum is unsigned, so that -1 loses against every number.
-func (n *patternNode) covering(rest string) int {
+func (n *patternNode) covering(rest string, literal bool) int {
 	best := uint(n.full.lowest())
 	end := tokenEnd(rest, 0)
 	token := rest[:end]
-	if token == "" || isFull(token) {
+	if token == "" || (isFull(token) && !literal) {
 		return int(best)
 	}
 	candidates := [2]*patternNode{n.partial}
-	if !isPartial(token) {
+	if !isPartial(token) && !isFull(token) {
 		candidates[1] = n.child(token)
 	}
 	for _, c := range candidates {
@@ -128,7 +131,7 @@ func (n *patternNode) covering(rest string) int {
 		case end == len(rest):
 			best = min(best, uint(c.lowest()))
 		default:
-			best = min(best, uint(c.covering(rest[end+1:])))
+			best = min(best, uint(c.covering(rest[end+1:], literal)))
 		}
 	}
 	return int(best)

@@ -59,7 +59,7 @@ func (f *Filter) matchesBefore(subject string, n int) bool {
 		}
 	}
 	if f.index != nil {
-		first := sublist.FirstCovering(f.index, subject)
+		first := sublist.FirstMatching(f.index, subject)
 		return first >= 0 && first < n
 	}
 	for _, pattern := range f.patterns[:n] {
