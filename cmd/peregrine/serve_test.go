@@ -21,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/base/machine/cpus"
 	"peregrine/internal/base/version"
 )
 
@@ -399,9 +400,13 @@ func TestPinnedLoops(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("pinning exists on Linux only")
 	}
-	// Which processors there are is in the refusal of one that is not there.
+	allowed, err := cpus.Allowed()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cpu := strconv.Itoa(allowed[0])
 	refused := startChild(t, "--pin-cpus", "1023")
-	cpu := refused.waitLog(`CPU 1023 is not there.*usable: (\d+)`)[1]
+	refused.waitLog(`CPU 1023 is not there`)
 	if status, _ := refused.waitEnd(); status != 1 {
 		t.Errorf("status %d", status)
 	}
