@@ -23,7 +23,8 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// filteredVariable makes the test program run its arguments under a seccomp filter that allows everything.
+// filteredVariable makes the test program run its arguments under a seccomp filter. Like systemd's @system-service, it
+// ends the process for mincore and cachestat.
 const filteredVariable = "OVERLOAD_FILTERED"
 
 func init() {
@@ -31,7 +32,14 @@ func init() {
 		return
 	}
 	runtime.LockOSThread() // the filter belongs to the thread that installs it
-	program := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW}}
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the call
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_MINCORE, Jt: 2},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_CACHESTAT, Jt: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_KILL_PROCESS},
+	}
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	if _, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(&program))); errno != 0 {
 		panic(errno)
 	}

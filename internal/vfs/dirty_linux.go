@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mayAskDirty reports whether the process may call dirty. A seccomp filter, such as that of a
-// systemd unit, may end the process for a system call that is newer than the filter.
-func mayAskDirty() bool {
+// unfiltered reports whether the process may call dirty and resident. A seccomp filter, such as that of a
+// systemd unit, may end the process for cachestat and mincore.
+func unfiltered() bool {
 	mode, err := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0)
 	return err == nil && mode == 0
 }

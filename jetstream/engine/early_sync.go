@@ -29,13 +29,18 @@ const flightsMax = 4096
 // request asks the log for an fsync if a group, a checkpoint, the catalog, the removal of files, a caller of AfterSync or a
 // shutdown waits for the disk.
 func (e *earlySyncs) request(s *Shard) {
-	if s.engine.options.Log.SyncInterval <= 0 || s.failed != nil || s.synced == s.handed {
-		return
-	}
-	if s.groups.marked > s.synced || len(s.waiting)+len(s.removals)+len(e.waiters) > 0 || s.closing || len(s.flights) > flightsMax ||
-		s.engine.snapshotWaits.Load() {
+	if e.needed(s) {
 		s.engine.log.Sync()
 	}
+}
+
+// needed reports whether something waits for a sync that the interval would delay.
+func (e *earlySyncs) needed(s *Shard) bool {
+	if s.engine.options.Log.SyncInterval <= 0 || s.failed != nil || s.synced == s.handed {
+		return false
+	}
+	return s.groups.marked > s.synced || len(s.waiting)+len(s.removals)+len(e.waiters) > 0 || s.closing || len(s.flights) > flightsMax ||
+		s.engine.snapshotWaits.Load()
 }
 
 // release runs the waiters whose records are on disk, in order. A waiter may add others.

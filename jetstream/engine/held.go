@@ -35,8 +35,8 @@ func (s *Shard) Changed(now int64) {
 	if !slices.ContainsFunc(s.touched, (*asset).needsExpiry) {
 		s.settle(now)
 	}
-	s.syncs.request(s)
-	if len(s.touched)+len(s.due)+len(s.batches)+len(s.groups.dirty) > 0 || now+int64(s.sleep(now)) < s.sleepsUntil {
+	needsSync := s.syncs.needed(s) // the request takes the log's lock, which another shard may hold during a write
+	if needsSync || len(s.touched)+len(s.due)+len(s.batches)+len(s.groups.dirty) > 0 || now+int64(s.sleep(now)) < s.sleepsUntil {
 		s.bell.Ring()
 	}
 }

@@ -25,7 +25,7 @@ func takeCallers(app any) int {
 // occupy the disk just when the acknowledgement arrives.
 type logPacer struct {
 	lazyRecords int  // of consumers, and end markers, since the log has last taken a batch
-	lazyFrom        Mark // the oldest record that the log may be delaying; 0: none
+	lazyFrom    Mark // the oldest record that the log may be delaying; 0: none
 }
 
 // countCallers follows the turns of a step.
