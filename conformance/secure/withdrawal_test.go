@@ -457,7 +457,9 @@ func TestChangeOfGatewayPasswordInCluster(t *testing.T) {
 // A reload that would admit every leaf node is rejected.
 func TestReloadKeepsLastLeafUser(t *testing.T) {
 	t.Parallel()
-	s := start(t, harness.Peregrine, fmt.Sprintf(linkKinds[2].listen, "authorization { user: u, password: p }"))
-	s.reload(fmt.Sprintf(linkKinds[2].listen, ""))
-	s.Await("without its last user")
+	for _, more := range []string{"", "\nsystem_account: SYS, accounts { SYS { users: [{user: admin, password: p}] } }"} {
+		s := start(t, harness.Peregrine, fmt.Sprintf(linkKinds[2].listen, "authorization { user: u, password: p }")+more)
+		s.reload(fmt.Sprintf(linkKinds[2].listen, "") + more)
+		s.Await("without its last user")
+	}
 }

@@ -78,8 +78,9 @@ func (d *differ) cluster() error {
 }
 
 func (d *differ) leafNode() error {
-	if d.old.LeafNode.hasUsers() && !d.new.LeafNode.hasUsers() && d.new.open() {
-		return errors.New("config reload not supported for leafnodes.authorization: without its last user, every leaf node could connect")
+	if d.old.LeafNode.hasUsers() && !d.new.LeafNode.hasUsers() {
+		return errors.New("config reload not supported for leafnodes.authorization: without its last user, other leaf nodes could connect. " +
+			"Keep a user, or restart the server")
 	}
 	before := len(d.changes)
 	if err := d.inside("leafnodes", unsupported); err != nil {
