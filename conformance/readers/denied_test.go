@@ -118,6 +118,39 @@ func TestDeniedMessageIsNotDeleted(t *testing.T) {
 	}
 }
 
+// The hub has one receiver, so it cannot know that the worker's server has also passed the message on.
+func TestDeniedBystanderCausesNoSecondDelivery(t *testing.T) {
+	t.Parallel()
+	config := strings.Replace(accounts, `["nothing"]`, `["*.secret"]`, 1)
+	linked := startLinked(t, config)
+	outer := harness.Start(t, harness.Peregrine, "-c", harness.File(t, "server.conf", fmt.Sprintf(
+		`%sleafnodes { remotes: [{url: "nats://admin:p@%s", account: A}] }`, strings.Replace(config, "jetstream: enabled", "", 1),
+		linked["leaf"].Await(`Listening for leafnode connections on (\S+)`)[1])))
+	q := &queue{nc: harness.Connect(t, linked["hub"], nats.UserInfo("admin", "p"))}
+	q.request(t, "STREAM.CREATE.S", `{"name":"S","subjects":["S.*"],"retention":"interest"}`)
+	q.request(t, "CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","max_deliver":1}}`)
+	bystander := harness.Connect(t, outer, nats.UserInfo("own", "p"))
+	harness.Subscribe(t, bystander, "*.1", "")
+	barrier := harness.Connect(t, outer, nats.UserInfo("admin", "p"))
+	harness.Heard(t, q.nc, barrier)
+	var got []delivery
+	w := connectWorker(t, linked["leaf"], "admin", false, &got)
+	w.Send("SUB in.1 1\r\nPUB $JS.hub.API.CONSUMER.MSG.NEXT.S.C in.1 1\r\n2\r\n")
+	for i, subject := range []string{"S.secret", "S.job"} {
+		if _, err := q.nc.Request(subject, nil, harness.Patience); err != nil {
+			t.Fatal(err)
+		}
+		for len(got) <= i {
+			w.read()
+		}
+		harness.Heard(t, q.nc, barrier)
+		harness.Heard(t, barrier, q.nc) // a report would precede this
+	}
+	if got[1].stream != 2 {
+		t.Errorf("the worker has got %+v", got)
+	}
+}
+
 // startLinked starts a hub with the JetStream domain "hub", and a server without JetStream behind a gateway and behind a leaf link.
 func startLinked(t *testing.T, config string) map[string]*harness.Server {
 	start := func(name, more string) *harness.Server {
@@ -132,8 +165,8 @@ func startLinked(t *testing.T, config string) map[string]*harness.Server {
 		"hub": hub,
 		"gateway": start("far", fmt.Sprintf(`%sgateway { name: far, %s, gateways: [{name: hub, url: "nats://%s"}] }`,
 			config, listen, hub.Await(`Listening for gateways connections on (\S+)`)[1])),
-		"leaf": start("edge", fmt.Sprintf(`%sleafnodes { remotes: [{url: "nats://admin:p@%s", account: A}] }`,
-			config, hub.Await(`Listening for leafnode connections on (\S+)`)[1])),
+		"leaf": start("edge", fmt.Sprintf(`%sleafnodes { %s, remotes: [{url: "nats://admin:p@%s", account: A}] }`,
+			config, listen, hub.Await(`Listening for leafnode connections on (\S+)`)[1])),
 	}
 	nc := harness.Connect(t, hub, nats.UserInfo("admin", "p"))
 	harness.Poll(t, "JetStream on the hub", func() bool {

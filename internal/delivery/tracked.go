@@ -1,6 +1,8 @@
 package delivery
 
 import (
+	"strings"
+
 	"peregrine/account"
 	"peregrine/internal/base/tracking"
 )
@@ -94,10 +96,17 @@ func (d *Dispatcher) deliverRelayed(acc *Account, m *Message, r *Receivers) {
 }
 
 // NoteDeniedToLink records that the permissions of a link withhold the message that is being delivered.
-func (d *Dispatcher) NoteDeniedToLink() {
-	if d.tracking {
+func (d *Dispatcher) NoteDeniedToLink(sub *Subscription) {
+	if d.tracking && !sub.isBystander() {
 		d.msg.denied = true
 	}
+}
+
+// isBystander reports whether a subscription begins with a wildcard, which no worker's inbox does. Behind gateways and leaf links, the
+// consumer cannot know how many receivers a message had, so a report about a bystander would take it back from the worker.
+func (s *Subscription) isBystander() bool {
+	first, _, _ := strings.Cut(s.Subject, ".")
+	return first == "*" || first == ">"
 }
 
 // reportUndelivered tells a consumer on another server why no reader has got a message that crossed a link. The report
@@ -116,7 +125,10 @@ func (m *Message) NoteTooLarge() { m.skipped = true }
 // act as a filter, as in nats-server: the delivery counts, unless the stream would delete the message. A message that only a reload
 // has denied is always taken back.
 func (d *Dispatcher) noteDenied(g *guard, m *Message, sub *Subscription) {
-	d.msg.denied = true
+	routed := m.From != nil && m.From.Kind == account.Routes
+	if routed || !sub.isBystander() {
+		d.msg.denied = true
+	}
 	if g.initial == nil || !d.passes(g.initial, m, sub) {
 		d.msg.filtered = true
 	}

@@ -115,7 +115,7 @@ func (fw *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *d
 	}
 	if (fw.rules.DeniedGroups != nil && sub.Queue != "" && fw.rules.DeniedGroups.DeniesSubscribe(m.Subject, sub.Queue)) ||
 		(fw.rules.Restricted != nil && sub.Subject != "" && fw.rules.Restricted.Overhears(sub.Subject, m.Subject, m.Shown())) {
-		d.NoteDeniedToLink()
+		d.NoteDeniedToLink(sub)
 		t.skipped = begins
 		return false
 	}
