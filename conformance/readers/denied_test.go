@@ -118,21 +118,24 @@ func TestDeniedMessageIsNotDeleted(t *testing.T) {
 	}
 }
 
-// The hub has one receiver, so it cannot know that the worker's server has also passed the message on.
+// The hub cannot know to how many servers the worker's server has passed the message on.
 func TestDeniedBystanderCausesNoSecondDelivery(t *testing.T) {
 	t.Parallel()
 	config := strings.Replace(accounts, `["nothing"]`, `["*.secret"]`, 1)
 	linked := startLinked(t, config)
-	outer := harness.Start(t, harness.Peregrine, "-c", harness.File(t, "server.conf", fmt.Sprintf(
-		`%sleafnodes { remotes: [{url: "nats://admin:p@%s", account: A}] }`, strings.Replace(config, "jetstream: enabled", "", 1),
-		linked["leaf"].Await(`Listening for leafnode connections on (\S+)`)[1])))
+	config = fmt.Sprintf(`%sleafnodes { remotes: [{url: "nats://admin:p@%s", account: A}] }`,
+		strings.Replace(config, "jetstream: enabled", "", 1), linked["leaf"].Await(`Listening for leafnode connections on (\S+)`)[1])
 	q := &queue{nc: harness.Connect(t, linked["hub"], nats.UserInfo("admin", "p"))}
 	q.request(t, "STREAM.CREATE.S", `{"name":"S","subjects":["S.*"],"retention":"interest"}`)
 	q.request(t, "CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","max_deliver":1}}`)
-	bystander := harness.Connect(t, outer, nats.UserInfo("own", "p"))
-	harness.Subscribe(t, bystander, "*.1", "")
-	barrier := harness.Connect(t, outer, nats.UserInfo("admin", "p"))
-	harness.Heard(t, q.nc, barrier)
+	var barriers []*nats.Conn
+	for range 2 {
+		outer := harness.Start(t, harness.Peregrine, "-c", harness.File(t, "server.conf", config))
+		harness.Subscribe(t, harness.Connect(t, outer, nats.UserInfo("own", "p")), "*.*", "")
+		barrier := harness.Connect(t, outer, nats.UserInfo("admin", "p"))
+		harness.Heard(t, q.nc, barrier)
+		barriers = append(barriers, barrier)
+	}
 	var got []delivery
 	w := connectWorker(t, linked["leaf"], "admin", false, &got)
 	w.Send("SUB in.1 1\r\nPUB $JS.hub.API.CONSUMER.MSG.NEXT.S.C in.1 1\r\n2\r\n")
@@ -143,8 +146,10 @@ func TestDeniedBystanderCausesNoSecondDelivery(t *testing.T) {
 		for len(got) <= i {
 			w.read()
 		}
-		harness.Heard(t, q.nc, barrier)
-		harness.Heard(t, barrier, q.nc) // a report would precede this
+		for _, barrier := range barriers {
+			harness.Heard(t, q.nc, barrier)
+			harness.Heard(t, barrier, q.nc) // a report would precede this
+		}
 	}
 	if got[1].stream != 2 {
 		t.Errorf("the worker has got %+v", got)
