@@ -27,7 +27,7 @@ var first = strings.Fields("a p n P m ms c t test_reload sl l T logtime_utc s r 
 func printUsage(w io.Writer) int {
 	ordered := orderedOptions()
 	var b strings.Builder
-	b.WriteString("\nUsage: peregrine [options]\n       peregrine " + strings.Join(commandNames(), " | ") + " ...\n")
+	b.WriteString("\nUsage: peregrine [options]\n       peregrine " + strings.Join(commandNames(), "|") + " ...\n")
 	var refused []string
 	for _, section := range sections {
 		heading := fmt.Sprintf("\n%s:\n", section)
