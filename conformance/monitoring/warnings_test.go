@@ -1,6 +1,7 @@
 package monitoring
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -11,7 +12,7 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// testWarnings gives one server many problems, and reads them in the dashboard.
+// testWarnings gives one server many problems, and follows the dashboard to a worker that holds a message.
 func testWarnings(t *testing.T, b *browser, _ *region) {
 	issuer := httptest.NewTLSServer(http.NotFoundHandler())
 	defer issuer.Close()
@@ -55,5 +56,25 @@ func testWarnings(t *testing.T, b *browser, _ *region) {
 	b.show("#/streams")
 	b.awaitText(".meters", "Each acknowledgement waits for an fsync")
 	b.awaitText("tbody tr", "JOBS", "#")
+	b.show("#/consumers")
+	b.activate("tbody a", "keyed")
+	b.awaitText("tbody tr", "patient-worker-with-a-long-name", "delivered")
+
+	b.value("getSelection().selectAllChildren(document.querySelector('tbody td'))")
+	b.awaitText("[role=status]:not([hidden])", "Not updated")
+	b.value("getSelection().removeAllRanges()")
+	b.await("document.querySelector('.tools [role=status]').hidden")
+
+	b.show("#/connections?q=patient")
+	b.activate(".tabs a", "Closed")
+	b.await("location.hash === '#/closed?q=patient' && document.querySelector('input').value === 'patient'")
+
+	b.resize(320, 700)
+	defer b.resize(1280, 800)
+	for page, text := range map[string]string{"connections": "patient-worker", "streams": "50 %"} {
+		b.show("#/" + page)
+		b.await(fmt.Sprintf("[...document.querySelectorAll('td')].some((e) => e.offsetWidth > 0 && e.textContent.includes(%s))", quote(text)))
+		b.await("[...document.querySelectorAll('.lines > *')].every((e) => e.scrollWidth <= e.clientWidth)") // no name is cut
+	}
 	b.call("Page.navigate", object{"url": "about:blank"}, nil) // before the server ends
 }
