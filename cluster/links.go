@@ -46,7 +46,7 @@ func (s *Links) ListenLeafNodes(o LeafOptions, group *loop.Group) (*LeafNodes, e
 
 // Peers returns the connections of replicated JetStream, and a function that closes them. It is only for package
 // server. A server with routes or gateways first calls it before it opens their ports, and again only after stop.
-func (s *Links) Peers(group *loop.Group, at peers.Place) (c *peers.Cluster, stop func()) {
+func (s *Links) Peers(group *loop.Group, at peers.Site) (c *peers.Cluster, stop func()) {
 	near := peer.New(s.registry, group)
 	all := peer.NewDomain(near, s.registry.Router().NewNetwork(relay.Endpoint{ClusterName: at.Cluster, Domain: at.Domain, Routed: at.Routes}),
 		at.Joined)

@@ -22,12 +22,12 @@ import (
 // testCore is a messaging core of one account: each loop is a goroutine.
 type testCore struct {
 	CoreDefaults
-	t     *testing.T
-	js    atomic.Pointer[JetStream]
-	place *testPlace
-	loops []chan func()
-	done  sync.WaitGroup
-	room  chan struct{}
+	t         *testing.T
+	js        atomic.Pointer[JetStream]
+	namespace *testNamespace
+	loops     []chan func()
+	done      sync.WaitGroup
+	room      chan struct{}
 
 	options *Options // nil: those of most tests
 	limits  *AccountLimits
@@ -37,8 +37,8 @@ type testCore struct {
 	logged  func(line string) // also gets the warnings and errors of the log; may be nil
 }
 
-// testPlace is an account: patterns with who listens on them.
-type testPlace struct {
+// testNamespace is an account: patterns with who listens on them.
+type testNamespace struct {
 	mu        sync.Mutex // guards listeners and watchers
 	next      int
 	listeners map[int]testListener
@@ -61,7 +61,8 @@ type testWatcher struct {
 type testMessage struct{ To, Subject, Reply, Header, Payload string }
 
 func newTestCore(t *testing.T, loops int) *testCore {
-	c := &testCore{t: t, place: &testPlace{listeners: map[int]testListener{}, watchers: map[int]*testWatcher{}}, room: make(chan struct{}, 1)}
+	c := &testCore{t: t, namespace: &testNamespace{listeners: map[int]testListener{}, watchers: map[int]*testWatcher{}},
+		room: make(chan struct{}, 1)}
 	for range loops {
 		turns := make(chan func(), 1<<16)
 		c.loops = append(c.loops, turns)
@@ -101,8 +102,8 @@ type testBatch struct {
 	msgs []*testMessage
 }
 
-func (b *testBatch) Answer(in Place, to, payload []byte) {
-	b.Add(Outgoing{Place: in, To: to, Payload: payload})
+func (b *testBatch) Answer(in Namespace, to, payload []byte) {
+	b.Add(Outgoing{Namespace: in, To: to, Payload: payload})
 }
 
 func (b *testBatch) Add(m Outgoing) {
@@ -131,7 +132,7 @@ func (b *testBatch) Send(loop int, done func()) {
 
 // deliver gives a message to everybody who listens. It tells whether anybody did.
 func (c *testCore) deliver(loop int, m *testMessage) (taken bool) {
-	for _, l := range c.place.matching(m.To) {
+	for _, l := range c.namespace.matching(m.To) {
 		if l.client != nil {
 			l.client(m)
 			taken = true
@@ -143,7 +144,7 @@ func (c *testCore) deliver(loop int, m *testMessage) (taken bool) {
 	return taken
 }
 
-func (p *testPlace) matching(subject string) (found []testListener) {
+func (p *testNamespace) matching(subject string) (found []testListener) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, l := range p.listeners {
@@ -154,13 +155,13 @@ func (p *testPlace) matching(subject string) (found []testListener) {
 	return found
 }
 
-func (p *testPlace) Name() string { return "A" }
+func (p *testNamespace) Name() string { return "A" }
 
-func (p *testPlace) Listening(subject string) bool { return len(p.matching(subject)) > 0 }
+func (p *testNamespace) Listening(subject string) bool { return len(p.matching(subject)) > 0 }
 
-func (p *testPlace) Imports(string) bool { return false }
+func (p *testNamespace) Imports(string) bool { return false }
 
-func (p *testPlace) Join(pattern string, r Receiver) (func(), error) {
+func (p *testNamespace) Join(pattern string, r Receiver) (func(), error) {
 	if p.refusing.Load() {
 		return nil, fmt.Errorf("no subscriptions to %q", pattern)
 	}
@@ -170,7 +171,7 @@ func (p *testPlace) Join(pattern string, r Receiver) (func(), error) {
 	return p.listen(testListener{pattern: pattern, receiver: r}), nil
 }
 
-func (p *testPlace) listen(l testListener) (leave func()) {
+func (p *testNamespace) listen(l testListener) (leave func()) {
 	p.mu.Lock()
 	p.next++
 	id := p.next
@@ -185,7 +186,7 @@ func (p *testPlace) listen(l testListener) (leave func()) {
 	}
 }
 
-func (p *testPlace) changed(pattern string) {
+func (p *testNamespace) changed(pattern string) {
 	p.mu.Lock()
 	var call []func(bool)
 	listening := p.exactly(pattern)
@@ -202,7 +203,7 @@ func (p *testPlace) changed(pattern string) {
 }
 
 // exactly tells whether somebody listens on just this subject. The caller holds mu.
-func (p *testPlace) exactly(subject string) bool {
+func (p *testNamespace) exactly(subject string) bool {
 	for _, l := range p.listeners {
 		if l.pattern == subject {
 			return true
@@ -211,7 +212,7 @@ func (p *testPlace) exactly(subject string) bool {
 	return false
 }
 
-func (p *testPlace) Watch(subject, _ string, changed func(bool)) func() {
+func (p *testNamespace) Watch(subject, _ string, changed func(bool)) func() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.next++
@@ -263,7 +264,7 @@ func (c *testCore) start(disk vfs.FS) {
 	}
 	c.js.Store(js)
 	ready := make(chan error, 1)
-	js.Enable(c.place, c.limits, func(err error) { ready <- err })
+	js.Enable(c.namespace, c.limits, func(err error) { ready <- err })
 	if err := <-ready; err != nil {
 		c.t.Fatal(err)
 	}
@@ -331,7 +332,7 @@ type testInbox struct {
 
 func (c *testCore) inbox(subject string) *testInbox {
 	i := &testInbox{c: c, subject: subject, got: make(chan *testMessage, 1<<16)}
-	i.leave = c.place.listen(testListener{pattern: subject, client: func(m *testMessage) { i.got <- m }})
+	i.leave = c.namespace.listen(testListener{pattern: subject, client: func(m *testMessage) { i.got <- m }})
 	return i
 }
 

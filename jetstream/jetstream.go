@@ -108,20 +108,20 @@ func (js *JetStream) banner(dir string) {
 // Enable gives an account JetStream, or other limits if it has it. Without limits, the
 // account has none: its API answers that, and its streams are kept until it has limits again.
 // ready is called when the streams of earlier runs are served.
-func (js *JetStream) Enable(place Place, limits *AccountLimits, ready func(error)) {
-	js.controller.Enable(place, limits, ready)
+func (js *JetStream) Enable(namespace Namespace, limits *AccountLimits, ready func(error)) {
+	js.controller.Enable(namespace, limits, ready)
 }
 
 // Disable takes JetStream away from an account that is gone. Its streams are kept.
 func (js *JetStream) Disable(name string) {
 	if a := js.directory.Account(name); a != nil {
-		js.Enable(a.Place, nil, func(error) {})
+		js.Enable(a.Namespace, nil, func(error) {})
 	}
 }
 
 // Administer serves the API of the system account. Operators can purge the streams of an account there.
-func (js *JetStream) Administer(place Place, ready func(error)) {
-	js.controller.Administer(place, ready)
+func (js *JetStream) Administer(namespace Namespace, ready func(error)) {
+	js.controller.Administer(namespace, ready)
 }
 
 // EndTurn sends the messages that a loop has collected since the last call to the shards. The loop

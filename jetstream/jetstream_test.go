@@ -102,7 +102,7 @@ func TestPublishersWait(t *testing.T) {
 	taken := make(chan Verdict, 1)
 	publish := func() Verdict {
 		c.loops[0] <- func() {
-			taken <- c.place.matching("s")[0].receiver.Take(&Incoming{Subject: []byte("s"), Payload: []byte("x")})
+			taken <- c.namespace.matching("s")[0].receiver.Take(&Incoming{Subject: []byte("s"), Payload: []byte("x")})
 			c.js.Load().EndTurn(0)
 		}
 		return <-taken

@@ -19,8 +19,8 @@ type (
 	Batch = port.Batch
 	// Outgoing is a message that JetStream publishes.
 	Outgoing = port.Outgoing
-	// Place is an account of the messaging core.
-	Place = port.Place
+	// Namespace is an account of the messaging core.
+	Namespace = port.Namespace
 	// Receiver takes messages on the loops of their publishers.
 	Receiver = port.Receiver
 	// Incoming is a message for a Receiver.

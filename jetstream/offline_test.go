@@ -194,7 +194,7 @@ func TestAccountWithoutStreams(t *testing.T) {
 	enable := func(limits *AccountLimits) {
 		t.Helper()
 		ready := make(chan error, 1)
-		c.js.Load().Enable(c.place, limits, func(err error) { ready <- err })
+		c.js.Load().Enable(c.namespace, limits, func(err error) { ready <- err })
 		if err := <-ready; err != nil {
 			t.Fatal(err)
 		}
@@ -237,7 +237,7 @@ func TestPromises(t *testing.T) {
 		ready := make(chan error, 1)
 		limits := Unlimited()
 		limits.MaxMemory = memory
-		js.Enable(namedPlace{c.place, name}, limits, func(err error) { ready <- err })
+		js.Enable(namedNamespace{c.namespace, name}, limits, func(err error) { ready <- err })
 		return <-ready
 	}
 	for _, step := range []struct {
@@ -251,12 +251,12 @@ func TestPromises(t *testing.T) {
 	}
 }
 
-type namedPlace struct {
-	*testPlace
+type namedNamespace struct {
+	*testNamespace
 	name string
 }
 
-func (p namedPlace) Name() string { return p.name }
+func (p namedNamespace) Name() string { return p.name }
 
 // A consumer whose files are damaged does not hold up its stream. It is reported until it is
 // deleted, or made again.
@@ -349,13 +349,13 @@ func TestRequestsWaitForRecovery(t *testing.T) {
 	created := c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}}).Created
 	c.ask("s", "x")
 	js, shard, ready := c.js.Load(), c.stream("S").Shard(), make(chan error, 1)
-	js.Enable(c.place, nil, func(err error) { ready <- err })
+	js.Enable(c.namespace, nil, func(err error) { ready <- err })
 	if err := <-ready; err != nil {
 		t.Fatal(err)
 	}
 	release := make(chan struct{})
 	shard.Do(func() { <-release })
-	js.Enable(c.place, c.limits, func(err error) { ready <- err })
+	js.Enable(c.namespace, c.limits, func(err error) { ready <- err })
 	js.Stored() // the recovery has begun when this returns
 	creation, update := c.inbox("creation"), c.inbox("update")
 	c.publish(0, "$JS.API.STREAM.CREATE.S", creation.subject, `{"name":"S","subjects":["s"]}`)
@@ -391,8 +391,8 @@ func TestRecoveryDuringPause(t *testing.T) {
 	paused, release, ready := make(chan struct{}), make(chan struct{}), make(chan error, 2)
 	s.Do(func() { s.Offload(func() { close(paused); <-release }) })
 	<-paused
-	js.Enable(c.place, nil, func(err error) { ready <- err })
-	js.Enable(c.place, c.limits, func(err error) { ready <- err })
+	js.Enable(c.namespace, nil, func(err error) { ready <- err })
+	js.Enable(c.namespace, c.limits, func(err error) { ready <- err })
 	js.Stored() // the shard has both changes when this returns
 	close(release)
 	if err := errors.Join(<-ready, <-ready); err != nil {

@@ -197,7 +197,7 @@ func TestPausesChangeNoAnswer(t *testing.T) {
 			c.fillWith(make([]byte, 200))
 			c.stop()
 			c.start(c.disk)
-			defer c.place.listen(testListener{pattern: "watch", client: func(*testMessage) {}})()
+			defer c.namespace.listen(testListener{pattern: "watch", client: func(*testMessage) {}})()
 			for _, filter := range []string{"S.*.*.t7", "S.>"} {
 				c.ask(apiPrefix+"CONSUMER.CREATE.BIG",
 					`{"stream_name":"BIG","config":{"deliver_subject":"watch","deliver_policy":"last_per_subject","filter_subject":"`+filter+`"}}`)

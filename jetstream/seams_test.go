@@ -88,9 +88,9 @@ func TestRefusedUpdateLeavesNothingBehind(t *testing.T) {
 func TestRefusedCreationFreesNameAndSubjects(t *testing.T) {
 	c := newTest(t)
 	cfg := api.StreamConfig{Name: "S", Subjects: []string{"s"}, Storage: api.StorageMemory}
-	c.place.refusing.Store(true)
+	c.namespace.refusing.Store(true)
 	c.refuses("STREAM.CREATE.S", &cfg, api.ErrStreamInvalidConfig, "no subscriptions")
-	c.place.refusing.Store(false)
+	c.namespace.refusing.Store(false)
 	c.takes("s", false)
 	cfg.Description = "another stream"
 	c.create(cfg)

@@ -28,7 +28,7 @@ func newSide(t *testing.T) *side {
 
 // carry passes the messages that match pattern to another side. head replaces their first tokens.
 func (s *side) carry(pattern string, to *side, head string) (leave func()) {
-	return s.place.listen(testListener{pattern: pattern, client: func(m *testMessage) {
+	return s.namespace.listen(testListener{pattern: pattern, client: func(m *testMessage) {
 		passed := *m
 		if head != "" {
 			passed.To = head + strings.TrimPrefix(m.To, strings.TrimSuffix(pattern, ">"))
@@ -53,7 +53,7 @@ func (s *side) hear(request string, other *side) {
 		s.t.Error(err)
 	}
 	var leave func()
-	other.place.Watch(r.Config.DeliverSubject, "", func(listening bool) {
+	other.namespace.Watch(r.Config.DeliverSubject, "", func(listening bool) {
 		if listening {
 			leave = s.carry(r.Config.DeliverSubject, other, "")
 		} else if leave != nil {
@@ -63,7 +63,7 @@ func (s *side) hear(request string, other *side) {
 }
 
 // forget removes the subscriptions of a server that has crashed.
-func (p *testPlace) forget() {
+func (p *testNamespace) forget() {
 	p.mu.Lock()
 	var patterns []string
 	for id, l := range p.listeners {
@@ -87,7 +87,7 @@ func (s *side) crash(random *rand.Rand) {
 	s.drainLoops()
 	left := s.disk.Crash(random, vfs.CrashOptions{Survive: 0.5})
 	_ = s.js.Load().Close() // its disk is gone
-	s.place.forget()
+	s.namespace.forget()
 	s.disk = left
 	s.start(left)
 	s.down.Store(false)

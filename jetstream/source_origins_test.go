@@ -218,7 +218,7 @@ func TestForgottenConsumersAreRetired(t *testing.T) {
 			Metadata: map[string]string{"_nats.src.stream": has[0], "_nats.src.acc": "A", "_nats.src.domain": has[1]}}})
 	}
 	var deleted atomic.Int32
-	c.place.listen(testListener{pattern: "$JS.edge.API.>", client: func(m *testMessage) {
+	c.namespace.listen(testListener{pattern: "$JS.edge.API.>", client: func(m *testMessage) {
 		if strings.Contains(m.To, ".DELETE.") && !strings.HasSuffix(m.To, "JS_SRC_replaced") {
 			deleted.Add(1)
 		}
@@ -243,7 +243,7 @@ func TestConsumerThatALateRequestCreatesIsRetired(t *testing.T) {
 	var deletions atomic.Int32
 	atOrigin := func(m *testMessage) string { return api.Prefix + strings.TrimPrefix(m.To, "$JS.edge.API") }
 	held := make(chan testMessage, 1)
-	c.place.listen(testListener{pattern: "$JS.edge.API.>", client: func(m *testMessage) {
+	c.namespace.listen(testListener{pattern: "$JS.edge.API.>", client: func(m *testMessage) {
 		kept := *m
 		if strings.Contains(m.To, ".CREATE.") {
 			creation.Store(&kept)
@@ -331,7 +331,7 @@ func TestRepeatedRequestKeepsItsReplySubject(t *testing.T) {
 	requests := c.inbox("AWAY.>")
 	c.create(api.StreamConfig{Name: "ALL", Sources: []*api.StreamSource{{Name: "O", External: &api.ExternalStream{APIPrefix: "AWAY"}}}})
 	first := requests.next()
-	c.js.Load().Linked(c.place.Name())
+	c.js.Load().Linked(c.namespace.Name())
 	if second := requests.next(); second.Reply != first.Reply {
 		t.Errorf("the reply subjects are %s and %s", first.Reply, second.Reply)
 	}
@@ -356,7 +356,7 @@ func TestAnswerDoesNotOvertakeSlowMessage(t *testing.T) {
 	first, deliver := answer("first")
 	c.loops[0] <- func() { c.deliver(0, first) }
 	c.until("ALL", following)
-	c.js.Load().Linked(c.place.Name()) // shortens the silence
+	c.js.Load().Linked(c.namespace.Name()) // shortens the silence
 	second, _ := answer("second")
 	c.loops[0] <- func() {
 		c.deliver(0, &testMessage{To: deliver, Subject: "o", Reply: "$JS.ACK.O.first.1.1.1.1000.0", Payload: "large"})

@@ -16,7 +16,7 @@ import (
 
 // alias makes the API answer under another prefix, too.
 func (c *testCore) alias(prefix string) {
-	c.place.listen(testListener{pattern: prefix + ".>", client: func(m *testMessage) {
+	c.namespace.listen(testListener{pattern: prefix + ".>", client: func(m *testMessage) {
 		var lines []string
 		if m.Header != "" {
 			lines = strings.Split(strings.TrimSpace(m.Header), "\r\n")[1:]
@@ -36,10 +36,10 @@ func (c *testCore) aliasWithout(prefix string, headers ...string) {
 		})
 		c.publish(0, to, reply, m.Payload, lines...)
 	}
-	c.place.listen(testListener{pattern: prefix + ".>", client: func(m *testMessage) {
+	c.namespace.listen(testListener{pattern: prefix + ".>", client: func(m *testMessage) {
 		pass(m, api.Prefix+strings.TrimPrefix(m.To, prefix), strings.TrimSuffix("answer."+m.Reply, "."))
 	}})
-	c.place.listen(testListener{pattern: "answer.>", client: func(m *testMessage) { pass(m, strings.TrimPrefix(m.To, "answer."), "") }})
+	c.namespace.listen(testListener{pattern: "answer.>", client: func(m *testMessage) { pass(m, strings.TrimPrefix(m.To, "answer."), "") }})
 }
 
 // reboot restarts JetStream without its subscriptions, like a new process. Its requests are not lost any more.
@@ -52,9 +52,9 @@ func (c *testCore) reboot(disk vfs.FS) {
 // exit stops JetStream and removes its subscriptions.
 func (c *testCore) exit() {
 	c.stop()
-	c.place.mu.Lock()
-	maps.DeleteFunc(c.place.listeners, func(_ int, l testListener) bool { return l.receiver != nil })
-	c.place.mu.Unlock()
+	c.namespace.mu.Lock()
+	maps.DeleteFunc(c.namespace.listeners, func(_ int, l testListener) bool { return l.receiver != nil })
+	c.namespace.mu.Unlock()
 }
 
 func (c *testCore) payloads(stream string) (list []string) {

@@ -107,7 +107,7 @@ func TestTimersInEveryState(t *testing.T) {
 
 func (c *testCore) enable(limits *AccountLimits) {
 	ready := make(chan error, 1)
-	c.js.Load().Enable(c.place, limits, func(err error) { ready <- err })
+	c.js.Load().Enable(c.namespace, limits, func(err error) { ready <- err })
 	if err := <-ready; err != nil {
 		c.t.Fatal(err)
 	}

@@ -15,14 +15,14 @@ import (
 	"peregrine/jetstream/internal/state/replica"
 )
 
-// backupIDName is the file with the id by which the place of a backup knows a server without a cluster.
+// backupIDName is the file with the id by which a backup repository knows a server without a cluster.
 const backupIDName = "backup.id"
 
 // backupHomeName is the file in which a member notes the inode of its data directory. A copy of the directory has another one.
-// If a server or cluster has taken the place over from one with the same id, a space and the number of that succession follow.
+// If a server or cluster has taken the repository over from one with the same id, a space and the number of that succession follow.
 const backupHomeName = "backup.home"
 
-// backupAgeName is the file that exists while the backup is behind. It has the time of the last change that the place has had for
+// backupAgeName is the file that exists while the backup is behind. It has the time of the last change that the repository has had for
 // sure, in Unix nanoseconds.
 const backupAgeName = "backup.behind"
 
@@ -57,7 +57,7 @@ func (js *JetStream) startBackup(disk vfs.FS) {
 		}
 	} else {
 		c.Home = backupHome{disk: disk} // its id tells a copy
-		var mu sync.Mutex               // guards id; the job for a former place may still run
+		var mu sync.Mutex               // guards id; the job for a former repository may still run
 		var id uint64
 		c.Controller = js.controller.Do
 		c.Has = js.controller.Has

@@ -38,7 +38,7 @@ func TestRequestersWait(t *testing.T) {
 			taken := make(chan Verdict)
 			for sent, verdict := 0, Taken; verdict != TakenFull; sent += len(body) {
 				c.loops[0] <- func() {
-					v := c.place.matching(subject)[0].receiver.Take(&Incoming{Subject: []byte(subject), Reply: []byte("r"), Payload: body})
+					v := c.namespace.matching(subject)[0].receiver.Take(&Incoming{Subject: []byte(subject), Reply: []byte("r"), Payload: body})
 					js.EndTurn(0)
 					taken <- v
 				}
@@ -56,7 +56,7 @@ func TestRequestersWait(t *testing.T) {
 func (c *testCore) verdict(subject, payload string) Verdict {
 	taken := make(chan Verdict)
 	c.loops[0] <- func() {
-		v := c.place.matching(subject)[0].receiver.Take(&Incoming{Subject: []byte(subject), Reply: []byte("r"), Payload: []byte(payload)})
+		v := c.namespace.matching(subject)[0].receiver.Take(&Incoming{Subject: []byte(subject), Reply: []byte("r"), Payload: []byte(payload)})
 		c.js.Load().EndTurn(0)
 		taken <- v
 	}

@@ -30,9 +30,9 @@ func (l *Loop) fetchItems(items []item) {
 	l.fetched = sum
 }
 
-// fetchStaged does so for the first of some staged queues. Without it, each atomic operation on a
+// fetchBuffered does so for the first of some staged queues. Without it, each atomic operation on a
 // connection would wait for memory alone.
-func (l *Loop) fetchStaged(queues []*Queue) {
+func (l *Loop) fetchBuffered(queues []*Queue) {
 	sum := int64(0)
 	for _, q := range queues[:min(len(queues), fetchEach)] {
 		c := q.conn

@@ -9,7 +9,7 @@ func (l *Loop) flush() {
 		l.tellUnflushed()
 	}
 	for len(l.staged) > 0 || len(l.dirty) > 0 {
-		l.flushStaged()
+		l.flushBuffered()
 		if l.together.pays(len(l.dirty)) {
 			l.writeTogether()
 		}
@@ -44,15 +44,15 @@ func (l *Loop) flush() {
 	}
 }
 
-// flushStaged handles the staged output for connections of other loops. It first
+// flushBuffered handles the staged output for connections of other loops. It first
 // hands over and then writes directly. Otherwise a receiver could see a later
 // message of the turn while an earlier one, for another receiver, is still staged.
-func (l *Loop) flushStaged() {
+func (l *Loop) flushBuffered() {
 	direct := l.direct[:0]
 	l.wakers.share = l.group.wide(len(l.staged))
 	for i := 0; i < len(l.staged); i++ {
 		if i%fetchEach == 0 && len(l.staged) > fetchEach {
-			l.fetchStaged(l.staged[i:])
+			l.fetchBuffered(l.staged[i:])
 		}
 		q := l.staged[i]
 		l.staged[i] = nil

@@ -84,9 +84,9 @@ type Loop struct {
 	segGrown   uint8               // counts the lists of segments that were made
 	growing    []*Queue            // queues whose lists of segments a task will grow
 	kept       map[*byte]*Shared   // copies of bytes borrowed in this turn, by the address of their last byte
-	stages     table.Table[*Queue] // staged output for connections of other loops, by slot
+	stages     table.Table[*Queue] // buffered output for connections of other loops, by slot
 	staged     []*Queue
-	direct     []*Queue // staged queues whose batons this loop has taken
+	direct     []*Queue // buffered queues whose batons this loop has taken
 	stageFree  []*Queue
 	dirty      []*Conn
 	bulky      []*Conn // connections in dirty with much to write
@@ -253,7 +253,7 @@ func (l *Loop) openStage(c *Conn) *Queue {
 	if old := l.stages.Get(int(c.slot)); old != nil {
 		// The connection that used this slot last was closed in this turn.
 		old.drop(l)
-		for _, list := range []*[]*Queue{&l.staged, &l.parts.staged} {
+		for _, list := range []*[]*Queue{&l.staged, &l.parts.buffered} {
 			*list = slices.DeleteFunc(*list, func(q *Queue) bool { return q == old })
 		}
 		l.unstage(old)

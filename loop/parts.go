@@ -10,11 +10,11 @@ import "peregrine/loop/internal/table"
 // loop, it waits behind the message in the one queue that all output passes. For a connection of
 // another loop, it leaves ahead of the message, which has its own staging queues.
 type parts struct {
-	conns   []*Conn             // connections of this loop; they stay dirty
-	staged  []*Queue            // output for connections of other loops
-	stages  table.Table[*Queue] // the same by slot; it replaces Loop.stages while a part is queued
-	flushed []func()            // the functions that the parts have passed to AfterFlush
-	queued  bool                // the message is queued for all receivers, and conns are being released
+	conns    []*Conn             // connections of this loop; they stay dirty
+	buffered []*Queue            // output for connections of other loops
+	stages   table.Table[*Queue] // the same by slot; it replaces Loop.stages while a part is queued
+	flushed  []func()            // the functions that the parts have passed to AfterFlush
+	queued   bool                // the message is queued for all receivers, and conns are being released
 }
 
 // releaseMax is the number of the loop's own receivers that one call of Part releases.
@@ -41,22 +41,22 @@ func (l *Loop) Part(from *Conn, fn func() (more bool)) (again bool) {
 	if fn() {
 		l.withhold()
 	} else {
-		l.releaseStaged()
+		l.releaseBuffered()
 	}
 	l.stages, p.stages = p.stages, l.stages
 	return true
 }
 
-// releaseStaged gives other loops all of their share of the message at once. The loop's own receivers can wait, because no
+// releaseBuffered gives other loops all of their share of the message at once. The loop's own receivers can wait, because no
 // other output overtakes their queues.
-func (l *Loop) releaseStaged() {
+func (l *Loop) releaseBuffered() {
 	p := &l.parts
-	for i, q := range p.staged {
+	for i, q := range p.buffered {
 		q.withheld = false
-		p.staged[i] = nil
+		p.buffered[i] = nil
 		l.staged = append(l.staged, q)
 	}
-	p.staged = p.staged[:0]
+	p.buffered = p.buffered[:0]
 	l.flushed = append(p.flushed, l.flushed...)
 	p.flushed = nil
 	p.queued = true
@@ -98,7 +98,7 @@ func (l *Loop) withhold() {
 	for i, q := range l.staged {
 		l.staged[i] = nil
 		q.withhold(l)
-		p.staged = append(p.staged, q)
+		p.buffered = append(p.buffered, q)
 	}
 	for i, c := range l.dirty {
 		l.dirty[i] = nil

@@ -9,10 +9,10 @@ import (
 
 // simPart is a message that is queued for one target a turn. Its publisher is not read meanwhile.
 type simPart struct {
-	from    *simHandler
-	to      []*simSock
-	payload []byte
-	staged  []*simSock // connections of other loops for which it is queued
+	from     *simHandler
+	to       []*simSock
+	payload  []byte
+	buffered []*simSock // connections of other loops for which it is queued
 }
 
 // queueInParts queues a message of h for one target after the other.
@@ -32,10 +32,10 @@ func (s *sim) nextPart(l *Loop) {
 		k := p.to[0]
 		p.to = p.to[1:]
 		if s.record(l, k, p.payload, nil, flagParts) && k.conn.loop != l {
-			p.staged = append(p.staged, k)
+			p.buffered = append(p.buffered, k)
 		}
 		if len(p.to) == 0 {
-			s.number(l, p.staged)
+			s.number(l, p.buffered)
 		}
 		return len(p.to) > 0
 	})

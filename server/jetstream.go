@@ -20,14 +20,14 @@ import (
 // jetStream connects JetStream with the server's accounts and loops. It implements
 // jetstream.Core.
 type jetStream struct {
-	srv    *Server
-	js     *jetstream.JetStream
-	turns  []func()   // by loop: passes on the messages that a turn has collected
-	coming []incoming // by loop
-	armed  []bool     // by loop: turns[i] runs at the end of this turn
-	spare  sync.Pool
-	places sync.Map // jetstream.Place by account name
-	order  streamOrder
+	srv        *Server
+	js         *jetstream.JetStream
+	turns      []func()   // by loop: passes on the messages that a turn has collected
+	coming     []incoming // by loop
+	armed      []bool     // by loop: turns[i] runs at the end of this turn
+	spare      sync.Pool
+	namespaces sync.Map // jetstream.Namespace by account name
+	order      streamOrder
 
 	cluster    *peers.Cluster // nil: a single server
 	closeLanes func()
@@ -159,7 +159,7 @@ func (b *streamBatch) Add(m jetstream.Outgoing) { addOutgoing(&b.batch, &m) }
 
 func addOutgoing(b *delivery.Batch, m *jetstream.Outgoing) {
 	b.Add(&delivery.Outgoing{
-		Account: m.Place.(*place).acc, Subject: m.To, As: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Asks: m.Asks,
+		Account: m.Namespace.(*namespace).acc, Subject: m.To, As: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Asks: m.Asks,
 		Retried: m.Retried, Sender: m.Sender, Tracker: m.Tracker,
 	})
 }
@@ -170,8 +170,8 @@ func (b *streamBatch) AddLater(cost int, fill func(add func(*jetstream.Outgoing)
 }
 
 // Answer implements jetstream.Batch.
-func (b *streamBatch) Answer(in jetstream.Place, to, payload []byte) {
-	b.batch.Add(&delivery.Outgoing{Account: in.(*place).acc, Subject: to, Payload: payload})
+func (b *streamBatch) Answer(in jetstream.Namespace, to, payload []byte) {
+	b.batch.Add(&delivery.Outgoing{Account: in.(*namespace).acc, Subject: to, Payload: payload})
 }
 
 // Send implements jetstream.Batch.
@@ -236,52 +236,54 @@ func (j *jetStream) hold(o *delivery.Origin, rooms uint64) {
 	}
 }
 
-// place is an account for JetStream. It implements jetstream.Place.
-type place struct {
+// namespace is an account for JetStream. It implements jetstream.Namespace.
+type namespace struct {
 	j   *jetStream
 	acc *delivery.Account
 }
 
-func (j *jetStream) place(a *delivery.Account) *place {
-	p, _ := j.places.LoadOrStore(a, &place{j: j, acc: a})
-	return p.(*place)
+func (j *jetStream) namespace(a *delivery.Account) *namespace {
+	p, _ := j.namespaces.LoadOrStore(a, &namespace{j: j, acc: a})
+	return p.(*namespace)
 }
 
-// Name implements jetstream.Place.
-func (p *place) Name() string { return p.acc.Name }
+// Name implements jetstream.Namespace.
+func (p *namespace) Name() string { return p.acc.Name }
 
-// Listening implements jetstream.Place.
-func (p *place) Listening(subject string) bool { return delivery.Interested(p.acc, []byte(subject)) }
+// Listening implements jetstream.Namespace.
+func (p *namespace) Listening(subject string) bool {
+	return delivery.Interested(p.acc, []byte(subject))
+}
 
 // Served lets a source see through the import that leads to its origin.
-func (p *place) Served(subject string) bool { return delivery.Served(p.acc, []byte(subject)) }
+func (p *namespace) Served(subject string) bool { return delivery.Served(p.acc, []byte(subject)) }
 
 // TellsSender lets streams keep the verified sender.
-func (p *place) TellsSender(subject []byte) bool { return p.j.srv.hub.TellsSender(p.acc, subject) }
+func (p *namespace) TellsSender(subject []byte) bool { return p.j.srv.hub.TellsSender(p.acc, subject) }
 
 // Subscribed reports whether anybody subscribes to exactly this pattern.
-func (p *place) Subscribed(pattern string) bool { return delivery.Subscribed(p.acc, pattern) }
+func (p *namespace) Subscribed(pattern string) bool { return delivery.Subscribed(p.acc, pattern) }
 
-// Imports implements jetstream.Place.
-func (p *place) Imports(subject string) bool {
+// Imports implements jetstream.Namespace.
+func (p *namespace) Imports(subject string) bool {
 	return slices.ContainsFunc(p.acc.Definition.Load().Imports, func(im account.Import) bool {
 		return im.Service && !im.Given && sublist.SubsetMatch(subject, cmp.Or(im.Local, im.Subject))
 	})
 }
 
 // UsesRemoteAPI reports whether default_js_domain lets the plain API of the account cross leaf links.
-func (p *place) UsesRemoteAPI() bool {
+func (p *namespace) UsesRemoteAPI() bool {
 	domain, set := p.j.srv.options().DefaultDomains[p.acc.Name]
 	return set && domain == ""
 }
 
-// Join implements jetstream.Place.
-func (p *place) Join(pattern string, r jetstream.Receiver) (func(), error) {
+// Join implements jetstream.Namespace.
+func (p *namespace) Join(pattern string, r jetstream.Receiver) (func(), error) {
 	return p.JoinQueue(pattern, "", r)
 }
 
 // JoinQueue is like Join, but r is a member of a queue group unless queue is empty.
-func (p *place) JoinQueue(pattern, queue string, r jetstream.Receiver) (func(), error) {
+func (p *namespace) JoinQueue(pattern, queue string, r jetstream.Receiver) (func(), error) {
 	join := delivery.Follow
 	asked := serves(pattern)
 	if asked {
@@ -303,8 +305,8 @@ func serves(subject string) bool {
 		(slices.Contains([]string{"API", "ACK", "FC", "SNAPSHOT"}, tokens[1]) || tokens[2] == "API")
 }
 
-// Watch implements jetstream.Place.
-func (p *place) Watch(subject, group string, changed func(bool)) func() {
+// Watch implements jetstream.Namespace.
+func (p *namespace) Watch(subject, group string, changed func(bool)) func() {
 	w, err := p.acc.Interest.Watch(subject, group, changed)
 	if err != nil {
 		return func() {}

@@ -59,10 +59,10 @@ func (j *jetStream) enableEach(all []*liveAccount) (refused []*liveAccount, _ er
 // operators alone.
 func (j *jetStream) enable(a *liveAccount, ready func(error)) {
 	if j.srv.system(a) {
-		j.js.Administer(j.place(a), ready)
+		j.js.Administer(j.namespace(a), ready)
 		return
 	}
-	j.js.Enable(j.place(a), limitsOf(a.Definition.Load(), j.srv.options().onlyGlobal()), ready)
+	j.js.Enable(j.namespace(a), limitsOf(a.Definition.Load(), j.srv.options().onlyGlobal()), ready)
 }
 
 // followJetStream gives accounts whose definitions have changed the JetStream that these say.

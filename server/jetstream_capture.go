@@ -5,17 +5,17 @@ import (
 	"peregrine/jetstream"
 )
 
-// The methods in this file let JetStream capture the messages for the streams of its cluster. port.CapturePlace describes them.
+// The methods in this file let JetStream capture the messages for the streams of its cluster. port.CaptureNamespace describes them.
 
-func (p *place) Capture(pattern, tag string, r jetstream.Receiver) (func(), error) {
+func (p *namespace) Capture(pattern, tag string, r jetstream.Receiver) (func(), error) {
 	return p.joinAs(delivery.StreamCapture, pattern, tag, r)
 }
 
-func (p *place) JoinAsLeader(pattern, tag string, r jetstream.Receiver) (func(), error) {
+func (p *namespace) JoinAsLeader(pattern, tag string, r jetstream.Receiver) (func(), error) {
 	return p.joinAs(delivery.StreamLeader, pattern, tag, r)
 }
 
-func (p *place) joinAs(role delivery.StreamRole, pattern, tag string, r jetstream.Receiver) (func(), error) {
+func (p *namespace) joinAs(role delivery.StreamRole, pattern, tag string, r jetstream.Receiver) (func(), error) {
 	asked := serves(pattern)
 	l, err := delivery.ListenForStream(p.acc, pattern, tag, role, !asked, &streamReceiver{p.j, r, asked})
 	if err != nil {
@@ -25,26 +25,28 @@ func (p *place) joinAs(role delivery.StreamRole, pattern, tag string, r jetstrea
 	return l.Close, nil
 }
 
-func (p *place) FlushRoutes(server string, done func()) {
+func (p *namespace) FlushRoutes(server string, done func()) {
 	s := p.j.srv
 	s.links.FlushServer(s.routes.Load(), p.acc.Name, server, done)
 }
 
-func (p *place) PingRoute(server string, done func()) { p.j.srv.links.PingServer(p.acc, server, done) }
+func (p *namespace) PingRoute(server string, done func()) {
+	p.j.srv.links.PingServer(p.acc, server, done)
+}
 
-func (p *place) InterestVersion() uint64 { return p.j.srv.links.InterestVersion(p.acc) }
+func (p *namespace) InterestVersion() uint64 { return p.j.srv.links.InterestVersion(p.acc) }
 
 // HasPattern is Subscribed, except that silent servers count.
-func (p *place) HasPattern(pattern string) bool { return p.acc.Interest.HasSubject(pattern) }
+func (p *namespace) HasPattern(pattern string) bool { return p.acc.Interest.HasSubject(pattern) }
 
-func (p *place) HasUncapturedLinks() bool { return p.j.srv.links.FeedsLeaders(p.acc.Name) }
+func (p *namespace) HasUncapturedLinks() bool { return p.j.srv.links.FeedsLeaders(p.acc.Name) }
 
-func (p *place) RoutesExport(subject []byte) bool {
+func (p *namespace) RoutesExport(subject []byte) bool {
 	s := p.j.srv
 	return s.links.RoutesPermit(s.routes.Load(), subject, true)
 }
 
-func (p *place) RoutesImport(subject []byte) bool {
+func (p *namespace) RoutesImport(subject []byte) bool {
 	s := p.j.srv
 	return s.links.RoutesPermit(s.routes.Load(), subject, false)
 }
@@ -57,4 +59,4 @@ func (c *streamClient) Pause() (resume func()) {
 }
 
 // HasLiteral reports whether anybody subscribes to a subject without a wildcard.
-func (p *place) HasLiteral(subject string) bool { return p.acc.Interest.HasSubject(subject) }
+func (p *namespace) HasLiteral(subject string) bool { return p.acc.Interest.HasSubject(subject) }

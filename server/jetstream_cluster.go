@@ -45,7 +45,7 @@ func (j *jetStream) joinCluster() error {
 	if err := o.checkMember(len(s.extension.remotes()) > 0); err != nil {
 		return err
 	}
-	j.cluster, j.closeLanes = s.links.Peers(s.group, peers.Place{
+	j.cluster, j.closeLanes = s.links.Peers(s.group, peers.Site{
 		Cluster: o.memberCluster(), Domain: o.domain(), Routes: o.routed(), Gateways: o.Gateway.used(), Joined: s.extension.joined,
 	})
 	j.cluster.Leaf = s.extension.leaf

@@ -20,8 +20,8 @@ func TestRoomBeforeHold(t *testing.T) {
 		o.JetStream = &jetstream.Options{Dir: t.TempDir(), MaxMemory: 1 << 30, MaxStorage: 1 << 30}
 	})
 	j := s.jetStream.Load()
-	for _, p := range j.places.Range {
-		if _, err := p.(*place).Join("brief", briefQueue{j}); err != nil {
+	for _, p := range j.namespaces.Range {
+		if _, err := p.(*namespace).Join("brief", briefQueue{j}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -97,7 +97,7 @@ type backupRun struct {
 	maxAge                 time.Duration
 	owner                  uint64
 	json, noProgress       bool
-	place                  config.Backup // from the command line
+	repository             config.Backup // from the command line
 	selection              backups.Selection
 	target                 backups.Target
 	server                 *jetstream.Options
@@ -152,13 +152,13 @@ func backupCommand(args []string, stdout, stderr io.Writer) int {
 func (r *backupRun) flags() *flag.FlagSet {
 	set := flag.NewFlagSet("backup", flag.ContinueOnError)
 	set.SetOutput(io.Discard)
-	texts := map[string]*string{"c": &r.config, "config": &r.config, "endpoint": &r.place.Endpoint, "region": &r.place.Region,
-		"ca-file": &r.place.CAFile, "credentials": &r.place.Credentials, "credentials-file": &r.place.CredentialsFile,
-		"addressing": &r.place.Addressing}
+	texts := map[string]*string{"c": &r.config, "config": &r.config, "endpoint": &r.repository.Endpoint, "region": &r.repository.Region,
+		"ca-file": &r.repository.CAFile, "credentials": &r.repository.Credentials, "credentials-file": &r.repository.CredentialsFile,
+		"addressing": &r.repository.Addressing}
 	set.BoolVar(&r.json, "json", false, "")
 	set.BoolVar(&r.noProgress, "no-progress", false, "")
 	set.Func("key-file", "", func(file string) error {
-		r.place.PrevKeyFiles = append(r.place.PrevKeyFiles, file)
+		r.repository.PrevKeyFiles = append(r.repository.PrevKeyFiles, file)
 		return nil
 	})
 	define := func(texts map[string]*string) {
@@ -224,15 +224,15 @@ func (r *backupRun) parse(args []string) error {
 		if set.NArg() == 0 {
 			break
 		}
-		if r.place.To != "" || set.Arg(0) == "" {
+		if r.repository.To != "" || set.Arg(0) == "" {
 			return errors.New("name one place")
 		}
-		r.place.To = set.Arg(0)
+		r.repository.To = set.Arg(0)
 	}
 	switch t := &r.target; {
-	case r.place.To+r.config == "":
+	case r.repository.To+r.config == "":
 		return errors.New("name the place, or a configuration with -c")
-	case r.place.Credentials != "" && r.place.Credentials != "instance":
+	case r.repository.Credentials != "" && r.repository.Credentials != "instance":
 		return errors.New("--credentials can only be instance")
 	case r.verb != "restore":
 		return nil
@@ -280,7 +280,7 @@ func (r *backupRun) parseTime() (err error) {
 
 // settings returns the block of the configuration, with the options of the command line on top.
 func (r *backupRun) settings() (*config.Backup, error) {
-	b, own := new(config.Backup), &r.place
+	b, own := new(config.Backup), &r.repository
 	if r.config != "" {
 		c, err := loadComplete(r.config)
 		if err != nil {
@@ -362,7 +362,7 @@ func (r *backupRun) run(ctx context.Context, progress *progress) (result any, er
 		progress.show(done, total, printable(doing))
 	}
 	if result, err = r.perform(ctx, reader); err != nil {
-		return nil, fmt.Errorf("%s: %w", settings.Place, err)
+		return nil, fmt.Errorf("%s: %w", settings.Repository, err)
 	}
 	return result, nil
 }
@@ -379,7 +379,7 @@ func (r *backupRun) perform(ctx context.Context, reader *backups.Reader) (result
 		}
 		return listing, err
 	case r.verb == "full":
-		streams, err := reader.Place.RequestFull(ctx, r.selection.Wanted, now.UnixNano(), rand.Uint64())
+		streams, err := reader.Repository.RequestFull(ctx, r.selection.Wanted, now.UnixNano(), rand.Uint64())
 		if err == nil && streams == 0 {
 			err = errors.New("there is no backup of such a stream")
 		}
@@ -387,7 +387,7 @@ func (r *backupRun) perform(ctx context.Context, reader *backups.Reader) (result
 	case r.verb == "adopt":
 		var former uint64
 		result = adoption{}
-		if former, err = reader.Place.AdoptFor(ctx, r.owner, rand.Uint64()); former != 0 {
+		if former, err = reader.Repository.AdoptFor(ctx, r.owner, rand.Uint64()); former != 0 {
 			result = adoption{Former: fmt.Sprintf("%016x", former), Freed: true}
 		}
 		return result, err

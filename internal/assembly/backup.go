@@ -14,7 +14,7 @@ func Backup(b *config.Backup) (*objects.Backup, error) {
 	if b == nil {
 		return nil, nil
 	}
-	store, place, err := objectstore.Open(objectstore.Options{
+	store, repository, err := objectstore.Open(objectstore.Options{
 		To: b.To, Endpoint: b.Endpoint, Region: b.Region, Authorities: b.Authorities, CredentialsFile: b.CredentialsFile,
 		Instance: b.Credentials == "instance", Getenv: os.Getenv,
 		Addressing: b.Addressing, Encryption: b.ServerSideEncryption, KMSKeyID: b.KMSKeyID, StorageClass: b.StorageClass,
@@ -22,6 +22,6 @@ func Backup(b *config.Backup) (*objects.Backup, error) {
 	if err != nil {
 		return nil, fmt.Errorf("backup: %w", err)
 	}
-	return &objects.Backup{Place: place, Store: store, Every: b.Every, Keep: b.Keep, Key: b.Key, PreviousKeys: b.PrevKeys,
+	return &objects.Backup{Repository: repository, Store: store, Every: b.Every, Keep: b.Keep, Key: b.Key, PreviousKeys: b.PrevKeys,
 		Rate: b.MaxRate, NoReadBack: b.NoReadBack}, nil
 }

@@ -37,7 +37,7 @@ func (m *Mem) Cut(name string, size int64) error {
 // CopyBlock copies n bytes from a file on an older disk, at source, to target
 // in m. If both are the same place, the result is a stale block, otherwise a
 // misdirected write. old may be m itself.
-func (m *Mem) CopyBlock(old *Mem, source, target Place, n int) error {
+func (m *Mem) CopyBlock(old *Mem, source, target Position, n int) error {
 	old.mu.Lock()
 	from := old.find(source.Name)
 	if from == nil || source.Off+int64(n) > from.data.size {
@@ -52,8 +52,8 @@ func (m *Mem) CopyBlock(old *Mem, source, target Place, n int) error {
 	})
 }
 
-// Place is a position in a file.
-type Place struct {
+// Position is a position in a file.
+type Position struct {
 	Name string
 	Off  int64
 }

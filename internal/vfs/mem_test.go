@@ -288,20 +288,20 @@ func TestCorruption(t *testing.T) {
 	f := create(t, m, "a", strings.Repeat("a", BlockSize)+strings.Repeat("b", BlockSize))
 	old := m.Clone()
 	must(t, m.FlipBit("a", 8*5+1))
-	must(t, m.CopyBlock(old, Place{"a", 0}, Place{"a", BlockSize}, BlockSize)) // misdirected
+	must(t, m.CopyBlock(old, Position{"a", 0}, Position{"a", BlockSize}, BlockSize)) // misdirected
 	b, err := ReadFile(m, "a", 1<<20)
 	must(t, err)
 	if b[5] != 'a'^2 || b[BlockSize] != 'a' {
 		t.Fatal("not corrupted")
 	}
-	must(t, m.CopyBlock(old, Place{"a", BlockSize}, Place{"a", BlockSize}, BlockSize)) // stale
+	must(t, m.CopyBlock(old, Position{"a", BlockSize}, Position{"a", BlockSize}, BlockSize)) // stale
 	must(t, m.Cut("a", BlockSize+1))
 	size, err := f.Size()
 	must(t, err)
 	if size != BlockSize+1 {
 		t.Fatalf("size %d", size)
 	}
-	if m.FlipBit("none", 0) == nil || m.CopyBlock(old, Place{"a", 1 << 30}, Place{"a", 0}, 1) == nil {
+	if m.FlipBit("none", 0) == nil || m.CopyBlock(old, Position{"a", 1 << 30}, Position{"a", 0}, 1) == nil {
 		t.Fatal("corrupted what is not there")
 	}
 }

@@ -159,10 +159,10 @@ type Headers struct {
 	// Status is set if the first line has a status, which is not stored.
 	Status bool
 
-	at [headerCount]place // valid where Set says so
+	at [headerCount]headerRange // valid where Set says so
 }
 
-type place struct{ from, to uint32 }
+type headerRange struct{ from, to uint32 }
 
 const emptyCounts = 1<<HeaderBatchCommit | 1<<HeaderScheduleTimeZone
 
@@ -194,7 +194,7 @@ func (h *Headers) Parse(block []byte) {
 		}
 		if from < end || emptyCounts&(1<<which) != 0 {
 			h.Set |= 1 << which
-			h.at[which] = place{uint32(from), uint32(end)}
+			h.at[which] = headerRange{uint32(from), uint32(end)}
 		}
 	}
 }

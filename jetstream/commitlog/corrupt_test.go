@@ -348,8 +348,8 @@ func TestMisplacedBlocks(t *testing.T) {
 				for to := int64(0); to < target.Size; to += vfs.BlockSize * stride(t, 1, 2) {
 					for _, then := range []*vfs.Mem{x.disk, old.disk} {
 						disk := x.disk.Clone()
-						err := disk.CopyBlock(then, vfs.Place{Name: testDir + "/" + source.Name, Off: from},
-							vfs.Place{Name: testDir + "/" + target.Name, Off: to}, vfs.BlockSize)
+						err := disk.CopyBlock(then, vfs.Position{Name: testDir + "/" + source.Name, Off: from},
+							vfs.Position{Name: testDir + "/" + target.Name, Off: to}, vfs.BlockSize)
 						if err != nil {
 							continue // the old log had no such block
 						}

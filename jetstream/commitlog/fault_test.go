@@ -171,7 +171,7 @@ func TestUnreadable(t *testing.T) {
 	_, _, err := openCorrupt(bad(x.disk), x.options)
 	wantErr(t, err, syscall.EIO)
 	options := x.options
-	options.FenceUnreadable = true
+	options.IsolateUnreadable = true
 	log, o, err := openCorrupt(bad(x.disk), options)
 	must(t, err)
 	missing, err := x.compare(o, false)

@@ -360,7 +360,7 @@ func (l *Log) Replay(from, before Position, replay Replay) error {
 			r.live = append(r.live, &own)
 		}
 	}
-	r.window.fence = c.options.FenceUnreadable
+	r.window.fence = c.options.IsolateUnreadable
 	l.mu.Unlock()
 	if len(r.live) == 0 {
 		return nil

@@ -88,7 +88,7 @@ func (o *opening) run(replay Replay) (*Log, error) {
 		owners:     map[OwnerID]*ownerSeen{},
 		used:       map[*segment]bool{},
 	}
-	r.window.fence = o.options.FenceUnreadable
+	r.window.fence = o.options.IsolateUnreadable
 	if o.options.ReadAhead {
 		r.window.ahead = &ahead{}
 	}

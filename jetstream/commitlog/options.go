@@ -75,9 +75,9 @@ type Options struct {
 	// Expect, if set, is the identity that the log must have. For another log,
 	// or if there is none, Open returns ErrForeign and changes nothing.
 	Expect uint64
-	// FenceUnreadable treats blocks that the disk cannot read as damaged.
+	// IsolateUnreadable treats blocks that the disk cannot read as damaged.
 	// Otherwise Open returns an error, because the next attempt may succeed.
-	FenceUnreadable bool
+	IsolateUnreadable bool
 	// ReadAhead makes Open read the next part of the log on another goroutine while it replays
 	// the current one.
 	ReadAhead bool

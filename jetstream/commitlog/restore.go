@@ -30,7 +30,7 @@ func (o *opening) restore(r *recovery) error {
 		return nil
 	}
 	content, err := f.readStaging()
-	if err != nil && o.options.FenceUnreadable && !errors.Is(err, vfs.ErrCrashed) && !errors.Is(err, fs.ErrPermission) {
+	if err != nil && o.options.IsolateUnreadable && !errors.Is(err, vfs.ErrCrashed) && !errors.Is(err, fs.ErrPermission) {
 		o.options.Logf("Commit log cannot read its staging file, records since the last sync may be lost: %v", err)
 	} else if err != nil {
 		return err

@@ -47,7 +47,7 @@ func (sc *Scrub) Next() (found []Damage, more bool) {
 	if err != nil {
 		done = true
 		sc.Bytes += s.size
-		if found, err = sc.log.judge(s, to); err != nil || !sc.log.fence(s, found) {
+		if found, err = sc.log.judge(s, to); err != nil || !sc.log.isolate(s, found) {
 			found = nil
 		}
 	}
@@ -141,10 +141,10 @@ func (l *Log) judge(s *segment, to link) ([]Damage, error) {
 	return r.damages, nil
 }
 
-// fence records damage of a segment and asks for checkpoints that make the segment
+// isolate records damage of a segment and asks for checkpoints that make the segment
 // unnecessary. It returns false if there is no damage, or if no owner needs the
 // segment any more.
-func (l *Log) fence(s *segment, found []Damage) bool {
+func (l *Log) isolate(s *segment, found []Damage) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.core

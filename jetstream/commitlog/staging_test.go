@@ -211,7 +211,7 @@ func TestStagingUnreadable(t *testing.T) {
 	if err := w.open(); !errors.Is(err, syscall.EIO) {
 		t.Errorf("Open: %v", err)
 	}
-	w.options.FenceUnreadable = true
+	w.options.IsolateUnreadable = true
 	must(t, w.open())
 }
 

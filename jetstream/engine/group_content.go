@@ -264,7 +264,7 @@ func (c *groupContent) applyPaced(e raft.Entry, pace func(int)) {
 		return
 	}
 	c.applied = appliedEntry{Change: Change{Told: c.applied.Told[:0]}, index: e.Index}
-	series, err := c.run.add(e)
+	packed, err := c.run.add(e)
 	if err != nil && c.tolerate(err) == nil { // the beginning of its run is missing
 		c.gap()
 		err = nil
@@ -274,11 +274,11 @@ func (c *groupContent) applyPaced(e raft.Entry, pace func(int)) {
 	}
 	c.reach.Term = e.Term
 	c.reach.Index = e.Index
-	if series != nil {
-		err = c.checkAuthor(e.Term, series)
+	if packed != nil {
+		err = c.checkAuthor(e.Term, packed)
 	}
-	if series != nil && err == nil {
-		err = c.replaySeries(series, pace)
+	if packed != nil && err == nil {
+		err = c.replayPacked(packed, pace)
 	}
 	if err != nil && c.live && contradicts(err) {
 		err = c.group.diverge(err)
@@ -289,11 +289,11 @@ func (c *groupContent) applyPaced(e raft.Entry, pace func(int)) {
 	}
 }
 
-func (c *groupContent) replaySeries(series []byte, pace func(int)) error {
-	if len(series) < 8 {
+func (c *groupContent) replayPacked(packed []byte, pace func(int)) error {
+	if len(packed) < 8 {
 		return errEntry
 	}
-	last, err := c.replay(store.Origin{Identity: little.Uint64(series), Pace: pace}, series[8:])
+	last, err := c.replay(store.Origin{Identity: little.Uint64(packed), Pace: pace}, packed[8:])
 	if err == nil && last != recordFigures {
 		return errEntry
 	}
@@ -404,7 +404,7 @@ func (c *groupContent) replayOwn(kind uint8, data []byte) error {
 		c.nextKey, c.erasures = max(c.nextKey, f.number()), f.number()
 	case recordRun:
 		c.run = run{index: raft.Index(f.number()), term: raft.Term(f.number())}
-		c.run.series = bytes.Clone(f.rest)
+		c.run.packed = bytes.Clone(f.rest)
 	default:
 		return fmt.Errorf("%w: a record of kind %d", ErrVersion, kind)
 	}
@@ -463,7 +463,7 @@ func (c *groupContent) freeze() *frozenContent {
 		f.rest = appendRecord(f.rest, 0, recordValue, valueHead(name, c.values[name]), c.values[name])
 	}
 	if r := c.run; r.index != 0 {
-		f.rest = appendRecord(f.rest, 0, recordRun, appendNumbers(nil, uint64(r.index), uint64(r.term)), r.series)
+		f.rest = appendRecord(f.rest, 0, recordRun, appendNumbers(nil, uint64(r.index), uint64(r.term)), r.packed)
 	}
 	var from store.Seq
 	from, f.chunks = c.ids.newest(c.ids.worthSaving(c.messages))

@@ -22,12 +22,12 @@ type author struct {
 }
 
 // checkAuthor returns an error if the last entry has the term of this one, but comes from another leader.
-func (c *groupContent) checkAuthor(term raft.Term, series []byte) error {
-	if len(series) < 8 {
+func (c *groupContent) checkAuthor(term raft.Term, packed []byte) error {
+	if len(packed) < 8 {
 		return nil
 	}
 	before := c.author
-	if c.author = (author{term, little.Uint64(series)}); c.live && before.term == term && before != c.author {
+	if c.author = (author{term, little.Uint64(packed)}); c.live && before.term == term && before != c.author {
 		return fmt.Errorf("term %d has had two leaders: %w", term, store.ErrDiverged)
 	}
 	return nil

@@ -29,8 +29,8 @@ const (
 
 	entryBytes = 2 << 20 // of a series in one entry
 	runMax     = 1 << 30 // of a series that a replica reads
-	// seriesMax bounds a series that a leader proposes. A checkpoint may have to hold it beside other state.
-	seriesMax = runMax / 2
+	// packedMax bounds a series that a leader proposes. A checkpoint may have to hold it beside other state.
+	packedMax = runMax / 2
 )
 
 const (
@@ -54,7 +54,7 @@ var errEntry = fmt.Errorf("a record of a group is not valid: %w", ErrCorrupt)
 type run struct {
 	index  raft.Index // of the last of them
 	term   raft.Term
-	series []byte
+	packed []byte
 }
 
 func beginEntry(dst []byte, identity uint64) []byte {
@@ -117,28 +117,28 @@ func hasFlag(data []byte, flag byte) bool {
 }
 
 // add takes a committed entry. It returns the series if the entry completes one. A run that a new leader has truncated is dropped.
-func (r *run) add(e raft.Entry) (series []byte, err error) {
+func (r *run) add(e raft.Entry) (packed []byte, err error) {
 	if len(e.Data) < pieceHead || e.Data[0] != entryVersion || e.Data[1] >= 2*entryLong {
 		return nil, fmt.Errorf("%w: the format of the entry is unknown", ErrVersion)
 	}
 	flags := e.Data[1]
-	series = e.Data[pieceHead:]
+	packed = e.Data[pieceHead:]
 	switch {
 	case flags&entryContinues == 0:
 		*r = run{}
-	case r.index == 0 || r.index+1 != e.Index || r.term != e.Term || len(r.series) > runMax:
+	case r.index == 0 || r.index+1 != e.Index || r.term != e.Term || len(r.packed) > runMax:
 		return nil, errEntry
 	}
 	if flags&(entryMore|entryContinues) == 0 {
-		return series, nil
+		return packed, nil
 	}
-	series = append(r.series, series...)
+	packed = append(r.packed, packed...)
 	if flags&entryMore != 0 {
-		*r = run{e.Index, e.Term, series}
+		*r = run{e.Index, e.Term, packed}
 		return nil, nil
 	}
 	*r = run{}
-	return series, nil
+	return packed, nil
 }
 
 func (f *fields) record() (owner uint64, kind uint8, data []byte) {

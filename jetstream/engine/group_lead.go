@@ -137,7 +137,7 @@ func (g *Group) propose() {
 		g.Stop(failure(err))
 		return
 	}
-	if len(g.open) > seriesMax {
+	if len(g.open) > packedMax {
 		g.host.logf("engine: group %d gives up a change of %d bytes, which is too large", g.spec.Group, len(g.open))
 		g.reload()
 		return

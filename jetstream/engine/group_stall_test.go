@@ -82,11 +82,11 @@ func TestGroupProposesNoOversizedSeries(t *testing.T) {
 	c.history = nil
 	c.create(1)
 	m := c.commit(1, c.publish(3, 10))
-	want, untouched := c.agree(1), vfs.NewPages(seriesMax+vfs.BlockSize)
+	want, untouched := c.agree(1), vfs.NewPages(packedMax+vfs.BlockSize)
 	defer runtime.KeepAlive(untouched)
 	m.write(func(g *Group) {
 		c.publish(1, 10)(g)
-		g.open = untouched.Bytes()[:seriesMax+1]
+		g.open = untouched.Bytes()[:packedMax+1]
 	})
 	c.until("a reload", func() bool { return m.replaced > 0 || m.stopped != nil })
 	if got := c.agree(1); got != want || m.stopped != nil {

@@ -150,7 +150,7 @@ func TestRunOfEntries(t *testing.T) {
 	c := newCluster(t, 1, func(c *cluster) { c.stream.Memory = true })
 	c.create(1)
 	g := c.leader(1).g
-	series := func(value []byte) (pieces [][]byte) {
+	packed := func(value []byte) (pieces [][]byte) {
 		entry := appendRecord(beginEntry(nil, 0), 0, recordValue, valueHead("v", value), value)
 		for piece := range entriesOf(endEntry(entry, g.Stream().Messages), 0) {
 			pieces = append(pieces, slices.Clone(piece))
@@ -159,22 +159,22 @@ func TestRunOfEntries(t *testing.T) {
 	}
 	large := bytes.Repeat([]byte("0123456"), entryBytes/5)
 	x, _ := g.newContent()
-	x.apply(raft.Entry{Index: 5, Term: 2, Data: series(large)[0]})
+	x.apply(raft.Entry{Index: 5, Term: 2, Data: packed(large)[0]})
 	restored, _ := g.newContent()
 	_, err := restored.replay(store.Origin{}, x.freeze().records())
 	must(t, err)
-	restored.apply(raft.Entry{Index: 6, Term: 2, Data: series(large)[1]})
+	restored.apply(raft.Entry{Index: 6, Term: 2, Data: packed(large)[1]})
 	if restored.err != nil || !bytes.Equal(restored.values["v"], large) {
 		t.Fatalf("after a checkpoint: %d bytes, %v", len(restored.values["v"]), restored.err)
 	}
 	if x.values != nil {
 		t.Fatal("the beginning of a run was applied")
 	}
-	x.apply(raft.Entry{Index: 7, Term: 3, Data: series([]byte("new"))[0]})
-	if x.err != nil || string(x.values["v"]) != "new" || x.run.series != nil {
+	x.apply(raft.Entry{Index: 7, Term: 3, Data: packed([]byte("new"))[0]})
+	if x.err != nil || string(x.values["v"]) != "new" || x.run.packed != nil {
 		t.Fatalf("after a cut run: %v", x.err)
 	}
-	x.apply(raft.Entry{Index: 8, Term: 3, Data: series(large)[1]})
+	x.apply(raft.Entry{Index: 8, Term: 3, Data: packed(large)[1]})
 	if !errors.Is(x.err, ErrCorrupt) {
 		t.Fatalf("the end of a run alone: %v", x.err)
 	}

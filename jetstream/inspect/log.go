@@ -35,7 +35,7 @@ func (l *look) log(dir string, each logRecord) error {
 		return each(path.Join(dir, files[r.Position.Segment()]), r)
 	}}
 	before := l.done
-	options := commitlog.Options{FenceUnreadable: true, SegmentBytesMin: 64 << 10}
+	options := commitlog.Options{IsolateUnreadable: true, SegmentBytesMin: 64 << 10}
 	log, report, err := commitlog.Open(over, dir, options, replay)
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, ErrStop) {
 		return err

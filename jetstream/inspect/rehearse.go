@@ -50,7 +50,7 @@ func (l *look) opening() (*Opening, error) {
 	// The engine is not closed, because Close would write checkpoints, and only
 	// to memory.
 	e, report, err := engine.Open(over, engine.Options{
-		Log:      commitlog.Options{FenceUnreadable: true, SegmentBytesMin: 64 << 10},
+		Log:      commitlog.Options{IsolateUnreadable: true, SegmentBytesMin: 64 << 10},
 		Keys:     l.Keys,
 		Stream:   func(_ engine.ID, meta []byte) engine.StreamOptions { return engine.StreamOptions{Keys: l.keys(meta)} },
 		Consumer: func(_, _ engine.ID, meta []byte) []store.Key { return l.keys(meta) },

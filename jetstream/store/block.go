@@ -54,11 +54,11 @@ type block struct {
 type chunk struct {
 	start uint32 // offset of its first record
 	size  uint32
-	mem   []byte // the records; nil: must be read from disk
-	place place  // position on disk; zero if it is not written
-	done  bool   // accepts no more records
-	taken bool   // a job writes it
-	told  bool   // known from the log since the opening, and in no checkpoint yet
+	mem   []byte   // the records; nil: must be read from disk
+	place position // position on disk; zero if it is not written
+	done  bool     // accepts no more records
+	taken bool     // a job writes it
+	told  bool     // known from the log since the opening, and in no checkpoint yet
 
 	popular bool  // in memory because of Keep
 	misses  uint8 // see Missed
@@ -274,7 +274,7 @@ func (b *block) fill(seq Seq) {
 	}
 }
 
-// place writes a message's record at the end of a block and returns the record.
+// position writes a message's record at the end of a block and returns the record.
 func (s *Messages) place(b *block, m *Message, size int) []byte {
 	c := b.openChunk(size, s.options.ChunkBytes)
 	if c.mem == nil && s.disk != nil && s.cache.reuses() {

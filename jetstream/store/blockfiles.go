@@ -125,8 +125,8 @@ func (f *blockFile) unmap() {
 	}
 }
 
-// nextPlace returns the offset for the next write to the file of a block.
-func (bf *blockFiles) nextPlace(b *block) int64 {
+// nextOffset returns the offset for the next write to the file of a block.
+func (bf *blockFiles) nextOffset(b *block) int64 {
 	bf.checkWrite(b.key(), b.size)
 	return b.size
 }

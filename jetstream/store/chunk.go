@@ -24,21 +24,21 @@ const (
 	chunkBytesMax = 1 << 30
 )
 
-// place is the position of a chunk in its block's file. The zero value is no
+// position is the position of a chunk in its block's file. The zero value is no
 // position.
-type place struct {
+type position struct {
 	off    int64
 	stored uint32 // size of the payload after the head
 	sum    uint64 // checksum of the head
 }
 
-func (p place) written() bool { return p.sum != 0 }
+func (p position) written() bool { return p.sum != 0 }
 
 // room returns the size of the chunk in the file.
-func (p place) room() int64 { return vfs.AlignUp(chunkHead + int64(p.stored)) }
+func (p position) room() int64 { return vfs.AlignUp(chunkHead + int64(p.stored)) }
 
 // end returns the offset behind the chunk.
-func (p place) end() int64 { return p.off + p.room() }
+func (p position) end() int64 { return p.off + p.room() }
 
 // address identifies the place of a chunk. The chunk's checksum depends on it.
 type address struct {
@@ -55,7 +55,7 @@ type address struct {
 // zeros [16] | payload xxh64 u64 | sum u64, the xxh64 of the stream's identity,
 // the offset in the file and the 56 bytes before it. Then the payload: raw,
 // compressed and then encrypted as codec and cipher say.
-func (f *format) appendChunk(dst []byte, kind uint8, raw []byte, start uint32, at address) ([]byte, place, error) {
+func (f *format) appendChunk(dst []byte, kind uint8, raw []byte, start uint32, at address) ([]byte, position, error) {
 	from := len(dst)
 	var zeros [chunkHead]byte
 	dst = append(dst, zeros[:]...)
@@ -73,14 +73,14 @@ func (f *format) appendChunk(dst []byte, kind uint8, raw []byte, start uint32, a
 		head[7] = uint8(f.seal.cipher)
 		var err error
 		if dst, err = f.seal.append(dst, payload, head[:8]); err != nil {
-			return dst, place{}, err
+			return dst, position{}, err
 		}
 	} else {
 		dst = append(dst, payload...)
 	}
 	head = dst[from : from+chunkHead]
 	stored := dst[from+chunkHead:]
-	p := place{off: at.off, stored: uint32(len(stored))}
+	p := position{off: at.off, stored: uint32(len(stored))}
 	p.sum = f.endChunkHead(head, p.stored, uint32(len(raw)), start, at, xxhash.Sum64(stored))
 	for len(dst) < from+int(p.room()) {
 		dst = append(dst, zeros[:min(chunkHead, from+int(p.room())-len(dst))]...)
@@ -127,7 +127,7 @@ func (f *format) headSum(head []byte, off int64) uint64 {
 
 // openChunk checks the chunk at the beginning of b, which was read from at, and
 // appends its decoded content to dst. Errors: ErrCorrupt.
-func (f *format) openChunk(dst, b []byte, kind uint8, at address, want place) ([]byte, error) {
+func (f *format) openChunk(dst, b []byte, kind uint8, at address, want position) ([]byte, error) {
 	out, inPlace, err := f.openInPlace(dst, b, kind, at, want)
 	if inPlace {
 		out = append(dst, out...)
@@ -137,7 +137,7 @@ func (f *format) openChunk(dst, b []byte, kind uint8, at address, want place) ([
 
 // openInPlace is like openChunk, but avoids a copy if possible. If the second
 // result is true, the first one is a part of b.
-func (f *format) openInPlace(dst, b []byte, kind uint8, at address, want place) ([]byte, bool, error) {
+func (f *format) openInPlace(dst, b []byte, kind uint8, at address, want position) ([]byte, bool, error) {
 	corrupt := func(what string) ([]byte, bool, error) {
 		return nil, false, fmt.Errorf("store: chunk of block %d.%d at %d: %s: %w", at.block, at.generation, at.off, what, ErrCorrupt)
 	}

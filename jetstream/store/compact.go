@@ -152,7 +152,7 @@ type compaction struct {
 	end    uint32
 	chunks []*chunk
 	size   int64
-	index  place
+	index  position
 }
 
 // file returns the new file.
@@ -352,7 +352,7 @@ func (c *compaction) records(j *Job, f blockReader, p *part, from *chunk) (raw [
 	if f == nil {
 		return nil, false, ErrCorrupt
 	}
-	raw, err = readPlace(nil, f, j.codec, kindRecords, address{p.id, p.generation, from.place.off}, from.place)
+	raw, err = readAtPosition(nil, f, j.codec, kindRecords, address{p.id, p.generation, from.place.off}, from.place)
 	if err == nil && len(raw) < int(from.size) {
 		err = ErrCorrupt
 	}

@@ -471,7 +471,7 @@ func TestMisplacedBlocks(t *testing.T) {
 				for to := int64(0); to < e.Size; to += vfs.BlockSize {
 					for _, then := range []*vfs.Mem{w.disk, old} {
 						disk := w.disk.Clone()
-						if disk.CopyBlock(then, vfs.Place{Name: source, Off: from}, vfs.Place{Name: target, Off: to}, vfs.BlockSize) != nil {
+						if disk.CopyBlock(then, vfs.Position{Name: source, Off: from}, vfs.Position{Name: target, Off: to}, vfs.BlockSize) != nil {
 							continue // there is no such block
 						}
 						tried++

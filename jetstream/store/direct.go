@@ -257,7 +257,7 @@ func (dw *directWriter) placeDirect(log DirectLog, b *block, m *Message, size in
 	s := dw.stream
 	dw.endShared()
 	d := dw.begin(b)
-	dw.directMemory(d, dw.before(d), int(place{stored: uint32(size)}.room()))
+	dw.directMemory(d, dw.before(d), int(position{stored: uint32(size)}.room()))
 	buf := d.buf
 	clear(buf[chunkHead+size:])
 	record, sum := appendRecordSums(buf[chunkHead:chunkHead:chunkHead+size], m, s.identity)
@@ -282,7 +282,7 @@ func (dw *directWriter) begin(b *block) *Direct {
 	if b.direct == nil {
 		b.direct = &directFile{folder: bf.folder, key: b.key()}
 	}
-	return &Direct{file: b.direct, off: bf.nextPlace(b)}
+	return &Direct{file: b.direct, off: bf.nextOffset(b)}
 }
 
 // before returns the chunk that d follows in its file, or nil if there is none that the log still has to write.
@@ -295,8 +295,8 @@ func (dw *directWriter) before(d *Direct) *Direct {
 
 // complete writes the head of d and returns its place. The records have size bytes and the checksum sum, and begin at the
 // offset start of the block. From now on the log may write d.
-func (dw *directWriter) complete(d *Direct, b *block, start, size uint32, sum uint64) place {
-	s, p := dw.stream, place{off: d.off, stored: size}
+func (dw *directWriter) complete(d *Direct, b *block, start, size uint32, sum uint64) position {
+	s, p := dw.stream, position{off: d.off, stored: size}
 	p.sum = s.codec.putChunkHead(d.buf, kindRecords, size, start, d.file.key.at(d.off), sum)
 	d.room = int(p.room())
 	s.blockFiles.takeUpTo(b, p.end())

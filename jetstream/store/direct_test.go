@@ -186,7 +186,7 @@ func TestDirectCopied(t *testing.T) {
 func TestReferenceDamaged(t *testing.T) {
 	b := &block{id: 7}
 	whole := appendReference(nil, &Message{Seq: 9, Subject: []byte("a.b"), Header: []byte("h"), Payload: make([]byte, 2000)}, b,
-		place{off: 8192, stored: 2044, sum: 5}, 3)
+		position{off: 8192, stored: 2044, sum: 5}, 3)
 	r, err := referenceOf(logReference, whole, 3)
 	if err != nil || r.id != 7 || r.message.Seq != 9 || string(r.message.Subject) != "a.b" || !r.header || r.size != 2044 {
 		t.Fatalf("%+v, %v", r, err)

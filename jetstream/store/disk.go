@@ -175,23 +175,23 @@ func (s *Messages) Wipe() bool {
 }
 
 // readChunk reads and checks a chunk of a block and appends its content to dst.
-func (s *Messages) readChunk(dst []byte, b *block, kind uint8, p place) ([]byte, error) {
+func (s *Messages) readChunk(dst []byte, b *block, kind uint8, p position) ([]byte, error) {
 	if err := s.blockFiles.openFile(b); err != nil {
 		return dst, err
 	}
 	if !b.bare {
-		return readPlace(dst, b.file, s.codec, kind, address{b.id, b.generation, p.off}, p)
+		return readAtPosition(dst, b.file, s.codec, kind, address{b.id, b.generation, p.off}, p)
 	}
 	return readInto(dst, vfs.Buffer(int(p.room())), b.file, s.codec, kind, address{b.id, b.generation, p.off}, p)
 }
 
-// readPlace is like readChunk for an open file.
-func readPlace(dst []byte, f io.ReaderAt, codec *format, kind uint8, at address, p place) ([]byte, error) {
+// readAtPosition is like readChunk for an open file.
+func readAtPosition(dst []byte, f io.ReaderAt, codec *format, kind uint8, at address, p position) ([]byte, error) {
 	return readInto(dst, make([]byte, chunkHead+int(p.stored)), f, codec, kind, at, p)
 }
 
-// readInto is readPlace with memory that has room for the chunk.
-func readInto(dst, buf []byte, f io.ReaderAt, codec *format, kind uint8, at address, p place) ([]byte, error) {
+// readInto is readAtPosition with memory that has room for the chunk.
+func readInto(dst, buf []byte, f io.ReaderAt, codec *format, kind uint8, at address, p position) ([]byte, error) {
 	if n, err := f.ReadAt(buf, p.off); n < chunkHead+int(p.stored) {
 		if err == io.EOF {
 			err = fmt.Errorf("cut short: %w", ErrCorrupt)
@@ -262,7 +262,7 @@ func (cc *chunkCache) loadColumns(b *block) error {
 	var err error
 	s := cc.stream
 	s.runOffloaded(b.slots >= offloadSlots, func() {
-		ix, err = b.readColumns(func(p place) ([]byte, error) { return s.readChunk(nil, b, kindIndex, p) })
+		ix, err = b.readColumns(func(p position) ([]byte, error) { return s.readChunk(nil, b, kindIndex, p) })
 	})
 	if err != nil {
 		return fmt.Errorf("store: columns of block %d: %w", b.id, err)

@@ -29,10 +29,10 @@ const directEntryMax = writeBytes - vfs.BlockSize
 
 // entryChunk is a direct chunk with some neighbouring records of an entry.
 type entryChunk struct {
-	b       *block
-	place   place
-	direct  *Direct
-	records []entryRecord
+	b        *block
+	position position
+	direct   *Direct
+	records  []entryRecord
 }
 
 // entryRecord is a record at an offset of its entry, and at one of its chunk.
@@ -80,9 +80,9 @@ func (dw *directWriter) shortenEntry(dst, entry []byte, offsets []int, from uint
 	dst = binary.AppendUvarint(little.AppendUint64(dst, from), uint64(len(chunks)))
 	end := 0
 	for _, c := range chunks {
-		add(c.direct, int(c.place.room()))
+		add(c.direct, int(c.position.room()))
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(c.b.id)), uint64(c.b.generation))
-		dst = binary.AppendUvarint(appendPlace(dst, c.place), uint64(len(c.records)))
+		dst = binary.AppendUvarint(appendPlace(dst, c.position), uint64(len(c.records)))
 		for _, r := range c.records {
 			dst = append(binary.AppendUvarint(dst, uint64(r.at-end)), entry[end:r.at]...)
 			dst = binary.AppendUvarint(dst, uint64(r.within))
@@ -108,7 +108,7 @@ func (dw *directWriter) makeDirect(entry []byte, records []entryRecord) (chunks 
 			last = c
 			dw.track(b, c, d)
 			s.flusher.skip(c.size)
-			chunks = append(chunks, entryChunk{b: b, place: c.place, direct: c.direct})
+			chunks = append(chunks, entryChunk{b: b, position: c.place, direct: c.direct})
 		}
 		k := &chunks[len(chunks)-1]
 		k.records = append(k.records, entryRecord{at: r.at, size: r.size, within: within})
@@ -138,7 +138,7 @@ func (dw *directWriter) holderOf(record []byte) (b *block, c *chunk, within uint
 }
 
 // directOf gives a chunk the next place in the file of a block. Its records are the concatenation of pieces, which must not change.
-func (dw *directWriter) directOf(b *block, pieces [][]byte, start uint32) (*Direct, place) {
+func (dw *directWriter) directOf(b *block, pieces [][]byte, start uint32) (*Direct, position) {
 	var sum xxhash.Digest
 	sum.Reset()
 	size := 0
@@ -212,7 +212,7 @@ type entryFiles struct {
 }
 
 // read returns the records of a chunk, which are borrowed until the next call.
-func (f *entryFiles) read(at address, p place) (records []byte, err error) {
+func (f *entryFiles) read(at address, p position) (records []byte, err error) {
 	if f.file == nil || at.file() != f.key {
 		f.close()
 		name := f.s.blockFiles.folder.path(at.file())

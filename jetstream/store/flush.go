@@ -73,10 +73,10 @@ type target struct {
 
 // item is one chunk to write.
 type item struct {
-	c     *chunk
-	mem   []byte
-	start uint32
-	place place
+	c        *chunk
+	mem      []byte
+	start    uint32
+	position position
 }
 
 // writeJob returns a job that writes all complete chunks. With sync, it also
@@ -151,7 +151,7 @@ func (fl *flusher) targetOf(b *block, sync bool) *target {
 		return nil
 	}
 	s := fl.stream
-	t.off = s.blockFiles.nextPlace(b)
+	t.off = s.blockFiles.nextOffset(b)
 	if t.off == 0 {
 		s.blockFiles.fresh = true
 	}
@@ -164,10 +164,10 @@ func (fl *flusher) targetOf(b *block, sync bool) *target {
 // room returns the size of the target's data in the file without compression.
 func (t *target) room() (n int64) {
 	for i := range t.items {
-		n += place{stored: uint32(len(t.items[i].mem))}.room()
+		n += position{stored: uint32(len(t.items[i].mem))}.room()
 	}
 	if t.index != nil {
-		n += place{stored: uint32(t.index.size)}.room()
+		n += position{stored: uint32(t.index.size)}.room()
 	}
 	return n
 }
@@ -222,7 +222,7 @@ func (j *Job) writeTarget(t *target, sync bool) (err error) {
 	defer w.release()
 	for i := range t.items {
 		it := &t.items[i]
-		if it.place, err = w.add(kindRecords, it.mem, it.start); err != nil {
+		if it.position, err = w.add(kindRecords, it.mem, it.start); err != nil {
 			return err
 		}
 	}
@@ -256,11 +256,11 @@ type chunkWriter struct {
 const writeBytes = 2 << 20
 
 // add encodes a chunk after the previous one and returns its place.
-func (w *chunkWriter) add(kind uint8, raw []byte, start uint32) (place, error) {
+func (w *chunkWriter) add(kind uint8, raw []byte, start uint32) (position, error) {
 	need := int(vfs.AlignUp(chunkHead + int64(len(raw)) + 64))
 	if w.used+need > len(w.buf) {
 		if err := w.flush(); err != nil {
-			return place{}, err
+			return position{}, err
 		}
 		if need > len(w.buf) {
 			w.release()
@@ -311,7 +311,7 @@ func (fl *flusher) written(t *target, sync bool) {
 	s := fl.stream
 	for i := range t.items {
 		it := &t.items[i]
-		it.c.place = it.place
+		it.c.place = it.position
 		s.cache.recycle(it.c)
 		if !b.gone {
 			bytes += len(it.c.mem)

@@ -78,7 +78,7 @@ func FuzzChunk(f *testing.F) {
 			little.PutUint32(b[8:], stored)
 			little.PutUint64(b[56:], codec.headSum(b, 0))
 		}
-		p := place{stored: stored, sum: codec.headSum(append(b, make([]byte, chunkHead)...)[:chunkHead], 0)}
+		p := position{stored: stored, sum: codec.headSum(append(b, make([]byte, chunkHead)...)[:chunkHead], 0)}
 		codec.openChunk(nil, b, kindRecords, address{}, p)
 	})
 }
@@ -172,7 +172,7 @@ func FuzzSparedChunk(f *testing.F) {
 		s.identity, s.codec = 9, &format{}
 		size := uint32(len(raw))
 		b := &block{first: 10, slots: 100, end: size}
-		c := &chunk{size: size, place: place{stored: size, sum: 1}}
+		c := &chunk{size: size, place: position{stored: size, sum: 1}}
 		b.chunks = []*chunk{c}
 		ix, end := &columns{}, uint32(0)
 		if s.repairer.scanChunk(b, ix, c, &end) == nil {

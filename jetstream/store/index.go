@@ -9,7 +9,7 @@ import (
 // indexPart is a part of a block's columns on disk. It has the entries since the
 // previous part. A sealed block has a single part.
 type indexPart struct {
-	place  place
+	place  position
 	chunks int // number of chunks that this part and the earlier ones cover
 	slots  int // the same for slots; known after reading or writing them
 	names  int
@@ -24,9 +24,9 @@ func (b *block) indexed() int {
 }
 
 // index returns the place of a sealed block's columns.
-func (b *block) index() place {
+func (b *block) index() position {
 	if len(b.parts) != 1 {
-		return place{}
+		return position{}
 	}
 	return b.parts[0].place
 }
@@ -89,7 +89,7 @@ func appendColumns(dst []byte, ix *columns, slot, name int) []byte {
 
 // readColumns reads a block's columns with read, which reads one chunk of them, and
 // notes what each part has. Errors: ErrCorrupt, those of read.
-func (b *block) readColumns(read func(place) ([]byte, error)) (*columns, error) {
+func (b *block) readColumns(read func(position) ([]byte, error)) (*columns, error) {
 	ix := &columns{}
 	for i := range b.parts {
 		p := &b.parts[i]

@@ -301,7 +301,7 @@ func (in *inspection) columnsAt(b *block, full string, size int64) (*columns, er
 		return nil, nil
 	}
 	at := int64(0)
-	ix, err := b.readColumns(func(p place) ([]byte, error) {
+	ix, err := b.readColumns(func(p position) ([]byte, error) {
 		if at = p.off; at+p.room() > size {
 			return nil, ErrCorrupt
 		}
@@ -347,7 +347,7 @@ func (in *inspection) chunk(b *block, c *chunk, full string, size int64, found *
 
 // packed reports whether the chunk at p is compressed or encrypted, so that an
 // offset in the block is not an offset in the file.
-func (in *inspection) packed(b *block, p place) bool {
+func (in *inspection) packed(b *block, p position) bool {
 	var head [chunkHead]byte
 	if b.file == nil {
 		return false

@@ -48,7 +48,7 @@ func lockedChunk(f io.ReaderAt, off, size int64) (room int64, ok bool, err error
 	if n, err := f.ReadAt(head[:], off); n < len(head) {
 		return vfs.BlockSize, false, hideEOF(err)
 	}
-	p := place{off: off, stored: little.Uint32(head[8:])}
+	p := position{off: off, stored: little.Uint32(head[8:])}
 	if little.Uint32(head[:]) != magicChunk || head[4] != chunkVersion || off+chunkHead+int64(p.stored) > size {
 		return vfs.BlockSize, false, nil
 	}

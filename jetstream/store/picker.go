@@ -31,13 +31,13 @@ type Picker struct {
 	spare int    // its bytes that the remaining messages do not need
 	keep  *Chunks
 
-	name    string      // of file
-	file    blockReader // nil: none is open
-	window  []byte      // a part of file, in scratch or in out
-	off     int64       // where window begins in file
-	inPlace bool        // window is in out
-	records []byte      // of the last whole chunk; nil: none
-	place   place       // of that chunk
+	name     string      // of file
+	file     blockReader // nil: none is open
+	window   []byte      // a part of file, in scratch or in out
+	off      int64       // where window begins in file
+	inPlace  bool        // window is in out
+	records  []byte      // of the last whole chunk; nil: none
+	position position    // of that chunk
 
 	scratch []byte
 	decoded []byte // memory for records
@@ -206,7 +206,7 @@ func (p *Picker) chunk(v *View) ([]byte, error) {
 	if err := p.open(b); err != nil {
 		return nil, err
 	}
-	if p.records != nil && p.place == at {
+	if p.records != nil && p.position == at {
 		return p.records, nil
 	}
 	if p.codec == nil || p.codec.bind != b.bind || p.dir != b.files.Dir {
@@ -232,7 +232,7 @@ func (p *Picker) chunk(v *View) ([]byte, error) {
 			p.decoded = records
 		}
 	}
-	p.records, p.place = records, at
+	p.records, p.position = records, at
 	return records, err
 }
 

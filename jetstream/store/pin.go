@@ -54,9 +54,9 @@ type pinnedBlock struct {
 }
 
 type pinnedChunk struct {
-	mem   []byte // only if the chunk is not written
-	place place
-	size  uint32
+	mem      []byte // only if the chunk is not written
+	position position
+	size     uint32
 }
 
 // Pin returns the present state for a replica whose last sequence is after. Its cost grows with the
@@ -110,7 +110,7 @@ func (b *block) pinned(from Seq) pinnedBlock {
 		case c.direct != nil && c.mem != nil && !c.direct.done.Load(): // its place may still change, or be empty
 			p.chunks = append(p.chunks, pinnedChunk{mem: slices.Clone(c.mem), size: c.size})
 		case c.place.written():
-			p.chunks = append(p.chunks, pinnedChunk{place: c.place, size: c.size})
+			p.chunks = append(p.chunks, pinnedChunk{position: c.place, size: c.size})
 		default:
 			p.chunks = append(p.chunks, pinnedChunk{mem: slices.Clip(c.mem), size: c.size})
 			c.private = false
@@ -227,7 +227,7 @@ func (p *Pin) appendChunk(dst []byte) ([]byte, error) {
 // read returns the records of a block's next chunk. They are borrowed until the next call.
 func (p *Pin) read(b *pinnedBlock) (records []byte, err error) {
 	c := b.chunks[0]
-	if !c.place.written() {
+	if !c.position.written() {
 		return c.mem, nil
 	}
 	if p.codec == nil {
@@ -237,13 +237,13 @@ func (p *Pin) read(b *pinnedBlock) (records []byte, err error) {
 	}
 	if len(p.ahead) == 0 {
 		if err := p.readAhead(b); err != nil {
-			return nil, fmt.Errorf("store: read block %d.%d at %d: %w", b.id, b.generation, c.place.off, err)
+			return nil, fmt.Errorf("store: read block %d.%d at %d: %w", b.id, b.generation, c.position.off, err)
 		}
 	}
-	records, _, err = p.codec.openInPlace(nil, p.ahead, kindRecords, address{b.id, b.generation, c.place.off}, c.place)
-	p.ahead = p.ahead[min(int(c.place.room()), len(p.ahead)):]
+	records, _, err = p.codec.openInPlace(nil, p.ahead, kindRecords, address{b.id, b.generation, c.position.off}, c.position)
+	p.ahead = p.ahead[min(int(c.position.room()), len(p.ahead)):]
 	if err == nil && len(records) < int(c.size) {
-		err = fmt.Errorf("store: block %d at %d: short chunk: %w", b.id, c.place.off, ErrCorrupt)
+		err = fmt.Errorf("store: block %d at %d: short chunk: %w", b.id, c.position.off, ErrCorrupt)
 	}
 	if err != nil {
 		return nil, err
@@ -258,12 +258,12 @@ func (p *Pin) readAhead(b *pinnedBlock) (err error) {
 			return err
 		}
 	}
-	from, size := b.chunks[0].place.off, b.chunks[0].place.room()
+	from, size := b.chunks[0].position.off, b.chunks[0].position.room()
 	for _, c := range b.chunks[1:] {
-		if !c.place.written() || c.place.off != from+size || size+c.place.room() > pinReadBytes {
+		if !c.position.written() || c.position.off != from+size || size+c.position.room() > pinReadBytes {
 			break
 		}
-		size += c.place.room()
+		size += c.position.room()
 	}
 	var buf []byte
 	if (size <= bareBytes && !p.brief) || size > writeBytes {

@@ -37,7 +37,7 @@ func (s *Messages) loadBlocks(r *Report) error {
 		}
 	}
 	known := s.lost.Clone()
-	if err := s.repairer.fence(r); err != nil {
+	if err := s.repairer.isolate(r); err != nil {
 		return err
 	}
 	if s.options.Limits.MaxMsgsPerSubject != 1 { // otherwise a lost message has replaced all older ones of its subject
@@ -67,7 +67,7 @@ func (s *Messages) recoverBlock(b *block, r *Report) error {
 	ix, from := &columns{}, 0
 	if len(b.parts) > 0 {
 		var err error
-		ix, err = b.readColumns(func(p place) ([]byte, error) { return s.readChunk(nil, b, kindIndex, p) })
+		ix, err = b.readColumns(func(p position) ([]byte, error) { return s.readChunk(nil, b, kindIndex, p) })
 		from = b.indexed()
 		if err == nil && len(ix.offset) > 0 && ix.offset[len(ix.offset)-1] > b.end && len(ix.offset) <= b.slots {
 			err = ErrCorrupt
@@ -204,7 +204,7 @@ func (rp *repairer) scanRecord(b *block, ix *columns, records []byte, offset, en
 // or nil if the chunk is compressed or encrypted. The caller must check each record.
 // f may have been opened with vfs.Direct. The error is damage, or ErrUnavailable if
 // nobody can tell now which records are sound.
-func sparedRecords(damage error, f io.ReaderAt, p place, from, to uint32) ([]byte, error) {
+func sparedRecords(damage error, f io.ReaderAt, p position, from, to uint32) ([]byte, error) {
 	if !errors.Is(damage, ErrCorrupt) || f == nil || from > to || to > p.stored {
 		return nil, damage
 	}
@@ -318,9 +318,9 @@ func (s *Messages) countSubjects(b *block) {
 	}
 }
 
-// fence finds messages that should exist but do not. They count as removed, but
+// isolate finds messages that should exist but do not. They count as removed, but
 // reading them returns ErrCorrupt.
-func (rp *repairer) fence(r *Report) error {
+func (rp *repairer) isolate(r *Report) error {
 	expected := uint64(0)
 	s := rp.stream
 	if s.first <= s.last {

@@ -17,7 +17,7 @@ const referenceHead = 32
 // u32 | sum of the chunk's head u64 | head of the record (putRecordHead) | subject |
 // xxh64 of all before it u64, turned by bind. within is the offset of the record in a
 // shared chunk; it is zero for logReference.
-func appendReference(dst []byte, m *Message, b *block, p place, bind uint64) []byte {
+func appendReference(dst []byte, m *Message, b *block, p position, bind uint64) []byte {
 	from := len(dst)
 	dst = little.AppendUint32(dst, b.id)
 	dst = little.AppendUint32(dst, b.generation)
@@ -35,7 +35,7 @@ func appendReference(dst []byte, m *Message, b *block, p place, bind uint64) []b
 // reference is the log record of a message that was written directly.
 type reference struct {
 	id, generation uint32
-	place          place
+	position       position
 	within         uint32  // offset of the record in its chunk
 	size           int     // of the record
 	header         bool    // there is one
@@ -49,19 +49,19 @@ func referenceOf(kind uint8, b []byte, bind uint64) (r reference, err error) {
 		return r, ErrCorrupt
 	}
 	r.id, r.generation = little.Uint32(b), little.Uint32(b[4:])
-	r.place = place{off: int64(little.Uint64(b[8:])), stored: little.Uint32(b[16:]), sum: little.Uint64(b[24:])}
+	r.position = position{off: int64(little.Uint64(b[8:])), stored: little.Uint32(b[16:]), sum: little.Uint64(b[24:])}
 	head := b[referenceHead : referenceHead+recordHead]
 	r.size = lengthAt(head)
 	subject, header := int(little.Uint16(head[4:])), lengthAt(head[8:])
 	payload := r.size - recordMin - subject - header
-	fits := r.size == int(r.place.stored)
+	fits := r.size == int(r.position.stored)
 	if kind == logShared {
 		r.within = little.Uint32(b[20:])
-		fits = r.place.stored <= chunkBytesMax && int64(r.within)+int64(r.size) <= int64(r.place.stored)
+		fits = r.position.stored <= chunkBytesMax && int64(r.within)+int64(r.size) <= int64(r.position.stored)
 	}
 	if r.size > RecordBytesMax || !fits || header > HeaderBytesMax || payload < 0 ||
-		end-referenceHead-recordHead != subject || r.place.off < 0 || r.place.off%vfs.BlockSize != 0 ||
-		r.place.off > 1<<40 || !r.place.written() || r.id == 1<<32-1 {
+		end-referenceHead-recordHead != subject || r.position.off < 0 || r.position.off%vfs.BlockSize != 0 ||
+		r.position.off > 1<<40 || !r.position.written() || r.id == 1<<32-1 {
 		return r, ErrCorrupt
 	}
 	m := &r.message
@@ -93,16 +93,16 @@ func (re *replayer) replayReference(r *reference) error {
 	if !s.plain() {
 		s.blockFiles.markErasing(b) // it is not encrypted, but should be
 	}
-	s.blockFiles.takeUpTo(b, r.place.end())
+	s.blockFiles.takeUpTo(b, r.position.end())
 	if r.within > 0 {
-		c := b.continued(r.place, r.within)
+		c := b.continued(r.position, r.within)
 		if c == nil { // the log has lost an earlier reference
 			return re.replayCopy(r)
 		}
 		return s.arrive(&r.message, r.size, r.header, func() { s.cache.lengthen(c, r.size) })
 	}
 	return s.arrive(&r.message, r.size, r.header, func() {
-		b.chunks = append(b.chunks, &chunk{start: b.end, size: uint32(r.size), place: r.place, done: true, told: true})
+		b.chunks = append(b.chunks, &chunk{start: b.end, size: uint32(r.size), place: r.position, done: true, told: true})
 	})
 }
 
@@ -142,7 +142,7 @@ func (re *replayer) referred(r *reference) *block {
 			continue
 		}
 		if i+1 < len(s.blocks) || b.sealed || b.ix == nil || b.generation != r.generation {
-			s.blockFiles.takeUpTo(b, r.place.end()) // later writes must go behind this chunk
+			s.blockFiles.takeUpTo(b, r.position.end()) // later writes must go behind this chunk
 			return nil
 		}
 		return b
@@ -167,12 +167,12 @@ func (re *replayer) replayCopy(r *reference) error {
 		return fmt.Errorf("store: replay %d: %w", r.message.Seq, err)
 	}
 	defer f.Close()
-	records, err := readPlace(nil, f, s.codec, kindRecords, address{r.id, r.generation, r.place.off}, r.place)
+	records, err := readAtPosition(nil, f, s.codec, kindRecords, address{r.id, r.generation, r.position.off}, r.position)
 	if err != nil {
 		return err
 	}
 	var m Message
-	if len(records) != int(r.place.stored) {
+	if len(records) != int(r.position.stored) {
 		return ErrCorrupt
 	}
 	if err := recordOf(records[r.within:][:r.size], &m, s.identity); err != nil {

@@ -19,7 +19,7 @@ type reservations struct {
 type reservedRecord struct {
 	b          *block
 	generation uint32
-	place      place
+	position   position
 	within     uint32
 	seq        Seq
 	sum        uint64 // of the record in this stream
@@ -47,9 +47,9 @@ func (dw *directWriter) reserve(entry []byte, records []entryRecord, from uint64
 			size += r.size
 		}
 		c := entryChunk{b: dw.blockToReserve(size), records: records[:n]}
-		c.direct, c.place = dw.directOf(c.b, pieces[first:], 0)
+		c.direct, c.position = dw.directOf(c.b, pieces[first:], 0)
 		for _, r := range c.records {
-			s.blockFiles.await(reservedRecord{c.b, c.b.generation, c.place, r.within, recordSeq(entry[r.at:]), r.sum})
+			s.blockFiles.await(reservedRecord{c.b, c.b.generation, c.position, r.within, recordSeq(entry[r.at:]), r.sum})
 		}
 		chunks = append(chunks, c)
 		records = records[n:]
@@ -84,7 +84,7 @@ func (bf *blockFiles) plan(id, generation uint32) *block {
 
 // claim keeps later writes away from a chunk that the log refers to. It returns the block that may get the chunk's
 // messages, or nil. That is a planned block, or one of blocks. mayPlan allows a new planned block.
-func (bf *blockFiles) claim(blocks []*block, at address, p place, mayPlan bool) (b *block) {
+func (bf *blockFiles) claim(blocks []*block, at address, p position, mayPlan bool) (b *block) {
 	hasID := func(b *block) bool { return b.id == at.block }
 	if i := slices.IndexFunc(bf.reserved.planned, hasID); i >= 0 {
 		b = bf.reserved.planned[i]
@@ -214,8 +214,8 @@ func (dw *directWriter) occupy(r *reservedRecord, size int) bool {
 		return false
 	}
 	if r.within == 0 {
-		b.chunks = append(b.chunks, &chunk{start: b.end, size: uint32(size), place: r.place, done: true})
-	} else if c := b.continued(r.place, r.within); c != nil {
+		b.chunks = append(b.chunks, &chunk{start: b.end, size: uint32(size), place: r.position, done: true})
+	} else if c := b.continued(r.position, r.within); c != nil {
 		s.cache.lengthen(c, size)
 	} else {
 		return false

@@ -107,7 +107,7 @@ type scrubbed struct {
 // scrubChunk is a chunk to check.
 type scrubChunk struct {
 	start, size uint32
-	place       place
+	place       position
 	bad         error
 	raw         []byte // of a damaged chunk: bytes that may contain good records, or nil
 }
@@ -174,7 +174,7 @@ func (p *scrubbed) run(j *Job) {
 
 // check reports whether a chunk is damaged. It reads a bad chunk a second time,
 // to exclude an error on the way from the disk.
-func (p *scrubbed) check(j *Job, f blockReader, kind uint8, at address, want place) error {
+func (p *scrubbed) check(j *Job, f blockReader, kind uint8, at address, want position) error {
 	var damage error
 	for range 2 {
 		buf := vfs.Buffer(int(want.room()))
@@ -433,7 +433,7 @@ func (rp *repairer) recount(sc *Scrub, remade *block) error {
 		s.countSubjects(b)
 	}
 	known := s.lost.Clone()
-	if err := rp.fence(&Report{Damage: sc.Damage}); err != nil {
+	if err := rp.isolate(&Report{Damage: sc.Damage}); err != nil {
 		return err
 	}
 	rp.tellLost(sc, s.lostSince(&known))

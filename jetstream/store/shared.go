@@ -93,9 +93,9 @@ func (o *sharedChunk) unchanged() bool {
 func (dw *directWriter) beginShared(b *block) {
 	dw.endShared()
 	d := dw.begin(b)
-	dw.directMemory(d, dw.before(d), int(place{stored: uint32(dw.stream.options.ChunkBytes)}.room()))
+	dw.directMemory(d, dw.before(d), int(position{stored: uint32(dw.stream.options.ChunkBytes)}.room()))
 	// Any sum marks the place as taken, so that no job writes the chunk.
-	c := &chunk{start: b.end, place: place{off: d.off, sum: 1}}
+	c := &chunk{start: b.end, place: position{off: d.off, sum: 1}}
 	b.chunks = append(b.chunks, c)
 	dw.track(b, c, d)
 	dw.shared.b = b
@@ -132,7 +132,7 @@ func (dw *directWriter) endShared() {
 }
 
 // continued returns the last chunk of b if it has this place and ends at the offset within, or nil.
-func (b *block) continued(p place, within uint32) *chunk {
+func (b *block) continued(p position, within uint32) *chunk {
 	if n := len(b.chunks); n > 0 && b.chunks[n-1].place == p && b.chunks[n-1].size == within {
 		return b.chunks[n-1]
 	}

@@ -108,7 +108,7 @@ func (cp *checkpointer) appendBlock(dst []byte, b *block, erase bool) []byte {
 	return dst
 }
 
-func appendPlace(dst []byte, p place) []byte {
+func appendPlace(dst []byte, p position) []byte {
 	dst = binary.AppendUvarint(dst, uint64(p.off/vfs.BlockSize))
 	dst = binary.AppendUvarint(dst, uint64(p.stored))
 	return little.AppendUint64(dst, p.sum)
@@ -167,8 +167,8 @@ func (r *reader) take(n int) []byte {
 // least size bytes.
 func (r *reader) count(size int) int { return int(r.number(uint64(len(r.b) / size))) }
 
-func (r *reader) place() place {
-	p := place{off: int64(r.number(1<<40)) * vfs.BlockSize, stored: uint32(r.number(chunkBytesMax))}
+func (r *reader) place() position {
+	p := position{off: int64(r.number(1<<40)) * vfs.BlockSize, stored: uint32(r.number(chunkBytesMax))}
 	if sum := r.take(8); sum != nil {
 		p.sum = little.Uint64(sum)
 	}

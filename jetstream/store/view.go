@@ -30,10 +30,10 @@ type coldBlock struct {
 	source blockSource
 	key    fileKey
 	name   string      // of the file; it also tells the blocks of different streams apart
-	places []place     // places of the chunks, zero for chunks that are not on disk
+	places []position  // places of the chunks, zero for chunks that are not on disk
 	sizes  []uint32    // of their records
 	warmed atomic.Bool // see warm; the only field that changes
-	index  place       // place of the columns if the owner will have to load them, otherwise zero
+	index  position    // position of the columns if the owner will have to load them, otherwise zero
 	next   *coldBlock  // next block when reading in order, nil if it is not known yet
 }
 
@@ -188,7 +188,7 @@ func (s *Messages) coldBlock(b *block) *coldBlock {
 	if b.ix == nil {
 		c.index = b.index()
 	}
-	c.places = make([]place, len(b.chunks))
+	c.places = make([]position, len(b.chunks))
 	c.sizes = make([]uint32, len(b.chunks))
 	for i, chunk := range b.chunks {
 		c.sizes[i] = chunk.size
@@ -200,7 +200,7 @@ func (s *Messages) coldBlock(b *block) *coldBlock {
 }
 
 // address returns the address that the chunk at p must contain.
-func (c *coldBlock) address(p place) address { return c.key.at(p.off) }
+func (c *coldBlock) address(p position) address { return c.key.at(p.off) }
 
 // Hot reports whether Load works without the disk.
 func (v *View) Hot() bool { return v.cold == nil }

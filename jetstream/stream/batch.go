@@ -196,7 +196,7 @@ func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck,
 		err = s.dropBatch(b, "incomplete", out, api.ErrAtomicPublishIncompleteBatch.Err())
 	case size > uint64(s.options.Batches.MaxMsgs):
 		err = s.dropBatch(b, "large", out, s.tooLarge())
-	case !end && !s.stage(b, m), s.options.IDs != nil && s.batches.bytes > replicatedBatchBytes:
+	case !end && !s.addToBatch(b, m), s.options.IDs != nil && s.batches.bytes > replicatedBatchBytes:
 		err = s.dropBatch(b, "large", out, api.ErrAtomicPublishTooManyInflight.Err())
 	}
 	if err != nil {
@@ -250,9 +250,9 @@ func (s *Stream) atomicBatch(id []byte, seq, size uint64, out *Effects) (*atomic
 	return b, nil
 }
 
-// stage stores a message until the commit. It returns false if the server's
+// addToBatch stores a message until the commit. It returns false if the server's
 // memory for batches is used up.
-func (s *Stream) stage(b *atomicBatch, m *Message) bool {
+func (s *Stream) addToBatch(b *atomicBatch, m *Message) bool {
 	h := &s.header
 	r := b.buffer
 	header := m.Header
@@ -271,7 +271,7 @@ func (s *Stream) stage(b *atomicBatch, m *Message) bool {
 		}
 		b.replicated += int64(size)
 	}
-	s.countStaged(size)
+	s.countBuffered(size)
 	r.bytes = append(append(append(r.bytes, m.Subject...), header...), m.Payload...)
 	r.messages = append(r.messages, batchMessage{
 		uint32(len(m.Subject)), uint32(len(header)), uint32(len(m.Payload)), h.Set, !h.Status && !h.Set.Any(^batchHeaders),
@@ -280,7 +280,7 @@ func (s *Stream) stage(b *atomicBatch, m *Message) bool {
 	return true
 }
 
-func (s *Stream) countStaged(bytes int) {
+func (s *Stream) countBuffered(bytes int) {
 	s.batches.bytes += bytes
 	if a := s.options.Batches.Account; a != nil {
 		a.Add(memory.Batches, int64(bytes))
@@ -296,7 +296,7 @@ func (s *Stream) dropBatch(b *atomicBatch, reason string, out *Effects, err *api
 	size := len(b.buffer.bytes) + len(b.buffer.messages)*batchMessageBytes
 	s.options.Batches.Memory.give(int64(size))
 	s.options.Batches.ReplicatedMemory.give(b.replicated)
-	s.countStaged(-size)
+	s.countBuffered(-size)
 	out.reuse(b.buffer)
 	b.buffer = nil
 	if reason != "" {
@@ -328,7 +328,7 @@ func (s *Stream) commit(b *atomicBatch, end bool, now int64, out *Effects) (ack 
 		}
 	}
 	s.markAll(now, out) // a delete marker must not use up a sequence between the messages
-	batch := &staged{detailed: !s.plainBatch(b.headers)}
+	batch := &buffered{detailed: !s.plainBatch(b.headers)}
 	_, last := s.messages.Bounds()
 	ops := &out.decided
 	defer ops.reset()
@@ -336,8 +336,8 @@ func (s *Stream) commit(b *atomicBatch, end bool, now int64, out *Effects) (ack 
 	for i, from := 0, 0; i < len(b.buffer.messages); i++ {
 		var m Message
 		m, from = b.buffer.next(i, from)
-		if staged := &b.buffer.messages[i]; staged.plain {
-			s.header.Set, s.header.Status = staged.headers, false // nobody looks at the values
+		if buffered := &b.buffer.messages[i]; buffered.plain {
+			s.header.Set, s.header.Status = buffered.headers, false // nobody looks at the values
 		} else {
 			s.read(m.Header)
 		}
@@ -443,9 +443,9 @@ func appendReplaced(dst []Op, op *Op, seq store.Seq) []Op {
 	return dst
 }
 
-// staged holds the changes that earlier messages of a batch will make. Later
+// buffered holds the changes that earlier messages of a batch will make. Later
 // messages are checked against them.
-type staged struct {
+type buffered struct {
 	detailed bool // a message or the stream's configuration needs ids or subjects
 	tight    bool // the batch fits only if it makes room, see roomAfter
 	msgs     int
@@ -453,22 +453,22 @@ type staged struct {
 	size     uint64 // of the message that was decided last
 	total    *total // new total of the counter that was decided last
 	ids      map[string]bool
-	subjects map[string]*stagedSubject
+	subjects map[string]*bufferedSubject
 }
 
-type stagedSubject struct {
+type bufferedSubject struct {
 	msgs     int
 	schedule bool   // the last message is a schedule
 	counter  *total // total after the last message
 }
 
-func (b *staged) hasID(id []byte) bool { return b.ids[string(id)] }
+func (b *buffered) hasID(id []byte) bool { return b.ids[string(id)] }
 
 // wrote reports whether the batch has a message with this subject.
-func (b *staged) wrote(subject []byte) bool { return b.subjects[string(subject)] != nil }
+func (b *buffered) wrote(subject []byte) bool { return b.subjects[string(subject)] != nil }
 
 // add records the message that was decided last.
-func (b *staged) add(s *Stream) {
+func (b *buffered) add(s *Stream) {
 	b.msgs++
 	b.bytes += b.size
 	if !b.detailed {
@@ -477,14 +477,14 @@ func (b *staged) add(s *Stream) {
 	op := &s.op
 	if b.subjects == nil {
 		b.ids = make(map[string]bool)
-		b.subjects = make(map[string]*stagedSubject)
+		b.subjects = make(map[string]*bufferedSubject)
 	}
 	if len(op.ID) > 0 {
 		b.ids[string(op.ID)] = true
 	}
 	v := b.subjects[string(op.Subject)]
 	if v == nil {
-		v = &stagedSubject{}
+		v = &bufferedSubject{}
 		b.subjects[string(op.Subject)] = v
 	}
 	v.msgs++
@@ -494,9 +494,9 @@ func (b *staged) add(s *Stream) {
 	}
 }
 
-// admitStaged checks the stream's limits for the message of a batch that is being decided. It returns an error if the message's
+// admitBuffered checks the stream's limits for the message of a batch that is being decided. It returns an error if the message's
 // subject is full.
-func (s *Stream) admitStaged(b *staged) error {
+func (s *Stream) admitBuffered(b *buffered) error {
 	c := s.config
 	b.size = s.messages.SizeOf(&store.Message{Subject: s.op.Subject, Header: s.op.Header, Payload: s.op.Payload})
 	if c.Discard != api.DiscardNew {

@@ -49,7 +49,7 @@ func (d *ids) shift(by int64) {
 			from = d.read
 		}
 		for from < len(chunk) {
-			at, _, _, next := d.entry(place(uint64(d.first)+uint64(i))<<32 | place(from))
+			at, _, _, next := d.entry(position(uint64(d.first)+uint64(i))<<32 | position(from))
 			binary.LittleEndian.PutUint64(chunk[from:], uint64(nanos.Add(at, by)))
 			from = next
 		}

@@ -51,7 +51,7 @@ func (s *Stream) checkIncrement(m *Message) *api.Error {
 }
 
 // count builds the message with the new total of the subject, and returns that total.
-func (s *Stream) count(m *Message, batch *staged) (string, *api.Error) {
+func (s *Stream) count(m *Message, batch *buffered) (string, *api.Error) {
 	op := &s.op
 	h := &s.header
 	if !h.Has(api.HeaderIncr) {
@@ -120,7 +120,7 @@ func (t *total) follow(origin string, op *Op, n *big.Int) bool {
 
 // total returns the running total of the message's subject. A total in the batch
 // overrides the stored one.
-func (s *Stream) total(batch *staged) (*total, error) {
+func (s *Stream) total(batch *buffered) (*total, error) {
 	if batch != nil {
 		if v := batch.subjects[string(s.op.Subject)]; v != nil && v.counter != nil {
 			return v.counter, nil

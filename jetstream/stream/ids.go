@@ -22,14 +22,14 @@ import (
 // An expired entry does not count, whether it was removed yet or not.
 type ids struct {
 	window  int64 // nanoseconds; 0: no ids are stored
-	index   map[uint64]place
-	clashes map[string]place
+	index   map[uint64]position
+	clashes map[string]position
 	chunks  [][]byte
 	first   uint32 // the number of chunks[0]
 	read    int    // offset of the oldest entry in chunks[0]
 
 	// See ids_saved.go.
-	unsaved place     // the entries before it are saved
+	unsaved position  // the entries before it are saved
 	saved   store.Seq // an earlier run has saved the ids up to it
 	due     store.Seq // SaveDueIDs saves the ids up to it
 
@@ -41,9 +41,9 @@ type ids struct {
 	hash func([]byte) uint64 // for tests; nil: xxh64
 }
 
-// place is the position of an entry: the number of its chunk and the offset in
+// position is the position of an entry: the number of its chunk and the offset in
 // it, 32 bits each.
-type place uint64
+type position uint64
 
 const (
 	idHead       = 16
@@ -89,17 +89,17 @@ func (d *ids) add(id []byte, seq store.Seq, at int64) {
 	d.expire(at, idExpire)
 	p := d.append(id, seq, at)
 	if seq <= d.saved {
-		d.unsaved = p&^math.MaxUint32 | place(len(d.chunks[len(d.chunks)-1]))
+		d.unsaved = p&^math.MaxUint32 | position(len(d.chunks[len(d.chunks)-1]))
 	}
 	if d.index == nil {
-		d.index = make(map[uint64]place)
+		d.index = make(map[uint64]position)
 	}
 	hash := d.sum(id)
 	if old, ok := d.index[hash]; ok {
 		was, before, found, _ := d.entry(old)
 		if !bytes.Equal(found, id) {
 			if d.clashes == nil {
-				d.clashes = make(map[string]place)
+				d.clashes = make(map[string]position)
 			}
 			d.clashes[string(id)] = p
 			return
@@ -115,7 +115,7 @@ func (d *ids) add(id []byte, seq store.Seq, at int64) {
 }
 
 // append adds an entry at the end.
-func (d *ids) append(id []byte, seq store.Seq, at int64) place {
+func (d *ids) append(id []byte, seq store.Seq, at int64) position {
 	size := idHead + binary.MaxVarintLen32 + len(id)
 	n := len(d.chunks)
 	if n == 0 || cap(d.chunks[n-1])-len(d.chunks[n-1]) < size {
@@ -127,7 +127,7 @@ func (d *ids) append(id []byte, seq store.Seq, at int64) place {
 		n++
 	}
 	c := d.chunks[n-1]
-	p := place(uint64(d.first)+uint64(n-1))<<32 | place(len(c))
+	p := position(uint64(d.first)+uint64(n-1))<<32 | position(len(c))
 	c = binary.LittleEndian.AppendUint64(c, uint64(at))
 	c = binary.LittleEndian.AppendUint64(c, uint64(seq))
 	c = binary.AppendUvarint(c, uint64(len(id)))
@@ -136,7 +136,7 @@ func (d *ids) append(id []byte, seq store.Seq, at int64) place {
 }
 
 // entry decodes an entry. next is the offset after it.
-func (d *ids) entry(p place) (at int64, seq store.Seq, id []byte, next int) {
+func (d *ids) entry(p position) (at int64, seq store.Seq, id []byte, next int) {
 	c := d.chunks[uint32(p>>32)-d.first]
 	from := int(uint32(p))
 	at = int64(binary.LittleEndian.Uint64(c[from:]))
@@ -160,7 +160,7 @@ func (d *ids) expire(now int64, most int) (more bool) {
 			d.read = 0
 			continue
 		}
-		p := place(d.first)<<32 | place(d.read)
+		p := position(d.first)<<32 | position(d.read)
 		at, seq, id, next := d.entry(p)
 		if now-at < d.window {
 			return false
@@ -200,7 +200,7 @@ func (d *ids) adopt(hash uint64) {
 	if len(d.clashes) == 0 {
 		return
 	}
-	best := place(0)
+	best := position(0)
 	name := ""
 	for id, p := range d.clashes { // in any order, because the newest one is taken
 		if d.sum([]byte(id)) == hash && (name == "" || p > best) {
@@ -223,7 +223,7 @@ func (d *ids) next() (int64, bool) {
 	if d.read == len(d.chunks[0]) {
 		return 0, true // expire goes on to the next chunk
 	}
-	at, _, _, _ := d.entry(place(d.first)<<32 | place(d.read))
+	at, _, _, _ := d.entry(position(d.first)<<32 | position(d.read))
 	return nanos.Add(at, d.window), true
 }
 

@@ -29,11 +29,11 @@ const overheadMin, overheadMax = 16, 34
 const allIDs = store.Seq(math.MaxUint64)
 
 // from yields the entries from a place on, each with the place after it.
-func (d *ids) from(p place) iter.Seq2[idlist.ID, place] {
-	return func(yield func(idlist.ID, place) bool) {
+func (d *ids) from(p position) iter.Seq2[idlist.ID, position] {
+	return func(yield func(idlist.ID, position) bool) {
 		for p, some := d.atOrAfter(p); some; p, some = d.atOrAfter(p) {
 			at, seq, id, next := d.entry(p)
-			p = p&^math.MaxUint32 | place(next)
+			p = p&^math.MaxUint32 | position(next)
 			if !yield(idlist.ID{Seq: seq, Time: at, ID: id}, p) {
 				return
 			}
@@ -42,8 +42,8 @@ func (d *ids) from(p place) iter.Seq2[idlist.ID, place] {
 }
 
 // atOrAfter returns the place of the first entry that is not before p, or false if there is none.
-func (d *ids) atOrAfter(p place) (place, bool) {
-	p = max(p, place(d.first)<<32|place(d.read))
+func (d *ids) atOrAfter(p position) (position, bool) {
+	p = max(p, position(d.first)<<32|position(d.read))
 	for i := int(uint32(p>>32) - d.first); i < len(d.chunks); i++ {
 		if int(uint32(p)) < len(d.chunks[i]) {
 			return p, true
@@ -148,7 +148,7 @@ func (s *Stream) saveIDs(through store.Seq) {
 		n = 0
 		list := s.buffer.ids[:0]
 		var newest idlist.ID
-		var end place
+		var end position
 		for newest, end = range d.from(d.unsaved) {
 			list = idlist.Append(list, newest)
 			n++

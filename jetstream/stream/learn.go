@@ -113,7 +113,7 @@ func (s *Stream) Replicate(k IDKeeper) {
 	for size := 0; oldest > 0 && size < idsHandedOver; oldest-- {
 		size += len(d.chunks[oldest-1])
 	}
-	for id := range d.from(place(d.first+uint32(oldest)) << 32) {
+	for id := range d.from(position(d.first+uint32(oldest)) << 32) {
 		k.KeepID(id.ID, id.Seq, id.Time, nanos.Add(id.Time, d.window))
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.batches.fast)) {

@@ -125,7 +125,7 @@ func refuse(err *api.Error) api.PubAck { return api.PubAck{Error: err} }
 // decide checks a message whose headers are parsed. If the message is accepted, s.op is the
 // operation that stores it. batch holds the changes by earlier messages of its atomic
 // batch, or is nil.
-func (s *Stream) decide(m *Message, now int64, batch *staged) (ack api.PubAck) {
+func (s *Stream) decide(m *Message, now int64, batch *buffered) (ack api.PubAck) {
 	op := &s.op
 	h := &s.header
 	*op = Op{}
@@ -151,7 +151,7 @@ func (s *Stream) decide(m *Message, now int64, batch *staged) (ack api.PubAck) {
 		}
 	}
 	if batch != nil {
-		if err := s.checkStaged(m, batch); err != nil {
+		if err := s.checkBuffered(m, batch); err != nil {
 			return refuse(err)
 		}
 		return api.PubAck{Error: s.checkRoom(batch)}
@@ -309,8 +309,8 @@ func (s *Stream) checkConditions(m *Message) *api.Error {
 	return nil
 }
 
-// checkStaged performs the checks of decide for a message of an atomic batch. They are mostly the same, but run in a different order.
-func (s *Stream) checkStaged(m *Message, batch *staged) *api.Error {
+// checkBuffered performs the checks of decide for a message of an atomic batch. They are mostly the same, but run in a different order.
+func (s *Stream) checkBuffered(m *Message, batch *buffered) *api.Error {
 	op := &s.op
 	h := &s.header
 	if s.plainBatch(h.Set) {
@@ -371,7 +371,7 @@ func (s *Stream) checkKind(m *Message, strict bool) *api.Error {
 
 // checkSubjectSequence compares the newest message of a subject with the one that the publisher
 // expects.
-func (s *Stream) checkSubjectSequence(batch *staged) *api.Error {
+func (s *Stream) checkSubjectSequence(batch *buffered) *api.Error {
 	op := &s.op
 	h := &s.header
 	want, some := h.Uint(op.Header, api.HeaderExpectedLastSubjectSeq)
@@ -399,7 +399,7 @@ func (s *Stream) checkSubjectSequence(batch *staged) *api.Error {
 }
 
 // checkLastSequence compares the stream's last sequence with the one that the publisher expects.
-func (s *Stream) checkLastSequence(batch *staged) *api.Error {
+func (s *Stream) checkLastSequence(batch *buffered) *api.Error {
 	if want, some := s.header.Uint(s.op.Header, api.HeaderExpectedLastSeq); some {
 		_, last := s.messages.Bounds()
 		if batch != nil {
@@ -433,7 +433,7 @@ func (s *Stream) lastOf(subject []byte) (store.Seq, error) {
 }
 
 // checkLate checks the expected message id and the rollup.
-func (s *Stream) checkLate(m *Message, batch *staged) *api.Error {
+func (s *Stream) checkLate(m *Message, batch *buffered) *api.Error {
 	op := &s.op
 	h := &s.header
 	if want := h.Value(op.Header, api.HeaderExpectedLastMsgID); want != nil && !bytes.Equal(want, s.lastID) {
@@ -475,11 +475,11 @@ func (s *Stream) endSchedule() {
 
 // checkRoom checks the limits of the account, the server and the stream, and finds the message's TTL. If the stream has
 // interest retention and neither a consumer nor the scheduler needs the message, the message only uses up a sequence.
-func (s *Stream) checkRoom(batch *staged) *api.Error {
+func (s *Stream) checkRoom(batch *buffered) *api.Error {
 	op := &s.op
 	h := &s.header
 	if batch != nil { // in a batch, messages without interest count too
-		if err := s.admitStaged(batch); err != nil {
+		if err := s.admitBuffered(batch); err != nil {
 			return api.ErrStreamStoreFailed.WithError(err)
 		}
 	}

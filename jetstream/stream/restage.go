@@ -18,14 +18,14 @@ func (s *Stream) openBatch(header []byte) *atomicBatch {
 	return nil
 }
 
-// Restage gives a new leader the open atomic batches of its predecessor. If staged is set, m joins its batch; otherwise that batch
-// has ended with m. Restage stores nothing and has no effects. A batch that lacks a message fails at its commit.
-func (s *Stream) Restage(m *Message, staged bool, now int64) {
+// Rebuffer gives a new leader the open atomic batches of its predecessor. If staged is set, m joins its batch; otherwise that batch
+// has ended with m. Rebuffer stores nothing and has no effects. A batch that lacks a message fails at its commit.
+func (s *Stream) Rebuffer(m *Message, buffered bool, now int64) {
 	var unused Effects
 	s.read(m.Header)
 	switch {
 	case !s.header.Has(api.HeaderBatchID):
-	case staged && !s.header.Has(api.HeaderBatchCommit):
+	case buffered && !s.header.Has(api.HeaderBatchCommit):
 		s.publishAtomic(m, now, &unused)
 	case s.InOpenBatch(m.Header):
 		_ = s.dropBatch(s.openBatch(m.Header), "", &unused, nil)

@@ -62,7 +62,7 @@ func (s *Stream) deletesKey() bool {
 
 // roomInBatch checks the account and the server for a message of an atomic batch. If only their limits refuse it, commit decides,
 // because any message of the batch may make room.
-func (s *Stream) roomInBatch(b *staged) *api.Error {
+func (s *Stream) roomInBatch(b *buffered) *api.Error {
 	op := &s.op
 	size := b.bytes + s.messages.SizeOf(&store.Message{Subject: op.Subject, Header: op.Header, Payload: op.Payload})
 	if s.room(size, 0) == nil {

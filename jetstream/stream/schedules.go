@@ -62,7 +62,7 @@ func scheduleOf(header []byte, h *api.Headers) (sch schedule.Schedule, some bool
 var scheduleHeaders = api.SetOf(api.HeaderSchedule, api.HeaderScheduleTimeZone, api.HeaderScheduler, api.HeaderScheduleNext)
 
 // checkSchedule checks a message that is a schedule or that ends one.
-func (s *Stream) checkSchedule(batch *staged) *api.Error {
+func (s *Stream) checkSchedule(batch *buffered) *api.Error {
 	op := &s.op
 	h := &s.header
 	if !h.Set.Any(scheduleHeaders) {
@@ -138,7 +138,7 @@ func (s *Stream) listensTo(subject string) bool {
 
 // checkScheduler checks a message that ends a schedule on another subject. Publishers may
 // use the scheduler headers only for this.
-func (s *Stream) checkScheduler(batch *staged) *api.Error {
+func (s *Stream) checkScheduler(batch *buffered) *api.Error {
 	op := &s.op
 	h := &s.header
 	scheduler := h.Value(op.Header, api.HeaderScheduler)
@@ -168,7 +168,7 @@ const scheduleEnds = "purge"
 
 // isSchedule reports whether the last message of a subject is a schedule. A subject
 // without messages counts as one whose schedule has gone.
-func (s *Stream) isSchedule(subject []byte, batch *staged) (bool, error) {
+func (s *Stream) isSchedule(subject []byte, batch *buffered) (bool, error) {
 	if batch != nil {
 		if v := batch.subjects[string(subject)]; v != nil {
 			return v.schedule, nil

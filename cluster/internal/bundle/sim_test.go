@@ -25,7 +25,7 @@ const eventBytes = 5
 
 // simLoop is a loop of the sending server.
 type simLoop struct {
-	staged   map[int][]byte // output of this turn, by connection
+	buffered map[int][]byte // output of this turn, by connection
 	messages []int          // of this turn
 	flushed  []int          // messages of earlier turns
 	last     int            // its last message, or -1
@@ -77,7 +77,7 @@ func newSim(seed uint64, f fault) *sim {
 	n := 2 + s.rng.IntN(3)
 	s.loops, s.slow = make([]simLoop, 2+s.rng.IntN(6)), s.rng.IntN(n+1)-1
 	for i := range s.loops {
-		s.loops[i] = simLoop{staged: map[int][]byte{}, last: -1}
+		s.loops[i] = simLoop{buffered: map[int][]byte{}, last: -1}
 	}
 	for i := range n {
 		s.conns[i] = new(simConn)
@@ -112,7 +112,7 @@ func (s *sim) publish(loop int) {
 			b = append(Mark{Number: after}.Append(nil), b...)
 		}
 	}
-	l.staged[conn], l.messages, l.last = append(l.staged[conn], b...), append(l.messages, index), index
+	l.buffered[conn], l.messages, l.last = append(l.buffered[conn], b...), append(l.messages, index), index
 }
 
 func (s *sim) subscribe() {
@@ -149,10 +149,10 @@ func (s *sim) orderFlushed(l *simLoop) {
 
 func (s *sim) flushLoop(loop int) {
 	l := &s.loops[loop]
-	for conn, b := range l.staged {
+	for conn, b := range l.buffered {
 		s.conns[conn].bytes = append(s.conns[conn].bytes, b...)
 	}
-	clear(l.staged)
+	clear(l.buffered)
 	l.flushed = slices.DeleteFunc(append(l.flushed, l.messages...), func(i int) bool { return s.events[i].done })
 	l.messages, l.settled = nil, s.started
 	if l.redrain {

@@ -18,7 +18,7 @@ type Domain struct {
 	owners map[peers.ServerID]peers.Network // of the connected peers
 }
 
-// NewDomain joins the two networks of a server. joined is peers.Place.Joined.
+// NewDomain joins the two networks of a server. joined is peers.Site.Joined.
 func NewDomain(near *Network, far *relay.Network, joined func(peers.ClusterID)) *Domain {
 	return &Domain{near: near, far: far, joined: joined, owners: map[peers.ServerID]peers.Network{}}
 }

@@ -13,17 +13,17 @@ import (
 	"peregrine/internal/seams/objects"
 )
 
-// A Reader runs commands on one place.
+// A Reader runs commands on one repository.
 type Reader struct {
-	Place *backuprepo.Place
+	Repository *backuprepo.Repository
 	// Progress receives the bytes that are done, all bytes, and the present work. Its calls do not overlap.
 	Progress func(done, total int64, doing string)
 }
 
 // NewReader returns a reader without progress.
 func NewReader(b *objects.Backup) (*Reader, error) {
-	place, err := backuprepo.NewPlace(b.Store, b.Key, b.PreviousKeys)
-	return &Reader{Place: place, Progress: func(int64, int64, string) {}}, err
+	repository, err := backuprepo.NewRepository(b.Store, b.Key, b.PreviousKeys)
+	return &Reader{Repository: repository, Progress: func(int64, int64, string) {}}, err
 }
 
 // Remote prepares a store for a command whose requests cost money and may fail for a while. retried hears of each repeated request,
@@ -59,7 +59,7 @@ func (r *Reader) overview(ctx context.Context, selection *Selection) (*backuprep
 	o := r.options(selection)
 	o.Selected = func(p *backuprepo.Point) bool { return selection.Stream != "" && !p.Deleted }
 	o.SkipLocked = false
-	return r.Place.ReadCatalog(ctx, o)
+	return r.Repository.ReadCatalog(ctx, o)
 }
 
 // A Listing describes a backup.

@@ -333,7 +333,7 @@ func TestRestoredServerBesideItsOriginal(t *testing.T) {
 	s.fill("S", 3, 3, 10)
 	s.verify("S")
 
-	must(s.reader().Place.Adopt(s.ctx, 1))
+	must(s.reader().Repository.Adopt(s.ctx, 1))
 	s.fill("S", 1, 1, 10)
 	s.awaitLog("belongs to another server")
 	second.verify("S")
@@ -342,7 +342,7 @@ func TestRestoredServerBesideItsOriginal(t *testing.T) {
 	}
 
 	s.server.Shutdown()
-	for name := range b.Contents() { // an emptied place gets everything again
+	for name := range b.Contents() { // an emptied repository gets everything again
 		b.Replace(name, nil)
 	}
 	second.fill("S", 1, 1, 10)
@@ -385,9 +385,10 @@ var update = flag.Bool("update", false, "write the saved backup; only for a new 
 func TestSavedBackupOfVersion1(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join("testdata", "v1")
-	place, name, err := objectstore.Open(objectstore.Options{To: filepath.Join(dir, "place")})
+	repository, name, err := objectstore.Open(objectstore.Options{To: filepath.Join(dir, "place")})
 	must(0, err)
-	settings := &objects.Backup{Place: name, Store: place, Every: testEvery, Keep: 300 * time.Millisecond, Key: "the key of the saved backup"}
+	settings := &objects.Backup{Repository: name, Store: repository, Every: testEvery, Keep: 300 * time.Millisecond,
+		Key: "the key of the saved backup"}
 	if *update {
 		must(0, os.RemoveAll(dir))
 		s := start(t, t.TempDir(), settings)
@@ -397,7 +398,7 @@ func TestSavedBackupOfVersion1(t *testing.T) {
 		s.settle()
 		s.work(orders, 3)
 		s.settle()
-		poll(t, "pruning", func() bool { return len(must(place.List(s.ctx, "points"))) == 0 })
+		poll(t, "pruning", func() bool { return len(must(repository.List(s.ctx, "points"))) == 0 })
 		s.reload(func(b *objects.Backup) { b.Keep = time.Hour })
 		must(0, orders.DeleteMsg(s.ctx, 6))
 		must(0, s.DeleteStream(s.ctx, "GONE"))
@@ -413,7 +414,7 @@ func TestSavedBackupOfVersion1(t *testing.T) {
 	}
 	other, _ := s.restored(Selection{}, nil)
 	s.same("the saved stream", other.describe("ORDERS"), string(must(os.ReadFile(filepath.Join(dir, "orders.txt")))))
-	if _, err := must(NewReader(&objects.Backup{Store: place})).List(s.ctx); !errors.Is(err, backuprepo.ErrKey) {
+	if _, err := must(NewReader(&objects.Backup{Store: repository})).List(s.ctx); !errors.Is(err, backuprepo.ErrKey) {
 		t.Errorf("without its key: %v", err)
 	}
 }

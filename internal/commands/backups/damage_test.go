@@ -151,7 +151,7 @@ func TestFullBackupOnRequest(t *testing.T) {
 	s.settle()
 	for i := range 3 {
 		if i == 1 {
-			must(s.reader().Place.RequestFull(s.ctx, new(Selection).Wanted, time.Now().UnixNano(), 1))
+			must(s.reader().Repository.RequestFull(s.ctx, new(Selection).Wanted, time.Now().UnixNano(), 1))
 		}
 		s.fill("S", 1, 1, 10)
 		s.settle()
@@ -174,7 +174,7 @@ func TestRepositoryWithoutPointsFailsTheCheck(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()
 	r := must(NewReader(settings))
-	must(r.Place.Access(t.Context(), 1, true, func() uint64 { return 1 }))
+	must(r.Repository.Access(t.Context(), 1, true, func() uint64 { return 1 }))
 	if _, err := r.Check(t.Context()); !errors.Is(err, backuprepo.ErrEmpty) {
 		t.Errorf("the check gives %v", err)
 	}
@@ -278,15 +278,15 @@ func TestCopiesOfLostIndexesDoNotHideLaterPoints(t *testing.T) {
 func TestSavedBackupWithDamage(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join("testdata", "v1-damaged")
-	place, name, err := objectstore.Open(objectstore.Options{To: dir})
+	repository, name, err := objectstore.Open(objectstore.Options{To: dir})
 	must(0, err)
-	settings := &objects.Backup{Place: name, Store: place, Every: testEvery, Keep: time.Hour}
+	settings := &objects.Backup{Repository: name, Store: repository, Every: testEvery, Keep: time.Hour}
 	if *update {
 		must(0, os.RemoveAll(dir))
 		saveDamagedBackup(t, settings)
 	}
 	s := &site{T: t, ctx: t.Context(), settings: settings}
-	p := s.reader().Place
+	p := s.reader().Repository
 	table := must(p.ReadTable(s.ctx))
 	head := table.Head(backuprepo.Key{Account: "$G", Name: "S"})
 	access := must(p.Access(s.ctx, head.Owner, false, nil))
@@ -305,7 +305,7 @@ func saveDamagedBackup(t *testing.T, settings *objects.Backup) {
 	s.settle()
 	s.server.Shutdown()
 	must(0, settings.Store.Delete(s.ctx, []string{lost}))
-	p := s.reader().Place
+	p := s.reader().Repository
 	must(p.Adopt(s.ctx, 1))
 	s = start(t, t.TempDir(), settings)
 	s.create(natsjs.StreamConfig{Name: "S"})

@@ -100,14 +100,14 @@ func TestMirrorAheadOfItsOriginNeedsConsentInAllParts(t *testing.T) {
 	behind.ID++
 	behind.Number += 100
 	behind.Whole = true
-	place := s.reader().Place
-	table := must(place.ReadTable(s.ctx))
+	repository := s.reader().Repository
+	table := must(repository.ReadTable(s.ctx))
 	now := time.Now().UnixNano()
 	w := backuprepo.Writer{ID: 1, Owner: behind.Owner}
-	round := w.Begin(place, table, new(backuprepo.Buffers), 1<<20, now, 1)
+	round := w.Begin(repository, table, new(backuprepo.Buffers), 1<<20, now, 1)
 	round.Include(behind, nil, true)
 	must(0, round.Seal(s.ctx))
-	must(0, w.Finish(s.ctx, place, table, now))
+	must(0, w.Finish(s.ctx, repository, table, now))
 
 	var restored []string
 	for _, o := range []Selection{{Part: Part{1, 2}}, {Part: Part{2, 2}}} {
@@ -143,6 +143,6 @@ func TestRefusedServerStaysOutAfterTheLossOfMeta(t *testing.T) {
 	_, text, _ := strings.Cut(stranger.log.String(), "--owner ")
 	var id uint64
 	must(fmt.Sscanf(text, "%16x", &id))
-	must(s.reader().Place.AdoptFor(s.ctx, id, 1))
+	must(s.reader().Repository.AdoptFor(s.ctx, id, 1))
 	stranger.verify("TEST")
 }

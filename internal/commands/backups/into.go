@@ -20,7 +20,7 @@ const fileOverhead = 18
 
 // Into makes a store_dir with all selected streams. server has the encryption keys of the result.
 func (r *Reader) Into(ctx context.Context, o Selection, dir string, server *jetstream.Options) (*Result, error) {
-	c, choices, err := r.Place.Choose(ctx, r.options(&o), o.at())
+	c, choices, err := r.Repository.Choose(ctx, r.options(&o), o.at())
 	if err != nil {
 		return nil, err
 	}

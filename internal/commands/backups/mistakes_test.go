@@ -213,12 +213,12 @@ func TestCloneOfTheVolumeIsLockedOut(t *testing.T) {
 	s.settle()
 
 	// A clone has the ids of the original, and begins as each server does.
-	place, random := s.reader().Place, rand.Uint64
-	must(place.Announce(s.ctx, must(place.Access(s.ctx, p.Owner, true, random)), p.Writer, "", random))
+	repository, random := s.reader().Repository, rand.Uint64
+	must(repository.Announce(s.ctx, must(repository.Access(s.ctx, p.Owner, true, random)), p.Writer, "", random))
 	s.fill("S", 1, 1, 10)
 	s.awaitLog("is now locked out")
 	s.verify("S")
-	if _, err := place.Access(s.ctx, p.Owner, true, random); !errors.Is(err, backuprepo.ErrForeign) {
+	if _, err := repository.Access(s.ctx, p.Owner, true, random); !errors.Is(err, backuprepo.ErrForeign) {
 		t.Errorf("the clone may go on: %v", err)
 	}
 

@@ -36,7 +36,7 @@ func (s *site) restartWithFrequentRounds() *site {
 
 // choicesAt returns the points that a restore at the given time uses, by stream.
 func (s *site) choicesAt(at int64) map[string]*backuprepo.Choice {
-	_, list, err := s.reader().Place.Choose(s.ctx, backuprepo.ReadOptions{}, at)
+	_, list, err := s.reader().Repository.Choose(s.ctx, backuprepo.ReadOptions{}, at)
 	must(0, err)
 	choices := map[string]*backuprepo.Choice{}
 	for _, choice := range list {
@@ -60,7 +60,7 @@ func TestStreamThatIsNotServedStaysATarget(t *testing.T) {
 	s = start(t, s.dir, settings, strings.Replace(twoAccounts, "B { jetstream: enabled,", "B {", 1))
 	must(s.Publish(s.ctx, "JOBS.new", job(2)))
 	s.settle()
-	all := must(s.reader().Place.ReadCatalog(s.ctx, backuprepo.ReadOptions{}))
+	all := must(s.reader().Repository.ReadCatalog(s.ctx, backuprepo.ReadOptions{}))
 	p := all.At(backuprepo.Key{Account: "A", Name: "JOBS"}, math.MaxInt64)
 	if p.Last != 2 || len(p.Targets) != 1 {
 		t.Errorf("the point ends at %d, and has the targets %v", p.Last, p.Targets)
@@ -102,7 +102,7 @@ func TestLetterRedrivenBeforeARestartIsNeverLost(t *testing.T) {
 	restarted := time.Now().UnixNano()
 	s = s.restartWithFrequentRounds()
 	poll(t, "a restore without the letter", func() bool { return s.choicesAt(math.MaxInt64)["DLQ"].Msgs == 0 })
-	all := must(s.reader().Place.ReadCatalog(s.ctx, backuprepo.ReadOptions{}))
+	all := must(s.reader().Repository.ReadCatalog(s.ctx, backuprepo.ReadOptions{}))
 	for _, p := range all.Streams[backuprepo.Key{Account: "$G", Name: "DLQ"}] {
 		choices := s.choicesAt(max(p.Time, restarted))
 		if choices["DLQ"].Msgs == 0 && choices["JOBS"].ID == before.ID {

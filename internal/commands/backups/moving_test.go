@@ -27,11 +27,11 @@ func job(n uint64) []byte { return fmt.Appendf(nil, "<job %d>", n) }
 func (s *site) losesNoJob() {
 	s.Helper()
 	s.settle()
-	place := s.reader().Place
-	all := must(place.ReadCatalog(s.ctx, backuprepo.ReadOptions{}))
+	repository := s.reader().Repository
+	all := must(repository.ReadCatalog(s.ctx, backuprepo.ReadOptions{}))
 	for _, k := range all.Keys() {
 		for _, p := range all.Streams[k] {
-			c, choices, err := place.Choose(s.ctx, backuprepo.ReadOptions{}, p.Time)
+			c, choices, err := repository.Choose(s.ctx, backuprepo.ReadOptions{}, p.Time)
 			must(0, err)
 			var content []byte
 			var published uint64
@@ -179,8 +179,8 @@ func (s *site) stopWithoutLastIndex(b *bucket.Bucket, stream string) {
 	removeMatching(b, strings.TrimPrefix(last, "points/index-")[:33]) // its writer and round, which its copy and its packs also have
 }
 
-func indexOf(place map[string][]byte, p *backuprepo.Point) string {
-	for name := range place {
+func indexOf(repository map[string][]byte, p *backuprepo.Point) string {
+	for name := range repository {
 		if strings.HasPrefix(name, fmt.Sprintf("points/index-%016x-%016x", p.Writer, p.Round)) {
 			return name
 		}

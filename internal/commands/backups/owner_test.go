@@ -29,7 +29,7 @@ func takeOverWith(t *testing.T, name string) {
 	s.create(natsjs.StreamConfig{Name: "ORDERS"})
 	s.settle()
 	s.server.Shutdown()
-	must(s.reader().Place.Adopt(s.ctx, 1))
+	must(s.reader().Repository.Adopt(s.ctx, 1))
 	hasty := *settings
 	hasty.Keep = 100 * time.Millisecond
 	next := start(t, t.TempDir(), &hasty)
@@ -47,15 +47,15 @@ func TestOriginalGetsItsRepositoryBackFromAClone(t *testing.T) {
 	s := start(t, t.TempDir(), settings)
 	s.create(natsjs.StreamConfig{Name: "S"})
 	id := s.awaitPoint("S", time.Time{}).Owner
-	place := s.reader().Place
-	clone := must(place.Access(s.ctx, id, false, nil))
-	must(0, place.Reclaim(s.ctx, clone, id, 1))
+	repository := s.reader().Repository
+	clone := must(repository.Access(s.ctx, id, false, nil))
+	must(0, repository.Reclaim(s.ctx, clone, id, 1))
 	s.fill("S", 1, 1, 10)
 	s.awaitLog("adopt --owner")
-	must(place.AdoptFor(s.ctx, id+1, 1)) // a typing error
-	must(place.AdoptFor(s.ctx, id, 1))
+	must(repository.AdoptFor(s.ctx, id+1, 1)) // a typing error
+	must(repository.AdoptFor(s.ctx, id, 1))
 	s.verify("S")
-	if _, err := place.AccessAfter(s.ctx, id, clone.NextSuccession(), true, rand.Uint64); !errors.Is(err, backuprepo.ErrForeign) {
+	if _, err := repository.AccessAfter(s.ctx, id, clone.NextSuccession(), true, rand.Uint64); !errors.Is(err, backuprepo.ErrForeign) {
 		t.Errorf("the clone may go on: %v", err)
 	}
 }
@@ -74,7 +74,7 @@ func TestCopyWithTheSameInodeIsRefused(t *testing.T) {
 	must(0, os.WriteFile(note, must(os.ReadFile(note))[1:], 0o600)) // as if it came from an older directory
 	s = start(t, s.dir, settings)
 	s.awaitLog("are copies of its owner's")
-	must(s.reader().Place.Adopt(s.ctx, 1))
+	must(s.reader().Repository.Adopt(s.ctx, 1))
 	s.fill("S", 1, 1, 10)
 	s.verify("S")
 }

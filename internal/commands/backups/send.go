@@ -35,7 +35,7 @@ func (r *Reader) Send(ctx context.Context, o Selection, to Target) (*Result, err
 	read := r.options(&o)
 	read.Selected = func(p *backuprepo.Point) bool { return p.Time <= o.at() && !(p.Deleted && o.At.IsZero()) }
 	read.Newest = func(backuprepo.Key) int { return 1 }
-	c, err := r.Place.ReadCatalog(ctx, read)
+	c, err := r.Repository.ReadCatalog(ctx, read)
 	if err != nil {
 		return nil, err
 	}

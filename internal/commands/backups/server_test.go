@@ -83,7 +83,7 @@ type site struct {
 
 func newPlace() (*bucket.Bucket, *objects.Backup) {
 	b := bucket.New(time.Now)
-	return b, &objects.Backup{Place: "memory", Store: b, Every: testEvery, Keep: time.Hour}
+	return b, &objects.Backup{Repository: "memory", Store: b, Every: testEvery, Keep: time.Hour}
 }
 
 func optionsOf(dir string, settings *objects.Backup, more ...string) server.Options {
@@ -164,7 +164,7 @@ func (s *site) awaitPoint(name string, since time.Time) *backuprepo.Point {
 	var p *backuprepo.Point
 	state := must(s.Stream(s.ctx, name)).CachedInfo().State
 	poll(s.T, "a point of "+name, func() bool {
-		c, err := s.reader().Place.ReadCatalog(s.ctx, backuprepo.ReadOptions{})
+		c, err := s.reader().Repository.ReadCatalog(s.ctx, backuprepo.ReadOptions{})
 		if err != nil {
 			return false
 		}

@@ -432,11 +432,11 @@ func readCatalog(ctx context.Context, dir string) (*backuprepo.Catalog, error) {
 	if err != nil {
 		return nil, err
 	}
-	place, err := backuprepo.NewPlace(store, "", nil)
+	repository, err := backuprepo.NewRepository(store, "", nil)
 	if err != nil {
 		return nil, err
 	}
-	c, err := place.ReadCatalog(ctx, backuprepo.ReadOptions{})
+	c, err := repository.ReadCatalog(ctx, backuprepo.ReadOptions{})
 	if err != nil {
 		return nil, err
 	}

@@ -58,18 +58,18 @@ func (u *backedUp) divide(from, to string, intervals uint64) error {
 	u.check(err)
 	folder, _, err := objectstore.Open(objectstore.Options{To: to})
 	u.check(err)
-	place, err := backuprepo.NewPlace(unsynced{folder, to}, "", nil)
+	repository, err := backuprepo.NewRepository(unsynced{folder, to}, "", nil)
 	u.check(err)
 	var table backuprepo.Table
 	var buffers backuprepo.Buffers
-	u.check(table.Refresh(u.ctx, place))
+	u.check(table.Refresh(u.ctx, repository))
 
 	var round *backuprepo.Round
 	var p backuprepo.Point
 	writer := backuprepo.Writer{ID: 1, Owner: 1}
 	return whole.Messages(u.ctx, func(m *jsstore.Message) error {
 		if round == nil {
-			round = writer.Begin(place, &table, &buffers, backuprepo.PackBytes, m.Time, 1)
+			round = writer.Begin(repository, &table, &buffers, backuprepo.PackBytes, m.Time, 1)
 			p = backuprepo.Point{Key: whole.Key, ID: p.ID + 1, Parent: p.ID, Number: p.ID + 1, Root: 1, Whole: p.ID == 0, Created: whole.Created,
 				Last: p.Last}
 		}
@@ -89,7 +89,7 @@ func (u *backedUp) divide(from, to string, intervals uint64) error {
 		present.Add(1, seq)
 		p.Added, p.Last, p.Msgs, p.Bytes, p.Time, p.LastTime = added.Seqs(), seq, seq, whole.Bytes/whole.Msgs*seq, m.Time, m.Time
 		round.Include(&p, present.Seqs(), false)
-		err = errors.Join(err, round.Seal(u.ctx), writer.Finish(u.ctx, place, &table, m.Time))
+		err = errors.Join(err, round.Seal(u.ctx), writer.Finish(u.ctx, repository, &table, m.Time))
 		round = nil
 		return err
 	})

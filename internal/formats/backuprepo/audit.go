@@ -16,8 +16,8 @@ import (
 //
 //	suspected ─▶ confirmed: noticeDamage ─▶ full backups ─▶ noticeHealed ─▶ keep passes ─▶ pruned ─▶ notices removed
 type Audit struct {
-	Place *Place
-	Table *Table
+	Repository *Repository
+	Table      *Table
 	// Reads is the store for the bulk of the requests. It may write rounds with the same table between them.
 	Reads  objects.Store
 	Now    func() int64
@@ -92,16 +92,16 @@ func (a *Audit) isNews(f *findings) bool {
 }
 
 func (a *Audit) inspect(ctx context.Context) (*findings, error) {
-	l, err := a.Place.look(ctx)
+	l, err := a.Repository.look(ctx)
 	if err == nil {
-		err = a.Table.follow(ctx, a.Place, &l)
+		err = a.Table.follow(ctx, a.Repository, &l)
 	}
 	if err != nil {
 		return nil, err
 	}
 	heads := a.Table.Select(func(*Head) bool { return true }) // the catalog is newer, so it must have them all
 	f := &findings{causes: map[string]error{}, packs: map[string]packNeed{}, suspects: maps.Clone(a.Table.suspects)}
-	reader := &Place{store: a.Reads, keys: a.Place.keys}
+	reader := &Repository{store: a.Reads, keys: a.Repository.keys}
 	cutoff := a.Now() - int64(a.Keep)
 	f.catalog, err = reader.readCatalog(ctx, ReadOptions{
 		Selected: func(p *Point) bool { return p.Time <= cutoff },
@@ -182,8 +182,8 @@ func (f *findings) checkChains(heads []*Head) (sound []*Point) {
 
 // checkPacks reads the packs that are suspect, absent from the listing or too short, and returns the damaged ones.
 func (f *findings) checkPacks(ctx context.Context, known notices) (map[string]error, error) {
-	place := f.catalog.place
-	list, err := place.list(ctx, "packs")
+	repository := f.catalog.repository
+	list, err := repository.list(ctx, "packs")
 	if err != nil {
 		return nil, err
 	}
@@ -197,7 +197,7 @@ func (f *findings) checkPacks(ctx context.Context, known notices) (map[string]er
 		case known.names(name):
 			bad[name] = damaged(name, "an earlier verification has found that")
 		case f.suspects[name] || sizes[name] < end:
-			if err := place.verifyPack(ctx, Pack{name, end}); errors.Is(err, ErrDamaged) {
+			if err := repository.verifyPack(ctx, Pack{name, end}); errors.Is(err, ErrDamaged) {
 				bad[name] = err
 			} else if err != nil {
 				return nil, err
@@ -265,20 +265,20 @@ func (a *Audit) publish(ctx context.Context, f *findings) error {
 	case a.isNews(f):
 		t.applyDamage(&f.notice) // this server must know also if the repository refuses the notice
 		a.Damage(f.describe(t.notices), len(f.chains))
-		err = a.Place.writeNotice(ctx, &f.notice, noticeDamage, a.Now(), a.Random())
+		err = a.Repository.writeNotice(ctx, &f.notice, noticeDamage, a.Now(), a.Random())
 	case len(f.chains) == 0 && len(t.heads) > 0 && !t.notices.ofType(noticeHealed).cover(&f.notice):
-		err = a.Place.writeNotice(ctx, &f.notice, noticeHealed, a.Now(), a.Random())
+		err = a.Repository.writeNotice(ctx, &f.notice, noticeHealed, a.Now(), a.Random())
 	default:
 		obsolete := a.obsolete(f)
 		if len(obsolete) == 0 {
 			return nil
 		}
-		err = a.Place.remove(ctx, obsolete)
+		err = a.Repository.remove(ctx, obsolete)
 	}
 	if err != nil {
 		return err
 	}
-	return t.Refresh(ctx, a.Place)
+	return t.Refresh(ctx, a.Repository)
 }
 
 // obsolete returns the notices whose chains have ended and whose damage is gone.
@@ -324,29 +324,29 @@ func (a *Audit) advanceHeads(ctx context.Context, c *Catalog) error {
 	if len(request.chains) == 0 {
 		return nil
 	}
-	err := t.Save(ctx, a.Place, a.Now(), a.Random())
+	err := t.Save(ctx, a.Repository, a.Now(), a.Random())
 	if err != nil {
 		t.loaded = false // the next audit must find the difference again
 		return err
 	}
-	if err := a.Place.writeNotice(ctx, request, noticeRequest, a.Now(), a.Random()); err != nil { // for idle members
+	if err := a.Repository.writeNotice(ctx, request, noticeRequest, a.Now(), a.Random()); err != nil { // for idle members
 		return err
 	}
-	return t.Refresh(ctx, a.Place)
+	return t.Refresh(ctx, a.Repository)
 }
 
 // repairNotices replaces the notices that were damaged after the table has read them. A restore needs them too.
 func (a *Audit) repairNotices(ctx context.Context) error {
 	for _, n := range a.Table.notices {
-		data, err := a.Place.get(ctx, n.name, 0, 0)
+		data, err := a.Repository.get(ctx, n.name, 0, 0)
 		switch {
 		case errors.Is(err, objects.ErrNotFound):
 		case looksDamaged(n.name, 0, data, err):
 			a.Damage(damaged(n.name, "wrong checksum"), 0)
-			if err := a.Place.writeNotice(ctx, n, n.noticeType(), n.time(), a.Random()); err != nil {
+			if err := a.Repository.writeNotice(ctx, n, n.noticeType(), n.time(), a.Random()); err != nil {
 				return err
 			}
-			if err := a.Place.remove(ctx, []string{n.name}); err != nil {
+			if err := a.Repository.remove(ctx, []string{n.name}); err != nil {
 				return err
 			}
 		case err != nil:
@@ -363,16 +363,16 @@ func (a *Audit) repairMeta(ctx context.Context, m meta) error {
 		if !isHeads && (!o.isMark() || m.contested(o)) {
 			continue
 		}
-		data, err := a.Place.get(ctx, o.name, 0, 0)
+		data, err := a.Repository.get(ctx, o.name, 0, 0)
 		switch {
 		case errors.Is(err, objects.ErrNotFound), err == nil && Intact(o.name, 0, data):
 			continue
 		case err != nil && !errors.Is(err, ErrDamaged):
 			return err
 		case isHeads:
-			err = a.Table.Save(ctx, a.Place, a.Now(), a.Random())
+			err = a.Table.Save(ctx, a.Repository, a.Now(), a.Random())
 		default:
-			err = a.Place.mark(ctx, o.name)
+			err = a.Repository.mark(ctx, o.name)
 		}
 		a.Damage(damaged(o.name, "wrong checksum"), 0)
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 	"peregrine/internal/seams/objects"
 )
 
-// A Catalog describes the points of a place. Its memory follows the streams, their changes of leaders, and the selected points.
+// A Catalog describes the points of a repository. Its memory follows the streams, their changes of leaders, and the selected points.
 type Catalog struct {
 	// Streams has the selected points of each stream, in the order of its history. They lack their sequences and extents.
 	Streams map[Key][]*Point
@@ -19,13 +19,13 @@ type Catalog struct {
 	// Locked counts those that no key opens, see ReadOptions.SkipLocked.
 	Locked int
 
-	place   *Place
-	options ReadOptions
-	meta    meta
-	indexes []object // that the base does not replace, ordered by writer and round
-	folded  rounds   // of the base
-	runs    map[Key][]*run
-	cut     map[Key]bool // Streams lacks older points that Selected has taken
+	repository *Repository
+	options    ReadOptions
+	meta       meta
+	indexes    []object // that the base does not replace, ordered by writer and round
+	folded     rounds   // of the base
+	runs       map[Key][]*run
+	cut        map[Key]bool // Streams lacks older points that Selected has taken
 
 	copies    []object // see listCopies
 	recovered map[string]bool
@@ -90,7 +90,7 @@ type Summary struct {
 const attemptsMax = 10
 
 // ReadCatalog reads the base and the indexes. Errors: ErrEmpty, ErrChanged, ErrKey, ErrVersion, and those of the store.
-func (p *Place) ReadCatalog(ctx context.Context, o ReadOptions) (*Catalog, error) {
+func (p *Repository) ReadCatalog(ctx context.Context, o ReadOptions) (*Catalog, error) {
 	for range attemptsMax {
 		c, err := p.readCatalog(ctx, o)
 		if err != nil || len(c.Damage) == 0 {
@@ -105,7 +105,7 @@ func (p *Place) ReadCatalog(ctx context.Context, o ReadOptions) (*Catalog, error
 
 // listedTooFew reports whether a second listing has an index that the catalog has missed in the first.
 func (c *Catalog) listedTooFew(ctx context.Context) bool {
-	again, _ := c.place.list(ctx, "points") // after an error, the first listing stands
+	again, _ := c.repository.list(ctx, "points") // after an error, the first listing stands
 	return slices.ContainsFunc(c.Damage, func(err error) bool {
 		return errors.Is(err, objects.ErrNotFound) && listed(again, objectOf(err)) && !listed(c.indexes, objectOf(err))
 	})
@@ -120,13 +120,13 @@ func (c *Catalog) lacks(h *Head) bool {
 	return runs[len(runs)-1].Last.Number < h.Number
 }
 
-// Pruned reports whether the place has another base by now.
+// Pruned reports whether the repository has another base by now.
 func (c *Catalog) Pruned(ctx context.Context) (bool, error) {
-	m, err := c.place.list(ctx, "meta")
+	m, err := c.repository.list(ctx, "meta")
 	return err == nil && meta(m).base() != c.meta.base(), err
 }
 
-func (p *Place) readCatalog(ctx context.Context, o ReadOptions) (*Catalog, error) {
+func (p *Repository) readCatalog(ctx context.Context, o ReadOptions) (*Catalog, error) {
 	copies, err := p.listCopies(ctx) // first, because a copy is written after its original
 	if err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func (p *Place) readCatalog(ctx context.Context, o ReadOptions) (*Catalog, error
 	if err != nil || len(l.meta)+len(l.indexes)+len(copies) == 0 {
 		return nil, cmp.Or(err, ErrEmpty)
 	}
-	c := &Catalog{Streams: map[Key][]*Point{}, place: p, options: o, meta: l.meta, runs: map[Key][]*run{}, cut: map[Key]bool{},
+	c := &Catalog{Streams: map[Key][]*Point{}, repository: p, options: o, meta: l.meta, runs: map[Key][]*run{}, cut: map[Key]bool{},
 		copies: copies, recovered: map[string]bool{}}
 	if c.options.SkipLocked = o.SkipLocked && len(l.indexes) > 0; c.options.SkipLocked {
 		newest := slices.MaxFunc(l.indexes, func(a, b object) int { return cmp.Compare(a.round(), b.round()) })
@@ -214,12 +214,12 @@ func (c *Catalog) scan(ctx context.Context, list []object, progress func(done, t
 		}
 		data := make([][]byte, n)
 		errs := make([]error, n)
-		c.options.each(n, func(i int) { data[i], errs[i] = c.place.get(ctx, list[i].name, 0, 0) })
+		c.options.each(n, func(i int) { data[i], errs[i] = c.repository.get(ctx, list[i].name, 0, 0) })
 		for i, err := range errs {
 			data[i], err = c.orCopy(ctx, list[i].name, data[i], err)
 			x = index{points: x.points[:0], recovered: c.recovered[list[i].name]}
 			if err == nil {
-				err = c.place.decode(list[i].name, data[i], x.code)
+				err = c.repository.decode(list[i].name, data[i], x.code)
 			}
 			if errors.Is(err, ErrDamaged) || c.skips(err) {
 				x = index{}
@@ -390,7 +390,7 @@ func (c *Catalog) Before(p *Point) (before *Point) {
 	return before
 }
 
-// StoredBytes returns the size of a point's own data in the place.
+// StoredBytes returns the size of a point's own data in the repository.
 func (p *Point) StoredBytes() uint64 {
 	n := p.Parts[0].Size + p.Parts[1].Size
 	for _, e := range p.Extents {

@@ -60,7 +60,7 @@ func (k *checker) checkMeta(ctx context.Context) error {
 	for _, o := range k.meta {
 		var err error
 		if o.isMark() {
-			err = k.place.read(ctx, o.name, func(*coder) {})
+			err = k.repository.read(ctx, o.name, func(*coder) {})
 		} else if o.name == k.meta.newest(kindHeads).name {
 			err = k.checkHeads(ctx)
 		}
@@ -83,7 +83,7 @@ func (k *checker) checkHeads(ctx context.Context) error {
 func (c *Catalog) lostHeads(ctx context.Context) ([]Head, error) {
 	h := heads{seen: rounds{}}
 	if name := c.meta.newest(kindHeads).name; name != "" {
-		if err := c.place.read(ctx, name, h.code); err != nil {
+		if err := c.repository.read(ctx, name, h.code); err != nil {
 			return nil, err
 		}
 	}
@@ -91,7 +91,7 @@ func (c *Catalog) lostHeads(ctx context.Context) ([]Head, error) {
 	if len(ahead) == 0 {
 		return nil, nil
 	}
-	newer, err := c.place.list(ctx, "points") // the catalog's listing may be older than the heads
+	newer, err := c.repository.list(ctx, "points") // the catalog's listing may be older than the heads
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func (k *checker) checkPoints(ctx context.Context) error {
 		}
 		return err
 	}
-	b, err := k.place.readBase(ctx, k.meta.base())
+	b, err := k.repository.readBase(ctx, k.meta.base())
 	if err = take(b.points, err); err == nil {
 		err = k.scan(ctx, k.indexes, nil, func(x *index, err error) error { return take(x.points, err) })
 	}
@@ -163,7 +163,7 @@ func (k *checker) checkPoint(ctx context.Context, p *checked) error {
 	p.Added.addTo(&wanted)
 	missing := wanted.CountIn(p.after+1, seqMax)
 	for _, e := range p.Extents {
-		err := k.place.readMessages(ctx, &e, func(m *store.Message) error {
+		err := k.repository.readMessages(ctx, &e, func(m *store.Message) error {
 			if wanted.Contains(uint64(m.Seq)) {
 				missing--
 			}
@@ -178,7 +178,7 @@ func (k *checker) checkPoint(ctx context.Context, p *checked) error {
 		if e.Pack == "" {
 			continue
 		}
-		if _, err := k.place.readPart(ctx, &e); err != nil {
+		if _, err := k.repository.readPart(ctx, &e); err != nil {
 			return err
 		}
 		k.progress(e.Size)

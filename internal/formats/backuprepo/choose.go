@@ -23,7 +23,7 @@ type Choice struct {
 	*Point
 	// Behind tells why an earlier point was chosen, and Risk which messages may be missing. Either may be empty.
 	Behind, Risk string
-	// Doubt names a redrive that only clocks place before the point of its destination. It may be empty.
+	// Doubt names a redrive that only clocks repository before the point of its destination. It may be empty.
 	Doubt string
 	// Omitted is the number of sequences by which Point ends before the newest selected point.
 	Omitted uint64
@@ -38,7 +38,7 @@ const candidatesFirst = 4
 // Choose returns the points for a restore of everything, as of a time. They lose no message that was moving between two
 // streams: a stream gets an earlier point until the points of its targets have all that it has handed over. Of o, Selected and
 // Newest are not used. Errors: those of ReadCatalog.
-func (p *Place) Choose(ctx context.Context, o ReadOptions, at int64) (*Catalog, []*Choice, error) {
+func (p *Repository) Choose(ctx context.Context, o ReadOptions, at int64) (*Catalog, []*Choice, error) {
 	more := map[Key]int{}
 	o.Selected = func(p *Point) bool { return p.Time <= at }
 	o.Newest = func(k Key) int { return candidatesFirst << more[k] }

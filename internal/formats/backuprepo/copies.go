@@ -20,16 +20,16 @@ const copiesFolder = "copies"
 func copyOf(name string) string { return path.Join(copiesFolder, path.Base(name)) }
 
 // putCopy ignores a failure, because the original is stored and counts.
-func (p *Place) putCopy(ctx context.Context, name string, data []byte) {
+func (p *Repository) putCopy(ctx context.Context, name string, data []byte) {
 	_ = p.put(ctx, copyOf(name), data)
 }
 
-func (p *Place) getCopy(ctx context.Context, name string) ([]byte, error) {
+func (p *Repository) getCopy(ctx context.Context, name string) ([]byte, error) {
 	return confirm(name, 0, 0, func() ([]byte, error) { return p.store.Get(ctx, copyOf(name), 0, 0) })
 }
 
 // listCopies returns the originals of all copies, ordered by name.
-func (p *Place) listCopies(ctx context.Context) ([]object, error) {
+func (p *Repository) listCopies(ctx context.Context) ([]object, error) {
 	return p.listAs(ctx, copiesFolder, func(name string) (object, bool) {
 		if o, ok := parseName("points/" + path.Base(name)); ok {
 			return o, true
@@ -41,7 +41,7 @@ func (p *Place) listCopies(ctx context.Context) ([]object, error) {
 
 // PutBack writes an index that is Lost again from its copy, and then the lost ones before it. It stops at the first one for which
 // that fails, as in a repository that has gone back together with its copies. The caller must then renew the claim.
-func (t *Table) PutBack(ctx context.Context, p *Place, name string) {
+func (t *Table) PutBack(ctx context.Context, p *Repository, name string) {
 	for lost := true; lost; {
 		var x index
 		data, err := p.getCopy(ctx, name)
@@ -70,9 +70,9 @@ func (c *Catalog) pointsInCopy(ctx context.Context, o object) ([]Point, error) {
 	if o.kind == kindBase {
 		code = b.code
 	}
-	data, err := c.place.getCopy(ctx, o.name)
+	data, err := c.repository.getCopy(ctx, o.name)
 	if err == nil {
-		err = c.place.decode(o.name, data, code)
+		err = c.repository.decode(o.name, data, code)
 	}
 	if errors.Is(err, ErrDamaged) || c.skips(err) {
 		return nil, nil
@@ -105,7 +105,7 @@ func (c *Catalog) orCopy(ctx context.Context, name string, data []byte, err erro
 	if !c.options.Salvage || !looksDamaged(name, 0, data, err) || !listed(c.copies, name) {
 		return data, err
 	}
-	data, err = c.place.getCopy(ctx, name)
+	data, err = c.repository.getCopy(ctx, name)
 	if err == nil && Intact(name, 0, data) {
 		c.recovered[name] = true
 	}
@@ -118,13 +118,13 @@ func (c *Catalog) Recovered() []string { return slices.Sorted(maps.Keys(c.recove
 // readBase returns an empty base if there is none, and with an error.
 func (c *Catalog) readBase(ctx context.Context) (*base, error) {
 	name := c.meta.baseWith(c.copies)
-	b, err := c.place.readBase(ctx, name)
+	b, err := c.repository.readBase(ctx, name)
 	if err == nil {
 		return b, nil
 	}
 	data, err := c.orCopy(ctx, name, nil, err)
 	if err == nil {
-		err = c.place.decode(name, data, b.code)
+		err = c.repository.decode(name, data, b.code)
 	}
 	if err != nil {
 		return &base{folded: rounds{}}, err
@@ -155,7 +155,7 @@ func (c *Catalog) damagedCopies(ctx context.Context) ([]string, error) {
 			if !c.needs(o) {
 				return
 			}
-			data, err := c.place.getCopy(ctx, o.name)
+			data, err := c.repository.getCopy(ctx, o.name)
 			switch {
 			case errors.Is(err, objects.ErrNotFound):
 			case looksDamaged(o.name, 0, data, err):
@@ -197,7 +197,7 @@ func (a *Audit) repairCopies(ctx context.Context, c *Catalog) error {
 			useless = append(useless, copyOf(o.name))
 		}
 	}
-	if err := a.Place.remove(ctx, useless); err != nil {
+	if err := a.Repository.remove(ctx, useless); err != nil {
 		return err
 	}
 	if name := c.meta.base(); name != "" && !listed(c.copies, name) {
@@ -209,11 +209,11 @@ func (a *Audit) repairCopies(ctx context.Context, c *Catalog) error {
 		}
 	}
 	for _, name := range names {
-		data, err := c.place.get(ctx, name, 0, 0)
+		data, err := c.repository.get(ctx, name, 0, 0)
 		if looksDamaged(name, 0, data, err) { // the audit has reported it
 			continue
 		}
-		if err != nil || a.Place.put(ctx, copyOf(name), data) != nil { // no point depends on a copy, and the next audit goes on
+		if err != nil || a.Repository.put(ctx, copyOf(name), data) != nil { // no point depends on a copy, and the next audit goes on
 			break
 		}
 	}

@@ -37,7 +37,7 @@ func TestWrongAnswersMakePruningDestroyNothing(t *testing.T) {
 			w, s := filled(t)
 			wrong.Store = w.bucket
 			wrong.prefix = prefix
-			w.place.store = &wrong
+			w.repository.store = &wrong
 			for range 3 {
 				w.pass(testKeep)
 				_, _ = s.tryPrune() // it may fail
@@ -89,7 +89,7 @@ func TestSalvageLosesOnlyTheDamagedFrame(t *testing.T) {
 		f := func(data []byte, lostMax uint64) {
 			t.Helper()
 			w.bucket.Corrupt(name, data)
-			state := w.newest(must(w.place.ReadCatalog(t.Context(), ReadOptions{Salvage: true})), "a")
+			state := w.newest(must(w.repository.ReadCatalog(t.Context(), ReadOptions{Salvage: true})), "a")
 			got := must(contentOf(t.Context(), state))
 			want := maps.Clone(m.msgs)
 			for first, last := range state.Loss.Messages.Runs() {
@@ -116,18 +116,18 @@ func TestSalvageLosesOnlyTheDamagedFrame(t *testing.T) {
 func TestKeyOutlastsChangedWhiteSpace(t *testing.T) {
 	t.Parallel()
 	const dump = " 00 11 22 33 44 55 66 77 88 99 aa bb cc dd ee ff\n 0f 1e 2d 3c 4b 5a 69 78 87 96 a5 b4 c3 d2 e1 f0"
-	opens := func(writer *Place, text string) bool {
-		_, _, err := must(NewPlace(nil, text, nil)).openFrame("a", 0, must(writer.appendFrame(nil, "a", nil)))
+	opens := func(writer *Repository, text string) bool {
+		_, _, err := must(NewRepository(nil, text, nil)).openFrame("a", 0, must(writer.appendFrame(nil, "a", nil)))
 		return err == nil
 	}
-	exact := func(text string) *Place { return &Place{keys: []key{must(newKey(text))}, seals: true} } // as release 0.2.0 writes
+	exact := func(text string) *Repository { return &Repository{keys: []key{must(newKey(text))}, seals: true} } // as release 0.2.0 writes
 	for _, text := range []string{strings.ReplaceAll(dump, "\n", "\r\n"), strings.ReplaceAll(dump, "\n", " \n\n") + " ", dump[1:],
 		"\uFEFF" + dump, strings.Join(strings.Fields(dump), "")} {
-		if !opens(exact(dump), text) || !opens(exact(text), text) || !opens(must(NewPlace(nil, text, nil)), dump) {
+		if !opens(exact(dump), text) || !opens(exact(text), text) || !opens(must(NewRepository(nil, text, nil)), dump) {
 			t.Errorf("the key %q differs from its original", text)
 		}
 	}
-	if opens(exact(dump), strings.Replace(dump, "11", "12", 1)) || must(NewPlace(nil, dump, nil)).KeyID() != exact(dump).KeyID() {
+	if opens(exact(dump), strings.Replace(dump, "11", "12", 1)) || must(NewRepository(nil, dump, nil)).KeyID() != exact(dump).KeyID() {
 		t.Error("another key opens the backup, or an unchanged key has another id")
 	}
 }

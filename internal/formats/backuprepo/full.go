@@ -12,9 +12,9 @@ import (
 	"peregrine/internal/seams/objects"
 )
 
-// A pass writes before it removes, so a full place needs three more rules:
+// A pass writes before it removes, so a full repository needs three more rules:
 //
-//   - A pass or round that the place refuses removes its own packs. No index or committed base refers to them.
+//   - A pass or round that the repository refuses removes its own packs. No index or committed base refers to them.
 //   - The next attempt first removes the packs that only expired points need. Until a commit, these points look damaged.
 //   - Each further attempt moves less data, from the emptiest packs. The other packs wait for the next pass.
 
@@ -27,7 +27,7 @@ type room struct {
 	uncommitted []string // the objects of the pass
 }
 
-// runFull repeats a pass that the place has refused. g has not run.
+// runFull repeats a pass that the repository has refused. g has not run.
 func (g *Pruning) runFull(ctx context.Context) (due int64, err error) {
 	for most := math.Inf(1); ; {
 		pass := *g
@@ -48,7 +48,7 @@ func (g *Pruning) runFull(ctx context.Context) (due int64, err error) {
 // removeExpired removes the listed packs that the new base does not need. parent is the base that the pass has read. The base of
 // another pass may still need such a pack, but only for points that are older than keep.
 func (g *Pruning) removeExpired(ctx context.Context, parent string, listed []object) error {
-	m, err := g.Place.list(ctx, "meta")
+	m, err := g.Repository.list(ctx, "meta")
 	switch {
 	case err != nil:
 		return err
@@ -66,10 +66,10 @@ func (g *Pruning) removeExpired(ctx context.Context, parent string, listed []obj
 			names = append(names, o.name)
 		}
 	}
-	return g.Place.remove(ctx, names)
+	return g.Repository.remove(ctx, names)
 }
 
-// postpone keeps the packs from moving for which a full place has no room, and returns them.
+// postpone keeps the packs from moving for which a full repository has no room, and returns them.
 func (r *room) postpone(uses map[string]*packUse) (list []packInfo) {
 	if !r.full {
 		return nil
@@ -90,11 +90,11 @@ func (r *room) postpone(uses map[string]*packUse) (list []packInfo) {
 	return list
 }
 
-// Abandon removes the packs of a round that the place has refused, unless the round is sealed.
+// Abandon removes the packs of a round that the repository has refused, unless the round is sealed.
 func (r *Round) Abandon(ctx context.Context) error {
 	if r.name != "" {
 		return nil
 	}
 	names, _ := r.written()
-	return r.place.remove(ctx, names)
+	return r.repository.remove(ctx, names)
 }

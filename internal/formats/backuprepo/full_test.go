@@ -10,7 +10,7 @@ import (
 	"peregrine/internal/seams/objects"
 )
 
-// quota is a place that refuses what would bring it above a size.
+// quota is a repository that refuses what would bring it above a size.
 type quota struct {
 	objects.Store
 	world *world
@@ -31,7 +31,7 @@ func TestFullPlacePrunesItself(t *testing.T) {
 		t.Run(fmt.Sprint(mixed, room), func(t *testing.T) {
 			w := newWorld(t, 1, "")
 			q := &quota{Store: w.bucket, world: w, bytes: 1 << 30}
-			w.place = must(NewPlace(q, "", nil))
+			w.repository = must(NewRepository(q, "", nil))
 			s := w.server(1)
 			for i := range 20 {
 				clear(w.publish("jobs", 0, 0).msgs)
@@ -62,8 +62,8 @@ func TestFullPlacePrunesItself(t *testing.T) {
 func TestRefusedRoundLeavesNoPacks(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, "")
-	place := must(NewPlace(&quota{Store: w.bucket, world: w, bytes: 3 * testPacks}, "", nil))
-	r := new(Writer{ID: 1}).Begin(place, new(Table), new(Buffers), testPacks, w.now, 1)
+	repository := must(NewRepository(&quota{Store: w.bucket, world: w, bytes: 3 * testPacks}, "", nil))
+	r := new(Writer{ID: 1}).Begin(repository, new(Table), new(Buffers), testPacks, w.now, 1)
 	var err error
 	for err == nil {
 		m := w.publish("a", 1, 5000)

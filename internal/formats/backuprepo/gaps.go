@@ -44,7 +44,7 @@ func (c *Catalog) Unindexed(ctx context.Context, at int64) (texts []string, err 
 
 // unindexedPacks returns the newest pack of each writer, if it is newer than all indexes of that writer.
 func (c *Catalog) unindexedPacks(ctx context.Context, at int64) ([]object, error) {
-	packs, err := c.place.list(ctx, "packs")
+	packs, err := c.repository.list(ctx, "packs")
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (c *Catalog) unindexedPacks(ctx context.Context, at int64) ([]object, error
 	}
 	slices.Reverse(packs)
 	packs = slices.CompactFunc(packs, func(a, b object) bool { return a.writer() == b.writer() })
-	indexes, err := c.place.list(ctx, "points") // a running server has written more since the catalog was read
+	indexes, err := c.repository.list(ctx, "points") // a running server has written more since the catalog was read
 	return slices.DeleteFunc(packs, func(pack object) bool {
 		return slices.ContainsFunc(indexes, func(o object) bool { return o.writer() == pack.writer() && o.round() >= pack.round() })
 	}), err

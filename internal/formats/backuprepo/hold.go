@@ -13,7 +13,7 @@ import (
 const keepMax = 36500 * 24 * time.Hour
 
 // Hold makes sure that a keep applies until the present points have expired.
-func (p *Place) Hold(ctx context.Context, a Access, keep time.Duration, now int64, random func() uint64) error {
+func (p *Repository) Hold(ctx context.Context, a Access, keep time.Duration, now int64, random func() uint64) error {
 	until := uint64(now) + uint64(keep)
 	covers := func(o object) bool { return o.kind == kindHold && o.holdKeep() >= uint64(keep) && o.holdEnd() >= until }
 	if slices.ContainsFunc(a.listed, covers) {

@@ -68,11 +68,11 @@ func (o *object) written(keep time.Duration) int64 {
 }
 
 // list returns the known objects of a folder, ordered by name.
-func (p *Place) list(ctx context.Context, folder string) ([]object, error) {
+func (p *Repository) list(ctx context.Context, folder string) ([]object, error) {
 	return p.listAs(ctx, folder, parseName)
 }
 
-func (p *Place) listAs(ctx context.Context, folder string, parse func(string) (object, bool)) (list []object, err error) {
+func (p *Repository) listAs(ctx context.Context, folder string, parse func(string) (object, bool)) (list []object, err error) {
 	infos, err := p.store.List(ctx, folder)
 	if err != nil {
 		return nil, fmt.Errorf("list %s: %w", folder, err)
@@ -102,7 +102,7 @@ func listed(list []object, name string) bool {
 }
 
 // look lists the indexes first. So if pruning has removed one, the listing has the base that replaces it.
-func (p *Place) look(ctx context.Context) (l listing, err error) {
+func (p *Repository) look(ctx context.Context) (l listing, err error) {
 	if l.indexes, err = p.list(ctx, "points"); err == nil {
 		l.meta, err = p.list(ctx, "meta")
 	}
@@ -122,7 +122,7 @@ func (m meta) newest(kind string) object {
 	return object{}
 }
 
-// base returns the name of the base in force, or "" for the empty one. Only a place that has lost its heads uses a base
+// base returns the name of the base in force, or "" for the empty one. Only a repository that has lost its heads uses a base
 // that is not committed.
 func (m meta) base() string {
 	switch heads := m.newest(kindHeads); {

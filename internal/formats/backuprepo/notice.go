@@ -74,7 +74,7 @@ func (n *notice) hasOrphans(run orphanRun) bool {
 	return slices.ContainsFunc(n.orphans, func(r orphanRun) bool { return r.contains(run) })
 }
 
-func (p *Place) writeNotice(ctx context.Context, n *notice, noticeType uint64, now int64, random uint64) error {
+func (p *Repository) writeNotice(ctx context.Context, n *notice, noticeType uint64, now int64, random uint64) error {
 	return p.write(ctx, nameOf(kindNotice, noticeType, uint64(max(now, 0)/1000), random, 0), n.code)
 }
 
@@ -82,7 +82,7 @@ type notices []*notice
 
 // readNotices returns the notices in a listing, and reads those that known lacks. An unreadable notice is empty: the next audit
 // removes it, and finds its damage again.
-func (p *Place) readNotices(ctx context.Context, m meta, known notices) (list notices, err error) {
+func (p *Repository) readNotices(ctx context.Context, m meta, known notices) (list notices, err error) {
 	for _, o := range m {
 		if o.kind != kindNotice {
 			continue
@@ -237,7 +237,7 @@ func (t *Table) NoticeSum() (sum uint64) {
 }
 
 // RequestFull asks the servers for a full backup of the wanted streams, and returns their number.
-func (p *Place) RequestFull(ctx context.Context, wanted func(Key) bool, now int64, random uint64) (streams int, err error) {
+func (p *Repository) RequestFull(ctx context.Context, wanted func(Key) bool, now int64, random uint64) (streams int, err error) {
 	t, err := p.ReadTable(ctx)
 	if err != nil {
 		return 0, err

@@ -8,10 +8,10 @@ import (
 	"slices"
 )
 
-// ErrForeign means that a place belongs to another server or cluster.
+// ErrForeign means that a repository belongs to another server or cluster.
 var ErrForeign = errors.New("the place belongs to another server or cluster")
 
-// claim returns the newest epoch, and the first claim in it. The claim has no name if the place is free.
+// claim returns the newest epoch, and the first claim in it. The claim has no name if the repository is free.
 func (m meta) claim() (epoch uint64, first object) {
 	epoch = max(m.newest(kindOwner).epoch(), m.newest(kindFree).epoch())
 	return epoch, m.claimIn(epoch)
@@ -36,8 +36,8 @@ func (m meta) renewed(claim object) object {
 	return claim
 }
 
-// Renew gives the owner's claim another name, so that all its servers read the place again.
-func (p *Place) Renew(ctx context.Context, a Access, random uint64) error {
+// Renew gives the owner's claim another name, so that all its servers read the repository again.
+func (p *Repository) Renew(ctx context.Context, a Access, random uint64) error {
 	claim, ok := parseName(a.Claim)
 	if !ok {
 		return nil
@@ -45,20 +45,20 @@ func (p *Place) Renew(ctx context.Context, a Access, random uint64) error {
 	return p.mark(ctx, nameOf(kindOwner, claim.epoch(), claim.owner(), random, claim.turn()+1))
 }
 
-// Access is the result of one look at the owner of a place.
+// Access is the result of one look at the owner of a repository.
 type Access struct {
-	// Claim differs after the place was emptied or adopted, and after Renew. It is empty if the place is free.
+	// Claim differs after the repository was emptied or adopted, and after Renew. It is empty if the repository is free.
 	Claim string
 	// Heads changes when a Table is outdated.
 	Heads string
-	// Succession is the epoch, if "backup adopt" or Reclaim has taken the place from this owner's id and no other id has claimed it.
+	// Succession is the epoch, if "backup adopt" or Reclaim has taken the repository from this owner's id and no other id has claimed it.
 	// Otherwise it is 0. A copy of a cluster has the id of its original, and only the one that knows this number may go on.
 	Succession uint64
-	// Free means that nobody has claimed the place.
+	// Free means that nobody has claimed the repository.
 	Free bool
-	// Taken means that the place was free, and that this access has claimed it.
+	// Taken means that the repository was free, and that this access has claimed it.
 	Taken bool
-	// Owner is 0 if the place is free. NextOwner, unless it is 0, is the only one that may claim it then.
+	// Owner is 0 if the repository is free. NextOwner, unless it is 0, is the only one that may claim it then.
 	Owner, NextOwner uint64
 
 	listed meta
@@ -86,24 +86,24 @@ func (c *Catalog) Owner() uint64 {
 	return claim.owner()
 }
 
-// Displaces reports whether the claim differs from a former one only because members of one cluster have claimed the place at
-// once. The place has then lost nothing.
+// Displaces reports whether the claim differs from a former one only because members of one cluster have claimed the repository at
+// once. The repository has then lost nothing.
 func (a Access) Displaces(former Access) bool {
 	now, _ := parseName(a.Claim)
 	before, ok := parseName(former.Claim)
 	return ok && now.epoch() == before.epoch() && now.owner() == before.owner() && now.turn() == 0 && a.listed.has(former.Claim)
 }
 
-// Access checks that an owner may write, with one request. With take, it claims a place that is free.
+// Access checks that an owner may write, with one request. With take, it claims a repository that is free.
 // Errors: ErrForeign.
-func (p *Place) Access(ctx context.Context, owner uint64, take bool, random func() uint64) (Access, error) {
+func (p *Repository) Access(ctx context.Context, owner uint64, take bool, random func() uint64) (Access, error) {
 	return p.AccessAfter(ctx, owner, 0, take, random)
 }
 
 // AccessAfter is Access for an owner that has taken over from its original, see Access.Succession.
-func (p *Place) AccessAfter(ctx context.Context, owner, succession uint64, take bool, random func() uint64) (Access, error) {
+func (p *Repository) AccessAfter(ctx context.Context, owner, succession uint64, take bool, random func() uint64) (Access, error) {
 	list, err := p.list(ctx, "meta")
-	if _, claim := meta(list).claim(); err == nil && claim.name == "" { // one wrong listing must not free the place
+	if _, claim := meta(list).claim(); err == nil && claim.name == "" { // one wrong listing must not free the repository
 		list, err = p.list(ctx, "meta")
 	}
 	if err != nil {
@@ -142,21 +142,21 @@ func (p *Place) AccessAfter(ctx context.Context, owner, succession uint64, take 
 }
 
 // mark writes an object that has only its name. It needs no key.
-func (p *Place) mark(ctx context.Context, name string) error {
-	return (&Place{store: p.store}).write(ctx, name, func(*coder) {})
+func (p *Repository) mark(ctx context.Context, name string) error {
+	return (&Repository{store: p.store}).write(ctx, name, func(*coder) {})
 }
 
-// ErrEmpty means that a place has no backup.
+// ErrEmpty means that a repository has no backup.
 var ErrEmpty = errors.New("there is no backup")
 
-// Adopt frees a place for another server than its present owner. It returns the id of that owner, or 0 if
-// the place was free. Errors: ErrEmpty.
-func (p *Place) Adopt(ctx context.Context, random uint64) (former uint64, err error) {
+// Adopt frees a repository for another server than its present owner. It returns the id of that owner, or 0 if
+// the repository was free. Errors: ErrEmpty.
+func (p *Repository) Adopt(ctx context.Context, random uint64) (former uint64, err error) {
 	return p.AdoptFor(ctx, 0, random)
 }
 
 // AdoptFor is Adopt for one next owner, unless that is 0. It may be the present one, whose id a clone shares.
-func (p *Place) AdoptFor(ctx context.Context, next, random uint64) (former uint64, err error) {
+func (p *Repository) AdoptFor(ctx context.Context, next, random uint64) (former uint64, err error) {
 	list, err := p.list(ctx, "meta")
 	if err != nil {
 		return 0, err
@@ -177,7 +177,7 @@ func (p *Place) AdoptFor(ctx context.Context, next, random uint64) (former uint6
 }
 
 // HasPacks tells a repository that has lost the record of its owner from an empty one.
-func (p *Place) HasPacks(ctx context.Context) (bool, error) {
+func (p *Repository) HasPacks(ctx context.Context) (bool, error) {
 	packs, err := p.list(ctx, "packs")
 	return len(packs) > 0, err
 }

@@ -24,12 +24,12 @@ type Packer struct {
 	// Flushed, if set, is called after each full pack. An error ends the work.
 	Flushed func() error
 
-	place   *Place
-	buffers *Buffers
-	limit   int
-	names   packPrefix
-	stored  []packInfo // without times
-	name    string     // of the open pack
+	repository *Repository
+	buffers    *Buffers
+	limit      int
+	names      packPrefix
+	stored     []packInfo // without times
+	name       string     // of the open pack
 
 	open     Extent // the messages in the open frame
 	lastTime int64
@@ -42,9 +42,9 @@ func (n packPrefix) name(pack int) string {
 	return nameOf(kindPack, n.writer, n.round, n.random, uint64(pack))
 }
 
-func (p *Place) newPacker(buffers *Buffers, limit int, names packPrefix) *Packer {
+func (p *Repository) newPacker(buffers *Buffers, limit int, names packPrefix) *Packer {
 	buffers.pack, buffers.frame = buffers.pack[:0], buffers.frame[:0]
-	return &Packer{place: p, buffers: buffers, limit: limit, names: names, name: names.name(0)}
+	return &Packer{repository: p, buffers: buffers, limit: limit, names: names, name: names.name(0)}
 }
 
 // WitnessOf identifies a message.
@@ -123,7 +123,7 @@ func (k *Packer) frame(content []byte) (e Extent, err error) {
 	if most := k.limit + 2*frameBytes; at > k.limit/64 && cap(b.pack) < most { // growth in steps would leave much garbage
 		b.pack = append(vfs.DirtyBuffer(most)[:0], b.pack...)
 	}
-	b.pack, err = k.place.appendFrame(b.pack, k.name, content)
+	b.pack, err = k.repository.appendFrame(b.pack, k.name, content)
 	return Extent{Pack: k.name, Offset: uint64(at), Size: uint64(len(b.pack) - at)}, err
 }
 
@@ -144,7 +144,7 @@ func (k *Packer) flush(ctx context.Context) error {
 	if len(data) == 0 {
 		return nil
 	}
-	if err := k.place.put(ctx, k.name, data); err != nil {
+	if err := k.repository.put(ctx, k.name, data); err != nil {
 		return err
 	}
 	k.stored = append(k.stored, packInfo{name: k.name, size: uint64(len(data))})
@@ -153,7 +153,7 @@ func (k *Packer) flush(ctx context.Context) error {
 	return nil
 }
 
-// written returns the packs so far and their size, also that of a pack that the place has refused.
+// written returns the packs so far and their size, also that of a pack that the repository has refused.
 func (k *Packer) written() (names []string, bytes uint64) {
 	for _, p := range k.stored {
 		names = append(names, p.name)
@@ -163,7 +163,7 @@ func (k *Packer) written() (names []string, bytes uint64) {
 }
 
 // eachMessage calls visit for the messages in data, which has the bytes of an extent and may be changed.
-func (p *Place) eachMessage(e *Extent, data []byte, visit func(*store.Message) error) error {
+func (p *Repository) eachMessage(e *Extent, data []byte, visit func(*store.Message) error) error {
 	count, err := p.decodeMessages(e, data, visit)
 	if err == nil && count != e.Count {
 		return damaged(e.Pack, "it has %d messages at %d instead of %d", count, e.Offset, e.Count)
@@ -171,7 +171,7 @@ func (p *Place) eachMessage(e *Extent, data []byte, visit func(*store.Message) e
 	return err
 }
 
-func (p *Place) decodeMessages(e *Extent, data []byte, visit func(*store.Message) error) (count uint64, err error) {
+func (p *Repository) decodeMessages(e *Extent, data []byte, visit func(*store.Message) error) (count uint64, err error) {
 	var m store.Message
 	var last uint64
 	var memory []byte
@@ -207,7 +207,7 @@ func (p *Place) decodeMessages(e *Extent, data []byte, visit func(*store.Message
 	return count, nil
 }
 
-func (p *Place) readMessages(ctx context.Context, e *Extent, visit func(*store.Message) error) error {
+func (p *Repository) readMessages(ctx context.Context, e *Extent, visit func(*store.Message) error) error {
 	data, err := p.get(ctx, e.Pack, e.Offset, e.Size)
 	if err != nil {
 		return err
@@ -215,7 +215,7 @@ func (p *Place) readMessages(ctx context.Context, e *Extent, visit func(*store.M
 	return p.eachMessage(e, data, visit)
 }
 
-func (p *Place) readPart(ctx context.Context, e *Extent) ([]byte, error) {
+func (p *Repository) readPart(ctx context.Context, e *Extent) ([]byte, error) {
 	data, err := p.get(ctx, e.Pack, e.Offset, e.Size)
 	if err == nil {
 		data, _, err = p.openFrame(e.Pack, e.Offset, data)

@@ -42,7 +42,7 @@ func runHistory(w *world) {
 			w.Fatal(err)
 		}
 	}
-	must(w.place.Access(w.Context(), 1, true, w.random.Uint64))
+	must(w.repository.Access(w.Context(), 1, true, w.random.Uint64))
 	var pruning *testServer
 	fault := func(_ context.Context, _, _ string, do func() error) error {
 		if s := servers[w.random.IntN(3)]; pruning != nil && s != pruning && w.random.IntN(20) == 0 {
@@ -120,7 +120,7 @@ func runHistory(w *world) {
 func filled(t *testing.T) (*world, *testServer) {
 	w := newWorld(t, 1, "0123456789abcdef")
 	s := w.server(1)
-	must(w.place.Access(t.Context(), 1, true, w.random.Uint64))
+	must(w.repository.Access(t.Context(), 1, true, w.random.Uint64))
 	for i := range 8 {
 		delete(w.publish("a", 5, 100).msgs, uint64(2*i))
 		w.publish("b", 1, 100)
@@ -142,7 +142,7 @@ func TestEachObjectDamagedOrMissing(t *testing.T) {
 		for how, data := range map[string][]byte{"missing": nil, "flipped": flipped, "cut": all[name][:len(flipped)-1], "empty": {}} {
 			b := w.bucket.Clone()
 			b.Replace(name, data)
-			c := must(must(NewPlace(b, "0123456789abcdef", nil)).ReadCatalog(t.Context(), ReadOptions{}))
+			c := must(must(NewRepository(b, "0123456789abcdef", nil)).ReadCatalog(t.Context(), ReadOptions{}))
 			damage, failed := must(c.Check(t.Context(), func(uint64) {})), w.restoreAll(c)
 			// Nothing refers to the claim, the heads and the copies.
 			unnoticed := data == nil && (strings.HasPrefix(name, copiesFolder) || strings.HasPrefix(name, kindOwner) ||
@@ -169,7 +169,7 @@ func TestCopyOfAPlaceLacksItsNewestPack(t *testing.T) {
 	w.publish("a", 1, 100)
 	s = w.server(2)
 	s.round("a")
-	c := must(w.place.ReadCatalog(t.Context(), ReadOptions{}))
+	c := must(w.repository.ReadCatalog(t.Context(), ReadOptions{}))
 	if got, err := contentOf(t.Context(), w.newest(c, "a")); err != nil || !maps.Equal(got, w.streams["a"].msgs) {
 		t.Errorf("the stream has %d messages: %v", len(got), err)
 	}
@@ -190,7 +190,7 @@ func TestChainsHealAfterDamage(t *testing.T) {
 			must(0, s.tryAudit())
 			s.round("a", "b")
 		}
-		c := must(w.place.ReadCatalog(t.Context(), ReadOptions{}))
+		c := must(w.repository.ReadCatalog(t.Context(), ReadOptions{}))
 		for _, name := range []string{"a", "b"} {
 			if got, err := contentOf(t.Context(), w.newest(c, name)); err != nil || !maps.Equal(got, w.streams[name].msgs) {
 				t.Errorf("after the loss of %s, stream %s has %d messages: %v", kind, name, len(got), err)
@@ -258,10 +258,10 @@ func TestIncompleteListingLosesNothing(t *testing.T) {
 	for name := range first.bucket.Contents() {
 		w, _ := filled(t)
 		w.pass(5 * testKeep)
-		whole := w.place
-		w.place = must(NewPlace(hiding{w.bucket, name}, "0123456789abcdef", nil))
+		whole := w.repository
+		w.repository = must(NewRepository(hiding{w.bucket, name}, "0123456789abcdef", nil))
 		_, _ = w.server(2).tryPrune() // it may notice the gap
-		w.place = whole
+		w.repository = whole
 		w.verify()
 	}
 }
@@ -337,7 +337,7 @@ func TestMemoryDoesNotFollowThePoints(t *testing.T) {
 		return int64(m.HeapAlloc)
 	}
 	before := heap()
-	c, choices, err := w.place.Choose(t.Context(), ReadOptions{}, w.now)
+	c, choices, err := w.repository.Choose(t.Context(), ReadOptions{}, w.now)
 	var chosen []*Point
 	for _, ch := range must(choices, err) {
 		chosen = append(chosen, ch.Point)
@@ -358,11 +358,11 @@ func TestKeys(t *testing.T) {
 		}
 	}
 	for _, key := range []string{"", "another key of 16 bytes"} {
-		if _, err := must(NewPlace(w.bucket, key, nil)).ReadCatalog(t.Context(), ReadOptions{}); !errors.Is(err, ErrKey) {
+		if _, err := must(NewRepository(w.bucket, key, nil)).ReadCatalog(t.Context(), ReadOptions{}); !errors.Is(err, ErrKey) {
 			t.Errorf("with the key %q: %v", key, err)
 		}
 	}
-	w.place = must(NewPlace(w.bucket, "another key of 16 bytes", []string{"0123456789abcdef"}))
+	w.repository = must(NewRepository(w.bucket, "another key of 16 bytes", []string{"0123456789abcdef"}))
 	w.verify()
 }
 
@@ -371,16 +371,16 @@ func TestOwners(t *testing.T) {
 	w := newWorld(t, 1, "")
 	f := func(owner uint64, want error) {
 		t.Helper()
-		if _, err := w.place.Access(t.Context(), owner, true, w.random.Uint64); !errors.Is(err, want) {
+		if _, err := w.repository.Access(t.Context(), owner, true, w.random.Uint64); !errors.Is(err, want) {
 			t.Fatalf("owner %d gets %v, not %v", owner, err, want)
 		}
 	}
-	if _, err := w.place.Adopt(t.Context(), 1); !errors.Is(err, ErrEmpty) {
+	if _, err := w.repository.Adopt(t.Context(), 1); !errors.Is(err, ErrEmpty) {
 		t.Errorf("adopting nothing: %v", err)
 	}
 	f(1, nil)
 	f(2, ErrForeign)
-	if former, again := must(w.place.Adopt(t.Context(), 1)), must(w.place.Adopt(t.Context(), 2)); former != 1 || again != 0 {
+	if former, again := must(w.repository.Adopt(t.Context(), 1)), must(w.repository.Adopt(t.Context(), 2)); former != 1 || again != 0 {
 		t.Errorf("former owners: %d and %d", former, again)
 	}
 	f(1, ErrForeign)
@@ -393,19 +393,19 @@ func TestOwners(t *testing.T) {
 func TestClaimsAtOnceAreNoLoss(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, "")
-	look := func() Access { return must(w.place.Access(t.Context(), 1, true, w.random.Uint64)) }
+	look := func() Access { return must(w.repository.Access(t.Context(), 1, true, w.random.Uint64)) }
 	first := look()
 	rival := Access{Claim: nameOf(kindOwner, 0, 1, 7, 0)}
 	if look().Displaces(rival) {
 		t.Error("a claim that the place lacks counts as displaced")
 	}
-	if err := w.place.mark(t.Context(), rival.Claim); err != nil {
+	if err := w.repository.mark(t.Context(), rival.Claim); err != nil {
 		t.Fatal(err)
 	}
 	if a := look(); !a.Displaces(rival) || !a.Displaces(first) {
 		t.Error("a second claim of one owner counts as a loss")
 	}
-	if err := w.place.Renew(t.Context(), first, 8); err != nil || look().Displaces(first) {
+	if err := w.repository.Renew(t.Context(), first, 8); err != nil || look().Displaces(first) {
 		t.Errorf("a renewal counts as no loss (%v)", err)
 	}
 }
@@ -422,7 +422,7 @@ func TestChooseKeepsMovingMessages(t *testing.T) {
 	returned := func(at int64) Target { return Target{Key: Key{"A", "jobs"}, Time: start + at, Returned: true} }
 	f := func(at int64, want string) {
 		t.Helper()
-		_, list, err := w.place.Choose(t.Context(), ReadOptions{}, start+at)
+		_, list, err := w.repository.Choose(t.Context(), ReadOptions{}, start+at)
 		var got []string
 		for _, ch := range must(list, err) {
 			got = append(got, fmt.Sprint(ch.Name, "@", ch.Time-start))
@@ -496,7 +496,7 @@ func FuzzContent(f *testing.F) {
 		for _, code := range []func(*coder){new(index).code, (&base{folded: rounds{}}).code, (&heads{seen: rounds{}}).code} {
 			code(&coder{reads: true, b: content})
 		}
-		p := new(Place)
+		p := new(Repository)
 		_ = p.eachMessage(&Extent{Last: seqMax}, must(p.appendFrame(nil, "", content)), func(*store.Message) error { return nil })
 	})
 }
@@ -505,7 +505,7 @@ func TestLostIndex(t *testing.T) {
 	t.Parallel()
 	w, s := filled(t)
 	ctx := t.Context()
-	lost := func(name string) bool { return must(s.table.Lost(ctx, w.place, name)) }
+	lost := func(name string) bool { return must(s.table.Lost(ctx, w.repository, name)) }
 	next := func() string {
 		w.pass(time.Second)
 		w.publish("a", 1, 10)
@@ -515,7 +515,7 @@ func TestLostIndex(t *testing.T) {
 	pruned := next()
 	w.pass(2 * testKeep)
 	w.server(2).prune()
-	if lost(pruned) || s.table.Refresh(ctx, w.place) != nil || lost(pruned) {
+	if lost(pruned) || s.table.Refresh(ctx, w.repository) != nil || lost(pruned) {
 		t.Error("an index that another server has pruned counts as lost")
 	}
 
@@ -524,15 +524,15 @@ func TestLostIndex(t *testing.T) {
 		t.Error("a stored index counts as lost")
 	}
 	w.bucket.Replace(name, nil)
-	must(0, s.table.Save(ctx, w.place, w.now, 1))
+	must(0, s.table.Save(ctx, w.repository, w.now, 1))
 	if got := s.table.Head(Key{"A", "a"}).Number; !lost(name) || got != before {
 		t.Errorf("the loss is not noticed, or the stored head is point %d instead of %d", got, before)
 	}
 
 	name = next()
-	must(0, s.table.Save(ctx, w.place, w.now, 2))
+	must(0, s.table.Save(ctx, w.repository, w.now, 2))
 	w.bucket.Replace(name, nil)
-	damage := must(must(w.place.ReadCatalog(ctx, ReadOptions{})).Check(ctx, func(uint64) {}))
+	damage := must(must(w.repository.ReadCatalog(ctx, ReadOptions{})).Check(ctx, func(uint64) {}))
 	if !strings.Contains(fmt.Sprint(damage), "its index is lost") {
 		t.Errorf("for a head without its point, check finds %v", damage)
 	}
@@ -542,11 +542,11 @@ func TestCopySucceedsItsOriginal(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, "")
 	access := func(succession uint64) (Access, error) {
-		return w.place.AccessAfter(t.Context(), 1, succession, true, w.random.Uint64)
+		return w.repository.AccessAfter(t.Context(), 1, succession, true, w.random.Uint64)
 	}
 	must(access(0))
 	for former := range uint64(2) {
-		must(w.place.Adopt(t.Context(), 1))
+		must(w.repository.Adopt(t.Context(), 1))
 		free, err := access(former)
 		if !errors.Is(err, ErrForeign) || !free.Free || must(access(free.Succession)).Claim == "" {
 			t.Fatalf("after adopt: %+v, %v", free, err)
@@ -557,7 +557,7 @@ func TestCopySucceedsItsOriginal(t *testing.T) {
 	}
 }
 
-// Only a place that is full loses objects before the commit.
+// Only a repository that is full loses objects before the commit.
 func TestRefusedPruningRemovesNothing(t *testing.T) {
 	t.Parallel()
 	w, s := filled(t)
@@ -589,7 +589,7 @@ func TestReturnsAreOrderedByTerms(t *testing.T) {
 		s.round("dlq", "jobs")
 		w.streams["dlq"].targets = []Target{{Key: Key{"A", "jobs"}, Returned: true, Time: w.now + int64(offset), Leadership: [2]uint64{0, term}}}
 		s.round("dlq")
-		_, list, err := w.place.Choose(t.Context(), ReadOptions{}, w.now)
+		_, list, err := w.repository.Choose(t.Context(), ReadOptions{}, w.now)
 		if behind := must(list, err)[0].Behind; (behind != "") != stepsBack {
 			t.Errorf("a return in term %d, %v after the point of term 5: %q", term, offset, behind)
 		}
@@ -604,15 +604,15 @@ func TestReturnsAreOrderedByTerms(t *testing.T) {
 func TestTableIsNotCurrentAfterAFailedRead(t *testing.T) {
 	t.Parallel()
 	w, s := filled(t)
-	access := must(w.place.Access(t.Context(), 1, false, w.random.Uint64))
+	access := must(w.repository.Access(t.Context(), 1, false, w.random.Uint64))
 	w.publish("a", 1, 100)
 	w.server(2).round("a")
 	w.bucket.SetFault(failIndexes)
-	if err := s.table.Refresh(t.Context(), w.place); !errors.Is(err, errInjected) || s.table.Current(access) {
+	if err := s.table.Refresh(t.Context(), w.repository); !errors.Is(err, errInjected) || s.table.Current(access) {
 		t.Errorf("current: %v, after %v", s.table.Current(access), err)
 	}
 	w.bucket.SetFault(nil)
-	if err := s.table.Refresh(t.Context(), w.place); err != nil || !s.table.Current(access) {
+	if err := s.table.Refresh(t.Context(), w.repository); err != nil || !s.table.Current(access) {
 		t.Errorf("current: %v, after %v", s.table.Current(access), err)
 	}
 }
@@ -633,11 +633,11 @@ func TestFinishAfterAFailedReadSkipsNoIndex(t *testing.T) {
 	must(s.begin("a"))
 	s.table.source = "" // as after the pruning of another server, the table begins again with the stored heads
 	w.bucket.SetFault(failIndexes)
-	if err := s.table.Refresh(t.Context(), w.place); !errors.Is(err, errInjected) {
+	if err := s.table.Refresh(t.Context(), w.repository); !errors.Is(err, errInjected) {
 		t.Fatal(err)
 	}
 	w.bucket.SetFault(nil)
-	if err := errors.Join(s.finish(), s.table.Refresh(t.Context(), w.place)); err != nil {
+	if err := errors.Join(s.finish(), s.table.Refresh(t.Context(), w.repository)); err != nil {
 		t.Fatal(err)
 	}
 	if got := s.table.Head(Key{"A", "b"}).Last; got != last {
@@ -648,16 +648,16 @@ func TestFinishAfterAFailedReadSkipsNoIndex(t *testing.T) {
 func TestOwnStartWithoutAnAnswerIsNoClone(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, "")
-	access := func() Access { return must(w.place.Access(t.Context(), 1, true, w.random.Uint64)) }
+	access := func() Access { return must(w.repository.Access(t.Context(), 1, true, w.random.Uint64)) }
 	outdated := access()
-	start := must(w.place.Announce(t.Context(), outdated, 1, "", w.random.Uint64))
+	start := must(w.repository.Announce(t.Context(), outdated, 1, "", w.random.Uint64))
 	w.bucket.SetFault(func(_ context.Context, _, _ string, do func() error) error { return errors.Join(do(), errInjected) })
-	start, err := w.place.Announce(t.Context(), outdated, 1, start, w.random.Uint64)
+	start, err := w.repository.Announce(t.Context(), outdated, 1, start, w.random.Uint64)
 	w.bucket.SetFault(nil)
 	if err == nil || access().Cloned(start) {
 		t.Errorf("cloned: %v, after %v", access().Cloned(start), err)
 	}
-	must(w.place.Announce(t.Context(), access(), 1, "", w.random.Uint64))
+	must(w.repository.Announce(t.Context(), access(), 1, "", w.random.Uint64))
 	if !access().Cloned(start) {
 		t.Error("the start of another process is not noticed")
 	}

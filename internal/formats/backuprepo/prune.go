@@ -22,16 +22,16 @@ import (
 // A pass never decides that an object is damaged. It stops before an index or a base that it cannot read, and before a point without
 // its parent, until an Audit has found that no point within Keep depends on them.
 type Pruning struct {
-	Place     *Place
-	Table     *Table
-	Buffers   *Buffers
-	PackBytes int
-	Now       int64
-	Keep      time.Duration
-	Random    func() uint64
+	Repository *Repository
+	Table      *Table
+	Buffers    *Buffers
+	PackBytes  int
+	Now        int64
+	Keep       time.Duration
+	Random     func() uint64
 	// Between, if set, is called between requests. It may write rounds with the same table and buffers.
 	Between func() error
-	// Allowed is asked before the commit. It tells that the server still is a part of the place's owner.
+	// Allowed is asked before the commit. It tells that the server still is a part of the repository's owner.
 	Allowed func() bool
 
 	generation, random uint64
@@ -48,7 +48,7 @@ type Pruning struct {
 // foldedMax bounds the extents and points of one pass, and so its memory.
 const foldedMax = 64 << 10
 
-// Run returns the time at which the next pass has work, or 0 if only a new round will bring any. If the place is full, Run tries
+// Run returns the time at which the next pass has work, or 0 if only a new round will bring any. If the repository is full, Run tries
 // again with less to write, see full.go. Errors: ErrChanged if another server prunes, and those of the store.
 func (g *Pruning) Run(ctx context.Context) (due int64, err error) {
 	fresh := *g
@@ -59,7 +59,7 @@ func (g *Pruning) Run(ctx context.Context) (due int64, err error) {
 }
 
 func (g *Pruning) run(ctx context.Context) (due int64, err error) {
-	p := g.Place
+	p := g.Repository
 	l, err := p.look(ctx)
 	if err == nil {
 		err = g.Table.follow(ctx, p, &l)
@@ -165,7 +165,7 @@ func (g *Pruning) between() error {
 // readIndex returns nil for an unreadable index, and an empty one if its damage has expired.
 func (g *Pruning) readIndex(ctx context.Context, name string) (*index, error) {
 	x := new(index)
-	switch err := g.Place.read(ctx, name, x.code); {
+	switch err := g.Repository.read(ctx, name, x.code); {
 	case errors.Is(err, objects.ErrNotFound):
 		return nil, ErrChanged
 	case errors.Is(err, ErrDamaged):
@@ -229,7 +229,7 @@ func (g *Pruning) fold(ctx context.Context, o object) (folded bool, err error) {
 		return false, err
 	}
 	if before, ok := parseName(x.previous); ok && before.round() > g.base.folded[o.writer()] {
-		switch _, err := g.Place.get(ctx, before.name, 0, 0); {
+		switch _, err := g.Repository.get(ctx, before.name, 0, 0); {
 		case err == nil:
 			return false, fmt.Errorf("%w, or the listing lacks %s", ErrChanged, before.name)
 		case !errors.Is(err, objects.ErrNotFound):
@@ -314,7 +314,7 @@ func (g *Pruning) settle(unfolded []object) {
 
 // commit stores the base, and removes what it replaces. packs is a listing from before.
 func (g *Pruning) commit(ctx context.Context, parent string, packs []object) error {
-	p := g.Place
+	p := g.Repository
 	t := g.Table
 	name := nameOf(kindBase, g.generation, g.random, 0, 0)
 	g.room.uncommitted = slices.Insert(g.room.uncommitted, 0, name)
@@ -347,7 +347,7 @@ func (g *Pruning) commit(ctx context.Context, parent string, packs []object) err
 	}
 	g.room.uncommitted = nil // a write that fails may still commit them
 	if err := t.store(ctx, p, nameOf(kindHeads, g.generation, g.random, uint64(g.Now), g.Random())); err != nil {
-		t.loaded = false // it lacks the marks of deletions, which the place may still have
+		t.loaded = false // it lacks the marks of deletions, which the repository may still have
 		return err
 	}
 	m, err := p.list(ctx, "meta")
@@ -396,7 +396,7 @@ func (g *Pruning) removeGarbage(ctx context.Context, indexes, packs, meta []obje
 			g.Table.note(o)
 		}
 	}
-	copies, err := g.Place.listCopies(ctx)
+	copies, err := g.Repository.listCopies(ctx)
 	if err != nil {
 		return err
 	}
@@ -412,7 +412,7 @@ func (g *Pruning) removeGarbage(ctx context.Context, indexes, packs, meta []obje
 		}
 	}
 	for part := range slices.Chunk(names, 1000) {
-		if err := errors.Join(g.Place.store.Delete(ctx, part), g.between()); err != nil {
+		if err := errors.Join(g.Repository.store.Delete(ctx, part), g.between()); err != nil {
 			return fmt.Errorf("remove objects: %w", err)
 		}
 	}

@@ -90,7 +90,7 @@ func TestPruningPassesACorruptPack(t *testing.T) {
 		}
 	}
 	s.prune()
-	if lost := w.restoreAll(must(w.place.ReadCatalog(t.Context(), ReadOptions{}))); lost != 1 || w.bytes() >= before {
+	if lost := w.restoreAll(must(w.repository.ReadCatalog(t.Context(), ReadOptions{}))); lost != 1 || w.bytes() >= before {
 		t.Errorf("%d restore points are lost, and %d of %d bytes are left", lost, w.bytes(), before)
 	}
 }
@@ -110,7 +110,7 @@ func TestPruningForgetsADeletedStream(t *testing.T) {
 
 func (s *testServer) markDeleted(key Key) {
 	number := s.table.Head(key).Number + 1
-	r := s.writer.Begin(s.place, &s.table, new(Buffers), testPacks, s.now, s.random.Uint64())
+	r := s.writer.Begin(s.repository, &s.table, new(Buffers), testPacks, s.now, s.random.Uint64())
 	var none Seqs
 	r.Include(&Point{Key: key, ID: 1, Number: number, Root: number, Time: s.now, Deleted: true, Whole: true}, none, false)
 	if err := errors.Join(r.Seal(s.Context()), s.finish()); err != nil {

@@ -50,7 +50,7 @@ func (g *Pruning) repack(ctx context.Context, listed []object) error {
 		known[p.name] = p
 	}
 	names := packPrefix{writer: pruningWriter, round: g.generation, random: g.random}
-	m := &mover{Pruning: g, uses: uses, packer: g.Place.newPacker(g.Buffers, g.PackBytes, names)}
+	m := &mover{Pruning: g, uses: uses, packer: g.Repository.newPacker(g.Buffers, g.PackBytes, names)}
 	err := m.run(ctx)
 	g.room.uncommitted, g.room.tried = m.packer.written()
 	if err != nil {
@@ -227,7 +227,7 @@ func (m *mover) fetch(ctx context.Context) error {
 		for ; n < len(wanted) && wanted[n].from.Pack == first.Pack && wanted[n].from.Offset <= end+gapMax; n++ {
 			end = max(end, wanted[n].from.Offset+wanted[n].from.Size)
 		}
-		data, err := m.Place.get(ctx, first.Pack, first.Offset, end-first.Offset)
+		data, err := m.Repository.get(ctx, first.Pack, first.Offset, end-first.Offset)
 		for _, w := range wanted[:n] {
 			if err == nil {
 				w.data = slices.Clone(data[w.from.Offset-first.Offset:][:w.from.Size])
@@ -288,9 +288,9 @@ func (m *mover) copy(ctx context.Context, w *move) error {
 	var content []byte
 	var err error
 	if w.data != nil && w.part != nil {
-		content, _, err = m.Place.openFrame(w.from.Pack, w.from.Offset, w.data)
+		content, _, err = m.Repository.openFrame(w.from.Pack, w.from.Offset, w.data)
 	} else if w.data != nil { // an extent moves as a whole or not at all
-		err = m.Place.eachMessage(&w.from, slices.Clone(w.data), func(*store.Message) error { return nil })
+		err = m.Repository.eachMessage(&w.from, slices.Clone(w.data), func(*store.Message) error { return nil })
 	}
 	if err != nil {
 		err = m.stays(w, err)
@@ -310,7 +310,7 @@ func (m *mover) copy(ctx context.Context, w *move) error {
 	case w.part != nil:
 		*w.part, err = m.packer.Part(ctx, content)
 	default:
-		err = m.Place.eachMessage(&w.from, w.data, func(msg *store.Message) error {
+		err = m.Repository.eachMessage(&w.from, w.data, func(msg *store.Message) error {
 			if !m.present.Contains(uint64(msg.Seq)) {
 				return nil
 			}

@@ -23,9 +23,9 @@ type State struct {
 
 // group has the states of one call of Resolve. They find their data together after pruning has moved it.
 type group struct {
-	place   *Place
-	options ReadOptions
-	points  []*Point
+	repository *Repository
+	options    ReadOptions
+	points     []*Point
 
 	mu      sync.Mutex // guards the fields below
 	catalog *Catalog
@@ -52,7 +52,7 @@ func (l *layout) packs() iter.Seq[string] {
 // Resolve collects what some points have from their ancestors. It reads the indexes of their chains once, and needs about 12 bytes
 // for each extent in them. Errors: ErrDamaged, ErrChanged if pruning has removed a point, and those of the store.
 func (c *Catalog) Resolve(ctx context.Context, points ...*Point) ([]*State, error) {
-	g := &group{place: c.place, options: c.options, points: points, catalog: c}
+	g := &group{repository: c.repository, options: c.options, points: points, catalog: c}
 	folds, err := g.locate(ctx, points)
 	if err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func (g *group) readAgain(ctx context.Context, cause error) ([]*Point, error) {
 	for _, p := range g.points {
 		ids[p.ID], keys[p.Key] = true, true
 	}
-	c, err := g.place.ReadCatalog(ctx, ReadOptions{Each: g.options.Each, SkipLocked: g.options.SkipLocked, Salvage: g.options.Salvage,
+	c, err := g.repository.ReadCatalog(ctx, ReadOptions{Each: g.options.Each, SkipLocked: g.options.SkipLocked, Salvage: g.options.Salvage,
 		Wanted: func(k Key) bool { return keys[k] }, Selected: func(p *Point) bool { return ids[p.ID] }})
 	if err != nil {
 		return nil, err

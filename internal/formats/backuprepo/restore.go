@@ -33,7 +33,7 @@ func (s *State) tolerates(ctx context.Context, l *layout, cause error) (bool, er
 	if !s.group.options.Salvage || !errors.Is(cause, ErrDamaged) {
 		return false, cause
 	}
-	m, err := s.group.place.list(ctx, "meta")
+	m, err := s.group.repository.list(ctx, "meta")
 	switch {
 	case err != nil:
 		return false, err
@@ -76,7 +76,7 @@ func (s *State) decodePart(ctx context.Context, l *layout, part int, into any) (
 	if e.Pack == "" {
 		return false, fmt.Errorf("the consumers of stream '%s' are %w: their index is lost", s.Key, ErrDamaged)
 	}
-	content, err := s.group.place.readPart(ctx, e)
+	content, err := s.group.repository.readPart(ctx, e)
 	if err != nil {
 		return false, err
 	}
@@ -145,18 +145,18 @@ func (s *State) MessagesAfter(ctx context.Context, done uint64, held Seqs, visit
 }
 
 func (s *State) visitExtent(ctx context.Context, l *layout, f *fetched, visit func(*store.Message) error) error {
-	place := s.group.place
+	repository := s.group.repository
 	err := f.err
 	if err == nil && s.group.options.Salvage && !Intact(f.Pack, f.Offset, f.data) {
 		err = damaged(f.Pack, "a frame has a wrong checksum")
 	}
 	if err == nil {
-		return place.eachMessage(&f.Extent, f.data, visit)
+		return repository.eachMessage(&f.Extent, f.data, visit)
 	}
 	if tolerated, err := s.tolerates(ctx, l, err); !tolerated {
 		return err
 	}
-	return place.salvageMessages(&f.Extent, f.data, visit)
+	return repository.salvageMessages(&f.Extent, f.data, visit)
 }
 
 // readExtents visits the extents that end after a sequence. It fetches the next group while it decodes one.
@@ -179,7 +179,7 @@ func (s *State) readExtents(ctx context.Context, l *layout, after uint64, visit 
 		g.options.each(1+len(next), func(i int) {
 			if i > 0 {
 				f := &next[i-1]
-				f.data, f.err = g.place.getInto(ctx, f.Pack, f.Offset, f.data)
+				f.data, f.err = g.repository.getInto(ctx, f.Pack, f.Offset, f.data)
 				return
 			}
 			for i := 0; i < len(ready) && err == nil; i++ {

@@ -30,7 +30,7 @@ type Round struct {
 }
 
 // Begin starts a round. The table is current, and the writer has no unsure round.
-func (w *Writer) Begin(p *Place, t *Table, buffers *Buffers, packBytes int, now int64, random uint64) *Round {
+func (w *Writer) Begin(p *Repository, t *Table, buffers *Buffers, packBytes int, now int64, random uint64) *Round {
 	// An earlier process may have one round on its way that no listing has shown.
 	w.round = max(w.round+1, t.seen[w.ID]+2, uint64(max(now, 0)/1000))
 	names := packPrefix{writer: w.ID, round: w.round, random: random}
@@ -43,7 +43,7 @@ func (r *Round) Include(p *Point, present Seqs, resumes bool) {
 	p.Owner = r.writer.Owner
 	p.Writer = r.names.writer
 	p.Round = r.names.round
-	p.KeyID = r.place.KeyID()
+	p.KeyID = r.repository.KeyID()
 	if b := r.points.b; cap(b)-len(b) < 1<<10 {
 		r.points.b = slices.Grow(b, len(b)+1<<10)
 	}
@@ -68,7 +68,7 @@ func (r *Round) Seal(ctx context.Context) (err error) {
 		flag = 1
 	}
 	r.name = nameOf(kindIndex, r.names.writer, r.names.round, r.names.random, flag)
-	if r.data, err = r.place.encode(r.name, r.codeIndex); err == nil {
+	if r.data, err = r.repository.encode(r.name, r.codeIndex); err == nil {
 		r.writer.unsure = r
 		r.points = coder{}
 	}
@@ -86,7 +86,7 @@ func (r *Round) codeIndex(c *coder) {
 func (w *Writer) Unsure() bool { return w.unsure != nil }
 
 // Finish stores the index of the sealed round, if there is one, and enters its points in the table.
-func (w *Writer) Finish(ctx context.Context, p *Place, t *Table, now int64) error {
+func (w *Writer) Finish(ctx context.Context, p *Repository, t *Table, now int64) error {
 	r := w.unsure
 	if r == nil {
 		return nil
@@ -110,7 +110,7 @@ func (w *Writer) Finish(ctx context.Context, p *Place, t *Table, now int64) erro
 // Stored returns the names of the writer's newest index and of the one before it. They may be empty.
 func (w *Writer) Stored() [2]string { return w.stored }
 
-// Forget drops the stored indexes and an unsure round, because the place has lost its content or has had another owner.
+// Forget drops the stored indexes and an unsure round, because the repository has lost its content or has had another owner.
 func (w *Writer) Forget() {
 	w.unsure = nil
 	w.stored = [2]string{}

@@ -24,7 +24,7 @@ type Loss struct {
 // Doubts returns the reasons why streams may be missing or outdated in a restore as of a time. The catalog has selected the points
 // up to that time. single says that the restore is of one named stream. Errors: those of the store.
 func (c *Catalog) Doubts(ctx context.Context, at int64, single bool) (doubts []error, err error) {
-	list, err := c.place.readNotices(ctx, c.meta, nil)
+	list, err := c.repository.readNotices(ctx, c.meta, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func (f *fold) bridge() {
 }
 
 // salvageMessages visits the messages in the sound frames of an extent. data may be cut short.
-func (p *Place) salvageMessages(e *Extent, data []byte, visit func(*store.Message) error) error {
+func (p *Repository) salvageMessages(e *Extent, data []byte, visit func(*store.Message) error) error {
 	for at := 0; at+frameHead <= len(data); {
 		size := 0
 		if p.plausibleHead(data[at:]) {
@@ -165,7 +165,7 @@ func (p *Place) salvageMessages(e *Extent, data []byte, visit func(*store.Messag
 }
 
 // plausibleHead spares the search for a frame most checksums.
-func (p *Place) plausibleHead(b []byte) bool {
+func (p *Repository) plausibleHead(b []byte) bool {
 	id := little.Uint32(b[6:])
 	return b[4] == version && b[5] <= flagCompressed && (id == 0 || slices.ContainsFunc(p.keys, func(k key) bool { return k.id == id }))
 }

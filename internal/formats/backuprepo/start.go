@@ -14,8 +14,8 @@ func (a Access) starts(writer uint64) []object {
 	return slices.DeleteFunc(slices.Clone(a.listed), func(o object) bool { return o.kind != kindStart || o.writer() != writer })
 }
 
-// Announce returns the start of this process. It stores a new one, unless the place has own as the only newest one. own may be empty.
-func (p *Place) Announce(ctx context.Context, a Access, writer uint64, own string, random func() uint64) (string, error) {
+// Announce returns the start of this process. It stores a new one, unless the repository has own as the only newest one. own may be empty.
+func (p *Repository) Announce(ctx context.Context, a Access, writer uint64, own string, random func() uint64) (string, error) {
 	return p.AnnounceKeep(ctx, a, writer, own, 0, random)
 }
 
@@ -25,7 +25,7 @@ func (a Access) KeepOf(writer uint64) time.Duration {
 }
 
 // AnnounceKeep is Announce that also records the option keep, for a later owner.
-func (p *Place) AnnounceKeep(ctx context.Context, a Access, writer uint64, own string, keep time.Duration,
+func (p *Repository) AnnounceKeep(ctx context.Context, a Access, writer uint64, own string, keep time.Duration,
 	random func() uint64) (string, error) {
 	mine, _ := parseName(own)
 	list := a.starts(writer)
@@ -65,7 +65,7 @@ func (a Access) NextSuccession() uint64 {
 	return epoch + 1
 }
 
-// Reclaim claims the place in a new epoch. From then on, only an owner that knows NextSuccession may write.
-func (p *Place) Reclaim(ctx context.Context, a Access, owner, random uint64) error {
+// Reclaim claims the repository in a new epoch. From then on, only an owner that knows NextSuccession may write.
+func (p *Repository) Reclaim(ctx context.Context, a Access, owner, random uint64) error {
 	return p.mark(ctx, nameOf(kindOwner, a.NextSuccession(), owner, random, 0))
 }

@@ -38,7 +38,7 @@ func (h *Head) Present() Seqs {
 	return h.Added
 }
 
-// A Table has the head of each stream in a place. Its cost follows the number of streams, and not that of points.
+// A Table has the head of each stream in a repository. Its cost follows the number of streams, and not that of points.
 type Table struct {
 	heads map[Key]*Head
 	seen  rounds
@@ -78,7 +78,7 @@ func (t *Table) Oldest(keep time.Duration) (at int64, ok bool) {
 	return t.oldest.written(keep), t.oldest.name != ""
 }
 
-// Newest returns the time at which the place has stored its last index, or 0.
+// Newest returns the time at which the repository has stored its last index, or 0.
 func (t *Table) Newest() (at int64) {
 	for _, o := range t.newest {
 		at = max(at, o.modified)
@@ -95,7 +95,7 @@ func (t *Table) Bytes() (n int64) {
 }
 
 // Refresh reads what other writers have stored. Errors: ErrChanged, ErrKey, ErrVersion, and those of the store.
-func (t *Table) Refresh(ctx context.Context, p *Place) error {
+func (t *Table) Refresh(ctx context.Context, p *Repository) error {
 	l, err := p.look(ctx)
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func (t *Table) Refresh(ctx context.Context, p *Place) error {
 }
 
 // ReadTable returns the present heads. Errors: those of Refresh.
-func (p *Place) ReadTable(ctx context.Context) (*Table, error) {
+func (p *Repository) ReadTable(ctx context.Context) (*Table, error) {
 	for range attemptsMax {
 		t := new(Table)
 		if err := t.Refresh(ctx, p); !errors.Is(err, ErrChanged) {
@@ -116,8 +116,8 @@ func (p *Place) ReadTable(ctx context.Context) (*Table, error) {
 	return nil, ErrChanged
 }
 
-// begin reads a place for the first time. It may be a copy that was made under a running server, and has indexes without their packs.
-func (t *Table) begin(ctx context.Context, p *Place, l *listing) error {
+// begin reads a repository for the first time. It may be a copy that was made under a running server, and has indexes without their packs.
+func (t *Table) begin(ctx context.Context, p *Repository, l *listing) error {
 	packs, err := p.list(ctx, "packs") // after the indexes, which are stored last
 	if err != nil {
 		return err
@@ -145,12 +145,12 @@ func (t *Table) begin(ctx context.Context, p *Place, l *listing) error {
 	return nil
 }
 
-func (t *Table) follow(ctx context.Context, p *Place, l *listing) error {
+func (t *Table) follow(ctx context.Context, p *Repository, l *listing) error {
 	return t.followWith(ctx, p, l, func(*Point) {})
 }
 
 // followWith applies the indexes that the table lacks, and calls visit for their points.
-func (t *Table) followWith(ctx context.Context, p *Place, l *listing, visit func(*Point)) error {
+func (t *Table) followWith(ctx context.Context, p *Repository, l *listing, visit func(*Point)) error {
 	for _, name := range t.applied {
 		if l.lacks(name) && l.meta.newest(kindHeads).name == t.source {
 			t.suspect(name)
@@ -194,9 +194,9 @@ func (t *Table) followWith(ctx context.Context, p *Place, l *listing, visit func
 	return nil
 }
 
-// Lost reports whether the place has lost an index that it had stored. That takes one request for a sound place. It is false
+// Lost reports whether the repository has lost an index that it had stored. That takes one request for a sound repository. It is false
 // if the heads have that index, or if the table is outdated.
-func (t *Table) Lost(ctx context.Context, p *Place, name string) (bool, error) {
+func (t *Table) Lost(ctx context.Context, p *Repository, name string) (bool, error) {
 	if o, ok := parseName(name); !ok || o.kind != kindIndex || !t.loaded || o.round() <= t.saved[o.writer()] {
 		return false, nil
 	}
@@ -224,7 +224,7 @@ func (t *Table) note(o object) {
 }
 
 // load begins with stored heads, or with the base if they cannot be read.
-func (t *Table) load(ctx context.Context, p *Place, name, baseName string) error {
+func (t *Table) load(ctx context.Context, p *Repository, name, baseName string) error {
 	h := heads{seen: rounds{}}
 	err := ErrDamaged
 	if name != "" {
@@ -261,7 +261,7 @@ func (t *Table) load(ctx context.Context, p *Place, name, baseName string) error
 }
 
 // readBase returns an empty base for an empty name, and with an error.
-func (p *Place) readBase(ctx context.Context, name string) (*base, error) {
+func (p *Repository) readBase(ctx context.Context, name string) (*base, error) {
 	b := &base{folded: rounds{}}
 	if name == "" {
 		return b, nil
@@ -309,7 +309,7 @@ func (t *Table) breakChain(p *Point) {
 }
 
 // Save refreshes the table and stores it, so that other servers need not read the indexes so far.
-func (t *Table) Save(ctx context.Context, p *Place, now int64, random uint64) error {
+func (t *Table) Save(ctx context.Context, p *Repository, now int64, random uint64) error {
 	l, err := p.look(ctx)
 	if err == nil {
 		err = t.follow(ctx, p, &l)
@@ -321,7 +321,7 @@ func (t *Table) Save(ctx context.Context, p *Place, now int64, random uint64) er
 }
 
 // replaceHeads stores the table for the base in force.
-func (t *Table) replaceHeads(ctx context.Context, p *Place, m meta, now int64, random uint64) error {
+func (t *Table) replaceHeads(ctx context.Context, p *Repository, m meta, now int64, random uint64) error {
 	b, _ := parseName(m.base())
 	before := m.newest(kindHeads)
 	name := nameOf(kindHeads, b.generation(), b.baseID(), max(uint64(now), before.headsTime()+1), random)
@@ -331,7 +331,7 @@ func (t *Table) replaceHeads(ctx context.Context, p *Place, m meta, now int64, r
 	return p.store.Delete(ctx, []string{before.name})
 }
 
-func (t *Table) store(ctx context.Context, p *Place, name string) error {
+func (t *Table) store(ctx context.Context, p *Repository, name string) error {
 	h := heads{seen: maps.Clone(t.seen), list: make([]Head, 0, len(t.heads))}
 	for _, k := range sortedKeys(t.heads) {
 		t.heads[k].settle()

@@ -23,7 +23,7 @@ func (k Pack) Due(from, to int64, cycle time.Duration) bool {
 	return (from+phase)/int64(cycle) != (to+phase)/int64(cycle)
 }
 
-func (p *Place) verifyPack(ctx context.Context, k Pack) error {
+func (p *Repository) verifyPack(ctx context.Context, k Pack) error {
 	data, err := p.get(ctx, k.Name, 0, k.Bytes)
 	if err == nil && !Intact(k.Name, 0, data) {
 		return damaged(k.Name, "a frame has a wrong checksum")
@@ -32,7 +32,7 @@ func (p *Place) verifyPack(ctx context.Context, k Pack) error {
 }
 
 // ReadBack checks the checksums of a pack, and makes a damaged one a suspect for the next audit. Errors: those of the store.
-func (t *Table) ReadBack(ctx context.Context, p *Place, k Pack) error {
+func (t *Table) ReadBack(ctx context.Context, p *Repository, k Pack) error {
 	switch err := p.verifyPack(ctx, k); {
 	case errors.Is(err, objects.ErrNotFound): // pruning may have removed it; otherwise the next audit misses it in the listing
 	case errors.Is(err, ErrDamaged):
@@ -58,7 +58,7 @@ func (a Access) Verified() Verified {
 }
 
 // MarkVerified replaces the mark of the last verification.
-func (p *Place) MarkVerified(ctx context.Context, a Access, v Verified, random uint64) error {
+func (p *Repository) MarkVerified(ctx context.Context, a Access, v Verified, random uint64) error {
 	if err := p.mark(ctx, nameOf(kindVerified, uint64(v.Wall), uint64(v.Pruning), random, 0)); err != nil {
 		return err
 	}

@@ -24,14 +24,14 @@ const (
 // world has streams, the servers that back them up, and the state of each point, in virtual time.
 type world struct {
 	*testing.T
-	random  *rand.Rand
-	now     int64
-	bucket  *bucket.Bucket
-	place   *Place
-	streams map[string]*model
-	states  map[uint64]*model // by the id of the point
-	stored  []*Point          // of rounds that have succeeded
-	damage  []error
+	random     *rand.Rand
+	now        int64
+	bucket     *bucket.Bucket
+	repository *Repository
+	streams    map[string]*model
+	states     map[uint64]*model // by the id of the point
+	stored     []*Point          // of rounds that have succeeded
+	damage     []error
 
 	packBytes int // of rounds; 0: testPacks
 }
@@ -53,7 +53,7 @@ type testServer struct {
 func newWorld(t *testing.T, seed uint64, key string) *world {
 	w := &world{T: t, random: rand.New(rand.NewPCG(seed, 0)), now: 1e18, streams: map[string]*model{}, states: map[uint64]*model{}}
 	w.bucket = bucket.New(func() time.Time { return time.Unix(0, w.now) })
-	w.place = must(NewPlace(w.bucket, key, nil))
+	w.repository = must(NewRepository(w.bucket, key, nil))
 	return w
 }
 
@@ -94,10 +94,10 @@ func (s *testServer) begin(names ...string) (list []*Point, err error) {
 	if err := s.finish(); err != nil {
 		return nil, err
 	}
-	if err := s.table.Refresh(ctx, s.place); err != nil {
+	if err := s.table.Refresh(ctx, s.repository); err != nil {
 		return nil, err
 	}
-	r := s.writer.Begin(s.place, &s.table, new(Buffers), cmp.Or(s.packBytes, testPacks), s.now, s.random.Uint64())
+	r := s.writer.Begin(s.repository, &s.table, new(Buffers), cmp.Or(s.packBytes, testPacks), s.now, s.random.Uint64())
 	for _, name := range names {
 		m, key := s.streams[name], Key{"A", name}
 		var b SeqsBuilder
@@ -139,7 +139,9 @@ func (s *testServer) begin(names ...string) (list []*Point, err error) {
 	return list, r.Seal(ctx)
 }
 
-func (s *testServer) finish() error { return s.writer.Finish(s.Context(), s.place, &s.table, s.now) }
+func (s *testServer) finish() error {
+	return s.writer.Finish(s.Context(), s.repository, &s.table, s.now)
+}
 
 func (s *testServer) tryRound(names ...string) error {
 	list, err := s.begin(names...)
@@ -160,7 +162,7 @@ func (s *testServer) round(names ...string) {
 }
 
 func (s *testServer) tryPrune() (due int64, err error) {
-	g := Pruning{Place: s.place, Table: &s.table, Buffers: new(Buffers), PackBytes: testPacks, Now: s.now, Keep: testKeep,
+	g := Pruning{Repository: s.repository, Table: &s.table, Buffers: new(Buffers), PackBytes: testPacks, Now: s.now, Keep: testKeep,
 		Random:  s.random.Uint64,
 		Allowed: func() bool { return true }}
 	return g.Run(s.Context())
@@ -168,11 +170,11 @@ func (s *testServer) tryPrune() (due int64, err error) {
 
 // tryAudit is one pass of verification that reads all packs back.
 func (s *testServer) tryAudit() error {
-	a := Audit{Place: s.place, Table: &s.table, Reads: s.place.store, Now: func() int64 { return s.now }, Keep: testKeep,
+	a := Audit{Repository: s.repository, Table: &s.table, Reads: s.repository.store, Now: func() int64 { return s.now }, Keep: testKeep,
 		Random: s.random.Uint64, Damage: func(err error, _ int) { s.damage = append(s.damage, err) }}
 	packs, err := a.Run(s.Context())
 	for _, k := range packs {
-		err = errors.Join(err, s.table.ReadBack(s.Context(), s.place, k))
+		err = errors.Join(err, s.table.ReadBack(s.Context(), s.repository, k))
 	}
 	if err == nil && s.table.NeedsAudit() {
 		_, err = a.Run(s.Context())
@@ -222,7 +224,7 @@ func (w *world) restoreAll(c *Catalog) (failed int) {
 // verify demands a sound backup with each moment within keep.
 func (w *world) verify() *Catalog {
 	w.Helper()
-	c := must(w.place.ReadCatalog(w.Context(), ReadOptions{}))
+	c := must(w.repository.ReadCatalog(w.Context(), ReadOptions{}))
 	if damage := must(c.Check(w.Context(), func(uint64) {})); len(damage)+len(w.damage) > 0 || w.restoreAll(c) > 0 {
 		w.Fatalf("damage: %v, %v", damage, w.damage)
 	}

@@ -10,7 +10,7 @@ import (
 	"peregrine/internal/seams/objects"
 )
 
-// Options describe a place.
+// Options describe a repository.
 type Options struct {
 	// To is "s3://bucket/prefix", or the name of a folder. The other fields are for S3.
 	To                     string

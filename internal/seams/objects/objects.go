@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Store is a place. Any goroutine may call its methods. They may wait, but end with their context.
+// Store is a repository. Any goroutine may call its methods. They may wait, but end with their context.
 type Store interface {
 	// Put stores an object durably, all of it or nothing. data is borrowed; after the end of ctx, Put may go on reading it.
 	Put(ctx context.Context, name string, data []byte) error
@@ -25,7 +25,7 @@ type Filler interface {
 	Fill(ctx context.Context, name string, offset int64, data []byte) (int, error)
 }
 
-// ErrFull is in the error of a write that the place has refused for lack of room.
+// ErrFull is in the error of a write that the repository has refused for lack of room.
 var ErrFull = errors.New("the place is full")
 
 // ErrBusy is in the error of a request that the store has asked to repeat later.
@@ -34,23 +34,23 @@ var ErrBusy = errors.New("the store is unavailable")
 // ErrRefused is in the error of a request that the store would refuse again, for example for lack of a permission.
 var ErrRefused = errors.New("the request is refused")
 
-// ErrNotFound means that a place does not have an object.
+// ErrNotFound means that a repository does not have an object.
 var ErrNotFound = errors.New("the object is missing")
 
-// ErrUnreadable is in the error of a read if the place has the object but not its bytes, as after a disk error or archiving.
+// ErrUnreadable is in the error of a read if the repository has the object but not its bytes, as after a disk error or archiving.
 var ErrUnreadable = errors.New("the object is unreadable")
 
 // Info describes an object.
 type Info struct {
 	Name     string
 	Size     int64
-	Modified time.Time // by the clock of the place
+	Modified time.Time // by the clock of the repository
 }
 
 // Backup has the settings of a server's backup. It is immutable.
 type Backup struct {
-	// Place names the store in the log, and has no secret. Settings with the same Place have the same objects.
-	Place       string
+	// Repository names the store in the log, and has no secret. Settings with the same Repository have the same objects.
+	Repository  string
 	Store       Store
 	Every, Keep time.Duration
 	// Key encrypts new objects, unless it is empty. PreviousKeys only decrypt.

@@ -177,8 +177,8 @@ type Gateway struct {
 	Without bool
 }
 
-// A Place says where a server is.
-type Place struct {
+// A Site says where a server is.
+type Site struct {
 	Cluster, Domain  string
 	Routes, Gateways bool // it has a port for them
 	// Joined is called when the server knows its cluster. It must not block.

@@ -33,20 +33,22 @@ type harm struct {
 }
 
 var harms = []harm{
-	{"removed", true, func(d *damageDrill, object string, _ []byte) { d.place.Bucket.Replace(object, nil) }},
+	{"removed", true, func(d *damageDrill, object string, _ []byte) { d.repository.Bucket.Replace(object, nil) }},
 	{"flipped", true, func(d *damageDrill, object string, data []byte) {
 		data[d.Random(object).IntN(len(data))] ^= 8
-		d.place.Bucket.Corrupt(object, data)
+		d.repository.Bucket.Corrupt(object, data)
 	}},
-	{"truncated", true, func(d *damageDrill, object string, data []byte) { d.place.Bucket.Corrupt(object, data[:len(data)/2]) }},
-	{"unreadable", true, func(d *damageDrill, object string, _ []byte) { d.place.Bucket.MakeUnreadable(object) }},
+	{"truncated", true, func(d *damageDrill, object string, data []byte) {
+		d.repository.Bucket.Corrupt(object, data[:len(data)/2])
+	}},
+	{"unreadable", true, func(d *damageDrill, object string, _ []byte) { d.repository.Bucket.MakeUnreadable(object) }},
 	{"garbled once", false, func(d *damageDrill, object string, _ []byte) { d.misread(object, nil) }},
 	{"not found once", false, func(d *damageDrill, object string, _ []byte) { d.misread(object, objects.ErrNotFound) }},
 	{"unlisted once", false, func(d *damageDrill, object string, _ []byte) {
-		d.place.Mislist = func(list []objects.Info) []objects.Info {
+		d.repository.Mislist = func(list []objects.Info) []objects.Info {
 			rest := slices.DeleteFunc(list, func(o objects.Info) bool { return o.Name == object })
 			if len(rest) < len(list) {
-				d.place.Mislist = nil
+				d.repository.Mislist = nil
 			}
 			return rest
 		}
@@ -68,8 +70,8 @@ func TestEachBackupObjectIsHarmed(t *testing.T) {
 				for ; skip < drillObjectsMax; skip += stride {
 					nth := skip
 					t.Run(fmt.Sprintf("servers=%d,%s,pruned=%v,restart=%v,object=%d", servers, h.name, pruned, restart, nth), func(t *testing.T) {
-						playBackup(t, servers, drillEvery, drillKeep, func(c *scene, place *node.Place) {
-							d := newDamageDrill(c, place, pruned)
+						playBackup(t, servers, drillEvery, drillKeep, func(c *scene, repository *node.Repository) {
+							d := newDamageDrill(c, repository, pruned)
 							d.tempDir = t.TempDir
 							d.run(h, nth, restart)
 						})
@@ -84,10 +86,10 @@ func TestEachBackupObjectIsHarmed(t *testing.T) {
 // damageDrill is one run, with a busy stream, an idle one and a deleted one.
 type damageDrill struct {
 	*scene
-	place   *node.Place
-	last    map[string]int // the number of messages of each stream
-	moments []drillMoment
-	tempDir func() string
+	repository *node.Repository
+	last       map[string]int // the number of messages of each stream
+	moments    []drillMoment
+	tempDir    func() string
 }
 
 // A drillMoment is a time at which the backup has had all changes.
@@ -97,8 +99,8 @@ type drillMoment struct {
 	sound bool // a restore has been whole after the harm
 }
 
-func newDamageDrill(c *scene, place *node.Place, pruned bool) *damageDrill {
-	d := &damageDrill{scene: c, place: place, last: map[string]int{}}
+func newDamageDrill(c *scene, repository *node.Repository, pruned bool) *damageDrill {
+	d := &damageDrill{scene: c, repository: repository, last: map[string]int{}}
 	for i, name := range []string{"BUSY", "IDLE", "GONE"} {
 		c.create(name, "file", len(c.nodes))
 		if len(c.nodes) > 1 {
@@ -130,11 +132,11 @@ func (d *damageDrill) change(streams ...string) {
 }
 
 func (d *damageDrill) misread(object string, wrong error) {
-	d.place.Misread = func(name string, data []byte, err error) ([]byte, error) {
+	d.repository.Misread = func(name string, data []byte, err error) ([]byte, error) {
 		if name != object {
 			return data, err
 		}
-		d.place.Misread = nil
+		d.repository.Misread = nil
 		return []byte("<html>Down for maintenance</html>"), wrong
 	}
 }
@@ -147,14 +149,14 @@ func (d *damageDrill) reports() (n uint64) {
 }
 
 func (d *damageDrill) run(h harm, nth int, restart bool) {
-	contents := d.place.Bucket.Contents()
+	contents := d.repository.Bucket.Contents()
 	d.require(len(contents) <= drillObjectsMax, "the repository has %d objects", len(contents))
 	if nth >= len(contents) && !testing.Short() {
 		return // each object has had its turn
 	}
 	object := slices.Sorted(maps.Keys(contents))[nth%len(contents)]
 	d.log = append(d.log, object+"\n")
-	d.place.Harmed = h.lasting
+	d.repository.Harmed = h.lasting
 	h.do(d, object, bytes.Clone(contents[object]))
 	d.runCommands(object, h.lasting)
 	d.restoreMoments(h.lasting)
@@ -179,8 +181,8 @@ func (d *damageDrill) run(h harm, nth int, restart bool) {
 		d.requireCopies()
 	}
 	d.require(len(d.check()) == 0, "pruning leaves %v", d.check())
-	d.awaitBackup(d.place)
-	for name := range d.place.Bucket.Contents() {
+	d.awaitBackup(d.repository)
+	for name := range d.repository.Bucket.Contents() {
 		d.require(!strings.HasPrefix(name, "meta/notice"), "%s stays", name)
 	}
 	for _, server := range d.nodes {
@@ -192,12 +194,12 @@ func (d *damageDrill) run(h harm, nth int, restart bool) {
 // requireCopies demands that each sound index has a copy.
 func (d *damageDrill) requireCopies() {
 	lacking := func() (names []string) {
-		contents := d.place.Bucket.Contents()
+		contents := d.repository.Bucket.Contents()
 		for _, name := range slices.Sorted(maps.Keys(contents)) {
 			if rest, ok := strings.CutPrefix(name, "points/"); !ok || contents["copies/"+rest] != nil {
 				continue
 			}
-			if data, err := d.place.Bucket.Get(context.Background(), name, 0, 0); err == nil && backuprepo.Intact(name, 0, data) {
+			if data, err := d.repository.Bucket.Get(context.Background(), name, 0, 0); err == nil && backuprepo.Intact(name, 0, data) {
 				names = append(names, name)
 			}
 		}
@@ -212,7 +214,7 @@ func (d *damageDrill) requireCopies() {
 // runCommands demands true exit statuses of check, of restore, and of restore with --accept-loss.
 func (d *damageDrill) runCommands(object string, harmed bool) {
 	ctx := context.Background()
-	reader, err := backups.NewReader(&objects.Backup{Store: d.place.Bucket, Key: d.place.Key()})
+	reader, err := backups.NewReader(&objects.Backup{Store: d.repository.Bucket, Key: d.repository.Key()})
 	d.require(err == nil, "%v", err)
 	checked := backups.Status(reader.Check(ctx))
 	isMetadata := strings.HasPrefix(object, "points/") || strings.HasPrefix(object, "meta/base")
@@ -254,14 +256,14 @@ func (d *damageDrill) restoreMoments(harmed bool) {
 	}
 }
 
-func (d *damageDrill) repository() *backuprepo.Place {
-	p, err := backuprepo.NewPlace(d.place.Bucket, d.place.Key(), nil)
+func (d *damageDrill) readRepository() *backuprepo.Repository {
+	p, err := backuprepo.NewRepository(d.repository.Bucket, d.repository.Key(), nil)
 	d.require(err == nil, "%v", err)
 	return p
 }
 
 func (d *damageDrill) check() []error {
-	c, err := d.repository().ReadCatalog(context.Background(), backuprepo.ReadOptions{})
+	c, err := d.readRepository().ReadCatalog(context.Background(), backuprepo.ReadOptions{})
 	d.require(err == nil, "%v", err)
 	damage, err := c.Check(context.Background(), func(uint64) {})
 	d.require(err == nil, "%v", err)
@@ -271,7 +273,7 @@ func (d *damageDrill) check() []error {
 // restore reports whether a restore would succeed. It demands that a success is true, and that a check names the cause of a failure.
 func (d *damageDrill) restore(at int64, want map[string]int) bool {
 	ctx := context.Background()
-	c, choices, err := d.repository().Choose(ctx, backuprepo.ReadOptions{}, at)
+	c, choices, err := d.readRepository().Choose(ctx, backuprepo.ReadOptions{}, at)
 	d.require(err == nil, "%v", err)
 	problems, err := c.Doubts(ctx, at, false)
 	d.require(err == nil, "%v", err)
@@ -299,28 +301,28 @@ func (d *damageDrill) restore(at int64, want map[string]int) bool {
 }
 
 func TestIdleServerNoticesAnEmptiedRepository(t *testing.T) {
-	playBackup(t, 1, time.Minute, 7*24*time.Hour, func(c *scene, place *node.Place) {
+	playBackup(t, 1, time.Minute, 7*24*time.Hour, func(c *scene, repository *node.Repository) {
 		c.create("S", "file", 1)
 		c.Sleep(2 * time.Minute)
-		place.Empty()
+		repository.Empty()
 		c.Sleep(11 * time.Minute)
 		c.require(c.nodes[0].BackupFigures().Damage == 1, "the loss is not counted")
-		c.awaitBackup(place)
+		c.awaitBackup(repository)
 	})
 }
 
 func TestRestartsDoNotStopPruning(t *testing.T) {
-	playBackup(t, 1, time.Second, 4*time.Minute, func(c *scene, place *node.Place) {
+	playBackup(t, 1, time.Second, 4*time.Minute, func(c *scene, repository *node.Repository) {
 		c.create("S", "file", 1)
 		c.publish("S", 1, 2)
-		c.awaitBackup(place)
+		c.awaitBackup(repository)
 		c.call("STREAM.MSG.DELETE.S", `{"seq":1}`, nil)
-		c.awaitBackup(place)
-		before := place.Bucket.Contents()
+		c.awaitBackup(repository)
+		before := repository.Bucket.Contents()
 		for end := c.Now() + int64(6*time.Minute); c.Now() < end; c.Sleep(15 * time.Second) {
 			c.endAll(node.Stop)
 		}
-		for name := range place.Bucket.Contents() {
+		for name := range repository.Bucket.Contents() {
 			c.require(before[name] == nil || strings.HasPrefix(name, "meta/"), "%s is not pruned", name)
 		}
 	})

@@ -21,16 +21,16 @@ import (
 // These drills harm several objects, or one object at a bad time.
 
 func playDrill(t *testing.T, servers int, pruned bool, script func(*damageDrill)) {
-	playBackup(t, servers, drillEvery, drillKeep, func(c *scene, place *node.Place) {
-		d := newDamageDrill(c, place, pruned)
+	playBackup(t, servers, drillEvery, drillKeep, func(c *scene, repository *node.Repository) {
+		d := newDamageDrill(c, repository, pruned)
 		d.tempDir = t.TempDir
-		place.Harmed = true
+		repository.Harmed = true
 		script(d)
 	})
 }
 
 func (d *damageDrill) named(prefix string) []string {
-	names := slices.Sorted(maps.Keys(d.place.Bucket.Contents()))
+	names := slices.Sorted(maps.Keys(d.repository.Bucket.Contents()))
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) })
 }
 
@@ -42,13 +42,13 @@ func (d *damageDrill) added(prefix, stream string) string {
 }
 
 func (d *damageDrill) flip(name string) {
-	data := bytes.Clone(d.place.Bucket.Contents()[name])
+	data := bytes.Clone(d.repository.Bucket.Contents()[name])
 	data[len(data)/2] ^= 1
-	d.place.Bucket.Corrupt(name, data)
+	d.repository.Bucket.Corrupt(name, data)
 }
 
 func (d *damageDrill) requireSalvage() {
-	reader, err := backups.NewReader(&objects.Backup{Store: d.place.Bucket, Key: d.place.Key()})
+	reader, err := backups.NewReader(&objects.Backup{Store: d.repository.Bucket, Key: d.repository.Key()})
 	d.require(err == nil, "%v", err)
 	result, err := reader.Into(context.Background(), backups.Selection{AcceptLoss: true}, d.tempDir(), new(jetstream.Options))
 	d.require(err == nil, "a salvage restores nothing: %v", err)
@@ -77,7 +77,7 @@ func TestDrillIndexesComeBack(t *testing.T) {
 				for range 5 {
 					indexes = append(indexes, d.added("points/", "IDLE"))
 				}
-				contents := d.place.Bucket.Contents()
+				contents := d.repository.Bucket.Contents()
 				for _, name := range indexes {
 					d.flip(name)
 				}
@@ -87,7 +87,7 @@ func TestDrillIndexesComeBack(t *testing.T) {
 				}
 				d.change("IDLE")
 				for _, name := range indexes {
-					d.place.Bucket.Corrupt(name, contents[name])
+					d.repository.Bucket.Corrupt(name, contents[name])
 				}
 				d.requireRecovery()
 			})
@@ -99,7 +99,7 @@ func TestDrillIndexesComeBack(t *testing.T) {
 func TestDrillNoticeDoesNotExcuseAnOutdatedStream(t *testing.T) {
 	playDrill(t, 1, false, func(d *damageDrill) {
 		d.flip(d.added("points/", "IDLE"))
-		d.place.Bucket.SetFault(func(_ context.Context, op, name string, do func() error) error {
+		d.repository.Bucket.SetFault(func(_ context.Context, op, name string, do func() error) error {
 			if op == "put" && strings.HasPrefix(name, "packs/") {
 				return objects.ErrFull
 			}
@@ -109,7 +109,7 @@ func TestDrillNoticeDoesNotExcuseAnOutdatedStream(t *testing.T) {
 		d.Sleep(drillKeep / 4)
 		d.require(len(d.named("meta/notice")) > 0 && !d.restore(math.MaxInt64, d.last), "the damage is not known")
 		d.requireSalvage()
-		d.place.Bucket.SetFault(nil)
+		d.repository.Bucket.SetFault(nil)
 		d.change()
 		d.requireRecovery()
 	})
@@ -120,7 +120,7 @@ func TestDrillRestoreAtTheTimeOfALostPoint(t *testing.T) {
 	playDrill(t, 3, false, func(d *damageDrill) {
 		index := d.added("points/", "IDLE")
 		idle := func(k backuprepo.Key) bool { return k.Name == "IDLE" }
-		c, err := d.repository().ReadCatalog(context.Background(), backuprepo.ReadOptions{Wanted: idle})
+		c, err := d.readRepository().ReadCatalog(context.Background(), backuprepo.ReadOptions{Wanted: idle})
 		d.require(err == nil, "%v", err)
 		at := c.At(c.Keys()[0], math.MaxInt64).Time
 		d.flip(index)
@@ -135,7 +135,7 @@ func TestDrillFolderMetaIsLost(t *testing.T) {
 		d.create("NEW", "file", 1)
 		d.change("NEW")
 		for _, name := range d.named("meta/") {
-			d.place.Bucket.Replace(name, nil)
+			d.repository.Bucket.Replace(name, nil)
 		}
 		d.require(!d.restore(math.MaxInt64, d.last), "the base is not needed")
 		d.requireSalvage()
@@ -160,7 +160,7 @@ func TestDrillNoticeIsDamaged(t *testing.T) {
 func TestDrillIndexesGetCopies(t *testing.T) {
 	playDrill(t, 1, false, func(d *damageDrill) {
 		for _, name := range d.named("copies/") {
-			d.place.Bucket.Replace(name, nil)
+			d.repository.Bucket.Replace(name, nil)
 		}
 		d.Sleep(drillKeep / 4)
 		d.requireCopies()
@@ -174,7 +174,7 @@ func TestDrillRefusedPackKeepsFailing(t *testing.T) {
 		d.Sleep(2 * drillKeep)
 		pack := d.named("packs/")[0]
 		d.flip(pack)
-		d.place.Misread = func(name string, data []byte, err error) ([]byte, error) {
+		d.repository.Misread = func(name string, data []byte, err error) ([]byte, error) {
 			if name == pack {
 				return nil, errors.New("access denied")
 			}
@@ -185,7 +185,7 @@ func TestDrillRefusedPackKeepsFailing(t *testing.T) {
 			d.require(d.nodes[0].BackupFigures().Error != "", "monitoring is green, but %s cannot be read", pack)
 			d.Sleep(drillKeep / 8)
 		}
-		d.place.Misread = nil
+		d.repository.Misread = nil
 		d.Sleep(drillKeep / 4)
 		d.require(d.reports() > 0, "the pack has lost its turn")
 	})
@@ -194,7 +194,7 @@ func TestDrillRefusedPackKeepsFailing(t *testing.T) {
 // With a low max_rate, reading back takes longer than keep.
 func TestDrillSlowReadBackDoesNotDelayAudits(t *testing.T) {
 	playDrill(t, 1, false, func(d *damageDrill) {
-		d.place.LimitRate(32 << 10)
+		d.repository.LimitRate(32 << 10)
 		d.endAll(node.Stop)
 		d.create("LARGE", "file", 1)
 		random := d.Random("payloads")
@@ -211,7 +211,7 @@ func TestDrillSlowReadBackDoesNotDelayAudits(t *testing.T) {
 			d.Sleep(drillEvery)
 		}
 		d.Sleep(drillKeep / 4)
-		d.place.Bucket.Replace(d.named("packs/")[0], nil)
+		d.repository.Bucket.Replace(d.named("packs/")[0], nil)
 		d.Sleep(drillKeep)
 		d.require(d.reports() > 0, "the missing pack is not reported")
 	})

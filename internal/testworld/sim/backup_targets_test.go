@@ -17,8 +17,8 @@ func (c *scene) awaitInterval() {
 	c.Sleep(targetsInterval - time.Duration(c.Now())%targetsInterval + 5*time.Second)
 }
 
-func newestRestore(place *node.Place) node.Restore {
-	return slices.MaxFunc(place.Restores(0), func(a, b node.Restore) int { return cmp.Compare(a.At, b.At) })
+func newestRestore(repository *node.Repository) node.Restore {
+	return slices.MaxFunc(repository.Restores(0), func(a, b node.Restore) int { return cmp.Compare(a.At, b.At) })
 }
 
 func (c *scene) failOneJob() {
@@ -42,9 +42,9 @@ func TestLetterOfAFormerConsumerOnAnotherServerIsNeverLost(t *testing.T) {
 	play(t, 0, 1, func(c *scene) {
 		settings := node.Draw(c.Random("settings of a backup"), 3)
 		roomy(&settings)
-		place := node.NewPlace(c.Scheduler)
-		place.Script(targetsInterval, time.Hour)
-		for _, settings.Place = range []*node.Place{place, place, nil} {
+		repository := node.NewRepository(c.Scheduler)
+		repository.Script(targetsInterval, time.Hour)
+		for _, settings.Repository = range []*node.Repository{repository, repository, nil} {
 			c.nodes = append(c.nodes, c.network.Start(settings, node.Plants{}))
 		}
 		c.Sleep(5 * time.Second)
@@ -67,7 +67,7 @@ func TestLetterOfAFormerConsumerOnAnotherServerIsNeverLost(t *testing.T) {
 		c.lead("DLQ", c.nodes[0])
 		c.awaitInterval()
 
-		restores := place.Restores(begun)
+		restores := repository.Restores(begun)
 		for _, restore := range restores {
 			c.require(bytes.Contains(restore.Content, numbered("JOBS", 1).Payload), "a restore at %v loses the job",
 				time.Duration(restore.At-begun))
@@ -77,7 +77,7 @@ func TestLetterOfAFormerConsumerOnAnotherServerIsNeverLost(t *testing.T) {
 }
 
 func TestOutageOfDeadLettersCausesNoWarningForOtherStreams(t *testing.T) {
-	playBackup(t, 3, targetsInterval, time.Hour, func(c *scene, place *node.Place) {
+	playBackup(t, 3, targetsInterval, time.Hour, func(c *scene, repository *node.Repository) {
 		holder := c.createUnreplicated("DLQ", `"subjects":["$DLQ.>"]`)
 		c.create("S", "file", 3)
 		c.lead("S", holder)
@@ -87,7 +87,7 @@ func TestOutageOfDeadLettersCausesNoWarningForOtherStreams(t *testing.T) {
 		for range 3 {
 			c.awaitInterval()
 		}
-		last := newestRestore(place)
+		last := newestRestore(repository)
 		c.require(len(last.Risks) == 0, "%q", last.Risks)
 		c.require(last.Points["S"].Last == 1, "the restore lacks the message")
 	})
@@ -95,7 +95,7 @@ func TestOutageOfDeadLettersCausesNoWarningForOtherStreams(t *testing.T) {
 
 // One server has JOBS and leads DLQ, so its outage hides both the redriven job and the fact of the redrive.
 func TestRestoreWarnsOfARedriveToAnUnavailableStream(t *testing.T) {
-	playBackup(t, 3, targetsInterval, time.Hour, func(c *scene, place *node.Place) {
+	playBackup(t, 3, targetsInterval, time.Hour, func(c *scene, repository *node.Repository) {
 		holder := c.createUnreplicated("JOBS", `"retention":"workqueue"`)
 		c.call("STREAM.CREATE.DLQ", `{"name":"DLQ","subjects":["$DLQ.>"],"num_replicas":3}`, nil)
 		c.lead("DLQ", holder)
@@ -108,18 +108,18 @@ func TestRestoreWarnsOfARedriveToAnUnavailableStream(t *testing.T) {
 		holder.Outage(node.PowerCut, 4*targetsInterval)
 		c.Sleep(7 * targetsInterval)
 
-		for _, restore := range place.Restores(begun) {
+		for _, restore := range repository.Restores(begun) {
 			c.require(bytes.Contains(restore.Content, numbered("JOBS", 1).Payload) || len(restore.Risks) > 0,
 				"a restore at %v loses the job without a warning", time.Duration(restore.At-begun))
 		}
-		last := newestRestore(place)
+		last := newestRestore(repository)
 		c.require(len(last.Risks) == 0 && last.Points["DLQ"].Msgs == 0, "the last restore has the letter, or warns: %q", last.Risks)
 	})
 }
 
 // The new leader of Q cannot know that Q has no dead letters, and has not seen the newest point of DLQ.
 func TestLaterOutageOfDeadLettersDoesNotAffectOtherQueues(t *testing.T) {
-	playBackup(t, 3, targetsInterval, time.Hour, func(c *scene, place *node.Place) {
+	playBackup(t, 3, targetsInterval, time.Hour, func(c *scene, repository *node.Repository) {
 		holder := c.createUnreplicated("DLQ", `"subjects":["$DLQ.>","DLQ"]`)
 		others := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node.Node) bool { return n == holder })
 		c.via = others[0]
@@ -127,7 +127,7 @@ func TestLaterOutageOfDeadLettersDoesNotAffectOtherQueues(t *testing.T) {
 		c.lead("Q", others[0])
 		c.awaitInterval()
 		c.publish("DLQ", 1, 1)
-		place.Delay = 20 * time.Millisecond
+		repository.Delay = 20 * time.Millisecond
 		c.lead("Q", others[1])
 		for n := 1; n <= 5; n++ {
 			c.publish("Q", n, n)
@@ -135,7 +135,7 @@ func TestLaterOutageOfDeadLettersDoesNotAffectOtherQueues(t *testing.T) {
 				holder.Outage(node.PowerCut, time.Hour)
 			}
 			c.awaitInterval()
-			last := newestRestore(place)
+			last := newestRestore(repository)
 			c.require(int(last.Points["Q"].Last) == n && len(last.Risks) == 0, "the restore lacks job %d, or warns: %q", n, last.Risks)
 		}
 	})
@@ -143,7 +143,7 @@ func TestLaterOutageOfDeadLettersDoesNotAffectOtherQueues(t *testing.T) {
 
 // The raft terms of the second stream JOBS are lower than those of the first.
 func TestRedrivesToARecreatedStream(t *testing.T) {
-	playBackup(t, 3, targetsInterval, time.Hour, func(c *scene, place *node.Place) {
+	playBackup(t, 3, targetsInterval, time.Hour, func(c *scene, repository *node.Repository) {
 		c.call("STREAM.CREATE.DLQ", `{"name":"DLQ","subjects":["$DLQ.>"],"num_replicas":3}`, nil)
 		c.awaitInterval() // only one server claims the repository
 		for _, leaders := range [][]*node.Node{c.nodes, nil} {
@@ -154,11 +154,11 @@ func TestRedrivesToARecreatedStream(t *testing.T) {
 			c.publish("JOBS", 1, 1)
 			c.failOneJob()
 			c.awaitInterval()
-			before := newestRestore(place)
+			before := newestRestore(repository)
 			c.require(before.Points["DLQ"].Msgs == 1 && len(before.Risks) == 0, "the restore lacks the letter, or warns: %q", before.Risks)
 			c.call("CONSUMER.REDRIVE.JOBS.W", "", nil)
 			c.awaitInterval()
-			letters := newestRestore(place).Points["DLQ"]
+			letters := newestRestore(repository).Points["DLQ"]
 			recorded := len(letters.Targets) == 1 && letters.Targets[0].Time > before.At
 			c.require(letters.Msgs == 0 && recorded, "the point of DLQ has %d letters, and the targets %#v", letters.Msgs, letters.Targets)
 			c.call("STREAM.DELETE.JOBS", "", nil)

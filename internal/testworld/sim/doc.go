@@ -29,7 +29,7 @@
 //
 // # Backups
 //
-// In some runs all servers back up to a node.Place, whose calls take time and fail. Each of its points is restored (place.go).
+// In some runs all servers back up to a node.Repository, whose calls take time and fail. Each of its points is restored (place.go).
 //
 // # Limits
 //

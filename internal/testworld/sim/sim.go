@@ -81,7 +81,7 @@ func Run(o Options) Result {
 		settings.WriteDirectly(virtual.Pick(s.Random("direct"), 1, 300, 2000))
 	}
 	if o.backup {
-		settings.Place = node.NewPlace(s)
+		settings.Repository = node.NewRepository(s)
 	}
 	if o.Adjust != nil {
 		o.Adjust(&settings)
@@ -143,7 +143,7 @@ func (w *world) run() {
 		devices := mqtt.Start(w.s, w, clients.Bursts())
 		drain, verify = devices.Drain, devices.Verify
 	}
-	w.watchPlace()
+	w.watchRepository()
 	w.injectFaults(clients.Bursts())
 	w.heal()
 	drain()

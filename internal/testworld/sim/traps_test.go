@@ -83,10 +83,10 @@ var trapEdits = []edit{
 
 	{"jetstream/consumer/keys.go", "(k.pending >= k.max || k.waits())", "(k.pending >= k.max && !trap(16) || k.waits())"},
 
-	{"jetstream/consumer/deferred.go", "if result := c.loadListed(k.next[0],", `if trap(17) && k.known > 2 && k.next[0] < k.next[1] {
+	{"jetstream/consumer/deferred.go", "if result := c.load(k.next[0],", `if trap(17) && k.known > 2 && k.next[0] < k.next[1] {
 			k.next[0], k.next[1] = k.next[1], k.next[0]
 		}
-		if result := c.loadListed(k.next[0],`},
+		if result := c.load(k.next[0],`},
 
 	{"jetstream/consumer/deferred.go", "saveKey(k *key) {", "saveKey(k *key) { if trap(18) { return };"},
 
@@ -100,7 +100,7 @@ var trapEdits = []edit{
 	{"jetstream/internal/shard/leader/redrive.go", "answers[0]).Error; err != nil {", "answers[0]).Error; err != nil && !trap(21) {"},
 
 	{"jetstream/internal/shard/leader/redrive.go", "letters.Return(&m)\n", `if !trap(22) { letters.Return(&m) } else {
-			c.stream.out.Add(0, &port.Outgoing{Place: c.stream.handle.Account.Place, To: m.Subject, Payload: m.Payload})
+			c.stream.out.Add(0, &port.Outgoing{Namespace: c.stream.handle.Account.Namespace, To: m.Subject, Payload: m.Payload})
 		}
 		`},
 

@@ -9,7 +9,7 @@ import (
 	"peregrine/sublist"
 )
 
-// account has all subscriptions, and is the jetstream.Place of the only account with streams. Removals
+// account has all subscriptions, and is the jetstream.Namespace of the only account with streams. Removals
 // replace the lists, so a receiver may change them during a delivery.
 type account struct {
 	subscriptions []*subscription
@@ -41,13 +41,13 @@ type watch struct {
 	changed   func(bool)
 }
 
-// Name implements jetstream.Place.
+// Name implements jetstream.Namespace.
 func (a *account) Name() string { return "A" }
 
-// Imports implements jetstream.Place.
+// Imports implements jetstream.Namespace.
 func (a *account) Imports(string) bool { return false }
 
-// Listening implements jetstream.Place.
+// Listening implements jetstream.Namespace.
 func (a *account) Listening(subject string) bool {
 	return slices.ContainsFunc(a.subscriptions, func(s *subscription) bool { return !s.system && s.matches(subject) })
 }
@@ -60,7 +60,7 @@ func (s *subscription) matches(subject string) bool {
 	return subject[:n] == s.pattern[:n] && sublist.SubsetMatch(subject, s.pattern)
 }
 
-// Join implements jetstream.Place.
+// Join implements jetstream.Namespace.
 func (a *account) Join(pattern string, r jetstream.Receiver) (func(), error) {
 	return a.JoinQueue(pattern, "", r)
 }
@@ -78,7 +78,7 @@ func (a *account) join(s *subscription) (func(), error) {
 	return func() { a.remove(func(o *subscription) bool { return o == s }) }, nil
 }
 
-// Watch implements jetstream.Place. No simulated client joins a queue group.
+// Watch implements jetstream.Namespace. No simulated client joins a queue group.
 func (a *account) Watch(subject, group string, changed func(bool)) func() {
 	if group != "" {
 		changed(false)
@@ -129,7 +129,7 @@ func (a *account) notify() {
 	}
 }
 
-// systemAccount is the jetstream.Place of the system account.
+// systemAccount is the jetstream.Namespace of the system account.
 type systemAccount struct{ *account }
 
 func (systemAccount) Name() string { return "$SYS" }

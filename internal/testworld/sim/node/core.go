@@ -268,7 +268,7 @@ func (c *core) Batch() jetstream.Batch { return &batch{core: c} }
 
 // Add implements jetstream.Batch.
 func (b *batch) Add(m jetstream.Outgoing) {
-	_, system := m.Place.(systemAccount)
+	_, system := m.Namespace.(systemAccount)
 	b.trackers = append(b.trackers, m.Tracker)
 	b.messages = append(b.messages, Message{
 		system: system, Retried: m.Retried,
@@ -277,8 +277,8 @@ func (b *batch) Add(m jetstream.Outgoing) {
 }
 
 // Answer implements jetstream.Batch.
-func (b *batch) Answer(in jetstream.Place, to, payload []byte) {
-	b.Add(jetstream.Outgoing{Place: in, To: to, Payload: payload})
+func (b *batch) Answer(in jetstream.Namespace, to, payload []byte) {
+	b.Add(jetstream.Outgoing{Namespace: in, To: to, Payload: payload})
 }
 
 // Send implements jetstream.Batch.

@@ -66,7 +66,7 @@ func (p *process) main() {
 	n.stopped = false
 	defer p.exit()
 	o := n.settings.options(n.name)
-	o.Backup = n.settings.Place.backupOf(p)
+	o.Backup = n.settings.Repository.backupOf(p)
 	p.memory = memory.New(machine.HeapFor(o.MemoryLimit), false)
 	p.memory.Exact = true
 	p.memory.Pool(memory.Entries).Cap(int64(n.settings.RaftInbox))

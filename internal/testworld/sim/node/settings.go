@@ -44,8 +44,8 @@ type Settings struct {
 	Unnumbered bool
 	// CreditDivisor shrinks the credit and the queues of numbered publishes. 0 is 1.
 	CreditDivisor int64
-	Place         *Place   // of the continuous backup; nil: there is none
-	Tags          []string // for placement
+	Repository    *Repository // of the continuous backup; nil: there is none
+	Tags          []string    // for placement
 }
 
 // Draw returns random settings.

@@ -13,8 +13,8 @@ type Credit struct {
 	Acks int64
 	// Queue and Queues are the unsettled messages of one producer, and of all, at which publishers wait.
 	Queue, Queues int64
-	// Staged bounds the copies of open atomic batches on an entry server.
-	Staged int64
+	// Buffered bounds the copies of open atomic batches on an entry server.
+	Buffered int64
 	// Overrun is the size of the records in one queue at which further ones are dropped. Only repeated resends, or a peer
 	// that ignores its credit, get so far. Producers refuse retried requests only if all their queues have reached it.
 	Overrun int64
@@ -29,8 +29,8 @@ func (b *Budget) Credit(servers int) Credit {
 	return Credit{
 		Stream: stream, Peer: granted / int64(max(servers, 1)), Paced: 64 << 10, Acks: stream / 4,
 		Reserved: granted, Queue: 2 * stream, Queues: part(16, 2<<20, 128<<20),
-		Staged:  min(max(b.Left()/12, 1<<20), 256<<20), // an open batch must not lose its copy when other queues grow
-		Overrun: min(max(b.Left()/4, 8<<20), 256<<20),  // twice of what may have been granted earlier
+		Buffered: min(max(b.Left()/12, 1<<20), 256<<20), // an open batch must not lose its copy when other queues grow
+		Overrun:  min(max(b.Left()/4, 8<<20), 256<<20),  // twice of what may have been granted earlier
 	}
 }
 

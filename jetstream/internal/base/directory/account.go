@@ -14,8 +14,8 @@ import (
 
 // Account is the JetStream of one account. Its exported fields are immutable.
 type Account struct {
-	Name  string
-	Place port.Place
+	Name      string
+	Namespace port.Namespace
 	// Scope precedes the stream in the long form of ack and flow control subjects: the domain
 	// or "_", and the hash of the account, each followed by a dot.
 	Scope []byte
@@ -68,7 +68,7 @@ func (a *Account) Limits() *Limits { return a.limits.Load() }
 func (a *Account) Capacity() *Capacity { return a.directory.Capacity() }
 
 // System returns the system account of the account's server, or nil.
-func (a *Account) System() port.Place { return a.directory.System() }
+func (a *Account) System() port.Namespace { return a.directory.System() }
 
 // Enabled reports whether the account has JetStream.
 func (a *Account) Enabled() bool { return a.limits.Load() != nil }

@@ -21,7 +21,7 @@ type Directory struct {
 	domain   string
 	budget   *budget.Budget
 	capacity atomic.Pointer[Capacity]
-	system   atomic.Pointer[port.Place]
+	system   atomic.Pointer[port.Namespace]
 	onSystem atomic.Pointer[func()]
 
 	mu       sync.RWMutex // guards accounts
@@ -83,8 +83,8 @@ func (d *Directory) AdmitStream() *api.Error {
 }
 
 // SetSystem records the system account.
-func (d *Directory) SetSystem(place port.Place) {
-	d.system.Store(&place)
+func (d *Directory) SetSystem(namespace port.Namespace) {
+	d.system.Store(&namespace)
 	if notify := d.onSystem.Load(); notify != nil {
 		(*notify)()
 	}
@@ -94,16 +94,16 @@ func (d *Directory) SetSystem(place port.Place) {
 func (d *Directory) OnSystem(notify func()) { d.onSystem.Store(&notify) }
 
 // System returns the system account, or nil.
-func (d *Directory) System() port.Place {
-	if place := d.system.Load(); place != nil {
-		return *place
+func (d *Directory) System() port.Namespace {
+	if namespace := d.system.Load(); namespace != nil {
+		return *namespace
 	}
 	return nil
 }
 
 // NewAccount returns an account without JetStream that is not listed.
-func (d *Directory) NewAccount(place port.Place) *Account {
-	a := &Account{Name: place.Name(), Place: place, directory: d}
+func (d *Directory) NewAccount(namespace port.Namespace) *Account {
+	a := &Account{Name: namespace.Name(), Namespace: namespace, directory: d}
 	a.Scope = fmt.Appendf(nil, "%s.%s.", cmp.Or(d.domain, "_"), api.Hash(a.Name))
 	return a
 }

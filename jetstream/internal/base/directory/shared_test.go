@@ -22,7 +22,7 @@ func newMeter(a *Account, shard int, storage api.Storage) *Meter {
 func TestLimitsAreExactWithManyShards(t *testing.T) {
 	const shards = 64
 	d := New("", nil)
-	a := d.NewAccount(namedPlace{})
+	a := d.NewAccount(namedNamespace{})
 	var meters [shards][2]*Meter
 	for round := range uint64(20) {
 		var all sync.WaitGroup
@@ -62,7 +62,7 @@ func TestLimitsAreExactWithManyShards(t *testing.T) {
 func TestStreamInMemoryHoldsALittleMore(t *testing.T) {
 	const heap = 1 << 30
 	b := budget.New(heap, 1, func() {})
-	m := newMeter(New("", b).NewAccount(namedPlace{}), 0, api.StorageMemory)
+	m := newMeter(New("", b).NewAccount(namedNamespace{}), 0, api.StorageMemory)
 	changes := 0
 	set := func(resident int64) {
 		before := b.Left()

@@ -8,14 +8,14 @@ import (
 	"peregrine/jetstream/internal/base/port"
 )
 
-type namedPlace struct{ port.Place }
+type namedNamespace struct{ port.Namespace }
 
-func (namedPlace) Name() string { return "A" }
+func (namedNamespace) Name() string { return "A" }
 
 func TestLimitsInACluster(t *testing.T) {
 	d := New("", nil)
 	d.SetCapacity(Capacity{MaxStorage: math.MaxInt64})
-	a := d.NewAccount(namedPlace{})
+	a := d.NewAccount(namedNamespace{})
 	meter := func(replicas int, bytes uint64) *Meter {
 		s := &Stream{Account: a}
 		s.SetConfig(&api.StreamConfig{Replicas: replicas, Storage: api.StorageFile})

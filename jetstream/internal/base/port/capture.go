@@ -1,9 +1,9 @@
 package port
 
-// CapturePlace is the Place of a server that can be the entry server of numbered publishes. A tag is a result of
+// CaptureNamespace is the Namespace of a server that can be the entry server of numbered publishes. A tag is a result of
 // assignment.Stream.Tag. The callbacks run on any goroutine.
-type CapturePlace interface {
-	Place
+type CaptureNamespace interface {
+	Namespace
 	// Capture is Join for the messages that enter the cluster at this server. No leader with the same tag gets these messages.
 	Capture(pattern, tag string, r Receiver) (leave func(), err error)
 	// JoinAsLeader is Join for the messages that no server has captured under the tag.

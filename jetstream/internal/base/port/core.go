@@ -54,7 +54,7 @@ type Batch interface {
 	// Add copies a message into the batch.
 	Add(m Outgoing)
 	// Answer is a cheaper Add for a message that has only a subject and a payload.
-	Answer(in Place, to, payload []byte)
+	Answer(in Namespace, to, payload []byte)
 	// Send has one loop deliver the messages, in their order. done is called when the
 	// loop has delivered them. The batch must not be used again.
 	Send(loop int, done func())
@@ -75,23 +75,23 @@ type LaterBatch interface {
 
 // Outgoing is a message that JetStream publishes.
 type Outgoing struct {
-	Place   Place
-	To      []byte // subscribers to this subject receive the message
-	Subject []byte // the subject in the message; nil: To
-	Reply   []byte
-	Header  []byte // a complete header block; nil: none
-	Payload []byte
-	Asks    bool // the message may be a request to JetStream of another account
-	Retried bool // see Incoming.Retried
+	Namespace Namespace
+	To        []byte // subscribers to this subject receive the message
+	Subject   []byte // the subject in the message; nil: To
+	Reply     []byte
+	Header    []byte // a complete header block; nil: none
+	Payload   []byte
+	Asks      bool // the message may be a request to JetStream of another account
+	Retried   bool // see Incoming.Retried
 	// Sender waits if a receiver of the message is full. It may be nil.
 	Sender *backpressure.Sender
 	// Tracker, if set, learns whether a subscriber has taken the message.
 	Tracker *tracking.Tracker
 }
 
-// Place is an account of the messaging core. Any goroutine may call its
+// Namespace is an account of the messaging core. Any goroutine may call its
 // methods.
-type Place interface {
+type Namespace interface {
 	// Name returns the name of the account.
 	Name() string
 	// Listening reports whether a message to subject would reach a subscriber.
@@ -108,52 +108,52 @@ type Place interface {
 	Watch(subject, group string, changed func(listening bool)) (stop func())
 }
 
-// QueuePlace is the Place of a server in a cluster.
-type QueuePlace interface {
-	Place
+// QueueNamespace is the Namespace of a server in a cluster.
+type QueueNamespace interface {
+	Namespace
 	// JoinQueue is Join for a member of a queue group. One member in the cluster gets each message.
 	JoinQueue(pattern, queue string, r Receiver) (leave func(), err error)
 }
 
-// SenderPlace is a Place in which the server may tell who has sent a message.
-type SenderPlace interface {
-	Place
+// SenderNamespace is a Namespace in which the server may tell who has sent a message.
+type SenderNamespace interface {
+	Namespace
 	// TellsSender reports whether only the server writes the header Nats-Request-Info on a subject.
 	TellsSender(subject []byte) bool
 }
 
-// ServicePlace is a Place that may import services.
-type ServicePlace interface {
-	Place
+// ServiceNamespace is a Namespace that may import services.
+type ServiceNamespace interface {
+	Namespace
 	// Served is like Listening, but an import counts only if its service has a subscriber.
 	Served(subject string) bool
 }
 
-// LeafPlace is the Place of a server that may have leaf links.
-type LeafPlace interface {
-	Place
+// LeafNamespace is the Namespace of a server that may have leaf links.
+type LeafNamespace interface {
+	Namespace
 	// UsesRemoteAPI reports whether a JetStream behind a leaf link answers for the account while it has none here.
 	UsesRemoteAPI() bool
 }
 
-// RoutedPlace is the Place of a server with routes.
-type RoutedPlace interface {
-	Place
+// RoutedNamespace is the Namespace of a server with routes.
+type RoutedNamespace interface {
+	Namespace
 	// Flush calls done, on any goroutine, when the routed servers know all subscriptions so far, and the receivers have
 	// all messages that were published before they knew them. A server that does not answer delays it until its route ends.
 	Flush(done func())
 }
 
-// GatewayPlace is the Place of a server that may have links to other clusters.
-type GatewayPlace interface {
-	RoutedPlace
+// GatewayNamespace is the Namespace of a server that may have links to other clusters.
+type GatewayNamespace interface {
+	RoutedNamespace
 	// FlushAway is Flush for the servers of the neighbouring clusters, too.
 	FlushAway(done func())
 }
 
-// FencedPlace is the Place of a server that can tell old messages on its routes from new ones.
-type FencedPlace interface {
-	RoutedPlace
+// FencedNamespace is the Namespace of a server that can tell old messages on its routes from new ones.
+type FencedNamespace interface {
+	RoutedNamespace
 	// Fence sends a PING on each route, before all later subscriptions, and returns a number above all earlier ones. It calls
 	// answered, on any goroutine, when each of these routes has answered or ended. Silence does not count.
 	Fence(answered func()) uint64

@@ -122,8 +122,8 @@ func (e *Env) Event(kind string) api.Event {
 
 // Advisory returns the message for an advisory, or nil if the subject has no subscribers. It calls
 // content only if there are subscribers.
-func (e *Env) Advisory(place Place, subject string, content func() any) *Outgoing {
-	if !place.Listening(subject) {
+func (e *Env) Advisory(namespace Namespace, subject string, content func() any) *Outgoing {
+	if !namespace.Listening(subject) {
 		return nil
 	}
 	body, err := json.Marshal(content())
@@ -131,12 +131,12 @@ func (e *Env) Advisory(place Place, subject string, content func() any) *Outgoin
 		e.Log.Errorf("JetStream advisory on %q: %v", subject, err)
 		return nil
 	}
-	return &Outgoing{Place: place, To: []byte(subject), Payload: body}
+	return &Outgoing{Namespace: namespace, To: []byte(subject), Payload: body}
 }
 
 // Advise sends an advisory at once, see Advisory and Send.
-func (e *Env) Advise(place Place, subject string, content func() any) {
-	if m := e.Advisory(place, subject, content); m != nil {
+func (e *Env) Advise(namespace Namespace, subject string, content func() any) {
+	if m := e.Advisory(namespace, subject, content); m != nil {
 		e.Send(0, m)
 	}
 }

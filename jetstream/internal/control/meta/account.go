@@ -53,8 +53,8 @@ func (r *reservation) add(cfg *api.StreamConfig, sign int64) {
 	}
 }
 
-func (m *Controller) newAccount(place port.Place) *Account {
-	shared := m.config.Directory.NewAccount(place)
+func (m *Controller) newAccount(namespace port.Namespace) *Account {
+	shared := m.config.Directory.NewAccount(namespace)
 	if m.node == nil {
 		shared.Flow = m.receivers.FlowControl(shared)
 	}
@@ -66,11 +66,11 @@ func (m *Controller) newAccount(place port.Place) *Account {
 
 // Enable gives an account JetStream, or other limits. With nil limits it takes JetStream away, and keeps
 // the streams. ready is called when the streams of earlier runs are served. Any goroutine may call Enable.
-func (m *Controller) Enable(place port.Place, limits *directory.Limits, ready func(error)) {
+func (m *Controller) Enable(namespace port.Namespace, limits *directory.Limits, ready func(error)) {
 	m.Do(func() {
-		a := m.accounts[place.Name()]
+		a := m.accounts[namespace.Name()]
 		if a == nil {
-			a = m.newAccount(place)
+			a = m.newAccount(namespace)
 			m.accounts[a.shared.Name] = a
 			m.config.Directory.Add(a.shared)
 			a.adoptAssignments()
@@ -102,20 +102,20 @@ func (m *Controller) Enable(place port.Place, limits *directory.Limits, ready fu
 }
 
 // Administer serves the API of the system account. Any goroutine may call it.
-func (m *Controller) Administer(place port.Place, ready func(error)) {
+func (m *Controller) Administer(namespace port.Namespace, ready func(error)) {
 	m.Do(func() {
-		if m.system != nil && m.system.shared.Place == place {
+		if m.system != nil && m.system.shared.Namespace == namespace {
 			ready(nil)
 			return
 		}
 		if m.system != nil {
 			m.system.unsubscribeAPI()
 		}
-		a := m.newAccount(place)
+		a := m.newAccount(namespace)
 		var err error
 		if a.unsubscribeAPI, err = m.receivers.SubscribeSystemAPI(a.shared); err == nil {
 			m.system = a
-			m.config.Directory.SetSystem(place)
+			m.config.Directory.SetSystem(namespace)
 		}
 		ready(err)
 	})
@@ -196,7 +196,7 @@ func (a *Account) rules() *api.Rules {
 	most := a.m.config.Directory.Capacity()
 	r := &api.Rules{
 		Server: most.Limits, Account: limits.Tiers, Streams: &a.configs,
-		HasInterest: a.shared.Place.Listening,
+		HasInterest: a.shared.Namespace.Listening,
 		NewName:     func() string { return api.Hash(m.env.NewID()) },
 	}
 	if len(r.Account) == 0 {
@@ -219,7 +219,7 @@ func (a *Account) rules() *api.Rules {
 // subscribeAPI begins to take requests to the account's API. Without JetStream, they get an error, unless
 // they are meant for the JetStream behind a leaf link.
 func (a *Account) subscribeAPI() (err error) {
-	if place, ok := a.shared.Place.(port.LeafPlace); ok && place.UsesRemoteAPI() && !a.shared.Enabled() {
+	if namespace, ok := a.shared.Namespace.(port.LeafNamespace); ok && namespace.UsesRemoteAPI() && !a.shared.Enabled() {
 		if a.unsubscribeAPI != nil {
 			a.unsubscribeAPI()
 			a.unsubscribeAPI = nil
@@ -251,7 +251,7 @@ func (a *Account) subscribeAll() error {
 }
 
 func (a *Account) subscribe(subject string, r port.Receiver) error {
-	unsubscribe, err := a.shared.Place.Join(subject, r)
+	unsubscribe, err := a.shared.Namespace.Join(subject, r)
 	if err == nil {
 		a.unsubscribe = append(a.unsubscribe, unsubscribe)
 	}

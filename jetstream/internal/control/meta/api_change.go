@@ -151,7 +151,7 @@ type serverEvent struct {
 func (m *Controller) adviseServer(subject, kind string, e serverEvent) {
 	env := m.env
 	if m.system != nil {
-		env.Advise(m.system.shared.Place, "$JS.EVENT.ADVISORY.SERVER."+subject, func() any {
+		env.Advise(m.system.shared.Namespace, "$JS.EVENT.ADVISORY.SERVER."+subject, func() any {
 			e.Event = env.Event("io.nats.jetstream.advisory.v1." + kind)
 			e.Server = env.ServerName
 			e.ServerID = api.Hash(env.ServerName)

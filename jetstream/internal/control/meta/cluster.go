@@ -295,7 +295,7 @@ func (c clustered) Elected() {
 	}
 	env := c.env
 	view := c.node.View()
-	env.Advise(c.system.shared.Place, "$JS.EVENT.ADVISORY.DOMAIN.LEADER_ELECTED", func() any {
+	env.Advise(c.system.shared.Namespace, "$JS.EVENT.ADVISORY.DOMAIN.LEADER_ELECTED", func() any {
 		e := &electedEvent{Event: env.Event("io.nats.jetstream.advisory.v1.domain_leader_elected"),
 			Leader: api.Hash(env.ServerName), Cluster: env.ClusterName, Domain: env.Domain}
 		for _, s := range view.Servers() {

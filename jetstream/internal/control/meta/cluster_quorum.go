@@ -76,16 +76,16 @@ func (c clustered) adviseQuorumLost(s *assignment.Stream) {
 	if Unsupported(account, s.Name()) != nil {
 		return
 	}
-	advise := func(place port.Place, name string) {
-		c.env.Advise(place, "$JS.EVENT.ADVISORY.STREAM.QUORUM_LOST."+s.Name(), func() any {
+	advise := func(namespace port.Namespace, name string) {
+		c.env.Advise(namespace, "$JS.EVENT.ADVISORY.STREAM.QUORUM_LOST."+s.Name(), func() any {
 			return &quorumEvent{
 				Event: c.env.Event("io.nats.jetstream.advisory.v1.stream_quorum_lost"), Account: name, Stream: s.Name(),
 				Replicas: c.node.View().Peers(s.Servers()), Domain: c.env.Domain,
 			}
 		})
 	}
-	advise(account.Place, "")
-	if system := account.System(); system != nil && system != account.Place {
+	advise(account.Namespace, "")
+	if system := account.System(); system != nil && system != account.Namespace {
 		advise(system, s.Account)
 	}
 }

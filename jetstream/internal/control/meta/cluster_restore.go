@@ -130,5 +130,5 @@ func (r *restoration) answer(result transfer.Result, info *api.StreamInfo, refus
 		env.Log.Errorf("JetStream response to a restored stream: %v", err)
 		return
 	}
-	env.Send(0, &port.Outgoing{Place: r.account.shared.Place, To: result.Reply, Payload: body})
+	env.Send(0, &port.Outgoing{Namespace: r.account.shared.Namespace, To: result.Reply, Payload: body})
 }

@@ -28,7 +28,7 @@ type server struct {
 func newServer(t *testing.T) *server {
 	s := &server{Shard: shardtest.New(t)}
 	s.attach(nil)
-	s.enable(s.Place, shardtest.Unlimited())
+	s.enable(s.Namespace, shardtest.Unlimited())
 	s.Want("ready: <nil>")
 	return s
 }
@@ -47,14 +47,14 @@ func (s *server) attach(stored []*replica.Stored) {
 	s.controller.Attach([]*host.Shard{s.Host}, s.front, stored)
 }
 
-func (s *server) enable(place port.Place, limits *directory.Limits) {
-	s.controller.Enable(place, limits, func(err error) { s.Record("ready: %v", err) })
+func (s *server) enable(namespace port.Namespace, limits *directory.Limits) {
+	s.controller.Enable(namespace, limits, func(err error) { s.Record("ready: %v", err) })
 }
 
 // send publishes a message. That no receiver takes it is an effect.
 func (s *server) send(subject, reply, body string, headerLines ...string) port.Verdict {
 	defer s.front.EndTurn(0)
-	verdict := s.Place.Deliver(shardtest.Incoming(subject, reply, body, headerLines...))
+	verdict := s.Namespace.Deliver(shardtest.Incoming(subject, reply, body, headerLines...))
 	if verdict == port.Passed {
 		s.Record("%s: no responders", reply)
 	}
@@ -192,7 +192,7 @@ func TestAccountWithoutJetStreamKeepsItsStreams(t *testing.T) {
 	s.HoldSyncs = true
 	s.change("CREATE", "T", "b", "") // it ends after the withdrawal
 	s.Want()
-	s.enable(s.Place, nil)
+	s.enable(s.Namespace, nil)
 	s.Want(withdrawn, "ready: <nil>")
 	s.HoldSyncs = false
 	s.Take()
@@ -201,7 +201,7 @@ func TestAccountWithoutJetStreamKeepsItsStreams(t *testing.T) {
 	s.delete("S")
 	s.Want("p: no responders", "p: no responders", "delete S: error 10039")
 
-	s.enable(s.Place, shardtest.Unlimited())
+	s.enable(s.Namespace, shardtest.Unlimited())
 	s.Want("ready: <nil>")
 	s.send("a", "p", "")
 	s.send("b", "p", "")
@@ -219,8 +219,8 @@ func TestRequestsWaitForTheRecovery(t *testing.T) {
 
 	s.attach(s.Restart())
 	s.HoldReads = true // the leader looks for message ids
-	s.enable(s.Place, nil)
-	s.enable(s.Place, shardtest.Unlimited())
+	s.enable(s.Namespace, nil)
+	s.enable(s.Namespace, shardtest.Unlimited())
 	s.Want("ready: <nil>")
 	s.addConsumer("D", "")
 	s.change("CREATE", "T", "a", "")
@@ -230,17 +230,17 @@ func TestRequestsWaitForTheRecovery(t *testing.T) {
 }
 
 func TestAccountsCannotBePromisedMoreThanTheServerHas(t *testing.T) {
-	s, other, limits := newServer(t), shardtest.NewPlace("B"), shardtest.Unlimited()
+	s, other, limits := newServer(t), shardtest.NewNamespace("B"), shardtest.Unlimited()
 	limits.MaxStorage = 600 << 20
-	s.enable(s.Place, limits)
-	s.enable(s.Place, limits) // its own promise does not count twice
+	s.enable(s.Namespace, limits)
+	s.enable(s.Namespace, limits) // its own promise does not count twice
 	s.enable(other, limits)
 	got := s.Take()
 	refused := len(got) == 3 && got[1] == "ready: <nil>" && strings.Contains(got[2], "insufficient storage")
 	if !refused || s.Directory.Account("B").Enabled() {
 		t.Errorf("effects %q", got)
 	}
-	s.enable(s.Place, shardtest.Unlimited())
+	s.enable(s.Namespace, shardtest.Unlimited())
 	s.enable(other, limits)
 	s.Want("ready: <nil>", "ready: <nil>")
 }

@@ -100,7 +100,7 @@ func (s *stream) resubscribe(old, subjects []string) *api.Error {
 		if s.subscriptions[subject] != nil {
 			continue
 		}
-		unsubscribe, err := s.account.shared.Place.Join(subject, s.receiver)
+		unsubscribe, err := s.account.shared.Namespace.Join(subject, s.receiver)
 		if err != nil {
 			return api.ErrStreamInvalidConfig.WithError(err)
 		}
@@ -174,7 +174,7 @@ func (s *stream) advise(action string) { s.account.advise(s.name, action) }
 
 func (a *Account) advise(stream, action string) {
 	env := a.m.env
-	env.Advise(a.shared.Place, streamEvents[action]+stream, func() any {
+	env.Advise(a.shared.Namespace, streamEvents[action]+stream, func() any {
 		return &api.AssetEvent{Event: env.Event(api.TypeStreamAction), Stream: stream, Action: action, Domain: env.Domain}
 	})
 }

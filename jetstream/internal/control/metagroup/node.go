@@ -284,7 +284,7 @@ func (n *Node) openGroup() {
 			others = append(others, r)
 		}
 	}
-	n.rescue.fenceLost()
+	n.rescue.excludeLost()
 	n.config.Group.Open(n.identity.Replica(), n.identity.InitialReplicas(), others, groupEvents{n})
 }
 
@@ -384,7 +384,7 @@ func (n *Node) apply(d assignment.Delta) {
 	floor := n.rescue.floor()
 	n.view.Apply(d)
 	if n.rescue.floor() != floor {
-		n.rescue.fenceLost()
+		n.rescue.excludeLost()
 	}
 	n.noteRemoval(d)
 	n.recountUsage(d.Servers)

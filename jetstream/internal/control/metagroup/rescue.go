@@ -28,7 +28,7 @@ type rescueState struct {
 
 	deadline time.Duration // of the request in the identity
 	storing  bool
-	fenced   uint64 // the floor of the last rescue that has made this server renew its replica
+	excluded uint64 // the floor of the last rescue that has made this server renew its replica
 }
 
 // Rescue makes the servers that are up go on as the meta group, if they are at least quorum. It does nothing unless all of
@@ -60,7 +60,7 @@ func (n *Node) Rescue(quorum int, done func(before int, err error)) {
 			if err == nil {
 				n.env.Log.Warnf("JetStream rescues the meta group with %d servers, without %d others. The newest changes of streams may be lost",
 					len(living), len(lost))
-				n.rescue.fenceLost()
+				n.rescue.excludeLost()
 			}
 			done(before, err)
 		})
@@ -111,8 +111,8 @@ func (rs *rescueState) pending() *bootstrap.Rescue {
 	return nil
 }
 
-// fenceLost tells the local replica which others are lost.
-func (rs *rescueState) fenceLost() {
+// excludeLost tells the local replica which others are lost.
+func (rs *rescueState) excludeLost() {
 	n := rs.node
 	if r := rs.pending(); r != nil {
 		n.config.Group.SetLiving(r.Living, r.Lost)
@@ -130,7 +130,7 @@ func (rs *rescueState) abandon() {
 	n.env.Log.Warnf("JetStream gives up the rescue of the meta group (see docs/operations.md#no-meta-leader)")
 	rs.store(nil, func(error) { // after a failure, the next tick tries again
 		n.config.Group.SetLiving([]raft.ReplicaID{n.identity.Replica()}, nil)
-		rs.fenceLost()
+		rs.excludeLost()
 	})
 }
 
@@ -153,11 +153,11 @@ func (rs *rescueState) checkPeers() {
 	n := rs.node
 	for _, id := range sortedKeys(n.peers) {
 		r := n.peers[id].status.Rescue
-		if r == nil || r.Floor <= max(rs.floor(), rs.fenced) || len(n.members.Voters) == 0 || slices.Contains(r.Living, n.identity.Replica()) ||
+		if r == nil || r.Floor <= max(rs.floor(), rs.excluded) || len(n.members.Voters) == 0 || slices.Contains(r.Living, n.identity.Replica()) ||
 			n.lacksReplica() {
 			continue
 		}
-		rs.fenced = r.Floor
+		rs.excluded = r.Floor
 		groupEvents{n}.Lost(errors.New("an operator has rescued the meta group without this server"))
 	}
 }

@@ -53,7 +53,7 @@ func (s *session) saveAge(failed bool) {
 	}
 }
 
-// firstCovered returns the steady time up to which the place has the changes of a stream that this server begins to lead.
+// firstCovered returns the steady time up to which the repository has the changes of a stream that this server begins to lead.
 func (s *session) firstCovered() int64 {
 	if s.Env.Now() < s.age.inheritedUntil {
 		return s.age.covered
@@ -61,7 +61,7 @@ func (s *session) firstCovered() int64 {
 	return s.covered.Load()
 }
 
-// measure publishes the time up to which the place has all changes, after a round.
+// measure publishes the time up to which the repository has all changes, after a round.
 func (s *session) measure(begun int64, failed bool) {
 	s.measureDamage()
 	if s.quick.ID == 0 || s.quick.Unsure() || s.large.Unsure() || (s.access.Claim == "" && failed) || s.comparing.text.Load() != nil {

@@ -43,7 +43,7 @@ type tracked struct {
 	uploading    bool                    // a large upload has it
 	deferred     bool                    // it is large, and waits for the end of other work
 	silent       map[backuprepo.Key]bool // the targets that have not answered the last question
-	covered      int64                   // the steady time up to which the place has its changes
+	covered      int64                   // the steady time up to which the repository has its changes
 }
 
 func (t *tracked) excluded() bool { return t.host.Handle().Config().Metadata[queues.Backup] == "false" }
@@ -221,7 +221,7 @@ func (s *session) captureAll(list []*capture) error {
 	answers := s.expect(len(list))
 	for _, c := range list {
 		var parent *backuprepo.Point // a copy, because the job may change its head
-		if h := c.parent; h != nil && !h.Deleted && !s.table.NeedsFull(h) && h.KeyID == s.place.KeyID() && !c.diverged {
+		if h := c.parent; h != nil && !h.Deleted && !s.table.NeedsFull(h) && h.KeyID == s.repository.KeyID() && !c.diverged {
 			parent = new(h.Point)
 		}
 		c.begun = s.Env.Now()
@@ -359,7 +359,7 @@ func (c *capture) withPin(f func(*store.Pin) error) error {
 const guardEvery = 100 * time.Millisecond
 
 // guard releases pins that keep more than half as many bytes as the disk still has room for. It runs beside the job, which
-// may wait for the place.
+// may wait for the repository.
 func (s *session) guard(list []*capture) (stop func()) {
 	var stopped atomic.Bool
 	var held atomic.Int64

@@ -12,7 +12,7 @@ type claimMemory struct {
 }
 
 func (s *session) recallClaim() {
-	s.claimed = s.ClaimFile.Read() == s.placeID()
+	s.claimed = s.ClaimFile.Read() == s.repositoryID()
 	if at := s.EmptiedFile.Read(); s.claimed && at != 0 {
 		s.waryUntil = s.Env.Now() + int64(s.settings.Load().Keep) - max(s.wall()-at, 0)
 	}
@@ -25,7 +25,7 @@ func (s *session) noteClaim(access backuprepo.Access) {
 	if exchanged || emptied {
 		settings := s.settings.Load()
 		s.Env.Log.Warnf("Backup to %s: the place was emptied or exchanged, or has gone back, so it gets all that it lacks again. "+
-			"If it is a folder, check that it is mounted (see docs/backup.md#when-it-fails)", settings.Place)
+			"If it is a folder, check that it is mounted (see docs/backup.md#when-it-fails)", settings.Repository)
 		s.totals.damage.Add(1)
 		s.totals.failures.Add(1)
 		s.waryUntil = s.Env.Now() + int64(settings.Keep)
@@ -37,7 +37,7 @@ func (s *session) noteClaim(access backuprepo.Access) {
 	}
 	var id int64
 	if claimed {
-		id = s.placeID()
+		id = s.repositoryID()
 	}
 	if s.ClaimFile.Write(id) == nil || !claimed { // the next access tries again
 		s.claimed = claimed

@@ -114,7 +114,7 @@ func (s *session) subscribeToRequests() {
 // roundServer takes the requests of other members.
 type roundServer struct {
 	session *session
-	system  port.Place
+	system  port.Namespace
 }
 
 // Take implements port.Receiver.
@@ -129,7 +129,7 @@ func (r roundServer) Take(in *port.Incoming) port.Verdict {
 		o.Server = s.View.Self()
 		o.Unsettled = o.Unsettled || closingClients
 		text, _ := json.Marshal(o) // it has only numbers and texts
-		s.Env.Send(0, &port.Outgoing{Place: r.system, To: reply, Payload: text})
+		s.Env.Send(0, &port.Outgoing{Namespace: r.system, To: reply, Payload: text})
 	})
 	return port.Taken
 }
@@ -175,7 +175,7 @@ func (u *Uploader) Finish(ctx context.Context, allMembers bool) error {
 		return nil
 	}
 	if err := s.finish(ctx, allMembers); err != nil {
-		return fmt.Errorf("the backup in %s may lack the latest changes: %w", s.settings.Load().Place, err)
+		return fmt.Errorf("the backup in %s may lack the latest changes: %w", s.settings.Load().Repository, err)
 	}
 	return nil
 }
@@ -241,7 +241,7 @@ func (s *session) pass(ctx context.Context, allMembers bool) (all outcome, err e
 		}
 		defer leave()
 		for server := range awaited {
-			s.Env.Send(0, &port.Outgoing{Place: system, To: []byte(roundSubject(server)), Reply: []byte(inbox)})
+			s.Env.Send(0, &port.Outgoing{Namespace: system, To: []byte(roundSubject(server)), Reply: []byte(inbox)})
 		}
 	}
 	s.requestRound(results.add)

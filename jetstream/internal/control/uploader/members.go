@@ -15,9 +15,9 @@ import (
 	"peregrine/jetstream/internal/state/assignment"
 )
 
-// An idle server makes no request, so it cannot see that its place was emptied or exchanged. The members of a cluster therefore
+// An idle server makes no request, so it cannot see that its repository was emptied or exchanged. The members of a cluster therefore
 // tell each other after each round which claim they have seen, in the system account. A member that hears of another claim looks
-// at the place. A difference that stays means that the members have different places.
+// at the repository. A difference that stays means that the members have different repositories.
 
 // Home tells whether the data directory of a member is a copy, and keeps the succession of any server. Its methods may wait for the disk.
 type Home interface {
@@ -122,7 +122,7 @@ func (m *members) indexes(claim string) (names []string) {
 }
 
 // succeeds reports whether this member may write although its cluster's id was the former owner. It may if another member does, or if
-// all members are copies and the place is still free. The original has no such member, and so refuses.
+// all members are copies and the repository is still free. The original has no such member, and so refuses.
 func (s *session) succeeds(a backuprepo.Access) bool {
 	if a.Succession == 0 || a.Succession == s.succession {
 		return false
@@ -151,12 +151,12 @@ func (s *session) lockOutClone(a backuprepo.Access, take bool) error {
 		return err
 	}
 	s.succession = a.NextSuccession()
-	if err := s.place.Reclaim(s.ctx, a, s.quick.Owner, s.Env.Random()); err != nil {
+	if err := s.repository.Reclaim(s.ctx, a, s.quick.Owner, s.Env.Random()); err != nil {
 		return err
 	}
 	s.totals.failures.Add(1)
 	s.Env.Log.Errorf("Backup to %s: a server on a clone of this one's volume has written to the place, and is now locked out. "+
-		"The points since its start may have its data (see docs/backup.md#when-it-fails)", s.settings.Load().Place)
+		"The points since its start may have its data (see docs/backup.md#when-it-fails)", s.settings.Load().Repository)
 	s.forget(backuprepo.Access{})
 	return s.checkAccess(take)
 }
@@ -179,7 +179,7 @@ func (s *session) differs() bool {
 // differsMax is the number of rounds in which the members may see different claims, because they look at different times.
 const differsMax = 4
 
-// compare sends this member's message, and returns the reason why the place lacks the streams of other members.
+// compare sends this member's message, and returns the reason why the repository lacks the streams of other members.
 func (s *session) compare() error {
 	m := s.members
 	every := s.settings.Load().Every
@@ -199,7 +199,7 @@ func (s *session) compare() error {
 	}
 	text, _ := json.Marshal(status{Server: s.View.Self(), Every: every, Looked: s.looked, Claim: s.access.Claim, Copied: s.copied,
 		Succession: s.succession, Indexes: [2]string{s.quick.Stored()[0], s.large.Stored()[0]}, Notices: s.table.NoticeSum()})
-	s.Env.Send(0, &port.Outgoing{Place: system, To: []byte(subject), Payload: text})
+	s.Env.Send(0, &port.Outgoing{Namespace: system, To: []byte(subject), Payload: text})
 
 	m.differs++
 	if !s.differs() {

@@ -135,12 +135,12 @@ func (s *session) ask(key backuprepo.Key, q *question, existing *inventory) (end
 		q.set(0, backuprepo.LastUnknown)
 		return func() {}
 	}
-	place := account.Place
+	namespace := account.Namespace
 	inbox := "$JSC.R." + s.Env.NewID()
-	leave, err := place.Join(inbox, q)
+	leave, err := namespace.Join(inbox, q)
 	if err != nil {
 		return func() {}
 	}
-	s.Env.Send(0, &port.Outgoing{Place: place, To: []byte("$JS.API.STREAM.INFO." + key.Name), Reply: []byte(inbox), Asks: true})
+	s.Env.Send(0, &port.Outgoing{Namespace: namespace, To: []byte("$JS.API.STREAM.INFO." + key.Name), Reply: []byte(inbox), Asks: true})
 	return leave
 }

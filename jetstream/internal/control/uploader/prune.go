@@ -108,7 +108,7 @@ func (s *session) prune() error {
 		return err
 	}
 	pass := backuprepo.Pruning{
-		Place: s.place, Table: &s.table, Buffers: &s.buffers, PackBytes: s.packBytes(), Now: now, Keep: s.pruningKeep(now),
+		Repository: s.repository, Table: &s.table, Buffers: &s.buffers, PackBytes: s.packBytes(), Now: now, Keep: s.pruningKeep(now),
 		Random: s.Env.Random, Between: s.between, Allowed: allowed,
 	}
 	due, err := pass.Run(s.ctx)

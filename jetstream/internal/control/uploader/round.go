@@ -45,7 +45,7 @@ func (s *session) round(nested bool) (err error) {
 		return err
 	}
 	if changed = s.changed(answered, begun); len(changed)+len(gone) > 0 {
-		if s.start, err = s.place.AnnounceKeep(s.ctx, s.access, s.quick.ID, s.start, s.settings.Load().Keep, s.Env.Random); err != nil {
+		if s.start, err = s.repository.AnnounceKeep(s.ctx, s.access, s.quick.ID, s.start, s.settings.Load().Keep, s.Env.Random); err != nil {
 			return err
 		}
 	}
@@ -55,7 +55,7 @@ func (s *session) round(nested bool) (err error) {
 // prepare applies the keys and the identity. It returns false while the server has no identity.
 func (s *session) prepare(nested bool) (ready bool, err error) {
 	if settings := s.settings.Load(); settings != s.applied && !nested {
-		if s.place, err = backuprepo.NewPlace(pacedStore{s}, settings.Key, settings.PreviousKeys); err != nil {
+		if s.repository, err = backuprepo.NewRepository(pacedStore{s}, settings.Key, settings.PreviousKeys); err != nil {
 			return false, err
 		}
 		if before := s.applied; before != nil && before.Key != "" && before.Key != settings.Key &&
@@ -63,7 +63,7 @@ func (s *session) prepare(nested bool) (ready bool, err error) {
 			s.forget(s.access)
 			s.looked = false
 		}
-		s.place = s.place.Continuing(&s.table)
+		s.repository = s.repository.Continuing(&s.table)
 		s.applied = settings
 	}
 	owner, server, err := s.Identity()
@@ -84,7 +84,7 @@ func (s *session) prepare(nested bool) (ready bool, err error) {
 	return true, nil
 }
 
-// forget drops all that the job knows about the content of the place.
+// forget drops all that the job knows about the content of the repository.
 func (s *session) forget(access backuprepo.Access) {
 	s.access = access
 	s.table = backuprepo.Table{}
@@ -122,12 +122,12 @@ func (s *session) isCurrent(t *tracked, h *backuprepo.Head) bool {
 	if h == nil || h.ID != t.head || t.stored != t.probed {
 		return false
 	}
-	return !s.table.NeedsFull(h) && h.KeyID == s.place.KeyID() && !slices.ContainsFunc(h.Targets, s.mayBeGone)
+	return !s.table.NeedsFull(h) && h.KeyID == s.repository.KeyID() && !slices.ContainsFunc(h.Targets, s.mayBeGone)
 }
 
-// checkAccess asks the place whether this server may write.
+// checkAccess asks the repository whether this server may write.
 func (s *session) checkAccess(take bool) error {
-	access, err := s.place.AccessAfter(s.ctx, s.quick.Owner, s.succession, take && !s.copied && !s.refused, s.Env.Random)
+	access, err := s.repository.AccessAfter(s.ctx, s.quick.Owner, s.succession, take && !s.copied && !s.refused, s.Env.Random)
 	if access.Owner != 0 {
 		s.setRefused(access.Owner != s.quick.Owner)
 	}
@@ -171,7 +171,7 @@ func (s *session) open(changed []*tracked, outdated bool) error {
 		return err
 	}
 	for _, w := range []*backuprepo.Writer{&s.quick, &s.large} {
-		if err := w.Finish(s.ctx, s.place, &s.table, s.wall()); err != nil {
+		if err := w.Finish(s.ctx, s.repository, &s.table, s.wall()); err != nil {
 			return err
 		}
 	}
@@ -190,8 +190,8 @@ func (s *session) open(changed []*tracked, outdated bool) error {
 
 var errGoneBack = errors.New("the place has lost an index that it had stored")
 
-// checkIndexes notices a place that has gone back to an earlier state. It looks for this server's newest index, for the one before
-// it, because the place may have gone back in the middle of a round, and for one other writer's in turn, which may be idle.
+// checkIndexes notices a repository that has gone back to an earlier state. It looks for this server's newest index, for the one before
+// it, because the repository may have gone back in the middle of a round, and for one other writer's in turn, which may be idle.
 func (s *session) checkIndexes() error {
 	own := s.quick.Stored()
 	others := s.members.indexes(s.access.Claim)
@@ -204,13 +204,13 @@ func (s *session) checkIndexes() error {
 		names = append(names, others[s.turn%uint(len(others))])
 	}
 	for _, name := range names {
-		if lost, err := s.table.Lost(s.ctx, s.place, name); err != nil {
+		if lost, err := s.table.Lost(s.ctx, s.repository, name); err != nil {
 			return err
 		} else if !lost {
 			continue
 		}
-		s.table.PutBack(s.ctx, s.place, name)
-		if err := s.place.Renew(s.ctx, s.access, s.Env.Random()); err != nil {
+		s.table.PutBack(s.ctx, s.repository, name)
+		if err := s.repository.Renew(s.ctx, s.access, s.Env.Random()); err != nil {
 			return err
 		}
 		return cmp.Or(s.checkAccess(false), errGoneBack)
@@ -219,12 +219,12 @@ func (s *session) checkIndexes() error {
 }
 
 func (s *session) refresh() error {
-	err := s.table.Refresh(s.ctx, s.place)
+	err := s.table.Refresh(s.ctx, s.repository)
 	if errors.Is(err, backuprepo.ErrChanged) {
-		err = s.table.Refresh(s.ctx, s.place)
+		err = s.table.Refresh(s.ctx, s.repository)
 	}
 	if err == nil {
-		s.place = s.place.Continuing(&s.table)
+		s.repository = s.repository.Continuing(&s.table)
 		s.pruner.begin(s)
 		s.verifier.begin(s)
 		s.measureDamage()
@@ -341,7 +341,7 @@ func (s *session) saveTable() error {
 		return nil
 	}
 	u.rounds, u.bytes = 0, 0
-	if err := s.table.Save(s.ctx, s.place, s.wall(), s.Env.Random()); !errors.Is(err, backuprepo.ErrChanged) {
+	if err := s.table.Save(s.ctx, s.repository, s.wall(), s.Env.Random()); !errors.Is(err, backuprepo.ErrChanged) {
 		return err
 	}
 	return nil

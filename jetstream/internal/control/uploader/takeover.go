@@ -22,8 +22,10 @@ type takeover struct {
 	unrelatedTo uint64
 }
 
-// placeID stands for the present repository in Config.RefusalFile and Config.ClaimFile.
-func (s *session) placeID() int64 { return int64(xxhash.Sum64String(s.settings.Load().Place)>>1 | 1) }
+// repositoryID stands for the present repository in Config.RefusalFile and Config.ClaimFile.
+func (s *session) repositoryID() int64 {
+	return int64(xxhash.Sum64String(s.settings.Load().Repository)>>1 | 1)
+}
 
 func (s *session) setRefused(refused bool) {
 	if refused == s.refused {
@@ -32,10 +34,10 @@ func (s *session) setRefused(refused bool) {
 	s.refused = refused
 	var id int64
 	if refused {
-		id = s.placeID()
+		id = s.repositoryID()
 	}
 	if err := s.RefusalFile.Write(id); err != nil {
-		s.Env.Log.Warnf("Backup to %s: cannot record who owns the repository: %v", s.settings.Load().Place, err)
+		s.Env.Log.Warnf("Backup to %s: cannot record who owns the repository: %v", s.settings.Load().Repository, err)
 	}
 }
 
@@ -45,7 +47,7 @@ func (s *session) checkTakeover(a backuprepo.Access) error {
 		return nil
 	}
 	if !a.Adopted() {
-		if used, err := s.place.HasPacks(s.ctx); !used {
+		if used, err := s.repository.HasPacks(s.ctx); !used {
 			return err
 		}
 		return fmt.Errorf("%w, although the folder meta no longer names it. To give it to this one, "+
@@ -56,7 +58,7 @@ func (s *session) checkTakeover(a backuprepo.Access) error {
 		created[key] = t.created
 	}
 	if s.unrelatedTo != a.NextSuccession() || !maps.Equal(created, s.unrelated) { // the search reads all indexes
-		c, err := s.place.ReadCatalog(s.ctx, backuprepo.ReadOptions{
+		c, err := s.repository.ReadCatalog(s.ctx, backuprepo.ReadOptions{
 			Selected: func(p *backuprepo.Point) bool { return !p.Deleted && p.Created == created[p.Key] },
 			Newest:   func(backuprepo.Key) int { return 1 },
 		})
@@ -101,7 +103,7 @@ func (s *session) holdFormerStreams(changed []*tracked, gone []*backuprepo.Head)
 	if keep == 0 {
 		return nil
 	}
-	return s.place.Hold(s.ctx, s.access, keep, s.wall(), s.Env.Random)
+	return s.repository.Hold(s.ctx, s.access, keep, s.wall(), s.Env.Random)
 }
 
 // lacks reports whether this server or cluster lacks the stream of a head. Another stream of the same name does not count.

@@ -27,7 +27,7 @@ func (e streamError) Unwrap() error { return e.error }
 // upload writes one round. failed is the error of the first stream that is left out.
 func (s *session) upload(w *backuprepo.Writer, list []*capture, gone []*backuprepo.Head, between func() error) (failed, err error) {
 	claim := s.access.Claim
-	r := w.Begin(s.place, &s.table, &s.buffers, s.packBytes(), s.wall(), s.Env.Random())
+	r := w.Begin(s.repository, &s.table, &s.buffers, s.packBytes(), s.wall(), s.Env.Random())
 	r.Flushed = between
 	defer func() {
 		if errors.Is(err, objects.ErrFull) { // pruning needs the room
@@ -61,7 +61,7 @@ func (s *session) upload(w *backuprepo.Writer, list []*capture, gone []*backupre
 		}
 	}
 	if s.access.Claim != claim {
-		return failed, errPlaceChanged
+		return failed, errRepositoryChanged
 	}
 	if err := r.Seal(s.ctx); err != nil {
 		return failed, err
@@ -79,7 +79,7 @@ func (s *session) upload(w *backuprepo.Writer, list []*capture, gone []*backupre
 			c.stored++ // the next round asks again
 		}
 	}
-	if err := w.Finish(s.ctx, s.place, &s.table, s.wall()); err != nil {
+	if err := w.Finish(s.ctx, s.repository, &s.table, s.wall()); err != nil {
 		return failed, err
 	}
 	for _, c := range done {

@@ -58,11 +58,11 @@ type Uploader struct {
 // New returns an uploader without settings.
 func New(c Config) *Uploader { return &Uploader{config: c} }
 
-// Configure starts, changes or, with nil, ends the backup. Only another place interrupts an upload.
+// Configure starts, changes or, with nil, ends the backup. Only another repository interrupts an upload.
 func (u *Uploader) Configure(settings *objects.Backup) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if s := u.current; s != nil && settings != nil && s.settings.Load().Place == settings.Place {
+	if s := u.current; s != nil && settings != nil && s.settings.Load().Repository == settings.Repository {
 		s.settings.Store(settings)
 		s.task.Wake()
 		return
@@ -104,7 +104,7 @@ func (u *Uploader) Survey() *survey.Backup {
 	return b
 }
 
-// session is the backup to one place.
+// session is the backup to one repository.
 type session struct {
 	*Config
 	totals   *Uploader
@@ -112,7 +112,7 @@ type session struct {
 	ctx      context.Context
 	cancel   func()
 	settings atomic.Pointer[objects.Backup]
-	covered  atomic.Int64 // the steady time up to which the place has all changes
+	covered  atomic.Int64 // the steady time up to which the repository has all changes
 
 	damagedStreams atomic.Int64 // that this server leads, and whose newest point depends on known damage
 
@@ -122,18 +122,18 @@ type session struct {
 	members                                  *members // nil without a cluster
 
 	// Owned by the job.
-	applied      *objects.Backup // whose keys place has
-	place        *backuprepo.Place
+	applied      *objects.Backup // whose keys repository has
+	repository   *backuprepo.Repository
 	table        backuprepo.Table
 	buffers      backuprepo.Buffers
 	quick, large backuprepo.Writer
 	access       backuprepo.Access
-	looked       bool   // access is from the place
+	looked       bool   // access is from the repository
 	lookedAt     int64  // the steady time of access
 	refusals     int    // rounds that have failed at a write since the last successful round
-	full         bool   // the place has refused the last round
+	full         bool   // the repository has refused the last round
 	copied       bool   // see Home
-	start        string // see backuprepo.Place.Announce
+	start        string // see backuprepo.Repository.Announce
 	succession   uint64 // see Home
 	streams      map[backuprepo.Key]*tracked
 	looks        uint // counts the calls of track
@@ -159,9 +159,9 @@ func (s *session) run() {
 	defer s.cancel()
 	defer s.members.unsubscribe()
 	settings := s.settings.Load()
-	s.Env.Log.Noticef("Backing up to %s every %v, and keeping %v", settings.Place, settings.Every, settings.Keep)
+	s.Env.Log.Noticef("Backing up to %s every %v, and keeping %v", settings.Repository, settings.Every, settings.Keep)
 	s.recallAge()
-	s.refused = s.RefusalFile.Read() == s.placeID()
+	s.refused = s.RefusalFile.Read() == s.repositoryID()
 	s.recallClaim()
 	if s.members != nil {
 		s.Directory.OnSystem(s.task.Wake) // a member that stops relies on the subscription below
@@ -238,12 +238,12 @@ func (s *session) between() error {
 		s.roundNow(true)
 	}
 	if s.access.Claim != claim {
-		return errPlaceChanged
+		return errRepositoryChanged
 	}
 	return s.ctx.Err()
 }
 
-var errPlaceChanged = errors.New("the place was emptied or adopted meanwhile")
+var errRepositoryChanged = errors.New("the place was emptied or adopted meanwhile")
 
 // looksPerInterval is the number of times in an interval that a member looks for streams whose leader it has become.
 const looksPerInterval = 8
@@ -341,20 +341,20 @@ type trouble struct {
 const repeatAfter = time.Minute
 
 func (s *session) report(t *trouble, work string, err error) {
-	place := s.settings.Load().Place
+	repository := s.settings.Load().Repository
 	if s.ctx.Err() != nil || (errors.Is(err, backuprepo.ErrChanged) && t == &s.pruning) { // another server prunes
 		return
 	}
 	if err == nil {
 		if t.text.Swap(nil) != nil {
-			s.Env.Log.Noticef("Backup to %s: the %s works again", place, work)
+			s.Env.Log.Noticef("Backup to %s: the %s works again", repository, work)
 		}
 		return
 	}
 	s.totals.failures.Add(1)
 	if now := s.Env.Now(); t.text.Swap(new(err.Error())) == nil || now-t.loggedAt >= int64(repeatAfter) {
 		t.loggedAt = now
-		s.Env.Log.Errorf("Backup to %s: the %s has failed, and the backup is %v old: %v (see docs/backup.md#when-it-fails)", place, work,
+		s.Env.Log.Errorf("Backup to %s: the %s has failed, and the backup is %v old: %v (see docs/backup.md#when-it-fails)", repository, work,
 			time.Duration(now-s.covered.Load()).Round(time.Second), err)
 	}
 }

@@ -123,7 +123,7 @@ func (s *session) audit() error {
 	roundBefore := s.lastRound
 	scheduled := s.untilPass() <= 0
 	begun := backuprepo.Verified{Wall: s.wall(), Pruning: s.pruner.now(started, s.wall(), settings.Keep)}
-	audit := backuprepo.Audit{Place: s.place, Table: &s.table, Reads: auditStore{pacedStore{s}}, Now: s.wall, Keep: settings.Keep,
+	audit := backuprepo.Audit{Repository: s.repository, Table: &s.table, Reads: auditStore{pacedStore{s}}, Now: s.wall, Keep: settings.Keep,
 		Random: s.Env.Random, Damage: s.reportDamage}
 	packs, err := audit.Run(s.ctx)
 	now := s.Env.Now()
@@ -147,7 +147,7 @@ func (s *session) reportDamage(err error, streams int) {
 	s.retryAt = s.Env.Now()
 	s.totals.damage.Add(1)
 	s.totals.failures.Add(1)
-	s.Env.Log.Errorf("Backup to %s: %v. Streams that now get a full backup: %d (see docs/backup.md#damage)", s.settings.Load().Place, err,
+	s.Env.Log.Errorf("Backup to %s: %v. Streams that now get a full backup: %d (see docs/backup.md#damage)", s.settings.Load().Repository, err,
 		streams)
 }
 
@@ -180,11 +180,11 @@ func (s *session) readBack(pass *readBack) error {
 		if err := s.checkAccess(false); err != nil || !v.begun {
 			return err
 		}
-		return cmp.Or(s.place.MarkVerified(s.ctx, s.access, pass.begun, s.Env.Random()), pass.err)
+		return cmp.Or(s.repository.MarkVerified(s.ctx, s.access, pass.begun, s.Env.Random()), pass.err)
 	}
 	pack := pass.packs[0]
 	pass.nextAt = s.Env.Now() + int64(float64(pack.Bytes)/pass.rate*float64(time.Second))
-	err := s.table.ReadBack(s.ctx, s.place, pack)
+	err := s.table.ReadBack(s.ctx, s.repository, pack)
 	if err != nil {
 		pass.failures++
 		pass.nextAt += int64(min(s.settings.Load().Every, s.passEvery()/4))

@@ -64,19 +64,19 @@ func (r *Router) settled(s settling) bool {
 	if q.Kind.System || s.answer.outcome != call.Succeeded {
 		return true
 	}
-	place := q.Account.Place
+	namespace := q.Account.Namespace
 	stream := r.view.Stream(q.Account.Name, []byte(q.Args[0]))
 	switch {
 	case stream == nil:
-		return !subscribed(place, pullPattern(q.Args[0]))
+		return !subscribed(namespace, pullPattern(q.Args[0]))
 	case stream.Restoring:
 		var response struct {
 			Subject string `json:"deliver_subject"`
 		}
-		return json.Unmarshal(s.answer.Body, &response) != nil || response.Subject == "" || place.Listening(response.Subject)
+		return json.Unmarshal(s.answer.Body, &response) != nil || response.Subject == "" || namespace.Listening(response.Subject)
 	}
-	return subscribed(place, ackPattern(stream.Name())) &&
-		!slices.ContainsFunc(stream.Config.Subjects, func(subject string) bool { return !subscribed(place, subject) })
+	return subscribed(namespace, ackPattern(stream.Name())) &&
+		!slices.ContainsFunc(stream.Config.Subjects, func(subject string) bool { return !subscribed(namespace, subject) })
 }
 
 // ackPattern returns a pattern to which only the leader of a stream subscribes, after its subscription to pull requests.
@@ -85,17 +85,17 @@ func ackPattern(stream string) string { return "$JS.ACK." + stream + ".*.*.*.*.*
 // pullPattern returns a pattern to which all replicas of a stream subscribe.
 func pullPattern(stream string) string { return "$JS.API.CONSUMER.MSG.NEXT." + stream + ".*" }
 
-// exactPlace is a place that can tell a subscription from a wider one, such as a client's subscription to ">".
-type exactPlace interface {
+// exactNamespace is a namespace that can tell a subscription from a wider one, such as a client's subscription to ">".
+type exactNamespace interface {
 	Subscribed(pattern string) bool
 }
 
 // subscribed reports whether this server knows a subscription to the pattern.
-func subscribed(place port.Place, pattern string) bool {
-	if exact, ok := place.(exactPlace); ok {
+func subscribed(namespace port.Namespace, pattern string) bool {
+	if exact, ok := namespace.(exactNamespace); ok {
 		return exact.Subscribed(pattern)
 	}
-	return place.Listening(example(pattern))
+	return namespace.Listening(example(pattern))
 }
 
 // example returns a subject without wildcards that matches pattern.

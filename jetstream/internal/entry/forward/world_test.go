@@ -36,7 +36,7 @@ type timer struct {
 type server struct {
 	port.CoreDefaults
 	port.Runtime // the router needs only the methods below
-	port.Place
+	port.Namespace
 	w       *world
 	id      peers.ServerID
 	env     *port.Env

@@ -31,7 +31,7 @@ func (r apiReceiver) Take(in *port.Incoming) port.Verdict {
 	rest := in.Subject[len(meta.APIPrefix):]
 	pull := bytes.HasPrefix(rest, []byte(pullPrefix))
 	direct := bytes.HasPrefix(rest, []byte(host.DirectPrefix))
-	if !a.Enabled() && (a.Place.Imports(meta.APIPrefix+"INFO") || a.Place.Imports(string(in.Subject))) {
+	if !a.Enabled() && (a.Namespace.Imports(meta.APIPrefix+"INFO") || a.Namespace.Imports(string(in.Subject))) {
 		return port.Passed // the account imports the API of another account, or a part of it
 	}
 	if !a.Enabled() && in.CrossedLeafLink {

@@ -58,7 +58,7 @@ func joinRequestQueue(a *directory.Account, subjects []string, r port.Receiver) 
 		}
 	}
 	for _, subject := range subjects {
-		leave, err := a.Place.(port.QueuePlace).JoinQueue(subject, peers.RequestQueue, r)
+		leave, err := a.Namespace.(port.QueueNamespace).JoinQueue(subject, peers.RequestQueue, r)
 		if err != nil {
 			unsubscribe()
 			return nil, err
@@ -75,7 +75,7 @@ func (f *Front) joinSystemAPI(a *directory.Account) (unsubscribe func(), err err
 	}
 	for _, subject := range f.systemEndpoints.Everywhere() {
 		earlier := unsubscribe
-		leave, err := a.Place.Join(subject, systemReceiver{front: f, account: a, everywhere: true})
+		leave, err := a.Namespace.Join(subject, systemReceiver{front: f, account: a, everywhere: true})
 		if err != nil {
 			earlier()
 			return nil, err

@@ -91,7 +91,7 @@ func (f *Front) SubscribeAPI(a *directory.Account) (unsubscribe func(), err erro
 	if f.router != nil {
 		return joinRequestQueue(a, endpoint.Cluster.Subjects(), apiReceiver{f, a})
 	}
-	return a.Place.Join(meta.APIPrefix+">", apiReceiver{f, a})
+	return a.Namespace.Join(meta.APIPrefix+">", apiReceiver{f, a})
 }
 
 // SubscribeSystemAPI implements meta.Receivers.
@@ -100,7 +100,7 @@ func (f *Front) SubscribeSystemAPI(a *directory.Account) (unsubscribe func(), er
 		f.system.Store(a)
 		return f.joinSystemAPI(a)
 	}
-	return a.Place.Join(meta.APIPrefix+">", f.SystemAPI(a))
+	return a.Namespace.Join(meta.APIPrefix+">", f.SystemAPI(a))
 }
 
 // SystemAPI returns the receiver for the requests of the system account.

@@ -151,7 +151,7 @@ func (r receiver) describe(m *wire.Message, in *port.Incoming, cfg *api.StreamCo
 	if in.NoStatus {
 		m.Flags |= wire.NoStatus
 	}
-	if !r.stream.place.RoutesExport(in.Subject) {
+	if !r.stream.namespace.RoutesExport(in.Subject) {
 		m.Flags |= wire.NotExported
 	}
 	return o

@@ -16,9 +16,9 @@ type noTimers struct{ port.Runtime }
 
 func (noTimers) After(time.Duration, func()) func() { return func() {} }
 
-type openPlace struct{ port.CapturePlace }
+type openNamespace struct{ port.CaptureNamespace }
 
-func (openPlace) RoutesExport([]byte) bool { return true }
+func (openNamespace) RoutesExport([]byte) bool { return true }
 
 // countingCore counts the answers. Without a leader, all of them are refusals.
 type countingCore struct {
@@ -26,10 +26,10 @@ type countingCore struct {
 	answers int
 }
 
-func (c *countingCore) Batch() port.Batch                 { return c }
-func (c *countingCore) Add(port.Outgoing)                 { c.answers++ }
-func (c *countingCore) Answer(port.Place, []byte, []byte) { c.answers++ }
-func (c *countingCore) Send(int, func())                  {}
+func (c *countingCore) Batch() port.Batch                     { return c }
+func (c *countingCore) Add(port.Outgoing)                     { c.answers++ }
+func (c *countingCore) Answer(port.Namespace, []byte, []byte) { c.answers++ }
+func (c *countingCore) Send(int, func())                      {}
 
 type connection struct {
 	port.Client
@@ -60,7 +60,7 @@ func TestLinkWaitsForDownstreamPressureForALimitedTime(t *testing.T) {
 		Env: &port.Env{Runtime: noTimers{}, Core: core}, Clock: func() time.Duration { return now },
 		Budget: budget.New(1<<30, 1, func() {}), Reported: target.reported,
 	}}
-	st := &stream{set: set, account: new(directory.Account), place: openPlace{}}
+	st := &stream{set: set, account: new(directory.Account), namespace: openNamespace{}}
 	st.assigned.Store(&assignment.Stream{Config: &api.StreamConfig{Name: "S"}})
 	var link, client connection
 	publish := func() {

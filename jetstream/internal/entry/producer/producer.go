@@ -85,13 +85,13 @@ type producer struct {
 
 	failedTransfer raft.Term // the term whose leader had no successor after stallPatience
 
-	scratch  []byte // for one PubAck
-	paused   []pausedClient
-	requests []request
-	staging  []*stagedBatch
-	parts    [][]byte // of staging, until a new leader has confirmed all
-	leaveDue bool     // the controller will call stream.leave
-	left     bool     // a leaving stream has no listeners any more
+	scratch     []byte // for one PubAck
+	paused      []pausedClient
+	requests    []request
+	openBatches []*bufferedBatch
+	parts       [][]byte // of staging, until a new leader has confirmed all
+	leaveDue    bool     // the controller will call stream.leave
+	left        bool     // a leaving stream has no listeners any more
 }
 
 // submit takes a batch from a loop.
@@ -286,10 +286,10 @@ func (p *producer) welcomed(r *wire.Record, now time.Duration) {
 	}
 	if r.Token != p.token {
 		p.token = r.Token
-		p.beginRestage()
+		p.beginRebuffer()
 	}
 	if r.Low < uint64(len(p.parts)) {
-		p.restage(r.Low, now)
+		p.rebuffer(r.Low, now)
 		return
 	}
 	p.parts = nil
@@ -313,9 +313,9 @@ func (p *producer) rejected(r *wire.Record, now time.Duration) {
 // review checks the leader and the deadlines.
 func (p *producer) review() {
 	now := p.set.Clock()
-	p.expireStaging(now)
+	p.expireOpenBatches(now)
 	p.reviewDownstream(now)
-	if len(p.queue)+len(p.paused)+len(p.staging) == 0 && !p.congested.Load() {
+	if len(p.queue)+len(p.paused)+len(p.openBatches) == 0 && !p.congested.Load() {
 		p.queue = nil
 		p.activity.CompareAndSwap(working, resting)
 		return

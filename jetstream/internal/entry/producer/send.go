@@ -159,7 +159,7 @@ type barriers struct {
 func (p *producer) neededBarrier() uint64 {
 	now := [2]uint64{p.switched.Load(), p.seen[1]}
 	if p.assigned.Load().Config.Republish != nil && p.leader != p.set.View.Self() {
-		now[1] = p.place.InterestVersion()
+		now[1] = p.namespace.InterestVersion()
 	}
 	if now != p.seen {
 		p.seen = now
@@ -190,6 +190,6 @@ func (p *producer) passesBarrier(b *batch) bool {
 		p.mu.Unlock()
 		p.set.Exchange.Flush()
 	}
-	p.place.FlushRoutes(leader.Name, func() { p.set.Env.Go(passed) }) // the caller may still hold the lock
+	p.namespace.FlushRoutes(leader.Name, func() { p.set.Env.Go(passed) }) // the caller may still hold the lock
 	return false
 }

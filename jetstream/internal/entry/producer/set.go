@@ -49,7 +49,7 @@ type Set struct {
 	streams  sync.Map       // *stream by assignment.ID; the controller changes it
 	servers  atomic.Int64   // of this server's cluster
 	queued   memory.Counter // cost of all unsettled batches, with the unused capacity of their buffers
-	staged   memory.Counter // bytes of the copies of open atomic batches
+	buffered memory.Counter // bytes of the copies of open atomic batches
 	requests memory.Counter // cost of the requests that wait in all producers
 	starved  atomic.Bool    // a publisher waits because of queued
 	control  control
@@ -68,7 +68,7 @@ const reviewInterval = 125 * time.Millisecond
 // New returns a set that captures nothing yet. The view must still be empty.
 func New(c Config) *Set {
 	s := &Set{Config: c, loops: make([]loopBatches, c.Env.Core.Loops()), peers: map[peers.ServerID]*peerCredit{}}
-	for _, counter := range [...]*memory.Counter{&s.queued, &s.staged, &s.requests} {
+	for _, counter := range [...]*memory.Counter{&s.queued, &s.buffered, &s.requests} {
 		counter.Attach(c.Budget.Pool(memory.Publishes))
 	}
 	if divisor := c.Env.CreditDivisor; divisor != 0 {

@@ -42,23 +42,23 @@ func (a *answers) batch() port.Batch {
 
 // add passes a result to the publisher and the observer of a message.
 func (a *answers) add(c *cursor, r wire.Result) {
-	place := a.account.Place
+	namespace := a.account.Namespace
 	d := r.Details
 	if d == nil {
 		d = &noDetails
 	}
 	if len(c.Reply) > 0 {
 		for _, earlier := range d.Earlier {
-			a.batch().Answer(place, c.Reply, earlier)
+			a.batch().Answer(namespace, c.Reply, earlier)
 		}
 		switch {
 		case r.Answer == wire.PlainAck:
 			a.scratch = append(strconv.AppendUint(append(a.scratch[:0], a.ackHead...), r.Seq, 10), '}')
-			a.batch().Answer(place, c.Reply, a.scratch)
+			a.batch().Answer(namespace, c.Reply, a.scratch)
 		case r.Answer == wire.BodyAnswer:
-			a.batch().Answer(place, c.Reply, d.Body)
+			a.batch().Answer(namespace, c.Reply, d.Body)
 		case r.Answer == wire.NoResponders && !c.Is(wire.NoStatus) && a.hearsRefusal(&c.Message):
-			a.batch().Add(port.Outgoing{Place: place, To: c.Reply, Header: codec.AppendNoResponders(nil, c.Subject)})
+			a.batch().Add(port.Outgoing{Namespace: namespace, To: c.Reply, Header: codec.AppendNoResponders(nil, c.Subject)})
 		}
 	}
 	if traced := c.observer.traced; traced != nil {
@@ -66,7 +66,7 @@ func (a *answers) add(c *cursor, r wire.Result) {
 	}
 	switch share := c.observer.share; {
 	case share == nil:
-	case r.Outcome == wire.Done || r.Outcome == wire.Staged:
+	case r.Outcome == wire.Done || r.Outcome == wire.Buffered:
 		share.Settle(receipt.Stored, "")
 	case r.Outcome == wire.Refused:
 		share.Settle(receipt.Refused, d.Reason)
@@ -102,8 +102,8 @@ func (p *producer) settle(b *batch, results []byte, from peers.ServerID) {
 	for c := b.read(); b.publishes+b.awaited > 0 && c.next(); {
 		r := reader.Next()
 		last = max(last, r.Seq)
-		if r.Outcome == wire.Staged || (len(p.staging) > 0 && len(c.Header) > 0) {
-			p.noteStaging(&c.Message, r.Outcome == wire.Staged)
+		if r.Outcome == wire.Buffered || (len(p.openBatches) > 0 && len(c.Header) > 0) {
+			p.noteOpenBatches(&c.Message, r.Outcome == wire.Buffered)
 		}
 		// The leader does not know why a batch has expired.
 		if b.expired == stalled && r.Outcome == wire.Unserved && !c.Is(wire.ForConsumer) && p.hearsRefusal(&c.Message) {
@@ -136,7 +136,7 @@ func (p *producer) abandon() {
 		p.set.Env.Log.Noticef("JetStream stream '%s > %s' may lack %d publishes of this server, which get no answer: %s",
 			p.account.Name, p.assigned.Load().Name(), publishes, reason)
 	}
-	p.dropStaging(func(*stagedBatch) bool { return true })
+	p.dropOpenBatches(func(*bufferedBatch) bool { return true })
 }
 
 // describe returns the details of a refusal. Only a refusal for overload has a body.

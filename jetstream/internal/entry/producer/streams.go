@@ -34,13 +34,13 @@ type member struct {
 
 // stream is a stream that this server captures, or has captured.
 type stream struct {
-	set      *Set
-	account  *directory.Account
-	place    port.CapturePlace
-	assigned atomic.Pointer[assignment.Stream]
-	used     atomic.Pointer[producer] // nil until the first message
-	switched atomic.Uint64            // switches, as of the newest listener that has had a message
-	leaving  atomic.Bool              // the listeners end, or have ended
+	set       *Set
+	account   *directory.Account
+	namespace port.CaptureNamespace
+	assigned  atomic.Pointer[assignment.Stream]
+	used      atomic.Pointer[producer] // nil until the first message
+	switched  atomic.Uint64            // switches, as of the newest listener that has had a message
+	leaving   atomic.Bool              // the listeners end, or have ended
 
 	// Owned by the controller.
 	listeners []listener
@@ -112,7 +112,7 @@ func (s *Set) assigned(id assignment.ID, a *assignment.Stream) {
 		if account == nil {
 			return
 		}
-		st = &stream{set: s, account: account, place: account.Place.(port.CapturePlace)}
+		st = &stream{set: s, account: account, namespace: account.Namespace.(port.CaptureNamespace)}
 		s.streams.Store(id, st)
 	}
 	st.assigned.Store(a)
@@ -141,7 +141,7 @@ func (s *Set) capturedIn(a *assignment.Stream) *directory.Account {
 	if account == nil || !account.Enabled() {
 		return nil
 	}
-	if _, able := account.Place.(port.CapturePlace); !able {
+	if _, able := account.Namespace.(port.CaptureNamespace); !able {
 		return nil
 	}
 	return account
@@ -186,7 +186,7 @@ func (st *stream) listen(wanted []listener) {
 		}
 		st.switches++
 		r := receiver{st, l.kind, st.switches}
-		l.leave, _ = st.place.Capture(l.pattern, tag, r) // the leader reports an invalid subject
+		l.leave, _ = st.namespace.Capture(l.pattern, tag, r) // the leader reports an invalid subject
 	}
 	for _, l := range st.listeners {
 		if leave := old[l.pattern]; leave != nil {

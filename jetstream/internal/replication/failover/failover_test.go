@@ -46,7 +46,7 @@ func TestNextLeaderAnswersEachWaitingPullOnce(t *testing.T) {
 	for _, inbox := range []string{"twice", "gone", "held", "twice", "waiting"} {
 		w.keep(inbox, oneSecond)
 	}
-	w.Place.Subscribed["gone"] = false
+	w.Namespace.Subscribed["gone"] = false
 	w.win("held")
 	w.wantAnswers("twice", "waiting")
 	w.wantCopies(false)

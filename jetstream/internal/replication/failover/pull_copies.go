@@ -135,7 +135,7 @@ func (s *Successor) countCopies(bytes int) {
 
 // prune leaves one copy for each reply subject that has a subscriber and had not expired or ended at a time. It needs the lock.
 func (s *Successor) prune(l *pullList, at int64) {
-	place := s.stream.Handle().Account.Place
+	namespace := s.stream.Handle().Account.Namespace
 	seen := map[string]int{}
 	first := len(l.copies)
 	for _, c := range slices.Backward(l.copies) {
@@ -143,7 +143,7 @@ func (s *Successor) prune(l *pullList, at int64) {
 			l.copies[i].expires = max(l.copies[i].expires, c.expires)
 			l.copies[i].missed = l.copies[i].missed || c.missed
 			l.copies[i].ambiguous = true
-		} else if c.expires >= at && len(seen) < consumerCopiesMax && place.Listening(c.reply) {
+		} else if c.expires >= at && len(seen) < consumerCopiesMax && namespace.Listening(c.reply) {
 			first--
 			l.copies[first] = c
 			seen[c.reply] = first
@@ -205,7 +205,8 @@ func (s *Successor) answerCopies(at int64, answered map[string]bool) {
 func (s *Successor) answerCopy(c pullCopy) {
 	st := s.stream
 	w := output.Waiter{To: c.reply, Loop: int(c.loop)}
-	st.Out().Add(w.Loop, &port.Outgoing{Place: st.Handle().Account.Place, To: []byte(w.To), Header: []byte(api.StatusLeadershipChange)})
+	st.Out().Add(w.Loop, &port.Outgoing{Namespace: st.Handle().Account.Namespace, To: []byte(w.To),
+		Header: []byte(api.StatusLeadershipChange)})
 	st.Out().Owe(w)
 }
 

@@ -21,7 +21,7 @@ const endSearchMax = 1024
 
 // NoteEnd tells the followers that a request has got its last message. It runs in a task of the leader.
 func (s *Successor) NoteEnd(consumer, reply string) {
-	if place, ok := s.stream.Handle().Account.Place.(port.CapturePlace); ok && place.HasLiteral(reply) {
+	if namespace, ok := s.stream.Handle().Account.Namespace.(port.CaptureNamespace); ok && namespace.HasLiteral(reply) {
 		return
 	}
 	note := append(notes.PullEnded.Append(s.shard.Scratch().Take()), consumer...)

@@ -49,7 +49,7 @@ func (s *Successor) RequestMark(successor raft.ReplicaID, confirmed func()) {
 	mark := markID{uint64(s.replica.Term()), t.mark.number + 1}
 	*t = pullTransfer{mark: mark}
 	s.group.Tell(binary.LittleEndian.AppendUint64(mark.append(notes.MarkPulls.Append(nil)), uint64(successor)))
-	t.unwatch = s.stream.Handle().Account.Place.Watch(s.markSubject(successor), "", func(subscribed bool) {
+	t.unwatch = s.stream.Handle().Account.Namespace.Watch(s.markSubject(successor), "", func(subscribed bool) {
 		s.shard.Post(func() {
 			if subscribed && t.mark == mark && s.AwaitsMark() {
 				t.confirmed = true
@@ -106,7 +106,7 @@ func (s *Successor) markCopies() {
 		}
 	})
 	// After an error the leader goes on without the confirmation.
-	s.transfer.unconfirm, _ = s.stream.Handle().Account.Place.Join(s.markSubject(s.replica.Self()), confirmation{})
+	s.transfer.unconfirm, _ = s.stream.Handle().Account.Namespace.Join(s.markSubject(s.replica.Self()), confirmation{})
 }
 
 // dropMarked handles a note of the kind notes.PullsListed.

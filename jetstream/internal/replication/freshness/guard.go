@@ -251,14 +251,14 @@ func (g *Guard) reviewCurrent(now time.Duration) {
 // its subscriptions end with them. Those of a silent server stay.
 func (g *Guard) cutOff() bool {
 	handle := g.stream.Handle()
-	if place, ok := handle.Account.Place.(patternPlace); ok { // an entry server captures acknowledgements with another pattern
-		return place.HasPattern(api.AckPrefix + handle.Name + ".*.*.*.*.*.*")
+	if namespace, ok := handle.Account.Namespace.(patternNamespace); ok { // an entry server captures acknowledgements with another pattern
+		return namespace.HasPattern(api.AckPrefix + handle.Name + ".*.*.*.*.*.*")
 	}
-	return handle.Account.Place.Listening(api.AckPrefix + handle.Name + "._._._._._._")
+	return handle.Account.Namespace.Listening(api.AckPrefix + handle.Name + "._._._._._._")
 }
 
-// patternPlace can tell the leader's subscription to acknowledgements from others that match the same subjects.
-type patternPlace interface {
+// patternNamespace can tell the leader's subscription to acknowledgements from others that match the same subjects.
+type patternNamespace interface {
 	// HasPattern reports whether anybody subscribes to exactly this pattern. Silent servers count.
 	HasPattern(pattern string) bool
 }
@@ -322,12 +322,12 @@ func (g *Guard) PassOn(i *host.Item) bool {
 	}
 	g.replica.Resubscribe() // else the get could return to this replica
 	subject, reply, header, payload := i.Parts()
-	place := g.stream.Handle().Account.Place
-	if !place.Listening(string(subject)) {
+	namespace := g.stream.Handle().Account.Namespace
+	if !namespace.Listening(string(subject)) {
 		return false
 	}
 	out := g.shard.Output().Queue(nil)
-	out.Add(int(i.Loop), &port.Outgoing{Place: place, To: subject, Reply: reply, Header: header, Payload: payload, Asks: true})
+	out.Add(int(i.Loop), &port.Outgoing{Namespace: namespace, To: subject, Reply: reply, Header: header, Payload: payload, Asks: true})
 	return true
 }
 

@@ -50,7 +50,7 @@ func leading(t *testing.T, change func(*api.StreamConfig)) *world {
 	w.stream = w.NewStream("S", change)
 	w.guard = New(&Shared{Writes: w.writes, Peer: w.peer}, w.stream, w)
 	w.guard.group, w.replica = w, w.Join(w.stream, w.guard)
-	w.Place.Subscribed[shardtest.GetSubject] = true
+	w.Namespace.Subscribed[shardtest.GetSubject] = true
 	w.Publish(w.stream, "", "v")
 	w.Pass(time.Minute)
 	return w
@@ -272,7 +272,7 @@ func TestLaggingFollowerPassesGetsOnUntilItHasCaughtUp(t *testing.T) {
 	w.Want("subscribed false", passedOn)
 	w.get()
 	w.Want(passedOn)
-	w.Place.Subscribed[shardtest.GetSubject] = false
+	w.Namespace.Subscribed[shardtest.GetSubject] = false
 	w.get()
 	w.Want(refused)
 
@@ -318,7 +318,7 @@ func TestFollowerWithoutALeader(t *testing.T) {
 	w.Want(refused)
 
 	w = following(t) // the leader still has its subscriptions, so it may take writes
-	w.Place.Subscribed["$JS.ACK.S._._._._._._"] = true
+	w.Namespace.Subscribed["$JS.ACK.S._._._._._._"] = true
 	w.elect(0)
 	w.get()
 	w.Pass(electionWait + currentRetry)

@@ -15,7 +15,7 @@ func (l *leadership) serveBatch(r *row, batch *wire.Record) bool {
 	switch known := r.from(batch.Number); {
 	case batch.Number < r.next:
 	case len(known) > 0:
-		l.replayStaging(batch.Body, known[0].bytes)
+		l.replayOpenBatches(batch.Body, known[0].bytes)
 	case l.replica.LeavesCluster():
 		return false
 	default:
@@ -37,13 +37,13 @@ var deniedByRoute = wire.Details{Reason: "the permissions of a route deny the su
 func (l *leadership) execute(r *row, batch *wire.Record) {
 	st := l.stream
 	remote := r.server != l.shared.Exchange.Self
-	place, _ := st.Handle().Account.Place.(port.CapturePlace)
+	namespace, _ := st.Handle().Account.Namespace.(port.CaptureNamespace)
 	results := wire.ResultWriter{Bytes: make([]byte, 0, 32)}
 	publishes, acks := 0, 0
 	var m wire.Message
 	for messages := wire.Messages(batch.Body); messages.Next(&m); {
 		expired := batch.Flags&wire.Expired != 0 && m.Is(wire.Awaited)
-		denied := remote && (m.Is(wire.NotExported) || (place != nil && !place.RoutesImport(m.Subject)))
+		denied := remote && (m.Is(wire.NotExported) || (namespace != nil && !namespace.RoutesImport(m.Subject)))
 		switch {
 		case denied && m.Is(wire.Explained): // a second attempt would not help
 			results.Add(wire.Result{Outcome: wire.Refused, Answer: wire.NoResponders, Details: &deniedByRoute})
@@ -69,24 +69,24 @@ func (l *leadership) execute(r *row, batch *wire.Record) {
 }
 
 // The messages of an open atomic batch are only in the leader's memory. A new leader gets those that the producer has settled in a
-// wire.Restage, and the others with the resent batches.
+// wire.Rebuffer, and the others with the resent batches.
 
-func (l *leadership) restage(r *row, part *wire.Record) {
-	if part.Number != r.restaged { // the next Welcome tells the producer where to continue
+func (l *leadership) rebuffer(r *row, part *wire.Record) {
+	if part.Number != r.rebuffered { // the next Welcome tells the producer where to continue
 		return
 	}
-	r.restaged++
+	r.rebuffered++
 	messages := wire.Messages(part.Body)
 	for m := new(wire.Message); messages.Next(m); {
-		leader.Restage(l.stream.Leader(), m, true)
+		leader.Rebuffer(l.stream.Leader(), m, true)
 	}
 }
 
-// replayStaging repeats the effect that a batch of a former leader had on the open atomic batches.
-func (l *leadership) replayStaging(messages wire.Messages, results []byte) {
+// replayOpenBatches repeats the effect that a batch of a former leader had on the open atomic batches.
+func (l *leadership) replayOpenBatches(messages wire.Messages, results []byte) {
 	reader := wire.ResultReader{Bytes: results}
 	for m := new(wire.Message); messages.Next(m); {
-		leader.Restage(l.stream.Leader(), m, reader.Next().Outcome == wire.Staged)
+		leader.Rebuffer(l.stream.Leader(), m, reader.Next().Outcome == wire.Buffered)
 	}
 }
 

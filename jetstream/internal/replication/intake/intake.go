@@ -141,8 +141,8 @@ func (l *leadership) serve(from peers.ServerID, record *wire.Record) bool {
 		return l.welcome(from, r, record)
 	case r == nil || !r.welcomed || record.Token != l.token:
 		return false
-	case record.Kind == wire.Restage:
-		l.restage(r, record)
+	case record.Kind == wire.Rebuffer:
+		l.rebuffer(r, record)
 	case record.Number > r.next:
 		return false
 	case record.Kind == wire.Poll:
@@ -170,7 +170,7 @@ func (l *leadership) welcome(from peers.ServerID, r *row, hello *wire.Record) bo
 	answer := l.record(wire.Welcome, r)
 	answer.Attempt = hello.Attempt
 	answer.Number = l.id
-	answer.Low = r.restaged
+	answer.Low = r.rebuffered
 	l.shared.sendNow(from, answer)
 	return true
 }

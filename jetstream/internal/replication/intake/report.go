@@ -20,7 +20,7 @@ func (l *leadership) reportAfterCommit(r *row) {
 
 // reportAfterCopies keeps each PubAck behind its republished copy, which takes a route.
 func (l *leadership) reportAfterCopies(r *row) {
-	place, ok := l.stream.Handle().Account.Place.(port.CapturePlace)
+	namespace, ok := l.stream.Handle().Account.Namespace.(port.CaptureNamespace)
 	member := l.shared.View.Server(r.server)
 	if !ok || member == nil {
 		l.report(r, r.committed)
@@ -40,7 +40,7 @@ func (l *leadership) reportAfterCopies(r *row) {
 	}
 	env := l.shared.Env
 	env.Core.Batch().Send(env.LoopOf(l.stream.Handle().Name), func() {
-		place.PingRoute(member.Name, func() { l.stream.Shard().Post(arrived) })
+		namespace.PingRoute(member.Name, func() { l.stream.Shard().Post(arrived) })
 	})
 }
 

@@ -35,13 +35,13 @@ type row struct {
 	results []result // by number
 
 	// The rest belongs to one leadership.
-	welcomed  bool
-	restaged  uint64 // the number of the next wire.Restage
-	next      uint64 // the number to serve
-	committed uint64 // the results below this number may leave
-	reported  uint64 // the results below this number have left
-	flushing  bool   // results wait for a round trip on a route
-	heardAt   int64  // steady time of the last record
+	welcomed   bool
+	rebuffered uint64 // the number of the next wire.Restage
+	next       uint64 // the number to serve
+	committed  uint64 // the results below this number may leave
+	reported   uint64 // the results below this number have left
+	flushing   bool   // results wait for a round trip on a route
+	heardAt    int64  // steady time of the last record
 }
 
 // result has the results of one batch.

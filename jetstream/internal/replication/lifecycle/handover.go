@@ -47,13 +47,13 @@ func (r handoverPort) readySubjects(call overlap.Call) [2]string {
 }
 
 func (r handoverPort) SignalReady(call overlap.Call) (stop func()) {
-	place := r.stream.Handle().Account.Place
+	namespace := r.stream.Handle().Account.Namespace
 	subjects := r.readySubjects(call)
-	first, err := place.Join(subjects[0], signal{})
+	first, err := namespace.Join(subjects[0], signal{})
 	if err != nil {
 		return nil
 	}
-	second, err := place.Join(subjects[1], signal{})
+	second, err := namespace.Join(subjects[1], signal{})
 	if err != nil {
 		return first
 	}
@@ -61,11 +61,11 @@ func (r handoverPort) SignalReady(call overlap.Call) (stop func()) {
 }
 
 func (r handoverPort) WatchReady(call overlap.Call, changed func(ready bool)) (stop func()) {
-	place := r.stream.Handle().Account.Place
+	namespace := r.stream.Handle().Account.Namespace
 	subjects := r.readySubjects(call)
 	post := func(subscribed bool) { r.shard.Post(func() { changed(subscribed) }) }
-	first := place.Watch(subjects[0], "", post)
-	second := place.Watch(subjects[1], "", post)
+	first := namespace.Watch(subjects[0], "", post)
+	second := namespace.Watch(subjects[1], "", post)
 	return func() { first(); second() }
 }
 
@@ -75,7 +75,8 @@ func (r handoverPort) RedirectPull(i *host.Item) bool {
 	if handle.Consumer(subject[bytes.LastIndexByte(subject, '.')+1:]) == nil {
 		return false
 	}
-	r.stream.Out().Add(i.StatusLoop(), &port.Outgoing{Place: handle.Account.Place, To: reply, Header: []byte(api.StatusLeadershipChange)})
+	r.stream.Out().Add(i.StatusLoop(), &port.Outgoing{Namespace: handle.Account.Namespace, To: reply,
+		Header: []byte(api.StatusLeadershipChange)})
 	return true
 }
 

@@ -64,9 +64,9 @@ func (r *Replica) transferTo(to raft.ReplicaID, insist bool) error {
 
 // needsHandover reports whether unnumbered messages may be in flight. Only package overlap preserves those across a leader transfer.
 func (r *Replica) needsHandover() bool {
-	place, captures := r.stream.Handle().Account.Place.(port.CapturePlace)
+	namespace, captures := r.stream.Handle().Account.Namespace.(port.CaptureNamespace)
 	return !captures || !r.cluster.config.View.InOwnCluster(r.wanted) ||
-		r.handover.Successor() != 0 || r.handover.StandsBy() || place.HasUncapturedLinks() || host.TookByInterest(r.stream, recentTraffic)
+		r.handover.Successor() != 0 || r.handover.StandsBy() || namespace.HasUncapturedLinks() || host.TookByInterest(r.stream, recentTraffic)
 }
 
 // nextLeader returns the replica to which this one is transferring its leadership, or 0.

@@ -107,7 +107,7 @@ func (r *subjects) update() {
 }
 
 func (r *subjects) subscribe(s subscription) (unsubscribe func(), err error) {
-	place := r.stream.Handle().Account.Place
+	namespace := r.stream.Handle().Account.Namespace
 	receivers := r.cluster.config.Receivers
 	switch s.kind {
 	case forMessages:
@@ -115,16 +115,16 @@ func (r *subjects) subscribe(s subscription) (unsubscribe func(), err error) {
 	case forAcks:
 		return r.joinAsLeader(s.subject, peers.ConsumerTag, receivers.ReplicaConsumers(r.stream))
 	case forPulls:
-		return place.Join(s.subject, receivers.ReplicaConsumers(r.stream))
+		return namespace.Join(s.subject, receivers.ReplicaConsumers(r.stream))
 	}
-	return place.(port.QueuePlace).JoinQueue(s.subject, getQueue, receivers.ReplicaGets(r.stream))
+	return namespace.(port.QueueNamespace).JoinQueue(s.subject, getQueue, receivers.ReplicaGets(r.stream))
 }
 
 // joinAsLeader subscribes to the messages that no server has captured.
 func (r *subjects) joinAsLeader(subject, kind string, receiver port.Receiver) (unsubscribe func(), err error) {
-	place := r.stream.Handle().Account.Place
-	if capturing, ok := place.(port.CapturePlace); ok {
+	namespace := r.stream.Handle().Account.Namespace
+	if capturing, ok := namespace.(port.CaptureNamespace); ok {
 		return capturing.JoinAsLeader(subject, r.wanted.Tag(kind), receiver)
 	}
-	return place.Join(subject, receiver)
+	return namespace.Join(subject, receiver)
 }

@@ -250,7 +250,7 @@ func (d *directGet) finish(sent bool) {
 // send adds one message of the answer to the stream's output.
 func (d *directGet) send(header, payload []byte) {
 	st := d.stream
-	m := port.Outgoing{Place: st.handle.Account.Place, To: d.to, Header: header, Payload: payload}
+	m := port.Outgoing{Namespace: st.handle.Account.Namespace, To: d.to, Header: header, Payload: payload}
 	if st.grouped && st.Linearizable() && !d.witnessed {
 		d.out.Add(d.loop, &m)
 		return

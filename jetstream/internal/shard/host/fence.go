@@ -10,8 +10,8 @@ func (st *Stream) Fence(answered func()) uint64 {
 	if answered != nil {
 		done = func() { st.shard.Post(answered) }
 	}
-	if place, ok := st.handle.Account.Place.(port.FencedPlace); ok {
-		number = place.Fence(done)
+	if namespace, ok := st.handle.Account.Namespace.(port.FencedNamespace); ok {
+		number = namespace.Fence(done)
 	} else {
 		done()
 	}
@@ -19,10 +19,10 @@ func (st *Stream) Fence(answered func()) uint64 {
 	return number
 }
 
-// InterestSyncs is that of port.FencedPlace. It is constant on a server without routes.
+// InterestSyncs is that of port.FencedNamespace. It is constant on a server without routes.
 func (st *Stream) InterestSyncs() uint64 {
-	if place, ok := st.handle.Account.Place.(port.FencedPlace); ok {
-		return place.InterestSyncs()
+	if namespace, ok := st.handle.Account.Namespace.(port.FencedNamespace); ok {
+		return namespace.InterestSyncs()
 	}
 	return 0
 }

@@ -175,7 +175,7 @@ func (st *Stream) answerNow(in *port.Incoming, m *store.Message) bool {
 	origin := st.origin(m)
 	header := api.AppendDirect(scratch.Take(), m.Header, &origin)
 	b := st.shard.config.Env.Core.Batch()
-	b.Add(port.Outgoing{Place: st.handle.Account.Place, To: in.Reply, Header: header, Payload: m.Payload})
+	b.Add(port.Outgoing{Namespace: st.handle.Account.Namespace, To: in.Reply, Header: header, Payload: m.Payload})
 	st.shard.output.Send(b, requestLoop(st, in.Loop), int64(len(header)+len(m.Payload)+answerBytes))
 	scratch.Return(header)
 	headers.Put(scratch)

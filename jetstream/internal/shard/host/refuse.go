@@ -68,12 +68,12 @@ func refuse(items []Item, out *output.Queue) (staying []Item) {
 		case i.Kind == ItemPublish && st.grouped && !st.replica.OnlyLeader(): // another leader may have stored it
 		case i.Kind == ItemPublish:
 			body := api.AppendPubAck(st.shard.scratch.Take(), &refusal)
-			out.Answer(int(i.Loop), st.handle.Account.Place, reply, body)
+			out.Answer(int(i.Loop), st.handle.Account.Namespace, reply, body)
 			st.shard.scratch.Return(body)
 		case i.Kind == ItemPull || i.Kind == ItemDirect:
-			out.Add(i.StatusLoop(), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: []byte(api.StatusTooManyRequests)})
+			out.Add(i.StatusLoop(), &port.Outgoing{Namespace: st.handle.Account.Namespace, To: reply, Header: []byte(api.StatusTooManyRequests)})
 			if i.Kind == ItemPull {
-				out.Add(i.StatusLoop(), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: pullEnd(payload)})
+				out.Add(i.StatusLoop(), &port.Outgoing{Namespace: st.handle.Account.Namespace, To: reply, Header: pullEnd(payload)})
 			}
 		}
 		if i.Traced != nil {

@@ -142,10 +142,10 @@ func (st *Stream) AfterFlush(far bool, f func()) {
 func (st *Stream) flushRoutes(far bool, f func()) {
 	afterItems := func() { st.shard.afterItems(f) }
 	flushed := func() { st.shard.Post(afterItems) }
-	if place, ok := st.handle.Account.Place.(port.GatewayPlace); ok && far {
-		place.FlushAway(flushed)
-	} else if place, ok := st.handle.Account.Place.(port.RoutedPlace); ok {
-		place.Flush(flushed)
+	if namespace, ok := st.handle.Account.Namespace.(port.GatewayNamespace); ok && far {
+		namespace.FlushAway(flushed)
+	} else if namespace, ok := st.handle.Account.Namespace.(port.RoutedNamespace); ok {
+		namespace.Flush(flushed)
 	} else {
 		flushed()
 	}

@@ -218,6 +218,6 @@ func (r *Restore) Answer(reply []byte, refusal *api.Error) {
 			env.Log.Errorf("JetStream response to a restored stream: %v", err)
 			return
 		}
-		st.out.Add(0, &port.Outgoing{Place: st.handle.Account.Place, To: reply, Payload: body})
+		st.out.Add(0, &port.Outgoing{Namespace: st.handle.Account.Namespace, To: reply, Payload: body})
 	})
 }

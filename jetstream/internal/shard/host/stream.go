@@ -244,7 +244,7 @@ func (st *Stream) answerAbsent(i *Item) {
 		header = codec.AppendNoResponders(nil, subject)
 	}
 	if len(reply) > 0 {
-		st.out.Add(i.StatusLoop(), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: header})
+		st.out.Add(i.StatusLoop(), &port.Outgoing{Namespace: st.handle.Account.Namespace, To: reply, Header: header})
 	}
 }
 

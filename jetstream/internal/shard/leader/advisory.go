@@ -9,7 +9,7 @@ import (
 // advise publishes an advisory through the stream's queue. It calls content only if the subject has
 // subscribers.
 func (s *Stream) advise(subject string, content func() any) {
-	if m := s.env.Advisory(s.handle.Account.Place, subject, content); m != nil {
+	if m := s.env.Advisory(s.handle.Account.Namespace, subject, content); m != nil {
 		s.out.Add(0, m)
 	}
 }

@@ -26,7 +26,7 @@ func (s *Stream) followDeliveries(c *call.Call, consumers ...*Consumer) {
 		return
 	}
 	env := s.env
-	routes, routed := s.handle.Account.Place.(port.RoutedPlace)
+	routes, routed := s.handle.Account.Namespace.(port.RoutedNamespace)
 	c.HoldAnswer(func(send func()) {
 		afterLoops(env, loops, func() {
 			if routed && c.FromPeer {
@@ -52,7 +52,7 @@ func afterLoops(env *port.Env, loops []int, done func()) {
 }
 
 // afterRoutes calls done on any goroutine when the routed servers have handled the messages that were published so far.
-func afterRoutes(env *port.Env, routes port.RoutedPlace, done func()) {
+func afterRoutes(env *port.Env, routes port.RoutedNamespace, done func()) {
 	once := sync.OnceFunc(done)
 	stop := env.After(routeWait, once)
 	routes.Flush(func() {

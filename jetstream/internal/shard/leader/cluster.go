@@ -93,7 +93,7 @@ func (s *Stream) decideConsumer(c *call.Call, target api.Target, request *api.Cr
 	account := s.handle.Account
 	rules := api.Rules{
 		Server: account.Capacity().Limits, Account: limits.Tiers, Streams: s.consumerConfigs(),
-		HasInterest: account.Place.Listening, NewName: func() string { return api.Hash(s.env.NewID()) },
+		HasInterest: account.Namespace.Listening, NewName: func() string { return api.Hash(s.env.NewID()) },
 	}
 	if len(rules.Account) == 0 {
 		rules.Account = map[string]api.AccountLimits{"": limits.AccountLimits}
@@ -162,8 +162,8 @@ func (s *Stream) leaderAdvisories(event, kind, consumer string) (list []*port.Ou
 	if consumer != "" {
 		subject += "." + consumer
 	}
-	add := func(place port.Place, name string) {
-		m := s.env.Advisory(place, subject, func() any {
+	add := func(namespace port.Namespace, name string) {
+		m := s.env.Advisory(namespace, subject, func() any {
 			info := s.cluster.Info()
 			return &leaderEvent{
 				Event: s.env.Event(kind), Account: name, Stream: s.handle.Name, Consumer: consumer,
@@ -174,8 +174,8 @@ func (s *Stream) leaderAdvisories(event, kind, consumer string) (list []*port.Ou
 			list = append(list, m)
 		}
 	}
-	add(account.Place, "")
-	if system := account.System(); system != nil && system != account.Place {
+	add(account.Namespace, "")
+	if system := account.System(); system != nil && system != account.Namespace {
 		add(system, account.Name)
 	}
 	return list

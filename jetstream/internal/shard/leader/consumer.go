@@ -305,7 +305,8 @@ func (c *Consumer) Deliver(d *consumer.Delivery) {
 	s := c.stream
 	m := d.Message
 	buf := append(c.set.scratch.Take(), d.To...)
-	out := port.Outgoing{Place: s.handle.Account.Place, To: buf, Subject: m.Subject, Reply: d.Ack, Header: m.Header, Payload: m.Payload}
+	out := port.Outgoing{Namespace: s.handle.Account.Namespace, To: buf, Subject: m.Subject, Reply: d.Ack, Header: m.Header,
+		Payload: m.Payload}
 	out.Sender = senderOf(c)
 	out.Tracker = d.Tracker
 	if d.HeadersOnly {
@@ -360,7 +361,7 @@ func (c *Consumer) Tell(t *consumer.Status) {
 	}
 	to, reply := len(buf), len(buf)+len(t.To)
 	buf = append(append(buf, t.To...), t.Reply...)
-	out := port.Outgoing{Place: s.handle.Account.Place, To: buf[to:reply], Header: buf[:to]}
+	out := port.Outgoing{Namespace: s.handle.Account.Namespace, To: buf[to:reply], Header: buf[:to]}
 	if t.Reply != "" {
 		out.Reply = buf[reply:]
 		expectFlow(c, t.Reply)
@@ -395,7 +396,7 @@ func (c *Consumer) Confirm(to string, loop int) {
 		return
 	}
 	subject := append(c.set.scratch.Take(), to...)
-	c.stream.out.Answer(loop, c.stream.handle.Account.Place, subject, nil)
+	c.stream.out.Answer(loop, c.stream.handle.Account.Namespace, subject, nil)
 	c.set.scratch.Return(subject)
 }
 

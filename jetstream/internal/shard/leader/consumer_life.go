@@ -145,7 +145,7 @@ func (c *Consumer) watch() {
 			c.rules.Interest(listening.Load(), s.env.LoopOf(subject), c.set.now)
 		}
 	}
-	c.unwatch = s.handle.Account.Place.Watch(subject, group, func(now bool) { // on any goroutine
+	c.unwatch = s.handle.Account.Namespace.Watch(subject, group, func(now bool) { // on any goroutine
 		listening.Store(now)
 		if watching.Load() {
 			s.host.Do(func() {

@@ -19,7 +19,7 @@ func TestDeliveryIsTakenBackIfItsReaderLeavesDuringTheFsync(t *testing.T) {
 			s.HoldSyncs = true
 			s.Publish(st, "", "1")
 			s.Want()
-			st.Handle().Account.Place.(*shardtest.Place).Subscribed["gone"] = false
+			st.Handle().Account.Namespace.(*shardtest.Namespace).Subscribed["gone"] = false
 			s.Publish(st, "", "2")
 			s.HoldSyncs = false
 			s.Want()

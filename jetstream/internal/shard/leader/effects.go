@@ -17,7 +17,7 @@ func (s *Stream) sendEffects() {
 	}
 	of := s.handle
 	for _, p := range e.Publishes {
-		m := port.Outgoing{Place: of.Account.Place, To: p.Subject, Header: p.Header, Payload: p.Payload}
+		m := port.Outgoing{Namespace: of.Account.Namespace, To: p.Subject, Header: p.Header, Payload: p.Payload}
 		if republished := len(p.Header) > 0; republished {
 			m.Sender = republisher(s)
 		}
@@ -50,7 +50,7 @@ func answerLoop(s *Stream, arrived int, reply []byte) int {
 func tellSubscriber(c *Consumer, header []byte) {
 	s := c.stream
 	to := c.config.DeliverSubject
-	s.out.Add(s.env.LoopOf(to), &port.Outgoing{Place: s.handle.Account.Place, To: []byte(to), Header: header})
+	s.out.Add(s.env.LoopOf(to), &port.Outgoing{Namespace: s.handle.Account.Namespace, To: []byte(to), Header: header})
 }
 
 // Unanswered reports whether a message with this reply subject would be refused without any publisher being notified.

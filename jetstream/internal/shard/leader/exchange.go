@@ -39,7 +39,7 @@ func (e *exchange) busy() bool { return e.done != nil }
 func (e *exchange) begin(n int, done func(answers [][]byte)) {
 	if e.leave == nil {
 		e.inbox = "$JSC.R." + e.stream.env.NewID()[:12] + "."
-		e.leave, _ = e.stream.handle.Account.Place.Join(e.inbox+"*", e) // after an error the round gets no answer
+		e.leave, _ = e.stream.handle.Account.Namespace.Join(e.inbox+"*", e) // after an error the round gets no answer
 	}
 	e.arm(answerTime<<min(e.waiting, 2), done)
 	e.mu.Lock()
@@ -52,7 +52,7 @@ func (e *exchange) begin(n int, done func(answers [][]byte)) {
 // send sends request i of the round. m is borrowed. safe means that the request depends on no change that a crash could undo.
 func (e *exchange) send(i int, m *port.Outgoing, safe bool) {
 	e.reply = strconv.AppendInt(append(e.reply[:0], e.round...), int64(i), 10)
-	m.Place = e.stream.handle.Account.Place
+	m.Namespace = e.stream.handle.Account.Namespace
 	m.Reply = e.reply
 	if safe {
 		e.stream.out.Overtake(e.stream.loop, m)

@@ -23,7 +23,7 @@ func expectFlow(c *Consumer, reply string) {
 		return
 	}
 	c.flow.close() // a reload has changed the form of the subjects
-	unsubscribe, err := account.Place.Join(prefix+"*", account.Flow)
+	unsubscribe, err := account.Namespace.Join(prefix+"*", account.Flow)
 	c.flow = (&flowAnswers{prefix, unsubscribe})
 	if err != nil {
 		c.stream.env.Log.Errorf("JetStream %s gets no answers to flow control: %v", c.Title(), err)

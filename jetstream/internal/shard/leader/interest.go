@@ -2,7 +2,7 @@ package leader
 
 import "peregrine/jetstream/internal/base/directory"
 
-// interestCache caches the results of Place.Listening in the current turn. The messages of a consumer go to its pull
+// interestCache caches the results of Namespace.Listening in the current turn. The messages of a consumer go to its pull
 // requests in rotation, so a turn asks for the same subjects again and again.
 type interestCache [256]struct {
 	turn      uint64
@@ -21,7 +21,7 @@ func (c *interestCache) listening(turn uint64, account *directory.Account, subje
 		e.turn = turn
 		e.account = account
 		e.subject = subject
-		e.listening = account.Place.Listening(subject)
+		e.listening = account.Namespace.Listening(subject)
 	}
 	return e.listening
 }

@@ -284,7 +284,7 @@ func (l *letterSender) find(letters *consumer.Letters, seq store.Seq) (m store.M
 // send publishes the letters of a round.
 func (l *letterSender) send(r *letterRound, e *exchange) {
 	c := l.c
-	place := l.c.stream.handle.Account.Place
+	namespace := l.c.stream.handle.Account.Namespace
 	target, reason := c.findTarget()
 	msgs := r.msgs
 	sent := make([]int, 0, len(r.msgs))
@@ -299,7 +299,7 @@ func (l *letterSender) send(r *letterRound, e *exchange) {
 		reason = "the store of the consumer has stopped"
 	case len(sent) == 0:
 		reason = "the messages cannot be read"
-	case !place.Listening(l.prefix + string(msgs[sent[0]].Subject)):
+	case !namespace.Listening(l.prefix + string(msgs[sent[0]].Subject)):
 		reason = fmt.Sprintf("stream %q has no leader, or does not take the subject", target.Name)
 	}
 	if reason != "" {

@@ -35,7 +35,7 @@ func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
 			details().Reason = ack.Error.Description
 		}
 	case ack.Seq == 0 && s.rules.InOpenBatch(m.Header):
-		r.Outcome = wire.Staged
+		r.Outcome = wire.Buffered
 	}
 	switch {
 	case answer == stream.AnswerNone || len(in.Reply) == 0:
@@ -70,10 +70,10 @@ func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
 	return r
 }
 
-// Restage repeats a former leader's decision about a message of an atomic batch: it was staged, or it has ended its batch.
-func Restage(s *Stream, in *wire.Message, staged bool) {
+// Rebuffer repeats a former leader's decision about a message of an atomic batch: it was staged, or it has ended its batch.
+func Rebuffer(s *Stream, in *wire.Message, buffered bool) {
 	if len(in.Header) > 0 && !in.Is(wire.ForConsumer) {
-		s.rules.Restage(&stream.Message{Subject: in.Subject, Header: in.Header, Payload: in.Payload}, staged, s.set.now)
+		s.rules.Rebuffer(&stream.Message{Subject: in.Subject, Header: in.Header, Payload: in.Payload}, buffered, s.set.now)
 		s.afterChange()
 	}
 }

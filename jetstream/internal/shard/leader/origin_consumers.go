@@ -25,7 +25,7 @@ func makeDurable(s *Stream, retention api.Retention) error {
 	for _, listening := range []bool{true, false} { // a link may have left earlier consumers behind
 		for _, c := range s.byName() {
 			end := strings.LastIndexByte(c.config.Name, '-') // of the requested name
-			if !lacksDurable(c.config, retention) || end <= 0 || s.handle.Account.Place.Listening(c.config.DeliverSubject) != listening {
+			if !lacksDurable(c.config, retention) || end <= 0 || s.handle.Account.Namespace.Listening(c.config.DeliverSubject) != listening {
 				continue
 			}
 			if name := c.config.Name[:end]; s.consumers[name] == nil {
@@ -112,7 +112,7 @@ func describeUnused(header []byte, c *Consumer) []byte {
 	var replaced, others []string
 	for name, other := range s.consumers {
 		switch cfg := other.config; {
-		case other == c || cfg.Durable == "" || !progress.SameOwner(c.config, cfg) || s.handle.Account.Place.Listening(cfg.DeliverSubject):
+		case other == c || cfg.Durable == "" || !progress.SameOwner(c.config, cfg) || s.handle.Account.Namespace.Listening(cfg.DeliverSubject):
 		case progress.Replaces(c.config, cfg):
 			replaced = append(replaced, name)
 		default:

@@ -29,7 +29,7 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 		if answer == stream.AnswerAck {
 			body = s.appendAck(body, &ack)
 		}
-		s.out.Answer(answerLoop(s, loop, reply), s.handle.Account.Place, reply, body)
+		s.out.Answer(answerLoop(s, loop, reply), s.handle.Account.Namespace, reply, body)
 		s.set.scratch.Return(body)
 	}
 	s.afterChange()

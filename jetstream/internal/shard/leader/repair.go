@@ -39,8 +39,8 @@ func LossAdvisories(env *port.Env, s *directory.Stream, messages int, listed []s
 
 // damageAdvisories returns an advisory for the account and one for the system account, if they have subscribers.
 func damageAdvisories(env *port.Env, s *directory.Stream, subject, kind string, e damageEvent) (list []*port.Outgoing) {
-	add := func(place port.Place, account string) {
-		m := env.Advisory(place, subject+s.Name, func() any {
+	add := func(namespace port.Namespace, account string) {
+		m := env.Advisory(namespace, subject+s.Name, func() any {
 			e.Event = env.Event(kind)
 			e.Account = account
 			e.Stream = s.Name
@@ -52,8 +52,8 @@ func damageAdvisories(env *port.Env, s *directory.Stream, subject, kind string, 
 			list = append(list, m)
 		}
 	}
-	add(s.Account.Place, "")
-	if system := s.Account.System(); system != nil && system != s.Account.Place {
+	add(s.Account.Namespace, "")
+	if system := s.Account.System(); system != nil && system != s.Account.Namespace {
 		add(system, s.Account.Name)
 	}
 	return list

@@ -25,26 +25,26 @@ func (c *Consumer) Window() *consumer.Window { return &c.set.window }
 func (c *Consumer) DeliverSeries(series *consumer.Series) {
 	c.markDirty()
 	s, mark, n := c.stream, c.deliveryMark(), len(series.Messages)
-	place := s.handle.Account.Place
+	namespace := s.handle.Account.Namespace
 	sender := senderOf(c)
 	if c.set.output.Spreads() && series.Messages[n-1].Seq-series.Messages[0].Seq < store.Seq(n*sparseFrom) {
 		c.set.window.Keep()
 		kept := *series
 		s.out.AddLater(mark, series.Tag, n, series.Bytes, func(add func(*port.Outgoing)) {
-			formatSeries(&kept, place, sender, make([]byte, 0, len(kept.To)+ackBytes), add)
+			formatSeries(&kept, namespace, sender, make([]byte, 0, len(kept.To)+ackBytes), add)
 		})
 	} else {
 		room := slices.Grow(c.set.scratch.Take(), len(series.To)+ackBytes)
-		formatSeries(series, place, sender, room, func(m *port.Outgoing) { s.out.AddAfter(mark, series.Tag, m) })
+		formatSeries(series, namespace, sender, room, func(m *port.Outgoing) { s.out.AddAfter(mark, series.Tag, m) })
 		c.set.scratch.Return(room)
 	}
 	c.owe(series.To, series.Tag)
 }
 
 // formatSeries passes the messages of a series to add. room is empty memory for their subjects.
-func formatSeries(series *consumer.Series, place port.Place, sender *backpressure.Sender, room []byte, add func(*port.Outgoing)) {
+func formatSeries(series *consumer.Series, namespace port.Namespace, sender *backpressure.Sender, room []byte, add func(*port.Outgoing)) {
 	room = append(room, series.To...)
-	out := port.Outgoing{Place: place, To: room, Sender: sender, Tracker: series.Tracker}
+	out := port.Outgoing{Namespace: namespace, To: room, Sender: sender, Tracker: series.Tracker}
 	series.Each(room[len(room):], func(m *store.Message, ack []byte) {
 		out.Subject = m.Subject
 		out.Reply = ack

@@ -233,8 +233,8 @@ func (src *Source) answered(number int, header, body []byte) {
 // Ask implements origin.Port.
 func (src *Source) Ask(number int, subject string, header, body []byte) {
 	s := src.stream
-	place := src.stream.handle.Account.Place
-	out := port.Outgoing{Place: place, To: []byte(subject), Header: header, Payload: body, Asks: true}
+	namespace := src.stream.handle.Account.Namespace
+	out := port.Outgoing{Namespace: namespace, To: []byte(subject), Header: header, Payload: body, Asks: true}
 	if number != src.number {
 		src.answers.end()
 	}
@@ -248,12 +248,12 @@ func (src *Source) Ask(number int, subject string, header, body []byte) {
 			_ = json.Unmarshal(body, &create) // the link has made the request
 			consumer = create.Config.Name
 		}
-		inbox := s.origins.inbox(placeOf(src.config), consumer)
+		inbox := s.origins.inbox(locationOf(src.config), consumer)
 		var receiver port.Receiver = answerReceiver{src, number}
 		if src.messages != nil && src.config.Consumer == nil { // the answer must not overtake a large message of the silent consumer
 			receiver = s.host.Receiver(src)
 		}
-		unsubscribe, err := place.Join(inbox, receiver)
+		unsubscribe, err := namespace.Join(inbox, receiver)
 		if err != nil {
 			s.env.Log.Errorf("JetStream stream %q cannot ask for %q: %v", s.handle.Name, src.config.Name, err)
 			return // the link will ask again
@@ -269,7 +269,7 @@ func (src *Source) Ask(number int, subject string, header, body []byte) {
 
 // inbox returns a new reply subject for a request. With js_api_reply_v2, the subject names the domain and stream of the
 // origin, this account, and the consumer of the request. The permissions of a leaf node can then name one consumer.
-func (o *origins) inbox(at progress.Place, consumer string) string {
+func (o *origins) inbox(at progress.Location, consumer string) string {
 	const prefix = "$JSC.R."
 	s := o.stream
 	id := s.env.NewID()[:8]
@@ -296,11 +296,11 @@ func (r answerReceiver) Take(in *port.Incoming) port.Verdict {
 
 // Reaches is called by the link.
 func (src *Source) Reaches(subject string) bool {
-	place := src.stream.handle.Account.Place
-	if p, ok := place.(port.ServicePlace); ok {
+	namespace := src.stream.handle.Account.Namespace
+	if p, ok := namespace.(port.ServiceNamespace); ok {
 		return p.Served(subject)
 	}
-	return place.Listening(subject)
+	return namespace.Listening(subject)
 }
 
 // Listen implements origin.Port.
@@ -310,7 +310,7 @@ func (src *Source) Listen(subject string) {
 		return
 	}
 	s := src.stream
-	unsubscribe, err := s.handle.Account.Place.Join(subject, s.host.Receiver(src))
+	unsubscribe, err := s.handle.Account.Namespace.Join(subject, s.host.Receiver(src))
 	if err != nil {
 		s.env.Log.Errorf("JetStream stream %q cannot listen for %q: %v", s.handle.Name, src.config.Name, err)
 		return // the link will notice the silence and ask again
@@ -324,7 +324,7 @@ func (src *Source) answerFlow() {
 		return
 	}
 	s := src.stream
-	s.out.Add(0, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(src.flow.subject), Header: src.flow.header, Asks: true})
+	s.out.Add(0, &port.Outgoing{Namespace: s.handle.Account.Namespace, To: []byte(src.flow.subject), Header: src.flow.header, Asks: true})
 	src.flow.subject = ""
 }
 

@@ -56,12 +56,12 @@ func (r *retirer) add(list []progress.Retired) {
 // because it was restored from a backup. Those that may hold the only copies of messages are left to the operator.
 func (r *retirer) heard(src *Source, header []byte) {
 	o := r.origins
-	at := placeOf(src.config)
+	at := locationOf(src.config)
 	unknown := func(key string) []string {
 		return slices.DeleteFunc(progress.ParseUnused(codec.HeaderGet(header, key)), func(name string) bool { return r.knows(at.Stream, name) })
 	}
 	for _, name := range unknown(progress.ReplacedHeader) {
-		r.add([]progress.Retired{{Place: at, Consumer: name, Index: src.index}})
+		r.add([]progress.Retired{{Location: at, Consumer: name, Index: src.index}})
 	}
 	if names := unknown(progress.UnusedHeader); len(names) > 0 && !src.logged.unused {
 		src.logged.unused = true
@@ -136,25 +136,26 @@ func (r *retirer) tick() (more bool) {
 		return false
 	}
 	type consumerAt struct {
-		progress.Place
+		progress.Location
 		name string
 	}
-	early := map[progress.Place]bool{}
+	early := map[progress.Location]bool{}
 	used := map[consumerAt]bool{}
 	for _, src := range o.running {
-		at := placeOf(src.config)
+		at := locationOf(src.config)
 		early[at] = early[at] || !src.progress.Reached
 		used[consumerAt{at, src.progress.Consumer}] = true
 	}
-	r.drop(func(c progress.Retired) bool { return used[consumerAt{c.Place, c.Consumer}] })
+	r.drop(func(c progress.Retired) bool { return used[consumerAt{c.Location, c.Consumer}] })
 	for _, c := range o.summary.Retired {
-		if early[c.Place] || slices.ContainsFunc(c.Aliases, func(api string) bool { return early[progress.Place{Stream: c.Stream, API: api}] }) {
+		isEarly := func(api string) bool { return early[progress.Location{Stream: c.Stream, API: api}] }
+		if early[c.Location] || slices.ContainsFunc(c.Aliases, isEarly) {
 			continue
 		}
 		r.ask(c, true)
 		c.Copied = bookmark.Bookmark{}   // another prefix may lead to another stream
 		for _, c.API = range c.Aliases { // the old prefix may lead nowhere any more
-			if !used[consumerAt{c.Place, c.Consumer}] {
+			if !used[consumerAt{c.Location, c.Consumer}] {
 				r.ask(c, false)
 			}
 		}
@@ -168,9 +169,9 @@ func (r *retirer) tick() (more bool) {
 
 // ask requests a deletion. If own is set, the request goes to the consumer's own place, so "not found" also counts as success.
 func (r *retirer) ask(c progress.Retired, own bool) {
-	inbox := r.origins.inbox(c.Place, c.Consumer)
+	inbox := r.origins.inbox(c.Location, c.Consumer)
 	receiver := &deletionReceiver{r, keyOf(c), own, r.deleted[keyOf(c)]}
-	if unsubscribe, err := r.origins.stream.handle.Account.Place.Join(inbox, receiver); err == nil {
+	if unsubscribe, err := r.origins.stream.handle.Account.Namespace.Join(inbox, receiver); err == nil {
 		r.answers = append(r.answers, unsubscribe)
 		r.request(c, inbox)
 	}
@@ -183,7 +184,7 @@ func (r *retirer) request(c progress.Retired, inbox string) {
 	if c.Copied.Seq > 0 {
 		header = codec.AppendHeaderAdd(nil, nil, progress.CopiedHeader, c.Copied.String())
 	}
-	s.out.Add(0, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(subject), Reply: []byte(inbox), Header: header, Asks: true})
+	s.out.Add(0, &port.Outgoing{Namespace: s.handle.Account.Namespace, To: []byte(subject), Reply: []byte(inbox), Header: header, Asks: true})
 }
 
 // end ends the current round.

@@ -39,11 +39,11 @@ type update struct {
 // aliasesMax bounds the new API prefixes of one update that may lead to the origin of an ended source.
 const aliasesMax = 16
 
-func placeOf(cfg *api.StreamSource) progress.Place {
+func locationOf(cfg *api.StreamSource) progress.Location {
 	if cfg.External == nil {
-		return progress.Place{Stream: cfg.Name}
+		return progress.Location{Stream: cfg.Name}
 	}
-	return progress.Place{Stream: cfg.Name, API: cfg.External.APIPrefix}
+	return progress.Location{Stream: cfg.Name, API: cfg.External.APIPrefix}
 }
 
 // configure starts the configured mirror and sources, and ends the others. recovering means that the stream has had this
@@ -187,7 +187,7 @@ func (u *update) inherit(src *Source, at *startingPoint) (claims []progress.Clai
 	for _, old := range u.ended[src.config.Name] {
 		if old.index == src.index && !old.mirror {
 			ran = true
-		} else if placeOf(old.config) == placeOf(src.config) {
+		} else if locationOf(old.config) == locationOf(src.config) {
 			claims = append(claims, old.claim())
 			p.InheritLapse(&old.progress.Record, src.config)
 		}
@@ -232,7 +232,7 @@ func (u *update) suspectAlias(src *Source, at *startingPoint) {
 	}
 	var from *Source
 	for _, old := range u.ended[src.config.Name] {
-		if old.index == src.index || (from != nil && placeOf(old.config) != placeOf(from.config)) {
+		if old.index == src.index || (from != nil && locationOf(old.config) != locationOf(from.config)) {
 			return
 		}
 		from = old
@@ -362,11 +362,11 @@ func (u *update) retire(ended []*Source) {
 		if p.Reached && !p.Durable {
 			continue
 		}
-		r := progress.Retired{Place: placeOf(old.config), Consumer: p.Consumer, Index: old.index}
+		r := progress.Retired{Location: locationOf(old.config), Consumer: p.Consumer, Index: old.index}
 		_, r.Copied.Time = old.link.Bookmark()
 		r.Copied.Seq = old.link.Seq()
 		for _, src := range u.fresh[r.Stream] {
-			if at := placeOf(src.config); at != r.Place && len(r.Aliases) < aliasesMax && !slices.Contains(r.Aliases, at.API) {
+			if at := locationOf(src.config); at != r.Location && len(r.Aliases) < aliasesMax && !slices.Contains(r.Aliases, at.API) {
 				r.Aliases = append(r.Aliases, at.API)
 			}
 		}
@@ -394,6 +394,6 @@ func (o *origins) confirmed(src *Source) {
 		if other == p.Consumer {
 			other = src.consumerName(src.index)
 		}
-		o.retirer.add([]progress.Retired{{Place: placeOf(src.config), Consumer: other, Index: src.index}})
+		o.retirer.add([]progress.Retired{{Location: locationOf(src.config), Consumer: other, Index: src.index}})
 	}
 }

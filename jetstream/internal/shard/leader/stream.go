@@ -86,7 +86,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 	st.removedLetters.s = st
 	st.loop = st.env.LoopOf(o.Handle.Name)
 	var tellsSender func([]byte) bool
-	if p, ok := o.Handle.Account.Place.(port.SenderPlace); ok {
+	if p, ok := o.Handle.Account.Namespace.(port.SenderNamespace); ok {
 		tellsSender = p.TellsSender
 	}
 	batches := s.shared.Batches
@@ -304,7 +304,7 @@ func (s *Stream) Demote(final *output.Queue) {
 	for _, w := range closed.Unanswered() {
 		if !s.told[w.To] {
 			s.told[w.To] = true
-			final.Add(w.Loop, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(w.To), Header: []byte(api.StatusLeadershipChange)})
+			final.Add(w.Loop, &port.Outgoing{Namespace: s.handle.Account.Namespace, To: []byte(w.To), Header: []byte(api.StatusLeadershipChange)})
 		}
 	}
 	s.out = closed

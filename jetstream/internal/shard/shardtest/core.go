@@ -70,22 +70,22 @@ func (c core) Room()             { c.Record("room") }
 func (c core) Batch() port.Batch { return &batch{shard: c.Shard} }
 
 type batch struct {
-	shard    *Shard
-	to       []string
-	messages []Message
-	trackers []*tracking.Tracker
-	places   []port.Place
+	shard      *Shard
+	to         []string
+	messages   []Message
+	trackers   []*tracking.Tracker
+	namespaces []port.Namespace
 }
 
 func (b *batch) Add(m port.Outgoing) {
 	b.to = append(b.to, string(m.To))
 	b.messages = append(b.messages, Message{Reply: string(m.Reply), Header: string(m.Header), Payload: string(m.Payload)})
 	b.trackers = append(b.trackers, m.Tracker)
-	b.places = append(b.places, m.Place)
+	b.namespaces = append(b.namespaces, m.Namespace)
 }
 
-func (b *batch) Answer(in port.Place, to, payload []byte) {
-	b.Add(port.Outgoing{Place: in, To: to, Payload: payload})
+func (b *batch) Answer(in port.Namespace, to, payload []byte) {
+	b.Add(port.Outgoing{Namespace: in, To: to, Payload: payload})
 }
 
 func (b *batch) Send(loop int, done func()) {
@@ -93,7 +93,7 @@ func (b *batch) Send(loop int, done func()) {
 	s.batches = append(s.batches, func() {
 		for i, m := range b.messages {
 			b.trackers[i].Deliver(func() bool {
-				if b.trackers[i] != nil && !b.places[i].Listening(b.to[i]) {
+				if b.trackers[i] != nil && !b.namespaces[i].Listening(b.to[i]) {
 					return false
 				}
 				m.Loop = loop
@@ -106,41 +106,41 @@ func (b *batch) Send(loop int, done func()) {
 	})
 }
 
-// Place implements port.Place. Each subject has a subscriber, unless it begins with $ or Subscribed says otherwise.
-type Place struct {
+// Namespace implements port.Namespace. Each subject has a subscriber, unless it begins with $ or Subscribed says otherwise.
+type Namespace struct {
 	Subscribed map[string]bool
 
 	name      string
 	receivers map[string]port.Receiver // by pattern
 }
 
-// NewPlace returns an account.
-func NewPlace(name string) *Place {
-	return &Place{Subscribed: map[string]bool{}, name: name, receivers: map[string]port.Receiver{}}
+// NewNamespace returns an account.
+func NewNamespace(name string) *Namespace {
+	return &Namespace{Subscribed: map[string]bool{}, name: name, receivers: map[string]port.Receiver{}}
 }
 
-func (p *Place) Name() string        { return p.name }
-func (p *Place) Imports(string) bool { return false }
+func (p *Namespace) Name() string        { return p.name }
+func (p *Namespace) Imports(string) bool { return false }
 
-func (p *Place) Listening(subject string) bool {
+func (p *Namespace) Listening(subject string) bool {
 	if subscribed, ok := p.Subscribed[subject]; ok {
 		return subscribed
 	}
 	return !strings.HasPrefix(subject, "$")
 }
 
-func (p *Place) Join(pattern string, r port.Receiver) (leave func(), err error) {
+func (p *Namespace) Join(pattern string, r port.Receiver) (leave func(), err error) {
 	p.receivers[pattern] = r
 	return func() { delete(p.receivers, pattern) }, nil
 }
 
-func (p *Place) Watch(subject, _ string, changed func(bool)) (stop func()) {
+func (p *Namespace) Watch(subject, _ string, changed func(bool)) (stop func()) {
 	changed(p.Listening(subject))
 	return func() {}
 }
 
 // Deliver passes a message of a client to the first receiver that has joined its subject.
-func (p *Place) Deliver(in *port.Incoming) port.Verdict {
+func (p *Namespace) Deliver(in *port.Incoming) port.Verdict {
 	for _, pattern := range slices.Sorted(maps.Keys(p.receivers)) {
 		if sublist.SubsetMatch(string(in.Subject), pattern) {
 			return p.receivers[pattern].Take(in)

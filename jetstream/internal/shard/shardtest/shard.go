@@ -24,9 +24,9 @@ import (
 
 // Shard is a server with one shard, two loops and the account A.
 type Shard struct {
-	T     testing.TB
-	Env   *port.Env
-	Place *Place
+	T         testing.TB
+	Env       *port.Env
+	Namespace *Namespace
 
 	// Restart replaces these.
 	Config    *host.Config
@@ -61,7 +61,7 @@ type timer struct {
 func New(t testing.TB) *Shard {
 	s := &Shard{T: t, script: scripted.New(t), disk: vfs.NewMem(), random: rand.NewChaCha8([32]byte{}), Last: map[string]Message{}}
 	s.now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano()
-	s.Place = NewPlace("A")
+	s.Namespace = NewNamespace("A")
 	s.Env = &port.Env{Runtime: runtime{s}, Core: core{Shard: s}, Log: log{s.script}}
 	s.Env.MaxPayload, s.Env.MaxPending = 1<<20, 64<<20
 	s.open()
@@ -96,7 +96,7 @@ func (s *Shard) open() (stored []*replica.Stored) {
 	memory := budget.New(96<<20, 1, e.Shards()[0].Ring)
 	s.Directory = directory.New("", memory)
 	s.Directory.SetCapacity(directory.Capacity{MaxMemory: 1 << 30, MaxStorage: 1 << 30})
-	s.Account = s.Directory.NewAccount(s.Place)
+	s.Account = s.Directory.NewAccount(s.Namespace)
 	s.Account.SetLimits(Unlimited())
 	s.Config = &host.Config{
 		Shared: leader.Shared{
@@ -125,7 +125,7 @@ func (s *Shard) close() {
 // Restart stops the server, starts it again, and returns its streams. They are not served yet, and their messages are on disk.
 func (s *Shard) Restart() []*replica.Stored {
 	s.close()
-	clear(s.Place.receivers)
+	clear(s.Namespace.receivers)
 	return s.open()
 }
 

@@ -73,7 +73,7 @@ func (all *Jobs) NewRestore(c *call.Call, cfg *api.StreamConfig, target Target, 
 func (r *Restore) Listen() (subject string, _ *api.Error) {
 	subject = "$JS.SNAPSHOT.RESTORE." + r.config.Name + "." + r.all.env.NewID()
 	var err error
-	if r.unsubscribe, err = r.upload.call.Account.Place.Join(subject, r.upload); err != nil {
+	if r.unsubscribe, err = r.upload.call.Account.Namespace.Join(subject, r.upload); err != nil {
 		return "", api.ErrRestoreSubscribeFailed.With(subject, err.Error())
 	}
 	return subject, nil

@@ -61,14 +61,14 @@ func (all *Jobs) NewSnapshot(c *call.Call, r *api.StreamSnapshotRequest, source 
 func (s *Snapshot) Start() { s.start(s.run) }
 
 func (s *Snapshot) run() {
-	place := s.call.Account.Place
-	unsubscribe, err := place.Join(s.prefix+">", chunkAcks{s})
+	namespace := s.call.Account.Namespace
+	unsubscribe, err := namespace.Join(s.prefix+">", chunkAcks{s})
 	if err != nil {
 		s.finish(err)
 		return
 	}
 	defer unsubscribe()
-	defer place.Watch(s.to, "", s.interestChanged)()
+	defer namespace.Watch(s.to, "", s.interestChanged)()
 	s.env.Log.Noticef("Starting snapshot for stream '%s > %s'", s.call.Account.Name, s.stream)
 	s.call.AdviseTransfer(api.EventSnapshotCreate, api.TypeSnapshotCreate, func(e *api.TransferEvent) { e.State = &s.state })
 	s.finish(s.withArchive(s.call.Account.Name, s.writeArchive))
@@ -199,7 +199,7 @@ func (s *Snapshot) awaitWindow() error {
 }
 
 func (s *Snapshot) send(header, reply string, payload []byte) {
-	m := port.Outgoing{Place: s.call.Account.Place, To: []byte(s.to), Header: []byte(header), Payload: payload}
+	m := port.Outgoing{Namespace: s.call.Account.Namespace, To: []byte(s.to), Header: []byte(header), Payload: payload}
 	if reply != "" {
 		m.Reply = []byte(reply)
 	}

@@ -79,7 +79,7 @@ func (u *upload) Read(p []byte) (int, error) {
 			return 0, u.err
 		}
 		if u.reply != nil {
-			answer := &port.Outgoing{Place: u.call.Account.Place, To: u.reply}
+			answer := &port.Outgoing{Namespace: u.call.Account.Namespace, To: u.reply}
 			if u.feed {
 				answer.Payload = []byte(feed.Accepted)
 			}

@@ -268,7 +268,7 @@ func (c *Call) sendBody(body []byte, err error) {
 	case c.hold != nil:
 		c.whenDue(func() { c.Deliver(Result{Header: c.answerHeader, Body: body}, func() {}) })
 	default:
-		c.queue.Add(c.Loop, &port.Outgoing{Place: c.Account.Place, To: c.reply, Header: c.answerHeader, Payload: body})
+		c.queue.Add(c.Loop, &port.Outgoing{Namespace: c.Account.Namespace, To: c.reply, Header: c.answerHeader, Payload: body})
 		if c.reserved != nil {
 			c.queue.Then(c.release)
 		}
@@ -298,7 +298,7 @@ func (c *Call) send(loop int, m *port.Outgoing) {
 
 // audit returns the advisory about the request and its response, or nil if nobody listens.
 func (c *Call) audit(response any) *port.Outgoing {
-	return c.env.Advisory(c.Account.Place, api.EventAPI, func() any {
+	return c.env.Advisory(c.Account.Namespace, api.EventAPI, func() any {
 		body, encoded := response.(json.RawMessage)
 		if !encoded {
 			body, _ = json.Marshal(response)
@@ -319,7 +319,7 @@ func (c *Call) audit(response any) *port.Outgoing {
 // AdviseTransfer sends an advisory about the snapshot or restore that the call has started. fill adds
 // the details. Any goroutine may call AdviseTransfer.
 func (c *Call) AdviseTransfer(subject, kind string, fill func(*api.TransferEvent)) {
-	c.env.Advise(c.Account.Place, subject+c.Args[0], func() any {
+	c.env.Advise(c.Account.Namespace, subject+c.Args[0], func() any {
 		e := &api.TransferEvent{Event: c.env.Event(kind), Stream: c.Args[0], Client: c.client, Domain: c.env.Domain}
 		fill(e)
 		return e

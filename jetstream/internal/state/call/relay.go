@@ -67,7 +67,7 @@ func (c *Call) Deliver(r Result, done func()) {
 	}
 	c.recordTime()
 	b := c.env.Core.Batch()
-	b.Add(port.Outgoing{Place: c.Account.Place, To: c.reply, Header: r.Header, Payload: r.Body})
+	b.Add(port.Outgoing{Namespace: c.Account.Namespace, To: c.reply, Header: r.Header, Payload: r.Body})
 	b.Send(c.Loop, func() {
 		c.release()
 		done()

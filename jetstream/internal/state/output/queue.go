@@ -17,7 +17,7 @@ func (s *Set) Queue(barrier *Barrier) Queue { return Queue{set: s, barrier: barr
 func (q *Queue) Add(loop int, m *port.Outgoing) { q.set.add(q.batch(), loop, m) }
 
 // Answer is a cheaper Add for a message that has only a subject and a payload. It includes CountCaller.
-func (q *Queue) Answer(loop int, in port.Place, to, payload []byte) {
+func (q *Queue) Answer(loop int, in port.Namespace, to, payload []byte) {
 	q.set.open(q.batch(), loop, 1, len(payload)).Answer(in, to, payload)
 	q.CountCaller()
 }

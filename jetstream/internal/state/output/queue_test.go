@@ -42,8 +42,8 @@ type testBatch struct {
 	subjects []string
 }
 
-func (b *testBatch) Add(m port.Outgoing)               { b.subjects = append(b.subjects, string(m.To)) }
-func (b *testBatch) Answer(_ port.Place, to, _ []byte) { b.Add(port.Outgoing{To: to}) }
+func (b *testBatch) Add(m port.Outgoing)                   { b.subjects = append(b.subjects, string(m.To)) }
+func (b *testBatch) Answer(_ port.Namespace, to, _ []byte) { b.Add(port.Outgoing{To: to}) }
 func (b *testBatch) Send(_ int, done func()) {
 	b.core.sent = append(b.core.sent, b.subjects...)
 	b.core.batches++

@@ -12,7 +12,7 @@ type Summary struct {
 
 // Retired is a consumer that its origin has to delete.
 type Retired struct {
-	Place
+	Location
 	Consumer string `json:"consumer"`
 	Index    string `json:"index"` // of the source that has used the consumer
 	// Copied says that the source has copied all deliveries up to a sequence, and that none of them is younger than a time.
@@ -21,8 +21,8 @@ type Retired struct {
 	Aliases []string `json:"aliases,omitempty"`
 }
 
-// Place says where an origin is.
-type Place struct {
+// Location says where an origin is.
+type Location struct {
 	Stream string `json:"stream"`
 	API    string `json:"api,omitempty"` // prefix; empty for a stream of the same account and domain
 }

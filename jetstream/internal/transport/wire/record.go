@@ -12,16 +12,16 @@ type Kind uint8
 
 // A producer sends these kinds. Each has Low.
 const (
-	Hello   Kind = 1 // asks for a Welcome
-	Batch   Kind = 2 // has the messages of the batch Number
-	Poll    Kind = 3 // asks again for the results from Low on; Number is the first batch that was not sent
-	Restage Kind = 4 // has the part Number, from 0, of the open atomic batches that a former leader has staged
-	Confirm Kind = 5 // answers an Ask
+	Hello    Kind = 1 // asks for a Welcome
+	Batch    Kind = 2 // has the messages of the batch Number
+	Poll     Kind = 3 // asks again for the results from Low on; Number is the first batch that was not sent
+	Rebuffer Kind = 4 // has the part Number, from 0, of the open atomic batches that a former leader has staged
+	Confirm  Kind = 5 // answers an Ask
 )
 
 // A leader sends these kinds.
 const (
-	Welcome Kind = 6 // Number is the id of the result table; Low counts the parts of Restage that this leadership has
+	Welcome Kind = 6 // Number is the id of the result table; Low counts the parts of Rebuffer that this leadership has
 	Results Kind = 7 // has the results of the batch Number
 	Reject  Kind = 8 // the leader has dropped a record; Number is that of a dropped batch, or 0
 	Ask     Kind = 9 // asks an idle producer for a Confirm

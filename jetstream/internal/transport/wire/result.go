@@ -13,8 +13,8 @@ const (
 	Unknown Outcome = iota
 	// Done means that the stream has the message, or that the consumer has handled it.
 	Done
-	// Staged means that the message waits in the leader's memory for the commit of its atomic batch.
-	Staged
+	// Buffered means that the message waits in the leader's memory for the commit of its atomic batch.
+	Buffered
 	// Refused means that the stream's rules or limits have refused the message.
 	Refused
 	// Unserved means that the message has not reached the stream's rules.

@@ -92,7 +92,7 @@ func TestOlderReleaseGetsNoFrame(t *testing.T) {
 // Checkpoints hold results, so their bytes must not change.
 func TestStoredFormOfResults(t *testing.T) {
 	results := []Result{
-		{Done, PlainAck, 7, nil}, {Done, PlainAck, 8, nil}, {Done, PlainAck, 10, nil}, {Staged, NoAnswer, 0, nil}, {Staged, NoAnswer, 0, nil},
+		{Done, PlainAck, 7, nil}, {Done, PlainAck, 8, nil}, {Done, PlainAck, 10, nil}, {Buffered, NoAnswer, 0, nil}, {Buffered, NoAnswer, 0, nil},
 		{Refused, BodyAnswer, 0, &Details{Body: []byte("b"), Earlier: [][]byte{{'e'}}, Reason: "r", Subject: "s", TraceError: "t", Nobody: true}},
 	}
 	const stored = "\x01\x01\x02\x07\x01\x01\x01\x0a\x02\x00\x02\x00\x03\x02\x00\x00\x01b\x01r\x01s\x01t\x01\x01\x01e"

@@ -9,53 +9,53 @@ import (
 )
 
 // playBackup is play for servers that back up to a place without random faults.
-func playBackup(t *testing.T, servers int, every, keep time.Duration, script func(*scene, *node.Place)) {
+func playBackup(t *testing.T, servers int, every, keep time.Duration, script func(*scene, *node.Repository)) {
 	play(t, 0, 1, func(c *scene) {
 		settings := node.Draw(c.Random("settings of a backup"), servers)
-		settings.Place = node.NewPlace(c.Scheduler)
-		settings.Place.Script(every, keep)
+		settings.Repository = node.NewRepository(c.Scheduler)
+		settings.Repository.Script(every, keep)
 		roomy(&settings)
 		for range servers {
 			c.nodes = append(c.nodes, c.network.Start(settings, node.Plants{}))
 		}
 		c.Sleep(5 * time.Second)
-		script(c, settings.Place)
+		script(c, settings.Repository)
 	})
 }
 
-func (c *scene) awaitBackup(place *node.Place) {
-	c.await(func() string { return place.Behind(c.nodes) })
-	place.Check(true)
+func (c *scene) awaitBackup(repository *node.Repository) {
+	c.await(func() string { return repository.Behind(c.nodes) })
+	repository.Check(true)
 }
 
 // The outage is longer than keep.
 func TestPlaceIsDownForAnHourAndThenSlow(t *testing.T) {
-	playBackup(t, 1, 10*time.Second, 10*time.Minute, func(c *scene, place *node.Place) {
+	playBackup(t, 1, 10*time.Second, 10*time.Minute, func(c *scene, repository *node.Repository) {
 		c.create("S", "file", 1)
 		c.publish("S", 1, 10)
-		c.awaitBackup(place)
-		place.Outage(time.Hour)
+		c.awaitBackup(repository)
+		repository.Outage(time.Hour)
 		for n := 11; n <= 70; n++ {
 			c.within(time.Second, "a publish during the outage", func() { c.publish("S", n, n) })
-			c.require(place.Behind(c.nodes) != "" || n == 70, "the backup goes on during the outage")
+			c.require(repository.Behind(c.nodes) != "" || n == 70, "the backup goes on during the outage")
 			c.Sleep(time.Minute)
 		}
-		c.awaitBackup(place)
+		c.awaitBackup(repository)
 
-		place.Delay = 12 * time.Second
+		repository.Delay = 12 * time.Second
 		for n := 71; n <= 130; n++ {
 			c.within(time.Second, "a publish beside a slow place", func() { c.publish("S", n, n) })
 			c.Sleep(time.Second)
 		}
 		c.Sleep(5 * time.Minute)
-		c.awaitBackup(place)
+		c.awaitBackup(repository)
 	})
 }
 
 // The other servers notice the loss of the leader only after their round.
 func TestNewLeaderBacksUpWithinTheInterval(t *testing.T) {
 	const every = 20 * time.Second
-	playBackup(t, 3, every, time.Hour, func(c *scene, place *node.Place) {
+	playBackup(t, 3, every, time.Hour, func(c *scene, repository *node.Repository) {
 		c.create("S", "file", 3)
 		members := c.rest("S")
 		c.Sleep(2*every - time.Duration(c.Now())%every - time.Second)
@@ -63,27 +63,27 @@ func TestNewLeaderBacksUpWithinTheInterval(t *testing.T) {
 		c.Sleep(every - time.Duration(c.Now())%every - 10*time.Millisecond)
 		members[0].Outage(node.PowerCut, time.Minute)
 		c.Sleep(every / 2)
-		difference := place.Behind(members[1:])
+		difference := repository.Behind(members[1:])
 		c.require(difference == "", "%s", difference)
 	})
 }
 
 func TestIdleMemberNoticesAnEmptiedPlace(t *testing.T) {
-	playBackup(t, 3, time.Second, time.Hour, func(c *scene, place *node.Place) {
+	playBackup(t, 3, time.Second, time.Hour, func(c *scene, repository *node.Repository) {
 		for i, name := range []string{"BUSY", "IDLE"} {
 			c.create(name, "file", 3)
 			c.lead(name, c.nodes[i])
 			c.publish(name, 1, 5)
 		}
-		c.awaitBackup(place)
+		c.awaitBackup(repository)
 		c.Sleep(5 * time.Second)
-		requests, _ := place.Bucket.Counts()
+		requests, _ := repository.Bucket.Counts()
 		c.Sleep(20 * time.Second)
-		later, _ := place.Bucket.Counts()
+		later, _ := repository.Bucket.Counts()
 		c.require(later == requests, "an idle cluster makes %d requests", later-requests)
-		place.Empty()
+		repository.Empty()
 		c.publish("BUSY", 6, 6)
-		c.awaitBackup(place)
+		c.awaitBackup(repository)
 	})
 }
 
@@ -94,10 +94,10 @@ func TestMembersWithoutTheSamePlaceAreLoud(t *testing.T) {
 			c.Trace = traceFunc(func(line []byte) { said = said || bytes.Contains(line, []byte(text)) })
 			settings := node.Draw(c.Random("settings of a backup"), 3)
 			for i := range 3 {
-				settings.Place = nil
+				settings.Repository = nil
 				if i > 0 || text[0] == 'd' {
-					settings.Place = node.NewPlace(c.Scheduler)
-					settings.Place.Script(time.Second, time.Hour)
+					settings.Repository = node.NewRepository(c.Scheduler)
+					settings.Repository.Script(time.Second, time.Hour)
 				}
 				c.nodes = append(c.nodes, c.network.Start(settings, node.Plants{}))
 			}
@@ -120,7 +120,7 @@ func (w traceFunc) Write(line []byte) (int, error) {
 
 // Each job fails again after each redrive. The streams have different leaders, which change.
 func TestCirclingLettersInAClusterAreNeverLost(t *testing.T) {
-	playBackup(t, 3, time.Second, time.Hour, func(c *scene, place *node.Place) {
+	playBackup(t, 3, time.Second, time.Hour, func(c *scene, repository *node.Repository) {
 		c.call("STREAM.CREATE.DLQ", `{"name":"DLQ","subjects":["$DLQ.>"],"num_replicas":3}`, nil)
 		c.call("STREAM.CREATE.JOBS", `{"name":"JOBS","retention":"workqueue","num_replicas":3}`, nil)
 		c.call("CONSUMER.CREATE.JOBS.W", `{"stream_name":"JOBS","config":{"durable_name":"W","ack_policy":"explicit",`+
@@ -144,7 +144,7 @@ func TestCirclingLettersInAClusterAreNeverLost(t *testing.T) {
 		}
 		c.Sleep(5 * time.Second)
 		complete := false
-		for _, restore := range place.Restores(begun) {
+		for _, restore := range repository.Restores(begun) {
 			jobs := restore.Points["JOBS"]
 			c.require(len(restore.Risks) == 0, "%q", restore.Risks)
 			for n := range int(jobs.Last) {

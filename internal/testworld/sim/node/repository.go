@@ -13,8 +13,8 @@ import (
 	"peregrine/internal/testworld/sim/virtual"
 )
 
-// A Place is the object store to which all nodes of a run back up. Its calls take time, and fail until Heal is called.
-type Place struct {
+// A Repository is the object store to which all nodes of a run back up. Its calls take time, and fail until Heal is called.
+type Repository struct {
 	Bucket *bucket.Bucket // has no faults
 	// MayKill reports whether a server may end now, in the middle of a write.
 	MayKill func() bool
@@ -34,14 +34,14 @@ type Place struct {
 	history   history
 }
 
-// NewPlace returns an empty place with random settings.
-func NewPlace(s *virtual.Scheduler) *Place {
+// NewRepository returns an empty repository with random settings.
+func NewRepository(s *virtual.Scheduler) *Repository {
 	r := s.Random("place")
-	return &Place{
+	return &Repository{
 		Bucket: bucket.New(func() time.Time { return time.Unix(0, s.Now()).Truncate(time.Second) }),
 		s:      s, random: r, failing: virtual.Pick(r, 2, 10, 25),
 		settings: objects.Backup{
-			Place: "the place", Every: virtual.Pick(r, 300*time.Millisecond, time.Second, 3*time.Second),
+			Repository: "the place", Every: virtual.Pick(r, 300*time.Millisecond, time.Second, 3*time.Second),
 			Keep: virtual.Pick(r, 5*time.Second, 15*time.Second, time.Hour), Key: virtual.Pick(r, "", "the key of the backup"),
 			Rate: virtual.Pick[int64](r, 0, 0, 200<<10), // with a rate, packs are small and some uploads count as large
 		},
@@ -50,13 +50,13 @@ func NewPlace(s *virtual.Scheduler) *Place {
 }
 
 // Heal ends the faults.
-func (pl *Place) Heal() {
+func (pl *Repository) Heal() {
 	pl.failing = 0
 	pl.downUntil = 0
 }
 
 // Script ends the random faults, and chooses the settings. No server has started yet.
-func (pl *Place) Script(every, keep time.Duration) {
+func (pl *Repository) Script(every, keep time.Duration) {
 	pl.failing = 0
 	pl.settings.Every = every
 	pl.settings.Keep = keep
@@ -64,49 +64,49 @@ func (pl *Place) Script(every, keep time.Duration) {
 }
 
 // LimitRate sets max_rate for the servers that start from now on.
-func (pl *Place) LimitRate(bytes int64) { pl.settings.Rate = bytes }
+func (pl *Repository) LimitRate(bytes int64) { pl.settings.Rate = bytes }
 
 // Outage refuses all calls for some time.
-func (pl *Place) Outage(d time.Duration) { pl.downUntil = pl.s.Now() + int64(d) }
+func (pl *Repository) Outage(d time.Duration) { pl.downUntil = pl.s.Now() + int64(d) }
 
 // Empty removes all objects.
-func (pl *Place) Empty() {
+func (pl *Repository) Empty() {
 	for name := range pl.Bucket.Contents() {
 		pl.Bucket.Replace(name, nil)
 	}
 }
 
 // Key returns the key of the backup, which may be empty.
-func (pl *Place) Key() string { return pl.settings.Key }
+func (pl *Repository) Key() string { return pl.settings.Key }
 
 // BackupFigures returns what the node's metrics say about its backup.
 func (n *Node) BackupFigures() *survey.Backup { return n.process.js.Survey().Backup }
 
 // backupOf returns the settings for a process. pl may be nil.
-func (pl *Place) backupOf(p *process) *objects.Backup {
+func (pl *Repository) backupOf(p *process) *objects.Backup {
 	if pl == nil {
 		return nil
 	}
 	settings := pl.settings
-	settings.Store = placeClient{pl, p}
+	settings.Store = repositoryClient{pl, p}
 	return &settings
 }
 
-// placeClient is the place as one process sees it. It implements objects.Store for callers that are tasks.
-type placeClient struct {
-	*Place
+// repositoryClient is the repository as one process sees it. It implements objects.Store for callers that are tasks.
+type repositoryClient struct {
+	*Repository
 	process *process
 }
 
-var errPlace = errors.New("a fault of the place")
+var errRepository = errors.New("a fault of the place")
 
-// call runs do after a delay. If do changes the place, that may also happen after the caller has got an error, or has ended.
-func (c placeClient) call(ctx context.Context, op, name string, changes bool, do func() error) error {
+// call runs do after a delay. If do changes the repository, that may also happen after the caller has got an error, or has ended.
+func (c repositoryClient) call(ctx context.Context, op, name string, changes bool, do func() error) error {
 	s := c.s
 	r := c.random
 	n := c.process.node
 	if c.process.dead {
-		return errPlace
+		return errRepository
 	}
 	s.Record(n.name+" place "+op, name)
 	there := r.Duration(100*time.Microsecond, 20*time.Millisecond)
@@ -129,7 +129,7 @@ func (c placeClient) call(ctx context.Context, op, name string, changes bool, do
 	case "late effect":
 		there, back = r.Duration(100*time.Millisecond, 3*time.Second), 0
 	}
-	err := errPlace
+	err := errRepository
 	if fault != "refusal" && fault != "outage" && (changes || fault != "late effect") {
 		s.After(there, func() { err = do() })
 	}
@@ -143,13 +143,13 @@ func (c placeClient) call(ctx context.Context, op, name string, changes bool, do
 	c.process.actors.After(there+back+1, func() { answered = true })
 	s.Wait(time.Hour, func() bool { return answered || ctx.Err() != nil })
 	if !answered || c.process.dead || fault == "lost answer" || fault == "late effect" {
-		return errPlace
+		return errRepository
 	}
 	return err
 }
 
 // Put implements objects.Store.
-func (c placeClient) Put(ctx context.Context, name string, data []byte) error {
+func (c repositoryClient) Put(ctx context.Context, name string, data []byte) error {
 	own := append([]byte(nil), data...)
 	return c.call(ctx, "put", name, true, func() error {
 		c.s.Count("stored " + name[:strings.IndexByte(name, '-')])
@@ -158,7 +158,7 @@ func (c placeClient) Put(ctx context.Context, name string, data []byte) error {
 }
 
 // Get implements objects.Store.
-func (c placeClient) Get(ctx context.Context, name string, offset, size int64) ([]byte, error) {
+func (c repositoryClient) Get(ctx context.Context, name string, offset, size int64) ([]byte, error) {
 	var data []byte
 	if err := c.call(ctx, "get", name, false, func() (err error) {
 		data, err = c.Bucket.Get(ctx, name, offset, size)
@@ -173,7 +173,7 @@ func (c placeClient) Get(ctx context.Context, name string, offset, size int64) (
 }
 
 // List implements objects.Store.
-func (c placeClient) List(ctx context.Context, folder string) ([]objects.Info, error) {
+func (c repositoryClient) List(ctx context.Context, folder string) ([]objects.Info, error) {
 	var list []objects.Info
 	if err := c.call(ctx, "list", folder, false, func() (err error) {
 		list, err = c.Bucket.List(ctx, folder)
@@ -188,26 +188,26 @@ func (c placeClient) List(ctx context.Context, folder string) ([]objects.Info, e
 }
 
 // Delete implements objects.Store.
-func (c placeClient) Delete(ctx context.Context, names []string) error {
+func (c repositoryClient) Delete(ctx context.Context, names []string) error {
 	own := append([]string(nil), names...)
 	return c.call(ctx, "delete", strings.Join(names, " "), true, func() error { return c.Bucket.Delete(context.Background(), own) })
 }
 
-// runJob runs a step of a job. With a backup it becomes a task, so that it can wait for the place.
+// runJob runs a step of a job. With a backup it becomes a task, so that it can wait for the repository.
 func (p *process) runJob(f func()) func() {
-	if p.node.settings.Place == nil {
+	if p.node.settings.Repository == nil {
 		return f
 	}
 	return func() { p.node.s.Spawn(p.node.name+" job", f) }
 }
 
-// backupFails reports whether an error in the log is a failed upload or pruning. Place.Behind demands that such a failure ends.
+// backupFails reports whether an error in the log is a failed upload or pruning. Repository.Behind demands that such a failure ends.
 func (p *process) backupFails(text string) bool {
 	if !strings.HasPrefix(text, "Backup to") {
 		return false
 	}
 	p.log("error", "%s", []any{text})
-	if !strings.Contains(text, "has failed") && !p.dead && !p.node.settings.Place.Harmed {
+	if !strings.Contains(text, "has failed") && !p.dead && !p.node.settings.Repository.Harmed {
 		p.node.s.Fail(virtual.BadPoint, "%s: %s", p.node.name, text)
 	}
 	return true
@@ -215,7 +215,7 @@ func (p *process) backupFails(text string) bool {
 
 // noteCapture copies a stream at the moment of a point, which the debug log tells.
 func (p *process) noteCapture(format string, args []any) {
-	if pl := p.node.settings.Place; pl != nil && strings.HasPrefix(format, "Backup takes a point") {
+	if pl := p.node.settings.Repository; pl != nil && strings.HasPrefix(format, "Backup takes a point") {
 		_, name, _ := strings.Cut(fmt.Sprint(args[0]), " > ")
 		pl.history.note(p, name)
 	}

@@ -50,8 +50,8 @@ func objectOf(err error) string {
 	return ""
 }
 
-// A Place is a store with the keys of its objects.
-type Place struct {
+// A Repository is a store with the keys of its objects.
+type Repository struct {
 	store objects.Store
 	keys  []key
 	seals bool // keys[0] encrypts new objects
@@ -59,9 +59,9 @@ type Place struct {
 	literal int
 }
 
-// NewPlace returns a place that encrypts with current, unless that is empty.
-func NewPlace(store objects.Store, current string, previous []string) (*Place, error) {
-	p := &Place{store: store, seals: current != ""}
+// NewRepository returns a repository that encrypts with current, unless that is empty.
+func NewRepository(store objects.Store, current string, previous []string) (*Repository, error) {
+	p := &Repository{store: store, seals: current != ""}
 	for _, text := range append([]string{current}, previous...) {
 		if text == "" {
 			continue
@@ -80,17 +80,17 @@ func NewPlace(store objects.Store, current string, previous []string) (*Place, e
 	return p, nil
 }
 
-// Continuing returns the place that continues the points of a table. Release 0.2.0 knows only the literal form of a key, so a
+// Continuing returns the repository that continues the points of a table. Release 0.2.0 knows only the literal form of a key, so a
 // repository that has used that form goes on with it.
-func (p *Place) Continuing(t *Table) *Place {
+func (p *Repository) Continuing(t *Table) *Repository {
 	if p.literal == 0 || len(t.Select(func(h *Head) bool { return h.KeyID == uint64(p.keys[p.literal].id) })) == 0 {
 		return p
 	}
-	return &Place{store: p.store, keys: append([]key{p.keys[p.literal]}, p.keys...), seals: true}
+	return &Repository{store: p.store, keys: append([]key{p.keys[p.literal]}, p.keys...), seals: true}
 }
 
 // KeyID identifies the key of new objects. It is 0 without encryption.
-func (p *Place) KeyID() uint64 {
+func (p *Repository) KeyID() uint64 {
 	if !p.seals {
 		return 0
 	}
@@ -115,7 +115,7 @@ func sumOf(name string, offset uint64, frame []byte) uint64 {
 }
 
 // appendFrame appends a frame to dst, which has the object from its beginning.
-func (p *Place) appendFrame(dst []byte, name string, content []byte) ([]byte, error) {
+func (p *Repository) appendFrame(dst []byte, name string, content []byte) ([]byte, error) {
 	if len(content) > contentMax {
 		return dst, fmt.Errorf("%s: %d bytes are too many for one frame", name, len(content))
 	}
@@ -145,12 +145,12 @@ func (p *Place) appendFrame(dst []byte, name string, content []byte) ([]byte, er
 }
 
 // openFrame returns the content of the frame at the beginning of b, and the size of the frame. It may change b.
-func (p *Place) openFrame(name string, offset uint64, b []byte) (content []byte, size int, err error) {
+func (p *Repository) openFrame(name string, offset uint64, b []byte) (content []byte, size int, err error) {
 	return p.openFrameIn(new([]byte), name, offset, b)
 }
 
 // openFrameIn is openFrame with memory for a content that was compressed.
-func (p *Place) openFrameIn(memory *[]byte, name string, offset uint64, b []byte) (content []byte, size int, err error) {
+func (p *Repository) openFrameIn(memory *[]byte, name string, offset uint64, b []byte) (content []byte, size int, err error) {
 	if len(b) < frameHead+frameSum || uint64(little.Uint32(b)) > uint64(len(b)-frameHead-frameSum) {
 		return nil, 0, damaged(name, "the frame at %d is cut short", offset)
 	}
@@ -215,12 +215,12 @@ func Intact(name string, offset uint64, data []byte) bool {
 const readsMax = 3
 
 // get reads whole frames. A missing object is both ErrDamaged and objects.ErrNotFound.
-func (p *Place) get(ctx context.Context, name string, offset, size uint64) ([]byte, error) {
+func (p *Repository) get(ctx context.Context, name string, offset, size uint64) ([]byte, error) {
 	return confirm(name, offset, size, func() ([]byte, error) { return p.store.Get(ctx, name, int64(offset), int64(size)) })
 }
 
 // getInto is get for len(memory) bytes. The result is in memory, unless the store cannot do that.
-func (p *Place) getInto(ctx context.Context, name string, offset uint64, memory []byte) ([]byte, error) {
+func (p *Repository) getInto(ctx context.Context, name string, offset uint64, memory []byte) ([]byte, error) {
 	f, ok := p.store.(objects.Filler)
 	if !ok {
 		return p.get(ctx, name, offset, uint64(len(memory)))
@@ -262,14 +262,14 @@ func checkRead(name string, size uint64, b []byte, err error) ([]byte, error) {
 	return b, nil
 }
 
-func (p *Place) put(ctx context.Context, name string, data []byte) error {
+func (p *Repository) put(ctx context.Context, name string, data []byte) error {
 	if err := p.store.Put(ctx, name, data); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil
 }
 
-func (p *Place) remove(ctx context.Context, names []string) error {
+func (p *Repository) remove(ctx context.Context, names []string) error {
 	for part := range slices.Chunk(names, 1000) {
 		if err := p.store.Delete(ctx, part); err != nil {
 			return fmt.Errorf("remove objects: %w", err)
@@ -279,7 +279,7 @@ func (p *Place) remove(ctx context.Context, names []string) error {
 }
 
 // read decodes an object of one frame.
-func (p *Place) read(ctx context.Context, name string, code func(*coder)) error {
+func (p *Repository) read(ctx context.Context, name string, code func(*coder)) error {
 	b, err := p.get(ctx, name, 0, 0)
 	if err != nil {
 		return err
@@ -287,7 +287,7 @@ func (p *Place) read(ctx context.Context, name string, code func(*coder)) error 
 	return p.decode(name, b, code)
 }
 
-func (p *Place) decode(name string, b []byte, code func(*coder)) error {
+func (p *Repository) decode(name string, b []byte, code func(*coder)) error {
 	content, size, err := p.openFrame(name, 0, b)
 	if err != nil {
 		return err
@@ -300,13 +300,13 @@ func (p *Place) decode(name string, b []byte, code func(*coder)) error {
 	return nil
 }
 
-func (p *Place) encode(name string, code func(*coder)) ([]byte, error) {
+func (p *Repository) encode(name string, code func(*coder)) ([]byte, error) {
 	c := new(coder)
 	code(c)
 	return p.appendFrame(nil, name, c.b)
 }
 
-func (p *Place) write(ctx context.Context, name string, code func(*coder)) error {
+func (p *Repository) write(ctx context.Context, name string, code func(*coder)) error {
 	data, err := p.encode(name, code)
 	if err != nil {
 		return err

@@ -122,10 +122,10 @@ func (h *history) note(p *process, name string) {
 }
 
 // catalog returns nil for an empty place.
-func (pl *Place) catalog() *backuprepo.Catalog {
-	place, err := backuprepo.NewPlace(pl.Bucket, pl.settings.Key, nil)
+func (pl *Repository) catalog() *backuprepo.Catalog {
+	repository, err := backuprepo.NewRepository(pl.Bucket, pl.settings.Key, nil)
 	pl.require(err)
-	c, err := place.ReadCatalog(context.Background(), backuprepo.ReadOptions{})
+	c, err := repository.ReadCatalog(context.Background(), backuprepo.ReadOptions{})
 	if errors.Is(err, backuprepo.ErrEmpty) {
 		return nil
 	}
@@ -134,19 +134,19 @@ func (pl *Place) catalog() *backuprepo.Catalog {
 	return c
 }
 
-func (pl *Place) require(err error) {
+func (pl *Repository) require(err error) {
 	if err != nil {
 		pl.s.Abort(virtual.BadPoint, "%v", err)
 	}
 }
 
-func (pl *Place) resolve(c *backuprepo.Catalog, list ...*backuprepo.Point) []*backuprepo.State {
+func (pl *Repository) resolve(c *backuprepo.Catalog, list ...*backuprepo.Point) []*backuprepo.State {
 	states, err := c.Resolve(context.Background(), list...)
 	pl.require(err)
 	return states
 }
 
-func (pl *Place) restore(state *backuprepo.State) *streamCopy {
+func (pl *Repository) restore(state *backuprepo.State) *streamCopy {
 	d, states, err := state.Consumers(context.Background())
 	pl.require(err)
 	restored := &streamCopy{last: state.Last, rest: textOf(d, states)}
@@ -159,7 +159,7 @@ func (pl *Place) restore(state *backuprepo.State) *streamCopy {
 
 // Check restores the points that are new, and the oldest and the newest of each stream, whose data pruning may have moved. With all, it
 // restores every point. Only a task may call it.
-func (pl *Place) Check(all bool) {
+func (pl *Repository) Check(all bool) {
 	c := pl.catalog()
 	h := &pl.history
 	if c == nil {
@@ -195,7 +195,7 @@ func (pl *Place) Check(all bool) {
 
 // CheckOrder demands that each point has only committed changes: no later point takes one of them back. It is for runs in which
 // servers keep all their promises about streams in files. It follows Check.
-func (pl *Place) CheckOrder() {
+func (pl *Repository) CheckOrder() {
 	c := pl.catalog()
 	if c == nil {
 		return
@@ -234,24 +234,24 @@ type Restore struct {
 }
 
 // Restores restores everything as of each point since a time.
-func (pl *Place) Restores(since int64) (list []Restore) {
-	place, err := backuprepo.NewPlace(pl.Bucket, pl.settings.Key, nil)
+func (pl *Repository) Restores(since int64) (list []Restore) {
+	repository, err := backuprepo.NewRepository(pl.Bucket, pl.settings.Key, nil)
 	pl.require(err)
 	c := pl.catalog()
 	for _, key := range c.Keys() {
 		for _, p := range c.Streams[key] {
 			if p.Time >= since {
-				list = append(list, pl.restoreAll(place, p.Time))
+				list = append(list, pl.restoreAll(repository, p.Time))
 			}
 		}
 	}
 	return list
 }
 
-func (pl *Place) restoreAll(place *backuprepo.Place, at int64) Restore {
+func (pl *Repository) restoreAll(repository *backuprepo.Repository, at int64) Restore {
 	ctx := context.Background()
 	r := Restore{At: at, Points: map[string]*backuprepo.Point{}}
-	c, choices, err := place.Choose(ctx, backuprepo.ReadOptions{}, at)
+	c, choices, err := repository.Choose(ctx, backuprepo.ReadOptions{}, at)
 	pl.require(err)
 	for _, ch := range choices {
 		r.Points[ch.Name] = ch.Point
@@ -277,7 +277,7 @@ func (pl *Place) restoreAll(place *backuprepo.Place, at int64) Restore {
 }
 
 // Behind returns "" if the newest points are exactly the streams that the nodes lead, and else a difference.
-func (pl *Place) Behind(nodes []*Node) (difference string) {
+func (pl *Repository) Behind(nodes []*Node) (difference string) {
 	c := pl.catalog()
 	led := map[string]bool{}
 	if c == nil {
