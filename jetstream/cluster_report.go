@@ -53,6 +53,9 @@ func (m *member) Meta() *survey.Meta {
 	}
 	meta.Quorum = cmp.Or(len(status.Members.Voters), meta.Size)/2 + 1
 	for _, s := range servers {
+		if view.Draining(s.ID()) {
+			meta.Leaving = append(meta.Leaving, s.Name)
+		}
 		if s.ID() == now.Leader {
 			meta.Leader, meta.Peer = s.Name, s.Peer()
 			continue

@@ -31,6 +31,8 @@ type Meta struct {
 	PendingRequests int       `json:"pending_requests"`
 	PendingInfos    int       `json:"pending_infos"` // always 0: all requests wait in the same queues
 
+	Leaving []string `json:"-"` // the other servers that are in lame duck mode or shut down
+
 	Snapshot *Snapshot `json:"snapshot,omitempty"`
 
 	// Unassigned lists the data on this server that belongs to no stream of the cluster.

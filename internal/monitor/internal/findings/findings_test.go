@@ -154,7 +154,7 @@ func TestFindings(t *testing.T) {
 func TestLossByStop(t *testing.T) {
 	check := func(name, want string, replicas ...survey.Replica) {
 		t.Helper()
-		if got := lossByStop(&survey.Stream{Replicas: replicas}, name, "a"); got != want {
+		if got := describeLed(&survey.Stream{Replicas: replicas}, name, "a").lossByStop(nil); got != want {
 			t.Errorf("%s of %v: got %q, want %q", name, replicas, got, want)
 		}
 	}
@@ -176,8 +176,8 @@ func TestLossByStop(t *testing.T) {
 // A stream of the server needs the consent of a leader, and any leader may object.
 func TestObstacles(t *testing.T) {
 	own := &stopAnswer{Own: []survey.Obstacle{{Stream: "S", Reason: "silent", Unknown: true}}}
-	consent := &stopAnswer{Led: []survey.Obstacle{{Stream: "S"}}}
-	objection := &stopAnswer{Led: []survey.Obstacle{{Stream: "S", Reason: "quorum"}}}
+	consent := &stopAnswer{Led: []ledStream{{Stream: "S"}}}
+	objection := &stopAnswer{Led: []ledStream{{Stream: "S", Needed: true, Voters: 2}}}
 	check := func(want string, answers map[string]*stopAnswer) {
 		t.Helper()
 		got := ""
@@ -192,4 +192,41 @@ func TestObstacles(t *testing.T) {
 	check("S true;", map[string]*stopAnswer{"a": own, "b": nil})
 	check("S false;", map[string]*stopAnswer{"a": own, "b": consent, "c": objection})
 	check(" true;", map[string]*stopAnswer{"b": consent})
+}
+
+// The server a leads a stream, and is to stop. Its followers look current: b, which leads the meta group, and c of an older release.
+func TestCanStopCountsOnlyFitMembers(t *testing.T) {
+	check := func(answer string, leaving []string, reason string) {
+		t.Helper()
+		b, c := survey.Replica{Name: "b", Current: true}, survey.Replica{Name: "c", Current: true}
+		meta := &survey.Meta{Leader: "b", Replicas: []survey.Replica{{Name: "a"}, c}, Size: 3, Quorum: 2, Leaving: leaving}
+		s := &source{
+			server: survey.Server{Name: "a"}, peers: []survey.Peer{{Name: "b", Answers: true}, {Name: "c"}},
+			js: survey.JetStream{
+				Streams: []survey.Stream{{Name: "S", Replicas: []survey.Replica{b, c}}}, Replication: &survey.Replication{Meta: meta},
+			},
+			answer: func() []byte { return []byte(answer) },
+		}
+		var want []survey.Obstacle
+		if reason != "" {
+			want = []survey.Obstacle{
+				{Reason: "the meta group would lose its quorum: it needs 2 of its 3 servers, and 1 would run; " + reason},
+				{Stream: "S", Reason: "would lose its quorum: it needs 2 of its 3 replicas, and 1 would be current; " + reason},
+			}
+		}
+		synctest.Test(t, func(t *testing.T) {
+			if got, err := New(sample.New(s)).CanStop(t.Context(), "a"); err != nil || !slices.Equal(got.Obstacles, want) {
+				t.Errorf("answer %s: got %+v, %v, want %+v", answer, got, err, want)
+			}
+		})
+	}
+	check(`{}`, nil, "")
+	check(`{"leaving":["a"]}`, nil, "")
+	check(`{}`, []string{"b"}, "b is shutting down")
+	check(`{"leaving":["c"]}`, nil, "c is shutting down")
+	check(`null`, nil, "b does not answer")
+	check(``, nil, "b does not answer")
+	waiting := new(source)
+	waiting.js.Log.DiskWait = diskStalled
+	check(string(New(sample.New(waiting)).Answer(askStop+"a")), nil, "b waits for its disk")
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"peregrine/internal/monitor/internal/sample"
 	"peregrine/internal/seams/survey"
@@ -12,13 +13,62 @@ import (
 
 // Only the leader of a stream knows which replicas are current. So the server that is to stop lists its streams, and each needs the
 // consent of its leader. A leader that does not answer, or that changes meanwhile, therefore never makes a stop look safe.
+// A member that is shutting down or hangs may still look current to a leader, so the asking server counts the survivors.
 
 // stopAnswer is the answer to askStop. It is nil if JetStream does not answer.
 type stopAnswer struct {
-	// Led has the streams that the answering server leads and the named server holds. Those without a Reason survive the stop.
-	Led []survey.Obstacle `json:"led"`
-	// Own is only filled by the named server. It has its other streams, and the meta group if that would lose its quorum.
-	Own []survey.Obstacle `json:"own"`
+	// Led has the streams that the answering server leads and the named server holds.
+	Led []ledStream `json:"led"`
+	// Own and Meta are only filled by the named server. Own has its other streams.
+	Own  []survey.Obstacle `json:"own"`
+	Meta *survey.Meta      `json:"meta,omitempty"`
+	// Leaving has the other servers that have announced their shutdown.
+	Leaving     []string `json:"leaving,omitempty"`
+	DiskStalled bool     `json:"disk_stalled,omitempty"`
+}
+
+// ledStream is what the leader of a stream knows about a stop.
+type ledStream struct {
+	Account string   `json:"account"`
+	Stream  string   `json:"stream"`
+	Needed  bool     `json:"needed"` // the named server votes
+	Voters  int      `json:"voters"`
+	Others  []string `json:"others"` // the current voters besides the named server
+}
+
+// unfit has the servers that do not count as survivors, each with the reason.
+type unfit map[string]string
+
+func unfitOf(answers map[string]*stopAnswer) unfit {
+	u := unfit{}
+	for name, a := range answers {
+		if a == nil {
+			u[name] = "does not answer"
+		} else if a.DiskStalled {
+			u[name] = "waits for its disk"
+		}
+	}
+	for _, a := range answers {
+		if a == nil {
+			continue
+		}
+		for _, name := range a.Leaving {
+			u[name] = "is shutting down"
+		}
+	}
+	return u
+}
+
+// among counts the unfit servers in a list, and returns their reasons as the end of a sentence.
+func (u unfit) among(names []string) (n int, reasons string) {
+	var text strings.Builder
+	for _, name := range names {
+		if reason := u[name]; reason != "" {
+			n++
+			fmt.Fprintf(&text, "; %s %s", sample.Text(name), reason)
+		}
+	}
+	return n, text.String()
 }
 
 // CanStop tells whether a member can stop without an outage of JetStream. Errors: the cluster has no such member.
@@ -32,30 +82,38 @@ func (b *Board) CanStop(ctx context.Context, name string) (*survey.StopCheck, er
 	answers := map[string]*stopAnswer{self: b.judgeStop(ctx, name)}
 	for i, answer := range wait() {
 		var a *stopAnswer
+		p := peers[i]
 		if decode(answer, &a) {
-			answers[peers[i].Name] = a
+			answers[p.Name] = a
+		} else if p.Answers { // an older release cannot answer
+			answers[p.Name] = nil
 		}
 	}
 	obstacles := obstaclesOf(name, answers)
 	return &survey.StopCheck{Server: name, CanStop: len(obstacles) == 0, Obstacles: obstacles}, nil
 }
 
+// obstaclesOf takes a nil answer for each member that has failed to answer.
 func obstaclesOf(name string, answers map[string]*stopAnswer) []survey.Obstacle {
 	type key struct{ account, stream string }
 	verdicts := map[key]survey.Obstacle{}
+	u := unfitOf(answers)
 	for _, a := range answers {
 		if a == nil {
 			continue
 		}
-		for _, o := range a.Led {
-			if k := (key{o.Account, o.Stream}); verdicts[k].Reason == "" { // a former leader may still answer
-				verdicts[k] = o
+		for _, s := range a.Led {
+			if k := (key{s.Account, s.Stream}); verdicts[k].Reason == "" { // a former leader may still answer
+				verdicts[k] = survey.Obstacle{Account: s.Account, Stream: s.Stream, Reason: s.lossByStop(u)}
 			}
 		}
 	}
 	own := []survey.Obstacle{{Reason: "the server has not listed its streams: it is down, hangs or runs an older release", Unknown: true}}
 	if a := answers[name]; a != nil {
 		own = a.Own
+		if a.Meta != nil {
+			verdicts[key{}] = survey.Obstacle{Reason: metaLossByStop(a.Meta, name, u)}
+		}
 	}
 	for _, o := range own {
 		if _, judged := verdicts[key{o.Account, o.Stream}]; !judged {
@@ -91,8 +149,7 @@ func (b *Board) judgeStop(ctx context.Context, name string) *stopAnswer {
 		o := survey.Obstacle{Account: s.Account, Stream: s.Name}
 		switch {
 		case !s.Follows && (name == self || slices.ContainsFunc(s.Replicas, func(r survey.Replica) bool { return r.Name == name })):
-			o.Reason = lossByStop(s, name, self)
-			a.Led = append(a.Led, o)
+			a.Led = append(a.Led, describeLed(s, name, self))
 		case name != self:
 		case s.Leader == "":
 			o.Reason = "has no leader, and needs this replica to elect one"
@@ -103,52 +160,63 @@ func (b *Board) judgeStop(ctx context.Context, name string) *stopAnswer {
 			a.Own = append(a.Own, o)
 		}
 	}
-	if r := js.Replication; r != nil && name == self {
-		if reason := metaLossByStop(r.Meta); reason != "" {
-			a.Own = append(a.Own, survey.Obstacle{Reason: reason})
+	a.DiskStalled = js.Log.DiskWait >= diskStalled
+	if r := js.Replication; r != nil {
+		m := r.Meta
+		a.Leaving = m.Leaving
+		if name == self {
+			a.Meta = &survey.Meta{Leader: m.Leader, Replicas: m.Replicas, Size: m.Size, Quorum: m.Quorum}
 		}
 	}
 	return a
 }
 
-// lossByStop says what a stream that leader leads would lose without the named server, or returns "".
-func lossByStop(s *survey.Stream, name, leader string) string {
-	voters := 1
-	left := 0
-	needed := name == leader
-	if !needed {
-		left++
-	}
-	for _, r := range s.Replicas {
+// describeLed describes a stream that leader leads, for the stop of the named server.
+func describeLed(s *survey.Stream, name, leader string) ledStream {
+	led := ledStream{Account: s.Account, Stream: s.Name}
+	for _, r := range append([]survey.Replica{{Name: leader, Current: true}}, s.Replicas...) {
 		if r.Pending {
 			continue
 		}
-		voters++
+		led.Voters++
 		if r.Name == name {
-			needed = true
+			led.Needed = true
 		} else if r.Current && !r.Offline {
-			left++
+			led.Others = append(led.Others, r.Name)
 		}
 	}
-	switch quorum := voters/2 + 1; {
-	case !needed || left >= quorum:
+	return led
+}
+
+// lossByStop says what the stream would lose without the named server, or returns "".
+func (s ledStream) lossByStop(u unfit) string {
+	gone, reasons := u.among(s.Others)
+	switch quorum, left := s.Voters/2+1, len(s.Others)-gone; {
+	case !s.Needed || left >= quorum:
 		return ""
-	case voters == 1:
+	case s.Voters == 1:
 		return "would lose its only copy"
 	default:
-		return fmt.Sprintf("would lose its quorum: it needs %d of its %d replicas, and %d would be current", quorum, voters, left)
+		return fmt.Sprintf("would lose its quorum: it needs %d of its %d replicas, and %d would be current%s", quorum, s.Voters, left, reasons)
 	}
 }
 
-// metaLossByStop assumes that all offline servers vote: in a large cluster, only some servers do.
-func metaLossByStop(m *survey.Meta) string {
-	spare := min(m.Size, 2*m.Quorum-1) - m.Quorum
-	switch offline := len(m.Offline()); {
+// metaLossByStop assumes that all offline and unfit servers vote: in a large cluster, only some servers do.
+func metaLossByStop(m *survey.Meta, name string, u unfit) string {
+	online := []string{m.Leader}
+	for _, r := range m.Replicas {
+		if !r.Offline {
+			online = append(online, r.Name)
+		}
+	}
+	gone, reasons := u.among(slices.DeleteFunc(online, func(server string) bool { return server == name }))
+	gone += len(m.Offline())
+	switch spare := min(m.Size, 2*m.Quorum-1) - m.Quorum; {
 	case m.Leader == "":
 		return "the meta group has no leader, and may need this server to elect one"
-	case offline >= spare:
-		return fmt.Sprintf("the meta group would lose its quorum: it needs %d of its %d servers, and %d would run", m.Quorum, m.Size,
-			m.Size-offline-1)
+	case gone >= spare:
+		return fmt.Sprintf("the meta group would lose its quorum: it needs %d of its %d servers, and %d would run%s", m.Quorum, m.Size,
+			m.Size-gone-1, reasons)
 	}
 	return ""
 }
