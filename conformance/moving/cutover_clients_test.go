@@ -22,7 +22,7 @@ func TestRehearsalNamesRefusedClients(t *testing.T) {
 	old := start(harness.Reference, "x", "{user: auditor, password: x}, {user: forgotten, password: x}")
 	const auditor = `{user: auditor, password: x, permissions: {subscribe: ["orders.*", "_INBOX.>"]}}`
 	ours := start(harness.Peregrine, "x", auditor)
-	harness.Connect(t, old, nats.UserInfo("forgotten", "x"))
+	harness.Connect(t, old, nats.UserInfo("forgotten", "x"), nats.Name("till"))
 	reader := harness.Connect(t, old, nats.UserInfo("auditor", "x"))
 	for _, subject := range []string{"orders.>", "orders.new"} {
 		_, err := reader.SubscribeSync(subject)
@@ -33,12 +33,12 @@ func TestRehearsalNamesRefusedClients(t *testing.T) {
 		flags := withoutEndpoint(t, append(more, "--rehearse", "--system", login(old, "admin"))...)
 		return startMigrate(t, login(old, "APP"), login(target, "APP"), flags...)
 	}
-	finish(t, rehearse(ours), 2, `OBSTACLE: the target would refuse the user "forgotten" (connections: 1)`,
+	finish(t, rehearse(ours), 2, `OBSTACLE: the target would refuse the login of the clients ("till" from 127.0.0.1:`,
 		`of the user "auditor" (connections: 1): "orders.>"`+"\n")
 
 	other := start(harness.Peregrine, "y", auditor)
 	finish(t, rehearse(other), 0, "the users and subscriptions of the clients are not checked")
-	finish(t, rehearse(other, "--to-system", "nats://admin:y@"+other.Addr), 2, `"forgotten"`)
+	finish(t, rehearse(other, "--to-system", "nats://admin:y@"+other.Addr), 2, `"till"`)
 
 	// Other accounts learn nothing about users.
 	ordinary := harness.Connect(t, ours, nats.UserInfo("APP", "x"))

@@ -16,10 +16,15 @@ import (
 
 // A login is a user of the source's live clients.
 type login struct {
-	clients int
+	clients []string // the name and address of each
 	// elsewhere means that only clients of other listeners use it. These may have credentials of their own.
 	elsewhere     bool
 	subscriptions map[subscription]bool
+}
+
+// title omits the name of the user, because nats-server 2.10 reports the token of a client in its place.
+func (l *login) title() string {
+	return fmt.Sprintf("the login of the clients (%s)", some(l.clients))
 }
 
 type subscription struct {
@@ -68,7 +73,7 @@ func addLogin(all map[string]*login, c *connection) {
 		l = &login{elsewhere: true, subscriptions: map[subscription]bool{}}
 		all[c.User] = l
 	}
-	l.clients++
+	l.clients = append(l.clients, fmt.Sprintf("%q from %s:%d", c.Name, c.IP, c.Port))
 	l.elsewhere = l.elsewhere && c.Type != "nats"
 	if c.Type == "mqtt" { // nats-server lists its internal subscriptions
 		return
@@ -151,20 +156,20 @@ func judgeLogins(ctx context.Context, system Endpoint, logins map[string]*login)
 	defer target.Close()
 	for _, user := range slices.Sorted(maps.Keys(logins)) {
 		l := logins[user]
-		title := fmt.Sprintf("the user %q (connections: %d)", user, l.clients)
-		if user == "" {
-			title = fmt.Sprintf("clients without a user (connections: %d)", l.clients)
-		}
 		found, err := target.lookUpUser(user)
 		switch {
 		case err != nil:
 			return refused, nil, err
 		case found.Login == "unknown" && !l.elsewhere:
-			refused = append(refused, "the target would refuse "+title)
+			refused = append(refused, "the target would refuse "+l.title())
 		case found.Login != "known":
-			unchecked = append(unchecked, title)
+			unchecked = append(unchecked, l.title())
 		default:
-			if denied := l.denied(found); len(denied) > 0 {
+			if denied := l.denied(found); len(denied) > 0 { // only a configured user has permissions, so the name is no token
+				title := fmt.Sprintf("the user %q (connections: %d)", user, len(l.clients))
+				if user == "" {
+					title = fmt.Sprintf("clients without a user (connections: %d)", len(l.clients))
+				}
 				refused = append(refused, fmt.Sprintf("the target would refuse these subscriptions of %s: %s", title, strings.Join(denied, ", ")))
 			}
 		}

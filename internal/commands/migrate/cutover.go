@@ -157,6 +157,7 @@ func (c *Cutover) whileClosed(g *group, j *journal) (results []Result, err error
 		{"starting the streams on the target", func() error { return g.complete(j) }},
 		{"comparing both sides", func() error {
 			results, err = g.compare()
+			g.noteDoubts(results)
 			return cmp.Or(err, firstDifference(results))
 		}},
 		{"checking that neither side is in use", g.checkUnused},
@@ -172,13 +173,26 @@ func (c *Cutover) whileClosed(g *group, j *journal) (results []Result, err error
 	return results, nil
 }
 
+// noteDoubts shows the doubts that stop the move. The error names only one stream, but the next run may accept all of them.
+func (g *group) noteDoubts(results []Result) {
+	var doubts []string
+	for _, r := range results {
+		if r.Unaccepted {
+			doubts = append(doubts, ofStream(r.Name, r.Doubts)...)
+		}
+	}
+	for _, doubt := range Condense(doubts) {
+		g.accounts[0].Note(doubt)
+	}
+}
+
 func firstDifference(results []Result) error {
 	for _, r := range results {
 		if len(r.Differences) > 0 {
 			return fmt.Errorf("stream %q differs: %s", r.Name, some(r.Differences))
 		}
 		if r.Unaccepted {
-			return fmt.Errorf("stream %q may differ: %s. Another run with --accept-loss moves it", r.Name, some(r.Doubts))
+			return fmt.Errorf("stream %q may differ: %s. Another run with --accept-loss moves it", r.Name, listLosses(r.Doubts))
 		}
 	}
 	return nil

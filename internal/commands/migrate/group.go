@@ -242,8 +242,8 @@ func (g *group) losses() (all []string, err error) {
 
 func (g *group) refuseLosses() error {
 	losses, err := g.losses()
-	if err == nil && len(losses) > 0 {
-		return fmt.Errorf("%s. %s", some(losses), g.accounts[0].lossAdvice())
+	if len(losses) > 0 {
+		return errors.Join(err, fmt.Errorf("%s. %s", listLosses(losses), g.accounts[0].lossAdvice()))
 	}
 	return err
 }

@@ -64,6 +64,9 @@ func (m *migration) unaccepted(losses []string) []string {
 	return slices.DeleteFunc(slices.Clone(losses), m.accepts)
 }
 
+// listLosses omits nothing, because the next run may accept all losses that this one has recorded.
+func listLosses(losses []string) string { return strings.Join(losses, "; ") }
+
 // ofStream puts the name of a stream before each loss.
 func ofStream(name string, losses ...[]string) (named []string) {
 	for _, loss := range slices.Concat(losses...) {

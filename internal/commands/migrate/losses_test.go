@@ -1,7 +1,9 @@
 package migrate
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -29,5 +31,24 @@ func TestCondense(t *testing.T) {
 	got := Condense([]string{"A: often", "A: twice", "B: often", "plain", "C: twice", "S > C: often"})
 	if want := []string{"A, B, S > C: often", "A: twice", "plain", "C: twice"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+// The next run may accept each recorded loss or doubt, so none may be left out.
+func TestRefusalShowsEverything(t *testing.T) {
+	var results []Result
+	var doubts []string
+	for i := range 9 {
+		doubts = append(doubts, fmt.Sprint("doubt ", i))
+		results = append(results, Result{Name: fmt.Sprint("S", i), Doubts: doubts[i:], Unaccepted: true})
+	}
+	notes := ""
+	m := &migration{Options: Options{Note: func(text string) { notes += text }}}
+	(&group{accounts: []*migration{m}}).noteDoubts(results)
+	refusal := firstDifference([]Result{{Doubts: doubts, Unaccepted: true}}).Error()
+	for _, doubt := range doubts {
+		if !strings.Contains(notes, doubt) || !strings.Contains(refusal, doubt) {
+			t.Errorf("%s is missing in %q or %q", doubt, notes, refusal)
+		}
 	}
 }

@@ -74,8 +74,8 @@ func (m *migration) moveMQTT() error {
 	if err != nil {
 		return err
 	}
-	if refused := m.unaccepted(losses); len(refused) > 0 {
-		return fmt.Errorf("%w: %s. %s", ErrLoss, some(refused), m.lossAdvice())
+	if err := m.refuse(losses); err != nil {
+		return err
 	}
 	m.mqtt.unconverted = losses
 	if err := m.dropConvertedMQTT(); err != nil {
