@@ -304,8 +304,9 @@ func TestForeignServers(t *testing.T) {
 				t.Fatalf("%s: %s, want %s", subject, m.Data, want)
 			}
 		}
-		ask("CREATE.BENCH", `{"name":"BENCH","subjects":["bench.>"]}`, `"did_create":true`)
-		generate(t, "--url", url, "--scenario", "js-sync10,js-kv", "--duration", "50ms", "--warmup", "10ms", "--pairs", "1").exit(0, "key-value")
+		ask("CREATE.BENCH", `{"name":"BENCH","subjects":["bench.>","orders.>","service.>","paced.>","varied.>"]}`, `"did_create":true`)
+		generate(t, "--url", url, "--scenario", "js-sync10,js-kv,1to1-128,traffic-long,rr16-64,lat10k-128,varied", "--duration", "50ms",
+			"--warmup", "10ms", "--pairs", "1", "--no-ceiling").exit(0, "key-value")
 		ask("NAMES", "", `"streams":["BENCH"]`)
 		ask("INFO.BENCH", "", `"messages":0`)
 	})

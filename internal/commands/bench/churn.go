@@ -51,7 +51,7 @@ func (ch churn) run(r *run) error {
 			}
 		}
 	}
-	r.record(with, float64(with.got[0]), ch.steady.deliveryBytes())
+	r.record(with, float64(with.got[0]), ch.steady.deliveryBytes(r.target))
 	if quiet := float64(without.got[0]) / without.wall.Seconds(); quiet > 0 {
 		r.values["loss_pct"] = 100 * (1 - r.values["msgs_per_s"]/quiet)
 	}
@@ -85,6 +85,8 @@ type neighbour struct {
 	answered atomic.Uint64 // replies so far; written by the reader thread
 }
 
+func (n *neighbour) service() string { return "churn" + n.r.target.scope + ".service" }
+
 // inboxFormat makes names of equal length that differ in their first
 // characters, as those of real clients do.
 const inboxFormat = "_INBOX.%016x"
@@ -107,7 +109,7 @@ func (n *neighbour) open() error {
 			n.r.fail(err)
 		}
 	}
-	if err := n.r.listen(rc, []byte("SUB churn.service 1\r\n"), responder); err != nil {
+	if err := n.r.listen(rc, []byte("SUB "+n.service()+" 1\r\n"), responder); err != nil {
 		return err
 	}
 	if n.c, err = n.r.dial(); err != nil {
@@ -139,6 +141,7 @@ func lineReply(line []byte) []byte {
 // delayed requests follow in a burst, so their number stays the same.
 func (n *neighbour) run() error {
 	defer probe.PacingThread()()
+	request := "\r\nPUB " + n.service() + " "
 	interval := int64(time.Second) / int64(n.rate)
 	next := nanotime()
 	var asked, dropped uint64
@@ -158,7 +161,7 @@ func (n *neighbour) run() error {
 			out = inboxName(out, asked)
 			out = append(out, ' ')
 			out = strconv.AppendUint(out, firstSID+asked, 10)
-			out = append(out, "\r\nPUB churn.service "...)
+			out = append(out, request...)
 			out = inboxName(out, asked)
 			out = append(out, " 16\r\n0123456789abcdef\r\n"...)
 			asked++

@@ -304,6 +304,7 @@ func (s *settings) useURL(address, ca string, pid int) error {
 	}
 	s.bench.A.Version = c.info.Version
 	t.jetStream = c.info.JetStream
+	t.scope = newScope()
 	c.close()
 	s.bench.A.Name, s.bench.URL = t.Name, t
 	return nil

@@ -49,7 +49,9 @@ func (i idle) run(r *run) error {
 // dialMany opens n connections with one subscription each. A reader thread
 // reads them.
 func (r *run) dialMany(n int) error {
-	opened, err := r.dialEach(n, func(k int, c *conn) error { return c.roundTrip(fmt.Appendf(nil, "SUB idle.%d 1\r\n", k)) })
+	opened, err := r.dialEach(n, func(k int, c *conn) error {
+		return c.roundTrip(fmt.Appendf(nil, "SUB idle%s.%d 1\r\n", r.target.scope, k))
+	})
 	if err != nil {
 		return err
 	}

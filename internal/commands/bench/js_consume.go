@@ -32,6 +32,9 @@ func (s consuming) run(r *run) error {
 	if err := m.streams(1, subject, ""); err != nil {
 		return err
 	}
+	if m.bytesMax > 0 {
+		s.messages = min(s.messages, int(m.bytesMax)/(s.payload+storedExtra))
+	}
 	if err := r.fill(s.messages, contents{subjects: []string{subject(0)}, payload: s.payload}); err != nil {
 		return fmt.Errorf("fill the stream: %w", err)
 	}

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,8 @@ type manager struct {
 	name string // of the streams that it makes; with several, a number follows
 	// cluster is set if streams have three replicas.
 	cluster *run
+	// bytesMax limits each stream that it makes; 0: no limit.
+	bytesMax int64
 }
 
 // errAnswered means that JetStream has answered with an error or a status.
@@ -31,6 +34,9 @@ func (r *run) manager() (*manager, error) {
 	m, err := newManager(c, r.target)
 	if r.target.members != nil {
 		m.cluster = r
+	}
+	if err == nil && r.target.scope != "" {
+		err = m.limitStreams()
 	}
 	return m, err
 }
@@ -131,10 +137,13 @@ func (m *manager) streams(n int, subject func(i int) string, extra string) error
 	err := m.each(n, func(i int) (string, string) {
 		name := m.streamName(i, n)
 		return "$JS.API.STREAM.CREATE." + name, fmt.Sprintf(
-			`{"name":%q,"subjects":[%q],"retention":"limits","max_consumers":100000,"max_msgs":-1,"max_bytes":-1,"max_age":0,"storage":"file",`+
+			`{"name":%q,"subjects":[%q],"retention":"limits","max_consumers":100000,"max_msgs":-1,"max_bytes":%d,"max_age":0,"storage":"file",`+
 				`"num_replicas":%d%s}`,
-			name, subject(i), replicas, extra)
+			name, subject(i), cmp.Or(m.bytesMax, -1), replicas, extra)
 	})
+	if m.shrink(err) {
+		return m.streams(n, subject, extra)
+	}
 	if err != nil || n > 1 {
 		return err
 	}
@@ -153,7 +162,7 @@ func (m *manager) consumers(n int, config func(i int) string) error {
 	return m.lead("CONSUMER", m.name+".C00000", 0)
 }
 
-// stored asks how many messages a stream has.
+// stored asks how many messages a stream has. It includes those that the limit of the manager has removed.
 func (m *manager) stored(stream string) (uint64, error) {
 	body, err := m.ask("$JS.API.STREAM.INFO."+stream, "")
 	if err != nil {
@@ -162,9 +171,13 @@ func (m *manager) stored(stream string) (uint64, error) {
 	var info struct {
 		State struct {
 			Messages uint64 `json:"messages"`
+			Last     uint64 `json:"last_seq"`
 		} `json:"state"`
 	}
 	err = json.Unmarshal(body, &info)
+	if m.bytesMax > 0 {
+		return info.State.Last, err
+	}
 	return info.State.Messages, err
 }
 

@@ -98,7 +98,7 @@ func (s storing) begin(r *run) (*flow, error) {
 	return f, err
 }
 
-func (s storing) deliveryBytes() int { return 0 }
+func (s storing) deliveryBytes(*Target) int { return 0 }
 
 // subjects are what a publisher takes in turn.
 func (s storing) subjects(t *Target) (all []string) {

@@ -34,7 +34,7 @@ func (p pacedLoad) run(r *run) error {
 	var flows []*flow
 	var probe *pacedGroup
 	for i, spec := range append([]paced{p.probe}, p.background...) {
-		g, err := spec.open(r, fmt.Sprintf("paced.%02d", i))
+		g, err := spec.open(r, fmt.Sprintf("paced%s.%02d", r.target.scope, i))
 		if err != nil {
 			return err
 		}

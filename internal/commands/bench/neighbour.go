@@ -26,7 +26,7 @@ type besideFlood struct {
 // deliveries. deliveryBytes is the size of one, 0 if unknown.
 type flooding interface {
 	begin(r *run) (*flow, error)
-	deliveryBytes() int
+	deliveryBytes(t *Target) int
 }
 
 func (s shape) begin(r *run) (*flow, error) { return s.group(r, 0) }
@@ -58,7 +58,7 @@ func (b besideFlood) run(r *run) error {
 		return err
 	}
 	q.from.Store(0)
-	r.record(seen, float64(seen.got[0]), b.flood.deliveryBytes())
+	r.record(seen, float64(seen.got[0]), b.flood.deliveryBytes(r.target))
 	if err := r.settle(flood, q.flow); err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ type asker struct {
 }
 
 func (q *quietPairs) open(i int) error {
-	service, inbox := fmt.Sprintf("quiet.%02d", i), fmt.Sprintf("_INBOX.%022d", i)
+	service, inbox := fmt.Sprintf("quiet%s.%02d", q.r.target.scope, i), fmt.Sprintf("_INBOX.%022d", i)
 	answer := newBlock(inbox, "", stampBytes, 0, 1)
 	rc, err := q.r.dial()
 	if err != nil {

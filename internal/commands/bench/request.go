@@ -89,7 +89,7 @@ const (
 
 // pair opens a responder and its requester.
 func (q requests) pair(r *run, i int, f *flow) (*requester, error) {
-	service := fmt.Sprintf("service.%02d", i)
+	service := fmt.Sprintf("service%s.%02d", r.target.scope, i)
 	inbox := fmt.Sprintf("_INBOX.%022d", i)
 	reply := inbox + "." + strings.Repeat("0", tokenWidth)
 	answer := newBlock(strings.Repeat("0", len(reply)), "", q.payload, 0, 1)

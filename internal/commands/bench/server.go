@@ -23,7 +23,7 @@ import (
 // Target is a server under load.
 type Target struct {
 	// These are for a server of --url, see guest.go.
-	scope     string // ends the names of streams, and the first token of their subjects
+	scope     string // ends the names of streams, and the first token of each subject but inboxes
 	jetStream bool
 
 	Name     string // seat name in reports

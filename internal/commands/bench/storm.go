@@ -58,5 +58,5 @@ func (r *run) visit() error {
 		return err
 	}
 	defer c.close()
-	return c.roundTrip([]byte("SUB storm 1\r\n"))
+	return c.roundTrip([]byte("SUB storm" + r.target.scope + " 1\r\n"))
 }

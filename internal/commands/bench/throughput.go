@@ -53,27 +53,27 @@ func (s shape) run(r *run) error {
 	if s.subs == 0 {
 		perUnit = ackBlocks * s.block(r, 0).frames
 	}
-	r.record(seen, float64(seen.total())*float64(perUnit), s.deliveryBytes())
+	r.record(seen, float64(seen.total())*float64(perUnit), s.deliveryBytes(r.target))
 	return r.settle(flows...)
 }
 
 // subjects returns the subjects to which a group publishes.
-func (s shape) subjects(group int) (all []string) {
+func (s shape) subjects(t *Target, group int) (all []string) {
 	if s.spread == 0 {
-		return []string{fmt.Sprintf("bench.%02d", group)}
+		return []string{fmt.Sprintf("bench%s.%02d", t.scope, group)}
 	}
 	for i := range s.spread {
-		all = append(all, fmt.Sprintf("bench.%02d.%03d", group, i))
+		all = append(all, fmt.Sprintf("bench%s.%02d.%03d", t.scope, group, i))
 	}
 	return all
 }
 
 // interest returns the subject to which a group subscribes.
-func (s shape) interest(group int) string {
+func (s shape) interest(t *Target, group int) string {
 	if s.spread == 0 {
-		return s.subjects(group)[0]
+		return s.subjects(t, group)[0]
 	}
-	return fmt.Sprintf("bench.%02d.*", group)
+	return fmt.Sprintf("bench%s.%02d.*", t.scope, group)
 }
 
 func (s shape) block(r *run, group int) *block {
@@ -81,23 +81,23 @@ func (s shape) block(r *run, group int) *block {
 	if s.payload >= largeMessage {
 		size = largeBlockBytes
 	}
-	return newMixedBlock(s.subjects(group), "", s.payload, size, max(1, s.windowPerSub(r.Window)/4))
+	return newMixedBlock(s.subjects(r.target, group), "", s.payload, size, max(1, s.windowPerSub(r)/4))
 }
 
 // deliveryBytes returns the size of one message as a subscriber receives it, or
 // without subscribers as the server does.
-func (s shape) deliveryBytes() int {
-	return len("MSG ") + len(s.subjects(0)[0]) + len(" 1 ") + len(strconv.Itoa(s.payload)) + 4 + s.payload
+func (s shape) deliveryBytes(t *Target) int {
+	return len("MSG ") + len(s.subjects(t, 0)[0]) + len(" 1 ") + len(strconv.Itoa(s.payload)) + 4 + s.payload
 }
 
-// windowPerSub converts a window of total bytes into messages per subscriber.
-func (s shape) windowPerSub(total int) int {
-	return max(2, total/s.deliveryBytes()/max(1, s.groups*s.subs))
+// windowPerSub converts the window of a run into messages per subscriber.
+func (s shape) windowPerSub(r *run) int {
+	return max(2, r.Window/s.deliveryBytes(r.target)/max(1, s.groups*s.subs))
 }
 
 // group opens the connections of one group and starts its publishers.
 func (s shape) group(r *run, g int) (*flow, error) {
-	window := s.windowPerSub(r.Window) * max(1, s.copies())
+	window := s.windowPerSub(r) * max(1, s.copies())
 	if s.subs == 0 {
 		window = max(4, r.Window/(ackBlocks*len(s.block(r, g).bytes))/s.groups)
 	}
@@ -145,9 +145,9 @@ func (s shape) copies() int {
 }
 
 func (s shape) subscribe(r *run, g int, f *flow) error {
-	sub, want := "SUB "+s.interest(g)+" 1\r\n", orderExactly
+	sub, want := "SUB "+s.interest(r.target, g)+" 1\r\n", orderExactly
 	if s.queue {
-		sub, want = "SUB "+s.interest(g)+" workers 1\r\n", orderRising
+		sub, want = "SUB "+s.interest(r.target, g)+" workers 1\r\n", orderRising
 	}
 	if s.payload < stampBytes {
 		want = orderNone

@@ -67,12 +67,13 @@ func (t traffic) scenario(name, title string) *Scenario {
 func (t traffic) run(r *run) error {
 	const deliveryMax = 512 // bytes
 	f := r.newFlow(r.Window / deliveryMax)
-	dial, subscriptions := r.dial, "SUB orders.> 1\r\n"
+	root := "orders" + r.target.scope
+	dial, subscriptions := r.dial, "SUB "+root+".> 1\r\n"
 	if t.permissions {
 		dial = func() (*conn, error) { return r.dialAs(login{user: "app", pass: "bench"}) }
 	}
 	if t.queue { // both members are on one connection, so the order stays exact
-		subscriptions = "SUB orders.> workers 1\r\nSUB orders.> workers 2\r\n"
+		subscriptions = "SUB " + root + ".> workers 1\r\nSUB " + root + ".> workers 2\r\n"
 	}
 	subscriber, err := dial()
 	if err != nil {
@@ -86,7 +87,7 @@ func (t traffic) run(r *run) error {
 	if err != nil {
 		return err
 	}
-	return r.repeat(c, t.blocks(r.random()), f)
+	return r.repeat(c, t.blocks(r.random(), root), f)
 }
 
 // head returns the header block of a message. All have the same length.
@@ -97,11 +98,11 @@ func (t traffic) head(trace, span uint64) string {
 	return "NATS/1.0\r\n" + headerLines(t.header, trace, span) + "\r\n"
 }
 
-func (t traffic) blocks(rnd *rand.Rand) []*block {
+func (t traffic) blocks(rnd *rand.Rand, root string) []*block {
 	regions, events := []string{"eu-west-1", "us-east-2", "ap-southeast-1"}, []string{"created", "paid", "shipment.label-printed", "updated"}
 	return encodeBlocks(max(2*t.subjects, 1<<14), func(dst []byte) ([]byte, int) {
 		k, size, reply := rnd.IntN(t.subjects), 64+rnd.IntN(128), ""
-		subject := fmt.Sprintf("orders.%s.tenant-%d.%x.%s", regions[k%3], k%97, uint32(k)*2654435761>>(k%4*4), events[k%4])
+		subject := fmt.Sprintf("%s.%s.tenant-%d.%x.%s", root, regions[k%3], k%97, uint32(k)*2654435761>>(k%4*4), events[k%4])
 		if t.reply {
 			reply = fmt.Sprintf("_INBOX.%022d.%08x", 0, rnd.Uint32())
 		}

@@ -21,7 +21,7 @@ func (t trickle) run(r *run) error {
 	}
 	f := r.newFlow(1 << 20)
 	clients, err := r.dialEach(t.clients, func(i int, c *conn) error {
-		return c.roundTrip([]byte("SUB " + t.subject(i) + " 1\r\n"))
+		return c.roundTrip([]byte("SUB " + t.subject(r, i) + " 1\r\n"))
 	})
 	if err != nil {
 		return err
@@ -44,13 +44,15 @@ func (t trickle) run(r *run) error {
 	return r.settle(f)
 }
 
-func (t trickle) subject(i int) string { return fmt.Sprintf("trickle.%04d", i) }
+func (t trickle) subject(r *run, i int) string {
+	return fmt.Sprintf("trickle%s.%04d", r.target.scope, i)
+}
 
 // publish owns the write sides of all clients.
 func (t trickle) publish(r *run, f *flow, clients []*conn) error {
 	defer probe.PacingThread()()
 	rnd := r.random()
-	frame := pubFrame(nil, t.subject(0), "", t.payload)
+	frame := pubFrame(nil, t.subject(r, 0), "", t.payload)
 	name := frame[bytes.IndexByte(frame, '.')+1:][:4]
 	next := nanotime()
 	for !r.stop.Load() {

@@ -22,14 +22,14 @@ type varied struct {
 func (v varied) run(r *run) error {
 	f := r.newFlow(r.Window / (v.to / 4))
 	in := &frames{mixed: true, order: orderExactly, next: make([]uint64, 1), done: f}
-	if _, err := r.subscriber([]byte("SUB varied.* 1\r\n"), in); err != nil {
+	if _, err := r.subscriber([]byte("SUB varied"+r.target.scope+".* 1\r\n"), in); err != nil {
 		return err
 	}
 	c, err := r.dial()
 	if err != nil {
 		return err
 	}
-	return r.repeat(c, v.blocks(r.random()), f)
+	return r.repeat(c, v.blocks(r.random(), r.target.scope), f)
 }
 
 // repeat measures a publisher that sends the blocks again and again.
@@ -62,10 +62,10 @@ func (r *run) repeat(c *conn, blocks []*block, f *flow) error {
 	return r.settle(f)
 }
 
-func (v varied) blocks(rnd *rand.Rand) []*block {
+func (v varied) blocks(rnd *rand.Rand, scope string) []*block {
 	return encodeBlocks(v.messages, func(dst []byte) ([]byte, int) {
 		size := int(float64(v.from) * math.Pow(float64(v.to)/float64(v.from), rnd.Float64()))
-		return pubFrame(dst, fmt.Sprintf("varied.%05d", rnd.IntN(v.subjects)), "", size), size
+		return pubFrame(dst, fmt.Sprintf("varied%s.%05d", scope, rnd.IntN(v.subjects)), "", size), size
 	})
 }
 

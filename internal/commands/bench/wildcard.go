@@ -26,6 +26,7 @@ type wildcards struct {
 	conns   int // connections with the subscriptions
 	subject int // number of different published subjects
 	payload int
+	scope   string // see Target
 }
 
 // wildSet holds the generated subscriptions and messages. They are the same for
@@ -38,10 +39,14 @@ type wildSet struct {
 	frameSize int
 }
 
+// root returns the first token of all subjects.
+func (w wildcards) root() string { return "w" + w.scope }
+
+// wildSubject is a subject without its first token.
 type wildSubject struct{ a, b, c, d uint8 }
 
 func (s wildSubject) String() string {
-	return fmt.Sprintf("w.%d.%02d.%02d.%02d", s.a, s.b, s.c, s.d)
+	return fmt.Sprintf(".%d.%02d.%02d.%02d", s.a, s.b, s.c, s.d)
 }
 
 func randomSubject(rnd *rand.Rand) wildSubject {
@@ -58,17 +63,17 @@ type wildShape struct {
 }
 
 var wildShapes = []wildShape{
-	{40, "w.%d.%02d.%02d.%02d", func(s wildSubject) wildSubject { return s },
+	{40, ".%d.%02d.%02d.%02d", func(s wildSubject) wildSubject { return s },
 		func(s wildSubject) []any { return []any{s.a, s.b, s.c, s.d} }},
-	{20, "w.%d.%02d.%02d.*", func(s wildSubject) wildSubject { s.d = 0; return s },
+	{20, ".%d.%02d.%02d.*", func(s wildSubject) wildSubject { s.d = 0; return s },
 		func(s wildSubject) []any { return []any{s.a, s.b, s.c} }},
-	{20, "w.%d.%02d.*.%02d", func(s wildSubject) wildSubject { s.c = 0; return s },
+	{20, ".%d.%02d.*.%02d", func(s wildSubject) wildSubject { s.c = 0; return s },
 		func(s wildSubject) []any { return []any{s.a, s.b, s.d} }},
-	{10, "w.%d.*.%02d.%02d", func(s wildSubject) wildSubject { s.b = 0; return s },
+	{10, ".%d.*.%02d.%02d", func(s wildSubject) wildSubject { s.b = 0; return s },
 		func(s wildSubject) []any { return []any{s.a, s.c, s.d} }},
-	{5, "w.*.%02d.%02d.%02d", func(s wildSubject) wildSubject { s.a = 0; return s },
+	{5, ".*.%02d.%02d.%02d", func(s wildSubject) wildSubject { s.a = 0; return s },
 		func(s wildSubject) []any { return []any{s.b, s.c, s.d} }},
-	{5, "w.%d.%02d.%02d.>", func(s wildSubject) wildSubject { s.d = 0; return s },
+	{5, ".%d.%02d.%02d.>", func(s wildSubject) wildSubject { s.d = 0; return s },
 		func(s wildSubject) []any { return []any{s.a, s.b, s.c} }},
 }
 
@@ -109,7 +114,7 @@ func (w wildcards) make(seed uint64) *wildSet {
 				literals = append(literals, s)
 			}
 			c := sid % w.conns
-			set.subs[c] = fmt.Appendf(set.subs[c], "SUB "+shape.format+" %d\r\n", append(shape.args(s), sid)...)
+			set.subs[c] = fmt.Appendf(set.subs[c], "SUB "+w.root()+shape.format+" %d\r\n", append(shape.args(s), sid)...)
 			sid++
 		}
 	}
@@ -122,7 +127,7 @@ func (w wildcards) make(seed uint64) *wildSet {
 			if i%2 == 0 {
 				s = literals[rnd.IntN(len(literals))]
 			}
-			b.bytes = pubFrame(b.bytes, s.String(), "", w.payload)
+			b.bytes = pubFrame(b.bytes, w.root()+s.String(), "", w.payload)
 			for j, shape := range wildShapes {
 				due += counts[j][shape.key(s)]
 			}
@@ -131,11 +136,12 @@ func (w wildcards) make(seed uint64) *wildSet {
 		total += due
 	}
 	set.perMsg = float64(total) / float64(len(set.blocks)*perBlock)
-	set.frameSize = len(pubFrame(nil, wildSubject{}.String(), "", w.payload))
+	set.frameSize = len(pubFrame(nil, w.root()+wildSubject{}.String(), "", w.payload))
 	return set
 }
 
 func (w wildcards) run(r *run) error {
+	w.scope = r.target.scope
 	set := w.set(r.Seed)
 	f := r.newFlow(min(r.Window/set.frameSize, 1<<16))
 	for _, subs := range set.subs {
