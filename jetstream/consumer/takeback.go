@@ -74,16 +74,42 @@ func (c *Consumer) undelivered(a *Ack, now int64) {
 		delete(c.copied, a.Seq)
 		return
 	}
+	retry := nanos.Add(now, refusalPause)
+	if a.Kind == Denied {
+		c.countDenial(a.Seq)
+		retry = retryAfter(c.transit.denials, now)
+	}
 	c.undoDelivery(p, now)
 	if c.cfg.Push() && c.push.active { // the interest of that server may be outdated
-		c.push.retry = nanos.Add(now, refusalPause)
+		c.push.retry = max(c.push.retry, retry)
 	}
 	if a.Kind == Denied { // the report does not name the request, which would get the message again at once
 		c.requests.each(func(r *request) {
-			r.retry = max(r.retry, nanos.Add(now, refusalPause))
+			r.retry = max(r.retry, retry)
 			c.requests.note(r)
 		})
 	}
+}
+
+// countDenial counts a report that another server has withheld a message. Several reports during one pause count once.
+func (c *Consumer) countDenial(seq store.Seq) {
+	t := c.transit
+	if _, waits := c.queued[t.denied]; waits {
+		return
+	}
+	if _, pending := c.state.Pending(t.denied); !pending {
+		t.denials = 0
+	}
+	t.denied = seq
+	t.denials++
+	if t.denials == refusalsMax && t.last != nil {
+		t.port.Unreachable(t.last.to, c.shown(seq))
+	}
+}
+
+// retryAfter returns the end of the pause after that many consecutive refusals.
+func retryAfter(refusals int, now int64) int64 {
+	return nanos.Add(now, refusalPause<<(min(max(refusals, 1), refusalsMax)-1))
 }
 
 // undoDelivery queues a pending message as if its newest delivery had not happened.
@@ -116,7 +142,7 @@ func (c *Consumer) readerFailed(r *reader, seq store.Seq, now int64) {
 	if t.refusals == refusalsMax {
 		t.port.Unreachable(r.to, c.shown(seq))
 	}
-	retry := nanos.Add(now, refusalPause<<(min(t.refusals, refusalsMax)-1))
+	retry := retryAfter(t.refusals, now)
 	if c.cfg.Push() {
 		c.push.retry = retry
 	} else {

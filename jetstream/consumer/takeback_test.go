@@ -189,6 +189,42 @@ func TestPullsPauseAfterDenial(t *testing.T) {
 	}
 }
 
+// The pause doubles with each round of denials, however many messages it has, and starts anew when they are settled.
+func TestPauseAfterDenialDoubles(t *testing.T) {
+	p := newDelayedPort(t, Config{Ack: AckExplicit, MaxDeliver: 1, DeliverSubject: "push"})
+	answer := func(kind AckKind) {
+		t.Helper()
+		p.turn()
+		p.quiesce()
+		if len(p.received) != 2 {
+			t.Fatalf("got %+v, want two deliveries", p.received)
+		}
+		for _, a := range p.received {
+			p.c.Ack(&Ack{Kind: kind, Seq: store.Seq(a.StreamSeq), Delivery: store.DeliverySeq(a.ConsumerSeq), Deliveries: 1}, p.now)
+		}
+		p.received = nil
+	}
+	p.subscribe("push", 0, 0)
+	for warnings := 1; warnings <= 2; warnings++ {
+		p.store("a")
+		p.store("b")
+		for round := range refusalsMax + 2 {
+			answer(Denied)
+			before := p.attempts
+			p.now += int64(refusalPause)<<min(round, refusalsMax-1) - 1
+			p.turn()
+			if p.attempts != before {
+				t.Fatalf("a delivery during pause %d", round)
+			}
+			p.now++
+		}
+		answer(Acked)
+		if p.unreachable != warnings {
+			t.Fatalf("%d warnings, want %d", p.unreachable, warnings)
+		}
+	}
+}
+
 func leaveAtRandom(t *testing.T, random *rand.Rand) {
 	cfg := Config{Ack: []AckPolicy{AckNone, AckAll, AckExplicit, AckFlow}[random.IntN(4)], MaxDeliver: 1, MaxAckPending: 5 + random.IntN(100)}
 	workers := make([]string, 1)

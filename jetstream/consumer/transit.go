@@ -38,6 +38,10 @@ type transit struct {
 	last   *reader // of the newest delivery
 
 	refusals int // consecutive failures while the subject had a subscriber
+
+	// A delivery that crosses a link counts as successful, so the refusals that other servers report have their own count.
+	denials int
+	denied  store.Seq // of the last counted report; the count restarts when this message is settled
 }
 
 // reader tracks the deliveries to one subject.
