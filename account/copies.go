@@ -155,6 +155,25 @@ func (r *Rules) Overhears(interest string, subject, shown []byte) bool {
 	return !bytes.Equal(subject, shown) && !r.MayReceive(shown, "") && r.Filters(interest, "")
 }
 
+// GuardsLink reports whether an interest of a leaf node makes DeniesStored apply to its whole link, as a subscription does for the
+// connection of a client. An interest that begins with a wildcard does not: one observer would stop the workers of all users there.
+func (r *Rules) GuardsLink(interest string) bool {
+	first := sublist.Token(interest, 1)
+	return first != "*" && first != ">" && r.Filters(interest, "")
+}
+
+// DeniesStored reports whether a message is a consumer's delivery of a denied subject to a worker. The parameters are as for Overhears.
+// Mirrors, sources and MQTT sessions are no workers: they could not recover a skipped message.
+func (r *Rules) DeniesStored(subject, shown []byte) bool {
+	return !bytes.Equal(subject, shown) && !isInternal(subject) && !r.MayReceive(shown, "") && !feedsStream(subject)
+}
+
+// feedsStream reports whether a subject is like that of a mirror or source with a deliver prefix: <prefix>.M.<id> or <prefix>.S.<id>.
+func feedsStream(subject []byte) bool {
+	head, _, _ := bytes.CutLast(subject, []byte{'.'})
+	return bytes.HasSuffix(head, []byte(".M")) || bytes.HasSuffix(head, []byte(".S"))
+}
+
 // isBroad reports whether one of the first two tokens of a subscription is a wildcard.
 func isBroad(subject string) bool {
 	for position := 1; position <= 2; position++ {

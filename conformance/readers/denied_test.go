@@ -118,6 +118,75 @@ func TestDeniedMessageIsNotDeleted(t *testing.T) {
 	}
 }
 
+// The link's user is denied a stored subject. As for a client, an overlapping subscription decides whether deliveries are checked.
+func TestDeniedToLink(t *testing.T) {
+	t.Parallel()
+	config := strings.Replace(accounts, `["nothing"]`, `["S.secret"]`, 1)
+	for _, c := range []struct {
+		other, inbox, retention string
+		first                   int // the message that the worker gets; 0: the consumer blocks
+	}{
+		{"S.job", "in.1", "limits", 1},
+		{">", "in.1", "limits", 1},
+		{"S.*", "mirrors.M.x", "limits", 1},
+		{"S.*", "in.1", "limits", 2},
+		{"S.*", "in.1", "workqueue", 0},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			hub := harness.Start(t, harness.Peregrine, "-c", harness.File(t, "server.conf", fmt.Sprintf(
+				"%sjetstream { store_dir: %q, domain: hub }\nleafnodes { listen: \"127.0.0.1:-1\" }", config, t.TempDir())))
+			leaf := harness.Start(t, harness.Peregrine, "-c", harness.File(t, "server.conf", fmt.Sprintf(
+				`%sleafnodes { remotes: [{url: "nats://own:p@%s", account: A}] }`, strings.Replace(config, "jetstream: enabled", "", 1),
+				hub.Await(`Listening for leafnode connections on (\S+)`)[1])))
+			q := &queue{nc: harness.Connect(t, hub, nats.UserInfo("admin", "p"))}
+			q.request(t, "STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["S.*"],"retention":%q}`, c.retention))
+			q.request(t, "CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","max_deliver":1}}`)
+			for _, subject := range []string{"S.secret", "S.job"} {
+				if _, err := q.nc.Request(subject, nil, harness.Patience); err != nil {
+					t.Fatal(err)
+				}
+			}
+			other := harness.Connect(t, leaf, nats.UserInfo("admin", "p"))
+			harness.Heard(t, q.nc, other)
+			harness.Subscribe(t, other, c.other, "")
+			harness.Heard(t, other, q.nc)
+			harness.Heard(t, q.nc, other)
+			var got []delivery
+			w := connectWorker(t, leaf, "admin", false, &got)
+			w.Send("SUB %s 1\r\nPUB $JS.hub.API.CONSUMER.MSG.NEXT.S.C %[1]s 1\r\n2\r\n", c.inbox)
+			if c.first == 0 {
+				hub.Await("cannot deliver message 1")
+				return
+			}
+			w.awaitMessage("1")
+			if got[0].stream != c.first {
+				t.Errorf("got %+v, want message %d", got, c.first)
+			}
+		})
+	}
+}
+
+// A push consumer slows down and warns if another server keeps withholding a message.
+func TestDeniedBehindLinkIsReported(t *testing.T) {
+	t.Parallel()
+	linked := startLinked(t, strings.Replace(accounts, `["nothing"]`, `["*.secret"]`, 1))
+	q := &queue{nc: harness.Connect(t, linked["hub"], nats.UserInfo("admin", "p"))}
+	for _, name := range []string{"leaf", "gateway"} {
+		worker := harness.Connect(t, linked[name], nats.UserInfo("own", "p"))
+		harness.Subscribe(t, worker, "overlap.*", "")
+		harness.Subscribe(t, worker, "to"+name+".1", "")
+		harness.Heard(t, q.nc, worker)
+		harness.Heard(t, worker, q.nc)
+		q.request(t, "STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":["%[1]s.*"],"retention":"workqueue"}`, name))
+		q.request(t, "CONSUMER.CREATE."+name+".C", fmt.Sprintf(
+			`{"stream_name":%q,"config":{"durable_name":"C","ack_policy":"explicit","max_deliver":1,"deliver_subject":"to%[1]s.1"}}`, name))
+		if _, err := q.nc.Request(name+".secret", nil, harness.Patience); err != nil {
+			t.Fatal(err)
+		}
+		linked["hub"].Await(`cannot deliver message 1: no subscriber of "to` + name)
+	}
+}
+
 // The hub cannot know to how many servers the worker's server has passed the message on.
 func TestDeniedBystanderCausesNoSecondDelivery(t *testing.T) {
 	t.Parallel()

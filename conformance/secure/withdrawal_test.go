@@ -458,8 +458,14 @@ func TestChangeOfGatewayPasswordInCluster(t *testing.T) {
 func TestReloadKeepsLastLeafUser(t *testing.T) {
 	t.Parallel()
 	for _, more := range []string{"", "\nsystem_account: SYS, accounts { SYS { users: [{user: admin, password: p}] } }"} {
-		s := start(t, harness.Peregrine, fmt.Sprintf(linkKinds[2].listen, "authorization { user: u, password: p }")+more)
-		s.reload(fmt.Sprintf(linkKinds[2].listen, "") + more)
-		s.Await("without its last user")
+		for _, c := range []struct{ before, after string }{
+			{"authorization { user: u, password: p }", ""},
+			{"authorization { users: [{user: u, password: p}] }", ""},
+			{"authorization { users: [{user: u, password: p}] }", "authorization { timeout: 2 }"},
+		} {
+			s := start(t, harness.Peregrine, fmt.Sprintf(linkKinds[2].listen, c.before)+more)
+			s.reload(fmt.Sprintf(linkKinds[2].listen, c.after) + more)
+			s.Await("without its last user")
+		}
 	}
 }

@@ -102,6 +102,14 @@ func (d *Dispatcher) NoteDeniedToLink(sub *Subscription) {
 	}
 }
 
+// NoteFilteredByLink is NoteDeniedToLink for a denied stored subject. The consumer may skip the message, as for noteDenied.
+func (d *Dispatcher) NoteFilteredByLink(sub *Subscription) {
+	if d.tracking && !sub.isBystander() {
+		d.msg.denied = true
+		d.msg.filtered = true
+	}
+}
+
 // isBystander reports whether a subscription begins with a wildcard, which no worker's inbox does. Behind gateways and leaf links, the
 // consumer cannot know how many receivers a message had, so a report about a bystander would take it back from the worker.
 func (s *Subscription) isBystander() bool {

@@ -1,6 +1,8 @@
 package link
 
 import (
+	"sync/atomic"
+
 	"peregrine/account"
 	"peregrine/codec"
 	"peregrine/internal/delivery"
@@ -49,6 +51,7 @@ type Forwarder struct {
 	rules    Forwarding
 	env      delivery.Envelope
 	loops    []forwarderTurn // by loop, each owned by it
+	guarded  atomic.Bool     // the link has had an interest for which Rules.GuardsLink is true
 }
 
 // forwarderTurn is the state of a forwarder on one loop.
@@ -116,6 +119,11 @@ func (fw *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *d
 	if (fw.rules.DeniedGroups != nil && sub.Queue != "" && fw.rules.DeniedGroups.DeniesSubscribe(m.Subject, sub.Queue)) ||
 		(fw.rules.Restricted != nil && sub.Subject != "" && fw.rules.Restricted.Overhears(sub.Subject, m.Subject, m.Shown())) {
 		d.NoteDeniedToLink(sub)
+		t.skipped = begins
+		return false
+	}
+	if fw.guarded.Load() && fw.rules.Restricted.DeniesStored(m.Subject, m.Shown()) {
+		d.NoteFilteredByLink(sub)
 		t.skipped = begins
 		return false
 	}

@@ -111,6 +111,9 @@ func (l *Link) handleInterest(f *codec.LinkFrame) {
 			Via: fw, Remote: true, Subject: i.Subject, Distance: sub.Distance, Began: sub.Began, Queue: sub.Queue, SID: sub.SID, Role: sub.Role,
 		}
 	}
+	if judged && fw.rules.Restricted.GuardsLink(i.Subject) {
+		fw.guarded.Store(true)
+	}
 	if err := acc.Interest.Insert(i.Subject, i.Queue, l.Dispatcher.Index, f.Weight, sub); err != nil {
 		l.Send(codec.AppendErr(nil, "Invalid Subscription"))
 		return
