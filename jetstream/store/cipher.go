@@ -111,6 +111,15 @@ type format struct {
 	packed   []byte
 }
 
+// formatID has all that a format depends on. Two replicas of a stream have the same bind, but different keys.
+type formatID struct {
+	bind     uint64
+	compress bool
+	key      Key
+}
+
+func (d *disk) formatID() formatID { return formatID{d.bind, d.files.Compress, d.key} }
+
 // newFormat makes a format for another goroutine.
 func (d *disk) newFormat() (*format, error) {
 	f := &format{bind: d.bind, compress: d.files.Compress}

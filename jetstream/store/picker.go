@@ -42,7 +42,7 @@ type Picker struct {
 	scratch []byte
 	decoded []byte // memory for records
 	codec   *format
-	dir     string // of the stream of codec
+	codecID formatID
 }
 
 // Read reads the messages of views into msgs. Their content goes to buf, or to new memory if buf is too small. A little more room than
@@ -209,12 +209,12 @@ func (p *Picker) chunk(v *View) ([]byte, error) {
 	if p.records != nil && p.position == at {
 		return p.records, nil
 	}
-	if p.codec == nil || p.codec.bind != b.bind || p.dir != b.files.Dir {
-		codec, err := b.format()
+	if id := b.disk.formatID(); p.codec == nil || p.codecID != id {
+		codec, err := b.disk.newFormat()
 		if err != nil {
 			return nil, err
 		}
-		p.codec, p.dir = codec, b.files.Dir
+		p.codec, p.codecID = codec, id
 	}
 	p.window, p.records = nil, nil
 	stored := p.memory(chunkHead + int(at.stored))

@@ -58,6 +58,17 @@ func TestPicker(t *testing.T) {
 	}
 }
 
+// A replica that replaces another one has the same folder and identity, but its own key.
+func TestPickerTellsKeysApart(t *testing.T) {
+	var p Picker
+	for _, cipher := range []Cipher{ChaCha, AES} {
+		s := coldStream(t, vfs.NewMem(), Files{Keys: []Key{{Cipher: cipher}}, Random: rand.NewChaCha8([32]byte{})}, 4000)
+		defer s.Close()
+		views := someViews(t, s, rand.New(rand.NewPCG(1, 2)), 1, 1, 1)
+		p.Read(views, make([]Message, 1), nil, nil, func(err error) { t.Error(err) })
+	}
+}
+
 // A Picker notices a changed bit, a short file and a missing file, and reads the other messages.
 func TestPickerDamage(t *testing.T) {
 	fsys := vfs.NewMem()

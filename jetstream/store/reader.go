@@ -124,8 +124,8 @@ func (r *Reader) read(b *coldBlock, index int) error {
 		return nil
 	}
 	inOrder := r.chunk != nil && r.block.follow(r.index).is(b, index)
-	if r.chunk = nil; r.codec == nil || r.codec.bind != b.bind || r.block == nil || r.block.files.Dir != b.files.Dir {
-		codec, err := b.format()
+	if r.chunk = nil; r.codec == nil || r.block == nil || r.block.disk != b.disk {
+		codec, err := b.disk.newFormat()
 		if err != nil {
 			return err
 		}

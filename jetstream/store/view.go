@@ -25,7 +25,7 @@ const keptChunk = -1
 // immutable.
 type coldBlock struct {
 	files  Files
-	format func() (*format, error) // uses only data that never change
+	disk   *disk // only for newFormat and formatID, which use data that never change
 	bind   uint64
 	source blockSource
 	key    fileKey
@@ -183,7 +183,7 @@ func (cc *chunkCache) warm(v *View, records []byte) {
 }
 
 func (s *Messages) coldBlock(b *block) *coldBlock {
-	c := &coldBlock{files: s.files, format: s.disk.newFormat, bind: s.disk.bind,
+	c := &coldBlock{files: s.files, disk: s.disk, bind: s.disk.bind,
 		source: s.blockFiles.source, key: b.key(), name: s.blockFiles.path(b)}
 	if b.ix == nil {
 		c.index = b.index()
