@@ -109,7 +109,7 @@ func TestHiddenUser(t *testing.T) {
 		if got := outcome(d, &Client{Type: Standard}); got != "/user:"+d.hidden {
 			t.Fatalf("who says nothing is %q", got)
 		}
-		if got := outcome(d, &Client{Type: Standard, Credentials: Credentials{User: d.hidden, Pass: "x"}}); got != "refused" {
+		if got := outcome(d, &Client{Type: Standard, User: d.hidden, Pass: "x"}); got != "refused" {
 			t.Fatalf("who knows the name alone is %q", got)
 		}
 	}

@@ -12,7 +12,7 @@ func TestProvenPasswords(t *testing.T) {
 	h := hash(t, "secret")
 	users := func(h string) Contents { return Contents{Users: []*User{{Name: "me", Password: h}}} }
 	said := func(pass string) *Client {
-		return &Client{Type: Standard, Credentials: Credentials{User: "me", Pass: pass}}
+		return &Client{Type: Standard, User: "me", Pass: pass}
 	}
 	d := directory(t, users(h))
 	if !d.Decide(said("secret")).Hashes {
@@ -66,7 +66,7 @@ func TestRefusalsCostTheSame(t *testing.T) {
 	defer func() { computed = nil }()
 	for _, name := range []string{"dear", "cheap", "plain", "mqtt", "proxied", "broken", "nobody"} {
 		spent = 0
-		if got := outcome(d, &Client{Type: Standard, Credentials: Credentials{User: name, Pass: "wrong"}}); got != "refused" &&
+		if got := outcome(d, &Client{Type: Standard, User: name, Pass: "wrong"}); got != "refused" &&
 			got != "proxy required" {
 			t.Fatalf("%s: %s", name, got)
 		}

@@ -375,8 +375,8 @@ func unpack(t *testing.T, name string) *vfs.Mem {
 	defer z.Close()
 	disk := vfs.NewMem()
 	for _, f := range z.File {
-		if strings.HasSuffix(f.Name, "/") {
-			if err := disk.MkdirAll(strings.TrimSuffix(f.Name, "/")); err != nil {
+		if before, ok := strings.CutSuffix(f.Name, "/"); ok {
+			if err := disk.MkdirAll(before); err != nil {
 				t.Fatal(err)
 			}
 			continue

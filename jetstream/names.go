@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"peregrine/internal/base/logging"
-	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/entry/front"
@@ -49,10 +48,9 @@ type AccountLimits = directory.Limits
 
 // Unlimited returns the limits of an account without a configuration.
 func Unlimited() *AccountLimits {
-	return &AccountLimits{AccountLimits: api.AccountLimits{
+	return &AccountLimits{
 		MaxMemory: -1, MaxStorage: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1,
-		MemoryMaxStreamBytes: -1, StorageMaxStreamBytes: -1,
-	}}
+		MemoryMaxStreamBytes: -1, StorageMaxStreamBytes: -1}
 }
 
 // Stream is the Receiver for the subjects of a stream.

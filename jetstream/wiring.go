@@ -126,10 +126,8 @@ func (js *JetStream) findStored(opening *replica.Opening) (list []*replica.Store
 func (js *JetStream) startShards(report *engine.Report) {
 	o := &js.options
 	config := &host.Config{
-		Shared: leader.Shared{
-			Env: js.env, Budget: js.budget, Health: js.health, Jobs: js.jobs, Meta: js.controller, Streams: allStreams{js},
-			Batches: o.batchLimits(js.budget.Tree()), State: js.stateLimits(),
-		},
+		Env: js.env, Budget: js.budget, Health: js.health, Jobs: js.jobs, Meta: js.controller, Streams: allStreams{js},
+		Batches: o.batchLimits(js.budget.Tree()), State: js.stateLimits(),
 		Engine: js.engine, Controller: js.controller.Do, Keys: o.derive, SourceReceiver: js.front.Source,
 		BufferedBytes: o.BufferedBytes, BufferedMsgs: o.BufferedMsgs,
 	}

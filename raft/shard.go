@@ -183,7 +183,7 @@ func (s *Shard) Step(now time.Duration) (next time.Duration) {
 	s.postponed = s.resume(s.postponed, func(r *Replica) { r.postponed = false })
 	s.startCampaigns()
 	s.tick()
-	for round := 0; round < roundsMax; round++ {
+	for range roundsMax {
 		if !s.crowded() {
 			s.blocked = s.resume(s.blocked, func(r *Replica) { r.blocked = false })
 		}

@@ -98,7 +98,7 @@ var linkedServers = map[string]func(t *testing.T) (from, to *Server){
 		}
 		to = start("B")
 		urls := []*url.URL{{Scheme: "nats", Host: to.gateways.Load().Addr().String()}}
-		return start("A", &RemoteGateway{GatewayRemote: cluster.GatewayRemote{Name: "B", URLs: urls}}), to
+		return start("A", &RemoteGateway{Name: "B", URLs: urls}), to
 	},
 	"leaf": func(t *testing.T) (from, to *Server) {
 		to, _ = startServer(t, shapeUsers(t, func(o *Options) {

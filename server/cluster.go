@@ -94,13 +94,11 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 		info.Domain = o.domain()
 	}
 	r := cluster.RouteOptions{
-		MeshOptions: cluster.MeshOptions{
-			Self: info, Name: o.ClusterName, Dynamic: c.Name == "", User: c.User, Password: c.Password, Routes: c.Routes, PoolSize: c.PoolSize,
-			Accounts: c.Accounts, ConnectRetries: c.ConnectRetries, Backoff: c.ConnectBackoff, NoAdvertise: c.NoAdvertise,
-			Advertise:   hostPort(c.Advertise),
-			Compression: c.Compression,
-		},
-		Host: c.Host, Port: c.Port, AuthTimeout: c.AuthTimeout, PingInterval: c.PingInterval, MaxPingsOut: c.MaxPingsOut,
+		Self: info, Name: o.ClusterName, Dynamic: c.Name == "", User: c.User, Password: c.Password, Routes: c.Routes, PoolSize: c.PoolSize,
+		Accounts: c.Accounts, ConnectRetries: c.ConnectRetries, Backoff: c.ConnectBackoff, NoAdvertise: c.NoAdvertise,
+		Advertise:   hostPort(c.Advertise),
+		Compression: c.Compression,
+		Host:        c.Host, Port: c.Port, AuthTimeout: c.AuthTimeout, PingInterval: c.PingInterval, MaxPingsOut: c.MaxPingsOut,
 		Thresholds: c.Thresholds, WriteDeadline: c.WriteDeadline, CloseSlow: c.CloseSlow, Import: c.Import, Export: c.Export,
 		ErrorReports: o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
 		Servers: s.remote.setNeighbours, URLs: s.info.setPeerURLs, Renamed: s.setClusterName, FoundJetStream: s.foundJetStream,

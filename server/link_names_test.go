@@ -115,7 +115,7 @@ func TestGatewayNameIncludesItself(t *testing.T) {
 	n.set(own)
 	_, log := startNamed(t, &n, func(o *Options) {
 		o.Gateway = &GatewayOptions{Name: "A", Host: own, Port: port, AuthTimeout: clientTimeout, Remotes: []*RemoteGateway{
-			{GatewayRemote: cluster.GatewayRemote{Name: "B", URLs: nameAt(port)}},
+			{Name: "B", URLs: nameAt(port)},
 		}}
 	})
 	eventually(t, "the server has met itself", nil, func() bool { return log.has(`remote gateway name is "A"`) })

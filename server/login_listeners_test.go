@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"peregrine/account"
-	"peregrine/internal/certs"
 )
 
 // completed returns the options of a server with these users and listeners.
@@ -31,7 +30,7 @@ func accountAt(d *account.Directory, kind account.ConnectionTypes, given account
 }
 
 func TestUserOfACertificateNeedsItAtEveryListener(t *testing.T) {
-	mapping := &TLSOptions{Options: certs.Options{Verify: true}, Map: true}
+	mapping := &TLSOptions{Verify: true, Map: true}
 	f := func(types account.ConnectionTypes, listeners func(o *Options), admitted bool) {
 		t.Helper()
 		users := account.Contents{Users: []*account.User{{Name: "CN=admin", ConnectionTypes: types}}}
@@ -54,7 +53,7 @@ func TestUserOfACertificateNeedsItAtEveryListener(t *testing.T) {
 	f(account.Standard|account.MQTTWS, mqtt, true)
 	f(account.Standard|account.MQTTWS, func(o *Options) {
 		mqtt(o)
-		o.WebSocket = &WebSocketOptions{Port: -1, TLS: &TLSOptions{Options: certs.Options{Verify: true}}}
+		o.WebSocket = &WebSocketOptions{Port: -1, TLS: &TLSOptions{Verify: true}}
 	}, false)
 
 	users := account.Contents{CertificateMap: true, NoAuthUser: "guest", Users: []*account.User{{Name: "CN=admin"}, {Name: "guest"}}}

@@ -192,7 +192,7 @@ const strangerPacked = 64 << 10
 
 func newWebFrames(p *websocket.Peer, maxPayload int32) *webFrames {
 	return &webFrames{
-		Reader: websocket.Reader{Unmasked: p.Unmasked, Unpacks: p.Packs, MaxPayload: int(maxPayload)},
+		Unmasked: p.Unmasked, Unpacks: p.Packs, MaxPayload: int(maxPayload),
 		Writer: websocket.WriterFor(p.Agent, p.Packs),
 	}
 }

@@ -42,7 +42,7 @@ func testConcurrent(t *testing.T, perWriter int, patterns []string) {
 	l := New[tracked](Options{Shards: 2})
 	all := make([]*tracked, writers*perWriter)
 	for i := range all {
-		all[i] = &tracked{sub: sub{id: i, subject: patterns[r.IntN(len(patterns))], loop: i % 3}}
+		all[i] = &tracked{id: i, subject: patterns[r.IntN(len(patterns))], loop: i % 3}
 		if i%5 == 0 {
 			all[i].queue = fmt.Sprint("q", i%7)
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
+	"strings"
 	// Tokens may limit users to certain hours of a time zone, and container images
 	// have no time zone files.
 	_ "time/tzdata"
@@ -91,11 +92,12 @@ func (p *process) warnOfFixedMemory() {
 
 // largestUses lists the live heap and the uses with a 32nd of the budget, in MiB.
 func largestUses(b *memory.Budget) string {
-	text := fmt.Sprint("live heap ", b.Live()>>20)
+	var text strings.Builder
+	text.WriteString(fmt.Sprint("live heap ", b.Live()>>20))
 	for _, u := range b.Usage() {
 		if u.Bytes >= b.Heap()/32 {
-			text += fmt.Sprintf(", %s %d", u.Use, u.Bytes>>20)
+			text.WriteString(fmt.Sprintf(", %s %d", u.Use, u.Bytes>>20))
 		}
 	}
-	return text
+	return text.String()
 }

@@ -102,11 +102,12 @@ func (s sender) targets(target string) ([]int, error) {
 		return nil, fmt.Errorf("no %s processes running", programName)
 	}
 	if len(pids) > 1 && !isPattern {
-		list := fmt.Sprintf("multiple %s processes running:", programName)
+		var list strings.Builder
+		list.WriteString(fmt.Sprintf("multiple %s processes running:", programName))
 		for _, pid := range pids {
-			list += "\n" + strconv.Itoa(pid)
+			list.WriteString("\n" + strconv.Itoa(pid))
 		}
-		return nil, errors.New(list)
+		return nil, errors.New(list.String())
 	}
 	var matching []int
 	for _, pid := range pids {

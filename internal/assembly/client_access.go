@@ -51,10 +51,8 @@ func setClientAccess(s *server.Options, o *config.Options) error {
 
 func issuer(i *config.OIDC) *oidc.Issuer {
 	out := &oidc.Issuer{
-		Source: oidc.Source{
-			URL: i.Issuer, KeysURL: i.JWKSURL, File: i.JWKSFile, Keys: i.Keys,
-			Authorities: i.Authorities, TokenFile: i.TokenFile, TokenStays: !i.TokenToOtherHosts,
-		},
+		URL: i.Issuer, KeysURL: i.JWKSURL, File: i.JWKSFile, Keys: i.Keys,
+		Authorities: i.Authorities, TokenFile: i.TokenFile, TokenStays: !i.TokenToOtherHosts,
 		Audience: i.Audience, OnlyAudience: !i.OtherAudiences, AllowBound: i.AllowBoundTokens, UserClaim: i.UserClaim,
 	}
 	shared := make(map[*config.Permissions]*account.Permissions)

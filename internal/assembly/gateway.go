@@ -3,7 +3,6 @@ package assembly
 import (
 	"net/url"
 
-	"peregrine/cluster"
 	"peregrine/internal/config"
 	"peregrine/server"
 )
@@ -33,7 +32,7 @@ func gatewayOptions(o *config.Options) (*server.GatewayOptions, error) {
 		return nil, err
 	}
 	for _, m := range g.Gateways {
-		r := &server.RemoteGateway{GatewayRemote: cluster.GatewayRemote{Name: m.Name, URLs: m.URLs}}
+		r := &server.RemoteGateway{Name: m.Name, URLs: m.URLs}
 		if r.TLS, err = linkTLS(m.TLS, nil); err != nil {
 			return nil, err
 		}

@@ -88,10 +88,8 @@ func (o *Options) CheckPinned(peer []*x509.Certificate) (note string, err error)
 		return "Failed pinned cert test as client did not provide a certificate", ErrNotPinned
 	}
 	key := KeySum(peer[0])
-	for _, pinned := range o.Pinned {
-		if pinned == key {
-			return "", nil
-		}
+	if slices.Contains(o.Pinned, key) {
+		return "", nil
 	}
 	return "Failed pinned cert test for key id: " + key, ErrNotPinned
 }

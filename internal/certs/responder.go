@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -80,12 +81,7 @@ func delegated(issuer *x509.Certificate, answer *ocsp.Response) bool {
 	if signer == nil || signer.Equal(issuer) {
 		return true
 	}
-	for _, use := range signer.ExtKeyUsage {
-		if use == x509.ExtKeyUsageOCSPSigning {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(signer.ExtKeyUsage, x509.ExtKeyUsageOCSPSigning)
 }
 
 // statusText returns the word for the status of an answer.

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -160,11 +161,9 @@ func (st *Stapler) Run() {
 			continue
 		}
 		m.log.Noticef("OCSP Stapling enabled for %s connections", m.options.Kind)
-		st.done.Add(1)
-		go func() {
-			defer st.done.Done()
+		st.done.Go(func() {
 			m.run(st.quit)
-		}()
+		})
 	}
 }
 
@@ -432,12 +431,7 @@ func mustStaple(c *x509.Certificate) bool {
 		if rest, err := asn1.Unmarshal(e.Value, &features); err != nil || len(rest) > 0 {
 			return false
 		}
-		for _, f := range features {
-			if f == statusRequest {
-				return true
-			}
-		}
-		return false
+		return slices.Contains(features, statusRequest)
 	}
 	return false
 }

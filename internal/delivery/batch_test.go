@@ -202,7 +202,7 @@ func TestBatchOfAnswers(t *testing.T) {
 	b.send("SUB in.b.* 1\r\nSUB in.a.3 2\r\n")
 	b.sync()
 	var batch Batch
-	for _, subject := range strings.Fields("in.a.1 in.a.2 in.a.3 in.a.4 in.a.5 in.a.6.deep in.b.1 in.b.2 in.c.1 in.c.2 in.a.7") {
+	for subject := range strings.FieldsSeq("in.a.1 in.a.2 in.a.3 in.a.4 in.a.5 in.a.6.deep in.b.1 in.b.2 in.c.1 in.c.2 in.a.7") {
 		batch.Add(&Outgoing{Account: h.accounts["A"], Subject: []byte(subject), Payload: []byte("ok")})
 	}
 	d, done := h.hub.Dispatchers()[0], make(chan bool)

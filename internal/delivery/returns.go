@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"slices"
 	"sync"
 	"time"
 
@@ -276,16 +277,12 @@ func (d *Dispatcher) fresh(acc *Account, subject []byte) bool {
 		return (!sub.Remote || sub.Distance == ViaLeaf) && lately(sub.Began, now)
 	}
 	r := d.cache.MatchInto(acc.Interest, subject, &d.recent)
-	for _, sub := range r.Plain {
-		if recent(sub) {
-			return true
-		}
+	if slices.ContainsFunc(r.Plain, recent) {
+		return true
 	}
 	for i := range r.Groups {
-		for _, sub := range r.Groups[i].Members {
-			if recent(sub) {
-				return true
-			}
+		if slices.ContainsFunc(r.Groups[i].Members, recent) {
+			return true
 		}
 	}
 	return false

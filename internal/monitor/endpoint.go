@@ -6,6 +6,7 @@ import (
 	"encoding/json/jsontext"
 	jsonv2 "encoding/json/v2"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"path"
@@ -175,8 +176,6 @@ func (m *Monitor) requestCounts() map[string]uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	counts := make(map[string]uint64, len(m.requests))
-	for path, n := range m.requests {
-		counts[path] = n
-	}
+	maps.Copy(counts, m.requests)
 	return counts
 }

@@ -24,8 +24,8 @@ func (s *sharedConns) Conns(Query) []Conn { return s.conns }
 
 func TestPageAllocatesNothingForOtherConnections(t *testing.T) {
 	for _, request := range []request{
-		&connzRequest{Sort: "msgs_to", List: true, page: page{Limit: 2}},
-		&subszRequest{List: true, page: page{Limit: 2}},
+		&connzRequest{Sort: "msgs_to", List: true, Limit: 2},
+		&subszRequest{List: true, Limit: 2},
 	} {
 		allocations := func(n int) float64 {
 			m := New(&sharedConns{fakeServer{conns: crowd(n)}}, &testLog{})
@@ -48,7 +48,7 @@ func TestSubszPagesCutThroughConnections(t *testing.T) {
 		"a": {"1/1", "1/2", "2/1", "2/2", "3/1", "3/2", "4/1", "4/2"},
 	} {
 		for offset := range len(want) + 1 {
-			body, err := (&subszRequest{List: true, Test: test, page: page{Offset: offset, Limit: 5}}).answer(m)
+			body, err := (&subszRequest{List: true, Test: test, Offset: offset, Limit: 5}).answer(m)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -59,7 +59,7 @@ func (s surveyor) Server() *survey.Server {
 		Gateway: id.Gateways.Name,
 		Port:    id.Port, Start: id.Start, Now: time.Now(), JetStream: source.JetStream() != nil, MemoryLimit: memoryLimit(),
 		Connections: int64(v.Connections), ConnectionsMax: int64(v.MaxConnections), Subscriptions: v.Subscriptions,
-		Traffic:       survey.Traffic{InMsgs: v.InMsgs, InBytes: v.InBytes, OutMsgs: v.OutMsgs, OutBytes: v.OutBytes},
+		InMsgs: v.InMsgs, InBytes: v.InBytes, OutMsgs: v.OutMsgs, OutBytes: v.OutBytes,
 		SlowConsumers: v.SlowConsumers, FailedLogins: figures.FailedLogins, Outbound: figures.OutboundBytes, OutboundLimit: figures.OutboundLimit,
 		PendingMax: v.MaxPending,
 		MQTT:       id.MQTT.Port != 0, MQTTSessions: figures.MQTTSessions,
@@ -143,7 +143,7 @@ func (s surveyor) links() (all []survey.Link) {
 		all = append(all, survey.Link{
 			Kind: survey.Route, ID: r.ID, Remote: r.RemoteName, Account: r.Account, IP: r.IP, Port: r.Port, Configured: r.Configured,
 			Start: r.Start, LastActivity: r.LastActivity, Pending: r.Pending, RTT: r.RTT, Subscriptions: r.NumSubs,
-			Traffic: survey.Traffic{InMsgs: r.InMsgs, InBytes: r.InBytes, OutMsgs: r.OutMsgs, OutBytes: r.OutBytes},
+			InMsgs: r.InMsgs, InBytes: r.InBytes, OutMsgs: r.OutMsgs, OutBytes: r.OutBytes,
 		})
 	}
 	for _, g := range s.m.source.Gateways(false) {
@@ -156,7 +156,7 @@ func (s surveyor) links() (all []survey.Link) {
 	for _, l := range s.m.source.LeafNodes(false) {
 		all = append(all, survey.Link{
 			Kind: leafKind(&l), ID: l.ID, Remote: l.RemoteName, Account: l.Account, IP: l.IP, Port: l.Port, RTT: l.RTT, Subscriptions: l.NumSubs,
-			Traffic: survey.Traffic{InMsgs: l.InMsgs, InBytes: l.InBytes, OutMsgs: l.OutMsgs, OutBytes: l.OutBytes},
+			InMsgs: l.InMsgs, InBytes: l.InBytes, OutMsgs: l.OutMsgs, OutBytes: l.OutBytes,
 		})
 	}
 	slices.SortFunc(all, func(a, b survey.Link) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID)) })
@@ -188,7 +188,7 @@ func (s surveyor) Accounts() []survey.Account {
 		all[i] = survey.Account{
 			ID: a.Account, Name: cmp.Or(a.Name, a.Account), Connections: a.Conns, LeafNodes: a.LeafNodes, Subscriptions: int64(a.NumSubs),
 			SlowConsumers: a.SlowConsumers,
-			Traffic:       survey.Traffic{InMsgs: a.Received.Msgs, InBytes: a.Received.Bytes, OutMsgs: a.Sent.Msgs, OutBytes: a.Sent.Bytes},
+			InMsgs:        a.Received.Msgs, InBytes: a.Received.Bytes, OutMsgs: a.Sent.Msgs, OutBytes: a.Sent.Bytes,
 		}
 	}
 	return all

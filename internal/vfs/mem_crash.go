@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sort"
@@ -63,9 +64,7 @@ func (c *crash) node(old *node) *node {
 		return fresh
 	}
 	names := make(map[string]*node, len(old.durableNames))
-	for name, child := range old.durableNames {
-		names[name] = child
-	}
+	maps.Copy(names, old.durableNames)
 	for _, change := range old.pendingNames {
 		if c.nameSurvives(change) {
 			change.apply(names)

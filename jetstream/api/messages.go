@@ -42,7 +42,7 @@ type StreamConfigRequest struct {
 
 // DecodeStreamConfig is Decode for the body of STREAM.CREATE and STREAM.UPDATE.
 func DecodeStreamConfig(body []byte, strict bool) (*StreamConfigRequest, *Error) {
-	r := &StreamConfigRequest{StreamConfig: StreamConfig{Storage: storageUnset}}
+	r := &StreamConfigRequest{Storage: storageUnset}
 	return r, Decode(body, r, strict)
 }
 

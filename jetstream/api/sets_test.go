@@ -185,7 +185,7 @@ func TestTiers(t *testing.T) {
 	rules.Server.Clustered = true
 	create := func(name string, replicas int, bytes int64, want Code) {
 		t.Helper()
-		c, _, err := rules.CreateStream(name, &StreamConfigRequest{StreamConfig: StreamConfig{Name: name, Replicas: replicas, MaxBytes: bytes}})
+		c, _, err := rules.CreateStream(name, &StreamConfigRequest{Name: name, Replicas: replicas, MaxBytes: bytes})
 		if err == nil && want == 0 {
 			s.Put(c, time.Time{}, "")
 		} else if err == nil || err.Code != want {
@@ -205,7 +205,7 @@ func TestOffline(t *testing.T) {
 	s := &StreamSet{}
 	rules := Rules{Server: serverLimits(1e9), Account: map[string]AccountLimits{"": unlimitedAccount}, Streams: s}
 	s.Put(&StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 1}, time.Unix(7, 0), "too new")
-	if _, err := rules.UpdateStream("S", &StreamConfigRequest{StreamConfig: StreamConfig{Name: "S"}}); err == nil ||
+	if _, err := rules.UpdateStream("S", &StreamConfigRequest{Name: "S"}); err == nil ||
 		err.Description != "stream is offline: too new" {
 		t.Error(err)
 	}

@@ -368,7 +368,7 @@ func TestKeysAndLettersAgainstAModel(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := &keyModel{cold: cold{t: t}, rnd: rand.New(rand.NewPCG(seed, 42)), msgs: msgs, copied: store.NewMemoryConsumer(nil),
+		m := &keyModel{t: t, rnd: rand.New(rand.NewPCG(seed, 42)), msgs: msgs, copied: store.NewMemoryConsumer(nil),
 			now:      int64(time.Hour),
 			subjects: map[store.Seq]string{}, pending: map[store.Seq]*held{}}
 		m.state = store.NewMemoryConsumer(m)

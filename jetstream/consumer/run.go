@@ -358,8 +358,7 @@ func (c *Consumer) lookAhead() bool {
 		expected = c.rest
 	}
 	views, next, err := c.msgs.FirstViews(c.cfg.Filter, from, expected, l.room(c.readBytes()))
-	var lost *store.LostError
-	if errors.As(err, &lost) {
+	if lost, ok := errors.AsType[*store.LostError](err); ok {
 		// Lost messages cannot be delivered, so they are skipped.
 		c.next = lost.Last + 1
 		c.counted = false

@@ -94,7 +94,7 @@ func (c *Consumer) readerFor(r *request) *reader {
 	case r != nil && r.reader != nil && !r.reader.gone && r.reader.Sender == &t.sender:
 		t.last = r.reader
 	case t.last == nil || t.last.gone || t.last.to != to || t.last.tag != tag:
-		t.last = &reader{Tracker: tracking.Tracker{Sender: &t.sender}, to: to, tag: tag}
+		t.last = &reader{Sender: &t.sender, to: to, tag: tag}
 	}
 	if r != nil {
 		r.reader = t.last

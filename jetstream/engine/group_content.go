@@ -263,7 +263,7 @@ func (c *groupContent) applyPaced(e raft.Entry, pace func(int)) {
 	if c.err != nil {
 		return
 	}
-	c.applied = appliedEntry{Change: Change{Told: c.applied.Told[:0]}, index: e.Index}
+	c.applied = appliedEntry{Told: c.applied.Told[:0], index: e.Index}
 	packed, err := c.run.add(e)
 	if err != nil && c.tolerate(err) == nil { // the beginning of its run is missing
 		c.gap()

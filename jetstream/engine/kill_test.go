@@ -65,7 +65,7 @@ func killAfter(t *testing.T, dir string, lines int) map[string]uint64 {
 		if !in.Scan() {
 			t.Fatal("the child ended by itself")
 		}
-		for _, pair := range strings.Fields(in.Text()) {
+		for pair := range strings.FieldsSeq(in.Text()) {
 			name, seq, ok := strings.Cut(pair, "=")
 			var n uint64
 			if _, err := fmt.Sscan(seq, &n); !ok || err != nil {

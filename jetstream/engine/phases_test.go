@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"path"
 	"slices"
@@ -180,9 +181,7 @@ func contents(t *testing.T, disk *vfs.Mem, dir string) map[string]string {
 			all[name] = string(b)
 			continue
 		}
-		for name, b := range contents(t, disk, name) {
-			all[name] = b
-		}
+		maps.Copy(all, contents(t, disk, name))
 	}
 	return all
 }

@@ -46,7 +46,7 @@ func bit(b bool) uint64 {
 
 // groupEntry is the inverse of groupEntry.append.
 func (f *fields) groupEntry() *groupEntry {
-	x := &groupEntry{GroupSpec: GroupSpec{Group: raft.GroupID(f.number()), Replica: raft.ReplicaID(f.number()), Join: f.number() != 0}}
+	x := &groupEntry{Group: raft.GroupID(f.number()), Replica: raft.ReplicaID(f.number()), Join: f.number() != 0}
 	x.memory = f.number() != 0
 	x.firstSeq = store.Seq(f.number())
 	x.limits = store.Limits{MaxMsgs: int64(f.number()), MaxBytes: int64(f.number()), MaxMsgsPerSubject: int64(f.number()),

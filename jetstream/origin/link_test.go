@@ -105,7 +105,7 @@ func TestStartTimeBesideAnotherSource(t *testing.T) {
 	w.end, w.newest = 1, at.Add(time.Hour)
 	for guess, want := range map[int64]time.Time{0: at, 4e17: at, 6e17: at} {
 		w.requests = nil
-		w.begin(Options{Source: source, Progress: &progress.State{Record: progress.Record{Guess: guess}}})
+		w.begin(Options{Source: source, Progress: &progress.State{Guess: guess}})
 		w.run(time.Second)
 		if got := w.requests[0].body.Config.OptStartTime; got == nil || !got.Equal(want) {
 			t.Errorf("the consumer starts at %v, want %v", got, want)

@@ -40,8 +40,8 @@ func (b *block) frozen() block {
 	c := block{id: b.id, first: b.first, slots: b.slots, end: b.end, minTime: b.minTime, maxTime: b.maxTime, ordered: b.ordered,
 		chunks: make([]*chunk, len(b.chunks)),
 		ix: &columns{offset: slices.Clip(ix.offset), subject: slices.Clip(ix.subject), back: slices.Clip(ix.back),
-			names: ix.names.since(0)}}
-	c.sealed = true
+			names: ix.names.since(0)},
+		sealed: true}
 	chunks := make([]chunk, len(b.chunks))
 	for i, from := range b.chunks {
 		chunks[i] = chunk{start: from.start, size: from.size, mem: slices.Clip(from.mem), done: true}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"slices"
 
 	"peregrine/internal/base/invariant"
 )
@@ -61,8 +62,8 @@ func (cp *checkpointer) checkBeginning() {
 	for _, g := range s.blockFiles.unneeded() {
 		unneeded[g.file] = true
 	}
-	for i := len(s.blocks) - 1; i >= 0; i-- {
-		b := s.blocks[i]
+	for _, b := range slices.Backward(s.blocks) {
+
 		if unneeded[b.key()] || ids[b.id] {
 			violated(6, "%s has two uses", b.key().name())
 		}

@@ -118,8 +118,7 @@ func (s *Messages) enforceTotals() error {
 
 // stop refuses further changes, because the state in memory may be incomplete.
 func (s *Messages) stop(err error) error {
-	var passing unavailableError
-	if errors.As(err, &passing) { // no later attempt can succeed now
+	if passing, ok := errors.AsType[unavailableError](err); ok { // no later attempt can succeed now
 		err = permanentError{err.Error(), passing.cause}
 	}
 	if s.stopped == nil {

@@ -72,8 +72,7 @@ func whole(s *Messages, m *model) (lost int, err error) {
 	})
 	for seq, seen := Seq(1), 0; err == nil; seq = msg.Seq + 1 {
 		walk := s.LoadNext(Filter{}, seq, &msg)
-		var gap *LostError
-		if errors.As(walk, &gap) {
+		if gap, ok := errors.AsType[*LostError](walk); ok {
 			msg.Seq = gap.Last
 			continue
 		}

@@ -244,8 +244,7 @@ func (s *Stream) Next(g *Get, out []Found) (_ []Found, more bool) {
 		want := min(cap(out)-len(out), g.left)
 		g.scratch = slices.Grow(g.scratch[:0], want)[:0:want]
 		views, next, err := s.messages.Views(g.filter, g.next, g.scratch)
-		var lost *store.LostError
-		if errors.As(err, &lost) {
+		if lost, ok := errors.AsType[*store.LostError](err); ok {
 			g.next = lost.Last + 1
 			continue
 		}

@@ -81,7 +81,7 @@ func (h *harness) stored() (all []string) {
 		}
 		header := strings.TrimSuffix(strings.TrimPrefix(string(m.Header), "NATS/1.0\r\n"), "\r\n\r\n")
 		text := fmt.Sprintf("%d %s", m.Seq, m.Subject)
-		for _, line := range strings.Split(header, "\r\n") {
+		for line := range strings.SplitSeq(header, "\r\n") {
 			if line != "" {
 				text += " [" + line + "]"
 			}

@@ -113,9 +113,9 @@ func (w *naive) publish(m naiveMsg, now int64) (problem string, dup uint64) {
 	}
 	id := m.get("Nats-Msg-Id")
 	if name := m.get("Nats-Expected-Stream"); id != "" && (name == "" || name == c.Name) {
-		for i := len(w.ids) - 1; i >= 0; i-- {
-			if w.ids[i].payload == id && now-w.ids[i].time < int64(c.DuplicateWindow) {
-				return "", w.ids[i].seq
+		for _, v := range slices.Backward(w.ids) {
+			if v.payload == id && now-v.time < int64(c.DuplicateWindow) {
+				return "", v.seq
 			}
 		}
 	}

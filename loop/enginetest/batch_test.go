@@ -62,7 +62,7 @@ func testBatch(t *testing.T) {
 		must(t, e.Close())
 		return
 	}
-	b := &batching{script: script{t: t, e: e, buf: make([]byte, 100)}, w: w}
+	b := &batching{t: t, e: e, buf: make([]byte, 100), w: w}
 	b.ready, b.sender = pair(t)
 	b.gone, b.closed = pair(t)
 	b.out, b.sink = pair(t)

@@ -154,7 +154,7 @@ func TestRingInWoken(t *testing.T) {
 			t.Fatal(err)
 		}
 		near, far := pair(t)
-		r := &restless{script: script{t: t, e: e, buf: make([]byte, 10)}, far: far}
+		r := &restless{t: t, e: e, buf: make([]byte, 10), far: far}
 		must(t, e.Add(near))
 		must(t, e.Wake())
 		if err := e.Run(r); !errors.Is(err, loop.ErrStop) {

@@ -58,11 +58,11 @@ var functions = []function{
 // words. Each word may begin with a capital, and blanks may surround the name and
 // the arguments. The first use compiles the expression.
 func calls(words ...string) func() *regexp.Regexp {
-	name := ""
+	var name strings.Builder
 	for _, w := range words {
-		name += "[" + w[:1] + strings.ToUpper(w[:1]) + "]" + w[1:]
+		name.WriteString("[" + w[:1] + strings.ToUpper(w[:1]) + "]" + w[1:])
 	}
-	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{\{\s*` + name + `\s*\((.*)\)\s*\}\}`) })
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{\{\s*` + name.String() + `\s*\((.*)\)\s*\}\}`) })
 }
 
 var commas = regexp.MustCompile(`,\s*`)

@@ -147,7 +147,7 @@ func (m *Mesh) gossip(id link.ID, in inbound, name string, out []Effect) []Effec
 	if name == in.cluster || len(n.urls) == 0 || !m.mayDial(n) {
 		return out
 	}
-	update := Info{ServerInfo: wire.ServerInfo{ID: m.o.Self.ID}, Gateway: name, URLs: n.urls, Command: CommandGossip}
+	update := Info{ID: m.o.Self.ID, Gateway: name, URLs: n.urls, Command: CommandGossip}
 	if in.login == m.login {
 		update.Login = m.loginOf(n)
 	}
@@ -169,7 +169,7 @@ func (m *Mesh) broadcast(out []Effect) []Effect {
 	var lines []byte
 	for _, name := range slices.Sorted(maps.Keys(m.neighbours)) {
 		if n := m.neighbours[name]; (n.out != 0 && m.mayDial(n)) || m.loginOf(n) != "" {
-			update := wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "GW" + self.ID, Name: self.Name}, Gateway: name, GatewayURLs: n.urls,
+			update := wire.RouteInfo{ID: "GW" + self.ID, Name: self.Name, Gateway: name, GatewayURLs: n.urls,
 				GatewayCommand: CommandGossip, GatewayLogin: m.loginOf(n)}
 			lines = append(lines, update.Line()...)
 		}

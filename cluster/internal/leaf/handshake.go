@@ -340,8 +340,8 @@ func (t *dialect) connect(l *link.Link, arg []byte) {
 	}
 	client := &account.Client{
 		ID: l.Conn.ID(), Type: kind, Peer: l.Peer, Nonce: t.handshake.nonce, Name: c.Name, Version: c.Version,
-		Credentials: account.Credentials{User: c.User, Pass: c.Password, Token: c.Token, JWT: c.JWT, Nkey: c.Nkey, Sig: c.Sig,
-			ProxySig: c.ProxySig},
+		User: c.User, Pass: c.Password, Token: c.Token, JWT: c.JWT, Nkey: c.Nkey, Sig: c.Sig,
+		ProxySig: c.ProxySig,
 	}
 	if state, ok := l.Conn.TLSState(); ok {
 		client.TLS = &state
@@ -407,8 +407,8 @@ func (t *dialect) welcome(l *link.Link, c *Connect, id *account.Identity, acc *d
 	}
 	t.handshake.identity = id
 	t.ready(l, &session{
-		leafPeer: leafPeer{account: acc.Name, name: c.Name, cluster: c.Cluster, remoteAccount: c.RemoteAccount},
-		acc:      acc, hub: !c.Hub, isolated: t.n.o().Isolate || c.Isolate, headers: c.Headers, proto: c.Protocol, version: c.Version,
+		account: acc.Name, name: c.Name, cluster: c.Cluster, remoteAccount: c.RemoteAccount,
+		acc: acc, hub: !c.Hub, isolated: t.n.o().Isolate || c.Isolate, headers: c.Headers, proto: c.Protocol, version: c.Version,
 		user: id.User, proxyKey: id.ProxyKey,
 		answers: delivery.NewAnswers(id.Permissions), offer: c.Offer, answer: *a,
 		rules: newLeafRules(denying(subscribe, withAccountNames(c.DenyPub, c.RemoteAccount, acc.Name)), publish,
@@ -451,8 +451,8 @@ func (t *dialect) join(l *link.Link, i *Info) {
 	}
 	t.learnLimit(hello.ID, cmp.Or(i.MaxPayload, hello.MaxPayload), i.Limit)
 	t.ready(l, &session{
-		leafPeer: leafPeer{account: acc.Name, name: hello.Name, cluster: hello.Cluster, remoteAccount: name, dialled: true},
-		acc:      acc, hub: r.Hub, isolated: r.Isolate || t.n.o().Isolate, headers: hello.Headers && t.n.o().Self.Headers, proto: hello.Proto,
+		account: acc.Name, name: hello.Name, cluster: hello.Cluster, remoteAccount: name, dialled: true,
+		acc: acc, hub: r.Hub, isolated: r.Isolate || t.n.o().Isolate, headers: hello.Headers && t.n.o().Self.Headers, proto: hello.Proto,
 		offer: offer, answer: *a,
 		rules: newLeafRules(denying(permissionOf(i.Export), withAccountNames(r.DenyExports, acc.Name, name)),
 			denying(permissionOf(i.Import), withAccountNames(r.DenyImports, acc.Name, name)), t.n.deniedStreamSubjects(acc, *a),

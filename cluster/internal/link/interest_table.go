@@ -126,10 +126,8 @@ func (table *InterestTable) has(l *Link) bool { return slices.Contains(*table.au
 func (table *InterestTable) add(l *Link) bool {
 	for {
 		old := table.audience.Load()
-		for _, other := range *old {
-			if other == l {
-				return false
-			}
+		if slices.Contains(*old, l) {
+			return false
 		}
 		next := append((*old)[:len(*old):len(*old)], l)
 		if table.audience.CompareAndSwap(old, &next) {

@@ -235,8 +235,8 @@ func (l *Link) accountAdded(acc *delivery.Account) {
 	delete(l.unknownAccounts, acc.Name)
 	for key, weight := range pending {
 		i, origin := cutInterestKey(key)
-		f := codec.LinkFrame{Verb: codec.LinkSub, Account: []byte(acc.Name), Weight: weight}
-		f.Subject = []byte(i.Subject)
+		f := codec.LinkFrame{Verb: codec.LinkSub, Account: []byte(acc.Name), Weight: weight,
+			Subject: []byte(i.Subject)}
 		if i.Queue != "" {
 			f.Queue = []byte(i.Queue)
 		}

@@ -91,8 +91,8 @@ func start(t *testing.T, s setup) *node {
 	n.options = route.Options{Host: "127.0.0.1", Port: -1, AuthTimeout: patience, PingInterval: patience, MaxPingsOut: 2,
 		WriteDeadline: patience,
 		Servers:       func([]string) {}, URLs: func(_, _ []string) {}, Renamed: func(string) {},
-		MeshOptions: route.MeshOptions{Name: "C", PoolSize: 2,
-			Self: wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "P" + n.self.Name, Name: n.self.Name}, StreamTags: true}}}
+		Name: "C", PoolSize: 2,
+		Self: wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "P" + n.self.Name, Name: n.self.Name}, StreamTags: true}}
 	if s.change != nil {
 		s.change(&n.options)
 	}

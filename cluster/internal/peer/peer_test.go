@@ -135,7 +135,7 @@ func TestFullReceiverStopsOnlyItsLane(t *testing.T) {
 			const lane = peers.LaneSnapshots
 			b.with(func() { b.answers[lane] = peers.ErrFull })
 			size, sent := func(i int) int { return []int{300_000, 50, 9000}[i%3] }, 0
-			for round := 0; round < 3; round++ { // the sockets take some bytes after the first refusals
+			for range 3 { // the sockets take some bytes after the first refusals
 				for ; a.network.Send(2, lane, numbered(sent, size(sent))); sent++ {
 					if sent > 3000 {
 						t.Fatal("the lane takes 300 MB")

@@ -63,8 +63,8 @@ func startLive(t *testing.T, name string, others ...*url.URL) *liveServer {
 	s.routes, err = Listen(s.registry, Options{
 		Host: "127.0.0.1", Port: -1, AuthTimeout: bundlePatience, PingInterval: bundlePatience, MaxPingsOut: 2, WriteDeadline: bundlePatience,
 		Servers: func([]string) {}, URLs: func(_, _ []string) {},
-		MeshOptions: MeshOptions{Name: "C", Routes: others, Compression: compress.Fast,
-			Self: wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: name, Name: name}}},
+		Name: "C", Routes: others, Compression: compress.Fast,
+		Self: wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: name, Name: name}},
 	}, group)
 	if err == nil {
 		err = s.routes.Start()

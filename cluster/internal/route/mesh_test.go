@@ -181,7 +181,7 @@ func TestEarlyPong(t *testing.T) {
 	if out := m.Pong(1, nil); len(out) > 0 {
 		t.Errorf("an early PONG has the effects %v", out)
 	}
-	info := wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "NB", Name: "b", Port: 1}, Cluster: "c", PoolSize: 3}
+	info := wire.RouteInfo{ID: "NB", Name: "b", Port: 1, Cluster: "c", PoolSize: 3}
 	line := info.Line()
 	if out := m.Info(1, line[len("INFO "):], nil); dials(out) != 0 {
 		t.Error("the second route is opened before the first one is confirmed")

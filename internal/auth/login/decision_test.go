@@ -81,7 +81,7 @@ func (h *calloutHost) decide(d *account.Directory, c account.Client) (id *accoun
 }
 
 func named(kind account.ConnectionTypes, user, pass string) account.Client {
-	return account.Client{Type: kind, Credentials: account.Credentials{User: user, Pass: pass}}
+	return account.Client{Type: kind, User: user, Pass: pass}
 }
 
 func TestCalloutCannotLiftProxyRequired(t *testing.T) {
@@ -103,7 +103,7 @@ func TestCalloutCannotLiftProxyRequired(t *testing.T) {
 	f(users, named(account.Standard, "u", "known to the service"))
 	f(users, named(account.Standard, "", ""))
 	f(users, named(account.WebSocket, "u", "x"))
-	f(users, account.Client{Type: account.Standard, Credentials: account.Credentials{Nkey: "UKEY"}})
+	f(users, account.Client{Type: account.Standard, Nkey: "UKEY"})
 	f(account.Contents{User: "auth", Password: "x", ProxyRequired: true}, named(account.Standard, "other", "x"))
 }
 

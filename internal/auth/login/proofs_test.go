@@ -35,7 +35,7 @@ func TestWorkerYieldsAfterEachJobThatIsNotLate(t *testing.T) {
 func TestWorkerYieldsBetweenTheStepsOfAToken(t *testing.T) {
 	yields := 0
 	s := &Service{log: new(warnings), proofs: proofs{workers: func() int { return 0 }, yieldThread: func() { yields++ }}}
-	s.ConfigureIssuers([]*oidc.Issuer{{Source: oidc.Source{URL: "issuer", File: filepath.Join(t.TempDir(), "keys")}}})
+	s.ConfigureIssuers([]*oidc.Issuer{{URL: "issuer", File: filepath.Join(t.TempDir(), "keys")}})
 	defer s.ConfigureIssuers(nil)
 	encode := func(part string) string { return base64.RawURLEncoding.EncodeToString([]byte(part)) }
 	l := &decision{service: s, client: &account.Client{Peer: netip.MustParseAddrPort("127.0.0.1:1")}}

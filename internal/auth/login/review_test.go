@@ -19,7 +19,7 @@ func directoryOf(t *testing.T, c account.Contents) *account.Directory {
 
 func TestReviewOfAConfiguredUser(t *testing.T) {
 	old := directoryOf(t, account.Contents{Users: []*account.User{{Name: "u", Password: "x"}}})
-	id := old.Decide(&account.Client{Type: account.MQTT, Credentials: account.Credentials{User: "u", Pass: "x"}}).Identity
+	id := old.Decide(&account.Client{Type: account.MQTT, User: "u", Pass: "x"}).Identity
 	f := func(user account.User, accountGone bool, want Verdict) {
 		t.Helper()
 		d := directoryOf(t, account.Contents{Users: []*account.User{&user}})
@@ -90,7 +90,7 @@ func TestReviewOfAUserThatTheServerHasSelected(t *testing.T) {
 }
 
 func TestReviewOfATokenWhenAProxyBecomesRequired(t *testing.T) {
-	issuers := []*oidc.Issuer{{Source: oidc.Source{URL: "https://example.com"}}}
+	issuers := []*oidc.Issuer{{URL: "https://example.com"}}
 	old := directoryOf(t, account.Contents{})
 	for required, want := range map[bool]Verdict{false: Keep, true: Reconnect} {
 		d := directoryOf(t, account.Contents{ProxyRequired: required})

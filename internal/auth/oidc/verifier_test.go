@@ -36,7 +36,7 @@ func setOf(t testing.TB, key jose.JSONWebKey) string {
 // verifier returns a Verifier and a token for it.
 func verifier(t testing.TB) (*Verifier, string) {
 	v := new(Verifier)
-	v.Configure([]*Issuer{{Source: Source{URL: "i", File: "unused", Keys: setOf(t, testKey.Public())}, Audience: []string{"nats"},
+	v.Configure([]*Issuer{{URL: "i", File: "unused", Keys: setOf(t, testKey.Public()), Audience: []string{"nats"},
 		UserClaim: "sub", Rules: []Rule{{}}}}, silent{})
 	t.Cleanup(func() { v.Configure(nil, silent{}) })
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: testKey}, nil)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"peregrine/account"
@@ -130,13 +131,13 @@ func Check(m *Mode, system string) error {
 // unresolved returns the error for a missing system account. Problems of its
 // preloaded token follow on lines of their own.
 func (m *Mode) unresolved(system string, err error) error {
-	why := ""
+	var why strings.Builder
 	if token, known := m.Preload[system]; known {
 		for _, issue := range m.Trust.Issues(system, token, time.Now()) {
-			why += "\n  - " + issue
+			why.WriteString("\n  - " + issue)
 		}
 	}
-	return fmt.Errorf("error resolving system account: %w%s", err, why)
+	return fmt.Errorf("error resolving system account: %w%s", err, why.String())
 }
 
 // Warnings returns log lines about the operators and the preloaded tokens. m may be nil.

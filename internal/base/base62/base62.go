@@ -1,6 +1,9 @@
 package base62
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
@@ -25,8 +28,8 @@ func Append(dst []byte, n int, value uint64) []byte {
 // Parse returns the number that Append has written to text, which has at most DigitsMax bytes.
 // ok is false if a byte is not a digit.
 func Parse(text []byte) (value uint64, ok bool) {
-	for i := len(text) - 1; i >= 0; i-- {
-		d := strings.IndexByte(digits, text[i])
+	for _, t := range slices.Backward(text) {
+		d := strings.IndexByte(digits, t)
 		if d < 0 {
 			return 0, false
 		}

@@ -169,7 +169,7 @@ func (f *logFile) purge() {
 		}
 	}
 	excess := int64(len(backups)) - (f.filesMax - 1)
-	for i := int64(0); i < excess; i++ {
+	for i := range excess {
 		if err := os.Remove(filepath.Join(folder, backups[i])); err != nil {
 			f.say(levelError, "Unable to remove backup log file %q (%v), will attempt next rotation", backups[i], err)
 			return

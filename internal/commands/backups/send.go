@@ -210,7 +210,7 @@ func (s *source) lastRecords(to *Target, end *feed.End, result *Result) (records
 		}
 		whole := &s.States[i]
 		state := &backup.ConsumerState{Delivered: position(whole.Delivered), AckFloor: position(whole.AckFloor), Whole: whole}
-		records, err = feed.AppendJSON(records, feed.KindConsumer, feed.Consumer{Consumer: backup.Consumer{Config: config, State: state},
+		records, err = feed.AppendJSON(records, feed.KindConsumer, feed.Consumer{Config: config, State: state,
 			Created: entry.Created})
 		if err != nil {
 			return nil, err

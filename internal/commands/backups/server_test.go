@@ -15,7 +15,6 @@ import (
 	natsjs "github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/internal/assembly"
-	"peregrine/internal/commands/migrate"
 	"peregrine/internal/config"
 	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/objects"
@@ -221,7 +220,7 @@ func (s *site) demandConsent(o Selection, reason string) {
 
 func (s *site) send(o Selection, to *site, as string) (*Result, error) {
 	o.Now = time.Now()
-	return s.reader().Send(s.ctx, o, Target{Endpoint: migrate.Endpoint{URL: to.url()}, As: as})
+	return s.reader().Send(s.ctx, o, Target{URL: to.url(), As: as})
 }
 
 func (s *site) same(what, got, want string) {

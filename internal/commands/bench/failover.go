@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -194,7 +195,7 @@ func leadMeta(r *run, server int) error {
 // writeFailover prints a table of clients against faults for each server. A cell has the worst value of all pairs.
 func (r *Report) writeFailover(w io.Writer) {
 	for seat, server := range r.Seats {
-		roles := ""
+		var roles strings.Builder
 		faults := ""
 		rows := make([]string, len(clientKinds)+4)
 		for _, s := range r.Scenarios {
@@ -203,7 +204,7 @@ func (r *Report) writeFailover(w io.Writer) {
 			if known == nil || known.fault == nil || len(values) == 0 {
 				continue
 			}
-			roles += map[bool]string{true: "leader\t", false: "follower\t"}[known.fault.leader]
+			roles.WriteString(map[bool]string{true: "leader\t", false: "follower\t"}[known.fault.leader])
 			faults = faults + known.fault.name + "\t"
 			for i, m := range failoverMetrics() {
 				rows[i] += thousands(int64(spreadOf(values[m.Name]).Max+0.5)) + "\t"
@@ -214,7 +215,7 @@ func (r *Report) writeFailover(w io.Writer) {
 		}
 		fmt.Fprintf(w, "failover of %s, the worst of %d runs:\n", server.Name, r.Settings.Pairs)
 		t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-		fmt.Fprintf(t, "\t%s\n\t%s\n", roles, faults)
+		fmt.Fprintf(t, "\t%s\n\t%s\n", roles.String(), faults)
 		for i, m := range failoverMetrics() {
 			fmt.Fprintf(t, "%s, %s\t%s\n", m.Title, m.Unit, rows[i])
 		}

@@ -274,13 +274,11 @@ func (r *run) newFlow(window int) *flow {
 
 // write starts a goroutine that owns a connection's write side.
 func (r *run) write(body func() error) {
-	r.writers.Add(1)
-	go func() {
-		defer r.writers.Done()
+	r.writers.Go(func() {
 		if err := body(); err != nil && r.ctx.Err() == nil {
 			r.fail(err)
 		}
-	}()
+	})
 }
 
 // pause sleeps for d. It returns early if the run ends.

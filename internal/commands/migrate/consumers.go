@@ -93,7 +93,7 @@ func (p *plan) addConsumers() error {
 			}
 		}
 		p.consumers = append(p.consumers,
-			&feed.Consumer{Consumer: backup.Consumer{Config: p.consumerConfig(c.info, p), State: c.state}, Created: c.info.Created})
+			&feed.Consumer{Config: p.consumerConfig(c.info, p), State: c.state, Created: c.info.Created})
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 func TestAcceptLossCoversWhatWasShown(t *testing.T) {
 	j := new(journal)
 	run := func(losses ...string) []string {
-		m := &migration{Options: Options{Account: "SHOP", AcceptLoss: true}, shown: newShownLosses(j.Losses, j.Rehearsed)}
+		m := &migration{Account: "SHOP", AcceptLoss: true, shown: newShownLosses(j.Losses, j.Rehearsed)}
 		defer func() { j.Losses = m.shown.all() }()
 		return m.unaccepted(losses)
 	}
@@ -43,7 +43,7 @@ func TestRefusalShowsEverything(t *testing.T) {
 		results = append(results, Result{Name: fmt.Sprint("S", i), Doubts: doubts[i:], Unaccepted: true})
 	}
 	notes := ""
-	m := &migration{Options: Options{Note: func(text string) { notes += text }}}
+	m := &migration{Note: func(text string) { notes += text }}
 	(&group{accounts: []*migration{m}}).noteDoubts(results)
 	refusal := firstDifference([]Result{{Doubts: doubts, Unaccepted: true}}).Error()
 	for _, doubt := range doubts {

@@ -13,7 +13,7 @@ func TestMessagesInFlight(t *testing.T) {
 	check := func(recordedLeader, leader string, sinceCut time.Duration, want bool) {
 		t.Helper()
 		recorded := recordedCopy{Leader: recordedLeader, Time: cutTime}
-		st := &stream{StreamInfo: api.StreamInfo{Cluster: &api.ClusterInfo{Leader: leader}}}
+		st := &stream{Cluster: &api.ClusterInfo{Leader: leader}}
 		if got := recorded.wasInFlight(st, &api.StoredMsg{Time: cutTime.Add(sinceCut)}); got != want {
 			t.Errorf("in flight: %v", got)
 		}

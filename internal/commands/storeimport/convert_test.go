@@ -53,10 +53,9 @@ func must(t *testing.T, err error) {
 
 func newConversion(from fs.FS, to vfs.FS, findings *string) *conversion {
 	nothing := func() error { return nil }
-	return &conversion{source: from, disk: to, unused: nothing, handOver: nothing, Options: Options{
+	return &conversion{source: from, disk: to, unused: nothing, handOver: nothing,
 		Server: new(jetstream.Options), Progress: func(int64, int64, string) {},
-		Found: func(f natsstore.Finding) { *findings += f.Text + "\n" },
-	}}
+		Found: func(f natsstore.Finding) { *findings += f.Text + "\n" }}
 }
 
 // importTo imports a folder without findings.

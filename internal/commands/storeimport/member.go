@@ -45,7 +45,7 @@ func (c *conversion) addAbsentConsumers(p *plan) {
 	for _, name := range slices.Sorted(maps.Keys(a.Consumers)) {
 		if consumer := a.Consumers[name]; !stored[name] && consumer.Consumer["durable_name"] != nil {
 			p.Consumers = append(p.Consumers, &natsstore.Consumer{Name: name, Dir: path.Join(p.Dir, "obs", name),
-				Meta: natsstore.Meta{Created: consumer.Created, Config: consumer.Consumer}})
+				Created: consumer.Created, Config: consumer.Consumer})
 		}
 	}
 }

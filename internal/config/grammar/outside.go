@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"unicode"
 )
@@ -18,8 +19,8 @@ func (p *parser) reference(name string) error {
 	if strings.HasPrefix(name, bcryptStart) {
 		return p.put(&Value{Kind: String, Str: "$" + name, Pos: pos, size: 1})
 	}
-	for i := len(p.frames) - 1; i >= 0; i-- {
-		if v := p.frames[i].table.Get(name); v != nil {
+	for _, v := range slices.Backward(p.frames) {
+		if v := v.table.Get(name); v != nil {
 			v.Used = true
 			use := *v
 			use.Pos, use.Used = pos, false

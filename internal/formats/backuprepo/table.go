@@ -20,7 +20,7 @@ type Head struct {
 
 // headOf returns the head for a point. present has all messages of the stream.
 func headOf(p *Point, present Seqs) *Head {
-	h := &Head{state: state{Point: *p}}
+	h := &Head{Point: *p}
 	h.Whole = true
 	h.Added = present
 	h.Removed = nil

@@ -32,8 +32,8 @@ func fill(v reflect.Value, count *int) {
 		fill(v.Index(0), count)
 		fill(v.Index(1), count)
 	case kind == reflect.Struct:
-		for i := range v.NumField() {
-			fill(v.Field(i), count)
+		for _, field := range v.Fields() {
+			fill(field, count)
 		}
 	default:
 		panic(fmt.Sprintf("filled: no value for the type %s", v.Type()))

@@ -80,7 +80,7 @@ func TestRates(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
 			s := New(&source{conns: func() []survey.Conn {
-				return []survey.Conn{{ID: 7, Traffic: survey.Traffic{InMsgs: 5000 + time.Since(start).Milliseconds()}}}
+				return []survey.Conn{{ID: 7, InMsgs: 5000 + time.Since(start).Milliseconds()}}
 			}})
 			for ; time.Since(start) < 5*time.Second; time.Sleep(pause) {
 				want := float32(1000)

@@ -115,7 +115,7 @@ type Broker struct {
 
 // New returns a broker without sessions. It opens its streams at the first Connect, or in Recover.
 func New(host Host, settings *Settings) *Broker {
-	b := &Broker{env: env{host: host, settings: settings}, sessions: make(map[string]*session)}
+	b := &Broker{host: host, settings: settings, sessions: make(map[string]*session)}
 	b.wire()
 	b.filters.targets = make(map[Pick]*target)
 	b.filters.markers = make(map[*filter][]func())

@@ -73,7 +73,7 @@ func (ls *leases) writeFences(l *lease, done func(error)) {
 	}
 	// For earlier versions and for nats-server, a fence looks like a message that clears its topic.
 	subject := []byte(retainedFence + l.id)
-	marker := message.Retained{Message: message.Message{Subject: subject[len(retainedPrefix):]}, Origin: ls.settings.Origin}
+	marker := message.Retained{Subject: subject[len(retainedPrefix):], Origin: ls.settings.Origin}
 	header := codec.AppendHeaderEnd(codec.AppendHeaderLine(reopened(marker.AppendHeader(nil)), "Nats-TTL", leaseLife.String()))
 	ls.requests.write([]byte(ls.streams.messages.stored+entryFence+l.id), header, nil, stored)
 	if ls.streams.retainedTTL { // otherwise the fence would stay forever

@@ -14,7 +14,7 @@ func TestDroppedMessageEndsOnlyItsCleanSessions(t *testing.T) {
 		s.exchange(0, nil)
 		s.do(func(b *Broker) {
 			b.Ready(c, nil)
-			b.Subscribe(&Job{Conn: c, Answer: mqtt.SubAck}, []Change{{Subscription: Subscription{Filter: filter, QoS: 1}}})
+			b.Subscribe(&Job{Conn: c, Answer: mqtt.SubAck}, []Change{{Filter: filter, QoS: 1}})
 		})
 		s.exchange(0, nil)
 		return c

@@ -206,8 +206,8 @@ func (rt *retention) reviewFrom(next uint64, mayPublish func(user string, subjec
 
 // countStored calls done with the number of retained messages, or with -1. Fences do not count.
 func (rt *retention) countStored(done func(int64)) {
-	request := api.StreamInfoRequest{SubjectsFilter: retainedFence + "*"}
-	request.Offset = math.MaxInt32 // the answer has the number of the subjects, but no list
+	request := api.StreamInfoRequest{SubjectsFilter: retainedFence + "*",
+		Offset: math.MaxInt32} // the answer has the number of the subjects, but no list
 	rt.requests.call("STREAM.INFO."+retainedStream, &request, func(answer []byte, err error) {
 		var info struct {
 			State struct{ Messages int64 }

@@ -356,7 +356,7 @@ func (d *device) begin(c *conn) {
 	d.post(func(b *Broker, bc *Conn) { b.Ready(bc, nil) })
 	if !d.subscribed {
 		j := d.job(mqtt.SubAck, 1)
-		c.do(func(b *Broker) { b.Subscribe(j, []Change{{Subscription: Subscription{Filter: "+", QoS: 2}}}) })
+		c.do(func(b *Broker) { b.Subscribe(j, []Change{{Filter: "+", QoS: 2}}) })
 	}
 	for _, n := range slices.Sorted(maps.Keys(d.open)) {
 		if d.open[n] {

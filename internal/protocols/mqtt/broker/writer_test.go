@@ -71,7 +71,7 @@ func (s *server) connectDevice(id int) *device {
 func (s *server) addOfflineSubscriber() {
 	d := s.connectDevice(0)
 	j := d.job(mqtt.SubAck, 1)
-	s.do(func(b *Broker) { b.Subscribe(j, []Change{{Subscription: Subscription{Filter: "+", QoS: 2}}}) })
+	s.do(func(b *Broker) { b.Subscribe(j, []Change{{Filter: "+", QoS: 2}}) })
 	s.exchange(0, nil)
 	d.conn.end()
 	s.exchange(0, nil)

@@ -69,7 +69,7 @@ func FuzzHeaders(f *testing.F) {
 
 func TestFormsOfNATSServer(t *testing.T) {
 	header := AppendHeader(nil, &mqtt.Packet{QoS: 1}, "", clock)
-	r := Retained{Message: Message{Subject: []byte("q2.x"), Header: header, Payload: []byte("m")}, QoS: 2, Origin: "XFAhgJ51"}
+	r := Retained{Subject: []byte("q2.x"), Header: header, Payload: []byte("m"), QoS: 2, Origin: "XFAhgJ51"}
 	if string(header) != "NATS/1.0\r\nNmqtt-Pub:1\r\n\r\n" ||
 		string(r.AppendHeader(nil)) != "NATS/1.0\r\nNmqtt-RTopic: q2/x\r\nNmqtt-RFlags: 5\r\nNmqtt-ROrigin: XFAhgJ51\r\n\r\n" {
 		t.Errorf("headers %q and %q", header, r.AppendHeader(nil))

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -41,12 +42,9 @@ func (r *refusal) Error() string { return r.text }
 
 // is reports whether err is a refusal with one of the codes.
 func is(err error, codes ...api.Code) bool {
-	var r *refusal
-	if errors.As(err, &r) {
-		for _, code := range codes {
-			if r.code == code {
-				return true
-			}
+	if r, ok := errors.AsType[*refusal](err); ok {
+		if slices.Contains(codes, r.code) {
+			return true
 		}
 	}
 	return false

@@ -146,7 +146,7 @@ func (c *client) nextID() uint16 {
 
 // publish begins to publish a message. The client has to be online for QoS 0.
 func (c *client) publish(topic, payload string, qos uint8, retain bool) {
-	o := &outgoing{Packet: mqtt.Packet{Topic: []byte(topic), Payload: []byte(payload), QoS: qos, Retain: retain, ID: c.nextID()}}
+	o := &outgoing{Topic: []byte(topic), Payload: []byte(payload), QoS: qos, Retain: retain, ID: c.nextID()}
 	c.note("publishes %s %s", topic, payload)
 	if qos > 0 {
 		c.open = append(c.open, o)

@@ -65,7 +65,7 @@ func (r *routes) flush(f *flush) {
 	})
 	r.flushes = append(r.flushes, f)
 	for _, e := range f.left {
-		e.send(0, packet{routed: routed{ping: f}})
+		e.send(0, packet{ping: f})
 	}
 	r.answered(f, nil)
 }
@@ -99,7 +99,7 @@ func (r *routes) suspect(server string, _ func() bool) {
 			continue
 		}
 		e.probe = new(flush)
-		e.send(0, packet{routed: routed{ping: e.probe}})
+		e.send(0, packet{ping: e.probe})
 		for _, f := range slices.Clone(r.flushes) {
 			if f.fence == 0 {
 				r.answered(f, e)
@@ -121,7 +121,7 @@ func (r *routes) announce(s *subscription, gone bool) {
 		return
 	}
 	for _, e := range r.ends {
-		e.send(0, packet{routed: routed{subscription: s, gone: gone}})
+		e.send(0, packet{subscription: s, gone: gone})
 	}
 }
 
@@ -134,7 +134,7 @@ func (r *routes) opened(e *end) {
 	r.ends = append(r.ends, e)
 	for _, s := range r.core.account.subscriptions {
 		if s.route == nil && !s.captures {
-			e.send(0, packet{routed: routed{subscription: s}})
+			e.send(0, packet{subscription: s})
 		}
 	}
 }
@@ -147,9 +147,9 @@ func (r *routes) received(e *end, _ int, p *packet) bool {
 		return false
 	case p.ping != nil && p.ping.awaits && c.process.resident != nil:
 		ping := p.ping
-		c.process.resident.Await(func() { e.send(0, packet{routed: routed{pong: ping}}) })
+		c.process.resident.Await(func() { e.send(0, packet{pong: ping}) })
 	case p.ping != nil:
-		e.send(0, packet{routed: routed{pong: p.ping}})
+		e.send(0, packet{pong: p.ping})
 	case p.pong != nil && p.pong == e.probe:
 		e.probe = nil
 	case p.pong != nil:

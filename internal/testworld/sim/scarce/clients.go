@@ -3,6 +3,7 @@ package scarce
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -114,9 +115,9 @@ func (c *client) probe() (seq int, err error) {
 		requests = append(requests, node.Message{To: streamName(i) + ".probe"})
 	}
 	answers, err := c.ask(requests...)
-	for i := len(answers) - 1; i >= 0; i-- {
+	for i, answer := range slices.Backward(answers) {
 		var ack pubAck
-		if err := decode(answers[i], &ack); err != nil {
+		if err := decode(answer, &ack); err != nil {
 			return 0, fmt.Errorf("%s: %w", requests[i].To, err)
 		}
 		seq = ack.Seq

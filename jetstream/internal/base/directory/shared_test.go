@@ -49,7 +49,7 @@ func TestLimitsAreExactWithManyShards(t *testing.T) {
 		}
 		admits := func(server, account int64) bool {
 			d.SetCapacity(Capacity{MaxStorage: server})
-			a.SetLimits(&Limits{AccountLimits: api.AccountLimits{MaxStorage: account}})
+			a.SetLimits(&Limits{MaxStorage: account})
 			return meters[0][0].Admit(10) == nil
 		}
 		if !admits(sum, sum+10) || admits(sum-1, -1) || admits(-1, sum+9) {

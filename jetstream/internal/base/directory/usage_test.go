@@ -34,7 +34,7 @@ func TestLimitsInACluster(t *testing.T) {
 			t.Errorf("%d bytes: %v; one more: %v", bytes, fits, more)
 		}
 	}
-	a.SetLimits(&Limits{AccountLimits: api.AccountLimits{MaxStorage: 360}})
+	a.SetLimits(&Limits{MaxStorage: 360})
 	largest(one, 30)
 	largest(three, 10)
 

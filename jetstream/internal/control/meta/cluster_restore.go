@@ -124,7 +124,7 @@ func (r *restoration) answer(result transfer.Result, info *api.StreamInfo, refus
 		info.Mirror, info.Sources = nil, nil // as on a single server
 	}
 	body, err := json.Marshal(&api.StreamCreateResponse{
-		Response: api.Response{Type: call.ResponsePrefix + "stream_create_response", Error: refusal}, StreamInfo: info,
+		Type: call.ResponsePrefix + "stream_create_response", Error: refusal, StreamInfo: info,
 	})
 	if err != nil {
 		env.Log.Errorf("JetStream response to a restored stream: %v", err)

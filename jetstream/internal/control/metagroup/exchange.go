@@ -299,8 +299,8 @@ func (n *Node) ownStatus() nodeStatus {
 	c := n.owner.Capacity()
 	f := nodeStatus{Replica: n.identity.Replica(), Start: n.identity.Start, Level: n.level, Draining: n.draining, Memory: c.Memory,
 		Storage: c.Storage,
-		Resources: assignment.Resources{Cluster: n.env.ClusterName, Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory,
-			MaxStorage: c.MaxStorage}}
+		Cluster: n.env.ClusterName, Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory,
+		MaxStorage: c.MaxStorage}
 	if most := n.config.MaxHAAssets; most != nil {
 		f.MaxHAAssets = most()
 	}

@@ -172,7 +172,7 @@ func TestUnknownDataIsKeptAndReported(t *testing.T) {
 	w := newWorld(t, 1, 3)
 	s := w.follower()
 	w.stop(s)
-	s.data[99] = &data{Stored: assignment.Stored{ID: 99, Account: "A", Name: "S"}}
+	s.data[99] = &data{ID: 99, Account: "A", Name: "S"}
 	w.start(s)
 	w.await(w.create(streamConfig("S", 3)), 0)
 	w.await(w.delete("S"), 0)

@@ -113,7 +113,7 @@ func (w *world) start(s *server) {
 	}
 	r := &run{world: w, server: s, replicas: map[assignment.ID]*fakeReplica{}}
 	r.node = New(Config{
-		Env:   &port.Env{Settings: port.Settings{ServerName: s.name, ClusterName: "east"}, Runtime: r, Log: r},
+		Env:   &port.Env{ServerName: s.name, ClusterName: "east", Runtime: r, Log: r},
 		Clock: func() time.Duration { return w.now }, Do: r.do, Network: r, File: file, Group: group{r}, Host: r,
 		Cluster: &peers.Cluster{Tags: func() []string { return r.tags },
 			CountServers: func() peers.ServerCount { return peers.ServerCount{Configured: len(w.servers), Routed: len(w.runs())} }},

@@ -7,7 +7,6 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/state/assignment"
 )
 
 func TestStreamStaysInOneCluster(t *testing.T) {
@@ -18,7 +17,7 @@ func TestStreamStaysInOneCluster(t *testing.T) {
 			room = 10
 		}
 		c.Servers = append(c.Servers,
-			Server{ID: peers.ServerID(i + 1), Up: true, Resources: assignment.Resources{Cluster: name, MaxStorage: room}})
+			Server{ID: peers.ServerID(i + 1), Up: true, Cluster: name, MaxStorage: room})
 	}
 	place := func(replicas int, size int64, cluster, refusal string, want ...peers.ServerID) {
 		t.Helper()

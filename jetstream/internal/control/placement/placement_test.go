@@ -17,7 +17,7 @@ func cluster(tags ...string) *Cluster {
 	c := &Cluster{Name: "east"}
 	for i, list := range tags {
 		c.Servers = append(c.Servers, Server{ID: peers.ServerID(i + 1), Name: fmt.Sprint("s", i+1), Up: true,
-			Resources: assignment.Resources{Tags: strings.Fields(list), MaxStorage: 1000 + int64(i), MaxMemory: 100}})
+			Tags: strings.Fields(list), MaxStorage: 1000 + int64(i), MaxMemory: 100})
 	}
 	return c
 }

@@ -23,12 +23,10 @@ var Cluster = Accounts.answeredBy(map[string]Answerer{
 }).with(
 	peerEndpoint("STREAM.PEER.REMOVE", meta.RemovePeer), peerEndpoint("STREAM.PEER.EVACUATE", meta.EvacuatePeer),
 	peerEndpoint("CONSUMER.PEER.REMOVE", meta.EvacuatePeer), peerEndpoint("CONSUMER.PEER.EVACUATE", meta.EvacuatePeer),
-	Endpoint{Name: "STREAM.RESCUE", Args: 1, By: metaLeader(meta.RescueStream), Kind: call.Kind{
-		Changes: true, Parse: call.Optional[meta.RescueRequest], Response: "stream_rescue_response", Empty: success,
-	}},
-	Endpoint{Name: "STREAM.CANCEL_MOVE", Args: 1, By: metaLeader(meta.CancelMove), Kind: call.Kind{
-		Changes: true, Response: "stream_cancel_move_response", Empty: streamUpdate,
-	}},
+	Endpoint{Name: "STREAM.RESCUE", Args: 1, By: metaLeader(meta.RescueStream),
+		Changes: true, Parse: call.Optional[meta.RescueRequest], Response: "stream_rescue_response", Empty: success},
+	Endpoint{Name: "STREAM.CANCEL_MOVE", Args: 1, By: metaLeader(meta.CancelMove),
+		Changes: true, Response: "stream_cancel_move_response", Empty: streamUpdate},
 )
 
 // peerEndpoint declares a request that takes a stream off one server.
@@ -49,32 +47,25 @@ var createConsumer = Answerer{Role: StreamLeader, Leader: leader.CreateConsumer,
 var ClusterSystem = newTable([]Endpoint{
 	*System["INFO"],
 	{Name: "ACCOUNT.PURGE", Args: 1, By: System["ACCOUNT.PURGE"].By, Kind: System["ACCOUNT.PURGE"].Kind},
-	{Name: "META.LEADER.STEPDOWN", By: metaLeaderForOperators(meta.StepDown), Kind: call.Kind{
+	{Name: "META.LEADER.STEPDOWN", By: metaLeaderForOperators(meta.StepDown),
 		System: true, Parse: call.Optional[api.StepDownRequest],
-		Response: "meta_leader_stepdown_response", Empty: success,
-	}},
+		Response: "meta_leader_stepdown_response", Empty: success},
 
-	{Name: "ACCOUNT.STREAM.MOVE", Args: 2, By: metaLeaderForOperators(meta.MoveStream), Kind: call.Kind{
-		System: true, Parse: call.JSON[api.StreamMoveRequest], Response: "stream_update_response", Empty: streamUpdate,
-	}},
-	{Name: "ACCOUNT.STREAM.CANCEL_MOVE", Args: 2, By: metaLeaderForOperators(meta.CancelStreamMove), Kind: call.Kind{
-		System: true, Response: "stream_cancel_move_response", Empty: streamUpdate,
-	}},
-	{Name: "META.RESCUE", By: everyServer(meta.RescueMeta), Kind: call.Kind{
-		System: true, Parse: call.Required[api.MetaRescueRequest], Response: "meta_rescue_response", Empty: plain,
-	}},
-	{Name: "SERVER.UNASSIGNED.LIST", By: everyServer(meta.ListUnassigned), Kind: call.Kind{
-		System: true, Response: "server_unassigned_list_response", Empty: plain,
-	}},
-	{Name: "SERVER.UNASSIGNED.DELETE", By: everyServer(meta.DeleteUnassigned), Kind: call.Kind{
-		System: true, Parse: call.Validated(call.Required[meta.UnassignedRequest]), Response: "server_unassigned_delete_response", Empty: success,
-	}},
-	{Name: "SERVER.REMOVE", By: metaLeaderForOperators(meta.RemoveServer), Kind: call.Kind{
-		System: true, Parse: call.Required[api.ServerRequest], Response: "meta_server_remove_response", Empty: success,
-	}},
-	{Name: "SERVER.EVACUATE", By: metaLeaderForOperators(meta.EvacuateServer), Kind: call.Kind{
-		System: true, Parse: call.Required[api.ServerRequest], Response: "meta_server_evacuate_response", Empty: success,
-	}},
+	{Name: "ACCOUNT.STREAM.MOVE", Args: 2, By: metaLeaderForOperators(meta.MoveStream),
+		System: true, Parse: call.JSON[api.StreamMoveRequest], Response: "stream_update_response", Empty: streamUpdate},
+	{Name: "ACCOUNT.STREAM.CANCEL_MOVE", Args: 2, By: metaLeaderForOperators(meta.CancelStreamMove),
+		System: true, Response: "stream_cancel_move_response", Empty: streamUpdate},
+	{Name: "META.RESCUE", By: everyServer(meta.RescueMeta),
+		System: true, Parse: call.Required[api.MetaRescueRequest], Response: "meta_rescue_response", Empty: plain},
+	{Name: "SERVER.UNASSIGNED.LIST", By: everyServer(meta.ListUnassigned),
+		System: true, Response: "server_unassigned_list_response", Empty: plain},
+	{Name: "SERVER.UNASSIGNED.DELETE", By: everyServer(meta.DeleteUnassigned),
+		System: true, Parse: call.Validated(call.Required[meta.UnassignedRequest]),
+		Response: "server_unassigned_delete_response", Empty: success},
+	{Name: "SERVER.REMOVE", By: metaLeaderForOperators(meta.RemoveServer),
+		System: true, Parse: call.Required[api.ServerRequest], Response: "meta_server_remove_response", Empty: success},
+	{Name: "SERVER.EVACUATE", By: metaLeaderForOperators(meta.EvacuateServer),
+		System: true, Parse: call.Required[api.ServerRequest], Response: "meta_server_evacuate_response", Empty: success},
 })
 
 // everyServer answers on the controller of each server.

@@ -421,7 +421,7 @@ func TestAskCurrent(t *testing.T) {
 
 func FuzzFrames(f *testing.F) {
 	for k := range kind(7) {
-		m := &message{kind: k, outcome: call.Succeeded, id: 8, account: "A", Forwarded: call.Forwarded{Subject: "s", Body: []byte(`["S"]`)}}
+		m := &message{kind: k, outcome: call.Succeeded, id: 8, account: "A", Subject: "s", Body: []byte(`["S"]`)}
 		frame := appendFrame(nil, m.encode(), 0)
 		f.Add(frame, frame[:len(frame)-3])
 	}

@@ -62,7 +62,7 @@ func newWorld(t *testing.T) *world {
 	w := &world{t: t, now: time.Hour}
 	for id := peers.ServerID(1); id <= 3; id++ {
 		s := &server{w: w, id: id, view: assignment.NewView(id), frames: -1, sync: func(done func(bool)) { done(true) }}
-		s.env = &port.Env{Settings: port.Settings{ServerName: fmt.Sprint("n", id)}, Runtime: s, Core: s}
+		s.env = &port.Env{ServerName: fmt.Sprint("n", id), Runtime: s, Core: s}
 		s.account, s.serve = directory.New("", nil).NewAccount(s), s.echo
 		s.view.SetMeta(assignment.MetaStatus{Leader: 3})
 		s.router = New(Config{

@@ -56,10 +56,9 @@ func TestLinkWaitsForDownstreamPressureForALimitedTime(t *testing.T) {
 	now := time.Hour
 	core := new(countingCore)
 	target := new(targetQueue)
-	set := &Set{loops: make([]loopBatches, 1), Config: Config{
+	set := &Set{loops: make([]loopBatches, 1),
 		Env: &port.Env{Runtime: noTimers{}, Core: core}, Clock: func() time.Duration { return now },
-		Budget: budget.New(1<<30, 1, func() {}), Reported: target.reported,
-	}}
+		Budget: budget.New(1<<30, 1, func() {}), Reported: target.reported}
 	st := &stream{set: set, account: new(directory.Account), namespace: openNamespace{}}
 	st.assigned.Store(&assignment.Stream{Config: &api.StreamConfig{Name: "S"}})
 	var link, client connection

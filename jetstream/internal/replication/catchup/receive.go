@@ -185,7 +185,7 @@ func (x *receiving) prepared(after store.Seq) {
 	x.ready = true
 	x.deadline = x.shard.deadlineFor(x.from)
 	x.window = min(windowBytes*uint64(1+x.shard.roundTrip(x.from)/windowTime), windowBytesMax)
-	x.tell(message{kind: kindReady, extent: extent{last: after}, offset: x.window})
+	x.tell(message{kind: kindReady, last: after, offset: x.window})
 }
 
 // finished handles the end of the install. An install that raft has accepted finishes even after its transfer has ended.

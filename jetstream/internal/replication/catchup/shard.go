@@ -121,9 +121,9 @@ const (
 func newShard(env environment, budget int, first uint64) *shard {
 	return &shard{
 		environment: env,
-		sender:      sender{budget: budget, number: first, sendings: map[target]*sending{}, numbered: map[uint64]*sending{}},
-		receiver:    receiver{memory: math.MaxUint64, receivings: map[raft.GroupID]*receiving{}},
-		unsent:      map[peers.ServerID][]message{}, full: map[peers.ServerID]bool{},
+		budget:      budget, number: first, sendings: map[target]*sending{}, numbered: map[uint64]*sending{},
+		memory: math.MaxUint64, receivings: map[raft.GroupID]*receiving{},
+		unsent: map[peers.ServerID][]message{}, full: map[peers.ServerID]bool{},
 	}
 }
 

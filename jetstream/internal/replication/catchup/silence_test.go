@@ -56,7 +56,7 @@ func TestLateFrameKeepsTheShortTimeout(t *testing.T) {
 	w.silence()
 	w.run(time.Second)
 	leader := w.servers[1]
-	leader.post(event{from: 2, message: message{kind: kindTaken, group: 2, transfer: leader.number, offset: 1}})
+	leader.post(event{from: 2, kind: kindTaken, group: 2, transfer: leader.number, offset: 1})
 	w.run(downTimeout + time.Second)
 	w.expect(2, false)
 }

@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"peregrine/jetstream/engine"
@@ -199,10 +200,8 @@ func (d *streamData) created() {
 
 // groupSpec describes the replica self of a group with these initial voters and present replicas.
 func groupSpec(group raft.GroupID, self raft.ReplicaID, initialVoters, replicas []raft.ReplicaID) engine.GroupSpec {
-	for _, voter := range initialVoters {
-		if voter == self {
-			return engine.GroupSpec{Group: group, Replica: self, Voters: initialVoters}
-		}
+	if slices.Contains(initialVoters, self) {
+		return engine.GroupSpec{Group: group, Replica: self, Voters: initialVoters}
 	}
 	return engine.GroupSpec{Group: group, Replica: self, Voters: replicas, Join: true}
 }

@@ -51,7 +51,7 @@ func (g *MetaGroup) Open(self raft.ReplicaID, initialVoters, others []raft.Repli
 				g.replica.leave()
 				d.leaveUnserved(g.cluster) // the end of the old replica need not be reported
 			}
-			r := &metaReplica{leaderState: leaderState{cluster: g.cluster, shard: s}, events: events}
+			r := &metaReplica{cluster: g.cluster, shard: s, events: events}
 			entry := metaEntry()
 			g.replica = r
 			d.leaderState = &r.leaderState

@@ -57,7 +57,7 @@ func newReplica(h *Handle, s *shard) *Replica {
 	c := h.cluster
 	a := h.wanted
 	st := s.NewStream(c.config.Directory.Account(a.Account), a.Config)
-	r := &Replica{leaderState: leaderState{cluster: c, shard: s, account: a.Account}, stream: st, handle: h, wanted: a}
+	r := &Replica{cluster: c, shard: s, account: a.Account, stream: st, handle: h, wanted: a}
 	r.self, _ = a.On(c.config.View.Self())
 	r.turns = turns{Replica: r, timer: timers.New(&r.turns)}
 	r.subjects.Replica = r

@@ -32,7 +32,7 @@ func (d *streamData) leaveUnserved(c *Cluster) {
 	if d.asset == nil || d.asset.Group() == nil {
 		return
 	}
-	u := &unserved{leaderState: leaderState{cluster: c, shard: d.shard, group: d.asset.Group()}, data: d}
+	u := &unserved{cluster: c, shard: d.shard, group: d.asset.Group(), data: d}
 	u.retry = timers.New(u)
 	d.unserved = u
 	u.group.SetApp(u)

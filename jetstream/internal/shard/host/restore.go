@@ -204,7 +204,7 @@ func (r *Restore) Answer(reply []byte, refusal *api.Error) {
 	st := r.stream
 	env := r.stream.shard.config.Env
 	st.Do(func() {
-		answer := &api.StreamCreateResponse{Response: api.Response{Type: call.ResponsePrefix + "stream_create_response", Error: refusal}}
+		answer := &api.StreamCreateResponse{Type: call.ResponsePrefix + "stream_create_response", Error: refusal}
 		if refusal != nil {
 			st.delete()
 		} else if st.Led() {

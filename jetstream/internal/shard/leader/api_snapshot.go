@@ -51,9 +51,9 @@ func (s *Stream) archiveSources() []byte {
 	}
 	positions := map[string]replica.SourcePosition{}
 	for _, src := range s.origins.inOrder() {
-		p := replica.SourcePosition{Seq: src.link.Seq()}
-		p.Identity = src.link.Identity()
-		p.Metadata = progress.Metadata(&src.progress.Record)
+		p := replica.SourcePosition{Seq: src.link.Seq(),
+			Identity: src.link.Identity(),
+			Metadata: progress.Metadata(&src.progress.Record)}
 		p.Bookmark.Seq, p.Bookmark.Time = src.link.Bookmark()
 		if p.Bookmark.Seq == 0 && len(src.progress.Spans) == 0 && p.Seq < src.progress.StartOf(src.config).Seq {
 			// Without a copied message, the source would take a restored origin for a new one, and ignore opt_start_seq.

@@ -75,10 +75,9 @@ func New(t testing.TB) *Shard {
 
 // Unlimited returns the limits of an account that has none.
 func Unlimited() *directory.Limits {
-	return &directory.Limits{AccountLimits: api.AccountLimits{
+	return &directory.Limits{
 		MaxMemory: -1, MaxStorage: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1,
-		MemoryMaxStreamBytes: -1, StorageMaxStreamBytes: -1,
-	}}
+		MemoryMaxStreamBytes: -1, StorageMaxStreamBytes: -1}
 }
 
 func (s *Shard) open() (stored []*replica.Stored) {
@@ -99,10 +98,8 @@ func (s *Shard) open() (stored []*replica.Stored) {
 	s.Account = s.Directory.NewAccount(s.Namespace)
 	s.Account.SetLimits(Unlimited())
 	s.Config = &host.Config{
-		Shared: leader.Shared{
-			Env: s.Env, Budget: memory, Health: health.New(e, report, s.Env.Log), Meta: meta{s},
-			State: leader.DefaultStateLimits(e.CheckCatalog),
-		},
+		Env: s.Env, Budget: memory, Health: health.New(e, report, s.Env.Log), Meta: meta{s},
+		State:  leader.DefaultStateLimits(e.CheckCatalog),
 		Engine: e, Controller: s.Env.Go, Keys: noKeys, BufferedMsgs: 1 << 20,
 		Read: func(j reads.Job) { s.reads = append(s.reads, j) },
 	}

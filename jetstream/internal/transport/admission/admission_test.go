@@ -44,7 +44,7 @@ func newBench(t *testing.T) *bench {
 func (b *bench) Names() (account, stream string) { return "A", "S" }
 func (b *bench) Pressure() backpressure.Distance { return backpressure.LocalIf(b.full) }
 func (b *bench) Peers() []fabric.PeerStatus {
-	return []fabric.PeerStatus{{Peer: peers.Peer{Server: 2}}}
+	return []fabric.PeerStatus{{Server: 2}}
 }
 
 func (b *bench) Peer(peers.ServerID) (fabric.PeerStatus, bool) {
