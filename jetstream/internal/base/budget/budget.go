@@ -171,9 +171,12 @@ func (b *Budget) holdsLittle() bool {
 // Inbox returns the default size of the messages that may wait for a shard.
 func (b *Budget) Inbox() int64 { return min(b.share.Load(), 32<<20) }
 
-// Output returns the size of a shard's undelivered messages at which its consumers and gets wait. Its consumers keep as much
-// for messages from disk.
+// Output returns the size of a shard's undelivered messages at which its consumers and gets wait.
 func (b *Budget) Output() int64 { return b.share.Load() }
+
+// Fetched returns the memory that the consumers of a shard keep for messages from disk. More consumers make smaller reads, and the
+// page cache has the rest.
+func (b *Budget) Fetched() int64 { return min(b.Output(), 16<<20) }
 
 // Decoded returns the size of the chunks that one read may decode for the cache of its stream.
 func (b *Budget) Decoded() int { return int(b.share.Load() / 4) }

@@ -11,8 +11,8 @@ import (
 )
 
 // fetches tracks the disk reads for a shard's consumers. A consumer keeps its buffers between reads. Its reads grow with what it has
-// taken, up to an equal part of Budget.Output. When the total exceeds that limit, the least recently used buffers are freed. When the
-// running reads exceed it, further ones wait in order.
+// taken, up to an equal part of Budget.Fetched. When the total exceeds that limit, the least recently used buffers are freed. When the
+// running reads exceed Budget.Output, further ones wait in order.
 type fetches struct {
 	users   list.List // of *Consumer, except those that wait; the last one has read most recently
 	bytes   int64     // memory of the users
@@ -57,7 +57,7 @@ func (c *Consumer) ReadBytes() int {
 	} else {
 		users++
 	}
-	want = max(min(want, int(s.shared.Budget.Output())/(fetchFactor*users)), fetchMin)
+	want = max(min(want, int(s.shared.Budget.Fetched())/(fetchFactor*users)), fetchMin)
 	if !s.shared.Budget.Tree().Hard() {
 		return want
 	}
@@ -93,7 +93,7 @@ func (c *Consumer) Fetch(views []store.View, own bool) {
 		c.fetch = &fetch{element: s.fetches.users.PushBack(c)}
 	}
 	f := c.fetch
-	if s.fetches.bytes > s.shared.Budget.Output() && cap(f.views) > 4*len(views) {
+	if s.fetches.bytes > s.shared.Budget.Fetched() && cap(f.views) > 4*len(views) {
 		f.views = nil
 	}
 	f.views = append(f.views[:0], views...)
@@ -195,7 +195,7 @@ func (s *Set) limitFetches() {
 	const looks = 32 // bounds the work of a turn when nearly all consumers are active
 	all := &s.fetches
 	e := all.users.Front()
-	for kept := 0; e != nil && kept < looks && all.bytes > s.shared.Budget.Output(); {
+	for kept := 0; e != nil && kept < looks && all.bytes > s.shared.Budget.Fetched(); {
 		c := e.Value.(*Consumer)
 		e = e.Next()
 		if c.fetching() || (!c.gone && !c.rules.Cool()) {
