@@ -193,7 +193,11 @@ func testThemesAndPhone(t *testing.T, b *browser, _ *region) {
 	defer b.resize(1280, 800)
 	for _, page := range pages {
 		b.show("#/" + page)
-		b.await("document.querySelectorAll('tbody tr').length > 0")
+		if page == "latency" { // it has rows only after a slow event
+			b.awaitText("body", "Stages of a publish")
+		} else {
+			b.await("document.querySelectorAll('tbody tr').length > 0")
+		}
 		if width := b.value("Math.max(innerWidth, document.documentElement.scrollWidth)"); width != "320" {
 			t.Errorf("#/%s is %s pixels wide on a phone", page, width)
 		}
