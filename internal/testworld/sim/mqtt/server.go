@@ -137,9 +137,10 @@ func isUnavailable(m node.Message) bool {
 	return bytes.HasPrefix(m.Header, []byte("NATS/1.0 503")) || bytes.Contains(m.Payload, []byte(`"err_code":10008`))
 }
 
-// unanswered reports whether JetStream has left the broker without any answer for a whole timeout.
+// unanswered reports whether JetStream has left the broker without any answer for nearly a timeout. The request that
+// times out may have left just before the last answer to another one.
 func (s *server) unanswered() bool {
-	return s.askedAt >= s.answeredAt && s.now()-s.answeredAt >= int64(s.settings.Timeout)
+	return s.askedAt >= s.answeredAt && s.now()-s.answeredAt >= int64(s.settings.Timeout)/10*9
 }
 
 func (s *server) Listen(subject string) func() {
