@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"peregrine/account"
 	"peregrine/cluster/internal/dial"
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/wire"
@@ -70,6 +71,7 @@ type Dial struct {
 	Account        string // the account that the route belongs to; "": it is one of the pool
 	Explicit       bool   // the address is in the configuration
 	gossip         byte
+	ownLogin       bool // User and Password are those that this server expects from others
 	attempt        int
 	lost           bool   // there was a route
 	at             string // "ip:port" of Address; "": the dialer chooses
@@ -332,6 +334,23 @@ func (m *Mesh) setLogin(d *Dial) {
 	}
 }
 
+// outdated reports whether a reload has changed the login since an attempt to reach a discovered server began. That server may
+// still accept the old login, but it has lost its access.
+func (m *Mesh) outdated(d *Dial) bool {
+	if !d.ownLogin || m.o.User == "" || m.o.ByCertificate || account.IsBcrypt(m.o.Password) {
+		return false
+	}
+	return d.User != m.o.User || d.Password != m.o.Password
+}
+
+// endDial keeps a connection that this server has dialled from being dialled again.
+func (m *Mesh) endDial(r *conn) {
+	if r.peer == nil {
+		delete(m.dialling, r.dial.key())
+	}
+	r.dial = nil
+}
+
 // Wanted reports whether an attempt is still useful when its pause is over. The login in the configuration may have
 // changed meanwhile.
 func (m *Mesh) Wanted(d *Dial) bool {
@@ -356,6 +375,10 @@ func (m *Mesh) Opened(id link.ID, d *Dial, from string, out []Effect) []Effect {
 	m.links[id] = r
 	if d == nil {
 		return append(out, Effect{Do: Send, Link: id, Bytes: m.info(r).Line()})
+	}
+	if m.outdated(d) {
+		m.endDial(r)
+		return m.refuse(r, link.AuthenticationFailure, "", out)
 	}
 	r.account = d.Account
 	c := wire.Connect{

@@ -407,6 +407,7 @@ func (m *Mesh) discover(i *wire.RouteInfo, unpooled bool, out []Effect) []Effect
 	}
 	if i.AuthRequired {
 		d.User, d.Password = m.o.User, m.o.Password
+		d.ownLogin = true
 	}
 	if i.Account == "" && (unpooled || i.PoolSize == 0) {
 		return m.solicit(d, 0, out)

@@ -265,3 +265,15 @@ func TestReloadClosesRemovedRoutes(t *testing.T) {
 		t.Errorf("%d routes without a URL", from.routes())
 	}
 }
+
+// A connection that opens after a reload was not there to be closed by it.
+func TestDialWithAnOutdatedLoginIsGivenUp(t *testing.T) {
+	o := MeshOptions{Name: "c", PoolSize: 3, User: "r", Password: "one"}
+	m := NewMesh(o, 1)
+	d := m.discover(&wire.RouteInfo{ID: "other", IP: "nats-route://127.0.0.1:1/", AuthRequired: true, PoolSize: 3}, false, nil)[0].Dial
+	o.Password = "two"
+	m.Reload(o, nil, false, false, nil)
+	if got := m.Opened(1000, d, "127.0.0.1:1", nil); len(got) != 1 || got[0].Do != Refuse || len(m.dialling) > 0 {
+		t.Errorf("effects %+v, attempts %v", got, m.dialling)
+	}
+}

@@ -194,7 +194,7 @@ func (m *Mesh) Reload(o MeshOptions, refused map[link.ID]bool, again, update boo
 		case r.closing:
 		case refused[id]:
 			if r.discovered() {
-				r.dial = nil // that server must not learn the new password
+				m.endDial(r) // that server must not learn the new password
 			}
 			out = m.refuse(r, link.AuthenticationFailure, "Authorization Violation", out)
 		case r.peer != nil && slices.Contains(dropped, r.peer.info.ID): // all its routes, because a pool with gaps loses messages
