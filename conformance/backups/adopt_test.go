@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"peregrine/conformance/harness"
 )
 
 func TestAdoptPassesOverARefusedStranger(t *testing.T) {
@@ -15,7 +17,7 @@ func TestAdoptPassesOverARefusedStranger(t *testing.T) {
 	owner.add("S", 10, "S=1")
 	id := awaitListed(t, "S=1", repository).Owner
 	stranger := startBackedUp(t, strangerDir, block)
-	must(stranger.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
+	harness.Value(stranger.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
 	stranger.Await("belongs to another server")
 	stranger.Stop()
 

@@ -46,13 +46,13 @@ func TestRestoredMirrorsFollowTheirOrigin(t *testing.T) {
 	}
 	run(t, "restore", repository, "--into", dir, "--accept-loss")
 	js = connect(t, harness.Start(t, harness.Peregrine, "-js", "-sd", dir).URL())
-	if got := must(js.Stream(ctx, "MA")).CachedInfo().State.Msgs; got != 2 {
+	if got := harness.Value(js.Stream(ctx, "MA")).CachedInfo().State.Msgs; got != 2 {
 		t.Errorf("MA has %d messages", got)
 	}
 	for _, name := range []string{"A", "B"} {
-		ack := must(js.Publish(ctx, name, []byte("new")))
+		ack := harness.Value(js.Publish(ctx, name, []byte("new")))
 		harness.Poll(t, "the new message in the mirror of "+name, func() bool {
-			m, err := must(js.Stream(ctx, "M"+name)).GetMsg(ctx, ack.Sequence)
+			m, err := harness.Value(js.Stream(ctx, "M"+name)).GetMsg(ctx, ack.Sequence)
 			return err == nil && string(m.Data) == "new"
 		})
 	}
@@ -64,7 +64,7 @@ func dropLaterUploads(repository string, arrived []string) {
 	round := func(name string) string { return strings.Split(filepath.Base(name), "-")[2] }
 	for _, name := range slices.Concat(filesOf(repository, "*/index-"+writer+"-*"), filesOf(repository, "packs/pack-"+writer+"-*")) {
 		if round(name) > round(arrived[len(arrived)-1]) {
-			must(0, os.Remove(name))
+			harness.Value(0, os.Remove(name))
 		}
 	}
 }
@@ -116,8 +116,8 @@ func TestRestoredMirrorFollowsAnotherAccount(t *testing.T) {
 		t.Fatalf("the restore gives %+v", r)
 	}
 	url := harness.Start(t, harness.Peregrine, "-js", "-sd", dir, "-c", harness.File(t, "accounts", accounts)).URL()
-	ack := must(as("a", url).Publish(t.Context(), "S", []byte("new")))
-	mirror := must(as("b", url).Stream(t.Context(), "M"))
+	ack := harness.Value(as("a", url).Publish(t.Context(), "S", []byte("new")))
+	mirror := harness.Value(as("b", url).Stream(t.Context(), "M"))
 	harness.Poll(t, "the new message in the mirror", func() bool {
 		m, err := mirror.GetMsg(t.Context(), ack.Sequence)
 		return err == nil && string(m.Data) == "new"
@@ -135,9 +135,9 @@ func TestClusterIsRestoredInParts(t *testing.T) {
 		storage["M"+n] = jetstream.MemoryStorage
 	}
 	for name := range storage {
-		must(s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Storage: storage[name]}))
+		harness.Value(s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Storage: storage[name]}))
 		for range 3 {
-			must(s.js.Publish(t.Context(), name, make([]byte, 1_000_000)))
+			harness.Value(s.js.Publish(t.Context(), name, make([]byte, 1_000_000)))
 		}
 	}
 	awaitListed(t, "F1=3 F2=3 F3=3 M1=3 M2=3 M3=3", repository)
@@ -160,7 +160,7 @@ func TestClusterIsRestoredInParts(t *testing.T) {
 	js := connect(t, c.URL(c.All()...))
 	for name := range storage {
 		publish(t, js, name, 4, 4)
-		if info := must(js.Stream(t.Context(), name)).CachedInfo(); info.State.Msgs != 4 || info.Config.Storage != storage[name] {
+		if info := harness.Value(js.Stream(t.Context(), name)).CachedInfo(); info.State.Msgs != 4 || info.Config.Storage != storage[name] {
 			t.Errorf("%s has %d messages in %v", name, info.State.Msgs, info.Config.Storage)
 		}
 	}
@@ -192,12 +192,12 @@ func TestRestoredStreamsSpreadOverTheCluster(t *testing.T) {
 	s := startBackedUp(t, t.TempDir(), fmt.Sprintf("to: %q", repository))
 	names := []string{"A", "B", "C"}
 	for _, name := range names {
-		must(s.js.CreateStream(ctx, jetstream.StreamConfig{Name: name}))
+		harness.Value(s.js.CreateStream(ctx, jetstream.StreamConfig{Name: name}))
 		for range 8 {
-			must(s.js.Publish(ctx, name, make([]byte, 1_000_000)))
+			harness.Value(s.js.Publish(ctx, name, make([]byte, 1_000_000)))
 		}
 	}
-	must(s.js.CreateStream(ctx, jetstream.StreamConfig{Name: "TAGGED", Placement: &jetstream.Placement{Tags: []string{"t2"}}}))
+	harness.Value(s.js.CreateStream(ctx, jetstream.StreamConfig{Name: "TAGGED", Placement: &jetstream.Placement{Tags: []string{"t2"}}}))
 	awaitListed(t, "A=8 B=8 C=8 TAGGED=0", repository)
 	s.Stop()
 

@@ -36,8 +36,8 @@ func startBackedUp(t *testing.T, dir, block string) *backedUp {
 func (s *backedUp) add(stream string, size int, listed string) []byte {
 	payload := make([]byte, size)
 	rand.Read(payload)
-	must(s.js.CreateStream(s.t.Context(), jetstream.StreamConfig{Name: stream}))
-	must(s.js.Publish(s.t.Context(), stream, payload))
+	harness.Value(s.js.CreateStream(s.t.Context(), jetstream.StreamConfig{Name: stream}))
+	harness.Value(s.js.Publish(s.t.Context(), stream, payload))
 	awaitListed(s.t, listed, "-c", s.conf)
 	return payload
 }
@@ -58,16 +58,16 @@ func (s *fakeS3) block(t *testing.T) string {
 }
 
 func filesOf(repository, pattern string) []string {
-	return must(filepath.Glob(filepath.Join(repository, filepath.FromSlash(pattern))))
+	return harness.Value(filepath.Glob(filepath.Join(repository, filepath.FromSlash(pattern))))
 }
 
 // flip changes one bit of a payload in the packs.
 func flip(repository string, payload []byte) {
 	for _, name := range filesOf(repository, "packs/pack-*") {
-		data := must(os.ReadFile(name))
+		data := harness.Value(os.ReadFile(name))
 		if at := bytes.Index(data, payload[20:40]); at >= 0 {
 			data[at] ^= 1
-			must(0, os.WriteFile(name, data, 0o600))
+			harness.Value(0, os.WriteFile(name, data, 0o600))
 		}
 	}
 }
@@ -75,8 +75,8 @@ func flip(repository string, payload []byte) {
 func TestServerFindsAndHealsDamage(t *testing.T) {
 	t.Parallel()
 	for name, harm := range map[string]func(repository string){
-		"missing pack":  func(repository string) { must(0, os.Remove(filesOf(repository, "packs/pack-*")[0])) },
-		"damaged index": func(repository string) { must(0, os.Truncate(filesOf(repository, "points/index-*")[0], 30)) },
+		"missing pack":  func(repository string) { harness.Value(0, os.Remove(filesOf(repository, "packs/pack-*")[0])) },
+		"damaged index": func(repository string) { harness.Value(0, os.Truncate(filesOf(repository, "points/index-*")[0], 30)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -107,8 +107,8 @@ func TestRestoreTellsItsLosses(t *testing.T) {
 	s.add("B", 100, "A=1 B=2")
 	s.Stop()
 	for _, name := range indexesOfA {
-		must(0, os.Remove(name))
-		must(0, os.Remove(filepath.Join(repository, "copies", filepath.Base(name))))
+		harness.Value(0, os.Remove(name))
+		harness.Value(0, os.Remove(filepath.Join(repository, "copies", filepath.Base(name))))
 	}
 	if r, status := s.restore(); status != 2 || !strings.Contains(r.Error, "may be missing") || !strings.Contains(r.Error, "--accept-loss") {
 		t.Errorf("without the index of a stream: status %d, %+v", status, r)
@@ -133,7 +133,7 @@ func TestSalvageOutlastsALostBaseAndNewestIndex(t *testing.T) {
 	harness.Poll(t, "the copy of the index", func() bool { return len(filesOf(repository, "copies/index-*")) > 0 })
 	s.Stop()
 	for _, pattern := range []string{"points/index-*", "meta/base-*"} {
-		must(0, os.Remove(filesOf(repository, pattern)[0]))
+		harness.Value(0, os.Remove(filesOf(repository, pattern)[0]))
 		if _, status := s.restore(); status != 2 || command(t, new(any), "check", repository) != 2 {
 			t.Errorf("the loss of %s is not noticed", pattern)
 		}
@@ -168,10 +168,10 @@ func TestCappedBucketPrunesItself(t *testing.T) {
 	s3 := startS3(t, false)
 	s := startBackedUp(t, t.TempDir(), s3.block(t)+", keep: 1h")
 	s.add("S", 100_000, "S=1")
-	must(0, s.js.DeleteStream(t.Context(), "S"))
+	harness.Value(0, s.js.DeleteStream(t.Context(), "S"))
 	s.add("T", 100, "T=1")
 	s3.fault.Store(new(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
-		for _, o := range must(s3.backend.ListBucket("backups", nil, gofakes3.ListBucketPage{})).Contents {
+		for _, o := range harness.Value(s3.backend.ListBucket("backups", nil, gofakes3.ListBucketPage{})).Contents {
 			if r.Method == http.MethodPut && o.Size > 100_000 {
 				refusal(403, "AccessDenied")(w, r, store)
 				return

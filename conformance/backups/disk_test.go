@@ -23,7 +23,7 @@ func TestUploadGivesUpItsFilesBeforeTheDiskIsFull(t *testing.T) {
 	s.Await("Server is ready")
 	js, payload := connect(t, "nats://"+address), make([]byte, 1<<19)
 	rand.Read(payload)
-	stream := must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
+	stream := harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
 	fill := func(megabytes int) {
 		for i := range 2 * megabytes {
 			if _, err := js.Publish(t.Context(), "S", payload); err != nil {
@@ -47,9 +47,9 @@ func TestUploadGivesUpItsFilesBeforeTheDiskIsFull(t *testing.T) {
 	harness.Reload(t, s, base, base+fmt.Sprintf(`peregrine { backup { to: "s3://backups", endpoint: %q, credentials_file: %q } }`,
 		s3.URL, keys))
 	<-hangs
-	must(0, stream.Purge(t.Context()))
+	harness.Value(0, stream.Purge(t.Context()))
 	fill(140)
-	must(0, stream.Purge(t.Context()))
+	harness.Value(0, stream.Purge(t.Context()))
 	goOn()
 	s.Await("too many removed messages")
 	s.Await("the upload works again")

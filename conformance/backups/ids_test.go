@@ -18,10 +18,10 @@ func TestIDsOfFinishedJobsSurviveAKillARestoreAndAnExport(t *testing.T) {
 		Config: fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", place)})
 	js := connect(t, c.URL(c.All()...))
 	for name, replicas := range map[string]int{"ONE": 1, "THREE": 3} {
-		jobs := must(js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: replicas, Retention: jetstream.WorkQueuePolicy}))
-		worker := must(jobs.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker"}))
+		jobs := harness.Value(js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: replicas, Retention: jetstream.WorkQueuePolicy}))
+		worker := harness.Value(jobs.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker"}))
 		publish(t, js, name, 1, 1)
-		must(0, must(worker.Next()).DoubleAck(ctx))
+		harness.Value(0, harness.Value(worker.Next()).DoubleAck(ctx))
 		publish(t, js, name, 2, 3)
 	}
 	retry := func(when, url string, streams ...string) {

@@ -21,7 +21,7 @@ func TestCopyOfAClusterRefusesToWrite(t *testing.T) {
 	c := harness.StartCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3,
 		Config: fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", place)})
 	js := connect(t, c.URL(c.All()...))
-	must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 3}))
+	harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 3}))
 	publish(t, js, "S", 1, 1)
 	awaitListed(t, "S=1", place)
 	home := func(i int) string { return filepath.Join(c.Dir(i), "jetstream", "backup.home") }
@@ -30,8 +30,8 @@ func TestCopyOfAClusterRefusesToWrite(t *testing.T) {
 	}
 	c.Kill(c.All()...)
 	for _, i := range c.All() {
-		must(0, os.Rename(c.Dir(i), c.Dir(i)+".original"))
-		must(0, os.CopyFS(c.Dir(i), os.DirFS(c.Dir(i)+".original")))
+		harness.Value(0, os.Rename(c.Dir(i), c.Dir(i)+".original"))
+		harness.Value(0, os.CopyFS(c.Dir(i), os.DirFS(c.Dir(i)+".original")))
 	}
 	c.Start(c.All()...)
 	for _, s := range c.Servers {
@@ -47,8 +47,8 @@ func TestCopyOfAClusterRefusesToWrite(t *testing.T) {
 
 	c.Kill(c.All()...)
 	for _, i := range c.All() {
-		must(0, os.RemoveAll(c.Dir(i)))
-		must(0, os.Rename(c.Dir(i)+".original", c.Dir(i)))
+		harness.Value(0, os.RemoveAll(c.Dir(i)))
+		harness.Value(0, os.Rename(c.Dir(i)+".original", c.Dir(i)))
 	}
 	c.Start(c.All()...)
 	for _, s := range c.Servers {
@@ -63,23 +63,23 @@ func TestPlaceOfAClusterGoesBack(t *testing.T) {
 	c := harness.StartCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3,
 		Config: fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", place)})
 	js := connect(t, c.URL(c.All()...))
-	idle := must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "IDLE"})).CachedInfo().Cluster.Leader
+	idle := harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "IDLE"})).CachedInfo().Cluster.Leader
 	harness.Poll(t, "a stream on another member", func() bool {
-		if must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "BUSY", MaxMsgs: 1})).CachedInfo().Cluster.Leader != idle {
+		if harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "BUSY", MaxMsgs: 1})).CachedInfo().Cluster.Leader != idle {
 			return true
 		}
-		must(0, js.DeleteStream(t.Context(), "BUSY"))
+		harness.Value(0, js.DeleteStream(t.Context(), "BUSY"))
 		return false
 	})
 	publish(t, js, "BUSY", 1, 1)
 	awaitListed(t, "BUSY=1 IDLE=0", place)
-	indexes := func() []string { return must(filepath.Glob(filepath.Join(place, "points", "index-*"))) }
+	indexes := func() []string { return harness.Value(filepath.Glob(filepath.Join(place, "points", "index-*"))) }
 	snapshot := indexes()
 	publish(t, js, "IDLE", 1, 1)
 	awaitListed(t, "BUSY=1 IDLE=1", place)
 	for _, name := range indexes() {
 		if !slices.Contains(snapshot, name) {
-			must(0, os.Remove(name))
+			harness.Value(0, os.Remove(name))
 		}
 	}
 	harness.Poll(t, "the lost point", func() bool {
@@ -99,7 +99,7 @@ func TestNewStreamDoesNotDisplaceARestoredOne(t *testing.T) {
 		Config: strings.Replace(on, "jetstream: enabled", off, 1)})
 	alone := harness.Start(t, harness.Peregrine, "-c", harness.File(t, "alone", fmt.Sprintf("%sjetstream { store_dir: %q }", on, c.Dir(0))))
 	js := connect(t, alone.URL())
-	must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
+	harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
 	publish(t, js, "S", 1, 1)
 	alone.Stop()
 
@@ -108,8 +108,8 @@ func TestNewStreamDoesNotDisplaceARestoredOne(t *testing.T) {
 	}
 	c.Servers[0].Await("'A > S' stays on the disk")
 	for i, s := range c.Servers {
-		text := strings.Replace(string(must(os.ReadFile(c.Dir(i)+".conf"))), off, "jetstream: enabled", 1)
-		must(0, os.WriteFile(c.Dir(i)+".conf", []byte(text), 0o600))
+		text := strings.Replace(string(harness.Value(os.ReadFile(c.Dir(i)+".conf"))), off, "jetstream: enabled", 1)
+		harness.Value(0, os.WriteFile(c.Dir(i)+".conf", []byte(text), 0o600))
 		s.Signal(syscall.SIGHUP)
 	}
 	js = connect(t, c.URL(1))

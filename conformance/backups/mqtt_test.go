@@ -79,5 +79,5 @@ func gauge(metrics, pattern string) float64 {
 	if match == nil {
 		return math.Inf(1)
 	}
-	return must(strconv.ParseFloat(match[1], 64))
+	return harness.Value(strconv.ParseFloat(match[1], 64))
 }

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"peregrine/conformance/harness"
 	"peregrine/internal/protocols/objectstore"
 )
 
@@ -19,10 +20,10 @@ func TestRootLeavesFilesToTheOwnerOfTheFolder(t *testing.T) {
 	const user = 65534
 	dir := t.TempDir()
 	store, _, err := objectstore.Open(objectstore.Options{To: dir})
-	must(0, must(store, err).Put(t.Context(), "meta/first", nil))
-	must(0, os.Chown(filepath.Join(dir, "meta"), user, user))
-	must(0, store.Put(t.Context(), "meta/second", nil))
-	if owner := must(os.Stat(filepath.Join(dir, "meta", "second"))).Sys().(*syscall.Stat_t).Uid; owner != user {
+	harness.Value(0, harness.Value(store, err).Put(t.Context(), "meta/first", nil))
+	harness.Value(0, os.Chown(filepath.Join(dir, "meta"), user, user))
+	harness.Value(0, store.Put(t.Context(), "meta/second", nil))
+	if owner := harness.Value(os.Stat(filepath.Join(dir, "meta", "second"))).Sys().(*syscall.Stat_t).Uid; owner != user {
 		t.Errorf("the file belongs to the user %d", owner)
 	}
 }

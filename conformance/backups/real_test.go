@@ -66,9 +66,9 @@ func useRealServer(t *testing.T, address string) {
 		env := map[string]string{"AWS_ACCESS_KEY_ID": testKey, "AWS_SECRET_ACCESS_KEY": secret}
 		store, _, err := objectstore.Open(objectstore.Options{To: to, Endpoint: "http://" + address,
 			Getenv: func(name string) string { return env[name] }})
-		return must(store, err)
+		return harness.Value(store, err)
 	}
-	admin := must(minio.New(address, &minio.Options{Creds: credentials.NewStaticV4(testKey, testSecret, ""), Region: "us-east-1"}))
+	admin := harness.Value(minio.New(address, &minio.Options{Creds: credentials.NewStaticV4(testKey, testSecret, ""), Region: "us-east-1"}))
 	store := open("s3://backups/pages", testSecret)
 	harness.PollFor(t, 3*time.Minute, "a bucket that takes objects", func() bool {
 		_ = admin.MakeBucket(ctx, "backups", minio.MakeBucketOptions{}) // the write tells whether it exists
@@ -79,11 +79,11 @@ func useRealServer(t *testing.T, address string) {
 		var names []string
 		for i := range 1100 {
 			names = append(names, fmt.Sprint("points/", i))
-			must(0, store.Put(ctx, names[i], []byte("x")))
+			harness.Value(0, store.Put(ctx, names[i], []byte("x")))
 		}
-		before := len(must(store.List(ctx, "points")))
-		must(0, store.Delete(ctx, names))
-		if after := len(must(store.List(ctx, "points"))); before != len(names) || after != 0 {
+		before := len(harness.Value(store.List(ctx, "points")))
+		harness.Value(0, store.Delete(ctx, names))
+		if after := len(harness.Value(store.List(ctx, "points"))); before != len(names) || after != 0 {
 			t.Errorf("the listing has %d objects, and %d after their removal", before, after)
 		}
 	})
@@ -107,19 +107,19 @@ func backUpPruneAndRestore(t *testing.T, address string, place objects.Store) {
 	s := harness.Start(t, harness.Peregrine, "-c", conf)
 	js, payload := connect(t, s.URL()), make([]byte, 1<<19)
 	rand.Read(payload)
-	stream := must(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"}))
+	stream := harness.Value(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"}))
 	for range 80 { // more than two full packs
-		must(js.Publish(ctx, "S", payload))
+		harness.Value(js.Publish(ctx, "S", payload))
 	}
 	awaitListed(t, "S=80", "-c", conf)
-	must(0, stream.Purge(ctx, jetstream.WithPurgeKeep(10)))
+	harness.Value(0, stream.Purge(ctx, jetstream.WithPurgeKeep(10)))
 	awaitListed(t, "S=10", "-c", conf)
 	harness.PollFor(t, 2*time.Minute, "pruning", func() bool {
 		var size int64
-		for _, o := range must(place.List(ctx, "packs")) {
+		for _, o := range harness.Value(place.List(ctx, "packs")) {
 			size += o.Size
 		}
-		return size < 8<<20 && len(must(place.List(ctx, "points"))) == 0
+		return size < 8<<20 && len(harness.Value(place.List(ctx, "points"))) == 0
 	})
 	if log := strings.Join(s.Log.Lines(), "\n"); strings.Contains(log, "has failed") {
 		t.Error("a request of the server has failed")
@@ -127,7 +127,7 @@ func backUpPruneAndRestore(t *testing.T, address string, place objects.Store) {
 	run(t, "check", "-c", conf)
 	run(t, "restore", "-c", conf, "--into", restored)
 	second := connect(t, harness.Start(t, harness.Peregrine, "-js", "-sd", restored).URL())
-	if m := must(must(second.Stream(ctx, "S")).GetMsg(ctx, 71)); !bytes.Equal(m.Data, payload) {
+	if m := harness.Value(harness.Value(second.Stream(ctx, "S")).GetMsg(ctx, 71)); !bytes.Equal(m.Data, payload) {
 		t.Error("the restored stream has another message")
 	}
 }

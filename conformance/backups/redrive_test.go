@@ -25,14 +25,14 @@ func TestRedriveBeforeARestoreDoesNotHoldBackLaterRestores(t *testing.T) {
 		})
 	}
 	for n := 1; n <= 8; n++ {
-		must(js.Conn().Request("$JS.API.STREAM.LEADER.STEPDOWN.JOBS", nil, harness.Patience))
+		harness.Value(js.Conn().Request("$JS.API.STREAM.LEADER.STEPDOWN.JOBS", nil, harness.Patience))
 		publish(t, js, "JOBS", n, n)
 	}
-	worker := must(js.CreateConsumer(ctx, "JOBS",
+	worker := harness.Value(js.CreateConsumer(ctx, "JOBS",
 		jetstream.ConsumerConfig{Durable: "w", Metadata: map[string]string{"peregrine.dead_letters": "true"}}))
-	must(0, must(worker.Next()).Term())
+	harness.Value(0, harness.Value(worker.Next()).Term())
 	awaitListed(t, "DLQ=1 JOBS=8", repository)
-	must(js.Conn().Request("$JS.API.CONSUMER.REDRIVE.JOBS.w", nil, harness.Patience))
+	harness.Value(js.Conn().Request("$JS.API.CONSUMER.REDRIVE.JOBS.w", nil, harness.Patience))
 	awaitRestore := func(want string) {
 		harness.Poll(t, "a restore with "+want, func() bool {
 			var r restoreResult

@@ -19,18 +19,12 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
+	"peregrine/conformance/harness"
 	"peregrine/internal/protocols/objectstore"
 	"peregrine/internal/seams/objects"
 )
 
 const testKey, testSecret = "AKIDOFTHETEST", "the-secret-of-the-test"
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 // fakeS3 is gofakes3 with the bucket "backups".
 type fakeS3 struct {
@@ -45,7 +39,7 @@ type fakeS3 struct {
 
 func startS3(t *testing.T, secure bool) *fakeS3 {
 	s := &fakeS3{backend: s3mem.New()}
-	must(0, s.backend.CreateBucket("backups"))
+	harness.Value(0, s.backend.CreateBucket("backups"))
 	store := gofakes3.New(s.backend).Server()
 	s.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
@@ -102,13 +96,13 @@ func (s *fakeS3) open(o objectstore.Options, env map[string]string) objects.Stor
 	}
 	o.Endpoint, o.Authorities, o.Getenv = s.URL, s.authorities(), func(name string) string { return env[name] }
 	store, _, err := objectstore.Open(o)
-	return must(store, err)
+	return harness.Value(store, err)
 }
 
 func TestPlacesKeepTheContract(t *testing.T) {
 	t.Parallel()
 	folder, _, err := objectstore.Open(objectstore.Options{To: filepath.Join(t.TempDir(), "new", "folder")})
-	for name, store := range map[string]objects.Store{"folder": must(folder, err),
+	for name, store := range map[string]objects.Store{"folder": harness.Value(folder, err),
 		"http": startS3(t, false).open(objectstore.Options{}, fixedKeys), "https": startS3(t, true).open(objectstore.Options{}, fixedKeys)} {
 		checkContract(t, name, store)
 	}
@@ -116,11 +110,11 @@ func TestPlacesKeepTheContract(t *testing.T) {
 
 func checkContract(t *testing.T, name string, store objects.Store) {
 	ctx := t.Context()
-	if list := must(store.List(ctx, "packs")); len(list) > 0 {
+	if list := harness.Value(store.List(ctx, "packs")); len(list) > 0 {
 		t.Errorf("%s: an empty place has %v", name, list)
 	}
 	for _, object := range []string{"packs/a", "packs/a", "packs/b", "packs/c", "points/a"} {
-		must(0, store.Put(ctx, object, []byte("0123456789")))
+		harness.Value(0, store.Put(ctx, object, []byte("0123456789")))
 	}
 	f := func(offset, size int64, want string) {
 		t.Helper()
@@ -133,12 +127,12 @@ func checkContract(t *testing.T, name string, store objects.Store) {
 	f(3, 4, "3456")
 	f(8, 4, "89")
 	f(20, 4, "")
-	must(0, store.Delete(ctx, []string{"packs/b", "packs/none"}))
-	must(0, store.Delete(ctx, []string{"packs/c"}))
+	harness.Value(0, store.Delete(ctx, []string{"packs/b", "packs/none"}))
+	harness.Value(0, store.Delete(ctx, []string{"packs/c"}))
 	if _, err := store.Get(ctx, "packs/b", 0, 0); !errors.Is(err, objects.ErrNotFound) {
 		t.Errorf("%s: a removed object gives %v", name, err)
 	}
-	list := must(store.List(ctx, "packs"))
+	list := harness.Value(store.List(ctx, "packs"))
 	if len(list) != 1 || list[0].Name != "packs/a" || list[0].Size != 10 || time.Since(list[0].Modified).Abs() > time.Hour {
 		t.Errorf("%s lists %v", name, list)
 	}
@@ -148,10 +142,10 @@ func TestListingsHavePages(t *testing.T) {
 	t.Parallel()
 	s := startS3(t, false)
 	for i := range 2100 {
-		must(s.backend.PutObject("backups", fmt.Sprint("site one/points/", i), map[string]string{}, strings.NewReader("x"), 1, nil))
+		harness.Value(s.backend.PutObject("backups", fmt.Sprint("site one/points/", i), map[string]string{}, strings.NewReader("x"), 1, nil))
 	}
 	store := s.open(objectstore.Options{}, fixedKeys)
-	if list := must(store.List(t.Context(), "points")); len(list) != 2100 {
+	if list := harness.Value(store.List(t.Context(), "points")); len(list) != 2100 {
 		t.Errorf("the listing has %d objects", len(list))
 	}
 	s.once(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
@@ -182,7 +176,7 @@ func TestFaultsOfS3(t *testing.T) {
 	for name, fault := range map[string]func(http.ResponseWriter, *http.Request, http.Handler){
 		"busy": refusal(503, "SlowDown"), "lost": lose, "broken": breakOff} {
 		s.once(fault)
-		must(0, store.Put(ctx, "packs/"+name, data))
+		harness.Value(0, store.Put(ctx, "packs/"+name, data))
 		s.once(fault)
 		if got, err := store.Get(ctx, "packs/"+name, 0, 0); !bytes.Equal(got, data) {
 			t.Errorf("%s: %d bytes (%v)", name, len(got), err)
@@ -194,7 +188,7 @@ func TestFaultsOfS3(t *testing.T) {
 		}
 	}
 	s.once(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
-		body := must(io.ReadAll(r.Body))
+		body := harness.Value(io.ReadAll(r.Body))
 		body[100]++
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		store.ServeHTTP(w, r)
@@ -217,8 +211,8 @@ func TestFaultsOfS3(t *testing.T) {
 		t.Errorf("an answer without the headers of an object gives %v", err)
 	}
 	s.once(refusal(501, "NotImplemented"))
-	must(0, store.Delete(ctx, []string{"packs/busy", "packs/lost"}))
-	if len(must(store.List(ctx, "packs"))) != 1 {
+	harness.Value(0, store.Delete(ctx, []string{"packs/busy", "packs/lost"}))
+	if len(harness.Value(store.List(ctx, "packs"))) != 1 {
 		t.Error("a store that removes only single objects keeps them")
 	}
 	if _, err := s.open(objectstore.Options{To: "s3://absent"}, fixedKeys).Get(ctx, "meta/a", 0, 0); errors.Is(err, objects.ErrNotFound) {
@@ -250,7 +244,7 @@ func TestSourcesOfKeys(t *testing.T) {
 	defer mock.Close()
 	s, dir := startS3(t, false), t.TempDir()
 	file := func(name, text string) string {
-		must(0, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		harness.Value(0, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 		return filepath.Join(dir, name)
 	}
 	f := func(o objectstore.Options, want string, asks bool, variables ...string) {

@@ -22,9 +22,9 @@ import (
 )
 
 func connect(t *testing.T, url string) jetstream.JetStream {
-	conn := must(nats.Connect(url, nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond)))
+	conn := harness.Value(nats.Connect(url, nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond)))
 	t.Cleanup(conn.Close)
-	return must(jetstream.New(conn, jetstream.WithDefaultTimeout(20*time.Second)))
+	return harness.Value(jetstream.New(conn, jetstream.WithDefaultTimeout(20*time.Second)))
 }
 
 // command runs peregrine backup with --json, and returns its status.
@@ -72,23 +72,23 @@ func publish(t *testing.T, js jetstream.JetStream, subject string, from, to int)
 }
 
 func page(s *harness.Server, path string) string {
-	r := must(http.Get("http://" + s.Monitor + path))
+	r := harness.Value(http.Get("http://" + s.Monitor + path))
 	defer r.Body.Close()
-	return string(must(io.ReadAll(r.Body)))
+	return string(harness.Value(io.ReadAll(r.Body)))
 }
 
 func TestServerWithS3(t *testing.T) {
 	t.Parallel()
 	s3, dir := startS3(t, true), t.TempDir()
 	file := func(name, text string) string {
-		must(0, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		harness.Value(0, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 		return filepath.Join(dir, name)
 	}
 	base := fmt.Sprintf("jetstream { store_dir: %q, encryption_key: secret }\n", filepath.Join(dir, "data"))
 	conf := file("s.conf", base)
 	s := harness.Start(t, harness.Peregrine, "-c", conf, "-m", "-1")
 	js := connect(t, s.URL())
-	must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
+	harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
 	publish(t, js, "S", 1, 3)
 
 	s3.fault.Store(new(refusal(403, "InvalidAccessKeyId")))
@@ -112,13 +112,14 @@ func TestServerWithS3(t *testing.T) {
 	restored := filepath.Join(dir, "restored")
 	run(t, "restore", "-c", conf, "--into", restored)
 	second := harness.Start(t, harness.Peregrine, "-c", file("second.conf", strings.Replace(base, filepath.Join(dir, "data"), restored, 1)))
-	if m := must(must(connect(t, second.URL()).Stream(t.Context(), "S")).GetMsg(t.Context(), 3)); string(m.Data) != "message 3" {
+	stream := harness.Value(connect(t, second.URL()).Stream(t.Context(), "S"))
+	if m := harness.Value(stream.GetMsg(t.Context(), 3)); string(m.Data) != "message 3" {
 		t.Errorf("the restored stream has %q", m.Data)
 	}
 
-	pack := must(s3.backend.ListBucket("backups", &gofakes3.Prefix{HasPrefix: true, Prefix: "one/packs/"}, gofakes3.ListBucketPage{})).
-		Contents[0].Key
-	must(s3.backend.DeleteObject("backups", pack))
+	packs := &gofakes3.Prefix{HasPrefix: true, Prefix: "one/packs/"}
+	pack := harness.Value(s3.backend.ListBucket("backups", packs, gofakes3.ListBucketPage{})).Contents[0].Key
+	harness.Value(s3.backend.DeleteObject("backups", pack))
 	var l backups.Listing
 	if status := command(t, &l, "check", "-c", conf); status != 2 ||
 		!strings.Contains(fmt.Sprint(l.Damage), strings.TrimPrefix(pack, "one/")) {
@@ -133,23 +134,23 @@ func TestClusterIsLostAndComesBack(t *testing.T) {
 		Config: fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", place)}
 	c := harness.StartCluster(t, options)
 	js := connect(t, c.URL(c.All()...))
-	orders := must(js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Replicas: 3}))
-	must(js.CreateStream(ctx, jetstream.StreamConfig{Name: "GONE", Replicas: 3}))
-	must(js.CreateStream(ctx, jetstream.StreamConfig{Name: "JOBS", Replicas: 3, Retention: jetstream.WorkQueuePolicy}))
-	must(js.CreateStream(ctx, jetstream.StreamConfig{Name: "DONE", Replicas: 3, Storage: jetstream.MemoryStorage,
+	orders := harness.Value(js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Replicas: 3}))
+	harness.Value(js.CreateStream(ctx, jetstream.StreamConfig{Name: "GONE", Replicas: 3}))
+	harness.Value(js.CreateStream(ctx, jetstream.StreamConfig{Name: "JOBS", Replicas: 3, Retention: jetstream.WorkQueuePolicy}))
+	harness.Value(js.CreateStream(ctx, jetstream.StreamConfig{Name: "DONE", Replicas: 3, Storage: jetstream.MemoryStorage,
 		Sources: []*jetstream.StreamSource{{Name: "JOBS"}}}))
-	worker := must(orders.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker"}))
+	worker := harness.Value(orders.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker"}))
 	large := make([]byte, 200_000)
 	rand.Read(large)
-	must(js.Publish(ctx, "ORDERS", large))
+	harness.Value(js.Publish(ctx, "ORDERS", large))
 	publish(t, js, "JOBS", 1, 5)
-	must(0, must(worker.Next()).DoubleAck(ctx))
+	harness.Value(0, harness.Value(worker.Next()).DoubleAck(ctx))
 	awaitListed(t, "DONE=5 GONE=0 JOBS=0 ORDERS=1", place)
 
 	var leader int
-	must(fmt.Sscanf(must(orders.Info(ctx)).Cluster.Leader, "n%d", &leader))
+	harness.Value(fmt.Sscanf(harness.Value(orders.Info(ctx)).Cluster.Leader, "n%d", &leader))
 	publish(t, js, "ORDERS", 2, 5)
-	must(0, js.DeleteStream(ctx, "GONE"))
+	harness.Value(0, js.DeleteStream(ctx, "GONE"))
 	c.Kill(leader)
 	publish(t, js, "ORDERS", 6, 10)
 	if l := awaitListed(t, "DONE=5 JOBS=0 ORDERS=10", place); l.Streams[3].StoredBytes > 300_000 {

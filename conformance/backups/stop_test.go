@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"peregrine/conformance/harness"
 )
 
 // No interval ends in this test. If the members stop together, a publisher works until its connection ends.
@@ -29,7 +31,7 @@ func TestStopOfAClusterLeavesNoMessageBehind(t *testing.T) {
 				single := fmt.Sprint("ONE", i)
 				replicated := fmt.Sprint("THREE", i)
 				createOn(t, js, fmt.Sprint("t", i), jetstream.StreamConfig{Name: single})
-				must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: replicated, Replicas: 3}))
+				harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: replicated, Replicas: 3}))
 				for _, name := range []string{single, replicated} {
 					publish(t, js, name, 1, 5)
 					acknowledged[name] = 5
@@ -38,7 +40,7 @@ func TestStopOfAClusterLeavesNoMessageBehind(t *testing.T) {
 			js.Conn().Close()
 			switch how {
 			case "together":
-				busy := must(jetstream.New(must(nats.Connect(c.URL(0), nats.NoReconnect()))))
+				busy := harness.Value(jetstream.New(harness.Value(nats.Connect(c.URL(0), nats.NoReconnect()))))
 				var publisher sync.WaitGroup
 				publisher.Go(func() {
 					for !busy.Conn().IsClosed() {
@@ -78,9 +80,9 @@ func TestStopOfAClusterLeavesNoMessageBehind(t *testing.T) {
 func TestStopWithoutARepositoryFails(t *testing.T) {
 	t.Parallel()
 	obstacle := filepath.Join(t.TempDir(), "file")
-	must(0, os.WriteFile(obstacle, nil, 0o600))
+	harness.Value(0, os.WriteFile(obstacle, nil, 0o600))
 	s := startBackedUp(t, t.TempDir(), fmt.Sprintf("to: %q", filepath.Join(obstacle, "backup")))
-	must(s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
+	harness.Value(s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
 	if status := s.Stop(); status != 1 {
 		t.Errorf("the server exits with %d", status)
 	}

@@ -54,7 +54,7 @@ func TestMixedClusterSharesItsRepository(t *testing.T) {
 
 	// Members of both releases heal their streams.
 	for _, name := range early {
-		must(0, os.Remove(name))
+		harness.Value(0, os.Remove(name))
 	}
 	restart(0, current)
 	c.Servers[0].Await("is damaged")

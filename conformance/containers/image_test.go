@@ -196,7 +196,7 @@ func (s *site) oneServer(t *testing.T, image string) {
 // The servers have the configuration and the stop signal of compose.yaml. Server 3 begins with the last release.
 func (s *site) threeServers(t *testing.T) {
 	config := harness.File(t, "compose.conf", readFile(t, "packaging/compose.conf"))
-	check(t, os.Chmod(config, 0o644))
+	harness.Must(t, os.Chmod(config, 0o644))
 	start := func(n int, image string) string {
 		options := []string{
 			"--env", fmt.Sprint("NAME=n", n), "--volume", config + ":/etc/peregrine/peregrine.conf:ro", "--stop-signal", "SIGUSR2",
@@ -255,10 +255,10 @@ type orders struct {
 func (s *site) newOrders(t *testing.T, hosts ...string) *orders {
 	nc, err := nats.Connect(strings.Join(hosts, ","), nats.SetCustomDialer(s), nats.SkipHostLookup(),
 		nats.Timeout(time.Minute), nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond))
-	check(t, err)
+	harness.Must(t, err)
 	t.Cleanup(nc.Close)
 	js, err := jetstream.New(nc)
-	check(t, err)
+	harness.Must(t, err)
 	o := &orders{t: t, js: js}
 	o.retry("the stream", func(ctx context.Context) error {
 		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Replicas: len(hosts), Duplicates: time.Hour})
@@ -300,7 +300,7 @@ func (o *orders) stream() (stream jetstream.Stream) {
 // leader returns the number of the server that leads the stream.
 func (o *orders) leader() int {
 	n, err := strconv.Atoi(strings.TrimPrefix(o.stream().CachedInfo().Cluster.Leader, "n"))
-	check(o.t, err)
+	harness.Must(o.t, err)
 	return n
 }
 
@@ -326,6 +326,6 @@ func (o *orders) readBack() {
 func readFile(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(manual.Root(t), name))
-	check(t, err)
+	harness.Must(t, err)
 	return string(text)
 }

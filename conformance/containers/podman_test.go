@@ -34,7 +34,7 @@ func tryPodman(args ...string) (string, error) {
 func podman(t *testing.T, args ...string) string {
 	t.Helper()
 	out, err := tryPodman(args...)
-	check(t, err)
+	harness.Must(t, err)
 	return out
 }
 
@@ -69,11 +69,4 @@ func run(t *testing.T, name string, args ...string) {
 func inspect(t *testing.T, name, field string) string {
 	t.Helper()
 	return podman(t, "inspect", "--format", "{{"+field+"}}", name)
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

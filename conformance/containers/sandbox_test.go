@@ -22,7 +22,7 @@ func serve(t *testing.T, command ...string) (*harness.Server, jetstream.JetStrea
 	s.Addr = s.Await(`Listening for client connections on (\S+:\d+)$`)[1]
 	s.Await("Server is ready")
 	js, err := jetstream.New(harness.Connect(t, s))
-	check(t, err)
+	harness.Must(t, err)
 	return s, js
 }
 
@@ -30,17 +30,17 @@ func serve(t *testing.T, command ...string) (*harness.Server, jetstream.JetStrea
 func fill(t *testing.T, js jetstream.JetStream, name string, count int) {
 	t.Helper()
 	_, err := js.CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: name})
-	check(t, err)
+	harness.Must(t, err)
 	for range count {
 		_, err := js.Publish(t.Context(), name, []byte("x"))
-		check(t, err)
+		harness.Must(t, err)
 	}
 }
 
 func expectCount(t *testing.T, js jetstream.JetStream, name string, count uint64) {
 	t.Helper()
 	stream, err := js.Stream(t.Context(), name)
-	check(t, err)
+	harness.Must(t, err)
 	if got := stream.CachedInfo().State.Msgs; got != count {
 		t.Errorf("%s has %d messages, want %d", name, got, count)
 	}
@@ -52,7 +52,7 @@ func TestSandboxOfGVisor(t *testing.T) {
 		return object{"type": "bind", "source": source, "destination": destination, "options": []string{"rbind", "rw"}}
 	}
 	bundle := t.TempDir()
-	check(t, os.Mkdir(filepath.Join(bundle, "rootfs"), 0o700))
+	harness.Must(t, os.Mkdir(filepath.Join(bundle, "rootfs"), 0o700))
 	spec, err := json.Marshal(object{
 		"ociVersion": "1.0.2",
 		"root":       object{"path": "rootfs"},
@@ -62,8 +62,8 @@ func TestSandboxOfGVisor(t *testing.T) {
 			bind(harness.Binary(t, harness.Peregrine), "/server"), bind(t.TempDir(), "/data")},
 		"linux": object{"namespaces": []object{{"type": "pid"}, {"type": "ipc"}, {"type": "uts"}, {"type": "mount"}}},
 	})
-	check(t, err)
-	check(t, os.WriteFile(filepath.Join(bundle, "config.json"), spec, 0o600))
+	harness.Must(t, err)
+	harness.Must(t, os.WriteFile(filepath.Join(bundle, "config.json"), spec, 0o600))
 	for start := range uint64(2) {
 		runsc := []string{"unshare", "--mount", "runsc", "--network=host", "--ignore-cgroups", "--root=" + t.TempDir()}
 		s, js := serve(t, append(runsc, "run", "-bundle", bundle, "server")...)
@@ -71,7 +71,7 @@ func TestSandboxOfGVisor(t *testing.T) {
 		fill(t, js, "S", 200)
 		expectCount(t, js, "S", 200*(start+1))
 		js.Conn().Close()
-		check(t, exec.Command(runsc[0], append(runsc[1:], "kill", "server", "TERM")...).Run())
+		harness.Must(t, exec.Command(runsc[0], append(runsc[1:], "kill", "server", "TERM")...).Run())
 		if status := s.Exit(); status != 0 {
 			t.Errorf("the server exits with %d", status)
 		}
@@ -88,7 +88,7 @@ func TestSandboxWithStreamsInAnImage(t *testing.T) {
 	js.Conn().Close()
 	s.Stop()
 	unknown := filepath.Join("streams", "unknown")
-	check(t, os.CopyFS(filepath.Join(image, "jetstream", unknown, "folder"), os.DirFS("../testdata/reference")))
+	harness.Must(t, os.CopyFS(filepath.Join(image, "jetstream", unknown, "folder"), os.DirFS("../testdata/reference")))
 
 	upper := t.TempDir()
 	script := fmt.Sprintf(`mount -t overlay -o lowerdir=%s,upperdir=%s,workdir=%s,redirect_dir=off overlay "$1" &&
@@ -96,7 +96,7 @@ func TestSandboxWithStreamsInAnImage(t *testing.T) {
 	container := []string{"unshare", "--mount", "sh", "-c", script, program, t.TempDir()}
 	s, js = serve(t, container...)
 	fill(t, js, "KEPT", 10)
-	check(t, js.DeleteStream(t.Context(), "DELETED"))
+	harness.Must(t, js.DeleteStream(t.Context(), "DELETED"))
 	js.Conn().Close()
 	s.Stop()
 
@@ -109,5 +109,5 @@ func TestSandboxWithStreamsInAnImage(t *testing.T) {
 		t.Error("the files of the deleted stream are left")
 	}
 	_, err := os.Stat(filepath.Join(upper, "jetstream", "quarantine", "unknown", "folder", "go.mod"))
-	check(t, err)
+	harness.Must(t, err)
 }

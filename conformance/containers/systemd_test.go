@@ -46,7 +46,7 @@ func TestUnitUnderSystemd(t *testing.T) {
 	shell := func(command string) string {
 		t.Helper()
 		out, err := try(command)
-		check(t, err)
+		harness.Must(t, err)
 		return out
 	}
 	await := func(command, want string) {
@@ -82,10 +82,10 @@ func TestUnitUnderSystemd(t *testing.T) {
 	shell("nats --timeout 1m stream add ORDERS --subjects orders --defaults && nats --timeout 1m pub -J orders 'two coffees'")
 
 	config, err := os.OpenFile(root+"/etc/peregrine/peregrine.conf", os.O_WRONLY|os.O_APPEND, 0)
-	check(t, err)
+	harness.Must(t, err)
 	_, err = fmt.Fprintln(config, "max_payload: 2MB")
-	check(t, err)
-	check(t, config.Close())
+	harness.Must(t, err)
+	harness.Must(t, config.Close())
 	shell("systemctl reload peregrine")
 	await(journal, "Reloaded: max_payload = 2097152")
 	expect("MainPID", first)

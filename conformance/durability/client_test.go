@@ -84,13 +84,6 @@ func api(nc *nats.Conn, endpoint string, request, answer any) error {
 	return ask(nc, "$JS.API."+endpoint, request, answer)
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // streamInfo and consumerInfo are what tests look at.
 type streamInfo struct {
 	State struct {

@@ -62,7 +62,7 @@ func (c *copying) check(t *testing.T, atOrigins, atCopies *nats.Conn) uint64 {
 	last := func(nc *nats.Conn, stream string) uint64 {
 		t.Helper()
 		var info streamInfo
-		must(t, api(nc, "STREAM.INFO."+stream, nil, &info))
+		harness.Must(t, api(nc, "STREAM.INFO."+stream, nil, &info))
 		return info.State.Last
 	}
 	ends := map[string]uint64{"M0": last(atOrigins, c.origins[0].name), "M1": last(atOrigins, c.origins[1].name)}
@@ -76,8 +76,8 @@ func (c *copying) check(t *testing.T, atOrigins, atCopies *nats.Conn) uint64 {
 	}
 	numbers := map[string][]uint64{} // of the messages of each origin, by sequence
 	for _, f := range c.origins {
-		must(t, f.compare(atOrigins))
-		must(t, each(atOrigins, f.name, 1, last(atOrigins, f.name), func(_ uint64, m *nats.Msg) error {
+		harness.Must(t, f.compare(atOrigins))
+		harness.Must(t, each(atOrigins, f.name, 1, last(atOrigins, f.name), func(_ uint64, m *nats.Msg) error {
 			n, err := f.read(m.Data)
 			numbers[f.name] = append(numbers[f.name], n)
 			return err
@@ -85,7 +85,7 @@ func (c *copying) check(t *testing.T, atOrigins, atCopies *nats.Conn) uint64 {
 	}
 	for name, end := range ends {
 		seen, next := map[string]uint64{}, uint64(1)
-		must(t, each(atCopies, name, 1, end, func(seq uint64, m *nats.Msg) error {
+		harness.Must(t, each(atCopies, name, 1, end, func(seq uint64, m *nats.Msg) error {
 			from, at := m.Header.Get("Nats-Subject"), seq
 			from, _, _ = strings.Cut(from, ".")
 			if source := strings.Fields(m.Header.Get("Nats-Stream-Source")); len(source) > 1 {
@@ -117,7 +117,7 @@ func TestKillCopies(t *testing.T) {
 		s := start(t, dir)
 		w := newWork(t, s, c.origins, round == 0, random)
 		if round == 0 {
-			must(t, c.create(open(t, s)))
+			harness.Must(t, c.create(open(t, s)))
 		}
 		w.goOn(time.Duration(50+random.IntN(1000)) * time.Millisecond)
 		stopSometimes(s, random)
@@ -160,7 +160,7 @@ func TestKillEitherSide(t *testing.T) {
 
 	origins, copies := startOrigins(), startCopies()
 	w := newWork(t, origins, c.origins, true, random)
-	must(t, c.create(open(t, copies)))
+	harness.Must(t, c.create(open(t, copies)))
 	killed := map[string]int{}
 	for round := range rounds {
 		w.goOn(time.Duration(50+random.IntN(1000)) * time.Millisecond)

@@ -16,9 +16,9 @@ import (
 func limitFiles(t *testing.T, s *harness.Server, n uint64) {
 	t.Helper()
 	var limit unix.Rlimit
-	must(t, unix.Prlimit(s.PID(), unix.RLIMIT_NOFILE, nil, &limit))
+	harness.Must(t, unix.Prlimit(s.PID(), unix.RLIMIT_NOFILE, nil, &limit))
 	limit.Cur = n
-	must(t, unix.Prlimit(s.PID(), unix.RLIMIT_NOFILE, &limit, nil))
+	harness.Must(t, unix.Prlimit(s.PID(), unix.RLIMIT_NOFILE, &limit, nil))
 }
 
 // More clients connect than the server has descriptors. It refuses the last ones, and goes on creating files.
@@ -31,9 +31,9 @@ func TestClientsLeaveDescriptorsToTheStore(t *testing.T) {
 	for _, port := range []struct{ address, request string }{{s.Addr, ""}, {s.Monitor, "GET /healthz HTTP/1.1\r\nHost: h\r\n\r\n"}} {
 		for {
 			c, err := net.Dial("tcp", port.address)
-			must(t, err)
+			harness.Must(t, err)
 			defer c.Close()
-			must(t, c.SetDeadline(time.Now().Add(harness.Patience)))
+			harness.Must(t, c.SetDeadline(time.Now().Add(harness.Patience)))
 			_, _ = c.Write([]byte(port.request)) // a refusal shows in the read
 			if _, err = bufio.NewReader(c).ReadString('\n'); err != nil && strings.Contains(err.Error(), "timeout") {
 				t.Fatalf("connection %d is neither served nor refused", greeted)
@@ -48,8 +48,8 @@ func TestClientsLeaveDescriptorsToTheStore(t *testing.T) {
 	}
 	s.Await(`Client connections are refused, 1 so far: 192 of 256 file descriptors`)
 	s.Await(`Monitoring connections are refused`)
-	must(t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}, nil))
-	must(t, ask(nc, "s", []byte("stored"), nil))
+	harness.Must(t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}, nil))
+	harness.Must(t, ask(nc, "s", []byte("stored"), nil))
 }
 
 // While the process has no descriptor at all, the store waits. Afterwards it goes on without a restart.
@@ -61,7 +61,7 @@ func TestStoreWaitsForDescriptors(t *testing.T) {
 	go func() { created <- api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}, nil) }()
 	s.Await(`JetStream waits for a free file descriptor: .*too many open files`)
 	limitFiles(t, s, 256)
-	must(t, <-created)
-	must(t, ask(nc, "s", []byte("stored"), nil))
+	harness.Must(t, <-created)
+	harness.Must(t, ask(nc, "s", []byte("stored"), nil))
 	harness.Poll(t, "the server is healthy", func() bool { code, _ := healthz(t, s); return code == 200 })
 }

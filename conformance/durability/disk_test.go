@@ -51,10 +51,10 @@ const insufficientResources = 10023
 func liveness(t *testing.T, s *harness.Server, parameter string) string {
 	t.Helper()
 	r, err := http.Get("http://" + s.Monitor + "/healthz?" + parameter + "=true")
-	must(t, err)
+	harness.Must(t, err)
 	defer r.Body.Close()
 	var body struct{ Status string }
-	must(t, json.NewDecoder(r.Body).Decode(&body))
+	harness.Must(t, json.NewDecoder(r.Body).Decode(&body))
 	return body.Status
 }
 
@@ -67,17 +67,17 @@ func TestFullDisk(t *testing.T) {
 		t.Skipf("no file system can be mounted here, package jetstream tests the same without one: %v, %s", err, out)
 	}
 	config := filepath.Join(t.TempDir(), "server.conf")
-	must(t, os.WriteFile(config, fmt.Appendf(nil, "jetstream { store_dir: %q, max_file_store: 1GB }", dir), 0o600))
+	harness.Must(t, os.WriteFile(config, fmt.Appendf(nil, "jetstream { store_dir: %q, max_file_store: 1GB }", dir), 0o600))
 	s := harness.Run(t, harness.Peregrine, "unshare", "-rm", "sh", "-c", smallDisk, dir,
 		harness.Binary(t, harness.Peregrine), "-a", "127.0.0.1", "-p", "-1", "-m", "-1", "-c", config)
 	pid := next(t, s, 1)
 	nc := open(t, s)
-	must(t, api(nc, "STREAM.CREATE.BIG", object{"name": "BIG", "subjects": []string{"big"}}, nil))
-	must(t, api(nc, "STREAM.CREATE.WORK", object{"name": "WORK", "subjects": []string{"work"}, "retention": "workqueue"}, nil))
-	must(t, api(nc, "CONSUMER.CREATE.WORK.C", object{"stream_name": "WORK", "config": object{"durable_name": "C", "ack_policy": "explicit"}},
-		nil))
+	harness.Must(t, api(nc, "STREAM.CREATE.BIG", object{"name": "BIG", "subjects": []string{"big"}}, nil))
+	harness.Must(t, api(nc, "STREAM.CREATE.WORK", object{"name": "WORK", "subjects": []string{"work"}, "retention": "workqueue"}, nil))
+	harness.Must(t, api(nc, "CONSUMER.CREATE.WORK.C",
+		object{"stream_name": "WORK", "config": object{"durable_name": "C", "ack_policy": "explicit"}}, nil))
 	for i := range 100 {
-		must(t, ask(nc, "work", fmt.Append(nil, i), nil))
+		harness.Must(t, ask(nc, "work", fmt.Append(nil, i), nil))
 	}
 
 	big := make([]byte, 200_000)
@@ -100,7 +100,7 @@ func TestFullDisk(t *testing.T) {
 	// Something else takes the rest. The file system is seen through the process.
 	other := filepath.Join("/proc", strconv.Itoa(pid), "root", dir, "other")
 	f, err := os.Create(other)
-	must(t, err)
+	harness.Must(t, err)
 	defer f.Close()
 	for n := len(big); n > 0; {
 		if _, err := f.Write(big[:n]); err != nil {
@@ -120,25 +120,25 @@ func TestFullDisk(t *testing.T) {
 		}
 	}
 	work(50)
-	must(t, api(nc, "STREAM.MSG.DELETE.BIG", object{"seq": 7}, nil))
+	harness.Must(t, api(nc, "STREAM.MSG.DELETE.BIG", object{"seq": 7}, nil))
 	var info streamInfo
-	must(t, api(nc, "STREAM.INFO.BIG", nil, &info))
+	harness.Must(t, api(nc, "STREAM.INFO.BIG", nil, &info))
 	if info.State.Messages != stored-1 {
 		t.Fatalf("%d messages are there, %d were stored, one deleted", info.State.Messages, stored)
 	}
-	must(t, syscall.Kill(pid, syscall.SIGKILL))
+	harness.Must(t, syscall.Kill(pid, syscall.SIGKILL))
 	next(t, s, 2)
 	nc = open(t, s)
-	must(t, api(nc, "STREAM.INFO.BIG", nil, &info))
+	harness.Must(t, api(nc, "STREAM.INFO.BIG", nil, &info))
 	if info.State.Messages != stored-1 || info.State.Last != stored {
 		t.Fatalf("after a kill %+v, %d were stored, one deleted", info.State, stored)
 	}
-	must(t, api(nc, "STREAM.INFO.WORK", nil, &info))
+	harness.Must(t, api(nc, "STREAM.INFO.WORK", nil, &info))
 	if info.State.Messages != 50 {
 		t.Fatalf("after a kill %d of 50 messages are left", info.State.Messages)
 	}
 	work(50)
-	must(t, api(nc, "STREAM.PURGE.BIG", nil, nil))
+	harness.Must(t, api(nc, "STREAM.PURGE.BIG", nil, nil))
 	harness.Poll(t, "publishing goes on", func() bool {
 		err := ask(nc, "big", big, nil)
 		if err != nil && !refusedFor(err, insufficientResources) {
@@ -147,7 +147,7 @@ func TestFullDisk(t *testing.T) {
 		return err == nil
 	})
 	harness.Poll(t, "the server is healthy", func() bool { code, _ := healthz(t, s); return code == 200 })
-	must(t, api(nc, "STREAM.INFO.BIG", nil, &info))
+	harness.Must(t, api(nc, "STREAM.INFO.BIG", nil, &info))
 	if info.State.Messages == 0 || info.State.Last <= stored {
 		t.Errorf("at the end %+v", info.State)
 	}
@@ -159,17 +159,18 @@ func TestFailingDisk(t *testing.T) {
 	dir := t.TempDir()
 	s := start(t, dir)
 	nc := open(t, s)
-	must(t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}, nil))
-	must(t, api(nc, "CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": object{"durable_name": "C", "ack_policy": "explicit"}}, nil))
+	harness.Must(t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}, nil))
+	harness.Must(t, api(nc, "CONSUMER.CREATE.S.C",
+		object{"stream_name": "S", "config": object{"durable_name": "C", "ack_policy": "explicit"}}, nil))
 	for i := range 100 {
-		must(t, ask(nc, "s", fmt.Append(nil, i), nil))
+		harness.Must(t, ask(nc, "s", fmt.Append(nil, i), nil))
 	}
-	must(t, unix.Prlimit(s.PID(), unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: 1, Max: unix.RLIM_INFINITY}, nil))
+	harness.Must(t, unix.Prlimit(s.PID(), unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: 1, Max: unix.RLIM_INFINITY}, nil))
 	// Nothing can be said of the message that is the first to fail.
 	inbox := nats.NewInbox()
 	sub, err := nc.SubscribeSync(inbox)
-	must(t, err)
-	must(t, nc.PublishRequest("s", inbox, []byte("lost")))
+	harness.Must(t, err)
+	harness.Must(t, nc.PublishRequest("s", inbox, []byte("lost")))
 	harness.Poll(t, "healthz tells of the disk", func() bool {
 		code, text := healthz(t, s)
 		return code == 503 && strings.Contains(text, "JetStream stores nothing any more")
@@ -196,17 +197,17 @@ func TestFailingDisk(t *testing.T) {
 		t.Fatalf("read %d messages, %v", len(list), err)
 	}
 	confirmed, err := nc.SubscribeSync(nats.NewInbox())
-	must(t, err)
-	must(t, nc.PublishRequest(list[0].Reply, confirmed.Subject, []byte("+ACK")))
+	harness.Must(t, err)
+	harness.Must(t, nc.PublishRequest(list[0].Reply, confirmed.Subject, []byte("+ACK")))
 	var info streamInfo
-	must(t, api(nc, "STREAM.INFO.S", nil, &info)) // comes after the confirmation, if there is one
+	harness.Must(t, api(nc, "STREAM.INFO.S", nil, &info)) // comes after the confirmation, if there is one
 	if n, _, _ := confirmed.Pending(); n > 0 {
 		t.Error("an acknowledgement was confirmed and cannot be written")
 	}
 	s.Kill()
 
 	nc = open(t, start(t, dir))
-	must(t, api(nc, "STREAM.INFO.S", nil, &info))
+	harness.Must(t, api(nc, "STREAM.INFO.S", nil, &info))
 	if info.State.Messages < 100 || info.State.Messages > 101 {
 		t.Fatalf("100 messages were acknowledged, %d are there", info.State.Messages)
 	}

@@ -74,7 +74,8 @@ func TestFaultsInTurn(t *testing.T) {
 		w.goOn(time.Duration(50+random.IntN(200)) * time.Millisecond)
 		disk.bad.Store(&place)
 		nc := open(t, s)
-		must(t, nc.Publish(fmt.Sprintf("$JS.API.STREAM.CREATE.NEW%d", round), fmt.Appendf(nil, `{"name":"NEW%d"}`, round))) // syncs the catalog
+		// syncs the catalog
+		harness.Must(t, nc.Publish(fmt.Sprintf("$JS.API.STREAM.CREATE.NEW%d", round), fmt.Appendf(nil, `{"name":"NEW%d"}`, round)))
 		harness.Poll(t, "healthz tells of the disk", func() bool {
 			code, text := healthz(t, s)
 			return code == 503 && strings.Contains(text, "input/output error")

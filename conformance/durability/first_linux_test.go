@@ -43,14 +43,14 @@ func (u user) ends(s *harness.Server, status int, text string) {
 
 func (u user) storeOne(s *harness.Server) {
 	nc := open(u.t, s)
-	must(u.t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}, nil))
-	must(u.t, ask(nc, "s", []byte("hello"), nil))
+	harness.Must(u.t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}, nil))
+	harness.Must(u.t, ask(nc, "s", []byte("hello"), nil))
 }
 
 func (u user) expectOne(s *harness.Server) {
 	u.t.Helper()
 	var info streamInfo
-	must(u.t, api(open(u.t, s), "STREAM.INFO.S", nil, &info))
+	harness.Must(u.t, api(open(u.t, s), "STREAM.INFO.S", nil, &info))
 	if info.State.Messages != 1 {
 		u.t.Errorf("%+v after a restart, log:\n%s", info.State, s.Log.Tail(20))
 	}
@@ -66,10 +66,10 @@ func TestFirstStart(t *testing.T) {
 		s := u.start(variable + "=" + dir)
 		u.storeOne(s)
 		s.Kill()
-		must(t, os.RemoveAll(u.temporary))
+		harness.Must(t, os.RemoveAll(u.temporary))
 		u.expectOne(u.start(variable + "=" + dir))
 		_, err := os.Stat(filepath.Join(dir, below, "jetstream"))
-		must(t, err)
+		harness.Must(t, err)
 	}
 	u := newUser(t)
 	u.ends(u.launch("HOME="), 1, "no home directory: set store_dir")
@@ -83,7 +83,7 @@ func TestStreamsLeaveTheTemporaryDirectory(t *testing.T) {
 	u.ends(u.launch(), 1, "cannot move its data .* locked")
 	old.Kill()
 	u.expectOne(u.start())
-	must(t, os.RemoveAll(u.temporary))
+	harness.Must(t, os.RemoveAll(u.temporary))
 	u.expectOne(u.start())
 }
 
@@ -105,9 +105,9 @@ func TestStreamsOfNATSServerInTheTemporaryDirectory(t *testing.T) {
 	u.expectOne(u.start())
 
 	s = reference()
-	must(t, ask(open(t, s), "s", []byte("later"), nil))
+	harness.Must(t, ask(open(t, s), "s", []byte("later"), nil))
 	s.Stop()
 	u.ends(u.launch(), 1, "nats-server has changed its data")
-	must(t, os.RemoveAll(u.temporary))
+	harness.Must(t, os.RemoveAll(u.temporary))
 	u.expectOne(u.start())
 }

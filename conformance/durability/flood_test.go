@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"peregrine/conformance/harness"
 )
 
 // TestFloodBesideOthers has clients flood one stream while others use streams of their own in every
@@ -19,10 +21,10 @@ func TestFloodBesideOthers(t *testing.T) {
 	s := start(t, t.TempDir())
 	w := newWitness(t, s)
 	nc := open(t, s)
-	must(t, api(nc, "STREAM.CREATE.FLOOD", object{"name": "FLOOD", "subjects": []string{"flood.*"}}, nil))
-	must(t, api(nc, "STREAM.CREATE.QUIET",
+	harness.Must(t, api(nc, "STREAM.CREATE.FLOOD", object{"name": "FLOOD", "subjects": []string{"flood.*"}}, nil))
+	harness.Must(t, api(nc, "STREAM.CREATE.QUIET",
 		object{"name": "QUIET", "subjects": []string{"quiet"}, "retention": "workqueue", "allow_direct": true}, nil))
-	must(t, api(nc, "CONSUMER.CREATE.QUIET.C",
+	harness.Must(t, api(nc, "CONSUMER.CREATE.QUIET.C",
 		object{"stream_name": "QUIET", "config": object{"durable_name": "C", "ack_policy": "explicit"}}, nil))
 
 	stop := make(chan struct{})
@@ -61,7 +63,7 @@ func TestFloodBesideOthers(t *testing.T) {
 	quiet.Wait()
 	w.end(t)
 	var info streamInfo
-	must(t, api(nc, "STREAM.INFO.FLOOD", nil, &info))
+	harness.Must(t, api(nc, "STREAM.INFO.FLOOD", nil, &info))
 	if info.State.Messages != uint64(publishers*messages) || turns == 0 {
 		t.Errorf("%d messages of %d are stored, %d quiet turns", info.State.Messages, publishers*messages, turns)
 	}

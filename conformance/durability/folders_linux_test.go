@@ -12,7 +12,7 @@ import (
 // its parent after it was made; those above the data even before the first message is acknowledged.
 func TestNewFolders(t *testing.T) {
 	top, err := filepath.EvalSymlinks(t.TempDir())
-	must(t, err)
+	harness.Must(t, err)
 	store := filepath.Join(top, "a", "b", "c")
 	disk := newSyncs(t)
 	server := harness.Run(t, harness.Peregrine,
@@ -21,8 +21,8 @@ func TestNewFolders(t *testing.T) {
 	// it has tried the other way, which the launcher forbids
 	server.Await(`The commit log writes on a thread of its own: (io_setup|the file system)`)
 	nc := open(t, server)
-	must(t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}, nil))
-	must(t, ask(nc, "s", []byte("hello"), nil))
+	harness.Must(t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}, nil))
+	harness.Must(t, ask(nc, "s", []byte("hello"), nil))
 	logs, err := filepath.Glob(filepath.Join(store, "*", "log"))
 	if err != nil || len(logs) != 1 {
 		t.Fatalf("logs %v, %v", logs, err)
@@ -35,7 +35,7 @@ func TestNewFolders(t *testing.T) {
 	if code := server.Stop(); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
-	must(t, filepath.WalkDir(top, func(name string, e fs.DirEntry, err error) error {
+	harness.Must(t, filepath.WalkDir(top, func(name string, e fs.DirEntry, err error) error {
 		if _, ok := disk.kept.Load(name); err == nil && e.IsDir() && name != top && !ok {
 			t.Errorf("%s may vanish", name)
 		}

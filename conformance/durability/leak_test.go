@@ -35,15 +35,15 @@ func count(t *testing.T, s *harness.Server) (c counts) {
 	t.Helper()
 	for _, page := range []string{"/varz", "/jsz"} {
 		r, err := http.Get("http://" + s.Monitor + page)
-		must(t, err)
+		harness.Must(t, err)
 		text, err := io.ReadAll(r.Body)
 		r.Body.Close()
-		must(t, err)
-		must(t, json.Unmarshal(text, &c))
+		harness.Must(t, err)
+		harness.Must(t, json.Unmarshal(text, &c))
 	}
 	http.DefaultClient.CloseIdleConnections()
 	links, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", s.PID()))
-	must(t, err)
+	harness.Must(t, err)
 	for _, link := range links {
 		if to, err := os.Readlink(link); err == nil && !strings.Contains(to, "/jetstream/log/") {
 			c.Files++
@@ -74,9 +74,9 @@ func (c counts) same(before counts) bool {
 func leaking(t *testing.T, f func(t *testing.T, s *harness.Server)) {
 	s := start(t, t.TempDir())
 	nc := open(t, s) // the first stream makes files that stay
-	must(t, api(nc, "STREAM.CREATE.FIRST", object{"name": "FIRST", "subjects": []string{"first"}}, nil))
-	must(t, ask(nc, "first", nil, nil))
-	must(t, api(nc, "STREAM.DELETE.FIRST", nil, nil))
+	harness.Must(t, api(nc, "STREAM.CREATE.FIRST", object{"name": "FIRST", "subjects": []string{"first"}}, nil))
+	harness.Must(t, ask(nc, "first", nil, nil))
+	harness.Must(t, api(nc, "STREAM.DELETE.FIRST", nil, nil))
 	nc.Close()
 	harness.Poll(t, "the first client has gone", func() bool { c := count(t, s); return c.Connections == 0 && c.Storage == 0 })
 	before := count(t, s)
@@ -87,9 +87,9 @@ func leaking(t *testing.T, f func(t *testing.T, s *harness.Server)) {
 func fill(t *testing.T, nc *nats.Conn, n int, config object) {
 	t.Helper()
 	config["name"], config["subjects"] = "S", []string{"s.*"}
-	must(t, api(nc, "STREAM.CREATE.S", config, nil))
+	harness.Must(t, api(nc, "STREAM.CREATE.S", config, nil))
 	payload := []byte(strings.Repeat("x", 1000))
-	must(t, flood(nc, n, 500, func(i int) (string, []byte) { return fmt.Sprintf("s.%d", i%10), payload }, noError))
+	harness.Must(t, flood(nc, n, 500, func(i int) (string, []byte) { return fmt.Sprintf("s.%d", i%10), payload }, noError))
 }
 
 // TestNeverAcknowledges has consumers whose clients take messages and acknowledge none: they
@@ -98,13 +98,13 @@ func TestNeverAcknowledges(t *testing.T) {
 	leaking(t, func(t *testing.T, s *harness.Server) {
 		nc := open(t, s)
 		fill(t, nc, 2000, object{"retention": "workqueue"})
-		must(t, api(nc, "CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": object{
+		harness.Must(t, api(nc, "CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": object{
 			"durable_name": "C", "ack_policy": "explicit", "ack_wait": 50 * time.Millisecond, "max_deliver": 3, "max_ack_pending": 100,
 		}}, nil))
 		came := map[uint64]int{}
 		for total := 0; total < 6000; {
 			list, err := pull(nc, "S", "C", 100, time.Second)
-			must(t, err)
+			harness.Must(t, err)
 			for _, m := range list {
 				if came[m.seq]++; came[m.seq] > 3 || int(m.deliveries) != came[m.seq] {
 					t.Fatalf("message %d came %d times and says %d", m.seq, came[m.seq], m.deliveries)
@@ -112,12 +112,12 @@ func TestNeverAcknowledges(t *testing.T) {
 			}
 			total += len(list)
 			var info consumerInfo
-			must(t, api(nc, "CONSUMER.INFO.S.C", nil, &info))
+			harness.Must(t, api(nc, "CONSUMER.INFO.S.C", nil, &info))
 			if info.AckPending > 100 {
 				t.Fatalf("%d messages are pending", info.AckPending)
 			}
 		}
-		must(t, api(nc, "STREAM.DELETE.S", nil, nil))
+		harness.Must(t, api(nc, "STREAM.DELETE.S", nil, nil))
 		nc.Close()
 	})
 }
@@ -128,7 +128,7 @@ func TestGoneInMidBatch(t *testing.T) {
 	leaking(t, func(t *testing.T, s *harness.Server) {
 		nc := open(t, s)
 		fill(t, nc, 3000, object{"retention": "workqueue"})
-		must(t, api(nc, "CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": object{
+		harness.Must(t, api(nc, "CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": object{
 			"durable_name": "C", "ack_policy": "explicit", "ack_wait": 300 * time.Millisecond, "max_ack_pending": -1,
 		}}, nil))
 		var group sync.WaitGroup
@@ -156,7 +156,7 @@ func TestGoneInMidBatch(t *testing.T) {
 		got := map[uint64]bool{}
 		for len(got) < 3000 {
 			list, err := pull(nc, "S", "C", 500, time.Second)
-			must(t, err)
+			harness.Must(t, err)
 			for _, m := range list {
 				if _, err := nc.Request(m.Reply, []byte("+ACK"), harness.Patience); err != nil {
 					t.Fatal(err)
@@ -166,10 +166,10 @@ func TestGoneInMidBatch(t *testing.T) {
 		}
 		harness.Poll(t, "nothing waits or is pending", func() bool {
 			var info consumerInfo
-			must(t, api(nc, "CONSUMER.INFO.S.C", nil, &info))
+			harness.Must(t, api(nc, "CONSUMER.INFO.S.C", nil, &info))
 			return info.AckPending == 0 && info.Pending == 0 && info.Waiting == 0
 		})
-		must(t, api(nc, "STREAM.DELETE.S", nil, nil))
+		harness.Must(t, api(nc, "STREAM.DELETE.S", nil, nil))
 		nc.Close()
 	})
 }
@@ -209,7 +209,7 @@ func TestDeletedWhileRead(t *testing.T) {
 			}
 			for k := range 3 {
 				name := fmt.Sprintf("C%d", k)
-				must(t, api(nc, "CONSUMER.CREATE.S."+name,
+				harness.Must(t, api(nc, "CONSUMER.CREATE.S."+name,
 					object{"stream_name": "S", "config": object{"durable_name": name, "ack_policy": "explicit"}}, nil))
 				client(func(nc *nats.Conn) error { _, err := pull(nc, "S", name, 100, 50*time.Millisecond); return err })
 			}
@@ -232,7 +232,7 @@ func TestDeletedWhileRead(t *testing.T) {
 				_, err = sub.NextMsg(time.Second)
 				return err
 			})
-			must(t, api(nc, "STREAM.DELETE.S", nil, nil))
+			harness.Must(t, api(nc, "STREAM.DELETE.S", nil, nil))
 			close(stop)
 			group.Wait()
 			if err := api(nc, "STREAM.INFO.S", nil, nil); !refusedFor(err, 10059) {
@@ -248,10 +248,10 @@ func heap(t *testing.T, s *harness.Server) (bytes int) {
 	t.Helper()
 	port := s.Await(`profiling port: (\d+)$`)[1]
 	r, err := http.Get("http://127.0.0.1:" + port + "/debug/pprof/heap?gc=1&debug=1")
-	must(t, err)
+	harness.Must(t, err)
 	defer r.Body.Close()
 	text, err := io.ReadAll(r.Body)
-	must(t, err)
+	harness.Must(t, err)
 	_, after, _ := strings.Cut(string(text), "# HeapAlloc = ")
 	if _, err := fmt.Sscan(after, &bytes); err != nil {
 		t.Fatalf("no heap size: %v", err)
@@ -286,7 +286,7 @@ func TestCyclesTakeNoMemory(t *testing.T) {
 			func(i int) (string, string) { return fmt.Sprintf("$JS.API.STREAM.DELETE.M%d", i), "" },
 			func(i int) (string, string) { return fmt.Sprintf("$JS.API.STREAM.DELETE.S%d", i), "" },
 		} {
-			must(t, flood(nc, assets, assets, func(i int) (string, []byte) {
+			harness.Must(t, flood(nc, assets, assets, func(i int) (string, []byte) {
 				subject, body := request(i)
 				return subject, []byte(body)
 			}, noError))

@@ -48,7 +48,7 @@ func TestDirectoryMovesBetweenPlatforms(t *testing.T) {
 func jetStreamOf(t *testing.T, s *harness.Server) jetstream.JetStream {
 	t.Helper()
 	js, err := jetstream.New(open(t, s), jetstream.WithDefaultTimeout(patience))
-	must(t, err)
+	harness.Must(t, err)
 	return js
 }
 
@@ -61,30 +61,30 @@ func TestLargeSequences(t *testing.T) {
 	for _, first := range firsts {
 		name := fmt.Sprint("S", first)
 		stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, FirstSeq: first, AllowMsgCounter: true})
-		must(t, err)
+		harness.Must(t, err)
 		for range 10 {
 			m := &nats.Msg{Subject: name, Header: nats.Header{"Nats-Incr": {fmt.Sprint("+", first)}}}
 			_, err := js.PublishMsg(ctx, m)
-			must(t, err)
+			harness.Must(t, err)
 		}
-		must(t, stream.DeleteMsg(ctx, first+6))
+		harness.Must(t, stream.DeleteMsg(ctx, first+6))
 		_, err = stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"})
-		must(t, err)
+		harness.Must(t, err)
 	}
 	s.Kill()
 	js = jetStreamOf(t, start(t, dir))
 	for _, first := range firsts {
 		c, err := js.Consumer(ctx, fmt.Sprint("S", first), "C")
-		must(t, err)
+		harness.Must(t, err)
 		for _, i := range []uint64{0, 1, 2, 3, 4, 5, 7, 8, 9} {
 			m, err := c.Next(jetstream.FetchMaxWait(patience))
-			must(t, err)
+			harness.Must(t, err)
 			meta, err := m.Metadata()
-			must(t, err)
+			harness.Must(t, err)
 			if want := fmt.Sprintf(`{"val":"%d"}`, (i+1)*first); meta.Sequence.Stream != first+i || string(m.Data()) != want {
 				t.Errorf("message %d is %s; want %d with %s", meta.Sequence.Stream, m.Data(), first+i, want)
 			}
-			must(t, m.DoubleAck(ctx))
+			harness.Must(t, m.DoubleAck(ctx))
 		}
 		if info, err := c.Info(ctx); err != nil || info.AckFloor.Stream != first+9 {
 			t.Errorf("from %d on: %+v, %v", first, info, err)
@@ -100,10 +100,10 @@ func TestStreamAbove4GiB(t *testing.T) {
 	s := start(t, dir)
 	js := jetStreamOf(t, s)
 	_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", MaxBytes: 5 << 30})
-	must(t, err)
+	harness.Must(t, err)
 	for seq := uint64(1); seq <= count; seq++ {
 		if seq%32 != 0 && seq != count {
-			must(t, js.Conn().Publish("S", payload(seq)))
+			harness.Must(t, js.Conn().Publish("S", payload(seq)))
 		} else if ack, err := js.Publish(ctx, "S", payload(seq)); err != nil || ack.Sequence != seq {
 			t.Fatalf("message %d: %+v, %v", seq, ack, err)
 		}
@@ -111,7 +111,7 @@ func TestStreamAbove4GiB(t *testing.T) {
 	s.Kill()
 	s = start(t, dir)
 	stream, err := jetStreamOf(t, s).Stream(ctx, "S")
-	must(t, err)
+	harness.Must(t, err)
 	if state := stream.CachedInfo().State; state.Msgs != count || state.Bytes < count*size {
 		t.Fatalf("%+v", state)
 	}
@@ -120,7 +120,7 @@ func TestStreamAbove4GiB(t *testing.T) {
 			t.Fatalf("message %d differs, or %v", seq, err)
 		}
 	}
-	must(t, stream.Purge(ctx))
+	harness.Must(t, stream.Purge(ctx))
 	if code := s.Stop(); code != 0 || s.Log.Count(`\[(ERR|FTL)\]`) > 0 {
 		t.Errorf("exit code %d\n%s", code, s.Log.Tail(20))
 	}

@@ -19,7 +19,7 @@ func removeAll(patterns ...string) func(*testing.T, string) {
 				t.Fatalf("nothing is %s: %v", pattern, err)
 			}
 			for _, name := range names {
-				must(t, os.RemoveAll(name))
+				harness.Must(t, os.RemoveAll(name))
 			}
 		}
 	}
@@ -29,7 +29,7 @@ func removeAll(patterns ...string) func(*testing.T, string) {
 // without a request. It writes the files again, or refuses messages and is unhealthy. After a
 // kill or a stop, the next server starts, and has every message whose file is left.
 func TestFilesAreRemoved(t *testing.T) {
-	move := func(t *testing.T, dir string) { must(t, os.Rename(dir, dir+".moved")) }
+	move := func(t *testing.T, dir string) { harness.Must(t, os.Rename(dir, dir+".moved")) }
 	const stream = "streams/*/"
 	cases := []struct {
 		name   string
@@ -40,7 +40,7 @@ func TestFilesAreRemoved(t *testing.T) {
 		{"folder", removeAll("."), nil, -1},
 		{"content", removeAll("*"), nil, -1},
 		{"moved", move, nil, -1},
-		{"replaced", func(t *testing.T, dir string) { move(t, dir); must(t, os.Mkdir(dir, 0o700)) }, nil, -1},
+		{"replaced", func(t *testing.T, dir string) { move(t, dir); harness.Must(t, os.Mkdir(dir, 0o700)) }, nil, -1},
 		{"log", removeAll("log"), nil, 2},
 		{"segments", removeAll("log/seg-*"), nil, 2},
 		{"log and catalog", removeAll("log", "catalog.?"), nil, 2},
@@ -56,15 +56,16 @@ func TestFilesAreRemoved(t *testing.T) {
 		dir := filepath.Join(top, "jetstream")
 		s := start(t, top)
 		nc := open(t, s)
-		must(t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}, nil))
-		must(t, api(nc, "CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": object{"durable_name": "C", "ack_policy": "explicit"}}, nil))
-		must(t, ask(nc, "s", []byte("in a block"), nil))
+		harness.Must(t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}, nil))
+		harness.Must(t, api(nc, "CONSUMER.CREATE.S.C",
+			object{"stream_name": "S", "config": object{"durable_name": "C", "ack_policy": "explicit"}}, nil))
+		harness.Must(t, ask(nc, "s", []byte("in a block"), nil))
 		_, err := pull(nc, "S", "C", 1, 0)
-		must(t, err)
+		harness.Must(t, err)
 		s.Stop()
 		s = start(t, top)
 		nc = open(t, s)
-		must(t, ask(nc, "s", []byte("in the log"), nil))
+		harness.Must(t, ask(nc, "s", []byte("in the log"), nil))
 		c.harm(t, dir)
 		there := func(pattern string) {
 			harness.Poll(t, c.name+": "+pattern+" is written again", func() bool {

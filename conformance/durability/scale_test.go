@@ -76,7 +76,7 @@ type witness struct {
 
 func newWitness(t *testing.T, s *harness.Server) *witness {
 	w := &witness{nc: open(t, s), stop: make(chan struct{})}
-	must(t, api(w.nc, "STREAM.CREATE.WITNESS", object{"name": "WITNESS", "subjects": []string{"witness"}, "max_msgs": 100}, nil))
+	harness.Must(t, api(w.nc, "STREAM.CREATE.WITNESS", object{"name": "WITNESS", "subjects": []string{"witness"}, "max_msgs": 100}, nil))
 	w.done.Go(func() {
 		for w.err == nil {
 			select {
@@ -108,7 +108,7 @@ func TestManyAssets(t *testing.T) {
 	streams, consumers := scaled(1000), scaled(10_000)
 	dir := t.TempDir()
 	config := filepath.Join(t.TempDir(), "server.conf")
-	must(t, os.WriteFile(config, fmt.Appendf(nil, "jetstream { store_dir: %q, limits { default_max_consumers: -1 } }", dir), 0o600))
+	harness.Must(t, os.WriteFile(config, fmt.Appendf(nil, "jetstream { store_dir: %q, limits { default_max_consumers: -1 } }", dir), 0o600))
 	s := harness.Start(t, harness.Peregrine, "-c", config)
 	w := newWitness(t, s)
 	nc := open(t, s)
@@ -117,17 +117,17 @@ func TestManyAssets(t *testing.T) {
 		t.Logf("%s: %v, %d MiB", what, time.Since(begun).Round(time.Millisecond), s.RSS()>>20)
 		begun = time.Now()
 	}
-	must(t, flood(nc, streams, 500, func(i int) (string, []byte) {
+	harness.Must(t, flood(nc, streams, 500, func(i int) (string, []byte) {
 		return fmt.Sprintf("$JS.API.STREAM.CREATE.S%d", i), fmt.Appendf(nil, `{"name":"S%d","subjects":["s.%d.*"]}`, i, i)
 	}, noError))
 	step(fmt.Sprintf("%d streams", streams))
-	must(t, flood(nc, consumers, 500, func(i int) (string, []byte) {
+	harness.Must(t, flood(nc, consumers, 500, func(i int) (string, []byte) {
 		return fmt.Sprintf("$JS.API.CONSUMER.CREATE.S0.C%d.s.0.%d", i, i),
 			fmt.Appendf(nil, `{"stream_name":"S0","config":{"durable_name":"C%d","ack_policy":"explicit","filter_subject":"s.0.%d"}}`, i, i)
 	}, noError))
 	step(fmt.Sprintf("%d consumers", consumers))
-	must(t, flood(nc, streams, 500, func(i int) (string, []byte) { return fmt.Sprintf("s.%d.%d", i, i), []byte("hello") }, noError))
-	must(t, flood(nc, consumers, 500, func(i int) (string, []byte) { return fmt.Sprintf("s.0.%d", i), []byte("hello") }, noError))
+	harness.Must(t, flood(nc, streams, 500, func(i int) (string, []byte) { return fmt.Sprintf("s.%d.%d", i, i), []byte("hello") }, noError))
+	harness.Must(t, flood(nc, consumers, 500, func(i int) (string, []byte) { return fmt.Sprintf("s.0.%d", i), []byte("hello") }, noError))
 	step("a message for each")
 	w.end(t)
 	s.Kill()
@@ -137,18 +137,18 @@ func TestManyAssets(t *testing.T) {
 	step("start after a kill")
 	nc = open(t, s)
 	var info streamInfo
-	must(t, api(nc, "STREAM.INFO.S0", nil, &info))
+	harness.Must(t, api(nc, "STREAM.INFO.S0", nil, &info))
 	if info.State.Consumers != consumers || info.State.Messages != uint64(consumers)+1 {
 		t.Errorf("after a kill %+v", info.State)
 	}
-	must(t, flood(nc, consumers, 500, func(i int) (string, []byte) {
+	harness.Must(t, flood(nc, consumers, 500, func(i int) (string, []byte) {
 		return fmt.Sprintf("$JS.API.CONSUMER.MSG.NEXT.S0.C%d", i), []byte(`{"batch":1,"no_wait":true}`)
 	}, noError))
 	step("a message from each consumer")
 	names := map[string]bool{}
 	for len(names) < consumers {
 		var page struct{ Consumers []string }
-		must(t, api(nc, "CONSUMER.NAMES.S0", object{"offset": len(names)}, &page))
+		harness.Must(t, api(nc, "CONSUMER.NAMES.S0", object{"offset": len(names)}, &page))
 		if len(page.Consumers) == 0 {
 			t.Fatalf("%d names of %d consumers", len(names), consumers)
 		}
@@ -158,15 +158,15 @@ func TestManyAssets(t *testing.T) {
 	}
 	step("all names")
 	var all struct{ Streams int }
-	must(t, api(nc, "INFO", nil, &all))
+	harness.Must(t, api(nc, "INFO", nil, &all))
 	if all.Streams != streams+1 {
 		t.Errorf("%d streams are there", all.Streams)
 	}
 	w = newWitness(t, s)
-	must(t, flood(nc, consumers/2, 500, func(i int) (string, []byte) { return fmt.Sprintf("$JS.API.CONSUMER.DELETE.S0.C%d", i), nil },
+	harness.Must(t, flood(nc, consumers/2, 500, func(i int) (string, []byte) { return fmt.Sprintf("$JS.API.CONSUMER.DELETE.S0.C%d", i), nil },
 		noError))
 	step("half of the consumers deleted")
-	must(t, flood(nc, streams, 500, func(i int) (string, []byte) { return fmt.Sprintf("$JS.API.STREAM.DELETE.S%d", i), nil }, noError))
+	harness.Must(t, flood(nc, streams, 500, func(i int) (string, []byte) { return fmt.Sprintf("$JS.API.STREAM.DELETE.S%d", i), nil }, noError))
 	step("all streams deleted")
 	w.end(t)
 }
@@ -177,7 +177,7 @@ func TestTooMuch(t *testing.T) {
 	s := start(t, t.TempDir())
 	w := newWitness(t, s)
 	nc := open(t, s)
-	must(t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s.>"}}, nil))
+	harness.Must(t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s.>"}}, nil))
 	const limit = 1 << 20
 	fill := func(head, unit, tail string) []byte {
 		return []byte(head + strings.Repeat(unit, (limit-len(head)-len(tail))/len(unit)) + tail)
@@ -267,9 +267,9 @@ func TestLongestNames(t *testing.T) {
 	s := start(t, t.TempDir())
 	nc := open(t, s)
 	name, subject := strings.Repeat("n", 255), strings.Repeat("s.", 1000)+"s"
-	must(t, api(nc, "STREAM.CREATE."+name, object{"name": name, "subjects": []string{subject}}, nil))
-	must(t, ask(nc, subject, []byte("far"), nil))
-	must(t, api(nc, "CONSUMER.CREATE."+name+"."+name,
+	harness.Must(t, api(nc, "STREAM.CREATE."+name, object{"name": name, "subjects": []string{subject}}, nil))
+	harness.Must(t, ask(nc, subject, []byte("far"), nil))
+	harness.Must(t, api(nc, "CONSUMER.CREATE."+name+"."+name,
 		object{"stream_name": name, "config": object{"durable_name": name, "ack_policy": "explicit", "filter_subject": subject}}, nil))
 	list, err := pull(nc, name, name, 1, 0)
 	if err != nil || len(list) != 1 || string(list[0].Data) != "far" {

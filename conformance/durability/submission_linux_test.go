@@ -32,7 +32,7 @@ func needAsyncWrites(t *testing.T) {
 func TestClientsAreServedWhileASubmissionBlocks(t *testing.T) {
 	needAsyncWrites(t)
 	allowed, err := cpus.Allowed()
-	must(t, err)
+	harness.Must(t, err)
 	first := strconv.Itoa(allowed[0])
 	last := strconv.Itoa(allowed[len(allowed)-1])
 	layouts := map[string][]string{
@@ -59,7 +59,7 @@ func needRing(t *testing.T) {
 	if err != nil {
 		t.Skipf("this machine refuses the engine: %v", err)
 	}
-	must(t, e.Close())
+	harness.Must(t, e.Close())
 }
 
 func serveWhileASubmissionBlocks(t *testing.T, flags []string) {
@@ -71,7 +71,7 @@ func serveWhileASubmissionBlocks(t *testing.T, flags []string) {
 		t.Fatalf("the server does not write asynchronously:\n%s", s.Log.Tail(20))
 	}
 	nc := open(t, s)
-	must(t, api(nc, "STREAM.CREATE.S", object{"name": "S"}, nil))
+	harness.Must(t, api(nc, "STREAM.CREATE.S", object{"name": "S"}, nil))
 
 	blocked, thawed, acknowledged := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	thaw, block := sync.OnceFunc(func() { close(thawed) }), sync.OnceFunc(func() { close(blocked); <-thawed })
@@ -85,7 +85,7 @@ func serveWhileASubmissionBlocks(t *testing.T, flags []string) {
 		go func() { acknowledged <- ask(nc, "S", []byte("a"), nil) }()
 		select {
 		case err := <-acknowledged:
-			must(t, err)
+			harness.Must(t, err)
 		case <-blocked:
 			waits = true
 		}
@@ -93,20 +93,20 @@ func serveWhileASubmissionBlocks(t *testing.T, flags []string) {
 
 	other := open(t, s)
 	inbox, err := other.SubscribeSync("inbox")
-	must(t, err)
-	must(t, other.PublishRequest("S", "inbox", nil))
+	harness.Must(t, err)
+	harness.Must(t, other.PublishRequest("S", "inbox", nil))
 	for range 100 {
-		must(t, other.Publish("inbox", []byte("core")))
+		harness.Must(t, other.Publish("inbox", []byte("core")))
 		m, err := inbox.NextMsg(harness.Patience)
-		must(t, err)
+		harness.Must(t, err)
 		if string(m.Data) != "core" {
 			t.Fatalf("an answer before the write: %s", m.Data)
 		}
 	}
 	thaw()
-	must(t, <-acknowledged)
+	harness.Must(t, <-acknowledged)
 	_, err = inbox.NextMsg(harness.Patience)
-	must(t, err)
+	harness.Must(t, err)
 	if status := s.Stop(); status != 0 {
 		t.Errorf("exit status %d", status)
 	}

@@ -15,6 +15,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"peregrine/conformance/harness"
 )
 
 // launcherSocket is set in the environment of a launcher. This is the test program itself: it
@@ -94,7 +96,7 @@ func (s *syncs) keep(folder string) {
 func newSyncs(t *testing.T) *syncs {
 	s := &syncs{socket: filepath.Join(t.TempDir(), "launcher")}
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: s.socket, Net: "unix"})
-	must(t, err)
+	harness.Must(t, err)
 	t.Cleanup(func() { l.Close() })
 	go func() {
 		for {
@@ -111,7 +113,7 @@ func newSyncs(t *testing.T) *syncs {
 // launcher is the beginning of a command line.
 func (s *syncs) launcher(t *testing.T) []string {
 	program, err := os.Executable()
-	must(t, err)
+	harness.Must(t, err)
 	return []string{"env", launcherSocket + "=" + s.socket, program}
 }
 

@@ -19,18 +19,11 @@ import (
 	"peregrine/conformance/harness"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func embed(t *testing.T, o peregrine.Options) *peregrine.Server {
 	t.Helper()
 	o.Host, o.Port = "127.0.0.1", -1
 	s, err := peregrine.Start(o)
-	must(t, err)
+	harness.Must(t, err)
 	t.Cleanup(s.Shutdown)
 	return s
 }
@@ -75,10 +68,10 @@ func TestImport(t *testing.T) {
 		t.Helper()
 		defer nc.Close()
 		js, err := nc.JetStream(nats.MaxWait(harness.Patience))
-		must(t, err)
+		harness.Must(t, err)
 		if want == 1 {
 			_, err = js.AddStream(&nats.StreamConfig{Name: "S"})
-			must(t, err)
+			harness.Must(t, err)
 		}
 		if ack, err := js.Publish("S", fmt.Append(nil, "payload ", want)); err != nil || ack.Sequence != want {
 			t.Fatalf("%+v, %v; want sequence %d", ack, err, want)
@@ -87,13 +80,13 @@ func TestImport(t *testing.T) {
 	publish(harness.Connect(t, old), 1)
 	publish(harness.Connect(t, old), 2)
 	old.Stop()
-	must(t, os.CopyFS(damaged, os.DirFS(dir)))
+	harness.Must(t, os.CopyFS(damaged, os.DirFS(dir)))
 
 	expectRefusal(t, peregrine.Options{StoreDir: dir}, "Options.Import")
 	for seq := uint64(3); seq <= 4; seq++ { // the second start does not import again
 		s := embed(t, peregrine.Options{StoreDir: dir, Import: true})
 		nc, err := nats.Connect("", nats.InProcessServer(s))
-		must(t, err)
+		harness.Must(t, err)
 		publish(nc, seq)
 		s.Shutdown()
 	}
@@ -101,8 +94,8 @@ func TestImport(t *testing.T) {
 
 	block := filepath.Join(damaged, "jetstream/$G/streams/S/msgs/1.blk")
 	content, err := os.ReadFile(block)
-	must(t, err)
-	must(t, os.WriteFile(block, bytes.Replace(content, []byte("payload 1"), []byte("damaged 1"), 1), 0o600))
+	harness.Must(t, err)
+	harness.Must(t, os.WriteFile(block, bytes.Replace(content, []byte("payload 1"), []byte("damaged 1"), 1), 0o600))
 	expectRefusal(t, peregrine.Options{StoreDir: damaged, Import: true}, "ImportAcceptLoss")
 	expectPage(t, embed(t, peregrine.Options{StoreDir: damaged, Import: true, ImportAcceptLoss: true}), "/jsz", 200, `"messages": 1,`)
 }
@@ -124,10 +117,10 @@ func TestFieldsOverrideTheFileAndTheFileOverridesDefaults(t *testing.T) {
 		expectLogin(t, s, false, nats.Token("file"))
 	}
 	check("7")
-	must(t, os.WriteFile(file, []byte(text+"8"), 0o600))
-	must(t, s.Reload())
+	harness.Must(t, os.WriteFile(file, []byte(text+"8"), 0o600))
+	harness.Must(t, s.Reload())
 	check("8")
-	must(t, os.WriteFile(file, []byte(text+"9\nmax_pending: 1MB"), 0o600))
+	harness.Must(t, os.WriteFile(file, []byte(text+"9\nmax_pending: 1MB"), 0o600))
 	if s.Reload() == nil {
 		t.Error("max_pending was reloaded")
 	}
@@ -154,7 +147,7 @@ func TestTLSAndAuthenticatorSurviveAReload(t *testing.T) {
 	t.Parallel()
 	cert, key := harness.Certificate(t)
 	pair, err := tls.LoadX509KeyPair(cert, key)
-	must(t, err)
+	harness.Must(t, err)
 	secure := &tls.Config{
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &pair, nil },
 		ClientAuth:     tls.RequireAnyClientCert,
@@ -166,7 +159,7 @@ func TestTLSAndAuthenticatorSurviveAReload(t *testing.T) {
 			expectLogin(t, s, false, nats.RootCAs(cert), nats.ClientCert(cert, key))
 			expectLogin(t, s, false, nats.RootCAs(cert), nats.Token("t"))
 			expectPage(t, s, "/varz", 200, `"tls_required": true`)
-			must(t, s.Reload())
+			harness.Must(t, s.Reload())
 		}
 	}
 	expectRefusal(t, peregrine.Options{TLS: new(tls.Config)}, "no certificate")
@@ -190,7 +183,7 @@ func TestHealthLogAndEnd(t *testing.T) {
 	}
 	s.LameDuck()
 	<-s.Done()
-	must(t, s.Err())
+	harness.Must(t, s.Err())
 	expectPage(t, s, "/healthz", 503, "ended")
 	for _, want := range []string{`level=INFO msg="Server is ready"`, "level=DEBUG", "level=ERROR", "lame duck"} {
 		if !strings.Contains(log.String(), want) {
@@ -205,7 +198,7 @@ func TestChosenPorts(t *testing.T) {
 		http: "127.0.0.1:-1", system_account: S, accounts { S {} }, websocket { ANY, no_tls: true }, gateway { ANY, name: C }
 		leafnodes { ANY }, peregrine { http_api { ANY, no_tls: true } }`, "ANY", `host: "127.0.0.1", port: -1`)}
 	first := embed(t, o)
-	must(t, first.Reload())
+	harness.Must(t, first.Reload())
 	p := first.Ports()
 	broker := embed(t, peregrine.Options{ServerName: "m", StoreDir: t.TempDir(), Config: `mqtt { host: "127.0.0.1", port: -1 }`})
 	seen := map[int]bool{0: true}
@@ -215,7 +208,7 @@ func TestChosenPorts(t *testing.T) {
 		}
 		seen[port] = true
 		conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
-		must(t, err)
+		harness.Must(t, err)
 		conn.Close()
 	}
 	o.ServerName = "b"
@@ -233,7 +226,7 @@ func TestDefaultsAloneListenOnLoopback(t *testing.T) {
 	for _, key := range []string{"port: ", "listen: 127.0.0.1:"} {
 		port := harness.FreePort(t)
 		s, err := peregrine.Start(peregrine.Options{Defaults: fmt.Sprint(key, port)})
-		must(t, err)
+		harness.Must(t, err)
 		t.Cleanup(s.Shutdown)
 		expectPage(t, s, "/varz", 200, `"host": "127.0.0.1"`, fmt.Sprint(`"port": `, port))
 	}

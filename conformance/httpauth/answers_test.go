@@ -20,12 +20,13 @@ func TestHalfClosedClientGetsTheTrueStatus(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore+oneUser)
 	nc := s.connect(nats.UserInfo("u", "hush-hush"))
-	must(must(jetStream(nc).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"})).PutString(t.Context(), "k", "value"))
+	harness.Value(harness.Value(jetStream(nc).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"})).
+		PutString(t.Context(), "k", "value"))
 	subscribe(t, nc, "silent")
 	ask := func(request, header, body string) (string, error) {
 		c := s.raw("%s HTTP/1.1\r\nHost: h\r\n%s\r\n\r\n%s", request, header, body)
 		defer c.Close()
-		check(t, c.(*net.TCPConn).CloseWrite())
+		harness.Must(t, c.(*net.TCPConn).CloseWrite())
 		response, err := http.ReadResponse(bufio.NewReader(c), nil)
 		if err != nil {
 			return "", err
@@ -72,10 +73,11 @@ func TestErrorsInAnswersHaveAStatus(t *testing.T) {
 	nc := s.connect()
 	js, config := jetStream(nc), streamS
 	config.AllowDirect = true
-	must(must(js.CreateStream(t.Context(), config)).CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "c", FilterSubject: "s.0"}))
+	harness.Value(harness.Value(js.CreateStream(t.Context(), config)).
+		CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "c", FilterSubject: "s.0"}))
 	failed := nats.Header{"Nats-Service-Error": {"no such order"}, "Nats-Service-Error-Code": {"404"}}
-	must(js.PublishMsg(t.Context(), &nats.Msg{Subject: "s.1", Header: failed, Data: []byte(`{"error":{"code":400,"err_code":1}}`)}))
-	must(nc.Subscribe("service", func(m *nats.Msg) { _ = m.RespondMsg(&nats.Msg{Header: failed, Data: []byte("why")}) }))
+	harness.Value(js.PublishMsg(t.Context(), &nats.Msg{Subject: "s.1", Header: failed, Data: []byte(`{"error":{"code":400,"err_code":1}}`)}))
+	harness.Value(nc.Subscribe("service", func(m *nats.Msg) { _ = m.RespondMsg(&nats.Msg{Header: failed, Data: []byte("why")}) }))
 	harness.Flush(t, nc)
 
 	const pull = "$JS.API.CONSUMER.MSG.NEXT.S.c"
@@ -101,7 +103,7 @@ func TestHeadConditionsAndRanges(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
 	js := jetStream(s.connect())
-	must(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
+	harness.Value(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
 	const key = " /v1/kv/b/k"
 	s.want(204, "PUT"+key, "value")
 
@@ -112,11 +114,11 @@ func TestHeadConditionsAndRanges(t *testing.T) {
 		"/v1/kvm/buckets/b/keys": 200, "/v1/kvm/buckets/b/watch": 200, "/v1/kv/b/none": 404, "/v1/streams/none/messages": 404,
 	} {
 		c := s.raw("HEAD %s HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n", path)
-		head, body, _ := strings.Cut(string(must(io.ReadAll(c))), "\r\n\r\n")
+		head, body, _ := strings.Cut(string(harness.Value(io.ReadAll(c))), "\r\n\r\n")
 		contains(t, head, fmt.Sprint("HTTP/1.1 ", status))
 		same(t, "the body for "+path, body, "")
 	}
-	same(t, "consumers", must(js.Stream(t.Context(), "KV_b")).CachedInfo().State.Consumers, 0)
+	same(t, "consumers", harness.Value(js.Stream(t.Context(), "KV_b")).CachedInfo().State.Consumers, 0)
 	same(t, "methods", s.want(405, "POST"+key, "").Header.Get("Allow"), "GET, HEAD, PUT, DELETE")
 
 	s.want(200, "GET"+key, "", `If-Match: "7", "1"`)

@@ -23,7 +23,7 @@ import (
 
 // balance passes connections on to the address in target, as a load balancer does. It returns its own address.
 func balance(t *testing.T, target *atomic.Value) string {
-	ln := must(net.Listen("tcp", "127.0.0.1:0"))
+	ln := harness.Value(net.Listen("tcp", "127.0.0.1:0"))
 	t.Cleanup(func() { ln.Close() })
 	pass := func(to, from net.Conn) {
 		_, _ = io.Copy(to, from)
@@ -64,10 +64,10 @@ func TestPageMissesAndRepeatsNothingWhileServersDie(t *testing.T) {
 	c := harness.StartCluster(t, harness.ClusterOptions{Size: 3, Config: fmt.Sprintf(`authorization { token: secret, timeout: 50 }
 		websocket { listen: "127.0.0.1:-1", no_tls: true, token_cookie: t }
 		peregrine { no_leader_balancing: true, http_api { listen: "127.0.0.1:-1", no_tls: true, allowed_origins: [%q] } }`, pages.URL)})
-	nc := must(nats.Connect(c.URL(c.All()...), nats.Token("secret"), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond),
+	nc := harness.Value(nats.Connect(c.URL(c.All()...), nats.Token("secret"), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond),
 		nats.Timeout(harness.Patience)))
 	t.Cleanup(nc.Close)
-	js, config := must(jetstream.New(nc)), streamS
+	js, config := harness.Value(jetstream.New(nc)), streamS
 	config.Replicas = 3
 	harness.Poll(t, "the stream and the bucket", func() bool {
 		_, err := js.CreateStream(t.Context(), config)
@@ -126,8 +126,8 @@ func TestPageMissesAndRepeatsNothingWhileServersDie(t *testing.T) {
 // scripts returns a folder with the scripts of testdata and the packages that they need.
 func scripts(t *testing.T) string {
 	dir := t.TempDir()
-	check(t, os.CopyFS(dir, os.DirFS("testdata")))
-	check(t, os.Symlink(filepath.Join(harness.Node(t, "testdata/package.json"), "node_modules"), filepath.Join(dir, "node_modules")))
+	harness.Must(t, os.CopyFS(dir, os.DirFS("testdata")))
+	harness.Must(t, os.Symlink(filepath.Join(harness.Node(t, "testdata/package.json"), "node_modules"), filepath.Join(dir, "node_modules")))
 	return dir
 }
 
@@ -137,7 +137,8 @@ func TestCodeOfTheScripts(t *testing.T) {
 	for _, line := range []string{
 		"tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2023 --module nodenext --types node " +
 			"page.mjs provider.mjs sites.mjs",
-		"oxlint --deny-warnings --config " + must(filepath.Abs("../monitoring/testdata/oxlintrc.json")) + " page.mjs provider.mjs sites.mjs",
+		"oxlint --deny-warnings --config " + harness.Value(filepath.Abs("../monitoring/testdata/oxlintrc.json")) +
+			" page.mjs provider.mjs sites.mjs",
 	} {
 		words := strings.Fields(line)
 		command := exec.CommandContext(t.Context(), filepath.Join(dir, "node_modules", ".bin", words[0]), words[1:]...)

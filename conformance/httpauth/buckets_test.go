@@ -16,7 +16,7 @@ func TestKeys(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
 	js := jetStream(s.connect())
-	kv := must(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
+	kv := harness.Value(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
 	const key = " /v1/kv/b/dir/a.b"
 	revision := func(r reply) string { return r.Header.Get("ETag") + r.Header.Get("X-Nats-Kv-Revision") }
 
@@ -33,7 +33,7 @@ func TestKeys(t *testing.T) {
 	s.want(412, "PUT"+key, "x", `If-Match: "1"`)
 	s.want(412, "DELETE"+key, "", `If-Match: "1"`)
 	s.want(400, "PUT"+key, "x", `If-Match: "1", "2"`)
-	same(t, "the value for a NATS client", string(must(kv.Get(t.Context(), "dir/a.b")).Value()), "two")
+	same(t, "the value for a NATS client", string(harness.Value(kv.Get(t.Context(), "dir/a.b")).Value()), "two")
 
 	s.want(204, "DELETE"+key, "", `If-Match: "2"`)
 	s.want(404, "GET"+key, "")
@@ -41,9 +41,9 @@ func TestKeys(t *testing.T) {
 	same(t, "a NATS client after the deletion", err, error(jetstream.ErrKeyNotFound))
 	s.want(204, "PUT"+key, "again", "If-None-Match: *")
 
-	config := must(js.Stream(t.Context(), "KV_b")).CachedInfo().Config
+	config := harness.Value(js.Stream(t.Context(), "KV_b")).CachedInfo().Config
 	config.AllowDirect = false
-	must(js.UpdateStream(t.Context(), config))
+	harness.Value(js.UpdateStream(t.Context(), config))
 	same(t, "without direct gets", s.want(200, "GET"+key, "").body, "again")
 	s.want(404, "GET /v1/kv/b/other", "")
 
@@ -56,15 +56,15 @@ func TestKeys(t *testing.T) {
 func TestListAndWatch(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
-	kv := must(jetStream(s.connect()).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b", History: 5}))
+	kv := harness.Value(jetStream(s.connect()).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b", History: 5}))
 	const bucket = "/v1/kvm/buckets/b/"
 	same(t, "an empty bucket", s.want(200, "GET "+bucket+"keys", "").body, "[]\n")
 	for _, key := range []string{"a.1", "a.2", "b.1", "a.1", "a.gone"} {
-		must(kv.PutString(t.Context(), key, "old"))
+		harness.Value(kv.PutString(t.Context(), key, "old"))
 	}
-	check(t, kv.Delete(t.Context(), "a.gone"))
+	harness.Must(t, kv.Delete(t.Context(), "a.gone"))
 	keys := func(query string) (all []string) {
-		check(t, json.Unmarshal([]byte(s.want(200, "GET "+bucket+"keys"+query, "").body), &all))
+		harness.Must(t, json.Unmarshal([]byte(s.want(200, "GET "+bucket+"keys"+query, "").body), &all))
 		return slices.Sorted(slices.Values(all))
 	}
 	same(t, "keys", fmt.Sprint(keys(""), keys("?filter=*.1"), keys("?filter=c")), "[a.1 a.2 b.1] [a.1 b.1] []")
@@ -78,11 +78,11 @@ func TestListAndWatch(t *testing.T) {
 	expect("a.2 2 put old")
 	expect("a.1 4 put old")
 	e.expect("ready {}")
-	must(kv.PutString(t.Context(), "b.1", "not watched"))
-	must(kv.PutString(t.Context(), "a.3", "new"))
+	harness.Value(kv.PutString(t.Context(), "b.1", "not watched"))
+	harness.Value(kv.PutString(t.Context(), "a.3", "new"))
 	expect("a.3 8 put new")
 	e.close()
-	check(t, kv.Delete(t.Context(), "a.1"))
+	harness.Must(t, kv.Delete(t.Context(), "a.1"))
 	e = s.listen(bucket+"watch?filter=a.*", "Last-Event-ID: "+e.lastID)
 	expect("a.1 9 del ")
 }
@@ -95,16 +95,16 @@ func TestWatchIsReadyWhenItHasSentAllKeys(t *testing.T) {
 	for name, written := range map[string]int{"overwritten": keys - 2, "added": keys} {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, onlyAPI+withStore)
-			kv := must(jetStream(s.connect()).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
+			kv := harness.Value(jetStream(s.connect()).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
 			for key := range keys {
-				must(kv.Put(t.Context(), fmt.Sprint(key), value))
+				harness.Value(kv.Put(t.Context(), fmt.Sprint(key), value))
 			}
 			e := s.listen("/v1/kvm/buckets/b/watch")
-			must(kv.Put(t.Context(), fmt.Sprint(written), value))
+			harness.Value(kv.Put(t.Context(), fmt.Sprint(written), value))
 			sent := map[string]bool{}
 			for v := e.next(); v.name != "ready"; v = e.next() {
 				var m message
-				check(t, json.Unmarshal([]byte(v.data), &m))
+				harness.Must(t, json.Unmarshal([]byte(v.data), &m))
 				sent[m.Key] = true
 			}
 			same(t, "keys before ready", len(sent), keys)
@@ -124,31 +124,31 @@ func TestResumedWatchIsToldOfARemovedMarker(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
 	js := jetStream(s.connect())
-	kv := must(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
-	must(kv.PutString(t.Context(), "a.stays", ""))
-	must(kv.PutString(t.Context(), "a.goes", ""))
+	kv := harness.Value(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
+	harness.Value(kv.PutString(t.Context(), "a.stays", ""))
+	harness.Value(kv.PutString(t.Context(), "a.goes", ""))
 	const watch = "/v1/kvm/buckets/b/watch?filter=a.*"
 	e := s.listen(watch)
 	e.message()
 	e.message()
 	e.expect("ready {}")
 	e.close()
-	check(t, kv.Delete(t.Context(), "a.goes"))
-	check(t, must(js.Stream(t.Context(), "KV_b")).Purge(t.Context(), jetstream.WithPurgeSubject("$KV.b.a.goes")))
+	harness.Must(t, kv.Delete(t.Context(), "a.goes"))
+	harness.Must(t, harness.Value(js.Stream(t.Context(), "KV_b")).Purge(t.Context(), jetstream.WithPurgeSubject("$KV.b.a.goes")))
 
 	e = s.listen(watch, "Last-Event-ID: "+e.lastID)
 	e.expect(`gap {"first":3,"last":3,"reason":"removed"}`)
 	same(t, "the present key", e.message().Key, "a.stays")
 	e.expect("ready {}")
 	e.close()
-	must(kv.PutString(t.Context(), "a.new", ""))
+	harness.Value(kv.PutString(t.Context(), "a.new", ""))
 	same(t, "the key after a gap that was told", s.listen(watch, "Last-Event-ID: "+e.lastID).message().Key, "a.new")
 }
 
 func TestIdempotencyKeyDropsOnlyRetries(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
-	must(jetStream(s.connect()).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
+	harness.Value(jetStream(s.connect()).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
 	const id = "Idempotency-Key: 1"
 	writes := []struct{ request, body, condition string }{
 		{"PUT /v1/kv/b/a", "", "If-None-Match: "},
@@ -174,12 +174,13 @@ func TestMirroredBucket(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
 	js := jetStream(s.connect())
-	must(must(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "origin"})).PutString(t.Context(), "colour", "blue"))
+	harness.Value(harness.Value(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "origin"})).
+		PutString(t.Context(), "colour", "blue"))
 	renamed := []jetstream.SubjectTransformConfig{{Source: "$KV.origin.>", Destination: "$KV.renamed.>"}}
 	for name, transforms := range map[string][]jetstream.SubjectTransformConfig{"plain": nil, "indirect": nil, "renamed": renamed} {
-		mirror := must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "KV_" + name, MaxMsgsPerSubject: 1,
+		mirror := harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "KV_" + name, MaxMsgsPerSubject: 1,
 			AllowDirect: name != "indirect", Mirror: &jetstream.StreamSource{Name: "KV_origin", SubjectTransforms: transforms}}))
-		harness.Poll(t, "the copy", func() bool { return must(mirror.Info(t.Context())).State.Msgs == 1 })
+		harness.Poll(t, "the copy", func() bool { return harness.Value(mirror.Info(t.Context())).State.Msgs == 1 })
 		same(t, name, s.want(200, "GET /v1/kv/"+name+"/colour", "").body, "blue")
 		s.want(404, "GET /v1/kv/"+name+"/none", "")
 		same(t, name, s.want(200, "GET /v1/kvm/buckets/"+name+"/keys?filter=*", "").body, `["colour"]`+"\n")
@@ -194,10 +195,10 @@ func TestWatchKeepsNoRemovedKey(t *testing.T) {
 	js := jetStream(s.connect())
 	watch := func(t *testing.T, config jetstream.KeyValueConfig) (jetstream.KeyValue, *events) {
 		t.Parallel()
-		kv := must(js.CreateKeyValue(t.Context(), config))
+		kv := harness.Value(js.CreateKeyValue(t.Context(), config))
 		e := s.in(t).listen("/v1/kvm/buckets/" + config.Bucket + "/watch")
 		e.expect("ready {}")
-		must(kv.PutString(t.Context(), "goes", ""))
+		harness.Value(kv.PutString(t.Context(), "goes", ""))
 		same(t, "the key", e.message().Key, "goes")
 		return kv, e
 	}
@@ -209,8 +210,8 @@ func TestWatchKeepsNoRemovedKey(t *testing.T) {
 	})
 	t.Run("purge", func(t *testing.T) {
 		kv, e := watch(t, jetstream.KeyValueConfig{Bucket: "purge"})
-		check(t, must(js.Stream(t.Context(), "KV_purge")).Purge(t.Context()))
-		must(kv.PutString(t.Context(), "new", ""))
+		harness.Must(t, harness.Value(js.Stream(t.Context(), "KV_purge")).Purge(t.Context()))
+		harness.Value(kv.PutString(t.Context(), "new", ""))
 		after := e.next()
 		if after.name == "msg" { // the new key may come first
 			after = e.next()
@@ -222,12 +223,12 @@ func TestWatchKeepsNoRemovedKey(t *testing.T) {
 	t.Run("purge while disconnected", func(t *testing.T) {
 		_, e := watch(t, jetstream.KeyValueConfig{Bucket: "away"})
 		e.close()
-		check(t, must(js.Stream(t.Context(), "KV_away")).Purge(t.Context()))
+		harness.Must(t, harness.Value(js.Stream(t.Context(), "KV_away")).Purge(t.Context()))
 		s.in(t).listen("/v1/kvm/buckets/away/watch", "Last-Event-ID: "+e.lastID).expect(gap)
 	})
 	t.Run("deletion", func(t *testing.T) {
 		_, e := watch(t, jetstream.KeyValueConfig{Bucket: "deletion"})
-		check(t, js.DeleteKeyValue(t.Context(), "deletion"))
+		harness.Must(t, js.DeleteKeyValue(t.Context(), "deletion"))
 		e.expect(`end {"error":{"code":404,"err_code":10059,"description":"stream not found"}}`)
 	})
 }

@@ -26,11 +26,11 @@ var tlsListeners = map[string]bool{
 // shown returns the certificate that a listener shows.
 func shown(t *testing.T, address string, afterInfo bool) (der []byte) {
 	t.Helper()
-	c := must(net.Dial("tcp", address))
+	c := harness.Value(net.Dial("tcp", address))
 	defer c.Close()
-	check(t, c.SetDeadline(time.Now().Add(harness.Patience)))
+	harness.Must(t, c.SetDeadline(time.Now().Add(harness.Patience)))
 	if afterInfo {
-		must(bufio.NewReader(c).ReadString('\n'))
+		harness.Value(bufio.NewReader(c).ReadString('\n'))
 	}
 	secure := tls.Client(c, &tls.Config{InsecureSkipVerify: true})
 	if err := secure.Handshake(); err != nil {
@@ -46,14 +46,14 @@ func TestRenewedCertificatesAreTakenUp(t *testing.T) {
 	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
 	swap := func() (der []byte) {
 		newCert, _ := harness.Certificate(t)
-		check(t, os.Symlink(filepath.Dir(newCert), filepath.Join(dir, "..tmp")))
-		check(t, os.Rename(filepath.Join(dir, "..tmp"), filepath.Join(dir, "..data")))
-		block, _ := pem.Decode(must(os.ReadFile(newCert)))
+		harness.Must(t, os.Symlink(filepath.Dir(newCert), filepath.Join(dir, "..tmp")))
+		harness.Must(t, os.Rename(filepath.Join(dir, "..tmp"), filepath.Join(dir, "..data")))
+		block, _ := pem.Decode(harness.Value(os.ReadFile(newCert)))
 		return block.Bytes
 	}
 	first := swap()
-	check(t, os.Symlink("..data/cert.pem", cert))
-	check(t, os.Symlink("..data/key.pem", key))
+	harness.Must(t, os.Symlink("..data/cert.pem", cert))
+	harness.Must(t, os.Symlink("..data/key.pem", key))
 	s := harness.Start(t, harness.Peregrine, "-c", harness.File(t, "server.conf", fmt.Sprintf(withStore+`server_name: S, https: "127.0.0.1:-1"
 		%[1]s
 		websocket { %[2]s }, mqtt { %[2]s }, leafnodes { %[2]s }
@@ -87,12 +87,12 @@ func TestRenewedCertificatesAreTakenUp(t *testing.T) {
 	expect("after the swap", second)
 
 	newCert, newKey := harness.Certificate(t)
-	check(t, os.Rename(newCert, cert))
+	harness.Must(t, os.Rename(newCert, cert))
 	await(`\[WRN\] The old certificate stays in use: .*does not match`, 1)
 	expect("with the old key", second)
-	check(t, os.Rename(newKey, key))
+	harness.Must(t, os.Rename(newKey, key))
 	await(renewed, 2)
-	pair := must(tls.LoadX509KeyPair(cert, key))
+	pair := harness.Value(tls.LoadX509KeyPair(cert, key))
 	expect("with the new key", pair.Certificate[0])
 
 	harness.Flush(t, nc)

@@ -55,7 +55,7 @@ func openShop(t *testing.T) *shop {
 	x.bob = x.as("bob")
 	x.js = jetStream(x.admin)
 	x.foreign = jetStream(x.bob)
-	x.exported = must(jetstream.NewWithAPIPrefix(x.bob, "shop.API", jetstream.WithDefaultTimeout(harness.Patience)))
+	x.exported = harness.Value(jetstream.NewWithAPIPrefix(x.bob, "shop.API", jetstream.WithDefaultTimeout(harness.Patience)))
 	x.stream = x.create(x.js, jetstream.StreamConfig{
 		Name: "S", Subjects: []string{"secret.*"}, AllowDirect: true,
 		RePublish: &jetstream.RePublish{Source: "secret.republished", Destination: "copied.a"},
@@ -69,34 +69,34 @@ func (x *shop) as(user string) *nats.Conn {
 }
 
 func (x *shop) create(js jetstream.JetStream, c jetstream.StreamConfig) jetstream.Stream {
-	return must(js.CreateStream(x.t.Context(), c))
+	return harness.Value(js.CreateStream(x.t.Context(), c))
 }
 
 func (x *shop) send(subject string) {
-	must(x.alice.Request(subject, []byte("SECRET"), harness.Patience))
+	harness.Value(x.alice.Request(subject, []byte("SECRET"), harness.Patience))
 }
 
 func (x *shop) ask(nc *nats.Conn, subject, body string) *nats.Msg {
-	return must(nc.Request(subject, []byte(body), harness.Patience))
+	return harness.Value(nc.Request(subject, []byte(body), harness.Patience))
 }
 
 func (x *shop) consumer(stream string) jetstream.Consumer {
-	return must(x.js.CreateConsumer(x.t.Context(), stream, jetstream.ConsumerConfig{
+	return harness.Value(x.js.CreateConsumer(x.t.Context(), stream, jetstream.ConsumerConfig{
 		Durable: "C", Metadata: map[string]string{"peregrine.dead_letters": fmt.Sprint(stream == "S")},
 	}))
 }
 
 func (x *shop) deadLetter() {
 	x.send("secret.a")
-	check(x.t, must(x.consumer("S").Next()).Term())
+	harness.Must(x.t, harness.Value(x.consumer("S").Next()).Term())
 	x.stored(x.js, "DLQ")
 }
 
 // stored waits for the first message of a stream, and returns its header and payload.
 func (x *shop) stored(js jetstream.JetStream, name string) string {
-	stream := must(js.Stream(x.t.Context(), name))
-	harness.Poll(x.t, "a message in "+name, func() bool { return must(stream.Info(x.t.Context())).State.Msgs > 0 })
-	m := must(stream.GetMsg(x.t.Context(), 1))
+	stream := harness.Value(js.Stream(x.t.Context(), name))
+	harness.Poll(x.t, "a message in "+name, func() bool { return harness.Value(stream.Info(x.t.Context())).State.Msgs > 0 })
+	m := harness.Value(stream.GetMsg(x.t.Context(), 1))
 	return fmt.Sprint(m.Header, string(m.Data))
 }
 
@@ -118,7 +118,7 @@ func (x *shop) device(topic string, retain bool) {
 	reader.Connect().Wait()
 	reader.Subscribe("secret/#", 1, nil).Wait()
 	reader.Disconnect(1000)
-	must(mqttConnect(x.site, as("alice"), func() {})).Publish(topic, 1, retain, "SECRET").Wait()
+	harness.Value(mqttConnect(x.site, as("alice"), func() {})).Publish(topic, 1, retain, "SECRET").Wait()
 }
 
 // copyWays are the rows of the table in docs/security.md.
@@ -129,12 +129,15 @@ var copyWays = []struct {
 	run func(x *shop) (foreign string)
 }{
 	{"a publish", "secret.", func(x *shop) string { x.send("secret.a"); return "" }},
-	{"an HTTP publish", "secret.", func(x *shop) string { check(x.t, httpPublish(x.site, as("alice"), "secret.a", "SECRET")); return "" }},
+	{"an HTTP publish", "secret.", func(x *shop) string {
+		harness.Must(x.t, httpPublish(x.site, as("alice"), "secret.a", "SECRET"))
+		return ""
+	}},
 	{"a consumer", "secret.", func(x *shop) string {
 		x.send("secret.a")
-		must(x.consumer("S").Next())
-		other := must(x.exported.CreateConsumer(x.t.Context(), "S", jetstream.ConsumerConfig{Durable: "foreign"}))
-		m := must(other.Next())
+		harness.Value(x.consumer("S").Next())
+		other := harness.Value(x.exported.CreateConsumer(x.t.Context(), "S", jetstream.ConsumerConfig{Durable: "foreign"}))
+		m := harness.Value(other.Next())
 		return fmt.Sprint(m.Headers(), string(m.Data()))
 	}},
 	{"a direct get", "admin.", func(x *shop) string {
@@ -146,7 +149,7 @@ var copyWays = []struct {
 		x.send("secret.a")
 		return x.answered("STREAM.MSG.GET.S", func(m *nats.Msg) string {
 			var v struct{ Message struct{ Hdrs, Data []byte } }
-			check(x.t, json.Unmarshal(m.Data, &v))
+			harness.Must(x.t, json.Unmarshal(m.Data, &v))
 			return string(v.Message.Hdrs) + string(v.Message.Data)
 		})
 	}},
@@ -161,11 +164,11 @@ var copyWays = []struct {
 			leafnodes { remotes: [ { url: "nats://all:p@%s", account: SHOP } ] }`, x.Await(`Listening for leafnode connections on (\S+)`)[1]))
 		letters := subscribe(x.t, edge.connect(nats.UserInfo("bob", "p")), "$DLQ.>")
 		harness.Poll(x.t, "the import", func() bool {
-			check(x.t, x.admin.Publish("$DLQ.probe", nil))
+			harness.Must(x.t, x.admin.Publish("$DLQ.probe", nil))
 			_, err := letters.NextMsg(0)
 			return err == nil
 		})
-		check(x.t, must(x.consumer("S").Next()).Term())
+		harness.Must(x.t, harness.Value(x.consumer("S").Next()).Term())
 		for {
 			if m := next(x.t, letters); len(m.Data) > 0 {
 				return fmt.Sprint(m.Header, string(m.Data))
@@ -180,7 +183,7 @@ var copyWays = []struct {
 	{"an MQTT session", "$MQTT.", func(x *shop) string { x.device("secret/a", false); return "" }},
 	{"an MQTT session that a leaf node names", "$MQTT.", func(x *shop) string {
 		x.device("secret/a", false)
-		queues := must(x.js.Stream(x.t.Context(), "$MQTT_msgs")).CachedInfo().Config.Subjects[0]
+		queues := harness.Value(x.js.Stream(x.t.Context(), "$MQTT_msgs")).CachedInfo().Config.Subjects[0]
 		leaf := leafOf(x.site, "guest").connect()
 		sub := subscribe(x.t, leaf, queues)
 		harness.Heard(x.t, x.admin, leaf)
@@ -207,7 +210,7 @@ var copyWays = []struct {
 	{"a trace", "secret.", func(x *shop) string {
 		events := subscribe(x.t, x.admin, "open.trace")
 		header := nats.Header{"Nats-Trace-Dest": {"open.trace"}}
-		check(x.t, x.alice.PublishMsg(&nats.Msg{Subject: "secret.a", Data: []byte("SECRET"), Header: header}))
+		harness.Must(x.t, x.alice.PublishMsg(&nats.Msg{Subject: "secret.a", Data: []byte("SECRET"), Header: header}))
 		next(x.t, events)
 		return ""
 	}},
@@ -227,14 +230,14 @@ var copyWays = []struct {
 		x.send("secret.a")
 		chunks := subscribe(x.t, x.bob, "secret.backup.a")
 		x.ask(x.bob, "shop.API.STREAM.SNAPSHOT.S", `{"deliver_subject":"secret.backup.a"}`)
-		return string(must(io.ReadAll(s2.NewReader(bytes.NewReader(next(x.t, chunks).Data)))))
+		return string(harness.Value(io.ReadAll(s2.NewReader(bytes.NewReader(next(x.t, chunks).Data)))))
 	}},
 	{"a restore of a backup", "$JS.SNAPSHOT.RESTORE.", func(x *shop) string {
 		var v struct {
 			To string `json:"deliver_subject"`
 		}
-		check(x.t, json.Unmarshal(x.ask(x.admin, "$JS.API.STREAM.RESTORE.R", `{"config":{"name":"R"},"state":{}}`).Data, &v))
-		check(x.t, x.admin.PublishRequest(v.To, "admin.restore", []byte("SECRET")))
+		harness.Must(x.t, json.Unmarshal(x.ask(x.admin, "$JS.API.STREAM.RESTORE.R", `{"config":{"name":"R"},"state":{}}`).Data, &v))
+		harness.Must(x.t, x.admin.PublishRequest(v.To, "admin.restore", []byte("SECRET")))
 		return ""
 	}},
 }
@@ -267,8 +270,8 @@ func TestCopies(t *testing.T) {
 			control, foreign := subscribe(t, x.as("all"), ">"), subscribe(t, x.bob, ">")
 			denied := map[string]*nats.Subscription{"guest": subscribe(t, x.as("guest"), ">"), "a leaf node": subscribe(t, leaf, ">")}
 			harness.Heard(t, x.admin, leaf)
-			events := must(httpSubscribe(x.site, as("guest"), ">"))
-			letters := must(mqttSubscribe(x.site, as("guest"), "$DLQ/#"))
+			events := harness.Value(httpSubscribe(x.site, as("guest"), ">"))
+			letters := harness.Value(mqttSubscribe(x.site, as("guest"), "$DLQ/#"))
 			specific := map[*nats.Conn]*nats.Subscription{} // they overlap no denied subject
 			for user, subjects := range map[string][]string{
 				"guest":  {"$DLQ.S.C.secret.a", "$MQTT.>", "$JS.>", "$JSC.>"},
@@ -285,8 +288,8 @@ func TestCopies(t *testing.T) {
 				m = next(t, control)
 			}
 			const end, letter = "copied.end", "$DLQ.S.C.open.end"
-			check(t, x.admin.Publish(letter, []byte("open.end")))
-			check(t, x.admin.Publish(end, []byte("end")))
+			harness.Must(t, x.admin.Publish(letter, []byte("open.end")))
+			harness.Must(t, x.admin.Publish(end, []byte("end")))
 
 			leaks := func(who, text string) {
 				// The destination of republish is a subject of its own.
@@ -328,8 +331,8 @@ func TestConsumersOfDeniedUsers(t *testing.T) {
 	worker := x.as("worker")
 	inbox := subscribe(t, worker, "inbox")
 	pull := func(stream, name string) string {
-		must(x.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: name}))
-		check(t, worker.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+name, "inbox", []byte(`{"batch":5,"no_wait":true}`)))
+		harness.Value(x.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: name}))
+		harness.Must(t, worker.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+name, "inbox", []byte(`{"batch":5,"no_wait":true}`)))
 		got := ""
 		for m := next(t, inbox); len(m.Data) > 0; m = next(t, inbox) {
 			got += string(m.Data)
@@ -353,7 +356,7 @@ func TestForgedCopies(t *testing.T) {
 	for user, want := range map[string][]string{"guest": subjects[4:], "narrow": subjects[4:], "all": subjects} {
 		nc, sub := x.as(user), subscribe(t, x.admin, ">")
 		for _, subject := range append(slices.Clone(subjects), "open.end") {
-			check(t, nc.Publish(subject, nil))
+			harness.Must(t, nc.Publish(subject, nil))
 		}
 		var got []string
 		for _, text := range overheard(t, sub, "open.end") {
@@ -381,13 +384,13 @@ func TestRestrictedUsersSeeTheirOwnConnections(t *testing.T) {
 		inbox := subscribe(t, nc, nats.NewInbox())
 		answers := map[string][]string{}
 		harness.Poll(t, "answers of both servers", func() bool {
-			check(t, nc.PublishRequest(subject, inbox.Subject, []byte(options)))
+			harness.Must(t, nc.PublishRequest(subject, inbox.Subject, []byte(options)))
 			var v struct {
 				Server struct{ ID string }
 				Data   struct{ Connections []map[string]any }
 			}
 			for m, err := next(t, inbox), error(nil); err == nil; m, err = inbox.NextMsg(0) {
-				check(t, json.Unmarshal(m.Data, &v))
+				harness.Must(t, json.Unmarshal(m.Data, &v))
 				answers[v.Server.ID] = nil
 				for _, c := range v.Data.Connections {
 					answers[v.Server.ID] = append(answers[v.Server.ID], fmt.Sprint(c["authorized_user"]))

@@ -26,11 +26,11 @@ func slowedClient(s *site, address, subject string, options ...nats.Option) (nc 
 	closed = make(chan struct{})
 	nc, err := nats.Connect(address, append(options, nats.NoReconnect(), nats.Timeout(harness.Patience), nats.Name("hasty"),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}), nats.ClosedHandler(func(*nats.Conn) { close(closed) }))...)
-	check(s.t, err)
+	harness.Must(s.t, err)
 	s.t.Cleanup(nc.Close)
 	subscribe(s.t, nc, "news")
 	for i := range waitingCount {
-		check(s.t, nc.Publish(subject, []byte(strconv.Itoa(i)+" "+large)))
+		harness.Must(s.t, nc.Publish(subject, []byte(strconv.Itoa(i)+" "+large)))
 	}
 	harness.Poll(s.t, "an empty buffer", func() bool { n, _ := nc.Buffered(); return n == 0 })
 	awaitSlowed(s, address)
@@ -41,10 +41,10 @@ func slowedClient(s *site, address, subject string, options ...nats.Option) (nc 
 // does not read, its kernel delays acknowledgements, and the rest of a burst stays in the client's socket.
 func awaitSlowed(s *site, address string) {
 	s.Await("Client is over its limit of rate")
-	port := fmt.Sprintf(":%04X", must(strconv.Atoi(address[strings.LastIndex(address, ":")+1:])))
+	port := fmt.Sprintf(":%04X", harness.Value(strconv.Atoi(address[strings.LastIndex(address, ":")+1:])))
 	harness.Poll(s.t, "empty send queues", func() bool {
 		const remote, state, queues, established = 2, 3, 4, "01"
-		for line := range strings.Lines(string(must(os.ReadFile("/proc/net/tcp")))) {
+		for line := range strings.Lines(string(harness.Value(os.ReadFile("/proc/net/tcp")))) {
 			f := strings.Fields(line)
 			if strings.HasSuffix(f[remote], port) && f[state] == established && !strings.HasPrefix(f[queues], "00000000:") {
 				return false
@@ -107,7 +107,7 @@ func TestWaitingMessagesOutliveTheirConnection(t *testing.T) {
 				next(t, sub)
 				end(s, slowed, admin)
 				awaitClosed(t, closed)
-				check(t, admin.Publish("x", []byte("overtakes")))
+				harness.Must(t, admin.Publish("x", []byte("overtakes")))
 				same(t, "the limit still holds", string(next(t, sub).Data), "overtakes")
 				harness.Reload(t, s.Server, tiny, "msgs: 100000")
 				wantWaiting(t, sub, 1)
@@ -121,7 +121,7 @@ func TestWaitingMessagesOutliveTheirConnection(t *testing.T) {
 // rawSlowed is slowedClient for a client that neither reads nor closes by itself.
 func rawSlowed(s *site) *harness.Peer {
 	p := harness.Dial(s.t, s.Addr)
-	check(s.t, p.Conn.(*net.TCPConn).SetReadBuffer(4096))
+	harness.Must(s.t, p.Conn.(*net.TCPConn).SetReadBuffer(4096))
 	p.Send(`CONNECT {"user":"a","pass":"p","verbose":false}` + "\r\nSUB news 1\r\n")
 	for i := range waitingCount {
 		p.Send("PUB x %d\r\n%d %s\r\n", len(strconv.Itoa(i))+1+len(large), i, large)
@@ -141,7 +141,7 @@ func TestNothingIsPublishedThatArrivesAfterTheEnd(t *testing.T) {
 	harness.Reload(t, s.Server, tiny, "msgs: 100000")
 	wantWaiting(t, sub, 0)
 	harness.Poll(t, "the end of the session", func() bool { return harness.Page(t, s.Server, "/connz")["total"] == 1.0 })
-	check(t, admin.Publish("x", []byte("last")))
+	harness.Must(t, admin.Publish("x", []byte("last")))
 	same(t, "the next message", string(next(t, sub).Data), "last")
 }
 
@@ -177,7 +177,7 @@ func TestWaitingMessagesOfMQTT(t *testing.T) {
 	s := withRates(t, otherDoors, slowA)
 	sub, closed := subscribe(t, s.connect(nats.UserInfo("admin", "p")), "x"), make(chan struct{})
 	c, err := mqttConnect(s, as("a"), func() { close(closed) })
-	check(t, err)
+	harness.Must(t, err)
 	for i := range waitingCount {
 		c.Publish("x", 0, false, strconv.Itoa(i)+" "+large).Wait()
 	}
@@ -192,12 +192,13 @@ func TestStopPublishesWaitingMessages(t *testing.T) {
 	t.Parallel()
 	s := withRates(t, withStore, slowA)
 	admin := s.connect(nats.UserInfo("admin", "p"), nats.NoReconnect())
-	must(must(admin.JetStream(nats.MaxWait(harness.Patience))).AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"x"}}))
+	harness.Value(harness.Value(admin.JetStream(nats.MaxWait(harness.Patience))).
+		AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"x"}}))
 	slowedClient(s, s.Addr, "x", nats.UserInfo("a", "p"))
 	same(t, "exit code", s.Stop(), 0)
 	s = siteOf(t, harness.Start(t, harness.Peregrine, "-c", s.ConfigFile()))
-	js := must(s.connect(nats.UserInfo("admin", "p")).JetStream(nats.MaxWait(harness.Patience)))
-	same(t, "stored messages", must(js.StreamInfo("S")).State.Msgs, waitingCount)
+	js := harness.Value(s.connect(nats.UserInfo("admin", "p")).JetStream(nats.MaxWait(harness.Patience)))
+	same(t, "stored messages", harness.Value(js.StreamInfo("S")).State.Msgs, waitingCount)
 }
 
 func TestSlowedClientIsNamedAndAKickCountsItsLoss(t *testing.T) {
@@ -205,14 +206,14 @@ func TestSlowedClientIsNamedAndAKickCountsItsLoss(t *testing.T) {
 	s := withRates(t, "", slowA)
 	sys := s.connect(nats.UserInfo("sys", "p"))
 	nc, closed := slowedClient(s, s.Addr, "x", nats.UserInfo("a", "p"))
-	cid := must(nc.GetClientID())
+	cid := harness.Value(nc.GetClientID())
 	for _, entry := range harness.Page(t, s.Server, "/connz")["connections"].([]any) {
 		c := entry.(map[string]any)
 		same(t, fmt.Sprint("slowed in ", c), c["slowed"] == true && c["rate_pauses"] == 1.0, c["name"] == "hasty")
 	}
 	series := fmt.Sprintf(`peregrine_slowed_client_pauses_total{account="WEB",cid="%d",name="hasty",user="a"}`, cid)
 	harness.Poll(t, series, func() bool { return s.metric(series) == 1 })
-	must(sys.Request("$SYS.REQ.SERVER."+sys.ConnectedServerId()+".KICK", fmt.Appendf(nil, `{"cid":%d}`, cid), harness.Patience))
+	harness.Value(sys.Request("$SYS.REQ.SERVER."+sys.ConnectedServerId()+".KICK", fmt.Appendf(nil, `{"cid":%d}`, cid), harness.Patience))
 	awaitClosed(t, closed)
 	s.Await(`At least \d+ bytes that the client has sent are lost.*Kicked`)
 	harness.Poll(t, "the count of lost bytes", func() bool { return s.metric("peregrine_lost_input_bytes_total") > 0 })

@@ -65,7 +65,7 @@ func natsDoor(address func(*site) string) door {
 		publish: func(s *site, l login, subject, data string) error {
 			nc, err := connect(s, l)
 			if err == nil {
-				check(s.t, nc.Publish(subject, []byte(data)))
+				harness.Must(s.t, nc.Publish(subject, []byte(data)))
 				harness.Flush(s.t, nc)
 			}
 			return err
@@ -76,7 +76,7 @@ func natsDoor(address func(*site) string) door {
 				return nil, err
 			}
 			got := make(chan string, 100)
-			sub := must(nc.Subscribe(filter, func(m *nats.Msg) { got <- string(m.Data) }))
+			sub := harness.Value(nc.Subscribe(filter, func(m *nats.Msg) { got <- string(m.Data) }))
 			sub.SetClosedHandler(func(string) { close(got) })
 			harness.Flush(s.t, nc)
 			if errors.Is(nc.LastError(), nats.ErrPermissionViolation) {

@@ -32,12 +32,12 @@ func newProvider(t *testing.T) *provider {
 }
 
 func newRSA(id string) jose.JSONWebKey {
-	return jose.JSONWebKey{Key: must(rsa.GenerateKey(rand.Reader, 2048)), KeyID: id}
+	return jose.JSONWebKey{Key: harness.Value(rsa.GenerateKey(rand.Reader, 2048)), KeyID: id}
 }
 
 // start runs the provider. The first key signs.
 func (p *provider) start(keys ...jose.JSONWebKey) {
-	p.process = harness.Run(p.t, harness.Peregrine, "node", p.script, p.address, string(must(json.Marshal(keys))))
+	p.process = harness.Run(p.t, harness.Peregrine, "node", p.script, p.address, string(harness.Value(json.Marshal(keys))))
 	p.process.Await("listening")
 }
 
@@ -45,10 +45,10 @@ func (p *provider) token(client, audience string, scopes ...string) login {
 	p.t.Helper()
 	response, err := http.PostForm("http://"+client+":secret@"+p.address+"/token",
 		url.Values{"grant_type": {"client_credentials"}, "resource": {"urn:" + audience}, "scope": {strings.Join(scopes, " ")}})
-	check(p.t, err)
+	harness.Must(p.t, err)
 	defer response.Body.Close()
 	var v map[string]any
-	check(p.t, json.NewDecoder(response.Body).Decode(&v))
+	harness.Must(p.t, json.NewDecoder(response.Body).Decode(&v))
 	token, ok := v["access_token"].(string)
 	if !ok {
 		p.t.Fatal(v)
@@ -67,10 +67,10 @@ func TestProviderRotatesItsKeysAndStops(t *testing.T) {
 	alice, bob, stranger := p.token("alice", "nats"), p.token("bob", "nats"), p.token("alice", "other")
 	ops, shop := subscribe(t, s.connect(nats.UserInfo("o", "p")), "orders.>"), subscribe(t, s.connect(nats.UserInfo("s", "p")), "orders.>")
 	s.eachDoor(func(s *site, d door) {
-		check(s.t, d.publish(s, alice, "orders.bob.1", "from alice"))
+		harness.Must(s.t, d.publish(s, alice, "orders.bob.1", "from alice"))
 		same(s.t, "in OPS", string(next(s.t, ops).Data), "from alice")
-		check(s.t, d.publish(s, bob, "orders.alice.1", "denied"))
-		check(s.t, d.publish(s, login{user: "any", password: bob.token}, "orders.bob.1", "from bob"))
+		harness.Must(s.t, d.publish(s, bob, "orders.alice.1", "denied"))
+		harness.Must(s.t, d.publish(s, login{user: "any", password: bob.token}, "orders.bob.1", "from bob"))
 		same(s.t, "in SHOP", string(next(s.t, shop).Data), "from bob")
 		same(s.t, "another audience", d.publish(s, stranger, "orders.bob.1", ""), errLogin)
 	})
@@ -85,7 +85,7 @@ func TestProviderRotatesItsKeysAndStops(t *testing.T) {
 	ofIssuer := fmt.Sprintf(`{issuer="http://%s"}`, p.address)
 	same(t, "keys", [2]float64{s.metric("peregrine_oidc_keys" + ofIssuer), late.metric("peregrine_oidc_keys" + ofIssuer)}, [2]float64{1, 0})
 	late.want(503, "PUT "+subjects+"a", "", alice.header())
-	events := must(http.NewRequest(http.MethodGet, late.url+subjects+"a", nil))
+	events := harness.Value(http.NewRequest(http.MethodGet, late.url+subjects+"a", nil))
 	events.Header.Set("Authorization", "Bearer "+alice.token)
 	if response, err := late.client.Do(events); err == nil {
 		t.Errorf("events get status %d, after which a browser gives up", response.StatusCode)
@@ -95,8 +95,8 @@ func TestProviderRotatesItsKeysAndStops(t *testing.T) {
 	connect := fmt.Sprintf("\x00\x04MQTT\x04\xc2\x00\x00\x00\x01c\x00\x01u%s%s", []byte{byte(len(alice.token) >> 8), byte(len(alice.token))},
 		alice.token)
 	mqtt.Send("\x10%s%s", binary.AppendUvarint(nil, uint64(len(connect))), connect)
-	same(t, "CONNACK", string(must(io.ReadAll(mqtt.In))), "\x20\x02\x00\x03") // server unavailable
-	patient := must(nats.Connect(late.Addr, nats.Token(alice.token), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1),
+	same(t, "CONNACK", string(harness.Value(io.ReadAll(mqtt.In))), "\x20\x02\x00\x03") // server unavailable
+	patient := harness.Value(nats.Connect(late.Addr, nats.Token(alice.token), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1),
 		nats.ReconnectWait(20*time.Millisecond), nats.ReconnectJitter(0, 0), nats.Timeout(harness.Patience)))
 	defer patient.Close()
 	harness.Poll(t, "several attempts", func() bool { return harness.Page(t, late.Server, "/varz")["total_connections"].(float64) > 8 })

@@ -32,7 +32,7 @@ func TestFloodIsHeldAndLosesNothing(t *testing.T) {
 	const count = 1500 // takes longer than unanswered PINGs may
 	began := time.Now()
 	for i := range count {
-		check(t, flooder.Publish("flood", []byte(strconv.Itoa(i))))
+		harness.Must(t, flooder.Publish("flood", []byte(strconv.Itoa(i))))
 	}
 	for i := range count {
 		if got := string(next(t, sub).Data); got != strconv.Itoa(i) {
@@ -62,19 +62,19 @@ func TestEachDoorIsHeldUntilAReloadLiftsTheLimit(t *testing.T) {
 			s.want(204, "PUT "+subjects+"x", large, as("a").header())
 			next(t, sub)
 			if name == "HTTP" {
-				wait := must(strconv.Atoi(s.want(429, "PUT "+subjects+"x", "", as("a").header()).Header.Get("Retry-After")))
+				wait := harness.Value(strconv.Atoi(s.want(429, "PUT "+subjects+"x", "", as("a").header()).Header.Get("Retry-After")))
 				same(t, fmt.Sprint("Retry-After of ", wait), wait > 800 && wait <= 991, true)
 			} else {
 				done := make(chan error)
 				go func() { done <- d.publish(s, as("a"), "y", "") }()
-				defer func() { check(t, <-done) }()
+				defer func() { harness.Must(t, <-done) }()
 			}
 			s.Await("Client is over its limit of rate")
-			check(t, d.publish(s, as("b"), "x", "own budget"))
+			harness.Must(t, d.publish(s, as("b"), "x", "own budget"))
 			same(t, "another user", string(next(t, sub).Data), "own budget")
 
 			harness.Reload(t, s.Server, tiny, "msgs: 1000")
-			check(t, d.publish(s, as("a"), "x", "lifted"))
+			harness.Must(t, d.publish(s, as("a"), "x", "lifted"))
 			same(t, "after the reload", string(next(t, sub).Data), "lifted")
 		})
 	}
@@ -97,8 +97,8 @@ func TestReloadLimitsAConnectedClient(t *testing.T) {
 	nc := s.connect(nats.UserInfo("a", "p"))
 	harness.Reload(t, s.Server, "user: b, "+tiny, "user: a, "+tiny)
 	sub := subscribe(t, s.connect(nats.UserInfo("admin", "p")), "x")
-	check(t, nc.Publish("x", []byte(large)))
-	check(t, nc.Publish("x", []byte("held")))
+	harness.Must(t, nc.Publish("x", []byte(large)))
+	harness.Must(t, nc.Publish("x", []byte("held")))
 	next(t, sub)
 	s.Await("Client is over its limit of rate")
 	s.want(204, "PUT "+subjects+"x", "overtakes", as("admin").header())
@@ -138,7 +138,7 @@ func TestLinksHaveNoLimit(t *testing.T) {
 	sub := subscribe(t, hub.connect(nats.UserInfo("admin", "p")), "x")
 	nc := leafOf(hub, "a").connect()
 	harness.Poll(t, "many messages", func() bool {
-		check(t, nc.Publish("x", []byte(large)))
+		harness.Must(t, nc.Publish("x", []byte(large)))
 		pending, _, _ := sub.Pending()
 		return pending > 5
 	})

@@ -129,9 +129,9 @@ func TestOriginsAndCookies(t *testing.T) {
 func (s *site) raw(format string, args ...any) net.Conn {
 	s.t.Helper()
 	c, err := net.Dial("tcp", strings.TrimPrefix(s.url, "http://"))
-	check(s.t, err)
+	harness.Must(s.t, err)
 	s.t.Cleanup(func() { c.Close() })
-	check(s.t, c.SetDeadline(time.Now().Add(harness.Patience)))
+	harness.Must(s.t, c.SetDeadline(time.Now().Add(harness.Patience)))
 	_, _ = fmt.Fprintf(c, format, args...) // the server may refuse before the end
 	return c
 }

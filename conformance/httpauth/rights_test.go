@@ -90,9 +90,9 @@ func TestWhoMayDoWhat(t *testing.T) {
 				continue
 			}
 			for _, subject := range []string{"open.a", "open.secret", "private.a", "open.shared"} {
-				check(t, admin.Publish(subject, []byte(subject)))
+				harness.Must(t, admin.Publish(subject, []byte(subject)))
 			}
-			check(t, admin.Publish("open.shared", []byte("open.end")))
+			harness.Must(t, admin.Publish("open.shared", []byte("open.end")))
 			same(t, c.who+" gets on "+c.filter, until(t, got), c.gets)
 		}
 		other.Close()
@@ -136,7 +136,7 @@ func TestReloadReachesOpenSubscriptions(t *testing.T) {
 	s.awaitEnds(as("narrow"), removed)
 	harness.Reload(t, s.Server, `subscribe: { deny: "*.secret" }`, `subscribe: { deny: "open.a" }`)
 	for _, subject := range []string{"open.a", "open.b", "open.end"} {
-		check(t, admin.Publish(subject, []byte(subject)))
+		harness.Must(t, admin.Publish(subject, []byte(subject)))
 	}
 	for name, got := range narrowed {
 		same(t, name, until(t, got), "open.b")
@@ -209,10 +209,10 @@ func TestPathsOfStreamsAndBucketsNeedTheRightsOfTheAPI(t *testing.T) {
 		B { jetstream: true, users: [ { user: other, password: p } ] }
 	}`)
 	js := jetStream(s.connect(nats.UserInfo("admin", "p")))
-	must(js.CreateStream(t.Context(), streamS))
-	kv := must(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
-	must(kv.PutString(t.Context(), "open", "1"))
-	must(kv.PutString(t.Context(), "secret", "2"))
+	harness.Value(js.CreateStream(t.Context(), streamS))
+	kv := harness.Value(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
+	harness.Value(kv.PutString(t.Context(), "open", "1"))
+	harness.Value(kv.PutString(t.Context(), "secret", "2"))
 	users := []string{"admin", "none", "deaf", "reader", "writer", "other"}
 	for request, statuses := range map[string][6]int{
 		"GET /v1/streams/S/messages":                   {200, 403, 403, 403, 403, 404},

@@ -59,16 +59,16 @@ func TestServerTellsTheSender(t *testing.T) {
 		return m.Header
 	}
 	for name, d := range doors {
-		check(t, d.publish(s, as("clerk"), "orders.new", "x"))
+		harness.Must(t, d.publish(s, as("clerk"), "orders.new", "x"))
 		expect(name, "SHOP/clerk")
 	}
-	check(t, clerk.PublishMsg(forged("orders.new")))
+	harness.Must(t, clerk.PublishMsg(forged("orders.new")))
 	same(t, "other headers", expect("a forged header", "SHOP/clerk").Get("Kept"), "1")
 	s.want(204, "PUT "+subjects+"orders.new", "", as("clerk").header(), "NatsH-"+info+": "+forgery)
 	expect("a forged header in HTTP", "SHOP/clerk")
-	check(t, clerk.PublishMsg(forged("old.orders")))
+	harness.Must(t, clerk.PublishMsg(forged("old.orders")))
 	expect("a mapped subject", "SHOP/clerk")
-	check(t, s.connect(nats.UserInfo("other", "p")).PublishMsg(forged("orders.foreign")))
+	harness.Must(t, s.connect(nats.UserInfo("other", "p")).PublishMsg(forged("orders.foreign")))
 	expect("an import", "OTHER/")
 
 	raw := harness.Dial(t, s.Addr)
@@ -87,9 +87,9 @@ func TestServerTellsTheSender(t *testing.T) {
 	}
 
 	harness.Reload(t, s.Server, `["orders.>"]`, `["other.>"]`)
-	check(t, clerk.Publish("orders.new", nil))
+	harness.Must(t, clerk.Publish("orders.new", nil))
 	expect("a subject that a reload has removed", "[]")
-	check(t, clerk.Publish("other.subject", nil))
+	harness.Must(t, clerk.Publish("other.subject", nil))
 	expect("a subject that a reload has added", "SHOP/clerk")
 }
 
@@ -98,11 +98,11 @@ func TestStreamsKeepOnlyAVerifiedSender(t *testing.T) {
 	s := start(t, withStore+senders)
 	js, clerk := jetStream(s.connect(nats.UserInfo("admin", "p"))), s.connect(nats.UserInfo("clerk", "p"))
 	service := subscribe(t, s.connect(nats.UserInfo("other", "p")), "service.>")
-	stream := must(js.CreateStream(t.Context(), jetstream.StreamConfig{
+	stream := harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{
 		Name: "O", Subjects: []string{"orders.*", "free"}, AllowAtomicPublish: true,
 		RePublish: &jetstream.RePublish{Source: ">", Destination: "service.>"},
 	}))
-	copies := must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "C", Sources: []*jetstream.StreamSource{{Name: "O"}}}))
+	copies := harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "C", Sources: []*jetstream.StreamSource{{Name: "O"}}}))
 	batch := forged("orders.batch")
 	maps.Copy(batch.Header, nats.Header{"Nats-Batch-Id": {"b"}, "Nats-Batch-Sequence": {"1"}, "Nats-Batch-Commit": {"1"},
 		"Nats-Required-Api-Level": {"1"}})
@@ -115,10 +115,10 @@ func TestStreamsKeepOnlyAVerifiedSender(t *testing.T) {
 		{batch, "SHOP/clerk"},
 		{&nats.Msg{Subject: "free", Header: nats.Header{info: {forgery}}}, "[]"},
 	} {
-		must(jetStream(clerk).PublishMsg(t.Context(), c.m))
-		same(t, c.m.Subject, sender(t, must(stream.GetMsg(t.Context(), uint64(i+1))).Header), c.want)
-		harness.Poll(t, "the copy", func() bool { return must(copies.Info(t.Context())).State.Msgs > uint64(i) })
-		same(t, "the copy of "+c.m.Subject, sender(t, must(copies.GetMsg(t.Context(), uint64(i+1))).Header), c.want)
+		harness.Value(jetStream(clerk).PublishMsg(t.Context(), c.m))
+		same(t, c.m.Subject, sender(t, harness.Value(stream.GetMsg(t.Context(), uint64(i+1))).Header), c.want)
+		harness.Poll(t, "the copy", func() bool { return harness.Value(copies.Info(t.Context())).State.Msgs > uint64(i) })
+		same(t, "the copy of "+c.m.Subject, sender(t, harness.Value(copies.GetMsg(t.Context(), uint64(i+1))).Header), c.want)
 	}
 	same(t, "what a service of another account learns", sender(t, next(t, service).Header), "SHOP/")
 }
@@ -139,7 +139,7 @@ func TestSenderCrossesLinks(t *testing.T) {
 			nc := to.connect(nats.UserInfo("admin", "p"))
 			sub := subscribe(t, nc, "orders.*")
 			harness.Heard(t, from, nc)
-			check(t, from.PublishMsg(forged("orders.new")))
+			harness.Must(t, from.PublishMsg(forged("orders.new")))
 			same(t, name, sender(t, next(t, sub).Header), want)
 			nc.Close()
 		}

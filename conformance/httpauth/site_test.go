@@ -37,7 +37,7 @@ const (
 // example returns a configuration file of the manual's page about security. Each pair of texts is a replacement.
 func example(t *testing.T, name string, replacements ...string) string {
 	t.Helper()
-	_, text, found := strings.Cut(string(must(os.ReadFile("../../docs/security.md"))), "# "+name+"\n")
+	_, text, found := strings.Cut(string(harness.Value(os.ReadFile("../../docs/security.md"))), "# "+name+"\n")
 	text, _, _ = strings.Cut(text, "```")
 	if !found {
 		t.Fatalf("the manual has no %s", name)
@@ -71,21 +71,6 @@ func siteOf(t *testing.T, s *harness.Server) *site {
 // in returns the site for a subtest.
 func (s *site) in(t *testing.T) *site { return &site{s.Server, t, s.url, s.client} }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// must returns the result of a call that fails only if the test itself is wrong.
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func same[T comparable](t *testing.T, what string, got, want T) {
 	t.Helper()
 	if got != want {
@@ -112,13 +97,13 @@ func bearer(token string) string { return "Authorization: Bearer " + token }
 func (s *site) open(ctx context.Context, request, body string, headers []string) *http.Response {
 	s.t.Helper()
 	method, path, _ := strings.Cut(request, " ")
-	r := must(http.NewRequestWithContext(ctx, method, s.url+path, strings.NewReader(body)))
+	r := harness.Value(http.NewRequestWithContext(ctx, method, s.url+path, strings.NewReader(body)))
 	for _, line := range headers {
 		name, value, _ := strings.Cut(line, ": ")
 		r.Header.Add(name, value)
 	}
 	response, err := s.client.Do(r)
-	check(s.t, err)
+	harness.Must(s.t, err)
 	return response
 }
 
@@ -135,7 +120,7 @@ func (s *site) do(request, body string, headers ...string) reply {
 		return reply{response, "events"}
 	}
 	text, err := io.ReadAll(response.Body)
-	check(s.t, err)
+	harness.Must(s.t, err)
 	return reply{response, string(text)}
 }
 
@@ -249,12 +234,12 @@ func subscribe(t *testing.T, nc *nats.Conn, subject string) *nats.Subscription {
 func next(t *testing.T, sub *nats.Subscription) *nats.Msg {
 	t.Helper()
 	m, err := sub.NextMsg(harness.Patience)
-	check(t, err)
+	harness.Must(t, err)
 	return m
 }
 
 func jetStream(nc *nats.Conn) jetstream.JetStream {
-	return must(jetstream.New(nc, jetstream.WithDefaultTimeout(harness.Patience)))
+	return harness.Value(jetstream.New(nc, jetstream.WithDefaultTimeout(harness.Patience)))
 }
 
 // metric returns the value of a series; 0 if there is none.
@@ -262,7 +247,7 @@ func (s *site) metric(series string) float64 {
 	s.t.Helper()
 	page := (&site{s.Server, s.t, "http://" + s.Monitor, s.client}).want(200, "GET /metrics", "").body
 	if m := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(series) + ` (\S+)$`).FindStringSubmatch(page); m != nil {
-		return must(strconv.ParseFloat(m[1], 64))
+		return harness.Value(strconv.ParseFloat(m[1], 64))
 	}
 	return 0
 }

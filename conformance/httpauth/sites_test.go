@@ -54,12 +54,12 @@ func TestLoopbackListenersRefuseForeignHosts(t *testing.T) {
 	t.Parallel()
 	s := start(t, "peregrine { monitor_hosts: nats.example, "+api+" }, prof_port: -1")
 	status := func(address, host string, forwarded bool) int {
-		r := must(http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil))
+		r := harness.Value(http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil))
 		r.Host = host + ":" + r.URL.Port()
 		if forwarded {
 			r.Header.Set("X-Forwarded-For", "127.0.0.1")
 		}
-		response := must(s.client.Do(r))
+		response := harness.Value(s.client.Do(r))
 		response.Body.Close()
 		return response.StatusCode
 	}
@@ -71,7 +71,7 @@ func TestLoopbackListenersRefuseForeignHosts(t *testing.T) {
 		same(t, address+" with a forged header", status(address, "other.example", true), 403)
 	}
 	same(t, "a named host", status(monitor+"/connz", "nats.example", false), 200)
-	proxy := httptest.NewServer(httputil.NewSingleHostReverseProxy(must(url.Parse(monitorURL(start(t, onlyAPI))))))
+	proxy := httptest.NewServer(httputil.NewSingleHostReverseProxy(harness.Value(url.Parse(monitorURL(start(t, onlyAPI))))))
 	defer proxy.Close()
 	same(t, "the dashboard behind a proxy that keeps its host", status(proxy.URL+"/dashboard/", "nats.example", false), 200)
 }

@@ -69,9 +69,9 @@ func TestHostsAndPagesWithoutAnOrigin(t *testing.T) {
 func TestEventsContinueFromAnIDInTheURL(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
-	kv := must(jetStream(s.connect()).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
+	kv := harness.Value(jetStream(s.connect()).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
 	for _, key := range []string{"1", "2", "3"} {
-		must(kv.PutString(t.Context(), key, key))
+		harness.Value(kv.PutString(t.Context(), key, key))
 	}
 	for _, path := range []string{"/v1/streams/KV_b/messages?from=first&", "/v1/kvm/buckets/b/watch?"} {
 		path += "format=text&lastEventId="
@@ -107,7 +107,7 @@ func TestReaderFitsItsStream(t *testing.T) {
 	} {
 		e := s.listen(create(config))
 		for _, data := range []string{"1", "2", "3"} {
-			must(js.Publish(t.Context(), config.Name, []byte(data)))
+			harness.Value(js.Publish(t.Context(), config.Name, []byte(data)))
 		}
 		e.expect("msg 1", "msg 2", "msg 3")
 		if config.Name == "inactive" { // its deliveries begin before the consumer is confirmed

@@ -20,7 +20,7 @@ func fill(t *testing.T, js jetstream.JetStream, first, last int) {
 	t.Helper()
 	for i := first; i <= last; i++ {
 		_, err := js.Publish(t.Context(), fmt.Sprint("s.", i%2), []byte(strconv.Itoa(i)))
-		check(t, err)
+		harness.Must(t, err)
 	}
 }
 
@@ -28,9 +28,9 @@ func TestStartsOfAStream(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
 	js := jetStream(s.connect())
-	stream := must(js.CreateStream(t.Context(), streamS))
+	stream := harness.Value(js.CreateStream(t.Context(), streamS))
 	fill(t, js, 1, 4)
-	third := must(stream.GetMsg(t.Context(), 3)).Time.UTC().Format(time.RFC3339Nano)
+	third := harness.Value(stream.GetMsg(t.Context(), 3)).Time.UTC().Format(time.RFC3339Nano)
 	wants := map[string][]string{
 		"": {"5"}, "&from=new": {"5"}, "&from=first": {"1", "2", "3", "4", "5"}, "&from=last": {"4", "5"}, "&from=3": {"3", "4", "5"},
 		"&from=99": {"5"}, "&from=" + third: {"3", "4", "5"}, "&from=first&filter=s.1": {"1", "3", "5"}, "&from=last&filter=s.1": {"3", "5"},
@@ -56,7 +56,7 @@ func TestReturningReaderGoesOnOrIsToldOfTheGap(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
 	js := jetStream(s.connect())
-	stream := must(js.CreateStream(t.Context(), streamS))
+	stream := harness.Value(js.CreateStream(t.Context(), streamS))
 	fill(t, js, 1, 2)
 	e := s.listen(follow + "&from=first")
 	again := func() { e = s.listen(follow+"&from=first", "Last-Event-ID: "+e.lastID) }
@@ -69,8 +69,8 @@ func TestReturningReaderGoesOnOrIsToldOfTheGap(t *testing.T) {
 	e.close()
 
 	fill(t, js, 4, 8)
-	check(t, stream.Purge(t.Context(), jetstream.WithPurgeSequence(6)))
-	check(t, stream.DeleteMsg(t.Context(), 7))
+	harness.Must(t, stream.Purge(t.Context(), jetstream.WithPurgeSequence(6)))
+	harness.Must(t, stream.DeleteMsg(t.Context(), 7))
 	again()
 	e.expect(`gap {"first":4,"last":5,"reason":"removed"}`, "msg 6", `gap {"first":7,"last":7,"reason":"removed"}`, "msg 8")
 
@@ -79,8 +79,8 @@ func TestReturningReaderGoesOnOrIsToldOfTheGap(t *testing.T) {
 		if away {
 			e.close()
 		}
-		check(t, js.DeleteStream(t.Context(), "S"))
-		must(js.CreateStream(t.Context(), streamS))
+		harness.Must(t, js.DeleteStream(t.Context(), "S"))
+		harness.Value(js.CreateStream(t.Context(), streamS))
 		fill(t, js, 1, 9)
 		if away {
 			again()
@@ -94,11 +94,11 @@ func TestReaderWithoutAMessageMissesNothing(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
 	js := jetStream(s.connect())
-	must(js.CreateStream(t.Context(), streamS))
+	harness.Value(js.CreateStream(t.Context(), streamS))
 	fill(t, js, 1, 2)
 	var id string
 	for e := s.listen(follow); id == ""; {
-		_, _ = fmt.Sscanf(must(e.lines.ReadString('\n')), "id: %s", &id)
+		_, _ = fmt.Sscanf(harness.Value(e.lines.ReadString('\n')), "id: %s", &id)
 	}
 	fill(t, js, 3, 3)
 	s.listen(follow, "Last-Event-ID: "+id).expect("msg 3")
@@ -109,10 +109,10 @@ func TestLongStreamComesWhole(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
 	js := jetStream(s.connect())
-	must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage}))
+	harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage}))
 	const count, size = 2500, 32 << 10
 	for i := range count {
-		must(js.Publish(t.Context(), "S", fmt.Appendf(nil, "%*d", size, i)))
+		harness.Value(js.Publish(t.Context(), "S", fmt.Appendf(nil, "%*d", size, i)))
 	}
 	e := s.listen(follow + "&from=first")
 	for i := range count {

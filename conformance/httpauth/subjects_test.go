@@ -46,7 +46,7 @@ func TestConcurrentRequestsGetTheirOwnOutcomes(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+`authorization { timeout: 50, users: [ { user: u, password: p, permissions: { publish: { deny: "no" } } } ] }`)
 	nc := s.connect(nats.UserInfo("u", "p"))
-	must(nc.Subscribe("echo", func(m *nats.Msg) { _ = m.Respond(m.Data) }))
+	harness.Value(nc.Subscribe("echo", func(m *nats.Msg) { _ = m.Respond(m.Data) }))
 	harness.Flush(t, nc)
 	var all sync.WaitGroup
 	for i := range 12 {
@@ -71,7 +71,7 @@ func TestRequest(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
 	nc := s.connect()
-	must(nc.Subscribe("page", func(m *nats.Msg) {
+	harness.Value(nc.Subscribe("page", func(m *nats.Msg) {
 		_ = m.RespondMsg(&nats.Msg{Data: []byte("<script>"), Header: nats.Header{"Content-Type": {"text/html"}, "Asked": {string(m.Data)}}})
 	}))
 	subscribe(t, nc, "silent")
@@ -85,7 +85,7 @@ func TestRequest(t *testing.T) {
 	s.want(504, "POST "+subjects+"silent?timeout=50ms", "")
 	s.want(504, "POST "+subjects+"silent", "")
 
-	must(jetStream(nc).CreateStream(t.Context(),
+	harness.Value(jetStream(nc).CreateStream(t.Context(),
 		jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxMsgs: 1, Discard: jetstream.DiscardNew}))
 	const store = "POST " + subjects + "s?timeout=2m"
 	contains(t, s.want(200, store, "1", "Idempotency-Key: k").body, `"stream":"S"`, `"seq":1`)
@@ -100,8 +100,8 @@ func TestEventsOfASubject(t *testing.T) {
 	nc := s.connect()
 	asJSON, asText := s.listen(subjects+"a.*"), s.listen(subjects+"a.%3E?format=text")
 	const forged = "one\r\rid: 9\n\nevent: end\r\ndata: x"
-	check(t, nc.PublishMsg(&nats.Msg{Subject: "a.b", Reply: "back", Header: nats.Header{"K": {"v"}}, Data: []byte(forged)}))
-	check(t, nc.Publish("a.c", nil))
+	harness.Must(t, nc.PublishMsg(&nats.Msg{Subject: "a.b", Reply: "back", Header: nats.Header{"K": {"v"}}, Data: []byte(forged)}))
+	harness.Must(t, nc.Publish("a.c", nil))
 
 	m := asJSON.message()
 	same(t, "message", fmt.Sprint(m.Subject, " ", m.Reply, " ", m.Header, " ", string(m.Data)), "a.b back map[K:[v]] "+forged)
@@ -109,7 +109,7 @@ func TestEventsOfASubject(t *testing.T) {
 	asText.expect("msg one\n\nid: 9\n\nevent: end\ndata: x", "msg ")
 	same(t, "id", asText.lastID, "")
 
-	page := string(must(json.Marshal(harness.Page(t, s.Server, "/connz?subs=1"))))
+	page := string(harness.Value(json.Marshal(harness.Page(t, s.Server, "/connz?subs=1"))))
 	contains(t, page, `"subscriptions_list":["a.*"]`, `"type":"websocket"`, `"lang":"http"`, `"ip":"127.0.0.1"`)
 	same(t, "open events", s.metric("peregrine_http_open_events"), 2)
 	asJSON.close()
@@ -132,7 +132,7 @@ func TestEventsOfAQueueGroup(t *testing.T) {
 		}()
 	}
 	for i := range 100 {
-		check(t, nc.Publish("work", []byte(strconv.Itoa(i))))
+		harness.Must(t, nc.Publish("work", []byte(strconv.Itoa(i))))
 	}
 	seen := make(map[string]bool)
 	for range 100 {
@@ -149,7 +149,7 @@ func TestIdleEventsGetComments(t *testing.T) {
 	for line := ""; line != ":\n"; {
 		var err error
 		line, err = e.lines.ReadString('\n')
-		check(t, err)
+		harness.Must(t, err)
 	}
 }
 
@@ -160,7 +160,7 @@ func TestSlowReaderIsASlowConsumer(t *testing.T) {
 	nc := s.connect()
 	harness.Poll(t, "a slow consumer", func() bool {
 		for range 4 {
-			check(t, nc.Publish("flood", make([]byte, 256<<10)))
+			harness.Must(t, nc.Publish("flood", make([]byte, 256<<10)))
 		}
 		harness.Flush(t, nc)
 		return harness.Page(t, s.Server, "/varz")["slow_consumers"] == 1.0
@@ -181,7 +181,7 @@ func TestCurlWithTLSAndHTTP2(t *testing.T) {
 	same(t, "message", string(next(t, sub).Data), "hello")
 
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(must(os.ReadFile(cert)))
+	roots.AppendCertsFromPEM(harness.Value(os.ReadFile(cert)))
 	s.client.Transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true}
 	e := s.listen(subjects+"b?format=text", bearer("secret"))
 	same(t, "protocol", s.want(204, "PUT "+subjects+"b", "again", bearer("secret")).Proto, "HTTP/2.0")
@@ -199,7 +199,7 @@ func TestOpenAPIDescribesWhatIsServed(t *testing.T) {
 		OpenAPI string
 		Paths   map[string]map[string]any
 	}
-	check(t, json.Unmarshal([]byte(s.want(200, "GET /v1/openapi.json", "").body), &spec))
+	harness.Must(t, json.Unmarshal([]byte(s.want(200, "GET /v1/openapi.json", "").body), &spec))
 	served := 0
 	for path, methods := range spec.Paths {
 		for method := range methods {

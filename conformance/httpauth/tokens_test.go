@@ -35,7 +35,7 @@ type apiServer struct {
 }
 
 func newECDSA(id string) jose.JSONWebKey {
-	return jose.JSONWebKey{Key: must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)), KeyID: id}
+	return jose.JSONWebKey{Key: harness.Value(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)), KeyID: id}
 }
 
 func newAPIServer(t *testing.T) *apiServer {
@@ -54,9 +54,9 @@ func newAPIServer(t *testing.T) *apiServer {
 		}
 	}))
 	t.Cleanup(a.Close)
-	check(t, os.WriteFile(filepath.Join(a.files, "ca.crt"),
+	harness.Must(t, os.WriteFile(filepath.Join(a.files, "ca.crt"),
 		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.Certificate().Raw}), 0o600))
-	check(t, os.WriteFile(filepath.Join(a.files, "token"), []byte("own-token"), 0o600))
+	harness.Must(t, os.WriteFile(filepath.Join(a.files, "token"), []byte("own-token"), 0o600))
 	return a
 }
 
@@ -81,7 +81,7 @@ func (a *apiServer) sign(key jose.SigningKey, options *jose.SignerOptions, chang
 	maps.Copy(all, pod("shop", "web"))
 	maps.Copy(all, changes)
 	maps.DeleteFunc(all, func(_ string, v any) bool { return v == nil })
-	return login{token: must(jwt.Signed(must(jose.NewSigner(key, options))).Claims(all).Serialize())}
+	return login{token: harness.Value(jwt.Signed(harness.Value(jose.NewSigner(key, options))).Claims(all).Serialize())}
 }
 
 func (a *apiServer) token(changes claims) login {
@@ -116,7 +116,7 @@ func TestRefusedTokensAreLoggedWithTheirReason(t *testing.T) {
 		{a.token(pod("shop", nil)), "which is missing"},
 		{a.sign(forger, nil, nil), "its signature is wrong"},
 		{a.sign(forger, pointing, nil), "OIDC token refused"},
-		{a.sign(jose.SigningKey{Algorithm: jose.HS256, Key: must(json.Marshal(a.key.Public()))}, nil, nil),
+		{a.sign(jose.SigningKey{Algorithm: jose.HS256, Key: harness.Value(json.Marshal(a.key.Public()))}, nil, nil),
 			`its algorithm "HS256" is not asymmetric`},
 		{login{token: base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`)) + "." + parts[1] + "."},
 			`its algorithm "none" is not asymmetric`},
@@ -130,9 +130,9 @@ func TestRefusedTokensAreLoggedWithTheirReason(t *testing.T) {
 			same(s.t, c.reason, d.publish(s, c.token, "open.web", "refused"), errLogin)
 			s.AwaitCount(reason, before+1)
 		}
-		check(s.t, d.publish(s, valid, "open.db", "denied"))
+		harness.Must(s.t, d.publish(s, valid, "open.db", "denied"))
 		for _, l := range []login{valid, a.token(claims{"nbf": time.Now().Unix() + 30}), a.token(claims{"exp": time.Now().Unix() - 2})} {
-			check(s.t, d.publish(s, l, "open.web", "admitted"))
+			harness.Must(s.t, d.publish(s, l, "open.web", "admitted"))
 			same(s.t, "message", string(next(s.t, seen).Data), "admitted")
 		}
 	})
@@ -166,7 +166,7 @@ func TestReloadOfRules(t *testing.T) {
 	s, web := a.start(t), a.token(nil)
 	open := s.subscribeAll(web, "open.*")
 	harness.Reload(t, s.Server, "debug: true", "debug: false")
-	check(t, doors["NATS"].publish(s, as("admin"), "open.a", "stays"))
+	harness.Must(t, doors["NATS"].publish(s, as("admin"), "open.a", "stays"))
 	for name, got := range open {
 		same(t, name+" after a reload of something else", <-got, "stays")
 	}
@@ -178,7 +178,7 @@ func TestKeysFromAFile(t *testing.T) {
 	t.Parallel()
 	a, path := newAPIServer(t), filepath.Join(t.TempDir(), "jwks.json")
 	write := func(key jose.JSONWebKey) {
-		check(t, os.WriteFile(path, must(json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{key.Public()}})), 0o600))
+		harness.Must(t, os.WriteFile(path, harness.Value(json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{key.Public()}})), 0o600))
 	}
 	write(a.key)
 	s := a.start(t, "ca_file", fmt.Sprintf("jwks_file: %q #", path), "token_file", "#")

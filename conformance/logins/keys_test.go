@@ -20,13 +20,6 @@ import (
 	"peregrine/conformance/harness"
 )
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // noCertificate is the certificate of a caller that shows none. Callers that name none show a valid one that belongs to no user.
 const noCertificate = "none"
 
@@ -50,8 +43,8 @@ func newKeys(t *testing.T) *keys {
 		if c.IsCA {
 			parent, signer = &c, private
 		}
-		der := must(x509.CreateCertificate(rand.Reader, &c, parent, public, signer))
-		return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private, Leaf: must(x509.ParseCertificate(der))}
+		der := harness.Value(x509.CreateCertificate(rand.Reader, &c, parent, public, signer))
+		return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private, Leaf: harness.Value(x509.ParseCertificate(der))}
 	}
 	authority = issue(x509.Certificate{
 		Subject: pkix.Name{CommonName: "server"}, IsCA: true, BasicConstraintsValid: true, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
@@ -74,7 +67,7 @@ func newKeys(t *testing.T) *keys {
 	}
 	k.files = fmt.Sprintf("cert_file: %[1]q, ca_file: %[1]q, key_file: %q, timeout: 60",
 		write("cert.pem", "CERTIFICATE", authority.Leaf.Raw),
-		write("key.pem", "PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(authority.PrivateKey))))
+		write("key.pem", "PRIVATE KEY", harness.Value(x509.MarshalPKCS8PrivateKey(authority.PrivateKey))))
 	return k
 }
 

@@ -71,7 +71,7 @@ func (s *site) check(err error) {
 }
 
 func (s *site) reload() {
-	text := string(must(os.ReadFile(s.path)))
+	text := string(harness.Value(os.ReadFile(s.path)))
 	for pairs := s.setting.reload; len(pairs) > 0; pairs = pairs[2:] {
 		if !strings.Contains(text, pairs[0]) {
 			s.t.Fatalf("no %q in\n%s", pairs[0], text)
@@ -105,7 +105,7 @@ func (s *site) serve(login caller) {
 	s.check(err)
 	s.t.Cleanup(nc.Close)
 	_, err = nc.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
-		q := must(jwt.DecodeAuthorizationRequestClaims(string(m.Data)))
+		q := harness.Value(jwt.DecodeAuthorizationRequestClaims(string(m.Data)))
 		given, about := q.ConnectOptions, q.ClientInformation
 		s.questions.Store(cmp.Or(about.MQTT, fmt.Sprint(about.ID)),
 			fmt.Sprintf("asked about %s/%s %q:%q %.6s", about.Kind, about.Type, given.Username, given.Password, given.Nkey))
@@ -126,9 +126,9 @@ func (s *site) serve(login caller) {
 		if given.Password == "wrong" || given.Token == "wrong" {
 			answer.Error = "wrong secret"
 		} else {
-			answer.Jwt = must(user.Encode(signer.KeyPair))
+			answer.Jwt = harness.Value(user.Encode(signer.KeyPair))
 		}
-		_ = m.Respond([]byte(must(answer.Encode(k.named["AUTH"].KeyPair)))) // a login without an answer fails the test by its timeout
+		_ = m.Respond([]byte(harness.Value(answer.Encode(k.named["AUTH"].KeyPair)))) // a login without an answer fails the test by its timeout
 	})
 	s.check(err)
 	s.check(nc.FlushTimeout(harness.Patience))

@@ -33,7 +33,7 @@ type population struct {
 }
 
 func hashed(secret string) string {
-	return string(must(bcrypt.GenerateFromPassword([]byte(secret), bcrypt.MinCost)))
+	return string(harness.Value(bcrypt.GenerateFromPassword([]byte(secret), bcrypt.MinCost)))
 }
 
 // withPassword returns the callers for a user: only the name, a wrong secret and the right one.

@@ -185,7 +185,7 @@ func (v *visit) connectLines(c caller, nonce string) string {
 	fields := map[string]any{"verbose": false, "name": v.name}
 	sign := func(field string, key *harness.Key) {
 		if key != nil {
-			fields[field] = base64.RawURLEncoding.EncodeToString(must(key.Sign([]byte(nonce))))
+			fields[field] = base64.RawURLEncoding.EncodeToString(harness.Value(key.Sign([]byte(nonce))))
 		}
 	}
 	sign("sig", c.key)
@@ -202,7 +202,7 @@ func (v *visit) connectLines(c caller, nonce string) string {
 		fields["gateway"] = v.name
 		about = fmt.Sprintf(`INFO {"server_id":%[1]q,"server_name":%[1]q,"gateway":%[1]q}`+"\r\n", v.name)
 	}
-	return "CONNECT " + string(must(json.Marshal(fields))) + "\r\n" + about
+	return "CONNECT " + string(harness.Value(json.Marshal(fields))) + "\r\n" + about
 }
 
 // await returns the rest of the next line that begins with verb.
@@ -287,7 +287,7 @@ func (v *visit) subscribe(s *site, c caller) error {
 	if err := v.dial(s, c); err != nil {
 		return err
 	}
-	r := must(http.NewRequestWithContext(context.Background(), http.MethodGet, "http://localhost/v1/nats/subjects/"+v.name, nil))
+	r := harness.Value(http.NewRequestWithContext(context.Background(), http.MethodGet, "http://localhost/v1/nats/subjects/"+v.name, nil))
 	if secret := c.token + c.jwt; secret != "" {
 		r.Header.Set("Authorization", "Bearer "+secret)
 	} else if c.user+c.pass != "" {

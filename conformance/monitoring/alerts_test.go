@@ -75,7 +75,7 @@ var incidents = map[string]incident{
 // shippedAlerts returns the rule of each alert, by its name without the prefix.
 func shippedAlerts(t *testing.T) map[string]string {
 	text, err := os.ReadFile("../../packaging/alerts.yml")
-	check(t, err)
+	harness.Must(t, err)
 	rules := map[string]string{}
 	for _, rule := range strings.Split(string(text), "- alert: Peregrine")[1:] {
 		rules[strings.Fields(rule)[0]], _, _ = strings.Cut(rule, "annotations:")
@@ -87,19 +87,19 @@ var metricName = regexp.MustCompile(`\b((peregrine|gnatsd|jetstream)_\w+|up\b)`)
 
 func expiringCredentials(t *testing.T) string {
 	account, err := nkeys.CreateAccount(nkeys.AlgEd25519)
-	check(t, err)
+	harness.Must(t, err)
 	user, err := nkeys.CreateUser(nkeys.AlgEd25519)
-	check(t, err)
+	harness.Must(t, err)
 	public, err := user.PublicKey()
-	check(t, err)
+	harness.Must(t, err)
 	seed, err := user.Seed()
-	check(t, err)
+	harness.Must(t, err)
 	claims := jwt.NewUserClaims(public)
 	claims.Expires = time.Now().AddDate(1, 0, 0).Unix()
 	token, err := claims.Encode(account)
-	check(t, err)
+	harness.Must(t, err)
 	text, err := jwt.FormatUserConfig(token, seed)
-	check(t, err)
+	harness.Must(t, err)
 	return harness.File(t, "leaf.creds", string(text))
 }
 

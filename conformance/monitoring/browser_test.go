@@ -40,9 +40,9 @@ type object = map[string]any
 
 func startBrowser(t *testing.T) *browser {
 	path, err := harness.Browser()
-	check(t, err)
+	harness.Must(t, err)
 	profile, err := os.MkdirTemp("", "chromium")
-	check(t, err)
+	harness.Must(t, err)
 	cmd := exec.Command(path, "--headless", "--remote-debugging-pipe", "--user-data-dir="+profile, "--disable-gpu", "--no-first-run",
 		"--hide-scrollbars",
 		"--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-extensions", "--no-proxy-server",
@@ -51,13 +51,13 @@ func startBrowser(t *testing.T) *browser {
 		cmd.Args = append(cmd.Args, "--no-sandbox") // as root, Chromium does not start without it
 	}
 	theirIn, in, err := os.Pipe()
-	check(t, err)
+	harness.Must(t, err)
 	out, theirOut, err := os.Pipe()
-	check(t, err)
+	harness.Must(t, err)
 	cmd.ExtraFiles = []*os.File{theirIn, theirOut}
-	check(t, cmd.Start())
-	check(t, theirIn.Close())
-	check(t, theirOut.Close())
+	harness.Must(t, cmd.Start())
+	harness.Must(t, theirIn.Close())
+	harness.Must(t, theirOut.Close())
 	t.Cleanup(func() {
 		in.Close() // Chromium ends when its pipe is closed, so also when the test is killed
 		late := time.AfterFunc(harness.Patience/4, func() { _ = cmd.Process.Kill() })
@@ -120,16 +120,16 @@ func (b *browser) call(method string, params object, result any) {
 		request["sessionId"] = b.session
 	}
 	text, err := json.Marshal(request)
-	check(b.t, err)
+	harness.Must(b.t, err)
 	_, err = b.in.Write(append(text, 0))
-	check(b.t, err)
+	harness.Must(b.t, err)
 	select {
 	case m, open := <-b.answers:
 		if !open || m.ID != b.calls || m.Error != nil {
 			b.t.Fatalf("%s: no answer of Chromium, or an error: %s", method, m.Error)
 		}
 		if result != nil {
-			check(b.t, json.Unmarshal(m.Result, result))
+			harness.Must(b.t, json.Unmarshal(m.Result, result))
 		}
 	case <-time.After(harness.Patience):
 		b.t.Fatalf("%s: Chromium does not answer", method)
@@ -229,5 +229,5 @@ func (b *browser) prefer(scheme string) {
 func (b *browser) screenshot(path string) {
 	var image struct{ Data []byte }
 	b.call("Page.captureScreenshot", nil, &image)
-	check(b.t, os.WriteFile(path, image.Data, 0o644))
+	harness.Must(b.t, os.WriteFile(path, image.Data, 0o644))
 }

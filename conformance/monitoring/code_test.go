@@ -13,7 +13,7 @@ func TestCodeOfTheDashboard(t *testing.T) {
 	t.Parallel()
 	bin := filepath.Join(harness.Node(t, "testdata/package.json"), "node_modules", ".bin")
 	web, err := filepath.Abs("../../internal/monitor/internal/dashboard/web")
-	check(t, err)
+	harness.Must(t, err)
 	for _, command := range [][]string{
 		{"tsc", "--checkJs", "--project", "testdata/tsconfig.json"},
 		{"oxlint", "--deny-warnings", "--config", "testdata/oxlintrc.json", web},

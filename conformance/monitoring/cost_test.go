@@ -33,7 +33,7 @@ type usage struct {
 
 func usageOf(t *testing.T, s *harness.Server) usage {
 	var status struct{ Server usage }
-	check(t, json.Unmarshal(get(t, dashboardOf(s)+"api/status"), &status))
+	harness.Must(t, json.Unmarshal(get(t, dashboardOf(s)+"api/status"), &status))
 	return status.Server
 }
 
@@ -81,7 +81,7 @@ func TestCost(t *testing.T) {
 	makers.Wait()
 	for i := range conns - 1 {
 		c, err := net.Dial("tcp", s.Addr)
-		check(t, err)
+		harness.Must(t, err)
 		peer := harness.NewPeer(t, c)
 		peer.Send("CONNECT {\"verbose\":false,\"name\":\"client-%d\",\"lang\":\"go\"}\r\nSUB inbox.%[1]d 1\r\nPING\r\n", i)
 		peer.Await("PONG")

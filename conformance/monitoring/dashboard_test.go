@@ -37,13 +37,13 @@ func loadShop(t *testing.T, r *region) {
 	js.consumer("ORDERS", jetstream.ConsumerConfig{Durable: "archive"})
 	for stream, name := range map[string]string{"ORDERS": "billing", "PAYMENTS": "ledger"} {
 		running, err := js.consumer(stream, jetstream.ConsumerConfig{Durable: name}).Consume(func(m jetstream.Msg) { _ = m.Ack() })
-		check(t, err)
+		harness.Must(t, err)
 		t.Cleanup(running.Stop)
 	}
 	listen := func(s *harness.Server, name, subject, queue string) {
 		nc := harness.Connect(t, s, nats.Name(name))
 		_, err := nc.QueueSubscribe(subject, queue, func(*nats.Msg) {})
-		check(t, err)
+		harness.Must(t, err)
 		harness.Flush(t, nc)
 	}
 	listen(r.store, "fraud-check", "orders.*.created", "fraud")
@@ -213,7 +213,7 @@ func testProxy(t *testing.T, b *browser, _ *region) {
 	b.awaitText(".empty", "Nobody is publishing", "pub hello")
 
 	inner, err := url.Parse("http://" + start(t, "inner", "http_base_path: /nats").Monitor + "/nats")
-	check(t, err)
+	harness.Must(t, err)
 	proxy := httptest.NewServer(http.StripPrefix("/ops/east", httputil.NewSingleHostReverseProxy(inner)))
 	defer proxy.Close()
 	b.open(proxy.URL + "/ops/east/dashboard")

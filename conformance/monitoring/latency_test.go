@@ -19,7 +19,7 @@ const freeze = 450 * time.Millisecond
 func hasSlowEvent(t *testing.T, s *harness.Server, cause, text string) bool {
 	type event struct{ Cause, Text string }
 	var latency struct{ Events []event }
-	check(t, json.Unmarshal(get(t, dashboardOf(s)+"api/latency"), &latency))
+	harness.Must(t, json.Unmarshal(get(t, dashboardOf(s)+"api/latency"), &latency))
 	return slices.ContainsFunc(latency.Events, func(e event) bool { return e.Cause == cause && strings.Contains(e.Text, text) })
 }
 

@@ -33,7 +33,7 @@ func scrape(t *testing.T, address string) scraped {
 	t.Helper()
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	families, err := parser.TextToMetricFamilies(bytes.NewReader(get(t, "http://"+address+"/metrics")))
-	check(t, err)
+	harness.Must(t, err)
 	s := scraped{map[string]dto.MetricType{}, map[string]float64{}}
 	for name, f := range families {
 		s.types[name] = f.GetType()
@@ -107,9 +107,9 @@ func TestMetricsUnderKnownTraffic(t *testing.T) {
 	nc := harness.Connect(t, s)
 	sub := harness.Subscribe(t, nc, "plain", "")
 	for range 5000 {
-		check(t, nc.Publish("plain", []byte("12345")))
+		harness.Must(t, nc.Publish("plain", []byte("12345")))
 	}
-	check(t, nc.Publish("plain", []byte("end")))
+	harness.Must(t, nc.Publish("plain", []byte("end")))
 	harness.Take(t, sub)
 
 	const gauge, counter, histogram, untyped = dto.MetricType_GAUGE, dto.MetricType_COUNTER, dto.MetricType_HISTOGRAM, dto.MetricType_UNTYPED
@@ -191,7 +191,7 @@ func TestMetricsOfTheExporter(t *testing.T) {
 	far := harness.Subscribe(t, harness.Connect(t, r.west), "news", "")
 	near := harness.Connect(t, r.east[0], nats.Name(hostile))
 	harness.Poll(t, "a message crosses the gateway", func() bool {
-		check(t, near.Publish("news", []byte("x")))
+		harness.Must(t, near.Publish("news", []byte("x")))
 		_, err := far.NextMsg(harness.Quiet)
 		return err == nil
 	})
@@ -269,8 +269,8 @@ func TestKeysTurnPagesOff(t *testing.T) {
 		got := ""
 		for _, path := range []string{"/metrics", "/dashboard", "/dashboard/api/status"} {
 			r, err := http.Get("http://" + s.Monitor + "/nats" + path)
-			check(t, err)
-			check(t, r.Body.Close())
+			harness.Must(t, err)
+			harness.Must(t, r.Body.Close())
 			got += fmt.Sprint(r.StatusCode, " ")
 		}
 		if got += fmt.Sprint(s.Log.Count(`Dashboard at http://` + s.Monitor + `/nats/dashboard/$`)); got != want {
@@ -283,11 +283,11 @@ func TestKeysTurnPagesOff(t *testing.T) {
 func TestPackagedQueries(t *testing.T) {
 	t.Parallel()
 	manual, err := os.ReadFile("../../packaging/metrics.md")
-	check(t, err)
+	harness.Must(t, err)
 	_, list, _ := bytes.Cut(manual, []byte("<!-- The rest is written by"))
 	for _, file := range []string{"alerts.yml", "grafana.json"} {
 		text, err := os.ReadFile("../../packaging/" + file)
-		check(t, err)
+		harness.Must(t, err)
 		names := regexp.MustCompile(`\b(peregrine|gnatsd|jetstream)_\w+`).FindAllString(string(text), -1)
 		if len(names) < 10 {
 			t.Errorf("%s has only the metrics %v", file, names)

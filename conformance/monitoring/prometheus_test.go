@@ -56,7 +56,7 @@ func TestPromtoolFiresEachAlert(t *testing.T) {
 		return line[:at], strings.Replace(line[at+1:], "e+", "e", 1)
 	}
 	rules, err := filepath.Abs("../../packaging/alerts.yml")
-	check(t, err)
+	harness.Must(t, err)
 	var text strings.Builder
 	fmt.Fprintf(&text, "rule_files: [%q]\ntests:\n", rules)
 	for alert, rule := range shippedAlerts(t) {
@@ -94,7 +94,7 @@ func TestPrometheus(t *testing.T) {
 	limited := start(t, "limited", "peregrine { memory_limit: 1GB }")
 	trio := startTrio(t)
 	rules, err := filepath.Abs("../../packaging/alerts.yml")
-	check(t, err)
+	harness.Must(t, err)
 	address, config := harness.FreeAddress(t, "127.0.0.1"), harness.File(t, "prometheus", fmt.Sprintf(
 		"global: {scrape_interval: 1s}\nrule_files: [%q]\nscrape_configs: [{job_name: peregrine, static_configs: [{targets: [%q, %q, %q, %q]}]}]",
 		rules, r.store.Monitor, r.east[0].Monitor, limited.Monitor, trio.Servers[0].Monitor))
@@ -102,11 +102,11 @@ func TestPrometheus(t *testing.T) {
 		"--web.listen-address", address).Await("Server is ready")
 
 	text, err := os.ReadFile("../../packaging/grafana.json")
-	check(t, err)
+	harness.Must(t, err)
 	var dashboard struct {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
-	check(t, json.Unmarshal(text, &dashboard))
+	harness.Must(t, json.Unmarshal(text, &dashboard))
 	queries := []string{`sum(up{job="peregrine"}) == 4`, `peregrine_consumer_stalled_seconds{consumer_name="archive"}`}
 	for _, panel := range dashboard.Panels {
 		for _, target := range panel.Targets {

@@ -19,7 +19,7 @@ func awaitReceivers(t *testing.T, s *harness.Server, query, want string) {
 		var table struct {
 			Rows []struct{ Kind, Name, Account string }
 		}
-		check(t, json.Unmarshal(get(t, dashboardOf(s)+"api/table/receivers?"+query), &table))
+		harness.Must(t, json.Unmarshal(get(t, dashboardOf(s)+"api/table/receivers?"+query), &table))
 		if got := fmt.Sprint(table.Rows); got != want {
 			return []string{fmt.Sprintf("%s: got %s, want %s", query, got, want)}
 		}
@@ -48,7 +48,7 @@ func TestReceiversInAccounts(t *testing.T) {
 	for _, user := range []string{"a", "b"} {
 		nc := harness.Connect(t, s, nats.UserInfo(user, "top-secret"), nats.Name("of-"+user))
 		harness.Subscribe(t, nc, "events.*", "")
-		check(t, nc.Publish("events.x", []byte("top-secret")))
+		harness.Must(t, nc.Publish("events.x", []byte("top-secret")))
 	}
 	if _, err := nats.Connect(s.URL(), nats.UserInfo("a", "wrong-top-secret")); err == nil {
 		t.Fatal("a wrong password is accepted")
@@ -60,7 +60,7 @@ func TestReceiversInAccounts(t *testing.T) {
 	awaitReceivers(t, s, "subject=$JS.API.INFO&account=A", "[{JetStream API A}]")
 	for _, query := range []string{"subject=events.*", "subject=x&account=C", ""} {
 		r, err := http.Get(dashboardOf(s) + "api/table/receivers?" + query)
-		check(t, err)
+		harness.Must(t, err)
 		r.Body.Close()
 		if r.StatusCode != http.StatusBadRequest {
 			t.Errorf("%q: %s", query, r.Status)

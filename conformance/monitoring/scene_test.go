@@ -15,13 +15,6 @@ import (
 	"peregrine/conformance/harness"
 )
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // hostile is a name that would run code if a page took it for markup, and that has every character
 // which the text format of Prometheus must escape.
 const hostile = "<img src=x onerror=\"window.attacked=1\"></td><script>window.attacked=1</script>\\n\n\u202e{a=\"b\"}"
@@ -71,10 +64,10 @@ func startRegion(t *testing.T) *region {
 func get(t *testing.T, url string) []byte {
 	t.Helper()
 	r, err := (&http.Client{Timeout: harness.Patience}).Get(url)
-	check(t, err)
+	harness.Must(t, err)
 	defer r.Body.Close()
 	body, err := io.ReadAll(r.Body)
-	check(t, err)
+	harness.Must(t, err)
 	if r.StatusCode != http.StatusOK {
 		t.Fatalf("%s: %s: %s", url, r.Status, body)
 	}
@@ -89,20 +82,20 @@ type streams struct {
 
 func connectStreams(t *testing.T, s *harness.Server, name string, options ...nats.Option) streams {
 	js, err := jetstream.New(harness.Connect(t, s, append(options, nats.Name(name))...), jetstream.WithDefaultTimeout(harness.Patience))
-	check(t, err)
+	harness.Must(t, err)
 	return streams{js, t}
 }
 
 func (s streams) stream(config jetstream.StreamConfig) {
 	s.t.Helper()
 	_, err := s.CreateStream(s.t.Context(), config)
-	check(s.t, err)
+	harness.Must(s.t, err)
 }
 
 func (s streams) consumer(stream string, config jetstream.ConsumerConfig) jetstream.Consumer {
 	s.t.Helper()
 	c, err := s.CreateConsumer(s.t.Context(), stream, config)
-	check(s.t, err)
+	harness.Must(s.t, err)
 	return c
 }
 
@@ -111,7 +104,7 @@ func (s streams) publish(subject string, n, size int) {
 	s.t.Helper()
 	for range n {
 		_, err := s.PublishAsync(subject, make([]byte, size))
-		check(s.t, err)
+		harness.Must(s.t, err)
 	}
 	select {
 	case <-s.PublishAsyncComplete():
@@ -125,9 +118,9 @@ func fetch(t *testing.T, c jetstream.Consumer, n, acked int) {
 	t.Helper()
 	for i := range n {
 		m, err := c.Next(jetstream.FetchMaxWait(harness.Patience))
-		check(t, err)
+		harness.Must(t, err)
 		if i < acked {
-			check(t, m.DoubleAck(t.Context()))
+			harness.Must(t, m.DoubleAck(t.Context()))
 		}
 	}
 }

@@ -24,7 +24,7 @@ func status(t *testing.T, args ...string) (output string, code int) {
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return string(text), exit.ExitCode()
 	}
-	check(t, err)
+	harness.Must(t, err)
 	return string(text), 0
 }
 
@@ -45,7 +45,7 @@ func findingsIn(t *testing.T, page []byte) (titles []string) {
 	var body struct {
 		Findings []struct{ Server, Title string }
 	}
-	check(t, json.Unmarshal(page, &body))
+	harness.Must(t, json.Unmarshal(page, &body))
 	for _, f := range body.Findings {
 		if !strings.HasPrefix(f.Title, "The disk is ") { // the machine's own may be nearly full
 			titles = append(titles, f.Title+" @"+f.Server)
@@ -125,7 +125,7 @@ func TestOutages(t *testing.T) {
 			createStream(js, jetstream.StreamConfig{Name: "JOBS"})
 			js.publish("JOBS", 3, 1)
 			batch, err := js.consumer("JOBS", jetstream.ConsumerConfig{Durable: "work", AckWait: time.Second}).Fetch(3)
-			check(t, err)
+			harness.Must(t, err)
 			for range batch.Messages() {
 			}
 			js.Conn().Close()
@@ -243,10 +243,10 @@ func TestPendingMessagesNameTheirWorkers(t *testing.T) {
 	js.consumer("JOBS", jetstream.ConsumerConfig{Durable: "work", AckWait: time.Hour})
 	worker := func(server int, name string) func() jetstream.Msg {
 		consumer, err := connectStreams(t, c.Servers[server], name).Consumer(t.Context(), "JOBS", "work")
-		check(t, err)
+		harness.Must(t, err)
 		return func() jetstream.Msg {
 			m, err := consumer.Next(jetstream.FetchMaxWait(harness.Patience))
-			check(t, err)
+			harness.Must(t, err)
 			return m
 		}
 	}
@@ -254,14 +254,14 @@ func TestPendingMessagesNameTheirWorkers(t *testing.T) {
 	held := ann()
 	delivered := time.Now()
 	far()
-	check(t, ann().Nak())
+	harness.Must(t, ann().Nak())
 	harness.Poll(t, "the NAK arrives", func() bool {
 		return strings.Contains(string(get(t, dashboardOf(c.Servers[0])+"api/table/pending?account=$G&stream=JOBS&consumer=work")), "redeliver")
 	})
 	bob()
 	for range 100 { // the notes about these messages must not displace the others
-		check(t, ann().DoubleAck(t.Context()))
-		check(t, bob().DoubleAck(t.Context()))
+		harness.Must(t, ann().DoubleAck(t.Context()))
+		harness.Must(t, bob().DoubleAck(t.Context()))
 	}
 	eventually(t, func() []string {
 		var table struct {
@@ -270,7 +270,7 @@ func TestPendingMessagesNameTheirWorkers(t *testing.T) {
 				Kind, Worker  string
 			}
 		}
-		check(t, json.Unmarshal(get(t, dashboardOf(c.Servers[0])+"api/table/pending?account=$G&stream=JOBS&consumer=work"), &table))
+		harness.Must(t, json.Unmarshal(get(t, dashboardOf(c.Servers[0])+"api/table/pending?account=$G&stream=JOBS&consumer=work"), &table))
 		if got, want := fmt.Sprint(table.Rows), "[{1 1 client ann} {2 1 route n1} {3 2 client bob}]"; got != want {
 			return []string{fmt.Sprintf("got %s, want %s", got, want)}
 		}
@@ -279,7 +279,7 @@ func TestPendingMessagesNameTheirWorkers(t *testing.T) {
 
 	least := time.Since(delivered).Seconds()
 	_, err := js.Conn().Request(held.Reply(), []byte("+WPI"), harness.Patience)
-	check(t, err)
+	harness.Must(t, err)
 	if age, _ := scrape(t, c.Servers[0].Monitor).sum("peregrine_consumer_oldest_unacked_seconds"); age < least*0.9 {
 		t.Errorf("after a progress report, the age is %v s instead of at least %v s", age, least)
 	}

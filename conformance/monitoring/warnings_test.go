@@ -27,7 +27,7 @@ func testWarnings(t *testing.T, b *browser, _ *region) {
 		}`, cert, key, harness.File(t, "place", "a file in the way of the folder"), issuer.URL)
 	eager := harness.Connect(t, s, nats.UserInfo("eager", "a"), nats.Name("flood"))
 	for range 1000 {
-		check(t, eager.Publish("news", nil))
+		harness.Must(t, eager.Publish("news", nil))
 	}
 	js := connectStreams(t, s, "patient-worker-with-a-long-name", nats.UserInfo("a", "a"))
 	js.stream(jetstream.StreamConfig{Name: "JOBS", Subjects: []string{"jobs.*"}, MaxMsgs: 4})
@@ -38,8 +38,8 @@ func testWarnings(t *testing.T, b *browser, _ *region) {
 	js.publish("$DLQ.filler", 1, 1)
 	failed, err := js.consumer("JOBS", jetstream.ConsumerConfig{Durable: "failing", MaxDeliver: 3,
 		Metadata: map[string]string{"peregrine.dead_letters": "true"}}).Next(jetstream.FetchMaxWait(harness.Patience))
-	check(t, err)
-	check(t, failed.Term())
+	harness.Must(t, err)
+	harness.Must(t, failed.Term())
 
 	b.open(dashboardOf(s))
 	for _, title := range []string{

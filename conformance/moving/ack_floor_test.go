@@ -44,7 +44,7 @@ func TestImportKeepsAFailedMessageAtTheAckFloor(t *testing.T) {
 	harness.Poll(t, "the removal of the marker", func() bool {
 		var err error
 		kept, err = messagesOf(c.Conn, "JOBS")
-		must(t, err)
+		harness.Must(t, err)
 		return !slices.ContainsFunc(kept, func(m storedMessage) bool { return m.Subject == "JOBS.end" })
 	})
 	if len(kept) != 1 || string(kept[0].Data) != "failed" {

@@ -17,7 +17,7 @@ func (c *client) expectDeliveries(stream, consumer, want string) {
 	var got []string
 	for _, m := range append(c.take(stream, consumer, len(strings.Fields(want))), c.fetch(stream, consumer, 100)...) {
 		meta, err := m.Metadata()
-		must(c.t, err)
+		harness.Must(c.t, err)
 		got = append(got, fmt.Sprintf("%d#%d", meta.Sequence.Stream, meta.NumDelivered))
 	}
 	if strings.Join(got, " ") != want {

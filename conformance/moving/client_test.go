@@ -44,7 +44,7 @@ func (s *site) configure(more string) {
 	for _, name := range accounts {
 		text += fmt.Sprintf("%s { jetstream: enabled, users: [{user: %[1]s, password: x}] }\n", name)
 	}
-	must(s.t, os.WriteFile(s.config, []byte(text+"}\n"), 0o644))
+	harness.Must(s.t, os.WriteFile(s.config, []byte(text+"}\n"), 0o644))
 }
 
 func (s *site) start(seat harness.Seat) *harness.Server {
@@ -84,7 +84,7 @@ func (s *site) peregrine(status int, command string, wanted ...string) string {
 // files describes the files below a folder of the store_dir: name, mode, time and content.
 func (s *site) files(folder string) (all string) {
 	s.t.Helper()
-	must(s.t, filepath.WalkDir(filepath.Join(s.dir, folder), func(name string, e fs.DirEntry, err error) error {
+	harness.Must(s.t, filepath.WalkDir(filepath.Join(s.dir, folder), func(name string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -104,13 +104,6 @@ func (s *site) file(name string) string {
 	return filepath.Join(s.dir, "jetstream", accounts[0], "streams", name)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 type object = map[string]any
 
 // client uses the JetStream API of one account.
@@ -127,7 +120,7 @@ func decode(t *testing.T, text []byte) (o object) {
 	t.Helper()
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
-	must(t, d.Decode(&o))
+	harness.Must(t, d.Decode(&o))
 	return o
 }
 
@@ -189,16 +182,16 @@ func (c *client) consumer(stream, name, more string) {
 func (c *client) fetch(stream, consumer string, n int) (msgs []*nats.Msg) {
 	c.t.Helper()
 	sub, err := c.SubscribeSync(c.NewInbox())
-	must(c.t, err)
+	harness.Must(c.t, err)
 	defer sub.Unsubscribe()
-	must(c.t, c.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+consumer, sub.Subject,
+	harness.Must(c.t, c.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+consumer, sub.Subject,
 		fmt.Appendf(nil, `{"batch":%d,"no_wait":true}`, n)))
 	for len(msgs) < n {
 		m, err := sub.NextMsg(harness.Patience)
 		if errors.Is(err, nats.ErrNoResponders) && c.ConnectedClusterName() != "" { // the leader's interest is still on its way
 			break
 		}
-		must(c.t, err)
+		harness.Must(c.t, err)
 		if m.Reply == "" {
 			break
 		}
@@ -220,7 +213,7 @@ func (c *client) take(stream, consumer string, n int) (msgs []*nats.Msg) {
 func (c *client) answer(m *nats.Msg, verb string) {
 	c.t.Helper()
 	_, err := c.Request(m.Reply, []byte(verb), harness.Patience)
-	must(c.t, err)
+	harness.Must(c.t, err)
 }
 
 func number(v any) int64 {

@@ -45,12 +45,12 @@ func savedCluster(version string) string {
 func loadMembers(t *testing.T, version, keys string) *members {
 	m := newMembers(t, harness.Peregrine, keys)
 	archive, err := zip.OpenReader(savedCluster(version))
-	must(t, err)
+	harness.Must(t, err)
 	defer archive.Close()
-	must(t, os.CopyFS(filepath.Dir(m.Dir(0)), archive))
+	harness.Must(t, os.CopyFS(filepath.Dir(m.Dir(0)), archive))
 	text, err := fs.ReadFile(archive, "report.json")
-	must(t, err)
-	must(t, json.Unmarshal(text, &m.want))
+	harness.Must(t, err)
+	harness.Must(t, json.Unmarshal(text, &m.want))
 	return m
 }
 
@@ -154,16 +154,16 @@ func writeCluster(t *testing.T, version, keys string) {
 
 	root := filepath.Dir(m.Dir(0))
 	text, err := json.Marshal(want)
-	must(t, err)
-	must(t, os.WriteFile(filepath.Join(root, "report.json"), text, 0o644))
+	harness.Must(t, err)
+	harness.Must(t, os.WriteFile(filepath.Join(root, "report.json"), text, 0o644))
 	for i := range 3 {
-		must(t, os.Remove(m.Dir(i)+".conf"))
+		harness.Must(t, os.Remove(m.Dir(i)+".conf"))
 	}
 	var out bytes.Buffer
 	archive := zip.NewWriter(&out)
-	must(t, archive.AddFS(os.DirFS(root)))
-	must(t, archive.Close())
-	must(t, os.WriteFile(savedCluster(version), out.Bytes(), 0o644))
+	harness.Must(t, archive.AddFS(os.DirFS(root)))
+	harness.Must(t, archive.Close())
+	harness.Must(t, os.WriteFile(savedCluster(version), out.Bytes(), 0o644))
 }
 
 // awaitWritten waits until a nats-server has written the positions of a consumer to its directory.
@@ -306,7 +306,7 @@ func TestStoppedClusterWithoutItsBestMembers(t *testing.T) {
 	t.Parallel()
 	m := loadMembers(t, "2.15", "")
 	last := m.site(2)
-	must(t, os.Truncate(last.file("PURGED/msgs/1.blk"), 0))
+	harness.Must(t, os.Truncate(last.file("PURGED/msgs/1.blk"), 0))
 	last.peregrine(2, "store import", `only the raft log has the last 10 messages of the stream "APP > PURGED"`)
 	last.peregrine(3, "store import --accept-loss --without n7", `the cluster had no server "n7"`)
 	last.peregrine(0, "store import --accept-loss --without n0 --without n1", "does not wait")
@@ -354,16 +354,16 @@ func TestSavedImportOfACluster(t *testing.T) {
 	t.Parallel()
 	m := loadMembers(t, "2.15", "")
 	archive, err := zip.OpenReader("testdata/imported-members.zip")
-	must(t, err)
+	harness.Must(t, err)
 	defer archive.Close()
 	for i := range 3 {
-		must(t, os.RemoveAll(m.Dir(i)))
+		harness.Must(t, os.RemoveAll(m.Dir(i)))
 	}
-	must(t, os.CopyFS(filepath.Dir(m.Dir(0)), archive))
+	harness.Must(t, os.CopyFS(filepath.Dir(m.Dir(0)), archive))
 	disk, err := vfs.OpenDisk(filepath.Join(m.Dir(0), storedir.Imported), vfs.DiskOptions{})
-	must(t, err)
+	harness.Must(t, err)
 	member, err := storedir.ReadMember(disk)
-	must(t, err)
+	harness.Must(t, err)
 	orders := member.Streams[slices.IndexFunc(member.Streams, func(s *storedir.Placed) bool { return s.Name == "ORDERS" })]
 	want := map[string]storedir.ConsumerLog{"renewed": {Committed: 1, Last: 2}, "shared": {Committed: 17, Last: 17}}
 	if !maps.Equal(orders.Copy.Logs, want) {

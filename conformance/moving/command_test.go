@@ -76,7 +76,7 @@ func TestThereAndBackAgain(t *testing.T) {
 	s.peregrine(3, "store import", outdated)
 	s.peregrine(0, "store import --again", "messages: 3", "previous data is in "+filepath.Join(s.dir, "jetstream.peregrine.until-"))
 
-	must(t, os.RemoveAll(filepath.Join(s.dir, "jetstream")))
+	harness.Must(t, os.RemoveAll(filepath.Join(s.dir, "jetstream")))
 	ours = s.start(harness.Peregrine)
 	if n := number(connect(t, ours, accounts[0]).state("ORDERS")["messages"]); n != 3 {
 		t.Errorf("%d messages without the files of nats-server, want 3:\n%s", n, ours.Log.Tail(30))
@@ -95,10 +95,10 @@ func TestDamageIsNamed(t *testing.T) {
 	}
 	old.Stop()
 	block, err := os.ReadFile(s.file("ORDERS/msgs/1.blk"))
-	must(t, err)
-	must(t, os.WriteFile(s.file("ORDERS/msgs/1.blk"), []byte(strings.Replace(string(block), "payload 4", "payload X", 1)), 0o600))
-	must(t, os.WriteFile(s.file("ORDERS/obs/reader/o.dat"), []byte("garbage"), 0o600))
-	must(t, os.WriteFile(s.file("ORDERS/notes\x1b[2J"), nil, 0o600))
+	harness.Must(t, err)
+	harness.Must(t, os.WriteFile(s.file("ORDERS/msgs/1.blk"), []byte(strings.Replace(string(block), "payload 4", "payload X", 1)), 0o600))
+	harness.Must(t, os.WriteFile(s.file("ORDERS/obs/reader/o.dat"), []byte("garbage"), 0o600))
+	harness.Must(t, os.WriteFile(s.file("ORDERS/notes\x1b[2J"), nil, 0o600))
 	findings := []string{
 		"LOST: " + s.file("ORDERS/msgs/1.blk") + ": 47 bytes at offset 141 are no valid record: lost messages: 4\n",
 		"LOST: " + s.file("ORDERS/obs/reader/o.dat"), `notes\x1b[2J": unknown`,
@@ -118,7 +118,7 @@ func TestDamageIsNamed(t *testing.T) {
 func TestClusterMemberWithoutItsMetaStateIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "")
-	must(t, os.MkdirAll(filepath.Join(s.dir, "jetstream", "$SYS", "_js_", "_meta_"), 0o755))
+	harness.Must(t, os.MkdirAll(filepath.Join(s.dir, "jetstream", "$SYS", "_js_", "_meta_"), 0o755))
 	s.refusedStart("`peregrine store import -c FILE`")
 	s.peregrine(2, "store import", "LOST: ", "the list of the cluster's streams cannot be read")
 }
@@ -144,8 +144,8 @@ func TestStoreDirOnTheCommandLine(t *testing.T) {
 
 	// The folder jetstream is a link to another disk, so the new data belongs there too.
 	elsewhere := filepath.Join(t.TempDir(), "disk")
-	must(t, os.Rename(filepath.Join(s.dir, "jetstream"), elsewhere))
-	must(t, os.Symlink(elsewhere, filepath.Join(s.dir, "jetstream")))
+	harness.Must(t, os.Rename(filepath.Join(s.dir, "jetstream"), elsewhere))
+	harness.Must(t, os.Symlink(elsewhere, filepath.Join(s.dir, "jetstream")))
 	run("Move it away before you go back", filepath.Join(s.dir, "jetstream"), "--no-progress")
 	run("Nothing to do", s.dir)
 	ours := harness.Start(t, harness.Peregrine, "-js", "-sd", s.dir)
@@ -165,7 +165,7 @@ func (s *site) fillWith(msgs, size int) {
 		if i%window == 0 || i == msgs {
 			c.send("LARGE.x", payload)
 		} else {
-			must(s.t, c.Publish("LARGE.x", []byte(payload)))
+			harness.Must(s.t, c.Publish("LARGE.x", []byte(payload)))
 		}
 	}
 	c.await("LARGE", int64(msgs))
@@ -180,15 +180,15 @@ func TestInterruptions(t *testing.T) {
 	s.fillWith(msgs, 200<<10)
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {
 		cmd := exec.Command(harness.Binary(t, harness.Peregrine), "store", "import", "-c", s.config)
-		must(t, cmd.Start())
+		harness.Must(t, cmd.Start())
 		harness.Poll(t, "a block", func() bool {
 			blocks, _ := filepath.Glob(filepath.Join(s.dir, "jetstream.*", "streams", "*", "messages", "*.blk"))
 			return len(blocks) > 0
 		})
-		must(t, cmd.Process.Signal(signal))
+		harness.Must(t, cmd.Process.Signal(signal))
 		_ = cmd.Wait()
 		if s.has("jetstream.peregrine") { // the import was faster than the signal
-			must(t, os.RemoveAll(filepath.Join(s.dir, "jetstream.peregrine")))
+			harness.Must(t, os.RemoveAll(filepath.Join(s.dir, "jetstream.peregrine")))
 		} else if signal == syscall.SIGINT && (cmd.ProcessState.ExitCode() != 3 || s.has("jetstream.importing")) {
 			t.Errorf("after SIGINT: %v; the unfinished folder is there: %v", cmd.ProcessState, s.has("jetstream.importing"))
 		}

@@ -26,7 +26,7 @@ func TestRehearsalNamesRefusedClients(t *testing.T) {
 	reader := harness.Connect(t, old, nats.UserInfo("auditor", "x"))
 	for _, subject := range []string{"orders.>", "orders.new"} {
 		_, err := reader.SubscribeSync(subject)
-		must(t, err)
+		harness.Must(t, err)
 	}
 	harness.Flush(t, reader)
 	rehearse := func(target *harness.Server, more ...string) *harness.Server {
@@ -43,7 +43,7 @@ func TestRehearsalNamesRefusedClients(t *testing.T) {
 	// Other accounts learn nothing about users.
 	ordinary := harness.Connect(t, ours, nats.UserInfo("APP", "x"))
 	m, err := ordinary.Request("$SYS.REQ.USER.INFO", []byte(`{"look_up":"auditor"}`), harness.Patience)
-	must(t, err)
+	harness.Must(t, err)
 	if answer := string(m.Data); strings.Contains(answer, "orders") || !strings.Contains(answer, `"user":"APP"`) {
 		t.Errorf("a user of an ordinary account gets %s", answer)
 	}

@@ -88,7 +88,7 @@ func TestCutoverKeepsTheIDsOfTheLastJobs(t *testing.T) {
 	inbox := reply[:strings.LastIndexByte(reply, '.')] + ".*"
 	harness.Poll(t, "the command's subscription to the inbox", func() bool {
 		connections, err := c.Request("$SYS.REQ.ACCOUNT.PING.CONNZ", []byte(`{"subscriptions":true}`), harness.Patience)
-		must(t, err)
+		harness.Must(t, err)
 		return strings.Count(string(connections.Data), inbox) == 2
 	})
 	publish(c, "finished", 1)
@@ -116,11 +116,11 @@ func TestTargetVerifiesAnOpenCopy(t *testing.T) {
 		t.Helper()
 		subject := c.api("STREAM.RESTORE.S", `{"config":{"name":"S","storage":"file"}}`)["deliver_subject"].(string)
 		_, err := c.Request(subject, []byte(feed.Hello), harness.Patience)
-		must(t, err)
+		harness.Must(t, err)
 		records := feed.AppendMessage(nil, &api.StoredMsg{Sequence: 5, Time: time.Unix(0, 7), Subject: "S", Data: []byte("right")})
 		records = feed.AppendCheck(records, feed.Check{}.Add(&store.Message{Seq: seq, Time: 7, Subject: []byte("S"), Payload: []byte(payload)}))
 		answer, err := c.Request(subject, records, harness.Patience)
-		must(t, err)
+		harness.Must(t, err)
 		if !strings.Contains(string(answer.Data), want) {
 			t.Errorf("%s, want %q", answer.Data, want)
 		}

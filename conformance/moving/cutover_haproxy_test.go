@@ -59,7 +59,7 @@ func newProxiedMove(t *testing.T) *proxiedMove {
 	m.ours = start(harness.Peregrine, "new", "disabled")
 
 	dir, err := os.MkdirTemp("", "haproxy") // the path of a socket must be short
-	must(t, err)
+	harness.Must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	socket := filepath.Join(dir, "admin")
 	config := fmt.Sprintf("global\n maxconn 200\n stats socket %s level admin\ndefaults\n mode tcp\n timeout connect 30s\n"+
@@ -77,7 +77,7 @@ func newProxiedMove(t *testing.T) *proxiedMove {
 		file += fmt.Sprintf("%s { from: %q, to: %q }\n", name, login(m.old.Servers[i], name), login(m.ours.Servers[i], name))
 	}
 	script, err := filepath.Abs("../../packaging/haproxy-switch")
-	must(t, err)
+	harness.Must(t, err)
 	command := fmt.Sprintf("%q %q ", script, socket)
 	m.flags = []string{"--accounts", harness.File(t, "accounts.conf", file), "--from-tlsca", cert, "--to-tlsca", cert,
 		"--system", login(m.old.Servers[0], "admin"), "--system-tlsca", cert, "--state", filepath.Join(dir, "state.json"),
@@ -110,8 +110,8 @@ func TestCutoverBehindHAProxy(t *testing.T) {
 	t.Parallel()
 	script := filepath.Join(harness.Node(t, "../jetstream/clients/testdata/package.json"), "cutover.mjs")
 	source, err := os.ReadFile("testdata/cutover.mjs")
-	must(t, err)
-	must(t, os.WriteFile(script, source, 0o644))
+	harness.Must(t, err)
+	harness.Must(t, os.WriteFile(script, source, 0o644))
 	m := newProxiedMove(t)
 	leaf := harness.Start(t, harness.Reference, "-c", harness.File(t, "leaf.conf", fmt.Sprintf(`server_name: edge
 jetstream { store_dir: %q, domain: edge }
@@ -212,7 +212,7 @@ func TestCutoverOfManyStreams(t *testing.T) {
 	rate := float64(published()-before) / time.Since(begun).Seconds()
 	t.Logf("%.0f messages a second during the copy of %v", rate, time.Since(begun).Round(time.Second))
 	pause, err := time.ParseDuration(regexp.MustCompile(`was closed for (\S+)\.`).FindStringSubmatch(m.finish(run))[1])
-	must(t, err)
+	harness.Must(t, err)
 	if soak && (pause > 3*time.Second || rate < 1900) {
 		t.Errorf("the endpoint was closed for %v at %.0f messages a second", pause, rate)
 	}

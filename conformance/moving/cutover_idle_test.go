@@ -19,7 +19,7 @@ import (
 // tap relays connections to a server. It calls see with the bytes of the client before it passes them on.
 func tap(t *testing.T, server *harness.Server, see func([]byte)) (url string) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	harness.Must(t, err)
 	t.Cleanup(func() { listener.Close() })
 	pass := func(to net.Conn, from io.Reader) {
 		_, _ = io.Copy(to, from)
@@ -109,7 +109,7 @@ func TestCutoverIgnoresStalePullRequests(t *testing.T) {
 					if wait == time.Hour {
 						c.answer(job, "-NAK")
 					}
-					must(t, c.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.JOBS.worker", "gone", []byte(`{"batch":100,"expires":60000000000}`)))
+					harness.Must(t, c.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.JOBS.worker", "gone", []byte(`{"batch":100,"expires":60000000000}`)))
 					c.api("CONSUMER.INFO.JOBS.worker", "")
 					pulled = time.Now()
 				}

@@ -54,17 +54,17 @@ func startLiveLoad(t *testing.T, url string, streams []string, interval time.Dur
 func newLiveLoad(t *testing.T, url string, streams []string, options ...nats.Option) *liveLoad {
 	t.Helper()
 	conn, err := nats.Connect(url, append(options, nats.Timeout(30*time.Second), nats.MaxReconnects(-1))...)
-	must(t, err)
+	harness.Must(t, err)
 	l := &liveLoad{t: t, conn: conn}
 	t.Cleanup(func() {
 		conn.Close()
 		l.publishers.Wait()
 	})
 	js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(harness.Patience))
-	must(t, err)
+	harness.Must(t, err)
 	for _, name := range streams {
 		stream, err := js.Stream(t.Context(), name)
-		must(t, err)
+		harness.Must(t, err)
 		info := stream.CachedInfo()
 		s := &liveStream{name: name, queue: info.Config.Retention == jetstream.WorkQueuePolicy, base: info.State.LastSeq,
 			acked: map[uint64]string{}, delivered: map[uint64]string{}}
@@ -76,9 +76,9 @@ func newLiveLoad(t *testing.T, url string, streams []string, options ...nats.Opt
 			config.DeliverPolicy = jetstream.DeliverNewPolicy
 		}
 		consumer, err := stream.CreateConsumer(t.Context(), config)
-		must(t, err)
+		harness.Must(t, err)
 		worker, err := consumer.Consume(s.work, jetstream.PullExpiry(4*time.Second))
-		must(t, err)
+		harness.Must(t, err)
 		t.Cleanup(worker.Stop)
 		l.streams = append(l.streams, s)
 	}
@@ -88,7 +88,7 @@ func newLiveLoad(t *testing.T, url string, streams []string, options ...nats.Opt
 func (l *liveLoad) start(interval time.Duration) {
 	l.t.Helper()
 	js, err := jetstream.New(l.conn, jetstream.WithPublishAsyncTimeout(publishTimeout))
-	must(l.t, err)
+	harness.Must(l.t, err)
 	for _, s := range l.streams {
 		l.publishers.Go(func() { l.publish(js, s, interval) })
 	}
@@ -224,13 +224,13 @@ func (s *liveStream) check(t *testing.T, last uint64) {
 
 func (s *liveStream) checkStored(c *client) {
 	js, err := c.JetStream(nats.MaxWait(harness.Patience))
-	must(c.t, err)
+	harness.Must(c.t, err)
 	sub, err := js.SubscribeSync("", nats.BindStream(s.name), nats.OrderedConsumer(), nats.StartSequence(s.base+1))
-	must(c.t, err)
+	harness.Must(c.t, err)
 	defer sub.Unsubscribe()
 	for i := range uint64(len(s.acked)) {
 		m, err := sub.NextMsg(harness.Patience)
-		must(c.t, err)
+		harness.Must(c.t, err)
 		if want := s.acked[s.base+i+1]; string(m.Data) != want {
 			c.t.Fatalf("%s has %q in place of message %q", s.name, m.Data, want)
 		}
@@ -246,7 +246,7 @@ func (c *client) pour(stream string, count, size int) {
 		if i == 0 || (count-1-i)%min(2000, (2<<20)/size) == 0 { // the first PubAck shows that the stream's interest has arrived
 			c.send(stream+".x", string(payload))
 		} else {
-			must(c.t, c.Publish(stream+".x", payload))
+			harness.Must(c.t, c.Publish(stream+".x", payload))
 		}
 	}
 }

@@ -43,7 +43,7 @@ func newLiveMove(t *testing.T) *liveMove {
 	m := &liveMove{t: t, old: start(harness.Reference), ours: start(harness.Peregrine), state: filepath.Join(t.TempDir(), "state.json")}
 	m.backend = m.old
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	harness.Must(t, err)
 	t.Cleanup(func() { listener.Close() })
 	m.address = listener.Addr().String()
 	go m.relay(listener)

@@ -28,7 +28,7 @@ var usesOfASide = map[string]func(*client){
 	"was deleted":               func(c *client) { c.api("CONSUMER.DELETE.JOBS.worker", "") },
 	"pusher": func(c *client) {
 		job, err := harness.Subscribe(c.t, c.Conn, "pushed", "").NextMsg(harness.Patience)
-		must(c.t, err)
+		harness.Must(c.t, err)
 		c.answer(job, "+ACK")
 	},
 }
@@ -151,10 +151,10 @@ func TestClosedEndpointWaitsForNoBacklog(t *testing.T) {
 				c.pour("LOG", messages, size)
 				c.take("LOG", "slow", 1)
 				inbox := harness.Subscribe(t, c.Conn, c.NewInbox(), "")
-				must(t, c.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.LOG.slow", inbox.Subject, fmt.Append(nil, messages-1)))
+				harness.Must(t, c.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.LOG.slow", inbox.Subject, fmt.Append(nil, messages-1)))
 				for range messages - 1 {
 					_, err := inbox.NextMsg(harness.Patience)
-					must(t, err)
+					harness.Must(t, err)
 				}
 			})
 			ours := newSite(t, "").start(harness.Peregrine)

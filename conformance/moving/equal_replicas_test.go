@@ -38,10 +38,10 @@ func replicasOf(t *testing.T, members []*harness.Server) map[string][]replica {
 			} `json:"account_details"`
 		}
 		response, err := client.Get(fmt.Sprintf("http://%s/jsz?consumers=true", member.Monitor))
-		must(t, err)
+		harness.Must(t, err)
 		err = json.NewDecoder(response.Body).Decode(&page)
 		response.Body.Close()
-		must(t, err)
+		harness.Must(t, err)
 		for _, account := range page.Accounts {
 			for _, stream := range account.Streams {
 				replicas[stream.Name] = append(replicas[stream.Name], stream)

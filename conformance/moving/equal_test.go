@@ -115,7 +115,7 @@ func (r *trial) each(step func(*scenario) error) {
 func (r *trial) begin(nc *nats.Conn, restarts bool) {
 	shared := setting{replicas: r.size, restarts: restarts}
 	_, err := fmt.Sscanf(nc.ConnectedServerVersion(), "2.%d", &shared.minor)
-	must(r.t, err)
+	harness.Must(r.t, err)
 	for i := range r.count {
 		r.scenarios = append(r.scenarios, newScenario(r.first+uint64(i), shared))
 	}
@@ -284,9 +284,9 @@ func (r *trial) dropChangedByRestart(original, imported *party) {
 			theirs, err = s.contentOf(original.Conn, s.stream)
 			return err == nil
 		})
-		must(r.t, err)
+		harness.Must(r.t, err)
 		ours, err := s.contentOf(imported.Conn, s.stream)
-		must(r.t, err)
+		harness.Must(r.t, err)
 		if ours == s.beforeRestart && theirs != s.beforeRestart {
 			changed = append(changed, s)
 		}
@@ -303,9 +303,9 @@ func (r *trial) dropForgottenByPurge(original, imported *party) {
 			continue
 		}
 		theirs, err := messagesOf(original.Conn, s.stream)
-		must(r.t, err)
+		harness.Must(r.t, err)
 		ours, err := messagesOf(imported.Conn, s.stream)
-		must(r.t, err)
+		harness.Must(r.t, err)
 		if lacksOnly(ours, theirs, s.failedAtPurge) {
 			forgotten = append(forgotten, s)
 		}
@@ -441,7 +441,7 @@ func (r *trial) findChangedByRestore(original, restored *party) {
 		}
 		content := func(p *party) string {
 			text, err := s.contentOf(p.Conn, s.stream)
-			must(r.t, err)
+			harness.Must(r.t, err)
 			return text
 		}
 		if content(restored) == content(original) {
@@ -481,7 +481,7 @@ func copyByArchive(from, to *client, stream string) {
 	subject := to.api("STREAM.RESTORE."+stream, string(request))["deliver_subject"].(string)
 	for {
 		m, err := chunks.NextMsg(harness.Patience)
-		must(from.t, err)
+		harness.Must(from.t, err)
 		if len(m.Data) == 0 {
 			to.send(subject, "")
 			return

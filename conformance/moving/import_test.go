@@ -75,7 +75,7 @@ func TestAfterARegularStop(t *testing.T) {
 }
 
 func (s *site) content(folder string) (all []byte) {
-	must(s.t, filepath.WalkDir(filepath.Join(s.dir, folder), func(name string, _ fs.DirEntry, err error) error {
+	harness.Must(s.t, filepath.WalkDir(filepath.Join(s.dir, folder), func(name string, _ fs.DirEntry, err error) error {
 		content, _ := os.ReadFile(name) // a folder has none
 		all = append(all, content...)
 		return err
@@ -172,14 +172,14 @@ func TestSavedFolders(t *testing.T) {
 				recordFolder(t, keys, saved, name[:len("2.10")], strings.Contains(name, "killed"))
 			}
 			archive, err := zip.OpenReader(saved)
-			must(t, err)
+			harness.Must(t, err)
 			defer archive.Close()
 			s := newSite(t, keys)
-			must(t, os.CopyFS(s.dir, archive))
+			harness.Must(t, os.CopyFS(s.dir, archive))
 			text, err := fs.ReadFile(archive, "report.json")
-			must(t, err)
+			harness.Must(t, err)
 			var want map[string]string
-			must(t, json.Unmarshal(text, &want))
+			harness.Must(t, json.Unmarshal(text, &want))
 			delete(want, "APP/SPENT/once/num_redelivered") // see TestAfterARegularStop
 			// Old versions read the clock again for the file of a consumer. goOn compares the stored time.
 			maps.DeleteFunc(want, func(at, _ string) bool { return strings.HasSuffix(at, "/created") && strings.Count(at, "/") == 3 })
@@ -198,19 +198,19 @@ func recordFolder(t *testing.T, keys, saved, version string, kill bool) {
 	}
 	want := report(t, old)
 	text, err := json.Marshal(want)
-	must(t, err)
+	harness.Must(t, err)
 	if kill {
 		s.awaitPositions(keys, want)
 		old.Kill()
 	} else {
 		old.Stop()
 	}
-	must(t, os.WriteFile(filepath.Join(s.dir, "report.json"), text, 0o644))
+	harness.Must(t, os.WriteFile(filepath.Join(s.dir, "report.json"), text, 0o644))
 	var out bytes.Buffer
 	archive := zip.NewWriter(&out)
-	must(t, archive.AddFS(os.DirFS(s.dir)))
-	must(t, archive.Close())
-	must(t, os.WriteFile(saved, out.Bytes(), 0o644))
+	harness.Must(t, archive.AddFS(os.DirFS(s.dir)))
+	harness.Must(t, archive.Close())
+	harness.Must(t, os.WriteFile(saved, out.Bytes(), 0o644))
 }
 
 // awaitPositions waits until the running nats-server has written the positions of its consumers. The files may be

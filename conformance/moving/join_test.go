@@ -18,13 +18,13 @@ import (
 func TestSingleServerJoinsACluster(t *testing.T) {
 	t.Parallel()
 	archive, err := zip.OpenReader("../../jetstream/testdata/formats/v1b-clear.zip")
-	must(t, err)
+	harness.Must(t, err)
 	defer archive.Close()
 	// The directory's account gets the user of the first account.
 	const config = `accounts { A { jetstream: enabled, users: [{user: APP, password: x}] }, log { jetstream: enabled, users: [{user: ` +
 		`log, password: x}] } }`
 	cluster := harness.NewCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3, Config: config})
-	must(t, os.CopyFS(filepath.Join(cluster.Dir(0), "jetstream"), archive))
+	harness.Must(t, os.CopyFS(filepath.Join(cluster.Dir(0), "jetstream"), archive))
 	single := &site{t: t, dir: cluster.Dir(0),
 		config: harness.File(t, "single", fmt.Sprintf("jetstream { store_dir: %q }\n%s", cluster.Dir(0), config))}
 	alone := single.start(harness.Peregrine)
@@ -62,7 +62,7 @@ func TestSingleServerJoinsACluster(t *testing.T) {
 	settings := c.api("STREAM.INFO.INTEREST", "")["config"].(object)
 	settings["num_replicas"] = 3
 	text, err := json.Marshal(settings)
-	must(t, err)
+	harness.Must(t, err)
 	c.api("STREAM.UPDATE.INTEREST", string(text))
 	c.awaitReplicas("INTEREST", 3)
 	cluster.Kill(0)

@@ -62,16 +62,16 @@ func measureCopy(t *testing.T, old *harness.Server) (took time.Duration, peakByt
 
 func (c *client) timeOrderedConsumer(stream string, count int) time.Duration {
 	js, err := jetstream.New(c.Conn, jetstream.WithDefaultTimeout(harness.Patience))
-	must(c.t, err)
+	harness.Must(c.t, err)
 	begun := time.Now()
 	consumer, err := js.OrderedConsumer(c.t.Context(), stream, jetstream.OrderedConsumerConfig{})
-	must(c.t, err)
+	harness.Must(c.t, err)
 	messages, err := consumer.Messages()
-	must(c.t, err)
+	harness.Must(c.t, err)
 	defer messages.Stop()
 	for range count {
 		_, err := messages.Next()
-		must(c.t, err)
+		harness.Must(c.t, err)
 	}
 	return time.Since(begun)
 }

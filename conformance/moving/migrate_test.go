@@ -109,14 +109,14 @@ func TestMigrateFollowsIntoACluster(t *testing.T) {
 	cluster := harness.StartCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3, Config: clusterAccounts})
 	c, ctx := connect(t, old, accounts[0]), context.Background()
 	js, err := jetstream.New(c.Conn)
-	must(t, err)
+	harness.Must(t, err)
 	bucket, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "KEYS"})
-	must(t, err)
+	harness.Must(t, err)
 	objects, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "FILES"})
-	must(t, err)
+	harness.Must(t, err)
 	large := []byte(text(3, 700<<10))
 	_, err = objects.PutBytes(ctx, "large", large)
-	must(t, err)
+	harness.Must(t, err)
 	c.stream("QUEUE", `,"retention":"workqueue","storage":"memory"`)
 	c.consumer("QUEUE", "worker", "")
 	c.send("QUEUE.x", "not acknowledged")
@@ -133,7 +133,7 @@ func TestMigrateFollowsIntoACluster(t *testing.T) {
 	step := func() {
 		steps++
 		_, err := bucket.PutString(ctx, fmt.Sprint("key", steps*steps%7), fmt.Sprint(steps))
-		must(t, err)
+		harness.Must(t, err)
 		c.send("QUEUE.x", text(steps, 40))
 		c.answer(c.take("QUEUE", "worker", 1)[0], "+ACK")
 	}
@@ -167,7 +167,7 @@ func TestMigrateFollowsIntoACluster(t *testing.T) {
 	cluster.Kill(0)
 	c = connect(t, cluster.Servers[1], accounts[0])
 	js, err = jetstream.New(c.Conn)
-	must(t, err)
+	harness.Must(t, err)
 	harness.Poll(t, "the last value and the object", func() bool {
 		ctx, stop := context.WithTimeout(ctx, 3*time.Second)
 		defer stop()
@@ -286,7 +286,7 @@ func TestMigrateLogsIn(t *testing.T) {
 	t.Parallel()
 	cert, key := harness.Certificate(t)
 	user, err := nkeys.CreateUser(nkeys.AlgEd25519)
-	must(t, err)
+	harness.Must(t, err)
 	public, _ := user.PublicKey()
 	seed, _ := user.Seed()
 	old := harness.Start(t, harness.Reference, "-c", harness.File(t, "old.conf", fmt.Sprintf(`jetstream { store_dir: %q }
@@ -314,9 +314,9 @@ func TestClusterRestartsAnAbandonedRestore(t *testing.T) {
 	c := connect(t, (&trial{t: t, size: 3}).servers(harness.Peregrine, "").Servers[0], accounts[0])
 	for i := range 40 {
 		subject := c.api("STREAM.RESTORE.S", `{"config":{"name":"S","storage":"file"}}`)["deliver_subject"].(string)
-		must(t, c.PublishRequest(subject, c.NewInbox(), nil))
+		harness.Must(t, c.PublishRequest(subject, c.NewInbox(), nil))
 		for range i % 8 { // varies the order
-			must(t, c.FlushTimeout(harness.Patience))
+			harness.Must(t, c.FlushTimeout(harness.Patience))
 		}
 	}
 }

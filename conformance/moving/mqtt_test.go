@@ -36,9 +36,9 @@ func counted(text string) string {
 func dial(t *testing.T, s *harness.Server, id string, present bool) *device {
 	t.Helper()
 	conn, err := net.Dial("tcp", s.Await(`Listening for MQTT clients on mqtt://(\S+)`)[1])
-	must(t, err)
+	harness.Must(t, err)
 	t.Cleanup(func() { conn.Close() })
-	must(t, conn.SetDeadline(time.Now().Add(harness.Patience)))
+	harness.Must(t, conn.SetDeadline(time.Now().Add(harness.Patience)))
 	d := &device{t, conn, bufio.NewReader(conn)}
 	d.send(0x10, counted("MQTT")+"\x04\xc0\x00\x00"+counted(id)+counted(accounts[0])+counted("x"))
 	d.expect(connAck, map[bool]string{false: "\x00\x00", true: "\x01\x00"}[present])
@@ -47,18 +47,18 @@ func dial(t *testing.T, s *harness.Server, id string, present bool) *device {
 
 func (d *device) send(first byte, body string) {
 	_, err := d.Write(append(binary.AppendUvarint([]byte{first}, uint64(len(body))), body...))
-	must(d.t, err)
+	harness.Must(d.t, err)
 }
 
 func (d *device) next() (first byte, body string) {
 	d.t.Helper()
 	first, err := d.in.ReadByte()
-	must(d.t, err)
+	harness.Must(d.t, err)
 	n, err := binary.ReadUvarint(d.in)
-	must(d.t, err)
+	harness.Must(d.t, err)
 	b := make([]byte, n)
 	_, err = io.ReadFull(d.in, b)
-	must(d.t, err)
+	harness.Must(d.t, err)
 	return first, string(b)
 }
 
@@ -140,8 +140,8 @@ func TestCutoverMovesMQTTSessions(t *testing.T) {
 func newMQTTSite(t *testing.T) *site {
 	s := newSite(t, "")
 	text, err := os.ReadFile(s.config)
-	must(t, err)
-	must(t, os.WriteFile(s.config, append(text, "server_name: one\nmqtt { host: 127.0.0.1, port: -1 }\n"...), 0o644))
+	harness.Must(t, err)
+	harness.Must(t, os.WriteFile(s.config, append(text, "server_name: one\nmqtt { host: 127.0.0.1, port: -1 }\n"...), 0o644))
 	return s
 }
 

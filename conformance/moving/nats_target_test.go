@@ -38,7 +38,7 @@ func TestRerunReplacesTheCopiesOnNATS(t *testing.T) {
 			target, to := connect(t, back, accounts[0]), login(back, accounts[0])
 			finish(t, startMigrate(t, from, to), 0, "Both sides are equal")
 			names, err := target.Request("$JS.API.STREAM.NAMES", nil, harness.Patience)
-			must(t, err)
+			harness.Must(t, err)
 			if !strings.Contains(string(names.Data), `"streams":["S0"]`) {
 				t.Errorf("the target lists %s, want only S0", names.Data)
 			}

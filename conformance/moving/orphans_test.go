@@ -74,7 +74,7 @@ func TestGoingBackDetectsASkippedBacklog(t *testing.T) {
 			}
 			if c.pulled {
 				_, err := source.Request("$JS.API.CONSUMER.MSG.NEXT.S.worker", nil, harness.Patience)
-				must(t, err)
+				harness.Must(t, err)
 			}
 
 			back := single.servers(harness.Reference, "").Servers[0]
@@ -85,7 +85,7 @@ func TestGoingBackDetectsASkippedBacklog(t *testing.T) {
 				if c.pushed {
 					sub := harness.Subscribe(t, target.Conn, "push", "")
 					_, err := sub.NextMsg(harness.Patience)
-					must(t, errors.Join(err, sub.Unsubscribe(), target.Flush()))
+					harness.Must(t, errors.Join(err, sub.Unsubscribe(), target.Flush()))
 				}
 			})
 			to := tap(t, back, func(data []byte) {

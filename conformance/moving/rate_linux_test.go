@@ -33,11 +33,11 @@ func TestRateAndMemory(t *testing.T) {
 			for range runs {
 				copied := filepath.Join(s.dir, "copy")
 				copies = append(copies, s.timed(exec.Command("sh", "-c", `cp -r --reflink=never "$0/jetstream" "$1" && sync -f "$1"`, s.dir, copied)))
-				must(t, os.RemoveAll(copied))
+				harness.Must(t, os.RemoveAll(copied))
 				cmd := exec.Command(harness.Binary(t, harness.Peregrine), "store", "import", s.dir)
 				imports = append(imports, s.timed(cmd))
 				peak = max(peak, cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss<<10)
-				must(t, os.RemoveAll(filepath.Join(s.dir, "jetstream.peregrine")))
+				harness.Must(t, os.RemoveAll(filepath.Join(s.dir, "jetstream.peregrine")))
 			}
 			slices.Sort(copies)
 			slices.Sort(imports)
@@ -51,7 +51,7 @@ func TestRateAndMemory(t *testing.T) {
 
 // timed runs a command after it has removed the files of nats-server from the page cache.
 func (s *site) timed(cmd *exec.Cmd) time.Duration {
-	must(s.t, filepath.WalkDir(filepath.Join(s.dir, "jetstream"), func(name string, _ fs.DirEntry, err error) error {
+	harness.Must(s.t, filepath.WalkDir(filepath.Join(s.dir, "jetstream"), func(name string, _ fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}

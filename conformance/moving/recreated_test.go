@@ -90,21 +90,21 @@ func TestSavedRecreation(t *testing.T) {
 			t.Parallel()
 			m := newMembers(t, harness.Peregrine, "")
 			archive, err := zip.OpenReader(savedRecreation)
-			must(t, err)
+			harness.Must(t, err)
 			defer archive.Close()
-			must(t, os.CopyFS(filepath.Dir(m.Dir(0)), archive))
+			harness.Must(t, os.CopyFS(filepath.Dir(m.Dir(0)), archive))
 			for i := range m.Size {
 				if imports {
-					must(t, os.RemoveAll(filepath.Join(m.Dir(i), storedir.Imported)))
+					harness.Must(t, os.RemoveAll(filepath.Join(m.Dir(i), storedir.Imported)))
 					m.site(i).peregrine(0, "store import", "Imported and verified")
 				} else {
-					must(t, os.RemoveAll(filepath.Join(m.Dir(i), "jetstream")))
+					harness.Must(t, os.RemoveAll(filepath.Join(m.Dir(i), "jetstream")))
 				}
 			}
 			text, err := fs.ReadFile(archive, "want.json")
-			must(t, err)
+			harness.Must(t, err)
 			var want recreated
-			must(t, json.Unmarshal(text, &want))
+			harness.Must(t, json.Unmarshal(text, &want))
 			m.Start(m.All()...)
 			m.Servers[0].Await(`'APP > S\d+' is not served, because .* disagree about the messages.*--without`)
 			m.Servers[0].Await(`'APP > JOBS' is not served, because .* disagree about the consumer`)
@@ -133,7 +133,7 @@ func (want recreated) check(t *testing.T, ours *harness.Cluster) {
 	c := connect(t, ours.Servers[0], accounts[0])
 	for stream, count := range want.Messages {
 		messages, err := messagesOf(c.Conn, stream)
-		must(t, err)
+		harness.Must(t, err)
 		if len(messages) != count || (count > 0 && string(messages[0].Data) != "job") {
 			t.Errorf("%s: has %v, want %d jobs", stream, messages, count)
 		}
@@ -151,16 +151,16 @@ func (want recreated) save(t *testing.T, old *harness.Cluster) {
 	for _, i := range old.All() {
 		member := &site{t: t, config: old.Dir(i) + ".conf"}
 		member.peregrine(0, "store import", "Imported and verified")
-		must(t, os.CopyFS(filepath.Join(top, filepath.Base(old.Dir(i))), os.DirFS(old.Dir(i))))
+		harness.Must(t, os.CopyFS(filepath.Join(top, filepath.Base(old.Dir(i))), os.DirFS(old.Dir(i))))
 	}
 	text, err := json.Marshal(want)
-	must(t, err)
-	must(t, os.WriteFile(filepath.Join(top, "want.json"), text, 0o600))
+	harness.Must(t, err)
+	harness.Must(t, os.WriteFile(filepath.Join(top, "want.json"), text, 0o600))
 	var archive bytes.Buffer
 	w := zip.NewWriter(&archive)
-	must(t, w.AddFS(os.DirFS(top)))
-	must(t, w.Close())
-	must(t, os.WriteFile(savedRecreation, archive.Bytes(), 0o644))
+	harness.Must(t, w.AddFS(os.DirFS(top)))
+	harness.Must(t, w.Close())
+	harness.Must(t, os.WriteFile(savedRecreation, archive.Bytes(), 0o644))
 }
 
 // An asset is a stream or a consumer.
@@ -190,12 +190,12 @@ func recreate(t *testing.T, c *client, member *harness.Server, assets []*asset) 
 	for _, a := range assets {
 		c.api(a.kind+".INFO."+a.path, "") // only a leader answers the deletion
 		deletion, err := c.SubscribeSync(c.NewInbox())
-		must(t, err)
-		must(t, c.PublishRequest("$JS.API."+a.kind+".DELETE."+a.path, deletion.Subject, nil))
-		must(t, c.Flush())
-		must(t, c.PublishRequest("$JS.API."+a.kind+".CREATE."+a.path, c.NewInbox(), []byte(a.request)))
+		harness.Must(t, err)
+		harness.Must(t, c.PublishRequest("$JS.API."+a.kind+".DELETE."+a.path, deletion.Subject, nil))
+		harness.Must(t, c.Flush())
+		harness.Must(t, c.PublishRequest("$JS.API."+a.kind+".CREATE."+a.path, c.NewInbox(), []byte(a.request)))
 		_, err = deletion.NextMsg(settleTime)
-		must(t, err)
+		harness.Must(t, err)
 	}
 	// The meta group applies its entries in order, so this creation follows all earlier ones.
 	c.consumer("JOBS", "AFTER_"+assets[0].kind, "")

@@ -28,7 +28,7 @@ func TestMigrateNamesTheEffectsOfEarlierFilters(t *testing.T) {
 			for name, filter := range map[string]string{"passed": "LOG.a", "backlog": "LOG.x"} {
 				c.consumer("LOG", name, `,"filter_subject":"LOG.none"`)
 				_, err := c.Request("$JS.API.CONSUMER.MSG.NEXT.LOG."+name, []byte(`{"batch":1,"expires":1000000000}`), harness.Patience)
-				must(t, err)
+				harness.Must(t, err)
 				c.consumer("LOG", name, fmt.Sprintf(`,"filter_subject":%q`, filter))
 			}
 			c.pour("LOG", 2000, 1)
@@ -54,7 +54,7 @@ func TestDoubtOfTheComparisonNeedsConsent(t *testing.T) {
 	c.send("LOG.x", "")
 	c.consumer("LOG", "backlog", `,"filter_subject":"LOG.none"`)
 	_, err := c.Request("$JS.API.CONSUMER.MSG.NEXT.LOG.backlog", []byte(`{"batch":1,"expires":100000000}`), harness.Patience)
-	must(t, err)
+	harness.Must(t, err)
 	c.consumer("LOG", "backlog", `,"filter_subject":"LOG.x"`)
 	c.pour("LOG", 2000, 1)
 	from, to := login(old, "APP"), login(newSite(t, "").start(harness.Peregrine), "APP")

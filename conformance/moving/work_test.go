@@ -166,7 +166,7 @@ func goOn(t *testing.T, s *harness.Server) map[string]string {
 	// Acknowledgements of deliveries from before the move count.
 	for seq := 1; seq <= 18; seq++ {
 		_, err := c.Request(fmt.Sprintf("$JS.ACK.ORDERS.busy.1.%d.1.0.0", seq), []byte("+ACK"), harness.Patience)
-		must(t, err)
+		harness.Must(t, err)
 		seen[fmt.Sprint("pending after ", seq)] = fmt.Sprint(c.api("CONSUMER.INFO.ORDERS.busy", "")["num_ack_pending"])
 	}
 	c = connect(t, s, accounts[1])
@@ -174,7 +174,7 @@ func goOn(t *testing.T, s *harness.Server) map[string]string {
 	c.await("MIRROR", 9)
 	harness.Poll(t, "the copy", func() bool {
 		m, err := c.Request("$JS.API.STREAM.MSG.GET.SOURCED", []byte(`{"last_by_subj":"ORDERS.1"}`), harness.Patience)
-		must(t, err)
+		harness.Must(t, err)
 		return strings.Contains(string(m.Data), `"bmV3"`)
 	})
 	state := c.state("SOURCED")

@@ -29,10 +29,10 @@ func (c *cluster) fillEntryServer(t *testing.T) (resume func()) {
 	harness.Poll(t, "server 2 has a stream", func() bool {
 		streams++
 		stream = fmt.Sprint("X", streams)
-		must(admin.Request("$JS.API.STREAM.CREATE."+stream, fmt.Appendf(nil, `{"name":%q}`, stream), patience))
+		harness.Value(admin.Request("$JS.API.STREAM.CREATE."+stream, fmt.Appendf(nil, `{"name":%q}`, stream), patience))
 		return describe(t, admin, stream).Cluster.Leader == "n2"
 	})
-	must(admin.Request(stream, nil, patience))
+	harness.Value(admin.Request(stream, nil, patience))
 	var clients []*nats.Conn
 	for range publishers {
 		clients = append(clients, connect())
@@ -45,7 +45,7 @@ func (c *cluster) fillEntryServer(t *testing.T) (resume func()) {
 	}
 	harness.Poll(t, "the messages wait in the entry server", func() bool {
 		match := waitingPublishes.FindStringSubmatch(c.server(0).page(t, "/metrics"))
-		return match != nil && must(strconv.ParseFloat(match[1], 64)) >= publishers*size
+		return match != nil && harness.Value(strconv.ParseFloat(match[1], 64)) >= publishers*size
 	})
 	return resume
 }

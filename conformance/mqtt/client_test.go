@@ -228,8 +228,8 @@ func (c *client) read() packet {
 
 // body reads the rest of a packet after its first byte.
 func (c *client) body() []byte {
-	body := make([]byte, must(binary.ReadUvarint(c.in)))
-	must(io.ReadFull(c.in, body))
+	body := make([]byte, harness.Value(binary.ReadUvarint(c.in)))
+	harness.Value(io.ReadFull(c.in, body))
 	return body
 }
 

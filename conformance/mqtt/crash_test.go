@@ -245,7 +245,7 @@ func TestDamagedRecords(t *testing.T) {
 	subject := strings.TrimSuffix(describe(t, nc, "$MQTT_sess").Config.Subjects[0], "*")
 	for i, body := range []string{"", "null", "{", `{"id":"x","cons":{"y":null}}`,
 		`{"id":"y","filters":[null,{"filter":"a/#/b"},{"filter":"a","qos":9},{"filter":"a","off":9}]}`} {
-		must(nc.Request(fmt.Sprint(subject, i), []byte(body), harness.Patience))
+		harness.Value(nc.Request(fmt.Sprint(subject, i), []byte(body), harness.Patience))
 	}
 	x.Stop()
 	x = x.at(x.again(t))
@@ -261,7 +261,7 @@ func TestOddAnswers(t *testing.T) {
 	x := start(t, harness.Peregrine, "js_domain: ODD", "").plain(t, 5)
 	nc := x.nats()
 	for _, answer := range []string{"null", "{}", "", `{"error":null,"config":null}`} {
-		sub := must(nc.Subscribe("$JS.ODD.API.>", func(m *nats.Msg) { _ = m.Respond([]byte(answer)) }))
+		sub := harness.Value(nc.Subscribe("$JS.ODD.API.>", func(m *nats.Msg) { _ = m.Respond([]byte(answer)) }))
 		harness.Flush(t, nc)
 		x.try(login{id: "c"}, "CONNACK 88", "EOF")
 		_ = sub.Unsubscribe()
@@ -277,7 +277,7 @@ func TestSourcedRetained(t *testing.T) {
 	api(t, nc, "STREAM.CREATE.$MQTT_rmsgs", `{"name":"$MQTT_rmsgs","subjects":["$MQTT.rmsgs.>"],"max_msgs_per_subject":1,
 		"sources":[{"name":"FAR","subject_transforms":[{"src":"far.>","dest":"$MQTT.rmsgs.near.>"}]}]}`)
 	for i, m := range [][3]string{{"a", "1", "m"}, {"b", "1", "m"}, {"a", "-1", ""}} {
-		must(nc.RequestMsg(&nats.Msg{Subject: "far." + m[0], Header: nats.Header{"Nmqtt-RTopic": {m[0]}, "Nmqtt-RFlags": {m[1]}},
+		harness.Value(nc.RequestMsg(&nats.Msg{Subject: "far." + m[0], Header: nats.Header{"Nmqtt-RTopic": {m[0]}, "Nmqtt-RFlags": {m[1]}},
 			Data: []byte(m[2])}, harness.Patience))
 		harness.Poll(t, "the message is copied", func() bool { return describe(t, nc, "$MQTT_rmsgs").State.Last == i+1 })
 	}

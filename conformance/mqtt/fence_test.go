@@ -173,7 +173,7 @@ func TestBrokerLetsFencesExpire(t *testing.T) {
 	x := run(t, harness.Peregrine, hubBlock+fmt.Sprintf(mqttBlock, "")).plain(t, 5)
 	nc := x.nats()
 	config := `{"name": "$MQTT_rmsgs", "subjects": ["$MQTT.rmsgs.>"], "max_msgs_per_subject": 1, "metadata": {"owner": "me"}}`
-	must(nc.Request("$JS.API.STREAM.CREATE.$MQTT_rmsgs", []byte(config), patience))
+	harness.Value(nc.Request("$JS.API.STREAM.CREATE.$MQTT_rmsgs", []byte(config), patience))
 	x.clean("c")
 	var info struct {
 		Config struct {
@@ -181,7 +181,7 @@ func TestBrokerLetsFencesExpire(t *testing.T) {
 			TTL      bool `json:"allow_msg_ttl"`
 		}
 	}
-	err := json.Unmarshal(must(nc.Request("$JS.API.STREAM.INFO.$MQTT_rmsgs", nil, patience)).Data, &info)
+	err := json.Unmarshal(harness.Value(nc.Request("$JS.API.STREAM.INFO.$MQTT_rmsgs", nil, patience)).Data, &info)
 	if got := info.Config; err != nil || got.Metadata["owner"] != "me" || !got.TTL {
 		t.Errorf("got %+v and %v", got, err)
 	}

@@ -54,7 +54,7 @@ func TestSave(t *testing.T) {
 // saveDirectory writes the file of the flag -save, if that is given.
 func saveDirectory(t *testing.T, dir string) {
 	if *save != "" {
-		file := must(os.Create(*save))
+		file := harness.Value(os.Create(*save))
 		w := zip.NewWriter(file)
 		if w.AddFS(os.DirFS(dir)) != nil || w.Close() != nil || file.Close() != nil {
 			t.Fatal("the directory cannot be saved")
@@ -71,7 +71,7 @@ func TestLayout1(t *testing.T) {
 }
 
 func startSaved(t *testing.T, name string) *stage {
-	dir, saved := t.TempDir(), must(zip.OpenReader("testdata/"+name))
+	dir, saved := t.TempDir(), harness.Value(zip.OpenReader("testdata/"+name))
 	defer saved.Close()
 	if err := os.CopyFS(dir, saved); err != nil {
 		t.Fatal(err)

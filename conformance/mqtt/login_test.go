@@ -54,13 +54,6 @@ func (x *stage) as(user string) *client {
 	return x.connect(login{user: user, password: "p"})
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 const slowLogin = "timeout: 120"
 
 func TestSingleLogins(t *testing.T) {
@@ -198,13 +191,14 @@ func TestWebSocket(t *testing.T) {
 func TestTLS(t *testing.T) {
 	cert, key := harness.Certificate(t)
 	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM(must(os.ReadFile(cert)))
+	pool.AppendCertsFromPEM(harness.Value(os.ReadFile(cert)))
 	block := fmt.Sprintf("tls { cert_file: %q, key_file: %q, ca_file: %q, verify_and_map: true, timeout: 120 }", cert, key, cert)
 	each(t, block, webBlock+`authorization { `+slowLogin+`, users: [{user: "CN=server"}] }`, func(t *testing.T, x *stage) {
 		dial := func(certs ...tls.Certificate) *client {
-			return x.over(tls.Client(must(net.Dial("tcp", x.mqtt)), &tls.Config{RootCAs: pool, ServerName: "127.0.0.1", Certificates: certs}))
+			return x.over(tls.Client(harness.Value(net.Dial("tcp", x.mqtt)),
+				&tls.Config{RootCAs: pool, ServerName: "127.0.0.1", Certificates: certs}))
 		}
-		own := must(tls.LoadX509KeyPair(cert, key))
+		own := harness.Value(tls.LoadX509KeyPair(cert, key))
 		c := dial(own).login(login{id: "c", keep: true}, "CONNACK 00").sub("a", 1)
 		dial(own).login(login{}, "CONNACK 00").pub("a", 1, "m")
 		c.receive("a q1: m")
@@ -250,20 +244,21 @@ func TestConnectTimeout(t *testing.T) {
 }
 
 func TestOperator(t *testing.T) {
-	operator, account := must(nkeys.CreateOperator(nkeys.AlgEd25519)), must(nkeys.CreateAccount(nkeys.AlgEd25519))
-	system, name := must(must(nkeys.CreateAccount(nkeys.AlgEd25519)).PublicKey()), must(account.PublicKey())
+	operator, account := harness.Value(nkeys.CreateOperator(nkeys.AlgEd25519)), harness.Value(nkeys.CreateAccount(nkeys.AlgEd25519))
+	system, name := harness.Value(harness.Value(nkeys.CreateAccount(nkeys.AlgEd25519)).PublicKey()), harness.Value(account.PublicKey())
 	claims := jwt.NewAccountClaims(name)
 	claims.Limits.DiskStorage = -1
 	user := func(change func(u *jwt.UserClaims)) login {
-		u := jwt.NewUserClaims(must(must(nkeys.CreateUser(nkeys.AlgEd25519)).PublicKey()))
+		u := jwt.NewUserClaims(harness.Value(harness.Value(nkeys.CreateUser(nkeys.AlgEd25519)).PublicKey()))
 		u.BearerToken = true
 		change(u)
-		return login{user: "ignored", password: must(u.Encode(account))}
+		return login{user: "ignored", password: harness.Value(u.Encode(account))}
 	}
 	each(t, "authorization { "+slowLogin+" }",
 		fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %s: %s, %s: %s }",
-			must(jwt.NewOperatorClaims(must(operator.PublicKey())).Encode(operator)), system,
-			name, must(claims.Encode(operator)), system, must(jwt.NewAccountClaims(system).Encode(operator))), func(t *testing.T, x *stage) {
+			harness.Value(jwt.NewOperatorClaims(harness.Value(operator.PublicKey())).Encode(operator)), system,
+			name, harness.Value(claims.Encode(operator)), system,
+			harness.Value(jwt.NewAccountClaims(system).Encode(operator))), func(t *testing.T, x *stage) {
 			x.connect(user(func(u *jwt.UserClaims) { u.AllowedConnectionTypes.Add("MQTT", "SomeNewType") })).pub("a", 1, "m")
 			x.denied(user(func(u *jwt.UserClaims) { u.BearerToken = false }))
 			x.denied(user(func(u *jwt.UserClaims) { u.AllowedConnectionTypes.Add("STANDARD") }))
@@ -278,20 +273,21 @@ func TestOperator(t *testing.T) {
 }
 
 func TestCallout(t *testing.T) {
-	issuer := must(nkeys.CreateAccount(nkeys.AlgEd25519))
+	issuer := harness.Value(nkeys.CreateAccount(nkeys.AlgEd25519))
 	each(t, "", fmt.Sprintf(`accounts { AUTH { users: [{user: auth, password: p}] }, APP { jetstream: enabled } }
-		authorization { %s, auth_callout { issuer: %s, account: AUTH, auth_users: [auth] } }`, slowLogin, must(issuer.PublicKey())), func(t *testing.T, x *stage) {
+		authorization { %s, auth_callout { issuer: %s, account: AUTH, auth_users: [auth] } }`, slowLogin,
+		harness.Value(issuer.PublicKey())), func(t *testing.T, x *stage) {
 		nc := harness.Connect(t, x.Server, nats.UserInfo("auth", "p"))
-		must(nc.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
-			q := must(jwt.DecodeAuthorizationRequestClaims(string(m.Data)))
+		harness.Value(nc.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
+			q := harness.Value(jwt.DecodeAuthorizationRequestClaims(string(m.Data)))
 			answer := jwt.NewAuthorizationResponseClaims(q.UserNkey)
 			answer.Audience, answer.Error = q.Server.ID, "unknown device"
 			if q.ClientInformation.MQTT == "device" && q.ClientInformation.Type == "mqtt" && q.ConnectOptions.Password == "secret" {
 				u := jwt.NewUserClaims(q.UserNkey)
 				u.Audience, answer.Error = "APP", ""
-				answer.Jwt = must(u.Encode(issuer))
+				answer.Jwt = harness.Value(u.Encode(issuer))
 			}
-			_ = m.Respond([]byte(must(answer.Encode(issuer))))
+			_ = m.Respond([]byte(harness.Value(answer.Encode(issuer))))
 		}))
 		harness.Flush(t, nc)
 		x.connect(login{id: "device", keep: true, user: "u", password: "secret"}).pub("a", 1, "m")
@@ -443,7 +439,7 @@ func TestLowerLimit(t *testing.T) {
 	x := start(t, harness.Peregrine, "", "max_subscriptions: 10").plain(t, 5)
 	restart := func(from, to string) {
 		x.Stop()
-		text := strings.Replace(string(must(os.ReadFile(x.ConfigFile()))), "max_subscriptions: "+from, "max_subscriptions: "+to, 1)
+		text := strings.Replace(string(harness.Value(os.ReadFile(x.ConfigFile()))), "max_subscriptions: "+from, "max_subscriptions: "+to, 1)
 		x = x.at(startFile(t, harness.Peregrine, harness.File(t, "server.conf", text)))
 	}
 	x.kept("c").sub("a", 1).sub("b", 1).disconnect()
@@ -511,7 +507,7 @@ func TestPermissionToAnswer(t *testing.T) {
 	service.pub("answer", 1, "once")
 	service.send(service.publishPacket(msg{topic: "answer", qos: 1, id: 9}))
 	service.expect("PUBACK 9 87")
-	if m := must(answers.NextMsg(harness.Patience)); string(m.Data) != "once" {
+	if m := harness.Value(answers.NextMsg(harness.Patience)); string(m.Data) != "once" {
 		t.Fatalf("got %q", m.Data)
 	}
 }

@@ -27,7 +27,7 @@ func next(t *testing.T, sub *nats.Subscription) *nats.Msg {
 // api calls JetStream, and fails the test if the answer is an error.
 func api(t *testing.T, nc *nats.Conn, endpoint, body string) {
 	t.Helper()
-	if m := must(nc.Request("$JS.API."+endpoint, []byte(body), harness.Patience)); strings.Contains(string(m.Data), `"error"`) {
+	if m := harness.Value(nc.Request("$JS.API."+endpoint, []byte(body), harness.Patience)); strings.Contains(string(m.Data), `"error"`) {
 		t.Fatalf("%s: %s", endpoint, m.Data)
 	}
 }
@@ -97,7 +97,7 @@ var _ = add(
 			"gone":   {Data: []byte("no")},
 		} {
 			m.Subject = "$MQTT.rmsgs." + x.prefix + ".r." + token
-			must(nc.RequestMsg(&m, harness.Patience))
+			harness.Value(nc.RequestMsg(&m, harness.Patience))
 		}
 		api(x.t, nc, "STREAM.PURGE.$MQTT_rmsgs", c.own(`{"filter":"$MQTT.rmsgs.~.r.gone"}`))
 		c.sub("~/r/+", 1).expectAny("PUBLISH ~/r/plain q0 retain: null", "PUBLISH ~/r/spaces q1 retain: m", "PUBLISH ~/r/json q0 retain: old")
@@ -151,7 +151,7 @@ var _ = add(
 				next(x.t, member)
 			}
 			harness.Flush(x.t, nc)
-			if must(func() (int, error) { left, _, err := member.Pending(); return left, err }()) > 0 {
+			if harness.Value(func() (int, error) { left, _, err := member.Pending(); return left, err }()) > 0 {
 				x.t.Fatal("the group got a message twice")
 			}
 		}},

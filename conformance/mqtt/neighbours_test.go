@@ -14,9 +14,9 @@ import (
 
 func (s *server) page(t *testing.T, path string) string {
 	t.Helper()
-	r := must(http.Get("http://" + s.Await(`Starting http monitor on (\S+)$`)[1] + path))
+	r := harness.Value(http.Get("http://" + s.Await(`Starting http monitor on (\S+)$`)[1] + path))
 	defer r.Body.Close()
-	return string(must(io.ReadAll(r.Body)))
+	return string(harness.Value(io.ReadAll(r.Body)))
 }
 
 func (s *server) awaitPage(t *testing.T, path, text string) {
@@ -127,7 +127,7 @@ func TestQueueLimit(t *testing.T) {
 				var value float64
 				fields := strings.Fields(line)
 				if strings.HasPrefix(line, dropped) {
-					must(fmt.Sscan(fields[len(fields)-1], &value))
+					harness.Value(fmt.Sscan(fields[len(fields)-1], &value))
 				}
 				sum += value
 			}

@@ -218,7 +218,7 @@ func TestMonitoring(t *testing.T) {
 					Client map[string]any
 					Reason string
 				}
-				m := must(sub.NextMsg(harness.Patience))
+				m := harness.Value(sub.NextMsg(harness.Patience))
 				if json.Unmarshal(m.Data, &e) != nil || e.Client["client_id"] != id || e.Client["client_type"] != "mqtt" || e.Reason != reason {
 					t.Errorf("%s: %s", subject, m.Data)
 				}
@@ -257,7 +257,7 @@ func TestMonitoring(t *testing.T) {
 		listed("mqtt_client=stranger&state=closed", map[string]any{"reason": "Authentication Failure"})
 
 		kick := fmt.Sprintf(`{"cid":%v}`, listed("mqtt_client=dev", nil)["cid"])
-		must(sys.Request("$SYS.REQ.SERVER."+sys.ConnectedServerId()+".KICK", []byte(kick), harness.Patience))
+		harness.Value(sys.Request("$SYS.REQ.SERVER."+sys.ConnectedServerId()+".KICK", []byte(kick), harness.Patience))
 		x.closed(c, "DISCONNECT 98")
 
 		varz := harness.Page(t, x.Server, "/varz")["mqtt"].(map[string]any)

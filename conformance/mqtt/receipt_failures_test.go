@@ -14,7 +14,7 @@ import (
 
 func storedIn(t *testing.T, nc *nats.Conn, stream string) int {
 	t.Helper()
-	return int(must(must(nc.JetStream()).StreamInfo(stream)).State.Msgs)
+	return int(harness.Value(harness.Value(nc.JetStream()).StreamInfo(stream)).State.Msgs)
 }
 
 // A full stream fails a publish in its own account, and never from another one.
@@ -138,7 +138,7 @@ func unavailableStream(t *testing.T, fail func(*cluster) (restore func())) {
 	c.AwaitHealth(c.All()...)
 	importer := x.nats(nats.UserInfo("b", "p"))
 	harness.Poll(t, "the importer has all messages", func() bool {
-		info, err := must(importer.JetStream()).StreamInfo("news")
+		info, err := harness.Value(importer.JetStream()).StreamInfo("news")
 		return err == nil && info.State.Msgs == 501
 	})
 	harness.Poll(t, "the second attempt succeeds", func() bool {
@@ -220,11 +220,11 @@ func TestReceiptsOnEveryEntryServer(t *testing.T) {
 	x.insist(login{id: "absent", keep: true}).sub("own/a", 2).disconnect()
 	limitEntries := func(bytes int) {
 		var info struct{ Config map[string]any }
-		if err := json.Unmarshal(must(own.Request("$JS.API.STREAM.INFO.$MQTT_msgs", nil, patience)).Data, &info); err != nil {
+		if err := json.Unmarshal(harness.Value(own.Request("$JS.API.STREAM.INFO.$MQTT_msgs", nil, patience)).Data, &info); err != nil {
 			t.Fatal(err)
 		}
 		info.Config["max_msg_size"] = bytes
-		api(t, own, "STREAM.UPDATE.$MQTT_msgs", string(must(json.Marshal(info.Config))))
+		api(t, own, "STREAM.UPDATE.$MQTT_msgs", string(harness.Value(json.Marshal(info.Config))))
 	}
 	attempt := func(entry int, answers ...string) {
 		device := r.on(t, entry).insist(login{id: "device", keep: true})

@@ -209,14 +209,14 @@ func (r *receiptRun) stream(p receiptPath) func(*testing.T) []string {
 	api(r.t, r.admin(r.t, p), "STREAM.CREATE."+p.received,
 		fmt.Sprintf(`{"name":%q,"subjects":["%s.data"],"num_replicas":%d}`, p.received, p.received, r.size))
 	return func(t *testing.T) (payloads []string) {
-		js := must(r.admin(t, p).JetStream())
+		js := harness.Value(r.admin(t, p).JetStream())
 		var info *nats.StreamInfo
 		harness.Poll(t, "the stream answers", func() bool {
 			info, _ = js.StreamInfo(p.received)
 			return info != nil
 		})
 		for seq := range info.State.LastSeq {
-			payloads = append(payloads, string(must(js.GetMsg(p.received, seq+1)).Data))
+			payloads = append(payloads, string(harness.Value(js.GetMsg(p.received, seq+1)).Data))
 		}
 		return payloads
 	}
@@ -234,7 +234,8 @@ func (r *receiptRun) lead(i int) {
 			if describe(r.t, nc, p.received).Cluster.Leader == name {
 				return true
 			}
-			must(nc.Request("$JS.API.STREAM.LEADER.STEPDOWN."+p.received, fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, name), patience))
+			harness.Value(nc.Request("$JS.API.STREAM.LEADER.STEPDOWN."+p.received, fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, name),
+				patience))
 			return false
 		})
 	}

@@ -13,7 +13,7 @@ import (
 // awaitReplicas waits until each MQTT stream has n replicas.
 func awaitReplicas(t *testing.T, nc *nats.Conn, n int) {
 	t.Helper()
-	js := must(nc.JetStream())
+	js := harness.Value(nc.JetStream())
 	for _, name := range []string{"$MQTT_sess", "$MQTT_msgs", "$MQTT_rmsgs"} {
 		harness.Poll(t, fmt.Sprint(name, " has ", n, " replicas"), func() bool {
 			info, err := js.StreamInfo(name)

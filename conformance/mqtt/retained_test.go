@@ -29,7 +29,7 @@ func TestSubscriptionsInACluster(t *testing.T) {
 				m := hub.read()
 				var topic string
 				if _, err := fmt.Sscanf(m.text, "PUBLISH %s", &topic); err == nil {
-					n := must(strconv.Atoi(m.payload))
+					n := harness.Value(strconv.Atoi(m.payload))
 					if n < got[topic] && m.text == fmt.Sprintf("PUBLISH %s q%d retain: %d", topic, m.qos, n) {
 						t.Fatalf("%q follows the value %d", m.text, got[topic])
 					}

@@ -48,7 +48,7 @@ func TestSaveCluster(t *testing.T) {
 func TestSavedCluster(t *testing.T) {
 	t.Parallel()
 	c := &cluster{harness.NewCluster(t, savedClusterOptions()), t}
-	saved := must(zip.OpenReader("testdata/5b5ef353-cluster.zip"))
+	saved := harness.Value(zip.OpenReader("testdata/5b5ef353-cluster.zip"))
 	defer saved.Close()
 	if err := os.CopyFS(filepath.Dir(c.Dir(0)), saved); err != nil {
 		t.Fatal(err)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"peregrine/conformance/harness"
 )
 
 // sections311 has the number of statements in each section of MQTT 3.1.1, from its appendix B.
@@ -25,10 +27,10 @@ const leftOut311 = "2.3.1-2 2.3.1-3 3.1.2-23 3.8.3-2 3.14.4-1 3.14.4-2 4.5.0-2 6
 func TestStatements(t *testing.T) {
 	listed := strings.Fields(leftOut311)
 	var source strings.Builder
-	for _, path := range must(filepath.Glob("*_test.go")) {
-		source.Write(must(os.ReadFile(path)))
+	for _, path := range harness.Value(filepath.Glob("*_test.go")) {
+		source.Write(harness.Value(os.ReadFile(path)))
 	}
-	for line := range strings.Lines(string(must(os.ReadFile("testdata/statements.txt")))) {
+	for line := range strings.Lines(string(harness.Value(os.ReadFile("testdata/statements.txt")))) {
 		cells := strings.Split(strings.TrimSpace(line), " | ")
 		if line[0] == '#' || line[0] == '\n' {
 			continue

@@ -77,12 +77,12 @@ func TestPaho5(t *testing.T) {
 			defer cancel()
 			got, hour := make(chan *paho.Publish, 10), uint32(3600)
 			connect := func(id string, present bool) *paho.Client {
-				c := paho.NewClient(paho.ClientConfig{Conn: must(net.Dial("tcp", s.mqtt)), PacketTimeout: harness.Patience,
+				c := paho.NewClient(paho.ClientConfig{Conn: harness.Value(net.Dial("tcp", s.mqtt)), PacketTimeout: harness.Patience,
 					OnPublishReceived: []func(paho.PublishReceived) (bool, error){func(r paho.PublishReceived) (bool, error) {
 						got <- r.Packet
 						return true, nil
 					}}})
-				ack := must(c.Connect(ctx, &paho.Connect{ClientID: id, KeepAlive: 600,
+				ack := harness.Value(c.Connect(ctx, &paho.Connect{ClientID: id, KeepAlive: 600,
 					Properties: &paho.ConnectProperties{SessionExpiryInterval: &hour}}))
 				t.Cleanup(func() { _ = c.Disconnect(&paho.Disconnect{}) })
 				if ack.SessionPresent != present {
@@ -91,7 +91,7 @@ func TestPaho5(t *testing.T) {
 				return c
 			}
 			c, id := connect("c", false), 42
-			must(c.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: "$share/g/a b/+", QoS: 2}},
+			harness.Value(c.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: "$share/g/a b/+", QoS: 2}},
 				Properties: &paho.SubscribeProperties{SubscriptionIdentifier: &id}}))
 			_ = c.Disconnect(&paho.Disconnect{})
 			sent := paho.PublishProperties{
@@ -100,7 +100,7 @@ func TestPaho5(t *testing.T) {
 			}
 			p := connect("p", false)
 			for _, qos := range []byte{1, 2, 0} {
-				must(p.Publish(ctx, &paho.Publish{Topic: "a b/c", QoS: qos, Payload: []byte("m"), Properties: &sent}))
+				harness.Value(p.Publish(ctx, &paho.Publish{Topic: "a b/c", QoS: qos, Payload: []byte("m"), Properties: &sent}))
 				if qos == 1 {
 					connect("c", true)
 				}
@@ -140,7 +140,7 @@ func TestMosquittoClients(t *testing.T) {
 func mosquittoClients(t *testing.T, a, b, c *server) {
 	nc := harness.Connect(t, c.Server)
 	seen := harness.Subscribe(t, nc, "home.>", "")
-	must(nc.Subscribe("greet", func(m *nats.Msg) { _ = m.Respond(append([]byte("hello "), m.Data...)) }))
+	harness.Value(nc.Subscribe("greet", func(m *nats.Msg) { _ = m.Respond(append([]byte("hello "), m.Data...)) }))
 	harness.Heard(t, harness.Connect(t, b.Server), nc)
 	versions := []string{"mqttv311", "mqttv5"}
 	for _, version := range versions {

@@ -4,13 +4,15 @@ import (
 	"bytes"
 	"os"
 	"testing"
+
+	"peregrine/conformance/harness"
 )
 
 // restartWith turns on a key that the configuration has as false.
 func (x *stage) restartWith(t *testing.T, key string) *stage {
 	t.Helper()
 	x.Stop()
-	text := bytes.Replace(must(os.ReadFile(x.ConfigFile())), []byte(key+": false"), []byte(key+": true"), 1)
+	text := bytes.Replace(harness.Value(os.ReadFile(x.ConfigFile())), []byte(key+": false"), []byte(key+": true"), 1)
 	if err := os.WriteFile(x.ConfigFile(), text, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -20,9 +20,9 @@ func TestReconnectPublishesUnreadInput(t *testing.T) {
 	const rounds, messages = 3, 2000
 	cert, key := harness.Certificate(t)
 	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM(must(os.ReadFile(cert)))
+	pool.AppendCertsFromPEM(harness.Value(os.ReadFile(cert)))
 	overTLS := func(x *stage) *client {
-		return x.over(must(tls.Dial("tcp", x.mqtt, &tls.Config{RootCAs: pool})))
+		return x.over(harness.Value(tls.Dial("tcp", x.mqtt, &tls.Config{RootCAs: pool})))
 	}
 	for name, way := range map[string]struct {
 		block string

@@ -103,7 +103,7 @@ func TestStoredWillObeysPermissions(t *testing.T) {
 		}
 		harness.Reload(t, x.Server, "status.x", "status.later")
 		harness.Poll(t, "the record of the will is replaced", func() bool {
-			m := must(x.nats().Request("$JS.API.STREAM.INFO.$MQTT_sess", nil, patience))
+			m := harness.Value(x.nats().Request("$JS.API.STREAM.INFO.$MQTT_sess", nil, patience))
 			return strings.Contains(string(m.Data), `"last_seq":3`)
 		})
 		x.Kill()

@@ -240,7 +240,7 @@ func subscribersOfAllProtocols(t *testing.T) {
 			c := subscribe()
 			var got bytes.Buffer
 			if within(harness.Patience, func() bool {
-				must(t, s.admins["a"].Publish("g.marker", []byte("marker")))
+				harness.Must(t, s.admins["a"].Publish("g.marker", []byte("marker")))
 				c.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
 				got.ReadFrom(c)
 				return strings.Contains(got.String(), "marker")

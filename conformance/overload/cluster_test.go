@@ -76,7 +76,7 @@ func (c *cluster) command(i int) []string {
 func (c *cluster) connect(i int) (*nats.Conn, jetstream.JetStream) {
 	nc := harness.Connect(c.t, c.Servers[i], nats.NoReconnect(), nats.FlusherTimeout(time.Hour))
 	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(30*time.Second))
-	must(c.t, err)
+	harness.Must(c.t, err)
 	return nc, js
 }
 
@@ -154,7 +154,7 @@ func (c *cluster) infos(n int) (all []*jetstream.StreamInfo) {
 func (c *cluster) countElections() *atomic.Int64 {
 	n := new(atomic.Int64)
 	_, err := c.nc.Subscribe("$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED.*", func(*nats.Msg) { n.Add(1) })
-	must(c.t, err)
+	harness.Must(c.t, err)
 	harness.Flush(c.t, c.nc)
 	return n
 }

@@ -43,11 +43,11 @@ func underCgroupV2(t *testing.T) {
 		image = found[0]
 	}
 	self, err := os.Executable()
-	must(t, err)
+	harness.Must(t, err)
 	dir := t.TempDir()
 	flags := fmt.Sprintf("-rows=%s -seeds=%d -seed-time=%v -mib=%d -servers=%d -growths=%s",
 		*emulatedRows, (*seedCount+3)/4, *seedTime, *seedMiB, *seedServers, *seedGrowths)
-	must(t, os.WriteFile(filepath.Join(dir, "init"), fmt.Appendf(nil, emulatorInit, harness.Seed(t)+uint64(*seedCount), flags), 0o700))
+	harness.Must(t, os.WriteFile(filepath.Join(dir, "init"), fmt.Appendf(nil, emulatorInit, harness.Seed(t)+uint64(*seedCount), flags), 0o700))
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `
 		cp "$1" "$0/overload"; cp "$2" "$0/peregrine"; cp "$3" "$0/kernel"; cp "$(command -v busybox)" "$0"; cd "$0"
 		printf '%s\n' init busybox overload peregrine | cpio --quiet -o -H newc >initrd

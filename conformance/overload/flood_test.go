@@ -67,8 +67,8 @@ func (c *cluster) startFlood(l load) *flood {
 		nc, _ := c.connect(i % c.Size)
 		p := &publisher{flood: f, nc: nc, inbox: nats.NewInbox() + ".", wake: make(chan struct{}, 1)}
 		sub, err := nc.Subscribe(p.inbox+"*", p.answered)
-		must(c.t, err)
-		must(c.t, sub.SetPendingLimits(-1, -1))
+		harness.Must(c.t, err)
+		harness.Must(c.t, sub.SetPendingLimits(-1, -1))
 		harness.Flush(c.t, nc)
 		f.all = append(f.all, p)
 	}

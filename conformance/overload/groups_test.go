@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"peregrine/conformance/harness"
 )
 
 const groupsRoot = "/sys/fs/cgroup"
@@ -63,7 +65,7 @@ func newGroup(t *testing.T, controllers ...string) *group {
 // ownGroup returns the path of this process's group for a controller of version 1, or with "" for version 2.
 func ownGroup(t *testing.T, controller string) string {
 	text, err := os.ReadFile("/proc/self/cgroup")
-	must(t, err)
+	harness.Must(t, err)
 	for line := range strings.Lines(string(text)) {
 		if parts := strings.SplitN(strings.TrimSpace(line), ":", 3); slices.Contains(strings.Split(parts[1], ","), controller) {
 			return parts[2]
@@ -94,9 +96,9 @@ func undoAtEnd(t *testing.T, script string, args ...string) {
 	cmd := exec.Command("sh", append([]string{"-c", "trap '' HUP INT TERM; read -r line; " + script}, args...)...)
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
-	must(t, err)
-	must(t, cmd.Start())
-	t.Cleanup(func() { must(t, errors.Join(in.Close(), cmd.Wait())) })
+	harness.Must(t, err)
+	harness.Must(t, cmd.Start())
+	t.Cleanup(func() { harness.Must(t, errors.Join(in.Close(), cmd.Wait())) })
 }
 
 // enter returns the beginning of a command line whose program runs in the group.
@@ -109,7 +111,7 @@ func (g *group) enter() (command []string) {
 
 func (g *group) write(dir, file, format string, args ...any) {
 	g.t.Helper()
-	must(g.t, os.WriteFile(filepath.Join(dir, file), fmt.Appendf(nil, format, args...), 0))
+	harness.Must(g.t, os.WriteFile(filepath.Join(dir, file), fmt.Appendf(nil, format, args...), 0))
 }
 
 // limitCPU sets the quota. A new group has a period of 100 ms.
@@ -151,11 +153,11 @@ func (g *group) kernelMiB() int {
 
 func (g *group) readMiB(file, key string) int {
 	text, err := os.ReadFile(filepath.Join(g.dirs["memory"], file))
-	must(g.t, err)
+	harness.Must(g.t, err)
 	_, value, _ := strings.Cut("\n"+string(text), "\n"+key)
 	var bytes int
 	_, err = fmt.Sscan(value, &bytes)
-	must(g.t, err)
+	harness.Must(g.t, err)
 	return bytes >> 20
 }
 
@@ -208,7 +210,7 @@ func newGroupWithSlowDisk(t *testing.T, dir string) *group {
 		return g
 	}
 	upper, err := exec.Command("mountpoint", "-d", dir).Output()
-	must(t, err)
+	harness.Must(t, err)
 	g := newGroup(t, "memory", "blkio")
 	g.setDiskRate = func(bytes int) {
 		g.write(g.dirs["blkio"], "blkio.throttle.write_bps_device", "%s %d", strings.TrimSpace(string(upper)), bytes)

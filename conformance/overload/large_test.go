@@ -35,26 +35,26 @@ func largeMessagesInManyPlaces(t *testing.T) {
 	ctx := t.Context()
 	target, err := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: "DLQ", Subjects: []string{"$DLQ.>"}, Replicas: 3,
 		Discard: jetstream.DiscardNew})
-	must(t, err)
+	harness.Must(t, err)
 	origin, err := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: "JOBS", Replicas: 3})
-	must(t, err)
+	harness.Must(t, err)
 	for range each {
 		_, err := c.js.Publish(ctx, "JOBS", make([]byte, 500_000))
-		must(t, err)
+		harness.Must(t, err)
 	}
 	var failed []jetstream.Msg
 	for i := range consumers {
 		consumer, err := origin.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: fmt.Sprint("C", i), AckWait: time.Hour,
 			Metadata: map[string]string{"peregrine.dead_letters": "true"}})
-		must(t, err)
+		harness.Must(t, err)
 		batch, err := consumer.Fetch(each)
-		must(t, err)
+		harness.Must(t, err)
 		for m := range batch.Messages() {
 			failed = append(failed, m)
 		}
 	}
 	for _, m := range failed {
-		must(t, m.Term())
+		harness.Must(t, m.Term())
 	}
 	letters := 0
 	within(harness.Patience, func() bool {

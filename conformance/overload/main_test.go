@@ -112,10 +112,3 @@ func within(limit time.Duration, check func() bool) bool {
 	}
 	return true
 }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

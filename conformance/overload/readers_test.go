@@ -33,7 +33,7 @@ func subscribersThatDoNotRead(t *testing.T) {
 	received := 0
 	for round := 0; round < rounds && received == round*each && s.dead() == 0; round++ {
 		for range each {
-			must(t, s.admins["a"].Publish("s", filler[:16_000]))
+			harness.Must(t, s.admins["a"].Publish("s", filler[:16_000]))
 		}
 		for range each {
 			if _, err := sub.NextMsg(3 * time.Minute); err != nil {
@@ -92,7 +92,7 @@ func largeBatchForASteadyReader(t *testing.T) {
 	a.times(messages, func(int) { a.request("S.x", "%s", filler) })
 	a.request("$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`)
 	c := a.nats(idle, "SUB in 1\r\nPUB $JS.API.CONSUMER.MSG.NEXT.S.c in 3\r\n%d\r\n", messages)
-	must(t, c.SetReadDeadline(time.Now().Add(harness.Patience)))
+	harness.Must(t, c.SetReadDeadline(time.Now().Add(harness.Patience)))
 	received := 0
 	for ; received < messages; received++ {
 		if _, err := io.CopyN(io.Discard, c, int64(len(filler))); err != nil {

@@ -20,7 +20,7 @@ import (
 
 func (s *site) jetStream() jetstream.JetStream {
 	js, err := jetstream.New(s.logIn("a"), jetstream.WithDefaultTimeout(harness.Patience))
-	must(s.t, err)
+	harness.Must(s.t, err)
 	return js
 }
 
@@ -33,16 +33,16 @@ func pagesOfManySubjects(t *testing.T) {
 			s := startSite(t, layout{servers: servers, mib: 128})
 			js := s.jetStream()
 			_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"S.>"}, Replicas: servers})
-			must(t, err)
+			harness.Must(t, err)
 			for i := range subjects - 1 {
-				must(t, js.Conn().Publish(fmt.Sprintf("S.%s.%d", filler[:60], i), nil))
+				harness.Must(t, js.Conn().Publish(fmt.Sprintf("S.%s.%d", filler[:60], i), nil))
 			}
 			_, err = js.Publish(t.Context(), "S.last", nil)
-			must(t, err)
+			harness.Must(t, err)
 			a := &actor{site: s, ctx: t.Context(), name: "escaped", user: "a"}
 			a.stream(`"storage":"file"`)
 			for i := range 3000 {
-				must(t, s.admins[a.user].Publish(fmt.Sprintf("escaped.%s.%d", bytes.Repeat([]byte("<"), 3000), i), nil))
+				harness.Must(t, s.admins[a.user].Publish(fmt.Sprintf("escaped.%s.%d", bytes.Repeat([]byte("<"), 3000), i), nil))
 			}
 			a.request("escaped.last", "")
 			request := a.appendPublish(nil, "$JS.API.STREAM.INFO.escaped", "", []byte(`{"subjects_filter":">"}`))
@@ -71,14 +71,14 @@ func parallelObjectGets(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 	defer cancel()
 	bucket, err := s.jetStream().CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "B"})
-	must(t, err)
+	harness.Must(t, err)
 	_, err = bucket.PutBytes(ctx, "object", bytes.Repeat(filler, megabytes))
-	must(t, err)
+	harness.Must(t, err)
 	var complete atomic.Int64
 	var readers sync.WaitGroup
 	for range clients {
 		bucket, err := s.jetStream().ObjectStore(ctx, "B")
-		must(t, err)
+		harness.Must(t, err)
 		readers.Go(func() {
 			object, err := bucket.Get(ctx, "object")
 			if err == nil {
@@ -105,7 +105,7 @@ func startsWithMuchToRead(t *testing.T) {
 			js := s.jetStream()
 			origin := jetstream.StreamConfig{Name: "S", Duplicates: 100 * time.Millisecond}
 			_, err := js.CreateStream(t.Context(), origin)
-			must(t, err)
+			harness.Must(t, err)
 			fill(t, js, origin)
 			atMost(t, "seconds from a crash to health", s.crash(0), 60)
 			within(3*time.Second, func() bool { return s.dead() > 0 })
@@ -114,10 +114,10 @@ func startsWithMuchToRead(t *testing.T) {
 	}
 	restart("mirrors", func(t *testing.T, js jetstream.JetStream, _ jetstream.StreamConfig) {
 		_, err := js.Publish(t.Context(), "S", filler[:900_000])
-		must(t, err)
+		harness.Must(t, err)
 		for i := range 200 {
 			mirror, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: streamName(i), Mirror: &jetstream.StreamSource{Name: "S"}})
-			must(t, err)
+			harness.Must(t, err)
 			if !within(harness.Patience, func() bool {
 				info, err := mirror.Info(t.Context())
 				return err == nil && info.State.Msgs == 1
@@ -129,19 +129,19 @@ func startsWithMuchToRead(t *testing.T) {
 	restart("schedules", func(t *testing.T, js jetstream.JetStream, _ jetstream.StreamConfig) {
 		for i := range 200 {
 			_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: streamName(i), AllowMsgSchedules: true})
-			must(t, err)
+			harness.Must(t, err)
 			_, err = js.Publish(t.Context(), streamName(i), filler[:900_000], jetstream.WithMsgID("id"))
-			must(t, err)
+			harness.Must(t, err)
 		}
 	})
 	restart("ids", func(t *testing.T, js jetstream.JetStream, origin jetstream.StreamConfig) {
 		for i := range 500_000 {
-			must(t, js.Conn().PublishMsg(&nats.Msg{Subject: "S", Header: nats.Header{nats.MsgIdHdr: {fmt.Sprintf("%0250d", i)}}}))
+			harness.Must(t, js.Conn().PublishMsg(&nats.Msg{Subject: "S", Header: nats.Header{nats.MsgIdHdr: {fmt.Sprintf("%0250d", i)}}}))
 		}
 		_, err := js.Publish(t.Context(), "S", nil)
-		must(t, err)
+		harness.Must(t, err)
 		origin.Duplicates = time.Hour
 		_, err = js.UpdateStream(t.Context(), origin)
-		must(t, err)
+		harness.Must(t, err)
 	})
 }

@@ -133,15 +133,15 @@ func bucketOfAMillionKeys(t *testing.T) {
 	const keys, floor, aim = 1_000_000, 140, 80
 	c := startCluster(t, limits{})
 	bucket, err := c.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "B", Replicas: 3})
-	must(t, err)
+	harness.Must(t, err)
 	value := make([]byte, 100)
 	for i := range keys {
 		_, err := c.js.PublishAsync(fmt.Sprintf("$KV.B.%d.%d", i%1000, i/1000), value, jetstream.WithStallWait(harness.Patience))
-		must(t, err)
+		harness.Must(t, err)
 	}
 	within(harness.Patience, func() bool { return c.js.PublishAsyncPending() == 0 })
 	status, err := bucket.Status(t.Context())
-	must(t, err)
+	harness.Must(t, err)
 	atLeast(t, "keys", int(status.Values()), keys)
 	largest := func(bytes func(*harness.Server) int64) (mib int64) {
 		for _, s := range c.Servers {
@@ -166,17 +166,17 @@ func consumeBesideAFlood(t *testing.T, offset int) {
 	c := startCluster(t, limits{cores: 0.2, mib: 256})
 	c.createStreams(1)
 	leader, err := strconv.Atoi(strings.TrimPrefix(c.infos(1)[0].Cluster.Leader, "n"))
-	must(t, err)
+	harness.Must(t, err)
 	_, js := c.connect((leader + offset) % c.Size)
 	consumer, err := js.CreateConsumer(t.Context(), "S0", jetstream.ConsumerConfig{Durable: "D"})
-	must(t, err)
+	harness.Must(t, err)
 	var received atomic.Int64
 	consuming, err := consumer.Consume(func(m jetstream.Msg) {
 		if meta, err := m.Metadata(); err == nil && m.Ack() == nil && meta.NumDelivered == 1 {
 			received.Add(1)
 		}
 	})
-	must(t, err)
+	harness.Must(t, err)
 	defer consuming.Stop()
 	f := c.startFlood(load{streams: 1, publishers: 6, window: 3000, size: 1000, subjects: 100})
 	published := f.rate(d)

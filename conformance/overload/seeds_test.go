@@ -261,7 +261,7 @@ func saveProfile(t *testing.T, profiler, name string) {
 		return
 	}
 	if profile := fetch(profiler, "/debug/pprof/heap"); len(profile) > 0 {
-		must(t, os.WriteFile(filepath.Join(*profileDir, name+".heap"), profile, 0o600))
+		harness.Must(t, os.WriteFile(filepath.Join(*profileDir, name+".heap"), profile, 0o600))
 	}
 }
 
@@ -269,7 +269,7 @@ func saveProfile(t *testing.T, profiler, name string) {
 func (s *site) startWitness(ctx context.Context, workers *sync.WaitGroup) (lost func() int) {
 	t := s.t
 	js, err := jetstream.New(s.admins["witness"])
-	must(t, err)
+	harness.Must(t, err)
 	acknowledged := map[uint64]string{}
 	publish := func(ctx context.Context, text string) error {
 		ack, err := js.Publish(ctx, "S0", []byte(text))

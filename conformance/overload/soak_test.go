@@ -99,18 +99,18 @@ func increase(samples []float64) float64 {
 
 func cpuTime(t *testing.T, s *harness.Server) time.Duration {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.PID()))
-	must(t, err)
+	harness.Must(t, err)
 	var user, system time.Duration // in ticks of 10 ms
 	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
 	_, err = fmt.Sscan(fields[11]+" "+fields[12], &user, &system)
-	must(t, err)
+	harness.Must(t, err)
 	return (user + system) * 10 * time.Millisecond
 }
 
 // profilerOf returns the address of the profiling port.
 func profilerOf(t *testing.T, s *harness.Server) string {
 	host, _, err := net.SplitHostPort(s.Addr)
-	must(t, err)
+	harness.Must(t, err)
 	return net.JoinHostPort(host, s.Await(`profiling port: (\d+)`)[1])
 }
 
@@ -119,16 +119,16 @@ func liveHeap(t *testing.T, s *harness.Server) float64 {
 	var page []byte
 	for range 2 {
 		r, err := http.Get("http://" + profilerOf(t, s) + "/debug/pprof/heap?debug=1&gc=1")
-		must(t, err)
+		harness.Must(t, err)
 		page, err = io.ReadAll(r.Body)
-		must(t, errors.Join(err, r.Body.Close()))
+		harness.Must(t, errors.Join(err, r.Body.Close()))
 	}
 	match := regexp.MustCompile(`# HeapAlloc = (\d+)`).FindSubmatch(page)
 	if match == nil {
 		t.Fatalf("the profile has no HeapAlloc: %.200s", page)
 	}
 	bytes, err := strconv.ParseFloat(string(match[1]), 64)
-	must(t, err)
+	harness.Must(t, err)
 	return bytes / (1 << 20)
 }
 
@@ -163,21 +163,21 @@ func (c *cluster) prepareChurn() []*job {
 	} {
 		config.Replicas = 3
 		s, err := js.CreateStream(ctx, config)
-		must(t, err)
+		harness.Must(t, err)
 		consumer, err := s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "D"})
-		must(t, err)
+		harness.Must(t, err)
 		consuming, err := consumer.Consume(func(m jetstream.Msg) { _ = m.Ack() }) // a lost one causes a redelivery
-		must(t, err)
+		harness.Must(t, err)
 		t.Cleanup(consuming.Stop)
 	}
 	sessions, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "SESSIONS", Replicas: 3, TTL: lifetime})
-	must(t, err)
+	harness.Must(t, err)
 	state, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "STATE", Replicas: 3, History: 3, LimitMarkerTTL: 5 * time.Second})
-	must(t, err)
+	harness.Must(t, err)
 	files, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "FILES", Replicas: 3})
-	must(t, err)
+	harness.Must(t, err)
 	_, err = state.Put(ctx, "oldest", value) // keeps the first block of the bucket
-	must(t, err)
+	harness.Must(t, err)
 	failure := func(_ any, err error) error { return err }
 	publish := func(stream string) func(int) error {
 		return func(i int) error {

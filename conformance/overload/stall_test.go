@@ -113,12 +113,12 @@ func stalledDisk(t *testing.T) {
 			profiler := harness.FreePort(t)
 			mountDisk(t, outer)
 			mountDisk(t, inner)
-			must(t, os.WriteFile(config, fmt.Appendf(nil, "listen: %q\nprof_port: %d\njetstream { store_dir: %q, sync_interval: %q }\n",
+			harness.Must(t, os.WriteFile(config, fmt.Appendf(nil, "listen: %q\nprof_port: %d\njetstream { store_dir: %q, sync_interval: %q }\n",
 				"127.0.0.1:-1", profiler, inner, mode.interval), 0o600))
 			command := []string{"env"}
 			if mode.filtered {
 				program, err := os.Executable()
-				must(t, err)
+				harness.Must(t, err)
 				command = append(command, filteredVariable+"=1", program)
 			}
 			s := harness.Run(t, harness.Peregrine, append(command, harness.Binary(t, harness.Peregrine), "-c", config)...)
@@ -127,7 +127,7 @@ func stalledDisk(t *testing.T) {
 			s.Monitor = fmt.Sprint("127.0.0.1:", profiler)
 			undoAtEnd(t, `fsfreeze -u "$0" 2>/dev/null; fsfreeze -u "$1" 2>/dev/null; true`, outer, inner)
 			js, err := jetstream.New(harness.Connect(t, s), jetstream.WithDefaultTimeout(harness.Patience))
-			must(t, err)
+			harness.Must(t, err)
 			for _, w := range streamWorks {
 				t.Run(w.name, func(t *testing.T) {
 					stream := coldStream(t, js, w)
@@ -135,7 +135,7 @@ func stalledDisk(t *testing.T) {
 					if w.name == "publishes" {
 						atMost(t, "core delay in ms, frozen file system", w.delayDuringStall(t, s, js, stream, inner, inner), 200)
 					}
-					must(t, js.DeleteStream(t.Context(), w.name))
+					harness.Must(t, js.DeleteStream(t.Context(), w.name))
 				})
 			}
 		})
@@ -148,15 +148,15 @@ func coldStream(t *testing.T, js jetstream.JetStream, w streamWork) jetstream.St
 		config.Compression = jetstream.S2Compression
 	}
 	s, err := js.CreateStream(t.Context(), config)
-	must(t, err)
+	harness.Must(t, err)
 	payload := make([]byte, stallSize)
 	for range stallMessages {
 		rand.Read(payload)
-		must(t, js.Conn().Publish(w.name, payload))
+		harness.Must(t, js.Conn().Publish(w.name, payload))
 	}
-	must(t, publishStep(t.Context(), js, s, 0))
+	harness.Must(t, publishStep(t.Context(), js, s, 0))
 	_, err = s.Info(t.Context())
-	must(t, err)
+	harness.Must(t, err)
 	return s
 }
 
@@ -168,11 +168,11 @@ func (w streamWork) delayDuringStall(t *testing.T, s *harness.Server, js jetstre
 		bystanders = append(bystanders, harness.Connect(t, s))
 	}
 	if w.before != nil {
-		must(t, w.before(t.Context(), js, stream))
+		harness.Must(t, w.before(t.Context(), js, stream))
 	}
-	must(t, exec.Command("fsfreeze", "-f", frozen).Run())
+	harness.Must(t, exec.Command("fsfreeze", "-f", frozen).Run())
 	thaw := exec.Command("sh", "-c", `sleep "$0"; fsfreeze -u "$1"`, fmt.Sprint(stallTime.Seconds()), frozen)
-	must(t, thaw.Start())
+	harness.Must(t, thaw.Start())
 	ctx, cancel := context.WithTimeout(t.Context(), stallTime*4/5) // the work that has piled up then takes the CPU
 	defer cancel()
 	var running sync.WaitGroup
@@ -196,16 +196,16 @@ func (w streamWork) delayDuringStall(t *testing.T, s *harness.Server, js jetstre
 	for i := 0; ctx.Err() == nil; i++ {
 		nc := bystanders[i%len(bystanders)]
 		sub, err := nc.SubscribeSync("core")
-		must(t, err)
+		harness.Must(t, err)
 		sent := time.Now()
-		must(t, nc.Publish("core", nil))
+		harness.Must(t, nc.Publish("core", nil))
 		_, err = sub.NextMsg(harness.Patience)
-		must(t, err)
+		harness.Must(t, err)
 		longest = max(longest, time.Since(sent))
-		must(t, sub.Unsubscribe())
+		harness.Must(t, sub.Unsubscribe())
 		time.Sleep(time.Millisecond)
 	}
-	must(t, thaw.Wait())
+	harness.Must(t, thaw.Wait())
 	running.Wait()
 	for _, nc := range bystanders {
 		nc.Close()

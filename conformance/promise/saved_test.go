@@ -31,8 +31,8 @@ func TestSavedReleases(t *testing.T) {
 	for _, release := range []string{"98f9f1c4", harness.PreviousRelease} {
 		dir := t.TempDir()
 		archive, err := zip.OpenReader("testdata/" + release + ".zip")
-		must(t, err)
-		must(t, errors.Join(os.CopyFS(dir, archive), archive.Close()))
+		harness.Must(t, err)
+		harness.Must(t, errors.Join(os.CopyFS(dir, archive), archive.Close()))
 		t.Run(release+"/directory", func(t *testing.T) { checkContent(t, filepath.Join(dir, "data")) })
 		t.Run(release+"/backup", func(t *testing.T) {
 			restored := filepath.Join(dir, "restored")
@@ -57,19 +57,19 @@ func checkContent(t *testing.T, dir string) {
 			}
 			continue
 		}
-		must(t, err)
+		harness.Must(t, err)
 		id := fmt.Sprint(seq)
 		if m.Subject != "orders."+id || string(m.Data) != "order "+id || m.Header.Get(nats.MsgIdHdr) != id {
 			t.Errorf("message %d is %+v", seq, m)
 		}
 	}
 	c, err := js.ConsumerInfo("ORDERS", "worker")
-	must(t, err)
+	harness.Must(t, err)
 	if c.AckFloor.Stream != 1 || c.Delivered.Stream != 3 || c.NumAckPending != 1 || c.NumPending != 16 {
 		t.Errorf("the consumer is %+v", c)
 	}
 	files, err := js.ObjectStore("FILES")
-	must(t, err)
+	harness.Must(t, err)
 	if got, err := files.GetString("large"); err != nil || got != savedObject {
 		t.Errorf("the object has %d bytes: %v", len(got), err)
 	}
@@ -90,7 +90,7 @@ func save(t *testing.T, name string) {
 	publish := func(first, last int) {
 		for i := first; i <= last; i++ {
 			_, err := js.Publish(fmt.Sprint("orders.", i), fmt.Append(nil, "order ", i), nats.MsgId(fmt.Sprint(i)))
-			must(t, err)
+			harness.Must(t, err)
 		}
 	}
 	awaitBackup := func(want string) {
@@ -101,11 +101,11 @@ func save(t *testing.T, name string) {
 		})
 	}
 	files, err := js.CreateObjectStore(&nats.ObjectStoreConfig{Bucket: "FILES"})
-	must(t, err)
+	harness.Must(t, err)
 	_, err = files.PutString("large", savedObject)
-	must(t, err)
+	harness.Must(t, err)
 	_, err = js.AddStream(&nats.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}, Compression: nats.S2Compression})
-	must(t, err)
+	harness.Must(t, err)
 	publish(1, 10)
 	awaitBackup("[{6} {10}]")
 	server.Stop() // writes a checkpoint; the later changes are only in the commit log
@@ -113,18 +113,18 @@ func save(t *testing.T, name string) {
 	server = harness.StartProgram(t, previous, "-c", conf)
 	js = connect(t, server)
 	worker, err := js.PullSubscribe("orders.>", "worker", nats.AckWait(800_000*time.Hour))
-	must(t, err)
+	harness.Must(t, err)
 	batch, err := worker.Fetch(3)
-	must(t, err)
-	must(t, errors.Join(batch[0].AckSync(), batch[2].AckSync(), js.DeleteMsg("ORDERS", 5)))
+	harness.Must(t, err)
+	harness.Must(t, errors.Join(batch[0].AckSync(), batch[2].AckSync(), js.DeleteMsg("ORDERS", 5)))
 	publish(11, 20)
 	awaitBackup("[{6} {19}]")
 	server.Kill()
 
 	var saved bytes.Buffer
 	w := zip.NewWriter(&saved)
-	must(t, errors.Join(w.AddFS(os.DirFS(dir)), w.Close()))
-	must(t, os.WriteFile(name, saved.Bytes(), 0o644))
+	harness.Must(t, errors.Join(w.AddFS(os.DirFS(dir)), w.Close()))
+	harness.Must(t, os.WriteFile(name, saved.Bytes(), 0o644))
 }
 
 func configFile(t *testing.T, dir string) string {
@@ -134,13 +134,6 @@ func configFile(t *testing.T, dir string) string {
 
 func connect(t *testing.T, s *harness.Server) nats.JetStreamContext {
 	js, err := harness.Connect(t, s).JetStream(nats.MaxWait(harness.Patience))
-	must(t, err)
+	harness.Must(t, err)
 	return js
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

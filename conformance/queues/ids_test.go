@@ -21,7 +21,7 @@ func (s *site) removeLetters() {
 	for i, word := range strings.Fields("a1 a2 a3") {
 		s.publish(word)
 		s.reply(s.take(word)[word], "+TERM")
-		must(s.js.Publish(s.Context(), fmt.Sprint("s.id.", i+1), []byte(s.letter(uint64(i+1)).Header.Get("Nats-Msg-Id"))))
+		harness.Value(s.js.Publish(s.Context(), fmt.Sprint("s.id.", i+1), []byte(s.letter(uint64(i+1)).Header.Get("Nats-Msg-Id"))))
 	}
 	s.becomes("metric", s.metric("dead_letters_stored_total"), "3")
 	s.api("STREAM.MSG.DELETE.DLQ", `{"seq":1}`)
@@ -32,10 +32,10 @@ func (s *site) removeLetters() {
 func (s *site) knowsLetters(when string) {
 	s.Helper()
 	s.same("letters "+when, s.holds("DLQ")(), "1 3")
-	s.same("consumers "+when, must(s.js.Stream(s.Context(), "DLQ")).CachedInfo().State.Consumers, "0")
+	s.same("consumers "+when, harness.Value(s.js.Stream(s.Context(), "DLQ")).CachedInfo().State.Consumers, "0")
 	for seq := 1; seq <= 3; seq++ {
-		id := must(must(s.js.Stream(s.Context(), "S")).GetLastMsgForSubject(s.Context(), fmt.Sprint("s.id.", seq))).Data
-		ack := must(s.js.PublishMsg(s.Context(), &nats.Msg{Subject: "$DLQ.S.C.s.a", Header: nats.Header{"Nats-Msg-Id": {string(id)}}}))
+		id := harness.Value(harness.Value(s.js.Stream(s.Context(), "S")).GetLastMsgForSubject(s.Context(), fmt.Sprint("s.id.", seq))).Data
+		ack := harness.Value(s.js.PublishMsg(s.Context(), &nats.Msg{Subject: "$DLQ.S.C.s.a", Header: nats.Header{"Nats-Msg-Id": {string(id)}}}))
 		s.same("acknowledgement "+when, fmt.Sprint(ack.Sequence, ack.Duplicate), fmt.Sprint(seq, true))
 	}
 }
@@ -58,7 +58,9 @@ func TestTargetKnowsRemovedLetters(t *testing.T) {
 	s = aloneIn(t, dir)
 	s.knowsLetters("in a saved directory")
 
-	files := func() string { return fmt.Sprint(len(must(filepath.Glob(dir + "/jetstream/streams/*/consumers/*.a")))) }
+	files := func() string {
+		return fmt.Sprint(len(harness.Value(filepath.Glob(dir + "/jetstream/streams/*/consumers/*.a"))))
+	}
 	s.same("files of the consumer and the ids", files(), "2")
 	s.api("STREAM.UPDATE.DLQ", s.streamConfig("DLQ", "$DLQ.>", `"duplicate_window":100000000`))
 	s.becomes("files after the duplicate window", files, "1")

@@ -18,7 +18,7 @@ import (
 // letter waits for a letter.
 func (s *site) letter(seq uint64) (m *jetstream.RawStreamMsg) {
 	s.Helper()
-	target := must(s.js.Stream(s.Context(), "DLQ"))
+	target := harness.Value(s.js.Stream(s.Context(), "DLQ"))
 	harness.Poll(s.T, fmt.Sprint("letter ", seq), func() bool {
 		var err error
 		m, err = target.GetMsg(s.Context(), seq)
@@ -77,12 +77,12 @@ func TestContentThereAndBack(t *testing.T) {
 			"Peregrine-Reason": {"forged"}, "Peregrine-Original-X": {"x"}, "Own": {"1", "2"},
 		}
 		payload := strings.Repeat("\x00\xff\r\n", (1<<20-300)/4) // with the headers of a letter it is above max_payload
-		must(s.js.PublishMsg(s.Context(), &nats.Msg{Subject: "s.a.b", Header: header, Data: []byte(payload)}))
+		harness.Value(s.js.PublishMsg(s.Context(), &nats.Msg{Subject: "s.a.b", Header: header, Data: []byte(payload)}))
 		first := s.take(payload)[payload]
 		s.ack(s.pull("S.OTHER", "", payload)[payload])
 		s.reply(first, "+TERM")
 
-		m, stored := s.letter(1), must(first.Metadata()).Timestamp.UTC().Format(time.RFC3339Nano)
+		m, stored := s.letter(1), harness.Value(first.Metadata()).Timestamp.UTC().Format(time.RFC3339Nano)
 		delete(m.Header, "Nats-Msg-Id")
 		s.same("letter", fmt.Sprintln(m.Subject, string(m.Data) == payload, m.Header),
 			"$DLQ.S.C.s.a.b true map[Nats-Sequence:[1] Nats-Stream:[S] "+
@@ -96,7 +96,7 @@ func TestContentThereAndBack(t *testing.T) {
 			s.becomes("letters", s.holds("DLQ"), fmt.Sprint(1, try+1))
 			s.same("redrive", s.redrive("")+" "+s.holds("DLQ")(), fmt.Sprint("1 0 0 ", try+1))
 			again := s.take(payload)[payload]
-			meta := must(again.Metadata())
+			meta := harness.Value(again.Metadata())
 			s.same("second try", fmt.Sprintln(again.Subject, again.Header, meta.NumDelivered, meta.Sequence.Stream,
 				meta.Timestamp.UTC().Format(time.RFC3339Nano)),
 				fmt.Sprintln("s.a.b", header, 1, 1, stored))
@@ -221,13 +221,14 @@ func TestManyLettersMeetAFullTarget(t *testing.T) {
 		for i := range all {
 			s.check(s.nc.Publish(fmt.Sprint("s.", i+1), nil))
 		}
-		worker := must(must(s.js.Consumer(s.Context(), "S", "C")).Consume(func(m jetstream.Msg) { _ = m.Term() })) // the state shows a failure
+		// the state shows a failure
+		worker := harness.Value(harness.Value(s.js.Consumer(s.Context(), "S", "C")).Consume(func(m jetstream.Msg) { _ = m.Term() }))
 		defer worker.Stop()
 		s.becomes("state", s.stands, fmt.Sprint(0, 0, all-room, room)) // the ack floor shows that the letters have kept their order
 		s.api("STREAM.UPDATE.DLQ", s.streamConfig("DLQ", "$DLQ.>", ""))
 		s.becomes("state", s.stands, fmt.Sprint(0, 0, 0, all))
 		s.same("letters", s.holds("DLQ")(), fmt.Sprint(all, all))
-		s.same("subjects", must(s.js.Stream(s.Context(), "DLQ")).CachedInfo().State.NumSubjects, fmt.Sprint(all))
+		s.same("subjects", harness.Value(s.js.Stream(s.Context(), "DLQ")).CachedInfo().State.NumSubjects, fmt.Sprint(all))
 	})
 }
 
@@ -238,10 +239,10 @@ func TestRedriveOfMany(t *testing.T) {
 		s.stream("")
 		s.target("")
 		s.consumer(letters)
-		c := must(s.js.Consumer(s.Context(), "S", "C"))
+		c := harness.Value(s.js.Consumer(s.Context(), "S", "C"))
 		work := func(n int, verb func(jetstream.Msg) error) {
 			var got atomic.Int64
-			worker := must(c.Consume(func(m jetstream.Msg) { got.Add(1); _ = verb(m) })) // the state shows a failure
+			worker := harness.Value(c.Consume(func(m jetstream.Msg) { got.Add(1); _ = verb(m) })) // the state shows a failure
 			s.becomes("state", func() string { return fmt.Sprint(got.Load(), " ", s.stands()[:5]) }, fmt.Sprint(n, " 0 0 0"))
 			worker.Stop()
 			<-worker.Closed()
@@ -261,7 +262,7 @@ func TestRedriveOfMany(t *testing.T) {
 		work(small, jetstream.Msg.Ack)
 
 		for range large {
-			must(s.js.Publish(s.Context(), "s.large", make([]byte, 512<<10)))
+			harness.Value(s.js.Publish(s.Context(), "s.large", make([]byte, 512<<10)))
 		}
 		work(large, jetstream.Msg.Term)
 		s.becomes("redrive", func() string { return s.redrive("") }, "0 4")

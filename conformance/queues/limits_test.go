@@ -25,13 +25,13 @@ func TestLargestMessagesBecomeLettersAndReturn(t *testing.T) {
 	}
 	deliveries := func(verb string) {
 		for _, m := range msgs {
-			got := must(s.nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.C", nil, harness.Patience))
+			got := harness.Value(s.nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.C", nil, harness.Patience))
 			s.same("the message is unchanged", len(got.Data) == len(m.Data) && got.Header.Get("X") == m.Header.Get("X"), "true")
 			s.reply(got, verb)
 		}
 	}
 	for _, m := range msgs {
-		must(s.js.PublishMsg(t.Context(), m))
+		harness.Value(s.js.PublishMsg(t.Context(), m))
 	}
 	deliveries("+TERM")
 	for _, name := range []string{"DLQ", "MIRROR", "ALL"} {
@@ -55,12 +55,12 @@ func TestLettersOfAKeyReturnInTheOrderOfTheStream(t *testing.T) {
 	s.consumer(both)
 	next := func(want, verb string) {
 		t.Helper()
-		m := must(s.nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.C", nil, harness.Patience))
+		m := harness.Value(s.nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.C", nil, harness.Patience))
 		s.same("delivery", string(m.Data[:1]), want)
 		s.reply(m, verb)
 	}
 	for _, n := range []string{"1", "2"} {
-		must(s.js.Publish(t.Context(), "s.a", []byte(strings.Repeat(n, 400<<10))))
+		harness.Value(s.js.Publish(t.Context(), "s.a", []byte(strings.Repeat(n, 400<<10))))
 		next(n, "+TERM")
 	}
 	s.becomes("letters", s.holds("DLQ"), "2 2")
@@ -68,10 +68,10 @@ func TestLettersOfAKeyReturnInTheOrderOfTheStream(t *testing.T) {
 	next("1", "+TERM")
 	s.becomes("letters", s.holds("DLQ"), "2 3")
 
-	worker := must(s.nc.SubscribeSync(s.nc.NewInbox()))
+	worker := harness.Value(s.nc.SubscribeSync(s.nc.NewInbox()))
 	s.check(s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", worker.Subject, nil))
 	s.same("redrive", s.redrive(""), "2 0")
-	first := must(worker.NextMsg(harness.Patience))
+	first := harness.Value(worker.NextMsg(harness.Patience))
 	s.same("delivery", string(first.Data[:1]), "1")
 	s.ack(first)
 	next("2", "+ACK")

@@ -15,14 +15,14 @@ func TestStockClientsKeepTheField(t *testing.T) {
 		const field = `[{"filter_subject":"s.>","max_ack_pending":1}]`
 		s.stream("")
 		s.consumer(`"max_ack_pending_per_subject":` + field)
-		listed := <-must(s.js.Stream(s.Context(), "S")).ListConsumers(s.Context()).Info()
+		listed := <-harness.Value(s.js.Stream(s.Context(), "S")).ListConsumers(s.Context()).Info()
 		s.same("metadata in a list", listed.Config.Metadata["peregrine.order_limits"], field)
-		config := must(s.js.Consumer(s.Context(), "S", "C")).CachedInfo().Config
-		must(s.js.CreateConsumer(s.Context(), "S", config)) // it is the same consumer
+		config := harness.Value(s.js.Consumer(s.Context(), "S", "C")).CachedInfo().Config
+		harness.Value(s.js.CreateConsumer(s.Context(), "S", config)) // it is the same consumer
 		config.Description = "edited"
-		must(s.js.UpdateConsumer(s.Context(), "S", config))
+		harness.Value(s.js.UpdateConsumer(s.Context(), "S", config))
 		config.Name, config.Durable = "COPY", "COPY"
-		must(s.js.CreateConsumer(s.Context(), "S", config))
+		harness.Value(s.js.CreateConsumer(s.Context(), "S", config))
 		s.publish("a1 a2 a3")
 		s.take("a1")
 		s.pull("S.COPY", "", "a1")
@@ -60,14 +60,14 @@ func (s *site) settings(endpoint string) map[string]string {
 func TestOmittedSettingsKeepTheirValues(t *testing.T) {
 	everywhere(t, func(s *site) {
 		bucket := jetstream.KeyValueConfig{Bucket: "B", Metadata: map[string]string{"peregrine.reads": "strong", "peregrine.backup": "false"}}
-		must(s.js.CreateKeyValue(s.Context(), bucket))
+		harness.Value(s.js.CreateKeyValue(s.Context(), bucket))
 		bucket.Metadata = nil
-		must(s.js.CreateKeyValue(s.Context(), bucket))
-		must(s.js.CreateOrUpdateKeyValue(s.Context(), bucket))
+		harness.Value(s.js.CreateKeyValue(s.Context(), bucket))
+		harness.Value(s.js.CreateOrUpdateKeyValue(s.Context(), bucket))
 		s.same("settings", s.settings("STREAM.INFO.KV_B"), "map[peregrine.backup:false peregrine.reads:strong]")
 		bucket.Metadata = map[string]string{"peregrine.reads": ""}
 		for range 2 {
-			must(s.js.CreateOrUpdateKeyValue(s.Context(), bucket))
+			harness.Value(s.js.CreateOrUpdateKeyValue(s.Context(), bucket))
 			s.same("settings", s.settings("STREAM.INFO.KV_B"), "map[peregrine.backup:false]")
 		}
 
@@ -75,11 +75,11 @@ func TestOmittedSettingsKeepTheirValues(t *testing.T) {
 		s.target("")
 		config := jetstream.ConsumerConfig{Durable: "C",
 			Metadata: map[string]string{"peregrine.order_by": "s.*", "peregrine.dead_letters": "true", "peregrine.nak_delay": "1s"}}
-		must(s.js.CreateConsumer(s.Context(), "S", config))
+		harness.Value(s.js.CreateConsumer(s.Context(), "S", config))
 		config.Metadata = nil
-		must(s.js.CreateConsumer(s.Context(), "S", config))
+		harness.Value(s.js.CreateConsumer(s.Context(), "S", config))
 		config.Metadata = map[string]string{"team": "x", "peregrine.nak_delay": ""}
-		must(s.js.UpdateConsumer(s.Context(), "S", config))
+		harness.Value(s.js.UpdateConsumer(s.Context(), "S", config))
 		s.same("settings", s.settings("CONSUMER.INFO.S.C"), "map[peregrine.dead_letters:true peregrine.order_by:s.*]")
 	})
 }

@@ -45,7 +45,7 @@ func TestKeysOfTheField(t *testing.T) {
 		s.publish("x.a.k1 x.b.k1 x.c.k1 x.a.l1 y.k1 y.k2 y.l1 z1 z2")
 		s.ack(s.take("x.a.k1 x.b.k1 x.a.l1 y.k1 y.l1 z1 z2")["x.b.k1"])
 		s.take("x.c.k1")
-		if info := must(s.nc.Request("$JS.API.CONSUMER.INFO.S.C", nil, harness.Patience)); !strings.Contains(string(info.Data), field) {
+		if info := harness.Value(s.nc.Request("$JS.API.CONSUMER.INFO.S.C", nil, harness.Patience)); !strings.Contains(string(info.Data), field) {
 			s.Errorf("the info lacks the field: %s", info.Data)
 		}
 		for name, c := range map[string][2]string{
@@ -162,10 +162,10 @@ func TestPushAndPriorities(t *testing.T) {
 		sub := harness.Subscribe(s.T, s.nc, "push", "")
 		defer sub.Unsubscribe()
 		s.tryConsumer("S.PUSH", byKey+`,"deliver_subject":"push"`)
-		first := must(sub.NextMsg(harness.Patience))
-		s.same("push", string(must(sub.NextMsg(harness.Patience)).Data), "b1")
+		first := harness.Value(sub.NextMsg(harness.Patience))
+		s.same("push", string(harness.Value(sub.NextMsg(harness.Patience)).Data), "b1")
 		s.ack(first)
-		s.same("push", string(must(sub.NextMsg(harness.Patience)).Data), "a2")
+		s.same("push", string(harness.Value(sub.NextMsg(harness.Patience)).Data), "a2")
 		for _, policy := range []string{"overflow", "pinned_client", "prioritized"} {
 			s.tryConsumer("S."+policy, byKey+`,"priority_groups":["G"],"priority_policy":"`+policy+`"`)
 			s.pull("S."+policy, `,"group":"G"`, "a1 b1")
@@ -184,7 +184,7 @@ func TestLimitOfWaitingKeys(t *testing.T) {
 		advised := func(seq int) {
 			s.Helper()
 			var event map[string]any
-			s.check(json.Unmarshal(must(sub.NextMsg(harness.Patience)).Data, &event))
+			s.check(json.Unmarshal(harness.Value(sub.NextMsg(harness.Patience)).Data, &event))
 			s.same("advisory", fmt.Sprintln(event["type"], event["account"], event["stream"], event["consumer"], event["stream_seq"],
 				event["limit"]),
 				fmt.Sprintf("io.nats.jetstream.advisory.v1.consumer_deferred_limit_reached $G S C %d 3\n", seq))
@@ -210,12 +210,12 @@ func TestWorkers(t *testing.T) {
 		const messages, keys = 3000, 40
 		random := rand.New(rand.NewPCG(harness.Seed(s.T), 0))
 		s.stream(`"retention":"workqueue"`)
-		c := must(s.js.CreateConsumer(s.Context(), "S",
+		c := harness.Value(s.js.CreateConsumer(s.Context(), "S",
 			jetstream.ConsumerConfig{Durable: "C", AckWait: time.Hour, Metadata: map[string]string{"peregrine.order_by": "s.*"}}))
 		var mu sync.Mutex
 		due, done := map[string][]string{}, 0
 		for range 8 {
-			worker := must(c.Consume(func(m jetstream.Msg) {
+			worker := harness.Value(c.Consume(func(m jetstream.Msg) {
 				mu.Lock()
 				defer mu.Unlock()
 				switch next := due[m.Subject()]; {
@@ -259,7 +259,7 @@ func TestDashboardNamesTheStuckKey(t *testing.T) {
 	s.becomes("finding", s.pages("/dashboard/api/status", `(Key \S+ is stuck in consumer C of stream S|secret\d)`),
 		"Key s.secret is stuck in consumer C of stream S")
 	s.same("cause", s.pages("/dashboard/api/status", `(Its message \d+ is not acknowledged)`)(), "Its message 1 is not acknowledged")
-	info := must(s.nc.Request("$JS.API.CONSUMER.INFO.S.C", nil, harness.Patience)).Data
+	info := harness.Value(s.nc.Request("$JS.API.CONSUMER.INFO.S.C", nil, harness.Patience)).Data
 	if !strings.Contains(string(info), `"stuck_key":{"key":"s.secret","stream_seq":1,"since":"`) {
 		t.Errorf("the info lacks the key: %s", info)
 	}

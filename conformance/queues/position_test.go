@@ -70,12 +70,12 @@ func TestInfoFollowsTheDeliveriesThatItCounts(t *testing.T) {
 				s = s.connect(s.cluster.Servers[round/100])
 			}
 			inbox := nats.NewInbox()
-			sub := must(s.nc.SubscribeSync(inbox)) // a wildcard would not start a push consumer
+			sub := harness.Value(s.nc.SubscribeSync(inbox)) // a wildcard would not start a push consumer
 			name := fmt.Sprint("C", round)
 			s.api("CONSUMER.CREATE.S."+name, `{"stream_name":"S","config":{"deliver_subject":"`+inbox+`","ack_policy":"none"}}`)
 			s.check(s.nc.PublishRequest("$JS.API.CONSUMER.INFO.S."+name, inbox, nil))
 			for received := uint64(0); ; received++ {
-				m := must(sub.NextMsg(harness.Patience))
+				m := harness.Value(sub.NextMsg(harness.Patience))
 				if m.Reply != "" {
 					continue
 				}

@@ -24,15 +24,15 @@ func (s *site) bucket() jetstream.KeyValue {
 func TestStrongReads(t *testing.T) {
 	everywhere(t, func(s *site) {
 		kv := s.bucket()
-		must(kv.PutString(s.Context(), "k", "old"))
+		harness.Value(kv.PutString(s.Context(), "k", "old"))
 		s.api("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"KV_B","filter_subject":"$KV.B.k"},"mirror_direct":true,"allow_direct":true}`)
 		s.becomes("the mirror", s.holds("M"), "1 1")
 		var buckets []jetstream.KeyValue
 		for _, server := range s.servers() {
-			buckets = append(buckets, must(s.connect(server).js.KeyValue(s.Context(), "B")))
+			buckets = append(buckets, harness.Value(s.connect(server).js.KeyValue(s.Context(), "B")))
 		}
 		for i := range 150 {
-			must(buckets[i%len(buckets)].PutString(s.Context(), "other", fmt.Sprint(i)))
+			harness.Value(buckets[i%len(buckets)].PutString(s.Context(), "other", fmt.Sprint(i)))
 			entry, err := buckets[i/3%len(buckets)].Get(s.Context(), "other")
 			s.check(err)
 			s.same("value", string(entry.Value()), fmt.Sprint(i))
@@ -45,7 +45,7 @@ func TestStrongReadsInAPartition(t *testing.T) {
 	t.Parallel()
 	s := clustered(t, harness.ClusterOptions{Cuttable: true})
 	kv := s.bucket()
-	apart := must(s.connect(s.cluster.Servers[2]).js.KeyValue(t.Context(), "B"))
+	apart := harness.Value(s.connect(s.cluster.Servers[2]).js.KeyValue(t.Context(), "B"))
 	shows := func(limit time.Duration) string {
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()
@@ -56,7 +56,7 @@ func TestStrongReadsInAPartition(t *testing.T) {
 	}
 	for _, leader := range []int{2, 1} {
 		s.lead("KV_B", leader)
-		must(kv.PutString(t.Context(), "k", "old"))
+		harness.Value(kv.PutString(t.Context(), "k", "old"))
 		s.becomes("the value", func() string { return shows(time.Second) }, "old")
 		heal := s.cluster.Cut(2)
 		s.same("the value without a quorum", shows(100*time.Millisecond), "nothing")
@@ -80,7 +80,7 @@ func TestMirrorAnswersNoGetsInTheClusterOfItsOrigin(t *testing.T) {
 	s = s.connect(s.cluster.Servers[beside])
 	for i := 1; i <= 50; i++ {
 		s.publish(fmt.Sprint("a", i))
-		m := must(s.nc.Request("$JS.API.DIRECT.GET.S.s.a", nil, harness.Patience))
+		m := harness.Value(s.nc.Request("$JS.API.DIRECT.GET.S.s.a", nil, harness.Patience))
 		s.same("the get", m.Header.Get("Nats-Stream")+" "+string(m.Data), fmt.Sprint("S a", i))
 		s.becomes("the mirror", s.holds("M"), fmt.Sprint(i, i))
 	}

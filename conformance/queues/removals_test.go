@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go"
+
+	"peregrine/conformance/harness"
 )
 
 // A worker has the message a1 when the stream removes it in each way. It keeps its key, and its term counts as a lost letter.
@@ -42,7 +44,7 @@ func TestRemovedMessageKeepsItsKey(t *testing.T) {
 			*s = *aloneIn(s.T, s.dir)
 		}),
 		"rollup": func(s *site) {
-			must(s.js.PublishMsg(s.Context(), &nats.Msg{Subject: "s.a", Header: nats.Header{"Nats-Rollup": {"sub"}}, Data: []byte("a2")}))
+			harness.Value(s.js.PublishMsg(s.Context(), &nats.Msg{Subject: "s.a", Header: nats.Header{"Nats-Rollup": {"sub"}}, Data: []byte("a2")}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -51,14 +53,14 @@ func TestRemovedMessageKeepsItsKey(t *testing.T) {
 			s.stream(allowed)
 			s.target("")
 			s.consumer(both)
-			inbox := must(s.nc.SubscribeSync(s.nc.NewInbox())) // the request waits, so the message cannot expire before its delivery
+			inbox := harness.Value(s.nc.SubscribeSync(s.nc.NewInbox())) // the request waits, so the message cannot expire before its delivery
 			s.check(s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", inbox.Subject, nil))
 			first := nats.NewMsg("s.a")
 			if name == "ttl" {
 				first.Header.Set("Nats-TTL", "1s")
 			}
-			must(s.js.PublishMsg(s.Context(), first))
-			held := must(inbox.NextMsgWithContext(s.Context()))
+			harness.Value(s.js.PublishMsg(s.Context(), first))
+			held := harness.Value(inbox.NextMsgWithContext(s.Context()))
 			replace(s)
 			s.same("messages", s.holds("S")(), "1 2")
 			s.take("")

@@ -49,7 +49,7 @@ func clustered(t *testing.T, o harness.ClusterOptions) *site {
 
 func (s site) connect(server *harness.Server) *site {
 	s.nc = harness.Connect(s.T, server)
-	s.js = must(jetstream.New(s.nc, jetstream.WithDefaultTimeout(harness.Patience)))
+	s.js = harness.Value(jetstream.New(s.nc, jetstream.WithDefaultTimeout(harness.Patience)))
 	return &s
 }
 
@@ -87,14 +87,6 @@ func (s *site) check(err error) {
 	if err != nil {
 		s.Fatal(err)
 	}
-}
-
-// must returns the result of a call that fails only if the test itself is wrong.
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }
 
 func (s *site) same(what string, got any, want string) {
@@ -160,7 +152,7 @@ func (s *site) refused(a answer, code jetstream.ErrorCode, parts ...string) {
 // streamConfig returns the configuration of a stream with further members in JSON.
 func (s *site) streamConfig(name, subject, more string) string {
 	return fmt.Sprintf(`{"name":%q,"subjects":[%q],"num_replicas":%d,"storage":%s%s}`,
-		name, subject, min(len(s.servers()), 3), must(json.Marshal(s.storage)), strings.TrimSuffix(","+more, ","))
+		name, subject, min(len(s.servers()), 3), harness.Value(json.Marshal(s.storage)), strings.TrimSuffix(","+more, ","))
 }
 
 func (s *site) stream(more string) {
@@ -187,7 +179,7 @@ func (s *site) tryConsumer(path, more string) answer {
 	// for the saved directories
 	config := map[string]any{"durable_name": name, "ack_policy": "explicit", "ack_wait": 100 * 365 * 24 * time.Hour}
 	s.check(json.Unmarshal([]byte("{"+more+"}"), &config))
-	return s.ask("CONSUMER.CREATE."+path, string(must(json.Marshal(map[string]any{"stream_name": stream, "config": config}))))
+	return s.ask("CONSUMER.CREATE."+path, string(harness.Value(json.Marshal(map[string]any{"stream_name": stream, "config": config}))))
 }
 
 func (s *site) consumer(more string) {
@@ -213,7 +205,7 @@ type batch map[string]*nats.Msg
 func (s *site) pull(path, options, words string) batch {
 	s.Helper()
 	s.api("CONSUMER.INFO."+path, "") // the consumer has a leader
-	sub := must(s.nc.SubscribeSync(s.nc.NewInbox()))
+	sub := harness.Value(s.nc.SubscribeSync(s.nc.NewInbox()))
 	defer sub.Unsubscribe()
 	s.check(s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+path, sub.Subject, []byte(`{"batch":1000,"no_wait":true`+options+`}`)))
 	got, order := batch{}, []string{}
@@ -238,7 +230,7 @@ func (s *site) fill(words string) batch {
 	s.Helper()
 	got := batch{}
 	for word := range strings.FieldsSeq(words) {
-		got[word] = must(s.nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.C", nil, harness.Patience))
+		got[word] = harness.Value(s.nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.C", nil, harness.Patience))
 		s.same("delivery", string(got[word].Data), word)
 	}
 	return got
@@ -290,7 +282,7 @@ func (s *site) redrive(body string) string {
 func (s *site) pages(path, pattern string) func() string {
 	return func() string {
 		for _, server := range s.servers() {
-			response := must(http.Get("http://" + server.Monitor + path))
+			response := harness.Value(http.Get("http://" + server.Monitor + path))
 			text, err := io.ReadAll(response.Body)
 			s.check(errors.Join(err, response.Body.Close()))
 			if found := regexp.MustCompile(pattern).FindSubmatch(text); found != nil {

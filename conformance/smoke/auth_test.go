@@ -32,17 +32,17 @@ func TestAuthenticationAndPermissions(t *testing.T) {
 
 	everything := harness.Subscribe(t, harness.Connect(t, server, nats.Nkey(key.ID, key.Sign)), ">", "")
 	other := harness.Connect(t, server, nats.UserInfo("other", "secret"))
-	must(t, other.Publish("orders.foreign", nil))
+	harness.Must(t, other.Publish("orders.foreign", nil))
 	harness.Flush(t, other)
 	web := harness.Connect(t, server, nats.UserInfo("web", "secret"))
-	must(t, web.Publish("forbidden", nil))
-	must(t, web.Publish("orders.new", nil))
+	harness.Must(t, web.Publish("forbidden", nil))
+	harness.Must(t, web.Publish("orders.new", nil))
 	harness.Flush(t, web)
 	if err := web.LastError(); !errors.Is(err, nats.ErrPermissionViolation) {
 		t.Errorf("got %v, want a permissions violation", err)
 	}
 	m, err := everything.NextMsg(harness.Patience)
-	must(t, err)
+	harness.Must(t, err)
 	if m.Subject != "orders.new" {
 		t.Errorf("the subscriber has received %s", m.Subject)
 	}

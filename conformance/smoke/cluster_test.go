@@ -19,26 +19,26 @@ func TestAcknowledgedMessagesSurviveAKilledLeader(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 	defer cancel()
 	js, err := jetstream.New(harness.Connect(t, cluster.Servers[0]))
-	must(t, err)
+	harness.Must(t, err)
 	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Replicas: 3})
-	must(t, err)
+	harness.Must(t, err)
 	_, err = stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker"})
-	must(t, err)
+	harness.Must(t, err)
 	publish := func(first int) {
 		for i := range half {
 			_, err := js.Publish(ctx, "ORDERS", fmt.Append(nil, first+i))
-			must(t, err)
+			harness.Must(t, err)
 		}
 	}
 	publish(0)
 
 	info, err := stream.Info(ctx)
-	must(t, err)
+	harness.Must(t, err)
 	killed := info.Cluster.Leader
 	leader := slices.Index([]string{"n0", "n1", "n2"}, killed)
 	cluster.Kill(leader)
 	js, err = jetstream.New(harness.Connect(t, cluster.Servers[cluster.All(leader)[0]]))
-	must(t, err)
+	harness.Must(t, err)
 	var worker jetstream.Consumer
 	harness.Poll(t, "a new leader", func() bool {
 		worker, err = js.Consumer(t.Context(), "ORDERS", "worker")
@@ -48,11 +48,11 @@ func TestAcknowledgedMessagesSurviveAKilledLeader(t *testing.T) {
 
 	for i := range 2 * half {
 		m, err := worker.Next(jetstream.FetchMaxWait(harness.Patience))
-		must(t, err)
+		harness.Must(t, err)
 		if string(m.Data()) != fmt.Sprint(i) {
 			t.Fatalf("message %d is %q", i, m.Data())
 		}
-		must(t, m.DoubleAck(ctx))
+		harness.Must(t, m.DoubleAck(ctx))
 	}
 	cluster.Start(leader)
 	cluster.AwaitHealth(cluster.All()...)

@@ -14,10 +14,10 @@ func TestRequestGetsItsReply(t *testing.T) {
 	server := harness.Start(t, harness.Peregrine)
 	service := harness.Connect(t, server)
 	_, err := service.Subscribe("echo.*", func(m *nats.Msg) { _ = m.Respond(m.Data) })
-	must(t, err)
+	harness.Must(t, err)
 	harness.Flush(t, service)
 	reply, err := harness.Connect(t, server).Request("echo.a", []byte("hello"), harness.Patience)
-	must(t, err)
+	harness.Must(t, err)
 	if string(reply.Data) != "hello" {
 		t.Errorf("the reply is %q", reply.Data)
 	}
@@ -28,34 +28,27 @@ func TestMessageAndConsumerSurviveAKill(t *testing.T) {
 	start := func() (*harness.Server, jetstream.JetStream) {
 		server := harness.Start(t, harness.Peregrine, "-js", "-sd", dir)
 		js, err := jetstream.New(harness.Connect(t, server))
-		must(t, err)
+		harness.Must(t, err)
 		return server, js
 	}
 	server, js := start()
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 	defer cancel()
 	_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
-	must(t, err)
+	harness.Must(t, err)
 	_, err = js.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: "worker"})
-	must(t, err)
+	harness.Must(t, err)
 	_, err = js.Publish(ctx, "orders.new", []byte("hello"))
-	must(t, err)
+	harness.Must(t, err)
 	server.Kill()
 
 	_, js = start()
 	worker, err := js.Consumer(ctx, "ORDERS", "worker")
-	must(t, err)
+	harness.Must(t, err)
 	m, err := worker.Next(jetstream.FetchMaxWait(harness.Patience))
-	must(t, err)
+	harness.Must(t, err)
 	if string(m.Data()) != "hello" {
 		t.Errorf("the message is %q", m.Data())
 	}
-	must(t, m.DoubleAck(ctx))
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.Must(t, m.DoubleAck(ctx))
 }

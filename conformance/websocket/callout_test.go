@@ -17,7 +17,7 @@ import (
 func (s *seat) asked(issuer nkeys.KeyPair) <-chan string {
 	s.t.Helper()
 	service, err := nats.Connect(s.URL(), nats.UserInfo("auth", "pw"), nats.Timeout(harness.Patience))
-	check(s.t, err)
+	harness.Must(s.t, err)
 	s.t.Cleanup(service.Close)
 	requests := make(chan string, 1)
 	_, err = service.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
@@ -38,8 +38,8 @@ func (s *seat) asked(issuer nkeys.KeyPair) <-chan string {
 		_ = m.Respond([]byte(answer))
 		requests <- string(m.Data)
 	})
-	check(s.t, err)
-	check(s.t, service.Flush())
+	harness.Must(s.t, err)
+	harness.Must(s.t, service.Flush())
 	return requests
 }
 
@@ -51,20 +51,20 @@ authorization { timeout: 60, auth_callout { issuer: %s, account: AUTH, auth_user
 // headers.
 func TestCallout(t *testing.T) {
 	issuer, err := nkeys.CreateAccount(nkeys.AlgEd25519)
-	check(t, err)
+	harness.Must(t, err)
 	key, err := issuer.PublicKey()
-	check(t, err)
+	harness.Must(t, err)
 	lines := []string{"Cookie: u=bob; session=1", "Cookie: t=token", "Authorization: Bearer x", "X-Forwarded-For: 1.2.3.4"}
 	compare(t, "user_cookie: u, pass_cookie: p, token_cookie: t", fmt.Sprintf(calloutConfig, key), func(s *seat) {
 		requests := s.asked(issuer)
 		s.enter("browser", "", lines...)
 		c, err := jwt.DecodeGeneric(<-requests)
-		check(s.t, err)
+		harness.Must(s.t, err)
 		delete(c.Data, "server_id")
 		delete(c.Data, "user_nkey")
 		delete(c.Data["client_info"].(map[string]any), "id")
 		text, err := json.Marshal(c.Data)
-		check(s.t, err)
+		harness.Must(s.t, err)
 		s.note("%s", text)
 	})
 	s := start(t, harness.Peregrine, "user_cookie: u",
@@ -72,7 +72,7 @@ func TestCallout(t *testing.T) {
 	requests := s.asked(issuer)
 	s.enter("browser", "", lines...)
 	c, err := jwt.DecodeGeneric(<-requests)
-	check(t, err)
+	harness.Must(t, err)
 	const want = `map[Authorization:[Bearer x] Cookie:[u=bob; session=1 t=token]]`
 	if got := fmt.Sprint(c.Data["http_headers"]); got != want || !strings.Contains(s.out.String(), "PONG") {
 		t.Errorf("headers %s, want %s; the browser hears %s", got, want, s.out.String())

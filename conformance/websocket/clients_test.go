@@ -30,7 +30,7 @@ func ways(t *testing.T, test func(t *testing.T, s *seat, connect func(options ..
 				t.Helper()
 				options = append(append(options, nats.Timeout(harness.Patience)), way.options...)
 				nc, err := nats.Connect(way.scheme+"://"+s.web, options...)
-				check(t, err)
+				harness.Must(t, err)
 				t.Cleanup(nc.Close)
 				return nc
 			})
@@ -44,14 +44,14 @@ func TestMessagesOfAllSizes(t *testing.T) {
 	ways(t, func(t *testing.T, s *seat, connect func(...nats.Option) *nats.Conn) {
 		a, b := connect(), connect()
 		tcp, err := nats.Connect(s.URL(), nats.Timeout(harness.Patience))
-		check(t, err)
+		harness.Must(t, err)
 		defer tcp.Close()
 		var subs []*nats.Subscription
 		for _, nc := range []*nats.Conn{a, b, tcp} {
 			sub, err := nc.SubscribeSync("data")
-			check(t, err)
-			check(t, sub.SetPendingLimits(-1, -1))
-			check(t, nc.FlushTimeout(harness.Patience))
+			harness.Must(t, err)
+			harness.Must(t, sub.SetPendingLimits(-1, -1))
+			harness.Must(t, nc.FlushTimeout(harness.Patience))
 			subs = append(subs, sub)
 		}
 		random := rand.New(rand.NewPCG(harness.Seed(t), 0))
@@ -66,17 +66,17 @@ func TestMessagesOfAllSizes(t *testing.T) {
 				data[j] = byte(random.Uint32() >> (i % 8)) // from noise to what packs well
 			}
 			sent = append(sent, data)
-			check(t, a.Publish("data", data))
+			harness.Must(t, a.Publish("data", data))
 		}
 		big := bytes.Repeat([]byte("x"), 1<<20)
 		if !a.Opts.Compression { // a compressed message has the limit of a payload for all that is in it
 			sent = append(sent, big)
-			check(t, a.Publish("data", big))
+			harness.Must(t, a.Publish("data", big))
 		}
 		for i, sub := range subs {
 			for n, want := range sent {
 				m, err := sub.NextMsg(harness.Patience)
-				check(t, err)
+				harness.Must(t, err)
 				if !bytes.Equal(m.Data, want) {
 					t.Fatalf("receiver %d: message %d has %d bytes that are not the %d sent", i, n, len(m.Data), len(want))
 				}
@@ -91,10 +91,10 @@ func TestQuietBesideFlood(t *testing.T) {
 	ways(t, func(t *testing.T, _ *seat, connect func(...nats.Option) *nats.Conn) {
 		flood, quiet := connect(), connect()
 		_, err := flood.Subscribe("flood", func(*nats.Msg) {})
-		check(t, err)
+		harness.Must(t, err)
 		_, err = quiet.Subscribe("echo", func(m *nats.Msg) { _ = m.Respond(m.Data) })
-		check(t, err)
-		check(t, quiet.FlushTimeout(harness.Patience))
+		harness.Must(t, err)
+		harness.Must(t, quiet.FlushTimeout(harness.Patience))
 		stop := make(chan struct{})
 		var done sync.WaitGroup
 		done.Go(func() {
@@ -126,10 +126,10 @@ func TestReconnect(t *testing.T) {
 		back := make(chan struct{}, 1)
 		nc := connect(nats.ReconnectHandler(func(*nats.Conn) { back <- struct{}{} }))
 		sub, err := nc.SubscribeSync("a")
-		check(t, err)
-		check(t, nc.ForceReconnect())
+		harness.Must(t, err)
+		harness.Must(t, nc.ForceReconnect())
 		<-back
-		check(t, nc.Publish("a", []byte("x")))
+		harness.Must(t, nc.Publish("a", []byte("x")))
 		if _, err := sub.NextMsg(harness.Patience); err != nil {
 			t.Error(err)
 		}

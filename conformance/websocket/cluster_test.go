@@ -36,7 +36,7 @@ func (c *client) awaitURLs(want ...string) {
 				URLs []string `json:"connect_urls"`
 				Duck bool     `json:"ldm"`
 			}
-			check(c.s.t, json.Unmarshal([]byte(line[1]), &info))
+			harness.Must(c.s.t, json.Unmarshal([]byte(line[1]), &info))
 			slices.Sort(info.URLs)
 			if slices.Equal(info.URLs, want) {
 				return
@@ -56,20 +56,20 @@ func TestConnectURLs(t *testing.T) {
 			k, _ := a.open(request("/"))
 			k.awaitURLs()
 			_, err := k.Write(frame(0x82, hello))
-			check(t, err)
+			harness.Must(t, err)
 			b := member(t, seats[1], "b", `advertise: "10.0.0.2"`, a)
 			port := b.web[strings.LastIndex(b.web, ":"):]
 			k.awaitURLs("10.0.0.1:1", "10.0.0.2"+port)
 			fresh, _ := b.open(request("/"))
 			_, err = fresh.Write(frame(0x82, hello))
-			check(t, err)
+			harness.Must(t, err)
 			fresh.awaitURLs("10.0.0.1:1", "10.0.0.2"+port)
 			b.Stop()
 			k.awaitURLs("10.0.0.1:1")
 			member(t, seats[1], "b", `advertise: "10.0.0.3:3"`, a)
 			k.awaitURLs("10.0.0.1:1", "10.0.0.3:3")
 			tcp, err := nats.Connect(a.URL(), nats.Timeout(harness.Patience))
-			check(t, err)
+			harness.Must(t, err)
 			defer tcp.Close()
 			if list := strings.Join(tcp.Servers(), " "); strings.Contains(list, "10.0.0.") {
 				t.Errorf("a client over TCP hears of %s", list)
@@ -94,9 +94,9 @@ func browsersInCluster(t *testing.T, first harness.Seat) {
 		for _, extension := range []string{"X: y", "Sec-WebSocket-Extensions: permessage-deflate"} {
 			k, _ := s.open(request("/", browser, extension))
 			_, _, err := k.read()
-			check(t, err)
+			harness.Must(t, err)
 			_, err = k.Write(frame(0x82, "CONNECT {\"verbose\":false}\r\nSUB data 1\r\nPING\r\n"))
-			check(t, err)
+			harness.Must(t, err)
 			if got := k.stream(len("PONG\r\n")); got != "PONG\r\n" {
 				t.Fatalf("got %q", got)
 			}
@@ -104,15 +104,15 @@ func browsersInCluster(t *testing.T, first harness.Seat) {
 		}
 	}
 	publisher, err := nats.Connect(a.URL(), nats.Timeout(harness.Patience))
-	check(t, err)
+	harness.Must(t, err)
 	defer publisher.Close()
 	for _, s := range []*seat{b, c} { // the interest there is known when the one behind it is
 		nc, err := nats.Connect(s.URL(), nats.Timeout(harness.Patience))
-		check(t, err)
+		harness.Must(t, err)
 		defer nc.Close()
 		_, err = nc.Subscribe("there."+s.Addr, func(m *nats.Msg) { _ = m.Respond(nil) })
-		check(t, err)
-		check(t, nc.Flush())
+		harness.Must(t, err)
+		harness.Must(t, nc.Flush())
 		harness.Poll(t, "interest crosses the cluster", func() bool {
 			_, err := publisher.Request("there."+s.Addr, nil, harness.Patience/10)
 			return err == nil
@@ -121,10 +121,10 @@ func browsersInCluster(t *testing.T, first harness.Seat) {
 	var want strings.Builder
 	for i := range count {
 		data := strings.Repeat(fmt.Sprintf("%d ", i), size)[:size]
-		check(t, publisher.Publish("data", []byte(data)))
+		harness.Must(t, publisher.Publish("data", []byte(data)))
 		fmt.Fprintf(&want, "MSG data 1 %d\r\n%s\r\n", size, data)
 	}
-	check(t, publisher.FlushTimeout(harness.Patience))
+	harness.Must(t, publisher.FlushTimeout(harness.Patience))
 	for i, k := range browsers {
 		if got := k.stream(want.Len()); got != want.String() {
 			t.Errorf("browser %d receives damaged messages", i)

@@ -58,9 +58,9 @@ func TestRequests(t *testing.T) {
 		c, _ = s.open(without("Upgrade"))
 		body := make([]byte, len("Bad Request\n"))
 		_, err := io.ReadFull(c.r, body)
-		check(t, err)
+		harness.Must(t, err)
 		_, err = io.WriteString(c, request("/"))
-		check(t, err)
+		harness.Must(t, err)
 		s.note("%q, then %s", body, c.answer())
 	})
 }
@@ -110,7 +110,7 @@ func TestFrames(t *testing.T) {
 		} {
 			k, _ := s.open(request("/"))
 			first, payload, err := k.read()
-			check(t, err)
+			harness.Must(t, err)
 			if c.what == "text" {
 				s.note("%02x %s", first, s.plainInfo(string(payload)))
 			}
@@ -135,12 +135,12 @@ func TestViolations(t *testing.T) {
 		} {
 			k, _ := s.open(request("/"))
 			_, err := k.Write(append(frame(0x82, hello+"PUB a 1\r\n1\r\n"), raw...))
-			check(t, err)
+			harness.Must(t, err)
 			if heard := k.hear(); !strings.HasSuffix(heard, "<end>") {
 				s.note("%s is no reason to close: %s", what, heard)
 			}
 			first, payload, err := sub.read()
-			check(t, err)
+			harness.Must(t, err)
 			if first != 0x82 || string(payload) != "MSG a 1 1\r\n1\r\n" {
 				s.note("%s: the subscriber received %02x %q", what, first, payload)
 			}
@@ -167,14 +167,14 @@ func TestCompression(t *testing.T) {
 		} {
 			k, _ := s.open(request("/", deflate))
 			_, _, err := k.read()
-			check(t, err)
+			harness.Must(t, err)
 			k.talk(c.what, c.raw...)
 			_ = k.Close()
 		}
 		for _, wrong := range []string{"\xff\xff\xff\xff", packed(strings.Repeat("PUB a 4000\r\n"+strings.Repeat("x", 4000)+"\r\n", 2))} {
 			k, _ := s.open(request("/", deflate))
 			_, err := k.Write(frame(0xc2, wrong))
-			check(t, err)
+			harness.Must(t, err)
 			if heard := k.hear(); !strings.HasSuffix(heard, "<end>") {
 				s.note("not closed: %s", heard)
 			}
@@ -194,7 +194,7 @@ func (c *client) stream(size int) string {
 	var message []byte
 	for got.Len() < size {
 		first, payload, err := c.read()
-		check(c.s.t, err)
+		harness.Must(c.s.t, err)
 		if len(payload) > 4096 {
 			c.s.t.Fatalf("a frame has %d bytes", len(payload))
 		}
@@ -218,10 +218,10 @@ func TestBrowserFrames(t *testing.T) {
 		for _, extension := range []string{"X: y", "Sec-WebSocket-Extensions: permessage-deflate"} {
 			k, _ := s.open(request("/", browser, extension))
 			_, _, err := k.read() // INFO
-			check(t, err)
+			harness.Must(t, err)
 			content := strings.Repeat("x", 204813) + "\r\n"
 			_, err = k.Write(frame(0x82, "CONNECT {\"verbose\":false}\r\nSUB a 1\r\nPUB a 204813\r\n"+content))
-			check(t, err)
+			harness.Must(t, err)
 			want := "MSG a 1 204813\r\n" + content
 			if got := k.stream(len(want)); got != want {
 				t.Errorf("the message begins with %.40q and has %d bytes", got, len(got))
@@ -248,7 +248,7 @@ func TestCloseReasons(t *testing.T) {
 // letIn returns a connection that was open in time. A stall may cause another attempt.
 func (s *seat) letIn() (c *client) {
 	s.t.Helper()
-	check(s.t, stall.Retry(s.t, 500*time.Millisecond, func(int) error {
+	harness.Must(s.t, stall.Retry(s.t, 500*time.Millisecond, func(int) error {
 		c = &client{Conn: s.dial(), s: s}
 		c.r = bufio.NewReader(c.Conn)
 		if _, err := io.WriteString(c, request("/")); err != nil {
@@ -270,7 +270,7 @@ func TestHandshakeTimeout(t *testing.T) {
 		for _, part := range []string{"", "GET / HTTP/1.1\r\n"} {
 			nc := s.dial()
 			_, err := io.WriteString(nc, part)
-			check(t, err)
+			harness.Must(t, err)
 			b, err := io.ReadAll(nc)
 			s.note("%q: %q %s", part, b, ended(err))
 		}
@@ -284,7 +284,7 @@ func TestHandshakeTimeout(t *testing.T) {
 		for _, part := range []string{"", "\x16\x03\x01"} {
 			nc := s.dial()
 			_, err := io.WriteString(nc, part)
-			check(t, err)
+			harness.Must(t, err)
 			b, err := io.ReadAll(nc)
 			s.note("TLS, %q: %q %s", part, b, ended(err))
 			s.Await(`websocket: .*` + regexpQuote(nc.LocalAddr().String()) + `.*timeout`)
@@ -302,13 +302,13 @@ func TestProxyHeader(t *testing.T) {
 		for _, header := range []string{"", "PROXY TCP4 1.2.3.4 5.6.7.8 80 4222\r\n"} {
 			k := &client{Conn: s.dial(), s: s}
 			_, err := io.WriteString(k, header)
-			check(t, err)
+			harness.Must(t, err)
 			if block != "" {
 				k.Conn = tls.Client(k.Conn, secure)
 			}
 			k.r = bufio.NewReader(k.Conn)
 			_, err = io.WriteString(k, request("/"))
-			check(t, err)
+			harness.Must(t, err)
 			k.answer()
 			k.talk("", frame(0x82, hello))
 			from := k.LocalAddr().String()
@@ -326,7 +326,7 @@ func TestPayloadLimit(t *testing.T) {
 		compare(t, "compression: true", option, func(s *seat) {
 			k, _ := s.open(request("/", "Sec-WebSocket-Extensions: permessage-deflate"))
 			_, _, err := k.read()
-			check(t, err)
+			harness.Must(t, err)
 			k.talk("one byte too many", frame(0xc2, packed(fmt.Sprintf("PUB a %d\r\n%s\r\n", limit+1, strings.Repeat("x", limit+1)))))
 		})
 	}
@@ -350,18 +350,18 @@ func TestSlowReader(t *testing.T) {
 		harness.Each(t, func(t *testing.T, which harness.Seat) {
 			s := start(t, which, block, `write_deadline: "100s"`)
 			k, _ := s.open(request("/", "Sec-WebSocket-Extensions: permessage-deflate"))
-			check(t, k.Conn.(*net.TCPConn).SetReadBuffer(16<<10))
+			harness.Must(t, k.Conn.(*net.TCPConn).SetReadBuffer(16<<10))
 			k.talk("subscribe", frame(0x82, hello+"SUB a 1\r\n"))
 			publisher, _ := s.open(request("/"))
 			publisher.talk("publish", frame(0x82, string(publish)))
 			_, err := k.Write(frame(0x89, "between"))
-			check(t, err)
+			harness.Must(t, err)
 			k.r = bufio.NewReaderSize(iotest.OneByteReader(bufio.NewReaderSize(k.Conn, 1000)), 16)
 			var got strings.Builder
 			pongs := 0
 			for got.Len() < want.Len() || pongs == 0 {
 				first, payload, err := k.read()
-				check(t, err)
+				harness.Must(t, err)
 				switch first {
 				case 0x82:
 					got.Write(payload)
@@ -389,10 +389,10 @@ type connection struct {
 func (s *seat) connections() []connection {
 	s.t.Helper()
 	r, err := http.Get("http://" + s.Monitor + "/connz")
-	check(s.t, err)
+	harness.Must(s.t, err)
 	defer r.Body.Close()
 	var v struct{ Connections []connection }
-	check(s.t, json.NewDecoder(r.Body).Decode(&v))
+	harness.Must(s.t, json.NewDecoder(r.Body).Decode(&v))
 	return v.Connections
 }
 
@@ -412,9 +412,9 @@ func TestPingInterval(t *testing.T) {
 		k, _ := s.open(request("/"))
 		k.pings = true
 		_, err := k.Write(frame(0x82, "CONNECT {\"verbose\":false}\r\n"))
-		check(t, err)
+		harness.Must(t, err)
 		_, _, err = k.read()
-		check(t, err)
+		harness.Must(t, err)
 		s.note("%s", k.hear())
 	})
 }

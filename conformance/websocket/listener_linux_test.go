@@ -17,25 +17,25 @@ import (
 func breakListener(t *testing.T, pid int, address string) {
 	t.Helper()
 	_, port, err := net.SplitHostPort(address)
-	check(t, err)
+	harness.Must(t, err)
 	process, err := unix.PidfdOpen(pid, 0)
-	check(t, err)
+	harness.Must(t, err)
 	defer unix.Close(process)
 	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
-	check(t, err)
+	harness.Must(t, err)
 	for _, e := range open {
 		n, err := strconv.Atoi(e.Name())
-		check(t, err)
+		harness.Must(t, err)
 		fd, err := unix.PidfdGetfd(process, n, 0)
 		if errors.Is(err, unix.EBADF) {
 			continue // closed meanwhile
 		}
-		check(t, err)
+		harness.Must(t, err)
 		name, err := unix.Getsockname(fd)
 		if a, ok := name.(*unix.SockaddrInet4); err == nil && ok && strconv.Itoa(a.Port) == port {
 			err = unix.Shutdown(fd, unix.SHUT_RDWR)
 			_ = unix.Close(fd)
-			check(t, err)
+			harness.Must(t, err)
 			return
 		}
 		_ = unix.Close(fd)

@@ -31,7 +31,7 @@ func (s *seat) enter(what, fields string, lines ...string) {
 		fields = "," + fields
 	}
 	_, err = k.Write(append(frame(0x82, "CONNECT {\"verbose\":false"+fields+"}\r\nPING\r\n"), frame(0x89, "nearly")...))
-	check(s.t, err)
+	harness.Must(s.t, err)
 	s.note("%s: required %v, %s", what, required, k.hear())
 	_ = k.Close()
 }
@@ -95,7 +95,7 @@ func TestUsers(t *testing.T) {
 			s.enter("nobody", "")
 			k, _ := s.open(request("/"))
 			_, _, err := k.read()
-			check(s.t, err)
+			harness.Must(s.t, err)
 			k.talk("PING first", frame(0x82, "PING\r\n"), frame(0x82, hello))
 		})
 	}
@@ -123,25 +123,25 @@ func TestCookies(t *testing.T) {
 func TestTokensOfOperators(t *testing.T) {
 	pair := func(create func(nkeys.Alg) (nkeys.KeyPair, error)) (nkeys.KeyPair, string) {
 		kp, err := create(nkeys.AlgEd25519)
-		check(t, err)
+		harness.Must(t, err)
 		pub, err := kp.PublicKey()
-		check(t, err)
+		harness.Must(t, err)
 		return kp, pub
 	}
 	operator, operatorKey := pair(nkeys.CreateOperator)
 	acc, accKey := pair(nkeys.CreateAccount)
 	oc := jwt.NewOperatorClaims(operatorKey)
 	operatorToken, err := oc.Encode(operator)
-	check(t, err)
+	harness.Must(t, err)
 	accountToken, err := jwt.NewAccountClaims(accKey).Encode(operator)
-	check(t, err)
+	harness.Must(t, err)
 	user := func(bearer bool, types ...string) string {
 		_, key := pair(nkeys.CreateUser)
 		u := jwt.NewUserClaims(key)
 		u.BearerToken = bearer
 		u.AllowedConnectionTypes.Add(types...)
 		token, err := u.Encode(acc)
-		check(t, err)
+		harness.Must(t, err)
 		return token
 	}
 	bearer, plain := user(true), user(false)
@@ -161,13 +161,13 @@ func TestAuthTimeout(t *testing.T) {
 	compare(t, "authorization { user: bob, password: secret, timeout: 0.05 }", "authorization { timeout: 60 }", func(s *seat) {
 		k, _ := s.open(request("/"))
 		_, _, err := k.read()
-		check(t, err)
+		harness.Must(t, err)
 		s.note("%s", k.hear())
 	})
 	compare(t, "", "authorization { user: bob, password: secret, timeout: 0.05 }", func(s *seat) {
 		k, _ := s.open(request("/"))
 		_, _, err := k.read()
-		check(t, err)
+		harness.Must(t, err)
 		s.note("%s", k.hear())
 	})
 }
@@ -175,9 +175,9 @@ func TestAuthTimeout(t *testing.T) {
 // TestNkeys: users with nkeys may be limited to kinds of connections as well.
 func TestNkeys(t *testing.T) {
 	kp, err := nkeys.CreateUser(nkeys.AlgEd25519)
-	check(t, err)
+	harness.Must(t, err)
 	key, err := kp.PublicKey()
-	check(t, err)
+	harness.Must(t, err)
 	for _, types := range []string{"", "[WEBSOCKET]", "[standard, WebSocket]", "[STANDARD]"} {
 		option := ""
 		if types != "" {
@@ -215,7 +215,7 @@ func TestTLS(t *testing.T) {
 		s.secure = client
 		k, _ := s.open(request("/"))
 		first, payload, err := k.read()
-		check(t, err)
+		harness.Must(t, err)
 		s.note("%02x %s", first, s.plainInfo(string(payload)))
 		s.enter("by certificate", "")
 		anonymous := client.Clone()
@@ -230,7 +230,7 @@ func TestTLS(t *testing.T) {
 		s.secure = nil
 		plain := s.dial()
 		_, err = io.WriteString(plain, request("/"))
-		check(t, err)
+		harness.Must(t, err)
 		answer, _ := io.ReadAll(plain)
 		s.note("HTTP: %q", answer)
 	})
@@ -242,22 +242,22 @@ func TestMonitoring(t *testing.T) {
 		`"example:99"`, "", func(s *seat) {
 		page := func(path string) map[string]any {
 			r, err := http.Get("http://" + s.Await(`Starting http monitor on (\S+)$`)[1] + path)
-			check(t, err)
+			harness.Must(t, err)
 			defer r.Body.Close()
 			var v map[string]any
-			check(t, json.NewDecoder(r.Body).Decode(&v))
+			harness.Must(t, json.NewDecoder(r.Body).Decode(&v))
 			return v
 		}
 		show := func(v any) string {
 			b, err := json.Marshal(v)
-			check(t, err)
+			harness.Must(t, err)
 			return strings.ReplaceAll(string(b), s.web[strings.LastIndex(s.web, ":")+1:], "PORT")
 		}
 		s.note("%s", show(page("/varz")["websocket"]))
 		s.note("%s", show(page("/healthz")))
 		k, _ := s.open(request("/", "X-Forwarded-For: 1.2.3.4"))
 		_, payload, err := k.read()
-		check(t, err)
+		harness.Must(t, err)
 		s.note("%s", s.plainInfo(string(payload)))
 		k.talk("open", frame(0x82, hello))
 		conn := page("/connz")["connections"].([]any)[0].(map[string]any)
@@ -291,7 +291,7 @@ func TestPackedStranger(t *testing.T) {
 	}
 	k, _ = s.open(request("/", "Sec-WebSocket-Extensions: permessage-deflate"))
 	_, _, err := k.read()
-	check(t, err)
+	harness.Must(t, err)
 	k.talk("login", frame(0x82, "CONNECT {\"verbose\":false,"+bob+"}\r\nPING\r\n"))
 	k.talk("long message", message)
 	if heard := s.out.String(); strings.Count(heard, "PONG") != 2 {

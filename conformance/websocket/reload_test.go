@@ -6,6 +6,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"peregrine/conformance/harness"
 )
 
 // reload changes the configuration file and notes the server's verdict.
@@ -13,11 +15,11 @@ func (s *seat) reload(old, new string) {
 	s.t.Helper()
 	file := s.ConfigFile()
 	b, err := os.ReadFile(file)
-	check(s.t, err)
+	harness.Must(s.t, err)
 	if !strings.Contains(string(b), old) {
 		s.t.Fatalf("the configuration does not contain %q:\n%s", old, b)
 	}
-	check(s.t, os.WriteFile(file, []byte(strings.Replace(string(b), old, new, 1)), 0o600))
+	harness.Must(s.t, os.WriteFile(file, []byte(strings.Replace(string(b), old, new, 1)), 0o600))
 	const verdict = `(Reloaded server configuration|Failed to reload server configuration)`
 	n := s.Log.Count(verdict)
 	s.Signal(syscall.SIGHUP)
@@ -28,7 +30,7 @@ func (s *seat) reload(old, new string) {
 func (s *seat) shown() []byte {
 	s.t.Helper()
 	nc := s.dial().(*tls.Conn)
-	check(s.t, nc.Handshake())
+	harness.Must(s.t, nc.Handshake())
 	return nc.ConnectionState().PeerCertificates[0].Raw
 }
 
@@ -45,7 +47,7 @@ func TestReloadOfCertificates(t *testing.T) {
 		s.secure = newClient
 		s.note("another certificate: %v", string(s.shown()) != string(old))
 		_, _, err := k.read()
-		check(s.t, err)
+		harness.Must(s.t, err)
 		k.talk("old connection", frame(0x82, hello))
 		s.reload(second, strings.Replace(second, "tls {", "tls { verify: true,", 1))
 		s.enter("with a certificate", "")

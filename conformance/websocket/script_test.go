@@ -20,11 +20,11 @@ func scripts(t *testing.T) string {
 	t.Helper()
 	folder := harness.Node(t, "testdata/package.json")
 	files, err := filepath.Glob("testdata/*.mjs")
-	check(t, err)
+	harness.Must(t, err)
 	for _, file := range files {
 		b, err := os.ReadFile(file)
-		check(t, err)
-		check(t, os.WriteFile(filepath.Join(folder, filepath.Base(file)), b, 0o644))
+		harness.Must(t, err)
+		harness.Must(t, os.WriteFile(filepath.Join(folder, filepath.Base(file)), b, 0o644))
 	}
 	return folder
 }
@@ -35,11 +35,11 @@ const idlePings = 10
 // follow starts the script talk.mjs and notes what it publishes.
 func (s *seat) follow(start func()) {
 	nc, err := nats.Connect(s.URL(), nats.Timeout(harness.Patience))
-	check(s.t, err)
+	harness.Must(s.t, err)
 	defer nc.Close()
 	said, err := nc.SubscribeSync("said")
-	check(s.t, err)
-	check(s.t, nc.FlushTimeout(harness.Patience))
+	harness.Must(s.t, err)
+	harness.Must(s.t, nc.FlushTimeout(harness.Patience))
 	start()
 	for {
 		m, err := said.NextMsg(harness.Patience)
@@ -51,7 +51,7 @@ func (s *seat) follow(start func()) {
 		case "idle":
 			const pong = `wid:\d+ .*<<- \[PONG\]`
 			s.AwaitCount(pong, s.Log.Count(pong)+idlePings)
-			check(s.t, nc.Publish("wake", []byte("a message")))
+			harness.Must(s.t, nc.Publish("wake", []byte("a message")))
 		case "end":
 			return
 		}
@@ -87,7 +87,7 @@ func TestBrowser(t *testing.T) {
 	bundle.Dir = folder
 	bundle.Stderr = os.Stderr
 	script, err := bundle.Output()
-	check(t, err)
+	harness.Must(t, err)
 	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/":

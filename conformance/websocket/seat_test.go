@@ -38,13 +38,6 @@ type seat struct {
 	out    strings.Builder
 }
 
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // compare runs fn with a server of each kind and compares the diaries. block is the
 // content of websocket { }, more the rest of the configuration.
 func compare(t *testing.T, block, more string, fn func(s *seat)) {
@@ -62,7 +55,7 @@ func start(t *testing.T, which harness.Seat, block, more string) *seat {
 		block += "\nno_tls: true"
 	}
 	file := filepath.Join(t.TempDir(), "server.conf")
-	check(t, os.WriteFile(file, []byte("websocket { host: 127.0.0.1, port: -1\n"+block+"\n}\n"+more), 0o600))
+	harness.Must(t, os.WriteFile(file, []byte("websocket { host: 127.0.0.1, port: -1\n"+block+"\n}\n"+more), 0o600))
 	s := &seat{t: t, Server: harness.Start(t, which, "-c", file, "-m", "-1", "-D")}
 	s.web = s.Await(`Listening for websocket clients on wss?://(\S+)$`)[1]
 	return s
@@ -74,7 +67,7 @@ func (s *seat) note(format string, args ...any) { fmt.Fprintf(&s.out, format+"\n
 func (s *seat) dial() net.Conn {
 	s.t.Helper()
 	nc, err := net.Dial("tcp", s.web)
-	check(s.t, err)
+	harness.Must(s.t, err)
 	s.t.Cleanup(func() { _ = nc.Close() })
 	_ = nc.SetDeadline(time.Now().Add(harness.Patience))
 	if s.secure != nil {
@@ -109,7 +102,7 @@ func (s *seat) open(request string) (*client, string) {
 	c := &client{Conn: s.dial(), s: s}
 	c.r = bufio.NewReaderSize(c.Conn, 1<<20)
 	_, err := io.WriteString(c.Conn, request)
-	check(s.t, err)
+	harness.Must(s.t, err)
 	answer := c.answer()
 	c.packs = strings.Contains(answer, "permessage-deflate")
 	return c, answer
@@ -277,7 +270,7 @@ func (c *client) hear() string {
 func certificate(t *testing.T) (block string, client *tls.Config) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	check(t, err)
+	harness.Must(t, err)
 	c := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "web", OrganizationalUnit: []string{"NATS.io"}},
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"},
@@ -286,15 +279,15 @@ func certificate(t *testing.T) (block string, client *tls.Config) {
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, c, &key.PublicKey, key)
-	check(t, err)
+	harness.Must(t, err)
 	raw, err := x509.MarshalPKCS8PrivateKey(key)
-	check(t, err)
+	harness.Must(t, err)
 	folder := t.TempDir()
 	certFile, keyFile := filepath.Join(folder, "cert.pem"), filepath.Join(folder, "key.pem")
-	check(t, os.WriteFile(certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
-	check(t, os.WriteFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw}), 0o600))
+	harness.Must(t, os.WriteFile(certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
+	harness.Must(t, os.WriteFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw}), 0o600))
 	leaf, err := x509.ParseCertificate(der)
-	check(t, err)
+	harness.Must(t, err)
 	pool := x509.NewCertPool()
 	pool.AddCert(leaf)
 	own := tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}

@@ -18,17 +18,17 @@ import (
 func launch(t *testing.T, which harness.Seat, block string) corpus.Outcome {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "server.conf")
-	check(t, os.WriteFile(file, []byte("http: \"127.0.0.1:-1\"\nwebsocket { "+block+" }\n"), 0o600))
+	harness.Must(t, os.WriteFile(file, []byte("http: \"127.0.0.1:-1\"\nwebsocket { "+block+" }\n"), 0o600))
 	s := harness.Launch(t, which, "-a", "127.0.0.1", "-p", "-1", "-c", file)
 	if _, ready := s.Log.Await(`Server is ready$`, harness.Patience); ready {
 		r, err := http.Get("http://" + s.Await(`Starting http monitor on (\S+)$`)[1] + "/varz")
-		check(t, err)
+		harness.Must(t, err)
 		defer r.Body.Close()
 		var v struct{ Websocket map[string]any }
-		check(t, json.NewDecoder(r.Body).Decode(&v))
+		harness.Must(t, json.NewDecoder(r.Body).Decode(&v))
 		delete(v.Websocket, "port")
 		shown, err := json.Marshal(v.Websocket)
-		check(t, err)
+		harness.Must(t, err)
 		s.Kill()
 		return corpus.Outcome{Accepted: true, Digest: string(shown)}
 	}
@@ -47,7 +47,7 @@ func launch(t *testing.T, which harness.Seat, block string) corpus.Outcome {
 // refuse the others.
 func TestStart(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
+	harness.Must(t, err)
 	t.Cleanup(func() { _ = taken.Close() })
 	const open = "listen: \"127.0.0.1:-1\", no_tls: true, "
 	for _, block := range []string{

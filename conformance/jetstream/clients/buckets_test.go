@@ -19,14 +19,14 @@ import (
 func bucket(ctx context.Context, t *testing.T, js jetstream.JetStream, cfg jetstream.KeyValueConfig) jetstream.KeyValue {
 	t.Helper()
 	kv, err := js.CreateKeyValue(ctx, cfg)
-	check(t, err)
+	harness.Must(t, err)
 	return kv
 }
 
 func put(ctx context.Context, t *testing.T, kv jetstream.KeyValue, key, value string) uint64 {
 	t.Helper()
 	revision, err := kv.PutString(ctx, key, value)
-	check(t, err)
+	harness.Must(t, err)
 	return revision
 }
 
@@ -39,7 +39,7 @@ func TestBuckets(t *testing.T) {
 			put(ctx, t, kv, "k", fmt.Sprint(i))
 		}
 		history, err := kv.History(ctx, "k")
-		check(t, err)
+		harness.Must(t, err)
 		var values []string
 		for _, e := range history {
 			values = append(values, string(e.Value()))
@@ -47,50 +47,50 @@ func TestBuckets(t *testing.T) {
 		same(t, "history", values, "1", "2", "3", "4")
 
 		revision, err := kv.Create(ctx, "new", []byte("a"))
-		check(t, err)
+		harness.Must(t, err)
 		if _, err := kv.Create(ctx, "new", nil); !errors.Is(err, jetstream.ErrKeyExists) {
 			t.Errorf("create twice: %v", err)
 		}
 		revision, err = kv.Update(ctx, "new", []byte("b"), revision)
-		check(t, err)
+		harness.Must(t, err)
 		if _, err := kv.Update(ctx, "new", []byte("c"), revision-1); !errors.Is(err, jetstream.ErrKeyExists) {
 			t.Errorf("update of an old revision: %v", err)
 		}
-		check(t, kv.Delete(ctx, "new", jetstream.LastRevision(revision)))
+		harness.Must(t, kv.Delete(ctx, "new", jetstream.LastRevision(revision)))
 		if _, err := kv.Get(ctx, "new"); !errors.Is(err, jetstream.ErrKeyNotFound) {
 			t.Errorf("get of a deleted key: %v", err)
 		}
 		_, err = kv.Create(ctx, "new", []byte("again"))
-		check(t, err)
+		harness.Must(t, err)
 		entry, err := kv.GetRevision(ctx, "new", revision)
-		check(t, err)
+		harness.Must(t, err)
 		if string(entry.Value()) != "b" {
 			t.Errorf("revision %d: %s", revision, entry.Value())
 		}
-		check(t, kv.Purge(ctx, "new"))
+		harness.Must(t, kv.Purge(ctx, "new"))
 
 		for _, key := range []string{"a", "a.a", "a.b", "a.b.c"} {
 			put(ctx, t, kv, key, key)
 		}
 		keys, err := kv.Keys(ctx)
-		check(t, err)
+		harness.Must(t, err)
 		slices.Sort(keys)
 		same(t, "keys", keys, "a", "a.a", "a.b", "a.b.c", "k")
 		list, err := kv.ListKeysFiltered(ctx, "a.*")
-		check(t, err)
+		harness.Must(t, err)
 		keys = nil
 		for key := range list.Keys() {
 			keys = append(keys, key)
 		}
 		slices.Sort(keys)
 		same(t, "keys of a filter", keys, "a.a", "a.b")
-		check(t, kv.PurgeDeletes(ctx, jetstream.DeleteMarkersOlderThan(-1)))
+		harness.Must(t, kv.PurgeDeletes(ctx, jetstream.DeleteMarkersOlderThan(-1)))
 		status, err := kv.Status(ctx)
-		check(t, err)
+		harness.Must(t, err)
 		if status.Values() != 8 || status.History() != 4 {
 			t.Errorf("%d values, history %d", status.Values(), status.History())
 		}
-		check(t, js.DeleteKeyValue(ctx, "B"))
+		harness.Must(t, js.DeleteKeyValue(ctx, "B"))
 		if _, err := js.KeyValue(ctx, "B"); !errors.Is(err, jetstream.ErrBucketNotFound) {
 			t.Errorf("a deleted bucket: %v", err)
 		}
@@ -140,24 +140,24 @@ func TestBucketHistoryLowered(t *testing.T) {
 			put(ctx, t, kv, fmt.Sprint("k", i%5), fmt.Sprint(i))
 		}
 		before, err := js.AccountInfo(ctx)
-		check(t, err)
+		harness.Must(t, err)
 		if clustered(t) { // servers tell each other their usage a little later
 			status, err := kv.Status(ctx)
-			check(t, err)
+			harness.Must(t, err)
 			before.Store = 3 * status.Bytes()
 		}
 		_, err = js.UpdateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas(t), History: 1})
-		check(t, err)
+		harness.Must(t, err)
 		for i := range 5 {
 			entry, err := kv.Get(ctx, fmt.Sprint("k", i))
-			check(t, err)
+			harness.Must(t, err)
 			if want := fmt.Sprint(45 + i); string(entry.Value()) != want {
 				t.Errorf("k%d: %s, want %s", i, entry.Value(), want)
 			}
 		}
 		harness.Poll(t, fmt.Sprintf("a ninth of %d bytes", before.Store), func() bool {
 			after, err := js.AccountInfo(ctx)
-			check(t, err)
+			harness.Must(t, err)
 			return after.Store*9 <= before.Store
 		})
 	})
@@ -193,7 +193,7 @@ func TestBucketWatchers(t *testing.T) {
 		watch := func(keys string, opts ...jetstream.WatchOpt) jetstream.KeyWatcher {
 			t.Helper()
 			w, err := kv.Watch(ctx, keys, opts...)
-			check(t, err)
+			harness.Must(t, err)
 			t.Cleanup(func() { _ = w.Stop() })
 			return w
 		}
@@ -207,14 +207,14 @@ func TestBucketWatchers(t *testing.T) {
 		// Compare and set, and rollups, reach each watcher once.
 		revision := put(ctx, t, kv, "b", "2")
 		_, err := kv.Update(ctx, "b", []byte("3"), revision)
-		check(t, err)
+		harness.Must(t, err)
 		wide := map[string]jetstream.KeyWatcher{"all": all, "history": history, "updates": fresh}
 		for name, w := range wide { // before the purge, which removes values that are not delivered yet
 			same(t, name, watched(t, w, 2), "b=2", "b=3")
 		}
 		same(t, "one key later", watched(t, one, 2), "b=2", "b=3")
-		check(t, kv.Delete(ctx, "a"))
-		check(t, kv.Purge(ctx, "b"))
+		harness.Must(t, kv.Delete(ctx, "a"))
+		harness.Must(t, kv.Purge(ctx, "b"))
 		put(ctx, t, kv, "b", "4")
 		for name, w := range wide {
 			same(t, name, watched(t, w, 3), "a=-", "b=--", "b=4")
@@ -230,10 +230,10 @@ func TestBucketTimeToLive(t *testing.T) {
 		ctx, js := open(t, seat)
 		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas(t), LimitMarkerTTL: time.Hour})
 		w, err := kv.WatchAll(ctx)
-		check(t, err)
+		harness.Must(t, err)
 		defer func() { _ = w.Stop() }()
 		_, err = kv.Create(ctx, "k", []byte("short"), jetstream.KeyTTL(time.Second))
-		check(t, err)
+		harness.Must(t, err)
 		same(t, "a key that expires", watched(t, w, 3), "|", "k=short", "k=--")
 		if _, err := kv.Get(ctx, "k"); !errors.Is(err, jetstream.ErrKeyNotFound) {
 			t.Errorf("get: %v", err)
@@ -255,18 +255,18 @@ func TestBucketSourced(t *testing.T) {
 		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas(t)})
 		stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: replicas(t), Retention: jetstream.InterestPolicy,
 			Sources: []*jetstream.StreamSource{{Name: "KV_B"}}})
-		check(t, err)
+		harness.Must(t, err)
 		c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy})
-		check(t, err)
+		harness.Must(t, err)
 		other := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "C", Replicas: replicas(t), Sources: []*jetstream.StreamSource{{Name: "B"}}})
 		for i := range 50 {
 			put(ctx, t, kv, "k", fmt.Sprint(i))
 			m, err := c.Next(jetstream.FetchMaxWait(harness.Patience))
-			check(t, err)
+			harness.Must(t, err)
 			if string(m.Data()) != fmt.Sprint(i) {
 				t.Fatalf("update %d: %s", i, m.Data())
 			}
-			check(t, m.Ack())
+			harness.Must(t, m.Ack())
 		}
 		harness.Poll(t, "the other bucket has the last value", func() bool {
 			entry, err := other.Get(ctx, "k")
@@ -281,17 +281,17 @@ func TestOldBuckets(t *testing.T) {
 	each(t, func(t *testing.T, seat harness.Seat) {
 		_, nc := start(t, seat)
 		js, err := nc.JetStream(nats.MaxWait(harness.Patience))
-		check(t, err)
+		harness.Must(t, err)
 		kv, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B", Replicas: replicas(t), History: 3})
-		check(t, err)
+		harness.Must(t, err)
 		w, err := kv.WatchAll()
-		check(t, err)
+		harness.Must(t, err)
 		defer func() { _ = w.Stop() }()
 		revision, err := kv.Create("k", []byte("1"))
-		check(t, err)
+		harness.Must(t, err)
 		_, err = kv.Update("k", []byte("2"), revision)
-		check(t, err)
-		check(t, kv.Delete("k"))
+		harness.Must(t, err)
+		harness.Must(t, kv.Delete("k"))
 		var got []string
 		for range 4 {
 			select {
@@ -305,11 +305,11 @@ func TestOldBuckets(t *testing.T) {
 		}
 		same(t, "watcher", got, "k=1", "k=2", "k=")
 		store, err := js.CreateObjectStore(&nats.ObjectStoreConfig{Bucket: "O", Replicas: replicas(t)})
-		check(t, err)
+		harness.Must(t, err)
 		_, err = store.PutString("o", "content")
-		check(t, err)
+		harness.Must(t, err)
 		content, err := store.GetString("o")
-		check(t, err)
+		harness.Must(t, err)
 		if content != "content" {
 			t.Errorf("object: %q", content)
 		}

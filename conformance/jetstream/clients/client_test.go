@@ -59,7 +59,7 @@ func start(t *testing.T, seat harness.Seat) (*harness.Server, *nats.Conn) {
 func connect(t *testing.T, server *harness.Server) *nats.Conn {
 	t.Helper()
 	nc, err := nats.Connect(server.URL(), nats.Timeout(harness.Patience))
-	check(t, err)
+	harness.Must(t, err)
 	t.Cleanup(nc.Close)
 	return nc
 }
@@ -69,17 +69,10 @@ func open(t *testing.T, seat harness.Seat) (context.Context, jetstream.JetStream
 	t.Helper()
 	_, nc := start(t, seat)
 	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(harness.Patience))
-	check(t, err)
+	harness.Must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 	t.Cleanup(cancel)
 	return ctx, js
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func same[T comparable](t *testing.T, what string, got []T, want ...T) {

@@ -19,10 +19,10 @@ import (
 func fill(ctx context.Context, t *testing.T, js jetstream.JetStream, n int) jetstream.Stream {
 	t.Helper()
 	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: replicas(t), Subjects: []string{"s.*"}})
-	check(t, err)
+	harness.Must(t, err)
 	for i := range n {
 		_, err := js.PublishAsync(fmt.Sprint("s.", i%5), fmt.Append(nil, i))
-		check(t, err)
+		harness.Must(t, err)
 	}
 	select {
 	case <-js.PublishAsyncComplete():
@@ -42,11 +42,11 @@ func bodies(msgs []jetstream.Msg) (all []string) {
 func take(t *testing.T, c jetstream.Consumer, n int) (msgs []jetstream.Msg) {
 	t.Helper()
 	batch, err := c.Fetch(n, jetstream.FetchMaxWait(harness.Patience))
-	check(t, err)
+	harness.Must(t, err)
 	for m := range batch.Messages() {
 		msgs = append(msgs, m)
 	}
-	check(t, batch.Error())
+	harness.Must(t, batch.Error())
 	return msgs
 }
 
@@ -56,27 +56,27 @@ func TestPullConsumer(t *testing.T) {
 		ctx, js := open(t, seat)
 		stream := fill(ctx, t, js, 10)
 		c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy, MaxDeliver: 5})
-		check(t, err)
+		harness.Must(t, err)
 		msgs := take(t, c, 4)
 		same(t, "first batch", bodies(msgs), "0", "1", "2", "3")
-		check(t, msgs[0].DoubleAck(ctx))
-		check(t, msgs[1].Nak())
-		check(t, msgs[2].TermWithReason("no use"))
-		check(t, msgs[3].NakWithDelay(time.Millisecond))
+		harness.Must(t, msgs[0].DoubleAck(ctx))
+		harness.Must(t, msgs[1].Nak())
+		harness.Must(t, msgs[2].TermWithReason("no use"))
+		harness.Must(t, msgs[3].NakWithDelay(time.Millisecond))
 		rest := take(t, c, 8) // those that were refused come again, among the new ones
 		for _, m := range rest {
 			meta, err := m.Metadata()
-			check(t, err)
+			harness.Must(t, err)
 			if again := string(m.Data()) == "1" || string(m.Data()) == "3"; again != (meta.NumDelivered == 2) {
 				t.Errorf("message %s came for the %dth time", m.Data(), meta.NumDelivered)
 			}
-			check(t, m.DoubleAck(ctx))
+			harness.Must(t, m.DoubleAck(ctx))
 		}
 		names := bodies(rest)
 		slices.Sort(names)
 		same(t, "the rest", names, "1", "3", "4", "5", "6", "7", "8", "9")
 		some, err := c.FetchNoWait(100)
-		check(t, err)
+		harness.Must(t, err)
 		for m := range some.Messages() {
 			t.Errorf("message %s comes after all", m.Data())
 		}
@@ -84,7 +84,7 @@ func TestPullConsumer(t *testing.T) {
 			t.Errorf("nothing left: %v", err)
 		}
 		info, err := c.Info(ctx)
-		check(t, err)
+		harness.Must(t, err)
 		if info.NumPending != 0 || info.NumAckPending != 0 || info.AckFloor.Stream != 10 {
 			t.Errorf("info %+v", info)
 		}
@@ -98,7 +98,7 @@ func TestConsume(t *testing.T) {
 		const count = 3000
 		stream := fill(ctx, t, js, count)
 		c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{AckPolicy: jetstream.AckExplicitPolicy})
-		check(t, err)
+		harness.Must(t, err)
 		var got atomic.Int64
 		done := make(chan struct{})
 		running, err := c.Consume(func(m jetstream.Msg) {
@@ -109,9 +109,9 @@ func TestConsume(t *testing.T) {
 				close(done)
 			}
 		}, jetstream.PullMaxMessages(100), jetstream.PullHeartbeat(time.Second), jetstream.PullExpiry(3*time.Second))
-		check(t, err)
+		harness.Must(t, err)
 		_, err = js.Publish(ctx, "s.1", []byte("last"))
-		check(t, err)
+		harness.Must(t, err)
 		select {
 		case <-done:
 		case <-ctx.Done():
@@ -121,17 +121,17 @@ func TestConsume(t *testing.T) {
 		<-running.Closed()
 
 		iter, err := c.Messages(jetstream.PullMaxMessages(10))
-		check(t, err)
+		harness.Must(t, err)
 		defer iter.Stop()
 		for i := range 25 {
 			_, err := js.Publish(ctx, "s.1", fmt.Append(nil, i))
-			check(t, err)
+			harness.Must(t, err)
 			m, err := iter.Next()
-			check(t, err)
+			harness.Must(t, err)
 			if string(m.Data()) != fmt.Sprint(i) {
 				t.Fatalf("message %d: %s", i, m.Data())
 			}
-			check(t, m.Ack())
+			harness.Must(t, m.Ack())
 		}
 	})
 }
@@ -142,16 +142,16 @@ func TestOrderedConsumer(t *testing.T) {
 		ctx, js := open(t, seat)
 		stream := fill(ctx, t, js, 1000)
 		c, err := stream.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{FilterSubjects: []string{"s.1", "s.3"}})
-		check(t, err)
+		harness.Must(t, err)
 		iter, err := c.Messages()
-		check(t, err)
+		harness.Must(t, err)
 		defer iter.Stop()
 		for i := 0; i < 1000; i++ {
 			if i%5 != 1 && i%5 != 3 {
 				continue
 			}
 			m, err := iter.Next()
-			check(t, err)
+			harness.Must(t, err)
 			if string(m.Data()) != fmt.Sprint(i) {
 				t.Fatalf("got %s, want %d", m.Data(), i)
 			}
@@ -168,25 +168,25 @@ func TestPriorityGroupsPauseAndReset(t *testing.T) {
 			Durable: "pin", AckPolicy: jetstream.AckExplicitPolicy, PriorityPolicy: jetstream.PriorityPolicyPinned, PriorityGroups: []string{"g"},
 			PinnedTTL: time.Minute,
 		})
-		check(t, err)
+		harness.Must(t, err)
 		first, err := c.Messages(jetstream.PullPriorityGroup("g"), jetstream.PullMaxMessages(3))
-		check(t, err)
+		harness.Must(t, err)
 		defer first.Stop()
 		for i := range 10 {
 			m, err := first.Next()
-			check(t, err)
+			harness.Must(t, err)
 			if string(m.Data()) != fmt.Sprint(i) || m.Headers().Get("Nats-Pin-Id") == "" {
 				t.Fatalf("message %d: %s %v", i, m.Data(), m.Headers())
 			}
 		}
-		check(t, stream.UnpinConsumer(ctx, "pin", "g"))
+		harness.Must(t, stream.UnpinConsumer(ctx, "pin", "g"))
 
 		overflow, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
 			Durable: "over", AckPolicy: jetstream.AckExplicitPolicy, PriorityPolicy: jetstream.PriorityPolicyOverflow, PriorityGroups: []string{"g"},
 		})
-		check(t, err)
+		harness.Must(t, err)
 		batch, err := overflow.Fetch(2, jetstream.FetchPriorityGroup("g"), jetstream.FetchMinPending(5), jetstream.FetchMaxWait(harness.Patience))
-		check(t, err)
+		harness.Must(t, err)
 		var got []string
 		for m := range batch.Messages() {
 			got = append(got, string(m.Data()))
@@ -194,9 +194,9 @@ func TestPriorityGroupsPauseAndReset(t *testing.T) {
 		same(t, "overflow", got, "0", "1")
 
 		c, err = stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy})
-		check(t, err)
+		harness.Must(t, err)
 		paused, err := stream.PauseConsumer(ctx, "c", time.Now().Add(time.Hour))
-		check(t, err)
+		harness.Must(t, err)
 		if !paused.Paused {
 			t.Errorf("pause: %+v", paused)
 		}
@@ -204,10 +204,10 @@ func TestPriorityGroupsPauseAndReset(t *testing.T) {
 			t.Errorf("next in a pause: %v", err)
 		}
 		_, err = stream.ResumeConsumer(ctx, "c")
-		check(t, err)
+		harness.Must(t, err)
 		same(t, "after the pause", bodies(take(t, c, 3)), "0", "1", "2")
 		reset, err := stream.ResetConsumerToSequence(ctx, "c", 6)
-		check(t, err)
+		harness.Must(t, err)
 		if reset.ResetSeq != 6 {
 			t.Errorf("reset: %+v", reset)
 		}
@@ -217,7 +217,7 @@ func TestPriorityGroupsPauseAndReset(t *testing.T) {
 		for name := range list.Name() {
 			names = append(names, name)
 		}
-		check(t, list.Err())
+		harness.Must(t, list.Err())
 		slices.Sort(names)
 		same(t, "names", names, "c", "over", "pin")
 	})
@@ -229,13 +229,13 @@ func TestOldInterface(t *testing.T) {
 	each(t, func(t *testing.T, seat harness.Seat) {
 		_, nc := start(t, seat)
 		js, err := nc.JetStream(nats.MaxWait(harness.Patience))
-		check(t, err)
+		harness.Must(t, err)
 		_, err = js.AddStream(&nats.StreamConfig{Name: "S", Replicas: replicas(t), Subjects: []string{"s.*"}})
-		check(t, err)
+		harness.Must(t, err)
 		const count = 500
 		for i := range count {
 			_, err := js.Publish(fmt.Sprint("s.", i%2), fmt.Append(nil, i), nats.MsgId(fmt.Sprint(i)))
-			check(t, err)
+			harness.Must(t, err)
 		}
 		next := func(what string, sub *nats.Subscription, want int) *nats.Msg {
 			t.Helper()
@@ -246,16 +246,16 @@ func TestOldInterface(t *testing.T) {
 			return m
 		}
 		push, err := js.SubscribeSync("s.*", nats.Durable("push"), nats.ManualAck())
-		check(t, err)
+		harness.Must(t, err)
 		ordered, err := js.SubscribeSync("s.1", nats.OrderedConsumer())
-		check(t, err)
+		harness.Must(t, err)
 		for i := range count {
-			check(t, next("push", push, i).AckSync())
+			harness.Must(t, next("push", push, i).AckSync())
 			if i%2 == 1 {
 				next("ordered", ordered, i)
 			}
 		}
-		check(t, push.Unsubscribe())
+		harness.Must(t, push.Unsubscribe())
 
 		var got atomic.Int64
 		done := make(chan struct{})
@@ -265,7 +265,7 @@ func TestOldInterface(t *testing.T) {
 					close(done)
 				}
 			})
-			check(t, err)
+			harness.Must(t, err)
 		}
 		select {
 		case <-done:
@@ -274,17 +274,17 @@ func TestOldInterface(t *testing.T) {
 		}
 
 		pull, err := js.PullSubscribe("s.0", "pull", nats.BindStream("S"))
-		check(t, err)
+		harness.Must(t, err)
 		for left := count / 2; left > 0; {
 			msgs, err := pull.Fetch(min(left, 60), nats.MaxWait(harness.Patience))
-			check(t, err)
+			harness.Must(t, err)
 			for _, m := range msgs {
-				check(t, m.Ack())
+				harness.Must(t, m.Ack())
 			}
 			left -= len(msgs)
 		}
 		info, err := js.ConsumerInfo("S", "pull")
-		check(t, err)
+		harness.Must(t, err)
 		if info.NumPending != 0 || info.Delivered.Consumer != count/2 {
 			t.Errorf("info %+v", info)
 		}

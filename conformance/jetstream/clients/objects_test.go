@@ -18,45 +18,45 @@ func TestObjects(t *testing.T) {
 	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
 		store, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: replicas(t)})
-		check(t, err)
+		harness.Must(t, err)
 		large := make([]byte, 5<<20+17)
 		random := rand.NewChaCha8([32]byte{1})
 		_, _ = random.Read(large)
 		info, err := store.Put(ctx, jetstream.ObjectMeta{Name: "large", Description: "random", Headers: map[string][]string{"A": {"b"}}},
 			bytes.NewReader(large))
-		check(t, err)
+		harness.Must(t, err)
 		if info.Chunks != 41 || info.Size != uint64(len(large)) {
 			t.Errorf("info %+v", info)
 		}
 		got, err := store.GetBytes(ctx, "large")
-		check(t, err)
+		harness.Must(t, err)
 		if !bytes.Equal(got, large) {
 			t.Error("the large object has changed")
 		}
 		_, err = store.PutString(ctx, "small", "one")
-		check(t, err)
+		harness.Must(t, err)
 		info, err = store.PutString(ctx, "small", "two")
-		check(t, err)
+		harness.Must(t, err)
 		_, err = store.AddLink(ctx, "link", info)
-		check(t, err)
+		harness.Must(t, err)
 		other, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "P", Replicas: replicas(t)})
-		check(t, err)
+		harness.Must(t, err)
 		_, err = other.AddBucketLink(ctx, "all", store)
-		check(t, err)
+		harness.Must(t, err)
 		if text, err := store.GetString(ctx, "link"); err != nil || text != "two" {
 			t.Errorf("through a link: %q, %v", text, err)
 		}
-		check(t, store.UpdateMeta(ctx, "large", jetstream.ObjectMeta{Name: "renamed"}))
-		check(t, store.Delete(ctx, "small"))
+		harness.Must(t, store.UpdateMeta(ctx, "large", jetstream.ObjectMeta{Name: "renamed"}))
+		harness.Must(t, store.Delete(ctx, "small"))
 		if _, err := store.GetString(ctx, "small"); !errors.Is(err, jetstream.ErrObjectNotFound) {
 			t.Errorf("a deleted object: %v", err)
 		}
-		check(t, store.Seal(ctx))
+		harness.Must(t, store.Seal(ctx))
 		if _, err := store.PutString(ctx, "late", "x"); err == nil {
 			t.Error("a sealed store takes objects")
 		}
 		got, err = store.GetBytes(ctx, "renamed")
-		check(t, err)
+		harness.Must(t, err)
 		if !bytes.Equal(got, large) {
 			t.Error("the renamed object has changed")
 		}
@@ -69,9 +69,9 @@ func TestObjectListing(t *testing.T) {
 	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
 		store, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: replicas(t)})
-		check(t, err)
+		harness.Must(t, err)
 		w, err := store.Watch(ctx)
-		check(t, err)
+		harness.Must(t, err)
 		defer func() { _ = w.Stop() }()
 		// A deletion replaces the object's description, so the watcher must have got that one first.
 		told := func(name string, deleted bool) {
@@ -92,17 +92,17 @@ func TestObjectListing(t *testing.T) {
 		for i := range 20 {
 			name := fmt.Sprint("object", 10+i)
 			_, err := store.PutBytes(ctx, name, make([]byte, i*20_000))
-			check(t, err)
+			harness.Must(t, err)
 			told(name, false)
 			if i%3 == 0 {
-				check(t, store.Delete(ctx, name))
+				harness.Must(t, store.Delete(ctx, name))
 				told(name, true)
 			} else {
 				want = append(want, name)
 			}
 		}
 		list, err := store.List(ctx)
-		check(t, err)
+		harness.Must(t, err)
 		var names []string
 		for _, info := range list {
 			names = append(names, info.Name)

@@ -35,9 +35,9 @@ func TestNode(t *testing.T) {
 	t.Parallel()
 	packages := harness.Node(t, "testdata/package.json")
 	script, err := os.ReadFile("testdata/client.mjs")
-	check(t, err)
+	harness.Must(t, err)
 	file := filepath.Join(packages, "client.mjs")
-	check(t, os.WriteFile(file, script, 0o644))
+	harness.Must(t, os.WriteFile(file, script, 0o644))
 	compare(t, func(t *testing.T, seat harness.Seat) string {
 		server, _ := start(t, seat)
 		out := run(t, packages, "node", file, server.Addr)
@@ -135,7 +135,7 @@ func play(t *testing.T, tool, url, commands string) string {
 	t.Helper()
 	dir := t.TempDir()
 	file, backup := filepath.Join(dir, "file"), filepath.Join(dir, "backup")
-	check(t, os.WriteFile(file, []byte("some content"), 0o644))
+	harness.Must(t, os.WriteFile(file, []byte("some content"), 0o644))
 	var all strings.Builder
 	for line := range strings.Lines(strings.TrimSpace(commands)) {
 		command, silent := strings.CutPrefix(line, "~ ")
