@@ -2,7 +2,6 @@ package clients
 
 import (
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -70,11 +69,5 @@ func wantNext(t *testing.T, sub *nats.Subscription, want string) *nats.Msg {
 // await waits for a signal from a callback.
 func await[T any](t *testing.T, ch <-chan T, what string) T {
 	t.Helper()
-	select {
-	case v := <-ch:
-		return v
-	case <-time.After(harness.Patience):
-		t.Fatalf("%s never happened", what)
-		panic("unreachable")
-	}
+	return harness.Receive(t, ch, harness.Patience, what)
 }

@@ -62,8 +62,8 @@ func TestClientsOfLameDuck(t *testing.T) {
 		dial := func(n *node) *harness.Peer {
 			p := harness.Dial(t, n.Addr)
 			p.Await("INFO")
-			p.Send("CONNECT {\"verbose\":false,\"protocol\":1}\r\nPING\r\n")
-			p.Await("PONG")
+			p.Connect(`"protocol":1`)
+			p.Flush()
 			p.Await("INFO") // about the addresses now
 			return p
 		}

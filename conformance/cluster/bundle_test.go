@@ -329,8 +329,8 @@ func TestBundleKeepsFlushedMessagesAheadOnABusyLoop(t *testing.T) {
 func connectRaw(t *testing.T, n *node) *harness.Peer {
 	t.Helper()
 	p := harness.Dial(t, n.Addr)
-	p.Send("CONNECT {\"verbose\":false}\r\nPING\r\n")
-	p.Await("PONG")
+	p.Connect()
+	p.Flush()
 	return p
 }
 

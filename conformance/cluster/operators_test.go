@@ -21,35 +21,25 @@ type house struct {
 	sysToken string
 }
 
-func must[T any](t *testing.T) func(T, error) T {
-	return func(v T, err error) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-}
-
 func newHouse(t *testing.T) *house {
-	h := &house{t: t, key: must[nkeys.KeyPair](t)(nkeys.CreateOperator(nkeys.AlgEd25519))}
-	c := jwt.NewOperatorClaims(must[string](t)(h.key.PublicKey()))
+	h := &house{t: t, key: harness.Value(nkeys.CreateOperator(nkeys.AlgEd25519))}
+	c := jwt.NewOperatorClaims(harness.Value(h.key.PublicKey()))
 	h.system, h.sysToken, h.sys = h.account("SYS")
 	c.SystemAccount = h.system
-	h.operator = must[string](t)(c.Encode(h.key))
+	h.operator = harness.Value(c.Encode(h.key))
 	return h
 }
 
 // account returns the name and the token of a new account, and the login of a user in it.
 func (h *house) account(name string) (public, token string, login nats.Option) {
 	h.t.Helper()
-	account := must[nkeys.KeyPair](h.t)(nkeys.CreateAccount(nkeys.AlgEd25519))
-	user := must[nkeys.KeyPair](h.t)(nkeys.CreateUser(nkeys.AlgEd25519))
-	public = must[string](h.t)(account.PublicKey())
+	account := harness.Value(nkeys.CreateAccount(nkeys.AlgEd25519))
+	user := harness.Value(nkeys.CreateUser(nkeys.AlgEd25519))
+	public = harness.Value(account.PublicKey())
 	c := jwt.NewAccountClaims(public)
 	c.Name = name
-	token = must[string](h.t)(c.Encode(h.key))
-	u := must[string](h.t)(jwt.NewUserClaims(must[string](h.t)(user.PublicKey())).Encode(account))
+	token = harness.Value(c.Encode(h.key))
+	u := harness.Value(jwt.NewUserClaims(harness.Value(user.PublicKey())).Encode(account))
 	return public, token, nats.UserJWT(func() (string, error) { return u, nil }, user.Sign)
 }
 
@@ -79,9 +69,9 @@ func TestOperators(t *testing.T) {
 			return err == nil
 		})
 		// A token that changes on one server changes on the other.
-		c := must[*jwt.AccountClaims](t)(jwt.DecodeAccountClaims(token))
+		c := harness.Value(jwt.DecodeAccountClaims(token))
 		c.Name = "renamed"
-		renewed := must[string](t)(c.Encode(h.key))
+		renewed := harness.Value(c.Encode(h.key))
 		if _, err := connect(t, b, h.sys).Request("$SYS.REQ.CLAIMS.UPDATE", []byte(renewed), harness.Patience); err != nil {
 			t.Fatal(err)
 		}

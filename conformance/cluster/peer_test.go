@@ -163,8 +163,9 @@ func TestSlowClient(t *testing.T) {
 			b := start(t, seats[1], "b", settings{top: top}, a)
 			slow := harness.Dial(t, b.Addr)
 			slow.Await("INFO")
-			slow.Send("CONNECT {\"verbose\":false}\r\nSUB flood 1\r\nPING\r\n")
-			slow.Await("PONG")
+			slow.Connect()
+			slow.Send("SUB flood 1\r\n")
+			slow.Flush()
 			x, data := connect(t, a), make([]byte, 500_000)
 			harness.Heard(t, x, connect(t, b))
 			closed := func() map[string]any {

@@ -23,7 +23,7 @@ func TestMuchInterest(t *testing.T) {
 	raw := harness.Dial(t, a.Addr)
 	raw.Await("INFO")
 	out := bufio.NewWriter(raw)
-	_, _ = out.WriteString("CONNECT {\"verbose\":false}\r\n")
+	_, _ = out.WriteString(harness.ConnectLine())
 	for i := range n {
 		fmt.Fprintf(out, "SUB many.%d %d\r\n", i, i)
 	}

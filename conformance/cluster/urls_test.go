@@ -30,7 +30,8 @@ func TestClientURLs(t *testing.T) {
 			}
 			p := harness.NewPeer(t, c)
 			p.Next()
-			p.Send("CONNECT {\"verbose\":false,\"protocol\":%d}\r\nPING\r\n", protocol)
+			p.Connect(fmt.Sprintf(`"protocol":%d`, protocol))
+			p.Send("PING\r\n")
 			if line := p.Next(); line != "PONG" {
 				t.Fatalf("%s instead of PONG", line)
 			}

@@ -194,8 +194,9 @@ func TestInterestLines(t *testing.T) {
 			t.Fatal(err)
 		}
 		raw := harness.NewPeer(t, c)
-		raw.Send("CONNECT {\"verbose\":false}\r\nSUB twice 1\r\nSUB twice 1\r\nUNSUB 1\r\nPING\r\n")
-		raw.Await("PONG")
+		raw.Connect()
+		raw.Send("SUB twice 1\r\nSUB twice 1\r\nUNSUB 1\r\n")
+		raw.Flush()
 		v.Await("RS+ $G twice")
 		v.Await("RS- $G twice") // it may be told after the PONG
 		return out.String()

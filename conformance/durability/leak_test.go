@@ -56,11 +56,12 @@ func count(t *testing.T, s *harness.Server) (c counts) {
 func returnTo(t *testing.T, s *harness.Server, before counts) {
 	t.Helper()
 	var now counts
-	deadline := time.Now().Add(harness.Patience)
-	for now = count(t, s); now.Files > before.Files || !now.same(before); now = count(t, s) {
-		if time.Now().After(deadline) {
-			t.Fatalf("left behind: %+v, before %+v", now, before)
-		}
+	returned := harness.Within(harness.Patience, 0, func() bool {
+		now = count(t, s)
+		return now.Files <= before.Files && now.same(before)
+	})
+	if !returned {
+		t.Fatalf("left behind: %+v, before %+v", now, before)
 	}
 }
 

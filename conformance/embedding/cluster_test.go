@@ -117,12 +117,8 @@ func (c *trio) retry(i int, what string, f func(ctx context.Context, js jetstrea
 
 func (c *trio) await(what string, f func() error) {
 	c.t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for err := f(); err != nil; err = f() {
-		if time.Now().After(deadline) {
-			c.t.Fatalf("%s: %v", what, err)
-		}
-		time.Sleep(20 * time.Millisecond)
+	if err := harness.Retry(time.Minute, 20*time.Millisecond, f); err != nil {
+		c.t.Fatalf("%s: %v", what, err)
 	}
 }
 

@@ -175,8 +175,9 @@ func TestAnswers(t *testing.T) {
 				t.Fatal(err)
 			}
 			raw := harness.NewPeer(t, c)
-			raw.Send("CONNECT {\"verbose\":false}\r\nPUB answers..wrong 2\r\nhi\r\nPING\r\n")
-			raw.Await("PONG")
+			raw.Connect()
+			raw.Send("PUB answers..wrong 2\r\nhi\r\n")
+			raw.Flush()
 			for _, subject := range []string{"answers.one", "answers.two"} {
 				inbox := harness.Subscribe(t, asker, subject, "")
 				if err := asker.PublishRequest("ask", subject, []byte("?")); err != nil {

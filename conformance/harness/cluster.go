@@ -244,18 +244,16 @@ func (c *Cluster) AwaitHealth(servers ...int) {
 	c.t.Helper()
 	client := http.Client{Timeout: Patience}
 	for _, i := range servers {
-		for deadline := time.Now().Add(Patience); ; time.Sleep(50 * time.Millisecond) {
+		healthy := Within(Patience, 50*time.Millisecond, func() bool {
 			r, err := client.Get("http://" + c.pages[i] + "/healthz")
 			if err != nil {
 				c.t.Fatalf("n%d: %v", i, err)
 			}
 			r.Body.Close()
-			if r.StatusCode == http.StatusOK {
-				break
-			}
-			if time.Now().After(deadline) {
-				c.t.Fatalf("n%d is not healthy: %v", i, Page(c.t, c.Servers[i], "/healthz?details=1"))
-			}
+			return r.StatusCode == http.StatusOK
+		})
+		if !healthy {
+			c.t.Fatalf("n%d is not healthy: %v", i, Page(c.t, c.Servers[i], "/healthz?details=1"))
 		}
 	}
 }

@@ -24,9 +24,9 @@ type Disk struct {
 func NewDisk(t *testing.T, dir string) *Disk {
 	t.Helper()
 	d := &Disk{Dir: dir, t: t, image: filepath.Join(t.TempDir(), "image")}
-	d.must(os.MkdirAll(dir, 0o700))
-	d.must(os.WriteFile(d.image, nil, 0o600))
-	d.must(os.Truncate(d.image, 1<<30))
+	Must(d.t, os.MkdirAll(dir, 0o700))
+	Must(d.t, os.WriteFile(d.image, nil, 0o600))
+	Must(d.t, os.Truncate(d.image, 1<<30))
 	out, err := exec.Command("mkfs.ext4", "-q", "-E", "lazy_itable_init=1,lazy_journal_init=1", d.image).CombinedOutput()
 	if err == nil {
 		err = d.mount()
@@ -52,7 +52,7 @@ func (d *Disk) Enter() []string {
 func (d *Disk) Cut() {
 	d.t.Helper()
 	if d.holder != nil {
-		d.must(shutDown(filepath.Join("/proc", strconv.Itoa(d.holder.Process.Pid), "root", d.Dir)))
+		Must(d.t, shutDown(filepath.Join("/proc", strconv.Itoa(d.holder.Process.Pid), "root", d.Dir)))
 	}
 }
 
@@ -67,9 +67,9 @@ func (d *Disk) Restart() {
 		d.t.Fatalf("%v %s", err, out)
 	}
 	d.unmount()
-	d.must(os.Remove(d.image))
+	Must(d.t, os.Remove(d.image))
 	d.image = left
-	d.must(d.mount())
+	Must(d.t, d.mount())
 }
 
 func (d *Disk) mount() error {
@@ -97,12 +97,5 @@ func (d *Disk) unmount() {
 		_ = d.holder.Process.Kill()
 		_ = d.holder.Wait()
 		d.holder = nil
-	}
-}
-
-func (d *Disk) must(err error) {
-	d.t.Helper()
-	if err != nil {
-		d.t.Fatal(err)
 	}
 }

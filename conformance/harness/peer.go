@@ -37,6 +37,24 @@ func (p *Peer) Send(format string, args ...any) {
 	}
 }
 
+// ConnectLine returns the CONNECT of a client that wants no +OK. Each text has further members, such as `"headers":true`.
+func ConnectLine(members ...string) string {
+	return "CONNECT {" + strings.Join(append([]string{`"verbose":false`}, members...), ",") + "}\r\n"
+}
+
+// Connect sends a ConnectLine.
+func (p *Peer) Connect(members ...string) {
+	p.t.Helper()
+	p.Send("%s", ConnectLine(members...))
+}
+
+// Flush sends a PING and waits for the PONG. It skips the lines before it.
+func (p *Peer) Flush() {
+	p.t.Helper()
+	p.Send("PING\r\n")
+	p.Await("PONG")
+}
+
 // Next returns the next line other than PING, which it answers, or the error. The payload of a message follows its line.
 func (p *Peer) Next() string {
 	p.t.Helper()

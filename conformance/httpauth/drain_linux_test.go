@@ -56,11 +56,7 @@ func awaitSlowed(s *site, address string) {
 
 func awaitClosed(t *testing.T, closed <-chan struct{}) {
 	t.Helper()
-	select {
-	case <-closed:
-	case <-time.After(shortLife + harness.Patience):
-		t.Fatal("the client stays connected")
-	}
+	harness.Receive(t, closed, shortLife+harness.Patience, "the end of the connection")
 }
 
 func wantWaiting(t *testing.T, sub *nats.Subscription, from int) {
@@ -122,7 +118,8 @@ func TestWaitingMessagesOutliveTheirConnection(t *testing.T) {
 func rawSlowed(s *site) *harness.Peer {
 	p := harness.Dial(s.t, s.Addr)
 	harness.Must(s.t, p.Conn.(*net.TCPConn).SetReadBuffer(4096))
-	p.Send(`CONNECT {"user":"a","pass":"p","verbose":false}` + "\r\nSUB news 1\r\n")
+	p.Connect(`"user":"a","pass":"p"`)
+	p.Send("SUB news 1\r\n")
 	for i := range waitingCount {
 		p.Send("PUB x %d\r\n%d %s\r\n", len(strconv.Itoa(i))+1+len(large), i, large)
 	}

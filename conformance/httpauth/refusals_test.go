@@ -83,8 +83,9 @@ func TestHeadersOfAMessageCannotEndTheResponseEarly(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI)
 	service := harness.Dial(t, s.Addr)
-	service.Send("CONNECT {\"headers\":true,\"verbose\":false}\r\nSUB ask 1\r\nPING\r\n")
-	service.Await("PONG")
+	service.Connect(`"headers":true`)
+	service.Send("SUB ask 1\r\n")
+	service.Flush()
 	go func() {
 		const block = "NATS/1.0\r\nA: 1\nSet-Cookie: x=1\r\nB\rC: 2\r\nD: \x00\x7f\r\n\r\n"
 		service.Send("HPUB %s %d %d\r\n%sok\r\n", strings.Fields(service.Await("MSG"))[3], len(block), len(block)+2, block)

@@ -72,7 +72,7 @@ func TestServerTellsTheSender(t *testing.T) {
 	expect("an import", "OTHER/")
 
 	raw := harness.Dial(t, s.Addr)
-	raw.Send(`CONNECT {"user":"clerk","pass":"p","headers":true,"verbose":false}` + "\r\n")
+	raw.Connect(`"user":"clerk","pass":"p","headers":true`)
 	for _, lines := range []string{info + " : %s", " " + info + ":%s", "A: 1\n" + info + ": %s", "A: 1\r\n\r\n" + info + ": %s",
 		"no colon\r\n" + info + ": %s"} {
 		block := "NATS/1.0\r\n" + fmt.Sprintf(lines, forgery) + "\r\n\r\n"

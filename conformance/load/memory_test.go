@@ -38,20 +38,13 @@ func startLimited(t *testing.T, dir string) *limited {
 	l.nc = harness.Connect(t, l.Server, nats.NoReconnect(), nats.FlusherTimeout(harness.Patience))
 	var err error
 	l.js, err = jetstream.New(l.nc, jetstream.WithDefaultTimeout(harness.Patience))
-	l.must(err)
+	harness.Must(l.t, err)
 	return l
-}
-
-func (l *limited) must(err error) {
-	l.t.Helper()
-	if err != nil {
-		l.t.Fatal(err)
-	}
 }
 
 func (l *limited) create(name string, storage jetstream.StorageType) jetstream.Stream {
 	s, err := l.js.CreateStream(l.ctx, jetstream.StreamConfig{Name: name, Storage: storage})
-	l.must(err)
+	harness.Must(l.t, err)
 	return s
 }
 
@@ -70,7 +63,7 @@ func (l *limited) publish(count, size, window int, subject func(i int) string) e
 		acks[i%window] = nil
 		if i < count {
 			ack, err := l.js.PublishAsync(subject(i), payload)
-			l.must(err)
+			harness.Must(l.t, err)
 			acks[i%window] = ack
 		}
 	}
@@ -82,7 +75,7 @@ func (l *limited) holds(name string, count int) {
 	l.t.Helper()
 	harness.Poll(l.t, fmt.Sprint(count, " messages in ", name), func() bool {
 		s, err := l.js.Stream(l.ctx, name)
-		l.must(err)
+		harness.Must(l.t, err)
 		return s.CachedInfo().State.Msgs == uint64(count)
 	})
 }
@@ -112,7 +105,7 @@ func TestLimitOfManyStreams(t *testing.T) {
 	for i := range streams {
 		l.create(fmt.Sprint("N", i), jetstream.FileStorage)
 	}
-	l.must(l.publish(streams*each, 16_000, 100, func(i int) string { return fmt.Sprint("N", i%streams) }))
+	harness.Must(l.t, l.publish(streams*each, 16_000, 100, func(i int) string { return fmt.Sprint("N", i%streams) }))
 	l.below(memoryLimit)
 	l.Kill()
 	l = startLimited(t, dir)
@@ -130,18 +123,18 @@ func TestLimitOfFlood(t *testing.T) {
 			l := startLimited(t, t.TempDir())
 			s, payload := l.create("S", jetstream.FileStorage), make([]byte, size)
 			for range count {
-				l.must(l.nc.Publish("S", payload))
+				harness.Must(l.t, l.nc.Publish("S", payload))
 			}
 			l.holds("S", count)
 			l.below(memoryLimit)
 			c, err := s.OrderedConsumer(l.ctx, jetstream.OrderedConsumerConfig{})
-			l.must(err)
+			harness.Must(l.t, err)
 			all, err := c.Messages(jetstream.PullMaxBytes(4 << 20))
-			l.must(err)
+			harness.Must(l.t, err)
 			defer all.Stop()
 			for range count {
 				_, err := all.Next(jetstream.NextMaxWait(harness.Patience))
-				l.must(err)
+				harness.Must(l.t, err)
 			}
 			l.below(memoryLimit)
 		})
@@ -156,20 +149,20 @@ func TestLimitOfMemoryStream(t *testing.T) {
 			subject := func(i int) string { return fmt.Sprint("S.", i%subjects) }
 			l := startLimited(t, t.TempDir())
 			s, err := l.js.CreateStream(l.ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"S.*"}, Storage: jetstream.MemoryStorage})
-			l.must(err)
+			harness.Must(l.t, err)
 			var refusal *jetstream.APIError
 			if err := l.publish(memoryLimit/100, 100, 1000, subject); !errors.As(err, &refusal) || refusal.ErrorCode != 10023 {
 				t.Fatalf("%v instead of insufficient resources", err)
 			}
 			l.below(memoryLimit)
 			info, err := s.Info(l.ctx)
-			l.must(err)
+			harness.Must(l.t, err)
 			t.Logf("%d messages, %d MiB", info.State.Msgs, info.State.Bytes>>20)
 			if info.State.Bytes < memoryLimit/8 {
 				t.Error("that is too little")
 			}
-			l.must(s.Purge(l.ctx))
-			l.must(l.publish(10_000, 100, 1000, subject))
+			harness.Must(l.t, s.Purge(l.ctx))
+			harness.Must(l.t, l.publish(10_000, 100, 1000, subject))
 		})
 	}
 }
@@ -181,19 +174,19 @@ func TestMemoryOfLaggingConsumers(t *testing.T) {
 	dir := t.TempDir()
 	l := startLimited(t, dir)
 	l.create("S", jetstream.FileStorage)
-	l.must(l.publish(sized(5000, 30_000), 1024, 100, func(int) string { return "S" }))
+	harness.Must(l.t, l.publish(sized(5000, 30_000), 1024, 100, func(int) string { return "S" }))
 	l.Stop()
 	l = startLimited(t, dir)
 	for i := range sized(100, 400) {
 		c, err := l.js.CreateConsumer(l.ctx, "S", jetstream.ConsumerConfig{Durable: fmt.Sprint("C", i), AckWait: 10 * harness.Patience})
-		l.must(err)
+		harness.Must(l.t, err)
 		batch, err := c.Fetch(500, jetstream.FetchMaxWait(harness.Patience))
-		l.must(err)
+		harness.Must(l.t, err)
 		n := 0
 		for range batch.Messages() {
 			n++
 		}
-		l.must(batch.Error())
+		harness.Must(l.t, batch.Error())
 		if n != 500 {
 			t.Fatalf("%d messages came", n)
 		}

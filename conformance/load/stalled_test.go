@@ -50,10 +50,8 @@ func TestStalledReaders(t *testing.T) {
 		if seat != harness.Peregrine {
 			return
 		}
-		for end := time.Now().Add(linger); server.RSS() > before+64<<20; time.Sleep(100 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("memory stays %d MiB larger", (server.RSS()-before)>>20)
-			}
+		if !harness.Within(linger, 100*time.Millisecond, func() bool { return server.RSS() <= before+64<<20 }) {
+			t.Fatalf("memory stays %d MiB larger", (server.RSS()-before)>>20)
 		}
 	})
 	limit := int64(64 << 20)

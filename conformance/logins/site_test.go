@@ -39,7 +39,7 @@ func start(t *testing.T, k *keys, c *setting, seat harness.Seat, embedded bool) 
 	for _, listener := range []string{"client", "monitor", "websocket", "mqtt", "leafnodes", "http", "cluster", "gateway"} {
 		s.address[listener] = harness.FreeAddress(t, host)
 	}
-	s.check(os.WriteFile(s.path, []byte(s.file(filepath.Join(folder, "store"), seat == harness.Peregrine)), 0o600))
+	harness.Must(s.t, os.WriteFile(s.path, []byte(s.file(filepath.Join(folder, "store"), seat == harness.Peregrine)), 0o600))
 	switch {
 	case !embedded:
 		_, port, _ := net.SplitHostPort(s.address["client"])
@@ -49,7 +49,7 @@ func start(t *testing.T, k *keys, c *setting, seat harness.Seat, embedded bool) 
 		}
 	case seat == harness.Peregrine:
 		server, err := peregrine.Start(peregrine.Options{ConfigFile: s.path})
-		s.check(err)
+		harness.Must(s.t, err)
 		t.Cleanup(server.Shutdown)
 		s.inProcess = server.InProcessConn
 	default:
@@ -63,13 +63,6 @@ func start(t *testing.T, k *keys, c *setting, seat harness.Seat, embedded bool) 
 	return s
 }
 
-func (s *site) check(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
 func (s *site) reload() {
 	text := string(harness.Value(os.ReadFile(s.path)))
 	for pairs := s.setting.reload; len(pairs) > 0; pairs = pairs[2:] {
@@ -78,7 +71,7 @@ func (s *site) reload() {
 		}
 		text = strings.Replace(text, pairs[0], pairs[1], 1)
 	}
-	s.check(os.WriteFile(s.path, []byte(text), 0o600))
+	harness.Must(s.t, os.WriteFile(s.path, []byte(text), 0o600))
 	s.process.Signal(syscall.SIGHUP)
 	if outcome := s.process.Await(`Reloaded server configuration|Failed to reload.*`)[0]; strings.HasPrefix(outcome, "Failed") {
 		s.t.Fatal(outcome)
@@ -102,7 +95,7 @@ func (s *site) serve(login caller) {
 		options = append(options, nats.Secure(k.clientTLS("")))
 	}
 	nc, err := nats.Connect(s.address["client"], options...)
-	s.check(err)
+	harness.Must(s.t, err)
 	s.t.Cleanup(nc.Close)
 	_, err = nc.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
 		q := harness.Value(jwt.DecodeAuthorizationRequestClaims(string(m.Data)))
@@ -130,8 +123,8 @@ func (s *site) serve(login caller) {
 		}
 		_ = m.Respond([]byte(harness.Value(answer.Encode(k.named["AUTH"].KeyPair)))) // a login without an answer fails the test by its timeout
 	})
-	s.check(err)
-	s.check(nc.FlushTimeout(harness.Patience))
+	harness.Must(s.t, err)
+	harness.Must(s.t, nc.FlushTimeout(harness.Patience))
 }
 
 const global = "$G"
@@ -149,9 +142,9 @@ func (s *site) accounts() map[string]string {
 	}
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: harness.Patience}
 	response, err := client.Get("http://" + s.address["monitor"] + "/connz?auth=1&subs=1&limit=10000")
-	s.check(err)
+	harness.Must(s.t, err)
 	defer response.Body.Close()
-	s.check(json.NewDecoder(response.Body).Decode(&page))
+	harness.Must(s.t, json.NewDecoder(response.Body).Decode(&page))
 	all := map[string]string{}
 	for _, c := range page.Connections {
 		key := cmp.Or(c.MQTT, fmt.Sprint(c.ID))

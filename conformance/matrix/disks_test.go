@@ -22,7 +22,7 @@ func TestFloorLeaderWithASlowDiskGivesWay(t *testing.T) {
 	c.SlowDisk(0, harness.Patience)
 	began := time.Now()
 	harness.Poll(t, "another leader", func() bool {
-		c.must(c.admin.Publish("S", nil))
+		harness.Must(c.t, c.admin.Publish("S", nil))
 		info, err := c.stream.Info(t.Context())
 		return err == nil && info.Cluster.Leader != "" && info.Cluster.Leader != c.Name(0)
 	})
@@ -36,12 +36,12 @@ func TestFloorStalledDiskIsNamed(t *testing.T) {
 	stalled := c.cluster.Servers[2]
 	await := func(path, pattern string) {
 		harness.Poll(t, path+" matches "+pattern, func() bool {
-			c.must(c.admin.Publish("S", nil))
+			harness.Must(c.t, c.admin.Publish("S", nil))
 			response, err := http.Get("http://" + stalled.Monitor + path)
-			c.must(err)
+			harness.Must(c.t, err)
 			defer response.Body.Close()
 			body, err := io.ReadAll(response.Body)
-			c.must(err)
+			harness.Must(c.t, err)
 			return regexp.MustCompile(pattern).Match(body)
 		})
 	}

@@ -37,9 +37,9 @@ func newFloorClusterWith(t *testing.T, command func(int) []string) *floorCluster
 	c := &floorCluster{world: &world{t: t, cluster: harness.StartCluster(t, o)}}
 	c.admin = c.connect(1)
 	js, err := jetstream.New(c.admin)
-	c.must(err)
+	harness.Must(c.t, err)
 	c.stream, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 3, MaxBytes: 512 << 20})
-	c.must(err)
+	harness.Must(c.t, err)
 	c.elected = harness.Subscribe(t, c.admin, "$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED.S", "")
 	if c.stream.CachedInfo().Cluster.Leader != c.Name(0) {
 		c.transfer(0)
@@ -49,13 +49,6 @@ func newFloorClusterWith(t *testing.T, command func(int) []string) *floorCluster
 
 func (c *floorCluster) connect(server int) *nats.Conn {
 	return harness.Connect(c.t, c.cluster.Servers[server])
-}
-
-func (c *floorCluster) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
 }
 
 // transfer returns the time from a step-down request to the advisory of the new leader.
@@ -70,8 +63,8 @@ func (c *floorCluster) transfer(to int) time.Duration {
 	var advisory struct{ Leader string }
 	for advisory.Leader != c.Name(to) {
 		m, err := c.elected.NextMsg(harness.Patience)
-		c.must(err)
-		c.must(json.Unmarshal(m.Data, &advisory))
+		harness.Must(c.t, err)
+		harness.Must(c.t, json.Unmarshal(m.Data, &advisory))
 	}
 	return time.Since(began)
 }
@@ -86,7 +79,7 @@ func (c *floorCluster) flood(size int, servers ...int) *atomic.Int64 {
 	})
 	for _, server := range servers {
 		nc, err := nats.Connect(c.cluster.URL(server), nats.NoReconnect(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
-		c.must(err)
+		harness.Must(c.t, err)
 		running.Go(func() {
 			defer nc.Close()
 			for payload := make([]byte, size); nc.Publish("S", payload) == nil; {
@@ -109,9 +102,9 @@ func (c *floorCluster) report(times []time.Duration, floor time.Duration) {
 func TestFloorOfTransferUnderFlood(t *testing.T) {
 	c := newFloorCluster(t)
 	consumer, err := c.stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C"})
-	c.must(err)
+	harness.Must(c.t, err)
 	consuming, err := consumer.Consume(func(m jetstream.Msg) { _ = m.Ack() }) // fails only at the end
-	c.must(err)
+	harness.Must(c.t, err)
 	defer consuming.Stop()
 	sent := c.flood(128, 0, 1, 2)
 	var times []time.Duration
@@ -129,7 +122,7 @@ func TestFloorOfBystanderBesideBurst(t *testing.T) {
 	asker := c.connect(1)
 	service := c.connect(0)
 	_, err := service.Subscribe("echo", func(m *nats.Msg) { _ = m.Respond(nil) })
-	c.must(err)
+	harness.Must(c.t, err)
 	harness.Heard(t, asker, service)
 	const duration = 8 * time.Second
 	for server := range 3 {
@@ -140,7 +133,7 @@ func TestFloorOfBystanderBesideBurst(t *testing.T) {
 	for end := time.Now().Add(duration); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		began := time.Now()
 		_, err := asker.Request("echo", nil, harness.Patience)
-		c.must(err)
+		harness.Must(c.t, err)
 		times = append(times, time.Since(began))
 	}
 	c.report(times, 200*time.Millisecond)

@@ -79,14 +79,8 @@ func (o *observer) connect(host int, s *harness.Server) jetstream.JetStream {
 
 // await repeats a step of the preparation until it succeeds.
 func (o *observer) await(what string, step func(context.Context) error) {
-	for end := time.Now().Add(harness.Patience); ; time.Sleep(probePause) {
-		err := step(o.w.t.Context())
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			o.w.t.Fatalf("%s: %v", what, err)
-		}
+	if err := harness.Retry(harness.Patience, probePause, func() error { return step(o.w.t.Context()) }); err != nil {
+		o.w.t.Fatalf("%s: %v", what, err)
 	}
 }
 

@@ -155,10 +155,8 @@ func (b *browser) value(expression string) string {
 // await waits until an expression is true.
 func (b *browser) await(expression string) {
 	b.t.Helper()
-	for deadline := time.Now().Add(harness.Patience); b.value(expression) != "true"; time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			b.t.Fatalf("%s is %s\nconsole: %s\npage:\n%s", expression, b.value(expression), b.console(), b.value("document.body.innerText"))
-		}
+	if !harness.Within(harness.Patience, 100*time.Millisecond, func() bool { return b.value(expression) == "true" }) {
+		b.t.Fatalf("%s is %s\nconsole: %s\npage:\n%s", expression, b.value(expression), b.console(), b.value("document.body.innerText"))
 	}
 }
 

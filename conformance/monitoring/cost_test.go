@@ -83,8 +83,9 @@ func TestCost(t *testing.T) {
 		c, err := net.Dial("tcp", s.Addr)
 		harness.Must(t, err)
 		peer := harness.NewPeer(t, c)
-		peer.Send("CONNECT {\"verbose\":false,\"name\":\"client-%d\",\"lang\":\"go\"}\r\nSUB inbox.%[1]d 1\r\nPING\r\n", i)
-		peer.Await("PONG")
+		peer.Connect(fmt.Sprintf(`"name":"client-%d","lang":"go"`, i))
+		peer.Send("SUB inbox.%d 1\r\n", i)
+		peer.Flush()
 	}
 	eventually(t, func() []string {
 		got := scrape(t, s.Monitor)

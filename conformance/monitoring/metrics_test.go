@@ -71,17 +71,13 @@ func (s scraped) sum(name string, labels ...string) (sum float64, n int) {
 func eventually(t *testing.T, wrong func() []string) {
 	t.Helper()
 	var last []string
-	defer func() {
-		if len(last) > 0 {
-			t.Log(strings.Join(last, "\n"))
-		}
-	}()
-	harness.Poll(t, "the metrics are right", func() bool {
-		if last = wrong(); len(last) > 0 {
-			time.Sleep(200 * time.Millisecond) // saves CPU time
-		}
+	right := harness.Within(harness.Patience, 200*time.Millisecond, func() bool {
+		last = wrong()
 		return len(last) == 0
 	})
+	if !right {
+		t.Fatal(strings.Join(last, "\n"))
+	}
 }
 
 // fill gives a server with JetStream known content of every kind.

@@ -313,7 +313,7 @@ func shareAll(p *client, members []*client, topic string) {
 	}
 	seen, served := map[string]bool{}, map[int]bool{}
 	for range n {
-		d := within(p.t, got)
+		d := harness.Receive(p.t, got, patience, "a message")
 		if seen[d.payload] {
 			p.t.Fatalf("the group gets %q twice", d.text)
 		}

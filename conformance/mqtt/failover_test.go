@@ -62,7 +62,7 @@ func TestKillInCluster(t *testing.T) {
 				}
 			})
 		}
-		within(t, due)
+		harness.Receive(t, due, patience, "the due message")
 		if !last {
 			c.Kill(victim)
 		}

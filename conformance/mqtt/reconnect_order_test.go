@@ -74,7 +74,7 @@ func TestReconnectKeepsOrder(t *testing.T) {
 
 func (x *stage) rawNATS() *harness.Peer {
 	p := harness.Dial(x.t, x.Addr)
-	p.Send("CONNECT {\"verbose\":false}\r\nPING\r\n")
-	p.Await("PONG")
+	p.Connect()
+	p.Flush()
 	return p
 }

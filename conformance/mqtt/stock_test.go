@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/eclipse/paho.golang/paho"
 	paho3 "github.com/eclipse/paho.mqtt.golang"
@@ -16,16 +15,6 @@ import (
 
 	"peregrine/conformance/harness"
 )
-
-func within[T any](t *testing.T, c <-chan T) (v T) {
-	t.Helper()
-	select {
-	case v = <-c:
-	case <-time.After(patience):
-		t.Fatal("no message arrives")
-	}
-	return v
-}
 
 func done(t *testing.T, token paho3.Token) {
 	t.Helper()
@@ -52,7 +41,7 @@ func TestPaho(t *testing.T) {
 			}
 			expect := func(want ...any) {
 				t.Helper()
-				if m := within(t, got); m != fmt.Sprint(want...) {
+				if m := harness.Receive(t, got, patience, "a message"); m != fmt.Sprint(want...) {
 					t.Fatalf("got %q, want %q", m, fmt.Sprint(want...))
 				}
 			}
@@ -104,7 +93,7 @@ func TestPaho5(t *testing.T) {
 				if qos == 1 {
 					connect("c", true)
 				}
-				m := within(t, got)
+				m := harness.Receive(t, got, patience, "a message")
 				if ps := m.Properties; m.Topic != "a b/c" || m.QoS != qos || ps.SubscriptionIdentifier == nil || *ps.SubscriptionIdentifier != id ||
 					ps.ResponseTopic != sent.ResponseTopic || ps.ContentType != sent.ContentType ||
 					!slices.Equal(ps.CorrelationData, sent.CorrelationData) || !slices.Equal(ps.User, sent.User) {

@@ -94,7 +94,7 @@ func TestTakeoverOfABusyConnection(t *testing.T) {
 		ended <- err
 	}()
 	x.clean("device").ping()
-	within(t, ended)
+	harness.Receive(t, ended, patience, "the end of the connection")
 }
 
 // A member whose connection has closed gets no turns, even if its last QoS 2 message still waits for a stream. A clean start would

@@ -24,7 +24,7 @@ func TestMonitorOrder(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { conn.Close() })
-			text := fmt.Sprintf("CONNECT {\"verbose\":false,\"name\":\"c%d\"}\r\n", i)
+			text := harness.ConnectLine(fmt.Sprintf(`"name":"c%d"`, i))
 			for _, sid := range []string{"2", "10", "1"} {
 				text += "SUB a" + sid + " " + sid + "\r\n"
 			}

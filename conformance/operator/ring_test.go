@@ -81,7 +81,7 @@ func (m *member) greet() (err error) {
 	if m.info, err = m.in.ReadString('\n'); err != nil {
 		return err
 	}
-	return m.sync("CONNECT {\"verbose\":false}\r\n")
+	return m.sync(harness.ConnectLine())
 }
 
 // sync sends text and waits for the answer to a PING. For before run.
@@ -282,7 +282,7 @@ func (r *ring) wantAll() {
 		if err := m.write("PING\r\n"); err != nil {
 			r.t.Fatalf("connection %d: %v", i, err)
 		}
-		await(r, i, m.pongs)
+		harness.Receive(r.t, m.pongs, harness.Patience, fmt.Sprint("an answer to connection ", i))
 	}
 	r.check()
 	for i, m := range r.members {
@@ -329,15 +329,6 @@ func (r *ring) wantRefusals(size int) {
 				r.t.Fatalf("connection %d is not refused", i)
 			}
 		}
-	}
-}
-
-func await(r *ring, i int, answer <-chan struct{}) {
-	r.t.Helper()
-	select {
-	case <-answer:
-	case <-time.After(harness.Patience):
-		r.t.Fatalf("connection %d is not answered", i)
 	}
 }
 

@@ -106,7 +106,7 @@ func TestLameDuckToTheEnd(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { conn.Close() })
-			if _, err := io.WriteString(conn, "CONNECT {\"verbose\":false,\"protocol\":1}\r\nPING\r\n"); err != nil {
+			if _, err := io.WriteString(conn, harness.ConnectLine(`"protocol":1`)+"PING\r\n"); err != nil {
 				t.Fatal(err)
 			}
 			awaitText(t, conn, "PONG\r\n")

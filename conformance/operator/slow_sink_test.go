@@ -168,8 +168,8 @@ func newPair(t *testing.T, address string) *pair {
 		}
 		*c = conn
 	}
-	p.write(p.pub, "CONNECT {\"verbose\":false}\r\n")
-	p.write(p.sub, "CONNECT {\"verbose\":false}\r\nSUB foo 1\r\nPING\r\n")
+	p.write(p.pub, harness.ConnectLine())
+	p.write(p.sub, harness.ConnectLine()+"SUB foo 1\r\nPING\r\n")
 	awaitText(t, p.sub, "PONG\r\n")
 	p.in = bufio.NewReaderSize(p.sub, 256<<10)
 	if err := p.sub.SetDeadline(time.Now().Add(linger)); err != nil {

@@ -86,7 +86,7 @@ func (a *actor) read(c net.Conn, p pace) {
 }
 
 func (a *actor) login() string {
-	return fmt.Sprintf(`CONNECT {"verbose":false,"headers":true,"user":%q,"pass":"p"}`+"\r\n", a.user)
+	return harness.ConnectLine(fmt.Sprintf(`"headers":true,"user":%q,"pass":"p"`, a.user))
 }
 
 func (a *actor) nats(p pace, format string, args ...any) net.Conn {

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"text/tabwriter"
 	"time"
+
+	"peregrine/conformance/harness"
 )
 
 var (
@@ -105,10 +107,5 @@ func judge(t *testing.T, figure, got, floor string, met bool) {
 
 // within repeats a check until it passes, and reports whether it did so in time. Its pause spares servers with little CPU.
 func within(limit time.Duration, check func() bool) bool {
-	for end := time.Now().Add(limit); !check(); time.Sleep(250 * time.Millisecond) {
-		if time.Now().After(end) {
-			return false
-		}
-	}
-	return true
+	return harness.Within(limit, 250*time.Millisecond, check)
 }

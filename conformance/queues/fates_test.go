@@ -179,7 +179,7 @@ func TestSecondTryIntoMemoryIsRefused(t *testing.T) {
 		s.reply(s.take("a1")["a1"], "+TERM")
 		s.letter(uint64(i + 1))
 		var members map[string]json.RawMessage
-		s.check(json.Unmarshal(harness.Value(s.nc.Request("$JS.API.CONSUMER.REDRIVE.S.C", nil, harness.Patience)).Data, &members))
+		harness.Must(s, json.Unmarshal(harness.Value(s.nc.Request("$JS.API.CONSUMER.REDRIVE.S.C", nil, harness.Patience)).Data, &members))
 		s.same("members", slices.Sorted(maps.Keys(members)), "[error type]")
 		s.refused(s.ask("CONSUMER.REDRIVE.S.C", ""), 10051, "in memory")
 		s.same("letters", s.holds("DLQ")(), fmt.Sprint(i+1, i+1))

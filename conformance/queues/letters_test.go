@@ -219,7 +219,7 @@ func TestManyLettersMeetAFullTarget(t *testing.T) {
 		s.target(fmt.Sprintf(`"max_msgs":%d,"discard":"new"`, room))
 		s.consumer(letters)
 		for i := range all {
-			s.check(s.nc.Publish(fmt.Sprint("s.", i+1), nil))
+			harness.Must(s, s.nc.Publish(fmt.Sprint("s.", i+1), nil))
 		}
 		// the state shows a failure
 		worker := harness.Value(harness.Value(s.js.Consumer(s.Context(), "S", "C")).Consume(func(m jetstream.Msg) { _ = m.Term() }))
@@ -249,7 +249,7 @@ func TestRedriveOfMany(t *testing.T) {
 			s.becomes("requests", func() string { return fmt.Sprint(s.api("CONSUMER.INFO.S.C", "").NumWaiting) }, "0")
 		}
 		for range small {
-			s.check(s.nc.Publish("s.small", nil))
+			harness.Must(s, s.nc.Publish("s.small", nil))
 		}
 		work(small, jetstream.Msg.Term)
 		s.same("the default limit", s.redrive(""), "1000 1500")

@@ -69,7 +69,7 @@ func TestLettersOfAKeyReturnInTheOrderOfTheStream(t *testing.T) {
 	s.becomes("letters", s.holds("DLQ"), "2 3")
 
 	worker := harness.Value(s.nc.SubscribeSync(s.nc.NewInbox()))
-	s.check(s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", worker.Subject, nil))
+	harness.Must(s, s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", worker.Subject, nil))
 	s.same("redrive", s.redrive(""), "2 0")
 	first := harness.Value(worker.NextMsg(harness.Patience))
 	s.same("delivery", string(first.Data[:1]), "1")

@@ -184,7 +184,7 @@ func TestLimitOfWaitingKeys(t *testing.T) {
 		advised := func(seq int) {
 			s.Helper()
 			var event map[string]any
-			s.check(json.Unmarshal(harness.Value(sub.NextMsg(harness.Patience)).Data, &event))
+			harness.Must(s, json.Unmarshal(harness.Value(sub.NextMsg(harness.Patience)).Data, &event))
 			s.same("advisory", fmt.Sprintln(event["type"], event["account"], event["stream"], event["consumer"], event["stream_seq"],
 				event["limit"]),
 				fmt.Sprintf("io.nats.jetstream.advisory.v1.consumer_deferred_limit_reached $G S C %d 3\n", seq))
@@ -236,8 +236,8 @@ func TestWorkers(t *testing.T) {
 			subject := fmt.Sprint("s.", random.IntN(keys))
 			due[subject] = append(due[subject], strconv.Itoa(i))
 			mu.Unlock()
-			s.check(s.nc.Publish("s.stuck", nil))
-			s.check(s.nc.Publish(subject, []byte(strconv.Itoa(i))))
+			harness.Must(s, s.nc.Publish("s.stuck", nil))
+			harness.Must(s, s.nc.Publish(subject, []byte(strconv.Itoa(i))))
 		}
 		s.becomes("state", s.stands, "2999 2999 1 0")
 		s.becomes("metric", s.metric("deferred_messages"), "2999")

@@ -73,20 +73,20 @@ func TestInfoFollowsTheDeliveriesThatItCounts(t *testing.T) {
 			sub := harness.Value(s.nc.SubscribeSync(inbox)) // a wildcard would not start a push consumer
 			name := fmt.Sprint("C", round)
 			s.api("CONSUMER.CREATE.S."+name, `{"stream_name":"S","config":{"deliver_subject":"`+inbox+`","ack_policy":"none"}}`)
-			s.check(s.nc.PublishRequest("$JS.API.CONSUMER.INFO.S."+name, inbox, nil))
+			harness.Must(s, s.nc.PublishRequest("$JS.API.CONSUMER.INFO.S."+name, inbox, nil))
 			for received := uint64(0); ; received++ {
 				m := harness.Value(sub.NextMsg(harness.Patience))
 				if m.Reply != "" {
 					continue
 				}
 				var info answer
-				s.check(json.Unmarshal(m.Data, &info))
+				harness.Must(s, json.Unmarshal(m.Data, &info))
 				if info.Delivered.Consumer > received {
 					t.Fatalf("round %d: the info counts %d deliveries, but follows %d", round, info.Delivered.Consumer, received)
 				}
 				break
 			}
-			s.check(sub.Unsubscribe())
+			harness.Must(s, sub.Unsubscribe())
 		}
 	}
 }

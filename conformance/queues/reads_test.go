@@ -16,7 +16,7 @@ func (s *site) bucket() jetstream.KeyValue {
 	kv, err := s.js.CreateKeyValue(s.Context(), jetstream.KeyValueConfig{
 		Bucket: "B", Replicas: len(s.servers()), Storage: s.storage, Metadata: map[string]string{"peregrine.reads": "strong"},
 	})
-	s.check(err)
+	harness.Must(s, err)
 	return kv
 }
 
@@ -34,7 +34,7 @@ func TestStrongReads(t *testing.T) {
 		for i := range 150 {
 			harness.Value(buckets[i%len(buckets)].PutString(s.Context(), "other", fmt.Sprint(i)))
 			entry, err := buckets[i/3%len(buckets)].Get(s.Context(), "other")
-			s.check(err)
+			harness.Must(s, err)
 			s.same("value", string(entry.Value()), fmt.Sprint(i))
 		}
 	})

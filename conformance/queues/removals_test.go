@@ -54,7 +54,7 @@ func TestRemovedMessageKeepsItsKey(t *testing.T) {
 			s.target("")
 			s.consumer(both)
 			inbox := harness.Value(s.nc.SubscribeSync(s.nc.NewInbox())) // the request waits, so the message cannot expire before its delivery
-			s.check(s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", inbox.Subject, nil))
+			harness.Must(s, s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", inbox.Subject, nil))
 			first := nats.NewMsg("s.a")
 			if name == "ttl" {
 				first.Header.Set("Nats-TTL", "1s")

@@ -68,7 +68,7 @@ func everywhere(t *testing.T, test func(*site)) {
 				t.Log(s.storage)
 				test(s)
 				for name := range s.js.StreamNames(t.Context()).Name() {
-					s.check(s.js.DeleteStream(t.Context(), name))
+					harness.Must(s, s.js.DeleteStream(t.Context(), name))
 				}
 			}
 		})
@@ -80,13 +80,6 @@ func (s *site) servers() []*harness.Server {
 		return []*harness.Server{s.single}
 	}
 	return s.cluster.Servers
-}
-
-func (s *site) check(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
 }
 
 func (s *site) same(what string, got any, want string) {
@@ -178,7 +171,7 @@ func (s *site) tryConsumer(path, more string) answer {
 	stream, name, _ := strings.Cut(path, ".")
 	// for the saved directories
 	config := map[string]any{"durable_name": name, "ack_policy": "explicit", "ack_wait": 100 * 365 * 24 * time.Hour}
-	s.check(json.Unmarshal([]byte("{"+more+"}"), &config))
+	harness.Must(s, json.Unmarshal([]byte("{"+more+"}"), &config))
 	return s.ask("CONSUMER.CREATE."+path, string(harness.Value(json.Marshal(map[string]any{"stream_name": stream, "config": config}))))
 }
 
@@ -194,7 +187,7 @@ func (s *site) publish(words string) {
 	s.Helper()
 	for word := range strings.FieldsSeq(words) {
 		_, err := s.js.Publish(s.Context(), "s."+strings.TrimRight(word, "0123456789"), []byte(word), jetstream.WithRetryAttempts(100))
-		s.check(err)
+		harness.Must(s, err)
 	}
 }
 
@@ -207,11 +200,11 @@ func (s *site) pull(path, options, words string) batch {
 	s.api("CONSUMER.INFO."+path, "") // the consumer has a leader
 	sub := harness.Value(s.nc.SubscribeSync(s.nc.NewInbox()))
 	defer sub.Unsubscribe()
-	s.check(s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+path, sub.Subject, []byte(`{"batch":1000,"no_wait":true`+options+`}`)))
+	harness.Must(s, s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+path, sub.Subject, []byte(`{"batch":1000,"no_wait":true`+options+`}`)))
 	got, order := batch{}, []string{}
 	for {
 		m, err := sub.NextMsg(harness.Patience)
-		s.check(err)
+		harness.Must(s, err)
 		if m.Header.Get("Description") == "Leadership Change" {
 			continue // a follower may answer for a leader that has just started, and that leader must still serve the request
 		}
@@ -284,7 +277,7 @@ func (s *site) pages(path, pattern string) func() string {
 		for _, server := range s.servers() {
 			response := harness.Value(http.Get("http://" + server.Monitor + path))
 			text, err := io.ReadAll(response.Body)
-			s.check(errors.Join(err, response.Body.Close()))
+			harness.Must(s, errors.Join(err, response.Body.Close()))
 			if found := regexp.MustCompile(pattern).FindSubmatch(text); found != nil {
 				return string(found[1])
 			}

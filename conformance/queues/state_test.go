@@ -141,7 +141,7 @@ func TestSavedDirectories(t *testing.T) {
 		s.cluster.Kill(1, 2)
 		s.cluster.Stop(0)
 		for i := range 3 {
-			s.check(os.Remove(s.cluster.Dir(i) + ".conf"))
+			harness.Must(s, os.Remove(s.cluster.Dir(i)+".conf"))
 		}
 		s.pack(members, filepath.Dir(s.cluster.Dir(0)))
 	}
@@ -156,12 +156,12 @@ func TestSavedDirectories(t *testing.T) {
 func (s *site) pack(name, dir string) {
 	var saved bytes.Buffer
 	w := zip.NewWriter(&saved)
-	s.check(errors.Join(w.AddFS(os.DirFS(dir)), w.Close(), os.MkdirAll("testdata", 0o755)))
-	s.check(os.WriteFile(name, saved.Bytes(), 0o644))
+	harness.Must(s, errors.Join(w.AddFS(os.DirFS(dir)), w.Close(), os.MkdirAll("testdata", 0o755)))
+	harness.Must(s, os.WriteFile(name, saved.Bytes(), 0o644))
 }
 
 func (s *site) unpack(name, dir string) {
 	archive, err := zip.OpenReader(name)
-	s.check(err)
-	s.check(errors.Join(os.CopyFS(dir, archive), archive.Close()))
+	harness.Must(s, err)
+	harness.Must(s, errors.Join(os.CopyFS(dir, archive), archive.Close()))
 }

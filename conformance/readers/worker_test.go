@@ -24,7 +24,7 @@ type delivery struct{ count, stream, consumer int }
 
 func connectWorker(t *testing.T, s *harness.Server, user string, acks bool, received *[]delivery) *worker {
 	w := &worker{Peer: harness.Dial(t, s.Addr), t: t, acks: acks, ended: map[string]bool{}, received: received}
-	w.Send(`CONNECT {"verbose":false,"headers":true,"user":%q,"pass":"p"}`+"\r\n", user)
+	w.Connect(fmt.Sprintf(`"headers":true,"user":%q,"pass":"p"`, user))
 	w.flush()
 	return w
 }

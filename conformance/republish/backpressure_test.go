@@ -48,7 +48,7 @@ func (s *site) flood(server int, subject string, n int) {
 	}()
 	s.Cleanup(func() {
 		nc.Close()
-		s.check(<-done)
+		harness.Must(s, <-done)
 	})
 }
 
@@ -90,7 +90,7 @@ func TestSlowTargetSlowsItsSenders(t *testing.T) {
 			s.create("A", 0, republish("A.due.>", "B.>"), `"storage":"memory","max_msgs_per_subject":1,"allow_msg_schedules":true`)
 			s.publish("A.large", large)
 			for i := range floodMessages {
-				s.check(s.nc.PublishMsg(message(fmt.Sprint("A.", i), "", "Nats-Schedule: @at 2020-01-01T00:00:00Z",
+				harness.Must(s, s.nc.PublishMsg(message(fmt.Sprint("A.", i), "", "Nats-Schedule: @at 2020-01-01T00:00:00Z",
 					"Nats-Schedule-Target: A.due.x", "Nats-Schedule-Source: A.large")))
 			}
 		}},
@@ -155,7 +155,7 @@ func TestUnpacedMessagesAreStoredOrCounted(t *testing.T) {
 	s.fill("A")
 	stored := s.listen(s.nc, "stored.>")
 	s.api("CONSUMER.CREATE.A.C", `{"stream_name":"A","config":{"durable_name":"C","ack_policy":"none"}}`)
-	s.check(s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.A.C", "B.x", fmt.Append(nil, floodMessages)))
+	harness.Must(s, s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.A.C", "B.x", fmt.Append(nil, floodMessages)))
 	harness.Poll(t, "each message is stored or counted", func() bool { return len(stored)+s.dropped(s.servers...) == floodMessages })
 	s.servers[0].Await(`> B' dropped a message .* is full`)
 }

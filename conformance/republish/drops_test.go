@@ -36,15 +36,15 @@ func TestDropsAreCountedAndLogged(t *testing.T) {
 	const small = `"max_msg_size":1`
 	f("CORE", func(s *site) { s.create("CORE", 0, small) }, func(s *site, _ int) {
 		s.request(message("CORE.x", "gets its error"))
-		s.check(s.nc.Publish("CORE.x", []byte("large")))
+		harness.Must(s, s.nc.Publish("CORE.x", []byte("large")))
 	})
 	f("NOACK", func(s *site) { s.create("NOACK", 0, small, `"no_ack":true`) }, func(s *site, _ int) {
-		s.check(s.nc.PublishRequest("NOACK.x", "inbox", []byte("large")))
+		harness.Must(s, s.nc.PublishRequest("NOACK.x", "inbox", []byte("large")))
 	})
 	f("SEALED", func(s *site) {
 		s.create("SEALED", 0)
 		s.api("STREAM.UPDATE.SEALED", `{"name":"SEALED","subjects":["SEALED.>"],"sealed":true}`)
-	}, func(s *site, _ int) { s.check(s.nc.Publish("SEALED.x", nil)) })
+	}, func(s *site, _ int) { harness.Must(s, s.nc.Publish("SEALED.x", nil)) })
 	f("TARGET", func(s *site) {
 		s.create("TARGET", 0, small)
 		s.create("A", 0, republish("A.>", "TARGET.>"))

@@ -89,8 +89,9 @@ func TestClientKeepsItsInstructionsOnAReceivedCopy(t *testing.T) {
 			s := start(t, size, "")
 			s.create("B", size-1, `"allow_atomic":true`)
 			client := harness.Dial(t, s.servers[0].Addr)
-			client.Send(`CONNECT {"verbose":false,"headers":true}`+"\r\nHPUB B.x %d %[1]d\r\n%s\r\nPING\r\n", len(header), header)
-			client.Await("PONG")
+			client.Connect(`"headers":true`)
+			client.Send("HPUB B.x %d %[1]d\r\n%s\r\n", len(header), header)
+			client.Flush()
 			if s.last("B") != 0 {
 				s.Error("the message is stored before its commit")
 			}

@@ -59,9 +59,9 @@ func orderOfCopies(s *site) {
 		}
 		perRound := 2*len(writers) + feed.copies
 		for round := range rounds {
-			s.check(s.nc.PublishMsg(feed.message(round)))
+			harness.Must(s, s.nc.PublishMsg(feed.message(round)))
 			for i := range 2 * len(writers) {
-				s.check(writers[i/2].PublishRequest("A.x", fmt.Sprint("ack.", i/2), nil))
+				harness.Must(s, writers[i/2].PublishRequest("A.x", fmt.Sprint("ack.", i/2), nil))
 			}
 			for _, messages := range heard {
 				s.expectRound(messages, round*perRound, perRound+2)
@@ -83,7 +83,7 @@ func (s *site) expectRound(messages <-chan *nats.Msg, lastCopy, n int) {
 		m := s.next(messages)
 		if strings.HasPrefix(m.Subject, "ack.") {
 			var ack answer
-			s.check(json.Unmarshal(m.Data, &ack))
+			harness.Must(s, json.Unmarshal(m.Data, &ack))
 			if ack.Seq > lastCopy || (ack.Seq < lastCopy && len(s.servers) == 1) {
 				s.Fatalf("%s follows copy %d", m.Data, lastCopy)
 			}
@@ -107,17 +107,17 @@ func orderOfConsumers(s *site) {
 		"ack_wait":600000000000,"metadata":{"peregrine.dead_letters":"true"}}}`)
 	clients := s.clients()
 	for i := range rounds {
-		s.check(clients[i%len(clients)].Publish("A.x", nil))
+		harness.Must(s, clients[i%len(clients)].Publish("A.x", nil))
 	}
 	for seq := 1; seq <= rounds; seq++ {
 		m := s.next(deliveries)
 		meta, err := m.Metadata()
-		s.check(err)
+		harness.Must(s, err)
 		if meta.Sequence.Stream != uint64(seq) {
 			s.Fatalf("delivery %d is message %d", seq, meta.Sequence.Stream)
 		}
 		_, err = clients[seq%len(clients)].Request(m.Reply, []byte("+TERM"), harness.Patience)
-		s.check(err)
+		harness.Must(s, err)
 	}
 	for seq := 1; seq <= rounds; seq++ {
 		if text := string(s.next(advisories).Data); !strings.Contains(text, fmt.Sprintf(`"stream_seq":%d,`, seq)) {
@@ -141,7 +141,7 @@ func orderOfBatches(s *site) {
 		answers := s.listen(nc, inbox+".>")
 		for seq := 1; seq <= rounds; seq++ {
 			operation := min(seq-1, 1) + seq/rounds // start, append or commit
-			s.check(nc.PublishRequest("A.x", fmt.Sprintf("%s.batch.1.fail.%d.%d.$FI", inbox, seq, operation), nil))
+			harness.Must(s, nc.PublishRequest("A.x", fmt.Sprintf("%s.batch.1.fail.%d.%d.$FI", inbox, seq, operation), nil))
 		}
 		for seq := range rounds {
 			if text := string(s.next(answers).Data); !strings.HasPrefix(text, fmt.Sprintf(`{"type":"ack","seq":%d,`, seq)) {
@@ -151,7 +151,7 @@ func orderOfBatches(s *site) {
 		if text := string(s.next(answers).Data); !strings.Contains(text, fmt.Sprint(`"count":`, rounds)) {
 			s.Fatalf("the batch ends with %s", text)
 		}
-		s.check(nc.PublishRequest("$JS.API.DIRECT.GET.A", inbox+".get", fmt.Appendf(nil, `{"seq":1,"batch":%d}`, rounds)))
+		harness.Must(s, nc.PublishRequest("$JS.API.DIRECT.GET.A", inbox+".get", fmt.Appendf(nil, `{"seq":1,"batch":%d}`, rounds)))
 		s.expectRound(answers, 0, rounds)
 		if end := s.next(answers); end.Header.Get("Status") != "204" {
 			s.Fatalf("the get ends with %v", end.Header)

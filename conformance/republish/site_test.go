@@ -52,13 +52,6 @@ func (s *site) run(name string, test func(*site)) {
 	}
 }
 
-func (s *site) check(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
-}
-
 // answer has the members of all answers that the tests read.
 type answer struct {
 	Error *struct {
@@ -88,8 +81,8 @@ func message(subject, body string, headers ...string) *nats.Msg {
 func (s *site) request(m *nats.Msg) (a answer) {
 	s.Helper()
 	reply, err := s.nc.RequestMsg(m, harness.Patience)
-	s.check(err)
-	s.check(json.Unmarshal(reply.Data, &a))
+	harness.Must(s, err)
+	harness.Must(s, json.Unmarshal(reply.Data, &a))
 	return a
 }
 
@@ -162,7 +155,7 @@ func (s *site) listen(nc *nats.Conn, subjects ...string) <-chan *nats.Msg {
 	messages := make(chan *nats.Msg, 1<<16)
 	for _, subject := range subjects {
 		_, err := nc.ChanSubscribe(subject, messages)
-		s.check(err)
+		harness.Must(s, err)
 	}
 	harness.Flush(s.T, nc)
 	s.settle()
@@ -195,10 +188,10 @@ func (s *site) dropped(servers ...*harness.Server) (sum int) {
 	s.Helper()
 	for _, server := range servers {
 		response, err := http.Get("http://" + server.Monitor + "/metrics")
-		s.check(err)
+		harness.Must(s, err)
 		page, err := io.ReadAll(response.Body)
 		response.Body.Close()
-		s.check(err)
+		harness.Must(s, err)
 		match := droppedMetric.FindSubmatch(page)
 		if match == nil {
 			s.Fatal("the metric of dropped messages is missing")

@@ -17,6 +17,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"peregrine/conformance/harness"
 )
 
 // authority signs certificates and writes them to files.
@@ -137,9 +139,4 @@ func with(c *tls.Config, change func(c *tls.Config)) *tls.Config {
 	return c
 }
 
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var check = harness.Must

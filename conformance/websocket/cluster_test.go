@@ -95,7 +95,7 @@ func browsersInCluster(t *testing.T, first harness.Seat) {
 			k, _ := s.open(request("/", browser, extension))
 			_, _, err := k.read()
 			harness.Must(t, err)
-			_, err = k.Write(frame(0x82, "CONNECT {\"verbose\":false}\r\nSUB data 1\r\nPING\r\n"))
+			_, err = k.Write(frame(0x82, harness.ConnectLine()+"SUB data 1\r\nPING\r\n"))
 			harness.Must(t, err)
 			if got := k.stream(len("PONG\r\n")); got != "PONG\r\n" {
 				t.Fatalf("got %q", got)

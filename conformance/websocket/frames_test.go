@@ -97,7 +97,7 @@ func TestFrames(t *testing.T) {
 		}{
 			{"text", [][]byte{frame(0x81, hello)}},
 			{"binary", [][]byte{frame(0x82, hello)}},
-			{"old protocol", [][]byte{frame(0x82, "CONNECT {\"verbose\":false}\r\nPING\r\n")}},
+			{"old protocol", [][]byte{frame(0x82, harness.ConnectLine()+"PING\r\n")}},
 			{"verbose", [][]byte{frame(0x82, "CONNECT {\"verbose\":true}\r\nPING\r\n")}},
 			{"fragments with a ping between", [][]byte{frame(0x02, "PI"), frame(0x89, "a"), frame(0x8a, "x"), frame(0x80, "NG\r\n")}},
 			{"empty fragments", [][]byte{frame(0x02, ""), frame(0x00, "PING\r\n"), frame(0x80, ""), frame(0x82, "")}},
@@ -220,7 +220,7 @@ func TestBrowserFrames(t *testing.T) {
 			_, _, err := k.read() // INFO
 			harness.Must(t, err)
 			content := strings.Repeat("x", 204813) + "\r\n"
-			_, err = k.Write(frame(0x82, "CONNECT {\"verbose\":false}\r\nSUB a 1\r\nPUB a 204813\r\n"+content))
+			_, err = k.Write(frame(0x82, harness.ConnectLine()+"SUB a 1\r\nPUB a 204813\r\n"+content))
 			harness.Must(t, err)
 			want := "MSG a 1 204813\r\n" + content
 			if got := k.stream(len(want)); got != want {
@@ -337,7 +337,7 @@ func TestPayloadLimit(t *testing.T) {
 func TestSlowReader(t *testing.T) {
 	random := rand.New(rand.NewPCG(harness.Seed(t), 0))
 	var want strings.Builder
-	publish := []byte("CONNECT {\"verbose\":false}\r\n")
+	publish := []byte(harness.ConnectLine())
 	for range 100 {
 		data := make([]byte, random.IntN(20_000))
 		for i := range data {
@@ -411,7 +411,7 @@ func TestPingInterval(t *testing.T) {
 	compare(t, `ping_interval: "150ms"`, "ping_max: 2", func(s *seat) {
 		k, _ := s.open(request("/"))
 		k.pings = true
-		_, err := k.Write(frame(0x82, "CONNECT {\"verbose\":false}\r\n"))
+		_, err := k.Write(frame(0x82, harness.ConnectLine()))
 		harness.Must(t, err)
 		_, _, err = k.read()
 		harness.Must(t, err)
