@@ -133,12 +133,8 @@ func (c *client) equal(want string, got ...any) { c.Helper(); c.must(c.differs(w
 // await calls f until it succeeds.
 func (c *client) await(what string, f func() error) {
 	c.Helper()
-	deadline := time.Now().Add(*patience)
-	for err := f(); err != nil; err = f() {
-		if time.Now().After(deadline) {
-			c.Fatalf("%s: in vain: %s: %v", c.name, what, err)
-		}
-		time.Sleep(50 * time.Millisecond)
+	if err := harness.Retry(*patience, 50*time.Millisecond, f); err != nil {
+		c.Fatalf("%s: in vain: %s: %v", c.name, what, err)
 	}
 }
 
@@ -169,11 +165,11 @@ func (c *client) once(m *nats.Msg, limit time.Duration) (a answer, err error) {
 
 // request repeats a request until it gets a final answer. Any goroutine may call it.
 func (c *client) request(m *nats.Msg) (a answer, err error) {
-	for deadline := time.Now().Add(*patience); ; time.Sleep(50 * time.Millisecond) {
-		if a, err = c.once(m, attempt); err == nil || time.Now().After(deadline) {
-			return a, err
-		}
-	}
+	harness.Within(*patience, 50*time.Millisecond, func() bool {
+		a, err = c.once(m, attempt)
+		return err == nil
+	})
+	return a, err
 }
 
 // expect sends a request and checks the error code of the answer; 0 is success.
@@ -366,21 +362,28 @@ func (c *client) dry(consumer string) {
 	})
 }
 
-// holds waits until the stream has these figures: "messages first last".
-func (c *client) holds(want string) {
+// An extent is the number of messages in a stream, with the first and the last sequence. The fields take any type of integer.
+type extent struct{ messages, first, last any }
+
+// holds waits until the stream has an extent.
+func (c *client) holds(want extent) {
 	c.Helper()
 	c.await("messages, first and last sequence", func() error {
 		s := c.info().State
-		return c.differs(want, s.Msgs, s.FirstSeq, s.LastSeq)
+		return c.differs(fmt.Sprintf("%+v", want), fmt.Sprintf("%+v", extent{s.Msgs, s.FirstSeq, s.LastSeq}))
 	})
 }
 
-// stands waits until a consumer has these figures: "delivered floor unacknowledged pending".
-func (c *client) stands(consumer, want string) {
+// A position is the progress of a consumer. delivered and ackFloor are sequences of the stream, the others count messages.
+type position struct{ delivered, ackFloor, unacked, pending any }
+
+// stands waits until a consumer has a position.
+func (c *client) stands(consumer string, want position) {
 	c.Helper()
 	c.await("the position of "+consumer, func() error {
 		a := c.about(consumer)
-		return c.differs(want, a.Delivered.Stream, a.AckFloor.Stream, a.AckPending, a.Pending)
+		got := position{a.Delivered.Stream, a.AckFloor.Stream, a.AckPending, a.Pending}
+		return c.differs(fmt.Sprintf("%+v", want), fmt.Sprintf("%+v", got))
 	})
 }
 
@@ -452,8 +455,8 @@ func (c *client) onEach(check func()) {
 	}
 }
 
-// agree checks that all replicas have the same content, and these figures: "messages first last".
-func (c *client) agree(figures string) {
+// agree checks that all replicas have the same content, and this extent.
+func (c *client) agree(figures extent) {
 	c.Helper()
 	c.holds(figures)
 	want := c.content()

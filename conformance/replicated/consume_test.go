@@ -37,8 +37,12 @@ var consuming = []behaviour{
 		all := []delivery{c.next("C"), c.next("C"), c.next("C"), c.next("C")}
 		for i, step := range []struct {
 			ack  int
-			want string
-		}{{2, "4 0 3 1"}, {0, "4 1 2 1"}, {1, "4 3 1 1"}} {
+			want position
+		}{
+			{2, position{delivered: 4, ackFloor: 0, unacked: 3, pending: 1}},
+			{0, position{delivered: 4, ackFloor: 1, unacked: 2, pending: 1}},
+			{1, position{delivered: 4, ackFloor: 3, unacked: 1, pending: 1}},
+		} {
 			c.settle(all[step.ack], "+ACK")
 			c.lead(theConsumer, i)
 			c.stands("C", step.want)
@@ -57,7 +61,7 @@ var consuming = []behaviour{
 			c.dry("C")
 			return c.differs("0", c.about("C").AckPending)
 		})
-		c.agree("1 1 1")
+		c.agree(extent{messages: 1, first: 1, last: 1})
 	}},
 	{"the next leader redelivers after ack_wait", func(c *client) {
 		c.create("")
@@ -86,7 +90,7 @@ var consuming = []behaviour{
 		c.must(c.nc.Publish(c.expand("$JS.ACK.§.C.1.9.9.1.0"), []byte("+ACK")))
 		c.equal("[1]", c.take("C", 1))
 		c.move(theConsumer)
-		c.stands("C", "1 1 0 2")
+		c.stands("C", position{delivered: 1, ackFloor: 1, unacked: 0, pending: 2})
 	}},
 	{"removed messages leave the pending list", func(c *client) {
 		c.create("")
@@ -195,18 +199,18 @@ var retaining = []behaviour{
 		c.next("ALL")
 		c.take("ALL", 1)
 		c.take("C", 4)
-		c.agree("2 3 4")
+		c.agree(extent{messages: 2, first: 3, last: 4})
 		c.api("CONSUMER.DELETE.§.ALL", "")
-		c.agree("1 4 4")
+		c.agree(extent{messages: 1, first: 4, last: 4})
 		c.api("CONSUMER.DELETE.§.NONE", "")
-		c.agree("0 5 4")
+		c.agree(extent{messages: 0, first: 5, last: 4})
 	}},
 	{"a narrower filter releases messages", func(c *client) {
 		c.create(`"retention":"interest"`)
 		c.durable("C", "")
 		c.fill(4, "a", "b")
 		c.durable("C", `"filter_subject":"§.b"`)
-		c.agree("2 2 4")
+		c.agree(extent{messages: 2, first: 2, last: 4})
 	}},
 	{"a work queue has one consumer for a subject", func(c *client) {
 		c.create(`"retention":"workqueue"`)
@@ -222,6 +226,6 @@ var retaining = []behaviour{
 		c.take("C", 2)
 		c.next("C")
 		c.api("CONSUMER.DELETE.§.C", "")
-		c.agree("3 3 5")
+		c.agree(extent{messages: 3, first: 3, last: 5})
 	}},
 }

@@ -54,11 +54,11 @@ var copying = []behaviour{
 		c.api("STREAM.MSG.DELETE.§", `{"seq":5}`)
 		c.publish("a", "", "Nats-TTL: 1s")
 		c.publish("b", "", "Own: header")
-		c.holds("4 3 8")
+		c.holds(extent{messages: 4, first: 3, last: 8})
 		mirror, filtered := c.mirrorOf("m", ""), c.mirrorOf("f", `,"filter_subject":"§.b"`)
-		mirror.agree("4 3 8")
+		mirror.agree(extent{messages: 4, first: 3, last: 8})
 		c.equal(c.messages(), mirror.messages())
-		filtered.agree("3 4 8")
+		filtered.agree(extent{messages: 3, first: 4, last: 8})
 	}},
 	{"mirrors and sources copy a message id that their origin has stored again (ADR-59)", func(c *client) {
 		c.create(`"duplicate_window":100000000`)
@@ -67,9 +67,9 @@ var copying = []behaviour{
 		c.fill(1, "a")
 		target := c.sibling("s")
 		target.create(c.expand(`"sources":[{"name":"§"}],"duplicate_window":60000000000`))
-		c.mirrorOf("m", "").agree("3 1 3")
+		c.mirrorOf("m", "").agree(extent{messages: 3, first: 1, last: 3})
 		if !*reference { // nats-server drops the second message
-			target.agree("3 1 3")
+			target.agree(extent{messages: 3, first: 1, last: 3})
 		}
 	}},
 	{"a mirror that cannot store a message stays healthy (ADR-59)", func(c *client) {
@@ -78,7 +78,7 @@ var copying = []behaviour{
 		c.publish("a", strings.Repeat("x", 1000))
 		mirror := c.sibling("m")
 		mirror.create(c.expand(`"subjects":null,"mirror":{"name":"§"},"max_msg_size":500`))
-		mirror.agree("1 1 1")
+		mirror.agree(extent{messages: 1, first: 1, last: 1})
 		c.fill(1, "a")
 		mirror.update(c.expand(`"subjects":null,"mirror":{"name":"§"}`))
 		mirror.await("the last message", func() error { return c.differs("3", mirror.info().State.LastSeq) })
@@ -89,11 +89,11 @@ var copying = []behaviour{
 		target := c.sibling("s")
 		target.create(c.expand(`"sources":[{"name":"§"}]`))
 		c.fill(3, "a")
-		target.holds("3 1 3")
+		target.holds(extent{messages: 3, first: 1, last: 3})
 		target.api("STREAM.PURGE.§", "")
 		target.move(theStream)
 		c.publish("a", "new")
-		target.agree("1 4 4")
+		target.agree(extent{messages: 1, first: 4, last: 4})
 		c.equal("new", string(target.messageAt(4).Message.Data))
 	}},
 	{"a target that scales up copies nothing twice and misses nothing (ADR-59)", func(c *client) {
@@ -104,7 +104,7 @@ var copying = []behaviour{
 			s.create(config + `,"num_replicas":1`)
 		}
 		c.fill(3, "a")
-		target.holds("3 1 3")
+		target.holds(extent{messages: 3, first: 1, last: 3})
 		target.api("STREAM.PURGE.§", "") // no message tells the position of the source any more
 		for s, config := range copies {
 			s.update(config)
@@ -115,9 +115,9 @@ var copying = []behaviour{
 		target.leadEach(func() {
 			c.publish("a", "")
 			last++
-			target.holds(fmt.Sprint(last-3, 4, last))
+			target.holds(extent{messages: last - 3, first: 4, last: last})
 		})
-		mirror.agree("16 1 16")
+		mirror.agree(extent{messages: 16, first: 1, last: 16})
 		for seq := range 13 {
 			c.equal(string(c.messageAt(4+seq).Message.Data), string(target.messageAt(4+seq).Message.Data))
 		}
@@ -127,7 +127,7 @@ var copying = []behaviour{
 		target, late := c.sibling("s"), c.sibling("late")
 		target.create(c.expand(`"sources":[{"name":"§"},{"name":"§far","external":{"api":"nobody.API","deliver":"nobody.deliver"}}]`))
 		c.fill(2, "a")
-		target.holds("2 1 2")
+		target.holds(extent{messages: 2, first: 1, last: 2})
 		for _, source := range target.sources() {
 			c.equal(fmt.Sprint(source.Name != c.name), source.Active == -1)
 		}
@@ -139,7 +139,7 @@ var copying = []behaviour{
 		other.create("")
 		target.create(c.expand(`"sources":[{"name":"§"}]`))
 		c.fill(2, "a")
-		target.holds("2 1 2")
+		target.holds(extent{messages: 2, first: 1, last: 2})
 		target.update("")
 		c.fill(2, "a")
 		other.fill(3, "a")
@@ -147,16 +147,16 @@ var copying = []behaviour{
 		at, err := json.Marshal(other.messageAt(3).Message.Time)
 		c.must(err)
 		target.update(c.expand(`"sources":[{"name":"§"},{"name":"§o","opt_start_time":` + string(at) + `}]`))
-		target.agree("5 1 5")
+		target.agree(extent{messages: 5, first: 1, last: 5})
 	}},
 	{"a source waits at a full subject (ADR-59)", func(c *client) {
 		c.create("")
 		target := c.sibling("s")
 		target.create(c.expand(`"sources":[{"name":"§"}],"discard":"new","discard_new_per_subject":true,"max_msgs_per_subject":1`))
 		c.fill(3, "a", "a", "b")
-		target.agree("1 1 1")
+		target.agree(extent{messages: 1, first: 1, last: 1})
 		target.api("STREAM.PURGE.§", "")
-		target.holds("2 2 3")
+		target.holds(extent{messages: 2, first: 2, last: 3})
 	}},
 	{"a work queue has one consumer for each source, beside its limits (ADR-60)", func(c *client) {
 		c.create(`"retention":"workqueue","max_consumers":1`)
@@ -166,12 +166,12 @@ var copying = []behaviour{
 		target.create(source)
 		for i, moved := range []*client{c, target} {
 			c.fill(1, "a")
-			target.holds(fmt.Sprint(i+1, 1, i+1))
-			c.holds(fmt.Sprint(0, i+2, i+1))
+			target.holds(extent{messages: i + 1, first: 1, last: i + 1})
+			c.holds(extent{messages: 0, first: i + 2, last: i + 1})
 			moved.move(theStream)
 		}
 		c.fill(1, "a")
-		target.holds("3 1 3")
+		target.holds(extent{messages: 3, first: 1, last: 3})
 		c.hasConsumers(2)
 		target.update("")
 		c.hasConsumers(1)
@@ -190,8 +190,8 @@ var copying = []behaviour{
 		c.fill(2, "a")
 		target.move(theStream)
 		c.fill(1, "a")
-		target.holds("3 1 3")
-		c.holds("0 4 3")
+		target.holds(extent{messages: 3, first: 1, last: 3})
+		c.holds(extent{messages: 0, first: 4, last: 3})
 		target.api("STREAM.DELETE.§", "")
 		c.equal("1", c.api("CONSUMER.NAMES.§", "").Total)
 		c.about("C")
@@ -204,8 +204,8 @@ var copying = []behaviour{
 		mirror, target := far.sibling("m"), far.sibling("s")
 		mirror.create(c.expand(`"subjects":null,"mirror":{"name":"§","external":{"api":"own.API","deliver":"shared.§m"}}`))
 		target.create(c.expand(`"sources":[{"name":"§","external":{"api":"own.API","deliver":"shared.§s"}}]`))
-		mirror.holds(fmt.Sprint(n, 1, n))
-		target.holds(fmt.Sprint(n, 1, n))
+		mirror.holds(extent{messages: n, first: 1, last: n})
+		target.holds(extent{messages: n, first: 1, last: n})
 	}},
 	{"ten origins into two replicas (ADR-59)", func(c *client) {
 		n, names := sized(200, 10_000), []string(nil)
@@ -216,13 +216,13 @@ var copying = []behaviour{
 			names = append(names, `{"name":"`+origin.name+`"}`)
 		}
 		c.create(`"num_replicas":2,"sources":[` + strings.Join(names, ",") + `]`)
-		c.holds(fmt.Sprint(10*n, 1, 10*n))
+		c.holds(extent{messages: 10 * n, first: 1, last: 10 * n})
 	}},
 	{"a mirror takes mirror_direct from its origin (ADR-31)", func(c *client) {
 		c.create(`"allow_direct":true`)
 		c.fill(1, "a")
 		mirror := c.mirrorOf("m", "")
 		c.equal("true", mirror.info().Config["mirror_direct"])
-		mirror.holds("1 1 1")
+		mirror.holds(extent{messages: 1, first: 1, last: 1})
 	}},
 }

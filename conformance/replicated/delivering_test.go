@@ -166,7 +166,7 @@ var delivering = []behaviour{
 			_, err := c.via(i).nc.ChanQueueSubscribe(c.expand("push.§"), "workers", all)
 			c.must(err)
 		}
-		c.stands("C", "6 0 6 0")
+		c.stands("C", position{delivered: 6, ackFloor: 0, unacked: 6, pending: 0})
 		c.await("six deliveries", func() error { return c.differs("6", len(all)) })
 	}},
 	{"updates of the deliver subject, ack_wait and the rate", func(c *client) {
@@ -238,7 +238,7 @@ var delivering = []behaviour{
 		c.fill(1, "a")
 		c.lead(theStream, 0)
 		c.equal("[1]", c.take("C", 1))
-		mirror.holds("1 1 1")
+		mirror.holds(extent{messages: 1, first: 1, last: 1})
 		c.equal("0", c.nc.Stats().Reconnects)
 	}},
 }
@@ -251,7 +251,7 @@ var releasing = []behaviour{
 		c.durable("C", `"filter_subject":"§.b"`)
 		c.move(theStream)
 		c.fill(2, "a", "b")
-		c.agree("1 4 4")
+		c.agree(extent{messages: 1, first: 4, last: 4})
 	}},
 	{"a source's acks release only its subjects in a work queue (ADR-60)", func(c *client) {
 		c.create(`"retention":"workqueue","allow_msg_schedules":true,"allow_rollup_hdrs":true`)
@@ -259,8 +259,8 @@ var releasing = []behaviour{
 		c.fill(4, "a", "b")
 		target := c.sibling("s")
 		target.create(c.expand(`"sources":[{"name":"§","filter_subject":"§.b"}]`))
-		target.holds("2 1 2")
-		c.agree("3 1 5")
+		target.holds(extent{messages: 2, first: 1, last: 2})
+		c.agree(extent{messages: 3, first: 1, last: 5})
 		c.equal("§.plan §.a §.a", c.messageAt(1).Message.Subject, c.messageAt(2).Message.Subject, c.messageAt(4).Message.Subject)
 	}},
 	{"a fast consumer takes nothing from a slow one, with 25 publishers", func(c *client) {
@@ -275,11 +275,11 @@ var releasing = []behaviour{
 				c.must(c.receive(pushes).Ack())
 			}
 		}
-		c.stands("FAST", fmt.Sprint(n, n, 0, 0))
+		c.stands("FAST", position{delivered: n, ackFloor: n, unacked: 0, pending: 0})
 		c.move(theStream)
-		c.holds(fmt.Sprint(n, 1, n))
+		c.holds(extent{messages: n, first: 1, last: n})
 		c.equal("[1 2]", c.take("SLOW", 2))
-		c.holds(fmt.Sprint(n-2, 3, n))
+		c.holds(extent{messages: n - 2, first: 3, last: n})
 	}},
 	{"the deletion of a consumer does not walk through high sequences", func(c *client) {
 		const first = 1_000_000_000_000 // a walk from 1 would never end
@@ -291,7 +291,7 @@ var releasing = []behaviour{
 		c.api("CONSUMER.DELETE.§.C", "")
 		c.await("half of the messages", func() error { return c.differs(fmt.Sprint(n/2), c.info().State.Msgs) })
 		c.api("CONSUMER.DELETE.§.ODD", "")
-		c.agree(fmt.Sprint(0, first+n, first+n-1))
+		c.agree(extent{messages: 0, first: first + n, last: first + n - 1})
 	}},
 	{"a push consumer delivers to another account", func(c *client) {
 		c.create("")
@@ -302,7 +302,7 @@ var releasing = []behaviour{
 		d := guest.pushed(sub)
 		c.equal("§.a", d.Subject)
 		guest.settle(d, "+ACK")
-		c.stands("C", "1 1 0 0")
+		c.stands("C", position{delivered: 1, ackFloor: 1, unacked: 0, pending: 0})
 	}},
 	{"an account without JetStream imports the API", func(c *client) {
 		for _, i := range c.cluster.All() {
@@ -315,7 +315,7 @@ var releasing = []behaviour{
 			next, err := guest.nc.Request(d.Reply, []byte("+NXT"), *patience)
 			c.must(err)
 			c.equal("1 1 2", len(d.Header), len(next.Header), string(next.Data))
-			guest.stands("C", "3 2 1 0")
+			guest.stands("C", position{delivered: 3, ackFloor: 2, unacked: 1, pending: 0})
 		}
 	}},
 }

@@ -48,7 +48,7 @@ func TestRollingWipe(t *testing.T) {
 	}
 	for i := range streams {
 		s := c.sibling(fmt.Sprint("n", i))
-		s.holds("3 1 3")
+		s.holds(extent{messages: 3, first: 1, last: 3})
 		s.equal("4 [2]", s.publish("a", "").Seq, s.take("C", 1))
 	}
 }
@@ -81,7 +81,7 @@ func TestDamagedReplica(t *testing.T) {
 	c.lead(theStream, 2)
 	c.equal(want, c.content())
 	cluster.AwaitHealth(cluster.All()...)
-	c.agree("7 1 7")
+	c.agree(extent{messages: 7, first: 1, last: 7})
 }
 
 // Streams in memory come back empty, with their consumers. A stream that was deleted meanwhile stays deleted.
@@ -164,7 +164,7 @@ func TestFullServers(t *testing.T) {
 			}
 			c.equal("true", stored < 9)
 		}
-		c.agree(fmt.Sprint(stored, 1, stored))
+		c.agree(extent{messages: stored, first: 1, last: stored})
 		c.api("STREAM.PURGE.§", "")
 		c.await("room", func() error {
 			_, err := store(c, "after the purge")

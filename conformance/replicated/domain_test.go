@@ -22,5 +22,5 @@ func TestDomainRollsThrough(t *testing.T) {
 		c.publish("a", "")
 		c.lead(theStream, 1-c.leader(theStream))
 	}
-	c.holds("3 1 3")
+	c.holds(extent{messages: 3, first: 1, last: 3})
 }

@@ -132,10 +132,10 @@ func (w *world) copiesBetweenDomains(t *testing.T) {
 		c.fill(5, name)
 	}
 	for _, mirror := range mirrors {
-		mirror.holds("10 1 10")
+		mirror.holds(extent{messages: 10, first: 1, last: 10})
 	}
 	for _, target := range targets {
-		target.holds("20 1 20")
+		target.holds(extent{messages: 20, first: 1, last: 20})
 	}
 }
 
@@ -156,7 +156,7 @@ func (w *world) consumesFromOutside(t *testing.T) {
 			c.equal(fmt.Sprint("§.a ", i), m.Subject, string(m.Data))
 			other.settle(delivery{Msg: m}, "+ACK")
 		}
-		c.stands(name+"push", "4 4 0 0")
+		c.stands(name+"push", position{delivered: 4, ackFloor: 4, unacked: 0, pending: 0})
 
 		c.await("a get", func() error {
 			_, err := other.nc.RequestMsg(c.message("$JS.shop.API.DIRECT.GET.§", `{"seq":1}`), attempt)
@@ -304,7 +304,7 @@ func TestLeafClusterExtendsItsHub(t *testing.T) {
 	shop.via(3).publish("a", "")
 	w.Start(0, 1, 2)
 	w.AwaitHealth(w.All()...)
-	shop.via(1).holds("3 1 3")
+	shop.via(1).holds(extent{messages: 3, first: 1, last: 3})
 	for _, i := range w.site("shop").servers {
 		shop.equal("0", w.Servers[i].Log.Count("Self is new JetStream cluster metadata leader"))
 	}
@@ -332,7 +332,7 @@ func TestSingleLeafExtendsSingleHub(t *testing.T) {
 	w.run("edge", "hub")
 	for _, c := range []*client{hub, edge} {
 		c.names("$JS.one.API", "[A B]")
-		c.holds("1 1 1")
+		c.holds(extent{messages: 1, first: 1, last: 1})
 	}
 	hub.equal("0", w.logged("JetStream restarts"))
 }
@@ -359,7 +359,7 @@ func TestExtensionWaitsForMessagesInMemory(t *testing.T) {
 			c.fill(3, "a")
 			w.uplinks[1].Lead(w.hubs[0])
 			w.Servers[i].Await("has messages in memory streams")
-			c.holds("3 1 3")
+			c.holds(extent{messages: 3, first: 1, last: 3})
 
 			c.deletes("STREAM.DELETE.§", "")
 			w.Stop(1)
@@ -408,7 +408,7 @@ func TestSingleServersWithStreamsStayApart(t *testing.T) {
 				if !slices.Contains(c.with, i) {
 					fill(i)
 				}
-				first.via(i).holds(fmt.Sprint(1+i, 1, 1+i))
+				first.via(i).holds(extent{messages: 1 + i, first: 1, last: 1 + i})
 			}
 			first.equal("0", w.logged("has founded cluster"))
 		})
@@ -440,7 +440,7 @@ func TestSingleServersExtendWithTheirStreams(t *testing.T) {
 	w.AwaitHealth(0, 1)
 	for i, c := range clients {
 		other := c.via(1 - i)
-		other.holds("3 1 3")
+		other.holds(extent{messages: 3, first: 1, last: 3})
 		other.equal(fmt.Sprint("[2] ", i), other.take("C", 1), other.leader(theStream))
 	}
 }
@@ -485,7 +485,7 @@ func (w *world) lendsJetStream(t *testing.T) {
 	c.publish("a", "")
 	c.durable("C", "")
 	c.equal("[1]", c.take("C", 1))
-	c.as("C", w.site("hub").servers[0]).holds("1 1 1")
+	c.as("C", w.site("hub").servers[0]).holds(extent{messages: 1, first: 1, last: 1})
 }
 
 // A nats-server takes a hub with its domain and system account for one that it extends. Both go on with their own streams.

@@ -41,7 +41,7 @@ func (w *world) sharesStreams(home, away *client, from, to string) {
 	away.update(fmt.Sprintf(`%s,"placement":{"cluster":%q}`, single, to))
 	away.restsIn(to)
 	home.equal("4 [2] true", home.publish("a", "").Seq, home.take("C", 1), string(home.next("C").Data) == large)
-	away.holds("4 1 4")
+	away.holds(extent{messages: 4, first: 1, last: 4})
 }
 
 // named gives a single server a cluster name, so that a placement can name its site.

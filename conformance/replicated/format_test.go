@@ -46,16 +46,16 @@ func checkSavedMembers(t *testing.T, cluster *harness.Cluster) {
 	p.awaitMembers(0, 1, 2)
 	p.equal("[§ §late §memory §single]", p.ask("STREAM.NAMES", "").get("streams"))
 	p.onEach(func() {
-		p.holds("6 1 7")
+		p.holds(extent{messages: 6, first: 1, last: 7})
 		p.equal("updated", p.info().Config["description"])
-		p.stands("C", "4 0 1 3")
+		p.stands("C", position{delivered: 4, ackFloor: 0, unacked: 1, pending: 3})
 		m := p.api("STREAM.MSG.GET.§", `{"seq":7}`).Message
 		p.equal("§.b last true", m.Subject, string(m.Data), strings.Contains(string(m.Hdrs), "Nats-Msg-Id: last"))
 		p.equal("true", p.publish("b", "", "Nats-Msg-Id: last").Duplicate)
 	})
-	p.other("late").agree("1 1 1")
-	p.other("single").holds("2 1 2")
-	p.other("single").stands("C", "1 1 0 1")
+	p.other("late").agree(extent{messages: 1, first: 1, last: 1})
+	p.other("single").holds(extent{messages: 2, first: 1, last: 2})
+	p.other("single").stands("C", position{delivered: 1, ackFloor: 1, unacked: 0, pending: 1})
 	p.other("memory").about("C")
 	p.other("new").create("")
 	p.equal("8", p.publish("a", "", "Nats-Msg-Id: new").Seq) // the stream remembers the numbered ids
@@ -158,12 +158,12 @@ func TestSavedMembersWithAGrowingStream(t *testing.T) {
 	cluster.Start(0, 1)
 	c := connect(t, cluster, 0)
 	c.name = "SAVED"
-	c.holds("4 1 4")
+	c.holds(extent{messages: 4, first: 1, last: 4})
 	c.await("the end of the growth without server 2", func() error { return c.differs("true", c.whereabouts().Desired == nil) })
 	cluster.Start(2)
 	c.rests(3)
 	c.leadEach(func() {
-		c.holds("4 1 4")
-		c.stands("C", "2 1 1 2")
+		c.holds(extent{messages: 4, first: 1, last: 4})
+		c.stands("C", position{delivered: 2, ackFloor: 1, unacked: 1, pending: 2})
 	})
 }

@@ -155,12 +155,12 @@ func fullDisks(t *testing.T, size, small int, foreign, restart bool) {
 	for taken := map[uint64]bool{}; len(taken) < 4; {
 		taken[work.take("C", 1)[0]] = true
 	}
-	work.holds("0 5 4")
+	work.holds(extent{messages: 0, first: 5, last: 4})
 	gone.deletes("STREAM.MSG.DELETE.§", `{"seq":2}`)
 	gone.deletes("CONSUMER.DELETE.§.C", "")
 	gone.deletes("STREAM.DELETE.§", "")
 	aged.update(replicas + `,"max_age":100000000,"duplicate_window":100000000`)
-	aged.holds("0 5 4")
+	aged.holds(extent{messages: 0, first: 5, last: 4})
 	c.api("STREAM.PURGE.§", "")
 	cluster.AwaitHealth(cluster.All()...)
 	c.awaitRoom(5)
@@ -193,7 +193,7 @@ func TestStartsOnADiskThatStaysFull(t *testing.T) {
 		cluster.Start(0)
 	}
 	c = c.via(0)
-	c.holds("50 1 50")
+	c.holds(extent{messages: 50, first: 1, last: 50})
 	c.await("a refusal", func() error { return c.differs("false", c.offer()) })
 
 	// The start has derived the limit for streams from a disk without free space.

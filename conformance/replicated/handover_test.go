@@ -418,7 +418,7 @@ func TestRollingUpdate(t *testing.T) {
 	running.Wait()
 	for i, s := range streams {
 		n := acked[i].Load()
-		s.holds(fmt.Sprint(n, 1, n))
+		s.holds(extent{messages: n, first: 1, last: n})
 	}
 	t.Logf("the longest wait of a publisher was %v", slices.Max(longest))
 }

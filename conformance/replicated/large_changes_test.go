@@ -187,7 +187,7 @@ func TestMoveWithALongRoundTrip(t *testing.T) {
 		c.update(at("west"))
 		c.leaves("n0", 1)
 	})
-	c.holds(fmt.Sprint(16*mebibytes, 1, 16*mebibytes))
+	c.holds(extent{messages: 16 * mebibytes, first: 1, last: 16 * mebibytes})
 }
 
 func noise(n int) []byte {

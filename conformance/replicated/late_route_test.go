@@ -32,7 +32,7 @@ func TestLateCopyIsNotStoredAgain(t *testing.T) {
 	}
 	first := c.leader(theStream)
 	publish(first, "copy")
-	c.holds("1 1 1")
+	c.holds(extent{messages: 1, first: 1, last: 1})
 	c.publish("x", "committed")
 
 	cluster.Kill(first)
@@ -44,5 +44,5 @@ func TestLateCopyIsNotStoredAgain(t *testing.T) {
 	c.await("the last message", func() error {
 		return c.differs("after the fence", string(c.api("STREAM.MSG.GET.§", `{"last_by_subj":"§.x"}`).Message.Data))
 	})
-	c.holds("4 1 4")
+	c.holds(extent{messages: 4, first: 1, last: 4})
 }

@@ -108,7 +108,7 @@ var managing = []behaviour{
 			c.equal("0", c.durable("C", "").Delivered.Stream)
 			c.fill(3, "a")
 			c.equal("[1 2]", c.take("C", 2))
-			c.agree("3 1 3")
+			c.agree(extent{messages: 3, first: 1, last: 3})
 			c.api("STREAM.DELETE.§", "")
 		}
 	}},

@@ -54,7 +54,7 @@ func TestLateServer(t *testing.T) {
 		return c.differs("3", a.Config["num_replicas"])
 	})
 	c.fill(1, "a")
-	c.agree("1 1 1")
+	c.agree(extent{messages: 1, first: 1, last: 1})
 }
 
 // The command nats manages and shows replicated streams, as in docs/clustering.md.

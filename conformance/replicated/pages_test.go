@@ -77,7 +77,7 @@ func (p probe) showsMirrors() {
 	p.create("")
 	p.fill(3, "a")
 	mirror := p.mirrorOf("m", "")
-	mirror.holds("3 1 3")
+	mirror.holds(extent{messages: 3, first: 1, last: 3})
 	const secondStream = "account_details.0.stream_detail.1."
 	p.await("the pages", func() (err error) {
 		origin, copier := p.leader(theStream), mirror.leader(theStream)
@@ -134,7 +134,7 @@ func (p probe) tracesOnly() {
 		p.equal(fmt.Sprint(seq), p.publish("a", "").Seq)
 		p.move(theStream)
 	}
-	p.agree("3 1 3")
+	p.agree(extent{messages: 3, first: 1, last: 3})
 }
 
 func (p probe) showsWholeConsumers() {

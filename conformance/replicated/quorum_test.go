@@ -55,7 +55,7 @@ func TestLeaderInAMinority(t *testing.T) {
 		c.lead(theStream, i)
 		c.equal("kept", string(c.api("STREAM.MSG.GET.§", `{"seq":2}`).Message.Data))
 		c.equal("3", c.publish("a", "again", "Nats-Msg-Id: in flight").Seq)
-		c.agree("3 1 3")
+		c.agree(extent{messages: 3, first: 1, last: 3})
 	}
 }
 
@@ -79,7 +79,7 @@ func TestNoLeaderWithoutTheData(t *testing.T) {
 	}
 	cluster.Start(0)
 	cluster.AwaitHealth(cluster.All()...)
-	c.agree("2 1 2")
+	c.agree(extent{messages: 2, first: 1, last: 2})
 }
 
 // Five servers: placement, two failures, a third one, and lame duck mode.
@@ -114,7 +114,7 @@ func TestFiveServers(t *testing.T) {
 	cluster.Start(2, 3, 4)
 	cluster.AwaitHealth(cluster.All()...)
 	c.equal("4 [2]", c.publish("a", "maybe", "Nats-Msg-Id: maybe").Seq, c.take("C", 1))
-	c.agree("4 1 4")
+	c.agree(extent{messages: 4, first: 1, last: 4})
 
 	c.lead(theStream, 4)
 	c.via(4) // keeps the server from ending at once
@@ -165,6 +165,6 @@ func TestFewerReplicas(t *testing.T) {
 	})
 	cluster.Start(down)
 	two.equal("2", two.publish("a", "maybe", "Nats-Msg-Id: maybe").Seq)
-	one.holds("1 1 1")
-	one.stands("C", "1 1 0 0")
+	one.holds(extent{messages: 1, first: 1, last: 1})
+	one.stands("C", position{delivered: 1, ackFloor: 1, unacked: 0, pending: 0})
 }

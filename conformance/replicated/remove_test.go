@@ -128,7 +128,7 @@ func TestChangeWaitsForItsTarget(t *testing.T) {
 	resume()
 	c.liesOn(c.rests(2)...)
 	c.equal("n3", c.rests(2)[1])
-	c.leadEach(func() { c.holds("4 1 4") })
+	c.leadEach(func() { c.holds(extent{messages: 4, first: 1, last: 4}) })
 
 	c = c.sibling("s")
 	c.create(`"num_replicas":1,` + placed("n0"))
@@ -141,7 +141,7 @@ func TestChangeWaitsForItsTarget(t *testing.T) {
 	c.equal("1", c.publish("a", "").Seq) // the stream keeps its quorum
 	c.expect(10226, c.stream("UPDATE", `"num_replicas":4,`+placed("left")))
 	c.equal("[n0 n1 n2]", c.scale(3, ""))
-	c.leadEach(func() { c.holds("1 1 1") })
+	c.leadEach(func() { c.holds(extent{messages: 1, first: 1, last: 1}) })
 }
 
 func TestServersComeAndGo(t *testing.T) {
@@ -185,7 +185,7 @@ func TestServersComeAndGo(t *testing.T) {
 	cluster.Start(2)
 	op.metaShows(1, "cluster_size", "4")
 	lowered.rests(4)
-	lowered.leadEach(func() { lowered.stands("C", "1 1 0 1") })
+	lowered.leadEach(func() { lowered.stands("C", position{delivered: 1, ackFloor: 1, unacked: 0, pending: 1}) })
 
 	cluster.Stop(cluster.All()...) // a server that has been absent since the start still has its name
 	cluster.Start(0, 1, 2)
@@ -317,5 +317,5 @@ accounts { A { users: [{user: a, password: a}], jetstream { max_file: 3MB } }, $
 		a, err := large.request(large.stream("UPDATE", `"num_replicas":2`))
 		return errors.Join(err, large.differs("0 D", a.Error.Code, a.Cluster.Name))
 	})
-	c.leadEach(func() { c.holds("10 1 10") })
+	c.leadEach(func() { c.holds(extent{messages: 10, first: 1, last: 10}) })
 }

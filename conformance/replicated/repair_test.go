@@ -137,7 +137,7 @@ func TestRepairFromPeers(t *testing.T) {
 				c.equal("true", a.Messages > 0)
 				repaired[a.Server] = true
 			}
-			c.holds(fmt.Sprint(len(want), 1, len(want)))
+			c.holds(extent{messages: len(want), first: 1, last: len(want)})
 
 			cluster.StopInTurn()
 			cluster.Start(cluster.All()...)
@@ -168,7 +168,7 @@ func TestMessageLostEverywhere(t *testing.T) {
 	want = slices.Delete(want, 19, 20)
 	c.onEach(func() { c.equalBodies(want, readAll(c, len(want))) })
 	c.equal("[20]", nextDamage(c, advisories).Lost)
-	c.holds(fmt.Sprint(len(want), 1, damagedMessages))
+	c.holds(extent{messages: len(want), first: 1, last: damagedMessages})
 	logged := 0
 	for _, s := range cluster.Servers {
 		logged += s.Log.Count("has lost 1 messages between the sequences 20 and 20")
@@ -203,10 +203,12 @@ func TestExpiryOfDamagedMessages(t *testing.T) {
 			}
 			cluster.Start(cluster.All()...)
 			c = c.via(0)
-			c.onEach(func() { c.holds(fmt.Sprint(damagedMessages+1-test.first, test.first, damagedMessages)) })
+			c.onEach(func() {
+				c.holds(extent{messages: damagedMessages + 1 - test.first, first: test.first, last: damagedMessages})
+			})
 
 			c.update(fmt.Sprintf(config, time.Second))
-			c.onEach(func() { c.holds(fmt.Sprint(0, damagedMessages+1, damagedMessages)) })
+			c.onEach(func() { c.holds(extent{messages: 0, first: damagedMessages + 1, last: damagedMessages}) })
 			for _, s := range cluster.Servers { // a reload discards repairs, so expiry might never pass several damaged blocks
 				c.equal("0", s.Log.Count("reloads after a failed read"))
 			}

@@ -92,7 +92,7 @@ func TestRescueOfAStreamWhoseReplicasAreAllDamaged(t *testing.T) {
 	cluster.Start(cluster.All()...)
 	c.forceRescue("3 messages up to sequence 6")
 	c.rests(3)
-	c.agree("3 4 6")
+	c.agree(extent{messages: 3, first: 4, last: 6})
 	c.equal("6 [5 6] 7", c.expect(0, last).Seq, c.take("C", 2), c.publish("a", "").Seq)
 
 	// The quarantine has the damaged replica with its entries from the log.
@@ -136,7 +136,7 @@ func TestExportOfAMember(t *testing.T) {
 	removed.order("STREAM.PEER.REMOVE.§", peer("n0"))
 	removed.leaves("n0", 1)
 	removed.scale(3, "") // the old data moves to quarantine
-	copied.holds("4 1 4")
+	copied.holds(extent{messages: 4, first: 1, last: 4})
 	copied.api("STREAM.PURGE.§", "")
 	copied.current()
 	c.durable("M", `"mem_storage":true,"num_replicas":3`)
@@ -161,20 +161,20 @@ func TestExportOfAMember(t *testing.T) {
 
 	single := c.alone(dir, key)
 	single.equal(want, single.content())
-	single.stands("C", "2 1 1 2")
+	single.stands("C", position{delivered: 2, ackFloor: 1, unacked: 1, pending: 2})
 	single.equal("true 6 [1]", single.expect(0, last).Duplicate, single.publish("a", "").Seq, single.take("M", 1))
 	single.update(`"num_replicas":1,"description":"edited"`)
-	single.sibling("one").stands("C", "2 1 1 2")
+	single.sibling("one").stands("C", position{delivered: 2, ackFloor: 1, unacked: 1, pending: 2})
 	single.sibling("one").publish("a", "")
-	single.sibling("copied").holds("1 5 5") // the source goes on at its position
-	single.sibling("removed").holds("0 0 0")
+	single.sibling("copied").holds(extent{messages: 1, first: 5, last: 5}) // the source goes on at its position
+	single.sibling("removed").holds(extent{messages: 0, first: 0, last: 0})
 	single = removed.alone(dir+"2", key)
-	single.holds("4 1 4")
-	single.stands("C", "2 1 1 2")
+	single.holds(extent{messages: 4, first: 1, last: 4})
+	single.stands("C", position{delivered: 2, ackFloor: 1, unacked: 1, pending: 2})
 
 	cluster.Start(cluster.All()...) // the member is still a member
 	cluster.AwaitHealth(cluster.All()...)
-	c.agree("4 1 5")
+	c.agree(extent{messages: 4, first: 1, last: 5})
 	cluster.Stop(0) // the meta state gets encrypted files
 	c.export(0, 0, "§elsewhere: not included", "--dry-run", dir+"3")
 }

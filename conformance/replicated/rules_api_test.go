@@ -167,7 +167,7 @@ var creationRules = []apiRule{
 		p.equal("0:100", p.atOnce(100, func(int) *nats.Msg { return p.stream("CREATE", config) }))
 		p.expect(10027, p.other("b").stream("CREATE", ""))
 		p.other("o").fill(1, "a")
-		p.agree("1 1 1")
+		p.agree(extent{messages: 1, first: 1, last: 1})
 	}},
 	{"max_consumers of the account counts those in flight", "max_consumers: 1", true, func(p probe) {
 		p.create("")
@@ -219,8 +219,8 @@ var creationRules = []apiRule{
 		b.create(p.expand(`"sources":[{"name":"§","filter_subject":"§.>"}]`))
 		p.fill(1, "a")
 		b.fill(1, "a")
-		p.holds("2 1 2")
-		b.holds("2 1 2")
+		p.holds(extent{messages: 2, first: 1, last: 2})
+		b.holds(extent{messages: 2, first: 1, last: 2})
 	}},
 	{"snapshot and restore", "", false, func(p probe) {
 		for _, retention := range []string{"limits", "interest", "workqueue"} {
@@ -361,11 +361,11 @@ var answerRules = []apiRule{
 		p.durable("C", `"filter_subject":"§.mine"`)
 		p.durable("SINGLE", `"filter_subject":"§.mine","num_replicas":1`)
 		p.fill(5, "mine", "other", "other", "other", "other")
-		for name, want := range map[string]string{"C": "5", "SINGLE": "1"} {
+		for name, want := range map[string]int{"C": 5, "SINGLE": 1} {
 			d := p.receive(p.pull(name, `{"batch":2}`))
-			p.stands(name, want+" 0 1 0")
+			p.stands(name, position{delivered: want, ackFloor: 0, unacked: 1, pending: 0})
 			p.settle(delivery{Msg: d}, "+ACK")
-			p.stands(name, want+" "+want+" 0 0")
+			p.stands(name, position{delivered: want, ackFloor: want, unacked: 0, pending: 0})
 		}
 	}},
 	{"pages of streams", "", false, func(p probe) {
@@ -422,7 +422,7 @@ var answerRules = []apiRule{
 			return p.differs("10002", a.Error.Code)
 		})
 		p.equal("true", stored >= 2)
-		p.agree(fmt.Sprint(stored, 1, stored))
+		p.agree(extent{messages: stored, first: 1, last: stored})
 	}},
 	{"health checks change nothing, and pass while consumers come and go", "", false, func(p probe) {
 		created := p.create("").Created
@@ -436,7 +436,7 @@ var answerRules = []apiRule{
 			}
 		}
 		p.equal("true", p.info().Created.Equal(created))
-		p.agree("1 1 1")
+		p.agree(extent{messages: 1, first: 1, last: 1})
 	}},
 }
 
@@ -478,7 +478,7 @@ var advisoryRules = []apiRule{
 	{"cluster_traffic has no effect", "cluster_traffic: owner", false, func(p probe) {
 		p.create("")
 		p.fill(1, "a")
-		p.agree("1 1 1")
+		p.agree(extent{messages: 1, first: 1, last: 1})
 		p.equal("true", p.ask("STREAM.INFO.§", "").get("cluster.system_account"))
 	}},
 	{"clients cannot publish to the subjects of raft", "", false, func(p probe) {

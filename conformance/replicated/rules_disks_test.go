@@ -82,8 +82,8 @@ var diskRules = []clusterRule{
 			p.lead(theStream, 2)
 			p.equal(want, p.content())
 			p.awaitMembers(0, 1, 2)
-			p.stands("C", fmt.Sprint(n+1, n+1, 0, 0))
-			single.holds("1 1 1")
+			p.stands("C", position{delivered: n + 1, ackFloor: n + 1, unacked: 0, pending: 0})
+			single.holds(extent{messages: 1, first: 1, last: 1})
 			p.shows(2, "/jsz", "1000000", "reserved_storage")
 			p.awaitFolders(2, 3) // no remains of the damaged replica
 		}
@@ -107,8 +107,8 @@ var diskRules = []clusterRule{
 		})
 		cluster.Start(2)
 		p.awaitMembers(0, 1, 2)
-		p.agree("3 1 3")
-		later.agree("3 1 3")
+		p.agree(extent{messages: 3, first: 1, last: 3})
+		later.agree(extent{messages: 3, first: 1, last: 3})
 	}},
 	{"a server behind gateways whose log is cut short joins again by itself", func(t *testing.T) {
 		w := newWorld(t, &site{name: "east", size: 2, gateway: true}, &site{name: "west", size: 1, gateway: true})
@@ -195,7 +195,7 @@ var diskRules = []clusterRule{
 		p.must(os.WriteFile(cluster.Dir(2)+"/jetstream/accept-outdated", nil, 0o600))
 		cluster.Start(2)
 		p.awaitMembers(0, 1, 2)
-		p.agree("2 1 2")
+		p.agree(extent{messages: 2, first: 1, last: 2})
 		old.expect(10059, old.call("STREAM.INFO.§", ""))
 		old.shows(2, "/jsz", "[map[account:A stream:§]]", "meta_cluster.unassigned")
 

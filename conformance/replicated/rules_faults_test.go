@@ -149,7 +149,7 @@ var outageRules = []clusterRule{
 		volatile.equal("1 [1]", volatile.publish("a", "").Seq, volatile.take("C", 1))
 		volatile.remove()
 		p.awaitFolders(2, 3) // only the meta group and two streams in files
-		single.holds("1 1 1")
+		single.holds(extent{messages: 1, first: 1, last: 1})
 		single.equal("true", single.info().Created.Equal(created))
 		again.lead(theStream, 2)
 		again.equal("0 0", again.info().State.Msgs, again.about("C").Delivered.Stream)
@@ -192,7 +192,7 @@ var outageRules = []clusterRule{
 			p.equal("true", time.Now().Before(deadline))
 		}
 		p.await("a direct get", get)
-		p.agree(fmt.Sprint(3, 1, last))
+		p.agree(extent{messages: 3, first: 1, last: last})
 		p.equal(fmt.Sprint(last-3), p.info().State.NumDeleted)
 	}},
 	{"cycles of create and delete leave no subscription, folder or group", func(t *testing.T) {
@@ -244,8 +244,8 @@ var outageRules = []clusterRule{
 		p.answers("STREAM.INFO.§", "", "n2 false true - 0", absent+"name", absent+"current", absent+"offline", absent+"lag", absent+"active")
 		cluster.Start(2)
 		p.awaitMembers(0, 1, 2)
-		p.agree("3 1 3")
-		p.stands("C", "1 1 0 2")
+		p.agree(extent{messages: 3, first: 1, last: 3})
+		p.stands("C", position{delivered: 1, ackFloor: 1, unacked: 0, pending: 2})
 	}},
 	{"streams run after the cluster has got another name", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)

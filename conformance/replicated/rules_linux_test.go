@@ -61,8 +61,8 @@ var failingDiskRules = []clusterRule{
 		p.allowWriting(cluster.Dir(2), true)
 		cluster.Start(2)
 		p.awaitMembers(0, 1, 2)
-		p.agree("2 1 2")
-		late.agree("1 1 1")
+		p.agree(extent{messages: 2, first: 1, last: 2})
+		late.agree(extent{messages: 1, first: 1, last: 1})
 	}},
 	{"a server whose writes fail keeps running and leads nothing", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
@@ -78,7 +78,7 @@ var failingDiskRules = []clusterRule{
 		cluster.Stop(2)
 		cluster.Start(2)
 		p.awaitMembers(0, 1, 2)
-		p.agree("2 1 2")
+		p.agree(extent{messages: 2, first: 1, last: 2})
 	}},
 	{"a stream that cannot be opened on its server fails the health check until it is deleted", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)

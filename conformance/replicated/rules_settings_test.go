@@ -122,7 +122,7 @@ var settingRules = []clusterRule{
 		third = nil
 		cluster.Start(2)
 		p.awaitMembers(0, 1, 2)
-		p.agree("2 1 2")
+		p.agree(extent{messages: 2, first: 1, last: 2})
 	}},
 	{"max_ha_assets, a full queue of requests, and no reload of max_outstanding_catchup", func(t *testing.T) {
 		cluster, p := startProbed(t, func(o *harness.ClusterOptions) {
@@ -193,7 +193,7 @@ func tieredAccount(t *testing.T) {
 	cluster.Wipe(2)
 	cluster.Start(2)
 	p.awaitMembers(0, 1, 2)
-	p.agree("1 1 1")
+	p.agree(extent{messages: 1, first: 1, last: 1})
 	p.expect(10002, p.entry("a", ""))
 	p.expect(10047, p.stream("UPDATE", `"max_bytes":10001`))
 	p.update(`"max_bytes":5000`)

@@ -106,7 +106,7 @@ func laterAssets(t *testing.T) {
 		s.await("the stream", func() error { return s.differs("-", s.ask("STREAM.INFO.§", "").get("error")) })
 		s.equal("3 [1]", s.publish("a", "").Seq, s.take("OLD", 1))
 	}
-	three.agree("3 1 3")
+	three.agree(extent{messages: 3, first: 1, last: 3})
 	p.restart([3]bool{})
 	for _, s := range all[1:] {
 		s.answers("CONSUMER.NAMES.§", "", "[OLD]", "consumers")
@@ -137,7 +137,7 @@ func laterConsumerArrives(t *testing.T) {
 
 	// They serve the stream again when its leader deletes the consumer.
 	old.removeConsumer("C")
-	old.agree("2 1 2")
+	old.agree(extent{messages: 2, first: 1, last: 2})
 }
 
 // The changed program gives the members of a stream another name, so its assignments have none for the other servers.

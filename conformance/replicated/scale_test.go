@@ -196,8 +196,8 @@ var changing = []behaviour{
 				c.fill(2, "a")
 				c.equal(fmt.Sprint([]int{i + 1}), c.take("C", 1))
 				c.liesOn(c.scale(n, "")...)
-				c.holds(fmt.Sprint(2*i+2, 1, 2*i+2))
-				c.stands("C", fmt.Sprint(i+1, i+1, 0, i+1))
+				c.holds(extent{messages: 2*i + 2, first: 1, last: 2*i + 2})
+				c.stands("C", position{delivered: i + 1, ackFloor: i + 1, unacked: 0, pending: i + 1})
 				w := c.whereabouts()
 				groups, err = append(groups, w.RaftGroup), errors.Join(err, c.differs(leader, w.Leader))
 			}
@@ -224,8 +224,8 @@ var changing = []behaviour{
 		c.leadEach(func() {
 			c.equal("1 2", c.expect(0, gone).Seq, c.expect(0, kept).Seq)
 			c.equal(want, c.content())
-			c.stands("C", "3 2 1 1")
-			c.stands("M", "3 3 0 1")
+			c.stands("C", position{delivered: 3, ackFloor: 2, unacked: 1, pending: 1})
+			c.stands("M", position{delivered: 3, ackFloor: 3, unacked: 0, pending: 1})
 			c.equal("1 3 3", c.about("C").Config["num_replicas"], c.about("T").Config["num_replicas"], c.about("E").Pending)
 		})
 	}},
@@ -236,21 +236,21 @@ var changing = []behaviour{
 		first := c.info().State.LastTime
 		c.scale(3, age)
 		c.leadEach(func() { c.equal("true", c.info().State.LastTime.Equal(first) || time.Since(first) > 4*time.Second) })
-		c.holds("0 2 1")
-		c.leadEach(func() { c.holds("0 2 1") })
+		c.holds(extent{messages: 0, first: 2, last: 1})
+		c.leadEach(func() { c.holds(extent{messages: 0, first: 2, last: 1}) })
 	}},
 	{"a gap of a hundred million sequences", func(c *client) {
 		origin, mirror := c.sibling("o"), fmt.Sprintf(`"subjects":null,"mirror":{"name":"%so"}`, c.name)
 		origin.create(`"num_replicas":1`)
 		origin.fill(1, "a")
 		c.create(`"num_replicas":1,` + mirror)
-		c.holds("1 1 1")
+		c.holds(extent{messages: 1, first: 1, last: 1})
 		origin.api("STREAM.PURGE.§", `{"seq":100000001}`)
 		last := origin.publish("a", "").Seq
 		c.await("the copy", func() error { return c.differs(fmt.Sprint(last), c.info().State.LastSeq) })
 		state := c.info().State
 		c.scale(3, mirror)
-		c.leadEach(func() { c.holds(fmt.Sprint(state.Msgs, state.FirstSeq, last)) })
+		c.leadEach(func() { c.holds(extent{messages: state.Msgs, first: state.FirstSeq, last: last}) })
 	}},
 	{"scaling and moving under traffic lose no publish", func(c *client) {
 		undisturbed(c.T, func() bool {
@@ -278,7 +278,7 @@ var changing = []behaviour{
 		c.fill(5, "a")
 		c.liesOn(c.rests(3)...)
 		c.fill(5, "a")
-		mirror.holds("15 1 15")
+		mirror.holds(extent{messages: 15, first: 1, last: 15})
 		c.equal(c.content(), mirror.content())
 	}},
 	{"six changes of placement in quick succession", func(c *client) {
@@ -297,7 +297,7 @@ var changing = []behaviour{
 			c.equal("true", len(c.whereabouts().Replicas) <= 1)
 		}
 		c.equal(last, c.rests(1)[0])
-		c.holds("3 1 3")
+		c.holds(extent{messages: 3, first: 1, last: 3})
 	}},
 	{"refusals of moves and cancellations", func(c *client) {
 		c.create(placed("left"))
@@ -334,8 +334,8 @@ var changing = []behaviour{
 			c.equal(fmt.Sprint(i == 1), servers[0] == home)
 			c.liesOn(servers...)
 		}
-		c.holds("6 1 6")
-		c.stands("C", "2 2 0 4")
+		c.holds(extent{messages: 6, first: 1, last: 6})
+		c.stands("C", position{delivered: 2, ackFloor: 2, unacked: 0, pending: 4})
 		c.equal("<nil>", c.info().Config["placement"])
 	}},
 	{"the removal of a peer with a spare keeps the consumers, and ends no pull as deleted", func(c *client) {
@@ -348,8 +348,8 @@ var changing = []behaviour{
 		c.order("STREAM.PEER.REMOVE.§", peer(leader))
 		servers := c.leaves(leader, 3)
 		c.liesOn(servers...)
-		c.stands("C", "2 2 0 0")
-		c.stands("ONE", "1 1 0 1")
+		c.stands("C", position{delivered: 2, ackFloor: 2, unacked: 0, pending: 0})
+		c.stands("ONE", position{delivered: 1, ackFloor: 1, unacked: 0, pending: 1})
 		if m, err := pull.NextMsg(time.Millisecond); err == nil {
 			c.equal("Leadership Change", m.Header.Get("Description"))
 		}
@@ -377,12 +377,12 @@ var changing = []behaviour{
 		c.take("C", 1)
 		c.update(`"retention":"interest"`)
 		c.update(`"retention":"interest","description":"edited"`)
-		c.holds("2 2 3")
+		c.holds(extent{messages: 2, first: 2, last: 3})
 		c.take("C", 1)
 		c.update(`"retention":"limits"`)
 		c.take("C", 1)
 		c.rests(3)
-		c.leadEach(func() { c.holds("1 3 3") })
+		c.leadEach(func() { c.holds(extent{messages: 1, first: 3, last: 3}) })
 	}},
 	{"one update scales and changes subjects, and a consumer of the old subject stays", func(c *client) {
 		c.create("")
@@ -399,14 +399,14 @@ var changing = []behaviour{
 		origin.create(`"num_replicas":1`)
 		origin.fill(3, "a")
 		c.create(`"num_replicas":1,` + source)
-		c.holds("3 1 3")
+		c.holds(extent{messages: 3, first: 1, last: 3})
 		c.api("STREAM.PURGE.§", "")
 		c.scale(3, source)
 		n := 0
 		c.leadEach(func() {
 			origin.fill(1, "a")
 			n++
-			c.holds(fmt.Sprint(n, 4, 3+n))
+			c.holds(extent{messages: n, first: 4, last: 3 + n})
 		})
 		c.scale(1, "")
 		c.equal("<nil>", c.info().Config["sources"])
@@ -425,7 +425,7 @@ var changing = []behaviour{
 			c.equal(fmt.Sprint([]int{i + 1}), c.take(fmt.Sprint("C", i), 1))
 		}
 		c.scale(3, queue)
-		c.leadEach(func() { c.holds("0 52 51") })
+		c.leadEach(func() { c.holds(extent{messages: 0, first: 52, last: 51}) })
 	}},
 	{"a refused update takes its scaling back", func(c *client) {
 		c.create(`"num_replicas":1`)

@@ -41,13 +41,13 @@ func TestKillAfterAFloodOfLargeMessages(t *testing.T) {
 	if short < 2 {
 		t.Errorf("%d logs have a short entry, but a majority has confirmed the messages", short)
 	}
-	restart := func(figures string) {
+	restart := func(figures extent) {
 		cluster.Start(0, 1, 2)
 		cluster.AwaitHealth(0, 1, 2)
 		c = c.via(0, 1, 2)
 		c.agree(figures)
 	}
-	restart("13 1 13")
+	restart(extent{messages: 13, first: 1, last: 13})
 	if !hasPrevious {
 		t.Log("WEAKENED: git does not have the previous release, so the way back is not tested")
 		return
@@ -55,5 +55,5 @@ func TestKillAfterAFloodOfLargeMessages(t *testing.T) {
 	c.flood(12, body)
 	cluster.StopInTurn()
 	program = previous
-	restart("25 1 25")
+	restart(extent{messages: 25, first: 1, last: 25})
 }

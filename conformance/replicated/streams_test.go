@@ -139,7 +139,7 @@ var storing = []behaviour{
 		c.create("")
 		n := sized(2000, 20_000)
 		c.equal(fmt.Sprint(map[int]int{0: n}), c.beside().publishMany(n, func(int) *nats.Msg { return c.entry("a", "", "Nats-Msg-Id: one") }))
-		c.agree("1 1 1")
+		c.agree(extent{messages: 1, first: 1, last: 1})
 		for _, s := range c.cluster.Servers {
 			c.equal("0", s.Log.Count(`\[(WRN|ERR)\].* > `+c.name+`'.* lag`))
 		}
@@ -149,7 +149,7 @@ var storing = []behaviour{
 		body := strings.Repeat("x", 1000)
 		taken := len(c.race(30, func(int) *nats.Msg { return c.entry("a", body) })[0])
 		c.equal("true true", taken >= 9, c.info().State.Bytes <= 10500)
-		c.agree(fmt.Sprint(taken, 1, taken))
+		c.agree(extent{messages: taken, first: 1, last: taken})
 	}},
 	{"a record above the limit of the store", func(c *client) {
 		c.create("")
@@ -157,7 +157,7 @@ var storing = []behaviour{
 			c.expect(10077, c.entry("a", strings.Repeat("x", 32<<20)))
 		}
 		c.fill(1, "a")
-		c.agree("1 1 1")
+		c.agree(extent{messages: 1, first: 1, last: 1})
 	}},
 	{"republish has the stored time, and follows updates (ADR-28)", func(c *client) {
 		copies := c.listen("copy.§.>", "")
@@ -184,12 +184,12 @@ var storing = []behaviour{
 		mirror.create(c.expand(`"subjects":null,"mirror":{"name":"§"}`))
 		target.create(c.expand(`"sources":[{"name":"§"}]`))
 		c.fill(1, "a")
-		mirror.holds("1 1 1")
-		target.holds("1 1 1")
+		mirror.holds(extent{messages: 1, first: 1, last: 1})
+		target.holds(extent{messages: 1, first: 1, last: 1})
 		c.publish("a", "", "Nats-TTL: 4s")
-		c.holds("1 1 2")
+		c.holds(extent{messages: 1, first: 1, last: 2})
 		for _, kept := range []*client{mirror, target} {
-			kept.agree("2 1 2")
+			kept.agree(extent{messages: 2, first: 1, last: 2})
 			kept.hasHeader(2, "Nats-TTL: 4s")
 		}
 	}},
@@ -203,7 +203,7 @@ var storing = []behaviour{
 		c.must(c.nc.PublishMsg(c.entry("a", "", "Nats-TTL: 1s"))) // waiting for its ack could outlast the TTL
 		c.publish("a", "")
 		c.move(theStream)
-		c.agree("1 2 2")
+		c.agree(extent{messages: 1, first: 2, last: 2})
 	}},
 	{"a schedule has a roll-up and a TTL, and ends with its deletion (ADR-51)", func(c *client) {
 		c.create(`"allow_msg_schedules":true,"allow_msg_ttl":true,"allow_rollup_hdrs":true`)
@@ -216,7 +216,7 @@ var storing = []behaviour{
 		c.api("STREAM.MSG.DELETE.§", `{"seq":3}`)
 		last := c.info().State.LastSeq
 		c.move(theStream)
-		c.agree(fmt.Sprint(0, last+1, last)) // the TTL is longer than the interval
+		c.agree(extent{messages: 0, first: last + 1, last: last}) // the TTL is longer than the interval
 	}},
 	{"a message is deleted once", func(c *client) {
 		c.create("")
@@ -271,7 +271,7 @@ var batching = []behaviour{
 		b.send(1, fastCommit, "Nats-Expected-Last-Subject-Sequence: 2")
 		b.hears(`"seq":3,"batch":"b"`)
 		c.equal("§.t.a §.t.a", c.messageAt(2).Message.Subject, c.messageAt(3).Message.Subject)
-		c.agree("3 1 3")
+		c.agree(extent{messages: 3, first: 1, last: 3})
 	}},
 	{"a refused atomic batch changes no counter (ADR-50)", func(c *client) {
 		c.create(`"allow_atomic":true,"allow_msg_counter":true`)
@@ -279,7 +279,7 @@ var batching = []behaviour{
 		c.expect(0, c.message("§.a", "", "Nats-Batch-Id: b", "Nats-Batch-Sequence: 1", "Nats-Incr: +10"))
 		c.expect(10169, c.commit("b", 2))
 		c.equal("2", c.publish("a", "", "Nats-Incr: +1").Val)
-		c.agree("2 1 2")
+		c.agree(extent{messages: 2, first: 1, last: 2})
 	}},
 	{"a fast batch goes on with the next leader (ADR-50)", func(c *client) {
 		c.create(`"allow_batched":true`)
@@ -287,12 +287,12 @@ var batching = []behaviour{
 		b.send(1, fastStart)
 		b.send(2, fastAppend)
 		b.send(3, fastAppend)
-		c.holds("3 1 3")
+		c.holds(extent{messages: 3, first: 1, last: 3})
 		c.move(theStream)
 		b.hears(`"type":"ack","seq":3,`)
 		b.send(4, fastCommit)
 		b.hears(`"seq":4,"batch":"b","count":4`)
-		c.agree("4 1 4")
+		c.agree(extent{messages: 4, first: 1, last: 4})
 	}},
 	{"limits of batches (ADR-50)", func(c *client) {
 		c.create(`"allow_atomic":true,"allow_batched":true`)
@@ -304,6 +304,6 @@ var batching = []behaviour{
 		b := c.fastBatch(strings.Repeat("x", 65))
 		b.send(1, fastStart)
 		b.hears(`"err_code":10207`)
-		c.agree("0 0 0")
+		c.agree(extent{messages: 0, first: 0, last: 0})
 	}},
 }

@@ -112,14 +112,14 @@ func (w *world) consumesAcrossGateways(t *testing.T) {
 	d := c.next("pull")
 	c.wantDelivery(d.Msg, "§.a")
 	c.settle(d, "+ACK")
-	c.stands("pull", "1 1 0 0")
+	c.stands("pull", position{delivered: 1, ackFloor: 1, unacked: 0, pending: 0})
 	for name, group := range map[string]string{"plain": "", "queue": "workers"} {
 		sub := harness.Subscribe(t, c.nc, c.expand("to.§.")+name, group)
 		c.durable(name, fmt.Sprintf(`"deliver_subject":%q,"deliver_group":%q,"ack_wait":1000000000`, sub.Subject, group))
 		m := c.receive(sub)
 		c.wantDelivery(m, "§.a")
 		c.settle(delivery{Msg: m}, "+ACK")
-		c.stands(name, "1 1 0 0")
+		c.stands(name, position{delivered: 1, ackFloor: 1, unacked: 0, pending: 0})
 		c.equal("true", c.about(name).PushBound)
 	}
 }
@@ -164,7 +164,7 @@ func (w *world) importsAPI(t *testing.T) {
 		c.must(err)
 		c.wantDelivery(next, "lent.§")
 		c.settle(delivery{Msg: next}, "+ACK")
-		c.stands("C", "2 2 0 0")
+		c.stands("C", position{delivered: 2, ackFloor: 2, unacked: 0, pending: 0})
 	}
 }
 
@@ -179,7 +179,7 @@ func (w *world) importsDeliveries(t *testing.T) {
 		m := c.receive(sub)
 		c.wantDelivery(m, "§.a")
 		other.settle(delivery{Msg: m}, "+ACK")
-		c.stands(way, "1 1 0 0")
+		c.stands(way, position{delivered: 1, ackFloor: 1, unacked: 0, pending: 0})
 	}
 }
 
@@ -192,7 +192,7 @@ func (w *world) listsAlternates(t *testing.T) {
 		mirror.create(
 			fmt.Sprintf(`"subjects":null,"num_replicas":1,"mirror":{"name":%q},"mirror_direct":true,"allow_direct":true,"placement":{"cluster":%q}`,
 				c.name, name))
-		mirror.holds("3 1 3")
+		mirror.holds(extent{messages: 3, first: 1, last: 3})
 	}
 	for site, stream := range map[string]string{"east": c.name, "west": c.name + "west", "far": c.name + "far"} {
 		near := c.via(w.site(site).servers[0])
@@ -220,11 +220,11 @@ func (w *world) sourcesAcrossGateways(t *testing.T) {
 	origin.create("")
 	target.create(fmt.Sprintf(`"subjects":null,"sources":[{"name":%q}]`, origin.name))
 	origin.fill(20, "a")
-	target.holds("20 1 20")
+	target.holds(extent{messages: 20, first: 1, last: 20})
 	origin.lead(theStream, (origin.leader(theStream)+1)%3)
 	target.lead(theStream, 3+(target.leader(theStream)+1)%3)
 	origin.fill(20, "b")
-	target.holds("40 1 40")
+	target.holds(extent{messages: 40, first: 1, last: 40})
 }
 
 func (w *world) answersOnce(t *testing.T) {
@@ -356,7 +356,7 @@ func (w *world) losesCluster(t *testing.T) {
 	w.wantHome(c, c.create(""), "east")
 	c.publish("a", "")
 	w.run("west")
-	c.via(5).holds("1 1 1")
+	c.via(5).holds(extent{messages: 1, first: 1, last: 1})
 }
 
 // A first start waits for the other cluster, so that the two never found a JetStream each. A server without JetStream passes
@@ -400,7 +400,7 @@ func TestGatewayToOtherJetStreamIsRefused(t *testing.T) {
 	w.site("theirs").without = []int{0, 1}
 	w.Start(1)
 	c.via(1).publish("a", "")
-	c.holds("1 1 1")
+	c.holds(extent{messages: 1, first: 1, last: 1})
 }
 
 func TestGatewayToOtherDomainIsRefused(t *testing.T) {
@@ -449,7 +449,7 @@ func (w *world) movesUnderLoad(t *testing.T) {
 				return false
 			}
 			last := c.info().State.LastSeq
-			mirror.holds(fmt.Sprint(last, 1, last))
+			mirror.holds(extent{messages: last, first: 1, last: last})
 			return true
 		})
 	}
@@ -490,7 +490,7 @@ func (w *world) replacesWithinCluster(t *testing.T) {
 	})
 	c.rests(3)
 	w.wantHome(c, c.info(), "west")
-	c.holds("3 1 3")
+	c.holds(extent{messages: 3, first: 1, last: 3})
 	for _, asset := range []string{"STREAM.LEADER.STEPDOWN.§", "CONSUMER.LEADER.STEPDOWN.§.C"} {
 		c.expect(10005, c.call(asset, `{"placement":{"cluster":"east"}}`))
 	}
@@ -517,7 +517,7 @@ func TestRenamedCluster(t *testing.T) {
 	w.Stop(0, 1)
 	w.site("old").name = "new"
 	w.run("new")
-	c.holds("3 1 3")
+	c.holds(extent{messages: 3, first: 1, last: 3})
 	c.await("the new name", func() error {
 		a, err := c.once(c.sibling("probe").stream("CREATE", `"num_replicas":2,"placement":{"cluster":"new"}`), attempt)
 		return errors.Join(err, c.differs("0", a.Error.Code))
@@ -526,7 +526,7 @@ func TestRenamedCluster(t *testing.T) {
 	c.scale(1, `"placement":{"cluster":"new"}`)
 	c.scale(2, `"placement":{"cluster":"new"}`)
 	w.wantHome(c, c.info(), "new")
-	c.holds("3 1 3")
+	c.holds(extent{messages: 3, first: 1, last: 3})
 }
 
 func TestReloadChangesMaxHAAssets(t *testing.T) {
@@ -573,7 +573,7 @@ func (c *client) consumesFromAfar(cluster string) {
 	m := c.receive(sub)
 	c.wantDelivery(m, "§.a")
 	c.settle(delivery{Msg: m}, "+ACK")
-	c.stands("push", "1 1 0 0")
+	c.stands("push", position{delivered: 1, ackFloor: 1, unacked: 0, pending: 0})
 
 	c.await("an ordered consumer", func() error {
 		ordered, err := c.js().OrderedConsumer(c.Context(), c.name, jetstream.OrderedConsumerConfig{})

@@ -34,7 +34,7 @@ var survivors = []survivor{
 		c.create(`"first_seq":1000000000`)
 		next := 1_000_000_000
 		return func(c *client) {
-			c.holds(fmt.Sprint(0, next, next-1))
+			c.holds(extent{messages: 0, first: next, last: next - 1})
 			c.equal(fmt.Sprint(next), c.publish("a", "").Seq)
 			c.api("STREAM.PURGE.§", "")
 			next++
@@ -59,7 +59,7 @@ var survivors = []survivor{
 		c.take("C", 1)
 		last := 2
 		return func(c *client) {
-			c.stands("C", fmt.Sprint(last, 0, 1, 0))
+			c.stands("C", position{delivered: last, ackFloor: 0, unacked: 1, pending: 0})
 			c.equal(fmt.Sprint(last-2, true), c.about("NEW").Pending, c.about("PAUSED").Paused)
 			c.fill(1, "a")
 			last++
@@ -75,7 +75,7 @@ var survivors = []survivor{
 			c.equal("map[0:150 10071:150]", c.publishMany(300, func(i int) *nats.Msg {
 				return c.entry("a", "", []string{"Nats-Msg-Id: kept 1", "Nats-Expected-Last-Sequence: 999"}[i%2])
 			}))
-			c.holds(fmt.Sprint(last, 1, last))
+			c.holds(extent{messages: last, first: 1, last: last})
 		}
 	}},
 	{"purges by sequence and keep (ADR-10)", func(c *client) func(*client) {
@@ -84,14 +84,14 @@ var survivors = []survivor{
 		c.api("STREAM.PURGE.§", `{"seq":3}`)
 		c.api("STREAM.PURGE.§", `{"filter":"§.b","keep":1}`)
 		want := c.content()
-		return func(c *client) { c.holds("5 3 10"); c.equal(want, c.content()) }
+		return func(c *client) { c.holds(extent{messages: 5, first: 3, last: 10}); c.equal(want, c.content()) }
 	}},
 	{"TTLs and delete markers (ADR-43)", func(c *client) func(*client) {
 		c.create(`"allow_msg_ttl":true,"subject_delete_marker_ttl":3600000000000,"max_msgs_per_subject":1,"allow_rollup_hdrs":true`)
 		c.publish("a", "", "Nats-TTL: 1s")
 		last := 2
 		return func(c *client) { // each message meets the next fault, and gets one marker
-			c.holds(fmt.Sprint(1, last, last))
+			c.holds(extent{messages: 1, first: last, last: last})
 			c.hasHeader(last, "Nats-Marker-Reason: MaxAge")
 			c.equal(fmt.Sprint(last+1), c.publish("a", "", "Nats-TTL: 1s").Seq)
 			last += 2
@@ -107,7 +107,7 @@ var survivors = []survivor{
 		c.fill(1, "a")
 		c.next("C")
 		c.await("no pending message", func() error { c.dry("C"); return c.differs("0", c.about("C").AckPending) })
-		return func(c *client) { c.dry("C"); c.holds("1 1 1") }
+		return func(c *client) { c.dry("C"); c.holds(extent{messages: 1, first: 1, last: 1}) }
 	}},
 	{"a lowered max_consumers", func(c *client) func(*client) {
 		c.create(`"max_consumers":2`)
@@ -128,7 +128,7 @@ var survivors = []survivor{
 		c.take("FAST", 1)
 		last := 1
 		return func(c *client) {
-			c.holds(fmt.Sprint(1, last, last))
+			c.holds(extent{messages: 1, first: last, last: last})
 			c.fill(1, "a")
 			c.equal(fmt.Sprint([]int{last + 1}, []int{last}), c.take("FAST", 1), c.take("SLOW", 1))
 			last++
@@ -142,8 +142,8 @@ var survivors = []survivor{
 		return func(c *client) {
 			c.fill(1, "a")
 			last++
-			c.sibling("m").holds(fmt.Sprint(last, 1, last))
-			c.sibling("s").holds(fmt.Sprint(last, 1, last))
+			c.sibling("m").holds(extent{messages: last, first: 1, last: last})
+			c.sibling("s").holds(extent{messages: last, first: 1, last: last})
 		}
 	}},
 }

@@ -91,8 +91,10 @@ func TestAccountCountsConsumers(t *testing.T) {
 	t.Parallel()
 	c := startOperated(t, options(3).Seat)
 	a := c.newTenant(t, roomyLimits(true))
-	counts := func(want string, servers ...int) {
+	type usage struct{ consumers, consumersR1, consumersR3, streamsR3 int }
+	counts := func(u usage, servers ...int) {
 		t.Helper()
+		want := fmt.Sprint(u.consumers, u.consumersR1, u.consumersR3, u.streamsR3)
 		for _, i := range servers {
 			a.at(i).answers("INFO", "", want, "consumers", "tiers.R1.consumers", "tiers.R3.consumers", "tiers.R3.streams")
 		}
@@ -106,22 +108,22 @@ func TestAccountCountsConsumers(t *testing.T) {
 	a.durable("ONE", `"num_replicas":1`)
 	a.durable("EPHEMERAL", `"durable_name":"","name":"EPHEMERAL","inactive_threshold":3600000000000`)
 	a.lead(theStream, 2)
-	counts("5 3 2 1", 0, 1, 2)
+	counts(usage{consumers: 5, consumersR1: 3, consumersR3: 2, streamsR3: 1}, 0, 1, 2)
 
 	// Another server takes one stream over. The other stream has no leader, and its consumer still counts.
 	c.Kill(2)
 	a.durable("E", "")
-	counts("6 3 3 1", 0, 1)
+	counts(usage{consumers: 6, consumersR1: 3, consumersR3: 3, streamsR3: 1}, 0, 1)
 	c.Stop(1)
 	c.Start(1)
-	counts("6 3 3 1", 0, 1)
+	counts(usage{consumers: 6, consumersR1: 3, consumersR3: 3, streamsR3: 1}, 0, 1)
 	single.remove()
-	counts("5 2 3 1", 0, 1)
+	counts(usage{consumers: 5, consumersR1: 2, consumersR3: 3, streamsR3: 1}, 0, 1)
 	c.Start(2)
-	counts("5 2 3 1", 2)
+	counts(usage{consumers: 5, consumersR1: 2, consumersR3: 3, streamsR3: 1}, 2)
 
 	a.update(`"retention":"interest"`) // an ephemeral consumer now has the replicas of its stream
-	counts("5 1 4 1", 0, 1, 2)
+	counts(usage{consumers: 5, consumersR1: 1, consumersR3: 4, streamsR3: 1}, 0, 1, 2)
 	limits := roomyLimits(true)
 	delete(limits.JetStreamTieredLimits, "R3")
 	a.setLimits(limits)

@@ -34,6 +34,6 @@ func TestServersOfUnequalSizes(t *testing.T) {
 	for _, c := range streams {
 		c = c.via(1, 2)
 		c.fill(5, "x")
-		c.holds("8 1 8")
+		c.holds(extent{messages: 8, first: 1, last: 8})
 	}
 }

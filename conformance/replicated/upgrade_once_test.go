@@ -183,6 +183,6 @@ func TestSavedMembersWithPublishResults(t *testing.T) {
 	plain, grown := streamsOf(cluster)
 	for _, c := range []*client{plain, grown} {
 		publishThroughEach(c, 4)
-		c.leadEach(func() { c.holds("6 1 6") })
+		c.leadEach(func() { c.holds(extent{messages: 6, first: 1, last: 6}) })
 	}
 }

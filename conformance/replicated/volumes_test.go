@@ -70,7 +70,7 @@ func TestStreamWaitsForItsVolume(t *testing.T) {
 		shrunk.isOffline()
 		single.isRefused(10118, single.stream("UPDATE", `"num_replicas":3`))
 		memory.publish("a", "")
-		replicated.stands("C", "1 1 0 2")
+		replicated.stands("C", position{delivered: 1, ackFloor: 1, unacked: 0, pending: 2})
 		cluster.Stop(2)
 	}
 	mount()

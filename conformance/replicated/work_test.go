@@ -271,6 +271,6 @@ func churn(c *client) {
 		c.take(name, 1)
 		c.api("CONSUMER.DELETE.§."+name, "")
 	}
-	c.agree(fmt.Sprint(0, n+1, n))
+	c.agree(extent{messages: 0, first: n + 1, last: n})
 	c.hasConsumers(0)
 }
