@@ -15,10 +15,7 @@ func (p *player) takeBackup(stream, request string) {
 	if request = strings.Trim(request, "{}"); request != "" {
 		request = "," + request
 	}
-	m, err := c.request("$JS.API.STREAM.SNAPSHOT."+stream, "", `{"deliver_subject":"`+inbox+`"`+request+`}`, p.patience)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	m := p.request("$JS.API.STREAM.SNAPSHOT."+stream, "", `{"deliver_subject":"`+inbox+`"`+request+`}`)
 	var answer struct{ Config, Error json.RawMessage }
 	if err := json.Unmarshal([]byte(m.body), &answer); err != nil {
 		p.t.Fatal(err)
@@ -58,10 +55,7 @@ func (p *player) restoreBackup(stream, how string) {
 	if strings.HasPrefix(how, "{") {
 		config, how = how, ""
 	}
-	m, err := c.request("$JS.API.STREAM.RESTORE."+stream, "", `{"config":`+config+`}`, p.patience)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	m := p.request("$JS.API.STREAM.RESTORE."+stream, "", `{"config":`+config+`}`)
 	p.note("%s", p.steady.message(m))
 	var answer struct {
 		Subject string `json:"deliver_subject"`
@@ -83,10 +77,7 @@ func (p *player) restoreBackup(stream, how string) {
 			how = ""
 			p.step(step)
 		}
-		m, err := c.request(answer.Subject, "", string(rest[:n]), p.patience)
-		if err != nil {
-			p.t.Fatal(err)
-		}
+		m := p.request(answer.Subject, "", string(rest[:n]))
 		if len(m.body) > 0 || n == 0 || m.header != "" {
 			p.note("%s", p.steady.message(m))
 			return

@@ -14,8 +14,9 @@ import (
 
 var transcripts = flag.Bool("transcripts", false, "log what the reference answers (with -v)")
 
-// A behaviour is one case of a file in testdata/behaviour.
+// A behaviour is one case of a script.
 type behaviour struct {
+	file    string // without folder and extension
 	title   string
 	steps   []string
 	account string // options of its account
@@ -48,7 +49,7 @@ func readBehaviours(t *testing.T, path string) []*behaviour {
 			if slices.ContainsFunc(list, func(other *behaviour) bool { return other.title == title }) {
 				t.Fatalf("%s:%d: another case has this title", path, i+1)
 			}
-			b = &behaviour{title: strings.ReplaceAll(title, "/", "-")}
+			b = &behaviour{file: strings.TrimSuffix(filepath.Base(path), ".txt"), title: strings.ReplaceAll(title, "/", "-")}
 			list = append(list, b)
 		case line != trimmed && line[0] == ' ': // a step goes on
 			b.steps[len(b.steps)-1] += "\n" + trimmed
@@ -125,12 +126,10 @@ func compareAll(t *testing.T, list []*behaviour, shared map[harness.Seat]*harnes
 // compare plays the case once on both servers and returns what differs.
 func (b *behaviour) compare(t *testing.T, user string, shared map[harness.Seat]*harness.Server, ours *harness.Verdict[[]string]) string {
 	want, got := both(t, ours, func(t *testing.T, seat harness.Seat) []string {
-		p := &player{t: t, server: shared[seat], user: user}
+		p := newPlayer(t, shared[seat], user)
 		if b.config != "" {
 			p = own(t, seat, b.config)
-			p.user = "a"
 		}
-		p.clients, p.steady.times, p.patience = map[string]*client{}, map[string]string{}, *patience
 		return anyUser(p.play(b.steps), user)
 	})
 	if t.Failed() {

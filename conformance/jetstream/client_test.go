@@ -11,10 +11,13 @@ import (
 // client asks one server, with headers that are sent byte for byte. One goroutine uses it.
 type client struct {
 	*wire
-	t      testing.TB
-	asked  int             // requests so far
-	listen map[string]*box // by subject
+	t       testing.TB
+	answers *box // to requests
+	asked   int  // requests so far
 }
+
+// answerPrefix begins the reply subjects of requests.
+const answerPrefix = "_INBOX.a."
 
 // errSilent tells that nothing came.
 var errSilent = errors.New("no answer")
@@ -26,8 +29,8 @@ func dial(t testing.TB, address, user string) *client {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { w.conn.Close() })
-	c := &client{wire: w, t: t, listen: map[string]*box{}}
-	c.answers = w.subscribe("_INBOX.a.*", "")
+	c := &client{wire: w, t: t}
+	c.answers = w.subscribe(answerPrefix+"*", "")
 	return c
 }
 
@@ -41,7 +44,7 @@ func (c *client) sync() {
 // send publishes a message and returns the subject that its answers come to.
 func (c *client) send(subject, header, body string) (inbox string) {
 	c.asked++
-	inbox = fmt.Sprintf("_INBOX.a.%d", c.asked)
+	inbox = fmt.Sprint(answerPrefix, c.asked)
 	c.publishBlock(subject, inbox, header, body)
 	return inbox
 }

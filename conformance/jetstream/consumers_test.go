@@ -25,11 +25,9 @@ func TestConsumers(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no scripts, %v", err)
 	}
-	var cases []stepCase
+	var cases []*behaviour
 	for _, file := range files {
-		if filepath.Base(file) != "README.txt" {
-			cases = append(cases, readCases(t, file)...)
-		}
+		cases = append(cases, readBehaviours(t, file)...)
 	}
 	playBoth(t, cases)
 }
@@ -37,48 +35,71 @@ func TestConsumers(t *testing.T) {
 // TestRestarts does the same around a restart of the servers.
 func TestRestarts(t *testing.T) {
 	t.Parallel()
-	playBoth(t, readCases(t, "testdata/restarts.txt"))
+	playBoth(t, readBehaviours(t, "testdata/restarts.txt"))
 }
 
-// stepCase is a part of a script: a title that states the behaviour, and steps.
-type stepCase struct {
-	file, title string
-	lines       []string
+// A recovering test turns a fatal error into a panic that failureOf takes, so a broken case ends neither its goroutine nor other cases.
+type recovering struct{ testing.TB }
+
+type failure string
+
+func (recovering) Fatal(args ...any)                 { panic(failure(fmt.Sprint(args...))) }
+func (recovering) Fatalf(format string, args ...any) { panic(failure(fmt.Sprintf(format, args...))) }
+
+// failureOf calls f, and returns the first line of its fatal error, if there is one.
+func failureOf(f func()) (line string) {
+	defer func() {
+		switch r := recover().(type) {
+		case nil:
+		case failure:
+			line, _, _ = strings.Cut(string(r), "\n")
+		default:
+			panic(r)
+		}
+	}()
+	f()
+	return ""
 }
 
-func readCases(t *testing.T, file string) (cases []stepCase) {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
+// broken begins the last line of a case that could not be played to its end.
+const broken = "BROKEN: "
+
+// newVerbatimPlayer returns a player for playUntilBroken that notes messages as they came.
+func newVerbatimPlayer(t testing.TB, server *harness.Server, user string) *player {
+	p := newPlayer(recovering{t}, server, user)
+	p.steady.ids = map[string]string{"account": accountHash(user)}
+	return p
+}
+
+// playUntilBroken takes steps until one fails, and notes the reason.
+func (p *player) playUntilBroken(steps []string) {
+	for i := 0; i < len(steps) && !p.stuck; i++ {
+		if reason := failureOf(func() { p.play(steps[i : i+1]) }); reason != "" || p.stuck {
+			p.note("%s%s", broken, reason)
+			p.stuck = true
+		}
 	}
-	for line := range strings.Lines(string(text)) {
-		line = strings.TrimSuffix(line, "\n")
-		if title, ok := strings.CutPrefix(line, "== "); ok {
-			cases = append(cases, stepCase{file: strings.TrimSuffix(filepath.Base(file), ".txt"), title: title})
-			continue
-		}
-		if line == "" || strings.HasPrefix(line, "//") {
-			continue
-		}
-		if len(cases) == 0 {
-			t.Fatalf("%s: %q is before the first case", file, line)
-		}
-		c := &cases[len(cases)-1]
-		c.lines = append(c.lines, line)
+}
+
+// outcome returns the steps and their answers without the account, which differs between rounds.
+func (p *player) outcome() (steps []string) {
+	anyAccount := strings.NewReplacer(p.user, "<user>", p.steady.ids["account"], "<account>")
+	for _, step := range p.out {
+		steps = append(steps, anyAccount.Replace(step))
 	}
-	return cases
+	return steps
 }
 
 // playBoth plays cases on both servers at the same time, and compares the outcomes. A case that differs gets servers of its own for the
 // further rounds of its harness.Verdict.
-func playBoth(t *testing.T, cases []stepCase) {
+func playBoth(t *testing.T, cases []*behaviour) {
 	t.Helper()
 	verdicts := make([]harness.Verdict[string], len(cases))
 	wants, gots := playRound(t, cases, verdicts)
 	for i, c := range cases {
 		t.Run(c.file+"/"+c.title, func(t *testing.T) {
 			t.Parallel()
-			verdicts[i].Margin = marginOf(c.lines...)
+			verdicts[i].Margin = marginOf(c.steps...)
 			want, got := wants[i:], gots[i:]
 			for verdicts[i].Again(t, judge(want[0], got[0])) {
 				want, got = playRound(t, cases[i:i+1], verdicts[i:i+1])
@@ -102,13 +123,13 @@ func judge(want, got string) string {
 }
 
 // playRound returns the outcomes of both servers. Either all verdicts stand, or none.
-func playRound(t *testing.T, cases []stepCase, verdicts []harness.Verdict[string]) (want, got []string) {
+func playRound(t *testing.T, cases []*behaviour, verdicts []harness.Verdict[string]) (want, got []string) {
 	want, got = make([]string, len(cases)), make([]string, len(cases))
 	var ours []func() string
 	if !verdicts[0].Stands() {
-		ours = prepareCases(startCases(t, harness.Peregrine, len(cases)), cases)
+		ours = prepareCases(t, startCases(t, harness.Peregrine, len(cases)), cases)
 	}
-	theirs := prepareCases(startCases(t, harness.Reference, len(cases)), cases)
+	theirs := prepareCases(t, startCases(t, harness.Reference, len(cases)), cases)
 	var played sync.WaitGroup
 	for i := range cases {
 		time.Sleep(20 * time.Millisecond) // if all cases began at once, the test itself would stall the machine
@@ -119,15 +140,15 @@ func playRound(t *testing.T, cases []stepCase, verdicts []harness.Verdict[string
 	return want, got
 }
 
-// prepareCases starts a server, and returns a function that plays each case. All of them must run at the same time: at a line with
-// three dots the cases wait for each other, and the server restarts.
-func prepareCases(server func() *harness.Server, cases []stepCase) (plays []func() string) {
+// prepareCases starts a server, and returns a function that plays each case. All of them must run at the same time: at the step
+// restart, the cases wait for each other, and the server restarts.
+func prepareCases(t *testing.T, server func() *harness.Server, cases []*behaviour) (plays []func() string) {
 	type phase struct {
 		playing sync.WaitGroup
 		restart sync.Once
-		addr    string
+		server  *harness.Server
 	}
-	phases := []*phase{{addr: server().Addr}}
+	phases := []*phase{{server: server()}}
 	for i, c := range cases {
 		parts := slices.Collect(c.parts())
 		for n := range parts {
@@ -137,38 +158,41 @@ func prepareCases(server func() *harness.Server, cases []stepCase) (plays []func
 			phases[n].playing.Add(1)
 		}
 		plays = append(plays, func() string {
-			s := newStepper(fmt.Sprint("case", i))
-			defer s.close()
-			going := true
+			p := newVerbatimPlayer(t, phases[0].server, fmt.Sprint("case", i))
+			defer p.hangUp()
 			for n, lines := range parts {
 				if n > 0 {
 					phases[n-1].playing.Wait()
 					var restarted sync.WaitGroup // a failed start ends its goroutine, and other cases wait for this one
-					restarted.Go(func() { phases[n].restart.Do(func() { phases[n].addr = server().Addr }) })
+					restarted.Go(func() { phases[n].restart.Do(func() { phases[n].server = server() }) })
 					restarted.Wait()
+					p.hangUp()
+					p.server = phases[n].server
 				}
-				going = going && s.play(phases[n].addr, lines)
+				if p.server != nil { // a failed start has failed the test
+					p.playUntilBroken(lines)
+				}
 				phases[n].playing.Done()
 			}
-			return s.outcome()
+			return strings.Join(p.outcome(), "\n")
 		})
 	}
 	return plays
 }
 
-// parts are the lines between those with three dots.
-func (c *stepCase) parts() iter.Seq[[]string] {
+// parts are the steps between restarts.
+func (c *behaviour) parts() iter.Seq[[]string] {
 	return func(yield func([]string) bool) {
 		from := 0
-		for i, line := range c.lines {
-			if line == "..." {
-				if !yield(c.lines[from:i]) {
+		for i, line := range c.steps {
+			if line == "restart" {
+				if !yield(c.steps[from:i]) {
 					return
 				}
 				from = i + 1
 			}
 		}
-		yield(c.lines[from:])
+		yield(c.steps[from:])
 	}
 }
 
@@ -199,7 +223,8 @@ func caseAccounts(n int) string {
 		fmt.Fprintf(&text, `case%[1]d {
   jetstream: enabled
   users: [{user: case%[1]d, password: case%[1]d}, {user: case%[1]d-guest, password: case%[1]d-guest, permissions: {
-    publish: ["$JS.API.CONSUMER.CREATE.S.mine.s.1", "$JS.API.CONSUMER.MSG.NEXT.S.mine", "$JS.ACK.S.mine.>"], subscribe: "I.>"}}]
+    publish: ["$JS.API.CONSUMER.CREATE.S.mine.s.1", "$JS.API.CONSUMER.MSG.NEXT.S.mine", "$JS.ACK.S.mine.>"],
+    subscribe: ["I.>", "_INBOX.>"]}}]
   exports: [{service: "$JS.API.>", response: stream}, {service: "$JS.ACK.>"}, {stream: "out.>"}]
 }
 partner%[1]d {

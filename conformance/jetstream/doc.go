@@ -2,7 +2,7 @@
 //
 // testdata/behaviour has short scripts. A title states the behaviour, and ends with the NATS ADR
 // of the feature if there is one. Both servers take the same steps, and all answers must be equal.
-// streams.txt explains the steps.
+// testdata/README.txt explains the steps.
 //
 // testdata/requests has tables of requests with the answers of nats-server 2.15.4; the first lines
 // of default.txt explain their format. The configuration of the server is next to each table. Both
@@ -13,8 +13,8 @@
 //	go test ./jetstream -record                     writes all answers of the tables again
 //	go test ./jetstream -table FILE                 plays another table, such as a random one
 //
-// testdata/consumers and testdata/restarts.txt contain the steps of a client that uses consumers;
-// the README next to them explains the steps. Both servers must send the same answers.
+// testdata/consumers and testdata/restarts.txt have scripts in the same language. There, the answers
+// must be equal as text.
 //
 //	go test ./jetstream -run TestConsumers -v -transcripts      shows the answers
 //	go test ./jetstream -run TestConsumers -steps FILE -patience 5s

@@ -41,8 +41,8 @@ func TestMarginOf(t *testing.T) {
 		}
 	}
 	check(0, `create S {"max_msgs":1000}`)
-	check(0, `consumer c "ack_wait":3600000000000`)
-	check(250*time.Millisecond, `consumer c "ack_wait":250000000`, "wait 300ms")
+	check(0, `consumer S c {"ack_wait":3600000000000}`)
+	check(250*time.Millisecond, `consumer S c {"ack_wait":250000000}`, "wait 300ms")
 	check(100*time.Millisecond, "wait 1ms")
 	check(time.Second, "header Nats-TTL: 1")
 }

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -17,13 +18,16 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// A player takes the steps of one case on one server and writes down what comes back.
+var patience = flag.Duration("patience", harness.Patience, "how `long` a step of a script waits")
+
+// A player takes the steps of one case on one server and writes down what comes back. testdata/README.txt explains the steps.
 type player struct {
 	t        testing.TB
 	patience time.Duration
 	server   *harness.Server
 	user     string
 	clients  map[string]*client // by user
+	boxes    map[string]*box    // by name
 	heading  []string           // header lines of the next message
 	steady   steadier
 	// replicas is added to the configuration of each stream, with a leading comma.
@@ -38,6 +42,20 @@ type player struct {
 
 	restart func(signal os.Signal) *harness.Server // nil: the server is shared
 	reload  func(config string)
+}
+
+func newPlayer(t testing.TB, server *harness.Server, user string) *player {
+	p := &player{t: t, server: server, user: user, patience: *patience, clients: map[string]*client{}, boxes: map[string]*box{}}
+	p.steady.times = map[string]string{}
+	return p
+}
+
+// hangUp closes all connections. The next step opens a new one.
+func (p *player) hangUp() {
+	for _, c := range p.clients {
+		c.conn.Close()
+	}
+	clear(p.clients)
 }
 
 // silence is how long a step waits for an answer that shall not come.
@@ -67,6 +85,23 @@ func (p *player) note(format string, args ...any) {
 	p.out[len(p.out)-1] += "\n    " + fmt.Sprintf(format, args...)
 }
 
+// fail ends the case.
+func (p *player) fail(format string, args ...any) {
+	p.t.Fatalf("%s\nafter\n%s", fmt.Sprintf(format, args...), strings.Join(p.out, "\n"))
+}
+
+func (p *player) number(text string) int {
+	n, err := strconv.Atoi(text)
+	harness.Must(p.t, err)
+	return n
+}
+
+func (p *player) duration(text string) time.Duration {
+	d, err := time.ParseDuration(text)
+	harness.Must(p.t, err)
+	return d
+}
+
 func (p *player) play(steps []string) []string {
 	for _, step := range steps {
 		p.out = append(p.out, step)
@@ -84,6 +119,9 @@ func (p *player) play(steps []string) []string {
 }
 
 func (p *player) step(step string) {
+	for shown, real := range p.steady.ids {
+		step = strings.ReplaceAll(step, "<"+shown+">", real)
+	}
 	verb, rest, _ := strings.Cut(step, " ")
 	first, second, _ := strings.Cut(rest, " ")
 	first = expand(first)
@@ -92,16 +130,32 @@ func (p *player) step(step string) {
 		p.heading = append(p.heading, expand(rest))
 	case "as":
 		p.user = rest
+	case "partner", "guest":
+		user := p.user
+		defer func() { p.user = user }()
+		p.user += "-" + verb
+		p.step(rest)
+	case "show":
+		m := p.request("$JS.API."+first, p.header(), "")
+		m.body = configuration.ReplaceAllString(m.body, "")
+		p.note("%s", p.steady.message(m))
+	case "pub":
+		if m := p.request(first, p.header(), expand(second)); !strings.HasPrefix(m.body, `{"stream":`) {
+			p.note("%s", p.steady.message(m))
+		}
 	case "api":
 		p.ask("$JS.API."+first, expand(second), p.patience)
 	case "create", "update":
 		p.ask("$JS.API.STREAM."+strings.ToUpper(verb)+"."+first, with(`"name":"`+first+`"`+p.replicas, expand(second)), p.patience)
 	case "info":
 		p.ask("$JS.API.STREAM.INFO."+first, second, p.patience)
-	case "consumer":
-		stream := first
+	case "consumer", "ephemeral":
+		stream, key := first, `"durable_name":"`
+		if verb == "ephemeral" {
+			key = `"name":"`
+		}
 		name, config, _ := strings.Cut(second, " ")
-		body := `{"stream_name":"` + stream + `","config":` + with(`"durable_name":"`+name+`"`, expand(config)) + `}`
+		body := `{"stream_name":"` + stream + `","config":` + with(key+name+`"`, expand(config)) + `}`
 		p.ask("$JS.API.CONSUMER.CREATE."+stream+"."+name, body, p.patience)
 	case "batch":
 		p.batch(first, second)
@@ -115,17 +169,6 @@ func (p *player) step(step string) {
 	case "send":
 		reply, body, _ := strings.Cut(second, " ")
 		p.client().publishBlock(first, expand(reply), p.header(), expand(body))
-	case "listen":
-		p.client().listen[first] = p.client().subscribe(first, "")
-		p.client().sync()
-	case "hear":
-		n, err := strconv.Atoi(second)
-		if err != nil {
-			p.t.Fatalf("%s: %v", step, err)
-		}
-		for range n {
-			p.hear(first, p.patience)
-		}
 	case "serve":
 		p.serve(first, expand(second))
 	case "all":
@@ -145,12 +188,8 @@ func (p *player) step(step string) {
 			p.ask(p.pulled.reply, "", p.patience)
 		}
 	case "times":
-		n, err := strconv.Atoi(first)
-		if err != nil {
-			p.t.Fatalf("%s: %v", step, err)
-		}
 		heading := p.heading
-		for i := range n {
+		for i := range p.number(first) {
 			p.heading = nil
 			for _, line := range heading {
 				p.heading = append(p.heading, strings.ReplaceAll(line, "<n>", strconv.Itoa(i+1)))
@@ -163,6 +202,19 @@ func (p *player) step(step string) {
 		p.step(strings.ReplaceAll(step, "<time>", p.timeOf(first, seq)))
 	case "loose":
 		p.step(rest)
+	case "quiet":
+		before := p.out[len(p.out)-1]
+		p.step(rest)
+		if !p.stuck {
+			p.out[len(p.out)-1] = before
+		}
+	case "try":
+		failureOf(func() { p.step(rest) })
+	case "denied":
+		p.step(rest)
+		p.note("%s", harness.Receive(p.t, p.client().errors, p.patience, "-ERR"))
+	case "wait":
+		time.Sleep(p.duration(rest))
 	case "until":
 		p.until(first, second)
 	case "stored":
@@ -182,7 +234,7 @@ func (p *player) step(step string) {
 			signal = os.Kill
 		}
 		p.server = p.restart(signal)
-		clear(p.clients)
+		p.hangUp()
 	case "retire":
 		p.server.Signal(syscall.SIGUSR2)
 		p.server.AwaitCount("Entering lame duck mode", 1)
@@ -197,7 +249,7 @@ func (p *player) step(step string) {
 	case "refused":
 		p.refused(rest)
 	default:
-		p.t.Fatalf("unknown step %q", step)
+		p.boxStep(verb, rest)
 	}
 }
 
@@ -248,13 +300,22 @@ func (p *player) refused(config string) {
 	}
 }
 
+// request sends a request and returns the answer.
+func (p *player) request(subject, header, body string) *frame {
+	m, err := p.client().request(subject, header, body, p.patience)
+	if err != nil {
+		p.fail("%s is not answered", subject)
+	}
+	return m
+}
+
 // ask sends a request and notes the answer. It returns a message of a stream, nil for all else.
 func (p *player) ask(subject, body string, wait time.Duration) *frame {
 	m, err := p.client().request(subject, p.header(), body, wait)
 	p.answer = nil
 	if errors.Is(err, errSilent) {
 		if wait == p.patience {
-			p.t.Fatalf("%s is not answered, after\n%s", subject, strings.Join(p.out, "\n"))
+			p.fail("%s is not answered", subject)
 		}
 		p.note("silence")
 		return nil
@@ -268,24 +329,9 @@ func (p *player) ask(subject, body string, wait time.Duration) *frame {
 	return nil
 }
 
-func (p *player) hear(subject string, wait time.Duration) {
-	m, err := next(p.client().listen[subject], wait)
-	if err != nil {
-		p.t.Fatalf("%s: nothing more comes, after\n%s", subject, strings.Join(p.out, "\n"))
-	}
-	text := p.steady.subject(m.subject)
-	if m.reply != "" && !strings.HasPrefix(m.reply, "_INBOX.") {
-		text += " " + p.steady.subject(m.reply)
-	}
-	p.note("%s %s", text, p.steady.message(m))
-}
-
 // timeOf returns when a message was stored.
 func (p *player) timeOf(stream, seq string) string {
-	m, err := p.client().request("$JS.API.STREAM.MSG.GET."+stream, "", `{"seq":`+seq+`}`, p.patience)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	m := p.request("$JS.API.STREAM.MSG.GET."+stream, "", `{"seq":`+seq+`}`)
 	var answer struct{ Message struct{ Time string } }
 	if err := json.Unmarshal([]byte(m.body), &answer); err != nil || answer.Message.Time == "" {
 		p.t.Fatalf("%s %s: %s %v", stream, seq, m.body, err)
@@ -317,7 +363,7 @@ func (p *player) all(subject, body string) {
 	for {
 		m, err := next(c.answers, p.patience)
 		if err != nil {
-			p.t.Fatalf("%s has no end, after\n%s", subject, strings.Join(p.out, "\n"))
+			p.fail("%s has no end", subject)
 		}
 		if m.subject != inbox { // late answers of earlier requests
 			continue
@@ -333,19 +379,16 @@ func (p *player) all(subject, body string) {
 // last answer is noted. If the condition never holds, the case ends.
 func (p *player) until(condition, step string) {
 	before, heading := p.out[len(p.out)-1], p.heading
-	times := maps.Clone(p.steady.times)
-	for end := time.Now().Add(p.patience); ; time.Sleep(20 * time.Millisecond) {
-		p.out[len(p.out)-1], p.heading, p.steady.times = before, heading, maps.Clone(times)
+	times, ids := maps.Clone(p.steady.times), maps.Clone(p.steady.ids)
+	held := harness.Within(p.patience, 5*time.Millisecond, func() bool {
+		p.out[len(p.out)-1], p.heading = before, heading
+		p.steady.times, p.steady.ids = maps.Clone(times), maps.Clone(ids)
 		p.step(step)
-		answer := strings.TrimPrefix(p.out[len(p.out)-1], before)
-		if holds(condition, answer, p.answer) {
-			return
-		}
-		if time.Now().After(end) {
-			p.note("%s%s", inVain, condition)
-			p.stuck = true
-			return
-		}
+		return holds(condition, strings.TrimPrefix(p.out[len(p.out)-1], before), p.answer)
+	})
+	if !held {
+		p.stuck = true
+		p.note("%s%s", inVain, condition)
 	}
 }
 
@@ -378,10 +421,7 @@ type streamState struct {
 // stateOf returns the state of a stream, in full too. Of a stream that is not there, full is nil and the
 // whole answer is returned.
 func (p *player) stateOf(stream string) (state streamState, full json.RawMessage, answer string) {
-	m, err := p.client().request("$JS.API.STREAM.INFO."+stream, "", `{"deleted_details":true}`, p.patience)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	m := p.request("$JS.API.STREAM.INFO."+stream, "", `{"deleted_details":true}`)
 	var info struct{ State json.RawMessage }
 	if err := json.Unmarshal([]byte(m.body), &info); err != nil {
 		p.t.Fatal(err)
@@ -421,10 +461,7 @@ func (p *player) copied(stream, origin string) {
 // messages notes the messages of a stream.
 func (p *player) messages(stream string, state streamState) {
 	for seq := state.First; seq <= state.Last; seq++ {
-		m, err := p.client().request("$JS.API.STREAM.MSG.GET."+stream, "", fmt.Sprintf(`{"seq":%d}`, seq), p.patience)
-		if err != nil {
-			p.t.Fatal(err)
-		}
+		m := p.request("$JS.API.STREAM.MSG.GET."+stream, "", fmt.Sprintf(`{"seq":%d}`, seq))
 		var answer struct {
 			Message *struct {
 				Subject, Hdrs, Data, Time string
@@ -454,7 +491,7 @@ func own(t *testing.T, seat harness.Seat, config string) *player {
 	}
 	write(config)
 	server := start()
-	p := &player{t: t, server: server, patience: *patience}
+	p := newPlayer(t, server, "a")
 	p.restart = func(signal os.Signal) *harness.Server {
 		if signal == os.Kill {
 			server.Kill()

@@ -14,10 +14,10 @@ func TestRandomConsumers(t *testing.T) {
 	t.Parallel()
 	const count, length = 40, 40
 	seed := harness.Seed(t)
-	var cases []stepCase
+	var cases []*behaviour
 	for i := range count {
 		r := rand.New(rand.NewPCG(seed, uint64(i)))
-		cases = append(cases, stepCase{file: fmt.Sprint("SEED=", seed), title: fmt.Sprint(i), lines: randomSteps(r, length)})
+		cases = append(cases, &behaviour{file: fmt.Sprint("SEED=", seed), title: fmt.Sprint(i), steps: randomSteps(r, length)})
 	}
 	playBoth(t, cases)
 }
@@ -37,7 +37,7 @@ func randomSteps(r *rand.Rand, n int) []string {
 	if removes && r.IntN(4) == 0 {
 		config = append(config, fmt.Sprintf(`"max_msgs":%d`, 3+r.IntN(9)))
 	}
-	lines := []string{"stream " + strings.Join(config, ",")}
+	lines := []string{"create S {" + strings.Join(config, ",") + "}"}
 	subjects := []string{"s.a", "s.b", "s.c", "s.d.e", "s.d.f"}
 	if retention == "limits" {
 		before = r.IntN(12)
@@ -46,10 +46,11 @@ func randomSteps(r *rand.Rand, n int) []string {
 		}
 	}
 	if retention == "workqueue" {
-		lines = append(lines, `consumer c "ack_policy":"explicit","ack_wait":3600000000000,"filter_subjects":["s.a","s.b"]`,
-			`consumer d "ack_policy":"explicit","ack_wait":3600000000000,"filter_subject":"s.d.>"`)
+		lines = append(lines, `consumer S c {"ack_policy":"explicit","ack_wait":3600000000000,"filter_subjects":["s.a","s.b"]}`,
+			`consumer S d {"ack_policy":"explicit","ack_wait":3600000000000,"filter_subject":"s.d.>"}`)
 	} else {
-		lines = append(lines, "mute consumer c "+randomConsumer(r, removes, before), "mute consumer d "+randomConsumer(r, removes, before))
+		lines = append(lines, "quiet consumer S c "+randomConsumer(r, removes, before),
+			"quiet consumer S d "+randomConsumer(r, removes, before))
 	}
 	lines = append(lines, "pub s.a first")
 	for range n {
@@ -64,21 +65,21 @@ func randomSteps(r *rand.Rand, n int) []string {
 		}
 		switch kind := r.IntN(20); {
 		case kind < 5:
-			lines = append(lines, fmt.Sprintf("%d* pub %s #", 1+r.IntN(4), pick(subjects...)))
+			lines = append(lines, fmt.Sprintf("times %d pub %s <n>", 1+r.IntN(4), pick(subjects...)))
 		case kind < 10:
 			lines = append(lines, fmt.Sprintf("fetch %s %s %d", name, name, 1+r.IntN(5)))
 		case kind < 13:
-			lines = append(lines, "try tell "+name+number+"+ACK")
+			lines = append(lines, "try reply "+name+number+"- +ACK")
 		case kind < 14:
-			lines = append(lines, "try ack "+name+number+pick("+WPI", "+TERM", "+ACK"))
+			lines = append(lines, "try confirm "+name+number+pick("+WPI", "+TERM", "+ACK"))
 		case kind < 15:
 			lines = append(lines, "state "+name)
 		case kind < 16:
-			lines = append(lines, "mute state c", "mute state d", "api STREAM.INFO.S")
+			lines = append(lines, "quiet state c", "quiet state d", "api STREAM.INFO.S")
 		case !removes:
-			lines = append(lines, "try tell "+name+number+pick("-NAK", "-NAK", `-NAK {"delay":3600000000000}`))
+			lines = append(lines, "try reply "+name+number+"- "+pick("-NAK", "-NAK", `-NAK {"delay":3600000000000}`))
 		case kind < 18:
-			lines = append(lines, fmt.Sprintf(`mute api STREAM.MSG.DELETE.S {"seq":%d}`, 1+r.IntN(30)))
+			lines = append(lines, fmt.Sprintf(`quiet api STREAM.MSG.DELETE.S {"seq":%d}`, 1+r.IntN(30)))
 		default:
 			lines = append(lines, "api STREAM.PURGE.S "+pick(`{}`, fmt.Sprintf(`{"seq":%d}`, 1+r.IntN(30))))
 		}
@@ -124,5 +125,5 @@ func randomConsumer(r *rand.Rand, removes bool, stored int) string {
 	if r.IntN(6) == 0 {
 		config = append(config, `"headers_only":true`)
 	}
-	return strings.Join(config, ",")
+	return "{" + strings.Join(config, ",") + "}"
 }

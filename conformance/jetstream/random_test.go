@@ -101,10 +101,9 @@ func (a *arena) compare(steps []string, ours map[int]string) string {
 	user := a.account()
 	players := map[harness.Seat]*player{}
 	for _, seat := range harness.Seats {
-		p := &player{t: a.t, server: a.servers[seat], user: user, patience: *patience, clients: map[string]*client{}}
-		p.steady.times = map[string]string{}
+		p := newPlayer(a.t, a.servers[seat], user)
 		players[seat] = p
-		defer func() { p.client().conn.Close() }()
+		defer p.hangUp()
 	}
 	// nats-server reads a coarse clock for messages that nobody wants, so equal times say nothing.
 	// Neither does its number of messages that a consumer still gets, after a rollup.

@@ -131,8 +131,7 @@ func sample(t *testing.T, folder string, names ...string) []string {
 		t.Fatalf("no files: %v", err)
 	}
 	return slices.DeleteFunc(files, func(file string) bool {
-		name := strings.TrimSuffix(filepath.Base(file), ".txt")
-		return name == "README" || (os.Getenv("SOAK") == "" && !slices.Contains(names, name))
+		return os.Getenv("SOAK") == "" && !slices.Contains(names, strings.TrimSuffix(filepath.Base(file), ".txt"))
 	})
 }
 
@@ -175,8 +174,8 @@ func TestThreeReplicas(t *testing.T) {
 	servers := startSetups(t, accountsOf(list), roomForAll)
 	fewAtATime(t, titles, func(t *testing.T, i int) {
 		compareSetups(t, marginOf(list[i].steps...), func(t testing.TB, s setup, round int, outcome *[]string) {
-			p := &player{t: t, server: servers[s], user: list[i].users(i)[round], clients: map[string]*client{}, patience: s.patience()}
-			p.steady = (steadier{times: map[string]string{}, anyServer: true})
+			p := newPlayer(t, servers[s], list[i].users(i)[round])
+			p.patience, p.steady.anyServer = s.patience(), true
 			if s != oneReference {
 				p.replicas = threeReplicas
 			}
@@ -192,24 +191,26 @@ var clusterMembers = regexp.MustCompile(
 
 // TestThreeReplicasOfConsumers takes the steps of testdata/consumers with streams of three replicas.
 func TestThreeReplicasOfConsumers(t *testing.T) {
-	var cases []stepCase
+	var cases []*behaviour
 	var titles []string
 	for _, file := range sample(t, "consumers", "filters") {
-		for _, c := range readCases(t, file) {
+		for _, c := range readBehaviours(t, file) {
 			cases, titles = append(cases, c), append(titles, c.title)
 		}
 	}
 	servers := startSetups(t, caseAccounts(harness.Rounds*len(cases)), roomForAll)
 	fewAtATime(t, titles, func(t *testing.T, i int) {
-		compareSetups(t, marginOf(cases[i].lines...), func(_ testing.TB, s setup, round int, outcome *[]string) {
-			p := newStepper(fmt.Sprint("case", harness.Rounds*i+round))
-			defer p.close()
+		compareSetups(t, marginOf(cases[i].steps...), func(t testing.TB, s setup, round int, outcome *[]string) {
+			p := newVerbatimPlayer(t, servers[s], fmt.Sprint("case", harness.Rounds*i+round))
+			defer p.hangUp()
 			p.patience = s.patience()
 			if s != oneReference {
 				p.replicas = threeReplicas
 			}
-			p.play(servers[s].Addr, cases[i].lines)
-			*outcome = strings.Split(clusterMembers.ReplaceAllString(p.outcome(), ""), "\n> ")
+			p.playUntilBroken(cases[i].steps)
+			for _, step := range p.outcome() {
+				*outcome = append(*outcome, clusterMembers.ReplaceAllString(step, ""))
+			}
 		})
 	})
 }

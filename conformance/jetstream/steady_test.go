@@ -16,7 +16,8 @@ import (
 // appears again, so two runs also agree on which times are equal.
 type steadier struct {
 	times     map[string]string
-	anyServer bool // leave out the members that tell a cluster from a single server
+	ids       map[string]string // identifiers by their short names; unless it is nil, messages are written verbatim
+	anyServer bool              // leave out the members that tell a cluster from a single server
 }
 
 var (
@@ -181,6 +182,9 @@ func (s *steadier) header(block string) string {
 
 // message writes what came: its subject if a subscription got it, header and body.
 func (s *steadier) message(m *frame) string {
+	if s.ids != nil {
+		return s.verbatim(*m)
+	}
 	text := ""
 	if m.header != "" {
 		text = "[" + s.header(strings.TrimSuffix(m.header, "\r\n\r\n")) + "] "

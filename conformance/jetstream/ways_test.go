@@ -311,10 +311,8 @@ func (c *cell) copies(members string) {
 	c.request("STREAM.CREATE.NAME_O", config("NAME_O", ownSubjects, c.rule.origin))
 	created := c.create(func() {
 		c.prelude()
-		for end := time.Now().Add(harness.Patience); c.state().Last < 2; time.Sleep(harness.Quiet) {
-			if time.Now().After(end) {
-				c.t.Fatal("nothing is copied")
-			}
+		if !harness.Within(harness.Patience, harness.Quiet, func() bool { return c.state().Last >= 2 }) {
+			c.t.Fatal("nothing is copied")
 		}
 	}, members)
 	if created {

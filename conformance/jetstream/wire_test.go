@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"peregrine/conformance/harness"
 )
 
 // wire is a client that keeps messages exactly as they came, headers included.
@@ -18,8 +20,6 @@ type wire struct {
 	pongs  chan struct{}
 	errors chan string // -ERR lines
 	sids   int
-
-	answers *box // to requests
 }
 
 // frame is one message. Its header is the whole block, empty if there is none.
@@ -41,9 +41,8 @@ func dialWire(addr, user string) (*wire, error) {
 	}
 	w := &wire{conn: conn, pongs: make(chan struct{}, 1), errors: make(chan string, 16)}
 	go w.read()
-	w.say("CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true,\"user\":%q,\"pass\":%q,\"lang\":\"wire\","+
-		"\"version\":\"1\"}\r\n", user, user)
-	w.answers = w.subscribe("I.answers", "")
+	login := fmt.Sprintf(`"user":%q,"pass":%[1]q`, user)
+	w.say("%s", harness.ConnectLine(`"headers":true,"no_responders":true`, login, `"lang":"wire","version":"1"`))
 	return w, w.sync()
 }
 
