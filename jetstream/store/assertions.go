@@ -9,7 +9,7 @@ import (
 // assertSequences checks that each sequence from the first to the last is either stored or missing (I4), and otherwise stops
 // the stream. It runs in every build, before the sequences determine a log record or the content of a file.
 func (s *Messages) assertSequences() error {
-	if uint64(s.last+1-s.first) == s.msgs+s.deleted.Len() {
+	if s.consistent() {
 		return nil
 	}
 	return s.failSequences()

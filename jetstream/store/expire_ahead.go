@@ -11,9 +11,6 @@ import (
 // come. So a second search passes such messages. They stay until their own times, because the present clock may be the
 // wrong one.
 
-// LastTime returns the time of the last stored message in Unix nanoseconds, or 0.
-func (s *Messages) LastTime() int64 { return s.lastTime }
-
 // NextExpiryAt is NextExpiry for a caller that knows the present time. It also finds the messages behind one from the future.
 func (s *Messages) NextExpiryAt(now int64) (int64, bool, error) { return s.expiry.nextExpiryAt(now) }
 

@@ -37,8 +37,8 @@ func (s *Messages) checkChange(v *subject) {
 	}
 }
 
-func (s *Messages) checkMissing() {
-	if uint64(s.last+1-s.first) != s.msgs+s.deleted.Len() {
+func (s *sequences) checkMissing() {
+	if !s.consistent() {
 		violated(4, "%d messages and %d missing ones from %d to %d", s.msgs, s.deleted.Len(), s.first, s.last)
 	}
 }

@@ -92,13 +92,6 @@ func (se *searcher) nextMarked(from Seq, mark uint32) (Seq, error) {
 	return 0, ErrNotFound
 }
 
-// Bounds returns the sequences of the first and the last message. If the stream is
-// empty, first is last+1.
-func (s *Messages) Bounds() (first, last Seq) { return s.first, s.last }
-
-// Held returns the number of messages and their reported sizes, as State does.
-func (s *Messages) Held() (msgs, bytes uint64) { return s.msgs, s.bytes }
-
 // ErrCold means that the message of a view must be read from disk, see
 // View.Load.
 var ErrCold = errors.New("store: message is not in memory")

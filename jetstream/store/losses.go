@@ -56,11 +56,11 @@ func (l *losses) addUnnamed(first, last uint64) {
 }
 
 // lossOf describes a message of a block, before the stream gives it up.
-func (s *Messages) lossOf(b *block, seq Seq) loss {
+func (ex *expiry) lossOf(b *block, seq Seq) loss {
 	e := loss{seq: seq, time: b.maxTime, deadline: nanos.Never}
-	if deadline, ok := s.expiry.wheel.Deadline(uint64(seq)); ok {
+	if deadline, ok := ex.wheel.Deadline(uint64(seq)); ok {
 		e.deadline = deadline
-	} else if deadline, ok := s.expiry.overdue.Deadline(uint64(seq)); ok {
+	} else if deadline, ok := ex.overdue.Deadline(uint64(seq)); ok {
 		e.deadline = deadline
 	}
 	return e
@@ -83,10 +83,9 @@ func (l *losses) removed(first, last uint64) {
 	l.changed = l.changed || uint64(len(l.named))+l.unnamed.Len() < before
 }
 
-// removeLosses removes the named losses that gone selects, and logs that.
-func (s *Messages) removeLosses(gone func(subject string, e loss) bool) (n uint64) {
-	l := &s.losses
-	var seqs seqset.Set
+// remove removes the named losses that gone selects. The caller logs the returned sequences.
+func (l *losses) remove(gone func(subject string, e loss) bool) *seqset.Set {
+	seqs := &seqset.Set{}
 	l.oldest = nanos.Never
 	l.soonest = nanos.Never
 	for subject, e := range l.named {
@@ -99,16 +98,15 @@ func (s *Messages) removeLosses(gone func(subject string, e loss) bool) (n uint6
 			l.soonest = min(l.soonest, e.deadline)
 		}
 	}
-	s.logSet(&seqs)
-	return seqs.Len()
+	return seqs
 }
 
-// purgeLosses removes the named losses that match f, up to a sequence.
-func (s *Messages) purgeLosses(f Filter, last Seq) {
-	if name, ok := f.literal(); ok && s.losses.named[name].seq == 0 {
-		return
+// purge is remove for the losses that match f, up to a sequence.
+func (l *losses) purge(f Filter, last Seq) *seqset.Set {
+	if name, ok := f.literal(); ok && l.named[name].seq == 0 {
+		return &seqset.Set{}
 	}
-	s.removeLosses(func(subject string, e loss) bool { return e.seq <= last && f.Matches(subject) })
+	return l.remove(func(subject string, e loss) bool { return e.seq <= last && f.Matches(subject) })
 }
 
 // expiryOf returns the time at which a lost message would have expired, or nanos.Never.
@@ -136,7 +134,8 @@ func (ex *expiry) nextLoss() int64 {
 // expireLosses removes the losses whose messages would have expired.
 func (ex *expiry) expireLosses(now int64) {
 	if ex.nextLoss() <= now {
-		ex.stream.removeLosses(func(_ string, e loss) bool { return nanos.Add(ex.expiryOf(e), ex.jumps.Lag(e.time)) <= now })
+		expired := func(_ string, e loss) bool { return nanos.Add(ex.expiryOf(e), ex.jumps.Lag(e.time)) <= now }
+		ex.stream.logSet(ex.stream.losses.remove(expired))
 	}
 }
 
@@ -152,7 +151,9 @@ func (s *Messages) AcceptLoss(seq Seq) bool {
 		l.changed = true
 		return true
 	}
-	return s.removeLosses(func(_ string, e loss) bool { return e.seq == seq }) > 0
+	accepted := s.losses.remove(func(_ string, e loss) bool { return e.seq == seq })
+	s.logSet(accepted)
+	return accepted.Len() > 0
 }
 
 // IgnoreLosses lets older messages take the place of all lost ones, until the stream is closed.

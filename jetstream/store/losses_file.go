@@ -72,28 +72,28 @@ func (j *Job) writeLosses(l *losses, d *disk) error {
 }
 
 // readLosses reads the file of a stream that has lost messages. If the file is damaged, their subjects count as unknown.
-func (s *Messages) readLosses() error {
-	if s.lost.Len() == 0 { // the replay finds later losses again
+func (d *disk) readLosses() error {
+	if d.lost.Len() == 0 { // the replay finds later losses again
 		return nil
 	}
-	name := s.path(lossesName)
-	content, err := vfs.ReadFile(s.files.FS, name, stateMax)
+	name := d.path(lossesName)
+	content, err := vfs.ReadFile(d.files.FS, name, stateMax)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	d := &disk{files: s.files}
+	opened := &disk{files: d.files}
 	if err == nil {
-		content, _, err = d.openState(content)
+		content, _, err = opened.openState(content)
 	}
 	if err == nil {
-		err = s.losses.decode(content)
+		err = d.losses.decode(content)
 	}
 	switch {
 	case err == nil:
-		s.losses.changed = d.stale || d.key != s.key
+		d.losses.changed = opened.stale || opened.key != d.key
 	case isBroken(err):
-		s.files.Logf("store: %s: %v", name, err)
-		s.losses = losses{unnamed: s.lost.Clone(), changed: true}
+		d.files.Logf("store: %s: %v", name, err)
+		d.losses = losses{unnamed: d.lost.Clone(), changed: true}
 	default:
 		return fmt.Errorf("store: %s: %w", name, err)
 	}

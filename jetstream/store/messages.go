@@ -14,18 +14,11 @@ type Messages struct {
 	options  Options
 	identity uint64 // part of the checksums of records, see putRecord
 
-	first    Seq // oldest message; last+1 if the stream is empty
-	last     Seq
-	started  bool // a message was stored, skipped or removed
-	lastTime int64
-	msgs     uint64
-	bytes    uint64 // reported sizes
-
+	sequences
 	placed    uint64    // size of all records so far
 	blocks    blockList // ascending; the last one may be open
 	nextBlock uint32
 	subjects  subjectindex.Index[subject]
-	deleted   seqset.Set // missing sequences between first and last
 
 	batch     batch       // the batch that is being stored or replayed
 	removing  *seqset.Set // messages that the current change has removed, for the log
@@ -141,13 +134,10 @@ func (s *Messages) arrive(m *Message, size int, header bool, onDisk func()) erro
 	b.enlist(m, size, header, back)
 	v.count++
 	v.last = m.Seq
-	s.last, s.lastTime, s.started = m.Seq, m.Time, true
 	if s.msgs == 0 {
-		s.first = m.Seq
 		s.expiry.ageFrom = m.Seq
 	}
-	s.msgs++
-	s.bytes += s.reported(size, header)
+	s.sequences.add(m, s.reported(size, header))
 	if deadline, ok := m.deadline(); ok {
 		s.expiry.wheel.Add(uint64(m.Seq), deadline)
 	}
@@ -204,20 +194,6 @@ func (s *Messages) blockFor(m *Message, size int, onDisk func()) *block {
 		s.options.Log.Append(logMessage, nil, record)
 	}
 	return b
-}
-
-// pass moves last up to seq. The sequences in between are missing.
-func (s *Messages) pass(seq Seq) {
-	if seq <= s.last {
-		return
-	}
-	if s.msgs > 0 {
-		s.deleted.Add(uint64(s.last)+1, uint64(seq))
-	}
-	s.last, s.started = seq, true
-	if s.msgs == 0 {
-		s.first = s.last + 1
-	}
 }
 
 // Skip moves the last sequence up to seq, as if all messages up to it had been
@@ -302,14 +278,6 @@ func (s *Messages) timeOf(seq Seq) (int64, error) {
 		return 0, err
 	}
 	return recordTime(raw), nil
-}
-
-// Deleted calls visit for each missing range between the first and the last
-// message, in order, until visit returns false.
-func (s *Messages) Deleted(visit func(first, last Seq) bool) {
-	s.deleted.Each(0, uint64(s.last), func(r seqset.Range) bool {
-		return visit(Seq(r.First), Seq(r.Last))
-	})
 }
 
 // Utilization returns the size of all stored records, and the size of those

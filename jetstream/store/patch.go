@@ -78,10 +78,6 @@ func (rp *repairer) wants(seq Seq) bool {
 	return rp != nil && rp.wanted.Contains(uint64(seq)) && rp.stream.exists(seq)
 }
 
-func (s *Messages) exists(seq Seq) bool {
-	return seq >= s.first && seq <= s.last && !s.deleted.Contains(uint64(seq))
-}
-
 // Wanted returns the first n messages that need a patch, from a sequence on.
 func (s *Messages) Wanted(from Seq, n int) (list []Seq) { return s.repairer.listWanted(from, n) }
 

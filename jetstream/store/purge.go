@@ -31,7 +31,7 @@ func (s *Messages) Purge(p Purge) (n uint64, err error) {
 		n, err = s.purge(p, limit)
 	}
 	if err == nil && p.Keep == 0 && s.hasLosses() {
-		s.purgeLosses(p.Filter, limit)
+		s.logSet(s.losses.purge(p.Filter, limit))
 	}
 	return n, err
 }

@@ -95,7 +95,7 @@ func readAll(t *testing.T, s *Messages, r *Reader, f Filter, want []Seq) (bad []
 	return bad
 }
 
-func sequences(n int, wanted func(Seq) bool) (all []Seq) {
+func seqsWhere(n int, wanted func(Seq) bool) (all []Seq) {
 	for seq := Seq(1); seq <= Seq(n); seq++ {
 		if wanted(seq) {
 			all = append(all, seq)
@@ -119,7 +119,7 @@ func TestReadInOrder(t *testing.T) {
 			fsys.direct.Store(0)
 			fsys.other.Store(0)
 			var r Reader
-			readAll(t, s, &r, Filter{}, sequences(n, func(s Seq) bool { return s != 17 }))
+			readAll(t, s, &r, Filter{}, seqsWhere(n, func(s Seq) bool { return s != 17 }))
 			if cached := fsys.other.Load(); cached > 2*int64(len(s.blocks)) { // for their columns
 				t.Errorf("%d files were read through the page cache", cached)
 			}
@@ -133,7 +133,7 @@ func TestReadInOrder(t *testing.T) {
 			if name == "plain" && cap(r.spare) > 8 {
 				t.Errorf("%d pieces of memory are kept", cap(r.spare))
 			}
-			readAll(t, s, &r, NewFilter("orders.3"), sequences(n, func(s Seq) bool { return s%5 == 4 }))
+			readAll(t, s, &r, NewFilter("orders.3"), seqsWhere(n, func(s Seq) bool { return s%5 == 4 }))
 			readAll(t, s, &r, NewFilter("none"), nil)
 		})
 	}
@@ -183,7 +183,7 @@ func TestReadInOrderDamaged(t *testing.T) {
 	if err := fsys.FlipBit(name, 8*(c.place.off+5000)); err != nil {
 		t.Fatal(err)
 	}
-	lost := sequences(n, func(seq Seq) bool {
+	lost := seqsWhere(n, func(seq Seq) bool {
 		slot := int(seq) - int(b.first)
 		if slot < 0 || slot >= b.slots {
 			return false
@@ -196,7 +196,7 @@ func TestReadInOrderDamaged(t *testing.T) {
 		return from <= at && at < to // other records of the chunk are good by themselves
 	})
 	var r Reader
-	bad := readAll(t, s, &r, Filter{}, sequences(n, func(Seq) bool { return true }))
+	bad := readAll(t, s, &r, Filter{}, seqsWhere(n, func(Seq) bool { return true }))
 	if !slices.Equal(bad, lost) || len(bad) != 1 {
 		t.Errorf("%d could not be read, want %d", len(bad), len(lost))
 	}

@@ -165,21 +165,6 @@ func (s *Messages) uncount(b *block, slot int, seq Seq) (*subject, error) {
 	return v, nil
 }
 
-// miss records that the message seq no longer exists.
-func (s *Messages) miss(seq Seq) {
-	s.started = true
-	switch {
-	case s.msgs == 0:
-		s.first = s.last + 1
-		s.deleted.Clear()
-	case seq == s.first:
-		s.first = Seq(s.deleted.NextAbsent(uint64(seq) + 1))
-		s.deleted.DropBelow(uint64(s.first))
-	default:
-		s.deleted.Add(uint64(seq), uint64(seq))
-	}
-}
-
 // tidy removes a block that has no messages any more. The block that takes new
 // messages stays, because it will soon be full.
 func (s *Messages) tidy(b *block) {

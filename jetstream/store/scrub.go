@@ -321,7 +321,7 @@ func (rp *repairer) loseSlot(b *block, slot int) error {
 	seq := b.first + Seq(slot)
 	s := rp.stream
 	if name := b.nameOf(slot); s.subjects.FindString(name).last == seq {
-		s.losses.add(strings.Clone(name), s.lossOf(b, seq))
+		s.losses.add(strings.Clone(name), s.expiry.lossOf(b, seq))
 	}
 	if b.ix.subject[slot]&slotTTL != 0 {
 		s.expiry.forget(uint64(seq), uint64(seq))
@@ -423,7 +423,7 @@ func (rp *repairer) recount(sc *Scrub, remade *block) error {
 	}
 	s.subjects.Walk(func(name string, v *subject) bool {
 		if b, slot := s.blocks.loaded(v.last); b != nil && b.ix.subject[slot]&slotAbsent != 0 {
-			s.losses.add(strings.Clone(name), s.lossOf(b, v.last))
+			s.losses.add(strings.Clone(name), s.expiry.lossOf(b, v.last))
 		}
 		return true
 	})

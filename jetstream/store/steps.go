@@ -22,7 +22,7 @@ const (
 	paceSteps = 1 << 15
 )
 
-// meter counts the steps of a stream.
+// meter counts the steps of a stream, and decides when a long call pauses. Messages embeds it for its exported methods.
 type meter struct {
 	steps      uint64
 	paceAt     uint64 // value of steps at which pace is called next
@@ -34,20 +34,20 @@ type meter struct {
 
 // Steps returns the work that the stream has done since it was opened. A step takes a few
 // nanoseconds. Appending a message and reading it from memory do not count.
-func (s *Messages) Steps() uint64 { return s.steps }
+func (m *meter) Steps() uint64 { return m.steps }
 
 // Pace sets a function that the stream calls from within its methods, after periods of work of
 // a few tenths of a millisecond each. pace may suspend the call while its goroutine does other
 // work. The stream is then in the middle of a search or a change, so its owner must neither
 // change it nor look for messages until pace returns. Calls that free memory do nothing meanwhile.
-func (s *Messages) Pace(pace func(periods int)) {
-	s.pace = pace
-	s.paceAt = s.steps + paceSteps
+func (m *meter) Pace(pace func(periods int)) {
+	m.pace = pace
+	m.paceAt = m.steps + paceSteps
 }
 
 // Offload sets a function for long work that cannot pause, such as a read from disk. It must run work, on any goroutine, and may
 // suspend the call meanwhile as the function of Pace may.
-func (s *Messages) Offload(offload func(work func())) { s.offload = offload }
+func (m *meter) Offload(offload func(work func())) { m.offload = offload }
 
 // Sizes from which work is worth another goroutine: the slots of a block whose columns are read, and
 // the elements of a list. The garbage collector makes a goroutine work for a large allocation.
@@ -86,28 +86,28 @@ func push[T any](s *Messages, list []T, element T) []T {
 }
 
 // Paused reports whether a call is suspended in the function of Pace or Offload.
-func (s *Messages) Paused() bool { return s.paused }
+func (m *meter) Paused() bool { return m.paused }
 
 // unpausedSteps bounds Unpaused to some milliseconds. It is enough for the columns of one block.
 const unpausedSteps = 1 << 20
 
 // Unpaused calls f, for changes that should reach the log together. No call is suspended until f
 // has returned, a purge is logged, or the work has become too long.
-func (s *Messages) Unpaused(f func()) {
-	outer := s.unpausedTo
+func (m *meter) Unpaused(f func()) {
+	outer := m.unpausedTo
 	if outer == 0 {
-		s.unpausedTo = s.steps + unpausedSteps
+		m.unpausedTo = m.steps + unpausedSteps
 	}
 	f()
 	if outer == 0 {
-		s.unpausedTo = 0
-		s.spend(0)
+		m.unpausedTo = 0
+		m.spend(0)
 	}
 }
 
 // Spend counts work that the owner does for n elements of a list, as a map or a heap costs it.
 // It may call the function of Pace.
-func (s *Messages) Spend(n int) { s.spend(uint64(n) * stepsNode) }
+func (m *meter) Spend(n int) { m.spend(uint64(n) * stepsNode) }
 
 func (m *meter) staysUnpaused() bool { return m.steps < m.unpausedTo }
 
