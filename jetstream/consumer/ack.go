@@ -52,7 +52,7 @@ func (c *Consumer) Ack(a *Ack, now int64) {
 	case counts && (a.Kind == Undelivered || (a.Kind == Denied && c.losesSkipped())):
 		c.undelivered(a, now)
 	case a.Kind == Denied:
-	case !counts || (c.reorders() && holds{c}.late(a, now)):
+	case !counts || (c.reorders() && c.answerLate(a, now)):
 	case (a.Seq > c.state.Delivered().Stream && (!c.isReturned(a.Seq) || c.letters == nil)) || a.Seq == 0:
 		// No message with this sequence was delivered, at least since the last reset. The answer has no effect, so the
 		// client is not told that a message is settled when it may still be delivered.
@@ -174,7 +174,7 @@ func (c *Consumer) forget(p store.PendingMessage) {
 	delete(c.delayed, p.Stream)
 	if c.keys != nil {
 		c.keys.free(p.Stream)
-		holds{c}.forget(p.Stream)
+		c.keys.forgetNote(p.Stream)
 	}
 	if c.letters != nil {
 		c.letters.forget(p.Stream)
@@ -264,7 +264,7 @@ func (c *Consumer) naked(a *Ack, now int64) {
 		p.Time = min(nanos.Add(now, delay), spentTime-1) - c.cfg.wait(p.Deliveries)
 		c.state.Put(p)
 		delete(c.queued, a.Seq)
-		holds{c}.delay(a.Seq)
+		c.noteDelay(a.Seq)
 		c.await(&p)
 		return
 	}
@@ -289,7 +289,7 @@ func (c *Consumer) termed(a *Ack, now int64) {
 	case c.cfg.Ack == AckAll:
 		c.settleTo(a.Seq)
 	case ok:
-		holds{c}.terminate(p, a.Reason, now)
+		c.terminate(p, a.Reason, now)
 	}
 	c.port.Advise(&Advisory{Event: Terminated, Stream: shown, Delivery: a.Delivery, Deliveries: a.Deliveries, Reason: a.Reason})
 }
@@ -396,7 +396,7 @@ func (c *Consumer) expire(now int64) {
 
 // exhausted ends the wait for a message that has reached MaxDeliver, or that was only held.
 func (c *Consumer) exhausted(p store.PendingMessage, now int64) bool {
-	if c.reorders() && (holds{c}).end(p, now) {
+	if c.reorders() && c.endHold(p, now) {
 		return true
 	}
 	if c.cfg.MaxDeliver <= 0 || int(p.Deliveries) < c.cfg.MaxDeliver {
@@ -406,7 +406,7 @@ func (c *Consumer) exhausted(p store.PendingMessage, now int64) bool {
 	if c.makesLetter(p.Stream) {
 		c.letters.fail(p.Stream, false, "", now)
 	} else if c.isReturned(p.Stream) {
-		holds{c}.lose(p)
+		c.lose(p)
 	} else {
 		c.spend(p)
 	}

@@ -34,23 +34,23 @@ func (b *backlog) has(seq store.Seq) bool {
 // excludes reports whether the backlog knows that a message is not for delivery.
 func (b *backlog) excludes(seq store.Seq) bool { return b != nil && seq < b.end && !b.has(seq) }
 
-func (b *backlog) recount(c *Consumer) error {
+func (b *backlog) recount(env *environment) error {
 	if !b.unexamined() {
 		return nil
 	}
 	b.rest = 0
-	return b.walk(c, func(store.Seq, string) bool {
+	return b.walk(env, func(store.Seq, string) bool {
 		b.rest++
 		return true
 	})
 }
 
 // walk visits the matching messages from the cursor on, until visit returns false.
-func (b *backlog) walk(c *Consumer, visit func(store.Seq, string) bool) (err error) {
+func (b *backlog) walk(env *environment, visit func(store.Seq, string) bool) (err error) {
 	at, _ := slices.BinarySearch(b.numbers, b.cursor/pageSeqs)
 	for more := true; more && err == nil && at < len(b.numbers); at++ {
 		first := b.numbers[at] * pageSeqs
-		err = c.msgs.Walk(c.cfg.Filter, max(first, b.cursor), min(first+pageSeqs, b.end)-1, func(seq store.Seq, subject string) bool {
+		err = env.msgs.Walk(env.cfg.Filter, max(first, b.cursor), min(first+pageSeqs, b.end)-1, func(seq store.Seq, subject string) bool {
 			more = !b.has(seq) || visit(seq, subject)
 			return more
 		})
@@ -93,13 +93,13 @@ func readBacklog(stored []store.Attribute, limit store.Seq) *backlog {
 	return b
 }
 
-func (c *Consumer) moveCursor(to store.Seq) {
-	c.keys.backlog.cursor = to
-	c.saveBounds(c.keys.backlog)
+func (o *keyOrder) moveCursor(to store.Seq) {
+	o.backlog.cursor = to
+	o.backlog.saveBounds(o.state)
 }
 
-func (c *Consumer) saveBounds(b *backlog) {
-	c.state.SetAttribute(string(attrBacklog), appendNumbers(nil, uint64(b.end), uint64(b.cursor)))
+func (b *backlog) saveBounds(state *store.ConsumerState) {
+	state.SetAttribute(string(attrBacklog), appendNumbers(nil, uint64(b.end), uint64(b.cursor)))
 }
 
 // collectBacklog returns all messages below c.next that wait for their first delivery. It changes nothing. If the store
@@ -112,9 +112,9 @@ func (c *Consumer) collectBacklog() *backlog {
 	if c.keys == nil {
 		return b
 	}
-	from, frontier := c.keys.oldest(), c.frontier()
+	from, frontier := c.keys.oldest(), c.keys.frontier()
 	err := c.msgs.Walk(c.cfg.Filter, from, c.next-1, func(seq store.Seq, subject string) bool {
-		if (seq >= frontier && c.keys.backlog.has(seq)) || c.deferringKeyOf(seq, subject) != nil {
+		if (seq >= frontier && c.keys.backlog.has(seq)) || c.keys.deferringKeyOf(seq, subject) != nil {
 			b.add(seq)
 		}
 		return true
@@ -140,14 +140,14 @@ func (c *Consumer) replaceBacklog(b *backlog) {
 	for _, number := range slices.Sorted(maps.Keys(b.pages)) {
 		c.state.SetAttribute(numberedKey(attrPage, number), b.pages[number])
 	}
-	c.saveBounds(b)
+	b.saveBounds(c.state)
 }
 
 // endBacklog removes a backlog whose messages are all settled.
-func (c *Consumer) endBacklog() {
-	for _, number := range c.keys.backlog.numbers {
-		c.state.SetAttribute(numberedKey(attrPage, number), nil)
+func (o *keyOrder) endBacklog() {
+	for _, number := range o.backlog.numbers {
+		o.state.SetAttribute(numberedKey(attrPage, number), nil)
 	}
-	c.state.SetAttribute(string(attrBacklog), nil)
-	c.keys.backlog = nil
+	o.state.SetAttribute(string(attrBacklog), nil)
+	o.backlog = nil
 }

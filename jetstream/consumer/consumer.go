@@ -26,20 +26,12 @@ type Options struct {
 // A Consumer is one consumer of a stream.
 type Consumer struct {
 	name  string
-	cfg   *Config
 	start Start
-	msgs  *store.Messages
-	state *store.ConsumerState
-	port  Port
+	environment
 
-	next store.Seq // the first sequence that was not examined yet
-	skip *seqList  // newest messages of their subjects that are not delivered yet
-	rest uint64    // number of matching messages from next on, if counted is set
-	// counted is false if rest has to be computed again.
-	counted bool
-	hint    store.Seq // while counted is set, no message from next up to it matches; 0: unknown
-	drained store.Seq // the stream's last sequence when nothing was left to deliver
-	refused store.Seq // the same when a no_wait request has found nothing
+	progress
+	skip    *seqList  // newest messages of their subjects that are not delivered yet
+	refused store.Seq // the stream's last sequence when a no_wait request has found nothing
 	passed  Skipped
 
 	pending       int // messages that wait for an acknowledgement, without spent ones
@@ -69,10 +61,21 @@ type Consumer struct {
 	early       bool  // no matching message has reached Config.NotBefore, see skipEarly
 	closed      bool
 	throttled   bool
-	retrying    bool // a message was unavailable since the last Tick
-	halfResumed bool // skip or keys lack messages for that reason
-	floorBehind bool // see raiseFloor
+	halfResumed bool // skip or keys lack messages that were unavailable
 	asserting   bool // see assertions.go
+}
+
+// environment has everything outside the consumer that it works on. The consumer's parts share it.
+type environment struct {
+	cfg   *Config
+	msgs  *store.Messages
+	state *store.ConsumerState
+	port  Port
+}
+
+func (e *environment) lastStored() store.Seq {
+	_, last := e.msgs.Bounds()
+	return last
 }
 
 // pendingIndex has the pending messages in several orders.
@@ -176,8 +179,9 @@ const spentTime = math.MaxInt64
 
 // New returns a consumer. now is the current time.
 func New(o Options, now int64) *Consumer {
-	c := &Consumer{name: o.Name, cfg: o.Config, start: o.Start, msgs: o.Messages, state: o.State, port: o.Port, used: now,
-		lastActive: o.LastDelivery, lastAck: o.LastAck, pendingIndex: &emptyPendingIndex, modeState: &emptyModeState}
+	c := &Consumer{name: o.Name, start: o.Start, used: now, lastActive: o.LastDelivery, lastAck: o.LastAck,
+		pendingIndex: &emptyPendingIndex, modeState: &emptyModeState}
+	c.environment = environment{cfg: o.Config, msgs: o.Messages, state: o.State, port: o.Port}
 	c.openModeState()
 	if c.cfg.Push() {
 		c.push.init(c.cfg, now)
@@ -263,11 +267,6 @@ func (c *Consumer) findSkipped(delivered store.Seq) {
 	c.next = max(c.next, c.start.Bound+1)
 }
 
-func (c *Consumer) lastStored() store.Seq {
-	_, last := c.msgs.Bounds()
-	return last
-}
-
 // Config returns the consumer's current configuration.
 func (c *Consumer) Config() *Config { return c.cfg }
 
@@ -338,7 +337,7 @@ func (c *Consumer) Removed(seq store.Seq, now int64) { c.RemovedOn("", seq, now)
 // RemovedOn is Removed for a message whose subject is known. So a consumer with keys need not count again.
 func (c *Consumer) RemovedOn(subject string, seq store.Seq, now int64) {
 	if c.keys != nil {
-		c.removedByKey(seq, subject)
+		c.keys.removed(seq, subject)
 	}
 	if c.skip.remove(seq) {
 		return
@@ -358,8 +357,8 @@ func (c *Consumer) RemovedOn(subject string, seq store.Seq, now int64) {
 		c.port.Advise(&Advisory{Event: Terminated, Stream: seq, Delivery: p.Delivery, Deliveries: p.Deliveries, Reason: removedReason})
 		c.lastAck = now
 	}
-	if h := (holds{c}); !h.keeps(p, subject, now) {
-		h.lose(p)
+	if !c.staysHeld(p, subject, now) {
+		c.lose(p)
 	}
 }
 
@@ -372,14 +371,14 @@ const removedReason = "Unacknowledged message was deleted"
 func (c *Consumer) Purged(now int64) {
 	c.uncount()
 	for _, p := range c.state.AllPending(nil) {
-		if h := (holds{c}); h.gone(p.Stream) && !h.keeps(p, "", now) {
+		if c.isGone(p.Stream) && !c.staysHeld(p, "", now) {
 			c.msgs.Spend(3)
-			h.reportLoss(p)
+			c.reportLoss(p)
 			c.forget(p)
 			c.lastAck = now
 		}
 	}
-	c.skip = c.skip.without(holds{c}.gone)
+	c.skip = c.skip.without(c.isGone)
 	first, _ := c.msgs.Bounds()
 	delivered, floor := c.state.Delivered(), c.state.AckFloor()
 	if before := first - 1; before > delivered.Stream && c.skip.len() == 0 {
@@ -439,18 +438,7 @@ func (c *Consumer) Needs(seq store.Seq) bool {
 	if c.cfg.Ack == AckNone && c.transit.needs(seq) {
 		return true
 	}
-	return c.skip.has(seq) || (c.keys != nil && c.needsByKey(seq))
-}
-
-// searchStart returns the sequence at which the search for the next messages begins. So a consumer
-// that keeps up does not look at the messages of others.
-func (c *Consumer) searchStart() store.Seq {
-	hint := c.hint
-	c.hint = 0
-	if !c.counted {
-		return c.next
-	}
-	return max(c.next, hint)
+	return c.skip.has(seq) || (c.keys != nil && c.keys.needs(seq))
 }
 
 // count returns the number of messages that wait for their first delivery. It computes rest first if necessary.
@@ -463,7 +451,7 @@ func (c *Consumer) count() uint64 {
 	}
 	n := c.rest + uint64(c.skip.len())
 	if c.keys != nil {
-		n += c.deferred()
+		n += c.keys.numDeferred()
 		if c.keys.backlog.unexamined() {
 			n += c.keys.backlog.rest
 		}
@@ -519,7 +507,7 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	c.passed = Skipped{}
 	c.replaceBacklog(nil)
 	if c.keys != nil {
-		c.keys = &keyOrder{}
+		c.keys = c.newKeyOrder(nil)
 	}
 	if c.cfg.LastPerSubject { // a subject may have got a newer message since
 		c.start.Bound = c.lastStored()

@@ -18,120 +18,117 @@ const (
 )
 
 // frontier returns the first sequence that was not examined.
-func (c *Consumer) frontier() store.Seq {
-	if b := c.keys.backlog; b.unexamined() {
+func (o *keyOrder) frontier() store.Seq {
+	if b := o.backlog; b.unexamined() {
 		return b.cursor
 	}
-	return c.next
+	return o.progress.next
 }
 
 // nextByKey returns the oldest waiting message whose key has room, or else the next message that need not wait.
 func (c *Consumer) nextByKey(now int64) (candidate, outcome) {
 	o := c.keys
-	for c.countKeys() {
+	for o.recount() {
 		if len(o.open) == 0 {
-			next, result := c.examine(now)
+			next, result := o.examine(now)
 			if result != found {
 				return candidate{}, result
 			}
-			if result = c.load(next.seq, c.listUpcoming); result == found {
+			if result = c.load(next.seq, o.listUpcoming); result == found {
 				c.readAhead(next.seq)
 			}
 			if result != nothing {
 				return candidate{seq: next.seq, subject: next.subject, source: fromUpcoming}, result
 			}
-			c.passUpcoming()
+			o.passUpcoming()
 			continue
 		}
 		k := o.open[0].key
 		if len(k.returned) > 0 {
 			return candidate{seq: k.returned[0], key: k, source: fromReturned}, c.load(k.returned[0], nil)
 		}
-		if k.known == 0 && c.searchKey(k, false) != nil {
+		if k.known == 0 && o.searchKey(k, false) != nil {
 			break
 		}
 		if k.known == 0 {
 			continue // the key has ended
 		}
-		if result := c.load(k.next[0], c.listOpen); result != nothing {
+		if result := c.load(k.next[0], o.listOpen); result != nothing {
 			return candidate{seq: k.next[0], key: k, source: fromKey}, result
 		}
-		c.advance(k, now)
+		o.advance(k, now)
 		o.review(k)
 	}
 	return candidate{}, nothing
 }
 
 // examine defers the upcoming messages whose keys are blocked, and returns the first other one.
-func (c *Consumer) examine(now int64) (located, outcome) {
-	o := c.keys
+func (o *keyOrder) examine(now int64) (located, outcome) {
 	for range deferralsMax {
-		if o.head == len(o.upcoming) && !c.findUpcoming() {
+		if o.head == len(o.upcoming) && !o.findUpcoming() {
 			return located{}, nothing
 		}
 		next := o.upcoming[o.head]
-		k := c.keyOf(next.subject)
+		k := o.keyOf(next.subject)
 		if !k.blocks() {
 			return next, found
 		}
-		if k.from == 0 && c.keysAtLimit(next.seq) {
+		if k.from == 0 && o.atLimit(next.seq) {
 			return located{}, gated
 		}
-		c.passUpcoming()
-		c.postpone(k, next.seq, now)
+		o.passUpcoming()
+		o.postpone(k, next.seq, now)
 	}
 	return located{}, searching
 }
 
-// examineAhead is examine for a consumer that can deliver nothing now. So its numbers do not depend on its requests.
-func (c *Consumer) examineAhead(now int64) (more bool) {
-	if c.keys == nil || !c.countKeys() {
+// examineAhead is examine for a consumer that can deliver nothing now. So its numbers do not depend on its requests. o may be nil.
+func (o *keyOrder) examineAhead(now int64) (more bool) {
+	if o == nil || !o.recount() {
 		return false
 	}
-	_, result := c.examine(now)
+	_, result := o.examine(now)
 	return result == searching
 }
 
-// keysAtLimit reports whether as many keys as allowed have deferred messages, and sends the advisory about that.
-func (c *Consumer) keysAtLimit(seq store.Seq) bool {
-	o := c.keys
-	limit := c.cfg.MaxAckPending
+// atLimit reports whether as many keys as allowed have deferred messages, and sends the advisory about that.
+func (o *keyOrder) atLimit(seq store.Seq) bool {
+	limit := o.cfg.MaxAckPending
 	if limit == 0 || len(o.deferring) < limit {
 		return false
 	}
 	if !o.advised {
 		o.advised = true
-		c.port.Advise(&Advisory{Event: DeferredLimit, Stream: seq})
+		o.port.Advise(&Advisory{Event: DeferredLimit, Stream: seq})
 	}
 	return true
 }
 
 // findUpcoming looks up the next messages at the frontier. It returns false if there are none.
-func (c *Consumer) findUpcoming() bool {
-	o := c.keys
+func (o *keyOrder) findUpcoming() bool {
 	o.forgetUpcoming()
 	add := func(seq store.Seq, subject string) bool {
 		o.upcoming = append(o.upcoming, located{seq, subject})
 		return len(o.upcoming) < upcomingMax
 	}
 	if b := o.backlog; b.unexamined() {
-		if err := b.walk(c, add); c.failed(err) || len(o.upcoming) > 0 {
+		if err := b.walk(o.environment, add); o.progress.failed(err) || len(o.upcoming) > 0 {
 			return len(o.upcoming) > 0
 		}
 		b.rest = 0
-		c.moveCursor(b.end)
-		c.floorBehind = true
+		o.moveCursor(b.end)
+		o.progress.floorBehind = true
 	}
-	last := c.lastStored()
-	if !c.counted || c.rest > 0 {
-		if err := c.msgs.Walk(c.cfg.Filter, c.searchStart(), last, add); c.failed(err) || len(o.upcoming) > 0 {
+	last := o.lastStored()
+	if !o.progress.counted || o.progress.rest > 0 {
+		if err := o.msgs.Walk(o.cfg.Filter, o.progress.searchStart(), last, add); o.progress.failed(err) || len(o.upcoming) > 0 {
 			return len(o.upcoming) > 0
 		}
-		c.next = max(c.next, last+1)
-		c.rest = 0
-		c.counted = true
+		o.progress.next = max(o.progress.next, last+1)
+		o.progress.rest = 0
+		o.progress.counted = true
 	}
-	c.drained = last
+	o.progress.drained = last
 	return false
 }
 
@@ -142,31 +139,27 @@ func (o *keyOrder) forgetUpcoming() {
 }
 
 // passUpcoming moves the frontier past the first upcoming message.
-func (c *Consumer) passUpcoming() {
-	o := c.keys
+func (o *keyOrder) passUpcoming() {
 	seq := o.upcoming[o.head].seq
 	o.head++
 	if o.backlog.unexamined() {
 		o.backlog.rest -= min(o.backlog.rest, 1)
-		c.moveCursor(seq + 1)
+		o.moveCursor(seq + 1)
 		return
 	}
-	c.next = seq + 1
-	if c.counted && c.rest > 0 {
-		c.rest--
-	}
+	o.progress.pass(seq)
 }
 
 // postpone defers a message.
-func (c *Consumer) postpone(k *key, seq store.Seq, now int64) {
+func (o *keyOrder) postpone(k *key, seq store.Seq, now int64) {
 	if k.from == 0 {
 		k.from = seq
 		k.since = now
-		c.saveKey(k)
-		c.keys.review(k)
-		c.keysAtLimit(seq)
+		o.saveKey(k)
+		o.review(k)
+		o.atLimit(seq)
 	}
-	c.keys.tally(k, seq)
+	o.tally(k, seq)
 }
 
 // tally counts a deferred message that is newer than all counted ones of its key.
@@ -181,59 +174,57 @@ func (o *keyOrder) tally(k *key, seq store.Seq) {
 }
 
 // advance takes the first deferred message from its key. The caller reviews the key.
-func (c *Consumer) advance(k *key, now int64) {
+func (o *keyOrder) advance(k *key, now int64) {
 	k.from = k.next[0] + 1
 	k.since = now
 	k.known = copy(k.next[:], k.next[1:k.known])
 	if k.from > k.last {
-		c.endKey(k)
+		o.endKey(k)
 		return
 	}
 	if k.count > 1 { // only a search or the last bound ends a key, so a wrong count loses nothing
 		k.count--
-		c.keys.deferred--
+		o.deferred--
 	} else {
-		c.keys.uncounted = append(c.keys.uncounted, k)
+		o.uncounted = append(o.uncounted, k)
 	}
-	c.saveKey(k)
+	o.saveKey(k)
 }
 
 // endKey records that a key has no deferred message. The caller reviews the key.
-func (c *Consumer) endKey(k *key) {
-	o := c.keys
+func (o *keyOrder) endKey(k *key) {
 	o.deferred -= k.count
 	k.from = 0
 	k.last = 0
 	k.count = 0
 	k.known = 0
-	c.state.SetAttribute(string(attrKey)+k.name, nil)
-	if 2*(len(o.deferring)-1) < c.cfg.MaxAckPending {
+	o.state.SetAttribute(string(attrKey)+k.name, nil)
+	if 2*(len(o.deferring)-1) < o.cfg.MaxAckPending {
 		o.advised = false
 	}
 }
 
-func (c *Consumer) saveKey(k *key) {
-	c.state.SetAttribute(string(attrKey)+k.name, appendNumbers(make([]byte, 0, 16), uint64(k.from), uint64(k.since)))
+func (o *keyOrder) saveKey(k *key) {
+	o.state.SetAttribute(string(attrKey)+k.name, appendNumbers(make([]byte, 0, 16), uint64(k.from), uint64(k.since)))
 }
 
 // deferringKeyOf returns the key that defers a message, or nil.
-func (c *Consumer) deferringKeyOf(seq store.Seq, subject string) *key {
-	o := c.keys
-	if len(o.deferring) == 0 || seq < o.deferring[0].from || seq >= c.frontier() || o.backlog.excludes(seq) {
+func (o *keyOrder) deferringKeyOf(seq store.Seq, subject string) *key {
+	if len(o.deferring) == 0 || seq < o.deferring[0].from || seq >= o.frontier() || o.backlog.excludes(seq) {
 		return nil
 	}
-	if k := c.keyOf(subject); k != nil && k.from != 0 && seq >= k.from && c.cfg.Filter.Matches(subject) {
+	if k := o.keyOf(subject); k != nil && k.from != 0 && seq >= k.from && o.cfg.Filter.Matches(subject) {
 		return k
 	}
 	return nil
 }
 
 // searchKey finds the next deferred messages of a key, and also counts them if all is set. It ends a key that has none.
-func (c *Consumer) searchKey(k *key, all bool) error {
+func (o *keyOrder) searchKey(k *key, all bool) error {
 	var next [keyNext]store.Seq
 	n := 0
-	err := c.msgs.Walk(store.NewFilter(k.name), k.from, k.last, func(seq store.Seq, subject string) bool {
-		if c.deferringKeyOf(seq, subject) != k {
+	err := o.msgs.Walk(store.NewFilter(k.name), k.from, k.last, func(seq store.Seq, subject string) bool {
+		if o.deferringKeyOf(seq, subject) != k {
 			return true
 		}
 		if n < keyNext {
@@ -242,28 +233,27 @@ func (c *Consumer) searchKey(k *key, all bool) error {
 		n++
 		return all || n < keyNext
 	})
-	if c.failed(err) {
+	if o.progress.failed(err) {
 		return err
 	}
 	k.next = next
 	k.known = min(n, keyNext)
 	if all || n < keyNext {
-		c.keys.deferred = c.keys.deferred - k.count + uint64(n)
+		o.deferred = o.deferred - k.count + uint64(n)
 		k.count = uint64(n)
 	}
 	if n == 0 {
-		c.endKey(k)
-		c.keys.review(k)
-		c.floorBehind = true
+		o.endKey(k)
+		o.review(k)
+		o.progress.floorBehind = true
 	}
 	return nil
 }
 
-// countKeys counts the deferred messages and the backlog, if that is necessary. It returns false if the store has failed.
-func (c *Consumer) countKeys() bool {
-	o := c.keys
+// recount counts the deferred messages and the backlog, if that is necessary. It returns false if the store has failed.
+func (o *keyOrder) recount() bool {
 	for _, k := range o.uncounted {
-		o.counted = o.counted && (k.from == 0 || c.searchKey(k, true) == nil)
+		o.counted = o.counted && (k.from == 0 || o.searchKey(k, true) == nil)
 	}
 	o.uncounted = nil
 	if o.counted {
@@ -278,30 +268,29 @@ func (c *Consumer) countKeys() bool {
 		names[i] = k.name
 	}
 	o.deferred = 0
-	err := c.msgs.Walk(store.NewFilter(names...), o.oldest(), c.frontier()-1, func(seq store.Seq, subject string) bool {
-		if k := c.deferringKeyOf(seq, subject); k != nil {
+	err := o.msgs.Walk(store.NewFilter(names...), o.oldest(), o.frontier()-1, func(seq store.Seq, subject string) bool {
+		if k := o.deferringKeyOf(seq, subject); k != nil {
 			o.tally(k, seq)
 		}
 		return true
 	})
-	if c.failed(err) || c.failed(o.backlog.recount(c)) {
+	if o.progress.failed(err) || o.progress.failed(o.backlog.recount(o.environment)) {
 		return false
 	}
 	for _, k := range keys {
 		if k.count == 0 {
-			c.endKey(k.key)
+			o.endKey(k.key)
 			o.review(k.key)
 		}
 	}
 	o.counted = true
-	c.floorBehind = true
+	o.progress.floorBehind = true
 	return true
 }
 
-// removedByKey is called after the removal of a message. subject is empty if it is unknown.
-func (c *Consumer) removedByKey(seq store.Seq, subject string) {
-	o := c.keys
-	if seq >= c.frontier() {
+// removed is called after the removal of a message. subject is empty if it is unknown.
+func (o *keyOrder) removed(seq store.Seq, subject string) {
+	if seq >= o.frontier() {
 		if at, found := o.placeOf(seq); found {
 			copy(o.upcoming[o.head+1:], o.upcoming[o.head:o.head+at])
 			o.head++
@@ -314,7 +303,7 @@ func (c *Consumer) removedByKey(seq store.Seq, subject string) {
 	if subject == "" && seq >= o.oldest() {
 		o.counted = false
 	}
-	k := c.deferringKeyOf(seq, subject)
+	k := o.deferringKeyOf(seq, subject)
 	if k == nil || !o.counted || k.count == 0 {
 		return
 	}
@@ -322,43 +311,42 @@ func (c *Consumer) removedByKey(seq store.Seq, subject string) {
 		k.known = at + copy(k.next[at:], k.next[at+1:k.known])
 	}
 	o.deferred--
-	if k.count--; k.count == 0 && c.searchKey(k, true) != nil {
+	if k.count--; k.count == 0 && o.searchKey(k, true) != nil {
 		o.counted = false
 	}
 }
 
-// needsByKey reports whether a message below c.next is deferred or in the backlog.
-func (c *Consumer) needsByKey(seq store.Seq) bool {
-	if seq >= c.frontier() {
-		return c.keys.backlog.has(seq)
+// needs reports whether a message below progress.next is deferred or in the backlog.
+func (o *keyOrder) needs(seq store.Seq) bool {
+	if seq >= o.frontier() {
+		return o.backlog.has(seq)
 	}
-	if seq < c.keys.oldest() {
+	if seq < o.oldest() {
 		return false
 	}
-	subject, err := c.msgs.Subject(seq)
+	subject, err := o.msgs.Subject(seq)
 	if err != nil {
-		return c.msgs.Has(seq)
+		return o.msgs.Has(seq)
 	}
-	return c.deferringKeyOf(seq, subject) != nil
+	return o.deferringKeyOf(seq, subject) != nil
 }
 
-// deferred returns the number of deferred messages.
-func (c *Consumer) deferred() uint64 {
-	if c.keys == nil {
+// numDeferred returns the number of deferred messages. o may be nil.
+func (o *keyOrder) numDeferred() uint64 {
+	if o == nil {
 		return 0
 	}
-	c.countKeys()
-	return c.keys.deferred
+	o.recount()
+	return o.deferred
 }
 
 // listUpcoming yields the upcoming messages after those of the last read, unless their keys have long queues.
-func (c *Consumer) listUpcoming(yield func(store.Seq) bool) {
-	o := c.keys
+func (o *keyOrder) listUpcoming(yield func(store.Seq) bool) {
 	long := o.deferred > uint64(2*len(o.deferring)+keyNext) // looking at the keys is worth its time
 	from, _ := o.placeOf(o.readTo + 1)
 	for _, next := range o.upcoming[o.head+from:] {
 		if long {
-			if k := c.keyOf(next.subject); k != nil && k.count >= keyNext {
+			if k := o.keyOf(next.subject); k != nil && k.count >= keyNext {
 				continue
 			}
 		}
@@ -374,9 +362,9 @@ func (o *keyOrder) placeOf(seq store.Seq) (at int, found bool) {
 }
 
 // listOpen yields the deferred messages that are due soon.
-func (c *Consumer) listOpen(yield func(store.Seq) bool) {
+func (o *keyOrder) listOpen(yield func(store.Seq) bool) {
 	for depth := range keyNext {
-		for _, k := range c.keys.open {
+		for _, k := range o.open {
 			if depth < k.known && !yield(k.next[depth]) {
 				return
 			}

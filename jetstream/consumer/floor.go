@@ -48,7 +48,7 @@ func (c *Consumer) raiseFloor() {
 	}
 	if o := c.keys; o != nil {
 		if low = min(low, o.oldest()); o.backlog != nil && low >= o.backlog.end {
-			c.endBacklog()
+			c.keys.endBacklog()
 		}
 	}
 	delivered, floor := c.state.Delivered(), c.state.AckFloor()
@@ -70,7 +70,7 @@ func (c *Consumer) arrange(now int64) {
 	c.loadKeys()
 	c.loadLetters()
 	c.sortPending()
-	holds{c}.review(now)
+	c.reviewHolds(now)
 	if c.letters != nil {
 		c.letters.review(now)
 	}

@@ -22,6 +22,9 @@ type KeyLimit struct {
 //	stream   a1 b1 a2 b2 a3 c1 a4 │ b3 c2        a: pending a1, deferred from a2 to a4
 //	                     frontier ┘
 type keyOrder struct {
+	*environment
+	progress *progress // the consumer's; examining a message moves it
+
 	byName    keyTable // keys with pending or waiting messages
 	ofPending holderTable
 	deferring minheap.Heap[deferringKey] // keys with deferred messages, the oldest first
@@ -133,26 +136,26 @@ func appendName(name []byte, limits []KeyLimit, subject string) (_ []byte, limit
 }
 
 // keyOf returns the key of a subject, or nil if the subject has no key, or its key has no messages.
-func (c *Consumer) keyOf(subject string) *key {
-	if name, limit := c.keys.nameOf(c.cfg.Keys, subject); limit > 0 {
-		return c.keys.byName.find(c.keys.hash, name)
+func (o *keyOrder) keyOf(subject string) *key {
+	if name, limit := o.nameOf(o.cfg.Keys, subject); limit > 0 {
+		return o.byName.find(o.hash, name)
 	}
 	return nil
 }
 
 // makeKey is keyOf, but adds a missing key. The caller gives that key a message.
-func (c *Consumer) makeKey(subject string) *key {
-	name, limit := c.keys.nameOf(c.cfg.Keys, subject)
+func (o *keyOrder) makeKey(subject string) *key {
+	name, limit := o.nameOf(o.cfg.Keys, subject)
 	if limit == 0 {
 		return nil
 	}
-	if k := c.keys.byName.find(c.keys.hash, name); k != nil {
+	if k := o.byName.find(o.hash, name); k != nil {
 		return k
 	}
 	if string(name) != subject { // otherwise the key shares the string of the index
 		subject = string(name)
 	}
-	return c.keys.add(subject, c.keys.hash, limit)
+	return o.add(subject, o.hash, limit)
 }
 
 func (o *keyOrder) add(name string, hash uint64, limit int) (k *key) {
@@ -200,12 +203,17 @@ func place[T minheap.Element[T]](h *minheap.Heap[T], e T, at *int, wanted bool) 
 }
 
 // hold counts a pending message for its key, which may be nil.
-func (c *Consumer) hold(seq store.Seq, k *key) {
+func (o *keyOrder) hold(seq store.Seq, k *key) {
 	if k != nil {
-		c.keys.ofPending.add(seq, k, c.cfg.MaxAckPending)
+		o.ofPending.add(seq, k, o.cfg.MaxAckPending)
 		k.pending++
-		c.keys.review(k)
+		o.review(k)
 	}
+}
+
+// holds reports whether a pending message counts towards the limit of a key. o may be nil.
+func (o *keyOrder) holds(seq store.Seq) bool {
+	return o != nil && (o.ofPending.find(seq) != nil || o.unknown[seq])
 }
 
 // free undoes hold.
@@ -243,6 +251,10 @@ func (o *keyOrder) cool() {
 	}
 }
 
+func (c *Consumer) newKeyOrder(b *backlog) *keyOrder {
+	return &keyOrder{environment: &c.environment, progress: &c.progress, backlog: b}
+}
+
 // loadKeys builds the state of the keys from the stored state. The keys count their messages later.
 func (c *Consumer) loadKeys() {
 	old := c.keys
@@ -252,7 +264,7 @@ func (c *Consumer) loadKeys() {
 	if len(c.cfg.Keys) == 0 && backlog == nil {
 		return
 	}
-	o := &keyOrder{backlog: backlog}
+	o := c.newKeyOrder(backlog)
 	c.keys = o
 	if old != nil {
 		o.advised = old.advised
@@ -263,26 +275,26 @@ func (c *Consumer) loadKeys() {
 	}
 	for _, a := range stored {
 		if name, ok := strings.CutPrefix(a.Key, string(attrKey)); ok {
-			c.loadKey(name, a.Value)
+			o.loadKey(name, a.Value)
 		} else if _, ok := numberOf(attrHold, a.Key); ok {
 			o.notes++
 		}
 	}
 	for _, p := range c.state.AllPending(nil) {
 		c.msgs.Spend(2)
-		if p.Time != spentTime && c.unavailable(holds{c}.restore(p.Stream)) {
+		if p.Time != spentTime && c.unavailable(c.restoreKey(p.Stream)) {
 			c.halfResumed = true
 		}
 	}
 }
 
-func (c *Consumer) loadKey(name string, value []byte) {
+func (o *keyOrder) loadKey(name string, value []byte) {
 	var from, since uint64
 	readNumbers(value, &from, &since)
-	_, limit := c.keys.nameOf(c.cfg.Keys, name) // a name matches the filter that has made it
-	k := c.keys.add(name, hashOf([]byte(name)), max(limit, 1))
-	k.from, k.last, k.since = store.Seq(max(from, 1)), c.frontier()-1, int64(since)
-	c.keys.review(k)
+	_, limit := o.nameOf(o.cfg.Keys, name) // a name matches the filter that has made it
+	k := o.add(name, hashOf([]byte(name)), max(limit, 1))
+	k.from, k.last, k.since = store.Seq(max(from, 1)), o.frontier()-1, int64(since)
+	o.review(k)
 }
 
 // subjectOf returns the subject of a message that is stored or returned. Errors: those of store.Messages.Subject.

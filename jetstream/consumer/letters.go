@@ -88,7 +88,7 @@ func (l *Letters) failure(seq store.Seq) (Failure, store.PendingMessage, bool) {
 }
 
 // Gone reports whether the stream has removed a failed message.
-func (l *Letters) Gone(seq store.Seq) bool { return holds{l.c}.gone(seq) }
+func (l *Letters) Gone(seq store.Seq) bool { return l.c.isGone(seq) }
 
 // Stored settles a failed message whose letter is stored. It returns false if that failure does not wait. Call Run afterwards.
 func (l *Letters) Stored(f *Failure, now int64) bool {
@@ -143,7 +143,7 @@ func (l *Letters) fail(seq store.Seq, terminated bool, detail string, now int64)
 	l.c.state.SetAttribute(numberedKey(attrFailure, seq), l.encoded)
 	delete(l.c.queued, seq)
 	if l.c.keys != nil {
-		holds{l.c}.forget(seq)
+		l.c.keys.forgetNote(seq)
 	}
 	l.failed++
 	l.fresh.push(seq)

@@ -59,7 +59,7 @@ func (c *Consumer) eligible(r *request, now int64) bool {
 		if r.MinPending <= 0 && r.MinAckPending <= 0 {
 			return true
 		}
-		if r.MinPending > 0 && int64(c.count()-c.deferred())+int64(c.unsent) >= r.MinPending {
+		if r.MinPending > 0 && int64(c.count()-c.keys.numDeferred())+int64(c.unsent) >= r.MinPending {
 			return true
 		}
 		return r.MinAckPending > 0 && int64(c.pending) >= r.MinAckPending

@@ -209,7 +209,7 @@ func (c *Consumer) refuse(q *Request) (code int, text string) {
 func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
 	there := int64(c.count()) + int64(len(c.queued))
 	if c.keys != nil && len(c.keys.open) == 0 {
-		there -= int64(c.deferred())
+		there -= int64(c.keys.numDeferred())
 	}
 	if there == 0 {
 		if q.Expires == 0 && !c.awaitsDepartedReader() {

@@ -114,7 +114,7 @@ func (c *Consumer) load(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
 	case v.Hot():
 		return nothing
 	case !c.reading():
-		if c.keys != nil && seq >= c.frontier() { // the read cache has lost the messages that were read ahead, or never had them
+		if c.keys != nil && seq >= c.keys.frontier() { // the read cache has lost the messages that were read ahead, or never had them
 			c.keys.readTo = 0
 		}
 		c.readListed([]store.View{v}, soon)
@@ -169,7 +169,7 @@ func (c *Consumer) readListed(views []store.View, soon iter.Seq[store.Seq]) {
 	for i := range views {
 		s.asked[i] = views[i].Seq()
 	}
-	if o := c.keys; o != nil && s.asked[0] >= c.frontier() {
+	if o := c.keys; o != nil && s.asked[0] >= c.keys.frontier() {
 		o.readFrom, o.readTo = s.asked[0], s.asked[len(s.asked)-1]
 	}
 	c.port.Fetch(views, true)
@@ -190,5 +190,5 @@ func (c *Consumer) readAhead(delivering store.Seq) {
 			return len(o.upcoming) < upcomingAhead
 		}) // findUpcoming meets the same error
 	}
-	c.readListed(nil, c.listUpcoming)
+	c.readListed(nil, c.keys.listUpcoming)
 }

@@ -225,7 +225,7 @@ func (l *Letters) nextReturned() (next candidate, ok bool) {
 		var k *key
 		if c.keys != nil {
 			next.subject, _ = c.subjectOf(next.seq)
-			k = c.keyOf(next.subject)
+			k = c.keys.keyOf(next.subject)
 		}
 		if k == nil || (k.pending < k.max && len(k.returned) == 0) {
 			return next, c.load(next.seq, nil) == found

@@ -66,7 +66,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 			return true
 		}
 		if !c.ready(now) {
-			return c.examineAhead(now)
+			return c.keys.examineAhead(now)
 		}
 		if c.buffer == nil {
 			c.buffer = &deliveryBuffer{prefix: api.AppendAckPrefix(nil, c.cfg.Domain, c.cfg.AccountHash, c.cfg.Stream, c.name)}
@@ -149,11 +149,11 @@ func (c *Consumer) find(now int64) (candidate, outcome) {
 			return candidate{}, reading
 		}
 		c.again.pop()
-		holds{c}.lose(p)
+		c.lose(p)
 	}
 	full := c.cfg.MaxAckPending > 0 && c.cfg.Ack != AckNone && c.pending >= c.cfg.MaxAckPending
 	if full || (c.throttled && c.pending+c.spent > 0) || (c.keys != nil && len(c.keys.unknown) > 0) {
-		if c.examineAhead(now) {
+		if c.keys.examineAhead(now) {
 			return candidate{}, searching
 		}
 		return candidate{}, gated
@@ -259,19 +259,16 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		c.state.Put(p)
 		c.await(&p)
 	case fromUpcoming:
-		c.passUpcoming()
+		c.keys.passUpcoming()
 	case fromKey:
-		c.advance(next.key, now)
+		c.keys.advance(next.key, now)
 	case fromReturned:
 		c.letters.takeReturned(next.key)
 	case fromSkip:
 		c.skip.dropFirst()
 		c.ahead.done(next.seq)
 	default:
-		c.next = next.seq + 1
-		if c.counted && c.rest > 0 {
-			c.rest--
-		}
+		c.progress.pass(next.seq)
 		c.ahead = c.ahead.done(next.seq)
 	}
 	if next.source != fromAgain && c.cfg.Ack != AckNone {
@@ -281,9 +278,9 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		c.openPendingIndex()
 		c.order.push(next.seq)
 		if next.key != nil {
-			c.hold(next.seq, next.key)
+			c.keys.hold(next.seq, next.key)
 		} else if c.keys != nil {
-			c.hold(next.seq, c.makeKey(next.subject))
+			c.keys.hold(next.seq, c.keys.makeKey(next.subject))
 		}
 		if c.cfg.Ack != AckFlow {
 			c.await(&p)

@@ -92,7 +92,7 @@ func (c *Consumer) repeatNow(now int64, chosen func(store.PendingMessage) bool) 
 		if p.Time == spentTime || (c.cfg.MaxDeliver > 0 && int(p.Deliveries) >= c.cfg.MaxDeliver) || !chosen(p) {
 			continue
 		}
-		if h := (holds{c}); c.hasFailed(p.Stream) || h.keyed(p.Stream) || (c.reorders() && h.gone(p.Stream)) {
+		if c.hasFailed(p.Stream) || c.keys.holds(p.Stream) || (c.reorders() && c.isGone(p.Stream)) {
 			continue
 		}
 		p.Time = now - c.cfg.wait(p.Deliveries) // so the message is also due after another failure

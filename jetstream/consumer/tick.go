@@ -182,10 +182,10 @@ func (c *Consumer) passTo(last store.Seq) {
 // Info returns the state at the time now. It drops requests whose clients have left.
 func (c *Consumer) Info(now int64) Info {
 	c.dropUninterested()
-	c.deferred() // counting may end a key
+	c.keys.numDeferred() // counting may end a key
 	c.raiseFloor()
 	i := Info{Delivered: c.state.Delivered(), AckFloor: c.state.AckFloor(), LastDelivery: c.lastActive, LastAck: c.lastAck,
-		AckPending: c.pending, Waiting: c.requests.len, Rest: c.count(), Deferred: c.deferred(), Bound: c.cfg.Push() && c.push.active}
+		AckPending: c.pending, Waiting: c.requests.len, Rest: c.count(), Deferred: c.keys.numDeferred(), Bound: c.cfg.Push() && c.push.active}
 	if c.cfg.Ack == AckNone && c.pending > 0 { // a tool that continues from this position must not skip unsent messages
 		i.Delivered = i.AckFloor
 		c.passed = Skipped{}

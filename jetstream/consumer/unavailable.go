@@ -11,14 +11,14 @@ import (
 const retryPause = int64(250 * time.Millisecond)
 
 // unavailable reports whether err concerns messages that are neither removed nor lost, and then asks for another Tick.
-func (c *Consumer) unavailable(err error) bool {
+func (p *progress) unavailable(err error) bool {
 	is := err != nil && !errors.Is(err, store.ErrNotFound) && !store.IsLost(err)
-	c.retrying = c.retrying || is
+	p.retrying = p.retrying || is
 	return is
 }
 
 // failed is like unavailable, for callers that treat all errors alike. It reports whether err is not nil.
-func (c *Consumer) failed(err error) bool { return c.unavailable(err) || err != nil }
+func (p *progress) failed(err error) bool { return p.unavailable(err) || err != nil }
 
 // completeResume repeats the searches of resume that have failed. It returns false while the consumer must deliver nothing.
 func (c *Consumer) completeResume(now int64) bool {

@@ -20,7 +20,7 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 	rekeyed := c.changesKeys(cfg)
 	if rekeyed {
 		c.replaceBacklog(c.collectBacklog())
-		holds{c}.rekey()
+		clearKeyNames(c.state)
 	}
 	rescheduled := old.AckWait != cfg.AckWait || !slices.Equal(old.Backoff, cfg.Backoff)
 	if rescheduled {
@@ -81,7 +81,7 @@ func (c *Consumer) keepDelays(cfg *Config, now int64) {
 		if p.Time != spentTime && c.waitsForDelay(&p, now) {
 			p.Time = min(c.deadline(&p), spentTime-1) - cfg.wait(p.Deliveries)
 			c.state.Put(p)
-			holds{c}.delay(p.Stream)
+			c.noteDelay(p.Stream)
 		}
 	}
 }
