@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"maps"
 	"slices"
 
 	"peregrine/jetstream/internal/base/nanos"
@@ -113,8 +112,8 @@ func (c *Consumer) settleTo(seq store.Seq) {
 	}
 	delivery := floor.Delivery
 	var unseen []store.Seq
-	for c.order.len() > 0 && c.order.peek() <= seq {
-		switch p, ok := c.state.Pending(c.order.pop()); {
+	for c.pending.order.len() > 0 && c.pending.order.peek() <= seq {
+		switch p, ok := c.state.Pending(c.pending.order.pop()); {
 		case !ok || p.Time == spentTime:
 		case p.Deliveries == 0 || (p.Stream < seq && c.unseen(&p)):
 			unseen = append(unseen, p.Stream)
@@ -128,15 +127,15 @@ func (c *Consumer) settleTo(seq store.Seq) {
 		}
 	}
 	if len(unseen) > 0 {
-		c.order.pushFront(unseen)
-		c.skippedAck = max(c.skippedAck, seq)
+		c.pending.order.pushFront(unseen)
+		c.pending.skippedAck = max(c.pending.skippedAck, seq)
 		return
 	}
-	if c.skippedAck > seq { // an earlier acknowledgement has settled later messages
+	if c.pending.skippedAck > seq { // an earlier acknowledgement has settled later messages
 		c.standBelowPending()
 		return
 	}
-	if c.pending == 0 && c.state.Delivered().Stream <= seq {
+	if c.pending.count == 0 && c.state.Delivered().Stream <= seq {
 		c.setPositions(c.state.Delivered(), c.state.Delivered())
 		return
 	}
@@ -157,21 +156,10 @@ func (c *Consumer) settle(p store.PendingMessage) {
 
 // forget removes a message from all structures for pending messages.
 func (c *Consumer) forget(p store.PendingMessage) {
-	c.state.Settle(p.Stream)
+	c.pending.remove(p)
 	if p.Time == spentTime {
-		c.spent--
 		return
 	}
-	c.pending--
-	if p.Deliveries > 1 {
-		c.repeated--
-	} else if p.Deliveries == 0 {
-		c.unsent--
-	}
-	delete(c.resent, p.Stream)
-	delete(c.copied, p.Stream)
-	delete(c.queued, p.Stream)
-	delete(c.delayed, p.Stream)
 	if c.keys != nil {
 		c.keys.free(p.Stream)
 		c.keys.forgetNote(p.Stream)
@@ -179,32 +167,10 @@ func (c *Consumer) forget(p store.PendingMessage) {
 	if c.letters != nil {
 		c.letters.forget(p.Stream)
 	}
-	if len(c.due) > 2*c.pending+keepMax {
-		c.rebuildDue()
-	}
-	if c.order.len() > 2*c.pending+keepMax {
-		c.rebuildOrder()
-	}
-}
-
-// compactPending frees the memory that a much larger number of pending messages has left, beyond room for spare messages.
-func compactPending(c *Consumer, spare int) {
-	if max(cap(c.due), cap(c.order.seqs), len(c.receipts)/2) <= 8*c.pending+spare {
-		return
-	}
-	c.due = append(dueHeap(nil), c.due...)
-	c.rebuildOrder()
-	c.order.seqs = append([]store.Seq(nil), c.order.seqs...)
-	c.forgetRecipients()
-	c.recipients = recipients{slices.Clone(c.recipients.first), maps.Collect(maps.All(c.recipients.again))}
-	c.rebuildAgain()
-	c.queued = maps.Collect(maps.All(c.queued))
-	c.receipts.shrink(c.state.Delivered().Delivery, 2*c.pending+spare/2)
-	c.state.Shrink()
 }
 
 // Compact is the part of Cool for a consumer that is still in use.
-func Compact(c *Consumer) { compactPending(c, 4<<10) }
+func Compact(c *Consumer) { c.pending.compact(4 << 10) }
 
 // moveFloor moves the ack floor after p was settled.
 func (c *Consumer) moveFloor(p store.PendingMessage) {
@@ -213,7 +179,7 @@ func (c *Consumer) moveFloor(p store.PendingMessage) {
 		return
 	}
 	delivered, floor := c.state.Delivered(), c.state.AckFloor()
-	low, ok := c.lowest()
+	low, ok := c.pending.lowest()
 	switch {
 	case !ok:
 		floor = delivered
@@ -225,28 +191,6 @@ func (c *Consumer) moveFloor(p store.PendingMessage) {
 		return
 	}
 	c.setPositions(delivered, floor)
-}
-
-// lowest returns the first pending message.
-func (c *Consumer) lowest() (store.PendingMessage, bool) {
-	for c.order.len() > 0 {
-		if p, ok := c.state.Pending(c.order.peek()); ok && p.Time != spentTime {
-			return p, true
-		}
-		c.order.pop()
-	}
-	return store.PendingMessage{}, false
-}
-
-func (c *Consumer) rebuildOrder() {
-	kept := c.order.seqs[:0]
-	for _, seq := range c.order.seqs[c.order.head:] {
-		if p, ok := c.state.Pending(seq); ok && p.Time != spentTime {
-			kept = append(kept, seq)
-		}
-	}
-	c.order.seqs = kept
-	c.order.head = 0
 }
 
 func (c *Consumer) naked(a *Ack, now int64) {
@@ -263,12 +207,12 @@ func (c *Consumer) naked(a *Ack, now int64) {
 		// delay. So the delay also holds after a restart.
 		p.Time = min(nanos.Add(now, delay), spentTime-1) - c.cfg.wait(p.Deliveries)
 		c.state.Put(p)
-		delete(c.queued, a.Seq)
-		c.noteDelay(a.Seq)
-		c.await(&p)
+		c.pending.again.remove(a.Seq)
+		c.pending.noteDelay(a.Seq)
+		c.pending.await(&p)
 		return
 	}
-	c.repeat(a.Seq)
+	c.pending.repeat(a.Seq)
 }
 
 func (c *Consumer) working(a *Ack, now int64) {
@@ -304,64 +248,6 @@ func (c *Consumer) sample(a *Ack, delivered, now int64) {
 	c.port.Advise(&Advisory{Event: Sampled, Stream: c.shown(a.Seq), Delivery: a.Delivery, Deliveries: a.Deliveries, AckTime: now - delivered})
 }
 
-// repeat queues a pending message for another delivery, before all new
-// messages.
-func (c *Consumer) repeat(seq store.Seq) {
-	if _, ok := c.queued[seq]; ok {
-		return
-	}
-	c.openPendingIndex()
-	if c.queued == nil {
-		c.queued = map[store.Seq]uint64{}
-	}
-	if c.again.len() > 2*len(c.queued)+keepMax {
-		c.rebuildAgain()
-	}
-	c.queued[seq] = c.again.popped + uint64(c.again.len())
-	c.again.push(seq)
-}
-
-// rebuildAgain removes the messages that have since been settled or delayed from the redelivery queue.
-func (c *Consumer) rebuildAgain() {
-	old := c.again
-	c.again = seqQueue{}
-	for ; old.len() > 0; old.pop() {
-		seq := old.peek()
-		if at, ok := c.queued[seq]; ok && at == old.popped {
-			c.queued[seq] = uint64(c.again.len())
-			c.again.push(seq)
-		}
-	}
-}
-
-// await schedules the next delivery of a pending message.
-func (c *Consumer) await(p *store.PendingMessage) {
-	if len(c.due) > 2*c.pending+keepMax {
-		c.rebuildDue()
-	}
-	c.due.push(due{c.deadline(p), p.Stream})
-}
-
-// deadline returns the time at which a pending message is delivered again.
-func (c *Consumer) deadline(p *store.PendingMessage) int64 {
-	return nanos.Add(p.Time, c.cfg.wait(p.Deliveries))
-}
-
-func (c *Consumer) rebuildDue() {
-	if len(c.due) > 0 {
-		c.due = c.due[:0]
-	}
-	if c.pending == 0 {
-		return
-	}
-	c.state.Each(func(p store.PendingMessage) bool {
-		if _, queued := c.queued[p.Stream]; !queued && p.Time != spentTime {
-			c.due.push(due{max(c.deadline(&p), c.postponed), p.Stream})
-		}
-		return true
-	})
-}
-
 // expire queues the pending messages whose deadline has passed, ordered by
 // sequence.
 func (c *Consumer) expire(now int64) {
@@ -369,19 +255,19 @@ func (c *Consumer) expire(now int64) {
 		return
 	}
 	var over []store.Seq
-	for len(c.due) > 0 && c.due[0].at <= now {
+	for len(c.pending.due) > 0 && c.pending.due[0].at <= now {
 		c.msgs.Spend(2)
-		d := c.due.pop()
+		d := c.pending.due.pop()
 		p, ok := c.state.Pending(d.seq)
-		if _, queued := c.queued[d.seq]; !ok || queued || p.Time == spentTime || c.hasFailed(d.seq) {
+		if !ok || c.pending.again.has(d.seq) || p.Time == spentTime || c.hasFailed(d.seq) {
 			continue
 		}
-		switch at := c.deadline(&p); {
+		switch at := c.pending.deadline(&p); {
 		case at > now:
-			c.due.push(due{at, d.seq})
+			c.pending.due.push(due{at, d.seq})
 		case c.transit.mayCarry(&p): // nobody could have answered
-			c.postponed = now + transitPause
-			c.due.push(due{c.postponed, d.seq})
+			c.pending.postponed = now + transitPause
+			c.pending.due.push(due{c.pending.postponed, d.seq})
 		case c.exhausted(p, now):
 		default:
 			over = append(over, d.seq)
@@ -390,7 +276,7 @@ func (c *Consumer) expire(now int64) {
 	slices.Sort(over)
 	for _, seq := range slices.Compact(over) {
 		c.msgs.Spend(1)
-		c.repeat(seq)
+		c.pending.repeat(seq)
 	}
 }
 
@@ -421,7 +307,7 @@ func (c *Consumer) spend(p store.PendingMessage) {
 		kept := p
 		kept.Time = spentTime
 		c.state.Put(kept)
-		c.spent++
+		c.pending.spent++
 	}
 	c.moveFloor(p)
 }

@@ -252,7 +252,7 @@ func TestRefusalsAreBounded(t *testing.T) {
 		b.answer(Ack{Kind: Naked, Seq: 1, Delivery: 1, Deliveries: 1})
 		b.answer(Ack{Kind: Naked, Seq: 1, Delivery: 1, Deliveries: 1, Delay: int64(time.Hour)})
 	}
-	if n := len(b.c.again.seqs) + len(b.c.due); n > 500 {
+	if n := len(b.c.pending.again.entries.seqs) + len(b.c.pending.due); n > 500 {
 		t.Fatalf("%d entries for one message", n)
 	}
 	b.answer(Ack{Kind: Naked, Seq: 2, Delivery: 2, Deliveries: 1})

@@ -18,7 +18,7 @@ func TestAssertionsStopTheConsumerAndItsStream(t *testing.T) {
 		"passes the delivered position": func(b *bench) { b.c.setPositions(b.state.Delivered(), store.Position{Stream: 4}) },
 		"ack floor moves back":          func(b *bench) { b.c.setPositions(b.state.Delivered(), store.Position{}) },
 		"passes a pending message": func(b *bench) {
-			b.c.order.pop() // the index loses message 2
+			b.c.pending.order.pop() // the index loses message 2
 			b.ack(Acked, 3)
 		},
 	} {

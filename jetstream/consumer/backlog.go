@@ -134,7 +134,7 @@ func (c *Consumer) replaceBacklog(b *backlog) {
 			c.state.SetAttribute(a.Key, nil)
 		}
 	}
-	if b == nil || (len(b.pages) == 0 && c.pending == 0) {
+	if b == nil || (len(b.pages) == 0 && c.pending.count == 0) {
 		return
 	}
 	for _, number := range slices.Sorted(maps.Keys(b.pages)) {

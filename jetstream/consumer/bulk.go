@@ -8,7 +8,10 @@ import (
 // their number, and subtracts their size from bytes. Run does the same for any consumer and any message, but costs more per message.
 func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 	l := c.ahead
-	if l == nil || !c.cfg.Push() || c.cfg.Ack != AckNone || c.cfg.Original || c.skip.len() > 0 || l.newest || c.again.len() > 0 {
+	if l == nil || !c.cfg.Push() || c.cfg.Ack != AckNone || c.cfg.Original {
+		return 0
+	}
+	if c.skip.len() > 0 || l.newest || c.pending.again.hasEntries() { // other messages go first
 		return 0
 	}
 	rest := c.count()

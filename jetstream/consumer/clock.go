@@ -18,7 +18,7 @@ func (c *Consumer) Shift(by int64) {
 	for i := range open {
 		nanos.Shift(by, &open[i].time)
 	}
-	if c.pending == 0 {
+	if c.pending.count == 0 {
 		return
 	}
 	for _, p := range c.state.AllPending(nil) {
@@ -28,7 +28,7 @@ func (c *Consumer) Shift(by int64) {
 			c.state.Put(p)
 		}
 	}
-	c.rebuildDue()
+	c.pending.rebuildDue()
 }
 
 // leaveFuture corrects the stored times if a clock that was ahead has written them. The time of a pending message proves nothing, because a

@@ -8,9 +8,9 @@ type completionPort interface {
 
 // reportCompletion follows the removal of a request that has not expired. The end of a request without deliveries changes no stored
 // state, so a report would cost a write of its own.
-func (c *Consumer) reportCompletion(r *request) {
-	if port, ok := c.port.(completionPort); ok && r.delivered > 0 && !c.requests.hasSubject(r.To) {
-		port.PullCompleted(r.To)
+func (l *requestList) reportCompletion(port Port, r *request) {
+	if replicated, ok := port.(completionPort); ok && r.delivered > 0 && !l.hasSubject(r.To) {
+		replicated.PullCompleted(r.To)
 	}
 }
 

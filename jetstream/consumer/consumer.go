@@ -34,10 +34,7 @@ type Consumer struct {
 	refused store.Seq // the stream's last sequence when a no_wait request has found nothing
 	passed  Skipped
 
-	pending       int // messages that wait for an acknowledgement, without spent ones
-	repeated      int // pending messages that were delivered more than once
-	spent         int // messages that have reached MaxDeliver and still hold interest
-	*pendingIndex     // emptyPendingIndex while nothing is pending
+	pending pendingSet
 
 	ahead   *lookahead      // the next messages; may be nil
 	listed  *readCache      // messages out of order; may be nil
@@ -78,30 +75,6 @@ func (e *environment) lastStored() store.Seq {
 	return last
 }
 
-// pendingIndex has the pending messages in several orders.
-type pendingIndex struct {
-	order  seqQueue
-	again  seqQueue             // messages to deliver again
-	queued map[store.Seq]uint64 // position of each message in again, counted from the queue's first entry ever
-	due    dueHeap              // deadlines of pending messages
-
-	recipients recipients
-
-	receipts receipts
-	delayed  map[store.Seq]bool // messages that wait for the delay of a NAK
-
-	unsent   int                   // pending messages whose only delivery was taken back
-	resent   map[store.Seq]attempt // such messages that are in transit again
-	unsorted bool                  // again has messages that were taken back, see sortAgain
-	copied   map[store.Seq]bool    // the newest delivery had several receivers, see undelivered
-	// skippedAck is the highest cumulative acknowledgement that has left an earlier message pending.
-	skippedAck store.Seq
-	// postponed is the time to which expire has last moved the deadline of a delivery in transit.
-	postponed int64
-	// deadlineScan is the result of lastDeadline, and the value of Consumer.used for which it holds.
-	deadlineScan struct{ latest, used int64 }
-}
-
 // modeState is the state that only some kinds of consumers have: those that push, that pin
 // clients, and that replay messages at their original speed.
 type modeState struct {
@@ -110,18 +83,8 @@ type modeState struct {
 	replay replayState
 }
 
-// Consumers share these, so that an idle one needs little memory. They are never changed.
-var (
-	emptyPendingIndex pendingIndex
-	emptyModeState    modeState
-)
-
-// openPendingIndex makes the pending index ready for changes.
-func (c *Consumer) openPendingIndex() {
-	if c.pendingIndex == &emptyPendingIndex {
-		c.pendingIndex = new(pendingIndex)
-	}
-}
+// Consumers share emptyModeState, so that an idle one needs little memory. It is never changed.
+var emptyModeState modeState
 
 // openModeState makes the mode state ready for changes, if the configuration needs it.
 func (c *Consumer) openModeState() {
@@ -150,8 +113,8 @@ func (c *Consumer) Cool() bool {
 		return false
 	}
 	for _, s := range c.transit.open() {
-		if c.pending > 0 {
-			c.noteRecipient(&s, s.reached())
+		if c.pending.count > 0 {
+			c.pending.noteRecipient(&s, s.reached())
 		}
 	}
 	c.transit = nil
@@ -161,10 +124,7 @@ func (c *Consumer) Cool() bool {
 	c.forgetReads()
 	c.buffer = nil
 	c.state.Shrink()
-	compactPending(c, 4*keepMax)
-	if c.pending+c.spent == 0 {
-		c.pendingIndex = &emptyPendingIndex
-	}
+	c.pending.cool()
 	return true
 }
 
@@ -179,9 +139,9 @@ const spentTime = math.MaxInt64
 
 // New returns a consumer. now is the current time.
 func New(o Options, now int64) *Consumer {
-	c := &Consumer{name: o.Name, start: o.Start, used: now, lastActive: o.LastDelivery, lastAck: o.LastAck,
-		pendingIndex: &emptyPendingIndex, modeState: &emptyModeState}
+	c := &Consumer{name: o.Name, start: o.Start, used: now, lastActive: o.LastDelivery, lastAck: o.LastAck, modeState: &emptyModeState}
 	c.environment = environment{cfg: o.Config, msgs: o.Messages, state: o.State, port: o.Port}
+	c.pending = pendingSet{environment: &c.environment, pendingIndex: &emptyPendingIndex}
 	c.openModeState()
 	if c.cfg.Push() {
 		c.push.init(c.cfg, now)
@@ -203,21 +163,11 @@ func (c *Consumer) resume(now int64) {
 	c.next = max(delivered+1, c.start.Next)
 	c.findSkipped(delivered)
 	c.skipEarly()
-	c.state.Each(func(p store.PendingMessage) bool {
-		if p.Time == spentTime {
-			c.spent++
-			return true
-		}
-		c.pending++
-		if p.Deliveries > 1 {
-			c.repeated++
-		}
-		return true
-	})
-	if c.pending > 0 {
-		c.openPendingIndex()
+	c.pending.countStored()
+	if c.pending.count > 0 {
+		c.pending.open()
 		c.resumeUnsent()
-		c.rebuildDue()
+		c.pending.rebuildDue()
 	}
 	if c.cfg.Original {
 		c.replay.until = c.lastStored()
@@ -321,9 +271,9 @@ func (c *Consumer) Oldest() store.Seq {
 	if open := c.transit.open(); len(open) > 0 && c.cfg.Ack == AckNone {
 		low = min(low, open[0].before+1)
 	}
-	if c.pending+c.spent > 0 {
+	if c.pending.count+c.pending.spent > 0 {
 		low = min(low, c.state.AckFloor().Stream+1)
-		if c.spent > 0 || (c.letters != nil && c.letters.failed > 0) { // these may lie below the ack floor
+		if c.pending.spent > 0 || (c.letters != nil && c.letters.failed > 0) { // these may lie below the ack floor
 			low = 1
 		}
 	}
@@ -390,7 +340,7 @@ func (c *Consumer) Purged(now int64) {
 		c.floorBehind = true
 		return
 	}
-	if low, ok := c.lowest(); ok {
+	if low, ok := c.pending.lowest(); ok {
 		if low.Delivery > floor.Delivery {
 			floor = store.Position{Delivery: low.Delivery - 1, Stream: max(floor.Stream, low.Stream-1)}
 		}
@@ -409,7 +359,7 @@ func (c *Consumer) Passed(below store.Seq, _ int64) {
 	delivered, floor := c.state.Delivered(), c.state.AckFloor()
 	c.next = below
 	delivered.Stream = max(delivered.Stream, below-1)
-	if c.pending == 0 {
+	if c.pending.count == 0 {
 		floor = delivered
 	}
 	c.uncount()
@@ -493,10 +443,7 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	c.state.Clear()
 	at := store.Position{Stream: seq - 1}
 	c.state.Stand(at, at)
-	c.pending = 0
-	c.repeated = 0
-	c.spent = 0
-	c.pendingIndex = &emptyPendingIndex
+	c.pending.reset()
 	c.transit = nil
 	c.forgetReads()
 	c.start.Next = seq

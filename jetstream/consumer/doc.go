@@ -31,6 +31,15 @@
 //	Pull, Ack, Interest      ├─▶ state ─▶ Run, Tick ┼─▶ Port.Settled (retention)
 //	Fetched, Tick            ┘                      └─▶ store.ConsumerState ─▶ log
 //
+// Consumer decides, and keeps its state in parts that do not know the Consumer:
+//
+//	progress         the position in the stream, and the rest        progress.go
+//	pendingSet       the pending messages and their deadlines        pending.go
+//	redeliveryQueue  the pending messages that are due again         redelivery.go
+//	keyOrder         keys, deferred messages and notes of holds      keys.go, deferred.go, backlog.go, hold_notes.go
+//	requestList      the waiting requests                            pull.go
+//	transit          the deliveries in transit                       transit.go
+//
 // # Invariants
 //
 //	I1 The ack floor and the delivered position never move back, except through Reset. Without acknowledgements, the ack

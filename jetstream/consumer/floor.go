@@ -1,33 +1,12 @@
 package consumer
 
-import (
-	"cmp"
-	"slices"
-
-	"peregrine/jetstream/store"
-)
+import "peregrine/jetstream/store"
 
 // A consumer with keys or letters does not deliver in the order of the stream. So the two numbers of its ack floor
 // come from different messages.
 
 // reorders reports whether the first deliveries may deviate from stream order.
 func (c *Consumer) reorders() bool { return c.keys != nil || c.letters != nil }
-
-// sortPending builds the orders of the pending index from the stored state.
-func (c *Consumer) sortPending() {
-	if c.pending == 0 {
-		return
-	}
-	all := slices.DeleteFunc(c.state.AllPending(nil), func(p store.PendingMessage) bool { return p.Time == spentTime })
-	if c.reorders() {
-		slices.SortStableFunc(all, func(a, b store.PendingMessage) int { return cmp.Compare(a.Delivery, b.Delivery) })
-	}
-	c.openPendingIndex()
-	c.order = seqQueue{}
-	for _, p := range all {
-		c.order.push(p.Stream)
-	}
-}
 
 // raiseFloor moves the ack floor below the oldest message that is pending or waits, if a message has gone since the last call. It
 // uses only memory.
@@ -53,7 +32,7 @@ func (c *Consumer) raiseFloor() {
 	}
 	delivered, floor := c.state.Delivered(), c.state.AckFloor()
 	floor.Stream = max(floor.Stream, min(low-1, delivered.Stream))
-	if first, ok := c.lowest(); ok {
+	if first, ok := c.pending.lowest(); ok {
 		floor.Delivery = max(floor.Delivery, max(first.Delivery, 1)-1)
 	} else {
 		floor.Delivery = delivered.Delivery
@@ -69,7 +48,7 @@ func (c *Consumer) arrange(now int64) {
 	}
 	c.loadKeys()
 	c.loadLetters()
-	c.sortPending()
+	c.pending.sort(c.reorders())
 	c.reviewHolds(now)
 	if c.letters != nil {
 		c.letters.review(now)

@@ -58,7 +58,8 @@ func (o *keyOrder) forgetNote(seq store.Seq) {
 	}
 }
 
-// clearKeyNames removes the names of keys from the notes, before the keys change. A new key cannot be derived from the name of an old one.
+// clearKeyNames removes the names of keys from the notes, before the keys change. A new key cannot be derived from the name of
+// an old one.
 func clearKeyNames(state *store.ConsumerState) {
 	for _, a := range state.Attributes() {
 		if _, ok := numberOf(attrHold, a.Key); !ok {

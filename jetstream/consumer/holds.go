@@ -15,16 +15,8 @@ func (c *Consumer) isGone(seq store.Seq) bool { return !c.isReturned(seq) && !c.
 
 // atWorker reports whether the newest delivery of a pending message has not ended.
 func (c *Consumer) atWorker(p *store.PendingMessage, now int64) bool {
-	_, queued := c.queued[p.Stream]
-	return p.Time != spentTime && !queued && !c.delayed[p.Stream] && !c.hasFailed(p.Stream) && c.deadline(p) > now
-}
-
-// noteDelay notes that a NAK with a delay has ended a delivery.
-func (c *Consumer) noteDelay(seq store.Seq) {
-	if c.delayed == nil {
-		c.delayed = map[store.Seq]bool{}
-	}
-	c.delayed[seq] = true
+	queued := c.pending.again.has(p.Stream)
+	return p.Time != spentTime && !queued && !c.pending.delayed[p.Stream] && !c.hasFailed(p.Stream) && c.pending.deadline(p) > now
 }
 
 // staysHeld is called after the removal of a pending message, and reports whether it stays pending. subject is empty if it is unknown.
@@ -35,7 +27,7 @@ func (c *Consumer) staysHeld(p store.PendingMessage, subject string, now int64) 
 	if p.Time > now { // a restart has forgotten that this is the delay of a NAK, which may be long
 		p.Time = now
 		c.state.Put(p)
-		c.await(&p)
+		c.pending.await(&p)
 	}
 	if c.keys == nil {
 		return true
@@ -71,7 +63,7 @@ func (c *Consumer) restoreKey(seq store.Seq) error {
 	return err
 }
 
-// reviewHolds is called after a start or a change. It ends the holds that are no longer needed, and finds removals that nobody has reported.
+// reviewHolds is called after a start or a change. It ends the holds that are no longer needed, and finds unreported removals.
 func (c *Consumer) reviewHolds(now int64) {
 	if c.halfResumed { // the keys of some messages are missing
 		return

@@ -130,12 +130,12 @@ func TestAnswerToAnotherConsumerHasNoEffect(t *testing.T) {
 					b.restart()
 				}
 				b.now += int64(time.Second)
-				before := fmt.Sprint(b.state.Whole(), len(b.c.queued), len(b.events))
+				before := fmt.Sprint(b.state.Whole(), b.c.pending.again.len(), len(b.events))
 				foreign := b.answerTo(1, kind)
 				foreign.Time, foreign.To, foreign.Next = foreign.Time+1, "other", &Request{Batch: 1}
 				b.answer(foreign)
 				b.want()
-				if after := fmt.Sprint(b.state.Whole(), len(b.c.queued), len(b.events)); after != before {
+				if after := fmt.Sprint(b.state.Whole(), b.c.pending.again.len(), len(b.events)); after != before {
 					t.Fatalf("policy %d, answer %d: the state has changed from %s to %s", cfg.Ack, kind, before, after)
 				}
 				b.answer(b.answerTo(1, Acked))

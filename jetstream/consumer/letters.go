@@ -141,7 +141,7 @@ func (l *Letters) fail(seq store.Seq, terminated bool, detail string, now int64)
 		l.encoded = why.encode()
 	}
 	l.c.state.SetAttribute(numberedKey(attrFailure, seq), l.encoded)
-	delete(l.c.queued, seq)
+	l.c.pending.again.remove(seq)
 	if l.c.keys != nil {
 		l.c.keys.forgetNote(seq)
 	}
@@ -205,7 +205,7 @@ func (l *Letters) review(now int64) {
 	for _, p := range c.state.AllPending(nil) {
 		c.msgs.Spend(1)
 		f, failed := l.Failure(p.Stream)
-		_, queued := c.queued[p.Stream]
+		queued := c.pending.again.has(p.Stream)
 		switch limit := c.cfg.MaxDeliver; {
 		case failed && !c.cfg.DeadLetters && !c.cfg.FinishLetters:
 			c.port.Advise(&Advisory{Event: LetterLost, Stream: p.Stream, Reason: lostBySetting})
@@ -223,7 +223,7 @@ func (l *Letters) review(now int64) {
 		}
 	}
 	if revived {
-		c.sortPending()
+		c.pending.sort(c.reorders())
 	}
 }
 
@@ -232,11 +232,11 @@ func (l *Letters) revive(p store.PendingMessage, now int64) {
 	c := l.c
 	p.Time = now
 	c.state.Put(p)
-	c.openPendingIndex()
-	c.spent--
-	c.pending++
+	c.pending.open()
+	c.pending.spent--
+	c.pending.count++
 	if p.Deliveries > 1 {
-		c.repeated++
+		c.pending.repeated++
 	}
 	l.fail(p.Stream, false, "", now)
 }

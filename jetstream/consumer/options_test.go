@@ -81,7 +81,8 @@ func compareWithModel(t *testing.T, cfg Config, start DeliverPolicy, r *rand.Ran
 		step := randomStep(r, b, n, publish)
 		steps = append(steps, step)
 		info := b.c.Info(b.now)
-		got := b.told() + fmt.Sprintf("\npending=%d repeated=%d waiting=%d rest=%d delivered=%d", info.AckPending, b.c.repeated, info.Waiting,
+		got := b.told() + fmt.Sprintf("\npending=%d repeated=%d waiting=%d rest=%d delivered=%d", info.AckPending,
+			b.c.pending.repeated, info.Waiting,
 			info.Rest, info.Delivered.Delivery)
 		if want := n.told() + "\n" + n.state(); got != want {
 			t.Fatalf("%+v, begins with %d\n%s\nsent\n%s\nwant\n%s", cfg, start, strings.Join(steps, "\n"), got, want)

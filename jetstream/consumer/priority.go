@@ -40,16 +40,16 @@ func (c *Consumer) refusePriority(q *Request) (code int, text string) {
 }
 
 // enqueue inserts a request according to its priority.
-func (c *Consumer) enqueue(r *request) {
-	if c.cfg.Priority != PriorityLevels {
-		c.requests.push(r)
+func (l *requestList) enqueue(r *request, policy PriorityPolicy) {
+	if policy != PriorityLevels {
+		l.push(r)
 		return
 	}
-	before := c.requests.first
+	before := l.first
 	for before != nil && before.Priority <= r.Priority {
 		before = before.next
 	}
-	c.requests.insert(r, before)
+	l.insert(r, before)
 }
 
 // eligible reports whether a request may receive the next message.
@@ -59,10 +59,10 @@ func (c *Consumer) eligible(r *request, now int64) bool {
 		if r.MinPending <= 0 && r.MinAckPending <= 0 {
 			return true
 		}
-		if r.MinPending > 0 && int64(c.count()-c.keys.numDeferred())+int64(c.unsent) >= r.MinPending {
+		if r.MinPending > 0 && int64(c.count()-c.keys.numDeferred())+int64(c.pending.unsent) >= r.MinPending {
 			return true
 		}
-		return r.MinAckPending > 0 && int64(c.pending) >= r.MinAckPending
+		return r.MinAckPending > 0 && int64(c.pending.count) >= r.MinAckPending
 	case PriorityPinned:
 		return c.pin.serves(c, r)
 	}
@@ -76,7 +76,7 @@ func (p *pinState) serves(c *Consumer, r *request) bool {
 		return true // this client is pinned, or none is
 	}
 	if r.Pin != "" {
-		c.end(r, 423, "Nats-Wrong-Pin-Id")
+		c.requests.end(c.port, r, 423, "Nats-Wrong-Pin-Id")
 	}
 	return false
 }

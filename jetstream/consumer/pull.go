@@ -180,7 +180,7 @@ func (c *Consumer) Pull(q *Request, now int64) {
 	if q.Heartbeat > 0 {
 		r.beat = nanos.Add(now, q.Heartbeat)
 	}
-	c.enqueue(r)
+	c.requests.enqueue(r, c.cfg.Priority)
 	c.requests.countTag(r, 1)
 }
 
@@ -207,7 +207,7 @@ func (c *Consumer) refuse(q *Request) (code int, text string) {
 
 // refuseNoWait returns a status if a no_wait request would receive no message.
 func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
-	there := int64(c.count()) + int64(len(c.queued))
+	there := int64(c.count()) + int64(c.pending.again.len())
 	if c.keys != nil && len(c.keys.open) == 0 {
 		there -= int64(c.keys.numDeferred())
 	}
@@ -220,7 +220,7 @@ func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
 		}
 		return 0, ""
 	}
-	c.dropUninterested()
+	c.requests.dropUninterested(c.port)
 	wanted := int64(0)
 	c.requests.each(func(r *request) { wanted += int64(r.Batch) })
 	if there < wanted {
@@ -230,10 +230,10 @@ func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
 }
 
 // dropUninterested removes the requests whose clients no longer listen.
-func (c *Consumer) dropUninterested() {
-	c.requests.each(func(r *request) {
-		if !c.port.Listening(r.To) {
-			c.requests.remove(r)
+func (l *requestList) dropUninterested(port Port) {
+	l.each(func(r *request) {
+		if !port.Listening(r.To) {
+			l.remove(r)
 		}
 	})
 }
@@ -256,7 +256,7 @@ func (r *request) expired(now int64) bool { return r.expires != 0 && r.expires <
 // timeOut ends a request that has expired. It has kept the consumer in use until now.
 func (c *Consumer) timeOut(r *request, now int64) {
 	c.used = now
-	c.end(r, 408, "Request Timeout")
+	c.requests.end(c.port, r, 408, "Request Timeout")
 }
 
 // endNoWait ends the no_wait requests when the consumer has no message for them. A request with an
@@ -270,7 +270,7 @@ func (c *Consumer) endNoWait(now int64) {
 			c.used = now
 			c.requests.remove(r)
 			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 404, Text: "No Messages"})
-			c.reportCompletion(r)
+			c.requests.reportCompletion(c.port, r)
 		}
 	})
 }
@@ -287,8 +287,8 @@ func (c *Consumer) pick(now int64, size int) *request {
 		case !c.port.Listening(r.To):
 			c.requests.remove(r)
 		case r.MaxBytes > 0 && size > r.MaxBytes:
-			c.end(r, 409, "Message Size Exceeds MaxBytes")
-			c.reportCompletion(r)
+			c.requests.end(c.port, r, 409, "Message Size Exceeds MaxBytes")
+			c.requests.reportCompletion(c.port, r)
 		default:
 			return r
 		}
@@ -299,9 +299,9 @@ func (c *Consumer) pick(now int64, size int) *request {
 
 // end ends a request with a status. The status includes the numbers of messages
 // and bytes that the request has not received.
-func (c *Consumer) end(r *request, code int, text string) {
-	c.requests.remove(r)
-	c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: code, Text: text, Ended: true, RestMessages: r.Batch, RestSize: r.MaxBytes})
+func (l *requestList) end(port Port, r *request, code int, text string) {
+	l.remove(r)
+	port.Tell(&Status{To: r.To, Tag: r.Tag, Code: code, Text: text, Ended: true, RestMessages: r.Batch, RestSize: r.MaxBytes})
 }
 
 // served counts a message for a request, and ends the request when it is
@@ -320,11 +320,11 @@ func (c *Consumer) served(r *request, size int, now int64) {
 	}
 	if r.Batch > 0 {
 		c.requests.unlink(r)
-		c.enqueue(r)
+		c.requests.enqueue(r, c.cfg.Priority)
 		return
 	}
 	c.requests.remove(r)
-	c.reportCompletion(r)
+	c.requests.reportCompletion(c.port, r)
 	r.filled = !bounded
 	if bounded && r.MaxBytes > 0 {
 		c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 409, Text: "Batch Completed", Ended: true, RestMessages: r.Batch, RestSize: r.MaxBytes})

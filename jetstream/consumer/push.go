@@ -53,7 +53,7 @@ const burstPause = time.Second
 // burstEnd returns the time at which a consumer with AckFlow asks for the acknowledgement of its last
 // messages, or 0 if the next heartbeat is early enough for that.
 func (p *pushState) burstEnd(c *Consumer) int64 {
-	if c.cfg.Ack != AckFlow || c.cfg.Heartbeat <= burstPause || c.pending == 0 || !p.active || p.asked != "" {
+	if c.cfg.Ack != AckFlow || c.cfg.Heartbeat <= burstPause || c.pending.count == 0 || !p.active || p.asked != "" {
 		return 0
 	}
 	return p.beat - int64(c.cfg.Heartbeat-burstPause)
@@ -124,7 +124,7 @@ func (p *pushState) sent(c *Consumer, size int, now int64) {
 		return
 	}
 	p.underWay += size
-	full := c.cfg.Ack == AckFlow && c.cfg.MaxAckPending > 0 && c.pending >= c.cfg.MaxAckPending
+	full := c.cfg.Ack == AckFlow && c.cfg.MaxAckPending > 0 && c.pending.count >= c.cfg.MaxAckPending
 	if p.underWay > p.window/2 || full {
 		p.ask(c, now)
 	}

@@ -126,11 +126,7 @@ func (c *Consumer) load(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
 func (c *Consumer) listAgain(yield func(store.Seq) bool) {
 	s := c.listed
 	s.again = min(max(2*s.again, c.demand()), aheadMax)
-	for i, seq := range c.again.seqs[c.again.head:][:min(s.again, c.again.len())] {
-		if at, queued := c.queued[seq]; queued && at == c.again.popped+uint64(i) && !yield(seq) {
-			return
-		}
-	}
+	c.pending.again.visit(s.again, yield)
 }
 
 // readListed starts a read of views, which has one element at most, and of the first messages of soon that are on disk.

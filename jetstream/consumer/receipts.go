@@ -62,7 +62,7 @@ func (a *Ack) answersNewest(p *store.PendingMessage) bool {
 
 // isFor reports whether the answer may belong to a delivery of c. It may read the message from disk.
 func (a *Ack) isFor(c *Consumer) bool {
-	if c.receipts.has(a) || a.madeUp() {
+	if c.pending.receipts.has(a) || a.madeUp() {
 		return true
 	}
 	var m store.Message
@@ -71,7 +71,7 @@ func (a *Ack) isFor(c *Consumer) bool {
 	}
 	_, settles := c.state.Pending(a.Seq)
 	if c.cfg.Ack == AckAll {
-		low, ok := c.lowest()
+		low, ok := c.pending.lowest()
 		settles = ok && low.Stream <= a.Seq
 	}
 	if !settles && a.To == "" {

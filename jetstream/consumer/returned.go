@@ -80,9 +80,9 @@ func (l *Letters) SendBack(detail string, now int64) {
 	failed := l.failed
 	for _, id := range slices.Sorted(maps.Values(l.ids)) {
 		if _, pending := c.state.Pending(id); !pending {
-			c.openPendingIndex()
+			c.pending.open()
 			c.state.Put(store.PendingMessage{Stream: id, Delivery: c.state.Delivered().Delivery, Time: now, Deliveries: 1})
-			c.pending++
+			c.pending.count++
 		}
 		if !c.hasFailed(id) {
 			l.fail(id, true, detail, now)

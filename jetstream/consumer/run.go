@@ -128,18 +128,18 @@ func (c *Consumer) size() int {
 // find finds the next message: first messages to repeat, then returned ones, then skipped ones (the
 // newest of their subjects) or deferred ones, and then those after the last delivery.
 func (c *Consumer) find(now int64) (candidate, outcome) {
-	if c.unsorted {
+	if c.pending.again.unsorted {
 		c.sortAgain()
 	}
-	for c.again.len() > 0 {
-		seq := c.again.peek()
+	for c.pending.again.hasEntries() {
+		seq, current := c.pending.again.first()
 		p, ok := c.state.Pending(seq)
-		if at, queued := c.queued[seq]; !ok || !queued || at != c.again.popped || p.Time == spentTime {
-			c.again.pop()
+		if !ok || !current || p.Time == spentTime {
+			c.pending.again.dropFirst()
 			continue
 		}
 		if c.exhausted(p, now) {
-			c.again.pop()
+			c.pending.again.dropFirst()
 			continue
 		}
 		switch c.load(seq, c.listAgain) {
@@ -148,11 +148,11 @@ func (c *Consumer) find(now int64) (candidate, outcome) {
 		case reading:
 			return candidate{}, reading
 		}
-		c.again.pop()
+		c.pending.again.dropFirst()
 		c.lose(p)
 	}
-	full := c.cfg.MaxAckPending > 0 && c.cfg.Ack != AckNone && c.pending >= c.cfg.MaxAckPending
-	if full || (c.throttled && c.pending+c.spent > 0) || (c.keys != nil && len(c.keys.unknown) > 0) {
+	full := c.cfg.MaxAckPending > 0 && c.cfg.Ack != AckNone && c.pending.count >= c.cfg.MaxAckPending
+	if full || (c.throttled && c.pending.count+c.pending.spent > 0) || (c.keys != nil && len(c.keys.unknown) > 0) {
 		if c.keys.examineAhead(now) {
 			return candidate{}, searching
 		}
@@ -208,7 +208,7 @@ func (c *Consumer) appendAck(next *candidate) {
 	if next.unsent() {
 		delivery = next.pending.Delivery
 	}
-	rest := c.count() + uint64(c.unsent)
+	rest := c.count() + uint64(c.pending.unsent)
 	if next.pending.Deliveries == 0 && rest > 0 {
 		rest--
 	}
@@ -235,7 +235,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 	before := at.Stream
 	delivery := next.pending.Delivery
 	if next.unsent() {
-		c.resend(next.seq, reader)
+		c.pending.resend(next.seq, reader)
 	} else {
 		at.Delivery++
 		delivery = at.Delivery
@@ -246,18 +246,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 	c.listed.delivered(next.seq)
 	switch next.source {
 	case fromAgain:
-		c.again.pop()
-		delete(c.queued, next.seq)
-		delete(c.delayed, next.seq)
-		delete(c.copied, next.seq)
-		p := next.pending
-		if p.Deliveries == 1 {
-			c.repeated++
-		}
-		p.Deliveries++
-		p.Time = now
-		c.state.Put(p)
-		c.await(&p)
+		c.pending.redelivered(next.pending, now)
 	case fromUpcoming:
 		c.keys.passUpcoming()
 	case fromKey:
@@ -273,21 +262,18 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 	}
 	if next.source != fromAgain && c.cfg.Ack != AckNone {
 		p := store.PendingMessage{Stream: next.seq, Delivery: at.Delivery, Time: now, Deliveries: 1}
-		c.state.Put(p)
-		c.pending++
-		c.openPendingIndex()
-		c.order.push(next.seq)
+		c.pending.add(p)
 		if next.key != nil {
 			c.keys.hold(next.seq, next.key)
 		} else if c.keys != nil {
 			c.keys.hold(next.seq, c.keys.makeKey(next.subject))
 		}
 		if c.cfg.Ack != AckFlow {
-			c.await(&p)
+			c.pending.await(&p)
 		}
 	}
 	if c.cfg.repeats() {
-		c.receipts.add(delivery, c.shown(next.seq), c.buffer.message.Time, c.pending)
+		c.pending.receipts.add(delivery, c.shown(next.seq), c.buffer.message.Time, c.pending.count)
 	}
 	c.moveTo(at)
 	c.used, c.lastActive = now, now
@@ -309,7 +295,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 // moveTo stores the position of the last delivery. Without acknowledgements, the ack floor follows.
 func (c *Consumer) moveTo(at store.Position) {
 	floor := c.state.AckFloor()
-	if c.cfg.Ack == AckNone && c.pending == 0 {
+	if c.cfg.Ack == AckNone && c.pending.count == 0 {
 		floor = at
 	}
 	c.setPositions(at, floor)

@@ -114,8 +114,11 @@ func seriesRoom(c *Consumer, now int64) int {
 	cfg := c.cfg
 	l := c.ahead
 	if !c.counted || c.rest < seriesMin || c.requests.len == 0 || c.requests.len > seriesRequests ||
-		cfg.Push() || cfg.Ack == AckFlow || cfg.Original || cfg.HeadersOnly || cfg.Priority != PriorityNone ||
-		c.throttled || c.reorders() || c.again.len() > 0 || c.skip.len() > 0 || (l != nil && (l.head < len(l.entries) || l.busy() || l.newest)) {
+		cfg.Push() || cfg.Ack == AckFlow || cfg.Original || cfg.HeadersOnly || cfg.Priority != PriorityNone || c.throttled {
+		return 0
+	}
+	lookingAhead := l != nil && (l.head < len(l.entries) || l.busy() || l.newest)
+	if lookingAhead || c.reorders() || c.pending.again.hasEntries() || c.skip.len() > 0 { // other messages go first
 		return 0
 	}
 	n := 0
@@ -127,7 +130,7 @@ func seriesRoom(c *Consumer, now int64) int {
 		n += min(max(r.Batch, 1), seriesMax)
 	}
 	if cfg.MaxAckPending > 0 && cfg.Ack != AckNone {
-		n = min(n, cfg.MaxAckPending-c.pending)
+		n = min(n, cfg.MaxAckPending-c.pending.count)
 	}
 	return min(n, int(min(c.rest, seriesMax)))
 }
@@ -162,12 +165,9 @@ func deliverSeries(c *Consumer, now int64, budget int, bytes *int) int {
 		at.Stream = max(at.Stream, m.Seq)
 		if c.cfg.Ack != AckNone {
 			p := store.PendingMessage{Stream: m.Seq, Delivery: at.Delivery, Time: now, Deliveries: 1}
-			c.state.Put(p)
-			c.pending++
-			c.openPendingIndex()
-			c.order.push(m.Seq)
-			c.await(&p)
-			c.receipts.add(at.Delivery, m.Seq, m.Time, c.pending)
+			c.pending.add(p)
+			c.pending.await(&p)
+			c.pending.receipts.add(at.Delivery, m.Seq, m.Time, c.pending.count)
 		}
 		c.served(c.requests.first, 0, now)
 		s.Bytes += len(m.Header) + len(m.Payload)

@@ -3,7 +3,6 @@ package consumer
 import (
 	"cmp"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -55,23 +54,22 @@ func (c *Consumer) takeBack(s *span, i uint64, now int64) {
 	p, ok := c.state.Pending(seq)
 	if !ok && c.cfg.Ack == AckNone && s.delivery != 0 && c.msgs.Has(seq) {
 		p = store.PendingMessage{Stream: seq, Delivery: s.delivery + store.DeliverySeq(i), Deliveries: 1}
-		c.pending++
+		c.pending.count++
 	}
 	if p.Deliveries == 0 || p.Time == spentTime || c.hasFailed(seq) {
 		return // the message was settled or removed meanwhile
 	}
-	c.undoDelivery(p, now)
+	c.pending.undoDelivery(p, now)
 }
 
 // undelivered takes back a delivery that has found no subscriber on another server, if it is the newest one of its message.
 func (c *Consumer) undelivered(a *Ack, now int64) {
 	p, ok := c.state.Pending(a.Seq)
-	_, queued := c.queued[a.Seq]
-	if !ok || queued || p.Time == spentTime || !a.answersNewest(&p) {
+	if !ok || c.pending.again.has(a.Seq) || p.Time == spentTime || !a.answersNewest(&p) {
 		return
 	}
-	if c.copied[a.Seq] { // the other receiver has the message, unless it reports the same
-		delete(c.copied, a.Seq)
+	if c.pending.copied[a.Seq] { // the other receiver has the message, unless it reports the same
+		delete(c.pending.copied, a.Seq)
 		return
 	}
 	retry := nanos.Add(now, refusalPause)
@@ -79,7 +77,7 @@ func (c *Consumer) undelivered(a *Ack, now int64) {
 		c.countDenial(a.Seq)
 		retry = retryAfter(c.transit.denials, now)
 	}
-	c.undoDelivery(p, now)
+	c.pending.undoDelivery(p, now)
 	if c.cfg.Push() && c.push.active { // the interest of that server may be outdated
 		c.push.retry = max(c.push.retry, retry)
 	}
@@ -94,7 +92,7 @@ func (c *Consumer) undelivered(a *Ack, now int64) {
 // countDenial counts a report that another server has withheld a message. Several reports during one pause count once.
 func (c *Consumer) countDenial(seq store.Seq) {
 	t := c.transit
-	if _, waits := c.queued[t.denied]; waits {
+	if c.pending.again.has(t.denied) {
 		return
 	}
 	if _, pending := c.state.Pending(t.denied); !pending {
@@ -113,20 +111,20 @@ func retryAfter(refusals int, now int64) int64 {
 }
 
 // undoDelivery queues a pending message as if its newest delivery had not happened.
-func (c *Consumer) undoDelivery(p store.PendingMessage, now int64) {
-	c.openPendingIndex()
-	delete(c.resent, p.Stream)
+func (ps *pendingSet) undoDelivery(p store.PendingMessage, now int64) {
+	ps.open()
+	delete(ps.resent, p.Stream)
 	p.Deliveries--
 	switch p.Deliveries {
 	case 0:
-		c.unsent++
+		ps.unsent++
 	case 1:
-		c.repeated--
+		ps.repeated--
 	}
-	p.Time = now - c.cfg.wait(p.Deliveries) // so the message is also due after a restart
-	c.state.Put(p)
-	c.repeat(p.Stream)
-	c.unsorted = true
+	p.Time = now - ps.cfg.wait(p.Deliveries) // so the message is also due after a restart
+	ps.state.Put(p)
+	ps.repeat(p.Stream)
+	ps.again.unsorted = true
 }
 
 // readerFailed handles the first failed delivery to r. If its subject has a subscriber, the subscriber gets another attempt after a pause.
@@ -162,21 +160,21 @@ func (c *Consumer) refund(r *request, n int, retry int64) {
 	r.retry = retry
 	if !waiting {
 		r.Tag = c.tagFor(&r.Request)
-		c.enqueue(r)
+		c.requests.enqueue(r, c.cfg.Priority)
 		c.requests.countTag(r, 1)
 	}
 	c.requests.note(r)
 }
 
 // noteCopies records that the newest delivery of a message had several receivers.
-func (c *Consumer) noteCopies(seq store.Seq) {
-	if _, pending := c.state.Pending(seq); !pending {
+func (ps *pendingSet) noteCopies(seq store.Seq) {
+	if _, pending := ps.state.Pending(seq); !pending {
 		return
 	}
-	if c.copied == nil {
-		c.copied = map[store.Seq]bool{}
+	if ps.copied == nil {
+		ps.copied = map[store.Seq]bool{}
 	}
-	c.copied[seq] = true
+	ps.copied[seq] = true
 }
 
 // resumeUnsent queues the unsent messages of the stored state.
@@ -187,13 +185,13 @@ func (c *Consumer) resumeUnsent() {
 			c.state.Put(p)
 		}
 		if p.Deliveries == 0 && p.Time != spentTime {
-			c.unsent++
-			c.repeat(p.Stream)
+			c.pending.unsent++
+			c.pending.repeat(p.Stream)
 		}
 	}
-	if c.unsent > 0 {
-		c.skippedAck = c.state.Delivered().Stream
-		c.unsorted = true
+	if c.pending.unsent > 0 {
+		c.pending.skippedAck = c.state.Delivered().Stream
+		c.pending.again.unsorted = true
 		c.lowerFloor()
 	}
 }
@@ -201,9 +199,9 @@ func (c *Consumer) resumeUnsent() {
 // sortAgain sorts the redelivery queue by first delivery. It drops the unsent messages that a new filter excludes, and does
 // not settle them: a work queue keeps them for another consumer.
 func (c *Consumer) sortAgain() {
-	c.unsorted = false
-	queue := make([]store.PendingMessage, 0, len(c.queued))
-	for _, seq := range slices.Sorted(maps.Keys(c.queued)) {
+	c.pending.again.unsorted = false
+	queue := make([]store.PendingMessage, 0, c.pending.again.len())
+	for _, seq := range c.pending.again.sorted() {
 		switch p, ok := c.state.Pending(seq); {
 		case !ok:
 		case p.Deliveries == 0 && c.excludes(seq):
@@ -214,10 +212,9 @@ func (c *Consumer) sortAgain() {
 		}
 	}
 	slices.SortStableFunc(queue, func(a, b store.PendingMessage) int { return cmp.Compare(a.Delivery, b.Delivery) })
-	c.again = seqQueue{}
-	clear(c.queued)
+	c.pending.again.clear()
 	for _, p := range queue {
-		c.repeat(p.Stream)
+		c.pending.repeat(p.Stream)
 	}
 }
 
@@ -235,8 +232,8 @@ func (c *Consumer) excludes(seq store.Seq) bool {
 
 // lowerFloor moves the ack floor of a consumer without acknowledgements below its unsent messages.
 func (c *Consumer) lowerFloor() {
-	if c.cfg.Ack == AckNone && c.pending > 0 {
-		c.sortPending()
+	if c.cfg.Ack == AckNone && c.pending.count > 0 {
+		c.pending.sort(c.reorders())
 		c.standBelowPending()
 	}
 }
@@ -244,7 +241,7 @@ func (c *Consumer) lowerFloor() {
 // standBelowPending sets the ack floor just below the first pending message, or to the last delivery if there is none.
 func (c *Consumer) standBelowPending() {
 	floor := c.state.Delivered()
-	if low, ok := c.lowest(); ok {
+	if low, ok := c.pending.lowest(); ok {
 		floor = store.Position{Delivery: max(low.Delivery, 1) - 1, Stream: low.Stream - 1}
 	}
 	c.setPositions(c.state.Delivered(), floor)
@@ -257,20 +254,20 @@ type attempt struct {
 }
 
 // resend notes that the next delivery to r has an unsent message. r may be nil.
-func (c *Consumer) resend(seq store.Seq, r *reader) {
-	c.unsent--
+func (ps *pendingSet) resend(seq store.Seq, r *reader) {
+	ps.unsent--
 	if r == nil {
 		return
 	}
-	if c.resent == nil {
-		c.resent = map[store.Seq]attempt{}
+	if ps.resent == nil {
+		ps.resent = map[store.Seq]attempt{}
 	}
-	c.resent[seq] = attempt{reader: r, offset: r.sent}
+	ps.resent[seq] = attempt{reader: r, offset: r.sent}
 }
 
 // unseen reports whether no delivery of a pending message has reached a subscriber.
 func (c *Consumer) unseen(p *store.PendingMessage) bool {
-	if a, ok := c.resent[p.Stream]; ok {
+	if a, ok := c.pending.resent[p.Stream]; ok {
 		return a.reader.Count() <= a.offset
 	}
 	return p.Deliveries == 0 || c.transit.carries(p.Stream)

@@ -130,8 +130,8 @@ func (r *featureRun) check() {
 			repeated++
 		}
 	}
-	if c := r.c; c.pending != len(all) || c.unsent != unsent || c.repeated != repeated {
-		r.t.Fatalf("%d pending, %d unsent, %d repeated; the state has %v", c.pending, c.unsent, c.repeated, all)
+	if c := r.c; c.pending.count != len(all) || c.pending.unsent != unsent || c.pending.repeated != repeated {
+		r.t.Fatalf("%d pending, %d unsent, %d repeated; the state has %v", c.pending.count, c.pending.unsent, c.pending.repeated, all)
 	}
 	for seq := store.Seq(1); seq <= r.c.lastStored(); seq++ {
 		if !r.seen[seq] && (!r.c.Needs(seq) || r.c.Oldest() > seq) {
@@ -180,8 +180,9 @@ func (r *featureRun) finish() {
 		r.timeOut()
 	}
 	info := r.c.Info(r.now)
-	if len(r.seen) != int(r.c.lastStored()) || r.c.pending != 0 || info.Rest != 0 {
-		r.t.Fatalf("%d of %d messages were seen, %d are pending: %+v, %+v", len(r.seen), r.c.lastStored(), r.c.pending, info, r.c.cfg)
+	if len(r.seen) != int(r.c.lastStored()) || r.c.pending.count != 0 || info.Rest != 0 {
+		r.t.Fatalf("%d of %d messages were seen, %d are pending: %+v, %+v",
+			len(r.seen), r.c.lastStored(), r.c.pending.count, info, r.c.cfg)
 	}
 	newest := map[uint64]api.Ack{}
 	for _, a := range r.received {

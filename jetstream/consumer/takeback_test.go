@@ -154,7 +154,7 @@ func TestRebuiltDeadlinesStayPostponed(t *testing.T) {
 	p.turn() // postpones the deadline
 	p.quiesce()
 
-	p.c.rebuildDue()
+	p.c.pending.rebuildDue()
 	p.now += transitPause - 1
 	p.turn()
 	if p.attempts != 1 {
@@ -307,8 +307,9 @@ func leaveAtRandom(t *testing.T, random *rand.Rand) {
 		}
 	}
 	end := store.Position{Delivery: store.DeliverySeq(last), Stream: last}
-	if info := p.c.Info(p.now); info.AckFloor != end || info.Delivered != end || info.AckPending != 0 || info.Rest != 0 || p.c.unsent != 0 {
-		t.Fatalf("at the end: %+v, %d unsent", info, p.c.unsent)
+	info := p.c.Info(p.now)
+	if info.AckFloor != end || info.Delivered != end || info.AckPending != 0 || info.Rest != 0 || p.c.pending.unsent != 0 {
+		t.Fatalf("at the end: %+v, %d unsent", info, p.c.pending.unsent)
 	}
 }
 

@@ -41,8 +41,7 @@ func (c *Consumer) TakeOver(sent store.Position, rewind bool, now int64) Info {
 				c.state.Settle(p.Stream)
 			}
 		}
-		c.pending, c.repeated, c.spent = 0, 0, 0 // resume counts them again
-		c.pendingIndex = &emptyPendingIndex
+		c.pending.reset() // resume counts them again
 		c.state.Stand(sent, sent)
 		c.resume(now)
 	}
@@ -61,7 +60,7 @@ func (c *Consumer) RepeatLost(before Info, failed, now int64) {
 	switch {
 	case before.LastAck < from:
 		return
-	case c.lastAck == before.LastAck && c.cfg.MaxAckPending > 0 && c.pending >= c.cfg.MaxAckPending:
+	case c.lastAck == before.LastAck && c.cfg.MaxAckPending > 0 && c.pending.count >= c.cfg.MaxAckPending:
 	case c.settledAfter(before):
 		from = before.LastAck // an acknowledgement shows that the path to the client worked until then
 	default:
@@ -97,6 +96,6 @@ func (c *Consumer) repeatNow(now int64, chosen func(store.PendingMessage) bool) 
 		}
 		p.Time = now - c.cfg.wait(p.Deliveries) // so the message is also due after another failure
 		c.state.Put(p)
-		c.repeat(p.Stream)
+		c.pending.repeat(p.Stream)
 	}
 }

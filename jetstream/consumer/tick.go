@@ -35,7 +35,7 @@ func (c *Consumer) Tick(now int64) {
 		if p.active {
 			c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.place(),
 				Stalled: p.asked})
-			if c.cfg.Ack == AckFlow && c.pending > 0 { // its answer is the acknowledgement
+			if c.cfg.Ack == AckFlow && c.pending.count > 0 { // its answer is the acknowledgement
 				p.ask(c, now)
 			}
 		}
@@ -75,10 +75,10 @@ func (c *Consumer) NextTick(now int64) int64 {
 	sooner(c.pin.until)
 	sooner(c.replay.wake)
 	sooner(c.endsAt(now))
-	if len(c.due) > 0 && c.cfg.repeats() {
-		sooner(max(c.due[0].at, 1))
+	if len(c.pending.due) > 0 && c.cfg.repeats() {
+		sooner(max(c.pending.due[0].at, 1))
 	}
-	if c.cfg.Push() && c.cfg.RateBits > 0 && c.push.active && (!c.counted || c.rest > 0 || c.reorders() || len(c.queued) > 0) {
+	if c.cfg.Push() && c.cfg.RateBits > 0 && c.push.active && (!c.counted || c.rest > 0 || c.reorders() || c.pending.again.len() > 0) {
 		if at := c.push.free - c.push.burst(c.cfg); at > now {
 			sooner(at)
 		}
@@ -113,36 +113,17 @@ func (c *Consumer) endsAt(now int64) int64 {
 			return at
 		}
 	}
-	if c.pending > c.unsent {
+	if c.pending.count > c.pending.unsent {
 		longest := int64(c.cfg.AckWait)
 		for _, wait := range c.cfg.Backoff {
 			longest = max(longest, int64(wait))
 		}
 		at = max(at, nanos.Add(nanos.Add(c.lastActive, longest), c.cfg.Inactive))
 		if at <= now {
-			at = max(at, nanos.Add(c.lastDeadline(), c.cfg.Inactive))
+			at = max(at, nanos.Add(c.pending.lastDeadline(c.used), c.cfg.Inactive))
 		}
 	}
 	return at
-}
-
-// lastDeadline returns the latest deadline of the pending messages. It includes NAK delays, progress reports and
-// deliveries before a restart. It scans the messages only if the consumer was used since the last scan.
-func (c *Consumer) lastDeadline() int64 {
-	c.openPendingIndex()
-	scan := &c.deadlineScan
-	if scan.used == c.used {
-		return scan.latest
-	}
-	scan.used = c.used
-	scan.latest = 0
-	c.state.Each(func(p store.PendingMessage) bool {
-		if p.Time != spentTime {
-			scan.latest = max(scan.latest, c.deadline(&p))
-		}
-		return true
-	})
-	return scan.latest
 }
 
 // Info is the state of a consumer for clients.
@@ -174,30 +155,31 @@ func (c *Consumer) passTo(last store.Seq) {
 		return
 	}
 	c.passed.Delivered = last
-	if c.pending > 0 || c.cfg.Ack == AckNone {
+	if c.pending.count > 0 || c.cfg.Ack == AckNone {
 		c.passed.AckFloor = last
 	}
 }
 
 // Info returns the state at the time now. It drops requests whose clients have left.
 func (c *Consumer) Info(now int64) Info {
-	c.dropUninterested()
+	c.requests.dropUninterested(c.port)
 	c.keys.numDeferred() // counting may end a key
 	c.raiseFloor()
 	i := Info{Delivered: c.state.Delivered(), AckFloor: c.state.AckFloor(), LastDelivery: c.lastActive, LastAck: c.lastAck,
-		AckPending: c.pending, Waiting: c.requests.len, Rest: c.count(), Deferred: c.keys.numDeferred(), Bound: c.cfg.Push() && c.push.active}
-	if c.cfg.Ack == AckNone && c.pending > 0 { // a tool that continues from this position must not skip unsent messages
+		AckPending: c.pending.count, Waiting: c.requests.len, Rest: c.count(), Deferred: c.keys.numDeferred(),
+		Bound: c.cfg.Push() && c.push.active}
+	if c.cfg.Ack == AckNone && c.pending.count > 0 { // a tool that continues from this position must not skip unsent messages
 		i.Delivered = i.AckFloor
 		c.passed = Skipped{}
 		i.AckPending = 0
-		i.Rest += uint64(c.unsent)
+		i.Rest += uint64(c.pending.unsent)
 	}
 	i.Skipped = Skipped{max(c.passed.Delivered, i.Delivered.Stream), i.AckFloor.Stream}
-	if c.pending == 0 {
+	if c.pending.count == 0 {
 		i.Skipped.AckFloor = max(c.passed.AckFloor, i.AckFloor.Stream)
 	}
 	if c.cfg.MaxDeliver != 1 {
-		i.Redelivered = c.repeated
+		i.Redelivered = c.pending.repeated
 	}
 	if c.paused > now {
 		i.PausedUntil = c.paused

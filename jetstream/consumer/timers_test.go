@@ -102,7 +102,7 @@ func TestTimersInEveryState(t *testing.T) {
 						t.Errorf("a timer has fired: %q %+v", b.log, b.events)
 					case !ended && d < time.Minute && state == "running":
 						t.Error("no timer has fired")
-					case d > time.Minute && state == "restarted" && b.c.spent > 0:
+					case d > time.Minute && state == "restarted" && b.c.pending.spent > 0:
 						t.Error("a delayed message counts as spent")
 					}
 				})

@@ -131,7 +131,7 @@ func (r *reader) tracker() *tracking.Tracker {
 
 // awaitsResults reports whether a successful delivery has an effect that must not wait for the consumer's next event.
 func (c *Consumer) awaitsResults() bool {
-	return c.cfg.Ack == AckNone && (c.pending > 0 || c.transit.port.RemovesSettled())
+	return c.cfg.Ack == AckNone && (c.pending.count > 0 || c.transit.port.RemovesSettled())
 }
 
 // track records a delivery to a result of readerFor. Every delivery passes here. delivery and before are as in span.
@@ -188,7 +188,7 @@ func (c *Consumer) Collect(now int64) (changed bool) {
 	if t == nil {
 		return false
 	}
-	changed = c.cfg.Ack == AckNone && c.pending > 0
+	changed = c.cfg.Ack == AckNone && c.pending.count > 0
 	if t.sender.TakeFailure() {
 		c.takeBackFailed(now)
 		changed = true
@@ -214,11 +214,11 @@ func (c *Consumer) spanArrived(s *span, n uint64) {
 	if n > 0 {
 		c.transit.refusals = 0
 	}
-	if c.pending > 0 {
-		c.noteRecipient(s, n)
+	if c.pending.count > 0 {
+		c.pending.noteRecipient(s, n)
 		from, to := s.reader.Copied()
 		for i := max(from, s.offset); i < min(to, s.offset+n); i++ {
-			c.noteCopies(s.first + store.Seq(i-s.offset))
+			c.pending.noteCopies(s.first + store.Seq(i-s.offset))
 		}
 	}
 	if s.delivery == 0 || c.awaitsResults() {
@@ -231,7 +231,7 @@ func (c *Consumer) spanArrived(s *span, n uint64) {
 // arrived handles a message that has reached a subscriber. That settles it for a consumer without acknowledgements.
 func (c *Consumer) arrived(seq store.Seq) {
 	if c.cfg.Ack != AckNone {
-		delete(c.resent, seq)
+		delete(c.pending.resent, seq)
 	} else if p, ok := c.state.Pending(seq); ok {
 		c.settle(p)
 	} else {
@@ -243,7 +243,7 @@ func (c *Consumer) arrived(seq store.Seq) {
 // network, but settle no message.
 func (c *Consumer) OutputDropped() {
 	c.transit = nil
-	clear(c.resent)
+	clear(c.pending.resent)
 }
 
 // firstSpan returns the span with the first delivery of a message, or nil. The consumer must deliver in the order of the stream.

@@ -30,11 +30,11 @@ type firstDeliveries struct {
 const runLength = int64(time.Second)
 
 // noteRecipient records the deliveries of s, of which the first n have reached a connection. The pending index is open.
-func (c *Consumer) noteRecipient(s *span, n uint64) {
-	r := &c.recipients
+func (ps *pendingSet) noteRecipient(s *span, n uint64) {
+	r := &ps.recipients
 	conn := s.reader.Receiver()
-	if len(r.first)+len(r.again) > 3*c.pending+keepMax {
-		c.forgetRecipients()
+	if len(r.first)+len(r.again) > 3*ps.count+keepMax {
+		ps.forgetRecipients()
 	}
 	if s.delivery == 0 {
 		if r.again == nil {
@@ -63,9 +63,9 @@ func (r *recipients) runOf(delivery store.DeliverySeq) *firstDeliveries {
 }
 
 // forgetRecipients removes the notes about settled messages.
-func (c *Consumer) forgetRecipients() {
-	r := &c.recipients
-	c.state.Each(func(p store.PendingMessage) bool {
+func (ps *pendingSet) forgetRecipients() {
+	r := &ps.recipients
+	ps.state.Each(func(p store.PendingMessage) bool {
 		if run := r.runOf(p.Delivery); run != nil && p.Time != spentTime {
 			run.needed = true
 		}
@@ -76,7 +76,7 @@ func (c *Consumer) forgetRecipients() {
 		r.first[i].needed = false
 	}
 	maps.DeleteFunc(r.again, func(seq store.Seq, _ uint64) bool {
-		p, ok := c.state.Pending(seq)
+		p, ok := ps.state.Pending(seq)
 		return !ok || p.Time == spentTime
 	})
 }
@@ -94,11 +94,11 @@ type Unacknowledged struct {
 func (c *Consumer) describe(p store.PendingMessage, now int64) Unacknowledged {
 	u := Unacknowledged{Seq: c.shown(p.Stream), Deliveries: p.Deliveries}
 	since := min(p.Time, c.resumed)
-	if run := c.recipients.runOf(p.Delivery); run != nil {
+	if run := c.pending.recipients.runOf(p.Delivery); run != nil {
 		since = run.time
 		u.Conn = run.conn
 	}
-	if conn, ok := c.recipients.again[p.Stream]; ok || p.Deliveries != 1 {
+	if conn, ok := c.pending.recipients.again[p.Stream]; ok || p.Deliveries != 1 {
 		u.Conn = conn
 	}
 	for _, s := range c.transit.open() { // these have no notes yet
@@ -110,7 +110,7 @@ func (c *Consumer) describe(p store.PendingMessage, now int64) Unacknowledged {
 		}
 	}
 	u.Age = time.Duration(max(now-since, 0))
-	_, u.Due = c.queued[p.Stream]
+	u.Due = c.pending.again.has(p.Stream)
 	return u
 }
 
@@ -119,7 +119,7 @@ func (c *Consumer) Unacknowledged(now int64, limit int) (list []Unacknowledged) 
 	if c.cfg.Ack == AckNone {
 		return nil
 	}
-	for _, seq := range c.order.seqs[c.order.head:] {
+	for _, seq := range c.pending.order.seqs[c.pending.order.head:] {
 		if len(list) == limit {
 			break
 		}
@@ -136,13 +136,13 @@ func (c *Consumer) Delays(now int64) (oldest, stuck time.Duration) {
 	progress := max(c.lastAck, c.resumed)
 	if c.cfg.Ack == AckNone {
 		progress = max(progress, c.lastActive)
-	} else if p, ok := c.lowest(); ok {
+	} else if p, ok := c.pending.lowest(); ok {
 		oldest = c.describe(p, now).Age
 	}
 	if c.halted(now) {
 		return oldest, 0
 	}
-	if c.repeated > 0 || len(c.queued) > 0 {
+	if c.pending.repeated > 0 || c.pending.again.len() > 0 {
 		stuck = oldest
 	}
 	if c.count() > 0 {

@@ -40,7 +40,7 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 		c.buffer = nil // it has the beginning of the reply subjects
 	}
 	if rescheduled {
-		c.rebuildDue()
+		c.pending.rebuildDue()
 	}
 	if old.DeliverSubject != cfg.DeliverSubject {
 		c.repeatAll(now)
@@ -51,13 +51,13 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 	if rekeyed || c.reorders() || cfg.DeadLetters {
 		c.arrange(now)
 	}
-	if c.unsent > 0 { // the new filter may exclude some
-		c.unsorted = true
+	if c.pending.unsent > 0 { // the new filter may exclude some
+		c.pending.again.unsorted = true
 	}
 	if c.passed != (Skipped{}) && c.count() > 0 { // the new filter may match skipped messages
 		c.passed = Skipped{}
 	}
-	if (rescheduled && c.pending > 0) || old.Inactive != cfg.Inactive { // a shorter time must not end the consumer at once
+	if (rescheduled && c.pending.count > 0) || old.Inactive != cfg.Inactive { // a shorter time must not end the consumer at once
 		c.used = now
 	}
 }
@@ -79,9 +79,9 @@ func (c *Consumer) keepDelays(cfg *Config, now int64) {
 	for _, p := range c.state.AllPending(nil) {
 		c.msgs.Spend(1)
 		if p.Time != spentTime && c.waitsForDelay(&p, now) {
-			p.Time = min(c.deadline(&p), spentTime-1) - cfg.wait(p.Deliveries)
+			p.Time = min(c.pending.deadline(&p), spentTime-1) - cfg.wait(p.Deliveries)
 			c.state.Put(p)
-			c.noteDelay(p.Stream)
+			c.pending.noteDelay(p.Stream)
 		}
 	}
 }
@@ -92,7 +92,7 @@ const clockSlack = time.Second
 // waitsForDelay reports whether the deadline of a pending message comes from the delay of a NAK. After a restart, the
 // only evidence is a stored time at which no delivery can have happened.
 func (c *Consumer) waitsForDelay(p *store.PendingMessage, now int64) bool {
-	if c.delayed[p.Stream] || p.Time > now {
+	if c.pending.delayed[p.Stream] || p.Time > now {
 		return true
 	}
 	if p.Time >= c.resumed || c.isReturned(p.Stream) {
@@ -106,7 +106,7 @@ func (c *Consumer) waitsForDelay(p *store.PendingMessage, now int64) bool {
 func (c *Consumer) repeatAll(now int64) {
 	for _, p := range c.state.AllPending(nil) {
 		if p.Time != spentTime && !c.hasFailed(p.Stream) && !c.waitsForDelay(&p, now) {
-			c.repeat(p.Stream)
+			c.pending.repeat(p.Stream)
 		}
 	}
 }

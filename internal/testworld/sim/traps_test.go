@@ -149,7 +149,7 @@ var trapEdits = []edit{
 
 	{"jetstream/internal/shard/leader/source_update.go", "src.end(src.progress.Reached &&", "src.end(trap(37) || src.progress.Reached &&"},
 
-	{"jetstream/consumer/receipts.go", "if c.receipts.has(a) ||", "if trap(38) || c.receipts.has(a) ||"},
+	{"jetstream/consumer/receipts.go", "if c.pending.receipts.has(a) ||", "if trap(38) || c.pending.receipts.has(a) ||"},
 }
 
 // trapSource is added to each package with an edit.
