@@ -49,9 +49,10 @@ func (m *keyModel) Append(kind uint8, head, _ []byte) {
 		m.t.Fatal(err)
 	}
 }
-func (*keyModel) End() uint64       { return 0 }
-func (*keyModel) Committed() uint64 { return 0 }
-func (*keyModel) Need(uint64)       {}
+func (*keyModel) End() uint64           { return 0 }
+func (*keyModel) Committed() uint64     { return 0 }
+func (*keyModel) Need(uint64)           {}
+func (*keyModel) AssertionFailed(error) {}
 
 var modelKeys = [][]KeyLimit{
 	{{Filter: "s.*.*", Tokens: []int{1}, Max: 1}},

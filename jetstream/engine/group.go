@@ -107,6 +107,8 @@ type GroupApp interface {
 	// SendSnapshot and Changed are those of raft.Machine.
 	SendSnapshot(to raft.ReplicaID)
 	Changed()
+	// Unassigned reports whether the application stands in for one that has no assignment, and so cannot name the living replicas.
+	Unassigned() bool
 	// Stopped is the last call, see Group.Err. The files stay until Shard.DeleteGroup.
 	Stopped(err error)
 }
@@ -129,6 +131,7 @@ func (noApp) Applied(Change)              {}
 func (noApp) Replaced()                   {}
 func (noApp) SendSnapshot(raft.ReplicaID) {}
 func (noApp) Changed()                    {}
+func (noApp) Unassigned() bool            { return false }
 func (noApp) Stopped(error)               {}
 
 func (g *Group) raftSpec() raft.Spec {

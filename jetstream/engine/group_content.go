@@ -105,9 +105,10 @@ func (l *consumerLog) Append(kind uint8, head, body []byte) {
 	}
 }
 
-func (*consumerLog) End() uint64       { return 0 }
-func (*consumerLog) Committed() uint64 { return 0 }
-func (*consumerLog) Need(uint64)       {}
+func (*consumerLog) End() uint64           { return 0 }
+func (*consumerLog) Committed() uint64     { return 0 }
+func (*consumerLog) Need(uint64)           {}
+func (*consumerLog) AssertionFailed(error) {}
 
 func (c *groupContent) find(key uint64) (int, bool) {
 	return slices.BinarySearchFunc(c.consumers, key, func(x *ConsumerAsset, key uint64) int { return cmp.Compare(x.key, key) })

@@ -45,9 +45,8 @@ const assignmentWait = int64(2e9)
 
 // awaitsAssignment reports whether the application does not know the living replicas yet. A partial state cannot be validated without them.
 func (in *Intake) awaitsAssignment() bool {
-	_, unassigned := in.group.app.(interface{ Unassigned() })
 	left := in.assignmentBy - in.group.host.now()
-	return unassigned && left > 0 && left <= assignmentWait // the clock may be set back
+	return in.group.app.Unassigned() && left > 0 && left <= assignmentWait // the clock may be set back
 }
 
 func (g *Group) hasPartial() bool { return g.thawPartial != nil || g.content.messages.HasPartial() }

@@ -471,8 +471,10 @@ func (m *member) Applied(ch Change) {
 func (m *member) Replaced()         { m.replaced++; m.verify("a reload") }
 func (m *member) Follow()           { m.held = nil }
 func (m *member) Stopped(err error) { m.stopped = err }
-func (m *member) Proceed()          { m.proceeds++ }
-func (m *member) Changed()          {}
+
+func (m *member) Unassigned() bool { return false }
+func (m *member) Proceed()         { m.proceeds++ }
+func (m *member) Changed()         {}
 
 // dumpGroup describes all that replicas keep equal, except for the ids of messages.
 func dumpGroup(t testing.TB, g *Group) string {

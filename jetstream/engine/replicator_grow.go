@@ -159,6 +159,9 @@ func (w *growth) Attachment() func() []byte { return (&groupCheckpoint{content: 
 // Unreadable is called by the store. A stream without a group deals with damage itself.
 func (w *growth) Unreadable(error, bool) {}
 
+// Repairs is called by the store. The stream has no other replica yet.
+func (w *growth) Repairs() bool { return false }
+
 // finish switches to the group.
 func (w *growth) finish() {
 	s, st, g, c := w.shard, w.stream, w.group, w.content()

@@ -22,8 +22,7 @@ func (s *Messages) failSequences() error {
 // reportAssertion tells the log if a failed assertion has stopped the stream. The owner would not notice otherwise, because
 // the stream has logged no record and returned no job.
 func (s *Messages) reportAssertion(err error) {
-	log, ok := s.options.Log.(interface{ AssertionFailed(error) })
-	if ok && errors.Is(err, invariant.ErrFailed) {
+	if log := s.options.Log; log != nil && errors.Is(err, invariant.ErrFailed) {
 		log.AssertionFailed(err)
 	}
 }

@@ -21,6 +21,7 @@ func (l *discardLog) Append(uint8, []byte, []byte) { l.n++ }
 func (l *discardLog) End() uint64                  { return l.n }
 func (l *discardLog) Committed() uint64            { return l.n }
 func (l *discardLog) Need(uint64)                  {}
+func (l *discardLog) AssertionFailed(error)        {}
 
 func BenchmarkAppend(b *testing.B) {
 	for _, kind := range []string{"memory", "file"} {

@@ -161,6 +161,7 @@ func (discard) Append(uint8, []byte, []byte) {}
 func (discard) End() uint64                  { return 0 }
 func (discard) Committed() uint64            { return 0 }
 func (discard) Need(uint64)                  {}
+func (discard) AssertionFailed(error)        {}
 
 // Two copies: a byte flipped in either changes nothing, in both it is seen.
 func TestConsumerCorruption(t *testing.T) {

@@ -455,6 +455,7 @@ type replicaLog struct{ memoryLog }
 
 func (*replicaLog) Attachment() func() []byte { return func() []byte { return nil } }
 func (*replicaLog) Unreadable(error, bool)    {}
+func (*replicaLog) Repairs() bool             { return false }
 
 // onlyCopyScenario opens a replica whose newest state is only in the page cache. A power cut must not take that state away.
 func onlyCopyScenario(skip func(vfs.Call) bool) error {

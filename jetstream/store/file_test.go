@@ -47,9 +47,10 @@ func (l *memoryLog) put() {
 	l.directs = nil
 }
 
-func (l *memoryLog) End() uint64       { return uint64(len(l.records)) }
-func (l *memoryLog) Committed() uint64 { return l.committed }
-func (l *memoryLog) Need(p uint64)     { l.needed = max(l.needed, p) }
+func (l *memoryLog) End() uint64           { return uint64(len(l.records)) }
+func (l *memoryLog) Committed() uint64     { return l.committed }
+func (l *memoryLog) Need(p uint64)         { l.needed = max(l.needed, p) }
+func (l *memoryLog) AssertionFailed(error) {}
 
 // world is a stream in files on a disk that can crash.
 type world struct {

@@ -51,7 +51,7 @@ func (rp *repairer) lastSuspect() Seq {
 }
 
 func (s *Messages) repairs() bool {
-	log, ok := s.options.Log.(interface{ Repairs() bool })
+	log, ok := s.options.Log.(groupLog)
 	return ok && log.Repairs()
 }
 

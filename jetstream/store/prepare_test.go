@@ -27,9 +27,10 @@ func (l *replayingLog) Append(kind uint8, head, body []byte) {
 	}
 }
 
-func (*replayingLog) End() uint64       { return 0 }
-func (*replayingLog) Committed() uint64 { return 0 }
-func (*replayingLog) Need(uint64)       {}
+func (*replayingLog) End() uint64           { return 0 }
+func (*replayingLog) Committed() uint64     { return 0 }
+func (*replayingLog) Need(uint64)           {}
+func (*replayingLog) AssertionFailed(error) {}
 
 // I1: whichever read fails within a removal, the stream does not stop, and equals the replay of its log.
 func TestRemovalsSurviveFailedReads(t *testing.T) {

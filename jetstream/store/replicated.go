@@ -14,6 +14,8 @@ type groupLog interface {
 	// Unreadable reports that an existing message or its index cannot be read. damaged means that
 	// the failure will not pass.
 	Unreadable(err error, damaged bool)
+	// Repairs reports whether other replicas can replace damaged messages, see Patch.
+	Repairs() bool
 }
 
 // magicAttachment separates the blocks of a state from its attachment.

@@ -149,6 +149,8 @@ type Log interface {
 	Committed() uint64
 	// Need tells the log that records before position are no longer needed.
 	Need(position uint64)
+	// AssertionFailed reports that a failed assertion has stopped a Messages.
+	AssertionFailed(err error)
 }
 
 // Options of a stream. Except for Limits, they cannot change while the stream

@@ -168,9 +168,10 @@ func (l *tape) Append(kind uint8, head, body []byte) {
 		payload []byte
 	}{kind, append(bytes.Clone(head), body...)})
 }
-func (l *tape) End() uint64       { return uint64(len(*l)) }
-func (l *tape) Committed() uint64 { return l.End() }
-func (l *tape) Need(uint64)       {}
+func (l *tape) End() uint64           { return uint64(len(*l)) }
+func (l *tape) Committed() uint64     { return l.End() }
+func (l *tape) Need(uint64)           {}
+func (l *tape) AssertionFailed(error) {}
 
 // Wherever a crash ends the log, the stream has either the whole batch or the messages that it replaces.
 func TestTornBatch(t *testing.T) {

@@ -15,6 +15,7 @@ func (l *kindsLog) Append(kind uint8, _, _ []byte) { l.kinds = append(l.kinds, k
 func (l *kindsLog) End() uint64                    { return 0 }
 func (l *kindsLog) Committed() uint64              { return 0 }
 func (l *kindsLog) Need(uint64)                    {}
+func (l *kindsLog) AssertionFailed(error)          {}
 
 // A long rollup pauses, but not between the records of its message and of its removals.
 func TestRollupIsLoggedBeforeItPauses(t *testing.T) {

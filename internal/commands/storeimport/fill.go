@@ -192,6 +192,7 @@ func (*stillLog) Append(uint8, []byte, []byte) {}
 func (l *stillLog) End() uint64                { return l.position }
 func (l *stillLog) Committed() uint64          { return l.position }
 func (*stillLog) Need(uint64)                  {}
+func (*stillLog) AssertionFailed(error)        {}
 
 // change opens the messages of a stream, calls do, and makes the result durable. With appends, do reads no message.
 func (c *conversion) change(target vfs.FS, p *plan, appends bool, do func(*writer) error) error {

@@ -60,7 +60,7 @@ var ClusterSystem = newTable([]Endpoint{
 	{Name: "SERVER.UNASSIGNED.LIST", By: everyServer(meta.ListUnassigned),
 		System: true, Response: "server_unassigned_list_response", Empty: plain},
 	{Name: "SERVER.UNASSIGNED.DELETE", By: everyServer(meta.DeleteUnassigned),
-		System: true, Parse: call.Validated(call.Required[meta.UnassignedRequest]),
+		System: true, Parse: call.RequiredValid[meta.UnassignedRequest],
 		Response: "server_unassigned_delete_response", Empty: success},
 	{Name: "SERVER.REMOVE", By: metaLeaderForOperators(meta.RemoveServer),
 		System: true, Parse: call.Required[api.ServerRequest], Response: "meta_server_remove_response", Empty: success},

@@ -37,7 +37,7 @@ var Accounts = newTable([]Endpoint{
 		Reads: true, Parse: call.Optional[api.StreamInfoRequest],
 		Response: "stream_info_response", Empty: func(r api.Response) any { return &api.StreamInfoResponse{Response: r} }},
 	{Name: "STREAM.PURGE", Args: 1, By: streamLeader(leader.PurgeStream),
-		Changes: true, Parse: call.Validated(call.Optional[api.StreamPurgeRequest]),
+		Changes: true, Parse: call.OptionalValid[api.StreamPurgeRequest],
 		Response: "stream_purge_response", Empty: func(r api.Response) any { return &api.StreamPurgeResponse{Response: r} }},
 	{Name: "STREAM.SNAPSHOT", Args: 1, By: streamLeader(leader.SnapshotStream),
 		Parse:    call.AnyBody,
@@ -46,7 +46,7 @@ var Accounts = newTable([]Endpoint{
 		Changes: true, Parse: leader.OrLetters[queues.RemoveRequest](call.Required[api.MsgDeleteRequest]),
 		Response: "stream_msg_delete_response", Empty: success},
 	{Name: "STREAM.MSG.GET", Args: 1, By: streamLeader(leader.GetMessage),
-		Reads: true, Get: true, Quiet: true, Parse: leader.OrLetters[queues.ListRequest](call.Validated(call.Required[api.MsgGetRequest])),
+		Reads: true, Get: true, Quiet: true, Parse: leader.OrLetters[queues.ListRequest](call.RequiredValid[api.MsgGetRequest]),
 		Response: "stream_msg_get_response", Empty: func(r api.Response) any { return &api.MsgGetResponse{Response: r} }},
 
 	{Name: "CONSUMER.CREATE", Args: 2, More: true, Fewer: true, By: metaLeader(meta.CreateConsumer),

@@ -247,6 +247,9 @@ func (r *Replica) Changed() {
 	}
 }
 
+// Unassigned implements engine.GroupApp.
+func (r *Replica) Unassigned() bool { return false }
+
 // Stopped implements engine.GroupApp.
 func (r *Replica) Stopped(err error) {
 	grew := r.Growing()

@@ -320,6 +320,9 @@ func (r *metaReplica) Changed() {
 	r.shard.toController(func() { r.events.Changed(status, leading) })
 }
 
+// Unassigned implements engine.GroupApp.
+func (r *metaReplica) Unassigned() bool { return false }
+
 // Stopped implements engine.GroupApp.
 func (r *metaReplica) Stopped(err error) {
 	if errors.Is(err, raft.ErrLostState) {

@@ -38,8 +38,8 @@ func (d *streamData) leaveUnserved(c *Cluster) {
 	u.group.SetApp(u)
 }
 
-// Unassigned tells the engine that this application does not name the living replicas.
-func (u *unserved) Unassigned() {}
+// Unassigned implements engine.GroupApp.
+func (u *unserved) Unassigned() bool { return true }
 
 // Lead implements engine.GroupApp.
 func (u *unserved) Lead(raft.Term) {

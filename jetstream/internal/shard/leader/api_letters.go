@@ -16,11 +16,10 @@ import (
 // This file implements the target stream's side of a redrive.
 
 // OrLetters returns a function for call.Kind.Parse that reads a request about letters into a *T, and other requests with parse.
-func OrLetters[T any](parse func(*call.Call) (any, *api.Error)) func(*call.Call) (any, *api.Error) {
-	letters := call.Validated(call.Required[T])
+func OrLetters[T any, P call.Validator[T]](parse func(*call.Call) (any, *api.Error)) func(*call.Call) (any, *api.Error) {
 	return func(c *call.Call) (any, *api.Error) {
 		if codec.HeaderGet(c.Header, queues.Header) != nil {
-			return letters(c)
+			return call.RequiredValid[T, P](c)
 		}
 		return parse(c)
 	}

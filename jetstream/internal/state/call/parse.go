@@ -46,15 +46,27 @@ func Required[T any](c *Call) (any, *api.Error) {
 	return JSON[T](c)
 }
 
-// Validated is like parse, but also refuses a request whose method Valid returns false.
-func Validated(parse func(*Call) (any, *api.Error)) func(*Call) (any, *api.Error) {
-	return func(c *Call) (any, *api.Error) {
-		r, err := parse(c)
-		if err == nil && !r.(interface{ Valid() bool }).Valid() {
-			err = api.ErrBadRequest.Err()
-		}
-		return r, err
+// A Validator is a pointer to a request that has rules beyond its syntax.
+type Validator[T any] interface {
+	*T
+	Valid() bool
+}
+
+// RequiredValid is like Required, but also refuses a request that is not valid.
+func RequiredValid[T any, P Validator[T]](c *Call) (any, *api.Error) {
+	return validate[T, P](Required[T](c))
+}
+
+// OptionalValid is like Optional, but also refuses a request that is not valid.
+func OptionalValid[T any, P Validator[T]](c *Call) (any, *api.Error) {
+	return validate[T, P](Optional[T](c))
+}
+
+func validate[T any, P Validator[T]](r any, err *api.Error) (any, *api.Error) {
+	if err == nil && !r.(P).Valid() {
+		err = api.ErrBadRequest.Err()
 	}
+	return r, err
 }
 
 // StreamConfig parses the body into an *api.StreamConfigRequest.
