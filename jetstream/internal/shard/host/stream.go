@@ -1,10 +1,8 @@
 package host
 
 import (
-	"errors"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"peregrine/codec"
 	"peregrine/internal/base/backpressure"
@@ -274,7 +272,8 @@ func (st *Stream) read(j reads.Job, post func(func())) {
 			st.asset.Measure() // finding the messages may have loaded columns
 			if st.epoch == epoch && st.stores() {
 				keep.Each(st.asset.Keep)
-				st.readMoved(views, msgs, failure, st.shard.leaders.Now(), false, done)
+				r := reread{stream: st, views: views, msgs: msgs, failure: failure, since: st.shard.leaders.Now(), done: done}
+				r.run()
 			} else {
 				done(msgs)
 			}
@@ -285,52 +284,3 @@ func (st *Stream) read(j reads.Job, post func(func())) {
 
 // stores reports whether the stream still uses its store.
 func (st *Stream) stores() bool { return st.Led() || (st.replica != nil && st.replica.Follows()) }
-
-// repairTimeout is the time for which a read waits for a repair. Then a leader reloads, and a get fails.
-const repairTimeout = 5 * time.Second
-
-// readMoved rereads the messages that are missing from msgs because they have moved, and then calls done. failure holds the
-// reason why other messages are missing. A group waits for their repair until since + repairTimeout, and is then told that
-// they are unreadable. If anyway is set, messages that have not moved are reread too.
-func (st *Stream) readMoved(views []store.View, msgs []store.Message, failure *error, since int64, anyway bool,
-	done func([]store.Message)) {
-	var moved []store.View
-	var at []int
-	for i := range msgs {
-		if msgs[i].Seq != 0 {
-			continue
-		}
-		if v, err := st.asset.Messages.View(views[i].Seq()); err == nil && (anyway || v.Moved(&views[i])) {
-			moved = append(moved, v)
-			at = append(at, i)
-		} else if errors.Is(err, store.ErrUnavailable) {
-			*failure = err
-		} else if err != nil || !st.grouped {
-			continue
-		} else if errors.Is(*failure, store.ErrCorrupt) && !st.inMemory && st.shard.leaders.Now()-since < int64(repairTimeout) {
-			epoch := st.epoch
-			seq := views[i].Seq()
-			st.replica.AwaitRepair(seq, func() {
-				if st.epoch == epoch && st.stores() {
-					seemsSound := !st.asset.Group().Examining() && !st.asset.Messages.Wants(seq)
-					st.readMoved(views, msgs, failure, since, seemsSound, done)
-				} else {
-					done(msgs)
-				}
-			})
-			return
-		} else {
-			st.asset.Group().Damaged(*failure)
-		}
-	}
-	if len(moved) == 0 {
-		done(msgs)
-		return
-	}
-	st.Read(reads.Job{Views: moved, Failure: failure, Done: func(again []store.Message) {
-		for k, i := range at {
-			msgs[i] = again[k]
-		}
-		done(msgs)
-	}})
-}
