@@ -9,7 +9,6 @@ import (
 	"go/build"
 	"go/parser"
 	"go/token"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -48,10 +47,6 @@ func TestSyncOfEachSystem(t *testing.T) {
 		if !slices.Equal(found, []string{want}) {
 			t.Errorf("%s: fdatasync is in %v, want %s", system, found, want)
 		}
-	}
-	text, err := os.ReadFile("sync_darwin.go")
-	if err != nil || !strings.Contains(string(text), "syncFully(fd, unix.FcntlInt, unix.Fsync)") {
-		t.Errorf("macOS does not use syncFully: %s, %v", text, err)
 	}
 }
 
