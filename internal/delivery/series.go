@@ -107,7 +107,7 @@ func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
 	return consumed
 }
 
-// look finds the next messages, most at most, and who receives them. It returns how many there are.
+// look parses up to most messages and finds their receivers. It returns the number of leading messages that fit into the series.
 func (s *series) look(most int) int {
 	n := s.parse(most)
 	c, d := s.from, s.from.Dispatcher

@@ -39,7 +39,7 @@ var fields = [...]field{
 	{"MaxMsgsPerSubject", none, nil},
 	{"MaxMsgSize", none, nil},
 	{"Discard", none, nil},
-	{"Storage", none, nil},  // package host leaves streams in memory to their shard
+	{"Storage", none, nil},  // package host lets a loop store into a file-backed stream only while the log is staged
 	{"Replicas", none, nil}, // package host asks whether the stream is a group, which it stays with one replica
 	{"NoAck", none, nil},
 	{"DuplicateWindow", none, nil},
