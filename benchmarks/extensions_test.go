@@ -10,7 +10,9 @@ import (
 	"peregrine/internal/commands/bench"
 )
 
-func TestScenariosOfDoors(t *testing.T) { runExtensions(t, sampleOf(t, "http-auth"), "500ms", "0.1") }
+func TestScenariosOfHTTPAuth(t *testing.T) {
+	runExtensions(t, sampleOf(t, "http-auth"), "500ms", "0.1")
+}
 
 func TestScenariosOfQueues(t *testing.T) { runExtensions(t, sampleOf(t, "queues"), "200ms", "0.02") }
 

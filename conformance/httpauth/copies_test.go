@@ -49,7 +49,7 @@ type shop struct {
 }
 
 func openShop(t *testing.T) *shop {
-	x := &shop{site: start(t, otherDoors+copyAccounts)}
+	x := &shop{site: start(t, otherListeners+copyAccounts)}
 	x.admin = x.connect(nats.UserInfo("admin", "p"), nats.CustomInboxPrefix("admin"))
 	x.alice = x.as("alice")
 	x.bob = x.as("bob")

@@ -86,17 +86,17 @@ func TestWaitingMessagesOutliveTheirConnection(t *testing.T) {
 	}
 	cert, key := harness.Certificate(t)
 	for name, end := range ends {
-		for _, door := range []string{"TCP", "TLS", "WebSocket"} {
-			t.Run(name+"/"+door, func(t *testing.T) {
+		for _, protocol := range []string{"TCP", "TLS", "WebSocket"} {
+			t.Run(name+"/"+protocol, func(t *testing.T) {
 				t.Parallel()
 				s := withRates(t, fmt.Sprintf(`websocket { listen: "127.0.0.1:-1", no_tls: true }
 					tls { cert_file: %q, key_file: %q, timeout: 50 }, allow_non_tls: true`, cert, key), slowA)
 				admin := s.connect(nats.UserInfo("admin", "p"))
 				sub := subscribe(t, admin, "x")
 				address, options := s.Addr, []nats.Option{nats.UserInfo("a", "p")}
-				if door == "TLS" {
+				if protocol == "TLS" {
 					options = append(options, nats.RootCAs(cert))
-				} else if door == "WebSocket" {
+				} else if protocol == "WebSocket" {
 					address = s.Await(`Listening for websocket clients on (\S+)`)[1]
 				}
 				slowed, closed := slowedClient(s, address, "x", options...)
@@ -171,7 +171,7 @@ func TestWaitingMessagesOutliveTheirToken(t *testing.T) {
 
 func TestWaitingMessagesOfMQTT(t *testing.T) {
 	t.Parallel()
-	s := withRates(t, otherDoors, slowA)
+	s := withRates(t, otherListeners, slowA)
 	sub, closed := subscribe(t, s.connect(nats.UserInfo("admin", "p")), "x"), make(chan struct{})
 	c, err := mqttConnect(s, as("a"), func() { close(closed) })
 	harness.Must(t, err)

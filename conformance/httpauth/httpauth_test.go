@@ -17,8 +17,8 @@ import (
 // login has a user with a password, or a token, or a bearer JWT.
 type login struct{ user, password, token, jwt string }
 
-// door is a kind of client. Each call makes a new connection.
-type door struct {
+// protocol is a kind of client. Each call makes a new connection.
+type protocol struct {
 	// publish returns when the server has handled the message, and reports only a refused login.
 	publish func(s *site, l login, subject, data string) error
 	// subscribe returns the data of the messages. The channel is closed when the server ends the connection.
@@ -30,21 +30,21 @@ var (
 	errDenied = errors.New("subscription refused")
 )
 
-var doors = map[string]door{
-	"NATS":      natsDoor(func(s *site) string { return s.Addr }),
-	"WebSocket": natsDoor(func(s *site) string { return s.Await(`Listening for websocket clients on (\S+)`)[1] }),
+var protocols = map[string]protocol{
+	"NATS":      natsProtocol(func(s *site) string { return s.Addr }),
+	"WebSocket": natsProtocol(func(s *site) string { return s.Await(`Listening for websocket clients on (\S+)`)[1] }),
 	"MQTT":      {mqttPublish, mqttSubscribe},
 	"HTTP":      {httpPublish, httpSubscribe},
 }
 
-// eachDoor runs a subtest for each door, one after the other.
-func (s *site) eachDoor(test func(s *site, d door)) {
-	for name, d := range doors {
+// eachProtocol runs a subtest for each protocol, one after the other.
+func (s *site) eachProtocol(test func(s *site, d protocol)) {
+	for name, d := range protocols {
 		s.t.Run(name, func(t *testing.T) { test(s.in(t), d) })
 	}
 }
 
-func natsDoor(address func(*site) string) door {
+func natsProtocol(address func(*site) string) protocol {
 	connect := func(s *site, l login, more ...nats.Option) (*nats.Conn, error) {
 		more = append(more, nats.NoReconnect(), nats.Timeout(harness.Patience), nats.UserInfo(l.user, l.password), nats.Token(l.token),
 			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
@@ -61,7 +61,7 @@ func natsDoor(address func(*site) string) door {
 		s.t.Cleanup(nc.Close)
 		return nc, nil
 	}
-	return door{
+	return protocol{
 		publish: func(s *site, l login, subject, data string) error {
 			nc, err := connect(s, l)
 			if err == nil {

@@ -59,14 +59,14 @@ func (p *provider) token(client, audience string, scopes ...string) login {
 func TestProviderRotatesItsKeysAndStops(t *testing.T) {
 	t.Parallel()
 	p, one, two := newProvider(t), newRSA("one"), newRSA("two")
-	config := otherDoors + example(t, "provider.conf", "https://login.example.com", "http://"+p.address,
+	config := otherListeners + example(t, "provider.conf", "https://login.example.com", "http://"+p.address,
 		"OPS {}", "OPS { jetstream: true, users: [ { user: o, password: p } ] }", "SHOP {}",
 		"SHOP { jetstream: true, users: [ { user: s, password: p } ] }")
 	p.start(one)
 	s := start(t, config)
 	alice, bob, stranger := p.token("alice", "nats"), p.token("bob", "nats"), p.token("alice", "other")
 	ops, shop := subscribe(t, s.connect(nats.UserInfo("o", "p")), "orders.>"), subscribe(t, s.connect(nats.UserInfo("s", "p")), "orders.>")
-	s.eachDoor(func(s *site, d door) {
+	s.eachProtocol(func(s *site, d protocol) {
 		harness.Must(s.t, d.publish(s, alice, "orders.bob.1", "from alice"))
 		same(s.t, "in OPS", string(next(s.t, ops).Data), "from alice")
 		harness.Must(s.t, d.publish(s, bob, "orders.alice.1", "denied"))
@@ -77,7 +77,7 @@ func TestProviderRotatesItsKeysAndStops(t *testing.T) {
 	s.Await(`OIDC token refused: its audience is "other" instead of "nats"`)
 	same(t, "refused tokens", s.metric("peregrine_oidc_refused_tokens_total"), 4)
 
-	logIn := func(s *site, l login) error { return doors["NATS"].publish(s, l, "a", "") }
+	logIn := func(s *site, l login) error { return protocols["NATS"].publish(s, l, "a", "") }
 	p.process.Kill()
 	same(t, "a known key while the provider is down", logIn(s, alice), nil)
 	late := start(t, config)
@@ -126,6 +126,6 @@ func TestScopesOfAProviderAtAnInnerAddress(t *testing.T) {
 		{p.token("alice", "nats", "orders:write"), errLogin},
 		{p.token("bob", "nats", "orders:read", "orders:write"), errLogin},
 	} {
-		same(t, "login", doors["NATS"].publish(s, c.token, "a", ""), c.want)
+		same(t, "login", protocols["NATS"].publish(s, c.token, "a", ""), c.want)
 	}
 }

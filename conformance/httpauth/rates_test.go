@@ -51,12 +51,12 @@ const tiny = `bytes: 1, burst: "10s"`
 
 var large = string(make([]byte, 1000))
 
-func TestEachDoorIsHeldUntilAReloadLiftsTheLimit(t *testing.T) {
+func TestEachProtocolIsHeldUntilAReloadLiftsTheLimit(t *testing.T) {
 	t.Parallel()
-	for name, d := range doors {
+	for name, d := range protocols {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := withRates(t, otherDoors, `{ account: WEB, user: "*", `+tiny+` }`)
+			s := withRates(t, otherListeners, `{ account: WEB, user: "*", `+tiny+` }`)
 			admin := s.connect(nats.UserInfo("admin", "p"))
 			sub := subscribe(t, admin, "x")
 			s.want(204, "PUT "+subjects+"x", large, as("a").header())
@@ -120,7 +120,7 @@ func TestConnectionsOfAUser(t *testing.T) {
 
 func TestDeviceAtItsLimitReplacesItsConnection(t *testing.T) {
 	t.Parallel()
-	s := withRates(t, otherDoors, `{ account: WEB, user: "*", connections: 1 }`)
+	s := withRates(t, otherListeners, `{ account: WEB, user: "*", connections: 1 }`)
 	connects := func(id string) bool {
 		o := paho.NewClientOptions().AddBroker(s.Await(`Listening for MQTT clients on (\S+)`)[1]).SetProtocolVersion(4)
 		c := paho.NewClient(o.SetAutoReconnect(false).SetClientID(id).SetUsername("a").SetPassword("p").SetConnectTimeout(harness.Patience))

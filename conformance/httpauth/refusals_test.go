@@ -103,7 +103,7 @@ func TestCookieNeedsNoWebSocketPort(t *testing.T) {
 
 func TestOriginsAndCookies(t *testing.T) {
 	t.Parallel()
-	s := start(t, onlyAPI+otherDoors+"authorization { token: secret, timeout: 50 }")
+	s := start(t, onlyAPI+otherListeners+"authorization { token: secret, timeout: 50 }")
 	const put, shop = "PUT " + subjects + "a", "Origin: https://shop.example.com"
 	for _, foreign := range []string{
 		"Origin: https://evil.example.com", "Origin: http://shop.example.com", "Origin: https://shop.example.com.evil.example", "Origin: null",

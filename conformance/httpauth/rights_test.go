@@ -46,7 +46,7 @@ func until(t *testing.T, got <-chan string) string {
 
 func TestWhoMayDoWhat(t *testing.T) {
 	t.Parallel()
-	start(t, onlyAPI+otherDoors+twoAccounts).eachDoor(func(s *site, d door) {
+	start(t, onlyAPI+otherListeners+twoAccounts).eachProtocol(func(s *site, d protocol) {
 		t := s.t
 		admin, other := s.connect(nats.UserInfo("admin", "p")), s.connect(nats.UserInfo("other", "p"))
 		seen := subscribe(t, admin, "*.*")
@@ -99,11 +99,11 @@ func TestWhoMayDoWhat(t *testing.T) {
 	})
 }
 
-// subscribeAll subscribes through each door.
+// subscribeAll subscribes through each protocol.
 func (s *site) subscribeAll(l login, filter string) map[string]<-chan string {
 	s.t.Helper()
 	all := make(map[string]<-chan string)
-	for name, d := range doors {
+	for name, d := range protocols {
 		got, err := d.subscribe(s, l, filter)
 		all[name] = got
 		if err != nil {
@@ -118,13 +118,13 @@ func (s *site) awaitEnds(l login, all map[string]<-chan string) {
 	s.t.Helper()
 	for name, got := range all {
 		same(s.t, name+" gets", until(s.t, got), "")
-		same(s.t, name+" publishes", doors[name].publish(s, l, "open.a", ""), errLogin)
+		same(s.t, name+" publishes", protocols[name].publish(s, l, "open.a", ""), errLogin)
 	}
 }
 
 func TestReloadReachesOpenSubscriptions(t *testing.T) {
 	t.Parallel()
-	s := start(t, onlyAPI+otherDoors+twoAccounts)
+	s := start(t, onlyAPI+otherListeners+twoAccounts)
 	admin := s.connect(nats.UserInfo("admin", "p"))
 	removed, narrowed := s.subscribeAll(as("narrow"), "open.x"), s.subscribeAll(as("wide"), "open.*")
 	s.want(204, "PUT "+subjects+"open.early", "open.end", as("narrow").header()) // leaves a shared session
@@ -159,7 +159,7 @@ func TestUsersOfAnOperatorAreRevokedAndExpire(t *testing.T) {
 	claims := jwt.NewAccountClaims(account.ID)
 	claims.Limits.DiskStorage, claims.Limits.MemoryStorage = -1, -1
 	accountJWT := operator.Issue(claims)
-	s := start(t, onlyAPI+otherDoors+
+	s := start(t, onlyAPI+otherListeners+
 		fmt.Sprintf("operator: %q\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %s: %q, %s: %q }\nauthorization { timeout: 50 }",
 			operator.Issue(jwt.NewOperatorClaims(operator.ID)), system.ID, system.ID, operator.Issue(jwt.NewAccountClaims(system.ID)), account.ID,
 			accountJWT))

@@ -49,7 +49,7 @@ func forged(subject string) *nats.Msg {
 
 func TestServerTellsTheSender(t *testing.T) {
 	t.Parallel()
-	s := start(t, otherDoors+senders)
+	s := start(t, otherListeners+senders)
 	admin, clerk := s.connect(nats.UserInfo("admin", "p")), s.connect(nats.UserInfo("clerk", "p"))
 	sub := subscribe(t, admin, "*.*")
 	expect := func(what, want string) nats.Header {
@@ -58,7 +58,7 @@ func TestServerTellsTheSender(t *testing.T) {
 		same(t, what, sender(t, m.Header), want)
 		return m.Header
 	}
-	for name, d := range doors {
+	for name, d := range protocols {
 		harness.Must(t, d.publish(s, as("clerk"), "orders.new", "x"))
 		expect(name, "SHOP/clerk")
 	}

@@ -26,10 +26,10 @@ func TestMain(m *testing.M) {
 
 // Parts of configurations.
 const (
-	api        = `http_api { listen: "127.0.0.1:-1", no_tls: true, allowed_origins: ["https://Shop.example.com:443"] }`
-	onlyAPI    = "peregrine { " + api + " }\n"
-	withStore  = "jetstream { store_dir: STORE }\n"
-	otherDoors = "server_name: S\n" + withStore + `websocket { listen: "127.0.0.1:-1", no_tls: true, token_cookie: t }
+	api            = `http_api { listen: "127.0.0.1:-1", no_tls: true, allowed_origins: ["https://Shop.example.com:443"] }`
+	onlyAPI        = "peregrine { " + api + " }\n"
+	withStore      = "jetstream { store_dir: STORE }\n"
+	otherListeners = "server_name: S\n" + withStore + `websocket { listen: "127.0.0.1:-1", no_tls: true, token_cookie: t }
 		mqtt { listen: "127.0.0.1:-1" }` + "\n"
 	subjects = "/v1/nats/subjects/"
 )

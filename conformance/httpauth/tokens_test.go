@@ -62,7 +62,7 @@ func newAPIServer(t *testing.T) *apiServer {
 
 // start runs the example of the manual.
 func (a *apiServer) start(t *testing.T, replacements ...string) *site {
-	return start(t, otherDoors+"debug: true, trace: true\n"+example(t, "kubernetes.conf", append(replacements,
+	return start(t, otherListeners+"debug: true, trace: true\n"+example(t, "kubernetes.conf", append(replacements,
 		"https://kubernetes.default.svc.cluster.local", a.URL, "/var/run/secrets/kubernetes.io/serviceaccount", a.files, "pods.", "open.",
 		"SHOP {}", "SHOP { jetstream: true, users: [ { user: admin, password: p } ] }")...))
 }
@@ -123,7 +123,7 @@ func TestRefusedTokensAreLoggedWithTheirReason(t *testing.T) {
 		{login{token: parts[0] + ".e30." + parts[2]}, "its issuer is not configured"},
 	}
 	seen := subscribe(t, s.connect(nats.UserInfo("admin", "p")), "open.*")
-	s.eachDoor(func(s *site, d door) {
+	s.eachProtocol(func(s *site, d protocol) {
 		for _, c := range cases {
 			reason := regexp.QuoteMeta(c.reason)
 			before := s.Log.Count(reason)
@@ -166,7 +166,7 @@ func TestReloadOfRules(t *testing.T) {
 	s, web := a.start(t), a.token(nil)
 	open := s.subscribeAll(web, "open.*")
 	harness.Reload(t, s.Server, "debug: true", "debug: false")
-	harness.Must(t, doors["NATS"].publish(s, as("admin"), "open.a", "stays"))
+	harness.Must(t, protocols["NATS"].publish(s, as("admin"), "open.a", "stays"))
 	for name, got := range open {
 		same(t, name+" after a reload of something else", <-got, "stays")
 	}

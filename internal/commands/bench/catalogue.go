@@ -8,7 +8,7 @@ import (
 
 // catalogue holds all scenarios, in the order of reports.
 var catalogue = concat(
-	publishOnly, pubSub, trafficScenarios, requestReply, latencies, interest, connections, sockets, encrypted, webSockets, mqttScenarios, linkedServers, accounts, streams, replicated, failovers, doorScenarios, queueScenarios, everydayScenarios,
+	publishOnly, pubSub, trafficScenarios, requestReply, latencies, interest, connections, sockets, encrypted, webSockets, mqttScenarios, linkedServers, accounts, streams, replicated, failovers, httpAuthScenarios, queueScenarios, everydayScenarios,
 	edgeScenarios, backupScenarios, realWork, scaling, scalingScenarios(runtime.NumCPU()),
 )
 

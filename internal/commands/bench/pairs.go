@@ -187,8 +187,8 @@ func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error
 	if b.URL != nil {
 		return runScenario(ctx, s, b.URL, o)
 	}
-	if s.Group == groupDoors {
-		return onceDoors(ctx, s, c, o)
+	if s.Group == groupHTTPAuth {
+		return onceHTTPAuth(ctx, s, c, o)
 	}
 	if s.Group == groupQueues || s.Group == groupEveryday {
 		return b.onceQueues(ctx, s, c, o)

@@ -183,7 +183,7 @@ func FindScenarios(list string) ([]*Scenario, error) {
 	case "failover":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupFailover }), nil
 	case "http-auth":
-		return selectScenarios(func(s *Scenario) bool { return s.Group == groupDoors }), nil
+		return selectScenarios(func(s *Scenario) bool { return s.Group == groupHTTPAuth }), nil
 	case "traffic":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupTraffic }), nil
 	case "queues":
@@ -198,7 +198,7 @@ func FindScenarios(list string) ([]*Scenario, error) {
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupCores }), nil
 	case "full", "all":
 		return selectScenarios(func(s *Scenario) bool {
-			return s.Group != groupReplicated && s.Group != groupFailover && s.Group != groupDoors && s.Group != groupQueues &&
+			return s.Group != groupReplicated && s.Group != groupFailover && s.Group != groupHTTPAuth && s.Group != groupQueues &&
 				s.Group != groupEveryday && s.Group != groupEdges && s.Group != groupBackup && s.Group != groupCores
 		}), nil
 	}
@@ -243,6 +243,6 @@ func ScenarioNames() []string {
 
 // ownOnly reports whether the scenario needs a feature that only Peregrine has.
 func (s *Scenario) ownOnly() bool {
-	return s.Group == groupDoors || s.Group == groupBackup || s.Group == groupQueues && s.Name != queueSerial || s.Name == edgesBacklog ||
+	return s.Group == groupHTTPAuth || s.Group == groupBackup || s.Group == groupQueues && s.Name != queueSerial || s.Name == edgesBacklog ||
 		s.Main == boundName
 }

@@ -41,7 +41,7 @@ type Target struct {
 	members  []*process                                                   // all servers with replicated streams, this one first; nil: there is no such cluster
 	restart  func(ctx context.Context, member int) (*process, error)      // starts a member that has ended; the caller ends the new process
 	proxies  *proxies                                                     // carry the connections between the members; nil: there are none
-	doors    *doors                                                       // nil: the scenario is of another group
+	httpAuth *httpAuth                                                    // nil: the scenario is of another group
 	hub      *hub                                                         // nil: the scenario has no edges
 	profiler string                                                       // host:port of its profiles; may be empty
 	pages    []string                                                     // host:port for monitoring, of all servers; may be empty

@@ -10,7 +10,7 @@ import (
 	"peregrine/internal/base/machine/probe"
 )
 
-// The quiet clients of the group doors.
+// The quiet clients of the set http-auth.
 const quietCount, quietRate = 8, 1000
 
 // quietDuring returns the latency of new quiet pairs while work runs. phase keeps their subjects apart from those of earlier ones.
@@ -73,7 +73,7 @@ func (s tokenStorm) run(r *run) error {
 		plain, err = r.quietDuring(2, func() error { return r.logInAll(logins[:wave], wave) })
 		for i := 0; i < n && err == nil; i++ {
 			logins[i] = login{}
-			logins[i].token, err = r.target.doors.token(i)
+			logins[i].token, err = r.target.httpAuth.token(i)
 		}
 		return err
 	}
@@ -132,7 +132,7 @@ func heldFlood(r *run) error {
 		if _, err := r.subscriber([]byte("SUB flood 1\r\n"), &frames{order: orderNone, done: got}); err != nil {
 			return err
 		}
-		c, err := r.dialAs(login{user: "flood", pass: doorPassword})
+		c, err := r.dialAs(login{user: "flood", pass: authPassword})
 		if err != nil {
 			return err
 		}

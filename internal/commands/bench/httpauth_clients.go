@@ -73,7 +73,7 @@ func (c *httpClient) ask(request []byte, status string) error {
 }
 
 func basicLogin(user string) string {
-	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+doorPassword))
+	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+authPassword))
 }
 
 // httpPublishers measures the server and the bare handler with the same requests, one after the other.
@@ -83,7 +83,7 @@ type httpPublishers struct {
 }
 
 func (h httpPublishers) run(r *run) error {
-	d := r.target.doors
+	d := r.target.httpAuth
 	secret := basicLogin("hashed")
 	if h.token {
 		token, err := d.token(0)
@@ -152,7 +152,7 @@ func (i idleEvents) run(r *run) error {
 		return err
 	}
 	listen := func(k int) error {
-		c, err := r.dialHTTP(r.target.doors.http)
+		c, err := r.dialHTTP(r.target.httpAuth.http)
 		if err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ func TestOIDCProtectsTokensByDefault(t *testing.T) {
 	}
 }
 
-func TestMistakesInDoorsAreFoundWithTheirPlace(t *testing.T) {
+func TestMistakesInHTTPAuthBlocksAreReportedWithTheirPosition(t *testing.T) {
 	env := Env{ReadFile: func(path string) ([]byte, error) {
 		if strings.HasSuffix(path, "empty") {
 			return []byte("{}"), nil

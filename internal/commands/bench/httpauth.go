@@ -17,45 +17,45 @@ import (
 )
 
 // The scenarios of this group measure what nats-server lacks. So each run has its own comparison, and only Peregrine runs them.
-const groupDoors = "HTTP, tokens and rate limits"
+const groupHTTPAuth = "HTTP, tokens and rate limits"
 
-var doorScenarios = []*Scenario{
-	{Name: "http-bearer", Title: "HTTP publishes with an OIDC token, 128 B", Main: "of_bare", Group: groupDoors,
+var httpAuthScenarios = []*Scenario{
+	{Name: "http-bearer", Title: "HTTP publishes with an OIDC token, 128 B", Main: "of_bare", Group: groupHTTPAuth,
 		Doc: "64 kept connections with one request under way each, against a bare handler of net/http that answers 204.",
 		run: httpPublishers{conns: 64, payload: 128, token: true}.run},
-	{Name: "http-bcrypt", Title: "HTTP publishes with a bcrypt password, 128 B", Main: "of_bare", Group: groupDoors,
+	{Name: "http-bcrypt", Title: "HTTP publishes with a bcrypt password, 128 B", Main: "of_bare", Group: groupHTTPAuth,
 		Doc: "The same with a password that the configuration has as a hash.",
 		run: httpPublishers{conns: 64, payload: 128}.run},
-	{Name: "http-idle5k", Title: "5,000 idle subscribers of events", Main: "own_kib_per_conn", Group: groupDoors,
+	{Name: "http-idle5k", Title: "5,000 idle subscribers of events", Main: "own_kib_per_conn", Group: groupHTTPAuth,
 		Doc: "Server-sent events without traffic, each on a connection of its own: what one costs in memory.",
 		run: idleEvents{5000}.run},
-	{Name: "oidc-storm", Title: "requests beside 50,000 logins with tokens", Main: "beside_p99_factor", Group: groupDoors,
+	{Name: "oidc-storm", Title: "requests beside 50,000 logins with tokens", Main: "beside_p99_factor", Group: groupHTTPAuth,
 		Doc: "Ten waves of 5,000 clients connect as fast as they can, each with a token of its own (ES256), beside quiet pairs.",
 		run: tokenStorm{clients: 5000, waves: 10}.run},
-	{Name: "rate-flood", Title: "requests beside a flood that is held at 10,000 msg/s", Main: "rate_error_pct", Group: groupDoors,
+	{Name: "rate-flood", Title: "requests beside a flood that is held at 10,000 msg/s", Main: "rate_error_pct", Group: groupHTTPAuth,
 		AtLeast: 2 * time.Second,
 		Doc:     "A publisher writes 128 B as fast as it is read, beside quiet pairs: its rate against its limit, and their latency.",
 		run:     heldFlood},
 }
 
 const (
-	doorIssuer   = "https://issuer.invalid"
-	doorPassword = "bench"
+	tokenIssuer  = "https://issuer.invalid"
+	authPassword = "bench"
 	floodRate    = 10_000
 	floodBurst   = 100 * time.Millisecond
 )
 
-// doors are the ways into a server of this group.
-type doors struct {
+// httpAuth has what the clients of this group need to reach a server and to authenticate.
+type httpAuth struct {
 	http   string // host:port
 	signer jose.Signer
 	bare   Command // serves the bare handler
 }
 
 // token returns a token for the user with a number.
-func (d *doors) token(user int) (string, error) {
+func (d *httpAuth) token(user int) (string, error) {
 	return jwt.Signed(d.signer).Claims(jwt.Claims{
-		Issuer: doorIssuer, Subject: "user-" + strconv.Itoa(user), Audience: jwt.Audience{"nats"},
+		Issuer: tokenIssuer, Subject: "user-" + strconv.Itoa(user), Audience: jwt.Audience{"nats"},
 		Expiry: jwt.NewNumericDate(time.Now().Add(time.Hour)),
 	}).Serialize()
 }
@@ -79,7 +79,7 @@ func newIssuer() (jose.Signer, string, error) {
 	return signer, path, err
 }
 
-const doorsConfig = `authorization { timeout: 50, users: [ { user: quiet, password: %[1]s }, { user: flood, password: %[1]s }, { user: hashed, password: %[2]q } ] }
+const httpAuthConfig = `authorization { timeout: 50, users: [ { user: quiet, password: %[1]s }, { user: flood, password: %[1]s }, { user: hashed, password: %[2]q } ] }
 peregrine {
   http_api { listen: %[3]q, no_tls: true }
   oidc { issuer: %[4]q, audience: nats, jwks_file: %[5]q, rules: [ { permissions: { publish: "users.{{sub}}" } } ] }
@@ -87,13 +87,13 @@ peregrine {
 }
 `
 
-// onceDoors is once for this group.
-func onceDoors(ctx context.Context, s *Scenario, c Command, o Options) (Result, error) {
+// onceHTTPAuth is once for this group.
+func onceHTTPAuth(ctx context.Context, s *Scenario, c Command, o Options) (Result, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return Result{}, err
 	}
-	hash, err := bcrypt.GenerateFromPassword([]byte(doorPassword), bcrypt.DefaultCost)
+	hash, err := bcrypt.GenerateFromPassword([]byte(authPassword), bcrypt.DefaultCost)
 	if err != nil {
 		return Result{}, err
 	}
@@ -106,7 +106,7 @@ func onceDoors(ctx context.Context, s *Scenario, c Command, o Options) (Result, 
 		return Result{}, err
 	}
 	defer os.Remove(keys)
-	config, err := writeConfig(fmt.Sprintf(doorsConfig, doorPassword, hash, webAddress(port), doorIssuer, keys, floodRate, floodBurst))
+	config, err := writeConfig(fmt.Sprintf(httpAuthConfig, authPassword, hash, webAddress(port), tokenIssuer, keys, floodRate, floodBurst))
 	if err != nil {
 		return Result{}, err
 	}
@@ -116,9 +116,10 @@ func onceDoors(ctx context.Context, s *Scenario, c Command, o Options) (Result, 
 		return Result{}, err
 	}
 	defer p.stop()
-	p.login = login{user: "quiet", pass: doorPassword}
-	p.doors = &doors{webAddress(port), signer, Command{Name: "bare handler", Path: self, Lead: []string{"bench", bareVerb}, CPUs: c.CPUs}}
-	if err := p.awaitReady(ctx, p.doors.http); err != nil {
+	p.login = login{user: "quiet", pass: authPassword}
+	p.httpAuth = &httpAuth{webAddress(port), signer,
+		Command{Name: "bare handler", Path: self, Lead: []string{"bench", bareVerb}, CPUs: c.CPUs}}
+	if err := p.awaitReady(ctx, p.httpAuth.http); err != nil {
 		return Result{}, err
 	}
 	return runScenario(ctx, s, &p.Target, o)
