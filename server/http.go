@@ -199,8 +199,8 @@ func (h httpHost) Settings() httpapi.Settings {
 	return s
 }
 
-// doorHTTP has the type of WebSocket, because user JWTs know no other one for the web.
-var doorHTTP = &delivery.Door{Type: "websocket", Tag: "hid"}
+// httpTransport has the type of WebSocket, because user JWTs know no other one for the web.
+var httpTransport = &delivery.Transport{Type: "websocket", Tag: "hid"}
 
 var errNoDescriptors = errors.New("the server has no file descriptors or no memory for more clients")
 
@@ -234,7 +234,7 @@ func (h httpHost) Open(l *httpapi.Login) (httpapi.Session, error) {
 
 // openHTTP starts the session for a login of the HTTP API.
 func (w *worker) openHTTP(e *endpoint, conn *loop.Conn, l *httpapi.Login, r *request, full bool) *session {
-	c := w.newSession(e, conn, l.Peer, account.WebSocket, doorHTTP)
+	c := w.newSession(e, conn, l.Peer, account.WebSocket, httpTransport)
 	c.request = r
 	r.http.session.Store(c)
 	r.http.account.Store(&c.Account.Memory)

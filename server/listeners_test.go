@@ -33,7 +33,7 @@ func (l *toyListener) Open() error {
 func (l *toyListener) Serve() error {
 	l.log.Noticef("toy: serve")
 	clients := &listener.ClientType{
-		Kind: account.Standard, Names: delivery.Door{Type: "toy", Tag: "tid"},
+		Kind: account.Standard, Names: delivery.Transport{Type: "toy", Tag: "tid"},
 		NewProtocol: func(s listener.Session) listener.Protocol { return &toyProtocol{session: s, log: l.log} },
 	}
 	return l.socket.Accept(listener.AcceptLog{Log: l.log}, func(fd int, peer netip.AddrPort) { l.host.Adopt(fd, peer, clients) })

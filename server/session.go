@@ -56,7 +56,7 @@ type stage struct {
 
 // openWeb starts the session of a NATS client after its upgrade to WebSocket.
 func (w *worker) openWeb(e *endpoint, c *loop.Conn, peer netip.AddrPort, p *websocket.Peer, full bool) *session {
-	s := w.newSession(e, c, peer, account.WebSocket, forwarded(doorWebSocket, p))
+	s := w.newSession(e, c, peer, account.WebSocket, forwarded(webSocketTransport, p))
 	s.request = w.srv.options().readRequest(p)
 	if s.tooLate() {
 		return s
@@ -94,10 +94,11 @@ func (c *session) admit(full bool) bool {
 // settings returns the options in o of the session's listener.
 func (c *session) settings(o *Options) clientSettings { return c.endpoint.spec.settings(o) }
 
-func (w *worker) newSession(e *endpoint, c *loop.Conn, peer netip.AddrPort, kind account.ConnectionTypes, door *delivery.Door) *session {
+func (w *worker) newSession(e *endpoint, c *loop.Conn, peer netip.AddrPort, kind account.ConnectionTypes,
+	transport *delivery.Transport) *session {
 	s := &session{w: w, endpoint: e, kind: kind, speaksNATS: true}
 	s.protocol = natsProtocol{s}
-	s.Door = door
+	s.Transport = transport
 	s.Dispatcher, s.Conn, s.Peer, s.Opened, s.Account = w.Dispatcher, c, peer, time.Now(), w.srv.global
 	o := w.srv.options()
 	s.parser = codec.Parser{

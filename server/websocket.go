@@ -242,11 +242,11 @@ func closeStatus(r Reason) websocket.Status {
 	return websocket.StatusServerError
 }
 
-// doorWebSocket is the door of clients that no proxy speaks for.
-var doorWebSocket = &delivery.Door{Type: "websocket", Tag: "wid"}
+// webSocketTransport is the transport of clients that no proxy speaks for.
+var webSocketTransport = &delivery.Transport{Type: "websocket", Tag: "wid"}
 
 // forwarded returns names with the client's address as a proxy has reported it, if one has.
-func forwarded(names *delivery.Door, p *websocket.Peer) *delivery.Door {
+func forwarded(names *delivery.Transport, p *websocket.Peer) *delivery.Transport {
 	if !p.Forwarded.IsValid() {
 		return names
 	}

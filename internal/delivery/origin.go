@@ -19,7 +19,7 @@ type Origin struct {
 	Conn       *loop.Conn
 	Peer       netip.AddrPort
 	Opened     time.Time
-	Door       *Door            // nil: a NATS client over TCP
+	Transport  *Transport       // nil: a NATS client over TCP
 	Relays     bool             // the origin is another server, which has applied its own imports
 	Chooses    bool             // the origin is in another cluster: this one chooses the members of queue groups
 	Kind       account.LinkKind // of the link in Owner
@@ -46,25 +46,25 @@ type Origin struct {
 	slow atomic.Pointer[slowLink] // nil until the connection, a link, has had a backlog
 }
 
-// Door describes how a connection arrived. It is shared and immutable.
-type Door struct {
+// Transport describes how a connection arrived. It is shared and immutable.
+type Transport struct {
 	Type string // in monitors and events
 	Tag  string // before the connection's number in the log
 	Via  string // the client's address as a proxy names it; "": none does
 }
 
-var doorTCP = &Door{Type: "nats", Tag: "cid"}
+var tcpTransport = &Transport{Type: "nats", Tag: "cid"}
 
-// door returns the door of the connection.
-func (o *Origin) door() *Door {
-	if o.Door == nil {
-		return doorTCP
+// transport returns the transport of the connection.
+func (o *Origin) transport() *Transport {
+	if o.Transport == nil {
+		return tcpTransport
 	}
-	return o.Door
+	return o.Transport
 }
 
 // ClientType is the kind of client that monitors and events name.
-func (o *Origin) ClientType() string { return o.door().Type }
+func (o *Origin) ClientType() string { return o.transport().Type }
 
 // Ident is the information that a connection gives about itself. It appears in
 // logs and in monitoring.
@@ -85,14 +85,14 @@ func (o *Origin) name() string {
 // Prefix begins each log line about this connection. Any goroutine.
 func (o *Origin) Prefix() string {
 	var b strings.Builder
-	door := o.door()
-	if door.Via != "" {
-		b.WriteString(door.Via)
+	transport := o.transport()
+	if transport.Via != "" {
+		b.WriteString(transport.Via)
 		b.WriteByte('/')
 	}
 	b.WriteString(o.Peer.String())
 	b.WriteString(" - ")
-	b.WriteString(door.Tag)
+	b.WriteString(transport.Tag)
 	b.WriteByte(':')
 	b.WriteString(strconv.FormatUint(o.Conn.ID(), 10))
 	if id := o.Ident.Load(); id != nil {

@@ -24,7 +24,7 @@ import (
 //	INFO begins, RS+ …, INFO complete ──▶
 //	                                  ◀──  RMSG …
 var linkKind = &link.Kind{
-	Type: link.TypeGateway, Name: "Gateway", Long: "Gateway", Door: delivery.Door{Type: "nats", Tag: "gid"},
+	Type: link.TypeGateway, Name: "Gateway", Long: "Gateway", Transport: delivery.Transport{Type: "nats", Tag: "gid"},
 	Distance: delivery.ViaGateway, LoginFirst: true,
 }
 

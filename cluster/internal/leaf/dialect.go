@@ -19,9 +19,11 @@ import (
 // A link of leafKind leads to a leaf node of this server, and a link of hubKind leads to a hub. The servers of
 // a cluster send each other the interest of their leaf nodes, but not the interest of their hubs.
 var (
-	leafKind = &link.Kind{Type: link.TypeLeafNode, Name: "Leafnode", Long: "Leafnode", Door: leafDoor, Distance: delivery.ViaLeaf, Near: true}
-	hubKind  = &link.Kind{Type: link.TypeLeafNode, Name: "Leafnode", Long: "Leafnode", Door: leafDoor, Distance: delivery.ViaLeaf, ToHub: true}
-	leafDoor = delivery.Door{Type: "nats", Tag: "lid"}
+	leafKind = &link.Kind{Type: link.TypeLeafNode, Name: "Leafnode", Long: "Leafnode",
+		Transport: leafTransport, Distance: delivery.ViaLeaf, Near: true}
+	hubKind = &link.Kind{Type: link.TypeLeafNode, Name: "Leafnode", Long: "Leafnode",
+		Transport: leafTransport, Distance: delivery.ViaLeaf, ToHub: true}
+	leafTransport = delivery.Transport{Type: "nats", Tag: "lid"}
 )
 
 // dialect is the dialect of one link between a leaf node and its hub. handshake.go has the handshake.

@@ -516,7 +516,7 @@ func (n *Nodes) Rename() {
 func (n *Nodes) newLink(c *loop.Conn, peer netip.AddrPort, t *dialect) *link.Link {
 	l := n.registry.NewLink(c, peer, leafKind, codec.LeafNode, t)
 	if t.web {
-		l.Door = &webLeafDoor
+		l.Transport = &webLeafTransport
 	}
 	l.Relays = false // a message of a leaf node uses the imports of its account here
 	c.SetLimits(n.limits)

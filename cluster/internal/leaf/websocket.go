@@ -15,7 +15,7 @@ import (
 
 // Leaf nodes may use WebSocket: the lines of the link are in frames then, and S2 does not compress them.
 
-var webLeafDoor = delivery.Door{Type: "websocket", Tag: "lid_ws"}
+var webLeafTransport = delivery.Transport{Type: "websocket", Tag: "lid_ws"}
 
 // webFrames puts the lines of a link into frames.
 type webFrames struct {

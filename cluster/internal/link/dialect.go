@@ -97,10 +97,10 @@ func (Defaults) StreamsChanged(*Link, *delivery.Account) {}
 
 // Kind names a kind of link for the log.
 type Kind struct {
-	Type Type
-	Name string // "Route"
-	Long string // "Router"
-	Door delivery.Door
+	Type      Type
+	Name      string // "Route"
+	Long      string // "Router"
+	Transport delivery.Transport
 	// Near is set if the servers of the cluster get the interest behind such links. Leaf nodes are near.
 	Near bool
 	// ToHub is set if the other server is the hub of this one.

@@ -107,7 +107,7 @@ func (s *Registry) NewLink(c *loop.Conn, peer netip.AddrPort, kind *Kind, of cod
 	l.Conn = c
 	l.Peer = peer
 	l.Opened = time.Now()
-	l.Door = &kind.Door
+	l.Transport = &kind.Transport
 	l.Relays = true
 	l.Owner = l
 	l.Kind = kind.Type

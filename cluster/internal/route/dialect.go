@@ -12,7 +12,8 @@ import (
 	"peregrine/loop"
 )
 
-var kind = &link.Kind{Name: "Route", Long: "Router", Door: delivery.Door{Type: "nats", Tag: "rid"}, Distance: delivery.Near}
+var kind = &link.Kind{Name: "Route", Long: "Router",
+	Transport: delivery.Transport{Type: "nats", Tag: "rid"}, Distance: delivery.Near}
 
 // dialect is the dialect of one route. The Mesh makes its decisions.
 type dialect struct {

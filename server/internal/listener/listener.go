@@ -57,6 +57,6 @@ type Host interface {
 // ClientType describes the clients of one protocol on one transport. It is immutable.
 type ClientType struct {
 	Kind        account.ConnectionTypes // one kind, which users may be restricted to
-	Names       delivery.Door           // for logs, monitors and events
+	Names       delivery.Transport      // for logs, monitors and events
 	NewProtocol func(Session) Protocol  // runs on the connection's loop
 }

@@ -63,7 +63,7 @@ func (l *Listener) settings(a *delivery.Account) *broker.Settings {
 }
 
 func (l *Listener) clientType(kind account.ConnectionTypes, logTag string) *listener.ClientType {
-	return &listener.ClientType{Kind: kind, Names: delivery.Door{Type: "mqtt", Tag: logTag}, NewProtocol: l.newProtocol}
+	return &listener.ClientType{Kind: kind, Names: delivery.Transport{Type: "mqtt", Tag: logTag}, NewProtocol: l.newProtocol}
 }
 
 // Serve implements listener.Listener. It first recovers the persistent sessions in this server's streams.
