@@ -21,6 +21,9 @@ func Decode(body []byte, v any, strict bool) *Error {
 	if len(body) > MaxRequestSize {
 		return ErrInvalidJSON.With(fmt.Sprintf("request of %d bytes exceeds the maximum of %d", len(body), MaxRequestSize))
 	}
+	if r, ok := v.(*MsgGetRequest); ok && plainGet(body, r) {
+		return nil
+	}
 	err := decodeStrict(body, v)
 	if err != nil && !strict {
 		err = json.Unmarshal(body, v)
