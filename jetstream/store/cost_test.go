@@ -63,6 +63,9 @@ var costCases = []costCase{
 		return second(s.Next(NewFilter(deviceSubject(n/2)), s.last-Seq(n)))
 	}},
 	{"next of a device", constant(fewSteps), func(_ *testing.T, s *Messages, n int) error { return second(s.Next(oneDevice(n/2), 1)) }},
+	{"next of a rare type", perMessage(1), func(_ *testing.T, s *Messages, _ int) error {
+		return second(s.Next(NewFilter("S.*.*.rare"), s.last-Seq(s.msgs/10)))
+	}},
 	{"last of all", constant(fewSteps), func(_ *testing.T, s *Messages, _ int) error { return second(s.Last(NewFilter("S.>"))) }},
 	{"last of a region", constant(fewSteps), func(_ *testing.T, s *Messages, _ int) error { return second(s.Last(NewFilter("S.r4.>"))) }},
 	{"last of a device", constant(fewSteps), func(_ *testing.T, s *Messages, _ int) error { return second(s.Last(oneDevice(5))) }},

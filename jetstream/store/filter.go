@@ -2,6 +2,7 @@ package store
 
 import (
 	"slices"
+	"strings"
 
 	"peregrine/jetstream/store/internal/subjectindex"
 	"peregrine/sublist"
@@ -13,6 +14,8 @@ type Filter struct {
 	literals []string // sorted
 	patterns []string
 	index    *sublist.Patterns // of patterns if there are many, else nil
+	// The numbers of bytes before the first wildcard and after the last one, if the filter is a single pattern.
+	prefix, suffix int32
 }
 
 // NewFilter returns a filter for messages that match any of the given subjects
@@ -31,6 +34,11 @@ func NewFilter(subjects ...string) Filter {
 	}
 	slices.Sort(f.literals)
 	f.literals = slices.Compact(f.literals)
+	if len(f.patterns) == 1 && len(f.literals) == 0 {
+		pattern := f.patterns[0]
+		f.prefix = int32(strings.IndexAny(pattern, "*>"))
+		f.suffix = int32(len(pattern) - 1 - strings.LastIndexAny(pattern, "*>"))
+	}
 	if len(f.patterns) > fewPatterns {
 		f.index = new(sublist.Patterns)
 		for _, pattern := range f.patterns {
@@ -76,6 +84,15 @@ func (f Filter) literal() (string, bool) {
 		return f.literals[0], true
 	}
 	return "", false
+}
+
+// ends returns bytes with which all matching subjects begin and end.
+func (f Filter) ends() (prefix, suffix string) {
+	if len(f.patterns) == 0 {
+		return "", ""
+	}
+	pattern := f.patterns[0]
+	return pattern[:f.prefix], pattern[len(pattern)-int(f.suffix):]
 }
 
 // fewPatterns is the number of patterns up to which a subject is compared with each.

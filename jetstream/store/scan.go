@@ -6,6 +6,8 @@ type chooser struct {
 	every   bool
 	literal string // the only subject that matches, if single is set
 	single  bool
+	prefix  string // see Filter.ends
+	suffix  string
 	ix      *columns
 	memo    []uint8 // result for each name: 0 unknown, 1 matches, 2 does not match; may be nil
 	steps   uint64  // spent on names, and not counted by the stream yet
@@ -14,6 +16,7 @@ type chooser struct {
 func choose(f Filter) chooser {
 	c := chooser{filter: f, every: f.All()}
 	c.literal, c.single = f.literal()
+	c.prefix, c.suffix = f.ends()
 	return c
 }
 
@@ -41,12 +44,15 @@ func (c *chooser) matchesName(name uint32) (matches bool) {
 	if c.memo != nil && c.memo[name] != 0 {
 		return c.memo[name] == 1
 	}
-	if c.single {
+	switch subject := c.ix.names.at(name); {
+	case c.single:
 		c.steps += stepsCompare
-		matches = c.ix.names.at(name) == c.literal
-	} else {
+		matches = subject == c.literal
+	case c.excludes(subject):
+		c.steps += stepsCompare
+	default:
 		c.steps += c.filter.testSteps()
-		matches = c.filter.matchesBefore(c.ix.names.at(name), len(c.filter.patterns))
+		matches = c.filter.matchesBefore(subject, len(c.filter.patterns))
 	}
 	if c.memo != nil {
 		if c.memo[name] = 2; matches {
@@ -54,6 +60,15 @@ func (c *chooser) matchesName(name uint32) (matches bool) {
 		}
 	}
 	return matches
+}
+
+// excludes reports that a subject lacks the literal end or beginning of the pattern. That costs far less than matching it.
+func (c *chooser) excludes(subject string) bool {
+	n, prefix, suffix := len(subject), len(c.prefix), len(c.suffix)
+	if n < prefix+suffix || (suffix > 0 && subject[n-1] != c.suffix[suffix-1]) {
+		return true
+	}
+	return subject[:prefix] != c.prefix || subject[n-suffix:] != c.suffix
 }
 
 // absent reports that a block with few names has no match. It returns false if that is not known.
