@@ -72,6 +72,7 @@ type columns struct {
 	offset  []uint32
 	subject []uint32 // flags and index into names
 	back    []uint32 // distance to the previous message of the subject
+	times   []int64  // only in memory, for every few slots: see noteTime; 0: unknown
 	names   nameList
 	ids     map[string]uint32 // index of names while columns are made from records
 }
@@ -109,6 +110,7 @@ func (ix *columns) reserve(before *block) {
 	ix.offset = make([]uint32, 0, slots)
 	ix.subject = make([]uint32, 0, slots)
 	ix.back = make([]uint32, 0, slots)
+	ix.times = make([]int64, 0, slots/timeStride+1)
 }
 
 // intern adds a subject to the names and returns its index. subject is borrowed.
@@ -325,6 +327,7 @@ func (b *block) enlist(m *Message, size int, header bool, back uint32) {
 	if m.TTL != 0 {
 		word |= slotTTL
 	}
+	b.ix.noteTime(b.slots, m.Time)
 	b.push(b.end, word, back)
 	b.end += uint32(size)
 	if b.live == 0 && b.minTime == 0 && b.maxTime == 0 {

@@ -99,7 +99,7 @@ func (ix *columns) size() int {
 		return 0
 	}
 	const id = 40
-	return 12*cap(ix.offset) + 4*cap(ix.names.ends) + cap(ix.names.text) + id*len(ix.ids)
+	return 12*cap(ix.offset) + 8*cap(ix.times) + 4*cap(ix.names.ends) + cap(ix.names.text) + id*len(ix.ids)
 }
 
 // Shed brings Footprint.Recent down to bytes. It empties the cache as far as necessary. If that

@@ -45,7 +45,7 @@
 //
 // Messages itself stores, removes and loads messages, and applies the limits. It forwards all other calls to its parts:
 //
-//	searcher      finds and counts matching messages                      search.go, scan.go, find.go
+//	searcher      finds and counts matching messages                      search.go, scan.go, find*.go
 //	expiry        removes messages by age and TTL                         expire.go, expire_jumps.go
 //	replayer      applies the records of a log, a leader or a Pin         journal.go
 //	blockFiles    owns the files of blocks: names, opening, places,       blockfiles.go, reserved.go

@@ -3,7 +3,6 @@ package store
 import (
 	"errors"
 	"fmt"
-	"sort"
 
 	"peregrine/jetstream/store/seqset"
 )
@@ -153,75 +152,6 @@ func (se *searcher) countIn(first, last Seq) uint64 {
 		return s.msgs
 	}
 	return uint64(last-first) + 1 - s.deleted.CountIn(uint64(first), uint64(last))
-}
-
-// SequenceFromTime returns the sequence of the first message at or after a time
-// in Unix nanoseconds. If there is none, it returns the sequence after the last
-// message.
-func (s *Messages) SequenceFromTime(t int64) (Seq, error) { return s.searcher.sequenceFromTime(t) }
-
-func (se *searcher) sequenceFromTime(t int64) (Seq, error) {
-	s := se.stream
-	for _, b := range s.blocks {
-		if b.live == 0 || b.maxTime < t {
-			continue
-		}
-		if err := s.columns(b); err != nil {
-			return 0, err
-		}
-		from, failed := 0, error(nil)
-		if b.ordered {
-			from = sort.Search(b.slots, func(slot int) bool {
-				if failed != nil {
-					return true
-				}
-				var at int64
-				at, failed = se.timeFrom(b, slot)
-				return at >= t
-			})
-		}
-		from = int(min(Seq(s.deleted.NextAbsent(uint64(max(b.first+Seq(from), s.first)))), b.next()) - b.first)
-		for slot := from; slot < b.slots && failed == nil; slot++ {
-			if b.ix.subject[slot]&slotAbsent != 0 {
-				continue
-			}
-			s.spend(stepsNode)
-			at, err := se.timeFrom(b, slot)
-			if err != nil {
-				return 0, err
-			}
-			if at >= t {
-				return b.first + Seq(slot), nil
-			}
-		}
-		if failed != nil {
-			return 0, failed
-		}
-	}
-	return s.last + 1, nil
-}
-
-// damagedRunMax is the number of adjacent damaged records that a search by time passes over. Each costs a read of its chunk.
-const damagedRunMax = 8
-
-// timeFrom returns the timestamp of the first intact record at or after a slot.
-func (se *searcher) timeFrom(b *block, slot int) (int64, error) {
-	s := se.stream
-	seq := max(b.first+Seq(slot), s.first)
-	for damaged := 0; ; damaged++ {
-		seq = Seq(s.deleted.NextAbsent(uint64(seq)))
-		if seq >= b.next() {
-			return b.maxTime, nil
-		}
-		raw, err := s.raw(b, int(seq-b.first))
-		if err == nil {
-			return recordTime(raw), nil
-		}
-		if !isDamage(err) || !s.standalone() || damaged == damagedRunMax {
-			return 0, err
-		}
-		seq++
-	}
 }
 
 // nextMatch returns the first matching sequence at or after from.
