@@ -51,6 +51,51 @@ func (s *Messages) Peek(seq Seq, m *Message) bool {
 	return true
 }
 
+const (
+	peekRunMax = 3 * peekMax // bytes of one read of PeekAll; vfs.ReadResident examines only a few pages
+	peekAllMax = 128 << 10   // bytes of all of its reads
+)
+
+// PeekAll returns the messages of views if they are small, and all in memory or in the page cache. Otherwise it returns nil. It
+// attaches their files. The messages refer to memory that never changes.
+func (s *Messages) PeekAll(views []View) []Message {
+	if Size(views) > peekAllMax {
+		return nil
+	}
+	msgs := make([]Message, len(views))
+	for i, room := 0, peekAllMax; i < len(views); {
+		v := &views[i]
+		if v.Hot() {
+			if v.Load(&msgs[i]) != nil {
+				return nil
+			}
+			i++
+			continue
+		}
+		b, c := s.cache.chunkOf(v)
+		if c == nil || !v.Separate() || v.Size() > peekMax {
+			return nil
+		}
+		run := runOf(views[i:], pickGap, peekRunMax, 0)
+		begin, _ := v.inFile()
+		if room -= int(run.end - begin); room < 0 {
+			return nil
+		}
+		s.blockFiles.watch(b)
+		window := vfs.DirtyBuffer(int(run.end - begin))
+		if !b.readCached(window, begin) {
+			return nil
+		}
+		for end := i + run.count; i < end; i++ {
+			from, to := views[i].inFile()
+			if recordOf(window[from-begin:to-begin:to-begin], &msgs[i], s.identity) != nil || msgs[i].Seq != views[i].seq {
+				return nil
+			}
+		}
+	}
+	return msgs
+}
+
 // Attach opens the file of a message for Peek. Trim closes it again.
 func (s *Messages) Attach(v *View) { s.cache.attach(v) }
 

@@ -131,7 +131,7 @@ func (p *Picker) record(views []View) []byte {
 func (p *Picker) readRun(views []View) {
 	p.off, _ = views[0].inFile()
 	p.records = nil
-	r := runOf(views, pickGap, p.spare)
+	r := runOf(views, pickGap, pickBytes, p.spare)
 	span := int(r.end - p.off)
 	var window []byte
 	if p.inPlace = r.waste(span) <= p.spare && span <= cap(p.out)-len(p.out); p.inPlace {
@@ -144,7 +144,7 @@ func (p *Picker) readRun(views []View) {
 		read, missing = vfs.ReadCached(file.File, window, p.off)
 	}
 	if missing {
-		if wide := runOf(views, deviceGap, 0); wide.count > r.count {
+		if wide := runOf(views, deviceGap, pickBytes, 0); wide.count > r.count {
 			window = p.memory(int(wide.end - p.off))
 			p.inPlace = false
 		}
@@ -178,9 +178,9 @@ type recordRun struct {
 // waste returns the bytes of a read of span bytes that belong to no message.
 func (r recordRun) waste(span int) int { return span - r.size }
 
-// runOf returns the first view's record and the later ones that are at most gap apart. A run exceeds pickBytes only while it wastes
+// runOf returns the first view's record and the later ones that are at most gap apart. A run exceeds limit bytes only while it wastes
 // at most spare bytes.
-func runOf(views []View, gap int64, spare int) recordRun {
+func runOf(views []View, gap int64, limit, spare int) recordRun {
 	b := views[0].cold
 	begin, end := views[0].inFile()
 	r := recordRun{1, views[0].Size(), end}
@@ -191,7 +191,7 @@ func runOf(views []View, gap int64, spare int) recordRun {
 		}
 		from, to := v.inFile()
 		longer := recordRun{r.count + 1, r.size + v.Size(), to}
-		if span := int(to - begin); from < r.end || from-r.end > gap || (span > pickBytes && longer.waste(span) > spare) {
+		if span := int(to - begin); from < r.end || from-r.end > gap || (span > limit && longer.waste(span) > spare) {
 			break
 		}
 		r = longer

@@ -236,7 +236,7 @@ func stir(t *testing.T, s *Messages, r *rand.Rand) {
 	}
 }
 
-// After Prefetch, Peek reads the values of a bucket from the page cache. It returns no damaged one.
+// After Prefetch, Peek and PeekAll read the values of a bucket from the page cache. They return no damaged one.
 func TestPeek(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux reads without waiting")
@@ -283,6 +283,20 @@ func TestPeek(t *testing.T) {
 			t.Errorf("message %d is not in the page cache", seq)
 		}
 	}
+	r := rand.New(rand.NewPCG(1, 2))
+	for _, c := range []struct{ first, count, gap int }{{1, 10, 300}, {20, 64, 1}, {50, 20, 4}, {n - 30, 31, 1}} {
+		views := someViews(t, s, r, Seq(c.first), c.count, c.gap)
+		new(Picker).Read(views, make([]Message, len(views)), nil, nil, func(err error) { t.Fatal(err) })
+		msgs := s.PeekAll(views)
+		for i := range views {
+			if msgs == nil || !hasPayload(&msgs[i], views[i].seq) {
+				t.Fatalf("%+v: message %d is missing", c, views[i].seq)
+			}
+		}
+	}
+	if s.PeekAll(someViews(t, s, r, 1, 200, 1)) != nil || s.PeekAll(someViews(t, s, r, 1, 100, 4)) != nil {
+		t.Error("a large read is not left to a reader")
+	}
 	v, _ := s.View(77)
 	f, err := disk.Open(v.cold.name, vfs.Write)
 	if err != nil {
@@ -290,7 +304,7 @@ func TestPeek(t *testing.T) {
 	}
 	defer f.Close()
 	from, _ := v.inFile()
-	if _, err := f.WriteAt([]byte("damage"), from+500); err != nil || peek(77) {
+	if _, err := f.WriteAt([]byte("damage"), from+500); err != nil || peek(77) || s.PeekAll(someViews(t, s, r, 70, 10, 1)) != nil {
 		t.Errorf("a damaged message is returned, or: %v", err)
 	}
 }

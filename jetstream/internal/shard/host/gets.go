@@ -118,6 +118,9 @@ func (st *Stream) ReadForGet(views []store.View, done func([]store.Message, erro
 			return
 		}
 		st.prefetchBlock(&views[0])
+	} else if msgs := messages.PeekAll(views); msgs != nil {
+		done(msgs, nil)
+		return
 	}
 	g := &st.shard.gets
 	j := reads.Job{Views: views, Keep: store.Reusable(views, st.shard.config.Budget.Decoded())}
