@@ -29,10 +29,14 @@ const (
 type chunk struct {
 	buf   []byte
 	segs  int32 // number of segments in it, all of one queue
-	class int8  // index into chunkSizes; -1: a size of its own, not pooled
+	class int8  // index into chunkPools; -1: a size of its own, not pooled
 }
 
-var chunkPools [chunkClasses]sync.Pool
+// largeClasses is the number of sizes for getLarge. Each is twice the one before, beginning with twice chunkMax.
+const largeClasses = 3
+
+// chunkPools has a pool for each of chunkSizes, and then those of getLarge.
+var chunkPools [chunkClasses + largeClasses]sync.Pool
 
 // outbound counts the chunks and shared buffers outside the pools, their memory, and that of the
 // queues' lists of segments. Tests use it to find leaks.
@@ -93,6 +97,21 @@ func (s *chunkStore) getSized(n, class int) *chunk {
 	return s.get(class)
 }
 
+// getLarge returns a chunk with room for n bytes, which are more than chunkMax. It is less than twice as large.
+func (s *chunkStore) getLarge(n int) *chunk {
+	doublings := bits.Len(uint(n-1) / chunkMax)
+	if doublings > largeClasses {
+		return s.getSized(n, chunkClasses)
+	}
+	class, size := chunkClasses+doublings-1, chunkMax<<doublings
+	s.live++
+	s.held += int64(size)
+	if c, _ := chunkPools[class].Get().(*chunk); c != nil {
+		return c
+	}
+	return &chunk{buf: make([]byte, 0, size), class: int8(class)}
+}
+
 func (s *chunkStore) put(c *chunk) {
 	s.live--
 	s.held -= int64(cap(c.buf))
@@ -101,9 +120,11 @@ func (s *chunkStore) put(c *chunk) {
 	}
 	scribble(c.buf)
 	c.buf = c.buf[:0]
-	if l := s.free[c.class]; len(l) < chunkSpare && len(l)*cap(c.buf) < chunkSpareBytes>>s.spareShift {
-		s.free[c.class] = append(l, c)
-		return
+	if int(c.class) < chunkClasses {
+		if l := s.free[c.class]; len(l) < chunkSpare && len(l)*cap(c.buf) < chunkSpareBytes>>s.spareShift {
+			s.free[c.class] = append(l, c)
+			return
+		}
 	}
 	chunkPools[c.class].Put(c)
 }

@@ -17,3 +17,24 @@ func TestLoopKeepsLittleAfterABurst(t *testing.T) {
 		}
 	}
 }
+
+// Input that waits for the next turn needs no new memory, up to the size of the largest read.
+func TestInputThatIsSetAsideReusesMemory(t *testing.T) {
+	if raceOn {
+		t.Skip("the race detector empties pools")
+	}
+	c := &Conn{loop: new(Loop)}
+	for _, n := range []int{chunkMax, chunkMax + 1, 2 * chunkMax, readBufferSize + 1, bulkReadSize} {
+		input := make([]byte, n)
+		allocations := testing.AllocsPerRun(100, func() {
+			c.keepPartial(input)
+			if c.partialLen() != n || cap(c.partial.buf) >= 2*n {
+				t.Fatalf("%d bytes are kept as %d of %d", n, c.partialLen(), cap(c.partial.buf))
+			}
+			c.dropPartial()
+		})
+		if store := &c.loop.chunks; allocations > 0 || store.live != 0 || store.held != 0 {
+			t.Errorf("%d bytes: %v allocations, and %d chunks with %d bytes are left", n, allocations, store.live, store.held)
+		}
+	}
+}

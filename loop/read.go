@@ -163,11 +163,14 @@ func (c *Conn) consume(b []byte) {
 }
 
 func (c *Conn) keepPartial(b []byte) {
-	class := 0
-	if len(b) > chunkSizes[0] && c.loop.frugal(c) {
-		class = chunkClasses // a pooled chunk can be eight times as large
+	switch chunks := &c.loop.chunks; {
+	case len(b) > chunkSizes[0] && c.loop.frugal(c):
+		c.partial = chunks.getSized(len(b), chunkClasses) // a pooled chunk can be eight times as large
+	case len(b) > chunkMax: // on a busy machine, many turns end early
+		c.partial = chunks.getLarge(len(b))
+	default:
+		c.partial = chunks.getSized(len(b), 0)
 	}
-	c.partial = c.loop.chunks.getSized(len(b), class)
 	c.partial.buf = append(c.partial.buf, b...)
 }
 
