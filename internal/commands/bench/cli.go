@@ -170,6 +170,9 @@ func parse(ctx context.Context, args []string, stderr io.Writer) (*settings, err
 	if x.reference != "" || x.server != "" {
 		return nil, errors.New("--url measures one running server; --server and --reference start some")
 	}
+	if x.scenario == "quick" {
+		s.scenarios = quickAsGuest()
+	}
 	return s, s.useURL(x.url, x.ca, x.pid)
 }
 

@@ -1,10 +1,12 @@
 package bench
 
 import (
+	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -91,7 +93,7 @@ func TestRunningServer(t *testing.T) {
 	code, stdout, stderr := command("--url", "nats://"+target.Addr, "--scenario", "1to1-128,idle1k", "--pairs", "2",
 		"--duration", "20ms", "--warmup", "10ms", "--window", "131072", "--no-ceiling",
 		"--json", at("r.json"), "--markdown", at("r.md"), "--html", at("r.html"))
-	if code != exitFailed || !strings.Contains(stdout, "needs the server's process") {
+	if code != exitOK || !strings.Contains(stdout, "skipped: needs the server's process") {
 		t.Errorf("idle memory without a process: code %d\n%s\n%s", code, stdout, stderr)
 	}
 	r, err := LoadReport(at("r.json"))
@@ -107,6 +109,18 @@ func TestRunningServer(t *testing.T) {
 	for _, name := range []string{"r.md", "r.html"} {
 		if info, err := os.Stat(at(name)); err != nil || info.Size() == 0 {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestRunningServerGetsSynchronousPublishersByDefault(t *testing.T) {
+	s, err := parse(t.Context(), []string{"--url", startFake(t, &fakeServer{}).Addr}, io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{"1to1-16": true, "js-sync10": true, "js-sync10-always": false} {
+		if got := slices.Contains(s.scenarios, scenarioNamed(name)); got != want {
+			t.Errorf("%s is chosen: %v", name, got)
 		}
 	}
 }

@@ -83,6 +83,11 @@ var guestScenarios = []string{"js-async", "js-sync10", "js-pull", "js-push", "js
 
 func (s *Scenario) runsAsGuest() bool { return slices.Contains(guestScenarios, s.Name) }
 
+// quickAsGuest returns the short set for a running server. Its JetStream scenarios are the guestScenarios.
+func quickAsGuest() []*Scenario {
+	return selectScenarios(func(s *Scenario) bool { return s.runsAsGuest() || (s.Quick && s.Sync == syncNothing) })
+}
+
 // runAsGuest runs a scenario on a running server, and removes its stream, also after a failure or an interrupt.
 func runAsGuest(ctx context.Context, s *Scenario, t *Target, o Options) (Result, error) {
 	result, err := runScenario(ctx, s, t, o)

@@ -7,9 +7,9 @@ import (
 	"peregrine/internal/base/machine/probe"
 )
 
-// ErrNeedsProcess is returned by scenarios that measure the server's process,
+// ErrNeedsProcess skips the scenarios that measure the server's process,
 // if only the server's address is known.
-var ErrNeedsProcess = errors.New("needs the server's process: give --pid, or let the benchmark start the server")
+var ErrNeedsProcess = fmt.Errorf("%w: needs the server's process: give --pid, or let the benchmark start the server", ErrSkipped)
 
 // ErrSkipped means that this machine or this server cannot run a scenario. The
 // error's text has the reason.
