@@ -62,7 +62,7 @@ func (s surveyor) Receivers(ctx context.Context, account, subject string) ([]sur
 	for _, a := range accounts {
 		q.addImports(a)
 	}
-	if js := s.m.sampler.Streams(ctx, statusAge).Value; js != nil {
+	if js := s.m.sampler.Streams(ctx, 0).Value; js != nil {
 		q.addJetStream(js)
 	}
 	return q.found, nil

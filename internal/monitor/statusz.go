@@ -13,9 +13,6 @@ type statuszRequest struct {
 	hasCanStop bool
 }
 
-// statusAge is the age of a survey that /statusz accepts.
-const statusAge = time.Second
-
 func (r *statuszRequest) read(p *params) {
 	r.canStop = p.values.Get("can-stop")
 	r.hasCanStop = p.values.Has("can-stop")
@@ -25,7 +22,8 @@ func (r *statuszRequest) answer(m *Monitor) (any, error) {
 	if r.hasCanStop {
 		return m.board.CanStop(context.Background(), r.canStop)
 	}
-	return m.board.Check(context.Background(), statusAge).Status, nil
+	// A script asks right after a change, such as a reload, so it must not get the answer to an earlier request.
+	return m.board.Check(context.Background(), 0).Status, nil
 }
 
 // AnswerPeer answers a question of the monitor of another server in the cluster. It takes at most a few seconds.

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// reportAge is the age of a report of another member that a request accepts, and of the surveys in such a report.
+	// reportAge is the greatest age of a report of another member that a request accepts, and of the surveys in such a report.
 	reportAge = time.Second
 	// These bound a report.
 	findingsMax, slowEventsMax = 100, 5
@@ -52,10 +52,10 @@ type Result struct {
 	Streams sample.Result[*survey.JetStream]
 }
 
-// Check returns the present status. The caller accepts surveys of this server of the given age.
+// Check returns the present status. The caller accepts surveys of this server and reports of the others of the given age.
 func (b *Board) Check(ctx context.Context, age time.Duration) *Result {
 	peers, configured := b.sampler.Members()
-	answers := b.ask(ctx, peers, askReport, reportAge)
+	answers := b.ask(ctx, peers, askReport, min(age, reportAge))
 	c := b.checkSelf(ctx, age, peers, configured)
 	own := c.report()
 	status := &survey.Status{Server: c.server.Name, Cluster: c.server.Cluster, Members: []survey.MemberStatus{own.Member}}

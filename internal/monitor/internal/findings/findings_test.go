@@ -55,6 +55,21 @@ func reporting(skew time.Duration, findings ...survey.Finding) func() []byte {
 	}
 }
 
+func TestCheckUsesAnEarlierReportOnlyIfTheCallerAcceptsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &source{peers: []survey.Peer{{Name: "b", Answers: true}}, answer: reporting(0)}
+		b := New(sample.New(s))
+		b.Check(t.Context(), 0)
+		s.answer = reporting(0, survey.Finding{Title: "The reload has failed"})
+		if got := b.Check(t.Context(), time.Second).Status.Findings; len(got) != 0 {
+			t.Errorf("the member was asked again: %v", got)
+		}
+		if got := b.Check(t.Context(), 0).Status.Findings; len(got) != 1 {
+			t.Errorf("the findings are %v", got)
+		}
+	})
+}
+
 // TestFindings changes a healthy server after its start. "!" marks a critical finding.
 func TestFindings(t *testing.T) {
 	finds := func(want string, change func(s *source)) {
