@@ -53,7 +53,9 @@ func TestTables(t *testing.T) {
 		"limit=501":                         "limit must be",
 		"offset=-1":                         "offset must be",
 		"sort=password":                     "the table has no column",
-		"is.pending=1":                      "the table has no text column",
+		"is.pending=1":                      "10000 10 0 [2 1002 2002 ",
+		"is.pending=none":                   "10000 0 0 []",
+		"is.password=1":                     "the table has no column",
 		"q=a+b+c+d+e+f+g+h+i":               "a filter may have",
 	} {
 		w, p := request(h, "GET", "api/table/connections?"+query), new(page)

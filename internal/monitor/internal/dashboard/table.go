@@ -27,7 +27,7 @@ type answerer interface {
 // table describes rows of type T. It answers these parameters:
 //
 //	q       words; each must be part of a text of the row, in any case
-//	is.KEY  the whole text of the column KEY
+//	is.KEY  the whole text or the number of the column KEY
 //	sort    the key of a column; with a minus sign before it, the largest come first
 //	offset, limit
 type table[T any] struct {
@@ -48,6 +48,15 @@ func text[T any](key string, value func(*T) string) column[T] {
 
 func number[T any, N ~int | ~int32 | ~int64 | ~uint64 | ~float32 | ~float64](key string, value func(*T) N) column[T] {
 	return column[T]{key: key, number: func(row *T) float64 { return float64(value(row)) }}
+}
+
+// equals returns the function that selects the rows with a value in this column.
+func (c *column[T]) equals(value string) func(*T) bool {
+	if c.text != nil {
+		return func(row *T) bool { return c.text(row) == value }
+	}
+	n, err := strconv.ParseFloat(value, 64)
+	return func(row *T) bool { return err == nil && c.number(row) == n }
 }
 
 // page is a part of a table.
@@ -112,10 +121,10 @@ func (t *table[T]) filter(parameters url.Values) (func(*T) bool, error) {
 		if key, exact := strings.CutPrefix(name, "is."); exact {
 			c := t.column(key)
 			want := parameters.Get(name)
-			if c == nil || c.text == nil {
-				return nil, fmt.Errorf("the table has no text column %q", sample.Text(key))
+			if c == nil {
+				return nil, fmt.Errorf("the table has no column %q", sample.Text(key))
 			}
-			conditions = append(conditions, func(row *T) bool { return c.text(row) == want })
+			conditions = append(conditions, c.equals(want))
 		}
 	}
 	words := strings.Fields(strings.ToLower(parameters.Get("q")))

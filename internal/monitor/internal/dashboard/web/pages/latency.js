@@ -4,7 +4,7 @@ import { getLatency } from '../api.js';
 import { chart } from '../chart.js';
 import { minor, number, plainTable, text } from '../columns.js';
 import { h, render } from '../dom.js';
-import { age, clock, duration } from '../format.js';
+import { age, clock, duration, none } from '../format.js';
 import { now } from '../samples.js';
 import { badge, card, empty } from '../widgets.js';
 
@@ -41,7 +41,7 @@ function eventTable(events) {
     text('start', 'Began', (row) => clock(Date.parse(row.start))),
     minor(text('end', 'Lasted', (row) => age(Math.max(Date.parse(row.end) - Date.parse(row.start), 1000)))),
     text('cause', 'Cause', (row) => badge('warning', causes[row.cause] ?? row.cause)),
-    number('longest', 'Longest delay', duration),
+    minor(number('longest', 'Longest delay', duration)),
     text('text', 'Worst case', (row) => h('span', { class: 'sentence' }, row.text)),
   ], [...events].reverse());
 }
@@ -53,7 +53,8 @@ function eventTable(events) {
 export function latency(first) {
   /** @type {Latency} */
   let figures = { interval: 0, history: null, events: null };
-  const scale = { format: duration, least: 1e5 };
+  // A time of 0 means that nothing was measured.
+  const scale = { format: (/** @type {number} */ n) => (n === 0 ? none : duration(n)), least: 1e5 };
   /** @param {Measure} measure */
   const percentiles = (measure) => () => [
     { name: 'p50', points: points(figures, measure, 'p50') },

@@ -4,6 +4,7 @@ import { chart } from '../chart.js';
 import { minor, number, plainTable, text } from '../columns.js';
 import { h, render } from '../dom.js';
 import { bytes, count, duration, percent, rate } from '../format.js';
+import { link } from '../route.js';
 import { last, rates, total, values } from '../samples.js';
 import { card, gauge } from '../widgets.js';
 
@@ -47,7 +48,7 @@ function workerTable(kind, server) {
     long: total({ ...worker.turns, counts: worker.turns.counts?.filter((_, k) => (worker.turns.bounds?.[k - 1] ?? 0) >= longTurn) ?? null }),
   }));
   return plainTable([
-    text('id', ofLoops ? 'Loop' : 'Shard', (row) => `#${row.id}`),
+    text('id', ofLoops ? 'Loop' : 'Shard', (row) => (ofLoops ? `#${row.id}` : h('a', { href: link('streams', { 'is.shard': `${row.id}`, sort: '-rate' }), title: 'The streams of this shard' }, `#${row.id}`))),
     ...(ofLoops || rows.some((row) => row.cpu >= 0) ? [text('cpu', 'CPU', (row) => (row.cpu < 0 ? 'any' : `CPU ${row.cpu}`))] : []),
     { ...number('use', 'Busy', percent, 'Share of the time in turns'), cell: (row) => gauge(row.use) },
     ...(ofLoops ? [minor(number('connections', 'Connections', count)), minor(number('stalls', 'Stalls', count, 'Times that a publisher was not read because a receiver was slow'))] : []),
