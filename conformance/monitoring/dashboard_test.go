@@ -77,7 +77,7 @@ func TestDashboard(t *testing.T) {
 	}{
 		{"live figures", testLiveFigures}, {"tables", testTables}, {"hostile names", testHostileNames}, {"subjects", testSubjects},
 		{"themes and phone", testThemesAndPhone}, {"HTTPS, base path and proxy", testProxy}, {"replicas", testReplicas},
-		{"latency", testLatencyPage}, {"warnings", testWarnings}, {"killed servers", testKilledServers},
+		{"latency", testLatencyPage}, {"warnings", testWarnings}, {"full disk", testFullDisk}, {"killed servers", testKilledServers},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			b.t = t

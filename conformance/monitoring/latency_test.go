@@ -84,5 +84,9 @@ func testLatencyPage(t *testing.T, b *browser, _ *region) {
 	b.awaitText("tbody tr", "Process paused", "stood still")
 	b.await("document.querySelector('.plot .line') !== null")
 	b.awaitText(".legend", "Queue", "Fsync", "Quorum")
+	b.awaitText(".legend", "p50–") // nobody has published
+	b.resize(320, 700)
+	defer b.resize(1280, 800)
+	b.await("document.querySelector('.sentence').getBoundingClientRect().right <= 320")
 	b.call("Page.navigate", object{"url": "about:blank"}, nil) // before the servers end
 }

@@ -1,6 +1,7 @@
 package monitoring
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -39,7 +40,9 @@ func startTrio(t *testing.T) *trio {
 
 // leads reports whether a server leads a stream. If not, it asks for that.
 func (c *trio) leads(stream, server string) bool {
-	s, err := c.js.Stream(c.js.t.Context(), stream)
+	ctx, cancel := context.WithTimeout(c.js.t.Context(), 5*time.Second) // a request during an election may get no answer
+	defer cancel()
+	s, err := c.js.Stream(ctx, stream)
 	if err == nil && s.CachedInfo().Cluster.Leader == server {
 		return true
 	}
@@ -109,4 +112,10 @@ func testReplicas(t *testing.T, b *browser, _ *region) {
 	b.show("#/streams")
 	shows("tbody tr", "ORDERS", "current")
 	b.call("Page.navigate", object{"url": "about:blank"}, nil) // before the servers end
+
+	c.Kill(0, 1, 2)
+	c.Start(1)
+	b.open(dashboardOf(c.Servers[1]) + "#/streams")
+	b.awaitText(".empty", "The streams are unknown", "no meta leader")
+	b.call("Page.navigate", object{"url": "about:blank"}, nil)
 }
