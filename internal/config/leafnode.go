@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -177,12 +176,12 @@ func (a *LeafAuthorization) check() error {
 	return nil
 }
 
-var semver = regexp.MustCompile(`^(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)(?:-[0-9A-Za-z-]+(?:\.[0-9A-Za-z-]+)*)?(?:\+[0-9A-Za-z-]+(?:\.[0-9A-Za-z-]+)*)?$`)
+var semver = pattern(`^(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)(?:-[0-9A-Za-z-]+(?:\.[0-9A-Za-z-]+)*)?(?:\+[0-9A-Za-z-]+(?:\.[0-9A-Za-z-]+)*)?$`)
 
 // checkMinVersion returns an error if version cannot be the minimum version of
 // leaf nodes. Servers before 2.8.0 do not send their version.
 func checkMinVersion(version string) error {
-	parts := semver.FindStringSubmatch(version)
+	parts := semver().FindStringSubmatch(version)
 	if parts == nil {
 		return errors.New("invalid leafnode's minimum version: invalid semver")
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -190,7 +189,7 @@ func checkDestination(dest string) error {
 		case full:
 			return fmt.Errorf("%w in %s", errTransform, token)
 		case isFunction(token):
-			if functionName.FindString(token) == "" {
+			if functionName().FindString(token) == "" {
 				return fmt.Errorf("%w in %s", errFunction, token)
 			}
 		case token == ">":
@@ -259,10 +258,10 @@ func isFunction(token string) bool {
 
 // functionName finds the name of a function in a token. The first letter of
 // each word in the name may be a capital or a small letter.
-var functionName = regexp.MustCompile(`{{\s*([pP]artition|[wW]ildcard|[sS]plit[fF]rom[lL]eft|[sS]plit[fF]rom[rR]ight|` +
+var functionName = pattern(`{{\s*([pP]artition|[wW]ildcard|[sS]plit[fF]rom[lL]eft|[sS]plit[fF]rom[rR]ight|` +
 	`[sS]lice[fF]rom[lL]eft|[sS]lice[fF]rom[rR]ight|[sS]plit|[lL]eft|[rR]ight|[rR]andom)\s*\((.*)\)\s*}}`)
 
-var argumentEnd = regexp.MustCompile(`,\s*`)
+var argumentEnd = pattern(`,\s*`)
 
 // placeholder is a token of a destination that takes parts of the source.
 type placeholder struct {
@@ -282,12 +281,12 @@ func parsePlaceholder(token string) (placeholder, error) {
 	if !isFunction(token) {
 		return placeholder{}, nil
 	}
-	found := functionName.FindStringSubmatch(token)
+	found := functionName().FindStringSubmatch(token)
 	if found == nil {
 		return placeholder{}, errFunction
 	}
 	f := placeholder{name: strings.ToLower(found[1])}
-	args := argumentEnd.Split(found[2], -1)
+	args := argumentEnd().Split(found[2], -1)
 	var err error
 	switch f.name {
 	case "wildcard":

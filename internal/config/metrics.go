@@ -1,9 +1,7 @@
 package config
 
-import "regexp"
-
 // metricsPrefix matches what Prometheus accepts at the beginning of a name.
-var metricsPrefix = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]*$`)
+var metricsPrefix = pattern(`^[a-zA-Z_][a-zA-Z0-9_]*$`)
 
 var metricsPrefixOption = func() entry[*Peregrine] {
 	e := text("metrics_prefix", func(p *Peregrine) *string { return &p.MetricsPrefix },
@@ -13,7 +11,7 @@ var metricsPrefixOption = func() entry[*Peregrine] {
 	e.read = func(r *reader, k key, into any) {
 		p := into.(*Peregrine)
 		read(r, k, p)
-		if p.MetricsPrefix != "" && !metricsPrefix.MatchString(p.MetricsPrefix) {
+		if p.MetricsPrefix != "" && !metricsPrefix().MatchString(p.MetricsPrefix) {
 			r.errorf(k.Value, "metrics_prefix may have only letters, digits and _, with no digit first, not %q", p.MetricsPrefix)
 		}
 	}

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"peregrine/internal/config/grammar"
@@ -24,14 +23,14 @@ func (p Problem) String() string {
 }
 
 var (
-	seedInText     = regexp.MustCompile(`\bS[A-Z][A-Z2-7]{50,}`)
-	passwordInText = regexp.MustCompile(`://([^:/@\s"]*):[^\s"]*@`)
+	seedInText     = pattern(`\bS[A-Z][A-Z2-7]{50,}`)
+	passwordInText = pattern(`://([^:/@\s"]*):[^\s"]*@`)
 )
 
 // withoutSecrets removes what must not reach a log from a message that repeats a value of
 // the file: a seed where a public key belongs, and the password of a URL.
 func withoutSecrets(text string) string {
-	return passwordInText.ReplaceAllString(seedInText.ReplaceAllString(text, "[REDACTED]"), "://$1:xxxxx@")
+	return passwordInText().ReplaceAllString(seedInText().ReplaceAllString(text, "[REDACTED]"), "://$1:xxxxx@")
 }
 
 // Problems are all errors and warnings about a configuration. The text of this error has
@@ -113,16 +112,16 @@ func help(v *grammar.Value, want grammar.Kind) string {
 }
 
 var (
-	integerText = regexp.MustCompile(`(?i)^-?\d+([kmgtpe](b|i|ib)?)?$`)
-	booleanText = regexp.MustCompile(`(?i)^(true|false|yes|no|on|off)$`)
+	integerText = pattern(`(?i)^-?\d+([kmgtpe](b|i|ib)?)?$`)
+	booleanText = pattern(`(?i)^(true|false|yes|no|on|off)$`)
 )
 
 // kindWithoutQuotes returns the kind that a quoted text would have without its quotes.
 func kindWithoutQuotes(text string) grammar.Kind {
 	switch {
-	case integerText.MatchString(text):
+	case integerText().MatchString(text):
 		return grammar.Int
-	case booleanText.MatchString(text):
+	case booleanText().MatchString(text):
 		return grammar.Bool
 	}
 	return grammar.String

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -34,8 +33,8 @@ type Resolver struct {
 func (v *Resolver) id() any { return deref(v) }
 
 var (
-	memoryResolver = regexp.MustCompile(`(?i)mem`)
-	urlResolver    = regexp.MustCompile(`(?i)url(?:\(\s*"?([^\s"]*)"?\s*\))?`)
+	memoryResolver = pattern(`(?i)mem`)
+	urlResolver    = pattern(`(?i)url(?:\(\s*"?([^\s"]*)"?\s*\))?`)
 )
 
 const noResolver = `error parsing account resolver, should be MEM or  URL("url") or a map containing dir and type state=[FULL|CACHE])`
@@ -44,9 +43,9 @@ func readResolver(r *reader, k key, o *Options) {
 	switch k.Kind {
 	case grammar.String:
 		o.Resolver = nil
-		if memoryResolver.MatchString(k.Str) {
+		if memoryResolver().MatchString(k.Str) {
 			o.Resolver = &Resolver{Type: "memory"}
-		} else if found := urlResolver.FindStringSubmatch(k.Str); found != nil {
+		} else if found := urlResolver().FindStringSubmatch(k.Str); found != nil {
 			if _, err := parseURL(found[1], "account resolver"); err != nil {
 				r.errorf(k.Value, "%v", err)
 				return

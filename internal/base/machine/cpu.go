@@ -12,8 +12,10 @@ import (
 
 // CPUQuota returns the lowest CPU quota of this process's control groups as a number of CPUs,
 // such as 0.5, or 0 if there is none. The kernel stops a group for the rest of a period when the
-// group has used its quota. Weights (shares) and sets of CPUs are no quotas.
-func CPUQuota() float64 { return groupQuota(os.DirFS("/")) }
+// group has used its quota. Weights (shares) and sets of CPUs are no quotas. The quota is read when the program starts.
+func CPUQuota() float64 { return startQuota }
+
+var startQuota = groupQuota(os.DirFS("/"))
 
 // UsableCPUs is the number of CPUs when the program starts, as far as its container has the time and the memory for a loop and a
 // shard on each. It is computed once, because the server raises GOMAXPROCS later.

@@ -7,6 +7,8 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 )
 
 // NoLimit is the size of a limit that is not set, as for the Go runtime.
@@ -42,8 +44,31 @@ func least(limits ...int64) (n int64) {
 }
 
 // ContainerMemory returns the lowest memory limit of this process's control groups in
-// bytes, or NoLimit.
-func ContainerMemory() int64 { return ownContainer().limit() }
+// bytes, or NoLimit. The result is at most limitReuse old.
+func ContainerMemory() int64 { return ownLimit.get(ownContainer(), time.Now()) }
+
+// limitReuse is the time for which a reading of the limit is used again. A start or a reload asks some twenty times, and each
+// reading opens several files for each cgroup.
+const limitReuse = 100 * time.Millisecond
+
+var ownLimit recentLimit
+
+// recentLimit is the last reading of a container's limit.
+type recentLimit struct {
+	mu    sync.Mutex // guards the fields below
+	at    time.Time
+	bytes int64
+}
+
+func (r *recentLimit) get(c container, now time.Time) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.at.IsZero() || now.Sub(r.at) >= limitReuse {
+		r.bytes = c.limit()
+		r.at = now
+	}
+	return r.bytes
+}
 
 // memoryFiles have the limits of a control group: two of version 2, one of version 1.
 var memoryFiles = []string{"memory.max", "memory.high", "memory.limit_in_bytes"}

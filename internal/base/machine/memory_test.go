@@ -4,6 +4,7 @@ import (
 	"runtime/debug"
 	"testing"
 	"testing/fstest"
+	"time"
 )
 
 // TestContainerMemory finds limits where the kernel tells them.
@@ -65,4 +66,17 @@ func TestUsableMemory(t *testing.T) {
 	f(all/2, -1, all/2)
 	f(all/2, all/4, all/4)
 	f(all/4, all/2, all/4)
+}
+
+func TestALimitIsReadAgainOnlyAfterAWhile(t *testing.T) {
+	file := &fstest.MapFile{Data: []byte("1000\n")}
+	c := openContainer(fstest.MapFS{"proc/self/cgroup": {Data: []byte("0::/\n")}, "sys/fs/cgroup/memory.max": file})
+	var recent recentLimit
+	start := time.Unix(1, 0)
+	first := recent.get(c, start)
+	file.Data = []byte("2000\n")
+	soon := recent.get(c, start.Add(limitReuse-1))
+	if later := recent.get(c, start.Add(limitReuse)); first != 1000 || soon != 1000 || later != 2000 {
+		t.Errorf("limits %d, %d and %d", first, soon, later)
+	}
 }
