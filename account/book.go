@@ -31,6 +31,7 @@ type page struct {
 	defined  *Definition
 	place    int // position in the order of definition
 	links    *Links
+	index    *linkIndex // of links; nil until the search for cycles needs it
 	problems []*Problem
 	taken    map[*Import]bool   // the imports that take effect
 	linked   map[linkKey]string // while the page is connected: the imports in links, with their subjects in the exporting account
@@ -170,6 +171,7 @@ func (b *Book) connect(names []string) (problems []*Problem) {
 	// The links of a page grow while the search for cycles reads those of others.
 	for _, p := range pages {
 		p.links = &Links{Account: p.defined.Name, Mappings: p.mappings}
+		p.index = nil
 		p.linked = make(map[linkKey]string, len(p.defined.Imports))
 		b.touched = append(b.touched, p.defined.Name)
 		for _, x := range p.services.all {
@@ -191,6 +193,7 @@ func (b *Book) connect(names []string) (problems []*Problem) {
 	for _, p := range pages {
 		b.takeGiven(p)
 		p.links.sort()
+		p.index = nil
 		p.linked = nil
 		problems = append(problems, p.problems...)
 	}
@@ -419,10 +422,7 @@ func (b *Book) cycle(p *page, service bool, subject string, visited map[string]b
 	if !service && p.streams.Find(subject) == nil {
 		return nil
 	}
-	for w := range p.links.ways(service) {
-		if !sublist.SubjectsCollide(subject, w.meets) {
-			continue
-		}
+	for w := range p.ways(service, subject) {
 		if visited[w.account] {
 			return ErrCycle
 		}
@@ -441,23 +441,35 @@ func (b *Book) cycle(p *page, service bool, subject string, visited map[string]b
 }
 
 // way is an import as the search for cycles sees it.
-type way struct{ account, meets, local string }
+type way struct{ account, local string }
 
-// ways iterates over the imports of one kind that users have configured. As in the
-// reference, the search compares a stream by its subject in this account, and a service
-// by its subject in the other one.
-func (l *Links) ways(service bool) iter.Seq[way] {
+// linkIndex numbers the imports by their positions in Links. As in the reference, the search compares a stream by its
+// subject in this account, and a service by its subject in the other one.
+type linkIndex struct{ streams, services sublist.Patterns }
+
+// ways iterates over the imports of one kind that users have configured, and that share a subject with subject.
+func (p *page) ways(service bool, subject string) iter.Seq[way] {
 	return func(yield func(way) bool) {
+		if p.index == nil {
+			p.index = new(linkIndex)
+		}
+		l := p.links
 		if service {
-			for _, m := range l.Services {
-				if !m.Given && !yield(way{m.Account, m.Subject, m.Local}) {
+			for _, m := range l.Services[p.index.services.Len():] {
+				p.index.services.Add(m.Subject)
+			}
+			for _, i := range p.index.services.AppendColliding(nil, subject) {
+				if m := l.Services[i]; !m.Given && !yield(way{m.Account, m.Local}) {
 					return
 				}
 			}
 			return
 		}
-		for _, m := range l.Streams {
-			if !yield(way{m.Account, m.Local, m.Local}) {
+		for _, m := range l.Streams[p.index.streams.Len():] {
+			p.index.streams.Add(m.Local)
+		}
+		for _, i := range p.index.streams.AppendColliding(nil, subject) {
+			if m := l.Streams[i]; !yield(way{m.Account, m.Local}) {
 				return
 			}
 		}

@@ -138,7 +138,7 @@ func TestLateCycleTakesNothingAway(t *testing.T) {
 		has := func(name, want string) {
 			t.Helper()
 			got := ""
-			for w := range b.Links(name).ways(service) {
+			for w := range b.accounts[name].ways(service, ">") {
 				got += w.account
 			}
 			if got != want {
@@ -350,5 +350,19 @@ func TestBookForgetsImporters(t *testing.T) {
 	b.Remove("C")
 	if len(b.importers) > 0 {
 		t.Errorf("importers %v", b.importers)
+	}
+}
+
+func TestTheSearchForCyclesFindsTheImportOfASubject(t *testing.T) {
+	for _, n := range []int{5, 500} {
+		origin, hub := &Definition{Name: "ORIGIN", Exports: []Export{{Subject: ">"}}}, &Definition{Name: "HUB"}
+		for i := range n {
+			hub.Imports = append(hub.Imports, Import{Account: "ORIGIN", Subject: fmt.Sprint("s.", i, ".*")})
+		}
+		b := NewBook(nil)
+		expect(t, b.Set(origin, hub))
+		if got := slices.Collect(b.accounts["HUB"].ways(false, "s.3.x")); len(got) != 1 || got[0].local != "s.3.*" {
+			t.Errorf("%d imports: the search sees %v", n, got)
+		}
 	}
 }

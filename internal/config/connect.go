@@ -29,8 +29,8 @@ var (
 type exchange struct {
 	name              string
 	streams, services account.ExportList[*Export]
-	taken             []link             // imports of streams
-	asked             []link             // imports of services
+	taken             linkList           // imports of streams
+	asked             linkList           // imports of services
 	linked            map[linkKey]string // the field to of all links
 }
 
@@ -45,6 +45,20 @@ type linkKey struct {
 type link struct {
 	other    *exchange
 	from, to string
+}
+
+// linkList has links in the order of their connection.
+type linkList struct {
+	all   []link
+	index sublist.Patterns // of the field to; only a search extends it
+}
+
+// colliding returns the positions of the links whose field to shares a subject with subject.
+func (l *linkList) colliding(subject string) []int {
+	for _, added := range l.all[l.index.Len():] {
+		l.index.Add(added.to)
+	}
+	return l.index.AppendColliding(nil, subject)
 }
 
 // connectAccounts finds the export for each import. Errors are reported at the
@@ -177,24 +191,22 @@ func (a *exchange) takeStream(other *exchange, m *Import) error {
 		return errSecondStream
 	}
 	a.linked[linkKey{false, other, from}] = to
-	a.taken = append(a.taken, link{other, from, to})
+	a.taken.all = append(a.taken.all, link{other, from, to})
 	return nil
 }
 
 // cycle reports whether the export of subject leads back to one of the accounts in
 // visited, through imports of its own. service selects services instead of streams.
 func (e *exchange) cycle(service bool, subject string, visited map[string]bool) bool {
-	links := e.asked
+	links := &e.asked
 	if !service {
 		if e.streams.Find(subject) == nil {
 			return false
 		}
-		links = e.taken
+		links = &e.taken
 	}
-	for _, l := range links {
-		if !sublist.SubjectsCollide(subject, l.to) {
-			continue
-		}
+	for _, i := range links.colliding(subject) {
+		l := links.all[i]
 		if visited[l.other.name] {
 			return true
 		}
@@ -241,7 +253,7 @@ func (a *exchange) askService(other *exchange, m *Import) error {
 		from = toWildcards(from)
 	}
 	a.linked[linkKey{true, other, from}] = to
-	a.asked = append(a.asked, link{other, from, to})
+	a.asked.all = append(a.asked.all, link{other, from, to})
 	return nil
 }
 
