@@ -241,7 +241,7 @@ func (c *Consumer) skipEarly() {
 	}
 }
 
-// Stored reports a new message that matches the filter. at is its timestamp. Call Run afterwards.
+// Stored reports a new message that matches the filter. at is its timestamp. Call Run afterwards, unless AwaitsPull.
 func (c *Consumer) Stored(seq store.Seq, at int64) {
 	if c.early {
 		c.early = at < c.cfg.NotBefore
@@ -257,6 +257,11 @@ func (c *Consumer) Stored(seq store.Seq, at int64) {
 	} else if !c.counted && c.backlogSince <= c.lastActive {
 		c.backlogSince = at
 	}
+}
+
+// AwaitsPull reports whether Run has no work for a new message before the next pull request.
+func (c *Consumer) AwaitsPull() bool {
+	return c.requests.len == 0 && c.keys == nil && !c.halfResumed && !c.retrying && len(c.transit.open()) == 0 && !c.cfg.Push()
 }
 
 // Oldest returns the lowest sequence whose removal concerns the consumer.

@@ -267,7 +267,9 @@ func (c *Consumer) Stored(seq store.Seq, now int64) {
 	if mayStartLater && c.stream.rules.Config().Retention == api.RetentionInterest && !c.rules.Needs(seq) {
 		c.Settled(seq) // the stream has stored the message for this consumer
 	}
-	c.wake()
+	if len(c.settled) > 0 || c.queue != nil || !c.rules.AwaitsPull() {
+		c.wake()
+	}
 }
 
 // Removed implements stream.Consumer.
