@@ -114,15 +114,3 @@ func (se *searcher) numSubjects(f Filter) (int, bool) {
 	}
 	return se.stream.subjects.Len(), true
 }
-
-// AppendDeleted appends each missing sequence between the first and the last message to out.
-func (s *Messages) AppendDeleted(out []uint64) []uint64 {
-	s.Deleted(func(first, last Seq) bool {
-		for seq := first; seq <= last; seq++ {
-			s.spend(stepsSlot)
-			out = push(s, out, uint64(seq))
-		}
-		return true
-	})
-	return out
-}

@@ -62,7 +62,7 @@ func TestRemovalsSurviveFailedReads(t *testing.T) {
 				t.Fatalf("step %d: %v; stopped: %v", step, err, s.Stopped())
 			}
 			describe := func(s *Messages) string {
-				return fmt.Sprint(s.first, s.last, s.bytes, s.Limits(), s.AppendDeleted(nil))
+				return fmt.Sprint(s.first, s.last, s.bytes, s.Limits(), missingRanges(s))
 			}
 			if got, want := describe(s), describe(log.copy); got != want {
 				t.Fatalf("step %d: the stream is %s, its replay %s", step, got, want)
@@ -123,4 +123,12 @@ func randomRemoval(t *testing.T, s *Messages, r *rand.Rand) (err error) {
 		_, err = s.Append(&msgs[0])
 	}
 	return err
+}
+
+func missingRanges(s *Messages) (bounds []Seq) {
+	s.Deleted(func(first, last Seq) bool {
+		bounds = append(bounds, first, last)
+		return true
+	})
+	return bounds
 }

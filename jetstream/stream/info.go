@@ -19,18 +19,8 @@ func (s *Stream) State() (api.StreamState, error) {
 		FirstSeq: uint64(st.First), FirstTime: timeOf(st.FirstTime),
 		LastSeq: uint64(st.Last), LastTime: timeOf(st.LastTime),
 		NumSubjects: st.Subjects, NumDeleted: int(min(st.NumDeleted, math.MaxInt)),
-		Consumers: s.visible(),
+		Consumers: s.members.visible,
 	}, err
-}
-
-// visible returns the number of consumers that clients can see.
-func (s *Stream) visible() (n int) {
-	for _, m := range s.members.all {
-		if !m.hidden {
-			n++
-		}
-	}
-	return n
 }
 
 func timeOf(nanos int64) time.Time {
@@ -50,7 +40,11 @@ type SubjectPage struct {
 	messages *store.Messages
 	filter   store.Filter
 	count    int
+	members  []byte // the JSON of the first subjects; of all, if it has Bytes bytes
 }
+
+// keptPageBytes is the size up to which a page is kept while it is measured. Fill then needs no second search.
+const keptPageBytes = 64 << 10
 
 // SubjectPage measures the page that a request asks for. The page ends early only if its JSON would exceed most bytes.
 func (s *Stream) SubjectPage(r *api.StreamInfoRequest, most int64) SubjectPage {
@@ -72,6 +66,9 @@ func (s *Stream) SubjectPage(r *api.StreamInfoRequest, most int64) SubjectPage {
 				} else {
 					p.count++
 					p.Bytes += int64(len(member))
+					if p.Bytes <= keptPageBytes {
+						p.members = append(p.members, member...)
+					}
 				}
 			}
 			return !known || p.count < limit
@@ -109,6 +106,9 @@ func (p *SubjectPage) Fill(response []byte) []byte {
 	}
 	body := make([]byte, 0, int64(len(response))+p.Bytes)
 	body = append(append(body, before...), begin...)
+	if p.Bytes <= keptPageBytes {
+		return append(append(body, p.members[:p.Bytes-1]...), after...)
+	}
 	at := 0
 	p.messages.Subjects(p.filter, func(subject string, msgs uint64) bool {
 		if at++; at > p.Paged.Offset {
@@ -118,4 +118,31 @@ func (p *SubjectPage) Fill(response []byte) []byte {
 		return at < p.Paged.Offset+p.count
 	})
 	return append(body[:len(body)-1], after...)
+}
+
+// ReserveDeleted gives a state the placeholder that FillDeleted replaces.
+func ReserveDeleted(st *api.StreamState) {
+	if st.NumDeleted > 0 {
+		st.Deleted = []uint64{0}
+	}
+}
+
+// FillDeleted returns an encoded response with the missing sequences in place of the placeholder. st is the present state.
+func (s *Stream) FillDeleted(response []byte, st *api.StreamState) []byte {
+	const begin, placeholder = `"deleted":[`, "0"
+	before, after, found := bytes.Cut(response, []byte(begin+placeholder))
+	if !found {
+		return response
+	}
+	digits := len(strconv.FormatUint(st.LastSeq, 10))
+	body := make([]byte, 0, len(response)+st.NumDeleted*(digits+1))
+	body = append(append(body, before...), begin...)
+	s.messages.Deleted(func(first, last store.Seq) bool {
+		for seq := first; seq <= last; seq++ {
+			s.messages.Spend(1)
+			body = append(strconv.AppendUint(body, uint64(seq), 10), ',')
+		}
+		return true
+	})
+	return append(bytes.TrimSuffix(body, []byte(",")), after...)
 }

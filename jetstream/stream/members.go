@@ -49,6 +49,8 @@ type members struct {
 	every []*Member // members without filters
 	list  any       // members with filters, by filter; nil if there are none. See filtersOf.
 
+	visible int // number of members that are not hidden
+
 	result sublist.Result[Member]
 	found  []*Member
 	stamp  uint64
@@ -69,6 +71,9 @@ func (ms *members) add(m *Member) error {
 	}
 	m.at = len(ms.all)
 	ms.all = append(ms.all, m)
+	if !m.hidden {
+		ms.visible++
+	}
 	ms.floor = 0
 	return nil
 }
@@ -94,6 +99,9 @@ func (ms *members) remove(m *Member) {
 	ms.all[m.at].at = m.at
 	ms.all[last] = nil
 	ms.all = ms.all[:last]
+	if !m.hidden {
+		ms.visible--
+	}
 	if len(m.filters) == 0 {
 		i := slices.Index(ms.every, m)
 		ms.every = slices.Delete(ms.every, i, i+1)

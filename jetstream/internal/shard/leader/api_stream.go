@@ -46,8 +46,8 @@ const bytesInTurn = 64 << 10
 // deletedBytes counts towards a response for each deleted message.
 const deletedBytes = 8
 
-// StreamInfo answers STREAM.INFO. The subjects go from the store directly into the JSON, so that a full page needs little more memory
-// than its own size.
+// StreamInfo answers STREAM.INFO. Subjects and deleted sequences go from the store directly into the JSON, so that a full page
+// needs little more memory than its own size.
 func StreamInfo(s *Stream, c *call.Call) {
 	r := c.Request.(*api.StreamInfoRequest)
 	info, err := s.info(formFull)
@@ -65,14 +65,14 @@ func StreamInfo(s *Stream, c *call.Call) {
 		c.Fail(api.ErrStreamGeneral.With("too many deleted messages for one response"))
 		return
 	}
-	size *= 2 // the sequences also exist as Go values
+	size *= 2 // a sequence may have more digits
 	page := s.rules.SubjectPage(r, c.EncodedPageBytes()-size)
 	if size += page.Bytes; !c.ReserveEncoded(size) {
 		c.FailForMemory()
 		return
 	}
 	if r.DeletedDetails {
-		info.State.Deleted = s.rules.Messages().AppendDeleted(nil)
+		stream.ReserveDeleted(&info.State)
 	}
 	answer := &api.StreamInfoResponse{Response: c.Response(), Paged: page.Paged, StreamInfo: info}
 	if size == 0 {
@@ -91,7 +91,7 @@ func StreamInfo(s *Stream, c *call.Call) {
 		c.Fail(api.ErrStreamGeneral.WithError(failed))
 		return
 	}
-	c.AnswerPage(page.Fill(body), offload)
+	c.AnswerPage(page.Fill(s.rules.FillDeleted(body, &info.State)), offload)
 }
 
 // PurgeStream answers STREAM.PURGE.
