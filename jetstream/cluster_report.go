@@ -84,16 +84,7 @@ func (m *member) Led() (streams, consumers int) {
 }
 
 // countGroups returns the number of groups in which this server takes part, with the meta group.
-func (m *member) countGroups() int {
-	n := 1
-	view := m.node.View()
-	for _, s := range view.All() {
-		if _, here := s.On(view.Self()); here && s.Group != 0 {
-			n++
-		}
-	}
-	return n
-}
+func (m *member) countGroups() int { return 1 + m.node.View().Own().Groups }
 
 // countCopied counts the consumers of all followers that clients can see.
 func (m *member) countCopied(all []lifecycle.Gathered[leader.Size]) (n int) {

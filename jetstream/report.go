@@ -95,16 +95,26 @@ func (js *JetStream) Stats() Stats {
 
 // usage is Stats without HAAssets. It runs on the controller.
 func (js *JetStream) usage() Stats {
-	s := Stats{Accounts: len(js.directory.Enabled()), API: js.directory.Calls()}
+	s := Stats{Accounts: js.directory.CountEnabled(), API: js.directory.Calls()}
 	s.API.Level = api.APILevel
 	s.Memory, s.Storage = js.directory.Usage()
 	s.ReservedMemory, s.ReservedStorage = js.controller.Reserved()
 	return s
 }
 
-// Totals returns the figures of the whole server. It waits for each shard, so it must
+// Totals returns the figures of the whole server. It waits for the controller, and in a cluster for each shard, so it must
 // not be called on a loop or a shard.
 func (js *JetStream) Totals() Totals {
+	if js.member != nil {
+		return js.memberTotals()
+	}
+	stats := js.Stats()
+	c := js.directory.Content()
+	return Totals{Stats: stats, Streams: c.Streams, Consumers: c.Consumers, Messages: c.Messages, Bytes: c.Bytes}
+}
+
+// memberTotals visits each stream, because only the store of a follower knows its consumers.
+func (js *JetStream) memberTotals() Totals {
 	var t Totals
 	all := gatherSizes(js, func() []*host.Stream {
 		t.Stats = js.usage()
@@ -120,9 +130,8 @@ func (js *JetStream) Totals() Totals {
 		t.Messages += size.Messages
 		t.Bytes += size.Bytes
 	}
-	if m := js.member; m != nil {
-		t.HAAssets, t.Consumers = m.countGroups(), t.Consumers+m.countCopied(all)
-	}
+	t.HAAssets = js.member.countGroups()
+	t.Consumers += js.member.countCopied(all)
 	return t
 }
 

@@ -13,6 +13,7 @@ type StreamSet struct {
 	streams map[string]*streamEntry
 	index   Subjects[string]
 	used    map[streamKind]*usage
+	names   []string // the keys of streams, in order; nil: they have changed since
 }
 
 type streamEntry struct {
@@ -44,6 +45,7 @@ func (s *StreamSet) Put(c *StreamConfig, created time.Time, offline string) {
 		}
 		e = &streamEntry{}
 		s.streams[c.Name] = e
+		s.names = nil
 	} else {
 		s.forget(e.config)
 	}
@@ -82,11 +84,17 @@ func (s *StreamSet) Remove(name string) {
 	if e := s.streams[name]; e != nil {
 		s.forget(e.config)
 		delete(s.streams, name)
+		s.names = nil
 	}
 }
 
 // Names returns the names of all streams, in order.
-func (s *StreamSet) Names() []string { return slices.Sorted(maps.Keys(s.streams)) }
+func (s *StreamSet) Names() []string {
+	if s.names == nil {
+		s.names = slices.Sorted(maps.Keys(s.streams))
+	}
+	return slices.Clone(s.names)
+}
 
 // Candidates returns the names of the streams that may have a subject that overlaps filter, in order. Every stream is a candidate for "".
 func (s *StreamSet) Candidates(filter string) []string {

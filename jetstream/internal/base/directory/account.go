@@ -35,7 +35,9 @@ type Account struct {
 	// invalid is the number of invalid requests in the second invalidAt.
 	invalid, invalidAt atomic.Int64
 
-	streams names[Stream]
+	streams   names[Stream]
+	consumers atomic.Int32 // of streams, without hidden ones
+	messages  total        // see Meter.SetMessages
 
 	mu sync.RWMutex // guards all fields below
 	// mirrors has the streams that answer direct gets for an origin on another server, by the
@@ -74,7 +76,19 @@ func (a *Account) System() port.Namespace { return a.directory.System() }
 func (a *Account) Enabled() bool { return a.limits.Load() != nil }
 
 // SetLimits replaces the account's limits. nil turns its JetStream off.
-func (a *Account) SetLimits(l *Limits) { a.limits.Store(l) }
+func (a *Account) SetLimits(l *Limits) {
+	d := a.directory
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	old := a.limits.Swap(l)
+	switch {
+	case d.accounts[a.Name] != a:
+	case old == nil && l != nil:
+		d.enabled++
+	case old != nil && l == nil:
+		d.enabled--
+	}
+}
 
 // Stream returns a served stream, or nil.
 func (a *Account) Stream(name []byte) *Stream {
@@ -99,18 +113,26 @@ func (a *Account) HasStreams() (has bool) {
 
 // AddStream makes a stream visible.
 func (a *Account) AddStream(s *Stream) {
-	a.streams.change(func(all map[string]*Stream) { all[s.Name] = s })
+	a.streams.change(func(all map[string]*Stream) {
+		all[s.Name].setServed(false)
+		s.setServed(true)
+		all[s.Name] = s
+	})
 }
 
 // RemoveStream undoes AddStream.
 func (a *Account) RemoveStream(name string) {
-	a.streams.change(func(all map[string]*Stream) { delete(all, name) })
+	a.streams.change(func(all map[string]*Stream) {
+		all[name].setServed(false)
+		delete(all, name)
+	})
 }
 
 // RemoveHandle is RemoveStream, unless another stream has taken the name.
 func (a *Account) RemoveHandle(s *Stream) {
 	a.streams.change(func(all map[string]*Stream) {
 		if all[s.Name] == s {
+			s.setServed(false)
 			delete(all, s.Name)
 		}
 	})
@@ -168,6 +190,20 @@ func (a *Account) Followers(origin string) []Follower {
 	defer a.mu.RUnlock()
 	order := a.followers[origin]
 	return slices.SortedFunc(maps.Keys(order), func(f, g Follower) int { return cmp.Compare(order[f], order[g]) })
+}
+
+// Content sums up streams. Only the leader of a stream counts its consumers and messages.
+type Content struct {
+	Streams, Consumers int // that clients can see
+	Messages, Bytes    uint64
+}
+
+// Content returns the sum for the served streams, without a visit to any of them.
+func (a *Account) Content() Content {
+	memory, storage := a.Usage()
+	c := Content{Consumers: int(a.consumers.Load()), Messages: uint64(a.messages.exact()), Bytes: memory + storage}
+	a.streams.read(func(all map[string]*Stream) { c.Streams = len(all) })
+	return c
 }
 
 // CountCall counts an answered request, for the account and for the server.

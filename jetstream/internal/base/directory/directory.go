@@ -24,8 +24,9 @@ type Directory struct {
 	system   atomic.Pointer[port.Namespace]
 	onSystem atomic.Pointer[func()]
 
-	mu       sync.RWMutex // guards accounts
+	mu       sync.RWMutex // guards accounts and enabled
 	accounts map[string]*Account
+	enabled  int // number of accounts that have limits
 }
 
 // Capacity holds the limits for all accounts together, and for single requests. Sizes are in
@@ -108,11 +109,37 @@ func (d *Directory) NewAccount(namespace port.Namespace) *Account {
 	return a
 }
 
-// Add lists an account. Accounts are never removed.
+// Add lists an account, once. Accounts are never removed.
 func (d *Directory) Add(a *Account) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.accounts[a.Name] = a
+	if a.Enabled() {
+		d.enabled++
+	}
+}
+
+// CountEnabled returns the number of accounts that have JetStream.
+func (d *Directory) CountEnabled() int {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return d.enabled
+}
+
+// Content returns the sum for the accounts that have JetStream.
+func (d *Directory) Content() (sum Content) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for _, a := range d.accounts {
+		if a.Enabled() {
+			c := a.Content()
+			sum.Streams += c.Streams
+			sum.Consumers += c.Consumers
+			sum.Messages += c.Messages
+			sum.Bytes += c.Bytes
+		}
+	}
+	return sum
 }
 
 // Account returns a listed account, or nil.

@@ -10,6 +10,9 @@ type Meter struct {
 	used   uint64 // reported bytes
 	held   int64  // part of the memory budget
 
+	messages    uint64
+	allMessages *part // nil before the first message
+
 	counted               *api.StreamConfig // decides the totals in which used counts
 	account, server, tier *part             // of those totals; tier is nil for a single replica
 }
@@ -21,8 +24,11 @@ func NewMeter(s *Stream, shard int) Meter { return Meter{stream: s, shard: shard
 func (m *Meter) Used() uint64 { return m.used }
 
 // Set records the size of the stream in reported bytes. resident is the memory that the stream really
-// takes; it counts only for a stream in memory.
+// takes; it counts only for a stream in memory. A size of 0 also resets the number of messages.
 func (m *Meter) Set(bytes uint64, resident int64) {
+	if bytes == 0 {
+		m.SetMessages(0)
+	}
 	n := int64(bytes - m.used)
 	m.Recount()
 	m.used = bytes
@@ -34,6 +40,18 @@ func (m *Meter) Set(bytes uint64, resident int64) {
 	if m.counted.Storage == api.StorageMemory {
 		m.hold(resident)
 	}
+}
+
+// SetMessages records the number of messages, for Account.Content.
+func (m *Meter) SetMessages(n uint64) {
+	if n == m.messages {
+		return
+	}
+	if m.allMessages == nil {
+		m.allMessages = m.stream.Account.messages.partOf(m.shard)
+	}
+	m.allMessages.add(int64(n - m.messages))
+	m.messages = n
 }
 
 // hold takes a little more from the budget than the stream needs, so that most messages leave the budget and its lock alone.

@@ -17,6 +17,7 @@ type Stream struct {
 	config    atomic.Pointer[api.StreamConfig]
 	consumers names[Consumer]
 	visible   atomic.Int32 // number of consumers that are not hidden
+	served    bool         // visible counts in Account.consumers; guarded by consumers.mu
 
 	// Republisher is the sender of the republished messages. While it waits, all input of the stream waits.
 	Republisher backpressure.Sender
@@ -43,7 +44,7 @@ func (s *Stream) Consumer(name []byte) *Consumer { return s.consumers.find(name)
 // AddConsumer makes a consumer visible to loops.
 func (s *Stream) AddConsumer(c *Consumer) {
 	s.consumers.change(func(all map[string]*Consumer) {
-		s.visible.Add(c.shown() - all[c.Name].shown())
+		s.addVisible(c.shown() - all[c.Name].shown())
 		all[c.Name] = c
 	})
 }
@@ -51,9 +52,32 @@ func (s *Stream) AddConsumer(c *Consumer) {
 // RemoveConsumer undoes AddConsumer.
 func (s *Stream) RemoveConsumer(name string) {
 	s.consumers.change(func(all map[string]*Consumer) {
-		s.visible.Add(-all[name].shown())
+		s.addVisible(-all[name].shown())
 		delete(all, name)
 	})
+}
+
+// addVisible changes the number of visible consumers. The caller holds consumers.mu.
+func (s *Stream) addVisible(n int32) {
+	s.visible.Add(n)
+	if s.served {
+		s.Account.consumers.Add(n)
+	}
+}
+
+// setServed adds the consumers to the number of the account, or takes them out. s may be nil.
+func (s *Stream) setServed(served bool) {
+	if s == nil {
+		return
+	}
+	s.consumers.mu.Lock()
+	defer s.consumers.mu.Unlock()
+	s.served = served
+	if served {
+		s.Account.consumers.Add(s.visible.Load())
+	} else {
+		s.Account.consumers.Add(-s.visible.Load())
+	}
 }
 
 // CountConsumers returns the number of consumers that clients can see.

@@ -8,6 +8,7 @@ import (
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/shard/host"
 	"peregrine/jetstream/internal/shard/leader"
+	"peregrine/jetstream/internal/state/assignment"
 	"peregrine/sublist"
 )
 
@@ -61,9 +62,7 @@ func (a *Account) usage() directory.Usage {
 		return a.clusterUsage()
 	}
 	u := a.shared.LocalUsage()
-	for _, s := range a.streams {
-		u.Tiers[0].Consumers += s.host.Handle().CountConsumers()
-	}
+	u.Tiers[0].Consumers = a.shared.Content().Consumers
 	return u
 }
 
@@ -87,8 +86,8 @@ func (a *Account) names(filter string) []string {
 	for _, s := range a.served(filter) {
 		names = append(names, s.name)
 	}
-	for _, s := range a.assignments() {
-		if matches(s.Config, filter) && !s.Restoring {
+	for _, s := range a.assigned(filter) {
+		if !s.Restoring {
 			names = append(names, s.Name())
 		}
 	}
@@ -149,8 +148,8 @@ func (a *Account) matching(filter string) (list []*host.Stream) {
 	for _, s := range a.served(filter) {
 		list = append(list, s.host)
 	}
-	for _, s := range a.assignments() {
-		if handle := a.shared.Stream([]byte(s.Name())); handle != nil && matches(s.Config, filter) {
+	for _, s := range a.assigned(filter) {
+		if handle := a.shared.Stream([]byte(s.Name())); handle != nil {
 			list = append(list, host.Of(handle))
 		}
 	}
@@ -159,18 +158,39 @@ func (a *Account) matching(filter string) (list []*host.Stream) {
 
 // served returns the streams of a single server that match a filter, ordered by name. Clients ask that for each subscription.
 func (a *Account) served(filter string) (list []*stream) {
+	if a.m.node != nil {
+		return nil
+	}
+	for _, name := range a.candidates(filter) {
+		if s := a.streams[name]; s != nil && (filter == "" || matches(s.config(), filter)) {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// assigned is served for the committed streams of a cluster.
+func (a *Account) assigned(filter string) (list []*assignment.Stream) {
+	if a.m.node == nil || filter == "" {
+		return a.assignments()
+	}
+	for _, name := range a.candidates(filter) {
+		if s := a.m.node.View().Stream(a.shared.Name, []byte(name)); s != nil && matches(s.Config, filter) {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// candidates returns the names of the streams that may match a filter, in order.
+func (a *Account) candidates(filter string) []string {
 	names := a.configs.Candidates(filter)
 	if len(a.changing) > 0 { // configs may already have their next subjects
 		names = slices.AppendSeq(names, maps.Keys(a.changing))
 		slices.Sort(names)
 		names = slices.Compact(names)
 	}
-	for _, name := range names {
-		if s := a.streams[name]; s != nil && matches(s.config(), filter) {
-			list = append(list, s)
-		}
-	}
-	return list
+	return names
 }
 
 // matches reports whether a stream has a subject that overlaps filter. Every stream matches "".

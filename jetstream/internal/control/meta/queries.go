@@ -53,16 +53,11 @@ func (m *Controller) StoredAccounts() []string { return slices.Sorted(maps.Keys(
 
 // Reserved returns the sizes that the streams of all accounts may reach on this server, in reported bytes.
 func (m *Controller) Reserved() (memory, storage uint64) {
-	r := m.reserved
 	if m.node != nil {
-		r = reservation{}
-		for _, s := range m.node.View().All() {
-			if _, here := s.On(m.node.View().Self()); here {
-				r.add(s.Config, 1)
-			}
-		}
+		own := m.node.View().Own()
+		return uint64(own.Memory), uint64(own.Storage)
 	}
-	return uint64(r.memory), uint64(r.storage)
+	return uint64(m.reserved.memory), uint64(m.reserved.storage)
 }
 
 // Linked tells the mirrors and sources of an account that the server has a new link to another server,

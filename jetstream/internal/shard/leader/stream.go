@@ -174,7 +174,8 @@ func (s *Stream) afterChange() {
 func (s *Stream) measure() {
 	s.memory.update(s)
 	msgs := s.rules.Messages()
-	_, bytes := msgs.Held()
+	count, bytes := msgs.Held()
+	s.meter.SetMessages(count)
 	if bytes == s.meter.Used() {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 
 	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
+	"peregrine/jetstream/api"
 	"peregrine/raft"
 )
 
@@ -40,6 +41,7 @@ type View struct {
 	stopped    map[peers.ServerID]map[ID]string
 	obstacles  obstacles
 	meta       MetaStatus
+	own        Own
 
 	// See reach.go.
 	betterConnected []peers.ServerID
@@ -63,6 +65,28 @@ type MetaStatus struct {
 	Members raft.Members
 }
 
+// Own sums up the streams that have a replica on this server.
+type Own struct {
+	Groups          int   // number of streams with a raft group
+	Memory, Storage int64 // sums of max_bytes
+}
+
+// add adds a stream if it has a replica on the server self. A sign of -1 takes it out.
+func (o *Own) add(s *Stream, self peers.ServerID, sign int) {
+	if _, here := s.On(self); !here {
+		return
+	}
+	if s.Group != 0 {
+		o.Groups += sign
+	}
+	reserved := int64(sign) * max(s.Config.MaxBytes, 0)
+	if s.Config.Storage == api.StorageMemory {
+		o.Memory += reserved
+	} else {
+		o.Storage += reserved
+	}
+}
+
 // NewView returns the empty view of a server.
 func NewView(self peers.ServerID) *View {
 	return &View{self: self, servers: map[peers.ServerID]*Server{}, streams: map[ID]*Stream{}, names: map[string]map[string]*Stream{},
@@ -73,6 +97,13 @@ func NewView(self peers.ServerID) *View {
 
 // Self returns the id of this server.
 func (v *View) Self() peers.ServerID { return v.self }
+
+// Own returns the sums for this server.
+func (v *View) Own() Own {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.own
+}
 
 // Head returns the head of the state.
 func (v *View) Head() Head {
@@ -290,6 +321,7 @@ func (v *View) apply(d Delta) {
 	for id, s := range d.Streams { // first, because another stream may take over a name
 		if old := v.streams[id]; old != nil {
 			v.indexMirror(old, false)
+			v.own.add(old, v.self, -1)
 			delete(v.names[old.Account], old.Name())
 			if len(v.names[old.Account]) == 0 {
 				delete(v.names, old.Account)
@@ -308,6 +340,7 @@ func (v *View) apply(d Delta) {
 		}
 		v.names[s.Account][s.Name()] = s
 		v.indexMirror(s, true)
+		v.own.add(s, v.self, 1)
 	}
 	if len(d.Streams) > 0 {
 		v.ordered.Store(nil)
