@@ -84,9 +84,7 @@ func StreamInfo(s *Stream, c *call.Call) {
 		offload = func(work func()) { work() }
 	}
 	page.Reserve(&info.State)
-	var body []byte
-	var failed error
-	offload(func() { body, failed = c.Encode(answer) })
+	body, failed := c.Encode(answer) // it has only placeholders for the details
 	if failed != nil {
 		c.Fail(api.ErrStreamGeneral.WithError(failed))
 		return

@@ -209,7 +209,9 @@ func (c *Call) Succeed() { c.Answer(&api.SuccessResponse{Response: c.Response(),
 // The caller has used ReserveEncoded.
 func (c *Call) AnswerPage(body []byte, offload func(func())) {
 	var audit *port.Outgoing
-	offload(func() { audit = c.audit(json.RawMessage(body)) })
+	if c.Account.Namespace.Listening(api.EventAPI) {
+		offload(func() { audit = c.audit(json.RawMessage(body)) })
+	}
 	c.Account.CountCall(false)
 	c.sendBody(body, nil)
 	c.send(0, audit)
