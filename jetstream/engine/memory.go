@@ -23,9 +23,6 @@ import (
 //
 // A shard may use what the other shards leave, and always its equal part.
 const (
-	recentPart, popularPart, columnsPart = 6, 8, 16
-
-	recentMin, recentMax = 2 << 20, 192 << 20
 	// recentFree is the memory of a stream that does not count. Writing less than a page of
 	// the disk would waste space.
 	recentFree = 4 << 10
@@ -88,7 +85,7 @@ func (e *Engine) budgets() (recent, popular, columns int64) {
 	if e.options.Budget != nil { // it has deducted them
 		free += e.options.Budget.Pool(memory.RecentBlocks).Used()
 	}
-	return min(max(free/recentPart, recentMin), recentMax), free / popularPart, free / columnsPart
+	return memory.WrittenMessages.Of(free), memory.PopularChunks.Of(free), memory.BlockIndexes.Of(free)
 }
 
 // Keep offers the records of a chunk from store.Chunks. At the limit of the budget, they replace the oldest such chunks of the stream.
@@ -235,7 +232,7 @@ func (m *memoryBalancer) balance(now int64) {
 	tick := now >= m.at
 	m.adjustLevel(tick)
 	m.limitActive(tick)
-	if m.recent == 0 || m.level > recentMax {
+	if m.recent == 0 || m.level > int(memory.WrittenMessages.Ceiling) {
 		m.level = 0
 	}
 	if tick {
@@ -285,7 +282,7 @@ func fairShare(sizes []int, target int64) int {
 		}
 		target -= int64(size)
 	}
-	return recentMax
+	return int(memory.WrittenMessages.Ceiling)
 }
 
 // trimToBudgets frees popular chunks and columns that are beyond their budgets, because the budgets

@@ -121,7 +121,7 @@ func TestIdleBucketKeepsColumns(t *testing.T) {
 		t.Errorf("the bucket keeps %d bytes of columns after 90 s", kept)
 	}
 	bucket = filled(1)
-	memory = int64(columns) * columnsPart
+	memory = int64(columns) * 16 // the divisor of memory.BlockIndexes
 	work(40)
 	if kept := bucket.Messages.Footprint().Columns; kept > columns/2 {
 		t.Errorf("the bucket keeps %d bytes of columns with a budget of %d", kept, columns)

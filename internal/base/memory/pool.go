@@ -39,11 +39,12 @@ func (p *Pool) Limit() int64 {
 	if about.class == Kernel {
 		return p.budget.SocketShare() / 2
 	}
-	return min(max((p.budget.free.Load()+p.Used())/32*about.part, about.floor), cmp.Or(p.most.Load(), Unlimited))
+	ceiling := cmp.Or(p.most.Load(), about.ceiling, Unlimited)
+	return min(max((p.budget.free.Load()+p.Used())/32*about.part, about.floor), ceiling)
 }
 
-// Cap bounds the limit, where a longer queue would only add latency. The first size other than 0 counts.
-func (p *Pool) Cap(bytes int64) { p.most.CompareAndSwap(0, bytes) }
+// Cap replaces the ceiling of the use, so that the small loads of a test reach it. With 0, the usual ceiling applies.
+func (p *Pool) Cap(bytes int64) { p.most.Store(bytes) }
 
 // Admits reports whether a pool of the class State may grow by so many bytes. No use takes all of the limit, and a small one may
 // always grow, so a server that is full of subjects accepts the connection that purges them.

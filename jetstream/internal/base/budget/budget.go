@@ -26,7 +26,7 @@ type Budget struct {
 	mu      sync.Mutex // guards status and changed, and changes of share and refused
 	status  Status
 	changed func(Status) // may be nil
-	share   atomic.Int64 // a shard's share of a 32nd of the free memory, as a power of two
+	share   atomic.Int64 // a shard's share of memory.ShardQueues, as a power of two
 }
 
 // New returns the budget for a heap of that size. wake makes all shards run a turn.
@@ -38,15 +38,6 @@ func New(heap int64, shards int, wake func()) *Budget {
 func Within(tree *memory.Budget, shards int, wake func()) *Budget {
 	b := &Budget{tree: tree, shards: int64(shards), wake: wake, DeadLetters: memory.NewQueue(tree, memory.DeadLetters, 0)}
 	b.empty()
-	for _, u := range [...]memory.Use{memory.Entries, memory.DeadLetters} {
-		b.Pool(u).Cap(256 << 20)
-	}
-	for _, u := range [...]memory.Use{memory.Credit, memory.PeerMessages} {
-		b.Pool(u).Cap(128 << 20)
-	}
-	for _, u := range [...]memory.Use{memory.Votes, memory.SmallEntries} {
-		b.Pool(u).Cap(64 << 20)
-	}
 	b.Pool(memory.Fixed).Add(b.shards * shardBytes)
 	b.detach = tree.Watch(b.divide)
 	b.divide()
@@ -110,7 +101,7 @@ func (b *Budget) review() {
 	const ceiling = 64 << 20
 	floor := b.ShardFloor(512 << 10)
 	b.judge()
-	share := int64(1) << (bits.Len64(uint64(min(max(b.Free()/(32*b.shards), floor), ceiling))) - 1)
+	share := int64(1) << (bits.Len64(uint64(min(max(memory.ShardQueues.Of(b.Free())/b.shards, floor), ceiling))) - 1)
 	if old := b.share.Swap(share); old != 0 && old != share {
 		b.wake() // a shard may wait because of the old limit
 	}
@@ -134,15 +125,15 @@ func (b *Budget) Left() int64 {
 }
 
 // needed returns the memory that the rest of the server needs.
-func (b *Budget) needed() int64 { return min(max(b.tree.Heap()/8, 24<<20), b.tree.Heap()/2) }
+func (b *Budget) needed() int64 { return min(memory.ServerNeeds.Of(b.tree.Heap()), b.tree.Heap()/2) }
 
 // least returns the memory that streams in memory must leave under a hard limit. It is small if the operator has set max_memory_store.
 func (b *Budget) least() int64 {
 	heap := b.tree.Heap()
 	if b.Pool(memory.MemoryStreams).Enforced() {
-		return min(max(heap/16, 22<<20), b.needed()) + b.tree.ForReplication()
+		return min(memory.DefaultReserve.Of(heap), b.needed()) + b.tree.ForReplication()
 	}
-	return min(max(heap/32, 8<<20), b.needed())
+	return min(memory.ExplicitReserve.Of(heap), b.needed())
 }
 
 // rejectsMessages reports whether even streams in memory with max_bytes must reject messages.
@@ -183,4 +174,4 @@ func (b *Budget) Decoded() int { return int(b.share.Load() / 4) }
 
 // Window returns the largest window of flow control. A client that stops reading leaves so many
 // bytes in the server.
-func (b *Budget) Window() int64 { return max(b.Free()/16, 1<<20) }
+func (b *Budget) Window() int64 { return memory.FlowWindow.Of(b.Free()) }

@@ -23,14 +23,12 @@ type Credit struct {
 // Credit returns the present sizes for a cluster with so many servers.
 func (b *Budget) Credit(servers int) Credit {
 	free := b.Free()
-	part := func(divisor, least, most int64) int64 { return min(max(free/divisor, least), most) }
 	granted := b.Pool(memory.Credit).Limit()
-	stream := part(64, 512<<10, 4<<20)
+	stream := memory.ProducerCredit.Of(free)
 	return Credit{
 		Stream: stream, Peer: granted / int64(max(servers, 1)), Paced: 64 << 10, Acks: stream / 4,
-		Reserved: granted, Queue: 2 * stream, Queues: part(16, 2<<20, 128<<20),
-		Buffered: min(max(b.Left()/12, 1<<20), 256<<20), // an open batch must not lose its copy when other queues grow
-		Overrun:  min(max(b.Left()/4, 8<<20), 256<<20),  // twice of what may have been granted earlier
+		Reserved: granted, Queue: 2 * stream, Queues: memory.ProducerQueues.Of(free),
+		Buffered: memory.BatchCopies.Of(b.Left()), Overrun: memory.ProducerOverrun.Of(b.Left()),
 	}
 }
 

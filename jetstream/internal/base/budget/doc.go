@@ -2,16 +2,9 @@
 // Budget.
 //
 // Streams in memory take what they need first. Next is the state, which clients make grow and the server
-// cannot give back, see Kinds. It has a limit, at which leaders refuse what would add to it. The parts of
-// the memory that is free at present have these sizes, within their floors and ceilings:
-//
-//	1/6    messages that wait to be written, and the newest written ones (package engine)
-//	1/8    popular chunks, and decoded chunks of compressed or encrypted streams (package engine)
-//	1/16   indexes of blocks (package engine)
-//	1/16   snapshots for other replicas, and as much for those from others (package catchup)
-//	1/32   messages that consumers have read and not delivered, and as much for reads under way
-//	1/32   messages on their way from loops to shards
-//	1/32   messages on their way from shards to loops
+// cannot give back, see Kinds. It has a limit, at which leaders refuse what would add to it. The tables in
+// internal/base/memory/uses.go have the shares of the rest. Snapshots for other replicas take a sixteenth of the heap, and those
+// from others as much (package catchup).
 //
 // Each part counts its bytes in the memory.Budget, so all shrink while any one grows. A leader reserves the Credit that it grants.
 //
