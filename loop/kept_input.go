@@ -50,7 +50,7 @@ func (s *secure) countInput() {
 func (q *queues) addInput(c *Conn, now int64) {
 	kept := 0
 	if c.partial != nil {
-		kept = cap(c.partial.buf)
+		kept = min(cap(c.partial.buf), max(len(c.partial.buf), chunkMax)) // the size class of a large chunk is not the sender's doing
 	}
 	if c.tls != nil {
 		kept += c.tls.kept
