@@ -169,26 +169,29 @@ func (s *series) permits(subject []byte, known bool) bool {
 // parse finds the frames of the next messages, most at most, and returns their number.
 func (s *series) parse(most int) (n int) {
 	s.replies, s.headers = false, false
-	for at, end, alike := 0, 0, 0; n < most && at < runMax; at, n = at+end, n+1 {
-		m, b := &s.seen[n], s.bytes[at:]
-		if alike > 0 {
-			alike--
-			m.Ahead = s.seen[n-1].Ahead
-		} else {
-			if !s.parser.Ahead(b, &m.Ahead) || m.End-m.Subject > lendMin { // long tails are not copied
-				break
-			}
-			if (m.Reply > m.Subject || m.Header > 0) && !s.admitExtras(&m.Ahead, b) {
-				break
-			}
-			if m.End == end {
-				alike = m.Alike(b, most-n-1)
-			}
-			end = m.End
-		}
-		m.at = at
-		if first := b[m.Start()]; first == '$' || (first == '_' && (reservedSubject(s.subject(n)) || account.IsCopy(s.subject(n)))) {
+	for at, end := 0, 0; n < most && at < runMax; {
+		first, b := &s.seen[n], s.bytes[at:]
+		if !s.parser.Ahead(b, &first.Ahead) || first.End-first.Subject > lendMin { // long tails are not copied
 			break
+		}
+		if (first.Reply > first.Subject || first.Header > 0) && !s.admitExtras(&first.Ahead, b) {
+			break
+		}
+		count := 1
+		if first.End == end {
+			count += first.Alike(b, most-n-1)
+		}
+		a := first.Ahead
+		start := a.Start()
+		end = a.End
+		for ; count > 0 && at < runMax; count-- {
+			s.seen[n].Ahead = a
+			s.seen[n].at = at
+			if c := s.bytes[at+start]; c == '$' || (c == '_' && (reservedSubject(s.subject(n)) || account.IsCopy(s.subject(n)))) {
+				return n
+			}
+			at += end
+			n++
 		}
 	}
 	return n
@@ -379,7 +382,10 @@ func (s *series) encode(out []byte, seen []seriesItem, middle string) ([]byte, i
 			copy(to[a.Subject:], middle)
 			copy(to[a.Subject+len(middle):], from[a.Subject+1:a.End])
 		case a.Subject <= 32 && a.End-a.Subject <= 33:
-			encodeShort((*[fixedRoom]byte)(to), (*[fixedRoom]byte)(from), a.Subject, &padded, len(middle))
+			t, f := (*[fixedRoom]byte)(to), (*[fixedRoom]byte)(from)
+			copy32(t[:], f[:])
+			*(*[8]byte)(t[a.Subject:]) = padded
+			copy32(t[a.Subject+len(middle):], f[a.Subject+1:])
 		default:
 			copy32(to, from)
 			copy32(to[32:], from[32:])
@@ -401,13 +407,6 @@ const (
 	wordMsg  = 'M' | 'S'<<8 | 'G'<<16 | ' '<<24
 	wordHMsg = 'H' | 'M'<<8 | 'S'<<16 | 'G'<<24
 )
-
-// encodeShort copies a message whose subject ends at most 32 bytes into its frame, and whose tail has at most 32 bytes.
-func encodeShort(to, from *[fixedRoom]byte, subject int, middle *[8]byte, middleLen int) {
-	copy32(to[:], from[:])
-	*(*[8]byte)(to[subject:]) = *middle
-	copy32(to[subject+middleLen:], from[subject+1:])
-}
 
 // copy32 copies in halves, because the compiler calls a function for a longer array that may overlap.
 func copy32(to, from []byte) {
