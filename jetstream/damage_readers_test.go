@@ -25,7 +25,7 @@ var storeReaders = []storeReader{
 	{name: "push", run: consumes(`,"deliver_subject":"out"`, 1, 1)},
 	{name: "deliver by sequence", run: consumes(`,"deliver_policy":"by_start_sequence","opt_start_seq":21`, 21, 1)},
 	{name: "deliver by time", run: func(d *damageTest) {
-		consumes(`,"deliver_policy":"by_start_time","opt_start_time":"`+d.middle.Format(time.RFC3339Nano)+`"`, 10, 1)(d)
+		consumes(`,"deliver_policy":"by_start_time","opt_start_time":"`+d.middle.Format(time.RFC3339Nano)+`"`, 18, 1)(d)
 	}},
 	{name: "deliver last", run: consumes(`,"deliver_policy":"last","filter_subjects":["s.1.21","s.1.new"]`, 21, 100)},
 	{name: "deliver last per subject", run: consumes(`,"deliver_policy":"last_per_subject","filter_subject":"s.>"`, 1, 1)},
@@ -93,7 +93,7 @@ var storeReaders = []storeReader{
 		d.batch(`{"multi_last":["s.1.*"]}`, d.readable(1, 2))
 	}},
 	{name: "get by time", run: func(d *damageTest) {
-		d.batch(`{"batch":2,"start_time":"`+d.middle.Format(time.RFC3339Nano)+`"}`, []int{10, 11})
+		d.batch(`{"batch":2,"start_time":"`+d.middle.Format(time.RFC3339Nano)+`"}`, []int{18, 19})
 	}},
 	{name: "counter", config: `,"allow_msg_counter":true`, run: func(d *damageTest) {
 		if d.loses() && !failed(d.ask(victimSubject, "", "Nats-Incr: 1")) {

@@ -21,7 +21,7 @@ import (
 // subject s.<n%2>.<n>.
 const (
 	damageLast   = 41
-	damageVictim = 21 // a binary search of the first block begins here
+	damageVictim = 21 // the search for the time of message 18 reads it
 )
 
 // A readFault hits the first block of S.
@@ -70,7 +70,7 @@ type damageTest struct {
 	mem    *vfs.Mem
 	disk   vfs.FS
 	block  string    // the file with the fault
-	middle time.Time // of message 10
+	middle time.Time // of message 18
 
 	armed    atomic.Bool
 	opening  atomic.Bool  // an outage spares store.Open
@@ -152,7 +152,7 @@ func (d *damageTest) fill(r storeReader) {
 			d.accepts(damageSubject(seq), damagePayload(seq), fmt.Sprint("Nats-Msg-Id: ", seq))
 		}
 	}
-	d.middle = d.message("S", 10).Time
+	d.middle = d.message("S", 18).Time
 	if r.before != nil {
 		r.before(d)
 	}

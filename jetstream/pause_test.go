@@ -128,8 +128,8 @@ func TestLongRequestsRunInPieces(t *testing.T) {
 		{"CONSUMER.RESET.BIG.a", `{"seq":40001}`, "", `"num_pending":400,`},
 		{"STREAM.INFO.BIG", `{"subjects_filter":"S.>"}`, "", `"total":40000,`},
 		{"STREAM.INFO.BIG", `{"subjects_filter":"S.*.*.t7","offset":399}`, "", `"subjects":{"S.r9.d9079.t7":2}`},
-		{"STREAM.MSG.GET.BIG", `{"next_by_subj":"S.*.*.none"}`, "", `"err_code":10037`},
-		{"STREAM.MSG.GET.BIG", `{"last_by_subj":"S.*.*.none"}`, "", `"err_code":10037`},
+		{"STREAM.MSG.GET.BIG", `{"next_by_subj":"S.*.*.*.*"}`, "", `"err_code":10037`},
+		{"STREAM.MSG.GET.BIG", `{"last_by_subj":"S.*.*.*.*"}`, "", `"err_code":10037`},
 		{"DIRECT.GET.BIG", `{"multi_last":["S.*.*.t7"],"batch":1}`, "", "Nats-Num-Pending: 399"},
 		{"DIRECT.GET.BIG", `{"next_by_subj":"S.*.*.t7","seq":1,"batch":1}`, "", "Nats-Num-Pending: 799"},
 		{"STREAM.PURGE.BIG", `{"filter":"S.r3.>"}`, "", `"purged":8000`},
@@ -338,7 +338,7 @@ func (c *bigTest) hold() (release func()) {
 	return release
 }
 
-const longRequest = `{"subjects_filter":"S.*.*.none"}`
+const longRequest = `{"subjects_filter":"S.*.*.*.*"}`
 
 // Messages expire although the stream is never without a long request.
 func TestExpiryBetweenPauses(t *testing.T) {
