@@ -44,10 +44,7 @@ func (js *JetStream) startBackup(disk vfs.FS) {
 	c := uploader.Config{Env: js.env, Jobs: js.jobs, Directory: js.directory, Room: js.engine.Room,
 		AgeFile: numberFile{disk, backupAgeName}, RefusalFile: numberFile{disk, backupRefusalName},
 		ClaimFile: numberFile{disk, backupClaimName}, EmptiedFile: numberFile{disk, backupEmptiedName}}
-	var inode uint64 // 0 if the system does not tell it
-	if d, ok := disk.(interface{ Stamp(string) vfs.Stamp }); ok {
-		inode = d.Stamp(".").Inode
-	}
+	inode := disk.Stamp(".").Inode // 0 if the system does not tell it
 	if m := js.member; m != nil {
 		c.View = m.view
 		c.Home = backupHome{disk, inode}
@@ -108,8 +105,8 @@ type backupHome struct {
 
 // born returns the time at which the data directory was created, or 0.
 func (h backupHome) born() int64 {
-	if d, ok := h.disk.(interface{ Root() string }); ok {
-		return max(birth.Of(d.Root()), 0)
+	if root := h.disk.Root(); root != "" {
+		return max(birth.Of(root), 0)
 	}
 	return 0
 }

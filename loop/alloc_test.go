@@ -5,6 +5,8 @@ package loop
 import (
 	"sync/atomic"
 	"testing"
+
+	"peregrine/internal/base/park"
 )
 
 // sink is an engine without events whose sockets take everything.
@@ -129,3 +131,5 @@ func sinkConn(l *Loop, fd int, h Handler) *Conn {
 	l.byFD.Put(fd, c)
 	return c
 }
+
+func (*sink) Bell() *park.Bell { return nil }

@@ -16,8 +16,8 @@ const PollAlways = time.Duration(math.MaxInt64)
 // configurePolling applies Config.BusyPoll. Beside pinned loops, the others poll only if they can use the threads of those.
 func (l *Loop) configurePolling(cfg *Config) {
 	p := &l.polling
-	if e, ok := l.engine.(interface{ Bell() *park.Bell }); ok && park.Enabled() {
-		p.bell = e.Bell()
+	if park.Enabled() {
+		p.bell = l.engine.Bell()
 	}
 	p.guest = l.cpu < 0 && len(cfg.PinCPUs) > 0
 	if !p.guest || p.bell != nil {

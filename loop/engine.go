@@ -1,6 +1,10 @@
 package loop
 
-import "errors"
+import (
+	"errors"
+
+	"peregrine/internal/base/park"
+)
 
 // ErrAgain is returned by Engine.Write if the socket took only a part of the
 // bytes. Events.Writable is called when it can take more.
@@ -28,6 +32,8 @@ type Engine interface {
 	// than all of them, the error is ErrAgain or the error of the connection.
 	// iov is borrowed until Write returns.
 	Write(fd int, iov [][]byte) (n int, err error)
+	// Bell returns the bell with which the engine shares its thread, or nil if it cannot do that.
+	Bell() *park.Bell
 	// Close frees the poller after Run has returned.
 	Close() error
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"peregrine/internal/base/memory"
+	"peregrine/internal/base/park"
 )
 
 // sim runs a group of loops on the goroutine of the test: a fake engine hands
@@ -569,3 +570,5 @@ func (s *sim) shutdown() {
 		s.fail("%d bytes of chunks and lists are still counted", held)
 	}
 }
+
+func (*simEngine) Bell() *park.Bell { return nil }

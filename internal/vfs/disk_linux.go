@@ -36,8 +36,7 @@ func clearDirect(fd int) error {
 	return err
 }
 
-// FirstHole returns the offset of the first byte that was never written, or the length of the file. It is only
-// a hint: a file system may count allocated space as written, and zeros as a hole.
+// FirstHole implements File.
 func (f *diskFile) FirstHole() (int64, error) { return f.Seek(0, unix.SEEK_HOLE) }
 
 func fdatasync(fd int) error { return unix.Fdatasync(fd) }

@@ -18,3 +18,6 @@ func clearDirect(int) error { return errors.ErrUnsupported }
 func allocate(int, int64, int64) error { return errors.ErrUnsupported }
 
 func cannotAllocate(err error) bool { return errors.Is(err, errors.ErrUnsupported) }
+
+// FirstHole implements File.
+func (*diskFile) FirstHole() (int64, error) { return 0, errors.ErrUnsupported }

@@ -88,8 +88,8 @@ func spaceOf(st *unix.Statfs_t) Space {
 	return Space{Total: int64(st.Blocks) * unit, Free: int64(st.Bavail) * unit, Reserved: max(int64(st.Bfree)-int64(st.Bavail), 0) * unit}
 }
 
-// allocated returns the disk space that the file occupies, in bytes.
-func (f *diskFile) allocated() (int64, error) {
+// Allocated implements File.
+func (f *diskFile) Allocated() (int64, error) {
 	var st unix.Stat_t
 	err := unix.Fstat(f.fd, &st)
 	return int64(st.Blocks) * 512, wrap(err) // the unit of st_blocks is the same on all file systems

@@ -51,3 +51,6 @@ func diskSpace(root string) (Space, error) {
 	}
 	return Space{Total: int64(total), Free: int64(free)}, err
 }
+
+// Allocated implements File.
+func (*diskFile) Allocated() (int64, error) { return 0, errors.ErrUnsupported }

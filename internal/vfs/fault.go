@@ -108,6 +108,8 @@ type Hook func(Call) Fault
 // Faulty passes calls to another file system, with the faults that its hook
 // returns.
 type Faulty struct {
+	virtualFS
+
 	below FS
 	hook  Hook
 	calls atomic.Int64

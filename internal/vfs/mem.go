@@ -13,6 +13,8 @@ import (
 // changes; see Crash. The zero value is not usable; NewMem returns an empty
 // file system.
 type Mem struct {
+	virtualFS
+
 	mu      sync.Mutex // guards all fields below, and every node
 	root    *node
 	locks   lockTable

@@ -10,6 +10,8 @@ import (
 
 // memFile is an open file of a Mem.
 type memFile struct {
+	virtualFile
+
 	fs     *Mem
 	node   *node
 	name   string

@@ -14,6 +14,8 @@ import (
 // it, and Changes lists what the program would have changed. The Overlay lists
 // the tree below once, at the beginning; the tree must not change meanwhile.
 type Overlay struct {
+	virtualFS
+
 	below FS
 
 	mu    sync.Mutex // guards all fields below, and every layered

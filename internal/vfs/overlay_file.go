@@ -9,6 +9,8 @@ import (
 
 // overlayFile is an open file of an Overlay.
 type overlayFile struct {
+	virtualFile
+
 	fs     *Overlay
 	node   *layered
 	name   string

@@ -24,11 +24,11 @@ func Reserve(f File, size int64) error {
 	if err := f.Allocate(0, size); err != nil {
 		return err
 	}
-	onDisk, ok := f.(interface{ allocated() (int64, error) })
-	if !ok {
+	n, err := f.Allocated()
+	if errors.Is(err, errors.ErrUnsupported) {
 		return nil
 	}
-	if n, err := onDisk.allocated(); err != nil || n >= size {
+	if err != nil || n >= size {
 		return err
 	}
 	random := rand.NewChaCha8([32]byte{})

@@ -25,7 +25,7 @@ func TestReserve(t *testing.T) {
 	defer opened.Close()
 	f := sparseFile{opened.(*diskFile)}
 	must(t, Reserve(f, size))
-	if n, err := f.allocated(); err != nil || n < size {
+	if n, err := f.Allocated(); err != nil || n < size {
 		t.Errorf("%d of %d bytes are allocated: %v", n, size, err)
 	}
 	content, err := ReadFile(d, "spare", size)

@@ -52,7 +52,7 @@ func TestSectorsBeginAtBlocks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := Buffer(int(Sector(file)))
+		p := Buffer(int(file.Sector()))
 		t.Logf("%T has sectors of %d bytes", fsys, len(p))
 		for _, err := range []error{file.WriteSync(p, 512), file.WriteSync(p[:len(p)/2], 0)} {
 			if !errors.Is(err, ErrUnaligned) {

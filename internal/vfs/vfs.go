@@ -79,6 +79,10 @@ type FS interface {
 	Lock(name string) (io.Closer, error)
 	// Space returns the size of the disk and its free space, in bytes.
 	Space() (Space, error)
+	// Root returns the path of the root directory, or "" for a file system that is not a directory of the operating system.
+	Root() string
+	// Stamp returns the stamp of a directory. It is zero without a Root.
+	Stamp(dir string) Stamp
 }
 
 // A File is an open regular file. ReadAt, WriteAt and the syncs may run
@@ -114,6 +118,15 @@ type File interface {
 	// long and must not change while it is mapped. A Disk returns errors.ErrUnsupported
 	// on Windows, and with 32 bits when 256 MiB are mapped; the caller then uses ReadAt.
 	Map(size int64) (Mapping, error)
+	// Sector returns the unit for the length of a write to a file that was opened with Direct. It is the physical
+	// sector of the device if that is known and smaller than a block, and BlockSize otherwise. Offsets stay multiples
+	// of BlockSize, so writes to different blocks never share a sector of up to that size.
+	Sector() int64
+	// Allocated returns the disk space that the file occupies, in bytes. The error is errors.ErrUnsupported if the system does not tell.
+	Allocated() (int64, error)
+	// FirstHole returns the offset of the first byte that was never written, or the length of the file. It is only
+	// a hint: a file system may count allocated space as written, and zeros as a hole. Errors: as for Allocated.
+	FirstHole() (int64, error)
 	// Name returns the name with which the file was opened.
 	Name() string
 }

@@ -139,7 +139,7 @@ func (f *files) run(t task, log uint64) (*segment, error) {
 	if err != nil {
 		return nil, fmt.Errorf("commitlog: prepare segment %d: %w", t.number, err)
 	}
-	s.sector = vfs.Sector(s.file)
+	s.sector = s.file.Sector()
 	m := f.meta
 	m.last = t.number
 	if err := f.writeMeta(m); err != nil {

@@ -496,7 +496,7 @@ func (o *opening) finish(r *recovery) (*Log, error) {
 	c.hold, c.missing = len(r.damages) > 0, o.missing
 	c.wipe, c.noted = f.meta.wipe, f.meta.wipe
 	for _, s := range o.segments {
-		s.filled, s.sector = filledOf(s), vfs.Sector(s.file)
+		s.filled, s.sector = filledOf(s), s.file.Sector()
 		if r.used[s] {
 			s.next = s.size // full
 			c.live = append(c.live, s)

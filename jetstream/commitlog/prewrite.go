@@ -65,10 +65,8 @@ const (
 // filledOf returns the offset up to which an existing file has been written. Without an answer of the file
 // system, the whole file counts as written.
 func filledOf(s *segment) int64 {
-	if file, ok := s.file.(interface{ FirstHole() (int64, error) }); ok {
-		if hole, err := file.FirstHole(); err == nil {
-			return min(max(vfs.AlignDown(hole), segmentHead), s.size)
-		}
+	if hole, err := s.file.FirstHole(); err == nil {
+		return min(max(vfs.AlignDown(hole), segmentHead), s.size)
 	}
 	return s.size
 }

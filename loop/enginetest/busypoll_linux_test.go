@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/base/park"
 	"peregrine/loop"
 )
 
@@ -80,3 +81,5 @@ func TestBusyPoll(t *testing.T) {
 		}
 	}
 }
+
+func (sleepCounter) Bell() *park.Bell { return nil }

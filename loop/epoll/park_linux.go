@@ -45,7 +45,7 @@ func (p *parking) awake() {
 	p.bell.Serve()
 }
 
-// Bell returns the bell with which the engine shares its thread.
+// Bell implements loop.Engine.
 func (e *Engine) Bell() *park.Bell { return e.parking.bell }
 
 // mayPark reports whether the next wait is Engine.park.

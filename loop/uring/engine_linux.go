@@ -327,3 +327,6 @@ func (e *Engine) Close() error {
 	e.pool.close()
 	return unix.Close(e.bell)
 }
+
+// Bell implements loop.Engine.
+func (*Engine) Bell() *park.Bell { return nil }
