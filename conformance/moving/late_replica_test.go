@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"peregrine/conformance/harness"
 )
@@ -39,11 +40,18 @@ func TestImportWithALateReplica(t *testing.T) {
 		})
 		t.Logf("the replicas of nats-server: %+v", replicas)
 	}
+	var flags []string
+	if lag := lagOfLastTimes(t, old.Servers[late], running[0]); lag > time.Second/2 {
+		// nats-server dates skipped sequences by a clock that a goroutine advances, and that may still show the start of the pause.
+		// Such a replica looks like the stream's predecessor, so the import leaves the decision to the operator.
+		t.Logf("the late member has dated its sequences %v too early", lag)
+		flags = []string{"--accept-loss"}
+	}
 	// The late member stops first, because an election could give it the longest raft log.
 	old.Stop(late)
 	old.Stop(old.All(late)...)
 
-	ours, _ := r.importCluster(old)
+	ours, _ := r.importCluster(old, flags...)
 	c = connect(t, ours.Servers[0], accounts[0])
 	for _, stream := range streams {
 		info := c.api("CONSUMER.INFO."+stream+".C", "")
@@ -54,6 +62,26 @@ func TestImportWithALateReplica(t *testing.T) {
 		c.take(stream, "C", published-1)
 		c.await(stream, published)
 	}
+}
+
+// lagOfLastTimes returns the longest time by which the last sequence of a stream is older on one member than on another.
+func lagOfLastTimes(t *testing.T, late, other *harness.Server) (lag time.Duration) {
+	lastTimes := func(s *harness.Server) map[any]time.Time {
+		times := map[any]time.Time{}
+		for _, account := range harness.Page(t, s, "/jsz?accounts=1&streams=1")["account_details"].([]any) {
+			streams, _ := account.(object)["stream_detail"].([]any)
+			for _, stream := range streams {
+				text := stream.(object)["state"].(object)["last_ts"].(string)
+				times[stream.(object)["name"]] = harness.Value(time.Parse(time.RFC3339Nano, text))
+			}
+		}
+		return times
+	}
+	others := lastTimes(other)
+	for name, at := range lastTimes(late) {
+		lag = max(lag, others[name].Sub(at))
+	}
+	return lag
 }
 
 // streamsWithAFollower returns three new interest streams, and a member that leads neither them nor the meta group.
