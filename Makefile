@@ -201,10 +201,10 @@ whole: programs testrun ## all tests of CI, with all their seeds, sizes and case
 	@$(TESTRUN) -logs $(BIN)/test-logs/whole all
 
 .PHONY: matrix
-matrix: ## the publish matrix, in the simulation and on server processes (RUN=kill chooses events); needs strace
+matrix: ## the publish matrix, in the simulation and on server processes (RUN=kill chooses events, and leaves out the timing floors); needs strace
 	$(GO) test -vet=off -tags invariants -timeout 60m -v -run 'TestMatrix/$(RUN)' ./$(SIM) -runs 4
 	FLOORS=1 $(GO) -C conformance test -vet=off -count=1 -timeout 60m -v -run 'TestMatrix/$(RUN)' ./matrix
-	FLOORS=1 $(GO) -C conformance test -vet=off -count=1 -timeout 30m -v -run TestFloor ./matrix
+	$(if $(RUN),,FLOORS=1 $(GO) -C conformance test -vet=off -count=1 -timeout 30m -v -run TestFloor ./matrix)
 
 .PHONY: network
 network: ## network faults in namespaces (RUN=leaf chooses events, CONNECTIONS=3 shortens them, JOBS=4 runs four at a time)
