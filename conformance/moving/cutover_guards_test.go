@@ -145,10 +145,11 @@ func TestCutoverLooksUpTheIDsOfUnseenPubAcks(t *testing.T) {
 		}
 		sides := []*harness.Server{old, ours}
 		wanted := "The move is complete"
+		var flags []string
 		visit(t, old, func(c *client) {
 			c.stream("JOBS", fmt.Sprintf(`,"retention":"workqueue","duplicate_window":3600000000000,"max_msg_size":200,"num_replicas":%d`, size))
 			c.consumer("JOBS", "worker", "")
-			if size > 1 && c.ConnectedServerVersion() < "2.12." {
+			if flags = consentToRetries(c, size); flags != nil {
 				sides = sides[:1]
 				wanted = `may be stored again: "finished", "refused"`
 			}
@@ -159,7 +160,7 @@ func TestCutoverLooksUpTheIDsOfUnseenPubAcks(t *testing.T) {
 			c.answer(c.take("JOBS", "worker", 1)[0], "+ACK")
 			c.await("JOBS", 0)
 		}
-		finish(t, cutOverWith(t, old, ours, work, func() {}), 0, wanted)
+		finish(t, cutOverWith(t, old, ours, work, func() {}, flags...), 0, wanted)
 		for _, side := range sides {
 			for id, want := range map[string]string{"finished": "duplicate of 1", "refused": "2"} {
 				if got := publish(side, id, 1); got != want {

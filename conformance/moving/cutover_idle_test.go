@@ -75,6 +75,14 @@ func cutOverWith(t *testing.T, old, ours *harness.Server, last func(*client), af
 	return run
 }
 
+// consentToRetries returns the flags that a replicated work queue needs before nats-server 2.12, which cannot look up message IDs.
+func consentToRetries(c *client, replicas int) []string {
+	if replicas > 1 && c.ConnectedServerVersion() < "2.12." {
+		return []string{"--accept-loss"}
+	}
+	return nil
+}
+
 // monitoredStream returns the details of a stream of APP, without being a client of that account.
 func monitoredStream(admin *client, name string) object {
 	data := admin.send("$SYS.REQ.SERVER."+admin.ConnectedServerId()+".JSZ", `{"account":"APP","streams":true,"consumer":true}`)["data"]
@@ -118,7 +126,7 @@ func TestCutoverIgnoresStalePullRequests(t *testing.T) {
 						worker := monitoredStream(admin, "JOBS")["consumer_detail"].([]any)[0].(object)
 						return number(worker["delivered"].(object)["consumer_seq"]) > 2 || time.Since(pulled) > 2*time.Second
 					})
-				})
+				}, consentToRetries(admin, size)...)
 				finish(t, run, 0, "The move is complete")
 				target := connect(t, ours, "APP")
 				target.answer(job, "-NAK")
