@@ -60,18 +60,29 @@ func Flush(t *testing.T, nc *nats.Conn) {
 // probeTime is how long the answer to a probe may take. An answer can get lost while links begin.
 const probeTime = time.Second
 
-// Heard waits until the server of from knows all that to has subscribed to so far.
-func Heard(t *testing.T, from, to *nats.Conn) {
+// answerProbes subscribes to a new subject, and answers each request to it.
+func answerProbes(t *testing.T, nc *nats.Conn) *nats.Subscription {
 	t.Helper()
-	subject := "probe." + nats.NewInbox()
-	sub, err := to.Subscribe(subject, func(m *nats.Msg) { _ = m.Respond(nil) })
+	sub, err := nc.Subscribe("probe."+nats.NewInbox(), func(m *nats.Msg) { _ = m.Respond(nil) })
 	if err != nil {
 		t.Fatal(err)
 	}
+	// If a message arrives over a link while nats-server adds a subscription, the link can cache the receivers without that
+	// subscription. So the first probe waits for it. A client that loses its connection here subscribes again.
+	if err := nc.FlushTimeout(Patience); err != nil {
+		t.Logf("flush before the first probe: %v", err)
+	}
+	return sub
+}
+
+// Heard waits until the server of from knows all that to has subscribed to so far.
+func Heard(t *testing.T, from, to *nats.Conn) {
+	t.Helper()
+	sub := answerProbes(t, to)
 	// The number of members of a queue group may follow the first answer, but not the second one.
 	for range 2 {
 		Poll(t, "interest crosses the link", func() bool {
-			_, err := from.Request(subject, nil, probeTime)
+			_, err := from.Request(sub.Subject, nil, probeTime)
 			return err == nil
 		})
 	}
@@ -84,14 +95,10 @@ func Heard(t *testing.T, from, to *nats.Conn) {
 // Forgotten waits until the server of from knows what to has unsubscribed from so far.
 func Forgotten(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
-	subject := "probe." + nats.NewInbox()
-	sub, err := to.Subscribe(subject, func(m *nats.Msg) { _ = m.Respond(nil) })
-	if err != nil {
-		t.Fatal(err)
-	}
+	sub := answerProbes(t, to)
 	ask := func(want error) func() bool {
 		return func() bool {
-			_, err := from.Request(subject, nil, probeTime)
+			_, err := from.Request(sub.Subject, nil, probeTime)
 			return err == want
 		}
 	}
