@@ -123,7 +123,6 @@ func unavailableStream(t *testing.T, fail func(*cluster) (restore func())) {
 	restore := fail(c)
 	other := x.insist(login{})
 	other.pub("elsewhere", 1, "")
-	harness.Reload(t, x.Server, `"20s"`, `"2s"`)
 
 	unconfirmed := device.publishPacket(msg{topic: "own/a", qos: 2, id: 100})
 	device.send(unconfirmed)
@@ -133,7 +132,6 @@ func unavailableStream(t *testing.T, fail func(*cluster) (restore func())) {
 	x.Await(`stream 'B > news' is unavailable`)
 	device.expect("DISCONNECT 80", "EOF")
 
-	harness.Reload(t, x.Server, `"2s"`, `"20s"`)
 	restore()
 	c.AwaitHealth(c.All()...)
 	importer := x.nats(nats.UserInfo("b", "p"))
