@@ -9,8 +9,9 @@ import (
 const (
 	// window is the least time over which load and wake-ups are measured.
 	window = 50 * time.Millisecond
-	// The process becomes heavy above heavyPercent of one processor, and light again below lightPercent.
-	heavyPercent, lightPercent = 70, 50
+	// The process is heavy above heavyPercent of one processor. The same work costs up to half as much again on several threads, so
+	// the state is stable. A lower limit for the way back would keep a process heavy that is busy only because of that cost.
+	heavyPercent = 80
 )
 
 // load tells from the CPU time of the process whether one thread is enough. Any goroutine may use it.
@@ -38,7 +39,7 @@ func (l *load) measure(now time.Duration) {
 	}
 	used := l.cpuTime()
 	percent := (used - l.used) / (span / 100)
-	l.heavy.Store(percent > heavyPercent || (l.heavy.Load() && percent > lightPercent))
+	l.heavy.Store(percent > heavyPercent)
 	l.used = used
 	l.begun.Store(int64(now))
 }
