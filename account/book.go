@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -60,18 +61,30 @@ func NewBook(activate Activate) *Book {
 // Set adds accounts or replaces their definitions. It registers all exports first and
 // then connects the imports: in the order given, streams before services, and imports
 // that the server itself makes last. If two imports close a cycle, the later one is
-// refused. Accounts that import from the given accounts are connected again; imports
-// that they had before count as earlier ones.
+// refused. Accounts that import from the given accounts are connected again, unless the
+// change cannot affect them; imports that they had before count as earlier ones.
 //
 // Set returns the exports, imports and mappings that do not take effect, for all
 // accounts that it connected. The Links of all other accounts stay the same pointers.
 func (b *Book) Set(definitions ...*Definition) []*Problem {
 	names := make([]string, 0, len(definitions))
+	var exporters []string
 	for _, d := range definitions {
-		b.put(export(d, b.accounts[d.Name]))
+		old := b.accounts[d.Name]
+		b.put(export(d, old))
 		names = append(names, d.Name)
+		if old == nil || affectsImporters(old.defined, d) {
+			exporters = append(exporters, d.Name)
+		}
 	}
-	return b.connect(names)
+	return b.connect(names, exporters)
+}
+
+// affectsImporters reports whether a new definition may change the imports of other accounts. Its own imports may close or open
+// a cycle, and an activation token depends on signing keys, which a definition does not show.
+func affectsImporters(old, d *Definition) bool {
+	return !reflect.DeepEqual(old.Exports, d.Exports) || !slices.Equal(old.Imports, d.Imports) ||
+		slices.ContainsFunc(d.Exports, func(x Export) bool { return x.TokenRequired })
 }
 
 // put stores p in place of the account's old page, or as the last one.
@@ -117,7 +130,7 @@ func (b *Book) Keep(from *Book, keep func(name string) bool) {
 		b.put(p)
 		names = append(names, name)
 	}
-	b.connect(names)
+	b.connect(names, names)
 }
 
 // Remove deletes accounts. Imports from them become problems.
@@ -129,7 +142,7 @@ func (b *Book) Remove(names ...string) []*Problem {
 		}
 	}
 	b.order = slices.DeleteFunc(b.order, func(name string) bool { return b.accounts[name] == nil })
-	return b.connect(names)
+	return b.connect(names, names)
 }
 
 // Links returns the connections of an account, or nil if it does not exist.
@@ -148,8 +161,8 @@ func (b *Book) Touched() []string {
 	return slices.Compact(names)
 }
 
-// connect connects the named accounts, and the accounts that import from them, again.
-func (b *Book) connect(names []string) (problems []*Problem) {
+// connect connects the named accounts again, and the accounts that import from exporters.
+func (b *Book) connect(names, exporters []string) (problems []*Problem) {
 	var pages []*page
 	chosen := make(map[string]bool, len(names))
 	choose := func(name string) {
@@ -162,7 +175,7 @@ func (b *Book) connect(names []string) (problems []*Problem) {
 		choose(name)
 	}
 	others := len(pages)
-	for _, name := range names {
+	for _, name := range exporters {
 		for importer := range b.importers[name] {
 			choose(importer)
 		}

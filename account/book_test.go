@@ -330,6 +330,29 @@ func TestExportsKeepTheirIdentity(t *testing.T) {
 	}
 }
 
+func TestImportersFollowOnlyChangesThatAffectThem(t *testing.T) {
+	valid := true
+	b := NewBook(func(string, *Export, string, *Import) bool { return valid })
+	exporter := func(x Export) *Definition { return &Definition{Name: "A", Exports: []Export{x}} }
+	b.Set(exporter(service("s")), &Definition{Name: "B", Imports: []Import{ask("A", "s", "")}})
+	b.Touched()
+
+	limited := exporter(service("s"))
+	limited.Limits.Connections = 7
+	expect(t, b.Set(limited))
+	if got := b.Touched(); !slices.Equal(got, []string{"A"}) {
+		t.Errorf("a new limit has connected %v again", got)
+	}
+	if b.Links("B").Services[0].Export != b.Links("A").Exports[0] {
+		t.Error("the importer has an outdated export")
+	}
+
+	private := Export{Service: true, Subject: "s", TokenRequired: true}
+	expect(t, b.Set(exporter(private)))
+	valid = false // the signing key of the token is gone
+	expect(t, b.Set(exporter(private)), ErrServiceNotAllowed)
+}
+
 // A book knows who imports from whom as long as somebody does.
 func TestBookForgetsImporters(t *testing.T) {
 	b := NewBook(nil)

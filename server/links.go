@@ -1,7 +1,6 @@
 package server
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -76,22 +75,22 @@ func (s *Server) defineAccounts(defs ...*account.Definition) []*account.Problem 
 func (s *Server) link() {
 	k := &s.linking
 	of := func(name string) *delivery.Exchange { return delivery.ExchangeOf(s.accounts.find(name)) }
-	var changed []*liveAccount
+	changed := map[*liveAccount]bool{}
 	for _, name := range k.book.Touched() {
 		a := s.accounts.find(name)
 		if delivery.ExchangeOf(a).Connect(k.book.Links(name), of) {
-			changed = append(changed, a)
+			changed[a] = true
 		}
 	}
 	if len(changed) == 0 || !s.hub.Running() {
 		return
 	}
-	for _, a := range changed {
+	for a := range changed {
 		s.links.StreamsChanged(a)
 	}
 	s.onLoops(func(w *worker) {
 		w.each(func(c *session) {
-			if slices.Contains(changed, c.Account) {
+			if changed[c.Account] {
 				c.RenewShadows()
 			}
 		})
