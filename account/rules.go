@@ -20,7 +20,7 @@ type Rules struct {
 	of                *Permissions
 	pubAllow, pubDeny *subjects // nil: the list is absent
 	subAllow, subDeny *subjects
-	denied            []choice // the entries of subDeny
+	denied            sublist.Patterns // the subjects of subDeny
 	complaints        []string
 	answers           bool
 
@@ -69,7 +69,11 @@ func compile(p *Permissions) *Rules {
 			r.subAllow, _ = r.list("subscribe allow", sub.Allow, true)
 		}
 		if len(sub.Deny) > 0 {
-			r.subDeny, r.denied = r.list("subscribe deny", sub.Deny, true)
+			var denied []choice
+			r.subDeny, denied = r.list("subscribe deny", sub.Deny, true)
+			for _, c := range denied {
+				r.denied.Add(c.subject)
+			}
 		}
 	}
 	if p.Responses != nil && r.pubAllow == nil {
@@ -218,10 +222,10 @@ func isQueue(queue, name string) bool {
 // Filters reports whether each message for an allowed subscription has to be checked,
 // because the subscription overlaps a denied subject.
 func (r *Rules) Filters(subject, queue string) bool {
-	if len(r.denied) == 0 || queue == "" && !sublist.HasWildcard(subject) {
+	if r.denied.Len() == 0 || queue == "" && !sublist.HasWildcard(subject) {
 		return false
 	}
-	return slices.ContainsFunc(r.denied, func(c choice) bool { return sublist.SubjectsCollide(c.subject, subject) })
+	return len(r.denied.AppendColliding(nil, subject)) > 0
 }
 
 // Responses returns the permission to answer requests, or nil.
