@@ -25,6 +25,8 @@ type View struct {
 
 	// ordered is the result of All; nil: streams has changed since. Readers set it while they hold mu.
 	ordered atomic.Pointer[[]*Stream]
+	// byName has the results of Streams for the accounts that have not changed since, under the same rule.
+	byName sync.Map
 
 	mu         sync.RWMutex // guards the rest
 	head       Head
@@ -135,7 +137,17 @@ func (v *View) ByID(id ID) *Stream {
 
 // Streams returns the assignments of an account, ordered by name.
 func (v *View) Streams(account string) []*Stream {
-	return sorted(v, func() map[string]*Stream { return v.names[account] }, (*Stream).Name)
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	if v.names[account] == nil {
+		return nil
+	}
+	list, ok := v.byName.Load(account)
+	if !ok {
+		list = slices.SortedFunc(maps.Values(v.names[account]), func(a, b *Stream) int { return cmp.Compare(a.Name(), b.Name()) })
+		v.byName.Store(account, list)
+	}
+	return slices.Clone(list.([]*Stream))
 }
 
 // All returns all assignments, ordered by id.
@@ -322,6 +334,7 @@ func (v *View) apply(d Delta) {
 		if old := v.streams[id]; old != nil {
 			v.indexMirror(old, false)
 			v.own.add(old, v.self, -1)
+			v.byName.Delete(old.Account)
 			delete(v.names[old.Account], old.Name())
 			if len(v.names[old.Account]) == 0 {
 				delete(v.names, old.Account)
@@ -338,6 +351,7 @@ func (v *View) apply(d Delta) {
 		if v.names[s.Account] == nil {
 			v.names[s.Account] = map[string]*Stream{}
 		}
+		v.byName.Delete(s.Account)
 		v.names[s.Account][s.Name()] = s
 		v.indexMirror(s, true)
 		v.own.add(s, v.self, 1)
