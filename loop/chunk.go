@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/vfs"
 	"peregrine/loop/internal/gauge"
 )
 
@@ -180,7 +181,7 @@ func newShared(pool *sync.Pool, n, size int) *Shared {
 		s, _ = pool.Get().(*Shared)
 	}
 	if s == nil {
-		s = &Shared{buf: make([]byte, size), pool: pool, stripe: uint8(rand.Uint32())}
+		s = &Shared{buf: vfs.DirtyBuffer(size), pool: pool, stripe: uint8(rand.Uint32())}
 	}
 	s.buf, s.gaps = s.buf[:n], 0
 	s.refs.Store(1)

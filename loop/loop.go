@@ -23,7 +23,7 @@ const (
 	partialMin = 16 << 10
 	// A frame of fillMin bytes or more is read into a buffer of its own if it
 	// is incomplete. fillStep is the first size of that buffer: a peer must
-	// send bytes before it gets more memory.
+	// send bytes before it gets more memory. The buffer then grows by fillGrowth, so that little of a frame is copied.
 	fillMin = 8 << 10
 	// After a frame of hugeMin bytes or more, the next read has only headReadSize bytes. The next frame is
 	// probably as large, and all that this read takes of it has to be copied into its buffer.
@@ -36,6 +36,7 @@ const (
 	slowReadMin = 32 << 10
 	slowOutput  = 32 << 10
 	fillStep    = 512 << 10
+	fillGrowth  = 32
 	iovMax      = 64
 )
 

@@ -292,7 +292,7 @@ func (c *Conn) readFill(n int) {
 		return
 	}
 	if c.filled < c.fillNeed {
-		grown := NewShared(min(c.fillNeed, 4*len(c.fill.buf)))
+		grown := NewShared(min(c.fillNeed, fillGrowth*len(c.fill.buf)))
 		copy(grown.buf, c.fill.buf)
 		c.fill.Release()
 		c.fill = grown
