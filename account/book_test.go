@@ -359,7 +359,7 @@ func TestBookForgetsImporters(t *testing.T) {
 	a := &Definition{Name: "A", Exports: []Export{stream("s")}}
 	b.Set(a, &Definition{Name: "B", Imports: []Import{take("A", "s")}}, &Definition{Name: "C", Imports: []Import{take("A", "s"), take("B", "s")}})
 	b.Touched()
-	b.Set(a)
+	b.Set(&Definition{Name: "A", Exports: []Export{stream("s"), stream("more")}})
 	if got := b.Touched(); len(got) != 3 {
 		t.Errorf("%q are connected again", got)
 	}

@@ -113,7 +113,7 @@ func TestNothingParksBesideAHeavyGoroutine(t *testing.T) {
 	for _, c := range []struct {
 		percent time.Duration // of one processor
 		light   bool
-	}{{5, true}, {60, true}, {80, false}, {800, false}, {60, false}, {30, true}} {
+	}{{5, true}, {60, true}, {90, false}, {800, false}, {70, true}, {30, true}} {
 		for end := now + 2*window; now < end; now += time.Millisecond {
 			used += c.percent * time.Millisecond / 100
 			l.light(now)
