@@ -5,17 +5,23 @@ import "sync/atomic"
 // changes counts the changes of subscriptions, after each change. If its counter is the same, a cache hit compares only
 // that word. Inboxes come and go with each connection or request, on all cores. So subjects that begin with an underscore
 // have a counter of their own, and the counter for the other subjects stays in the cache of each core.
-type changes [2]struct {
-	n atomic.Uint64
-	_ [56]byte
+type changes [2]tally
+
+// tally fills one line of the processor's cache, which a change has to write anyway.
+type tally struct {
+	n                atomic.Uint64
+	inserts, removes atomic.Uint64 // of subscriptions
+	_                [40]byte
 }
 
 // of returns the counter for the subjects that begin with first.
-func (c *changes) of(first byte) *atomic.Uint64 {
+func (c *changes) of(first byte) *atomic.Uint64 { return &c.tally(first).n }
+
+func (c *changes) tally(first byte) *tally {
 	if first == '_' {
-		return &c[1].n
+		return &c[1]
 	}
-	return &c[0].n
+	return &c[0]
 }
 
 // addPattern counts a change of a pattern.

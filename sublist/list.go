@@ -82,7 +82,7 @@ func (l *list) insert(subject, queue string, loop int, weight int32, sub *subscr
 		return l.wilds().insert(subject, sh, m, l), nil
 	}
 	hash := hashOf(subject)
-	return l.literals(hash).insert(hash, subject, m, l.changes.of(subject[0])), nil
+	return l.literals(hash).insert(hash, subject, m, l.changes.tally(subject[0])), nil
 }
 
 // wilds returns the part for wildcards. It creates that part at the first use.
@@ -111,7 +111,7 @@ func (l *list) remove(subject, queue string, sub *subscriber) bool {
 		return w != nil && w.remove(subject, sh, m, l)
 	}
 	hash := hashOf(subject)
-	return l.literals(hash).remove(hash, subject, m, l.changes.of(subject[0]))
+	return l.literals(hash).remove(hash, subject, m, l.changes.tally(subject[0]))
 }
 
 func (l *list) match(subject []byte, r *result) {
@@ -156,20 +156,12 @@ type Stats struct {
 
 func (l *list) stats() Stats {
 	var st Stats
-	add := func(t *tally) {
+	for i := range l.changes {
+		t := &l.changes[i]
 		// Removes are read first. Otherwise a removal between the two reads
 		// could make the difference negative.
 		st.Removes += t.removes.Load()
 		st.Inserts += t.inserts.Load()
-	}
-	for i := range l.lits {
-		add(&l.lits[i].tally)
-	}
-	if w := l.wild.Load(); w != nil {
-		add(&w.root.tally)
-		for i := range w.shards {
-			add(&w.shards[i].tally)
-		}
 	}
 	st.Subscriptions = int(st.Inserts - st.Removes)
 	return st

@@ -15,14 +15,8 @@ type literals struct {
 	births atomic.Uint64
 
 	mu      sync.Mutex
-	tally   tally
 	watches map[interestKey][]*Watch
-}
-
-// tally counts subscriptions. Writers hold the lock of a shard; any goroutine
-// may read it.
-type tally struct {
-	inserts, removes atomic.Uint64
+	_       [16]byte // fills a cache line
 }
 
 // find returns the entry of a literal subject, or nil. Any goroutine may call it.
@@ -44,9 +38,9 @@ func (l *literals) find(hash uint64, subject string) *entry {
 	}
 }
 
-// insert adds m to a subject and reports whether it was not there before. changes is
-// the list's counter.
-func (l *literals) insert(hash uint64, subject string, m member, changes *atomic.Uint64) bool {
+// insert adds m to a subject and reports whether it was not there before. changes has
+// the list's counters for the subject.
+func (l *literals) insert(hash uint64, subject string, m member, changes *tally) bool {
 	l.mu.Lock()
 	e := l.find(hash, subject)
 	var c change
@@ -58,10 +52,10 @@ func (l *literals) insert(hash uint64, subject string, m member, changes *atomic
 		c = e.add(m)
 	}
 	if c.counted {
-		l.tally.inserts.Add(1)
+		changes.inserts.Add(1)
 	}
 	if c.altered {
-		changes.Add(1)
+		changes.n.Add(1)
 	}
 	told := l.tell(c, subject, m.queue, true)
 	l.mu.Unlock()
@@ -70,7 +64,7 @@ func (l *literals) insert(hash uint64, subject string, m member, changes *atomic
 }
 
 // remove takes m off a subject and reports whether it was there.
-func (l *literals) remove(hash uint64, subject string, m member, changes *atomic.Uint64) bool {
+func (l *literals) remove(hash uint64, subject string, m member, changes *tally) bool {
 	l.mu.Lock()
 	e := l.find(hash, subject)
 	if e == nil {
@@ -79,13 +73,13 @@ func (l *literals) remove(hash uint64, subject string, m member, changes *atomic
 	}
 	c := e.drop(m)
 	if c.counted {
-		l.tally.removes.Add(1)
+		changes.removes.Add(1)
 	}
 	if c.empty {
 		l.table.remove(hash, e)
 	}
 	if c.altered {
-		changes.Add(1)
+		changes.n.Add(1)
 	}
 	told := l.tell(c, subject, m.queue, false)
 	l.mu.Unlock()

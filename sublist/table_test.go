@@ -11,7 +11,7 @@ import (
 func TestDividedTable(t *testing.T) {
 	const total, firm = 2 * maxCells, 100
 	var all literals
-	var changes atomic.Uint64
+	var changes tally
 	subjects := make([]string, total)
 	for i := range subjects {
 		subjects[i] = fmt.Sprint("a.", i)

@@ -37,8 +37,7 @@ type wildShard struct {
 	table table[node]
 	mu    sync.Mutex // writers hold it
 	ids   uint32     // id of the newest node
-	tally tally
-	_     [8]byte // fills a cache line
+	_     [24]byte   // fills a cache line
 }
 
 // node is a place in a trie. The writer that holds the shard's lock sets its
@@ -236,7 +235,7 @@ func (w *wilds) insert(pattern string, sh shape, m member, l *list) bool {
 		c = e.add(m)
 	}
 	if c.counted {
-		p.shard.tally.inserts.Add(1)
+		l.changes.tally(pattern[0]).inserts.Add(1)
 	}
 	if c.altered {
 		p.gen.Add(1)
@@ -261,7 +260,7 @@ func (w *wilds) remove(pattern string, sh shape, m member, l *list) bool {
 	}
 	c := e.drop(m)
 	if c.counted {
-		p.shard.tally.removes.Add(1)
+		l.changes.tally(pattern[0]).removes.Add(1)
 	}
 	if c.empty {
 		field.Store(nil)
