@@ -8,6 +8,7 @@ import (
 
 	"peregrine/internal/base/receipt"
 	"peregrine/internal/seams/peers"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/base/port"
@@ -211,7 +212,7 @@ func (b *Batch) addAs(kind ItemKind, st *Stream, subject []byte, in *port.Incomi
 // replaceBuffer gives the batch new memory for data. Earlier items keep theirs.
 func (b *Batch) replaceBuffer(size int) {
 	if size > bufMax {
-		b.buf = make([]byte, 0, size)
+		b.buf = vfs.DirtyBuffer(size)[:0]
 		return
 	}
 	var buffer wire.Buffer
