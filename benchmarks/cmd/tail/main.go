@@ -126,6 +126,7 @@ func (o *options) measureAll(selected []row, svg string) error {
 	if err := o.PrintHeader("Tail latency"); err != nil {
 		return err
 	}
+	rig.WarnIfBusy(ctx)
 	var reports []*report
 	failures := 0
 	for _, r := range selected {

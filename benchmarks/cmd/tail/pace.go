@@ -22,6 +22,7 @@ type samples struct {
 	schedule
 	latencies []time.Duration
 	writeRate float64 // acknowledged background writes per second
+	cores     float64 // CPU time of the server for each second, with the warm-up
 }
 
 // pace calls operation at a fixed rate. A stall also counts against every operation that was due meanwhile.

@@ -15,6 +15,7 @@ var percentiles = []float64{50, 90, 99, 99.9, 99.99}
 const (
 	spikesListed = 5
 	writesColumn = "background writes/s"
+	cpuColumn    = "server CPU, % of a core"
 )
 
 // report holds all runs of a row.
@@ -77,6 +78,9 @@ func (r *report) add(variant string, round int, s samples, err error) {
 	if s.writeRate > 0 {
 		figures[writesColumn] = s.writeRate
 	}
+	if s.cores > 0 {
+		figures[cpuColumn] = 100 * s.cores
+	}
 	r.results.Add(variant, figures, nil)
 	r.pooled[variant] = append(r.pooled[variant], s.latencies...)
 	slices.Sort(r.pooled[variant])
@@ -89,7 +93,7 @@ func (r *report) print() {
 	for _, p := range percentiles {
 		columns = append(columns, column(p))
 	}
-	rig.PrintHead(slices.Concat([]string{"variant", "samples"}, columns, []string{"max µs", writesColumn})...)
+	rig.PrintHead(slices.Concat([]string{"variant", "samples"}, columns, []string{"max µs", writesColumn, cpuColumn})...)
 	for _, v := range r.variants {
 		rig.PrintRow(r.cells(v.Name)...)
 	}
@@ -117,9 +121,13 @@ func (r *report) cells(variant string) []string {
 		}
 		cells = append(cells, cell)
 	}
-	writes := "–"
-	if rate, ok := r.results.Median(variant, writesColumn); ok {
-		writes = fmt.Sprintf("%.0f", rate)
+	cells = append(cells, fmt.Sprintf("%.0f", percentile(all, 100)))
+	for _, column := range []string{writesColumn, cpuColumn} {
+		cell := "–"
+		if value, ok := r.results.Median(variant, column); ok {
+			cell = fmt.Sprintf("%.0f", value)
+		}
+		cells = append(cells, cell)
 	}
-	return append(cells, fmt.Sprintf("%.0f", percentile(all, 100)), writes)
+	return cells
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/benchmarks/internal/rig"
+	"peregrine/internal/base/machine/probe"
 )
 
 var (
@@ -61,15 +63,25 @@ func (o *options) measureServer(ctx context.Context, r row, server rig.Server) (
 		return samples{}, err
 	}
 	if r.beside == (background{}) {
-		return o.measure(ctx, r.rate, operation)
+		return o.measureWithCPU(ctx, r.rate, operation, server.PID)
 	}
 	writeRate, err := o.startWriter(ctx, fail, server.Addr, r.beside.prefix)
 	if err != nil {
 		return samples{}, err
 	}
-	s, err := o.measure(ctx, r.rate, operation)
+	s, err := o.measureWithCPU(ctx, r.rate, operation, server.PID)
 	s.writeRate = writeRate()
 	return s, err
+}
+
+// measureWithCPU is measure that also records the CPU usage of a process.
+func (o *options) measureWithCPU(ctx context.Context, rate int, operation func() error, pid int) (samples, error) {
+	begun := time.Now()
+	before, errBefore := probe.ExactCPU(pid)
+	s, err := o.measure(ctx, rate, operation)
+	after, errAfter := probe.ExactCPU(pid)
+	s.cores = (after - before).Seconds() / time.Since(begun).Seconds()
+	return s, cmp.Or(err, errBefore, errAfter)
 }
 
 // prepare creates the stream for awaited publishes, and checks that the large stream is complete after the restart.

@@ -91,7 +91,7 @@ type texts struct {
 	scenario, server, reference, serverArgs, referenceArgs string
 	url, ca, serverCPUs, clientCPUs, join                  string
 	pid                                                    int
-	noCeiling                                              bool
+	noCeiling, fsync                                       bool
 }
 
 func (s *settings) define(f *flag.FlagSet) *texts {
@@ -110,6 +110,7 @@ func (s *settings) define(f *flag.FlagSet) *texts {
 	f.StringVar(&s.bench.SmallDisk, "small-disk", "", "`directory` on a 64 MiB file system, for the scenarios that need one (default: mount one, which needs root)")
 	f.Float64Var(&o.Scale, "scale", o.Scale, "run the real, edges and backup scenarios at this `fraction` of their size, 0.001 to 1")
 	f.BoolVar(&x.noCeiling, "no-ceiling", false, "skip the runs against a bare relay")
+	f.BoolVar(&x.fsync, "fsync", false, "give both servers sync_interval: always in the js- and replicated- scenarios")
 	f.StringVar(&x.server, "server", "", "`path` of server A (default: this binary)")
 	f.StringVar(&x.reference, "reference", "", "`path` of server B (default: nats-server in PATH; none: no comparison)")
 	f.StringVar(&s.bench.A.Name, "server-name", "", "`name` of the server in reports")
@@ -170,6 +171,9 @@ func parse(ctx context.Context, args []string, stderr io.Writer) (*settings, err
 	if x.reference != "" || x.server != "" {
 		return nil, errors.New("--url measures one running server; --server and --reference start some")
 	}
+	if x.fsync {
+		return nil, errors.New("--fsync cannot change the configuration of a running server")
+	}
 	if x.scenario == "quick" {
 		s.scenarios = quickAsGuest()
 	}
@@ -185,10 +189,14 @@ func (s *settings) understand(x *texts) error {
 	b.A.Args, b.B.Args = strings.Fields(x.serverArgs), strings.Fields(x.referenceArgs)
 	var errName, errServer, errClient error
 	s.scenarios, errName = FindScenarios(x.scenario)
+	var errSync error
+	if x.fsync {
+		s.scenarios, errSync = withFsync(s.scenarios)
+	}
 	b.A.CPUs, errServer = parseCPUs(x.serverCPUs)
 	b.B.CPUs = b.A.CPUs
 	s.clientCPU, errClient = parseCPUs(x.clientCPUs)
-	return errors.Join(s.checkNumbers(), s.checkOutputs(), checkSmallDisk(b.SmallDisk), errName, errServer, errClient)
+	return errors.Join(s.checkNumbers(), s.checkOutputs(), checkSmallDisk(b.SmallDisk), errName, errSync, errServer, errClient)
 }
 
 // checkOutputs returns an error if a report could not be written after the measurement,

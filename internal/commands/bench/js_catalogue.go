@@ -62,7 +62,7 @@ func stored(name, title string, quick bool, sync syncing, doc string, s storing)
 	}
 	sc := &Scenario{Name: name, Title: title, Doc: doc, Main: main, Group: groupStreams, Quick: quick, Sync: sync, run: s.run}
 	if sync == syncAlways && s.window > 1 {
-		sc.AtLeast = 2 * time.Second // the reference answers a whole window at once, several times a second
+		sc.AtLeast = syncedAtLeast
 	}
 	return sc
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 )
 
 // syncing says whether the servers of a scenario have JetStream, and what they write to
@@ -33,6 +34,23 @@ func (s *Scenario) syncing() syncing {
 	}
 	return s.Sync
 }
+
+// withFsync returns copies of scenarios in which both servers sync before each acknowledgement.
+func withFsync(scenarios []*Scenario) (copies []*Scenario, err error) {
+	for _, s := range scenarios {
+		if s.Group != groupStreams && s.Group != groupReplicated {
+			return nil, fmt.Errorf("--fsync does not apply to the scenario %s", s.Name)
+		}
+		synced := *s
+		synced.Sync = syncAlways
+		synced.AtLeast = max(s.AtLeast, syncedAtLeast)
+		copies = append(copies, &synced)
+	}
+	return copies, nil
+}
+
+// syncedAtLeast is the shortest run with syncAlways. The reference then answers a whole window at once, several times a second.
+const syncedAtLeast = 2 * time.Second
 
 // store is the place of a server's streams.
 type store struct {
