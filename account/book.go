@@ -35,6 +35,7 @@ type page struct {
 	index    *linkIndex // of links; nil until the search for cycles needs it
 	problems []*Problem
 	taken    map[*Import]bool   // the imports that take effect
+	refused  bool               // a user's import does not take effect
 	linked   map[linkKey]string // while the page is connected: the imports in links, with their subjects in the exporting account
 	streams  ExportList[*Export]
 	services ExportList[*serviceExport]
@@ -68,23 +69,22 @@ func NewBook(activate Activate) *Book {
 // accounts that it connected. The Links of all other accounts stay the same pointers.
 func (b *Book) Set(definitions ...*Definition) []*Problem {
 	names := make([]string, 0, len(definitions))
-	var exporters []string
+	changed := make(map[string]bool)
 	for _, d := range definitions {
 		old := b.accounts[d.Name]
 		b.put(export(d, old))
 		names = append(names, d.Name)
 		if old == nil || affectsImporters(old.defined, d) {
-			exporters = append(exporters, d.Name)
+			changed[d.Name] = true
 		}
 	}
-	return b.connect(names, exporters)
+	return b.connect(names, func(exporter string) bool { return !changed[exporter] })
 }
 
-// affectsImporters reports whether a new definition may change the imports of other accounts. Its own imports may close or open
-// a cycle, and an activation token depends on signing keys, which a definition does not show.
+// affectsImporters reports whether a new definition may change imports that other accounts have. An activation token depends on
+// signing keys, which a definition does not show.
 func affectsImporters(old, d *Definition) bool {
-	return !reflect.DeepEqual(old.Exports, d.Exports) || !slices.Equal(old.Imports, d.Imports) ||
-		slices.ContainsFunc(d.Exports, func(x Export) bool { return x.TokenRequired })
+	return !reflect.DeepEqual(old.Exports, d.Exports) || slices.ContainsFunc(d.Exports, func(x Export) bool { return x.TokenRequired })
 }
 
 // put stores p in place of the account's old page, or as the last one.
@@ -130,7 +130,7 @@ func (b *Book) Keep(from *Book, keep func(name string) bool) {
 		b.put(p)
 		names = append(names, name)
 	}
-	b.connect(names, names)
+	b.connect(names, nil)
 }
 
 // Remove deletes accounts. Imports from them become problems.
@@ -142,7 +142,7 @@ func (b *Book) Remove(names ...string) []*Problem {
 		}
 	}
 	b.order = slices.DeleteFunc(b.order, func(name string) bool { return b.accounts[name] == nil })
-	return b.connect(names, names)
+	return b.connect(names, nil)
 }
 
 // Links returns the connections of an account, or nil if it does not exist.
@@ -161,8 +161,9 @@ func (b *Book) Touched() []string {
 	return slices.Compact(names)
 }
 
-// connect connects the named accounts again, and the accounts that import from exporters.
-func (b *Book) connect(names, exporters []string) (problems []*Problem) {
+// connect connects the named accounts, and the accounts that import from them, again. Of an exporter that is unchanged, it takes
+// only the importers with a refused import, whose cycle may be gone. unchanged may be nil.
+func (b *Book) connect(names []string, unchanged func(exporter string) bool) (problems []*Problem) {
 	var pages []*page
 	chosen := make(map[string]bool, len(names))
 	choose := func(name string) {
@@ -175,9 +176,12 @@ func (b *Book) connect(names, exporters []string) (problems []*Problem) {
 		choose(name)
 	}
 	others := len(pages)
-	for _, name := range exporters {
+	for _, name := range names {
+		all := unchanged == nil || !unchanged(name)
 		for importer := range b.importers[name] {
-			choose(importer)
+			if all || b.accounts[importer].refused {
+				choose(importer)
+			}
 		}
 	}
 	slices.SortFunc(pages[others:], func(p, q *page) int { return p.place - q.place })
@@ -185,6 +189,7 @@ func (b *Book) connect(names, exporters []string) (problems []*Problem) {
 	for _, p := range pages {
 		p.links = &Links{Account: p.defined.Name, Mappings: p.mappings}
 		p.index = nil
+		p.refused = false
 		p.linked = make(map[linkKey]string, len(p.defined.Imports))
 		b.touched = append(b.touched, p.defined.Name)
 		for _, x := range p.services.all {
@@ -232,6 +237,7 @@ func (b *Book) take(p *page, service bool) (problems []*Problem) {
 		}
 		if err := b.add(p, i, false); err != nil {
 			problems = append(problems, &Problem{Account: p.defined.Name, Import: im, Err: err})
+			p.refused = true
 			continue
 		}
 		p.taken[im] = true

@@ -353,6 +353,19 @@ func TestImportersFollowOnlyChangesThatAffectThem(t *testing.T) {
 	expect(t, b.Set(exporter(private)), ErrServiceNotAllowed)
 }
 
+func TestARefusedImportConnectsWhenItsCycleIsGone(t *testing.T) {
+	valid := true
+	b := NewBook(func(string, *Export, string, *Import) bool { return valid })
+	a := &Definition{Name: "A", Exports: []Export{stream("x")}, Imports: []Import{take("B", "x")}}
+	other := &Definition{Name: "B", Exports: []Export{{Subject: "x", TokenRequired: true}}, Imports: []Import{take("A", "x")}}
+	expect(t, b.Set(a, other), ErrCycle)
+	valid = false // the activation token has expired
+	expect(t, b.Set(a), ErrStreamNotAllowed)
+	if len(b.Links("B").Streams) != 1 {
+		t.Error("the import of B is still refused")
+	}
+}
+
 // A book knows who imports from whom as long as somebody does.
 func TestBookForgetsImporters(t *testing.T) {
 	b := NewBook(nil)

@@ -225,7 +225,7 @@ func (r *Rules) Filters(subject, queue string) bool {
 	if r.denied.Len() == 0 || queue == "" && !sublist.HasWildcard(subject) {
 		return false
 	}
-	return len(r.denied.AppendColliding(nil, subject)) > 0
+	return r.denied.Collides(subject)
 }
 
 // Responses returns the permission to answer requests, or nil.

@@ -374,3 +374,15 @@ func TestServiceSubjectsAgreeWithTheModel(t *testing.T) {
 		t.Error("nothing was asked: the test shows nothing")
 	}
 }
+
+func TestAWideSubscriptionDoesNotCollectTheDeniedSubjects(t *testing.T) {
+	var deny []string
+	for i := range 10_000 {
+		deny = append(deny, fmt.Sprint("secret.", i))
+	}
+	r := (&Permissions{Subscribe: &SubjectPermission{Deny: deny}}).Rules()
+	filters := false
+	if n := testing.AllocsPerRun(10, func() { filters = r.Filters(">", "") }); n > 0 || !filters {
+		t.Errorf("Filters returns %v after %v allocations", filters, n)
+	}
+}

@@ -62,9 +62,18 @@ func FirstMatching(p *Patterns, subject string) int { return p.root.covering(sub
 
 // AppendColliding appends the numbers of the patterns for which SubjectsCollide(subject, pattern) holds, in ascending order.
 func (p *Patterns) AppendColliding(dst []int, subject string) []int {
-	all := p.root.colliding(dst, subject)
+	all := dst
+	p.root.colliding(subject, func(numbers []int) bool {
+		all = append(all, numbers...)
+		return true
+	})
 	slices.Sort(all[len(dst):])
 	return all
+}
+
+// Collides reports whether AppendColliding would append a number. It stops at the first one.
+func (p *Patterns) Collides(subject string) bool {
+	return !p.root.colliding(subject, func(numbers []int) bool { return len(numbers) == 0 })
 }
 
 func (n *patternNode) child(token string) *patternNode {
@@ -137,33 +146,36 @@ func (n *patternNode) covering(rest string, literal bool) int {
 	return int(best)
 }
 
-// colliding appends the patterns below n that collide with the tokens in rest.
-func (n *patternNode) colliding(dst []int, rest string) []int {
+// colliding passes the numbers of the colliding patterns after n to found, until that returns false. Then it returns false too.
+func (n *patternNode) colliding(rest string, found func(numbers []int) bool) bool {
 	token, after, more := strings.Cut(rest, ".")
 	if token == "" {
-		return dst
+		return true
 	}
-	if n.full != nil {
-		dst = append(dst, n.full.numbers...)
+	if n.full != nil && !found(n.full.numbers) {
+		return false
 	}
-	visit := func(c *patternNode) {
+	visit := func(c *patternNode) bool {
 		switch {
 		case c == nil:
+			return true
 		case isFull(token):
-			dst = c.colliding(append(dst, c.numbers...), token)
+			return found(c.numbers) && c.colliding(token, found)
 		case more:
-			dst = c.colliding(dst, after)
-		default:
-			dst = append(dst, c.numbers...)
+			return c.colliding(after, found)
 		}
+		return found(c.numbers)
 	}
-	visit(n.partial)
+	if !visit(n.partial) {
+		return false
+	}
 	if !isPartial(token) && !isFull(token) {
-		visit(n.child(token))
-		return dst
+		return visit(n.child(token))
 	}
 	for _, c := range n.literals {
-		visit(c)
+		if !visit(c) {
+			return false
+		}
 	}
-	return dst
+	return true
 }

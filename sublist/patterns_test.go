@@ -42,6 +42,9 @@ func TestPatternsAgreeWithAScan(t *testing.T) {
 					colliding = append(colliding, i)
 				}
 			}
+			if got := index.Collides(subject); got != (len(colliding) > 1) {
+				t.Fatalf("%q collides with %v, but Collides returns %v", subject, colliding[1:], got)
+			}
 			if got := index.AppendColliding([]int{1000}, subject); !slices.Equal(got, colliding) {
 				t.Fatalf("%q collides with %v, want %v of %q", subject, got, colliding, all)
 			}
