@@ -63,7 +63,7 @@ func TestTail(t *testing.T) {
 	}
 	reportHas(t, report, "| default | 10 |", "| bare echo | 10 |", "| bare fsync | 10 |", "| default / nats-fsync |")
 	plot, err := os.ReadFile(svg)
-	if curves := strings.Count(string(plot), "<polyline"); err != nil || curves != 4*3 {
+	if curves := strings.Count(string(plot), "<polyline"); err != nil || curves != 5*3 {
 		t.Errorf("the plot has %d curves: %v", curves, err)
 	}
 }

@@ -35,6 +35,7 @@ var rows = []row{
 	{name: "bucket-request", rate: 2000, beside: bucket},
 	{name: "bucket-publish", rate: 700, publish: true, beside: bucket},
 	{name: "subjects-request", rate: 2000, beside: manySubjects},
+	{name: "request", rate: 2000},
 	{name: "publish", rate: 700, publish: true},
 }
 
