@@ -328,6 +328,12 @@ screenshots: browser ## pictures of every page of the dashboard, in bin/screensh
 bench: build reference ## compare with nats-server, quickly (SCENARIO=name,name PAIRS=5)
 	$(PEREGRINE) bench --reference $(REFERENCE) --scenario $(SCENARIO) --pairs $(PAIRS)
 
+.PHONY: bench-readme
+bench-readme: build reference ## reproduce the README's table in about ten minutes, with reports in bin/readme (its slow disk needs root)
+	@cd benchmarks && $(BUILD) -o "$(abspath $(BIN))/bench-tail" ./cmd/tail && $(BUILD) -o "$(abspath $(BIN))/bench-slowdisk" ./cmd/slowdisk
+	@$(GO) -C tools build -buildvcs=false -o "$(abspath $(BIN))/figures" ./figures
+	@tools/bench-readme $(BIN)
+
 .PHONY: bench-full
 bench-full: build reference ## every scenario, with reports under bin/bench
 	@mkdir -p $(BIN)/bench

@@ -8,44 +8,54 @@ import (
 	"strings"
 )
 
-var tables = []struct {
-	name     string
-	generate func(reportDir string) (string, error)
-}{
-	{"stock", stockTable},
-	{"capacity", capacityTable},
+// A table is a generated part of a page.
+type table struct {
+	name, page string
+	reports    string // folder
+	generate   func(reportDir string) (string, error)
+}
+
+var tables = []table{
+	{"headlines", "README.md", "benchmarks/results/readme", headlineTable},
+	{"stock", "docs/benchmarks.md", "benchmarks/results", stockTable},
 }
 
 func main() {
-	text, err := currentReadme("..")
-	if err == nil {
-		err = os.WriteFile("../README.md", []byte(text), 0o644)
+	if len(os.Args) > 1 {
+		text, err := headlineTable(os.Args[1])
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(text)
+		return
 	}
-	if err != nil {
-		log.Fatal(err)
+	for _, t := range tables {
+		text, err := t.currentPage("..")
+		if err == nil {
+			err = os.WriteFile(filepath.Join("..", t.page), []byte(text), 0o644)
+		}
+		if err != nil {
+			log.Fatal(err)
+		}
 	}
 }
 
-// currentReadme returns the README of the repository at root, with its tables regenerated.
-func currentReadme(root string) (string, error) {
-	data, err := os.ReadFile(filepath.Join(root, "README.md"))
+// currentPage returns the table's page in the repository at root, with the table regenerated.
+func (t table) currentPage(root string) (string, error) {
+	data, err := os.ReadFile(filepath.Join(root, t.page))
 	if err != nil {
 		return "", err
 	}
-	readme := string(data)
-	for _, table := range tables {
-		begin := "<!-- written by: go -C tools run ./figures (" + table.name + ") -->\n"
-		const end = "<!-- end of figures -->\n"
-		head, rest, _ := strings.Cut(readme, begin)
-		_, tail, found := strings.Cut(rest, end)
-		if !found {
-			return "", fmt.Errorf("README.md lacks the comments around its %s table", table.name)
-		}
-		text, err := table.generate(filepath.Join(root, "benchmarks/results"))
-		if err != nil {
-			return "", err
-		}
-		readme = head + begin + "\n" + text + "\n\n" + end + tail
+	begin := "<!-- written by: go -C tools run ./figures (" + t.name + ") -->\n"
+	const end = "<!-- end of figures -->\n"
+	head, rest, _ := strings.Cut(string(data), begin)
+	_, tail, found := strings.Cut(rest, end)
+	if !found {
+		return "", fmt.Errorf("%s lacks the comments around its %s table", t.page, t.name)
 	}
-	return readme, nil
+	text, err := t.generate(filepath.Join(root, t.reports))
+	if err != nil {
+		return "", err
+	}
+	return head + begin + "\n" + text + "\n\n" + end + tail, nil
 }

@@ -6,35 +6,47 @@ import (
 	"testing"
 )
 
-func TestReadmeIsCurrent(t *testing.T) {
-	want, err := currentReadme("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, err := os.ReadFile("../../README.md"); err != nil || string(got) != want {
-		t.Errorf("the figures in README.md are not those of the reports: run go -C tools run ./figures (%v)", err)
+func TestPagesAreCurrent(t *testing.T) {
+	for _, table := range tables {
+		want, err := table.currentPage("../..")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.ReadFile("../../" + table.page); err != nil || string(got) != want {
+			t.Errorf("the figures in %s are not those of the reports: run go -C tools run ./figures (%v)", table.page, err)
+		}
 	}
 }
 
-func TestFormat(t *testing.T) {
-	const report = `| a | **messages, msg/s** | 1,000 | 2,000 | 0.50 × | 0.4–0.6 |
-|  | latency p50, µs | 5 | 10 | 0.50 × | 0.4–0.6 |
-| b | messages, msg/s | 4 | 2 | 2.00 × | 1–3 |
-|  | latency p50, µs | 4 | 2 | 2.00 × | 1–3 |
-| alone | messages, msg/s | 4 | – | – |  |
-`
-	f := func(scenario, figure, want string) {
+func TestHeadlineMarksLosses(t *testing.T) {
+	f := func(h headline, want string) {
 		t.Helper()
-		if got, err := (row{"x", scenario, figure}).format(report); got != want || (err != nil) != (want == "") {
-			t.Errorf("%s, %s: got %q (%v), want %q", scenario, figure, got, err, want)
+		if got := h.String(); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	f("a", rate, "| x | 1,000 msg/s | 2,000 msg/s | **0.5 ×** |\n")
-	f("a", latency, "| x | 5 µs | 10 µs | 0.5 × |\n")
-	f("b", rate, "| x | 4 msg/s | 2 msg/s | 2.0 × |\n")
-	f("b", latency, "| x | 4 µs | 2 µs | **2.0 ×** |\n")
-	f("alone", rate, "")
-	f("missing", rate, "")
+	f(headline{"x", rate, 1000, 2000, 30, 0.5}, "| x | msg/s | **1,000** | 2,000 | 30 | 0.5 × |\n")
+	f(headline{"x", rate, 4, 2, 0, 0}, "| x | msg/s | 4 | 2 | | |\n")
+	f(headline{"x", latency, 4, 2, 0, 1.5}, "| x | p50, µs | **4** | 2 | | **1.5 ×** |\n")
+}
+
+func TestHeadlinesNeedEveryScenario(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("../../benchmarks/results/readme")); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Remove(dir + "/slowdisk.md"); err != nil {
+		t.Fatal(err)
+	}
+	if table, err := headlineTable(dir); err != nil || !strings.Contains(table, "not measured") {
+		t.Errorf("without the slow disk: %v\n%s", err, table)
+	}
+	if err := os.WriteFile(dir+"/fsync.json", []byte(`{"scenarios":[]}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if table, err := headlineTable(dir); err == nil {
+		t.Errorf("a report without scenarios yields\n%s", table)
+	}
 }
 
 func TestRounded(t *testing.T) {

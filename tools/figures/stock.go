@@ -14,7 +14,7 @@ const stockReport = "stock-2-cores.md"
 // A stockRow selects a section of stockReport by its heading.
 type stockRow struct{ text, heading string }
 
-// The README describes the CPU placement of the first four rows.
+// docs/benchmarks.md describes the CPU placement of the first four rows.
 var stockRows = []stockRow{
 	{"request/reply, one client, 128 B", "request"},
 	{"direct get, 128 B", "get"},
@@ -54,7 +54,7 @@ func stockTable(dir string) (string, error) {
 	return table + "\n" + origin, nil
 }
 
-// format returns the README line for r. If the report has several measurements of r, it uses the last.
+// format returns the line for r. If the report has several measurements of r, it uses the last.
 func (r stockRow) format(report string) (string, error) {
 	start := strings.LastIndex(report, "\n## "+r.heading+"\n") + 1
 	rounds := stockRounds.FindAllStringSubmatch(report[:start], -1)
