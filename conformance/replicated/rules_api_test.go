@@ -95,6 +95,11 @@ var placementRules = []apiRule{
 			p.shows(i, "/jsz", "0", "reserved_storage")
 		}
 	}},
+	{name: "an account without tiers reserves max_bytes for each replica", run: func(p probe) {
+		p.create(`"max_bytes":100000`)
+		p.answers("INFO", "", "300000", "reserved_storage")
+		p.purgeAccount("A")
+	}},
 	{name: "a server shows its own usage, and the account that of all replicas", run: func(p probe) {
 		p.create("")
 		p.fill(3, "a")

@@ -26,11 +26,10 @@ type Account struct {
 	m      *Controller
 	shared *directory.Account
 
-	streams   map[string]*stream         // served
-	changing  map[string]*stream         // being created, changed or deleted
-	offline   map[string]*replica.Stored // cannot be served
-	configs   api.StreamSet              // of all three, for the rules
-	reserved  reservation
+	streams   map[string]*stream                  // served
+	changing  map[string]*stream                  // being created, changed or deleted
+	offline   map[string]*replica.Stored          // cannot be served
+	configs   api.StreamSet                       // of all three, for the rules
 	restores  map[assignment.ID]*transfer.Restore // that this member of a cluster receives; may be nil
 	consumers consumerCount                       // only in a cluster
 

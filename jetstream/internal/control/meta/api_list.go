@@ -33,12 +33,16 @@ func (a *Account) info() *api.AccountInfo {
 		tiers[i] = t
 		info.Memory += t.Memory
 		info.Storage += t.Storage
+		info.ReservedMemory += t.ReservedMemory
+		info.ReservedStorage += t.ReservedStorage
 		info.Streams += t.Streams
 		info.Consumers += t.Consumers
 	}
-	info.ReservedMemory = uint64(a.reserved.memory)
-	info.ReservedStorage = uint64(a.reserved.storage)
-	if len(limits.Tiers) == 0 {
+	if len(limits.Tiers) == 0 { // the limits then count each replica
+		_, memory := a.configs.Reserved(api.StorageMemory, 0, "")
+		_, storage := a.configs.Reserved(api.StorageFile, 0, "")
+		info.ReservedMemory = uint64(memory)
+		info.ReservedStorage = uint64(storage)
 		info.Limits = limits.AccountLimits
 		return info
 	}

@@ -45,7 +45,6 @@ func (a *Account) release(cfg *api.StreamConfig) {
 }
 
 func (a *Account) reserveSize(cfg *api.StreamConfig, sign int64) {
-	a.reserved.add(cfg, sign)
 	a.m.reserved.add(cfg, sign)
 	a.m.config.Memory.Pool(memory.Streams).Add(sign * configBytes(cfg))
 }
