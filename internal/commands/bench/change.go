@@ -84,6 +84,8 @@ func WriteDrift(w io.Writer, base, fresh *Report) {
 			fmt.Fprintf(t, "%s\t%s\n", s.Name, s.Skipped+s.Error)
 		case !okBefore || !okNow:
 			fmt.Fprintf(t, "%s\tnot in both reports\n", s.Name)
+		case old.Sync != s.Sync:
+			fmt.Fprintf(t, "%s\tthe reports have different sync settings\n", s.Name)
 		default:
 			fmt.Fprintf(t, "%s\t%s\t%s (%s)\t%s (%s)\t%s\n", s.Name, m.Title, ratioText(m, old.Ratio), ratioSpread(m, old.Ratio),
 				ratioText(m, s.Ratio), ratioSpread(m, s.Ratio), drift(m, before, now))

@@ -37,7 +37,7 @@ func TestBadInput(t *testing.T) {
 	fails("see bench --help", "--frobnicate")
 	fails("--url is empty", "--url", "")
 	fails("--json is empty", "--json=", "--scenario", "pub16")
-	fails("--fsync does not apply to the scenario pub16", "--fsync", "--scenario", "js-async,pub16")
+	fails("--fsync needs --scenario with only js- and replicated- scenarios, not pub16", "--fsync", "--scenario", "js-async,pub16")
 	fails("--fsync cannot change", "--fsync", "--scenario", "js-async", "--url", unused)
 	fails("--pairs", "--pairs", "0")
 	fails("--duration", "--duration", "1ms")

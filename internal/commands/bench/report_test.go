@@ -257,6 +257,16 @@ func TestChangeTables(t *testing.T) {
 	}
 }
 
+func TestDriftNeedsEqualSyncSettings(t *testing.T) {
+	base := sample()
+	base.scenario("1to1-16").Sync = syncTexts[syncAlways]
+	var out bytes.Buffer
+	WriteDrift(&out, base, sample())
+	if strings.Count(out.String(), "different sync settings") != 1 {
+		t.Errorf("got\n%s", &out)
+	}
+}
+
 func TestHuman(t *testing.T) {
 	for want, x := range map[string]float64{
 		"1,234,568": 1234567.6, "-1,000": -1000, "123": 123.4, "12.3": 12.34, "1.23": 1.234, "0.123": 0.1234, "0.00": 0,

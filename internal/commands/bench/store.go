@@ -39,7 +39,7 @@ func (s *Scenario) syncing() syncing {
 func withFsync(scenarios []*Scenario) (copies []*Scenario, err error) {
 	for _, s := range scenarios {
 		if s.Group != groupStreams && s.Group != groupReplicated {
-			return nil, fmt.Errorf("--fsync does not apply to the scenario %s", s.Name)
+			return nil, fmt.Errorf("--fsync needs --scenario with only js- and replicated- scenarios, not %s", s.Name)
 		}
 		synced := *s
 		synced.Sync = syncAlways
