@@ -183,7 +183,7 @@ func TestAccountLimitsSpanTheCluster(t *testing.T) {
 	u.check(u.create("S", `"num_replicas":3,"max_bytes":%d`, int64(1)<<62), 10047, "")
 	u.check(u.create("S", `"num_replicas":3,"max_bytes":10000`), 0, "")
 	u.want(0, "STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"max_bytes":10000}`)
-	if info := c.user(1, "limited").want(0, "INFO", ""); info.Reserved != 10000 || string(info.Streams) != "1" {
+	if info := c.user(1, "limited").want(0, "INFO", ""); info.Reserved != 3*10000 || string(info.Streams) != "1" {
 		t.Errorf("account info %+v", info)
 	}
 	u.want(0, "STREAM.UPDATE.S", `{"name":"S","num_replicas":3}`)
