@@ -7,7 +7,7 @@ import (
 
 // release is Peregrine's version, and the only place that names it: the packages and
 // the manual page ask the program. Binaries built from a repository add the revision.
-const release = "0.3.0"
+const release = "0.4.0"
 
 // revisionLength is the number of digits of a revision that nats-server shows.
 const revisionLength = 7
