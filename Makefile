@@ -265,8 +265,7 @@ overload: ## three servers in cgroups with little CPU, memory and disk, against 
 
 # harness.PreviousRelease names the same revision.
 LAST_RELEASE ?= 5b5ef353
-.PHONY: upgrade update
-update: upgrade
+.PHONY: upgrade
 upgrade: ## upgrade a cluster under load from the last release, and downgrade it again (needs git)
 	git rev-list --quiet --no-walk $(LAST_RELEASE)
 	cd conformance && SOAK=1 PREVIOUS_REVISION=$(LAST_RELEASE) $(GO) test -count=1 -v ./replicated -run TestUpdateFrom -timeout 30m

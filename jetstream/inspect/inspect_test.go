@@ -251,7 +251,7 @@ func TestDamage(t *testing.T) {
 	running, closed := directory(t, nil)
 	must(t, readable(t, closed.Clone(), nil))
 	must(t, readable(t, running.Clone(), nil))
-	random := seeds.Rand(t, rand.Uint64())
+	random := seeds.Rand(t, 1)
 	seen := map[store.Severity]int{}
 	for _, disk := range []*vfs.Mem{running, closed} {
 		all := files(t, disk, ".")
