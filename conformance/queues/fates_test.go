@@ -182,7 +182,7 @@ func TestSecondTryIntoMemoryIsRefused(t *testing.T) {
 		harness.Must(s, json.Unmarshal(harness.Value(s.nc.Request("$JS.API.CONSUMER.REDRIVE.S.C", nil, harness.Patience)).Data, &members))
 		s.same("members", slices.Sorted(maps.Keys(members)), "[error type]")
 		s.refused(s.ask("CONSUMER.REDRIVE.S.C", ""), 10051, "in memory")
-		s.same("letters", s.holds("DLQ")(), fmt.Sprint(i+1, i+1))
+		s.same("letters", s.streamState("DLQ")(), fmt.Sprintf("messages %d, last %d", i+1, i+1))
 		s.api("STREAM.DELETE.S", "")
 	}
 }

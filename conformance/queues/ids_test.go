@@ -31,7 +31,7 @@ func (s *site) removeLetters() {
 // knowsLetters sends the ids of removeLetters again, as an origin does that has missed the acknowledgements.
 func (s *site) knowsLetters(when string) {
 	s.Helper()
-	s.same("letters "+when, s.holds("DLQ")(), "1 3")
+	s.same("letters "+when, s.streamState("DLQ")(), "messages 1, last 3")
 	s.same("consumers "+when, harness.Value(s.js.Stream(s.Context(), "DLQ")).CachedInfo().State.Consumers, "0")
 	for seq := 1; seq <= 3; seq++ {
 		id := harness.Value(harness.Value(s.js.Stream(s.Context(), "S")).GetLastMsgForSubject(s.Context(), fmt.Sprint("s.id.", seq))).Data

@@ -60,8 +60,8 @@ func TestWhenAMessageBecomesALetter(t *testing.T) {
 		s.same("lowered", s.reasonOf(4), "$DLQ.S.C.s.lowered lowered1 max_deliver 3 \n")
 		s.consumer(letters + `,"max_deliver":1,"ack_wait":1000000`)
 		s.same("timeout", s.reasonOf(5), "$DLQ.S.C.s.late late1 max_deliver 1 \n")
-		s.becomes("the work queue", s.holds("S"), "0 5")
-		s.same("state", s.stands(), "0 0 0 5")
+		s.becomes("the work queue", s.streamState("S"), "messages 0, last 5")
+		s.same("state", s.consumerState(), "pending 0, deferred 0, unacknowledged 0, floor 5")
 		s.becomes("metric", s.metric("dead_letters_stored_total"), "5")
 	})
 }
@@ -93,19 +93,22 @@ func TestContentThereAndBack(t *testing.T) {
 
 		s.api("STREAM.PURGE.S", "")
 		for try := range 2 {
-			s.becomes("letters", s.holds("DLQ"), fmt.Sprint(1, try+1))
-			s.same("redrive", s.redrive("")+" "+s.holds("DLQ")(), fmt.Sprint("1 0 0 ", try+1))
+			s.becomes("letters", s.streamState("DLQ"), fmt.Sprintf("messages %d, last %d", 1, try+1))
+			s.same("redrive", s.redrive(""), "1 0")
+			s.same("letters", s.streamState("DLQ")(), fmt.Sprint("messages 0, last ", try+1))
 			again := s.take(payload)[payload]
 			meta := harness.Value(again.Metadata())
 			s.same("second try", fmt.Sprintln(again.Subject, again.Header, meta.NumDelivered, meta.Sequence.Stream,
 				meta.Timestamp.UTC().Format(time.RFC3339Nano)),
 				fmt.Sprintln("s.a.b", header, 1, 1, stored))
 			s.ack(first) // belongs to the first try
-			s.same("state", s.stands(), "0 0 1 1")
+			s.same("state", s.consumerState(), "pending 0, deferred 0, unacknowledged 1, floor 1")
 			s.reply(again, []string{"+TERM", "+ACK"}[try])
 		}
 		s.pull("S.OTHER", "", "")
-		s.same("state", s.stands()+" "+s.holds("DLQ")()+" "+s.holds("S")(), "0 0 0 1 0 2 0 1")
+		s.same("state", s.consumerState(), "pending 0, deferred 0, unacknowledged 0, floor 1")
+		s.same("letters", s.streamState("DLQ")(), "messages 0, last 2")
+		s.same("messages", s.streamState("S")(), "messages 0, last 1")
 	})
 }
 
@@ -123,7 +126,7 @@ func TestTargetRefuses(t *testing.T) {
 		s.publish("b2 c1 d1")
 		s.reply(s.fill("c1")["c1"], "+TERM")
 		s.ack(got["b1"]) // too late
-		s.same("state", s.stands(), "2 1 2 1")
+		s.same("state", s.consumerState(), "pending 2, deferred 1, unacknowledged 2, floor 1")
 		s.logs(`\[WRN\].*dead letters that wait: stream "DLQ" refuses: maximum messages exceeded`)
 		s.becomes("metric", s.metric("dead_letters_waiting"), "2")
 		s.becomes("metric", s.metric("dead_letters_refused"), "1")
@@ -134,7 +137,7 @@ func TestTargetRefuses(t *testing.T) {
 		s.becomes("finding", reason, "no stream takes")
 		s.target(`"max_msg_size":100`)
 		s.becomes("finding", reason, `stream \"DLQ\" refuses: message size exceeds maximum allowed`)
-		s.same("messages", s.holds("S")(), "4 5")
+		s.same("messages", s.streamState("S")(), "messages 4, last 5")
 
 		s.api("STREAM.MSG.DELETE.S", `{"seq":4}`)
 		s.logs(`\[WRN\].*has lost 1 dead letters`)
@@ -157,7 +160,7 @@ func TestLettersDoNotCircle(t *testing.T) {
 		s.letter(1)
 		s.reply(s.pull("DLQ.D", "", "a1")["a1"], "+TERM")
 		s.same("pending", s.api("CONSUMER.INFO.DLQ.D", "").NumAckPending, "0")
-		s.same("letters", s.holds("DLQ")(), "1 1")
+		s.same("letters", s.streamState("DLQ")(), "messages 1, last 1")
 	})
 }
 
@@ -184,7 +187,7 @@ func TestRedriveSelects(t *testing.T) {
 		s.take("a4")
 		s.api("STREAM.UPDATE.DLQ", s.streamConfig("DLQ", "$DLQ.>", `"deny_delete":true`))
 		s.refused(s.ask("CONSUMER.REDRIVE.S.C", ""), 10051, "allows no removal")
-		s.same("letters", s.holds("DLQ")(), "3 6")
+		s.same("letters", s.streamState("DLQ")(), "messages 3, last 6")
 	})
 }
 
@@ -205,9 +208,11 @@ func TestRedriveIntoANewStream(t *testing.T) {
 		s.same("redrive", s.redrive(""), "1 0")
 		got := s.take("old1 new1")
 		s.ack(got["old1"])
-		s.same("state", s.stands()+" "+s.holds("S")(), "0 0 1 0 1 1")
+		s.same("state", s.consumerState(), "pending 0, deferred 0, unacknowledged 1, floor 0")
+		s.same("messages", s.streamState("S")(), "messages 1, last 1")
 		s.ack(got["new1"])
-		s.same("state", s.stands()+" "+s.holds("S")(), "0 0 0 1 0 1")
+		s.same("state", s.consumerState(), "pending 0, deferred 0, unacknowledged 0, floor 1")
+		s.same("messages", s.streamState("S")(), "messages 0, last 1")
 	})
 }
 
@@ -224,10 +229,10 @@ func TestManyLettersMeetAFullTarget(t *testing.T) {
 		// the state shows a failure
 		worker := harness.Value(harness.Value(s.js.Consumer(s.Context(), "S", "C")).Consume(func(m jetstream.Msg) { _ = m.Term() }))
 		defer worker.Stop()
-		s.becomes("state", s.stands, fmt.Sprint(0, 0, all-room, room)) // the ack floor shows that the letters have kept their order
+		s.becomes("state", s.consumerState, fmt.Sprintf("pending 0, deferred 0, unacknowledged %d, floor %d", all-room, room)) // the ack floor shows that the letters have kept their order
 		s.api("STREAM.UPDATE.DLQ", s.streamConfig("DLQ", "$DLQ.>", ""))
-		s.becomes("state", s.stands, fmt.Sprint(0, 0, 0, all))
-		s.same("letters", s.holds("DLQ")(), fmt.Sprint(all, all))
+		s.becomes("state", s.consumerState, fmt.Sprint("pending 0, deferred 0, unacknowledged 0, floor ", all))
+		s.same("letters", s.streamState("DLQ")(), fmt.Sprintf("messages %d, last %d", all, all))
 		s.same("subjects", harness.Value(s.js.Stream(s.Context(), "DLQ")).CachedInfo().State.NumSubjects, fmt.Sprint(all))
 	})
 }
@@ -243,7 +248,8 @@ func TestRedriveOfMany(t *testing.T) {
 		work := func(n int, verb func(jetstream.Msg) error) {
 			var got atomic.Int64
 			worker := harness.Value(c.Consume(func(m jetstream.Msg) { got.Add(1); _ = verb(m) })) // the state shows a failure
-			s.becomes("state", func() string { return fmt.Sprint(got.Load(), " ", s.stands()[:5]) }, fmt.Sprint(n, " 0 0 0"))
+			s.becomes("state", func() string { return fmt.Sprint("received ", got.Load(), ", ", s.consumerStateBefore("floor")) },
+				fmt.Sprint("received ", n, ", pending 0, deferred 0, unacknowledged 0"))
 			worker.Stop()
 			<-worker.Closed()
 			s.becomes("requests", func() string { return fmt.Sprint(s.api("CONSUMER.INFO.S.C", "").NumWaiting) }, "0")
@@ -258,7 +264,8 @@ func TestRedriveOfMany(t *testing.T) {
 			requests.Go(func() { s.ask("CONSUMER.REDRIVE.S.C", `{"limit":5000}`) })
 		}
 		requests.Wait()
-		s.same("state", s.stands()+" "+s.holds("DLQ")(), "2500 0 0 2500 0 2500")
+		s.same("state", s.consumerState(), "pending 2500, deferred 0, unacknowledged 0, floor 2500")
+		s.same("letters", s.streamState("DLQ")(), "messages 0, last 2500")
 		work(small, jetstream.Msg.Ack)
 
 		for range large {
@@ -304,15 +311,15 @@ func TestSequencesAsHighAsTheIDsOfRedrivenMessages(t *testing.T) {
 				s.reply(got["c1"], "+TERM")
 				if settings != "" {
 					s.letter(1)
-					s.becomes("the work queue", s.holds("S"), fmt.Sprint(2, first+2))
+					s.becomes("the work queue", s.streamState("S"), fmt.Sprintf("messages %d, last %d", 2, first+2))
 					s.same("redrive", s.redrive(""), "1 0")
 					s.ack(s.take("c1")["c1"])
 				}
 				s.ack(got["a1"])
-				s.same("state", s.stands(), fmt.Sprint("0 0 1 ", first))
+				s.same("state", s.consumerState(), fmt.Sprint("pending 0, deferred 0, unacknowledged 1, floor ", first))
 				s.ack(got["b1"])
-				s.same("state", s.stands(), fmt.Sprint("0 0 0 ", first+2))
-				s.becomes("the work queue", s.holds("S"), fmt.Sprint(0, first+2))
+				s.same("state", s.consumerState(), fmt.Sprint("pending 0, deferred 0, unacknowledged 0, floor ", first+2))
+				s.becomes("the work queue", s.streamState("S"), fmt.Sprintf("messages %d, last %d", 0, first+2))
 				s.api("STREAM.DELETE.S", "")
 				s.api("STREAM.DELETE.DLQ", "")
 			}

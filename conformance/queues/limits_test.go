@@ -35,7 +35,7 @@ func TestLargestMessagesBecomeLettersAndReturn(t *testing.T) {
 	}
 	deliveries("+TERM")
 	for _, name := range []string{"DLQ", "MIRROR", "ALL"} {
-		s.becomes(name, s.holds(name), "2 2")
+		s.becomes(name, s.streamState(name), "messages 2, last 2")
 	}
 
 	backup := filepath.Join(t.TempDir(), "backup")
@@ -63,10 +63,10 @@ func TestLettersOfAKeyReturnInTheOrderOfTheStream(t *testing.T) {
 		harness.Value(s.js.Publish(t.Context(), "s.a", []byte(strings.Repeat(n, 400<<10))))
 		next(n, "+TERM")
 	}
-	s.becomes("letters", s.holds("DLQ"), "2 2")
+	s.becomes("letters", s.streamState("DLQ"), "messages 2, last 2")
 	s.same("redrive", s.redrive(`{"limit":1}`), "1 1")
 	next("1", "+TERM")
-	s.becomes("letters", s.holds("DLQ"), "2 3")
+	s.becomes("letters", s.streamState("DLQ"), "messages 2, last 3")
 
 	worker := harness.Value(s.nc.SubscribeSync(s.nc.NewInbox()))
 	harness.Must(s, s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", worker.Subject, nil))

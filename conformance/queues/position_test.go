@@ -56,7 +56,7 @@ func TestStartTimeInTheFutureSkipsEarlierMessages(t *testing.T) {
 		s.publish("a1 a2")
 		s.same("pending", s.api("CONSUMER.INFO.S.C", "").NumPending, "0")
 		s.take("")
-		s.becomes("the stream", s.holds("S"), "0 2")
+		s.becomes("the stream", s.streamState("S"), "messages 0, last 2")
 	})
 }
 

@@ -26,7 +26,7 @@ func TestStrongReads(t *testing.T) {
 		kv := s.bucket()
 		harness.Value(kv.PutString(s.Context(), "k", "old"))
 		s.api("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"KV_B","filter_subject":"$KV.B.k"},"mirror_direct":true,"allow_direct":true}`)
-		s.becomes("the mirror", s.holds("M"), "1 1")
+		s.becomes("the mirror", s.streamState("M"), "messages 1, last 1")
 		var buckets []jetstream.KeyValue
 		for _, server := range s.servers() {
 			buckets = append(buckets, harness.Value(s.connect(server).js.KeyValue(s.Context(), "B")))
@@ -82,6 +82,6 @@ func TestMirrorAnswersNoGetsInTheClusterOfItsOrigin(t *testing.T) {
 		s.publish(fmt.Sprint("a", i))
 		m := harness.Value(s.nc.Request("$JS.API.DIRECT.GET.S.s.a", nil, harness.Patience))
 		s.same("the get", m.Header.Get("Nats-Stream")+" "+string(m.Data), fmt.Sprint("S a", i))
-		s.becomes("the mirror", s.holds("M"), fmt.Sprint(i, i))
+		s.becomes("the mirror", s.streamState("M"), fmt.Sprintf("messages %d, last %d", i, i))
 	}
 }

@@ -21,7 +21,7 @@ func TestRemovedMessageKeepsItsKey(t *testing.T) {
 	then := func(remove func(*site)) func(*site) {
 		return func(s *site) {
 			remove(s)
-			s.becomes("messages", s.holds("S"), "0 1")
+			s.becomes("messages", s.streamState("S"), "messages 0, last 1")
 			s.api("STREAM.UPDATE.S", s.streamConfig("S", "s.>", allowed))
 			s.publish("a2")
 		}
@@ -62,7 +62,7 @@ func TestRemovedMessageKeepsItsKey(t *testing.T) {
 			harness.Value(s.js.PublishMsg(s.Context(), first))
 			held := harness.Value(inbox.NextMsgWithContext(s.Context()))
 			replace(s)
-			s.same("messages", s.holds("S")(), "1 2")
+			s.same("messages", s.streamState("S")(), "messages 1, last 2")
 			s.take("")
 			s.reply(held, "+TERM")
 			s.take("a2")

@@ -245,22 +245,29 @@ func (s *site) ack(msgs ...*nats.Msg) {
 	}
 }
 
-// stands returns num_pending, num_deferred, num_ack_pending and the ack floor.
-func (s *site) stands() string {
+// consumerState returns num_pending, num_deferred, num_ack_pending and the ack floor.
+func (s *site) consumerState() string {
 	s.Helper()
 	a := s.api("CONSUMER.INFO.S.C", "")
-	return fmt.Sprint(a.NumPending, a.NumDeferred, a.NumAckPending, a.AckFloor.Stream)
+	return fmt.Sprintf("pending %d, deferred %d, unacknowledged %d, floor %d", a.NumPending, a.NumDeferred, a.NumAckPending, a.AckFloor.Stream)
 }
 
-// holds returns a function for the number of messages of a stream, and its last sequence.
-func (s *site) holds(name string) func() string {
+// consumerStateBefore returns the figures of consumerState that come before the named one.
+func (s *site) consumerStateBefore(name string) string {
+	s.Helper()
+	figures, _, _ := strings.Cut(s.consumerState(), ", "+name)
+	return figures
+}
+
+// streamState returns a function for the number of messages of a stream, and its last sequence.
+func (s *site) streamState(name string) func() string {
 	return func() string {
 		stream, err := s.js.Stream(s.Context(), name)
 		if err != nil {
 			return err.Error()
 		}
 		state := stream.CachedInfo().State
-		return fmt.Sprint(state.Msgs, state.LastSeq)
+		return fmt.Sprintf("messages %d, last %d", state.Msgs, state.LastSeq)
 	}
 }
 

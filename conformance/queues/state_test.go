@@ -35,7 +35,10 @@ func (s *site) prepare() {
 	s.keeps("at first")
 }
 
-func (s *site) keeps(when string) { s.Helper(); s.same("the state "+when, s.stands(), "4 3 3 1") }
+func (s *site) keeps(when string) {
+	s.Helper()
+	s.same("the state "+when, s.consumerState(), "pending 4, deferred 3, unacknowledged 3, floor 1")
+}
 
 // finish works the state of prepare off.
 func (s *site) finish() {
@@ -49,7 +52,7 @@ func (s *site) finish() {
 	s.api("STREAM.DELETE.DLQ", "")
 	s.target("")
 	s.same("letter", s.reasonOf(1), "$DLQ.S.C.s.waits waits1 terminated 1 why\n")
-	s.becomes("state", s.stands, "3 3 2 1")
+	s.becomes("state", s.consumerState, "pending 3, deferred 3, unacknowledged 2, floor 1")
 	answer(2, 2, "+ACK")
 	answer(7, 5, "-NAK")
 	got := s.take("count1 a2 waits2")
@@ -57,8 +60,8 @@ func (s *site) finish() {
 	s.same("letter", s.reasonOf(2), "$DLQ.S.C.s.count count1 max_deliver 3 \n")
 	s.ack(got["a2"], got["waits2"])
 	s.ack(s.take("a3")["a3"])
-	s.becomes("state", s.stands, "0 0 0 7")
-	s.same("messages", s.holds("S")(), "0 7")
+	s.becomes("state", s.consumerState, "pending 0, deferred 0, unacknowledged 0, floor 7")
+	s.same("messages", s.streamState("S")(), "messages 0, last 7")
 }
 
 func TestStateSurvivesRestartsAndBackups(t *testing.T) {
