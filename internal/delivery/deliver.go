@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"cmp"
 
 	"peregrine/codec"
 	"peregrine/internal/seams/peers"
@@ -204,8 +205,12 @@ func (d *Dispatcher) deliverToCluster(m *Message, g *sublist.Group[Subscription]
 				continue
 			}
 			rtt := sub.Via.(Distanced).RoundTrip()
-			if later := rtt > last || rtt == last && i > lastAt; later && (next < 0 || rtt < next) {
-				next, nextAt = rtt, i
+			if cmp.Or(cmp.Compare(rtt, last), cmp.Compare(i, lastAt)) <= 0 {
+				continue // this cluster has had its offer
+			}
+			if next < 0 || rtt < next {
+				next = rtt
+				nextAt = i
 			}
 		}
 		if next < 0 {
