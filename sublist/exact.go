@@ -6,7 +6,7 @@ func (l *list) appendExact(dst []*subscriber, pattern string) []*subscriber {
 	if !ok || !sh.wild || w == nil {
 		return dst
 	}
-	n, field := w.descend(w.place(pattern, sh), pattern, false)
+	n, field := w.descend(w.locate(pattern, sh), pattern, false)
 	if n == nil {
 		return dst
 	}

@@ -9,17 +9,17 @@ import "sync/atomic"
 //
 // Writers hold the lock of the shard to which the lane belongs.
 type lane[E any] struct {
-	places atomic.Pointer[[]atomic.Pointer[E]]
-	live   atomic.Int32 // number of values
-	next   uint32       // this place and all later ones were never used
-	free   []uint32     // empty places below next
+	slots atomic.Pointer[[]atomic.Pointer[E]]
+	live  atomic.Int32 // number of values
+	next  uint32       // this place and all later ones were never used
+	free  []uint32     // empty places below next
 }
 
-const minPlaces = 16
+const minSlots = 16
 
 // all returns the places to scan. Empty places contain nil.
 func (l *lane[E]) all() []atomic.Pointer[E] {
-	if p := l.places.Load(); p != nil {
+	if p := l.slots.Load(); p != nil {
 		return *p
 	}
 	return nil
@@ -31,31 +31,31 @@ func (l *lane[E]) add(e *E) uint32 {
 	if n := len(l.free); n > 0 {
 		at := l.free[n-1]
 		l.free = l.free[:n-1]
-		(*l.places.Load())[at].Store(e)
+		(*l.slots.Load())[at].Store(e)
 		return at
 	}
-	places := l.all()
+	slots := l.all()
 	at := l.next
 	l.next++
-	if int(at) == len(places) {
-		grown := make([]atomic.Pointer[E], max(minPlaces, 2*len(places)))
-		for i := range places {
-			grown[i].Store(places[i].Load())
+	if int(at) == len(slots) {
+		grown := make([]atomic.Pointer[E], max(minSlots, 2*len(slots)))
+		for i := range slots {
+			grown[i].Store(slots[i].Load())
 		}
 		grown[at].Store(e)
-		l.places.Store(&grown)
+		l.slots.Store(&grown)
 		return at
 	}
-	places[at].Store(e)
+	slots[at].Store(e)
 	return at
 }
 
 // set replaces the value at a place.
-func (l *lane[E]) set(at uint32, e *E) { (*l.places.Load())[at].Store(e) }
+func (l *lane[E]) set(at uint32, e *E) { (*l.slots.Load())[at].Store(e) }
 
 // clear empties a place.
 func (l *lane[E]) clear(at uint32) {
-	(*l.places.Load())[at].Store(nil)
+	(*l.slots.Load())[at].Store(nil)
 	l.free = append(l.free, at)
 	l.live.Add(-1)
 }
@@ -63,12 +63,12 @@ func (l *lane[E]) clear(at uint32) {
 // pack moves the values together if most places are empty. It calls moved with
 // the new place of each value.
 func (l *lane[E]) pack(moved func(e *E, at uint32)) {
-	old := *l.places.Load()
+	old := *l.slots.Load()
 	live := int(l.live.Load())
-	if len(old) <= 4*minPlaces || live*4 > len(old) {
+	if len(old) <= 4*minSlots || live*4 > len(old) {
 		return
 	}
-	packed := make([]atomic.Pointer[E], max(minPlaces, 2*live))
+	packed := make([]atomic.Pointer[E], max(minSlots, 2*live))
 	l.next, l.free = 0, nil
 	for i := range old {
 		if e := old[i].Load(); e != nil {
@@ -77,15 +77,15 @@ func (l *lane[E]) pack(moved func(e *E, at uint32)) {
 			l.next++
 		}
 	}
-	l.places.Store(&packed)
+	l.slots.Store(&packed)
 }
 
 // each calls f for every value until f returns false, and reports whether all
 // were visited.
 func (l *lane[E]) each(f func(*E) bool) bool {
-	places := l.all()
-	for i := range places {
-		if e := places[i].Load(); e != nil && !f(e) {
+	slots := l.all()
+	for i := range slots {
+		if e := slots[i].Load(); e != nil && !f(e) {
 			return false
 		}
 	}

@@ -16,8 +16,8 @@ type wide struct {
 	plain   atomic.Pointer[[]*plainLane] // ordered by loop; the list is immutable
 	groups  lane[queueLane]
 
-	places map[*subscriber]plainPlace
-	names  map[string]*queueLane
+	slots map[*subscriber]plainSlot
+	names map[string]*queueLane
 }
 
 type plainLane struct {
@@ -25,7 +25,7 @@ type plainLane struct {
 	loop uint16
 }
 
-type plainPlace struct {
+type plainSlot struct {
 	lane *plainLane
 	at   uint32
 }
@@ -33,9 +33,9 @@ type plainPlace struct {
 // queueLane is one queue group of a wide set.
 type queueLane struct {
 	lane[queueMember]
-	name   string
-	at     uint32 // place among the groups
-	places map[*subscriber]uint32
+	name  string
+	at    uint32 // index among the groups
+	slots map[*subscriber]uint32
 }
 
 type queueMember struct {
@@ -45,7 +45,7 @@ type queueMember struct {
 
 // widen copies a narrow set into a wide one.
 func widen(s *set) *wide {
-	w := &wide{places: make(map[*subscriber]plainPlace), names: make(map[string]*queueLane)}
+	w := &wide{slots: make(map[*subscriber]plainSlot), names: make(map[string]*queueLane)}
 	for i, ref := range s.Plain {
 		w.add(member{ref: ref, loop: s.loopOf(i)})
 	}
@@ -86,13 +86,13 @@ func (w *wide) add(m member) change {
 	if m.queue != "" {
 		return w.addQueue(m)
 	}
-	if _, ok := w.places[m.ref]; ok {
+	if _, ok := w.slots[m.ref]; ok {
 		return change{}
 	}
 	l := w.laneOf(m.loop)
-	w.places[m.ref] = plainPlace{l, l.add(m.ref)}
+	w.slots[m.ref] = plainSlot{l, l.add(m.ref)}
 	w.version.Add(1)
-	return change{counted: true, altered: true, edge: len(w.places) == 1}
+	return change{counted: true, altered: true, edge: len(w.slots) == 1}
 }
 
 // laneOf returns the lane of a loop. It creates the lane for the loop's first
@@ -115,19 +115,19 @@ func (w *wide) addQueue(m member) change {
 	q := w.names[m.queue]
 	c := change{counted: true, altered: true}
 	if q == nil {
-		q = &queueLane{name: m.queue, places: make(map[*subscriber]uint32)}
-		q.places[m.ref] = q.add(&queueMember{m.ref, m.weight})
+		q = &queueLane{name: m.queue, slots: make(map[*subscriber]uint32)}
+		q.slots[m.ref] = q.add(&queueMember{m.ref, m.weight})
 		q.at = w.groups.add(q)
 		w.names[m.queue] = q
 		c.edge = true
-	} else if at, ok := q.places[m.ref]; ok {
-		if (*q.lane.places.Load())[at].Load().weight == m.weight {
+	} else if at, ok := q.slots[m.ref]; ok {
+		if (*q.lane.slots.Load())[at].Load().weight == m.weight {
 			return change{}
 		}
 		q.set(at, &queueMember{m.ref, m.weight})
 		c.counted = false
 	} else {
-		q.places[m.ref] = q.add(&queueMember{m.ref, m.weight})
+		q.slots[m.ref] = q.add(&queueMember{m.ref, m.weight})
 	}
 	w.version.Add(1)
 	return c
@@ -137,15 +137,15 @@ func (w *wide) drop(m member) change {
 	if m.queue != "" {
 		return w.dropQueue(m)
 	}
-	p, ok := w.places[m.ref]
+	p, ok := w.slots[m.ref]
 	if !ok {
 		return change{}
 	}
-	delete(w.places, m.ref)
+	delete(w.slots, m.ref)
 	p.lane.clear(p.at)
-	p.lane.pack(func(ref *subscriber, at uint32) { w.places[ref] = plainPlace{p.lane, at} })
+	p.lane.pack(func(ref *subscriber, at uint32) { w.slots[ref] = plainSlot{p.lane, at} })
 	w.version.Add(1)
-	return change{counted: true, altered: true, edge: len(w.places) == 0}
+	return change{counted: true, altered: true, edge: len(w.slots) == 0}
 }
 
 func (w *wide) dropQueue(m member) change {
@@ -153,19 +153,19 @@ func (w *wide) dropQueue(m member) change {
 	if q == nil {
 		return change{}
 	}
-	at, ok := q.places[m.ref]
+	at, ok := q.slots[m.ref]
 	if !ok {
 		return change{}
 	}
-	delete(q.places, m.ref)
+	delete(q.slots, m.ref)
 	q.clear(at)
-	c := change{counted: true, altered: true, edge: len(q.places) == 0}
+	c := change{counted: true, altered: true, edge: len(q.slots) == 0}
 	if c.edge {
 		delete(w.names, m.queue)
 		w.groups.clear(q.at)
 		w.groups.pack(func(q *queueLane, at uint32) { q.at = at })
 	} else {
-		q.pack(func(m *queueMember, at uint32) { q.places[m.ref] = at })
+		q.pack(func(m *queueMember, at uint32) { q.slots[m.ref] = at })
 	}
 	w.version.Add(1)
 	return c
@@ -174,12 +174,12 @@ func (w *wide) dropQueue(m member) change {
 // total returns the number of members. Only writers may call it. It is exact
 // and cheap only near narrowMax.
 func (w *wide) total() int {
-	n := len(w.places)
+	n := len(w.slots)
 	if n > narrowMax || len(w.names) > narrowMax {
 		return narrowMax + 1
 	}
 	for _, q := range w.names {
-		n += len(q.places)
+		n += len(q.slots)
 	}
 	return n
 }
@@ -208,9 +208,9 @@ func (w *wide) plainInto(dst []*subscriber) []*subscriber {
 	plain, _ := w.counts()
 	dst = slices.Grow(dst, plain)
 	for _, l := range w.lanes() {
-		places := l.all()
-		for i := range places {
-			if ref := places[i].Load(); ref != nil {
+		slots := l.all()
+		for i := range slots {
+			if ref := slots[i].Load(); ref != nil {
 				dst = append(dst, ref)
 			}
 		}
@@ -220,9 +220,9 @@ func (w *wide) plainInto(dst []*subscriber) []*subscriber {
 
 func (w *wide) appendPlain(m *merger) {
 	for _, l := range w.lanes() {
-		places := l.all()
-		for i := range places {
-			if ref := places[i].Load(); ref != nil {
+		slots := l.all()
+		for i := range slots {
+			if ref := slots[i].Load(); ref != nil {
 				m.add(ref, l.loop)
 			}
 		}
@@ -237,9 +237,9 @@ func (w *wide) appendGroups(dst *result, index map[string]int) {
 			continue
 		}
 		var d *group // created at the first member, so that a group whose last member has just gone does not appear
-		places := q.all()
-		for k := range places {
-			m := places[k].Load()
+		slots := q.all()
+		for k := range slots {
+			m := slots[k].Load()
 			if m == nil {
 				continue
 			}

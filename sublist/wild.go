@@ -118,22 +118,22 @@ func (w *wilds) shard(hash uint64) *wildShard {
 // hash.
 func generation(hash uint64) uint16 { return uint16(hash>>32) % generations }
 
-// place describes the position of a pattern: its shard, the change counter of its
+// A patternPosition locates a pattern: its shard, the change counter of its
 // prefix, and the prefix.
-type place struct {
+type patternPosition struct {
 	shard  *wildShard
 	gen    *atomic.Uint64
 	prefix string
 	hash   uint64
 }
 
-func (w *wilds) place(pattern string, sh shape) place {
+func (w *wilds) locate(pattern string, sh shape) patternPosition {
 	if sh.literals == 0 {
-		return place{shard: &w.root, gen: &w.rootGen}
+		return patternPosition{shard: &w.root, gen: &w.rootGen}
 	}
 	prefix := pattern[:sh.prefix]
 	hash := hashOf(prefix)
-	return place{w.shard(hash), &w.gens[generation(hash)], prefix, hash}
+	return patternPosition{w.shard(hash), &w.gens[generation(hash)], prefix, hash}
 }
 
 // child returns the child of parent for a literal token, or nil.
@@ -177,7 +177,7 @@ func (s *wildShard) node(parent *node, token string) *node {
 
 // descend follows a pattern to the node field that holds its entry. With grow
 // it creates missing nodes; without, it returns nil if a node is missing.
-func (w *wilds) descend(p place, pattern string, grow bool) (*node, *atomic.Pointer[entry]) {
+func (w *wilds) descend(p patternPosition, pattern string, grow bool) (*node, *atomic.Pointer[entry]) {
 	n, at := &w.top, 0
 	if p.prefix != "" {
 		at = len(p.prefix) + 1
@@ -222,7 +222,7 @@ func (w *wilds) descend(p place, pattern string, grow bool) (*node, *atomic.Poin
 // changes the prefix's counter before those of l, so a cache needs to compare only
 // l.changes.
 func (w *wilds) insert(pattern string, sh shape, m member, l *list) bool {
-	p := w.place(pattern, sh)
+	p := w.locate(pattern, sh)
 	p.shard.mu.Lock()
 	defer p.shard.mu.Unlock()
 	_, field := w.descend(p, pattern, true)
@@ -247,7 +247,7 @@ func (w *wilds) insert(pattern string, sh shape, m member, l *list) bool {
 
 // remove removes m from a pattern and reports whether it was there.
 func (w *wilds) remove(pattern string, sh shape, m member, l *list) bool {
-	p := w.place(pattern, sh)
+	p := w.locate(pattern, sh)
 	p.shard.mu.Lock()
 	defer p.shard.mu.Unlock()
 	n, field := w.descend(p, pattern, false)
@@ -275,7 +275,7 @@ func (w *wilds) remove(pattern string, sh shape, m member, l *list) bool {
 }
 
 func (w *wilds) has(pattern string, sh shape) bool {
-	p := w.place(pattern, sh)
+	p := w.locate(pattern, sh)
 	p.shard.mu.Lock()
 	defer p.shard.mu.Unlock()
 	n, field := w.descend(p, pattern, false)

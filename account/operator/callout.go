@@ -139,7 +139,7 @@ func (s *Callout) Answer(q *Question, body []byte, now time.Time) (*account.Iden
 	if c.Subject != q.UserKey {
 		return nil, account.Denied(fmt.Sprintf("Expected authorized user of %q but got %q on account %q", q.UserKey, c.Subject, s.Account))
 	}
-	target, err := s.place(c, claims)
+	target, err := s.chooseAccount(c, claims)
 	if err != nil {
 		return nil, denial(err)
 	}
@@ -265,9 +265,9 @@ func (s *Callout) user(token string, now time.Time) (*jwt.UserClaims, *Account, 
 	return c, target, err
 }
 
-// place returns the name of the account into which the service puts a user. target is nil without operators.
+// chooseAccount returns the name of the account into which the service puts a user. target is nil without operators.
 // If the user's signing key has a scope, place applies the scope to c.
-func (s *Callout) place(c *jwt.UserClaims, target *Account) (string, error) {
+func (s *Callout) chooseAccount(c *jwt.UserClaims, target *Account) (string, error) {
 	if target == nil {
 		if c.IssuerAccount != "" {
 			return "", fmt.Errorf("error non operator mode account %q: attempted to use issuer_account", s.Account)

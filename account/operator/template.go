@@ -80,15 +80,15 @@ func (f filler) list(entries []string, strict bool) ([]string, error) {
 
 // entry fills one template with every combination of the values of its
 // placeholders. A placeholder that occurs twice has the same value in both
-// places. Only tags can have several values; then there may be at most max
+// spans. Only tags can have several values; then there may be at most max
 // results.
 func (f filler) entry(entry string, strict bool, max int) ([]string, error) {
-	places := placeholder.FindAllStringIndex(entry, -1)
+	spans := placeholder.FindAllStringIndex(entry, -1)
 	var texts []string // the different placeholders
 	var values [][]string
-	which := make([]int, len(places)) // index into texts
+	which := make([]int, len(spans)) // index into texts
 	total, tagged, missing := 1, false, false
-	for i, at := range places {
+	for i, at := range spans {
 		text := entry[at[0]:at[1]]
 		if which[i] = slices.Index(texts, text); which[i] >= 0 {
 			continue
@@ -116,13 +116,13 @@ func (f filler) entry(entry string, strict bool, max int) ([]string, error) {
 	}
 	out := make([]string, 0, total)
 	for n := range total {
-		out = append(out, assemble(entry, places, which, values, n))
+		out = append(out, assemble(entry, spans, which, values, n))
 	}
 	return out, nil
 }
 
 // assemble puts combination n of the values into the places of entry.
-func assemble(entry string, places [][]int, which []int, values [][]string, n int) string {
+func assemble(entry string, spans [][]int, which []int, values [][]string, n int) string {
 	choice := make([]string, len(values))
 	for i := len(values) - 1; i >= 0; i-- {
 		choice[i] = values[i][n%len(values[i])]
@@ -130,7 +130,7 @@ func assemble(entry string, places [][]int, which []int, values [][]string, n in
 	}
 	var b strings.Builder
 	end := 0
-	for i, at := range places {
+	for i, at := range spans {
 		b.WriteString(entry[end:at[0]])
 		b.WriteString(choice[which[i]])
 		end = at[1]

@@ -225,13 +225,13 @@ func (r *backupRun) parse(args []string) error {
 			break
 		}
 		if r.repository.To != "" || set.Arg(0) == "" {
-			return errors.New("name one place")
+			return errors.New("name one repository")
 		}
 		r.repository.To = set.Arg(0)
 	}
 	switch t := &r.target; {
 	case r.repository.To+r.config == "":
-		return errors.New("name the place, or a configuration with -c")
+		return errors.New("name the repository, or a configuration with -c")
 	case r.repository.Credentials != "" && r.repository.Credentials != "instance":
 		return errors.New("--credentials can only be instance")
 	case r.verb != "restore":
@@ -290,7 +290,7 @@ func (r *backupRun) settings() (*config.Backup, error) {
 		r.server = cmp.Or(assembly.JetStreamOptions(c), r.server)
 	}
 	if b.To = cmp.Or(own.To, b.To); b.To == "" {
-		return nil, fmt.Errorf("%s has no block backup: name the place on the command line", r.config)
+		return nil, fmt.Errorf("%s has no block backup: name the repository on the command line", r.config)
 	}
 	b.Endpoint = cmp.Or(own.Endpoint, b.Endpoint)
 	b.Region = cmp.Or(own.Region, b.Region)
@@ -407,11 +407,11 @@ func (r *backupRun) print(w io.Writer, result any) {
 	switch result := result.(type) {
 	case adoption:
 		if r.owner != 0 {
-			fmt.Fprintf(w, "The place is free for the server or cluster %016x.\n", r.owner)
+			fmt.Fprintf(w, "The repository is free for the server or cluster %016x.\n", r.owner)
 		} else if result.Freed {
-			fmt.Fprintf(w, "The place is free for a server that was restored from it. Its former owner, %s, now refuses.\n", result.Former)
+			fmt.Fprintf(w, "The repository is free for a server that was restored from it. Its former owner, %s, now refuses.\n", result.Former)
 		} else {
-			fmt.Fprintln(w, "The place is free already.")
+			fmt.Fprintln(w, "The repository is free already.")
 		}
 	case fullRequest:
 		fmt.Fprintf(w, "Requested a full backup of %d streams. A busy server begins it in its next interval, an idle one within ten minutes.\n",

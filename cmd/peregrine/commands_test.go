@@ -51,7 +51,7 @@ func TestCommandsCalledWrongly(t *testing.T) {
 		{"config|show|-c|" + missing, 1, "no such file"},
 		{"config|show|--nosuch", 1, "flag provided but not defined: -nosuch"},
 		{"backup", 3, "peregrine backup: begin with list, check, restore or adopt"},
-		{"backup|list", 3, "backup: name the place"},
+		{"backup|list", 3, "backup: name the repository"},
 		{"backup|list|" + missing, 3, "there is no backup"},
 		{"backup|adopt|" + missing, 3, "there is no backup"},
 		{"backup|check|" + missing, 3, "peregrine backup check: "},

@@ -71,9 +71,9 @@ const (
 )
 
 var propertyRules = [64]struct {
-	form    form
-	places  packetSet
-	nonZero bool
+	form      form
+	allowedIn packetSet
+	nonZero   bool
 }{
 	PayloadFormat:              {formFlag, inPublish | inWill, false},
 	MessageExpiry:              {formUint32, inPublish | inWill, false},
@@ -119,7 +119,7 @@ func (ps *Parser) properties(r *reader, where packetSet) Properties {
 		p := list.property()
 		switch rule := propertyRules[p.ID&63]; {
 		case list.err != nil:
-		case rule.places&where == 0:
+		case rule.allowedIn&where == 0:
 			list.fail(errPropertyPlace)
 		case seen&(1<<p.ID) != 0 && p.ID != UserProperty:
 			list.fail(errPropertyTwice)

@@ -13,9 +13,9 @@ import (
 
 func TestIDsOfFinishedJobsSurviveAKillARestoreAndAnExport(t *testing.T) {
 	t.Parallel()
-	place, ctx := filepath.Join(t.TempDir(), "place"), t.Context()
+	repository, ctx := filepath.Join(t.TempDir(), "repository"), t.Context()
 	c := harness.StartCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3,
-		Config: fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", place)})
+		Config: fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", repository)})
 	js := connect(t, c.URL(c.All()...))
 	for name, replicas := range map[string]int{"ONE": 1, "THREE": 3} {
 		jobs := harness.Value(js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: replicas, Retention: jetstream.WorkQueuePolicy}))
@@ -37,7 +37,7 @@ func TestIDsOfFinishedJobsSurviveAKillARestoreAndAnExport(t *testing.T) {
 			})
 		}
 	}
-	awaitListed(t, "ONE=2 THREE=2", place)
+	awaitListed(t, "ONE=2 THREE=2", repository)
 	c.Kill(c.All()...)
 	c.Start(c.All()...)
 	retry("after a kill", c.URL(c.All()...), "ONE", "THREE")
@@ -45,11 +45,11 @@ func TestIDsOfFinishedJobsSurviveAKillARestoreAndAnExport(t *testing.T) {
 
 	alone := func(dir string) string { return harness.Start(t, harness.Peregrine, "-js", "-sd", dir).URL() }
 	restored := filepath.Join(t.TempDir(), "restored")
-	run(t, "restore", place, "--into", restored)
+	run(t, "restore", repository, "--into", restored)
 	retry("after a restore into a directory", alone(restored), "ONE", "THREE")
 
 	url := alone(t.TempDir())
-	run(t, "restore", place, "--to", url, "--stream", "THREE", "--replicas", "1")
+	run(t, "restore", repository, "--to", url, "--stream", "THREE", "--replicas", "1")
 	retry("after a restore to a server", url, "THREE")
 
 	exported := filepath.Join(t.TempDir(), "exported")

@@ -17,13 +17,13 @@ import (
 
 func TestCopyOfAClusterRefusesToWrite(t *testing.T) {
 	t.Parallel()
-	place := filepath.Join(t.TempDir(), "place")
+	repository := filepath.Join(t.TempDir(), "repository")
 	c := harness.StartCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3,
-		Config: fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", place)})
+		Config: fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", repository)})
 	js := connect(t, c.URL(c.All()...))
 	harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 3}))
 	publish(t, js, "S", 1, 1)
-	awaitListed(t, "S=1", place)
+	awaitListed(t, "S=1", repository)
 	home := func(i int) string { return filepath.Join(c.Dir(i), "jetstream", "backup.home") }
 	for _, i := range c.All() {
 		harness.Poll(t, "a round of each member", func() bool { _, err := os.Stat(home(i)); return err == nil })
@@ -38,9 +38,9 @@ func TestCopyOfAClusterRefusesToWrite(t *testing.T) {
 		s.Await("are copies of its owner's")
 	}
 
-	run(t, "adopt", place)
+	run(t, "adopt", repository)
 	publish(t, js, "S", 2, 2)
-	awaitListed(t, "S=2", place)
+	awaitListed(t, "S=2", repository)
 	for _, s := range c.Servers {
 		s.Await("the upload works again")
 	}
@@ -59,9 +59,9 @@ func TestCopyOfAClusterRefusesToWrite(t *testing.T) {
 // The member that goes on writing has lost nothing itself.
 func TestPlaceOfAClusterGoesBack(t *testing.T) {
 	t.Parallel()
-	place := filepath.Join(t.TempDir(), "place")
+	repository := filepath.Join(t.TempDir(), "repository")
 	c := harness.StartCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3,
-		Config: fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", place)})
+		Config: fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", repository)})
 	js := connect(t, c.URL(c.All()...))
 	idle := harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "IDLE"})).CachedInfo().Cluster.Leader
 	harness.Poll(t, "a stream on another member", func() bool {
@@ -72,11 +72,11 @@ func TestPlaceOfAClusterGoesBack(t *testing.T) {
 		return false
 	})
 	publish(t, js, "BUSY", 1, 1)
-	awaitListed(t, "BUSY=1 IDLE=0", place)
-	indexes := func() []string { return harness.Value(filepath.Glob(filepath.Join(place, "points", "index-*"))) }
+	awaitListed(t, "BUSY=1 IDLE=0", repository)
+	indexes := func() []string { return harness.Value(filepath.Glob(filepath.Join(repository, "points", "index-*"))) }
 	snapshot := indexes()
 	publish(t, js, "IDLE", 1, 1)
-	awaitListed(t, "BUSY=1 IDLE=1", place)
+	awaitListed(t, "BUSY=1 IDLE=1", repository)
 	for _, name := range indexes() {
 		if !slices.Contains(snapshot, name) {
 			harness.Value(0, os.Remove(name))
@@ -85,10 +85,10 @@ func TestPlaceOfAClusterGoesBack(t *testing.T) {
 	harness.Poll(t, "the lost point", func() bool {
 		_, _ = js.Publish(t.Context(), "BUSY", nil) // the next attempt publishes again
 		var l backups.Listing
-		command(t, &l, "list", place)
+		command(t, &l, "list", repository)
 		return len(l.Streams) == 2 && l.Streams[1].Messages == 1
 	})
-	run(t, "check", place)
+	run(t, "check", repository)
 }
 
 // The account gets JetStream late, as one does whose JWT is pushed after the start. Its client is faster than the next offer.

@@ -18,7 +18,7 @@ import (
 // The restored session has its subscription and the message that waits for it.
 func TestSessionsOfMQTTComeBack(t *testing.T) {
 	t.Parallel()
-	place, restored, got := filepath.Join(t.TempDir(), "place"), filepath.Join(t.TempDir(), "restored"), make(chan string, 10)
+	repository, restored, got := filepath.Join(t.TempDir(), "repository"), filepath.Join(t.TempDir(), "restored"), make(chan string, 10)
 	done := func(token mqtt.Token) {
 		t.Helper()
 		if !token.WaitTimeout(harness.Patience) || token.Error() != nil {
@@ -37,7 +37,7 @@ func TestSessionsOfMQTTComeBack(t *testing.T) {
 			return c
 		}
 	}
-	s, dial := start(t.TempDir(), fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", place))
+	s, dial := start(t.TempDir(), fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", repository))
 	device := dial("device")
 	done(device.Subscribe("orders/#", 1, nil))
 	device.Disconnect(uint(harness.Patience.Milliseconds()))
@@ -52,7 +52,7 @@ func TestSessionsOfMQTTComeBack(t *testing.T) {
 		return gauge(metrics, `peregrine_backup_age_seconds`)+gauge(metrics, `peregrine_survey_age_seconds.*"streams"`) < elapsed.Seconds()
 	})
 	s.Kill()
-	run(t, "restore", place, "--into", restored)
+	run(t, "restore", repository, "--into", restored)
 
 	_, dial = start(restored, "")
 	device = dial("device")

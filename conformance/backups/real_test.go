@@ -98,7 +98,7 @@ func useRealServer(t *testing.T, address string) {
 	t.Run("server", func(t *testing.T) { backUpPruneAndRestore(t, address, open("s3://backups/one", testSecret)) })
 }
 
-func backUpPruneAndRestore(t *testing.T, address string, place objects.Store) {
+func backUpPruneAndRestore(t *testing.T, address string, repository objects.Store) {
 	ctx, restored := t.Context(), filepath.Join(t.TempDir(), "restored")
 	keys := harness.File(t, "keys", "aws_access_key_id="+testKey+"\naws_secret_access_key="+testSecret)
 	conf := harness.File(t, "s.conf", fmt.Sprintf(`jetstream { store_dir: %q }
@@ -116,10 +116,10 @@ func backUpPruneAndRestore(t *testing.T, address string, place objects.Store) {
 	awaitListed(t, "S=10", "-c", conf)
 	harness.PollFor(t, 2*time.Minute, "pruning", func() bool {
 		var size int64
-		for _, o := range harness.Value(place.List(ctx, "packs")) {
+		for _, o := range harness.Value(repository.List(ctx, "packs")) {
 			size += o.Size
 		}
-		return size < 8<<20 && len(harness.Value(place.List(ctx, "points"))) == 0
+		return size < 8<<20 && len(harness.Value(repository.List(ctx, "points"))) == 0
 	})
 	if log := strings.Join(s.Log.Lines(), "\n"); strings.Contains(log, "has failed") {
 		t.Error("a request of the server has failed")

@@ -111,7 +111,7 @@ func TestPlacesKeepTheContract(t *testing.T) {
 func checkContract(t *testing.T, name string, store objects.Store) {
 	ctx := t.Context()
 	if list := harness.Value(store.List(ctx, "packs")); len(list) > 0 {
-		t.Errorf("%s: an empty place has %v", name, list)
+		t.Errorf("%s: an empty repository has %v", name, list)
 	}
 	for _, object := range []string{"packs/a", "packs/a", "packs/b", "packs/c", "points/a"} {
 		harness.Value(0, store.Put(ctx, object, []byte("0123456789")))

@@ -129,9 +129,9 @@ func TestServerWithS3(t *testing.T) {
 
 func TestClusterIsLostAndComesBack(t *testing.T) {
 	t.Parallel()
-	place, ctx := filepath.Join(t.TempDir(), "place"), t.Context()
+	repository, ctx := filepath.Join(t.TempDir(), "repository"), t.Context()
 	options := harness.ClusterOptions{Seat: harness.Peregrine, Size: 3,
-		Config: fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", place)}
+		Config: fmt.Sprintf("peregrine { backup { to: %q, every: 1s } }", repository)}
 	c := harness.StartCluster(t, options)
 	js := connect(t, c.URL(c.All()...))
 	orders := harness.Value(js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Replicas: 3}))
@@ -145,7 +145,7 @@ func TestClusterIsLostAndComesBack(t *testing.T) {
 	harness.Value(js.Publish(ctx, "ORDERS", large))
 	publish(t, js, "JOBS", 1, 5)
 	harness.Value(0, harness.Value(worker.Next()).DoubleAck(ctx))
-	awaitListed(t, "DONE=5 GONE=0 JOBS=0 ORDERS=1", place)
+	awaitListed(t, "DONE=5 GONE=0 JOBS=0 ORDERS=1", repository)
 
 	var leader int
 	harness.Value(fmt.Sscanf(harness.Value(orders.Info(ctx)).Cluster.Leader, "n%d", &leader))
@@ -153,14 +153,14 @@ func TestClusterIsLostAndComesBack(t *testing.T) {
 	harness.Value(0, js.DeleteStream(ctx, "GONE"))
 	c.Kill(leader)
 	publish(t, js, "ORDERS", 6, 10)
-	if l := awaitListed(t, "DONE=5 JOBS=0 ORDERS=10", place); l.Streams[3].StoredBytes > 300_000 {
+	if l := awaitListed(t, "DONE=5 JOBS=0 ORDERS=10", repository); l.Streams[3].StoredBytes > 300_000 {
 		t.Errorf("the new leader has sent the stream again: %+v", l.Streams[3])
 	}
 	c.Kill(c.All(leader)...)
-	run(t, "check", place)
+	run(t, "check", repository)
 
 	next := harness.NewCluster(t, options)
-	run(t, "restore", place, "--into", next.Dir(0), "--accept-loss") // a kill may have interrupted an upload
+	run(t, "restore", repository, "--into", next.Dir(0), "--accept-loss") // a kill may have interrupted an upload
 	next.Start(next.All()...)
 	next.Servers[0].Await("belongs to another server or cluster")
 	js = connect(t, next.URL(next.All()...))
@@ -177,10 +177,10 @@ func TestClusterIsLostAndComesBack(t *testing.T) {
 		return err == nil && len(s.CachedInfo().Cluster.Replicas) == 2 && s.CachedInfo().State.Msgs == 5 &&
 			s.CachedInfo().Config.Storage == jetstream.MemoryStorage
 	})
-	run(t, "adopt", place)
+	run(t, "adopt", repository)
 	publish(t, js, "ORDERS", 11, 12)
 	publish(t, js, "JOBS", 6, 7)
-	awaitListed(t, "DONE=7 JOBS=0 ORDERS=12", place)
-	run(t, "check", place)
-	run(t, "restore", place, "--to", next.URL(0), "--stream", "ORDERS", "--as", "COPY", "--replicas", "1")
+	awaitListed(t, "DONE=7 JOBS=0 ORDERS=12", repository)
+	run(t, "check", repository)
+	run(t, "restore", repository, "--to", next.URL(0), "--stream", "ORDERS", "--as", "COPY", "--replicas", "1")
 }

@@ -130,11 +130,11 @@ func checkBackup(r *reader, k key, p *Peregrine) {
 	u, err := url.Parse(b.Endpoint)
 	switch bucket, _, _ = strings.Cut(bucket, "/"); {
 	case strings.TrimSpace(b.To) == "":
-		r.errorf(v, `backup needs a place, such as to: "s3://bucket/prefix" or to: "/mnt/backup"`)
+		r.errorf(v, `backup needs a repository, such as to: "s3://bucket/prefix" or to: "/mnt/backup"`)
 	case !s3 && strings.Contains(b.To, "://"), s3 && (len(bucket) < 3 || strings.ContainsAny(bucket, "@: ")):
 		r.errorf(v, `to must be "s3://bucket/prefix" without keys, or a folder`)
 	case !s3 && b.Endpoint+b.Region+b.CAFile+b.Credentials+b.CredentialsFile != "":
-		r.errorf(v, `endpoint, region, ca_file and credentials are for a place that begins with "s3://"`)
+		r.errorf(v, `endpoint, region, ca_file and credentials are for a repository that begins with "s3://"`)
 	case b.Endpoint != "" && (err != nil || (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" || u.User != nil ||
 		strings.Trim(u.Path, "/")+u.RawQuery != ""):
 		r.errorf(v, `endpoint must be a scheme and a host, such as "https://s3.example.com"`)

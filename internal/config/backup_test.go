@@ -44,10 +44,10 @@ func TestBackupBlock(t *testing.T) {
 			t.Errorf("%s gives %v, not %s", block, err, want)
 		}
 	}
-	refused("every: 1s", "", "needs a place")
+	refused("every: 1s", "", "needs a repository")
 	refused(`to: "gs://bucket"`, "", "or a folder")
 	refused(`to: "s3://key:secret@bucket"`, "", "without keys")
-	refused(`to: dir, region: eu`, "", "are for a place")
+	refused(`to: dir, region: eu`, "", "are for a repository")
 	refused(`to: "s3://bucket", endpoint: "s3.example.com"`, "", "a scheme and a host")
 	refused(`to: "s3://bucket", credentials: secret`, "", "only be instance")
 	refused(`to: dir, addressing: path`, "", "are for a repository")

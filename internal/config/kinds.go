@@ -28,26 +28,26 @@ const (
 	kindBlocks   = "list of blocks"
 )
 
-// place finds an option in the struct of its block.
-type place struct {
+// An accessor finds an option in the struct of its block.
+type accessor struct {
 	zero any                // points to an empty struct
 	at   func(into any) any // returns a pointer to the option
 }
 
-func placeOf[T, F any](at func(T) *F) place {
-	return place{reflect.New(reflect.TypeFor[T]().Elem()).Interface(), func(into any) any { return at(into.(T)) }}
+func accessorOf[T, F any](at func(T) *F) accessor {
+	return accessor{reflect.New(reflect.TypeFor[T]().Elem()).Interface(), func(into any) any { return at(into.(T)) }}
 }
 
-func (p place) value(into any) reflect.Value { return reflect.ValueOf(p.at(into)).Elem() }
+func (p accessor) value(into any) reflect.Value { return reflect.ValueOf(p.at(into)).Elem() }
 
-func (p place) get(into any) any { return p.value(into).Interface() }
+func (p accessor) get(into any) any { return p.value(into).Interface() }
 
 // boolean makes an option that is on or off.
 func boolean[T any](name string, at func(T) *bool, s Spec) entry[T] {
-	return entry[T]{booleanField(name, placeOf(at), &s)}
+	return entry[T]{booleanField(name, accessorOf(at), &s)}
 }
 
-func booleanField(name string, p place, s *Spec) *field {
+func booleanField(name string, p accessor, s *Spec) *field {
 	if s.Default == "" && s.Unset == "" {
 		s.Default = "false"
 	}
@@ -73,10 +73,10 @@ type number interface {
 // integer makes an option for an integer. A value that does not fit into the
 // field becomes the nearest one that does.
 func integer[T any, N number](name string, at func(T) *N, s Spec) entry[T] {
-	return entry[T]{integerField[N](name, placeOf(at), &s)}
+	return entry[T]{integerField[N](name, accessorOf(at), &s)}
 }
 
-func integerField[N number](name string, p place, s *Spec) *field {
+func integerField[N number](name string, p accessor, s *Spec) *field {
 	return &field{Spec: ranged(p.named(*s), "any integer"), name: name, kind: kindInt,
 		read: func(r *reader, k key, into any) {
 			if n, ok := r.integer(k.Value); ok {
@@ -119,10 +119,10 @@ func fit[N number](n int64) N {
 
 // text makes an option for any string.
 func text[T any](name string, at func(T) *string, s Spec) entry[T] {
-	return entry[T]{textField(name, placeOf(at), &s)}
+	return entry[T]{textField(name, accessorOf(at), &s)}
 }
 
-func textField(name string, p place, s *Spec) *field {
+func textField(name string, p accessor, s *Spec) *field {
 	return &field{Spec: ranged(p.named(*s), "any string"), name: name, kind: kindText,
 		read: func(r *reader, k key, into any) {
 			if str, ok := r.str(k.Value); ok {
@@ -147,10 +147,10 @@ func filePath[T any](name string, at func(T) *string, s Spec) entry[T] {
 // duration makes an option for a duration. It also accepts whole seconds, with
 // a warning. called is its name in messages.
 func duration[T any](name, called string, at func(T) *time.Duration, s Spec) entry[T] {
-	return entry[T]{durationField(name, cmp.Or(called, name), placeOf(at), &s)}
+	return entry[T]{durationField(name, cmp.Or(called, name), accessorOf(at), &s)}
 }
 
-func durationField(name, called string, p place, s *Spec) *field {
+func durationField(name, called string, p accessor, s *Spec) *field {
 	return &field{Spec: ranged(p.named(*s), `a string such as "10s" or "2m"; an integer is seconds, with a warning`),
 		name: name, kind: kindDuration,
 		read: func(r *reader, k key, into any) {
@@ -208,10 +208,10 @@ func custom[T any](name, kind string, read func(*reader, key, T), get func(T) an
 // nested makes an option for a block. wrong is the message for other types,
 // with a verb for the type.
 func nested[T, B any](name, wrong string, at func(T) *B, b *block[B], s Spec) entry[T] {
-	return entry[T]{nestedField(name, wrong, placeOf(at), b.keys(), &s)}
+	return entry[T]{nestedField(name, wrong, accessorOf(at), b.keys(), &s)}
 }
 
-func nestedField(name, wrong string, p place, b *keyTable, s *Spec) *field {
+func nestedField(name, wrong string, p accessor, b *keyTable, s *Spec) *field {
 	inner := func(into any) any {
 		if into == nil || p.value(into).IsNil() {
 			return nil
@@ -298,10 +298,10 @@ func refusing[T any](e entry[T], refuse func(*reader, key) bool) entry[T] {
 }
 
 // used is place.named for the option that at returns.
-func used[T, F any](s Spec, at func(T) *F) Spec { return placeOf(at).named(s) }
+func used[T, F any](s Spec, at func(T) *F) Spec { return accessorOf(at).named(s) }
 
 // named sets s.Use to the name of the option's field in its struct, unless s has one already.
-func (p place) named(s Spec) Spec {
+func (p accessor) named(s Spec) Spec {
 	found, fields := p.at(p.zero), reflect.ValueOf(p.zero).Elem()
 	if fields.Kind() != reflect.Struct {
 		return s

@@ -117,7 +117,7 @@ func (k *streamCheck) source(s *StreamSource, consumers map[string]bool) *Error 
 		return ErrSourceDurableConsumerCfgInvalid.Err()
 	}
 	if s.Consumer != nil {
-		id := s.place() + " " + s.Consumer.Name
+		id := s.originName() + " " + s.Consumer.Name
 		if consumers[id] {
 			return ErrSourceDurableConsumerDuplicateDetected.Err()
 		}
@@ -161,8 +161,8 @@ func within(pattern string, i int, patterns []string) bool {
 // maxOverlapping is the length of the longest list that is compared pattern by pattern.
 const maxOverlapping = 4096
 
-// place returns the name of the stream, with a hash of the API prefix if it has one.
-func (s *StreamSource) place() string {
+// originName returns the name of the stream, with a hash of the API prefix if it has one.
+func (s *StreamSource) originName() string {
 	if s.External == nil {
 		return s.Name
 	}
@@ -172,19 +172,19 @@ func (s *StreamSource) place() string {
 // Identity returns a text that differs between the sources of a stream: place, filter and
 // destination. HeaderStreamSource of a copied message contains it.
 func (s *StreamSource) Identity() string {
-	place := s.place()
+	originName := s.originName()
 	if s.Consumer != nil {
-		place += ":C=" + Hash(s.Consumer.Name)
+		originName += ":C=" + Hash(s.Consumer.Name)
 	}
 	if len(s.SubjectTransforms) == 0 {
-		return place + " " + orAll(s.FilterSubject) + " >"
+		return originName + " " + orAll(s.FilterSubject) + " >"
 	}
 	var from, to []string
 	for _, t := range s.SubjectTransforms {
 		from = append(from, orAll(t.Source))
 		to = append(to, orAll(t.Destination))
 	}
-	return place + " " + strings.Join(from, "\f") + " " + strings.Join(to, "\f")
+	return originName + " " + strings.Join(from, "\f") + " " + strings.Join(to, "\f")
 }
 
 func orAll(subject string) string {

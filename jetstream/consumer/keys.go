@@ -177,8 +177,8 @@ const sparesMax = 1024
 
 // review updates a changed key's heap positions, and frees it if it has no messages.
 func (o *keyOrder) review(k *key) {
-	place(&o.deferring, deferringKey{k}, &k.deferringAt, k.from != 0)
-	place(&o.open, openKey{k}, &k.openAt, k.pending < k.max && k.waits())
+	setMembership(&o.deferring, deferringKey{k}, &k.deferringAt, k.from != 0)
+	setMembership(&o.open, openKey{k}, &k.openAt, k.pending < k.max && k.waits())
 	if k.pending > 0 || k.waits() {
 		return
 	}
@@ -189,8 +189,8 @@ func (o *keyOrder) review(k *key) {
 	}
 }
 
-// place adds e to a heap, moves it there, or removes it. at is 1 + its index.
-func place[T minheap.Element[T]](h *minheap.Heap[T], e T, at *int, wanted bool) {
+// setMembership adds e to a heap, moves it there, or removes it. at is 1 + its index.
+func setMembership[T minheap.Element[T]](h *minheap.Heap[T], e T, at *int, wanted bool) {
 	switch {
 	case wanted && *at == 0:
 		minheap.Push(h, e)

@@ -344,7 +344,7 @@ func (c *Consumer) expireRequests(now int64) {
 			c.requests.remove(r)
 			return
 		case r.beat != 0 && r.beat <= now:
-			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.place()})
+			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.lastDelivered()})
 			r.beat = nanos.Add(now, r.Heartbeat)
 		}
 		if r.retry <= now {
@@ -354,5 +354,5 @@ func (c *Consumer) expireRequests(now int64) {
 	})
 }
 
-// place returns the last delivery, for heartbeats.
-func (c *Consumer) place() store.Position { return c.state.Delivered() }
+// lastDelivered returns the last delivery, for heartbeats.
+func (c *Consumer) lastDelivered() store.Position { return c.state.Delivered() }

@@ -33,7 +33,7 @@ func (c *Consumer) Tick(now int64) {
 	c.pin.tick(c, now)
 	if p := &c.push; p.beat != 0 && p.beat <= now {
 		if p.active {
-			c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.place(),
+			c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.lastDelivered(),
 				Stalled: p.asked})
 			if c.cfg.Ack == AckFlow && c.pending.count > 0 { // its answer is the acknowledgement
 				p.ask(c, now)

@@ -95,7 +95,7 @@ func (g *Group) logShort(head, entry []byte) Mark {
 	return d.marked
 }
 
-// messagesOf returns the offsets and the size of the messages in an entry that is a whole series.
+// messagesOf returns the offsets and the size of the messages in an entry that is a whole change set.
 func messagesOf(entry []byte) (offsets []int, bytes int) {
 	f := fields{rest: entry[pieceHead:]}
 	for f.take(8); len(f.rest) > 0; {

@@ -9,11 +9,11 @@ import (
 	"peregrine/raft"
 )
 
-// The changes of one step are a series of records. It travels as one raft entry, or is cut into a run
+// The changes of one step are a change set, a sequence of records. It travels as one raft entry, or is cut into a run
 // of entries, which followers apply together. Numbers are uvarints unless they have a size.
 //
-//	entry    entryVersion u8 | flags u8 | the series, or the next part of it
-//	series   identity of the leader's store u64 | records | a record of kind recordFigures
+//	entry    entryVersion u8 | flags u8 | the change set, or the next part of it
+//	set      identity of the leader's store u64 | records | a record of kind recordFigures
 //	record   key of a consumer, or 0 | kind u8 | length | data
 //
 // Kinds below recordMeta are those of package store. A checkpoint describes everything except the
@@ -22,35 +22,35 @@ const (
 	entryVersion = 0xe1 // no membership change begins with this byte
 	pieceHead    = 2
 
-	entryMore      = 1 // the next entry continues the series
+	entryMore      = 1 // the next entry continues the change set
 	entryContinues = 2
-	entryErases    = 4 // the series has an erasure
-	entryLong      = 8 // the series has cost the leader much work, see longReplay
+	entryErases    = 4 // the change set has an erasure
+	entryLong      = 8 // the change set has cost the leader much work, see longReplay
 
-	entryBytes = 2 << 20 // of a series in one entry
-	runMax     = 1 << 30 // of a series that a replica reads
-	// packedMax bounds a series that a leader proposes. A checkpoint may have to hold it beside other state.
+	entryBytes = 2 << 20 // of a change set in one entry
+	runMax     = 1 << 30 // of a change set that a replica reads
+	// packedMax bounds a change set that a leader proposes. A checkpoint may have to hold it beside other state.
 	packedMax = runMax / 2
 )
 
 const (
 	recordMeta     = 96 + iota // the meta of the stream; with a key, that of a new or changed consumer
 	recordDelete               // of a consumer; no data
-	recordFigures              // first and last sequence, messages and bytes after the series
+	recordFigures              // first and last sequence, messages and bytes after the change set
 	recordValue                // length of the name | name | 1 and the value, or nothing for a deletion
 	recordTold                 // see Group.Tell
 	recordID                   // see keptIDs
 	recordIDsFrom              // a sequence; ids of earlier messages are not kept
 	recordIDChunk              // only in checkpoints, like the next two
 	recordNextKey              // the key of the next consumer | the number of erasures so far
-	recordRun                  // index | term | the beginning of a series
+	recordRun                  // index | term | the beginning of a change set
 	recordActivity             // of a consumer: the time of its last delivery | that of its last acknowledgement
 )
 
 // errEntry is the error for a malformed entry or checkpoint.
 var errEntry = fmt.Errorf("a record of a group is not valid: %w", ErrCorrupt)
 
-// run is a series of which only the first entries are committed.
+// run is a change set of which only the first entries are committed.
 type run struct {
 	index  raft.Index // of the last of them
 	term   raft.Term
@@ -74,7 +74,7 @@ func appendNumbers(dst []byte, numbers ...uint64) []byte {
 	return dst
 }
 
-// figures are what replicas compare after each series.
+// figures are what replicas compare after each change set.
 type figures [4]uint64
 
 func figuresOf(m *store.Messages) figures {
@@ -111,12 +111,12 @@ func entriesOf(entry []byte, common byte) iter.Seq[[]byte] {
 	}
 }
 
-// hasFlag reports whether the data of a raft entry belong to a series, and have a flag.
+// hasFlag reports whether the data of a raft entry belong to a change set, and have a flag.
 func hasFlag(data []byte, flag byte) bool {
 	return len(data) >= pieceHead && data[0] == entryVersion && data[1]&flag != 0
 }
 
-// add takes a committed entry. It returns the series if the entry completes one. A run that a new leader has truncated is dropped.
+// add takes a committed entry. It returns the change set if the entry completes one. A run that a new leader has truncated is dropped.
 func (r *run) add(e raft.Entry) (packed []byte, err error) {
 	if len(e.Data) < pieceHead || e.Data[0] != entryVersion || e.Data[1] >= 2*entryLong {
 		return nil, fmt.Errorf("%w: the format of the entry is unknown", ErrVersion)

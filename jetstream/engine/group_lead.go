@@ -53,7 +53,7 @@ func (g *Group) Safe() Mark { return g.safe }
 // must not be called in the middle of such work. Errors: raft.ErrNotLeader; raft.ErrBusy, after
 // which GroupApp.Proceed or GroupApp.Follow is called.
 func (g *Group) MayWrite() error {
-	// A series of long calls must not delay the records.
+	// A sequence of long calls must not delay the records.
 	if g.deferred || len(g.open) >= entryBytes || (len(g.open) >= directOpenMax && g.mayShorten()) {
 		g.propose()
 	}

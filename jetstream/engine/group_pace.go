@@ -38,7 +38,7 @@ func (g *Group) mayLinger() bool {
 	return g.stored <= sent && app.Awaited() <= sent
 }
 
-// proposePiece proposes one entry of a series.
+// proposePiece proposes one entry of a change set.
 func (g *Group) proposePiece(piece []byte, lazy bool) (raft.Index, error) {
 	g.direct.proposing = true
 	defer func() { g.direct.proposing = false }()

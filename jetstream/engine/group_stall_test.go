@@ -76,8 +76,8 @@ func TestSnapshotDuringALongReplay(t *testing.T) {
 	c.agree(1)
 }
 
-// The leader gives up a series that its readers would refuse.
-func TestGroupProposesNoOversizedSeries(t *testing.T) {
+// The leader gives up a change set that its readers would refuse.
+func TestGroupProposesNoOversizedChangeSet(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.history = nil
 	c.create(1)

@@ -33,7 +33,7 @@ func (g *Group) HasMessagesAt(index raft.Index) bool {
 	return g.raft.Tip() >= index || g.raft.LacksOnly(index, changesOnlyConsumers)
 }
 
-// changesOnlyConsumers reports whether an entry is a small, whole series without a change of the stream.
+// changesOnlyConsumers reports whether an entry is a small, whole change set without a change of the stream.
 func changesOnlyConsumers(entry []byte) bool {
 	if len(entry) < pieceHead || len(entry) > 2*watcherEntryMax || entry[0] != entryVersion || entry[1] != 0 {
 		return false

@@ -34,11 +34,11 @@ func IndexName(s *api.StreamSource) string {
 
 // ParseIndex returns the part of an index name that all sources of one origin share, and the filters. known is false if the
 // source names a consumer, which has filters of its own.
-func ParseIndex(index string) (place string, filters []string, known bool) {
+func ParseIndex(index string) (originName string, filters []string, known bool) {
 	name, rest, _ := strings.Cut(index, " ")
 	list, _, complete := strings.Cut(rest, " ")
-	place, _, named := strings.Cut(name, ":C=")
-	return place, strings.Split(list, "\f"), complete && !named
+	originName, _, named := strings.Cut(name, ":C=")
+	return originName, strings.Split(list, "\f"), complete && !named
 }
 
 func orAll(subject string) string {

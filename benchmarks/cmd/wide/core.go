@@ -237,8 +237,8 @@ func wildShapes(r *run) {
 		defer flush(nc)
 		return r.each(r.n, func(i int) {
 			subject := "m"
-			for place := range 8 {
-				subject += []string{nth(".v", (i/7+place)%5), ".*"}[i>>place&1]
+			for tokenIndex := range 8 {
+				subject += []string{nth(".v", (i/7+tokenIndex)%5), ".*"}[i>>tokenIndex&1]
 			}
 			k.subscribe(nc, subject+nth(".end", i), "")
 		})
@@ -246,8 +246,8 @@ func wildShapes(r *run) {
 	r.measure("publish", func() int {
 		return r.flow(r.nc, k, 20_000, 1, func(i int, m *nats.Msg) {
 			m.Subject = "m"
-			for place := range 8 {
-				m.Subject += nth(".v", (i+place)%5)
+			for tokenIndex := range 8 {
+				m.Subject += nth(".v", (i+tokenIndex)%5)
 			}
 			m.Subject += nth(".", i)
 		})

@@ -49,8 +49,8 @@ func mounted(line, controller, group string) (top, below string, ok bool) {
 	if !strings.HasPrefix(after, "cgroup") {
 		return "", "", false
 	}
-	place, system := strings.Fields(before), strings.Fields(after)
-	if len(place) < 5 || len(system) < 3 {
+	mountFields, system := strings.Fields(before), strings.Fields(after)
+	if len(mountFields) < 5 || len(system) < 3 {
 		return "", "", false
 	}
 	if controller == "" {
@@ -58,8 +58,8 @@ func mounted(line, controller, group string) (top, below string, ok bool) {
 	} else {
 		ok = system[0] == "cgroup" && listed(system[2], controller)
 	}
-	below, inside := strings.CutPrefix(group+"/", strings.TrimSuffix(place[3], "/")+"/")
-	return strings.TrimPrefix(place[4], "/"), path.Clean("/" + below), ok && inside
+	below, inside := strings.CutPrefix(group+"/", strings.TrimSuffix(mountFields[3], "/")+"/")
+	return strings.TrimPrefix(mountFields[4], "/"), path.Clean("/" + below), ok && inside
 }
 
 // appendParents appends the folders from top/group up to top, unless dirs has them.

@@ -167,7 +167,7 @@ func TestFullPlaceRecovers(t *testing.T) {
 		return do()
 	})
 	s.fill("S", 1, 1, 10)
-	s.awaitLog("the place is full")
+	s.awaitLog("the repository is full")
 	s.reload(func(o *objects.Backup) { o.Keep = time.Second })
 	s.awaitPoint("S", time.Time{})
 }
@@ -192,7 +192,7 @@ func TestAgeOutlastsARestart(t *testing.T) {
 		s = start(t, s.dir, settings)
 		s.awaitLog("refused")
 		if least, age := time.Since(since), s.survey().Age; age < least-time.Millisecond {
-			t.Errorf("the age is %v, but the place has lacked a message for %v", age, least)
+			t.Errorf("the age is %v, but the repository has lacked a message for %v", age, least)
 		}
 	}
 	b.SetFault(nil)

@@ -136,8 +136,8 @@ func (b *Bench) onceBackup(ctx context.Context, s *Scenario, c Command, o Option
 	}}, &p.Target, o)
 }
 
-func backupConfig(place string, every, keep time.Duration) string {
-	return fmt.Sprintf("peregrine { backup { to: %q, every: %q, keep: %q } }\n", place, every.String(), keep.String())
+func backupConfig(repositoryDir string, every, keep time.Duration) string {
+	return fmt.Sprintf("peregrine { backup { to: %q, every: %q, keep: %q } }\n", repositoryDir, every.String(), keep.String())
 }
 
 func (u *backedUp) path(name string) string { return filepath.Join(u.dir, name) }
@@ -161,7 +161,7 @@ func (u *backedUp) prepare(work func()) {
 
 // turnOn turns on a backup with an interval of a second.
 func (u *backedUp) turnOn(keep time.Duration) {
-	u.check(os.WriteFile(u.path("server.conf"), []byte(u.config+backupConfig(u.path("place"), time.Second, keep)), 0o600))
+	u.check(os.WriteFile(u.path("server.conf"), []byte(u.config+backupConfig(u.path("repository"), time.Second, keep)), 0o600))
 	u.command(u.program, "--signal", fmt.Sprint("reload=", u.target.PID))
 }
 
@@ -200,7 +200,7 @@ func (u *backedUp) figures() Values {
 	return v
 }
 
-// awaitBackup returns when the place has all changes so far, which is soon after a round.
+// awaitBackup returns when the repository has all changes so far, which is soon after a round.
 func (u *backedUp) awaitBackup() Values {
 	start := time.Now()
 	for sent, end := -1.0, start; ; {
@@ -297,7 +297,7 @@ func (u *backedUp) space() {
 	u.create(jetstream.StreamConfig{Name: "ALL"})
 	jobs := u.create(jetstream.StreamConfig{Name: "JOBS", Retention: jetstream.WorkQueuePolicy})
 	u.begin(keep)
-	var stored []time.Time // the times at which the intervals were in the place
+	var stored []time.Time // the times at which the intervals were in the repository
 	for start := time.Now(); time.Since(start) < 3*keep || u.values["space_factor"] == 0; {
 		u.check(jobs.Purge(u.ctx))
 		u.add(400, size, onSubject("JOBS"))
@@ -311,7 +311,7 @@ func (u *backedUp) space() {
 		for kept < len(stored) && time.Since(stored[len(stored)-kept]) < keep {
 			kept++
 		}
-		space, err := folderBytes(u.path("place"))
+		space, err := folderBytes(u.path("repository"))
 		u.check(err)
 		u.values["space_factor"] = max(u.values["space_factor"], float64(space)/float64((100*len(stored)+400*kept)*size))
 	}
@@ -366,7 +366,7 @@ func (u *backedUp) fillLarge(bytes float64) {
 
 func (u *backedUp) first() {
 	u.prepare(func() { u.fillLarge(10e9) })
-	u.check(os.RemoveAll(u.path("place")))
+	u.check(os.RemoveAll(u.path("repository")))
 	u.furtherMemory(nil, func() {
 		start := time.Now()
 		u.begin(time.Hour)
@@ -401,15 +401,15 @@ func (u *backedUp) streams() {
 	u.awaitBackup()
 }
 
-// awaitListed waits until the newest points have so many messages, and returns the size of the place.
+// awaitListed waits until the newest points have so many messages, and returns the size of the repository.
 func (u *backedUp) awaitListed(messages int) int64 {
 	for seen, end := 0, time.Now().Add(u.Patience); time.Now().Before(end); u.check(u.pause(backupPoll)) {
-		indexes, err := filepath.Glob(u.path("place/points/index-*"))
+		indexes, err := filepath.Glob(u.path("repository/points/index-*"))
 		u.check(err)
 		if len(indexes) == seen {
 			continue
 		}
-		c, err := readCatalog(u.ctx, u.path("place"))
+		c, err := readCatalog(u.ctx, u.path("repository"))
 		u.check(err)
 		left := messages
 		for k := range c.Streams {
@@ -417,7 +417,7 @@ func (u *backedUp) awaitListed(messages int) int64 {
 		}
 		seen = len(indexes)
 		if left == 0 {
-			size, err := folderBytes(u.path("place"))
+			size, err := folderBytes(u.path("repository"))
 			u.check(err)
 			return size
 		}

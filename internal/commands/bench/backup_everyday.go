@@ -17,15 +17,15 @@ import (
 
 const backupStreams = 100
 
-// backupBesideLoad runs the same load on two clusters in a random order. One of them backs up to place.
-func (b *Bench) backupBesideLoad(ctx context.Context, s *Scenario, c Command, o Options, place string) (Result, error) {
+// backupBesideLoad runs the same load on two clusters in a random order. One of them backs up to the folder.
+func (b *Bench) backupBesideLoad(ctx context.Context, s *Scenario, c Command, o Options, repositoryDir string) (Result, error) {
 	every := max(o.shortened(10*time.Second).Round(time.Second), time.Second)
 	var results [2]Result
 	for _, i := range rand.Perm(2) {
-		one := Scenario{Name: s.Name, Group: groupBackup, Config: []string{"", backupConfig(place, every, time.Hour)}[i]}
+		one := Scenario{Name: s.Name, Group: groupBackup, Config: []string{"", backupConfig(repositoryDir, every, time.Hour)}[i]}
 		one.run = func(r *run) error {
 			return withQueue(r, func(q *queue) error {
-				l := &backupLoad{day: &day{queue: q, waits: newHistogram()}, place: place, every: every}
+				l := &backupLoad{day: &day{queue: q, waits: newHistogram()}, repositoryDir: repositoryDir, every: every}
 				l.prepare()
 				[]func(){l.without, l.with}[i]()
 				return nil
@@ -46,9 +46,9 @@ func (b *Bench) backupBesideLoad(ctx context.Context, s *Scenario, c Command, o 
 // backupLoad is the run on one of these clusters.
 type backupLoad struct {
 	*day
-	place     string
-	every     time.Duration
-	published atomic.Int64 // bytes of subjects and payloads
+	repositoryDir string
+	every         time.Duration
+	published     atomic.Int64 // bytes of subjects and payloads
 }
 
 func (l *backupLoad) prepare() {
@@ -99,7 +99,7 @@ func (l *backupLoad) with() {
 			}
 		}
 	}
-	sent, err := folderBytes(l.place)
+	sent, err := folderBytes(l.repositoryDir)
 	l.check(err)
 	l.values["sent_factor"] = float64(sent) / float64(l.published.Load())
 }
@@ -107,7 +107,7 @@ func (l *backupLoad) with() {
 // awaitPoints returns a catalog that has every message of the load.
 func (l *backupLoad) awaitPoints() *backuprepo.Catalog {
 	for end := time.Now().Add(l.Patience); ; l.check(l.pause(backupPoll)) {
-		c, err := readCatalog(l.ctx, l.place)
+		c, err := readCatalog(l.ctx, l.repositoryDir)
 		l.check(err)
 		var bytes int64
 		for key, list := range c.Streams {
@@ -121,9 +121,9 @@ func (l *backupLoad) awaitPoints() *backuprepo.Catalog {
 	}
 }
 
-// storedAt returns the time from which the place has had a point.
+// storedAt returns the time from which the repository has had a point.
 func (l *backupLoad) storedAt(p *backuprepo.Point) time.Time {
-	entries, err := os.ReadDir(filepath.Join(l.place, "points"))
+	entries, err := os.ReadDir(filepath.Join(l.repositoryDir, "points"))
 	l.check(err)
 	for _, e := range entries {
 		if is, _ := filepath.Match(fmt.Sprintf("index-%016x-%016x-*", p.Writer, p.Round), e.Name()); is {

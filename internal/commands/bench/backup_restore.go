@@ -18,10 +18,10 @@ func (u *backedUp) restore() {
 	u.prepare(func() {
 		u.fillLarge(2e9)
 		u.begin(time.Hour)
-		u.check(u.divide(u.path("place"), u.path("long"), uint64(u.scaled(10_000))))
+		u.check(u.divide(u.path("repository"), u.path("long"), uint64(u.scaled(10_000))))
 	})
-	for _, place := range []string{"long", "place"} { // cp would otherwise read from the disk what the restore finds in the page cache
-		u.command(u.program, "backup", "check", u.path(place))
+	for _, repositoryDir := range []string{"long", "repository"} { // cp would otherwise read from the disk what the restore finds in the page cache
+		u.command(u.program, "backup", "check", u.path(repositoryDir))
 	}
 	timed := func(program string, args ...string) float64 {
 		u.command("sync")
@@ -29,8 +29,8 @@ func (u *backedUp) restore() {
 		u.check(os.RemoveAll(u.path("result")))
 		return took.Seconds()
 	}
-	copying := timed("cp", "-r", u.path("place"))
-	u.values["time_s"] = timed(u.program, "backup", "restore", u.path("place"), "--into")
+	copying := timed("cp", "-r", u.path("repository"))
+	u.values["time_s"] = timed(u.program, "backup", "restore", u.path("repository"), "--into")
 	u.values["restore_factor"] = u.values["time_s"] / copying
 	u.values["long_restore_factor"] = timed(u.program, "backup", "restore", u.path("long"), "--into") / copying
 }

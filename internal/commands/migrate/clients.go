@@ -42,8 +42,8 @@ func (s subscription) String() string {
 // connectionsPage limits an answer that has the subscriptions of each connection.
 const connectionsPage = 256
 
-// logins returns the users of the clients by name. The fence must be that of the system account.
-func (f *fence) logins() (map[string]*login, error) {
+// logins returns the users of the clients by name. The client check must be that of the system account.
+func (f *clientCheck) logins() (map[string]*login, error) {
 	all := map[string]*login{}
 	for offset, more := 0, true; more; offset += connectionsPage {
 		request := fmt.Sprintf(`{"auth":true,"subscriptions_detail":true,"offset":%d,"limit":%d}`, offset, connectionsPage)
@@ -196,8 +196,8 @@ func (l *login) denied(found *userLookup) (denied []string) {
 
 // countClients counts the connections of the moving accounts on one side, without those of this command. It returns -1 if a server
 // does not answer.
-func countClients(fences []*fence) (n int) {
-	for _, f := range fences {
+func countClients(clientChecks []*clientCheck) (n int) {
+	for _, f := range clientChecks {
 		if f.subject != accountConnections {
 			continue
 		}

@@ -118,7 +118,7 @@ func (p *consumerPlan) findState(snapshot func() map[string]*backup.ConsumerStat
 		Pending: map[uint64]backup.Pending{}, Redelivered: map[uint64]uint64{}}
 	unplaced := p.state.Delivered == backup.Position{} && info.Config.DeliverPolicy != api.DeliverAll
 	if unplaced && !hasOwnState(info.Config) {
-		return p.place()
+		return p.choosePosition()
 	}
 	open := info.NumAckPending > 0 || info.NumDeferred > 0
 	if !open && !p.holdsSpent() && !hasOwnState(info.Config) {
@@ -141,9 +141,9 @@ func (p *consumerPlan) findState(snapshot func() map[string]*backup.ConsumerStat
 	return p.rewind()
 }
 
-// place handles the position 0. An older cluster reports it until the first delivery, wherever the consumer begins. So does
+// choosePosition handles the position 0. An older cluster reports it until the first delivery, wherever the consumer begins. So does
 // a single 2.10 for the policy last. The count of waiting messages corrects the time of creation, which a restore changes.
-func (p *consumerPlan) place() error {
+func (p *consumerPlan) choosePosition() error {
 	info := p.info
 	h := history{p.streamCopy}
 	single := info.Cluster == nil || info.Cluster.Name == ""

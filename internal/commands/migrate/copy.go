@@ -34,7 +34,7 @@ type streamCopy struct {
 	// See settle.
 	cut               cut
 	leaderBeforeClose string
-	stalePulls        map[string]bool // the consumers that had pull requests after the fence
+	stalePulls        map[string]bool // the consumers that had pull requests after the client check
 	advanced          bool            // the target has changed the copy by itself
 
 	// These describe the open feed.

@@ -11,7 +11,7 @@ import (
 
 // A cut is the state of a stream and its consumers from which the target continues. A source without clients never has to come to
 // rest: it redelivers, expires, fires schedules and deletes idle consumers. The target does the same by itself, so any consistent state
-// after the fence will do. The copy and the plan are consistent if the source looks the same before and after they were made.
+// after the client check will do. The copy and the plan are consistent if the source looks the same before and after they were made.
 type cut struct {
 	*stream
 	confirmed bool
@@ -49,7 +49,7 @@ func (m *migration) settle(patience time.Duration) error {
 			return m.refuse(m.plannedLosses())
 		}
 		m.Waiting("changes to end in " + m.qualify(some(changing)))
-		if err := m.fence.check(); err != nil { // see recordedCopy.wasInFlight
+		if err := m.clientCheck.check(); err != nil { // see recordedCopy.wasInFlight
 			return err
 		}
 	}

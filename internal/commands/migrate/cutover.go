@@ -152,7 +152,7 @@ func (c *Cutover) whileClosed(g *group, j *journal) (results []Result, err error
 		run  func() error
 	}{
 		{"closing the endpoint", func() error { return c.Close(g.ctx) }},
-		{"waiting until the source has no clients", g.awaitFences},
+		{"waiting until the source has no clients", g.awaitNoClients},
 		{"copying the rest", g.settle},
 		{"starting the streams on the target", func() error { return g.complete(j) }},
 		{"comparing both sides", func() error {

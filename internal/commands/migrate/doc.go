@@ -25,7 +25,7 @@
 // A cutover (cutover.go, group.go) causes the pause itself; see decision 42:
 //
 //	prepare   follow, and verify the copied messages                        bulk.go, verify.go, publishes.go
-//	close     prove that the source has no clients; complete and compare    fence.go, cut.go, use.go, record.go, mqtt.go
+//	close     prove that the source has no clients; complete and compare    client_check.go, cut.go, use.go, record.go, mqtt.go
 //	commit    record the decision, and open; or else undo                   journal.go, cleanup.go
 //
 // A rehearsal also asks the target about the users of the live clients (clients.go), and records its losses (losses.go).

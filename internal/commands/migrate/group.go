@@ -21,7 +21,7 @@ type group struct {
 
 	mu               sync.Mutex // guards the rest while a step changes it
 	accounts         []*migration
-	sources, targets []*fence
+	sources, targets []*clientCheck
 	doing            string
 }
 
@@ -78,18 +78,18 @@ func (g *group) inspect(m *migration) error {
 	if err != nil {
 		return err
 	}
-	source, err := newFence(m.from, accountConnections, streams)
+	source, err := newClientCheck(m.from, accountConnections, streams)
 	if err != nil {
 		return err
 	}
-	target, err := newFence(m.to, accountConnections, nil)
+	target, err := newClientCheck(m.to, accountConnections, nil)
 	if err != nil {
 		return err
 	}
 	if err := target.check(); err != nil {
 		return err
 	}
-	m.fence = source
+	m.clientCheck = source
 	g.mu.Lock()
 	g.sources = append(g.sources, source)
 	g.targets = append(g.targets, target)
@@ -121,12 +121,12 @@ func (g *group) checkPairs() error {
 	return nil
 }
 
-// connectSystem adds a fence around all accounts, because a client of any account can write through an import.
+// connectSystem adds a client check of all accounts, because a client of any account can write through an import.
 func (g *group) connectSystem(e Endpoint) (err error) {
 	if g.system, err = connect(g.ctx, "source's system account", e); err != nil {
 		return err
 	}
-	f := &fence{side: g.system, subject: serverConnections, servers: map[string]bool{}}
+	f := &clientCheck{side: g.system, subject: serverConnections, servers: map[string]bool{}}
 	if f.ignored, err = g.system.account(); err != nil {
 		return err
 	}
@@ -282,8 +282,8 @@ func (m *migration) cutoverLosses() (losses []string, err error) {
 // pollTime separates the requests of a wait while the endpoint is closed.
 const pollTime = 10 * time.Millisecond
 
-func (g *group) awaitFences() error {
-	return inParallel(g.sources, len(g.sources), func(f *fence) error {
+func (g *group) awaitNoClients() error {
+	return inParallel(g.sources, len(g.sources), func(f *clientCheck) error {
 		for {
 			clients, err := f.clients()
 			if err != nil || len(clients) == 0 {
@@ -359,8 +359,8 @@ func (g *group) compare() (all []Result, err error) {
 
 // checkUnused is the last check before the commit. The streams show a client that has come and gone.
 func (g *group) checkUnused() error {
-	fences := slices.Concat(g.sources, g.targets)
-	if err := inParallel(fences, len(fences), (*fence).check); err != nil {
+	clientChecks := slices.Concat(g.sources, g.targets)
+	if err := inParallel(clientChecks, len(clientChecks), (*clientCheck).check); err != nil {
 		return err
 	}
 	return g.each(func(m *migration) error {

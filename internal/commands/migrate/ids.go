@@ -15,14 +15,14 @@ import (
 )
 
 // No request reads the duplicate window of nats-server. But a stream checks the id of a message before its rollup header. So a message
-// with an invalid rollup is never stored, and its answer tells whether the id is known. Only a fenced source gets these lookups,
+// with an invalid rollup is never stored, and its answer tells whether the id is known. Only a source without clients gets these lookups,
 // because subscribers would receive them.
 
 type publishedID struct{ stream, subject, id string }
 
 // canLookUp excludes replicated streams before 2.12, which remember the id of a refused message.
 func (m *migration) canLookUp(st *stream) bool {
-	old := slices.ContainsFunc(m.fence.versions, func(version string) bool { return !isAtLeast(version, 12) })
+	old := slices.ContainsFunc(m.clientCheck.versions, func(version string) bool { return !isAtLeast(version, 12) })
 	return !st.Config.NoAck && (!old || !isReplicated(st.Cluster))
 }
 

@@ -95,7 +95,7 @@ type migration struct {
 	replaced      []string // the streams of the target that a cutover deletes after its checks
 	mode          mode
 	shown         *shownLosses  // nil in a plain copy
-	fence         *fence        // of the source, in a cutover
+	clientCheck   *clientCheck  // of the source, in a cutover
 	acks          *ackWatch     // may be nil
 	publishes     *publishWatch // may be nil
 	toNATS        atomic.Bool   // the target has turned out to be nats-server

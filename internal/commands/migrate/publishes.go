@@ -158,7 +158,7 @@ func (w *publishWatch) entry(reply string, bytes int) *exchange {
 	return e
 }
 
-// endPublishWatch collects the ids. It comes soon after the fence, because the subscriptions may keep pull requests of the
+// endPublishWatch collects the ids. It comes soon after the client check, because the subscriptions may keep pull requests of the
 // disconnected clients alive.
 func (m *migration) endPublishWatch() error {
 	w := m.publishes

@@ -50,7 +50,7 @@ type recordedConsumer struct {
 // subscriber.
 const stalePullTime = 15 * time.Second
 
-// wasInFlight reports whether the leader had taken a message before the cut, and has committed it afterwards. The fence held between
+// wasInFlight reports whether the leader had taken a message before the cut, and has committed it afterwards. The client check held between
 // the cut and its confirmation, so no client has the PubAck. A new leader proves nothing, because it may apply acknowledged messages late.
 func (r *recordedCopy) wasInFlight(st *stream, m *api.StoredMsg) bool {
 	return r.Leader != "" && r.Leader == leaderOf(st.Cluster) && m.Time.Before(r.Time)

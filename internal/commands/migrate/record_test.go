@@ -37,7 +37,7 @@ func TestWorkersBesideStalePullRequests(t *testing.T) {
 		}
 	}
 	check(-1, 4, time.Second, false)
-	check(-1, 5, time.Second, false) // an acknowledgement from before the fence
+	check(-1, 5, time.Second, false) // an acknowledgement from before the client check
 	check(-1, 6, time.Second, true)
 	check(1, 6, time.Second, false) // max_deliver moves the ack floor
 	check(1, 4, time.Minute, true)

@@ -13,9 +13,9 @@ import (
 	"peregrine/jetstream/api"
 )
 
-// A fence shows the present clients of a side. The checks here show a client that has come and gone. They fail with errInUse.
+// A client check shows the present clients of a side. The checks here show a client that has come and gone. They fail with errInUse.
 
-// unusedCopies is unchangedCopies with a fence.
+// unusedCopies is unchangedCopies with a client check.
 func (s *side) unusedCopies(recorded map[string]recordedCopy) (map[string]*stream, error) {
 	streams, err := s.unchangedCopies(recorded)
 	return streams, s.checkNoClients(err)
@@ -38,12 +38,12 @@ func (s *side) unchangedCopies(recorded map[string]recordedCopy) (map[string]*st
 	return streams, err
 }
 
-// checkNoClients adds a fence to the result of another check, also if that check got no answer.
+// checkNoClients adds a client check to the result of another check, also if that check got no answer.
 func (s *side) checkNoClients(earlier error) error {
 	if errors.Is(earlier, errInUse) {
 		return earlier
 	}
-	f, err := newFence(s, accountConnections, nil)
+	f, err := newClientCheck(s, accountConnections, nil)
 	if err == nil {
 		err = f.check()
 	}

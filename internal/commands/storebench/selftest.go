@@ -26,7 +26,7 @@ import (
 
 // A Verdict says what publishers can expect of a disk.
 type Verdict struct {
-	place      string
+	location   string
 	fsync      *sample
 	publishers []*sample // one for each of publisherCounts
 	bulk       *sample
@@ -89,7 +89,7 @@ func Selftest(ctx context.Context, dir string, d time.Duration) (_ *Verdict, err
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
-	v := &Verdict{place: fmt.Sprintf("%s (%s)", dir, probe.FileSystem(work))}
+	v := &Verdict{location: fmt.Sprintf("%s (%s)", dir, probe.FileSystem(work))}
 	disk, err := vfs.OpenDisk(filepath.Join(work, "bare"), vfs.DiskOptions{})
 	if err != nil {
 		return nil, err
@@ -165,7 +165,7 @@ func (v *Verdict) measureServer(ctx context.Context, url, token string, d time.D
 // Print writes the verdict for people.
 func (v *Verdict) Print(w io.Writer) {
 	f := v.fsync
-	fmt.Fprintf(w, "\nThe disk of %s\n", v.place)
+	fmt.Fprintf(w, "\nThe disk of %s\n", v.location)
 	fmt.Fprintf(w, "  fsync: p50 %s, p90 %s, p99 %s, p99.9 %s, longest %s; %s a second\n", timeText(f.percentile(50)),
 		timeText(f.percentile(90)), timeText(f.percentile(99)), timeText(f.percentile(99.9)), timeText(f.percentile(100)), rounded(f.rate()))
 	fmt.Fprintf(w, "  sustained: %s MB/s of acknowledged messages of 64 KiB\n", rounded(v.bulk.rate()*bulkBytes/1e6))

@@ -67,7 +67,7 @@ func Refused(text string) Outcome {
 	return o
 }
 
-var place = regexp.MustCompile(`^\S+\.conf:\d+:\d+: `)
+var locationPrefix = regexp.MustCompile(`^\S+\.conf:\d+:\d+: `)
 
 // GoText matches the names of Go's types, packages and struct fields, which mean nothing to the author of a configuration.
 var GoText = regexp.MustCompile(`interface (conversion|\{\})|\b(u?int(32|64)|float64|time\.Time|conf\.token|strconv)\b|` +
@@ -90,11 +90,11 @@ func Compare(reference, ours Outcome) error {
 	rest := slices.Clone(ours.Lines)
 	for _, line := range reference.Lines {
 		i := slices.IndexFunc(rest, func(our string) bool {
-			if !place.MatchString(line) && place.MatchString(our) {
-				our = place.ReplaceAllString(our, "")
+			if !locationPrefix.MatchString(line) && locationPrefix.MatchString(our) {
+				our = locationPrefix.ReplaceAllString(our, "")
 			}
 			if GoText.MatchString(line) {
-				return place.FindString(our) == place.FindString(line) && !slices.Contains(reference.Lines, our)
+				return locationPrefix.FindString(our) == locationPrefix.FindString(line) && !slices.Contains(reference.Lines, our)
 			}
 			return our == line || strings.HasPrefix(our, line+": ") // with advice
 		})
@@ -112,7 +112,7 @@ func Compare(reference, ours Outcome) error {
 // SameLines is a weaker Compare: both servers refuse the file, and name the
 // same lines of files.
 func SameLines(reference, ours Outcome) error {
-	if reference.Accepted || ours.Accepted || !slices.Equal(reference.places(), ours.places()) {
+	if reference.Accepted || ours.Accepted || !slices.Equal(reference.locations(), ours.locations()) {
 		return fmt.Errorf("reference: %s; ours: %s", reference, ours)
 	}
 	return nil
@@ -120,7 +120,7 @@ func SameLines(reference, ours Outcome) error {
 
 var lineNumber = regexp.MustCompile(`^\S+\.conf:\d+|Parse error on line \d+`)
 
-func (o Outcome) places() []string {
+func (o Outcome) locations() []string {
 	var all []string
 	for _, line := range o.Lines {
 		all = append(all, lineNumber.FindString(line))

@@ -51,17 +51,17 @@ func FuzzParse(f *testing.F) {
 // places checks that all values are somewhere in the file.
 func places(t *testing.T, m *Table, lines int) {
 	for key, v := range m.All() {
-		place(t, key, v, lines)
+		locate(t, key, v, lines)
 	}
 }
 
-func place(t *testing.T, key string, v *Value, lines int) {
+func locate(t *testing.T, key string, v *Value, lines int) {
 	if v.Pos.Line < 1 || v.Pos.Line > lines || v.Pos.Column < 0 {
 		t.Fatalf("%s is at %s of %d lines", key, v.Pos, lines)
 	}
 	places(t, v.Map, lines)
 	for _, e := range v.List {
-		place(t, key, e, lines)
+		locate(t, key, e, lines)
 	}
 }
 

@@ -190,7 +190,7 @@ func (p *parser) parse() (*Table, error) {
 // hold remembers the item just read as a key.
 func (p *parser) hold() {
 	name := p.text()
-	line, column := p.place(len(name))
+	line, column := p.locate(len(name))
 	p.keys = append(p.keys, heldKey{name, line, column})
 	p.dangling = true
 }
@@ -223,7 +223,7 @@ func (p *parser) leave() error {
 
 // at returns the place of an item of the given length that ends here.
 func (p *parser) at(length int) Pos {
-	line, column := p.place(length)
+	line, column := p.locate(length)
 	return Pos{p.file, line, column}
 }
 

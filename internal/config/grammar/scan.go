@@ -72,9 +72,9 @@ func (s *scanner) lineStart(offset int) int {
 	return 0
 }
 
-// place returns the line in which the item ends, and the column of an item of
+// locate returns the line in which the item ends, and the column of an item of
 // the given length that ends here.
-func (s *scanner) place(length int) (line, column int) {
+func (s *scanner) locate(length int) (line, column int) {
 	return s.line(), s.pos - s.lineStart(s.start) - length
 }
 

@@ -36,7 +36,7 @@
 //
 // Version 1. A name has four numbers of 16 hexadecimal digits, with dashes between them. Other names are left alone.
 //
-//	meta/owner-  epoch, owner, random, renewal    the claim of a server or cluster; it is renewed if the place has gone back
+//	meta/owner-  epoch, owner, random, renewal    the claim of a server or cluster; it is renewed if the repository has gone back
 //	meta/free-   epoch, next owner, random, turn  the result of "backup adopt"; the next owner may be 0
 //	meta/start-  writer, number, random, keep     the newest process of a server, see start.go
 //	meta/base-   generation, random, 0, 0
@@ -45,7 +45,7 @@
 //	meta/verified-  time, time of pruning, random, 0
 //	meta/hold-      keep, end, random, 0          see hold.go
 //	copies/index-, copies/base-                   the numbers and the bytes of the original, see copies.go
-//	points/index-  writer, round, random, 1 if a point continues one that its writer has read from the place, else 0
+//	points/index-  writer, round, random, 1 if a point continues one that its writer has read from the repository, else 0
 //	packs/pack-    writer, round, random as in the index, number; from pruning: 0, generation, random of the base, number
 //
 // A pack is a sequence of frames, and each other object is one frame. Numbers are little-endian.

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrForeign means that a repository belongs to another server or cluster.
-var ErrForeign = errors.New("the place belongs to another server or cluster")
+var ErrForeign = errors.New("the repository belongs to another server or cluster")
 
 // claim returns the newest epoch, and the first claim in it. The claim has no name if the repository is free.
 func (m meta) claim() (epoch uint64, first object) {
@@ -120,11 +120,11 @@ func (p *Repository) AccessAfter(ctx context.Context, owner, succession uint64, 
 	}
 	switch {
 	case foreign:
-		return access, fmt.Errorf("%w, which has the id %016x; this one has %016x. Give each its own place, "+
+		return access, fmt.Errorf("%w, which has the id %016x; this one has %016x. Give each its own repository, "+
 			"or free this one with `peregrine backup adopt` if its owner is gone", ErrForeign, entitled, owner)
 	case access.Succession != 0 && access.Succession != succession && access.Succession+1 != succession: // Reclaim may be under way
 		return access, fmt.Errorf("%w: `peregrine backup adopt` has taken it from this one, or this one runs on a clone of the "+
-			"owner's volume. Choose another place, or stop the other server and run `peregrine backup adopt --owner %016x`", ErrForeign, owner)
+			"owner's volume. Choose another repository, or stop the other server and run `peregrine backup adopt --owner %016x`", ErrForeign, owner)
 	case !access.Free:
 		access.Claim = m.renewed(claim).name
 		return access, nil
@@ -135,7 +135,7 @@ func (p *Repository) AccessAfter(ctx context.Context, owner, succession uint64, 
 		return access, err
 	}
 	if access, err = p.AccessAfter(ctx, owner, succession, false, random); err == nil && access.Claim == "" {
-		err = errors.New("the place does not list an object that it has stored")
+		err = errors.New("the repository does not list an object that it has stored")
 	}
 	access.Taken = true
 	return access, err

@@ -112,7 +112,7 @@ func runHistory(w *world) {
 		needed += 300 * len(m.msgs)
 	}
 	if got := w.bytes(); got > needed*13/10+4000 {
-		w.Errorf("the place has %d bytes for %d: %q", got, needed, slices.Sorted(maps.Keys(w.bucket.Contents())))
+		w.Errorf("the repository has %d bytes for %d: %q", got, needed, slices.Sorted(maps.Keys(w.bucket.Contents())))
 	}
 }
 
@@ -397,7 +397,7 @@ func TestClaimsAtOnceAreNoLoss(t *testing.T) {
 	first := look()
 	rival := Access{Claim: nameOf(kindOwner, 0, 1, 7, 0)}
 	if look().Displaces(rival) {
-		t.Error("a claim that the place lacks counts as displaced")
+		t.Error("a claim that the repository lacks counts as displaced")
 	}
 	if err := w.repository.mark(t.Context(), rival.Claim); err != nil {
 		t.Fatal(err)

@@ -126,7 +126,7 @@ func (g *group) readAgain(ctx context.Context, cause error) ([]*Point, error) {
 	return points, nil
 }
 
-// layout returns the place of the state's data. failed, if set, is a layout whose reading has failed with cause.
+// layout returns the location of the state's data. failed, if set, is a layout whose reading has failed with cause.
 func (s *State) layout(ctx context.Context, failed *layout, cause error) (*layout, error) {
 	g := s.group
 	g.mu.Lock()

@@ -37,7 +37,7 @@ func Open(o Options) (store objects.Store, name string, err error) {
 		return openBucket(&o, rest)
 	}
 	if strings.Contains(o.To, "://") || strings.TrimSpace(o.To) == "" {
-		return nil, "", errors.New(`the place of a backup is "s3://bucket/prefix", or a folder`)
+		return nil, "", errors.New(`the repository of a backup is "s3://bucket/prefix", or a folder`)
 	}
 	dir, err := filepath.Abs(o.To)
 	return folder{dir}, dir, err

@@ -26,7 +26,7 @@ type Filler interface {
 }
 
 // ErrFull is in the error of a write that the repository has refused for lack of room.
-var ErrFull = errors.New("the place is full")
+var ErrFull = errors.New("the repository is full")
 
 // ErrBusy is in the error of a request that the store has asked to repeat later.
 var ErrBusy = errors.New("the store is unavailable")

@@ -11,8 +11,8 @@ import (
 )
 
 var (
-	syncs = regexp.MustCompile(`\.(Sync|SyncData|SyncDir|WriteSync)\(|vfs\.WriteFile\(`)
-	place = regexp.MustCompile(`^[^:]+:[0-9]+`)
+	syncs      = regexp.MustCompile(`\.(Sync|SyncData|SyncDir|WriteSync)\(|vfs\.WriteFile\(`)
+	sourceLine = regexp.MustCompile(`^[^:]+:[0-9]+`)
 )
 
 // CheckSyncs reports each place in the current package that syncs data and is not in
@@ -23,7 +23,7 @@ func CheckSyncs(t testing.TB, sites map[string]bool, except ...string) {
 	t.Helper()
 	reached := make(map[string]bool, len(sites))
 	for site := range sites {
-		reached[place.FindString(site)] = true
+		reached[sourceLine.FindString(site)] = true
 	}
 	files, err := filepath.Glob("*.go")
 	if err != nil {

@@ -88,7 +88,7 @@ func TestIdleMemberNoticesAnEmptiedPlace(t *testing.T) {
 }
 
 func TestMembersWithoutTheSamePlaceAreLoud(t *testing.T) {
-	for _, text := range []string{"do not see the same place", "leads streams, but backs up none"} {
+	for _, text := range []string{"do not see the same repository", "leads streams, but backs up none"} {
 		play(t, 0, 1, func(c *scene) {
 			said := false
 			c.Trace = traceFunc(func(line []byte) { said = said || bytes.Contains(line, []byte(text)) })

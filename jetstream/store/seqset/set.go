@@ -193,10 +193,10 @@ func (s *Set) Remove(first, last uint64) (removed uint64) {
 		r := s.pages[page].ranges[i]
 		s.take(page, i)
 		if r.Last > last {
-			s.place(Range{last + 1, r.Last})
+			s.putRange(Range{last + 1, r.Last})
 		}
 		if r.First < first {
-			s.place(Range{r.First, first - 1})
+			s.putRange(Range{r.First, first - 1})
 		}
 		if r.Last >= last {
 			break
@@ -206,7 +206,7 @@ func (s *Set) Remove(first, last uint64) (removed uint64) {
 	return before - s.count
 }
 
-func (s *Set) place(r Range) {
+func (s *Set) putRange(r Range) {
 	page, i := s.seek(r.First)
 	s.put(page, i, r)
 }
@@ -235,7 +235,7 @@ func (s *Set) DropAbove(n uint64) {
 		}
 		s.take(last, len(ranges)-1)
 		if r.First <= n {
-			s.place(Range{r.First, n})
+			s.putRange(Range{r.First, n})
 			return
 		}
 	}

@@ -15,7 +15,7 @@ func (c *checkup) checkBackup(b *survey.Backup) {
 		c.of("backup").warn("", sample.Text(cmp.Or(b.Error, "They are getting a full backup. The log names the damage.")),
 			"The backup of %d streams is damaged", b.DamagedStreams)
 	case b.Behind() && b.Error == "":
-		c.of("backup").warn("", "An upload takes longer than the interval. Check max_rate, and the speed of the place.",
+		c.of("backup").warn("", "An upload takes longer than the interval. Check max_rate, and the speed of the repository.",
 			"The backup is %v behind", b.Age.Round(time.Second))
 	case b.Behind():
 		c.of("backup").warn("", sample.Text(b.Error), "The backup is %v behind", b.Age.Round(time.Second))

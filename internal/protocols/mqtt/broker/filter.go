@@ -46,11 +46,11 @@ func (s *Subscription) Cost() int {
 // filter is a subscription of a session.
 type filter struct {
 	Subscription
-	session   *session      // nil after the filter was dropped
-	mark      uint64        // see Peer.WatchRetained; 0: the present connection has not waited for its retained messages
-	scans     int32         // that have not ended
-	overtaken bool          // see scan.go
-	places    [2]membership // in the targets of its subjects; none for QoS 0, and while suspended
+	session     *session      // nil after the filter was dropped
+	mark        uint64        // see Peer.WatchRetained; 0: the present connection has not waited for its retained messages
+	scans       int32         // that have not ended
+	overtaken   bool          // see scan.go
+	memberships [2]membership // in the targets of its subjects; none for QoS 0, and while suspended
 }
 
 // filterIndex finds the filters that match a subject. It owns session.filters.
@@ -206,7 +206,7 @@ func (fs *filterIndex) set(s *session, sub Subscription) {
 	f.Subscription = sub
 	if sub.QoS == 0 || sub.State == suspended {
 		fs.leaveTargets(f)
-	} else if f.places[0].target == nil {
+	} else if f.memberships[0].target == nil {
 		for i, subject := range parsed.Subjects() {
 			fs.join(f, i, Pick{subject, parsed.Group})
 		}
@@ -269,13 +269,13 @@ func (fs *filterIndex) join(f *filter, i int, pick Pick) {
 			_ = fs.index.Insert(pick.Subject, pick.Group, 0, 1, t) // ParseFilter returns only valid subjects
 		}
 	}
-	f.places[i] = membership{t, len(t.members)}
+	f.memberships[i] = membership{t, len(t.members)}
 	t.members = append(t.members, f)
 	fs.count(t, f.session.foreign, 1)
 }
 
 func (fs *filterIndex) leaveTargets(f *filter) {
-	for _, p := range f.places {
+	for _, p := range f.memberships {
 		t := p.target
 		if t == nil {
 			continue
@@ -285,9 +285,9 @@ func (fs *filterIndex) leaveTargets(f *filter) {
 		t.members[p.index] = moved
 		t.members[end] = nil
 		t.members = t.members[:end]
-		for i := range moved.places {
-			if moved.places[i].target == t {
-				moved.places[i].index = p.index
+		for i := range moved.memberships {
+			if moved.memberships[i].target == t {
+				moved.memberships[i].index = p.index
 			}
 		}
 		fs.count(t, f.session.foreign, -1)
@@ -299,7 +299,7 @@ func (fs *filterIndex) leaveTargets(f *filter) {
 			fs.index.Remove(t.Subject, t.Group, t)
 		}
 	}
-	f.places = [2]membership{}
+	f.memberships = [2]membership{}
 	fs.mark(f)
 }
 

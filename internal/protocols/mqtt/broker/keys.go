@@ -76,8 +76,8 @@ func parseKeys(header []byte) (k Keys, ok bool) {
 }
 
 // MessageID returns the Nats-Msg-Id for a copy of a message with a key. place distinguishes the copies in one stream.
-func (j *Job) MessageID(place []byte) string {
-	sum := sha256.Sum256(append(append(append(make([]byte, 0, 256), j.Key...), ' '), place...))
+func (j *Job) MessageID(destination []byte) string {
+	sum := sha256.Sum256(append(append(append(make([]byte, 0, 256), j.Key...), ' '), destination...))
 	return base64.RawURLEncoding.EncodeToString(sum[:15])
 }
 
@@ -86,9 +86,9 @@ func (e *entry) appendID(lines []byte, s *session) []byte {
 	if !e.identified {
 		return lines
 	}
-	place := string(e.job.Message.Subject) + " " + e.filter
+	destination := string(e.job.Message.Subject) + " " + e.filter
 	if !strings.HasPrefix(e.filter, "$share/") {
-		place += "\t" + s.key
+		destination += "\t" + s.key
 	}
-	return codec.AppendHeaderLine(lines, "Nats-Msg-Id", e.job.MessageID([]byte(place)))
+	return codec.AppendHeaderLine(lines, "Nats-Msg-Id", e.job.MessageID([]byte(destination)))
 }

@@ -291,7 +291,7 @@ func (b *Broker) setForeign(s *session, foreign bool) {
 		return
 	}
 	for _, sub := range s.subscriptions() {
-		for _, p := range s.filters[sub.Filter].places {
+		for _, p := range s.filters[sub.Filter].memberships {
 			if p.target != nil {
 				b.filters.count(p.target, foreign, 1)
 				b.filters.count(p.target, !foreign, -1)

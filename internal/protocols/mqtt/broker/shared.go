@@ -42,11 +42,11 @@ func (fs *filterIndex) watch(t *target) (stop func()) {
 // mark adds or removes the markers for the subscriptions that the connection has for f.
 func (fs *filterIndex) mark(f *filter) {
 	s := f.session
-	t := f.places[0].target
+	t := f.memberships[0].target
 	stops, marked := fs.markers[f]
 	switch wanted := t != nil && t.Group != "" && fs.settings.Linked && s.online() && s.kept(); {
 	case wanted && !marked:
-		for _, p := range f.places {
+		for _, p := range f.memberships {
 			if p.target != nil {
 				fs.markers[f] = append(fs.markers[f], fs.addMarker(p.target.Pick))
 			}
@@ -161,7 +161,7 @@ func deniedFor(rules *account.Rules, filters map[string]*filter) (denied []strin
 
 func overlapsGroup(subject string, filters map[string]*filter) bool {
 	for _, f := range filters {
-		for _, p := range f.places {
+		for _, p := range f.memberships {
 			if p.target != nil && p.target.Group != "" && sublist.SubjectsCollide(subject, p.target.Subject) {
 				return true
 			}

@@ -201,13 +201,13 @@ func (n *Node) FlipMessages(nodes int, spared string, index bool) (some bool) {
 			return
 		}
 		content, _ := vfs.ReadFile(n.disk.mem, name, size)
-		places := slices.DeleteFunc(payloadNumber.FindAllIndex(content, -1), func(at []int) bool {
+		spans := slices.DeleteFunc(payloadNumber.FindAllIndex(content, -1), func(at []int) bool {
 			number, _ := strconv.Atoi(string(content[at[0]:at[1]]))
 			head := bytes.LastIndex(content[:at[0]], []byte(chunkMagic))
 			return number%nodes != n.index || head < 0 || content[head+6] != 0 || content[head+7] != 0 // codec and cipher
 		})
-		if len(places) > 0 {
-			content[virtual.Pick(n.disk.random, places...)[0]] ^= 1 << n.disk.random.IntN(8)
+		if len(spans) > 0 {
+			content[virtual.Pick(n.disk.random, spans...)[0]] ^= 1 << n.disk.random.IntN(8)
 			for at := 0; index && at < len(content); at += vfs.BlockSize {
 				if bytes.HasPrefix(content[at:], []byte(indexHead)) {
 					content[at] ^= 1

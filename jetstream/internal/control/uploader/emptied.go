@@ -24,7 +24,7 @@ func (s *session) noteClaim(access backuprepo.Access) {
 	emptied := s.claimed && s.access.Claim == "" && (access.Free || access.Taken) && !access.Adopted()
 	if exchanged || emptied {
 		settings := s.settings.Load()
-		s.Env.Log.Warnf("Backup to %s: the place was emptied or exchanged, or has gone back, so it gets all that it lacks again. "+
+		s.Env.Log.Warnf("Backup to %s: the repository was emptied or exchanged, or has gone back, so it gets all that it lacks again. "+
 			"If it is a folder, check that it is mounted (see docs/backup.md#when-it-fails)", settings.Repository)
 		s.totals.damage.Add(1)
 		s.totals.failures.Add(1)

@@ -28,7 +28,7 @@ type Home interface {
 }
 
 var errCopy = fmt.Errorf("%w: the data directories of this server or cluster are copies of its owner's. "+
-	"If only some members have moved, this ends by itself. Otherwise give this one its own place, "+
+	"If only some members have moved, this ends by itself. Otherwise give this one its own repository, "+
 	"or run `peregrine backup adopt` if the original is gone", backuprepo.ErrForeign)
 
 // status is the message of a member.
@@ -144,7 +144,7 @@ func (s *session) settle(succession uint64, take bool) error {
 	return s.checkAccess(take)
 }
 
-// lockOutClone takes the place back from a server with the same ids that has started while this one was running. The other members of
+// lockOutClone takes the repository back from a server with the same ids that has started while this one was running. The other members of
 // this cluster hear of the succession, and the clone does not.
 func (s *session) lockOutClone(a backuprepo.Access, take bool) error {
 	if err := s.Home.Settle(a.NextSuccession()); err != nil {
@@ -155,7 +155,7 @@ func (s *session) lockOutClone(a backuprepo.Access, take bool) error {
 		return err
 	}
 	s.totals.failures.Add(1)
-	s.Env.Log.Errorf("Backup to %s: a server on a clone of this one's volume has written to the place, and is now locked out. "+
+	s.Env.Log.Errorf("Backup to %s: a server on a clone of this one's volume has written to the repository, and is now locked out. "+
 		"The points since its start may have its data (see docs/backup.md#when-it-fails)", s.settings.Load().Repository)
 	s.forget(backuprepo.Access{})
 	return s.checkAccess(take)
@@ -208,7 +208,7 @@ func (s *session) compare() error {
 	silent := m.silent(every)
 	switch {
 	case m.differs > differsMax:
-		return errors.New("the members of the cluster do not see the same place: a folder must be one that all of them have mounted")
+		return errors.New("the members of the cluster do not see the same repository: a folder must be one that all of them have mounted")
 	case silent != nil:
 		return fmt.Errorf("the server %q leads streams, but backs up none: give all servers the same block backup", silent.Name)
 	}

@@ -149,7 +149,7 @@ func (s *session) checkAccess(take bool) error {
 	case access.Claim != "" && !s.members.any(func(st status) bool { return !st.Copied }):
 		access = backuprepo.Access{}
 		err = errCopy
-	default: // the member has only moved, or has a place of its own
+	default: // the member has only moved, or has a repository of its own
 		return s.settle(s.succession, take)
 	}
 	if err == nil {
@@ -188,7 +188,7 @@ func (s *session) open(changed []*tracked, outdated bool) error {
 	return s.checkIndexes()
 }
 
-var errGoneBack = errors.New("the place has lost an index that it had stored")
+var errGoneBack = errors.New("the repository has lost an index that it had stored")
 
 // checkIndexes notices a repository that has gone back to an earlier state. It looks for this server's newest index, for the one before
 // it, because the repository may have gone back in the middle of a round, and for one other writer's in turn, which may be idle.

@@ -243,7 +243,7 @@ func (s *session) between() error {
 	return s.ctx.Err()
 }
 
-var errRepositoryChanged = errors.New("the place was emptied or adopted meanwhile")
+var errRepositoryChanged = errors.New("the repository was emptied or adopted meanwhile")
 
 // looksPerInterval is the number of times in an interval that a member looks for streams whose leader it has become.
 const looksPerInterval = 8

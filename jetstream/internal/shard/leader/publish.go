@@ -49,7 +49,7 @@ func noteDecision(s *Stream, m *stream.Message, ack *api.PubAck) {
 	}
 }
 
-// EndPublishes must be called after a series of Publish calls, within the same task.
+// EndPublishes must be called after a sequence of Publish calls, within the same task.
 func (s *Stream) EndPublishes() {
 	s.rules.SaveBatches()
 	s.rules.SaveDueIDs()

@@ -18,16 +18,16 @@ func (u *update) claimsAt(src *Source) []progress.Claim {
 		u.indexes = map[string][]string{}
 		u.claims = map[string][]progress.Claim{}
 		for _, index := range slices.Sorted(maps.Keys(u.positions)) {
-			place, _, _ := origin.ParseIndex(index)
-			u.indexes[place] = append(u.indexes[place], index)
+			originName, _, _ := origin.ParseIndex(index)
+			u.indexes[originName] = append(u.indexes[originName], index)
 		}
 	}
-	place, _, _ := origin.ParseIndex(src.index)
-	for _, index := range u.indexes[place] {
-		u.claims[place] = append(u.claims[place], u.claimsOf(index)...)
+	originName, _, _ := origin.ParseIndex(src.index)
+	for _, index := range u.indexes[originName] {
+		u.claims[originName] = append(u.claims[originName], u.claimsOf(index)...)
 	}
-	delete(u.indexes, place)
-	return slices.Clip(u.claims[place])
+	delete(u.indexes, originName)
+	return slices.Clip(u.claims[originName])
 }
 
 // claimsOf returns the claims of one stored position. The selection of a source that keeps running is not among them: two

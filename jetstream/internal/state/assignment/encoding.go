@@ -59,7 +59,7 @@ func put(key string, record any) Change {
 	return Change{key, append([]byte{version}, text...)}
 }
 
-// A Delta is a decoded series of changes. A nil value in a map is a deletion.
+// A Delta is a decoded list of changes. A nil value in a map is a deletion.
 type Delta struct {
 	Head       *Head // nil: unchanged
 	Servers    map[peers.ServerID]*Server

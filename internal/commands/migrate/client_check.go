@@ -13,9 +13,9 @@ import (
 	"peregrine/jetstream/api"
 )
 
-// A fence proves that a side has no clients: each of its servers must list no connection but those of this command. A
+// A clientCheck proves that a side has no clients: each of its servers must list no connection but those of this command. A
 // server that does not answer proves nothing. Leaf nodes and MQTT clients are in that list too.
-type fence struct {
+type clientCheck struct {
 	side     *side
 	subject  string
 	ignored  string          // the system account, whose users cannot write to streams
@@ -54,9 +54,9 @@ type connection struct {
 	Subscriptions                 []subscription `json:"subscriptions_list_detail"`
 }
 
-// newFence finds the servers of a side: those that have a replica of one of the streams, and those that answer.
-func newFence(s *side, subject string, streams map[string]*stream) (*fence, error) {
-	f := &fence{side: s, subject: subject, servers: map[string]bool{s.ConnectedServerName(): true}}
+// newClientCheck finds the servers of a side: those that have a replica of one of the streams, and those that answer.
+func newClientCheck(s *side, subject string, streams map[string]*stream) (*clientCheck, error) {
+	f := &clientCheck{side: s, subject: subject, servers: map[string]bool{s.ConnectedServerName(): true}}
 	for _, st := range streams {
 		f.addReplicas(st.Cluster)
 	}
@@ -78,7 +78,7 @@ func (a *serverAnswer) cluster() string { return cmp.Or(a.Server.Cluster, a.Serv
 
 // leafClusters returns the clusters that answer over leaf links, and so only until the endpoint closes. Having a leaf link does not
 // suffice, because a cluster behind a gateway may have leaf nodes of its own.
-func (f *fence) leafClusters(answers map[string]*serverAnswer) map[string]bool {
+func (f *clientCheck) leafClusters(answers map[string]*serverAnswer) map[string]bool {
 	home, leaves := map[string]bool{}, map[string]bool{}
 	links := map[string][]string{} // between clusters
 	for name, a := range answers {
@@ -107,7 +107,7 @@ func (f *fence) leafClusters(answers map[string]*serverAnswer) map[string]bool {
 	return leaves
 }
 
-func (f *fence) addReplicas(cluster *api.ClusterInfo) {
+func (f *clientCheck) addReplicas(cluster *api.ClusterInfo) {
 	if cluster == nil {
 		return
 	}
@@ -123,7 +123,7 @@ func (f *fence) addReplicas(cluster *api.ClusterInfo) {
 const connectionsRequest = `{"auth":true}`
 
 // gather returns the answers by the names of their servers. It waits for all known servers, and at least for linger.
-func (f *fence) gather(subject, request string, linger time.Duration) (_ map[string]*serverAnswer, err error) {
+func (f *clientCheck) gather(subject, request string, linger time.Duration) (_ map[string]*serverAnswer, err error) {
 	s := f.side
 	defer func() {
 		if err != nil {
@@ -169,7 +169,7 @@ func (f *fence) gather(subject, request string, linger time.Duration) (_ map[str
 }
 
 // clients describes the connections that do not belong to this command.
-func (f *fence) clients() (found []string, err error) {
+func (f *clientCheck) clients() (found []string, err error) {
 	answers, err := f.gather(f.subject, connectionsRequest, 0)
 	for server, a := range answers {
 		for _, c := range a.Data.Connections {
@@ -185,7 +185,7 @@ func (f *fence) clients() (found []string, err error) {
 }
 
 // foreign reports whether a connection belongs neither to this command nor to the ignored account.
-func (f *fence) foreign(c *connection) bool {
+func (f *clientCheck) foreign(c *connection) bool {
 	own := c.Kind == "Client" && c.Name == clientName
 	return !own && (f.ignored == "" || c.Account != f.ignored)
 }
@@ -194,7 +194,7 @@ func (f *fence) foreign(c *connection) bool {
 var errInUse = errors.New("is in use")
 
 // check fails with errInUse if the side has clients.
-func (f *fence) check() error {
+func (f *clientCheck) check() error {
 	clients, err := f.clients()
 	if len(clients) > 0 {
 		return fmt.Errorf("the %s %w: %s", f.side.name, errInUse, some(clients))
@@ -205,7 +205,7 @@ func (f *fence) check() error {
 // account returns the name of the account of the side's user. Leaf nodes answer too, with the names of their own accounts.
 func (s *side) account() (string, error) {
 	server := s.ConnectedServerName()
-	f := &fence{side: s, servers: map[string]bool{server: true}}
+	f := &clientCheck{side: s, servers: map[string]bool{server: true}}
 	answers, err := f.gather("$SYS.REQ.USER.INFO", "", 0)
 	if err != nil {
 		return "", err
@@ -213,8 +213,8 @@ func (s *side) account() (string, error) {
 	return answers[server].Data.Account, nil
 }
 
-// checkAccounts fails if an account has streams and does not move. The fence must be that of the system account.
-func (f *fence) checkAccounts(moving map[string]bool) error {
+// checkAccounts fails if an account has streams and does not move. The client check must be that of the system account.
+func (f *clientCheck) checkAccounts(moving map[string]bool) error {
 	answers, err := f.gather("$SYS.REQ.SERVER.PING.JSZ", `{"accounts":true,"streams":true,"limit":1000000}`, 0)
 	forgotten := map[string]bool{}
 	for server, a := range answers {
@@ -237,7 +237,7 @@ func (m *migration) findLeafNodes() bool {
 		return false
 	}
 	defer s.Close()
-	f := &fence{side: s, servers: map[string]bool{s.ConnectedServerName(): true}}
+	f := &clientCheck{side: s, servers: map[string]bool{s.ConnectedServerName(): true}}
 	answers, _ := f.gather(accountConnections, connectionsRequest, discoveryTime)
 	for _, a := range answers {
 		if slices.ContainsFunc(a.Data.Connections, func(c connection) bool { return c.Kind == "Leafnode" }) {

@@ -31,7 +31,7 @@ func TestOnlyLeafNodesMayFallSilent(t *testing.T) {
 	add("single", "", "", true, "gateway")
 	add("named", "named", "", true, "gateway")
 	add("shop", "S", "shop", true, "gateway")
-	f := &fence{side: &side{domain: "hub"}, servers: map[string]bool{"home": true}}
+	f := &clientCheck{side: &side{domain: "hub"}, servers: map[string]bool{"home": true}}
 	leaves := f.leafClusters(answers)
 	for name, a := range answers {
 		if got := leaves[a.cluster()]; got != want[name] {
