@@ -86,7 +86,7 @@ func inOrderAnyhow(r *run) error {
 		n := q.scaled(400_000)
 		edit := byKey
 		q.fill("JOBS", n, randomKey)
-		bad := jetstream.ConsumerConfig{Metadata: map[string]string{orderBy: ""}}
+		bad := jetstream.ConsumerConfig{Metadata: map[string]string{orderBy: "jobs.*,"}} // an empty value would be valid
 		if _, err := q.js.CreateConsumer(q.ctx, "JOBS", bad); err == nil { // this server does not know the key
 			n = n / 20
 			edit = func(c *jetstream.ConsumerConfig) { c.MaxAckPending = 1 }
