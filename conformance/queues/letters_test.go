@@ -229,7 +229,8 @@ func TestManyLettersMeetAFullTarget(t *testing.T) {
 		// the state shows a failure
 		worker := harness.Value(harness.Value(s.js.Consumer(s.Context(), "S", "C")).Consume(func(m jetstream.Msg) { _ = m.Term() }))
 		defer worker.Stop()
-		s.becomes("state", s.consumerState, fmt.Sprintf("pending 0, deferred 0, unacknowledged %d, floor %d", all-room, room)) // the ack floor shows that the letters have kept their order
+		// The ack floor shows that the letters have kept their order.
+		s.becomes("state", s.consumerState, fmt.Sprintf("pending 0, deferred 0, unacknowledged %d, floor %d", all-room, room))
 		s.api("STREAM.UPDATE.DLQ", s.streamConfig("DLQ", "$DLQ.>", ""))
 		s.becomes("state", s.consumerState, fmt.Sprint("pending 0, deferred 0, unacknowledged 0, floor ", all))
 		s.same("letters", s.streamState("DLQ")(), fmt.Sprintf("messages %d, last %d", all, all))

@@ -20,7 +20,8 @@ func (u *backedUp) restore() {
 		u.begin(time.Hour)
 		u.check(u.divide(u.path("repository"), u.path("long"), uint64(u.scaled(10_000))))
 	})
-	for _, repositoryDir := range []string{"long", "repository"} { // cp would otherwise read from the disk what the restore finds in the page cache
+	// cp would otherwise read from the disk what the restore finds in the page cache.
+	for _, repositoryDir := range []string{"long", "repository"} {
 		u.command(u.program, "backup", "check", u.path(repositoryDir))
 	}
 	timed := func(program string, args ...string) float64 {

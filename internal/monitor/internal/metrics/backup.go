@@ -23,6 +23,7 @@ var backupMetrics = group[*survey.Backup]{
 			func(b *survey.Backup) float64 { return float64(b.DamagedStreams) }),
 		counter("peregrine_backup_requests_total", "Calls to the repository. A listing counts once, whatever its length.",
 			func(b *survey.Backup) float64 { return float64(b.Requests) }),
-		counter("peregrine_backup_sent_bytes_total", "Bytes stored in the repository.", func(b *survey.Backup) float64 { return float64(b.Sent) }),
+		counter("peregrine_backup_sent_bytes_total", "Bytes stored in the repository.",
+			func(b *survey.Backup) float64 { return float64(b.Sent) }),
 	},
 }
