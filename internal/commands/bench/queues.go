@@ -87,7 +87,7 @@ func inOrderAnyhow(r *run) error {
 		edit := byKey
 		q.fill("JOBS", n, randomKey)
 		bad := jetstream.ConsumerConfig{Metadata: map[string]string{orderBy: "jobs.*,"}} // an empty value would be valid
-		if _, err := q.js.CreateConsumer(q.ctx, "JOBS", bad); err == nil { // this server does not know the key
+		if _, err := q.js.CreateConsumer(q.ctx, "JOBS", bad); err == nil {               // this server does not know the key
 			n = n / 20
 			edit = func(c *jetstream.ConsumerConfig) { c.MaxAckPending = 1 }
 		}
