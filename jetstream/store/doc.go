@@ -43,21 +43,25 @@
 // or a Reader read it on another goroutine instead. The memory of records never changes after it was
 // written, so readers need no lock.
 //
-// Messages itself stores, removes and loads messages, and applies the limits. It forwards all other calls to its parts:
+// Messages has four layers. Each embeds the one before it, and its parts point only to their own layer:
 //
-//	searcher      finds and counts matching messages                      search.go, scan.go, find*.go
-//	expiry        removes messages by age and TTL                         expire.go, expire_jumps.go
-//	replayer      applies the records of a log, a leader or a Pin         journal.go
-//	blockFiles    owns the files of blocks: names, opening, places,       blockfiles.go, reserved.go
-//	              garbage and reservations
-//	chunkCache    keeps chunks and columns in memory                      cache.go
-//	flusher       writes chunks by jobs                                   flush.go
-//	directWriter  lets the log write chunks                               direct.go, shared.go, entry.go
-//	checkpointer  writes and reads the state                              checkpoint.go, state.go
-//	compactor     rewrites blocks                                         compact.go, reclaim.go
-//	repairer      finds damage, and replaces or gives up messages         scrub.go, patch.go
+//	blockStore      knows where the records are (I4, I6, I7)
+//	  blockFiles    owns the files of blocks: names, opening, places,       blockfiles.go, reserved.go
+//	                garbage and reservations
+//	  chunkCache    keeps chunks and columns in memory                      cache.go
+//	  flusher       writes chunks by jobs                                   flush.go
+//	  directWriter  lets the log write chunks                               direct.go, shared.go, entry.go
+//	Queries         loads messages, and adds and removes none (I5)
+//	  searcher      finds and counts matching messages                      search.go, scan.go, find*.go
+//	Writer          stores and removes messages, applies limits (I1, I8)
+//	  expiry        removes messages by age and TTL                         expire.go, expire_jumps.go
+//	  replayer      applies the records of a log, a leader or a Pin         journal.go
+//	Messages        maintains the files (I2, I3)
+//	  checkpointer  writes and reads the state                              checkpoint.go, state.go
+//	  compactor     rewrites blocks                                         compact.go, reclaim.go
+//	  repairer      finds damage, and replaces or gives up messages         scrub.go, patch.go
 //
-// A stream in memory has only the first three. Every read of a block goes through a blockSource (blockfolder.go).
+// A stream in memory has only the parts of Queries and Writer. Every read of a block goes through a blockSource (blockfolder.go).
 //
 // # Reading
 //
