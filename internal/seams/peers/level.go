@@ -23,9 +23,11 @@ const (
 	LevelOldest Level = 8
 	// LevelVersion04 has the frames and records that version 0.4 adds.
 	LevelVersion04 Level = 9
+	// LevelVersion05 has the frames and records that version 0.5 adds.
+	LevelVersion05 Level = 10
 
 	// LevelLatest is the level of this program.
-	LevelLatest = LevelVersion04
+	LevelLatest = LevelVersion05
 )
 
 // Outdated returns the reason for refusing a server below LevelOldest.
