@@ -151,9 +151,6 @@ func (c *Conn) TryWrite(iov [][]byte) (n int) {
 	return n
 }
 
-// InTransit reports whether the mailbox of the connection's loop has output for it from another loop.
-func (c *Conn) InTransit() bool { return c.inflight.Load() != 0 }
-
 // handOver gives the segments of q to the loop of c.
 func (l *Loop) handOver(c *Conn, q *Queue, kind itemKind) {
 	if q.lent > 0 {

@@ -1,5 +1,7 @@
 package loop
 
+import "sync/atomic"
+
 // flush ends a turn. It begins with connections of other loops. So when a
 // client sees the answer to its PING, the messages that it sent before are
 // already on their way (I2).
@@ -193,4 +195,36 @@ func (l *Loop) tellFlushed() {
 		fn()
 	}
 	l.flushed = l.flushed[:0]
+}
+
+// AwaitOthers runs done on l when the output that other loops have queued so far is written, or in the queues of l's connections. It
+// returns false, and does not run done, if l is the only loop. It wakes every loop, so that queueing output needs no bookkeeping.
+// Only the owner may call it.
+func (l *Loop) AwaitOthers(done func()) (waits bool) {
+	others := len(l.group.loops) - 1
+	if others == 0 {
+		return false
+	}
+	var left atomic.Int32
+	left.Store(int32(others))
+	arrive := func() {
+		if left.Add(-1) == 0 {
+			l.Post(done) // the mailbox keeps its order, so done follows the output of all loops
+		}
+	}
+	for _, other := range l.group.loops {
+		if other != l && !other.Post(func() { other.afterStaged(arrive) }) {
+			arrive()
+		}
+	}
+	return true
+}
+
+// afterStaged is AfterFlush that also waits for a message whose first parts are staged.
+func (l *Loop) afterStaged(fn func()) {
+	if p := &l.parts; len(p.buffered) > 0 {
+		p.flushed = append(p.flushed, fn)
+		return
+	}
+	l.AfterFlush(fn)
 }

@@ -24,6 +24,7 @@ type Client struct {
 	subsPeak     int                      // largest length of Subs before a removal
 	subscribed   int64                    // memory of Subs
 	perms        permissions
+	ended        bool // a subscription that has taken messages has ended, see AwaitDeliveries
 	lookahead    int8 // number of messages that PublishSeries examines; below 0, it skips that many calls
 }
 

@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"math/rand/v2"
-	"sync/atomic"
 
 	"peregrine/account"
 	"peregrine/codec"
@@ -62,10 +61,7 @@ type Dispatcher struct {
 	deferral deferral
 	named    codec.Names // the queue groups in the line that Relay delivers; borrowed
 
-	// See tracked.go.
-	tracking              bool        // a consumer needs the result of the message being delivered
-	consumerOutput        atomic.Bool // this turn has delivered messages of consumers; other loops read it
-	consumerOutputFlushed func()      // clears consumerOutput
+	tracking bool // a consumer needs the result of the message being delivered, see tracked.go
 }
 
 // Receivers contains the subscriptions that match a subject.

@@ -184,9 +184,6 @@ func (d *Dispatcher) arrived(m *Message, acc *Account, r *Receivers) {
 		m.Tail = nil
 	}
 	m.restoreShown()
-	if m.as != nil {
-		d.noteConsumerOutput()
-	}
 	node := nodeOfMeasured(m.Reply)
 	if (m.whole == nil && node == nil) || d.hub.sendBack == nil || !hasOwn(r) {
 		return

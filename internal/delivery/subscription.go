@@ -134,6 +134,9 @@ func (c *Client) DropSub(sub *Subscription) {
 	c.NumSubs.Store(int64(len(c.Subs)))
 	sub.closed.Store(true)
 	c.Account.Interest.Remove(sub.Subject, sub.Queue, sub)
+	if !sub.closeUnused() {
+		c.ended = true
+	}
 	dropShadows(c.Dispatcher, sub)
 	x := ExchangeOf(c.Account)
 	x.left(c.Dispatcher, sub)
@@ -141,6 +144,33 @@ func (c *Client) DropSub(sub *Subscription) {
 	if c.Dispatcher.Trace {
 		c.Tracef("<-> [DELSUB %s]", sub.SID)
 	}
+}
+
+// closeUnused reports whether a closed subscription has taken no message and will take none. Another loop may have checked
+// closed just before it was set. closeUnused therefore sets a maximum and uses it up, so that admit fails on that loop too.
+func (sub *Subscription) closeUnused() bool {
+	if sub.Delivered.Load() > 0 {
+		return false
+	}
+	sub.Max.Store(1)
+	return sub.Delivered.CompareAndSwap(0, 1)
+}
+
+// AwaitDeliveries reports whether other loops may still hold messages for subscriptions that have ended since the last call. If
+// so, it stops reading from the client, and calls done when those messages are in the client's output (I3). Both run on the client's loop.
+func (c *Client) AwaitDeliveries(done func()) (waits bool) {
+	if !c.ended {
+		return false
+	}
+	c.ended = false
+	waits = c.Dispatcher.Loop.AwaitOthers(func() {
+		done()
+		c.Release()
+	})
+	if waits {
+		c.Hold()
+	}
+	return waits
 }
 
 // expire ends a subscription that has reached its maximum. Any loop may have delivered

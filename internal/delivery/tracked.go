@@ -7,8 +7,7 @@ import (
 	"peregrine/internal/base/tracking"
 )
 
-// A consumer counts a message as delivered when a subscription has taken it. This file reports that result, and makes sure
-// that a draining client reads such a message before the PONG that ends its drain.
+// A consumer counts a message as delivered when a subscription has taken it. This file reports that result.
 
 // deliverTracked delivers items that have the same tracker and the same receivers, up to the first one that nobody takes.
 func (d *Dispatcher) deliverTracked(items []batchItem, r *Receivers) {
@@ -16,7 +15,6 @@ func (d *Dispatcher) deliverTracked(items []batchItem, r *Receivers) {
 	if tracker.Failed() {
 		return
 	}
-	d.noteConsumerOutput()
 	if len(items) > 1 && d.deliverSame(items, r) {
 		reached := len(items)
 		for reached > 0 && !items[reached-1].reached {
@@ -140,50 +138,4 @@ func (d *Dispatcher) noteDenied(g *guard, m *Message, sub *Subscription) {
 	if g.initial == nil || !d.passes(g.initial, m, sub) {
 		d.msg.filtered = true
 	}
-}
-
-// noteConsumerOutput tells other loops that this turn delivers messages of consumers. The call must precede the check of the
-// subscription: then either this loop sees an UNSUB, or the client's loop sees the flag.
-func (d *Dispatcher) noteConsumerOutput() {
-	if d.consumerOutput.Load() {
-		return
-	}
-	if d.consumerOutputFlushed == nil {
-		d.consumerOutputFlushed = func() { d.consumerOutput.Store(false) }
-	}
-	d.consumerOutput.Store(true)
-	d.Loop.AfterFlush(d.consumerOutputFlushed)
-}
-
-// AwaitDeliveries reports whether other loops may still hold consumer messages for subscriptions that the client has ended. If
-// so, it stops reading from the client, and calls done when those messages are in the client's output. Both run on the client's loop.
-func (c *Client) AwaitDeliveries(done func()) (waits bool) {
-	own := c.Dispatcher
-	var busy []*Dispatcher
-	for _, d := range own.hub.Dispatchers() {
-		if d != own && d.consumerOutput.Load() {
-			busy = append(busy, d)
-		}
-	}
-	if len(busy) == 0 && !c.Conn.InTransit() {
-		return false
-	}
-	left := 0
-	arrive := func() {
-		left--
-		if left == 0 {
-			done()
-			c.Release()
-		}
-	}
-	// The mailbox keeps its order, so each call of arrive follows the output that its sender has handed over.
-	for _, d := range append(busy, own) {
-		if d.Loop.Post(func() { d.Loop.AfterFlush(func() { own.Loop.Post(arrive) }) }) {
-			left++
-		}
-	}
-	if left > 0 {
-		c.Hold()
-	}
-	return left > 0
 }

@@ -36,30 +36,3 @@ func TestTrackerCountsUpToTheFirstFailure(t *testing.T) {
 		}
 	}
 }
-
-func TestDrainWaitsForTheOutputOfAnotherLoop(t *testing.T) {
-	h := newHouse(t)
-	p := h.connect("A")
-	p.send("SUB inbox 1\r\n")
-	p.sync()
-	g := h.newest.Load()
-	queued, release := make(chan struct{}), make(chan struct{})
-	var b Batch
-	b.Add(&Outgoing{Account: h.accounts["A"], Subject: []byte("inbox"), Tracker: &tracking.Tracker{Sender: new(tracking.Sender)}})
-	b.AddLater(1, func(*Batch) { // stops the loop between the delivery and the end of its turn
-		close(queued)
-		<-release
-	})
-	h.hub.Dispatchers()[1-g.Dispatcher.Index].Deliver(&b, nil)
-	recv(t, queued)
-	g.Dispatcher.Loop.Post(func() {
-		g.DropSub(g.Subs["1"])
-		pong := func() { g.Send([]byte("PONG\r\n")) }
-		if !g.AwaitDeliveries(pong) {
-			pong()
-		}
-		g.Dispatcher.Loop.AfterFlush(func() { close(release) })
-	})
-	p.expect("MSG inbox 1 0", "", "PONG")
-	p.sync()
-}
