@@ -88,6 +88,7 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 	info.Host = c.Host
 	info.FlushesAway = true
 	info.StreamTags = true
+	info.GroupsOnly = true
 	info.Installation = o.Metadata["peregrine.installation"] // no key of its own, which older servers would reject
 	info.Reports = true
 	if o.replicates() {

@@ -178,6 +178,7 @@ func (s *bridgeImport) enter(d *Dispatcher, m *Message) *hop {
 	if h != nil {
 		h.subject = s.source.im.AppendLocal(h.subject[:0], m.Subject)
 		h.frame.Subject = h.subject
+		h.msg.groupsOnly = m.groupsOnly
 		h.nameAccount(d, s.source.from.Account, s.b.into)
 	}
 	return h

@@ -50,6 +50,8 @@ type Message struct {
 	filtered bool // they have done so since the subscription began, see noteDenied
 	copied   bool // a message of the server itself has several receivers
 	noStatus bool // see NoStatus
+	// groupsOnly is set if the message has arrived with GroupsOnlyMark.
+	groupsOnly bool
 	// See offerToGroup.
 	avoided, lastResort bool
 	marking             *marking   // nil: streams treat the message as usual

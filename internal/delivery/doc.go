@@ -71,6 +71,9 @@
 //	I1  A subscription receives at most its auto-unsubscribe maximum, whichever
 //	    loops deliver to it.
 //	I2  When DropAllSubs returns, none of the subscriptions receives anything more.
+//	I3  When AwaitDeliveries is done, the client's output has every message that its ended
+//	    subscriptions have taken.
+//	I4  A message that is passed on for a queue group reaches no other subscription again (relay.go).
 //
 // # Limits and what full means
 //

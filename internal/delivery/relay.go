@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"slices"
 
 	"peregrine/account"
 	"peregrine/codec"
@@ -21,7 +22,7 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	acknowledges := d.count(o, acc, f)
 	r := d.cache.MatchInto(acc.Interest, f.Subject, &d.scratch)
 	m := &d.msg
-	*m = Message{Frame: f, From: o, shared: sh, among: r}
+	*m = Message{Frame: f, From: o, shared: sh, among: r, groupsOnly: forGroupsOnly(groups)}
 	d.named = groups
 	if len(m.Reply) > 0 {
 		d.arrived(m, acc, r)
@@ -51,7 +52,7 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	d.tracking = m.as != nil
 	undelivered, reached := d.tracking && o.Kind == account.Routes, false
 	for _, sub := range r.Plain {
-		taken := d.offer(m, sub)
+		taken := !m.groupsOnly && d.offer(m, sub)
 		undelivered = undelivered && !taken && (sub.hasLeft() || sub.Role != 0)
 		reached = reached || taken
 	}
@@ -90,7 +91,7 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 // RelayMapped delivers a message that another server has sent, if the mappings of the account change its
 // subject. Otherwise it returns false. One member of each queue group receives the message, because the
 // other server does not know the groups of the new subject.
-func (d *Dispatcher) RelayMapped(o *Origin, acc *Account, f *codec.Frame, sh *loop.Shared) bool {
+func (d *Dispatcher) RelayMapped(o *Origin, acc *Account, f *codec.Frame, groups codec.Names, sh *loop.Shared) bool {
 	ms := acc.Mappings.Load()
 	if !ms.Concerns(f.Subject) {
 		return false
@@ -101,6 +102,9 @@ func (d *Dispatcher) RelayMapped(o *Origin, acc *Account, f *codec.Frame, sh *lo
 		return false
 	}
 	d.count(o, acc, f)
+	if forGroupsOnly(groups) && !groups.Has(peers.RequestQueue) { // the mapping has plain interest, which has had the message
+		return true
+	}
 	d.mapFrame = *f
 	d.mapFrame.Subject = subject
 	m := &d.msg
@@ -189,6 +193,30 @@ func (d *Dispatcher) offerLocally(m *Message, g *sublist.Group[Subscription]) bo
 // Stray reports whether another server has sent the message for a queue group that has no members here any more. It may be
 // forwarded to a server that has some.
 func (m *Message) Stray() bool { return m.stray }
+
+// GroupsOnlyMark is the first queue group in the line of a message whose plain subscribers have had it already. Nobody can join it.
+const GroupsOnlyMark = markPrefix + "groups"
+
+func forGroupsOnly(groups codec.Names) bool {
+	return len(groups) > len(GroupsOnlyMark) && string(groups[:len(GroupsOnlyMark)+1]) == GroupsOnlyMark+" "
+}
+
+// GroupsOnly reports whether a server has passed the message on as a stray one. The plain subscribers of all servers get the
+// original, so only queue groups may get this copy.
+func (m *Message) GroupsOnly() bool { return m.stray || m.groupsOnly }
+
+// duplicatesAt reports whether plain subscribers would get m again if it went to a member of a queue group on another server. That
+// happens if their server does not know GroupsOnlyMark. A stream's leader is safe, because it takes only messages with its tag.
+func (m *Message) duplicatesAt(member *Subscription) bool {
+	_, link := Destination(member)
+	if link == nil || (link.Neighbour != nil && link.Neighbour.GroupsOnly) {
+		return false
+	}
+	return slices.ContainsFunc(m.among.Plain, func(sub *Subscription) bool {
+		_, other := Destination(sub)
+		return other == link && sub.Role == 0
+	})
+}
 
 // CrossedLeafLink reports whether m has come over a leaf link with the subject and the account that it has now.
 func (m *Message) CrossedLeafLink() bool {

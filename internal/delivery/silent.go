@@ -91,7 +91,7 @@ func (d *Dispatcher) receive(m *Message, sub *Subscription) bool {
 
 // forward passes a message to a subscription of another server, which may be silent.
 func (d *Dispatcher) forward(m *Message, sub *Subscription) bool {
-	if isMark(sub.Queue) {
+	if isMark(sub.Queue) || (m.GroupsOnly() && m.duplicatesAt(sub)) {
 		return false
 	}
 	via, ok := sub.Via.(LinkReceiver)

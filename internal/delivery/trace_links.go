@@ -20,6 +20,7 @@ type Neighbour struct {
 	ID uint64
 	// StreamTags is set for a route whose ends both know the tags of streams, see capture.go. Replicates means that the server runs JetStream.
 	StreamTags, Replicates bool
+	GroupsOnly             bool // it knows GroupsOnlyMark
 }
 
 // Kinds of links in traces.

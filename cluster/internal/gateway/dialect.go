@@ -375,6 +375,7 @@ func (t *dialect) handleFirstInfo(l *link.Link, i *Info) {
 		replyPrefix: t.g.replyPrefix})
 	t.modes = make(map[string]string)
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindGateway, Name: i.Name, Traces: i.Proto >= wire.ProtoTracing}
+	l.Neighbour.GroupsOnly = i.GroupsOnly
 	l.OnMessage = t.refuseMessage
 	t.ready(l)
 	l.StartChecks(i.ID, i.InquiryKey, t.dialInquiry)

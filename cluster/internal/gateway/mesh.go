@@ -208,6 +208,7 @@ func (m *Mesh) Info() Info {
 	i := m.o.Self
 	i.URLs = slices.Clone(m.urls)
 	i.LeafOrigin = true
+	i.GroupsOnly = true
 	return i
 }
 

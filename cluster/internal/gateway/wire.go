@@ -22,6 +22,7 @@ type Info struct {
 	Member peers.ClusterID `json:"peregrine_member,omitempty"`
 
 	LeafOrigin bool `json:"peregrine_leaf_origin,omitempty"` // the sender understands LMSG, which marks the messages of leaf nodes
+	GroupsOnly bool `json:"peregrine_groups_only,omitempty"` // the sender knows delivery.GroupsOnlyMark
 
 	Login string `json:"peregrine_login,omitempty"` // in gossip: identifies a login that the cluster has passed, see logins.go
 

@@ -60,6 +60,8 @@ type session struct {
 	user     string // the other server has logged in as this user
 	proxyKey string // of the trusted proxy that it came through
 
+	groupsOnly bool // the other server knows delivery.GroupsOnlyMark
+
 	offer        *peers.Offer // nil unless the hub has answered one
 	answer       answer
 	domainPrefix string // see Nodes.domainPrefix
@@ -278,7 +280,7 @@ func (t *dialect) handleMessage(l *link.Link, acc *delivery.Account, f *codec.Li
 		f = &asked
 		sh = nil
 	}
-	if l.Registry.TakeReply(l, acc, f, sh) || l.Dispatcher.RelayMapped(&l.Origin, acc, &f.Frame, sh) {
+	if l.Registry.TakeReply(l, acc, f, sh) || l.Dispatcher.RelayMapped(&l.Origin, acc, &f.Frame, f.Groups, sh) {
 		return true
 	}
 	if own != nil {

@@ -265,7 +265,7 @@ func (t *dialect) login(l *link.Link) {
 		LeafLogin: who, Version: o.Self.Version, ID: o.Self.ID, Name: o.Self.Name, Domain: o.Self.Domain, Cluster: t.n.cluster(), Hub: r.Hub,
 		Headers: o.Self.Headers && s.info.Headers, JetStream: o.Self.JetStream, DenyPub: r.DenyImports, Isolate: r.RequestIsolation,
 		Compression: l.Compression(), RemoteAccount: r.account(), Protocol: protoLeaf, Offer: t.dial.offer,
-		Limit: t.n.announced(t.n.account(r.account())),
+		Limit: t.n.announced(t.n.account(r.account())), GroupsOnly: true,
 	}
 	if s.compression == "" {
 		c.Compression = "not supported"
@@ -392,6 +392,7 @@ func (t *dialect) welcome(l *link.Link, c *Connect, id *account.Identity, acc *d
 	i.Export = ruleOf(publish)
 	i.Compression = ""
 	i.Answer = a
+	i.GroupsOnly = c.GroupsOnly
 	if a == nil {
 		a = new(answer)
 		c.Offer = nil
@@ -409,7 +410,7 @@ func (t *dialect) welcome(l *link.Link, c *Connect, id *account.Identity, acc *d
 	t.ready(l, &session{
 		account: acc.Name, name: c.Name, cluster: c.Cluster, remoteAccount: c.RemoteAccount,
 		acc: acc, hub: !c.Hub, isolated: t.n.o().Isolate || c.Isolate, headers: c.Headers, proto: c.Protocol, version: c.Version,
-		user: id.User, proxyKey: id.ProxyKey,
+		user: id.User, proxyKey: id.ProxyKey, groupsOnly: c.GroupsOnly,
 		answers: delivery.NewAnswers(id.Permissions), offer: c.Offer, answer: *a,
 		rules: newLeafRules(denying(subscribe, withAccountNames(c.DenyPub, c.RemoteAccount, acc.Name)), publish,
 			t.n.deniedStreamSubjects(acc, *a), t.n.localStreamSubjects(c.Domain), !c.Hub),
@@ -453,7 +454,7 @@ func (t *dialect) join(l *link.Link, i *Info) {
 	t.ready(l, &session{
 		account: acc.Name, name: hello.Name, cluster: hello.Cluster, remoteAccount: name, dialled: true,
 		acc: acc, hub: r.Hub, isolated: r.Isolate || t.n.o().Isolate, headers: hello.Headers && t.n.o().Self.Headers, proto: hello.Proto,
-		offer: offer, answer: *a,
+		offer: offer, answer: *a, groupsOnly: i.GroupsOnly,
 		rules: newLeafRules(denying(permissionOf(i.Export), withAccountNames(r.DenyExports, acc.Name, name)),
 			denying(permissionOf(i.Import), withAccountNames(r.DenyImports, acc.Name, name)), t.n.deniedStreamSubjects(acc, *a),
 			t.n.localStreamSubjects(hello.Domain), r.Hub),
@@ -492,6 +493,7 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 		l.Traits = hubKind
 	}
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindLeafNode, Name: j.name, Traces: j.proto >= wire.ProtoTracing}
+	l.Neighbour.GroupsOnly = j.groupsOnly
 	l.Cluster = j.cluster
 	l.Source = j.source()
 	l.Who = t.handshake.identity

@@ -39,7 +39,8 @@
 //	    the interest table has.
 //	I3  A message crosses a link once, however many subscribers are behind the link.
 //	I4  A message that came over a route goes over no other route, unless its queue group has just lost
-//	    its last member here. A message that came from another cluster goes to no third cluster.
+//	    its last member here; then it has delivery.GroupsOnlyMark.
+//	    A message that came from another cluster goes to no third cluster.
 //	I5  A message of a leaf node never returns to the cluster of that leaf node.
 //	I6  A link with a bundle keeps the orders of package bundle. Only the messages of different loops may overtake each other.
 //	I7  A link with a bundle has ended only when none of its connections delivers a message any more.

@@ -139,6 +139,9 @@ func (fw *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *d
 		w.m = m
 		w.plain = 0
 		w.groups = w.groups[:0]
+		if m.GroupsOnly() && fw.l.Neighbour.GroupsOnly {
+			w.groups = append(w.groups, delivery.GroupsOnlyMark)
+		}
 		d.AtMessageEnd(m, t.end)
 	}
 	w := &t.waiting[n-1]

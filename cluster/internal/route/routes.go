@@ -320,7 +320,7 @@ func (r *Routes) join(l *link.Link, t *dialect, j *Joined) {
 	}
 	t.joined.Store(j)
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindRoute, Name: j.Peer.Name, Traces: j.Peer.Proto >= wire.ProtoTracing, ID: l.Conn.ID(),
-		StreamTags: j.Peer.StreamTags, Replicates: j.Peer.PeerProtocol != 0}
+		StreamTags: j.Peer.StreamTags, Replicates: j.Peer.PeerProtocol != 0, GroupsOnly: j.Peer.GroupsOnly}
 	l.Dispatcher.Loop.Cancel(&t.timer)
 	l.StartPing(r.o().PingInterval, r.o().MaxPingsOut)
 	if r.registry.Supercluster() != nil {

@@ -37,6 +37,8 @@ type RouteInfo struct {
 	FlushesAway bool `json:"peregrine_flushes,omitempty"`
 	// the server announces the interest of a stream's leader under a tag, and names that tag in the messages for the leader
 	StreamTags bool `json:"peregrine_stream_tags,omitempty"`
+	// the server knows delivery.GroupsOnlyMark
+	GroupsOnly bool `json:"peregrine_groups_only,omitempty"`
 	// the server exchanges reports about the progress of its connections
 	Reports bool `json:"peregrine_reports,omitempty"`
 	// the server answers questions about its status
