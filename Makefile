@@ -264,7 +264,7 @@ overload: ## three servers in cgroups with little CPU, memory and disk, against 
 		-rows "$(ROWS)" -kernel "$(KERNEL)" -soak $(or $(SOAK_MINUTES),60)m
 
 # harness.PreviousRelease names the same revision.
-LAST_RELEASE ?= 5b5ef353
+LAST_RELEASE ?= 032b0dbf
 .PHONY: upgrade
 upgrade: ## upgrade a cluster under load from the last release, and downgrade it again (needs git)
 	git rev-list --quiet --no-walk $(LAST_RELEASE)

@@ -414,9 +414,6 @@ func (r *streamReceiver) Receive(d *delivery.Dispatcher, m *delivery.Message, _ 
 	return true
 }
 
-// IsStream tells package delivery that marks concern this receiver.
-func (r *streamReceiver) IsStream() {}
-
 // Repeats implements delivery.RunReceiver. A stream stores every message. Requests are different
 // from each other, and a publisher that is held sends no more than it has to.
 func (r *streamReceiver) Repeats(_ *delivery.Dispatcher, m *delivery.Message) bool {

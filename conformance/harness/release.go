@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// PreviousRelease is version 0.3.0. A cluster must be able to upgrade from it, and to downgrade to it.
+// PreviousRelease is version 0.4.0. A cluster must be able to upgrade from it, and to downgrade to it.
 // LAST_RELEASE in the Makefile names the same revision.
-const PreviousRelease = "5b5ef353"
+const PreviousRelease = "032b0dbf"
 
 // PreviousBinary returns the binary of PreviousRelease: the file that PREVIOUS_BIN names, or else a build from the history of
 // this checkout. PREVIOUS_REVISION names another revision. A checkout builds it once. ok is false if git lacks that revision.

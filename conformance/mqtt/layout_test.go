@@ -62,10 +62,10 @@ func saveDirectory(t *testing.T, dir string) {
 	}
 }
 
-// TestLayout1 opens the directory that TestSave has made with the first version that had MQTT, and with version 0.3.0.
+// TestLayout1 opens the directory that TestSave has made with the first version that had MQTT, and with 0.3.0 and 0.4.0.
 func TestLayout1(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"layout1.zip", "5b5ef353.zip"} {
+	for _, name := range []string{"layout1.zip", "5b5ef353.zip", "032b0dbf.zip"} {
 		checkSaved(startSaved(t, name))
 	}
 }

@@ -44,16 +44,18 @@ func TestSaveCluster(t *testing.T) {
 	checkSavedCluster(c)
 }
 
-// TestSavedCluster opens the directories that TestSaveCluster has made with version 0.3.0.
+// TestSavedCluster opens the directories that TestSaveCluster has made with 0.3.0 and 0.4.0.
 func TestSavedCluster(t *testing.T) {
 	t.Parallel()
-	c := &cluster{harness.NewCluster(t, savedClusterOptions()), t}
-	saved := harness.Value(zip.OpenReader("testdata/5b5ef353-cluster.zip"))
-	defer saved.Close()
-	if err := os.CopyFS(filepath.Dir(c.Dir(0)), saved); err != nil {
-		t.Fatal(err)
+	for _, release := range []string{"5b5ef353", "032b0dbf"} {
+		t.Run(release, func(t *testing.T) {
+			c := &cluster{harness.NewCluster(t, savedClusterOptions()), t}
+			saved := harness.Value(zip.OpenReader("testdata/" + release + "-cluster.zip"))
+			defer saved.Close()
+			harness.Must(t, os.CopyFS(filepath.Dir(c.Dir(0)), saved))
+			checkSavedCluster(c)
+		})
 	}
-	checkSavedCluster(c)
 }
 
 func checkSavedCluster(c *cluster) {

@@ -28,7 +28,7 @@ func TestSavedReleases(t *testing.T) {
 	if *saveRelease {
 		save(t, "testdata/"+harness.PreviousRelease+".zip")
 	}
-	for _, release := range []string{"98f9f1c4", harness.PreviousRelease} {
+	for _, release := range []string{"98f9f1c4", "5b5ef353", harness.PreviousRelease} {
 		dir := t.TempDir()
 		archive, err := zip.OpenReader("testdata/" + release + ".zip")
 		harness.Must(t, err)

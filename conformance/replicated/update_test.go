@@ -26,7 +26,7 @@ func TestUpdateFromSavedDirectories(t *testing.T) {
 		old.Command = func(int) []string { return []string{previous} }
 		writeSavedMembers(t, old, "testdata/"+harness.PreviousRelease+".zip")
 	}
-	for _, release := range []string{"3b144cf8", "98f9f1c4", harness.PreviousRelease} {
+	for _, release := range []string{"3b144cf8", "98f9f1c4", "5b5ef353", harness.PreviousRelease} {
 		t.Run(release, func(t *testing.T) { checkSavedMembers(t, unpackMembers(t, savedOptions(), "testdata/"+release+".zip")) })
 	}
 }

@@ -1,11 +1,8 @@
 package delivery
 
 import (
-	"slices"
-	"strings"
 	"testing"
 
-	"peregrine/account"
 	"peregrine/codec"
 	"peregrine/internal/seams/peers"
 )
@@ -18,60 +15,8 @@ func FuzzMarks(f *testing.F) {
 		var m marking
 		want := peers.Position{Server: peers.ServerID(server), Number: number, Start: start}
 		m.set(want)
-		if mark, key := findMark(codec.Names("workers " + m.name)); mark != markPosition || positionOf(key) != want || !isMark(m.name) {
-			t.Fatalf("%q is read as %q with %+v", m.name, mark, positionOf(key))
+		if got, ok := findMark(codec.Names("workers " + m.name)); !ok || got != want || !isMark(m.name) {
+			t.Fatalf("%q is read as %+v, %v", m.name, got, ok)
 		}
 	})
-}
-
-type noPositions struct{}
-
-func (noPositions) Position(int, string, []byte) peers.Position { return peers.Position{} }
-
-// namedReceiver adds its name to a list for each message.
-type namedReceiver struct {
-	name string
-	list *[]string
-}
-
-func (r namedReceiver) Receive(*Dispatcher, *Message, *Subscription) bool {
-	*r.list = append(*r.list, r.name)
-	return true
-}
-
-type namedStream struct{ namedReceiver }
-
-func (namedStream) IsStream() {}
-
-// Version 0.3.0 sends a publish that has waited for a leader twice: at once for the subscribers, and later for the stream.
-func TestMarksOfThePreviousRelease(t *testing.T) {
-	h := newHouse(t)
-	h.hub.SetSequencer(noPositions{})
-	acc := h.accounts["A"]
-	d := h.hub.Dispatchers()[0]
-	var got []string
-	for _, r := range []Receiver{namedReceiver{"client", &got}, namedStream{namedReceiver{"stream", &got}}} {
-		if err := acc.Interest.Insert("s", "", 0, 1, &Subscription{Via: r}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	h.connect("A")
-	route := &Origin{Dispatcher: d, Conn: h.newest.Load().Conn, Kind: account.Routes, Relays: true}
-	key := strings.Repeat("01", keyBytes-1)
-	for mark, want := range map[string]string{
-		"s":              "client",
-		"t" + key + "00": "client stream",
-		"r" + key + "00": "stream",
-		"r" + key + "01": "",
-	} {
-		done := make(chan []string)
-		d.Loop.PostTask(func() {
-			got = nil
-			d.Relay(route, acc, &codec.Frame{Subject: []byte("s"), HeaderLen: -1}, codec.Names(markPrefix+mark), nil, nil)
-			done <- slices.Sorted(slices.Values(got))
-		})
-		if receivers := strings.Join(recv(t, done), " "); receivers != want {
-			t.Errorf("mark %s reaches %q, want %q", mark, receivers, want)
-		}
-	}
 }

@@ -28,9 +28,7 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 		d.arrived(m, acc, r)
 	}
 	if s := d.hub.sequencing.Load(); s != nil {
-		if !d.arrives(s, m, groups, r) {
-			return 0
-		}
+		d.readMark(s, m, groups)
 		d.sequence(s, acc, m)
 	}
 	if m.HeaderLen > 0 && !d.traceRelayed(m, acc, f) {

@@ -41,7 +41,7 @@ func appendMark(dst, header []byte, h *api.Headers) []byte {
 
 // vouched reports whether the conditions of a forwarded message, whose headers are parsed, were meant for another stream.
 func (s *Stream) vouched(m *Message) bool {
-	if len(m.Reply) > 0 || !s.header.Set.Any(markedSet) || (s.options.Unmarked != nil && s.options.Unmarked()) {
+	if len(m.Reply) > 0 || !s.header.Set.Any(markedSet) {
 		return true
 	}
 	var room [16]byte

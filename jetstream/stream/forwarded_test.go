@@ -37,6 +37,4 @@ func TestConditionsApplyUnlessTheRepublishingStreamHasMarkedThem(t *testing.T) {
 	h.holds()
 	h.pub(`{"seq":1}`, "a", "", republished(append(batch, commit)...)...)
 	h.pub(`{"seq":2}`, "a", "", republished("Nats-Expected-Last-Sequence: 0")...)
-	h.s.options.Unmarked = func() bool { return true }
-	h.pub(`{"seq":3}`, "a", "", append([]string{"Nats-Expected-Last-Sequence: 9"}, republished()...)...)
 }

@@ -31,8 +31,6 @@ type Options struct {
 	// TellsSender reports whether the server has written HeaderRequestInfo of the messages on a subject, so that it is stored.
 	// nil means never.
 	TellsSender func(subject []byte) bool
-	// Unmarked, if set, reports whether a server of the cluster republishes messages without a mark, see forwarded.go.
-	Unmarked func() bool
 	// Dropped, if set, is called for each message that a limit or its age removes. It must not call the stream or its store.
 	Dropped func(subject string)
 	// Throttled, if set, reports whether the stream's publishers have to wait. Its schedules then wait, too.

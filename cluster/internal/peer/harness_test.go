@@ -92,7 +92,7 @@ func start(t *testing.T, s setup) *node {
 		WriteDeadline: patience,
 		Servers:       func([]string) {}, URLs: func(_, _ []string) {}, Renamed: func(string) {},
 		Name: "C", PoolSize: 2,
-		Self: wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "P" + n.self.Name, Name: n.self.Name}, StreamTags: true}}
+		Self: wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "P" + n.self.Name, Name: n.self.Name}, StreamTags: true, Status: true}}
 	if s.change != nil {
 		s.change(&n.options)
 	}

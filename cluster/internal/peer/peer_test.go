@@ -267,18 +267,16 @@ func TestRouteToAnotherJetStreamIsRefused(t *testing.T) {
 	}
 }
 
-// Both servers log what to do, whichever has dialled.
-func TestReleaseBeforeStreamTagsIsRefused(t *testing.T) {
-	const advice = "upgrade all servers to 0.3.0 first"
-	outdated := func(o *route.Options) { o.Self.StreamTags = false }
+// The newer server logs what to do, whichever has dialled.
+func TestOutdatedReleaseIsRefused(t *testing.T) {
+	const advice = "upgrade all servers to 0.4.0 first"
+	outdated := func(o *route.Options) { o.Self.Status = false }
 	a := start(t, server(1))
 	b := start(t, server(2, outdated, to("", a)))
 	a.awaitLog(advice)
-	b.awaitLog(advice)
 	b.stop()
 	c := start(t, server(3, outdated))
 	d := start(t, server(4, to("", c)))
-	c.awaitLog(advice)
 	d.awaitLog(advice)
 }
 

@@ -25,7 +25,7 @@ func (r *Routes) announceLanes(o *Options) {
 // foreignStreams returns why a server cannot be in one cluster with this one, or "". Two kinds of JetStream
 // would both store each message and answer each request.
 func (m *Mesh) foreignStreams(i *wire.RouteInfo) string {
-	if m.self.PeerProtocol != 0 && i.PeerProtocol != 0 && !i.StreamTags { // version 0.3.0 has introduced them
+	if m.self.PeerProtocol != 0 && i.PeerProtocol != 0 && m.self.Status && !i.Status { // version 0.4.0 is the first to set it
 		return "Rejecting route, " + peers.Outdated(i.Name)
 	}
 	if m.self.PeerProtocol == 0 || !i.JetStream || i.PeerProtocol != 0 {

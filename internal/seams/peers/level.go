@@ -18,11 +18,9 @@ const (
 	LevelUnknown Level = 0
 	// LevelQueues is stored with each consumer that has attributes, for order by key or dead letters.
 	LevelQueues Level = 2
-	// LevelOldest is that of version 0.3. A server that announces less is refused, so no code has to ask for this level. The record of a
+	// LevelOldest is that of version 0.4. A server that announces less is refused, so no code has to ask for this level. The record of a
 	// server may have a lower one, after all servers were stopped for an upgrade.
-	LevelOldest Level = 8
-	// LevelVersion04 has the frames and records that version 0.4 adds.
-	LevelVersion04 Level = 9
+	LevelOldest Level = 9
 	// LevelVersion05 has the frames and records that version 0.5 adds.
 	LevelVersion05 Level = 10
 
@@ -32,7 +30,7 @@ const (
 
 // Outdated returns the reason for refusing a server below LevelOldest.
 func Outdated(server string) string {
-	return fmt.Sprintf("server %q runs a Peregrine before 0.3.0: upgrade all servers to 0.3.0 first, "+
+	return fmt.Sprintf("server %q runs a Peregrine before 0.4.0: upgrade all servers to 0.4.0 first, "+
 		"or stop all of them before the upgrade", server)
 }
 

@@ -68,7 +68,7 @@ func TestFeatureLevelIsTheLowestOfAllMembers(t *testing.T) {
 	}, release)
 }
 
-// A server that returns with a release before 0.3.0 is refused, and the others go on. It is welcome again after its upgrade.
+// A server that returns with a release before 0.4.0 is refused, and the others go on. It is welcome again after its upgrade.
 func TestOutdatedServerIsRefused(t *testing.T) {
 	var outdated string
 	release := func(s *node.Settings) {
@@ -86,7 +86,7 @@ func TestOutdatedServerIsRefused(t *testing.T) {
 		outdated = "n3"
 		c.node("n3").End(node.Stop)
 		c.Sleep(node.RecoveryTime)
-		c.require(c.logged(`server "n3" runs a Peregrine before 0.3.0`) == 2, "not each of the others has logged the refusal once")
+		c.require(c.logged(`server "n3" runs a Peregrine before 0.4.0`) == 2, "not each of the others has logged the refusal once")
 		c.publish("S", 1, 2)
 		c.node("n3").End(node.Kill)
 		outdated = ""

@@ -70,10 +70,9 @@ type Env struct {
 	CreditDivisor int64       // makes credit scarce
 }
 
-// ScopesAcks reports whether the subjects of acknowledgements have the domain and the account. That is the default in a
-// domain, as soon as all members apply permissions and imports to that form.
+// ScopesAcks reports whether the subjects of acknowledgements have the domain and the account. That is the default in a domain.
 func (e *Env) ScopesAcks() bool {
-	return e.ScopedAcks.Load() || (e.Domain != "" && !e.ShortAcks.Load() && e.Levels.AllHave(peers.LevelVersion04))
+	return e.ScopedAcks.Load() || (e.Domain != "" && !e.ShortAcks.Load())
 }
 
 // Time returns the wall time in UTC.

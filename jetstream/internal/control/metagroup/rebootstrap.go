@@ -104,7 +104,7 @@ func rankCopies(servers []peers.ServerID,
 	rank := func(id peers.ServerID) []uint64 {
 		r := reports[id]
 		whole := uint64(1)
-		if !byLog { // a server of an earlier version does not tell its log
+		if !byLog { // the log of a copy from before the last bootstrap has unrelated terms
 			return []uint64{r.LastSeq, r.Messages}
 		}
 		if r.Gaps {

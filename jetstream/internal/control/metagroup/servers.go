@@ -85,9 +85,7 @@ func (ls *leaderState) replace(old, s *assignment.Server, status *nodeStatus) {
 	for _, id := range ls.all() {
 		for _, former := range directories {
 			if stream := ls.stream(id); stream != nil && stream.Unsupported == "" && slices.Contains(stream.Servers(), former) {
-				// An earlier version does not tell whether its directory is a renewed one.
-				renewed := slices.Contains(status.Former, former) || status.Level < peers.LevelVersion04
-				ls.inherit(stream, former, s, renewed)
+				ls.inherit(stream, former, s, slices.Contains(status.Former, former))
 			}
 		}
 	}

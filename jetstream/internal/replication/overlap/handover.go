@@ -48,7 +48,7 @@ type Replica interface {
 // A Call names one note "stand by", so that a late signal does not count for a later note.
 type Call struct {
 	Term   raft.Term
-	Number uint64 // 0: the note has none, as from version 0.3.0 while it knows no feature level
+	Number uint64
 }
 
 // Handover has the hand-overs of one replica. It implements host.Overlap.

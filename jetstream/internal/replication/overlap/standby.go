@@ -65,11 +65,8 @@ func (h *Handover) Hear(note []byte) {
 	kind, body := notes.Cut(note)
 	switch s := h.standby; {
 	case kind == notes.StandBy:
-		call := Call{Term: raft.Term(le.Uint64(body[8:]))}
-		if len(body) >= 24 {
-			call.Number = le.Uint64(body[16:])
-		}
-		if s != nil && s.call == call && call.Number != 0 { // the leader repeats its note
+		call := Call{Term: raft.Term(le.Uint64(body[8:])), Number: le.Uint64(body[16:])}
+		if s != nil && s.call == call { // the leader repeats its note
 			return
 		}
 		h.End()

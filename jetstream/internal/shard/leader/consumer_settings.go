@@ -68,7 +68,7 @@ func (s *Stream) scopesAcks(c *api.ConsumerConfig) bool {
 	return s.env.ScopesAcks()
 }
 
-// followFeatureFlags switches the consumer to the ack subject format that a reload or an upgrade has selected.
+// followFeatureFlags switches the consumer to the ack subject format that a reload has selected.
 func (c *Consumer) followFeatureFlags() {
 	if scoped := c.stream.scopesAcks(c.config); scoped != c.scoped {
 		c.scoped = scoped

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/internal/base/directory"
@@ -100,7 +99,6 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 		Config: &o.Entry.Config, Messages: o.Journal.Messages(), Room: st.admit, Random: st.env.RandomBelow,
 		Batches: batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs, TellsSender: tellsSender,
 		Dropped: st.removedLetters.dropped, Throttled: o.Throttled, Saver: saver,
-		Unmarked: func() bool { return !st.env.Levels.AllHave(peers.LevelVersion04) },
 	}, s.now)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,7 @@ type Kind byte
 const (
 	// Unknown is no kind of this release.
 	Unknown Kind = 0
-	// StandBy begins a hand-over: successor u64 | term u64 | number u64. Version 0.3.0 may leave out the number.
+	// StandBy begins a hand-over: successor u64 | term u64 | number u64.
 	StandBy Kind = 1
 	// Taken names messages that the leader has taken during a hand-over: a fingerprint u64 for each one.
 	Taken Kind = 2
@@ -28,7 +28,7 @@ const (
 
 // sizes has the least size of each kind of note in bytes, with its first byte. Two rows with the same number do not compile.
 var sizes = [256]uint8{
-	StandBy:     17,
+	StandBy:     25,
 	Taken:       1,
 	Cancel:      1,
 	NoCopies:    17,

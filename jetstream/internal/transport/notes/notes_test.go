@@ -13,7 +13,7 @@ import (
 var released = map[string]struct {
 	kind Kind
 	size int
-}{"StandBy": {1, 17}, "Taken": {2, 1}, "Cancel": {3, 1}, "NoCopies": {16, 17}, "Idempotent": {32, 26}, "Refused": {33, 23}}
+}{"StandBy": {1, 25}, "Taken": {2, 1}, "Cancel": {3, 1}, "NoCopies": {16, 17}, "Idempotent": {32, 26}, "Refused": {33, 23}}
 
 // declared returns the constants of notes.go.
 func declared(t *testing.T) map[string]Kind {
