@@ -3,6 +3,7 @@ package gateway
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -436,13 +437,18 @@ func (*dialect) Passes(_ *link.Link, m *delivery.Message) bool {
 	return from == nil || from.Traits.Type == link.TypeLeafNode
 }
 
-// Forwarding implements link.Dialect. Another cluster learns that a message comes from a leaf node, but not from which one.
+// Forwarding implements link.Dialect. Another cluster learns that a message comes from a leaf node, but not the name of its cluster.
 func (t *dialect) Forwarding(_ *link.Link, name string) link.Forwarding {
 	j := t.joined.Load()
 	f := link.Forwarding{ReplyPrefix: j.replyPrefix}
 	if j.leafOrigin {
-		prefix := "LMSG " + link.Unnamed + " " + name + " "
-		f.LeafPrefix = func(string) string { return prefix }
+		unnamed := "LMSG " + link.Unnamed + " " + name + " "
+		f.LeafPrefix = func(origin string) string {
+			if origin == link.Unnamed || !strings.HasPrefix(origin, link.Unnamed) {
+				return unnamed
+			}
+			return "LMSG " + origin + " " + name + " " // see link.ServerOrigin
+		}
 	}
 	return f
 }

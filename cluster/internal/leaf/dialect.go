@@ -43,7 +43,9 @@ type dialect struct {
 	// extras are subjects that this server serves without a subscription: those of mappings and
 	// imported services, and one that reveals loops. A space and a queue group may follow. Owned by the loop.
 	extras []string
-	bridge *delivery.Bridge // brings imported streams; nil until the link is ready. Owned by the loop
+	// siblings is the list that the hub has got last. Owned by the loop.
+	siblings []string
+	bridge   *delivery.Bridge // brings imported streams; nil until the link is ready. Owned by the loop
 }
 
 // session describes a link that is ready. It is immutable.

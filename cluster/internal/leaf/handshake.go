@@ -156,6 +156,8 @@ func (t *dialect) Line(l *link.Link, f *codec.LinkFrame) {
 		switch {
 		case i.Limit != 0 && t.sizes.margin && l.IsReady():
 			t.sizes.far.Store(max(i.Limit, 0))
+		case i.Siblings != nil && l.IsReady():
+			t.takeSiblings(l, i.Siblings)
 		case t.dial != nil:
 			t.handleHubInfo(l, &i)
 		default:
@@ -407,6 +409,7 @@ func (t *dialect) welcome(l *link.Link, c *Connect, id *account.Identity, acc *d
 		return
 	}
 	t.handshake.identity = id
+	l.Server = link.ServerOrigin(c.ID)
 	t.ready(l, &session{
 		account: acc.Name, name: c.Name, cluster: c.Cluster, remoteAccount: c.RemoteAccount,
 		acc: acc, hub: !c.Hub, isolated: t.n.o().Isolate || c.Isolate, headers: c.Headers, proto: c.Protocol, version: c.Version,
@@ -512,6 +515,7 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 	l.Noticef("JetStream using domains: local %q, remote %q", t.n.o().Self.Domain, domain)
 	l.StartPing(t.n.o().PingInterval, t.n.o().MaxPingsOut)
 	t.armExpiry(l)
+	t.sendSiblings(l)
 	l.Ready()
 	t.importStreams(l)
 	t.sendExtras(l)

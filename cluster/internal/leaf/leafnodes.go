@@ -127,11 +127,12 @@ type Nodes struct {
 	listener *loop.Listener // nil: leaf nodes cannot connect
 	limits   *loop.Limits
 
-	peers   *leafPeers
-	loops   map[string]string    // for each account, the subject that reveals loops
-	remotes map[string]*Remote   // by key; a reload replaces them
-	lostAt  map[string]time.Time // by key, see Stranded
-	others  leafURLs             // of the other servers of this cluster
+	peers    *leafPeers
+	loops    map[string]string    // for each account, the subject that reveals loops
+	remotes  map[string]*Remote   // by key; a reload replaces them
+	lostAt   map[string]time.Time // by key, see Stranded
+	others   leafURLs             // of the other servers of this cluster
+	siblings []string             // see siblings.go; replaced as a whole
 
 	refusals map[refusalKey]refusal // see noteRefusal
 }
@@ -444,6 +445,7 @@ type memberWatcher struct{ n *Nodes }
 // MembersChanged implements link.MemberWatcher.
 func (w memberWatcher) MembersChanged(m link.Members) {
 	w.n.members(m.LeafNodes, m.WebSocket)
+	w.n.renewSiblings(m.IDs)
 	w.n.renewRefused()
 }
 

@@ -31,6 +31,7 @@ type Info struct {
 	Limit         int32             `json:"peregrine_max_payload,omitempty"` // see Connect.Limit; only for a server that has sent its own
 	InquiryKey    string            `json:"peregrine_inquiry_key,omitempty"` // see link.Inquiry; only with Limit
 	GroupsOnly    bool              `json:"peregrine_groups_only,omitempty"` // see Connect.GroupsOnly; only for a server that has set it
+	Siblings      []string          `json:"peregrine_siblings,omitzero"`     // see siblings.go; alone in its line
 }
 
 // line returns the INFO line.
@@ -59,7 +60,7 @@ type Connect struct {
 	Offer *peers.Offer `json:"peregrine_extension,omitempty"`
 	// Limit is the max_payload of the sender's account, or -1 for none. A sender of this field allows the margin in payload.go.
 	Limit int32 `json:"peregrine_max_payload,omitempty"`
-	// GroupsOnly is set if the sender knows delivery.GroupsOnlyMark.
+	// GroupsOnly is set if the sender knows delivery.GroupsOnlyMark and Info.Siblings.
 	GroupsOnly bool `json:"peregrine_groups_only,omitempty"`
 
 	// Only clients and gateways that use the wrong port send these.

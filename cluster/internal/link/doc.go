@@ -41,7 +41,7 @@
 //	I4  A message that came over a route goes over no other route, unless its queue group has just lost
 //	    its last member here; then it has delivery.GroupsOnlyMark.
 //	    A message that came from another cluster goes to no third cluster.
-//	I5  A message of a leaf node never returns to the cluster of that leaf node.
+//	I5  A message of a leaf node never returns to the plain subscribers in the cluster of that leaf node.
 //	I6  A link with a bundle keeps the orders of package bundle. Only the messages of different loops may overtake each other.
 //	I7  A link with a bundle has ended only when none of its connections delivers a message any more.
 //

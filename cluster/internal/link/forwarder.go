@@ -112,7 +112,8 @@ func (fw *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *d
 	t := &fw.loops[d.Index]
 	n := len(t.waiting)
 	begins := n == 0 || t.waiting[n-1].m != m
-	if fw.l.Conn.Gone() || !fw.l.dialect.Passes(fw.l, m) || avoids(m, sub.SID) {
+	returns := fw.l.fromSibling(m)
+	if fw.l.Conn.Gone() || (returns && sub.Queue == "") || !fw.l.dialect.Passes(fw.l, m) || avoids(m, sub.SID) {
 		t.skipped = begins
 		return false
 	}
@@ -139,7 +140,7 @@ func (fw *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *d
 		w.m = m
 		w.plain = 0
 		w.groups = w.groups[:0]
-		if m.GroupsOnly() && fw.l.Neighbour.GroupsOnly {
+		if (returns || m.GroupsOnly()) && fw.l.Neighbour.GroupsOnly {
 			w.groups = append(w.groups, delivery.GroupsOnlyMark)
 		}
 		d.AtMessageEnd(m, t.end)

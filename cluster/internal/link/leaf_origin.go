@@ -5,16 +5,58 @@ import (
 	"slices"
 
 	"peregrine/internal/delivery"
+	"peregrine/sublist"
 )
 
 // Interest and messages of leaf nodes carry their origin over routes, and messages also over gateways. With the origin, a
 // message does not return to its cluster of leaf nodes, and reaches no isolated leaf node.
+//
+// Leaf nodes of different hub clusters may have the same cluster name without being one cluster. So on a gateway, the origin
+// names the leaf node's server, and each leaf node tells its hub the other servers of its cluster: its siblings.
 
 // Unnamed is the origin of leaf nodes without a cluster name. No cluster may have this name.
 const Unnamed = "_"
 
 // LeafOrigin returns the origin for the interest and the messages of a leaf link.
 func (l *Link) LeafOrigin() string { return cmp.Or(l.Cluster, Unnamed) }
+
+// ServerOrigin returns the origin on gateways for the leaf node with a server ID.
+func ServerOrigin(id string) string { return Unnamed + sublist.Hash(id) }
+
+// SetSiblings records the origins of the other servers in the cluster of a leaf node.
+func (l *Link) SetSiblings(origins []string) {
+	if len(origins) == 0 {
+		l.siblings.Store(nil)
+		return
+	}
+	set := make(map[string]bool, len(origins))
+	for _, origin := range origins {
+		set[origin] = true
+	}
+	l.siblings.Store(&set)
+}
+
+// originOn returns the origin with which the messages of the leaf link l take another link.
+func (l *Link) originOn(to *Link) string {
+	switch {
+	case to.Traits.Type != TypeGateway:
+		return l.LeafOrigin()
+	case l.siblings.Load() != nil:
+		return l.Server
+	}
+	return Unnamed
+}
+
+// fromSibling reports whether another server in the cluster behind l has sent m in this account, by way of a gateway. That server
+// has served the plain subscribers of its cluster over its routes.
+func (l *Link) fromSibling(m *delivery.Message) bool {
+	siblings := l.siblings.Load()
+	if siblings == nil || m.Imported() || m.Returned() {
+		return false
+	}
+	from := Of(m.From)
+	return from != nil && (*siblings)[string(from.origin)]
+}
 
 // FromCluster reports whether the present message of l comes from a leaf node of the cluster behind to.
 func (l *Link) FromCluster(to string) bool {
@@ -58,8 +100,8 @@ func (fw *Forwarder) envelopeFor(m *delivery.Message, t *forwarderTurn) *deliver
 	case from == nil:
 		return &t.env
 	case from.Traits.Type == TypeLeafNode:
-		if t.cluster != from.LeafOrigin() {
-			fw.setOrigin(t, from.LeafOrigin())
+		if origin := from.originOn(fw.l); t.cluster != origin {
+			fw.setOrigin(t, origin)
 		}
 	case t.cluster != string(from.origin):
 		fw.setOrigin(t, string(from.origin))

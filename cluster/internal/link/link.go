@@ -28,6 +28,10 @@ type Link struct {
 
 	// Cluster is the cluster behind a leaf node. It is set before the link is ready.
 	Cluster string
+	// Server is the ServerOrigin of a leaf node that has dialled. It is set before the link is ready.
+	Server string
+	// siblings has the ServerOrigin of each other server in the leaf node's cluster; nil: none is known.
+	siblings atomic.Pointer[map[string]bool]
 	// Shared is set if the leaf node and its hub have one JetStream. It is set before the link is ready.
 	Shared bool
 	// Source identifies the remote that has dialled. If two links have the same Source, the newer link replaces

@@ -42,8 +42,8 @@ type Supercluster interface {
 	Unlinked() []string
 }
 
-// Members are the addresses of the other servers of this cluster, as "host:port".
-type Members struct{ Gateways, LeafNodes, WebSocket []string }
+// Members are the other servers of this cluster: their IDs, and their addresses as "host:port".
+type Members struct{ IDs, Gateways, LeafNodes, WebSocket []string }
 
 // MemberWatcher follows the servers of this cluster.
 type MemberWatcher interface {

@@ -462,7 +462,7 @@ func (r *Routes) announceURLs() {
 		}
 	}
 	r.conns.Mu.Unlock()
-	r.registry.MembersChanged(link.Members{Gateways: gateways, LeafNodes: leafs, WebSocket: web})
+	r.registry.MembersChanged(link.Members{IDs: ids, Gateways: gateways, LeafNodes: leafs, WebSocket: web})
 	r.o().Servers(ids)
 	if tell := r.o().FoundJetStream; streams && tell != nil {
 		tell(foreign)
