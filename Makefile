@@ -235,6 +235,10 @@ moving: ## move random state from the last release of each line of nats-server a
 			-seeds $(or $(MOVES),200) -source "$$server" || exit; \
 	done
 
+.PHONY: contract
+contract: ## check the guarantees of core NATS in each topology, with each engine and 1, 2 and 16 loops, and on nats-server (SEED=n, RUN=Contract/routes)
+	cd conformance && SEED=$(or $(SEED),random) $(GO) test -count=1 -timeout 1h -run '$(value RUN)' ./contract
+
 .PHONY: kill
 kill: ## kill the server KILLS times (100) under load, break its disk, and compare what is left; then the same with a cluster, and Jepsen's faults (SEED=n repeats a run)
 	cd conformance && KILLS=$(KILLS) $(GO) test -count=1 -v ./durability -run 'TestKill|TestFaultsInTurn' -timeout 2h

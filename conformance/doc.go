@@ -26,6 +26,7 @@
 //	clients    the official Go client nats.go (core and micro) in both seats
 //	smoke      that client against Peregrine alone, for make test
 //	promise    the exported names, data and backups of releases, for make test
+//	contract   the guarantees of core NATS under random load, in each topology
 //	secure     TLS: handshakes, certificates that are users, OCSP, hostile
 //	           records, PROXY headers
 //	logins     who gets in by which listener; for in-process connections it also

@@ -27,6 +27,7 @@ const (
 	smoke    = "conformance/smoke"
 	promise  = "conformance/promise"
 	replicas = "conformance/replicated"
+	contract = "conformance/contract"
 )
 
 var (
@@ -43,12 +44,19 @@ var slow = exactly([]string{
 	"TestSourceGoesOnAfterAnOutage", "TestSourceUpdates",
 })
 
+// ownContract is the part of the checker for core NATS that needs no other server.
+const ownContract = "^TestContract$"
+
 var suites = []suite{
 	{name: "packages", target: "test", packages: []string{"..."}, except: []string{sim, "raft"}, skip: slow, flags: overlapped},
 	{name: "raft", target: "test", packages: []string{"raft"}, tags: invariants},
 	// Without the tag, this suite shares the compiled server with the others. The suite sim has other seeds.
 	{name: "sim-sample", target: "test", packages: []string{sim}, run: "^TestSeeds$", flags: []string{"-servers=1,3", "-seed=41", "-runs=12"}},
 	{name: "smoke", target: "test", module: "conformance", packages: []string{smoke, promise}, flags: uncached, servers: []server{peregrine}},
+	{
+		name: "contract", target: "test", module: "conformance", flags: uncached, servers: []server{peregrine},
+		packages: []string{contract}, run: ownContract,
+	},
 	{name: "testrun", target: "test", module: "tools", packages: []string{"tools/testrun"}, flags: uncached},
 
 	// CI gives this suite only idle CPU time, which is enough in virtual time.
@@ -67,7 +75,11 @@ var suites = []suite{
 	{
 		name: "comparisons", target: "conformance", module: "conformance", flags: []string{"-count=1", "-p=3"}, servers: bothServers,
 		packages: []string{"conformance", "conformance/mqtt", "conformance/jetstream", "conformance/clients", "conformance/manual", "..."},
-		except:   []string{smoke, promise, replicas},
+		except:   []string{smoke, promise, replicas, contract},
+	},
+	{
+		name: "contract-mixed", target: "conformance", module: "conformance", flags: uncached, servers: bothServers,
+		packages: []string{contract}, skip: ownContract,
 	},
 	// This suite runs alone, because servers that get no CPU for seconds lose their leaders.
 	{name: "replicated", target: "conformance", module: "conformance", packages: []string{replicas}, flags: uncached, servers: bothServers},
