@@ -196,16 +196,18 @@ func (c *Cluster) end(sig os.Signal, servers []int) {
 	}
 }
 
-// Pause freezes server i with SIGSTOP until the returned function is called.
-func (c *Cluster) Pause(i int) (resume func()) {
-	process := c.Servers[i].cmd.Process
+// Pause freezes server i, see Server.Pause.
+func (c *Cluster) Pause(i int) (resume func()) { return c.Servers[i].Pause() }
+
+// Pause freezes the server with SIGSTOP until the returned function is called.
+func (s *Server) Pause() (resume func()) {
 	send := func(sig os.Signal) {
-		if err := process.Signal(sig); err != nil {
-			c.t.Errorf("n%d: %v: %v", i, sig, err)
+		if err := s.cmd.Process.Signal(sig); err != nil {
+			s.tb.Errorf("process %d: %v: %v", s.PID(), sig, err)
 		}
 	}
 	send(syscall.SIGSTOP)
-	Poll(c.t, fmt.Sprintf("n%d stands still", i), func() bool { return !awake(process.Pid) })
+	Poll(s.tb, fmt.Sprintf("process %d stands still", s.PID()), func() bool { return !awake(s.PID()) })
 	return func() { send(syscall.SIGCONT) }
 }
 

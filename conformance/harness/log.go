@@ -61,7 +61,7 @@ func (l *Log) announce() {
 }
 
 // stalled matches the warnings that any server may log when the machine stalls.
-var stalled = regexp.MustCompile(`\[WRN\] .*(was busy for .* with one event|took too long|Readloop processing time)`)
+var stalled = regexp.MustCompile(`\[WRN\] .*(was busy for .* with one event|took too long|Readloop processing time|Slow event \()`)
 
 // Lines returns a copy of the lines kept so far, without the warnings of a stalled machine.
 func (l *Log) Lines() []string {

@@ -51,7 +51,7 @@ func startCluster(t *testing.T, l limits) *cluster {
 		}
 		g := newGroup(t, controllers...)
 		if l.cores > 0 {
-			g.limitCPU(l.cores)
+			g.LimitCPU(l.cores)
 		}
 		if l.mib > 0 {
 			g.limitMemory(l.mib)
@@ -69,7 +69,7 @@ func startCluster(t *testing.T, l limits) *cluster {
 }
 
 func (c *cluster) command(i int) []string {
-	return slices.Concat(c.groups[i].enter(), tracingCollections, []string{harness.Binary(c.t, harness.Peregrine)})
+	return slices.Concat(c.groups[i].Enter(), tracingCollections, []string{harness.Binary(c.t, harness.Peregrine)})
 }
 
 // connect returns a client that stays with server i.
@@ -83,11 +83,11 @@ func (c *cluster) connect(i int) (*nats.Conn, jetstream.JetStream) {
 // withoutQuota runs the preparation of a row with a whole core for each server.
 func (c *cluster) withoutQuota(prepare func()) {
 	for _, g := range c.groups {
-		g.limitCPU(1)
+		g.LimitCPU(1)
 	}
 	prepare()
 	for _, g := range c.groups {
-		g.limitCPU(c.limits.cores)
+		g.LimitCPU(c.limits.cores)
 	}
 }
 

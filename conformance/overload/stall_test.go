@@ -125,7 +125,7 @@ func stalledDisk(t *testing.T) {
 			s.Addr = s.Await(`Listening for client connections on (\S+:\d+)$`)[1]
 			s.Await(`Server is ready$`)
 			s.Monitor = fmt.Sprint("127.0.0.1:", profiler)
-			undoAtEnd(t, `fsfreeze -u "$0" 2>/dev/null; fsfreeze -u "$1" 2>/dev/null; true`, outer, inner)
+			harness.UndoAtEnd(t, `fsfreeze -u "$0" 2>/dev/null; fsfreeze -u "$1" 2>/dev/null; true`, outer, inner)
 			js, err := jetstream.New(harness.Connect(t, s), jetstream.WithDefaultTimeout(harness.Patience))
 			harness.Must(t, err)
 			for _, w := range streamWorks {
