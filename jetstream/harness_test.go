@@ -280,7 +280,7 @@ func newTest(t *testing.T) *testCore { return newTestOn(t, vfs.NewMem()) }
 
 func newTestOn(t *testing.T, disk vfs.FS) *testCore {
 	c := newTestCore(t, 2)
-	c.delays = delays.New()
+	c.delays = delays.New(noLog{}, func() int64 { return 0 })
 	c.start(disk)
 	t.Cleanup(func() {
 		c.stop()

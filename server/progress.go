@@ -16,6 +16,15 @@ func (s *Server) watch() {
 	s.watchdog.Run(func(d time.Duration) bool { return s.delays.Sleep(d, s.quit) })
 }
 
+// received counts the incoming messages, except for those of the system account, which even an idle cluster has.
+func (s *Server) received() int64 {
+	n := s.hub.Totals().InMsgs
+	if system := s.systemAccount(); system != nil {
+		n -= system.Totals().InMsgs
+	}
+	return n
+}
+
 // Delays gives JetStream the recorder for its latency.
 func (j *jetStream) Delays() *delays.Recorder { return j.srv.delays }
 

@@ -118,7 +118,7 @@ func New(o Options, log Logger) (*Server, error) {
 		prepared: make(chan struct{}), quit: make(chan struct{}), done: make(chan struct{}), started: time.Now(),
 	}
 	s.info.srv, s.remote.srv, s.extension.srv = s, s, s
-	s.delays = delays.New()
+	s.delays = delays.New(log, s.received)
 	s.watchdog = watchdog.New(s.watched, log)
 	s.underOperators(&o)
 	book, err := plan(&o)

@@ -3,10 +3,12 @@ package delays
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"peregrine/internal/base/logging"
 	"peregrine/internal/seams/survey"
 )
 
@@ -18,11 +20,27 @@ type process struct {
 	t          *testing.T
 	at         time.Time
 	used, held time.Duration
+	lines      lines
 }
+
+// lines is a log that takes only warnings.
+type lines struct {
+	logging.NoticeLog
+	texts []string
+}
+
+func (l *lines) Warnf(format string, args ...any) {
+	l.texts = append(l.texts, fmt.Sprintf(format, args...))
+}
+
+func zero[T any]() (none T) { return none }
 
 func newProcess(t *testing.T) *process {
 	p := &process{t: t, at: time.Unix(1e9, 0)}
-	p.Recorder = newRecorder(func() time.Time { return p.at }, func() time.Duration { return p.used }, func() time.Duration { return p.held })
+	p.Recorder = New(&p.lines, zero[int64])
+	p.now = func() time.Time { return p.at }
+	p.cpu = func() time.Duration { return p.used }
+	p.throttled = func() time.Duration { return p.held }
 	p.begin(p.at)
 	return p
 }
@@ -103,6 +121,48 @@ func TestEventsAreMergedAndBounded(t *testing.T) {
 	p.expect()
 }
 
+func TestEachFreezeIsAnEvent(t *testing.T) {
+	p := newProcess(t)
+	p.pass(time.Second, 200*ms)
+	p.pass(time.Second, 2*time.Second)
+	p.TimerFired(2050 * ms)
+	p.pass(0, 0)
+	p.pass(time.Second, 3*time.Second)
+	p.expect("paused 200ms", "paused 2.05s", "paused 3s")
+}
+
+// I3
+func TestLogIsBoundedAndComplete(t *testing.T) {
+	p := newProcess(t)
+	logged := func(want ...string) {
+		t.Helper()
+		if !slices.EqualFunc(p.lines.texts, want, strings.Contains) {
+			t.Errorf("the log has %q, want %q", p.lines.texts, want)
+		}
+		p.lines.texts = nil
+	}
+	for range 100 {
+		p.pass(100*ms, 200*ms)
+	}
+	logged("Slow event (paused) at 01:46:40.100 UTC: The process stood still for at least 200ms")
+	p.pass(time.Second, 2*time.Second)
+	logged("the longest of 100: The process stood still for at least 2s")
+	p.pass(time.Second, 300*ms)
+	p.pass(time.Second, 0)
+	p.Report(Delay{Cause: survey.CauseDisk, Took: 150 * ms, Text: "A publish waited."})
+	p.pass(0, 0)
+	logged("(disk)")
+	p.pass(logEvery, 0)
+	logged("at least 300ms")
+
+	p.pass(time.Second, 400*ms)
+	logged()
+	quit := make(chan struct{})
+	close(quit)
+	p.Sleep(time.Hour, quit)
+	logged("at least 400ms")
+}
+
 func TestHistory(t *testing.T) {
 	p := newProcess(t)
 	p.Shard(0).Total.Record(900*time.Microsecond, 980)
@@ -133,7 +193,7 @@ func TestHistory(t *testing.T) {
 
 // I1
 func TestTicksFollowTheLoad(t *testing.T) {
-	check := func(share float64, want int) {
+	check := func(share float64, received func() int64, want int) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
@@ -142,8 +202,11 @@ func TestTicksFollowTheLoad(t *testing.T) {
 				ticks++
 				return time.Duration(share * float64(time.Since(start)))
 			}
-			r := newRecorder(time.Now, cpu, func() time.Duration { return 0 })
+			r := New(new(lines), received)
+			r.cpu = cpu
+			r.throttled = zero[time.Duration]
 			r.Sleep(2*time.Second, nil)
+			r.Sleep(10*time.Second, nil)
 			ticks = 0
 			r.Sleep(2*time.Second, nil)
 			if ticks != want {
@@ -151,8 +214,12 @@ func TestTicksFollowTheLoad(t *testing.T) {
 			}
 		})
 	}
-	check(0, 1)
-	check(0.001, 1)
-	check(0.02, 4)
-	check(8, 40)
+	eachSecond := func() int64 { return time.Now().Unix() }
+	check(0, zero, 1)
+	check(0.001, zero, 1)
+	check(0.02, zero, 4)
+	check(8, zero, 40)
+	check(0, eachSecond, 20)
+	check(8, eachSecond, 40)
+	check(0, func() int64 { return 1 }, 1)
 }

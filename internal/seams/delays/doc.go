@@ -11,7 +11,7 @@
 //
 //	shards ─ Record ─▶ histograms ─ every 10 s ─▶ history
 //	       ─ Report ─▶ delays ─┐
-//	timers ──────────▶ stalls ─┴─ tick ─▶ events
+//	timers ──────────▶ stalls ─┴─ tick ─▶ events, log
 //
 // # Ownership
 //
@@ -19,6 +19,8 @@
 //
 // # Invariants
 //
-//	I1 Ticks take a small share of the CPU time of the process. An idle process has one tick in each call of Sleep.
+//	I1 Ticks take a small share of the CPU time of the process, or there are ten a second. A process without traffic and without
+//	   work has one tick in each call of Sleep.
 //	I2 The events and the history have a fixed limit, and take no memory while nothing happens.
+//	I3 The log counts each delay within a minute. A cause has one line a minute, and one for each doubling of its delay.
 package delays

@@ -14,6 +14,8 @@ const (
 	eventsMax = 100
 	// gapMax is the longest time between two delays of one event.
 	gapMax = 10 * time.Second
+	// freezeLeast is the duration from which each pause is an event of its own, so that it shows with its true length.
+	freezeLeast = time.Second
 )
 
 // events has the slow events, oldest first.
@@ -35,9 +37,7 @@ func (e *events) add(r report) {
 		e.noticed = map[survey.Cause]int64{}
 	}
 	e.noticed[r.Cause]++
-	i := slices.IndexFunc(e.list, func(old event) bool {
-		return old.Cause == r.Cause && old.shard == r.Shard && r.from.Sub(old.End) <= gapMax
-	})
+	i := slices.IndexFunc(e.list, r.continues)
 	if i < 0 {
 		if len(e.list) == eventsMax {
 			mildest := slices.Index(e.list, slices.MinFunc(e.list, func(a, b event) int { return cmp.Compare(a.Longest, b.Longest) }))
@@ -50,10 +50,24 @@ func (e *events) add(r report) {
 	if r.to.After(current.End) {
 		current.End = r.to
 	}
+	if r.from.Before(current.Start) {
+		current.Start = r.from
+	}
 	if r.Took > current.Longest {
 		current.Longest = r.Took
 		current.Text = r.Text
 	}
+}
+
+// continues reports whether a delay belongs to an event.
+func (r report) continues(e event) bool {
+	if e.Cause != r.Cause || e.shard != r.Shard {
+		return false
+	}
+	if r.Cause == survey.CausePaused && max(r.Took, e.Longest) >= freezeLeast {
+		return r.from.Before(e.End) // another timer has seen the same pause
+	}
+	return r.from.Sub(e.End) <= gapMax
 }
 
 // expire removes old events. It reports whether the list has changed since the last call.

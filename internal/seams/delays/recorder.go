@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/logging"
 	"peregrine/internal/base/machine"
 	"peregrine/internal/seams/survey"
 )
@@ -46,6 +47,7 @@ type Recorder struct {
 	// These read the clock, the CPU time of the process, and the time for which its cgroup was throttled.
 	now            func() time.Time
 	cpu, throttled func() time.Duration
+	received       func() int64 // counts the messages from clients
 
 	api      Histogram
 	shards   atomic.Pointer[[]*Stages]
@@ -58,6 +60,7 @@ type Recorder struct {
 	ticks  ticks
 	stalls []period // the newest ones
 	events events
+	log    eventLog
 	counts totals // at the end of the last interval
 	ended  time.Time
 }
@@ -69,13 +72,12 @@ type shown struct {
 	history []survey.LatencyPoint
 }
 
-// New returns a recorder for this process.
-func New() *Recorder {
-	return newRecorder(time.Now, machine.CPUTime, new(machine.Throttling).Total)
-}
-
-func newRecorder(now func() time.Time, cpu, throttled func() time.Duration) *Recorder {
-	r := &Recorder{now: now, cpu: cpu, throttled: throttled, reports: make(chan report, reportsMax), reported: make(chan struct{}, 1)}
+// New returns a recorder for this process. received counts the messages from clients, and must not wait for a loop.
+func New(log logging.NoticeLog, received func() int64) *Recorder {
+	r := &Recorder{
+		now: time.Now, cpu: machine.CPUTime, throttled: new(machine.Throttling).Total, received: received, log: eventLog{to: log},
+		reports: make(chan report, reportsMax), reported: make(chan struct{}, 1),
+	}
 	r.shards.Store(new([]*Stages))
 	r.shown.Store(new(shown))
 	return r

@@ -12,6 +12,10 @@ const (
 	// quickTick is the shortest time between two ticks. It is half of the usual period of a CPU quota, so that ticks fall into the
 	// throttled part of a period.
 	quickTick = 50 * time.Millisecond
+	// servingTick is the longest time between two ticks while the server has traffic. A stall looks shorter by up to that time.
+	servingTick = 100 * time.Millisecond
+	// servingTime is the time after a message for which the server counts as having traffic.
+	servingTime = 6 * time.Second
 	// cpuPerTick is the CPU time that the process uses between two ticks. A tick takes a few thousandths of that.
 	cpuPerTick = 10 * time.Millisecond
 	// alertTime is the time after a delay or after throttling for which ticks are quick, whatever the process uses.
@@ -27,8 +31,10 @@ type ticks struct {
 	at             time.Time
 	cpu, throttled time.Duration
 	newlyThrottled time.Duration // since the tick before
-	pause          time.Duration // until the next tick; 0: the process is idle
+	pause          time.Duration // until the next tick; 0 before the first one
 	alertUntil     time.Time
+	traffic        int64 // see Recorder.traffic
+	servingUntil   time.Time
 }
 
 // Sleep waits for d, and watches the process meanwhile. It returns false as soon as quit is closed.
@@ -39,19 +45,20 @@ func (r *Recorder) Sleep(d time.Duration, quit <-chan struct{}) bool {
 	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()
-	for end := now.Add(d); now.Before(end); now = r.now() {
-		wait := end.Sub(now)
-		if r.ticks.pause > 0 {
-			wait = min(wait, r.ticks.pause)
+	for end := now.Add(d); r.ticks.at.Before(end); {
+		due := end
+		if next := r.ticks.at.Add(r.ticks.pause); r.ticks.pause > 0 && next.Before(end) {
+			due = next // it counts from the last tick, so that a stall within that tick makes this one late
 		}
-		timer.Reset(wait)
+		timer.Reset(due.Sub(r.now()))
 		select {
 		case <-quit:
+			r.log.flush()
 			return false
 		case <-timer.C:
 		case <-r.reported:
 		}
-		r.tick(now.Add(wait))
+		r.tick(due)
 	}
 	return true
 }
@@ -72,6 +79,7 @@ func (r *Recorder) tick(due time.Time) {
 	r.ticks.at = now
 	r.ticks.cpu = r.cpu()
 	r.ticks.throttled = r.throttled()
+	r.ticks.traffic = r.traffic()
 	throttled := r.ticks.throttled - last.throttled
 	r.ticks.newlyThrottled = throttled
 
@@ -87,13 +95,17 @@ func (r *Recorder) tick(due time.Time) {
 		}
 		r.ticks.alertUntil = now.Add(alertTime)
 		if !r.explained(delay.period) {
-			r.events.add(delay)
+			r.note(delay)
 		}
 	}
 	if throttled >= throttledLeast {
 		r.ticks.alertUntil = now.Add(alertTime)
 	}
+	if r.ticks.traffic != last.traffic {
+		r.ticks.servingUntil = now.Add(servingTime)
+	}
 	r.ticks.pause = r.ticks.nextPause(&last)
+	r.log.write(now)
 
 	if r.events.expire(now) {
 		s := *r.shown.Load()
@@ -103,17 +115,35 @@ func (r *Recorder) tick(due time.Time) {
 	r.extendHistory(now)
 }
 
+// traffic returns a number that changes with each message from a client, and with each publish that another server passes on.
+func (r *Recorder) traffic() int64 {
+	n := r.received()
+	for _, s := range *r.shards.Load() {
+		n += s.Total.sum.Load()
+	}
+	return n
+}
+
+func (r *Recorder) note(delay report) {
+	r.events.add(delay)
+	r.log.add(delay)
+}
+
 // nextPause returns the time until the next tick (I1).
 func (t *ticks) nextPause(last *ticks) time.Duration {
-	used := t.cpu - last.cpu
-	switch {
-	case t.at.Before(t.alertUntil):
+	if t.at.Before(t.alertUntil) {
 		return quickTick
-	case used <= 0:
-		return 0
+	}
+	longest := kept
+	if t.at.Before(t.servingUntil) {
+		longest = servingTick
+	}
+	used := t.cpu - last.cpu
+	if used <= 0 {
+		return longest
 	}
 	pause := float64(t.at.Sub(last.at)) * float64(cpuPerTick) / float64(used)
-	return max(time.Duration(min(pause, float64(kept))), quickTick)
+	return max(time.Duration(min(pause, float64(longest))), quickTick)
 }
 
 // noteStall takes the time by which a timer was late, and the time for which the cgroup was throttled since the last tick.
@@ -144,7 +174,7 @@ func (r *Recorder) noteStall(p period, throttled time.Duration) {
 	default:
 		return
 	}
-	r.events.add(report{delay, p})
+	r.note(report{delay, p})
 }
 
 // explained reports whether stalls cover a third of a period. A timer misses the part of a stall before it is due.
