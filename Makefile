@@ -323,7 +323,7 @@ sandboxes: ## run the server under gVisor and on overlayfs (needs root, and Debi
 .PHONY: screenshots
 screenshots: browser ## pictures of every page of the dashboard, in bin/screenshots
 	@mkdir -p $(BIN)/screenshots
-	cd conformance && SCREENSHOTS="$(abspath $(BIN))/screenshots" $(GO) test -count=1 ./monitoring -run TestScreenshots
+	cd conformance && SCREENSHOTS="$(abspath $(BIN))/screenshots" $(GO) test -count=1 ./monitoring -run 'TestScreenshots|TestDashboard'
 
 ##@ Benchmarks
 

@@ -230,9 +230,13 @@ func (m *member) completeSurvey(s *survey.JetStream) {
 		if leader := view.Server(view.Leader(a.ID)); leader != nil {
 			r.Led[leader.Name]++
 		} else if !a.Restoring && !m.withdrawn(a.Account) {
-			r.Leaderless = append(r.Leaderless, a.Account+" > "+a.Name())
+			r.Leaderless = append(r.Leaderless,
+				survey.LeaderlessStream{Account: a.Account, Name: a.Name(), Subjects: a.Config.Subjects, Absent: view.Absent(a)})
 		}
 	}
+	slices.SortFunc(r.Leaderless, func(a, b survey.LeaderlessStream) int {
+		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Name, b.Name))
+	})
 	for i := range s.Streams {
 		if x := &s.Streams[i]; x.Group != "" {
 			if a := view.Stream(x.Account, []byte(x.Name)); a != nil {

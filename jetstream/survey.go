@@ -27,9 +27,10 @@ func (js *JetStream) Survey() *survey.JetStream {
 		APILevel: api.APILevel, APIRequests: calls.Total, APIErrors: calls.Errors, Log: js.engine.Log().Survey(),
 		LostMessages: js.env.Losses.Messages.Load(), Rescues: js.env.Losses.Rescues.Load(),
 		DamagedFiles: js.env.Losses.DamagedFiles.Load(), ReadErrors: js.engine.ReadErrors(),
-		DiscardedLetters: js.env.Losses.Letters.Load(),
-		DroppedMessages:  js.env.Drops.Total.Load(),
-		Backup:           js.uploader.Survey(),
+		StoredLetters: js.env.Losses.StoredLetters.Load(), LostLetters: js.env.Losses.LostLetters.Load(),
+		DiscardedLetters: js.env.Losses.Letters.Load(), MissedCopies: js.env.Losses.MissedCopies.Load(),
+		DroppedMessages: js.env.Drops.Total.Load(),
+		Backup:          js.uploader.Survey(),
 	}
 	state := js.budget.Status()
 	s.State = state.State.Sum()
@@ -94,8 +95,8 @@ func (js *JetStream) surveyStreams(left []*host.Stream) []survey.Stream {
 	return all
 }
 
-// Unacknowledged returns up to limit pending messages of a consumer that this server leads, the oldest first. It waits for the shard.
-func (js *JetStream) Unacknowledged(account, stream, consumer string, limit int) []survey.PendingMessage {
+// Unacknowledged returns up to limit pending messages of a consumer, or nil unless this server leads it. It waits for the shard.
+func (js *JetStream) Unacknowledged(account, stream, consumer string, limit int) *survey.Pending {
 	a := js.directory.Account(account)
 	if a == nil {
 		return nil
@@ -104,8 +105,8 @@ func (js *JetStream) Unacknowledged(account, stream, consumer string, limit int)
 	if handle == nil {
 		return nil
 	}
-	list := func(s *leader.Stream) []survey.PendingMessage { return s.Unacknowledged(consumer, limit) }
-	return ask(js, func(answer func([]lifecycle.Gathered[[]survey.PendingMessage])) {
+	list := func(s *leader.Stream) *survey.Pending { return s.Unacknowledged(consumer, limit) }
+	return ask(js, func(answer func([]lifecycle.Gathered[*survey.Pending])) {
 		lifecycle.Gather([]*host.Stream{host.Of(handle)}, false, list, answer)
 	})[0].Led
 }

@@ -371,6 +371,7 @@ type Stats struct {
 	Turns       int64
 	LongestTurn time.Duration // in CPU time of the loop's thread
 	TurnTimes   []int64       // numbers of turns by duration, in the classes of TurnBounds
+	TurnSum     time.Duration // of the durations in TurnTimes, which are CPU times
 	Stalls      int64
 	Stalled     time.Duration
 	Busy        time.Duration // elapsed time of all turns; up to half a millisecond is not counted yet
@@ -383,7 +384,7 @@ func (g *Group) Stats() []Stats {
 		turns := l.turns.Load()
 		out[i] = Stats{
 			Index: i, CPU: l.cpu, Links: i >= g.clients, Conns: l.occupancy.conns.Load(), Turns: turns,
-			LongestTurn: time.Duration(l.watch.longest.Load()), TurnTimes: l.watch.turnTimes(turns),
+			LongestTurn: time.Duration(l.watch.longest.Load()), TurnTimes: l.watch.turnTimes(turns), TurnSum: time.Duration(l.watch.onCPU.Load()),
 			Stalls: l.stalls.Load(), Stalled: time.Duration(l.stallNanos.Load()), Busy: time.Duration(l.watch.busy.Load()),
 		}
 	}

@@ -46,6 +46,7 @@ type watch struct {
 	// Written by the loop, read by monitors.
 	longest atomic.Int64
 	busy    atomic.Int64                      // duration of all turns up to the last reading
+	onCPU   atomic.Int64                      // the same in CPU time; a short turn counts with its duration
 	classes [len(TurnBounds) + 1]atomic.Int64 // the first class is not counted, see Stats
 }
 
@@ -68,6 +69,7 @@ func (l *Loop) keepThread() {
 	}
 	w.parked = false
 	if w.apart += pause; w.apart >= int64(watchEvery) {
+		w.onCPU.Add(w.since)
 		w.read()
 		l.occupancy.measure(l.turnAt, w.busy.Load())
 	}
@@ -113,6 +115,7 @@ func (l *Loop) watchTurn(d int64) {
 	}
 	tid := w.tid
 	cpu := w.cpu
+	w.onCPU.Add(w.since - d)
 	w.read()
 	l.occupancy.measure(w.ended, w.busy.Load())
 	same := tid == w.tid
@@ -121,6 +124,7 @@ func (l *Loop) watchTurn(d int64) {
 		return // the loop has moved to another thread with another clock, so the CPU time of this turn is unknown
 	}
 	took = min(took, d) // the CPU time may include earlier, shorter turns
+	w.onCPU.Add(took)
 	l.writeSize.adapt(l.turn.largest, time.Duration(took))
 	if took > w.longest.Load() {
 		w.longest.Store(took)

@@ -22,7 +22,7 @@ func (m streamMonitor) Survey() *survey.JetStream {
 }
 
 // Unacknowledged returns up to limit pending messages of a consumer. It waits for the shard.
-func (m streamMonitor) Unacknowledged(account, stream, consumer string, limit int) []survey.PendingMessage {
+func (m streamMonitor) Unacknowledged(account, stream, consumer string, limit int) *survey.Pending {
 	return m.j.js.Unacknowledged(account, stream, consumer, limit)
 }
 

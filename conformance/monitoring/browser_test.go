@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -221,6 +222,13 @@ func (b *browser) resize(width, height int) {
 // prefer sets the colour scheme of the system: "light" or "dark".
 func (b *browser) prefer(scheme string) {
 	b.call("Emulation.setEmulatedMedia", object{"features": []object{{"name": "prefers-color-scheme", "value": scheme}}}, nil)
+}
+
+// illustrate saves a picture of a scene if SCREENSHOTS names a folder.
+func (b *browser) illustrate(name string) {
+	if folder := os.Getenv("SCREENSHOTS"); folder != "" {
+		b.screenshot(filepath.Join(folder, name+".png"))
+	}
 }
 
 // screenshot saves the visible part of the page.

@@ -77,6 +77,7 @@ func TestDashboard(t *testing.T) {
 	}{
 		{"live figures", testLiveFigures}, {"tables", testTables}, {"hostile names", testHostileNames}, {"subjects", testSubjects},
 		{"themes and phone", testThemesAndPhone}, {"HTTPS, base path and proxy", testProxy}, {"replicas", testReplicas},
+		{"dead server", testDeadServer}, {"freeze", testFreeze}, {"workers", testWorkers},
 		{"latency", testLatencyPage}, {"warnings", testWarnings}, {"full disk", testFullDisk}, {"killed servers", testKilledServers},
 	} {
 		t.Run(part.name, func(t *testing.T) {

@@ -15,12 +15,21 @@ import (
 // freeze is the time for which these tests stop a process. It is shorter than an election timeout.
 const freeze = 450 * time.Millisecond
 
+type slowEvent struct {
+	Start, End  time.Time
+	Longest     time.Duration
+	Cause, Text string
+}
+
+func slowEvents(t *testing.T, s *harness.Server) []slowEvent {
+	var latency struct{ Events []slowEvent }
+	harness.Must(t, json.Unmarshal(get(t, dashboardOf(s)+"api/latency"), &latency))
+	return latency.Events
+}
+
 // hasSlowEvent reports whether a server lists an event with that cause and text.
 func hasSlowEvent(t *testing.T, s *harness.Server, cause, text string) bool {
-	type event struct{ Cause, Text string }
-	var latency struct{ Events []event }
-	harness.Must(t, json.Unmarshal(get(t, dashboardOf(s)+"api/latency"), &latency))
-	return slices.ContainsFunc(latency.Events, func(e event) bool { return e.Cause == cause && strings.Contains(e.Text, text) })
+	return slices.ContainsFunc(slowEvents(t, s), func(e slowEvent) bool { return e.Cause == cause && strings.Contains(e.Text, text) })
 }
 
 func TestFrozenLeaderAndSlowFollowerAreNamed(t *testing.T) {

@@ -80,6 +80,20 @@ func eventually(t *testing.T, wrong func() []string) {
 	}
 }
 
+// awaitMetrics waits until the series of each metric exist, and have the wanted sum.
+func awaitMetrics(t *testing.T, s *harness.Server, want map[string]float64) {
+	t.Helper()
+	eventually(t, func() (wrong []string) {
+		got := scrape(t, s.Monitor)
+		for name, value := range want {
+			if sum, n := got.sum(name); n == 0 || sum != value {
+				wrong = append(wrong, fmt.Sprintf("%s: %d series with the sum %v, want %v", name, n, sum, value))
+			}
+		}
+		return wrong
+	})
+}
+
 // fill gives a server with JetStream known content of every kind.
 func fill(t *testing.T, s *harness.Server) {
 	js := connectStreams(t, s, hostile)

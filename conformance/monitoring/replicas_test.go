@@ -86,7 +86,7 @@ func testReplicas(t *testing.T, b *browser, _ *region) {
 	b.open(dashboardOf(c.Servers[2]) + "#/consumers")
 	shows(".empty", "This server leads no consumers")
 	b.show("#/")
-	shows(".findings li", "Consumer archive of stream ORDERS is stalled", "on n0")
+	shows(".findings li", "Consumer archive of stream ORDERS is stalled", "Reported by n0")
 	b.open(dashboardOf(c.Servers[0]) + "#/streams")
 
 	c.Kill(2)

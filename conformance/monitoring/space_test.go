@@ -34,13 +34,9 @@ const withReservedBlocks = `{
 func testFullDisk(t *testing.T, b *browser, _ *region) {
 	dir := t.TempDir()
 	volume := harness.NewVolume(t, dir, 32<<20)
-	config := harness.File(t, "cramped", fmt.Sprintf("jetstream { store_dir: %q, max_file_store: 8MB }", dir))
-	s := harness.Run(t, harness.Peregrine,
-		append(volume.Enter(), harness.Binary(t, harness.Peregrine), "-a", "127.0.0.1", "-p", "-1", "-m", "-1", "-c", config)...)
-	dashboard := s.Await(`Dashboard at (\S+)$`)[1]
-	s.Await("Server is ready")
+	s := startWithin(t, volume.Enter(), fmt.Sprintf("jetstream { store_dir: %q, max_file_store: 8MB }", dir))
 
-	b.open(dashboard + "#/streams")
+	b.open(dashboardOf(s) + "#/streams")
 	b.awaitText(".meter", "Disk", "of 32 MiB")
 	b.awaitText(".empty", "There are no streams")
 	b.awaitText(".legend", "Sync–") // no fsync is not one that takes no time

@@ -167,7 +167,7 @@ func TestOutages(t *testing.T) {
 		{"a reload has failed", withoutJetStream, func(t *testing.T, c *harness.Cluster) {
 			harness.Reload(t, c.Servers[1], "server_name: n1", "server_name: n1, max_payload: much")
 			harness.Reload(t, c.Servers[2], "server_name: n2", "server_name: n2, max_payload: much")
-			awaitStatus(t, c.Servers[0].Monitor, 1, ", failed", "WARNING on n1", "WARNING on n2")
+			awaitStatus(t, c.Servers[0].Monitor, 1, ", failed", "WARNING from n1 (127.", "WARNING from n2")
 			harness.Reload(t, c.Servers[1], "much", "1KB")
 			for i, want := range []float64{1, 1, 0} {
 				if got, _ := scrape(t, c.Servers[i].Monitor).sum("peregrine_config_last_reload_successful"); got != want {
@@ -215,9 +215,7 @@ func TestStatusInAMixedCluster(t *testing.T) {
 // The answer about many streams needs several lines of the route.
 func TestCanStopNamesEachStream(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.ClusterOptions{Size: 3, Edit: func(i int, config string) string {
-		return fmt.Sprintf("%s\nserver_tags: [t%d]", config, i)
-	}})
+	c := tagged(t)
 	js := connectStreams(t, c.Servers[0], "maker")
 	const count = 130
 	for i := range count {
@@ -234,9 +232,7 @@ func TestCanStopNamesEachStream(t *testing.T) {
 // Each worker has ended its subscription when the list is read.
 func TestPendingMessagesNameTheirWorkers(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.ClusterOptions{Size: 3, Edit: func(i int, config string) string {
-		return fmt.Sprintf("%s\nserver_tags: [t%d]", config, i)
-	}})
+	c := tagged(t)
 	js := connectStreams(t, c.Servers[0], "maker")
 	createStream(js, jetstream.StreamConfig{Name: "JOBS", Placement: &jetstream.Placement{Tags: []string{"t0"}}})
 	js.publish("JOBS", 400, 1)

@@ -54,7 +54,7 @@ func testWarnings(t *testing.T, b *browser, _ *region) {
 	b.show("#/")
 	for _, title := range []string{
 		"The backup", "There are no keys of OIDC issuer", "Client flood of user eager is slowed", "The certificate for mqtt connections expires",
-		"1 dead letters wait in consumer failing", "Key jobs.one is stuck in consumer keyed",
+		"1 dead letter waits in consumer failing", "Key jobs.one is stuck in consumer keyed",
 		"MQTT session absent of account A loses messages",
 	} {
 		b.awaitText(".findings li", title)

@@ -131,7 +131,7 @@ func (s Source) Figures() monitor.Figures {
 	for i, l := range st.Loops {
 		f.Loops[i] = monitor.Loop{
 			ID: l.Index, CPU: l.CPU, Links: l.Links, Connections: l.Conns, Turns: l.Turns, LongestTurn: l.LongestTurn,
-			TurnTimes: turnClasses(l.TurnTimes), Stalls: l.Stalls, StalledTime: l.Stalled, Busy: l.Busy,
+			TurnTimes: turnClasses(l.TurnTimes), TurnSum: l.TurnSum, Stalls: l.Stalls, StalledTime: l.Stalled, Busy: l.Busy,
 		}
 	}
 	return f

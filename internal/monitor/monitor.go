@@ -65,9 +65,10 @@ type Monitor struct {
 	board   *findings.Board
 
 	// Set by Listen.
-	options  Options
-	listener net.Listener
-	server   *http.Server
+	options   Options
+	listener  net.Listener
+	server    *http.Server
+	dashboard string // see survey.Server
 
 	mu       sync.Mutex // guards requests
 	requests map[string]uint64
@@ -107,7 +108,8 @@ func (m *Monitor) Listen(o Options) error {
 	m.server = newHTTPServer(o.forNamedSites(l.Addr(), m.withObservers(m.handler())), m.log)
 	m.log.Noticef("Starting %s monitor on %s", scheme, net.JoinHostPort(o.Host, strconv.Itoa(port)))
 	if !o.NoDashboard {
-		m.log.Noticef("Dashboard at %s", m.dashboardURL(scheme, port))
+		m.dashboard = m.dashboardURL(scheme, o.Host, port)
+		m.log.Noticef("Dashboard at %s", m.dashboardURL(scheme, localHost(o.Host), port))
 	}
 	go m.serve()
 	return nil

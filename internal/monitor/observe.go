@@ -45,11 +45,14 @@ func (m *Monitor) withObservers(pages http.Handler) http.Handler {
 
 func (m *Monitor) dashboardPath() string { return path.Join(m.basePath(), "dashboard") + "/" }
 
-// dashboardURL returns the address at which a browser on this machine finds the dashboard.
-func (m *Monitor) dashboardURL(scheme string, port int) string {
-	host := m.options.Host
-	if ip := net.ParseIP(host); host == "" || ip.IsUnspecified() {
-		host = "localhost"
-	}
+func (m *Monitor) dashboardURL(scheme, host string, port int) string {
 	return (&url.URL{Scheme: scheme, Host: net.JoinHostPort(host, strconv.Itoa(port)), Path: m.dashboardPath()}).String()
+}
+
+// localHost returns the host at which a browser on this machine reaches a listener.
+func localHost(host string) string {
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		return "localhost"
+	}
+	return host
 }

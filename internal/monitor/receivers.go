@@ -78,7 +78,19 @@ func (s *search) addJetStream(js *survey.JetStream) {
 			s.add(survey.Receiver{Kind: "JetStream", Account: a.ID, Name: name, Subject: pattern})
 		}
 	}
+	leaderless := map[[2]string]bool{}
+	if js.Replication != nil {
+		for _, x := range js.Replication.Leaderless { // also those without a replica on this server
+			leaderless[[2]string{x.Account, x.Name}] = true
+			for _, pattern := range x.Subjects {
+				s.add(survey.Receiver{Kind: "leaderless stream", Account: x.Account, Name: x.Name, Subject: pattern})
+			}
+		}
+	}
 	for i := range js.Streams {
+		if leaderless[[2]string{js.Streams[i].Account, js.Streams[i].Name}] {
+			continue
+		}
 		for _, pattern := range js.Streams[i].Subjects {
 			s.add(survey.Receiver{Kind: "stream", Account: js.Streams[i].Account, Name: js.Streams[i].Name, Subject: pattern})
 		}

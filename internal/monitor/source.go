@@ -195,6 +195,7 @@ type Loop struct {
 	Turns       int64         `json:"turns"`
 	LongestTurn time.Duration `json:"longest_turn"` // nanoseconds of CPU time
 	TurnTimes   []TurnClass   `json:"turn_times"`
+	TurnSum     time.Duration `json:"-"`            // CPU time of all turns
 	Stalls      int64         `json:"stalls"`       // of producers
 	StalledTime time.Duration `json:"stalled_time"` // nanoseconds, all stalls
 	Busy        time.Duration `json:"-"`            // elapsed time of all turns

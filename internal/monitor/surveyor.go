@@ -22,7 +22,7 @@ type surveyedJetStream interface {
 	// Survey waits for the shards.
 	Survey() *survey.JetStream
 	// Unacknowledged waits for a shard.
-	Unacknowledged(account, stream, consumer string, limit int) []survey.PendingMessage
+	Unacknowledged(account, stream, consumer string, limit int) *survey.Pending
 	SyncInterval() time.Duration
 }
 
@@ -66,7 +66,7 @@ func (s surveyor) Server() *survey.Server {
 		Loops: []survey.Worker{}, Shards: []survey.Worker{},
 		Health: s.health(), Links: s.links(), LostHubs: source.LostHubs(), Certificates: certificates(&id),
 		Network: s.m.peerNetworks(),
-		Reload:  id.Reload, Polling: id.Polling, Fsync: s.m.fsync(),
+		Reload:  id.Reload, Polling: id.Polling, Fsync: s.m.fsync(), Dashboard: s.m.dashboard,
 	}
 	out.CPUTime, out.Memory = machine.CPUTime(), machine.Resident()
 	if m, ok := source.(surveyedMemory); ok {
@@ -86,13 +86,13 @@ func (s surveyor) Server() *survey.Server {
 	}
 	for _, l := range figures.Loops {
 		out.Loops = append(out.Loops, survey.Worker{
-			ID: l.ID, Longest: l.LongestTurn, Turns: turnHistogram(l.TurnTimes, l.Busy), CPU: l.CPU, Connections: l.Connections, Stalls: l.Stalls,
-			Stalled: l.StalledTime,
+			ID: l.ID, Longest: l.LongestTurn, Busy: l.Busy, Turns: turnHistogram(l.TurnTimes, l.TurnSum), CPU: l.CPU, Connections: l.Connections,
+			Stalls: l.Stalls, Stalled: l.StalledTime,
 		})
 	}
 	for _, sh := range figures.Shards {
 		out.Shards = append(out.Shards, survey.Worker{
-			ID: sh.ID, Longest: sh.LongestTurn, Turns: turnHistogram(sh.TurnTimes, sh.Busy), CPU: sh.CPU,
+			ID: sh.ID, Longest: sh.LongestTurn, Busy: sh.Busy, Turns: turnHistogram(sh.TurnTimes, sh.Busy), CPU: sh.CPU,
 		})
 	}
 	for _, g := range id.Gateways.Gateways {
@@ -104,8 +104,8 @@ func (s surveyor) Server() *survey.Server {
 	return out
 }
 
-func turnHistogram(classes []TurnClass, busy time.Duration) survey.Histogram {
-	h := survey.Histogram{Sum: busy}
+func turnHistogram(classes []TurnClass, sum time.Duration) survey.Histogram {
+	h := survey.Histogram{Sum: sum}
 	for _, c := range classes {
 		h.Counts = append(h.Counts, c.Turns)
 		if c.Below > 0 {
@@ -274,7 +274,7 @@ func (s surveyor) JetStream() *survey.JetStream {
 	return nil
 }
 
-func (s surveyor) Unacknowledged(account, stream, consumer string, limit int) []survey.PendingMessage {
+func (s surveyor) Unacknowledged(account, stream, consumer string, limit int) *survey.Pending {
 	if js, ok := s.m.source.JetStream().(surveyedJetStream); ok {
 		return js.Unacknowledged(account, stream, consumer, limit)
 	}

@@ -288,6 +288,8 @@ func (c *Consumer) exhausted(p store.PendingMessage, now int64) bool {
 	if c.cfg.MaxDeliver <= 0 || int(p.Deliveries) < c.cfg.MaxDeliver {
 		return false
 	}
+	c.givenUp = max(c.givenUp, uint64(c.pending.spent)) + 1
+	c.gaveUpAt = now
 	c.port.Advise(&Advisory{Event: MaxDeliveries, Stream: c.shown(p.Stream), Delivery: p.Delivery, Deliveries: p.Deliveries})
 	if c.makesLetter(p.Stream) {
 		c.letters.fail(p.Stream, false, "", now)

@@ -54,8 +54,10 @@ type Consumer struct {
 	used        int64 // time of the last request, delivery or acknowledgement
 	lastActive  int64 // time of the last delivery
 	lastAck     int64
-	resumed     int64 // time of New
-	early       bool  // no matching message has reached Config.NotBefore, see skipEarly
+	resumed     int64  // time of New
+	gaveUpAt    int64  // time at which the last message has reached MaxDeliver
+	givenUp     uint64 // such messages since New
+	early       bool   // no matching message has reached Config.NotBefore, see skipEarly
 	closed      bool
 	throttled   bool
 	halfResumed bool // skip or keys lack messages that were unavailable

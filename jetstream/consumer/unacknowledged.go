@@ -114,39 +114,65 @@ func (c *Consumer) describe(p store.PendingMessage, now int64) Unacknowledged {
 	return u
 }
 
-// Unacknowledged returns up to limit pending messages, the oldest first.
-func (c *Consumer) Unacknowledged(now int64, limit int) (list []Unacknowledged) {
+// Unacknowledged returns up to limit pending messages, the oldest first, and the number of all.
+func (c *Consumer) Unacknowledged(now int64, limit int) (list []Unacknowledged, total int) {
 	if c.cfg.Ack == AckNone {
-		return nil
+		return nil, 0
 	}
+	list = make([]Unacknowledged, 0, min(limit, c.pending.count))
 	for _, seq := range c.pending.order.seqs[c.pending.order.head:] {
 		if len(list) == limit {
 			break
 		}
+		c.msgs.Spend(1)
 		if p, ok := c.state.Pending(seq); ok && p.Time != spentTime {
 			list = append(list, c.describe(p, now))
 		}
 	}
-	return list
+	return list, c.pending.count
 }
 
-// Delays returns the age of the oldest pending message, and the time for which the consumer has had work without finishing any. A
-// message within its first ack wait is no such work, because it may just take long.
+// GivenUp returns the number of messages that have reached MaxDeliver, and the time of the last one. Of the time before New, it
+// knows only the messages that still hold interest.
+func (c *Consumer) GivenUp() (n uint64, last int64) {
+	return max(c.givenUp, uint64(c.pending.spent)), c.gaveUpAt
+}
+
+// Delays returns the age of the oldest pending message, and the time for which the consumer has had work without finishing any.
+// That time is 0 while a worker may just take long.
 func (c *Consumer) Delays(now int64) (oldest, stuck time.Duration) {
 	progress := max(c.lastAck, c.resumed)
+	var first store.PendingMessage
+	held := false
 	if c.cfg.Ack == AckNone {
 		progress = max(progress, c.lastActive)
-	} else if p, ok := c.pending.lowest(); ok {
-		oldest = c.describe(p, now).Age
+	} else if first, held = c.pending.lowest(); held {
+		oldest = c.describe(first, now).Age
 	}
 	if c.halted(now) {
 		return oldest, 0
 	}
-	if c.pending.repeated > 0 || c.pending.again.len() > 0 {
+	if c.pending.repeats() {
 		stuck = oldest
 	}
 	if c.count() > 0 {
 		stuck = max(stuck, time.Duration(now-c.backlogSince))
 	}
-	return oldest, max(min(stuck, time.Duration(now-progress)), 0)
+	stuck = max(min(stuck, time.Duration(now-progress)), 0)
+	if held && c.pending.inTime(&first, stuck, now) {
+		return oldest, 0
+	}
+	return oldest, stuck
+}
+
+// repeats reports whether a pending message has had a redelivery, or waits for one.
+func (ps *pendingSet) repeats() bool { return ps.repeated > 0 || ps.again.len() > 0 }
+
+// inTime reports whether a worker holds a message and has time left to answer. first is the oldest pending message. A redelivery
+// renews the deadline, so after one the ack wait counts for all attempts together.
+func (ps *pendingSet) inTime(first *store.PendingMessage, stuck time.Duration, now int64) bool {
+	if ps.count <= ps.again.len()+len(ps.delayed) {
+		return false
+	}
+	return int64(stuck) < ps.cfg.wait(first.Deliveries) || (!ps.repeats() && now < ps.deadline(first))
 }

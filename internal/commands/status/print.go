@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -59,14 +60,11 @@ func printStatus(w io.Writer, s *survey.Status) {
 		fmt.Fprintln(w, "\nNo findings.")
 	}
 	for _, f := range s.Findings {
-		severity := "WARNING"
-		if f.Critical {
-			severity = "CRITICAL"
+		var reporter survey.MemberStatus
+		if i := slices.IndexFunc(s.Members, func(m survey.MemberStatus) bool { return m.Name == f.Server }); i >= 0 {
+			reporter = s.Members[i]
 		}
-		if f.Server != "" {
-			severity += " on " + printable(f.Server)
-		}
-		fmt.Fprintf(w, "\n%s: %s\n  %s\n", severity, printable(f.Title), printable(f.Advice))
+		printFinding(w, &f, &reporter)
 	}
 
 	for _, m := range s.Members {
@@ -76,6 +74,30 @@ func printStatus(w io.Writer, s *survey.Status) {
 		for _, e := range m.SlowEvents {
 			fmt.Fprintf(w, "  %s  %s\n", when(e.Start), printable(e.Text))
 		}
+	}
+}
+
+func printFinding(w io.Writer, f *survey.Finding, reporter *survey.MemberStatus) {
+	head := "WARNING"
+	if f.Critical {
+		head = "CRITICAL"
+	}
+	if f.Server != "" {
+		head += " from " + f.Server
+	}
+	if reporter.Address != "" {
+		head += " (" + reporter.Address + ")"
+	}
+	fmt.Fprintf(w, "\n%s: %s\n  %s\n", printable(head), printable(f.Title), printable(f.Advice))
+	for _, a := range f.Affected {
+		name := a.Account + " > " + a.Stream
+		if a.Consumer != "" {
+			name += " > " + a.Consumer
+		}
+		fmt.Fprintf(w, "  * %s: %s\n", printable(name), printable(a.Problem))
+	}
+	if reporter.Dashboard != "" && f.Link != "" {
+		fmt.Fprintf(w, "  Details: %s\n", printable(reporter.Dashboard+f.Link))
 	}
 }
 

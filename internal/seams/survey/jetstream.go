@@ -23,8 +23,10 @@ type JetStream struct {
 
 	// LostMessages and Rescues count the data that the server has given up since its start.
 	LostMessages, Rescues uint64
-	DiscardedLetters      uint64 // see port.Losses
-	DroppedMessages       uint64 // see port.Drops
+	// These count since the start, for all consumers and sources that the server has led. See port.Losses.
+	StoredLetters, LostLetters, DiscardedLetters, MissedCopies uint64
+
+	DroppedMessages uint64 // see port.Drops
 	// DamagedFiles counts the reports of damage on disk, and ReadErrors the reads of blocks that have failed with an I/O error.
 	DamagedFiles, ReadErrors uint64
 
@@ -110,7 +112,7 @@ type Stream struct {
 	NumSubjects       int
 	MaxMsgs, MaxBytes int64  // -1: no limit
 	DiscardsNew       bool   // at a limit; only the leader tells
-	Refusal           string // why the stream has lately refused messages for lack of room; empty: it has not
+	Refusal           string // why the stream has refused its last message for lack of room; empty: it has not
 
 	Origins   []Origin
 	Consumers []Consumer // without those that serve mirrors and sources
@@ -162,6 +164,11 @@ type Consumer struct {
 	OldestUnacked time.Duration // since the first delivery of the oldest pending message; 0 without one
 	Stuck         time.Duration // the time for which the consumer has had work and has finished none
 
+	// GivenUp counts the messages that have reached max_deliver, and GaveUpAt is the Unix nanoseconds of the last one. A new leader
+	// knows only those that a work queue or an interest stream still holds, and no time.
+	GivenUp  uint64
+	GaveUpAt int64
+
 	DeliveryRate, LagGrowth float32 // derived, per second
 }
 
@@ -170,6 +177,20 @@ const stalledAfter = 5 * time.Second
 
 // Stalled reports whether the consumer has been stuck for long enough to matter.
 func (c *Consumer) Stalled() bool { return c.Stuck >= stalledAfter }
+
+// givingUpShown is the time for which acknowledgements of other messages do not hide that a consumer has given one up.
+const givingUpShown = 15 * time.Minute
+
+// GaveUpLately reports whether a message has reached max_deliver shortly before now.
+func (c *Consumer) GaveUpLately(now time.Time) bool {
+	return c.GaveUpAt != 0 && now.Sub(time.Unix(0, c.GaveUpAt)) < givingUpShown
+}
+
+// Pending has the oldest pending messages of a consumer.
+type Pending struct {
+	Messages []PendingMessage
+	Total    int // with the newer ones
+}
 
 // PendingMessage is a delivered message without an acknowledgement.
 type PendingMessage struct {
@@ -192,6 +213,14 @@ type Queue struct {
 	LettersWaiting             int
 	LettersStored, LettersLost uint64
 	Refusal                    string // why letters wait; empty: the target takes them
+}
+
+// KeyWait returns the time for which StuckKey has kept messages deferred, or 0.
+func (q *Queue) KeyWait(now time.Time) time.Duration {
+	if q == nil || q.StuckSince == 0 {
+		return 0
+	}
+	return max(now.Sub(time.Unix(0, q.StuckSince)), 0)
 }
 
 // Position is the place of a consumer.

@@ -2,6 +2,7 @@ package survey
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -106,14 +107,21 @@ type GroupPeer struct {
 // Replication has the figures of a member for the metrics and the dashboard.
 type Replication struct {
 	Meta *Meta
-	// Leaderless names the streams of the whole cluster for which this server knows no leader, as "account > stream".
-	Leaderless []string
+	// Leaderless has the streams of the whole cluster for which this server knows no leader, ordered by account and name.
+	Leaderless []LeaderlessStream
 	// Elections counts the elections that this server has won since its start.
 	Elections uint64
 	// Repairs counts the times since the start that this server has fetched damaged or lost data from its peers.
 	Repairs uint64
 	// Led counts the streams of the whole cluster by the name of their leader.
 	Led map[string]int
+}
+
+// LeaderlessStream is a stream that takes no messages.
+type LeaderlessStream struct {
+	Account, Name string
+	Subjects      []string // shared with the configuration
+	Absent        []string // the names of its servers that are down
 }
 
 // Offline returns the names of the servers that are down or cut off.
@@ -128,6 +136,19 @@ func (m *Meta) Offline() (names []string) {
 
 // MissingReplicas returns how many replicas the stream lacks to its configured number. Only the leader tells.
 func (s *Stream) MissingReplicas() int { return max(s.WantedReplicas-1-len(s.Replicas), 0) }
+
+// Behind names the followers that are not current, or returns "". Only the leader tells.
+func (s *Stream) Behind() string {
+	var names []string
+	for _, r := range s.Replicas {
+		if r.Offline {
+			names = append(names, r.Name+" (offline)")
+		} else if !r.Current {
+			names = append(names, r.Name)
+		}
+	}
+	return strings.Join(names, ", ")
+}
 
 // Degraded reports whether this server leads the stream, and a follower is missing or not current.
 func (s *Stream) Degraded() bool {

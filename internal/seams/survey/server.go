@@ -51,6 +51,7 @@ type Server struct {
 	Latency    Latency     `json:"-"`
 	SlowEvents []SlowEvent `json:"-"` // of the last hour, oldest first; shared, so it does not change
 
+	Dashboard    string        `json:"-"` // its URL, with the host on which the server listens; empty: there is none
 	Health       Health        `json:"-"`
 	Links        []Link        `json:"-"`
 	Network      []PeerNetwork `json:"-"`
@@ -119,8 +120,8 @@ type Rates struct{ InMsgs, InBytes, OutMsgs, OutBytes float32 }
 type Worker struct {
 	ID      int           `json:"id"`
 	Longest time.Duration `json:"longest_turn"`
-	// Turns has the durations of the turns. Its Sum is the time for which the worker was busy.
-	Turns Histogram `json:"turns"`
+	Busy    time.Duration `json:"busy"`  // elapsed time of all turns
+	Turns   Histogram     `json:"turns"` // CPU times for a loop, and elapsed times for a shard
 
 	// Of loops only.
 	CPU         int           `json:"cpu"` // -1: not pinned
@@ -218,7 +219,7 @@ type TLS struct{ Version, CipherSuite string }
 
 // Receiver is something that a message with a certain subject would reach.
 type Receiver struct {
-	Kind    string // "client", "stream", "mapping", "JetStream", "service of account", "importing account", or a LinkKind
+	Kind    string // "client", "stream", "leaderless stream", "mapping", "JetStream", "service of account", "importing account", or a LinkKind
 	Account string
 	Name    string // of the client, stream, server or account; of a mapping: its destination
 	Subject string // the pattern that matches

@@ -18,6 +18,8 @@ type MemberStatus struct {
 	Version    string      `json:"version,omitempty"`
 	Start      time.Time   `json:"start,omitzero"`
 	Reload     Reload      `json:"reload,omitzero"`
+	Address    string      `json:"address,omitempty"`     // the IP address of its route; empty for the asked server
+	Dashboard  string      `json:"dashboard,omitempty"`   // a URL; empty if only the member's own machine could open it
 	SlowEvents []SlowEvent `json:"slow_events,omitempty"` // the newest ones, oldest first
 }
 
@@ -42,11 +44,21 @@ type Reload struct {
 // Finding is something that an operator should look at.
 type Finding struct {
 	Kind     string `json:"kind"`             // one word of a fixed set, for scripts and alerts
-	Server   string `json:"server,omitempty"` // "": the whole cluster
+	Server   string `json:"server,omitempty"` // the member that reports it; "": the whole cluster
 	Critical bool   `json:"critical"`         // clients are refused or lose service now
 	Title    string `json:"title"`
 	Advice   string `json:"advice"`
 	Link     string `json:"link"` // the page of that server's dashboard with the details, as the fragment of a URL; may be empty
+	// Affected has all streams or consumers of which the title names only one.
+	Affected []Affected `json:"affected,omitempty"`
+}
+
+// Affected is a stream or a consumer with a problem.
+type Affected struct {
+	Account  string `json:"account"`
+	Stream   string `json:"stream"`
+	Consumer string `json:"consumer,omitempty"`
+	Problem  string `json:"problem"`
 }
 
 // StopCheck says whether a server can stop without an outage of JetStream. It is the body of /statusz?can-stop=NAME.

@@ -14,7 +14,7 @@
 // # Invariants
 //
 //   - I1 No request changes the server, and no answer contains data from a payload or a secret.
-//   - I2 The pages use only relative URLs, so they work below any path and behind a proxy.
+//   - I2 The pages use only relative URLs, so they work below any path and behind a proxy. Links to other members are the exception.
 //   - I3 Texts of clients reach the page only as text nodes. The content security policy forbids
 //     inline code, other origins, and every function that parses HTML.
 package dashboard

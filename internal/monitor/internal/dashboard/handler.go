@@ -89,6 +89,10 @@ func (h *handler) serveAPI(w http.ResponseWriter, r *http.Request) {
 		body = h.status(r.Context())
 	case r.URL.Path == "api/latency":
 		body = h.latency()
+	case r.URL.Path == "api/table/affected":
+		body, err = h.affected(r.Context(), r.URL.Query())
+	case r.URL.Path == "api/table/pending":
+		body, err = h.pending(r.Context(), r.URL.Query())
 	case isTable && t != nil:
 		body, err = t.answer(r.Context(), h.sampler, r.URL.Query())
 	default:

@@ -12,7 +12,7 @@ import (
 )
 
 // pendingMax is the number of a consumer's oldest pending messages that the table has.
-const pendingMax = 1000
+const pendingMax = 50_000
 
 // pendingRow is a pending message with its worker.
 type pendingRow struct {
@@ -27,20 +27,32 @@ type worker struct {
 }
 
 // pending answers the parameters account, stream and consumer.
-func pending(ctx context.Context, s *sample.Sampler, parameters url.Values) ([]pendingRow, error) {
+func (h *handler) pending(ctx context.Context, parameters url.Values) (*page, error) {
+	s := h.sampler
 	account, err := accountID(s, parameters.Get("account"))
 	if err != nil {
 		return nil, err
 	}
-	messages := s.Pending(ctx, account, parameters.Get("stream"), parameters.Get("consumer"), pendingMax)
-	if messages.Overdue {
+	list := s.Pending(ctx, account, parameters.Get("stream"), parameters.Get("consumer"), pendingMax)
+	if list.Overdue {
 		return nil, errors.New("JetStream does not answer")
 	}
-	if len(messages.Value) == 0 {
-		return nil, nil
+	if list.Value == nil {
+		return &page{Rows: []map[string]any{}, Missing: true}, nil
+	}
+	p, err := pageOf(ctx, withWorkers(ctx, s, list.Value.Messages), pendingColumns, parameters)
+	if err == nil {
+		p.LeftOut = list.Value.Total - p.Total
+	}
+	return p, err
+}
+
+func withWorkers(ctx context.Context, s *sample.Sampler, messages []survey.PendingMessage) []pendingRow {
+	if len(messages) == 0 {
+		return nil
 	}
 	workers := map[uint64]worker{}
-	for _, m := range messages.Value {
+	for _, m := range messages {
 		workers[m.Conn] = worker{}
 	}
 	note := func(kind string, conns []survey.Conn) {
@@ -55,15 +67,16 @@ func pending(ctx context.Context, s *sample.Sampler, parameters url.Values) ([]p
 	for _, l := range s.Server().Links {
 		workers[l.ID] = worker{kind: string(l.Kind), name: l.Remote}
 	}
-	rows := make([]pendingRow, len(messages.Value))
-	for i, m := range messages.Value {
+	rows := make([]pendingRow, len(messages))
+	for i, m := range messages {
 		rows[i] = pendingRow{m, workers[m.Conn]}
 	}
-	return rows, nil
+	return rows
 }
 
 var pendingColumns = []column[pendingRow]{
 	number("seq", func(r *pendingRow) uint64 { return r.Seq }),
+	text("digits", func(r *pendingRow) string { return strconv.FormatUint(r.Seq, 10) }), // the filter searches only texts
 	number("age", func(r *pendingRow) time.Duration { return r.Age }),
 	number("attempts", func(r *pendingRow) int { return r.Attempts }),
 	text("state", func(r *pendingRow) string {

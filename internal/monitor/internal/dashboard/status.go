@@ -11,11 +11,19 @@ import (
 
 // status is the body of api/status.
 type status struct {
-	Server    *survey.Server   `json:"server"`
-	JetStream *jetStream       `json:"jetstream"` // nil if JetStream is off or has not answered yet
-	Peers     []peer           `json:"peers"`
-	Links     int              `json:"links"`
-	Findings  []survey.Finding `json:"findings"` // of the whole cluster
+	Server    *survey.Server `json:"server"`
+	JetStream *jetStream     `json:"jetstream"` // nil if JetStream is off or has not answered yet
+	Peers     []peer         `json:"peers"`
+	Links     int            `json:"links"`
+	Findings  []finding      `json:"findings"` // of the whole cluster
+}
+
+// affectedShown is the number of a finding's streams and consumers in a status. The table "affected" has all.
+const affectedShown = 8
+
+type finding struct {
+	survey.Finding
+	Count int `json:"count"` // of Affected before it was cut
 }
 
 // peer is another server of the cluster.
@@ -84,7 +92,12 @@ func sumUp(r sample.Result[*survey.JetStream]) *jetStream {
 
 func (h *handler) status(ctx context.Context) *status {
 	r := h.board.Check(ctx, surveyAge)
-	s := &status{Server: r.Server, JetStream: sumUp(r.Streams), Peers: []peer{}, Links: len(r.Server.Links), Findings: r.Status.Findings}
+	s := &status{Server: r.Server, JetStream: sumUp(r.Streams), Peers: []peer{}, Links: len(r.Server.Links), Findings: []finding{}}
+	for _, f := range r.Status.Findings {
+		count := len(f.Affected)
+		f.Affected = f.Affected[:min(count, affectedShown)]
+		s.Findings = append(s.Findings, finding{f, count})
+	}
 	var offline []string
 	if js := s.JetStream; js != nil && js.Meta != nil {
 		offline = js.Meta.Offline()

@@ -65,6 +65,8 @@ type page struct {
 	Matched int              `json:"matched"` // rows with the filter
 	Offset  int              `json:"offset"`  // less than requested if the table has become shorter
 	Rows    []map[string]any `json:"rows"`
+	LeftOut int              `json:"left_out,omitempty"` // further rows, which neither the filter nor the order reaches
+	Missing bool             `json:"missing,omitempty"`  // the parameters name something that this server does not have
 }
 
 func (t *table[T]) answer(ctx context.Context, s *sample.Sampler, parameters url.Values) (*page, error) {
@@ -94,6 +96,12 @@ func (t *table[T]) answer(ctx context.Context, s *sample.Sampler, parameters url
 		p.Rows = append(p.Rows, t.cells(&rows[r.index]))
 	}
 	return p, nil
+}
+
+// pageOf answers the parameters with rows that the caller has collected.
+func pageOf[T any](ctx context.Context, rows []T, columns []column[T], parameters url.Values) (*page, error) {
+	t := table[T]{func(context.Context, *sample.Sampler, url.Values) ([]T, error) { return rows, nil }, columns}
+	return t.answer(ctx, nil, parameters)
 }
 
 // window reads offset and limit.

@@ -22,7 +22,6 @@ var tables = map[string]answerer{
 	"links":       &table[survey.Link]{links, linkColumns},
 	"streams":     &table[survey.Stream]{streams, streamColumns},
 	"consumers":   &table[consumerRow]{consumers, consumerColumns},
-	"pending":     &table[pendingRow]{pending, pendingColumns},
 	"sources":     &table[sourceRow]{sources, sourceColumns},
 	"receivers":   &table[survey.Receiver]{receivers, receiverColumns},
 }
@@ -187,17 +186,7 @@ var streamColumns = []column[survey.Stream]{
 	}),
 	text("leader", func(s *survey.Stream) string { return s.Leader }),
 	text("replicas", replicaState),
-	text("behind", func(s *survey.Stream) string {
-		var names []string
-		for _, r := range s.Replicas {
-			if r.Offline {
-				names = append(names, r.Name+" (offline)")
-			} else if !r.Current {
-				names = append(names, r.Name)
-			}
-		}
-		return strings.Join(names, ", ")
-	}),
+	text("behind", (*survey.Stream).Behind),
 	number("missing", (*survey.Stream).MissingReplicas),
 	number("shard", func(s *survey.Stream) int { return s.Shard }),
 	number("replica_lag", func(s *survey.Stream) (lag uint64) {
@@ -220,10 +209,11 @@ var streamColumns = []column[survey.Stream]{
 	number("used", (*survey.Stream).Used),
 }
 
-// consumerRow is a consumer with its stream.
+// consumerRow is a consumer with its stream, in a survey of the time at.
 type consumerRow struct {
 	*survey.Consumer
 	stream *survey.Stream
+	at     *time.Time
 }
 
 func consumers(ctx context.Context, s *sample.Sampler, _ url.Values) ([]consumerRow, error) {
@@ -235,7 +225,7 @@ func consumers(ctx context.Context, s *sample.Sampler, _ url.Values) ([]consumer
 	for i := range js.Value.Streams {
 		stream := &js.Value.Streams[i]
 		for k := range stream.Consumers {
-			rows = append(rows, consumerRow{&stream.Consumers[k], stream})
+			rows = append(rows, consumerRow{&stream.Consumers[k], stream, &js.At})
 		}
 	}
 	return rows, nil
@@ -250,6 +240,8 @@ func (c *consumerRow) state() string {
 		return "paused"
 	case c.Stalled():
 		return "stalled"
+	case c.GaveUpLately(*c.at) || (c.GivenUp > 0 && c.GaveUpAt >= c.LastAck):
+		return "gave up"
 	case c.LagGrowth > 0 && c.Lag() >= lagNoticed:
 		return "falling behind"
 	case c.Lag() > 0:
@@ -274,6 +266,7 @@ var consumerColumns = []column[consumerRow]{
 	number("ack_pending", func(c *consumerRow) int32 { return c.AckPending }),
 	number("oldest", func(c *consumerRow) time.Duration { return c.OldestUnacked }),
 	number("redelivered", func(c *consumerRow) int32 { return c.Redelivered }),
+	number("given_up", func(c *consumerRow) uint64 { return c.GivenUp }),
 	number("waiting", func(c *consumerRow) int32 { return c.Waiting }),
 	number("rate", func(c *consumerRow) float32 { return c.DeliveryRate }),
 	number("last_ack", func(c *consumerRow) int64 { return c.LastAck }),

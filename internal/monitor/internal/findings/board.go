@@ -18,6 +18,8 @@ const (
 	reportAge = time.Second
 	// These bound a report.
 	findingsMax, slowEventsMax = 100, 5
+	// affectedMax bounds the streams and consumers that a report names, so that it fits into the answer of a route.
+	affectedMax = 10_000
 	// clockSkewMax is the difference of two clocks from which JetStream warns, too.
 	clockSkewMax = 2 * time.Second
 )
@@ -57,8 +59,9 @@ func (b *Board) Check(ctx context.Context, age time.Duration) *Result {
 	peers, configured := b.sampler.Members()
 	answers := b.ask(ctx, peers, askReport, min(age, reportAge))
 	c := b.checkSelf(ctx, age, peers, configured)
-	own := c.report()
-	status := &survey.Status{Server: c.server.Name, Cluster: c.server.Cluster, Members: []survey.MemberStatus{own.Member}}
+	own := c.member()
+	own.Dashboard = locate(own.Dashboard, "")
+	status := &survey.Status{Server: c.server.Name, Cluster: c.server.Cluster, Members: []survey.MemberStatus{own}}
 	for i, answer := range answers() {
 		status.Members = append(status.Members, c.addPeer(peers[i], answer))
 	}
@@ -122,10 +125,36 @@ func (b *Board) checkSelf(ctx context.Context, age time.Duration, peers []survey
 func (b *Board) Observe() { b.observer.observe(b.sampler.Counters, nil) }
 
 func (c *checkup) report() *report {
+	return &report{Findings: withinBounds(c.findings), Now: time.Now(), Member: c.member()}
+}
+
+func (c *checkup) member() survey.MemberStatus {
 	s := c.server
-	return &report{Findings: c.findings, Now: time.Now(), Member: survey.MemberStatus{
-		Name: s.Name, State: survey.Answering, Version: s.Version, Start: s.Start, Reload: s.Reload, SlowEvents: newest(s.SlowEvents),
-	}}
+	return survey.MemberStatus{
+		Name: s.Name, State: survey.Answering, Version: s.Version, Start: s.Start, Reload: s.Reload, Dashboard: s.Dashboard,
+		SlowEvents: newest(s.SlowEvents),
+	}
+}
+
+// withinBounds cuts the findings of a report in place.
+func withinBounds(all []survey.Finding) []survey.Finding {
+	all = all[:min(len(all), findingsMax)]
+	room := affectedMax
+	for i := range all {
+		f := &all[i]
+		f.Kind = sample.Text(f.Kind)
+		f.Title = bounded(f.Title)
+		f.Advice = bounded(f.Advice)
+		f.Link = bounded(f.Link)
+		f.Affected = f.Affected[:min(len(f.Affected), room)]
+		room -= len(f.Affected)
+		for k, a := range f.Affected {
+			f.Affected[k] = survey.Affected{
+				Account: sample.Text(a.Account), Stream: sample.Text(a.Stream), Consumer: sample.Text(a.Consumer), Problem: sample.Text(a.Problem),
+			}
+		}
+	}
+	return all
 }
 
 func newest(events []survey.SlowEvent) []survey.SlowEvent {
@@ -146,11 +175,7 @@ func (c *checkup) addPeer(p survey.Peer, answer sample.Result[sample.Answer]) su
 			"Server %s does not answer", name)
 		return survey.MemberStatus{Name: name, State: survey.Silent}
 	}
-	for _, f := range r.Findings[:min(len(r.Findings), findingsMax)] {
-		f.Kind = sample.Text(f.Kind)
-		f.Title = bounded(f.Title)
-		f.Advice = bounded(f.Advice)
-		f.Link = bounded(f.Link)
+	for _, f := range withinBounds(r.Findings) {
 		if f.Server != "" {
 			f.Server = name
 		}
@@ -161,8 +186,10 @@ func (c *checkup) addPeer(p survey.Peer, answer sample.Result[sample.Answer]) su
 			"The clocks of the servers differ by more than %v", clockSkewMax)
 	}
 	m := r.Member
+	address := c.addressOf(p.Name)
 	return survey.MemberStatus{
 		Name: name, State: survey.Answering, Version: sample.Text(m.Version), Start: m.Start, Reload: m.Reload, SlowEvents: newest(m.SlowEvents),
+		Address: address, Dashboard: locate(bounded(m.Dashboard), address),
 	}
 }
 
@@ -175,7 +202,7 @@ func merged(all []survey.Finding) []survey.Finding {
 	all = append([]survey.Finding{}, all...)
 	slices.SortFunc(all, func(a, b survey.Finding) int {
 		return cmp.Or(rank[a.Critical]-rank[b.Critical], cmp.Compare(a.Server, b.Server), cmp.Compare(a.Kind, b.Kind),
-			cmp.Compare(a.Title, b.Title), cmp.Compare(a.Advice, b.Advice))
+			cmp.Compare(a.Title, b.Title), len(b.Affected)-len(a.Affected), cmp.Compare(a.Advice, b.Advice))
 	})
 	return slices.CompactFunc(all, func(a, b survey.Finding) bool { return a.Server == b.Server && a.Title == b.Title })
 }

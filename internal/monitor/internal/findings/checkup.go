@@ -46,7 +46,6 @@ func (c *checkup) run() {
 		c.checkLosses()
 		c.checkConsumers(js)
 		c.checkOrigins(js)
-		c.checkQueues(js)
 		c.checkBackup(js.Backup)
 	}
 	c.checkClients()
@@ -61,16 +60,23 @@ func (c *checkup) run() {
 type topic struct {
 	c            *checkup
 	kind, server string
+	affected     []survey.Affected
 }
 
 // of returns a topic about this server.
-func (c *checkup) of(kind string) topic { return topic{c, kind, c.server.Name} }
+func (c *checkup) of(kind string) topic { return topic{c: c, kind: kind, server: c.server.Name} }
 
 // ofCluster returns a topic whose findings each member may report. They are shown once, so their titles must not depend on the member.
-func (c *checkup) ofCluster(kind string) topic { return topic{c, kind, ""} }
+func (c *checkup) ofCluster(kind string) topic { return topic{c: c, kind: kind} }
+
+// about returns a topic whose finding lists streams or consumers.
+func (t topic) about(affected []survey.Affected) topic {
+	t.affected = affected
+	return t
+}
 
 func (t topic) warn(link, advice, format string, args ...any) {
-	f := survey.Finding{Kind: t.kind, Server: t.server, Title: fmt.Sprintf(format, args...), Advice: advice, Link: link}
+	f := survey.Finding{Kind: t.kind, Server: t.server, Title: fmt.Sprintf(format, args...), Advice: advice, Link: link, Affected: t.affected}
 	t.c.findings = append(t.c.findings, f)
 }
 
@@ -81,6 +87,14 @@ func (t topic) alarm(link, advice, format string, args ...any) {
 
 // first returns the first listedMax elements.
 func first[T any](list []T) []T { return list[:min(len(list), listedMax)] }
+
+// counted puts a number before the singular or the plural of a phrase.
+func counted[N int | uint64](n N, singular, plural string) string {
+	if n == 1 {
+		return "1 " + singular
+	}
+	return fmt.Sprint(n, " ", plural)
+}
 
 func percent(share float64) string { return fmt.Sprintf("%.0f %%", 100*share) }
 

@@ -99,11 +99,12 @@ func TestFindings(t *testing.T) {
 	}
 	finds("", func(*source) {})
 	finds("!Stream A > S has no leader, and 1 more;", func(s *source) {
-		s.js.Replication = &survey.Replication{Meta: new(survey.Meta), Leaderless: []string{"A > T", "A > S"}}
+		s.js.Replication = &survey.Replication{Meta: new(survey.Meta),
+			Leaderless: []survey.LeaderlessStream{{Account: "A", Name: "S"}, {Account: "A", Name: "T"}}}
 	})
 	finds("Stream S has 2 of its 3 replicas;Stream T has a replica that is not current;", func(s *source) {
 		s.js.Streams = []survey.Stream{{Name: "S", WantedReplicas: 3, Replicas: []survey.Replica{{Current: true}}},
-			{Name: "T", WantedReplicas: 3, Replicas: []survey.Replica{{Current: true}, {}}}}
+			{Name: "T", WantedReplicas: 3, Replicas: []survey.Replica{{Current: true}, {Name: "b"}}}}
 	})
 	finds("Server old has left the cluster;", func(s *source) { // both members report it
 		s.peers[1].Lost = time.Now()
@@ -135,8 +136,13 @@ func TestFindings(t *testing.T) {
 	finds("Stream NEW is at 90 % of its limit;", func(s *source) {
 		s.js.Streams = []survey.Stream{{Name: "NEW", Msgs: 9, MaxMsgs: 10, DiscardsNew: true}, {Name: "OLD", Msgs: 10, MaxMsgs: 10}}
 	})
+	finds("Consumer lately of stream S has given up messages;", func(s *source) {
+		now := time.Now().UnixNano()
+		s.js.Streams = []survey.Stream{{Name: "S", Consumers: []survey.Consumer{{Name: "earlier", GivenUp: 1, GaveUpAt: now - int64(time.Hour)},
+			{Name: "keeps", GivenUp: 1, GaveUpAt: now, Queue: &survey.Queue{Letters: true}}, {Name: "lately", GivenUp: 1, GaveUpAt: now}}}}
+	})
 	finds("Stored messages may have been lost;", func(s *source) { s.js.Rescues = 1 })
-	finds("Stream ALL copies nothing from shop OUT, and 1 more sources have an error;", func(s *source) {
+	finds("Stream ALL copies nothing from shop OUT, and 1 more;", func(s *source) {
 		s.js.Streams = []survey.Stream{{Name: "ALL",
 			Origins: []survey.Origin{{Name: "OUT", API: "$JS.shop.API", Error: "full"}, {}, {Error: "x"}}}}
 	})
@@ -164,6 +170,44 @@ func TestFindings(t *testing.T) {
 			s.server.Certificates = []survey.Certificate{{Listener: "client", NotAfter: time.Now().AddDate(0, 0, 2)},
 				{Listener: "cluster", NotAfter: time.Now()}, {Listener: "gateway", NotAfter: time.Now().AddDate(1, 0, 0)}}
 		})
+}
+
+// The asked member lists its own streams without a limit. A member of 0.4.0 reports the same title without a list.
+func TestAffectedStreamsAreListed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &source{server: survey.Server{Name: "a"}, peers: []survey.Peer{{Name: "b", Answers: true}}}
+		s.js.Replication = &survey.Replication{Meta: new(survey.Meta)}
+		for i := range affectedMax + 1 {
+			s.js.Replication.Leaderless = append(s.js.Replication.Leaderless,
+				survey.LeaderlessStream{Account: "A", Name: fmt.Sprint("S", i), Absent: []string{"c"}})
+		}
+		s.answer = reporting(0, survey.Finding{Kind: "quorum", Critical: true, Title: "Stream A > S0 has no leader, and 10000 more"},
+			survey.Finding{Server: "b", Affected: make([]survey.Affected, affectedMax+1)})
+		got := New(sample.New(s)).Check(t.Context(), 0).Status.Findings
+		if len(got) != 2 || len(got[0].Affected) != affectedMax+1 || len(got[1].Affected) != affectedMax {
+			t.Fatalf("%d findings, the first names %d streams", len(got), len(got[0].Affected))
+		}
+		if want := (survey.Affected{Account: "A", Stream: "S7", Problem: "no leader; down: c"}); got[0].Affected[7] != want {
+			t.Errorf("got %v, want %v", got[0].Affected[7], want)
+		}
+	})
+}
+
+func TestLocate(t *testing.T) {
+	check := func(dashboard, address, want string) {
+		t.Helper()
+		if got := locate(dashboard, address); got != want {
+			t.Errorf("%s at %s: got %q, want %q", dashboard, address, got, want)
+		}
+	}
+	check("http://0.0.0.0:8222/dashboard/", "192.0.2.1", "http://192.0.2.1:8222/dashboard/")
+	check("https://[::]:8222/nats/dashboard/", "2001:db8::1", "https://[2001:db8::1]:8222/nats/dashboard/")
+	check("http://n1.example:8222/dashboard/?a#b", "192.0.2.1", "http://n1.example:8222/dashboard/")
+	check("http://127.0.0.1:8222/dashboard/", "127.0.0.1", "http://127.0.0.1:8222/dashboard/")
+	check("http://localhost:8222/dashboard/", "192.0.2.1", "")
+	check("http://:8222/dashboard/", "", "")
+	check("javascript:alert(1)", "192.0.2.1", "")
+	check("", "192.0.2.1", "")
 }
 
 func TestLossByStop(t *testing.T) {

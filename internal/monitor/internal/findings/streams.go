@@ -14,7 +14,6 @@ import (
 
 // Thresholds of the findings about JetStream.
 const (
-	keyStuck    = 5 * time.Second
 	diskStalled = 5 * time.Second
 	lossShown   = 15 * time.Minute
 	// originSilence is the time after which an origin counts as lost. It sends a heartbeat every second.
@@ -43,40 +42,68 @@ func linkTo(page, name string) string {
 	return "#/" + page + "?" + url.Values{"is.name": {name}}.Encode()
 }
 
-func (c *checkup) checkReplicas(js *survey.JetStream) {
-	if r := js.Replication; r != nil && len(r.Leaderless) > 0 {
-		c.ofCluster("quorum").alarm("#/cluster",
-			"A stream takes no messages until a majority of its replicas is connected. Start the servers that are down.",
-			"Stream %s has no leader%s", sample.Text(slices.Min(r.Leaderless)), andMore(len(r.Leaderless)))
+// listStreams describes the problem of each stream.
+func listStreams(streams []*survey.Stream, problem func(*survey.Stream) string) (list []survey.Affected) {
+	for _, s := range streams {
+		list = append(list, survey.Affected{Account: s.Account, Stream: s.Name, Problem: problem(s)})
 	}
-	if r := js.Replication; r != nil && len(r.Meta.Unassigned) > 0 {
-		c.of("unassigned").warn("", "It may be the only copy. /jsz lists it under meta_cluster.unassigned.",
-			"The data of stream %s is kept and not served%s", sample.Text(r.Meta.Unassigned[0].Stream), andMore(len(r.Meta.Unassigned)))
+	return list
+}
+
+func (c *checkup) checkLeaders(r *survey.Replication) {
+	var list []survey.Affected
+	for _, s := range r.Leaderless {
+		problem := "no leader"
+		if len(s.Absent) > 0 {
+			problem += "; down: " + strings.Join(s.Absent, ", ")
+		}
+		list = append(list, survey.Affected{Account: s.Account, Stream: s.Name, Problem: problem})
+	}
+	if len(list) > 0 {
+		c.ofCluster("quorum").about(list).alarm("#/cluster",
+			"A stream takes no messages until a majority of its replicas is connected. Start the servers that are down.",
+			"Stream %s has no leader%s", sample.Text(list[0].Account+" > "+list[0].Stream), andMore(len(list)))
+	}
+}
+
+func (c *checkup) checkUnassigned(m *survey.Meta) {
+	var list []survey.Affected
+	for _, u := range m.Unassigned {
+		list = append(list, survey.Affected{Account: u.Account, Stream: u.Stream, Problem: "kept and not served"})
+	}
+	if len(list) > 0 {
+		c.of("unassigned").about(list).warn("", "It may be the only copy. /jsz lists it under meta_cluster.unassigned.",
+			"The data of stream %s is kept and not served%s", sample.Text(list[0].Stream), andMore(len(list)))
+	}
+}
+
+func (c *checkup) checkReplicas(js *survey.JetStream) {
+	if r := js.Replication; r != nil {
+		c.checkLeaders(r)
+		c.checkUnassigned(r.Meta)
 	}
 	const link = "#/streams?is.replicas=degraded"
 	if short := where(js, func(s *survey.Stream) bool { return s.MissingReplicas() > 0 }); len(short) > 0 {
-		s := short[0]
-		c.of("replica").warn(link, "Stop no further server. Add a server that may hold the replica, or lower num_replicas.",
-			"Stream %s has %d of its %d replicas%s", s.Name, 1+len(s.Replicas), s.WantedReplicas, andMore(len(short)))
+		share := func(s *survey.Stream) string {
+			return fmt.Sprintf("%d of its %d replicas", 1+len(s.Replicas), s.WantedReplicas)
+		}
+		c.of("replica").about(listStreams(short, share)).warn(link,
+			"Stop no further server. Add a server that may hold the replica, or lower num_replicas.",
+			"Stream %s has %s%s", short[0].Name, share(short[0]), andMore(len(short)))
 	}
-	behind := where(js, func(s *survey.Stream) bool {
-		return slices.ContainsFunc(s.Replicas, func(r survey.Replica) bool { return !r.Current })
-	})
-	if len(behind) > 0 {
-		c.of("replica").warn(link, "Stop no further server until all replicas are current.",
+	if behind := where(js, func(s *survey.Stream) bool { return s.Behind() != "" }); len(behind) > 0 {
+		list := listStreams(behind, func(s *survey.Stream) string { return "behind: " + s.Behind() })
+		c.of("replica").about(list).warn(link, "Stop no further server until all replicas are current.",
 			"Stream %s has a replica that is not current%s", behind[0].Name, andMore(len(behind)))
 	}
 }
 
 func (c *checkup) checkRefusals(js *survey.JetStream) {
-	refusing := where(js, func(s *survey.Stream) bool { return s.Refusal != "" })
-	for i, s := range first(refusing) {
-		more := ""
-		if i == listedMax-1 {
-			more = andMore(len(refusing) - i)
-		}
-		c.of("refusal").alarm(linkTo("streams", s.Name), "Publishers get this error: "+sample.Text(s.Refusal)+". Raise the limit, or make room.",
-			"Stream %s of account %s refuses messages%s", s.Name, sample.Text(s.AccountName), more)
+	if refusing := where(js, func(s *survey.Stream) bool { return s.Refusal != "" }); len(refusing) > 0 {
+		s := refusing[0]
+		list := listStreams(refusing, func(s *survey.Stream) string { return s.Refusal })
+		c.of("refusal").about(list).alarm(linkTo("streams", s.Name), "Publishers get an error. Raise the limit, or make room.",
+			"Stream %s of account %s refuses messages%s", s.Name, sample.Text(s.AccountName), andMore(len(refusing)))
 	}
 	if js.StateFull {
 		c.of("memory").alarm("#/loops", "Give the server more memory, or delete messages, consumers or MQTT sessions.",
@@ -84,8 +111,9 @@ func (c *checkup) checkRefusals(js *survey.JetStream) {
 	}
 	full := where(js, func(s *survey.Stream) bool { return s.DiscardsNew && s.Refusal == "" && s.Used() >= nearLimit })
 	if len(full) > 0 {
-		c.of("limit").warn(linkTo("streams", full[0].Name), "It has discard: new, so publishes are refused at the limit.",
-			"Stream %s is at %s of its limit%s", full[0].Name, percent(full[0].Used()), andMore(len(full)))
+		use := func(s *survey.Stream) string { return "at " + percent(s.Used()) + " of its limit" }
+		c.of("limit").about(listStreams(full, use)).warn(linkTo("streams", full[0].Name),
+			"It has discard: new, so publishes are refused at the limit.", "Stream %s is %s%s", full[0].Name, use(full[0]), andMore(len(full)))
 	}
 }
 
@@ -133,83 +161,28 @@ func (c *checkup) checkLosses() {
 	}
 }
 
-// consumerOf is a consumer with its stream.
-type consumerOf struct {
-	*survey.Consumer
-	stream *survey.Stream
-}
-
-// consumersWhere returns the consumers for which holds is true.
-func consumersWhere(js *survey.JetStream, holds func(*survey.Consumer) bool) (found []consumerOf) {
+func (c *checkup) checkOrigins(js *survey.JetStream) {
+	var failing, silent []survey.Affected
+	var origin, reason string // of the first one that fails
 	for i := range js.Streams {
 		s := &js.Streams[i]
-		for k := range s.Consumers {
-			if holds(&s.Consumers[k]) {
-				found = append(found, consumerOf{&s.Consumers[k], s})
+		for _, o := range s.Origins {
+			name := sample.Text(strings.TrimSpace(o.Place() + " " + o.Name))
+			if o.Error != "" {
+				origin = cmp.Or(origin, name)
+				reason = cmp.Or(reason, sample.Text(o.Error))
+				failing = append(failing, survey.Affected{Account: s.Account, Stream: s.Name, Problem: "copies nothing from " + name})
+			} else if o.Silent >= originSilence {
+				silent = append(silent, survey.Affected{Account: s.Account, Stream: s.Name, Problem: "hears nothing from " + name})
 			}
 		}
 	}
-	return found
-}
-
-func (c *checkup) checkConsumers(js *survey.JetStream) {
-	stalled := consumersWhere(js, (*survey.Consumer).Stalled)
-	if len(stalled) == 0 {
-		return
+	if len(failing) > 0 {
+		c.of("source").about(failing).warn("#/sources?sort=-error", "The error is: "+reason+".",
+			"Stream %s copies nothing from %s%s", failing[0].Stream, origin, andMore(len(failing)))
 	}
-	worst := slices.MaxFunc(stalled, func(a, b consumerOf) int { return cmp.Compare(a.Lag(), b.Lag()) })
-	advice := "Check that its application runs and fetches messages."
-	if worst.AckPending > 0 {
-		advice = "Its application has received messages and does not acknowledge them."
-	}
-	c.of("consumer").warn("#/consumers?is.state=stalled",
-		fmt.Sprintf("%d messages wait, and there was no progress for %v. %s", worst.Lag(), worst.Stuck.Truncate(time.Second), advice),
-		"Consumer %s of stream %s is stalled%s", worst.Name, worst.stream.Name, andMore(len(stalled)))
-}
-
-func (c *checkup) checkQueues(js *survey.JetStream) {
-	waited := func(q *survey.Queue) time.Duration { return c.streams.At.Sub(time.Unix(0, q.StuckSince)) }
-	stuck := consumersWhere(js, func(x *survey.Consumer) bool {
-		return x.Queue != nil && x.Queue.StuckKey != "" && !x.Paused && waited(x.Queue) >= keyStuck
-	})
-	if len(stuck) > 0 {
-		r := slices.MinFunc(stuck, func(a, b consumerOf) int { return cmp.Compare(a.Queue.StuckSince, b.Queue.StuckSince) })
-		advice := fmt.Sprintf("Its message %d is not acknowledged. Look at the worker, or set max_deliver and dead letters.", r.Queue.StuckSeq)
-		if r.Queue.StuckOnLetter {
-			advice = fmt.Sprintf("Its message %d waits to become a dead letter. Look at the target.", r.Queue.StuckSeq)
-		}
-		c.of("consumer").warn(linkTo("consumers", r.Name),
-			fmt.Sprintf("It has not moved for %v, and the consumer defers %d messages. %s", waited(r.Queue).Truncate(time.Second),
-				r.Queue.Deferred, advice),
-			"Key %s is stuck in consumer %s of stream %s", sample.Text(r.Queue.StuckKey), r.Name, r.stream.Name)
-	}
-	for _, r := range first(consumersWhere(js, func(x *survey.Consumer) bool { return x.Queue != nil && x.Queue.Refusal != "" })) {
-		c.of("dead_letters").warn(linkTo("consumers", r.Name), "The consumer stops at max_ack_pending. The reason: "+sample.Text(r.Queue.Refusal),
-			"%d dead letters wait in consumer %s of stream %s", r.Queue.LettersWaiting, r.Name, r.stream.Name)
-	}
-}
-
-func (c *checkup) checkOrigins(js *survey.JetStream) {
-	fails := func(o survey.Origin) bool { return o.Error != "" }
-	if failing := where(js, func(s *survey.Stream) bool { return slices.ContainsFunc(s.Origins, fails) }); len(failing) > 0 {
-		others := -1
-		for _, s := range failing {
-			others += len(s.Origins) - len(slices.DeleteFunc(slices.Clone(s.Origins), fails))
-		}
-		more := ""
-		if others > 0 {
-			more = fmt.Sprintf(", and %d more sources have an error", others)
-		}
-		s := failing[0]
-		o := &s.Origins[slices.IndexFunc(s.Origins, fails)]
-		c.of("source").warn("#/sources?sort=-error", "The error is: "+sample.Text(o.Error)+".", "Stream %s copies nothing from %s%s", s.Name,
-			sample.Text(strings.TrimSpace(o.Place()+" "+o.Name)), more)
-	}
-	silent := where(js, func(s *survey.Stream) bool {
-		return slices.ContainsFunc(s.Origins, func(o survey.Origin) bool { return !fails(o) && o.Silent >= originSilence })
-	})
 	if len(silent) > 0 {
-		c.of("source").warn("#/sources?"+url.Values{"is.stream": {silent[0].Name}}.Encode(),
-			"Check that the origin exists and that its server is connected.", "Stream %s hears nothing from its origin", silent[0].Name)
+		c.of("source").about(silent).warn("#/sources?sort=-silent", "Check that the origin exists and that its server is connected.",
+			"Stream %s hears nothing from its origin%s", silent[0].Stream, andMore(len(silent)))
 	}
 }

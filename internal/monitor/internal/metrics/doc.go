@@ -21,6 +21,8 @@
 //   - I3 Of each kind of row that users can create, at most Options.Limit have series.
 //     peregrine_metrics_left_out counts the others.
 //   - I4 A text from a client is only ever the value of a label, cut by sample.Text.
+//   - I5 A "peregrine_" series has no label that an election or a restart changes.
+//   - I6 Each loss has a counter of the whole server, because an alert cannot rely on the series of a row.
 //
 // # Sources
 //

@@ -1,7 +1,5 @@
 package metrics
 
-import "peregrine/internal/seams/survey"
-
 var statusMetrics = group[*scrape]{
 	title: "The status of the cluster",
 	rows:  func(s *scrape, add func(*scrape, ...string)) { add(s) },
@@ -13,24 +11,30 @@ var statusMetrics = group[*scrape]{
 	},
 }
 
+// findingClass has the labels of a finding.
+type findingClass struct {
+	kind, server string
+	critical     bool
+}
+
 var findingMetrics = group[int]{
 	title:  "Each kind of the present findings",
 	labels: []string{"kind", "member", "severity"},
 	rows: func(s *scrape, add func(int, ...string)) {
-		counts := map[survey.Finding]int{}
-		var classes []survey.Finding
+		counts := map[findingClass]int{}
+		var classes []findingClass
 		for _, f := range s.status.Findings {
-			class := survey.Finding{Kind: f.Kind, Server: f.Server, Critical: f.Critical}
+			class := findingClass{f.Kind, f.Server, f.Critical}
 			if counts[class]++; counts[class] == 1 {
 				classes = append(classes, class)
 			}
 		}
 		for _, class := range classes {
 			severity := "warning"
-			if class.Critical {
+			if class.critical {
 				severity = "critical"
 			}
-			add(counts[class], class.Kind, class.Server, severity)
+			add(counts[class], class.kind, class.server, severity)
 		}
 	},
 	metrics: []metric[int]{

@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -120,14 +119,6 @@ func originMetrics(kind string) section {
 				func(o originRow) float64 { return float64(o.Lag) }),
 			gauge("jetstream_stream_"+kind+"_active_duration_ns", "Nanoseconds since the origin was last heard; -1 is never.",
 				func(o originRow) float64 { return float64(o.Silent) }),
-			gauge("peregrine_"+kind+"_connected", "1 while the stream hears from the origin.",
-				func(o originRow) float64 { return truth(o.Connected) }),
-			gauge("peregrine_"+kind+"_error_code", "JetStream error that stops the copy, or 0. The info, the log and the dashboard have its text.",
-				func(o originRow) float64 { return float64(o.ErrorCode) }),
-			gauge("peregrine_"+kind+"_newest_message_age_seconds", "Age of the newest copy, by the origin's clock. Absent before the first one.",
-				func(o originRow) float64 { return when(o.Age >= 0, o.Age.Seconds()) }),
-			counter("peregrine_"+kind+"_missed_messages_total", "Sequences that the origin has removed before they were copied.",
-				func(o originRow) float64 { return float64(o.Missed) }),
 		},
 	}
 }
@@ -169,42 +160,5 @@ var consumerMetrics = group[consumerRow]{
 			func(c consumerRow) float64 { return c.since(c.LastDelivery) }),
 		gauge("jetstream_consumer_last_ack_seconds", "Time since the last acknowledgement. Absent before the first one.",
 			func(c consumerRow) float64 { return c.since(c.LastAck) }),
-		gauge("peregrine_consumer_stalled_seconds", "Time for which the consumer has had work and made no progress. Absent below 5 seconds.",
-			func(c consumerRow) float64 { return when(c.Stalled(), c.Stuck.Seconds()) }),
-		gauge("peregrine_consumer_oldest_unacked_seconds", "Time since the first delivery of the oldest unacknowledged message, or 0.",
-			func(c consumerRow) float64 { return c.OldestUnacked.Seconds() }),
-		gauge("peregrine_consumer_deferred_messages", "Messages that wait for an earlier message of their key. Absent without order by key.",
-			ofKeys(func(c consumerRow) float64 { return float64(c.Queue.Deferred) })),
-		gauge("peregrine_consumer_key_stuck_seconds", "Longest time for which a key at its limit has kept messages deferred.",
-			ofKeys(func(c consumerRow) float64 { return c.since(cmp.Or(c.Queue.StuckSince, c.at.UnixNano())) })),
-		gauge("peregrine_consumer_dead_letters_waiting", "Failed messages whose letters are not stored yet. Absent without dead letters.",
-			ofLetters(func(q *survey.Queue) float64 { return float64(q.LettersWaiting) })),
-		gauge("peregrine_consumer_dead_letters_refused", "1 while the target refuses letters or is gone. The log and the dashboard say why.",
-			ofLetters(func(q *survey.Queue) float64 { return truth(q.Refusal != "") })),
-		counter("peregrine_consumer_dead_letters_stored_total", "Letters that the target has stored.",
-			ofLetters(func(q *survey.Queue) float64 { return float64(q.LettersStored) })),
-		counter("peregrine_consumer_dead_letters_lost_total",
-			"Failed messages without a letter: their stream has removed them, or a reset or the setting false has given them up.",
-			ofLetters(func(q *survey.Queue) float64 { return float64(q.LettersLost) })),
 	},
-}
-
-// ofKeys makes a figure absent for a consumer without order by key.
-func ofKeys(value func(consumerRow) float64) func(consumerRow) float64 {
-	return func(c consumerRow) float64 {
-		if c.Queue == nil || !c.Queue.Ordered {
-			return when(false, 0)
-		}
-		return value(c)
-	}
-}
-
-// ofLetters makes a figure absent for a consumer without dead letters.
-func ofLetters(value func(*survey.Queue) float64) func(consumerRow) float64 {
-	return func(c consumerRow) float64 {
-		if c.Queue == nil || !c.Queue.Letters {
-			return when(false, 0)
-		}
-		return value(c.Queue)
-	}
 }

@@ -17,6 +17,8 @@ var serverMetrics = group[*survey.Server]{
 	metrics: []metric[*survey.Server]{
 		gauge("peregrine_healthy", "1 if /healthz answers with 200, otherwise 0.",
 			func(s *survey.Server) float64 { return truth(len(s.Health.Errors) == 0) }),
+		gauge("peregrine_start_time_seconds", "Unix time at which the server has started.",
+			func(s *survey.Server) float64 { return float64(s.Start.Unix()) }),
 		counter("peregrine_slow_consumers_total", "Clients and links that did not read their messages in time.",
 			func(s *survey.Server) float64 { return float64(s.SlowConsumers) }),
 		counter("peregrine_failed_logins_total", "Failed authentications.", func(s *survey.Server) float64 { return float64(s.FailedLogins) }),
@@ -95,7 +97,7 @@ func addWorkers(workers []survey.Worker, add func(*survey.Worker, ...string)) {
 	}
 }
 
-func busy(w *survey.Worker) float64            { return w.Turns.Sum.Seconds() }
+func busy(w *survey.Worker) float64            { return w.Busy.Seconds() }
 func longestTurn(w *survey.Worker) float64     { return w.Longest.Seconds() }
 func turns(w *survey.Worker) *survey.Histogram { return &w.Turns }
 
@@ -106,7 +108,7 @@ var loopMetrics = group[*survey.Worker]{
 	metrics: []metric[*survey.Worker]{
 		counter("peregrine_loop_busy_seconds_total", "Elapsed time in turns. Its rate is the use of the loop, from 0 to 1.", busy),
 		gauge("peregrine_loop_longest_turn_seconds", "CPU time of the longest turn since the start.", longestTurn),
-		histogram("peregrine_loop_turn_seconds", "Turns by their CPU time. The sum is the elapsed time.", turns),
+		histogram("peregrine_loop_turn_seconds", "Turns by their CPU time.", turns),
 		gauge("peregrine_loop_connections", "Connections of the loop.", func(w *survey.Worker) float64 { return float64(w.Connections) }),
 		gauge("peregrine_loop_cpu", "The CPU that the loop is pinned to. Absent if the loop is not pinned.",
 			func(w *survey.Worker) float64 { return when(w.CPU >= 0, float64(w.CPU)) }),
@@ -223,12 +225,18 @@ var storageMetrics = group[storage]{
 		counter("peregrine_rescues_total", "Times that a stream or the meta group has gone on without an unknown part of its data: "+
 			"after a rescue, the loss of most replicas or of the only one, damage in the log, or a contradiction between replicas.",
 			func(s storage) float64 { return float64(s.Value.Rescues) }),
+		counter("peregrine_dead_letters_stored_total", "Dead letters of all consumers that their targets have stored.",
+			func(s storage) float64 { return float64(s.Value.StoredLetters) }),
+		counter("peregrine_dead_letters_lost_total", "Failed messages of all consumers that have ended without their dead letter.",
+			func(s storage) float64 { return float64(s.Value.LostLetters) }),
 		counter("peregrine_dead_letters_discarded_total", "Letters that a limit or a purge has removed from their target, "+
 			"and letters and returned messages that were deleted with their consumer or stream.",
 			func(s storage) float64 { return float64(s.Value.DiscardedLetters) }),
 		counter("peregrine_messages_dropped_total", "Messages that a stream has not stored or not republished, "+
 			"and whose publisher has got no error.",
 			func(s storage) float64 { return float64(s.Value.DroppedMessages) }),
+		counter("peregrine_origins_missed_messages_total", "Sequences that origins have removed before a mirror or source had copied them.",
+			func(s storage) float64 { return float64(s.Value.MissedCopies) }),
 		gauge("peregrine_log_size_bytes", "Size of the segments of the commit log that are in use.",
 			func(s storage) float64 { return float64(s.Value.Log.Size) }),
 		counter("peregrine_log_written_bytes_total", "Bytes written to the commit log.",
@@ -244,6 +252,16 @@ var storageMetrics = group[storage]{
 		gauge("peregrine_consumers_stalled",
 			"Consumers that have work and have made no progress for 5 seconds or more, also those without series.",
 			overConsumers(func(sum float64, c *survey.Consumer) float64 { return sum + truth(c.Stalled()) })),
+		gauge("peregrine_consumers_longest_stall_seconds", "Longest time for which any consumer has had work and made no progress.",
+			overConsumers(func(most float64, c *survey.Consumer) float64 { return max(most, c.Stuck.Seconds()) })),
+		gauge("peregrine_consumers_longest_key_stuck_seconds", "Longest time for which a key of any consumer has kept messages deferred.",
+			func(s storage) float64 {
+				return overConsumers(func(most float64, c *survey.Consumer) float64 { return max(most, c.Queue.KeyWait(s.At).Seconds()) })(s)
+			}),
+		gauge("peregrine_consumers_dead_letters_refused", "Consumers whose target refuses letters or is gone, also those without series.",
+			overConsumers(func(sum float64, c *survey.Consumer) float64 {
+				return sum + truth(c.Queue != nil && c.Queue.Refusal != "")
+			})),
 	},
 }
 

@@ -63,6 +63,16 @@ var memberMetrics = group[*survey.JetStream]{
 	},
 }
 
+var leaderlessMetrics = group[*survey.LeaderlessStream]{
+	title: "Each stream of the cluster without a leader", labels: groupMetrics.labels,
+	rows: func(s *scrape, add func(*survey.LeaderlessStream, ...string)) {
+		for _, x := range s.leaderless {
+			add(x, x.Account, x.Name)
+		}
+	},
+	metrics: []metric[*survey.LeaderlessStream]{gauge("peregrine_stream_leaderless", "Always 1.", one[*survey.LeaderlessStream])},
+}
+
 var groupMetrics = group[*survey.Stream]{
 	title: "Each replicated stream", labels: []string{"account", "stream_name"},
 	rows: func(s *scrape, add func(*survey.Stream, ...string)) {

@@ -25,6 +25,7 @@ type scrape struct {
 	slowed     []*survey.Conn
 	jsAccounts []*survey.JetStreamAccount
 	streams    []*survey.Stream
+	leaderless []*survey.LeaderlessStream
 	consumers  []consumerRow
 	origins    []originRow
 	leftOut    []leftOut
@@ -77,10 +78,21 @@ func newScrape(sampler *sample.Sampler, r *findings.Result, o Options) *scrape {
 	return s
 }
 
+// urgent is the weight of a row that needs its series whatever its size.
+const urgent = math.MaxUint64 >> 1
+
 func (s *scrape) chooseStreams(js *survey.JetStream, limit int) {
 	s.jsAccounts = choose(s, "jetstream_accounts", limit, pointers(js.Accounts),
 		func(a *survey.JetStreamAccount) uint64 { return uint64(a.Storage + a.Memory) })
-	s.streams = choose(s, "streams", limit, pointers(js.Streams), func(s *survey.Stream) uint64 { return s.Bytes })
+	s.streams = choose(s, "streams", limit, pointers(js.Streams), func(s *survey.Stream) uint64 {
+		if s.Degraded() { // its series name the replica
+			return urgent
+		}
+		return s.Bytes
+	})
+	if r := js.Replication; r != nil {
+		s.leaderless = choose(s, "leaderless_streams", limit, pointers(r.Leaderless), func(*survey.LeaderlessStream) uint64 { return 0 })
+	}
 	s.consumers = choose(s, "consumers", limit, func(yield func(consumerRow)) {
 		for i := range js.Streams {
 			for k := range js.Streams[i].Consumers {
@@ -94,7 +106,7 @@ func (s *scrape) chooseStreams(js *survey.JetStream, limit int) {
 	}
 	s.origins = choose(s, "origins", limit, elements(origins), func(o originRow) uint64 {
 		if !o.Connected || o.ErrorCode != 0 { // its lag is unknown, and an alert needs its series
-			return math.MaxUint64 >> 1
+			return urgent
 		}
 		return o.Lag
 	})

@@ -13,7 +13,8 @@ var table = []section{
 	&issuerMetrics, &slowedMetrics,
 	&loopMetrics, &shardMetrics, &routeMetrics, &networkMetrics,
 	&latencyMetrics, &stageMetrics, &delayMetrics,
-	&storageMetrics, &backupMetrics, &memberMetrics, &groupMetrics, &replicaMetrics, &surveyMetrics, &leftOutMetrics,
+	&storageMetrics, &backupMetrics, &memberMetrics, &leaderlessMetrics, &groupMetrics, &replicaMetrics,
+	&progressMetrics, copyMetrics("mirror"), copyMetrics("source"), &surveyMetrics, &leftOutMetrics,
 
 	pageMetrics{}, &healthMetrics, &healthValueMetrics, &connSumMetrics, &connMetrics, &accountMetrics, &accountDetailMetrics,
 	gatewayMetrics("outbound"), gatewayMetrics("inbound"), &leafTotalMetrics, &leafMetrics,

@@ -25,8 +25,8 @@ type Source interface {
 	Conns(closed bool) []survey.Conn
 	// JetStream returns nil if JetStream is off.
 	JetStream() *survey.JetStream
-	// Unacknowledged returns the oldest pending messages of a consumer.
-	Unacknowledged(account, stream, consumer string, limit int) []survey.PendingMessage
+	// Unacknowledged returns the oldest pending messages of a consumer, or nil unless this server leads it.
+	Unacknowledged(account, stream, consumer string, limit int) *survey.Pending
 	// AskPeer waits until one of the Members has answered, or its route has ended.
 	AskPeer(name string, question []byte) []byte
 	// Receivers returns what a message would reach. An empty account stands for
@@ -122,10 +122,10 @@ func (s *Sampler) FreshStreams(ctx context.Context) Result[*survey.JetStream] {
 }
 
 // Pending is Source.Unacknowledged with a bounded wait. One request at a time waits for a shard.
-func (s *Sampler) Pending(ctx context.Context, account, stream, consumer string, limit int) Result[[]survey.PendingMessage] {
+func (s *Sampler) Pending(ctx context.Context, account, stream, consumer string, limit int) Result[*survey.Pending] {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	done := make(chan []survey.PendingMessage, 1)
+	done := make(chan *survey.Pending, 1)
 	select {
 	case s.listing <- struct{}{}:
 		go func() {
@@ -136,8 +136,8 @@ func (s *Sampler) Pending(ctx context.Context, account, stream, consumer string,
 	}
 	select {
 	case list := <-done:
-		return Result[[]survey.PendingMessage]{Value: list, At: time.Now()}
+		return Result[*survey.Pending]{Value: list, At: time.Now()}
 	case <-ctx.Done():
-		return Result[[]survey.PendingMessage]{Overdue: true}
+		return Result[*survey.Pending]{Overdue: true}
 	}
 }

@@ -12,4 +12,8 @@ type Losses struct {
 	Rescues atomic.Uint64
 	// Letters counts the dead letters and returned messages that have ended with their consumer or stream, or by a limit or a purge.
 	Letters atomic.Uint64
+	// StoredLetters and LostLetters count the failed messages that have become dead letters, and those that have not.
+	StoredLetters, LostLetters atomic.Uint64
+	// MissedCopies counts the sequences that origins have removed before a mirror or source had copied them.
+	MissedCopies atomic.Uint64
 }

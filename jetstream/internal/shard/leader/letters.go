@@ -435,6 +435,8 @@ func (l *letterSender) count(stored, lost uint64) {
 	allStored, allLost := l.counts()
 	l.c.asset.State.SetAttribute(attrLetterCounts, binary.AppendUvarint(binary.AppendUvarint(nil, allStored+stored), allLost+lost))
 	l.unlogged += lost
+	l.c.stream.env.Losses.StoredLetters.Add(stored)
+	l.c.stream.env.Losses.LostLetters.Add(lost)
 }
 
 // logLosses runs once for all losses of a turn.

@@ -36,7 +36,7 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 	return ack
 }
 
-// noteDecision logs a refusal.
+// noteDecision logs a refusal. A stored message ends the refusal that surveys show.
 func noteDecision(s *Stream, m *stream.Message, ack *api.PubAck) {
 	if ack.Error != nil {
 		s.logRefused(ack.Error)
@@ -46,6 +46,8 @@ func noteDecision(s *Stream, m *stream.Message, ack *api.PubAck) {
 		if !m.Trial && Unanswered(s.rules.Config(), m.Reply) {
 			s.env.Dropped(s.handle.Account.Name, s.handle.Name, ack.Error.Description)
 		}
+	} else if s.refusal != nil && ack.Seq != 0 && !ack.Duplicate && !m.Trial {
+		s.refusal.reason = ""
 	}
 }
 

@@ -36,7 +36,7 @@ func (src *Source) describe() string {
 	return text
 }
 
-// report logs a gap, a problem that lasts, and its end.
+// report counts and logs a gap. It also logs a problem that lasts, and its end.
 func (src *Source) report() {
 	p := &src.progress
 	l := &src.logged
@@ -44,6 +44,10 @@ func (src *Source) report() {
 	now := s.set.now
 	log := s.env.Log
 	of := s.handle
+	if p.Uncounted > 0 {
+		s.env.Losses.MissedCopies.Add(p.Uncounted)
+		p.Uncounted = 0
+	}
 	if p.Gap.Count > 0 && now >= l.gapQuiet {
 		doubt := ""
 		if len(p.Filters) > 0 {

@@ -62,7 +62,7 @@ type refusal struct {
 	reason string
 }
 
-// refusalShown is the time for which a survey reports a refusal.
+// refusalShown is the longest time for which a survey reports a refusal.
 const refusalShown = 30 * time.Second
 
 // noteRefusal ignores the errors that concern only one message, such as a wrong sequence or a full subject.
@@ -82,16 +82,18 @@ func (s *Stream) noteRefusal(err *api.Error) {
 	*s.refusal = refusal{s.set.now, err.Description}
 }
 
-// Unacknowledged returns up to limit pending messages of a consumer, the oldest first.
-func (s *Stream) Unacknowledged(name string, limit int) (list []survey.PendingMessage) {
+// Unacknowledged returns up to limit pending messages of a consumer, the oldest first, or nil for an unknown consumer. It may pause.
+func (s *Stream) Unacknowledged(name string, limit int) *survey.Pending {
 	c := s.consumers[name]
 	if c == nil || c.handle.Hidden {
 		return nil
 	}
-	for _, u := range c.rules.Unacknowledged(s.set.now, limit) {
-		list = append(list, survey.PendingMessage{Seq: uint64(u.Seq), Attempts: int(u.Deliveries), Age: u.Age, Conn: u.Conn, Due: u.Due})
+	list, total := c.rules.Unacknowledged(s.set.now, limit)
+	p := &survey.Pending{Messages: make([]survey.PendingMessage, len(list)), Total: total}
+	for i, u := range list {
+		p.Messages[i] = survey.PendingMessage{Seq: uint64(u.Seq), Attempts: int(u.Deliveries), Age: u.Age, Conn: u.Conn, Due: u.Due}
 	}
-	return list
+	return p
 }
 
 func (s *Stream) appendOrigin(list []survey.Origin, cfg *api.StreamSource, mirror bool) []survey.Origin {
@@ -120,11 +122,12 @@ func (s *Stream) appendOrigin(list []survey.Origin, cfg *api.StreamSource, mirro
 func (c *Consumer) survey() survey.Consumer {
 	st := c.rules.Info(c.set.now)
 	oldest, stuck := c.rules.Delays(c.set.now)
+	givenUp, gaveUpAt := c.rules.GivenUp()
 	return survey.Consumer{
 		Name: c.handle.Name, Description: c.config.Description, Push: c.config.IsPush(), Paused: st.PausedUntil != 0,
 		Delivered: surveyPosition(st.Delivered), LastDelivery: st.LastDelivery, AckFloor: surveyPosition(st.AckFloor), LastAck: st.LastAck,
 		Pending: st.Rest, AckPending: int32(st.AckPending), Redelivered: int32(st.Redelivered), Waiting: int32(st.Waiting),
-		Queue: c.surveyQueue(&st), OldestUnacked: oldest, Stuck: stuck,
+		Queue: c.surveyQueue(&st), OldestUnacked: oldest, Stuck: stuck, GivenUp: givenUp, GaveUpAt: gaveUpAt,
 	}
 }
 

@@ -23,6 +23,8 @@ type State struct {
 	Missed  uint64 // sequences that the origin has removed before they were copied
 	Gap     Gap    // from the first to the last such sequence that the log does not have yet
 	LastGap Gap
+	// Uncounted is the part of Missed that the server's counter does not have yet.
+	Uncounted uint64
 }
 
 // Record is the stored part of State.
@@ -248,6 +250,7 @@ func (s *State) AddGap(g Gap) {
 	s.Gap.Last = g.Last
 	s.Gap.Count += g.Count
 	s.Missed += g.Count
+	s.Uncounted += g.Count
 }
 
 // Beyond reports whether a position lies after all spans, so that the source has reached it with its present selection.

@@ -7,7 +7,8 @@
  * @typedef {object} Worker An event loop or a shard.
  * @property {number} id
  * @property {number} longest_turn
- * @property {Histogram} turns Its sum is the time for which the worker was busy.
+ * @property {number} busy The elapsed time of all turns.
+ * @property {Histogram} turns
  * @property {number} cpu The CPU that it is pinned to, or -1.
  * @property {number} connections
  * @property {number} stalls
@@ -53,16 +54,30 @@
 
 /**
  * @typedef {Traffic & {
- *   name: string, state: string, version?: string, last_seen?: string, routes: number, rtt: number, pending: number, offline: boolean
+ *   name: string, state: string, version?: string, last_seen?: string, address?: string, dashboard?: string,
+ *   routes: number, rtt: number, pending: number, offline: boolean
  * }} Peer
  */
 
 /** @typedef {{leader?: string, cluster_size: number, quorum_needed: number, replicas?: {name: string, offline?: boolean}[]}} Meta */
-/** @typedef {{server?: string, critical: boolean, title: string, advice: string, link: string}} Finding */
+/** @typedef {{account: string, stream: string, consumer?: string, problem: string}} Affected */
+
+/**
+ * @typedef {object} Finding
+ * @property {string} kind
+ * @property {string} [server] The member that reports it. A finding about the whole cluster has none.
+ * @property {boolean} critical
+ * @property {string} title
+ * @property {string} advice
+ * @property {string} link A page in the dashboard of that member, or the empty string.
+ * @property {Affected[]} [affected] The first few.
+ * @property {number} count The number of all affected streams and consumers.
+ */
+
 /** @typedef {{server: Server, jetstream: JetStream | null, peers: Peer[], links: number, findings: Finding[]}} Status */
 
 /** @typedef {Record<string, any>} Row Texts and numbers by the keys of the columns in tables.go. */
-/** @typedef {{total: number, matched: number, offset: number, rows: Row[]}} Rows */
+/** @typedef {{total: number, matched: number, offset: number, rows: Row[], left_out?: number, missing?: boolean}} Rows */
 
 /** The time in milliseconds after which a request has failed. The server waits for its parts for less. */
 const patience = 6000;

@@ -2,13 +2,22 @@
 // keys move along the time, too.
 
 import { h, render, svg } from './dom.js';
-import { age, clock, none } from './format.js';
+import { clock, none } from './format.js';
 import { now } from './samples.js';
 import { card } from './widgets.js';
 
 /** @import { Point } from './samples.js' */
 /** @typedef {{name: string, points: Point[]}} Series */
-/** @typedef {{format: (n: number) => string, least: number, binary?: boolean}} Scale least is the lowest top of the axis. */
+/** @typedef {{from: number, to: number}} Period The times are in Unix milliseconds. */
+/** @typedef {{from: number, span: number, top: number}} Axes */
+
+/**
+ * @typedef {object} Scale
+ * @property {(n: number) => string} format
+ * @property {number} least The lowest top of the axis.
+ * @property {boolean} [binary] Whether units are powers of 1024.
+ * @property {boolean} [peaks] The series are mostly 0, so the legend shows the highest value, or the peak next to the pointer.
+ */
 
 /** The shortest time on the axis, in milliseconds. */
 const spanMin = 30_000;
@@ -36,9 +45,31 @@ function nearest(points, time) {
 }
 
 /**
+ * Returns the text of a series in the legend.
+ * @param {Point[]} points
+ * @param {Scale} scale
+ * @param {number | undefined} time At the pointer.
+ */
+function reading(points, scale, time) {
+  const shown = scale.peaks ? points.filter((p) => p.value > 0) : points;
+  if (shown.length === 0) return none;
+  return scale.format(scale.peaks && time === undefined ? Math.max(...shown.map((p) => p.value)) : nearest(shown, time ?? now()).value);
+}
+
+/**
+ * Returns a band that marks a period. Its outline keeps a short one visible.
+ * @param {Period} period
+ * @param {Axes} axes
+ */
+function band(period, { from, span }) {
+  const [left, right] = [period.from, period.to].map((time) => Math.min((1000 * (time - from)) / span, 1000).toFixed(1));
+  return svg('path', { class: 'band', d: `M${left},0H${right}V100H${left}Z` });
+}
+
+/**
  * Returns the line of a series and the area below it, in a box of 1000 by 100.
  * @param {Point[]} points
- * @param {{from: number, span: number, top: number}} axes
+ * @param {Axes} axes
  * @param {string} colour
  */
 function paths(points, { from, span, top }, colour) {
@@ -51,8 +82,9 @@ function paths(points, { from, span, top }, colour) {
  * @param {string} title
  * @param {Scale} scale
  * @param {() => Series[]} getSeries
+ * @param {() => Period[]} [getMarked] Periods to point out.
  */
-export function chart(title, scale, getSeries) {
+export function chart(title, scale, getSeries, getMarked) {
   const legend = h('div', { class: 'legend' });
   const yAxis = h('div', { class: 'y-axis', 'aria-hidden': 'true' });
   const xAxis = h('div', { class: 'x-axis', 'aria-hidden': 'true' });
@@ -63,16 +95,17 @@ export function chart(title, scale, getSeries) {
   function update() {
     const series = getSeries();
     const all = series.flatMap((s) => s.points);
-    const span = all.reduce((longest, p) => Math.max(longest, now() - p.time), spanMin);
+    const marked = getMarked?.() ?? [];
+    const span = [...all.map((p) => p.time), ...marked.map((m) => m.from)].reduce((longest, t) => Math.max(longest, now() - t), spanMin);
     const top = roundUp(all.reduce((most, p) => Math.max(most, p.value), scale.least), scale.binary ?? false);
     const axes = { from: now() - span, span, top };
-    const time = axes.from + span * (pointer ?? 1);
-    render(legend, ...series.map(({ name, points }, i) =>
-      h('span', { class: `c${i % colours}` }, name, h('strong', {}, points.length > 0 ? scale.format(nearest(points, time).value) : none))));
+    const time = pointer === undefined ? undefined : axes.from + span * pointer;
+    render(legend, ...series.map(({ name, points }, i) => h('span', { class: `c${i % colours}` }, name, h('strong', {}, reading(points, scale, time)))));
     render(yAxis, ...[top, top / 2, 0].map((n) => h('span', {}, n === 0 ? '0' : scale.format(n))));
-    render(xAxis, h('span', {}, `${age(span)} ago`), h('span', {}, pointer === undefined ? 'now' : clock(time)));
+    render(xAxis, h('span', {}, clock(axes.from)), time === undefined ? h('span', {}, clock(axes.from + span / 2)) : h('strong', {}, `at ${clock(time)}`), h('span', {}, clock(now())));
     render(plot,
       svg('path', { class: 'grid', d: 'M0,0H1000M0,50H1000M0,100H1000' }),
+      ...marked.map((period) => band(period, axes)),
       ...series.flatMap(({ points }, i) => (points.length > 1 ? paths(points, axes, `c${i % colours}`) : [])),
       pointer !== undefined && svg('path', { class: 'pointer', d: `M${1000 * pointer},0V100` }));
   }

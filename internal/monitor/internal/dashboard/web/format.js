@@ -45,10 +45,17 @@ export const duration = (nanoseconds) => (nanoseconds === 0 ? '0' : scaled(nanos
 export function age(milliseconds) {
   const s = Math.max(Math.floor(milliseconds / 1000), 0);
   if (s < 60) return `${s} s`;
+  if (s < 600) return `${Math.floor(s / 60)} min ${s % 60} s`;
   if (s < 3600) return `${Math.floor(s / 60)} min`;
   if (s < 86400) return `${Math.floor(s / 3600)} h ${Math.floor((s % 3600) / 60)} min`;
   return `${Math.floor(s / 86400)} d ${Math.floor((s % 86400) / 3600)} h`;
 }
+
+/**
+ * Formats a time of any length. Below a minute, it has three digits.
+ * @param {number} milliseconds
+ */
+export const length = (milliseconds) => (milliseconds < 60_000 ? duration(milliseconds * 1e6) : age(milliseconds));
 
 /** @param {number} milliseconds Unix time. */
 export const clock = (milliseconds) => new Date(milliseconds).toLocaleTimeString('en-GB');

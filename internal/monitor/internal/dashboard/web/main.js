@@ -4,6 +4,7 @@ import { getStatus } from './api.js';
 import { find, h, render } from './dom.js';
 import { age, clock, plural } from './format.js';
 import { accounts } from './pages/accounts.js';
+import { affected } from './pages/affected.js';
 import { cluster } from './pages/cluster.js';
 import { closed, connections } from './pages/connections.js';
 import { consumers } from './pages/consumers.js';
@@ -31,6 +32,7 @@ import { empty } from './widgets.js';
 /** @type {Map<string, {title: string, make: (status: Status) => Page, section?: string}>} */
 const pages = new Map([
   ['', { title: 'Overview', make: overview }],
+  ['affected', { title: 'Affected streams', make: affected, section: '' }],
   ['connections', { title: 'Connections', make: connections }],
   ['closed', { title: 'Connections', make: closed, section: 'connections' }],
   ['streams', { title: 'Streams', make: streams }],

@@ -16,7 +16,7 @@ import { card, empty, name } from './widgets.js';
  * @property {string} source The name of the table in tables.go.
  * @property {Column[]} columns
  * @property {string} sort The key of a column, after a minus sign for the largest first.
- * @property {() => Child} empty Shown if the table has no rows at all.
+ * @property {(answer?: Rows) => Child} empty Shown if the table has no rows at all.
  */
 
 const pageRows = 50;
@@ -91,7 +91,8 @@ function pager(apply) {
     offset = answer.offset;
     const end = offset + answer.rows.length;
     const paged = answer.matched > answer.rows.length;
-    const all = answer.matched < answer.total ? `${count(answer.matched)} matching, ${count(answer.total)} in all` : `${count(answer.total)} in all`;
+    const total = answer.left_out ? `the oldest ${count(answer.total)} of ${count(answer.total + answer.left_out)}` : `${count(answer.total)} in all`;
+    const all = answer.matched < answer.total ? `${count(answer.matched)} matching, ${total}` : total;
     position.textContent = paged ? `${count(offset + 1)}–${count(end)} of ${all}` : all;
     back.hidden = forth.hidden = !paged;
     back.disabled = offset === 0;
@@ -133,7 +134,7 @@ export function fullTable(label, table, tabs) {
     render(chips, ...exactFilters());
     render(body, ...bodyRows(table.columns, rows.rows));
     if (answer instanceof Refusal) render(note, empty('The server refuses this request', `The reason: ${answer.message}.`));
-    else if (rows.total === 0) render(note, table.empty());
+    else if (rows.total === 0) render(note, table.empty(rows));
     else render(note, rows.matched === 0 && empty(`No ${label} match`, 'Shorten the filter, or remove it.'));
   });
 

@@ -15,9 +15,10 @@ import { laggingReplicas } from './streams.js';
  * @param {string} title
  * @param {HTMLElement} state
  * @param {[string, string][]} facts
+ * @param {string} [dashboard] Its URL.
  */
-function member(title, state, facts) {
-  return h('section', { class: 'card member' }, h('div', { class: 'card-head' }, h('h2', {}, name(title)), state),
+function member(title, state, facts, dashboard) {
+  return h('section', { class: 'card member' }, h('div', { class: 'card-head' }, h('h2', {}, name(title, dashboard)), state),
     h('dl', {}, ...facts.flatMap(([term, value]) => [h('dt', {}, term), h('dd', {}, value)])));
 }
 
@@ -56,8 +57,8 @@ function other(peer, js) {
   const trouble = peer.state === 'silent' ? 'does not answer' : peer.offline && 'JetStream offline';
   return member(peer.name, trouble ? badge('critical', trouble) : badge('good', plural(peer.routes, 'route')), [
     ['Round trip', duration(peer.rtt)], ['Waiting', bytes(peer.pending)], ['Received', bytes(peer.in_bytes)], ['Sent', bytes(peer.out_bytes)],
-    ['Version', peer.version ?? none], ...leads(peer.name, js),
-  ]);
+    ['Address', peer.address ?? none], ['Version', peer.version ?? none], ...leads(peer.name, js),
+  ], peer.dashboard);
 }
 
 /**

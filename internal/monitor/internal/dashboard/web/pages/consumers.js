@@ -16,11 +16,11 @@ import { natsCommand } from './connections.js';
 /** @import { Tone } from '../widgets.js' */
 
 /** @type {Record<string, Tone>} */
-const tones = { stalled: 'critical', 'falling behind': 'warning', 'up to date': 'good' };
+const tones = { stalled: 'critical', 'gave up': 'warning', 'falling behind': 'warning', 'up to date': 'good' };
 
 const consumer = text('name', 'Consumer', (row) =>
   twoLines(name(row.name, link('pending', { account: row.account, stream: row.stream, consumer: row.name })), row.stream, row.account, row.mode));
-const state = text('state', 'State', (row) => badge(tones[row.state] ?? 'plain', row.state));
+const state = text('state', 'State', (row) => twoLines(badge(tones[row.state] ?? 'plain', row.state), row.given_up > 0 ? `${count(row.given_up)} at max_deliver` : ''));
 const lag = number('lag', 'Lag', count, 'Messages that are not delivered or not acknowledged');
 
 /** @type {Table} */

@@ -4,16 +4,17 @@ import { getLatency } from '../api.js';
 import { chart } from '../chart.js';
 import { minor, number, plainTable, text } from '../columns.js';
 import { h, render } from '../dom.js';
-import { age, clock, duration, none } from '../format.js';
+import { clock, duration, length, none } from '../format.js';
 import { now } from '../samples.js';
 import { badge, card, empty } from '../widgets.js';
 
 /** @import { Latency, Measure, SlowEvent, Status } from '../api.js' */
+/** @import { Period, Series } from '../chart.js' */
 /** @import { Page } from '../main.js' */
 /** @import { Point } from '../samples.js' */
 
 /** @type {Record<string, string>} */
-const causes = { disk: 'Slow disk', quorum: 'Slow followers', shard: 'Busy shard', throttled: 'CPU quota', paused: 'Process paused' };
+const causes = { paused: 'Process paused', throttled: 'CPU quota', disk: 'Slow disk', quorum: 'Slow followers', shard: 'Busy shard' };
 
 /**
  * Returns one percentile of a measure over time. The server leaves idle intervals out, and the line falls to 0 there.
@@ -32,6 +33,27 @@ function points({ history, interval }, measure, percentile) {
   });
 }
 
+/**
+ * @param {SlowEvent} event
+ * @returns {Period}
+ */
+const periodOf = (event) => ({ from: Date.parse(event.start), to: Date.parse(event.end) });
+
+/**
+ * Returns a series for each cause that has occurred. An event is a step as wide as the event, and as high as its longest delay.
+ * @param {SlowEvent[]} events
+ * @returns {Series[]}
+ */
+function delays(events) {
+  return Object.entries(causes).flatMap(([cause, name]) => {
+    const steps = events.filter((event) => event.cause === cause).flatMap((event) => {
+      const { from, to } = periodOf(event);
+      return [{ time: from, value: 0 }, { time: from, value: event.longest }, { time: to, value: event.longest }, { time: to, value: 0 }];
+    });
+    return steps.length > 0 ? [{ name, points: [...steps, { time: now(), value: 0 }] }] : [];
+  });
+}
+
 /** @param {SlowEvent[]} events */
 function eventTable(events) {
   if (events.length === 0) {
@@ -39,7 +61,7 @@ function eventTable(events) {
   }
   return plainTable([
     text('start', 'Began', (row) => clock(Date.parse(row.start))),
-    minor(text('end', 'Lasted', (row) => age(Math.max(Date.parse(row.end) - Date.parse(row.start), 1000)))),
+    minor(text('end', 'Lasted', (row) => length(Date.parse(row.end) - Date.parse(row.start)))),
     text('cause', 'Cause', (row) => badge('warning', causes[row.cause] ?? row.cause)),
     minor(number('longest', 'Longest delay', duration)),
     text('text', 'Worst case', (row) => h('span', { class: 'sentence' }, row.text)),
@@ -67,21 +89,28 @@ export function latency(first) {
     { name: 'Fsync', points: points(figures, 'fsync', percentile) },
     { name: 'Quorum', points: points(figures, 'quorum', percentile) },
   ];
+  const marked = () => (figures.events ?? []).map(periodOf);
+  // A publish that waits in its socket during a pause is not timed yet, so only this chart has the length of the pause.
+  const longest = chart('Longest delays', { ...scale, peaks: true }, () => delays(figures.events ?? []));
   const rows = !first.server.jetstream ? [] : [
-    [chart('Publishes', scale, percentiles('publish')), chart('API requests', scale, percentiles('api'))],
-    [chart('Stages of a publish, p50', scale, stages('p50')), chart('Stages of a publish, p99', scale, stages('p99'))],
+    [chart('Publishes', scale, percentiles('publish'), marked), chart('API requests', scale, percentiles('api'), marked)],
+    [chart('Stages of a publish, p50', scale, stages('p50'), marked), chart('Stages of a publish, p99', scale, stages('p99'), marked)],
   ];
-  const events = h('div');
+  const events = h('div', { class: 'events' });
   const about = h('span', { class: 'note' }, 'Of this server. A publish counts on the leader of its stream.');
+  const bands = h('p', { class: 'note' }, 'The bands below mark the slow events. The percentiles leave out the time for which a message has waited unread during a pause.');
+  longest.element.hidden = bands.hidden = true;
   return {
-    elements: [...rows.map((charts) => h('div', { class: 'pair' }, ...charts.map((c) => c.element))), card('Slow events', about, events)],
+    elements: [longest.element, card('Slow events', about, events), bands, ...rows.map((charts) => h('div', { class: 'pair' }, ...charts.map((c) => c.element)))],
     async refresh() {
       try {
         figures = await getLatency();
       } catch {
         return; // the request for the status reports that the server does not answer
       }
-      for (const c of rows.flat()) c.update();
+      longest.element.hidden = !figures.events?.length;
+      bands.hidden = !figures.events?.length || rows.length === 0;
+      for (const c of [longest, ...rows.flat()]) c.update();
       render(events, eventTable(figures.events ?? []));
     },
   };

@@ -21,7 +21,7 @@ const longTurn = 2e6;
  * @param {Kind} kind
  * @param {number} i
  */
-const use = (kind, i) => rates((s) => (s[kind][i]?.turns.sum ?? 0) / 1e9).map((p) => ({ ...p, value: Math.min(p.value, 1) }));
+const use = (kind, i) => rates((s) => (s[kind][i]?.busy ?? 0) / 1e9).map((p) => ({ ...p, value: Math.min(p.value, 1) }));
 
 /**
  * @param {Kind} kind

@@ -12,32 +12,56 @@ import { mostBehind } from './consumers.js';
 import { largestStreams } from './streams.js';
 
 /** @import { ClientAccess, Finding, Status } from '../api.js' */
+/** @import { Child } from '../dom.js' */
 /** @import { Page } from '../main.js' */
 
 const icons = { good: 'm6.5 10.2 2.5 2.5 4.5-5', warning: 'M10 6v4.5M10 13.6v.1', critical: 'm7.3 7.3 5.4 5.4m0-5.4-5.4 5.4' };
 
 /**
  * @param {keyof typeof icons} tone
- * @param {Omit<Finding, 'critical'>} finding
+ * @param {string} title
+ * @param {string} advice
+ * @param {{reporter?: Child, list?: Child, details?: string}} more details is a URL.
  */
-function verdict(tone, finding) {
+function verdict(tone, title, advice, { reporter, list, details } = {}) {
   return h('li', { class: tone },
     svg('svg', { viewBox: '0 0 20 20', role: 'img', 'aria-label': tone }, svg('circle', { cx: 10, cy: 10, r: 8 }), svg('path', { d: icons[tone] })),
-    h('div', {}, h('strong', {}, finding.title), finding.server && h('small', {}, ' on ', name(finding.server)), h('p', {}, finding.advice)),
-    finding.link.startsWith('#/') && h('a', { href: finding.link }, 'Details'));
+    h('div', {}, h('strong', {}, title), h('p', {}, advice), list, reporter),
+    details && h('a', { href: details }, 'Details'));
+}
+
+/**
+ * Names the first streams or consumers of a finding, with a link to all.
+ * @param {Finding} finding
+ */
+function affectedList({ affected = [], count: all, kind, server = '' }) {
+  return all > 0 && h('div', { class: 'affected' },
+    ...affected.map((a) => h('div', {}, name([a.account, a.stream, a.consumer].filter(Boolean).join(' > ')), h('span', {}, `: ${a.problem}`))),
+    all > affected.length && h('a', { href: link('affected', { 'is.kind': kind, ...(server && { 'is.server': server }) }) }, `Show all ${count(all)}`));
+}
+
+/**
+ * The details of a finding are on the dashboard of the member that reports it.
+ * @param {Finding} finding
+ * @param {Status} status
+ */
+function findingItem(finding, { server, peers }) {
+  const peer = peers.find((p) => p.name === finding.server);
+  const dashboard = peer ? peer.dashboard : '';
+  return verdict(finding.critical ? 'critical' : 'warning', finding.title, finding.advice, {
+    reporter: server.cluster && finding.server && h('small', {}, 'Reported by ', name(finding.server, dashboard), peer?.address && ` at ${peer.address}`),
+    list: affectedList(finding),
+    details: dashboard !== undefined && finding.link.startsWith('#/') ? dashboard + finding.link : '',
+  });
 }
 
 /** @param {Status} status */
-function verdicts({ findings, server, peers }) {
-  if (findings.length > 0) {
-    return findings.map((finding) => {
-      const here = !finding.server || finding.server === server.name; // the details are on the dashboard of that server
-      return verdict(finding.critical ? 'critical' : 'warning', { ...finding, server: server.cluster && finding.server, link: here ? finding.link : '' });
-    });
-  }
+function verdicts(status) {
+  const { findings, peers } = status;
+  if (findings.length > 0) return findings.map((finding) => findingItem(finding, status));
   const unchecked = peers.filter((peer) => peer.state !== 'answering').map((peer) => peer.name).join(', ');
-  if (unchecked) return [verdict('good', { title: 'The servers that report are in order', advice: `These run a release that does not report: ${unchecked}.`, link: '' })];
-  return [verdict('good', { title: 'Everything is in order', advice: 'The health check passes, no link is lost, nobody is stalled, and no limit is near.', link: '' })];
+  if (unchecked) return [verdict('good', 'The servers that report are in order', `These run a release that does not report: ${unchecked}.`)];
+  return [verdict('good', 'Everything is in order', 'The health check passes, no link is lost, nobody is stalled, and no limit is near.')];
 }
 
 /** @param {Status} status */

@@ -25,11 +25,13 @@ export function pending() {
     source: 'pending', sort: '-age',
     columns: [
       text('worker', 'Worker', worker), number('seq', 'Message', String, 'Sequence in the stream'),
-      number('age', 'Age', (nanoseconds) => age(nanoseconds / 1e6), 'Time since the first delivery'), number('attempts', 'Attempts', count),
+      number('age', 'Age', (nanoseconds) => age(nanoseconds / 1e6), 'Time since the first delivery'), minor(number('attempts', 'Attempts', count)),
       minor(text('state', 'State', (row) => badge(row.state === 'delivered' ? 'plain' : 'warning', row.state))),
     ],
-    empty: () => empty('No message waits for an acknowledgement here', 'Only the leader of a stream has this list.'),
+    empty: (answer) => (answer?.missing
+      ? empty('This server has no such consumer', 'Check the names. In a cluster, only the leader of a stream has this list.')
+      : empty('No message waits for an acknowledgement', 'A message appears here from its delivery until its acknowledgement.')),
   });
-  const about = h('p', { class: 'note' }, 'The oldest unacknowledged messages of consumer ', name(parameters.get('consumer') ?? ''), ' of stream ', name(parameters.get('stream') ?? ''), ', up to 1,000.');
+  const about = h('p', { class: 'note' }, 'The unacknowledged messages of consumer ', name(parameters.get('consumer') ?? ''), ' of stream ', name(parameters.get('stream') ?? ''), '.');
   return { elements: [about, table.element], refresh: table.refresh };
 }

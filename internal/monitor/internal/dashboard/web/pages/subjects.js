@@ -9,10 +9,13 @@ import { badge, empty, name } from '../widgets.js';
 /** @import { Row } from '../api.js' */
 /** @import { Page } from '../main.js' */
 
+const leaderless = 'leaderless stream';
+
 /** @param {Row} row */
 function receiver(row) {
   if (row.kind === 'client') return name(row.name || `#${row.cid}`, link('connections', { 'is.id': `#${row.cid}` }));
   if (row.kind === 'stream') return name(row.name, link('streams', { 'is.name': row.name, 'is.account': row.account }));
+  if (row.kind === leaderless) return name(row.name, link('affected', { 'is.stream': row.name }));
   return name(row.name);
 }
 
@@ -25,7 +28,7 @@ function answer() {
   const table = fullTable('receivers', {
     source: 'receivers', sort: 'kind',
     columns: [
-      text('name', 'Receiver', receiver), text('kind', 'Kind', (row) => badge('plain', row.kind)), minor(text('account', 'Account', (row) => name(row.account))),
+      text('name', 'Receiver', receiver), text('kind', 'Kind', (row) => badge(row.kind === leaderless ? 'critical' : 'plain', row.kind)), minor(text('account', 'Account', (row) => name(row.account))),
       text('subject', 'Listens on', (row) => h('code', {}, name(row.subject))), text('queue', 'Queue group', (row) => name(row.queue)),
     ],
     empty: () => empty('Nobody would receive this message', 'Check the spelling and the account. Subjects are case-sensitive.'),
