@@ -37,6 +37,8 @@ var drills = []struct {
 	{crashedServer, []string{"A server is down or unhealthy"}},
 	{slowConsumer, []string{"Slow consumers"}},
 	{connectionLimit, []string{"A limit is reached"}},
+	{failedReload, []string{"A reload has failed"}},
+	{bugReport, []string{"Reporting a bug"}},
 	{expiringCertificate, []string{"A certificate expires"}},
 	{failingBackup, []string{"The backup is behind"}},
 	{readingsOfAServer, []string{"A server is overloaded", "Clocks differ"}},

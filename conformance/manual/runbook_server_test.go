@@ -77,7 +77,7 @@ func stuckConsumer(d *drill) {
 	d.Shell("nats consumer add ORDERS billing --pull --max-pending 1 --max-deliver 3 --metadata peregrine.dead_letters=true --defaults")
 	d.Shell("nats consumer next ORDERS billing --term")
 	d.awaitLogged("dead-letters-wait")
-	d.awaitFinding("dead letters wait in consumer billing")
+	d.awaitFinding("1 dead letter waits in consumer billing")
 	expectText(d.t, d.Run("consumer report"), "billing")
 	d.Run("consumer edit")
 	d.RetryShell("nats consumer next ORDERS billing", "second")
@@ -107,6 +107,31 @@ func connectionLimit(d *drill) {
 	d.Run("--signal reload")
 	d.Retry("varz", `"max_connections": 20`, "max_storage")
 	d.RetryShell("nats pub news accepted")
+}
+
+func failedReload(d *drill) {
+	d.startSingle()
+	d.configure("max_payload: much\n")
+	d.Shell("peregrine --signal reload=peregrine.pid")
+	d.awaitFinding("The last reload of the configuration has failed")
+	d.configure("max_payload: 1KB\n")
+	d.Run("config check")
+	d.Run("--signal reload")
+	d.Retry("metrics")
+}
+
+// The files have the evidence, and no password.
+func bugReport(d *drill) {
+	d.configure("authorization { users: [{user: app, password: never-shown}] }\n")
+	d.start(1)
+	d.RunRest()
+	for file, text := range map[string]string{
+		"statusz": `"members"`, "varz": `"peregrine"`, "jsz": `"streams"`, "stacksz": "goroutine", "metrics": "peregrine_healthy",
+		"latency": `"events"`, "config.txt": "pid_file",
+	} {
+		expectText(d.t, d.Shell("cat report/"+file), text)
+	}
+	d.Shell("ls report/*heap* report/*cpu* && ! grep -r never-shown report")
 }
 
 func expiringCertificate(d *drill) {

@@ -2,8 +2,10 @@ package monitoring
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,6 +34,7 @@ const (
 var incidents = map[string]incident{
 	"Down":                  {"up", becomesZero, ""},
 	"Unhealthy":             {"peregrine_healthy", becomesZero, ""},
+	"ReloadFailed":          {"peregrine_config_last_reload_successful", becomesZero, ""},
 	"LostPeer":              {"peregrine_cluster_peers", becomesZero, ""},
 	"NetworkFault":          {"peregrine_peer_network_fault", becomesOne, ""},
 	"DeadConnections":       {"peregrine_peer_dead_connections_total", happensOnce, ""},
@@ -50,9 +53,10 @@ var incidents = map[string]incident{
 	"ConsumerStalled":       {"peregrine_consumer_stalled_seconds", eachSecond, ""},
 	"ConsumerFallingBehind": {"jetstream_consumer_num_pending", "0x60 0+1000x70", ""},
 	"KeyStuck":              {"peregrine_consumer_key_stuck_seconds", eachSecond, ""},
-	"DeadLettersArrive":     {"peregrine_consumer_dead_letters_stored_total", happensOnce, ""},
+	"DeadLettersArrive":     {"peregrine_dead_letters_stored_total", happensOnce, ""},
 	"DeadLettersRefused":    {"peregrine_consumer_dead_letters_refused", becomesOne, ""},
-	"DeadLettersLost":       {"peregrine_consumer_dead_letters_lost_total", happensOnce, ""},
+	"DeadLettersLost":       {"peregrine_dead_letters_lost_total", happensOnce, ""},
+	"DeadLettersDiscarded":  {"peregrine_dead_letters_discarded_total", happensOnce, ""},
 	"CopyBlocked":           {"peregrine_mirror_error_code", "0x60 10077x70", ""},
 	"OriginAway":            {"peregrine_source_connected", becomesZero, ""},
 	"CopyHasGap":            {"peregrine_source_missed_messages_total", happensOnce, ""},
@@ -62,6 +66,9 @@ var incidents = map[string]incident{
 	"ReadErrors":            {"peregrine_store_read_errors_total", happensOnce, ""},
 	"Damage":                {"peregrine_store_damage_total", happensOnce, ""},
 	"MessagesDropped":       {"peregrine_messages_dropped_total", happensOnce, ""},
+	"MQTTMessagesLost":      {"peregrine_mqtt_unstored_messages_total", happensOnce, ""},
+	"MQTTQueueFull":         {"peregrine_mqtt_dropped_messages_total", happensOnce, ""},
+	"InputLost":             {"peregrine_lost_input_bytes_total", happensOnce, ""},
 	"MessagesLost":          {"peregrine_messages_lost_total", happensOnce, ""},
 	"Rescue":                {"peregrine_rescues_total", happensOnce, ""},
 	"BackupBehind":          {"peregrine_backup_age_seconds", eachSecond, ""},
@@ -107,7 +114,7 @@ func expiringCredentials(t *testing.T) string {
 func defaultSeries(t *testing.T) (lines map[string][]string) {
 	cert, key := harness.Certificate(t)
 	hub := start(t, "hub", `leafnodes { listen: "127.0.0.1:-1" }, tls { cert_file: %q, key_file: %q }`, cert, key)
-	single := start(t, "single", `jetstream { store_dir: "STORE" }, peregrine { backup { to: %q } }
+	single := start(t, "single", `jetstream { store_dir: "STORE" }, peregrine { backup { to: %q } }, mqtt { listen: "127.0.0.1:-1" }
 		leafnodes { remotes: [{url: "nats://%s", credentials: %q}] }`,
 		t.TempDir(), hub.Await(`Listening for leafnode connections on (\S+)$`)[1], expiringCredentials(t))
 	fill(t, single)
@@ -149,5 +156,71 @@ func TestEachAlertHasItsMetricsByDefault(t *testing.T) {
 				t.Errorf("%s needs %s, which no server reports", alert, name)
 			}
 		}
+	}
+}
+
+// Only one consumer and one source have series, and others lose messages.
+func TestLossesAreCountedWithoutSeries(t *testing.T) {
+	t.Parallel()
+	s := start(t, "one", withStreams+"peregrine { metrics_limit: 1 }")
+	js := connectStreams(t, s, "worker")
+	js.stream(jetstream.StreamConfig{Name: "DEAD", Subjects: []string{"$DLQ.>"}, MaxMsgs: 1, Discard: jetstream.DiscardNew})
+	js.stream(jetstream.StreamConfig{Name: "BULK", Sources: []*jetstream.StreamSource{{Name: "ABSENT"}}})
+	js.consumer("BULK", jetstream.ConsumerConfig{Durable: "behind"})
+	js.publish("BULK", 100, 1)
+
+	js.stream(jetstream.StreamConfig{Name: "JOBS"})
+	js.publish("JOBS", 2, 1)
+	failing := js.consumer("JOBS", jetstream.ConsumerConfig{Durable: "failing", Metadata: map[string]string{"peregrine.dead_letters": "true"}})
+	for refused := range 2 {
+		m, err := failing.Next(jetstream.FetchMaxWait(harness.Patience))
+		harness.Must(t, err)
+		harness.Must(t, m.Term())
+		awaitMetrics(t, s, map[string]float64{
+			"peregrine_dead_letters_stored_total": 1, "peregrine_consumers_dead_letters_refused": float64(refused),
+		})
+	}
+	jobs, err := js.Stream(t.Context(), "JOBS")
+	harness.Must(t, err)
+	harness.Must(t, jobs.Purge(t.Context()))
+	awaitMetrics(t, s, map[string]float64{"peregrine_dead_letters_lost_total": 1})
+
+	js.stream(jetstream.StreamConfig{Name: "ORIGIN"})
+	js.publish("ORIGIN", 3, 1)
+	origin, err := js.Stream(t.Context(), "ORIGIN")
+	harness.Must(t, err)
+	harness.Must(t, origin.DeleteMsg(t.Context(), 2))
+	js.stream(jetstream.StreamConfig{Name: "COPY", Mirror: &jetstream.StreamSource{Name: "ORIGIN"}})
+	awaitMetrics(t, s, map[string]float64{"peregrine_origins_missed_messages_total": 1})
+
+	for _, name := range []string{"peregrine_consumer_dead_letters_lost_total", "peregrine_mirror_missed_messages_total"} {
+		if _, n := scrape(t, s.Monitor).sum(name); n > 0 {
+			t.Errorf("%s has a series, so the test proves nothing", name)
+		}
+	}
+}
+
+func TestOwnSeriesOutlastElectionsAndRestarts(t *testing.T) {
+	t.Parallel()
+	c := tagged(t)
+	js := connectStreams(t, c.Servers[1], "maker")
+	createStream(js, jetstream.StreamConfig{Name: "ORDERS", Replicas: 3})
+	createStream(js, jetstream.StreamConfig{Name: "COPY", Mirror: &jetstream.StreamSource{Name: "ORDERS"},
+		Placement: &jetstream.Placement{Tags: []string{"t0"}}})
+	js.consumer("COPY", jetstream.ConsumerConfig{Durable: "reader"})
+	series := func() (keys []string) {
+		harness.Poll(t, "the consumer and the mirror have series", func() bool {
+			keys = slices.DeleteFunc(slices.Sorted(maps.Keys(scrape(t, c.Servers[0].Monitor).series)), func(key string) bool {
+				return !strings.HasPrefix(key, "peregrine_consumer_oldest") && !strings.HasPrefix(key, "peregrine_mirror_missed")
+			})
+			return len(keys) == 2
+		})
+		return keys
+	}
+	before := series()
+	c.Stop(0)
+	c.Start(0)
+	if after := series(); !slices.Equal(before, after) || strings.Contains(fmt.Sprint(after), "leader") {
+		t.Errorf("the series were\n%s\nand are\n%s", before, after)
 	}
 }

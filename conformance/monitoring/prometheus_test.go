@@ -70,7 +70,9 @@ func TestPromtoolFiresEachAlert(t *testing.T) {
 			for _, line := range series[metric] {
 				name, value := split(line)
 				course := value + "x130"
-				if c.metric == metric || c.metric == name {
+				if metric == "peregrine_start_time_seconds" {
+					course = "0x130" // the clock of promtool begins at 0
+				} else if c.metric == metric || c.metric == name {
 					course = c.course
 				}
 				fmt.Fprintf(&text, "  - {series: %q, values: %q}\n", name, course)
