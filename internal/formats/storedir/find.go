@@ -56,7 +56,7 @@ func (c Contents) orTemporary(dir string) (Contents, error) {
 	case old.ours():
 		old.Temporary = !mounted
 		return old, old.check()
-	case old.Foreign:
+	case old.occupied:
 		return old, fmt.Errorf("%w. To start without them, set store_dir", old.check())
 	case mounted:
 		return old, old.check()

@@ -37,6 +37,8 @@ type Contents struct {
 	Foreign bool
 	// Temporary means that the system may delete Dir, so a server must move Data before it starts. Only Find sets it.
 	Temporary bool
+
+	occupied bool // Foreign, and not only by the empty folders that every start of nats-server leaves
 }
 
 // Look examines a store_dir, which need not exist.
@@ -57,9 +59,20 @@ func Look(dir string) (c Contents, err error) {
 		if Ours(e.Name()) || (c.Own && e.Name() == "quarantine") {
 			continue
 		}
-		c.Foreign = c.Foreign || exists(filepath.Join(native, e.Name(), "_js_")) || exists(filepath.Join(native, e.Name(), "streams"))
+		for _, kind := range []string{"_js_", "streams"} {
+			if folder := filepath.Join(native, e.Name(), kind); exists(folder) {
+				c.Foreign = true
+				c.occupied = c.occupied || mayHaveData(folder)
+			}
+		}
 	}
 	return c, err
+}
+
+// mayHaveData reports whether a folder of nats-server is unreadable, or has a stream or raft group. Their names have no dots.
+func mayHaveData(folder string) bool {
+	entries, err := os.ReadDir(folder)
+	return err != nil || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), ".") })
 }
 
 // Ours reports whether an import has made the entry of this name in the folder Native.
@@ -82,7 +95,7 @@ func (c *Contents) check() error {
 		return fmt.Errorf("both %s and %s have data of Peregrine: move one of them away", native, c.Data)
 	case c.Foreign && c.ours():
 		return c.checkBeside(native)
-	case c.Foreign:
+	case c.occupied:
 		return fmt.Errorf("%w. Stop nats-server and convert them with `peregrine store import -c FILE`, where FILE is the server's "+
 			"configuration, or with `peregrine store import %s`. The files of nats-server stay as they are (docs/migrating.md)", ErrForeign, c.Dir)
 	case !c.ours() && exists(filepath.Join(c.Dir, Importing)):

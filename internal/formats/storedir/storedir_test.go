@@ -44,6 +44,8 @@ func TestFind(t *testing.T) {
 	check(Native, "a restore or export into", Importing+"/catalog.a")
 	check(Native, "nats-server has stored streams in", own, stream)
 	check(Native, "", own, "jetstream/A/streams/.none")
+	check(Native, "", "jetstream/A/streams/.none")
+	check(Native, ErrForeign.Error(), "jetstream/$SYS/_js_/_meta_/peers.idx")
 	check(Imported, "", record)
 	check(Imported, "nats-server has changed its data", record, stream)
 	check(Imported, "cannot tell", Imported+"/catalog.a", stream)
@@ -70,6 +72,11 @@ func TestFindLooksAtTheTemporaryDirectory(t *testing.T) {
 	check([]string{own}, []string{own}, "state", Native, "has data of Peregrine too")
 	check([]string{own}, []string{stream}, "temporary", Native, "nats-server has stored streams in")
 	check([]string{record}, []string{stream}, "temporary", Native, "nats-server has changed its data")
+	state, temporary := t.TempDir(), t.TempDir()
+	if err := os.MkdirAll(filepath.Join(temporary, Native, "$G", "streams"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, state, temporary, filepath.Join(state, Native), "")
 	expect(t, "", t.TempDir(), "", "no home directory")
 }
 
