@@ -2,6 +2,7 @@ package oidc
 
 import (
 	"context"
+	"crypto/fips140"
 	"crypto/rsa"
 	"encoding/json"
 	"errors"
@@ -200,7 +201,10 @@ func parseKeys(text []byte) (keys []jose.JSONWebKey, err error) {
 	}
 	for _, raw := range list {
 		var key jose.JSONWebKey
-		if key.UnmarshalJSON(raw) != nil || !key.IsPublic() || !key.Valid() || (key.Use != "" && key.Use != "sig") {
+		var invalid error
+		// The library compares the SHA-1 thumbprint of a certificate, which panics in FIPS 140-only mode. The thumbprint protects nothing.
+		fips140.WithoutEnforcement(func() { invalid = key.UnmarshalJSON(raw) })
+		if invalid != nil || !key.IsPublic() || !key.Valid() || (key.Use != "" && key.Use != "sig") {
 			continue
 		}
 		if public, ok := key.Key.(*rsa.PublicKey); !ok || public.N.BitLen() >= rsaBitsMin {

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -69,5 +70,38 @@ func TestWhoGetsTheTokenOfTheFile(t *testing.T) {
 				t.Errorf("stays %v, keys at %q: the other host gets %q, %v", stays, keys, got, err)
 			}
 		}
+	}
+}
+
+// A Kubernetes API server names its keys at the address of its node, and wants the token for them.
+func TestKeysAtAnotherAddressOfTheIssuer(t *testing.T) {
+	const keys = `{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`
+	file := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(file, []byte("own"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") != "" {
+			t.Error("the token has left the issuer")
+		}
+		w.WriteHeader(http.StatusForbidden)
+	}))
+	defer node.Close()
+	fetch := func(served string) ([]byte, error) {
+		issuer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == served && r.Header.Get("Authorization") == "Bearer own" {
+				fmt.Fprint(w, keys)
+			} else {
+				fmt.Fprintf(w, `{"issuer":"http://%s","jwks_uri":"%s/openid/v1/jwks"}`, r.Host, node.URL)
+			}
+		}))
+		defer issuer.Close()
+		return Source{URL: issuer.URL, TokenFile: file, TokenStays: true}.fetch(t.Context())
+	}
+	if got, err := fetch("/openid/v1/jwks"); string(got) != keys {
+		t.Errorf("got %q, %v", got, err)
+	}
+	if _, err := fetch("/other"); !strings.Contains(fmt.Sprint(err), "jwks_url") {
+		t.Errorf("the error does not explain the missing token: %v", err)
 	}
 }

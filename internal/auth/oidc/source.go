@@ -84,7 +84,27 @@ func (s Source) fetch(ctx context.Context) ([]byte, error) {
 	case !s.mayAsk(discovery.Keys):
 		return nil, fmt.Errorf("%s names keys at %.200q, which is no https URL", address, discovery.Keys)
 	}
-	return s.get(ctx, client, discovery.Keys)
+	return s.getDiscovered(ctx, client, discovery.Keys)
+}
+
+// getDiscovered returns the key set that discovery has named. A Kubernetes API server names it at the address of its node, which does
+// not get the token, but also serves it at the issuer's address.
+func (s Source) getDiscovered(ctx context.Context, client *http.Client, address string) ([]byte, error) {
+	keys, err := url.Parse(address)
+	if err != nil || s.TokenFile == "" || s.getsToken(keys) {
+		return s.get(ctx, client, address)
+	}
+	if issuer, err := url.Parse(s.URL); err == nil {
+		keys.Scheme, keys.Host, keys.User = issuer.Scheme, issuer.Host, nil
+		if text, err := s.get(ctx, client, keys.String()); err == nil && CheckKeys(string(text)) == nil {
+			return text, nil
+		}
+	}
+	text, err := s.get(ctx, client, address)
+	if err != nil {
+		err = fmt.Errorf("%w; that host is not the issuer's, so it gets the token of token_file only if jwks_url names it", err)
+	}
+	return text, err
 }
 
 // mayAsk reports whether an address is as safe as the configured one. Only issuers on this machine use http.
