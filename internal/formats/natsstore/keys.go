@@ -3,6 +3,7 @@ package natsstore
 import (
 	"crypto/aes"
 	"crypto/cipher"
+	"crypto/fips140"
 	"crypto/hmac"
 	"crypto/sha256"
 	"errors"
@@ -28,6 +29,7 @@ var ErrNoKey = errors.New("the folder is encrypted: name the server's configurat
 
 var (
 	errWrongKey = errors.New("neither the encryption key nor the previous key of the configuration opens it")
+	errFIPS     = errors.New("it cannot be decrypted in FIPS 140-only mode: use GODEBUG=fips140=on")
 	errSealed   = errors.New("its key does not decrypt it")
 )
 
@@ -62,10 +64,13 @@ type key struct {
 	bytes, nonce []byte
 }
 
-// openKey decrypts the content of a key file. Errors: ErrNoKey, errWrongKey.
+// openKey decrypts the content of a key file. Errors: ErrNoKey, errWrongKey, errFIPS.
 func openKey(secrets []string, account, context string, file []byte) (*key, error) {
 	if len(secrets) == 0 {
 		return nil, ErrNoKey
+	}
+	if fips140.Enforced() { // neither cipher is allowed, and a short secret would panic
+		return nil, errFIPS
 	}
 	for _, secret := range secrets {
 		mac := hmac.New(sha256.New, []byte(secret))

@@ -85,7 +85,7 @@ func openBucket(o *Options, rest string) (objects.Store, string, error) {
 		return nil, "", err
 	}
 	b.client.SetS3EnableDualstack(strings.Contains(u.Host, "dualstack")) // private networks do not resolve those names
-	return b, strings.TrimSuffix("s3://"+name+"/"+b.prefix, "/") + " at " + u.Host, nil
+	return unenforced{b}, strings.TrimSuffix("s3://"+name+"/"+b.prefix, "/") + " at " + u.Host, nil
 }
 
 var lookups = map[string]minio.BucketLookupType{
