@@ -73,7 +73,7 @@ func (c *session) joinRates(a *liveAccount, user ratelimit.User) bool {
 }
 
 func rateUser(id *account.Identity) ratelimit.User {
-	return ratelimit.User{Name: id.User, Issuer: oidc.IssuerURL(id)}
+	return ratelimit.User{Name: account.KeyID(id.User), Issuer: oidc.IssuerURL(id)}
 }
 
 // reviewRates applies the present limits to a session that may publish. Without a login it is nobody's, and only its CONNECT is

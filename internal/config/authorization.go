@@ -183,7 +183,7 @@ func (u *User) kind() string {
 var userBlock = block[*User]{entries: []entry[*User]{
 	credential("user", func(u *User) *string { return &u.Name },
 		Spec{Aliases: []string{"username"}, Unset: "required without `nkey`", Range: "a unique name", Reload: Live, Doc: "User name."}),
-	credential("password", func(u *User) *string { return &u.Password },
+	userPassword(
 		Spec{Aliases: []string{"pass"}, Unset: "none", Range: "text or a bcrypt hash", Reload: Live, Secret: true, Doc: "The user's password."}),
 	text("nkey", func(u *User) *string { return &u.Nkey },
 		Spec{Unset: "required without `user`", Range: "a public user key", Reload: Live, Doc: "Public NKey, used instead of a name and password."}),
@@ -204,6 +204,9 @@ func readConnectionTypes(r *reader, k key, u *User) {
 	names, ok := r.texts(k.Value, "allowed connection types")
 	if !ok {
 		return
+	}
+	if isEmptyList(k.Value) {
+		r.refuseEmpty(k)
 	}
 	var unknown []string
 	for _, name := range names {

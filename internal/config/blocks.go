@@ -2,8 +2,8 @@ package config
 
 import (
 	"reflect"
-	"slices"
 
+	"peregrine/account"
 	"peregrine/internal/config/grammar"
 )
 
@@ -48,17 +48,24 @@ func onByDefault[T any](name string, off func(T) *bool, s Spec) entry[T] {
 	}, func(t T) any { return !*off(t) }, used(s, off))
 }
 
-// accountKey makes the option that names the account of a block.
+// accountKey makes the option that names the account of a block. A public key counts as its id.
 func accountKey[T any](at func(T) *string, doc string) entry[T] {
-	return text("account", at, Spec{Default: `"$G"`, Range: "a name; with operators a public key", Reload: Live, Doc: doc})
+	return asKeyID(text("account", at, Spec{Default: `"$G"`, Range: "a name; with operators a public key", Reload: Live, Doc: doc}), at)
 }
 
-// needAccount reports an error at v after the whole file is read, unless the account exists. Operators may add any account later.
+// asKeyID makes e replace a post-quantum public key with its id, by which the server knows it.
+func asKeyID[T any](e entry[T], at func(T) *string) entry[T] {
+	return then(e, func(_ *reader, _ key, into T) { *at(into) = account.KeyID(*at(into)) })
+}
+
+// needAccount reports an error at v after the whole file is read, unless clients can be in the account.
+// Operators may add an account with any key later.
 func (r *reader) needAccount(v *grammar.Value, name string) {
 	r.later = append(r.later, func() {
-		o := r.opts
-		if name != GlobalAccount && !o.hasOperators() && (name != o.systemAccount() || o.NoSystemAccount) &&
-			!slices.ContainsFunc(o.Accounts, func(a *Account) bool { return a.Name == name }) {
+		switch o := r.opts; {
+		case o.hasOperators() && !isAccountID(name):
+			r.errorf(v, "account %q has no clients, because operators name accounts by their keys: set account to a public key", name)
+		case !o.hasOperators() && name != GlobalAccount && (name != o.systemAccount() || o.NoSystemAccount) && o.account(name) == nil:
 			r.errorf(v, "account %q is not in the block accounts", name)
 		}
 	})

@@ -271,6 +271,9 @@ func (o *Options) checkCluster() error {
 			return fmt.Errorf("found duplicate account name %q in pinned accounts list %q", name, c.Accounts)
 		}
 		seen[name] = true
+		if o.hasOperators() && !isAccountID(name) && name != o.systemAccount() {
+			o.advise(o.where["cluster.accounts"], fmt.Sprintf("account %.60q gets no route, because it is no account ID", name))
+		}
 	}
 	return nil
 }

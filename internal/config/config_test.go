@@ -254,7 +254,7 @@ func TestParseCPUs(t *testing.T) {
 
 // TestOwnBlock reads the block that nats-server does not have.
 func TestOwnBlock(t *testing.T) {
-	o := mustParse(t, "peregrine { loops: 2, pin_cpus: [1, 0 ], cluster_loops: 1, engine: gnet, log_format: JSON, memory_limit: 1GB }\n")
+	o := mustParse(t, "peregrine { loops: 2, pin_cpus: [1, 0], cluster_loops: 1, engine: gnet, log_format: JSON, memory_limit: 1GB }\n")
 	if p := o.Peregrine; p.Loops != 2 || !slices.Equal(p.PinCPUs, []int{1, 0}) || p.LogFormat != "json" || p.MemoryLimit != 1<<30 {
 		t.Errorf("%+v", p)
 	}
@@ -290,7 +290,7 @@ func TestAllowResponses(t *testing.T) {
 	o := mustParse(t, `authorization { users: [
  {user: a, permissions { allow_responses: true } }
  {user: b, permissions { publish: x, allow_responses { max: 5, expires: "1m" } } }
- {user: c, permissions { publish {}, subscribe [] } } ] }`)
+ {user: c, permissions { publish {}, subscribe { deny: x } } } ] }`)
 	a, b, c := o.Authorization.Users[0].Permissions, o.Authorization.Users[1].Permissions, o.Authorization.Users[2].Permissions
 	if a.Publish.Allow == nil || len(a.Publish.Allow) > 0 || *a.Responses != (ResponsePermission{1, 2 * time.Minute}) {
 		t.Errorf("%+v", a)

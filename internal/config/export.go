@@ -72,6 +72,8 @@ func readExports(r *reader, k key, a *Account) {
 func (r *reader) checkExport(x *exportReading) bool {
 	stream, service := x.at["stream"], x.at["service"]
 	switch {
+	case isEmptyList(x.at["accounts"]) && x.TokenPosition == 0:
+		r.errorf(x.at["accounts"], "accounts is empty, so every account could import this export: add one, or remove the key or the export")
 	case stream != nil && service != nil:
 		if before(service.Pos, stream.Pos) {
 			r.errorf(stream, "Detected stream %q but already saw a service", x.stream)

@@ -354,9 +354,6 @@ func jsCipher[T any](at func(T) *string, part Part) entry[T] {
 		}
 		switch strings.ToLower(name) {
 		case "chacha", "chachapoly":
-			if fips140.Enforced() {
-				r.errorf(k.Value, "Cipher type %q cannot be used in FIPS-140 mode", name)
-			}
 			*at(into) = "chacha"
 		case "aes":
 			*at(into) = "aes"

@@ -15,13 +15,47 @@ func credential[T any](name string, at func(T) *string, s Spec) entry[T] {
 		if k.Kind != grammar.String || k.Str != "" {
 			return false
 		}
-		advice := "set it, or remove the key"
-		if k.Variable != "" {
-			advice = "set the environment variable " + k.Variable
-		}
-		r.errorf(k.Value, "%s is empty, so it would protect nothing: %s", k.name, advice)
+		r.refuseEmpty(k)
 		return true
 	})
+}
+
+// refuseEmpty reports a credential or a list of restrictions that is empty.
+func (r *reader) refuseEmpty(k key) {
+	advice := "set it, or remove the key"
+	if k.Variable != "" {
+		advice = "set the environment variable " + k.Variable
+	}
+	r.errorf(k.Value, "%s is empty, so it would protect nothing: %s", k.name, advice)
+}
+
+// userPassword is the option for the password of a user. Only a no_auth_user may have an empty one, because it needs no credentials.
+func userPassword(s Spec) entry[*User] {
+	return then(text("password", func(u *User) *string { return &u.Password }, s), func(r *reader, k key, u *User) {
+		if k.Kind != grammar.String || k.Str != "" {
+			return
+		}
+		r.later = append(r.later, func() {
+			if !r.opts.isNoAuthUser(u.ID()) {
+				r.refuseEmpty(k)
+			}
+		})
+	})
+}
+
+func (o *Options) isNoAuthUser(id string) bool {
+	return id == o.NoAuthUser || (o.WebSocket != nil && id == o.WebSocket.NoAuthUser) || (o.MQTT != nil && id == o.MQTT.NoAuthUser)
+}
+
+func isEmptyList(v *grammar.Value) bool {
+	return v != nil && v.Kind == grammar.List && len(v.List) == 0
+}
+
+// checkAllowList reports an empty allow list, which counts as absent, unless other keys close all subjects.
+func (r *reader) checkAllowList(c *choice, onlyResponses bool) {
+	if c != nil && isEmptyList(c.allowed) && !onlyResponses && !contains(c.Deny, ">") {
+		r.errorf(c.allowed, `this allow list is empty, so it would allow every subject: add one, or write deny: ">" to allow none`)
+	}
 }
 
 // checkOpenings returns an error for an option that looks like a protection and is none.
@@ -43,7 +77,7 @@ func (o *Options) checkOpenings() error {
 		err = cmp.Or(err, o.checkClientCertificates("leafnodes.tls", l.TLS), o.checkLeafUsers(l.Authorization))
 	}
 	if w := o.WebSocket; w != nil {
-		err = cmp.Or(err, o.checkClientCertificates("websocket.tls", w.TLS), o.checkHasUser("websocket", "token"))
+		err = cmp.Or(err, o.checkClientCertificates("websocket.tls", w.TLS), o.checkHasUser("websocket", "token"), o.checkOrigins(w))
 	}
 	if m := o.MQTT; m != nil {
 		err = cmp.Or(err, o.checkClientCertificates("mqtt.tls", m.TLS), o.checkHasUser("mqtt", "token"))
@@ -70,6 +104,13 @@ func (o *Options) checkHasUser(block string, others ...string) error {
 	}
 	if path := o.firstSet(prefix + "password"); path != "" {
 		return o.problemAt(path, "the password of "+block+" has no user, so nobody would be asked for it: add the user")
+	}
+	return nil
+}
+
+func (o *Options) checkOrigins(w *WebSocket) error {
+	if path := o.firstSet("websocket.allowed_origins"); path != "" && len(w.AllowedOrigins) == 0 && !w.SameOrigin {
+		return o.problemAt(path, "allowed_origins is empty, so it would exclude no page: add one, or remove the key")
 	}
 	return nil
 }

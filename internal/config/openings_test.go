@@ -4,6 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/nats-io/nkeys"
+
+	"peregrine/account"
 )
 
 func TestAdviceAboutOpenings(t *testing.T) {
@@ -31,6 +35,12 @@ func TestAdviceAboutOpenings(t *testing.T) {
 		{pair + `, verify: true, ca_file: ca.pem }`, ""},
 		{pair + `, verify: true, pinned_certs: ["` + strings.Repeat("a1", 32) + `"] }`, ""},
 		{`proxy_protocol: false`, ""},
+		{`authorization { default_permissions { publish: [], allow_responses: true } }`, ""},
+		{`authorization { default_permissions { publish { allow: [], deny: ">" }, subscribe { deny: [a, ">"], allow: [] } } }`, ""},
+		{`authorization { default_permissions { publish { allow: a, deny: [] }, subscribe {} } }`, ""},
+		{`websocket { port: -1, no_tls: true, same_origin: true, allowed_origins: [] }`, ""},
+		{`authorization { users: [{user: u, password: ""}] }, no_auth_user: u`, `user "u" has no password`},
+		{`websocket { port: -1, no_tls: true, no_auth_user: u }, accounts { A { users: [{password: "", user: u}] } }`, "has no password"},
 		{`proxy_protocol: true, peregrine { proxy_addresses: ["10.0.0.0/8"] }`, ""},
 	} {
 		o, _, err := Parse(c.text, "n.conf", env)
@@ -90,6 +100,23 @@ func TestOpeningsAreRefused(t *testing.T) {
 	refused(`websocket { port: -1, no_tls: true, authorization { token: $SECRET } }`, "token is empty")
 	refused(`accounts { A { users: [{user: u, password: ""}] } }`, "password is empty")
 	refused(`leafnodes { port: -1, authorization { users: [{user: u, password: ""}] } }`, "password is empty")
+	refused(`no_auth_user: v, authorization { users: [{user: u, password: ""}, {user: v}] }`, "password is empty")
+	for _, place := range []string{
+		"authorization { users: [{user: u, password: p, permissions { %s }}] }", "authorization { default_permissions { %s } }",
+		"accounts { A { default_permissions { %s } } }", "cluster { port: -1, permissions { %s } }",
+		"cluster { port: -1, authorization { permissions { %s } } }",
+		`peregrine { oidc: { issuer: "https://a.example", audience: a, rules: { permissions { %s } } } }`,
+	} {
+		for _, list := range []string{
+			"publish: []", "export: []", "import { allow: [] }", "subscribe { allow: [], deny: a }", "subscribe: [], allow_responses: true",
+		} {
+			refused(fmt.Sprintf(place, list), "allow list is empty")
+		}
+	}
+	refused(`authorization { users: [{user: u, password: p, allowed_connection_types: []}] }`, "allowed_connection_types is empty")
+	refused(`websocket { port: -1, no_tls: true, origins: [] }`, "allowed_origins is empty")
+	refused(`accounts { A { exports: [{stream: a, accounts: []}] } }`, "accounts is empty")
+	refused(`resolver_pinned_accounts: []`, "resolver_pinned_accounts is empty")
 	refused(`authorization { users: [] }`, "has no user")
 	refused(`leafnodes { port: -1, authorization { users: [] } }`, "list of users is empty")
 	refused(`operator: []`, "list of issuers is empty")
@@ -99,6 +126,42 @@ func TestOpeningsAreRefused(t *testing.T) {
 	refused(`proxy_protocol: true`, "any address")
 	refused("", "cluster password", Flag{"cluster", "nats://u:@127.0.0.1:-1"})
 	refused("", "cluster user", Flag{"cluster", "nats://:p@127.0.0.1:-1"})
+}
+
+func TestAccountsOfOperatorsAreNamedByKey(t *testing.T) {
+	newKey := func(kind nkeys.PrefixByte) (public, id string) {
+		pair, err := nkeys.CreatePair(kind, nkeys.AlgMLDSA44)
+		if err == nil {
+			public, err = pair.PublicKey()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return public, account.KeyID(public)
+	}
+	operator, _ := newKey(nkeyOperator)
+	shop, shopID := newKey(nkeyAccount)
+	user, userID := newKey(nkeyUser)
+	parse := func(format string, args ...any) (*Options, error) {
+		return parseComplete("trusted_keys: " + operator + "\nperegrine { " + fmt.Sprintf(format, args...) + " }")
+	}
+	o, err := parse("sender_info: { account: %s, subjects: a }, rate_limits: { account: %[1]s, user: %s, msgs: 1 }", shop, user)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s, l := o.Peregrine.SenderInfo[0], o.Peregrine.RateLimits[0]; s.Account != shopID || l.Account != shopID || l.User != userID {
+		t.Errorf("the entries name %.60s, %.60s and %.60s, not the ids", s.Account, l.Account, l.User)
+	}
+	if _, err := parse("rate_limits: [{ account: %s, msgs: 1 }, { account: %s, msgs: 2 }]", shop, shopID); err == nil {
+		t.Error("an account has two entries")
+	}
+	for _, entry := range []string{"sender_info: { subjects: a, %s }", "rate_limits: { msgs: 1, %s }"} {
+		for _, name := range []string{"", "account: SHOP", "account: " + userID} {
+			if _, err := parse(entry, name); err == nil || !strings.Contains(err.Error(), "set account to a public key") {
+				t.Errorf("%s with %q: %v", entry, name, err)
+			}
+		}
+	}
 }
 
 func TestProxyAddresses(t *testing.T) {

@@ -47,8 +47,11 @@ func (r *reader) permissions(v *grammar.Value) *Permissions {
 		r.errorf(v, "Expected permissions to be a map/struct, got %v", v)
 		return nil
 	}
-	p := new(Permissions)
-	permissionsBlock.read(r, v.Map, "", p)
+	var given permissionsReading
+	permissionsBlock.read(r, v.Map, "", &given)
+	r.checkAllowList(given.publish, given.responses != nil)
+	r.checkAllowList(given.subscribe, false)
+	p := &Permissions{Publish: given.publish.permission(), Subscribe: given.subscribe.permission(), Responses: given.responses}
 	if p.Responses != nil {
 		// If publish has no list of its own, the user may publish only answers.
 		if p.Publish == nil {
@@ -61,37 +64,43 @@ func (r *reader) permissions(v *grammar.Value) *Permissions {
 	return p
 }
 
-const permissionRange = "a block has `allow` and `deny`; an empty block or list allows all"
+const permissionRange = "a block has `allow` and `deny`; an empty block allows all"
 
-var permissionsBlock = block[*Permissions]{
+// permissionsReading is a Permissions while it is being read.
+type permissionsReading struct {
+	publish, subscribe *choice
+	responses          *ResponsePermission
+}
+
+var permissionsBlock = block[*permissionsReading]{
 	unknown: "Unknown field %q parsing permissions",
-	entries: []entry[*Permissions]{
-		inside(custom("publish", kindSubjects, func(r *reader, k key, p *Permissions) {
-			p.Publish = r.subjectPermission(k.Value, false)
-		}, nil, Spec{Aliases: []string{"pub", "import"}, Unset: "unrestricted", Range: permissionRange, Reload: Live, Use: "Publish", Doc: "Publish permissions. For routes, the subjects whose interest is sent."}), &choiceBlock),
-		inside(custom("subscribe", kindSubjects, func(r *reader, k key, p *Permissions) {
-			p.Subscribe = r.subjectPermission(k.Value, true)
-		}, nil, Spec{Aliases: []string{"sub", "export"}, Unset: "unrestricted", Range: permissionRange + `; "subject queue" is for a queue group`, Reload: Live, Use: "Subscribe",
+	entries: []entry[*permissionsReading]{
+		inside(custom("publish", kindSubjects, func(r *reader, k key, p *permissionsReading) {
+			p.publish = r.subjectPermission(k.Value, false)
+		}, nil, Spec{Aliases: []string{"pub", "import"}, Unset: "unrestricted", Range: permissionRange, Reload: Live, Use: "Permissions.Publish", Doc: "Publish permissions. For routes, the subjects whose interest is sent."}), &choiceBlock),
+		inside(custom("subscribe", kindSubjects, func(r *reader, k key, p *permissionsReading) {
+			p.subscribe = r.subjectPermission(k.Value, true)
+		}, nil, Spec{Aliases: []string{"sub", "export"}, Unset: "unrestricted", Range: permissionRange + `; "subject queue" is for a queue group`, Reload: Live, Use: "Permissions.Subscribe",
 			Doc: "Subscribe permissions. For routes, the subjects whose interest is accepted."}), &choiceBlock),
-		inside(custom("allow_responses", "boolean or block", func(r *reader, k key, p *Permissions) {
+		inside(custom("allow_responses", "boolean or block", func(r *reader, k key, p *permissionsReading) {
 			switch {
 			case k.Kind != grammar.Bool:
-				p.Responses = r.responsePermission(k.Value)
+				p.responses = r.responsePermission(k.Value)
 			case k.Bool:
 				allowed := allowedResponses
-				p.Responses = &allowed
+				p.responses = &allowed
 			}
-		}, nil, Spec{Aliases: []string{"publish_allow_responses"}, Default: "false", Range: "true, false or see the keys below", Reload: Live, Use: "Responses",
+		}, nil, Spec{Aliases: []string{"publish_allow_responses"}, Default: "false", Range: "true, false or see the keys below", Reload: Live, Use: "Permissions.Responses",
 			Doc: "Let the user reply to requests even if `publish` does not allow the reply subject. Without `publish`, the user can publish only replies."}), &responseBlock),
 	},
 }
 
 // subjectPermission reads allowed and denied subjects, in either of the two
 // forms.
-func (r *reader) subjectPermission(v *grammar.Value, queues bool) *SubjectPermission {
+func (r *reader) subjectPermission(v *grammar.Value, queues bool) *choice {
 	if v.Kind != grammar.Map {
 		if subjects, ok := r.subjects(v, queues); ok {
-			return &SubjectPermission{Allow: subjects}
+			return &choice{SubjectPermission: SubjectPermission{Allow: subjects}, allowed: v}
 		}
 		return nil
 	}
@@ -100,19 +109,29 @@ func (r *reader) subjectPermission(v *grammar.Value, queues bool) *SubjectPermis
 	}
 	c := choice{queues: queues}
 	choiceBlock.read(r, v.Map, "", &c)
-	return &c.SubjectPermission
+	return &c
 }
 
 // choice is a SubjectPermission while it is being read.
 type choice struct {
 	SubjectPermission
-	queues bool
+	queues  bool
+	allowed *grammar.Value // the allow list in the file; nil: there is none
+}
+
+// permission returns nil if c is nil.
+func (c *choice) permission() *SubjectPermission {
+	if c == nil {
+		return nil
+	}
+	return new(c.SubjectPermission)
 }
 
 var choiceBlock = block[*choice]{
 	unknown: "Unknown field name %q parsing subject permissions, only 'allow' or 'deny' are permitted",
 	entries: []entry[*choice]{
-		subjectList("allow", func(c *choice) *[]string { return &c.Allow }, "all", "Subjects that are allowed."),
+		then(subjectList("allow", func(c *choice) *[]string { return &c.Allow }, "all", "Subjects that are allowed."),
+			func(_ *reader, k key, c *choice) { c.allowed = k.Value }),
 		subjectList("deny", func(c *choice) *[]string { return &c.Deny }, "none", "Subjects that are denied, overriding `allow`."),
 	},
 }

@@ -17,7 +17,7 @@ func (autoList) String() string { return "auto" }
 
 const (
 	kindCPUs  = "string or list of integers"
-	rangeCPUs = `CPU numbers, as "0,2-5" or [0, 2, 3 ]`
+	rangeCPUs = `CPU numbers, as "0,2-5" or [0, 2, 3]`
 )
 
 var (

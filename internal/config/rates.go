@@ -28,9 +28,10 @@ var rateLimitsOption = blockList("rate_limits", func(p *Peregrine) *[]*RateLimit
 
 var rateLimitBlock = block[*RateLimit]{entries: []entry[*RateLimit]{
 	accountKey(func(l *RateLimit) *string { return &l.Account }, "Account whose clients are limited."),
-	text("user", func(l *RateLimit) *string { return &l.User },
+	asKeyID(text("user", func(l *RateLimit) *string { return &l.User },
 		Spec{Unset: "all clients of the account share the limit", Range: "a user's name or public key, or `\"*\"`", Reload: Live,
 			Doc: "User whose connections share the limit. `\"*\"` applies it separately to each user that has no entry."}),
+		func(l *RateLimit) *string { return &l.User }),
 	bounded(integer("msgs", func(l *RateLimit) *int64 { return &l.Msgs },
 		Spec{Unset: "unlimited", Range: "1 to 100000000", Reload: Live, Doc: "Maximum messages published per second."}), 1, msgRateMax),
 	bounded(size("bytes", func(l *RateLimit) *int64 { return &l.Bytes },

@@ -252,6 +252,9 @@ func readPreload(r *reader, k key, o *Options) {
 }
 
 func readPinnedAccounts(r *reader, k key, o *Options) {
+	if isEmptyList(k.Value) {
+		r.refuseEmpty(k)
+	}
 	if keys, ok := r.texts(k.Value, "resolver_pinned_accounts"); ok {
 		o.PinnedAccounts = keys
 	}

@@ -43,14 +43,14 @@
 // Every file that nats-server accepts must have the same meaning here, so the grammar
 // copies the behaviour of its lexer, surprises included:
 //
-//   - an integer directly before "]" swallows the bracket
+//   - a number with a suffix directly before "]" is a string
 //   - "key }" inside a map gives the key the map itself as value
 //   - a NUL byte ends the file at some places and a value at others
 //   - a quote at the very end of a file is ignored
 //   - a single "/" before a key of a map or behind a value is ignored
 //
 // Two oddities would lose a value, and are not kept: nats-server skips a number with an unknown suffix, such as 1kbb, and lets a
-// size wrap around. The first is a string here, and the second an error.
+// size wrap around. The first is a string here, and the second an error. A list may also end with an integer, which nats-server refuses.
 //
 // # Failure
 //

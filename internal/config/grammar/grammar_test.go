@@ -64,7 +64,9 @@ func TestTrees(t *testing.T) {
 		{"a 1 }", `a=1@1:0`},
 		{"a {b }", `b={}@1:3`},
 		{"a 1kbb\nb 2", `a="1kbb"@1:0 b=2@2:1`},
-		{"a [1,2]", ``},
+		{"a [1,2]", `a=[1@1:3 2@1:5]@1:0`},
+		{"a [5g]", `a=["5g"@1:3]@1:0`},
+		{"a 1]x", `a="1]x"@1:0`},
 		{"a 1\x00b 2", `a=1@1:0 b=2@1:4`},
 	} {
 		got, err := Parse(c[0], "", Options{LookupEnv: func(name string) (string, bool) { s, ok := env[name]; return s, ok }})

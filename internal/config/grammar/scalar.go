@@ -255,7 +255,7 @@ func (p *parser) number() error {
 		return p.fraction()
 	case isSuffix(r):
 		return p.suffixed()
-	case endsNumber(r), p.endsWide(r):
+	case endsNumber(r), p.endsWide(r), r == ']' && p.inList():
 		p.backup()
 		return p.putInt()
 	}
@@ -372,7 +372,10 @@ func (p *parser) bad(format, text string) error {
 
 func isSuffix(r rune) bool { return r != end && strings.ContainsRune("kKmMgGtTpPeE", r) }
 
-// endsNumber reports whether r ends a number. A closing bracket does not, see doc.go.
+// inList reports whether the innermost container is a list.
+func (p *parser) inList() bool { return p.frames[len(p.frames)-1].table == nil }
+
+// endsNumber reports whether r ends a number in any container. Outside a list, 1]x is a string.
 func endsNumber(r rune) bool {
 	return isNewline(r) || isBlank(r) || r == end || r == '}' || r == ';' || r == ','
 }
