@@ -105,10 +105,10 @@ func TestHeadConditionsAndRanges(t *testing.T) {
 	js := jetStream(s.connect())
 	harness.Value(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
 	const key = " /v1/kv/b/k"
-	s.want(204, "PUT"+key, "value")
+	tag := s.want(204, "PUT"+key, "value").Header.Get("ETag")
 
 	r := s.want(200, "HEAD"+key, "")
-	same(t, "HEAD of a key", fmt.Sprint(r.Header.Get("ETag"), r.ContentLength, r.body), `"1"5`)
+	same(t, "HEAD of a key", fmt.Sprint(r.Header.Get("ETag"), r.ContentLength, r.body), tag+"5")
 	for path, status := range map[string]int{
 		"/v1/health": 200, "/v1/openapi.json": 200, subjects + "a": 200, subjects + "a?queue=q": 200, "/v1/streams/KV_b/messages": 200,
 		"/v1/kvm/buckets/b/keys": 200, "/v1/kvm/buckets/b/watch": 200, "/v1/kv/b/none": 404, "/v1/streams/none/messages": 404,

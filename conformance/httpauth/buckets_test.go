@@ -18,15 +18,15 @@ func TestKeys(t *testing.T) {
 	js := jetStream(s.connect())
 	kv := harness.Value(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
 	const key = " /v1/kv/b/dir/a.b"
-	revision := func(r reply) string { return r.Header.Get("ETag") + r.Header.Get("X-Nats-Kv-Revision") }
+	revision := func(r reply) string { return r.Header.Get("X-Nats-Kv-Revision") }
 
 	s.want(404, "GET"+key, "")
 	s.want(412, "PUT"+key, "x", "If-Match: *")
-	same(t, "created", revision(s.want(204, "PUT"+key, "<b>", "If-None-Match: *")), `"1"1`)
+	same(t, "created", revision(s.want(204, "PUT"+key, "<b>", "If-None-Match: *")), "1")
 	s.want(412, "PUT"+key, "x", "If-None-Match: *")
 	r := s.want(200, "GET"+key, "")
 	same(t, "value", fmt.Sprint(r.body, revision(r), r.Header["Content-Type"], r.Header["X-Content-Type-Options"]),
-		`<b>"1"1[application/octet-stream] [nosniff]`)
+		`<b>1[application/octet-stream] [nosniff]`)
 	s.want(304, "GET"+key, "", `If-None-Match: "1"`)
 
 	s.want(204, "PUT"+key, "two", `If-Match: "1"`)
@@ -145,6 +145,37 @@ func TestResumedWatchIsToldOfARemovedMarker(t *testing.T) {
 	same(t, "the key after a gap that was told", s.listen(watch, "Last-Event-ID: "+e.lastID).message().Key, "a.new")
 }
 
+func TestRecreatedBucketHasOtherEntityTags(t *testing.T) {
+	t.Parallel()
+	s := start(t, onlyAPI+withStore)
+	js := jetStream(s.connect())
+	const key, retry = " /v1/kv/b/price", "Idempotency-Key: 1"
+	for _, direct := range []bool{true, false} {
+		fill := func(value string) string {
+			harness.Value(js.CreateStream(t.Context(),
+				jetstream.StreamConfig{Name: "KV_b", Subjects: []string{"$KV.b.>"}, MaxMsgsPerSubject: 1, AllowDirect: direct}))
+			tag := s.want(204, "PUT"+key, value).Header.Get("ETag")
+			same(t, "the tag of a read", s.want(200, "GET"+key, "").Header.Get("ETag"), tag)
+			return tag
+		}
+		old := fill("10 EUR")
+		harness.Must(t, js.DeleteStream(t.Context(), "KV_b"))
+		tag := fill("99 EUR")
+		s.want(200, "GET"+key, "", "If-None-Match: "+old)
+		s.want(412, "GET"+key, "", "If-Match: "+old)
+		s.want(412, "PUT"+key, "11 EUR", "If-Match: "+old)
+		s.want(412, "DELETE"+key, "", "If-Match: "+old)
+
+		s.want(304, "GET"+key, "", "If-None-Match: "+old+", W/"+tag)
+		next := s.want(204, "PUT"+key, "98 EUR", "If-Match: "+tag, retry).Header.Get("ETag")
+		same(t, "the tag of a retry", s.want(204, "PUT"+key, "98 EUR", "If-Match: "+tag, retry).Header.Get("ETag"), next)
+		s.want(412, "PUT"+key, "97 EUR", "If-Match: "+tag)
+		deleted := s.want(204, "DELETE"+key, "", "If-Match: "+next).Header.Get("ETag")
+		s.want(204, "PUT"+key, "96 EUR", "If-Match: "+deleted)
+		harness.Must(t, js.DeleteStream(t.Context(), "KV_b"))
+	}
+}
+
 func TestIdempotencyKeyDropsOnlyRetries(t *testing.T) {
 	t.Parallel()
 	s := start(t, onlyAPI+withStore)
@@ -160,7 +191,7 @@ func TestIdempotencyKeyDropsOnlyRetries(t *testing.T) {
 	for i, w := range writes {
 		for _, duplicate := range []string{"", "true"} {
 			h := s.want(204, w.request, w.body, id, w.condition).Header
-			same(t, w.request+" "+w.body, h.Get("ETag")+h.Get("X-Nats-Duplicate"), fmt.Sprintf(`"%d"%s`, i+1, duplicate))
+			same(t, w.request+" "+w.body, h.Get("X-Nats-Kv-Revision")+h.Get("X-Nats-Duplicate"), fmt.Sprintf("%d%s", i+1, duplicate))
 		}
 	}
 	s.want(412, "PUT /v1/kv/b/none", "", id, "If-Match: *")

@@ -51,6 +51,8 @@ type entry struct {
 
 func (e *entry) exists() bool { return e.Revision != 0 && operationOf(e.Header) == operationPut }
 
+func (e *entry) tag() tag { return tagOf(e.Revision, e.Header, e.Data) }
+
 // load reads a key with the requests of a NATS client, so the same permissions apply.
 func (x *exchange) load(k key) (e entry, err error) {
 	m, err := x.ask(message{subject: "$JS.API.DIRECT.GET." + k.stream + "." + k.subject}, answerTimeout)
@@ -86,40 +88,6 @@ func (x *exchange) loadFromLeader(k key) (entry, error) {
 	return v.Message, err
 }
 
-func (x *exchange) setRevision(revision uint64) {
-	text := strconv.FormatUint(revision, 10)
-	x.w.Header()["ETag"] = []string{`"` + text + `"`}
-	x.w.Header().Set(revisionHeader, text)
-}
-
-// parseETag returns the revision in an entity tag. It also takes a weak tag, which a compressing proxy makes, and a bare number.
-func parseETag(tag string) (revision uint64, ok bool) {
-	revision, err := strconv.ParseUint(strings.Trim(strings.TrimPrefix(tag, "W/"), `"`), 10, 64)
-	return revision, err == nil
-}
-
-// noTags is a list of entity tags that matches nothing.
-const noTags = ","
-
-// condition returns all lines of a conditional header as one list. A header without a value gives noTags.
-func (x *exchange) condition(name string) string {
-	lines := x.r.Header[name]
-	if lines == nil {
-		return ""
-	}
-	return cmp.Or(strings.Join(lines, ","), noTags)
-}
-
-// lists reports whether a list of entity tags has a revision, or is "*".
-func lists(tags string, revision uint64) bool {
-	for tag := range strings.SplitSeq(tags, ",") {
-		if listed, ok := parseETag(strings.TrimSpace(tag)); ok && listed == revision {
-			return true
-		}
-	}
-	return tags == "*"
-}
-
 func (x *exchange) getKey(path string) error {
 	k, err := parseKey(path)
 	if err != nil {
@@ -131,12 +99,13 @@ func (x *exchange) getKey(path string) error {
 	} else if !e.exists() {
 		return failf(http.StatusNotFound, "key not found")
 	}
-	x.setRevision(e.Revision)
+	version := e.tag()
+	x.setTag(version)
 	match, unless := x.condition("If-Match"), x.condition("If-None-Match")
 	switch {
-	case match != "" && !lists(match, e.Revision):
+	case match != "" && !lists(match, version):
 		return errCondition
-	case lists(unless, e.Revision):
+	case lists(unless, version):
 		x.status(http.StatusNotModified)
 	default:
 		addHeaders(x.w.Header(), e.Header)
@@ -179,7 +148,7 @@ func (x *exchange) change(k key, m message) error {
 	if unless == noTags { // this condition always holds
 		unless = ""
 	}
-	expected, isRevision := parseETag(match)
+	expected, isTag := parseTag(match)
 	var revision uint64
 	var err error
 	switch {
@@ -191,19 +160,40 @@ func (x *exchange) change(k key, m message) error {
 		}
 	case match == "*" && unless == "":
 		revision, err = x.storeIf(k, m, true)
-	case isRevision && unless == "" && expected == 0:
+	case isTag && unless == "" && expected.revision == 0:
 		err = errCondition
-	case isRevision && unless == "":
-		revision, err = x.storeAfter(k, m, expected)
+	case isTag && unless == "":
+		if err = x.checkDigest(k, expected); err == nil {
+			revision, err = x.storeAfter(k, m, expected.revision)
+		}
 	default:
 		err = failf(http.StatusBadRequest,
-			`a change takes one condition: If-Match with one revision, such as "7", or with *, or If-None-Match: *`)
+			`a change takes one condition: If-Match with one entity tag or revision, or with *, or If-None-Match: *`)
 	}
 	if err != nil {
 		return err
 	}
-	x.setRevision(revision)
+	x.setTag(tagOf(revision, m.header, m.data))
 	x.status(http.StatusNoContent)
+	return nil
+}
+
+// checkDigest returns errCondition if the key has the expected revision with another value, because the bucket was recreated.
+// The stream itself checks the revision, which is all that counts for a client that may only write.
+func (x *exchange) checkDigest(k key, expected tag) error {
+	if expected.digest == "" {
+		return nil
+	}
+	e, err := x.load(k)
+	if err == nil && e.Revision < expected.revision { // a follower may lag
+		e, err = x.loadFromLeader(k)
+	}
+	switch {
+	case err != nil && failureOf(err).Code != http.StatusForbidden:
+		return err
+	case err == nil && e.Revision == expected.revision && !expected.matches(e.tag()):
+		return errCondition
+	}
 	return nil
 }
 

@@ -102,6 +102,9 @@ func (x *exchange) fail(err error) {
 		if x.r.Header["Sec-Fetch-Mode"] == nil { // a browser would show a dialog instead of failing the page's request
 			h.Add("WWW-Authenticate", `Basic realm="NATS", charset="UTF-8"`)
 		}
+		if x.r.TLS != nil && len(x.r.TLS.PeerCertificates) > 0 {
+			h.Set("Connection", "close") // only a new handshake can bring a renewed certificate
+		}
 	case http.StatusTooManyRequests:
 		h.Set("Retry-After", strconv.Itoa(max(1, int((f.retryAfter+time.Second-1)/time.Second))))
 	}
