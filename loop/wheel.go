@@ -124,6 +124,8 @@ func (w *wheel) take(slot int) {
 const (
 	fineTick   = 2 * time.Millisecond
 	coarseTick = 256 * time.Millisecond
+	// delayMax keeps the expiry of a timer from overflowing. A certificate may be valid until the year 9999.
+	delayMax = 100 * 365 * 24 * time.Hour
 )
 
 // AfterFunc makes t call fn on this loop after d. If t was already armed, this
@@ -137,7 +139,7 @@ func (l *Loop) AfterFunc(t *Timer, d time.Duration, fn func()) {
 	if d >= time.Second {
 		w = &l.coarse
 	}
-	at := l.now() + int64(d)
+	at := l.now() + int64(min(d, delayMax))
 	w.add(t, at)
 	l.scheduleWake()
 }

@@ -11,6 +11,7 @@ import (
 	"peregrine/codec"
 	"peregrine/internal/auth/login"
 	"peregrine/internal/base/nonce"
+	"peregrine/internal/certs"
 	"peregrine/internal/protocols/httpapi"
 	"peregrine/loop"
 	"peregrine/server/internal/listener"
@@ -18,7 +19,7 @@ import (
 
 // authState is the state of a session's login.
 type authState struct {
-	timer    loop.Timer // until CONNECT, and after the login until the identity expires
+	timer    loop.Timer // until CONNECT, and after the login until the identity or the certificate expires
 	nonce    string
 	awaiting bool            // only CONNECT is accepted
 	again    bool            // a reload has begun the present login
@@ -70,7 +71,12 @@ func (c *session) authTimeLimit() time.Duration {
 func (c *session) overWeb() bool { return c.kind == account.WebSocket && c.pipe() == nil }
 
 // directoryOf returns the directory in o that decides about c.
-func (c *session) directoryOf(o *Options) *account.Directory { return c.settings(o).directory }
+func (c *session) directoryOf(o *Options) *account.Directory {
+	if c.kind == account.MQTTWS {
+		return o.MQTT.webDirectory
+	}
+	return c.settings(o).directory
+}
 
 // authRequired reports whether the client has to log in.
 func (c *session) authRequired() bool {
@@ -200,6 +206,10 @@ func (c *session) become(id *account.Identity) error {
 	if err := c.w.srv.logins.Check(id); err != nil {
 		return err
 	}
+	// An HTTP connection outlives its sessions, and each further CONNECT cancels the timer.
+	if end := certs.LimitToPeer(time.Time{}, c.tlsState()); !end.IsZero() && time.Now().After(end) {
+		return &account.Denial{Loud: true, Detail: "The client's certificate has expired"}
+	}
 	if !c.joinRates(a, rateUser(id)) {
 		detail := "maximum connections of rate_limits exceeded - Account:" + a.Name
 		if id.Label != "" {
@@ -214,11 +224,16 @@ func (c *session) become(id *account.Identity) error {
 	c.Who = id
 	c.applyLimits()
 	c.SetPermissions(id.Permissions)
-	c.w.Loop.Cancel(&c.auth.timer)
-	if !id.Expires.IsZero() {
-		c.w.Loop.AfterFunc(&c.auth.timer, max(time.Until(id.Expires), 0), c.authExpired)
-	}
+	c.closeAt(id.Expires)
 	return nil
+}
+
+// closeAt ends the session at a time, or earlier if its certificate expires. The zero time means never.
+func (c *session) closeAt(end time.Time) {
+	c.w.Loop.Cancel(&c.auth.timer)
+	if end = certs.LimitToPeer(end, c.tlsState()); !end.IsZero() {
+		c.w.Loop.AfterFunc(&c.auth.timer, max(time.Until(end), 0), c.authExpired)
+	}
 }
 
 // denied closes the connection of a refused client. It returns the account that
@@ -239,6 +254,9 @@ func (c *session) denied(err error) (acc *liveAccount, reason string) {
 		c.errorf("%s", d.Detail)
 	default:
 		c.debugf("%s", d.Detail)
+	}
+	if r := c.request; r != nil && r.ignored != "" {
+		c.errorf("%s", r.ignored)
 	}
 	if who := c.client().Claimed(); who != "" {
 		c.errorf("authentication error - %s", who)

@@ -77,10 +77,11 @@ func (l *LeafNodeOptions) complete(o *Options) (err error) {
 		}
 		c.CertificateMap = l.TLS.maps()
 	})
-	l.webDirectory = l.directory
-	// As in nats-server, the user, token and cookies of the WebSocket listener are only for clients.
-	if w := o.WebSocket; err == nil && w != nil && w.NoAuthUser != "" && len(l.Users) == 0 {
-		l.webDirectory, err = l.directory.Variant(func(c *account.Contents) { c.NoAuthUser = w.NoAuthUser })
+	if err == nil {
+		l.webDirectory, err = o.WebSocket.guard(o, l.directory)
+	}
+	if err == nil && len(l.Users) == 0 {
+		l.webDirectory, err = o.WebSocket.withGuest(l.webDirectory)
 	}
 	return err
 }

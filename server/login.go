@@ -11,6 +11,7 @@ import (
 	"peregrine/codec"
 	"peregrine/internal/auth/login"
 	"peregrine/internal/auth/resolver"
+	"peregrine/internal/certs"
 	"peregrine/internal/delivery"
 	"peregrine/loop"
 )
@@ -128,12 +129,16 @@ func (s *Server) authenticateLeaf(link *loop.Conn, c *account.Client, done func(
 		}
 		if err != nil {
 			s.tellLeafRefused(c, denialOf(err))
-		} else if !id.ByService && !o.login().Required(users.Directory) {
-			proxy := id.ProxyKey
-			id = account.NewIdentity(l.Account)
-			id.ProxyKey = proxy
+			done(id, err)
+			return
 		}
-		done(id, err)
+		own := *id // others may share it
+		if !id.ByService && !o.login().Required(l.directory) {
+			own = *account.NewIdentity(l.Account)
+			own.ProxyKey = id.ProxyKey
+		}
+		own.Expires = certs.LimitToPeer(own.Expires, c.TLS)
+		done(&own, nil)
 	})
 }
 

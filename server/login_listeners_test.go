@@ -113,5 +113,24 @@ func TestLoginsOfTheWebSocketListenerApplyToLeafNodesAndHTTP(t *testing.T) {
 	f("staff", WebSocketOptions{}, "IN", "IN", "IN")
 	f("staff", WebSocketOptions{NoAuthUser: "guest"}, "IN", "OUT", "OUT")
 	f("", WebSocketOptions{NoAuthUser: "guest"}, "", "OUT", "")
-	f("", WebSocketOptions{Token: "x"}, account.Global, account.Global, "")
+	f("", WebSocketOptions{Token: "x"}, account.Global, "", "")
+}
+
+func TestGuestOfTheWebSocketListenerReplacesOnlyTheGeneralOneForMQTT(t *testing.T) {
+	f := func(general, own, want string) {
+		t.Helper()
+		users := account.Contents{
+			NoAuthUser: general, Accounts: []*account.Definition{account.NewDefinition("IN"), account.NewDefinition("OUT")},
+			Users: []*account.User{{Name: "staff", Password: "x", Account: "IN"}, {Name: "guest", Password: "x", Account: "OUT"}},
+		}
+		o := completed(t, users, func(o *Options) {
+			o.WebSocket, o.MQTT = &WebSocketOptions{NoAuthUser: "guest"}, &MQTTOptions{NoAuthUser: own}
+		})
+		if got := accountAt(o.MQTT.webDirectory, account.MQTTWS, account.Credentials{}); got != want {
+			t.Errorf("account %q, want %q", got, want)
+		}
+	}
+	f("staff", "", "OUT")
+	f("staff", "staff", "IN")
+	f("", "", "")
 }

@@ -40,8 +40,9 @@ type MQTTOptions struct {
 	APITimeout     time.Duration `option:"mqtt.js_api_timeout"`
 	StreamReplicas int           `option:"mqtt.stream_replicas"`
 
-	directory *account.Directory // the users that may connect here
-	listener  mqttlistener.Options
+	directory    *account.Directory // the users that may connect here
+	webDirectory *account.Directory // the same for clients that come through the WebSocket port
+	listener     mqttlistener.Options
 }
 
 // Defaults of MQTTOptions. The first three are nats-server's.
@@ -89,6 +90,13 @@ func completeMQTT(o *Options) (err error) {
 		}
 		c.CertificateMap = m.TLS.maps()
 	})
+	if err == nil {
+		m.webDirectory, err = o.WebSocket.guard(o, m.directory)
+	}
+	// The no_auth_user of the WebSocket port only replaces that of the top level.
+	if err == nil && m.NoAuthUser == "" && m.directory.Required() && !m.directory.Announced() {
+		m.webDirectory, err = o.WebSocket.withGuest(m.webDirectory)
+	}
 	return err
 }
 

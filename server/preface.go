@@ -227,6 +227,8 @@ func (c *session) begin() {
 	}
 	if c.authRequired() || !c.speaksNATS {
 		c.startAwaiting()
+	} else {
+		c.closeAt(time.Time{}) // the client need not send CONNECT
 	}
 	c.reviewRates()
 	c.startPing()

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"peregrine/account"
 	"peregrine/internal/auth/login"
@@ -26,7 +27,7 @@ func (c *session) reviewIdentity(before, after *Options) {
 	case !c.stage.connected:
 		c.auth.awaiting = c.authRequired()
 		if !c.auth.awaiting {
-			c.w.Loop.Cancel(&c.auth.timer)
+			c.closeAt(time.Time{})
 		}
 	default:
 		c.reviewLogin(before, after)

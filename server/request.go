@@ -12,15 +12,20 @@ type request struct {
 	jwt, user, pass, token string              // cookies that stand for what a CONNECT leaves out
 	headers                map[string][]string // for auth callout services; nil: none
 	http                   *httpPipe           // nil unless the session belongs to the HTTP API
+	ignored                string              // see websocket.Peer.Ignored
 }
 
 // readRequest returns nil if nothing in the request counts.
 func (o *Options) readRequest(p *websocket.Peer) *request {
+	w := o.WebSocket
+	if p.Ignored != "" && (w.JWTCookie+w.UserCookie+w.PassCookie+w.TokenCookie != "" || len(o.CalloutHeaders) > 0) {
+		return &request{ignored: p.Ignored}
+	}
 	var r request
 	any := false
 	for _, c := range p.Cookies {
 		var field *string
-		switch w := o.WebSocket; c.Name {
+		switch c.Name {
 		case "":
 			continue
 		case w.JWTCookie:

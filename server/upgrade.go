@@ -169,7 +169,7 @@ func (u *webUpgrade) send(b []byte) {
 func (u *webUpgrade) answer(b []byte) (left []byte) {
 	s := u.w.srv
 	for len(b) > 0 {
-		r := u.listener.terms.Answer(b, time.Now())
+		r := u.listener.terms.Answer(b, u.peer.Addr(), time.Now())
 		if r.Used == 0 {
 			return b
 		}

@@ -82,6 +82,45 @@ func (w *WebSocketOptions) authorizes() bool {
 	return w.User != "" || w.Token != "" || w.NoAuthUser != ""
 }
 
+// guard returns the directory for the leaf nodes or MQTT clients on this port. d is the directory of their own listener. If d admits
+// them without credentials, the user or token of this port applies. w may be nil.
+func (w *WebSocketOptions) guard(o *Options, d *account.Directory) (*account.Directory, error) {
+	if w == nil || (w.User == "" && w.Token == "") || !o.admitsStrangers(d) {
+		return d, nil
+	}
+	return d.Variant(func(c *account.Contents) {
+		c.User = w.User
+		c.Password = w.Password
+		c.Token = w.Token
+		c.NoAuthUser = ""
+	})
+}
+
+// withGuest returns d with the no_auth_user of this port, if it has one. w may be nil.
+func (w *WebSocketOptions) withGuest(d *account.Directory) (*account.Directory, error) {
+	if w == nil || w.NoAuthUser == "" {
+		return d, nil
+	}
+	return d.Variant(func(c *account.Contents) { c.NoAuthUser = w.NoAuthUser })
+}
+
+// admitsStrangers reports whether a listener with the directory d serves clients without credentials.
+func (o *Options) admitsStrangers(d *account.Directory) bool {
+	return !o.login().Required(d) || (!o.login().External() && d.Contents().NoAuthUser != "")
+}
+
+// anonymous implements websocket.Terms.Anonymous.
+func (l *webSocketListener) anonymous(kind websocket.Kind) bool {
+	switch o := l.srv.options(); kind {
+	case websocket.MQTT:
+		return o.admitsStrangers(o.MQTT.webDirectory)
+	case websocket.Leaf:
+		return o.LeafNode != nil && o.admitsStrangers(o.LeafNode.webDirectory)
+	default:
+		return o.admitsStrangers(o.WebSocket.directory)
+	}
+}
+
 // terms are what the listener asks of requests.
 func (w *WebSocketOptions) terms() *websocket.Terms {
 	return &websocket.Terms{
@@ -135,6 +174,7 @@ func (l *webSocketListener) Open() error {
 		return fmt.Errorf("Unable to listen for websocket connections: %w", err) //nolint:staticcheck // the text is the reference's
 	}
 	l.terms = o.terms()
+	l.terms.Anonymous = l.anonymous
 	s.info.refresh()
 	scheme := "ws"
 	if o.TLS != nil {

@@ -25,7 +25,7 @@ func TestClient(t *testing.T) {
 		{name: "refuses to pack", ask: Ask{Packs: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			reply := c.terms.Answer(c.ask.Request("host:1", "/a/leafnode"), time.Now())
+			reply := c.terms.Answer(c.ask.Request("host:1", "/a/leafnode"), remote, time.Now())
 			if reply.Peer == nil || reply.Peer.Kind != Leaf {
 				t.Fatalf("the server answers %q", reply.Answer)
 			}
@@ -65,7 +65,7 @@ func TestClient(t *testing.T) {
 // A client does not take an answer that is none.
 func TestClientRefuses(t *testing.T) {
 	ask := new(Ask)
-	good := string(new(Terms).Answer(ask.Request("h", "/leafnode"), time.Now()).Answer)
+	good := string(new(Terms).Answer(ask.Request("h", "/leafnode"), remote, time.Now()).Answer)
 	for name, answer := range map[string]string{
 		"other status": "HTTP/1.1 200 OK\r\n\r\n",
 		"no HTTP":      "INFO {}\r\n\r\n",

@@ -9,7 +9,7 @@ import (
 func TestOffers(t *testing.T) {
 	f := func(offer, want string) {
 		t.Helper()
-		r := (&Terms{Packs: true}).Answer([]byte(request(get, "Sec-WebSocket-Extensions: "+offer)), now)
+		r := (&Terms{Packs: true}).Answer([]byte(request(get, "Sec-WebSocket-Extensions: "+offer)), remote, now)
 		_, got, _ := strings.Cut(string(r.Answer), "Sec-WebSocket-Extensions: ")
 		if got = strings.TrimSpace(got); r.Peer == nil || r.Peer.Packs != (want != "") || got != want {
 			t.Errorf("%s: %q, %+v", offer, got, r.Peer)
@@ -33,7 +33,7 @@ func TestOffers(t *testing.T) {
 // A client refuses terms that it has not offered.
 func TestAnswersToOffers(t *testing.T) {
 	ask := &Ask{Packs: true}
-	good := string((&Terms{Packs: true}).Answer(ask.Request("h", "/leafnode"), now).Answer)
+	good := string((&Terms{Packs: true}).Answer(ask.Request("h", "/leafnode"), remote, now).Answer)
 	for more, want := range map[string]bool{
 		"": true, "; server_max_window_bits=10": true, "; client_max_window_bits=10": false, "; bogus": false, ", other": false,
 		", " + deflateTerms: false,

@@ -47,6 +47,9 @@ type Terms struct {
 	Origins    []string          // where pages may come from, as URLs; none is everywhere
 	Headers    map[string]string // further headers of the answer
 	MQTT       bool              // MQTT is served
+
+	// Anonymous reports whether a protocol needs no credentials at present. It is called only for foreign pages, and may be nil.
+	Anonymous func(Kind) bool
 }
 
 // Peer is what an accepted request says about a client.
@@ -57,6 +60,7 @@ type Peer struct {
 	Agent     string
 	Cookies   []*http.Cookie
 	Header    http.Header // nil for a foreign page, like Cookies
+	Ignored   string      // for the log: why a foreign page's cookies do not count; "" if it has sent none
 	Forwarded netip.Addr  // that a proxy names; not valid without one
 }
 
@@ -69,9 +73,9 @@ type Reply struct {
 	Reason string // of a refusal, for the log; "": it is not logged
 }
 
-// Answer reads the request at the front of b, which is borrowed. now is the time for the
-// header Date.
-func (t *Terms) Answer(b []byte, now time.Time) Reply {
+// Answer reads the request at the front of b, which is borrowed. from is the address of the
+// connection's other end, and now is the time for the header Date.
+func (t *Terms) Answer(b []byte, from netip.Addr, now time.Time) Reply {
 	line, _, complete := bytes.Cut(b, []byte("\n"))
 	if complete && !isRequestLine(line) {
 		return Reply{Used: len(b), Answer: malformed("400 Bad Request"), Close: true}
@@ -97,7 +101,7 @@ func (t *Terms) Answer(b []byte, now time.Time) Reply {
 	if clean := cleanPath(r.URL.Path); clean != r.URL.Path && r.Method != http.MethodConnect {
 		return redirect(r, end, clean, now)
 	}
-	peer, status, err := t.agree(r)
+	peer, status, err := t.agree(r, from)
 	if err != nil {
 		return refuse(r, end, status, err, now)
 	}
@@ -134,7 +138,7 @@ func headEnd(b []byte) int {
 }
 
 // agree checks a request in the order of nats-server.
-func (t *Terms) agree(r *http.Request) (*Peer, int, error) {
+func (t *Terms) agree(r *http.Request, from netip.Addr) (*Peer, int, error) {
 	p := &Peer{Agent: r.UserAgent()}
 	switch where := r.URL.EscapedPath(); {
 	case strings.HasSuffix(where, "/leafnode"):
@@ -171,10 +175,18 @@ func (t *Terms) agree(r *http.Request) (*Peer, int, error) {
 	p.Packs = t.Packs && deflateAnswer(r.Header) != ""
 	p.Unmasked = r.Header.Get("Nats-No-Masking") == "true"
 	p.Forwarded, _ = netip.ParseAddr(r.Header.Get("X-Forwarded-For"))
+	if t.intrudes(r, from, p.Forwarded) && t.Anonymous != nil && t.Anonymous(p.Kind) {
+		return nil, http.StatusForbidden, fmt.Errorf(
+			"origin not allowed: %.200q is another site, and this local server needs no login; list it in allowed_origins", originOf(r))
+	}
 	// A browser adds its user's cookies, passwords and certificate to the requests of every page.
 	if t.isForeignPage(r) {
 		if t.Verifies {
 			return nil, http.StatusForbidden, fmt.Errorf("origin not allowed: with client certificates, list it in allowed_origins")
+		}
+		if r.Header["Cookie"] != nil || r.Header["Authorization"] != nil {
+			p.Ignored = fmt.Sprintf("Cookies and headers are ignored, because the origin %.100q does not match the Host %.100q:"+
+				" list it in allowed_origins, or let the proxy forward Host", originOf(r), r.Host)
 		}
 		return p, http.StatusSwitchingProtocols, nil
 	}

@@ -2,6 +2,7 @@ package websocket
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,8 @@ const (
 )
 
 var now = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+
+var remote = netip.MustParseAddr("192.0.2.1")
 
 // request is a good request with some header lines replaced or, if empty, removed.
 func request(first string, changed ...string) string {
@@ -61,13 +64,13 @@ func TestAccepted(t *testing.T) {
 		{request(get, "Sec-WebSocket-Protocol: nats"), "", Peer{}},
 	} {
 		for cut := 1; cut < len(c.in); cut++ {
-			if r := terms.Answer([]byte(c.in[:cut]), now); r.Used != 0 || r.Answer != nil || r.Close {
+			if r := terms.Answer([]byte(c.in[:cut]), remote, now); r.Used != 0 || r.Answer != nil || r.Close {
 				t.Fatalf("%q is answered with %q", c.in[:cut], r.Answer)
 			}
 		}
 		want := "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: " + testAccept + "\r\n" +
 			c.want + "X-A: 1\r\nX-B: 2\r\n\r\n"
-		r := terms.Answer([]byte(c.in), now)
+		r := terms.Answer([]byte(c.in), remote, now)
 		if string(r.Answer) != want || r.Used != len(c.in) || r.Close || r.Peer == nil {
 			t.Errorf("%q:\n got %q\nwant %q", c.in, r.Answer, want)
 			continue
@@ -88,7 +91,7 @@ func TestIdentity(t *testing.T) {
 		"X-Forwarded-For:":                                        "invalid IP",
 		"X-Other: y\r\nCookie: a=1; b=\"two\"; bad\r\nCookie: c=": "invalid IP",
 	} {
-		r := terms.Answer([]byte(request(get, lines)), now)
+		r := terms.Answer([]byte(request(get, lines)), remote, now)
 		if r.Peer == nil || r.Peer.Forwarded.String() != want {
 			t.Errorf("%q: %+v", lines, r)
 			continue
@@ -114,7 +117,7 @@ func TestRefused(t *testing.T) {
 		{request("GET /x/mqtt HTTP/1.1"), "404 Not Found", "mqtt websocket endpoint not enabled"},
 		{request(get, "Origin: http://elsewhere"), "403 Forbidden", "origin not allowed: not same origin"},
 	} {
-		r := (&Terms{SameOrigin: true}).Answer([]byte(c.in), now)
+		r := (&Terms{SameOrigin: true}).Answer([]byte(c.in), remote, now)
 		text := strings.SplitN(c.status, " ", 2)[1] + "\n"
 		want := "HTTP/1.1 " + c.status +
 			"\r\nContent-Type: text/plain; charset=utf-8\r\nSec-Websocket-Version: 13\r\nX-Content-Type-Options: nosniff\r\n"
@@ -143,7 +146,7 @@ func TestMalformed(t *testing.T) {
 		"GET /" + strings.Repeat("a", 2*RequestMax):                                                    "431 Request Header Fields Too Large",
 		request(get, "Cookie: "+strings.Repeat("c", RequestMax-len(request(get))-len("Cookie: \r\n"))): "",
 	} {
-		r := terms.Answer([]byte(in), now)
+		r := terms.Answer([]byte(in), remote, now)
 		if status == "" {
 			if r.Peer == nil {
 				t.Errorf("a request of %d bytes is refused: %.80q", len(in), r.Answer)
@@ -155,7 +158,7 @@ func TestMalformed(t *testing.T) {
 			t.Errorf("%.60q is answered with %q, close %v", in, r.Answer, r.Close)
 		}
 	}
-	r := terms.Answer([]byte(request(get)+"x"), now)
+	r := terms.Answer([]byte(request(get)+"x"), remote, now)
 	if r.Answer != nil || !r.Close || r.Reason != "client sent data before handshake is complete" {
 		t.Errorf("data behind the request: %+v", r)
 	}
@@ -171,7 +174,7 @@ func TestKeepsOpen(t *testing.T) {
 		request("POST / HTTP/1.1", "Content-Length: 5") + "hello": false,
 		request("POST / HTTP/1.1", "Transfer-Encoding: chunked"):  false,
 	} {
-		if r := new(Terms).Answer([]byte(in), now); r.Close == open {
+		if r := new(Terms).Answer([]byte(in), remote, now); r.Close == open {
 			t.Errorf("%q: close %v", in, r.Close)
 		}
 	}
@@ -181,7 +184,7 @@ func TestRedirects(t *testing.T) {
 	for from, to := range map[string]string{
 		"//leafnode": "/leafnode", "/a/./b": "/a/b", "/a/../b/": "/b/", "/../x?y=/../z": "/x?y=/../z",
 	} {
-		r := new(Terms).Answer([]byte(request("GET "+from+" HTTP/1.1")), now)
+		r := new(Terms).Answer([]byte(request("GET "+from+" HTTP/1.1")), remote, now)
 		if !strings.HasPrefix(string(r.Answer), "HTTP/1.1 307 Temporary Redirect\r\n") ||
 			!strings.Contains(string(r.Answer), "\r\nLocation: "+to+"\r\n") {
 			t.Errorf("%s: %q", from, r.Answer)
@@ -219,7 +222,7 @@ func TestOrigins(t *testing.T) {
 		{Terms{}, "x", "http://anything", ""},
 	} {
 		for _, header := range []string{"Origin", "Sec-WebSocket-Origin"} {
-			r := c.terms.Answer([]byte(request(get, "Host: "+c.host, header+": "+c.origin)), now)
+			r := c.terms.Answer([]byte(request(get, "Host: "+c.host, header+": "+c.origin)), remote, now)
 			if got := strings.TrimPrefix(r.Reason, "origin not allowed: "); got != c.want || (r.Peer != nil) != (c.want == "") {
 				t.Errorf("%+v, host %q, %s %q: %q, want %q", c.terms, c.host, header, c.origin, got, c.want)
 			}
@@ -231,7 +234,7 @@ func FuzzAnswer(f *testing.F) {
 	f.Add([]byte(request(get)))
 	f.Add([]byte(request("POST //x HTTP/1.0", "Origin: http://a:b")))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		r := (&Terms{SameOrigin: true, Packs: true}).Answer(b, now)
+		r := (&Terms{SameOrigin: true, Packs: true}).Answer(b, remote, now)
 		if r.Used > len(b) || (r.Used == 0 && len(b) > 2*RequestMax) {
 			t.Errorf("%d of %d bytes used", r.Used, len(b))
 		}

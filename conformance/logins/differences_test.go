@@ -14,6 +14,9 @@ func isListed(s *setting, want map[cell]outcome, at cell, ours outcome) bool {
 		if guests && (refused || (s.served && ours.account == "APP")) {
 			return true
 		}
+	case at.way == "leaf-ws" && s.logins["websocket"] != "" && expected(want, cell{before, at.way, "nothing"}).account != "":
+		// A leaf node that needs no login of its own needs that of the WebSocket port.
+		return refused
 	case strings.HasPrefix(at.way, "leaf") && strings.HasPrefix(s.logins["leafnodes"], "user:") && s.tls["leafnodes"] == "verify_and_map":
 		// The single user of a leaf node block needs its certificate, too.
 		return refused && !strings.HasPrefix(at.caller, "edge/certificate and")

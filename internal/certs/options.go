@@ -143,6 +143,25 @@ func (o *Options) CheckIssuer(state *tls.ConnectionState) error {
 	return &uncheckedPath{peer: state.PeerCertificates, roots: issuers}
 }
 
+// LimitToPeer returns the earlier of end and the time at which a handshake would refuse the peer's certificate as expired. A chain
+// expires with the first of its certificates. The zero time means never, and state is nil without TLS.
+func LimitToPeer(end time.Time, state *tls.ConnectionState) time.Time {
+	if state == nil || len(state.VerifiedChains) == 0 {
+		return end
+	}
+	var last time.Time
+	for _, chain := range state.VerifiedChains {
+		first := slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		if first.NotAfter.After(last) {
+			last = first.NotAfter
+		}
+	}
+	if end.IsZero() || last.Before(end) {
+		return last
+	}
+	return end
+}
+
 func poolOf(list []*x509.Certificate) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, cert := range list {

@@ -38,7 +38,7 @@ func Allows(r *http.Request, listener net.Addr, named []string) bool {
 		return true
 	}
 	// A page can forge a proxy's headers, but its browser names the port that it connects to.
-	return isProxied(r.Header) && !slices.Contains(ports, strconv.Itoa(own.Port))
+	return IsProxied(r.Header) && !slices.Contains(ports, strconv.Itoa(own.Port))
 }
 
 // IsLocal reports whether the Host of a request is an address, or a name that no site can own.
@@ -53,6 +53,7 @@ func isLocal(name string) bool {
 	return err == nil || !strings.Contains(name, ".") || strings.HasSuffix(name, ".localhost")
 }
 
-func isProxied(h http.Header) bool {
+// IsProxied reports whether a request has a header that proxies add.
+func IsProxied(h http.Header) bool {
 	return h["X-Forwarded-For"] != nil || h["X-Forwarded-Host"] != nil || h["X-Real-Ip"] != nil || h["Forwarded"] != nil || h["Via"] != nil
 }
