@@ -111,6 +111,14 @@ func (s *subscription) String() string {
 
 func (r *round) subject(pattern string) string { return r.prefix + pattern }
 
+// destination returns the subject to which publishers send the messages of a topic.
+func (r *round) destination(t topic) string {
+	if len(r.mapped) > 0 {
+		return "unmapped." + r.subject(topicNames[t])
+	}
+	return r.subject(topicNames[t])
+}
+
 func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
 
 func fork(rng *rand.Rand) *rand.Rand { return rand.New(rand.NewPCG(rng.Uint64(), rng.Uint64())) }
@@ -298,7 +306,7 @@ func (r *round) awaitInterest(targets []probeTarget) {
 		targets = slices.DeleteFunc(targets, reached)
 		for _, target := range targets {
 			var b strings.Builder
-			target.probe.write(&b, r.subject(topicNames[target.probe.topic]), shape{})
+			target.probe.write(&b, r.destination(target.probe.topic), shape{})
 			r.sources[target.probe.publisher].send(b.String())
 		}
 		return len(targets) == 0 || r.ctx.Err() != nil
@@ -350,7 +358,7 @@ func (r *round) nextBurst(p *publisher, rng *rand.Rand) string {
 	for range count {
 		m := message{p.index, int32(len(p.topics)), pick(rng, choices)}
 		p.topics = append(p.topics, m.topic)
-		m.write(&b, r.subject(topicNames[m.topic]), s)
+		m.write(&b, r.destination(m.topic), s)
 		b.WriteString(filler)
 	}
 	return b.String()

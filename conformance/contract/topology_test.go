@@ -20,8 +20,9 @@ type topology struct {
 	// subscribers.
 	publishers, subscribers []place
 	crowd                   bool  // one topic has enough subscribers for a fan-out over several loops and turns
-	onlyPeregrine           bool  // nats-server duplicates every message here
+	onlyPeregrine           bool  // nats-server duplicates messages here even if no worker leaves
 	twoPaths                bool  // a message can reach one member of a queue group in two ways
+	mapped                  []int // these servers map the publishers' subjects to those of the subscribers
 	replaceable             []int // these servers are of another kind in a mixed scenario
 }
 
@@ -71,12 +72,22 @@ var topologies = []topology{
 		name: "service-import", servers: []server{{cluster: "a"}, {cluster: "a"}},
 		publishers: []place{{0, "C"}, {1, "C"}, {1, "A"}}, subscribers: []place{{0, "A"}, {1, "A"}},
 	},
+	{
+		name: "service-import-in-leaf-cluster", onlyPeregrine: true, twoPaths: true,
+		servers:    []server{{cluster: "a"}, {cluster: "a"}, {cluster: "b", hub: &place{1, "C"}}, {cluster: "b", hub: &place{1, "C"}}},
+		publishers: []place{{0, "C"}, {1, "C"}, {2, "C"}, {3, "A"}}, subscribers: []place{{2, "A"}, {3, "A"}},
+	},
+	{
+		name: "mapping-in-leaf-cluster", onlyPeregrine: true, twoPaths: true, mapped: []int{2, 3},
+		servers:     []server{{cluster: "a"}, {cluster: "a"}, {cluster: "b", hub: &place{0, "A"}}, {cluster: "b", hub: &place{1, "A"}}},
+		subscribers: []place{{2, "A"}, {3, "A"}}, publishers: []place{{0, "A"}, {1, "A"}, {2, "A"}, {3, "A"}},
+	},
 }
 
 // B imports the messages of A, and C sends its messages to A. The timeouts outlast any stall that the test itself survives.
 const commonConfig = `
 accounts {
-  A { users: [{user: A, password: A}], exports: [{stream: "t.>"}, {service: "t.>"}] }
+  A { users: [{user: A, password: A}], exports: [{stream: "t.>"}, {service: "t.>"}], mappings: {%s} }
   B { users: [{user: B, password: B}], imports: [{stream: {account: A, subject: "t.>"}}] }
   C { users: [{user: C, password: C}], imports: [{service: {account: A, subject: "t.>"}}] }
   SYS {}
@@ -153,7 +164,12 @@ func (n *network) stop() {
 func (n *network) config(i int) string {
 	s, p := n.servers[i], n.ports[i]
 	var b strings.Builder
-	fmt.Fprintf(&b, "%sserver_name: s%d\nwebsocket { listen: %q, no_tls: true, handshake_timeout: \"2m\" }\n", commonConfig, i, p.web)
+	mapping := ""
+	if slices.Contains(n.mapped, i) {
+		mapping = `"unmapped.t.>": "t.>"`
+	}
+	fmt.Fprintf(&b, commonConfig, mapping)
+	fmt.Fprintf(&b, "server_name: s%d\nwebsocket { listen: %q, no_tls: true, handshake_timeout: \"2m\" }\n", i, p.web)
 	var routes, gateways []string
 	for k, other := range n.servers {
 		if k < i && k == n.clusterOf(i)[0] { // with one seed, no two servers dial each other and then close duplicate routes

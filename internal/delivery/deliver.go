@@ -52,6 +52,7 @@ type Message struct {
 	noStatus bool // see NoStatus
 	// groupsOnly is set if the message has arrived with GroupsOnlyMark.
 	groupsOnly bool
+	choice     choice // set only if a mapping or a service import has given the message its subject
 	// See offerToGroup.
 	avoided, lastResort bool
 	marking             *marking   // nil: streams treat the message as usual
@@ -112,7 +113,7 @@ func (d *Dispatcher) deliverGroup(m *Message, g *sublist.Group[Subscription]) bo
 	if d.Groups != nil {
 		return d.Groups(m, g, (*Dispatcher).offerToGroup)
 	}
-	return d.offerToGroup(m, g)
+	return d.offerToGroup(m, g) || (m.choice == chosen && d.passOn(m, g))
 }
 
 // offerToMembers offers the message to the members of a queue group, beginning with a

@@ -106,7 +106,7 @@ func (d *Dispatcher) RelayMapped(o *Origin, acc *Account, f *codec.Frame, groups
 	d.mapFrame = *f
 	d.mapFrame.Subject = subject
 	m := &d.msg
-	*m = Message{Frame: &d.mapFrame, From: o, shared: sh, mapped: true}
+	*m = Message{Frame: &d.mapFrame, From: o, shared: sh, mapped: true, choice: choiceOf(o, f.Subject, groups)}
 	if m.HeaderLen > 0 && !d.traceRelayed(m, acc, f) {
 		return true
 	}
@@ -159,8 +159,13 @@ func (d *Dispatcher) relayGroup(m *Message, g *sublist.Group[Subscription]) (tak
 	if taken || (deferred && d.offerLocally(m, g)) {
 		return true
 	}
-	if d.deliverGroup(m, g) {
-		return true
+	return d.deliverGroup(m, g) || d.passOn(m, g)
+}
+
+// passOn offers the message to a queue group as a stray one.
+func (d *Dispatcher) passOn(m *Message, g *sublist.Group[Subscription]) (taken bool) {
+	if m.stray {
+		return false
 	}
 	m.stray = true
 	taken = d.deliverGroup(m, g)
@@ -203,12 +208,15 @@ func forGroupsOnly(groups codec.Names) bool {
 // original, so only queue groups may get this copy.
 func (m *Message) GroupsOnly() bool { return m.stray || m.groupsOnly }
 
-// duplicatesAt reports whether plain subscribers would get m again if it went to a member of a queue group on another server. That
-// happens if their server does not know GroupsOnlyMark. A stream's leader is safe, because it takes only messages with its tag.
+// duplicatesAt reports whether somebody would get m again if it went to a member of a queue group on another server. That can
+// happen if their server does not know GroupsOnlyMark. A stream's leader is safe, because it takes only messages with its tag.
 func (m *Message) duplicatesAt(member *Subscription) bool {
 	_, link := Destination(member)
 	if link == nil || (link.Neighbour != nil && link.Neighbour.GroupsOnly) {
 		return false
+	}
+	if m.choice == chosen { // such a server ignores the hub's choice, and serves its own members
+		return true
 	}
 	return slices.ContainsFunc(m.among.Plain, func(sub *Subscription) bool {
 		_, other := Destination(sub)

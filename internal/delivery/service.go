@@ -90,9 +90,12 @@ func (s *serviceImport) Receive(d *Dispatcher, m *Message, _ *Subscription) bool
 		h.markTraced(m, export.AllowTrace)
 	}
 	reached := d.cross(h, s.from, t.to)
-	if !reached {
+	switch {
+	case !reached && h.msg.choice == notChosen:
+		waits.giveUp(complete) // another server of the cluster has the request, and measures its latency
+	case !reached:
 		waits.giveUp(noDelivery)
-	} else if m.Trace != nil && m.Trace.record.Only {
+	case m.Trace != nil && m.Trace.record.Only:
 		waits.giveUp(complete) // a trace-only message: no service has received the request
 	}
 	d.leave(h)
@@ -118,6 +121,10 @@ func (s *serviceImport) enter(d *Dispatcher, m *Message, t *serviceTarget) *hop 
 		return nil
 	}
 	h.frame.Subject, h.frame.Tail = h.subject, nil
+	h.msg.choice = m.choice
+	if m.hop == nil && !m.mapped && !m.returned { // a link's message is then in Relay, which has set d.named
+		h.msg.choice = choiceOf(m.From, m.Subject, d.named)
+	}
 	h.info, h.into = nextInfo(m, s.from, t), t.to.Account
 	if m.hop != nil {
 		h.traceDest = m.hop.traceDest

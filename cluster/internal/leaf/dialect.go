@@ -62,7 +62,8 @@ type session struct {
 	user     string // the other server has logged in as this user
 	proxyKey string // of the trusted proxy that it came through
 
-	groupsOnly bool // the other server knows delivery.GroupsOnlyMark
+	groupsOnly  bool   // the other server knows delivery.GroupsOnlyMark
+	choiceGroup string // see delivery.Neighbour
 
 	offer        *peers.Offer // nil unless the hub has answered one
 	answer       answer
@@ -303,10 +304,10 @@ func (t *dialect) sendExtras(l *link.Link) {
 	}
 	if links := delivery.ExchangeOf(j.acc).Links(); links != nil {
 		for _, im := range links.Services {
-			subjects = append(subjects, im.Local)
+			subjects = j.appendChoice(append(subjects, im.Local), im.Local)
 		}
 		for _, source := range links.Mappings.Sources() {
-			subjects = append(subjects, j.askOnce(source)...)
+			subjects = j.appendChoice(append(subjects, j.askOnce(source)...), source)
 		}
 	}
 	slices.Sort(subjects)

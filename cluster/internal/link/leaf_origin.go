@@ -121,13 +121,13 @@ func (fw *Forwarder) setOrigin(t *forwarderTurn, cluster string) {
 }
 
 // AskedOfAll reports whether m is an imported request that a hub has sent to each server of this cluster. Each server asks its hub
-// for the subjects of the account's imports, so the hub chooses one server only for a queue group.
+// for the subjects of the account's imports, so the hub chooses one server only for a queue group. A stray request is for a group alone.
 func AskedOfAll(m *delivery.Message) bool {
-	if !m.IsRequest() {
+	if !m.IsRequest() || m.Stray() {
 		return false
 	}
 	from := Of(m.From)
-	return from != nil && from.Traits.ToHub && !from.grouped
+	return from != nil && from.Traits.ToHub && (!from.grouped || m.HasChoice())
 }
 
 // importedAtOrigin reports whether m comes from the cluster behind l, and that cluster has subscribed to it in the exporting account.
