@@ -35,8 +35,9 @@ func TestContract(t *testing.T) {
 	for i, shape := range topologies {
 		for e, engine := range engines {
 			for l, count := range loops {
-				// The short run has all settings on one server, and one setting for each other topology. One loop has the fewest races.
-				if testing.Short() && i > 0 && (e != (i+int(seed%3))%len(engines) || l != (i+int(seed%2))%2) {
+				// The short run has each number of loops on a single server. The other topologies run once, with several loops.
+				sampled := e == (i+l+int(seed%3))%len(engines) && (i == 0 || l == (i+int(seed%2))%2)
+				if testing.Short() && !sampled {
 					continue
 				}
 				s := scenario{topology: shape, flags: []string{"--engine", engine, "--loops", count}}
@@ -107,7 +108,7 @@ func availableEngines(t *testing.T) []string {
 func (s scenario) check(t *testing.T, seed uint64) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(seed, uint64(crc32.ChecksumIEEE([]byte(t.Name())))))
-	rounds := 4
+	rounds := 6
 	if testing.Short() {
 		rounds = 1
 	}

@@ -18,7 +18,7 @@ const (
 	visitors = 8
 	visits   = 25 // subscriptions of each visitor
 	// roundBytes ends the publishers early. It keeps a subscriber that gets no CPU time far below max_pending.
-	roundBytes = 6 << 20
+	roundBytes = 3 << 20
 	// The crowd has more connections than loop.spreadMin, and more subscriptions than delivery.partsMin.
 	crowdClients, crowdSubs = 40, 27
 )
