@@ -100,7 +100,7 @@ func (js *JetStream) setCapacity(bytes uint64) {
 // log returns the options of the commit log. The engine chooses its sizes.
 func (o *Options) log() commitlog.Options {
 	return commitlog.Options{SyncInterval: o.SyncInterval, QueueBytes: int(min(max(o.heap/64, 1<<20), 8<<20)),
-		ReplayBytes: max(o.heap/2, 24<<20)}
+		ReplayBytes: max(o.heap/2, 24<<20), DirectOwnersMax: o.filesMax}
 }
 
 // room returns the size of the data that the directory may hold with this limit for streams.

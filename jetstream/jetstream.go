@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/machine/descriptors"
 	"peregrine/internal/base/watchdog"
 	"peregrine/internal/formats/storedir"
 	"peregrine/internal/seams/drive"
@@ -71,6 +72,7 @@ func Open(o Options, core Core, log Log) (*JetStream, error) {
 		return nil, err
 	}
 	o.Dir = contents.Dir
+	o.filesMax = descriptors.ForWrites()
 	dir := contents.Data
 	disk, err := vfs.OpenDisk(dir, vfs.DiskOptions{Logf: log.Noticef, NoDescriptors: func(err error) {
 		log.Warnf("JetStream waits for a free file descriptor: %v (see docs/operations.md#a-limit-is-reached)", err)

@@ -64,6 +64,7 @@ type Options struct {
 
 	diskBytes int64 // size of the disk; 0: unknown
 	heap      int64 // memory for the Go runtime at the start
+	filesMax  int   // open files of one write to many streams; 0 in a simulation
 	guessed   bool  // MaxMemory was derived from the usable memory
 	measured  bool  // MaxStorage was derived from the free space
 }

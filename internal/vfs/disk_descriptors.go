@@ -51,3 +51,20 @@ func (d *Disk) openForReading(full string, mode int, wantDirect bool) (*systemFi
 	}
 	return f, direct, err
 }
+
+// keptFiles counts the files of the process that Keep has admitted.
+var keptFiles atomic.Int64
+
+// Keep reports whether a file may stay open between its uses. It then counts toward the bound of such files until its Close.
+// Otherwise the caller closes it. No other goroutine may use the file at the same time.
+func Keep(f File) bool {
+	d, ok := f.(*diskFile)
+	if !ok || d.kept {
+		return true
+	}
+	d.kept = descriptors.MayCache(keptFiles.Add(1), d.fd)
+	if !d.kept {
+		keptFiles.Add(-1)
+	}
+	return d.kept
+}

@@ -18,6 +18,7 @@ type diskFile struct {
 	direct  atomic.Bool  // transfers bypass the page cache
 	closed  atomic.Bool  // the system may have reused fd for another file
 	unit    atomic.Int64 // see Sector; 0: not known yet
+	kept    bool         // see Keep
 	watched []byte       // see Watch; nobody touches these pages
 }
 
@@ -37,6 +38,9 @@ func (f *diskFile) Fd() uintptr { return uintptr(f.fd) }
 func (f *diskFile) Close() error {
 	if !f.closed.Swap(true) {
 		_ = unmapCounted(f.watched) // no data depend on it
+		if f.kept {
+			keptFiles.Add(-1)
+		}
 	}
 	return wrap(f.systemFile.Close())
 }

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"cmp"
 	"errors"
+	"math"
 	"slices"
 
 	"peregrine/internal/vfs"
@@ -69,10 +70,18 @@ func (w *Writer) WriteDirects(batches []*Batch, done func()) bool {
 	return true
 }
 
-// putDirects writes data and makes them durable. It changes the order of the list. All writes precede the first sync, because a file
-// system with a journal then commits the sizes of all files at once.
+// putDirects writes data and makes them durable. It changes the order of the list.
 func (l *Log) putDirects(list []ownedDirect) error {
-	owners := byOwner(list)
+	for owners := range slices.Chunk(byOwner(list), cmp.Or(l.core.options.DirectOwnersMax, math.MaxInt)) {
+		if err := l.putDirectsOf(owners); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// putDirectsOf does all writes before the first sync, because a file system with a journal then commits the sizes of all files at once.
+func (l *Log) putDirectsOf(owners [][]ownedDirect) error {
 	errs := make([]error, len(owners))
 	l.each(len(owners), func(i int) {
 		for _, d := range owners[i] {

@@ -137,3 +137,24 @@ func TestWriteDirectsFails(t *testing.T) {
 	f(nil, nil, syscall.ENOSPC)
 	f(syscall.EIO, syscall.ENOSPC, syscall.EIO, syscall.ENOSPC)
 }
+
+func TestOpenFilesOfABatchAreBounded(t *testing.T) {
+	options := smallOptions()
+	options.DirectOwnersMax = 1
+	log, s := startedLog(t, vfs.NewMem(), options), newSignal()
+	w := log.NewWriter(s)
+	first := &fakeFile{}
+	second := &fakeFile{write: func() error {
+		if first.synced == 0 {
+			return errors.New("the first file is still open")
+		}
+		return nil
+	}}
+	var b Batch
+	for i, file := range []*fakeFile{first, second} {
+		b.Add(w.Owner(OwnerID(i+1)), 1, []byte("reference"))
+		b.AddDirectOf(OwnerID(i+1), file, 1)
+	}
+	s.append(t, w, &b)
+	s.wait(t, b.End())
+}

@@ -42,6 +42,8 @@ type Options struct {
 	// Append returns, before Events.Committed, so writers must look at Log.Committed after each
 	// Append. 0: no such file.
 	StagingBytes int
+	// DirectOwnersMax bounds the owners whose Directs are written and not yet synced, because each has an open file. 0: no bound.
+	DirectOwnersMax int
 	// SettleAfter is the idle time after which the log records on disk that its
 	// last batch was synced. Later damage to that batch can then be
 	// distinguished from an incomplete write. The default is 1 s; a negative

@@ -46,7 +46,7 @@ func newBlockFiles(f *Files) *blockFiles {
 // path returns the full name of a block's present file.
 func (bf *blockFiles) path(b *block) string { return bf.folder.path(b.key()) }
 
-// openFile opens the file of a block for reading, unless it is open.
+// openFile opens the file of a block for reading, unless it is open. The caller ends with closeBlock or release.
 func (bf *blockFiles) openFile(b *block) error {
 	if b.file != nil {
 		return nil
@@ -57,6 +57,13 @@ func (bf *blockFiles) openFile(b *block) error {
 	}
 	b.file = f
 	return nil
+}
+
+// release ends a use of a block's file. The file stays open until Trim, unless the process has too many such files.
+func (bf *blockFiles) release(b *block) {
+	if file, local := b.file.(localFile); local && !vfs.Keep(file.File) {
+		b.closeFile()
+	}
 }
 
 // bareBytes is the size of files from which a start reads without the page cache.
@@ -80,6 +87,7 @@ func (bf *blockFiles) mapFile(b *block) bool {
 	if bf.openFile(b) != nil {
 		return false
 	}
+	defer bf.release(b) // a mapping needs no descriptor
 	f, local := b.file.(localFile)
 	if !local {
 		return false
@@ -91,11 +99,12 @@ func (bf *blockFiles) mapFile(b *block) bool {
 	return err == nil
 }
 
-// watch opens the file of a block for readCached. The reader of the block reports an error.
+// watch opens the file of a block for readCached, if it may stay open. The reader of the block reports an error.
 func (bf *blockFiles) watch(b *block) {
 	if bf.openFile(b) != nil {
 		return
 	}
+	bf.release(b)
 	if file, local := b.file.(localFile); local {
 		vfs.Watch(file.File)
 	}
@@ -111,10 +120,14 @@ func (f *blockFile) readCached(p []byte, off int64) bool {
 func (bf *blockFiles) closeBlock(b *block) {
 	b.unmap()
 	b.cold = nil
-	if b.file != nil {
-		b.file.Close()
-		b.file = nil
-		b.bare = false
+	b.closeFile()
+}
+
+func (f *blockFile) closeFile() {
+	if f.file != nil {
+		f.file.Close()
+		f.file = nil
+		f.bare = false
 	}
 }
 

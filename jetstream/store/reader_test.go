@@ -227,3 +227,16 @@ func TestReadAnywhere(t *testing.T) {
 		}
 	}
 }
+
+func TestTrimClosesTheFileOfAnOpenBlock(t *testing.T) {
+	s := coldStream(t, vfs.NewMem(), Files{}, 10)
+	var m Message
+	if err := s.Load(1, &m); err != nil || s.blocks[0].sealed || s.blocks[0].file == nil {
+		t.Fatalf("the load has opened no file: %v", err)
+	}
+	s.Trim(0)
+	s.Trim(0)
+	if s.blocks[0].file != nil {
+		t.Error("the file is still open")
+	}
+}

@@ -124,6 +124,7 @@ func (s *Messages) CheckReferences(visit func(seq Seq, file string, off int64, e
 			}
 			slot := sort.Search(len(b.ix.offset), func(i int) bool { return b.ix.offset[i] > c.start }) - 1
 			_, err := s.readChunk(nil, b, kindRecords, c.place)
+			s.blockFiles.release(b)
 			for ; err != nil && slot >= 0 && slot < b.slots && b.ix.offset[slot] < c.start+c.size; slot++ {
 				if b.ix.subject[slot]&slotAbsent == 0 {
 					visit(b.first+Seq(slot), s.blockFiles.path(b), c.place.off, err)

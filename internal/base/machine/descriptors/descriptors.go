@@ -21,9 +21,20 @@ const (
 )
 
 // end returns the lowest number that u may not have.
-func (u Use) end(limit int) int {
-	reserve := min(max(limit/32, 64), 2048, limit/2)
-	return limit - reserve*int(u)/8
+func (u Use) end(limit int) int { return limit - reserveOf(limit)*int(u)/8 }
+
+func reserveOf(limit int) int { return min(max(limit/32, 64), 2048, limit/2) }
+
+// ForWrites returns the number of descriptors that no Use may take.
+func ForWrites() int { return max(reserveOf(limit())*int(Reads)/8, 1) }
+
+// cachedMax bounds the cached files under a high limit, because each may also have a mapping.
+const cachedMax = 8 << 10
+
+// MayCache reports whether a cache may keep count files open, of which fd is the newest.
+func MayCache(count int64, fd int) bool {
+	n := limit()
+	return count <= int64(min(n/8, cachedMax)) && fd < Clients.end(n)
 }
 
 // Allows reports whether u may keep a new descriptor.

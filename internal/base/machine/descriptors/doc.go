@@ -6,6 +6,8 @@
 //	0 ─── Clients ───┤ Monitoring ┤ Servers ┤ Reads ┤ writes of the store, the log, and dialled connections ┤ limit
 //	                 └───────────────────────────── the reserve ────────────────────────────────────────────┘
 //
+// Files that stay open only to save time take at most an eighth of the limit, and nothing of the reserve.
+//
 // The limit is read for each new descriptor, so an operator may raise it while the server runs. Windows has no such limit.
 //
 // # Ownership
