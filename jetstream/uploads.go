@@ -9,26 +9,25 @@ import (
 	"strings"
 	"sync"
 
-	"peregrine/internal/base/machine/birth"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/internal/control/uploader"
 	"peregrine/jetstream/internal/state/replica"
 )
 
-// backupIDName is the file with the id by which a backup repository knows a server without a cluster.
-const backupIDName = "backup.id"
+// backupOwnerName is the file with the id by which a backup repository knows a server without a cluster. Until that file
+// exists, the id is derived from the number in the file backupIDName, see backupIdentity.
+const backupOwnerName, backupIDName = "backup.owner", "backup.id"
 
-// backupHomeName is the file in which a member notes the inode of its data directory. A copy of the directory has another one.
-// If a server or cluster has taken the repository over from one with the same id, a space and the number of that succession follow.
+// backupHomeName is the file that exists after a server or cluster has taken the repository over from one with the same id. It has an
+// unused number, and then the number of that succession.
 const backupHomeName = "backup.home"
+
+// backupGenerationName is the file with the generation of the last start that this data directory has announced.
+const backupGenerationName = "backup.generation"
 
 // backupAgeName is the file that exists while the backup is behind. It has the time of the last change that the repository has had for
 // sure, in Unix nanoseconds.
 const backupAgeName = "backup.behind"
-
-// backupBirthName is the file with the time at which the data directory was created. Fresh volumes give a copy the same inode, but
-// not that time.
-const backupBirthName = "backup.birth"
 
 // backupRefusalName is the file that exists after the repository of another owner has refused this server.
 const backupRefusalName = "backup.refused"
@@ -43,31 +42,21 @@ const backupEmptiedName = "backup.emptied"
 func (js *JetStream) startBackup(disk vfs.FS) {
 	c := uploader.Config{Env: js.env, Jobs: js.jobs, Directory: js.directory, Room: js.engine.Room,
 		AgeFile: numberFile{disk, backupAgeName}, RefusalFile: numberFile{disk, backupRefusalName},
-		ClaimFile: numberFile{disk, backupClaimName}, EmptiedFile: numberFile{disk, backupEmptiedName}}
-	inode := disk.Stamp(".").Inode // 0 if the system does not tell it
+		ClaimFile: numberFile{disk, backupClaimName}, EmptiedFile: numberFile{disk, backupEmptiedName},
+		SuccessionFile: successionFile{disk}, GenerationFile: numberFile{disk, backupGenerationName}}
 	if m := js.member; m != nil {
 		c.View = m.view
-		c.Home = backupHome{disk, inode}
 		c.Identity = func() (owner, server uint64, err error) {
 			id := m.identity.Identity()
 			return uint64(id.Cluster), uint64(id.Server), nil
 		}
 	} else {
-		c.Home = backupHome{disk: disk} // its id tells a copy
-		var mu sync.Mutex               // guards id; the job for a former repository may still run
-		var id uint64
+		id := &backupIdentity{disk: disk, random: js.run.Random}
+		c.Identity = id.read
+		c.Recognize = id.recognize
 		c.Controller = js.controller.Do
 		c.Has = js.controller.Has
 		c.EachStream = js.controller.EachStream
-		c.Identity = func() (owner, server uint64, err error) {
-			mu.Lock()
-			defer mu.Unlock()
-			if id == 0 {
-				id, err = backupID(disk, js.run.Random)
-			}
-			own := id ^ inode<<1 // a copy of the directory is another server
-			return own, own, err
-		}
 	}
 	js.uploader = uploader.New(c)
 	js.uploader.Configure(js.options.Backup)
@@ -97,55 +86,18 @@ func (js *JetStream) loadRestored(list []*replica.Stored) {
 	}
 }
 
-// backupHome implements uploader.Home.
-type backupHome struct {
-	disk  vfs.FS
-	inode uint64 // 0: only the time of its creation tells a copy
+// successionFile is the uploader.NumberFile in backupHomeName.
+type successionFile struct{ disk vfs.FS }
+
+func (f successionFile) Read() int64 {
+	text, _ := vfs.ReadFile(f.disk, backupHomeName, 1<<10) // the other members tell it again
+	_, second, _ := strings.Cut(strings.TrimSpace(string(text)), " ")
+	n, _ := strconv.ParseInt(second, 10, 64)
+	return max(n, 0)
 }
 
-// born returns the time at which the data directory was created, or 0.
-func (h backupHome) born() int64 {
-	if root := h.disk.Root(); root != "" {
-		return max(birth.Of(root), 0)
-	}
-	return 0
-}
-
-func (h backupHome) Read() (copied bool, succession uint64, err error) {
-	file := numberFile{h.disk, backupBirthName}
-	noted := file.Read()
-	born := h.born()
-	if noted == 0 && born != 0 {
-		_ = file.Write(born) // a full disk must not stop the backup, and the next start tries again
-	}
-	copied, succession, err = h.readInode()
-	return copied || (noted != 0 && born != 0 && noted != born), succession, err
-}
-
-func (h backupHome) readInode() (copied bool, succession uint64, err error) {
-	text, err := vfs.ReadFile(h.disk, backupHomeName, 1<<10)
-	if errors.Is(err, fs.ErrNotExist) {
-		if h.inode == 0 {
-			return false, 0, nil
-		}
-		return false, 0, h.Settle(0)
-	}
-	inode, rest, _ := strings.Cut(strings.TrimSpace(string(text)), " ")
-	succession, _ = strconv.ParseUint(rest, 10, 64) // the other members tell it again
-	return h.inode != 0 && inode != strconv.FormatUint(h.inode, 10), succession, err
-}
-
-func (h backupHome) Settle(succession uint64) error {
-	if born := h.born(); born != 0 {
-		if err := (numberFile{h.disk, backupBirthName}).Write(born); err != nil {
-			return err
-		}
-	}
-	text := fmt.Appendln(nil, h.inode)
-	if succession != 0 {
-		text = fmt.Appendln(nil, h.inode, succession)
-	}
-	return vfs.WriteFile(h.disk, backupHomeName, text)
+func (f successionFile) Write(n int64) error {
+	return vfs.WriteFile(f.disk, backupHomeName, fmt.Appendln(nil, 0, n))
 }
 
 // numberFile implements uploader.NumberFile.
@@ -173,19 +125,81 @@ func (f numberFile) Write(n int64) error {
 	return nil
 }
 
-// backupID reads the id of a data directory, or makes one.
-func backupID(disk vfs.FS, random func() uint64) (uint64, error) {
-	text, err := vfs.ReadFile(disk, backupIDName, 1<<10)
-	if errors.Is(err, fs.ErrNotExist) {
-		text = fmt.Appendf(nil, "%016x\n", random()|1)
-		err = vfs.WriteFile(disk, backupIDName, text)
+// backupIdentity is the id of a server without a cluster. Up to release 0.4.0, the id was not stored, but computed from a random
+// number and the inode of the data directory. Such a directory may have moved since, and then learns its id from the repository.
+type backupIdentity struct {
+	disk   vfs.FS
+	random func() uint64
+
+	mu     sync.Mutex // guards the rest; the job for a former repository may still run
+	id     uint64     // 0: not read yet
+	stored bool       // backupOwnerName has id
+}
+
+// inodeBits is the number of low bits in which an inode may have changed an id.
+const inodeBits = 48
+
+// read implements uploader.Config.Identity.
+func (b *backupIdentity) read() (owner, server uint64, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.id == 0 {
+		err = b.load()
 	}
+	return b.id, b.id, err
+}
+
+func (b *backupIdentity) load() (err error) {
+	if b.id, err = readID(b.disk, backupOwnerName); !errors.Is(err, fs.ErrNotExist) {
+		b.stored = err == nil
+		return err
+	}
+	number, err := readID(b.disk, backupIDName)
+	fresh := errors.Is(err, fs.ErrNotExist)
+	if fresh {
+		number = b.random() | 1
+		err = writeID(b.disk, backupIDName, number)
+	}
+	if err != nil {
+		return err
+	}
+	b.id = number ^ b.disk.Stamp(".").Inode<<1
+	if fresh {
+		b.store()
+	}
+	return nil
+}
+
+// recognize implements uploader.Config.Recognize.
+func (b *backupIdentity) recognize(owner uint64, refused bool) (changed bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.stored {
+		return false
+	}
+	changed = !refused && owner != b.id && (owner^b.id)>>inodeBits == 0
+	if changed {
+		b.id = owner
+	}
+	b.store()
+	return changed
+}
+
+// store ignores an error, because a full disk must not stop the backup. The next call of recognize tries again.
+func (b *backupIdentity) store() { b.stored = writeID(b.disk, backupOwnerName, b.id) == nil }
+
+func readID(disk vfs.FS, name string) (uint64, error) {
+	text, err := vfs.ReadFile(disk, name, 1<<10)
 	if err != nil {
 		return 0, err
 	}
 	id, err := strconv.ParseUint(strings.TrimSpace(string(text)), 16, 64)
 	if err != nil || id == 0 {
-		return 0, fmt.Errorf("the file %s in the data directory is damaged: remove it, and run `peregrine backup adopt`", backupIDName)
+		return 0, fmt.Errorf("the file %s in the data directory is damaged: remove it, and run `peregrine backup adopt`", name)
 	}
 	return id, nil
+}
+
+func writeID(disk vfs.FS, name string, id uint64) error {
+	return vfs.WriteFile(disk, name, fmt.Appendf(nil, "%016x\n", id))
 }

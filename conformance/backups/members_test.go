@@ -15,7 +15,7 @@ import (
 	"peregrine/internal/commands/backups"
 )
 
-func TestCopyOfAClusterRefusesToWrite(t *testing.T) {
+func TestOnlyOneCopyOfAClusterGoesOn(t *testing.T) {
 	t.Parallel()
 	repository := filepath.Join(t.TempDir(), "repository")
 	c := harness.StartCluster(t, harness.ClusterOptions{Seat: harness.Peregrine, Size: 3,
@@ -24,36 +24,40 @@ func TestCopyOfAClusterRefusesToWrite(t *testing.T) {
 	harness.Value(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 3}))
 	publish(t, js, "S", 1, 1)
 	awaitListed(t, "S=1", repository)
-	home := func(i int) string { return filepath.Join(c.Dir(i), "jetstream", "backup.home") }
-	for _, i := range c.All() {
-		harness.Poll(t, "a round of each member", func() bool { _, err := os.Stat(home(i)); return err == nil })
-	}
-	c.Kill(c.All()...)
+	c.Stop(c.All()...)
 	for _, i := range c.All() {
 		harness.Value(0, os.Rename(c.Dir(i), c.Dir(i)+".original"))
 		harness.Value(0, os.CopyFS(c.Dir(i), os.DirFS(c.Dir(i)+".original")))
 	}
-	c.Start(c.All()...)
-	for _, s := range c.Servers {
-		s.Await("are copies of its owner's")
+	exchange := func() {
+		for _, i := range c.All() {
+			harness.Value(0, os.Rename(c.Dir(i), c.Dir(i)+".next"))
+			harness.Value(0, os.Rename(c.Dir(i)+".original", c.Dir(i)))
+			harness.Value(0, os.Rename(c.Dir(i)+".next", c.Dir(i)+".original"))
+		}
+		c.Start(c.All()...)
 	}
-
-	run(t, "adopt", repository)
+	awaitAll := func(text string) {
+		for _, s := range c.Servers {
+			s.Await(text)
+		}
+	}
+	c.Start(c.All()...)
+	c.AwaitHealth(c.All()...)
 	publish(t, js, "S", 2, 2)
 	awaitListed(t, "S=2", repository)
-	for _, s := range c.Servers {
-		s.Await("the upload works again")
-	}
+	c.Stop(c.All()...)
 
+	exchange()
+	awaitAll("another copy of this data directory")
+	run(t, "adopt", repository)
+	publish(t, js, "S", 2, 3)
+	awaitListed(t, "S=3", repository)
+	awaitAll("the upload works again")
 	c.Kill(c.All()...)
-	for _, i := range c.All() {
-		harness.Value(0, os.RemoveAll(c.Dir(i)))
-		harness.Value(0, os.Rename(c.Dir(i)+".original", c.Dir(i)))
-	}
-	c.Start(c.All()...)
-	for _, s := range c.Servers {
-		s.Await("has taken it from this one")
-	}
+
+	exchange()
+	awaitAll("belongs to another server or cluster")
 }
 
 // The member that goes on writing has lost nothing itself.

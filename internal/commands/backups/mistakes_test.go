@@ -214,7 +214,7 @@ func TestCloneOfTheVolumeIsLockedOut(t *testing.T) {
 
 	// A clone has the ids of the original, and begins as each server does.
 	repository, random := s.reader().Repository, rand.Uint64
-	must(repository.Announce(s.ctx, must(repository.Access(s.ctx, p.Owner, true, random)), p.Writer, "", random))
+	must(repository.Announce(s.ctx, must(repository.Access(s.ctx, p.Owner, true, random)), backuprepo.Start{Writer: p.Writer}, random))
 	s.fill("S", 1, 1, 10)
 	s.awaitLog("is now locked out")
 	s.verify("S")

@@ -124,7 +124,7 @@ func (p *Repository) AccessAfter(ctx context.Context, owner, succession uint64, 
 			"or free this one with `peregrine backup adopt` if its owner is gone", ErrForeign, entitled, owner)
 	case access.Succession != 0 && access.Succession != succession && access.Succession+1 != succession: // Reclaim may be under way
 		return access, fmt.Errorf("%w: `peregrine backup adopt` has taken it from this one, or this one runs on a clone of the "+
-			"owner's volume. Choose another repository, or stop the other server and run `peregrine backup adopt --owner %016x`", ErrForeign, owner)
+			"owner's data. Choose another repository, or stop the other server and run `peregrine backup adopt --owner %016x`", ErrForeign, owner)
 	case !access.Free:
 		access.Claim = m.renewed(claim).name
 		return access, nil

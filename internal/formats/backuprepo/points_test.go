@@ -650,14 +650,14 @@ func TestOwnStartWithoutAnAnswerIsNoClone(t *testing.T) {
 	w := newWorld(t, 1, "")
 	access := func() Access { return must(w.repository.Access(t.Context(), 1, true, w.random.Uint64)) }
 	outdated := access()
-	start := must(w.repository.Announce(t.Context(), outdated, 1, "", w.random.Uint64))
+	start := must(w.repository.Announce(t.Context(), outdated, Start{Writer: 1}, w.random.Uint64))
 	w.bucket.SetFault(func(_ context.Context, _, _ string, do func() error) error { return errors.Join(do(), errInjected) })
-	start, err := w.repository.Announce(t.Context(), outdated, 1, start, w.random.Uint64)
+	start, err := w.repository.Announce(t.Context(), outdated, Start{Writer: 1, Own: start}, w.random.Uint64)
 	w.bucket.SetFault(nil)
 	if err == nil || access().Cloned(start) {
 		t.Errorf("cloned: %v, after %v", access().Cloned(start), err)
 	}
-	must(w.repository.Announce(t.Context(), access(), 1, "", w.random.Uint64))
+	must(w.repository.Announce(t.Context(), access(), Start{Writer: 1}, w.random.Uint64))
 	if !access().Cloned(start) {
 		t.Error("the start of another process is not noticed")
 	}

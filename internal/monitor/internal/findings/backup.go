@@ -18,7 +18,7 @@ func (c *checkup) checkBackup(b *survey.Backup) {
 		c.of("backup").warn("", "An upload takes longer than the interval. Check max_rate, and the speed of the repository.",
 			"The backup is %v behind", b.Age.Round(time.Second))
 	case b.Behind():
-		c.of("backup").warn("", sample.Text(b.Error), "The backup is %v behind", b.Age.Round(time.Second))
+		c.of("backup").alarm("", sample.Text(b.Error), "The backup has stopped, and is %v behind", b.Age.Round(time.Second))
 	case b.Error != "":
 		c.of("backup").warn("", sample.Text(b.Error), "The backup has failed")
 	}

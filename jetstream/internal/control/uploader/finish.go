@@ -18,7 +18,15 @@ import (
 
 // A server that stops requests rounds until the repository has all its changes. A restore point of a replicated stream needs a
 // quorum, which may end with this server. So a member of a cluster also requests rounds from the other members, before it closes
-// its routes. A member without a backup, or of release 0.3.0, does not subscribe to such requests.
+// its routes. A member without a backup does not subscribe to such requests.
+
+// Publishes still arrive from other servers meanwhile. So after the first pass, which uploads the bulk, the member marks itself as
+// stopping in the view of each member. The streams that end with it then refuse messages, see leader.Cluster.Ending.
+
+// roundRequest is the payload of a request for a round.
+type roundRequest struct {
+	Stopping peers.ServerID `json:"stopping,omitempty"`
+}
 
 // outcome answers the request for a round. Without a flag or an error, the repository has all changes from before the request.
 type outcome struct {
@@ -123,6 +131,10 @@ func (r roundServer) Take(in *port.Incoming) port.Verdict {
 	if in.Trial || len(in.Reply) == 0 || s.requests.count() >= roundRequestsMax {
 		return port.Taken
 	}
+	var request roundRequest
+	if json.Unmarshal(in.Payload, &request) == nil && request.Stopping != s.View.Self() {
+		s.View.SetStopping(request.Stopping)
+	}
 	reply := slices.Clone(in.Reply)
 	closingClients := s.totals.closingClients.Load()
 	s.requestRound(func(o outcome) {
@@ -162,7 +174,10 @@ const (
 	finishPause        = 50 * time.Millisecond
 )
 
-var errFinishLate = errors.New("the upload has not ended in time; raise peregrine.stop_timeout, or check the repository")
+var (
+	errFinishLate   = errors.New("the upload has not ended in time; raise peregrine.stop_timeout, or check the repository")
+	errReconfigured = errors.New("the backup was reconfigured")
+)
 
 // Finish returns nil when the repository has all changes of the streams that this server leads. With allMembers, that also holds
 // for the streams of the other members. It blocks until then, or until ctx ends.
@@ -174,7 +189,11 @@ func (u *Uploader) Finish(ctx context.Context, allMembers bool) error {
 	if s == nil {
 		return nil
 	}
-	if err := s.finish(ctx, allMembers); err != nil {
+	err := s.finish(ctx, allMembers)
+	if err == nil && allMembers {
+		err = s.awaitLeaderless(ctx)
+	}
+	if err != nil {
 		return fmt.Errorf("the backup in %s may lack the latest changes: %w", s.settings.Load().Repository, err)
 	}
 	return nil
@@ -183,10 +202,15 @@ func (u *Uploader) Finish(ctx context.Context, allMembers bool) error {
 func (s *session) finish(ctx context.Context, allMembers bool) error {
 	needed := 1
 	if allMembers {
-		needed = 2 // during the first pass, a leadership may move to a member that has already answered
+		needed = 3 // during the first pass with the mark, a leadership may move to a member that has already answered
 	}
+	var request roundRequest
 	for sound, failures, unsettled := 0, 0, 0; sound < needed; {
-		o, err := s.pass(ctx, allMembers)
+		o, err := s.pass(ctx, allMembers, request)
+		if allMembers {
+			request.Stopping = s.View.Self()
+			s.View.SetStopping(request.Stopping)
+		}
 		switch {
 		case err != nil:
 			return err
@@ -220,7 +244,7 @@ func (s *session) after(d time.Duration) <-chan struct{} {
 }
 
 // pass requests one round from each server, and merges the outcomes.
-func (s *session) pass(ctx context.Context, allMembers bool) (all outcome, err error) {
+func (s *session) pass(ctx context.Context, allMembers bool, request roundRequest) (all outcome, err error) {
 	system := s.Directory.System()
 	answers := func(server peers.ServerID) bool { return s.View.Up(server) && system.Listening(roundSubject(server)) }
 	awaited := map[peers.ServerID]string{} // the names of other members
@@ -240,8 +264,9 @@ func (s *session) pass(ctx context.Context, allMembers bool) (all outcome, err e
 			return all, err
 		}
 		defer leave()
+		text, _ := json.Marshal(request) // it has only a number
 		for server := range awaited {
-			s.Env.Send(0, &port.Outgoing{Namespace: system, To: []byte(roundSubject(server)), Reply: []byte(inbox)})
+			s.Env.Send(0, &port.Outgoing{Namespace: system, To: []byte(roundSubject(server)), Reply: []byte(inbox), Payload: text})
 		}
 	}
 	s.requestRound(results.add)
@@ -258,7 +283,7 @@ func (s *session) pass(ctx context.Context, allMembers bool) (all outcome, err e
 		case <-s.after(finishPause):
 			maps.DeleteFunc(awaited, func(server peers.ServerID, _ string) bool { return !answers(server) })
 		case <-s.ctx.Done():
-			return all, errors.New("the backup was reconfigured")
+			return all, errReconfigured
 		case <-ctx.Done():
 			return all, errFinishLate
 		}

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/state/assignment"
@@ -19,18 +18,6 @@ import (
 // tell each other after each round which claim they have seen, in the system account. A member that hears of another claim looks
 // at the repository. A difference that stays means that the members have different repositories.
 
-// Home tells whether the data directory of a member is a copy, and keeps the succession of any server. Its methods may wait for the disk.
-type Home interface {
-	// Read also returns the succession of the last Settle, see backuprepo.Access.
-	Read() (copied bool, succession uint64, err error)
-	// Settle makes the directory count as the original from now on.
-	Settle(succession uint64) error
-}
-
-var errCopy = fmt.Errorf("%w: the data directories of this server or cluster are copies of its owner's. "+
-	"If only some members have moved, this ends by itself. Otherwise give this one its own repository, "+
-	"or run `peregrine backup adopt` if the original is gone", backuprepo.ErrForeign)
-
 // status is the message of a member.
 type status struct {
 	Server peers.ServerID `json:"server"`
@@ -38,7 +25,7 @@ type status struct {
 	Looked bool           `json:"looked"`
 	Claim  string         `json:"claim"`
 	Copied bool           `json:"copied"`
-	// Succession is that of its Home.
+	// Succession is that of its lineage.
 	Succession uint64 `json:"succession"`
 	// Indexes has the newest index of each of its writers.
 	Indexes [2]string `json:"indexes"`
@@ -119,46 +106,6 @@ func (m *members) indexes(claim string) (names []string) {
 	})
 	slices.Sort(names)
 	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
-}
-
-// succeeds reports whether this member may write although its cluster's id was the former owner. It may if another member does, or if
-// all members are copies and the repository is still free. The original has no such member, and so refuses.
-func (s *session) succeeds(a backuprepo.Access) bool {
-	if a.Succession == 0 || a.Succession == s.succession {
-		return false
-	}
-	if a.Free && a.NextOwner == s.quick.Owner { // the operator gives the repository back
-		return true
-	}
-	return s.members.any(func(st status) bool { return !st.Copied && st.Succession == a.Succession }) ||
-		(s.copied && a.Free && !s.members.any(func(st status) bool { return !st.Copied }))
-}
-
-// settle makes the data directory count as the original, and checks the access again.
-func (s *session) settle(succession uint64, take bool) error {
-	if err := s.Home.Settle(succession); err != nil {
-		return err
-	}
-	s.copied = false
-	s.succession = succession
-	return s.checkAccess(take)
-}
-
-// lockOutClone takes the repository back from a server with the same ids that has started while this one was running. The other members of
-// this cluster hear of the succession, and the clone does not.
-func (s *session) lockOutClone(a backuprepo.Access, take bool) error {
-	if err := s.Home.Settle(a.NextSuccession()); err != nil {
-		return err
-	}
-	s.succession = a.NextSuccession()
-	if err := s.repository.Reclaim(s.ctx, a, s.quick.Owner, s.Env.Random()); err != nil {
-		return err
-	}
-	s.totals.failures.Add(1)
-	s.Env.Log.Errorf("Backup to %s: a server on a clone of this one's volume has written to the repository, and is now locked out. "+
-		"The points since its start may have its data (see docs/backup.md#when-it-fails)", s.settings.Load().Repository)
-	s.forget(backuprepo.Access{})
-	return s.checkAccess(take)
 }
 
 // idleLookEvery is the time after which a server without changes looks at its repository.

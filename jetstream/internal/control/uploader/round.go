@@ -13,8 +13,8 @@ import (
 	"peregrine/jetstream/internal/state/assignment"
 )
 
-// round gives each changed stream a point.
-func (s *session) round(nested bool) (err error) {
+// round gives each changed stream a point. With requested, it looks at the repository even if nothing has changed.
+func (s *session) round(nested, requested bool) (err error) {
 	begun := s.Env.Now()
 	defer func() { s.measure(begun, err != nil) }()
 	if ready, err := s.prepare(nested); !ready {
@@ -29,7 +29,8 @@ func (s *session) round(nested bool) (err error) {
 		return err
 	}
 	changed := s.changed(answered, begun)
-	if len(changed)+len(gone) == 0 && s.looked && !s.quick.Unsure() && !s.large.Unsure() && s.uploading.text.Load() == nil && !s.doubts() {
+	sure := s.looked && !s.quick.Unsure() && !s.large.Unsure() && s.uploading.text.Load() == nil && !(requested && s.access.Claim != "")
+	if len(changed)+len(gone) == 0 && sure && !s.doubts() {
 		if !nested {
 			s.buffers = backuprepo.Buffers{}
 		}
@@ -44,8 +45,8 @@ func (s *session) round(nested bool) (err error) {
 	if gone, err = s.deleted(); err != nil {
 		return err
 	}
-	if changed = s.changed(answered, begun); len(changed)+len(gone) > 0 {
-		if s.start, err = s.repository.AnnounceKeep(s.ctx, s.access, s.quick.ID, s.start, s.settings.Load().Keep, s.Env.Random); err != nil {
+	if changed = s.changed(answered, begun); len(changed)+len(gone) > 0 || s.start == "" {
+		if err := s.announce(); err != nil {
 			return err
 		}
 	}
@@ -66,6 +67,11 @@ func (s *session) prepare(nested bool) (ready bool, err error) {
 		s.repository = s.repository.Continuing(&s.table)
 		s.applied = settings
 	}
+	return s.identify()
+}
+
+// identify applies the identity. It returns false while the server has none.
+func (s *session) identify() (known bool, err error) {
 	owner, server, err := s.Identity()
 	if err != nil || owner == 0 {
 		return false, err
@@ -74,9 +80,6 @@ func (s *session) prepare(nested bool) (ready bool, err error) {
 		return xxhash.Sum64(little.AppendUint64(little.AppendUint64(nil, owner), server))<<2 | lane
 	}
 	if s.quick.ID != id(1) {
-		if s.copied, s.succession, err = s.Home.Read(); err != nil {
-			return false, err
-		}
 		s.quick = backuprepo.Writer{ID: id(1), Owner: owner}
 		s.large = backuprepo.Writer{ID: id(2), Owner: owner}
 		s.forget(backuprepo.Access{})
@@ -128,14 +131,22 @@ func (s *session) isCurrent(t *tracked, h *backuprepo.Head) bool {
 // checkAccess asks the repository whether this server may write.
 func (s *session) checkAccess(take bool) error {
 	access, err := s.repository.AccessAfter(s.ctx, s.quick.Owner, s.succession, take && !s.copied && !s.refused, s.Env.Random)
+	if access.Owner != 0 && s.Recognize != nil && s.Recognize(access.Owner, s.refused) {
+		if _, err := s.identify(); err != nil {
+			return err
+		}
+		return s.checkAccess(take)
+	}
 	if access.Owner != 0 {
 		s.setRefused(access.Owner != s.quick.Owner)
 	}
-	switch {
-	case err != nil && !errors.Is(err, backuprepo.ErrForeign):
+	if err != nil && !errors.Is(err, backuprepo.ErrForeign) {
 		return err
+	}
+	s.copied = s.start == "" && access.Generation(s.quick.ID) > s.generation
+	switch {
 	case s.succeeds(access):
-		return s.settle(access.Succession, take)
+		return s.settle(access, access.Succession, take)
 	case err != nil && s.copied && access.Succession != 0:
 		err = errCopy
 	case err == nil && access.Claim == s.access.Claim && access.Cloned(s.start):
@@ -146,11 +157,11 @@ func (s *session) checkAccess(take bool) error {
 			return s.checkAccess(take)
 		}
 	case err != nil || !s.copied:
-	case access.Claim != "" && !s.members.any(func(st status) bool { return !st.Copied }):
+	case access.Claim != "" && !s.members.any(func(st status) bool { return st.Looked && !st.Copied }):
 		access = backuprepo.Access{}
 		err = errCopy
-	default: // the member has only moved, or has a repository of its own
-		return s.settle(s.succession, take)
+	default: // only this member has gone back to an earlier state, or the repository is free
+		return s.settle(access, s.succession, take)
 	}
 	if err == nil {
 		s.noteClaim(access)

@@ -28,9 +28,13 @@ type Config struct {
 	// Identity returns the id of the server's cluster, or of the server if it has none. owner is 0 while it is not known. It
 	// may wait for the disk.
 	Identity func() (owner, server uint64, err error)
+	// Recognize, if set, receives the owner of the repository, and whether that repository has refused this server before. It
+	// returns true if the result of Identity has changed to that owner.
+	Recognize func(owner uint64, refused bool) bool
 	// Room returns the bytes that the disk takes before messages are refused.
 	Room func() int64
-	Home Home
+	// SuccessionFile and GenerationFile tell a data directory from its copies, see copies.go.
+	SuccessionFile, GenerationFile NumberFile
 	// AgeFile has the wall time up to which the repository has had all changes, while the backup is behind.
 	// For RefusalFile, see takeover.go. For ClaimFile and EmptiedFile, see emptied.go.
 	AgeFile, RefusalFile, ClaimFile, EmptiedFile NumberFile
@@ -128,13 +132,10 @@ type session struct {
 	buffers      backuprepo.Buffers
 	quick, large backuprepo.Writer
 	access       backuprepo.Access
-	looked       bool   // access is from the repository
-	lookedAt     int64  // the steady time of access
-	refusals     int    // rounds that have failed at a write since the last successful round
-	full         bool   // the repository has refused the last round
-	copied       bool   // see Home
-	start        string // see backuprepo.Repository.Announce
-	succession   uint64 // see Home
+	looked       bool  // access is from the repository
+	lookedAt     int64 // the steady time of access
+	refusals     int   // rounds that have failed at a write since the last successful round
+	full         bool  // the repository has refused the last round
 	streams      map[backuprepo.Key]*tracked
 	looks        uint // counts the calls of track
 
@@ -148,6 +149,7 @@ type session struct {
 	pruner    pruner
 	verifier  verifier
 	age       savedAge
+	lineage
 	takeover
 	claimMemory
 }
@@ -163,6 +165,7 @@ func (s *session) run() {
 	s.recallAge()
 	s.refused = s.RefusalFile.Read() == s.repositoryID()
 	s.recallClaim()
+	s.recallLineage()
 	if s.members != nil {
 		s.Directory.OnSystem(s.task.Wake) // a member that stops relies on the subscription below
 	}
@@ -212,7 +215,7 @@ func (s *session) roundNow(nested bool) {
 	s.lastRound, s.retryAt = now, 0
 	requests := s.requests.take()
 	begun := s.Env.Now()
-	err := s.round(nested)
+	err := s.round(nested, len(requests) > 0)
 	s.saveAge(err != nil)
 	if _, refused := errors.AsType[writeError](err); refused {
 		s.refusals++

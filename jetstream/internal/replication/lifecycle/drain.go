@@ -75,6 +75,27 @@ func (l *leaderState) endsWithServer() bool {
 	return 2*others <= voters
 }
 
+// Ending implements leader.Cluster.
+func (r leaderPort) Ending() bool {
+	view := r.cluster.config.View
+	switch {
+	case !view.AnyStopping():
+		return false
+	case !view.Stays(view.Self()):
+		return true
+	case r.group == nil || r.group.Raft() == nil:
+		return false
+	}
+	voters := r.group.Raft().Status().Members.Voters
+	staying := 0
+	for _, voter := range voters {
+		if view.Stays(voter.Server()) {
+			staying++
+		}
+	}
+	return 2*staying <= len(voters)
+}
+
 // reachableVoters returns the number of other voters that a leader reaches, and the number of all voters.
 func (l *leaderState) reachableVoters() (others, voters int) {
 	status := l.group.Raft().Status()

@@ -69,6 +69,8 @@ type Host interface {
 
 // Cluster is the place of a stream in its cluster.
 type Cluster interface {
+	// Ending reports whether a server is writing its last backup, and this leader or its quorum ends with that server.
+	Ending() bool
 	// Info describes the replicas.
 	Info() *api.ClusterInfo
 	// StepDown chooses the next leader. handOver begins the change. p may be nil.

@@ -136,6 +136,9 @@ func (s *Stream) admit(bytes, freed uint64) *api.Error {
 	if err := s.journal.Admit(); err != nil {
 		return err
 	}
+	if s.cluster != nil && s.cluster.Ending() {
+		return errEnding
+	}
 	if s.set.shared.scarce() && s.rules != nil {
 		if err := s.refuseGrowth(s.addedKinds()); err != nil {
 			return err
@@ -151,6 +154,13 @@ func (s *Stream) admit(bytes, freed uint64) *api.Error {
 	}
 	return err
 }
+
+// errEnding refuses a message that no backup would get. Sources, schedules and markers try again after this code.
+var errEnding = func() *api.Error {
+	err := *api.ErrInsufficientResources.Err()
+	err.Description += ": a server that the stream needs is shutting down"
+	return &err
+}()
 
 // mqttReserve is the number of bytes by which the state of MQTT sessions may exceed a limit. A session has to write before it
 // can take the messages that fill the store. One atomic batch of messages exceeds the server's limit by less.

@@ -22,6 +22,7 @@ type View struct {
 	self      peers.ServerID
 	observers []func(ID, *Stream) // see Observe
 	refused   atomic.Uint32       // see Refused
+	anyStops  atomic.Bool         // stopping is not empty
 
 	// ordered is the result of All; nil: streams has changed since. Readers set it while they hold mu.
 	ordered atomic.Pointer[[]*Stream]
@@ -39,6 +40,7 @@ type View struct {
 	leaders    map[ID]leadership
 	up         map[peers.ServerID]bool
 	draining   map[peers.ServerID]bool
+	stopping   []peers.ServerID
 	avoided    map[peers.ServerID][]string
 	stopped    map[peers.ServerID]map[ID]string
 	obstacles  obstacles
@@ -218,7 +220,35 @@ func (v *View) Draining(id peers.ServerID) bool {
 func (v *View) SetDraining(id peers.ServerID, draining bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if v.draining[id] && !draining { // the server has started again
+		v.clearStopping(id)
+	}
 	v.draining[id] = draining
+}
+
+// SetStopping records that a server, which may be this one, has begun its last backup. The mark ends when the server goes down.
+func (v *View) SetStopping(id peers.ServerID) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.up[id] && !slices.Contains(v.stopping, id) {
+		v.stopping = append(v.stopping, id)
+		v.anyStops.Store(true)
+	}
+}
+
+func (v *View) clearStopping(id peers.ServerID) {
+	v.stopping = slices.DeleteFunc(v.stopping, func(other peers.ServerID) bool { return other == id })
+	v.anyStops.Store(len(v.stopping) > 0)
+}
+
+// AnyStopping reports whether some server has the mark of SetStopping. It takes no lock.
+func (v *View) AnyStopping() bool { return v.anyStops.Load() }
+
+// Stays reports whether a server is up, and lacks the mark of SetStopping.
+func (v *View) Stays(id peers.ServerID) bool {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.up[id] && !slices.Contains(v.stopping, id)
 }
 
 // Offline reports whether all replicas of a stream are down.
@@ -251,6 +281,9 @@ func (v *View) SetMeta(m MetaStatus) {
 func (v *View) SetUp(id peers.ServerID, up bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if !up {
+		v.clearStopping(id)
+	}
 	v.up[id] = up
 }
 
