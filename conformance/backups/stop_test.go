@@ -160,7 +160,8 @@ const withLinks = `peregrine { backup { to: %q, every: "1000h" } }
 
 func startLeafOf(t *testing.T, hub *harness.Server) *harness.Server {
 	address := hub.Await(`Listening for leafnode connections on (\S+)`)[1]
-	return harness.Start(t, harness.Peregrine, "-c", harness.File(t, "leaf", fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s"}] }`, address)))
+	config := fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s"}] }`, address)
+	return harness.Start(t, harness.Peregrine, "-c", harness.File(t, "leaf", config))
 }
 
 // Publishes arrive over routes and a leaf link, and a source copies, while one member stops after the other.

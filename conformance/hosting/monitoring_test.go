@@ -88,7 +88,7 @@ func TestMonitoring(t *testing.T) {
 			p.make("", "STREAM.CREATE.S", stream)
 			p.publish("", "s.1", 3)
 			p.make("", "STREAM.CREATE.COPY", `{"name":"COPY","mirror":{"name":"S"}}`)
-			p.make("", "STREAM.CREATE.SUM", `{"name":"SUM","sources":[{"name":"S"}]}`)
+			p.make("", "STREAM.CREATE.SUM", `{"name":"SUM","sources":[{"name":"S"}],"duplicate_window":60000000000}`)
 			p.eventually("", "STREAM.INFO.COPY", "", `"messages": 3`)
 			p.eventually("", "STREAM.INFO.SUM", "", `"messages": 3`)
 			p.page("/jsz?acc=$G&consumers=true")

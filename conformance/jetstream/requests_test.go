@@ -191,6 +191,9 @@ func (p *recorder) ask(request string, wait time.Duration) {
 // changing is what differs between two plays of a table. The client sends headers in any order.
 var changing = regexp.MustCompile(`"_nats\.(level|ver)":"[^"]*",?|"(time|hdrs)":"[^"]*"`)
 
+// defaultWindow matches the duplicate window that only Peregrine gives a stream with sources.
+var defaultWindow = regexp.MustCompile(`"duplicate_window":120000000000,("sources":)`)
+
 func lasting(s string) string {
 	key, value, _ := strings.Cut(s, ":")
 	switch key {
@@ -242,6 +245,7 @@ func (p *recorder) answered(subject string, m *nats.Msg) {
 	}
 	if len(kept) > 0 {
 		text := changing.ReplaceAllStringFunc(string(kept), lasting)
+		text = defaultWindow.ReplaceAllString(text, "$1")
 		p.table.WriteString("= " + strings.ReplaceAll(text, ",}", "}") + "\n")
 	}
 }

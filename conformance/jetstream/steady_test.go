@@ -73,6 +73,9 @@ func (s *steadier) value(key string, value any) any {
 			}
 		}
 		dropProgress(v)
+		if hasDefaultWindow(v) {
+			delete(v, "duplicate_window")
+		}
 		if key == "api" { // counts of requests: a test repeats some until something has happened
 			v["total"], v["errors"] = "<number>", "<number>"
 			delete(v, "inflight")
@@ -107,6 +110,12 @@ func (s *steadier) value(key string, value any) any {
 		}
 	}
 	return value
+}
+
+// hasDefaultWindow reports whether a stream has sources, and the duplicate window that only Peregrine gives it unasked.
+func hasDefaultWindow(config map[string]any) bool {
+	window := config["duplicate_window"]
+	return config["sources"] != nil && window != nil && (window == json.Number("120000000000") || window == config["max_age"])
 }
 
 // dropProgress removes the progress of a mirror or of sources from the response to a create or an update. The copying races with that

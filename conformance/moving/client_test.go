@@ -264,7 +264,11 @@ func reportPart(t *testing.T, s *harness.Server, wanted func(path string) bool) 
 				delete(state, "num_deleted")
 			}
 			state["deleted"] = fmt.Sprint(state["deleted"])
-			flatten(facts, at, object{"config": info["config"], "created": info["created"], "state": state})
+			config := info["config"].(object)
+			if window := config["duplicate_window"]; config["sources"] != nil && window != nil && number(window) == 120e9 {
+				delete(config, "duplicate_window") // only Peregrine has this default with sources
+			}
+			flatten(facts, at, object{"config": config, "created": info["created"], "state": state})
 			for seq, left := number(state["first_seq"]), number(state["messages"]); left > 0; left-- {
 				m := c.api("STREAM.MSG.GET."+stream, fmt.Sprintf(`{"seq":%d,"next_by_subj":">"}`, seq))["message"].(object)
 				facts[fmt.Sprint(at, "/", m["seq"])] = fmt.Sprintf("%v %v %v %.6x", m["subject"], m["time"], m["hdrs"],

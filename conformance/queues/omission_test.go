@@ -68,8 +68,12 @@ func TestOmittedSettingsKeepTheirValues(t *testing.T) {
 		bucket.Metadata = map[string]string{"peregrine.reads": ""}
 		for range 2 {
 			harness.Value(s.js.CreateOrUpdateKeyValue(s.Context(), bucket))
-			s.same("settings", s.settings("STREAM.INFO.KV_B"), "map[peregrine.backup:false]")
+			s.same("settings", s.settings("STREAM.INFO.KV_B"), "map[peregrine.backup:false peregrine.reads:]")
 		}
+		bucket.Metadata = nil
+		harness.Value(s.js.CreateKeyValue(s.Context(), bucket))
+		harness.Value(s.js.UpdateKeyValue(s.Context(), bucket))
+		s.same("settings", s.settings("STREAM.INFO.KV_B"), "map[peregrine.backup:false]")
 
 		s.stream("")
 		s.target("")
@@ -80,7 +84,25 @@ func TestOmittedSettingsKeepTheirValues(t *testing.T) {
 		harness.Value(s.js.CreateConsumer(s.Context(), "S", config))
 		config.Metadata = map[string]string{"team": "x", "peregrine.nak_delay": ""}
 		harness.Value(s.js.UpdateConsumer(s.Context(), "S", config))
+		s.same("settings", s.settings("CONSUMER.INFO.S.C"), "map[peregrine.dead_letters:true peregrine.nak_delay: peregrine.order_by:s.*]")
+		config.Metadata = map[string]string{"team": "x"}
+		harness.Value(s.js.CreateConsumer(s.Context(), "S", config))
+		harness.Value(s.js.UpdateConsumer(s.Context(), "S", config))
 		s.same("settings", s.settings("CONSUMER.INFO.S.C"), "map[peregrine.dead_letters:true peregrine.order_by:s.*]")
+	})
+}
+
+func TestEmptySettingsReadBackAsWritten(t *testing.T) {
+	everywhere(t, func(s *site) {
+		s.stream(`"metadata":{"peregrine.reads":"","peregrine.backup":""}`)
+		s.same("settings", s.settings("STREAM.INFO.S"), "map[peregrine.backup: peregrine.reads:]")
+		s.target("")
+		s.consumer(both)
+		s.consumer(`"metadata":{"peregrine.order_by":"","peregrine.order_limits":"","peregrine.dead_letters":"","peregrine.nak_delay":""}`)
+		s.same("settings", s.settings("CONSUMER.INFO.S.C"),
+			"map[peregrine.dead_letters: peregrine.nak_delay: peregrine.order_by: peregrine.order_limits:]")
+		s.publish("a1 a2")
+		s.take("a1 a2")
 	})
 }
 
@@ -91,7 +113,7 @@ func TestCommandEndsASetting(t *testing.T) {
 	s.target("")
 	s.consumer(both)
 	harness.Nats(t, s.single, "consumer", "edit", "S", "C", "--metadata", "peregrine.order_by=", "--force")
-	s.same("settings", s.settings("CONSUMER.INFO.S.C"), "map[peregrine.dead_letters:true]")
+	s.same("settings", s.settings("CONSUMER.INFO.S.C"), "map[peregrine.dead_letters:true peregrine.order_by:]")
 }
 
 func TestSettingsThatCannotApplyAreLogged(t *testing.T) {

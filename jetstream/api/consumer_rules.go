@@ -104,7 +104,11 @@ func (r *Rules) CreateConsumer(t Target, req *CreateConsumerRequest, identity st
 		}
 	}
 	c.Metadata = required(c.Metadata, c.Level())
-	if err = r.CheckConsumer(stream, c, req.Pedantic); err != nil {
+	unchanged := old != nil && c.Equal(old)
+	err = r.CheckConsumer(stream, c, req.Pedantic)
+	if err != nil && unchanged { // limits or the stream have changed since the consumer got this configuration
+		return ConsumerDecision{old.Name, old.Clone(), true}, nil
+	} else if err != nil {
 		return d, err
 	}
 	if r.Server.Clustered && old != nil && c.InactiveThreshold <= 0 && temporary(old, c) {

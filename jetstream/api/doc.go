@@ -27,6 +27,6 @@
 // # Sources
 //
 // nats-server 2.15.4: JSON members, error codes and texts. Its recorded answers to 670 requests
-// are in conformance/jetstream/testdata/requests; TestRequests plays them. Two answers
-// differ on purpose: see Equal and checkEndless.
+// are in conformance/jetstream/testdata/requests; TestRequests plays them. Some answers
+// differ on purpose: see Equal, checkEndless, UpdateStream and Window.
 package api

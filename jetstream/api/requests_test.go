@@ -116,6 +116,9 @@ func canonical(t *testing.T, text string) string {
 	if err := json.Unmarshal([]byte(text), &v); err != nil {
 		t.Fatal(err)
 	}
+	if c, ok := v.(map[string]any); ok && c["sources"] != nil && c["duplicate_window"] == float64(DefaultDuplicateWindow) {
+		delete(c, "duplicate_window") // nats-server has no such default with sources
+	}
 	b, _ := json.Marshal(v)
 	return string(b)
 }

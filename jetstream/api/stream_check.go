@@ -14,13 +14,18 @@ import (
 type streamCheck struct {
 	*Rules
 	c        *StreamConfig
+	old      *StreamConfig // nil unless c is an update
 	pedantic bool
 }
 
 // CheckStream completes c, which is owned, and refuses it if no stream can have it. With pedantic,
 // it refuses values instead of correcting them.
 func (r *Rules) CheckStream(c *StreamConfig, pedantic bool) *Error {
-	k := streamCheck{r, c, pedantic}
+	return r.checkStream(c, nil, pedantic)
+}
+
+func (r *Rules) checkStream(c, old *StreamConfig, pedantic bool) *Error {
+	k := streamCheck{r, c, old, pedantic}
 	// The first refusal is the answer, so the order matters.
 	for _, step := range []func() *Error{
 		k.names, k.enums, k.numbers, k.age, k.duplicates, k.counters, k.discard, k.markers, k.schedules,
@@ -106,16 +111,17 @@ func (k *streamCheck) age() *Error {
 func (k *streamCheck) duplicates() *Error {
 	c := k.c
 	limit := k.Server.DuplicateWindow
-	if c.DuplicateWindow == 0 && c.Mirror == nil && len(c.Sources) == 0 {
+	if c.DuplicateWindow == 0 && c.Mirror == nil {
+		pedantic := k.pedantic && len(c.Sources) == 0 // nats-server has no default with sources, and so refuses nothing
 		window := DefaultDuplicateWindow
 		if limit > 0 && limit < window {
-			if k.pedantic {
+			if pedantic {
 				return ErrPedantic.With("duplicate window limits are higher than current limits")
 			}
 			window = limit
 		}
 		if c.MaxAge != 0 && c.MaxAge < window {
-			if k.pedantic {
+			if pedantic {
 				return ErrPedantic.With("duplicate window cannot be bigger than max age")
 			}
 			window = c.MaxAge
@@ -137,13 +143,21 @@ func (k *streamCheck) counters() *Error {
 	if !c.AllowMsgCounter {
 		return nil
 	}
+	hadTTLs := k.old != nil && k.old.AllowMsgCounter && k.old.AllowMsgTTL // markers turn them on after this check
 	return judge(
-		rule{c.Discard == DiscardNew, ErrStreamInvalidConfig, "counter stream cannot use discard new"},
-		rule{c.AllowMsgTTL, ErrStreamInvalidConfig, "counter stream cannot use message TTLs"},
+		rule{k.choosesDiscardNew(), ErrStreamInvalidConfig, "counter stream cannot use discard new"},
+		rule{c.AllowMsgTTL && !hadTTLs, ErrStreamInvalidConfig, "counter stream cannot use message TTLs"},
 		rule{c.AllowMsgSchedules, ErrStreamInvalidConfig, "counter stream cannot use message schedules"},
 		rule{c.Retention != RetentionLimits, ErrStreamInvalidConfig, "counter stream can only use limits retention"},
 	)
 }
+
+// sealed reports whether c may have the values that sealing has set: discard new, deny purge, and no rollups.
+func (k *streamCheck) sealed() bool { return k.c.Sealed && (k.old == nil || k.old.Sealed) }
+
+func (k *streamCheck) choosesDiscardNew() bool { return k.c.Discard == DiscardNew && !k.sealed() }
+
+func (k *streamCheck) lacksRollup() bool { return !k.c.AllowRollup && !k.sealed() }
 
 func (k *streamCheck) discard() *Error {
 	c := k.c
@@ -165,7 +179,7 @@ func (k *streamCheck) markers() *Error {
 		rule{c.SubjectDeleteMarkerTTL < 0, ErrStreamInvalidConfig, "subject delete marker TTL must not be negative"},
 		rule{c.SubjectDeleteMarkerTTL < time.Second, ErrStreamInvalidConfig, "subject delete marker TTL must be at least 1 second"},
 		rule{!c.AllowMsgTTL && k.pedantic, ErrStreamInvalidConfig, "subject delete marker cannot be set if message TTLs are disabled"},
-		rule{!c.AllowRollup && k.pedantic, ErrStreamInvalidConfig, "subject delete marker cannot be set if roll-ups are disabled"},
+		rule{k.lacksRollup() && k.pedantic, ErrStreamInvalidConfig, "subject delete marker cannot be set if roll-ups are disabled"},
 	); err != nil {
 		return err
 	}
@@ -176,7 +190,7 @@ func (k *streamCheck) markers() *Error {
 
 // needsRollup turns on rollups: markers and schedules replace messages with them.
 func (k *streamCheck) needsRollup() {
-	if !k.c.AllowRollup {
+	if k.lacksRollup() {
 		k.c.AllowRollup, k.c.DenyPurge = true, false
 	}
 }
@@ -187,8 +201,8 @@ func (k *streamCheck) schedules() *Error {
 		return nil
 	}
 	if err := judge(
-		rule{c.Discard == DiscardNew, ErrStreamInvalidConfig, "message scheduling cannot use discard new"},
-		rule{!c.AllowRollup && k.pedantic, ErrStreamInvalidConfig, "message scheduling cannot be set if roll-ups are disabled"},
+		rule{k.choosesDiscardNew(), ErrStreamInvalidConfig, "message scheduling cannot use discard new"},
+		rule{k.lacksRollup() && k.pedantic, ErrStreamInvalidConfig, "message scheduling cannot be set if roll-ups are disabled"},
 	); err != nil {
 		return err
 	}

@@ -51,6 +51,22 @@ type StreamConfig struct {
 	Metadata map[string]string `json:"metadata,omitempty"`
 }
 
+// Window returns the duplicate window in force. Up to release 0.4.0, a stream with sources was stored without the default.
+func (c *StreamConfig) Window() time.Duration {
+	if c.DuplicateWindow != 0 || len(c.Sources) == 0 {
+		return c.DuplicateWindow
+	}
+	return lowerWindow(DefaultDuplicateWindow, c.MaxAge)
+}
+
+// lowerWindow returns the smaller of window and limit. A limit of 0 does not count.
+func lowerWindow(window, limit time.Duration) time.Duration {
+	if limit > 0 {
+		return min(window, limit)
+	}
+	return window
+}
+
 // ConsumerLimits is a member of StreamConfig; zero members set no limit.
 type ConsumerLimits struct {
 	InactiveThreshold time.Duration `json:"inactive_threshold,omitempty"`

@@ -53,7 +53,11 @@ func (r *Rules) AddStream(c *StreamConfig, pedantic bool) (_ *StreamConfig, exis
 		return nil, false, ErrStreamReplicasNotSupported.Err()
 	}
 	if old := r.Streams.Stream(c.Name); old != nil {
-		if !c.Equal(old) {
+		completed := *old
+		if old.DuplicateWindow == 0 && old.Mirror == nil {
+			completed.DuplicateWindow = lowerWindow(old.Window(), r.Server.DuplicateWindow)
+		}
+		if !c.Equal(&completed) {
 			return nil, false, ErrStreamNameExist.Err()
 		}
 		return old, true, nil
@@ -102,15 +106,27 @@ func (r *Rules) RestoreStream(name string, req *StreamRestoreRequest) (*StreamCo
 
 // UpdateStream decides on STREAM.UPDATE and returns the new configuration. name comes from the
 // subject of the request. UpdateStream owns req.
+//
+// The present configuration always passes, even if limits or other streams have changed so that the rules refuse it.
 func (r *Rules) UpdateStream(name string, req *StreamConfigRequest) (*StreamConfig, *Error) {
+	old := r.Streams.Stream(name)
+	unchanged := old != nil && req.StreamConfig.Equal(old) && r.Streams.Offline(name, "") == ""
+	c, err := r.changeStream(name, old, req)
+	if err != nil && unchanged {
+		return old.Clone(), nil
+	}
+	return c, err
+}
+
+// changeStream applies the rules to an update. old is nil if the stream does not exist.
+func (r *Rules) changeStream(name string, old *StreamConfig, req *StreamConfigRequest) (*StreamConfig, *Error) {
 	c := &req.StreamConfig
-	if err := r.CheckStream(c, req.Pedantic); err != nil {
+	if err := r.checkStream(c, old, req.Pedantic); err != nil {
 		return nil, err
 	}
 	if c.Name != name {
 		return nil, ErrStreamMismatch.Err()
 	}
-	old := r.Streams.Stream(name)
 	if old == nil {
 		return nil, ErrStreamNotFound.Err()
 	}
@@ -119,10 +135,10 @@ func (r *Rules) UpdateStream(name string, req *StreamConfigRequest) (*StreamConf
 	}
 	c.Metadata = required(c.Metadata, c.Level())
 	// Options that the first check has turned on can exclude others.
-	if err := r.CheckStream(c, req.Pedantic); err != nil {
+	if err := r.checkStream(c, old, req.Pedantic); err != nil {
 		return nil, err
 	}
-	for _, err := range []*Error{r.checkChange(old, c), checkEndless(c), checkChangedFilters(c)} {
+	for _, err := range []*Error{r.checkChange(old, c), checkEndless(old, c), checkChangedFilters(c)} {
 		if err != nil {
 			return nil, err
 		}
@@ -170,9 +186,9 @@ func (r *Rules) checkChange(old, c *StreamConfig) *Error {
 }
 
 // checkEndless refuses an update that republishes without a destination. nats-server then uses the
-// subject of the message, which the stream stores and republishes again, without end.
-func checkEndless(c *StreamConfig) *Error {
-	if p := c.Republish; p != nil && p.Destination == "" {
+// subject of the message, which the stream stores and republishes again, without end. A stream that was created so may stay so.
+func checkEndless(old, c *StreamConfig) *Error {
+	if p := c.Republish; p != nil && p.Destination == "" && (old.Republish == nil || *old.Republish != *p) {
 		if _, err := transform.New(p.Source, ">"); err != nil {
 			return ErrStreamUpdate.With(fmt.Sprintf("stream configuration for republish from '%s' to '>': %v", p.Source, err))
 		}

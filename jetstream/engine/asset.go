@@ -25,6 +25,7 @@ type StreamAsset struct {
 	expiry    int64       // time of the next Expire, Unix nanoseconds; 0: never
 	heapIndex int         // in the shard's heap, if expiry is set
 	rank      int         // in the shard's list
+	compress  bool        // see SetCompression
 	active    bool        // changed since its last trim
 	cache     int
 	memory    streamMemory
@@ -240,7 +241,22 @@ func (st *StreamAsset) begin() {
 	}
 }
 
-func (st *StreamAsset) job() *store.Job     { return st.Messages.Work() }
+// SetCompression changes StreamOptions.Compress from the stream's next job on, also after a group has reloaded its store.
+func (st *StreamAsset) SetCompression(on bool) {
+	if st.compress == on {
+		return
+	}
+	st.compress = on
+	if st.owner != nil && !st.removed {
+		st.shard.enqueue(&st.asset)
+	}
+}
+
+func (st *StreamAsset) job() *store.Job {
+	st.Messages.SetCompression(st.compress)
+	return st.Messages.Work()
+}
+
 func (st *StreamAsset) finish(j *store.Job) { st.Messages.Finish(j) }
 func (st *StreamAsset) unfinished() bool    { return st.Messages.Pending() }
 func (st *StreamAsset) stopped() error      { return st.Messages.Stopped() }

@@ -60,6 +60,7 @@ func (s *Shard) newStream(id ID, meta []byte, o StreamOptions) *StreamAsset {
 	e := s.engine
 	st := &StreamAsset{consumers: map[ID]*ConsumerAsset{}, cache: o.CacheBytes, direct: directChoice{fixed: o.DirectBytes != 0, least: floodChunks * cmp.Or(o.Options.ChunkBytes, 128<<10)},
 		home: store.Files{FS: e.fs, Dir: path.Join(streamDir(id), consumersDir), Random: e.options.Random, Logf: e.options.Logf}}
+	st.compress = o.Compress
 	if st.cache <= 0 {
 		st.cache = 4 << 20
 	}

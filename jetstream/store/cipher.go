@@ -105,24 +105,23 @@ func (s *sealer) open(b, bound []byte) ([]byte, error) {
 // each goroutine needs its own.
 type format struct {
 	bind     uint64
-	compress bool
+	compress bool    // only for writing, which only jobs do
 	seal     *sealer // nil: not encrypted
 	open     *sealer // with the stream's key; nil if it has none
 	packed   []byte
 }
 
-// formatID has all that a format depends on. Two replicas of a stream have the same bind, but different keys.
+// formatID has all that reading depends on. Two replicas of a stream have the same bind, but different keys.
 type formatID struct {
-	bind     uint64
-	compress bool
-	key      Key
+	bind uint64
+	key  Key
 }
 
-func (d *disk) formatID() formatID { return formatID{d.bind, d.files.Compress, d.key} }
+func (d *disk) formatID() formatID { return formatID{d.bind, d.key} }
 
 // newFormat makes a format for another goroutine.
 func (d *disk) newFormat() (*format, error) {
-	f := &format{bind: d.bind, compress: d.files.Compress}
+	f := &format{bind: d.bind}
 	if d.key.Cipher == NoCipher {
 		return f, nil
 	}

@@ -334,3 +334,36 @@ func TestFailedSyncOfABlockFailsItsOtherWriter(t *testing.T) {
 		}
 	}
 }
+
+// A job that compresses has not reserved its part of the file, so direct writes must not begin while it runs.
+func TestCompressionChangesBetweenJobs(t *testing.T) {
+	s, log, _, o, f := directStream(t)
+	for round := range 12 {
+		on := round%2 == 0
+		fillDirect(t, s, s.last+7)
+		s.Shed(0)
+		job := s.Work()
+		s.SetCompression(on)
+		fillDirect(t, s, s.last+7)
+		if job != nil {
+			job.Run()
+			s.Finish(job)
+		}
+		s.SetCompression(on)
+		if direct := s.directMin == f.DirectBytes; direct == on {
+			t.Fatalf("round %d: direct writes are %t", round, direct)
+		}
+		log.put()
+	}
+	s.Checkpoint()
+	log.committed = log.End()
+	for runJob(s) {
+	}
+	last := s.last
+	s.Close()
+	s, _, err := Open(o, f)
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkDirect(t, s, last)
+}

@@ -60,6 +60,15 @@ func (s *Messages) Work() *Job {
 	return s.start(j)
 }
 
+// SetCompression changes Files.Compress for the chunks that are not written yet. It does nothing while a job is running, because
+// a job that compresses has not reserved its part of a file, and a direct chunk would get the same place.
+func (s *Messages) SetCompression(on bool) {
+	if s.disk != nil && s.busy == nil && s.files.Compress != on {
+		s.files.Compress = on
+		s.direct.setThresholds()
+	}
+}
+
 // start makes j the running job. It returns nil if the stream has to stop instead.
 func (s *Messages) start(j *Job) *Job {
 	codec, err := s.newFormat()
@@ -67,6 +76,7 @@ func (s *Messages) start(j *Job) *Job {
 		s.stop(err)
 		return nil
 	}
+	codec.compress = s.files.Compress
 	j.files, j.source, j.folder, j.codec = s.files, s.blockFiles.source, s.blockFiles.folder, codec
 	s.busy = j
 	return j

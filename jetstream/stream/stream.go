@@ -137,7 +137,7 @@ func (s *Stream) adopt(c *api.StreamConfig) error {
 	s.transform = input
 	s.republish = republish
 	s.forbidden = fastpath.Forbidden(c)
-	s.ids.setWindow(int64(c.DuplicateWindow))
+	s.ids.setWindow(int64(c.Window()))
 	return nil
 }
 

@@ -295,11 +295,7 @@ func TestBreaksInHistory(t *testing.T) {
 	s.settle()
 	s.server.Shutdown()
 
-	for _, e := range must(os.ReadDir(filepath.Join(s.dir, "jetstream"))) { // a snapshot of a volume keeps the inode of the folder
-		must(0, os.RemoveAll(filepath.Join(s.dir, "jetstream", e.Name())))
-	}
-	must(0, os.CopyFS(s.dir, os.DirFS(volume)))
-	s = start(t, s.dir, nil)
+	s = start(t, volume, nil)
 	s.fill("REUSED", 7, 5, 10)
 	s.fill("GONE", 7, 5, 10)
 	must(0, must(s.Stream(s.ctx, "GONE")).DeleteMsg(s.ctx, 10))
@@ -308,6 +304,7 @@ func TestBreaksInHistory(t *testing.T) {
 	s.fill("AGAIN", 6, 5, 10)
 	s.fill("SAME", 1, 1, 10)
 	s.settings = settings
+	must(s.reader().Repository.Adopt(s.ctx, 1)) // the volume is an outdated copy
 	s.reload(func(*objects.Backup) {})
 	s.verify(names...)
 	for _, name := range names {

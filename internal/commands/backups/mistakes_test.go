@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -22,9 +21,6 @@ import (
 
 func TestCopyOfTheDirectoryIsAnotherServer(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS == "windows" {
-		t.Skip("Windows tells no inodes")
-	}
 	_, settings := newPlace()
 	s, drill := start(t, t.TempDir(), settings), t.TempDir()
 	s.create(natsjs.StreamConfig{Name: "S"})

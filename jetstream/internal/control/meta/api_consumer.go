@@ -34,7 +34,7 @@ func CreateConsumer(a *Account, r *Request) {
 		a.refuseNotLed(r, target.Stream)
 		return
 	}
-	d, err := leader.DecideConsumer(a.rules(), target, &request, r.Header)
+	d, err := leader.DecideConsumer(a.rules(), a.m.env.Levels, target, &request, r.Header)
 	if err != nil {
 		r.Fail(err)
 		return

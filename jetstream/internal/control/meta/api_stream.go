@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/shard/leader"
 	"peregrine/jetstream/internal/state/queues"
@@ -11,7 +12,7 @@ import (
 
 // CreateStream answers STREAM.CREATE.
 func CreateStream(a *Account, r *Request) {
-	if !a.mayChange(r) || a.m.answerRepeated(r, answerCreated) || !a.completeMetadata(r) {
+	if !a.mayChange(r) || a.m.answerRepeated(r, answerCreated) || !a.completeMetadata(r, true) {
 		return
 	}
 	cfg, exists, err := a.rules().CreateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))
@@ -29,8 +30,9 @@ func CreateStream(a *Account, r *Request) {
 }
 
 // completeMetadata adds the stored settings of Peregrine that a request omits. It returns false if it has refused the request.
-func (a *Account) completeMetadata(r *Request) bool {
-	err := queues.CompleteStream(&r.Request.(*api.StreamConfigRequest).StreamConfig, a.configs.Stream(r.Args[0]))
+func (a *Account) completeMetadata(r *Request, create bool) bool {
+	change := queues.Change{Create: create, DropEmpty: !a.m.env.Levels.AllHave(peers.LevelVersion05)}
+	err := queues.CompleteStream(&r.Request.(*api.StreamConfigRequest).StreamConfig, a.configs.Stream(r.Args[0]), change)
 	if err != nil {
 		r.Fail(err)
 	}
@@ -112,7 +114,7 @@ func (alone) create(a *Account, r *Request, cfg *api.StreamConfig) {
 
 // UpdateStream answers STREAM.UPDATE.
 func UpdateStream(a *Account, r *Request) {
-	if !a.mayChange(r) || a.m.answerRepeated(r, answerUpdated) || !a.completeMetadata(r) {
+	if !a.mayChange(r) || a.m.answerRepeated(r, answerUpdated) || !a.completeMetadata(r, false) {
 		return
 	}
 	cfg, err := a.rules().UpdateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))

@@ -27,6 +27,7 @@ func (r *Replica) groupOpened(g *engine.Group, err error) {
 	default:
 		r.setGroup(g)
 		r.stream.Attach(g.Stream())
+		r.alignCompression()
 		r.tellLiving()
 		r.becomeFollower()
 		g.SetApp(r)

@@ -114,6 +114,7 @@ func (r *Replica) open(d *streamData) {
 	case d.asset != nil:
 		d.stored = nil
 		st.Attach(d.asset)
+		r.alignCompression()
 		r.storeOpened(nil)
 	default:
 		st.CreateStore(r.entry(a.Revision), r.storeOpened)
@@ -142,10 +143,18 @@ func (r *Replica) assign(a *assignment.Stream) {
 		r.enter(opening)
 		r.shard.withData(a.ID, r.open)
 	}
+	r.alignCompression()
 	r.tellLiving()
 	r.setVoters()
 	r.Resubscribe()
 	r.stream.Submit(r.reconcile)
+}
+
+// alignCompression follows the assignment instead of the group's entries, because a snapshot has the configuration after its messages.
+func (r *Replica) alignCompression() {
+	if j := r.stream.Journal(); j != nil {
+		j.AlignCompression(r.wanted.Config)
+	}
 }
 
 // errGrown can follow a rescue of the meta group.

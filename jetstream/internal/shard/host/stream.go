@@ -96,6 +96,7 @@ func (st *Stream) Attach(asset *engine.StreamAsset) {
 	s := st.shard
 	st.asset = asset
 	st.journal = replica.NewJournal(s.config.Engine, asset, st.handle.Config(), s.output.Local())
+	st.journal.AlignCompression(st.handle.Config()) // the store may have been opened with an older entry
 	st.BeginEpoch(st.journal.Barrier())
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"peregrine/codec"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/budget"
 	"peregrine/jetstream/internal/base/nanos"
@@ -24,12 +25,14 @@ func (s *Stream) identityHeader() []byte {
 }
 
 // DecideConsumer applies the rules to a request that creates or changes a consumer. It owns the request. Any goroutine may call it.
-func DecideConsumer(rules *api.Rules, target api.Target, r *api.CreateConsumerRequest, header []byte) (api.ConsumerDecision, *api.Error) {
+func DecideConsumer(rules *api.Rules, levels *peers.Levels, target api.Target, r *api.CreateConsumerRequest,
+	header []byte) (api.ConsumerDecision, *api.Error) {
 	var old *api.ConsumerConfig
 	if rules.Streams.Stream(target.Stream) != nil {
 		old = rules.Streams.Consumers(target.Stream).Consumer(cmp.Or(target.Consumer, r.Config.Name))
 	}
-	if err := queues.CompleteConsumer(&r.Config, old); err != nil {
+	change := queues.Change{Create: r.Action == api.ActionCreate, DropEmpty: !levels.AllHave(peers.LevelVersion05)}
+	if err := queues.CompleteConsumer(&r.Config, old, change); err != nil {
 		return api.ConsumerDecision{}, err
 	}
 	return rules.CreateConsumer(target, r, string(codec.HeaderGet(header, IdentityHeader)))

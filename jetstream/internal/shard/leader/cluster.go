@@ -101,7 +101,7 @@ func (s *Stream) decideConsumer(c *call.Call, target api.Target, request *api.Cr
 	// Mirrors and sources get the same consumers as on a single server, so that messages of a work
 	// queue wait for their copy.
 	rules.Server.Clustered = !request.Config.Direct || !request.Config.Sourcing
-	d, err := DecideConsumer(&rules, target, request, c.Header)
+	d, err := DecideConsumer(&rules, s.env.Levels, target, request, c.Header)
 	if err != nil {
 		c.Fail(err)
 		return

@@ -59,7 +59,7 @@ type idSaver struct{ *Stream }
 func (s idSaver) SaveIDs(list []byte, newest idlist.ID) bool {
 	ids := s.useSavedIDs()
 	p := ids.growing
-	if p == nil || p.bytes >= idPartBytes || s.set.now-p.begun >= int64(max(s.rules.Config().DuplicateWindow, idPartTime)) {
+	if p == nil || p.bytes >= idPartBytes || s.set.now-p.begun >= int64(max(s.rules.Config().Window(), idPartTime)) {
 		asset, err := s.journal.DefineConsumer(new(replica.ConsumerEntry(idlist.Entry[api.ConsumerConfig]())))
 		if err != nil {
 			return false // the engine reports a shard that has failed
@@ -188,7 +188,7 @@ func (ids *savedIDs) shift(by int64) {
 }
 
 func (ids *savedIDs) expiry(p *idPart) int64 {
-	return nanos.Add(p.newest, int64(ids.stream.rules.Config().DuplicateWindow))
+	return nanos.Add(p.newest, int64(ids.stream.rules.Config().Window()))
 }
 
 // arm lets the timer fire no later than at the expiry of the parts.

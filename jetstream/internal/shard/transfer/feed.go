@@ -60,7 +60,7 @@ func (f *feeding) add(m store.Message) error {
 	if most := f.all.env.MaxPayload; most > 0 && size > most+headerRoom && size-serverheaders.Bytes(m.Header) > most+headerRoom {
 		return fmt.Errorf("message sequence %d exceeds maximum payload size", m.Seq)
 	}
-	f.ids.add(&m, int64(f.config.DuplicateWindow))
+	f.ids.add(&m, int64(f.config.Window()))
 	f.bytes = m.CopyTo(f.bytes)
 	if f.batch = append(f.batch, m); len(f.batch) < batchMessages && len(f.bytes) < batchBytes {
 		return nil
@@ -100,7 +100,7 @@ func (f *feeding) complete(end *feed.End) error {
 	if err := f.await(func(done func(error)) { f.admission.CheckConsumers(list, false, done) }); err != nil {
 		return err
 	}
-	f.ids.merge(end, int64(f.config.DuplicateWindow))
+	f.ids.merge(end, int64(f.config.Window()))
 	if err := f.await(func(done func(error)) { f.target.EndFeed(end, f.consumers, done) }); err != nil {
 		return err
 	}

@@ -18,8 +18,8 @@ const limitsExample = `for example "` + OrderLimits + `": "[{\"filter_subject\":
 
 // limitsOf returns the field of a configuration, or else the entries in its metadata.
 func limitsOf(c *api.ConsumerConfig) (entries []api.SubjectLimit, err *api.Error) {
-	text, set := c.Metadata[OrderLimits]
-	if !set || c.MaxAckPendingPerSubject != nil {
+	text := c.Metadata[OrderLimits]
+	if text == "" || c.MaxAckPendingPerSubject != nil {
 		return c.MaxAckPendingPerSubject, nil
 	}
 	decoder := json.NewDecoder(strings.NewReader(text))

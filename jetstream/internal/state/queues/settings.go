@@ -69,9 +69,9 @@ func Parse(c *api.ConsumerConfig) (s Settings, err *api.Error) {
 }
 
 func (s *Settings) parseDeadLetters(c *api.ConsumerConfig) (reason string) {
-	value, set := c.Metadata[DeadLetters]
+	value := c.Metadata[DeadLetters]
 	switch s.DeadLetters, s.Off = value == "true", value == "false"; {
-	case set && value != "true" && value != "false":
+	case value != "" && value != "true" && value != "false":
 		return fmt.Sprintf(`metadata %s is %.80q, but must be "true" or "false"`, DeadLetters, value)
 	case s.DeadLetters && c.AckPolicy != api.AckExplicit:
 		return fmt.Sprintf(`metadata %s needs "ack_policy": "explicit"`, DeadLetters)
@@ -80,8 +80,8 @@ func (s *Settings) parseDeadLetters(c *api.ConsumerConfig) (reason string) {
 }
 
 func (s *Settings) parseNakDelay(c *api.ConsumerConfig) (reason string) {
-	value, set := c.Metadata[NakDelay]
-	if !set {
+	value := c.Metadata[NakDelay]
+	if value == "" {
 		return ""
 	}
 	delay, err := time.ParseDuration(value)
@@ -111,7 +111,7 @@ func parseKeys(c *api.ConsumerConfig) ([]consumer.KeyLimit, *api.Error) {
 	invalid := func(format string, args ...any) *api.Error {
 		return api.ErrConsumerSubjectLimitInvalid.With(fmt.Sprintf(format, args...))
 	}
-	if text, short := c.Metadata[OrderBy]; short {
+	if text := c.Metadata[OrderBy]; text != "" {
 		if len(entries) > 0 {
 			return nil, invalid("use either the field or the metadata, %s", shortExample)
 		}
@@ -203,10 +203,10 @@ func keyLimit(e api.SubjectLimit) (l consumer.KeyLimit, reason string) {
 
 // CheckStream refuses a bad value in the metadata of a stream.
 func CheckStream(c *api.StreamConfig) *api.Error {
-	if value, set := c.Metadata[Reads]; set && value != "strong" {
+	if value := c.Metadata[Reads]; value != "" && value != "strong" {
 		return api.ErrStreamInvalidConfig.With(fmt.Sprintf(`metadata %s is %.80q, but must be "strong", or "" to end the setting`, Reads, value))
 	}
-	if value, set := c.Metadata[Backup]; set && value != "true" && value != "false" {
+	if value := c.Metadata[Backup]; value != "" && value != "true" && value != "false" {
 		return api.ErrStreamInvalidConfig.With(fmt.Sprintf(`metadata %s is %.80q, but must be "false" or "true"`, Backup, value))
 	}
 	return nil

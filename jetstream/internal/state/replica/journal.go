@@ -61,7 +61,15 @@ func (j *Journal) AlignLimits(cfg *api.StreamConfig) error {
 func (j *Journal) Messages() *store.Messages { return j.asset.Messages }
 
 // Configure implements leader.Journal.
-func (j *Journal) Configure(entry *StreamEntry) { j.asset.Shard().UpdateStream(j.asset, encode(entry)) }
+func (j *Journal) Configure(entry *StreamEntry) {
+	j.asset.Shard().UpdateStream(j.asset, encode(entry))
+	j.AlignCompression(&entry.Config)
+}
+
+// AlignCompression gives the store the compression of a configuration. Unlike limits, it is no part of the log: each replica sets its own.
+func (j *Journal) AlignCompression(cfg *api.StreamConfig) {
+	j.asset.SetCompression(cfg.Compression == api.CompressionS2)
+}
 
 // DefineConsumer implements leader.Journal.
 func (j *Journal) DefineConsumer(entry *ConsumerEntry) (*engine.ConsumerAsset, error) {
