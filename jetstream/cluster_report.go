@@ -53,6 +53,9 @@ func (m *member) Meta() *survey.Meta {
 	}
 	meta.Quorum = cmp.Or(len(status.Members.Voters), meta.Size)/2 + 1
 	for _, s := range servers {
+		if s.Cordon != nil {
+			meta.Cordoned = append(meta.Cordoned, survey.Cordoned{Name: s.Name, Peer: s.Peer(), ServerID: s.Cordon.ServerID})
+		}
 		if view.Draining(s.ID()) {
 			meta.Leaving = append(meta.Leaving, s.Name)
 		}

@@ -172,6 +172,7 @@ func (js *JetStream) wakeShards() {
 func (o *Options) settings() port.Settings {
 	return port.Settings{
 		Domain: o.Domain, ServerName: o.ServerName, ClusterName: o.ClusterName, Version: o.Version, Strict: o.Strict,
+		ServerID:   o.ServerID,
 		MaxPayload: o.MaxPayload, MaxPending: o.MaxPending,
 	}
 }

@@ -73,6 +73,7 @@ func TestRecipesForChangesOfACluster(t *testing.T) {
 	avoid("n0", "n4")
 	p.Retry("server cluster evacuate")
 	rests("n1 n2", "n3")
+	p.Retry("SERVER.CORDON")
 	harness.Poll(t, "another meta leader than n3", func() bool {
 		leader := harness.Page(t, cluster.Servers[1], "/jsz")["meta_cluster"].(map[string]any)["leader"]
 		if leader == "n3" {

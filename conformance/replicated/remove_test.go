@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
+	"peregrine/jetstream/api"
 )
 
 // metaShows waits until a member of meta_cluster in /jsz of a server has a value.
@@ -24,10 +26,14 @@ func (c *client) metaShows(server int, member, want string) {
 // order repeats a request that takes away a peer or a server. A repetition may find that done already.
 func (c *client) order(subject, body string) {
 	c.Helper()
+	began := time.Now()
 	for first := true; ; first = false {
 		a, err := c.once(c.call(subject, body), *patience)
 		if err == nil && (a.Error.Code == 0 || (!first && (a.Error.Code == 10040 || a.Error.Code == 10044))) {
 			return
+		}
+		if err == nil && strings.Contains(a.Error.Description, "is connected") && time.Since(began) < *patience {
+			continue // the meta leader has not noticed the end of the server yet
 		}
 		if (err == nil && a.Error.Code != 10202) || errors.Is(err, nats.ErrTimeout) {
 			c.Fatalf("%s %s: %+v, %v", subject, body, a.Error, err)
@@ -165,6 +171,8 @@ func TestServersComeAndGo(t *testing.T) {
 	op.metaShows(1, "cluster_size", "3")
 	cluster.Start(3)
 	short.equal("[n1 n2 n3] [n1 n2]", short.rests(3), full.rests(2))
+	lowered.says(lowered.expect(10005, lowered.stream("UPDATE", `"num_replicas":4`)), "peer cordoned")
+	op.order("SERVER.CORDON", `{"peer":"n0","cordon":false}`)
 	lowered.equal("[n0 n1 n2 n3]", lowered.scale(4, ""))
 
 	removed := harness.Subscribe(t, op.nc, "$JS.EVENT.ADVISORY.SERVER.REMOVED", "")
@@ -318,4 +326,28 @@ accounts { A { users: [{user: a, password: a}], jetstream { max_file: 3MB } }, $
 		return errors.Join(err, large.differs("0 D", a.Error.Code, a.Cluster.Name))
 	})
 	c.leadEach(func() { c.holds(extent{messages: 10, first: 1, last: 10}) })
+}
+
+func TestCordonWithAServerIDEndsWithItsProcess(t *testing.T) {
+	t.Parallel()
+	cluster := harness.StartCluster(t, tagged(3))
+	c := connect(t, cluster, 0)
+	op := c.operator(0)
+	id := harness.Page(t, cluster.Servers[2], "/varz")["server_id"]
+	request := func(cordon bool, id any) string {
+		return fmt.Sprintf(`{"peer":"n2","cordon":%t,"server_id":%q}`, cordon, id)
+	}
+	c.create("") // all three servers have their records then
+	op.says(op.expect(10005, op.call("SERVER.CORDON", request(true, "FORMER"))), "another server_id")
+	op.order("SERVER.CORDON", request(true, id))
+	op.order("SERVER.CORDON", request(false, "FORMER"))
+	op.metaShows(1, "cordoned", fmt.Sprintf("[map[name:n2 peer:%s server_id:%s]]", api.Hash("n2"), id))
+	other := c.sibling("other")
+	other.says(other.expect(10005, other.stream("CREATE", "")), "peer cordoned")
+
+	cluster.Stop(2)
+	cluster.Start(2)
+	op.metaShows(1, "cordoned", "<nil>")
+	cluster.AwaitHealth(cluster.All()...)
+	other.create("")
 }

@@ -133,7 +133,10 @@ func TestExportOfAMember(t *testing.T) {
 		s.equal("[1] 2", s.take("C", 1), s.next("C").seq)
 	}
 	removed.update(`"num_replicas":1`)
-	removed.order("STREAM.PEER.REMOVE.§", peer("n0"))
+	cluster.Stop(0) // the replica of a connected server would move
+	removed.via(1).order("STREAM.PEER.REMOVE.§", peer("n0"))
+	cluster.Start(0)
+	cluster.AwaitHealth(cluster.All()...)
 	removed.leaves("n0", 1)
 	removed.scale(3, "") // the old data moves to quarantine
 	copied.holds(extent{messages: 4, first: 1, last: 4})

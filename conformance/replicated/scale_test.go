@@ -354,20 +354,17 @@ var changing = []behaviour{
 			c.equal("Leadership Change", m.Header.Get("Description"))
 		}
 	}},
-	{"the only peer: evacuation moves the data, removal leaves an empty stream and says so", func(c *client) {
+	{"the only peer: both evacuation and removal move the data of a connected server", func(c *client) {
 		for i, verbs := range [][]string{{"EVACUATE", "REMOVE"}, {"REMOVE"}} { // with a group of one voter, and without a group
 			c := c.sibling(fmt.Sprint("v", i))
 			c.create(`"num_replicas":1`)
-			for _, verb := range verbs {
+			for k, verb := range verbs {
 				c.fill(1, "a")
 				before := c.rests(1)[0]
-				m, err := c.nc.RequestMsg(c.call("STREAM.PEER."+verb+".§", `{"peer":"`+before+`"}`), *patience)
-				c.must(err)
-				c.equal(fmt.Sprint(verb == "REMOVE"), strings.Contains(string(m.Data), "loses all messages"))
+				c.order("STREAM.PEER."+verb+".§", peer(before))
 				c.leaves(before, 1)
-				c.equal(fmt.Sprint(verb == "REMOVE"), c.info().State.Msgs == 0)
+				c.equal(fmt.Sprint(k+1), c.info().State.Msgs)
 			}
-			c.equal("1", c.publish("a", "").Seq)
 		}
 	}},
 	{"a change of retention keeps the messages that a consumer with one replica needs", func(c *client) {

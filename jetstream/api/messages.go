@@ -150,6 +150,13 @@ type ServerRequest struct {
 	Peer   string `json:"peer_id,omitempty"` // overrides Server
 }
 
+// CordonRequest is the body of SERVER.CORDON.
+type CordonRequest struct {
+	ServerRequest
+	Cordon   bool   `json:"cordon"`
+	ServerID string `json:"server_id,omitempty"` // limits the cordon to one process
+}
+
 // MetaRescueRequest is the body of META.RESCUE.
 type MetaRescueRequest struct {
 	QuorumNeeded int `json:"quorum_needed"`

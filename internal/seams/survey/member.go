@@ -19,6 +19,13 @@ type Member interface {
 	Groups(account string) map[string]*Group
 }
 
+// Cordoned is a server that gets no new replicas.
+type Cordoned struct {
+	Name     string `json:"name"`
+	Peer     string `json:"peer"`
+	ServerID string `json:"server_id,omitempty"` // the process with which the cordon ends
+}
+
 // Meta is the meta group as /jsz and /varz show it.
 type Meta struct {
 	Name            string    `json:"name,omitempty"` // of the cluster
@@ -31,6 +38,8 @@ type Meta struct {
 	Pending         int       `json:"pending"`          // the sum of the next two
 	PendingRequests int       `json:"pending_requests"`
 	PendingInfos    int       `json:"pending_infos"` // always 0: all requests wait in the same queues
+
+	Cordoned []Cordoned `json:"cordoned,omitempty"`
 
 	Leaving []string `json:"-"` // the other servers that are in lame duck mode or shut down
 

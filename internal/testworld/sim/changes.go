@@ -85,6 +85,9 @@ func removeMember(w *world, r virtual.Random, n *node.Node, _ node.Backup) {
 	if !sure && kind != 0 {
 		w.s.Sleep(lateTime)
 	}
+	if kind == 1 {
+		w.s.After(time.Second, func() { w.clients.ReleaseServer(n.Name(), 30) })
+	}
 	if kind == 2 {
 		w.s.Sleep(r.Duration(10*time.Millisecond, 2*time.Second))
 		virtual.Pick(r, n.Wipe, func() { n.End(drawEnding(r)) })()

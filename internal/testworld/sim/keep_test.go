@@ -29,11 +29,19 @@ func (c *scene) removeOnlyReplica(grouped bool, last int) (home *node.Node) {
 	for _, n := range c.nodes {
 		n.ExpectRemoval()
 	}
-	c.via = c.others(home)[0]
-	answer := c.call("STREAM.PEER.REMOVE.S", peer(c.name(home)), nil)
-	c.require(strings.Contains(string(answer.Payload), "loses all messages"), "%s", answer.Payload)
+	c.removeWhileAway(home)
 	c.rest("S")
 	return home
+}
+
+// removeWhileAway removes the only replica of the stream S. Its server is cut off meanwhile, because the data would move otherwise.
+func (c *scene) removeWhileAway(home *node.Node) {
+	const outage = 20 * time.Second
+	c.away(outage, home)
+	c.Sleep(outage / 2)
+	answer := c.call("STREAM.PEER.REMOVE.S", peer(c.name(home)), nil)
+	c.require(strings.Contains(string(answer.Payload), "loses all messages"), "%s", answer.Payload)
+	c.Sleep(outage/2 + node.RecoveryTime)
 }
 
 // quarantines waits until a node has the messages from 1 to last in quarantine.
@@ -192,43 +200,6 @@ func (c *scene) serversOf(stream string, n int) (names []string) {
 	})
 	slices.Sort(names)
 	return names
-}
-
-// After an evacuation without a spare, the server may be chosen again later.
-func TestEvacuatedServerFillsAShortStreamAgain(t *testing.T) {
-	evacuate := func(c *scene) {
-		c.create("S", "file", 3)
-		c.publish("S", 1, 10)
-		c.demand("SERVER.EVACUATE", peer("n3"), 1, succeeded)
-		c.serversOf("S", 2)
-		c.demand("META.LEADER.STEPDOWN", "", 1, succeeded)
-		c.network.BreakLinks(c.nodes[2])
-		c.Sleep(30 * time.Second)
-		c.require(fmt.Sprint(c.serversOf("S", 2)) == "[n1 n2]", "the evacuation is undone")
-	}
-	t.Run("after its next start", func(t *testing.T) {
-		play(t, 3, 1, func(c *scene) {
-			evacuate(c)
-			c.nodes[2].End(node.Stop)
-			c.expect("S", 1, 10)
-			c.demand("SERVER.EVACUATE", peer("n3"), 1, succeeded) // the start ends only the evacuation before it
-			c.demand("META.LEADER.STEPDOWN", "", 1, succeeded)
-			c.Sleep(30 * time.Second)
-			c.serversOf("S", 2)
-		})
-	})
-	t.Run("in place of a removed server", func(t *testing.T) {
-		play(t, 3, 1, func(c *scene) {
-			evacuate(c)
-			c.nodes[1].ExpectRemoval()
-			c.nodes[1].Outage(node.PowerCut, time.Minute)
-			c.Sleep(node.RecoveryTime)
-			c.demand("SERVER.REMOVE", peer("n2"), 1, succeeded)
-			c.require(fmt.Sprint(c.serversOf("S", 2)) == "[n1 n3]", "the stream has no second replica")
-			c.Sleep(time.Minute)
-			c.expect("S", 1, 10)
-		})
-	})
 }
 
 // One start cannot read the files that keep the consumers of a stream in memory. The next start has them again, and the newer ones.

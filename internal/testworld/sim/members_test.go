@@ -98,7 +98,7 @@ func TestEphemeralThatLostItsOnlyServerIsDeleted(t *testing.T) {
 	play(t, 3, 1, func(c *scene) {
 		c.create("S", "file", 1)
 		c.call("CONSUMER.CREATE.S.E", `{"stream_name":"S","config":{"name":"E","inactive_threshold":3600000000000}}`, nil)
-		c.call("STREAM.PEER.REMOVE.S", peer(c.name(c.rest("S")[0])), nil)
+		c.removeWhileAway(c.rest("S")[0])
 		c.publish("S", 1, 1)
 		_, problem := c.try(node.Message{To: "$JS.API.CONSUMER.INFO.S.E"}, nil)
 		c.require(strings.Contains(problem, "10014"), "%s", problem)

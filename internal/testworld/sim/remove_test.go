@@ -216,7 +216,7 @@ func TestRemovedStreamWithoutAGroupMovesToQuarantine(t *testing.T) {
 		c.consume("S", 1)
 		home := c.rest("S")[0]
 		c.Sleep(3 * time.Second) // the sync interval
-		c.call("STREAM.PEER.REMOVE.S", peer(c.name(home)), nil)
+		c.removeWhileAway(home)
 		c.publish("S", 1, 2)
 		if c.Random("script").Between(0, 1) == 0 {
 			home.End(node.Kill)

@@ -106,3 +106,12 @@ func (l *Load) RemoveServer(server string, done func(ok bool)) {
 func (l *Load) EvacuateServer(server string, done func(ok bool)) {
 	l.order("evacuation of a server", SystemAccount, "SERVER.EVACUATE", &api.ServerRequest{Server: server}, done)
 }
+
+// ReleaseServer ends the cordon that an evacuation has set. It asks again after a failure, at most attempts times.
+func (l *Load) ReleaseServer(server string, attempts int) {
+	l.order("release of a server", SystemAccount, "SERVER.CORDON", &api.CordonRequest{Server: server}, func(ok bool) {
+		if !ok && attempts > 1 {
+			l.s.After(time.Second, func() { l.ReleaseServer(server, attempts-1) })
+		}
+	})
+}

@@ -38,6 +38,7 @@ type Runtime interface {
 // Settings are the options of the operator that do not change while the server runs.
 type Settings struct {
 	Domain, ServerName, ClusterName string
+	ServerID                        string // of this process, as clients see it
 	Version                         string // of the API, for answers
 	Strict                          bool   // requests with unknown fields are refused
 	MaxPayload, MaxPending          int    // bytes

@@ -132,6 +132,12 @@ func RemoveServer(m *Controller, r *Request) { m.removeServer(r, false) }
 // EvacuateServer answers SERVER.EVACUATE of the system account.
 func EvacuateServer(m *Controller, r *Request) { m.removeServer(r, true) }
 
+// CordonServer answers SERVER.CORDON of the system account.
+func CordonServer(m *Controller, r *Request) {
+	request := r.Request.(*api.CordonRequest)
+	m.node.Cordon(cmp.Or(request.Peer, request.Server), request.Cordon, request.ServerID, r.finish)
+}
+
 func (m *Controller) removeServer(r *Request, evacuate bool) {
 	request := r.Request.(*api.ServerRequest)
 	m.node.RemoveServer(cmp.Or(request.Peer, request.Server), evacuate, r.finishWarned)

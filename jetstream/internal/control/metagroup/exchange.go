@@ -304,6 +304,7 @@ func (n *Node) ownStatus() nodeStatus {
 	if most := n.config.MaxHAAssets; most != nil {
 		f.MaxHAAssets = most()
 	}
+	f.ServerID = n.env.ServerID
 	f.Avoids = n.avoids
 	f.Former = n.identity.Former
 	f.Leaf = n.config.Cluster.Leaf != nil && n.config.Cluster.Leaf()

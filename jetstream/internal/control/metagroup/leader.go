@@ -208,12 +208,6 @@ func (ls *leaderState) hear(from peers.ServerID, r report) {
 		s.Released = without(s.Released, from)
 		ls.put(s, nil)
 	}
-	if r.Returned && slices.Contains(s.Avoided, from) {
-		s = s.Clone()
-		s.Avoided = without(s.Avoided, from)
-		ls.reconcileAt = 0
-		ls.put(s, nil)
-	}
 	m, hasReplica := s.On(from)
 	if hasReplica && s.Group != 0 && r.Lost == m.Replica {
 		s = ls.withReplica(s, from, from)

@@ -24,7 +24,6 @@ type localStreams struct {
 	retries  []retry                  // streams to create again, oldest first
 	restores []retry                  // streams that may wait for an archive in vain, oldest first
 	failures map[assignment.ID]string // of replicas of groups, as the other servers were told
-	returned map[assignment.ID]bool   // streams that an earlier run has left, and that still avoid this server
 }
 
 type streamName struct{ account, name string }
@@ -126,7 +125,6 @@ func (n *Node) AccountChanged(account string) {
 
 // matchAll runs when the view has become current. Deletions come first, because they may free names.
 func (local *localStreams) matchAll() {
-	local.findReturns()
 	for _, t := range local.node.view.Tombstones() {
 		local.match(t.ID)
 	}
@@ -149,9 +147,6 @@ func (local *localStreams) match(id assignment.ID) {
 	l := local.streams[id]
 	hasReplica := s != nil && slices.Contains(s.Servers(), n.self)
 	released := s != nil && slices.Contains(s.Released, n.self)
-	if s == nil || !slices.Contains(s.Avoided, n.self) {
-		delete(local.returned, id)
-	}
 	if l == nil && (hasReplica || released || (tombstone != nil && slices.Contains(tombstone.Servers, n.self))) {
 		l = &localStream{node: n, id: id}
 		local.streams[id] = l
@@ -389,25 +384,8 @@ func (l *localStream) sendReport() {
 	}
 }
 
-// findReturns ends the evacuations that were complete before this start. The work on the server is done by then.
-func (local *localStreams) findReturns() {
-	n := local.node
-	local.returned = map[assignment.ID]bool{}
-	for _, s := range n.view.All() {
-		if _, hasReplica := s.On(n.self); !hasReplica && local.streams[s.ID] == nil && slices.Contains(s.Avoided, n.self) {
-			local.returned[s.ID] = true
-		}
-	}
-	if len(local.returned) > 0 {
-		local.repeatReports()
-	}
-}
-
 func (local *localStreams) repeatReports() {
 	var all []report
-	for _, id := range sortedKeys(local.returned) {
-		all = append(all, report{ID: id, Returned: true})
-	}
 	for _, id := range sortedKeys(local.streams) {
 		if r, ok := local.streams[id].report(); ok && r.Kept != nil { // it may be large
 			local.streams[id].sendReport()

@@ -63,6 +63,7 @@ type message struct {
 type nodeStatus struct {
 	Replica  raft.ReplicaID `json:"replica"` // in the meta group
 	Start    uint64         `json:"start"`
+	ServerID string         `json:"server_id,omitempty"` // of this process, as clients see it
 	Level    peers.Level    `json:"level,omitempty"`
 	Leads    raft.Term      `json:"leads,omitempty"` // the term in which it is the meta leader
 	Draining bool           `json:"draining,omitempty"`
@@ -101,12 +102,10 @@ type leadership struct {
 
 // report is about the sender's replica of one stream.
 type report struct {
-	ID      assignment.ID  `json:"id"`
-	Deleted bool           `json:"deleted,omitempty"`
-	Lost    raft.ReplicaID `json:"lost,omitempty"`
-	// Returned says that the sender has started again after its evacuation, so the stream need not avoid it.
-	Returned bool                 `json:"returned,omitempty"`
-	Empty    assignment.Emptiness `json:"empty,omitzero"`
+	ID      assignment.ID        `json:"id"`
+	Deleted bool                 `json:"deleted,omitempty"`
+	Lost    raft.ReplicaID       `json:"lost,omitempty"`
+	Empty   assignment.Emptiness `json:"empty,omitzero"`
 	// Settled is a revision whose assigned replicas are the voters of the group.
 	Settled uint64 `json:"settled,omitempty"`
 	// Restored and Abandoned end a restore.

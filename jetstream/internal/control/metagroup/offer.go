@@ -214,6 +214,7 @@ func (pre *preexistingState) sendOffer(b *preexistingStream, now time.Duration) 
 		o.Origin = b.placed.Origin
 		o.Progress = b.placed.Copy.Progress
 		o.Skipped = b.skipped
+		o.Holders = b.placed.Servers
 	}
 	n.send(n.view.Meta().Leader, &message{Offer: o})
 }

@@ -17,6 +17,8 @@ import (
 //	evacuate   the replica leaves when the others hold the data, so nothing is lost
 //	remove     the replica counts as lost at once, so a group without a quorum can go on, see raft.Replica.SetLiving
 //
+// A replica on a server that is up is never removed while its stream depends on it.
+//
 // For a whole server, the server's record is committed first. Each meta leader then reconciles the streams until none of them
 // is on such a server, and fills the streams that have too few replicas.
 
@@ -48,8 +50,8 @@ func (ls *leaderState) names(servers []peers.ServerID) string {
 	return strings.Join(names, ", ")
 }
 
-// RemovePeer replaces the replica of a stream on one server. With evacuate, or if the stream has other replicas and the
-// server is up, the replica leaves only when its successor has the data. A repeated removal does not wait for that.
+// RemovePeer replaces the replica of a stream on one server. With evacuate, or if the server is up, the replica leaves only when
+// its successor has the data. A repeated removal does not wait for that, unless the stream depends on the replica.
 // warning says what the stream may lose, or is empty.
 func (n *Node) RemovePeer(id assignment.ID, peer string, evacuate bool, done func(warning string, err *api.Error)) {
 	s, err := n.changeable(id)
@@ -69,41 +71,38 @@ func (n *Node) RemovePeer(id assignment.ID, peer string, evacuate bool, done fun
 		done("", api.ErrStreamOffline.Err())
 		return
 	}
-	servers := ls.replacements(s, from)
+	servers := ls.successors(s, from)
 	if len(servers) < len(s.Assigned) {
 		done("", api.ErrPeerRemap.Err())
 		return
 	}
 	var warning string
-	if wanted := slices.Contains(s.Wanted(), from); evacuate || (wanted && len(s.Assigned) > 1 && n.view.Up(from)) {
+	switch {
+	case evacuate || (slices.Contains(s.Wanted(), from) && n.view.Up(from)):
 		s = ls.evacuated(s, from, servers)
-	} else {
+	case ls.dependsOn(s, from):
+		done("", errStillNeeded(server, []*assignment.Stream{s}))
+		return
+	default:
 		s, warning = ls.dropped(s, from, servers)
 	}
 	ls.put(s, func(err *api.Error) { done(warning, err) })
 }
 
-// successors returns the replicas of a stream without one server, and with as many others as fit. 0 is no server.
+// successors returns the replicas of a stream without one server, and with as many others as fit.
 func (ls *leaderState) successors(s *assignment.Stream, from peers.ServerID) []peers.ServerID {
 	kept := without(s.Wanted(), from)
-	if len(kept) == len(s.Assigned) && from != 0 {
+	if len(kept) == len(s.Assigned) {
 		return kept
 	}
-	except := slices.Concat(ls.down(kept), without(s.Servers(), kept...), without(s.Avoided, kept...))
-	servers, _ := ls.candidates(except...).Complete(ls.home(s, s.Config.Placement), s.Config, kept, nil) // the caller counts them
-	return servers[:min(len(servers), len(kept)+assignment.ReplicasMax-len(s.Servers()))]
+	return ls.completed(s, kept)
 }
 
-// replacements is successors for a removal, or for a request about one stream. It takes a server that was evacuated earlier if
-// the stream would lose a replica otherwise.
-func (ls *leaderState) replacements(s *assignment.Stream, from peers.ServerID) []peers.ServerID {
-	servers := ls.successors(s, from)
-	if len(servers) < len(s.Assigned) && len(s.Avoided) > 0 {
-		s = s.Clone()
-		s.Avoided = nil
-		servers = ls.successors(s, from)
-	}
-	return servers
+// completed returns kept, followed by as many other servers as a stream needs and as fit.
+func (ls *leaderState) completed(s *assignment.Stream, kept []peers.ServerID) []peers.ServerID {
+	except := slices.Concat(ls.down(kept), without(s.Servers(), kept...))
+	servers, _ := ls.candidates(except...).Complete(ls.home(s, s.Config.Placement), s.Config, kept, nil) // the caller counts them
+	return servers[:min(len(servers), assignment.ReplicasMax-len(without(s.Servers(), kept...)))]
 }
 
 // evacuated returns a copy of s whose replica on a server leaves.
@@ -113,21 +112,65 @@ func (ls *leaderState) evacuated(s *assignment.Stream, from peers.ServerID, serv
 	return s
 }
 
-// dropped returns a copy of s in which the replica on a server is lost. It logs and returns what the stream may lose.
-func (ls *leaderState) dropped(s *assignment.Stream, from peers.ServerID, servers []peers.ServerID) (_ *assignment.Stream, warning string) {
-	origin := s.Wanted()
+// origin returns the servers that a stream had before its transition.
+func origin(s *assignment.Stream) []peers.ServerID {
 	if s.Transition != nil {
-		origin = s.Transition.Servers
+		return s.Transition.Servers
 	}
-	left := slices.DeleteFunc(without(origin, from), func(id peers.ServerID) bool {
+	return s.Wanted()
+}
+
+// copiesLeft returns those of the servers that would have data of a stream without the server from.
+func (ls *leaderState) copiesLeft(s *assignment.Stream, servers []peers.ServerID, from peers.ServerID) []peers.ServerID {
+	return slices.DeleteFunc(without(servers, from), func(id peers.ServerID) bool {
 		return !slices.Contains(s.Servers(), id) || ls.empty[s.ID][id].Generation != 0
 	})
+}
+
+// dependsOn reports whether a server is up, and may have acknowledged changes of a stream that the cluster would lose with it.
+// During a transition, either the old or the new replicas may have committed them.
+func (ls *leaderState) dependsOn(s *assignment.Stream, server peers.ServerID) bool {
+	up := ls.node.view.Up
+	if !up(server) || !slices.Contains(s.Servers(), server) {
+		return false
+	}
+	for _, voters := range [][]peers.ServerID{origin(s), s.Wanted()} {
+		left := ls.copiesLeft(s, voters, server)
+		if slices.Contains(voters, server) && (2*len(left) < len(voters) || !slices.ContainsFunc(left, up)) {
+			return true
+		}
+	}
+	return false
+}
+
+// dependents returns the streams that depend on a server.
+func (ls *leaderState) dependents(server peers.ServerID) (streams []*assignment.Stream) {
+	for _, id := range ls.all() {
+		if s := ls.stream(id); s != nil && ls.dependsOn(s, server) {
+			streams = append(streams, s)
+		}
+	}
+	return streams
+}
+
+func errStillNeeded(server *assignment.Server, streams []*assignment.Stream) *api.Error {
+	name := fmt.Sprintf("stream '%s > %s'", streams[0].Account, streams[0].Name())
+	if len(streams) > 1 {
+		name += fmt.Sprintf(" and %d more", len(streams)-1)
+	}
+	return api.ErrClusterNoPeers.With(fmt.Sprintf("server %q is connected, and %s would lose data without it: "+
+		"evacuate the server and wait until its streams have moved, or stop it to give the data up", server.Name, name))
+}
+
+// dropped returns a copy of s in which the replica on a server is lost. It logs and returns what the stream may lose.
+func (ls *leaderState) dropped(s *assignment.Stream, from peers.ServerID, servers []peers.ServerID) (_ *assignment.Stream, warning string) {
+	left := ls.copiesLeft(s, origin(s), from)
 	switch {
 	case len(s.Servers()) == 1:
 		warning = "loses all messages and consumers"
 	case len(left) == 0:
 		warning = "loses all messages and consumers, unless a new replica has copied them already"
-	case 2*len(left) <= len(origin):
+	case 2*len(left) <= len(origin(s)):
 		warning = fmt.Sprintf("may lose acknowledged changes that have not reached %s", ls.names(left))
 	}
 	if warning != "" {
@@ -145,7 +188,7 @@ func (ls *leaderState) dropped(s *assignment.Stream, from peers.ServerID, server
 }
 
 // RemoveServer takes all replicas off a server. With evacuate they leave when the others hold the data, and the server
-// stays in the meta group. Otherwise they are lost at once, and warnings says what the streams may lose.
+// stays in the meta group with a cordon. Otherwise they are lost at once, and warnings says what the streams may lose.
 func (n *Node) RemoveServer(nameOrPeer string, evacuate bool, done func(warnings []string, err *api.Error)) {
 	ls := n.lead
 	if ls == nil {
@@ -162,6 +205,7 @@ func (n *Node) RemoveServer(nameOrPeer string, evacuate bool, done func(warnings
 	case evacuate:
 		s := *old
 		s.Evacuating = true
+		s.Cordon = cmp.Or(s.Cordon, &assignment.Cordon{Evacuated: true})
 		ls.servers[s.ID()] = &s
 		n.env.Log.Noticef("JetStream cluster moves all streams off server %q", s.Name)
 		ls.propose(batch{changes: []assignment.Change{s.Put()}}, nil)
@@ -170,6 +214,10 @@ func (n *Node) RemoveServer(nameOrPeer string, evacuate bool, done func(warnings
 	case len(ls.servers) == 1:
 		answer(api.ErrClusterNoPeers.With("the last server cannot be removed"))
 	default:
+		if streams := ls.dependents(old.ID()); len(streams) > 0 {
+			answer(errStillNeeded(old, streams))
+			return
+		}
 		r := &removal{server: old.ID(), done: answer}
 		ls.removal = r
 		ls.remove(*old)
@@ -188,6 +236,7 @@ func (n *Node) RemoveServer(nameOrPeer string, evacuate bool, done func(warnings
 func (ls *leaderState) remove(s assignment.Server) {
 	id := s.ID()
 	s.Removed, s.Evacuating = true, false
+	s.Cordon = nil
 	if ls.node.peers[id] != nil {
 		s.RemovedIn = ls.node.peers[id].status.Start
 	}
@@ -268,11 +317,7 @@ func (ls *leaderState) reconcile(id assignment.ID) (warnings []string) {
 		if holder := ls.holder(from); !evacuates && (holder == nil || !holder.Removed) {
 			continue
 		}
-		choose := ls.replacements
-		if evacuates {
-			choose = ls.successors
-		}
-		switch servers := choose(s, from); {
+		switch servers := ls.successors(s, from); {
 		case len(servers) == 0 && evacuates:
 			warnings = append(warnings, fmt.Sprintf("stream '%s > %s' stays, because no other server suits it", s.Account, s.Name()))
 		case len(servers) == 0:
@@ -303,11 +348,25 @@ func (ls *leaderState) reconcile(id assignment.ID) (warnings []string) {
 // filled returns s with further replicas, if it has too few and other servers suit it.
 func (ls *leaderState) filled(s *assignment.Stream) *assignment.Stream {
 	if len(s.Assigned) < s.Config.Replicas && !s.Restoring {
-		if servers := ls.successors(s, 0); len(servers) > len(s.Assigned) {
+		if servers := ls.completed(s, append(s.Wanted(), ls.formerHolders(s)...)); len(servers) > len(s.Assigned) {
 			return ls.retarget(s, servers)
 		}
 	}
 	return s
+}
+
+// formerHolders returns the servers that had a replica of a stream before its import, and can have one again. As after a restart,
+// their limits and tags do not apply to a stream that exists.
+func (ls *leaderState) formerHolders(s *assignment.Stream) (servers []peers.ServerID) {
+	if s.Offer == nil {
+		return nil
+	}
+	for _, id := range without(sortedKeys(ls.servers), s.Servers()...) {
+		if slices.Contains(s.Offer.Holders, ls.servers[id].Peer()) && ls.node.view.Up(id) && !ls.cordoned(id) {
+			servers = append(servers, id)
+		}
+	}
+	return servers[:min(len(servers), s.Config.Replicas-len(s.Assigned))]
 }
 
 func (ls *leaderState) noteShort(s *assignment.Stream) {

@@ -70,9 +70,6 @@ func (ls *leaderState) reconfigure(s *assignment.Stream, cfg *api.StreamConfig, 
 		s = ls.retarget(s, servers)
 	}
 	s.Config = cfg
-	if len(s.Assigned) >= cfg.Replicas && s.Transition == nil {
-		s.Avoided = nil
-	}
 	return s
 }
 
@@ -119,8 +116,7 @@ func (ls *leaderState) updated(s *assignment.Stream, cfg *api.StreamConfig) (*as
 
 // candidates describes all servers for placement, except for some.
 func (ls *leaderState) candidates(except ...peers.ServerID) *placement.Cluster {
-	return ls.cluster(slices.DeleteFunc(without(sortedKeys(ls.servers), except...),
-		func(id peers.ServerID) bool { return ls.servers[id].Evacuating }))
+	return ls.cluster(without(sortedKeys(ls.servers), except...))
 }
 
 // down returns the servers that are down, without those in kept.
@@ -142,18 +138,15 @@ func (ls *leaderState) home(s *assignment.Stream, p *api.Placement) string {
 }
 
 // scaled returns the servers of a stream with another number of replicas. The stream keeps its leader, then the
-// servers that are up, and then those that have had the data for longest.
+// servers that are up, and then those that have had the data for longest. Of the servers that are up, cordoned ones leave first.
 func (ls *leaderState) scaled(s *assignment.Stream, cfg *api.StreamConfig) ([]peers.ServerID, *api.Error) {
 	view := ls.node.view
 	kept := s.Wanted()
-	origin := s.Wanted()
-	if s.Transition != nil {
-		origin = s.Transition.Servers
-	}
 	if replicas := max(cfg.Replicas, 1); len(kept) >= replicas {
 		leader := view.Leader(s.ID)
 		weight := func(id peers.ServerID) int {
-			return slices.Index([]bool{id == leader, view.Up(id) && slices.Contains(origin, id), view.Up(id), true}, true)
+			open := view.Up(id) && !ls.cordoned(id)
+			return slices.Index([]bool{open && id == leader, open && slices.Contains(origin(s), id), open, view.Up(id), true}, true)
 		}
 		slices.SortStableFunc(kept, func(a, b peers.ServerID) int { return cmp.Compare(weight(a), weight(b)) })
 		return kept[:replicas], nil
@@ -288,8 +281,10 @@ func (ls *leaderState) settle(s *assignment.Stream) {
 		func(id peers.ServerID) bool { return ls.servers[id] == nil })
 	s.Transition = nil
 	s.Leaving = nil
-	if len(s.Assigned) >= s.Config.Replicas {
-		s.Avoided = nil
+	s.Avoided = nil
+	if s.Offer != nil && len(s.Assigned) >= s.Config.Replicas {
+		s.Offer = new(*s.Offer)
+		s.Offer.Holders = nil
 	}
 	s.Generation++ // the new replicas have reported once that they were empty, see hearEmpty
 	ls.node.env.Log.Noticef("JetStream stream '%s > %s' is now on %s", s.Account, s.Name(), ls.names(s.Wanted()))

@@ -42,12 +42,13 @@ func (ls *leaderState) record(id peers.ServerID, p *peer) {
 	old, sameName := ls.servers[id], ls.named(s.Name)
 	switch {
 	case old != nil && old.Replica == s.Replica && old.Name == s.Name && old.Level == s.Level && old.LevelIn == s.LevelIn &&
-		old.Equal(s.Resources):
+		old.Equal(s.Resources) && old.Cordon == lastingCordon(old, &p.status):
 		return
 	case old != nil:
 		s.Joined = old.Joined
 		s.Former = old.Former
 		s.Evacuating = old.Evacuating
+		s.Cordon = lastingCordon(old, &p.status)
 	case sameName != nil && (p.duplicate || sameName.Cluster != s.Cluster):
 		ls.node.refuseDuplicate(p)
 		return
@@ -90,6 +91,9 @@ func (ls *leaderState) replace(old, s *assignment.Server, status *nodeStatus) {
 		}
 	}
 	s.Joined = old.Joined
+	if c := lastingCordon(old, status); c != nil && (!c.Evacuated || slices.Contains(status.Former, old.ID())) {
+		s.Cordon = c
+	}
 	s.Former = slices.DeleteFunc(without(append(slices.Clone(old.Former), old.ID()), s.ID()), func(id peers.ServerID) bool {
 		return id != old.ID() && ls.voterOn(id) == 0 && !ls.awaitsDirectory(id)
 	})
@@ -186,6 +190,7 @@ func (ls *leaderState) cluster(ids []peers.ServerID) *placement.Cluster {
 			continue
 		}
 		s := placement.Server{ID: id, Name: record.Name, Resources: record.Resources, Up: n.view.Up(id), Load: *ls.load(id)}
+		s.Cordoned = ls.cordoned(id)
 		s.LacksVolume = slices.ContainsFunc(record.Former, ls.awaitsDirectory)
 		if p := n.peers[id]; p != nil {
 			s.Draining = p.status.Draining

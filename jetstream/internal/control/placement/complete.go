@@ -22,7 +22,7 @@ func (c *Cluster) Complete(cluster string, cfg *api.StreamConfig, kept, present 
 		why.otherCluster = why.otherCluster && !c.has(s, cluster)
 		switch {
 		case slices.Contains(kept, s.ID) || !c.has(s, cluster):
-		case slices.Contains(present, s.ID) && s.matches(wish.Tags, &why), s.fits(cfg, wish.Tags, &why):
+		case slices.Contains(present, s.ID) && !s.Cordoned && s.matches(wish.Tags, &why), s.fits(cfg, wish.Tags, &why):
 			fit = append(fit, s)
 		}
 	}

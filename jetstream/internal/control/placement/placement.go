@@ -17,6 +17,7 @@ type Server struct {
 	Name string
 	assignment.Resources
 	Up, Draining bool
+	Cordoned     bool // it gets no new replicas
 	LacksVolume  bool // streams wait for its former data directory, so its present one may be given up
 	Used         Bytes
 	Load
@@ -79,8 +80,8 @@ type Cluster struct {
 
 // refusals collects the reasons why servers were left out.
 type refusals struct {
-	offline, excluded, full, notUnique, atLimit, otherCluster bool
-	missingTags, excludedTags                                 []string
+	offline, excluded, cordoned, full, notUnique, atLimit, otherCluster bool
+	missingTags, excludedTags                                           []string
 }
 
 // Place returns the servers of a new stream, the preferred leader first. All of them are in one cluster.
@@ -147,6 +148,8 @@ func (s *Server) fits(cfg *api.StreamConfig, tags []string, why *refusals) bool 
 	case s.hasTag("!jetstream"):
 		why.excluded = true
 	case !s.matches(tags, why):
+	case s.Cordoned:
+		why.cordoned = true
 	case cfg.MaxBytes > s.Free(cfg.Storage):
 		why.full = true
 	case cfg.Replicas > 1 && s.MaxHAAssets > 0 && s.Groups >= s.MaxHAAssets:
@@ -236,6 +239,7 @@ func (r *refusals) err() *api.Error {
 	}
 	add(r.offline, "peer offline")
 	add(r.excluded, "exclude tag set")
+	add(r.cordoned, "peer cordoned")
 	add(r.full, "insufficient storage")
 	add(r.notUnique, "server tag not unique")
 	add(r.atLimit, "miscellaneous issue")

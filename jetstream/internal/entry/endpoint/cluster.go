@@ -66,6 +66,8 @@ var ClusterSystem = newTable([]Endpoint{
 		System: true, Parse: call.Required[api.ServerRequest], Response: "meta_server_remove_response", Empty: success},
 	{Name: "SERVER.EVACUATE", By: metaLeaderForOperators(meta.EvacuateServer),
 		System: true, Parse: call.Required[api.ServerRequest], Response: "meta_server_evacuate_response", Empty: success},
+	{Name: "SERVER.CORDON", By: metaLeaderForOperators(meta.CordonServer),
+		System: true, Parse: call.Required[api.CordonRequest], Response: "meta_server_cordon_response", Empty: success},
 })
 
 // everyServer answers on the controller of each server.

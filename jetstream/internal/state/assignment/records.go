@@ -61,8 +61,7 @@ type Stream struct {
 	Leaving []AssignedReplica `json:"leaving,omitempty"`
 	// Released servers have left the group, and must delete their replicas. Each stays here until it has confirmed that.
 	Released []peers.ServerID `json:"released,omitempty"`
-	// Avoided servers do not fill a stream that has too few replicas, because an operator has taken it off them. That
-	// ends with their next start.
+	// Avoided servers are not chosen again during the transition, because an operator has taken the stream off them.
 	Avoided []peers.ServerID `json:"avoided,omitempty"`
 	// Salvaged means that the single initial voter begins with the readable part of its damaged replica.
 	Salvaged bool `json:"salvaged,omitempty"`
@@ -111,6 +110,8 @@ type Offer struct {
 	Origin   string   `json:"origin,omitempty"`
 	Progress uint64   `json:"progress,omitempty"`
 	Skipped  []string `json:"skipped,omitempty"`
+	// Holders has the peer ids of the servers that had a replica before the import, until the stream has all its replicas.
+	Holders []string `json:"holders,omitempty"`
 }
 
 // AssignedReplica is one replica of a stream.
@@ -208,6 +209,8 @@ type Server struct {
 	Former []peers.ServerID `json:"former,omitempty"`
 	// Evacuating is set until no stream wants this server any more.
 	Evacuating bool `json:"evacuating,omitempty"`
+	// Cordon is nil unless the server gets no new replicas. It is immutable.
+	Cordon *Cordon `json:"cordon,omitempty"`
 	// Removed is set when an operator has removed the server, see View.Removed. The server joins again in a start after
 	// RemovedIn.
 	Removed   bool   `json:"removed,omitempty"`
@@ -217,6 +220,14 @@ type Server struct {
 	LevelIn uint64      `json:"level_in,omitempty"`
 	// Resources are stored so that a stream can be placed on a server that is down.
 	Resources
+}
+
+// A Cordon keeps new replicas off a server.
+type Cordon struct {
+	// ServerID, if set, names the process with which the cordon ends.
+	ServerID string `json:"server_id,omitempty"`
+	// Evacuated means that an evacuation has set the cordon. It ends when a new data directory replaces the server.
+	Evacuated bool `json:"evacuated,omitempty"`
 }
 
 // Resources are the settings of a server that matter for placement.
