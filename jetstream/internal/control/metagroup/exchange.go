@@ -158,7 +158,7 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 		n.owner.UsageChanged(account)
 	}
 	for _, l := range m.Leads {
-		n.view.SetLeader(l.ID, from, l.BootstrapGeneration, l.Term)
+		l.record(n.view, from)
 		if s := n.view.ByID(l.ID); s != nil {
 			n.owner.Led(s)
 		}

@@ -337,13 +337,17 @@ func (l *localStream) tellFailure(text string) {
 }
 
 func (l *localStream) leadership() leadership {
-	return leadership{l.id, l.assigned.BootstrapGeneration(), l.term}
+	own := leadership{ID: l.id, BootstrapGeneration: l.assigned.BootstrapGeneration(), Term: l.term}
+	if m, ok := l.assigned.On(l.node.self); ok && l.assigned.Group == 0 {
+		own.Generation = m.Replica.Generation()
+	}
+	return own
 }
 
 // announce tells all servers that the local replica leads.
 func (l *localStream) announce() {
 	n := l.node
-	n.view.SetLeader(l.id, n.self, l.assigned.BootstrapGeneration(), l.term)
+	l.leadership().record(n.view, n.self)
 	n.broadcast(&message{Leads: []leadership{l.leadership()}})
 }
 

@@ -98,6 +98,13 @@ type leadership struct {
 	ID                  assignment.ID `json:"id"`
 	BootstrapGeneration uint32        `json:"founding,omitempty"`
 	Term                raft.Term     `json:"term,omitempty"`
+	// Generation is that of the only replica of a stream without a group. Such a stream has no terms to order its leaders.
+	Generation uint32 `json:"generation,omitempty"`
+}
+
+// record notes in a view that a server has announced l.
+func (l leadership) record(view *assignment.View, server peers.ServerID) {
+	view.SetLeader(l.ID, server, max(l.BootstrapGeneration, l.Generation), l.Term)
 }
 
 // report is about the sender's replica of one stream.

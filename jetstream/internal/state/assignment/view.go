@@ -292,7 +292,9 @@ func (v *View) SetLeader(id ID, server peers.ServerID, bootstrap uint32, term ra
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	deleted := v.streams[id] == nil && id <= v.head.LastID
-	if old := v.leaders[id]; !deleted && cmp.Or(cmp.Compare(bootstrap, old.bootstrap), cmp.Compare(term, old.term)) >= 0 {
+	old := v.leaders[id]
+	vacant := old.server == 0 && old.term == 0 // a stream without a group, for which version 0.4.0 announces no generation
+	if !deleted && (vacant || cmp.Or(cmp.Compare(bootstrap, old.bootstrap), cmp.Compare(term, old.term)) >= 0) {
 		v.leaders[id] = leadership{server: server, bootstrap: bootstrap, term: term}
 	}
 }
