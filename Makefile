@@ -313,7 +313,7 @@ s3: ## back up to MinIO and SeaweedFS on loopback (needs minio and weed in PATH,
 	cd conformance && $(GO) test -count=1 -v -timeout 20m -tags s3servers ./backups -run 'TestReal'
 
 .PHONY: containers
-containers: ## run the image alone and as a cluster, and the unit under systemd (needs root, and Debian's podman, runc and systemd)
+containers: ## run the image alone and as a cluster, and the unit under systemd (needs root, and Debian's podman, runc, systemd and libnss-systemd)
 	cd conformance && PREVIOUS_REVISION=$(LAST_RELEASE) $(GO) test -count=1 -v -timeout 30m -tags containers ./containers -skip TestSandbox
 
 .PHONY: sandboxes

@@ -74,6 +74,7 @@ var importers = map[string][]string{
 	"internal/testworld":             {"internal/testworld"},
 	"go.etcd.io/raft":                {"raft"},
 	"github.com/panjf2000/gnet":      {"loop"},
+	"github.com/coreos/go-systemd":   {"cmd"},
 	"github.com/prometheus":          {"internal/monitor/internal/metrics"},
 	"github.com/minio/minio-go":      {"internal/protocols/objectstore"},
 	"github.com/nats-io/nats.go":     {"internal/commands", "examples"},

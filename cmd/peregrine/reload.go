@@ -27,6 +27,7 @@ func (p *process) reload() (err error) {
 	if p.settings.configFile == "" {
 		return errNoConfigFile
 	}
+	defer p.announceReload()()
 	p.reloading.Lock()
 	defer p.reloading.Unlock()
 	defer func() { p.effective.Store(p.effective.Load().AfterReload(err)) }()

@@ -5,6 +5,8 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"strconv"
 	"strings"
@@ -29,6 +31,9 @@ type sender struct {
 
 // sendSignal sends the signal that the value of --signal names.
 func sendSignal(value string) error {
+	if socket := os.Getenv(reloadSocketVariable); socket != "" && value == "reload" {
+		return requestReload(socket)
+	}
 	return sender{find: findServers, kill: syscall.Kill}.send(value)
 }
 
@@ -121,3 +126,22 @@ func (s sender) targets(target string) ([]int, error) {
 // errNoLookup is nats-server's text for a machine on which running processes
 // cannot be listed.
 var errNoLookup = errors.New("unable to resolve pid, try providing one")
+
+// requestReload reloads the server that listens on a socket, and returns the result.
+func requestReload(socket string) error {
+	conn, err := net.Dial("unix", socket)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	result, err := io.ReadAll(conn)
+	switch {
+	case err != nil:
+		return err
+	case len(result) == 0:
+		return errStopped
+	case string(result) != reloaded:
+		return fmt.Errorf("the reload has failed, and nothing has changed: %s", result)
+	}
+	return nil
+}

@@ -67,6 +67,7 @@ func serve(s *settings, stderr io.Writer) int {
 	}
 	if !p.stopping {
 		p.writePorts()
+		p.announceReady()
 		if s.service != nil {
 			s.service.ready()
 		}

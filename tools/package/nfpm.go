@@ -39,7 +39,7 @@ func withNFPM(format nfpm.Packager) packager {
 			Overridables: nfpm.Overridables{
 				Contents: contents,
 				Scripts: nfpm.Scripts{
-					PostInstall: "packaging/scripts/reload-units",
+					PostInstall: "packaging/scripts/prepare-service",
 					PreRemove:   "packaging/scripts/stop-service",
 					PostRemove:  "packaging/scripts/reload-units",
 				},
