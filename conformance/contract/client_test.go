@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -189,7 +190,7 @@ func (c *client) takePong() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.pongs) == 0 {
-		return fmt.Errorf("a PONG without a PING")
+		return errors.New("a PONG without a PING")
 	}
 	c.pongs[0]()
 	c.pongs = c.pongs[1:]

@@ -75,7 +75,8 @@ func (m message) write(b *strings.Builder, subject string, s shape) {
 	if s.reply {
 		subject += " reply"
 	}
-	if size := headLength + s.padding; s.header {
+	size := headLength + s.padding
+	if s.header {
 		fmt.Fprintf(b, "HPUB %s %d %d\r\n%s", subject, len(header), len(header)+size, header)
 	} else {
 		fmt.Fprintf(b, "PUB %s %d\r\n", subject, size)

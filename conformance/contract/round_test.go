@@ -376,7 +376,10 @@ func (r *round) visit(rng *rand.Rand) {
 		f, g := pick(rng, plainFilters), pick(rng, r.groups)
 		if slices.Contains(g.visited, c.place) {
 			f = pick(rng, []filter{literal(g.topic), wildcard(g.topic)})
-		} else if g = nil; r.crowd && rng.IntN(2) == 0 {
+		} else {
+			g = nil
+		}
+		if g == nil && r.crowd && rng.IntN(2) == 0 {
 			f = literal(crowdTopic)
 		}
 		limit := 0
