@@ -22,7 +22,7 @@
 // # Limits
 //
 //	control frame     125 bytes of payload
-//	packed message    8 × MaxPayload bytes, at most 64 MiB, or PackedMax; MaxPayload bytes unpacked
+//	packed message    9/8 × MaxPayload + 7 MiB, or PackedMax. It is unpacked piece by piece, so its content has no limit.
 //	waiting pongs     answersMax; older pings are answered by the answer to newer ones
 //	request           RequestMax bytes
 //

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"math"
 	"unicode/utf8"
 )
 
@@ -15,9 +16,9 @@ const answersMax = 4 << 10
 // call. It is small, because idle connections keep it.
 type Reader struct {
 	Source io.Reader
-	// MaxPayload bounds an unpacked message in bytes.
+	// MaxPayload is the size of the protocol's largest payload in bytes. The protocol's parser enforces it.
 	MaxPayload int
-	// PackedMax bounds a packed message in bytes, before it is unpacked. 0: 8 × MaxPayload.
+	// PackedMax bounds a packed message in bytes, before it is unpacked. 0: enough for MaxPayload.
 	// It may change between calls.
 	PackedMax int
 	// Unmasked is set if client and server have agreed that frames have no masks.
@@ -71,7 +72,8 @@ func (r *Reader) packedMax() int {
 	if r.PackedMax > 0 {
 		return r.PackedMax
 	}
-	return min(packedMax, packedMultiple*payloadLimit(r.MaxPayload))
+	payload := int64(max(r.MaxPayload, 0))
+	return int(min(payload+payload/8+packedRoom, math.MaxInt32)) // the fixed Huffman code has up to 9 bits for a byte
 }
 
 // Read implements io.Reader. A temporary error of Source, "no more for now", is passed on:
@@ -80,7 +82,7 @@ func (r *Reader) packedMax() int {
 func (r *Reader) Read(p []byte) (int, error) {
 	for {
 		if r.unpacks {
-			n, err := r.message.read(p, r.MaxPayload)
+			n, err := r.message.read(p)
 			if err == nil {
 				return n, nil
 			}

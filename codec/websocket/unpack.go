@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// packedMax bounds a packed message, in bytes and in multiples of MaxPayload.
-	packedMax      = 64 << 20
-	packedMultiple = 8
-	// payloadDefault stands for a MaxPayload that is not positive.
-	payloadDefault = 1 << 20
+	// packedRoom is what a packed message may have beyond the largest payload, in bytes. It may contain many protocol messages.
+	packedRoom = 7 << 20
+	// creditMax is how far the packed bytes that were read may run ahead of twice the unpacked ones. Blocks without content cost
+	// time, but they do not fill the caller's buffer, which ends its turn.
+	creditMax = 256 << 10
 	// unpackerKeep is the largest buffer, in bytes, that is worth keeping for the next
 	// message.
 	unpackerKeep = 256 << 10
@@ -25,6 +25,8 @@ var messageEnd = []byte{0, 0, 0xff, 0xff, 1, 0, 0, 0xff, 0xff}
 
 // errTooLong is the error for a packed message that is over a limit.
 var errTooLong = errors.New("maximum payload exceeded")
+
+var errPadded = errors.New("compressed message is much larger than its content")
 
 // badMessage is the violation of a peer whose packed message has that error.
 func badMessage(err error) *Violation {
@@ -40,7 +42,8 @@ type unpacker struct {
 	source bytes.Reader
 	inflow io.ReadCloser // a flate reader of source
 	begun  bool
-	size   int // bytes unpacked
+	at     int // bytes of buf that inflow has read
+	credit int // bytes that the next read may take, see creditMax
 }
 
 var unpackers = sync.Pool{New: func() any {
@@ -57,7 +60,7 @@ func (u *unpacker) free() {
 	}
 	u.buf = u.buf[:0]
 	u.begun = false
-	u.size = 0
+	u.at = 0
 	u.source.Reset(nil)
 	unpackers.Put(u)
 }
@@ -71,35 +74,25 @@ func (u *unpacker) add(b []byte, most int) error {
 	return nil
 }
 
-func payloadLimit(n int) int {
-	if n <= 0 {
-		return payloadDefault
-	}
-	return n
-}
-
-// read unpacks into p. It returns io.EOF, perhaps with the last bytes, at the end of the
-// message, and errTooLong, perhaps with the bytes up to there, at the limit.
-func (u *unpacker) read(p []byte, maxPayload int) (int, error) {
+// read unpacks into p. It returns io.EOF, perhaps with the last bytes, at the end of the message.
+func (u *unpacker) read(p []byte) (int, error) {
 	if !u.begun {
 		u.begun = true
+		u.credit = creditMax
 		u.buf = append(u.buf, messageEnd...)
-		u.source.Reset(u.buf)
 		if err := u.inflow.(flate.Resetter).Reset(&u.source, nil); err != nil {
 			return 0, err
 		}
 	}
-	room := payloadLimit(maxPayload) - u.size
-	if room == 0 {
-		// Is there more? One byte tells.
-		var more [1]byte
-		if n, err := u.inflow.Read(more[:]); n == 0 {
-			return 0, err
-		}
-		return 0, errTooLong
+	offered := min(len(u.buf)-u.at, u.credit)
+	u.source.Reset(u.buf[u.at : u.at+offered])
+	n, err := u.inflow.Read(p)
+	used := offered - u.source.Len()
+	u.at += used
+	u.credit = min(u.credit-used+2*n, creditMax)
+	if errors.Is(err, io.ErrUnexpectedEOF) && u.at < len(u.buf) {
+		err = errPadded
 	}
-	n, err := u.inflow.Read(p[:min(len(p), room)])
-	u.size += n
 	return n, err
 }
 

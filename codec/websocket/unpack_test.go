@@ -13,9 +13,11 @@ func TestDecompressorKeepsNoTable(t *testing.T) {
 	decompress := func(u *unpacker, message string) (size int, err error) {
 		*u = unpacker{inflow: u.inflow, buf: []byte(message)}
 		for err == nil {
-			_, err = u.read(make([]byte, 4096), 0)
+			var n int
+			n, err = u.read(make([]byte, 4096))
+			size += n
 		}
-		return u.size, err
+		return size, err
 	}
 	var earlier strings.Builder
 	for i := range 500 {

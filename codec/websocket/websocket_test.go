@@ -113,12 +113,8 @@ var conversations = []conversation{
 	{name: "packed in fragments", raw: join(masked(0x42, deflated("PING\r\n")[:3]), masked(0x89, ""), masked(0x00, deflated("PING\r\n")[3:]),
 		masked(0x80, ""), masked(0x82, "!")),
 		unpacks: true, stream: "PING\r\n!", answers: "\x8a\x00"},
-	{name: "packed message at the limit", raw: join(masked(0xc2, deflated(strings.Repeat("a", limit))), masked(0x82, "b")), unpacks: true,
-		stream: strings.Repeat("a", limit) + "b"},
-	{name: "packed message over the limit", raw: masked(0xc2, deflated(strings.Repeat("a", limit+1))), unpacks: true,
-		stream: strings.Repeat("a", limit), err: "maximum payload exceeded", closing: tooLong},
-	{name: "packed message that is too long itself", raw: masked(0xc2, strings.Repeat("a", packedMultiple*limit+1)), unpacks: true,
-		err: "maximum payload exceeded", closing: tooLong},
+	{name: "packed message with more than a payload", raw: join(masked(0xc2, deflated(strings.Repeat("a", 3*limit))), masked(0x82, "b")),
+		unpacks: true, stream: strings.Repeat("a", 3*limit) + "b"},
 	{name: "packed message over a lower limit", raw: masked(0xc2, strings.Repeat("a", 101)), unpacks: true, packedMax: 100,
 		err: "maximum payload exceeded", closing: tooLong},
 	{name: "damaged packed message", raw: join(masked(0x82, "ok"), masked(0xc2, "\xff\xff\xff")), unpacks: true, stream: "ok",
@@ -206,6 +202,28 @@ func TestReader(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A packed message costs bounded memory, and each read does bounded work, whatever the message contains.
+func TestLimitsOfPackedMessages(t *testing.T) {
+	noise := make([]byte, 3*creditMax)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	const emptyBlock = "\x00\x00\x00\xff\xff"
+	padded := strings.Repeat(strings.Repeat(emptyBlock, 1000)+"\x00\x01\x00\xfe\xffx", 100) + "\x00"
+	read := func(packed string) outcome {
+		return readAll(&Reader{Unpacks: true, MaxPayload: limit}, [][]byte{masked(0xc2, packed)}, 1<<16)
+	}
+	for _, content := range []string{string(noise), strings.Repeat("a", 1<<20)} {
+		if o := read(deflated(content)); o.err != nil || o.stream != content {
+			t.Errorf("%d of %d bytes arrive: %v", len(o.stream), len(content), o.err)
+		}
+	}
+	if o := read(strings.Repeat("a", 2*limit+packedRoom)); o.closing != tooLong {
+		t.Errorf("a message that is too long itself ends with %v", o.err)
+	}
+	if o := read(padded); o.closing != string(AppendClose(nil, StatusInvalidData, errPadded.Error())) {
+		t.Errorf("a message of empty blocks ends with %v", o.err)
 	}
 }
 

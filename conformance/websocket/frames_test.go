@@ -171,16 +171,28 @@ func TestCompression(t *testing.T) {
 			k.talk(c.what, c.raw...)
 			_ = k.Close()
 		}
-		for _, wrong := range []string{"\xff\xff\xff\xff", packed(strings.Repeat("PUB a 4000\r\n"+strings.Repeat("x", 4000)+"\r\n", 2))} {
-			k, _ := s.open(request("/", deflate))
-			_, err := k.Write(frame(0xc2, wrong))
-			harness.Must(t, err)
-			if heard := k.hear(); !strings.HasSuffix(heard, "<end>") {
-				s.note("not closed: %s", heard)
-			}
+		k, _ := s.open(request("/", deflate))
+		_, err := k.Write(frame(0xc2, "\xff\xff\xff\xff"))
+		harness.Must(t, err)
+		if heard := k.hear(); !strings.HasSuffix(heard, "<end>") {
+			s.note("not closed: %s", heard)
 		}
 		s.Await(`wid:\d+ - read error: .*corrupt`)
 	})
+}
+
+// Compression changes no limit: a compressed message may contain several payloads of the largest size.
+func TestCompressionKeepsMaxPayload(t *testing.T) {
+	s := start(t, harness.Peregrine, "compression: true", "")
+	k, _ := s.open(request("/", "Sec-WebSocket-Extensions: permessage-deflate"))
+	_, _, err := k.read()
+	harness.Must(t, err)
+	k.talk("login", frame(0x82, hello))
+	largest := "PUB a 1048576\r\n" + strings.Repeat("x", 1<<20) + "\r\n"
+	k.talk("largest messages", frame(0xc2, packed(strings.Repeat(largest, 3)+"PING\r\n")))
+	if heard := s.out.String(); strings.Count(heard, "PONG") != 2 {
+		t.Errorf("the client hears %s", heard)
+	}
 }
 
 // browser is the beginning of what browsers say of themselves.

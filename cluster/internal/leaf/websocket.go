@@ -2,7 +2,6 @@ package leaf
 
 import (
 	"io"
-	"math"
 	"net/netip"
 	"path"
 	"strings"
@@ -25,12 +24,12 @@ type webFrames struct {
 
 // Limits of compressed WebSocket messages, in bytes. Such a message is a piece of the stream, with any number of NATS messages.
 const (
-	preLoginMessageMax = 64 << 10 // packed or unpacked, before a leaf node has logged in
-	linkMessageMax     = 64 << 20 // packed
+	preLoginMessageMax = 64 << 10 // before a leaf node has logged in
+	linkMessageMax     = 64 << 20
 )
 
-// trust lifts the limit of unpacked messages. They pass the parser piece by piece, which limits each NATS message.
-func (f *webFrames) trust() { f.MaxPayload, f.PackedMax = math.MaxInt, linkMessageMax }
+// trust raises the limit of packed messages after the login.
+func (f *webFrames) trust() { f.PackedMax = linkMessageMax }
 
 // limit keeps packed messages within the max_payload of a server, if it has one.
 func (f *webFrames) limit(maxPayload int32) {
@@ -58,7 +57,7 @@ func (n *Nodes) AdoptWeb(c *loop.Conn, peer netip.AddrPort, p *websocket.Peer) b
 		return false
 	}
 	t := &dialect{n: n, web: true, frames: &webFrames{
-		websocket.Reader{Unmasked: p.Unmasked, Unpacks: p.Packs, MaxPayload: preLoginMessageMax, PackedMax: preLoginMessageMax},
+		websocket.Reader{Unmasked: p.Unmasked, Unpacks: p.Packs, PackedMax: preLoginMessageMax},
 		websocket.Writer{Packs: p.Packs},
 	}}
 	t.frames.limit(n.o().Self.MaxPayload) // a leaf node does not announce its own limit
