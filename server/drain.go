@@ -10,8 +10,7 @@ import (
 )
 
 // The messages of a slowed client wait in its socket. If the connection ends meanwhile, the session drains: the client gets nothing
-// more and can send nothing more, but the bytes that have arrived are published under its login, at its rate. A protocol can also
-// ask for that, see adaptedSession.Drain.
+// more and can send nothing more, but the bytes that have arrived are published under its login, at its rate.
 
 // drains counts the sessions of a server that drain.
 type drains struct {
@@ -51,7 +50,7 @@ func (d *drains) instead(c *session, r Reason) bool {
 	default:
 		return false
 	}
-	if !waits || !mayDrain(c) || c.w.srv.accounts.find(c.Account.Name) != c.Account || (!c.stage.kept && !c.Conn.CloseAfterInput(r)) {
+	if !waits || !mayDrain(c) || c.w.srv.accounts.find(c.Account.Name) != c.Account || !c.Conn.CloseAfterInput(r) {
 		return false
 	}
 	d.begin(c)
@@ -67,9 +66,7 @@ func (d *drains) begin(c *session) {
 	}
 	c.stage.draining = true
 	d.open.Add(1)
-	if c.speaksNATS {
-		c.DropAllSubs() // other members of its queue groups get the messages
-	}
+	c.protocol.StopReceiving() // other members of its queue groups get the messages
 }
 
 // end runs when the connection of a session has closed for r. It reports input that is lost.
@@ -81,9 +78,7 @@ func (d *drains) end(c *session, r Reason) {
 	case !c.throttle.hasSlowed(), c.pipe() != nil, r == ClientClosed && !c.stage.closing:
 		return
 	}
-	if !c.stage.socketless {
-		d.lose(c, c.Conn.Unread(), r)
-	}
+	d.lose(c, c.Conn.Unread(), r)
 }
 
 func (d *drains) lose(c *session, n int, r Reason) {
@@ -93,18 +88,6 @@ func (d *drains) lose(c *session, n int, r Reason) {
 	}
 }
 
-// Drain implements listener.Session.
-func (c adaptedSession) Drain() bool {
-	s := c.w.srv
-	if !mayDrain(c.session) || s.accounts.find(c.Account.Name) != c.Account {
-		return false
-	}
-	s.drains.begin(c.session)
-	c.stage.kept = true
-	c.Conn.PauseReading(false)
-	return true
-}
-
 // EndInput implements listener.Session.
 func (c adaptedSession) EndInput() {
 	if !c.Conn.CloseAfterInput(listener.DuplicateClientID) {
@@ -112,20 +95,9 @@ func (c adaptedSession) EndInput() {
 	}
 }
 
-// outlive runs when the connection of a session has closed between Drain and Drained.
-func (d *drains) outlive(c *session) {
-	c.stage.socketless = true
-	d.lose(c, c.Conn.Unread(), listener.DuplicateClientID)
-	c.DropAllSubs()
-}
-
-// Drained implements listener.Session.
-func (c adaptedSession) Drained(lost int) {
-	c.stage.kept = false
-	c.w.srv.drains.lose(c.session, lost, listener.DuplicateClientID)
-	if c.stage.socketless {
-		c.Closed(c.Conn, listener.DuplicateClientID)
-	}
+// Lose implements listener.Session.
+func (c adaptedSession) Lose(size int) {
+	c.w.srv.drains.lose(c.session, size, listener.DuplicateClientID)
 }
 
 // Pause implements listener.Session.

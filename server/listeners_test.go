@@ -72,6 +72,7 @@ func (p *toyProtocol) Data(_ *loop.Conn, b []byte, _ *loop.Shared) (consumed, ne
 
 func (p *toyProtocol) say(line string)           { p.session.Delivery().Send([]byte(line + "\r\n")) }
 func (p *toyProtocol) ClientID() string          { return p.id }
+func (p *toyProtocol) StopReceiving()            {}
 func (p *toyProtocol) ReviewSubscriptions()      { p.say("reviewed") }
 func (p *toyProtocol) Closing(r listener.Reason) { p.say("bye: " + r.String()) }
 func (p *toyProtocol) Ended()                    { p.log.Noticef("%s has ended", p.id) }

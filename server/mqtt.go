@@ -30,7 +30,6 @@ type MQTTOptions struct {
 	InactiveThreshold time.Duration `option:"mqtt.consumer_inactive_threshold"` // of kept sessions of MQTT 3.1.1
 	RejectQoS2        bool          `option:"mqtt.reject_qos2_publish"`
 	DowngradeQoS2     bool          `option:"mqtt.downgrade_qos2_subscribe"`
-	WillOnTakeover    bool          `option:"peregrine.mqtt_will_on_takeover"`
 	IgnoreRefusals    bool          // the opposite of peregrine.mqtt_report_stream_refusals
 	MaxQueuedMessages int64         `option:"peregrine.mqtt_max_queued_messages"` // of each session; 0: no limit
 	MaxQueuedBytes    int64         `option:"peregrine.mqtt_max_queued_bytes"`
@@ -79,7 +78,7 @@ func completeMQTT(o *Options) (err error) {
 		MaxAckPending: m.MaxAckPending, StreamReplicas: m.StreamReplicas,
 		MaxQueuedMessages: m.MaxQueuedMessages, MaxQueuedBytes: m.MaxQueuedBytes,
 		RejectQoS2: m.RejectQoS2, DowngradeQoS2: m.DowngradeQoS2, ReportRefusals: !m.IgnoreRefusals,
-		WillOnTakeover: m.WillOnTakeover, WithoutJetStream: m.WithoutJetStream, Domain: m.Domain,
+		WithoutJetStream: m.WithoutJetStream, Domain: m.Domain,
 	}
 	m.directory, err = o.Directory.Variant(func(c *account.Contents) {
 		if m.User != "" || m.Token != "" || m.NoAuthUser != "" {

@@ -16,6 +16,7 @@ type natsProtocol struct{ *session }
 func (natsProtocol) ClientID() string { return "" }
 func (natsProtocol) Closing(Reason)   {} // the caller has sent its own -ERR
 func (natsProtocol) Ended()           {}
+func (c natsProtocol) StopReceiving() { c.DropAllSubs() }
 
 // adaptedSession is the session of a client that does not speak NATS. It logs in, and is counted, limited, reviewed
 // and listed like any other. It implements loop.Handler and listener.Session.

@@ -49,8 +49,6 @@ type stage struct {
 	published    bool // since the last PING
 	unsubscribed bool // since the last PING
 	draining     bool // see drain.go
-	kept         bool // the protocol has input to publish, see adaptedSession.Drain
-	socketless   bool // the session has outlived its connection for that
 	closing      bool
 }
 
@@ -247,10 +245,6 @@ func (c *session) closeNow(r Reason) {
 func (c *session) Closed(_ *loop.Conn, err error) {
 	c.protocol.Ended()
 	w := c.w
-	if c.stage.kept {
-		w.srv.drains.outlive(c)
-		return
-	}
 	w.srv.drains.end(c, reasonOf(err, false))
 	c.stage.closing = true
 	r := c.closedEarly(reasonOf(err, false), err)

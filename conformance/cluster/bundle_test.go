@@ -23,7 +23,7 @@ import (
 const bundled = `Route uses %d connections for messages`
 
 func withLoops(links int) string {
-	const mqtt = "mqtt_without_jetstream: true, mqtt_will_on_takeover: true"
+	const mqtt = "mqtt_without_jetstream: true"
 	return fmt.Sprintf("peregrine { loops: 4, cluster_loops: %d, no_busy_poll: true, %s }\n", links, mqtt)
 }
 

@@ -254,8 +254,8 @@ var clusterScripts = map[string]func(x []*stage){
 		old := x[0].connect(login{id: "a", keep: true, will: &msg{topic: "~/taken", qos: 1}})
 		c := x[2].resume("a")
 		x[0].closed(old, "DISCONNECT 8e")
+		w.receive("~/taken q1: ")
 		if c.version == 5 {
-			w.receive("~/taken q1: ")
 			// A delayed will is dropped if the session continues, and is due if it ends.
 			for _, id := range []string{"continues", "ends"} {
 				x[0].connect(login{id: id, keep: true, will: &msg{topic: "~/" + id, qos: 1, props: props{pWillDelay, 1000}}}).cut()

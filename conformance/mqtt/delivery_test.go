@@ -55,6 +55,14 @@ var _ = add(
 			s.receive("~/living room/" + level + " q1: ")
 		}
 	}},
+	script{name: "stars in filters", notNATS: "takes them for wildcards", play: func(x *stage) {
+		c, p := x.clean("c").sub("~/*", 1).sub("~/>", 1), x.clean("p")
+		for _, topic := range []string{"~/a", "~/a/b", "~/*", "~/>"} {
+			p.pub(topic, 1, "m")
+		}
+		c.receive("~/* q1: m", "~/> q1: m")
+		c.ping()
+	}},
 	script{name: "dollar topics", notNATS: "sends retained ones to +/…", play: func(x *stage) {
 		p := x.clean("p")
 		p.retain("$~/~/old", 1, "m")

@@ -306,7 +306,7 @@ const restricted = `authorization { ` + slowLogin + `, users: [
 func TestPermissions(t *testing.T) {
 	each(t, "", restricted, func(t *testing.T, x *stage) {
 		foo, all := x.as("foo"), x.as("all")
-		foo.subscribe(foo.by("SUBACK 01 00 80 80 80", "SUBACK 01 00 87 87 87"), "foo/+", 1, "foo/*", 0, "foo/baz", 1, "foo/>", 0, "foo/*/*", 0)
+		foo.subscribe(foo.by("SUBACK 01 00 80 80 80", "SUBACK 01 00 87 87 87"), "foo/+", 1, "foo/*", 0, "foo/baz", 1, "foo/#", 0, "foo/+/+", 0)
 		foo.disconnect()
 		x.as("zero").subscribe(foo.by("SUBACK 00 80", "SUBACK 00 87"), "a", 0, "b", 1)
 
@@ -339,11 +339,12 @@ func TestPermissions(t *testing.T) {
 func TestFilterWiderThanAllowed(t *testing.T) {
 	const users = `authorization { ` + slowLogin + `, users: [
 		{user: all, password: p}
+		{user: device, password: p}
 		{user: narrow, password: p, permissions { subscribe: ["foo", "foo.*"] }}
 		{user: holed, password: p, permissions { subscribe { deny: "foo.*" } }}
 	]}`
 	ours(t, "", users, func(t *testing.T, x *stage) {
-		all, kept := x.as("all"), login{id: "s", keep: true, user: "all", password: "p"}
+		all, kept := x.as("all"), login{id: "s", keep: true, user: "device", password: "p"}
 		narrow := x.as("narrow")
 		narrow.subscribe(narrow.by("SUBACK 80 80 01", "SUBACK 87 87 01"), "foo/#", 1, "$share/g/foo/#", 0, "foo/+", 1)
 
@@ -354,14 +355,20 @@ func TestFilterWiderThanAllowed(t *testing.T) {
 		all.pub("foo/a", 1, "m")
 		all.pub("foo/b/c", 1, "deep")
 		holed.receive("foo/a/secret q0: deep", "foo/b/c q0: deep")
-		kept.user = "narrow"
+		harness.Reload(t, x.Server, "{user: device,", `{permissions { subscribe: ["foo", "foo.*"] }, user: device,`)
 		x.try(kept, "CONNACK 00 present").receive("foo/old q1: no", "foo/a q1: m")
 	})
 }
 
+// With wideFoo, the user foo has no restrictions. A reload that replaces it by narrowFoo gives it those of restricted.
+const (
+	narrowFoo = `{user: foo, password: p, permissions`
+	wideFoo   = `{user: foo, password: p}, {user: spare, password: p, permissions`
+)
+
 func TestPermissionsOfSessions(t *testing.T) {
-	ours(t, "", restricted, func(t *testing.T, x *stage) {
-		all, kept := x.as("all"), login{id: "s", keep: true, user: "all", password: "p"}
+	ours(t, "", strings.Replace(restricted, narrowFoo, wideFoo, 1), func(t *testing.T, x *stage) {
+		all, kept := x.as("all"), login{id: "s", keep: true, user: "foo", password: "p"}
 		c := x.connect(kept).sub("private", 1).sub("foo/+", 1).sub("bar/#", 1)
 		all.pub("private", 1, "no")
 		c.expect("PUBLISH private q1: no")
@@ -369,7 +376,7 @@ func TestPermissionsOfSessions(t *testing.T) {
 		for _, topic := range []string{"private", "foo/baz", "bar/a", "foo/a"} {
 			all.pub(topic, 1, "m")
 		}
-		kept.user = "foo"
+		harness.Reload(t, x.Server, wideFoo, narrowFoo)
 		c = x.try(kept, "CONNACK 00 present")
 		c.receive("bar/a q1: m", "foo/a q1: m")
 
@@ -395,12 +402,12 @@ func TestPermissionsOfSessions(t *testing.T) {
 	})
 }
 
-// TestSuspendedFilters resumes a session with a user who may not have one of its filters. The session keeps the filter and its queue.
+// TestSuspendedFilters resumes a session whose user has lost the permission for a filter. The session keeps the filter and its queue.
 func TestSuspendedFilters(t *testing.T) {
-	ours(t, "", restricted, func(t *testing.T, x *stage) {
+	ours(t, "", strings.Replace(restricted, narrowFoo, wideFoo, 1), func(t *testing.T, x *stage) {
 		all, full, less := x.as("all"), login{id: "s", keep: true, user: "all", password: "p"},
 			login{id: "s", keep: true, user: "foo", password: "p"}
-		c := x.connect(full).sub("private", 2).sub("dropped", 1).sub("foo/+", 1)
+		c := x.connect(less).sub("private", 2).sub("dropped", 1).sub("foo/+", 1)
 		all.pub("private", 1, "sent")
 		c.expect("PUBLISH private q1: sent")
 		c.cut()
@@ -412,6 +419,7 @@ func TestSuspendedFilters(t *testing.T) {
 		all.pub("dropped", 1, "no")
 		all.pub("foo/a", 1, "m")
 
+		harness.Reload(t, x.Server, wideFoo, narrowFoo)
 		c = x.try(less, "CONNACK 00 present")
 		c.receive("foo/a q1: m")
 		c.subscribe(c.by("SUBACK 80", "SUBACK 87"), "private", 1)

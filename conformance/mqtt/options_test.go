@@ -137,7 +137,7 @@ func TestMaxPayload(t *testing.T) {
 func TestOwnOptions(t *testing.T) {
 	t.Parallel()
 	x := start(t, harness.Peregrine, `consumer_inactive_threshold: "1s"`,
-		"peregrine { mqtt_will_on_takeover: true, proxy_addresses: 127.0.0.1 }\nproxy_protocol: true").plain(t, 4)
+		"peregrine { proxy_addresses: 127.0.0.1 }\nproxy_protocol: true").plain(t, 4)
 	w := x.dial()
 	w.send([]byte("PROXY TCP4 192.0.2.1 192.0.2.2 1234 1883\r\n"))
 	w.login(login{id: "w"}, "CONNACK 00").sub("will", 0)

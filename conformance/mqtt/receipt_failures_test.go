@@ -86,6 +86,43 @@ func TestFullCapturingStream(t *testing.T) {
 	}
 }
 
+// A device of version 3.1.1 would send a message forever that a stream refuses at each attempt.
+func TestLastingRefusalIsAcknowledged(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprint(size, " servers"), func(t *testing.T) {
+			x := startReceiptRun(t, receiptEvent{size: size}).on(t, publisherServer)
+			device, nc := x.plain(t, 4).insist(login{id: "device", keep: true}), x.nats()
+			for name, config := range map[string]string{
+				"first":   `"max_msgs_per_subject":1,"discard":"new","discard_new_per_subject":true`,
+				"small":   `"max_bytes":300,"discard":"new"`,
+				"counter": `"allow_msg_counter":true`,
+			} {
+				api(t, nc, "STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":[%[1]q],"num_replicas":%d,%s}`, name, size, config))
+				for qos := 1; qos <= 2; qos++ {
+					device.pub(name, qos, strings.Repeat("x", 300))
+				}
+				x.Await(`stream 'A > ` + name + `' has not stored 1 acknowledged messages`)
+			}
+			device.pub("small", 1, strings.Repeat("x", 120))
+			device.send(device.publishPacket(msg{topic: "small", qos: 1, id: 100, payload: strings.Repeat("x", 120)}))
+			device.expect("EOF") // the stream is only full
+		})
+	}
+}
+
+// The same holds for a message that fits max_payload, but not together with what the link to JetStream adds.
+func TestMessageTooLargeForTheLinkIsAcknowledged(t *testing.T) {
+	t.Parallel()
+	hub := run(t, harness.Peregrine, hubBlock+fmt.Sprintf(mqttBlock, ""))
+	leaf := run(t, harness.Peregrine, "server_name: leaf\nmax_payload: 4096\n"+fmt.Sprintf(mqttBlock, ", js_domain: HUB")+
+		remote(leafPort(hub)))
+	device := leaf.plain(t, 4).insist(login{id: "device", keep: true})
+	device.publish(msg{topic: "a", qos: 1, retain: true, payload: strings.Repeat("x", 3900)})
+	leaf.Await(`the session store .* has not stored 1 acknowledged messages`)
+	device.pub("a", 1, "next")
+}
+
 // A stream without a server withholds the acknowledgement in the publisher's account. In another account, it delays one message, and gets
 // all of them when it returns.
 func TestUnavailableCapturingStream(t *testing.T) {
@@ -187,7 +224,8 @@ func TestSecondAttemptAcrossImport(t *testing.T) {
 			}
 			importer("once").sub("own/a", 2).disconnect()
 			importer("twice").sub("own/a", 1).disconnect()
-			api(t, x.nats(), "STREAM.CREATE.S", `{"name":"S","subjects":["own.a"],"max_bytes":1,"discard":"new"}`)
+			api(t, x.nats(), "STREAM.CREATE.S", `{"name":"S","subjects":["own.a"],"max_msgs":1,"discard":"new"}`)
+			harness.Value(x.nats().Request("own.a", nil, patience)) // QoS 0 reaches no absent session
 			device := x.plain(t, 4).insist(login{id: "device", keep: true})
 			first := device.publishPacket(msg{topic: "own/a", qos: 2, id: 1, payload: "first"})
 			device.send(first)

@@ -187,21 +187,17 @@ var _ = add(
 		late := x.clean("late").sub("~/cut", 0).sub("~/wrong", 0)
 		late.receive("~/wrong q0 retain: gone")
 	}},
-	script{name: "will on takeover", play: func(x *stage) {
+	script{name: "will on takeover", notNATS: "drops the will", play: func(x *stage) {
 		w := x.clean("w").sub("~/a", 1)
 		old := x.connect(login{id: "a", will: &msg{topic: "~/a", payload: "will", qos: 1}})
 		c := x.clean("a")
 		x.closed(old, "DISCONNECT 8e")
-		if x.version == 5 {
-			w.receive("~/a q1: will")
-		}
+		w.receive("~/a q1: will")
 		c.pub("~/a", 1, "end")
 		w.receive("~/a q1: end")
 	}},
 	script{name: "Sparkplug birth", notMosquitto: "is not aware of Sparkplug", play: func(x *stage) {
 		live, p := x.clean("live").sub("spBv1.0/~/#", 0).sub("$sparkplug/certificates/spBv1.0/~/#", 0), x.clean("p")
-		p.publish(msg{topic: "spBv1.0/~/DBIRTH/node/retained", payload: "m", retain: true})
-		live.receive("spBv1.0/~/DBIRTH/node/retained q0: m")
 		p.pub("spBv1.0/~/NBIRTH/node", 0, "m")
 		live.expectAny("PUBLISH spBv1.0/~/NBIRTH/node q0: m", "PUBLISH $sparkplug/certificates/spBv1.0/~/NBIRTH/node q0 retain: m")
 		p.ping()
@@ -209,6 +205,18 @@ var _ = add(
 		late := x.clean("late").sub("spBv1.0/~/#", 0).sub("$sparkplug/certificates/spBv1.0/~/#", 0)
 		late.receive("$sparkplug/certificates/spBv1.0/~/NBIRTH/node q0 retain: m")
 		late.ping()
+	}},
+	script{name: "Sparkplug birth with RETAIN", notNATS: "retains it nowhere", notMosquitto: "is not aware of Sparkplug",
+		play: func(x *stage) {
+			x.clean("p").retain("spBv1.0/~/NBIRTH/node", 1, "m")
+			for _, topic := range []string{"spBv1.0/~/NBIRTH/node", "$sparkplug/certificates/spBv1.0/~/NBIRTH/node"} {
+				x.clean("").sub(topic, 0).receive(topic + " q0 retain: m")
+			}
+		}},
+	script{name: "Sparkplug death of a device", notNATS: "replaces the timestamp", play: func(x *stage) {
+		c := x.clean("c").sub("spBv1.0/~/#", 0)
+		x.clean("p").pub("spBv1.0/~/DDEATH/node/device", 0, "\x08\x01")
+		c.receive("spBv1.0/~/DDEATH/node/device q0: \x08\x01")
 	}},
 	script{name: "Sparkplug death", notMosquitto: "is not aware of Sparkplug", play: func(x *stage) {
 		c, p := x.clean("c").sub("spBv1.0/~/#", 0), x.clean("p")
@@ -229,7 +237,7 @@ var _ = add(
 
 // A device says "online" right after its CONNACK, while the server still has its former connection.
 func TestWillOfAReplacedConnectionComesFirst(t *testing.T) {
-	ours(t, "", "peregrine { mqtt_will_on_takeover: true }", func(t *testing.T, x *stage) {
+	ours(t, "", "", func(t *testing.T, x *stage) {
 		for i := range 60 {
 			topic, qos := fmt.Sprint("state/", i), i%2
 			device := login{id: topic, keep: i%3 == 0, will: &msg{topic: topic, payload: "offline", qos: qos, retain: true}}

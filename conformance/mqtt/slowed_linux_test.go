@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"testing"
@@ -8,10 +9,10 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// One large message uses up a budget of "*" for a quarter of an hour. Only a reload frees the messages behind it.
+// One large message uses up a budget of "*" for a quarter of an hour. Only a takeover or a reload frees the messages behind it.
 const slowedUsers = `authorization { users: [ { user: free, password: p }, { user: clean, password: p }, { user: kept, password: p },
-	{ user: restarts, password: p }, { user: state, password: p }, { user: single, password: p } ] }
-peregrine { rate_limits: [ { user: "*", bytes: 1, burst: "10s", connections: 1 }, { user: free, msgs: 100000 }, { user: state, msgs: 1 } ] }
+	{ user: restarts, password: p }, { user: again, password: p } ] }
+peregrine { rate_limits: [ { user: "*", bytes: 1, burst: "10s" }, { user: free, msgs: 100000 } ] }
 `
 
 func TestTakeoverOfASlowedClient(t *testing.T) {
@@ -32,18 +33,19 @@ func TestTakeoverOfASlowedClient(t *testing.T) {
 	})
 }
 
+func loggedIn(user string, l login) login {
+	l.user, l.password = user, "p"
+	return l
+}
+
 // takeOverSlowed slows clients on x, and takes their client ids on y.
 func takeOverSlowed(x, y *stage) {
-	as := func(user string, l login) login {
-		l.user, l.password = user, "p"
-		return l
-	}
 	// slow returns when the packets wait in the server. Each client has its own watcher.
 	large := strings.Repeat("x", 1000)
 	slow := func(l login, disconnects bool, waiting ...msg) (old, watcher *client) {
-		watcher = x.connect(as("free", login{})).sub("~/"+l.id+"/#", 0)
+		watcher = x.connect(loggedIn("free", login{})).sub("~/"+l.id+"/#", 0)
 		l.will = &msg{topic: "~/" + l.id + "/will", payload: "offline"}
-		old = x.connect(as(l.id, l))
+		old = x.connect(loggedIn(l.id, l))
 		packets := [][]byte{old.publishPacket(msg{topic: "~/" + l.id + "/a", payload: large})}
 		for _, m := range waiting {
 			m.topic = "~/" + l.id + "/" + m.topic
@@ -56,53 +58,68 @@ func takeOverSlowed(x, y *stage) {
 		watcher.receive("~/" + l.id + "/a q0: " + large)
 		return old, watcher
 	}
-	stored := x.connect(as("free", login{id: "stored", keep: true})).sub("~/+/q", 2)
+	stored := x.connect(loggedIn("free", login{id: "stored", keep: true})).sub("~/+/q", 2)
 	two, last := msg{topic: "q", qos: 2, id: 7, payload: "two"}, msg{topic: "a", payload: "last"}
 
-	// The session ends, so nobody sends the messages again. The waiting value must not replace the newer one.
+	// The session ends, so nobody sends the messages again. They precede those of the next connection.
 	old, clean := slow(login{id: "clean"}, true, msg{topic: "a", payload: "zero"}, msg{topic: "q", qos: 1, id: 6, payload: "one"}, two, two,
 		msg{topic: "value", retain: true, payload: "old"}, msg{topic: "will", payload: "online"}, last)
-	c := y.connect(as("free", login{id: "clean"}))
-	old.expect("DISCONNECT 8e", "EOF")
+	c := y.connect(loggedIn("free", login{id: "clean"}))
+	old.expect("EOF")
 	c.retain("~/clean/value", 1, "new")
-	clean.receive("~/clean/value q0: new")
+	clean.receive("~/clean/a q0: zero", "~/clean/q q0: one", "~/clean/q q0: two", "~/clean/value q0: old", "~/clean/will q0: online",
+		"~/clean/a q0: last", "~/clean/value q0: new")
+	stored.receive("~/clean/q q1: one", "~/clean/q q2: two")
+	x.connect(loggedIn("free", login{})).sub("~/+/value", 0).receive("~/clean/value q0 retain: new")
 
 	// The session goes on, and its client sends the message of QoS 2 again.
 	_, kept := slow(login{id: "kept", keep: true}, true, two, last)
-	c = y.try(as("free", login{id: "kept", keep: true}), "CONNACK 00 present")
+	c = y.try(loggedIn("free", login{id: "kept", keep: true}), "CONNACK 00 present")
 	c.send(c.publishPacket(msg{topic: "~/kept/q", qos: 2, id: 7, dup: true, payload: "two"}), pubRel(7))
 	c.expect("PUBREC 7", "PUBCOMP 7")
-	kept.receive("~/kept/q q0: two")
+	kept.receive("~/kept/a q0: last", "~/kept/q q0: two")
 	stored.receive("~/kept/q q2: two")
 
 	// A clean start ends the session. Without a DISCONNECT, the will is due.
-	_, restarts := slow(login{id: "restarts", keep: true}, false, msg{topic: "a", qos: 2, id: 7, payload: "two"}, last)
-	y.connect(as("free", login{id: "restarts"}))
-	restarts.receive("~/restarts/will q0: offline")
+	old, restarts := slow(login{id: "restarts", keep: true}, false, msg{topic: "a", qos: 2, id: 7, payload: "two"}, last)
+	y.connect(loggedIn("free", login{id: "restarts"}))
+	old.expect("DISCONNECT 8e", "EOF")
+	restarts.receive("~/restarts/a q0: two", "~/restarts/a q0: last", "~/restarts/will q0: offline")
 
-	// With a small debt, all up to the last state comes before the will.
-	_, state := slow(login{id: "state"}, false, msg{topic: "a", payload: "1"}, msg{topic: "a", payload: "2"}, msg{topic: "a", payload: "3"},
-		msg{topic: "value", retain: true, payload: "4"}, msg{topic: "will", payload: "online"})
-	state.receive("~/state/a q0: 1")
-	y.connect(as("free", login{id: "state"}))
-	state.receive("~/state/a q0: 2", "~/state/a q0: 3", "~/state/value q0: 4", "~/state/will q0: online", "~/state/will q0: offline")
-
-	// The former connection keeps its place.
-	_, single := slow(login{id: "single"}, true, last)
-	y.connect(as("free", login{id: "single"}))
-	x.try(as("single", login{id: "other"}), "CONNACK 97")
-
-	for _, watcher := range []*client{clean, kept, restarts, single, stored} {
-		watcher.ping() // the limit still holds
+	// The budget keeps the debt, so a further takeover does not lift the limit.
+	_, again := slow(login{id: "again"}, true, last)
+	second := x.connect(loggedIn("again", login{id: "again"}))
+	again.receive("~/again/a q0: last")
+	numbered := func(n string) []byte { return second.publishPacket(msg{topic: "~/again/a", payload: n}) }
+	second.send(numbered("1"), numbered("2"), numbered("3"), frame(0xe0))
+	again.receive("~/again/a q0: 1")
+	third := x.dial()
+	third.send(third.connectPacket(loggedIn("free", login{id: "again"})), numbered("4"))
+	again.receive("~/again/a q0: 2") // like a new connection, a takeover begins with one message
+	for _, watcher := range []*client{clean, kept, restarts, stored, again} {
+		watcher.ping()
 	}
 	harness.Reload(x.t, x.Server, "bytes: 1,", "msgs: 100000,")
-	clean.receive("~/clean/a q0: zero", "~/clean/q q0: one", "~/clean/q q0: two", "~/clean/a q0: last")
-	stored.receive("~/clean/q q1: one", "~/clean/q q2: two")
-	kept.receive("~/kept/a q0: last")
-	restarts.receive("~/restarts/a q0: two", "~/restarts/a q0: last")
-	single.receive("~/single/a q0: last")
-	x.insist(as("single", login{id: "other"}))
-	x.connect(as("free", login{})).sub("~/+/value", 0).expectAny("PUBLISH ~/clean/value q0 retain: new", "PUBLISH ~/state/value q0 retain: 4")
-	stored.ping()
-	x.Await(`At least \d+ bytes that the client has sent are lost.*Duplicate Client ID`)
+	third.expect("CONNACK 00")
+	again.receive("~/again/a q0: 3", "~/again/a q0: 4")
+}
+
+// A throttled member whose connection has broken gets no turns while the server publishes its remaining messages.
+func TestDrainingMemberGetsNoTurns(t *testing.T) {
+	t.Parallel()
+	x := start(t, harness.Peregrine, "", slowedUsers).plain(t, 5)
+	healthy := x.connect(loggedIn("free", login{})).sub("$share/g/jobs", 1).sub("end", 1)
+	publisher := x.connect(loggedIn("free", login{}))
+	draining := x.connect(loggedIn("clean", login{})).sub("$share/g/jobs", 1)
+	draining.send(bytes.Repeat(draining.publishPacket(msg{topic: "a", payload: strings.Repeat("x", 1000)}), 3))
+	x.Await("over its limit of rate")
+	draining.conn.Close()
+	harness.Poll(t, "the healthy member gets all jobs", func() bool {
+		const jobs = 10
+		for range jobs {
+			publisher.pub("jobs", 1, "job")
+		}
+		publisher.pub("end", 1, "end")
+		return len(payloadsUntilEnd(t, healthy)) == jobs
+	})
 }

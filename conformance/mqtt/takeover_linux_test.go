@@ -33,7 +33,7 @@ func TestReconnectPublishesUnreadInput(t *testing.T) {
 		"WebSocket": {"", (*stage).web},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ours(t, way.block, webBlock+"peregrine { mqtt_will_on_takeover: true }", func(t *testing.T, x *stage) {
+			ours(t, way.block, webBlock, func(t *testing.T, x *stage) {
 				nc := x.nats()
 				sub := harness.Subscribe(t, nc, "a", "")
 				harness.Flush(t, nc)
@@ -104,7 +104,8 @@ func TestClosedMemberWithAnUnstoredMessageGetsNoTurns(t *testing.T) {
 	for name, tc := range map[string]struct {
 		publisherOn int
 		keep        bool // the session of the healthy member
-	}{"same server": {publisherOn: 1, keep: true}, "other server": {publisherOn: 2}} {
+	}{"same server": {publisherOn: 1, keep: true}, "other server": {publisherOn: 2},
+		"other server and stored member": {publisherOn: 2, keep: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const jobs = 20
@@ -131,6 +132,24 @@ func TestClosedMemberWithAnUnstoredMessageGetsNoTurns(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A DISCONNECT cancels the will at once, even if the last QoS 2 message still waits for a stream.
+func TestCancelledWillOfAConnectionWithAnUnstoredMessage(t *testing.T) {
+	t.Parallel()
+	c := startTaggedCluster(t, patientMQTT)
+	x := c.server(1).plain(t, 5)
+	y := c.server(2).plain(t, 5)
+	watcher := y.insist(login{}).sub("will", 0)
+	old := x.insist(login{id: "device", keep: true, will: &msg{topic: "will", payload: "offline"}})
+	api(t, x.nats(), "STREAM.CREATE.own", `{"name":"own","subjects":["own.a"],"placement":{"tags":["t0"]}}`)
+	old.pub("own/a", 1, "stored")
+	defer c.Pause(0)()
+	old.send(old.publishPacket(msg{topic: "own/a", qos: 2, id: 9, payload: "waits"}), frame(0xe0))
+	old.expect("EOF")
+	x.insist(login{id: "other", keep: true}) // its record follows that of the will
+	y.insist(login{id: "device", keep: true}).pub("will", 0, "online")
+	watcher.receive("will q0: online")
 }
 
 // A connection that has closed is not taken over, even if its last QoS 2 message still waits for a stream. So its will is due.

@@ -267,17 +267,18 @@ func TestOwnBlock(t *testing.T) {
 		}
 	}
 	for src, want := range map[string]string{
-		"peregrine { loops: 1000 }":        "loops must be between 0 and 256, not 1000",
-		"peregrine { log_format: xml }":    `log_format must be one of text, json, not "xml"`,
-		"peregrine { pin_cpus: \"1,1\" }":  `pin_cpus: "1,1": CPU 1 is named twice`,
-		"peregrine { pin_cpus: [1, 1 ] }":  "pin_cpus: 1 is not the number of one more CPU",
-		"peregrine { pin_cpus: true }":     "pin_cpus: expected a string or a list, got bool",
-		"peregrine { pin_cpus: -1 }":       "pin_cpus: -1 is not the number of one more CPU",
-		"peregrine { pin_shards: auto }":   `pin_shards: "auto": "auto" is neither a CPU`,
-		"peregrine { pin_links: [2, 2 ] }": "pin_links: 2 is not the number of one more CPU",
-		"peregrine { shards: 257 }":        "shards must be between 0 and 256, not 257",
-		"peregrine { pins: 1 }":            `unknown field "pins"`,
-		"peregrine: 5":                     "expected peregrine to be a map, got integer",
+		"peregrine { loops: 1000 }":                 "loops must be between 0 and 256, not 1000",
+		"peregrine { log_format: xml }":             `log_format must be one of text, json, not "xml"`,
+		"peregrine { pin_cpus: \"1,1\" }":           `pin_cpus: "1,1": CPU 1 is named twice`,
+		"peregrine { pin_cpus: [1, 1 ] }":           "pin_cpus: 1 is not the number of one more CPU",
+		"peregrine { pin_cpus: true }":              "pin_cpus: expected a string or a list, got bool",
+		"peregrine { pin_cpus: -1 }":                "pin_cpus: -1 is not the number of one more CPU",
+		"peregrine { pin_shards: auto }":            `pin_shards: "auto": "auto" is neither a CPU`,
+		"peregrine { pin_links: [2, 2 ] }":          "pin_links: 2 is not the number of one more CPU",
+		"peregrine { shards: 257 }":                 "shards must be between 0 and 256, not 257",
+		"peregrine { pins: 1 }":                     `unknown field "pins"`,
+		"peregrine { mqtt_will_on_takeover: true }": "a takeover now always publishes the will; delete the key",
+		"peregrine: 5":                              "expected peregrine to be a map, got integer",
 	} {
 		if _, _, err := Parse(src, "test.conf", Env{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", src, err)

@@ -182,8 +182,6 @@ type Peregrine struct {
 	CalloutHeaders []string
 	// MQTTReportStreamRefusals fails an MQTT publish that a stream of its account refuses.
 	MQTTReportStreamRefusals bool
-	// MQTTWillOnTakeover publishes the will of a client of MQTT 3.1.1 whose session another connection takes.
-	MQTTWillOnTakeover bool
 	// MQTTMaxQueuedMessages and MQTTMaxQueuedBytes limit the queue of each MQTT session. 0 or less is no limit.
 	MQTTMaxQueuedMessages, MQTTMaxQueuedBytes int64
 	// MQTTWithoutJetStream serves MQTT clients with QoS 0 and stores nothing.

@@ -165,6 +165,11 @@ func (b *keyTable) add(e *field) {
 // find returns the field of a key. Case does not matter.
 func (b *keyTable) find(name string) *field { return b.index[strings.ToLower(name)] }
 
+// removedKeys says by path why a key of an earlier release does not exist any more.
+var removedKeys = map[string]string{
+	"peregrine.mqtt_will_on_takeover": "a takeover now always publishes the will",
+}
+
 // read reads the keys of t into v. path is the path of t in the table, or ""
 // inside a list.
 func (b *keyTable) read(r *reader, t *grammar.Table, path string, into any) {
@@ -172,6 +177,10 @@ func (b *keyTable) read(r *reader, t *grammar.Table, path string, into any) {
 		e := b.find(name)
 		if e == nil {
 			if v.Used && !b.strict {
+				continue
+			}
+			if reason := removedKeys[join(path, strings.ToLower(name))]; reason != "" {
+				r.errorf(v, "%q was removed, because %s; delete the key", name, reason)
 				continue
 			}
 			format := b.unknown

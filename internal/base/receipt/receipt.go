@@ -30,3 +30,6 @@ const (
 	// Failed means that the receiver is unavailable or overloaded, or that the outcome is unknown.
 	Failed
 )
+
+// DeniedByRoute is the reason if the message may not take the route to the stream's leader.
+const DeniedByRoute = "the permissions of a route deny the subject"

@@ -21,13 +21,10 @@ type Session interface {
 	Spend(size int)
 	// Close closes the connection. code is Success after a DISCONNECT.
 	Close(code mqtt.Code)
-	// Drain passes all further input to Conn.Data, even while the client is held. The client may publish until Drained.
-	// Drain returns false and does nothing if the client may not publish.
-	Drain() bool
-	// EndInput closes the connection after Drain. Conn.Data still gets the input that has arrived.
+	// EndInput closes a connection that was taken over. Conn.Data still gets the input that has arrived.
 	EndInput()
-	// Drained ends the session after Drain. lost is the number of bytes that were dropped.
-	Drained(lost int)
+	// Lose reports input that is dropped, in bytes.
+	Lose(size int)
 	// Pause returns how long the client has to wait before its next message.
 	Pause() time.Duration
 }
@@ -85,6 +82,7 @@ type Conn struct {
 	assignedID   bool
 	v31          bool // see mqtt.Login
 	bridge       bool
+	deaf         bool // the client gets no more messages, see StopReceiving
 	revoked      bool // a DISCONNECT has dropped the will
 	wantsInbox   bool
 	resuming     bool   // see resumePublishes
@@ -92,6 +90,7 @@ type Conn struct {
 	expiry       uint32 // of the session, in seconds
 	keepAlive    time.Duration
 	lastPacket   int64 // loop time
+	paidAt       int64 // loop time at which the rate limit has paid the debt that it had at the CONNACK
 	timer        loop.Timer
 	aliases      [][]byte // the subject of each topic alias
 	state        int      // see addState
@@ -103,7 +102,6 @@ type Conn struct {
 	filterBytes  int
 	status       *statusFeed // nil: no filter has matched a topic of the status
 	takeover     *takeover   // nil: the connection still has its client id
-	backlog      *backlog    // nil, except during a takeover
 }
 
 // NewConn starts the protocol for a client, on its loop.
@@ -123,10 +121,6 @@ func (c *Conn) Data(b []byte) (consumed, need int) {
 	if c.closing {
 		return len(b), 0
 	}
-	if c.backlog != nil {
-		c.backlog.collect(b)
-		return len(b), 0
-	}
 	d := c.client.Dispatcher
 	p := &c.scratch().packet
 	d.Sender = &c.client.Origin
@@ -136,7 +130,7 @@ func (c *Conn) Data(b []byte) (consumed, need int) {
 	if c.stage == connected {
 		c.checkReadDeadline()
 	}
-	for consumed < len(b) && !c.closing && !c.client.Held() {
+	for consumed < len(b) && !c.closing && c.reads(b[consumed]) {
 		size, err := c.parser.Next(b[consumed:], p)
 		if err != nil {
 			c.refuse(err, b[consumed:])
@@ -160,6 +154,14 @@ func (c *Conn) Data(b []byte) (consumed, need int) {
 		return len(b), 0
 	}
 	return consumed, need
+}
+
+// reads reports whether the packet with that first byte may be handled now.
+func (c *Conn) reads(first byte) bool {
+	if c.takeover != nil {
+		return c.takeover.admits(mqtt.Type(first >> 4))
+	}
+	return !c.client.Held()
 }
 
 // checkReadDeadline holds the connection after a pause of the process, until the broker knows whether the client has moved.
@@ -287,10 +289,7 @@ func (c *Conn) close(code mqtt.Code, reason string) {
 
 // Closing tells the client why the server closes the connection, if its version has a way.
 func (c *Conn) Closing(code mqtt.Code, reason string) {
-	if b := c.backlog; b != nil {
-		c.stop()
-		b.end()
-	} else if !c.closing {
+	if !c.closing {
 		c.sendReason(code, reason)
 		c.Closed()
 	}
@@ -326,47 +325,60 @@ func connAckCode(code mqtt.Code) mqtt.Code {
 	return code
 }
 
-// Closed ends the protocol. It may be called more than once, and during Data.
+// StopReceiving handles a connection that can get no more packets, while its input is still published. The other members of its
+// shared subscriptions get the messages from now on.
+func (c *Conn) StopReceiving() {
+	if c.stage != connected || c.deaf {
+		return
+	}
+	c.deaf = true
+	c.client.DropAllSubs()
+	c.runner.run(func(b *broker.Broker) { b.Offline(&c.brokerConn) })
+}
+
+// Closed ends the input and the timers, and takes the session offline. It may be called more than once, and during Data.
+//
+// It runs before the socket closes, and its first event is not ordered. So nothing that the client does after it has seen the close
+// can overtake that event.
 func (c *Conn) Closed() {
 	if c.closing {
 		return
 	}
-	c.stop()
-	if b := c.backlog; b != nil {
-		b.scan()
-		b.movedAt = c.loop().Now()
-		c.loop().AfterFunc(&c.timer, 0, b.step)
-	} else if !c.parsing {
-		c.leave()
+	for _, sub := range c.client.Subs {
+		if sub.Queue != "" { // the broker relies on other servers learning of this before it leaves the group itself
+			c.client.DropSub(sub)
+		}
 	}
-}
-
-// stop ends the input and the timers, and takes the session offline. It runs before the socket closes, and its event is not ordered.
-// So nothing that the client does after it has seen the close can overtake that event.
-func (c *Conn) stop() {
-	if c.stage >= awaitingSession && !c.closing {
+	if c.stage >= awaitingSession {
 		c.runner.run(func(b *broker.Broker) { b.Leaving(&c.brokerConn) })
 	}
 	c.closing = true
+	c.deaf = true
 	if c.status != nil {
 		c.loop().Cancel(&c.status.timer)
 	}
 	c.loop().Cancel(&c.timer)
+	if !c.parsing {
+		c.leave()
+	}
 }
 
-// leave posts the last event of the connection. Only its will and the messages of its backlog may follow.
+// leave posts the last event of the connection. Only its will may follow.
 // The event lets the client's next connection publish, so it waits for the flush of the messages of this one.
 func (c *Conn) leave() {
 	if c.stage < awaitingSession {
 		return
 	}
-	if c.backlog == nil {
-		c.aliases = nil // a delayed will keeps the connection
-	}
+	c.aliases = nil // a delayed will keeps the connection
 	c.runner.drain(c.client.Dispatcher)
 	d := broker.Disconnect{Expiry: c.sessionExpiry(), Will: !c.revoked && c.stage == connected}
 	c.runner.work.Add(1)
 	c.loop().AfterFlush(func() {
+		c.runner.run(func(b *broker.Broker) {
+			if len(c.parked) > 0 {
+				b.GoneLater(&c.brokerConn, d)
+			}
+		})
 		c.runner.post(event{conn: c, ordered: true, call: func(b *broker.Broker) { b.Gone(&c.brokerConn, d) }})
 		c.runner.work.Add(-1)
 	})

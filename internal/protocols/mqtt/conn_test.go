@@ -45,14 +45,3 @@ func TestBrokerLearnsOfADisconnectBeforeTheSocketCloses(t *testing.T) {
 		t.Errorf("the broker had %d events when the socket closed, want 1", eventsAtClose)
 	}
 }
-
-// A connection that drains after a takeover does not end through Closed if it is kicked.
-func TestBrokerLearnsOfAKickDuringATakeover(t *testing.T) {
-	c := connectedConn(t, nil)
-	c.backlog = &backlog{conn: c}
-
-	c.Closing(mqtt.AdministrativeAction, "kicked")
-	if events := len(c.runner.events); events != 1 {
-		t.Errorf("the broker has %d events before the flush, want 1", events)
-	}
-}

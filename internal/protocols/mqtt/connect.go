@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"peregrine/codec/mqtt"
+	"peregrine/internal/auth/oidc"
 	"peregrine/internal/protocols/mqtt/broker"
 )
 
@@ -109,8 +110,11 @@ func (c *Conn) LoggedIn() {
 	conn.Expiry = c.sessionExpiry()
 	conn.RejectQoS2 = c.limits.RejectQoS2
 	conn.DowngradeQoS2 = c.limits.DowngradeQoS2
-	if who := c.client.Who; who != nil && who.Configured != nil {
-		conn.User = who.Configured.ID()
+	if who := c.client.Who; who != nil {
+		conn.Identity = oidc.IssuerURL(who) + " " + who.Label
+		if who.Configured != nil {
+			conn.User = who.Configured.ID()
+		}
 	}
 	if conn.Will != nil {
 		conn.WillDenied = !c.mayStoreWill()
@@ -159,6 +163,7 @@ func (c *Conn) accepted(r broker.Resumed) {
 	}
 	c.client.Release()
 	c.lastPacket = c.loop().Now()
+	c.paidAt = c.lastPacket + int64(c.session.Pause())
 	if c.keepAlive > 0 && !c.closing {
 		c.watchKeepAlive()
 	}

@@ -38,5 +38,4 @@
 //	Service.Share   the unfinished events of an account: their sources wait, see pressure.go
 //	KeepSessions    the stored sessions of all accounts: a new stored session is refused, and so is a new filter of one
 //	overflowBytes   messages and answers whose sources do not wait: they are dropped, which ends clean sessions
-//	four shares     the input that waiting connections have left at takeovers: further input is dropped, and counted as lost
 package mqtt

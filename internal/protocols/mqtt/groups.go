@@ -66,6 +66,9 @@ func (g *groups) serve(m *delivery.Message, group *queueGroup, deliver deliverer
 	if p.d.Random()%uint64(all.broker+all.core) >= uint64(all.broker) && deliver(p.d, m, &g.remaining) {
 		return routed(arrivals, group.Name)
 	}
+	if all.broker > 0 && len(arrivals) == 1 {
+		arrivals[0].job.Reserved = append(arrivals[0].job.Reserved, group.Name)
+	}
 	return all.broker > 0
 }
 

@@ -177,6 +177,9 @@ func (h host) Finished(j *broker.Job) {
 	if j.Retains {
 		h.retaining.Add(-1)
 	}
+	if j.Unstored != nil {
+		h.receipts.countUnstored(j.Unstored.Error(), h.d.Loop.Now())
+	}
 	var c *Conn
 	if j.Conn != nil {
 		c = (*Conn)(j.Conn.Peer.(*peer))

@@ -66,7 +66,7 @@ func (c *Conn) addState(bytes int) bool {
 	const little = 1 << 10
 	pool := c.service.Hub.Memory().Pool(memory.Connections)
 	c.state += bytes
-	if c.state > little && !pool.Admits(int64(bytes)) && c.backlog == nil {
+	if c.state > little && !pool.Admits(int64(bytes)) && c.takeover == nil {
 		c.violation(mqtt.QuotaExceeded, "the server has no memory for more topic aliases and wills")
 		return false
 	}

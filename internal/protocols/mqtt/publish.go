@@ -152,11 +152,7 @@ func (c *Conn) onRelease(p *mqtt.Packet) {
 // Success means that nothing was published or answered. p may be changed.
 func (c *Conn) publish(p *mqtt.Packet, subject, reply []byte, answer mqtt.Type) mqtt.Code {
 	event := message.Sparkplug(subject)
-	certify := event == message.Birth && !p.Retain
-	switch event {
-	case message.Birth:
-		p.Retain = false
-	case message.Death:
+	if event == message.Death {
 		p.Payload = message.Stamped(p.Payload, unixMillis())
 	}
 	mark := ""
@@ -193,7 +189,7 @@ func (c *Conn) publish(p *mqtt.Packet, subject, reply []byte, answer mqtt.Type) 
 		}
 	}
 	c.pass(f, p, answer, mark)
-	if certify {
+	if event == message.Birth {
 		certificate := append([]byte(message.CertificatePrefix), f.Subject...)
 		p.QoS = 0
 		p.Retain = true

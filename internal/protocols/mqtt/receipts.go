@@ -9,6 +9,7 @@ import (
 	"peregrine/internal/base/receipt"
 	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/store"
 )
 
 // receipts delays the answers of a runner's jobs until their shares are settled. The runner's loop owns it.
@@ -132,7 +133,7 @@ func (rs *receipts) take(e settlement, now int64) {
 	case e.outcome == receipt.Failed && s.binding():
 		s.of.err = errUnconfirmed
 	case s.of.err != nil: // the client gets no acknowledgement
-	case settings.ReportRefusals && s.binding() && (s.of.job.Conn.TakesReasonCodes() || !permanent(e.reason)):
+	case settings.ReportRefusals && s.binding() && (s.of.job.Conn.TakesReasonCodes() || !slices.Contains(lastingReasons, e.reason)):
 		rs.reject(s, state, e.reason, now)
 	default:
 		rs.runner.countLoss(s.name, &state.losses, e.reason, now)
@@ -140,11 +141,23 @@ func (rs *receipts) take(e settlement, now int64) {
 	rs.release(s)
 }
 
-// permanent reports whether a stream refuses each further attempt for the same reason. Version 3.1.1 has no negative answer, so its
-// client would send such a message forever, and no other one. The reason is all that a stream's leader reports.
-func permanent(reason string) bool {
-	codes := []api.Code{api.ErrStreamMessageExceedsMaximum, api.ErrStreamHeaderExceedsMaximum, api.ErrStreamSealed}
-	return slices.ContainsFunc(codes, func(code api.Code) bool { return code.Err().Description == reason })
+// lastingReasons are the refusals that the same message gets at each attempt. Version 3.1.1 has no negative answer, so its client would
+// send such a message forever, and no other one. The reason is all that a stream's leader reports.
+//
+// An MQTT client sets no header that instructs a stream, so the other refusals are a lack of room and failures of the store. Those
+// have no fixed text, and an acknowledgement would lose a message that a later attempt stores.
+var lastingReasons = []string{
+	api.ErrStreamMessageExceedsMaximum.Err().Description, api.ErrStreamHeaderExceedsMaximum.Err().Description,
+	api.ErrStreamSealed.Err().Description, api.ErrMessageIncrMissing.Err().Description,
+	store.ErrMaxMsgsPerSubject.Error(), store.ErrTooLarge.Error(), "message too large", receipt.DeniedByRoute,
+}
+
+// countUnstored reports an acknowledged message that the account's sessions or retained messages lack.
+func (rs *receipts) countUnstored(reason string, now int64) {
+	name := receiverName{account: rs.runner.account.Name}
+	state := rs.stateOf(&pendingShare{name: name})
+	state.heardAt = now
+	rs.runner.countLoss(name, &state.losses, reason, now)
 }
 
 // reject fails the job of a share. The client gets a reason code, or else the broker closes its connection.

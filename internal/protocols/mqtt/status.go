@@ -91,7 +91,7 @@ func (c *Conn) watchStatus(text string, retained bool) {
 
 // greetStatus serves the filters that are new. The broker has their SUBSCRIBE already.
 func (c *Conn) greetStatus() {
-	if feed := c.status; feed != nil && feed.greets && !c.closing {
+	if feed := c.status; feed != nil && feed.greets && !c.deaf {
 		feed.greets = false
 		c.askStatus()
 	}
@@ -111,7 +111,7 @@ func (c *Conn) askStatus() {
 func (c *Conn) sendStatus(from broker.Status) {
 	feed := c.status
 	feed.asking = false
-	if c.closing || len(feed.filters) == 0 {
+	if c.deaf || len(feed.filters) == 0 {
 		return
 	}
 	totals := c.client.Account.Totals()
@@ -123,13 +123,13 @@ func (c *Conn) sendStatus(from broker.Status) {
 	for _, text := range slices.Sorted(maps.Keys(feed.filters)) {
 		f := feed.filters[text]
 		for i, value := range feed.last {
-			if !c.closing && f.topics&(1<<i) != 0 && value != "" && (f.fresh || (before[i] != "" && value != before[i])) {
+			if !c.deaf && f.topics&(1<<i) != 0 && value != "" && (f.fresh || (before[i] != "" && value != before[i])) {
 				c.sendValue(text, statusTopics[i].subject, value, f.fresh)
 			}
 		}
 		feed.filters[text] = statusFilter{topics: f.topics}
 	}
-	if !c.closing {
+	if !c.deaf {
 		c.loop().AfterFunc(&feed.timer, statusInterval, c.askStatus)
 	}
 }

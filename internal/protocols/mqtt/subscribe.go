@@ -76,6 +76,9 @@ func (c *Conn) filterOf(text string) *filter {
 }
 
 func (c *Conn) onSubscribe(p *mqtt.Packet) {
+	if c.deaf {
+		return
+	}
 	id, _ := p.Properties.Get(mqtt.SubscriptionID)
 	for all := p.Filters; ; {
 		f, ok := all.Next()
@@ -168,9 +171,6 @@ func (c *Conn) replacements(changes []broker.Change) func() {
 
 func shared(filter string) bool { return strings.HasPrefix(filter, "$share/") }
 
-// qosPermission is a subject that nats-server needs for subscriptions of QoS 1 and 2. Operators deny it to allow only QoS 0.
-var qosPermission = []byte("$MQTT.sub.x")
-
 // subscribe adds a filter, and returns its code for the SUBACK. Of a filter that exists, it only lowers the QoS to 0.
 func (c *Conn) subscribe(sub broker.Subscription) mqtt.Code {
 	parsed, ok := topic.ParseFilter(sub.Filter)
@@ -225,7 +225,7 @@ func (c *Conn) allowed(f topic.Filter, qos uint8) []string {
 		return nil
 	case rules == nil:
 		return subjects
-	case qos > 0 && rules.DeniesSubscribe(qosPermission, ""), !rules.MaySubscribe(f.Subject, f.Group):
+	case qos > 0 && broker.DeniesQoS(rules), !rules.MaySubscribe(f.Subject, f.Group):
 		return nil
 	case len(subjects) == 1 || rules.MaySubscribe(subjects[1], f.Group):
 		return subjects
@@ -315,7 +315,7 @@ func (c *Conn) suspendedFilters() []string {
 
 // Review applies the client's new permissions. It returns the filters that it has suspended.
 func (c *Conn) Review() (lost []string) {
-	if c.stage < awaitingSession || c.closing || c.takeover != nil {
+	if c.stage < awaitingSession || c.deaf {
 		return nil
 	}
 	c.client.ReviewSubs()

@@ -5,21 +5,25 @@ import (
 
 	"peregrine/codec/mqtt"
 	"peregrine/internal/protocols/mqtt/broker"
+	"peregrine/internal/protocols/mqtt/message"
 )
 
 // takeover ends a connection whose client id another one has taken. The input that the client has sent is published first, without
 // answers, and the next connection waits for that. The connection's loop owns a takeover.
 //
-//	read as usual ─ the connection has to wait ─▶ read into a backlog
-//	      └─────────────────┬─────────────────────────────┘
-//	  DISCONNECT, EOF, silence or a limit ─▶ the socket closes ─▶ the backlog is published, see backlog.go
-//
-// The server sends nothing until the end. A client that has closed its socket would answer with a reset, and discard its unsent bytes.
+// The input waits neither for the rate limit, which keeps the debt, nor for receivers that have stalled. It ends with a DISCONNECT,
+// EOF, silence or a limit. The server sends nothing until then. A client that has closed its socket would answer with a reset, and
+// discard its unsent bytes.
 type takeover struct {
 	conn   *Conn
 	reason string
 	began  int64 // loop time
-	bytes  int   // of the messages that were read as usual
+	bytes  int   // of the messages so far
+
+	hurries  bool // the holds of the connection do not count, if mayHurry agrees
+	admitted bool // the next packet may be read to its end
+	blocked  bool // the next packet is a PUBLISH that has to wait
+	ended    bool // only the input that has arrived follows
 }
 
 const (
@@ -39,13 +43,13 @@ const (
 
 // yield begins the takeover of c.
 func yield(c *Conn, reason string) {
-	t := &takeover{conn: c, reason: reason, began: c.loop().Now()}
+	t := &takeover{conn: c, reason: reason, began: c.loop().Now(), admitted: true} // the loop may be reading a large packet
 	if c.stage != connected || c.client.Conn.Silence() >= takeoverSilence {
 		t.closeSocket()
 		return
 	}
 	c.takeover = t
-	c.client.DropAllSubs()
+	c.StopReceiving()
 	c.runner.run(func(b *broker.Broker) { b.Leaving(&c.brokerConn) })
 	c.endResumedPublishes()
 	t.poll()
@@ -57,58 +61,60 @@ func (t *takeover) poll() {
 	now := c.loop().Now()
 	elapsed := time.Duration(now - t.began)
 	silence := c.client.Conn.Silence()
-	stalled := time.Duration(now-max(c.lastPacket, t.began)) >= takeoverPatience
 	switch {
+	case t.ended:
 	case silence >= takeoverSilence, silence > 0 && elapsed >= takeoverTime:
 		t.closeSocket()
-		return
-	case elapsed >= takeoverTimeMax, t.bytes >= takeoverBytesMax, c.backlog != nil && c.backlog.large():
-		t.collect()
-		t.closeSocket()
-		return
-	case stalled, c.session.Pause() > 0, c.unfenced():
-		t.collect()
+	case elapsed >= takeoverTimeMax, t.bytes >= takeoverBytesMax:
+		t.ended = true
+		c.sendReason(mqtt.SessionTakenOver, t.reason)
+		c.session.EndInput()
 	}
-	if !c.closing {
-		c.loop().AfterFunc(&c.timer, takeoverPoll, t.poll)
-	}
-}
-
-// collect passes all further input to a backlog.
-func (t *takeover) collect() {
-	c := t.conn
-	if c.backlog != nil {
-		return
-	}
-	if c.session.Drain() {
-		c.backlog = &backlog{conn: c}
-	} else {
-		t.closeSocket()
-	}
-}
-
-// closeSocket tells the client the reason, and ends its input.
-func (t *takeover) closeSocket() {
-	c := t.conn
 	if c.closing {
 		return
 	}
-	c.loop().Cancel(&c.timer)
-	c.sendReason(mqtt.SessionTakenOver, t.reason)
-	if c.backlog == nil {
-		c.Closed()
-		c.session.Close(mqtt.SessionTakenOver)
-		return
+	stalled := time.Duration(now-max(c.lastPacket, t.began)) >= takeoverPatience
+	t.hurries = t.hurries || stalled || t.ended || c.session.Pause() > 0
+	delay := takeoverPoll
+	switch {
+	case !c.client.Held():
+	case t.blocked && !t.mayHurry():
+		delay = takeoverSilence
+	case t.hurries:
+		c.client.Conn.PauseReading(false)
 	}
-	if c.client.Conn.Silence() > 0 { // the next connection does not wait for the last output of this one
-		c.Closed()
-	}
-	c.session.EndInput()
+	c.loop().AfterFunc(&c.timer, delay, t.poll)
 }
 
-// handle takes a packet that is read as usual.
+// mayHurry reports whether a message may be published although the connection is held.
+//
+// A connection that has begun with a debt gets no further credit until that debt is paid. Otherwise a series of takeovers would
+// lift the rate limit. The limit of bytes is for compressed input, which the socket buffers do not bound.
+func (t *takeover) mayHurry() bool {
+	c := t.conn
+	hasCredit := c.loop().Now() >= c.paidAt || c.session.Pause() == 0
+	hasMemory := t.bytes < 2*takeoverBytesMax && !c.runner.overflows() && c.service.free() >= takeoverBytesMax
+	return t.hurries && hasCredit && hasMemory
+}
+
+// admits reports whether the next packet may be handled now.
+func (t *takeover) admits(next mqtt.Type) bool {
+	client := t.conn.client
+	t.admitted = t.admitted || next != mqtt.Publish || !client.Held() || t.mayHurry()
+	t.blocked = !t.admitted
+	if t.blocked {
+		client.Conn.PauseReading(true)
+	}
+	return t.admitted
+}
+
+// closeSocket tells the client the reason, and closes the connection.
+func (t *takeover) closeSocket() { t.conn.close(mqtt.SessionTakenOver, t.reason) }
+
+// handle takes a packet.
 func (t *takeover) handle(p *mqtt.Packet) {
 	c := t.conn
+	t.admitted = false
 	switch p.Type {
 	case mqtt.Disconnect:
 		c.onDisconnect(p)
@@ -136,6 +142,10 @@ func (c *Conn) resends(p *mqtt.Packet) bool {
 // publishUnanswered publishes a message during a takeover. It returns false if the message is not valid.
 func (c *Conn) publishUnanswered(p *mqtt.Packet, subject []byte) bool {
 	if c.resends(p) {
+		return true
+	}
+	if c.unfenced() && (c.brokerConn.NeedsFencing(subject, p.Retain) || message.Sparkplug(subject) == message.Birth) {
+		c.session.Lose(len(p.Topic) + len(p.Properties) + len(p.Payload)) // it could replace a newer value
 		return true
 	}
 	if p.QoS == 2 {

@@ -19,6 +19,8 @@ type Protocol interface {
 	ClientID() string
 	// ReviewSubscriptions ends the subscriptions that the client's new permissions do not allow.
 	ReviewSubscriptions()
+	// StopReceiving ends the subscriptions of a client that can get no more output. Data still gets the input that has arrived.
+	StopReceiving()
 	// Closing may queue last bytes before the session closes the connection. A lost connection has no such call.
 	Closing(r Reason)
 	// Ended is the last call. The connection is closed, and the server drops the subscriptions afterwards.
@@ -39,13 +41,10 @@ type Session interface {
 	Spend(size int)
 	// Close closes the connection after all queued output is written.
 	Close(r Reason)
-	// Drain passes the input of a client whose client id was taken to the protocol, even while the client is held. The session keeps
-	// its login and its budgets, and counts as a connection, until Drained. Drain returns false if the client may not publish.
-	Drain() bool
-	// EndInput closes the connection after Drain. The protocol gets the input that has arrived, and then Ended.
+	// EndInput closes the connection of a client whose client id was taken. The protocol gets the input that has arrived, and then Ended.
 	EndInput()
-	// Drained ends the session after Drain. lost is the number of bytes that the protocol has dropped.
-	Drained(lost int)
+	// Lose reports input of such a client that the protocol drops, in bytes.
+	Lose(size int)
 	// Pause returns how long the client has to wait before its next message, by the rate limits.
 	Pause() time.Duration
 }

@@ -40,8 +40,7 @@ type Options struct {
 	MaxAckPending, StreamReplicas          int
 	MaxQueuedMessages, MaxQueuedBytes      int64
 	RejectQoS2, DowngradeQoS2              bool
-	WillOnTakeover, WithoutJetStream       bool
-	ReportRefusals                         bool
+	WithoutJetStream, ReportRefusals       bool
 	Domain                                 string
 }
 
@@ -67,7 +66,7 @@ func (c *Config) settings(a *delivery.Account) *broker.Settings {
 		Account: a.Name, Origin: api.Hash(s.Name), APIPrefix: api.Prefix + ".", Linked: s.Linked, Local: c.JetStream(a),
 		Replicated: s.Replicated, Replicas: o.StreamReplicas,
 		Timeout: o.APITimeout, AckWait: o.AckWait, MaxAckPending: o.MaxAckPending,
-		Inactive: o.InactiveThreshold, WillOnTakeover: o.WillOnTakeover, ReportRefusals: o.ReportRefusals,
+		Inactive: o.InactiveThreshold, ReportRefusals: o.ReportRefusals,
 		QueueMessages: max(o.MaxQueuedMessages, 0), QueueBytes: max(o.MaxQueuedBytes, 0),
 	}
 	if s.Name != s.ID {

@@ -30,6 +30,7 @@ func (p *protocol) Data(_ *loop.Conn, b []byte, _ *loop.Shared) (consumed, need 
 
 func (p *protocol) ClientID() string          { return p.conn.ClientID() }
 func (p *protocol) Closing(r listener.Reason) { p.conn.Closing(codeOf(r), r.String()) }
+func (p *protocol) StopReceiving()            { p.conn.StopReceiving() }
 func (p *protocol) Ended()                    { p.conn.Closed() }
 
 // ReviewSubscriptions logs the suspended filters. MQTT has no way to tell the client.
@@ -61,14 +62,11 @@ func (p *protocol) Limits() mqtt.Limits {
 // Spend implements mqtt.Session.
 func (p *protocol) Spend(size int) { p.session.Spend(size) }
 
-// Drain implements mqtt.Session.
-func (p *protocol) Drain() bool { return p.session.Drain() }
-
 // EndInput implements mqtt.Session.
 func (p *protocol) EndInput() { p.session.EndInput() }
 
-// Drained implements mqtt.Session.
-func (p *protocol) Drained(lost int) { p.session.Drained(lost) }
+// Lose implements mqtt.Session.
+func (p *protocol) Lose(size int) { p.session.Lose(size) }
 
 // Pause implements mqtt.Session.
 func (p *protocol) Pause() time.Duration { return p.session.Pause() }

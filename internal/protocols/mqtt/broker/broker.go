@@ -60,7 +60,6 @@ type Settings struct {
 	AckWait        time.Duration
 	MaxAckPending  int
 	Inactive       time.Duration // after which a kept session of version 3.1.1 ends; 0: never
-	WillOnTakeover bool          // for version 3.1.1
 	ReportRefusals bool          // a message fails if a stream of the account refuses it; for the host
 	// Alias names the account's streams within the cluster, for a broker that does not know their id yet. It may be empty.
 	Alias string
@@ -99,13 +98,16 @@ type Broker struct {
 	leases    leases
 	flushes   flushes
 	lag       lag
+	calls     calls
+	access    access
 
 	// The path of a message.
-	filters filterIndex
-	fan     fanOut
-	sender  sender
-	memory  memoryBudget
-	limits  queueLimits
+	filters   filterIndex
+	fan       fanOut
+	sender    sender
+	transfers transfers
+	memory    memoryBudget
+	limits    queueLimits
 
 	retention retention
 	scanner   scanner
@@ -136,15 +138,18 @@ func (b *Broker) wire() {
 	b.requests = requests{env: e, broker: b, directory: dir, streams: st}
 	b.streams = streams{env: e, broker: b, directory: dir, liveness: &b.liveness, requests: rq, scaler: &b.scaler}
 	b.scaler = scaler{env: e, broker: b, streams: st}
-	b.writer = writer{env: e, broker: b, limits: &b.limits, requests: rq, sender: sd, streams: st}
+	b.writer = writer{env: e, broker: b, limits: &b.limits, requests: rq, sender: sd, streams: st, transfers: &b.transfers}
 	b.directory = directory{env: e, broker: b, requests: rq, streams: st}
 	b.liveness = liveness{env: e, broker: b, directory: dir, streams: st, wills: &b.wills}
 	b.leases = leases{env: e, broker: b, directory: dir, liveness: &b.liveness, requests: rq, streams: st}
+	b.calls = calls{env: e, directory: dir, liveness: &b.liveness, requests: rq}
+	b.access = access{env: e, broker: b, calls: &b.calls, leases: &b.leases}
+	b.transfers = transfers{env: e, broker: b, calls: &b.calls, fan: &b.fan, filters: &b.filters, requests: rq, streams: st}
 	b.flushes = flushes{env: e, retention: &b.retention}
-	b.filters = filterIndex{env: e, streams: st}
-	b.fan = fanOut{env: e, broker: b, filters: &b.filters, sender: sd, streams: st}
+	b.filters = filterIndex{env: e, flushes: &b.flushes, streams: st}
+	b.fan = fanOut{env: e, broker: b, filters: &b.filters, sender: sd, streams: st, transfers: &b.transfers}
 	b.sender = sender{
-		env: e, broker: b, limits: &b.limits, memory: &b.memory, requests: rq, scheduler: sch, streams: st,
+		env: e, broker: b, limits: &b.limits, memory: &b.memory, requests: rq, scheduler: sch, streams: st, transfers: &b.transfers,
 	}
 	b.limits = queueLimits{
 		env: e, broker: b, memory: &b.memory, liveness: &b.liveness, requests: rq, scheduler: sch, sender: sd, streams: st,

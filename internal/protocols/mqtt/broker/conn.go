@@ -57,6 +57,7 @@ type Conn struct {
 	Peer       Peer
 	ClientID   string
 	User       string         // for retained messages
+	Identity   string         // the same for all logins of one user
 	Rules      *account.Rules // nil: no restrictions
 	Version    mqtt.Version
 	CleanStart bool
@@ -76,18 +77,22 @@ type Conn struct {
 	Overtaken bool // the next connection is on another server, and does not wait for this one
 
 	socket socketCheck
+	user   userKeys // see keys
 
-	session       *session // nil before admit, and after the connection has lost its session
-	willSession   *session // has the state of its will; nil: none
-	lease         *lease   // nil: none
-	jobs          []*Job   // in the order of their answers (I2)
-	onPubRec      func()   // replaces the next PUBREC, see ReadUnpublished; may be nil
-	since         int64    // Unix milliseconds of the CONNECT
-	arrived       int64    // see liveness.arrival
-	overtakenUpTo uint64   // stored values up to this sequence of the queue may follow newer ones; 0: none
-	tookOver      int64    // when it has displaced another connection; 0: it has not
-	unanswered    int      // jobs without an answer that have not finished
-	recorded      bool     // the stream has a record for this CONNECT, so the record of another server is a takeover
+	session       *session     // nil before admit, and after the connection has lost its session
+	willSession   *session     // has the state of its will; nil: none
+	formerWill    *delayedWill // until the connection is accepted; nil: none
+	lease         *lease       // nil: none
+	cleared       []string     // the brokers that have agreed to this CONNECT, see access.go
+	jobs          []*Job       // in the order of their answers (I2)
+	onPubRec      func()       // replaces the next PUBREC, see ReadUnpublished; may be nil
+	since         int64        // Unix milliseconds of the CONNECT
+	offlineSince  int64        // Unix milliseconds, see Broker.Offline; 0: the client can get packets
+	arrived       int64        // see liveness.arrival
+	overtakenUpTo uint64       // stored values up to this sequence of the queue may follow newer ones; 0: none
+	tookOver      int64        // when it has displaced another connection; 0: it has not
+	unanswered    int          // jobs without an answer that have not finished
+	recorded      bool         // the stream has a record for this CONNECT, so the record of another server is a takeover
 	accepted      bool
 	resumes       bool // the session has existed before
 	ready         bool
@@ -142,10 +147,14 @@ func (b *Broker) enter(c *Conn) {
 
 // admit makes c the next connection of its session.
 func (b *Broker) admit(c *Conn) {
-	if c.closed {
+	if c.closed || b.access.asks(c) {
 		return
 	}
 	s := b.session(c.ClientID)
+	if !b.access.allows(s, c) {
+		c.close(mqtt.NotAuthorized, foreignSession)
+		return
+	}
 	if full := b.settings.Full; c.leavesState(s) && full != nil && full() {
 		c.close(mqtt.QuotaExceeded, NoMemory)
 		b.advance(s)
@@ -223,8 +232,31 @@ func (b *Broker) Leaving(c *Conn) {
 	}
 }
 
-// Gone reports that a connection parses no more packets. It is the last call for the connection, except for its will and
-// for messages without an answer that need no fencing.
+// Offline reports that a connection gets no more packets, although it may publish for a long time. Its session counts as absent in
+// its shared subscriptions.
+func (b *Broker) Offline(c *Conn) {
+	s := c.session
+	if s == nil || s.conn != c || c.offlineSince != 0 {
+		return
+	}
+	c.offlineSince = b.now.UnixMillis
+	b.filters.markAll(s)
+	if b.settings.Linked && s.kept() && s.shared && !c.takenOver { // other servers choose members, too
+		b.save(s, nil)
+	}
+}
+
+// GoneLater reports that Gone has to wait for the connection's last messages. Meanwhile, no other server may give turns to
+// the session, or publish a will that the client has cancelled.
+func (b *Broker) GoneLater(c *Conn, d Disconnect) {
+	b.Offline(c)
+	if s := c.willSession; s != nil && !d.Will {
+		b.wills.end(c, d)
+		b.advance(s)
+	}
+}
+
+// Gone reports that a connection parses no more packets. It is the last call for the connection, except for its will.
 func (b *Broker) Gone(c *Conn, d Disconnect) {
 	b.conns--
 	c.closed, c.gone = true, true

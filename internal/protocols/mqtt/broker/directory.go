@@ -59,7 +59,8 @@ func (dir *directory) follow() {
 	}
 	dir.synced = 0
 	dir.announcements = "$MQTT." + st.id + ".connect"
-	dir.stops = []func(){dir.host.Listen(st.republished + "*"), dir.host.Listen(dir.announcements)}
+	dir.stops = []func(){dir.host.Listen(st.republished + "*"), dir.host.Listen(dir.announcements),
+		dir.host.Listen(dir.announcements + "." + dir.boot)}
 }
 
 // Arrived reports that the events of the next calls have arrived by now.
@@ -151,7 +152,7 @@ func (b *Broker) apply(seq uint64, body []byte) {
 	}
 	r := b.liveness.hear(rec.Writer)
 	if id, ok := strings.CutPrefix(rec.ID, leasePrefix); ok && rec.Lease != nil {
-		b.leases.apply(id, seq, rec.Lease)
+		b.leases.apply(id, seq, rec.Writer, rec.Lease)
 		return
 	}
 	if name, ok := strings.CutPrefix(rec.ID, brokerPrefix); ok {
@@ -185,6 +186,8 @@ func (b *Broker) apply(seq uint64, body []byte) {
 	}
 	s.former = nil
 	s.clean = rec.Clean
+	s.shared = rec.Shared || (rec.Change && s.shared)
+	s.users = rec.Users
 	s.incarnation = rec.Incarnation
 	b.setDenied(s, rec.Denied)
 	s.exists, s.stored = !rec.Ended, !rec.Ended
@@ -247,6 +250,8 @@ func (b *Broker) giveUp(s *session, ended bool) {
 		b.purgeFinished(s)
 	}
 	s.erasing = false
+	s.leftover = nil
+	b.transfers.passMemory(s)
 	b.forgetProgress(s)
 }
 
@@ -294,6 +299,7 @@ func (b *Broker) forgetAll() {
 		s.exists = false
 		s.stored = false
 		s.erasing = false
+		s.leftover = nil
 		if s.will == nil {
 			b.remove(s)
 		}

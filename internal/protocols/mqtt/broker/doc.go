@@ -27,6 +27,8 @@
 //	directory, liveness, leases, flushes  other brokers: their records, their heartbeats, fencing, round trips
 //	filterIndex, fanOut, sender           from a message to its sessions, and from a queue to the client
 //	memoryBudget, queueLimits             the bounds of the queues
+//	transfers                             the messages of members that have left their shared subscriptions
+//	access, calls                         who may have a client id; requests to other brokers
 //	retention, scanner                    storing retained messages, and sending them to new subscriptions
 //	wills                                 storing and publishing wills
 //	scheduler                             the sessions with work that is due
@@ -84,6 +86,8 @@
 //	I12 A subscription gets each retained message live or from the stream, and no stored value after a newer message.
 //	I13 A message with RETAIN, or on the topic of the will, does not replace or follow the value of a later connection of its
 //	    client, or its will.
+//	I14 If a session ends or leaves a shared subscription, another member gets its unacknowledged entries of QoS 1, and its unsent ones.
+//	I15 A user who may not read the filters of a session neither ends nor takes it, unless it is that user's own.
 //
 // # Format
 //
@@ -93,6 +97,7 @@
 //	$MQTT_sess    $MQTT.<id>.sess.<key>        records of a session: JSON, see record.go; wills and leases have other keys
 //	              $MQTT.<id>.news.<key>        republished records; every server follows them
 //	              $MQTT.<id>.connect           not stored: heartbeats, and clients that have connected
+//	              $MQTT.<id>.connect.<boot>    not stored: requests to one broker, see call.go
 //	$MQTT_msgs    $MQTT.<id>.msgs.<key>.q      entries, see entry.go
 //	              $MQTT.<id>.msgs.<key>.in     ids of QoS 2 messages without a PUBREL, see idset.go and keys.go
 //	              $MQTT.<id>.msgs.<key>.out    the window, see progress.go
@@ -127,9 +132,7 @@
 //   - A queue also drops messages when it has grown by an eighth of its limit.
 //   - A server watches the wills of others from its start only if it had the account's JetStream, and a cluster, gateway or leaf node.
 //     A user that is unknown to a server with links keeps its rights for a will after a crash or from another server.
-//   - After the takeover of a slowed client, states (RETAIN, the will's topic, Sparkplug births) are published at once
-//     with all messages before them, and the budget keeps that debt. If the client has moved and had no will, a fence may refuse to
-//     store them. A server holds up to 128 MiB of waiting messages, and their connections count towards the limits.
+//   - If a client has moved and had no will, a fence may refuse to store the retained messages that its old connection had not read.
 //   - A SUBSCRIBE does not wait for the retained messages of other clusters. If a session's server is down while its client was
 //     connected, expiry begins when that server returns.
 //   - A session may get an imported message twice if over 900 accounts with sessions import it, if it has QoS 1 and max_payload has

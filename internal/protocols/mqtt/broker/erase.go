@@ -25,19 +25,20 @@ func (b *Broker) erase(s *session) {
 		default:
 			s.erasing = false
 			s.former = nil
+			s.leftover = nil
 		}
 		b.advance(s)
 	}
 	ended := &record{ID: s.id, Writer: b.boot, Ended: true}
 	if b.settings.Linked {
 		// The first record is that of an expired session. Other servers store entries until they have seen it.
-		expired := &record{ID: s.id, Writer: b.boot, Server: b.settings.ServerName, Left: b.now.UnixMillis}
+		expired := &record{ID: s.id, Writer: b.boot, Server: b.settings.ServerName, Left: b.now.UnixMillis, Shared: s.shared}
 		b.eraseBefore(s, epoch, expired, done, func() {
 			b.eraseBefore(s, epoch, ended, done, func() { done(nil) })
 		})
 		return
 	}
-	b.streams.purge(b.streams.subjectOf(s, ".*"), 0, func(err error) {
+	b.purgeSession(s, 0, func(err error) {
 		if err != nil || s.epoch != epoch {
 			done(err)
 			return
@@ -46,6 +47,17 @@ func (b *Broker) erase(s *session) {
 			s.saving.seq = max(s.saving.seq, seq)
 			done(err)
 		})
+	})
+}
+
+// purgeSession removes the messages of a session below a sequence, or all if below is 0. Other members get the shared ones first.
+func (b *Broker) purgeSession(s *session, below uint64, done func(error)) {
+	b.transfers.passStored(s, below, func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		b.streams.purge(b.streams.subjectOf(s, ".*"), below, done)
 	})
 }
 
@@ -70,7 +82,7 @@ func (b *Broker) eraseBefore(s *session, epoch uint32, rec *record, failed func(
 			if s.next != nil {
 				s.next.recorded = true
 			}
-			b.streams.purge(b.streams.subjectOf(s, ".*"), info.State.LastSeq+1, step(then))
+			b.purgeSession(s, info.State.LastSeq+1, step(then))
 		}))
 	})
 	b.requests.call("STREAM.INFO."+b.streams.messages.name, nil, func(answer []byte, err error) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strings"
 
 	"peregrine/codec/mqtt"
 	"peregrine/internal/protocols/mqtt/topic"
@@ -56,6 +55,7 @@ type filter struct {
 // filterIndex finds the filters that match a subject. It owns session.filters.
 type filterIndex struct {
 	*env
+	flushes *flushes
 	streams *streams
 
 	targets map[Pick]*target
@@ -105,6 +105,9 @@ func (b *Broker) Subscribe(j *Job, changes []Change) {
 	var wanted []*filter
 	for _, c := range changes {
 		old := s.filters[c.Filter]
+		if old == nil && s.users != nil {
+			s.users = append(s.users[:0], j.Conn.keys()) // the earlier users have no claim to this filter
+		}
 		if old != nil {
 			c.Scan = old.Scan
 			if old.State != active {
@@ -120,7 +123,7 @@ func (b *Broker) Subscribe(j *Job, changes []Change) {
 			s.topics().follow(c.Filter, b.streams.messages.durable)
 		}
 	}
-	if slices.ContainsFunc(changed, func(text string) bool { return strings.HasPrefix(text, "$share/") }) {
+	if slices.ContainsFunc(changed, isShared) {
 		b.noteDenied(s)
 	}
 	r := &s.saving
@@ -204,6 +207,7 @@ func (fs *filterIndex) set(s *session, sub Subscription) {
 		fs.countSession(s, filterBytes(sub.Filter))
 	}
 	f.Subscription = sub
+	s.shared = s.shared || parsed.Group != ""
 	if sub.QoS == 0 || sub.State == suspended {
 		fs.leaveTargets(f)
 	} else if f.memberships[0].target == nil {
@@ -310,6 +314,9 @@ func (fs *filterIndex) count(t *target, foreign bool, n int) {
 		return
 	}
 	switch t.owned += n; {
+	case t.owned == 0 && t.Group != "" && fs.settings.Linked: // messages may be on their way to the last member, see transfers
+		fs.flushes.await(t.stop)
+		t.stop = nil
 	case t.owned == 0:
 		t.stop()
 		t.stop = nil

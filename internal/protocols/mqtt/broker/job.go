@@ -34,11 +34,15 @@ type Job struct {
 	Picks []Pick
 	// Routed names the queue groups that have taken the message from the messaging core.
 	Routed []string
+	// Reserved names the queue groups that also have members in the messaging core, but whose turn is left to the broker.
+	Reserved []string
 	// Key is the result of Keys.Of for a message of QoS 2 from a persistent session, and otherwise empty.
 	Key string
 	// Share is set for a message that a client of this server has published in another account. The broker finds its targets
 	// as for a job with a Conn, and settles the share.
 	Share receipt.Share
+	// Unstored says why the message is acknowledged although it is not stored. The host reports that.
+	Unstored error
 	// Cost is for the host.
 	Cost int
 
@@ -158,6 +162,15 @@ func (j *Job) closes() bool {
 	}
 	_, refused := errors.AsType[*api.Error](j.err)
 	return j.Conn.Version != mqtt.V5 || j.Answer != mqtt.PubAck || (!refused && j.err != errTooLarge)
+}
+
+// refuseTooLarge handles a message that no attempt can store. A closed connection would only make the client send it again.
+func (j *Job) refuseTooLarge() {
+	if j.Answer == mqtt.PubRec || (j.Answer == mqtt.PubAck && j.Conn.Version != mqtt.V5) {
+		j.Unstored = errTooLarge
+	} else {
+		j.err = errTooLarge
+	}
 }
 
 const notStored = "JetStream has not stored a message or a change of the session"

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"strconv"
-	"strings"
 
 	"peregrine/codec"
 )
@@ -87,7 +86,7 @@ func (e *entry) appendID(lines []byte, s *session) []byte {
 		return lines
 	}
 	destination := string(e.job.Message.Subject) + " " + e.filter
-	if !strings.HasPrefix(e.filter, "$share/") {
+	if !isShared(e.filter) {
 		destination += "\t" + s.key
 	}
 	return codec.AppendHeaderLine(lines, "Nats-Msg-Id", e.job.MessageID([]byte(destination)))

@@ -17,6 +17,9 @@ type lease struct {
 	conn  *Conn  // nil: the lease is foreign, or its will is not published yet
 	due   int64  // when the record is renewed; of a foreign lease: when its record has expired
 
+	user   string // of its connection, see userKeys; empty: unknown
+	writer string // of a foreign lease: the boot of its broker
+
 	phase  leasePhase
 	status leaseStatus
 	record recordState
@@ -91,6 +94,7 @@ type leaseRecord struct {
 	Key   string `json:"key"`
 	Token uint64 `json:"rank,omitempty"` // 0: the sequence of this record
 	Ended bool   `json:"over,omitempty"`
+	User  string `json:"user,omitempty"`
 }
 
 // leasePrefix precedes the id of a lease in the id of its record. Earlier versions see a challenge for an unknown broker.
@@ -122,6 +126,9 @@ func (ls *leases) stored() bool {
 // begin starts to write the record of a new lease. c is nil for a will.
 func (ls *leases) begin(key string, c *Conn) *lease {
 	l := &lease{id: ls.newMessageID(), key: key, conn: c}
+	if c != nil {
+		l.user = keyOf(c.Identity)
+	}
 	contested := slices.ContainsFunc(ls.byKey[key], func(o *lease) bool { return o.status == foreign })
 	ls.add(l)
 	if contested || ls.stored() {
@@ -194,7 +201,7 @@ func (ls *leases) proceed(l *lease, next leasePhase, err error) {
 
 // write replaces the record of l. A server that stops does not wait for the answer.
 func (ls *leases) write(l *lease, ended bool, life time.Duration, done func(seq uint64, err error)) {
-	rec := &record{ID: leasePrefix + l.id, Writer: ls.boot, Ended: true, Lease: &leaseRecord{l.key, l.token, ended}}
+	rec := &record{ID: leasePrefix + l.id, Writer: ls.boot, Ended: true, Lease: &leaseRecord{l.key, l.token, ended, l.user}}
 	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Rollup", "sub")
 	header = codec.AppendHeaderEnd(codec.AppendHeaderLine(header, "Nats-TTL", life.String()))
 	ls.requests.ask([]byte(ls.streams.sessions.stored+keyOf(rec.ID)), header, encoded(rec), request{kind: syncRequest, stored: done})
@@ -260,14 +267,15 @@ func (ls *leases) release(l *lease) {
 }
 
 // apply takes a record that another broker has written.
-func (ls *leases) apply(id string, seq uint64, rec *leaseRecord) {
+func (ls *leases) apply(id string, seq uint64, writer string, rec *leaseRecord) {
 	list := ls.byKey[rec.Key]
 	expires := ls.now.Nanos + int64(leaseLife)
 	i := slices.IndexFunc(list, func(l *lease) bool { return l.id == id })
 	switch {
 	case i < 0 && rec.Ended:
 	case i < 0:
-		ls.add(&lease{id: id, key: rec.Key, token: cmp.Or(rec.Token, seq), due: expires, status: foreign, record: recordWritten})
+		ls.add(&lease{id: id, key: rec.Key, token: cmp.Or(rec.Token, seq), due: expires, status: foreign, record: recordWritten,
+			user: rec.User, writer: writer})
 	case list[i].status != foreign:
 		list[i].status = revoked
 	case rec.Ended:

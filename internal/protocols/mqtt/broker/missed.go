@@ -28,7 +28,7 @@ func (b *Broker) RouteRestored() {
 
 // entryFailed handles an entry that the stream has not stored. A publisher that waits for an answer learns of that itself.
 func (w *written) entryFailed(err error) {
-	if w.job.Answer == 0 && err != errFenced {
+	if (w.job.Answer == 0 || w.job.Unstored != nil) && err != errFenced {
 		w.session.endIfClean(mqtt.QuotaExceeded, "JetStream has not stored a message for the clean session")
 	}
 }

@@ -17,10 +17,11 @@ const chunkEntries = 900
 // fanOut passes one message at a time to the sessions that want it.
 type fanOut struct {
 	*env
-	broker  *Broker
-	filters *filterIndex
-	sender  *sender
-	streams *streams
+	broker    *Broker
+	filters   *filterIndex
+	sender    *sender
+	streams   *streams
+	transfers *transfers
 
 	job    *Job // nil: none
 	chosen []*filter
@@ -95,6 +96,8 @@ func (fan *fanOut) match(j *Job, err error) {
 			fan.addOneMember([]*target{t}, j)
 		} else if t != nil {
 			fan.addMembers(t, j)
+		} else if pick.Group != "" {
+			fan.transfers.passJob(j, pick.Group, j.QoS)
 		}
 	}
 }
@@ -236,7 +239,7 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 	b.payload = e.appendTo(b.payload[:0], &j.Message)
 	if !b.fits(len(b.payload)) {
 		b.complain("store a message", errTooLarge)
-		j.err = errTooLarge
+		j.refuseTooLarge()
 		(&written{s, *e}).entryFailed(errTooLarge)
 		return
 	}

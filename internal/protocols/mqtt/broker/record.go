@@ -26,7 +26,9 @@ type record struct {
 	Dropped []string       `json:"dropped,omitempty"` // of a change
 	Ended   bool           `json:"ended,omitempty"`   // the session does not exist any more
 
-	Incarnation uint64 `json:"incarnation,omitempty"` // see Keys
+	Incarnation uint64     `json:"incarnation,omitempty"` // see Keys
+	Shared      bool       `json:"shared,omitempty"`      // see session.shared
+	Users       []userKeys `json:"users,omitempty"`       // see access.go
 
 	// These belong to the records of wills, see will.go.
 	Will   *Will `json:"will,omitempty"`
@@ -145,6 +147,9 @@ func refused(err error) bool {
 	return ok && e.Code != api.ErrStreamWrongLastSequence && !slices.Contains(passingCodes[:], e.Code)
 }
 
+// temporary reports whether a later attempt of a failed write may succeed without further ado.
+func temporary(err error) bool { return err != nil && err != errTooLarge && !refused(err) }
+
 // conflictAt reports whether a write has expected the wrong last record, and returns the sequence of the right one.
 func conflictAt(err error) (last uint64, ok bool) {
 	e, ok := errors.AsType[*api.Error](err)
@@ -158,7 +163,10 @@ func conflictAt(err error) (last uint64, ok bool) {
 
 func (b *Broker) recordOf(s *session) *record {
 	rec := &record{ID: s.id, Writer: b.boot, Server: b.settings.ServerName, Expiry: s.expiry, Left: s.left, Denied: s.deniedSubjects(),
-		Clean: s.clean, Incarnation: s.incarnation}
+		Clean: s.clean, Incarnation: s.incarnation, Shared: s.shared, Users: s.users}
+	if s.conn != nil {
+		rec.Left = s.conn.offlineSince
+	}
 	texts := s.saving.changed
 	if rec.Change = s.saving.credit > 0 && len(texts) < len(s.filters)/2; !rec.Change {
 		texts = slices.Collect(maps.Keys(s.filters))

@@ -82,6 +82,8 @@ type slot struct {
 	round   uint64
 }
 
+const inboxPrefix = "$MQTT.JSA."
+
 // slotsMax is more than the requests that ShareMax and the connections of a server can cause.
 const slotsMax = 1 << 24
 
@@ -176,7 +178,7 @@ func (rq *requests) start(q request) {
 // register opens a request. The reply subject is valid until the next request.
 func (rq *requests) register(q *request) (reply []byte, id uint64) {
 	if rq.inbox == "" {
-		rq.inbox = "$MQTT.JSA." + rq.boot + "."
+		rq.inbox = inboxPrefix + rq.boot + "."
 		rq.first = 1
 		rq.host.Listen(rq.inbox + "*")
 	}
@@ -207,6 +209,8 @@ func (b *Broker) Receive(m *message.Message) {
 		b.directory.takeRepublished(m)
 	} else if string(m.Subject) == b.directory.announcements {
 		b.announced(m.Payload)
+	} else if _, ok := cutPrefix(m.Subject, b.directory.announcements); ok {
+		b.serveCall(m.Payload)
 	} else if _, ok := cutPrefix(m.Subject, electedPrefix); ok {
 		b.streams.elected()
 	} else if _, ok := cutPrefix(m.Subject, createdPrefix); ok {

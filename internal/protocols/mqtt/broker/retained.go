@@ -63,7 +63,7 @@ func (rt *retention) retain(j *Job, c *Conn) {
 	rt.header = header
 	if !rt.fits(len(header) + len(m.Payload)) {
 		rt.complain("store a retained message", errTooLarge)
-		j.err = errTooLarge
+		j.refuseTooLarge()
 		return
 	}
 	j.waits++

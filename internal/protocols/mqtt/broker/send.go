@@ -20,6 +20,7 @@ type sender struct {
 	requests  *requests
 	scheduler *scheduler
 	streams   *streams
+	transfers *transfers
 
 	starved []*session // wait for their turn to read from a stream
 	recent  recentEntries
@@ -92,11 +93,15 @@ func (sd *sender) sendMemory(s *session) {
 		for f.lastID++; f.lastID == 0 || f.find(f.lastID) != nil; {
 			f.lastID++
 		}
-		if sd.deliver(s, s.filters[e.filter], &e, &e.job.Message, f.lastID, false) {
+		by := s.filters[e.filter]
+		if sd.deliver(s, by, &e, &e.job.Message, f.lastID, false) {
 			s.live.sent(e.filter, 0, &e, &e.job.Message)
 			f.add(delivery{entry: &e, at: sd.now.Nanos, id: f.lastID, qos: e.qos, phase: sent})
-		} else {
-			sd.memory.release(f, e.job)
+			continue
+		}
+		sd.memory.release(f, e.job)
+		if by == nil || by.State == suspended {
+			sd.transfers.passEntry(s, &e, &e.job.Message, func(error) {})
 		}
 	}
 	if len(f.memory) == 0 {
@@ -163,7 +168,8 @@ func permits(rules *account.Rules, filter string, subject []byte) bool {
 			return rules.MaySubscribe(pattern, f.Group) && rules.MayReceive(subject, f.Group)
 		}
 	}
-	return false
+	// Releases up to 0.4.0 have queued such entries for the levels * and >, which they took for wildcards.
+	return rules.MaySubscribe(string(subject), f.Group) && rules.MayReceive(subject, f.Group)
 }
 
 // pushed takes a republished entry.
@@ -256,7 +262,7 @@ func (sd *sender) offerStored(s *session, seq uint64, payload []byte) bool {
 		e = storedEntry{}
 	}
 	by := s.filters[string(e.filterText)]
-	if seq <= s.inflight.top {
+	if seq <= s.inflight.top || by == nil {
 		e.filter = string(e.filterText)
 	}
 	return sd.offer(s, seq, by, &e.entry, &e.message)
@@ -290,7 +296,10 @@ func (sd *sender) offer(s *session, seq uint64, by *filter, e *entry, m *message
 		return false
 	}
 	d := delivery{seq: seq, at: sd.now.Nanos, id: id, qos: e.qos}
-	if by != nil && by.State == suspended {
+	if by == nil && isShared(e.filter) && (e.qos == 1 || seq > f.maybeSent) {
+		defer sd.passUnsubscribed(s, seq, e, m) // it needs the delivery in the window
+		d.phase = sent
+	} else if by != nil && by.State == suspended {
 		sd.broker.setAside(s, by, seq, *e, m)
 		d.phase = sent
 	} else if sd.deliver(s, by, e, m, id, seq <= f.maybeSent) {
@@ -301,6 +310,20 @@ func (sd *sender) offer(s *session, seq uint64, by *filter, e *entry, m *message
 	f.add(d)
 	f.read, f.top = seq, seq
 	return true
+}
+
+// passUnsubscribed gives a stored entry to another member, because the client has left the group. The window treats the entry as sent
+// until that member has it.
+func (sd *sender) passUnsubscribed(s *session, seq uint64, e *entry, m *message.Message) {
+	f := s.inflight
+	f.open++
+	sd.transfers.passEntry(s, e, m, func(err error) {
+		if d := f.find(idOf(seq)); !temporary(err) && s.inflight == f && d != nil && d.seq == seq {
+			sd.finishDelivery(s, d)
+			f.stuck = false
+			sd.scheduler.touch(s)
+		}
+	})
 }
 
 // dropMissing ends the deliveries below seq that still wait for their repetition: the stream has removed their entries.

@@ -22,6 +22,7 @@ type session struct {
 
 	filters map[string]*filter // by their text
 	denied  *account.Rules     // of the last user, as far as they concern shared filters; nil: none
+	users   []userKeys         // see access.go; nil: unknown
 	former  *[]Subscription    // the filters before the end, until the end is stored
 	expiry  uint32             // seconds
 	left    int64              // Unix milliseconds of the disconnect; 0: connected
@@ -29,6 +30,7 @@ type session struct {
 	exists  bool // false before the first CONNECT is taken, and after the end
 	stored  bool
 	clean   bool // the session is stored only because its queue has outgrown the memory; other servers store nothing for it
+	shared  bool // it has had a shared subscription, so its queue may have entries for other members
 	foreign bool // another server is the owner
 	crashed bool // the last owner has not written the disconnect, so the stored window may be incomplete
 	erasing bool // the session has ended, but its stored state remains
@@ -46,6 +48,7 @@ type session struct {
 	inflight  *inflight      // nil if only the stream knows the progress
 	scans     *scans         // nil: the connection waits for no retained message
 	live      *sessionTopics // nil: no stored value is due
+	leftover  *leftover      // of a session that has ended; nil: no stored entry has to be passed on
 	queueSize *queueSize     // nil: no stored entry has had to wait
 	writes    int            // of the claim, the received ids, the window and moved entries, without an answer
 
@@ -103,6 +106,9 @@ func (b *Broker) remove(s *session) {
 // advance takes the next step of a will, and that of a session without a connection if nothing is under way.
 func (b *Broker) advance(s *session) {
 	defer b.countWill(s)
+	if s.next != nil && !b.access.allows(s, s.next) { // the session has changed since admit
+		b.refuseNext(s, mqtt.NotAuthorized, foreignSession)
+	}
 	if s.next != nil && b.liveness.abandoned(s, s.next) {
 		b.refuseNext(s, mqtt.ServerUnavailable, "the client id may have been used on another server while this CONNECT waited")
 	}
@@ -118,6 +124,8 @@ func (b *Broker) advance(s *session) {
 		b.end(s)
 	}
 	switch {
+	case s.erasing && s.leftover != nil && b.requests.fetches >= fetchesMax:
+		b.scheduler.wakeIn(s, backlogDelay)
 	case s.erasing:
 		b.erase(s)
 	case c != nil:
@@ -143,8 +151,11 @@ func (b *Broker) attach(s *session, c *Conn) {
 		s.inflight = new(inflight)
 		s.crashed = false
 		s.clean = false
+		s.shared = false
+		s.users = nil
 		b.setDenied(s, nil)
 	}
+	s.addUser(c)
 	if !present || s.incarnation == 0 {
 		s.incarnation = b.host.Random()>>11 | 1 // exact in any JSON reader
 	}
@@ -203,6 +214,7 @@ func (b *Broker) accept(s *session, c *Conn, present bool) {
 		c.watching = true
 	}
 	c.accepted, c.resumes = true, present
+	c.formerWill = nil
 	c.Peer.Accept(r)
 }
 
@@ -212,6 +224,10 @@ func (b *Broker) end(s *session) {
 		s.former = new(s.subscriptions())
 	}
 	b.filters.dropAll(s)
+	b.transfers.passMemory(s)
+	if s.stored && s.shared {
+		s.leftover = &leftover{progress: s.inflight}
+	}
 	b.forgetProgress(s)
 	s.erasing = s.erasing || s.stored
 	s.exists, s.stored = false, false

@@ -14,6 +14,8 @@ import (
 // subscription with a prefix, in a group of its own. The publisher's server keeps as many members from the core as it
 // counts markers, and its broker chooses among their sessions (I1).
 
+func isShared(filter string) bool { return strings.HasPrefix(filter, "$share/") }
+
 // AppendMarker appends the subject of the markers for subject. mark is the result of Broker.KeptMark.
 func AppendMarker(dst []byte, mark string, subject []byte) []byte {
 	return append(append(append(append(dst, "$MQTT."...), mark...), ".kept."...), subject...)
@@ -75,6 +77,21 @@ func (fan *fanOut) addUnrouted(j *Job) {
 			fan.addOneMember(g.Members, j)
 		}
 	}
+	for _, group := range j.Reserved {
+		if membersOf(&fan.matched, group) == nil { // the last one has left since
+			fan.transfers.passJob(j, group, j.QoS)
+		}
+	}
+}
+
+// membersOf returns the matching targets of a group.
+func membersOf(matched *sublist.Result[target], group string) []*target {
+	for i := range matched.Groups {
+		if g := &matched.Groups[i]; g.Name == group {
+			return g.Members
+		}
+	}
+	return nil
 }
 
 // How much a member of a group is preferred.
@@ -86,11 +103,17 @@ const (
 	preferenceReady
 )
 
-// addOneMember chooses among the sessions of a group in turn. It prefers a session that can take the message now, and
-// then one with a connection. The targets have the same group.
 func (fan *fanOut) addOneMember(targets []*target, j *Job) {
+	hadTurns := !fan.broker.Restricted() && fan.keptElsewhere(j)
+	if f, _ := fan.choose(targets, j, hadTurns, nil); f != nil {
+		fan.chosen = append(fan.chosen, f)
+	}
+}
+
+// choose chooses among the sessions of a group in turn, and leaves out except. It prefers a session that can take the message now, and
+// then one with a connection. The targets have the same group. With hadTurns, the publisher's server has served the kept sessions.
+func (fan *fanOut) choose(targets []*target, j *Job, hadTurns bool, except *session) (f *filter, preference int) {
 	var chosen *target
-	hadTurns := !fan.broker.Restricted() && fan.keptElsewhere(j) // the kept sessions
 	best := 0
 	bestPreference := preferenceNone
 	first := 0
@@ -108,17 +131,18 @@ func (fan *fanOut) addOneMember(targets []*target, j *Job) {
 			if hadTurns && t.members[i].session.kept() && preference > preferenceAbsent {
 				preference = preferenceServed
 			}
-			if preference > bestPreference {
+			if preference > bestPreference && t.members[i].session != except {
 				chosen = t
 				best = i
 				bestPreference = preference
 			}
 		}
 	}
-	if chosen != nil {
-		chosen.turn = best + 1
-		fan.chosen = append(fan.chosen, chosen.members[best])
+	if chosen == nil {
+		return nil, preferenceNone
 	}
+	chosen.turn = best + 1
+	return chosen.members[best], bestPreference
 }
 
 func (fan *fanOut) preference(s *session, group string, j *Job) int {

@@ -25,7 +25,10 @@ const (
 
 // Review gives a connection new permissions. denied names all filters of the session that the connection may not have.
 func (b *Broker) Review(c *Conn, rules *account.Rules, denied []string) {
-	c.Rules = rules
+	if rules != c.Rules {
+		c.Rules = rules
+		c.user = userKeys{}
+	}
 	s := c.session
 	if s == nil || !c.ready {
 		return

@@ -28,7 +28,6 @@ type Will struct {
 	Delay      uint32          `json:"delay,omitempty"` // seconds
 	QoS        uint8           `json:"qos"`
 	Retain     bool            `json:"retain,omitempty"`
-	Quiet      bool            `json:"quiet,omitempty"` // a takeover drops it; only the broker sets this
 }
 
 type willPhase uint8
@@ -100,6 +99,16 @@ func (w *willState) drop() {
 	w.acquiring = false
 }
 
+// delayedWill is a will whose delay a CONNECT has interrupted. The delay goes on if that CONNECT fails.
+type delayedWill struct {
+	will  *Will
+	at    int64
+	epoch uint32 // of the session
+}
+
+// needsStreams reports whether c is refused without JetStream.
+func (c *Conn) needsStreams(s *session) bool { return c.Expiry > 0 || s.stored }
+
 // exchange settles the will of the former connection, and stores that of c. It reports whether c may go on (I10).
 func (ws *wills) exchange(s *session, c *Conn) bool {
 	w := s.will
@@ -107,8 +116,7 @@ func (ws *wills) exchange(s *session, c *Conn) bool {
 		ws.release(s)
 		w = s.will
 	}
-	needsStreams := c.Expiry > 0 || s.stored // c will be refused without JetStream, so the will has to stay due
-	if w != nil && ws.cannotBeFenced(w) && !needsStreams {
+	if w != nil && ws.cannotBeFenced(w) && !c.needsStreams(s) { // otherwise the will has to stay due
 		ws.publishLive(w)
 		w.drop()
 	}
@@ -122,9 +130,11 @@ func (ws *wills) exchange(s *session, c *Conn) bool {
 		if w == nil {
 			w = new(willState)
 		}
+		if w.phase == waiting && ws.storable(w) {
+			c.formerWill = &delayedWill{w.will, w.at, s.epoch}
+		}
 		w.drop()
 		if c.Will != nil {
-			c.Will.Quiet = c.Version != mqtt.V5 && !ws.settings.WillOnTakeover
 			w.will = c.Will
 			w.phase = armed
 		}
@@ -144,6 +154,9 @@ func (ws *wills) exchange(s *session, c *Conn) bool {
 // end decides about the will of a connection that has ended.
 func (ws *wills) end(c *Conn, d Disconnect) {
 	s := c.willSession
+	if s != nil && c.formerWill != nil && !c.accepted {
+		ws.restore(s, c)
+	}
 	if s == nil || s.will == nil || s.will.conn != c || s.will.phase != armed {
 		return
 	}
@@ -153,13 +166,30 @@ func (ws *wills) end(c *Conn, d Disconnect) {
 		delay = 0
 	}
 	resumed := s.conn != c && c.takenOver && delay > 0 // on another server
-	if !d.Will || resumed || (c.takenOver && c.Version != mqtt.V5 && !ws.settings.WillOnTakeover) {
+	if !d.Will || resumed {
 		w.drop()
 		return
 	}
 	w.phase = waiting
 	w.at = ws.now.Nanos + int64(delay)*int64(time.Second)
 	w.dirty = w.dirty || delay > 0
+}
+
+// restore continues the delay of the will that c has replaced, unless the client has connected again since.
+func (ws *wills) restore(s *session, c *Conn) {
+	if !s.exists || s.epoch != c.formerWill.epoch || (s.will != nil && s.will.conn != c) || (s.conn != nil && s.conn != c) {
+		return
+	}
+	if s.will == nil {
+		s.will = new(willState)
+	}
+	w := s.will
+	w.drop()
+	w.will = c.formerWill.will
+	w.at = c.formerWill.at
+	w.phase = waiting
+	w.conn = nil
+	w.recorded = w.exists || ws.settings.Linked // so that it is published only after a write, with a lease
 }
 
 // release ends the delay of a will, because its session has ended.
@@ -399,7 +429,7 @@ func (ws *wills) jobFinished(c *Conn, err error) {
 		return
 	}
 	w := s.will
-	w.lost = w.lost || (err != nil && err != errTooLarge && !refused(err))
+	w.lost = w.lost || temporary(err)
 	if w.phase == sending || c.unanswered > 0 {
 		return
 	}
@@ -495,6 +525,9 @@ func (ws *wills) takeOver(s *session, w *willState) bool {
 	case s.next == nil && (!r.gone || ws.broker.leaving):
 		w.askedAt = 0
 		return false
+	case s.next != nil && ws.directory.failure != nil && s.next.needsStreams(s): // the will stays with its owner
+		ws.broker.refuseNext(s, mqtt.ServerUnavailable, "the session cannot be stored")
+		return false
 	case s.next != nil && ws.directory.failure != nil: // clients of QoS 0 are served without JetStream
 		w.drop()
 	case w.reservedUntil > now:
@@ -508,8 +541,6 @@ func (ws *wills) takeOver(s *session, w *willState) bool {
 		}
 		ws.scheduler.wakeAt(s, w.retryAt)
 		return false
-	case w.phase == armed && w.will.Quiet && !r.gone:
-		w.drop()
 	default:
 		w.orphan(now)
 	}

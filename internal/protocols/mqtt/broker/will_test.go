@@ -142,3 +142,31 @@ func TestAgeOfAConnectIncludesItsTimeInTheQueue(t *testing.T) {
 	s.exchange(0, nil)
 	peer.expect(t, "close")
 }
+
+// A CONNECT that fails resumes no session, so it must not cancel a delayed will.
+func TestFailedConnectKeepsTheDelayedWill(t *testing.T) {
+	s := newServer(t, false)
+	connect := func(will *Will) (*Conn, *notingPeer) {
+		peer := new(notingPeer)
+		c := &Conn{Peer: peer, ClientID: "device", Version: mqtt.V5, Expiry: Forever, Will: will}
+		s.do(func(b *Broker) { b.Connect(c) })
+		return c, peer
+	}
+	will := &Will{Subject: "former", Delay: 3600}
+	former, _ := connect(will)
+	s.exchange(0, nil)
+	s.do(func(b *Broker) { b.Gone(former, Disconnect{Will: true, Expiry: Forever}) })
+	s.exchange(0, nil) // JetStream gets no further request
+
+	failed, peer := connect(&Will{Subject: "next"})
+	for range 25 {
+		s.pass(s.settings.Timeout / 10)
+	}
+	peer.expect(t, "close")
+	s.do(func(b *Broker) {
+		b.Gone(failed, Disconnect{})
+		if w := b.session("device").will; w == nil || w.will != will || w.phase != waiting {
+			t.Errorf("the will is %+v", w)
+		}
+	})
+}

@@ -81,7 +81,9 @@ type inflight struct {
 	unpublished   bool // the stream may have messages for ReadUnpublished
 }
 
-func (s *session) online() bool { return s.conn != nil && s.conn.ready && !s.conn.closed }
+func (s *session) online() bool {
+	return s.conn != nil && s.conn.ready && !s.conn.closed && s.conn.offlineSince == 0
+}
 
 // windowOf returns the number of deliveries that may be unfinished.
 func (sd *sender) windowOf(c *Conn) int {

@@ -16,11 +16,12 @@ import (
 // id of the batch prevents a second copy (I7). Writes that arrive meanwhile form the next batch.
 type writer struct {
 	*env
-	broker   *Broker
-	limits   *queueLimits
-	requests *requests
-	sender   *sender
-	streams  *streams
+	broker    *Broker
+	limits    *queueLimits
+	requests  *requests
+	sender    *sender
+	streams   *streams
+	transfers *transfers
 
 	queue []write
 	sent  int // queue[:sent] are the batch that is under way
@@ -252,6 +253,8 @@ func (wr *writer) finish(n int, seq uint64, err error) {
 		}
 		if err != nil {
 			one.written.entryFailed(err)
+		} else {
+			wr.transfers.passLate(&one.written)
 		}
 		wr.broker.finish(one.written.job, err)
 	}

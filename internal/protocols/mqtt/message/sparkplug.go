@@ -8,7 +8,8 @@ import (
 // SparkplugEvent is a message of Sparkplug B that an aware server acts on.
 type SparkplugEvent uint8
 
-// The events. A birth is also retained below CertificatePrefix, and a death gets the time at which the server sends it.
+// The events. A birth is also retained below CertificatePrefix. The death of a node gets the time at which the server sends it,
+// because it is a will. A node reports the death of a device itself, with the right time.
 const (
 	NoEvent SparkplugEvent = iota
 	Birth
@@ -35,7 +36,7 @@ func Sparkplug(subject []byte) SparkplugEvent {
 	switch string(kind) {
 	case "NBIRTH", "DBIRTH":
 		return Birth
-	case "NDEATH", "DDEATH":
+	case "NDEATH":
 		return Death
 	}
 	return NoEvent

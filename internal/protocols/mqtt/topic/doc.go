@@ -5,7 +5,7 @@
 //	empty level     /
 //	.               //
 //	space           /20
-//	*, >            /2A, /3E    as a whole level of a topic; in a filter they are wildcards, as in nats-server
+//	*, >            /2A, /3E    as a whole level
 //	+, #            *, >        as a whole level of a filter
 //
 // The first two rules are those of nats-server, which has no escape for spaces. Stored messages

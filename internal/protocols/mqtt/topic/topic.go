@@ -44,9 +44,9 @@ func convert(dst, text []byte, filter bool) ([]byte, bool) {
 			dst = append(dst, '*')
 		case c == '#' && filter && whole && last:
 			dst = append(dst, '>')
-		case c == '*' && whole && !filter:
+		case c == '*' && whole:
 			dst = append(dst, "/2A"...)
-		case c == '>' && whole && !(filter && last):
+		case c == '>' && whole:
 			dst = append(dst, "/3E"...)
 		case c == '*', c == '>':
 			dst = append(dst, c)

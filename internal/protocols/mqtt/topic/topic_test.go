@@ -40,8 +40,8 @@ func TestNames(t *testing.T) {
 func TestFilters(t *testing.T) {
 	for text, want := range map[string]string{
 		"+": "*", "#": ">", "/+": "/.*", "/#": "/.>", "+/": "*./", "foo/#": "foo.> foo", "foo/+/bar": "foo.*.bar", "foo//#": "foo./.> foo./",
-		"foo//+//bar": "foo./.*./.bar", "foo/bar.baz/#": "foo.bar//baz.> foo.bar//baz", "foo/+/": "foo.*./", "foo/>": "foo.> foo",
-		"*/>/a":          "*./3E.a",
+		"foo//+//bar": "foo./.*./.bar", "foo/bar.baz/#": "foo.bar//baz.> foo.bar//baz", "foo/+/": "foo.*./", "foo/>": "foo./3E",
+		"*/>/a":          "/2A./3E.a",
 		"$share/g h/a/+": "a.* g/20h#mqtt-9919aa164e8d3371", "$share": "$share",
 		"": "", "a/#/b": "", "a#": "", "+a": "", "$MQTT/#": "", "$share/g/$MQTT/a": "", "$share/g": "", "$share//a": "", "$share/+/a": "",
 	} {
@@ -77,6 +77,7 @@ func FuzzMatching(f *testing.F) {
 	for name := range subjects {
 		f.Add("+/#", name)
 		f.Add(name, name)
+		f.Add("*/>", name)
 	}
 	f.Fuzz(func(t *testing.T, text, name string) {
 		subject, ok := AppendSubject(nil, []byte(name))
@@ -90,7 +91,7 @@ func FuzzMatching(f *testing.F) {
 		if ok && !sublist.IsValidSubject(filter.Subject) {
 			t.Fatalf("%q becomes %q", text, filter.Subject)
 		}
-		if !ok || filter.Group != "" || strings.ContainsAny(text, "*>") {
+		if !ok || filter.Group != "" {
 			return
 		}
 		got := slices.ContainsFunc(filter.Subjects(), func(p string) bool { return sublist.SubsetMatch(subject, p) && !Hides(p, subject) })

@@ -24,7 +24,6 @@ type Run struct {
 	random     virtual.Random
 	rounds     []int64 // times at which the clients act
 	replicas   int
-	quiet      bool // a takeover drops the will of version 3.1.1
 	servers    map[*node.Node]*server
 	busy       int  // clients that have not finished their rounds
 	paused     bool // no client connects
@@ -41,7 +40,6 @@ const calmRounds = 6
 func Start(s *virtual.Scheduler, world Servers, bursts []int64) *Run {
 	r := &Run{s: s, world: world, random: s.Random("mqtt"), rounds: slices.Clone(bursts), servers: map[*node.Node]*server{}}
 	r.replicas = min(len(world.Nodes()), 3)
-	r.quiet = r.random.Percent(50)
 	s.Spawn("brokers", func() {
 		for {
 			if s.Wait(time.Hour, func() bool { return slices.ContainsFunc(world.Nodes(), r.lacksBroker) }) {

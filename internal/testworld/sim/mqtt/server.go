@@ -37,7 +37,7 @@ func newServer(r *Run, n *node.Node) *server {
 	clustered := r.replicas > 1
 	s := &server{Resident: n.Reside(), run: r, name: n.Name(), settings: broker.Settings{
 		Account: "A", ServerName: n.Name(), APIPrefix: "$JS.API.", Linked: clustered, Local: true, Replicated: clustered, Replicas: r.replicas,
-		Timeout: 5 * time.Second, AckWait: 30 * time.Second, MaxAckPending: 8, WillOnTakeover: !r.quiet,
+		Timeout: 5 * time.Second, AckWait: 30 * time.Second, MaxAckPending: 8,
 	}}
 	s.broker = broker.New(s, &s.settings)
 	s.Await = func(done func()) {

@@ -3,6 +3,7 @@ package intake
 import (
 	"time"
 
+	"peregrine/internal/base/receipt"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/shard/host"
 	"peregrine/jetstream/internal/shard/leader"
@@ -31,7 +32,7 @@ func (l *leadership) serveBatch(r *row, batch *wire.Record) bool {
 	return true
 }
 
-var deniedByRoute = wire.Details{Reason: "the permissions of a route deny the subject"}
+var deniedByRoute = wire.Details{Reason: receipt.DeniedByRoute}
 
 // execute passes the messages of a new batch to the stream and its consumers, and records their results (I2).
 func (l *leadership) execute(r *row, batch *wire.Record) {

@@ -3,17 +3,19 @@ package host
 import (
 	"peregrine/internal/base/receipt"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/shard/leader"
+	"peregrine/jetstream/stream"
 )
 
 // settleWhenSafe settles a stored message's share when its PubAck would be sent. Any other share is settled immediately.
-func settleWhenSafe(st *Stream, share receipt.Share, ack *api.PubAck) {
+func settleWhenSafe(st *Stream, share receipt.Share, m *stream.Message, ack *api.PubAck) {
 	switch {
 	case ack.Error == nil:
 		st.out.Then(func() { share.Settle(receipt.Stored, "") })
 	case ack.Seq != 0 || st.shard.engine.Err() != nil: // the store or the log has failed
 		share.Settle(receipt.Failed, ack.Error.Description)
 	default:
-		share.Settle(receipt.Refused, ack.Error.Description)
+		share.Settle(receipt.Refused, leader.RefusalReason(st.leader, m, ack.Error))
 	}
 }
 

@@ -213,7 +213,7 @@ func (st *Stream) serve(i *Item) {
 			Awaited(st)
 		}
 		if i.share != nil {
-			settleWhenSafe(st, i.share, &ack)
+			settleWhenSafe(st, i.share, &m, &ack)
 		}
 	case i.Consumer == nil: // see AddEarlyAck
 		if i.Consumer = st.handle.Consumer(header); i.Consumer == nil || !i.Consumer.Acks {

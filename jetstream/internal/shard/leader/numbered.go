@@ -6,6 +6,7 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/transport/wire"
+	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
 )
 
@@ -32,7 +33,7 @@ func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
 	case ack.Error != nil:
 		r = wire.Result{Outcome: wire.Refused}
 		if in.Is(wire.Explained) {
-			details().Reason = ack.Error.Description
+			details().Reason = RefusalReason(s, &m, ack.Error)
 		}
 	case ack.Seq == 0 && s.rules.InOpenBatch(m.Header):
 		r.Outcome = wire.Buffered
@@ -113,4 +114,14 @@ func SettleNumbered(s *Stream, m *wire.Message) wire.Result {
 		return wire.Result{Outcome: wire.Done, Answer: wire.BodyAnswer}
 	}
 	return wire.Result{Outcome: wire.Done}
+}
+
+// RefusalReason returns the reason for the receipt of a refused message. Unlike the error, it distinguishes a full stream from one
+// that is too small for the message.
+func RefusalReason(s *Stream, m *stream.Message, err *api.Error) string {
+	size := s.journal.Messages().SizeOf(&store.Message{Subject: m.Subject, Header: m.Header, Payload: m.Payload})
+	if err.Description == store.ErrMaxBytes.Error() && size > uint64(s.rules.Config().MaxBytes) {
+		return api.ErrStreamMessageExceedsMaximum.Err().Description
+	}
+	return err.Description
 }
