@@ -180,7 +180,8 @@ func TestSavedFolders(t *testing.T) {
 			harness.Must(t, err)
 			var want map[string]string
 			harness.Must(t, json.Unmarshal(text, &want))
-			delete(want, "APP/SPENT/once/num_redelivered") // see TestAfterARegularStop
+			delete(want, "APP/SPENT/once/num_redelivered")      // see TestAfterARegularStop
+			delete(want, "log/SOURCED/config/duplicate_window") // see reportPart
 			// Old versions read the clock again for the file of a consumer. goOn compares the stored time.
 			maps.DeleteFunc(want, func(at, _ string) bool { return strings.HasSuffix(at, "/created") && strings.Count(at, "/") == 3 })
 			s.move(want)
