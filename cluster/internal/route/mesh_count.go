@@ -23,10 +23,13 @@ const addressPatience = 30 * time.Second
 func (m *Mesh) countServers(age time.Duration) (c peers.ServerCount, silent []string) {
 	c.Routed = 1 + len(m.peers)
 	withSilent := 0
+	chart := listsChartPods(m.o.Routes)
 	others, listed := map[string]bool{}, map[string]bool{}
 	for _, u := range m.o.Routes {
 		addresses := m.addressesOf(u.Host)
-		if !m.itself[u.Host] && !slices.ContainsFunc(addresses, func(at string) bool { return m.itself[at] }) {
+		pod, _, _ := strings.Cut(u.Hostname(), ".")
+		ownPod := chart && strings.HasSuffix(m.self.Name, pod) // a new pod's own name may not resolve yet
+		if !ownPod && !m.itself[u.Host] && !slices.ContainsFunc(addresses, func(at string) bool { return m.itself[at] }) {
 			others[m.serverBehind(u.Host, addresses)] = true
 		}
 		for _, at := range addresses {
@@ -46,7 +49,7 @@ func (m *Mesh) countServers(age time.Duration) (c peers.ServerCount, silent []st
 		silent = nil
 	}
 	c.Configured = max(c.Configured, withSilent)
-	if m.self.Installation != "" || listsChartPods(m.o.Routes) { // each server is listed once, so a second name that leads here is stale
+	if m.self.Installation != "" || chart { // each server is listed once, so a second name that leads here is stale
 		c.Configured = max(c.Configured, len(m.names))
 	}
 	named := func(u *url.URL) bool { return net.ParseIP(u.Hostname()) == nil }

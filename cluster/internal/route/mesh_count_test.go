@@ -104,6 +104,20 @@ func TestInstallationCountsAStaleNameThatLeadsToItself(t *testing.T) {
 	}
 }
 
+func TestPodCountsItselfOnceBeforeItsNameResolves(t *testing.T) {
+	w := named(t, rand.New(rand.NewPCG(1, 2)), 2, 0)
+	a := w.servers[0]
+	a.o.Self.Name = "east-nats-0"
+	a.o.Routes = []*url.URL{{Host: "nats-0.nats-headless:1"}, {Host: "nats-1.nats-headless:1"}, {Host: "nats-2.nats-headless:1"}}
+	w.records = map[string]string{"nats-1.nats-headless:1": w.servers[1].address}
+	w.always()
+	w.start()
+	w.run(time.Minute)
+	if c, _ := a.mesh.countServers(time.Minute); c.Configured != 3 {
+		t.Errorf("%+v", c)
+	}
+}
+
 func TestServerCountCountsTwoNamesOfAServerOnce(t *testing.T) {
 	w := named(t, rand.New(rand.NewPCG(1, 2)), 2, 0)
 	a, b := w.servers[0], w.servers[1]
