@@ -1,6 +1,7 @@
 package peregrine
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -243,6 +244,8 @@ func (p program) Answer(service, account string, options []byte) (any, error) {
 }
 
 func (p program) AnswerPeer(question []byte) []byte { return p.s.monitor.AnswerPeer(question) }
+
+func (p program) AwaitSafeStop(ctx context.Context) { p.s.monitor.AwaitSafeStop(ctx) }
 
 func (p program) Reload() error {
 	return errors.New("a server within a program does not reload on request")

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"math/rand/v2"
 	"time"
 
@@ -14,7 +15,9 @@ const lameDuckLate = 2 * time.Second
 // LameDuck stops accepting connections and tells clients to reconnect elsewhere. After
 // the grace period it closes the remaining ones one by one, and then shuts down. It
 // returns when the server has ended. Further calls wait for the first one.
+// With Options.LameDuckWait, the server first serves as usual until its stop is safe.
 func (s *Server) LameDuck() {
+	s.safeStop.Do(s.awaitSafeStop)
 	s.mu.Lock()
 	if s.stopped || s.lameDuck || !s.running {
 		s.mu.Unlock()
@@ -54,7 +57,24 @@ func (s *Server) LameDuck() {
 	s.Shutdown()
 }
 
-// InLameDuck reports whether LameDuck was called.
+func (s *Server) awaitSafeStop() {
+	o := s.options()
+	if o.LameDuckWait <= 0 || o.Program == nil || !s.Ready() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), o.LameDuckWait)
+	defer cancel()
+	go func() {
+		select {
+		case <-s.quit:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	o.Program.AwaitSafeStop(ctx)
+}
+
+// InLameDuck reports whether lame duck mode has begun.
 func (s *Server) InLameDuck() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -20,6 +21,8 @@ type Program interface {
 	Answer(service, account string, options []byte) (body any, err error)
 	// AnswerPeer answers a question of another server's monitor, as monitor.Monitor does.
 	AnswerPeer(question []byte) []byte
+	// AwaitSafeStop returns when the other servers keep each quorum without this one, or when ctx ends.
+	AwaitSafeStop(ctx context.Context)
 	// Reload reads the configuration file again.
 	Reload() error
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,6 +20,8 @@ type program struct {
 }
 
 func (p *program) AnswerPeer([]byte) []byte { return nil }
+
+func (p *program) AwaitSafeStop(context.Context) {}
 
 func (p *program) Answer(service, account string, _ []byte) (any, error) {
 	p.asked.Add(1)

@@ -91,7 +91,8 @@ type Options struct {
 
 	LameDuckDuration    time.Duration `option:"lame_duck_duration"`
 	LameDuckGracePeriod time.Duration `option:"lame_duck_grace_period"`
-	StopTimeout         time.Duration `option:"peregrine.stop_timeout"` // deadline of Shutdown
+	LameDuckWait        time.Duration `option:"peregrine.lame_duck_wait"` // limit of the wait until a stop is safe; needs Program
+	StopTimeout         time.Duration `option:"peregrine.stop_timeout"`   // deadline of Shutdown
 
 	// In a JetStream cluster, leaders spread evenly when no server has come or gone for LeaderBalancingDelay. 0 is 30 s.
 	LeaderBalancingDelay time.Duration `option:"peregrine.leader_balancing_delay"`

@@ -71,6 +71,7 @@ type Server struct {
 	drains        drains
 
 	ready     atomic.Bool           // Start has succeeded
+	safeStop  sync.Once             // the wait before lame duck mode
 	leaving   atomic.Bool           // LameDuck or Shutdown has begun: no new clients
 	abandoned atomic.Bool           // Shutdown has missed its deadline
 	backupErr atomic.Pointer[error] // see BackupErr

@@ -166,7 +166,7 @@ func TestOptionsReachTheConfiguration(t *testing.T) {
 			switch {
 			case strings.HasPrefix(name, "cluster") && o.Arg == "<url>":
 				value = "nats://h:1"
-			case name == "busy-poll":
+			case name == "busy-poll" || name == "lame-duck-wait":
 				value = "1ms"
 			case name == "routes":
 				flags = []config.Flag{{Name: "cluster", Value: "nats://h:1"}}

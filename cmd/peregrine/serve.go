@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -266,6 +267,9 @@ func (p *process) removePorts() {
 func (p *process) Answer(service, account string, options []byte) (any, error) {
 	return p.monitor.Answer(service, account, options)
 }
+
+// AwaitSafeStop implements server.Program.
+func (p *process) AwaitSafeStop(ctx context.Context) { p.monitor.AwaitSafeStop(ctx) }
 
 // AnswerPeer implements server.Program.
 func (p *process) AnswerPeer(question []byte) []byte { return p.monitor.AnswerPeer(question) }

@@ -36,7 +36,7 @@ func (p *process) guardStop() (end func()) {
 				switch a, o := signalMeanings[sig], p.server.Options(); {
 				case a == actionLameDuck && late == nil:
 					lameDuck = true
-					late = time.After(o.LameDuckDuration + o.StopTimeout + 2*lateStop)
+					late = time.After(max(o.LameDuckWait, 0) + o.LameDuckDuration + o.StopTimeout + 2*lateStop)
 				case first.IsZero() && (a == actionQuit || (a == actionTerm && !lameDuck)):
 					first = time.Now()
 					late = time.After(o.StopTimeout + lateStop)

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"peregrine/internal/config/grammar"
 )
@@ -55,6 +56,10 @@ var flagKinds = map[string]func(*Options, string) error{
 	"pin-shards": func(o *Options, text string) (err error) { o.peregrine().PinShards, err = ParseCPUs(text); return err },
 
 	"busy-poll": setBusyPoll,
+	"lame-duck-wait": func(o *Options, text string) (err error) {
+		o.peregrine().LameDuckWait, err = time.ParseDuration(text)
+		return err
+	},
 }
 
 // flagPaths has the options that such flags set.

@@ -174,6 +174,7 @@ type Peregrine struct {
 	OutboundLimit int64 // bytes
 	NoBusyPoll    bool
 	BusyPoll      time.Duration // the largest value is "always"
+	LameDuckWait  time.Duration
 	StopTimeout   time.Duration
 	// ProxyAddresses are the networks that may send PROXY headers; empty: any
 	// address may.

@@ -27,7 +27,7 @@ func (r *Routes) noteMembers(now time.Time) {
 	next := map[string]member{}
 	newcomers := 0
 	for _, p := range r.mesh.Peers() {
-		next[p.Name] = member{survey.Peer{Name: p.Name, Answers: p.Status}, p.Name == p.ID}
+		next[p.Name] = member{survey.Peer{Name: p.Name, Answers: p.Status, Replicates: p.PeerProtocol != 0}, p.Name == p.ID}
 		if _, known := r.members[p.Name]; !known {
 			newcomers++
 		}

@@ -102,7 +102,7 @@ func printFinding(w io.Writer, f *survey.Finding, reporter *survey.MemberStatus)
 }
 
 var stopVerdicts = map[int]string{
-	fine:     "%s can stop: each of its streams keeps a quorum.\n",
+	fine:     "%s can stop: each stream keeps a quorum.\n",
 	found:    "%s cannot stop now:\n",
 	noAnswer: "It is unknown whether %s can stop:\n",
 }

@@ -2,6 +2,8 @@ package status
 
 import (
 	"cmp"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -9,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -19,7 +22,7 @@ import (
 const defaultURL = "http://127.0.0.1:8222"
 
 const usage = `
-Usage: peregrine status [url] [--json] [--can-stop NAME]
+Usage: peregrine status [url] [options]
 
 Asks the monitoring port of any member about its whole cluster. Prints the
 members with their release and last reload, the findings, and recent slow
@@ -27,10 +30,14 @@ events. The URL includes http_base_path. Default: ` + defaultURL + `
 
   --json           print the answer as JSON
   --can-stop NAME  instead name each stream that would lose its quorum or its
-                   only copy if the server NAME stopped now
+                   only copy if the server NAME stopped now. For servers that
+                   stop together, repeat it, or separate the names by commas.
+  --wait TIME      with --can-stop: ask again until the servers can stop, for
+                   at most this time, such as 10m
+  --tlsca FILE     trust these certificate authorities instead of the system's
 
-Exit status: 0 without findings, or if NAME can stop; 1 with findings, or if
-NAME cannot stop; 2 without an answer.
+Exit status: 0 without findings, or if the servers can stop; 1 with findings,
+or if they cannot stop; 2 without an answer.
 
 `
 
@@ -46,12 +53,16 @@ const (
 	patience = 15 * time.Second
 	// answerBytesMax has room for the names of all streams of a large server.
 	answerBytesMax = 64 << 20
+	// retryPause is the time between two questions of --wait.
+	retryPause = time.Second
 )
 
 type options struct {
 	target  string
 	json    bool
-	canStop string
+	canStop []string
+	wait    time.Duration
+	roots   *x509.CertPool // nil: those of the system
 }
 
 // Main runs the sub-command and returns its exit status.
@@ -66,7 +77,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		return noAnswer
 	}
 	run := showStatus
-	if o.canStop != "" {
+	if len(o.canStop) > 0 {
 		run = showStop
 	}
 	code, err := run(o, stdout)
@@ -82,15 +93,23 @@ func parse(args []string) (o options, err error) {
 	flags.SetOutput(io.Discard)
 	flags.BoolVar(&o.json, "json", false, "")
 	flags.Func("can-stop", "", func(name string) error {
-		if name == "" {
+		if slices.Contains(strings.Split(name, ","), "") {
 			return errors.New("the name is empty: is a variable not set?")
 		}
-		o.canStop = name
+		o.canStop = append(o.canStop, name)
 		return nil
 	})
+	flags.DurationVar(&o.wait, "wait", 0, "")
+	flags.Func("tlsca", "", func(file string) (err error) {
+		o.roots, err = readRoots(file)
+		return err
+	})
 	for {
-		if err := flags.Parse(args); err != nil || flags.NArg() == 0 {
+		if err := flags.Parse(args); err != nil {
 			return o, err
+		}
+		if flags.NArg() == 0 {
+			return o, o.check()
 		}
 		switch arg := flags.Arg(0); {
 		case arg == "help":
@@ -103,6 +122,30 @@ func parse(args []string) (o options, err error) {
 		o.target = flags.Arg(0)
 		args = flags.Args()[1:]
 	}
+}
+
+func (o options) check() error {
+	switch {
+	case o.wait < 0:
+		return errors.New("--wait is negative")
+	case o.wait > 0 && len(o.canStop) == 0:
+		return errors.New("--wait needs --can-stop")
+	case o.roots != nil && !strings.HasPrefix(strings.ToLower(o.target), "https://"):
+		return errors.New("--tlsca needs a URL that begins with https://")
+	}
+	return nil
+}
+
+func readRoots(file string) (*x509.CertPool, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(text) {
+		return nil, errors.New("the file has no certificate in PEM format")
+	}
+	return roots, nil
 }
 
 func showStatus(o options, stdout io.Writer) (int, error) {
@@ -123,8 +166,18 @@ func showStatus(o options, stdout io.Writer) (int, error) {
 
 func showStop(o options, stdout io.Writer) (int, error) {
 	var c survey.StopCheck
-	if err := o.fetch(url.Values{"can-stop": {o.canStop}}, &c, &c.Server); err != nil {
-		return 0, err
+	// Release 0.4.0 would ignore a second parameter. It rejects a list.
+	query := url.Values{"can-stop": {strings.Join(o.canStop, ",")}}
+	for end := time.Now().Add(o.wait); ; time.Sleep(min(retryPause, time.Until(end))) {
+		c = survey.StopCheck{}
+		err := o.fetch(query, &c, &c.Server)
+		late := !time.Now().Before(end)
+		if err != nil && (late || !mayPass(err)) {
+			return 0, err
+		}
+		if c.CanStop || late {
+			break
+		}
 	}
 	code := noAnswer
 	if c.CanStop {
@@ -140,6 +193,13 @@ func showStop(o options, stdout io.Writer) (int, error) {
 	return code, nil
 }
 
+// mayPass reports whether an error may come from a server that restarts.
+func mayPass(err error) bool {
+	_, unreachable := errors.AsType[*url.Error](err)
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	return unreachable && !untrusted
+}
+
 // fetch decodes the page into body. server is the field of body that each real answer has.
 func (o options) fetch(query url.Values, body any, server *string) error {
 	target := cmp.Or(o.target, defaultURL)
@@ -152,7 +212,8 @@ func (o options) fetch(query url.Values, body any, server *string) error {
 	}
 	u.Path = strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/statusz") + "/statusz"
 	u.RawQuery = query.Encode()
-	response, err := (&http.Client{Timeout: patience}).Get(u.String())
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: o.roots}, DisableKeepAlives: true}
+	response, err := (&http.Client{Timeout: patience, Transport: transport}).Get(u.String())
 	if err != nil {
 		return err
 	}

@@ -61,9 +61,9 @@ type Affected struct {
 	Problem  string `json:"problem"`
 }
 
-// StopCheck says whether a server can stop without an outage of JetStream. It is the body of /statusz?can-stop=NAME.
+// StopCheck says whether servers can stop together without an outage of JetStream. It is the body of /statusz?can-stop=NAME,NAME.
 type StopCheck struct {
-	Server    string     `json:"server"`
+	Server    string     `json:"server"` // commas separate several names
 	CanStop   bool       `json:"can_stop"`
 	Obstacles []Obstacle `json:"obstacles"`
 }
@@ -74,11 +74,13 @@ type Obstacle struct {
 	Stream  string `json:"stream,omitempty"` // "": the obstacle is no single stream
 	Reason  string `json:"reason"`
 	Unknown bool   `json:"unknown,omitempty"` // the server that could tell has not answered
+	Lasting bool   `json:"lasting,omitempty"` // the group has at most two members, so waiting does not help
 }
 
 // Peer is another server of the cluster.
 type Peer struct {
-	Name    string
-	Answers bool      // it takes questions about its status
-	Lost    time.Time // the end of its last route; zero while it has one
+	Name       string
+	Answers    bool      // it takes questions about its status
+	Replicates bool      // it runs JetStream, so the meta group knows it
+	Lost       time.Time // the end of its last route; zero while it has one
 }

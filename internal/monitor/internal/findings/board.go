@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"peregrine/internal/monitor/internal/sample"
@@ -41,6 +42,7 @@ type report struct {
 type Board struct {
 	sampler  *sample.Sampler
 	observer observer
+	stopping atomic.Bool // see stopAnswer.Stopping
 }
 
 // New returns a board for the server of a sampler.
@@ -63,7 +65,9 @@ func (b *Board) Check(ctx context.Context, age time.Duration) *Result {
 	own.Dashboard = locate(own.Dashboard, "")
 	status := &survey.Status{Server: c.server.Name, Cluster: c.server.Cluster, Members: []survey.MemberStatus{own}}
 	for i, answer := range answers() {
-		status.Members = append(status.Members, c.addPeer(peers[i], answer))
+		if !c.removed(peers[i]) {
+			status.Members = append(status.Members, c.addPeer(peers[i], answer))
+		}
 	}
 	for _, p := range c.unrouted() {
 		status.Members = append(status.Members, survey.MemberStatus{Name: p.Name, State: survey.Lost, LastSeen: p.Lost})

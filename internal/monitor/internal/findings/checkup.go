@@ -139,6 +139,17 @@ func (c *checkup) unrouted() (peers []survey.Peer) {
 	return peers
 }
 
+// removed reports whether a peer has lost its routes, and an operator has removed it from JetStream.
+func (c *checkup) removed(p survey.Peer) bool {
+	js := c.streams.Value
+	if p.Lost.IsZero() || !p.Replicates || js == nil || js.Replication == nil {
+		return false
+	}
+	m := js.Replication.Meta
+	listed := p.Name == m.Leader || slices.ContainsFunc(m.Replicas, func(r survey.Replica) bool { return r.Name == p.Name })
+	return m.Leader != "" && !listed
+}
+
 const linkAdvice = "Check that the other server runs and that the network reaches it."
 
 func (c *checkup) checkMembers() {
@@ -147,6 +158,9 @@ func (c *checkup) checkMembers() {
 	lost := c.unrouted()
 	connected := 1
 	for _, p := range c.peers {
+		if c.removed(p) {
+			continue
+		}
 		if !p.Lost.IsZero() {
 			lost = append(lost, p)
 			continue

@@ -8,7 +8,7 @@
 // # Ownership
 //
 // Each request checks this server, asks the other members for their reports, and merges them. Nothing runs in between, except
-// Board.Observe. The only state is that of observer, which has a lock.
+// Board.Observe. The only state is that of observer, which has a lock, and the flag of Board.AwaitStop.
 //
 // # Invariants
 //

@@ -240,7 +240,7 @@ func TestObstacles(t *testing.T) {
 	check := func(want string, answers map[string]*stopAnswer) {
 		t.Helper()
 		got := ""
-		for _, o := range obstaclesOf("a", answers) {
+		for _, o := range obstaclesOf("a", nil, answers) {
 			got += fmt.Sprintf("%s %t;", o.Stream, o.Unknown)
 		}
 		if got != want {
@@ -283,6 +283,7 @@ func TestCanStopCountsOnlyFitMembers(t *testing.T) {
 	check(`{"leaving":["a"]}`, nil, "")
 	check(`{}`, []string{"b"}, "b is shutting down")
 	check(`{"leaving":["c"]}`, nil, "c is shutting down")
+	check(`{"stopping":true}`, nil, "b is about to stop")
 	check(`null`, nil, "b does not answer")
 	check(``, nil, "b does not answer")
 	waiting := new(source)

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"peregrine/internal/monitor/internal/sample"
 	"peregrine/internal/seams/survey"
@@ -14,6 +16,9 @@ import (
 // Only the leader of a stream knows which replicas are current. So the server that is to stop lists its streams, and each needs the
 // consent of its leader. A leader that does not answer, or that changes meanwhile, therefore never makes a stop look safe.
 // A member that is shutting down or hangs may still look current to a leader, so the asking server counts the survivors.
+
+// stopRetry is the longest pause between two checks of AwaitStop.
+const stopRetry = 2 * time.Second
 
 // stopAnswer is the answer to askStop. It is nil if JetStream does not answer.
 type stopAnswer struct {
@@ -25,6 +30,8 @@ type stopAnswer struct {
 	// Leaving has the other servers that have announced their shutdown.
 	Leaving     []string `json:"leaving,omitempty"`
 	DiskStalled bool     `json:"disk_stalled,omitempty"`
+	// Stopping means that the answering server checks its own stop now, or has decided to stop.
+	Stopping bool `json:"stopping,omitempty"`
 }
 
 // ledStream is what the leader of a stream knows about a stop.
@@ -34,18 +41,22 @@ type ledStream struct {
 	Needed  bool     `json:"needed"` // the named server votes
 	Voters  int      `json:"voters"`
 	Others  []string `json:"others"` // the current voters besides the named server
+	Wanted  int      `json:"wanted"` // the replicas of its configuration; 0 from release 0.4.0
 }
 
 // unfit has the servers that do not count as survivors, each with the reason.
 type unfit map[string]string
 
-func unfitOf(answers map[string]*stopAnswer) unfit {
+// unfitOf takes the names of the servers that are to stop together.
+func unfitOf(answers map[string]*stopAnswer, together []string) unfit {
 	u := unfit{}
 	for name, a := range answers {
 		if a == nil {
 			u[name] = "does not answer"
 		} else if a.DiskStalled {
 			u[name] = "waits for its disk"
+		} else if a.Stopping {
+			u[name] = "is about to stop"
 		}
 	}
 	for _, a := range answers {
@@ -55,6 +66,9 @@ func unfitOf(answers map[string]*stopAnswer) unfit {
 		for _, name := range a.Leaving {
 			u[name] = "is shutting down"
 		}
+	}
+	for _, name := range together {
+		u[name] = "would stop too"
 	}
 	return u
 }
@@ -71,13 +85,60 @@ func (u unfit) among(names []string) (n int, reasons string) {
 	return n, text.String()
 }
 
-// CanStop tells whether a member can stop without an outage of JetStream. Errors: the cluster has no such member.
-func (b *Board) CanStop(ctx context.Context, name string) (*survey.StopCheck, error) {
+// CanStop tells whether members can stop together without an outage of JetStream. Commas separate their names.
+// Errors: the cluster has no such member.
+func (b *Board) CanStop(ctx context.Context, list string) (*survey.StopCheck, error) {
 	peers, _ := b.sampler.Members()
 	self := b.sampler.Server().Name
-	if name != self && !slices.ContainsFunc(peers, func(p survey.Peer) bool { return p.Name == name }) {
-		return nil, fmt.Errorf("server %s knows no member %q", self, sample.Text(name))
+	known := func(name string) bool {
+		return name == self || slices.ContainsFunc(peers, func(p survey.Peer) bool { return p.Name == name })
 	}
+	names := []string{list}
+	if !known(list) { // a name may contain a comma
+		names = slices.Compact(slices.Sorted(strings.SplitSeq(list, ",")))
+	}
+	for _, name := range names {
+		if !known(name) {
+			return nil, fmt.Errorf("server %s knows no member %q", self, sample.Text(name))
+		}
+	}
+	obstacles := []survey.Obstacle{}
+	for _, name := range names {
+		obstacles = append(obstacles, obstaclesOf(name, names, b.askAboutStop(ctx, peers, name))...)
+	}
+	obstacles = onePerStream(obstacles)
+	return &survey.StopCheck{Server: strings.Join(names, ","), CanStop: len(obstacles) == 0, Obstacles: obstacles}, nil
+}
+
+// AwaitStop returns true when only lasting obstacles keep this server from stopping, and false when ctx ends first. It passes the
+// other obstacles of each check to report. The caller must stop the server afterwards.
+//
+// Other members count this server as stopped from before it asks them. So of two servers that check at the same time, at least one
+// sees the other. Random pauses end such a tie.
+func (b *Board) AwaitStop(ctx context.Context, report func([]survey.Obstacle)) bool {
+	self := b.sampler.Server().Name
+	defer b.stopping.Store(true)
+	for {
+		b.stopping.Store(true)
+		peers, _ := b.sampler.Members()
+		obstacles := obstaclesOf(self, nil, b.askAboutStop(ctx, peers, self))
+		obstacles = slices.DeleteFunc(obstacles, func(o survey.Obstacle) bool { return o.Lasting })
+		if len(obstacles) == 0 {
+			return true
+		}
+		b.stopping.Store(false)
+		report(onePerStream(obstacles))
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(stopRetry/4 + rand.N(stopRetry*3/4)):
+		}
+	}
+}
+
+// askAboutStop returns the answers by the names of the members.
+func (b *Board) askAboutStop(ctx context.Context, peers []survey.Peer, name string) map[string]*stopAnswer {
+	self := b.sampler.Server().Name
 	wait := b.ask(ctx, peers, askStop+name, 0)
 	answers := map[string]*stopAnswer{self: b.judgeStop(ctx, name)}
 	for i, answer := range wait() {
@@ -89,30 +150,40 @@ func (b *Board) CanStop(ctx context.Context, name string) (*survey.StopCheck, er
 			answers[p.Name] = nil
 		}
 	}
-	obstacles := obstaclesOf(name, answers)
-	return &survey.StopCheck{Server: name, CanStop: len(obstacles) == 0, Obstacles: obstacles}, nil
+	return answers
 }
 
-// obstaclesOf takes a nil answer for each member that has failed to answer.
-func obstaclesOf(name string, answers map[string]*stopAnswer) []survey.Obstacle {
+// onePerStream sorts obstacles, and keeps the most certain one of each stream.
+func onePerStream(obstacles []survey.Obstacle) []survey.Obstacle {
+	rank := map[bool]int{false: 0, true: 1}
+	slices.SortStableFunc(obstacles, func(a, b survey.Obstacle) int {
+		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream), rank[a.Unknown]-rank[b.Unknown])
+	})
+	return slices.CompactFunc(obstacles, func(a, b survey.Obstacle) bool { return a.Account == b.Account && a.Stream == b.Stream })
+}
+
+// obstaclesOf takes the servers that stop together with the named one, and a nil answer for each member that has failed to answer.
+func obstaclesOf(name string, together []string, answers map[string]*stopAnswer) (obstacles []survey.Obstacle) {
 	type key struct{ account, stream string }
 	verdicts := map[key]survey.Obstacle{}
-	u := unfitOf(answers)
+	u := unfitOf(answers, together)
 	for _, a := range answers {
 		if a == nil {
 			continue
 		}
 		for _, s := range a.Led {
 			if k := (key{s.Account, s.Stream}); verdicts[k].Reason == "" { // a former leader may still answer
-				verdicts[k] = survey.Obstacle{Account: s.Account, Stream: s.Stream, Reason: s.lossByStop(u)}
+				lasting := needsAll(max(s.Voters, s.Wanted))
+				verdicts[k] = survey.Obstacle{Account: s.Account, Stream: s.Stream, Reason: s.lossByStop(u), Lasting: lasting}
 			}
 		}
 	}
-	own := []survey.Obstacle{{Reason: "the server has not listed its streams: it is down, hangs or runs an older release", Unknown: true}}
+	silent := sample.Text(name) + " has not listed its streams: it is down, hangs or runs an older release"
+	own := []survey.Obstacle{{Reason: silent, Unknown: true}}
 	if a := answers[name]; a != nil {
 		own = a.Own
 		if a.Meta != nil {
-			verdicts[key{}] = survey.Obstacle{Reason: metaLossByStop(a.Meta, name, u)}
+			verdicts[key{}] = survey.Obstacle{Reason: metaLossByStop(a.Meta, name, u), Lasting: needsAll(a.Meta.Size)}
 		}
 	}
 	for _, o := range own {
@@ -120,17 +191,16 @@ func obstaclesOf(name string, answers map[string]*stopAnswer) []survey.Obstacle 
 			verdicts[key{o.Account, o.Stream}] = o
 		}
 	}
-	obstacles := []survey.Obstacle{}
 	for _, o := range verdicts {
 		if o.Reason != "" {
 			obstacles = append(obstacles, o)
 		}
 	}
-	slices.SortFunc(obstacles, func(a, b survey.Obstacle) int {
-		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream))
-	})
 	return obstacles
 }
+
+// needsAll reports whether a group of this size has no quorum without any one of its members.
+func needsAll(size int) bool { return size <= 2 }
 
 // judgeStop returns this server's part of the answer.
 func (b *Board) judgeStop(ctx context.Context, name string) *stopAnswer {
@@ -139,7 +209,7 @@ func (b *Board) judgeStop(ctx context.Context, name string) *stopAnswer {
 	if fresh.Overdue {
 		return nil
 	}
-	a := new(stopAnswer)
+	a := &stopAnswer{Stopping: b.stopping.Load()}
 	js := fresh.Value
 	if js == nil {
 		return a
@@ -173,7 +243,7 @@ func (b *Board) judgeStop(ctx context.Context, name string) *stopAnswer {
 
 // describeLed describes a stream that leader leads, for the stop of the named server.
 func describeLed(s *survey.Stream, name, leader string) ledStream {
-	led := ledStream{Account: s.Account, Stream: s.Name}
+	led := ledStream{Account: s.Account, Stream: s.Name, Wanted: s.WantedReplicas}
 	for _, r := range append([]survey.Replica{{Name: leader, Current: true}}, s.Replicas...) {
 		if r.Pending {
 			continue
