@@ -47,7 +47,7 @@ OTHERS ?= $(if $(filter-out file,$(origin ARCHES) $(origin FORMATS)),,windows-am
 PACKAGED = $(ARCHES:%=linux-%) $(OTHERS)
 
 # With these settings, all steps share one compilation of each package with `make build`, and so do all checkouts.
-CHECKING := test simulations extras conformance without-server whole engine engines loops report testrun programs analysers crossvet staticcheck
+CHECKING := test simulations extras conformance without-server whole engine engines loops report testrun programs analysers crossvet staticcheck kubernetes
 $(CHECKING): export CGO_ENABLED := 0
 $(CHECKING) windows arm: export GOFLAGS += -trimpath
 # No debugger reads these programs, and the compiler needs a tenth of its time for the debug information.
@@ -147,7 +147,7 @@ crossvet: analysers ## the checks of go vet in all modules, and in the root modu
 	@crossvet="$(ANALYSERS)/crossvet" here=$$($(GO) env GOOS)/$$($(GO) env GOARCH); export GOGC=300 GOMEMLIMIT=3GiB; \
 	"$$crossvet" -platforms "$$here $(PLATFORMS)" ./...; \
 	"$$crossvet" -platforms $$here -tags invariants $(TAGGED); \
-	for module in $(MODULES) tools; do ( cd $$module && "$$crossvet" -platforms $$here -tags platforms,overload ./... ); done
+	for module in $(MODULES) tools; do ( cd $$module && "$$crossvet" -platforms $$here -tags platforms,overload,kubernetes ./... ); done
 
 .PHONY: staticcheck
 staticcheck: analysers ## staticcheck in all modules
@@ -319,6 +319,10 @@ containers: ## run the image alone and as a cluster, and the unit under systemd 
 .PHONY: sandboxes
 sandboxes: ## run the server under gVisor and on overlayfs (needs root, and Debian's runsc)
 	cd conformance && $(GO) test -count=1 -v -tags containers ./containers -run TestSandbox
+
+.PHONY: kubernetes
+kubernetes: build reference ## run docs/kubernetes.md with a real control plane and Helm 3 and 4 (CHART=folder of the NATS chart, RUN=pattern; needs root and micromamba)
+	GO=$(GO) PEREGRINE_BIN="$(abspath $(PEREGRINE))" REFERENCE_BIN="$(abspath $(REFERENCE))" tools/kubernetes $(BIN) "$(CHART)" '$(value RUN)'
 
 .PHONY: screenshots
 screenshots: browser ## pictures of every page of the dashboard, in bin/screenshots

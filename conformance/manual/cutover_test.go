@@ -10,10 +10,7 @@ import (
 	"peregrine/conformance/harness"
 )
 
-const (
-	cutoverSection = "While the clients run"
-	helmSection    = "The Helm chart"
-)
+const cutoverSection = "While the clients run"
 
 func TestMigratingWhileClientsRun(t *testing.T) {
 	t.Parallel()
@@ -44,11 +41,7 @@ func TestMigratingWhileClientsRun(t *testing.T) {
 // The test runs the command of the init container, with a configuration in the chart's form.
 func TestMigratingTheHelmChart(t *testing.T) {
 	t.Parallel()
-	p := Open(t, migrating, helmSection)
-	for _, command := range []string{"helm get", "kubectl scale", "kubectl wait", "helm-import.yaml", "--reuse-values"} {
-		p.Skip(command, "the tests have no Kubernetes")
-	}
-	p.Done()
+	p := Open(t, "docs/kubernetes.md", "Test coverage") // package kubernetes runs the commands of this page
 	p.Write("nats.conf", `{"jetstream": {"max_file_store": 100Mi, "max_memory_store": 0, "store_dir": "data"},`+"\n"+
 		`"port": 4222, "server_name": $SERVER_NAME`+"\n}")
 	p.Shell("export SERVER_NAME=nats-0")

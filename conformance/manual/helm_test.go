@@ -1,19 +1,25 @@
 package manual
 
 import (
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"peregrine/conformance/harness"
 )
 
-// The tests have no Helm, so this one reads the values. Package replicated tests the effect of the label.
-func TestHelmValuesHaveOneUserAndAnInstallation(t *testing.T) {
+// Package kubernetes runs the values, but not in CI. So this test reads them. Package replicated tests the effect of the label.
+func TestHelmValuesMatchTheImage(t *testing.T) {
 	user := regexp.MustCompile(`(?m)^USER (\d+)`).FindStringSubmatch(read(t, filepath.Join(Root(t), "packaging/Dockerfile")))[1]
+	version := harness.Value(exec.Command(harness.Binary(t, harness.Peregrine), "--version").Output())
+	release := regexp.MustCompile(`peregrine ([^+)]+)`).FindStringSubmatch(string(version))[1]
 	values := read(t, filepath.Join(Root(t), "packaging/helm-values.yaml"))
 	for _, pattern := range []string{
-		`podTemplate:\s+merge:\s+spec:\s+securityContext:\s+runAsUser: ` + user + `\s+runAsGroup: ` + user + `\s`,
+		`securityContext:\s+runAsUser: ` + user + `\s+runAsGroup: ` + user + `\s`,
 		`server_metadata:\s+peregrine\.installation:\s+\$tplYaml: .*"nats\.namespace"`,
-		`routeCredentials:\s+\$tplYaml: >-\s.*routeURLs\.password.*\s+\{\{ fail `,
+		`routeURLs\.password.*\s+\{\{- fail `,
+		`\stag: ` + regexp.QuoteMeta(release) + `\s`,
 	} {
 		if !regexp.MustCompile(pattern).MatchString(values) {
 			t.Errorf("the values do not match %s", pattern)

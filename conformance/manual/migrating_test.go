@@ -22,7 +22,7 @@ var migratingSections = struct{ server, back, members, never, running, cluster s
 
 func TestMigratingHasNoOtherCommands(t *testing.T) {
 	s := migratingSections
-	tested := Open(t, migrating, cutoverSection, helmSection, returnSection, s.server, s.back, s.members, s.never, s.running, s.cluster)
+	tested := Open(t, migrating, cutoverSection, returnSection, s.server, s.back, s.members, s.never, s.running, s.cluster)
 	if all := Open(t, migrating); len(all.pieces) != len(tested.pieces) {
 		t.Errorf("the page has %d commands and files, the tests run %d", len(all.pieces), len(tested.pieces))
 	}

@@ -15,6 +15,7 @@ var outsideCI = map[string]string{
 	"conformance/backups/real_test.go":             "s3",
 	"conformance/containers":                       "containers",
 	"conformance/durability/platforms_test.go":     "arm",
+	"conformance/kubernetes":                       "kubernetes",
 	"conformance/monitoring/prometheus_test.go":    "prometheus",
 	"conformance/operator/windows_service_test.go": "windows",
 	"conformance/overload":                         "overload",

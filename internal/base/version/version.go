@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// release is Peregrine's version, and the only place that names it: the packages and
-// the manual page ask the program. Binaries built from a repository add the revision.
+// release is Peregrine's version, which the packages and the manual page get from the program.
+// Only packaging/helm-values.yaml repeats it. Binaries built from a repository add the revision.
 const release = "0.4.0"
 
 // revisionLength is the number of digits of a revision that nats-server shows.

@@ -1,0 +1,3 @@
+#!/bin/sh
+# The chart starts nats-box through this file.
+exec "$@"
