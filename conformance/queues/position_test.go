@@ -31,7 +31,7 @@ func TestUpdateDoesNotMakeADurableConsumerExpire(t *testing.T) {
 
 func TestWiderFilterSkipsWhatAPullHasPassed(t *testing.T) {
 	everywhere(t, func(s *site) {
-		for retention, want := range map[string]string{"limits": "b3", "workqueue": "b1 b2 b3"} { // jobs wait for a worker
+		for retention, want := range map[string]string{"limits": "b4", "workqueue": "b1 b2 b3 b4"} { // jobs wait for a worker
 			s.stream(`"retention":"` + retention + `"`)
 			s.consumer(`"filter_subject":"s.a"`)
 			s.take("")
@@ -39,6 +39,7 @@ func TestWiderFilterSkipsWhatAPullHasPassed(t *testing.T) {
 			s.take("")
 			s.publish("b3")
 			s.consumer(`"filter_subjects":["s.a","s.b"]`)
+			s.publish("b4")
 			s.take(want)
 			s.api("STREAM.DELETE.S", "")
 		}

@@ -202,17 +202,15 @@ func (c *Consumer) naked(a *Ack, now int64) {
 	if c.reorders() && c.exhausted(p, now) { // the key and the letter need not wait for a request or a delay
 		return
 	}
-	if delay := c.cfg.nakDelay(a.Delay, p.Deliveries); delay > 0 {
-		// The stored time of delivery is changed such that the wait ends after the
-		// delay. So the delay also holds after a restart.
-		p.Time = min(nanos.Add(now, delay), spentTime-1) - c.cfg.wait(p.Deliveries)
-		c.state.Put(p)
-		c.pending.again.remove(a.Seq)
-		c.pending.noteDelay(a.Seq)
-		c.pending.await(&p)
+	delay := c.cfg.nakDelay(a.Delay, p.Deliveries)
+	p.Time = nakTime(min(nanos.Add(now, max(delay, 0)), spentTime-1) - c.cfg.wait(p.Deliveries))
+	c.state.Put(p)
+	if delay <= 0 {
+		c.pending.repeat(a.Seq)
 		return
 	}
-	c.pending.repeat(a.Seq)
+	c.pending.again.remove(a.Seq)
+	c.pending.await(&p)
 }
 
 func (c *Consumer) working(a *Ack, now int64) {
@@ -220,7 +218,7 @@ func (c *Consumer) working(a *Ack, now int64) {
 	if !ok || p.Time == spentTime {
 		return
 	}
-	p.Time = now
+	p.Time = deliveryTime(now)
 	c.state.Put(p)
 	// The old heap entry still refers to the message, and the message's new deadline applies when that entry fires.
 }

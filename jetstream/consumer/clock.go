@@ -24,7 +24,7 @@ func (c *Consumer) Shift(by int64) {
 	for _, p := range c.state.AllPending(nil) {
 		c.msgs.Spend(2)
 		if p.Time != spentTime {
-			p.Time = min(nanos.Add(p.Time, by), spentTime-1)
+			moveTime(&p, min(nanos.Add(p.Time, by), spentTime-2))
 			c.state.Put(p)
 		}
 	}
@@ -41,7 +41,7 @@ func (c *Consumer) leaveFuture(now int64) {
 	c.lastActive, c.lastAck = min(c.lastActive, now), min(c.lastAck, now)
 	for _, p := range c.state.AllPending(nil) {
 		if p.Time > now && p.Time != spentTime {
-			p.Time = max(p.Time-ahead, now)
+			moveTime(&p, max(p.Time-ahead, now))
 			c.state.Put(p)
 		}
 	}

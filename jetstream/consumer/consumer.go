@@ -30,9 +30,8 @@ type Consumer struct {
 	environment
 
 	progress
-	skip    *seqList  // newest messages of their subjects that are not delivered yet
-	refused store.Seq // the stream's last sequence when a no_wait request has found nothing
-	passed  Skipped
+	skip   *seqList // newest messages of their subjects that are not delivered yet
+	passed Skipped
 
 	pending pendingSet
 
@@ -351,7 +350,7 @@ func (c *Consumer) Purged(now int64) {
 		if low.Delivery > floor.Delivery {
 			floor = store.Position{Delivery: low.Delivery - 1, Stream: max(floor.Stream, low.Stream-1)}
 		}
-	} else {
+	} else if !c.onlyPassed() || delivered != c.state.Delivered() { // see hasBegun
 		floor = delivered
 	}
 	c.setPositions(delivered, floor)
@@ -457,7 +456,6 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	c.next = seq
 	c.counted = false
 	c.drained = 0
-	c.refused = 0
 	c.passed = Skipped{}
 	c.replaceBacklog(nil)
 	if c.keys != nil {

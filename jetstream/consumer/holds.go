@@ -16,7 +16,7 @@ func (c *Consumer) isGone(seq store.Seq) bool { return !c.isReturned(seq) && !c.
 // atWorker reports whether the newest delivery of a pending message has not ended.
 func (c *Consumer) atWorker(p *store.PendingMessage, now int64) bool {
 	queued := c.pending.again.has(p.Stream)
-	return p.Time != spentTime && !queued && !c.pending.delayed[p.Stream] && !c.hasFailed(p.Stream) && c.pending.deadline(p) > now
+	return p.Time != spentTime && !queued && !wasNaked(p) && !c.hasFailed(p.Stream) && c.pending.deadline(p) > now
 }
 
 // staysHeld is called after the removal of a pending message, and reports whether it stays pending. subject is empty if it is unknown.
@@ -25,7 +25,7 @@ func (c *Consumer) staysHeld(p store.PendingMessage, subject string, now int64) 
 		return false
 	}
 	if p.Time > now { // a restart has forgotten that this is the delay of a NAK, which may be long
-		p.Time = now
+		p.Time = deliveryTime(now)
 		c.state.Put(p)
 		c.pending.await(&p)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -256,7 +257,10 @@ func (m *keyModel) redrive() {
 
 func (m *keyModel) update() {
 	cfg := m.drawConfig()
-	unexamined := max(m.c.next, m.c.drained+1, m.c.refused+1)
+	unexamined := m.c.next
+	if !reflect.DeepEqual(cfg.Filter, m.c.cfg.Filter) {
+		unexamined = m.c.handOverPoint()
+	}
 	m.waiting = slices.DeleteFunc(m.waiting, func(seq store.Seq) bool { return seq >= unexamined || !cfg.Filter.Matches(m.subjects[seq]) })
 	for seq := unexamined; seq <= m.c.lastStored(); seq++ {
 		if !m.msgs.Missing(seq) && cfg.Filter.Matches(m.subjects[seq]) {

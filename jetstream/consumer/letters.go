@@ -230,7 +230,7 @@ func (l *Letters) review(now int64) {
 // revive lets a spent message become a letter.
 func (l *Letters) revive(p store.PendingMessage, now int64) {
 	c := l.c
-	p.Time = now
+	p.Time = deliveryTime(now)
 	c.state.Put(p)
 	c.pending.open()
 	c.pending.spent--

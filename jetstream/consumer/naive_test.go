@@ -94,8 +94,11 @@ func (n *naive) ack(kind AckKind, seq store.Seq, delay int64) {
 	case kind == Naked && delay > 0:
 		n.again = slices.DeleteFunc(n.again, func(s store.Seq) bool { return s == seq })
 		p.Time = n.now + delay - n.cfg.wait(p.Deliveries)
-	case kind == Naked && !slices.Contains(n.again, seq):
-		n.again = append(n.again, seq)
+	case kind == Naked:
+		p.Time = n.now - n.cfg.wait(p.Deliveries)
+		if !slices.Contains(n.again, seq) {
+			n.again = append(n.again, seq)
+		}
 	}
 	n.run()
 }

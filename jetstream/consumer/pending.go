@@ -27,7 +27,6 @@ type pendingIndex struct {
 	recipients recipients
 
 	receipts receipts
-	delayed  map[store.Seq]bool // messages that wait for the delay of a NAK
 
 	unsent int                   // pending messages whose only delivery was taken back
 	resent map[store.Seq]attempt // such messages that are in transit again
@@ -72,6 +71,7 @@ func (ps *pendingSet) countStored() {
 
 // add stores a message after its first delivery.
 func (ps *pendingSet) add(p store.PendingMessage) {
+	p.Time = deliveryTime(p.Time)
 	ps.state.Put(p)
 	ps.count++
 	ps.open()
@@ -82,13 +82,12 @@ func (ps *pendingSet) add(p store.PendingMessage) {
 func (ps *pendingSet) redelivered(p store.PendingMessage, now int64) {
 	ps.again.dropFirst()
 	ps.again.remove(p.Stream)
-	delete(ps.delayed, p.Stream)
 	delete(ps.copied, p.Stream)
 	if p.Deliveries == 1 {
 		ps.repeated++
 	}
 	p.Deliveries++
-	p.Time = now
+	p.Time = deliveryTime(now)
 	ps.state.Put(p)
 	ps.await(&p)
 }
@@ -109,7 +108,6 @@ func (ps *pendingSet) remove(p store.PendingMessage) {
 	delete(ps.resent, p.Stream)
 	delete(ps.copied, p.Stream)
 	ps.again.remove(p.Stream)
-	delete(ps.delayed, p.Stream)
 	if len(ps.due) > 2*ps.count+keepMax {
 		ps.rebuildDue()
 	}
@@ -172,7 +170,7 @@ func (ps *pendingSet) await(p *store.PendingMessage) {
 
 // deadline returns the time at which a pending message is delivered again.
 func (ps *pendingSet) deadline(p *store.PendingMessage) int64 {
-	return nanos.Add(p.Time, ps.cfg.wait(p.Deliveries))
+	return nanos.Add(waitStart(p), ps.cfg.wait(p.Deliveries))
 }
 
 func (ps *pendingSet) rebuildDue() {
@@ -188,14 +186,6 @@ func (ps *pendingSet) rebuildDue() {
 		}
 		return true
 	})
-}
-
-// noteDelay notes that a NAK with a delay has ended a delivery.
-func (ps *pendingSet) noteDelay(seq store.Seq) {
-	if ps.delayed == nil {
-		ps.delayed = map[store.Seq]bool{}
-	}
-	ps.delayed[seq] = true
 }
 
 // lastDeadline returns the latest deadline of the pending messages. It includes NAK delays, progress reports and

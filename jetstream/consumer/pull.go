@@ -214,7 +214,7 @@ func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
 	if there == 0 {
 		if q.Expires == 0 && !c.awaitsDepartedReader() {
 			if c.counted {
-				c.refused = c.lastStored()
+				c.begin(c.lastStored())
 			}
 			return 404, "No Messages"
 		}
@@ -355,4 +355,4 @@ func (c *Consumer) expireRequests(now int64) {
 }
 
 // lastDelivered returns the last delivery, for heartbeats.
-func (c *Consumer) lastDelivered() store.Position { return c.state.Delivered() }
+func (c *Consumer) lastDelivered() store.Position { return c.shownDelivered() }

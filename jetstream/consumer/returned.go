@@ -81,7 +81,7 @@ func (l *Letters) SendBack(detail string, now int64) {
 	for _, id := range slices.Sorted(maps.Values(l.ids)) {
 		if _, pending := c.state.Pending(id); !pending {
 			c.pending.open()
-			c.state.Put(store.PendingMessage{Stream: id, Delivery: c.state.Delivered().Delivery, Time: now, Deliveries: 1})
+			c.state.Put(store.PendingMessage{Stream: id, Delivery: c.state.Delivered().Delivery, Time: deliveryTime(now), Deliveries: 1})
 			c.pending.count++
 		}
 		if !c.hasFailed(id) {

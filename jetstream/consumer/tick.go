@@ -151,7 +151,8 @@ type Skipped struct{ Delivered, AckFloor store.Seq }
 // passTo notes that a client waits, and that nothing up to last is left to deliver. As in nats-server, a single skipped
 // message does not count, and the floor follows only with an acknowledgement.
 func (c *Consumer) passTo(last store.Seq) {
-	if last <= max(c.passed.Delivered, c.state.Delivered().Stream)+1 {
+	c.begin(last)
+	if last <= max(c.passed.Delivered, c.shownDelivered().Stream)+1 {
 		return
 	}
 	c.passed.Delivered = last
@@ -160,12 +161,20 @@ func (c *Consumer) passTo(last store.Seq) {
 	}
 }
 
+// shownDelivered returns the delivered position without the step of begin.
+func (c *Consumer) shownDelivered() store.Position {
+	if floor := c.state.AckFloor(); c.onlyPassed() && c.state.Delivered().Stream == floor.Stream+1 {
+		return floor
+	}
+	return c.state.Delivered()
+}
+
 // Info returns the state at the time now. It drops requests whose clients have left.
 func (c *Consumer) Info(now int64) Info {
 	c.requests.dropUninterested(c.port)
 	c.keys.numDeferred() // counting may end a key
 	c.raiseFloor()
-	i := Info{Delivered: c.state.Delivered(), AckFloor: c.state.AckFloor(), LastDelivery: c.lastActive, LastAck: c.lastAck,
+	i := Info{Delivered: c.shownDelivered(), AckFloor: c.state.AckFloor(), LastDelivery: c.lastActive, LastAck: c.lastAck,
 		AckPending: c.pending.count, Waiting: c.requests.len, Rest: c.count(), Deferred: c.keys.numDeferred(),
 		Bound: c.cfg.Push() && c.push.active}
 	if c.cfg.Ack == AckNone && c.pending.count > 0 { // a tool that continues from this position must not skip unsent messages

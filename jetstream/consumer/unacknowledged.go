@@ -94,6 +94,9 @@ type Unacknowledged struct {
 func (c *Consumer) describe(p store.PendingMessage, now int64) Unacknowledged {
 	u := Unacknowledged{Seq: c.shown(p.Stream), Deliveries: p.Deliveries}
 	since := min(p.Time, c.resumed)
+	if wasNaked(&p) { // its stored time can precede its delivery
+		since = min(c.pending.deadline(&p), c.resumed)
+	}
 	if run := c.pending.recipients.runOf(p.Delivery); run != nil {
 		since = run.time
 		u.Conn = run.conn
@@ -171,7 +174,12 @@ func (ps *pendingSet) repeats() bool { return ps.repeated > 0 || ps.again.len() 
 // inTime reports whether a worker holds a message and has time left to answer. first is the oldest pending message. A redelivery
 // renews the deadline, so after one the ack wait counts for all attempts together.
 func (ps *pendingSet) inTime(first *store.PendingMessage, stuck time.Duration, now int64) bool {
-	if ps.count <= ps.again.len()+len(ps.delayed) {
+	held := false
+	ps.state.Each(func(p store.PendingMessage) bool {
+		held = held || (p.Time != spentTime && !wasNaked(&p) && !ps.again.has(p.Stream))
+		return !held
+	})
+	if !held {
 		return false
 	}
 	return int64(stuck) < ps.cfg.wait(first.Deliveries) || (!ps.repeats() && now < ps.deadline(first))

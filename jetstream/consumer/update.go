@@ -1,9 +1,9 @@
 package consumer
 
 import (
+	"errors"
 	"reflect"
 	"slices"
-	"time"
 
 	"peregrine/jetstream/store"
 )
@@ -14,8 +14,8 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 	c.raiseFloor()
 	old := c.cfg
 	refiltered := !reflect.DeepEqual(old.Filter, cfg.Filter)
-	if refiltered && !cfg.WorkQueue { // there, the passed messages are jobs that nobody has done
-		c.next = max(c.next, c.drained+1, c.refused+1)
+	if refiltered {
+		c.leaveFilter(cfg)
 	}
 	rekeyed := c.changesKeys(cfg)
 	if rekeyed {
@@ -62,6 +62,54 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 	}
 }
 
+// leaveFilter sets the position at which the filter of cfg takes over. It depends only on stored state.
+func (c *Consumer) leaveFilter(cfg *Config) {
+	delivered, floor := c.state.Delivered(), c.state.AckFloor()
+	plain := c.keys == nil && c.skip.len() == 0
+	if plain && cfg.WorkQueue { // the passed messages are jobs that nobody has done
+		c.next = max(c.start.Next, delivered.Stream+1)
+	}
+	if cfg.WorkQueue {
+		return
+	}
+	c.next = c.handOverPoint()
+	if plain && c.hasBegun() && c.next-1 > delivered.Stream { // an archive does not have Start
+		delivered.Stream = c.next - 1
+		c.setPositions(delivered, floor)
+	}
+}
+
+// handOverPoint returns the first sequence that a new filter examines: the next match of the present filter, once the consumer has begun.
+func (c *Consumer) handOverPoint() store.Seq {
+	if !c.hasBegun() {
+		return c.next
+	}
+	next, err := c.msgs.Next(c.cfg.Filter, c.next)
+	if errors.Is(err, store.ErrNotFound) {
+		next = c.lastStored() + 1
+	}
+	return max(c.next, next)
+}
+
+// hasBegun reports whether the consumer has delivered a message, or a client has waited in vain while the stream had other messages.
+// In the second case, begin has moved the delivered position one message past the ack floor. Info does not show that step.
+func (c *Consumer) hasBegun() bool { return c.state.Delivered().Delivery > 0 || c.onlyPassed() }
+
+func (c *Consumer) onlyPassed() bool {
+	delivered := c.state.Delivered()
+	return delivered.Delivery == 0 && delivered.Stream > c.state.AckFloor().Stream
+}
+
+// begin notes that no message up to last is left to deliver.
+func (c *Consumer) begin(last store.Seq) {
+	delivered := c.state.Delivered()
+	if delivered.Delivery == 0 && last > delivered.Stream && !c.cfg.WorkQueue && !c.cfg.Filter.All() && !c.reorders() && !c.onlyPassed() {
+		delivered.Stream++
+		c.next = max(c.next, delivered.Stream+1)
+		c.state.Stand(delivered, c.state.AckFloor())
+	}
+}
+
 // refilter applies a new filter to the messages with which the consumer begins.
 func (c *Consumer) refilter() {
 	switch {
@@ -78,34 +126,21 @@ func (c *Consumer) refilter() {
 func (c *Consumer) keepDelays(cfg *Config, now int64) {
 	for _, p := range c.state.AllPending(nil) {
 		c.msgs.Spend(1)
-		if p.Time != spentTime && c.waitsForDelay(&p, now) {
-			p.Time = min(c.pending.deadline(&p), spentTime-1) - cfg.wait(p.Deliveries)
+		if p.Time != spentTime && waitsForDelay(&p, now) {
+			p.Time = nakTime(min(c.pending.deadline(&p), spentTime-1) - cfg.wait(p.Deliveries))
 			c.state.Put(p)
-			c.pending.noteDelay(p.Stream)
 		}
 	}
 }
 
-// clockSlack is the time by which the clock of a message's timestamp may be ahead of the clock of its delivery.
-const clockSlack = time.Second
-
-// waitsForDelay reports whether the deadline of a pending message comes from the delay of a NAK. After a restart, the
-// only evidence is a stored time at which no delivery can have happened.
-func (c *Consumer) waitsForDelay(p *store.PendingMessage, now int64) bool {
-	if c.pending.delayed[p.Stream] || p.Time > now {
-		return true
-	}
-	if p.Time >= c.resumed || c.isReturned(p.Stream) {
-		return false
-	}
-	younger, err := c.msgs.SequenceFromTime(p.Time + int64(clockSlack))
-	return err == nil && younger <= p.Stream
-}
+// waitsForDelay reports whether the deadline of a pending message comes from a NAK. A time in the future is evidence too, because the
+// state may come from nats-server.
+func waitsForDelay(p *store.PendingMessage, now int64) bool { return wasNaked(p) || p.Time > now }
 
 // repeatAll queues the pending messages for another delivery, except for those that wait for the delay of a NAK.
 func (c *Consumer) repeatAll(now int64) {
 	for _, p := range c.state.AllPending(nil) {
-		if p.Time != spentTime && !c.hasFailed(p.Stream) && !c.waitsForDelay(&p, now) {
+		if p.Time != spentTime && !c.hasFailed(p.Stream) && !waitsForDelay(&p, now) {
 			c.pending.repeat(p.Stream)
 		}
 	}

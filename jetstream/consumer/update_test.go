@@ -25,3 +25,29 @@ func TestNewFilterAppliesToTheNewestMessages(t *testing.T) {
 	b.run()
 	refilter("*.*", 0)
 }
+
+func TestWiderFilterTakesOverAtTheNextMatch(t *testing.T) {
+	f := func(pull bool, want uint64, subjects ...string) {
+		t.Helper()
+		for _, restart := range []bool{false, true} {
+			b := newBench(t, Config{Filter: store.NewFilter("a")}, subjects...)
+			if pull {
+				b.c.Pull(&Request{To: "r", Batch: 1, NoWait: true}, b.now)
+				b.run()
+			}
+			if restart {
+				b.restart()
+			}
+			cfg := *b.c.Config()
+			cfg.Filter = store.NewFilter("*")
+			b.c.Update(&cfg, b.c.Start(), b.now)
+			if got := b.c.Info(b.now).Rest; got != want {
+				t.Errorf("restart %v: %d messages are left, want %d", restart, got, want)
+			}
+		}
+	}
+	f(true, 0, "a", "b", "b")
+	f(true, 2, "a", "b", "a", "b")
+	f(true, 0, "b", "b", "b")
+	f(false, 3, "b", "b", "b")
+}
