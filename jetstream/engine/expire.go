@@ -153,6 +153,28 @@ func (s *Shard) expire(now int64) (more bool) {
 // ResumeExpiry tells the engine that the application has begun to serve the stream.
 func (st *StreamAsset) ResumeExpiry() { st.shard.schedule(st, 0) }
 
+// ExpireSome removes a batch of expired messages for the application, without a call of App.Expired. It may pause. more means that
+// others are due. The stream's timer handles errors.
+func (st *StreamAsset) ExpireSome(now int64) (more bool) {
+	s := st.shard
+	if !st.expires() || st.removed || s.failed != nil {
+		return false
+	}
+	st.Messages.FollowJumps(&s.jumps)
+	more, err := st.Messages.Expire(now+s.jumps.Offset(), expireBatch)
+	return more && err == nil
+}
+
+// Overdue reports whether the stream has messages that a working leader would have removed by now.
+func (st *StreamAsset) Overdue(now int64) bool {
+	if l := st.Messages.Limits(); st.paused() {
+		return l.MaxAge > 0 || !l.IgnoreTTL
+	}
+	s := st.shard
+	st.Messages.FollowJumps(&s.jumps)
+	return st.Messages.Overdue(now + s.jumps.Offset() - 2*expireRest)
+}
+
 // hearsExpiry reports whether the application is ready for App.Expired.
 func (s *Shard) hearsExpiry(st *StreamAsset) bool {
 	return s.app == nil || s.app.Serves(st)

@@ -171,7 +171,6 @@ func (w *growth) finish() {
 	for _, x := range c.consumers {
 		s.groups.takeIntoGroup(x)
 	}
-	st.Messages.IgnoreLosses() // the other replicas do not know them
 	st.Messages.Relog(c)
 	g.install(c)
 	if o.Memory {

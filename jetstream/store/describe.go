@@ -22,6 +22,8 @@ func DescribeRecord(kind uint8, payload []byte) string {
 		if l, ok := limitsOf(payload); ok {
 			return fmt.Sprintf("limits %+v", l)
 		}
+	case logLosses:
+		return fmt.Sprintf("losses, %d bytes", len(payload))
 	case logRemove, logErase, logCompact, logTruncate, logSkip, logLost, logBatch:
 		return describeNumbers(kind, payload)
 	}

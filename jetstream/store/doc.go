@@ -104,7 +104,6 @@
 //
 //	<stream>/state.a, state.b      checkpoint, twice       appendState
 //	<stream>/<block>.<gen>.blk     chunks of one block     appendChunk
-//	<stream>/losses                lost subjects, if any   losses_file.go
 //	<stream>.partial               progress of a catch-up  partial.go
 //	<stream>/quarantine/           unknown files, and evidence of damage
 //	<folder>/<consumer>.a, .b      consumer, twice         ConsumerState.encode
@@ -113,7 +112,8 @@
 //	chunk    │ head 64 │ payload, compressed, encrypted │ zeros to 4 KiB │
 //	record   │ head 32 │ subject │ header │ payload │ sum │
 //
-// The file of a consumer has version 2 while its state has attributes, see attributes.go.
+// The file of a consumer has version 2 while its state has attributes, see attributes.go. The state of a stream has version 2 while
+// it has losses, see losses_record.go.
 //
 // The head of a chunk has block, generation and codec, and sums of itself, of its place in
 // the file and of its payload. So a stale or misdirected chunk is noticed. Compaction

@@ -2,12 +2,16 @@ package store
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"testing"
 	"time"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/internal/base/nanos"
+	"peregrine/jetstream/store/seqset"
 )
 
 func (w *world) mustOpen(t *testing.T, o Options) *Messages {
@@ -138,37 +142,61 @@ func TestLossWithoutASubjectHidesAllOlderValues(t *testing.T) {
 	l.newest("[6 4 0 5]", true)
 	l.s.AcceptLoss(3)
 	l.newest("[6 2 0 5]", true)
-	if _, err := l.w.disk.Stat("streams/s/" + lossesName); err == nil {
-		t.Error("the file stays")
+}
+
+// savedLosses is the body of a file of version 0.4, with the losses of newLossTest.
+func savedLosses() []byte {
+	body := binary.AppendUvarint(new(seqset.Set).Append(nil), 2)
+	for i, subject := range []string{"old", "lock"} {
+		body = binary.AppendUvarint(append(append(body, byte(len(subject))), subject...), uint64(3+i))
+		body = binary.AppendVarint(binary.AppendVarint(body, lossTime), nanos.Never)
+	}
+	return body
+}
+
+// fileLosses leaves the closed stream as version 0.4 would.
+func (l *lossTest) fileLosses() {
+	l.restart(true)
+	l.s.IgnoreLosses()
+	l.restart(true)
+	content, err := l.s.encodeState(savedLosses(), 0)
+	l.s.Close()
+	if err == nil {
+		err = vfs.WriteFile(l.w.disk, "streams/s/"+lossesName, content)
+	}
+	if err != nil {
+		l.Fatal(err)
 	}
 }
 
 func TestDamagedFileOfLosses(t *testing.T) {
 	l := newLossTest(t, false, false)
-	l.restart(true)
+	l.fileLosses()
 	if err := l.w.disk.FlipBit("streams/s/"+lossesName, 8*stateHead); err != nil {
 		t.Fatal(err)
 	}
-	l.restart(false)
+	l.s = l.w.mustOpen(t, l.o)
 	l.newest("[4 4 0 5]", true)
+	if _, err := l.w.disk.Stat("streams/s/" + lossesName); err == nil {
+		t.Error("the file stays")
+	}
 }
 
 func TestSavedLosses(t *testing.T) {
-	const saved = "\x01\x01\t\x01\x01\x03key\x03\n\x0e"
 	var l losses
-	if err := l.decode([]byte(saved)); err != nil || l.named["key"] != (loss{3, 5, 7}) || l.unnamed.Len() != 2 || !l.unnamed.Contains(9) {
+	err := l.decodeFile([]byte("\x01\x01\t\x01\x01\x03key\x03\n\x0e"))
+	if err != nil || l.named["key"] != (loss{3, 5, 7}) || l.unnamed.Len() != 2 || !l.unnamed.Contains(9) {
 		t.Errorf("%+v, %v", l, err)
 	}
-	if got := l.append(nil); string(got) != saved {
-		t.Errorf("encoded as %q", got)
+	if got := fmt.Sprintf("%q", l.lists(&seqset.Set{})); got != `["\x01\t\n\x02\x03\x03\x03key\n\x0e"]` {
+		t.Errorf("encoded as %s", got)
 	}
 }
 
-// lossesScenario checks that the file of losses is durable with its checkpoint, and so is its removal.
+// lossesScenario checks that the file of version 0.4 does not return after a checkpoint has replaced it.
 func lossesScenario(t *testing.T, skip func(vfs.Call) bool) error {
 	l := newLossTest(t, false, false)
-	l.restart(true)
-	l.s.Close()
+	l.fileLosses()
 	files := l.w.files
 	files.FS = vfs.NewFaulty(l.w.disk, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
 	s, _, err := Open(l.o, files)
@@ -176,9 +204,7 @@ func lossesScenario(t *testing.T, skip func(vfs.Call) bool) error {
 		return err
 	}
 	l.s = s
-	s.Checkpoint() // later ones overwrite the state, and do not sync the folder
-	l.w.settle(s)
-	for _, accepted := range []Seq{3, 4} {
+	for _, accepted := range []Seq{0, 3, 4} {
 		s.AcceptLoss(accepted)
 		s.Checkpoint()
 		l.w.settle(s)
@@ -188,7 +214,7 @@ func lossesScenario(t *testing.T, skip func(vfs.Call) bool) error {
 			return err
 		}
 		after.Close()
-		if !bytes.Equal(after.losses.append(nil), s.losses.append(nil)) {
+		if !maps.Equal(after.losses.named, s.losses.named) {
 			return fmt.Errorf("the losses are %+v after a crash", after.losses.named)
 		}
 	}

@@ -24,6 +24,8 @@ const (
 	stateHead    = 128
 	stateSum     = 8
 	stateMax     = 1 << 30
+
+	stateVersionLosses = 2 // of a state with a section for losses
 )
 
 // stateNames are the two files that a checkpoint writes, one after the other.
@@ -213,6 +215,7 @@ func (cp *checkpointer) decodeState(b []byte) error {
 	for range r.count(16) {
 		cp.decodeBlock(r)
 	}
+	cp.takeLosses(r)
 	if cp.takeAttachment(r); r.bad || len(r.b) > 0 || s.first > s.last+1 {
 		return ErrCorrupt
 	}
@@ -282,12 +285,16 @@ func (cp *checkpointer) checkBlocks() error {
 // The fixed length matters: a file that keeps its length can be synced without the
 // file system's journal.
 func (d *disk) encodeState(body []byte, generation uint64) ([]byte, error) {
+	return d.encodeStateAs(stateVersion, body, generation)
+}
+
+func (d *disk) encodeStateAs(version uint16, body []byte, generation uint64) ([]byte, error) {
 	if len(body) > stateMax-vfs.BlockSize { // no opening could read it
 		return nil, fmt.Errorf("store: a checkpoint of %d bytes is too large", len(body))
 	}
 	out := make([]byte, stateHead, stateHead+len(body)+64)
 	little.PutUint32(out, magicState)
-	little.PutUint16(out[4:], stateVersion)
+	little.PutUint16(out[4:], version)
 	little.PutUint64(out[8:], generation)
 	if d.key.Cipher != NoCipher {
 		outer, err := newSealer(d.files.Keys[0], d.files.Random)
@@ -321,7 +328,7 @@ func (d *disk) openState(b []byte) (body []byte, generation uint64, err error) {
 	if vfs.AlignUp(int64(end)+stateSum) != int64(len(b)) || xxhash.Sum64(b[:end]) != little.Uint64(b[end:]) || !allZero(b[end+stateSum:]) {
 		return nil, 0, ErrCorrupt
 	}
-	if version := little.Uint16(b[4:]); version != stateVersion {
+	if version := little.Uint16(b[4:]); version != stateVersion && version != stateVersionLosses {
 		return nil, 0, fmt.Errorf("%w: format %d", ErrVersion, version)
 	}
 	generation, body = little.Uint64(b[8:]), b[stateHead:end]

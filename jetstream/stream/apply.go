@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"peregrine/internal/formats/idlist"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/store"
@@ -125,16 +126,25 @@ func (s *Stream) applySkip(op *Op) (store.Seq, error) {
 // remember stores the message id, for finding duplicates and for publishers that
 // expect it to be the last one.
 func (s *Stream) remember(op *Op, seq store.Seq) {
-	s.lastID = append(s.lastID[:0], op.ID...)
+	s.lastID = append(s.lastID[:0], idlist.MsgID(op.ID)...)
 	if len(op.ID) > 0 {
 		s.ids.add(op.ID, seq, op.Time)
-		s.rememberCopy(op, seq)
-		if _, held := s.messages.Held(); op.Kind == OpSkip || expires(op.TTL) || held == 0 { // or it exceeds max_bytes
+		_, held := s.messages.Held() // 0 if the message exceeds max_bytes
+		if op.Kind == OpSkip || expires(op.TTL) || held == 0 || idlist.IsUnmarkedCopy(op.ID) {
 			s.ids.due = seq
 		}
-		if k := s.options.IDs; k != nil {
-			k.KeepID(op.ID, seq, op.Time, nanos.Add(op.Time, s.ids.window))
+		if s.options.IDs != nil {
+			s.keepID(op.ID, seq, op.Time)
 		}
+	}
+}
+
+// keepID passes an id to the other replicas. An older one also gets the Nats-Msg-Id of a copy, which recallIDs skips.
+func (s *Stream) keepID(id []byte, seq store.Seq, at int64) {
+	until := nanos.Add(at, s.ids.window)
+	s.options.IDs.KeepID(id, seq, at, until)
+	if idlist.IsCopy(id) && s.olderReplicas() {
+		s.options.IDs.KeepID(idlist.MsgID(id), seq, at, until)
 	}
 }
 

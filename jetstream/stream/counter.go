@@ -133,7 +133,7 @@ func (s *Stream) total(batch *buffered) (*total, error) {
 	}
 	var m store.Message
 	if err := s.messages.Load(seq, &m); err != nil {
-		return nil, err
+		return nil, s.messages.OrLost(seq, err)
 	}
 	var v counterValue
 	if err := json.Unmarshal(m.Payload, &v); err != nil {

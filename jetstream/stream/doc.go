@@ -37,7 +37,7 @@
 //	I6 Timestamps rise strictly, unless a mirror copies them or the clock is set far back.
 //	I7 No limit refuses a change that frees as much as it stores, and nothing but GiveUp removes a message from a sealed stream.
 //	I8 A retry with a known message id is a duplicate, whatever its conditions. A copy from another stream is dropped only if the
-//	   stream has the same message.
+//	   stream has stored the same message.
 //	I9 With an IDSaver, the log has the id of a message before it has the removal of that message.
 //
 // # Failure

@@ -6,40 +6,93 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"peregrine/codec"
+	"peregrine/internal/formats/idlist"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )
+
+// A publisher's message repeats any message that a publisher has stored with its id. Other streams number their messages
+// independently, so a copy from one of them repeats, and is repeated by, only a message with the same id and the same content. The id
+// of a copy therefore has hashes of its content and its origin, see idlist.Copy. It is saved and replicated like any other id.
 
 // checkID looks up the id of a message whose headers are parsed. A duplicate is answered before all other checks, because the first
 // attempt may have changed their results. decided is false if the stream has no such message.
 func (s *Stream) checkID(m *Message, now int64) (ack api.PubAck, decided bool) {
 	op := &s.op
 	op.ID = s.header.Value(op.Header, api.HeaderMsgID)
-	s.gotCopies = s.gotCopies || m.copied
-	seq, known := s.known(op.ID, now)
+	original := s.original(m, now)
 	switch {
-	case known && !s.forOtherStream(op.Header):
-		original := s.original(m, seq)
-		return api.PubAck{Seq: uint64(original), Duplicate: original != 0}, original != 0
-	case !known && s.ids.forgotten != 0 && !m.Sourced && !m.copied:
+	case original != 0 && !s.forOtherStream(op.Header):
+		return api.PubAck{Seq: uint64(original), Duplicate: true}, true
+	case original == 0 && s.ids.forgotten != 0 && !m.Sourced && !m.copied:
 		err := s.checkForgotten(op.ID, now)
 		return refuse(err), err != nil
 	}
 	return ack, false
 }
 
-// sharersMax bounds the search among the messages that share an id.
-const sharersMax = 16
+// isCopy reports whether the stream remembers the message in s.op by the id in s.buffer.copyID.
+func (s *Stream) isCopy(m *Message) bool {
+	return (m.copied || (m.Sourced && s.header.Has(api.HeaderStreamSource))) && len(s.op.ID) > 0 && s.ids.window > 0
+}
 
-// original returns the newest message that m repeats, or 0. seq is the last message with its id.
-func (s *Stream) original(m *Message, seq store.Seq) store.Seq {
-	for n := 0; seq != 0 && n < sharersMax; n++ {
-		if s.repeats(m, seq) {
-			return seq
-		}
-		seq = s.ids.earlier[seq]
+// original returns the message that m repeats, or 0. m is in s.op.
+func (s *Stream) original(m *Message, now int64) store.Seq {
+	op := &s.op
+	copied := s.isCopy(m)
+	seq, known := s.known(op.ID, now)
+	if !copied && known {
+		return seq
+	}
+	if !copied && !s.ids.hasCopies {
+		return 0
+	}
+	s.buffer.copyID = idlist.AppendCopy(s.buffer.copyID[:0], op.ID, s.describeCopy(op.Subject, m))
+	if m.Sourced && s.config.AllowMsgCounter { // its total counts only for its own origin
+		return 0
+	}
+	if first, id := s.ids.lookUp(s.buffer.copyID, now); first != 0 && !(copied && idlist.Successive(id, s.buffer.copyID)) {
+		return first
+	}
+	var first store.Message
+	if known && s.messages.Load(seq, &first) == nil && s.sameContent(m, &first) {
+		return seq
 	}
 	return 0
+}
+
+// describeCopy returns the hashes of a message that is stored on a subject.
+func (s *Stream) describeCopy(subject []byte, m *Message) idlist.Copy {
+	content := m.Payload
+	if s.config.AllowMsgCounter && !m.Sourced { // the stored payload is this stream's total
+		content = codec.HeaderGet(m.Header, api.HeaderIncr.String())
+	}
+	c := idlist.Copy{Content: 31*xxhash.Sum64(subject) + xxhash.Sum64(content), Sourced: m.Sourced}
+	if ack, delivered := api.ParseAck(m.Reply); delivered && !m.Sourced {
+		c.Origin = uint32(xxhash.Sum64(ack.Stream))
+		c.Position = uint32(ack.StreamSeq)
+		return c
+	}
+	origin, position := originOf(m.Header, m.Sourced)
+	c.Origin = uint32(xxhash.Sum64(origin))
+	c.Position = uint32(xxhash.Sum64(position))
+	return c
+}
+
+// LearnsPayload reports whether Learn may need the payload of a message with this header.
+func LearnsPayload(header []byte) bool {
+	return bytes.Contains(header, []byte(sourceLine)) && codec.HeaderGet(header, api.HeaderMsgID.String()) != nil
+}
+
+// learntID returns the id of a stored message, whose header h has parsed, or nil. It is valid until the next call.
+func (s *Stream) learntID(m *store.Message, h *api.Headers) []byte {
+	id := h.Value(m.Header, api.HeaderMsgID)
+	if len(id) == 0 || !h.Has(api.HeaderStreamSource) || s.config.Mirror != nil {
+		return id
+	}
+	c := s.describeCopy(m.Subject, &Message{Header: m.Header, Payload: m.Payload, Sourced: true})
+	s.buffer.copyID = idlist.AppendCopy(s.buffer.copyID[:0], id, c)
+	return s.buffer.copyID
 }
 
 // known reports whether a message id is in the duplicate window. A mirror accepts every message of its origin.
@@ -66,63 +119,6 @@ func (s *Stream) checkForgotten(id []byte, now int64) *api.Error {
 	return &err
 }
 
-// repeats reports whether the message in s.op is the same as message seq, which has its id. For a publisher, the id decides, unless
-// message seq is a copy. Other streams number their messages independently and have dropped retries already, so their copies must
-// have the same content. If message seq is gone, only a consumer's redelivery counts as the same,
-// and a copy that matches its digest.
-func (s *Stream) repeats(m *Message, seq store.Seq) bool {
-	var first store.Message
-	if !m.Sourced && !m.copied {
-		mayBeCopy := s.gotCopies || len(s.config.Sources) > 0
-		return !mayBeCopy || s.messages.Load(seq, &first) != nil || !isCopy(first.Header) || s.sameContent(m, &first)
-	}
-	delivered := len(m.Reply) > 0
-	if s.messages.Load(seq, &first) != nil {
-		ack, ok := api.ParseAck(m.Reply)
-		return (ok && ack.Deliveries > 1) || (m.Sourced && s.repeatsRemovedCopy(m, seq))
-	}
-	if !s.sameContent(m, &first) {
-		return false
-	}
-	origin, position := originOf(m.Header, m.Sourced)
-	firstOrigin, firstPosition := originOf(first.Header, m.Sourced)
-	return delivered || !bytes.Equal(origin, firstOrigin) || bytes.Equal(position, firstPosition)
-}
-
-// copyDigest identifies a sourced message after its removal. Without it, the late copy from a redundant origin would replace the
-// newer value that has removed the first copy from a bucket.
-type copyDigest struct{ subject, payload, origin uint64 }
-
-func digestOf(op *Op, origin []byte) copyDigest {
-	return copyDigest{subject: xxhash.Sum64(op.Subject), payload: xxhash.Sum64(op.Payload), origin: xxhash.Sum64(origin)}
-}
-
-// rememberCopy keeps the digest of a sourced message for as long as its id.
-func (s *Stream) rememberCopy(op *Op, seq store.Seq) {
-	if len(s.config.Sources) < 2 || s.ids.window <= 0 {
-		return
-	}
-	origin, _ := originOf(op.Header, true)
-	if origin == nil {
-		return
-	}
-	if s.ids.copies == nil {
-		s.ids.copies = make(map[store.Seq]copyDigest)
-	}
-	s.ids.copies[seq] = digestOf(op, origin)
-}
-
-// repeatsRemovedCopy reports whether m, which is in s.op, has the content of the removed message seq, and another origin.
-func (s *Stream) repeatsRemovedCopy(m *Message, seq store.Seq) bool {
-	first, known := s.ids.copies[seq]
-	if !known {
-		return false
-	}
-	origin, _ := originOf(m.Header, true)
-	late := digestOf(&s.op, origin)
-	return late.subject == first.subject && late.payload == first.payload && late.origin != first.origin
-}
-
 // sameContent compares m, which is in s.op, with a stored message.
 func (s *Stream) sameContent(m *Message, stored *store.Message) bool {
 	if !bytes.Equal(stored.Subject, s.op.Subject) {
@@ -135,19 +131,14 @@ func (s *Stream) sameContent(m *Message, stored *store.Message) bool {
 	return bytes.Equal(stored.Payload, s.op.Payload)
 }
 
-// isCopy reports whether a stored header is that of a sourced or republished message.
-func isCopy(header []byte) bool {
-	sourced, _ := originOf(header, true)
-	republished, _ := originOf(header, false)
-	return sourced != nil || republished != nil
-}
+const sourceLine = "\r\nNats-Stream-Source: "
 
 // originOf returns the stream from which a sourced or republished message comes, and its position there.
 func originOf(header []byte, sourced bool) (stream, position []byte) {
 	if !sourced {
 		return lastValue(header, "\r\nNats-Stream: "), lastValue(header, "\r\nNats-Sequence: ")
 	}
-	position = lastValue(header, "\r\nNats-Stream-Source: ")
+	position = lastValue(header, sourceLine)
 	stream, _, _ = bytes.Cut(position, []byte(" "))
 	stream, _, _ = bytes.Cut(stream, []byte(":C=")) // the name of a consumer
 	return stream, position

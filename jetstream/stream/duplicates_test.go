@@ -85,13 +85,13 @@ func TestCopyIsDroppedOnlyIfTheStreamHasIt(t *testing.T) {
 		copied(true, "A", 2, "a", "x")
 		copied(true, "B", 8, "a", "y")
 		copied(true, "A", 3, "b", "y")
-		h.s.gotCopies = true // a stream with sources needs no flag
 		h.pub(`{"seq":5}`, "b", "own", "Nats-Msg-Id: 1")
 		h.pub("duplicate\": true", "b", "retry", "Nats-Msg-Id: 1")
 		if _, err := h.s.Purge(&api.StreamPurgeRequest{}, h.now, &h.out); err != nil {
 			t.Fatal(err)
 		}
 		copied(true, "B", 9, "b", "z")
+		copied(false, "C", 1, "a", "x")
 	}
 }
 
@@ -116,9 +116,19 @@ func TestLateCopyOfAReplacedValueIsDropped(t *testing.T) {
 		}
 	}
 	h.pass(3*time.Minute, time.Minute)
-	if n := len(h.s.ids.copies); n > 0 {
-		t.Errorf("%d digests outlive the duplicate window", n)
+	if n := len(h.s.ids.index); n > 0 {
+		t.Errorf("%d ids outlive the duplicate window", n)
 	}
+}
+
+// A client's write is no duplicate of a copy with other content, whether that copy is there or not.
+func TestWriteIsNoDuplicateOfARemovedCopy(t *testing.T) {
+	h := begin(t, nil)
+	deliver(h, "A", 1, "x")
+	if _, err := h.s.Purge(&api.StreamPurgeRequest{}, h.now, &h.out); err != nil {
+		t.Fatal(err)
+	}
+	h.pub(`{"seq":2}`, "a", "own", "Nats-Msg-Id: 1")
 }
 
 // deliver publishes a message with the id 1 as a push consumer of another stream does.
@@ -144,7 +154,7 @@ func TestRedeliveriesAreStoredOnce(t *testing.T) {
 	if _, err := h.s.Purge(&api.StreamPurgeRequest{}, h.now, &h.out); err != nil {
 		t.Fatal(err)
 	}
-	expect(deliver(h, "A", 4, "x"), 2, true)
+	expect(deliver(h, "A", 4, "x"), 1, true)
 	expect(deliver(h, "C", 1, "z"), 3, false)
 
 	h = begin(t, func(c *api.StreamConfig) { c.AllowMsgCounter = true })

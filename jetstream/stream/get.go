@@ -62,7 +62,7 @@ func (s *Stream) find(r *api.MsgGetRequest) (store.View, error) {
 		if err != nil {
 			return store.View{}, err
 		}
-		return s.messages.View(seq)
+		return s.view(seq)
 	}
 	seq, err := s.start(r)
 	if err == nil && r.NextFor != "" {
@@ -71,7 +71,12 @@ func (s *Stream) find(r *api.MsgGetRequest) (store.View, error) {
 	if err != nil {
 		return store.View{}, err
 	}
-	return s.messages.View(seq)
+	return s.view(seq)
+}
+
+func (s *Stream) view(seq store.Seq) (store.View, error) {
+	v, err := s.messages.View(seq)
+	return v, s.messages.OrLost(seq, err)
 }
 
 // start returns the first sequence of a request.

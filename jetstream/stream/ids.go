@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"peregrine/internal/formats/idlist"
 	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/store"
 )
@@ -19,7 +20,7 @@ import (
 //	index    hash of an id ─▶ place of its newest entry
 //	clashes  id ─▶ place, for an id whose hash another one has in index
 //
-// An expired entry does not count, whether it was removed yet or not.
+// Both maps use idlist.Lookup of an id. An expired entry does not count, whether it was removed yet or not.
 type ids struct {
 	window  int64 // nanoseconds; 0: no ids are stored
 	index   map[uint64]position
@@ -35,8 +36,8 @@ type ids struct {
 
 	forgotten int64 // HalveIDs has dropped ids up to this time; 0: none
 
-	earlier map[store.Seq]store.Seq  // of a copy whose id was known: the previous message with that id
-	copies  map[store.Seq]copyDigest // of sourced messages, if the stream has several sources; not saved
+	newest    store.Seq // of the last entry
+	hasCopies bool      // an entry may belong to a copy
 
 	hash func([]byte) uint64 // for tests; nil: xxh64
 }
@@ -63,21 +64,31 @@ func (d *ids) sum(id []byte) uint64 {
 
 // find returns the sequence of the message with this id in the window.
 func (d *ids) find(id []byte, now int64) (store.Seq, bool) {
+	seq, found := d.lookUp(id, now)
+	return seq, found != nil
+}
+
+// lookUp is find, and also returns the whole id of the entry. Without an entry, the results are 0 and nil.
+func (d *ids) lookUp(id []byte, now int64) (store.Seq, []byte) {
 	if len(d.index) == 0 {
-		return 0, false
+		return 0, nil
 	}
+	id = idlist.Lookup(id)
 	p, ok := d.index[d.sum(id)]
 	if !ok {
-		return 0, false
+		return 0, nil
 	}
 	at, seq, found, _ := d.entry(p)
-	if !bytes.Equal(found, id) {
+	if !bytes.Equal(idlist.Lookup(found), id) {
 		if p, ok = d.clashes[string(id)]; !ok {
-			return 0, false
+			return 0, nil
 		}
-		at, seq, _, _ = d.entry(p)
+		at, seq, found, _ = d.entry(p)
 	}
-	return seq, now-at < d.window
+	if now-at >= d.window {
+		return 0, nil
+	}
+	return seq, found
 }
 
 // add stores the id of a message. id is borrowed; at is the time of the
@@ -94,21 +105,17 @@ func (d *ids) add(id []byte, seq store.Seq, at int64) {
 	if d.index == nil {
 		d.index = make(map[uint64]position)
 	}
+	d.newest = seq
+	d.hasCopies = d.hasCopies || idlist.IsCopy(id)
+	id = idlist.Lookup(id)
 	hash := d.sum(id)
 	if old, ok := d.index[hash]; ok {
-		was, before, found, _ := d.entry(old)
-		if !bytes.Equal(found, id) {
+		if _, _, found, _ := d.entry(old); !bytes.Equal(idlist.Lookup(found), id) {
 			if d.clashes == nil {
 				d.clashes = make(map[string]position)
 			}
 			d.clashes[string(id)] = p
 			return
-		}
-		if at-was < d.window && before < seq {
-			if d.earlier == nil {
-				d.earlier = make(map[store.Seq]store.Seq)
-			}
-			d.earlier[seq] = before
 		}
 	}
 	d.index[hash] = p
@@ -161,25 +168,25 @@ func (d *ids) expire(now int64, most int) (more bool) {
 			continue
 		}
 		p := position(d.first)<<32 | position(d.read)
-		at, seq, id, next := d.entry(p)
+		at, _, id, next := d.entry(p)
 		if now-at < d.window {
 			return false
 		}
 		if most <= 0 {
 			return true
 		}
+		id = idlist.Lookup(id)
 		if hash := d.sum(id); d.index[hash] == p {
 			delete(d.index, hash)
 			d.adopt(hash)
 		} else if len(d.clashes) > 0 && d.clashes[string(id)] == p {
 			delete(d.clashes, string(id))
 		}
-		delete(d.earlier, seq)
-		delete(d.copies, seq)
 		d.read = next
 	}
 	if len(d.index) == 0 {
-		d.index, d.clashes, d.earlier, d.copies = nil, nil, nil, nil // maps do not shrink
+		d.index, d.clashes = nil, nil // maps do not shrink
+		d.hasCopies = false
 	}
 	return false
 }

@@ -12,8 +12,9 @@ import (
 // After a restart, an unreplicated stream learns its ids from its messages. So it saves an id before the operation that may remove the
 // message. The log then has the id whenever it has the removal, and a stream that removes nothing within its window saves nothing.
 //
-// Ids are saved in their order, a list at a time. Two kinds of ids are saved after their messages were stored, and before the
-// acknowledgement: the id of a message that the stream does not keep at all, and of one with a TTL, which the engine removes.
+// Ids are saved in their order, a list at a time. Three kinds of ids are saved after their messages were stored, and before the
+// acknowledgement: the id of a message that the stream does not keep at all, of one with a TTL, which the engine removes, and of a
+// copy that its header does not identify.
 
 // An IDSaver stores ids apart from their messages.
 type IDSaver interface {
@@ -128,7 +129,7 @@ func (s *Stream) savesIDs(m *Message) bool {
 	return unsaved != 0 && s.displaced(m.Subject, size, unsaved) >= unsaved
 }
 
-// SaveDueIDs saves the ids of messages that were not kept, or have a TTL. The owner calls it before their acknowledgements leave.
+// SaveDueIDs saves the ids of messages that cannot be relied on for them. The owner calls it before their acknowledgements leave.
 func (s *Stream) SaveDueIDs() {
 	if due := s.ids.due; due != 0 {
 		s.ids.due = 0
@@ -166,20 +167,22 @@ func (s *Stream) saveIDs(through store.Seq) {
 	}
 }
 
-// RemovedIDs returns the newest ids of the duplicate window whose messages are gone, as lists for a copy of the stream. It may pause.
+// RemovedIDs returns what a copy of the stream cannot learn from its messages: the newest ids of the duplicate window whose messages
+// are gone or do not tell them, and the losses. It may pause.
 func (s *Stream) RemovedIDs(now int64) [][]byte {
 	var removed idlist.Newest
 	first, last := s.messages.Bounds()
 	msgs, _ := s.messages.Held()
 	gapless := msgs == uint64(last+1-first)
 	for id := range s.ids.from(0) {
-		if gapless && id.Seq >= first && s.options.IDs == nil { // a replicated stream may have recalled older ids later
+		if gapless && id.Seq >= first && s.options.IDs == nil && !s.ids.hasCopies { // a replicated stream may have recalled older ids later
 			break
 		}
-		if s.messages.Missing(id.Seq) && now-id.Time < s.ids.window {
+		if (s.messages.Missing(id.Seq) || idlist.IsUnmarkedCopy(id.ID)) && now-id.Time < s.ids.window {
 			removed.Add(id)
 		}
 	}
+	removed.AddLosses(s.messages.Losses())
 	return removed.Lists
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/internal/formats/idlist"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/store"
@@ -90,12 +91,17 @@ func (s *Stream) recallIDs(now int64) {
 		return
 	}
 	_, last := s.messages.Bounds()
+	var previous store.Seq
 	s.options.IDs.KeptIDs(func(id []byte, seq store.Seq, at int64) {
+		if seq == previous {
+			return
+		}
+		previous = seq
 		if learnt, ok := s.ids.find(id, at); !ok || learnt != seq {
 			s.ids.add(id, seq, min(at, now)) // an id from the future would keep all later ones
 		}
 		if seq == last {
-			s.lastID = append(s.lastID[:0], id...)
+			s.lastID = append(s.lastID[:0], idlist.MsgID(id)...)
 		}
 	})
 }
@@ -114,7 +120,7 @@ func (s *Stream) Replicate(k IDKeeper) {
 		size += len(d.chunks[oldest-1])
 	}
 	for id := range d.from(position(d.first+uint32(oldest)) << 32) {
-		k.KeepID(id.ID, id.Seq, id.Time, nanos.Add(id.Time, d.window))
+		s.keepID(id.ID, id.Seq, id.Time)
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.batches.fast)) {
 		s.noteFast(s.batches.fast[id])
@@ -195,15 +201,15 @@ func (s *Stream) Learn(m *store.Message) error {
 	l := &s.learning
 	var h api.Headers
 	h.Parse(m.Header)
-	if id := h.Value(m.Header, api.HeaderMsgID); id != nil && l.stage == learnWindow {
-		if k := s.options.IDs; k == nil || m.Seq < k.KeptFrom() {
+	if id := s.learntID(m, &h); id != nil && l.stage == learnWindow {
+		if k := s.options.IDs; (k == nil || m.Seq < k.KeptFrom()) && m.Seq != s.ids.newest { // or LearnRemoved has added it
 			s.ids.add(id, m.Seq, min(m.Time, l.now))
 		}
 		if expires(m.TTL) {
 			s.ids.due = m.Seq
 		}
 		if _, last := s.messages.Bounds(); m.Seq == last {
-			s.lastID = append(s.lastID[:0], id...)
+			s.lastID = append(s.lastID[:0], idlist.MsgID(id)...)
 		}
 	}
 	if s.config.AllowMsgSchedules && h.Set.Any(scheduleHeaders) {
@@ -212,21 +218,21 @@ func (s *Stream) Learn(m *store.Message) error {
 	return nil
 }
 
-// LearnRemoved is Learn for an id that the owner has kept apart from its message. It has an effect only if that message was removed, and
-// no IDKeeper has the id. id is borrowed.
+// LearnRemoved is Learn for an id that the owner has kept apart from its message. It has an effect only if Learn cannot find the id,
+// and no IDKeeper has it. The owner calls it before Learn of the same message. id is borrowed.
 func (s *Stream) LearnRemoved(id []byte, seq store.Seq, at int64) {
 	if k := s.options.IDs; k != nil {
-		if _, known := s.ids.find(id, at); known || seq >= k.KeptFrom() {
+		if learnt, known := s.ids.find(id, at); (known && learnt >= seq) || seq >= k.KeptFrom() {
 			return
 		}
 	}
 	_, last := s.messages.Bounds()
-	if len(id) == 0 || seq > last || !s.messages.Missing(seq) {
+	if len(id) == 0 || seq > last || !(idlist.IsUnmarkedCopy(id) || s.messages.Missing(seq)) {
 		return
 	}
 	s.ids.add(id, seq, at)
 	if seq == last {
-		s.lastID = append(s.lastID[:0], id...)
+		s.lastID = append(s.lastID[:0], idlist.MsgID(id)...)
 	}
 }
 

@@ -24,7 +24,7 @@ func (s *Stream) Light(m *Message) bool {
 	if s.header.Has(api.HeaderExpectedLastSubjectSeq) && bytes.ContainsAny(m.Subject, "*>") {
 		return false
 	}
-	if s.savesIDs(m) || (s.header.Has(api.HeaderMsgID) && m.forwarded()) { // see repeats
+	if s.savesIDs(m) || (s.header.Has(api.HeaderMsgID) && m.forwarded()) { // the id of a copy is saved at once
 		return false
 	}
 	return s.messages.Light(m.Subject, len(m.Subject)+len(m.Header)+len(m.Payload))

@@ -41,7 +41,7 @@ type Op struct {
 	Subject []byte // Store, Skip: of the message; Purge: the filter
 	Header  []byte // Store: the header in its stored form
 	Payload []byte // Store; RemoveSet; Configure: the configuration as JSON
-	ID      []byte // Store, Skip: the message id
+	ID      []byte // Store, Skip: the message id, in the form of package idlist
 	TTL     uint32 // Store: seconds, or store.TTLNever
 
 	Rollup    api.Rollup // Store, Skip

@@ -137,10 +137,12 @@ func (s *Stream) decide(m *Message, now int64, batch *buffered) (ack api.PubAck)
 	if s.transform != nil && !m.kept {
 		op.Subject = s.transformed(op.Subject)
 	}
+	copied := false
 	if batch == nil && h.Has(api.HeaderMsgID) {
 		if ack, decided := s.checkID(m, now); decided {
 			return ack
 		}
+		copied = s.isCopy(m)
 	}
 	if err := s.checkSize(op, m.Sourced); err != nil {
 		return refuse(err)
@@ -174,6 +176,9 @@ func (s *Stream) decide(m *Message, now int64, batch *buffered) (ack api.PubAck)
 	}
 	if err := s.checkRoom(nil); err != nil {
 		return refuse(err)
+	}
+	if copied {
+		op.ID = s.buffer.copyID
 	}
 	return ack
 }

@@ -55,10 +55,21 @@ func (s *Stream) Delete(r *api.MsgDeleteRequest, now int64, out *Effects) *api.E
 	return nil
 }
 
-// GiveUp removes a message that cannot be read, whatever the configuration allows.
+// GiveUp removes a message that cannot be read, whatever the configuration allows. No older message takes its place.
 func (s *Stream) GiveUp(seq store.Seq, now int64, out *Effects) error {
-	_, _, err := s.change(&Op{Kind: OpRemove, Time: now, Seq: seq}, out)
-	return err
+	loss := s.messages.LossOf(seq)
+	if _, _, err := s.change(&Op{Kind: OpRemove, Time: now, Seq: seq}, out); err != nil {
+		return err
+	}
+	return s.AddLosses(loss)
+}
+
+// AddLosses adds a result of store.Queries.Losses, unless another replica may be unable to read it.
+func (s *Stream) AddLosses(list []byte) error {
+	if s.olderReplicas() {
+		return nil
+	}
+	return s.messages.AddLosses(list)
 }
 
 // applyPurge removes the messages that match a filter below a sequence, except the

@@ -20,8 +20,6 @@ type removals struct {
 	list       []removal // not reported to consumers yet
 	overflowed bool      // there were more than fit into list
 	markers    []string  // subjects that need a delete marker
-	waiting    []string  // the same, for markers that a full disk has refused
-	retryAt    int64     // for waiting, Unix nanoseconds
 }
 
 // removalsMost is the number of removals that are reported one by one. If there are
@@ -104,35 +102,16 @@ func (s *Stream) markAll(now int64, out *Effects) {
 		subjects := s.removals.markers
 		s.removals.markers = nil
 		for _, subject := range subjects {
-			if !s.mark(subject, now, out) {
-				s.removals.waiting = append(s.removals.waiting, subject)
-			}
+			s.mark(subject, now, out)
 		}
 	}
 }
 
-// retryMarkers publishes waiting markers if that is due, up to the limit most. more means that others are due.
-func (s *Stream) retryMarkers(now int64, most int, out *Effects) (more bool) {
-	r := &s.removals
-	for ; len(r.waiting) > 0 && r.retryAt <= now; most-- {
-		if most == 0 {
-			return true
-		}
-		if s.mark(r.waiting[0], now, out) {
-			r.waiting = r.waiting[1:]
-		}
-	}
-	if len(r.waiting) == 0 {
-		r.waiting = nil
-	}
-	return false
-}
-
-// mark publishes a delete marker, unless the subject has a new message. It returns false if the marker has to wait until retryAt.
-func (s *Stream) mark(subject string, now int64, out *Effects) bool {
+// mark publishes a delete marker, unless the subject has a new message.
+func (s *Stream) mark(subject string, now int64, out *Effects) {
 	name := []byte(subject)
 	if s.messages.NewestOf(name) != 0 {
-		return true
+		return
 	}
 	h := codec.AppendHeaderStart(nil)
 	h = codec.AppendHeaderLine(h, api.HeaderMarkerReason.String(), "MaxAge")
@@ -143,12 +122,12 @@ func (s *Stream) mark(subject string, now int64, out *Effects) bool {
 	s.unavailable = false
 	ack, _ := s.Publish(&Message{Subject: name, Header: h, Sourced: true, kept: true}, now, out)
 	s.marking = false
-	if ack.Error != nil && (ack.Error.Code == api.ErrInsufficientResources || s.unavailable) {
-		s.removals.retryAt = now + retryPause
-		return false
+	if s.unavailable {
+		r := s.postpone(store.ErrUnavailable, now)
+		r.markers = append(r.markers, subject)
+		return
 	}
 	out.noteRefusal(ack.Error)
-	return true
 }
 
 // tellPurge informs the members that may have counted removed messages.

@@ -16,6 +16,7 @@ const retryPause = int64(250 * time.Millisecond)
 type retries struct {
 	at      int64
 	settled seqset.Set // messages for Settled
+	markers []string   // subjects whose delete marker has to displace an unavailable message
 	advance bool       // advanceSchedules has missed a schedule
 	limits  bool       // applyLimits has failed
 }
@@ -53,6 +54,7 @@ func (s *Stream) retry(now int64, out *Effects) (err error) {
 		err = s.applyLimits(now)
 		s.tellRemovals(now)
 	}
+	s.removals.markers = append(s.removals.markers, r.markers...)
 	if r.advance {
 		s.advanceSchedules(now)
 	}

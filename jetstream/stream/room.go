@@ -13,13 +13,14 @@ import (
 // assumes that it removes none.
 
 // roomForMessage checks the limits for the single message in s.op. A delete marker is exempt, because its message is gone already.
+// On a full disk it uses the reserve, like that removal.
 func (s *Stream) roomForMessage() *api.Error {
+	if s.marking {
+		return nil
+	}
 	op := &s.op
 	m := store.Message{Subject: op.Subject, Header: op.Header, Payload: op.Payload}
 	size := s.messages.SizeOf(&m)
-	if s.marking {
-		return s.room(size, math.MaxUint64)
-	}
 	refusal := s.room(size, 0)
 	tight := refusal != nil
 	mirroredMarker := s.config.Mirror != nil && s.header.Has(api.HeaderMarkerReason) // the origin has exceeded its limits for it

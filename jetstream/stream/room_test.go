@@ -98,19 +98,13 @@ func TestFullStreamGetsItsMarkers(t *testing.T) {
 	})
 }
 
-func TestMarkerWaitsForAFullDisk(t *testing.T) {
+func TestMarkerDoesNotWaitForAFullDisk(t *testing.T) {
 	h := begin(t, func(c *api.StreamConfig) {
 		c.AllowMsgTTL, c.SubjectDeleteMarkerTTL, c.MaxMsgsPerSubject = true, time.Hour, 1
 	})
 	h.pub(`"seq":1`, "a", "", "Nats-TTL: 1")
 	h.s.options.Room = func(_, _ uint64) *api.Error { return api.ErrInsufficientResources.Err() }
 	h.pass(3*time.Second, time.Second)
-	h.holds()
-	if next := h.s.NextTick(); next != h.now+retryPause {
-		t.Errorf("the next tick is in %v", time.Duration(next-h.now))
-	}
-	h.s.options.Room = nil
-	h.pass(time.Second, time.Second)
 	h.holds("2 a [Nats-Marker-Reason: MaxAge] [Nats-TTL: 1h0m0s] [Nats-Rollup: sub]")
 }
 

@@ -18,15 +18,12 @@ func StateBytes(s *Stream, saved int) (ids, schedules int) {
 	if s.options.Saver != nil {
 		saved = max(saved, ids)
 	}
-	return indexEntry*(len(s.ids.index)+len(s.ids.earlier)+len(s.ids.copies)) + ids + saved, schedule * len(s.schedules.heap)
+	return indexEntry*len(s.ids.index) + ids + saved, schedule * len(s.schedules.heap)
 }
 
 // Adds reports what the message for which Options.Room runs would add to the memory of the stream: a subject, an id, or a
 // TTL or schedule.
 func Adds(s *Stream) (subject, id, timer bool) {
-	if s.marking { // a delete marker replaces a message that has just expired
-		return false, false, false
-	}
 	op := &s.op
 	subject = op.Rollup != api.RollupAll && s.messages.LastOf(op.Subject) == 0 && !displacesSubject(s)
 	return subject, len(op.ID) > 0 && s.ids.window > 0, op.TTL != 0 || s.header.Has(api.HeaderSchedule)

@@ -31,6 +31,8 @@ type Options struct {
 	// TellsSender reports whether the server has written HeaderRequestInfo of the messages on a subject, so that it is stored.
 	// nil means never.
 	TellsSender func(subject []byte) bool
+	// Mixed, if set, reports whether a server of the cluster may run a release before 0.5, which knows no losses and no ids of copies.
+	Mixed func() bool
 	// Dropped, if set, is called for each message that a limit or its age removes. It must not call the stream or its store.
 	Dropped func(subject string)
 	// Throttled, if set, reports whether the stream's publishers have to wait. Its schedules then wait, too.
@@ -53,7 +55,6 @@ type Stream struct {
 	options   Options
 	config    *api.StreamConfig
 	marking   bool // a delete marker is being published
-	gotCopies bool // another stream has republished a message with an id into this one
 	messages  *store.Messages
 	transform *transform.Transform // for incoming subjects; nil: none
 	republish *transform.Transform // nil: none
@@ -89,6 +90,7 @@ type buffers struct {
 	match   []byte
 	fast    []byte
 	ids     []byte
+	copyID  []byte
 
 	forwarded []byte
 }
@@ -139,6 +141,11 @@ func (s *Stream) adopt(c *api.StreamConfig) error {
 	s.forbidden = fastpath.Forbidden(c)
 	s.ids.setWindow(int64(c.Window()))
 	return nil
+}
+
+// olderReplicas reports whether another replica may run a release before 0.5.
+func (s *Stream) olderReplicas() bool {
+	return s.options.IDs != nil && s.options.Mixed != nil && s.options.Mixed()
 }
 
 // Config returns the configuration in force. It is immutable.

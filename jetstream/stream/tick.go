@@ -11,7 +11,6 @@ const (
 	tickIDs       = 4096
 	tickSchedules = 64
 	tickSweep     = 1024
-	tickMarkers   = 1024
 
 	tickScheduleBytes = 128 << 10 // with replicas, the copies of one step are a single entry
 )
@@ -23,7 +22,6 @@ func (s *Stream) Tick(now int64, out *Effects) (more bool, err error) {
 	s.expireBatches(now, out)
 	failed := s.retry(now, out)
 	more = s.ids.expire(now, tickIDs)
-	more = s.retryMarkers(now, tickMarkers, out) || more
 	more = s.runSchedules(now, tickSchedules, out) || more
 	left, err := s.Sweep(now, tickSweep, out)
 	return more || left, cmp.Or(failed, err)
@@ -47,9 +45,6 @@ func (s *Stream) NextTick() int64 {
 	}
 	if s.retries != nil {
 		next = min(next, s.retries.at)
-	}
-	if len(s.removals.waiting) > 0 {
-		next = min(next, s.removals.retryAt)
 	}
 	if s.batches.due != 0 {
 		next = min(next, s.batches.due)

@@ -132,7 +132,7 @@ func (s *source) sendMessages(ctx context.Context, add func(func([]byte) []byte)
 	for i, c := range s.Consumers {
 		if idlist.Is(c.Source) {
 			for _, list := range s.States[i].Attributes {
-				end.RemovedIDs = append(end.RemovedIDs, list.Value)
+				end.RemovedIDs = append(end.RemovedIDs, idlist.RenameLosses(list.Value, s.renaming.subject))
 			}
 			continue
 		}

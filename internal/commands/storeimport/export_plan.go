@@ -223,16 +223,17 @@ func (c *conversion) planCopy(l *localCopy, report *engine.Report, quarantine bo
 	c.plans = append(c.plans, p)
 }
 
-// removedIDs returns the ids that a replicated stream has kept for its removed messages.
+// removedIDs returns the ids that a replicated stream has kept for its removed messages, and the losses of any stream.
 func removedIDs(asset *engine.StreamAsset) [][]byte {
 	var removed idlist.Newest
 	if g := asset.Group(); g != nil && g.Err() == nil {
 		g.KeptIDs(func(id []byte, seq store.Seq, at int64) {
-			if asset.Messages.Missing(seq) {
+			if idlist.IsUnmarkedCopy(id) || asset.Messages.Missing(seq) {
 				removed.Add(idlist.ID{Seq: seq, Time: at, ID: id})
 			}
 		})
 	}
+	removed.AddLosses(asset.Messages.Losses())
 	return removed.Lists
 }
 

@@ -25,6 +25,7 @@
 //     transform, start or lower limit, and nobody has removed messages from it.
 //     It notices a removal when both are idle, unless messages expire. A mirror of another domain does not
 //     answer for a local stream of the same name. The limits of an origin on nats-server are unknown, and do not count.
+//   - After a start or an election, a follower answers no get while it has messages that have expired more than 500 ms ago.
 //   - A follower passes a get on after 250 ms, and takes no more until it has caught up.
 //   - During an election, gets wait for up to 2 s. After that, a follower that is cut off answers none. If its connections to the other
 //     servers have closed by then, it assumes that those servers have stopped, and answers unless it is known to lack a write of its own

@@ -216,6 +216,9 @@ func (g *Guard) Review() {
 	g.hearReadIndex()
 	leaderless := g.group.Raft().Leader() == 0
 	if !leaderless {
+		if g.leaderless != 0 && g.current && g.overdue() {
+			g.fallBehind(0)
+		}
 		g.leaderless = 0
 		g.alone = false
 	} else if g.leaderless == 0 {
@@ -237,7 +240,7 @@ func (g *Guard) reviewCurrent(now time.Duration) {
 	was := g.current
 	switch r := g.group.Raft(); {
 	case !g.current:
-		g.current = g.group.Readable() && r.Tip() >= min(g.missed, r.Horizon())
+		g.current = g.group.Readable() && r.Tip() >= min(g.missed, r.Horizon()) && !g.overdue()
 	case g.leaderless != 0 && !g.alone && now >= g.leaderless+electionWait:
 		g.alone = !g.cutOff()
 		g.current = g.alone
@@ -245,6 +248,12 @@ func (g *Guard) reviewCurrent(now time.Duration) {
 	if g.current != was {
 		g.replica.Resubscribe()
 	}
+}
+
+// overdue reports whether messages have expired while the stream had no leader, and the follower still has them.
+func (g *Guard) overdue() bool {
+	asset := g.stream.Asset()
+	return asset != nil && g.replica.Follows() && asset.Overdue(g.shard.Now())
 }
 
 // cutOff reports whether the follower has lost a leader that may still run. A server that ends closes its routes, and

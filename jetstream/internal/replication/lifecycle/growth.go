@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"errors"
 
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/shard/leader"
 	"peregrine/jetstream/internal/state/replica"
@@ -27,6 +28,9 @@ func (r growthPort) Convert() {
 	st := r.stream
 	r.enter(growing)
 	st.SetGrouped(true)
+	if s.Env().Levels.AllHave(peers.LevelVersion05) {
+		st.Asset().Messages.ShareLosses()
+	}
 	r.data.creating = true
 	r.cluster.config.Place(r.wanted.Group, s.Index())
 	o := r.entry(r.revision).Options(s.Config().Keys(r.wanted.Account, st.Handle().Name))

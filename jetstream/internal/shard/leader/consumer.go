@@ -215,6 +215,11 @@ func (c *Consumer) run(budget int) (more bool) {
 	if c.gone {
 		return false
 	}
+	if s := c.stream; s.recovering {
+		s.awaitingRecovery = append(s.awaitingRecovery, c)
+		c.ready = true // so it is listed once
+		return false
+	}
 	c.set.warmUp(c)
 	c.collect()
 	c.followFeatureFlags()

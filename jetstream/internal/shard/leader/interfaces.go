@@ -30,6 +30,9 @@ type Journal interface {
 	// DeleteConsumer appends the deletion of a consumer, also of one that could not be opened.
 	DeleteConsumer(engine.ID)
 
+	// ExpireSome removes a batch of expired messages. It may pause. more means that others are due.
+	ExpireSome(now int64) (more bool)
+
 	// Admit returns an error if the stream may store no further message at present.
 	Admit() *api.Error
 

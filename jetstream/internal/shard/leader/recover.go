@@ -10,11 +10,13 @@ import (
 	"peregrine/jetstream/internal/state/reads"
 	"peregrine/jetstream/internal/state/replica"
 	"peregrine/jetstream/store"
+	"peregrine/jetstream/stream"
 )
 
 // Recover starts the consumers and sources of a stream that has data. fromArchive means that the data
 // comes from a backup. failover may be nil. done runs on the shard when the stream can accept messages.
 func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, failover *Failover, done func(error)) {
+	s.recovering = true
 	for i := range consumers {
 		s.recoverConsumer(&consumers[i], failover)
 	}
@@ -32,12 +34,34 @@ func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, f
 		s.memory.update(s)
 		s.set.timers.Arm(&s.timer, s.rules.NextTick(), s.set.now) // for the recalled ids
 		s.useOrigins(false).scan(func(err error) {
-			if err == nil {
-				err = s.origins.configure(true)
+			if err != nil {
+				done(err)
+				return
 			}
-			done(err)
+			s.finishExpiry(func() { done(s.origins.configure(true)) })
 		})
 	})
+}
+
+// finishExpiry removes the messages that have expired while nobody has led the stream, one batch in each task. Then it lets the
+// consumers deliver, and calls done.
+func (s *Stream) finishExpiry(done func()) {
+	if s.gone {
+		return
+	}
+	more := s.journal.ExpireSome(s.set.now)
+	s.Expired()
+	if more {
+		s.host.Do(func() { s.finishExpiry(done) })
+		return
+	}
+	s.recovering = false
+	for _, c := range s.awaitingRecovery {
+		c.ready = false
+		c.wake()
+	}
+	s.awaitingRecovery = nil
+	done()
 }
 
 func (s *Stream) recoverConsumer(c *replica.StoredConsumer, failover *Failover) {
@@ -75,14 +99,16 @@ func (s *Stream) ConsumerConfigs() (list []*api.ConsumerConfig) {
 	return list
 }
 
-// copyHeaders copies the messages that are in memory to msgs, without their payloads, and removes their views. These would keep
+// copyHeaders copies the messages that are in memory to msgs, without needless payloads, and removes their views. These would keep
 // whole chunks in memory while the reads of all streams wait.
 func copyHeaders(msgs []store.Message, views []store.View) (cold []store.View) {
 	cold = views[:0]
 	var buf []byte
 	for i := range views {
 		if m := &msgs[i]; views[i].Load(m) == nil {
-			m.Payload = nil
+			if !stream.LearnsPayload(m.Header) {
+				m.Payload = nil
+			}
 			buf = m.CopyTo(buf)
 		} else {
 			*m = store.Message{}
@@ -140,7 +166,7 @@ func (s *Stream) learn(done func(error)) {
 			if msgs[i].Seq == 0 {
 				continue
 			}
-			s.savedIDs.recall(msgs[i].Seq)
+			s.savedIDs.recall(msgs[i].Seq + 1)
 			if err := s.rules.Learn(&msgs[i]); err != nil {
 				done(err)
 				return

@@ -111,6 +111,7 @@ func (ids *savedIDs) open(asset *engine.ConsumerAsset) {
 	messages := s.rules.Messages()
 	_, last := messages.Bounds()
 	for _, a := range state.Attributes() {
+		a.Value = ids.takeLosses(state, a)
 		end := 0
 		var newest int64
 		for id, rest, ok := idlist.Cut(a.Value); ok && id.Seq <= last; id, rest, ok = idlist.Cut(rest) {
@@ -130,12 +131,27 @@ func (ids *savedIDs) open(asset *engine.ConsumerAsset) {
 	ids.arm(p)
 }
 
+// takeLosses moves the losses in a list of a restored part to the stream's store, and returns the remaining list.
+func (ids *savedIDs) takeLosses(state *store.ConsumerState, a store.Attribute) []byte {
+	s := ids.stream
+	rest, losses := idlist.CutLosses(a.Value)
+	for _, list := range losses {
+		if err := s.rules.AddLosses(list); err != nil {
+			s.env.Log.Errorf("JetStream stream '%s > %s' cannot restore its list of lost messages: %v", s.handle.Account.Name, s.handle.Name, err)
+		}
+	}
+	if len(losses) > 0 {
+		state.SetAttribute(a.Key, rest)
+	}
+	return rest
+}
+
 // order prepares recall after all parts were opened. ids may be nil.
 func (ids *savedIDs) order() {
 	if ids == nil {
 		return
 	}
-	slices.SortFunc(ids.unrecalled, func(a, b listedID) int { return cmp.Compare(a.seq, b.seq) })
+	slices.SortStableFunc(ids.unrecalled, func(a, b listedID) int { return cmp.Compare(a.seq, b.seq) })
 	ids.unrecalled = slices.CompactFunc(ids.unrecalled, func(a, b listedID) bool { return a.seq == b.seq })
 }
 
@@ -174,7 +190,7 @@ func HoldsIDs(s *Stream, c *engine.ConsumerAsset) bool {
 	return s.savedIDs != nil && slices.ContainsFunc(s.savedIDs.parts, func(p *idPart) bool { return p.asset == c })
 }
 
-// RemovedIDs returns the ids of removed messages for a copy of a stream, see idlist.Newest. It may pause.
+// RemovedIDs returns the ids and losses that a copy of a stream cannot learn from its messages. It may pause.
 func RemovedIDs(s *Stream) [][]byte { return s.rules.RemovedIDs(s.set.now) }
 
 // shift follows a jump of the clock. ids may be nil.

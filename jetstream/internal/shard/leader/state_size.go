@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"peregrine/internal/base/memory"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/internal/base/budget"
@@ -149,6 +150,11 @@ func (s *Stream) CheckReplicable() error {
 	if room := (s.set.shared.State.ReplicatedPending - s.size.pending) * pendingBytes; s.savedIDs.size() > max(room, idPartBytes) {
 		return fmt.Errorf("it has %d bytes of message IDs, which is too many for a replicated stream: shorten its duplicate_window",
 			s.savedIDs.size())
+	}
+	if s.rules.Messages().HasLosses() {
+		if err := s.env.Levels.Require(peers.LevelVersion05, "a replicated stream with lost messages"); err != nil {
+			return err
+		}
 	}
 	return s.checkReplicatedDefinitions()
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/internal/base/directory"
@@ -42,6 +43,9 @@ type Stream struct {
 
 	lagsUntil       int64 // in steady time, see ConsumerLags
 	warnedOfPending bool  // see tooManyPending
+
+	recovering       bool        // it may have expired messages, so its consumers do not deliver
+	awaitingRecovery []*Consumer // these have work meanwhile
 
 	consumers map[string]*Consumer
 	lost      []*lostConsumer
@@ -99,6 +103,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 		Config: &o.Entry.Config, Messages: o.Journal.Messages(), Room: st.admit, Random: st.env.RandomBelow,
 		Batches: batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs, TellsSender: tellsSender,
 		Dropped: st.removedLetters.dropped, Throttled: o.Throttled, Saver: saver,
+		Mixed: func() bool { return !st.env.Levels.AllHave(peers.LevelVersion05) },
 	}, s.now)
 	if err != nil {
 		return nil, err

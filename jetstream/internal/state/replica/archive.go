@@ -13,12 +13,13 @@ import (
 	"peregrine/jetstream/stream"
 )
 
-// RestoreMessages stores messages of an archive. It skips messages whose TTL has expired.
+// RestoreMessages stores messages of an archive. It skips messages whose TTL has expired, unless they may need a delete marker.
 func (j *Journal) RestoreMessages(cfg *api.StreamConfig, msgs []store.Message, now int64) error {
 	for i := range msgs {
 		m := &msgs[i]
 		m.TTL = catalog.StoredTTL(m.Header)
-		if cfg.AllowMsgTTL && m.TTL != 0 && m.TTL != store.TTLNever && m.Time < now-int64(m.TTL)*int64(time.Second) {
+		expired := m.TTL != 0 && m.TTL != store.TTLNever && m.Time < now-int64(m.TTL)*int64(time.Second)
+		if expired && cfg.AllowMsgTTL && cfg.SubjectDeleteMarkerTTL == 0 {
 			continue
 		}
 		if err := j.Messages().AppendAt(m); err != nil {
@@ -78,13 +79,13 @@ func (j *Journal) CompleteRestore(entry *StreamEntry, archive *backup.Reader) er
 	return nil
 }
 
-// restoreIDs stores the ids of those messages that the stream does not have.
+// restoreIDs stores the ids that the stream cannot learn from its messages, and the losses, whose sequence is 0.
 func (j *Journal) restoreIDs(lists [][]byte) error {
 	var removed idlist.Newest
 	_, last := j.Messages().Bounds()
 	for _, list := range lists {
 		for id := range idlist.All(list) {
-			if id.Seq <= last && j.Messages().Missing(id.Seq) {
+			if id.Seq <= last && (id.Seq == 0 || idlist.IsUnmarkedCopy(id.ID) || j.Messages().Missing(id.Seq)) {
 				removed.Add(id)
 			}
 		}

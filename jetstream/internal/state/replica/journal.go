@@ -106,6 +106,9 @@ func (j *Journal) Admit() *api.Error {
 	return nil
 }
 
+// ExpireSome implements leader.Journal.
+func (j *Journal) ExpireSome(now int64) (more bool) { return j.asset.ExpireSome(now) }
+
 // Barrier implements leader.Journal.
 func (j *Journal) Barrier() *output.Barrier { return j.barrier }
 
