@@ -174,6 +174,11 @@ sim-backup: ## simulate one and three servers that back up to a store with fault
 	$(GO) test -tags invariants -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestContinuousBackup$$' ./internal/testworld/sim \
 		-seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
 
+.PHONY: sim-history
+sim-history: ## compare random histories with and without restarts, elections, scaling, moves and restores (MINUTES, SEED, SEQUENCES)
+	$(GO) test -tags invariants -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestHistoryGivesTheSameAnswers$$' ./internal/testworld/sim \
+		-seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m
+
 # The test compiles the server itself, so the tag is in the environment.
 .PHONY: sim-traps
 sim-traps: export GOFLAGS += -tags=invariants

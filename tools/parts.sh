@@ -1,7 +1,7 @@
 # What tools/release-check and tools/explore share. They set logs to a folder, and all to the names of their parts.
 
 status=0
-simulations=(sim sim-cluster sim-delays sim-direct sim-mqtt sim-edges sim-scarce sim-backup)
+simulations=(sim sim-cluster sim-delays sim-direct sim-mqtt sim-edges sim-scarce sim-backup sim-history)
 
 # simulate MODE SETTING... runs one of the simulations.
 simulate() {
@@ -15,7 +15,7 @@ simulate() {
 	sim-mqtt) make sim MQTT=1 SERVERS=1,3,3,5 "$@" ;;
 	sim-edges) make sim EDGES=1 SERVERS=1,3 "$@" ;;
 	sim-scarce) make sim SCARCE=1 SERVERS=1,3,3,5 "$@" ;;
-	sim-backup) make sim-backup "$@" ;;
+	sim-backup | sim-history) make "$mode" "$@" ;;
 	esac
 }
 
