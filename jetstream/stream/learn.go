@@ -106,7 +106,7 @@ func (s *Stream) recallIDs(now int64) {
 	})
 }
 
-// idsHandedOver bounds the bytes of ids that Replicate passes on. A checkpoint of a replica has no room for more.
+// idsHandedOver bounds the bytes of ids that KeepIDs passes on. A checkpoint of a replica has no room for more.
 const idsHandedOver = 32 << 20
 
 // Replicate sets Options.IDs of a stream that has had none. The keeper gets the open fast batches, and the newest ids.
@@ -114,6 +114,18 @@ const idsHandedOver = 32 << 20
 func (s *Stream) Replicate(k IDKeeper) {
 	s.options.IDs = k
 	s.options.Saver = nil
+	s.KeepIDs()
+	for _, id := range slices.Sorted(maps.Keys(s.batches.fast)) {
+		s.noteFast(s.batches.fast[id])
+	}
+	s.SaveBatches()
+}
+
+// KeepIDs passes the newest ids to Options.IDs, if that is set. The owner calls it after it has learnt the ids of a restored stream.
+func (s *Stream) KeepIDs() {
+	if s.options.IDs == nil {
+		return
+	}
 	d := &s.ids
 	oldest := len(d.chunks)
 	for size := 0; oldest > 0 && size < idsHandedOver; oldest-- {
@@ -122,10 +134,6 @@ func (s *Stream) Replicate(k IDKeeper) {
 	for id := range d.from(position(d.first+uint32(oldest)) << 32) {
 		s.keepID(id.ID, id.Seq, id.Time)
 	}
-	for _, id := range slices.Sorted(maps.Keys(s.batches.fast)) {
-		s.noteFast(s.batches.fast[id])
-	}
-	s.SaveBatches()
 }
 
 // Learning reports whether message ids are still missing. While they are, the stream must not receive messages.

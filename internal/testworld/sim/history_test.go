@@ -184,7 +184,8 @@ func (h *historyRun) key() string { return fmt.Sprint("k.", h.requests.IntN(hist
 // message draws from few messages, so that ids meet again with the same content and with another one.
 func (h *historyRun) message() (key, header, value string) {
 	id := h.requests.IntN(8)
-	return fmt.Sprint("k.", id%historyKeys), fmt.Sprint("Nats-Msg-Id: ", id), fmt.Sprint("value ", id, virtual.Pick(h.requests, "", "", "", "b"))
+	value = fmt.Sprint("value ", id, virtual.Pick(h.requests, "", "", "", "b"))
+	return fmt.Sprint("k.", id%historyKeys), fmt.Sprint("Nats-Msg-Id: ", id), value
 }
 
 func (h *historyRun) put() {

@@ -31,6 +31,9 @@ func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, f
 		}
 		s.savedIDs.recall(math.MaxUint64)
 		s.rules.SaveDueIDs()
+		if fromArchive {
+			s.rules.KeepIDs()
+		}
 		s.memory.update(s)
 		s.set.timers.Arm(&s.timer, s.rules.NextTick(), s.set.now) // for the recalled ids
 		s.useOrigins(false).scan(func(err error) {
