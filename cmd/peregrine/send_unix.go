@@ -140,7 +140,7 @@ func requestReload(socket string) error {
 		return err
 	case len(result) == 0:
 		return errStopped
-	case string(result) != reloaded:
+	case string(result) != reloadSucceeded:
 		return fmt.Errorf("the reload has failed, and nothing has changed: %s", result)
 	}
 	return nil

@@ -14,8 +14,8 @@ import (
 // result, so `systemctl reload` could not fail with it. The systemd unit sets the variable for the server and for --signal.
 const reloadSocketVariable = "PEREGRINE_RELOAD_SOCKET"
 
-// reloaded is the result of a successful reload on that socket. Any other text is an error.
-const reloaded = "reloaded"
+// reloadSucceeded is the result of a successful reload on that socket. Any other text is an error.
+const reloadSucceeded = "reloaded"
 
 // notify sends a state to systemd. Without systemd it does nothing.
 func (p *process) notify(state string) {
@@ -78,7 +78,7 @@ func (p *process) serveReloads(listener net.Listener) {
 			time.Sleep(time.Second)
 			continue
 		}
-		result := reloaded
+		result := reloadSucceeded
 		if err := p.Reload(); err != nil {
 			p.log.Errorf("Failed to reload server configuration: %s", err)
 			result = err.Error()
