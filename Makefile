@@ -1,4 +1,4 @@
-# The index of what can be done here. `make help` prints it.
+# The index of what can be done here. `make help` prints the everyday targets, and `make help-all` the rest.
 #
 # `make run`, `make test` and `make lint` need only Go (go.mod says which). `make deps` installs what `make conformance` needs.
 
@@ -101,7 +101,15 @@ clean: ## remove what was built
 
 .PHONY: help
 help: ## show this list
-	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@$(call LIST,group == "Everyday")
+
+.PHONY: help-all
+help-all: ## show the other targets: CI, simulations, long tests, benchmarks and packages
+	@$(call LIST,group != "Everyday")
+
+# LIST prints the documented targets of the groups that meet an awk condition.
+LIST = awk -F ':.*\#\# ' '/^\#\#@ / { group = substr($$0, 5); if ($(1)) printf "\n%s\n", group } \
+	/^[a-z0-9-]+:.*\#\# / && $(1) { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 ##@ Continuous integration
 
@@ -135,22 +143,24 @@ report: testrun ## list the skips, retries and failures in bin/test-logs, and fa
 
 ##@ Static checks
 
+# format, crossvet and staticcheck are the parts of lint.
 .PHONY: format
-format: ## fail when a file is not gofmt-ed
+format:
 	@echo "gofmt -l ."
 	@files="$$(gofmt -l .)"; \
 	if [ -n "$$files" ]; then echo "not gofmt-ed:"; echo "$$files"; exit 1; fi
 
+# The checks of go vet in all modules, and in the root module also for the other PLATFORMS.
 # Without Go's caches, this takes a fraction of the time of go vet. Its live data would fill the limit of FEW_COLLECTIONS.
 .PHONY: crossvet
-crossvet: analysers ## the checks of go vet in all modules, and in the root module also for Windows, macOS, FreeBSD and ARM
+crossvet: analysers
 	@crossvet="$(ANALYSERS)/crossvet" here=$$($(GO) env GOOS)/$$($(GO) env GOARCH); export GOGC=300 GOMEMLIMIT=3GiB; \
 	"$$crossvet" -platforms "$$here $(PLATFORMS)" ./...; \
 	"$$crossvet" -platforms $$here -tags invariants $(TAGGED); \
 	for module in $(MODULES) tools; do ( cd $$module && "$$crossvet" -platforms $$here -tags platforms,overload,kubernetes ./... ); done
 
 .PHONY: staticcheck
-staticcheck: analysers ## staticcheck in all modules
+staticcheck: analysers
 	@status=0; for module in . $(MODULES) tools; do echo "staticcheck ./...  (in $$module)"; ( cd $$module && $(STATICCHECK) $$([ $$module != conformance ] || echo -tags=platforms,overload) ./... ) || status=1; done; exit $$status
 
 # One file of tools/package imports nfpm. Analysing that library takes longer than the rest of tools/.
@@ -161,33 +171,34 @@ lint-nfpm: analysers ## vet and staticcheck of tools/package with nfpm
 ##@ Simulation
 
 .PHONY: sim
-sim: ## simulate servers with faults (SERVERS=3,3,5 MINUTES=10 SEED=1; docs/developing.md has all settings)
-	$(GO) test -tags invariants -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestSeeds$$' ./internal/testworld/sim \
-		-servers $(or $(SERVERS),1) -seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(QUEUES),-queues) $(if $(MQTT),-mqtt) $(if $(EDGES),-edges) $(if $(DIRECT),-direct) $(if $(DELAYS),-delays) $(if $(SCARCE),-scarce) $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
+sim: simulate-$(or $(KIND),servers) ## simulate servers with faults (SERVERS=3,3,5 MINUTES=10 SEED=1; KIND=backup, history, raft or traps; docs/developing.md has all settings)
+
+# SEARCH runs a test of the simulation with one seed after the other.
+SEARCH = $(GO) test -tags invariants -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run '$(1)$$' ./$(SIM) \
+	-seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
+
+.PHONY: simulate-servers simulate-backup simulate-history simulate-raft simulate-traps
+simulate-servers:
+	$(call SEARCH,TestSeeds) -servers $(or $(SERVERS),1) $(if $(QUEUES),-queues) $(if $(MQTT),-mqtt) $(if $(EDGES),-edges) \
+		$(if $(DIRECT),-direct) $(if $(DELAYS),-delays) $(if $(SCARCE),-scarce)
+
+simulate-backup:
+	$(call SEARCH,TestContinuousBackup)
+
+simulate-history:
+	$(call SEARCH,TestHistoryGivesTheSameAnswers)
+
+simulate-raft:
+	SEEDS=$(or $(SEEDS),2000) $(GO) test -tags invariants -count=1 -timeout 60m -run 'TestSimulation$$' ./raft
+
+# The test compiles the server itself, so the tag is in the environment.
+simulate-traps: export GOFLAGS += -tags=invariants
+simulate-traps:
+	$(GO) test -count=1 -v -timeout 70m -run 'TestTraps$$' ./$(SIM) -traps
 
 .PHONY: model
 model: ## check the model of numbered publishes, and its seeded bugs (needs spin and cc)
 	tools/check-model
-
-.PHONY: sim-backup
-sim-backup: ## simulate one and three servers that back up to a store with faults (MINUTES, SEED, SEQUENCES and TRACE as for sim)
-	$(GO) test -tags invariants -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestContinuousBackup$$' ./internal/testworld/sim \
-		-seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
-
-.PHONY: sim-history
-sim-history: ## compare random histories with and without restarts, elections, scaling, moves and restores (MINUTES, SEED, SEQUENCES)
-	$(GO) test -tags invariants -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestHistoryGivesTheSameAnswers$$' ./internal/testworld/sim \
-		-seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m
-
-# The test compiles the server itself, so the tag is in the environment.
-.PHONY: sim-traps
-sim-traps: export GOFLAGS += -tags=invariants
-sim-traps: ## plant 38 ways to lose data or break the rules of queues, MQTT and edges in the server, and let the simulation find each
-	$(GO) test -count=1 -v -timeout 70m -run 'TestTraps$$' ./internal/testworld/sim -traps
-
-.PHONY: sim-raft
-sim-raft: ## simulate the raft groups alone, for SEEDS (2000) seeds
-	SEEDS=$(or $(SEEDS),2000) $(GO) test -tags invariants -count=1 -timeout 60m -run 'TestSimulation$$' ./raft
 
 ##@ Releases
 
@@ -337,8 +348,13 @@ screenshots: browser ## pictures of every page of the dashboard, in bin/screensh
 ##@ Benchmarks
 
 .PHONY: bench
-bench: build reference ## compare with nats-server, quickly (SCENARIO=name,name PAIRS=5)
-	$(PEREGRINE) bench --reference $(REFERENCE) --scenario $(SCENARIO) --pairs $(PAIRS)
+bench: build reference ## compare with nats-server, with reports in bin/bench (SCENARIO=name,name or full; PAIRS=5; ENGINES="io_uring epoll" compares two engines)
+	@mkdir -p $(BIN)/bench
+	$(PEREGRINE) bench $(if $(ENGINES),$(TWO_ENGINES),--reference $(REFERENCE)) --scenario $(SCENARIO) --pairs $(PAIRS) \
+		--json $(BIN)/bench/report.json --markdown $(BIN)/bench/report.md --html $(BIN)/bench/report.html
+
+TWO_ENGINES = --server-name $(firstword $(ENGINES)) --server-args "--engine $(firstword $(ENGINES))" \
+	--reference $(PEREGRINE) --reference-name $(lastword $(ENGINES)) --reference-args "--engine $(lastword $(ENGINES))"
 
 .PHONY: bench-readme
 bench-readme: build reference ## reproduce the README's table in about ten minutes, with reports in bin/readme (its slow disk needs root)
@@ -346,23 +362,11 @@ bench-readme: build reference ## reproduce the README's table in about ten minut
 	@$(GO) -C tools build -buildvcs=false -o "$(abspath $(BIN))/figures" ./figures
 	@tools/bench-readme $(BIN)
 
-.PHONY: bench-full
-bench-full: build reference ## every scenario, with reports under bin/bench
-	@mkdir -p $(BIN)/bench
-	$(PEREGRINE) bench --reference $(REFERENCE) --scenario full --pairs $(PAIRS) \
-		--json $(BIN)/bench/report.json --markdown $(BIN)/bench/report.md --html $(BIN)/bench/report.html
-
 .PHONY: bench-compare
 bench-compare: ## compare with another revision, whole and by micro-benchmarks (BASE=revision, needs git), or with a report (BASE=FILE.json)
 	@if [ -z "$(BASE)" ]; then echo "say with what: make bench-compare BASE=main, or BASE=benchmarks/results/run-2-cores.json"; exit 1; fi
 	cd benchmarks && $(GO) run ./cmd/compare $(if $(filter %.json,$(BASE)),-base "$(abspath $(BASE))",-base "$(BASE)" -micro $(ROUNDS)) \
 		--scenario $(SCENARIO) --pairs $(PAIRS) $(ARGS)
-
-.PHONY: bench-engines
-bench-engines: build ## compare two engines of the event loops (A=io_uring B=epoll SCENARIO=name,name PAIRS=5)
-	$(PEREGRINE) bench --server-name $(or $(A),io_uring) --server-args "--engine $(or $(A),io_uring)" \
-		--reference $(PEREGRINE) --reference-name $(or $(B),epoll) --reference-args "--engine $(or $(B),epoll)" \
-		--scenario $(if $(filter file,$(origin SCENARIO)),2to10-1k$(comma)rr16-64$(comma)rr64-1k$(comma)fan200-paced$(comma)trickle9k,$(SCENARIO)) --pairs $(PAIRS)
 
 .PHONY: bench-stock
 bench-stock: build reference ## run the stock `nats bench` against both servers, for an hour (ARGS="-rows request,get -duration 1s"; ARGS=-h lists all)
@@ -384,11 +388,6 @@ bench-wide: build reference ## CPU time of hundreds of everyday operations, with
 bench-slowdisk: build reference ## disk writes in a row for each operation, on mock cloud volumes (needs root on Linux; ARGS="-delay 20ms"; ARGS=-h lists all)
 	@cd benchmarks && $(BUILD) -o "$(abspath $(BIN))/bench-slowdisk" ./cmd/slowdisk
 	@$(BIN)/bench-slowdisk -peregrine $(PEREGRINE) -reference $(REFERENCE) -dir $(BIN) $(ARGS)
-
-.PHONY: bench-store
-bench-store: build ## the storage engine against the disk of DIR (default bin/bench), ARGS="--only append"
-	@mkdir -p $(BIN)/bench
-	$(PEREGRINE) store bench $(ARGS) $(or $(DIR),$(BIN)/bench)
 
 .PHONY: monitoring-cost
 monitoring-cost: ## CPU time of scrapes and a dashboard with 9,000 connections, 1,000 streams and 10,000 consumers

@@ -77,7 +77,7 @@ func TestEveryScenario(t *testing.T) {
 	for _, name := range []string{
 		"stalled", "js-idle-streams", "js-idle-consumers", "js-idle-expiring", "js-idle-scheduled", "js-mirror", "js-backup", "js-backup-restore", "js-restart", "mqtt-idle", "mqtt-wills", "mqtt-retained-cluster",
 	} {
-		skipped[name] = "takes too long; make bench-full runs it"
+		skipped[name] = "takes too long; make bench SCENARIO=full runs it"
 	}
 	// Each of these takes seconds, and combines parts that other scenarios cover.
 	if os.Getenv("SOAK") == "" {

@@ -15,7 +15,7 @@ simulate() {
 	sim-mqtt) make sim MQTT=1 SERVERS=1,3,3,5 "$@" ;;
 	sim-edges) make sim EDGES=1 SERVERS=1,3 "$@" ;;
 	sim-scarce) make sim SCARCE=1 SERVERS=1,3,3,5 "$@" ;;
-	sim-backup | sim-history) make "$mode" "$@" ;;
+	sim-backup | sim-history) make sim KIND="${mode#sim-}" "$@" ;;
 	esac
 }
 

@@ -83,7 +83,7 @@ func playHistory(t *testing.T, seed uint64, servers int, want []string) []string
 		}
 	})
 	if failure != nil {
-		t.Fatalf("%v\n%s\nrepeat it with: make sim-history SEED=%d SEQUENCES=1\n%s", failure, strings.Join(h.story, "\n"), seed,
+		t.Fatalf("%v\n%s\nrepeat it with: make sim KIND=history SEED=%d SEQUENCES=1\n%s", failure, strings.Join(h.story, "\n"), seed,
 			strings.Join(c.log[max(len(c.log)-20, 0):], ""))
 	}
 	return h.answers

@@ -10,14 +10,14 @@ import (
 	"peregrine/internal/testworld/seeds"
 )
 
-// TestContinuousBackup runs some seeds in which the servers back up to a place with faults. `make sim-backup` runs many.
+// TestContinuousBackup runs some seeds in which the servers back up to a place with faults. `make sim KIND=backup` runs many.
 func TestContinuousBackup(t *testing.T) {
 	first, counts, begun := seeds.Of(t, 1), map[string]int{}, time.Now()
 	for seed := first; seed < first+cmp.Or(*runs, 6) && (*duration == 0 || time.Since(begun) < *duration); seed++ {
 		r := Run(Options{Seed: seed, Servers: serversOf(t, "1,3,3", seed), backup: true, Trace: traceFile(t)})
 		counts["run"]++
 		if r.Failure != nil {
-			t.Errorf("seed %d: %v\nrepeat it with: make sim-backup SEED=%[1]d SEQUENCES=1 TRACE=trace.txt", seed, r.Failure)
+			t.Errorf("seed %d: %v\nrepeat it with: make sim KIND=backup SEED=%[1]d SEQUENCES=1 TRACE=trace.txt", seed, r.Failure)
 		}
 		for name, n := range r.Counts {
 			counts[name] += n

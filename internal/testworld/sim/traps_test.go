@@ -16,7 +16,7 @@ import (
 	"testing"
 )
 
-var withTraps = flag.Bool("traps", false, "compile the traps into the server, and find each one (make sim-traps)")
+var withTraps = flag.Bool("traps", false, "compile the traps into the server, and find each one (make sim KIND=traps)")
 
 // An edit plants a trap: a known way in which a replicated stream loses acknowledged data or breaks a rule of
 // queues, MQTT or edges. It replaces the only occurrence of a text in a file. The server has no switches for traps, so the edits go
