@@ -65,7 +65,7 @@ func compile(p *Permissions) *Rules {
 		}
 	}
 	if sub := p.Subscribe; sub != nil {
-		if len(sub.Allow) > 0 {
+		if sub.Allow != nil {
 			r.subAllow, _ = r.list("subscribe allow", sub.Allow, true)
 		}
 		if len(sub.Deny) > 0 {

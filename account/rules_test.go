@@ -386,3 +386,10 @@ func TestAWideSubscriptionDoesNotCollectTheDeniedSubjects(t *testing.T) {
 		t.Errorf("Filters returns %v after %v allocations", filters, n)
 	}
 }
+
+func TestEmptyAllowListAllowsNothing(t *testing.T) {
+	none := &SubjectPermission{Allow: []string{}}
+	if r := (&Permissions{Subscribe: none}).Rules(); r.MaySubscribe("a", "") || !r.RestrictsSubscribe() {
+		t.Error("an empty list allows a subscription")
+	}
+}

@@ -33,7 +33,7 @@ type Permissions struct {
 // SubjectPermission allows and denies subjects. In a list for subscriptions, a queue
 // group may follow a subject after a blank.
 type SubjectPermission struct {
-	Allow []string // nil allows all; an empty list allows no publishing and all subscriptions
+	Allow []string // nil allows all, and an empty list allows none
 	Deny  []string
 }
 

@@ -67,6 +67,8 @@ func (r *reader) needAccount(v *grammar.Value, name string) {
 			r.errorf(v, "account %q has no clients, because operators name accounts by their keys: set account to a public key", name)
 		case !o.hasOperators() && name != GlobalAccount && (name != o.systemAccount() || o.NoSystemAccount) && o.account(name) == nil:
 			r.errorf(v, "account %q is not in the block accounts", name)
+		case o.missesClients(v):
+			r.errorf(v, "this entry has no account, so it would apply to %q, which has no users: set account", name)
 		}
 	})
 }

@@ -77,6 +77,8 @@ func (o *Options) Show(w io.Writer, all bool) {
 		pos, set := o.where[row.Path]
 		if row.Path == "jetstream.enabled" && !set { // the block says so, or the option -js
 			pos, set = o.where["jetstream"]
+		} else if row.Path == "store_dir" && !set {
+			pos, set = o.where["jetstream.store_dir"]
 		}
 		if !set && !all || !set && isEmpty(value) {
 			continue

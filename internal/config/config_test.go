@@ -315,3 +315,14 @@ func TestDefaultPermissions(t *testing.T) {
 		t.Errorf("%+v %+v", users[0], users[1])
 	}
 }
+
+func TestShowHasTheStoreDirOfTheBlock(t *testing.T) {
+	o, err := parseComplete(`jetstream { store_dir: "/data" }`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var shown strings.Builder
+	if o.Show(&shown, false); !strings.Contains(shown.String(), `store_dir: "/data"  # n.conf:1:`) {
+		t.Errorf("shown as\n%s", &shown)
+	}
+}

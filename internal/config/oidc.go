@@ -89,6 +89,9 @@ func readClaims(r *reader, k key, u *OIDCRule) {
 		r.errorf(k.Value, "claims is a map, such as { groups: ops }")
 		return
 	}
+	if k.Map.Len() == 0 {
+		r.errorf(k.Value, "claims is empty, so every token would match: add one, or remove the key")
+	}
 	u.Claims = make(map[string]string)
 	for name, v := range k.Map.All() {
 		values := []*grammar.Value{v}

@@ -3,6 +3,8 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"peregrine/internal/config/grammar"
 )
@@ -11,7 +13,12 @@ import (
 
 // credential makes an option for a user name, password, token or key. An empty value would turn the protection off, so it is an error.
 func credential[T any](name string, at func(T) *string, s Spec) entry[T] {
-	return refusing(text(name, at, ranged(s, "not empty")), func(r *reader, k key) bool {
+	return notEmpty(text(name, at, ranged(s, "not empty")))
+}
+
+// notEmpty makes e refuse an empty text.
+func notEmpty[T any](e entry[T]) entry[T] {
+	return refusing(e, func(r *reader, k key) bool {
 		if k.Kind != grammar.String || k.Str != "" {
 			return false
 		}
@@ -58,6 +65,49 @@ func (r *reader) checkAllowList(c *choice, onlyResponses bool) {
 	}
 }
 
+// checkDefaultPermissions returns an error if the permissions in the top-level authorization apply to nobody.
+func (o *Options) checkDefaultPermissions() error {
+	a := o.Authorization
+	if a == nil || !a.DefaultPermissions.restrict() || o.firstSet("authorization.users") != "" || o.hasGlobalRule() {
+		return nil
+	}
+	return o.problemAt("authorization.default_permissions", "these permissions would restrict nobody, because they apply only to "+
+		"the list users of this block: put the user into that list, move them into an account, or remove the key")
+}
+
+func (o *Options) checkGatewayPermissions(a *Authorization) error {
+	if a == nil || !a.DefaultPermissions.restrict() {
+		return nil
+	}
+	return o.problemAt("gateway.authorization.default_permissions", "these permissions would restrict nobody, because gateways have none")
+}
+
+// restrict reports whether p closes some subject. p may be nil.
+func (p *Permissions) restrict() bool {
+	closes := func(s *SubjectPermission) bool {
+		return s != nil && (len(s.Deny) > 0 || (s.Allow != nil && !contains(s.Allow, ">")))
+	}
+	return p != nil && (closes(p.Publish) || closes(p.Subscribe))
+}
+
+// hasGlobalRule reports whether OpenID Connect admits clients to the global account.
+func (o *Options) hasGlobalRule() bool {
+	return slices.ContainsFunc(o.peregrine().OIDC, func(i *OIDC) bool {
+		return slices.ContainsFunc(i.Rules, func(u *OIDCRule) bool { return u.Account == GlobalAccount })
+	})
+}
+
+// missesClients reports whether the block v omits its account, although no client logs in to the global one.
+func (o *Options) missesClients(v *grammar.Value) bool {
+	for name := range v.Map.All() {
+		if strings.EqualFold(name, "account") {
+			return false
+		}
+	}
+	return o.firstSet("authorization.users", "authorization.auth_callout") == "" && !o.hasGlobalRule() &&
+		slices.ContainsFunc(o.Accounts, func(a *Account) bool { return len(a.Users) > 0 && a.Name != o.systemAccount() })
+}
+
 // checkOpenings returns an error for an option that looks like a protection and is none.
 func (o *Options) checkOpenings() error {
 	if o.open() {
@@ -72,7 +122,7 @@ func (o *Options) checkOpenings() error {
 		return o.problemAt("proxy_protocol", "with proxy_protocol, every client could claim any address: "+
 			"name the proxies in peregrine { proxy_addresses }")
 	}
-	err := o.checkClientCertificates("tls", o.TLS)
+	err := cmp.Or(o.checkClientCertificates("tls", o.TLS), o.checkDefaultPermissions())
 	if l := o.LeafNode; l != nil {
 		err = cmp.Or(err, o.checkClientCertificates("leafnodes.tls", l.TLS), o.checkLeafUsers(l.Authorization))
 	}
@@ -89,7 +139,7 @@ func (o *Options) checkOpenings() error {
 		err = cmp.Or(err, o.checkPins("cluster.tls", c.TLS), o.checkHasUser("cluster"))
 	}
 	if g := o.Gateway; g != nil {
-		err = cmp.Or(err, o.checkPins("gateway.tls", g.TLS), o.checkHasUser("gateway"))
+		err = cmp.Or(err, o.checkPins("gateway.tls", g.TLS), o.checkHasUser("gateway"), o.checkGatewayPermissions(g.Authorization))
 	}
 	return err
 }

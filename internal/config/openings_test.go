@@ -17,6 +17,9 @@ func TestAdviceAboutOpenings(t *testing.T) {
 	}
 	env := memoryFiles(files)
 	const pair = `tls { cert_file: cert.pem, key_file: key.pem`
+	const users = `authorization { users: [{user: u, password: p}], `
+	const shop = `accounts { SHOP { users: [{user: s, password: p}] } }, `
+	const oidc = `oidc: { issuer: "https://a.example", audience: a, rules: { claims { sub: a } } }`
 	for _, c := range []struct{ text, want string }{
 		{``, ""},
 		{`authorization { timeout: 5 }`, ""},
@@ -35,9 +38,16 @@ func TestAdviceAboutOpenings(t *testing.T) {
 		{pair + `, verify: true, ca_file: ca.pem }`, ""},
 		{pair + `, verify: true, pinned_certs: ["` + strings.Repeat("a1", 32) + `"] }`, ""},
 		{`proxy_protocol: false`, ""},
-		{`authorization { default_permissions { publish: [], allow_responses: true } }`, ""},
-		{`authorization { default_permissions { publish { allow: [], deny: ">" }, subscribe { deny: [a, ">"], allow: [] } } }`, ""},
-		{`authorization { default_permissions { publish { allow: a, deny: [] }, subscribe {} } }`, ""},
+		{`authorization { user: u, password: p, permissions { publish: ">", subscribe { deny: [] } } }`, ""},
+		{`authorization { default_permissions { publish: a } }, peregrine { ` + oidc + ` }`, ""},
+		{shop + `authorization { users: [], default_permissions { publish: a } }`, ""},
+		{shop + users + `}, peregrine { sender_info: { subjects: a } }`, ""},
+		{shop + `peregrine { sender_info: { subjects: a }, ` + oidc + ` }`, ""},
+		{shop + `peregrine { sender_info: { subjects: a, account: "$G" } }`, ""},
+		{`accounts { $SYS { users: [{user: admin, password: x}] } }, peregrine { rate_limits: { msgs: 1 } }`, ""},
+		{users + `default_permissions { publish: [], allow_responses: true } }`, ""},
+		{users + `default_permissions { publish { allow: [], deny: ">" }, subscribe { deny: [a, ">"], allow: [] } } }`, ""},
+		{users + `default_permissions { publish { allow: a, deny: [] }, subscribe {} } }`, ""},
 		{`websocket { port: -1, no_tls: true, same_origin: true, allowed_origins: [] }`, ""},
 		{`authorization { users: [{user: u, password: ""}] }, no_auth_user: u`, `user "u" has no password`},
 		{`websocket { port: -1, no_tls: true, no_auth_user: u }, accounts { A { users: [{password: "", user: u}] } }`, "has no password"},
@@ -117,6 +127,19 @@ func TestOpeningsAreRefused(t *testing.T) {
 	refused(`websocket { port: -1, no_tls: true, origins: [] }`, "allowed_origins is empty")
 	refused(`accounts { A { exports: [{stream: a, accounts: []}] } }`, "accounts is empty")
 	refused(`resolver_pinned_accounts: []`, "resolver_pinned_accounts is empty")
+	const shop = `accounts { SHOP { users: [{user: s, password: p}] } }, `
+	for _, place := range []string{
+		"authorization { %s }", "authorization { user: u, password: p, %s }", "authorization { token: t, %s }", shop + "authorization { %s }",
+		"gateway { name: g, port: -1, authorization { user: u, password: p, %s } }",
+	} {
+		for _, rule := range []string{"publish: a", "subscribe { deny: a }", "allow_responses: true"} {
+			refused(fmt.Sprintf(place, "permissions { "+rule+" }"), "would restrict nobody")
+		}
+	}
+	refused(shop+`peregrine { sender_info: { subjects: a } }`, "has no account")
+	refused(shop+`peregrine { rate_limits: { user: s, msgs: 1 } }`, "has no account")
+	refused(`peregrine { oidc: { issuer: "https://a.example", audience: a, rules: { claims {} } } }`, "claims is empty")
+	refused(`jetstream {}, peregrine { backup { to: "/backup", key_file: $SECRET } }`, "key_file is empty")
 	refused(`authorization { users: [] }`, "has no user")
 	refused(`leafnodes { port: -1, authorization { users: [] } }`, "list of users is empty")
 	refused(`operator: []`, "list of issuers is empty")
