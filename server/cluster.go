@@ -150,7 +150,7 @@ func infoRule(p *account.SubjectPermission) *cluster.SubjectRule {
 	if p == nil {
 		return nil
 	}
-	return &cluster.SubjectRule{Allow: p.Allow, Deny: p.Deny}
+	return &cluster.SubjectRule{Allow: account.WithLongAcks(p.Allow), Deny: account.WithLongAcks(p.Deny)}
 }
 
 // madeUpName returns a name for a cluster without one.

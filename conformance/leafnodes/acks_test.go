@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -125,6 +126,38 @@ func TestPermissionsAndImportsOfShortAcksWorkInADomain(t *testing.T) {
 			t.Fatalf("the reply subject is %s", reply)
 		}
 		answerTo(t, harness.Connect(t, server, nats.UserInfo(user, "x")), reply, "+ACK")
+	}
+}
+
+// nats-server enforces the permissions that its hub has sent, and knows no long forms of them.
+func TestPermissionsOfShortAcksReachALeafNode(t *testing.T) {
+	t.Parallel()
+	server := harness.Start(t, harness.Peregrine, "-c", harness.File(t, "hub", fmt.Sprintf(`
+		jetstream { domain: hub, store_dir: %q }
+		leafnodes { listen: "127.0.0.1:-1" }
+		accounts { A { jetstream: on, users: [{user: owner, password: x}, {user: edge, password: x, permissions: {
+			publish: {allow: ["$JS.ACK.S.>", "$JS.FC.S.>", "_INBOX.>", "probe.>"], deny: "$JS.ACK.S.denied.>"}}}] } }`, t.TempDir())))
+	leaf := harness.Connect(t, harness.Start(t, harness.Reference, "-c", harness.File(t, "leaf", fmt.Sprintf(
+		`leafnodes { remotes: [{url: "nats://edge:x@%s"}] }`, server.Await(`Listening for leafnode connections on (\S+)`)[1]))))
+	owner := harness.Connect(t, server, nats.UserInfo("owner", "x"))
+	api(t, owner, "STREAM.CREATE.S", `{"name":"S","subjects":["job"]}`)
+	answerTo(t, owner, "job", "")
+	arrived := harness.Subscribe(t, owner, "$JS.*.hub.>", "")
+	harness.Heard(t, owner, leaf)
+	harness.Heard(t, leaf, owner)
+	var want []string
+	for _, name := range []string{"denied", "allowed"} {
+		api(t, owner, "CONSUMER.CREATE.S."+name, `{"stream_name":"S","config":{"durable_name":"`+name+`","ack_policy":"explicit"}}`)
+		reply := answerTo(t, owner, "$JS.API.CONSUMER.MSG.NEXT.S."+name, "").Reply
+		harness.Must(t, leaf.Publish(reply, nil))
+		want = []string{reply, "$JS.FC." + strings.Join(strings.Split(reply, ".")[2:7], ".")}
+	}
+	harness.Must(t, leaf.Publish(want[1], nil))
+	harness.Heard(t, leaf, owner)
+	for _, subject := range want {
+		if m, err := arrived.NextMsg(time.Second); err != nil || m.Subject != subject {
+			t.Fatalf("got %v, %v, want %s", m, err, subject)
+		}
 	}
 }
 

@@ -265,7 +265,8 @@ func (t *dialect) login(l *link.Link) {
 	}
 	c := Connect{
 		LeafLogin: who, Version: o.Self.Version, ID: o.Self.ID, Name: o.Self.Name, Domain: o.Self.Domain, Cluster: t.n.cluster(), Hub: r.Hub,
-		Headers: o.Self.Headers && s.info.Headers, JetStream: o.Self.JetStream, DenyPub: r.DenyImports, Isolate: r.RequestIsolation,
+		Headers: o.Self.Headers && s.info.Headers, JetStream: o.Self.JetStream, Isolate: r.RequestIsolation,
+		DenyPub:     account.WithLongAcks(r.DenyImports),
 		Compression: l.Compression(), RemoteAccount: r.account(), Protocol: protoLeaf, Offer: t.dial.offer,
 		Limit: t.n.announced(t.n.account(r.account())), GroupsOnly: true,
 	}

@@ -170,11 +170,12 @@ func permissionOf(r *wire.SubjectRule) *account.SubjectPermission {
 	return &account.SubjectPermission{Allow: r.Allow, Deny: r.Deny}
 }
 
+// ruleOf converts a permission for an INFO line. nats-server enforces the lists as they are, so they include the long forms.
 func ruleOf(p *account.SubjectPermission) *wire.SubjectRule {
 	if p == nil {
 		return nil
 	}
-	return &wire.SubjectRule{Allow: p.Allow, Deny: p.Deny}
+	return &wire.SubjectRule{Allow: account.WithLongAcks(p.Allow), Deny: account.WithLongAcks(p.Deny)}
 }
 
 // withAccountNames replaces the functions in the deny lists of a remote, which stand for the names of accounts. own is the
