@@ -166,12 +166,16 @@ func lower(n, limit int) int {
 func (k *consumerCheck) names() *Error {
 	c := k.c
 	s := k.stream
+	replicas := c.Replicas
+	if k.restoring { // an update of the stream may have left any number behind, and a consumer has the servers of its stream anyway
+		replicas = min(replicas, 0)
+	}
 	return judge(
 		rule{c.Name != "" && !ValidName(c.Name), ErrStreamInvalidConfig, `consumer name can not contain '.', '*', '>', '\', '/'`},
 		rule{c.Durable != "" && !ValidName(c.Durable), ErrStreamInvalidConfig, `consumer durable name can not contain '.', '*', '>', '\', '/'`},
-		rule{c.Replicas > s.Replicas, ErrConsumerReplicasExceedsStream, ""},
+		rule{replicas > s.Replicas, ErrConsumerReplicasExceedsStream, ""},
 		rule{c.Replicas < 0, ErrReplicasCountCannotBeNegative, ""},
-		rule{s.Retention != RetentionLimits && c.Replicas != 0 && c.Replicas != s.Replicas, ErrConsumerReplicasShouldMatchStream, ""},
+		rule{s.Retention != RetentionLimits && replicas != 0 && replicas != s.Replicas, ErrConsumerReplicasShouldMatchStream, ""},
 		rule{!known(ackWords, c.AckPolicy), ErrConsumerAckPolicyInvalid, ""},
 		rule{!known(replayWords, c.ReplayPolicy), ErrConsumerReplayPolicyInvalid, ""},
 	)
@@ -225,18 +229,19 @@ func (k *consumerCheck) delivery() *Error {
 				ErrConsumerMaxRequestBatchExceeded, strconv.Itoa(k.server.MaxRequestBatch)},
 		)
 	}
-	cycle := false
-	for _, s := range k.stream.Subjects {
-		cycle = cycle || sublist.SubsetMatch(c.DeliverSubject, s)
-	}
 	return judge(
 		rule{sublist.HasWildcard(c.DeliverSubject), ErrConsumerDeliverToWildcards, ""},
 		rule{!sublist.IsValidSubject(c.DeliverSubject) || IsReserved(c.DeliverSubject), ErrConsumerInvalidDeliverSubject, ""},
-		rule{cycle, ErrConsumerDeliverCycle, ""},
+		rule{k.stream.captures(c.DeliverSubject), ErrConsumerDeliverCycle, ""},
 		rule{c.MaxWaiting != 0, ErrConsumerPushMaxWaiting, ""},
 		rule{c.MaxAckPending > 0 && c.AckPolicy == AckNone, ErrConsumerMaxPendingAckPolicyRequired, ""},
 		rule{c.Heartbeat > 0 && c.Heartbeat < 100*time.Millisecond, ErrConsumerSmallHeartbeat, ""},
 	)
+}
+
+// CheckDeliverSubject refuses a consumer whose deliveries the stream would store again.
+func (c *ConsumerConfig) CheckDeliverSubject(stream *StreamConfig) *Error {
+	return judge(rule{c.IsPush() && stream.captures(c.DeliverSubject), ErrConsumerDeliverCycle, ""})
 }
 
 func (k *consumerCheck) limits() *Error {

@@ -68,6 +68,10 @@ type Streams interface {
 	Offline(stream, consumer string) (reason string)
 	// Overlaps reports whether a stream other than except shares a subject with subjects.
 	Overlaps(subjects []string, except string) bool
+	// Capturing returns the names of the streams that share a subject with pattern. It may leave some out if they are very many.
+	Capturing(pattern string) []string
+	// Copying returns the sorted names of the streams that have a stream of the account as a source or as their mirror's origin.
+	Copying(origin string) []string
 	// Reserved returns the number of streams with that many replicas, and the sum of their
 	// max_bytes in that storage. It leaves out the stream except. 0 replicas stand for any
 	// number: then the bytes count once for each replica.
@@ -85,6 +89,8 @@ type Consumers interface {
 	Collides(filters []string, except string) bool
 	// Above returns the sorted names of the consumers whose own limits are above l.
 	Above(l ConsumerLimits) []string
+	// DeliversTo reports whether match is true for the deliver subject of a push consumer.
+	DeliversTo(match func(subject string) bool) bool
 }
 
 // rule is a condition with the refusal for a request that breaks it: code, with text in its

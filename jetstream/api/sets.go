@@ -13,7 +13,8 @@ type StreamSet struct {
 	streams map[string]*streamEntry
 	index   Subjects[string]
 	used    map[streamKind]*usage
-	names   []string // the keys of streams, in order; nil: they have changed since
+	copying map[string]map[string]bool // by the name of an origin
+	names   []string                   // the keys of streams, in order; nil: they have changed since
 }
 
 type streamEntry struct {
@@ -42,6 +43,7 @@ func (s *StreamSet) Put(c *StreamConfig, created time.Time, offline string) {
 		if s.streams == nil {
 			s.streams = map[string]*streamEntry{}
 			s.used = map[streamKind]*usage{}
+			s.copying = map[string]map[string]bool{}
 		}
 		e = &streamEntry{}
 		s.streams[c.Name] = e
@@ -54,6 +56,12 @@ func (s *StreamSet) Put(c *StreamConfig, created time.Time, offline string) {
 	e.offline = offline
 	for _, subject := range c.Subjects {
 		s.index.Insert(subject, c.Name)
+	}
+	for _, origin := range c.localOrigins() {
+		if s.copying[origin.Name] == nil {
+			s.copying[origin.Name] = map[string]bool{}
+		}
+		s.copying[origin.Name][c.Name] = true
 	}
 	kind := streamKind{c.Storage, c.Replicas}
 	u := s.used[kind]
@@ -71,6 +79,12 @@ func (s *StreamSet) Put(c *StreamConfig, created time.Time, offline string) {
 func (s *StreamSet) forget(c *StreamConfig) {
 	for _, subject := range c.Subjects {
 		s.index.Remove(subject, c.Name)
+	}
+	for _, origin := range c.localOrigins() {
+		delete(s.copying[origin.Name], c.Name)
+		if len(s.copying[origin.Name]) == 0 {
+			delete(s.copying, origin.Name)
+		}
 	}
 	var borrow uint64
 	u := s.used[streamKind{c.Storage, c.Replicas}]
@@ -131,6 +145,16 @@ func (s *StreamSet) Offline(stream, consumer string) string {
 
 func (s *StreamSet) Overlaps(subjects []string, except string) bool {
 	return slices.ContainsFunc(subjects, func(subject string) bool { return s.index.Collides(subject, except) })
+}
+
+func (s *StreamSet) Capturing(pattern string) []string {
+	names, _ := s.index.Owners(pattern)
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (s *StreamSet) Copying(origin string) []string {
+	return slices.Sorted(maps.Keys(s.copying[origin]))
 }
 
 func (s *StreamSet) Reserved(storage Storage, replicas int, except string) (streams int, bytes int64) {
@@ -287,4 +311,13 @@ func (s *ConsumerSet) Above(l ConsumerLimits) (names []string) {
 	}
 	slices.Sort(names)
 	return names
+}
+
+func (s *ConsumerSet) DeliversTo(match func(subject string) bool) bool {
+	for _, c := range s.consumers {
+		if c.IsPush() && match(c.DeliverSubject) {
+			return true
+		}
+	}
+	return false
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"peregrine/sublist/transform"
@@ -23,7 +24,10 @@ func (r *Rules) CreateStream(name string, req *StreamConfigRequest) (c *StreamCo
 	if err = r.checkSpace(c); err != nil {
 		return nil, false, err
 	}
-	return r.AddStream(c, req.Pedantic)
+	if c, exists, err = r.AddStream(c, req.Pedantic); err == nil && !exists && formsLoop(r.Streams, c) {
+		return nil, false, invalid(loopOfStreams)
+	}
+	return c, exists, err
 }
 
 // checkSpace compares a configuration that is not completed yet with the limits of account and
@@ -156,11 +160,14 @@ func (r *Rules) changeStream(name string, old *StreamConfig, req *StreamConfigRe
 	if err := r.checkScaling(old, c); err != nil {
 		return nil, err
 	}
-	if err := r.checkConsumerLimits(old, c); err != nil {
+	if err := CheckConsumers(r.Streams.Consumers(name), old, c); err != nil {
 		return nil, err
 	}
 	if r.Streams.Overlaps(c.Subjects, name) {
 		return nil, ErrStreamSubjectOverlap.Err()
+	}
+	if formsLoop(r.Streams, c) && !formsLoop(r.Streams, old) {
+		return nil, invalid(loopOfStreams)
 	}
 	return c, nil
 }
@@ -228,14 +235,21 @@ func (r *Rules) checkScaling(old, c *StreamConfig) *Error {
 	return judge(rule{!ok, ErrNoLimits, ""})
 }
 
-// checkConsumerLimits refuses new limits if a consumer exceeds them.
-func (r *Rules) checkConsumerLimits(old, c *StreamConfig) *Error {
+// CheckConsumers refuses the update of a stream from old to c if a consumer could not be created afterwards, and would do harm. The other
+// rules for a new consumer concern options that are fixed, or its replicas and its number, which nats-server lets an update undercut.
+func CheckConsumers(all Consumers, old, c *StreamConfig) *Error {
+	if !slices.Equal(old.Subjects, c.Subjects) {
+		capturedBefore, captured := collider(old.Subjects), collider(c.Subjects)
+		if all.DeliversTo(func(subject string) bool { return captured(subject) && !capturedBefore(subject) }) {
+			return ErrConsumerDeliverCycle.Err()
+		}
+	}
 	was, is := old.ConsumerLimits, c.ConsumerLimits
 	if (is.InactiveThreshold <= 0 || is.InactiveThreshold == was.InactiveThreshold) &&
 		(is.MaxAckPending <= 0 || is.MaxAckPending == was.MaxAckPending) {
 		return nil
 	}
-	if names := r.Streams.Consumers(c.Name).Above(is); len(names) > 0 {
+	if names := all.Above(is); len(names) > 0 {
 		return ErrStreamUpdate.With("change to limits violates consumers: " + strings.Join(names, ", "))
 	}
 	return nil

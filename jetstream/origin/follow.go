@@ -140,6 +140,7 @@ func (l *Link) copyOf(m *Message, ack *api.Ack) *Copy {
 		c.Header = codec.HeaderDeletePrefix(codec.HeaderDeletePrefix(l.buffer.plain, "Nats-Expected-"), "Nats-Batch-")
 	}
 	if !l.o.Mirror {
+		c.Indirect = codec.HeaderGet(m.Header, api.HeaderStreamSource.String()) != nil
 		l.buffer.value = l.appendHeader(l.buffer.value[:0], ack.StreamSeq, m.Subject)
 		l.buffer.header = codec.AppendHeaderLast(l.buffer.header[:0], c.Header, api.HeaderStreamSource.String(), l.buffer.value)
 		c.Header = l.buffer.header

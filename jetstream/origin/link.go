@@ -45,6 +45,8 @@ type Copy struct {
 	Payload []byte
 	Seq     uint64 // at the origin
 	Time    int64  // at the origin, Unix nanoseconds
+	// Indirect is set for a source if the origin has copied the message from a source of its own.
+	Indirect bool
 }
 
 // Options of a link.

@@ -14,7 +14,7 @@ var lightHeaders = api.SetOf(api.HeaderMsgID, api.HeaderExpectedStream, api.Head
 // Light reports whether Publish of m reads no file and takes little time. It changes nothing
 // that a client can see.
 func (s *Stream) Light(m *Message) bool {
-	if s.forbidden.Has(fastpath.OnLoop) || s.Removals() || isFast(m.Reply) {
+	if s.forbidden.Has(fastpath.OnLoop) || s.Removals() || isFast(m.Reply) || m.delivered() {
 		return false
 	}
 	s.read(m.Header)

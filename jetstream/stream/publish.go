@@ -29,8 +29,9 @@ type Message struct {
 	// Decision, if set, receives the outcome for a message that Publish accepts.
 	Decision *Decision
 
-	kept   bool // the subject is in its stored form, so it is not transformed
-	copied bool // another stream has republished or delivered the message
+	kept    bool // the subject is in its stored form, so it is not transformed
+	copied  bool // another stream has republished or delivered the message
+	hasPath bool // the stream has added a header, see path.go
 }
 
 // Decision describes the outcome for a message.
@@ -56,6 +57,13 @@ const (
 // Publish stores a message or refuses it, and returns the answer for its publisher. A
 // refused message changes nothing.
 func (s *Stream) Publish(m *Message, now int64, out *Effects) (ack api.PubAck, answer Answer) {
+	if m.delivered() {
+		followed, ok := s.followDelivery(*m, now)
+		if !ok {
+			return refuse(errOwnOutput), AnswerNone
+		}
+		m = &followed
+	}
 	s.read(m.Header)
 	if len(m.Header) > 0 && !m.Sourced && m.forwarded() && s.vouched(m) {
 		if err := checkCycle(m, s.config.Name); err != nil {
@@ -144,7 +152,7 @@ func (s *Stream) decide(m *Message, now int64, batch *buffered) (ack api.PubAck)
 		}
 		copied = s.isCopy(m)
 	}
-	if err := s.checkSize(op, m.Sourced); err != nil {
+	if err := s.checkSize(op, m.Sourced || m.hasPath); err != nil {
 		return refuse(err)
 	}
 	if len(op.Header) > 0 {
@@ -171,7 +179,7 @@ func (s *Stream) decide(m *Message, now int64, batch *buffered) (ack api.PubAck)
 		}
 		ack.Value = value
 	}
-	if err := s.checkLimits(op.limitedSize(s.config.MaxMsgSize, m.Sourced)); err != nil { // with what was added
+	if err := s.checkLimits(op.limitedSize(s.config.MaxMsgSize, m.Sourced || m.hasPath)); err != nil { // with what was added
 		return refuse(err)
 	}
 	if err := s.checkRoom(nil); err != nil {

@@ -24,6 +24,11 @@ type Options struct {
 	// MaxPayload bounds the messages that the stream itself creates, in bytes; 0 is no
 	// limit.
 	MaxPayload int
+	// Identity differs from that of all other streams. Pushes, if set, reports whether the stream has a push consumer. See path.go.
+	Identity string
+	Pushes   func() bool
+	// Consumer, if set, returns the configuration of a consumer, or nil.
+	Consumer func(name []byte) *api.ConsumerConfig
 	// IDs is set for a replicated stream.
 	IDs IDKeeper
 	// Saver is set for an unreplicated file-backed stream.

@@ -51,6 +51,9 @@ func PutConsumer(d api.ConsumerDecision) Handler {
 		if err == nil && lacksDurable(d.Config, s.rules.Config().Retention) { // the retention has changed since the decision
 			err = api.ErrClusterNotAvail.Err()
 		}
+		if err == nil { // so may the subjects
+			err = d.Config.CheckDeliverSubject(s.rules.Config())
+		}
 		if err == nil {
 			consumer, err = s.putConsumer(d.Name, d.Config)
 		}

@@ -2,7 +2,7 @@ package leader
 
 import (
 	"cmp"
-	"errors"
+	"slices"
 	"strings"
 
 	"peregrine/jetstream/api"
@@ -23,6 +23,14 @@ func (s *Stream) consumerConfigs() *api.StreamSet {
 		}
 	}
 	return s.configs
+}
+
+// consumerConfig returns the configuration of a consumer, or nil.
+func (s *Stream) consumerConfig(name []byte) *api.ConsumerConfig {
+	if c := s.consumers[string(name)]; c != nil {
+		return c.config
+	}
+	return nil
 }
 
 // consumerChanged tells the rules and the controller the configuration of a consumer. nil means that there is
@@ -53,15 +61,13 @@ func (s *Stream) AnnounceConsumers() {
 	}
 }
 
-// checkConsumerLimits refuses new consumer limits if an existing consumer exceeds them.
-func (s *Stream) checkConsumerLimits(cfg *api.StreamConfig) error {
-	if s.cluster == nil || cfg.ConsumerLimits == s.handle.Config().ConsumerLimits {
+// checkConsumers refuses an update that does not suit the consumers. In a cluster, only the stream's leader knows all of them.
+func (s *Stream) checkConsumers(cfg *api.StreamConfig) *api.Error {
+	old := s.handle.Config()
+	if s.cluster == nil || (cfg.ConsumerLimits == old.ConsumerLimits && slices.Equal(cfg.Subjects, old.Subjects)) {
 		return nil
 	}
-	if names := s.consumerConfigs().Consumers(s.handle.Name).Above(cfg.ConsumerLimits); len(names) > 0 {
-		return errors.New("change to limits violates consumers: " + strings.Join(names, ", "))
-	}
-	return nil
+	return api.CheckConsumers(s.consumerConfigs().Consumers(s.handle.Name), old, cfg)
 }
 
 // CreateConsumer answers CONSUMER.CREATE and CONSUMER.DURABLE.CREATE in a cluster.

@@ -112,6 +112,9 @@ func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.Consu
 		return nil, err
 	}
 	s.consumers[cfg.Name] = c
+	if cfg.IsPush() {
+		s.pushConsumers++
+	}
 	s.visible = nil
 	s.handle.AddConsumer(c.handle)
 	if c.level() > entry.Level {
@@ -239,6 +242,9 @@ func (c *Consumer) delete() {
 	c.end(textDeleted)
 	s.consumerDeleted(c.config)
 	delete(s.consumers, c.handle.Name)
+	if c.config.IsPush() {
+		s.pushConsumers--
+	}
 	s.visible = nil
 	s.handle.RemoveConsumer(c.handle.Name)
 	_ = s.rules.Drop(c.member, c.set.now, &c.set.effects) // the engine reports a stream that has stopped

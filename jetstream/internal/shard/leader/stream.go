@@ -2,6 +2,7 @@ package leader
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -47,14 +48,15 @@ type Stream struct {
 	recovering       bool        // it may have expired messages, so its consumers do not deliver
 	awaitingRecovery []*Consumer // these have work meanwhile
 
-	consumers map[string]*Consumer
-	lost      []*lostConsumer
-	size      stateSize // of all consumers
-	memory    stateMemory
-	common    *consumer.Config // settings of the newest consumer
-	configs   *api.StreamSet   // in a cluster: for the rules; nil until they are needed
-	visible   []*Consumer      // see listed; nil after a change
-	told      map[string]bool  // during Demote: the subjects that have got a status
+	consumers     map[string]*Consumer
+	pushConsumers int // those among them with a deliver subject
+	lost          []*lostConsumer
+	size          stateSize // of all consumers
+	memory        stateMemory
+	common        *consumer.Config // settings of the newest consumer
+	configs       *api.StreamSet   // in a cluster: for the rules; nil until they are needed
+	visible       []*Consumer      // see listed; nil after a change
+	told          map[string]bool  // during Demote: the subjects that have got a status
 
 	origins  *origins  // nil for a stream that has never had a mirror or source
 	savedIDs *savedIDs // nil for a stream that has never had any
@@ -103,7 +105,9 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 		Config: &o.Entry.Config, Messages: o.Journal.Messages(), Room: st.admit, Random: st.env.RandomBelow,
 		Batches: batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs, TellsSender: tellsSender,
 		Dropped: st.removedLetters.dropped, Throttled: o.Throttled, Saver: saver,
-		Mixed: func() bool { return !st.env.Levels.AllHave(peers.LevelVersion05) },
+		Mixed:    func() bool { return !st.env.Levels.AllHave(peers.LevelVersion05) },
+		Identity: fmt.Sprint(st.env.Domain, " ", o.Handle.Account.Name, " ", o.Handle.Name, " ", o.Entry.Created.UnixNano()),
+		Pushes:   func() bool { return st.pushConsumers > 0 }, Consumer: st.consumerConfig,
 	}, s.now)
 	if err != nil {
 		return nil, err
@@ -231,7 +235,7 @@ func (s *Stream) tick() (more bool) {
 // Configure applies and stores a validated configuration. revision is that of its assignment, or 0. done runs on the shard,
 // after the messages of new sources were looked up.
 func (s *Stream) Configure(cfg *api.StreamConfig, revision uint64, done func(error)) {
-	if err := s.checkConsumerLimits(cfg); err != nil {
+	if err := s.checkConsumers(cfg); err != nil {
 		done(err)
 		return
 	}

@@ -17,11 +17,14 @@ const (
 // Republished marks the conditions of a republished message as those of the first stream.
 const Republished = "Peregrine-Republished"
 
+// Path names the streams that a message has passed by way of push consumers and sources.
+const Path = "Peregrine-Path"
+
 var keys = []string{
 	api.HeaderStreamSource.String(), api.HeaderCounterSources.String(), api.HeaderRequestInfo.String(), api.HeaderMarkerReason.String(),
 	api.HeaderScheduler.String(), api.HeaderScheduleNext.String(), api.HeaderTTL.String(), api.HeaderRollup.String(),
 	"Nats-Stream", "Nats-Subject", "Nats-Sequence", "Nats-Time-Stamp", "Nats-Last-Sequence", "Nats-Msg-Size", // of a republished message
-	Republished,
+	Republished, Path,
 }
 
 var letterKeys = append([]string{api.HeaderMsgID.String(), "Peregrine-Consumer", "Peregrine-Deliveries", LetterReason, "Peregrine-Detail"},
