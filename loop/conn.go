@@ -54,7 +54,7 @@ type Lag struct {
 
 // Limits hold the limits of one connection. Only its loop may change them.
 type Limits struct {
-	// PendingMax bounds the bytes that wait for the socket. 0: no limit.
+	// PendingMax bounds the bytes that wait for the socket, except as Loop.Pace says. 0: no limit.
 	PendingMax int64
 	// StallSoft is the backlog, in bytes, from which producers are slowed while
 	// the socket takes bytes. From StallHard on they are slowed in any case. 0:
@@ -98,7 +98,8 @@ type Conn struct {
 	progressAt atomic.Int64 // loop time at which the socket last took bytes
 	fullSince  atomic.Int64 // loop time at which the socket has become full; 0: it is not
 	limit      atomic.Pointer[Limits]
-	gone       atomic.Bool // draining, closing or closed, so nothing can be queued any more
+	gone       atomic.Bool   // draining, closing or closed, so nothing can be queued any more
+	pacing     atomic.Uint32 // see Pace
 	outMsgs    atomic.Int64
 	outBytes   atomic.Int64
 	wireOut    atomic.Uint32 // see Progress
@@ -368,6 +369,7 @@ func (l *Loop) finishClose(c *Conn) {
 	}
 	l.group.inbound.release(c)
 	c.queued.Store(0)
+	c.endPacing()
 	c.charge(0)
 	l.group.freeSlot(c.slot)
 	l.live--

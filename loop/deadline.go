@@ -38,7 +38,9 @@ func (c *Conn) checkDeadline() {
 	}
 	h, ok := c.h.(Lagging)
 	lim := c.limit.Load()
-	moves, room := ok && lim != nil && lim.RetryWrites, false
+	retries := ok && lim != nil && lim.RetryWrites
+	moves := retries || (lim != nil && c.pacing.Load() != unpaced)
+	room := false
 	if moves && c.sent == c.wait.from && !transmits(c.fd, lim.WriteDeadline/2) {
 		moves, room = c.tryWrite()
 	}
@@ -46,8 +48,10 @@ func (c *Conn) checkDeadline() {
 		c.failOutput(ErrWriteDeadline)
 		return
 	}
-	c.wait.late = true
-	h.Late(c)
+	if retries {
+		c.wait.late = true
+		h.Late(c)
+	}
 	c.block()
 	if room { // no event follows a complete write
 		c.blocked = false

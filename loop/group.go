@@ -80,7 +80,8 @@ type Group struct {
 	shaking    *shakes
 	done       sync.WaitGroup
 	stop       sync.Once
-	stopping   atomic.Bool // Stop was called
+	stopping   atomic.Bool  // Stop was called
+	backlogged atomic.Int32 // see MayBeBacklogged
 	nextLoop   atomic.Uint32
 	nextID     atomic.Uint64
 

@@ -66,57 +66,56 @@ type Loop struct {
 	occupancy  occupancy
 
 	// Owned by the loop.
-	turnAt     int64 // loop time at which the turn began
-	turn       budget
-	watch      watch
-	backlog    backlog
-	tasks      tasks
-	gap        int   // steps between two readings of the clock, see Spent
-	relieve    bool  // the load has fallen, so producers that wait for that may go on
-	current    *Conn // the connection whose bytes are being parsed
-	byFD       table.Table[*Conn]
-	live       int
-	rbuf       *Shared // buffer for reads; the loop holds one reference
-	rbufKept   bool    // queues refer to parts of rbuf
-	lent       int     // borrowed bytes in queues since the last read
-	chunks     chunkStore
-	segSpare   [][]seg
-	segRoom    int                 // segments for which segSpare has room
-	segGrown   uint8               // counts the lists of segments that were made
-	growing    []*Queue            // queues whose lists of segments a task will grow
-	kept       map[*byte]*Shared   // copies of bytes borrowed in this turn, by the address of their last byte
-	stages     table.Table[*Queue] // buffered output for connections of other loops, by slot
-	staged     []*Queue
-	direct     []*Queue // buffered queues whose batons this loop has taken
-	stageFree  []*Queue
-	dirty      []*Conn
-	bulky      []*Conn // connections in dirty with much to write
-	links      []*link
-	linksOpen  []*link
-	wakers     wakers
-	starving   []*Conn
-	unread     []*Conn  // connections whose input was set aside
-	resumed    []*Conn  // connections with input that was kept while their handler waited
-	unflushed  []func() // see BeforeFlush
-	flushed    []func() // see AfterFlush
-	stallOn    *Conn
-	stallFor   time.Duration
-	slowReader *slowReader // see TakeSlowReader
-	iovs       [][]byte
-	page       page
-	parts      parts
-	tls        tlsScratch
-	frames     frameScratch
-	together   together
-	fine       wheel
-	coarse     wheel
-	wakeAt     int64
-	pacing     pacing
-	polling    polling
-	relaying   relaying
-	writeSize  writeSize
-	fetched    int64 // see Fetch
-	stopping   bool
+	turnAt    int64 // loop time at which the turn began
+	turn      budget
+	watch     watch
+	backlog   backlog
+	tasks     tasks
+	gap       int   // steps between two readings of the clock, see Spent
+	relieve   bool  // the load has fallen, so producers that wait for that may go on
+	current   *Conn // the connection whose bytes are being parsed
+	byFD      table.Table[*Conn]
+	live      int
+	rbuf      *Shared // buffer for reads; the loop holds one reference
+	rbufKept  bool    // queues refer to parts of rbuf
+	lent      int     // borrowed bytes in queues since the last read
+	chunks    chunkStore
+	segSpare  [][]seg
+	segRoom   int                 // segments for which segSpare has room
+	segGrown  uint8               // counts the lists of segments that were made
+	growing   []*Queue            // queues whose lists of segments a task will grow
+	kept      map[*byte]*Shared   // copies of bytes borrowed in this turn, by the address of their last byte
+	stages    table.Table[*Queue] // buffered output for connections of other loops, by slot
+	staged    []*Queue
+	direct    []*Queue // buffered queues whose batons this loop has taken
+	stageFree []*Queue
+	dirty     []*Conn
+	bulky     []*Conn // connections in dirty with much to write
+	links     []*link
+	linksOpen []*link
+	wakers    wakers
+	starving  []*Conn
+	unread    []*Conn  // connections whose input was set aside
+	resumed   []*Conn  // connections with input that was kept while their handler waited
+	unflushed []func() // see BeforeFlush
+	flushed   []func() // see AfterFlush
+	stallOn   *Conn
+	stallFor  time.Duration
+	iovs      [][]byte
+	page      page
+	parts     parts
+	tls       tlsScratch
+	frames    frameScratch
+	together  together
+	fine      wheel
+	coarse    wheel
+	wakeAt    int64
+	pacing    pacing
+	polling   polling
+	relaying  relaying
+	writeSize writeSize
+	fetched   int64 // see Fetch
+	stopping  bool
 }
 
 // Index returns the loop's number in its group.
@@ -181,7 +180,7 @@ func (l *Loop) QueueRun(c *Conn, size int) (*Queue, bool) {
 	if pending < int64(q.look) {
 		return q, true
 	}
-	if lim := c.limit.Load(); lim != nil && lim.PendingMax > 0 && pending > lim.PendingMax {
+	if lim := c.limit.Load(); lim != nil && c.exceeds(lim, pending) {
 		return q, false
 	}
 	return q, l.admit(c, pending)
@@ -218,12 +217,9 @@ func (l *Loop) admit(c *Conn, pending int64) bool {
 	if lim == nil {
 		return true
 	}
-	if lim.PendingMax > 0 && pending > lim.PendingMax {
+	if c.exceeds(lim, pending) {
 		l.overflow(c, ErrPendingExceeded)
 		return false
-	}
-	if pending >= readerBacklog && !lim.NeverStalled && l.frugal(c) {
-		l.slowReader = (*slowReader)(c)
 	}
 	if l.overruns(c, lim, pending) {
 		l.overflow(c, ErrMemoryExceeded)

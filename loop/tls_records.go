@@ -195,6 +195,9 @@ func (c *Conn) noteUnsent() {
 	if n := int64(c.unsent()); c.queued.Load() != n {
 		c.queued.Store(n)
 	}
+	if c.pacing.Load() != unpaced && c.Pending() == 0 {
+		c.endPacing()
+	}
 	if c.blocked || c.charged != 0 {
 		c.charge(c.queued.Load() &^ (behindMin - 1))
 	}

@@ -160,7 +160,7 @@ func (b *streamBatch) Add(m jetstream.Outgoing) { addOutgoing(&b.batch, &m) }
 func addOutgoing(b *delivery.Batch, m *jetstream.Outgoing) {
 	b.Add(&delivery.Outgoing{
 		Account: m.Namespace.(*namespace).acc, Subject: m.To, As: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Asks: m.Asks,
-		Retried: m.Retried, Sender: m.Sender, Tracker: m.Tracker,
+		Retried: m.Retried, Paced: m.Paced, Sender: m.Sender, Tracker: m.Tracker,
 	})
 }
 
@@ -254,6 +254,9 @@ func (p *namespace) Name() string { return p.acc.Name }
 func (p *namespace) Listening(subject string) bool {
 	return delivery.Interested(p.acc, []byte(subject))
 }
+
+// Backlogged lets consumers and gets wait for their readers.
+func (p *namespace) Backlogged(subject string) bool { return delivery.Backlogged(p.acc, subject) }
 
 // Served lets a source see through the import that leads to its origin.
 func (p *namespace) Served(subject string) bool { return delivery.Served(p.acc, []byte(subject)) }

@@ -56,6 +56,9 @@ func TestDeniedMessageIsNotDeleted(t *testing.T) {
 	linked := startLinked(t, config)
 	for i, c := range []struct{ retention, consumer, behind string }{
 		{"interest", `"ack_policy":"none"`, ""},
+		{"interest", `"ack_policy":"none"`, "route"},
+		{"interest", `"ack_policy":"none"`, "gateway"},
+		{"interest", `"ack_policy":"none"`, "leaf"},
 		{"interest", `"ack_policy":"all"`, ""},
 		{"interest", `"ack_policy":"all"`, "route"},
 		{"interest", `"ack_policy":"all"`, "gateway"},
@@ -108,6 +111,12 @@ func TestDeniedMessageIsNotDeleted(t *testing.T) {
 			}
 			w.Send("UNSUB 1\r\n")
 			w.flush()
+			harness.Poll(t, "the stream removes the job that was delivered", func() bool {
+				return c.behind == "" || !strings.Contains(q.request(t, "STREAM.INFO."+name, ""), `"messages":2,`)
+			})
+			if info := q.request(t, "STREAM.INFO."+name, ""); !strings.Contains(info, `"first_seq":1,`) {
+				t.Fatal("the denied message is gone: ", info)
+			}
 			w = connectWorker(t, at, "admin", true, &allowed)
 			w.Send(pull, "other"+name, api, name)
 			w.awaitMessage("1")
@@ -115,6 +124,52 @@ func TestDeniedMessageIsNotDeleted(t *testing.T) {
 				t.Errorf("got %+v, want the first delivery of message 1", got)
 			}
 		})
+	}
+}
+
+// The worker is two links away from the stream, which removes what the worker has got, and keeps what it is denied.
+func TestDeliveryCountsWhenTheLastServerHasPassedItOn(t *testing.T) {
+	t.Parallel()
+	const n = 50
+	config := strings.Replace(accounts, `["nothing"]`, `["*.secret"]`, 1)
+	linked := startLinked(t, config)
+	config = fmt.Sprintf(`%sleafnodes { remotes: [{url: "nats://admin:p@%s", account: A}] }`,
+		strings.Replace(config, "jetstream: enabled", "", 1), linked["leaf"].Await(`Listening for leafnode connections on (\S+)`)[1])
+	config = strings.Replace(config, "accounts {", "system_account: SYS\naccounts { SYS {}", 1)
+	for _, seat := range []harness.Seat{harness.Peregrine, harness.Reference} {
+		outer := harness.Start(t, seat, "-c", harness.File(t, "server.conf", config))
+		name := fmt.Sprint("S", int(seat))
+		q := &queue{nc: harness.Connect(t, linked["hub"], nats.UserInfo("admin", "p"))}
+		q.request(t, "STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":["%[1]s.*"],"retention":"interest"}`, name))
+		q.request(t, "CONSUMER.CREATE."+name+".C",
+			fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":"C","ack_policy":"none","deliver_subject":"to.%[1]s"}}`, name))
+		subjects, kept := []string{".job"}, 0
+		if seat == harness.Peregrine { // nats-server reports nothing
+			subjects, kept = []string{".secret", ".job"}, n
+		}
+		for range n {
+			for _, subject := range subjects {
+				_, err := q.nc.Request(name+subject, nil, harness.Patience)
+				harness.Must(t, err)
+			}
+		}
+		worker := harness.Connect(t, outer, nats.UserInfo("own", "p"))
+		harness.Subscribe(t, worker, "overlap.*", "")
+		jobs := harness.Subscribe(t, worker, "to."+name, "")
+		for range n {
+			m, err := jobs.NextMsg(harness.Patience)
+			harness.Must(t, err)
+			if m.Subject != name+".job" {
+				t.Fatalf("got a message on %q", m.Subject)
+			}
+		}
+		harness.Heard(t, worker, q.nc)
+		harness.Poll(t, "the stream removes the jobs", func() bool {
+			return !strings.Contains(q.request(t, "STREAM.INFO."+name, `{"subjects_filter":">"}`), name+`.job":`)
+		})
+		if info := q.request(t, "STREAM.INFO."+name, ""); !strings.Contains(info, fmt.Sprintf(`"messages":%d,`, kept)) {
+			t.Errorf("want %d messages: %s", kept, info)
+		}
 	}
 }
 

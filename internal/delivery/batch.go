@@ -48,6 +48,8 @@ type Outgoing struct {
 	Asks bool
 	// Retried is set if the server sends the message again after a refusal. A receiver that overflows may then refuse it.
 	Retried bool
+	// Paced is set if the publisher waits while Backlogged is true. A Tracker implies it.
+	Paced bool
 	// Sender waits if a receiver of the message is full. It may be nil.
 	Sender *backpressure.Sender
 	// Tracker, if set, learns whether a subscription has taken the message. The loop discards the messages of a failed tracker.
@@ -69,7 +71,7 @@ type batchItem struct {
 	// These are lengths, in this order from the start of the bytes.
 	subject, as, reply int32
 	asks, reached      bool
-	retried            bool
+	retried, paced     bool
 }
 
 // The memory for small messages grows in steps, up to batchChunk at once. While a disk is slow, thousands of batches wait
@@ -121,6 +123,7 @@ func (b *Batch) Add(m *Outgoing) {
 	item.asks = m.Asks
 	item.retried = m.Retried
 	item.tracker = m.Tracker
+	item.paced = m.Paced || m.Tracker != nil
 	item.sizes, item.header = int32(len(at)), int32(len(m.Header))
 	item.sender = m.Sender
 	item.subject = int32(len(m.Subject))
@@ -252,12 +255,9 @@ func (d *Dispatcher) deliverItems(items []batchItem) {
 	}
 	for len(items) > 0 {
 		n, r := d.same(items)
+		d.output = pacedMessage{paced: items[0].paced}
 		if items[0].tracker != nil {
-			d.Loop.TakeSlowReader() // of an earlier message
 			d.deliverTracked(items[:n], r)
-			if reader := d.Loop.TakeSlowReader(); reader != nil {
-				items[0].tracker.Sender.Readers.WaitFor(reader)
-			}
 		} else if n == 1 || !d.deliverSame(items[:n], r) {
 			for i := range items[:n] {
 				d.deliverItem(&items[i])
@@ -271,6 +271,7 @@ func (d *Dispatcher) deliverItems(items []batchItem) {
 	d.msg = Message{}
 	d.mapFrame = codec.Frame{}
 	d.linkChecks = linkChecks{}
+	d.output = pacedMessage{}
 }
 
 func (d *Dispatcher) deliverItem(item *batchItem) {

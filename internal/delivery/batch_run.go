@@ -32,7 +32,8 @@ func (d *Dispatcher) same(items []batchItem) (n int, r *Receivers) {
 
 // joins reports whether i may be delivered together with first, if they have the same receivers.
 func (i *batchItem) joins(first *batchItem) bool {
-	return i.acc == first.acc && i.tracker == first.tracker && i.to == nil && i.shared == nil && (i.reply == 0) == (first.reply == 0)
+	return i.acc == first.acc && i.tracker == first.tracker && i.paced == first.paced &&
+		i.to == nil && i.shared == nil && (i.reply == 0) == (first.reply == 0)
 }
 
 // deliverSame delivers the items, which same has found, if r is one client. Limits and counters are then handled once for
@@ -63,6 +64,9 @@ func (d *Dispatcher) deliverSame(items []batchItem, r *Receivers) bool {
 		}
 		length += item.line(sub)
 		size += item.size()
+	}
+	if d.output.paced {
+		d.Loop.Pace(to.Conn, length)
 	}
 	q, ok := d.Loop.QueueRun(to.Conn, length)
 	if !ok {
@@ -120,6 +124,8 @@ func (i *batchItem) shown() []byte {
 	}
 	return i.matched()
 }
+
+func (i *batchItem) replySubject() []byte { return i.bytes[i.subject+i.as:][:i.reply] }
 
 // size returns the length of header and payload.
 func (i *batchItem) size() int { return len(i.bytes) - int(i.data) - len(crlf) }

@@ -49,6 +49,7 @@ type Message struct {
 	denied   bool // permissions have withheld a consumer's message from a subscriber
 	filtered bool // they have done so since the subscription began, see noteDenied
 	copied   bool // a message of the server itself has several receivers
+	awaited  bool // it has arrived with awaitedMark
 	noStatus bool // see NoStatus
 	// groupsOnly is set if the message has arrived with GroupsOnlyMark.
 	groupsOnly bool
@@ -241,6 +242,9 @@ func (d *Dispatcher) deliver(m *Message, sub *Subscription) bool {
 		if d.tracking {
 			d.noteDenied(g, m, sub)
 		}
+		return false
+	}
+	if d.output.paced && !d.pace(m, sub) {
 		return false
 	}
 	last, ok := sub.admit()

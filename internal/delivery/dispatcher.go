@@ -62,6 +62,8 @@ type Dispatcher struct {
 	named    codec.Names // the queue groups in the line that Relay delivers; borrowed
 
 	tracking bool // a consumer needs the result of the message being delivered, see tracked.go
+	output   pacedMessage
+	reports  reports
 }
 
 // Receivers contains the subscriptions that match a subject.

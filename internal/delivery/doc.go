@@ -31,6 +31,8 @@
 //	template.go      what a wide fan-out leaves to the loops of its receivers
 //	parts.go         the same for very many receivers, in several turns
 //	tracked.go       tells consumers which of their messages have found a subscriber
+//	reports.go       the same for consumers on other servers
+//	backlogged.go    lets consumers, gets and snapshots wait for slow readers
 //	receipt.go       messages whose publisher waits for all durable receivers
 //	silent.go        what a server gets that hangs or is cut off
 //	choice.go        which server of a leaf cluster serves the queue groups behind a mapping or an import

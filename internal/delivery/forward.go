@@ -13,6 +13,7 @@ type Envelope struct {
 	Groups    []string // queue groups of which one member there receives the message
 	Plain     bool     // the other server does not understand headers
 	Sized     bool     // the line has the length of the headers, even if there are none
+	Reports   bool     // the other server knows awaitedMark
 
 	// Account and Kind select the counters that count the messages.
 	Account *Account
@@ -34,6 +35,9 @@ func (d *Dispatcher) Forward(to *loop.Conn, m *Message, e *Envelope) bool {
 	names := 0
 	for _, name := range e.Groups {
 		names += len(name) + 1
+	}
+	if d.output.paced && d.Loop.Pace(to, len(m.Payload)+len(m.Reply)+headExtra) {
+		d.output.backlogged = true
 	}
 	q := d.Loop.Queue(to, len(e.Msg)+len(m.Subject)+len(m.as)+len(m.Reply)+len(m.whole)+len(m.Payload)+names+headExtra)
 	if q == nil {
@@ -103,6 +107,10 @@ func (d *Dispatcher) forwardWhole(q *loop.Queue, m *Message, e *Envelope, names 
 			b = append(append(append(b, m.Reply...), '@'), m.as...)
 		default:
 			b = append(b, m.Reply...)
+		}
+		if d.output.awaited && e.Reports && m.as != nil {
+			b = append(b, awaitedMark)
+			d.output.handedOn = true
 		}
 		b = append(b, ' ')
 	}

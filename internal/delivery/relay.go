@@ -6,7 +6,6 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
-	"peregrine/internal/base/tracking"
 	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 	"peregrine/sublist"
@@ -47,8 +46,9 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	fan := d.fan
 	d.once.end()
 	d.fan = len(r.Plain)
-	d.tracking = m.as != nil
-	undelivered, reached := d.tracking && o.Kind == account.Routes, false
+	d.beginRelayed(m)
+	undelivered := d.tracking
+	reached := false
 	for _, sub := range r.Plain {
 		taken := !m.groupsOnly && d.offer(m, sub)
 		undelivered = undelivered && !taken && (sub.hasLeft() || sub.Role != 0)
@@ -67,7 +67,6 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 		undelivered = undelivered && !taken && membersHaveLeft(g.Members)
 		reached = reached || taken
 	}
-	d.tracking = false
 	d.fan = fan
 	d.once.end()
 	if len(d.ends) > 0 {
@@ -77,12 +76,7 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 		m.shared.Release()
 	}
 	m.Trace.Send()
-	switch {
-	case undelivered:
-		d.reportUndelivered(acc, m.Reply, tracking.Undelivered)
-	case m.denied && !reached:
-		d.reportUndelivered(acc, m.Reply, tracking.Denied)
-	}
+	d.endRelayed(acc, m, reached, undelivered)
 	return 0
 }
 

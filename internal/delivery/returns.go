@@ -178,6 +178,7 @@ func (d *Dispatcher) sendBack(acc *Account, m *Message) bool {
 // arrived reduces the reply subject of a message from another server to the form that clients see. Other servers still get
 // the whole subject.
 func (d *Dispatcher) arrived(m *Message, acc *Account, r *Receivers) {
+	m.cutAwaitedMark()
 	if _, _, reply, ok := CutReturn(m.Reply); ok {
 		m.whole = m.Reply
 		m.Reply = reply
@@ -264,6 +265,9 @@ func (d *Dispatcher) ForwardAway(to *loop.Conn, acc *Account, m *Message, subjec
 func (d *Dispatcher) ForwardFrame(to *loop.Conn, o *Origin, acc *Account, f *codec.Frame, sh *loop.Shared, e *Envelope) bool {
 	d.count(o, acc, f)
 	d.msg = Message{Frame: f, From: o, shared: sh}
+	if !e.Reports {
+		d.msg.cutAwaitedMark()
+	}
 	return d.Forward(to, &d.msg, e)
 }
 

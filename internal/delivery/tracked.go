@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"peregrine/account"
-	"peregrine/internal/base/tracking"
 )
 
 // A consumer counts a message as delivered when a subscription has taken it. This file reports that result.
@@ -15,7 +14,8 @@ func (d *Dispatcher) deliverTracked(items []batchItem, r *Receivers) {
 	if tracker.Failed() {
 		return
 	}
-	if len(items) > 1 && d.deliverSame(items, r) {
+	_, reported := tracker.Reported()
+	if len(items) > 1 && !reported && d.deliverSame(items, r) {
 		reached := len(items)
 		for reached > 0 && !items[reached-1].reached {
 			reached--
@@ -30,6 +30,7 @@ func (d *Dispatcher) deliverTracked(items []batchItem, r *Receivers) {
 	d.tracking = true
 	for i := range items {
 		tracker.Deliver(func() bool {
+			d.output = pacedMessage{paced: true, awaited: reported || tracker.Sender.RequestsReports()}
 			d.deliverItem(&items[i])
 			if items[i].reached {
 				tracker.NoteReceiver(soleConnection(d.msg.among))
@@ -37,7 +38,14 @@ func (d *Dispatcher) deliverTracked(items []batchItem, r *Receivers) {
 			if d.msg.copied {
 				tracker.NoteCopies()
 			}
-			return items[i].reached || d.msg.skipped || (d.msg.filtered && tracker.Sender.MaySkip())
+			counts := items[i].reached || d.msg.skipped || (d.msg.filtered && tracker.Sender.MaySkip())
+			if d.output.handedOn && !d.output.taken {
+				tracker.NoteHandedOn()
+				reported = true
+			} else if reported && counts {
+				d.notePassed(items[i].acc, items[i].replySubject())
+			}
+			return counts
 		})
 	}
 	d.tracking = false
@@ -83,14 +91,11 @@ func membersHaveLeft(members []*Subscription) bool {
 	return true
 }
 
-// deliverRelayed is deliverAll for d.msg, which another server has sent. If permissions withhold it, its consumer is told.
+// deliverRelayed is deliverAll for d.msg, which another server has sent.
 func (d *Dispatcher) deliverRelayed(acc *Account, m *Message, r *Receivers) {
-	d.tracking = m.as != nil
+	d.beginRelayed(m)
 	reached := d.deliverAll(m, r)
-	d.tracking = false
-	if m.denied && !reached {
-		d.reportUndelivered(acc, m.Reply, tracking.Denied)
-	}
+	d.endRelayed(acc, m, reached, m.awaited && !reached && !m.denied && !m.skipped)
 }
 
 // NoteDeniedToLink records that the permissions of a link withhold the message that is being delivered.
@@ -113,14 +118,6 @@ func (d *Dispatcher) NoteFilteredByLink(sub *Subscription) {
 func (s *Subscription) isBystander() bool {
 	first, _, _ := strings.Cut(s.Subject, ".")
 	return first == "*" || first == ">"
-}
-
-// reportUndelivered tells a consumer on another server why no reader has got a message that crossed a link. The report
-// leaves in this turn, so that it precedes the acknowledgements of later messages. It overwrites d.msg.
-func (d *Dispatcher) reportUndelivered(acc *Account, ackSubject []byte, why string) {
-	d.filled.Add(&Outgoing{Account: acc, Subject: ackSubject, Payload: []byte(why)})
-	d.deliverItem(&d.filled.items[0])
-	d.filled.Reset()
 }
 
 // NoteTooLarge records that a link with a subscriber has dropped m because of its size. For a consumer that counts as an attempt,

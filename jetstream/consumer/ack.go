@@ -110,6 +110,9 @@ func (c *Consumer) settleTo(seq store.Seq) {
 	if seq <= floor.Stream {
 		return
 	}
+	if c.needsReports() {
+		c.collectArrived()
+	}
 	delivery := floor.Delivery
 	var unseen []store.Seq
 	for c.pending.order.len() > 0 && c.pending.order.peek() <= seq {
@@ -117,6 +120,9 @@ func (c *Consumer) settleTo(seq store.Seq) {
 		case !ok || p.Time == spentTime:
 		case p.Deliveries == 0 || (p.Stream < seq && c.unseen(&p)):
 			unseen = append(unseen, p.Stream)
+			if d := c.transit.remote(p.Stream); d != nil {
+				d.covered = true
+			}
 		default:
 			delivery = max(delivery, p.Delivery)
 			c.forget(p)

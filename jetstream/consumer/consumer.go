@@ -107,7 +107,7 @@ type deliveryBuffer struct {
 // Cool gives back memory that only a consumer in use needs. It returns false while messages
 // are being read or are in transit.
 func (c *Consumer) Cool() bool {
-	if c.reading() {
+	if c.reading() || c.transit.firstRemote() != nil {
 		return false
 	}
 	if len(c.transit.open()) > 0 && (c.awaitsResults() || c.transit.newest() != nil) {
@@ -276,6 +276,9 @@ func (c *Consumer) Oldest() store.Seq {
 	}
 	if open := c.transit.open(); len(open) > 0 && c.cfg.Ack == AckNone {
 		low = min(low, open[0].before+1)
+	}
+	if d := c.transit.firstRemote(); d != nil && c.cfg.Ack == AckNone {
+		low = min(low, d.seq)
 	}
 	if c.pending.count+c.pending.spent > 0 {
 		low = min(low, c.state.AckFloor().Stream+1)

@@ -17,7 +17,8 @@
 // A series is several first deliveries to one client, which the port takes at once (series.go).
 //
 // A delivery is in transit until it has reached a subscriber (transit.go). If it finds none, it is taken back. A message is
-// unsent if that has happened to its only delivery (takeback.go).
+// unsent if that has happened to its only delivery (takeback.go). A delivery that has crossed a link may be unconfirmed until
+// the other server reports its result (reports.go). A reader with a backlog gets nothing (slow_readers.go).
 //
 // # Ownership
 //

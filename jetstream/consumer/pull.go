@@ -36,11 +36,13 @@ type request struct {
 	Request
 	bytes      int // its part of requestList.bytes
 	delivered  int
-	expires    int64   // 0: never
-	beat       int64   // time of the next heartbeat; 0: none
-	reader     *reader // of its deliveries; nil before the first one
-	retry      int64   // end of the pause after a refused delivery; 0: none
-	filled     bool    // it has ended without a status, because its batch is complete
+	expires    int64         // 0: never
+	beat       int64         // time of the next heartbeat; 0: none
+	reader     *reader       // of its deliveries; nil before the first one
+	retry      int64         // end of the pause after a refused delivery, or for a slow reader; 0: none
+	pause      time.Duration // the length of the latter; 0: the reader is not slow
+	looked     int64         // time at which the reader was last found without a backlog
+	filled     bool          // it has ended without a status, because its batch is complete
 	prev, next *request
 }
 
@@ -266,7 +268,8 @@ func (c *Consumer) endNoWait(now int64) {
 		return
 	}
 	c.requests.each(func(r *request) {
-		if r.NoWait && !r.expired(now) && (r.delivered > 0 || r.expires == 0) {
+		waitsForReader := r.pause > 0 && c.hasWork()
+		if r.NoWait && !waitsForReader && !r.expired(now) && (r.delivered > 0 || r.expires == 0) {
 			c.used = now
 			c.requests.remove(r)
 			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 404, Text: "No Messages"})
@@ -283,7 +286,7 @@ func (c *Consumer) pick(now int64, size int) *request {
 		switch {
 		case r.expired(now):
 			c.timeOut(r, now)
-		case r.retry > now || !c.eligible(r, now):
+		case c.pausesRequest(r, now) || !c.eligible(r, now):
 		case !c.port.Listening(r.To):
 			c.requests.remove(r)
 		case r.MaxBytes > 0 && size > r.MaxBytes:

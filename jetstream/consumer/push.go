@@ -29,7 +29,9 @@ type pushState struct {
 
 	free  int64 // time at which the rate limit allows the next message
 	beat  int64 // time of the next heartbeat; 0: none
-	retry int64 // end of the pause after a refused delivery; 0: none
+	retry int64 // end of the pause after a refused delivery, or for a slow reader; 0: none
+
+	backlogPause time.Duration // the length of the latter; 0: the reader is not slow
 }
 
 func (p *pushState) init(cfg *Config, now int64) {

@@ -56,7 +56,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 		c.endNoWait(now)
 		return false
 	}
-	if !c.completeResume(now) || c.awaitsDepartedReader() {
+	if !c.completeResume(now) || c.awaitsDepartedReader() || c.pausesPush(now) || c.transit.awaitsReports() {
 		return false
 	}
 	result := nothing

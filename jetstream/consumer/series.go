@@ -124,7 +124,7 @@ func seriesRoom(c *Consumer, now int64) int {
 	n := 0
 	first := c.requests.first
 	for r := first; r != nil; r = r.next {
-		if r.To != first.To || r.Tag != first.Tag || r.MaxBytes > 0 || r.expired(now) || r.retry > now {
+		if r.To != first.To || r.Tag != first.Tag || r.MaxBytes > 0 || r.expired(now) || c.pausesRequest(r, now) {
 			return 0
 		}
 		n += min(max(r.Batch, 1), seriesMax)

@@ -64,6 +64,9 @@ func (c *Consumer) takeBack(s *span, i uint64, now int64) {
 
 // undelivered takes back a delivery that has found no subscriber on another server, if it is the newest one of its message.
 func (c *Consumer) undelivered(a *Ack, now int64) {
+	if !c.refute(a) {
+		return
+	}
 	p, ok := c.state.Pending(a.Seq)
 	if !ok || c.pending.again.has(a.Seq) || p.Time == spentTime || !a.answersNewest(&p) {
 		return
@@ -267,8 +270,11 @@ func (ps *pendingSet) resend(seq store.Seq, r *reader) {
 
 // unseen reports whether no delivery of a pending message has reached a subscriber.
 func (c *Consumer) unseen(p *store.PendingMessage) bool {
+	if c.transit.remote(p.Stream) != nil {
+		return true
+	}
 	if a, ok := c.pending.resent[p.Stream]; ok {
 		return a.reader.Count() <= a.offset
 	}
-	return p.Deliveries == 0 || c.transit.carries(p.Stream)
+	return p.Deliveries == 0 || c.transit.carries(p.Stream) || c.transit.mayAwaitReport(p.Stream)
 }

@@ -46,6 +46,7 @@ func (p *delayedPort) restart() {
 
 func (p *delayedPort) Waker() func()                 { return func() { p.woken = true } }
 func (p *delayedPort) RemovesSettled() bool          { return true }
+func (p *delayedPort) Backlogged(string) bool        { return false }
 func (p *delayedPort) Unreachable(string, store.Seq) { p.unreachable++ }
 func (p *delayedPort) Listening(to string) bool      { return p.subscribed[to] }
 func (p *delayedPort) Window() *Window               { return &p.window }

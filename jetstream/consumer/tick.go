@@ -26,6 +26,7 @@ func (c *Consumer) Tick(now int64) {
 	if at := c.push.retry; at != 0 && at <= now {
 		c.push.retry = 0
 	}
+	c.expireReports(now)
 	c.expire(now)
 	if at := c.requests.soonest; at != 0 && at <= now {
 		c.tickRequests(now)
@@ -73,6 +74,9 @@ func (c *Consumer) NextTick(now int64) int64 {
 	sooner(c.push.retry)
 	sooner(c.push.burstEnd(c))
 	sooner(c.pin.until)
+	if d := c.transit.firstRemote(); d != nil {
+		sooner(d.expires)
+	}
 	sooner(c.replay.wake)
 	sooner(c.endsAt(now))
 	if len(c.pending.due) > 0 && c.cfg.repeats() {

@@ -5,7 +5,6 @@ import (
 	"sort"
 	"time"
 
-	"peregrine/internal/base/backpressure"
 	"peregrine/internal/base/tracking"
 	"peregrine/jetstream/store"
 )
@@ -22,6 +21,8 @@ type TrackingPort interface {
 	Waker() func()
 	// RemovesSettled reports whether Port.Settled can remove a message from the stream.
 	RemovesSettled() bool
+	// Backlogged reports whether the readers of a subject are so far behind that deliveries have to wait.
+	Backlogged(to string) bool
 	// Unreachable reports that a subject has a subscriber, but that several attempts to deliver a message there have failed.
 	Unreachable(to string, seq store.Seq)
 }
@@ -42,6 +43,9 @@ type transit struct {
 	// A delivery that crosses a link counts as successful, so the refusals that other servers report have their own count.
 	denials int
 	denied  store.Seq // of the last counted report; the count restarts when this message is settled
+
+	unconfirmed unconfirmed
+	slow        map[string]int64 // subjects whose readers have a backlog on another server, with the time at which that report expires
 }
 
 // reader tracks the deliveries to one subject.
@@ -104,6 +108,7 @@ func (c *Consumer) readerFor(r *request) *reader {
 		t.sender.Watch()
 	}
 	t.sender.SetStrict(c.losesSkipped())
+	t.sender.RequestReports(c.needsReports())
 	return t.last
 }
 
@@ -174,14 +179,6 @@ func (c *Consumer) AppendTags(dst []int) []int {
 	return dst
 }
 
-// SlowReaders returns the subscribers that deliveries must wait for, or nil.
-func (c *Consumer) SlowReaders() *backpressure.Sender {
-	if c.transit == nil || !c.transit.sender.Readers.Waits() {
-		return nil
-	}
-	return &c.transit.sender.Readers
-}
-
 // Collect handles the results of deliveries. Call it before Run and Tick. If it returns true, call Commit afterwards.
 func (c *Consumer) Collect(now int64) (changed bool) {
 	t := c.transit
@@ -209,17 +206,41 @@ func (c *Consumer) Collect(now int64) (changed bool) {
 	return changed
 }
 
+// collectArrived handles all deliveries that have reached a subscriber, even those that Collect leaves behind an incomplete span.
+func (c *Consumer) collectArrived() {
+	open := c.transit.open()
+	for i := range open {
+		s := &open[i]
+		n := s.reached()
+		if n == 0 {
+			continue
+		}
+		c.spanArrived(s, n)
+		s.first += store.Seq(n)
+		s.offset += n
+		s.count -= n
+		if s.delivery != 0 {
+			s.delivery += store.DeliverySeq(n)
+			s.before = max(s.before, s.first-1)
+		}
+	}
+}
+
 // spanArrived handles the first n messages of s, which have reached a subscriber.
 func (c *Consumer) spanArrived(s *span, n uint64) {
-	if n > 0 {
-		c.transit.refusals = 0
+	if n == 0 {
+		return
 	}
+	c.transit.refusals = 0
 	if c.pending.count > 0 {
 		c.pending.noteRecipient(s, n)
 		from, to := s.reader.Copied()
 		for i := max(from, s.offset); i < min(to, s.offset+n); i++ {
 			c.pending.noteCopies(s.first + store.Seq(i-s.offset))
 		}
+	}
+	if confirmed := c.transit.awaitReports(s, n); c.cfg.Ack == AckNone {
+		n = confirmed
 	}
 	if s.delivery == 0 || c.awaitsResults() {
 		for i := range store.Seq(n) {
@@ -268,11 +289,20 @@ func (t *transit) carries(seq store.Seq) bool {
 // needs is carries for the retention of a stream. Collect follows when the delivery succeeds, even if the stream has only
 // just got such a retention.
 func (t *transit) needs(seq store.Seq) bool {
-	if !t.carries(seq) {
+	if t.carries(seq) {
+		t.sender.Watch()
+	}
+	return t.carries(seq) || t.mayAwaitReport(seq) || t.remote(seq) != nil
+}
+
+// mayAwaitReport reports whether the first delivery of a message is not collected, and its reader is behind a link.
+func (t *transit) mayAwaitReport(seq store.Seq) bool {
+	s := t.firstSpan(seq)
+	if s == nil {
 		return false
 	}
-	t.sender.Watch()
-	return t.carries(seq)
+	_, reported := s.reader.Reported()
+	return reported
 }
 
 // mayCarry reports whether the newest delivery of a pending message may be in transit.

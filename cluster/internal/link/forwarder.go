@@ -79,6 +79,7 @@ func (l *Link) Envelope(acc *delivery.Account) delivery.Envelope {
 	e := l.dialect.Envelope(l, acc.Name)
 	e.Account = acc
 	e.Kind = l.Traits.Type
+	e.Reports = l.Neighbour != nil && l.Neighbour.GroupsOnly // both marks came with one release
 	return e
 }
 

@@ -117,7 +117,7 @@ func (fw *Forwarder) setOrigin(t *forwarderTurn, cluster string) {
 	prefix := fw.rules.LeafPrefix(cluster)
 	t.cluster = cluster
 	t.origin = delivery.Envelope{Msg: prefix, HMsg: prefix, Sized: true, Plain: t.env.Plain, Account: t.env.Account,
-		Kind: t.env.Kind}
+		Kind: t.env.Kind, Reports: t.env.Reports}
 }
 
 // AskedOfAll reports whether m is an imported request that a hub has sent to each server of this cluster. Each server asks its hub

@@ -2,6 +2,7 @@
 //
 // A sender attaches one Tracker to a sequence of messages for one subject, and sends them all through one loop. The loop
 // counts them until one finds no subscriber. It then marks the tracker as failed, and discards the tracker's later messages.
+// A link to another server counts as a subscriber, and that server tells the rest in a Report.
 //
 // # Invariants
 //

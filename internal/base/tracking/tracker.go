@@ -1,29 +1,27 @@
 package tracking
 
-import (
-	"sync/atomic"
-
-	"peregrine/internal/base/backpressure"
-)
-
-// Undelivered is the payload with which a routed server answers a consumer's message that has found no subscriber there. Earlier
-// releases and nats-server ignore it, like any unknown kind of acknowledgement.
-const Undelivered = "-UNDELIVERED"
-
-// Denied is like Undelivered, for a message that permissions have withheld from its subscriber.
-const Denied = "-DENIED"
+import "sync/atomic"
 
 // Sender is the state that all trackers of one sender share.
 type Sender struct {
 	// Wake runs on a loop after a failure, and after the first delivery that follows Watch. It must not block.
 	Wake func()
-	// Readers makes the sender wait for subscribers whose backlogs fill the memory budget.
-	Readers backpressure.Sender
 
 	failed   atomic.Bool
 	watching atomic.Bool
 	strict   atomic.Bool
+	reported atomic.Bool
 }
+
+// RequestReports says whether other servers must report that they have passed a message on, see Passed.
+func (s *Sender) RequestReports(on bool) {
+	if s.reported.Load() != on {
+		s.reported.Store(on)
+	}
+}
+
+// RequestsReports returns the last value of RequestReports.
+func (s *Sender) RequestsReports() bool { return s.reported.Load() }
 
 // SetStrict says whether a message would be lost if it counted as delivered although permissions withhold it.
 func (s *Sender) SetStrict(strict bool) {
@@ -55,6 +53,8 @@ type Tracker struct {
 	receiver atomic.Uint64 // see Receiver
 
 	copiedFrom, copiedTo atomic.Uint64 // see Copied
+
+	reportedFrom atomic.Uint64 // the result of Reported plus one; 0: none
 }
 
 // Add records that the next n messages have reached a subscriber.
@@ -86,6 +86,19 @@ func (t *Tracker) NoteCopies() {
 
 // Copied returns the newest range of messages that had several receivers. It counts messages from 0, and excludes to.
 func (t *Tracker) Copied() (from, to uint64) { return t.copiedFrom.Load(), t.copiedTo.Load() }
+
+// NoteHandedOn records that a report will follow for the next message and for all later ones.
+func (t *Tracker) NoteHandedOn() {
+	if t.reportedFrom.Load() == 0 {
+		t.reportedFrom.Store(t.count.Load() + 1)
+	}
+}
+
+// Reported returns the first message whose result is a report. It counts messages from 0.
+func (t *Tracker) Reported() (from uint64, ok bool) {
+	n := t.reportedFrom.Load()
+	return n - 1, n > 0
+}
 
 // Fail records that the next message has found no subscriber.
 func (t *Tracker) Fail() {

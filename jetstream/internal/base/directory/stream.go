@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"peregrine/internal/base/backpressure"
+	"peregrine/internal/base/tracking"
 	"peregrine/jetstream/api"
 )
 
@@ -90,3 +91,6 @@ func (c *Consumer) shown() int32 {
 	}
 	return 1
 }
+
+// Takes reports whether a message on the consumer's ack subject concerns it. A consumer without acknowledgements takes only reports.
+func (c *Consumer) Takes(payload []byte) bool { return c.Acks || tracking.IsReport(payload) }

@@ -83,6 +83,7 @@ type Outgoing struct {
 	Payload   []byte
 	Asks      bool // the message may be a request to JetStream of another account
 	Retried   bool // see Incoming.Retried
+	Paced     bool // the sender waits for a slow reader, see Backlogged; a Tracker implies it
 	// Sender waits if a receiver of the message is full. It may be nil.
 	Sender *backpressure.Sender
 	// Tracker, if set, learns whether a subscriber has taken the message.
@@ -106,6 +107,12 @@ type Namespace interface {
 	// group is empty. The first call reports the present state and happens before Watch
 	// returns; later calls happen on any goroutine. stop ends the watch.
 	Watch(subject, group string, changed func(listening bool)) (stop func())
+}
+
+// Backlogged reports whether the readers of subject are so far behind that a consumer or a batched get has to wait. Any goroutine.
+func Backlogged(in Namespace, subject string) bool {
+	readers, ok := in.(interface{ Backlogged(subject string) bool })
+	return ok && readers.Backlogged(subject)
 }
 
 // QueueNamespace is the Namespace of a server in a cluster.

@@ -98,7 +98,7 @@ func (r ackReceiver) Take(in *port.Incoming) port.Verdict {
 	if c == nil && st != nil && st.StandsBy() {
 		return r.front.batch(in.Loop, st).AddEarlyAck(st, &ack, in)
 	}
-	if c == nil || !c.Acks {
+	if c == nil || !c.Takes(in.Payload) {
 		return port.Passed
 	}
 	return r.front.batch(in.Loop, st).AddAck(st, c, &ack, in)

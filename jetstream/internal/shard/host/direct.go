@@ -121,6 +121,9 @@ func (d *directGet) next() {
 			d.send([]byte(statusUnreadable), nil)
 			return
 		}
+		if d.awaitReader() {
+			return
+		}
 		found, more := d.stream.finder.Next(d.get, d.found[:0])
 		for i := range found {
 			if !found[i].View.Hot() {
@@ -145,6 +148,21 @@ func (d *directGet) next() {
 			return
 		}
 	}
+}
+
+// awaitReader reports whether a batch has to wait for a slow reader. If so, it continues later, and other gets do not wait for it.
+func (d *directGet) awaitReader() bool {
+	st := d.stream
+	g := &st.shard.gets
+	if !d.get.Batch || g.paused.Load() >= getsPausedMax || !port.Backlogged(st.handle.Account.Namespace, string(d.to)) {
+		return false
+	}
+	g.paused.Add(1)
+	st.shard.config.Env.After(getsPause, func() {
+		g.paused.Add(-1)
+		st.Do(d.later)
+	})
+	return true
 }
 
 // interrupted reports whether a page of a batch may have been dropped. The client must not conclude that those messages were removed.
@@ -251,6 +269,7 @@ func (d *directGet) finish(sent bool) {
 func (d *directGet) send(header, payload []byte) {
 	st := d.stream
 	m := port.Outgoing{Namespace: st.handle.Account.Namespace, To: d.to, Header: header, Payload: payload}
+	m.Paced = d.get != nil && d.get.Batch
 	if st.grouped && st.Linearizable() && !d.witnessed {
 		d.out.Add(d.loop, &m)
 		return

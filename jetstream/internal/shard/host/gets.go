@@ -29,12 +29,16 @@ type gets struct {
 	// Written by the shard, read by loops.
 	size    backlogSize // of waiting
 	stalled atomic.Bool // the log is full, so no turn runs
+
+	paused atomic.Int32 // batches that wait for their readers
 }
 
 const (
 	GetsWaitingMax = 1 << 20 // bytes of queued requests at which reading from their clients pauses, if memory is plentiful
 	GetsReadingMax = 8 << 20 // bytes of running reads at which no other read begins
 	getsBegunMax   = 32      // incomplete answers at which no other answer begins
+	getsPausedMax  = 1024    // batches that wait for their readers; further ones do not wait
+	getsPause      = 10 * time.Millisecond
 	readBytes      = 8 << 10 // memory overhead of a read, excluding its messages
 )
 

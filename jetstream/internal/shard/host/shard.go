@@ -216,7 +216,7 @@ func (st *Stream) serve(i *Item) {
 			settleWhenSafe(st, i.share, &m, &ack)
 		}
 	case i.Consumer == nil: // see AddEarlyAck
-		if i.Consumer = st.handle.Consumer(header); i.Consumer == nil || !i.Consumer.Acks {
+		if i.Consumer = st.handle.Consumer(header); i.Consumer == nil || !i.Consumer.Takes(payload) {
 			st.answerAbsent(i)
 			return
 		}

@@ -33,11 +33,6 @@ func senderOf(c *Consumer) *backpressure.Sender {
 // throttled reports whether c has to wait for a receiver. If so, it is woken later.
 func throttled(c *Consumer) bool {
 	p := &c.pressure
-	if readers := c.rules.SlowReaders(); readers != nil {
-		for _, cause := range readers.Causes() {
-			p.sender.WaitFor(cause)
-		}
-	}
 	if !p.sender.Waits() {
 		return false
 	}

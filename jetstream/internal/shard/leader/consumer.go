@@ -120,13 +120,11 @@ func (c *Consumer) Ack(a Acked, reply string, loop int, body []byte) {
 	case api.VerbTerm:
 		ack.Reason = string(said.Rest)
 	case api.VerbUnknown:
-		switch string(body) {
-		case tracking.Undelivered:
-			ack.Kind = consumer.Undelivered
+		if report, rest := tracking.ParseReport(body); report != "" {
 			c.collect()
-		case tracking.Denied:
-			ack.Kind = consumer.Denied
-			c.collect()
+			c.rules.Report(report, &ack, rest, c.set.now)
+			c.afterEvent()
+			return
 		}
 	}
 	c.rules.Ack(&ack, c.set.now)

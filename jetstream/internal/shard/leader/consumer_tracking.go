@@ -29,6 +29,11 @@ func (c *Consumer) RemovesSettled() bool {
 	return c.stream.rules.Config().Retention != api.RetentionLimits
 }
 
+// Backlogged implements consumer.TrackingPort.
+func (c *Consumer) Backlogged(to string) bool {
+	return port.Backlogged(c.stream.handle.Account.Namespace, to)
+}
+
 // Unreachable implements consumer.TrackingPort.
 func (c *Consumer) Unreachable(to string, seq store.Seq) {
 	c.stream.env.Log.Warnf("JetStream %s cannot deliver message %d: no subscriber of %q accepts it. "+

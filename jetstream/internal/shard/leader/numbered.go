@@ -97,7 +97,7 @@ func SettleNumbered(s *Stream, m *wire.Message) wire.Result {
 	case !isAck:
 		c.FlowControl(string(m.Subject), m.Header)
 		return wire.Result{Outcome: wire.Done}
-	case !c.handle.Acks || bytes.HasPrefix(m.Payload, []byte("+NXT")): // a request for messages travels over the routes
+	case !c.handle.Takes(m.Payload) || bytes.HasPrefix(m.Payload, []byte("+NXT")): // a request for messages travels over the routes
 		return absent
 	case m.Is(wire.FromLeaf) && s.env.ScopesAcks() && ack.IsShort(m.Subject): // it is for a consumer of another domain
 		return absent

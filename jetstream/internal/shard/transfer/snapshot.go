@@ -200,6 +200,7 @@ func (s *Snapshot) awaitWindow() error {
 
 func (s *Snapshot) send(header, reply string, payload []byte) {
 	m := port.Outgoing{Namespace: s.call.Account.Namespace, To: []byte(s.to), Header: []byte(header), Payload: payload}
+	m.Paced = true // by the window
 	if reply != "" {
 		m.Reply = []byte(reply)
 	}
