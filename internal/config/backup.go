@@ -1,6 +1,7 @@
 package config
 
 import (
+	"crypto/fips140"
 	"crypto/x509"
 	"net/url"
 	"slices"
@@ -195,6 +196,9 @@ func BackupKey(content []byte) (key string, ok bool) {
 func (o *Options) checkBackup() error {
 	if b, j := o.peregrine().Backup, o.JetStream; b != nil && b.KeyFile == "" && j != nil && j.EncryptionKey != "" {
 		return o.problemAt("peregrine.backup", "backup needs a key_file, because JetStream has an encryption key")
+	}
+	if b := o.peregrine().Backup; b != nil && b.KeyFile != "" && fips140.Enforced() {
+		return o.problemAt("peregrine.backup", "backup cannot encrypt in FIPS 140-only mode: use GODEBUG=fips140=on, or remove key_file")
 	}
 	return nil
 }
