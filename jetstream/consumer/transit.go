@@ -239,7 +239,8 @@ func (c *Consumer) spanArrived(s *span, n uint64) {
 			c.pending.noteCopies(s.first + store.Seq(i-s.offset))
 		}
 	}
-	if confirmed := c.transit.awaitReports(s, n); c.cfg.Ack == AckNone {
+	confirmed := c.transit.awaitReports(s, n)
+	if c.cfg.Ack == AckNone {
 		n = confirmed
 	}
 	if s.delivery == 0 || c.awaitsResults() {
