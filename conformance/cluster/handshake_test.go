@@ -74,6 +74,7 @@ func shape(t *testing.T, line string) string {
 	delete(fields, "peregrine_link_loops") // depends on the machine
 	delete(fields, "peregrine_flushes")    // nats-server ignores it
 	delete(fields, "peregrine_groups_only")
+	delete(fields, "peregrine_lineage")
 	delete(fields, "peregrine_reports")
 	delete(fields, "peregrine_status")
 	delete(fields, "peregrine_stream_tags")

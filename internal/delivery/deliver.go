@@ -86,9 +86,12 @@ func (d *Dispatcher) deliverAll(m *Message, r *Receivers) (reached bool) {
 	d.once.end() // a message that is still being delivered may have led to m
 	d.fan = len(r.Plain)
 	m.among = r
-	if m.Trace != nil {
+	switch {
+	case m.groupsOnly:
+		reached = d.deliverGroupsOnly(m, r)
+	case m.Trace != nil:
 		reached = d.deliverAllTraced(m, r)
-	} else {
+	default:
 		for i, sub := range r.Plain {
 			d.fetch(r.Plain, i)
 			if d.deliver(m, sub) {

@@ -8,7 +8,7 @@ import (
 // deliverGroups offers the message to one member of each queue group. It reports whether any member took it.
 func (d *Dispatcher) deliverGroups(m *Message, groups []sublist.Group[Subscription]) (reached bool) {
 	if m.choice == notChosen {
-		return false
+		return d.deliverNotChosen(m, groups)
 	}
 	subgroups := make([]*sublist.Group[Subscription], 0, 8)
 	for i := range groups {

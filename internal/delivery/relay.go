@@ -50,7 +50,7 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	undelivered := d.tracking
 	reached := false
 	for _, sub := range r.Plain {
-		taken := !m.groupsOnly && d.offer(m, sub)
+		taken := (!m.groupsOnly || sub.isServiceImport()) && d.offer(m, sub)
 		undelivered = undelivered && !taken && (sub.hasLeft() || sub.Role != 0)
 		reached = reached || taken
 	}
@@ -94,13 +94,15 @@ func (d *Dispatcher) RelayMapped(o *Origin, acc *Account, f *codec.Frame, groups
 		return false
 	}
 	d.count(o, acc, f)
-	if forGroupsOnly(groups) && !groups.Has(peers.RequestQueue) { // the mapping has plain interest, which has had the message
+	groupsOnly := forGroupsOnly(groups) && !groups.Has(peers.RequestQueue)
+	choice := choiceOf(o, f.Subject, groups)
+	if groupsOnly && choice != chosen { // the mapping has plain interest, which has had the message
 		return true
 	}
 	d.mapFrame = *f
 	d.mapFrame.Subject = subject
 	m := &d.msg
-	*m = Message{Frame: &d.mapFrame, From: o, shared: sh, mapped: true, choice: choiceOf(o, f.Subject, groups)}
+	*m = Message{Frame: &d.mapFrame, From: o, shared: sh, mapped: true, groupsOnly: groupsOnly, choice: choice}
 	if m.HeaderLen > 0 && !d.traceRelayed(m, acc, f) {
 		return true
 	}
@@ -209,7 +211,7 @@ func (m *Message) duplicatesAt(member *Subscription) bool {
 	if link == nil || (link.Neighbour != nil && link.Neighbour.GroupsOnly) {
 		return false
 	}
-	if m.choice == chosen { // such a server ignores the hub's choice, and serves its own members
+	if m.choice == chosen && link.Kind == account.Routes { // such a server ignores the hub's choice, and serves its own members
 		return true
 	}
 	return slices.ContainsFunc(m.among.Plain, func(sub *Subscription) bool {

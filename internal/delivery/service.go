@@ -125,6 +125,11 @@ func (s *serviceImport) enter(d *Dispatcher, m *Message, t *serviceTarget) *hop 
 	if m.hop == nil && !m.mapped && !m.returned { // a link's message is then in Relay, which has set d.named
 		h.msg.choice = choiceOf(m.From, m.Subject, d.named)
 	}
+	if m.groupsOnly && h.msg.choice != chosen { // the import has plain interest, which has had the message
+		d.leave(h)
+		return nil
+	}
+	h.msg.groupsOnly = m.groupsOnly
 	h.info, h.into = nextInfo(m, s.from, t), t.to.Account
 	if m.hop != nil {
 		h.traceDest = m.hop.traceDest

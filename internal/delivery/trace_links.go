@@ -21,7 +21,7 @@ type Neighbour struct {
 	// StreamTags is set for a route whose ends both know the tags of streams, see capture.go. Replicates means that the server runs JetStream.
 	StreamTags, Replicates bool
 	GroupsOnly             bool // it knows GroupsOnlyMark
-	// ChoiceGroup is set only for a hub, see choice.go.
+	// ChoiceGroup is set only for a hub, see choice.go. Owned by the loop of the link.
 	ChoiceGroup string
 }
 

@@ -62,8 +62,8 @@ type session struct {
 	user     string // the other server has logged in as this user
 	proxyKey string // of the trusted proxy that it came through
 
-	groupsOnly  bool   // the other server knows delivery.GroupsOnlyMark
-	choiceGroup string // see delivery.Neighbour
+	groupsOnly bool // the other server knows delivery.GroupsOnlyMark
+	chooses    bool // see letsChoose
 
 	offer        *peers.Offer // nil unless the hub has answered one
 	answer       answer
@@ -170,7 +170,7 @@ func (t *dialect) AppendInterest(dst []byte, _ *link.Link, _ string, i link.Inte
 	case weight > 0:
 		return codec.AppendLeafSub(dst, i.Subject, i.Queue, weight)
 	case i.Queue == "" && slices.Contains(t.extras, i.Subject),
-		i.Queue == peers.RequestQueue && slices.Contains(t.extras, i.Subject+" "+i.Queue): // only the link's loop ends interest
+		i.Queue != "" && slices.Contains(t.extras, i.Subject+" "+i.Queue): // only the link's loop ends interest
 		return dst
 	}
 	return codec.AppendLeafUnsub(dst, i.Subject, i.Queue)
@@ -298,16 +298,18 @@ func (t *dialect) sendExtras(l *link.Link) {
 	if j == nil || l.IsClosing() {
 		return
 	}
+	group := j.choiceGroup(l)
+	l.Neighbour.ChoiceGroup = group
 	subjects := []string{t.n.loopSubject(j.acc)}
 	if l.Registry.Supercluster() != nil {
 		subjects = append(subjects, link.ReplySubjects)
 	}
 	if links := delivery.ExchangeOf(j.acc).Links(); links != nil {
 		for _, im := range links.Services {
-			subjects = j.appendChoice(append(subjects, im.Local), im.Local)
+			subjects = appendChoice(append(subjects, im.Local), im.Local, group)
 		}
 		for _, source := range links.Mappings.Sources() {
-			subjects = j.appendChoice(append(subjects, j.askOnce(source)...), source)
+			subjects = appendChoice(append(subjects, j.askOnce(source)...), source, group)
 		}
 	}
 	slices.Sort(subjects)

@@ -458,7 +458,7 @@ func (t *dialect) join(l *link.Link, i *Info) {
 	t.ready(l, &session{
 		account: acc.Name, name: hello.Name, cluster: hello.Cluster, remoteAccount: name, dialled: true,
 		acc: acc, hub: r.Hub, isolated: r.Isolate || t.n.o().Isolate, headers: hello.Headers && t.n.o().Self.Headers, proto: hello.Proto,
-		offer: offer, answer: *a, groupsOnly: i.GroupsOnly, choiceGroup: t.choiceGroup(i, acc),
+		offer: offer, answer: *a, groupsOnly: i.GroupsOnly, chooses: t.letsChoose(i),
 		rules: newLeafRules(denying(permissionOf(i.Export), withAccountNames(r.DenyExports, acc.Name, name)),
 			denying(permissionOf(i.Import), withAccountNames(r.DenyImports, acc.Name, name)), t.n.deniedStreamSubjects(acc, *a),
 			t.n.localStreamSubjects(hello.Domain), r.Hub),
@@ -498,7 +498,6 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 	}
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindLeafNode, Name: j.name, Traces: j.proto >= wire.ProtoTracing}
 	l.Neighbour.GroupsOnly = j.groupsOnly
-	l.Neighbour.ChoiceGroup = j.choiceGroup
 	l.Cluster = j.cluster
 	l.Source = j.source()
 	l.Who = t.handshake.identity

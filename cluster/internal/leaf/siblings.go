@@ -20,14 +20,18 @@ func (n *Nodes) renewSiblings(ids []string) {
 	}
 	slices.Sort(now)
 	n.conns.Mu.Lock()
-	changed := !slices.Equal(n.siblings, now)
 	n.siblings = now
 	n.conns.Mu.Unlock()
-	if !changed {
-		return
-	}
 	for l, t := range n.conns.All() {
-		l.Dispatcher.Loop.Post(func() { t.sendSiblings(l) })
+		if t.dial == nil {
+			continue
+		}
+		l.Dispatcher.Loop.Post(func() {
+			t.sendSiblings(l)
+			if j := t.joined.Load(); j != nil && j.chooses { // the choice group may have changed
+				t.sendExtras(l)
+			}
+		})
 	}
 }
 
@@ -52,25 +56,31 @@ func (t *dialect) takeSiblings(l *link.Link, origins []string) {
 	}
 }
 
-// choiceGroup returns delivery.Neighbour.ChoiceGroup for the hub that has answered the CONNECT with i. It is empty for a server without a
-// cluster, and if the hub's permissions may withhold messages from the group. Unrelated leaf clusters of one name have different hubs.
-func (t *dialect) choiceGroup(i *Info, acc *delivery.Account) string {
+// letsChoose reports whether the hub that has answered the CONNECT with i can choose a server of this cluster, see
+// delivery.Neighbour.ChoiceGroup. It must be Peregrine, which sends a Limit, and its permissions must not name queue groups.
+func (t *dialect) letsChoose(i *Info) bool {
 	r := t.dial.remote
 	rules := r.DenyImports
 	if i.Import != nil {
 		rules = slices.Concat(rules, i.Import.Allow, i.Import.Deny)
 	}
 	restricted := slices.ContainsFunc(rules, func(rule string) bool { return strings.Contains(rule, " ") })
-	if r.Hub || restricted || !i.GroupsOnly || t.n.registry.Cluster() == nil {
+	return !r.Hub && !restricted && i.Limit != 0 && t.n.registry.Cluster() != nil
+}
+
+// choiceGroup returns the present delivery.Neighbour.ChoiceGroup. The cluster's name would not do: unrelated clusters may share it.
+// There is no group if the chosen server may be unable to pass a message on.
+func (j *session) choiceGroup(l *link.Link) string {
+	if !j.chooses || l.Registry.Cluster().Restricted() {
 		return ""
 	}
-	return "_leaf_" + sublist.Hash(t.n.cluster()+" "+t.handshake.info.Cluster+" "+acc.Name)
+	return delivery.ChoicePrefix + sublist.Hash(l.Registry.Cluster().Lineage()+" "+j.account+" "+j.remoteAccount)
 }
 
 // appendChoice appends the interest with which the hub chooses one server of this cluster for a subject, as in dialect.extras.
-func (j *session) appendChoice(extras []string, subject string) []string {
-	if j.choiceGroup == "" || !delivery.TakesChoice(subject) {
+func appendChoice(extras []string, subject, group string) []string {
+	if group == "" || !delivery.TakesChoice(subject) {
 		return extras
 	}
-	return append(extras, subject+" "+j.choiceGroup)
+	return append(extras, subject+" "+group)
 }

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"strings"
 	"sync/atomic"
 
 	"peregrine/account"
@@ -114,11 +115,12 @@ func (fw *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *d
 	n := len(t.waiting)
 	begins := n == 0 || t.waiting[n-1].m != m
 	returns := fw.l.fromSibling(m)
-	if fw.l.Conn.Gone() || (returns && sub.Queue == "") || !fw.l.dialect.Passes(fw.l, m) || avoids(m, sub.SID) {
+	plain := sub.Queue == "" || strings.HasPrefix(sub.Queue, delivery.ChoicePrefix) // such a group is a part of plain interest
+	if fw.l.Conn.Gone() || (returns && plain) || !fw.l.dialect.Passes(fw.l, m) || avoids(m, sub.SID) {
 		t.skipped = begins
 		return false
 	}
-	if (fw.rules.DeniedGroups != nil && sub.Queue != "" && fw.rules.DeniedGroups.DeniesSubscribe(m.Subject, sub.Queue)) ||
+	if (fw.rules.DeniedGroups != nil && !plain && fw.rules.DeniedGroups.DeniesSubscribe(m.Subject, sub.Queue)) ||
 		(fw.rules.Restricted != nil && sub.Subject != "" && fw.rules.Restricted.Overhears(sub.Subject, m.Subject, m.Shown())) {
 		d.NoteDeniedToLink(sub)
 		t.skipped = begins

@@ -48,7 +48,7 @@ func (l *Link) originOn(to *Link) string {
 }
 
 // fromSibling reports whether another server in the cluster behind l has sent m in this account, by way of a gateway. That server
-// has served the plain subscribers of its cluster over its routes.
+// has served the plain subscribers, the mappings and the imports of its cluster.
 func (l *Link) fromSibling(m *delivery.Message) bool {
 	siblings := l.siblings.Load()
 	if siblings == nil || m.Imported() || m.Returned() {

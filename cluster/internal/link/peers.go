@@ -14,6 +14,11 @@ import (
 type Cluster interface {
 	// HasServer reports whether another server of the cluster has the name.
 	HasServer(name string) bool
+	// Lineage tells this cluster from others of the same name. It names the oldest server that this one has heard of, so it changes
+	// only when this server meets an older cluster.
+	Lineage() string
+	// Restricted reports whether this server has permissions for its routes.
+	Restricted() bool
 	// Broadcast sends lines to each other server.
 	Broadcast(lines []byte)
 	// LeafJoined tells the other servers the source of a new leaf link, see Registry.LeafMoved.
@@ -47,7 +52,8 @@ type Members struct{ IDs, Gateways, LeafNodes, WebSocket []string }
 
 // MemberWatcher follows the servers of this cluster.
 type MemberWatcher interface {
-	// MembersChanged is called when a server has come, gone or announced other addresses. It must not change m.
+	// MembersChanged is called when a server has come, gone or announced other addresses, and when the permissions of routes change.
+	// It must not change m.
 	MembersChanged(m Members)
 }
 

@@ -8,6 +8,16 @@ import (
 // clusterView is the view of the routes for the other kinds of links. It implements link.Cluster.
 type clusterView struct{ r *Routes }
 
+// Lineage implements link.Cluster.
+func (c clusterView) Lineage() string {
+	c.r.conns.Mu.Lock()
+	defer c.r.conns.Mu.Unlock()
+	return c.r.mesh.self.Lineage
+}
+
+// Restricted implements link.Cluster.
+func (c clusterView) Restricted() bool { return c.r.o().Import != nil || c.r.o().Export != nil }
+
 // HasServer implements link.Cluster.
 func (c clusterView) HasServer(name string) bool {
 	c.r.conns.Mu.Lock()

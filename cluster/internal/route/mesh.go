@@ -226,6 +226,7 @@ func NewMesh(o MeshOptions, seed uint64) *Mesh {
 
 func (m *Mesh) setOptions(o MeshOptions) {
 	m.o = o
+	o.Self.Lineage = cmp.Or(m.self.Lineage, o.Self.Lineage)
 	m.self = o.Self
 	m.self.Cluster = o.Name
 	m.self.Dynamic = o.Dynamic

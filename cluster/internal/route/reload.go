@@ -44,6 +44,9 @@ func (r *Routes) Reload(o Options) {
 	if late := r.refusedLogins(old, &o, checked); len(late) > 0 { // they have logged in while hashes were compared
 		r.step(nil, func(m *Mesh, out []Effect) []Effect { return m.Reload(o.MeshOptions, late, false, false, out) })
 	}
+	if rules {
+		r.announceURLs() // its watchers follow link.Cluster.Restricted
+	}
 	r.recheckLanes(old, &o, dropped)
 	r.registry.WarnInsecure(old.TLS, o.TLS, "routes")
 	reload := func(l *link.Link) {

@@ -114,6 +114,7 @@ func Listen(s *link.Registry, o Options, group *loop.Group) (*Routes, error) {
 	r.imports.Store(newRule(o.Import))
 	r.exports.Store(newRule(o.Export))
 	o.Self.Port = ln.Addr().Port
+	o.Self.Lineage = fmt.Sprintf("%016x%s", time.Now().UnixNano(), o.Self.ID) // the oldest one sorts first
 	r.announceLanes(&o)
 	if n := group.LinkLoops(); n > 1 {
 		o.Self.LinkLoops = n
@@ -450,6 +451,9 @@ func (r *Routes) announceURLs() {
 	streams, foreign := false, false
 	for _, p := range r.mesh.Peers() {
 		ids = append(ids, p.ID)
+		if p.Lineage != "" {
+			r.mesh.self.Lineage = min(r.mesh.self.Lineage, p.Lineage)
+		}
 		streams = streams || p.JetStream
 		foreign = foreign || (p.JetStream && p.PeerProtocol == 0)
 		if p.GatewayURL != "" {

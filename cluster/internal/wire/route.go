@@ -47,6 +47,8 @@ type RouteInfo struct {
 	LinkLoops int `json:"peregrine_link_loops,omitempty"`
 	// tells clusters of the same name apart; may be empty
 	Installation string `json:"peregrine_installation,omitempty"`
+	// see link.Cluster.Lineage; may be empty
+	Lineage string `json:"peregrine_lineage,omitempty"`
 
 	// These fields belong to gateways and leaf nodes of the sender's cluster.
 	GatewayURL     string   `json:"gateway_url,omitempty"`
