@@ -110,3 +110,48 @@ func TestRemovalOfAConnectedServerLosesNothing(t *testing.T) {
 		})
 	})
 }
+
+// The stream has moved, and taken messages, before the meta leader hears of that. Meanwhile the operator sends it on.
+func TestRemovalOfAServerThatAStreamPassesThrough(t *testing.T) {
+	play(t, 5, 2, func(c *scene) {
+		leader := c.metaLeader()
+		c.via = leader
+		others := c.others(leader)
+		first, second, third := others[0], others[1], others[2]
+		for _, n := range c.others(first) {
+			c.demand("SERVER.CORDON", cordon(c.name(n), true), 1, succeeded)
+		}
+		c.create("S", "file", 1)
+		c.publish("S", 1, 10)
+		c.demand("SERVER.CORDON", cordon(c.name(second), false), 1, succeeded)
+
+		operator := leader.DialSystem()
+		order := func(endpoint, body string) {
+			operator.Publish(node.Message{To: "$JS.API." + endpoint, Reply: "_INBOX.nobody", Payload: []byte(body)})
+		}
+		order("SERVER.EVACUATE", peer(c.name(first)))
+		c.network.Delay([]*node.Node{second}, []*node.Node{leader}, 2*time.Second)
+		c.Sleep(1500 * time.Millisecond)
+		order("SERVER.CORDON", cordon(c.name(third), false))
+		order("SERVER.EVACUATE", peer(c.name(second)))
+		c.network.Delay([]*node.Node{second}, []*node.Node{third}, 20*time.Second) // the copy takes long
+		c.Sleep(2 * time.Second)
+		c.via = second
+		c.publish("S", 11, 20)
+		c.via = leader
+		c.demand("SERVER.REMOVE", peer(c.name(second)), 1, "would lose data")
+		c.Sleep(30 * time.Second)
+		c.expect("S", 1, 20)
+	})
+}
+
+func TestEvacuationWarnsOfWhatItCannotMove(t *testing.T) {
+	play(t, 3, 1, func(c *scene) {
+		c.create("S", "file", 3)
+		c.publish("S", 1, 10)
+		c.demand("SERVER.EVACUATE", peer("n3"), 1, "keeps only 2 of its 3 replicas")
+		c.serversOf("S", 2)
+		c.demand("SERVER.EVACUATE", peer("n2"), 1, "keeps only 1 of its 3 replicas")
+		c.demand("SERVER.EVACUATE", peer("n1"), 1, "stays, because no other server suits it")
+	})
+}

@@ -128,13 +128,19 @@ func (ls *leaderState) copiesLeft(s *assignment.Stream, servers []peers.ServerID
 }
 
 // dependsOn reports whether a server is up, and may have acknowledged changes of a stream that the cluster would lose with it.
-// During a transition, either the old or the new replicas may have committed them.
+// During a transition, either the old or the new replicas may have committed them. So may those of an earlier target, which the
+// group may have reached unreported. Of that target, only the server itself and the replicas that stay are known.
 func (ls *leaderState) dependsOn(s *assignment.Stream, server peers.ServerID) bool {
 	up := ls.node.view.Up
 	if !up(server) || !slices.Contains(s.Servers(), server) {
 		return false
 	}
-	for _, voters := range [][]peers.ServerID{origin(s), s.Wanted()} {
+	groups := [][]peers.ServerID{origin(s), s.Wanted()}
+	if !slices.Contains(slices.Concat(groups...), server) {
+		staying := without(origin(s), without(origin(s), s.Wanted()...)...)
+		groups = append(groups, append(staying, server))
+	}
+	for _, voters := range groups {
 		left := ls.copiesLeft(s, voters, server)
 		if slices.Contains(voters, server) && (2*len(left) < len(voters) || !slices.ContainsFunc(left, up)) {
 			return true
@@ -188,7 +194,7 @@ func (ls *leaderState) dropped(s *assignment.Stream, from peers.ServerID, server
 }
 
 // RemoveServer takes all replicas off a server. With evacuate they leave when the others hold the data, and the server
-// stays in the meta group with a cordon. Otherwise they are lost at once, and warnings says what the streams may lose.
+// stays in the meta group with a cordon. Otherwise they are lost at once. warnings names the streams that stay, or lose something.
 func (n *Node) RemoveServer(nameOrPeer string, evacuate bool, done func(warnings []string, err *api.Error)) {
 	ls := n.lead
 	if ls == nil {
@@ -209,7 +215,7 @@ func (n *Node) RemoveServer(nameOrPeer string, evacuate bool, done func(warnings
 		ls.servers[s.ID()] = &s
 		n.env.Log.Noticef("JetStream cluster moves all streams off server %q", s.Name)
 		ls.propose(batch{changes: []assignment.Change{s.Put()}}, nil)
-		ls.reconcileAll()
+		warnings = ls.reconcileAll()
 		ls.propose(batch{}, answer)
 	case len(ls.servers) == 1:
 		answer(api.ErrClusterNoPeers.With("the last server cannot be removed"))
@@ -326,6 +332,10 @@ func (ls *leaderState) reconcile(id assignment.ID) (warnings []string) {
 			ls.underReplicated[id] = true
 		case evacuates:
 			s = ls.evacuated(s, from, servers)
+			if len(servers) < s.Config.Replicas {
+				warnings = append(warnings, fmt.Sprintf("stream '%s > %s' keeps only %d of its %d replicas: no other server suits it",
+					s.Account, s.Name(), len(servers), s.Config.Replicas))
+			}
 		default:
 			var warning string
 			s, warning = ls.dropped(s, from, servers)
