@@ -256,7 +256,7 @@ func surveyCopy(c *lifecycle.Copy) survey.Stream {
 	return survey.Stream{
 		Account: c.Account, Name: cfg.Name, Subjects: cfg.Subjects, InMemory: cfg.Storage == api.StorageMemory, MaxMsgs: cfg.MaxMsgs,
 		MaxBytes: cfg.MaxBytes,
-		Leader:   c.Cluster.Leader, Group: c.Cluster.RaftGroup, Follows: true,
+		Leader:   c.Cluster.Leader, Group: c.Cluster.RaftGroup, Follows: true, WantedReplicas: cfg.Replicas,
 		Msgs: state.Msgs, Bytes: state.Bytes, FirstSeq: state.FirstSeq, LastSeq: state.LastSeq, NumSubjects: state.NumSubjects,
 	}
 }

@@ -104,7 +104,7 @@ type Stream struct {
 	Follows        bool // this server does not lead, so the survey has neither consumers nor origins
 	Term           uint64
 	Replicas       []Replica // the followers; only the leader has them
-	WantedReplicas int       // num_replicas, on the leader in a cluster; otherwise 0
+	WantedReplicas int       // num_replicas in a cluster; otherwise 0
 	Shard          int
 
 	Msgs, Bytes       uint64

@@ -144,7 +144,12 @@ func (m *Meta) Offline() (names []string) {
 }
 
 // MissingReplicas returns how many replicas the stream lacks to its configured number. Only the leader tells.
-func (s *Stream) MissingReplicas() int { return max(s.WantedReplicas-1-len(s.Replicas), 0) }
+func (s *Stream) MissingReplicas() int {
+	if s.Follows {
+		return 0
+	}
+	return max(s.WantedReplicas-1-len(s.Replicas), 0)
+}
 
 // Behind names the followers that are not current, or returns "". Only the leader tells.
 func (s *Stream) Behind() string {

@@ -1,6 +1,7 @@
 package findings
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -106,6 +107,10 @@ func TestFindings(t *testing.T) {
 		s.js.Streams = []survey.Stream{{Name: "S", WantedReplicas: 3, Replicas: []survey.Replica{{Current: true}}},
 			{Name: "T", WantedReplicas: 3, Replicas: []survey.Replica{{Current: true}, {Name: "b"}}}}
 	})
+	finds("Server c is cordoned, and gets no replicas;", func(s *source) {
+		s.js.Replication = &survey.Replication{Meta: &survey.Meta{Cordoned: []survey.Cordoned{{Name: "c"}}}}
+	})
+	finds("", func(s *source) { s.js.Streams = []survey.Stream{{Name: "S", WantedReplicas: 3, Follows: true}} })
 	finds("Server old has left the cluster;", func(s *source) { // both members report it
 		s.peers[1].Lost = time.Now()
 		s.answer = reporting(0, survey.Finding{Kind: "member", Title: "Server old has left the cluster"})
@@ -289,4 +294,23 @@ func TestCanStopCountsOnlyFitMembers(t *testing.T) {
 	waiting := new(source)
 	waiting.js.Log.DiskWait = diskStalled
 	check(string(New(sample.New(waiting)).Answer(askStop+"a")), nil, "b waits for its disk")
+}
+
+func TestStopWaitsOnlyIfThatCanSaveAStream(t *testing.T) {
+	check := func(waits bool, stream survey.Stream) {
+		t.Helper()
+		synctest.Test(t, func(t *testing.T) {
+			s := &source{server: survey.Server{Name: "a"}, js: survey.JetStream{Streams: []survey.Stream{stream}}}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if safe := New(sample.New(s)).AwaitStop(ctx, func([]survey.Obstacle) {}); safe == waits {
+				t.Errorf("%+v: the stop is safe: %t", stream, safe)
+			}
+		})
+	}
+	check(false, survey.Stream{Name: "of a single server"})
+	check(false, survey.Stream{Name: "unreplicated", WantedReplicas: 1})
+	check(true, survey.Stream{Name: "moves", WantedReplicas: 1, Replicas: []survey.Replica{{Name: "b", Pending: true}}})
+	check(false, survey.Stream{Name: "leaderless", WantedReplicas: 2, Follows: true})
+	check(true, survey.Stream{Name: "leaderless", WantedReplicas: 3, Follows: true})
 }

@@ -42,6 +42,7 @@ type ledStream struct {
 	Voters  int      `json:"voters"`
 	Others  []string `json:"others"` // the current voters besides the named server
 	Wanted  int      `json:"wanted"` // the replicas of its configuration; 0 from release 0.4.0
+	Moves   bool     `json:"moves"`  // it has more replicas than that, until a change ends
 }
 
 // unfit has the servers that do not count as survivors, each with the reason.
@@ -173,7 +174,7 @@ func obstaclesOf(name string, together []string, answers map[string]*stopAnswer)
 		}
 		for _, s := range a.Led {
 			if k := (key{s.Account, s.Stream}); verdicts[k].Reason == "" { // a former leader may still answer
-				lasting := needsAll(max(s.Voters, s.Wanted))
+				lasting := needsAll(max(s.Voters, s.Wanted)) && !s.Moves
 				verdicts[k] = survey.Obstacle{Account: s.Account, Stream: s.Stream, Reason: s.lossByStop(u), Lasting: lasting}
 			}
 		}
@@ -216,7 +217,7 @@ func (b *Board) judgeStop(ctx context.Context, name string) *stopAnswer {
 	}
 	for i := range js.Streams {
 		s := &js.Streams[i]
-		o := survey.Obstacle{Account: s.Account, Stream: s.Name}
+		o := survey.Obstacle{Account: s.Account, Stream: s.Name, Lasting: needsAll(s.WantedReplicas)}
 		switch {
 		case !s.Follows && (name == self || slices.ContainsFunc(s.Replicas, func(r survey.Replica) bool { return r.Name == name })):
 			a.Led = append(a.Led, describeLed(s, name, self))
@@ -244,6 +245,7 @@ func (b *Board) judgeStop(ctx context.Context, name string) *stopAnswer {
 // describeLed describes a stream that leader leads, for the stop of the named server.
 func describeLed(s *survey.Stream, name, leader string) ledStream {
 	led := ledStream{Account: s.Account, Stream: s.Name, Wanted: s.WantedReplicas}
+	led.Moves = led.Wanted > 0 && 1+len(s.Replicas) > led.Wanted
 	for _, r := range append([]survey.Replica{{Name: leader, Current: true}}, s.Replicas...) {
 		if r.Pending {
 			continue

@@ -77,10 +77,19 @@ func (c *checkup) checkUnassigned(m *survey.Meta) {
 	}
 }
 
+// checkCordons shows each cordon, because one that is forgotten outlasts all restarts.
+func (c *checkup) checkCordons(m *survey.Meta) {
+	for _, s := range first(m.Cordoned) {
+		c.ofCluster("cordon").warn("#/cluster", "When the work on it is done, remove it, or release it with SERVER.CORDON.",
+			"Server %s is cordoned, and gets no replicas", sample.Text(s.Name))
+	}
+}
+
 func (c *checkup) checkReplicas(js *survey.JetStream) {
 	if r := js.Replication; r != nil {
 		c.checkLeaders(r)
 		c.checkUnassigned(r.Meta)
+		c.checkCordons(r.Meta)
 	}
 	const link = "#/streams?is.replicas=degraded"
 	if short := where(js, func(s *survey.Stream) bool { return s.MissingReplicas() > 0 }); len(short) > 0 {
@@ -88,7 +97,7 @@ func (c *checkup) checkReplicas(js *survey.JetStream) {
 			return fmt.Sprintf("%d of its %d replicas", 1+len(s.Replicas), s.WantedReplicas)
 		}
 		c.of("replica").about(listStreams(short, share)).warn(link,
-			"Stop no further server. Add a server that may hold the replica, or lower num_replicas.",
+			"Stop no further server. A replica needs a server with its tags and room for max_bytes. Provide one, or lower num_replicas.",
 			"Stream %s has %s%s", short[0].Name, share(short[0]), andMore(len(short)))
 	}
 	if behind := where(js, func(s *survey.Stream) bool { return s.Behind() != "" }); len(behind) > 0 {
