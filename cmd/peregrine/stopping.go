@@ -36,10 +36,10 @@ func (p *process) guardStop() (end func()) {
 				switch a, o := signalMeanings[sig], p.server.Options(); {
 				case a == actionLameDuck && late == nil:
 					lameDuck = true
-					late = time.After(max(o.LameDuckWait, 0) + o.LameDuckDuration + o.StopTimeout + 2*lateStop)
+					late = p.limitStop(max(o.LameDuckWait, 0) + o.LameDuckDuration + o.StopTimeout + 2*lateStop)
 				case first.IsZero() && (a == actionQuit || (a == actionTerm && !lameDuck)):
 					first = time.Now()
-					late = time.After(o.StopTimeout + lateStop)
+					late = p.limitStop(o.StopTimeout + lateStop)
 				case !first.IsZero() && (a == actionQuit || a == actionTerm) && time.Since(first) >= sameSignal:
 					p.log.Fatalf("Trapped a second %q signal; exiting without a clean stop", sig.String())
 				}

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -52,6 +53,33 @@ func TestSecondSignalEndsTheProcess(t *testing.T) {
 		}()
 		if status, log := c.waitEnd(); status != 1 || !strings.Contains(log, "Trapped a second") {
 			t.Errorf("status %d\n%s", status, log)
+		}
+	}
+}
+
+func TestSystemdIsToldHowLongAStopMayTake(t *testing.T) {
+	dir, err := os.MkdirTemp("", "") // t.TempDir can be too long for a socket
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	socket := filepath.Join(dir, "notify")
+	systemd, err := net.ListenPacket("unixgram", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer systemd.Close()
+	t.Setenv("NOTIFY_SOCKET", socket)
+	c := startDeaf(t, `lame_duck_duration: "100s", peregrine { lame_duck_wait: "600s", stop_timeout: "300s" }`)
+	c.signal(syscall.SIGUSR2)
+	_ = systemd.SetReadDeadline(time.Now().Add(patience))
+	for state := make([]byte, 256); ; {
+		n, _, err := systemd.ReadFrom(state)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if string(state[:n]) == "EXTEND_TIMEOUT_USEC=1005000000" {
+			return
 		}
 	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -45,6 +46,13 @@ func (p *process) announceReady() {
 func (p *process) announceReload() (end func()) {
 	p.notify(daemon.SdNotifyReloading + "\n" + daemon.SdNotifyMonotonicUsec())
 	return func() { p.notify(daemon.SdNotifyReady) }
+}
+
+// limitStop returns a channel for the end of the time that a stop may take. It asks systemd to wait a little longer, because the
+// unit's timeout suits only the default configuration.
+func (p *process) limitStop(limit time.Duration) <-chan time.Time {
+	go p.notify(fmt.Sprint("EXTEND_TIMEOUT_USEC=", (limit + time.Second).Microseconds())) // a full socket must not hold the caller
+	return time.After(limit)
 }
 
 // feedWatchdog keeps systemd from killing the process, unless an event loop, a shard or a disk makes no progress.
