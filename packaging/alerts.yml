@@ -33,11 +33,15 @@ groups:
           description: "The server keeps its former configuration, and may not start with the new one. The log has the reason."
           runbook: "docs/operations.md#a-reload-has-failed"
       - alert: PeregrineLostPeer
-        expr: peregrine_cluster_peers < max_over_time(peregrine_cluster_peers[1h])
+        # A server with JetStream is lost until it returns or is removed. Any other server is lost for an hour.
+        expr: >-
+          peregrine_meta_servers_offline > 0
+          or (peregrine_cluster_peers < max_over_time(peregrine_cluster_peers[1h])
+            unless peregrine_meta_servers < max_over_time(peregrine_meta_servers[2h]))
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ or $labels.server_name $labels.pod $labels.instance }} has routes to fewer servers than within the last hour"
+          summary: "{{ or $labels.server_name $labels.pod $labels.instance }} has lost another server"
           description: "Find the missing server on the dashboard's page Cluster, and check that it runs and is reachable."
           runbook: "docs/operations.md#a-peer-or-link-is-lost"
       - alert: PeregrineNetworkFault

@@ -124,3 +124,21 @@ tests:
           - {labels: '{alertname="PeregrineConsumerFallingBehind", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineDeadLettersLost", instance="c"}', value: 1}
           - {labels: '{alertname="PeregrineMessagesLost", instance="d"}', value: 1}
+
+  # The peer of a has been down for two hours. That of b was stopped and then removed, and that of c the other way round.
+  - interval: 1m
+    input_series:
+      - {series: 'peregrine_cluster_peers{instance="a"}', values: 3x10 2x120}
+      - {series: 'peregrine_meta_servers{instance="a"}', values: 4x130}
+      - {series: 'peregrine_meta_servers_offline{instance="a"}', values: 0x10 1x120}
+      - {series: 'peregrine_cluster_peers{instance="b"}', values: 3x110 2x20}
+      - {series: 'peregrine_meta_servers{instance="b"}', values: 4x120 3x10}
+      - {series: 'peregrine_meta_servers_offline{instance="b"}', values: 0x110 1x9 0x10}
+      - {series: 'peregrine_cluster_peers{instance="c"}', values: 3x80 2x50}
+      - {series: 'peregrine_meta_servers{instance="c"}', values: 4x60 3x70}
+      - {series: 'peregrine_meta_servers_offline{instance="c"}', values: 0x130}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 130m
+        exp_samples:
+          - {labels: '{alertname="PeregrineLostPeer", instance="a"}', value: 1}
