@@ -67,6 +67,9 @@ func (s *session) measure(begun int64, failed bool) {
 	if s.quick.ID == 0 || s.quick.Unsure() || s.large.Unsure() || (s.access.Claim == "" && failed) || s.comparing.text.Load() != nil {
 		return
 	}
+	if failed && begun < s.age.inheritedUntil { // the streams that were behind may have no leader yet
+		return
+	}
 	covered := max(begun, s.covered.Load())
 	for _, t := range s.streams {
 		covered = min(covered, t.covered)
