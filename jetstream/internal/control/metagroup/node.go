@@ -246,6 +246,7 @@ func (n *Node) tick() {
 	n.local.retryFailed(now)
 	n.advisories.reconcile()
 	n.dedupe.forget(now)
+	n.view.ExpireStopping(now)
 	if n.lead != nil {
 		n.lead.tick(now)
 	}

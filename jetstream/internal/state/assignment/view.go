@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
@@ -40,7 +41,7 @@ type View struct {
 	leaders    map[ID]leadership
 	up         map[peers.ServerID]bool
 	draining   map[peers.ServerID]bool
-	stopping   []peers.ServerID
+	stopping   map[peers.ServerID]time.Duration // the time at which each was last up
 	avoided    map[peers.ServerID][]string
 	stopped    map[peers.ServerID]map[ID]string
 	obstacles  obstacles
@@ -95,6 +96,7 @@ func (o *Own) add(s *Stream, self peers.ServerID, sign int) {
 func NewView(self peers.ServerID) *View {
 	return &View{self: self, servers: map[peers.ServerID]*Server{}, streams: map[ID]*Stream{}, names: map[string]map[string]*Stream{},
 		removed: map[peers.ServerID]*Server{}, mirrors: map[origin]map[ID]*Stream{},
+		stopping:   map[peers.ServerID]time.Duration{},
 		tombstones: map[ID]*Tombstone{}, leaders: map[ID]leadership{}, up: map[peers.ServerID]bool{self: true},
 		draining: map[peers.ServerID]bool{}, avoided: map[peers.ServerID][]string{}, stopped: map[peers.ServerID]map[ID]string{}}
 }
@@ -226,18 +228,38 @@ func (v *View) SetDraining(id peers.ServerID, draining bool) {
 	v.draining[id] = draining
 }
 
-// SetStopping records that a server, which may be this one, has begun its last backup. The mark ends when the server goes down.
+// SetStopping records that a server, which may be this one, has begun its last backup.
 func (v *View) SetStopping(id peers.ServerID) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.up[id] && !slices.Contains(v.stopping, id) {
-		v.stopping = append(v.stopping, id)
+	if _, marked := v.stopping[id]; v.up[id] && !marked {
+		v.stopping[id] = 0
 		v.anyStops.Store(true)
 	}
 }
 
+// stoppedFor is the time for which the mark of SetStopping outlasts its server. A leader notices the loss of its quorum meanwhile.
+// Without the mark, it would store further messages, and its own stop would report them as missing from the backup.
+const stoppedFor = 10 * time.Second
+
+// ExpireStopping ends the marks of servers that have gone.
+func (v *View) ExpireStopping(now time.Duration) {
+	if !v.AnyStopping() {
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for id, lastUp := range v.stopping {
+		if v.up[id] || lastUp == 0 {
+			v.stopping[id] = now
+		} else if now-lastUp > stoppedFor {
+			v.clearStopping(id)
+		}
+	}
+}
+
 func (v *View) clearStopping(id peers.ServerID) {
-	v.stopping = slices.DeleteFunc(v.stopping, func(other peers.ServerID) bool { return other == id })
+	delete(v.stopping, id)
 	v.anyStops.Store(len(v.stopping) > 0)
 }
 
@@ -248,7 +270,8 @@ func (v *View) AnyStopping() bool { return v.anyStops.Load() }
 func (v *View) Stays(id peers.ServerID) bool {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
-	return v.up[id] && !slices.Contains(v.stopping, id)
+	_, marked := v.stopping[id]
+	return v.up[id] && !marked
 }
 
 // Offline reports whether all replicas of a stream are down.
@@ -281,7 +304,7 @@ func (v *View) SetMeta(m MetaStatus) {
 func (v *View) SetUp(id peers.ServerID, up bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if !up {
+	if up && !v.up[id] {
 		v.clearStopping(id)
 	}
 	v.up[id] = up
