@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -27,24 +26,21 @@ func TestStartReadsLittle(t *testing.T) {
 	c.start(disk)
 	defer func() { c.stop() }()
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s.*"}, AllowMsgTTL: true, DuplicateWindow: window})
-	c.create(api.StreamConfig{Name: "SUM", Sources: []*api.StreamSource{{Name: "S"}}, AllowMsgTTL: true})
+	c.create(api.StreamConfig{Name: "SUM", Sources: []*api.StreamSource{{Name: "S"}}, AllowMsgTTL: true, DuplicateWindow: window})
 	payload := strings.Repeat("x", size)
-	var stored []time.Time
 	for i := range n {
 		if m := c.ask(fmt.Sprint("s.", i), payload, "Nats-TTL: 1h"); strings.Contains(m.Payload, "error") {
 			t.Fatal(m.Payload)
 		}
-		stored = append(stored, time.Now())
 	}
-	c.until("SUM", func(i *api.StreamInfo) bool { return i.State.Msgs == n })
+	c.until("SUM", func(i *api.StreamInfo) bool { return i.State.Msgs == n && time.Since(i.State.LastTime) > window })
 	for range 2 {
 		c.stop()
 		read.Store(0)
-		older, _ := slices.BinarySearchFunc(stored, time.Now().Add(-window), time.Time.Compare)
 		c.start(disk)
 		c.until("SUM", func(i *api.StreamInfo) bool { return i.State.Msgs == n })
-		// The indexes of blocks, at most 7 reads of 128 KiB in each stream to find the begin of the window, and the window.
-		if got := read.Load(); got > int64(n/4+n-older)*size {
+		// The indexes of blocks, and at most 7 reads of 128 KiB in each stream to find the begin of the window, which is empty.
+		if got := read.Load(); got > n/4*size {
 			t.Errorf("%d KiB were read of %d KiB in each of two streams", got>>10, n*size>>10)
 		}
 	}

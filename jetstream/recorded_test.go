@@ -147,10 +147,13 @@ func (r *recording) told() string {
 func (r *recording) content() string {
 	var head struct{ Config json.RawMessage }
 	if err := json.Unmarshal([]byte(r.got.Payload), &head); err == nil && head.Config != nil {
-		return canonical(r.c.t, head.Config)
+		return defaultWindow.ReplaceAllString(canonical(r.c.t, head.Config), "$1")
 	}
 	return canonical(r.c.t, []byte(r.got.Payload))
 }
+
+// defaultWindow matches the duplicate window that only Peregrine gives a stream with sources.
+var defaultWindow = regexp.MustCompile(`"duplicate_window":120000000000,(.*"sources":)`)
 
 var repeated = regexp.MustCompile(`<<(.+?)\*(\d+)>>`)
 
