@@ -28,6 +28,7 @@ func (p *process) notify(state string) {
 // announceReady tells systemd that the server accepts clients.
 func (p *process) announceReady() {
 	if path := os.Getenv(reloadSocketVariable); path != "" {
+		_ = os.Remove(path) // a killed server leaves its socket behind
 		if listener, err := net.Listen("unix", path); err != nil {
 			p.log.Errorf("Can't listen for requests to reload: %v", err)
 		} else {
