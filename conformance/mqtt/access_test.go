@@ -1,9 +1,14 @@
 package mqtt
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
 
 	"peregrine/conformance/harness"
 )
@@ -11,6 +16,7 @@ import (
 const plantUsers = `no_auth_user: all, authorization { ` + slowLogin + `, users: [
 	{user: all, password: p}
 	{user: plant, password: p, permissions { subscribe: ["meters.>"] }}
+	{user: wider, password: p, permissions { subscribe: ["meters.>", "news"] }}
 	{user: reader, password: p, permissions { subscribe: ["meters.*"] }}
 	{user: guest, password: p, permissions { subscribe: ["guest.>", "$MQTT.sub.>"] }}
 	{user: holed, password: p, permissions { subscribe { deny: "meters.1" } }}
@@ -71,10 +77,40 @@ func protectSessions(x, y *stage) {
 	x.connect(as("holed", "holed", true)).sub("meters/+", 1).disconnect()
 	y.try(as("twin", "holed", true), "CONNACK 00 present")
 
+	// New credentials with more permissions keep the session, although neither user may read the topic "meters".
+	x.connect(as("plant", "rotated", true)).sub("meters/#", 1).disconnect()
+	y.try(as("wider", "rotated", true), "CONNACK 00 present").disconnect()
+
 	// A guest that has had the session first gets no claim to later filters.
 	x.connect(as("guest", "default", true)).disconnect()
 	y.try(as("plant", "default", true), "CONNACK 00 present").sub("meters/+", 1).disconnect()
 	x.refuseStrangers("default", "guest")
+}
+
+// The callout names no user. All clients send the same user name, and their passwords decide.
+func TestSessionOfAnUnnamedUser(t *testing.T) {
+	t.Parallel()
+	issuer := harness.Value(nkeys.CreateAccount(nkeys.AlgEd25519))
+	x := start(t, harness.Peregrine, "", fmt.Sprintf(`accounts { AUTH { users: [{user: auth, password: p}] }, APP { jetstream: enabled } }
+		authorization { %s, auth_callout { issuer: %s, account: AUTH, auth_users: [auth] } }`, slowLogin,
+		harness.Value(issuer.PublicKey()))).plain(t, 5)
+	nc := harness.Connect(t, x.Server, nats.UserInfo("auth", "p"))
+	harness.Value(nc.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
+		q := harness.Value(jwt.DecodeAuthorizationRequestClaims(string(m.Data)))
+		u := jwt.NewUserClaims(q.UserNkey)
+		u.Audience = "APP"
+		u.Sub.Allow.Add(q.ConnectOptions.Password + ".>")
+		u.Sub.Deny.Add("meters.secret")
+		answer := jwt.NewAuthorizationResponseClaims(q.UserNkey)
+		answer.Audience = q.Server.ID
+		answer.Jwt = harness.Value(u.Encode(issuer))
+		_ = m.Respond([]byte(harness.Value(answer.Encode(issuer))))
+	}))
+	harness.Flush(t, nc)
+	owner := login{id: "archive", keep: true, user: "token", password: "meters"}
+	x.connect(owner).sub("meters/#", 1).disconnect()
+	x.refuseStrangers("archive", "token")
+	x.try(owner, "CONNACK 00 present")
 }
 
 // startSavedPlant opens a directory whose session "archive" belongs to the user plant. That user may read none of its filters now.

@@ -112,6 +112,9 @@ func (c *Conn) LoggedIn() {
 	conn.DowngradeQoS2 = c.limits.DowngradeQoS2
 	if who := c.client.Who; who != nil {
 		conn.Identity = oidc.IssuerURL(who) + " " + who.Label
+		if who.ByService && who.NameTag == "" { // the label is only what the client has sent, and may be the same for all
+			conn.Identity = who.Key
+		}
 		if who.Configured != nil {
 			conn.User = who.Configured.ID()
 		}

@@ -109,16 +109,14 @@ func (a *access) admits(s *session, keys userKeys, rules *account.Rules, deletes
 	return closed == 0 || (s.users == nil && (!deletes || readable > 0))
 }
 
-// reads reports whether rules allow all messages of a subscription, and whether they allow the subscription at all.
+// reads reports whether rules allow all messages of a subscription, and whether they allow the subscription at all. The topic a of the
+// filter a/# does not count, because the usual permission for that filter lacks it.
 func reads(rules *account.Rules, sub *Subscription) (whole, part bool) {
 	f, _ := topic.ParseFilter(sub.Filter)
 	if !rules.MaySubscribe(f.Subject, f.Group) || (sub.QoS > 0 && DeniesQoS(rules)) {
 		return false, false
 	}
-	restricted := func(subject string) bool {
-		return !rules.MaySubscribe(subject, f.Group) || rules.Filters(subject, f.Group)
-	}
-	return !slices.ContainsFunc(f.Subjects(), restricted), true
+	return !rules.Filters(f.Subject, f.Group), true
 }
 
 // asks reports whether c has to wait for another broker, which has a connection of another user with the same client id. Only that
