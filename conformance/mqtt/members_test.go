@@ -122,6 +122,28 @@ func TestAnotherMemberGetsTheJobs(t *testing.T) {
 	}
 }
 
+// The jobs of the member that leaves fill the account's storage, and they are larger than the reserve for their copies.
+func TestJobsArePassedOnInFullStorage(t *testing.T) {
+	t.Parallel()
+	const accounts = `no_auth_user: a, accounts { A { jetstream { max_file: %dMB }, users: [{user: a}] } }`
+	leave := func(x *stage) {
+		const n = 58
+		x.kept("first").sub(workers, 1).disconnect()
+		x.sendJobs(n, 200_000)
+		x.kept("other").sub(workers, 1).disconnect()
+		x.clean("first")
+		x.resume("other").expectJobs(n)
+	}
+	t.Run("one server", func(t *testing.T) {
+		leave(start(t, harness.Peregrine, "", fmt.Sprintf(accounts, 12)).on(t, 5))
+	})
+	t.Run("cluster", func(t *testing.T) {
+		c := startCluster(t, harness.ClusterOptions{Size: 3, Config: fmt.Sprintf(accounts, 3*12)}, ", stream_replicas: 3")
+		c.server(1).plain(t, 5).insist(login{}).disconnect()
+		leave(c.on(t, 5)[1])
+	})
+}
+
 // The member has left its group, but not all of its jobs have been passed on when the server crashes.
 func TestJobsOfAFormerMemberOutliveARestart(t *testing.T) {
 	t.Parallel()

@@ -360,6 +360,9 @@ func (s *Stream) commit(b *atomicBatch, end bool, now int64, out *Effects) (ack 
 	}
 	if batch.tight {
 		s.read(nil) // the headers of the last message say nothing about the batch, see ReplacesMQTTState
+		if len(ops.list) > 1 {
+			s.op = Op{} // the same for MovesMQTTEntry
+		}
 		if err := s.roomAfter(ops.list, purges, store.Amount{Msgs: uint64(batch.msgs), Bytes: batch.bytes}); err != nil {
 			return refuse(err)
 		}

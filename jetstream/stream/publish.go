@@ -521,6 +521,11 @@ func (s *Stream) ReplacesMQTTState() bool {
 	return s.config.Metadata["peregrine.mqtt.layout"] != "" && s.header.Has(api.HeaderRollup) && (!expects || last > 0)
 }
 
+// MovesMQTTEntry reports whether the message for which Options.Room runs is the copy of a message that an MQTT session gives up.
+func (s *Stream) MovesMQTTEntry() bool {
+	return s.config.Metadata["peregrine.mqtt.layout"] != "" && codec.HeaderGet(s.op.Header, "Nmqtt-Moved") != nil
+}
+
 // setTTL sets the TTL from the header. If expired messages leave a marker, the time is at least as long as the marker's.
 // Otherwise a marker could outlive later messages.
 func (s *Stream) setTTL() *api.Error {

@@ -21,6 +21,7 @@ type Job struct {
 	Retains   bool // is for the host
 	begun     bool
 	answered  bool
+	moved     bool // the message comes from another member of a shared subscription, see transfers
 	retaining bool // the write of its retained message has no answer yet
 
 	// Answer is the packet that the client gets when the job is done; 0: none. The next three fields are its content.

@@ -246,7 +246,7 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 	b.subject = append(append(append(b.subject[:0], b.streams.messages.stored...), s.key...), queueToken...)
 	if b.settings.Linked {
 		j.waits++
-		m := message.Message{Subject: b.subject, Header: e.appendID(b.appendEntryTTL(nil, e), s), Payload: b.payload}
+		m := message.Message{Subject: b.subject, Header: b.appendEntryLines(nil, s, e), Payload: b.payload}
 		if j.lease.hasRecord() {
 			m.Header = j.lease.appendCondition(m.Header, b.streams.messages.stored+entryFence)
 		}
@@ -264,12 +264,19 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 	b.requests.ask(b.subject, header, b.payload, request{written: written{s, *e}})
 }
 
+// appendEntryLines appends the header lines of an entry for s.
+func (b *Broker) appendEntryLines(header []byte, s *session, e *entry) []byte {
+	if e.job.moved { // see stream.Stream.MovesMQTTEntry
+		header = codec.AppendHeaderLine(header, "Nmqtt-Moved", "1")
+	}
+	return e.appendID(b.appendEntryTTL(header, e), s)
+}
+
 // entryHeader returns the header block of a write, or nil.
 func (b *Broker) entryHeader(s *session, e *entry, batch *atomicBatch) []byte {
 	header := codec.AppendHeaderStart(b.header[:0])
 	empty := len(header)
-	header = e.appendID(header, s)
-	header = b.appendEntryTTL(header, e)
+	header = b.appendEntryLines(header, s, e)
 	if batch.id != "" {
 		header = batch.appendLines(header)
 	}

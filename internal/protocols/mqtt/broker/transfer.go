@@ -58,7 +58,8 @@ func (tr *transfers) passMemory(s *session) {
 }
 
 // passStored passes on the stored entries of an ended session below a sequence, or all if below is 0. After an error, the caller
-// tries again. An entry whose copy the stream refuses is lost, because only the purge that follows can make room.
+// tries again. The copies may use a reserve of the storage, so the entries of one read are purged before the next read. An entry whose
+// copy the stream still refuses is lost, because only the purge can make room.
 func (tr *transfers) passStored(s *session, below uint64, done func(error)) {
 	l := s.leftover
 	if l == nil {
@@ -81,7 +82,7 @@ func (tr *transfers) passStored(s *session, below uint64, done func(error)) {
 			done(failure)
 		case more:
 			l.passed = last
-			tr.passStored(s, below, done)
+			tr.purgePassed(s, last, below, done)
 		default:
 			l.passed = last
 			done(nil)
@@ -110,6 +111,18 @@ func (tr *transfers) passStored(s *session, below uint64, done func(error)) {
 	}, func(pending uint64, err error) {
 		more = pending > 0 && !reachedEnd
 		step(err)
+	})
+}
+
+// purgePassed removes the entries that passStored has handled, and continues with the next ones.
+func (tr *transfers) purgePassed(s *session, passed, below uint64, done func(error)) {
+	epoch := s.epoch
+	tr.streams.purge(tr.streams.subjectOf(s, queueToken), passed+1, func(err error) {
+		if err != nil || s.epoch != epoch {
+			done(cmp.Or(err, errGone))
+			return
+		}
+		tr.passStored(s, below, done)
 	})
 }
 
@@ -190,6 +203,7 @@ func (tr *transfers) choose(t *transfer) (member *filter, preference int) {
 // give ends the search. member is nil if the group has none.
 func (tr *transfers) give(j *Job, member *filter) {
 	if member != nil {
+		j.moved = true
 		e := entryFor(j, member)
 		tr.broker.enqueue(member.session, &e, new(atomicBatch))
 	}

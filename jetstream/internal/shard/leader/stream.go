@@ -161,6 +161,9 @@ func (s *Stream) admit(bytes, freed uint64) *api.Error {
 	if err != nil && s.rules != nil && s.rules.ReplacesMQTTState() {
 		return s.meter.AdmitWithin(bytes, mqttReserve)
 	}
+	if err != nil && s.rules != nil && s.rules.MovesMQTTEntry() { // the other half remains for the state
+		return s.meter.AdmitWithin(bytes, mqttReserve/2)
+	}
 	return err
 }
 
