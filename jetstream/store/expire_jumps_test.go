@@ -40,3 +40,21 @@ func TestCheckpointHasTheDeadlinesThatAJumpExtends(t *testing.T) {
 	left(start+9e9, 2)
 	left(start+10e9, 0)
 }
+
+// A follower never calls Expire. It only replays the removals of its leader.
+func TestRemovedMessageIsNotOverdue(t *testing.T) {
+	const start = int64(1e18)
+	var o Options
+	s := newWorld(rand.New(rand.NewPCG(1, 1)), &o).mustOpen(t, o)
+	defer s.Close()
+	for _, ttl := range []uint32{1, 17, 100} { // the first two share a slot of the wheel
+		s.Append(&Message{Subject: []byte("a"), Time: start, TTL: ttl})
+	}
+	for i, now := range []int64{start + 2e9, start + 18e9, start + 101e9} {
+		before := s.Overdue(now)
+		s.Remove(Seq(i + 1))
+		if after := s.Overdue(now); !before || after {
+			t.Errorf("message %d: overdue is %v before its removal, and %v afterwards", i+1, before, after)
+		}
+	}
+}

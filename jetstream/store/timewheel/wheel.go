@@ -200,9 +200,47 @@ func (w *Wheel) Forget(first, last uint64) {
 }
 
 // Next returns a time before which no entry is due, or false if the wheel is
-// empty. Only ExpireSome updates this time by searching the slots, when all earlier
+// empty. Only ExpireSome and Due update this time by searching the slots, when all earlier
 // entries are gone.
 func (w *Wheel) Next() (int64, bool) { return w.low, w.count > 0 }
+
+// Due reports whether an entry is due. It removes none.
+func (w *Wheel) Due(now int64) bool {
+	if w.count == 0 || now < w.low {
+		return false
+	}
+	low := int64(math.MaxInt64)
+	for i := range w.slots {
+		s := &w.slots[i]
+		if len(s.entries) == s.removed {
+			continue
+		}
+		if s.due(now) {
+			return true
+		}
+		low = min(low, s.low)
+	}
+	w.low = low
+	return false
+}
+
+func (s *slot) due(now int64) bool {
+	if now < s.low {
+		return false
+	}
+	low := int64(math.MaxInt64)
+	for _, e := range s.entries {
+		if e.Deadline == gone {
+			continue
+		}
+		if e.Deadline <= now {
+			return true
+		}
+		low = min(low, e.Deadline)
+	}
+	s.low = low
+	return false
+}
 
 // ExpireSome removes at most most entries that are due, which need not be the earliest, and calls expired for each.
 // more means that others may be due.

@@ -48,6 +48,7 @@ func TestAgainstList(t *testing.T) {
 			case 3:
 				now += r.Int64N([]int64{1e6, 2e9, 1e11}[r.IntN(3)])
 				var got, want []Entry
+				due := w.Due(now)
 				w.ExpireSome(now, len(model)+1, func(e Entry) { got = append(got, e) })
 				for n, deadline := range model {
 					if deadline <= now {
@@ -58,8 +59,8 @@ func TestAgainstList(t *testing.T) {
 				slices.SortFunc(want, func(a, b Entry) int {
 					return cmp.Or(cmp.Compare(a.Deadline, b.Deadline), cmp.Compare(a.Seq, b.Seq))
 				})
-				if !slices.Equal(got, want) {
-					t.Fatalf("seed %d step %d: got %v want %v", seed, step, got, want)
+				if !slices.Equal(got, want) || due != (len(want) > 0) {
+					t.Fatalf("seed %d step %d: got %v, due %v, want %v", seed, step, got, due, want)
 				}
 			}
 			next, some := w.Next()
