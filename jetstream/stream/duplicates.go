@@ -40,25 +40,34 @@ func (s *Stream) isCopy(m *Message) bool {
 func (s *Stream) original(m *Message, now int64) store.Seq {
 	op := &s.op
 	copied := s.isCopy(m)
-	seq, known := s.known(op.ID, now)
-	if !copied && known {
+	summed := m.Sourced && s.config.AllowMsgCounter // its total counts only for its own origin
+	if seq, known := s.known(op.ID, now); known && !summed && s.repeats(m, seq, copied) {
 		return seq
 	}
 	if !copied && !s.ids.hasCopies {
 		return 0
 	}
 	s.buffer.copyID = idlist.AppendCopy(s.buffer.copyID[:0], op.ID, s.describeCopy(op.Subject, m))
-	if m.Sourced && s.config.AllowMsgCounter { // its total counts only for its own origin
+	first, id := s.ids.lookUp(s.buffer.copyID, now)
+	if first == 0 || summed || (copied && idlist.Successive(id, s.buffer.copyID)) {
 		return 0
 	}
-	if first, id := s.ids.lookUp(s.buffer.copyID, now); first != 0 && !(copied && idlist.Successive(id, s.buffer.copyID)) {
-		return first
-	}
+	return first
+}
+
+// repeats reports whether m, which is in s.op, repeats message seq, whose id is the plain Nats-Msg-Id of m. That message is a
+// publisher's, or version 0.4 has sourced it.
+func (s *Stream) repeats(m *Message, seq store.Seq, copied bool) bool {
 	var first store.Message
-	if known && s.messages.Load(seq, &first) == nil && s.sameContent(m, &first) {
-		return seq
+	if (!copied && len(s.config.Sources) == 0) || s.messages.Load(seq, &first) != nil {
+		return !copied
 	}
-	return 0
+	firstOrigin, firstPosition := originOf(first.Header, true)
+	if firstOrigin == nil && !copied {
+		return true
+	}
+	origin, position := originOf(m.Header, true)
+	return s.sameContent(m, &first) && (!bytes.Equal(origin, firstOrigin) || bytes.Equal(position, firstPosition))
 }
 
 // describeCopy returns the hashes of a message that is stored on a subject.

@@ -131,6 +131,37 @@ func TestWriteIsNoDuplicateOfARemovedCopy(t *testing.T) {
 	h.pub(`{"seq":2}`, "a", "own", "Nats-Msg-Id: 1")
 }
 
+// A leader with version 0.4 has passed on only the Nats-Msg-Id of a sourced message.
+func TestSourcedMessageWithAPlainIDIsACopy(t *testing.T) {
+	f := func(origin, payload string, duplicate bool) {
+		t.Helper()
+		h := begin(t, func(c *api.StreamConfig) { c.Sources = []*api.StreamSource{{Name: "A"}, {Name: "B"}} })
+		publish := func(origin, payload string) api.PubAck {
+			m := &Message{Subject: []byte("a"), Header: []byte(block("Nats-Msg-Id: 1")), Payload: []byte(payload), Sourced: origin != ""}
+			if m.Sourced {
+				m.Header = []byte(block("Nats-Msg-Id: 1", "Nats-Stream-Source: "+origin+" > > a"))
+			}
+			ack, _ := h.s.Publish(m, h.now, &h.out)
+			return ack
+		}
+		publish("A 1", "x")
+		k := &listKeeper{from: 1, ids: []keptID{{"1", 1, h.now}}}
+		var err error
+		if h.s, err = New(Options{Config: h.s.config, Messages: h.s.messages, IDs: k}, h.now); err != nil {
+			t.Fatal(err)
+		}
+		if ack := publish(origin, payload); ack.Error != nil || ack.Duplicate != duplicate {
+			t.Errorf("%q from %q: %+v", payload, origin, ack)
+		}
+	}
+	f("", "x", true)
+	f("", "y", false)
+	f("A 1", "x", true)
+	f("A 2", "x", false)
+	f("B 2", "x", true)
+	f("B 2", "y", false)
+}
+
 // deliver publishes a message with the id 1 as a push consumer of another stream does.
 func deliver(h *harness, origin string, deliveries int, payload string, headers ...string) api.PubAck {
 	m := &Message{Subject: []byte("a"), Reply: fmt.Appendf(nil, "$JS.ACK.%s.C.%d.1.1.1.0", origin, deliveries),

@@ -27,5 +27,10 @@ func (s *Stream) Light(m *Message) bool {
 	if s.savesIDs(m) || (s.header.Has(api.HeaderMsgID) && m.forwarded()) { // the id of a copy is saved at once
 		return false
 	}
+	if len(s.config.Sources) > 0 && s.header.Has(api.HeaderMsgID) {
+		if _, known := s.ids.find(s.header.Value(m.Header, api.HeaderMsgID), 0); known { // repeats reads that message
+			return false
+		}
+	}
 	return s.messages.Light(m.Subject, len(m.Subject)+len(m.Header)+len(m.Payload))
 }
