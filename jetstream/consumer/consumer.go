@@ -132,6 +132,9 @@ func (c *Consumer) Cool() bool {
 // LastUsed is the time of the last request, delivery or acknowledgement.
 func (c *Consumer) LastUsed() int64 { return c.used }
 
+// CountAsUsed keeps the time before at from counting as inactivity.
+func (c *Consumer) CountAsUsed(at int64) { c.used = max(c.used, at) }
+
 // Activity returns the times of the last delivery and of the last acknowledgement. 0 means never.
 func (c *Consumer) Activity() (delivery, ack int64) { return c.lastActive, c.lastAck }
 

@@ -65,6 +65,8 @@ type Env struct {
 	Losses                    Losses
 	Drops                     Drops
 	Rejected                  atomic.Uint64 // API requests, for lack of memory
+	// ExpiryBacklog is the last steady time at which a recovering stream has had many expired messages left. 0 means never.
+	ExpiryBacklog atomic.Int64
 
 	// Only a simulation sets these. 0 stands for peers.LevelLatest, and for 1.
 	Level         peers.Level // that this server announces

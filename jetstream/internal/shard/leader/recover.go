@@ -52,9 +52,9 @@ func (s *Stream) finishExpiry(done func()) {
 	if s.gone {
 		return
 	}
-	more := s.journal.ExpireSome(s.set.now)
+	s.overdue = s.journal.ExpireSome(s.set.now)
 	s.Expired()
-	if more {
+	if s.overdue {
 		s.host.Do(func() { s.finishExpiry(done) })
 		return
 	}

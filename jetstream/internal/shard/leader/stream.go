@@ -47,6 +47,7 @@ type Stream struct {
 
 	recovering       bool        // it may have expired messages, so its consumers do not deliver
 	awaitingRecovery []*Consumer // these have work meanwhile
+	overdue          bool        // finishExpiry needs further batches, which the engine may remove instead
 
 	consumers     map[string]*Consumer
 	pushConsumers int // those among them with a deliver subject
@@ -211,6 +212,9 @@ func (s *Stream) inMemory() bool { return s.handle.Config().Storage == api.Stora
 // Expired reports that the engine has removed messages because of their age. The stream may have to
 // add markers for them.
 func (s *Stream) Expired() {
+	if s.overdue {
+		s.env.ExpiryBacklog.Store(s.set.now - s.set.offset)
+	}
 	s.rules.Expired(s.set.now, &s.set.effects)
 	s.afterChange()
 }
