@@ -38,7 +38,7 @@ func TestCheckConfig(t *testing.T) {
 		"empty":             "# nothing\n",
 		"unknown":           "port: 4222\nfoo: 1\n",
 		"type":              "listen: x\n",
-		"syntax":            "a: [1,2]\n",
+		"syntax":            "a: [1 2\n",
 		"warning and error": "ping_interval: 20\nfoo: 1\n",
 		"not together":      "max_payload: 10\nmax_pending: 5\n",
 	} {

@@ -40,7 +40,7 @@ async function storeFrom(n) {
 }
 
 const written = await fetch(`${api}/v1/kv/b/k`, { method: "PUT", body: "v", headers: { ...login, "If-None-Match": "*" } });
-report(`revision ${written.headers.get("ETag").split("-")[0]}"`);
+report(`revision ${written.headers.get("ETag")?.split("-")[0]}"`);
 
 const source = new EventSource(`${api}/v1/streams/S/messages?format=text&from=first`, { withCredentials: true });
 source.addEventListener("msg", (event) => report(event.data));
