@@ -67,12 +67,12 @@ var leavingMembers = map[string]func(x, y *stage){
 	"unsubscribe": func(x, y *stage) {
 		for _, keep := range []bool{false, true} {
 			first := x.connect(login{id: "first", keep: keep, props: props{pReceiveMax, 1}}).sub(workers, 1)
-			y.sendJobs(10, 0)
+			y.sendJobs(50, 0)
 			begun := first.read()
 			other := y.clean("").sub(workers, 1)
 			first.unsubscribe("00", workers)
+			other.expectJobs(49) // while the window of the first member is full
 			first.send(pubAck(begun.id))
-			other.expectJobs(9)
 			other.unsubscribe("00", workers)
 			first.disconnect()
 		}
@@ -148,7 +148,10 @@ func TestJobsArePassedOnInFullStorage(t *testing.T) {
 func TestJobsOfAFormerMemberOutliveARestart(t *testing.T) {
 	t.Parallel()
 	x := start(t, harness.Peregrine, "", "").on(t, 5)
-	first := x.connect(login{id: "first", keep: true, props: props{pReceiveMax, 1}}).sub(workers, 1)
+	first := x.connect(login{id: "first", keep: true, props: props{pReceiveMax, 1}}).sub(workers, 1).sub("~/own", 1)
+	p := x.clean("")
+	p.pub("~/own", 1, "fills the window")
+	p.pub("~/own", 1, "holds up the jobs")
 	x.sendJobs(10, 0)
 	first.read()
 	first.unsubscribe("00", workers)

@@ -179,7 +179,13 @@ func (b *Broker) Unsubscribe(j *Job, filters []string) {
 	if s.stored && len(filters) > 0 {
 		s.saving.edits++
 	}
-	b.saveFilters(s, filters, func(err error) { b.finish(j, err) })
+	shared := slices.ContainsFunc(filters, isShared)
+	b.saveFilters(s, filters, func(err error) {
+		if shared { // a broker that does not know the record yet would give the entries back to s
+			b.flushes.whenKnown(func() { b.sender.leave(s) })
+		}
+		b.finish(j, err)
+	})
 }
 
 // saveFilters writes changed filters. done may be nil.

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"slices"
 	"time"
 
 	"peregrine/account"
@@ -57,8 +58,17 @@ func (b *Broker) pump(s *session) {
 
 // room returns the number of deliveries that s may send now. fresh is false for repetitions, which are in the window already.
 func (sd *sender) room(s *session, fresh bool) int {
+	return sd.roomWithin(s, sd.windowOf(s.conn), fresh)
+}
+
+// roomToPass is room for the entries of a shared subscription that the client has left. They do not wait for its acknowledgements.
+func (sd *sender) roomToPass(s *session) int {
+	const passingMax = 16 // each of them holds its message in memory
+	return sd.roomWithin(s, sd.windowOf(s.conn)+passingMax, true)
+}
+
+func (sd *sender) roomWithin(s *session, limit int, fresh bool) int {
 	f := s.inflight
-	limit := sd.windowOf(s.conn)
 	n := limit - f.open
 	if fresh {
 		n = min(n, limit+windowSlack-len(f.window), 0xffff-len(f.byID))
@@ -224,6 +234,9 @@ func (sd *sender) readQueue(s *session) {
 		return
 	}
 	room := sd.room(s, f.repeats == 0)
+	if room == 0 && f.leaving {
+		room = sd.roomToPass(s)
+	}
 	if room == 0 || !sd.mayFetch(s) {
 		return
 	}
@@ -246,6 +259,7 @@ func (sd *sender) readQueue(s *session) {
 		case !r.refused && pending == 0:
 			sd.dropMissing(s, f.top+1)
 			f.behind = f.pushed > max(r.pushed, f.read)
+			f.leaving = f.leaving && f.behind
 		}
 		sd.scheduler.touch(s)
 	})
@@ -292,11 +306,16 @@ func (sd *sender) offer(s *session, seq uint64, by *filter, e *entry, m *message
 		return false
 	}
 	id := idOf(seq)
-	if f.stuck = len(f.memory) > 0 || sd.room(s, true) == 0 || f.find(id) != nil; f.stuck {
+	passes := by == nil && isShared(e.filter) && (e.qos == 1 || seq > f.maybeSent)
+	room := sd.room(s, true)
+	if passes {
+		room = sd.roomToPass(s)
+	}
+	if f.stuck = len(f.memory) > 0 || room == 0 || f.find(id) != nil; f.stuck {
 		return false
 	}
 	d := delivery{seq: seq, at: sd.now.Nanos, id: id, qos: e.qos}
-	if by == nil && isShared(e.filter) && (e.qos == 1 || seq > f.maybeSent) {
+	if passes {
 		defer sd.passUnsubscribed(s, seq, e, m) // it needs the delivery in the window
 		d.phase = sent
 	} else if by != nil && by.State == suspended {
@@ -310,6 +329,31 @@ func (sd *sender) offer(s *session, seq uint64, by *filter, e *entry, m *message
 	f.add(d)
 	f.read, f.top = seq, seq
 	return true
+}
+
+// leave passes on the unsent entries of the shared subscriptions that the client has left, even if its window is full.
+func (sd *sender) leave(s *session) {
+	f := s.inflight
+	if f == nil || !s.online() {
+		return
+	}
+	var left []entry
+	f.memory = slices.DeleteFunc(f.memory, func(e entry) bool {
+		passes := isShared(e.filter) && s.filters[e.filter] == nil
+		if passes {
+			left = append(left, e)
+		}
+		return passes
+	})
+	for i := range left {
+		e := &left[i]
+		f.waitingBytes -= int64(e.job.Message.Size())
+		sd.memory.release(f, e.job)
+		sd.transfers.passEntry(s, e, &e.job.Message, func(error) {})
+	}
+	f.leaving = s.stored
+	f.stuck = false
+	sd.scheduler.touch(s)
 }
 
 // passUnsubscribed gives a stored entry to another member, because the client has left the group. The window treats the entry as sent

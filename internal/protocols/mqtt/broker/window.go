@@ -57,6 +57,7 @@ type inflight struct {
 	cut       uint64   // a limit has removed the entries before this one, and has not counted those in the window
 	behind    bool     // the stream may have entries after read
 	stuck     bool     // the next entry has to wait for an acknowledgement, a write or the socket
+	leaving   bool     // those after read may belong to a shared subscription that the client has left
 	reading   *reading // nil: no read is under way
 
 	version     uint32 // of the last write of the window
