@@ -51,10 +51,6 @@ func TestDropsAreCountedAndLogged(t *testing.T) {
 	}, func(s *site, _ int) { s.publish("A.x", "large") })
 	f("RESERVED", func(s *site) { s.create("RESERVED", 0, republish("RESERVED.*.>", "{{wildcard(1)}}.>")) },
 		func(s *site, _ int) { s.publish("RESERVED.$JS.API.INFO", "") })
-	f("CYCLE", func(s *site) {
-		s.create("CYCLE", 0, republish("CYCLE.>", "A.>"))
-		s.create("A", 0, republish("A.>", "CYCLE.>"))
-	}, func(s *site, _ int) { s.publish("A.x", "") })
 	f("EVENTS", func(s *site) {
 		s.api("STREAM.CREATE.EVENTS", `{"name":"EVENTS","subjects":["$JS.EVENT.ADVISORY.CONSUMER.CREATED.>"],`+small+`}`)
 	}, func(s *site, _ int) { s.api("CONSUMER.CREATE.EVENTS", `{"stream_name":"EVENTS","config":{}}`) })

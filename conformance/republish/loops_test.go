@@ -70,6 +70,12 @@ func TestLoopsOfStreamsAreRefused(t *testing.T) {
 		s.api("STREAM.CREATE.A", `{"name":"A","subjects":["A.>"],"sources":[{"name":"B"}],`+republish("*.*", "B.{{wildcard(2)}}")+`}`)
 		s.refuses("STREAM.CREATE.B", `{"name":"B","subjects":["B.>"]}`, "cycle")
 	})
+	s.run("a subject that grows", func(s *site) {
+		s.create("A", 0)
+		s.refuses("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"A"},`+republish("A.>", "A.m.>")+`}`, "cycle")
+		s.refuses("STREAM.CREATE.M", `{"name":"M","sources":[{"name":"A"}],`+republish("A.>", "A.m.>")+`}`, "cycle")
+		s.api("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"A"},`+republish("A.*", "A.m.{{wildcard(1)}}")+`}`)
+	})
 	s.run("sources", func(s *site) {
 		s.create("A", 0)
 		s.api("STREAM.CREATE.B", fmt.Sprintf(source, "B", "A", "A.>"))
@@ -124,6 +130,37 @@ func TestDeliveryDoesNotReturnThroughImports(t *testing.T) {
 	x.publish("job", "")
 	x.endsWith(map[string]int{"S": 1})
 	y.endsWith(map[string]int{"S": 1})
+}
+
+// Only mirrors republish, and each round doubles the messages. No check of a configuration sees both accounts.
+func TestCycleThatBranchesEnds(t *testing.T) {
+	x, y := startAccounts(t,
+		`exports: [{stream: "B.>"}], imports: [{stream: {account: Y, subject: "A.>"}}]`,
+		`exports: [{stream: "A.>"}], imports: [{stream: {account: X, subject: "B.>"}}]`)
+	const mirror = `{"name":%q,"mirror":{"name":%q},"republish":{"src":"%[2]s.>","dest":"%[3]s.%[1]s.>"}}`
+	x.api("STREAM.CREATE.A", `{"name":"A","subjects":["A.>"]}`)
+	y.api("STREAM.CREATE.B", `{"name":"B","subjects":["B.>"]}`)
+	x.api("STREAM.CREATE.M", fmt.Sprintf(mirror, "M", "A", "B"))
+	y.api("STREAM.CREATE.N", fmt.Sprintf(mirror, "N", "B", "A"))
+	y.api("STREAM.CREATE.O", fmt.Sprintf(mirror, "O", "B", "A"))
+	x.publish("A.x", "")
+	const stored, branches = 1 + 2 + 4 + 8, 14
+	harness.Poll(t, "each branch ends", func() bool { return x.last("A") > stored || x.dropped(x.servers...) == branches })
+	if got := x.last("A"); got != stored {
+		t.Fatalf("stream A has %d messages, want %d", got, stored)
+	}
+	x.servers[0].Await(`> A' dropped a message.* republished too often`)
+}
+
+func TestOwnDeadLettersComeToRest(t *testing.T) {
+	s := start(t, 1, "")
+	s.api("STREAM.CREATE.DLQ", `{"name":"DLQ","subjects":["$DLQ.>"],"discard":"new"}`)
+	s.api("STREAM.CREATE.A", `{"name":"A","subjects":["a"],"sources":[{"name":"DLQ","subject_transforms":[{"src":"$DLQ.A.C.>","dest":">"}]}]}`)
+	harness.Value(s.nc.Subscribe("work", func(m *nats.Msg) { _ = m.Term() }))
+	s.api("CONSUMER.CREATE.A.C", `{"stream_name":"A","config":{"durable_name":"C","ack_policy":"explicit","deliver_subject":"work",
+		"metadata":{"peregrine.dead_letters":"true"}}}`)
+	s.publish("a", "job")
+	s.endsWith(map[string]int{"A": 17, "DLQ": 17})
 }
 
 // No server knows both sources. A direct copy carries no path, so the first stream stores the message once more.

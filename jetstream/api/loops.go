@@ -10,13 +10,16 @@ import (
 )
 
 // Streams can pass a message around without end by republishing and copying it. Whether they do depends on all filters and transforms on
-// the way, so this file follows sample messages. It refuses no configuration in which each message comes to rest. Loops that it cannot
-// see, such as those through other accounts, end when the message returns (package stream).
+// the way, so this file follows sample messages. Loops that it cannot see, such as those through other accounts, end when the message
+// returns (package stream).
 
 const loopOfStreams = "detected cycle: a message would return to this stream again and again by republish or sources"
 
 // These bound the work of one search. A loop beyond them is not found.
 const loopStreamsMax, loopStepsMax = 64, 1 << 14
+
+// loopRoundsMax bounds the visits of a message to the changed stream. It finds a loop in which the subject changes with each round.
+const loopRoundsMax = 6
 
 // loopSearch follows messages among the streams of an account, of which changed is new or has a new configuration.
 type loopSearch struct {
@@ -24,6 +27,7 @@ type loopSearch struct {
 	changed *StreamConfig
 	steps   int
 	path    []storedAt
+	rounds  int               // the messages of path that are in the changed stream
 	ends    map[storedAt]bool // these lead to no loop
 }
 
@@ -102,8 +106,13 @@ func (s *loopSearch) loops(m storedAt) bool {
 	if c == nil || s.ends[m] || s.steps > loopStepsMax || len(s.path) == loopStreamsMax || len(m.subject) > sampleBytesMax {
 		return false
 	}
+	before := s.rounds
+	if c == s.changed {
+		s.rounds++
+	}
 	s.path = append(s.path, m)
-	found := slices.ContainsFunc(s.copies(c, m.subject), s.loops)
+	found := s.rounds > loopRoundsMax || slices.ContainsFunc(s.copies(c, m.subject), s.loops)
+	s.rounds = before
 	s.path = s.path[:len(s.path)-1]
 	s.ends[m] = true
 	return found

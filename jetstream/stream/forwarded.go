@@ -48,9 +48,12 @@ func (s *Stream) vouched(m *Message) bool {
 	return bytes.Equal(lastValue(m.Header, "\r\n"+serverheaders.Republished+": "), appendMark(room[:0], m.Header, &s.header))
 }
 
-// republishesMax bounds the number of times that a stored message was republished. It ends a cycle of streams, in which each
-// message would grow until its header is too large.
-const republishesMax = 16
+// returnsMax bounds the republishes of a message by streams that have republished it before. A cycle that branches multiplies its
+// messages in each round, so the number is small.
+const returnsMax = 4
+
+// lettersMax bounds the number of times that a stream takes a message back from its own dead letters.
+const lettersMax = 16
 
 // Each republish adds these lines, in this order.
 var timeStampLine, lastSequenceLine = []byte("\r\nNats-Time-Stamp: "), []byte("\r\nNats-Last-Sequence: ")
@@ -95,24 +98,33 @@ func (s *Stream) withoutInstructions(m Message) Message {
 	return m
 }
 
-// checkCycle refuses a forwarded message that has passed too many streams, including this one.
+// checkCycle refuses a forwarded message or a copy that is in a cycle. The stream that republishes it may be any other in that cycle.
 func checkCycle(m *Message, stream string) *api.Error {
-	if republishes(m.Header) > republishesMax && bytes.Contains(m.Header, []byte("\r\nNats-Stream: "+stream+"\r\n")) {
+	if bytes.Count(m.Header, lastSequenceLine) > returnsMax && returns(m.Header) > returnsMax {
 		return api.ErrStreamStoreFailed.With("the message was republished too often, probably in a cycle of streams")
+	}
+	letters := bytes.Count(m.Header, []byte(serverheaders.LetterReason+": ")) // earlier letters have a prefix
+	if letters > lettersMax && bytes.Contains(m.Header, []byte("Nats-Stream: "+stream+"\r\n")) {
+		return api.ErrStreamStoreFailed.With("the message was dead-lettered too often, probably in a cycle of streams")
 	}
 	return nil
 }
 
-// republishes counts the pairs of lines that republish has added. Client libraries group the lines by key, so the count restarts when
-// a client publishes a received message again.
-func republishes(header []byte) (n int) {
+// returns counts the republishes by a stream whose name is in an earlier one. It finds them by their pairs of lines. Client libraries
+// group the lines by key, so the count restarts when a client publishes a received message again.
+func returns(header []byte) (n int) {
+	seen := map[string]bool{}
 	for {
 		before, after, found := bytes.Cut(header, lastSequenceLine)
 		if !found {
 			return n
 		}
 		if endsWithTimeStamp(before) {
-			n++
+			name := string(lastValue(before, "\r\nNats-Stream: "))
+			if seen[name] {
+				n++
+			}
+			seen[name] = true
 		}
 		header = after
 	}
