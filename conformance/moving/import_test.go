@@ -182,6 +182,9 @@ func TestSavedFolders(t *testing.T) {
 			harness.Must(t, json.Unmarshal(text, &want))
 			delete(want, "APP/SPENT/once/num_redelivered")      // see TestAfterARegularStop
 			delete(want, "log/SOURCED/config/duplicate_window") // see reportPart
+			if name < "2.14" {                                  // they report 1 before any delivery, which equals the hidden step of a consumer that has begun
+				want["APP/INTEREST/two/delivered/stream_seq"] = "0"
+			}
 			// Old versions read the clock again for the file of a consumer. goOn compares the stored time.
 			maps.DeleteFunc(want, func(at, _ string) bool { return strings.HasSuffix(at, "/created") && strings.Count(at, "/") == 3 })
 			s.move(want)

@@ -130,7 +130,7 @@ func TestTargetRefuses(t *testing.T) {
 		s.logs(`\[WRN\].*dead letters that wait: stream "DLQ" refuses: maximum messages exceeded`)
 		s.becomes("metric", s.metric("dead_letters_waiting"), "2")
 		s.becomes("metric", s.metric("dead_letters_refused"), "1")
-		reason := s.pages("/dashboard/api/status", `The reason: (no stream takes|stream \\"DLQ\\" refuses: [a-z ]+)`)
+		reason := s.pages("/dashboard/api/status", `(no stream takes|stream \\"DLQ\\" refuses: [a-z ]+)`)
 		s.becomes("finding", reason, `stream \"DLQ\" refuses: maximum messages exceeded`)
 
 		s.api("STREAM.DELETE.DLQ", "")
