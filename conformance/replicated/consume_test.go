@@ -160,11 +160,11 @@ var consuming = []behaviour{
 	{"updates of a consumer", func(c *client) {
 		c.create("")
 		c.durable("C", `"filter_subject":"§.a","max_ack_pending":1`)
-		c.fill(4, "a", "b")
+		c.fill(4, "a", "a", "b", "b")
 		c.next("C")
 		c.durable("C", `"filter_subject":"§.b","max_ack_pending":5`)
 		c.move(theConsumer)
-		c.equal("[2 4]", c.take("C", 2))
+		c.equal("[3 4]", c.take("C", 2))
 		for _, change := range []string{`"deliver_policy":"new"`, `"ack_policy":"all"`, `"replay_policy":"original"`, `"max_waiting":7`} {
 			c.says(c.expect(10012, c.consumer("C", change)), "can not be updated")
 		}

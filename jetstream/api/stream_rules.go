@@ -122,6 +122,12 @@ func (r *Rules) UpdateStream(name string, req *StreamConfigRequest) (*StreamConf
 	return c, err
 }
 
+// RecheckStream returns the error that the rules have for the configuration of an existing stream, or nil.
+func (r *Rules) RecheckStream(c *StreamConfig) *Error {
+	_, err := r.changeStream(c.Name, r.Streams.Stream(c.Name), &StreamConfigRequest{StreamConfig: *c.Clone()})
+	return err
+}
+
 // changeStream applies the rules to an update. old is nil if the stream does not exist.
 func (r *Rules) changeStream(name string, old *StreamConfig, req *StreamConfigRequest) (*StreamConfig, *Error) {
 	c := &req.StreamConfig

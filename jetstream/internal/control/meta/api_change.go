@@ -107,7 +107,7 @@ func (m *Controller) exceededLimit(s *assignment.Stream) *api.Error {
 	if a == nil || !a.shared.Enabled() {
 		return nil
 	}
-	_, err := a.rules().UpdateStream(s.Name(), &api.StreamConfigRequest{StreamConfig: *s.Config.Clone()})
+	err := a.rules().RecheckStream(s.Config)
 	if err == nil {
 		return nil
 	}
