@@ -182,7 +182,8 @@ func TestSavedFolders(t *testing.T) {
 			harness.Must(t, json.Unmarshal(text, &want))
 			delete(want, "APP/SPENT/once/num_redelivered")      // see TestAfterARegularStop
 			delete(want, "log/SOURCED/config/duplicate_window") // see reportPart
-			if name < "2.14" {                                  // they report 1 before any delivery, which equals the hidden step of a consumer that has begun
+			// These report 1 before any delivery, which equals the hidden step of a consumer that has begun.
+			if name < "2.14" {
 				want["APP/INTEREST/two/delivered/stream_seq"] = "0"
 			}
 			// Old versions read the clock again for the file of a consumer. goOn compares the stored time.
