@@ -128,7 +128,7 @@ func (c *Consumer) settleTo(seq store.Seq) {
 			c.forget(p)
 			c.port.Settled(p.Stream)
 		}
-		if c.cfg.Ack == AckAll { // never a work queue's consumer; see store.Messages.Unpaused
+		if c.cfg.Ack == AckAll { // never a work queue's consumer; see store.Queries.Unpaused
 			c.msgs.Spend(4)
 		}
 	}

@@ -48,7 +48,7 @@ func FuzzRestoredAttributes(f *testing.F) {
 		cfg := &Config{Stream: "S", Ack: AckExplicit, AckWait: time.Second, MaxAckPending: 100, MaxWaiting: 10, DeadLetters: true,
 			Keys: modelKeys[int(keys)%len(modelKeys)]}
 		port, now := new(subjectPort), int64(time.Hour)
-		c := New(Options{Name: "C", Config: cfg, Start: Start{Next: 1}, Messages: msgs, State: state, Port: port}, now)
+		c := New(Options{Name: "C", Config: cfg, Start: Start{Next: 1}, Messages: &msgs.Queries, State: state, Port: port}, now)
 		c.Stored(publish("t.new"), now)
 		c.Pull(&Request{To: "r", Batch: 100}, now)
 		c.Tick(now)

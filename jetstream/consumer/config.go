@@ -142,7 +142,7 @@ type Start struct {
 
 // Begin returns the start of a new consumer. Some policies need seq, or at in Unix
 // nanoseconds. Errors: those of reading the stream.
-func Begin(msgs *store.Messages, f store.Filter, policy DeliverPolicy, seq store.Seq, at int64) (Start, error) {
+func Begin(msgs *store.Queries, f store.Filter, policy DeliverPolicy, seq store.Seq, at int64) (Start, error) {
 	st, err := msgs.State()
 	if err != nil {
 		return Start{}, err

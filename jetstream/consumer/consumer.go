@@ -13,7 +13,7 @@ type Options struct {
 	Name     string
 	Config   *Config
 	Start    Start
-	Messages *store.Messages
+	Messages *store.Queries
 	State    *store.ConsumerState
 	Port     Port
 	// Fresh means that the consumer was just created. Otherwise it continues from
@@ -66,7 +66,7 @@ type Consumer struct {
 // environment has everything outside the consumer that it works on. The consumer's parts share it.
 type environment struct {
 	cfg   *Config
-	msgs  *store.Messages
+	msgs  *store.Queries
 	state *store.ConsumerState
 	port  Port
 }

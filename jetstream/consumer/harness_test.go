@@ -54,17 +54,17 @@ func (b *bench) start(cfg Config, policy DeliverPolicy) {
 	if cfg.AckWait == 0 {
 		cfg.AckWait = 30 * time.Second
 	}
-	start, err := Begin(b.msgs, cfg.Filter, policy, 0, 0)
+	start, err := Begin(&b.msgs.Queries, cfg.Filter, policy, 0, 0)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	b.c = New(Options{Name: "C", Config: &cfg, Start: start, Messages: b.msgs, State: b.state, Port: b, Fresh: true}, b.now)
+	b.c = New(Options{Name: "C", Config: &cfg, Start: start, Messages: &b.msgs.Queries, State: b.state, Port: b, Fresh: true}, b.now)
 }
 
 // restart makes the consumer again from what is durable.
 func (b *bench) restart() {
 	cfg := b.c.Config()
-	b.c = New(Options{Name: "C", Config: cfg, Start: b.c.Start(), Messages: b.msgs, State: b.state, Port: b}, b.now)
+	b.c = New(Options{Name: "C", Config: cfg, Start: b.c.Start(), Messages: &b.msgs.Queries, State: b.state, Port: b}, b.now)
 }
 
 func (b *bench) publish(subject string) store.Seq {

@@ -43,7 +43,7 @@ func (c *Consumer) staysHeld(p store.PendingMessage, subject string, now int64) 
 	return true
 }
 
-// restoreKey gives a pending message its key after a start or a change. Errors: those of store.Messages.Subject, but not ErrNotFound.
+// restoreKey gives a pending message its key after a start or a change. Errors: those of store.Queries.Subject, but not ErrNotFound.
 func (c *Consumer) restoreKey(seq store.Seq) error {
 	subject, err := c.subjectOf(seq)
 	if errors.Is(err, store.ErrNotFound) || store.IsLost(err) {

@@ -297,7 +297,7 @@ func (o *keyOrder) loadKey(name string, value []byte) {
 	o.review(k)
 }
 
-// subjectOf returns the subject of a message that is stored or returned. Errors: those of store.Messages.Subject.
+// subjectOf returns the subject of a message that is stored or returned. Errors: those of store.Queries.Subject.
 func (c *Consumer) subjectOf(seq store.Seq) (string, error) {
 	if !c.isReturned(seq) {
 		return c.msgs.Subject(seq)

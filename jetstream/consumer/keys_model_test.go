@@ -283,7 +283,7 @@ func (m *keyModel) restart() {
 	if err := m.state.Replay(kind, record); err != nil {
 		m.t.Fatal(err)
 	}
-	m.c = New(Options{Name: "C", Config: m.c.cfg, Start: m.c.Start(), Messages: m.msgs, State: m.state, Port: m}, m.now)
+	m.c = New(Options{Name: "C", Config: m.c.cfg, Start: m.c.Start(), Messages: &m.msgs.Queries, State: m.state, Port: m}, m.now)
 }
 
 func (m *keyModel) step() {
@@ -377,7 +377,8 @@ func TestKeysAndLettersAgainstAModel(t *testing.T) {
 			now:      int64(time.Hour),
 			subjects: map[store.Seq]string{}, pending: map[store.Seq]*held{}}
 		m.state = store.NewMemoryConsumer(m)
-		m.c = New(Options{Name: "C", Config: m.drawConfig(), Start: Start{Next: 1}, Messages: msgs, State: m.state, Port: m, Fresh: true}, m.now)
+		o := Options{Name: "C", Config: m.drawConfig(), Start: Start{Next: 1}, Messages: &msgs.Queries, State: m.state, Port: m, Fresh: true}
+		m.c = New(o, m.now)
 		for range 1000 {
 			m.step()
 			if m.rnd.IntN(4) == 0 {

@@ -38,7 +38,7 @@ func newLineModel(t *testing.T, cfg Config, sizes []int, rate int64, trip time.D
 			t.Fatal(err)
 		}
 	}
-	m.c = New(Options{Name: "C", Config: m.c.Config(), Start: m.c.Start(), Messages: m.msgs, State: m.state, Port: m}, m.now)
+	m.c = New(Options{Name: "C", Config: m.c.Config(), Start: m.c.Start(), Messages: &m.msgs.Queries, State: m.state, Port: m}, m.now)
 	m.now += m.trip
 	return m
 }

@@ -63,7 +63,7 @@ type Window struct {
 
 // search identifies a search by its start and by stream counters, at least one of which changes with each addition or removal.
 type search struct {
-	msgs       *store.Messages
+	msgs       *store.Queries
 	from, last store.Seq
 	held       uint64
 }

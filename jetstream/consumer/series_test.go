@@ -58,7 +58,7 @@ func TestSeriesAgainstSingleDeliveries(t *testing.T) {
 			}
 			for twin := range 2 {
 				b := &bench{t: t, msgs: msgs, state: store.NewMemoryConsumer(nil), now: int64(time.Hour), silent: map[string]bool{}}
-				o := Options{Name: "C", Config: cfg, Start: Start{Next: 1}, Messages: msgs, State: b.state, Port: b, Fresh: true}
+				o := Options{Name: "C", Config: cfg, Start: Start{Next: 1}, Messages: &msgs.Queries, State: b.state, Port: b, Fresh: true}
 				if twin == 1 {
 					s := &seriesBench{bench: b, window: window, random: rand.New(rand.NewPCG(seed, 1))}
 					o.Port, tested = s, append(tested, s)

@@ -28,8 +28,8 @@ func flow(t testing.TB, cfg Config, n int) (*Consumer, *idle, int64) {
 	}
 	cfg.Stream, cfg.MaxWaiting, cfg.AckWait = "S", 512, 30*time.Second
 	port := &idle{}
-	return New(Options{Config: &cfg, Start: Start{Next: 1}, Messages: msgs, State: store.NewMemoryConsumer(nil), Port: port, Fresh: true},
-		now), port, now
+	return New(Options{Config: &cfg, Start: Start{Next: 1}, Messages: &msgs.Queries, State: store.NewMemoryConsumer(nil), Port: port,
+		Fresh: true}, now), port, now
 }
 
 func TestNoAllocationPerMessage(t *testing.T) {

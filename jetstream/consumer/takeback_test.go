@@ -41,7 +41,7 @@ func newDelayedPort(t *testing.T, cfg Config) *delayedPort {
 }
 
 func (p *delayedPort) restart() {
-	p.c = New(Options{Name: "C", Config: p.c.Config(), Start: p.c.Start(), Messages: p.msgs, State: p.state, Port: p}, p.now)
+	p.c = New(Options{Name: "C", Config: p.c.Config(), Start: p.c.Start(), Messages: &p.msgs.Queries, State: p.state, Port: p}, p.now)
 }
 
 func (p *delayedPort) Waker() func()                 { return func() { p.woken = true } }

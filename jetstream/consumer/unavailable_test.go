@@ -74,7 +74,7 @@ func (b *outageBench) during(f func()) {
 }
 
 func (b *outageBench) restart() {
-	b.c = New(Options{Name: "C", Config: b.c.Config(), Start: b.c.Start(), Messages: b.msgs, State: b.state, Port: b}, b.now)
+	b.c = New(Options{Name: "C", Config: b.c.Config(), Start: b.c.Start(), Messages: &b.msgs.Queries, State: b.state, Port: b}, b.now)
 }
 
 func (b *outageBench) delivered(want ...store.Seq) {

@@ -21,7 +21,7 @@ func (s *Writer) failSequences() error {
 
 // reportAssertion tells the log if a failed assertion has stopped the stream. The owner would not notice otherwise, because
 // the stream has logged no record and returned no job.
-func (s *Writer) reportAssertion(err error) {
+func (s *blockStore) reportAssertion(err error) {
 	if log := s.options.Log; log != nil && errors.Is(err, invariant.ErrFailed) {
 		log.AssertionFailed(err)
 	}

@@ -180,7 +180,7 @@ func TestTornBatch(t *testing.T) {
 	restart := func(messages *store.Messages) {
 		t.Helper()
 		var err error
-		if h.s, err = New(Options{Config: h.s.config, Messages: messages}, h.now); err != nil {
+		if h.s, err = New(Options{Config: h.s.config, Messages: &messages.Writer}, h.now); err != nil {
 			t.Fatal(err)
 		}
 		learn(t, h.s)

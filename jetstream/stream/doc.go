@@ -12,7 +12,7 @@
 // messages are stored, or none) or fast (each message is stored at once, and only some are
 // answered).
 //
-//	Publish ─▶ read headers ─▶ decide ─▶ Op ─▶ Apply ─▶ store.Messages ─▶ log
+//	Publish ─▶ read headers ─▶ decide ─▶ Op ─▶ Apply ─▶ store.Writer ─▶ log
 //	             │ batch: stage ─┘ │ refused      │ removed by limits, rollup, age
 //	             ▼                 ▼              ▼
 //	          Effects           PubAck      members: Stored, Removed, Purged
@@ -22,7 +22,7 @@
 // A Stream belongs to the goroutine of its shard. It has no clock, no goroutine and no
 // socket: callers pass the time in Unix nanoseconds and read Effects. The bytes of
 // arguments are borrowed; bytes in Effects are valid until Reset. Only the stream changes
-// its store.Messages, with one exception: the engine removes expired messages, and Tick
+// its store.Writer, with one exception: the engine removes expired messages, and Tick
 // handles the consequences.
 //
 // # Invariants

@@ -11,7 +11,7 @@ import (
 // stoppingConsumer stops the store as soon as that has a message.
 type stoppingConsumer struct {
 	quietConsumer
-	messages *store.Messages
+	messages *store.Writer
 }
 
 func (c *stoppingConsumer) Stored(store.Seq, int64) { c.messages.Stop(errors.New("the disk fails")) }

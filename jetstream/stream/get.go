@@ -12,7 +12,7 @@ import (
 
 // ReadOnly returns a stream of which only Find, Direct and Next may be called. It changes nothing in
 // messages, so a replica that does not lead can answer gets with it.
-func ReadOnly(messages *store.Messages) *Stream { return &Stream{messages: messages} }
+func ReadOnly(messages *store.Writer) *Stream { return &Stream{messages: messages} }
 
 // unreadable reports whether an error of the store concerns a message that may exist, or that is lost.
 func unreadable(err error) bool { return err != nil && !errors.Is(err, store.ErrNotFound) }

@@ -37,7 +37,7 @@ type SubjectPage struct {
 	Paged api.Paged
 	Bytes int64 // of its JSON; 0 if it is empty
 
-	messages *store.Messages
+	messages *store.Writer
 	filter   store.Filter
 	count    int
 	members  []byte // the JSON of the first subjects; of all, if it has Bytes bytes

@@ -17,7 +17,7 @@ import (
 // countingConsumer counts what its filters match from a sequence on, by what the stream
 // tells it.
 type countingConsumer struct {
-	messages *store.Messages
+	messages *store.Writer
 	filter   store.Filter
 	from     store.Seq
 	acked    map[store.Seq]bool
@@ -131,7 +131,7 @@ func newStream(t testing.TB, c *api.StreamConfig, now int64) *Stream {
 	if c.Storage == api.StorageMemory {
 		o.Accounting = store.MemorySizes
 	}
-	s, err := New(Options{Config: c, Messages: store.NewMemory(o)}, now)
+	s, err := New(Options{Config: c, Messages: &store.NewMemory(o).Writer}, now)
 	if err != nil {
 		t.Fatal(err)
 	}

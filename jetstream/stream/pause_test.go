@@ -22,7 +22,7 @@ func TestRollupIsLoggedBeforeItPauses(t *testing.T) {
 	for _, rollup := range []string{"sub", "all"} {
 		log := new(kindsLog)
 		messages := store.NewMemory(store.Options{Log: log})
-		s, err := New(Options{Config: &api.StreamConfig{Name: "S", AllowRollup: true, MaxMsgSize: -1}, Messages: messages}, 1)
+		s, err := New(Options{Config: &api.StreamConfig{Name: "S", AllowRollup: true, MaxMsgSize: -1}, Messages: &messages.Writer}, 1)
 		if err != nil {
 			t.Fatal(err)
 		}

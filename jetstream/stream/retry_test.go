@@ -13,7 +13,8 @@ import (
 // onDisk is a stream in files in which each message has a block of its own.
 type onDisk struct {
 	*harness
-	disk *outage.Disk
+	disk  *outage.Disk
+	files *store.Messages
 }
 
 func beginOnDisk(t *testing.T, change func(*api.StreamConfig)) onDisk {
@@ -23,15 +24,15 @@ func beginOnDisk(t *testing.T, change func(*api.StreamConfig)) onDisk {
 		t.Fatal(err)
 	}
 	t.Cleanup(messages.Close)
-	h.s.messages = messages
+	h.s.messages = &messages.Writer
 	h.restart()
-	return onDisk{h, disk}
+	return onDisk{h, disk, messages}
 }
 
 // during runs f while the messages so far, and the indexes of all but the last one, are unavailable.
 func (h onDisk) during(f func()) {
 	h.t.Helper()
-	m := h.s.messages
+	m := h.files
 	m.Checkpoint()
 	for j := m.Work(); j != nil; j = m.Work() {
 		j.Run()

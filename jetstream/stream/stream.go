@@ -14,7 +14,7 @@ type Options struct {
 	// Config must be valid and complete, see package api. It is immutable.
 	Config *api.StreamConfig
 	// Messages stores the messages. The stream sets its function for removals.
-	Messages *store.Messages
+	Messages *store.Writer
 	// Room returns an error if the account or the server has no room for a change that stores so many bytes, and frees
 	// so many others. nil means that there is always room.
 	Room func(bytes, freed uint64) *api.Error
@@ -60,7 +60,7 @@ type Stream struct {
 	options   Options
 	config    *api.StreamConfig
 	marking   bool // a delete marker is being published
-	messages  *store.Messages
+	messages  *store.Writer
 	transform *transform.Transform // for incoming subjects; nil: none
 	republish *transform.Transform // nil: none
 	forbidden fastpath.Paths       // by config
@@ -158,7 +158,7 @@ func (s *Stream) Config() *api.StreamConfig { return s.config }
 
 // Messages returns the store of the stream's messages. Only the stream may
 // change it.
-func (s *Stream) Messages() *store.Messages { return s.messages }
+func (s *Stream) Messages() *store.Writer { return s.messages }
 
 // Limits returns the limits of a configuration for its store. Those of a sealed stream remove nothing.
 func Limits(c *api.StreamConfig) store.Limits {

@@ -165,7 +165,7 @@ type followerFinder struct {
 
 func (f *followerFinder) finder() *stream.Stream {
 	if f.made == nil {
-		f.made = stream.ReadOnly(f.messages)
+		f.made = stream.ReadOnly(&f.messages.Writer)
 	}
 	return f.made
 }

@@ -62,7 +62,7 @@ func (s *Stream) createConsumer(cfg *api.ConsumerConfig) (*Consumer, *api.Error)
 // defineConsumer stores and starts a new consumer. It sets the start of the entry.
 func (s *Stream) defineConsumer(cfg *api.ConsumerConfig, entry replica.ConsumerEntry) (*Consumer, error) {
 	settings := s.settings(cfg)
-	start, err := consumer.Begin(s.rules.Messages(), settings.Filter, deliverPolicies[cfg.DeliverPolicy],
+	start, err := consumer.Begin(&s.rules.Messages().Queries, settings.Filter, deliverPolicies[cfg.DeliverPolicy],
 		store.Seq(cfg.OptStartSeq), settings.NotBefore)
 	if err != nil {
 		return nil, err
@@ -98,7 +98,8 @@ func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.Consu
 	c.scoped = s.scopesAcks(cfg)
 	c.readQueueing()
 	o := consumer.Options{
-		Name: cfg.Name, Config: c.settings(), Start: entry.Start, Messages: s.rules.Messages(), State: asset.State, Port: c, Fresh: isNew,
+		Name: cfg.Name, Config: c.settings(), Start: entry.Start, Messages: &s.rules.Messages().Queries,
+		State: asset.State, Port: c, Fresh: isNew,
 	}
 	if s.activity != nil {
 		o.LastDelivery, o.LastAck = s.activity.Activity(asset)

@@ -103,7 +103,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 	}
 	var err error
 	st.rules, err = stream.New(stream.Options{
-		Config: &o.Entry.Config, Messages: o.Journal.Messages(), Room: st.admit, Random: st.env.RandomBelow,
+		Config: &o.Entry.Config, Messages: &o.Journal.Messages().Writer, Room: st.admit, Random: st.env.RandomBelow,
 		Batches: batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs, TellsSender: tellsSender,
 		Dropped: st.removedLetters.dropped, Throttled: o.Throttled, Saver: saver,
 		Mixed:    func() bool { return !st.env.Levels.AllHave(peers.LevelVersion05) },
