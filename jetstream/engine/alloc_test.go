@@ -63,7 +63,7 @@ func TestAllocations(t *testing.T) {
 	now := int64(1)
 	round := func() {
 		f.left = each
-		for f.left > 0 || f.durable < s.mark {
+		for f.left > 0 || f.durable < s.writer.mark {
 			now++
 			s.Step(now)
 			for e.turn() {
@@ -111,14 +111,14 @@ func TestMessagesShareRecords(t *testing.T) {
 	for e.turn() {
 	}
 	s.Step(1)
-	before := s.mark
+	before := s.writer.mark
 	f.left = 1000
-	for f.left > 0 || f.durable < s.mark {
+	for f.left > 0 || f.durable < s.writer.mark {
 		s.Step(2)
 		for e.turn() {
 		}
 	}
-	if n := s.mark - before; f.err != nil || n < 1000*128/runBytes || n > 100 {
+	if n := s.writer.mark - before; f.err != nil || n < 1000*128/runBytes || n > 100 {
 		t.Errorf("%d records for 1000 messages, %v", n, f.err)
 	}
 }

@@ -55,3 +55,16 @@ func TestAssertionStopsOneReplicaAndKeepsItsFiles(t *testing.T) {
 		})
 	}
 }
+
+func TestMarksOutOfOrderStopTheShard(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) { c.history = nil })
+	c.create(1)
+	c.run(folderTime)
+	n := c.commit(1, c.publish(5, 100)).n
+	must(t, n.s.Err())
+	n.s.writer.handed = n.s.writer.mark + 1
+	n.s.confirm()
+	if !errors.Is(n.s.Err(), invariant.ErrFailed) {
+		t.Fatalf("the shard's error is %v", n.s.Err())
+	}
+}

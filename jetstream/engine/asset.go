@@ -111,7 +111,7 @@ func (a *asset) Meta() []byte { return a.meta }
 func (a *asset) Shard() *Shard { return a.shard }
 
 // Mark returns a mark that covers all records of the asset. A replicated stream has Group.Mark instead.
-func (a *asset) Mark() Mark { return min(a.marked, a.shard.mark) } // a replay sets marked without a record
+func (a *asset) Mark() Mark { return min(a.marked, a.shard.writer.mark) } // a replay sets marked without a record
 
 // AppendDirect implements store.DirectLog.
 func (a *asset) AppendDirect(kind uint8, head []byte, d *store.Direct, n int) {
@@ -119,7 +119,7 @@ func (a *asset) AppendDirect(kind uint8, head []byte, d *store.Direct, n int) {
 	a.bytes += n
 	a.unmeasured += n
 	a.stream.space.logged += n
-	a.shard.batches[len(a.shard.batches)-1].AddDirectOf(a.owner.ID(), d, n)
+	a.shard.writer.addDirect(a.owner.ID(), d, n)
 }
 
 // Append implements store.Log.
@@ -141,10 +141,10 @@ func (a *asset) Append(kind uint8, head, body []byte) {
 		a.stream.direct.logged(len(body))
 	}
 	if a.owner != nil {
-		a.shard.add(a.owner, commitlog.Kind(kind), head, body)
-		a.marked = a.shard.mark
+		a.shard.writer.add(a.owner, commitlog.Kind(kind), head, body)
+		a.marked = a.shard.writer.mark
 		if a.stream == nil {
-			a.shard.pace.lazyRecords++
+			a.shard.writer.pace.lazyRecords++
 		}
 		if erases(kind) {
 			a.shard.forgets.marked = a.marked
@@ -167,18 +167,18 @@ func (st *StreamAsset) wrote(bytes int, retimed bool) {
 // End implements store.Log. A store calls it at the beginning of a checkpoint.
 // At that time the log has all records of the asset.
 func (a *asset) End() uint64 {
-	if a.marked > a.shard.handed {
+	if a.marked > a.shard.writer.handed {
 		panic("engine: checkpoint before the log has the records")
 	}
 	a.begun = a.marked
-	return uint64(max(a.shard.end, a.floor()))
+	return uint64(max(a.shard.writer.end, a.floor()))
 }
 
 // floor returns the position that a checkpoint has while the log has no record, and so no end. An
 // earlier position would let the next opening replay a tail that the checkpoint includes.
 func (a *asset) floor() commitlog.Position {
 	switch {
-	case a.shard.end != 0:
+	case a.shard.writer.end != 0:
 		return 0
 	case a.tail != 0:
 		return max(a.position, a.tail+1)

@@ -40,7 +40,7 @@ func TestDamagedLog(t *testing.T) {
 			must(t, st.Messages.Remove(store.Seq(30))) // of what will be lost
 		}
 		must(t, w.settle())
-		places = append(places, s.end.Offset())
+		places = append(places, s.writer.end.Offset())
 	}
 	name := "log/seg-000001.log"
 	disk = disk.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{Survive: 1})
@@ -115,7 +115,7 @@ func TestDamageOfBrokenStream(t *testing.T) {
 	w.now += 5e9
 	must(t, w.settle()) // the catalog's files have both
 	fill(t, w, victim, 10)
-	end := vfs.AlignUp(s.end.Offset())
+	end := vfs.AlignUp(s.writer.end.Offset())
 	fill(t, w, other, 3)
 	id, healthy := victim.id, other.id
 	disk = disk.Crash(w.r, vfs.CrashOptions{})

@@ -21,7 +21,7 @@ import (
 type directChoice struct {
 	fixed bool // StreamOptions.DirectBytes decides alone
 	run   int  // bytes of recent messages from directLeast on, less those of smaller ones
-	large Mark // see Shard.isLoneOnSlowDisk
+	large Mark // see logWriter.isLoneOnSlowDisk
 
 	// A flood begins when floodChunks chunks of a stream arrive before the first of their messages is durable. An fsync of
 	// the stream's file then costs less than a second write.
@@ -59,23 +59,23 @@ func (a *asset) TakesDirect(size int) bool {
 		return false
 	case c.fixed:
 		return true
-	case s.isLoneOnSlowDisk(&c.large):
+	case s.writer.isLoneOnSlowDisk(&c.large):
 		return false
 	case size >= directAlways:
 		return true
 	case c.run < directRun:
 		return false
 	}
-	return a.marked > s.durable || (size >= directBulk && s.engine.options.Log.SyncInterval <= 0)
+	return a.marked > s.writer.durable || (size >= directBulk && s.engine.options.Log.SyncInterval <= 0)
 }
 
 // isLoneOnSlowDisk reports whether the disk is slow, and the previous large record of a stream is durable. A direct write would make
 // the publisher wait for four writes in a row: the message, two for the new size of its file, and the log. It sets previous to
 // the mark of the next record.
-func (s *Shard) isLoneOnSlowDisk(previous *Mark) bool {
-	lone := *previous <= s.durable
-	*previous = s.mark + 1
-	return lone && s.engine.log.Latency() > 0
+func (w *logWriter) isLoneOnSlowDisk(previous *Mark) bool {
+	lone := *previous <= w.durable
+	*previous = w.mark + 1
+	return lone && w.log.Latency() > 0
 }
 
 // mayWriteDirectly reports whether the stream has its folder, and its checkpoints keep up. Only a full log makes
@@ -88,11 +88,11 @@ func (st *StreamAsset) mayWriteDirectly() bool {
 func (a *asset) Shares(size int) bool {
 	s := a.shard
 	c := &a.stream.direct
-	if s.sealer != nil || s.failed != nil || s.engine.options.Log.SyncInterval > 0 { // a sealer would read a reference too early
+	if s.writer.sealer != nil || s.failed != nil || s.engine.options.Log.SyncInterval > 0 { // a sealer would read a reference too early
 		return false
 	}
-	if c.first <= s.durable {
-		c.first = s.mark + 1
+	if c.first <= s.writer.durable {
+		c.first = s.writer.mark + 1
 		c.arrived = 0
 	}
 	c.arrived += size
@@ -100,28 +100,28 @@ func (a *asset) Shares(size int) bool {
 	if c.arrived >= c.least {
 		c.flood = floodLength * c.least
 	}
-	return c.flood > 0 && a.marked > s.durable && a.stream.mayWriteDirectly()
+	return c.flood > 0 && a.marked > s.writer.durable && a.stream.mayWriteDirectly()
 }
 
 // AppendShared is called by the store only. It logs the reference to a record in a shared chunk.
 func (a *asset) AppendShared(kind uint8, reference []byte, size int, d *store.Direct, end func()) {
 	s := a.shard
 	a.stream.wrote(size, false)
-	s.add(a.owner, commitlog.Kind(kind), nil, reference)
-	a.marked = s.mark
+	s.writer.add(a.owner, commitlog.Kind(kind), nil, reference)
+	a.marked = s.writer.mark
 	if end != nil {
-		s.sharing = append(s.sharing, end)
+		s.writer.sharing = append(s.writer.sharing, end)
 	}
-	s.batches[len(s.batches)-1].AddDirectOf(a.owner.ID(), d, size)
+	s.writer.addDirect(a.owner.ID(), d, size)
 }
 
 // endSharing completes the shared chunks and their references, before the log gets them.
-func (s *Shard) endSharing() {
-	for _, end := range s.sharing {
+func (w *logWriter) endSharing() {
+	for _, end := range w.sharing {
 		end()
 	}
-	clear(s.sharing)
-	s.sharing = s.sharing[:0]
+	clear(w.sharing)
+	w.sharing = w.sharing[:0]
 }
 
 // Runs implements store.SelectiveLog. A consumer will read the messages soon.

@@ -11,26 +11,30 @@ type earlyWrites struct {
 	writing int  // their bytes while their files are written, else 0
 	last    Mark // the newest record whose files the committer writes
 	waits   bool // the last flush has stopped here; the end of the writes or a commit will wake the shard
+
+	written func() // called on any goroutine at the end of the writes; resets writing on the shard
 }
 
-// holds reports whether the shard's first batch has to wait for its files. It begins to write them if that is due.
-func (w *earlyWrites) holds(s *Shard) bool {
+// awaitsFiles reports whether the first batch has to wait for its files. It begins to write them if that is due. blocked reports
+// whether a checkpoint waits for the records.
+func (w *logWriter) awaitsFiles(closing bool, blocked func() bool) bool {
+	e := &w.early
 	switch {
-	case w.writing > 0:
+	case e.writing > 0:
 		return true
-	case w.sealed > 0 || !s.batches[0].HasDirects():
+	case e.sealed > 0 || !w.batches[0].HasDirects():
 		return false
-	case s.closing || s.refused || s.relief || !s.writer.Shares():
+	case closing || w.full() || !w.out.Shares():
 		return false
-	case s.blocked(): // during a flood, the log would never have all records of the checkpoint (I3)
+	case blocked(): // during a flood, the log would never have all records of the checkpoint (I3)
 		return false
-	case s.durable < w.last: // the committer still uses the files
+	case w.durable < e.last: // the committer still uses the files
 		return true
 	}
-	if !s.writer.WriteDirects(s.batches, func() { s.Do(func(*Shard) { w.writing = 0 }) }) {
+	if !w.out.WriteDirects(w.batches, e.written) {
 		return false
 	}
-	w.sealed, w.writing = len(s.batches), s.unhanded()
+	e.sealed, e.writing = len(w.batches), w.unhanded()
 	return true
 }
 

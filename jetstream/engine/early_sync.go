@@ -16,11 +16,11 @@ type syncWaiter struct {
 // AfterSync runs f on the shard when all committed records are on disk, and ends a sync interval early for that. Without a sync
 // interval, f runs at once. It never runs if the log fails before.
 func (s *Shard) AfterSync(f func()) {
-	if s.synced >= s.durable && len(s.syncs.waiters) == 0 {
+	if s.writer.synced >= s.writer.durable && len(s.syncs.waiters) == 0 {
 		f()
 		return
 	}
-	s.syncs.waiters = append(s.syncs.waiters, syncWaiter{s.durable, f})
+	s.syncs.waiters = append(s.syncs.waiters, syncWaiter{s.writer.durable, f})
 }
 
 // flightsMax is the number of batches that may wait for the end of a sync interval.
@@ -36,11 +36,11 @@ func (e *earlySyncs) request(s *Shard) {
 
 // needed reports whether something waits for a sync that the interval would delay.
 func (e *earlySyncs) needed(s *Shard) bool {
-	if s.engine.options.Log.SyncInterval <= 0 || s.failed != nil || s.synced == s.handed {
+	if s.engine.options.Log.SyncInterval <= 0 || s.failed != nil || s.writer.synced == s.writer.handed {
 		return false
 	}
-	return s.groups.marked > s.synced || len(s.waiting)+len(s.removals)+len(e.waiters) > 0 || s.closing || len(s.flights) > flightsMax ||
-		s.engine.snapshotWaits.Load()
+	return s.groups.marked > s.writer.synced || len(s.waiting)+len(s.removals)+len(e.waiters) > 0 || s.closing ||
+		len(s.writer.flights) > flightsMax || s.engine.snapshotWaits.Load()
 }
 
 // release runs the waiters whose records are on disk, in order. A waiter may add others.

@@ -27,7 +27,7 @@ const (
 // Then all records of the erased messages are there too.
 func (f *erasures) note() {
 	s := f.shard
-	if f.marked == 0 || s.handed < f.marked {
+	if f.marked == 0 || s.writer.handed < f.marked {
 		return
 	}
 	f.marked = 0

@@ -110,7 +110,7 @@ func (n *folderMaker) ask(now int64) {
 		if n.asked > 0 {
 			return
 		}
-		if at := n.askedAt + n.pause(); s.mark != n.askedMark && now > n.askedAt && now < at {
+		if at := n.askedAt + n.pause(); s.writer.mark != n.askedMark && now > n.askedAt && now < at {
 			s.Wake(at)
 			return
 		}
@@ -124,7 +124,7 @@ func (n *folderMaker) ask(now int64) {
 	}
 	n.asked = end
 	n.askedAt = now
-	n.askedMark = s.mark
+	n.askedMark = s.writer.mark
 	s.bell.Ring()
 }
 
@@ -145,7 +145,7 @@ func (n *folderMaker) awaits(a *asset) bool {
 	case a.stream == nil:
 		s.enqueue(&st.asset)
 		s.wait(a)
-	case s.synced < u.created: // a crash would leave a folder without an entry
+	case s.writer.synced < u.created: // a crash would leave a folder without an entry
 		s.wait(a)
 	default:
 		n.makeFolder(st)

@@ -25,18 +25,18 @@ func TestEntriesLingerUntilOutputNeedsThem(t *testing.T) {
 		"time":      func() { c.run(2 * time.Millisecond) },
 	} {
 		c.run(time.Second)
-		safe, handed := g.Safe(), s.handed
+		safe, handed := g.Safe(), s.writer.handed
 		for range 3 {
 			m.write(deliver)
 			c.run(0)
 		}
-		if g.Mark() == safe || g.Safe() != safe || s.handed != handed {
-			t.Errorf("before %s: marks %d to %d, safe %d; %d records written", name, safe, g.Mark(), g.Safe(), s.handed-handed)
+		if g.Mark() == safe || g.Safe() != safe || s.writer.handed != handed {
+			t.Errorf("before %s: marks %d to %d, safe %d; %d records written", name, safe, g.Mark(), g.Safe(), s.writer.handed-handed)
 		}
 		end()
 		c.run(0)
-		if g.Safe() != g.Mark() || s.handed != s.mark {
-			t.Errorf("after %s: safe %d of %d; %d records are not written", name, g.Safe(), g.Mark(), s.mark-s.handed)
+		if g.Safe() != g.Mark() || s.writer.handed != s.writer.mark {
+			t.Errorf("after %s: safe %d of %d; %d records are not written", name, g.Safe(), g.Mark(), s.writer.mark-s.writer.handed)
 		}
 	}
 	c.agree(1)

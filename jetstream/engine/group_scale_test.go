@@ -144,10 +144,10 @@ func TestScaleOfManyGroups(t *testing.T) {
 		}
 		c.run(time.Minute)
 	})
-	records := n.s.mark
+	records := n.s.writer.mark
 	timed(t, "100 idle seconds", func() { c.run(100 * time.Second) })
-	if n.s.mark != records || len(n.s.groups.dirty) > 0 {
-		t.Errorf("idle groups have written %d records, and %d have work", n.s.mark-records, len(n.s.groups.dirty))
+	if n.s.writer.mark != records || len(n.s.groups.dirty) > 0 {
+		t.Errorf("idle groups have written %d records, and %d have work", n.s.writer.mark-records, len(n.s.groups.dirty))
 	}
 	timed(t, "closing", n.close)
 	n.s, n.replicas, n.actor = nil, nil, step.Actor{}

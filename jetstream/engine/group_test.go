@@ -397,7 +397,7 @@ func TestDeletedGroupCanBeKept(t *testing.T) {
 		m.n.open()
 		n, g := m.n, m.n.replicas[1].g
 		n.do(func() { n.s.DeleteGroup(g, true) })
-		for n.e.catalog.find(g.Stream().id) != nil || n.s.synced < n.s.mark {
+		for n.e.catalog.find(g.Stream().id) != nil || n.s.writer.synced < n.s.writer.mark {
 			c.step()
 		}
 		if crash {

@@ -3,7 +3,6 @@ package engine
 import (
 	"slices"
 
-	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 )
 
@@ -36,7 +35,7 @@ func (s *Shard) Changed(now int64) {
 		s.settle(now)
 	}
 	needsSync := s.syncs.needed(s) // the request takes the log's lock, which another shard may hold during a write
-	if needsSync || len(s.touched)+len(s.due)+len(s.batches)+len(s.groups.dirty) > 0 || now+int64(s.sleep(now)) < s.sleepsUntil {
+	if needsSync || len(s.touched)+len(s.due)+len(s.writer.batches)+len(s.groups.dirty) > 0 || now+int64(s.sleep(now)) < s.sleepsUntil {
 		s.bell.Ring()
 	}
 }
@@ -45,22 +44,4 @@ func (s *Shard) Changed(now int64) {
 func (a *asset) needsExpiry() bool {
 	st := a.stream
 	return st != nil && st.Messages.Limits().MaxAge > 0 && (st.expiry == 0 || st.retimed)
-}
-
-// confirmable reports whether the log has committed records that confirm has not seen. No event
-// reports records that are committed when the log takes them.
-func (s *Shard) confirmable() bool {
-	return s.landed < len(s.flights) && s.flights[s.landed].end <= s.engine.log.Committed()
-}
-
-// fly records that the log has taken a batch. Batches that end in one block of the log are synced
-// together, so they share an entry. Otherwise many small ones would soon reach flightsMax.
-func (s *Shard) fly(f flight) {
-	n := len(s.flights)
-	if n > 0 && (s.flights[n-1].end-1)/vfs.BlockSize == (f.end-1)/vfs.BlockSize {
-		s.flights[n-1] = f
-		s.landed = min(s.landed, n-1)
-		return
-	}
-	s.flights = append(s.flights, f)
 }

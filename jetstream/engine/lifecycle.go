@@ -41,7 +41,7 @@ func (s *Shard) CreateStream(meta []byte, o StreamOptions, done func(*StreamAsse
 	}
 	st.own()
 	s.join(st)
-	u := &unfiled{entry: s.mark + 1, position: s.engine.log.Synced()}
+	u := &unfiled{entry: s.writer.mark + 1, position: s.engine.log.Synced()}
 	s.folders.add(st, u)
 	s.put(&entry{id: st.id, meta: meta})
 	// A replay without the folder takes the limits and the first sequence from the log. Neither
@@ -50,7 +50,7 @@ func (s *Shard) CreateStream(meta []byte, o StreamOptions, done func(*StreamAsse
 	if first := o.Options.FirstSeq; first > 1 {
 		_, _ = st.Messages.Compact(first)
 	}
-	u.created, s.noted = s.mark, s.mark // the catalog waits for the folder, and so for these records
+	u.created, s.noted = s.writer.mark, s.writer.mark // the catalog waits for the folder, and so for these records
 	done(st, nil)
 }
 
@@ -69,7 +69,7 @@ func (s *Shard) newStream(id ID, meta []byte, o StreamOptions) *StreamAsset {
 }
 
 // own registers the asset as an owner of records in the log.
-func (a *asset) own() { a.owner = a.shard.writer.Owner(commitlog.OwnerID(a.id)) }
+func (a *asset) own() { a.owner = a.shard.writer.out.Owner(commitlog.OwnerID(a.id)) }
 
 // join adds a stream to the shard.
 func (s *Shard) join(st *StreamAsset) {
@@ -87,9 +87,9 @@ func (s *Shard) put(e *entry) {
 
 // note logs a change of the catalog. The caller then makes the change.
 func (s *Shard) note(kind commitlog.Kind, body []byte) {
-	s.add(s.engine.catalogOwner, kind, body, nil)
-	s.engine.catalog.logged(s.index, s.mark)
-	s.noted = s.mark
+	s.writer.add(s.engine.catalogOwner, kind, body, nil)
+	s.engine.catalog.logged(s.index, s.writer.mark)
+	s.noted = s.writer.mark
 }
 
 // CreateConsumer creates a consumer of a stream. The consumer survives a restart
@@ -220,8 +220,8 @@ func (s *Shard) remove(a *asset, of *StreamAsset, files func() error) {
 	}
 	s.note(catalogDoom, appendID(nil, a.id))
 	s.engine.catalog.doom(a.id)
-	s.drop(a.owner)
-	s.removals = append(s.removals, removal{a: a, mark: s.mark, files: files, of: of})
+	s.writer.drop(a.owner)
+	s.removals = append(s.removals, removal{a: a, mark: s.writer.mark, files: files, of: of})
 }
 
 // discard closes the store of a removed asset. Caches of subscriptions and the lists of the start may still refer to a stream.
@@ -229,14 +229,6 @@ func (a *asset) discard() {
 	a.store.close()
 	if st, ok := a.store.(*StreamAsset); ok && !st.paused() {
 		st.Messages.Discard()
-	}
-}
-
-// drop ends an owner of records in the log.
-func (s *Shard) drop(o *commitlog.Owner) {
-	s.mark++
-	if s.failed == nil {
-		s.batch().AddDrop(o)
 	}
 }
 
@@ -256,7 +248,7 @@ type removal struct {
 func (s *Shard) clean() {
 	left := s.removals[:0]
 	for _, r := range s.removals {
-		if r.a.busy || s.synced < r.mark || s.failed != nil || (r.a.stream != nil && r.a.stream.leaving > 0) {
+		if r.a.busy || s.writer.synced < r.mark || s.failed != nil || (r.a.stream != nil && r.a.stream.leaving > 0) {
 			left = append(left, r)
 			continue
 		}

@@ -538,11 +538,10 @@ func (p *opening) claim() error {
 	e := p.e
 	for _, s := range e.shards {
 		var err error
-		if s.sealer, err = e.ring.newSealer(); err != nil {
+		if s.writer.sealer, err = e.ring.newSealer(); err != nil {
 			return err
 		}
-		s.writer = e.log.NewWriter(logEvents{s})
-		s.end = p.report.Log.End
+		s.writer.open(e.log, logEvents{s}, p.report.Log.End)
 		for _, st := range s.list {
 			p.own(&st.asset)
 			s.schedule(st, 0)
@@ -553,8 +552,6 @@ func (p *opening) claim() error {
 		for _, id := range slices.Sorted(maps.Keys(s.consumers)) {
 			p.own(&s.consumers[id].asset)
 		}
-		s.mark, s.handed, s.durable, s.synced = 1, 1, 1, 1 // marks of the replayed records
-		s.safe.Store(1)
 	}
 	for _, s := range e.shards {
 		for _, st := range s.list {
@@ -571,7 +568,7 @@ func (p *opening) claim() error {
 		e.options.Logf("engine: stream %d may lack messages that were in a damaged range of the log", id)
 	}
 	first := e.shards[0]
-	e.catalogOwner = first.writer.Owner(catalogOwner)
+	e.catalogOwner = first.writer.out.Owner(catalogOwner)
 	if p.report.Log.Clean {
 		e.catalogOwner.Need(e.catalog.position)
 	}
@@ -635,7 +632,7 @@ func (p *opening) dropUnknown(s *Shard) {
 	for _, id := range p.e.log.Unclaimed() {
 		if p.e.catalog.find(ID(id)) != nil {
 			if p.tails[ID(id)] != nil {
-				s.writer.Owner(id).Need(p.report.Log.End)
+				s.writer.out.Owner(id).Need(p.report.Log.End)
 			}
 			continue
 		}
@@ -644,8 +641,8 @@ func (p *opening) dropUnknown(s *Shard) {
 		}
 		a := &asset{id: ID(id), shard: s, removed: true, store: nothing{}}
 		a.own()
-		s.drop(a.owner)
-		s.removals = append(s.removals, removal{a: a, mark: s.mark, files: func() error { return nil }})
+		s.writer.drop(a.owner)
+		s.removals = append(s.removals, removal{a: a, mark: s.writer.mark, files: func() error { return nil }})
 	}
 }
 

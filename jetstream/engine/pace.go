@@ -21,7 +21,7 @@ func takeCallers(app any) int {
 	return 0
 }
 
-// logPacer is the part of a shard that tells the log who waits for a batch. On a slow disk, the record of a delivery would otherwise
+// logPacer is the part of a logWriter that tells the log who waits for a batch. On a slow disk, the record of a delivery would otherwise
 // occupy the disk just when the acknowledgement arrives.
 type logPacer struct {
 	lazyRecords int  // of consumers, and end markers, since the log has last taken a batch
@@ -29,20 +29,20 @@ type logPacer struct {
 }
 
 // countCallers follows the turns of a step.
-func (p *logPacer) countCallers(s *Shard) {
-	callers := takeCallers(s.app)
-	if n := len(s.batches); n > 0 {
-		s.batches[n-1].Callers += callers
+func (w *logWriter) countCallers(app App) {
+	callers := takeCallers(app)
+	if n := len(w.batches); n > 0 {
+		w.batches[n-1].Callers += callers
 	}
 }
 
 // isLazy reports whether the shard's first batch has only records that may be lazy, and no output waits for them.
-func (p *logPacer) isLazy(s *Shard) bool {
-	if len(s.batches) > 1 || p.lazyRecords != s.batches[0].Len() {
+func (w *logWriter) isLazy(app App) bool {
+	if len(w.batches) > 1 || w.pace.lazyRecords != w.batches[0].Len() {
 		return false
 	}
-	app, ok := s.app.(awaiter)
-	return ok && app.Awaited() <= s.handed
+	waiter, ok := app.(awaiter)
+	return ok && waiter.Awaited() <= w.handed
 }
 
 // taken notes that the log has taken a batch, whose first record has this mark.
@@ -56,9 +56,9 @@ func (p *logPacer) taken(b *commitlog.Batch, first Mark) {
 }
 
 // hurry ends the wait of lazy records when output needs them.
-func (p *logPacer) hurry(s *Shard) {
-	if p.lazyFrom != 0 && s.app.(awaiter).Awaited() >= p.lazyFrom {
-		p.lazyFrom = 0
-		s.engine.log.Hurry()
+func (w *logWriter) hurry(app App) {
+	if w.pace.lazyFrom != 0 && app.(awaiter).Awaited() >= w.pace.lazyFrom {
+		w.pace.lazyFrom = 0
+		w.log.Hurry()
 	}
 }

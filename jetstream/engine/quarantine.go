@@ -26,8 +26,8 @@ func (s *Shard) entriesOf(st *StreamAsset) (items []tailItem) {
 			return
 		}
 		t := tailItem{position: commitlog.Position(len(items) + 1), kind: catalogPut, data: appendEntry(nil, x)}
-		if s.sealer != nil {
-			t.kind, t.data = catalogPut|kindSealed, s.sealer.append(nil, t.data, commitlog.OwnerID(st.id), catalogPut)
+		if s.writer.sealer != nil {
+			t.kind, t.data = catalogPut|kindSealed, s.writer.sealer.append(nil, t.data, commitlog.OwnerID(st.id), catalogPut)
 		}
 		items = append(items, t)
 	}
@@ -231,8 +231,8 @@ func (s *Shard) completeFiles(a *asset) bool {
 func (s *Shard) removeKeepingFiles(a *asset, of *StreamAsset, files func() error) {
 	a.removed = true
 	s.removeEntry(a.id)
-	s.drop(a.owner)
-	s.removals = append(s.removals, removal{a: a, mark: s.mark, files: files, of: of})
+	s.writer.drop(a.owner)
+	s.removals = append(s.removals, removal{a: a, mark: s.writer.mark, files: files, of: of})
 }
 
 // setAside moves a stream's folder to quarantine, if there is one.

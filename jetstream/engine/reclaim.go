@@ -97,7 +97,7 @@ func (r *reclaimer) step(now int64) {
 		r.holding = false
 		return
 	}
-	if r.at == 0 && (r.mark != s.mark || r.last == 0) {
+	if r.at == 0 && (r.mark != s.writer.mark || r.last == 0) {
 		r.at = now + surveyEvery
 	}
 	timed := r.at != 0 && (now >= r.at || r.at-now > surveyEvery) // the clock may be set back
@@ -118,7 +118,7 @@ func (r *reclaimer) nextAt(now, next int64) int64 {
 	s := r.shard
 	if r.at > now {
 		next = min(next, r.at)
-	} else if r.at == 0 && r.mark != s.mark && s.failed == nil { // see Changed
+	} else if r.at == 0 && r.mark != s.writer.mark && s.failed == nil { // see Changed
 		next = min(next, now+surveyEvery)
 	}
 	if r.holding {
@@ -187,11 +187,11 @@ func (r *reclaimer) timeSurvey(now int64) {
 		r.restLog(now)
 	}
 	r.at = 0
-	if r.calm < calmSurveys || r.mark != s.mark || waits {
+	if r.calm < calmSurveys || r.mark != s.writer.mark || waits {
 		r.at = now + surveyEvery
 	}
 	r.last = now
-	r.mark = s.mark
+	r.mark = s.writer.mark
 	r.logged = logged
 }
 

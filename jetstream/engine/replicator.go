@@ -87,13 +87,13 @@ func (r *replicator) receive(now int64) {
 		r.advanceGrowths(now)
 	}
 	r.advance(now)
-	r.Raft.Synced(raft.Mark(s.synced))
+	r.Raft.Synced(raft.Mark(s.writer.synced))
 	r.Raft.SetFull(r.full())
 	r.leaveFullLog(now)
 	if r.Receive != nil && !s.closing {
-		before := s.mark
+		before := s.writer.mark
 		r.Receive()
-		if before == s.handed { // the disk then works while older entries are applied
+		if before == s.writer.handed { // the disk then works while older entries are applied
 			s.flush()
 		}
 	}
@@ -141,7 +141,7 @@ func (r *replicator) stepRaft(now int64) (wait time.Duration) {
 // due reports whether the end of a step has left work for the groups that no event announces.
 func (r *replicator) due() bool {
 	s := r.shard
-	if len(r.unplaced) > 0 && !s.refused && !s.relief && s.failed == nil && !r.lingers() && !s.early.waits {
+	if len(r.unplaced) > 0 && !s.writer.full() && s.failed == nil && !r.lingers() && !s.writer.early.waits {
 		return true
 	}
 	for _, g := range r.dirty {
@@ -188,23 +188,23 @@ func (r *replicator) mayOverdraw() bool {
 // countRecord counts the newest record of the shard, which belongs to a group.
 func (r *replicator) countRecord(size int) {
 	s := r.shard
-	if s.refused || s.relief {
+	if s.writer.full() {
 		if !r.mayOverdraw() {
 			r.Raft.SetFull(true)
 			return
 		}
 		r.overdraft += int64(size)
 	}
-	r.urgent = s.mark
+	r.urgent = s.writer.mark
 }
 
 // full reports whether followers must drop entries, which their leaders repeat later.
 func (r *replicator) full() bool {
 	s := r.shard
-	if !s.refused && !s.relief {
+	if !s.writer.full() {
 		r.overdraft = 0
 	}
-	return !r.mayOverdraw() || s.reclaimer.holding || s.unhanded() > int(s.Limit(overdraftMax)) || s.memory.overBudget()
+	return !r.mayOverdraw() || s.reclaimer.holding || s.writer.unhanded() > int(s.Limit(overdraftMax)) || s.memory.overBudget()
 }
 
 // blocked reports whether the records of groups that the log has not taken are urgent.
@@ -214,11 +214,11 @@ func (r *replicator) blocked() bool {
 	}
 	s := r.shard
 	for _, g := range r.dirty {
-		if g.captured != nil && g.stream.marked > s.handed {
+		if g.captured != nil && g.stream.marked > s.writer.handed {
 			return true
 		}
 	}
-	return s.handed < r.urgent && s.engine.log.Full()
+	return s.writer.handed < r.urgent && s.engine.log.Full()
 }
 
 // Group returns the local replica of a group, or nil if none has started or if it is closed.
@@ -248,14 +248,14 @@ func (r *replicator) turn(now int64) (more bool) {
 
 // lingers reports whether all records that the log has not taken may wait.
 func (r *replicator) lingers() bool {
-	return r.lingersTo == r.shard.mark && r.shard.mark > r.shard.handed
+	return r.lingersTo == r.shard.writer.mark && r.shard.writer.mark > r.shard.writer.handed
 }
 
 // leaveFullLog hands leaderships to servers with space if the disk has none even for the log. The application gets no
 // turn then, so it cannot do that itself.
 func (r *replicator) leaveFullLog(now int64) {
 	s := r.shard
-	if !s.refused || !s.DiskFull() {
+	if !s.writer.refused || !s.DiskFull() {
 		r.handOverAt = 0
 		return
 	}

@@ -53,24 +53,26 @@ func (h shardHost) runScrub(st *StreamAsset, j *store.Job, sc *store.Scrub) {
 func (h shardHost) appendRecord(g *Group, kind commitlog.Kind, head, body []byte, directs []directChunk, size int) Mark {
 	s := h.s
 	r := &h.s.groups
-	s.add(g.stream.owner, kind, head, body)
+	s.writer.add(g.stream.owner, kind, head, body)
 	for _, d := range directs {
-		s.batches[len(s.batches)-1].AddDirectOf(g.stream.owner.ID(), d.chunk, d.bytes)
+		s.writer.addDirect(g.stream.owner.ID(), d.chunk, d.bytes)
 	}
-	g.stream.marked, r.marked = s.mark, s.mark
+	g.stream.marked, r.marked = s.writer.mark, s.writer.mark
 	r.countRecord(size)
 	if s.failed == nil {
-		r.unplaced = append(r.unplaced, unplaced{g, s.mark})
+		r.unplaced = append(r.unplaced, unplaced{g, s.writer.mark})
 	}
-	return s.mark
+	return s.writer.mark
 }
 
 func (h shardHost) takesShortEntries() bool {
 	s := h.s
-	return s.sealer == nil && s.failed == nil && !s.closing && !s.refused && !s.relief
+	return s.writer.sealer == nil && s.failed == nil && !s.closing && !s.writer.full()
 }
 
-func (h shardHost) isLoneOnSlowDisk(previous *Mark) bool { return h.s.isLoneOnSlowDisk(previous) }
+func (h shardHost) isLoneOnSlowDisk(previous *Mark) bool {
+	return h.s.writer.isLoneOnSlowDisk(previous)
+}
 
 func (h shardHost) latency() time.Duration { return h.s.engine.log.Latency() }
 
@@ -81,27 +83,27 @@ func (h shardHost) holdEntries(until int64) {
 
 func (h shardHost) proposeLazily(replica *raft.Replica, piece []byte) (raft.Index, error) {
 	s := h.s
-	alone := s.mark == max(s.handed, s.groups.lingersTo)
+	alone := s.writer.mark == max(s.writer.handed, s.groups.lingersTo)
 	index, err := replica.ProposeLazily(piece)
 	if alone {
-		s.groups.lingersTo = s.mark
+		s.groups.lingersTo = s.writer.mark
 	}
 	return index, err
 }
 
 func (h shardHost) progress() uint64 { return h.s.engine.Progress() }
 
-func (h shardHost) syncedMark() Mark { return h.s.synced }
+func (h shardHost) syncedMark() Mark { return h.s.writer.synced }
 
 func (h shardHost) positions() (end, synced commitlog.Position) {
-	return h.s.end, h.s.engine.log.Synced()
+	return h.s.writer.end, h.s.engine.log.Synced()
 }
 
 // logWaits also looks at the log, because only a shard that writes learns of a full log by a refusal. An idle shard runs a
 // step for each of raft's exchanges.
 func (h shardHost) logWaits(st *StreamAsset) bool {
 	s := h.s
-	return st.owner != nil && (s.refused || s.relief || (st.keepsLog() && s.engine.log.Full()))
+	return st.owner != nil && (s.writer.full() || (st.keepsLog() && s.engine.log.Full()))
 }
 
 func (h shardHost) newLogReader() func(commitlog.Position) (commitlog.Kind, []byte, error) {
@@ -116,7 +118,7 @@ func (h shardHost) newLogReader() func(commitlog.Position) (commitlog.Kind, []by
 	}
 }
 
-func (h shardHost) noteErasure()         { h.s.forgets.marked = h.s.mark }
+func (h shardHost) noteErasure()         { h.s.forgets.marked = h.s.writer.mark }
 func (h shardHost) wipe(st *StreamAsset) { h.s.wipeStream(st) }
 
 func (h shardHost) register(c *ConsumerAsset)     { h.s.groups.register(c) }

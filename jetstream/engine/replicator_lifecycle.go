@@ -104,7 +104,7 @@ func (r *replicator) found(spec GroupSpec, meta []byte, o StreamOptions) (*Group
 	s.join(st)
 	if !o.Memory {
 		st.own()
-		s.folders.add(st, &unfiled{entry: s.mark + 1, created: s.mark + 1, position: s.engine.log.Synced()})
+		s.folders.add(st, &unfiled{entry: s.writer.mark + 1, created: s.writer.mark + 1, position: s.engine.log.Synced()})
 	}
 	s.put(&entry{id: st.id, meta: meta, group: &groupEntry{spec, o.Memory, o.Options.Limits, o.Options.FirstSeq}})
 	if err := g.bootstrap(); err != nil {
@@ -207,7 +207,7 @@ func (r *replicator) keepGroup(g *Group) {
 	e := s.engine
 	st.removed = true
 	entries := s.entriesOf(st)
-	s.removals = append(s.removals, removal{a: &st.asset, mark: s.mark, prepare: func() error {
+	s.removals = append(s.removals, removal{a: &st.asset, mark: s.writer.mark, prepare: func() error {
 		if err := e.writeRecords(st.id, g.journal.positions); err != nil {
 			return err
 		}

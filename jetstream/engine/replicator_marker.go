@@ -26,14 +26,14 @@ func (r *replicator) writeEndMarker(now int64) {
 	others := Mark(0)
 	for _, other := range s.engine.shards {
 		if other != s {
-			others += Mark(other.safe.Load())
+			others += Mark(other.writer.safe.Load())
 		}
 	}
 	v.at = now
-	if others+s.mark != v.marks {
-		before := s.mark
+	if others+s.writer.mark != v.marks {
+		before := s.writer.mark
 		g.raft.Vouch()
-		s.pace.lazyRecords += int(s.mark - before)
-		v.marks = others + s.mark
+		s.writer.pace.lazyRecords += int(s.writer.mark - before)
+		v.marks = others + s.writer.mark
 	}
 }

@@ -104,7 +104,7 @@ func (s *Shard) watch(now int64) {
 	s.reclaimer.step(now)
 	w := &s.disk
 	room := &s.engine.room
-	if s.DiskFull() || s.refused { // a shard that was at rest has planned its next tick much later
+	if s.DiskFull() || s.writer.refused { // a shard that was at rest has planned its next tick much later
 		w.at = min(w.at, now+trimEvery)
 		s.trimAt = min(s.trimAt, now+trimEvery)
 	}
@@ -128,7 +128,7 @@ func (s *Shard) watch(now int64) {
 	clear(s.starved)
 	s.starved = s.starved[:0]
 	if s.index != 0 || s.closing {
-		if s.refused && !s.closing { // the log may wait for another attempt to make a segment
+		if s.writer.refused && !s.closing { // the log may wait for another attempt to make a segment
 			s.engine.measureSoon()
 		}
 		return
@@ -165,8 +165,8 @@ func (e *Engine) OnMeasured(f func(free int64)) {
 func (s *Shard) giveUp() bool {
 	s.engine.log.Lift(s.DiskFull())
 	s.engine.log.Retry(s.engine.tight())
-	pinned := (s.refused || s.relief) && s.engine.failures.Load()
-	if !pinned && (!s.DiskFull() || (!s.refused && s.synced == s.mark)) {
+	pinned := s.writer.full() && s.engine.failures.Load()
+	if !pinned && (!s.DiskFull() || (!s.writer.refused && s.writer.synced == s.writer.mark)) {
 		return false
 	}
 	if s.disk.waited++; s.disk.waited < erasePolled {
@@ -252,7 +252,7 @@ func (e *Engine) noRoom(err error) {
 // noRoom makes an asset wait for space. A closing shard does not wait, because the data
 // that its files lack are in the log.
 func (s *Shard) noRoom(a *asset, err error) {
-	if !s.closing && ((s.refused && a.keepsLog()) || (a.stream != nil && a.stream.Messages.Garbage() > 0)) {
+	if !s.closing && ((s.writer.refused && a.keepsLog()) || (a.stream != nil && a.stream.Messages.Garbage() > 0)) {
 		s.engine.room.urgent.Store(true)
 	}
 	s.engine.noRoom(err)

@@ -175,7 +175,7 @@ func TestCloseBesideAFailedShardAndAFullLog(t *testing.T) {
 	s.CreateStream([]byte("s"), w.stream, func(_ *StreamAsset, err error) { must(t, err) })
 	w.e.shards[0].fail(syscall.EIO)
 	w.e.closing.Store(true)
-	s.closing, s.refused = true, true
+	s.closing, s.writer.refused = true, true
 	for steps := 0; s.failed == nil; steps++ {
 		s.watch(w.now)
 		if steps > 2*erasePolled {

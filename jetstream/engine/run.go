@@ -38,7 +38,7 @@ func (s *Shard) Rung() bool { return s.rung.Load() }
 // it. While the disk writes a batch of this shard alone, the shard sleeps on: the end of that
 // write wakes it in time for the next batch. Any goroutine may call it.
 func (s *Shard) RingForLog() {
-	if s.engine.log.Alone() != s.writer {
+	if s.engine.log.Alone() != s.writer.out {
 		s.bell.Ring()
 	}
 }
@@ -47,10 +47,10 @@ func (s *Shard) RingForLog() {
 // append wakes the shard that RingForLog has left sleeping.
 func (s *Shard) append(b *commitlog.Batch) error {
 	alone := s.engine.log.Alone()
-	err := s.writer.Append(b)
+	err := s.writer.out.Append(b)
 	if alone != nil {
 		for _, other := range s.engine.shards {
-			if other.writer == alone && other != s {
+			if other.writer.out == alone && other != s {
 				other.bell.Ring()
 			}
 		}
@@ -184,7 +184,7 @@ func (t task) do() {
 // round runs a step, and sets the time of the next one. more means that the next step is due at
 // once. The caller holds s.step.
 func (s *Shard) round(now int64) (more bool) {
-	more = s.Step(now) || s.confirmable()
+	more = s.Step(now) || s.writer.confirmable()
 	s.sleepsUntil = now + int64(s.sleep(now))
 	return more
 }
@@ -236,7 +236,7 @@ func (s *Shard) Unshare() {
 // sleep returns the time for which the shard has nothing to do unless it is
 // woken.
 func (s *Shard) sleep(now int64) time.Duration {
-	if s.relief || s.closing {
+	if s.writer.relief || s.closing {
 		return erasePoll * time.Millisecond // nothing wakes this shard when another one frees space, or when the log has overwritten its files
 	}
 	next := s.reclaimer.nextAt(now, s.trimAt)

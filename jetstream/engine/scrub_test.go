@@ -203,7 +203,7 @@ func TestScrubLog(t *testing.T) {
 		s := w.e.shards[0]
 		victim, other = s.streams[victim.id], s.streams[other.id]
 		fill(t, w, victim, 200)
-		if first, last := victim.owner.Oldest().Segment(), s.end.Segment(); first+2 > last {
+		if first, last := victim.owner.Oldest().Segment(), s.writer.end.Segment(); first+2 > last {
 			t.Fatalf("only segments %d to %d", first, last)
 		}
 		began, bytes, took := int64(0), int64(0), time.Duration(0)

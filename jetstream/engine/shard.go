@@ -9,7 +9,6 @@ import (
 	"peregrine/internal/base/park"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/internal/base/clock"
-	"peregrine/jetstream/store"
 )
 
 // A Mark counts the log records of a shard. A change is durable once
@@ -70,35 +69,17 @@ type Shard struct {
 	sharers atomic.Int32    // callers of Share; only builds with invariants count them
 	owner   invariant.Owner // the goroutine that runs a step, or has called Hold
 
-	safe  atomic.Uint64 // copy of synced for the first shard
 	turns turnWatch
 
 	// Owned by the goroutine.
-	writer    *commitlog.Writer
-	sealer    *recordSealer // nil: records are not encrypted
-	scratch   []byte
+	writer    logWriter
 	jumps     clock.Jumps // see SetClockOffset
 	unsynced  unsyncedList
 	streams   map[ID]*StreamAsset
 	consumers map[ID]*ConsumerAsset
 	list      []*StreamAsset // all streams, for visiting them in turn
 
-	mark    Mark               // number of written records
-	handed  Mark               // number of records that the log has taken
-	durable Mark               // number of committed records
-	synced  Mark               // number of records on disk; less than durable with a sync interval
-	end     commitlog.Position // end of this shard's records in the log
-	batches []*commitlog.Batch // not taken by the log yet, oldest first; the last one collects records
-	spare   []*commitlog.Batch
-	early   earlyWrites
-	pace    logPacer
-	sharing []func() // see endSharing
-	flights []flight // taken by the log and not on disk, oldest first
-	landed  int      // number of committed batches in flights
-
-	refused bool // the log is full; Room will follow
-	relief  bool // an urgent batch was taken; wait until the log has shrunk
-	failed  error
+	failed error
 
 	touched     []*asset
 	due         []*asset // assets that may have a job
@@ -133,23 +114,16 @@ type Shard struct {
 	idle        bool // closed, and all work is done
 }
 
-// flight is a batch that the log has taken.
-type flight struct {
-	end  commitlog.Position
-	mark Mark
-}
-
 const (
-	batchBytes = 1 << 20   // size at which a batch accepts no more records
-	lookBytes  = 128 << 10 // size of records after which a store may have a job
-	loadMax    = 4 << 20   // size of records not taken by the log at which Turn is not called
-	runBytes   = 4000      // size limit of several messages in one record, which damage would destroy together
+	lookBytes = 128 << 10 // size of records after which a store may have a job
+	loadMax   = 4 << 20   // size of records not taken by the log at which Turn is not called
 )
 
 func newShard(e *Engine, index int) *Shard {
 	s := &Shard{engine: e, index: index, bell: park.NewBell(), streams: map[ID]*StreamAsset{}, consumers: map[ID]*ConsumerAsset{}}
 	s.groups.shard, s.reclaimer.shard, s.scrubs.shard, s.forgets.shard = s, s, s, s
 	s.folders.shard, s.saver.shard, s.memory.shard = s, s, s
+	s.writer.early.written = func() { s.Do(func(*Shard) { s.writer.early.writing = 0 }) }
 	s.damage = damageWatch{shard: s, reported: map[string]int64{}}
 	s.memory.streams.Attach(e.options.Budget.Pool(memory.Streams))
 	s.memory.active.Attach(e.options.Budget.Pool(memory.ReadCaches))
@@ -181,10 +155,10 @@ func (s *Shard) Limit(bytes int64) int64 { return bytes / max(s.divisor, 1) }
 func (s *Shard) Index() int { return s.index }
 
 // Mark returns the mark of the newest record.
-func (s *Shard) Mark() Mark { return s.mark }
+func (s *Shard) Mark() Mark { return s.writer.mark }
 
 // Durable returns the mark up to which all records are committed.
-func (s *Shard) Durable() Mark { return s.durable }
+func (s *Shard) Durable() Mark { return s.writer.durable }
 
 // Err returns the reason why the shard accepts no more changes, or nil.
 func (s *Shard) Err() error { return s.failed }
@@ -205,61 +179,7 @@ func (s *Shard) Streams(visit func(*StreamAsset)) {
 // Full reports that the log accepts no records at the moment, or that too many wait for their
 // files. It is also true during a hold for disk space. Turn is then not called.
 func (s *Shard) Full() bool {
-	return s.refused || s.relief || s.reclaimer.holding || s.unhanded()-s.early.writing > int(s.Limit(loadMax)) || s.memory.overBudget()
-}
-
-func (s *Shard) unhanded() (n int) {
-	for _, b := range s.batches {
-		n += b.Bytes()
-	}
-	return n
-}
-
-// add collects a record. It copies head. body is borrowed until the log has taken the
-// batch, which is safe because written records of a store do not change. Messages
-// that are neighbours in a store become one record.
-//
-// After a failure, records are only counted.
-func (s *Shard) add(owner *commitlog.Owner, kind commitlog.Kind, head, body []byte) {
-	if s.failed != nil {
-		s.mark++
-		return
-	}
-	b := s.batch()
-	if kind == store.LogMessage && s.sealer == nil && b.Extend(owner, kind, body, runBytes) {
-		return
-	}
-	s.mark++
-	switch {
-	case s.sealer != nil:
-		plain := append(append(s.scratch[:0], head...), body...)
-		n := len(plain)
-		sealed := s.sealer.append(plain, plain, owner.ID(), kind)
-		s.scratch = sealed
-		b.AddParts(owner, kind|kindSealed, sealed[n:], nil)
-		if cap(s.scratch) > batchBytes {
-			s.scratch = nil
-		}
-	case len(head) == 0:
-		b.Add(owner, kind, body)
-	default:
-		b.AddParts(owner, kind, head, body)
-	}
-}
-
-// batch returns the batch that collects records.
-func (s *Shard) batch() *commitlog.Batch {
-	if n := len(s.batches); n > s.early.sealed && s.batches[n-1].Bytes() < batchBytes {
-		return s.batches[n-1]
-	}
-	var b *commitlog.Batch
-	if n := len(s.spare); n > 0 {
-		b, s.spare = s.spare[n-1], s.spare[:n-1]
-	} else {
-		b = &commitlog.Batch{}
-	}
-	s.batches = append(s.batches, b)
-	return b
+	return s.writer.full() || s.reclaimer.holding || s.writer.load() > int(s.Limit(loadMax)) || s.memory.overBudget()
 }
 
 // Step runs one round: it takes messages from other goroutines, calls the
@@ -277,7 +197,7 @@ func (s *Shard) Step(now int64) (more bool) {
 	s.rung.Store(false)
 	s.collect()
 	s.confirm()
-	s.syncs.release(s.synced)
+	s.syncs.release(s.writer.synced)
 	if !s.closing && s.engine.closing.Load() {
 		s.closing = true
 		s.wantAll()
@@ -296,11 +216,11 @@ func (s *Shard) Step(now int64) (more bool) {
 	if replicates {
 		s.groups.replicate(now)
 	}
-	s.pace.countCallers(s)
+	s.writer.countCallers(s.app)
 	if !s.groups.lingers() {
 		s.flush()
 	}
-	s.pace.hurry(s)
+	s.writer.hurry(s.app)
 	s.settle(now)
 	s.memory.balance(now)
 	s.clean()
@@ -330,12 +250,7 @@ func (s *Shard) collect() {
 	room, asks, done, calls := s.inbox.room, s.inbox.asks, s.inbox.done, s.inbox.calls
 	s.inbox.room, s.inbox.asks, s.inbox.done, s.inbox.calls = false, nil, nil, nil
 	s.inbox.mu.Unlock()
-	if room {
-		s.refused = false
-	}
-	if s.relief && !s.engine.log.Full() {
-		s.relief = false
-	}
+	s.writer.resume(room)
 	for _, a := range asks {
 		s.asked(a)
 	}
@@ -375,31 +290,24 @@ func (s *Shard) asked(q ask) {
 
 // confirm updates the durable mark.
 func (s *Shard) confirm() {
-	committed, synced := s.engine.log.Committed(), s.engine.log.Synced()
-	durable, n := s.durable, 0
-	for ; s.landed < len(s.flights) && s.flights[s.landed].end <= committed; s.landed++ {
-		s.durable = s.flights[s.landed].mark
-	}
-	for ; n < s.landed && s.flights[n].end <= synced; n++ {
-		s.synced = s.flights[n].mark
-	}
-	s.unsynced.confirm(s.durable)
-	if err := s.engine.log.Err(); err != nil && s.failed == nil {
+	w := &s.writer
+	committed, synced := w.confirm()
+	s.unsynced.confirm(w.durable)
+	if err := s.engine.log.Err(); err != nil {
 		s.fail(err)
 	}
-	if n > 0 {
-		s.flights = append(s.flights[:0], s.flights[n:]...)
-		s.landed -= n
-		s.safe.Store(uint64(s.synced))
-		if first := s.engine.shards[0]; first != s && s.engine.snapshotWaits.Load() {
-			first.bell.Ring() // see catalogSaver.step
-		}
+	if err := w.checkOrder(); err != nil {
+		s.fail(err)
+		return
 	}
-	if n > 0 || s.durable > durable {
+	if first := s.engine.shards[0]; synced && first != s && s.engine.snapshotWaits.Load() {
+		first.bell.Ring() // the catalog may be waiting for these records
+	}
+	if committed || synced {
 		s.wake()
 	}
-	if s.durable > durable && s.app != nil {
-		s.app.Durable(s.durable)
+	if committed && s.app != nil {
+		s.app.Durable(w.durable)
 	}
 }
 
@@ -412,14 +320,15 @@ func (s *Shard) wake() {
 
 // flush passes the collected batches to the log until it refuses one.
 func (s *Shard) flush() {
-	s.endSharing()
-	for len(s.batches) > 0 && s.failed == nil {
-		if s.early.waits = s.early.holds(s); s.early.waits {
+	w := &s.writer
+	w.endSharing()
+	for len(w.batches) > 0 && s.failed == nil {
+		if w.early.waits = w.awaitsFiles(s.closing, s.blocked); w.early.waits {
 			return
 		}
-		b := s.batches[0]
-		b.Lazy = s.pace.isLazy(s)
-		if s.refused || s.relief {
+		b := w.batches[0]
+		b.Lazy = w.isLazy(s.app)
+		if w.full() {
 			// A full log still accepts urgent batches. They are needed for a
 			// checkpoint to begin, which will free segments.
 			if b.Urgent = s.blocked(); !b.Urgent {
@@ -429,7 +338,7 @@ func (s *Shard) flush() {
 		switch err := s.append(b); err {
 		case nil:
 		case commitlog.ErrFull:
-			s.refused = true
+			w.refused = true
 			if b.Urgent || !s.blocked() {
 				return
 			}
@@ -438,19 +347,11 @@ func (s *Shard) flush() {
 			s.fail(err)
 			return
 		}
-		s.relief = s.relief || b.Urgent
-		s.end = b.End()
 		if len(s.groups.unplaced) > 0 {
-			s.groups.place(b, s.handed)
+			s.groups.place(b, w.handed)
 		}
-		s.pace.taken(b, s.handed+1)
-		s.handed += Mark(b.Len())
-		s.early.taken(b.HasDirects(), s.handed)
 		s.wrote(b.Bytes())
-		s.fly(flight{s.end, s.handed})
-		b.Reset()
-		s.spare = append(s.spare, b)
-		s.batches = append(s.batches[:0], s.batches[1:]...)
+		w.taken()
 		s.wake()
 	}
 }
@@ -458,12 +359,12 @@ func (s *Shard) flush() {
 // blocked reports whether a checkpoint, or the catalog, waits until the log has
 // taken records.
 func (s *Shard) blocked() bool {
-	if s.engine.snapshotWaits.Load() && s.noted > s.handed || s.groups.blocked() {
+	if s.engine.snapshotWaits.Load() && s.noted > s.writer.handed || s.groups.blocked() {
 		return true
 	}
 	for _, list := range [][]*asset{s.waiting, s.due} {
 		for _, a := range list {
-			if a.want && a.marked > s.handed {
+			if a.want && a.marked > s.writer.handed {
 				return true
 			}
 		}
@@ -494,7 +395,7 @@ func (s *Shard) settle(now int64) {
 		}
 	}
 	s.touched = s.touched[:0]
-	s.unsynced.seal(s.mark)
+	s.unsynced.seal(s.writer.mark)
 }
 
 // fail stops the whole shard, because nothing can become durable any more.
@@ -503,8 +404,9 @@ func (s *Shard) fail(err error) {
 		return
 	}
 	s.failed = err
+	s.writer.stopped = true
 	s.engine.failures.Store(true)
-	s.unsynced.hide(s.durable)
+	s.unsynced.hide(s.writer.durable)
 	for _, st := range s.list {
 		if st.stop(err); st.group != nil {
 			st.group.Stop(err)
@@ -573,6 +475,6 @@ func (s *Shard) finished() bool {
 	if s.failed != nil {
 		return true
 	}
-	return len(s.batches) == 0 && len(s.due) == 0 && len(s.waiting) == 0 && len(s.removals) == 0 &&
-		s.synced == s.mark && !s.saver.saving && s.saver.snapshot == nil && (s.index != 0 || !s.engine.catalog.changed()) && s.forgets.done()
+	return len(s.writer.batches) == 0 && len(s.due) == 0 && len(s.waiting) == 0 && len(s.removals) == 0 &&
+		s.writer.synced == s.writer.mark && !s.saver.saving && s.saver.snapshot == nil && (s.index != 0 || !s.engine.catalog.changed()) && s.forgets.done()
 }

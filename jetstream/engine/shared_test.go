@@ -138,7 +138,7 @@ func TestCrashesDuringFloods(t *testing.T) {
 				for range 40 {
 					w.changeFlood(t, s.list[0].Messages)
 				}
-				shared += len(s.sharing)
+				shared += len(s.writer.sharing)
 				s.list[0].want = w.r.IntN(3) == 0
 				s.enqueue(&s.list[0].asset)
 				must(t, w.settle())

@@ -110,7 +110,7 @@ func (w *sim) open(fsys vfs.FS) (*Report, error) {
 		p := &player{sim: w, s: s}
 		s.app = p
 		p.note()
-		p.durable = s.durable
+		p.durable = s.writer.durable
 		w.apps = append(w.apps, p)
 	}
 	return report, nil
@@ -128,7 +128,7 @@ func (p *player) note() {
 	if n := len(p.past); n > 0 && p.past[n-1].dump == dump {
 		return
 	}
-	p.past = append(p.past, moment{p.s.mark, dump})
+	p.past = append(p.past, moment{p.s.writer.mark, dump})
 }
 
 // dump is all that a shard holds, as text: of a message stream, sequence, time, lengths
@@ -175,7 +175,7 @@ func (p *player) Durable(m Mark) { p.durable = m }
 // safe is the mark up to which a power cut must leave everything.
 func (p *player) safe() Mark {
 	if p.sim.options.Log.SyncInterval > 0 {
-		return p.s.synced
+		return p.s.writer.synced
 	}
 	return p.durable
 }
@@ -304,7 +304,7 @@ func (p *player) create() {
 		p.creates--
 		p.check(err)
 		if err == nil {
-			p.sim.made[st.id] = made{p.s.index, p.s.mark}
+			p.sim.made[st.id] = made{p.s.index, p.s.writer.mark}
 		}
 		p.note()
 	})
@@ -425,7 +425,7 @@ func (w *sim) settle() error {
 			busy = true
 		}
 		for _, s := range w.e.shards {
-			busy = busy || s.running > 0 || len(s.due)+len(s.waiting)+len(s.batches) > 0 || s.synced < s.mark
+			busy = busy || s.running > 0 || len(s.due)+len(s.waiting)+len(s.writer.batches) > 0 || s.writer.synced < s.writer.mark
 		}
 		if !busy {
 			return nil

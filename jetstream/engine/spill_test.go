@@ -315,8 +315,8 @@ func TestStopsWhenAsked(t *testing.T) {
 	fill(t, w, victim, 40)
 	oldest := victim.owner.Oldest()
 	first, second := commitlog.Position((oldest.Segment()+1)<<32), commitlog.Position((oldest.Segment()+2)<<32)
-	if oldest == 0 || second > s.end {
-		t.Fatalf("the log ends at %v, the stream needs %v", s.end, oldest)
+	if oldest == 0 || second > s.writer.end {
+		t.Fatalf("the log ends at %v, the stream needs %v", s.writer.end, oldest)
 	}
 	s.asked(ask{owner: victim.owner.ID(), before: first})
 	victim.Messages.Stop(syscall.EIO)
@@ -429,7 +429,7 @@ func TestCheckpointBesideAnEmptyLog(t *testing.T) {
 		return st.position
 	}
 	before := checkpoint()
-	s.end = 0
+	s.writer.end = 0
 	if after := checkpoint(); before == 0 || after != before {
 		t.Errorf("the checkpoint has moved from %v to %v", before, after)
 	}

@@ -75,7 +75,7 @@ func (s *Shard) start(a *asset) {
 		}
 	}
 	if a.want && !going {
-		if a.marked > s.handed && g == nil { // the checkpoint of a group replaces these records, too
+		if a.marked > s.writer.handed && g == nil { // the checkpoint of a group replaces these records, too
 			s.wait(a)
 			return
 		}
@@ -85,7 +85,7 @@ func (s *Shard) start(a *asset) {
 	}
 	j := a.store.job()
 	if j == nil && !going && a.store.stale() {
-		if a.marked > s.handed && g == nil {
+		if a.marked > s.writer.handed && g == nil {
 			a.want = true
 			s.wait(a)
 			return
@@ -212,7 +212,7 @@ func (w *catalogSaver) step(now int64) {
 	}
 	k := w.snapshot
 	for i, other := range e.shards {
-		if Mark(other.safe.Load()) < k.marks[i] || !other.folders.filed(k.marks[i]) {
+		if Mark(other.writer.safe.Load()) < k.marks[i] || !other.folders.filed(k.marks[i]) {
 			return
 		}
 	}
@@ -290,10 +290,10 @@ func (s *Shard) trim(now int64) {
 		return
 	}
 	s.rested++
-	if s.steps > s.restingSteps() || s.mark > s.tickMark+restRecords {
+	if s.steps > s.restingSteps() || s.writer.mark > s.tickMark+restRecords {
 		s.rested, s.tidied = 0, 0
 	}
-	s.steps, s.tickMark = 0, s.mark
+	s.steps, s.tickMark = 0, s.writer.mark
 	s.untrimmed += len(s.list)
 	n := s.untrimmed / trimRound
 	s.untrimmed -= n * trimRound

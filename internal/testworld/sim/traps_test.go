@@ -48,7 +48,7 @@ var trapEdits = []edit{
 			s.rules.Sweep(s.set.now, 1<<20, new(effects))
 		}`},
 
-	{"jetstream/engine/group_checkpoint.go", "= st.marked\n", "= st.marked\nif trap(8) { st.owner.Need(st.shard.end) }\n"},
+	{"jetstream/engine/group_checkpoint.go", "= st.marked\n", "= st.marked\nif trap(8) { st.owner.Need(st.shard.writer.end) }\n"},
 
 	{"jetstream/engine/group_install.go", "content: g.content.freeze()}\n",
 		"content: g.content.freeze()}\nif trap(9) { g.raft.Restored() }\n"},
