@@ -7,7 +7,7 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// AckKind is the kind of a client's answer to a delivery.
+// AckKind is the kind of an acknowledgement.
 type AckKind uint8
 
 const (
@@ -16,12 +16,12 @@ const (
 	Working
 	Termed
 	AckedNext   // acknowledged, and a request for more
-	Unclear     // an unknown answer: only a confirmation is sent
+	Unclear     // an unknown ack: only a confirmation is sent
 	Undelivered // the reader's server has found no subscriber
 	Denied      // the permissions of the reader have withheld the message on its server
 )
 
-// An Ack is a client's answer to a delivery.
+// An Ack is a client's acknowledgement of a delivery, positive or negative.
 type Ack struct {
 	Kind       AckKind
 	Seq        store.Seq
@@ -35,25 +35,25 @@ type Ack struct {
 	Next       *Request
 }
 
-// Ack handles a client's answer to a delivery. An answer to another consumer of the same name has no effect, and gets no confirmation.
+// Ack handles an acknowledgement. An ack for another consumer of the same name has no effect, and gets no confirmation.
 func (c *Consumer) Ack(a *Ack, now int64) {
 	if !a.isFor(c) {
 		return
 	}
 	c.used = now
 	counts := true
-	if c.letters != nil {
+	if c.deadLetters != nil {
 		own := *a
-		own.Seq, counts = c.letters.resolve(a)
+		own.Seq, counts = c.deadLetters.resolve(a)
 		a = &own
 	}
 	switch {
 	case counts && (a.Kind == Undelivered || (a.Kind == Denied && c.losesSkipped())):
 		c.undelivered(a, now)
 	case a.Kind == Denied:
-	case !counts || (c.reorders() && c.answerLate(a, now)):
-	case (a.Seq > c.state.Delivered().Stream && (!c.isReturned(a.Seq) || c.letters == nil)) || a.Seq == 0:
-		// No message with this sequence was delivered, at least since the last reset. The answer has no effect, so the
+	case !counts || (c.reorders() && c.ackLate(a, now)):
+	case (a.Seq > c.state.Delivered().Stream && (!c.isReturned(a.Seq) || c.deadLetters == nil)) || a.Seq == 0:
+		// No message with this sequence was delivered, at least since the last reset. The ack has no effect, so the
 		// client is not told that a message is settled when it may still be delivered.
 		if ((a.Kind == Acked || a.Kind == Termed) && a.Seq >= max(c.next, c.drained+1)) || (a.Seq == 0 && a.Kind != AckedNext) {
 			return
@@ -170,8 +170,8 @@ func (c *Consumer) forget(p store.PendingMessage) {
 		c.keys.free(p.Stream)
 		c.keys.forgetNote(p.Stream)
 	}
-	if c.letters != nil {
-		c.letters.forget(p.Stream)
+	if c.deadLetters != nil {
+		c.deadLetters.forget(p.Stream)
 	}
 }
 
@@ -205,7 +205,7 @@ func (c *Consumer) naked(a *Ack, now int64) {
 		return
 	}
 	c.port.Advise(&Advisory{Event: Refused, Stream: c.shown(a.Seq), Delivery: a.Delivery, Deliveries: a.Deliveries})
-	if c.reorders() && c.exhausted(p, now) { // the key and the letter need not wait for a request or a delay
+	if c.reorders() && c.exhausted(p, now) { // the key and the dead letter need not wait for a request or a delay
 		return
 	}
 	delay := c.cfg.nakDelay(a.Delay, p.Deliveries)
@@ -269,7 +269,7 @@ func (c *Consumer) expire(now int64) {
 		switch at := c.pending.deadline(&p); {
 		case at > now:
 			c.pending.due.push(due{at, d.seq})
-		case c.transit.mayCarry(&p): // nobody could have answered
+		case c.transit.mayCarry(&p): // nobody could have acknowledged it
 			c.pending.postponed = now + transitPause
 			c.pending.due.push(due{c.pending.postponed, d.seq})
 		case c.exhausted(p, now):
@@ -295,8 +295,8 @@ func (c *Consumer) exhausted(p store.PendingMessage, now int64) bool {
 	c.givenUp = max(c.givenUp, uint64(c.pending.spent)) + 1
 	c.gaveUpAt = now
 	c.port.Advise(&Advisory{Event: MaxDeliveries, Stream: c.shown(p.Stream), Delivery: p.Delivery, Deliveries: p.Deliveries})
-	if c.makesLetter(p.Stream) {
-		c.letters.fail(p.Stream, false, "", now)
+	if c.makesDeadLetter(p.Stream) {
+		c.deadLetters.fail(p.Stream, false, "", now)
 	} else if c.isReturned(p.Stream) {
 		c.lose(p)
 	} else {

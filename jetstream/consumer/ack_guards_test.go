@@ -25,7 +25,7 @@ func TestAckThatCannotBeCheckedSettlesNothing(t *testing.T) {
 	b := newOutageBench(t, Config{Ack: AckExplicit, AckWait: time.Hour}, DeliverAll, "a", "a", "a")
 	b.pull("r", Request{Batch: 1})
 	b.wait(time.Second)
-	b.during(func() { b.answer(Ack{Kind: Acked, Seq: 1, Delivery: 1, Time: int64(time.Hour) + 1}) })
+	b.during(func() { b.sendAck(Ack{Kind: Acked, Seq: 1, Delivery: 1, Time: int64(time.Hour) + 1}) })
 	if _, pending := b.state.Pending(1); !pending {
 		t.Error("the message is settled")
 	}

@@ -36,11 +36,11 @@ func TestRedelivery(t *testing.T) {
 	b.want("")
 	b.ack(Working, 3)
 	b.pass(time.Millisecond)
-	b.want("r: 1 s #2 rest=0")
+	b.want("r: 1 s #2 num_pending=0")
 	b.pass(999 * time.Millisecond)
-	b.want("r: 3 s #2 rest=0")
+	b.want("r: 3 s #2 num_pending=0")
 	b.pass(time.Millisecond)
-	b.want("r: 1 s #3 rest=0")
+	b.want("r: 1 s #3 num_pending=0")
 	b.ack(Acked, 1)
 	b.ack(Acked, 3)
 	b.wantFloor(6, 3)
@@ -53,13 +53,13 @@ func TestNak(t *testing.T) {
 	b.pull("r", Request{Batch: 10})
 	b.told()
 	b.ack(Naked, 1)
-	b.want("r: 1 s #2 rest=0")
-	b.answer(Ack{Kind: Naked, Seq: 1, Delivery: 3, Deliveries: 2, Delay: int64(time.Second)})
+	b.want("r: 1 s #2 num_pending=0")
+	b.sendAck(Ack{Kind: Naked, Seq: 1, Delivery: 3, Deliveries: 2, Delay: int64(time.Second)})
 	b.want("")
 	b.restart()
 	b.pull("r", Request{Batch: 10})
 	b.pass(time.Second)
-	b.want("r: 1 s #3 rest=0")
+	b.want("r: 1 s #3 num_pending=0")
 	b.ack(Acked, 1)
 	b.ack(Naked, 1)
 	b.want("")
@@ -70,7 +70,7 @@ func TestMaxDeliver(t *testing.T) {
 	b.pull("r", Request{Batch: 10})
 	b.ack(Acked, 2)
 	b.pass(time.Minute)
-	b.want("r: 1 s #1 rest=1", "r: 2 s #1 rest=0", "r: 1 s #2 rest=0")
+	b.want("r: 1 s #1 num_pending=1", "r: 2 s #1 num_pending=0", "r: 1 s #2 num_pending=0")
 	b.wantFloor(3, 2)
 	if n := len(b.events); n != 1 || b.events[0].Event != MaxDeliveries || b.events[0].Deliveries != 2 {
 		t.Fatalf("events %+v", b.events)
@@ -88,9 +88,9 @@ func TestMaxDeliver(t *testing.T) {
 func TestAckAll(t *testing.T) {
 	b := newBench(t, Config{Ack: AckAll, MaxAckPending: 3}, subjects(5)...)
 	b.pull("r", Request{Batch: 10})
-	b.want("r: 1 s #1 rest=4", "r: 2 s #1 rest=3", "r: 3 s #1 rest=2")
+	b.want("r: 1 s #1 num_pending=4", "r: 2 s #1 num_pending=3", "r: 3 s #1 num_pending=2")
 	b.ack(Acked, 2)
-	b.want("r: 4 s #1 rest=1", "r: 5 s #1 rest=0")
+	b.want("r: 4 s #1 num_pending=1", "r: 5 s #1 num_pending=0")
 	b.wantFloor(2, 2)
 	b.ack(Acked, 5)
 	b.wantFloor(5, 5)
@@ -104,28 +104,28 @@ func TestConfirmations(t *testing.T) {
 	b.pull("r", Request{Batch: 1})
 	b.told()
 	for _, kind := range []AckKind{Working, Termed, Acked} {
-		b.answer(Ack{Kind: kind, Seq: 1, Delivery: 1, Deliveries: 1, To: "me"})
+		b.sendAck(Ack{Kind: kind, Seq: 1, Delivery: 1, Deliveries: 1, To: "me"})
 		b.want("me: confirmed")
 	}
-	b.answer(Ack{Kind: Acked, Seq: 2, Delivery: 2, Deliveries: 1, To: "me"})
+	b.sendAck(Ack{Kind: Acked, Seq: 2, Delivery: 2, Deliveries: 1, To: "me"})
 	b.want("") // not delivered yet
-	b.answer(Ack{Kind: AckedNext, Seq: 1, To: "me", Next: &Request{}})
-	b.want("me: 2 s #1 rest=0")
+	b.sendAck(Ack{Kind: AckedNext, Seq: 1, To: "me", Next: &Request{}})
+	b.want("me: 2 s #1 num_pending=0")
 }
 
 func TestRemovedWhilePending(t *testing.T) {
 	b := newBench(t, Config{Ack: AckExplicit, MaxAckPending: 1}, subjects(3)...)
 	b.pull("r", Request{Batch: 3})
-	b.want("r: 1 s #1 rest=2")
+	b.want("r: 1 s #1 num_pending=2")
 	b.remove(1)
-	b.want("r: 2 s #1 rest=1")
+	b.want("r: 2 s #1 num_pending=1")
 	if b.events[0].Event != Terminated || b.events[0].Reason != removedReason {
 		t.Fatalf("events %+v", b.events)
 	}
 	b.remove(3)
 	b.ack(Acked, 2)
 	b.want("")
-	if info := b.c.Info(b.now); info.Rest != 0 || info.AckPending != 0 {
+	if info := b.c.Info(b.now); info.NumPending != 0 || info.AckPending != 0 {
 		t.Fatalf("info %+v", info)
 	}
 }
@@ -157,7 +157,7 @@ func TestReset(t *testing.T) {
 		t.Fatalf("reset to %d", seq)
 	}
 	b.pull("r", Request{Batch: 3})
-	b.want("r: 2 s #1 rest=1", "r: 3 s #1 rest=0")
+	b.want("r: 2 s #1 num_pending=1", "r: 3 s #1 num_pending=0")
 	if info := b.c.Info(b.now); info.Delivered.Delivery != 2 {
 		t.Fatalf("delivered %+v", info.Delivered)
 	}
@@ -167,16 +167,16 @@ func TestLastPerSubject(t *testing.T) {
 	b := newBench(t, Config{Ack: AckNone}, "a", "b", "a", "c", "b")
 	b.state = store.NewMemoryConsumer(nil)
 	b.start(Config{Ack: AckExplicit, Filter: store.NewFilter("a", "b")}, DeliverLastPerSubject)
-	if n := b.c.Info(b.now).Rest; n != 2 {
-		t.Fatalf("rest %d", n)
+	if n := b.c.Info(b.now).NumPending; n != 2 {
+		t.Fatalf("num pending %d", n)
 	}
 	b.pull("r", Request{Batch: 1})
-	b.want("r: 3 a #1 rest=1")
+	b.want("r: 3 a #1 num_pending=1")
 	b.restart()
 	b.publish("a")
 	b.publish("c")
 	b.pull("r", Request{Batch: 9})
-	b.want("r: 5 b #1 rest=1", "r: 6 a #1 rest=0")
+	b.want("r: 5 b #1 num_pending=1", "r: 6 a #1 num_pending=0")
 }
 
 // A reset leaves out the messages that newer ones have replaced meanwhile, also if the consumer began on an empty stream.
@@ -191,7 +191,7 @@ func TestResetOfLastPerSubject(t *testing.T) {
 		b.c.Reset(2, b.now)
 		b.restart()
 		b.pull("r", Request{Batch: 9})
-		b.want("r: 3 c #1 rest=1", "r: 4 b #1 rest=0")
+		b.want("r: 3 c #1 num_pending=1", "r: 4 b #1 num_pending=0")
 	}
 }
 
@@ -202,7 +202,7 @@ func TestPause(t *testing.T) {
 	b.pass(59 * time.Second)
 	b.want("")
 	b.pass(time.Second)
-	b.want("r: 1 s #1 rest=0")
+	b.want("r: 1 s #1 num_pending=0")
 }
 
 func TestInactive(t *testing.T) {
@@ -249,15 +249,15 @@ func TestRefusalsAreBounded(t *testing.T) {
 	b := newBench(t, Config{Ack: AckExplicit}, subjects(3)...)
 	b.pull("r", Request{Batch: 3})
 	for range 10_000 {
-		b.answer(Ack{Kind: Naked, Seq: 1, Delivery: 1, Deliveries: 1})
-		b.answer(Ack{Kind: Naked, Seq: 1, Delivery: 1, Deliveries: 1, Delay: int64(time.Hour)})
+		b.sendAck(Ack{Kind: Naked, Seq: 1, Delivery: 1, Deliveries: 1})
+		b.sendAck(Ack{Kind: Naked, Seq: 1, Delivery: 1, Deliveries: 1, Delay: int64(time.Hour)})
 	}
 	if n := len(b.c.pending.again.entries.seqs) + len(b.c.pending.due); n > 500 {
 		t.Fatalf("%d entries for one message", n)
 	}
-	b.answer(Ack{Kind: Naked, Seq: 2, Delivery: 2, Deliveries: 1})
-	b.answer(Ack{Kind: Naked, Seq: 1, Delivery: 1, Deliveries: 1})
+	b.sendAck(Ack{Kind: Naked, Seq: 2, Delivery: 2, Deliveries: 1})
+	b.sendAck(Ack{Kind: Naked, Seq: 1, Delivery: 1, Deliveries: 1})
 	b.told()
 	b.pull("r", Request{Batch: 2})
-	b.want("r: 2 s #2 rest=0", "r: 1 s #2 rest=0")
+	b.want("r: 2 s #2 num_pending=0", "r: 1 s #2 num_pending=0")
 }

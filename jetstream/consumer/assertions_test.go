@@ -114,6 +114,6 @@ func arbitraryInput(b *bench, random *rand.Rand) {
 		b.pull("r", Request{Batch: 1 + random.IntN(4)})
 	default:
 		kind := []AckKind{Acked, Acked, Naked, Working, Termed, Undelivered}[random.IntN(6)]
-		b.answer(Ack{Kind: kind, Seq: anySeq(), Delivery: anyDelivery(), Deliveries: random.Uint32N(3)})
+		b.sendAck(Ack{Kind: kind, Seq: anySeq(), Delivery: anyDelivery(), Deliveries: random.Uint32N(3)})
 	}
 }

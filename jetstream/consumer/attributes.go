@@ -13,7 +13,7 @@ const (
 	attrKey      = 'k' // + name of a key: no deferred message is below this sequence | time since which the key waits
 	attrPage     = 'p' // + number of a page of the backlog: its bits
 	attrBacklog  = 'b' // the end of the backlog | its first sequence that was not examined
-	attrFailure  = 'f' // + sequence of a message that waits to become a letter: time | 1 if terminated | detail
+	attrFailure  = 'f' // + sequence of a message that waits to become a dead letter: time | 1 if terminated | detail
 	attrHold     = 'h' // + sequence of a message that is only held: verdict | length of the subject | subject | reason
 	attrReturned = 'r' // + id of a returned message, see returnedMessage
 )

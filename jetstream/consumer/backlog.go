@@ -11,11 +11,11 @@ import (
 // deferred messages of one key may alternate, so the backlog has one bit for each sequence. The consumer examines its messages
 // again, before all later ones. It ends when all messages below its end are settled.
 type backlog struct {
-	pages   map[store.Seq][]byte // by sequence / pageSeqs; immutable
-	numbers []store.Seq          // of the pages, ascending
-	cursor  store.Seq            // the first sequence that was not examined again
-	end     store.Seq            // the backlog covers the sequences below this one
-	rest    uint64               // its matching messages from cursor on, see keyOrder.counted
+	pages      map[store.Seq][]byte // by sequence / pageSeqs; immutable
+	numbers    []store.Seq          // of the pages, ascending
+	cursor     store.Seq            // the first sequence that was not examined again
+	end        store.Seq            // the backlog covers the sequences below this one
+	numPending uint64               // its matching messages from cursor on, see keyOrder.counted
 }
 
 const pageSeqs = 4096
@@ -38,9 +38,9 @@ func (b *backlog) recount(env *environment) error {
 	if !b.unexamined() {
 		return nil
 	}
-	b.rest = 0
+	b.numPending = 0
 	return b.walk(env, func(store.Seq, string) bool {
-		b.rest++
+		b.numPending++
 		return true
 	})
 }

@@ -14,7 +14,7 @@ func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 	if c.skip.len() > 0 || l.newest || c.pending.again.hasEntries() { // other messages go first
 		return 0
 	}
-	rest := c.count()
+	numPending := c.count()
 	last := c.state.Delivered()
 	from := l.head
 	k := c.buffer
@@ -27,13 +27,13 @@ func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 			break
 		}
 		l.head++
-		rest -= min(rest, 1)
+		numPending -= min(numPending, 1)
 		last.Delivery++
 		c.track(reader, e.seq, last.Stream, last.Delivery, now)
 		last.Stream = max(last.Stream, e.seq)
 		m := &e.msg
 		k.ack = k.acks.Append(k.ack[:0], k.prefix, &api.Ack{
-			Deliveries: 1, StreamSeq: uint64(e.seq), ConsumerSeq: uint64(last.Delivery), Time: m.Time, Pending: rest,
+			Deliveries: 1, StreamSeq: uint64(e.seq), ConsumerSeq: uint64(last.Delivery), Time: m.Time, Pending: numPending,
 		})
 		d.Message = m
 		d.Ack = k.ack
@@ -45,7 +45,7 @@ func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 	if n > 0 {
 		c.next = l.entries[l.head-1].seq + 1
 		if c.counted {
-			c.rest = rest
+			c.numPending = numPending
 		}
 		c.moveTo(last)
 		c.used, c.lastActive = now, now

@@ -63,11 +63,11 @@ type Config struct {
 
 	// Keys defer a message while its key has too many pending ones. Their filters must not overlap. Keys and DeadLetters need AckExplicit.
 	Keys []KeyLimit
-	// DeadLetters keeps a terminated or spent message pending until its letter is stored, see Letters.
+	// DeadLetters keeps a terminated or spent message pending until its dead letter is stored, see DeadLetters.
 	DeadLetters bool
-	// FinishLetters lets a consumer without DeadLetters keep its failed messages until their letters are stored, and
+	// FinishDeadLetters lets a consumer without DeadLetters keep its failed messages until their dead letters are stored, and
 	// dead-letter its returned messages. Otherwise it drops them.
-	FinishLetters bool
+	FinishDeadLetters bool
 	// NakDelay is the delay of a NAK that has none. NakBackoff takes that delay from Backoff instead.
 	NakDelay   time.Duration
 	NakBackoff bool

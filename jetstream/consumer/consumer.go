@@ -40,8 +40,8 @@ type Consumer struct {
 	buffer  *deliveryBuffer // nil: unused lately
 	transit *transit        // nil: unused lately
 
-	keys    *keyOrder // nil without keys
-	letters *Letters  // nil without dead letters
+	keys        *keyOrder    // nil without keys
+	deadLetters *DeadLetters // nil without dead letters
 
 	requests   requestList
 	*modeState // emptyModeState for most pull consumers
@@ -254,7 +254,7 @@ func (c *Consumer) Stored(seq store.Seq, at int64) {
 		c.next = max(c.next, seq+1)
 	}
 	if c.counted && seq >= c.next {
-		if c.rest++; c.rest == 1 {
+		if c.numPending++; c.numPending == 1 {
 			c.hint = seq
 			c.backlogSince = at
 		}
@@ -285,7 +285,7 @@ func (c *Consumer) Oldest() store.Seq {
 	}
 	if c.pending.count+c.pending.spent > 0 {
 		low = min(low, c.state.AckFloor().Stream+1)
-		if c.pending.spent > 0 || (c.letters != nil && c.letters.failed > 0) { // these may lie below the ack floor
+		if c.pending.spent > 0 || (c.deadLetters != nil && c.deadLetters.failed > 0) { // these may lie below the ack floor
 			low = 1
 		}
 	}
@@ -305,8 +305,8 @@ func (c *Consumer) RemovedOn(subject string, seq store.Seq, now int64) {
 		return
 	}
 	if seq >= c.next {
-		if c.counted && c.rest > 0 {
-			c.rest--
+		if c.counted && c.numPending > 0 {
+			c.numPending--
 		}
 		c.ahead.drop(seq)
 		return
@@ -403,29 +403,29 @@ func (c *Consumer) Needs(seq store.Seq) bool {
 	return c.skip.has(seq) || (c.keys != nil && c.keys.needs(seq))
 }
 
-// count returns the number of messages that wait for their first delivery. It computes rest first if necessary.
+// count returns the number of messages that wait for their first delivery. It computes numPending first if necessary.
 func (c *Consumer) count() uint64 {
 	if !c.counted {
 		n, err := c.msgs.NumPending(c.cfg.Filter, c.next, false)
-		c.rest = n
+		c.numPending = n
 		c.counted = err == nil
 		c.hint = 0
 	}
-	n := c.rest + uint64(c.skip.len())
+	n := c.numPending + uint64(c.skip.len())
 	if c.keys != nil {
 		n += c.keys.numDeferred()
 		if c.keys.backlog.unexamined() {
-			n += c.keys.backlog.rest
+			n += c.keys.backlog.numPending
 		}
 	}
-	if c.letters != nil {
-		n += uint64(c.letters.undelivered)
+	if c.deadLetters != nil {
+		n += uint64(c.deadLetters.undelivered)
 	}
 	return n
 }
 
 // Commit stores the changes since the last call. Call it at the end of each turn
-// of the shard, before taking the mark for which answers wait.
+// of the shard, before taking the mark for which responses wait.
 func (c *Consumer) Commit() error {
 	if !c.msgs.Paused() { // a paused change may have taken a message from one place, and not put it into the next one
 		c.raiseFloor()
@@ -448,7 +448,7 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 			continue
 		}
 		if c.hasFailed(p.Stream) {
-			c.port.Advise(&Advisory{Event: LetterLost, Stream: p.Stream, Reason: lostByReset})
+			c.port.Advise(&Advisory{Event: DeadLetterLost, Stream: p.Stream, Reason: lostByReset})
 		}
 		c.port.Settled(p.Stream)
 	}
@@ -500,7 +500,7 @@ func (c *Consumer) Close(code int, text string, ended bool) {
 	c.closed = true
 	if text != "" {
 		c.requests.each(func(r *request) {
-			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: code, Text: text, Ended: ended, RestMessages: r.Batch, RestSize: r.MaxBytes})
+			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: code, Text: text, Ended: ended, PendingMessages: r.Batch, PendingBytes: r.MaxBytes})
 		})
 	}
 	c.requests = requestList{}

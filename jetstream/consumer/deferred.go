@@ -115,17 +115,17 @@ func (o *keyOrder) findUpcoming() bool {
 		if err := b.walk(o.environment, add); o.progress.failed(err) || len(o.upcoming) > 0 {
 			return len(o.upcoming) > 0
 		}
-		b.rest = 0
+		b.numPending = 0
 		o.moveCursor(b.end)
 		o.progress.floorBehind = true
 	}
 	last := o.lastStored()
-	if !o.progress.counted || o.progress.rest > 0 {
+	if !o.progress.counted || o.progress.numPending > 0 {
 		if err := o.msgs.Walk(o.cfg.Filter, o.progress.searchStart(), last, add); o.progress.failed(err) || len(o.upcoming) > 0 {
 			return len(o.upcoming) > 0
 		}
 		o.progress.next = max(o.progress.next, last+1)
-		o.progress.rest = 0
+		o.progress.numPending = 0
 		o.progress.counted = true
 	}
 	o.progress.drained = last
@@ -143,7 +143,7 @@ func (o *keyOrder) passUpcoming() {
 	seq := o.upcoming[o.head].seq
 	o.head++
 	if o.backlog.unexamined() {
-		o.backlog.rest -= min(o.backlog.rest, 1)
+		o.backlog.numPending -= min(o.backlog.numPending, 1)
 		o.moveCursor(seq + 1)
 		return
 	}
@@ -296,7 +296,7 @@ func (o *keyOrder) removed(seq store.Seq, subject string) {
 			o.head++
 		}
 		if b := o.backlog; b.has(seq) {
-			b.rest -= min(b.rest, 1)
+			b.numPending -= min(b.numPending, 1)
 		}
 		return
 	}

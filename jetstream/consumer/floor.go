@@ -2,11 +2,11 @@ package consumer
 
 import "peregrine/jetstream/store"
 
-// A consumer with keys or letters does not deliver in the order of the stream. So the two numbers of its ack floor
+// A consumer with keys or dead letters does not deliver in the order of the stream. So the two numbers of its ack floor
 // come from different messages.
 
 // reorders reports whether the first deliveries may deviate from stream order.
-func (c *Consumer) reorders() bool { return c.keys != nil || c.letters != nil }
+func (c *Consumer) reorders() bool { return c.keys != nil || c.deadLetters != nil }
 
 // raiseFloor moves the ack floor below the oldest message that is pending or waits, if a message has gone since the last call. It
 // uses only memory.
@@ -40,18 +40,18 @@ func (c *Consumer) raiseFloor() {
 	c.setPositions(delivered, floor)
 }
 
-// arrange builds the state of keys and letters from the stored state, after a start or a change.
+// arrange builds the state of keys and dead letters from the stored state, after a start or a change.
 func (c *Consumer) arrange(now int64) {
 	c.asserting = false
 	if len(c.cfg.Keys) > 0 && c.skip.len() > 0 && c.state.Attribute(string(attrBacklog)) == nil {
 		c.replaceBacklog(c.collectBacklog())
 	}
 	c.loadKeys()
-	c.loadLetters()
+	c.loadDeadLetters()
 	c.pending.sort(c.reorders())
 	c.reviewHolds(now)
-	if c.letters != nil {
-		c.letters.review(now)
+	if c.deadLetters != nil {
+		c.deadLetters.review(now)
 	}
 	c.floorBehind = c.reorders()
 	c.raiseFloor()

@@ -30,7 +30,7 @@ type delivery struct {
 	to, ack, subject string
 	seq              store.Seq
 	count            uint32
-	rest             string
+	numPending       string
 }
 
 func newBench(t *testing.T, cfg Config, subjects ...string) *bench {
@@ -133,19 +133,19 @@ func (b *bench) pull(to string, q Request) {
 func (b *bench) ack(kind AckKind, seq store.Seq) {
 	for _, d := range slices.Backward(b.got) {
 		if d.seq == seq {
-			var deliveries, sseq, cseq, at, rest uint64
+			var deliveries, sseq, cseq, at, numPending uint64
 			if _, err := fmt.Sscanf(strings.ReplaceAll(strings.TrimPrefix(d.ack, "$JS.ACK.S.C."), ".", " "), "%d %d %d %d %d", &deliveries,
-				&sseq, &cseq, &at, &rest); err != nil {
+				&sseq, &cseq, &at, &numPending); err != nil {
 				b.t.Fatalf("ack subject %q: %v", d.ack, err)
 			}
-			b.answer(Ack{Kind: kind, Seq: seq, Delivery: store.DeliverySeq(cseq), Deliveries: uint32(deliveries)})
+			b.sendAck(Ack{Kind: kind, Seq: seq, Delivery: store.DeliverySeq(cseq), Deliveries: uint32(deliveries)})
 			return
 		}
 	}
 	b.t.Fatalf("message %d was never delivered", seq)
 }
 
-func (b *bench) answer(a Ack) {
+func (b *bench) sendAck(a Ack) {
 	b.c.Ack(&a, b.now)
 	b.run()
 }
@@ -169,19 +169,19 @@ func (b *bench) say(format string, args ...any) { b.log = append(b.log, fmt.Spri
 func (b *bench) Deliver(d *Delivery) {
 	ack := string(d.Ack)
 	got := delivery{to: d.To, ack: ack, subject: string(d.Message.Subject), seq: d.Message.Seq, count: d.Count,
-		rest: ack[strings.LastIndex(ack, ".")+1:]}
+		numPending: ack[strings.LastIndex(ack, ".")+1:]}
 	b.got = append(b.got, got)
 	pin := ""
 	if d.Pinned {
 		pin = " pin=" + d.Pin
 	}
-	b.say("%s: %d %s #%d rest=%s%s", got.to, got.seq, got.subject, got.count, got.rest, pin)
+	b.say("%s: %d %s #%d num_pending=%s%s", got.to, got.seq, got.subject, got.count, got.numPending, pin)
 }
 
 func (b *bench) Tell(s *Status) {
 	line := fmt.Sprintf("%s: %d %s", s.To, s.Code, s.Text)
 	if s.Ended {
-		line += fmt.Sprintf(" rest=%d,%d", s.RestMessages, s.RestSize)
+		line += fmt.Sprintf(" unfilled=%d,%d", s.PendingMessages, s.PendingBytes)
 	}
 	if s.Placed {
 		line += fmt.Sprintf(" last=%d,%d", s.Last.Delivery, s.Last.Stream)

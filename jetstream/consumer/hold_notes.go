@@ -13,7 +13,7 @@ type holdNote struct {
 	reason  string // of a term
 }
 
-// verdict is the late answer to an earlier delivery.
+// verdict is the late ack for an earlier delivery.
 type verdict uint64
 
 const (

@@ -7,8 +7,8 @@ import (
 )
 
 // This file has the rules for a held message. A worker still has it, although it will not be delivered again: the stream has removed it,
-// or the worker of an earlier delivery has settled it late. With keys or letters, such a message stays pending until its newest delivery
-// ends by an answer or by its timeout. So it keeps its key, and its failure is noticed.
+// or the worker of an earlier delivery has settled it late. With keys or dead letters, such a message stays pending until its newest
+// delivery ends by an ack or by its timeout. So it keeps its key, and its failure is noticed.
 
 // isGone reports whether the stream has removed a pending message.
 func (c *Consumer) isGone(seq store.Seq) bool { return !c.isReturned(seq) && !c.msgs.Has(seq) }
@@ -96,12 +96,12 @@ func (c *Consumer) reviewHolds(now int64) {
 	}
 }
 
-// answerLate handles an answer to an earlier delivery of a pending message. It returns false if the answer is treated as an
-// answer to the newest delivery.
-func (c *Consumer) answerLate(a *Ack, now int64) bool {
+// ackLate handles an ack for an earlier delivery of a pending message. It returns false if the ack is treated as an
+// ack for the newest delivery.
+func (c *Consumer) ackLate(a *Ack, now int64) bool {
 	p, ok := c.state.Pending(a.Seq)
 	switch {
-	case !ok || a.answersNewest(&p) || a.madeUp():
+	case !ok || a.isForNewest(&p) || a.madeUp():
 		return false
 	case a.Kind == Naked || a.Kind == Working || a.Kind == Unclear:
 		return true
@@ -149,9 +149,9 @@ func (c *Consumer) terminate(p store.PendingMessage, reason string, now int64) {
 	switch {
 	case p.Time == spentTime || c.keys.note(p.Stream).verdict == lateAck:
 		c.settle(p)
-	case c.makesLetter(p.Stream):
-		c.letters.fail(p.Stream, true, reason, now)
-	case c.letters != nil && (c.isReturned(p.Stream) || c.isGone(p.Stream)):
+	case c.makesDeadLetter(p.Stream):
+		c.deadLetters.fail(p.Stream, true, reason, now)
+	case c.deadLetters != nil && (c.isReturned(p.Stream) || c.isGone(p.Stream)):
 		c.lose(p)
 	default:
 		c.settle(p)
@@ -164,14 +164,14 @@ func (c *Consumer) lose(p store.PendingMessage) {
 	c.settle(p)
 }
 
-// reportLoss counts a message as a lost letter, if it has or could have become one.
+// reportLoss counts a message as a lost dead letter, if it has or could have become one.
 func (c *Consumer) reportLoss(p store.PendingMessage) {
 	switch {
-	case c.letters == nil || p.Time == spentTime || c.keys.note(p.Stream).verdict == lateAck:
+	case c.deadLetters == nil || p.Time == spentTime || c.keys.note(p.Stream).verdict == lateAck:
 	case c.isReturned(p.Stream):
-		c.port.Advise(&Advisory{Event: LetterLost, Stream: p.Stream, Reason: lostBySetting})
+		c.port.Advise(&Advisory{Event: DeadLetterLost, Stream: p.Stream, Reason: lostBySetting})
 	case p.Deliveries == 0: // no worker has had the message
 	case c.cfg.DeadLetters || c.hasFailed(p.Stream):
-		c.port.Advise(&Advisory{Event: LetterLost, Stream: p.Stream, Reason: lostByRemoval})
+		c.port.Advise(&Advisory{Event: DeadLetterLost, Stream: p.Stream, Reason: lostByRemoval})
 	}
 }

@@ -19,8 +19,8 @@ func timedBench(t *testing.T, cfg Config, subjects ...string) *bench {
 	return b
 }
 
-// answerTo returns the answer to a delivery, counted from 0.
-func (b *bench) answerTo(delivery int, kind AckKind) Ack {
+// ackFor returns the ack for a delivery, counted from 0.
+func (b *bench) ackFor(delivery int, kind AckKind) Ack {
 	a, _ := api.ParseAck([]byte(b.got[delivery].ack))
 	return Ack{Kind: kind, Seq: store.Seq(a.StreamSeq), Delivery: store.DeliverySeq(a.ConsumerSeq), Deliveries: uint32(a.Deliveries),
 		Time: a.Time}
@@ -48,9 +48,9 @@ func TestRemovedMessageKeepsItsKey(t *testing.T) {
 		"unreported":         unreported,
 	}
 	ends := map[string]func(*bench){
-		"ack":     func(b *bench) { b.answer(b.answerTo(0, Acked)) },
-		"nak":     func(b *bench) { b.answer(b.answerTo(0, Naked)) },
-		"term":    func(b *bench) { b.answer(b.answerTo(0, Termed)) },
+		"ack":     func(b *bench) { b.sendAck(b.ackFor(0, Acked)) },
+		"nak":     func(b *bench) { b.sendAck(b.ackFor(0, Naked)) },
+		"term":    func(b *bench) { b.sendAck(b.ackFor(0, Termed)) },
 		"timeout": func(b *bench) { b.pass(11 * time.Second) },
 	}
 	for how, remove := range removals {
@@ -58,17 +58,17 @@ func TestRemovedMessageKeepsItsKey(t *testing.T) {
 			t.Run(how+", "+name, func(t *testing.T) {
 				b := timedBench(t, oneByKey, "a.x", "a.y")
 				b.pull("r", Request{Batch: 1})
-				b.want("r: 1 a.x #1 rest=1")
+				b.want("r: 1 a.x #1 num_pending=1")
 				remove(b)
 				b.pull("r", Request{Batch: 5})
 				b.pass(20 * time.Second)
-				b.answer(b.answerTo(0, Working))
+				b.sendAck(b.ackFor(0, Working))
 				b.pass(20 * time.Second)
 				b.want()
 				end(b)
-				b.want("r: 2 a.y #1 rest=0")
-				if lost := b.count(LetterLost); (lost == 0) != (name == "ack") || lost > 1 || b.state.AttributeBytes() > 0 {
-					t.Errorf("%d letters are lost, and the attributes are %q", lost, b.state.Attributes())
+				b.want("r: 2 a.y #1 num_pending=0")
+				if lost := b.count(DeadLetterLost); (lost == 0) != (name == "ack") || lost > 1 || b.state.AttributeBytes() > 0 {
+					t.Errorf("%d dead letters are lost, and the attributes are %q", lost, b.state.Attributes())
 				}
 			})
 		}
@@ -79,47 +79,47 @@ func TestRemovalBetweenDeliveriesFreesTheKeyAndCounts(t *testing.T) {
 	for _, delay := range []time.Duration{0, time.Second, time.Hour} {
 		b := timedBench(t, oneByKey, "a.x", "a.y")
 		b.pull("r", Request{Batch: 1})
-		nak := b.answerTo(0, Naked)
+		nak := b.ackFor(0, Naked)
 		nak.Delay = int64(delay)
-		b.answer(nak)
+		b.sendAck(nak)
 		b.remove(1)
 		b.pull("r", Request{Batch: 1})
-		b.want("r: 1 a.x #1 rest=1", "r: 2 a.y #1 rest=0")
-		if lost := b.count(LetterLost); lost != 1 {
-			t.Errorf("delay %v: %d letters are lost", delay, lost)
+		b.want("r: 1 a.x #1 num_pending=1", "r: 2 a.y #1 num_pending=0")
+		if lost := b.count(DeadLetterLost); lost != 1 {
+			t.Errorf("delay %v: %d dead letters are lost", delay, lost)
 		}
 	}
 }
 
 // I8: the first worker has outlasted ack_wait, and the second one has not.
-func TestLateAnswerLeavesTheKeyToTheNewestDelivery(t *testing.T) {
-	f := func(late, newest AckKind, letters int, want ...string) {
+func TestLateAckLeavesTheKeyToTheNewestDelivery(t *testing.T) {
+	f := func(late, newest AckKind, deadLetters int, want ...string) {
 		t.Helper()
 		b := timedBench(t, oneByKey, "a.x", "a.y")
 		b.pull("r", Request{Batch: 2})
 		b.pass(31 * time.Second)
-		b.answer(b.answerTo(0, late))
+		b.sendAck(b.ackFor(0, late))
 		b.restart()
 		b.pull("r", Request{Batch: 5})
-		b.want("r: 1 a.x #1 rest=1", "r: 1 a.x #2 rest=1")
-		b.answer(b.answerTo(1, newest))
+		b.want("r: 1 a.x #1 num_pending=1", "r: 1 a.x #2 num_pending=1")
+		b.sendAck(b.ackFor(1, newest))
 		b.want(want...)
-		if got := b.c.Letters().Waiting(); got != letters {
-			t.Errorf("%d letters wait, want %d", got, letters)
+		if got := b.c.DeadLetters().Waiting(); got != deadLetters {
+			t.Errorf("%d dead letters wait, want %d", got, deadLetters)
 		}
 	}
-	const next = "r: 2 a.y #1 rest=0"
+	const next = "r: 2 a.y #1 num_pending=0"
 	f(Acked, Acked, 0, next)
 	f(Acked, Naked, 0, next)
 	f(Acked, Termed, 0, next)
 	f(Termed, Acked, 0, next)
 	f(Termed, Naked, 1)
 	f(Naked, Acked, 0, next)
-	f(Naked, Naked, 0, "r: 1 a.x #3 rest=1")
+	f(Naked, Naked, 0, "r: 1 a.x #3 num_pending=1")
 }
 
 // I9
-func TestAnswerToAnotherConsumerHasNoEffect(t *testing.T) {
+func TestAckToAnotherConsumerHasNoEffect(t *testing.T) {
 	for _, cfg := range []Config{{Ack: AckExplicit}, {Ack: AckAll}, oneByKey} {
 		for _, kind := range []AckKind{Acked, Naked, Working, Termed, AckedNext} {
 			for _, restart := range []bool{false, true} {
@@ -131,16 +131,16 @@ func TestAnswerToAnotherConsumerHasNoEffect(t *testing.T) {
 				}
 				b.now += int64(time.Second)
 				before := fmt.Sprint(b.state.Whole(), b.c.pending.again.len(), len(b.events))
-				foreign := b.answerTo(1, kind)
+				foreign := b.ackFor(1, kind)
 				foreign.Time, foreign.To, foreign.Next = foreign.Time+1, "other", &Request{Batch: 1}
-				b.answer(foreign)
+				b.sendAck(foreign)
 				b.want()
 				if after := fmt.Sprint(b.state.Whole(), b.c.pending.again.len(), len(b.events)); after != before {
-					t.Fatalf("policy %d, answer %d: the state has changed from %s to %s", cfg.Ack, kind, before, after)
+					t.Fatalf("policy %d, ack %d: the state has changed from %s to %s", cfg.Ack, kind, before, after)
 				}
-				b.answer(b.answerTo(1, Acked))
+				b.sendAck(b.ackFor(1, Acked))
 				if _, pending := b.state.Pending(2); pending {
-					t.Fatalf("policy %d: the right answer has no effect", cfg.Ack)
+					t.Fatalf("policy %d: the right ack has no effect", cfg.Ack)
 				}
 			}
 		}
@@ -148,24 +148,24 @@ func TestAnswerToAnotherConsumerHasNoEffect(t *testing.T) {
 }
 
 // I9
-func TestForeignAnswerForAGapSettlesNoEarlierMessage(t *testing.T) {
+func TestForeignAckForAGapSettlesNoEarlierMessage(t *testing.T) {
 	b := timedBench(t, Config{Ack: AckAll}, "a", "b", "c")
 	b.pull("r", Request{Batch: 3})
 	b.remove(2)
-	foreign := b.answerTo(1, Acked)
+	foreign := b.ackFor(1, Acked)
 	foreign.Time++
-	b.answer(foreign)
+	b.sendAck(foreign)
 	if _, pending := b.state.Pending(1); !pending {
-		t.Fatal("the answer has settled message 1")
+		t.Fatal("the ack has settled message 1")
 	}
-	b.answer(b.answerTo(1, Acked))
+	b.sendAck(b.ackFor(1, Acked))
 	if _, pending := b.state.Pending(1); pending {
-		t.Fatal("the right answer has not settled message 1")
+		t.Fatal("the right ack has not settled message 1")
 	}
 }
 
-func TestReceiptsSurviveTheirGrowth(t *testing.T) {
-	var r receipts
+func TestDeliveryHashesSurviveTheirGrowth(t *testing.T) {
+	var r deliveryHashes
 	const n = 1000
 	for i := 1; i <= n; i++ {
 		r.add(store.DeliverySeq(i), store.Seq(3*i), int64(i), i)
@@ -185,11 +185,11 @@ func TestReceiptsSurviveTheirGrowth(t *testing.T) {
 func TestOnlyAKeyAtItsLimitIsStuck(t *testing.T) {
 	b := timedBench(t, oneByKey, "free.x", "free.y", "held.x", "held.y")
 	b.pull("r", Request{Batch: 2})
-	b.answer(b.answerTo(0, Acked))
+	b.sendAck(b.ackFor(0, Acked))
 	if got := b.c.Info(b.now).Stuck; got.Name != "held.>" || got.Seq != 3 || got.Failed {
 		t.Errorf("stuck: %+v", got)
 	}
-	b.answer(b.answerTo(1, Termed))
+	b.sendAck(b.ackFor(1, Termed))
 	if got := b.c.Info(b.now).Stuck; !got.Failed {
 		t.Errorf("stuck after a term: %+v", got)
 	}

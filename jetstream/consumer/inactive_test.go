@@ -11,7 +11,7 @@ import (
 func TestPendingMessageKeepsConsumerActive(t *testing.T) {
 	const threshold = 5 * time.Second
 	delay := func(b *bench) {
-		b.answer(Ack{Kind: Naked, Seq: 1, Delivery: 1, Deliveries: 1, Delay: int64(time.Hour)})
+		b.sendAck(Ack{Kind: Naked, Seq: 1, Delivery: 1, Deliveries: 1, Delay: int64(time.Hour)})
 	}
 	cases := []struct {
 		name     string

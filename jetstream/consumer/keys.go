@@ -318,7 +318,7 @@ type StuckKey struct {
 	Name   string    // empty: there is none
 	Since  int64     // beginning of the wait
 	Seq    store.Seq // its oldest pending message
-	Failed bool      // that message waits to become a letter
+	Failed bool      // that message waits to become a dead letter
 }
 
 // Stuck returns the name and the time of Info.Stuck.

@@ -17,7 +17,7 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// keyModel drives a consumer with keys and letters at random, and compares it with lists of its messages.
+// keyModel drives a consumer with keys and dead letters at random, and compares it with lists of its messages.
 type keyModel struct {
 	cold
 	rnd    *rand.Rand
@@ -28,12 +28,12 @@ type keyModel struct {
 	now    int64
 	floor  store.Position
 
-	subjects  map[store.Seq]string
-	waiting   []store.Seq // not delivered, ascending
-	returned  []store.Seq // not delivered
-	pending   map[store.Seq]*held
-	letters   []store.Seq
-	requested int
+	subjects    map[store.Seq]string
+	waiting     []store.Seq // not delivered, ascending
+	returned    []store.Seq // not delivered
+	pending     map[store.Seq]*held
+	deadLetters []store.Seq
+	requested   int
 }
 
 // held is a pending message, under its sequence in the stream.
@@ -202,7 +202,7 @@ func (m *keyModel) timeOut() {
 	})
 }
 
-func (m *keyModel) answer(kind AckKind) {
+func (m *keyModel) sendAck(kind AckKind) {
 	seqs := slices.Sorted(maps.Keys(m.pending))
 	if len(seqs) == 0 {
 		return
@@ -224,9 +224,9 @@ func (m *keyModel) answer(kind AckKind) {
 	m.c.Ack(&a, m.now)
 }
 
-// storeLetters settles the failed messages.
-func (m *keyModel) storeLetters() {
-	l := m.c.Letters()
+// storeDeadLetters settles the failed messages.
+func (m *keyModel) storeDeadLetters() {
+	l := m.c.DeadLetters()
 	for id, ok := l.Next(); ok; id, ok = l.Next() {
 		f, waits := l.Failure(id)
 		if !waits {
@@ -235,23 +235,23 @@ func (m *keyModel) storeLetters() {
 		message := store.Message{Seq: id}
 		l.Returned(id, &message)
 		if h := m.pending[message.Seq]; h == nil || !h.failed || !l.Stored(&f, m.now) || l.Stored(&f, m.now) {
-			m.t.Fatalf("I7: the letter of message %d, which is %+v", message.Seq, h)
+			m.t.Fatalf("I7: the dead letter of message %d, which is %+v", message.Seq, h)
 		}
 		delete(m.pending, message.Seq)
-		m.letters = append(m.letters, message.Seq)
+		m.deadLetters = append(m.deadLetters, message.Seq)
 	}
 	for seq, h := range m.pending {
 		if h.failed {
-			m.t.Fatalf("I7: message %d gets no letter", seq)
+			m.t.Fatalf("I7: message %d gets no dead letter", seq)
 		}
 	}
 }
 
 func (m *keyModel) redrive() {
-	for _, seq := range m.letters {
-		m.c.Letters().Return(&store.Message{Seq: seq, Subject: []byte(m.subjects[seq]), Payload: []byte(payloadOf(seq))})
+	for _, seq := range m.deadLetters {
+		m.c.DeadLetters().Return(&store.Message{Seq: seq, Subject: []byte(m.subjects[seq]), Payload: []byte(payloadOf(seq))})
 	}
-	m.returned, m.letters = append(m.returned, m.letters...), nil
+	m.returned, m.deadLetters = append(m.returned, m.deadLetters...), nil
 	slices.Sort(m.returned)
 }
 
@@ -297,11 +297,11 @@ func (m *keyModel) step() {
 		m.requested += batch
 		m.c.Pull(&Request{To: "r", Batch: batch}, m.now)
 	case n < 150:
-		m.answer(Acked)
+		m.sendAck(Acked)
 	case n < 165:
-		m.answer([]AckKind{Naked, Naked, Termed, Working}[m.rnd.IntN(4)])
+		m.sendAck([]AckKind{Naked, Naked, Termed, Working}[m.rnd.IntN(4)])
 	case n < 175:
-		m.storeLetters()
+		m.storeDeadLetters()
 	case n < 185 && len(m.waiting) > 0:
 		m.remove(m.waiting[m.rnd.IntN(len(m.waiting))], n == 184)
 	case n < 188:
@@ -339,7 +339,7 @@ func (m *keyModel) settle() {
 
 func (m *keyModel) compare() {
 	info := m.c.Info(m.now)
-	if int(info.Rest) != len(m.waiting)+len(m.returned) || info.AckPending != len(m.pending) || info.Deferred > info.Rest {
+	if int(info.NumPending) != len(m.waiting)+len(m.returned) || info.AckPending != len(m.pending) || info.Deferred > info.NumPending {
 		m.t.Fatalf("I4: %+v, but %d and %d messages wait, and %d are pending", info, len(m.waiting), len(m.returned), len(m.pending))
 	}
 	if info.AckFloor.Stream < m.floor.Stream || info.AckFloor.Delivery < m.floor.Delivery {
@@ -363,7 +363,7 @@ func (m *keyModel) compare() {
 	}
 }
 
-func TestKeysAndLettersAgainstAModel(t *testing.T) {
+func TestKeysAndDeadLettersAgainstAModel(t *testing.T) {
 	seeds.Each(t, 40, func(t *testing.T, seed uint64) {
 		disk := vfs.NewMem()
 		if err := disk.MkdirAll("s"); err != nil {
@@ -388,13 +388,13 @@ func TestKeysAndLettersAgainstAModel(t *testing.T) {
 			}
 			m.compare()
 		}
-		for len(m.waiting)+len(m.returned)+len(m.pending)+len(m.letters) > 0 {
-			m.storeLetters()
+		for len(m.waiting)+len(m.returned)+len(m.pending)+len(m.deadLetters) > 0 {
+			m.storeDeadLetters()
 			m.redrive()
 			m.requested++
 			m.c.Pull(&Request{To: "r", Batch: 1}, m.now)
 			m.settle()
-			m.answer(Acked)
+			m.sendAck(Acked)
 		}
 		m.settle()
 		if info := m.c.Info(m.now); info.AckFloor != info.Delivered || m.state.AttributeBytes() > 0 {

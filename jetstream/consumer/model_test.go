@@ -114,11 +114,11 @@ func (b *bench) check(cfg Config, floor *store.Position) {
 	if pending != info.AckPending {
 		b.t.Fatalf("%d pending, the consumer says %d", pending, info.AckPending)
 	}
-	rest, err := b.msgs.NumPending(cfg.Filter, b.c.next, false)
+	numPending, err := b.msgs.NumPending(cfg.Filter, b.c.next, false)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	if rest += uint64(b.c.skip.len()); rest != info.Rest {
-		b.t.Fatalf("%d messages left, the consumer says %d", rest, info.Rest)
+	if numPending += uint64(b.c.skip.len()); numPending != info.NumPending {
+		b.t.Fatalf("%d messages left, the consumer says %d", numPending, info.NumPending)
 	}
 }

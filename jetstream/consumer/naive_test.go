@@ -50,8 +50,8 @@ func (n *naive) wants(seq store.Seq) bool {
 	return !m.gone && n.cfg.Filter.Matches(m.subject) && (seq > n.bound || n.newest[seq])
 }
 
-// rest are the messages to be delivered yet.
-func (n *naive) rest() (all []store.Seq) {
+// undelivered returns the messages to be delivered yet.
+func (n *naive) undelivered() (all []store.Seq) {
 	for seq := n.next; int(seq) <= len(n.msgs); seq++ {
 		if n.wants(seq) {
 			all = append(all, seq)
@@ -115,7 +115,7 @@ func (n *naive) pull(q Request) {
 		}
 		n.pinEnds = n.now + int64(n.cfg.PriorityTimeout)
 	}
-	if there := len(n.rest()) + len(n.again); q.NoWait && there == 0 && q.Expires == 0 {
+	if there := len(n.undelivered()) + len(n.again); q.NoWait && there == 0 && q.Expires == 0 {
 		n.say("%s: 404 No Messages", q.To)
 		return
 	} else if q.NoWait && there > 0 {
@@ -143,7 +143,7 @@ func (n *naive) enqueue(r *naiveRequest) {
 
 func (n *naive) end(r *naiveRequest, text string) {
 	n.drop(r)
-	n.say("%s: %s rest=%d,%d", r.To, text, r.Batch, r.MaxBytes)
+	n.say("%s: %s unfilled=%d,%d", r.To, text, r.Batch, r.MaxBytes)
 }
 
 func (n *naive) drop(r *naiveRequest) {
@@ -160,7 +160,7 @@ func (n *naive) run() {
 			}
 			return
 		}
-		count, left := uint32(1), len(n.rest())
+		count, left := uint32(1), len(n.undelivered())
 		if repeated {
 			count = n.pending[seq].Deliveries + 1
 		} else {
@@ -203,8 +203,8 @@ func (n *naive) choose() (seq store.Seq, repeated, gated bool) {
 	if n.cfg.MaxAckPending > 0 && n.cfg.Ack != AckNone && len(n.pending) >= n.cfg.MaxAckPending {
 		return 0, false, true
 	}
-	if rest := n.rest(); len(rest) > 0 {
-		return rest[0], false, false
+	if undelivered := n.undelivered(); len(undelivered) > 0 {
+		return undelivered[0], false, false
 	}
 	return 0, false, false
 }
@@ -218,7 +218,7 @@ func (n *naive) deliver(seq store.Seq, count uint32, to string, left int, pin st
 	if n.cfg.Ack != AckNone {
 		n.pending[seq] = &store.PendingMessage{Stream: seq, Time: n.now, Deliveries: count}
 	}
-	n.say("%s: %d %s #%d rest=%d%s", to, seq, n.msgs[seq-1].subject, count, left, pin)
+	n.say("%s: %d %s #%d num_pending=%d%s", to, seq, n.msgs[seq-1].subject, count, left, pin)
 }
 
 // receiver is the first request that may have a message of this size.
@@ -229,7 +229,7 @@ func (n *naive) receiver(size int) *naiveRequest {
 			if r.Pin != "" {
 				n.end(r, "423 Nats-Wrong-Pin-Id")
 			}
-		case n.cfg.Priority == PriorityOverflow && r.MinPending > 0 && len(n.rest()) < int(r.MinPending):
+		case n.cfg.Priority == PriorityOverflow && r.MinPending > 0 && len(n.undelivered()) < int(r.MinPending):
 		case r.MaxBytes > 0 && size > r.MaxBytes:
 			n.end(r, "409 Message Size Exceeds MaxBytes")
 		default:
@@ -264,7 +264,7 @@ func (n *naive) served(r *naiveRequest, size int) {
 	if r.Batch > 0 {
 		n.enqueue(r)
 	} else if bounded && r.MaxBytes > 0 {
-		n.say("%s: 409 Batch Completed rest=%d,%d", r.To, r.Batch, r.MaxBytes)
+		n.say("%s: 409 Batch Completed unfilled=%d,%d", r.To, r.Batch, r.MaxBytes)
 	}
 }
 
@@ -322,8 +322,8 @@ func (n *naive) state() string {
 			repeated++
 		}
 	}
-	return fmt.Sprintf("pending=%d repeated=%d waiting=%d rest=%d delivered=%d", len(n.pending), repeated, len(n.requests), len(n.rest()),
-		n.delivered)
+	return fmt.Sprintf("ack_pending=%d repeated=%d waiting=%d num_pending=%d delivered=%d", len(n.pending), repeated, len(n.requests),
+		len(n.undelivered()), n.delivered)
 }
 
 func (n *naive) told() string {

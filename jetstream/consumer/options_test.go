@@ -81,9 +81,9 @@ func compareWithModel(t *testing.T, cfg Config, start DeliverPolicy, r *rand.Ran
 		step := randomStep(r, b, n, publish)
 		steps = append(steps, step)
 		info := b.c.Info(b.now)
-		got := b.told() + fmt.Sprintf("\npending=%d repeated=%d waiting=%d rest=%d delivered=%d", info.AckPending,
+		got := b.told() + fmt.Sprintf("\nack_pending=%d repeated=%d waiting=%d num_pending=%d delivered=%d", info.AckPending,
 			b.c.pending.repeated, info.Waiting,
-			info.Rest, info.Delivered.Delivery)
+			info.NumPending, info.Delivered.Delivery)
 		if want := n.told() + "\n" + n.state(); got != want {
 			t.Fatalf("%+v, begins with %d\n%s\nsent\n%s\nwant\n%s", cfg, start, strings.Join(steps, "\n"), got, want)
 		}
@@ -174,9 +174,9 @@ func randomStep(r *rand.Rand, b *bench, n *naive, publish func()) string {
 		if a.Kind == Naked && r.IntN(2) == 0 {
 			a.Delay = int64(time.Second)
 		}
-		b.answer(a)
+		b.sendAck(a)
 		n.ack(a.Kind, seq, a.Delay)
-		return fmt.Sprintf("answer %d to %d, delay %d", a.Kind, seq, a.Delay)
+		return fmt.Sprintf("ack %d to %d, delay %d", a.Kind, seq, a.Delay)
 	case 10:
 		var there []store.Seq
 		for i := range n.msgs {

@@ -13,7 +13,7 @@ const (
 	pacedFirst  = 8 << 10
 	pacedLeast  = 32 << 10 // a larger window requires proof that the link can carry it
 	pacedGrowth = 8
-	// An answer may take half a round trip longer than the quickest one, within these limits.
+	// A response may take half a round trip longer than the quickest one, within these limits.
 	queueLeast = int64(50 * time.Millisecond)
 	queueMost  = int64(time.Second)
 	aimLeast   = int64(200 * time.Millisecond)
@@ -25,13 +25,13 @@ const (
 // pace is what a consumer knows about its link.
 type pace struct {
 	trip     int64 // from the request for the consumer to its subscriber: a round trip without messages, or more
-	quickest int64 // the shortest time for an answer, which includes the subscriber's disk; 0: none yet
-	queued   bool  // an answer has waited behind messages
+	quickest int64 // the shortest time for a response, which includes the subscriber's disk; 0: none yet
+	queued   bool  // a response has waited behind messages
 	resume   int64 // no message leaves before this time; 0: no pause
 }
 
 // pause delays the next messages, so that a flow control request is sent before them. A compressed link would put them all into one block,
-// which its receiver decompresses only when it is complete. The answer would then come after the whole window, and find the link idle.
+// which its receiver decompresses only when it is complete. The response would then come after the whole window, and find the link idle.
 func (p *pushState) pause(cfg *Config, now int64) {
 	if line := &p.pace; cfg.Paced && line.quickest != 0 && line.trip >= pauseTrip && p.window <= pauseWindow {
 		line.resume = now + min(line.trip/4, queueLeast)

@@ -12,18 +12,18 @@ import (
 // lineModel is a push consumer whose subscriber lies behind a line. The line keeps the order of what the consumer sends.
 type lineModel struct {
 	*bench
-	rate    int64           // bytes a second
-	trip    int64           // round trip of the empty line
-	answer  func() []int64  // the further delay of each copy of an answer; none: it is lost
-	blocks  bool            // the line is compressed: what is sent at one time arrives together
-	told    []modelAnswer   // in the block that is being sent
-	free    int64           // time at which the line has sent all earlier bytes
-	sent    store.Seq       // the last delivery
-	answers []modelAnswer   // ordered by time
-	waits   []time.Duration // of a request that would follow each delivery, for its answer
+	rate      int64           // bytes a second
+	trip      int64           // round trip of the empty line
+	response  func() []int64  // the further delay of each copy of a response; none: it is lost
+	blocks    bool            // the line is compressed: what is sent at one time arrives together
+	told      []modelResponse // in the block that is being sent
+	free      int64           // time at which the line has sent all earlier bytes
+	sent      store.Seq       // the last delivery
+	responses []modelResponse // ordered by time
+	waits     []time.Duration // of a request that would follow each delivery, for its response
 }
 
-type modelAnswer struct {
+type modelResponse struct {
 	at      int64
 	subject string
 	upTo    uint64
@@ -31,7 +31,7 @@ type modelAnswer struct {
 
 func newLineModel(t *testing.T, cfg Config, sizes []int, rate int64, trip time.Duration) *lineModel {
 	cfg.DeliverSubject, cfg.Heartbeat, cfg.FlowControl = "d", time.Second, true
-	m := &lineModel{bench: newBench(t, cfg), rate: rate, trip: int64(trip), answer: func() []int64 { return []int64{0} }}
+	m := &lineModel{bench: newBench(t, cfg), rate: rate, trip: int64(trip), response: func() []int64 { return []int64{0} }}
 	payload := make([]byte, slices.Max(sizes))
 	for _, size := range sizes {
 		if _, err := m.msgs.Append(&store.Message{Subject: []byte("s"), Payload: payload[:size], Time: m.now}); err != nil {
@@ -52,9 +52,9 @@ func (m *lineModel) Deliver(d *Delivery) {
 }
 
 func (m *lineModel) Tell(s *Status) {
-	a := modelAnswer{subject: s.Reply, upTo: uint64(m.sent)}
+	a := modelResponse{subject: s.Reply, upTo: uint64(m.sent)}
 	if s.Reply == "" {
-		a = modelAnswer{subject: s.Stalled}
+		a = modelResponse{subject: s.Stalled}
 	}
 	switch {
 	case a.subject == "":
@@ -74,15 +74,15 @@ func (m *lineModel) send() {
 	m.told = nil
 }
 
-// plan has the subscriber answer when it has got all that was sent so far.
-func (m *lineModel) plan(a modelAnswer) {
-	for _, delay := range m.answer() {
+// plan has the subscriber respond when it has got all that was sent so far.
+func (m *lineModel) plan(a modelResponse) {
+	for _, delay := range m.response() {
 		a.at = max(m.free, m.now) + m.trip + delay
-		i := len(m.answers)
-		for i > 0 && m.answers[i-1].at > a.at {
+		i := len(m.responses)
+		for i > 0 && m.responses[i-1].at > a.at {
 			i--
 		}
-		m.answers = slices.Insert(m.answers, i, a)
+		m.responses = slices.Insert(m.responses, i, a)
 	}
 }
 
@@ -99,19 +99,19 @@ func (m *lineModel) copyAll() time.Duration {
 			m.t.Fatalf("the copy stops after %d of %d messages: window %d, under way %d", m.sent, last, p.window, p.underWay)
 		}
 		next := m.c.NextTick(m.now)
-		if len(m.answers) == 0 || m.answers[0].at > next {
+		if len(m.responses) == 0 || m.responses[0].at > next {
 			m.now = max(m.now, next)
 			m.c.Tick(m.now)
 			continue
 		}
-		a := m.answers[0]
-		m.now, m.answers = max(m.now, a.at), m.answers[1:]
+		a := m.responses[0]
+		m.now, m.responses = max(m.now, a.at), m.responses[1:]
 		m.c.FlowControl(a.subject, a.upTo, m.now)
 	}
 	return time.Duration(m.free - began)
 }
 
-// A copy ends with any sizes of messages on any line, also if answers are late, lost, repeated or out of order.
+// A copy ends with any sizes of messages on any line, also if responses are late, lost, repeated or out of order.
 func TestCopyAlwaysEnds(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -124,7 +124,7 @@ func TestCopyAlwaysEnds(t *testing.T) {
 			sizes[i] = r.IntN(largest) >> (r.IntN(2) * r.IntN(10))
 		}
 		m := newLineModel(t, cfg, sizes, 1<<(12+r.IntN(20)), time.Microsecond<<r.IntN(21))
-		m.answer = func() (delays []int64) {
+		m.response = func() (delays []int64) {
 			for range []int{0, 1, 1, 1, 1, 1, 1, 2}[r.IntN(8)] {
 				delays = append(delays, r.Int64N(1<<(10+r.IntN(23))))
 			}
@@ -149,8 +149,8 @@ func TestCopyFillsAThinLine(t *testing.T) {
 	}
 }
 
-// An answer may leave more under way than the window allows. No message leaves then, so none can bring the next request.
-func TestAnswerThatLeavesTheWindowFull(t *testing.T) {
+// A response may leave more under way than the window allows. No message leaves then, so none can bring the next request.
+func TestResponseThatLeavesTheWindowFull(t *testing.T) {
 	for _, paced := range []bool{false, true} {
 		newLineModel(t, Config{Ack: AckNone, Paced: paced}, []int{1 << 20, 5 << 20, 1}, 1e9, time.Millisecond).copyAll()
 	}

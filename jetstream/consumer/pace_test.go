@@ -31,7 +31,7 @@ func TestPacedWindowOnAFastLine(t *testing.T) {
 			p.window = p.nextWindow(cfg, now)
 		}
 		if p.window < windowFirst {
-			t.Errorf("after %d answers in %v each, the window is %d", n, each, p.window)
+			t.Errorf("after %d responses in %v each, the window is %d", n, each, p.window)
 		}
 	}
 	p.openWindow(cfg, int64(100*time.Millisecond))
@@ -39,7 +39,7 @@ func TestPacedWindowOnAFastLine(t *testing.T) {
 	rounds(50, 500*time.Millisecond)
 }
 
-// Quick answers to a trickle prove nothing about the line.
+// Quick responses to a trickle prove nothing about the line.
 func TestUnusedWindowStaysSmall(t *testing.T) {
 	cfg, p := &Config{FlowControl: true, Paced: true}, &pushState{}
 	p.openWindow(cfg, 0)

@@ -26,7 +26,7 @@ type pendingIndex struct {
 
 	recipients recipients
 
-	receipts receipts
+	hashes deliveryHashes
 
 	unsent int                   // pending messages whose only delivery was taken back
 	resent map[store.Seq]attempt // such messages that are in transit again
@@ -217,7 +217,7 @@ func (ps *pendingSet) cool() {
 
 // compact frees the memory that a much larger number of pending messages has left, beyond room for spare messages.
 func (ps *pendingSet) compact(spare int) {
-	if max(cap(ps.due), cap(ps.order.seqs), len(ps.receipts)/2) <= 8*ps.count+spare {
+	if max(cap(ps.due), cap(ps.order.seqs), len(ps.hashes)/2) <= 8*ps.count+spare {
 		return
 	}
 	ps.due = append(dueHeap(nil), ps.due...)
@@ -226,6 +226,6 @@ func (ps *pendingSet) compact(spare int) {
 	ps.forgetRecipients()
 	ps.recipients = recipients{slices.Clone(ps.recipients.first), maps.Collect(maps.All(ps.recipients.again))}
 	ps.again.shrink()
-	ps.receipts.shrink(ps.state.Delivered().Delivery, 2*ps.count+spare/2)
+	ps.hashes.shrink(ps.state.Delivered().Delivery, 2*ps.count+spare/2)
 	ps.state.Shrink()
 }

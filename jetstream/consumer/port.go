@@ -55,29 +55,29 @@ type Status struct {
 
 	// Ended adds the numbers of messages and bytes that a request has not
 	// received.
-	Ended                  bool
-	RestMessages, RestSize int
+	Ended                         bool
+	PendingMessages, PendingBytes int
 
 	// Placed adds the sequences of the last delivery.
 	Placed  bool
 	Last    store.Position
-	Stalled string // the flow control request that has no answer yet
+	Stalled string // the flow control request that has no response yet
 }
 
 // Event is the subject of an Advisory.
 type Event uint8
 
 const (
-	Sampled       Event = iota // an acknowledgement was measured
-	MaxDeliveries              // a message has reached MaxDeliver
-	Refused                    // a message was refused with a NAK
-	Terminated                 // a message will not be delivered again
-	Resumed                    // a pause is over
-	Pinned                     // a client was pinned
-	Unpinned                   // the pin has ended
-	Ended                      // the consumer was unused for too long; the port must delete it
-	DeferredLimit              // as many keys as MaxAckPending have deferred messages
-	LetterLost                 // a message has ended without an acknowledgement and without its letter
+	Sampled        Event = iota // an acknowledgement was measured
+	MaxDeliveries               // a message has reached MaxDeliver
+	Refused                     // a message was refused with a NAK
+	Terminated                  // a message will not be delivered again
+	Resumed                     // a pause is over
+	Pinned                      // a client was pinned
+	Unpinned                    // the pin has ended
+	Ended                       // the consumer was unused for too long; the port must delete it
+	DeferredLimit               // as many keys as MaxAckPending have deferred messages
+	DeadLetterLost              // a message has ended without an acknowledgement and without its dead letter
 )
 
 // An Advisory is an event with its details.
@@ -87,6 +87,6 @@ type Advisory struct {
 	Delivery   store.DeliverySeq
 	Deliveries uint32
 	AckTime    int64  // nanoseconds from delivery to acknowledgement
-	Reason     string // for Terminated, Unpinned and LetterLost
+	Reason     string // for Terminated, Unpinned and DeadLetterLost
 	Group, Pin string
 }

@@ -4,12 +4,12 @@ import "peregrine/jetstream/store"
 
 // progress is the consumer's position in its stream, as far as it is only in memory.
 type progress struct {
-	next    store.Seq // the first sequence that was not examined yet
-	rest    uint64    // number of matching messages from next on, if counted is set
-	hint    store.Seq // while counted is set, no message from next up to it matches; 0: unknown
-	drained store.Seq // the stream's last sequence when nothing was left to deliver
+	next       store.Seq // the first sequence that was not examined yet
+	numPending uint64    // number of matching messages from next on, if counted is set
+	hint       store.Seq // while counted is set, no message from next up to it matches; 0: unknown
+	drained    store.Seq // the stream's last sequence when nothing was left to deliver
 
-	counted     bool // false if rest has to be computed again
+	counted     bool // false if numPending has to be computed again
 	retrying    bool // a message was unavailable since the last Tick
 	floorBehind bool // see raiseFloor
 }
@@ -17,8 +17,8 @@ type progress struct {
 // pass moves behind the next matching message.
 func (p *progress) pass(seq store.Seq) {
 	p.next = seq + 1
-	if p.counted && p.rest > 0 {
-		p.rest--
+	if p.counted && p.numPending > 0 {
+		p.numPending--
 	}
 }
 

@@ -304,7 +304,7 @@ func (c *Consumer) pick(now int64, size int) *request {
 // and bytes that the request has not received.
 func (l *requestList) end(port Port, r *request, code int, text string) {
 	l.remove(r)
-	port.Tell(&Status{To: r.To, Tag: r.Tag, Code: code, Text: text, Ended: true, RestMessages: r.Batch, RestSize: r.MaxBytes})
+	port.Tell(&Status{To: r.To, Tag: r.Tag, Code: code, Text: text, Ended: true, PendingMessages: r.Batch, PendingBytes: r.MaxBytes})
 }
 
 // served counts a message for a request, and ends the request when it is
@@ -330,7 +330,9 @@ func (c *Consumer) served(r *request, size int, now int64) {
 	c.requests.reportCompletion(c.port, r)
 	r.filled = !bounded
 	if bounded && r.MaxBytes > 0 {
-		c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 409, Text: "Batch Completed", Ended: true, RestMessages: r.Batch, RestSize: r.MaxBytes})
+		c.port.Tell(&Status{
+			To: r.To, Tag: r.Tag, Code: 409, Text: "Batch Completed", Ended: true, PendingMessages: r.Batch, PendingBytes: r.MaxBytes,
+		})
 	}
 }
 

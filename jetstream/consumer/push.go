@@ -22,7 +22,7 @@ type pushState struct {
 
 	window    int // bytes that may be unconfirmed; 0: no flow control
 	underWay  int
-	asked     string // the flow control request that has no answer yet
+	asked     string // the flow control request that has no response yet
 	askedSize int
 	askedAt   int64
 	pace      pace
@@ -132,7 +132,7 @@ func (p *pushState) sent(c *Consumer, size int, now int64) {
 	}
 }
 
-// ask sends a flow control request, unless one waits for its answer.
+// ask sends a flow control request, unless one waits for its response.
 func (p *pushState) ask(c *Consumer, now int64) {
 	if p.asked != "" {
 		return
@@ -145,8 +145,8 @@ func (p *pushState) ask(c *Consumer, now int64) {
 	p.pause(c.cfg, now)
 }
 
-// FlowControl handles a client's answer to a flow control request. upTo is the
-// sequence up to which the client has processed messages, or 0 if the answer
+// FlowControl handles a client's response to a flow control request. upTo is the
+// sequence up to which the client has processed messages, or 0 if the response
 // does not contain it. Call Run afterwards.
 func (c *Consumer) FlowControl(subject string, upTo uint64, now int64) {
 	p := &c.push

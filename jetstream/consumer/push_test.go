@@ -12,7 +12,7 @@ func TestPush(t *testing.T) {
 	b.want("") // nobody listens
 	b.c.Interest(true, 0, b.now)
 	b.run()
-	b.want("d: 1 s #1 rest=1", "d: 2 s #1 rest=0")
+	b.want("d: 1 s #1 num_pending=1", "d: 2 s #1 num_pending=0")
 	b.pass(time.Second)
 	b.want("d: 100 Idle Heartbeat last=2,2")
 	b.pull("r", Request{})
@@ -22,7 +22,7 @@ func TestPush(t *testing.T) {
 	b.c.Update(&cfg, b.c.Start(), b.now)
 	b.c.Interest(true, 0, b.now)
 	b.run()
-	b.want("e: 1 s #2 rest=0", "e: 2 s #2 rest=0")
+	b.want("e: 1 s #2 num_pending=0", "e: 2 s #2 num_pending=0")
 }
 
 func TestFlowControl(t *testing.T) {
@@ -32,13 +32,13 @@ func TestFlowControl(t *testing.T) {
 	for range 9 {
 		b.publish("s")
 	}
-	b.want("d: 1 s #1 rest=0", "d: 2 s #1 rest=0", "d: 100 FlowControl Request reply=$JS.FC.S.C.id1", "d: 3 s #1 rest=0")
+	b.want("d: 1 s #1 num_pending=0", "d: 2 s #1 num_pending=0", "d: 100 FlowControl Request reply=$JS.FC.S.C.id1", "d: 3 s #1 num_pending=0")
 	b.pass(time.Second)
 	b.want("d: 100 Idle Heartbeat last=3,3 stalled=$JS.FC.S.C.id1")
 	b.c.FlowControl("$JS.FC.S.C.id1", 0, b.now)
 	b.run()
 	if got := b.told(); got == "" {
-		t.Fatal("nothing follows the answer")
+		t.Fatal("nothing follows the response")
 	}
 }
 
@@ -46,10 +46,10 @@ func TestAcknowledgedByFlowControl(t *testing.T) {
 	b := newBench(t, Config{Ack: AckFlow, DeliverSubject: "d", Heartbeat: time.Second, FlowControl: true, MaxAckPending: 2}, subjects(3)...)
 	b.c.Interest(true, 0, b.now)
 	b.run()
-	b.want("d: 1 s #1 rest=2", "d: 2 s #1 rest=1", "d: 100 FlowControl Request reply=$JS.FC.S.C.id1")
+	b.want("d: 1 s #1 num_pending=2", "d: 2 s #1 num_pending=1", "d: 100 FlowControl Request reply=$JS.FC.S.C.id1")
 	b.c.FlowControl("$JS.FC.S.C.id1", 2, b.now)
 	b.run()
-	b.want("d: 3 s #1 rest=0")
+	b.want("d: 3 s #1 num_pending=0")
 	b.pass(time.Second)
 	b.want("d: 100 Idle Heartbeat last=3,3", "d: 100 FlowControl Request reply=$JS.FC.S.C.id2")
 }
@@ -59,7 +59,7 @@ func TestEndOfBurstIsAcknowledged(t *testing.T) {
 	b := newBench(t, Config{Ack: AckFlow, DeliverSubject: "d", Heartbeat: time.Minute, FlowControl: true, MaxAckPending: 9}, "s")
 	b.c.Interest(true, 0, b.now)
 	b.run()
-	b.want("d: 1 s #1 rest=0")
+	b.want("d: 1 s #1 num_pending=0")
 	b.pass(time.Second)
 	b.want("d: 100 FlowControl Request reply=$JS.FC.S.C.id1")
 	b.c.FlowControl("$JS.FC.S.C.id1", 1, b.now)
@@ -107,11 +107,11 @@ func TestReplayOriginal(t *testing.T) {
 	b.start(Config{Ack: AckNone, DeliverSubject: "d", Original: true}, DeliverAll)
 	b.c.Interest(true, 0, b.now)
 	b.run()
-	b.want("d: 1 s #1 rest=1")
+	b.want("d: 1 s #1 num_pending=1")
 	b.pass(2 * time.Second)
 	b.want("")
 	b.pass(time.Second)
-	b.want("d: 2 s #1 rest=0")
+	b.want("d: 2 s #1 num_pending=0")
 	b.publish("s")
-	b.want("d: 3 s #1 rest=0")
+	b.want("d: 3 s #1 num_pending=0")
 }

@@ -97,7 +97,7 @@ func (s *readCache) fetched(msgs []store.Message, readBytes int) {
 // load reads one message into c.buffer.message. The outcome is nothing if it was removed. A read from disk includes the first
 // messages of soon, which may be nil.
 func (c *Consumer) load(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
-	if c.letters != nil && c.letters.Returned(seq, &c.buffer.message) {
+	if c.deadLetters != nil && c.deadLetters.Returned(seq, &c.buffer.message) {
 		return found
 	}
 	if m, _ := c.listed.find(seq); m != nil && c.msgs.Has(seq) {

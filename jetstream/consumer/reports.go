@@ -164,7 +164,7 @@ func (c *Consumer) confirm(remote *remoteDelivery) {
 	}
 }
 
-// refute ends the unconfirmed delivery that a refusal answers, and makes its message pending. It returns false if the refusal has no
+// refute ends the unconfirmed delivery that a refusal names, and makes its message pending. It returns false if the refusal has no
 // further effect.
 func (c *Consumer) refute(a *Ack) bool {
 	remote := c.transit.remote(a.Seq)
@@ -172,7 +172,7 @@ func (c *Consumer) refute(a *Ack) bool {
 		return true
 	}
 	p, pending := c.state.Pending(a.Seq)
-	if (pending && !a.answersNewest(&p)) || (!pending && a.Delivery != remote.delivery) {
+	if (pending && !a.isForNewest(&p)) || (!pending && a.Delivery != remote.delivery) {
 		return false
 	}
 	delete(c.pending.copied, a.Seq)

@@ -40,10 +40,10 @@ func (c *Consumer) hasReturned(id store.Seq) bool {
 const returnedOverhead = 128
 
 // Bytes returns the memory of the returned messages.
-func (l *Letters) Bytes() int { return l.bytes }
+func (l *DeadLetters) Bytes() int { return l.bytes }
 
 // Return gives the consumer a message again, with a fresh count. m is borrowed. Call Run afterwards.
-func (l *Letters) Return(m *store.Message) {
+func (l *DeadLetters) Return(m *store.Message) {
 	l.lastID = max(l.lastID+1, idAbove(l.c.lastStored()))
 	shown := m.Seq
 	if !l.mayShow(shown) {
@@ -55,16 +55,16 @@ func (l *Letters) Return(m *store.Message) {
 
 // Gather tells whether further messages are about to return. Until they have, a consumer with keys delivers none of the new ones,
 // because an earlier message of the same key may follow. It reports whether such a wait has ended; then call Run.
-func (l *Letters) Gather(more bool) (ended bool) {
+func (l *DeadLetters) Gather(more bool) (ended bool) {
 	ended, l.gathering = l.gathering && !more, more && l.c.keys != nil
 	return ended
 }
 
 // NumReturned returns the number of returned messages, including those that have failed again.
-func (l *Letters) NumReturned() int { return len(l.ids) }
+func (l *DeadLetters) NumReturned() int { return len(l.ids) }
 
 // NumUnstored returns the number of messages that are returned, have failed, or both.
-func (l *Letters) NumUnstored() int {
+func (l *DeadLetters) NumUnstored() int {
 	n := l.failed
 	for _, id := range l.ids {
 		if !l.c.hasFailed(id) {
@@ -74,8 +74,8 @@ func (l *Letters) NumUnstored() int {
 	return n
 }
 
-// SendBack terminates all returned messages, so that they become letters again. l is not valid afterwards. Call Run afterwards.
-func (l *Letters) SendBack(detail string, now int64) {
+// SendBack terminates all returned messages, so that they become dead letters again. l is not valid afterwards. Call Run afterwards.
+func (l *DeadLetters) SendBack(detail string, now int64) {
 	c := l.c
 	failed := l.failed
 	for _, id := range slices.Sorted(maps.Values(l.ids)) {
@@ -94,15 +94,15 @@ func (l *Letters) SendBack(detail string, now int64) {
 	}
 }
 
-// mayShow reports whether an answer with this sequence can mean no other message.
-func (l *Letters) mayShow(seq store.Seq) bool {
+// mayShow reports whether an ack with this sequence can mean no other message.
+func (l *DeadLetters) mayShow(seq store.Seq) bool {
 	return seq != 0 && seq <= l.c.state.Delivered().Stream && l.ids[seq] == 0 && !l.c.Needs(seq)
 }
 
 // saveReturned stores a returned message, and returns its memory.
 //
 // Shape, uvarints: shown sequence | sequence | time | length of the subject | length of the header; then subject, header, payload.
-func (l *Letters) saveReturned(id, shown store.Seq, m *store.Message) int {
+func (l *DeadLetters) saveReturned(id, shown store.Seq, m *store.Message) int {
 	size := len(m.Subject) + len(m.Header) + len(m.Payload)
 	value := appendNumbers(make([]byte, 0, 32+size), uint64(shown), uint64(m.Seq), uint64(m.Time), uint64(len(m.Subject)),
 		uint64(len(m.Header)))
@@ -110,7 +110,7 @@ func (l *Letters) saveReturned(id, shown store.Seq, m *store.Message) int {
 	return size + returnedOverhead
 }
 
-func (l *Letters) addReturned(id, shown, seq store.Seq) {
+func (l *DeadLetters) addReturned(id, shown, seq store.Seq) {
 	if l.ids == nil {
 		l.ids = map[store.Seq]store.Seq{}
 	}
@@ -150,7 +150,7 @@ func (c *Consumer) returnedMessage(id store.Seq) (m storedMessage, ok bool) {
 }
 
 // Returned reads a returned message into m. It returns false for a sequence of the stream.
-func (l *Letters) Returned(seq store.Seq, m *store.Message) bool {
+func (l *DeadLetters) Returned(seq store.Seq, m *store.Message) bool {
 	if !l.c.hasReturned(seq) {
 		return false
 	}
@@ -160,7 +160,7 @@ func (l *Letters) Returned(seq store.Seq, m *store.Message) bool {
 }
 
 // loadReturned adds a stored message. After a reset, the stream may use its sequence again.
-func (l *Letters) loadReturned(id store.Seq) {
+func (l *DeadLetters) loadReturned(id store.Seq) {
 	m, ok := l.c.returnedMessage(id)
 	if !ok {
 		l.c.state.SetAttribute(numberedKey(attrReturned, id), nil)
@@ -175,7 +175,7 @@ func (l *Letters) loadReturned(id store.Seq) {
 	l.addReturned(id, m.shown, m.Seq)
 }
 
-func (l *Letters) dropReturned(id store.Seq) {
+func (l *DeadLetters) dropReturned(id store.Seq) {
 	if m, ok := l.c.returnedMessage(id); ok {
 		l.bytes -= m.memory()
 		l.c.state.SetAttribute(numberedKey(attrReturned, id), nil)
@@ -189,7 +189,7 @@ func (l *Letters) dropReturned(id store.Seq) {
 // rank is the place of a returned message in the order of its key.
 type rank struct{ seq, id store.Seq }
 
-func (l *Letters) rankOf(id store.Seq) rank {
+func (l *DeadLetters) rankOf(id store.Seq) rank {
 	m, _ := l.c.returnedMessage(id)
 	return rank{m.Seq, id}
 }
@@ -199,7 +199,7 @@ func (r rank) compare(other rank) int {
 }
 
 // sortQueue sorts the queue into stream order. Dead letters arrive in the order of their failures.
-func (l *Letters) sortQueue() {
+func (l *DeadLetters) sortQueue() {
 	ids := l.queue.seqs[l.queue.head:]
 	ranks := make([]rank, len(ids))
 	for i, id := range ids {
@@ -213,7 +213,7 @@ func (l *Letters) sortQueue() {
 }
 
 // nextReturned finds the first returned message whose key has room. The others wait at their keys.
-func (l *Letters) nextReturned() (next candidate, ok bool) {
+func (l *DeadLetters) nextReturned() (next candidate, ok bool) {
 	c := l.c
 	if l.gathering {
 		return candidate{}, false
@@ -238,7 +238,7 @@ func (l *Letters) nextReturned() (next candidate, ok bool) {
 }
 
 // takeReturned is called after the first delivery of a returned message. k is the key at which it has waited, or nil.
-func (l *Letters) takeReturned(k *key) {
+func (l *DeadLetters) takeReturned(k *key) {
 	l.undelivered--
 	if k == nil {
 		l.queue.pop()
@@ -257,9 +257,9 @@ func (c *Consumer) shown(seq store.Seq) store.Seq {
 	return seq
 }
 
-// resolve returns the pending message that an answer means. ok is false if the answer must have no effect: its message has
-// failed, or it belongs to a delivery before the letter.
-func (l *Letters) resolve(a *Ack) (seq store.Seq, ok bool) {
+// resolve returns the pending message that an ack means. ok is false if the ack must have no effect: its message has
+// failed, or it belongs to a delivery before the dead letter.
+func (l *DeadLetters) resolve(a *Ack) (seq store.Seq, ok bool) {
 	seq = a.Seq
 	if id := l.ids[seq]; id != 0 {
 		p, pending := l.c.state.Pending(id)

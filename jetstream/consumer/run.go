@@ -158,8 +158,8 @@ func (c *Consumer) find(now int64) (candidate, outcome) {
 		}
 		return candidate{}, gated
 	}
-	if c.letters != nil {
-		if next, ok := c.letters.nextReturned(); ok {
+	if c.deadLetters != nil {
+		if next, ok := c.deadLetters.nextReturned(); ok {
 			return next, found
 		}
 	}
@@ -208,13 +208,13 @@ func (c *Consumer) appendAck(next *candidate) {
 	if next.unsent() {
 		delivery = next.pending.Delivery
 	}
-	rest := c.count() + uint64(c.pending.unsent)
-	if next.pending.Deliveries == 0 && rest > 0 {
-		rest--
+	numPending := c.count() + uint64(c.pending.unsent)
+	if next.pending.Deliveries == 0 && numPending > 0 {
+		numPending--
 	}
 	c.buffer.ack = c.buffer.acks.Append(c.buffer.ack[:0], c.buffer.prefix, &api.Ack{
 		Deliveries: uint64(next.pending.Deliveries) + 1, StreamSeq: uint64(c.shown(next.seq)), ConsumerSeq: uint64(delivery),
-		Time: c.buffer.message.Time, Pending: rest,
+		Time: c.buffer.message.Time, Pending: numPending,
 	})
 }
 
@@ -252,7 +252,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 	case fromKey:
 		c.keys.advance(next.key, now)
 	case fromReturned:
-		c.letters.takeReturned(next.key)
+		c.deadLetters.takeReturned(next.key)
 	case fromSkip:
 		c.skip.dropFirst()
 		c.ahead.done(next.seq)
@@ -273,7 +273,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		}
 	}
 	if c.cfg.repeats() {
-		c.pending.receipts.add(delivery, c.shown(next.seq), c.buffer.message.Time, c.pending.count)
+		c.pending.hashes.add(delivery, c.shown(next.seq), c.buffer.message.Time, c.pending.count)
 	}
 	c.moveTo(at)
 	c.used, c.lastActive = now, now
@@ -314,7 +314,7 @@ func (c *Consumer) following() (candidate, outcome) {
 		if c.reading() {
 			return candidate{}, reading
 		}
-		if c.counted && c.rest == 0 {
+		if c.counted && c.numPending == 0 {
 			c.ahead = c.ahead.release()
 			_, c.drained = c.msgs.Bounds()
 			c.passTo(c.drained)
@@ -338,7 +338,7 @@ func (c *Consumer) lookAhead() bool {
 	from := max(c.searchStart(), l.from)
 	var expected uint64
 	if c.counted {
-		expected = c.rest
+		expected = c.numPending
 	}
 	views, next, err := c.msgs.FirstViews(c.cfg.Filter, from, expected, l.room(c.readBytes()))
 	if lost, ok := errors.AsType[*store.LostError](err); ok {
@@ -355,7 +355,7 @@ func (c *Consumer) lookAhead() bool {
 	}
 	if err != nil || len(views) == 0 {
 		c.next = max(c.next, next)
-		c.rest = 0
+		c.numPending = 0
 		c.counted = err == nil
 		c.ahead = l.release()
 		return false
@@ -376,7 +376,7 @@ func readsAhead(c *Consumer) bool {
 func (c *Consumer) readOn() {
 	l := c.ahead
 	l.latest = len(l.entries) // not again before these are delivered
-	if c.counted && c.rest <= uint64(len(l.entries)-l.head) {
+	if c.counted && c.numPending <= uint64(len(l.entries)-l.head) {
 		return
 	}
 	if views, next, err := c.msgs.Views(c.cfg.Filter, l.from, l.room(c.readBytes())); err == nil && len(views) > 0 {

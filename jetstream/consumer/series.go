@@ -33,9 +33,9 @@ type Series struct {
 	Messages []store.Message // a part of the Window
 	Bytes    int             // of their headers and payloads
 
-	prefix   []byte            // of the reply subjects; never changes
-	delivery store.DeliverySeq // of the first message
-	rest     uint64            // before the first message
+	prefix     []byte            // of the reply subjects; never changes
+	delivery   store.DeliverySeq // of the first message
+	numPending uint64            // before the first message
 }
 
 // Each calls deliver for each message with its reply subject, which is borrowed.
@@ -45,7 +45,7 @@ func (s *Series) Each(room []byte, deliver func(m *store.Message, ack []byte)) {
 		m := &s.Messages[i]
 		n := uint64(i)
 		room = acks.Append(room[:0], s.prefix, &api.Ack{
-			Deliveries: 1, StreamSeq: uint64(m.Seq), ConsumerSeq: uint64(s.delivery) + n, Time: m.Time, Pending: s.rest - n - 1,
+			Deliveries: 1, StreamSeq: uint64(m.Seq), ConsumerSeq: uint64(s.delivery) + n, Time: m.Time, Pending: s.numPending - n - 1,
 		})
 		deliver(m, room)
 	}
@@ -113,7 +113,7 @@ func (w *Window) find(c *Consumer, from store.Seq, n int) []store.Message {
 func seriesRoom(c *Consumer, now int64) int {
 	cfg := c.cfg
 	l := c.ahead
-	if !c.counted || c.rest < seriesMin || c.requests.len == 0 || c.requests.len > seriesRequests ||
+	if !c.counted || c.numPending < seriesMin || c.requests.len == 0 || c.requests.len > seriesRequests ||
 		cfg.Push() || cfg.Ack == AckFlow || cfg.Original || cfg.HeadersOnly || cfg.Priority != PriorityNone || c.throttled {
 		return 0
 	}
@@ -132,7 +132,7 @@ func seriesRoom(c *Consumer, now int64) int {
 	if cfg.MaxAckPending > 0 && cfg.Ack != AckNone {
 		n = min(n, cfg.MaxAckPending-c.pending.count)
 	}
-	return min(n, int(min(c.rest, seriesMax)))
+	return min(n, int(min(c.numPending, seriesMax)))
 }
 
 // deliverSeries delivers a series of at most budget messages, if it can. It returns their number, and subtracts their size from bytes.
@@ -157,7 +157,7 @@ func deliverSeries(c *Consumer, now int64, budget int, bytes *int) int {
 	at := c.state.Delivered()
 	s := &c.buffer.series
 	reader := c.readerFor(r)
-	*s = Series{To: r.To, Tag: r.Tag, Tracker: reader.tracker(), prefix: c.buffer.prefix, delivery: at.Delivery + 1, rest: c.rest}
+	*s = Series{To: r.To, Tag: r.Tag, Tracker: reader.tracker(), prefix: c.buffer.prefix, delivery: at.Delivery + 1, numPending: c.numPending}
 	for n = 0; n < len(messages) && *bytes > 0; n++ {
 		m := &messages[n]
 		at.Delivery++
@@ -167,7 +167,7 @@ func deliverSeries(c *Consumer, now int64, budget int, bytes *int) int {
 			p := store.PendingMessage{Stream: m.Seq, Delivery: at.Delivery, Time: now, Deliveries: 1}
 			c.pending.add(p)
 			c.pending.await(&p)
-			c.pending.receipts.add(at.Delivery, m.Seq, m.Time, c.pending.count)
+			c.pending.hashes.add(at.Delivery, m.Seq, m.Time, c.pending.count)
 		}
 		c.served(c.requests.first, 0, now)
 		s.Bytes += len(m.Header) + len(m.Payload)
@@ -177,7 +177,7 @@ func deliverSeries(c *Consumer, now int64, budget int, bytes *int) int {
 	c.moveTo(at)
 	c.next = last + 1
 	c.hint = 0
-	c.rest -= uint64(n)
+	c.numPending -= uint64(n)
 	c.used = now
 	c.lastActive = now
 	s.Messages = messages[:n]

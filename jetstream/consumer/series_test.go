@@ -162,7 +162,7 @@ func sameTwins(t *testing.T, single, series *bench) {
 		}
 		settled := b.settled
 		b.settled = nil
-		return []any{b.told(), ack, settled, b.c.Info(b.now), b.state.Whole(), b.c.NextTick(b.now), b.c.pending.receipts}
+		return []any{b.told(), ack, settled, b.c.Info(b.now), b.state.Whole(), b.c.NextTick(b.now), b.c.pending.hashes}
 	}
 	want := shown(single)
 	for i, got := range shown(series) {

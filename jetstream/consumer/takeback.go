@@ -68,7 +68,7 @@ func (c *Consumer) undelivered(a *Ack, now int64) {
 		return
 	}
 	p, ok := c.state.Pending(a.Seq)
-	if !ok || c.pending.again.has(a.Seq) || p.Time == spentTime || !a.answersNewest(&p) {
+	if !ok || c.pending.again.has(a.Seq) || p.Time == spentTime || !a.isForNewest(&p) {
 		return
 	}
 	if c.pending.copied[a.Seq] { // the other receiver has the message, unless it reports the same

@@ -14,10 +14,10 @@ import (
 // featureRun lets readers leave a consumer while other features are in use.
 type featureRun struct {
 	*delayedPort
-	random   *rand.Rand
-	workers  [2]string
-	inboxes  int
-	answered int // number of received deliveries that have an answer
+	random  *rand.Rand
+	workers [2]string
+	inboxes int
+	acked   int // number of received deliveries that have an ack
 }
 
 // features has an option of the consumer, an event, or both.
@@ -31,7 +31,7 @@ var features = map[string]struct {
 	"key purge": {configure: withKeys, event: (*featureRun).purge},
 	"pause":     {event: func(r *featureRun) { r.c.Pause(r.now+int64(time.Second), r.now) }},
 	"timeouts":  {configure: func(cfg *Config) { cfg.MaxDeliver = 3 }, event: (*featureRun).timeOut},
-	"letters": {event: (*featureRun).timeOut, configure: func(cfg *Config) {
+	"dead letters": {event: (*featureRun).timeOut, configure: func(cfg *Config) {
 		cfg.Ack = AckExplicit
 		cfg.DeadLetters = true
 	}},
@@ -104,17 +104,17 @@ func (r *featureRun) join(worker, batch int) {
 	r.turn()
 }
 
-func (r *featureRun) answerAll() {
-	for ; r.answered < len(r.received); r.answered++ {
-		r.acknowledge(r.received[r.answered])
+func (r *featureRun) ackAll() {
+	for ; r.acked < len(r.received); r.acked++ {
+		r.acknowledge(r.received[r.acked])
 	}
-	for letters := r.c.Letters(); letters != nil; {
-		seq, ok := letters.Next()
+	for deadLetters := r.c.DeadLetters(); deadLetters != nil; {
+		seq, ok := deadLetters.Next()
 		if !ok {
 			return
 		}
-		if failure, waits := letters.Failure(seq); waits {
-			letters.Stored(&failure, r.now)
+		if failure, waits := deadLetters.Failure(seq); waits {
+			deadLetters.Stored(&failure, r.now)
 		}
 	}
 }
@@ -154,11 +154,11 @@ func (r *featureRun) step(event func(*featureRun)) {
 	case n < 27:
 		r.deliver(r.random.IntN(len(r.loops)), 1+r.random.IntN(10))
 	case n < 31:
-		r.answerAll()
+		r.ackAll()
 	case n < 36:
 		r.turn()
 	case n < 37:
-		r.answerAll()
+		r.ackAll()
 		r.timeOut()
 	case event != nil:
 		event(r)
@@ -172,15 +172,15 @@ func (r *featureRun) finish() {
 	r.c.Collect(r.now)
 	r.join(0, 1<<20)
 	for range 3 {
-		for r.quiesce(); r.answered < len(r.received); r.quiesce() {
-			r.answerAll()
+		for r.quiesce(); r.acked < len(r.received); r.quiesce() {
+			r.ackAll()
 			r.turn()
 		}
-		r.answerAll()
+		r.ackAll()
 		r.timeOut()
 	}
 	info := r.c.Info(r.now)
-	if len(r.seen) != int(r.c.lastStored()) || r.c.pending.count != 0 || info.Rest != 0 {
+	if len(r.seen) != int(r.c.lastStored()) || r.c.pending.count != 0 || info.NumPending != 0 {
 		r.t.Fatalf("%d of %d messages were seen, %d are pending: %+v, %+v",
 			len(r.seen), r.c.lastStored(), r.c.pending.count, info, r.c.cfg)
 	}

@@ -146,7 +146,7 @@ func TestReadersThatLeaveMissNothing(t *testing.T) {
 	seeds.Each(t, seeds.Count[uint64](200, 5000), func(t *testing.T, seed uint64) { leaveAtRandom(t, rand.New(rand.NewPCG(seed, 0))) })
 }
 
-// The worker has time to answer a late delivery, even if the consumer rebuilds its deadlines just after the arrival.
+// The worker has time to acknowledge a late delivery, even if the consumer rebuilds its deadlines just after the arrival.
 func TestRebuiltDeadlinesStayPostponed(t *testing.T) {
 	p := newDelayedPort(t, Config{Ack: AckExplicit})
 	p.store("a")
@@ -193,7 +193,7 @@ func TestPullsPauseAfterDenial(t *testing.T) {
 // The pause doubles with each round of denials, however many messages it has, and starts anew when they are settled.
 func TestPauseAfterDenialDoubles(t *testing.T) {
 	p := newDelayedPort(t, Config{Ack: AckExplicit, MaxDeliver: 1, DeliverSubject: "push"})
-	answer := func(kind AckKind) {
+	sendAck := func(kind AckKind) {
 		t.Helper()
 		p.turn()
 		p.quiesce()
@@ -210,7 +210,7 @@ func TestPauseAfterDenialDoubles(t *testing.T) {
 		p.store("a")
 		p.store("b")
 		for round := range refusalsMax + 2 {
-			answer(Denied)
+			sendAck(Denied)
 			before := p.attempts
 			p.now += int64(refusalPause)<<min(round, refusalsMax-1) - 1
 			p.turn()
@@ -219,7 +219,7 @@ func TestPauseAfterDenialDoubles(t *testing.T) {
 			}
 			p.now++
 		}
-		answer(Acked)
+		sendAck(Acked)
 		if p.unreachable != warnings {
 			t.Fatalf("%d warnings, want %d", p.unreachable, warnings)
 		}
@@ -309,7 +309,7 @@ func leaveAtRandom(t *testing.T, random *rand.Rand) {
 	}
 	end := store.Position{Delivery: store.DeliverySeq(last), Stream: last}
 	info := p.c.Info(p.now)
-	if info.AckFloor != end || info.Delivered != end || info.AckPending != 0 || info.Rest != 0 || p.c.pending.unsent != 0 {
+	if info.AckFloor != end || info.Delivered != end || info.AckPending != 0 || info.NumPending != 0 || p.c.pending.unsent != 0 {
 		t.Fatalf("at the end: %+v, %d unsent", info, p.c.pending.unsent)
 	}
 }
@@ -352,7 +352,7 @@ func refuseForAWhile(t *testing.T, deliverSubject string, batch int) {
 	p.store("a")
 	p.subscribe("reader", 0, batch)
 	pass(10_000)
-	if info := p.c.Info(p.now); p.attempts > 20 || p.unreachable != 1 || info.Rest != 1 || info.Delivered.Stream != 0 {
+	if info := p.c.Info(p.now); p.attempts > 20 || p.unreachable != 1 || info.NumPending != 1 || info.Delivered.Stream != 0 {
 		t.Fatalf("%d attempts and %d reports in 10 s, %+v", p.attempts, p.unreachable, info)
 	}
 	p.denied = false
@@ -427,7 +427,7 @@ func narrowFilter(t *testing.T, ack AckPolicy, moment string) {
 		t.Fatalf("received %+v", p.received)
 	}
 	p.acknowledge(p.received[0])
-	if info := p.c.Info(p.now); info.AckPending != 0 || info.Rest != 0 || info.AckFloor.Stream < 2 || len(p.settled) != 1 {
+	if info := p.c.Info(p.now); info.AckPending != 0 || info.NumPending != 0 || info.AckFloor.Stream < 2 || len(p.settled) != 1 {
 		t.Fatalf("%+v, settled %v", info, p.settled)
 	}
 }

@@ -36,7 +36,7 @@ func (c *Consumer) Tick(now int64) {
 		if p.active {
 			c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.lastDelivered(),
 				Stalled: p.asked})
-			if c.cfg.Ack == AckFlow && c.pending.count > 0 { // its answer is the acknowledgement
+			if c.cfg.Ack == AckFlow && c.pending.count > 0 { // its response is the acknowledgement
 				p.ask(c, now)
 			}
 		}
@@ -82,7 +82,7 @@ func (c *Consumer) NextTick(now int64) int64 {
 	if len(c.pending.due) > 0 && c.cfg.repeats() {
 		sooner(max(c.pending.due[0].at, 1))
 	}
-	if c.cfg.Push() && c.cfg.RateBits > 0 && c.push.active && (!c.counted || c.rest > 0 || c.reorders() || c.pending.again.len() > 0) {
+	if c.cfg.Push() && c.cfg.RateBits > 0 && c.push.active && (!c.counted || c.numPending > 0 || c.reorders() || c.pending.again.len() > 0) {
 		if at := c.push.free - c.push.burst(c.cfg); at > now {
 			sooner(at)
 		}
@@ -93,7 +93,7 @@ func (c *Consumer) NextTick(now int64) int64 {
 // endsAt returns the time at which the consumer ends if it stays unused, or 0
 // for never.
 func (c *Consumer) endsAt(now int64) int64 {
-	if c.cfg.Inactive == 0 || (c.letters != nil && c.letters.failed > 0) {
+	if c.cfg.Inactive == 0 || (c.deadLetters != nil && c.deadLetters.failed > 0) {
 		return 0
 	}
 	if c.cfg.Push() {
@@ -139,7 +139,7 @@ type Info struct {
 	AckPending          int
 	Redelivered         int
 	Waiting             int
-	Rest                uint64 // matching messages that are not delivered yet
+	NumPending          uint64 // matching messages that are not delivered yet
 	Deferred            uint64 // those among them that wait for their key
 	Stuck               StuckKey
 	Bound               bool  // there is a subscriber to the deliver subject
@@ -179,13 +179,13 @@ func (c *Consumer) Info(now int64) Info {
 	c.keys.numDeferred() // counting may end a key
 	c.raiseFloor()
 	i := Info{Delivered: c.shownDelivered(), AckFloor: c.state.AckFloor(), LastDelivery: c.lastActive, LastAck: c.lastAck,
-		AckPending: c.pending.count, Waiting: c.requests.len, Rest: c.count(), Deferred: c.keys.numDeferred(),
+		AckPending: c.pending.count, Waiting: c.requests.len, NumPending: c.count(), Deferred: c.keys.numDeferred(),
 		Bound: c.cfg.Push() && c.push.active}
 	if c.cfg.Ack == AckNone && c.pending.count > 0 { // a tool that continues from this position must not skip unsent messages
 		i.Delivered = i.AckFloor
 		c.passed = Skipped{}
 		i.AckPending = 0
-		i.Rest += uint64(c.pending.unsent)
+		i.NumPending += uint64(c.pending.unsent)
 	}
 	i.Skipped = Skipped{max(c.passed.Delivered, i.Delivered.Stream), i.AckFloor.Stream}
 	if c.pending.count == 0 {

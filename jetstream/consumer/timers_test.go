@@ -18,12 +18,12 @@ var timerSources = map[string]func(t *testing.T, d time.Duration) *bench{
 	},
 	"delay": func(t *testing.T, d time.Duration) *bench {
 		b := delivered(t, Config{Ack: AckExplicit, MaxDeliver: 1})
-		b.answer(Ack{Kind: Naked, Seq: 1, Delivery: 1, Delay: int64(d)})
+		b.sendAck(Ack{Kind: Naked, Seq: 1, Delivery: 1, Delay: int64(d)})
 		return b
 	},
 	"delay without a wait": func(t *testing.T, d time.Duration) *bench {
 		b := delivered(t, Config{Ack: AckExplicit, Backoff: []time.Duration{0}, MaxDeliver: 1})
-		b.answer(Ack{Kind: Naked, Seq: 1, Delivery: 1, Delay: int64(d)})
+		b.sendAck(Ack{Kind: Naked, Seq: 1, Delivery: 1, Delay: int64(d)})
 		return b
 	},
 	"expires": func(t *testing.T, d time.Duration) *bench {
@@ -118,7 +118,7 @@ func TestFlowDeliveriesHaveNoTimer(t *testing.T) {
 			b := newBench(t, Config{DeliverSubject: "d", Ack: AckFlow, FlowControl: true, Heartbeat: time.Second, MaxAckPending: 9}, "s", "s")
 			b.c.Interest(true, 0, b.now)
 			b.run()
-			b.answer(Ack{Kind: Naked, Seq: 2, Delivery: 2, Delay: 1})
+			b.sendAck(Ack{Kind: Naked, Seq: 2, Delivery: 2, Delay: 1})
 			change(b)
 			moved := *b.c.Config()
 			moved.DeliverSubject = "e"
@@ -135,7 +135,7 @@ func TestLowestRate(t *testing.T) {
 	b.c.Interest(true, 0, b.now)
 	b.run()
 	b.pass(time.Minute)
-	b.want("d: 1 s #1 rest=0")
+	b.want("d: 1 s #1 num_pending=0")
 }
 
 // The first heartbeat of any request ends a no_wait request that MaxAckPending holds up.
@@ -146,11 +146,11 @@ func TestNoWaitEndsWithTheTimer(t *testing.T) {
 	b.ack(Acked, 1) // a delivery puts the heartbeat off
 	b.pull("b", Request{Batch: 1, NoWait: true, Expires: time.Second})
 	b.pass(400 * time.Millisecond)
-	b.want("a: 1 s #1 rest=5", "a: 2 s #1 rest=4")
+	b.want("a: 1 s #1 num_pending=5", "a: 2 s #1 num_pending=4")
 	b.pass(100 * time.Millisecond)
 	b.want("a: 404 No Messages")
 	b.pass(time.Second)
-	b.want("b: 408 Request Timeout rest=1,0")
+	b.want("b: 408 Request Timeout unfilled=1,0")
 }
 
 // The time without use begins when the last request has expired.

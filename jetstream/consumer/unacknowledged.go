@@ -171,7 +171,7 @@ func (c *Consumer) Delays(now int64) (oldest, stuck time.Duration) {
 // repeats reports whether a pending message has had a redelivery, or waits for one.
 func (ps *pendingSet) repeats() bool { return ps.repeated > 0 || ps.again.len() > 0 }
 
-// inTime reports whether a worker holds a message and has time left to answer. first is the oldest pending message. A redelivery
+// inTime reports whether a worker holds a message and has time left to acknowledge it. first is the oldest pending message. A redelivery
 // renews the deadline, so after one the ack wait counts for all attempts together.
 func (ps *pendingSet) inTime(first *store.PendingMessage, stuck time.Duration, now int64) bool {
 	held := false

@@ -142,11 +142,11 @@ func TestOutageKeepsTheOrderOfAKey(t *testing.T) {
 	b.delivered(1, 2, 3)
 }
 
-func TestOutageLosesNoLetter(t *testing.T) {
+func TestOutageLosesNoDeadLetter(t *testing.T) {
 	b := newOutageBench(t, Config{Ack: AckExplicit, DeadLetters: true}, DeliverAll, "a", "b")
 	b.pull("r", Request{Batch: 1})
 	b.during(func() { b.ack(Termed, 1) })
-	if seq, ok := b.c.Letters().Next(); !ok || seq != 1 {
-		t.Errorf("the next letter is %d, %t", seq, ok)
+	if seq, ok := b.c.DeadLetters().Next(); !ok || seq != 1 {
+		t.Errorf("the next dead letter is %d, %t", seq, ok)
 	}
 }

@@ -13,9 +13,9 @@ func TestNewFilterAppliesToTheNewestMessages(t *testing.T) {
 		cfg := *b.c.Config()
 		cfg.Filter = store.NewFilter(filter)
 		b.c.Update(&cfg, b.c.Start(), b.now)
-		before := b.c.Info(b.now).Rest
+		before := b.c.Info(b.now).NumPending
 		b.restart()
-		if after := b.c.Info(b.now).Rest; before != want || after != want {
+		if after := b.c.Info(b.now).NumPending; before != want || after != want {
 			t.Errorf("%s: %d messages are left, and %d after a restart, want %d", filter, before, after, want)
 		}
 	}
@@ -41,7 +41,7 @@ func TestWiderFilterTakesOverAtTheNextMatch(t *testing.T) {
 			cfg := *b.c.Config()
 			cfg.Filter = store.NewFilter("*")
 			b.c.Update(&cfg, b.c.Start(), b.now)
-			if got := b.c.Info(b.now).Rest; got != want {
+			if got := b.c.Info(b.now).NumPending; got != want {
 				t.Errorf("restart %v: %d messages are left, want %d", restart, got, want)
 			}
 		}

@@ -160,18 +160,18 @@ func (s *Stream) plainBatch(headers api.HeaderSet) bool {
 }
 
 // publishAtomic handles a message of an atomic batch.
-func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck, Answer) {
+func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck, AckForm) {
 	h := &s.header
 	if err := s.checkBatch(m, s.config.AllowAtomic, api.ErrAtomicPublishDisabled); err != nil {
-		return refuse(err), AnswerAck
+		return refuse(err), FullAck
 	}
 	id := h.Value(m.Header, api.HeaderBatchID)
 	if len(id) > batchIDMost {
-		return refuse(api.ErrAtomicPublishInvalidBatchID.Err()), AnswerAck
+		return refuse(api.ErrAtomicPublishInvalidBatchID.Err()), FullAck
 	}
 	seq, _ := h.Uint(m.Header, api.HeaderBatchSeq)
 	if !h.Has(api.HeaderBatchSeq) || seq == math.MaxUint64 {
-		return refuse(api.ErrAtomicPublishMissingSeq.Err()), AnswerAck
+		return refuse(api.ErrAtomicPublishMissingSeq.Err()), FullAck
 	}
 	value := h.Value(m.Header, api.HeaderBatchCommit)
 	commit := h.Has(api.HeaderBatchCommit)
@@ -182,7 +182,7 @@ func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck,
 	}
 	b, err := s.atomicBatch(id, seq, size, out)
 	if err != nil {
-		return refuse(err), AnswerAck
+		return refuse(err), FullAck
 	}
 	b.deadline = nanos.Add(now, s.options.Batches.Timeout)
 	s.batches.expect(b.deadline)
@@ -200,10 +200,10 @@ func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck,
 		err = s.dropBatch(b, "large", out, api.ErrAtomicPublishTooManyInflight.Err())
 	}
 	if err != nil {
-		return refuse(err), AnswerAck
+		return refuse(err), FullAck
 	}
 	if !commit {
-		return api.PubAck{}, AnswerEmpty
+		return api.PubAck{}, EmptyAck
 	}
 	ack := s.commit(b, end, now, out)
 	s.dropBatch(b, "", out, nil)
@@ -211,7 +211,7 @@ func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck,
 		ack.Batch = b.id
 		ack.Count = size
 	}
-	return ack, AnswerAck
+	return ack, FullAck
 }
 
 // checkBatch makes the checks that are the same for both kinds of batches.
@@ -305,7 +305,7 @@ func (s *Stream) dropBatch(b *atomicBatch, reason string, out *Effects, err *api
 	return err
 }
 
-// Close frees the slots of the open batches, which end without an answer, and leaves the store to
+// Close frees the slots of the open batches, which end without an ack, and leaves the store to
 // others. The stream must not be used afterwards.
 func (s *Stream) Close() {
 	var unused Effects

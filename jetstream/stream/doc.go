@@ -10,7 +10,7 @@
 // duplicate window is the time for which message ids are stored. A marker is a message that
 // replaces the last message of a subject when that expires. A batch is atomic (all of its
 // messages are stored, or none) or fast (each message is stored at once, and only some are
-// answered).
+// acknowledged).
 //
 //	Publish ─▶ read headers ─▶ decide ─▶ Op ─▶ Apply ─▶ store.Writer ─▶ log
 //	             │ batch: stage ─┘ │ refused      │ removed by limits, rollup, age

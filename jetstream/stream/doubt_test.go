@@ -30,9 +30,9 @@ func TestStoredMessageGetsNoError(t *testing.T) {
 		if _, err := h.s.Add(&stoppingConsumer{messages: h.s.messages}, nil, false); err != nil {
 			t.Fatal(err)
 		}
-		answer := h.send("a", m.reply, "body", append(m.lines, "Nats-Rollup: sub")...)
-		if held, _ := h.s.messages.Held(); held != 1 || answer != "" {
-			t.Errorf("%s: %d messages are stored, and the answer is %q", name, held, answer)
+		ack := h.send("a", m.reply, "body", append(m.lines, "Nats-Rollup: sub")...)
+		if held, _ := h.s.messages.Held(); held != 1 || ack != "" {
+			t.Errorf("%s: %d messages are stored, and the ack is %q", name, held, ack)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 // independently, so a copy from one of them repeats, and is repeated by, only a message with the same id and the same content. The id
 // of a copy therefore has hashes of its content and its origin, see idlist.Copy. It is saved and replicated like any other id.
 
-// checkID looks up the id of a message whose headers are parsed. A duplicate is answered before all other checks, because the first
+// checkID looks up the id of a message whose headers are parsed. A duplicate is acknowledged before all other checks, because the first
 // attempt may have changed their results. decided is false if the stream has no such message.
 func (s *Stream) checkID(m *Message, now int64) (ack api.PubAck, decided bool) {
 	op := &s.op

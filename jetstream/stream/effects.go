@@ -10,7 +10,7 @@ import (
 // Effects holds the messages and events that result from operations of a stream, in
 // order. It is reused after Reset.
 type Effects struct {
-	// Publishes are messages to publish in the account: republished messages, and answers
+	// Publishes are messages to publish in the account: republished messages, and acks
 	// to the publishers of batches. Their memory is valid until Reset.
 	Publishes []Outgoing
 	// Abandoned are atomic batches that ended without a commit.

@@ -9,12 +9,12 @@ import (
 	"peregrine/jetstream/internal/base/nanos"
 )
 
-// Fast ingest lets a publisher send messages without waiting for each answer. The
-// reply subject describes the batch, and the stream answers only some messages:
+// Fast ingest lets a publisher send messages without waiting for each ack. The
+// reply subject describes the batch, and the stream acknowledges only some messages:
 //
 //	<inbox…>.<batch id>.<flow>.<gap>.<sequence>.<operation>.$FI
 //
-// flow is the number of messages that the publisher sends at most without an answer.
+// flow is the number of messages that the publisher sends at most without an ack.
 // gap says whether the batch continues after missing messages (ok) or ends (fail).
 const fastSuffix = ".$FI"
 
@@ -93,8 +93,8 @@ type fastBatch struct {
 	id       string
 	gapOK    bool
 	most     uint16 // largest flow that the publisher supports
-	flow     uint16 // number of messages between two answers
-	told     uint64 // sequence, within the batch, in the last answer
+	flow     uint16 // number of messages between two acks
+	told     uint64 // sequence, within the batch, in the last ack
 	last     uint64 // sequence of the last message within the batch
 	seq      uint64 // stream sequence of the last stored message
 	deadline int64
@@ -103,22 +103,22 @@ type fastBatch struct {
 	reply    []byte // of the last message; only for a replicated stream
 }
 
-// publishFast handles a message of fast ingest. It returns the last answer of a batch;
-// all other answers are in out.
-func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, Answer) {
+// publishFast handles a message of fast ingest. It returns the last ack of a batch;
+// all other acks are in out.
+func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, AckForm) {
 	if err := s.checkBatch(m, s.config.AllowBatched, api.ErrBatchPublishDisabled); err != nil {
-		return refuse(err), AnswerAck
+		return refuse(err), FullAck
 	}
 	r, ok := parseFastReply(m.Reply)
 	if !ok {
-		return refuse(api.ErrBatchPublishInvalidPattern.Err()), AnswerAck
+		return refuse(api.ErrBatchPublishInvalidPattern.Err()), FullAck
 	}
 	if len(r.id) > batchIDMost {
-		return refuse(api.ErrBatchPublishInvalidBatchID.Err()), AnswerAck
+		return refuse(api.ErrBatchPublishInvalidBatchID.Err()), FullAck
 	}
 	b, err := s.fastBatch(&r)
 	if err != nil {
-		return refuse(err), AnswerAck
+		return refuse(err), FullAck
 	}
 	b.deadline = nanos.Add(now, s.options.Batches.Timeout)
 	s.batches.expect(b.deadline)
@@ -131,7 +131,7 @@ func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, A
 	if s.header.Has(api.HeaderRequiredAPILevel) {
 		if api.LevelTooHigh(s.header.Value(m.Header, api.HeaderRequiredAPILevel)) {
 			s.dropFast(b)
-			return refuse(api.ErrRequiredApiLevel.Err()), AnswerAck
+			return refuse(api.ErrRequiredApiLevel.Err()), FullAck
 		}
 		s.buffer.fast = s.storedHeader(s.buffer.fast, m, api.SetOf(api.HeaderRequiredAPILevel))
 		msg.Header = s.buffer.fast
@@ -159,7 +159,7 @@ func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, A
 
 // storeFast stores the message, or returns the reason why not. It skips
 // duplicates.
-func (s *Stream) storeFast(b *fastBatch, r *fastReply, m *Message, now int64, out *Effects) (api.PubAck, Answer) {
+func (s *Stream) storeFast(b *fastBatch, r *fastReply, m *Message, now int64, out *Effects) (api.PubAck, AckForm) {
 	ack := s.decide(m, now, nil)
 	if ack.Error == nil && !ack.Duplicate {
 		s.carryOut(&ack, out)
@@ -169,14 +169,14 @@ func (s *Stream) storeFast(b *fastBatch, r *fastReply, m *Message, now int64, ou
 	switch {
 	case inDoubt(&ack):
 		s.dropFast(b)
-		return ack, AnswerNone
+		return ack, NoAck
 	case ack.Duplicate:
 		s.pace(b, m.Reply, out)
 		if commit && first {
 			s.dropFast(b)
 			ack.Batch = b.id
 			ack.Count = r.seq
-			return ack, AnswerAck
+			return ack, FullAck
 		}
 	case ack.Error == nil:
 		b.seq = ack.Seq
@@ -185,11 +185,11 @@ func (s *Stream) storeFast(b *fastBatch, r *fastReply, m *Message, now int64, ou
 		}
 	case first:
 		s.dropFast(b)
-		return ack, AnswerAck
+		return ack, FullAck
 	default:
 		out.failure(m.Reply, r.seq, ack.Error)
 		if b.gapOK && !commit {
-			return api.PubAck{}, AnswerNone
+			return api.PubAck{}, NoAck
 		}
 		b.last--
 		commit = true
@@ -197,7 +197,7 @@ func (s *Stream) storeFast(b *fastBatch, r *fastReply, m *Message, now int64, ou
 	if commit {
 		return s.endFast(b)
 	}
-	return api.PubAck{}, AnswerNone
+	return api.PubAck{}, NoAck
 }
 
 // fastBatch returns the batch of a message. The first message creates it.
@@ -230,14 +230,14 @@ func (s *Stream) dropFast(b *fastBatch) {
 }
 
 // endFast acknowledges the stored messages and removes the batch.
-func (s *Stream) endFast(b *fastBatch) (api.PubAck, Answer) {
+func (s *Stream) endFast(b *fastBatch) (api.PubAck, AckForm) {
 	s.dropFast(b)
-	return api.PubAck{Seq: b.seq, Batch: b.id, Count: b.last}, AnswerAck
+	return api.PubAck{Seq: b.seq, Batch: b.id, Count: b.last}, FullAck
 }
 
-// ping answers a publisher that asks for the progress of its batch. r.seq is the last
+// ping replies to a publisher that asks for the progress of its batch. r.seq is the last
 // message that it has sent.
-func (s *Stream) ping(b *fastBatch, r *fastReply, reply []byte, out *Effects) (api.PubAck, Answer) {
+func (s *Stream) ping(b *fastBatch, r *fastReply, reply []byte, out *Effects) (api.PubAck, AckForm) {
 	if r.seq > b.last {
 		out.gap(reply, b.last+1, r.seq+1)
 		if !b.gapOK {
@@ -245,14 +245,14 @@ func (s *Stream) ping(b *fastBatch, r *fastReply, reply []byte, out *Effects) (a
 		}
 		b.last = r.seq
 		if s.pace(b, reply, out) {
-			return api.PubAck{}, AnswerNone
+			return api.PubAck{}, NoAck
 		}
 	}
 	out.flow(reply, b.told, b.flow)
-	return api.PubAck{}, AnswerNone
+	return api.PubAck{}, NoAck
 }
 
-// pace sends an answer if the publisher may need one to continue, and reports whether it
+// pace sends an ack if the publisher may need one to continue, and reports whether it
 // has done so. It moves the flow towards an equal share for all batches of the stream.
 func (s *Stream) pace(b *fastBatch, reply []byte, out *Effects) bool {
 	flow := uint64(b.flow)
@@ -271,7 +271,7 @@ func (s *Stream) pace(b *fastBatch, reply []byte, out *Effects) bool {
 }
 
 // flow tells a publisher that all messages up to seq in its batch are handled, and how
-// many it may send until the next answer.
+// many it may send until the next ack.
 func (e *Effects) flow(reply []byte, seq uint64, msgs uint16) {
 	e.frame(reply, `{"type":"ack","seq":`, seq, `,"msgs":`, uint64(msgs), nil)
 }

@@ -44,7 +44,7 @@ func block(lines ...string) string {
 func (h *harness) send(subject, reply, payload string, lines ...string) string {
 	h.t.Helper()
 	h.out.Reset()
-	ack, answer := h.s.Publish(&Message{
+	ack, form := h.s.Publish(&Message{
 		Subject: []byte(subject), Reply: []byte(reply), Header: []byte(block(lines...)), Payload: []byte(payload),
 	}, h.now, &h.out)
 	var got []string
@@ -53,17 +53,17 @@ func (h *harness) send(subject, reply, payload string, lines ...string) string {
 			got = append(got, string(p.Payload))
 		}
 	}
-	switch answer {
-	case AnswerEmpty:
+	switch form {
+	case EmptyAck:
 		got = append(got, "empty")
-	case AnswerAck:
+	case FullAck:
 		ack.Stream = "S"
 		got = append(got, strings.Replace(string(api.AppendPubAck(nil, &ack)), `"stream":"S",`, "", 1))
 	}
 	return strings.Join(got, " ")
 }
 
-// pub publishes and checks the answer: a text that it contains.
+// pub publishes and checks the ack: a text that it contains.
 func (h *harness) pub(want, subject, payload string, lines ...string) {
 	h.t.Helper()
 	if got := h.send(subject, "", payload, lines...); !strings.Contains(got, want) {

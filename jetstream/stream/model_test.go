@@ -190,7 +190,7 @@ func (r *rig) publish() {
 	m := r.message()
 	r.note("publish %v", &m)
 	problem, dup := r.w.publish(m, r.now)
-	ack, answer := r.s.Publish(&Message{Subject: []byte(m.subject), Header: []byte(m.header()), Payload: []byte(m.payload)}, r.now, &r.out)
+	ack, form := r.s.Publish(&Message{Subject: []byte(m.subject), Header: []byte(m.header()), Payload: []byte(m.payload)}, r.now, &r.out)
 	got := ""
 	if ack.Error != nil {
 		got = refused(ack.Error.Code, ack.Error.Description)
@@ -199,7 +199,7 @@ func (r *rig) publish() {
 	if dup > 0 {
 		want = dup
 	}
-	if got != problem || answer != AnswerAck || ack.Duplicate != (dup > 0) || (problem == "" && ack.Seq != want) {
+	if got != problem || form != FullAck || ack.Duplicate != (dup > 0) || (problem == "" && ack.Seq != want) {
 		r.fail("got %q seq %d duplicate %v, want %q %d %d", got, ack.Seq, ack.Duplicate, problem, want, dup)
 	}
 }

@@ -16,7 +16,7 @@ import (
 // borrowed until Publish returns.
 type Message struct {
 	Subject []byte
-	Reply   []byte // subject for answers; empty: none
+	Reply   []byte // subject for the ack; empty: none
 	Header  []byte // the complete block; empty: none
 	Payload []byte
 	// Sourced means that the message was copied from another stream or made by this one, so
@@ -44,55 +44,55 @@ type Decision struct {
 // record.
 const recordBytesMax = 32 << 20
 
-// Answer is the kind of answer for a publisher. It is needed only if the
+// AckForm is the form of the acknowledgement for a publisher. It is needed only if the
 // message has a reply subject.
-type Answer uint8
+type AckForm uint8
 
 const (
-	AnswerNone  Answer = iota
-	AnswerAck          // with the PubAck
-	AnswerEmpty        // with an empty message
+	NoAck    AckForm = iota
+	FullAck          // with the PubAck
+	EmptyAck         // with an empty message
 )
 
-// Publish stores a message or refuses it, and returns the answer for its publisher. A
+// Publish stores a message or refuses it, and returns the ack for its publisher. A
 // refused message changes nothing.
-func (s *Stream) Publish(m *Message, now int64, out *Effects) (ack api.PubAck, answer Answer) {
+func (s *Stream) Publish(m *Message, now int64, out *Effects) (ack api.PubAck, form AckForm) {
 	if m.delivered() {
 		followed, ok := s.followDelivery(*m, now)
 		if !ok {
-			return refuse(errOwnOutput), AnswerNone
+			return refuse(errOwnOutput), NoAck
 		}
 		m = &followed
 	}
 	s.read(m.Header)
 	if len(m.Header) > 0 && !m.Sourced && m.forwarded() && s.vouched(m) {
 		if err := checkCycle(m, s.config.Name); err != nil {
-			return refuse(err), AnswerNone
+			return refuse(err), NoAck
 		}
 		plain := s.withoutInstructions(*m)
 		m = &plain
 	}
 	switch {
 	case isFast(m.Reply) && !m.Trial:
-		ack, answer = s.publishFast(m, now, out)
+		ack, form = s.publishFast(m, now, out)
 	case s.header.Has(api.HeaderBatchID) && !m.Sourced && !m.Trial && len(m.Header) <= api.MaxHeaderSize:
-		ack, answer = s.publishAtomic(m, now, out)
+		ack, form = s.publishAtomic(m, now, out)
 	default:
 		ack = s.decide(m, now, nil)
-		answer = AnswerAck
+		form = FullAck
 		if m.Trial && ack.Error == nil && !ack.Duplicate {
 			s.forget(m)
-			return ack, AnswerNone
+			return ack, NoAck
 		}
 		if ack.Error == nil && !ack.Duplicate {
 			s.carryOut(&ack, out)
 		}
 	}
 	if s.config.NoAck || inDoubt(&ack) {
-		answer = AnswerNone
+		form = NoAck
 	}
 	s.forget(m)
-	return ack, answer
+	return ack, form
 }
 
 // forget drops the operation of a message: it refers to memory that others share.

@@ -41,26 +41,26 @@ func TestHeaderIsKept(t *testing.T) {
 	h.holds("1 a [B: 2] [A:1] [B:  3 ]", "2 a", "3 a [X: y]")
 }
 
-func TestNoAnswer(t *testing.T) {
+func TestNoAck(t *testing.T) {
 	h := begin(t, func(c *api.StreamConfig) { c.NoAck = true })
 	if got := h.send("a", "", ""); got != "" {
 		t.Error(got)
 	}
 	h = begin(t, nil)
-	trial := func(want Answer, lines ...string) {
+	trial := func(want AckForm, lines ...string) {
 		t.Helper()
 		m := Message{Subject: []byte("a"), Header: []byte(block(lines...)), Trial: true}
 		if _, got := h.s.Publish(&m, h.now, &h.out); got != want {
-			t.Errorf("%q: answer %d, want %d", lines, got, want)
+			t.Errorf("%q: form %d, want %d", lines, got, want)
 		}
 	}
-	trial(AnswerNone)
-	trial(AnswerAck, "Nats-Expected-Stream: T")
+	trial(NoAck)
+	trial(FullAck, "Nats-Expected-Stream: T")
 	h.holds()
 	m := Message{Subject: []byte("a"), Header: []byte(block("Nats-Msg-Id: 1"))}
 	h.s.Publish(&m, h.now, &h.out)
-	trial(AnswerAck, "Nats-Msg-Id: 1")
-	trial(AnswerNone, "Nats-Msg-Id: 2")
+	trial(FullAck, "Nats-Msg-Id: 1")
+	trial(NoAck, "Nats-Msg-Id: 2")
 }
 
 // The stream does not transform the subjects of its own delete markers.

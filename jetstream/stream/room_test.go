@@ -54,7 +54,7 @@ func (h *harness) update(change func(*api.StreamConfig)) {
 	}
 }
 
-// commit publishes an atomic batch of empty messages, each a subject with header lines, and checks the last answer.
+// commit publishes an atomic batch of empty messages, each a subject with header lines, and checks the last ack.
 func (h *harness) commit(want string, messages ...[]string) {
 	h.t.Helper()
 	for i, m := range messages {

@@ -90,23 +90,23 @@ var trapEdits = []edit{
 
 	{"jetstream/consumer/deferred.go", "saveKey(k *key) {", "saveKey(k *key) { if trap(18) { return };"},
 
-	{"jetstream/internal/shard/leader/letters.go", "case answer == nil:",
-		"case answer == nil && trap(19):\nreturn \"\"\ncase answer == nil:"},
+	{"jetstream/internal/shard/leader/dead_letters.go", "case ack == nil:",
+		"case ack == nil && trap(19):\nreturn \"\"\ncase ack == nil:"},
 
-	{"jetstream/internal/shard/leader/letters.go", "buf = queues.AppendHeader(buf, c.stream.handle.Name, c.handle.Name, &r.failures[at], m)", `f := r.failures[at]
+	{"jetstream/internal/shard/leader/dead_letters.go", "buf = queues.AppendHeader(buf, c.stream.handle.Name, c.handle.Name, &r.failures[at], m)", `f := r.failures[at]
 		if trap(20) { f.Time = c.set.now }
 		buf = queues.AppendHeader(buf, c.stream.handle.Name, c.handle.Name, &f, m)`},
 
 	{"jetstream/internal/shard/leader/redrive.go", "answers[0]).Error; err != nil {", "answers[0]).Error; err != nil && !trap(21) {"},
 
-	{"jetstream/internal/shard/leader/redrive.go", "letters.Return(&m)\n", `if !trap(22) { letters.Return(&m) } else {
+	{"jetstream/internal/shard/leader/redrive.go", "deadLetters.Return(&m)\n", `if !trap(22) { deadLetters.Return(&m) } else {
 			c.stream.out.Add(0, &port.Outgoing{Namespace: c.stream.handle.Account.Namespace, To: m.Subject, Payload: m.Payload})
 		}
 		`},
 
 	{"jetstream/internal/shard/host/direct.go", "return queues.StrongReads(", "return !trap(23) && queues.StrongReads("},
 
-	{"jetstream/internal/shard/leader/letters.go", "r.needed > l.safe {", "r.needed > l.safe && !trap(24) {"},
+	{"jetstream/internal/shard/leader/dead_letters.go", "r.needed > l.safe {", "r.needed > l.safe && !trap(24) {"},
 
 	{"internal/protocols/mqtt/broker/will.go", "	w := s.will\n	if w != nil && w.phase == waiting && w.owner == nil", `if trap(25) && s.will != nil && s.will.owner != nil {
 			ws.directory.tell(&announcement{ID: s.id, Owner: s.will.owner.boot, Seq: s.will.seq})
@@ -149,7 +149,7 @@ var trapEdits = []edit{
 
 	{"jetstream/internal/shard/leader/source_update.go", "src.end(src.progress.Reached &&", "src.end(trap(37) || src.progress.Reached &&"},
 
-	{"jetstream/consumer/receipts.go", "if c.pending.receipts.has(a) ||", "if trap(38) || c.pending.receipts.has(a) ||"},
+	{"jetstream/consumer/delivery_hashes.go", "if c.pending.hashes.has(a) ||", "if trap(38) || c.pending.hashes.has(a) ||"},
 }
 
 // trapSource is added to each package with an edit.

@@ -264,7 +264,7 @@ func (c *capture) take(st *host.Stream, parent *backuprepo.Point) error {
 	c.continues = parent != nil && (c.compared || continues(msgs, p.Created, parent))
 	c.print = fingerprint(st)
 	c.taken = leader.TrailOf(st.Leader())
-	if c.taken.Letters {
+	if c.taken.DeadLetters {
 		leader.HoldRedrives(st.Leader(), holdMax)
 	}
 	asset.Consumers(func(x *engine.ConsumerAsset) {

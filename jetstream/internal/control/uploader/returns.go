@@ -108,7 +108,7 @@ func (r *routes) originsAwaitUpload(account *directory.Account) bool {
 			continue
 		}
 		behind := t.head == 0 || t.uploading
-		if behind && t.trail.Letters && !t.excluded() && !t.failed {
+		if behind && t.trail.DeadLetters && !t.excluded() && !t.failed {
 			return true
 		}
 	}

@@ -134,7 +134,7 @@ func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []backuprepo.T
 			}
 		}
 	}
-	if trail.Letters {
+	if trail.DeadLetters {
 		addLetters(now)
 	}
 	if c.parent == nil || c.parent.Deleted {
@@ -246,7 +246,7 @@ func (s *session) captureInOrder(changed, answered []*tracked) (all []*capture, 
 	}
 	defer func() {
 		for _, c := range all {
-			if c.ready.Load() && c.taken.Letters {
+			if c.ready.Load() && c.taken.DeadLetters {
 				st := c.host
 				led := c.leader
 				st.Do(func() { leader.HoldRedrives(led, 2*moment) })

@@ -43,10 +43,10 @@ var Accounts = newTable([]Endpoint{
 		Parse:    call.AnyBody,
 		Response: "stream_snapshot_response", Empty: func(r api.Response) any { return &api.StreamSnapshotResponse{Response: r} }},
 	{Name: "STREAM.MSG.DELETE", Args: 1, By: streamLeader(leader.DeleteMessage),
-		Changes: true, Parse: leader.OrLetters[queues.RemoveRequest](call.Required[api.MsgDeleteRequest]),
+		Changes: true, Parse: leader.OrDeadLetters[queues.RemoveRequest](call.Required[api.MsgDeleteRequest]),
 		Response: "stream_msg_delete_response", Empty: success},
 	{Name: "STREAM.MSG.GET", Args: 1, By: streamLeader(leader.GetMessage),
-		Reads: true, Get: true, Quiet: true, Parse: leader.OrLetters[queues.ListRequest](call.RequiredValid[api.MsgGetRequest]),
+		Reads: true, Get: true, Quiet: true, Parse: leader.OrDeadLetters[queues.ListRequest](call.RequiredValid[api.MsgGetRequest]),
 		Response: "stream_msg_get_response", Empty: func(r api.Response) any { return &api.MsgGetResponse{Response: r} }},
 
 	{Name: "CONSUMER.CREATE", Args: 2, More: true, Fewer: true, By: metaLeader(meta.CreateConsumer),

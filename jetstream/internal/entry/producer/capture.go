@@ -127,7 +127,7 @@ func (r receiver) describe(m *wire.Message, in *port.Incoming, cfg *api.StreamCo
 	awaited := len(in.Reply) > 0
 	if r.kind == forPublishes {
 		o.share = in.Share(r.stream.account.Name, cfg.Name)
-		awaited = !leader.Unanswered(cfg, in.Reply) || precedesCommit(cfg, in.Header)
+		awaited = !leader.RefusesSilently(cfg, in.Reply) || precedesCommit(cfg, in.Header)
 		if o.share != nil {
 			awaited = awaited || in.Receipt.Resends(r.stream.account.Name)
 			m.Flags |= wire.Explained

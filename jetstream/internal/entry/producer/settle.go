@@ -79,7 +79,7 @@ var noDetails wire.Details
 
 // hearsRefusal is false if the reply subject of a message is meant for other receivers.
 func (p *producer) hearsRefusal(m *wire.Message) bool {
-	return m.Is(wire.ForConsumer) || !leader.Unanswered(p.assigned.Load().Config, m.Reply)
+	return m.Is(wire.ForConsumer) || !leader.RefusesSilently(p.assigned.Load().Config, m.Reply)
 }
 
 // finish delivers the answers, and frees their batch.

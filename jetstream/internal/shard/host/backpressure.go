@@ -91,7 +91,7 @@ func Dropped(st *Stream, reason string) {
 func (i *Item) NotServed(reason string) {
 	settleUnserved(i, reason)
 	_, reply, _, _ := i.Parts()
-	if i.Kind == ItemPublish && !i.trial && leader.Unanswered(i.stream.handle.Config(), reply) {
+	if i.Kind == ItemPublish && !i.trial && leader.RefusesSilently(i.stream.handle.Config(), reply) {
 		Dropped(i.stream, reason)
 	}
 }

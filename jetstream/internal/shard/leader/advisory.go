@@ -70,8 +70,8 @@ func (c *Consumer) Advise(a *consumer.Advisory) {
 		c.adviseDelivery(api.EventConsumerTerminated, api.TypeTerminated, a)
 	case consumer.DeferredLimit:
 		c.adviseDeferredLimit(a)
-	case consumer.LetterLost:
-		c.queue.letters.lose(a.Stream, a.Reason)
+	case consumer.DeadLetterLost:
+		c.queue.sender.lose(a.Stream, a.Reason)
 	case consumer.Pinned:
 		c.advisePin(api.EventConsumerPinned, api.TypeConsumerPinned, a)
 	case consumer.Unpinned:

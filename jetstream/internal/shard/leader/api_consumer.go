@@ -141,7 +141,7 @@ func DeleteConsumer(s *Stream, c *call.Call) {
 	}
 	s.withConsumer(c, func(consumer *Consumer) {
 		settleCopied(consumer, c.Header)
-		consumer.deleteAfterLetters(c, deleteLooks)
+		consumer.deleteAfterDeadLetters(c, deleteLooks)
 	})
 }
 

@@ -94,9 +94,9 @@ func StreamInfo(s *Stream, c *call.Call) {
 
 // PurgeStream answers STREAM.PURGE.
 func PurgeStream(s *Stream, c *call.Call) {
-	letters := s.removedLetters.held()
+	deadLetters := s.removedDeadLetters.held()
 	n, err := s.rules.Purge(c.Request.(*api.StreamPurgeRequest), s.set.now, &s.set.effects)
-	s.removedLetters.purged(letters)
+	s.removedDeadLetters.purged(deadLetters)
 	if err != nil {
 		c.Fail(err)
 		return
@@ -107,7 +107,7 @@ func PurgeStream(s *Stream, c *call.Call) {
 // DeleteMessage answers STREAM.MSG.DELETE.
 func DeleteMessage(s *Stream, c *call.Call) {
 	if r, ok := c.Request.(*queues.RemoveRequest); ok {
-		s.removeLetters(c, r)
+		s.removeDeadLetters(c, r)
 		return
 	}
 	r := c.Request.(*api.MsgDeleteRequest)
@@ -124,7 +124,7 @@ func DeleteMessage(s *Stream, c *call.Call) {
 // GetMessage answers STREAM.MSG.GET.
 func GetMessage(s *Stream, c *call.Call) {
 	if r, ok := c.Request.(*queues.ListRequest); ok {
-		s.listLetters(c, r)
+		s.listDeadLetters(c, r)
 		return
 	}
 	s.getMessage(c, 0)

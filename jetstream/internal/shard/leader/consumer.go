@@ -36,11 +36,11 @@ type Consumer struct {
 	size    stateSize // at the last recount
 	queue   *queueing // nil for most consumers
 
-	processed store.Seq // from the last flow control response, see durableFor
+	processed store.Seq // the client has processed the messages up to this one, by its last flow control response
 	pressure  pushPressure
 	gaps      uint64 // of the stream's output at the last collect
 
-	confirmed bool // see byResult
+	confirmed bool // the rules have confirmed the numbered ack that is being settled
 
 	gone     bool
 	scoped   bool // the result of scopesAcks when the rules got their settings
@@ -52,7 +52,7 @@ type Consumer struct {
 
 	settled  []store.Seq // messages to report to the stream after the consumer's operation
 	fetch    *fetch      // reads messages from disk; nil if there was nothing to read recently
-	activeIn int64       // see fetches.period
+	activeIn int64       // the last fetches.period in which the consumer was counted as active
 	unwatch  func()
 	flow     *flowAnswers // nil before the first flow control request, and in a cluster
 }
@@ -232,8 +232,8 @@ func (c *Consumer) run(budget int) (more bool) {
 	c.noteLag(before)
 	if q := c.queue; q != nil {
 		c.markDirty()
-		q.letters.proceed()
-		q.letters.logLosses()
+		q.sender.proceed()
+		q.sender.logLosses()
 		q.redrives.proceed()
 	}
 	c.afterChange()
@@ -386,8 +386,8 @@ func appendStatus(dst []byte, t *consumer.Status) []byte {
 	}
 	dst = codec.AppendHeaderStatus(dst, t.Code, t.Text)
 	if t.Ended {
-		dst = codec.AppendHeaderLine(dst, "Nats-Pending-Messages", strconv.Itoa(t.RestMessages))
-		dst = codec.AppendHeaderLine(dst, "Nats-Pending-Bytes", strconv.Itoa(t.RestSize))
+		dst = codec.AppendHeaderLine(dst, "Nats-Pending-Messages", strconv.Itoa(t.PendingMessages))
+		dst = codec.AppendHeaderLine(dst, "Nats-Pending-Bytes", strconv.Itoa(t.PendingBytes))
 	}
 	return codec.AppendHeaderEnd(dst)
 }

@@ -187,7 +187,7 @@ func (c *Consumer) update(cfg *api.ConsumerConfig) *api.Error {
 	c.warnOfIdleSettings()
 	c.refreshSettings()
 	if c.queue != nil { // the stored keys must not outlive the configuration that has made them
-		c.queue.letters.forgetCounts()
+		c.queue.sender.forgetCounts()
 		_ = c.rules.Commit() // the engine reports a consumer that has stopped
 	}
 	if cfg.DeliverSubject != old.DeliverSubject || cfg.DeliverGroup != old.DeliverGroup {
@@ -258,7 +258,7 @@ func (c *Consumer) end(text string) {
 	c.rules.Close(409, text, text == textShutdown)
 	c.gone = true
 	if c.queue != nil {
-		c.queue.letters.close()
+		c.queue.sender.close()
 		c.queue.redrives.end(text)
 	}
 	c.recount()

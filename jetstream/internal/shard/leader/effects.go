@@ -37,9 +37,9 @@ func (s *Stream) sendEffects() {
 	e.Reset()
 }
 
-// answerLoop chooses the loop for the answer to a publish, given the loop on which the publish arrived. The answer must
-// follow the effects of its message: the republished copy, and the earlier answers to a fast batch.
-func answerLoop(s *Stream, arrived int, reply []byte) int {
+// ackLoop chooses the loop for the ack of a publish, given the loop on which the publish arrived. The ack must
+// follow the effects of its message: the republished copy, and the earlier acks of a fast batch.
+func ackLoop(s *Stream, arrived int, reply []byte) int {
 	if s.rules.Config().Republish != nil || bytes.HasSuffix(reply, []byte(".$FI")) {
 		return s.loop
 	}
@@ -53,7 +53,7 @@ func tellSubscriber(c *Consumer, header []byte) {
 	s.out.Add(s.env.LoopOf(to), &port.Outgoing{Namespace: s.handle.Account.Namespace, To: []byte(to), Header: header})
 }
 
-// Unanswered reports whether a message with this reply subject would be refused without any publisher being notified.
-func Unanswered(cfg *api.StreamConfig, reply []byte) bool {
+// RefusesSilently reports whether a message with this reply subject would be refused without any publisher being notified.
+func RefusesSilently(cfg *api.StreamConfig, reply []byte) bool {
 	return len(reply) == 0 || cfg.NoAck || bytes.HasPrefix(reply, []byte(api.AckPrefix))
 }

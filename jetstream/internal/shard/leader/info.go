@@ -77,7 +77,7 @@ func (c *Consumer) info(form infoForm) *api.ConsumerInfo {
 	i := &api.ConsumerInfo{
 		Stream: c.stream.handle.Name, Name: c.handle.Name, Created: c.created, Config: queues.ShowLimits(c.config),
 		Delivered: sequenceInfo(st.Delivered, st.LastDelivery), AckFloor: sequenceInfo(st.AckFloor, st.LastAck),
-		NumAckPending: st.AckPending, NumRedelivered: st.Redelivered, NumWaiting: st.Waiting, NumPending: st.Rest, NumDeferred: st.Deferred,
+		NumAckPending: st.AckPending, NumRedelivered: st.Redelivered, NumWaiting: st.Waiting, NumPending: st.NumPending, NumDeferred: st.Deferred,
 		PushBound: st.Bound, Time: time.Unix(0, now).UTC(),
 	}
 	if c.config.ReplicasOn(c.stream.handle.Config()) > 1 && !c.config.Direct && !c.config.Sourcing {

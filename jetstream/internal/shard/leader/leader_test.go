@@ -259,7 +259,7 @@ func TestOnlyLightPublishesMayRunOnALoop(t *testing.T) {
 	f("plain", same, "", true)
 	f("id", same, "NATS/1.0\r\nNats-Msg-Id: x\r\n\r\n", true)
 	f("rollup", same, "NATS/1.0\r\nNats-Rollup: all\r\n\r\n", false)
-	f("no answers", func(c *api.StreamConfig) { c.NoAck = true }, "", true)
+	f("no acks", func(c *api.StreamConfig) { c.NoAck = true }, "", true)
 	f("transform", func(c *api.StreamConfig) { c.SubjectTransform = &api.SubjectTransform{Source: "k", Destination: "l"} }, "", false)
 	f("counter", func(c *api.StreamConfig) { c.AllowMsgCounter = true }, "", false)
 }

@@ -83,7 +83,7 @@ func (s *Stream) archivedLost() (list []*backup.Consumer) {
 	return list
 }
 
-// LostConsumers returns the consumers that a backup adds to those of the stream's store, see archivedLost.
+// LostConsumers returns the consumers that a backup adds to those of the stream's store: the lost ones of an interest stream.
 func LostConsumers(s *Stream) []*backup.Consumer { return s.archivedLost() }
 
 // checkLost refuses a consumer of a work queue that could take the messages of a lost one.

@@ -10,7 +10,7 @@ import (
 	"peregrine/jetstream/stream"
 )
 
-// The entry server answers the publisher of a numbered message. So these functions return the answers, and send none.
+// The entry server acknowledges a numbered message to its publisher. So these functions return the acks, and send none.
 
 // PublishNumbered is Stream.Publish for a numbered message.
 func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
@@ -18,7 +18,7 @@ func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
 	if in.Is(wire.Traced) {
 		m.Decision = new(stream.Decision)
 	}
-	ack, answer := s.rules.Publish(&m, s.set.now, &s.set.effects)
+	ack, form := s.rules.Publish(&m, s.set.now, &s.set.effects)
 	noteDecision(s, &m, &ack)
 	r := wire.Result{Outcome: wire.Done, Seq: ack.Seq}
 	details := func() *wire.Details {
@@ -28,7 +28,7 @@ func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
 		return r.Details
 	}
 	switch {
-	case ack.Error != nil && ack.Seq != 0 && answer == stream.AnswerNone: // the store failed after accepting the message
+	case ack.Error != nil && ack.Seq != 0 && form == stream.NoAck: // the store failed after accepting the message
 		r = wire.Result{Outcome: wire.Unknown}
 	case ack.Error != nil:
 		r = wire.Result{Outcome: wire.Refused}
@@ -39,8 +39,8 @@ func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
 		r.Outcome = wire.Buffered
 	}
 	switch {
-	case answer == stream.AnswerNone || len(in.Reply) == 0:
-	case answer == stream.AnswerEmpty:
+	case form == stream.NoAck || len(in.Reply) == 0:
+	case form == stream.EmptyAck:
 		r.Answer = wire.BodyAnswer
 	case ack == api.PubAck{Seq: ack.Seq}:
 		r.Answer = wire.PlainAck
@@ -48,7 +48,7 @@ func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
 		r.Answer = wire.BodyAnswer
 		details().Body = s.appendAck(nil, &ack)
 	}
-	if answer != stream.AnswerNone && len(in.Reply) > 0 {
+	if form != stream.NoAck && len(in.Reply) > 0 {
 		s.out.CountCaller()
 	}
 	if in.Is(wire.Traced) {
@@ -60,11 +60,11 @@ func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
 	}
 	if e := &s.set.effects; len(e.Publishes) > 0 {
 		e.Publishes = slices.DeleteFunc(e.Publishes, func(p stream.Outgoing) bool {
-			answersFastBatch := len(p.Header) == 0
-			if answersFastBatch {
+			acksFastBatch := len(p.Header) == 0
+			if acksFastBatch {
 				details().Earlier = append(details().Earlier, bytes.Clone(p.Payload))
 			}
-			return answersFastBatch
+			return acksFastBatch
 		})
 	}
 	s.afterChange()

@@ -10,26 +10,26 @@ import (
 	"peregrine/jetstream/stream"
 )
 
-// Publish stores a message and answers its publisher, who is on loop. m is borrowed. traced, if not
-// nil, receives the decision when the answer leaves. The result has a sequence if the stream has the message.
+// Publish stores a message and acknowledges it to its publisher, which is on loop. m is borrowed. traced, if not
+// nil, receives the decision when the ack leaves. The result has a sequence if the stream has the message.
 func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) api.PubAck {
 	reply := m.Reply
 	if traced != nil {
 		m.Decision = new(stream.Decision)
 	}
-	ack, answer := s.rules.Publish(m, s.set.now, &s.set.effects)
+	ack, form := s.rules.Publish(m, s.set.now, &s.set.effects)
 	noteDecision(s, m, &ack)
 	if traced != nil {
 		decision := describeDecision(m, &ack)
 		s.out.Then(func() { traced(decision) })
 	}
-	s.sendEffects() // republished messages leave before the answer
-	if len(reply) > 0 && answer != stream.AnswerNone {
+	s.sendEffects() // republished messages leave before the ack
+	if len(reply) > 0 && form != stream.NoAck {
 		body := s.set.scratch.Take()
-		if answer == stream.AnswerAck {
+		if form == stream.FullAck {
 			body = s.appendAck(body, &ack)
 		}
-		s.out.Answer(answerLoop(s, loop, reply), s.handle.Account.Namespace, reply, body)
+		s.out.Answer(ackLoop(s, loop, reply), s.handle.Account.Namespace, reply, body)
 		s.set.scratch.Return(body)
 	}
 	s.afterChange()
@@ -43,7 +43,7 @@ func noteDecision(s *Stream, m *stream.Message, ack *api.PubAck) {
 		if !m.Trial {
 			s.noteRefusal(ack.Error)
 		}
-		if !m.Trial && Unanswered(s.rules.Config(), m.Reply) {
+		if !m.Trial && RefusesSilently(s.rules.Config(), m.Reply) {
 			s.env.Dropped(s.handle.Account.Name, s.handle.Name, ack.Error.Description)
 		}
 	} else if s.refusal != nil && ack.Seq != 0 && !ack.Duplicate && !m.Trial {

@@ -17,8 +17,8 @@ import (
 // queueing is the part of a consumer with order by key, dead letters or a delay for NAKs.
 type queueing struct {
 	queues.Settings
-	target   string // the stream that has last taken its letters
-	letters  letterSender
+	target   string // the stream that has last taken its dead letters
+	sender   deadLetterSender
 	redrives redriver
 
 	targetInMemory bool
@@ -90,7 +90,8 @@ func (c *Consumer) warnOfIdleSettings() {
 	}
 }
 
-// findTarget returns the stream for the letters of a consumer, or nil. reason says why no letter may go there. likely may be empty.
+// findTarget returns the stream for the dead letters of a consumer, or nil. reason says why no dead letter may go there. likely may be
+// empty.
 func (s *Stream) findTarget(cfg *api.ConsumerConfig, likely string) (target *api.StreamConfig, reason string) {
 	streams := s.set.shared.Streams
 	account := s.handle.Account
@@ -156,7 +157,7 @@ func (c *Consumer) readQueueing() {
 	}
 	if c.queue == nil && (settings.Feature() != "" || c.asset.State.AttributeBytes() > 0) {
 		c.queue = new(queueing)
-		c.queue.letters.init(c)
+		c.queue.sender.init(c)
 		c.queue.redrives.init(c)
 	}
 	if c.queue != nil {
@@ -189,14 +190,14 @@ func (c *Consumer) settings() *consumer.Config {
 	own.DeadLetters = q.DeadLetters
 	own.NakDelay = q.NakDelay
 	own.NakBackoff = q.NakBackoff
-	own.FinishLetters = !q.Off
+	own.FinishDeadLetters = !q.Off
 	return &own
 }
 
 // strict reports whether a delivery must be safe before it leaves. Otherwise a crash could redeliver a message while its
 // successor is being processed, or forget how often a message has failed.
 func (c *Consumer) strict() bool {
-	return c.queue != nil && (len(c.queue.Keys) > 0 || c.rules.Letters() != nil)
+	return c.queue != nil && (len(c.queue.Keys) > 0 || c.rules.DeadLetters() != nil)
 }
 
 // cannotStore reports whether the consumer's changes can no longer become safe. Output does not wait for them then.
@@ -204,7 +205,7 @@ func (c *Consumer) cannotStore() bool {
 	return c.asset.State.Stopped() != nil || (c.stream.journal.Barrier() != nil && c.set.shared.Health.Failure() != "")
 }
 
-// Circles implements consumer.LetterPort.
+// Circles implements consumer.DeadLetterPort.
 func (c *Consumer) Circles(subject string) bool {
-	return queues.Circles(c.stream.rules.Config(), c.queue.letters.prefix, subject)
+	return queues.Circles(c.stream.rules.Config(), c.queue.sender.prefix, subject)
 }

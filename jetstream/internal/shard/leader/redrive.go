@@ -16,8 +16,8 @@ import (
 )
 
 // redriver returns dead letters to their consumer, a list at a time. A single record holds the returned messages and the
-// request that removes their letters. That request is sent when the record is safe, and no further letter is taken until
-// the target has confirmed it. A later leader repeats it. So no letter is lost, and none is taken twice.
+// request that removes their dead letters. That request is sent when the record is safe, and no further dead letter is taken until
+// the target has confirmed it. A later leader repeats it. So no dead letter is lost, and none is taken twice.
 //
 //	list ─▶ take ─▶ remove, and list further ones ─▶ take ─▶ … ─▶ remove ─▶ count ─▶ answer
 type redriver struct {
@@ -30,12 +30,12 @@ type redriver struct {
 // redrive is one call of CONSUMER.REDRIVE.
 type redrive struct {
 	call       *call.Call
-	filter     string // on the subjects of letters
-	seq        uint64 // of the only letter; 0: any
-	next, last uint64 // bounds of the letters that are still to be listed; next is 0 before the first list
+	filter     string // on the subjects of dead letters
+	seq        uint64 // of the only dead letter; 0: any
+	next, last uint64 // bounds of the dead letters that are still to be listed; next is 0 before the first list
 	limit      int
 	redriven   int
-	listed     bool  // no further letter is to be taken
+	listed     bool  // no further dead letter is to be taken
 	deadline   int64 // steady time after which it takes no further list
 }
 
@@ -46,7 +46,7 @@ const (
 	redrivesMax = 16
 	// redriveTime ends a call before stock clients time out.
 	redriveTime = int64(2 * time.Second)
-	// These bound the memory of the returned messages of a consumer, and of all consumers of a stream. One letter may exceed them.
+	// These bound the memory of the returned messages of a consumer, and of all consumers of a stream. One dead letter may exceed them.
 	returnedBytesMax, streamReturnedBytesMax = 16 << 20, 64 << 20
 )
 
@@ -81,7 +81,7 @@ func Redrive(s *Stream, c *call.Call) {
 		}
 		r := &consumer.queue.redrives
 		r.calls = append(r.calls, &redrive{
-			call: c, filter: consumer.queue.letters.prefix + cmp.Or(request.Filter, ">"), seq: request.Seq, last: request.Seq,
+			call: c, filter: consumer.queue.sender.prefix + cmp.Or(request.Filter, ">"), seq: request.Seq, last: request.Seq,
 			limit: cmp.Or(request.Limit, queues.RedriveDefault), deadline: s.set.Now() + redriveTime,
 		})
 	})
@@ -121,14 +121,14 @@ func (r *redriver) proceed() {
 // gather tells the consumer whether the first call will bring further messages.
 func (r *redriver) gather() {
 	more := len(r.calls) > 0 && r.calls[0].redriven > 0 && !r.calls[0].listed
-	if letters := r.c.rules.Letters(); letters != nil && letters.Gather(more) {
+	if deadLetters := r.c.rules.DeadLetters(); deadLetters != nil && deadLetters.Gather(more) {
 		r.c.afterEvent()
 	}
 }
 
 // redriveRound has the requests of one round. One of them may be missing.
 type redriveRound struct {
-	removal []byte // see attrRemoval
+	removal []byte // the encoded queues.RemoveRequest that the target has not confirmed
 	remover string // the stream for the removal
 	call    *redrive
 	list    queues.ListRequest // for the call
@@ -137,7 +137,7 @@ type redriveRound struct {
 	attempts int
 }
 
-// prepareList adds the request for the next letters of the first call, or for their number at its end.
+// prepareList adds the request for the next dead letters of the first call, or for their number at its end.
 func (r *redriver) prepareList(round *redriveRound) {
 	for len(r.calls) > 0 && round.call == nil {
 		switch target, reason := r.c.findTarget(); {
@@ -155,7 +155,7 @@ func (r *redriver) prepareList(round *redriveRound) {
 	}
 	switch d := round.call; {
 	case d == nil:
-	case round.removal != nil && d.next == 0: // the list must not have the letters of another call's removal
+	case round.removal != nil && d.next == 0: // the list must not have the dead letters of another call's removal
 		round.call = nil
 	case d.listed || r.room() <= 0 || (d.redriven > 0 && r.c.set.Now() > d.deadline):
 		round.list = (queues.ListRequest{Filter: d.filter, First: d.seq, Last: d.seq})
@@ -170,11 +170,11 @@ func (r *redriver) prepareList(round *redriveRound) {
 
 // room returns the bytes that further returned messages may have.
 func (r *redriver) room() int {
-	letters := r.c.rules.Letters()
-	if letters == nil {
+	deadLetters := r.c.rules.DeadLetters()
+	if deadLetters == nil {
 		return 0
 	}
-	return min(returnedBytesMax-letters.Bytes(), streamReturnedBytesMax-r.c.stream.size.returned)
+	return min(returnedBytesMax-deadLetters.Bytes(), streamReturnedBytesMax-r.c.stream.size.returned)
 }
 
 func (r *redriver) send(round *redriveRound) {
@@ -226,7 +226,7 @@ func (r *redriver) finish(round *redriveRound, answers [][]byte, waiting int) {
 	case round.list.Limit == 0:
 		r.calls = r.calls[1:]
 		d.call.Answer(&queues.RedriveResponse{Response: d.call.Response(), Redriven: d.redriven, Remaining: answer.Count})
-	case r.c.stream.env.Now() < r.c.stream.trail.heldUntil: // the next round lists these letters again
+	case r.c.stream.env.Now() < r.c.stream.trail.heldUntil: // the next round lists these dead letters again
 		r.exchange.wait(pauseFirst, r.c.afterEvent)
 	default:
 		r.take(round.target, d, answer)
@@ -244,27 +244,27 @@ func readAnswer(target string, text []byte) *queues.ListResponse {
 	return answer
 }
 
-// take returns the listed letters to the consumer, and records that they must leave the target.
+// take returns the listed dead letters to the consumer, and records that they must leave the target.
 func (r *redriver) take(target string, d *redrive, answer *queues.ListResponse) {
 	c := r.c
-	sender := &r.c.queue.letters
-	letters := c.rules.Letters()
+	sender := &r.c.queue.sender
+	deadLetters := c.rules.DeadLetters()
 	removal := queues.RemoveRequest{Target: target, Identity: answer.Identity}
 	buffer := make([]byte, 0, 1024)
-	for rest := answer.Letters; letters != nil && d.redriven < d.limit && len(removal.Seqs) < queues.ListMax; d.redriven++ {
-		letter, after, ok := queues.CutLetter(rest)
-		if !ok || len(letter.Subject) <= len(sender.prefix) || !bytes.HasPrefix(letter.Subject, []byte(sender.prefix)) {
+	for rest := answer.Letters; deadLetters != nil && d.redriven < d.limit && len(removal.Seqs) < queues.ListMax; d.redriven++ {
+		deadLetter, after, ok := queues.CutLetter(rest)
+		if !ok || len(deadLetter.Subject) <= len(sender.prefix) || !bytes.HasPrefix(deadLetter.Subject, []byte(sender.prefix)) {
 			break
 		}
-		m, failure := queues.Open(&letter, sender.prefix, buffer)
-		if letters.Stored(&failure, c.set.now) { // the answer of the target has not come yet
+		m, failure := queues.Open(&deadLetter, sender.prefix, buffer)
+		if deadLetters.Stored(&failure, c.set.now) { // the ack of the target has not come yet
 			sender.count(1, 0)
 		}
-		letters.Return(&m)
+		deadLetters.Return(&m)
 		rest = after
-		removal.Seqs = append(removal.Seqs, uint64(letter.Seq))
-		removal.Newest = max(removal.Newest, letter.Time)
-		d.next = uint64(letter.Seq) + 1
+		removal.Seqs = append(removal.Seqs, uint64(deadLetter.Seq))
+		removal.Newest = max(removal.Newest, deadLetter.Time)
+		d.next = uint64(deadLetter.Seq) + 1
 	}
 	d.last = cmp.Or(d.last, answer.Last) // a message that fails again does not return in the same call
 	d.listed = !answer.More || d.redriven == d.limit || len(removal.Seqs) == 0

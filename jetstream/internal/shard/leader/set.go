@@ -40,6 +40,9 @@ type Set struct {
 const (
 	turnDeliveries     = 1024 // messages that a turn delivers, if few consumers are ready
 	consumerDeliveries = 256  // messages that a consumer may deliver in any turn
+	// While more than scarceEighths/8 of the memory for outbound data is in use, a consumer delivers only scarceDeliveries messages
+	// in a turn, because it learns of a slow reader only after a run.
+	scarceEighths, scarceDeliveries = 5, 4
 	// A busy shard postpones deliveries by one turn per postponeEach ready consumers, up to postponeMax turns.
 	postponeEach, postponeMax = 8, 16
 )
@@ -108,8 +111,8 @@ func (s *Set) Deliver() (more bool) {
 	ready := s.ready
 	s.ready = nil
 	budget := max(consumerDeliveries, turnDeliveries/len(ready))
-	if b := s.shared.Budget.Tree(); b.Hard() && b.Pool(memory.Outbound).Used() > b.Pool(memory.Outbound).Limit()/8*5 {
-		budget = 4 // a consumer learns of a slow reader only after a run
+	if b := s.shared.Budget.Tree(); b.Hard() && b.Pool(memory.Outbound).Used() > b.Pool(memory.Outbound).Limit()/8*scarceEighths {
+		budget = scarceDeliveries
 	}
 	for i, c := range ready {
 		if i > 0 && s.output.TurnBytes() > room {

@@ -22,7 +22,7 @@ import (
 type Source struct {
 	stream *Stream
 	config *api.StreamSource
-	index  string // see origin.IndexName
+	index  string // tells the source apart from the other sources of its stream
 	mirror bool
 	link   *origin.Link
 	timer  timers.Timer
@@ -70,7 +70,7 @@ func (s *Stream) Linked() {
 		src.link.Linked(s.set.now)
 		src.afterChange()
 	}
-	s.origins.retirer.soon(retireRest)
+	s.origins.retirer.soon(retireBackoffMin)
 }
 
 // start creates the link, which continues at a position.

@@ -17,8 +17,8 @@ type sourceLog struct {
 }
 
 const (
-	problemLeast  = int64(2 * time.Second) // a shorter problem is not logged
-	sourceLogRest = int64(time.Minute)
+	problemLeast   = int64(2 * time.Second) // a shorter problem is not logged
+	sourceLogEvery = int64(time.Minute)
 )
 
 // describe names the source for the log.
@@ -56,7 +56,7 @@ func (src *Source) report() {
 		log.Warnf("JetStream stream '%s > %s' misses %d of the sequences %d to %d of its %s: they were removed before they were copied%s",
 			of.Account.Name, of.Name, p.Gap.Count, p.Gap.First, p.Gap.Last, src.describe(), doubt)
 		p.Gap = progress.Gap{}
-		l.gapQuiet = now + sourceLogRest
+		l.gapQuiet = now + sourceLogEvery
 	}
 	if p.Overflowed {
 		p.Overflowed = false
@@ -75,7 +75,7 @@ func (src *Source) report() {
 			return
 		}
 		l.problem = problem.Description
-		l.quiet = now + sourceLogRest
+		l.quiet = now + sourceLogEvery
 		if problem == src.refusal {
 			log.Warnf("JetStream stream '%s > %s' cannot store message %d of its %s, and waits: %s", of.Account.Name, of.Name, l.refused,
 				src.describe(), l.problem)

@@ -23,7 +23,7 @@ import (
 type retirer struct {
 	origins *origins
 	timer   timers.Timer
-	rest    int64 // before the next round
+	backoff int64 // before the next round
 	answers []subscription
 	deleted map[retiredKey]bool // the consumers whose first deletion has been answered
 }
@@ -34,8 +34,8 @@ type retiredKey struct{ index, consumer string }
 func keyOf(c progress.Retired) retiredKey { return retiredKey{c.Index, c.Consumer} }
 
 const (
-	retireRest     = int64(2 * time.Second)
-	retireRestMost = int64(2 * time.Minute)
+	retireBackoffMin = int64(2 * time.Second)
+	retireBackoffMax = int64(2 * time.Minute)
 )
 
 func (r *retirer) add(list []progress.Retired) {
@@ -106,7 +106,7 @@ func (r *retirer) answered(key retiredKey, repeated bool) {
 			r.deleted = map[retiredKey]bool{}
 		}
 		r.deleted[key] = true
-		r.soon(retireRest)
+		r.soon(retireBackoffMin)
 	}
 }
 
@@ -114,7 +114,7 @@ func (r *retirer) answered(key retiredKey, repeated bool) {
 func (r *retirer) soon(after int64) {
 	set := r.origins.stream.set
 	if len(r.origins.summary.Retired) > 0 {
-		r.rest = retireRest
+		r.backoff = retireBackoffMin
 		set.timers.Arm(&r.timer, set.now+after, set.now)
 	}
 }
@@ -161,8 +161,8 @@ func (r *retirer) tick() (more bool) {
 		}
 	}
 	if len(o.summary.Retired) > 0 {
-		set.timers.Arm(&r.timer, set.now+r.rest, set.now)
-		r.rest = min(2*r.rest, retireRestMost)
+		set.timers.Arm(&r.timer, set.now+r.backoff, set.now)
+		r.backoff = min(2*r.backoff, retireBackoffMax)
 	}
 	return false
 }

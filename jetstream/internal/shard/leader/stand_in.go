@@ -41,7 +41,7 @@ type standIn struct {
 	lacks   bool                // the mirror had fewer messages at the last comparison
 	doubted bool                // a stream of the origin's name has begun, and the consumer has sent nothing since
 
-	rival   bool // see hasRival
+	rival   bool // another mirror stands for a different stream with the origin's name
 	rivalAt int64
 }
 

@@ -31,7 +31,7 @@ func DefaultStateLimits(checkCatalog func() error) StateLimits {
 type stateSize struct {
 	pending     int // messages; attributes count as one for each pendingBytes
 	definitions int // bytes
-	parsed      int // see definitionMemory
+	parsed      int // estimated memory of the parsed configuration
 	returned    int // bytes
 	peakPending int // since the last early cooling; 0 in a sum
 	pulls       int // bytes
@@ -57,8 +57,8 @@ func (c *Consumer) recount() {
 		}
 		now.pulls = consumer.WaitingBytes(c.rules)
 		now.newest = consumer.NewestBytes(c.rules)
-		if letters := c.rules.Letters(); letters != nil {
-			now.returned = letters.Bytes()
+		if deadLetters := c.rules.DeadLetters(); deadLetters != nil {
+			now.returned = deadLetters.Bytes()
 		}
 	}
 	all := &c.stream.size

@@ -42,8 +42,8 @@ type Stream struct {
 	quiet   int64    // refused messages are not logged before this time
 	refusal *refusal // nil: no message has been refused for lack of room
 
-	lagsUntil       int64 // in steady time, see ConsumerLags
-	warnedOfPending bool  // see tooManyPending
+	lagsUntil       int64 // until this steady time, a consumer counts as far behind the publishers
+	warnedOfPending bool  // the log has said that the consumers have too many pending messages
 
 	recovering       bool        // it may have expired messages, so its consumers do not deliver
 	awaitingRecovery []*Consumer // these have work meanwhile
@@ -56,19 +56,19 @@ type Stream struct {
 	memory        stateMemory
 	common        *consumer.Config // settings of the newest consumer
 	configs       *api.StreamSet   // in a cluster: for the rules; nil until they are needed
-	visible       []*Consumer      // see listed; nil after a change
+	visible       []*Consumer      // those that clients can see, ordered by name; nil after a change
 	told          map[string]bool  // during Demote: the subjects that have got a status
 
 	origins  *origins  // nil for a stream that has never had a mirror or source
 	savedIDs *savedIDs // nil for a stream that has never had any
 
-	removedLetters removedLetters
-	trail          trail
+	removedDeadLetters removedDeadLetters
+	trail              trail
 }
 
 // Options are the parts of a stream that exist without a leader.
 type Options struct {
-	Throttled func() bool // see stream.Options
+	Throttled func() bool // reports whether the stream's publishers, and so its schedules, have to wait
 
 	Handle   *directory.Stream
 	Entry    *replica.StreamEntry
@@ -89,7 +89,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 	}
 	st.timer = timers.New(st)
 	st.offset = s.offset
-	st.removedLetters.s = st
+	st.removedDeadLetters.s = st
 	st.loop = st.env.LoopOf(o.Handle.Name)
 	var tellsSender func([]byte) bool
 	if p, ok := o.Handle.Account.Namespace.(port.SenderNamespace); ok {
@@ -105,7 +105,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 	st.rules, err = stream.New(stream.Options{
 		Config: &o.Entry.Config, Messages: &o.Journal.Messages().Writer, Room: st.admit, Random: st.env.RandomBelow,
 		Batches: batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs, TellsSender: tellsSender,
-		Dropped: st.removedLetters.dropped, Throttled: o.Throttled, Saver: saver,
+		Dropped: st.removedDeadLetters.dropped, Throttled: o.Throttled, Saver: saver,
 		Mixed:    func() bool { return !st.env.Levels.AllHave(peers.LevelVersion05) },
 		Identity: fmt.Sprint(st.env.Domain, " ", o.Handle.Account.Name, " ", o.Handle.Name, " ", o.Entry.Created.UnixNano()),
 		Pushes:   func() bool { return st.pushConsumers > 0 }, Consumer: st.consumerConfig,
@@ -339,7 +339,7 @@ func (s *Stream) Demote(final *output.Queue) {
 
 // Delete ends the leadership of a stream that the caller deletes.
 func (s *Stream) Delete() {
-	s.removedLetters.deleted()
+	s.removedDeadLetters.deleted()
 	for _, c := range s.byName() {
 		c.reportEnd("its stream was deleted")
 		c.adviseAction(api.EventConsumerDeleted, api.ActionDeleted)

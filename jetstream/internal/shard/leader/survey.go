@@ -126,7 +126,7 @@ func (c *Consumer) survey() survey.Consumer {
 	return survey.Consumer{
 		Name: c.handle.Name, Description: c.config.Description, Push: c.config.IsPush(), Paused: st.PausedUntil != 0,
 		Delivered: surveyPosition(st.Delivered), LastDelivery: st.LastDelivery, AckFloor: surveyPosition(st.AckFloor), LastAck: st.LastAck,
-		Pending: st.Rest, AckPending: int32(st.AckPending), Redelivered: int32(st.Redelivered), Waiting: int32(st.Waiting),
+		Pending: st.NumPending, AckPending: int32(st.AckPending), Redelivered: int32(st.Redelivered), Waiting: int32(st.Waiting),
 		Queue: c.surveyQueue(&st), OldestUnacked: oldest, Stuck: stuck, GivenUp: givenUp, GaveUpAt: gaveUpAt,
 	}
 }
@@ -135,18 +135,18 @@ func (c *Consumer) surveyQueue(st *consumer.Info) *survey.Queue {
 	if c.queue == nil {
 		return nil
 	}
-	letters := c.rules.Letters()
-	stored, lost := c.queue.letters.counts()
+	deadLetters := c.rules.DeadLetters()
+	stored, lost := c.queue.sender.counts()
 	if !c.strict() && lost == 0 {
 		return nil
 	}
 	q := &survey.Queue{
-		Ordered: len(c.queue.Keys) > 0, Letters: letters != nil || lost > 0, Deferred: st.Deferred, LettersStored: stored, LettersLost: lost,
+		Ordered: len(c.queue.Keys) > 0, Letters: deadLetters != nil || lost > 0, Deferred: st.Deferred, LettersStored: stored, LettersLost: lost,
 		StuckKey: st.Stuck.Name, StuckSince: st.Stuck.Since, StuckSeq: uint64(st.Stuck.Seq), StuckOnLetter: st.Stuck.Failed,
 	}
-	if letters != nil {
-		if q.LettersWaiting = letters.Waiting(); q.LettersWaiting > 0 {
-			q.Refusal = c.queue.letters.reason
+	if deadLetters != nil {
+		if q.LettersWaiting = deadLetters.Waiting(); q.LettersWaiting > 0 {
+			q.Refusal = c.queue.sender.reason
 		}
 	}
 	return q

@@ -12,8 +12,8 @@ import (
 
 // A Trail records the facts about one leadership that a backup needs, and that the state of the stream does not show.
 type Trail struct {
-	// Letters means that a consumer makes dead letters, or has made some.
-	Letters bool
+	// DeadLetters means that a consumer makes dead letters, or has made some.
+	DeadLetters bool
 	// Copiers has the consumers of mirrors and sources, also former ones.
 	Copiers []Copier
 	// Returns maps each stream that has redriven dead letters from this one to the moment of its last redrive.
@@ -22,7 +22,7 @@ type Trail struct {
 	Erased uint64
 }
 
-// A Return is the moment at which a stream has taken letters back. See queues.RemoveRequest.
+// A Return is the moment at which a stream has taken dead letters back. See queues.RemoveRequest.
 type Return struct {
 	Leadership [2]uint64
 	Time       int64
@@ -53,7 +53,7 @@ type Copier struct{ Account, Stream, Consumer string }
 // trail is the part of a stream that collects its Trail.
 type trail struct {
 	Trail
-	heldUntil int64 // steady time before which no letter returns to a consumer
+	heldUntil int64 // steady time before which no dead letter returns to a consumer
 }
 
 // trailMax bounds the former copiers and the returns of a stream.
@@ -72,7 +72,7 @@ func copierOf(c *api.ConsumerConfig) (copier Copier, ok bool) {
 }
 
 func (t *trail) noteConsumer(c *api.ConsumerConfig) {
-	t.Letters = t.Letters || c.Metadata[queues.DeadLetters] == "true"
+	t.DeadLetters = t.DeadLetters || c.Metadata[queues.DeadLetters] == "true"
 	if copier, ok := copierOf(c); ok && len(t.Copiers) < trailMax && !slices.Contains(t.Copiers, copier) {
 		t.Copiers = append(t.Copiers, copier)
 	}
@@ -102,7 +102,7 @@ func TrailOf(s *Stream) Trail {
 	t.Copiers = slices.Clone(t.Copiers)
 	t.Returns = maps.Clone(t.Returns)
 	for _, c := range s.consumers {
-		t.Letters = t.Letters || c.rules.Letters() != nil // it finishes the letters of a former setting
+		t.DeadLetters = t.DeadLetters || c.rules.DeadLetters() != nil // it finishes the dead letters of a former setting
 	}
 	if len(t.Copiers) == trailMax {
 		for _, c := range s.byName() {
@@ -114,7 +114,7 @@ func TrailOf(s *Stream) Trail {
 	return t
 }
 
-// HoldRedrives suspends redrives to a stream's consumers for d, so that a backup finds each letter in the stream or in its
+// HoldRedrives suspends redrives to a stream's consumers for d, so that a backup finds each dead letter in the stream or in its
 // target. It replaces an earlier hold.
 func HoldRedrives(s *Stream, d time.Duration) { s.trail.heldUntil = s.env.Now() + int64(d) }
 

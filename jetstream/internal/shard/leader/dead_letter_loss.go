@@ -10,7 +10,7 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// A letter or a returned message is often the only copy of its message. This file keeps such copies when their consumer ends, and
+// A dead letter or a returned message is often the only copy of its message. This file keeps such copies when their consumer ends, and
 // reports those that a user gives up. docs/queues.md has the table.
 
 // deleteLooks is how many times a deletion checks whether the consumer's dead letters are stored, once per targetInterval.
@@ -19,14 +19,14 @@ const deleteLooks = 40
 // onlyCopies returns the number of messages of which the consumer holds the only copy. A returned message that has failed
 // again may count twice.
 func (c *Consumer) onlyCopies() int {
-	letters := c.rules.Letters()
+	deadLetters := c.rules.DeadLetters()
 	switch {
-	case letters == nil:
+	case deadLetters == nil:
 		return 0
 	case c.stream.rules.Config().Retention == api.RetentionInterest:
-		return letters.NumReturned() + letters.Waiting()
+		return deadLetters.NumReturned() + deadLetters.Waiting()
 	}
-	return letters.NumReturned()
+	return deadLetters.NumReturned()
 }
 
 // sendBack turns the returned messages back into dead letters. It returns false if the consumer need not wait for its
@@ -35,13 +35,13 @@ func (c *Consumer) sendBack(detail string) bool {
 	if c.onlyCopies() == 0 || c.queue.Off || c.cannotStore() {
 		return false
 	}
-	c.rules.Letters().SendBack(detail, c.set.now)
+	c.rules.DeadLetters().SendBack(detail, c.set.now)
 	c.afterEvent()
 	return true
 }
 
-// deleteAfterLetters deletes the consumer when its target has all messages that would be lost otherwise.
-func (c *Consumer) deleteAfterLetters(request *call.Call, looks int) {
+// deleteAfterDeadLetters deletes the consumer when its target has all messages that would be lost otherwise.
+func (c *Consumer) deleteAfterDeadLetters(request *call.Call, looks int) {
 	s := c.stream
 	if !c.sendBack("the consumer was deleted") {
 		c.delete()
@@ -63,7 +63,7 @@ func (c *Consumer) deleteAfterLetters(request *call.Call, looks int) {
 			case c.gone:
 				request.Succeed()
 			default:
-				c.deleteAfterLetters(request, looks-1)
+				c.deleteAfterDeadLetters(request, looks-1)
 			}
 			s.afterChange()
 		})
@@ -75,9 +75,9 @@ func (c *Consumer) reportEnd(event string) {
 	if c.queue == nil {
 		return
 	}
-	c.queue.letters.logLosses()
-	if letters := c.rules.Letters(); letters != nil {
-		if n := letters.NumUnstored(); n > 0 {
+	c.queue.sender.logLosses()
+	if deadLetters := c.rules.DeadLetters(); deadLetters != nil {
+		if n := deadLetters.NumUnstored(); n > 0 {
 			c.stream.env.Losses.Letters.Add(uint64(n))
 			c.stream.env.Log.Warnf("JetStream %s has lost %d dead letters and returned messages: %s (see docs/queues.md#what-keeps-a-letter)",
 				c.Title(), n, event)
@@ -85,10 +85,10 @@ func (c *Consumer) reportEnd(event string) {
 	}
 }
 
-// checkRefilter refuses a new filter with which the stream could remove the messages of waiting letters.
+// checkRefilter refuses a new filter with which the stream could remove the messages of waiting dead letters.
 func (c *Consumer) checkRefilter(cfg *api.ConsumerConfig) *api.Error {
-	letters := c.rules.Letters()
-	if letters == nil || letters.Waiting() == 0 || c.stream.rules.Config().Retention != api.RetentionInterest ||
+	deadLetters := c.rules.DeadLetters()
+	if deadLetters == nil || deadLetters.Waiting() == 0 || c.stream.rules.Config().Retention != api.RetentionInterest ||
 		queues.Widens(c.config.Filters(), cfg.Filters()) || cfg.Metadata[queues.DeadLetters] == "false" {
 		return nil
 	}
@@ -98,21 +98,21 @@ func (c *Consumer) checkRefilter(cfg *api.ConsumerConfig) *api.Error {
 // warnOfBackup logs the returned messages that a backup without consumers leaves out.
 func warnOfBackup(s *Stream) {
 	for _, c := range s.listed() {
-		if letters := c.rules.Letters(); letters != nil && letters.NumReturned() > 0 {
-			s.env.Log.Warnf("JetStream %s has %d returned messages, which a backup without consumers lacks", c.Title(), letters.NumReturned())
+		if deadLetters := c.rules.DeadLetters(); deadLetters != nil && deadLetters.NumReturned() > 0 {
+			s.env.Log.Warnf("JetStream %s has %d returned messages, which a backup without consumers lacks", c.Title(), deadLetters.NumReturned())
 		}
 	}
 }
 
-// removedLetters counts and logs the letters that a target loses by a limit, a purge or its deletion.
-type removedLetters struct {
+// removedDeadLetters counts and logs the dead letters that a target loses by a limit, a purge or its deletion.
+type removedDeadLetters struct {
 	s        *Stream
 	unlogged uint64 // a timer will log these
 	quiet    int64  // no further line about limits is logged before this time
 }
 
 // dropped is stream.Options.Dropped.
-func (r *removedLetters) dropped(subject string) {
+func (r *removedDeadLetters) dropped(subject string) {
 	s := r.s
 	if !strings.HasPrefix(subject, queues.Space) || len(s.handle.Config().Subjects) == 0 { // a mirror has only copies
 		return
@@ -121,17 +121,17 @@ func (r *removedLetters) dropped(subject string) {
 	if r.unlogged++; r.unlogged > 1 {
 		return
 	}
-	s.env.After(max(time.Duration(min(r.quiet-s.set.now, letterLogEvery)), targetInterval), func() {
+	s.env.After(max(time.Duration(min(r.quiet-s.set.now, deadLetterLogEvery)), targetInterval), func() {
 		s.host.Do(func() {
 			r.log(r.unlogged, "its limits have removed them")
 			r.unlogged = 0
-			r.quiet = s.set.now + letterLogEvery
+			r.quiet = s.set.now + deadLetterLogEvery
 		})
 	})
 }
 
-// held returns the number of letters that the stream has as a target, or all its messages if it takes nothing else. It may pause.
-func (r *removedLetters) held() (n uint64) {
+// held returns the number of dead letters that the stream has as a target, or all its messages if it takes nothing else. It may pause.
+func (r *removedDeadLetters) held() (n uint64) {
 	switch some, only := queues.TakesLetters(r.s.rules.Config()); {
 	case only:
 		n, _ = r.s.rules.Messages().Held()
@@ -142,12 +142,12 @@ func (r *removedLetters) held() (n uint64) {
 }
 
 // purged is called after a purge. before is the result of held before the purge.
-func (r *removedLetters) purged(before uint64) {
+func (r *removedDeadLetters) purged(before uint64) {
 	r.report(before-min(r.held(), before), "it was purged")
 }
 
-// deleted precedes the deletion of the stream. It must not pause, so it does not search for the letters.
-func (r *removedLetters) deleted() {
+// deleted precedes the deletion of the stream. It must not pause, so it does not search for the dead letters.
+func (r *removedDeadLetters) deleted() {
 	held, _ := r.s.rules.Messages().Held()
 	switch some, only := queues.TakesLetters(r.s.rules.Config()); {
 	case only:
@@ -157,13 +157,13 @@ func (r *removedLetters) deleted() {
 	}
 }
 
-func (r *removedLetters) report(n uint64, event string) {
+func (r *removedDeadLetters) report(n uint64, event string) {
 	if n > 0 {
 		r.s.env.Losses.Letters.Add(n)
 		r.log(n, event)
 	}
 }
 
-func (r *removedLetters) log(n uint64, event string) {
+func (r *removedDeadLetters) log(n uint64, event string) {
 	r.s.env.Log.Warnf("JetStream %s has lost %d dead letters: %s (see docs/queues.md#what-keeps-a-letter)", r.s.Title(), n, event)
 }

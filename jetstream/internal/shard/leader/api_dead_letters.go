@@ -15,8 +15,8 @@ import (
 
 // This file implements the target stream's side of a redrive.
 
-// OrLetters returns a function for call.Kind.Parse that reads a request about letters into a *T, and other requests with parse.
-func OrLetters[T any, P call.Validator[T]](parse func(*call.Call) (any, *api.Error)) func(*call.Call) (any, *api.Error) {
+// OrDeadLetters returns a function for call.Kind.Parse that reads a request about dead letters into a *T, and other requests with parse.
+func OrDeadLetters[T any, P call.Validator[T]](parse func(*call.Call) (any, *api.Error)) func(*call.Call) (any, *api.Error) {
 	return func(c *call.Call) (any, *api.Error) {
 		if codec.HeaderGet(c.Header, queues.Header) != nil {
 			return call.RequiredValid[T, P](c)
@@ -25,7 +25,7 @@ func OrLetters[T any, P call.Validator[T]](parse func(*call.Call) (any, *api.Err
 	}
 }
 
-func (s *Stream) listLetters(c *call.Call, r *queues.ListRequest) {
+func (s *Stream) listDeadLetters(c *call.Call, r *queues.ListRequest) {
 	messages := s.rules.Messages()
 	filter := store.NewFilter(r.Filter)
 	_, end := messages.Bounds()
@@ -58,10 +58,10 @@ func (s *Stream) listLetters(c *call.Call, r *queues.ListRequest) {
 		views = append(views, v)
 		cold = cold || !v.Hot()
 	}
-	s.answerLetters(c, answer, views, cold, err)
+	s.answerDeadLetters(c, answer, views, cold, err)
 }
 
-func (s *Stream) answerLetters(c *call.Call, answer *queues.ListResponse, views []store.View, cold bool, err error) {
+func (s *Stream) answerDeadLetters(c *call.Call, answer *queues.ListResponse, views []store.View, cold bool, err error) {
 	finish := func(msgs []store.Message, err error) {
 		if err != nil && !store.IsLost(err) {
 			c.Fail(api.ErrStreamGeneral.With("a letter cannot be read from disk"))
@@ -80,7 +80,7 @@ func (s *Stream) answerLetters(c *call.Call, answer *queues.ListResponse, views 
 	finish(msgs, err)
 }
 
-func (s *Stream) removeLetters(c *call.Call, r *queues.RemoveRequest) {
+func (s *Stream) removeDeadLetters(c *call.Call, r *queues.RemoveRequest) {
 	messages := s.rules.Messages()
 	newer, err := messages.SequenceFromTime(nanos.Add(r.Newest, int64(1))) // an in-memory stream may have used the sequences again
 	if err != nil {

@@ -16,14 +16,14 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// letterSender publishes a consumer's dead letters in rounds, and settles each message once the target has stored its dead letter. The
+// deadLetterSender publishes a consumer's dead letters in rounds, and settles each message once the target has stored its dead letter. The
 // failure record is safe before the dead letter is sent, and determines its id. A later leader therefore sends an identical dead letter,
 // which the target deduplicates. Several rounds are in flight, so that workers, origin and target keep working during an fsync.
 //
-//	failed messages ─▶ read ─▶ publish ─▶ answers ─▶ settled
+//	failed messages ─▶ read ─▶ publish ─▶ PubAcks ─▶ settled
 //	       ▲                                 │
 //	       └───── after a pause ◀── refused ─┘
-type letterSender struct {
+type deadLetterSender struct {
 	c         *Consumer
 	prefix    string
 	exchanges []*exchange // at most roundsMax
@@ -33,43 +33,43 @@ type letterSender struct {
 	granted  atomic.Int64 // further bytes that a wait has brought, or -1 after close
 	waits    bool
 
-	source  *consumer.Letters // of fresh and refused
-	fresh   []store.Seq       // failed messages that are not yet in any round
-	rounds  []*letterRound    // in progress, the oldest first
-	refused []store.Seq       // the longest wait first
-	due     bool              // the refused letters may be sent again
+	source  *consumer.DeadLetters // of fresh and refused
+	fresh   []store.Seq           // failed messages that are not yet in any round
+	rounds  []*deadLetterRound    // in progress, the oldest first
+	refused []store.Seq           // the longest wait first
+	due     bool                  // the refused dead letters may be sent again
 	pause   time.Duration
 
 	// The failures of one turn have one number. A round waits only until its own failures are safe.
 	collected, safe uint64
 
-	reason   string // why the refused letters wait
+	reason   string // why the refused dead letters wait
 	failures int    // consecutive attempts with a refusal
 	quiet    int64  // no further line is logged before this time
-	unlogged uint64 // lost letters
+	unlogged uint64 // lost dead letters
 	lostBy   string // the cause of the last loss
 }
 
 const (
-	// The rounds in progress share these bounds equally. The last letter of a round may exceed its share.
-	sentLetters, sentBytes = 1024, 2 << 20
-	roundsMax              = 4
+	// The rounds in progress share these bounds equally. The last dead letter of a round may exceed its share.
+	sentDeadLetters, sentBytes = 1024, 2 << 20
+	roundsMax                  = 4
 	// The retry backoff doubles from pauseFirst up to pauseLast.
 	pauseFirst, pauseLast = 50 * time.Millisecond, 2 * time.Second
-	// letterLogEvery is the time between two log lines about the letters of one consumer.
-	letterLogEvery = int64(10 * time.Second)
+	// deadLetterLogEvery is the time between two log lines about the dead letters of one consumer.
+	deadLetterLogEvery = int64(10 * time.Second)
 )
 
-// attrLetterCounts is the attribute with the numbers of stored and lost letters, as two uvarints.
-const attrLetterCounts = "C"
+// attrDeadLetterCounts is the attribute with the numbers of stored and lost dead letters, as two uvarints.
+const attrDeadLetterCounts = "C"
 
-func (l *letterSender) init(c *Consumer) {
+func (l *deadLetterSender) init(c *Consumer) {
 	l.c = c
 	l.prefix = queues.Prefix(c.stream.handle.Name, c.handle.Name)
 	l.timer.stream = c.stream
 }
 
-func (l *letterSender) close() {
+func (l *deadLetterSender) close() {
 	for _, e := range l.exchanges {
 		e.close()
 	}
@@ -79,7 +79,7 @@ func (l *letterSender) close() {
 }
 
 // reserve reserves the memory for a round. A sender without rounds waits for it. Any other one tries again when a round ends.
-func (l *letterSender) reserve() bool {
+func (l *deadLetterSender) reserve() bool {
 	c := l.c
 	queue := c.set.shared.Budget.DeadLetters
 	account := &c.stream.handle.Account.Memory
@@ -103,7 +103,7 @@ func (l *letterSender) reserve() bool {
 }
 
 // resume ends the wait of reserve.
-func (l *letterSender) resume() {
+func (l *deadLetterSender) resume() {
 	if l.granted.Load() > 0 {
 		l.waits = false
 		l.reserved += l.granted.Swap(0)
@@ -114,7 +114,7 @@ func (l *letterSender) resume() {
 }
 
 // keepReserved adjusts the reservation to the size of the rounds.
-func (l *letterSender) keepReserved(rounds []*letterRound) {
+func (l *deadLetterSender) keepReserved(rounds []*deadLetterRound) {
 	unused := l.reserved
 	for _, r := range rounds {
 		unused -= int64(r.bytes)
@@ -123,24 +123,24 @@ func (l *letterSender) keepReserved(rounds []*letterRound) {
 	l.c.set.shared.Budget.DeadLetters.Release(&l.c.stream.handle.Account.Memory, unused)
 }
 
-// keepPubAck returns an empty answer for a letter that is stored, a copy of a refusal, and nil for the answer of another subscriber.
-func keepPubAck(answer []byte) []byte {
+// keepPubAck returns an empty ack for a dead letter that is stored, a copy of a refusal, and nil for the reply of another subscriber.
+func keepPubAck(ack []byte) []byte {
 	switch {
-	case !bytes.HasPrefix(answer, []byte(`{"stream":`)) && !bytes.HasPrefix(answer, []byte(`{"error":`)):
+	case !bytes.HasPrefix(ack, []byte(`{"stream":`)) && !bytes.HasPrefix(ack, []byte(`{"error":`)):
 		return nil
-	case !bytes.Contains(answer, []byte(`"error":`)) && bytes.Contains(answer, []byte(`"seq":`)):
+	case !bytes.Contains(ack, []byte(`"error":`)) && bytes.Contains(ack, []byte(`"seq":`)):
 		return []byte{}
 	}
-	return bytes.Clone(answer)
+	return bytes.Clone(ack)
 }
 
-// proceed begins rounds for the letters that are due, as far as there is room.
-func (l *letterSender) proceed() {
-	letters := l.c.rules.Letters()
-	if !l.collect(letters) || !l.hasRoom() || l.c.cannotStore() {
+// proceed begins rounds for the dead letters that are due, as far as there is room.
+func (l *deadLetterSender) proceed() {
+	deadLetters := l.c.rules.DeadLetters()
+	if !l.collect(deadLetters) || !l.hasRoom() || l.c.cannotStore() {
 		return
 	}
-	if letters == nil || letters.Waiting() == 0 {
+	if deadLetters == nil || deadLetters.Waiting() == 0 {
 		l.recovered()
 		return
 	}
@@ -148,36 +148,36 @@ func (l *letterSender) proceed() {
 		l.retryLater()
 	}
 	for l.hasRoom() && (len(l.fresh) > 0 || l.due) && l.reserve() {
-		l.begin(letters)
+		l.begin(deadLetters)
 		l.keepReserved(l.rounds)
 	}
 	l.sendReady()
 }
 
 // roundsAllowed returns the number of rounds that may be in progress. A target that refuses gets one at a time.
-func (l *letterSender) roundsAllowed() int {
+func (l *deadLetterSender) roundsAllowed() int {
 	if l.failures > 0 {
 		return 1
 	}
 	return roundsMax
 }
 
-func (l *letterSender) hasRoom() bool { return len(l.rounds) < l.roundsAllowed() }
+func (l *deadLetterSender) hasRoom() bool { return len(l.rounds) < l.roundsAllowed() }
 
-// begin makes a round of the next letters, and starts to read their messages.
-func (l *letterSender) begin(letters *consumer.Letters) {
-	r := letterRounds.Get().(*letterRound)
-	for r.bytes = 0; len(r.failures) < sentLetters/l.roundsAllowed() && r.bytes < sentBytes/l.roundsAllowed(); {
+// begin makes a round of the next dead letters, and starts to read their messages.
+func (l *deadLetterSender) begin(deadLetters *consumer.DeadLetters) {
+	r := deadLetterRounds.Get().(*deadLetterRound)
+	for r.bytes = 0; len(r.failures) < sentDeadLetters/l.roundsAllowed() && r.bytes < sentBytes/l.roundsAllowed(); {
 		seq, ok := l.next()
 		if !ok {
 			break
 		}
-		switch f, waits := letters.Failure(seq); {
+		switch f, waits := deadLetters.Failure(seq); {
 		case !waits:
-		case letters.Gone(seq): // a stream reports only the removals that match the current filter
+		case deadLetters.Gone(seq): // a stream reports only the removals that match the current filter
 			l.c.Removed(seq, l.c.set.now)
 		default:
-			m, v := l.find(letters, seq)
+			m, v := l.find(deadLetters, seq)
 			r.bytes += r.add(f, m, v)
 		}
 	}
@@ -196,7 +196,7 @@ func (l *letterSender) begin(letters *consumer.Letters) {
 }
 
 // sendReady sends the rounds that are read and safe, in their order.
-func (l *letterSender) sendReady() {
+func (l *deadLetterSender) sendReady() {
 	for _, r := range l.rounds {
 		if l.c.gone || r.state == roundReading || r.needed > l.safe {
 			return
@@ -209,7 +209,7 @@ func (l *letterSender) sendReady() {
 }
 
 // idleExchange returns an exchange that no round uses.
-func (l *letterSender) idleExchange() *exchange {
+func (l *deadLetterSender) idleExchange() *exchange {
 	for _, e := range l.exchanges {
 		if !e.busy() {
 			return e
@@ -222,18 +222,18 @@ func (l *letterSender) idleExchange() *exchange {
 
 // collect takes the messages that have just failed, and notes when their failures are safe. It returns false while the rounds of a
 // former source have to end first.
-func (l *letterSender) collect(letters *consumer.Letters) bool {
-	if letters != l.source { // it gives out all failed messages again
+func (l *deadLetterSender) collect(deadLetters *consumer.DeadLetters) bool {
+	if deadLetters != l.source { // it gives out all failed messages again
 		if len(l.rounds) > 0 {
 			return false // a round may add to refused
 		}
-		l.source = letters
+		l.source = deadLetters
 		l.fresh = nil
 		l.refused = nil
 	}
 	before := len(l.fresh)
-	for letters != nil {
-		seq, ok := letters.Next()
+	for deadLetters != nil {
+		seq, ok := deadLetters.Next()
 		if !ok {
 			break
 		}
@@ -251,7 +251,7 @@ func (l *letterSender) collect(letters *consumer.Letters) bool {
 }
 
 // next returns a message that has just failed, or else a refused one that is due.
-func (l *letterSender) next() (store.Seq, bool) {
+func (l *deadLetterSender) next() (store.Seq, bool) {
 	from := &l.fresh
 	if len(l.fresh) == 0 {
 		l.fresh = nil
@@ -267,8 +267,8 @@ func (l *letterSender) next() (store.Seq, bool) {
 }
 
 // find returns a failed message, or its view if it is on disk. A message without a subject cannot be read.
-func (l *letterSender) find(letters *consumer.Letters, seq store.Seq) (m store.Message, cold store.View) {
-	if letters.Returned(seq, &m) {
+func (l *deadLetterSender) find(deadLetters *consumer.DeadLetters, seq store.Seq) (m store.Message, cold store.View) {
+	if deadLetters.Returned(seq, &m) {
 		return m, cold
 	}
 	v, err := l.c.stream.rules.Messages().View(seq)
@@ -281,8 +281,8 @@ func (l *letterSender) find(letters *consumer.Letters, seq store.Seq) (m store.M
 	return m, cold
 }
 
-// send publishes the letters of a round.
-func (l *letterSender) send(r *letterRound, e *exchange) {
+// send publishes the dead letters of a round.
+func (l *deadLetterSender) send(r *deadLetterRound, e *exchange) {
 	c := l.c
 	namespace := l.c.stream.handle.Account.Namespace
 	target, reason := c.findTarget()
@@ -306,7 +306,7 @@ func (l *letterSender) send(r *letterRound, e *exchange) {
 		e.wait(0, func() { l.finish(r, nil, nil, reason) })
 		return
 	}
-	e.begin(len(sent), func(answers [][]byte) { l.finish(r, sent, answers, "the message cannot be read") })
+	e.begin(len(sent), func(acks [][]byte) { l.finish(r, sent, acks, "the message cannot be read") })
 	buf := c.set.scratch.Take()
 	var out port.Outgoing
 	for i, at := range sent {
@@ -320,22 +320,22 @@ func (l *letterSender) send(r *letterRound, e *exchange) {
 	c.set.scratch.Return(buf)
 }
 
-// finish ends a round. sent has the indexes of the letters that belong to the answers. reason is why the others were not sent.
-func (l *letterSender) finish(r *letterRound, sent []int, answers [][]byte, reason string) {
+// finish ends a round. sent has the indexes of the dead letters that belong to the acks. reason is why the others were not sent.
+func (l *deadLetterSender) finish(r *deadLetterRound, sent []int, acks [][]byte, reason string) {
 	c := l.c
-	letters := l.c.rules.Letters()
+	deadLetters := l.c.rules.DeadLetters()
 	var stored, lost uint64
 	refusals := 0
 	for i := range r.failures {
 		f := &r.failures[i]
 		why := reason
 		if len(sent) > 0 && sent[0] == i {
-			why = l.refusalIn(answers[0])
+			why = l.refusalIn(acks[0])
 			sent = sent[1:]
-			answers = answers[1:]
+			acks = acks[1:]
 		}
 		switch removed := slices.Contains(r.removed, f.Seq); {
-		case why == "" && (removed || (letters != nil && letters.Stored(f, c.set.now))):
+		case why == "" && (removed || (deadLetters != nil && deadLetters.Stored(f, c.set.now))):
 			stored++
 		case why == "":
 		case removed:
@@ -354,29 +354,29 @@ func (l *letterSender) finish(r *letterRound, sent []int, answers [][]byte, reas
 		l.failures = max(l.failures, r.attempt)
 		l.logRefusal()
 	}
-	l.rounds = slices.DeleteFunc(l.rounds, func(other *letterRound) bool { return other == r })
+	l.rounds = slices.DeleteFunc(l.rounds, func(other *deadLetterRound) bool { return other == r })
 	l.keepReserved(l.rounds)
 	r.free()
 	l.proceed() // the next round is read while the consumer delivers
 	c.afterEvent()
 }
 
-// refusalIn returns "" if an answer says that the target has the letter.
-func (l *letterSender) refusalIn(answer []byte) string {
+// refusalIn returns "" if an ack says that the target has the dead letter.
+func (l *deadLetterSender) refusalIn(ack []byte) string {
 	switch {
-	case answer == nil:
+	case ack == nil:
 		return fmt.Sprintf("stream %q does not answer", l.c.queue.target)
-	case len(answer) == 0:
+	case len(ack) == 0:
 		return ""
 	}
-	var ack struct{ Error *api.Error }
-	if json.Unmarshal(answer, &ack) != nil || ack.Error == nil {
+	var refusal struct{ Error *api.Error }
+	if json.Unmarshal(ack, &refusal) != nil || refusal.Error == nil {
 		return fmt.Sprintf("stream %q gives an unknown answer", l.c.queue.target)
 	}
-	return fmt.Sprintf("stream %q refuses: %.200s", l.c.queue.target, ack.Error.Description)
+	return fmt.Sprintf("stream %q refuses: %.200s", l.c.queue.target, refusal.Error.Description)
 }
 
-func (l *letterSender) retryLater() {
+func (l *deadLetterSender) retryLater() {
 	l.pause = min(max(2*l.pause, pauseFirst), pauseLast)
 	l.timer.wait(l.pause, func() {
 		l.due = true
@@ -385,7 +385,7 @@ func (l *letterSender) retryLater() {
 }
 
 // recovered is called when no refused dead letter is left.
-func (l *letterSender) recovered() {
+func (l *deadLetterSender) recovered() {
 	if l.failures > 1 {
 		l.c.stream.env.Log.Noticef("JetStream %s has no more refused dead letters", l.c.Title())
 	}
@@ -400,16 +400,16 @@ func (l *letterSender) recovered() {
 }
 
 // logRefusal does not log the first refusal, because the target may be starting.
-func (l *letterSender) logRefusal() {
+func (l *deadLetterSender) logRefusal() {
 	if c := l.c; l.failures > 1 && c.set.now >= l.quiet {
-		l.quiet = c.set.now + letterLogEvery
+		l.quiet = c.set.now + deadLetterLogEvery
 		c.stream.env.Log.Warnf("JetStream %s has %d dead letters that wait: %s (see docs/operations.md#dead-letters-wait)", c.Title(),
 			len(l.refused), l.reason)
 	}
 }
 
 // lose is called when a message ends without a dead letter. If its dead letter is in flight, the round decides the outcome.
-func (l *letterSender) lose(seq store.Seq, cause string) {
+func (l *deadLetterSender) lose(seq store.Seq, cause string) {
 	l.lostBy = cause
 	for _, r := range l.rounds {
 		if slices.ContainsFunc(r.failures, func(f consumer.Failure) bool { return f.Seq == seq }) {
@@ -420,27 +420,27 @@ func (l *letterSender) lose(seq store.Seq, cause string) {
 	l.count(0, 1)
 }
 
-// counts returns the numbers of stored and lost letters.
-func (l *letterSender) counts() (stored, lost uint64) {
-	value := l.c.asset.State.Attribute(attrLetterCounts)
+// counts returns the numbers of stored and lost dead letters.
+func (l *deadLetterSender) counts() (stored, lost uint64) {
+	value := l.c.asset.State.Attribute(attrDeadLetterCounts)
 	stored, n := binary.Uvarint(value)
 	lost, _ = binary.Uvarint(value[max(n, 0):])
 	return stored, lost
 }
 
-func (l *letterSender) count(stored, lost uint64) {
+func (l *deadLetterSender) count(stored, lost uint64) {
 	if stored+lost == 0 {
 		return
 	}
 	allStored, allLost := l.counts()
-	l.c.asset.State.SetAttribute(attrLetterCounts, binary.AppendUvarint(binary.AppendUvarint(nil, allStored+stored), allLost+lost))
+	l.c.asset.State.SetAttribute(attrDeadLetterCounts, binary.AppendUvarint(binary.AppendUvarint(nil, allStored+stored), allLost+lost))
 	l.unlogged += lost
 	l.c.stream.env.Losses.StoredLetters.Add(stored)
 	l.c.stream.env.Losses.LostLetters.Add(lost)
 }
 
 // logLosses runs once for all losses of a turn.
-func (l *letterSender) logLosses() {
+func (l *deadLetterSender) logLosses() {
 	if l.unlogged > 0 {
 		l.c.stream.env.Log.Warnf("JetStream %s has lost %d dead letters: %s (see docs/operations.md#dead-letters-wait)", l.c.Title(),
 			l.unlogged, l.lostBy)
@@ -448,9 +448,9 @@ func (l *letterSender) logLosses() {
 	}
 }
 
-// forgetCounts removes the counts of a consumer that makes no letters. Losses stay while the setting is "false".
-func (l *letterSender) forgetCounts() {
-	if _, lost := l.counts(); l.c.rules.Letters() == nil && (lost == 0 || !l.c.queue.Off) {
-		l.c.asset.State.SetAttribute(attrLetterCounts, nil)
+// forgetCounts removes the counts of a consumer that makes no dead letters. Losses stay while the setting is "false".
+func (l *deadLetterSender) forgetCounts() {
+	if _, lost := l.counts(); l.c.rules.DeadLetters() == nil && (lost == 0 || !l.c.queue.Off) {
+		l.c.asset.State.SetAttribute(attrDeadLetterCounts, nil)
 	}
 }

@@ -8,20 +8,20 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// A LetterPort is a Port that knows where dead letters go.
-type LetterPort interface {
-	// Circles reports whether a letter of a message with this subject would lead back to a stream that has held it.
+// A DeadLetterPort is a Port that knows where dead letters go.
+type DeadLetterPort interface {
+	// Circles reports whether a dead letter of a message with this subject would lead back to a stream that has held it.
 	Circles(subject string) bool
 }
 
-// Letters is the part of a consumer that has its dead letters. The owner stores a letter elsewhere, and may bring it back.
+// DeadLetters is the part of a consumer that has its dead letters. The owner stores a dead letter elsewhere, and may bring it back.
 //
 //	pending ─ term, last delivery ─▶ failed ─ Stored ─▶ settled
-//	   ▲                                                    ┆ the letter is in another stream
+//	   ▲                                                    ┆ the dead letter is in another stream
 //	   └────── delivery ────── returned ◀──── Return ───────┘
 //
-// A failed message stays pending, but gets no further delivery, and answers to it have no effect.
-type Letters struct {
+// A failed message stays pending, but gets no further delivery, and acks for it have no effect.
+type DeadLetters struct {
 	c       *Consumer
 	failed  int
 	fresh   seqQueue // failed messages that Next has not given out
@@ -38,11 +38,11 @@ type Letters struct {
 	bytes       int                     // of all returned messages
 }
 
-// A Failure describes a message that waits to become a letter.
+// A Failure describes a message that waits to become a dead letter.
 type Failure struct {
 	Seq        store.Seq // in the stream, or the id of a returned message
 	Delivery   store.DeliverySeq
-	Time       int64 // of the failure; with Seq and Delivery it identifies the letter
+	Time       int64 // of the failure; with Seq and Delivery it identifies the dead letter
 	Deliveries uint32
 	Terminated bool   // otherwise the message has reached MaxDeliver
 	Detail     string // the text of the term
@@ -51,35 +51,35 @@ type Failure struct {
 // detailMax bounds the text of a term, in bytes.
 const detailMax = 1024
 
-// These are the reasons of LetterLost.
+// These are the reasons of DeadLetterLost.
 const (
 	lostByRemoval = "the stream has removed their messages"
 	lostByReset   = "a reset has skipped their messages"
 	lostBySetting = "the setting was turned off"
 )
 
-// Letters returns nil if the consumer makes no letters and has no returned messages. The result is valid until the next
+// DeadLetters returns nil if the consumer makes no dead letters and has no returned messages. The result is valid until the next
 // Update or Reset.
-func (c *Consumer) Letters() *Letters { return c.letters }
+func (c *Consumer) DeadLetters() *DeadLetters { return c.deadLetters }
 
 // Waiting returns the number of failed messages.
-func (l *Letters) Waiting() int { return l.failed }
+func (l *DeadLetters) Waiting() int { return l.failed }
 
 // Next returns each failed message once, and again after an Update or a Reset. ok is false if there is no further one.
-func (l *Letters) Next() (seq store.Seq, ok bool) {
+func (l *DeadLetters) Next() (seq store.Seq, ok bool) {
 	if l.fresh.len() == 0 {
 		return 0, false
 	}
 	return l.fresh.pop(), true
 }
 
-// Failure returns false if the message does not wait to become a letter.
-func (l *Letters) Failure(seq store.Seq) (Failure, bool) {
+// Failure returns false if the message does not wait to become a dead letter.
+func (l *DeadLetters) Failure(seq store.Seq) (Failure, bool) {
 	f, _, ok := l.failure(seq)
 	return f, ok
 }
 
-func (l *Letters) failure(seq store.Seq) (Failure, store.PendingMessage, bool) {
+func (l *DeadLetters) failure(seq store.Seq) (Failure, store.PendingMessage, bool) {
 	value := l.c.state.Attribute(numberedKey(attrFailure, seq))
 	p, pending := l.c.state.Pending(seq)
 	var time, terminated uint64
@@ -88,10 +88,10 @@ func (l *Letters) failure(seq store.Seq) (Failure, store.PendingMessage, bool) {
 }
 
 // Gone reports whether the stream has removed a failed message.
-func (l *Letters) Gone(seq store.Seq) bool { return l.c.isGone(seq) }
+func (l *DeadLetters) Gone(seq store.Seq) bool { return l.c.isGone(seq) }
 
-// Stored settles a failed message whose letter is stored. It returns false if that failure does not wait. Call Run afterwards.
-func (l *Letters) Stored(f *Failure, now int64) bool {
+// Stored settles a failed message whose dead letter is stored. It returns false if that failure does not wait. Call Run afterwards.
+func (l *DeadLetters) Stored(f *Failure, now int64) bool {
 	own, p, ok := l.failure(f.Seq)
 	if !ok || own.Time != f.Time || own.Delivery != f.Delivery {
 		return false
@@ -101,21 +101,21 @@ func (l *Letters) Stored(f *Failure, now int64) bool {
 	return true
 }
 
-// hasFailed reports whether a message waits to become a letter.
+// hasFailed reports whether a message waits to become a dead letter.
 func (c *Consumer) hasFailed(seq store.Seq) bool {
-	return c.letters != nil && c.letters.failed > 0 && c.state.Attribute(numberedKey(attrFailure, seq)) != nil
+	return c.deadLetters != nil && c.deadLetters.failed > 0 && c.state.Attribute(numberedKey(attrFailure, seq)) != nil
 }
 
-// makesLetter reports whether a failure of a message leads to a letter.
-func (c *Consumer) makesLetter(seq store.Seq) bool {
-	if !c.cfg.DeadLetters && (!c.cfg.FinishLetters || !c.isReturned(seq)) {
+// makesDeadLetter reports whether a failure of a message leads to a dead letter.
+func (c *Consumer) makesDeadLetter(seq store.Seq) bool {
+	if !c.cfg.DeadLetters && (!c.cfg.FinishDeadLetters || !c.isReturned(seq)) {
 		return false
 	}
 	subject, err := c.subjectOf(seq)
 	if errors.Is(err, store.ErrUnavailable) {
 		return true // one more cycle is better than a lost dead letter
 	}
-	port, ok := c.port.(LetterPort)
+	port, ok := c.port.(DeadLetterPort)
 	return err == nil && !(ok && port.Circles(subject))
 }
 
@@ -134,8 +134,8 @@ func (c cause) encode() []byte {
 	return append(appendNumbers(nil, uint64(c.time), flag), c.detail...)
 }
 
-// fail lets a pending message wait for its letter.
-func (l *Letters) fail(seq store.Seq, terminated bool, detail string, now int64) {
+// fail lets a pending message wait for its dead letter.
+func (l *DeadLetters) fail(seq store.Seq, terminated bool, detail string, now int64) {
 	if why := (cause{now, terminated, oneLine(detail)}); l.encoded == nil || why != l.cause {
 		l.cause = why
 		l.encoded = why.encode()
@@ -165,8 +165,8 @@ func oneLine(text string) string {
 	}, text)
 }
 
-// forget removes what the letters know of a message that is no longer pending.
-func (l *Letters) forget(seq store.Seq) {
+// forget removes what the dead letters know of a message that is no longer pending.
+func (l *DeadLetters) forget(seq store.Seq) {
 	if l.c.hasFailed(seq) {
 		l.c.state.SetAttribute(numberedKey(attrFailure, seq), nil)
 		l.failed--
@@ -176,9 +176,9 @@ func (l *Letters) forget(seq store.Seq) {
 	}
 }
 
-// loadLetters builds the state of the letters from the stored state.
-func (c *Consumer) loadLetters() {
-	l := &Letters{c: c, lastID: returnedFirst - 1}
+// loadDeadLetters builds the state of the dead letters from the stored state.
+func (c *Consumer) loadDeadLetters() {
+	l := &DeadLetters{c: c, lastID: returnedFirst - 1}
 	for _, a := range c.state.Attributes() {
 		c.msgs.Spend(1)
 		if id, ok := numberOf(attrReturned, a.Key); ok && id >= returnedFirst {
@@ -192,14 +192,14 @@ func (c *Consumer) loadLetters() {
 			c.state.SetAttribute(a.Key, nil)
 		}
 	}
-	c.letters = nil
+	c.deadLetters = nil
 	if c.cfg.DeadLetters || l.failed > 0 || len(l.ids) > 0 {
-		c.letters = l
+		c.deadLetters = l
 	}
 }
 
 // review applies the current configuration to the pending messages.
-func (l *Letters) review(now int64) {
+func (l *DeadLetters) review(now int64) {
 	c := l.c
 	revived := false
 	for _, p := range c.state.AllPending(nil) {
@@ -207,15 +207,15 @@ func (l *Letters) review(now int64) {
 		f, failed := l.Failure(p.Stream)
 		queued := c.pending.again.has(p.Stream)
 		switch limit := c.cfg.MaxDeliver; {
-		case failed && !c.cfg.DeadLetters && !c.cfg.FinishLetters:
-			c.port.Advise(&Advisory{Event: LetterLost, Stream: p.Stream, Reason: lostBySetting})
+		case failed && !c.cfg.DeadLetters && !c.cfg.FinishDeadLetters:
+			c.port.Advise(&Advisory{Event: DeadLetterLost, Stream: p.Stream, Reason: lostBySetting})
 			if f.Terminated {
 				c.settle(p)
 			} else {
 				c.spend(p)
 			}
 		case failed || !c.cfg.DeadLetters:
-		case p.Time == spentTime && c.makesLetter(p.Stream):
+		case p.Time == spentTime && c.makesDeadLetter(p.Stream):
 			l.revive(p, now)
 			revived = true
 		case p.Time != spentTime && limit > 0 && (int(p.Deliveries) > limit || queued):
@@ -227,8 +227,8 @@ func (l *Letters) review(now int64) {
 	}
 }
 
-// revive lets a spent message become a letter.
-func (l *Letters) revive(p store.PendingMessage, now int64) {
+// revive lets a spent message become a dead letter.
+func (l *DeadLetters) revive(p store.PendingMessage, now int64) {
 	c := l.c
 	p.Time = deliveryTime(now)
 	c.state.Put(p)
