@@ -269,7 +269,7 @@ var traceBlock = block[*MsgTrace]{entries: []entry[*MsgTrace]{
 			return
 		}
 		t.Sampling = int(n)
-	}, nil, Spec{Default: "100", Range: `1 to 100, or "1%" to "100%"`, Reload: Live, Use: "Sampling", Doc: "Percentage of messages sent to this destination."}),
+	}, nil, Spec{Default: "100", Range: `1 to 100, or "1%" to "100%"`, Reload: Live, Use: "Sampling", Doc: "Percentage of messages to trace."}),
 }}
 
 func readAccountJetStream(r *reader, k key, a *Account) {

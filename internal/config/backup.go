@@ -91,7 +91,7 @@ const periodMax = 36500 * 24 * time.Hour
 
 // period makes an option for a duration of at least a second, which may be in days.
 func period(name string, at func(*Backup) *time.Duration, s Spec) entry[*Backup] {
-	s.Range = "1s to 36500d, with one of the units s, m, h and d"
+	s.Range = "1s to 36500d, in s, m, h or d"
 	e := duration(name, "", at, s)
 	e.read = func(r *reader, k key, into any) {
 		d, ok := ParsePeriod(k.Str)

@@ -13,7 +13,7 @@ import (
 const pollAlways = time.Duration(math.MaxInt64)
 
 var busyPollOption = custom("busy_poll", "duration or `always`", readBusyPoll, func(p *Peregrine) any { return p.BusyPoll },
-	Spec{Unset: "a short poll between requests", Range: "a duration such as `\"500us\"`, or `always`; 0 is `no_busy_poll`",
+	Spec{Unset: "a short poll between requests", Range: "a duration or `always`; 0 is `no_busy_poll`",
 		Use:  "BusyPoll",
 		Flag: commandFlag(LoopFlags, "busy-poll", "<time>", "Poll instead of sleeping after traffic, e.g. 500us, or always"),
 		Doc:  "How long an event loop or pinned shard busy-polls after traffic, using a full CPU. See [tuning.md](tuning.md)."})

@@ -66,7 +66,7 @@ var clusterBlock = block[*Cluster]{entries: []entry[*Cluster]{
 			c.Routes = r.urls(list, "route")
 		}
 	}, func(c *Cluster) any { return c.Routes },
-		Spec{Use: "Routes", Unset: "none", Range: "URLs such as nats://user:password@host:6222", Reload: Live, Log: "cluster routes", Flag: commandFlag(ClusterFlags, "routes", "<urls>", "Servers to connect to, separated by commas"), Part: PartCluster,
+		Spec{Use: "Routes", Unset: "none", Range: "such as nats://user:password@host:6222", Reload: Live, Log: "cluster routes", Flag: commandFlag(ClusterFlags, "routes", "<urls>", "Servers to connect to, separated by commas"), Part: PartCluster,
 			Doc: "Seed servers to connect to. The rest are discovered automatically."}),
 	tlsBlockAs("tls", &clusterTLSBlock, func(c *Cluster) **TLS { return &c.TLS },
 		Spec{Reload: Live, Part: PartCluster, Doc: "Mutual TLS for routes."}),
@@ -87,7 +87,7 @@ var clusterBlock = block[*Cluster]{entries: []entry[*Cluster]{
 	compression(CompressionS2Fast, func(c *Cluster) *Compression { return &c.Compression },
 		Spec{Unset: "accept", Reload: Live, Part: PartCluster}),
 	then(duration("ping_interval", "", func(c *Cluster) *time.Duration { return &c.PingInterval },
-		Spec{Unset: "as for clients, up to 30s", Reload: Live, Part: PartCluster, Doc: "Ping interval. Values above 30s are capped, with a warning."}),
+		Spec{Unset: "as for clients", Reload: Live, Part: PartCluster, Doc: "Ping interval. Values above 30s are capped."}),
 		func(r *reader, k key, c *Cluster) {
 			if c.PingInterval > routePingMax {
 				r.warnf(k.Value, "Cluster 'ping_interval' will reset to %v which is the max for routes", routePingMax)

@@ -58,7 +58,7 @@ var gatewayBlock = block[*Gateway]{entries: []entry[*Gateway]{
 	boolean("reject_unknown_cluster", func(g *Gateway) *bool { return &g.RejectUnknown },
 		Spec{Aliases: []string{"reject_unknown"}, Part: PartGateway, Doc: "Reject clusters that are not in `gateways`."}),
 	then(duration("ping_interval", "", func(g *Gateway) *time.Duration { return &g.PingInterval },
-		Spec{Unset: "as for clients, up to 15s", Part: PartGateway, Doc: "Ping interval. Values above 15s are capped, with a warning."}),
+		Spec{Unset: "as for clients", Part: PartGateway, Doc: "Ping interval. Values above 15s are capped."}),
 		func(r *reader, k key, g *Gateway) {
 			if g.PingInterval > gatewayPingMax {
 				r.warnf(k.Value, "Gateway 'ping_interval' will reset to %v which is the max for gateways", gatewayPingMax)

@@ -44,7 +44,7 @@ var httpAPIBlock = block[*HTTPAPI]{entries: []entry[*HTTPAPI]{
 	hostList("allowed_hosts", func(h *HTTPAPI) *[]string { return &h.AllowedHosts },
 		Spec{Reload: Live, Log: "http_api allowed_hosts = %v", Doc: "Accepted values of the `Host` header."}),
 	then(texts("pass_headers", "headers to pass", func(h *HTTPAPI) *[]string { return &h.PassHeaders },
-		Spec{Unset: "none", Range: "names of headers, such as `X-Hub-Signature-256`", Reload: Live, Log: "http_api pass_headers = %v",
+		Spec{Unset: "none", Range: "such as `X-Hub-Signature-256`", Reload: Live, Log: "http_api pass_headers = %v",
 			Doc: "Request headers to copy to the message without a `NatsH-` prefix, for [webhooks](http.md#webhooks)."}), readPassHeaders),
 }}
 
@@ -57,7 +57,7 @@ func originList[T any](name string, at func(T) *[]string, s Spec) entry[T] {
 // hostList makes an option for values of the header Host.
 func hostList[T any](name string, at func(T) *[]string, s Spec) entry[T] {
 	s.Unset = "all but those of [other sites](security.md#other-sites)"
-	s.Range = `hosts such as "api.example.com" or "10.0.0.5:8080"; without a port, any port matches`
+	s.Range = "host (any port) or host:port"
 	return then(texts(name, name, at, s), func(r *reader, k key, into T) { readHosts(r, k, *at(into)) })
 }
 

@@ -186,7 +186,7 @@ var jetStreamBlock = block[*JetStream]{entries: []entry[*JetStream]{
 			r.opts.StoreDir = dir
 		}
 	}, nil,
-		Spec{Aliases: []string{"store", "storedir"}, Use: "Options.StoreDir", Unset: "the top-level `store_dir`", Range: "a path; data is stored in a subdirectory", Reload: Partly, ReloadNote: "only while JetStream is disabled",
+		Spec{Aliases: []string{"store", "storedir"}, Use: "Options.StoreDir", Unset: "the top-level `store_dir`", Range: "a path", Reload: Partly, ReloadNote: "only while JetStream is disabled",
 			Part: PartJetStream, Doc: "JetStream data directory."}),
 	jsSize("max_memory_store", []string{"max_mem_store", "max_mem"}, "max_mem_store", func(j *JetStream) *int64 { return &j.MaxMemory },
 		Spec{Default: "-1", ZeroCounts: true, Reload: Partly, ReloadNote: "an explicit size can be increased", Use: "MaxMemory", Doc: "Total size limit for memory-backed streams; -1 means 75 % of usable memory."}),
@@ -216,14 +216,14 @@ var jetStreamBlock = block[*JetStream]{entries: []entry[*JetStream]{
 		}
 		return j.SyncInterval
 	}, fixedJS(Spec{Use: "SyncInterval", Aliases: []string{"sync"}, Default: `"always"`, ZeroCounts: true, Range: "`always` or a duration",
-		Doc: "When to fsync messages: before acknowledging them (`always`), or at this interval. Replicated streams always fsync first. nats-server defaults to 2m."})),
+		Doc: "When to fsync messages: before acknowledging them (`always`), or at this interval. Replicated streams always fsync first."})),
 	credential("encryption_key", func(j *JetStream) *string { return &j.EncryptionKey },
 		fixedJS(Spec{Aliases: []string{"key", "ek"}, Unset: "none", Secret: true, Doc: "Key for encryption at rest."})),
 	text("prev_encryption_key", func(j *JetStream) *string { return &j.PrevKey },
 		fixedJS(Spec{Aliases: []string{"prev_key", "prev_ek"}, Unset: "none", Secret: true, Doc: "Previous encryption key, used during key rotation."})),
 	jsCipher(func(j *JetStream) *string { return &j.Cipher }, PartJetStream),
 	text("extension_hint", func(j *JetStream) *string { return &j.ExtensionHint },
-		fixedJS(Spec{Use: "ExtensionHint", Part: PartStreamCluster, Aside: true, Unset: "none", Range: "`will_extend` or `no_extend`", Doc: "Whether a leaf node that shares its hub's system account and domain joins the hub's JetStream cluster. A standalone server that already has streams requires `will_extend`."})),
+		fixedJS(Spec{Use: "ExtensionHint", Part: PartStreamCluster, Aside: true, Unset: "none", Range: "`will_extend` or `no_extend`", Doc: "Whether a leaf node that shares its hub's system account and domain joins the hub's JetStream cluster."})),
 	custom("unique_tag", kindText, func(r *reader, k key, j *JetStream) {
 		if tag, ok := r.str(k.Value); ok {
 			j.UniqueTag = strings.ToLower(strings.TrimSpace(tag))
@@ -367,7 +367,7 @@ func jsCipher[T any](at func(T) *string, part Part) entry[T] {
 // jsLimit makes an option for a limit on requests of clients. s has its default
 // and Doc.
 func jsLimit[T any](name string, at func(T) *int, s Spec) entry[T] {
-	s.Range, s.Reload, s.Part = "0 (the default) or more", Live, cmp.Or(s.Part, PartJetStream)
+	s.Range, s.Reload, s.Part = "0 or more", Live, cmp.Or(s.Part, PartJetStream)
 	return integer(name, at, unset(s, "unlimited"))
 }
 

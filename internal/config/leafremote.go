@@ -136,7 +136,7 @@ var remoteBlock = block[*LeafRemote]{entries: []entry[*LeafRemote]{
 		default:
 			r.errorf(k.Value, "Expected remote leafnode url to be an array or string, got %v", k.Value)
 		}
-	}, nil, remote(Spec{Use: "URLs", Aliases: []string{"url"}, Unset: "required", Range: "URLs of the schemes nats, tls, ws or wss; without a port, 7422", Doc: "URLs of the remote. A reload identifies a remote by its URLs, `account` and credentials."})),
+	}, nil, remote(Spec{Use: "URLs", Aliases: []string{"url"}, Unset: "required", Range: "nats, tls, ws or wss; the default port is 7422", Doc: "URLs of the remote. A reload identifies a remote by its URLs, `account` and credentials."})),
 	text("account", func(m *LeafRemote) *string { return &m.Account },
 		remote(Spec{Aliases: []string{"local"}, Default: `"$G"`, Range: "an account", Doc: "Local account to bind to the remote."})),
 	custom("credentials", kindPath, func(r *reader, k key, m *LeafRemote) {
@@ -196,7 +196,7 @@ var remoteBlock = block[*LeafRemote]{entries: []entry[*LeafRemote]{
 			r.errorf(k.Value, "Expected boolean or map for jetstream_cluster_migrate, got %s", k.Kind)
 		}
 	}, nil, remote(Spec{Use: "Migrate", Aliases: []string{"js_cluster_migrate"}, Default: "false", Range: "true, false or a block with `leader_migrate_delay`",
-		Doc: "While the connection is down, transfer leadership of the account's streams to other servers in the cluster. `leader_migrate_delay` delays the transfer."})),
+		Doc: "While the connection is down, transfer leadership of the account's streams to other servers in the cluster."})),
 	boolean("isolate_leafnode_interest", func(m *LeafRemote) *bool { return &m.Isolate },
 		remote(Spec{Aliases: []string{"isolate"}, Doc: "Do not send the subscriptions of other leaf nodes to the remote."})),
 	boolean("request_isolation", func(m *LeafRemote) *bool { return &m.RequestIsolation },

@@ -24,7 +24,7 @@ type MapDest struct {
 	Cluster string // the mapping applies only in this cluster; "": in all
 }
 
-const mappingRange = "a subject, a block as in `accounts[].mappings` or a list of them, by source subject"
+const mappingRange = "for each source subject, a subject or blocks as in `accounts[].mappings`"
 
 // mappings reads a map from subjects to destinations for the given account.
 func (r *reader) mappings(v *grammar.Value, account string) []Mapping {

@@ -145,9 +145,6 @@ func (d *documentation) table(list []*Option) {
 	fmt.Fprint(d.w, "\n| Key | Values | Default | Meaning |\n|---|---|---|---|\n")
 	for _, o := range list {
 		meaning := o.Doc
-		if flags := o.flagTexts(); len(flags) > 0 {
-			meaning += " Flags: " + codeList(flags, ", ") + "."
-		}
 		if o.Reload == Partly {
 			meaning += " Reload: " + o.ReloadNote + "."
 		}
@@ -183,6 +180,12 @@ var usualRanges = []string{
 	`a string such as "10s" or "2m"; an integer is seconds, with a warning`, "see the keys of `authorization.users`",
 }
 
+// spelledOut are the types whose range names each kind of value again.
+var spelledOut = []string{
+	"duration or `always`", "integer or percentage", "integer, percentage or `headers`", "boolean or `optional`",
+	"string or list of integers", "path or JWT, or list of them",
+}
+
 // withoutKeysBelow removes the words that a link to the section of a block replaces.
 var withoutKeysBelow = strings.NewReplacer("; or see the keys below", "", ", or see the keys below", "", " or see the keys below", "",
 	"see the keys below; ", "", "see the keys below", "")
@@ -211,7 +214,7 @@ func (d *documentation) values(o *Option) string {
 		return kind
 	case accepted == "-1 (any free port) to 65535":
 		return "port"
-	case kind == kindText || kind == kindInt:
+	case kind == kindText || kind == kindInt || slices.Contains(spelledOut, kind):
 		return accepted // the range shows the type
 	}
 	return kind + ": " + accepted

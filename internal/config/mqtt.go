@@ -53,7 +53,7 @@ var mqttBlock = block[*MQTT]{entries: []entry[*MQTT]{
 	duration("js_api_timeout", "js_api_timeout", func(m *MQTT) *time.Duration { return &m.JSAPITimeout },
 		fixedMQTT(Spec{Aliases: []string{"api_timeout"}, Default: `"5s"`, Doc: "Timeout for JetStream API requests."})),
 	then(integer("max_ack_pending", func(m *MQTT) *uint16 { return &m.MaxAckPending },
-		liveMQTT(Spec{Aliases: []string{"max_pending", "max_inflight"}, Default: "1024", Range: "0 (the default) to 65535", Log: "MQTT max_ack_pending = %v",
+		liveMQTT(Spec{Aliases: []string{"max_pending", "max_inflight"}, Default: "1024", Range: "0 to 65535", Log: "MQTT max_ack_pending = %v",
 			Doc: "Maximum messages in flight per session."})),
 		func(r *reader, k key, m *MQTT) {
 			if k.Int < 0 || k.Int > math.MaxUint16 {

@@ -61,7 +61,7 @@ var ocspBlock = block[*OCSP]{entries: []entry[*OCSP]{
 		// nats-server wants a type here that no value of a file has, so it
 		// refuses every value.
 		r.errorf(k.Value, "urls is not supported: name one responder with url")
-	}, nil, Spec{Unset: "taken from the certificates", Range: "none: nats-server refuses every value, and so does this server", Reload: Live, Use: "URLs", Doc: "OCSP responder URLs."}),
+	}, nil, Spec{Unset: "taken from the certificates", Range: "always refused, as in nats-server", Reload: Live, Use: "URLs", Doc: "OCSP responder URLs."}),
 	custom("allowed_clockskew", kindDuration, readStapleSkew, nil, Spec{Standard: `"30s"`, Range: "0s to 5m, or whole seconds", Reload: Live, Use: "ClockSkew",
 		Doc: "How far ahead a responder's clock may be. Applies to staples from this server and its peers."}),
 }}

@@ -78,7 +78,7 @@ var oidcRuleBlock = block[*OIDCRule]{entries: []entry[*OIDCRule]{
 	custom("claims", "map of values", readClaims, func(u *OIDCRule) any { return []any{u.Claims, u.Conditions} },
 		Spec{Unset: "every token matches", Reload: Live, Use: "Claims",
 			Range: "names or JSON pointers, each with a string, an integer, a boolean, `{prefix: \"…\"}` or a list of these",
-			Doc:   "Required claims. Each must contain all listed values. Lists match by element, maps by key, and `scope` and `scp` by word."}),
+			Doc:   "Required claims. Each must contain all listed values."}),
 	accountKey(func(u *OIDCRule) *string { return &u.Account }, "Account that the client is assigned to."),
 	permissions("permissions", nil, func(u *OIDCRule) **Permissions { return &u.Permissions },
 		"Client permissions, overriding the account's `default_permissions`. `{{name}}` in a subject expands to that claim."),

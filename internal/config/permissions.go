@@ -64,7 +64,7 @@ func (r *reader) permissions(v *grammar.Value) *Permissions {
 	return p
 }
 
-const permissionRange = "a block has `allow` and `deny`; an empty block allows all"
+const permissionRange = "an empty block allows all"
 
 // permissionsReading is a Permissions while it is being read.
 type permissionsReading struct {

@@ -33,7 +33,7 @@ var (
 			Flag: commandFlag(LoopFlags, "pin-links", "<list>", "Pin server-to-server loops to CPUs, one each"),
 			Doc:  "CPUs to pin the `cluster_loops` to, one each."})
 	shardsOption = bounded(integer("shards", func(p *Peregrine) *int { return &p.Shards },
-		Spec{Unset: "one for each usable CPU", Range: "0 (the default) to 256",
+		Spec{Unset: "one for each usable CPU", Range: "0 to 256",
 			Flag: commandFlag(LoopFlags, "shards", "<number>", "Number of JetStream shards (default: one per CPU)"),
 			Doc:  "Number of JetStream shards. Each stream runs on one shard."}), 0, 256)
 	pinShardsOption = custom("pin_shards", kindCPUs,

@@ -180,11 +180,11 @@ var resolverBlock = block[*resolverReading]{entries: []entry[*resolverReading]{
 	resolverTime("timeout", func(v *resolverReading) *time.Duration { return &v.Timeout },
 		Spec{Unset: "2 seconds", Use: "Resolver.Timeout", Doc: "Account lookup timeout."}),
 	resolverKey("allow_delete", kindBool, func(r *reader, k key, v *resolverReading) { v.AllowDelete, _ = r.boolean(k.Value) },
-		Spec{Default: "false", Range: "true or false; not for cache", Use: "Resolver.AllowDelete", Doc: "Allow the deletion of accounts."}),
+		Spec{Default: "false", Range: "not for cache", Use: "Resolver.AllowDelete", Doc: "Allow the deletion of accounts."}),
 	resolverKey("hard_delete", kindBool, func(r *reader, k key, v *resolverReading) {
 		v.HardDelete, v.hardSet = k.Bool, true
 		r.boolean(k.Value)
-	}, Spec{Default: "false", Range: "true or false; with `allow_delete`", Use: "Resolver.HardDelete", Doc: "Remove the files of deleted accounts instead of renaming them."}),
+	}, Spec{Default: "false", Range: "only with `allow_delete`", Use: "Resolver.HardDelete", Doc: "Remove the files of deleted accounts instead of renaming them."}),
 }}
 
 func operatorIDs(all []*OperatorJWT) []string {

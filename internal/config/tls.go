@@ -143,7 +143,7 @@ func tlsKeys(use tlsUse, part Part) []entry[*TLS] {
 				t.CheckKnownURLs, t.Verify = k.Bool, t.Verify || k.Bool
 			}
 		}, func(t *TLS) any { return t.CheckKnownURLs },
-			live(Spec{Default: "false", Range: "true or false; true in clusters and gateways only", Doc: "Require server certificates to match a host in the configured URLs."})),
+			live(Spec{Default: "false", Range: "only in clusters and gateways", Doc: "Require server certificates to match a host in the configured URLs."})),
 		tlsFlag("insecure", func(t *TLS, on bool) { t.Insecure = on }, func(t *TLS) any { return t.Insecure },
 			live(Spec{Doc: "Do not verify certificates on outgoing connections."})),
 		custom("timeout", kindSeconds, func(r *reader, k key, t *TLS) {

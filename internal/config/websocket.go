@@ -97,7 +97,7 @@ var webSocketBlock = block[*WebSocket]{entries: []entry[*WebSocket]{
 			r.errorf(k.Value, "error parsing handshake timeout: unsupported type %s", k.Kind)
 		}
 	}, func(w *WebSocket) any { return w.HandshakeTimeout },
-		fixedWS(Spec{Use: "HandshakeTimeout", Unset: "1 minute", Range: "whole seconds or a duration", Doc: "Timeout for the TLS and WebSocket handshakes."})),
+		fixedWS(Spec{Use: "HandshakeTimeout", Unset: "1 minute", Range: "seconds must be whole", Doc: "Timeout for the TLS and WebSocket handshakes."})),
 	boolean("compression", func(w *WebSocket) *bool { return &w.Compression },
 		fixedWS(Spec{Aliases: []string{"compress"}, Doc: "Offer compression."})),
 	simpleAuth(func(w *WebSocket) **SimpleAuth { return &w.Authorization }, PartWebSocket),
