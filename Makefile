@@ -171,7 +171,7 @@ lint-nfpm: analysers ## vet and staticcheck of tools/package with nfpm
 ##@ Simulation
 
 .PHONY: sim
-sim: simulate-$(or $(KIND),servers) ## simulate servers with faults (SERVERS=3,3,5 MINUTES=10 SEED=1; KIND=backup, history, raft or traps; docs/developing.md has all settings)
+sim: simulate-$(or $(KIND),servers) ## simulate servers with faults (SERVERS=3,3,5 MINUTES=10 SEED=1; KIND=backup, history, raft or traps; internal/testworld/sim/README.md has all settings)
 
 # SEARCH runs a test of the simulation with one seed after the other.
 SEARCH = $(GO) test -tags invariants -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run '$(1)$$' ./$(SIM) \
