@@ -358,7 +358,7 @@ TWO_ENGINES = --server-name $(firstword $(ENGINES)) --server-args "--engine $(fi
 
 .PHONY: bench-readme
 bench-readme: build reference ## reproduce the README's table in about ten minutes, with reports in bin/readme (its slow disk needs root)
-	@cd benchmarks && $(BUILD) -o "$(abspath $(BIN))/bench-tail" ./cmd/tail && $(BUILD) -o "$(abspath $(BIN))/bench-slowdisk" ./cmd/slowdisk
+	@cd benchmarks && $(BUILD) -o "$(abspath $(BIN))/bench-wide" ./cmd/wide && $(BUILD) -o "$(abspath $(BIN))/bench-slowdisk" ./cmd/slowdisk
 	@$(GO) -C tools build -buildvcs=false -o "$(abspath $(BIN))/figures" ./figures
 	@tools/bench-readme $(BIN)
 
@@ -375,12 +375,11 @@ bench-stock: build reference ## run the stock `nats bench` against both servers,
 	@$(BIN)/bench-stock -peregrine $(PEREGRINE) -reference $(REFERENCE) -nats $(BIN)/nats -dir $(BIN) $(ARGS)
 
 .PHONY: bench-tail
-bench-tail: build reference ## p50 to p99.99 at fixed rates, with a plot in bin/tail.svg (ARGS="-duration 10s -rounds 1"; ARGS=-h lists all)
-	@cd benchmarks && $(BUILD) -o "$(abspath $(BIN))/bench-tail" ./cmd/tail
-	@$(BIN)/bench-tail -peregrine $(PEREGRINE) -reference $(REFERENCE) -dir $(BIN) -svg $(BIN)/tail.svg $(ARGS)
+bench-tail: ## p50 to p99.99 at a steady load, default and tuned, with a chart in bin/tail.svg (ARGS="-duration 10s -rounds 1")
+	@$(MAKE) --no-print-directory bench-wide ARGS="-latency -only 'paced-.*' -duration 30s -svg $(BIN)/tail.svg $(ARGS)"
 
 .PHONY: bench-wide
-bench-wide: build reference ## CPU time of hundreds of everyday operations, with a chart in bin/wide.svg (ARGS="-only kv -scale 1,10"; ARGS=-h lists all)
+bench-wide: build reference ## CPU time and memory of hundreds of everyday operations, with a chart in bin/wide.svg (ARGS=-latency times a bystander instead; ARGS=-h lists all)
 	@cd benchmarks && $(BUILD) -o "$(abspath $(BIN))/bench-wide" ./cmd/wide
 	@$(BIN)/bench-wide -peregrine $(PEREGRINE) -reference $(REFERENCE) -dir $(BIN) -svg $(BIN)/wide.svg $(ARGS)
 

@@ -54,17 +54,16 @@ func TestStock(t *testing.T) {
 	reportHas(t, report, "**FAILED** default, pilot", "**FAILED** default, round 1", "| default | 0/1 |", "| nats | 1/1 |")
 }
 
-func TestTail(t *testing.T) {
-	svg := filepath.Join(t.TempDir(), "tail.svg")
-	report, err := measuringCommand(t, "tail")("-rows", "all", "-variants", "default,nats-fsync", "-svg", svg,
-		"-keys", "100", "-rates", "200", "-write-rate", "200", "-duration", "50ms", "-warmup", "0s")
+func TestLatency(t *testing.T) {
+	wide, svg := measuringCommand(t, "wide"), filepath.Join(t.TempDir(), "latency.svg")
+	report, err := wide("-latency", "-only", "connect-tls|plain|flood-128|paced-request", "-bystanders", "all", "-svg", svg,
+		"-limit", "100ms", "-duration", "50ms")
 	if err != nil {
 		t.Fatalf("%v\n%s", err, report)
 	}
-	reportHas(t, report, "| default | 10 |", "| bare echo | 10 |", "| bare fsync | 10 |", "| default / nats-fsync |")
-	plot, err := os.ReadFile(svg)
-	if curves := strings.Count(string(plot), "<polyline"); err != nil || curves != 5*3 {
-		t.Errorf("the plot has %d curves: %v", curves, err)
+	reportHas(t, report, "## flood-128/alone", "| default / limit |", "| tuned / nats |", "Skipped connect-tls: ")
+	if drawn, err := os.ReadFile(svg); err != nil || !strings.Contains(string(drawn), "paced-request/idle: request") {
+		t.Errorf("%v\n%s", err, drawn)
 	}
 }
 

@@ -7,8 +7,7 @@
 //
 //	cmd/compare     builds both servers and runs the benchmark on them
 //	cmd/stock       runs the stock `nats bench` against both servers
-//	cmd/tail        measures and plots tail latency at fixed rates
-//	cmd/wide        compares the CPU time of hundreds of everyday operations
+//	cmd/wide        compares CPU time, memory and latency over hundreds of everyday operations
 //	results/        the committed baseline
 //
 // # Invariants

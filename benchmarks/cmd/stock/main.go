@@ -42,7 +42,7 @@ func main() {
 
 func run() error {
 	// The length of a run is an estimate, so it needs a margin to last five seconds.
-	o := options{Options: rig.Options{Rounds: 5, Duration: 6 * time.Second}}
+	o := options{Options: rig.Options{Names: "default,tuned,nats,nats-fsync", Rounds: 5, Duration: 6 * time.Second}}
 	o.Register()
 	flag.StringVar(&o.cli, "nats", "bin/nats", "nats CLI binary")
 	flag.IntVar(&o.messages, "msgs", 0, "messages in each run, instead of -duration; needs no pilot runs")

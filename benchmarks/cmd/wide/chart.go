@@ -31,7 +31,7 @@ func chart(rows []*row) []byte {
 	fmt.Fprintf(&b, `<text x="%v" y="26" font-size="15" font-weight="bold">%s</text>`, left, title)
 	if len(rows) > 0 {
 		fmt.Fprintf(&b, `<text x="%v" y="45">%d operations, sorted. Lower is better. Geometric mean: %.2f. Worst: %s, %.2f.</text>`,
-			left, len(rows), geometricMean(rows), html.EscapeString(rows[0].String()), rows[0].ratio())
+			left, len(rows), geometricMean(rows, (*row).ratio), html.EscapeString(rows[0].String()), rows[0].ratio())
 	}
 	for power := low; power <= high; power++ {
 		ratio := math.Exp2(power)

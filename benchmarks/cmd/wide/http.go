@@ -36,7 +36,7 @@ func serveBare(address string) {
 func httpAPI(r *run) {
 	port := freePort()
 	address := nth("127.0.0.1:", port)
-	if r.reference {
+	if isReference(r.variant) {
 		s := r.newServer("")
 		s.command, s.port = []string{must(os.Executable()), bareCommand, address}, port
 		s.start()

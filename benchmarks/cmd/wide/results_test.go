@@ -5,13 +5,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"peregrine/benchmarks/internal/rig"
 )
 
 func TestReport(t *testing.T) {
 	var all results
 	add := func(phase string, in setting, reference bool, micros ...float64) {
 		for _, m := range micros {
-			all.add(phase, in, 1, reference, sample{micros: m})
+			all.add(phase, in, 1, reference, sample{micros: m, privateMiB: 60 / m, residentMiB: 1})
 		}
 	}
 	everyday, bare := setting{title: "everyday"}, setting{title: "HTTP", bare: true}
@@ -26,8 +29,8 @@ func TestReport(t *testing.T) {
 	var out strings.Builder
 	all.print(&out)
 	for _, want := range []string{
-		"| everyday | 1 | 2 | 0.50 | 1 | 1 | 2.00 |", "| HTTP | 1 | 1 | 3.00 |", "nats-server** | 1 | 2 | 0.50 |",
-		"| a/good | 0.12 | 1.00 / 8.00 |",
+		"| everyday | 1 | 2 | 0.50 | 1 | 1 | 2.00 | 1.29; 3.33 | 1.00; 1.00 |", "| HTTP | 1 | 1 | 3.00 |", "nats-server** | 1 | 2 | 0.50 |",
+		"| a/good | 0.12 | 1.00 / 8.00 | 6.7 / 2.0 |",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in:\n%s", want, &out)
@@ -38,6 +41,46 @@ func TestReport(t *testing.T) {
 	}
 	if err := xml.Unmarshal(chart(all.sorted()), &svg); err != nil || !slices.Equal(svg.Bars, []string{"a/<bad>: 2.00", "a/good: 0.12"}) {
 		t.Errorf("bars %q, error %v", svg.Bars, err)
+	}
+}
+
+func TestLatencyReport(t *testing.T) {
+	var l latencies
+	add := func(phase, variant string, samples int, micros ...time.Duration) {
+		for _, m := range micros {
+			figures := percentilesOf(slices.Repeat([]time.Duration{m * time.Microsecond}, samples))
+			l.add(latencyKey{phase, "core", 1}, setting{}, variant, figures, rig.Figures{rateColumn: 1})
+		}
+	}
+	add("a/good", "default", minSamples, 900, 10, 50)
+	add("a/good", natsName, minSamples, 400, 400, 1)
+	add("a/bad", "default", minSamples, 200)
+	add("a/bad", natsName, minSamples, 100)
+	add("a/short", "default", minSamples-1, 9000)
+	add("a/short", natsName, minSamples, 1)
+
+	var out strings.Builder
+	l.print(&out)
+	_, worst, _ := strings.Cut(out.String(), "## Worst phases")
+	if !strings.Contains(out.String(), "| core | default | 2 | 100 | 100 | 0.50 | 0.50 | 0.50 | 1 |") ||
+		!strings.Contains(worst, "--:|\n| a/bad | 2.00 | 2.00 | 200 / 100 |") {
+		t.Error(&out)
+	}
+	var svg struct {
+		Curves []string `xml:"g>polyline"`
+	}
+	if err := xml.Unmarshal(l.chart(), &svg); err != nil || len(svg.Curves) != 2 {
+		t.Errorf("%d curves, error %v", len(svg.Curves), err)
+	}
+}
+
+func TestAStallCountsForTheOperationsThatWereDue(t *testing.T) {
+	var b bystander
+	began := time.Now()
+	b.record(began, began.Add(pause/2))
+	b.record(began, began.Add(5*pause/2))
+	if want := []time.Duration{pause / 2, 5 * pause / 2, 3 * pause / 2, pause / 2}; !slices.Equal(b.waits, want) || len(b.longWaits) != 1 {
+		t.Errorf("waits %v, of which %d are long", b.waits, len(b.longWaits))
 	}
 }
 

@@ -26,12 +26,18 @@ import (
 // A run is one workload, at one size, on one binary.
 type run struct {
 	setting
-	name, binary string
-	reference    bool
-	n, scale     int
-	limit        time.Duration // of a phase that may end early
-	results      *results
-	interrupt    context.Context
+	name      string
+	variant   rig.Variant
+	n, scale  int
+	limit     time.Duration // of a phase that may end early
+	duration  time.Duration // of a phase at a steady load
+	results   *results
+	interrupt context.Context
+
+	audience     *audience         // nil without -latency
+	kinds        []*kind           // of its bystanders
+	leaders      map[*kind]*server // of their replicated streams
+	quietStreams int               // the bystanders' streams in the workload's account
 
 	root     string // all files of the run
 	conf     string // further configuration of all servers
@@ -88,25 +94,35 @@ func attempt(f func()) (err error) {
 	return nil
 }
 
-// play adds the phases of one run to all, or the reason why it has failed.
-func (o *options) play(interrupt context.Context, j job, seat rig.Variant, scale int, all *results) {
-	r := &run{setting: j.setting, name: j.name, binary: seat.Binary, reference: seat.Name == referenceName,
-		n: j.n * scale, scale: scale, limit: o.limit, results: all, interrupt: interrupt}
+func (o *options) newRun(interrupt context.Context, j job, v rig.Variant, scale int, a *audience) *run {
+	r := &run{setting: j.setting, name: j.name, variant: v,
+		n: j.n * scale, scale: scale, limit: o.limit, duration: o.Duration, interrupt: interrupt, audience: a}
+	if a != nil {
+		r.kinds = o.kinds
+	}
 	r.replicas = max(r.replicas, 1)
-	defer r.end()
 	r.allow(setUpLimit)
+	return r
+}
+
+func (r *run) makeRoot(dir string) { r.root = must(filepath.Abs(must(os.MkdirTemp(dir, "wide-")))) }
+
+// play adds the phases of the run to all, or the reason why it has failed.
+func (r *run) play(j job, dir string, all *results) {
+	defer r.end()
+	r.results = all
 	err := attempt(func() {
-		r.root = must(filepath.Abs(must(os.MkdirTemp(o.dir, "wide-"))))
+		r.makeRoot(dir)
 		j.run(r)
 	})
 	switch {
-	case err == nil || interrupt.Err() != nil:
+	case err == nil || r.interrupt.Err() != nil:
 	case errors.Is(err, errNoContainer):
-		if line := j.name + ": " + errNoContainer.Error(); !slices.Contains(all.skips, line) {
-			all.skips = append(all.skips, line)
-		}
+		all.skip(j.name, errNoContainer)
+	case errors.Is(err, errLogin):
+		all.skip(j.name, errLogin)
 	default:
-		line := fmt.Sprintf("%s × %d on %s: %v", j.name, scale, seat, err)
+		line := fmt.Sprintf("%s × %d on %s: %v", j.name, r.scale, r.variant, err)
 		for _, s := range r.servers {
 			line += fmt.Sprintf("; log of %s: %s", s.name, s.lastLines(3))
 		}
@@ -156,28 +172,54 @@ func (r *run) build(phase string, work func() int) {
 }
 
 func (r *run) phase(phase string, limit time.Duration, work func() int) (cut bool) {
-	stopWatching := r.watch()
-	defer stopWatching()
-	before := map[*exec.Cmd]time.Duration{} // a server that the phase starts has no entry
-	for _, s := range r.servers {
-		s.resetPeak()
-		before[s.cmd], _ = s.usage()
+	limited := func() int {
+		r.allow(limit)
+		return work()
 	}
-	r.allow(limit)
-	operations := work()
-	var cost sample
-	for _, s := range r.servers {
-		cpu, peak := s.usage()
-		cost.micros += (cpu - before[s.cmd]).Seconds() * 1e6 / float64(operations)
-		cost.peakMiB += float64(peak) / (1 << 20)
-	}
-	cost.stall = stopWatching()
-	if operations > 0 && cost.micros > 0 {
-		r.results.add(r.name+"/"+phase, r.setting, r.scale, r.reference, cost)
+	if r.audience != nil {
+		r.timeBystanders(phase, r.usualPosts(), limited)
+	} else {
+		r.weigh(phase, limited)
 	}
 	cut = r.cut.Load()
 	r.allow(setUpLimit)
 	return cut
+}
+
+// weigh records the CPU time and the memory that work has cost.
+func (r *run) weigh(phase string, work func() int) {
+	stopWatching := r.watch()
+	defer stopWatching()
+	cost := r.spend(work)
+	stall := stopWatching()
+	if cost.operations > 0 && cost.cpu > 0 {
+		r.results.add(r.name+"/"+phase, r.setting, r.scale, isReference(r.variant), sample{
+			micros:      cost.cpu.Seconds() * 1e6 / float64(cost.operations),
+			residentMiB: float64(cost.resident) / (1 << 20), privateMiB: float64(cost.private) / (1 << 20), stall: stall})
+	}
+}
+
+// spending is the cost of a phase, summed over the servers.
+type spending struct {
+	usage
+	operations int
+	wall       time.Duration
+}
+
+func (r *run) spend(work func() int) (cost spending) {
+	before := map[*exec.Cmd]time.Duration{} // a server that the phase starts has no entry
+	for _, s := range r.servers {
+		s.resetPeak()
+		before[s.cmd] = s.usage().cpu
+	}
+	cost.wall = timed(func() { cost.operations = work() })
+	for _, s := range r.servers {
+		now := s.usage()
+		cost.cpu += now.cpu - before[s.cmd]
+		cost.resident += now.resident
+		cost.private += now.private
+	}
+	return cost
 }
 
 // watch starts two bystanders, so that two loops and two shards are likely to have one each.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -24,6 +25,7 @@ import (
 type server struct {
 	name, dir  string
 	command    []string
+	cpus       []int  // nil: those of this process
 	conf       string // all but names and ports
 	port, http int
 	cmd        *exec.Cmd
@@ -50,7 +52,13 @@ func (r *run) newServer(conf string) *server {
 	if r.containerMiB > 0 {
 		s.command = r.container(name)
 	}
-	s.command = append(s.command, r.binary, "-c", s.write())
+	if a := r.audience; a != nil {
+		s.cpus = a.cpus
+		if a.priorities {
+			s.command = append(s.command, "chrt", "--other", "0")
+		}
+	}
+	s.command = slices.Concat(s.command, []string{r.variant.Binary, "-c", s.write()}, r.variant.Args)
 	r.servers = append(r.servers, s)
 	return s
 }
@@ -88,6 +96,12 @@ func (r *run) cluster(size int, conf func(i int) string) {
 
 // jet starts a server with JetStream for each replica, and the streams of the bystanders.
 func (r *run) jet(keys string) {
+	if r.variant.Sync != "" {
+		keys += fmt.Sprintf("\nsync_interval: %q", r.variant.Sync)
+	}
+	if slices.ContainsFunc(r.kinds, func(k *kind) bool { return k.user != "" }) {
+		r.conf += "\n" + twoAccounts
+	}
 	conf := func(i int) string {
 		return fmt.Sprintf("jetstream {\nstore_dir: %q\n%s\n}", filepath.Join(r.root, nth("store", i)), keys)
 	}
@@ -97,14 +111,7 @@ func (r *run) jet(keys string) {
 		r.cluster(r.replicas, conf)
 	}
 	r.joinJet()
-	for i := range 2 {
-		r.awaitSlowly("the first streams", func() bool {
-			js := must(jetstream.New(r.nc, jetstream.WithDefaultTimeout(time.Second)))
-			_, err := js.CreateStream(background, jetstream.StreamConfig{Name: nth("bystander", i),
-				Subjects: []string{nth("bystander.", i)}, Storage: jetstream.MemoryStorage, MaxMsgs: 1})
-			return err == nil
-		})
-	}
+	r.createQuietStreams()
 }
 
 func (r *run) joinJet() {
@@ -128,6 +135,9 @@ func (r *run) restart(phase string, signal syscall.Signal, test func()) {
 		test()
 		return r.n
 	})
+	if r.audience != nil {
+		r.createQuietStreams() // nats-server forgets streams in memory
+	}
 }
 
 func (s *server) url() string { return nth("nats://127.0.0.1:", s.port) }
@@ -145,7 +155,7 @@ func (s *server) start() {
 	cmd, exited := exec.Command(s.command[0], s.command[1:]...), make(chan struct{})
 	cmd.Stdout, cmd.Stderr = log, log
 	probe.DieWithParent(cmd)
-	check(cmd.Start())
+	check(probe.OnCPUs(s.cpus, cmd.Start))
 	s.cmd, s.exited = cmd, exited
 	go func() { cmd.Wait(); close(exited) }()
 	for end := time.Now().Add(setUpLimit); s.running() && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
@@ -208,13 +218,20 @@ func after(text, key string) (n float64) {
 // number returns the first field of that name in a monitoring page.
 func (s *server) number(path, name string) int { return int(after(s.get(path), `"`+name+`":`)) }
 
-// usage returns the CPU time so far, and the peak of resident memory in bytes.
-func (s *server) usage() (cpu time.Duration, peak int64) {
+// usage is the CPU time so far, and the peaks of memory in bytes.
+type usage struct {
+	cpu               time.Duration
+	resident, private int64
+}
+
+// usage estimates the peak of private memory, which the kernel does not record: it is the resident peak less the present pages of files.
+func (s *server) usage() usage {
 	if !s.running() {
-		return 0, 0
+		return usage{}
 	}
-	_, peak, _ = probe.ReadMemory(s.cmd.Process.Pid)
-	return must(probe.ExactCPU(s.cmd.Process.Pid)), peak
+	pid := s.cmd.Process.Pid
+	now, peak, _ := probe.ReadMemory(pid)
+	return usage{must(probe.ExactCPU(pid)), peak, probe.ReadPrivateMemory(pid) + max(peak-now, 0)}
 }
 
 func (s *server) resetPeak() {

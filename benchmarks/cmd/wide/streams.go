@@ -379,7 +379,7 @@ func manyStreams(r *run) {
 	})
 	r.measure("names", func() int { return r.each(20, func(int) { r.api("STREAM.NAMES", object{}, nil) }) })
 	r.measure("list", func() int {
-		return r.each(3, func(int) { expect("streams", count(r.js.ListStreams(r.ctx).Info()), r.n+2) })
+		return r.each(3, func(int) { expect("streams", count(r.js.ListStreams(r.ctx).Info()), r.n+r.quietStreams) })
 	})
 	r.measure("account-info", func() int { return r.each(100, func(int) { must(r.js.AccountInfo(r.ctx)) }) })
 	r.pages(r.servers[0], "/varz", "/healthz", "/jsz", "/jsz?streams=1&config=1")

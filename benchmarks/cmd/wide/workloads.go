@@ -18,6 +18,8 @@ type setting struct {
 	containerMiB int  // memory limit of a cgroup for each server; 0: none
 	bare         bool // a bare HTTP handler takes the place of nats-server
 	fixed        bool // -scale does not apply
+	detailed     bool // -latency reports each phase on its own
+	tuned        bool // -latency includes the variant tuned
 }
 
 // A job is a workload in a setting.
@@ -50,10 +52,23 @@ func (o *options) workloads() (jobs []job) {
 		}
 		return list
 	}
+	replicated := named("publish", "streams", "sync", "queue-filtered", "fetch", "pending", "kv", "objects")
+	if o.latency {
+		list := slices.Concat(everyday, mqttWorkloads)
+		switch {
+		case o.replicas > 1 && o.only == everything:
+			list = replicated
+		case o.replicas > 1:
+			list = slices.Concat(streamWorkloads, consumerWorkloads, bucketWorkloads)
+		}
+		add(setting{replicas: o.replicas}, list)
+		add(setting{replicas: o.replicas, detailed: true, fixed: true}, floodWorkloads)
+		add(setting{replicas: o.replicas, detailed: true, tuned: o.replicas == 1}, pacedWorkloads)
+		return jobs
+	}
 	add(setting{title: "everyday"}, everyday)
 	add(setting{title: "MQTT"}, mqttWorkloads)
-	add(setting{title: "three replicas", prefix: "r3-", replicas: 3},
-		named("publish", "streams", "sync", "queue-filtered", "fetch", "pending", "kv", "objects"))
+	add(setting{title: "three replicas", prefix: "r3-", replicas: 3}, replicated)
 	add(setting{title: "512 MiB container", prefix: "512m-", containerMiB: 512},
 		named("connect", "plain", "replay", "backlog", "laggards", "kv-plain", "restart"))
 	add(setting{title: "huge stream", fixed: true},

@@ -31,20 +31,21 @@ type Options struct {
 	Rounds   int
 	Duration time.Duration
 	Dir      string
+	Names    string // of the variants, separated by commas
 
 	// Set by Resolve.
 	Variants             []Variant
 	ServerCPU, ClientCPU []int
 
-	variants, peregrine, reference, baseline, extra string
+	peregrine, reference, baseline, extra string
 }
 
-// Register defines the flags. Rounds and Duration hold their defaults.
+// Register defines the flags. Rounds, Duration and Names hold their defaults.
 func (o *Options) Register() {
 	flag.IntVar(&o.Rounds, "rounds", o.Rounds, "interleaved rounds")
-	flag.DurationVar(&o.Duration, "duration", o.Duration, "length of a run")
+	flag.DurationVar(&o.Duration, "duration", o.Duration, "length of a run at a steady load")
 	flag.StringVar(&o.Dir, "dir", ".", "directory on the disk to measure, for temporary data")
-	flag.StringVar(&o.variants, "variants", "default,tuned,nats,nats-fsync", fmt.Sprint("all, or some of ", o.catalogue(0)))
+	flag.StringVar(&o.Names, "variants", o.Names, fmt.Sprint("all, or some of ", o.catalogue(0)))
 	flag.StringVar(&o.peregrine, "peregrine", "bin/peregrine", "Peregrine binary")
 	flag.StringVar(&o.reference, "reference", "bin/nats-server", "nats-server binary")
 	flag.StringVar(&o.baseline, "baseline", "", "another Peregrine binary, for the variants baseline and baseline-tuned")
@@ -83,11 +84,11 @@ func (o *Options) Resolve() error {
 	}
 	o.ServerCPU = cpus[:1]
 	o.ClientCPU = []int{cpus[min(1, len(cpus)-1)]}
-	if o.baseline != "" && o.variants != "all" && !strings.Contains(o.variants, "baseline") {
-		o.variants += ",baseline"
+	if o.baseline != "" && o.Names != "all" && !strings.Contains(o.Names, "baseline") {
+		o.Names += ",baseline"
 	}
 	available := slices.DeleteFunc(o.catalogue(cpus[0]), func(v Variant) bool { return v.Binary == "" })
-	o.Variants, err = Select(available, o.variants)
+	o.Variants, err = Select(available, o.Names)
 	return err
 }
 
