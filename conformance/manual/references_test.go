@@ -17,22 +17,68 @@ var (
 	testLink    = regexp.MustCompile("\\[`(Test\\w+)`\\]\\(([^)]+)\\)")
 	notInAnchor = regexp.MustCompile(`[^\pL\pN_ -]`)
 	section     = regexp.MustCompile(`(docs/\w+\.md)#([\w-]*)`)
+	codePath    = regexp.MustCompile("`([\\w.-]+(?:/[\\w.-]*)+|[\\w-]+\\.go)`")
 	runbookNote = regexp.MustCompile(`(?m)^ +runbook: "docs/operations\.md#([\w-]+)"$`)
 )
 
+// foreignPaths begin the paths in the manual that are not in the repository: topics, packages of others, and installed or stored files.
+var foreignPaths = []string{
+	"a/", "a./", "v1//", "application/",
+	"crypto/", "hash/", "net/", "os/", "runtime/", "sync/", "coreos/", "github.com/", "go.etcd.io/", "helm/",
+	"bin/", "lib/", "share/", "data/", "jetstream/jetstream.peregrine", "log/", "quarantine/",
+}
+
+// repositoryPaths returns all files and folders, relative to the root and with slashes.
+func repositoryPaths(t *testing.T) (all []string) {
+	t.Helper()
+	err := fs.WalkDir(os.DirFS(Root(t)), ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		// Servers and builds change bin meanwhile.
+		if entry.IsDir() && (path == "bin" || path == ".git" || entry.Name() == "node_modules") {
+			return fs.SkipDir
+		}
+		all = append(all, path)
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+// Each path in the manual and the decisions exists. A page may leave out the first folders of a path.
+func TestPathsInTheManual(t *testing.T) {
+	paths, named := repositoryPaths(t), 0
+	for _, page := range paths {
+		if filepath.Ext(page) != ".md" || !strings.HasPrefix(page, "docs/") {
+			continue
+		}
+		for _, match := range codePath.FindAllStringSubmatch(read(t, filepath.Join(Root(t), page)), -1) {
+			if slices.ContainsFunc(foreignPaths, func(start string) bool { return strings.HasPrefix(match[1], start) }) {
+				continue
+			}
+			named++
+			end := "/" + strings.TrimSuffix(match[1], "/")
+			if !slices.ContainsFunc(paths, func(path string) bool { return strings.HasSuffix("/"+path, end) }) {
+				t.Errorf("%s names %s, which is neither in the repository nor in foreignPaths", page, match[1])
+			}
+		}
+	}
+	if named == 0 {
+		t.Fatal("the manual names no path")
+	}
+}
+
 // Each link within the repository leads to a file, and to a heading if it names one.
 func TestReferences(t *testing.T) {
-	var pages []string
-	for _, pattern := range []string{
-		"*.md", "packaging/*.md", "benchmarks/*.md", "docs/*.md", "docs/*/*.md", "conformance/*.md", "examples/*.md", "examples/*/*.md",
-	} {
-		more, err := filepath.Glob(filepath.Join(Root(t), pattern))
-		if len(more) == 0 {
-			t.Fatalf("no page matches %s (%v)", pattern, err)
+	root := Root(t)
+	for _, path := range repositoryPaths(t) {
+		if filepath.Ext(path) != ".md" {
+			continue
 		}
-		pages = append(pages, more...)
-	}
-	for _, page := range pages {
+		page := filepath.Join(root, path)
 		for _, match := range link.FindAllStringSubmatch(read(t, page), -1) {
 			target, anchor := page, match[2]
 			if match[1] != "" {
@@ -50,23 +96,19 @@ func TestReferences(t *testing.T) {
 // Each section of the manual that a log line or a comment names exists.
 func TestSectionsNamedInTheSource(t *testing.T) {
 	root, named := Root(t), 0
-	err := filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
-		if path == filepath.Join(root, "bin") {
-			return fs.SkipDir // servers and builds change it meanwhile
+	for _, path := range repositoryPaths(t) {
+		if filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
+			continue
 		}
-		if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
-			return err
-		}
-		for _, match := range section.FindAllStringSubmatch(read(t, path), -1) {
+		for _, match := range section.FindAllStringSubmatch(read(t, filepath.Join(root, path)), -1) {
 			named++
 			if !slices.Contains(anchors(read(t, filepath.Join(root, match[1]))), match[2]) {
 				t.Errorf("%s names %s, which does not exist", path, match[0])
 			}
 		}
-		return nil
-	})
-	if err != nil || named == 0 {
-		t.Fatalf("the source names %d sections (%v)", named, err)
+	}
+	if named == 0 {
+		t.Fatal("the source names no section")
 	}
 }
 
@@ -102,7 +144,7 @@ func TestGuaranteesNameExistingTests(t *testing.T) {
 	}
 }
 
-// anchors returns the link targets of a page: its headings, and the HTML anchors that keep links to renamed headings working.
+// anchors returns the link targets of a page: its headings, and the HTML anchors that log messages name.
 func anchors(page string) (all []string) {
 	for _, match := range htmlAnchor.FindAllStringSubmatch(page, -1) {
 		all = append(all, match[1])
