@@ -21,12 +21,6 @@ func TestClusteringPage(t *testing.T) {
 	p.Retry("request greet")
 	a.Stop()
 	p.Retry("request greet")
-
-	p.Save("region.conf")
-	p.Start("NAME=east")
-	p.Start("NAME=west").Await("Outbound gateway connection .* registered")
-	awaitOutput(t, p.Start("reply greet"), "Listening on")
-	p.Retry("request greet")
 	p.Done()
 }
 

@@ -24,6 +24,13 @@
 // has several faults, the first one in the order of nats-server decides. Every list in a request
 // may be as long as the request lets it be: no check takes quadratic time.
 //
+// # Adding a field to StreamConfig
+//
+// Give it omitempty and a feature level, because an earlier release takes a stream with an unknown field offline. It needs its checks
+// (stream_check.go, stream_rules.go), an API level (levels.go), a place in Clone if it holds a reference, and recorded requests.
+// Tests demand its rows in package fastpath and in the simulation's update_test.go. Package stream implements it. A limit that the
+// store enforces also goes into the encodings of store.Limits, in packages store and engine, and so changes the format on disk.
+//
 // # Sources
 //
 // nats-server 2.15.4: JSON members, error codes and texts. Its recorded answers to 670 requests
