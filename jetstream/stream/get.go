@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,9 +11,7 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// ReadOnly returns a stream of which only Find, Direct and Next may be called. It changes nothing in
-// messages, so a replica that does not lead can answer gets with it.
-func ReadOnly(messages *store.Writer) *Stream { return &Stream{messages: messages} }
+// A get needs only the queries of the store, which cannot change a message. So a replica that does not lead can serve it, too.
 
 // unreadable reports whether an error of the store concerns a message that may exist, or that is lost.
 func unreadable(err error) bool { return err != nil && !errors.Is(err, store.ErrNotFound) }
@@ -35,11 +34,11 @@ func notFound(err error) string {
 }
 
 // Find returns the message for a request to STREAM.MSG.GET.
-func (s *Stream) Find(r *api.MsgGetRequest) (store.View, *api.Error) {
+func Find(messages *store.Queries, r *api.MsgGetRequest) (store.View, *api.Error) {
 	if r.Batch > 0 || r.MaxBytes > 0 || conflicting(r) || (r.LastFor == "" && r.NextFor == "" && r.Seq == 0 && r.StartTime == nil) {
 		return store.View{}, api.ErrBadRequest.Err()
 	}
-	v, err := s.find(r)
+	v, err := find(messages, r)
 	if unreadable(err) {
 		return store.View{}, ReadError(err)
 	}
@@ -56,33 +55,33 @@ func conflicting(r *api.MsgGetRequest) bool {
 }
 
 // find returns the message that a request selects.
-func (s *Stream) find(r *api.MsgGetRequest) (store.View, error) {
+func find(messages *store.Queries, r *api.MsgGetRequest) (store.View, error) {
 	if r.LastFor != "" {
-		seq, err := s.lastOf([]byte(r.LastFor))
+		seq, err := lastOf(messages, []byte(r.LastFor))
 		if err != nil {
 			return store.View{}, err
 		}
-		return s.view(seq)
+		return viewOf(messages, seq)
 	}
-	seq, err := s.start(r)
+	seq, err := startOf(messages, r)
 	if err == nil && r.NextFor != "" {
-		seq, err = s.messages.Next(store.NewFilter(r.NextFor), seq)
+		seq, err = messages.Next(store.NewFilter(r.NextFor), seq)
 	}
 	if err != nil {
 		return store.View{}, err
 	}
-	return s.view(seq)
+	return viewOf(messages, seq)
 }
 
-func (s *Stream) view(seq store.Seq) (store.View, error) {
-	v, err := s.messages.View(seq)
-	return v, s.messages.OrLost(seq, err)
+func viewOf(messages *store.Queries, seq store.Seq) (store.View, error) {
+	v, err := messages.View(seq)
+	return v, messages.OrLost(seq, err)
 }
 
-// start returns the first sequence of a request.
-func (s *Stream) start(r *api.MsgGetRequest) (store.Seq, error) {
+// startOf returns the first sequence of a request.
+func startOf(messages *store.Queries, r *api.MsgGetRequest) (store.Seq, error) {
 	if r.StartTime != nil {
-		return s.messages.SequenceFromTime(nanos.Of(*r.StartTime))
+		return messages.SequenceFromTime(nanos.Of(*r.StartTime))
 	}
 	return store.Seq(r.Seq), nil
 }
@@ -127,7 +126,7 @@ type Found struct {
 
 // Direct starts a direct get. If the answer is only a status, Direct returns its header
 // block instead. maxBytes is the limit for requests without their own.
-func (s *Stream) Direct(r *api.MsgGetRequest, maxBytes int) (g *Get, status string) {
+func Direct(messages *store.Queries, r *api.MsgGetRequest, maxBytes int) (g *Get, status string) {
 	multi := len(r.MultiLast) > 0
 	switch {
 	case r.Seq == 0 && r.LastFor == "" && r.NextFor == "" && r.StartTime == nil && !multi:
@@ -141,40 +140,40 @@ func (s *Stream) Direct(r *api.MsgGetRequest, maxBytes int) (g *Get, status stri
 	}
 	switch {
 	case multi:
-		return s.directMulti(g, r)
+		return directMulti(messages, g, r)
 	case r.Batch == 0:
-		v, err := s.find(r)
+		v, err := find(messages, r)
 		if err != nil {
 			return nil, notFound(err)
 		}
 		g.views = append(g.views, Found{View: v})
 		return g, ""
 	}
-	return s.directBatch(g, r)
+	return directBatch(messages, g, r)
 }
 
-func (s *Stream) directBatch(g *Get, r *api.MsgGetRequest) (*Get, string) {
+func directBatch(messages *store.Queries, g *Get, r *api.MsgGetRequest) (*Get, string) {
 	g.Batch = true
-	_, g.end = s.messages.Bounds()
+	_, g.end = messages.Bounds()
 	var err error
-	if g.next, err = s.start(r); err != nil {
+	if g.next, err = startOf(messages, r); err != nil {
 		return nil, notFound(err)
 	}
 	if r.NextFor != "" {
 		g.filter = store.NewFilter(r.NextFor)
 	}
-	if g.Pending, err = s.messages.NumPending(g.filter, g.next, false); err != nil || (g.Pending == 0 && r.Batch > 0) {
+	if g.Pending, err = messages.NumPending(g.filter, g.next, false); err != nil || (g.Pending == 0 && r.Batch > 0) {
 		return nil, notFound(err)
 	}
 	return g, ""
 }
 
-func (s *Stream) directMulti(g *Get, r *api.MsgGetRequest) (*Get, string) {
+func directMulti(messages *store.Queries, g *Get, r *api.MsgGetRequest) (*Get, string) {
 	g.Batch, g.NoHeader = true, false
-	first, last := s.messages.Bounds()
+	first, last := messages.Bounds()
 	g.UpTo = store.Seq(r.UpToSeq)
 	if r.UpToTime != nil {
-		seq, err := s.messages.SequenceFromTime(nanos.Of(*r.UpToTime))
+		seq, err := messages.SequenceFromTime(nanos.Of(*r.UpToTime))
 		if unreadable(err) {
 			return nil, notFound(err)
 		}
@@ -191,17 +190,17 @@ func (s *Stream) directMulti(g *Get, r *api.MsgGetRequest) (*Get, string) {
 		return nil, api.StatusNoResults
 	}
 	filter := store.NewFilter(subjects...)
-	seqs, err := s.messages.MultiLast(filter, g.UpTo, multiMost, nil)
+	seqs, err := messages.MultiLast(filter, g.UpTo, multiMost, nil)
 	lost := store.Seq(0)
 	if err == nil {
-		seqs, lost, err = s.messages.DropOutdated(seqs, filter, g.UpTo)
+		seqs, lost, err = messages.DropOutdated(seqs, filter, g.UpTo)
 	}
 	switch {
 	case errors.Is(err, store.ErrTooMany):
 		return nil, api.StatusTooManyResults
 	case err != nil:
 		return nil, string(api.AppendStatus(nil, 500, err.Error()))
-	case lost != 0, len(seqs) > 0 && s.messages.CheckCurrent(seqs[0], g.UpTo) != nil:
+	case lost != 0, len(seqs) > 0 && messages.CheckCurrent(seqs[0], g.UpTo) != nil:
 		return nil, notFound(store.ErrCorrupt)
 	case len(seqs) == 0:
 		return nil, api.StatusNoResults
@@ -210,7 +209,7 @@ func (s *Stream) directMulti(g *Get, r *api.MsgGetRequest) (*Get, string) {
 	g.Pending = uint64(len(seqs) - from)
 	before := store.Seq(0)
 	for _, seq := range seqs[from:] {
-		v, err := s.messages.View(seq)
+		v, err := messages.View(seq)
 		if err != nil {
 			return nil, notFound(err)
 		}
@@ -238,7 +237,7 @@ func (g *Get) done() bool { return g.bytes <= 0 || g.left == 0 }
 
 // Next appends the next messages of a direct get to out, up to its capacity. more
 // means that there may be further ones.
-func (s *Stream) Next(g *Get, out []Found) (_ []Found, more bool) {
+func (g *Get) Next(messages *store.Queries, out []Found) (_ []Found, more bool) {
 	if len(g.views) > 0 || !g.Batch || g.UpTo > 0 {
 		n := min(cap(out)-len(out), len(g.views))
 		out = append(out, g.views[:n]...)
@@ -248,7 +247,7 @@ func (s *Stream) Next(g *Get, out []Found) (_ []Found, more bool) {
 	for len(out) < cap(out) && g.left > 0 && g.bytes > 0 {
 		want := min(cap(out)-len(out), g.left)
 		g.scratch = slices.Grow(g.scratch[:0], want)[:0:want]
-		views, next, err := s.messages.Views(g.filter, g.next, g.scratch)
+		views, next, err := messages.Views(g.filter, g.next, g.scratch)
 		if lost, ok := errors.AsType[*store.LostError](err); ok {
 			g.next = lost.Last + 1
 			continue
@@ -273,10 +272,23 @@ func (s *Stream) Next(g *Get, out []Found) (_ []Found, more bool) {
 	if g.left > 0 && g.bytes > 0 {
 		return out, true
 	}
-	if _, last := s.messages.Bounds(); last > g.end {
-		if pending, err := s.messages.NumPending(g.filter, g.next, false); err == nil {
+	if _, last := messages.Bounds(); last > g.end {
+		if pending, err := messages.NumPending(g.filter, g.next, false); err == nil {
 			g.Pending = pending
 		}
 	}
 	return out, false
+}
+
+// lastOf returns the newest message on a subject or pattern, or 0 if there is
+// none. The message may be lost.
+func lastOf(messages *store.Queries, subject []byte) (store.Seq, error) {
+	if !bytes.ContainsAny(subject, "*>") {
+		return messages.NewestOf(subject), nil
+	}
+	last, err := messages.Newest(store.NewFilter(string(subject)))
+	if err == store.ErrNotFound {
+		return 0, nil
+	}
+	return last, err
 }

@@ -32,12 +32,12 @@ func timeOf(nanos int64) time.Time {
 
 // A SubjectPage is a page of the subjects for STREAM.INFO, with their numbers of messages. It is valid until the stream changes.
 //
-//	Stream.SubjectPage ─▶ Reserve ─▶ the caller encodes the response ─▶ Fill
+//	NewSubjectPage ─▶ Reserve ─▶ the caller encodes the response ─▶ Fill
 type SubjectPage struct {
 	Paged api.Paged
 	Bytes int64 // of its JSON; 0 if it is empty
 
-	messages *store.Writer
+	messages *store.Queries
 	filter   store.Filter
 	count    int
 	members  []byte // the JSON of the first subjects; of all, if it has Bytes bytes
@@ -46,20 +46,20 @@ type SubjectPage struct {
 // keptPageBytes is the size up to which a page is kept while it is measured. Fill then needs no second search.
 const keptPageBytes = 64 << 10
 
-// SubjectPage measures the page that a request asks for. The page ends early only if its JSON would exceed most bytes.
-func (s *Stream) SubjectPage(r *api.StreamInfoRequest, most int64) SubjectPage {
+// NewSubjectPage measures the page that a request asks for. The page ends early only if its JSON would exceed most bytes.
+func NewSubjectPage(messages *store.Queries, r *api.StreamInfoRequest, most int64) SubjectPage {
 	if r.SubjectsFilter == "" {
 		return SubjectPage{}
 	}
-	p := SubjectPage{messages: s.messages, filter: store.NewFilter(r.SubjectsFilter)}
-	total, known := s.messages.NumSubjects(p.filter)
+	p := SubjectPage{messages: messages, filter: store.NewFilter(r.SubjectsFilter)}
+	total, known := messages.NumSubjects(p.filter)
 	from, at := max(r.Offset, 0), 0
 	limit := api.SubjectDetailsLimit
 	var member []byte
 	if !known || from < total {
-		s.messages.Subjects(p.filter, func(subject string, msgs uint64) bool {
+		messages.Subjects(p.filter, func(subject string, msgs uint64) bool {
 			if at++; at > from && p.count < limit {
-				s.messages.Spend(1)
+				messages.Spend(1)
 				member = appendSubject(member[:0], subject, msgs)
 				if p.count > 0 && p.Bytes+int64(len(member)) > most {
 					limit = p.count
@@ -128,7 +128,7 @@ func ReserveDeleted(st *api.StreamState) {
 }
 
 // FillDeleted returns an encoded response with the missing sequences in place of the placeholder. st is the present state.
-func (s *Stream) FillDeleted(response []byte, st *api.StreamState) []byte {
+func FillDeleted(messages *store.Queries, response []byte, st *api.StreamState) []byte {
 	const begin, placeholder = `"deleted":[`, "0"
 	before, after, found := bytes.Cut(response, []byte(begin+placeholder))
 	if !found {
@@ -137,9 +137,9 @@ func (s *Stream) FillDeleted(response []byte, st *api.StreamState) []byte {
 	digits := len(strconv.FormatUint(st.LastSeq, 10))
 	body := make([]byte, 0, len(response)+st.NumDeleted*(digits+1))
 	body = append(append(body, before...), begin...)
-	s.messages.Deleted(func(first, last store.Seq) bool {
+	messages.Deleted(func(first, last store.Seq) bool {
 		for seq := first; seq <= last; seq++ {
-			s.messages.Spend(1)
+			messages.Spend(1)
 			body = append(strconv.AppendUint(body, uint64(seq), 10), ',')
 		}
 		return true

@@ -22,16 +22,16 @@ func TestDetailsGoDirectlyIntoTheResponse(t *testing.T) {
 			missing = append(missing, seq)
 		}
 		st, _ := h.s.State()
-		page := h.s.SubjectPage(&api.StreamInfoRequest{SubjectsFilter: "c.*"}, 1<<30)
+		page := NewSubjectPage(&h.s.messages.Queries, &api.StreamInfoRequest{SubjectsFilter: "c.*"}, 1<<30)
 		page.Reserve(&st)
 		ReserveDeleted(&st)
 		text, _ := json.Marshal(&st)
 		var got api.StreamState
-		err := json.Unmarshal(page.Fill(h.s.FillDeleted(text, &st)), &got)
+		err := json.Unmarshal(page.Fill(FillDeleted(&h.s.messages.Queries, text, &st)), &got)
 		if err != nil || !slices.Equal(got.Deleted, missing) || len(got.Subjects) != len(missing)+1 {
 			t.Errorf("%d messages: %d deleted, %d subjects, %v", n, len(got.Deleted), len(got.Subjects), err)
 		}
-		if allocations := testing.AllocsPerRun(10, func() { h.s.FillDeleted(text, &st) }); allocations > 5 {
+		if allocations := testing.AllocsPerRun(10, func() { FillDeleted(&h.s.messages.Queries, text, &st) }); allocations > 5 {
 			t.Errorf("%d messages: %.0f allocations", n, allocations)
 		}
 	}

@@ -488,13 +488,13 @@ func (r *rig) get() {
 		found = found[:min(len(found), max(q.Batch, 1))]
 	}
 	r.note("get %+v", q)
-	g, status := r.s.Direct(&q, 1<<20)
+	g, status := Direct(&r.s.messages.Queries, &q, 1<<20)
 	if (status != "") != none {
 		r.fail("status %q, want %v", status, found)
 	}
 	for more := g != nil; more; {
 		var piece []Found
-		piece, more = r.s.Next(g, make([]Found, 0, 2))
+		piece, more = g.Next(&r.s.messages.Queries, make([]Found, 0, 2))
 		for _, f := range piece {
 			if len(found) == 0 || uint64(f.View.Seq()) != found[0].seq {
 				r.fail("got %d, want %v", f.View.Seq(), found)

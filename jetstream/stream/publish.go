@@ -398,7 +398,7 @@ func (s *Stream) checkSubjectSequence(batch *buffered) *api.Error {
 		if batch != nil && batch.wrote(subject) {
 			return api.ErrStreamWrongLastSequenceConstant.Err()
 		}
-		last, err := s.lastOf(subject)
+		last, err := lastOf(&s.messages.Queries, subject)
 		if errors.Is(err, store.ErrUnavailable) {
 			return api.ErrStreamStoreFailed.WithError(err)
 		}
@@ -430,19 +430,6 @@ func (s *Stream) checkLastSequence(batch *buffered) *api.Error {
 
 func wrongLast(last store.Seq) *api.Error {
 	return api.ErrStreamWrongLastSequence.With(strconv.FormatUint(uint64(last), 10))
-}
-
-// lastOf returns the newest message on a subject or pattern, or 0 if there is
-// none. The message may be lost.
-func (s *Stream) lastOf(subject []byte) (store.Seq, error) {
-	if !bytes.ContainsAny(subject, "*>") {
-		return s.messages.NewestOf(subject), nil
-	}
-	last, err := s.messages.Newest(store.NewFilter(string(subject)))
-	if err == store.ErrNotFound {
-		return 0, nil
-	}
-	return last, err
 }
 
 // checkLate checks the expected message id and the rollup.

@@ -161,7 +161,7 @@ func TestStateAndDetails(t *testing.T) {
 	}
 	page := func(filter string, offset int, most int64, want string) {
 		t.Helper()
-		p := h.s.SubjectPage(&api.StreamInfoRequest{SubjectsFilter: filter, Offset: offset}, most)
+		p := NewSubjectPage(&h.s.messages.Queries, &api.StreamInfoRequest{SubjectsFilter: filter, Offset: offset}, most)
 		var st, got api.StreamState
 		p.Reserve(&st)
 		text, _ := json.Marshal(&st)

@@ -105,11 +105,11 @@ func TestGetsDuringAnOutage(t *testing.T) {
 			{Seq: 1}, {LastFor: "a"}, {StartTime: &at}, {StartTime: &at, Batch: 2},
 			{MultiLast: []string{"a"}}, {MultiLast: []string{"a"}, UpToTime: &at},
 		} {
-			if _, status := h.s.Direct(&r, 1<<20); !strings.Contains(status, " 500 ") {
+			if _, status := Direct(&h.s.messages.Queries, &r, 1<<20); !strings.Contains(status, " 500 ") {
 				t.Errorf("%+v: %q", r, status)
 			}
 		}
-		if _, err := h.s.Find(&api.MsgGetRequest{Seq: 1}); err == nil || err.Code != api.ErrStreamGeneral {
+		if _, err := Find(&h.s.messages.Queries, &api.MsgGetRequest{Seq: 1}); err == nil || err.Code != api.ErrStreamGeneral {
 			t.Error(err)
 		}
 	})

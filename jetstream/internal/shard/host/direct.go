@@ -49,7 +49,7 @@ func (st *Stream) serveDirect(i *Item) {
 	r, status := parseDirect(subject, body)
 	if status == "" {
 		d.request = r
-		d.get, status = st.finder.Direct(r, st.shard.config.Env.MaxPending)
+		d.get, status = stream.Direct(st.queries, r, st.shard.config.Env.MaxPending)
 	}
 	if status != "" {
 		d.send([]byte(status), nil)
@@ -124,7 +124,7 @@ func (d *directGet) next() {
 		if d.awaitReader() {
 			return
 		}
-		found, more := d.stream.finder.Next(d.get, d.found[:0])
+		found, more := d.get.Next(d.stream.queries, d.found[:0])
 		for i := range found {
 			if !found[i].View.Hot() {
 				d.read(found, more)
@@ -171,12 +171,12 @@ func (d *directGet) interrupted() bool { return d.get.Batch && d.out.Gaps() != d
 // findSuccessor repeats a single get whose message was removed during the read. A key may have got a new value meanwhile.
 func (d *directGet) findSuccessor(removed store.Seq) {
 	st := d.stream
-	get, status := st.finder.Direct(d.request, st.shard.config.Env.MaxPending)
+	get, status := stream.Direct(st.queries, d.request, st.shard.config.Env.MaxPending)
 	if status != "" {
 		d.send([]byte(status), nil)
 		return
 	}
-	found, _ := st.finder.Next(get, d.found[:0])
+	found, _ := get.Next(st.queries, d.found[:0])
 	if len(found) == 0 || found[0].View.Seq() <= removed {
 		d.finish(false)
 		return

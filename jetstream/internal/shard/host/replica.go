@@ -1,12 +1,10 @@
 package host
 
 import (
-	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/shard/leader"
 	"peregrine/jetstream/internal/state/output"
 	"peregrine/jetstream/store"
-	"peregrine/jetstream/stream"
 )
 
 // Replica gives a turn the replication state of a clustered stream. The shard calls all interfaces in this file.
@@ -153,27 +151,6 @@ func (st *Stream) flushRoutes(far bool, f func()) {
 
 // ServeAsFollower prepares the stream for answering direct gets from its current store.
 func (st *Stream) ServeAsFollower() {
-	st.finder = &followerFinder{messages: st.asset.Messages}
+	st.queries = &st.asset.Messages.Queries
 	st.allowPauses()
-}
-
-// followerFinder answers the direct gets of a follower. Most followers never see one, so the first get makes the finder.
-type followerFinder struct {
-	messages *store.Messages
-	made     *stream.Stream
-}
-
-func (f *followerFinder) finder() *stream.Stream {
-	if f.made == nil {
-		f.made = stream.ReadOnly(&f.messages.Writer)
-	}
-	return f.made
-}
-
-func (f *followerFinder) Direct(r *api.MsgGetRequest, maxBytes int) (*stream.Get, string) {
-	return f.finder().Direct(r, maxBytes)
-}
-
-func (f *followerFinder) Next(g *stream.Get, out []stream.Found) ([]stream.Found, bool) {
-	return f.finder().Next(g, out)
 }

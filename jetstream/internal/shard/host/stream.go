@@ -47,7 +47,7 @@ type Stream struct {
 	journal   *replica.Journal
 	deleted   bool
 	leader    *leader.Stream // nil until the stream is served
-	finder    leader.Finder  // nil while the stream answers no gets
+	queries   *store.Queries // nil while the stream answers no gets
 	out       *output.Queue  // of the present epoch
 	epoch     Epoch
 	answering *call.Call // the request that the leader serves now; may be nil
@@ -114,7 +114,8 @@ func (st *Stream) lead(entry *replica.StreamEntry) (err error) {
 	if st.leader, err = st.shard.leaders.Lead(o); err != nil {
 		return err
 	}
-	st.shard.streams[st.asset.ID()], st.finder = st, st.leader.Finder()
+	st.shard.streams[st.asset.ID()] = st
+	st.queries = &st.asset.Messages.Queries
 	st.leads.Store(st.replica == nil)
 	st.allowPauses()
 	st.asset.ResumeExpiry()

@@ -66,7 +66,7 @@ func StreamInfo(s *Stream, c *call.Call) {
 		return
 	}
 	size *= 2 // a sequence may have more digits
-	page := s.rules.SubjectPage(r, c.EncodedPageBytes()-size)
+	page := stream.NewSubjectPage(&s.rules.Messages().Queries, r, c.EncodedPageBytes()-size)
 	if size += page.Bytes; !c.ReserveEncoded(size) {
 		c.FailForMemory()
 		return
@@ -89,7 +89,7 @@ func StreamInfo(s *Stream, c *call.Call) {
 		c.Fail(api.ErrStreamGeneral.WithError(failed))
 		return
 	}
-	c.AnswerPage(page.Fill(s.rules.FillDeleted(body, &info.State)), offload)
+	c.AnswerPage(page.Fill(stream.FillDeleted(&s.rules.Messages().Queries, body, &info.State)), offload)
 }
 
 // PurgeStream answers STREAM.PURGE.
@@ -134,7 +134,7 @@ func GetMessage(s *Stream, c *call.Call) {
 // a newer one.
 func (s *Stream) getMessage(c *call.Call, removed store.Seq) {
 	r := c.Request.(*api.MsgGetRequest)
-	v, err := s.rules.Find(r)
+	v, err := stream.Find(&s.rules.Messages().Queries, r)
 	if err != nil {
 		c.Fail(err)
 		return

@@ -131,15 +131,6 @@ func (s *Stream) Gone() bool { return s.gone }
 // NextTick returns the time at which the stream has work of its own, such as a schedule.
 func (s *Stream) NextTick() int64 { return s.rules.NextTick() }
 
-// Finder looks up the messages of direct gets.
-type Finder interface {
-	Direct(r *api.MsgGetRequest, maxBytes int) (g *stream.Get, status string)
-	Next(g *stream.Get, out []stream.Found) (_ []stream.Found, more bool)
-}
-
-// Finder returns the stream's Finder.
-func (s *Stream) Finder() Finder { return s.rules }
-
 // admit implements stream.Options.Room. A change that frees as much as it stores passes all limits. If memory is exhausted, the change
 // has to free twice as much, because removed messages keep their memory until most of their block is unused.
 func (s *Stream) admit(bytes, freed uint64) *api.Error {
