@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"peregrine/internal/formats/idlist"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/seqset"
 )
@@ -21,7 +19,7 @@ func (s *Stream) change(op *Op, out *Effects) (seq store.Seq, n uint64, err erro
 	if s.applied != nil {
 		s.applied = AppendOp(s.applied, op)
 	}
-	s.saveIDsBefore(op)
+	s.ids.saveBefore(op)
 	if op.Rollup != api.RollupNone || len(op.Scheduler) > 0 {
 		seq, n, err = s.applyReplacing(op, out)
 	} else {
@@ -88,7 +86,7 @@ func (s *Stream) applyStore(op *Op, out *Effects) (store.Seq, error) {
 	if err := s.messages.AppendAt(&m); err != nil {
 		return 0, err
 	}
-	s.remember(op, m.Seq)
+	s.ids.remember(op, m.Seq)
 	for _, member := range s.members.match(op.Subject) {
 		member.consumer.Stored(m.Seq, op.Time)
 	}
@@ -119,33 +117,8 @@ func (s *Stream) applySkip(op *Op) (store.Seq, error) {
 	if err := s.messages.Skip(seq, op.Time); err != nil {
 		return 0, err
 	}
-	s.remember(op, seq)
+	s.ids.remember(op, seq)
 	return seq, s.replace(op, seq)
-}
-
-// remember stores the message id, for finding duplicates and for publishers that
-// expect it to be the last one.
-func (s *Stream) remember(op *Op, seq store.Seq) {
-	s.lastID = append(s.lastID[:0], idlist.MsgID(op.ID)...)
-	if len(op.ID) > 0 {
-		s.ids.add(op.ID, seq, op.Time)
-		_, held := s.messages.Held() // 0 if the message exceeds max_bytes
-		if op.Kind == OpSkip || expires(op.TTL) || held == 0 || idlist.IsUnmarkedCopy(op.ID) {
-			s.ids.due = seq
-		}
-		if s.options.IDs != nil {
-			s.keepID(op.ID, seq, op.Time)
-		}
-	}
-}
-
-// keepID passes an id to the other replicas. An older one also gets the Nats-Msg-Id of a copy, which recallIDs skips.
-func (s *Stream) keepID(id []byte, seq store.Seq, at int64) {
-	until := nanos.Add(at, s.ids.window)
-	s.options.IDs.KeepID(id, seq, at, until)
-	if idlist.IsCopy(id) && s.olderReplicas() {
-		s.options.IDs.KeepID(idlist.MsgID(id), seq, at, until)
-	}
 }
 
 // replace removes the messages that message seq replaces.
@@ -209,7 +182,7 @@ func (s *Stream) applyConfigure(op *Op, out *Effects) error {
 		s.messages.Spend(tickIDs)
 	}
 	if Limits(c) != Limits(old) {
-		s.saveIDs(allIDs)
+		s.ids.save(allIDs)
 	}
 	if err := s.adopt(c); err != nil {
 		return err

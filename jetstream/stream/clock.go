@@ -41,7 +41,7 @@ func (s *Stream) Shift(by, now int64) {
 }
 
 // shift moves the times of all entries.
-func (d *ids) shift(by int64) {
+func (d *IDs) shift(by int64) {
 	nanos.Shift(by, &d.forgotten)
 	for i, chunk := range d.chunks {
 		from := 0

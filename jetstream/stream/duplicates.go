@@ -25,7 +25,7 @@ func (s *Stream) checkID(m *Message, now int64) (ack api.PubAck, decided bool) {
 	case original != 0 && !s.forOtherStream(op.Header):
 		return api.PubAck{Seq: uint64(original), Duplicate: true}, true
 	case original == 0 && s.ids.forgotten != 0 && !m.Sourced && !m.copied:
-		err := s.checkForgotten(op.ID, now)
+		err := s.ids.checkForgotten(op.ID, now)
 		return refuse(err), err != nil
 	}
 	return ack, false
@@ -41,7 +41,7 @@ func (s *Stream) original(m *Message, now int64) store.Seq {
 	op := &s.op
 	copied := s.isCopy(m)
 	summed := m.Sourced && s.config.AllowMsgCounter // its total counts only for its own origin
-	if seq, known := s.known(op.ID, now); known && !summed && s.repeats(m, seq, copied) {
+	if seq, known := s.ids.known(op.ID, now); known && !summed && s.repeats(m, seq, copied) {
 		return seq
 	}
 	if !copied && !s.ids.hasCopies {
@@ -104,28 +104,10 @@ func (s *Stream) learntID(m *store.Message, h *api.Headers) []byte {
 	return s.buffer.copyID
 }
 
-// known reports whether a message id is in the duplicate window. A mirror accepts every message of its origin.
-func (s *Stream) known(id []byte, now int64) (store.Seq, bool) {
-	if s.config.Mirror != nil {
-		return 0, false
-	}
-	return s.ids.find(id, now)
-}
-
 // forOtherStream reports whether a parsed header names another stream.
 func (s *Stream) forOtherStream(header []byte) bool {
 	name := s.header.Value(header, api.HeaderExpectedStream)
 	return name != nil && string(name) != s.config.Name
-}
-
-// checkForgotten refuses an unknown id while it may be one that HalveIDs has dropped.
-func (s *Stream) checkForgotten(id []byte, now int64) *api.Error {
-	if len(id) == 0 || s.ids.forgotten == 0 || now-s.ids.forgotten >= s.ids.window {
-		return nil
-	}
-	err := *api.ErrInsufficientResources.Err()
-	err.Description += ": the server has no memory for all message IDs of the stream; shorten its duplicate_window, or add memory"
-	return &err
 }
 
 // sameContent compares m, which is in s.op, with a stored message.
@@ -173,11 +155,11 @@ func (s *Stream) checkBatchIDs(b *batchBuffer, now int64) (ack api.PubAck, decid
 		m, from = b.next(i, from)
 		s.read(m.Header)
 		id := s.header.Value(m.Header, api.HeaderMsgID)
-		seq, known := s.known(id, now)
+		seq, known := s.ids.known(id, now)
 		if s.forOtherStream(m.Header) {
 			return refuse(api.ErrStreamNotMatch.Err()), true
 		}
-		if err := s.checkForgotten(id, now); err != nil && !known {
+		if err := s.ids.checkForgotten(id, now); err != nil && !known {
 			return refuse(err), true
 		}
 		decided = decided || known

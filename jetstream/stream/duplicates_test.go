@@ -198,7 +198,7 @@ func TestStreamWithoutMemoryForItsIDsRefusesUnknownOnes(t *testing.T) {
 	h := begin(t, nil)
 	h.pub(`{"seq":1}`, "a", "", "Nats-Msg-Id: old")
 	h.pub(`{"seq":2}`, "a", "", "Nats-Msg-Id: new")
-	HalveIDs(h.s)
+	h.s.ids.Halve()
 	h.pub("shorten its duplicate_window", "a", "", "Nats-Msg-Id: old")
 	h.pub("duplicate\": true", "a", "", "Nats-Msg-Id: new")
 	h.pub(`{"seq":3}`, "a", "")
@@ -254,7 +254,7 @@ func TestIDsAreSavedBeforeTheirMessagesAreRemoved(t *testing.T) {
 			default:
 				h.send(subject, "", "", id)
 			}
-			h.s.SaveDueIDs()
+			h.s.ids.SaveDue()
 			for id := range h.s.ids.from(0) {
 				if h.s.messages.Missing(id.Seq) && !saver.saved[id.Seq] {
 					t.Fatalf("seed %d: message %d is gone without its id", seed, id.Seq)
@@ -270,7 +270,7 @@ func TestStreamThatRemovesNothingSavesNoIDs(t *testing.T) {
 	h.s.options.Saver = saver
 	for n := range 100 {
 		h.pub("seq", fmt.Sprint(n), "", fmt.Sprint("Nats-Msg-Id: ", n))
-		h.s.SaveDueIDs()
+		h.s.ids.SaveDue()
 	}
 	if len(saver.saved) > 0 {
 		t.Errorf("%d ids are saved", len(saver.saved))

@@ -8,11 +8,12 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"peregrine/internal/formats/idlist"
+	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/store"
 )
 
-// ids stores the message ids of the duplicate window. The entries are in chunks, one
+// IDs stores the message ids of the duplicate window. The entries are in chunks, one
 // after the other, oldest first. A map finds them by the hash of the id. It has no
 // pointers, so the garbage collector need not scan it.
 //
@@ -21,7 +22,12 @@ import (
 //	clashes  id ─▶ place, for an id whose hash another one has in index
 //
 // Both maps use idlist.Lookup of an id. An expired entry does not count, whether it was removed yet or not.
-type ids struct {
+//
+// Invariants: I8 and I9. The maps point only into chunks, see assertParts.
+type IDs struct {
+	*environment
+	last []byte // message id of the last message; empty if it had none
+
 	window  int64 // nanoseconds; 0: no ids are stored
 	index   map[uint64]position
 	clashes map[string]position
@@ -29,12 +35,13 @@ type ids struct {
 	first   uint32 // the number of chunks[0]
 	read    int    // offset of the oldest entry in chunks[0]
 
-	// See ids_saved.go.
+	// These fields tell which ids Options.Saver has.
 	unsaved position  // the entries before it are saved
 	saved   store.Seq // an earlier run has saved the ids up to it
-	due     store.Seq // SaveDueIDs saves the ids up to it
+	due     store.Seq // SaveDue saves the ids up to it
+	list    []byte    // memory for Options.Saver
 
-	forgotten int64 // HalveIDs has dropped ids up to this time; 0: none
+	forgotten int64 // Halve has dropped ids up to this time; 0: none
 
 	newest    store.Seq // of the last entry
 	hasCopies bool      // an entry may belong to a copy
@@ -55,7 +62,7 @@ const (
 	idExpire = 32
 )
 
-func (d *ids) sum(id []byte) uint64 {
+func (d *IDs) sum(id []byte) uint64 {
 	if d.hash != nil {
 		return d.hash(id)
 	}
@@ -63,13 +70,13 @@ func (d *ids) sum(id []byte) uint64 {
 }
 
 // find returns the sequence of the message with this id in the window.
-func (d *ids) find(id []byte, now int64) (store.Seq, bool) {
+func (d *IDs) find(id []byte, now int64) (store.Seq, bool) {
 	seq, found := d.lookUp(id, now)
 	return seq, found != nil
 }
 
 // lookUp is find, and also returns the whole id of the entry. Without an entry, the results are 0 and nil.
-func (d *ids) lookUp(id []byte, now int64) (store.Seq, []byte) {
+func (d *IDs) lookUp(id []byte, now int64) (store.Seq, []byte) {
 	if len(d.index) == 0 {
 		return 0, nil
 	}
@@ -93,7 +100,7 @@ func (d *ids) lookUp(id []byte, now int64) (store.Seq, []byte) {
 
 // add stores the id of a message. id is borrowed; at is the time of the
 // message.
-func (d *ids) add(id []byte, seq store.Seq, at int64) {
+func (d *IDs) add(id []byte, seq store.Seq, at int64) {
 	if d.window <= 0 {
 		return
 	}
@@ -122,7 +129,7 @@ func (d *ids) add(id []byte, seq store.Seq, at int64) {
 }
 
 // append adds an entry at the end.
-func (d *ids) append(id []byte, seq store.Seq, at int64) position {
+func (d *IDs) append(id []byte, seq store.Seq, at int64) position {
 	size := idHead + binary.MaxVarintLen32 + len(id)
 	n := len(d.chunks)
 	if n == 0 || cap(d.chunks[n-1])-len(d.chunks[n-1]) < size {
@@ -143,7 +150,7 @@ func (d *ids) append(id []byte, seq store.Seq, at int64) position {
 }
 
 // entry decodes an entry. next is the offset after it.
-func (d *ids) entry(p position) (at int64, seq store.Seq, id []byte, next int) {
+func (d *IDs) entry(p position) (at int64, seq store.Seq, id []byte, next int) {
 	c := d.chunks[uint32(p>>32)-d.first]
 	from := int(uint32(p))
 	at = int64(binary.LittleEndian.Uint64(c[from:]))
@@ -155,7 +162,7 @@ func (d *ids) entry(p position) (at int64, seq store.Seq, id []byte, next int) {
 }
 
 // expire removes expired entries, up to the limit most. more means that there may be others.
-func (d *ids) expire(now int64, most int) (more bool) {
+func (d *IDs) expire(now int64, most int) (more bool) {
 	if d.forgotten != 0 && now-d.forgotten >= d.window {
 		d.forgotten = 0
 	}
@@ -191,9 +198,8 @@ func (d *ids) expire(now int64, most int) (more bool) {
 	return false
 }
 
-// HalveIDs forgets the older half of the message ids of a stream. Until those would have expired, the stream refuses unknown ids.
-func HalveIDs(s *Stream) {
-	d := &s.ids
+// Halve forgets the older half of the message ids. Until those would have expired, the stream refuses unknown ids.
+func (d *IDs) Halve() {
 	d.expire(nanos.Never, len(d.index)/2)
 	for oldest := range d.from(0) {
 		d.forgotten = oldest.Time
@@ -203,7 +209,7 @@ func HalveIDs(s *Stream) {
 
 // adopt moves an id with the given hash from clashes to the index, after the
 // entry there was removed.
-func (d *ids) adopt(hash uint64) {
+func (d *IDs) adopt(hash uint64) {
 	if len(d.clashes) == 0 {
 		return
 	}
@@ -223,7 +229,7 @@ func (d *ids) adopt(hash uint64) {
 
 // next returns the time at which the oldest entry expires, or false if there is
 // none.
-func (d *ids) next() (int64, bool) {
+func (d *IDs) next() (int64, bool) {
 	if len(d.chunks) == 0 || len(d.index) == 0 {
 		return 0, false
 	}
@@ -235,8 +241,53 @@ func (d *ids) next() (int64, bool) {
 }
 
 // setWindow changes the time for which ids are stored. With 0, none are.
-func (d *ids) setWindow(window int64) {
+func (d *IDs) setWindow(window int64) {
 	if d.window = max(window, 0); d.window == 0 {
-		*d = ids{}
+		*d = IDs{environment: d.environment, last: d.last}
 	}
+}
+
+// remember stores the message id, for finding duplicates and for publishers that
+// expect it to be the last one.
+func (d *IDs) remember(op *Op, seq store.Seq) {
+	d.setLast(op.ID)
+	if len(op.ID) > 0 {
+		d.add(op.ID, seq, op.Time)
+		_, held := d.messages.Held() // 0 if the message exceeds max_bytes
+		if op.Kind == OpSkip || expires(op.TTL) || held == 0 || idlist.IsUnmarkedCopy(op.ID) {
+			d.due = seq
+		}
+		if d.options.IDs != nil {
+			d.keep(op.ID, seq, op.Time)
+		}
+	}
+}
+
+func (d *IDs) setLast(id []byte) { d.last = append(d.last[:0], idlist.MsgID(id)...) }
+
+// keep passes an id to the other replicas. An older one also gets the Nats-Msg-Id of a copy, which recall skips.
+func (d *IDs) keep(id []byte, seq store.Seq, at int64) {
+	until := nanos.Add(at, d.window)
+	d.options.IDs.KeepID(id, seq, at, until)
+	if idlist.IsCopy(id) && d.olderReplicas() {
+		d.options.IDs.KeepID(idlist.MsgID(id), seq, at, until)
+	}
+}
+
+// known reports whether a message id is in the duplicate window. A mirror accepts every message of its origin.
+func (d *IDs) known(id []byte, now int64) (store.Seq, bool) {
+	if d.config.Mirror != nil {
+		return 0, false
+	}
+	return d.find(id, now)
+}
+
+// checkForgotten refuses an unknown id while it may be one that Halve has dropped.
+func (d *IDs) checkForgotten(id []byte, now int64) *api.Error {
+	if len(id) == 0 || d.forgotten == 0 || now-d.forgotten >= d.window {
+		return nil
+	}
+	err := *api.ErrInsufficientResources.Err()
+	err.Description += ": the server has no memory for all message IDs of the stream; shorten its duplicate_window, or add memory"
+	return &err
 }

@@ -30,7 +30,7 @@ const overheadMin, overheadMax = 16, 34
 const allIDs = store.Seq(math.MaxUint64)
 
 // from yields the entries from a place on, each with the place after it.
-func (d *ids) from(p position) iter.Seq2[idlist.ID, position] {
+func (d *IDs) from(p position) iter.Seq2[idlist.ID, position] {
 	return func(yield func(idlist.ID, position) bool) {
 		for p, some := d.atOrAfter(p); some; p, some = d.atOrAfter(p) {
 			at, seq, id, next := d.entry(p)
@@ -43,7 +43,7 @@ func (d *ids) from(p position) iter.Seq2[idlist.ID, position] {
 }
 
 // atOrAfter returns the place of the first entry that is not before p, or false if there is none.
-func (d *ids) atOrAfter(p position) (position, bool) {
+func (d *IDs) atOrAfter(p position) (position, bool) {
 	p = max(p, position(d.first)<<32|position(d.read))
 	for i := int(uint32(p>>32) - d.first); i < len(d.chunks); i++ {
 		if int(uint32(p)) < len(d.chunks[i]) {
@@ -55,24 +55,24 @@ func (d *ids) atOrAfter(p position) (position, bool) {
 }
 
 // firstUnsaved returns the sequence of the oldest id that only its message has, or 0.
-func (s *Stream) firstUnsaved() store.Seq {
-	if s.options.Saver == nil || len(s.ids.chunks) == 0 {
+func (d *IDs) firstUnsaved() store.Seq {
+	if d.options.Saver == nil || len(d.chunks) == 0 {
 		return 0
 	}
-	p, some := s.ids.atOrAfter(s.ids.unsaved)
+	p, some := d.atOrAfter(d.unsaved)
 	if !some {
 		return 0
 	}
-	_, seq, _, _ := s.ids.entry(p)
+	_, seq, _, _ := d.entry(p)
 	return seq
 }
 
-// SavedIDs reports that an earlier run has saved all ids up to a sequence. The owner calls it before Learn.
-func (s *Stream) SavedIDs(through store.Seq) { s.ids.saved = max(s.ids.saved, through) }
+// SavedThrough reports that an earlier run has saved all ids up to a sequence. The owner calls it before Learn.
+func (d *IDs) SavedThrough(through store.Seq) { d.saved = max(d.saved, through) }
 
-// saveIDsBefore saves the ids of the messages that an operation may remove.
-func (s *Stream) saveIDsBefore(op *Op) {
-	unsaved := s.firstUnsaved()
+// saveBefore saves the ids of the messages that an operation may remove.
+func (d *IDs) saveBefore(op *Op) {
+	unsaved := d.firstUnsaved()
 	if unsaved == 0 {
 		return
 	}
@@ -83,21 +83,21 @@ func (s *Stream) saveIDsBefore(op *Op) {
 	case op.Kind == OpPurge && op.Seq > 0:
 		through = op.Seq - 1
 	case (op.Kind == OpStore || op.Kind == OpSkip) && op.Rollup != api.RollupAll && len(op.Scheduler) == 0:
-		through = s.displaced(op.Subject, len(op.Header)+len(op.Payload), unsaved)
+		through = d.displaced(op.Subject, len(op.Header)+len(op.Payload), unsaved)
 		if op.Rollup == api.RollupSubject {
-			through = max(through, s.messages.LastOf(op.Subject))
+			through = max(through, d.messages.LastOf(op.Subject))
 		}
 	case op.Kind == OpConfigure: // see applyConfigure
 		return
 	}
-	s.saveIDs(through)
+	d.save(through)
 }
 
 // displaced returns a sequence that is below unsaved if the limits remove no message from unsaved on for a new one. Otherwise it is
 // at least the newest sequence that they may remove. size is that of header and payload.
-func (s *Stream) displaced(subject []byte, size int, unsaved store.Seq) (through store.Seq) {
-	c := s.config
-	msgs, held := s.messages.Held()
+func (d *IDs) displaced(subject []byte, size int, unsaved store.Seq) (through store.Seq) {
+	c := d.config
+	msgs, held := d.messages.Held()
 	var removed uint64 // an upper bound
 	if c.MaxMsgs > 0 && msgs >= uint64(c.MaxMsgs) {
 		removed = msgs + 1 - uint64(c.MaxMsgs)
@@ -106,48 +106,47 @@ func (s *Stream) displaced(subject []byte, size int, unsaved store.Seq) (through
 		removed = max(removed, (after-uint64(c.MaxBytes))/overheadMin+1)
 	}
 	if removed > 0 {
-		_, last := s.messages.Bounds()
+		_, last := d.messages.Bounds()
 		if older := msgs - min(msgs, uint64(last+1-unsaved)); removed > older {
 			through = unsaved + store.Seq(removed)
 		}
 	}
 	if c.MaxMsgsPerSubject > 0 {
-		through = max(through, s.messages.LastOf(subject))
+		through = max(through, d.messages.LastOf(subject))
 	}
 	return through
 }
 
-// savesIDs reports whether the publish of m, whose headers are parsed, may save ids.
-func (s *Stream) savesIDs(m *Message) bool {
-	c := s.config
+// savesFor reports whether the publish of m may save ids.
+func (d *IDs) savesFor(m *Message, hasID bool) bool {
+	c := d.config
 	size := len(m.Header) + len(m.Payload)
 	fleeting := c.Retention == api.RetentionInterest || (c.MaxBytes > 0 && int64(len(m.Subject)+size+overheadMax) > c.MaxBytes)
-	if fleeting && s.options.Saver != nil && s.header.Has(api.HeaderMsgID) {
+	if fleeting && d.options.Saver != nil && hasID {
 		return true
 	}
-	unsaved := s.firstUnsaved()
-	return unsaved != 0 && s.displaced(m.Subject, size, unsaved) >= unsaved
+	unsaved := d.firstUnsaved()
+	return unsaved != 0 && d.displaced(m.Subject, size, unsaved) >= unsaved
 }
 
-// SaveDueIDs saves the ids of messages that cannot be relied on for them. The owner calls it before their acknowledgements leave.
-func (s *Stream) SaveDueIDs() {
-	if due := s.ids.due; due != 0 {
-		s.ids.due = 0
-		s.saveIDs(due)
+// SaveDue saves the ids of messages that cannot be relied on for them. The owner calls it before their acknowledgements leave.
+func (d *IDs) SaveDue() {
+	if due := d.due; due != 0 {
+		d.due = 0
+		d.save(due)
 	}
 }
 
-// saveIDs saves the ids up to a sequence, and as many later ones as fit into the last list. It may pause between lists.
-func (s *Stream) saveIDs(through store.Seq) {
+// save saves the ids up to a sequence, and as many later ones as fit into the last list. It may pause between lists.
+func (d *IDs) save(through store.Seq) {
 	const idsPerElement = 16 // take as long as one element of Spend
-	d := &s.ids
 	for n := 0; ; {
-		if unsaved := s.firstUnsaved(); unsaved == 0 || unsaved > through {
+		if unsaved := d.firstUnsaved(); unsaved == 0 || unsaved > through {
 			return
 		}
-		s.messages.Spend(n / idsPerElement)
+		d.messages.Spend(n / idsPerElement)
 		n = 0
-		list := s.buffer.ids[:0]
+		list := d.list[:0]
 		var newest idlist.ID
 		var end position
 		for newest, end = range d.from(d.unsaved) {
@@ -158,31 +157,31 @@ func (s *Stream) saveIDs(through store.Seq) {
 			}
 		}
 		if cap(list) <= idChunkLeast { // an idle stream keeps little memory
-			s.buffer.ids = list
+			d.list = list
 		}
-		if !s.options.Saver.SaveIDs(list, newest) {
+		if !d.options.Saver.SaveIDs(list, newest) {
 			return
 		}
 		d.unsaved = end
 	}
 }
 
-// RemovedIDs returns what a copy of the stream cannot learn from its messages: the newest ids of the duplicate window whose messages
+// Removed returns what a copy of the stream cannot learn from its messages: the newest ids of the duplicate window whose messages
 // are gone or do not tell them, and the losses. It may pause.
-func (s *Stream) RemovedIDs(now int64) [][]byte {
+func (d *IDs) Removed(now int64) [][]byte {
 	var removed idlist.Newest
-	first, last := s.messages.Bounds()
-	msgs, _ := s.messages.Held()
+	first, last := d.messages.Bounds()
+	msgs, _ := d.messages.Held()
 	gapless := msgs == uint64(last+1-first)
-	for id := range s.ids.from(0) {
-		if gapless && id.Seq >= first && s.options.IDs == nil && !s.ids.hasCopies { // a replicated stream may have recalled older ids later
+	for id := range d.from(0) {
+		if gapless && id.Seq >= first && d.options.IDs == nil && !d.hasCopies { // a replicated stream may have recalled older ids later
 			break
 		}
-		if (s.messages.Missing(id.Seq) || idlist.IsUnmarkedCopy(id.ID)) && now-id.Time < s.ids.window {
+		if (d.messages.Missing(id.Seq) || idlist.IsUnmarkedCopy(id.ID)) && now-id.Time < d.window {
 			removed.Add(id)
 		}
 	}
-	removed.AddLosses(s.messages.Losses())
+	removed.AddLosses(d.messages.Losses())
 	return removed.Lists
 }
 

@@ -18,7 +18,7 @@ func TestIDs(t *testing.T) {
 			at  int64
 		}
 		window := int64(1 + r.IntN(3000))
-		d := ids{window: window}
+		d := IDs{window: window}
 		if r.IntN(2) == 0 {
 			d.hash = func(id []byte) uint64 { return uint64(len(id) + int(id[0])%3) } // collides all the time
 		}
@@ -53,7 +53,7 @@ func TestIDs(t *testing.T) {
 }
 
 func BenchmarkIDs(b *testing.B) {
-	d := ids{window: 1e6}
+	d := IDs{window: 1e6}
 	id := []byte("0123456789abcdefghijkl")
 	b.ReportAllocs()
 	for i := int64(0); b.Loop(); i++ {

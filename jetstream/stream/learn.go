@@ -85,28 +85,28 @@ func (s *Stream) findWindow(now int64) error {
 	return nil
 }
 
-// recallIDs adds the ids of Options.IDs, after the older ones were learnt from messages.
-func (s *Stream) recallIDs(now int64) {
-	if s.options.IDs == nil {
+// recall adds the ids of Options.IDs, after the older ones were learnt from messages.
+func (d *IDs) recall(now int64) {
+	if d.options.IDs == nil {
 		return
 	}
-	_, last := s.messages.Bounds()
+	_, last := d.messages.Bounds()
 	var previous store.Seq
-	s.options.IDs.KeptIDs(func(id []byte, seq store.Seq, at int64) {
+	d.options.IDs.KeptIDs(func(id []byte, seq store.Seq, at int64) {
 		if seq == previous {
 			return
 		}
 		previous = seq
-		if learnt, ok := s.ids.find(id, at); !ok || learnt != seq {
-			s.ids.add(id, seq, min(at, now)) // an id from the future would keep all later ones
+		if learnt, ok := d.find(id, at); !ok || learnt != seq {
+			d.add(id, seq, min(at, now)) // an id from the future would keep all later ones
 		}
 		if seq == last {
-			s.lastID = append(s.lastID[:0], idlist.MsgID(id)...)
+			d.setLast(id)
 		}
 	})
 }
 
-// idsHandedOver bounds the bytes of ids that KeepIDs passes on. A checkpoint of a replica has no room for more.
+// idsHandedOver bounds the bytes of ids that KeepNewest passes on. A checkpoint of a replica has no room for more.
 const idsHandedOver = 32 << 20
 
 // Replicate sets Options.IDs of a stream that has had none. The keeper gets the open fast batches, and the newest ids.
@@ -114,25 +114,24 @@ const idsHandedOver = 32 << 20
 func (s *Stream) Replicate(k IDKeeper) {
 	s.options.IDs = k
 	s.options.Saver = nil
-	s.KeepIDs()
+	s.ids.KeepNewest()
 	for _, id := range slices.Sorted(maps.Keys(s.batches.fast)) {
 		s.noteFast(s.batches.fast[id])
 	}
 	s.SaveBatches()
 }
 
-// KeepIDs passes the newest ids to Options.IDs, if that is set. The owner calls it after it has learnt the ids of a restored stream.
-func (s *Stream) KeepIDs() {
-	if s.options.IDs == nil {
+// KeepNewest passes the newest ids to Options.IDs, if that is set. The owner calls it after it has learnt the ids of a restored stream.
+func (d *IDs) KeepNewest() {
+	if d.options.IDs == nil {
 		return
 	}
-	d := &s.ids
 	oldest := len(d.chunks)
 	for size := 0; oldest > 0 && size < idsHandedOver; oldest-- {
 		size += len(d.chunks[oldest-1])
 	}
 	for id := range d.from(position(d.first+uint32(oldest)) << 32) {
-		s.keepID(id.ID, id.Seq, id.Time)
+		d.keep(id.ID, id.Seq, id.Time)
 	}
 }
 
@@ -154,7 +153,7 @@ func (s *Stream) Unlearnt(out []store.View) ([]store.View, error) {
 			return out, err
 		}
 		if !s.Learning() {
-			s.recallIDs(now)
+			s.ids.recall(now)
 		}
 	}
 	for bytes := 0; l.stage != learned && len(out) < cap(out) && bytes < learnBytes; {
@@ -185,7 +184,7 @@ func (s *Stream) Unlearnt(out []store.View) ([]store.View, error) {
 func (s *Stream) nextStage() {
 	l := &s.learning
 	if l.stage == learnWindow {
-		s.recallIDs(l.now)
+		s.ids.recall(l.now)
 	}
 	if l.stage == learnWindow && s.config.AllowMsgSchedules {
 		first, _ := s.messages.Bounds()
@@ -217,7 +216,7 @@ func (s *Stream) Learn(m *store.Message) error {
 			s.ids.due = m.Seq
 		}
 		if _, last := s.messages.Bounds(); m.Seq == last {
-			s.lastID = append(s.lastID[:0], idlist.MsgID(id)...)
+			s.ids.setLast(id)
 		}
 	}
 	if s.config.AllowMsgSchedules && h.Set.Any(scheduleHeaders) {
@@ -228,19 +227,19 @@ func (s *Stream) Learn(m *store.Message) error {
 
 // LearnRemoved is Learn for an id that the owner has kept apart from its message. It has an effect only if Learn cannot find the id,
 // and no IDKeeper has it. The owner calls it before Learn of the same message. id is borrowed.
-func (s *Stream) LearnRemoved(id []byte, seq store.Seq, at int64) {
-	if k := s.options.IDs; k != nil {
-		if learnt, known := s.ids.find(id, at); (known && learnt >= seq) || seq >= k.KeptFrom() {
+func (d *IDs) LearnRemoved(id []byte, seq store.Seq, at int64) {
+	if k := d.options.IDs; k != nil {
+		if learnt, known := d.find(id, at); (known && learnt >= seq) || seq >= k.KeptFrom() {
 			return
 		}
 	}
-	_, last := s.messages.Bounds()
-	if len(id) == 0 || seq > last || !(idlist.IsUnmarkedCopy(id) || s.messages.Missing(seq)) {
+	_, last := d.messages.Bounds()
+	if len(id) == 0 || seq > last || !(idlist.IsUnmarkedCopy(id) || d.messages.Missing(seq)) {
 		return
 	}
-	s.ids.add(id, seq, at)
+	d.add(id, seq, at)
 	if seq == last {
-		s.lastID = append(s.lastID[:0], idlist.MsgID(id)...)
+		d.setLast(id)
 	}
 }
 

@@ -24,10 +24,11 @@ func (s *Stream) Light(m *Message) bool {
 	if s.header.Has(api.HeaderExpectedLastSubjectSeq) && bytes.ContainsAny(m.Subject, "*>") {
 		return false
 	}
-	if s.savesIDs(m) || (s.header.Has(api.HeaderMsgID) && m.forwarded()) { // the id of a copy is saved at once
+	hasID := s.header.Has(api.HeaderMsgID)
+	if s.ids.savesFor(m, hasID) || (hasID && m.forwarded()) { // the id of a copy is saved at once
 		return false
 	}
-	if len(s.config.Sources) > 0 && s.header.Has(api.HeaderMsgID) {
+	if len(s.config.Sources) > 0 && hasID {
 		if _, known := s.ids.find(s.header.Value(m.Header, api.HeaderMsgID), 0); known { // repeats reads that message
 			return false
 		}

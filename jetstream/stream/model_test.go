@@ -523,8 +523,8 @@ func (r *rig) compare() {
 	for name, s := range map[string]*Stream{"stream": r.s, "copy": r.copy} {
 		msgs, bytes := s.messages.Held()
 		_, last := s.messages.Bounds()
-		if int(msgs) != len(r.w.msgs) || int64(bytes) != r.w.bytes() || uint64(last) != r.w.last || string(s.lastID) != r.w.lastID {
-			r.fail("%s: %d messages, %d bytes, last %d %q; want %d, %d, %d %q", name, msgs, bytes, last, s.lastID,
+		if int(msgs) != len(r.w.msgs) || int64(bytes) != r.w.bytes() || uint64(last) != r.w.last || string(s.ids.last) != r.w.lastID {
+			r.fail("%s: %d messages, %d bytes, last %d %q; want %d, %d, %d %q", name, msgs, bytes, last, s.ids.last,
 				len(r.w.msgs), r.w.bytes(), r.w.last, r.w.lastID)
 		}
 		next := store.Seq(0)

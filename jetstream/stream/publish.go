@@ -436,8 +436,8 @@ func wrongLast(last store.Seq) *api.Error {
 func (s *Stream) checkLate(m *Message, batch *buffered) *api.Error {
 	op := &s.op
 	h := &s.header
-	if want := h.Value(op.Header, api.HeaderExpectedLastMsgID); want != nil && !bytes.Equal(want, s.lastID) {
-		return api.ErrStreamWrongLastMsgID.With(string(s.lastID))
+	if want := h.Value(op.Header, api.HeaderExpectedLastMsgID); want != nil && !bytes.Equal(want, s.ids.last) {
+		return api.ErrStreamWrongLastMsgID.With(string(s.ids.last))
 	}
 	allowed := s.rollsUp()
 	s.endSchedule()

@@ -5,9 +5,9 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// StateBytes returns approximately the memory of a stream's message ids and schedules. Its cost is constant. saved is the memory
+// StateBytes returns approximately the memory of the stream's message ids and schedules. Its cost is constant. saved is the memory
 // of Options.Saver. The result includes room for saving all ids, because a removal cannot be refused.
-func StateBytes(s *Stream, saved int) (ids, schedules int) {
+func (s *Stream) StateBytes(saved int) (ids, schedules int) {
 	const indexEntry, schedule = 32, 24
 	const growing = 8 // later chunks have their full size
 	chunks := s.ids.chunks

@@ -57,17 +57,14 @@ type IDKeeper interface {
 
 // A Stream is one stream. It belongs to one goroutine.
 type Stream struct {
-	options   Options
-	config    *api.StreamConfig
-	marking   bool // a delete marker is being published
-	messages  *store.Writer
+	environment
+	marking   bool                 // a delete marker is being published
 	transform *transform.Transform // for incoming subjects; nil: none
 	republish *transform.Transform // nil: none
 	forbidden fastpath.Paths       // by config
 
 	members members
-	ids     ids
-	lastID  []byte // message id of the last message; empty if it had none
+	ids     IDs
 
 	learning    learning
 	sweep       sweep
@@ -86,6 +83,13 @@ type Stream struct {
 	buffer buffers
 }
 
+// environment has everything outside the stream that it works on. The stream's parts share it.
+type environment struct {
+	options  Options
+	config   *api.StreamConfig
+	messages *store.Writer
+}
+
 // buffers holds memory that each decision reuses.
 type buffers struct {
 	subject []byte
@@ -94,7 +98,6 @@ type buffers struct {
 	payload []byte
 	match   []byte
 	fast    []byte
-	ids     []byte
 	copyID  []byte
 
 	forwarded []byte
@@ -105,6 +108,7 @@ type buffers struct {
 func New(o Options, now int64) (*Stream, error) {
 	o.Batches = o.Batches.withDefaults()
 	s := &Stream{options: o, messages: o.Messages}
+	s.ids.environment = &s.environment
 	if err := s.adopt(o.Config); err != nil {
 		return nil, err
 	}
@@ -121,7 +125,7 @@ func New(o Options, now int64) (*Stream, error) {
 		err = nil
 	}
 	if !s.Learning() {
-		s.recallIDs(now)
+		s.ids.recall(now)
 	}
 	return s, err
 }
@@ -149,8 +153,8 @@ func (s *Stream) adopt(c *api.StreamConfig) error {
 }
 
 // olderReplicas reports whether another replica may run a release before 0.5.
-func (s *Stream) olderReplicas() bool {
-	return s.options.IDs != nil && s.options.Mixed != nil && s.options.Mixed()
+func (e *environment) olderReplicas() bool {
+	return e.options.IDs != nil && e.options.Mixed != nil && e.options.Mixed()
 }
 
 // Config returns the configuration in force. It is immutable.
@@ -174,3 +178,6 @@ func Limits(c *api.StreamConfig) store.Limits {
 	}
 	return l
 }
+
+// IDs returns the message ids of the duplicate window.
+func (s *Stream) IDs() *IDs { return &s.ids }

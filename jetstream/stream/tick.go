@@ -24,6 +24,7 @@ func (s *Stream) Tick(now int64, out *Effects) (more bool, err error) {
 	more = s.ids.expire(now, tickIDs)
 	more = s.runSchedules(now, tickSchedules, out) || more
 	left, err := s.Sweep(now, tickSweep, out)
+	s.assertParts()
 	return more || left, cmp.Or(failed, err)
 }
 

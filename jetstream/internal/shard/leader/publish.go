@@ -54,7 +54,7 @@ func noteDecision(s *Stream, m *stream.Message, ack *api.PubAck) {
 // EndPublishes must be called after a sequence of Publish calls, within the same task.
 func (s *Stream) EndPublishes() {
 	s.rules.SaveBatches()
-	s.rules.SaveDueIDs()
+	s.rules.IDs().SaveDue()
 }
 
 // ResumeBatches tells the publishers of open fast batches which of their messages a new leader has.

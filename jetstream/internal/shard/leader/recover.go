@@ -30,9 +30,9 @@ func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, f
 			return
 		}
 		s.savedIDs.recall(math.MaxUint64)
-		s.rules.SaveDueIDs()
+		s.rules.IDs().SaveDue()
 		if fromArchive {
-			s.rules.KeepIDs()
+			s.rules.IDs().KeepNewest()
 		}
 		s.memory.update(s)
 		s.set.timers.Arm(&s.timer, s.rules.NextTick(), s.set.now) // for the recalled ids

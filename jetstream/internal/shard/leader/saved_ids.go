@@ -127,7 +127,7 @@ func (ids *savedIDs) open(asset *engine.ConsumerAsset) {
 	}
 	state.Stand(store.Position{Stream: min(state.Delivered().Stream, last)}, store.Position{})
 	_ = state.Commit() // the engine reports a consumer that has stopped
-	s.rules.SavedIDs(state.Delivered().Stream)
+	s.rules.IDs().SavedThrough(state.Delivered().Stream)
 	ids.arm(p)
 }
 
@@ -168,7 +168,7 @@ func (ids *savedIDs) recall(below store.Seq) {
 			return
 		}
 		id, _, _ := idlist.Cut(ids.lists[at.list][at.offset:])
-		s.rules.LearnRemoved(id.ID, id.Seq, min(id.Time, s.set.now)) // an id from the future would keep all later ones
+		s.rules.IDs().LearnRemoved(id.ID, id.Seq, min(id.Time, s.set.now)) // an id from the future would keep all later ones
 		if len(ids.unrecalled)%limitEvery == 0 {
 			s.memory.limitIDs(s)
 		}
@@ -191,7 +191,7 @@ func HoldsIDs(s *Stream, c *engine.ConsumerAsset) bool {
 }
 
 // RemovedIDs returns the ids and losses that a copy of a stream cannot learn from its messages. It may pause.
-func RemovedIDs(s *Stream) [][]byte { return s.rules.RemovedIDs(s.set.now) }
+func RemovedIDs(s *Stream) [][]byte { return s.rules.IDs().Removed(s.set.now) }
 
 // shift follows a jump of the clock. ids may be nil.
 func (ids *savedIDs) shift(by int64) {

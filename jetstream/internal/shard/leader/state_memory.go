@@ -36,7 +36,7 @@ func (m *stateMemory) update(s *Stream) {
 	const precision = 1 << 10 // keeps most messages from changing the budget
 	var now stateMemory
 	if !s.gone {
-		ids, schedules := stream.StateBytes(s.rules, s.savedIDs.size())
+		ids, schedules := s.rules.StateBytes(s.savedIDs.size())
 		now = stateMemory{
 			ids:       int64(ids) &^ (precision - 1),
 			schedules: int64(schedules) &^ (precision - 1),
@@ -66,7 +66,7 @@ func (m *stateMemory) limitIDs(s *Stream) {
 	if !b.Pool(memory.Streams).Enforced() || b.Pool(memory.StreamState).Used() < heap/32*21 || m.ids < heap/128 {
 		return
 	}
-	stream.HalveIDs(s.rules)
+	s.rules.IDs().Halve()
 	m.update(s)
 	s.env.Log.Warnf("JetStream stream '%s > %s' has no memory for all message IDs of its duplicate window. It rejects new IDs until "+
 		"the oldest have expired: shorten its duplicate_window, or add memory (see docs/operations.md#memory-is-full)",

@@ -1,0 +1,16 @@
+package stream
+
+import "peregrine/internal/base/invariant"
+
+// assertParts checks the invariants of the stream's parts whose cost is constant, and stops the stream if one fails. It runs
+// with each Tick, in every build.
+func (s *Stream) assertParts() {
+	problem := ""
+	switch {
+	case len(s.ids.chunks) == 0 && len(s.ids.index)+len(s.ids.clashes) > 0:
+		problem = "the index of the message ids has outlived their entries"
+	default:
+		return
+	}
+	s.messages.Stop(invariant.Failf("stream %q: %s", s.config.Name, problem))
+}
