@@ -211,13 +211,11 @@ func (s *Stream) applyLimits(now int64) error {
 // reconfigured applies the changes of the configuration other than limits.
 func (s *Stream) reconfigured(old *api.StreamConfig, out *Effects) {
 	if old.AllowAtomic && !s.config.AllowAtomic {
-		for len(s.batches.atomic) > 0 {
-			s.dropBatch(s.batches.atomic[0], "", out, nil)
-		}
+		s.batches.dropAtomic(out)
 	}
 	if old.AllowBatched && !s.config.AllowBatched {
 		for _, b := range s.batches.fast {
-			s.dropFast(b)
+			s.batches.dropFast(b)
 		}
 	}
 	if old.Retention != s.config.Retention && s.config.Retention == api.RetentionInterest {

@@ -9,6 +9,8 @@ func (s *Stream) assertParts() {
 	switch {
 	case len(s.ids.chunks) == 0 && len(s.ids.index)+len(s.ids.clashes) > 0:
 		problem = "the index of the message ids has outlived their entries"
+	case len(s.batches.atomic) == 0 && s.batches.bytes != 0:
+		problem = "atomic batches that have ended still count as memory"
 	default:
 		return
 	}

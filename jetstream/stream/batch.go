@@ -98,19 +98,22 @@ const (
 	replicatedBatchBytes = 256 << 20
 )
 
-// batches holds the open batches.
-type batches struct {
+// Batches holds the open batches of a stream. It stores no message: the stream does, at a commit or as a fast batch arrives.
+//
+// Invariant: BatchLimits bounds its memory, and a batch that ends gives back all that it has taken. assertParts checks that.
+type Batches struct {
+	*environment
 	atomic  []*atomicBatch
 	bytes   int // of the messages in atomic
 	fast    map[string]*fastBatch
-	unsaved []*fastBatch // see SaveBatches
+	unsaved []*fastBatch // these have changed or ended since Save
 	due     int64        // lower bound of all deadlines; 0: no batches
 }
 
 // expect records the deadline of a new batch.
-func (b *batches) expect(deadline int64) {
-	if b.due == 0 || deadline < b.due {
-		b.due = deadline
+func (bs *Batches) expect(deadline int64) {
+	if bs.due == 0 || deadline < bs.due {
+		bs.due = deadline
 	}
 }
 
@@ -161,17 +164,44 @@ func (s *Stream) plainBatch(headers api.HeaderSet) bool {
 
 // publishAtomic handles a message of an atomic batch.
 func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck, AckForm) {
-	h := &s.header
 	if err := s.checkBatch(m, s.config.AllowAtomic, api.ErrAtomicPublishDisabled); err != nil {
 		return refuse(err), FullAck
 	}
+	b, err := s.batches.stage(m, &s.header, s.withoutLevel(m), now, out)
+	if err != nil {
+		return refuse(err), FullAck
+	}
+	if !s.header.Has(api.HeaderBatchCommit) {
+		return api.PubAck{}, EmptyAck
+	}
+	size := uint64(len(b.buffer.messages))
+	ack := s.commit(b, size < b.last, now, out)
+	s.batches.drop(b, "", out, nil)
+	if ack.Error == nil {
+		ack.Batch = b.id
+		ack.Count = size
+	}
+	return ack, FullAck
+}
+
+// withoutLevel returns the parsed header of a message of a batch without its required API level. It is valid until the next call.
+func (s *Stream) withoutLevel(m *Message) []byte {
+	if !s.header.Has(api.HeaderRequiredAPILevel) {
+		return m.Header
+	}
+	s.buffer.batch = s.storedHeader(s.buffer.batch, m, api.SetOf(api.HeaderRequiredAPILevel))
+	return s.buffer.batch
+}
+
+// stage adds m, whose header h has parsed, to its atomic batch, unless m only ends that batch. stored is the header to keep.
+func (bs *Batches) stage(m *Message, h *api.Headers, stored []byte, now int64, out *Effects) (*atomicBatch, *api.Error) {
 	id := h.Value(m.Header, api.HeaderBatchID)
 	if len(id) > batchIDMost {
-		return refuse(api.ErrAtomicPublishInvalidBatchID.Err()), FullAck
+		return nil, api.ErrAtomicPublishInvalidBatchID.Err()
 	}
 	seq, _ := h.Uint(m.Header, api.HeaderBatchSeq)
 	if !h.Has(api.HeaderBatchSeq) || seq == math.MaxUint64 {
-		return refuse(api.ErrAtomicPublishMissingSeq.Err()), FullAck
+		return nil, api.ErrAtomicPublishMissingSeq.Err()
 	}
 	value := h.Value(m.Header, api.HeaderBatchCommit)
 	commit := h.Has(api.HeaderBatchCommit)
@@ -180,38 +210,26 @@ func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck,
 	if end {
 		size--
 	}
-	b, err := s.atomicBatch(id, seq, size, out)
+	b, err := bs.atomicBatch(id, seq, size, out)
 	if err != nil {
-		return refuse(err), FullAck
+		return nil, err
 	}
-	b.deadline = nanos.Add(now, s.options.Batches.Timeout)
-	s.batches.expect(b.deadline)
+	b.deadline = nanos.Add(now, bs.options.Batches.Timeout)
+	bs.expect(b.deadline)
 	b.last++
 	switch {
 	case commit && !end && string(value) != "1":
-		err = s.dropBatch(b, "", out, api.ErrAtomicPublishInvalidBatchCommit.Err())
+		err = bs.drop(b, "", out, api.ErrAtomicPublishInvalidBatchCommit.Err())
 	case h.Has(api.HeaderRequiredAPILevel) && api.LevelTooHigh(h.Value(m.Header, api.HeaderRequiredAPILevel)):
-		err = s.dropBatch(b, "unsupported", out, api.ErrRequiredApiLevel.Err())
+		err = bs.drop(b, "unsupported", out, api.ErrRequiredApiLevel.Err())
 	case b.last != seq || (seq == 1 && end):
-		err = s.dropBatch(b, "incomplete", out, api.ErrAtomicPublishIncompleteBatch.Err())
-	case size > uint64(s.options.Batches.MaxMsgs):
-		err = s.dropBatch(b, "large", out, s.tooLarge())
-	case !end && !s.addToBatch(b, m), s.options.IDs != nil && s.batches.bytes > replicatedBatchBytes:
-		err = s.dropBatch(b, "large", out, api.ErrAtomicPublishTooManyInflight.Err())
+		err = bs.drop(b, "incomplete", out, api.ErrAtomicPublishIncompleteBatch.Err())
+	case size > uint64(bs.options.Batches.MaxMsgs):
+		err = bs.drop(b, "large", out, bs.tooLarge())
+	case !end && !bs.add(b, m, h, stored), bs.options.IDs != nil && bs.bytes > replicatedBatchBytes:
+		err = bs.drop(b, "large", out, api.ErrAtomicPublishTooManyInflight.Err())
 	}
-	if err != nil {
-		return refuse(err), FullAck
-	}
-	if !commit {
-		return api.PubAck{}, EmptyAck
-	}
-	ack := s.commit(b, end, now, out)
-	s.dropBatch(b, "", out, nil)
-	if ack.Error == nil {
-		ack.Batch = b.id
-		ack.Count = size
-	}
-	return ack, FullAck
+	return b, err
 }
 
 // checkBatch makes the checks that are the same for both kinds of batches.
@@ -225,53 +243,45 @@ func (s *Stream) checkBatch(m *Message, allowed bool, disabled api.Code) *api.Er
 	return nil
 }
 
-func (s *Stream) tooLarge() *api.Error {
-	return api.ErrAtomicPublishTooLargeBatch.With(strconv.Itoa(s.options.Batches.MaxMsgs))
+func (bs *Batches) tooLarge() *api.Error {
+	return api.ErrAtomicPublishTooLargeBatch.With(strconv.Itoa(bs.options.Batches.MaxMsgs))
 }
 
 // atomicBatch returns the batch of a message. The first message creates it.
-func (s *Stream) atomicBatch(id []byte, seq, size uint64, out *Effects) (*atomicBatch, *api.Error) {
-	limits := &s.options.Batches
-	for _, b := range s.batches.atomic {
-		if b.id == string(id) {
-			return b, nil
-		}
+func (bs *Batches) atomicBatch(id []byte, seq, size uint64, out *Effects) (*atomicBatch, *api.Error) {
+	limits := &bs.options.Batches
+	if b := bs.find(id); b != nil {
+		return b, nil
 	}
 	switch {
 	case seq != 1 && size > uint64(limits.MaxMsgs):
-		return nil, s.tooLarge()
+		return nil, bs.tooLarge()
 	case seq != 1:
 		return nil, api.ErrAtomicPublishIncompleteBatch.Err()
-	case len(s.batches.atomic) >= limits.perStream(atomicPerStream) || !limits.AtomicSlots.take(1):
+	case len(bs.atomic) >= limits.perStream(atomicPerStream) || !limits.AtomicSlots.take(1):
 		return nil, api.ErrAtomicPublishTooManyInflight.Err()
 	}
 	b := &atomicBatch{id: string(id), buffer: out.batchBuffer()}
-	s.batches.atomic = append(s.batches.atomic, b)
+	bs.atomic = append(bs.atomic, b)
 	return b, nil
 }
 
-// addToBatch stores a message until the commit. It returns false if the server's
+// add stores a message until the commit. It returns false if the server's
 // memory for batches is used up.
-func (s *Stream) addToBatch(b *atomicBatch, m *Message) bool {
-	h := &s.header
+func (bs *Batches) add(b *atomicBatch, m *Message, h *api.Headers, header []byte) bool {
 	r := b.buffer
-	header := m.Header
-	if h.Has(api.HeaderRequiredAPILevel) {
-		s.buffer.header = s.storedHeader(s.buffer.header, m, api.SetOf(api.HeaderRequiredAPILevel))
-		header = s.buffer.header
-	}
 	size := len(m.Subject) + len(header) + len(m.Payload) + batchMessageBytes
-	if !s.options.Batches.Memory.takeFor(s.options.Batches.Account, int64(size)) {
+	if !bs.options.Batches.Memory.takeFor(bs.options.Batches.Account, int64(size)) {
 		return false
 	}
-	if s.config.Replicas > 1 {
-		if !s.options.Batches.ReplicatedMemory.takeFor(s.options.Batches.Account, int64(size)) {
-			s.options.Batches.Memory.give(int64(size))
+	if bs.config.Replicas > 1 {
+		if !bs.options.Batches.ReplicatedMemory.takeFor(bs.options.Batches.Account, int64(size)) {
+			bs.options.Batches.Memory.give(int64(size))
 			return false
 		}
 		b.replicated += int64(size)
 	}
-	s.countBuffered(size)
+	bs.countBuffered(size)
 	r.bytes = append(append(append(r.bytes, m.Subject...), header...), m.Payload...)
 	r.messages = append(r.messages, batchMessage{
 		uint32(len(m.Subject)), uint32(len(header)), uint32(len(m.Payload)), h.Set, !h.Status && !h.Set.Any(^batchHeaders),
@@ -280,23 +290,23 @@ func (s *Stream) addToBatch(b *atomicBatch, m *Message) bool {
 	return true
 }
 
-func (s *Stream) countBuffered(bytes int) {
-	s.batches.bytes += bytes
-	if a := s.options.Batches.Account; a != nil {
+func (bs *Batches) countBuffered(bytes int) {
+	bs.bytes += bytes
+	if a := bs.options.Batches.Account; a != nil {
 		a.Add(memory.Batches, int64(bytes))
 	}
 }
 
-// dropBatch removes a batch and returns err. If reason is set, an advisory
+// drop removes a batch and returns err. If reason is set, an advisory
 // reports it.
-func (s *Stream) dropBatch(b *atomicBatch, reason string, out *Effects, err *api.Error) *api.Error {
-	i := slices.Index(s.batches.atomic, b)
-	s.batches.atomic = slices.Delete(s.batches.atomic, i, i+1)
-	s.options.Batches.AtomicSlots.give(1)
+func (bs *Batches) drop(b *atomicBatch, reason string, out *Effects, err *api.Error) *api.Error {
+	i := slices.Index(bs.atomic, b)
+	bs.atomic = slices.Delete(bs.atomic, i, i+1)
+	bs.options.Batches.AtomicSlots.give(1)
 	size := len(b.buffer.bytes) + len(b.buffer.messages)*batchMessageBytes
-	s.options.Batches.Memory.give(int64(size))
-	s.options.Batches.ReplicatedMemory.give(b.replicated)
-	s.countBuffered(-size)
+	bs.options.Batches.Memory.give(int64(size))
+	bs.options.Batches.ReplicatedMemory.give(b.replicated)
+	bs.countBuffered(-size)
 	out.reuse(b.buffer)
 	b.buffer = nil
 	if reason != "" {
@@ -305,15 +315,19 @@ func (s *Stream) dropBatch(b *atomicBatch, reason string, out *Effects, err *api
 	return err
 }
 
+// dropAtomic removes all atomic batches.
+func (bs *Batches) dropAtomic(out *Effects) {
+	for len(bs.atomic) > 0 {
+		bs.drop(bs.atomic[0], "", out, nil)
+	}
+}
+
 // Close frees the slots of the open batches, which end without an ack, and leaves the store to
 // others. The stream must not be used afterwards.
 func (s *Stream) Close() {
-	var unused Effects
-	for len(s.batches.atomic) > 0 {
-		_ = s.dropBatch(s.batches.atomic[0], "", &unused, nil)
-	}
+	s.batches.dropAtomic(new(Effects))
 	s.options.Batches.FastSlots.give(int64(len(s.batches.fast)))
-	s.batches = batches{}
+	s.batches = Batches{environment: &s.environment}
 	s.messages.OnRemoved(nil)
 }
 
@@ -525,24 +539,24 @@ func (s *Stream) admitBuffered(b *buffered) error {
 	return nil
 }
 
-// expireBatches abandons batches that have received no message for too long.
-func (s *Stream) expireBatches(now int64, out *Effects) {
-	if s.batches.due == 0 || now < s.batches.due {
+// expire abandons batches that have received no message for too long.
+func (bs *Batches) expire(now int64, out *Effects) {
+	if bs.due == 0 || now < bs.due {
 		return
 	}
-	s.batches.due = 0
-	for _, b := range slices.Clone(s.batches.atomic) {
+	bs.due = 0
+	for _, b := range slices.Clone(bs.atomic) {
 		if now >= b.deadline {
-			s.dropBatch(b, "timeout", out, nil)
+			bs.drop(b, "timeout", out, nil)
 		} else {
-			s.batches.expect(b.deadline)
+			bs.expect(b.deadline)
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(s.batches.fast)) {
-		if b := s.batches.fast[id]; now >= b.deadline {
-			s.dropFast(b)
+	for _, id := range slices.Sorted(maps.Keys(bs.fast)) {
+		if b := bs.fast[id]; now >= b.deadline {
+			bs.dropFast(b)
 		} else {
-			s.batches.expect(b.deadline)
+			bs.expect(b.deadline)
 		}
 	}
 }

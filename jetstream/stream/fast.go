@@ -98,7 +98,7 @@ type fastBatch struct {
 	last     uint64 // sequence of the last message within the batch
 	seq      uint64 // stream sequence of the last stored message
 	deadline int64
-	unsaved  bool   // in batches.unsaved
+	unsaved  bool   // in Batches.unsaved
 	active   bool   // this leader has had a message of the batch
 	reply    []byte // of the last message; only for a replicated stream
 }
@@ -116,39 +116,32 @@ func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, A
 	if len(r.id) > batchIDMost {
 		return refuse(api.ErrBatchPublishInvalidBatchID.Err()), FullAck
 	}
-	b, err := s.fastBatch(&r)
+	b, err := s.batches.fastBatch(&r)
 	if err != nil {
 		return refuse(err), FullAck
 	}
-	b.deadline = nanos.Add(now, s.options.Batches.Timeout)
-	s.batches.expect(b.deadline)
-	b.active = true
-	s.noteFast(b)
-	if s.options.IDs != nil {
-		b.reply = append(b.reply[:0], m.Reply...)
-	}
+	s.batches.renew(b, m.Reply, now)
 	msg := *m
 	if s.header.Has(api.HeaderRequiredAPILevel) {
 		if api.LevelTooHigh(s.header.Value(m.Header, api.HeaderRequiredAPILevel)) {
-			s.dropFast(b)
+			s.batches.dropFast(b)
 			return refuse(api.ErrRequiredApiLevel.Err()), FullAck
 		}
-		s.buffer.fast = s.storedHeader(s.buffer.fast, m, api.SetOf(api.HeaderRequiredAPILevel))
-		msg.Header = s.buffer.fast
+		msg.Header = s.withoutLevel(m)
 		s.read(msg.Header)
 	}
 	if r.op == fastPing {
-		return s.ping(b, &r, m.Reply, out)
+		return s.batches.ping(b, &r, m.Reply, out)
 	}
 	if r.seq != b.last+1 {
 		out.gap(m.Reply, b.last+1, r.seq)
 		if !b.gapOK || r.seq <= b.last {
-			return s.endFast(b)
+			return s.batches.endFast(b)
 		}
 		b.last = r.seq - 1
 	}
 	if r.op == fastEnd {
-		return s.endFast(b)
+		return s.batches.endFast(b)
 	}
 	b.last++
 	if r.seq == 1 && r.op != fastCommit {
@@ -168,12 +161,12 @@ func (s *Stream) storeFast(b *fastBatch, r *fastReply, m *Message, now int64, ou
 	first := !b.gapOK && b.last == 1
 	switch {
 	case inDoubt(&ack):
-		s.dropFast(b)
+		s.batches.dropFast(b)
 		return ack, NoAck
 	case ack.Duplicate:
-		s.pace(b, m.Reply, out)
+		s.batches.pace(b, m.Reply, out)
 		if commit && first {
-			s.dropFast(b)
+			s.batches.dropFast(b)
 			ack.Batch = b.id
 			ack.Count = r.seq
 			return ack, FullAck
@@ -181,10 +174,10 @@ func (s *Stream) storeFast(b *fastBatch, r *fastReply, m *Message, now int64, ou
 	case ack.Error == nil:
 		b.seq = ack.Seq
 		if !commit {
-			s.pace(b, m.Reply, out)
+			s.batches.pace(b, m.Reply, out)
 		}
 	case first:
-		s.dropFast(b)
+		s.batches.dropFast(b)
 		return ack, FullAck
 	default:
 		out.failure(m.Reply, r.seq, ack.Error)
@@ -195,56 +188,67 @@ func (s *Stream) storeFast(b *fastBatch, r *fastReply, m *Message, now int64, ou
 		commit = true
 	}
 	if commit {
-		return s.endFast(b)
+		return s.batches.endFast(b)
 	}
 	return api.PubAck{}, NoAck
 }
 
 // fastBatch returns the batch of a message. The first message creates it.
-func (s *Stream) fastBatch(r *fastReply) (*fastBatch, *api.Error) {
-	if b := s.batches.fast[string(r.id)]; b != nil {
+func (bs *Batches) fastBatch(r *fastReply) (*fastBatch, *api.Error) {
+	if b := bs.fast[string(r.id)]; b != nil {
 		return b, nil
 	}
-	limits := &s.options.Batches
+	limits := &bs.options.Batches
 	switch {
 	case r.seq != 1 || r.op == fastPing:
 		return nil, api.ErrBatchPublishUnknownBatchID.Err()
-	case len(s.batches.fast) >= limits.perStream(fastPerStream) || !limits.FastSlots.take(1):
+	case len(bs.fast) >= limits.perStream(fastPerStream) || !limits.FastSlots.take(1):
 		return nil, api.ErrBatchPublishTooManyInflight.Err()
 	}
 	b := &fastBatch{id: string(r.id), gapOK: r.gapOK, most: r.flow, flow: min(flowMost, r.flow)}
-	if s.batches.fast == nil {
-		s.batches.fast = make(map[string]*fastBatch)
+	if bs.fast == nil {
+		bs.fast = make(map[string]*fastBatch)
 	}
-	s.batches.fast[b.id] = b
-	if len(s.batches.fast) > 1 {
+	bs.fast[b.id] = b
+	if len(bs.fast) > 1 {
 		b.flow = 1 // it grows when other batches use less
 	}
 	return b, nil
 }
 
-func (s *Stream) dropFast(b *fastBatch) {
-	delete(s.batches.fast, b.id)
-	s.noteFast(b)
-	s.options.Batches.FastSlots.give(1)
+// renew records that a message of a batch has arrived.
+func (bs *Batches) renew(b *fastBatch, reply []byte, now int64) {
+	b.deadline = nanos.Add(now, bs.options.Batches.Timeout)
+	bs.expect(b.deadline)
+	b.active = true
+	bs.noteFast(b)
+	if bs.options.IDs != nil {
+		b.reply = append(b.reply[:0], reply...)
+	}
+}
+
+func (bs *Batches) dropFast(b *fastBatch) {
+	delete(bs.fast, b.id)
+	bs.noteFast(b)
+	bs.options.Batches.FastSlots.give(1)
 }
 
 // endFast acknowledges the stored messages and removes the batch.
-func (s *Stream) endFast(b *fastBatch) (api.PubAck, AckForm) {
-	s.dropFast(b)
+func (bs *Batches) endFast(b *fastBatch) (api.PubAck, AckForm) {
+	bs.dropFast(b)
 	return api.PubAck{Seq: b.seq, Batch: b.id, Count: b.last}, FullAck
 }
 
 // ping replies to a publisher that asks for the progress of its batch. r.seq is the last
 // message that it has sent.
-func (s *Stream) ping(b *fastBatch, r *fastReply, reply []byte, out *Effects) (api.PubAck, AckForm) {
+func (bs *Batches) ping(b *fastBatch, r *fastReply, reply []byte, out *Effects) (api.PubAck, AckForm) {
 	if r.seq > b.last {
 		out.gap(reply, b.last+1, r.seq+1)
 		if !b.gapOK {
-			return s.endFast(b)
+			return bs.endFast(b)
 		}
 		b.last = r.seq
-		if s.pace(b, reply, out) {
+		if bs.pace(b, reply, out) {
 			return api.PubAck{}, NoAck
 		}
 	}
@@ -254,13 +258,13 @@ func (s *Stream) ping(b *fastBatch, r *fastReply, reply []byte, out *Effects) (a
 
 // pace sends an ack if the publisher may need one to continue, and reports whether it
 // has done so. It moves the flow towards an equal share for all batches of the stream.
-func (s *Stream) pace(b *fastBatch, reply []byte, out *Effects) bool {
+func (bs *Batches) pace(b *fastBatch, reply []byte, out *Effects) bool {
 	flow := uint64(b.flow)
 	if b.last < b.told+flow {
 		return false
 	}
 	b.told += (b.last - b.told) / flow * flow
-	share := min(uint16(max(flowMost/len(s.batches.fast), 1)), b.most)
+	share := min(uint16(max(flowMost/len(bs.fast), 1)), b.most)
 	if b.flow < share {
 		b.flow = min(2*b.flow, share)
 	} else {

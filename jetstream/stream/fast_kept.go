@@ -26,29 +26,30 @@ const (
 )
 
 // noteFast records that a batch has changed or ended.
-func (s *Stream) noteFast(b *fastBatch) {
-	if s.options.IDs != nil && !b.unsaved {
-		b.unsaved, s.batches.unsaved = true, append(s.batches.unsaved, b)
+func (bs *Batches) noteFast(b *fastBatch) {
+	if bs.options.IDs != nil && !b.unsaved {
+		b.unsaved = true
+		bs.unsaved = append(bs.unsaved, b)
 	}
 }
 
-// SaveBatches passes the progress of the fast batches to Options.IDs, if that keeps values. The caller
+// Save passes the progress of the fast batches to Options.IDs, if that keeps values. The caller
 // makes sure that the progress is replicated together with the messages since the last call.
-func (s *Stream) SaveBatches() {
-	if len(s.batches.unsaved) == 0 {
+func (bs *Batches) Save() {
+	if len(bs.unsaved) == 0 {
 		return
 	}
-	keeper, keeps := s.options.IDs.(valueKeeper)
-	for _, b := range s.batches.unsaved {
+	keeper, keeps := bs.options.IDs.(valueKeeper)
+	for _, b := range bs.unsaved {
 		switch b.unsaved = false; {
 		case !keeps:
-		case s.batches.fast[b.id] == b:
+		case bs.fast[b.id] == b:
 			keeper.SetValue(fastValuePrefix+b.id, b.encode())
-		case s.batches.fast[b.id] == nil: // else a new batch has the same id
+		case bs.fast[b.id] == nil: // else a new batch has the same id
 			keeper.SetValue(fastValuePrefix+b.id, nil)
 		}
 	}
-	s.batches.unsaved = nil
+	bs.unsaved = nil
 }
 
 func (b *fastBatch) encode() []byte {
@@ -62,9 +63,9 @@ func (b *fastBatch) encode() []byte {
 	return append(append(v, 0), b.reply...)
 }
 
-// recallBatches opens the fast batches of the last leader again, as far as the server has slots for them.
-func (s *Stream) recallBatches(now int64) {
-	keeper, keeps := s.options.IDs.(valueKeeper)
+// recall opens the fast batches of the last leader again, as far as the server has slots for them.
+func (bs *Batches) recall(now int64) {
+	keeper, keeps := bs.options.IDs.(valueKeeper)
 	if !keeps {
 		return
 	}
@@ -74,30 +75,30 @@ func (s *Stream) recallBatches(now int64) {
 		if !ok {
 			return
 		}
-		if len(v) < fastValueBytes || !s.options.Batches.FastSlots.take(1) {
-			s.noteFast(&fastBatch{id: id})
+		if len(v) < fastValueBytes || !bs.options.Batches.FastSlots.take(1) {
+			bs.noteFast(&fastBatch{id: id})
 			return
 		}
 		b := &fastBatch{
 			id: id, told: le.Uint64(v), last: le.Uint64(v[8:]), seq: le.Uint64(v[16:]),
 			most: max(le.Uint16(v[24:]), 1), flow: max(le.Uint16(v[26:]), 1), gapOK: v[28] != 0,
-			deadline: nanos.Add(now, s.options.Batches.Timeout), reply: bytes.Clone(v[fastValueBytes:]),
+			deadline: nanos.Add(now, bs.options.Batches.Timeout), reply: bytes.Clone(v[fastValueBytes:]),
 		}
-		if s.batches.fast == nil {
-			s.batches.fast = make(map[string]*fastBatch)
+		if bs.fast == nil {
+			bs.fast = make(map[string]*fastBatch)
 		}
-		s.batches.fast[id] = b
-		s.batches.expect(b.deadline)
+		bs.fast[id] = b
+		bs.expect(b.deadline)
 	})
 }
 
-// ResumeBatches sends a flow acknowledgement for each fast batch of the last leader that has not resumed yet. The
+// Resume sends a flow acknowledgement for each fast batch of the last leader that has not resumed yet. The
 // acknowledgement names the batch's last stored message.
-func (s *Stream) ResumeBatches(out *Effects) {
-	for _, id := range slices.Sorted(maps.Keys(s.batches.fast)) {
-		if b := s.batches.fast[id]; len(b.reply) > 0 && !b.active {
+func (bs *Batches) Resume(out *Effects) {
+	for _, id := range slices.Sorted(maps.Keys(bs.fast)) {
+		if b := bs.fast[id]; len(b.reply) > 0 && !b.active {
 			b.told = b.last
-			s.noteFast(b)
+			bs.noteFast(b)
 			out.flow(b.reply, b.told, b.flow)
 		}
 	}

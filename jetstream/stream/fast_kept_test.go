@@ -33,7 +33,7 @@ func (k testKeeper) Values(visit func(string, []byte)) {
 func TestFastIngestWithAnotherLeader(t *testing.T) {
 	h, kept, slots := begin(t, fastStream), testKeeper{}, &Slots{Most: 1}
 	nextLeader := func() {
-		h.s.SaveBatches()
+		h.s.batches.Save()
 		h.s.Close()
 		var err error
 		if h.s, err = New(Options{Config: h.s.config, Messages: h.s.messages, IDs: kept, Batches: BatchLimits{FastSlots: slots}},
@@ -55,7 +55,7 @@ func TestFastIngestWithAnotherLeader(t *testing.T) {
 	h.fast(`{"type":"ack","seq":0,"msgs":2}`, 2, "fail", 1, fastStart)
 	nextLeader()
 	h.pass(time.Minute, time.Second)
-	h.s.SaveBatches()
+	h.s.batches.Save()
 	if len(kept) > 0 || !slots.take(1) {
 		t.Errorf("an abandoned batch keeps its slot, or the values %q", kept)
 	}

@@ -116,9 +116,9 @@ func (s *Stream) Replicate(k IDKeeper) {
 	s.options.Saver = nil
 	s.ids.KeepNewest()
 	for _, id := range slices.Sorted(maps.Keys(s.batches.fast)) {
-		s.noteFast(s.batches.fast[id])
+		s.batches.noteFast(s.batches.fast[id])
 	}
-	s.SaveBatches()
+	s.batches.Save()
 }
 
 // KeepNewest passes the newest ids to Options.IDs, if that is set. The owner calls it after it has learnt the ids of a restored stream.

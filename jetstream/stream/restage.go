@@ -5,12 +5,13 @@ import (
 	"peregrine/jetstream/api"
 )
 
-// InOpenBatch reports whether a header names an atomic batch that waits for its commit.
-func (s *Stream) InOpenBatch(header []byte) bool { return s.openBatch(header) != nil }
+// IsOpen reports whether a header names an atomic batch that waits for its commit.
+func (bs *Batches) IsOpen(header []byte) bool { return bs.find(batchID(header)) != nil }
 
-func (s *Stream) openBatch(header []byte) *atomicBatch {
-	id := codec.HeaderGet(header, api.HeaderBatchID.String())
-	for _, b := range s.batches.atomic {
+func batchID(header []byte) []byte { return codec.HeaderGet(header, api.HeaderBatchID.String()) }
+
+func (bs *Batches) find(id []byte) *atomicBatch {
+	for _, b := range bs.atomic {
 		if b.id == string(id) {
 			return b
 		}
@@ -18,7 +19,7 @@ func (s *Stream) openBatch(header []byte) *atomicBatch {
 	return nil
 }
 
-// Rebuffer gives a new leader the open atomic batches of its predecessor. If staged is set, m joins its batch; otherwise that batch
+// Rebuffer gives a new leader the open atomic batches of its predecessor. If buffered is set, m joins its batch; otherwise that batch
 // has ended with m. Rebuffer stores nothing and has no effects. A batch that lacks a message fails at its commit.
 func (s *Stream) Rebuffer(m *Message, buffered bool, now int64) {
 	var unused Effects
@@ -27,7 +28,7 @@ func (s *Stream) Rebuffer(m *Message, buffered bool, now int64) {
 	case !s.header.Has(api.HeaderBatchID):
 	case buffered && !s.header.Has(api.HeaderBatchCommit):
 		s.publishAtomic(m, now, &unused)
-	case s.InOpenBatch(m.Header):
-		_ = s.dropBatch(s.openBatch(m.Header), "", &unused, nil)
+	case s.batches.IsOpen(m.Header):
+		_ = s.batches.drop(s.batches.find(batchID(m.Header)), "", &unused, nil)
 	}
 }

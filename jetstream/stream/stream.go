@@ -68,7 +68,7 @@ type Stream struct {
 
 	learning    learning
 	sweep       sweep
-	batches     batches
+	batches     Batches
 	schedules   schedules
 	unavailable bool     // the store has refused a message because of a failed read; see fire
 	retries     *retries // nil: no work waits for an unavailable message
@@ -97,7 +97,7 @@ type buffers struct {
 	spare   []byte // second buffer, for rewriting header
 	payload []byte
 	match   []byte
-	fast    []byte
+	batch   []byte
 	copyID  []byte
 
 	forwarded []byte
@@ -109,6 +109,7 @@ func New(o Options, now int64) (*Stream, error) {
 	o.Batches = o.Batches.withDefaults()
 	s := &Stream{options: o, messages: o.Messages}
 	s.ids.environment = &s.environment
+	s.batches.environment = &s.environment
 	if err := s.adopt(o.Config); err != nil {
 		return nil, err
 	}
@@ -119,7 +120,7 @@ func New(o Options, now int64) (*Stream, error) {
 	if s.messages.Stopped() == nil && s.messages.Limits() != Limits(s.config) { // a failed read has postponed them
 		s.retries = &retries{at: now + retryPause, limits: true}
 	}
-	s.recallBatches(now)
+	s.batches.recall(now)
 	err := s.startLearning(now)
 	if s.learning.postponed {
 		err = nil
@@ -181,3 +182,6 @@ func Limits(c *api.StreamConfig) store.Limits {
 
 // IDs returns the message ids of the duplicate window.
 func (s *Stream) IDs() *IDs { return &s.ids }
+
+// Batches returns the open batches.
+func (s *Stream) Batches() *Batches { return &s.batches }

@@ -19,7 +19,7 @@ const (
 // means that it should be called again at once.
 func (s *Stream) Tick(now int64, out *Effects) (more bool, err error) {
 	s.Expired(now, out)
-	s.expireBatches(now, out)
+	s.batches.expire(now, out)
 	failed := s.retry(now, out)
 	more = s.ids.expire(now, tickIDs)
 	more = s.runSchedules(now, tickSchedules, out) || more

@@ -35,7 +35,7 @@ func PublishNumbered(s *Stream, in *wire.Message) wire.Result {
 		if in.Is(wire.Explained) {
 			details().Reason = RefusalReason(s, &m, ack.Error)
 		}
-	case ack.Seq == 0 && s.rules.InOpenBatch(m.Header):
+	case ack.Seq == 0 && s.rules.Batches().IsOpen(m.Header):
 		r.Outcome = wire.Buffered
 	}
 	switch {

@@ -53,14 +53,14 @@ func noteDecision(s *Stream, m *stream.Message, ack *api.PubAck) {
 
 // EndPublishes must be called after a sequence of Publish calls, within the same task.
 func (s *Stream) EndPublishes() {
-	s.rules.SaveBatches()
+	s.rules.Batches().Save()
 	s.rules.IDs().SaveDue()
 }
 
 // ResumeBatches tells the publishers of open fast batches which of their messages a new leader has.
 func (s *Stream) ResumeBatches() {
-	s.rules.ResumeBatches(&s.set.effects)
-	s.rules.SaveBatches()
+	s.rules.Batches().Resume(&s.set.effects)
+	s.rules.Batches().Save()
 	s.afterChange()
 }
 

@@ -222,7 +222,7 @@ func (s *Stream) ended() bool { return s.gone }
 
 func (s *Stream) tick() (more bool) {
 	more, err := s.rules.Tick(s.set.now, &s.set.effects)
-	s.rules.SaveBatches()
+	s.rules.Batches().Save()
 	s.afterChange()
 	if more = more && err == nil; more {
 		s.set.timers.Arm(&s.timer, s.set.now, s.set.now)
