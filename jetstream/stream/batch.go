@@ -158,20 +158,20 @@ func (r *batchBuffer) next(i, from int) (m Message, end int) {
 var batchHeaders = api.SetOf(api.HeaderBatchID, api.HeaderBatchSeq, api.HeaderBatchCommit)
 
 // plainBatch reports whether messages of an atomic batch with these headers take the path fastpath.PlainBatch.
-func (s *Stream) plainBatch(headers api.HeaderSet) bool {
-	return !headers.Any(^batchHeaders) && !s.forbidden.Has(fastpath.PlainBatch)
+func (d *Decider) plainBatch(headers api.HeaderSet) bool {
+	return !headers.Any(^batchHeaders) && !d.forbidden.Has(fastpath.PlainBatch)
 }
 
 // publishAtomic handles a message of an atomic batch.
 func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck, AckForm) {
-	if err := s.checkBatch(m, s.config.AllowAtomic, api.ErrAtomicPublishDisabled); err != nil {
+	if err := s.decider.checkBatch(m, s.config.AllowAtomic, api.ErrAtomicPublishDisabled); err != nil {
 		return refuse(err), FullAck
 	}
-	b, err := s.batches.stage(m, &s.header, s.withoutLevel(m), now, out)
+	b, err := s.batches.stage(m, &s.decider.header, s.decider.withoutLevel(m), now, out)
 	if err != nil {
 		return refuse(err), FullAck
 	}
-	if !s.header.Has(api.HeaderBatchCommit) {
+	if !s.decider.header.Has(api.HeaderBatchCommit) {
 		return api.PubAck{}, EmptyAck
 	}
 	size := uint64(len(b.buffer.messages))
@@ -185,12 +185,12 @@ func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck,
 }
 
 // withoutLevel returns the parsed header of a message of a batch without its required API level. It is valid until the next call.
-func (s *Stream) withoutLevel(m *Message) []byte {
-	if !s.header.Has(api.HeaderRequiredAPILevel) {
+func (d *Decider) withoutLevel(m *Message) []byte {
+	if !d.header.Has(api.HeaderRequiredAPILevel) {
 		return m.Header
 	}
-	s.buffer.batch = s.storedHeader(s.buffer.batch, m, api.SetOf(api.HeaderRequiredAPILevel))
-	return s.buffer.batch
+	d.buffer.batch = d.storedHeader(d.buffer.batch, m, api.SetOf(api.HeaderRequiredAPILevel))
+	return d.buffer.batch
 }
 
 // stage adds m, whose header h has parsed, to its atomic batch, unless m only ends that batch. stored is the header to keep.
@@ -233,8 +233,8 @@ func (bs *Batches) stage(m *Message, h *api.Headers, stored []byte, now int64, o
 }
 
 // checkBatch makes the checks that are the same for both kinds of batches.
-func (s *Stream) checkBatch(m *Message, allowed bool, disabled api.Code) *api.Error {
-	if err := s.checkLimits(len(m.Header) + len(m.Payload)); err != nil {
+func (d *Decider) checkBatch(m *Message, allowed bool, disabled api.Code) *api.Error {
+	if err := d.checkLimits(m, len(m.Header)+len(m.Payload)); err != nil {
 		return err
 	}
 	if !allowed {
@@ -337,49 +337,16 @@ func (s *Stream) Close() {
 // the batch in the log, no old message is lost, and the store removes that part.
 func (s *Stream) commit(b *atomicBatch, end bool, now int64, out *Effects) (ack api.PubAck) {
 	if b.headers.Any(api.SetOf(api.HeaderMsgID)) {
-		if ack, decided := s.checkBatchIDs(b.buffer, now); decided {
+		if ack, decided := s.decider.checkBatchIDs(b.buffer, now); decided {
 			return ack
 		}
 	}
 	s.markAll(now, out) // a delete marker must not use up a sequence between the messages
-	batch := &buffered{detailed: !s.plainBatch(b.headers)}
-	_, last := s.messages.Bounds()
 	ops := &out.decided
 	defer ops.reset()
-	var purges []Op
-	for i, from := 0, 0; i < len(b.buffer.messages); i++ {
-		var m Message
-		m, from = b.buffer.next(i, from)
-		if buffered := &b.buffer.messages[i]; buffered.plain {
-			s.header.Set, s.header.Status = buffered.headers, false // nobody looks at the values
-		} else {
-			s.read(m.Header)
-		}
-		if s.header.Has(api.HeaderExpectedLastMsgID) {
-			return refuse(api.ErrAtomicPublishUnsupportedHeaderBatch.With(api.HeaderExpectedLastMsgID.String()))
-		}
-		ack = s.decide(&m, now, batch)
-		if ack.Error != nil {
-			return ack
-		}
-		if end && i == len(b.buffer.messages)-1 && s.op.Kind == OpStore {
-			s.setHeader(api.HeaderBatchCommit, "1")
-		}
-		last++
-		op := ops.add(&s.op, &m)
-		purges = appendReplaced(purges, op, last)
-		op.Rollup = api.RollupNone
-		op.Scheduler = nil
-		batch.add(s)
-	}
-	if batch.tight {
-		s.read(nil) // the headers of the last message say nothing about the batch, see ReplacesMQTTState
-		if len(ops.list) > 1 {
-			s.op = Op{} // the same for MovesMQTTEntry
-		}
-		if err := s.roomAfter(ops.list, purges, store.Amount{Msgs: uint64(batch.msgs), Bytes: batch.bytes}); err != nil {
-			return refuse(err)
-		}
+	purges, last, err := s.decider.decideBatch(b, end, now, ops)
+	if err != nil {
+		return refuse(err)
 	}
 	plan := store.Plan{Batch: len(ops.list), Purges: appendFilters(nil, purges), Message: func(i int) store.Message {
 		op := &ops.list[i]
@@ -389,6 +356,47 @@ func (s *Stream) commit(b *atomicBatch, end bool, now int64, out *Effects) (ack 
 		return refuse(api.ErrStreamStoreFailed.WithError(err))
 	}
 	return ack
+}
+
+// decideBatch adds the operation for each message of b to ops. It returns the purges that follow them, and the last sequence. end
+// means that a further message has ended the batch.
+func (d *Decider) decideBatch(b *atomicBatch, end bool, now int64, ops *decided) (purges []Op, last store.Seq, _ *api.Error) {
+	batch := &buffered{detailed: !d.plainBatch(b.headers)}
+	_, last = d.messages.Bounds()
+	for i, from := 0, 0; i < len(b.buffer.messages); i++ {
+		var m Message
+		m, from = b.buffer.next(i, from)
+		if buffered := &b.buffer.messages[i]; buffered.plain {
+			d.header.Set, d.header.Status = buffered.headers, false // nobody looks at the values
+		} else {
+			d.read(m.Header)
+		}
+		if d.header.Has(api.HeaderExpectedLastMsgID) {
+			return nil, 0, api.ErrAtomicPublishUnsupportedHeaderBatch.With(api.HeaderExpectedLastMsgID.String())
+		}
+		if ack := d.decide(&m, now, batch); ack.Error != nil {
+			return nil, 0, ack.Error
+		}
+		if end && i == len(b.buffer.messages)-1 && d.op.Kind == OpStore {
+			d.setHeader(api.HeaderBatchCommit, "1")
+		}
+		last++
+		op := ops.add(&d.op, &m)
+		purges = appendReplaced(purges, op, last)
+		op.Rollup = api.RollupNone
+		op.Scheduler = nil
+		batch.add(&d.op, &d.header)
+	}
+	if batch.tight {
+		d.read(nil) // the headers of the last message say nothing about the batch, see ReplacesMQTTState
+		if len(ops.list) > 1 {
+			d.op = Op{} // the same for MovesMQTTEntry
+		}
+		if err, _ := d.roomAfter(ops.list, purges, store.Amount{Msgs: uint64(batch.msgs), Bytes: batch.bytes}); err != nil {
+			return nil, 0, err
+		}
+	}
+	return purges, last, nil
 }
 
 // applyBatch stores the messages of a batch, which end at the sequence last, and then removes the messages that they replace.
@@ -485,13 +493,12 @@ func (b *buffered) hasID(id []byte) bool { return b.ids[string(id)] }
 func (b *buffered) wrote(subject []byte) bool { return b.subjects[string(subject)] != nil }
 
 // add records the message that was decided last.
-func (b *buffered) add(s *Stream) {
+func (b *buffered) add(op *Op, h *api.Headers) {
 	b.msgs++
 	b.bytes += b.size
 	if !b.detailed {
 		return
 	}
-	op := &s.op
 	if b.subjects == nil {
 		b.ids = make(map[string]bool)
 		b.subjects = make(map[string]*bufferedSubject)
@@ -505,7 +512,7 @@ func (b *buffered) add(s *Stream) {
 		b.subjects[string(op.Subject)] = v
 	}
 	v.msgs++
-	v.schedule = s.header.Has(api.HeaderSchedule)
+	v.schedule = h.Has(api.HeaderSchedule)
 	if b.total != nil {
 		v.counter, b.total = b.total, nil
 	}
@@ -513,24 +520,24 @@ func (b *buffered) add(s *Stream) {
 
 // admitBuffered checks the stream's limits for the message of a batch that is being decided. It returns an error if the message's
 // subject is full.
-func (s *Stream) admitBuffered(b *buffered) error {
-	c := s.config
-	b.size = s.messages.SizeOf(&store.Message{Subject: s.op.Subject, Header: s.op.Header, Payload: s.op.Payload})
+func (d *Decider) admitBuffered(b *buffered) error {
+	c := d.config
+	b.size = d.messages.SizeOf(&store.Message{Subject: d.op.Subject, Header: d.op.Header, Payload: d.op.Payload})
 	if c.Discard != api.DiscardNew {
 		return nil
 	}
-	if s.overflow(store.Amount{Msgs: uint64(b.msgs) + 1, Bytes: b.bytes + b.size}, store.Amount{}) != nil {
+	if d.overflow(store.Amount{Msgs: uint64(b.msgs) + 1, Bytes: b.bytes + b.size}, store.Amount{}) != nil {
 		b.tight = true
 	}
-	if !c.DiscardNewPerSubject || s.header.Has(api.HeaderRollup) {
+	if !c.DiscardNewPerSubject || d.header.Has(api.HeaderRollup) {
 		return nil
 	}
 	on := uint64(0)
-	s.messages.Subjects(store.NewFilter(string(s.op.Subject)), func(_ string, msgs uint64) bool {
+	d.messages.Subjects(store.NewFilter(string(d.op.Subject)), func(_ string, msgs uint64) bool {
 		on += msgs
 		return true
 	})
-	if v := b.subjects[string(s.op.Subject)]; v != nil {
+	if v := b.subjects[string(d.op.Subject)]; v != nil {
 		on += uint64(v.msgs)
 	}
 	if on >= uint64(c.MaxMsgsPerSubject) {

@@ -14,8 +14,8 @@ import (
 
 // timestamp returns the time of the next message: now, or the nanosecond after the last message. A last message from a clock that was
 // far ahead does not count, because it would keep all later messages from expiring.
-func (s *Stream) timestamp(now int64) int64 {
-	if last := s.messages.LastTime(); last >= now && last-now <= clock.Future {
+func (e *environment) timestamp(now int64) int64 {
+	if last := e.messages.LastTime(); last >= now && last-now <= clock.Future {
 		return last + 1
 	}
 	return now

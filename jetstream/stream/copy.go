@@ -12,23 +12,29 @@ func (s *Stream) Copy(m *store.Message, out *Effects) *api.Error {
 	if _, last := s.messages.Bounds(); m.Seq <= last {
 		return nil
 	}
-	s.read(m.Header)
-	s.op = Op{Kind: OpStore, Time: m.Time, Seq: m.Seq, Subject: s.transformed(m.Subject), Header: m.Header, Payload: m.Payload}
-	defer func() { s.op = Op{} }() // it refers to memory that others share
-	s.op.ID = s.header.Value(m.Header, api.HeaderMsgID)
-	if err := s.checkSize(&s.op, true); err != nil {
-		return err
-	}
-	if rollup := s.header.Rollup(m.Header); s.rollsUp() && rollup != api.RollupInvalid {
-		s.op.Rollup = rollup
-	}
-	s.endSchedule()
-	if err := s.checkRoom(nil); err != nil {
+	copied := Message{Sourced: true}
+	defer s.decider.forget(&copied)
+	if err := s.decider.decideCopy(m, &copied); err != nil {
 		return err
 	}
 	var ack api.PubAck
-	s.carryOut(&ack, out)
+	s.carryOut(&copied, &ack, out)
 	return ack.Error
+}
+
+// decideCopy is decide for the message m of a mirror's origin.
+func (d *Decider) decideCopy(m *store.Message, copied *Message) *api.Error {
+	d.read(m.Header)
+	d.op = Op{Kind: OpStore, Time: m.Time, Seq: m.Seq, Subject: d.transformed(m.Subject), Header: m.Header, Payload: m.Payload}
+	d.op.ID = d.header.Value(m.Header, api.HeaderMsgID)
+	if err := d.checkSize(copied, true); err != nil {
+		return err
+	}
+	if rollup := d.header.Rollup(m.Header); d.rollsUp() && rollup != api.RollupInvalid {
+		d.op.Rollup = rollup
+	}
+	d.endSchedule()
+	return d.checkRoom(copied, nil)
 }
 
 // Advance makes seq+1 the next sequence of a mirror, because the origin has no message

@@ -31,16 +31,16 @@ var notWithIncrement = api.SetOf(api.HeaderRollup, api.HeaderExpectedStream, api
 	api.HeaderExpectedLastSubjectSeqSubject, api.HeaderExpectedLastSeq, api.HeaderExpectedLastSubjectSeq)
 
 // checkIncrement checks a message with an increment.
-func (s *Stream) checkIncrement(m *Message) *api.Error {
-	op := &s.op
-	h := &s.header
+func (d *Decider) checkIncrement(m *Message) *api.Error {
+	op := &d.op
+	h := &d.header
 	var n big.Int
 	if _, ok := n.SetString(string(h.Value(op.Header, api.HeaderIncr)), 10); !ok {
 		return api.ErrMessageIncrInvalid.Err()
 	}
 	switch {
 	case m.Sourced:
-	case !s.config.AllowMsgCounter:
+	case !d.config.AllowMsgCounter:
 		return api.ErrMessageIncrDisabled.Err()
 	case len(op.Payload) > 0:
 		return api.ErrMessageIncrPayload.Err()
@@ -51,13 +51,13 @@ func (s *Stream) checkIncrement(m *Message) *api.Error {
 }
 
 // count builds the message with the new total of the subject, and returns that total.
-func (s *Stream) count(m *Message, batch *buffered) (string, *api.Error) {
-	op := &s.op
-	h := &s.header
+func (d *Decider) count(m *Message, batch *buffered) (string, *api.Error) {
+	op := &d.op
+	h := &d.header
 	if !h.Has(api.HeaderIncr) {
 		return "", api.ErrMessageIncrMissing.Err()
 	}
-	t, err := s.total(batch)
+	t, err := d.total(batch)
 	if errors.Is(err, store.ErrUnavailable) {
 		return "", api.ErrStreamStoreFailed.WithError(err)
 	}
@@ -70,26 +70,26 @@ func (s *Stream) count(m *Message, batch *buffered) (string, *api.Error) {
 		if !t.follow(string(origin), op, &n) {
 			return "", api.ErrMessageCounterBroken.Err()
 		}
-		s.setHeader(api.HeaderIncr, n.String())
+		d.setHeader(api.HeaderIncr, n.String())
 	}
 	t.value.Add(&t.value, &n)
 	value := t.value.String()
-	s.buffer.payload = append(append(append(s.buffer.payload[:0], `{"val":"`...), value...), `"}`...)
-	op.Payload = s.buffer.payload
+	d.buffer.payload = append(append(append(d.buffer.payload[:0], `{"val":"`...), value...), `"}`...)
+	op.Payload = d.buffer.payload
 	if len(t.sources) > 0 {
 		text, err := json.Marshal(t.sources)
 		if err != nil {
 			return "", api.ErrMessageCounterBroken.Err()
 		}
-		s.setHeader(api.HeaderCounterSources, string(text))
+		d.setHeader(api.HeaderCounterSources, string(text))
 	}
-	if most := s.options.MaxPayload; most > 0 && len(op.Header)+len(op.Payload) > most {
+	if most := d.options.MaxPayload; most > 0 && len(op.Header)+len(op.Payload) > most {
 		return "", api.ErrStreamMessageExceedsMaximum.Err()
 	}
 	if batch != nil {
 		batch.total = t
 	}
-	return value, s.checkSize(op, m.Sourced)
+	return value, d.checkSize(m, m.Sourced)
 }
 
 // follow is for a message from another stream. It changes n to the difference between
@@ -120,20 +120,20 @@ func (t *total) follow(origin string, op *Op, n *big.Int) bool {
 
 // total returns the running total of the message's subject. A total in the batch
 // overrides the stored one.
-func (s *Stream) total(batch *buffered) (*total, error) {
+func (d *Decider) total(batch *buffered) (*total, error) {
 	if batch != nil {
-		if v := batch.subjects[string(s.op.Subject)]; v != nil && v.counter != nil {
+		if v := batch.subjects[string(d.op.Subject)]; v != nil && v.counter != nil {
 			return v.counter, nil
 		}
 	}
 	t := &total{}
-	seq := s.messages.NewestOf(s.op.Subject)
+	seq := d.messages.NewestOf(d.op.Subject)
 	if seq == 0 {
 		return t, nil
 	}
 	var m store.Message
-	if err := s.messages.Load(seq, &m); err != nil {
-		return nil, s.messages.OrLost(seq, err)
+	if err := d.messages.Load(seq, &m); err != nil {
+		return nil, d.messages.OrLost(seq, err)
 	}
 	var v counterValue
 	if err := json.Unmarshal(m.Payload, &v); err != nil {

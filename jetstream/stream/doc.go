@@ -25,6 +25,13 @@
 // its store.Writer, with one exception: the engine removes expired messages, and Tick
 // handles the consequences.
 //
+// Stream applies operations. It keeps other state in parts, which share its environment but do not know the Stream:
+//
+//	Decider  the checks, and the message that is being decided  decider.go
+//	IDs      the duplicate window                               ids.go, ids_saved.go
+//	Batches  the open batches                                   batch.go, fast.go, fast_kept.go
+//	members  the consumers, by their filters                    members.go
+//
 // # Invariants
 //
 //	I1 A refused message changes nothing, and its message id is not recorded.

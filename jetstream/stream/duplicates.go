@@ -17,49 +17,49 @@ import (
 
 // checkID looks up the id of a message whose headers are parsed. A duplicate is acknowledged before all other checks, because the first
 // attempt may have changed their results. decided is false if the stream has no such message.
-func (s *Stream) checkID(m *Message, now int64) (ack api.PubAck, decided bool) {
-	op := &s.op
-	op.ID = s.header.Value(op.Header, api.HeaderMsgID)
-	original := s.original(m, now)
+func (d *Decider) checkID(m *Message, now int64) (ack api.PubAck, decided bool) {
+	op := &d.op
+	op.ID = d.header.Value(op.Header, api.HeaderMsgID)
+	original := d.original(m, now)
 	switch {
-	case original != 0 && !s.forOtherStream(op.Header):
+	case original != 0 && !d.forOtherStream(op.Header):
 		return api.PubAck{Seq: uint64(original), Duplicate: true}, true
-	case original == 0 && s.ids.forgotten != 0 && !m.Sourced && !m.copied:
-		err := s.ids.checkForgotten(op.ID, now)
+	case original == 0 && d.ids.forgotten != 0 && !m.Sourced && !m.copied:
+		err := d.ids.checkForgotten(op.ID, now)
 		return refuse(err), err != nil
 	}
 	return ack, false
 }
 
-// isCopy reports whether the stream remembers the message in s.op by the id in s.buffer.copyID.
-func (s *Stream) isCopy(m *Message) bool {
-	return (m.copied || (m.Sourced && s.header.Has(api.HeaderStreamSource))) && len(s.op.ID) > 0 && s.ids.window > 0
+// isCopy reports whether the stream remembers the message in d.op by the id in d.buffer.copyID.
+func (d *Decider) isCopy(m *Message) bool {
+	return (m.copied || (m.Sourced && d.header.Has(api.HeaderStreamSource))) && len(d.op.ID) > 0 && d.ids.window > 0
 }
 
-// original returns the message that m repeats, or 0. m is in s.op.
-func (s *Stream) original(m *Message, now int64) store.Seq {
-	op := &s.op
-	copied := s.isCopy(m)
-	summed := m.Sourced && s.config.AllowMsgCounter // its total counts only for its own origin
-	if seq, known := s.ids.known(op.ID, now); known && !summed && s.repeats(m, seq, copied) {
+// original returns the message that m repeats, or 0. m is in d.op.
+func (d *Decider) original(m *Message, now int64) store.Seq {
+	op := &d.op
+	copied := d.isCopy(m)
+	summed := m.Sourced && d.config.AllowMsgCounter // its total counts only for its own origin
+	if seq, known := d.ids.known(op.ID, now); known && !summed && d.repeats(m, seq, copied) {
 		return seq
 	}
-	if !copied && !s.ids.hasCopies {
+	if !copied && !d.ids.hasCopies {
 		return 0
 	}
-	s.buffer.copyID = idlist.AppendCopy(s.buffer.copyID[:0], op.ID, s.describeCopy(op.Subject, m))
-	first, id := s.ids.lookUp(s.buffer.copyID, now)
-	if first == 0 || summed || (copied && idlist.Successive(id, s.buffer.copyID)) {
+	d.buffer.copyID = idlist.AppendCopy(d.buffer.copyID[:0], op.ID, d.describeCopy(op.Subject, m))
+	first, id := d.ids.lookUp(d.buffer.copyID, now)
+	if first == 0 || summed || (copied && idlist.Successive(id, d.buffer.copyID)) {
 		return 0
 	}
 	return first
 }
 
-// repeats reports whether m, which is in s.op, repeats message seq, whose id is the plain Nats-Msg-Id of m. That message is a
+// repeats reports whether m, which is in d.op, repeats message seq, whose id is the plain Nats-Msg-Id of m. That message is a
 // publisher's, or version 0.4 has sourced it.
-func (s *Stream) repeats(m *Message, seq store.Seq, copied bool) bool {
+func (d *Decider) repeats(m *Message, seq store.Seq, copied bool) bool {
 	var first store.Message
-	if (!copied && len(s.config.Sources) == 0) || s.messages.Load(seq, &first) != nil {
+	if (!copied && len(d.config.Sources) == 0) || d.messages.Load(seq, &first) != nil {
 		return !copied
 	}
 	firstOrigin, firstPosition := originOf(first.Header, true)
@@ -67,13 +67,13 @@ func (s *Stream) repeats(m *Message, seq store.Seq, copied bool) bool {
 		return true
 	}
 	origin, position := originOf(m.Header, true)
-	return s.sameContent(m, &first) && (!bytes.Equal(origin, firstOrigin) || bytes.Equal(position, firstPosition))
+	return d.sameContent(m, &first) && (!bytes.Equal(origin, firstOrigin) || bytes.Equal(position, firstPosition))
 }
 
 // describeCopy returns the hashes of a message that is stored on a subject.
-func (s *Stream) describeCopy(subject []byte, m *Message) idlist.Copy {
+func (d *Decider) describeCopy(subject []byte, m *Message) idlist.Copy {
 	content := m.Payload
-	if s.config.AllowMsgCounter && !m.Sourced { // the stored payload is this stream's total
+	if d.config.AllowMsgCounter && !m.Sourced { // the stored payload is this stream's total
 		content = codec.HeaderGet(m.Header, api.HeaderIncr.String())
 	}
 	c := idlist.Copy{Content: 31*xxhash.Sum64(subject) + xxhash.Sum64(content), Sourced: m.Sourced}
@@ -94,32 +94,32 @@ func LearnsPayload(header []byte) bool {
 }
 
 // learntID returns the id of a stored message, whose header h has parsed, or nil. It is valid until the next call.
-func (s *Stream) learntID(m *store.Message, h *api.Headers) []byte {
+func (d *Decider) learntID(m *store.Message, h *api.Headers) []byte {
 	id := h.Value(m.Header, api.HeaderMsgID)
-	if len(id) == 0 || !h.Has(api.HeaderStreamSource) || s.config.Mirror != nil {
+	if len(id) == 0 || !h.Has(api.HeaderStreamSource) || d.config.Mirror != nil {
 		return id
 	}
-	c := s.describeCopy(m.Subject, &Message{Header: m.Header, Payload: m.Payload, Sourced: true})
-	s.buffer.copyID = idlist.AppendCopy(s.buffer.copyID[:0], id, c)
-	return s.buffer.copyID
+	c := d.describeCopy(m.Subject, &Message{Header: m.Header, Payload: m.Payload, Sourced: true})
+	d.buffer.copyID = idlist.AppendCopy(d.buffer.copyID[:0], id, c)
+	return d.buffer.copyID
 }
 
 // forOtherStream reports whether a parsed header names another stream.
-func (s *Stream) forOtherStream(header []byte) bool {
-	name := s.header.Value(header, api.HeaderExpectedStream)
-	return name != nil && string(name) != s.config.Name
+func (d *Decider) forOtherStream(header []byte) bool {
+	name := d.header.Value(header, api.HeaderExpectedStream)
+	return name != nil && string(name) != d.config.Name
 }
 
-// sameContent compares m, which is in s.op, with a stored message.
-func (s *Stream) sameContent(m *Message, stored *store.Message) bool {
-	if !bytes.Equal(stored.Subject, s.op.Subject) {
+// sameContent compares m, which is in d.op, with a stored message.
+func (d *Decider) sameContent(m *Message, stored *store.Message) bool {
+	if !bytes.Equal(stored.Subject, d.op.Subject) {
 		return false
 	}
-	if s.config.AllowMsgCounter && !m.Sourced { // the stored payload is this stream's total
+	if d.config.AllowMsgCounter && !m.Sourced { // the stored payload is this stream's total
 		key := api.HeaderIncr.String()
 		return bytes.Equal(codec.HeaderGet(stored.Header, key), codec.HeaderGet(m.Header, key))
 	}
-	return bytes.Equal(stored.Payload, s.op.Payload)
+	return bytes.Equal(stored.Payload, d.op.Payload)
 }
 
 const sourceLine = "\r\nNats-Stream-Source: "
@@ -147,26 +147,26 @@ func lastValue(header []byte, beginning string) []byte {
 
 // checkBatchIDs looks up the ids of an atomic batch before all other checks. The batch is a retry if its ids are those of a whole
 // earlier batch. decided is false if the stream knows none of them.
-func (s *Stream) checkBatchIDs(b *batchBuffer, now int64) (ack api.PubAck, decided bool) {
+func (d *Decider) checkBatchIDs(b *batchBuffer, now int64) (ack api.PubAck, decided bool) {
 	var last store.Seq
 	consecutive := true
 	for i, from := 0, 0; i < len(b.messages); i++ {
 		var m Message
 		m, from = b.next(i, from)
-		s.read(m.Header)
-		id := s.header.Value(m.Header, api.HeaderMsgID)
-		seq, known := s.ids.known(id, now)
-		if s.forOtherStream(m.Header) {
+		d.read(m.Header)
+		id := d.header.Value(m.Header, api.HeaderMsgID)
+		seq, known := d.ids.known(id, now)
+		if d.forOtherStream(m.Header) {
 			return refuse(api.ErrStreamNotMatch.Err()), true
 		}
-		if err := s.ids.checkForgotten(id, now); err != nil && !known {
+		if err := d.ids.checkForgotten(id, now); err != nil && !known {
 			return refuse(err), true
 		}
 		decided = decided || known
 		consecutive = consecutive && known && (i == 0 || seq == last+1)
 		last = seq
 	}
-	if consecutive && s.endsBatch(last, len(b.messages)) {
+	if consecutive && d.endsBatch(last, len(b.messages)) {
 		return api.PubAck{Seq: uint64(last), Duplicate: true}, true
 	}
 	if decided {
@@ -176,12 +176,12 @@ func (s *Stream) checkBatchIDs(b *batchBuffer, now int64) (ack api.PubAck, decid
 }
 
 // endsBatch reports whether a message is the last one of a batch with that size, or is gone.
-func (s *Stream) endsBatch(seq store.Seq, size int) bool {
+func (d *Decider) endsBatch(seq store.Seq, size int) bool {
 	var m store.Message
-	if s.messages.Load(seq, &m) != nil {
+	if d.messages.Load(seq, &m) != nil {
 		return true
 	}
-	s.read(m.Header)
-	n, _ := s.header.Uint(m.Header, api.HeaderBatchSeq)
-	return n == uint64(size) && s.header.Has(api.HeaderBatchCommit)
+	d.read(m.Header)
+	n, _ := d.header.Uint(m.Header, api.HeaderBatchSeq)
+	return n == uint64(size) && d.header.Has(api.HeaderBatchCommit)
 }

@@ -106,7 +106,7 @@ type fastBatch struct {
 // publishFast handles a message of fast ingest. It returns the last ack of a batch;
 // all other acks are in out.
 func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, AckForm) {
-	if err := s.checkBatch(m, s.config.AllowBatched, api.ErrBatchPublishDisabled); err != nil {
+	if err := s.decider.checkBatch(m, s.config.AllowBatched, api.ErrBatchPublishDisabled); err != nil {
 		return refuse(err), FullAck
 	}
 	r, ok := parseFastReply(m.Reply)
@@ -122,13 +122,13 @@ func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, A
 	}
 	s.batches.renew(b, m.Reply, now)
 	msg := *m
-	if s.header.Has(api.HeaderRequiredAPILevel) {
-		if api.LevelTooHigh(s.header.Value(m.Header, api.HeaderRequiredAPILevel)) {
+	if s.decider.header.Has(api.HeaderRequiredAPILevel) {
+		if api.LevelTooHigh(s.decider.header.Value(m.Header, api.HeaderRequiredAPILevel)) {
 			s.batches.dropFast(b)
 			return refuse(api.ErrRequiredApiLevel.Err()), FullAck
 		}
-		msg.Header = s.withoutLevel(m)
-		s.read(msg.Header)
+		msg.Header = s.decider.withoutLevel(m)
+		s.decider.read(msg.Header)
 	}
 	if r.op == fastPing {
 		return s.batches.ping(b, &r, m.Reply, out)
@@ -153,9 +153,9 @@ func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, A
 // storeFast stores the message, or returns the reason why not. It skips
 // duplicates.
 func (s *Stream) storeFast(b *fastBatch, r *fastReply, m *Message, now int64, out *Effects) (api.PubAck, AckForm) {
-	ack := s.decide(m, now, nil)
+	ack := s.decider.decide(m, now, nil)
 	if ack.Error == nil && !ack.Duplicate {
-		s.carryOut(&ack, out)
+		s.carryOut(m, &ack, out)
 	}
 	commit := r.op == fastCommit
 	first := !b.gapOK && b.last == 1

@@ -40,12 +40,12 @@ func appendMark(dst, header []byte, h *api.Headers) []byte {
 }
 
 // vouched reports whether the conditions of a forwarded message, whose headers are parsed, were meant for another stream.
-func (s *Stream) vouched(m *Message) bool {
-	if len(m.Reply) > 0 || !s.header.Set.Any(markedSet) {
+func (d *Decider) vouched(m *Message) bool {
+	if len(m.Reply) > 0 || !d.header.Set.Any(markedSet) {
 		return true
 	}
 	var room [16]byte
-	return bytes.Equal(lastValue(m.Header, "\r\n"+serverheaders.Republished+": "), appendMark(room[:0], m.Header, &s.header))
+	return bytes.Equal(lastValue(m.Header, "\r\n"+serverheaders.Republished+": "), appendMark(room[:0], m.Header, &d.header))
 }
 
 // returnsMax bounds the republishes of a message by streams that have republished it before. A cycle that branches multiplies its
@@ -76,24 +76,24 @@ func (m *Message) forwarded() bool {
 }
 
 // withoutInstructions returns a forwarded message, whose headers are parsed, as this stream takes it. It parses the new headers.
-func (s *Stream) withoutInstructions(m Message) Message {
+func (d *Decider) withoutInstructions(m Message) Message {
 	m.copied = true
 	drop := forOrigin
-	if !s.config.AllowMsgTTL {
+	if !d.config.AllowMsgTTL {
 		drop |= api.SetOf(api.HeaderTTL)
 	}
-	if !s.rollsUp() {
+	if !d.rollsUp() {
 		drop |= api.SetOf(api.HeaderRollup)
 	}
-	if s.config.AllowMsgCounter {
+	if d.config.AllowMsgCounter {
 		m.Payload = nil // the total of the other stream; this one adds the increment to its own
 	} else {
 		drop |= api.SetOf(api.HeaderIncr)
 	}
-	if s.header.Set.Any(drop) {
-		s.buffer.forwarded = s.storedHeader(s.buffer.forwarded, &m, drop)
-		m.Header = s.buffer.forwarded
-		s.read(m.Header)
+	if d.header.Set.Any(drop) {
+		d.buffer.forwarded = d.storedHeader(d.buffer.forwarded, &m, drop)
+		m.Header = d.buffer.forwarded
+		d.read(m.Header)
 	}
 	return m
 }

@@ -208,7 +208,7 @@ func (s *Stream) Learn(m *store.Message) error {
 	l := &s.learning
 	var h api.Headers
 	h.Parse(m.Header)
-	if id := s.learntID(m, &h); id != nil && l.stage == learnWindow {
+	if id := s.decider.learntID(m, &h); id != nil && l.stage == learnWindow {
 		if k := s.options.IDs; (k == nil || m.Seq < k.KeptFrom()) && m.Seq != s.ids.newest { // or LearnRemoved has added it
 			s.ids.add(id, m.Seq, min(m.Time, l.now))
 		}

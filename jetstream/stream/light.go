@@ -14,22 +14,22 @@ var lightHeaders = api.SetOf(api.HeaderMsgID, api.HeaderExpectedStream, api.Head
 // Light reports whether Publish of m reads no file and takes little time. It changes nothing
 // that a client can see.
 func (s *Stream) Light(m *Message) bool {
-	if s.forbidden.Has(fastpath.OnLoop) || s.Removals() || isFast(m.Reply) || m.delivered() {
+	if s.decider.forbidden.Has(fastpath.OnLoop) || s.Removals() || isFast(m.Reply) || m.delivered() {
 		return false
 	}
-	s.read(m.Header)
-	if s.header.Set.Any(^lightHeaders) {
+	s.decider.read(m.Header)
+	if s.decider.header.Set.Any(^lightHeaders) {
 		return false
 	}
-	if s.header.Has(api.HeaderExpectedLastSubjectSeq) && bytes.ContainsAny(m.Subject, "*>") {
+	if s.decider.header.Has(api.HeaderExpectedLastSubjectSeq) && bytes.ContainsAny(m.Subject, "*>") {
 		return false
 	}
-	hasID := s.header.Has(api.HeaderMsgID)
+	hasID := s.decider.header.Has(api.HeaderMsgID)
 	if s.ids.savesFor(m, hasID) || (hasID && m.forwarded()) { // the id of a copy is saved at once
 		return false
 	}
 	if len(s.config.Sources) > 0 && hasID {
-		if _, known := s.ids.find(s.header.Value(m.Header, api.HeaderMsgID), 0); known { // repeats reads that message
+		if _, known := s.ids.find(s.decider.header.Value(m.Header, api.HeaderMsgID), 0); known { // repeats reads that message
 			return false
 		}
 	}

@@ -51,9 +51,10 @@ type members struct {
 
 	visible int // number of members that are not hidden
 
-	result sublist.Result[Member]
-	found  []*Member
-	stamp  uint64
+	result  sublist.Result[Member]
+	found   []*Member
+	stamp   uint64
+	subject []byte // of the last matchString
 
 	// floor is at most the lowest Oldest of all members, so the removal of a message
 	// below it concerns none of them. It is computed again after as many removals as
@@ -135,6 +136,12 @@ func (ms *members) match(subject []byte) []*Member {
 		}
 	}
 	return ms.found
+}
+
+// matchString is match for a subject from the store.
+func (ms *members) matchString(subject string) []*Member {
+	ms.subject = append(ms.subject[:0], subject...)
+	return ms.match(ms.subject)
 }
 
 // concerned reports whether the removal of a message may concern any member.

@@ -43,45 +43,45 @@ func (m *Message) delivered() bool {
 }
 
 // followDelivery returns a consumer's message as the stream takes it. ok is false if the message is the stream's own output.
-func (s *Stream) followDelivery(m Message, now int64) (_ Message, ok bool) {
+func (d *Decider) followDelivery(m Message, now int64) (_ Message, ok bool) {
 	ack, isAck := api.ParseAck(m.Reply)
 	if !isAck {
 		return m, true
 	}
 	from := Origin{Stream: string(ack.Stream), Seq: ack.StreamSeq, Time: ack.Time}
-	if _, own := s.subjectOf(from); own || s.feedsItself(&ack) {
+	if _, own := d.subjectOf(from); own || d.feedsItself(&ack) {
 		return m, false
 	}
-	ok = s.followPath(&m, from, true, now)
+	ok = d.followPath(&m, from, true, now)
 	return m, ok
 }
 
 // feedsItself reports whether a delivery names a consumer of the stream that delivers to one of the stream's subjects. Earlier releases
 // have accepted such updates. The stream may have removed the message already.
-func (s *Stream) feedsItself(ack *api.Ack) bool {
-	if string(ack.Stream) != s.config.Name || s.options.Consumer == nil {
+func (d *Decider) feedsItself(ack *api.Ack) bool {
+	if string(ack.Stream) != d.config.Name || d.options.Consumer == nil {
 		return false
 	}
-	c := s.options.Consumer(ack.Consumer)
-	return c != nil && c.CheckDeliverSubject(s.config) != nil
+	c := d.options.Consumer(ack.Consumer)
+	return c != nil && c.CheckDeliverSubject(d.config) != nil
 }
 
 // FollowCopy prepares the copy of a source for Publish. It returns false if the copy is the stream's own output. indirect means that the
 // origin has copied the message too. A direct copy gets no path, because most are stored only once more.
-func (s *Stream) FollowCopy(m *Message, from Origin, indirect bool, now int64) bool {
-	return checkCycle(m, s.config.Name) == nil && s.followPath(m, from, indirect, now)
+func (d *Decider) FollowCopy(m *Message, from Origin, indirect bool, now int64) bool {
+	return checkCycle(m, d.config.Name) == nil && d.followPath(m, from, indirect, now)
 }
 
 // followPath checks the path of m, and adds the stream to it. It gives a message without a path one if begin is set.
-func (s *Stream) followPath(m *Message, from Origin, begin bool, now int64) (ok bool) {
+func (d *Decider) followPath(m *Message, from Origin, begin bool, now int64) (ok bool) {
 	path := pathOf(m.Header, from.Time)
-	extends := s.options.Pushes != nil && s.options.Pushes()
+	extends := d.options.Pushes != nil && d.options.Pushes()
 	if path == nil && !(begin && extends) {
 		return true
 	}
-	subject := s.transformed(m.Subject)
-	mark := strconv.AppendUint(nil, xxhash.Sum64String(s.options.Identity)^xxhash.Sum64(subject), 36)
-	if path != nil && s.isOnPath(path, subject, mark) {
+	subject := d.transformed(m.Subject)
+	mark := strconv.AppendUint(nil, xxhash.Sum64String(d.options.Identity)^xxhash.Sum64(subject), 36)
+	if path != nil && d.isOnPath(path, subject, mark) {
 		return false
 	}
 	if !extends {
@@ -90,7 +90,7 @@ func (s *Stream) followPath(m *Message, from Origin, begin bool, now int64) (ok 
 	if path == nil {
 		path = [][]byte{nil, []byte(from.Stream), strconv.AppendUint(nil, from.Seq, 10), strconv.AppendInt(nil, from.Time, 10)}
 	}
-	path[0] = strconv.AppendInt(nil, s.timestamp(now), 10)
+	path[0] = strconv.AppendInt(nil, d.timestamp(now), 10)
 	m.Header = codec.AppendHeaderLast(nil, m.Header, serverheaders.Path, bytes.Join(append(path, mark), []byte{' '}))
 	m.hasPath = true
 	return true
@@ -110,7 +110,7 @@ func pathOf(header []byte, stored int64) [][]byte {
 }
 
 // isOnPath reports whether the stream has stored the message with a path before, under the same subject.
-func (s *Stream) isOnPath(path [][]byte, subject, mark []byte) bool {
+func (d *Decider) isOnPath(path [][]byte, subject, mark []byte) bool {
 	marks := path[pathMarksAt:]
 	if len(marks) >= pathMarksMax || slices.ContainsFunc(marks, func(other []byte) bool { return bytes.Equal(other, mark) }) {
 		return true
@@ -118,14 +118,14 @@ func (s *Stream) isOnPath(path [][]byte, subject, mark []byte) bool {
 	first := Origin{Stream: string(path[1])}
 	first.Seq, _ = strconv.ParseUint(string(path[2]), 10, 64)
 	first.Time, _ = strconv.ParseInt(string(path[3]), 10, 64)
-	stored, own := s.subjectOf(first)
+	stored, own := d.subjectOf(first)
 	return own && bytes.Equal(stored, subject)
 }
 
 // subjectOf returns the subject of a message, if it is one of this stream. Another account or domain may have a stream of the same name.
-func (s *Stream) subjectOf(o Origin) (subject []byte, own bool) {
+func (d *Decider) subjectOf(o Origin) (subject []byte, own bool) {
 	var m store.Message
-	if o.Stream != s.config.Name || s.messages.Load(store.Seq(o.Seq), &m) != nil {
+	if o.Stream != d.config.Name || d.messages.Load(store.Seq(o.Seq), &m) != nil {
 		return nil, false
 	}
 	return m.Subject, m.Time == o.Time

@@ -79,8 +79,7 @@ func (s *Stream) tellRemovals(now int64) {
 	}
 	for i := range r.list {
 		seq := r.list[i].seq
-		s.buffer.match = append(s.buffer.match[:0], r.list[i].subject...)
-		for _, member := range s.members.match(s.buffer.match) {
+		for _, member := range s.members.matchString(r.list[i].subject) {
 			if seq < member.consumer.Oldest() {
 				continue
 			}
@@ -118,11 +117,9 @@ func (s *Stream) mark(subject string, now int64, out *Effects) {
 	h = codec.AppendHeaderLine(h, api.HeaderTTL.String(), s.config.SubjectDeleteMarkerTTL.String())
 	h = codec.AppendHeaderLine(h, api.HeaderRollup.String(), "sub")
 	h = codec.AppendHeaderEnd(h)
-	s.marking = true
-	s.unavailable = false
-	ack, _ := s.Publish(&Message{Subject: name, Header: h, Sourced: true, kept: true}, now, out)
-	s.marking = false
-	if s.unavailable {
+	m := Message{Subject: name, Header: h, Sourced: true, marker: true}
+	ack, _ := s.Publish(&m, now, out)
+	if m.unavailable {
 		r := s.postpone(store.ErrUnavailable, now)
 		r.markers = append(r.markers, subject)
 		return

@@ -23,10 +23,10 @@ func (bs *Batches) find(id []byte) *atomicBatch {
 // has ended with m. Rebuffer stores nothing and has no effects. A batch that lacks a message fails at its commit.
 func (s *Stream) Rebuffer(m *Message, buffered bool, now int64) {
 	var unused Effects
-	s.read(m.Header)
+	s.decider.read(m.Header)
 	switch {
-	case !s.header.Has(api.HeaderBatchID):
-	case buffered && !s.header.Has(api.HeaderBatchCommit):
+	case !s.decider.header.Has(api.HeaderBatchID):
+	case buffered && !s.decider.header.Has(api.HeaderBatchCommit):
 		s.publishAtomic(m, now, &unused)
 	case s.batches.IsOpen(m.Header):
 		_ = s.batches.drop(s.batches.find(batchID(m.Header)), "", &unused, nil)

@@ -21,7 +21,7 @@ func (s *Stream) retention() api.Retention {
 // about all messages without filters. Clients do not see a hidden consumer in the
 // number of consumers. Errors: sublist.ErrInvalidSubject.
 func (s *Stream) Add(c Consumer, filters []string, hidden bool) (*Member, error) {
-	s.tellRemovals(s.op.Time) // before, because the new consumer has not counted removed messages
+	s.tellRemovals(s.decider.op.Time) // before, because the new consumer has not counted removed messages
 	m := &Member{consumer: c, filters: narrow(filters), hidden: hidden}
 	if err := s.members.add(m); err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func (s *Stream) Drop(m *Member, now int64, out *Effects) error {
 // Refilter changes a consumer's filters. Sweep then removes messages that no consumer needs
 // any more. Errors: sublist.ErrInvalidSubject; then nothing has changed.
 func (s *Stream) Refilter(m *Member, filters []string) error {
-	s.tellRemovals(s.op.Time)
+	s.tellRemovals(s.decider.op.Time)
 	old := m.filters
 	s.members.remove(m)
 	m.filters = narrow(filters)
@@ -114,16 +114,15 @@ func (s *Stream) removeSettled(m *Member, seq store.Seq, now int64, out *Effects
 
 // needed reports whether a message has to stay for a member other than done, or for the scheduler.
 func (s *Stream) needed(subject string, seq store.Seq, done *Member) (bool, error) {
-	s.buffer.match = append(s.buffer.match[:0], subject...)
-	for _, m := range s.members.match(s.buffer.match) {
+	for _, m := range s.members.matchString(subject) {
 		if m != done && m.consumer.Needs(seq) {
 			return true, nil
 		}
 	}
-	if !s.config.AllowMsgSchedules || s.messages.LastOf(s.buffer.match) != seq {
+	if !s.config.AllowMsgSchedules || s.messages.LastOf(s.members.subject) != seq {
 		return false, nil
 	}
-	return s.isSchedule(s.buffer.match, nil)
+	return s.decider.isSchedule(s.members.subject, nil)
 }
 
 // Recheck makes Sweep examine all messages of a stream with interest retention. It is for

@@ -170,8 +170,8 @@ func TestFullMirrorAcceptsTheMarkersOfItsOrigin(t *testing.T) {
 	h.s.config.Mirror = &api.StreamSource{Name: "ORIGIN"}
 	for header, accepted := range map[string]bool{"Other: x": false, "Nats-Marker-Reason: MaxAge": true} {
 		m := &Message{Subject: []byte("b"), Header: []byte(block(header)), Sourced: true}
-		h.s.read(m.Header)
-		if ack := h.s.decide(m, h.now, nil); (ack.Error == nil) != accepted {
+		h.s.decider.read(m.Header)
+		if ack := h.s.decider.decide(m, h.now, nil); (ack.Error == nil) != accepted {
 			t.Errorf("%s: %+v", header, ack)
 		}
 	}

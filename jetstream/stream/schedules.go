@@ -62,9 +62,9 @@ func scheduleOf(header []byte, h *api.Headers) (sch schedule.Schedule, some bool
 var scheduleHeaders = api.SetOf(api.HeaderSchedule, api.HeaderScheduleTimeZone, api.HeaderScheduler, api.HeaderScheduleNext)
 
 // checkSchedule checks a message that is a schedule or that ends one.
-func (s *Stream) checkSchedule(batch *buffered) *api.Error {
-	op := &s.op
-	h := &s.header
+func (d *Decider) checkSchedule(batch *buffered) *api.Error {
+	op := &d.op
+	h := &d.header
 	if !h.Set.Any(scheduleHeaders) {
 		return nil
 	}
@@ -74,23 +74,23 @@ func (s *Stream) checkSchedule(batch *buffered) *api.Error {
 			err = api.ErrMessageSchedulesPatternInvalid.Err()
 		}
 	}
-	if (some || err != nil) && !s.config.AllowMsgSchedules {
+	if (some || err != nil) && !d.config.AllowMsgSchedules {
 		return api.ErrMessageSchedulesDisabled.Err()
 	}
 	if err == nil && some {
-		err = s.checkTarget()
+		err = d.checkTarget()
 	}
 	if err != nil {
 		return err
 	}
-	return s.checkScheduler(batch)
+	return d.checkScheduler(batch)
 }
 
 // checkTarget checks the subject to which a schedule publishes, and makes the schedule
 // the only message of its own subject.
-func (s *Stream) checkTarget() *api.Error {
-	op := &s.op
-	h := &s.header
+func (d *Decider) checkTarget() *api.Error {
+	op := &d.op
+	h := &d.header
 	value := func(which api.Header) string { return string(h.Value(op.Header, which)) }
 	if _, ok := api.ParseTTL(h.Value(op.Header, api.HeaderScheduleTTL)); !ok {
 		return api.ErrMessageSchedulesTTLInvalid.Err()
@@ -98,7 +98,7 @@ func (s *Stream) checkTarget() *api.Error {
 	if rollup := value(api.HeaderScheduleRollup); rollup != "" && rollup != "sub" {
 		return api.ErrMessageSchedulesRollupInvalid.Err()
 	}
-	if h.Has(api.HeaderScheduleTTL) && !s.config.AllowMsgTTL {
+	if h.Has(api.HeaderScheduleTTL) && !d.config.AllowMsgTTL {
 		return api.ErrMessageTTLDisabled.Err()
 	}
 	subject := string(op.Subject)
@@ -110,15 +110,15 @@ func (s *Stream) checkTarget() *api.Error {
 	if source != "" && (source == target || source == subject || !sublist.IsValidPublishSubject(source)) {
 		return api.ErrMessageSchedulesSourceInvalid.Err()
 	}
-	if !s.listensTo(target) {
+	if !d.listensTo(target) {
 		return api.ErrMessageSchedulesTargetInvalid.Err()
 	}
-	if source != "" && !s.listensTo(source) {
+	if source != "" && !d.listensTo(source) {
 		return api.ErrMessageSchedulesSourceInvalid.Err()
 	}
 	switch h.Rollup(op.Header) {
 	case api.RollupNone:
-		s.setHeader(api.HeaderRollup, "sub")
+		d.setHeader(api.HeaderRollup, "sub")
 	case api.RollupSubject:
 	default:
 		return api.ErrMessageSchedulesRollupInvalid.Err()
@@ -127,8 +127,8 @@ func (s *Stream) checkTarget() *api.Error {
 }
 
 // listensTo reports whether the stream stores messages with this subject.
-func (s *Stream) listensTo(subject string) bool {
-	for _, own := range s.config.Subjects {
+func (d *Decider) listensTo(subject string) bool {
+	for _, own := range d.config.Subjects {
 		if sublist.SubjectsCollide(own, subject) {
 			return true
 		}
@@ -138,9 +138,9 @@ func (s *Stream) listensTo(subject string) bool {
 
 // checkScheduler checks a message that ends a schedule on another subject. Publishers may
 // use the scheduler headers only for this.
-func (s *Stream) checkScheduler(batch *buffered) *api.Error {
-	op := &s.op
-	h := &s.header
+func (d *Decider) checkScheduler(batch *buffered) *api.Error {
+	op := &d.op
+	h := &d.header
 	scheduler := h.Value(op.Header, api.HeaderScheduler)
 	if !h.Has(api.HeaderScheduleNext) {
 		if len(scheduler) > 0 {
@@ -152,10 +152,10 @@ func (s *Stream) checkScheduler(batch *buffered) *api.Error {
 		!sublist.IsValidPublishSubject(scheduler) {
 		return api.ErrMessageSchedulesSchedulerInvalid.Err()
 	}
-	if !s.config.AllowMsgSchedules {
+	if !d.config.AllowMsgSchedules {
 		return api.ErrMessageSchedulesDisabled.Err()
 	}
-	if is, err := s.isSchedule(scheduler, batch); err != nil {
+	if is, err := d.isSchedule(scheduler, batch); err != nil {
 		return api.ErrStreamStoreFailed.WithError(err)
 	} else if !is {
 		return api.ErrMessageSchedulesSchedulerInvalid.Err()
@@ -168,18 +168,18 @@ const scheduleEnds = "purge"
 
 // isSchedule reports whether the last message of a subject is a schedule. A subject
 // without messages counts as one whose schedule has gone.
-func (s *Stream) isSchedule(subject []byte, batch *buffered) (bool, error) {
+func (d *Decider) isSchedule(subject []byte, batch *buffered) (bool, error) {
 	if batch != nil {
 		if v := batch.subjects[string(subject)]; v != nil {
 			return v.schedule, nil
 		}
 	}
-	seq := s.messages.LastOf(subject)
+	seq := d.messages.LastOf(subject)
 	if seq == 0 {
 		return true, nil
 	}
 	var m store.Message
-	err := s.messages.Load(seq, &m)
+	err := d.messages.Load(seq, &m)
 	if errors.Is(err, store.ErrUnavailable) {
 		return false, err
 	}
@@ -265,10 +265,10 @@ func (s *Stream) fire(due dueAt, now int64, out *Effects, bytes *int) bool {
 	}
 	header := producedHeader(content.Header, scheduler, next, ttl, rollup)
 	*bytes += len(header) + len(content.Payload)
-	s.unavailable = false
-	ack, _ := s.Publish(&Message{Subject: target, Header: header, Payload: content.Payload, Sourced: true}, now, out)
+	produced := Message{Subject: target, Header: header, Payload: content.Payload, Sourced: true}
+	ack, _ := s.Publish(&produced, now, out)
 	if e := ack.Error; e != nil && (e.Code == api.ErrInsufficientResources || e.Code == api.ErrAccountResourcesExceeded ||
-		e.Code == api.ErrNoLimits || s.unavailable) {
+		e.Code == api.ErrNoLimits || produced.unavailable) {
 		return false
 	}
 	out.noteRefusal(ack.Error)

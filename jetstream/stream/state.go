@@ -23,18 +23,18 @@ func (s *Stream) StateBytes(saved int) (ids, schedules int) {
 
 // Adds reports what the message for which Options.Room runs would add to the memory of the stream: a subject, an id, or a
 // TTL or schedule.
-func Adds(s *Stream) (subject, id, timer bool) {
-	op := &s.op
-	subject = op.Rollup != api.RollupAll && s.messages.LastOf(op.Subject) == 0 && !displacesSubject(s)
-	return subject, len(op.ID) > 0 && s.ids.window > 0, op.TTL != 0 || s.header.Has(api.HeaderSchedule)
+func (d *Decider) Adds() (subject, id, timer bool) {
+	op := &d.op
+	subject = op.Rollup != api.RollupAll && d.messages.LastOf(op.Subject) == 0 && !d.displacesSubject()
+	return subject, len(op.ID) > 0 && d.ids.window > 0, op.TTL != 0 || d.header.Has(api.HeaderSchedule)
 }
 
 // displacesSubject reports whether the limits will remove a subject for the one that the message brings. Such a stream does not
 // grow, and only new messages remove its old ones.
-func displacesSubject(s *Stream) bool {
-	c := s.config
-	msgs, bytes := s.messages.Held()
-	if subjects, _ := s.messages.NumSubjects(store.Filter{}); c.Discard != api.DiscardOld || uint64(subjects) != msgs || msgs == 0 {
+func (d *Decider) displacesSubject() bool {
+	c := d.config
+	msgs, bytes := d.messages.Held()
+	if subjects, _ := d.messages.NumSubjects(store.Filter{}); c.Discard != api.DiscardOld || uint64(subjects) != msgs || msgs == 0 {
 		return false
 	}
 	return (c.MaxMsgs > 0 && msgs >= uint64(c.MaxMsgs)) || (c.MaxBytes > 0 && bytes+2*bytes/msgs > uint64(c.MaxBytes))

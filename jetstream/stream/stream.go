@@ -58,29 +58,21 @@ type IDKeeper interface {
 // A Stream is one stream. It belongs to one goroutine.
 type Stream struct {
 	environment
-	marking   bool                 // a delete marker is being published
-	transform *transform.Transform // for incoming subjects; nil: none
 	republish *transform.Transform // nil: none
-	forbidden fastpath.Paths       // by config
 
+	decider Decider
 	members members
 	ids     IDs
 
-	learning    learning
-	sweep       sweep
-	batches     Batches
-	schedules   schedules
-	unavailable bool     // the store has refused a message because of a failed read; see fire
-	retries     *retries // nil: no work waits for an unavailable message
+	learning  learning
+	sweep     sweep
+	batches   Batches
+	schedules schedules
+	retries   *retries // nil: no work waits for an unavailable message
 
 	removals removals
 
 	applied []byte // operations for tests that repeat them; nil: not recorded
-
-	// These fields hold the message that is being decided.
-	op     Op
-	header api.Headers
-	buffer buffers
 }
 
 // environment has everything outside the stream that it works on. The stream's parts share it.
@@ -90,24 +82,12 @@ type environment struct {
 	messages *store.Writer
 }
 
-// buffers holds memory that each decision reuses.
-type buffers struct {
-	subject []byte
-	header  []byte
-	spare   []byte // second buffer, for rewriting header
-	payload []byte
-	match   []byte
-	batch   []byte
-	copyID  []byte
-
-	forwarded []byte
-}
-
 // New returns a stream. Errors: invalid transforms, and errors of reading the
 // store.
 func New(o Options, now int64) (*Stream, error) {
 	o.Batches = o.Batches.withDefaults()
 	s := &Stream{options: o, messages: o.Messages}
+	s.decider = Decider{environment: &s.environment, ids: &s.ids, members: &s.members}
 	s.ids.environment = &s.environment
 	s.batches.environment = &s.environment
 	if err := s.adopt(o.Config); err != nil {
@@ -146,9 +126,9 @@ func (s *Stream) adopt(c *api.StreamConfig) error {
 		}
 	}
 	s.config = c
-	s.transform = input
+	s.decider.transform = input
 	s.republish = republish
-	s.forbidden = fastpath.Forbidden(c)
+	s.decider.forbidden = fastpath.Forbidden(c)
 	s.ids.setWindow(int64(c.Window()))
 	return nil
 }
@@ -185,3 +165,6 @@ func (s *Stream) IDs() *IDs { return &s.ids }
 
 // Batches returns the open batches.
 func (s *Stream) Batches() *Batches { return &s.batches }
+
+// Decider returns the part that checks messages. Options.Room may ask it about the message that it checks.
+func (s *Stream) Decider() *Decider { return &s.decider }

@@ -345,7 +345,7 @@ func (src *Source) Copy(c *origin.Copy) origin.Result {
 	if src.config.External != nil && bytes.Contains(m.Header, requestInfo) { // this account has not verified the sender
 		m.Header = api.AppendStored(nil, m.Header, 0)
 	}
-	if !s.rules.FollowCopy(&m, stream.Origin{Stream: src.config.Name, Seq: c.Seq, Time: c.Time}, c.Indirect, s.set.now) {
+	if !s.rules.Decider().FollowCopy(&m, stream.Origin{Stream: src.config.Name, Seq: c.Seq, Time: c.Time}, c.Indirect, s.set.now) {
 		s.env.Dropped(s.handle.Account.Name, s.handle.Name, "its source "+src.config.Name+" has copied it from this stream")
 		return origin.Known
 	}

@@ -7,7 +7,6 @@ import (
 	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/budget"
-	"peregrine/jetstream/stream"
 )
 
 // Peers knows the kinds of state that the other servers of a cluster refuse. Any goroutine may call its methods.
@@ -104,7 +103,7 @@ func (s *Stream) refuseGrowth(kinds budget.Kinds) *api.Error {
 
 // addedKinds returns the kinds of state that grow with the message for which admit runs.
 func (s *Stream) addedKinds() (kinds budget.Kinds) {
-	subject, id, timer := stream.Adds(s.rules)
+	subject, id, timer := s.rules.Decider().Adds()
 	if subject && !s.inMemory() {
 		kinds |= budget.Subjects
 	}

@@ -150,10 +150,10 @@ func (s *Stream) admit(bytes, freed uint64) *api.Error {
 	}
 	bytes -= min(freed, bytes)
 	err := s.meter.Admit(bytes)
-	if err != nil && s.rules != nil && s.rules.ReplacesMQTTState() {
+	if err != nil && s.rules != nil && s.rules.Decider().ReplacesMQTTState() {
 		return s.meter.AdmitWithin(bytes, mqttReserve)
 	}
-	if err != nil && s.rules != nil && s.rules.MovesMQTTEntry() { // the other half remains for the state
+	if err != nil && s.rules != nil && s.rules.Decider().MovesMQTTEntry() { // the other half remains for the state
 		return s.meter.AdmitWithin(bytes, mqttReserve/2)
 	}
 	return err
