@@ -24,26 +24,26 @@ func (c *Consumer) setPositions(delivered, floor store.Position) {
 }
 
 // checkMove describes what is wrong with new positions, or returns "".
-func (c *Consumer) checkMove(delivered, floor store.Seq) string {
-	oldFloor := c.state.AckFloor().Stream
+func (e *environment) checkMove(delivered, floor store.Seq) string {
+	oldFloor := e.state.AckFloor().Stream
 	switch {
-	case delivered < c.state.Delivered().Stream:
+	case delivered < e.state.Delivered().Stream:
 		return "the delivered position moves back"
 	case floor > delivered:
 		return "the ack floor passes the delivered position"
-	case floor == oldFloor || c.cfg.Ack == AckNone: // see lowerFloor
+	case floor == oldFloor || e.cfg.Ack == AckNone: // see lowerFloor
 		return ""
 	case floor < oldFloor:
 		return "the ack floor moves back"
-	case c.awaitsAck(oldFloor+1, floor):
+	case e.awaitsAck(oldFloor+1, floor):
 		return "the ack floor passes a pending message"
 	}
 	return ""
 }
 
 // awaitsAck reports whether any message from first to last waits for an acknowledgement.
-func (c *Consumer) awaitsAck(first, last store.Seq) (found bool) {
-	c.state.EachFrom(first, func(p store.PendingMessage) bool {
+func (e *environment) awaitsAck(first, last store.Seq) (found bool) {
+	e.state.EachFrom(first, func(p store.PendingMessage) bool {
 		found = p.Stream <= last && p.Time != spentTime
 		return !found && p.Stream < last
 	})

@@ -25,7 +25,6 @@ type Options struct {
 
 // A Consumer is one consumer of a stream.
 type Consumer struct {
-	name  string
 	start Start
 	environment
 
@@ -63,8 +62,9 @@ type Consumer struct {
 	asserting   bool // see assertions.go
 }
 
-// environment has everything outside the consumer that it works on. The consumer's parts share it.
+// environment has everything outside the consumer that it works on. The consumer's parts share it. Its methods change nothing.
 type environment struct {
+	name  string
 	cfg   *Config
 	msgs  *store.Queries
 	state *store.ConsumerState
@@ -143,8 +143,8 @@ const spentTime = math.MaxInt64
 
 // New returns a consumer. now is the current time.
 func New(o Options, now int64) *Consumer {
-	c := &Consumer{name: o.Name, start: o.Start, used: now, lastActive: o.LastDelivery, lastAck: o.LastAck, modeState: &emptyModeState}
-	c.environment = environment{cfg: o.Config, msgs: o.Messages, state: o.State, port: o.Port}
+	c := &Consumer{start: o.Start, used: now, lastActive: o.LastDelivery, lastAck: o.LastAck, modeState: &emptyModeState}
+	c.environment = environment{name: o.Name, cfg: o.Config, msgs: o.Messages, state: o.State, port: o.Port}
 	c.pending = pendingSet{environment: &c.environment, pendingIndex: &emptyPendingIndex}
 	c.openModeState()
 	if c.cfg.Push() {

@@ -107,15 +107,15 @@ func (c *Consumer) hasFailed(seq store.Seq) bool {
 }
 
 // makesDeadLetter reports whether a failure of a message leads to a dead letter.
-func (c *Consumer) makesDeadLetter(seq store.Seq) bool {
-	if !c.cfg.DeadLetters && (!c.cfg.FinishDeadLetters || !c.isReturned(seq)) {
+func (e *environment) makesDeadLetter(seq store.Seq) bool {
+	if !e.cfg.DeadLetters && (!e.cfg.FinishDeadLetters || !e.isReturned(seq)) {
 		return false
 	}
-	subject, err := c.subjectOf(seq)
+	subject, err := e.subjectOf(seq)
 	if errors.Is(err, store.ErrUnavailable) {
 		return true // one more cycle is better than a lost dead letter
 	}
-	port, ok := c.port.(DeadLetterPort)
+	port, ok := e.port.(DeadLetterPort)
 	return err == nil && !(ok && port.Circles(subject))
 }
 

@@ -11,7 +11,7 @@ import (
 // delivery ends by an ack or by its timeout. So it keeps its key, and its failure is noticed.
 
 // isGone reports whether the stream has removed a pending message.
-func (c *Consumer) isGone(seq store.Seq) bool { return !c.isReturned(seq) && !c.msgs.Has(seq) }
+func (e *environment) isGone(seq store.Seq) bool { return !e.isReturned(seq) && !e.msgs.Has(seq) }
 
 // atWorker reports whether the newest delivery of a pending message has not ended.
 func (c *Consumer) atWorker(p *store.PendingMessage, now int64) bool {

@@ -298,11 +298,11 @@ func (o *keyOrder) loadKey(name string, value []byte) {
 }
 
 // subjectOf returns the subject of a message that is stored or returned. Errors: those of store.Queries.Subject.
-func (c *Consumer) subjectOf(seq store.Seq) (string, error) {
-	if !c.isReturned(seq) {
-		return c.msgs.Subject(seq)
+func (e *environment) subjectOf(seq store.Seq) (string, error) {
+	if !e.isReturned(seq) {
+		return e.msgs.Subject(seq)
 	}
-	if m, ok := c.returnedMessage(seq); ok {
+	if m, ok := e.returnedMessage(seq); ok {
 		return string(m.Subject), nil
 	}
 	return "", store.ErrNotFound

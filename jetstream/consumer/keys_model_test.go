@@ -259,7 +259,7 @@ func (m *keyModel) update() {
 	cfg := m.drawConfig()
 	unexamined := m.c.next
 	if !reflect.DeepEqual(cfg.Filter, m.c.cfg.Filter) {
-		unexamined = m.c.handOverPoint()
+		unexamined = m.c.handOverPoint(m.c.next)
 	}
 	m.waiting = slices.DeleteFunc(m.waiting, func(seq store.Seq) bool { return seq >= unexamined || !cfg.Filter.Matches(m.subjects[seq]) })
 	for seq := unexamined; seq <= m.c.lastStored(); seq++ {

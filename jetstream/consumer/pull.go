@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"peregrine/jetstream/internal/base/nanos"
-	"peregrine/jetstream/store"
 )
 
 // A Request is a pull request of a client.
@@ -349,7 +348,7 @@ func (c *Consumer) expireRequests(now int64) {
 			c.requests.remove(r)
 			return
 		case r.beat != 0 && r.beat <= now:
-			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.lastDelivered()})
+			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.shownDelivered()})
 			r.beat = nanos.Add(now, r.Heartbeat)
 		}
 		if r.retry <= now {
@@ -358,6 +357,3 @@ func (c *Consumer) expireRequests(now int64) {
 		c.requests.note(r)
 	})
 }
-
-// lastDelivered returns the last delivery, for heartbeats.
-func (c *Consumer) lastDelivered() store.Position { return c.shownDelivered() }

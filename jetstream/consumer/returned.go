@@ -26,14 +26,14 @@ func idAbove(last store.Seq) store.Seq {
 }
 
 // isReturned reports whether a number is the id of a returned message, which may be settled, rather than a sequence of the stream.
-func (c *Consumer) isReturned(seq store.Seq) bool { return seq >= returnedFirst && c.isHighID(seq) }
+func (e *environment) isReturned(seq store.Seq) bool { return seq >= returnedFirst && e.isHighID(seq) }
 
 // isHighID is the rare part of isReturned, which must be inlined.
-func (c *Consumer) isHighID(seq store.Seq) bool { return seq > c.lastStored() || c.hasReturned(seq) }
+func (e *environment) isHighID(seq store.Seq) bool { return seq > e.lastStored() || e.hasReturned(seq) }
 
 // hasReturned reports whether the state has a returned message with an id.
-func (c *Consumer) hasReturned(id store.Seq) bool {
-	return id >= returnedFirst && c.state.Attribute(numberedKey(attrReturned, id)) != nil
+func (e *environment) hasReturned(id store.Seq) bool {
+	return id >= returnedFirst && e.state.Attribute(numberedKey(attrReturned, id)) != nil
 }
 
 // returnedOverhead is the memory of a returned message beside its bytes.
@@ -134,9 +134,9 @@ func (m *storedMessage) memory() int {
 }
 
 // returnedMessage decodes a returned message. Its bytes are shared and immutable.
-func (c *Consumer) returnedMessage(id store.Seq) (m storedMessage, ok bool) {
+func (e *environment) returnedMessage(id store.Seq) (m storedMessage, ok bool) {
 	var shown, seq, time, subject, header uint64
-	b := readNumbers(c.state.Attribute(numberedKey(attrReturned, id)), &shown, &seq, &time, &subject, &header)
+	b := readNumbers(e.state.Attribute(numberedKey(attrReturned, id)), &shown, &seq, &time, &subject, &header)
 	if shown == 0 || subject > uint64(len(b)) || header > uint64(len(b))-subject {
 		return m, false
 	}
@@ -248,9 +248,9 @@ func (l *DeadLetters) takeReturned(k *key) {
 }
 
 // shown returns the sequence under which clients know a message.
-func (c *Consumer) shown(seq store.Seq) store.Seq {
+func (e *environment) shown(seq store.Seq) store.Seq {
 	if seq >= returnedFirst {
-		if m, ok := c.returnedMessage(seq); ok {
+		if m, ok := e.returnedMessage(seq); ok {
 			return m.shown
 		}
 	}

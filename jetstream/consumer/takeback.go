@@ -222,15 +222,15 @@ func (c *Consumer) sortAgain() {
 }
 
 // excludes reports whether the filter matches no stored message with this sequence. After a read error, the message stays.
-func (c *Consumer) excludes(seq store.Seq) bool {
-	if c.cfg.Filter.All() || c.isReturned(seq) {
+func (e *environment) excludes(seq store.Seq) bool {
+	if e.cfg.Filter.All() || e.isReturned(seq) {
 		return false
 	}
-	subject, err := c.msgs.Subject(seq)
+	subject, err := e.msgs.Subject(seq)
 	if err != nil {
 		return errors.Is(err, store.ErrNotFound)
 	}
-	return !c.cfg.Filter.Matches(subject)
+	return !e.cfg.Filter.Matches(subject)
 }
 
 // lowerFloor moves the ack floor of a consumer without acknowledgements below its unsent messages.

@@ -34,7 +34,7 @@ func (c *Consumer) Tick(now int64) {
 	c.pin.tick(c, now)
 	if p := &c.push; p.beat != 0 && p.beat <= now {
 		if p.active {
-			c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.lastDelivered(),
+			c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.shownDelivered(),
 				Stalled: p.asked})
 			if c.cfg.Ack == AckFlow && c.pending.count > 0 { // its response is the acknowledgement
 				p.ask(c, now)
@@ -166,11 +166,11 @@ func (c *Consumer) passTo(last store.Seq) {
 }
 
 // shownDelivered returns the delivered position without the step of begin.
-func (c *Consumer) shownDelivered() store.Position {
-	if floor := c.state.AckFloor(); c.onlyPassed() && c.state.Delivered().Stream == floor.Stream+1 {
+func (e *environment) shownDelivered() store.Position {
+	if floor := e.state.AckFloor(); e.onlyPassed() && e.state.Delivered().Stream == floor.Stream+1 {
 		return floor
 	}
-	return c.state.Delivered()
+	return e.state.Delivered()
 }
 
 // Info returns the state at the time now. It drops requests whose clients have left.

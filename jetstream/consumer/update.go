@@ -72,7 +72,7 @@ func (c *Consumer) leaveFilter(cfg *Config) {
 	if cfg.WorkQueue {
 		return
 	}
-	c.next = c.handOverPoint()
+	c.next = c.handOverPoint(c.next)
 	if plain && c.hasBegun() && c.next-1 > delivered.Stream { // an archive does not have Start
 		delivered.Stream = c.next - 1
 		c.setPositions(delivered, floor)
@@ -80,24 +80,24 @@ func (c *Consumer) leaveFilter(cfg *Config) {
 }
 
 // handOverPoint returns the first sequence that a new filter examines: the next match of the present filter, once the consumer has begun.
-func (c *Consumer) handOverPoint() store.Seq {
-	if !c.hasBegun() {
-		return c.next
+func (e *environment) handOverPoint(from store.Seq) store.Seq {
+	if !e.hasBegun() {
+		return from
 	}
-	next, err := c.msgs.Next(c.cfg.Filter, c.next)
+	next, err := e.msgs.Next(e.cfg.Filter, from)
 	if errors.Is(err, store.ErrNotFound) {
-		next = c.lastStored() + 1
+		next = e.lastStored() + 1
 	}
-	return max(c.next, next)
+	return max(from, next)
 }
 
 // hasBegun reports whether the consumer has delivered a message, or a client has waited in vain while the stream had other messages.
 // In the second case, begin has moved the delivered position one message past the ack floor. Info does not show that step.
-func (c *Consumer) hasBegun() bool { return c.state.Delivered().Delivery > 0 || c.onlyPassed() }
+func (e *environment) hasBegun() bool { return e.state.Delivered().Delivery > 0 || e.onlyPassed() }
 
-func (c *Consumer) onlyPassed() bool {
-	delivered := c.state.Delivered()
-	return delivered.Delivery == 0 && delivered.Stream > c.state.AckFloor().Stream
+func (e *environment) onlyPassed() bool {
+	delivered := e.state.Delivered()
+	return delivered.Delivery == 0 && delivered.Stream > e.state.AckFloor().Stream
 }
 
 // begin notes that no message up to last is left to deliver.
