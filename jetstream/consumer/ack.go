@@ -48,7 +48,7 @@ func (c *Consumer) Ack(a *Ack, now int64) {
 		a = &own
 	}
 	switch {
-	case counts && (a.Kind == Undelivered || (a.Kind == Denied && c.losesSkipped())):
+	case counts && (a.Kind == Undelivered || (a.Kind == Denied && c.transit.losesSkipped())):
 		c.undelivered(a, now)
 	case a.Kind == Denied:
 	case !counts || (c.reorders() && c.ackLate(a, now)):
@@ -110,7 +110,7 @@ func (c *Consumer) settleTo(seq store.Seq) {
 	if seq <= floor.Stream {
 		return
 	}
-	if c.needsReports() {
+	if c.transit.needsReports() {
 		c.collectArrived()
 	}
 	delivery := floor.Delivery

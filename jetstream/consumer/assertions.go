@@ -1,6 +1,8 @@
 package consumer
 
 import (
+	"fmt"
+
 	"peregrine/internal/base/invariant"
 	"peregrine/jetstream/store"
 )
@@ -17,8 +19,23 @@ func (c *Consumer) setPositions(delivered, floor store.Position) {
 		c.state.Stand(delivered, floor)
 		return
 	}
-	err := invariant.Failf("consumer %q: %s (delivered %d to %d, ack floor %d to %d)", c.name, problem,
-		c.state.Delivered().Stream, delivered.Stream, c.state.AckFloor().Stream, floor.Stream)
+	c.stop(fmt.Sprintf("%s (delivered %d to %d, ack floor %d to %d)", problem,
+		c.state.Delivered().Stream, delivered.Stream, c.state.AckFloor().Stream, floor.Stream))
+}
+
+// assertParts checks the invariants of the consumer's parts, at a constant cost. Each Tick calls it.
+func (c *Consumer) assertParts() {
+	open := c.transit.open()
+	last := len(open) - 1
+	switch {
+	case last >= 0 && open[last].offset+open[last].count != open[last].reader.sent:
+		c.stop("the deliveries in transit are out of order")
+	}
+}
+
+// stop ends the consumer and its stream after a failed assertion.
+func (c *Consumer) stop(problem string) {
+	err := invariant.Failf("consumer %q: %s", c.name, problem)
 	c.state.Stop(err)
 	c.msgs.Stop(err) // retention must not delete messages on behalf of this consumer
 }

@@ -19,7 +19,7 @@ func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 	from := l.head
 	k := c.buffer
 	d := &k.delivery
-	reader := c.readerFor(nil)
+	reader := c.openTransit().readerFor(c.cfg.DeliverSubject, c.push.tag, nil)
 	*d = Delivery{To: c.cfg.DeliverSubject, Tag: c.push.tag, Count: 1, HeadersOnly: c.cfg.HeadersOnly, Tracker: reader.tracker()}
 	for ; n < budget && *bytes > 0 && l.head < len(l.entries) && c.push.ready(c, now); n++ {
 		e := &l.entries[l.head]
@@ -29,7 +29,9 @@ func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 		l.head++
 		numPending -= min(numPending, 1)
 		last.Delivery++
-		c.track(reader, e.seq, last.Stream, last.Delivery, now)
+		if c.transit.track(reader, e.seq, last.Stream, last.Delivery, now) {
+			c.arrived(e.seq)
+		}
 		last.Stream = max(last.Stream, e.seq)
 		m := &e.msg
 		k.ack = k.acks.Append(k.ack[:0], k.prefix, &api.Ack{

@@ -110,7 +110,7 @@ func (c *Consumer) Cool() bool {
 	if c.reading() || c.transit.firstRemote() != nil {
 		return false
 	}
-	if len(c.transit.open()) > 0 && (c.awaitsResults() || c.transit.newest() != nil) {
+	if len(c.transit.open()) > 0 && (c.transit.awaitsResults() || c.transit.newest() != nil) {
 		return false
 	}
 	for _, s := range c.transit.open() {

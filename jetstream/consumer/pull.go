@@ -213,7 +213,7 @@ func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
 		there -= int64(c.keys.numDeferred())
 	}
 	if there == 0 {
-		if q.Expires == 0 && !c.awaitsDepartedReader() {
+		if q.Expires == 0 && !c.transit.awaitsDepartedReader() {
 			if c.counted {
 				c.begin(c.lastStored())
 			}

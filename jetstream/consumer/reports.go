@@ -98,9 +98,9 @@ func (t *transit) firstRemote() *remoteDelivery {
 // awaitsReports reports whether new messages have to wait for reports. t may be nil.
 func (t *transit) awaitsReports() bool { return t != nil && t.unconfirmed.count >= unconfirmedMax }
 
-// needsReports reports whether a message can leave the stream without an acknowledgement of its own.
-func (c *Consumer) needsReports() bool {
-	return (c.cfg.Ack == AckNone || c.cfg.Ack == AckAll) && c.losesSkipped()
+// needsReports reports whether a message can leave the stream without an acknowledgement of its own. t may be nil.
+func (t *transit) needsReports() bool {
+	return t != nil && (t.cfg.Ack == AckNone || t.cfg.Ack == AckAll) && t.losesSkipped()
 }
 
 // awaitReports takes the first n messages of s, and returns how many of them need no report.
@@ -133,7 +133,15 @@ func (c *Consumer) Report(report tracking.Report, a *Ack, rest []byte, now int64
 	switch report {
 	case tracking.Slow, tracking.Ready:
 		c.used = now
-		c.noteSlowReader(string(rest), report == tracking.Slow, now)
+		to := cmp.Or(c.cfg.DeliverSubject, string(rest)) // an import may have changed the subject
+		switch t := c.openTransit(); {
+		case t == nil:
+		case report == tracking.Slow:
+			t.noteSlow(to, now)
+		default:
+			delete(t.slow, to)
+			c.resumeReader(to)
+		}
 	case tracking.Passed:
 		for field := range bytes.FieldsSeq(rest) {
 			seq, _ := strconv.ParseUint(string(field), 10, 64)

@@ -56,7 +56,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 		c.endNoWait(now)
 		return false
 	}
-	if !c.completeResume(now) || c.awaitsDepartedReader() || c.pausesPush(now) || c.transit.awaitsReports() {
+	if !c.completeResume(now) || c.transit.awaitsDepartedReader() || c.pausesPush(now) || c.transit.awaitsReports() {
 		return false
 	}
 	result := nothing
@@ -229,7 +229,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		d.Tag = c.push.tag
 	}
 	size := c.size()
-	reader := c.readerFor(r)
+	reader := c.openTransit().readerFor(to, d.Tag, r)
 	d.Tracker = reader.tracker()
 	at := c.state.Delivered()
 	before := at.Stream
@@ -284,7 +284,9 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 	if next.source == fromAgain {
 		delivery = 0
 	}
-	c.track(reader, next.seq, before, delivery, now)
+	if c.transit.track(reader, next.seq, before, delivery, now) {
+		c.arrived(next.seq)
+	}
 	if r != nil {
 		c.served(r, size, now)
 	} else {

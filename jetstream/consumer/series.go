@@ -156,12 +156,14 @@ func deliverSeries(c *Consumer, now int64, budget int, bytes *int) int {
 	}
 	at := c.state.Delivered()
 	s := &c.buffer.series
-	reader := c.readerFor(r)
+	reader := c.openTransit().readerFor(r.To, r.Tag, r)
 	*s = Series{To: r.To, Tag: r.Tag, Tracker: reader.tracker(), prefix: c.buffer.prefix, delivery: at.Delivery + 1, numPending: c.numPending}
 	for n = 0; n < len(messages) && *bytes > 0; n++ {
 		m := &messages[n]
 		at.Delivery++
-		c.track(reader, m.Seq, at.Stream, at.Delivery, now)
+		if c.transit.track(reader, m.Seq, at.Stream, at.Delivery, now) {
+			c.arrived(m.Seq)
+		}
 		at.Stream = max(at.Stream, m.Seq)
 		if c.cfg.Ack != AckNone {
 			p := store.PendingMessage{Stream: m.Seq, Delivery: at.Delivery, Time: now, Deliveries: 1}

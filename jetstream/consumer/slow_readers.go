@@ -20,7 +20,7 @@ const slowReadersMin = 512
 // backlogged reports whether deliveries to a subject have to wait.
 func (c *Consumer) backlogged(to string, now int64) bool {
 	if t := c.transit; t != nil {
-		return (len(t.slow) > 0 && t.slow[to] > now) || t.port.Backlogged(to)
+		return (len(t.slow) > 0 && t.slow[to] > now) || t.results.Backlogged(to)
 	}
 	port, ok := c.port.(TrackingPort)
 	return ok && port.Backlogged(to)
@@ -67,32 +67,6 @@ func (c *Consumer) pausesPush(now int64) bool {
 	return true
 }
 
-// noteSlowReader handles the report that the reader of a subject has a backlog, or no longer has one.
-func (c *Consumer) noteSlowReader(to string, slow bool, now int64) {
-	if c.transit == nil && !c.openTransit() {
-		return
-	}
-	t := c.transit
-	if c.cfg.Push() { // an import may have changed the subject
-		to = c.cfg.DeliverSubject
-	}
-	if !slow {
-		delete(t.slow, to)
-		c.resumeReader(to)
-		return
-	}
-	if t.slow == nil {
-		t.slow = map[string]int64{}
-	}
-	limit := max(c.cfg.MaxWaiting, slowReadersMin)
-	if len(t.slow) >= limit {
-		maps.DeleteFunc(t.slow, func(_ string, until int64) bool { return until <= now })
-	}
-	if len(t.slow) < limit || t.slow[to] != 0 {
-		t.slow[to] = nanos.Add(now, tracking.SlowFor)
-	}
-}
-
 // resumeReader ends the pauses that a backlog has caused.
 func (c *Consumer) resumeReader(to string) {
 	if c.push.backlogPause > 0 {
@@ -103,4 +77,18 @@ func (c *Consumer) resumeReader(to string) {
 			r.retry = 0
 		}
 	})
+}
+
+// noteSlow handles the report that the reader of a subject has a backlog.
+func (t *transit) noteSlow(to string, now int64) {
+	if t.slow == nil {
+		t.slow = map[string]int64{}
+	}
+	limit := max(t.cfg.MaxWaiting, slowReadersMin)
+	if len(t.slow) >= limit {
+		maps.DeleteFunc(t.slow, func(_ string, until int64) bool { return until <= now })
+	}
+	if len(t.slow) < limit || t.slow[to] != 0 {
+		t.slow[to] = nanos.Add(now, tracking.SlowFor)
+	}
 }

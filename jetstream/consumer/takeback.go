@@ -77,7 +77,7 @@ func (c *Consumer) undelivered(a *Ack, now int64) {
 	}
 	retry := nanos.Add(now, refusalPause)
 	if a.Kind == Denied {
-		c.countDenial(a.Seq)
+		c.transit.countDenial(a.Seq)
 		retry = retryAfter(c.transit.denials, now)
 	}
 	c.pending.undoDelivery(p, now)
@@ -93,18 +93,17 @@ func (c *Consumer) undelivered(a *Ack, now int64) {
 }
 
 // countDenial counts a report that another server has withheld a message. Several reports during one pause count once.
-func (c *Consumer) countDenial(seq store.Seq) {
-	t := c.transit
-	if c.pending.again.has(t.denied) {
+func (t *transit) countDenial(seq store.Seq) {
+	if t.pending.again.has(t.denied) {
 		return
 	}
-	if _, pending := c.state.Pending(t.denied); !pending {
+	if _, pending := t.state.Pending(t.denied); !pending {
 		t.denials = 0
 	}
 	t.denied = seq
 	t.denials++
 	if t.denials == refusalsMax && t.last != nil {
-		t.port.Unreachable(t.last.to, c.shown(seq))
+		t.results.Unreachable(t.last.to, t.shown(seq))
 	}
 }
 
@@ -141,7 +140,7 @@ func (c *Consumer) readerFailed(r *reader, seq store.Seq, now int64) {
 	t := c.transit
 	t.refusals++
 	if t.refusals == refusalsMax {
-		t.port.Unreachable(r.to, c.shown(seq))
+		t.results.Unreachable(r.to, c.shown(seq))
 	}
 	retry := retryAfter(t.refusals, now)
 	if c.cfg.Push() {

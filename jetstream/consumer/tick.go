@@ -12,6 +12,7 @@ func (c *Consumer) Tick(now int64) {
 	if c.closed {
 		return
 	}
+	c.assertParts()
 	c.retrying = false // Run sets it again
 	if c.paused != 0 && c.paused <= now {
 		c.paused = 0

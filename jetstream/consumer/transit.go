@@ -31,9 +31,14 @@ type TrackingPort interface {
 const transitPause = int64(50 * time.Millisecond)
 
 // transit holds the deliveries whose results the consumer has not collected. The limits on the output of a shard bound it.
+//
+// Invariant: the spans are in the order of the deliveries, so the last one ends with the newest delivery to its reader.
 type transit struct {
+	*environment
+	pending *pendingSet
+	results TrackingPort // the same as port
+
 	sender tracking.Sender
-	port   TrackingPort
 	spans  []span  // in the order of the deliveries
 	head   int     // the spans before this index are collected
 	last   *reader // of the newest delivery
@@ -82,17 +87,10 @@ func (t *transit) open() []span {
 	return t.spans[t.head:]
 }
 
-// readerFor returns the reader for a delivery, or nil if the port reports no results. r is nil for a push consumer.
-func (c *Consumer) readerFor(r *request) *reader {
-	if c.transit == nil && !c.openTransit() {
+// readerFor returns the reader for a delivery, or nil if t is nil. r is nil for a push consumer.
+func (t *transit) readerFor(to string, tag int, r *request) *reader {
+	if t == nil {
 		return nil
-	}
-	t := c.transit
-	to := c.cfg.DeliverSubject
-	tag := c.push.tag
-	if r != nil {
-		to = r.To
-		tag = r.Tag
 	}
 	switch {
 	case r != nil && r.reader != nil && !r.reader.gone && r.reader.Sender == &t.sender:
@@ -104,26 +102,34 @@ func (c *Consumer) readerFor(r *request) *reader {
 		r.reader = t.last
 		t.last.request = r
 	}
-	if c.awaitsResults() {
+	if t.awaitsResults() {
 		t.sender.Watch()
 	}
-	t.sender.SetStrict(c.losesSkipped())
-	t.sender.RequestReports(c.needsReports())
+	t.sender.SetStrict(t.losesSkipped())
+	t.sender.RequestReports(t.needsReports())
 	return t.last
 }
 
-// losesSkipped reports whether the stream can remove a message that has counted as delivered, although no reader has seen it.
-func (c *Consumer) losesSkipped() bool {
-	return (c.cfg.Ack != AckExplicit || c.cfg.MaxDeliver > 0) && c.transit != nil && c.transit.port.RemovesSettled()
+// losesSkipped reports whether the stream can remove a message that has counted as delivered, although no reader has seen it. t may be nil.
+func (t *transit) losesSkipped() bool {
+	return t != nil && (t.cfg.Ack != AckExplicit || t.cfg.MaxDeliver > 0) && t.results.RemovesSettled()
 }
 
-func (c *Consumer) openTransit() bool {
-	if port, ok := c.port.(TrackingPort); ok {
+// openTransit returns c.transit, which it creates if necessary. The result is nil if the port reports no results.
+func (c *Consumer) openTransit() *transit {
+	if c.transit == nil {
+		c.transit = newTransit(&c.environment, &c.pending)
+	}
+	return c.transit
+}
+
+func newTransit(e *environment, pending *pendingSet) *transit {
+	if port, ok := e.port.(TrackingPort); ok {
 		if wake := port.Waker(); wake != nil {
-			c.transit = &transit{sender: tracking.Sender{Wake: wake}, port: port}
+			return &transit{environment: e, pending: pending, results: port, sender: tracking.Sender{Wake: wake}}
 		}
 	}
-	return c.transit != nil
+	return nil
 }
 
 // tracker returns the tracker for the port. r may be nil.
@@ -135,23 +141,22 @@ func (r *reader) tracker() *tracking.Tracker {
 }
 
 // awaitsResults reports whether a successful delivery has an effect that must not wait for the consumer's next event.
-func (c *Consumer) awaitsResults() bool {
-	return c.cfg.Ack == AckNone && (c.pending.count > 0 || c.transit.port.RemovesSettled())
+func (t *transit) awaitsResults() bool {
+	return t.cfg.Ack == AckNone && (t.pending.count > 0 || t.results.RemovesSettled())
 }
 
-// track records a delivery to a result of readerFor. Every delivery passes here. delivery and before are as in span.
-func (c *Consumer) track(r *reader, seq, before store.Seq, delivery store.DeliverySeq, now int64) {
+// track records a delivery to a result of readerFor. Every delivery passes here. delivery and before are as in span. Without a reader, the
+// delivery has arrived at once.
+func (t *transit) track(r *reader, seq, before store.Seq, delivery store.DeliverySeq, now int64) (arrived bool) {
 	if r == nil {
-		c.arrived(seq)
-		return
+		return true
 	}
-	t := c.transit
 	r.sent++
 	if n := len(t.spans); n > t.head {
 		s := &t.spans[n-1]
 		if s.reader == r && s.time == now && s.first+store.Seq(s.count) == seq && s.delivery != 0 && delivery != 0 {
 			s.count++
-			return
+			return false
 		}
 	}
 	if len(t.spans) == cap(t.spans) && t.head >= len(t.spans)/2 {
@@ -159,6 +164,7 @@ func (c *Consumer) track(r *reader, seq, before store.Seq, delivery store.Delive
 		t.head = 0
 	}
 	t.spans = append(t.spans, span{reader: r, offset: r.sent - 1, first: seq, count: 1, before: before, delivery: delivery, time: now})
+	return false
 }
 
 // AppendTags appends those tags of the deliveries that may still be on their way which dst lacks.
@@ -190,7 +196,7 @@ func (c *Consumer) Collect(now int64) (changed bool) {
 		c.takeBackFailed(now)
 		changed = true
 	}
-	if len(t.open()) > 0 && c.awaitsResults() {
+	if len(t.open()) > 0 && c.transit.awaitsResults() {
 		t.sender.Watch()
 	}
 	for ; t.head < len(t.spans); t.head++ {
@@ -243,7 +249,7 @@ func (c *Consumer) spanArrived(s *span, n uint64) {
 	if c.cfg.Ack == AckNone {
 		n = confirmed
 	}
-	if s.delivery == 0 || c.awaitsResults() {
+	if s.delivery == 0 || c.transit.awaitsResults() {
 		for i := range store.Seq(n) {
 			c.arrived(s.first + i)
 		}
@@ -326,19 +332,19 @@ func (t *transit) newest() *span {
 // awaitsDepartedReader reports whether the newest delivery in transit is for a reader that has left. The consumer then
 // waits for the result, because otherwise the reader's successor would get later messages first. While that reader is still
 // there, any other reader runs concurrently with it, and the two have no common order.
-func (c *Consumer) awaitsDepartedReader() bool {
+func (t *transit) awaitsDepartedReader() bool {
 	for {
-		s := c.transit.newest()
+		s := t.newest()
 		if s == nil {
 			return false
 		}
 		if s.reader.Failed() {
 			return true
 		}
-		if s.reader.to == c.cfg.DeliverSubject || c.port.Listening(s.reader.to) {
+		if s.reader.to == t.cfg.DeliverSubject || t.port.Listening(s.reader.to) {
 			return false
 		}
-		c.transit.sender.Watch()
+		t.sender.Watch()
 		if s.reached() < s.count {
 			return true
 		}
