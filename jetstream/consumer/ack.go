@@ -40,7 +40,7 @@ func (c *Consumer) Ack(a *Ack, now int64) {
 	if !a.isFor(c) {
 		return
 	}
-	c.used = now
+	c.clients.used = now
 	counts := true
 	if c.deadLetters != nil {
 		own := *a

@@ -7,9 +7,9 @@ import (
 
 func TestPushConsumerWithASubscriberIsNotInactive(t *testing.T) {
 	b := newBench(t, Config{Ack: AckExplicit, DeliverSubject: "d", Inactive: 5 * time.Second})
-	b.c.Interest(true, 0, b.now)
+	b.c.clients.Interest(true, 0, b.now)
 	b.pass(time.Minute)
-	b.c.Interest(false, 0, b.now)
+	b.c.clients.Interest(false, 0, b.now)
 	b.pass(4 * time.Second)
 	if len(b.events) != 0 {
 		t.Fatalf("events %+v", b.events)

@@ -27,7 +27,9 @@ func (c *Consumer) setPositions(delivered, floor store.Position) {
 func (c *Consumer) assertParts() {
 	open := c.transit.open()
 	last := len(open) - 1
-	switch {
+	switch l := &c.clients.requests; {
+	case (l.first == nil) != (l.len == 0) || (l.len == 0 && l.bytes != 0):
+		c.stop("a pull request has ended twice")
 	case last >= 0 && open[last].offset+open[last].count != open[last].reader.sent:
 		c.stop("the deliveries in transit are out of order")
 	}

@@ -19,9 +19,9 @@ func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 	from := l.head
 	k := c.buffer
 	d := &k.delivery
-	reader := c.openTransit().readerFor(c.cfg.DeliverSubject, c.push.tag, nil)
-	*d = Delivery{To: c.cfg.DeliverSubject, Tag: c.push.tag, Count: 1, HeadersOnly: c.cfg.HeadersOnly, Tracker: reader.tracker()}
-	for ; n < budget && *bytes > 0 && l.head < len(l.entries) && c.push.ready(c, now); n++ {
+	reader := c.openTransit().readerFor(c.cfg.DeliverSubject, c.clients.push.tag, nil)
+	*d = Delivery{To: c.cfg.DeliverSubject, Tag: c.clients.push.tag, Count: 1, HeadersOnly: c.cfg.HeadersOnly, Tracker: reader.tracker()}
+	for ; n < budget && *bytes > 0 && l.head < len(l.entries) && c.clients.push.ready(c.cfg, now); n++ {
 		e := &l.entries[l.head]
 		if e.state != present || e.seq == 0 || l.behind() {
 			break
@@ -42,7 +42,7 @@ func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 		c.port.Deliver(d)
 		size := len(m.Subject) + len(k.ack) + len(m.Header) + len(m.Payload)
 		*bytes -= size
-		c.push.sent(c, size, now)
+		c.clients.pushed(size, c.pending.count, now)
 	}
 	if n > 0 {
 		c.next = l.entries[l.head-1].seq + 1
@@ -50,7 +50,8 @@ func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 			c.numPending = numPending
 		}
 		c.moveTo(last)
-		c.used, c.lastActive = now, now
+		c.clients.used = now
+		c.lastActive = now
 		clear(l.entries[from:l.head])
 	}
 	return n

@@ -8,12 +8,8 @@ import (
 // Shift reports that the clock has jumped by the given number of nanoseconds. All timeouts keep their durations, and a
 // pause keeps its end. Call Commit afterwards.
 func (c *Consumer) Shift(by int64) {
-	nanos.Shift(by, &c.used, &c.lastActive, &c.lastAck, &c.resumed, &c.gaveUpAt, &c.requests.soonest)
-	c.requests.each(func(r *request) { nanos.Shift(by, &r.expires, &r.beat, &r.retry) })
-	if c.modeState != &emptyModeState {
-		nanos.Shift(by, &c.push.since, &c.push.beat, &c.push.free, &c.push.askedAt, &c.pin.at, &c.pin.until, &c.replay.wake, &c.replay.sent)
-		nanos.Shift(by, &c.push.pace.resume, &c.push.retry)
-	}
+	nanos.Shift(by, &c.lastActive, &c.lastAck, &c.resumed, &c.gaveUpAt)
+	c.clients.shift(by)
 	open := c.transit.open()
 	for i := range open {
 		nanos.Shift(by, &open[i].time)

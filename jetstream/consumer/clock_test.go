@@ -12,7 +12,7 @@ func TestTimeoutsKeepTheirDurationsWhenTheClockJumps(t *testing.T) {
 		b := newBench(t, cfg, "a", "b")
 		b.now += int64(5 * time.Hour)
 		if cfg.Push() {
-			b.c.Interest(true, 0, b.now)
+			b.c.clients.Interest(true, 0, b.now)
 			b.run()
 		} else {
 			b.pull("in", Request{Batch: 10, Expires: 20 * time.Second, Heartbeat: 3 * time.Second})

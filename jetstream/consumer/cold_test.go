@@ -104,7 +104,7 @@ func readingAhead(t *testing.T, seed uint64, bound store.Seq) {
 	port := &cold{t: t}
 	c := New(Options{Name: "C", Config: &Config{Stream: "S", DeliverSubject: "d"}, Start: Start{Next: 1, Bound: bound},
 		Messages: &msgs.Queries, State: store.NewMemoryConsumer(nil), Port: port, Fresh: true}, now)
-	c.Interest(true, 0, now)
+	c.clients.Interest(true, 0, now)
 	removed, beside := map[store.Seq]bool{}, 0
 	for rounds := 0; len(port.seqs)+len(removed) < n; rounds++ {
 		if rounds > 10*n {

@@ -42,14 +42,12 @@ type Consumer struct {
 	keys        *keyOrder    // nil without keys
 	deadLetters *DeadLetters // nil without dead letters
 
-	requests   requestList
-	*modeState // emptyModeState for most pull consumers
+	clients Clients
 
 	// backlogSince is the time of the message with which the undelivered messages have begun, as far as Stored can tell.
 	backlogSince int64
 
 	paused      int64 // end of the pause; 0: not paused
-	used        int64 // time of the last request, delivery or acknowledgement
 	lastActive  int64 // time of the last delivery
 	lastAck     int64
 	resumed     int64  // time of New
@@ -74,24 +72,6 @@ type environment struct {
 func (e *environment) lastStored() store.Seq {
 	_, last := e.msgs.Bounds()
 	return last
-}
-
-// modeState is the state that only some kinds of consumers have: those that push, that pin
-// clients, and that replay messages at their original speed.
-type modeState struct {
-	push   pushState
-	pin    pinState
-	replay replayState
-}
-
-// Consumers share emptyModeState, so that an idle one needs little memory. It is never changed.
-var emptyModeState modeState
-
-// openModeState makes the mode state ready for changes, if the configuration needs it.
-func (c *Consumer) openModeState() {
-	if c.modeState == &emptyModeState && (c.cfg.Push() || c.cfg.Original || c.cfg.Priority == PriorityPinned) {
-		c.modeState = new(modeState)
-	}
 }
 
 // deliveryBuffer is the memory for a delivery.
@@ -129,12 +109,6 @@ func (c *Consumer) Cool() bool {
 	return true
 }
 
-// LastUsed is the time of the last request, delivery or acknowledgement.
-func (c *Consumer) LastUsed() int64 { return c.used }
-
-// CountAsUsed keeps the time before at from counting as inactivity.
-func (c *Consumer) CountAsUsed(at int64) { c.used = max(c.used, at) }
-
 // Activity returns the times of the last delivery and of the last acknowledgement. 0 means never.
 func (c *Consumer) Activity() (delivery, ack int64) { return c.lastActive, c.lastAck }
 
@@ -143,12 +117,13 @@ const spentTime = math.MaxInt64
 
 // New returns a consumer. now is the current time.
 func New(o Options, now int64) *Consumer {
-	c := &Consumer{start: o.Start, used: now, lastActive: o.LastDelivery, lastAck: o.LastAck, modeState: &emptyModeState}
+	c := &Consumer{start: o.Start, lastActive: o.LastDelivery, lastAck: o.LastAck}
 	c.environment = environment{name: o.Name, cfg: o.Config, msgs: o.Messages, state: o.State, port: o.Port}
 	c.pending = pendingSet{environment: &c.environment, pendingIndex: &emptyPendingIndex}
-	c.openModeState()
+	c.clients = Clients{environment: &c.environment, modeState: &emptyModeState, used: now}
+	c.clients.openModeState()
 	if c.cfg.Push() {
-		c.push.init(c.cfg, now)
+		c.clients.push.init(c.cfg, now)
 	}
 	if o.Fresh {
 		at := store.Position{Stream: max(c.start.Next, 1) - 1}
@@ -174,7 +149,7 @@ func (c *Consumer) resume(now int64) {
 		c.pending.rebuildDue()
 	}
 	if c.cfg.Original {
-		c.replay.until = c.lastStored()
+		c.clients.replay.until = c.lastStored()
 	}
 	c.counted = false
 	c.arrange(now)
@@ -265,7 +240,7 @@ func (c *Consumer) Stored(seq store.Seq, at int64) {
 
 // AwaitsPull reports whether Run has no work for a new message before the next pull request.
 func (c *Consumer) AwaitsPull() bool {
-	return c.requests.len == 0 && c.keys == nil && !c.halfResumed && !c.retrying && len(c.transit.open()) == 0 && !c.cfg.Push()
+	return c.clients.requests.len == 0 && c.keys == nil && !c.halfResumed && !c.retrying && len(c.transit.open()) == 0 && !c.cfg.Push()
 }
 
 // Oldest returns the lowest sequence whose removal concerns the consumer.
@@ -475,7 +450,7 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	c.arrange(now)
 	c.lastActive = 0
 	c.lastAck = 0
-	c.used = now
+	c.clients.used = now
 	return seq
 }
 
@@ -499,10 +474,10 @@ func (c *Consumer) Close(code int, text string, ended bool) {
 	}
 	c.closed = true
 	if text != "" {
-		c.requests.each(func(r *request) {
+		c.clients.requests.each(func(r *request) {
 			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: code, Text: text, Ended: ended, PendingMessages: r.Batch, PendingBytes: r.MaxBytes})
 		})
 	}
-	c.requests = requestList{}
+	c.clients.requests = requestList{}
 	c.forgetReads()
 }

@@ -38,7 +38,7 @@
 //	pendingSet       the pending messages and their deadlines        pending.go
 //	redeliveryQueue  the pending messages that are due again         redelivery.go
 //	keyOrder         keys, deferred messages and notes of holds      keys.go, deferred.go, backlog.go, hold_notes.go
-//	requestList      the waiting requests                            pull.go
+//	Clients          the pull requests, or the push subscriber       clients.go, pull.go, push.go, priority.go
 //	transit          the deliveries in transit                       transit.go
 //
 // # Invariants

@@ -72,7 +72,7 @@ func compareWithModel(t *testing.T, cfg Config, start DeliverPolicy, r *rand.Ran
 	n.begin(start)
 	if cfg.Push() {
 		n.listening = true
-		b.c.Interest(true, 0, b.now)
+		b.c.clients.Interest(true, 0, b.now)
 		b.run()
 		n.run()
 	}
@@ -198,7 +198,7 @@ func randomStep(r *rand.Rand, b *bench, n *naive, publish func()) string {
 		}
 		b.restart()
 		if n.cfg.Push() {
-			b.c.Interest(true, 0, b.now)
+			b.c.clients.Interest(true, 0, b.now)
 		}
 		b.c.Tick(b.now)
 		b.run()

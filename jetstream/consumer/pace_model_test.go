@@ -92,9 +92,9 @@ func (m *lineModel) copyAll() time.Duration {
 	_, last := m.msgs.Bounds()
 	began := m.now
 	m.free = began
-	m.c.Interest(true, 0, m.now)
+	m.c.clients.Interest(true, 0, m.now)
 	for m.send(); m.sent < last; m.send() {
-		p := &m.c.push
+		p := &m.c.clients.push
 		if m.now > m.free+int64(time.Minute) {
 			m.t.Fatalf("the copy stops after %d of %d messages: window %d, under way %d", m.sent, last, p.window, p.underWay)
 		}

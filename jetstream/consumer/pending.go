@@ -35,7 +35,7 @@ type pendingIndex struct {
 	skippedAck store.Seq
 	// postponed is the time to which expire has last moved the deadline of a delivery in transit.
 	postponed int64
-	// deadlineScan is the result of lastDeadline, and the value of Consumer.used for which it holds.
+	// deadlineScan is the result of lastDeadline, and the value of Clients.used for which it holds.
 	deadlineScan struct{ latest, used int64 }
 }
 

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"peregrine/jetstream/internal/base/nanos"
-	"peregrine/jetstream/store"
 )
 
 // pinState holds the pinned client, which receives all messages of its group.
@@ -18,8 +17,8 @@ type pinState struct {
 
 // refusePriority returns an error if the request's group or priority is
 // invalid.
-func (c *Consumer) refusePriority(q *Request) (code int, text string) {
-	policy := c.cfg.Priority
+func (cl *Clients) refusePriority(q *Request) (code int, text string) {
+	policy := cl.cfg.Priority
 	switch {
 	case (q.MinPending > 0 || q.MinAckPending > 0) && policy != PriorityOverflow:
 		return 400, "Bad Request - Not a Overflow Priority consumer"
@@ -31,9 +30,9 @@ func (c *Consumer) refusePriority(q *Request) (code int, text string) {
 		return 0, ""
 	case q.Group == "":
 		return 400, "Bad Request - Priority Group missing"
-	case !slices.Contains(c.cfg.Groups, q.Group):
+	case !slices.Contains(cl.cfg.Groups, q.Group):
 		return 400, "Bad Request - Invalid Priority Group"
-	case q.Pin != "" && c.pin.id != "" && q.Pin != c.pin.id:
+	case q.Pin != "" && cl.pin.id != "" && q.Pin != cl.pin.id:
 		return 423, "Nats-Pin-Id mismatch"
 	}
 	return 0, ""
@@ -52,92 +51,85 @@ func (l *requestList) enqueue(r *request, policy PriorityPolicy) {
 	l.insert(r, before)
 }
 
-// eligible reports whether a request may receive the next message.
-func (c *Consumer) eligible(r *request, now int64) bool {
-	switch c.cfg.Priority {
+// eligible reports whether a request may receive the next message. overflows is Consumer.overflows.
+func (cl *Clients) eligible(r *request, overflows func(*request) bool) bool {
+	switch cl.cfg.Priority {
 	case PriorityOverflow:
-		if r.MinPending <= 0 && r.MinAckPending <= 0 {
-			return true
-		}
-		if r.MinPending > 0 && int64(c.count()-c.keys.numDeferred())+int64(c.pending.unsent) >= r.MinPending {
-			return true
-		}
-		return r.MinAckPending > 0 && int64(c.pending.count) >= r.MinAckPending
+		return (r.MinPending <= 0 && r.MinAckPending <= 0) || overflows(r)
 	case PriorityPinned:
-		return c.pin.serves(c, r)
+		return cl.servesPin(r)
 	}
 	return true
 }
 
-// serves reports whether a request of a pinned group may receive the next message.
+// overflows reports whether the consumer has reached one of the thresholds of a request.
+func (c *Consumer) overflows(r *request) bool {
+	if r.MinPending > 0 && int64(c.count()-c.keys.numDeferred())+int64(c.pending.unsent) >= r.MinPending {
+		return true
+	}
+	return r.MinAckPending > 0 && int64(c.pending.count) >= r.MinAckPending
+}
+
+// servesPin reports whether a request of a pinned group may receive the next message.
 // It ends a request with an outdated pin.
-func (p *pinState) serves(c *Consumer, r *request) bool {
+func (cl *Clients) servesPin(r *request) bool {
+	p := &cl.pin
 	if r.Pin == p.id {
 		return true // this client is pinned, or none is
 	}
 	if r.Pin != "" {
-		c.requests.end(c.port, r, 423, "Nats-Wrong-Pin-Id")
+		cl.requests.end(cl.port, r, 423, "Nats-Wrong-Pin-Id")
 	}
 	return false
 }
 
-// mark adds the pin's id to a delivery. If no client is pinned, it pins the client of r,
+// markPin adds the pin's id to a delivery. If no client is pinned, it pins the client of r,
 // unless r has no group.
-func (p *pinState) mark(c *Consumer, d *Delivery, r *request, now int64) {
-	if c.cfg.Priority != PriorityPinned {
+func (cl *Clients) markPin(d *Delivery, r *request, now int64) {
+	p := &cl.pin
+	if cl.cfg.Priority != PriorityPinned {
 		return
 	}
 	d.Pinned = true
 	if p.id == "" && !r.Plain {
-		*p = pinState{id: c.port.NewID(), at: now}
+		*p = pinState{id: cl.port.NewID(), at: now}
 		r.Pin = p.id
-		p.extend(c, now)
-		c.port.Advise(&Advisory{Event: Pinned, Group: r.Group, Pin: p.id})
+		cl.extendPin(now)
+		cl.port.Advise(&Advisory{Event: Pinned, Group: r.Group, Pin: p.id})
 	}
 	d.Pin = p.id
 }
 
-func (p *pinState) extend(c *Consumer, now int64) {
-	if c.cfg.PriorityTimeout > 0 {
-		p.until = nanos.Add(now, c.cfg.PriorityTimeout)
+func (cl *Clients) extendPin(now int64) {
+	if cl.cfg.PriorityTimeout > 0 {
+		cl.pin.until = nanos.Add(now, cl.cfg.PriorityTimeout)
 	}
 }
 
-func (p *pinState) tick(c *Consumer, now int64) {
-	if p.id != "" && p.until != 0 && p.until <= now {
-		p.end(c, "timeout")
-	}
-}
-
-// end removes the pin, so that another client can receive messages.
-func (p *pinState) end(c *Consumer, reason string) {
+// endPin removes the pin, so that another client can receive messages.
+func (cl *Clients) endPin(reason string) {
+	p := &cl.pin
 	group := ""
-	if len(c.cfg.Groups) > 0 {
-		group = c.cfg.Groups[0]
+	if len(cl.cfg.Groups) > 0 {
+		group = cl.cfg.Groups[0]
 	}
-	c.port.Advise(&Advisory{Event: Unpinned, Group: group, Pin: p.id, Reason: reason})
+	cl.port.Advise(&Advisory{Event: Unpinned, Group: group, Pin: p.id, Reason: reason})
 	*p = pinState{}
 }
 
 // Unpin removes the pin, so that another client can receive messages. It
 // returns false if no client was pinned. Call Run afterwards.
-func (c *Consumer) Unpin() bool {
-	if c.pin.id == "" {
+func (cl *Clients) Unpin() bool {
+	if cl.pin.id == "" {
 		return false
 	}
-	c.pin.end(c, "admin")
+	cl.endPin("admin")
 	return true
 }
 
-func (p *pinState) shown(c *Consumer) (group, id string, at int64) {
-	if c.cfg.Priority == PriorityNone || len(c.cfg.Groups) == 0 {
+func (cl *Clients) shownPin() (group, id string, at int64) {
+	if cl.cfg.Priority == PriorityNone || len(cl.cfg.Groups) == 0 {
 		return "", "", 0
 	}
-	return c.cfg.Groups[0], p.id, p.at
-}
-
-// settleFlow settles the messages that a client reports as processed.
-func (c *Consumer) settleFlow(upTo uint64, now int64) {
-	c.lastAck = now
-	c.settleTo(min(store.Seq(upTo), c.state.Delivered().Stream))
+	return cl.cfg.Groups[0], cl.pin.id, cl.pin.at
 }

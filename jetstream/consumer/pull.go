@@ -129,8 +129,8 @@ const (
 
 func (q *Request) memory() int { return requestBytes + len(q.To) + len(q.Group) + len(q.Pin) }
 
-// WaitingBytes returns about the memory of a consumer's waiting requests.
-func WaitingBytes(c *Consumer) int { return c.requests.bytes }
+// WaitingBytes returns about the memory of the waiting requests.
+func (cl *Clients) WaitingBytes() int { return cl.requests.bytes }
 
 // refusal returns the text of a status if the list has no room for q, or "". Clients know the beginning of the text.
 func (l *requestList) refusal(q *Request, maxWaiting int) string {
@@ -148,17 +148,17 @@ func (c *Consumer) Pull(q *Request, now int64) {
 	if q.To == "" || c.closed {
 		return
 	}
-	c.used = now
-	tag := c.tagFor(q)
-	if code, text := c.refuse(q); text != "" {
+	c.clients.used = now
+	tag := c.clients.tagFor(c.transit, q)
+	if code, text := c.clients.refuse(q); text != "" {
 		c.port.Tell(&Status{To: q.To, Tag: tag, Code: code, Text: text})
 		return
 	}
-	if c.cfg.Priority == PriorityPinned && q.Pin != "" && q.Pin == c.pin.id {
-		c.pin.extend(c, now)
+	if c.cfg.Priority == PriorityPinned && q.Pin != "" && q.Pin == c.clients.pin.id {
+		c.clients.extendPin(now)
 	}
-	if c.requests.refusal(q, c.cfg.MaxWaiting) != "" {
-		c.expireRequests(now)
+	if c.clients.requests.refusal(q, c.cfg.MaxWaiting) != "" {
+		c.clients.expireRequests(now)
 	}
 	if q.NoWait {
 		if code, text := c.refuseNoWait(q); text != "" {
@@ -166,7 +166,7 @@ func (c *Consumer) Pull(q *Request, now int64) {
 			return
 		}
 	}
-	if text := c.requests.refusal(q, c.cfg.MaxWaiting); text != "" {
+	if text := c.clients.requests.refusal(q, c.cfg.MaxWaiting); text != "" {
 		// A client with heartbeats notices that they are missing.
 		if q.Heartbeat == 0 {
 			c.port.Tell(&Status{To: q.To, Tag: tag, Code: 409, Text: text})
@@ -181,14 +181,14 @@ func (c *Consumer) Pull(q *Request, now int64) {
 	if q.Heartbeat > 0 {
 		r.beat = nanos.Add(now, q.Heartbeat)
 	}
-	c.requests.enqueue(r, c.cfg.Priority)
-	c.requests.countTag(r, 1)
+	c.clients.requests.enqueue(r, c.cfg.Priority)
+	c.clients.requests.countTag(r, 1)
 }
 
 // refuse checks a request against the configuration. It returns an empty text if
 // the request is allowed.
-func (c *Consumer) refuse(q *Request) (code int, text string) {
-	cfg := c.cfg
+func (cl *Clients) refuse(q *Request) (code int, text string) {
+	cfg := cl.cfg
 	switch {
 	case cfg.Push():
 		return 409, "Consumer is push based"
@@ -203,7 +203,7 @@ func (c *Consumer) refuse(q *Request) (code int, text string) {
 	case cfg.MaxRequestMaxBytes > 0 && q.MaxBytes > cfg.MaxRequestMaxBytes:
 		return 409, fmt.Sprintf("Exceeded MaxRequestMaxBytes of %d", cfg.MaxRequestMaxBytes)
 	}
-	return c.refusePriority(q)
+	return cl.refusePriority(q)
 }
 
 // refuseNoWait returns a status if a no_wait request would receive no message.
@@ -221,9 +221,9 @@ func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
 		}
 		return 0, ""
 	}
-	c.requests.dropUninterested(c.port)
+	c.clients.requests.dropUninterested(c.port)
 	wanted := int64(0)
-	c.requests.each(func(r *request) { wanted += int64(r.Batch) })
+	c.clients.requests.each(func(r *request) { wanted += int64(r.Batch) })
 	if there < wanted {
 		return 408, "Requests Pending"
 	}
@@ -241,56 +241,56 @@ func (l *requestList) dropUninterested(port Port) {
 
 // tickRequests handles the requests when one of them expires or needs a heartbeat. That moment
 // also ends the no_wait requests that MaxAckPending has held up.
-func (c *Consumer) tickRequests(now int64) {
+func (cl *Clients) tickRequests(hasWork func() bool, now int64) {
 	due := false // soonest may be too early
-	if c.requests.noWait > 0 {
-		c.requests.each(func(r *request) { due = due || r.expired(now) || (r.beat != 0 && r.beat <= now) })
+	if cl.requests.noWait > 0 {
+		cl.requests.each(func(r *request) { due = due || r.expired(now) || (r.beat != 0 && r.beat <= now) })
 	}
 	if due {
-		c.endNoWait(now)
+		cl.endNoWait(hasWork, now)
 	}
-	c.expireRequests(now)
+	cl.expireRequests(now)
 }
 
 func (r *request) expired(now int64) bool { return r.expires != 0 && r.expires <= now }
 
 // timeOut ends a request that has expired. It has kept the consumer in use until now.
-func (c *Consumer) timeOut(r *request, now int64) {
-	c.used = now
-	c.requests.end(c.port, r, 408, "Request Timeout")
+func (cl *Clients) timeOut(r *request, now int64) {
+	cl.used = now
+	cl.requests.end(cl.port, r, 408, "Request Timeout")
 }
 
 // endNoWait ends the no_wait requests when the consumer has no message for them. A request with an
 // expiry waits for its first message.
-func (c *Consumer) endNoWait(now int64) {
-	if c.requests.noWait == 0 {
+func (cl *Clients) endNoWait(hasWork func() bool, now int64) {
+	if cl.requests.noWait == 0 {
 		return
 	}
-	c.requests.each(func(r *request) {
-		waitsForReader := r.pause > 0 && c.hasWork()
+	cl.requests.each(func(r *request) {
+		waitsForReader := r.pause > 0 && hasWork()
 		if r.NoWait && !waitsForReader && !r.expired(now) && (r.delivered > 0 || r.expires == 0) {
-			c.used = now
-			c.requests.remove(r)
-			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 404, Text: "No Messages"})
-			c.requests.reportCompletion(c.port, r)
+			cl.used = now
+			cl.requests.remove(r)
+			cl.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 404, Text: "No Messages"})
+			cl.requests.reportCompletion(cl.port, r)
 		}
 	})
 }
 
 // pick returns the request that receives the next message, which has size bytes, or
 // nil if there is none. It ends requests that cannot take a message of this size.
-func (c *Consumer) pick(now int64, size int) *request {
-	for r := c.requests.first; r != nil; {
+func (cl *Clients) pick(t *transit, overflows func(*request) bool, size int, now int64) *request {
+	for r := cl.requests.first; r != nil; {
 		next := r.next
 		switch {
 		case r.expired(now):
-			c.timeOut(r, now)
-		case c.pausesRequest(r, now) || !c.eligible(r, now):
-		case !c.port.Listening(r.To):
-			c.requests.remove(r)
+			cl.timeOut(r, now)
+		case cl.pausesRequest(t, r, now) || !cl.eligible(r, overflows):
+		case !cl.port.Listening(r.To):
+			cl.requests.remove(r)
 		case r.MaxBytes > 0 && size > r.MaxBytes:
-			c.requests.end(c.port, r, 409, "Message Size Exceeds MaxBytes")
-			c.requests.reportCompletion(c.port, r)
+			cl.requests.end(cl.port, r, 409, "Message Size Exceeds MaxBytes")
+			cl.requests.reportCompletion(cl.port, r)
 		default:
 			return r
 		}
@@ -308,7 +308,7 @@ func (l *requestList) end(port Port, r *request, code int, text string) {
 
 // served counts a message for a request, and ends the request when it is
 // complete.
-func (c *Consumer) served(r *request, size int, now int64) {
+func (cl *Clients) served(r *request, size int, now int64) {
 	r.delivered++
 	r.Batch--
 	bounded := r.MaxBytes > 0
@@ -321,15 +321,15 @@ func (c *Consumer) served(r *request, size int, now int64) {
 		r.beat = nanos.Add(now, r.Heartbeat)
 	}
 	if r.Batch > 0 {
-		c.requests.unlink(r)
-		c.requests.enqueue(r, c.cfg.Priority)
+		cl.requests.unlink(r)
+		cl.requests.enqueue(r, cl.cfg.Priority)
 		return
 	}
-	c.requests.remove(r)
-	c.requests.reportCompletion(c.port, r)
+	cl.requests.remove(r)
+	cl.requests.reportCompletion(cl.port, r)
 	r.filled = !bounded
 	if bounded && r.MaxBytes > 0 {
-		c.port.Tell(&Status{
+		cl.port.Tell(&Status{
 			To: r.To, Tag: r.Tag, Code: 409, Text: "Batch Completed", Ended: true, PendingMessages: r.Batch, PendingBytes: r.MaxBytes,
 		})
 	}
@@ -337,23 +337,23 @@ func (c *Consumer) served(r *request, size int, now int64) {
 
 // expireRequests ends requests that have expired or whose client no longer
 // listens, and sends heartbeats.
-func (c *Consumer) expireRequests(now int64) {
-	c.requests.soonest = 0
-	c.requests.each(func(r *request) {
+func (cl *Clients) expireRequests(now int64) {
+	cl.requests.soonest = 0
+	cl.requests.each(func(r *request) {
 		switch {
 		case r.expired(now):
-			c.timeOut(r, now)
+			cl.timeOut(r, now)
 			return
-		case !c.port.Listening(r.To):
-			c.requests.remove(r)
+		case !cl.port.Listening(r.To):
+			cl.requests.remove(r)
 			return
 		case r.beat != 0 && r.beat <= now:
-			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.shownDelivered()})
+			cl.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: cl.shownDelivered()})
 			r.beat = nanos.Add(now, r.Heartbeat)
 		}
 		if r.retry <= now {
 			r.retry = 0
 		}
-		c.requests.note(r)
+		cl.requests.note(r)
 	})
 }

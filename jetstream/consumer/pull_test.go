@@ -173,7 +173,7 @@ func TestPinned(t *testing.T) {
 	b.want("a: 2 s #1 num_pending=0 pin=id1")
 	b.pull("c", Request{Group: "g", Pin: "other"})
 	b.want("c: 423 Nats-Pin-Id mismatch")
-	b.c.Unpin()
+	b.c.clients.Unpin()
 	b.publish("s")
 	b.want("b: 3 s #1 num_pending=0 pin=id2")
 	b.pass(time.Minute)

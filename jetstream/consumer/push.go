@@ -5,6 +5,7 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/nanos"
+	"peregrine/jetstream/store"
 )
 
 // These are the window sizes of flow control, in bytes that a client has not
@@ -54,27 +55,29 @@ const burstPause = time.Second
 
 // burstEnd returns the time at which a consumer with AckFlow asks for the acknowledgement of its last
 // messages, or 0 if the next heartbeat is early enough for that.
-func (p *pushState) burstEnd(c *Consumer) int64 {
-	if c.cfg.Ack != AckFlow || c.cfg.Heartbeat <= burstPause || c.pending.count == 0 || !p.active || p.asked != "" {
+func (cl *Clients) burstEnd(pending int) int64 {
+	p := &cl.push
+	if cl.cfg.Ack != AckFlow || cl.cfg.Heartbeat <= burstPause || pending == 0 || !p.active || p.asked != "" {
 		return 0
 	}
-	return p.beat - int64(c.cfg.Heartbeat-burstPause)
+	return p.beat - int64(cl.cfg.Heartbeat-burstPause)
 }
 
-func (p *pushState) update(c *Consumer, old *Config, now int64) {
-	if old.RateBits != c.cfg.RateBits { // the wait that the old rate has caused may last for days
+func (cl *Clients) updatePush(old *Config, now int64) {
+	p := &cl.push
+	if old.RateBits != cl.cfg.RateBits { // the wait that the old rate has caused may last for days
 		p.free = 0
 	}
-	if old.DeliverSubject != c.cfg.DeliverSubject {
-		p.init(c.cfg, now)
-		p.active = c.cfg.Push() && c.port.Listening(c.cfg.DeliverSubject)
+	if old.DeliverSubject != cl.cfg.DeliverSubject {
+		p.init(cl.cfg, now)
+		p.active = cl.cfg.Push() && cl.port.Listening(cl.cfg.DeliverSubject)
 	}
 }
 
 // Interest reports whether there is a subscriber to the deliver subject. tag is
 // returned with everything that is sent there. Call Run afterwards.
-func (c *Consumer) Interest(up bool, tag int, now int64) {
-	p := &c.push
+func (cl *Clients) Interest(up bool, tag int, now int64) {
+	p := &cl.push
 	p.tag = tag
 	p.retry = 0
 	if p.active == up {
@@ -83,11 +86,11 @@ func (c *Consumer) Interest(up bool, tag int, now int64) {
 	waited := max(now-p.since, 0)
 	p.active = up
 	p.since = now
-	c.used = now
+	cl.used = now
 	if up {
 		p.restartFlow()
-		p.openWindow(c.cfg, waited)
-		p.planHeartbeat(c.cfg, now)
+		p.openWindow(cl.cfg, waited)
+		p.planHeartbeat(cl.cfg, now)
 	}
 }
 
@@ -99,11 +102,11 @@ func (p *pushState) restartFlow() {
 }
 
 // ready reports whether flow control and the rate limit allow another message.
-func (p *pushState) ready(c *Consumer, now int64) bool {
+func (p *pushState) ready(cfg *Config, now int64) bool {
 	if !p.active || (p.window > 0 && p.underWay > p.window) || now < p.pace.resume || now < p.retry {
 		return false
 	}
-	return c.cfg.RateBits == 0 || p.free <= now+p.burst(c.cfg)
+	return cfg.RateBits == 0 || p.free <= now+p.burst(cfg)
 }
 
 // burst returns the time by which a consumer may be ahead of its rate. After a
@@ -116,56 +119,67 @@ func sendTime(cfg *Config, bytes int) int64 {
 	return int64(min(float64(bytes)*8/float64(cfg.RateBits)*float64(time.Second), 1<<61))
 }
 
-// sent counts a sent message.
-func (p *pushState) sent(c *Consumer, size int, now int64) {
-	if c.cfg.RateBits > 0 {
-		p.free = max(p.free, now) + sendTime(c.cfg, size)
+// pushed counts a sent message.
+func (cl *Clients) pushed(size, pending int, now int64) {
+	p := &cl.push
+	if cl.cfg.RateBits > 0 {
+		p.free = max(p.free, now) + sendTime(cl.cfg, size)
 	}
-	p.planHeartbeat(c.cfg, now)
+	p.planHeartbeat(cl.cfg, now)
 	if p.window == 0 {
 		return
 	}
 	p.underWay += size
-	full := c.cfg.Ack == AckFlow && c.cfg.MaxAckPending > 0 && c.pending.count >= c.cfg.MaxAckPending
+	full := cl.cfg.Ack == AckFlow && cl.cfg.MaxAckPending > 0 && pending >= cl.cfg.MaxAckPending
 	if p.underWay > p.window/2 || full {
-		p.ask(c, now)
+		cl.askFlow(now)
 	}
 }
 
-// ask sends a flow control request, unless one waits for its response.
-func (p *pushState) ask(c *Consumer, now int64) {
+// askFlow sends a flow control request, unless one waits for its response.
+func (cl *Clients) askFlow(now int64) {
+	p := &cl.push
 	if p.asked != "" {
 		return
 	}
-	prefix := api.AppendFlowControlPrefix(nil, c.cfg.Domain, c.cfg.AccountHash, c.cfg.Stream, c.name)
-	p.asked = string(prefix) + c.port.NewID()
+	prefix := api.AppendFlowControlPrefix(nil, cl.cfg.Domain, cl.cfg.AccountHash, cl.cfg.Stream, cl.name)
+	p.asked = string(prefix) + cl.port.NewID()
 	p.askedSize = p.underWay
 	p.askedAt = now
-	c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "FlowControl Request", Reply: p.asked})
-	p.pause(c.cfg, now)
+	cl.port.Tell(&Status{To: cl.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "FlowControl Request", Reply: p.asked})
+	p.pause(cl.cfg, now)
 }
 
 // FlowControl handles a client's response to a flow control request. upTo is the
 // sequence up to which the client has processed messages, or 0 if the response
 // does not contain it. Call Run afterwards.
 func (c *Consumer) FlowControl(subject string, upTo uint64, now int64) {
-	p := &c.push
-	if p.window == 0 || subject != p.asked {
+	if !c.clients.flowConfirmed(subject, now) {
 		return
 	}
-	c.used = now
-	p.window = p.nextWindow(c.cfg, now)
-	if l, ok := c.port.(Limiter); ok {
+	if c.cfg.Ack == AckFlow && upTo > 0 {
+		c.lastAck = now
+		c.settleTo(min(store.Seq(upTo), c.state.Delivered().Stream))
+	}
+	if p := &c.clients.push; p.active && p.underWay > p.window { // no message can leave, so none would bring the next request
+		c.clients.askFlow(now)
+	}
+}
+
+// flowConfirmed opens the window. It returns false unless subject is that of the open flow control request.
+func (cl *Clients) flowConfirmed(subject string, now int64) bool {
+	p := &cl.push
+	if p.window == 0 || subject != p.asked {
+		return false
+	}
+	cl.used = now
+	p.window = p.nextWindow(cl.cfg, now)
+	if l, ok := cl.port.(Limiter); ok {
 		p.window = min(p.window, l.WindowBytes())
 	}
 	p.underWay = max(p.underWay-p.askedSize, 0)
 	p.asked = ""
 	p.askedSize = 0
 	p.pace.resume = 0
-	if c.cfg.Ack == AckFlow && upTo > 0 {
-		c.settleFlow(upTo, now)
-	}
-	if p.active && p.underWay > p.window { // no message can leave, so none would bring the next request
-		p.ask(c, now)
-	}
+	return true
 }

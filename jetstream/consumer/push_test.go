@@ -10,7 +10,7 @@ func TestPush(t *testing.T) {
 	b.run()
 	b.pass(5 * time.Second)
 	b.want("") // nobody listens
-	b.c.Interest(true, 0, b.now)
+	b.c.clients.Interest(true, 0, b.now)
 	b.run()
 	b.want("d: 1 s #1 num_pending=1", "d: 2 s #1 num_pending=0")
 	b.pass(time.Second)
@@ -20,15 +20,15 @@ func TestPush(t *testing.T) {
 	cfg := *b.c.Config()
 	cfg.DeliverSubject = "e"
 	b.c.Update(&cfg, b.c.Start(), b.now)
-	b.c.Interest(true, 0, b.now)
+	b.c.clients.Interest(true, 0, b.now)
 	b.run()
 	b.want("e: 1 s #2 num_pending=0", "e: 2 s #2 num_pending=0")
 }
 
 func TestFlowControl(t *testing.T) {
 	b := newBench(t, Config{Ack: AckNone, DeliverSubject: "d", Heartbeat: time.Second, FlowControl: true})
-	b.c.Interest(true, 0, b.now)
-	b.c.push.window = 100 // as if messages were large
+	b.c.clients.Interest(true, 0, b.now)
+	b.c.clients.push.window = 100 // as if messages were large
 	for range 9 {
 		b.publish("s")
 	}
@@ -44,7 +44,7 @@ func TestFlowControl(t *testing.T) {
 
 func TestAcknowledgedByFlowControl(t *testing.T) {
 	b := newBench(t, Config{Ack: AckFlow, DeliverSubject: "d", Heartbeat: time.Second, FlowControl: true, MaxAckPending: 2}, subjects(3)...)
-	b.c.Interest(true, 0, b.now)
+	b.c.clients.Interest(true, 0, b.now)
 	b.run()
 	b.want("d: 1 s #1 num_pending=2", "d: 2 s #1 num_pending=1", "d: 100 FlowControl Request reply=$JS.FC.S.C.id1")
 	b.c.FlowControl("$JS.FC.S.C.id1", 2, b.now)
@@ -57,7 +57,7 @@ func TestAcknowledgedByFlowControl(t *testing.T) {
 // With a long heartbeat, the last messages of a burst are acknowledged after a second all the same.
 func TestEndOfBurstIsAcknowledged(t *testing.T) {
 	b := newBench(t, Config{Ack: AckFlow, DeliverSubject: "d", Heartbeat: time.Minute, FlowControl: true, MaxAckPending: 9}, "s")
-	b.c.Interest(true, 0, b.now)
+	b.c.clients.Interest(true, 0, b.now)
 	b.run()
 	b.want("d: 1 s #1 num_pending=0")
 	b.pass(time.Second)
@@ -71,7 +71,7 @@ func TestEndOfBurstIsAcknowledged(t *testing.T) {
 
 func TestRateLimit(t *testing.T) {
 	b := newBench(t, Config{Ack: AckNone, DeliverSubject: "d", RateBits: 8 * 400, BurstBytes: 100}, subjects(100)...)
-	b.c.Interest(true, 0, b.now)
+	b.c.clients.Interest(true, 0, b.now)
 	b.run()
 	b.pass(2 * time.Second)
 	size := 0
@@ -86,7 +86,7 @@ func TestRateLimit(t *testing.T) {
 func TestHigherRateLimitCountsAtOnce(t *testing.T) {
 	cfg := Config{Ack: AckNone, DeliverSubject: "d", RateBits: 1, BurstBytes: 10}
 	b := newBench(t, cfg, subjects(3)...)
-	b.c.Interest(true, 0, b.now)
+	b.c.clients.Interest(true, 0, b.now)
 	b.run()
 	before, faster := len(b.got), *b.c.cfg
 	faster.RateBits = 1 << 20
@@ -105,7 +105,7 @@ func TestReplayOriginal(t *testing.T) {
 	b.now += int64(time.Hour)
 	b.state.Clear()
 	b.start(Config{Ack: AckNone, DeliverSubject: "d", Original: true}, DeliverAll)
-	b.c.Interest(true, 0, b.now)
+	b.c.clients.Interest(true, 0, b.now)
 	b.run()
 	b.want("d: 1 s #1 num_pending=1")
 	b.pass(2 * time.Second)

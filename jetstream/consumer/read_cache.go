@@ -125,7 +125,7 @@ func (c *Consumer) load(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
 // listAgain yields the next messages to repeat. Each call looks twice as far as the last one.
 func (c *Consumer) listAgain(yield func(store.Seq) bool) {
 	s := c.listed
-	s.again = min(max(2*s.again, c.demand()), aheadMax)
+	s.again = min(max(2*s.again, c.clients.demand()), aheadMax)
 	c.pending.again.visit(s.again, yield)
 }
 

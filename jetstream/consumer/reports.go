@@ -132,7 +132,7 @@ func (c *Consumer) Report(report tracking.Report, a *Ack, rest []byte, now int64
 	}
 	switch report {
 	case tracking.Slow, tracking.Ready:
-		c.used = now
+		c.clients.used = now
 		to := cmp.Or(c.cfg.DeliverSubject, string(rest)) // an import may have changed the subject
 		switch t := c.openTransit(); {
 		case t == nil:
@@ -140,7 +140,7 @@ func (c *Consumer) Report(report tracking.Report, a *Ack, rest []byte, now int64
 			t.noteSlow(to, now)
 		default:
 			delete(t.slow, to)
-			c.resumeReader(to)
+			c.clients.resumeReader(to)
 		}
 	case tracking.Passed:
 		for field := range bytes.FieldsSeq(rest) {

@@ -13,8 +13,8 @@ type tagIndex struct{ bySubject map[string]tagUse }
 type tagUse struct{ tag, requests int }
 
 // tagFor returns the tag for all output to the subject of a new request.
-func (c *Consumer) tagFor(q *Request) int {
-	l := &c.requests
+func (cl *Clients) tagFor(t *transit, q *Request) int {
+	l := &cl.requests
 	if l.tags == nil && l.len > tagSearchMax {
 		l.tags = &tagIndex{make(map[string]tagUse, l.len)}
 		l.each(func(r *request) { l.countTag(r, 1) })
@@ -28,7 +28,7 @@ func (c *Consumer) tagFor(q *Request) int {
 	} else if use, ok := l.tags.bySubject[q.To]; ok {
 		return use.tag
 	}
-	if t := c.transit; t != nil && t.last != nil && t.last.to == q.To && t.last.Count() < t.last.sent {
+	if t != nil && t.last != nil && t.last.to == q.To && t.last.Count() < t.last.sent {
 		return t.last.tag
 	}
 	return q.Tag

@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/base/clock"
 	"peregrine/jetstream/store"
 )
 
@@ -53,10 +52,11 @@ const keptBytes = 8 << 10
 // than runBytes. more means that it could deliver more at once.
 func (c *Consumer) Run(now int64, budget int) (more bool) {
 	if c.closed || c.halted(now) {
-		c.endNoWait(now)
+		c.clients.endNoWait(c.hasWork, now)
 		return false
 	}
-	if !c.completeResume(now) || c.transit.awaitsDepartedReader() || c.pausesPush(now) || c.transit.awaitsReports() {
+	if !c.completeResume(now) || c.transit.awaitsDepartedReader() || c.clients.pausesPush(c.transit, c.hasWork, now) ||
+		c.transit.awaitsReports() {
 		return false
 	}
 	result := nothing
@@ -65,7 +65,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 		if bytes <= 0 {
 			return true
 		}
-		if !c.ready(now) {
+		if !c.clients.ready(now) {
 			return c.keys.examineAhead(now)
 		}
 		if c.buffer == nil {
@@ -83,15 +83,15 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 		if next, result = c.find(now); result != found {
 			break
 		}
-		if !c.isDue(&c.buffer.message, now) {
+		if !c.clients.isDue(&c.buffer.message, now) {
 			return false
 		}
 		c.appendAck(&next)
 		to := c.cfg.DeliverSubject
 		var r *request
 		if !c.cfg.Push() {
-			if r = c.pick(now, c.size()); r == nil {
-				c.endNoWait(now)
+			if r = c.clients.pick(c.transit, c.overflows, c.size(), now); r == nil {
+				c.clients.endNoWait(c.hasWork, now)
 				return false
 			}
 			to = r.To
@@ -100,7 +100,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 		c.deliver(&next, to, r, now)
 	}
 	if result == nothing && budget > 0 && !c.retrying {
-		c.endNoWait(now)
+		c.clients.endNoWait(c.hasWork, now)
 	}
 	return budget == 0 || result == searching
 }
@@ -110,14 +110,6 @@ func (c *Consumer) Throttle(on bool) { c.throttled = on }
 
 // halted reports whether the consumer is paused.
 func (c *Consumer) halted(now int64) bool { return c.paused > now }
-
-// ready reports whether there is a client for the next message.
-func (c *Consumer) ready(now int64) bool {
-	if c.cfg.Push() {
-		return c.push.ready(c, now)
-	}
-	return c.requests.len > 0
-}
 
 // size returns the size of c.buffer.message for limits in bytes.
 func (c *Consumer) size() int {
@@ -172,36 +164,6 @@ func (c *Consumer) find(now int64) (candidate, outcome) {
 	return c.following()
 }
 
-// isDue reports whether a message may leave now. It is for consumers that keep
-// the original time between messages.
-func (c *Consumer) isDue(m *store.Message, now int64) bool {
-	r := &c.replay
-	if !c.cfg.Original || r.until == 0 {
-		return true
-	}
-	if m.Seq > r.until {
-		r.until = 0
-		return true
-	}
-	if r.stored != 0 {
-		if at := r.sent + m.Time - r.stored; at > now && m.Time <= now+clock.Future {
-			r.wake = at
-			return false
-		}
-	}
-	r.wake = 0
-	r.stored = m.Time
-	r.sent = now
-	return true
-}
-
-// replayState keeps the original time between messages.
-type replayState struct {
-	until        store.Seq // the stream's last message when the consumer was created
-	stored, sent int64     // times of the last message
-	wake         int64     // time at which the next message may leave; 0: none waits
-}
-
 // appendAck builds the reply subject for acknowledgements of the delivery.
 func (c *Consumer) appendAck(next *candidate) {
 	delivery := c.state.Delivered().Delivery + 1
@@ -224,9 +186,9 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 	*d = Delivery{To: to, Message: &c.buffer.message, Ack: c.buffer.ack, Count: next.pending.Deliveries + 1, HeadersOnly: c.cfg.HeadersOnly}
 	if r != nil {
 		d.Tag = r.Tag
-		c.pin.mark(c, d, r, now)
+		c.clients.markPin(d, r, now)
 	} else {
-		d.Tag = c.push.tag
+		d.Tag = c.clients.push.tag
 	}
 	size := c.size()
 	reader := c.openTransit().readerFor(to, d.Tag, r)
@@ -276,7 +238,8 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		c.pending.hashes.add(delivery, c.shown(next.seq), c.buffer.message.Time, c.pending.count)
 	}
 	c.moveTo(at)
-	c.used, c.lastActive = now, now
+	c.clients.used = now
+	c.lastActive = now
 	c.port.Deliver(d)
 	if size > keptBytes { // the next read may have to wait for memory
 		*d.Message = store.Message{}
@@ -288,9 +251,9 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		c.arrived(next.seq)
 	}
 	if r != nil {
-		c.served(r, size, now)
+		c.clients.served(r, size, now)
 	} else {
-		c.push.sent(c, size, now)
+		c.clients.pushed(size, c.pending.count, now)
 	}
 }
 
@@ -335,7 +298,7 @@ func (c *Consumer) lookAhead() bool {
 	l := c.ahead
 	if l == nil {
 		l = newLookahead()
-		l.want = min(c.demand(), aheadMin)
+		l.want = min(c.clients.demand(), aheadMin)
 	}
 	from := max(c.searchStart(), l.from)
 	var expected uint64
@@ -387,8 +350,8 @@ func (c *Consumer) readOn() {
 }
 
 // demand returns the number of messages that are worth a first read.
-func (c *Consumer) demand() int {
-	if r := c.requests.first; r != nil {
+func (cl *Clients) demand() int {
+	if r := cl.requests.first; r != nil {
 		return max(r.Batch, aheadFirst)
 	}
 	return aheadMin

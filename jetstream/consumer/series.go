@@ -113,7 +113,7 @@ func (w *Window) find(c *Consumer, from store.Seq, n int) []store.Message {
 func seriesRoom(c *Consumer, now int64) int {
 	cfg := c.cfg
 	l := c.ahead
-	if !c.counted || c.numPending < seriesMin || c.requests.len == 0 || c.requests.len > seriesRequests ||
+	if !c.counted || c.numPending < seriesMin || c.clients.requests.len == 0 || c.clients.requests.len > seriesRequests ||
 		cfg.Push() || cfg.Ack == AckFlow || cfg.Original || cfg.HeadersOnly || cfg.Priority != PriorityNone || c.throttled {
 		return 0
 	}
@@ -122,9 +122,9 @@ func seriesRoom(c *Consumer, now int64) int {
 		return 0
 	}
 	n := 0
-	first := c.requests.first
+	first := c.clients.requests.first
 	for r := first; r != nil; r = r.next {
-		if r.To != first.To || r.Tag != first.Tag || r.MaxBytes > 0 || r.expired(now) || c.pausesRequest(r, now) {
+		if r.To != first.To || r.Tag != first.Tag || r.MaxBytes > 0 || r.expired(now) || c.clients.pausesRequest(c.transit, r, now) {
 			return 0
 		}
 		n += min(max(r.Batch, 1), seriesMax)
@@ -150,7 +150,7 @@ func deliverSeries(c *Consumer, now int64, budget int, bytes *int) int {
 		from = max(from, c.ahead.from)
 	}
 	messages := port.Window().find(c, from, n)
-	r := c.requests.first
+	r := c.clients.requests.first
 	if len(messages) == 0 || !c.port.Listening(r.To) {
 		return 0
 	}
@@ -171,7 +171,7 @@ func deliverSeries(c *Consumer, now int64, budget int, bytes *int) int {
 			c.pending.await(&p)
 			c.pending.hashes.add(at.Delivery, m.Seq, m.Time, c.pending.count)
 		}
-		c.served(c.requests.first, 0, now)
+		c.clients.served(c.clients.requests.first, 0, now)
 		s.Bytes += len(m.Header) + len(m.Payload)
 		*bytes -= len(m.Subject) + len(s.prefix) + ackNumbersBytes + len(m.Header) + len(m.Payload)
 	}
@@ -180,7 +180,7 @@ func deliverSeries(c *Consumer, now int64, budget int, bytes *int) int {
 	c.next = last + 1
 	c.hint = 0
 	c.numPending -= uint64(n)
-	c.used = now
+	c.clients.used = now
 	c.lastActive = now
 	s.Messages = messages[:n]
 	port.DeliverSeries(s)

@@ -18,11 +18,11 @@ const backlogPause, backlogPauseMax = time.Millisecond, 32 * time.Millisecond
 const slowReadersMin = 512
 
 // backlogged reports whether deliveries to a subject have to wait.
-func (c *Consumer) backlogged(to string, now int64) bool {
-	if t := c.transit; t != nil {
+func (cl *Clients) backlogged(t *transit, to string, now int64) bool {
+	if t != nil {
 		return (len(t.slow) > 0 && t.slow[to] > now) || t.results.Backlogged(to)
 	}
-	port, ok := c.port.(TrackingPort)
+	port, ok := cl.port.(TrackingPort)
 	return ok && port.Backlogged(to)
 }
 
@@ -34,31 +34,31 @@ func nextBacklogPause(last time.Duration) time.Duration {
 func (c *Consumer) hasWork() bool { return c.pending.again.len() > 0 || c.count() > 0 }
 
 // pausesRequest reports whether r gets no message now. It looks at the reader once in a turn.
-func (c *Consumer) pausesRequest(r *request, now int64) bool {
+func (cl *Clients) pausesRequest(t *transit, r *request, now int64) bool {
 	if r.retry > now {
 		return true
 	}
 	if r.looked == now {
 		return false
 	}
-	if !c.backlogged(r.To, now) {
+	if !cl.backlogged(t, r.To, now) {
 		r.looked = now
 		r.pause = 0
 		return false
 	}
 	r.pause = nextBacklogPause(r.pause)
 	r.retry = nanos.Add(now, r.pause)
-	c.requests.note(r)
+	cl.requests.note(r)
 	return true
 }
 
 // pausesPush is pausesRequest for the deliver subject.
-func (c *Consumer) pausesPush(now int64) bool {
-	p := &c.push
-	if !c.cfg.Push() || !p.ready(c, now) {
+func (cl *Clients) pausesPush(t *transit, hasWork func() bool, now int64) bool {
+	p := &cl.push
+	if !cl.cfg.Push() || !p.ready(cl.cfg, now) {
 		return false
 	}
-	if !c.backlogged(c.cfg.DeliverSubject, now) || !c.hasWork() {
+	if !cl.backlogged(t, cl.cfg.DeliverSubject, now) || !hasWork() {
 		p.backlogPause = 0
 		return false
 	}
@@ -68,11 +68,11 @@ func (c *Consumer) pausesPush(now int64) bool {
 }
 
 // resumeReader ends the pauses that a backlog has caused.
-func (c *Consumer) resumeReader(to string) {
-	if c.push.backlogPause > 0 {
-		c.push.retry = 0
+func (cl *Clients) resumeReader(to string) {
+	if cl.push.backlogPause > 0 {
+		cl.push.retry = 0
 	}
-	c.requests.each(func(r *request) {
+	cl.requests.each(func(r *request) {
 		if r.pause > 0 && r.To == to {
 			r.retry = 0
 		}

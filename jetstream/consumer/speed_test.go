@@ -64,7 +64,7 @@ func BenchmarkPullAck(b *testing.B) {
 
 func BenchmarkOrdered(b *testing.B) {
 	c, _, now := flow(b, Config{Ack: AckNone, DeliverSubject: "d"}, b.N)
-	c.Interest(true, 0, now)
+	c.clients.Interest(true, 0, now)
 	b.ReportAllocs()
 	b.ResetTimer()
 	for c.Run(now, 256) {

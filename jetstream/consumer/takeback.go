@@ -81,13 +81,13 @@ func (c *Consumer) undelivered(a *Ack, now int64) {
 		retry = retryAfter(c.transit.denials, now)
 	}
 	c.pending.undoDelivery(p, now)
-	if c.cfg.Push() && c.push.active { // the interest of that server may be outdated
-		c.push.retry = max(c.push.retry, retry)
+	if c.cfg.Push() && c.clients.push.active { // the interest of that server may be outdated
+		c.clients.push.retry = max(c.clients.push.retry, retry)
 	}
 	if a.Kind == Denied { // the report does not name the request, which would get the message again at once
-		c.requests.each(func(r *request) {
+		c.clients.requests.each(func(r *request) {
 			r.retry = max(r.retry, retry)
-			c.requests.note(r)
+			c.clients.requests.note(r)
 		})
 	}
 }
@@ -132,7 +132,7 @@ func (ps *pendingSet) undoDelivery(p store.PendingMessage, now int64) {
 // readerFailed handles the first failed delivery to r. If its subject has a subscriber, the subscriber gets another attempt after a pause.
 func (c *Consumer) readerFailed(r *reader, seq store.Seq, now int64) {
 	if c.cfg.Push() {
-		c.push.restartFlow()
+		c.clients.push.restartFlow()
 	}
 	if c.closed || !c.port.Listening(r.to) {
 		return
@@ -144,15 +144,15 @@ func (c *Consumer) readerFailed(r *reader, seq store.Seq, now int64) {
 	}
 	retry := retryAfter(t.refusals, now)
 	if c.cfg.Push() {
-		c.push.retry = retry
+		c.clients.push.retry = retry
 	} else {
-		c.refund(r.request, int(r.sent-r.Count()), retry)
+		c.clients.refund(c.transit, r.request, int(r.sent-r.Count()), retry)
 	}
 }
 
 // refund lets a request wait for n more messages from the time retry on, unless a status or its limit in bytes has ended it.
-func (c *Consumer) refund(r *request, n int, retry int64) {
-	waiting := r.prev != nil || c.requests.first == r
+func (cl *Clients) refund(t *transit, r *request, n int, retry int64) {
+	waiting := r.prev != nil || cl.requests.first == r
 	if !waiting && !r.filled {
 		return
 	}
@@ -161,11 +161,11 @@ func (c *Consumer) refund(r *request, n int, retry int64) {
 	r.filled = false
 	r.retry = retry
 	if !waiting {
-		r.Tag = c.tagFor(&r.Request)
-		c.requests.enqueue(r, c.cfg.Priority)
-		c.requests.countTag(r, 1)
+		r.Tag = cl.tagFor(t, &r.Request)
+		cl.requests.enqueue(r, cl.cfg.Priority)
+		cl.requests.countTag(r, 1)
 	}
-	c.requests.note(r)
+	cl.requests.note(r)
 }
 
 // noteCopies records that the newest delivery of a message had several receivers.

@@ -125,7 +125,7 @@ func (p *delayedPort) store(subject string) {
 func (p *delayedPort) subscribe(to string, loop, batch int) {
 	p.subscribed[to] = true
 	if p.c.cfg.Push() {
-		p.c.Interest(true, 0, p.now)
+		p.c.clients.Interest(true, 0, p.now)
 	} else {
 		p.c.Pull(&Request{To: to, Tag: loop, Batch: batch}, p.now)
 	}
@@ -135,7 +135,7 @@ func (p *delayedPort) subscribe(to string, loop, batch int) {
 func (p *delayedPort) acknowledge(a api.Ack) {
 	switch p.c.cfg.Ack {
 	case AckFlow:
-		p.c.settleFlow(a.StreamSeq, p.now)
+		p.c.settleTo(store.Seq(a.StreamSeq))
 	case AckAll, AckExplicit:
 		p.c.Ack(&Ack{Seq: store.Seq(a.StreamSeq), Delivery: store.DeliverySeq(a.ConsumerSeq), Deliveries: uint32(a.Deliveries)}, p.now)
 	}
@@ -277,7 +277,7 @@ func leaveAtRandom(t *testing.T, random *rand.Rand) {
 		default:
 			clear(p.subscribed)
 			if cfg.Push() {
-				p.c.Interest(false, 0, p.now)
+				p.c.clients.Interest(false, 0, p.now)
 			}
 			p.quiesce()
 			acknowledgeAll()
@@ -377,8 +377,9 @@ func TestRequestsForOneSubjectUseOneLoop(t *testing.T) {
 			p.store("a")
 		}
 		p.turn()
-		if got := []int{len(p.loops[0]), len(p.loops[1]), len(p.loops[2])}; !slices.Equal(got, []int{others, 4, 0}) || p.c.requests.tags != nil {
-			t.Errorf("the loops have %v messages, and the index has %v", got, p.c.requests.tags)
+		got := []int{len(p.loops[0]), len(p.loops[1]), len(p.loops[2])}
+		if !slices.Equal(got, []int{others, 4, 0}) || p.c.clients.requests.tags != nil {
+			t.Errorf("the loops have %v messages, and the index has %v", got, p.c.clients.requests.tags)
 		}
 	}
 }

@@ -3,7 +3,6 @@ package consumer
 import (
 	"time"
 
-	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/store"
 )
 
@@ -19,17 +18,15 @@ const (
 )
 
 // Waiting calls visit for each waiting request. expires is 0 for a request without an expiry.
-func (c *Consumer) Waiting(visit func(to string, expires int64)) {
-	c.requests.each(func(r *request) { visit(r.To, r.expires) })
+func (cl *Clients) Waiting(visit func(to string, expires int64)) {
+	cl.requests.each(func(r *request) { visit(r.To, r.expires) })
 }
 
 // TakeOver is called after New on a server that replaces a failed one. The failed server has sent the deliveries up to sent, and probably
 // no later one, so the consumer repeats the later ones. If rewind is set, a consumer without acknowledgements returns to sent; the stream
 // must keep delivered messages then. The result has the fields that RepeatLost needs.
 func (c *Consumer) TakeOver(sent store.Position, rewind bool, now int64) Info {
-	if c.push.beat != 0 {
-		c.push.beat = min(c.push.beat, nanos.Add(now, firstBeat))
-	}
+	c.clients.Rerouted(now)
 	switch delivered := c.state.Delivered(); {
 	case sent.Delivery >= delivered.Delivery || sent.Stream > delivered.Stream:
 	case c.cfg.Ack != AckNone:

@@ -18,38 +18,13 @@ func (c *Consumer) Tick(now int64) {
 		c.paused = 0
 		c.port.Advise(&Advisory{Event: Resumed})
 	}
-	if at := c.replay.wake; at != 0 && at <= now {
-		c.replay.wake = 0 // Run sets it again if the message still has to wait
-	}
-	if at := c.push.pace.resume; at != 0 && at <= now {
-		c.push.pace.resume = 0
-	}
-	if at := c.push.retry; at != 0 && at <= now {
-		c.push.retry = 0
-	}
+	c.clients.endPauses(now)
 	c.expireReports(now)
 	c.expire(now)
-	if at := c.requests.soonest; at != 0 && at <= now {
-		c.tickRequests(now)
-	}
-	c.pin.tick(c, now)
-	if p := &c.push; p.beat != 0 && p.beat <= now {
-		if p.active {
-			c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.shownDelivered(),
-				Stalled: p.asked})
-			if c.cfg.Ack == AckFlow && c.pending.count > 0 { // its response is the acknowledgement
-				p.ask(c, now)
-			}
-		}
-		p.planHeartbeat(c.cfg, now)
-	}
-	if at := c.push.burstEnd(c); at != 0 && at <= now {
-		c.push.ask(c, now)
-		c.push.planHeartbeat(c.cfg, now)
-	}
+	c.clients.tick(c.pending.count, c.hasWork, now)
 	if at := c.endsAt(now); at != 0 && at <= now {
 		c.port.Advise(&Advisory{Event: Ended})
-		c.used = now // in case the port does not delete the consumer
+		c.clients.used = now // in case the port does not delete the consumer
 	}
 }
 
@@ -65,26 +40,27 @@ func (c *Consumer) NextTick(now int64) int64 {
 			next = at
 		}
 	}
+	push := &c.clients.push
 	sooner(c.paused)
 	if c.retrying {
 		sooner(now + retryPause)
 	}
-	sooner(c.requests.soonest)
-	sooner(c.push.beat)
-	sooner(c.push.pace.resume)
-	sooner(c.push.retry)
-	sooner(c.push.burstEnd(c))
-	sooner(c.pin.until)
+	sooner(c.clients.requests.soonest)
+	sooner(push.beat)
+	sooner(push.pace.resume)
+	sooner(push.retry)
+	sooner(c.clients.burstEnd(c.pending.count))
+	sooner(c.clients.pin.until)
 	if d := c.transit.firstRemote(); d != nil {
 		sooner(d.expires)
 	}
-	sooner(c.replay.wake)
+	sooner(c.clients.replay.wake)
 	sooner(c.endsAt(now))
 	if len(c.pending.due) > 0 && c.cfg.repeats() {
 		sooner(max(c.pending.due[0].at, 1))
 	}
-	if c.cfg.Push() && c.cfg.RateBits > 0 && c.push.active && (!c.counted || c.numPending > 0 || c.reorders() || c.pending.again.len() > 0) {
-		if at := c.push.free - c.push.burst(c.cfg); at > now {
+	if c.cfg.Push() && c.cfg.RateBits > 0 && push.active && (!c.counted || c.numPending > 0 || c.reorders() || c.pending.again.len() > 0) {
+		if at := push.free - push.burst(c.cfg); at > now {
 			sooner(at)
 		}
 	}
@@ -98,23 +74,23 @@ func (c *Consumer) endsAt(now int64) int64 {
 		return 0
 	}
 	if c.cfg.Push() {
-		if c.push.active {
+		if c.clients.push.active {
 			return 0
 		}
-		return nanos.Add(max(c.push.since, c.used), c.cfg.Inactive)
+		return nanos.Add(max(c.clients.push.since, c.clients.used), c.cfg.Inactive)
 	}
-	at := nanos.Add(c.used, c.cfg.Inactive)
-	if c.requests.len > 0 {
+	at := nanos.Add(c.clients.used, c.cfg.Inactive)
+	if c.clients.requests.len > 0 {
 		// Waiting requests keep the consumer alive. Whether their clients still
 		// listen is checked only when this time has come.
 		if at <= now {
-			c.expireRequests(now)
-			if c.requests.len > 0 {
-				c.used = now
+			c.clients.expireRequests(now)
+			if c.clients.requests.len > 0 {
+				c.clients.used = now
 			}
-			at = nanos.Add(c.used, c.cfg.Inactive)
+			at = nanos.Add(c.clients.used, c.cfg.Inactive)
 		}
-		if c.requests.len > 0 {
+		if c.clients.requests.len > 0 {
 			return at
 		}
 	}
@@ -125,7 +101,7 @@ func (c *Consumer) endsAt(now int64) int64 {
 		}
 		at = max(at, nanos.Add(nanos.Add(c.lastActive, longest), c.cfg.Inactive))
 		if at <= now {
-			at = max(at, nanos.Add(c.pending.lastDeadline(c.used), c.cfg.Inactive))
+			at = max(at, nanos.Add(c.pending.lastDeadline(c.clients.used), c.cfg.Inactive))
 		}
 	}
 	return at
@@ -176,12 +152,12 @@ func (e *environment) shownDelivered() store.Position {
 
 // Info returns the state at the time now. It drops requests whose clients have left.
 func (c *Consumer) Info(now int64) Info {
-	c.requests.dropUninterested(c.port)
+	c.clients.requests.dropUninterested(c.port)
 	c.keys.numDeferred() // counting may end a key
 	c.raiseFloor()
 	i := Info{Delivered: c.shownDelivered(), AckFloor: c.state.AckFloor(), LastDelivery: c.lastActive, LastAck: c.lastAck,
-		AckPending: c.pending.count, Waiting: c.requests.len, NumPending: c.count(), Deferred: c.keys.numDeferred(),
-		Bound: c.cfg.Push() && c.push.active}
+		AckPending: c.pending.count, Waiting: c.clients.requests.len, NumPending: c.count(), Deferred: c.keys.numDeferred(),
+		Bound: c.cfg.Push() && c.clients.push.active}
 	if c.cfg.Ack == AckNone && c.pending.count > 0 { // a tool that continues from this position must not skip unsent messages
 		i.Delivered = i.AckFloor
 		c.passed = Skipped{}
@@ -199,6 +175,6 @@ func (c *Consumer) Info(now int64) Info {
 		i.PausedUntil = c.paused
 	}
 	i.Stuck = c.keys.stuck(c)
-	i.Group, i.Pin, i.PinnedAt = c.pin.shown(c)
+	i.Group, i.Pin, i.PinnedAt = c.clients.shownPin()
 	return i
 }

@@ -38,7 +38,7 @@ var timerSources = map[string]func(t *testing.T, d time.Duration) *bench{
 	},
 	"push heartbeat": func(t *testing.T, d time.Duration) *bench {
 		b := newBench(t, Config{DeliverSubject: "d", Heartbeat: max(d, time.Second)})
-		b.c.Interest(true, 0, b.now)
+		b.c.clients.Interest(true, 0, b.now)
 		return b
 	},
 	"inactive pull": func(t *testing.T, d time.Duration) *bench {
@@ -116,7 +116,7 @@ func TestFlowDeliveriesHaveNoTimer(t *testing.T) {
 	for state, change := range ownerStates {
 		t.Run(state, func(t *testing.T) {
 			b := newBench(t, Config{DeliverSubject: "d", Ack: AckFlow, FlowControl: true, Heartbeat: time.Second, MaxAckPending: 9}, "s", "s")
-			b.c.Interest(true, 0, b.now)
+			b.c.clients.Interest(true, 0, b.now)
 			b.run()
 			b.sendAck(Ack{Kind: Naked, Seq: 2, Delivery: 2, Delay: 1})
 			change(b)
@@ -132,7 +132,7 @@ func TestFlowDeliveriesHaveNoTimer(t *testing.T) {
 // The lowest rate with the largest messages still lets the first message leave.
 func TestLowestRate(t *testing.T) {
 	b := newBench(t, Config{DeliverSubject: "d", RateBits: 1, BurstBytes: math.MaxInt32}, "s")
-	b.c.Interest(true, 0, b.now)
+	b.c.clients.Interest(true, 0, b.now)
 	b.run()
 	b.pass(time.Minute)
 	b.want("d: 1 s #1 num_pending=0")

@@ -34,8 +34,8 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 	}
 	// The position stays, even after a restart. Messages below it are not delivered, even if they match only the new filter.
 	c.start.Next = max(c.start.Next, c.next)
-	c.openModeState()
-	c.push.update(c, old, now)
+	c.clients.openModeState()
+	c.clients.updatePush(old, now)
 	if old.AccountHash != cfg.AccountHash {
 		c.buffer = nil // it has the beginning of the reply subjects
 	}
@@ -45,8 +45,8 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 	if old.DeliverSubject != cfg.DeliverSubject {
 		c.repeatAll(now)
 	}
-	if cfg.Priority != old.Priority && c.pin.id != "" {
-		c.pin = pinState{}
+	if cfg.Priority != old.Priority && c.clients.pin.id != "" {
+		c.clients.pin = pinState{}
 	}
 	if rekeyed || c.reorders() || cfg.DeadLetters {
 		c.arrange(now)
@@ -58,7 +58,7 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 		c.passed = Skipped{}
 	}
 	if (rescheduled && c.pending.count > 0) || old.Inactive != cfg.Inactive { // a shorter time must not end the consumer at once
-		c.used = now
+		c.clients.used = now
 	}
 }
 

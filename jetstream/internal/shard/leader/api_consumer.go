@@ -170,7 +170,7 @@ func UnpinConsumer(s *Stream, c *call.Call) {
 			c.Fail(api.ErrConsumerInvalidPriorityGroup.Err())
 			return
 		}
-		consumer.rules.Unpin()
+		consumer.rules.Clients().Unpin()
 		answer := c.Response()
 		c.Answer(&answer)
 	})

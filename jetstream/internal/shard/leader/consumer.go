@@ -254,7 +254,7 @@ func (c *Consumer) ended() bool { return c.gone }
 func (c *Consumer) tick() (more bool) {
 	c.collect()
 	if at := c.stream.env.ExpiryBacklog.Load(); at != 0 { // a starting server accepts no client until all streams are served
-		c.rules.CountAsUsed(min(at+c.set.offset, c.set.now))
+		c.rules.Clients().CountAsUsed(min(at+c.set.offset, c.set.now))
 	}
 	c.rules.Tick(c.set.now)
 	if c.inactive = c.inactive && !c.sendBack("the consumer was inactive"); c.inactive {

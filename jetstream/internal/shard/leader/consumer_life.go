@@ -146,7 +146,7 @@ func (c *Consumer) watch() {
 	watching := new(atomic.Bool)
 	look := func() {
 		if !c.gone && c.config.DeliverSubject == subject && c.config.DeliverGroup == group {
-			c.rules.Interest(listening.Load(), s.env.LoopOf(subject), c.set.now)
+			c.rules.Clients().Interest(listening.Load(), s.env.LoopOf(subject), c.set.now)
 		}
 	}
 	c.unwatch = s.handle.Account.Namespace.Watch(subject, group, func(now bool) { // on any goroutine

@@ -175,7 +175,7 @@ func (s *Set) cool() {
 		if !c.gone && !c.stream.host.Paused() && s.shared.Budget.Tree().Hard() {
 			consumer.Compact(c.rules)
 		}
-		if c.stream.host.Paused() || (!c.gone && (c.rules.LastUsed() > s.now-coolAfter || !c.rules.Cool())) {
+		if c.stream.host.Paused() || (!c.gone && (c.rules.Clients().LastUsed() > s.now-coolAfter || !c.rules.Cool())) {
 			return false
 		}
 		c.dropFetch()

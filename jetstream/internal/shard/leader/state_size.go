@@ -55,7 +55,7 @@ func (c *Consumer) recount() {
 		if now.definitions != c.size.definitions || now.config != c.size.config {
 			now.parsed = definitionMemory(c.asset.Meta())
 		}
-		now.pulls = consumer.WaitingBytes(c.rules)
+		now.pulls = c.rules.Clients().WaitingBytes()
 		now.newest = consumer.NewestBytes(c.rules)
 		if deadLetters := c.rules.DeadLetters(); deadLetters != nil {
 			now.returned = deadLetters.Bytes()

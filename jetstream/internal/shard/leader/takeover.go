@@ -75,7 +75,7 @@ func (s *Stream) HasConsumers() bool { return len(s.consumers) > 0 }
 // WaitingPulls returns the waiting pull requests, ordered by consumer.
 func (s *Stream) WaitingPulls() (list []Pull) {
 	for name, c := range s.consumers {
-		c.rules.Waiting(func(to string, expires int64) { list = append(list, Pull{name, []byte(to), expires}) })
+		c.rules.Clients().Waiting(func(to string, expires int64) { list = append(list, Pull{name, []byte(to), expires}) })
 	}
 	slices.SortStableFunc(list, func(a, b Pull) int { return cmp.Compare(a.Consumer, b.Consumer) })
 	return list
