@@ -30,6 +30,8 @@ func (c *Consumer) assertParts() {
 	switch l := &c.clients.requests; {
 	case (l.first == nil) != (l.len == 0) || (l.len == 0 && l.bytes != 0):
 		c.stop("a pull request has ended twice")
+	case c.prefetch.ahead.busy() && c.prefetch.listed.reading():
+		c.stop("two reads are under way")
 	case last >= 0 && open[last].offset+open[last].count != open[last].reader.sent:
 		c.stop("the deliveries in transit are out of order")
 	}

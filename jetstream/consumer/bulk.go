@@ -7,7 +7,7 @@ import (
 // deliverBulk delivers the messages that are in memory, at most budget of them, for a push consumer without acknowledgements. It returns
 // their number, and subtracts their size from bytes. Run does the same for any consumer and any message, but costs more per message.
 func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
-	l := c.ahead
+	l := c.prefetch.ahead
 	if l == nil || !c.cfg.Push() || c.cfg.Ack != AckNone || c.cfg.Original {
 		return 0
 	}

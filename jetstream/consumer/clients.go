@@ -137,3 +137,11 @@ type replayState struct {
 	stored, sent int64     // times of the last message
 	wake         int64     // time at which the next message may leave; 0: none waits
 }
+
+// demand returns the number of messages that are worth a first read.
+func (cl *Clients) demand() int {
+	if r := cl.requests.first; r != nil {
+		return max(r.Batch, aheadFirst)
+	}
+	return aheadMin
+}

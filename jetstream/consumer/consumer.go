@@ -34,10 +34,9 @@ type Consumer struct {
 
 	pending pendingSet
 
-	ahead   *lookahead      // the next messages; may be nil
-	listed  *readCache      // messages out of order; may be nil
-	buffer  *deliveryBuffer // nil: unused lately
-	transit *transit        // nil: unused lately
+	prefetch prefetch
+	buffer   *deliveryBuffer // nil: unused lately
+	transit  *transit        // nil: unused lately
 
 	keys        *keyOrder    // nil without keys
 	deadLetters *DeadLetters // nil without dead letters
@@ -87,7 +86,7 @@ type deliveryBuffer struct {
 // Cool gives back memory that only a consumer in use needs. It returns false while messages
 // are being read or are in transit.
 func (c *Consumer) Cool() bool {
-	if c.reading() || c.transit.firstRemote() != nil {
+	if c.prefetch.reading() || c.transit.firstRemote() != nil {
 		return false
 	}
 	if len(c.transit.open()) > 0 && (c.transit.awaitsResults() || c.transit.newest() != nil) {
@@ -102,7 +101,7 @@ func (c *Consumer) Cool() bool {
 	if c.keys != nil {
 		c.keys.cool()
 	}
-	c.forgetReads()
+	c.prefetch.forget()
 	c.buffer = nil
 	c.state.Shrink()
 	c.pending.cool()
@@ -120,6 +119,7 @@ func New(o Options, now int64) *Consumer {
 	c := &Consumer{start: o.Start, lastActive: o.LastDelivery, lastAck: o.LastAck}
 	c.environment = environment{name: o.Name, cfg: o.Config, msgs: o.Messages, state: o.State, port: o.Port}
 	c.pending = pendingSet{environment: &c.environment, pendingIndex: &emptyPendingIndex}
+	c.prefetch.environment = &c.environment
 	c.clients = Clients{environment: &c.environment, modeState: &emptyModeState, used: now}
 	c.clients.openModeState()
 	if c.cfg.Push() {
@@ -283,7 +283,7 @@ func (c *Consumer) RemovedOn(subject string, seq store.Seq, now int64) {
 		if c.counted && c.numPending > 0 {
 			c.numPending--
 		}
-		c.ahead.drop(seq)
+		c.prefetch.ahead.drop(seq)
 		return
 	}
 	p, ok := c.state.Pending(seq)
@@ -356,7 +356,7 @@ func (c *Consumer) Passed(below store.Seq, _ int64) {
 // uncount forgets what the consumer knows of the messages that it has not delivered.
 func (c *Consumer) uncount() {
 	c.counted = false
-	c.forgetReads()
+	c.prefetch.forget()
 	if c.keys != nil {
 		c.keys.counted = false
 		c.keys.forgetUpcoming()
@@ -432,7 +432,7 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	c.state.Stand(at, at)
 	c.pending.reset()
 	c.transit = nil
-	c.forgetReads()
+	c.prefetch.forget()
 	c.start.Next = seq
 	c.next = seq
 	c.counted = false
@@ -479,5 +479,5 @@ func (c *Consumer) Close(code int, text string, ended bool) {
 		})
 	}
 	c.clients.requests = requestList{}
-	c.forgetReads()
+	c.prefetch.forget()
 }

@@ -35,7 +35,7 @@ func (c *Consumer) nextByKey(now int64) (candidate, outcome) {
 				return candidate{}, result
 			}
 			if result = c.load(next.seq, o.listUpcoming); result == found {
-				c.readAhead(next.seq)
+				c.prefetch.readAhead(o, next.seq)
 			}
 			if result != nothing {
 				return candidate{seq: next.seq, subject: next.subject, source: fromUpcoming}, result

@@ -39,6 +39,7 @@
 //	redeliveryQueue  the pending messages that are due again         redelivery.go
 //	keyOrder         keys, deferred messages and notes of holds      keys.go, deferred.go, backlog.go, hold_notes.go
 //	Clients          the pull requests, or the push subscriber       clients.go, pull.go, push.go, priority.go
+//	prefetch         the messages that were read ahead               prefetch.go, lookahead.go, read_cache.go
 //	transit          the deliveries in transit                       transit.go
 //
 // # Invariants
@@ -56,7 +57,7 @@
 //	I9 An acknowledgement affects only the message whose delivery it names.
 //	I10 A delivery that reaches no subscriber costs no attempt, settles nothing, and is repeated before later messages.
 //
-// Every build asserts I1, and that the ack floor passes no pending or undelivered message, see assertions.go.
+// Every build asserts I1, that the ack floor passes no pending or undelivered message, and the invariants of the parts (assertions.go).
 //
 // # Sources
 //

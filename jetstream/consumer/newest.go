@@ -10,23 +10,23 @@ func NewestBytes(c *Consumer) int { return c.skip.memory() }
 func (c *Consumer) newest() (candidate, outcome) {
 	for c.skip.len() > 0 {
 		want := c.skip.first()
-		seq, result := c.ahead.first(&c.buffer.message)
+		seq, result := c.prefetch.ahead.first(&c.buffer.message)
 		switch {
 		case result == reading:
 			return candidate{}, reading
 		case result == found && seq < want: // removed after it was read
-			c.ahead.done(seq)
+			c.prefetch.ahead.done(seq)
 			continue
 		case result == found && seq == want:
-			if readsAhead(c) {
-				c.readNewest()
+			if c.prefetch.readsAhead(&c.buffer.message) {
+				c.prefetch.readNewest(c.skip)
 			}
 			return candidate{seq: seq, source: fromSkip}, found
-		case result == nothing && (c.ahead == nil || c.ahead.from <= want):
-			if c.reading() {
+		case result == nothing && (c.prefetch.ahead == nil || c.prefetch.ahead.from <= want):
+			if c.prefetch.reading() {
 				return candidate{}, reading
 			}
-			c.readNewest()
+			c.prefetch.readNewest(c.skip)
 			continue
 		}
 		// The message is gone, or reading it has failed.
@@ -35,35 +35,35 @@ func (c *Consumer) newest() (candidate, outcome) {
 		}
 		c.skip.dropFirst()
 	}
-	if c.ahead != nil && c.ahead.newest {
-		c.ahead = c.ahead.clear()
+	if c.prefetch.ahead != nil && c.prefetch.ahead.newest {
+		c.prefetch.ahead = c.prefetch.ahead.clear()
 	}
 	return candidate{}, nothing
 }
 
-// readNewest looks up the next messages of c.skip, and starts reading those that are on disk.
-func (c *Consumer) readNewest() {
-	if c.ahead == nil {
-		c.ahead = newLookahead()
+// readNewest looks up the next messages of skip, and starts reading those that are on disk.
+func (f *prefetch) readNewest(skip *seqList) {
+	if f.ahead == nil {
+		f.ahead = newLookahead()
 	}
-	l := c.ahead
-	bytes := c.readBytes()
+	l := f.ahead
+	bytes := f.readBytes()
 	l.newest = true
 	l.latest = len(l.entries)
 	views := l.room(bytes)
 	left := cap(views)
 	end := store.Seq(0)
-	for seq := range c.skip.from(l.from) {
+	for seq := range skip.from(l.from) {
 		if left == 0 {
 			break
 		}
-		if v, err := c.msgs.View(seq); err == nil {
+		if v, err := f.msgs.View(seq); err == nil {
 			views = append(views, v)
 		}
 		left--
 		end = seq + 1
 	}
 	if end != 0 {
-		c.add(views, end)
+		f.add(views, end)
 	}
 }

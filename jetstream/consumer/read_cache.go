@@ -100,7 +100,7 @@ func (c *Consumer) load(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
 	if c.deadLetters != nil && c.deadLetters.Returned(seq, &c.buffer.message) {
 		return found
 	}
-	if m, _ := c.listed.find(seq); m != nil && c.msgs.Has(seq) {
+	if m, _ := c.prefetch.listed.find(seq); m != nil && c.msgs.Has(seq) {
 		c.buffer.message = *m
 		return found
 	}
@@ -113,29 +113,29 @@ func (c *Consumer) load(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
 		return found
 	case v.Hot():
 		return nothing
-	case !c.reading():
+	case !c.prefetch.reading():
 		if c.keys != nil && seq >= c.keys.frontier() { // the read cache has lost the messages that were read ahead, or never had them
 			c.keys.readTo = 0
 		}
-		c.readListed([]store.View{v}, soon)
+		c.prefetch.readListed(c.keys, []store.View{v}, soon)
 	}
 	return reading
 }
 
 // listAgain yields the next messages to repeat. Each call looks twice as far as the last one.
 func (c *Consumer) listAgain(yield func(store.Seq) bool) {
-	s := c.listed
+	s := c.prefetch.listed
 	s.again = min(max(2*s.again, c.clients.demand()), aheadMax)
 	c.pending.again.visit(s.again, yield)
 }
 
-// readListed starts a read of views, which has one element at most, and of the first messages of soon that are on disk.
-func (c *Consumer) readListed(views []store.View, soon iter.Seq[store.Seq]) {
-	if c.listed == nil {
-		c.listed = &readCache{}
+// readListed starts a read of views, which has one element at most, and of the first messages of soon that are on disk. o may be nil.
+func (f *prefetch) readListed(o *keyOrder, views []store.View, soon iter.Seq[store.Seq]) {
+	if f.listed == nil {
+		f.listed = &readCache{}
 	}
-	s := c.listed
-	room := c.readBytes() - store.Size(views)
+	s := f.listed
+	room := f.readBytes() - store.Size(views)
 	views = append(s.views[:0], views...)
 	defer func() {
 		clear(views) // they would keep blocks in memory
@@ -148,7 +148,7 @@ func (c *Consumer) readListed(views []store.View, soon iter.Seq[store.Seq]) {
 		if m, _ := s.find(seq); m != nil || (len(views) > 0 && seq == views[0].Seq()) {
 			continue
 		}
-		v, err := c.msgs.View(seq)
+		v, err := f.msgs.View(seq)
 		if err != nil || v.Hot() {
 			continue
 		}
@@ -165,26 +165,25 @@ func (c *Consumer) readListed(views []store.View, soon iter.Seq[store.Seq]) {
 	for i := range views {
 		s.asked[i] = views[i].Seq()
 	}
-	if o := c.keys; o != nil && s.asked[0] >= c.keys.frontier() {
+	if o != nil && s.asked[0] >= o.frontier() {
 		o.readFrom, o.readTo = s.asked[0], s.asked[len(s.asked)-1]
 	}
-	c.port.Fetch(views, true)
+	f.port.Fetch(views, true)
 }
 
 // readAhead reads the next upcoming messages while those of the last read are delivered.
-func (c *Consumer) readAhead(delivering store.Seq) {
-	o := c.keys
-	if o.readFrom == 0 || delivering < o.readFrom || c.reading() {
+func (f *prefetch) readAhead(o *keyOrder, delivering store.Seq) {
+	if o.readFrom == 0 || delivering < o.readFrom || f.reading() {
 		return
 	}
 	o.readFrom = 0
 	if !o.backlog.unexamined() && len(o.upcoming)-o.head < upcomingAhead {
 		o.upcoming = slices.Delete(o.upcoming, 0, o.head)
 		o.head = 0
-		_ = c.msgs.Walk(c.cfg.Filter, o.upcoming[len(o.upcoming)-1].seq+1, c.lastStored(), func(seq store.Seq, subject string) bool {
+		_ = f.msgs.Walk(f.cfg.Filter, o.upcoming[len(o.upcoming)-1].seq+1, f.lastStored(), func(seq store.Seq, subject string) bool {
 			o.upcoming = append(o.upcoming, located{seq, subject})
 			return len(o.upcoming) < upcomingAhead
 		}) // findUpcoming meets the same error
 	}
-	c.readListed(nil, c.keys.listUpcoming)
+	f.readListed(o, nil, o.listUpcoming)
 }

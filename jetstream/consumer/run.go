@@ -1,8 +1,6 @@
 package consumer
 
 import (
-	"errors"
-
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )
@@ -161,7 +159,11 @@ func (c *Consumer) find(now int64) (candidate, outcome) {
 	if next, result := c.newest(); result != nothing {
 		return next, result
 	}
-	return c.following()
+	seq, result := c.prefetch.following(&c.progress, &c.buffer.message, c.clients.demand())
+	if result == nothing {
+		c.passTo(seq)
+	}
+	return candidate{seq: seq}, result
 }
 
 // appendAck builds the reply subject for acknowledgements of the delivery.
@@ -205,7 +207,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 	if !c.isReturned(next.seq) {
 		at.Stream = max(at.Stream, next.seq)
 	}
-	c.listed.delivered(next.seq)
+	c.prefetch.listed.delivered(next.seq)
 	switch next.source {
 	case fromAgain:
 		c.pending.redelivered(next.pending, now)
@@ -217,10 +219,10 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		c.deadLetters.takeReturned(next.key)
 	case fromSkip:
 		c.skip.dropFirst()
-		c.ahead.done(next.seq)
+		c.prefetch.ahead.done(next.seq)
 	default:
 		c.progress.pass(next.seq)
-		c.ahead = c.ahead.done(next.seq)
+		c.prefetch.ahead = c.prefetch.ahead.done(next.seq)
 	}
 	if next.source != fromAgain && c.cfg.Ack != AckNone {
 		p := store.PendingMessage{Stream: next.seq, Delivery: at.Delivery, Time: now, Deliveries: 1}
@@ -264,139 +266,4 @@ func (c *Consumer) moveTo(at store.Position) {
 		floor = at
 	}
 	c.setPositions(at, floor)
-}
-
-// following returns the next message that was not examined yet.
-func (c *Consumer) following() (candidate, outcome) {
-	for {
-		seq, result := c.ahead.first(&c.buffer.message)
-		if result != nothing {
-			if result == found && readsAhead(c) {
-				c.readOn()
-			}
-			return candidate{seq: seq}, result
-		}
-		if c.reading() {
-			return candidate{}, reading
-		}
-		if c.counted && c.numPending == 0 {
-			c.ahead = c.ahead.release()
-			_, c.drained = c.msgs.Bounds()
-			c.passTo(c.drained)
-			return candidate{}, nothing
-		}
-		if !c.lookAhead() {
-			c.passTo(max(c.next, 1) - 1)
-			return candidate{}, nothing
-		}
-	}
-}
-
-// lookAhead looks up the next messages and starts reading those that are on
-// disk. It returns false if there are none.
-func (c *Consumer) lookAhead() bool {
-	l := c.ahead
-	if l == nil {
-		l = newLookahead()
-		l.want = min(c.clients.demand(), aheadMin)
-	}
-	from := max(c.searchStart(), l.from)
-	var expected uint64
-	if c.counted {
-		expected = c.numPending
-	}
-	views, next, err := c.msgs.FirstViews(c.cfg.Filter, from, expected, l.room(c.readBytes()))
-	if lost, ok := errors.AsType[*store.LostError](err); ok {
-		// Lost messages cannot be delivered, so they are skipped.
-		c.next = lost.Last + 1
-		c.counted = false
-		c.ahead = l
-		return true
-	}
-	if c.unavailable(err) {
-		clear(views)
-		c.ahead = l.release()
-		return false
-	}
-	if err != nil || len(views) == 0 {
-		c.next = max(c.next, next)
-		c.numPending = 0
-		c.counted = err == nil
-		c.ahead = l.release()
-		return false
-	}
-	c.ahead = l
-	c.add(views, next)
-	return true
-}
-
-// readsAhead reports whether the next read begins before the delivery of c.buffer.message. A consumer keeps its messages while that
-// read waits for memory.
-func readsAhead(c *Consumer) bool {
-	m := &c.buffer.message
-	return c.ahead.behind() && !c.reading() && len(m.Header)+len(m.Payload) <= 8*c.readBytes()
-}
-
-// readOn starts reading the messages after those already in the lookahead. If there are none, lookAhead finds that out later.
-func (c *Consumer) readOn() {
-	l := c.ahead
-	l.latest = len(l.entries) // not again before these are delivered
-	if c.counted && c.numPending <= uint64(len(l.entries)-l.head) {
-		return
-	}
-	if views, next, err := c.msgs.Views(c.cfg.Filter, l.from, l.room(c.readBytes())); err == nil && len(views) > 0 {
-		c.add(views, next)
-	}
-}
-
-// demand returns the number of messages that are worth a first read.
-func (cl *Clients) demand() int {
-	if r := cl.requests.first; r != nil {
-		return max(r.Batch, aheadFirst)
-	}
-	return aheadMin
-}
-
-// reading reports whether messages are being read. There is only one read at a time.
-func (c *Consumer) reading() bool { return c.ahead.busy() || c.listed.reading() }
-
-// forgetReads drops all messages that were read in advance.
-func (c *Consumer) forgetReads() {
-	c.ahead = c.ahead.clear()
-	c.listed = c.listed.clear()
-}
-
-// readBytes returns the size of the messages that the consumer looks up at once.
-func (c *Consumer) readBytes() int {
-	if l, ok := c.port.(Limiter); ok {
-		return l.ReadBytes()
-	}
-	return aheadBytes
-}
-
-// add appends views to the lookahead, as many as readBytes allows. next is the sequence after them.
-func (c *Consumer) add(views []store.View, next store.Seq) {
-	n := within(views, c.readBytes())
-	c.ahead.learn(views, n)
-	if n < len(views) {
-		next = views[n].Seq()
-		clear(views[n:])
-		views = views[:n]
-	}
-	if cold := c.ahead.fill(views, next); len(cold) > 0 {
-		c.port.Fetch(cold, false)
-		clear(cold)
-	}
-	clear(views) // they would keep messages in memory
-}
-
-// Fetched passes the messages to the consumer that it requested with Port.Fetch,
-// in the same order. A message without a sequence could not be read. The consumer
-// owns their memory from now on.
-func (c *Consumer) Fetched(msgs []store.Message) {
-	if c.listed.reading() {
-		c.listed.fetched(msgs, c.readBytes())
-	} else {
-		c.ahead = c.ahead.fetched(msgs)
-	}
 }

@@ -112,7 +112,7 @@ func (w *Window) find(c *Consumer, from store.Seq, n int) []store.Message {
 // seriesRoom returns how many messages the next series of c may have.
 func seriesRoom(c *Consumer, now int64) int {
 	cfg := c.cfg
-	l := c.ahead
+	l := c.prefetch.ahead
 	if !c.counted || c.numPending < seriesMin || c.clients.requests.len == 0 || c.clients.requests.len > seriesRequests ||
 		cfg.Push() || cfg.Ack == AckFlow || cfg.Original || cfg.HeadersOnly || cfg.Priority != PriorityNone || c.throttled {
 		return 0
@@ -146,8 +146,8 @@ func deliverSeries(c *Consumer, now int64, budget int, bytes *int) int {
 		return 0
 	}
 	from := max(c.next, c.hint)
-	if c.ahead != nil {
-		from = max(from, c.ahead.from)
+	if c.prefetch.ahead != nil {
+		from = max(from, c.prefetch.ahead.from)
 	}
 	messages := port.Window().find(c, from, n)
 	r := c.clients.requests.first
