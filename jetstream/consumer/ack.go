@@ -63,7 +63,7 @@ func (c *Consumer) Ack(a *Ack, now int64) {
 	case a.Kind == Naked:
 		c.naked(a, now)
 	case a.Kind == Working:
-		c.working(a, now)
+		c.pending.working(a, now)
 	case a.Kind == Termed:
 		c.termed(a, now)
 	}
@@ -118,7 +118,7 @@ func (c *Consumer) settleTo(seq store.Seq) {
 	for c.pending.order.len() > 0 && c.pending.order.peek() <= seq {
 		switch p, ok := c.state.Pending(c.pending.order.pop()); {
 		case !ok || p.Time == spentTime:
-		case p.Deliveries == 0 || (p.Stream < seq && c.unseen(&p)):
+		case p.Deliveries == 0 || (p.Stream < seq && c.pending.unseen(c.transit, &p)):
 			unseen = append(unseen, p.Stream)
 			if d := c.transit.remote(p.Stream); d != nil {
 				d.covered = true
@@ -176,7 +176,7 @@ func (c *Consumer) forget(p store.PendingMessage) {
 }
 
 // Compact is the part of Cool for a consumer that is still in use.
-func Compact(c *Consumer) { c.pending.compact(4 << 10) }
+func (c *Consumer) Compact() { c.pending.compact(4 << 10) }
 
 // moveFloor moves the ack floor after p was settled.
 func (c *Consumer) moveFloor(p store.PendingMessage) {
@@ -219,13 +219,13 @@ func (c *Consumer) naked(a *Ack, now int64) {
 	c.pending.await(&p)
 }
 
-func (c *Consumer) working(a *Ack, now int64) {
-	p, ok := c.state.Pending(a.Seq)
+func (ps *pendingSet) working(a *Ack, now int64) {
+	p, ok := ps.state.Pending(a.Seq)
 	if !ok || p.Time == spentTime {
 		return
 	}
 	p.Time = deliveryTime(now)
-	c.state.Put(p)
+	ps.state.Put(p)
 	// The old heap entry still refers to the message, and the message's new deadline applies when that entry fires.
 }
 

@@ -145,7 +145,10 @@ func (c *Consumer) resume(now int64) {
 	c.pending.countStored()
 	if c.pending.count > 0 {
 		c.pending.open()
-		c.resumeUnsent()
+		c.pending.resumeUnsent()
+		if c.pending.unsent > 0 {
+			c.lowerFloor()
+		}
 		c.pending.rebuildDue()
 	}
 	if c.cfg.Original {

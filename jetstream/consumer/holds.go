@@ -44,17 +44,17 @@ func (c *Consumer) staysHeld(p store.PendingMessage, subject string, now int64) 
 }
 
 // restoreKey gives a pending message its key after a start or a change. Errors: those of store.Queries.Subject, but not ErrNotFound.
-func (c *Consumer) restoreKey(seq store.Seq) error {
-	subject, err := c.subjectOf(seq)
+func (o *keyOrder) restoreKey(seq store.Seq) error {
+	subject, err := o.subjectOf(seq)
 	if errors.Is(err, store.ErrNotFound) || store.IsLost(err) {
-		subject = c.keys.note(seq).subject
+		subject = o.note(seq).subject
 		err = nil
 	}
-	switch o := c.keys; {
+	switch {
 	case err != nil:
 	case subject != "":
-		c.keys.hold(seq, c.keys.makeKey(subject))
-	case len(c.cfg.Keys) == 0:
+		o.hold(seq, o.makeKey(subject))
+	case len(o.cfg.Keys) == 0:
 	case o.unknown == nil:
 		o.unknown = map[store.Seq]bool{seq: true}
 	default:

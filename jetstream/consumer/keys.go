@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"reflect"
 	"strings"
 
 	"peregrine/internal/base/minheap"
@@ -282,7 +281,7 @@ func (c *Consumer) loadKeys() {
 	}
 	for _, p := range c.state.AllPending(nil) {
 		c.msgs.Spend(2)
-		if p.Time != spentTime && c.unavailable(c.restoreKey(p.Stream)) {
+		if p.Time != spentTime && c.unavailable(c.keys.restoreKey(p.Stream)) {
 			c.halfResumed = true
 		}
 	}
@@ -306,11 +305,6 @@ func (e *environment) subjectOf(seq store.Seq) (string, error) {
 		return string(m.Subject), nil
 	}
 	return "", store.ErrNotFound
-}
-
-// changesKeys reports whether a new configuration may give a deferred message another key.
-func (c *Consumer) changesKeys(cfg *Config) bool {
-	return !reflect.DeepEqual(c.cfg.Keys, cfg.Keys) || (c.keys != nil && !reflect.DeepEqual(c.cfg.Filter, cfg.Filter))
 }
 
 // A StuckKey is the key at its limit whose deferred messages have waited for the longest time.

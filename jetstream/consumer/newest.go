@@ -3,7 +3,7 @@ package consumer
 import "peregrine/jetstream/store"
 
 // NewestBytes returns approximately the memory for the newest messages of their subjects that a consumer has not delivered yet.
-func NewestBytes(c *Consumer) int { return c.skip.memory() }
+func (c *Consumer) NewestBytes() int { return c.skip.memory() }
 
 // newest finds the first message of c.skip that still exists. It reads these messages ahead
 // like others, but c.skip alone decides which of them are delivered.

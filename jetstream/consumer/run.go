@@ -73,7 +73,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 			budget -= n - 1
 			continue
 		}
-		if n := deliverSeries(c, now, budget, &bytes); n > 0 {
+		if n := c.deliverSeries(now, budget, &bytes); n > 0 {
 			budget -= n - 1
 			continue
 		}
@@ -88,13 +88,13 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 		to := c.cfg.DeliverSubject
 		var r *request
 		if !c.cfg.Push() {
-			if r = c.clients.pick(c.transit, c.overflows, c.size(), now); r == nil {
+			if r = c.clients.pick(c.transit, c.overflows, c.buffer.size(), now); r == nil {
 				c.clients.endNoWait(c.hasWork, now)
 				return false
 			}
 			to = r.To
 		}
-		bytes -= c.size()
+		bytes -= c.buffer.size()
 		c.deliver(&next, to, r, now)
 	}
 	if result == nothing && budget > 0 && !c.retrying {
@@ -109,10 +109,10 @@ func (c *Consumer) Throttle(on bool) { c.throttled = on }
 // halted reports whether the consumer is paused.
 func (c *Consumer) halted(now int64) bool { return c.paused > now }
 
-// size returns the size of c.buffer.message for limits in bytes.
-func (c *Consumer) size() int {
-	m := &c.buffer.message
-	return len(m.Subject) + len(c.buffer.ack) + len(m.Header) + len(m.Payload)
+// size returns the size of the message for limits in bytes.
+func (b *deliveryBuffer) size() int {
+	m := &b.message
+	return len(m.Subject) + len(b.ack) + len(m.Header) + len(m.Payload)
 }
 
 // find finds the next message: first messages to repeat, then returned ones, then skipped ones (the
@@ -192,7 +192,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 	} else {
 		d.Tag = c.clients.push.tag
 	}
-	size := c.size()
+	size := c.buffer.size()
 	reader := c.openTransit().readerFor(to, d.Tag, r)
 	d.Tracker = reader.tracker()
 	at := c.state.Delivered()

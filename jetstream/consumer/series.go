@@ -110,7 +110,7 @@ func (w *Window) find(c *Consumer, from store.Seq, n int) []store.Message {
 }
 
 // seriesRoom returns how many messages the next series of c may have.
-func seriesRoom(c *Consumer, now int64) int {
+func (c *Consumer) seriesRoom(now int64) int {
 	cfg := c.cfg
 	l := c.prefetch.ahead
 	if !c.counted || c.numPending < seriesMin || c.clients.requests.len == 0 || c.clients.requests.len > seriesRequests ||
@@ -136,8 +136,8 @@ func seriesRoom(c *Consumer, now int64) int {
 }
 
 // deliverSeries delivers a series of at most budget messages, if it can. It returns their number, and subtracts their size from bytes.
-func deliverSeries(c *Consumer, now int64, budget int, bytes *int) int {
-	n := min(seriesRoom(c, now), budget)
+func (c *Consumer) deliverSeries(now int64, budget int, bytes *int) int {
+	n := min(c.seriesRoom(now), budget)
 	if n < seriesMin {
 		return 0
 	}

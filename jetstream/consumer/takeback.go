@@ -180,21 +180,20 @@ func (ps *pendingSet) noteCopies(seq store.Seq) {
 }
 
 // resumeUnsent queues the unsent messages of the stored state.
-func (c *Consumer) resumeUnsent() {
-	for _, p := range c.state.AllPending(nil) {
-		if c.cfg.Ack == AckNone && p.Deliveries == 1 && p.Time != spentTime { // the result of its second attempt is unknown
+func (ps *pendingSet) resumeUnsent() {
+	for _, p := range ps.state.AllPending(nil) {
+		if ps.cfg.Ack == AckNone && p.Deliveries == 1 && p.Time != spentTime { // the result of its second attempt is unknown
 			p.Deliveries = 0
-			c.state.Put(p)
+			ps.state.Put(p)
 		}
 		if p.Deliveries == 0 && p.Time != spentTime {
-			c.pending.unsent++
-			c.pending.repeat(p.Stream)
+			ps.unsent++
+			ps.repeat(p.Stream)
 		}
 	}
-	if c.pending.unsent > 0 {
-		c.pending.skippedAck = c.state.Delivered().Stream
-		c.pending.again.unsorted = true
-		c.lowerFloor()
+	if ps.unsent > 0 {
+		ps.skippedAck = ps.state.Delivered().Stream
+		ps.again.unsorted = true
 	}
 }
 
@@ -268,12 +267,12 @@ func (ps *pendingSet) resend(seq store.Seq, r *reader) {
 }
 
 // unseen reports whether no delivery of a pending message has reached a subscriber.
-func (c *Consumer) unseen(p *store.PendingMessage) bool {
-	if c.transit.remote(p.Stream) != nil {
+func (ps *pendingSet) unseen(t *transit, p *store.PendingMessage) bool {
+	if t.remote(p.Stream) != nil {
 		return true
 	}
-	if a, ok := c.pending.resent[p.Stream]; ok {
+	if a, ok := ps.resent[p.Stream]; ok {
 		return a.reader.Count() <= a.offset
 	}
-	return p.Deliveries == 0 || c.transit.carries(p.Stream) || c.transit.mayAwaitReport(p.Stream)
+	return p.Deliveries == 0 || t.carries(p.Stream) || t.mayAwaitReport(p.Stream)
 }

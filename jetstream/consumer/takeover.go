@@ -58,7 +58,7 @@ func (c *Consumer) RepeatLost(before Info, failed, now int64) {
 	case before.LastAck < from:
 		return
 	case c.lastAck == before.LastAck && c.cfg.MaxAckPending > 0 && c.pending.count >= c.cfg.MaxAckPending:
-	case c.settledAfter(before):
+	case c.pending.settledAfter(before):
 		from = before.LastAck // an acknowledgement shows that the path to the client worked until then
 	default:
 		return
@@ -67,15 +67,15 @@ func (c *Consumer) RepeatLost(before Info, failed, now int64) {
 }
 
 // settledAfter reports whether a delivery since an earlier state is settled.
-func (c *Consumer) settledAfter(before Info) bool {
+func (ps *pendingSet) settledAfter(before Info) bool {
 	open := before.Delivered.Delivery
-	c.state.Each(func(p store.PendingMessage) bool {
+	ps.state.Each(func(p store.PendingMessage) bool {
 		if p.Delivery > before.Delivered.Delivery || p.Time > before.LastDelivery {
 			open++
 		}
 		return true
 	})
-	return c.state.Delivered().Delivery > open
+	return ps.state.Delivered().Delivery > open
 }
 
 // repeatNow ends the wait of the chosen pending messages, unless that would use up their deliveries. A message with

@@ -91,20 +91,20 @@ type Unacknowledged struct {
 	Due  bool   // the message waits for its next delivery
 }
 
-func (c *Consumer) describe(p store.PendingMessage, now int64) Unacknowledged {
-	u := Unacknowledged{Seq: c.shown(p.Stream), Deliveries: p.Deliveries}
-	since := min(p.Time, c.resumed)
+func (ps *pendingSet) describe(t *transit, p store.PendingMessage, resumed, now int64) Unacknowledged {
+	u := Unacknowledged{Seq: ps.shown(p.Stream), Deliveries: p.Deliveries}
+	since := min(p.Time, resumed)
 	if wasNaked(&p) { // its stored time can precede its delivery
-		since = min(c.pending.deadline(&p), c.resumed)
+		since = min(ps.deadline(&p), resumed)
 	}
-	if run := c.pending.recipients.runOf(p.Delivery); run != nil {
+	if run := ps.recipients.runOf(p.Delivery); run != nil {
 		since = run.time
 		u.Conn = run.conn
 	}
-	if conn, ok := c.pending.recipients.again[p.Stream]; ok || p.Deliveries != 1 {
+	if conn, ok := ps.recipients.again[p.Stream]; ok || p.Deliveries != 1 {
 		u.Conn = conn
 	}
-	for _, s := range c.transit.open() { // these have no notes yet
+	for _, s := range t.open() { // these have no notes yet
 		if s.first <= p.Stream && uint64(p.Stream-s.first) < s.count {
 			u.Conn = s.reader.Receiver()
 			if s.delivery != 0 {
@@ -113,7 +113,7 @@ func (c *Consumer) describe(p store.PendingMessage, now int64) Unacknowledged {
 		}
 	}
 	u.Age = time.Duration(max(now-since, 0))
-	u.Due = c.pending.again.has(p.Stream)
+	u.Due = ps.again.has(p.Stream)
 	return u
 }
 
@@ -129,7 +129,7 @@ func (c *Consumer) Unacknowledged(now int64, limit int) (list []Unacknowledged, 
 		}
 		c.msgs.Spend(1)
 		if p, ok := c.state.Pending(seq); ok && p.Time != spentTime {
-			list = append(list, c.describe(p, now))
+			list = append(list, c.pending.describe(c.transit, p, c.resumed, now))
 		}
 	}
 	return list, c.pending.count
@@ -150,7 +150,7 @@ func (c *Consumer) Delays(now int64) (oldest, stuck time.Duration) {
 	if c.cfg.Ack == AckNone {
 		progress = max(progress, c.lastActive)
 	} else if first, held = c.pending.lowest(); held {
-		oldest = c.describe(first, now).Age
+		oldest = c.pending.describe(c.transit, first, c.resumed, now).Age
 	}
 	if c.halted(now) {
 		return oldest, 0

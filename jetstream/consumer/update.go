@@ -17,14 +17,14 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 	if refiltered {
 		c.leaveFilter(cfg)
 	}
-	rekeyed := c.changesKeys(cfg)
+	rekeyed := !reflect.DeepEqual(old.Keys, cfg.Keys) || (c.keys != nil && refiltered) // a deferred message may get another key
 	if rekeyed {
 		c.replaceBacklog(c.collectBacklog())
 		clearKeyNames(c.state)
 	}
 	rescheduled := old.AckWait != cfg.AckWait || !slices.Equal(old.Backoff, cfg.Backoff)
 	if rescheduled {
-		c.keepDelays(cfg, now)
+		c.pending.keepDelays(cfg, now)
 	}
 	c.cfg = cfg
 	c.start = start
@@ -123,12 +123,12 @@ func (c *Consumer) refilter() {
 }
 
 // keepDelays prepares the stored times for the waits of cfg, so that the delay of each NAK keeps its end.
-func (c *Consumer) keepDelays(cfg *Config, now int64) {
-	for _, p := range c.state.AllPending(nil) {
-		c.msgs.Spend(1)
+func (ps *pendingSet) keepDelays(cfg *Config, now int64) {
+	for _, p := range ps.state.AllPending(nil) {
+		ps.msgs.Spend(1)
 		if p.Time != spentTime && waitsForDelay(&p, now) {
-			p.Time = nakTime(min(c.pending.deadline(&p), spentTime-1) - cfg.wait(p.Deliveries))
-			c.state.Put(p)
+			p.Time = nakTime(min(ps.deadline(&p), spentTime-1) - cfg.wait(p.Deliveries))
+			ps.state.Put(p)
 		}
 	}
 }

@@ -173,7 +173,7 @@ func (s *Set) cool() {
 	s.coolAt = s.now + coolAfter
 	s.warm = slices.DeleteFunc(s.warm, func(c *Consumer) bool {
 		if !c.gone && !c.stream.host.Paused() && s.shared.Budget.Tree().Hard() {
-			consumer.Compact(c.rules)
+			c.rules.Compact()
 		}
 		if c.stream.host.Paused() || (!c.gone && (c.rules.Clients().LastUsed() > s.now-coolAfter || !c.rules.Cool())) {
 			return false

@@ -7,7 +7,6 @@ import (
 	"peregrine/internal/base/memory"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/internal/base/budget"
 )
 
@@ -56,7 +55,7 @@ func (c *Consumer) recount() {
 			now.parsed = definitionMemory(c.asset.Meta())
 		}
 		now.pulls = c.rules.Clients().WaitingBytes()
-		now.newest = consumer.NewestBytes(c.rules)
+		now.newest = c.rules.NewestBytes()
 		if deadLetters := c.rules.DeadLetters(); deadLetters != nil {
 			now.returned = deadLetters.Bytes()
 		}
