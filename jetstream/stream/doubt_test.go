@@ -27,7 +27,7 @@ func TestStoredMessageGetsNoError(t *testing.T) {
 		"fast batch":   {"reply.b.10.fail.1.2.$FI", nil},
 	} {
 		h := begin(t, func(c *api.StreamConfig) { c.AllowAtomic, c.AllowBatched = true, true })
-		if _, err := h.s.Add(&stoppingConsumer{messages: h.s.messages}, nil, false); err != nil {
+		if _, err := h.s.Add(&stoppingConsumer{messages: h.s.messages}, nil, false, h.now); err != nil {
 			t.Fatal(err)
 		}
 		ack := h.send("a", m.reply, "body", append(m.lines, "Nats-Rollup: sub")...)

@@ -3,8 +3,10 @@ package stream
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/store"
 )
 
 // A message wakes the consumers that want it and nobody else, each once.
@@ -64,7 +66,7 @@ func BenchmarkPublish(b *testing.B) {
 			s := newStream(b, c, 0)
 			consumers := make([]quietConsumer, n)
 			for i := range consumers {
-				if _, err := s.Add(&consumers[i], []string{fmt.Sprint("orders.", i)}, false); err != nil {
+				if _, err := s.Add(&consumers[i], []string{fmt.Sprint("orders.", i)}, false, 0); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -83,4 +85,38 @@ func BenchmarkPublish(b *testing.B) {
 			}
 		})
 	}
+}
+
+// timedConsumer records the time of the last removal.
+type timedConsumer struct {
+	idleConsumer
+	removedAt int64
+}
+
+func (c *timedConsumer) Removed(_ store.Seq, now int64) { c.removedAt = now }
+
+// The engine removes expired messages by itself. A change of the members reports them first, and consumers store that time.
+func TestChangeOfMembersReportsRemovalsWithItsTime(t *testing.T) {
+	h := begin(t, func(c *api.StreamConfig) { c.MaxAge = time.Second })
+	c := new(timedConsumer)
+	member, err := h.s.Add(c, nil, false, h.now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	check := func(name string, change func() error) {
+		t.Helper()
+		h.pub("seq", "a", "")
+		h.now += int64(time.Minute)
+		if _, err := h.s.messages.Expire(h.now, 10); err != nil {
+			t.Fatal(err)
+		}
+		if err := change(); err != nil || c.removedAt != h.now {
+			t.Errorf("%s: error %v, removal at %d, want %d", name, err, c.removedAt, h.now)
+		}
+	}
+	check("Refilter", func() error { return h.s.Refilter(member, []string{"a"}, h.now) })
+	check("Add", func() error {
+		_, err := h.s.Add(new(idleConsumer), nil, false, h.now)
+		return err
+	})
 }

@@ -292,7 +292,7 @@ func (r *rig) join() {
 	r.note("consumer of %q from %d", filters, from)
 	c := &countingConsumer{messages: r.s.messages, filter: store.NewFilter(filters...), from: from, acked: make(map[store.Seq]bool)}
 	c.Purged(r.now)
-	m, err := r.s.Add(c, filters, false)
+	m, err := r.s.Add(c, filters, false, r.now)
 	if err != nil {
 		r.fail("add: %v", err)
 	}
@@ -345,7 +345,7 @@ func (r *rig) refilter() {
 	old := n.filters
 	n.filters = [][]string{nil, {"a.*"}, {"b.*", "c"}}[r.random.IntN(3)]
 	r.note("consumer %q now wants %q", old, n.filters)
-	if err := r.s.Refilter(r.members[i], n.filters); err != nil {
+	if err := r.s.Refilter(r.members[i], n.filters, r.now); err != nil {
 		r.fail("refilter: %v", err)
 	}
 	c.filter = store.NewFilter(n.filters...)
@@ -421,7 +421,7 @@ func (r *rig) restart() {
 	}
 	for i, m := range r.members {
 		var err error
-		if r.members[i], err = r.s.Add(m.consumer, r.naives[i].filters, false); err != nil {
+		if r.members[i], err = r.s.Add(m.consumer, r.naives[i].filters, false, r.now); err != nil {
 			r.fail("add: %v", err)
 		}
 	}

@@ -150,7 +150,7 @@ func TestStateAndDetails(t *testing.T) {
 	}
 	h.s.Delete(&api.MsgDeleteRequest{Seq: 2}, h.now, &h.out)
 	for _, hidden := range []bool{true, false} {
-		if _, err := h.s.Add(&countingConsumer{messages: h.s.messages}, nil, hidden); err != nil {
+		if _, err := h.s.Add(&countingConsumer{messages: h.s.messages}, nil, hidden, h.now); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -184,8 +184,8 @@ func TestPublishAllocations(t *testing.T) {
 		c.MaxMsgs, c.MaxMsgsPerSubject, c.Discard, c.DuplicateWindow = 10_000, 3, api.DiscardNew, 10*time.Millisecond
 	})
 	consumers := []*quietConsumer{{}, {}}
-	h.s.Add(consumers[0], nil, false)
-	h.s.Add(consumers[1], []string{"orders.*"}, false)
+	h.s.Add(consumers[0], nil, false, h.now)
+	h.s.Add(consumers[1], []string{"orders.*"}, false, h.now)
 	id := []byte(block("Nats-Msg-Id: 000000000000", "Nats-Expected-Stream: S"))
 	for name, header := range map[string][]byte{"plain": nil, "id": id} {
 		m := Message{Subject: []byte("orders.1"), Header: header, Payload: make([]byte, 128)}

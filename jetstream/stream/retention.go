@@ -20,8 +20,8 @@ func (s *Stream) retention() api.Retention {
 // Add adds a consumer. It will be informed about messages that match its filters, or
 // about all messages without filters. Clients do not see a hidden consumer in the
 // number of consumers. Errors: sublist.ErrInvalidSubject.
-func (s *Stream) Add(c Consumer, filters []string, hidden bool) (*Member, error) {
-	s.tellRemovals(s.decider.op.Time) // before, because the new consumer has not counted removed messages
+func (s *Stream) Add(c Consumer, filters []string, hidden bool, now int64) (*Member, error) {
+	s.tellRemovals(now) // before, because the new consumer has not counted removed messages
 	m := &Member{consumer: c, filters: narrow(filters), hidden: hidden}
 	if err := s.members.add(m); err != nil {
 		return nil, err
@@ -59,8 +59,8 @@ func (s *Stream) Drop(m *Member, now int64, out *Effects) error {
 
 // Refilter changes a consumer's filters. Sweep then removes messages that no consumer needs
 // any more. Errors: sublist.ErrInvalidSubject; then nothing has changed.
-func (s *Stream) Refilter(m *Member, filters []string) error {
-	s.tellRemovals(s.decider.op.Time)
+func (s *Stream) Refilter(m *Member, filters []string, now int64) error {
+	s.tellRemovals(now)
 	old := m.filters
 	s.members.remove(m)
 	m.filters = narrow(filters)

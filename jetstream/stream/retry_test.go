@@ -129,7 +129,7 @@ func TestRetentionSurvivesAnOutage(t *testing.T) {
 		{api.RetentionInterest, drop, nil},
 	} {
 		h := beginOnDisk(t, func(config *api.StreamConfig) { config.Retention = c.retention })
-		m, err := h.s.Add(&quietConsumer{}, nil, false)
+		m, err := h.s.Add(&quietConsumer{}, nil, false, h.now)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -159,7 +159,7 @@ func (c *passedConsumer) Passed(below store.Seq, _ int64) { c.below = below }
 
 func TestPurgeMovesNoConsumerPastUnavailableMessages(t *testing.T) {
 	h, c := beginOnDisk(t, nil), &passedConsumer{}
-	if _, err := h.s.Add(c, []string{"a.*"}, false); err != nil {
+	if _, err := h.s.Add(c, []string{"a.*"}, false, h.now); err != nil {
 		t.Fatal(err)
 	}
 	for _, subject := range []string{"a.1", "a.1", "b"} {

@@ -111,7 +111,7 @@ func TestMarkerDoesNotWaitForAFullDisk(t *testing.T) {
 func TestNothingLeavesASealedStream(t *testing.T) {
 	for _, retention := range []api.Retention{api.RetentionLimits, api.RetentionInterest, api.RetentionWorkQueue} {
 		h := begin(t, func(c *api.StreamConfig) { c.Retention, c.AllowMsgTTL, c.AllowMsgSchedules = retention, true, true })
-		member, err := h.s.Add(&countingConsumer{messages: h.s.messages}, nil, false)
+		member, err := h.s.Add(&countingConsumer{messages: h.s.messages}, nil, false, h.now)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -201,7 +201,7 @@ func TestScheduleMemory(t *testing.T) {
 func TestScheduleOutlivesInterest(t *testing.T) {
 	h := begin(t, func(c *api.StreamConfig) { scheduling(c); c.Retention = api.RetentionInterest })
 	join := func(filter string) *Member {
-		m, err := h.s.Add(&idleConsumer{}, []string{filter}, false)
+		m, err := h.s.Add(&idleConsumer{}, []string{filter}, false, h.now)
 		if err != nil {
 			t.Fatal(err)
 		}

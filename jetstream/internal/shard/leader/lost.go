@@ -43,9 +43,9 @@ func (s *Stream) addLost(c *replica.StoredConsumer) {
 		l.filters = filtersOf(&e.Config)
 	}
 	var err error
-	if l.member, err = s.rules.Add(l, l.filters, true); err != nil {
+	if l.member, err = s.rules.Add(l, l.filters, true, s.set.now); err != nil {
 		l.filters = nil
-		l.member, _ = s.rules.Add(l, nil, true) // only a filter can be invalid
+		l.member, _ = s.rules.Add(l, nil, true, s.set.now) // only a filter can be invalid
 	}
 	s.lost = append(s.lost, l)
 }
