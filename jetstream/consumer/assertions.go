@@ -52,7 +52,7 @@ func (e *environment) checkMove(delivered, floor store.Seq) string {
 		return "the delivered position moves back"
 	case floor > delivered:
 		return "the ack floor passes the delivered position"
-	case floor == oldFloor || e.cfg.Ack == AckNone: // see lowerFloor
+	case floor == oldFloor || e.cfg.Ack == AckNone: // without acks, the floor moves back below an unsent message
 		return ""
 	case floor < oldFloor:
 		return "the ack floor moves back"

@@ -52,11 +52,11 @@ type Consumer struct {
 	resumed     int64  // time of New
 	gaveUpAt    int64  // time at which the last message has reached MaxDeliver
 	givenUp     uint64 // such messages since New
-	early       bool   // no matching message has reached Config.NotBefore, see skipEarly
+	early       bool   // no matching message has reached Config.NotBefore, so each new one may be skipped
 	closed      bool
 	throttled   bool
 	halfResumed bool // skip or keys lack messages that were unavailable
-	asserting   bool // see assertions.go
+	asserting   bool // the state was consistent at its last start or change, so setPositions checks it
 }
 
 // environment has everything outside the consumer that it works on. The consumer's parts share it. Its methods change nothing.
@@ -334,7 +334,7 @@ func (c *Consumer) Purged(now int64) {
 		if low.Delivery > floor.Delivery {
 			floor = store.Position{Delivery: low.Delivery - 1, Stream: max(floor.Stream, low.Stream-1)}
 		}
-	} else if !c.onlyPassed() || delivered != c.state.Delivered() { // see hasBegun
+	} else if !c.onlyPassed() || delivered != c.state.Delivered() { // else the floor stays, to show that the consumer has begun
 		floor = delivered
 	}
 	c.setPositions(delivered, floor)

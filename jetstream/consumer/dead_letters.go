@@ -33,7 +33,7 @@ type DeadLetters struct {
 	queue       seqQueue                // returned messages that were not examined
 	newest      store.Seq               // the highest sequence in the stream that queue has had
 	unsorted    bool                    // queue may differ from the order of the stream
-	gathering   bool                    // see Gather
+	gathering   bool                    // further messages are about to return, so none of the queue is delivered
 	undelivered int                     // returned messages before their first delivery
 	bytes       int                     // of all returned messages
 }

@@ -64,7 +64,7 @@ type key struct {
 	name         string
 	max, pending int
 	hash         uint64 // of name
-	chain        *key   // see keyTable
+	chain        *key   // the next key in the same bucket of keyTable
 
 	from, last store.Seq // bounds of the deferred messages; 0: there are none
 	count      uint64

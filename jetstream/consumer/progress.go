@@ -11,7 +11,7 @@ type progress struct {
 
 	counted     bool // false if numPending has to be computed again
 	retrying    bool // a message was unavailable since the last Tick
-	floorBehind bool // see raiseFloor
+	floorBehind bool // a message has gone since raiseFloor has last moved the ack floor
 }
 
 // pass moves behind the next matching message.

@@ -57,7 +57,7 @@ type Window struct {
 	config   *Config // has the filter
 	messages []store.Message
 	complete bool // a search for more messages would find no more in memory
-	kept     bool // see Keep
+	kept     bool // another goroutine may use the messages, so their memory is not reused
 	views    []store.View
 }
 

@@ -23,7 +23,7 @@ func (s *Stream) change(op *Op, out *Effects) (seq store.Seq, n uint64, err erro
 	if op.Rollup != api.RollupNone || len(op.Scheduler) > 0 {
 		seq, n, err = s.applyReplacing(op, out)
 	} else {
-		seq, n, err = s.Apply(op, out)
+		seq, n, err = s.apply(op, out)
 	}
 	s.tellRemovals(op.Time)
 	if len(s.removals.markers) > 0 {
@@ -32,14 +32,14 @@ func (s *Stream) change(op *Op, out *Effects) (seq store.Seq, n uint64, err erro
 	return seq, n, err
 }
 
-// applyReplacing is Apply for a message that replaces others. Neither a failed read nor a crash during a pause may leave the
+// applyReplacing is apply for a message that replaces others. Neither a failed read nor a crash during a pause may leave the
 // message beside them.
 func (s *Stream) applyReplacing(op *Op, out *Effects) (seq store.Seq, n uint64, err error) {
 	var purges [2]Op
 	var filters [2]store.Filter
 	plan := store.Plan{Purges: appendFilters(filters[:0], appendReplaced(purges[:0], op, 0))}
 	refused := s.messages.Prepared(plan, func() {
-		s.messages.Unpaused(func() { seq, n, err = s.Apply(op, out) })
+		s.messages.Unpaused(func() { seq, n, err = s.apply(op, out) })
 	})
 	return seq, n, cmp.Or(refused, err)
 }
@@ -52,9 +52,10 @@ func appendFilters(dst []store.Filter, purges []Op) []store.Filter {
 	return dst
 }
 
-// Apply applies an operation, including one that another replica has decided. seq is the sequence of the stored message; n is the number of
-// removed messages. An error other than store.ErrUnavailable means that the store has stopped, and that the stream accepts no more changes.
-func (s *Stream) Apply(op *Op, out *Effects) (seq store.Seq, n uint64, err error) {
+// apply changes the store as an operation says. Only the leader applies operations: other replicas replay the records of its store. seq
+// is the sequence of the stored message; n is the number of removed messages. An error other than store.ErrUnavailable means that the store
+// has stopped, and that the stream accepts no more changes.
+func (s *Stream) apply(op *Op, out *Effects) (seq store.Seq, n uint64, err error) {
 	switch op.Kind {
 	case OpStore:
 		seq, err = s.applyStore(op, out)

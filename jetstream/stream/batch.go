@@ -409,7 +409,7 @@ func (s *Stream) applyBatch(ops, purges []Op, last store.Seq, out *Effects) (ack
 			seq, _, err := s.change(&list[i], out)
 			ack.Seq = max(ack.Seq, uint64(seq))
 			if err != nil {
-				return api.PubAck{Error: api.ErrStreamStoreFailed.WithError(err), Seq: ack.Seq} // see inDoubt
+				return api.PubAck{Error: api.ErrStreamStoreFailed.WithError(err), Seq: ack.Seq} // the sequence shows that the batch may survive
 			}
 		}
 	}

@@ -25,7 +25,7 @@ func (e *environment) timestamp(now int64) int64 {
 // timeouts of batches keep their durations. A schedule that repeats does not wait for a time that the wrong clock has chosen.
 func (s *Stream) Shift(by, now int64) {
 	s.ids.shift(by)
-	nanos.Shift(by, &s.batches.due, &s.schedules.rest, &s.learning.now)
+	nanos.Shift(by, &s.batches.due, &s.schedules.resume, &s.learning.now)
 	if s.retries != nil {
 		nanos.Shift(by, &s.retries.at)
 	}

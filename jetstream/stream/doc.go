@@ -12,7 +12,7 @@
 // messages are stored, or none) or fast (each message is stored at once, and only some are
 // acknowledged).
 //
-//	Publish ─▶ read headers ─▶ decide ─▶ Op ─▶ Apply ─▶ store.Writer ─▶ log
+//	Publish ─▶ read headers ─▶ decide ─▶ Op ─▶ apply ─▶ store.Writer ─▶ log
 //	             │ batch: stage ─┘ │ refused      │ removed by limits, rollup, age
 //	             ▼                 ▼              ▼
 //	          Effects           PubAck      members: Stored, Removed, Purged

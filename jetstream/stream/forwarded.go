@@ -52,8 +52,8 @@ func (d *Decider) vouched(m *Message) bool {
 // messages in each round, so the number is small.
 const returnsMax = 4
 
-// lettersMax bounds the number of times that a stream takes a message back from its own dead letters.
-const lettersMax = 16
+// deadLettersMax bounds the number of times that a stream takes a message back from its own dead letters.
+const deadLettersMax = 16
 
 // Each republish adds these lines, in this order.
 var timeStampLine, lastSequenceLine = []byte("\r\nNats-Time-Stamp: "), []byte("\r\nNats-Last-Sequence: ")
@@ -103,8 +103,8 @@ func checkCycle(m *Message, stream string) *api.Error {
 	if bytes.Count(m.Header, lastSequenceLine) > returnsMax && returns(m.Header) > returnsMax {
 		return api.ErrStreamStoreFailed.With("the message was republished too often, probably in a cycle of streams")
 	}
-	letters := bytes.Count(m.Header, []byte(serverheaders.LetterReason+": ")) // earlier letters have a prefix
-	if letters > lettersMax && bytes.Contains(m.Header, []byte("Nats-Stream: "+stream+"\r\n")) {
+	deadLetters := bytes.Count(m.Header, []byte(serverheaders.LetterReason+": ")) // earlier ones have a prefix
+	if deadLetters > deadLettersMax && bytes.Contains(m.Header, []byte("Nats-Stream: "+stream+"\r\n")) {
 		return api.ErrStreamStoreFailed.With("the message was dead-lettered too often, probably in a cycle of streams")
 	}
 	return nil

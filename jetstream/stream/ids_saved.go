@@ -87,7 +87,7 @@ func (d *IDs) saveBefore(op *Op) {
 		if op.Rollup == api.RollupSubject {
 			through = max(through, d.messages.LastOf(op.Subject))
 		}
-	case op.Kind == OpConfigure: // see applyConfigure
+	case op.Kind == OpConfigure: // applyConfigure saves all ids if the limits change
 		return
 	}
 	d.save(through)

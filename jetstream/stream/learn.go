@@ -43,7 +43,7 @@ type learningStage uint8
 const (
 	learned learningStage = iota
 	learnWindow
-	learnRest
+	learnEarlier
 )
 
 // startLearning finds out whether there is anything to learn, and where the duplicate
@@ -188,7 +188,7 @@ func (s *Stream) nextStage() {
 	}
 	if l.stage == learnWindow && s.config.AllowMsgSchedules {
 		first, _ := s.messages.Bounds()
-		l.stage = learnRest
+		l.stage = learnEarlier
 		l.next = first
 		l.last = l.window - 1
 		return

@@ -153,7 +153,7 @@ func (r *rig) repeat() {
 		if err != nil {
 			r.fail("decode: %v", err)
 		}
-		if _, _, err := r.copy.Apply(&op, &r.out); err != nil {
+		if _, _, err := r.copy.apply(&op, &r.out); err != nil {
 			r.fail("apply again: %v", err)
 		}
 		rest = more

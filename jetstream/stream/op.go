@@ -31,7 +31,7 @@ const (
 )
 
 // An Op is a decided change. Applying it cannot fail, and depends only on the
-// stream and the operation. So all replicas that apply the same operations are
+// stream and the operation. So streams that apply the same operations are
 // equal. Its bytes are borrowed.
 type Op struct {
 	Kind OpKind

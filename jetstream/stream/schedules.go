@@ -19,16 +19,16 @@ import (
 // entry stays and is ignored when its time comes. From time to time all such entries are
 // dropped.
 type schedules struct {
-	heap minheap.Heap[dueAt] // earliest first
-	full int                 // number of entries at which those without a message are dropped
-	rest int64               // nothing is published before this time, after a schedule could not fire
+	heap   minheap.Heap[dueAt] // earliest first
+	full   int                 // number of entries at which those without a message are dropped
+	resume int64               // nothing is published before this time, after a schedule could not fire
 }
 
-// scheduleRest is the delay before retrying schedules that found no room, or whose message was unavailable.
-const scheduleRest = int64(time.Second)
+// schedulePause is the delay before retrying schedules that found no room, or whose message was unavailable.
+const schedulePause = int64(time.Second)
 
-// throttledRest is that time for Options.Throttled.
-const throttledRest = int64(20 * time.Millisecond)
+// throttledPause is that time for Options.Throttled.
+const throttledPause = int64(20 * time.Millisecond)
 
 type dueAt struct {
 	at  int64 // Unix nanoseconds
@@ -214,12 +214,12 @@ func (s *Stream) runSchedules(now int64, most int, out *Effects) (more bool) {
 			return true
 		}
 		if s.options.Throttled != nil && s.options.Throttled() {
-			q.rest = now + throttledRest
+			q.resume = now + throttledPause
 			return false
 		}
 		if due := q.take(); !s.fire(due, now, out, &bytes) {
 			q.add(due)
-			q.rest = now + scheduleRest
+			q.resume = now + schedulePause
 		}
 	}
 	return false
@@ -333,7 +333,7 @@ func (q *schedules) next() int64 {
 	if len(q.heap) == 0 {
 		return math.MaxInt64
 	}
-	return max(q.heap[0].at, q.rest)
+	return max(q.heap[0].at, q.resume)
 }
 
 // take removes and returns the first entry.

@@ -24,7 +24,8 @@ type Options struct {
 	// MaxPayload bounds the messages that the stream itself creates, in bytes; 0 is no
 	// limit.
 	MaxPayload int
-	// Identity differs from that of all other streams. Pushes, if set, reports whether the stream has a push consumer. See path.go.
+	// Identity differs from that of all other streams. Pushes, if set, reports whether the stream has a push consumer. Both serve to detect
+	// cycles of streams.
 	Identity string
 	Pushes   func() bool
 	// Consumer, if set, returns the configuration of a consumer, or nil.
