@@ -55,6 +55,7 @@
 //	one turn        parseTime for the handler or a task, turnTime for writing:
 //	                the rest waits until other connections had their turns (turn.go).
 //	                A message for very many receivers is queued in parts (parts.go)
+//	one round       hangUpsMax connections whose input has ended: tasks close the others
 //	a wide flood    while quiet clients wait for processors, its publisher is paused for a
 //	                part of the time (pace.go)
 //	a loop's load   bounds.load bytes in its mailbox and backlog: the connections

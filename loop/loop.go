@@ -72,6 +72,7 @@ type Loop struct {
 	backlog   backlog
 	tasks     tasks
 	gap       int   // steps between two readings of the clock, see Spent
+	hangUps   int   // in the present round of events, see hangUp
 	relieve   bool  // the load has fallen, so producers that wait for that may go on
 	current   *Conn // the connection whose bytes are being parsed
 	byFD      table.Table[*Conn]
@@ -326,6 +327,7 @@ func (l *Loop) begin() {
 	if !l.mail.idle() {
 		l.turn.mail = true
 		l.drain()
+		l.turn.postponed = false // the connection of this turn has not caused that output
 	}
 }
 

@@ -255,7 +255,11 @@ func (l *Loop) drain() {
 		for _, other := range n.wakes {
 			other.ring()
 		}
+		dirty := len(l.dirty)
 		l.receive(n)
+		if len(l.dirty)-dirty >= spreadMin {
+			l.postponeFrom(dirty)
+		}
 		for i := range n.items {
 			n.items[i] = item{}
 		}

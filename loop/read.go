@@ -89,12 +89,27 @@ func (l *Loop) Received(fd, n int, err error) {
 	}
 	if err != nil && c.tls != nil && c.tls.hs != nil {
 		c.endOfHandshakeInput(err)
-	} else if err == io.EOF {
-		c.Close(err) // the peer may still read, so queued bytes are sent
 	} else if err != nil {
-		c.Abort(err)
+		l.hangUp(c, err)
 	}
 	l.end()
+}
+
+// hangUpsMax is the number of connections that one round of events closes. A close costs as much as many requests.
+const hangUpsMax = 8
+
+// hangUp closes a connection whose input has ended. If many end together, tasks close most of them.
+func (l *Loop) hangUp(c *Conn, err error) {
+	flush := err == io.EOF // the peer may still read, so queued bytes are sent
+	if l.together.more() {
+		l.hangUps++
+	}
+	if l.hangUps <= hangUpsMax || c.closing {
+		c.startClose(err, flush)
+		return
+	}
+	c.pause(pauseClosing)
+	l.Later(func() { c.startClose(err, flush) })
 }
 
 // read passes n new bytes to the handler and keeps the bytes that it does not

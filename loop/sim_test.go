@@ -39,6 +39,7 @@ type sim struct {
 	onWrite  func(by int, k *simSock)
 	onPause  func()
 	onWake   func()
+	onClosed func()
 	after    func() // runs when the group has stopped
 	waste    int    // writes in a row that moved no byte
 	chunks0  int64

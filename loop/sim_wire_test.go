@@ -165,6 +165,9 @@ func (k *simSock) end(flags byte) {
 // Closed implements Handler.
 func (h *simHandler) Closed(c *Conn, err error) {
 	h.closed++
+	if f := h.k.s.onClosed; f != nil {
+		f()
+	}
 	h.err = err
 	if h.polite && !c.aborted && h.k.next[c.loop.index] < h.must && !h.k.broken {
 		h.k.s.fail("conn %d: closed politely, but %d of %d records arrived", h.k.index, h.k.next[c.loop.index], h.must)

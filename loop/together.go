@@ -155,6 +155,7 @@ func (l *Loop) joinLimit() (limit time.Duration, ring bool) {
 
 // EndEvents implements Events.
 func (l *Loop) EndEvents() {
+	l.hangUps = 0
 	if l.together.joined {
 		l.flush()
 		l.settle()

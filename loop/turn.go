@@ -141,6 +141,20 @@ func (l *Loop) postpone(c *Conn) {
 	l.owe(c)
 }
 
+// postponeFrom moves the connections of l.dirty, from index i on, to the backlog. They have got a wide fan-out of another loop,
+// behind which the rest of this turn's output would wait.
+func (l *Loop) postponeFrom(i int) {
+	for _, c := range l.dirty[i:] {
+		c.dirty = false
+		if !c.later && !c.blocked {
+			l.postpone(c)
+		}
+		l.flushConn(c)
+	}
+	clear(l.dirty[i:])
+	l.dirty = l.dirty[:i]
+}
+
 // owe updates the number of bytes that the backlog counts for c, which must be
 // in the backlog.
 func (l *Loop) owe(c *Conn) {

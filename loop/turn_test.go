@@ -3,6 +3,7 @@
 package loop
 
 import (
+	"io"
 	"runtime"
 	"sync/atomic"
 	"testing"
@@ -492,4 +493,63 @@ func TestHugeFramesAreReadInPlace(t *testing.T) {
 	if n := (&Conn{loop: &Loop{group: g}, huge: true, tls: new(secure)}).readSize(); n != readBufferSize {
 		t.Errorf("over TLS, a read after a huge frame has %d bytes", n)
 	}
+}
+
+// TestQuietClientBesideAFanOutInTheMailbox: the turn of a quiet client finds another loop's output for many receivers in the mailbox.
+// Its message does not wait for that output, and the client is still read.
+func TestQuietClientBesideAFanOutInTheMailbox(t *testing.T) {
+	bounded(t, 2, bounds{cost: 3 * callCost, steps: 1 << 20, load: 8 * quietMax}, func(s *sim) {
+		p := s.adopt(1, nil)
+		q := s.adopt(0, nil)
+		quiet := s.adopt(0, nil)
+		quiet.window = wide
+		var to []int
+		for range 4 * spreadMin {
+			k := s.adopt(0, nil)
+			k.window = wide
+			to = append(to, k.index)
+		}
+		p.feed(frame(0, quietMax/2, to...))
+		writes := 0
+		s.onWrite = func(int, *simSock) { writes++ }
+		q.feed(frame(0, 10, quiet.index))
+		if writes != 1 || !quiet.arrived() || !q.reading {
+			t.Errorf("%d writes; the quiet message has arrived: %v; its sender is read: %v", writes, quiet.arrived(), q.reading)
+		}
+		s.settle()
+		for _, i := range to {
+			if !s.socks[i].arrived() {
+				t.Errorf("receiver %d: records missing", i)
+			}
+		}
+	})
+}
+
+// TestManyHangUpsTakeTurns: a round of events closes only a few connections, and later turns close the others.
+func TestManyHangUpsTakeTurns(t *testing.T) {
+	bounded(t, 1, defaultBounds, func(s *sim) {
+		var all []*simSock
+		for range 100 {
+			all = append(all, s.adopt(0, nil))
+		}
+		s.onClosed = func() { s.sleep(parseTime / 5) }
+		closed := func() (n int) {
+			for _, k := range all {
+				n += k.handler.closed
+			}
+			return n
+		}
+		s.engines[0].more = true
+		for _, k := range all {
+			s.turn(0, func(ev Events) { ev.Received(k.fd, 0, io.EOF) })
+		}
+		s.engines[0].more = false
+		s.turn(0, func(ev Events) { ev.EndEvents() })
+		for before := 0; before < len(all); s.wake(0) {
+			if n := closed() - before; n < 1 || n > 8 {
+				t.Fatalf("a round closes %d connections", n)
+			}
+			before = closed()
+		}
+	})
 }
