@@ -123,7 +123,7 @@ func (s *Server) OpenConnections(q ConnQuery) []ConnInfo {
 	if !running {
 		return nil
 	}
-	answers := make(chan []ConnInfo, len(s.workers))
+	answers := make(chan [][]ConnInfo, len(s.workers))
 	asked := 0
 	for _, w := range s.workers {
 		if w.Loop.Post(func() { w.describe(q, answers) }) {
@@ -134,7 +134,7 @@ func (s *Server) OpenConnections(q ConnQuery) []ConnInfo {
 	for range asked {
 		select {
 		case some := <-answers:
-			parts = append(parts, some)
+			parts = append(parts, some...)
 		case <-s.quit:
 			return slices.Concat(parts...)
 		}
@@ -142,43 +142,46 @@ func (s *Server) OpenConnections(q ConnQuery) []ConnInfo {
 	return slices.Concat(parts...)
 }
 
-// describeBatch bounds the records made in one turn. A connection with more than
+// describeBatch bounds the records that one task makes. A connection with more than
 // subsPerConn subscriptions counts several times.
 const (
-	describeBatch = 256
+	describeBatch = 32
 	subsPerConn   = 16
 )
 
-func (w *worker) describe(q ConnQuery, answers chan<- []ConnInfo) {
+func (w *worker) describe(q ConnQuery, answers chan<- [][]ConnInfo) {
 	chosen := make([]*session, 0, w.count.Load())
 	w.each(func(c *session) {
 		if (q.CID == 0 || c.Conn.ID() == q.CID) && (q.Account == "" || c.Account.Name == q.Account) {
 			chosen = append(chosen, c)
 		}
 	})
-	w.describeRest(chosen, q.Subs, make([]ConnInfo, 0, len(chosen)), answers)
+	w.describeRest(chosen, q.Subs, nil, answers)
 }
 
-// describeRest adds the remaining records to out and sends out when it is complete.
-func (w *worker) describeRest(left []*session, subs bool, out []ConnInfo, answers chan<- []ConnInfo) {
-	later := len(out) > 0 // sessions may have closed since they were chosen
-	for room := describeBatch; len(left) > 0; left = left[1:] {
-		if room <= 0 {
-			w.Loop.PostFrom(w.Loop, func() { w.describeRest(left, subs, out, answers) })
-			return
-		}
+// describeRest adds a batch of the remaining records to done, and sends done when it is complete.
+func (w *worker) describeRest(left []*session, subs bool, done [][]ConnInfo, answers chan<- [][]ConnInfo) {
+	later := len(done) > 0 // sessions may have closed since they were chosen
+	batch := make([]ConnInfo, 0, min(len(left), describeBatch))
+	for room := describeBatch; len(left) > 0 && room > 0; left = left[1:] {
 		c := left[0]
-		if room--; later && c.stage.closing {
+		if later && c.stage.closing {
 			continue
 		}
 		info := c.describe()
+		room--
 		if subs {
 			info.Subs = c.subInfos(len(c.Subs))
 			room -= len(c.Subs) / subsPerConn
 		}
-		out = append(out, info)
+		batch = append(batch, info)
 	}
-	answers <- out
+	done = append(done, batch)
+	if len(left) == 0 {
+		answers <- done
+		return
+	}
+	w.Loop.Later(func() { w.describeRest(left, subs, done, answers) })
 }
 
 // ClosedConnections returns the records of the last closed connections, oldest first.
