@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,6 +22,11 @@ func TestPartsShareAThread(t *testing.T) {
 			b.Run(func() {
 				for range rounds {
 					b.Wait()
+					for _, each := range bells { // on a busy machine, any run can be long
+						if p := each.part.Load(); p != nil {
+							p.debtEnds.Store(0)
+						}
+					}
 					if own := unix.Gettid(); own != thread || c.running.Load() == nil {
 						thread, moves = own, moves+1
 					}
@@ -34,6 +40,26 @@ func TestPartsShareAThread(t *testing.T) {
 	if moves > rounds/10 {
 		t.Errorf("the work has changed its thread %d times", moves)
 	}
+}
+
+func TestAPartWithLongRunsAvoidsTheCarrier(t *testing.T) {
+	c := enable(t, noTime)
+	b := NewBell()
+	b.Run(func() {
+		p := b.part.Load()
+		p.debtEnds.Store(int64(monotonic() + time.Hour))
+		p.resumedAt = 0 // the present run does not change the debt
+		go func() {
+			for b.state.Load() != parked {
+				runtime.Gosched()
+			}
+			b.Ring()
+		}()
+		b.Wait()
+		if c.running.Load() == p {
+			t.Error("the carrier runs the part")
+		}
+	})
 }
 
 // Each byte is read, also if it arrives while its part is away, beside a part that is always ready (I4), and during collections.

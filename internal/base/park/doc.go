@@ -9,7 +9,7 @@
 // it has rung, between its own turns. So a rung part runs on the first of these that applies (part.wake):
 //
 //  1. the thread of the host that has rung it, if the part is brief;
-//  2. the carrier, if the process is light;
+//  2. the carrier, if the part is brief and the process is light;
 //  3. a thread of its own.
 //
 // # Words

@@ -114,7 +114,7 @@ func (p *part) wake() {
 
 // wakeElsewhere is wake without hosts.
 func (p *part) wakeElsewhere() {
-	if p.carrierOnly || p.carrier.load.light(monotonic()) {
+	if now := monotonic(); p.carrierOnly || (p.carrier.load.light(now) && p.brief(now)) {
 		p.carrier.enqueue(p)
 	} else {
 		go p.runAlone()

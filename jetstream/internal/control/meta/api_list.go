@@ -9,6 +9,7 @@ import (
 	"peregrine/jetstream/internal/shard/host"
 	"peregrine/jetstream/internal/shard/leader"
 	"peregrine/jetstream/internal/state/assignment"
+	"peregrine/jetstream/internal/state/call"
 	"peregrine/sublist"
 )
 
@@ -128,6 +129,7 @@ func beginList(a *Account, r *Request) {
 	from, to, paged, size := r.Page(request.Offset, len(streams), func(i int) any { return streams[i].Handle().Config() })
 	host.Gather(streams[from:to], (*leader.Stream).ListEntry, func(infos []*api.StreamInfo) {
 		defer endList(a, r)
+		call.ShareFor(len(infos))
 		if !r.ReserveResponse(size) {
 			r.FailForMemory()
 			return

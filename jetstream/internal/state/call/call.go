@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"peregrine/codec"
+	"peregrine/internal/base/park"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
 	"peregrine/jetstream/internal/base/port"
@@ -150,6 +151,9 @@ func (c *Call) whenDue(send func()) {
 // Prepare checks and parses the request. If the request cannot be served, Prepare answers with the
 // error and returns false.
 func (c *Call) Prepare(h *health.Registry) bool {
+	if len(c.Body) > smallBytes {
+		park.Share() // decoding and checking it takes long
+	}
 	var err *api.Error
 	switch failure := h.Failure(); {
 	case c.Kind.Changes && failure != "":

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"peregrine/internal/base/memory"
+	"peregrine/internal/base/park"
 	"peregrine/jetstream/api"
 )
 
@@ -92,6 +93,7 @@ func (c *Call) EncodedPageBytes() int64 { return c.PageBytes() / encodedCopies *
 func (c *Call) Page(offset, total int, config func(i int) any) (from, to int, p api.Paged, size int64) {
 	const stateBytes = 1 << 10
 	from, to, p = api.Page(offset, total, api.ListLimit)
+	ShareFor(to - from)
 	most := c.PageBytes()
 	for i := from; i < to && c.reserved != nil; i++ {
 		if size >= most {
@@ -101,6 +103,14 @@ func (c *Call) Page(offset, total int, config func(i int) any) (from, to int, p 
 		size += stateBytes + memory.OfJSON(config(i))
 	}
 	return from, to, p, size
+}
+
+// ShareFor precedes the work for a list with so many infos. If it is long, no loop has to wait for the caller's thread.
+func ShareFor(infos int) {
+	const briefInfos = 16
+	if infos > briefInfos {
+		park.Share()
+	}
 }
 
 // ReserveResponse reports whether there is memory for a response of that encoded size. It replaces a smaller reservation.
