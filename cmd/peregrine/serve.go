@@ -79,6 +79,7 @@ func serve(s *settings, stderr io.Writer) int {
 	}()
 	p.warnOfFixedMemory()
 	go machine.ReturnGarbage(p.stopped)
+	go machine.PaceCollector(p.stopped, p.server.Memory())
 	go machine.WatchMemory(p.stopped, p.server.Memory(), p.resizeMemory, func(private, container int64) {
 		log.Warnf("Publishers wait, because the server uses %d of its container's %d MiB: %s (see docs/operations.md#memory-is-full)",
 			private>>20, container>>20, largestUses(p.server.Memory()))

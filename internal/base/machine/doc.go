@@ -1,4 +1,5 @@
-// Package machine tells how much of the machine this process may use, and gives back memory and CPU time that it does not need.
+// Package machine tells how much of the machine this process may use, paces the garbage collector, and gives back memory and CPU time
+// that the process does not need.
 // With the packages below it, it also hides the differences between systems from all code but loop, vfs and cmd.
 //
 // # Words
