@@ -25,7 +25,7 @@ const bigSubjects = 40_000
 
 // turnSteps is the most work of one stream that a step of its shard may contain: its periods, and
 // the columns of one block.
-const turnSteps = (host.StreamPeriods+1)<<15 + 6*2*bigSubjects
+const turnSteps = (2*host.TaskPeriods+1)<<13 + 6*2*bigSubjects
 
 // bigTest has a large stream BIG and a small stream OTHER on one shard.
 type bigTest struct {
@@ -368,7 +368,7 @@ func TestAckInABacklog(t *testing.T) {
 	c.publish(0, apiPrefix+"CONSUMER.MSG.NEXT.BIG.c", "second", "1")
 	c.ask("OTHER", "")
 	release := c.hold()
-	others := slices.Repeat([]testMessage{{To: "S.more"}}, 4*host.BacklogItems) // several turns without a pause
+	others := slices.Repeat([]testMessage{{To: "S.more"}}, 8*host.TurnItems) // several turns without a pause
 	c.together(append(others, testMessage{To: first.Reply})...)
 	c.ask("OTHER", "")
 	inTime := time.Since(begun) < wait

@@ -34,7 +34,7 @@ func (h *expiryHeap) set(st *StreamAsset, at int64) {
 }
 
 const (
-	expireBatch = 1000 // messages of one stream that expire in one step
+	expireBatch = 256 // messages of one stream that expire in one step
 	expireRest  = 250e6
 )
 

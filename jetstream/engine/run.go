@@ -34,6 +34,9 @@ func (s *Shard) Ring() {
 // Rung reports whether Ring was called since the last step began. Any goroutine may call it.
 func (s *Shard) Rung() bool { return s.rung.Load() }
 
+// Confirmable reports whether the log has committed records since this step began. Only the shard's goroutine may call it.
+func (s *Shard) Confirmable() bool { return s.writer.confirmable() }
+
 // RingForLog is like Ring for a little work that has no effect before the log has committed
 // it. While the disk writes a batch of this shard alone, the shard sleeps on: the end of that
 // write wakes it in time for the next batch. Any goroutine may call it.

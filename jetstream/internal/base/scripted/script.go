@@ -52,7 +52,7 @@ func (s *Script) Pass(d time.Duration) {
 	end := s.now + int64(d)
 	for at, ok := s.timers.Next(); ok && at <= end; at, ok = s.timers.Next() {
 		s.now = at
-		s.timers.Fire(at)
+		s.timers.Fire(at, nil)
 		s.runTasks()
 	}
 	s.now = end

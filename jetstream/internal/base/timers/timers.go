@@ -112,10 +112,13 @@ func (h *Heap) Next() (at int64, ok bool) {
 	return h.armed[0].at, true
 }
 
-// Fire runs the timers that are due. more means that an owner has work for the next turn.
-func (h *Heap) Fire(now int64) (more bool) {
+// Fire runs the timers that are due, until stop returns true. stop may be nil. more means that an owner has work for the next turn.
+func (h *Heap) Fire(now int64, stop func() bool) (more bool) {
 	repeats := turnRepeats
 	for len(h.armed) > 0 && h.armed[0].at <= now {
+		if stop != nil && stop() {
+			return true
+		}
 		t := h.armed[0]
 		h.Disarm(t)
 		t.backoff = 0

@@ -48,7 +48,7 @@ func TestTimersWithoutProgress(t *testing.T) {
 	const turns = 10_000
 	for range turns {
 		s.arm(1, &stuck) // as after any other event of the owner
-		if s.Fire(s.now) {
+		if s.Fire(s.now, nil) {
 			t.Fatal("the shard is asked for another turn")
 		}
 		s.now += int64(time.Millisecond)
@@ -70,7 +70,7 @@ func TestTimersWithProgress(t *testing.T) {
 	}
 	s.arm(0, &busy)
 	turns := 1
-	for ; s.Fire(s.now); turns++ {
+	for ; s.Fire(s.now, nil); turns++ {
 		s.now++
 	}
 	if busy.ticks != 1000 || turns != 1000/(turnRepeats+1)+1 {

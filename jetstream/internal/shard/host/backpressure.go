@@ -19,7 +19,7 @@ type fullQueue struct{ *Stream }
 func (q fullQueue) Pressure() backpressure.Distance {
 	in := &q.shard.inbox
 	inboxFull := in.full.Load() && in.msgs.Load() > 0
-	backlogFull := q.backlog.full.Load() && q.Backlog() > 0
+	backlogFull := q.backlog.size.full.Load() && q.Backlog() > 0
 	return backpressure.LocalIf(inboxFull || backlogFull)
 }
 

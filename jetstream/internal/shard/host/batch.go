@@ -26,12 +26,13 @@ type Batch struct {
 	buf    []byte
 	pooled []wire.Buffer // the memory of buf and of earlier items
 	bytes  int
-	others int      // number of items that are not publishes, see overtake.go
-	after  []func() // run when the shard has handled the items
-	// forFollower means that a follower answers a get of the batch. Such a batch may have to wait for the turn notBefore.
-	forFollower bool
-	notBefore   uint64
+	others int // number of items that are not publishes
+
+	forFollower bool // a follower answers a get of the batch
 	kept        bool // a paused task uses the items, so the memory is not reused
+
+	runs     []run // the shard divides the items into these
+	runsLeft int
 
 	// Post sets these.
 	link    posted
@@ -52,7 +53,6 @@ const (
 	ItemAbsent                   // a message for a consumer that does not exist
 	ItemSource                   // a message from the origin of a mirror or source
 	ItemNumbered                 // a record of a producer, see numbered.go
-	itemMoved                    // placeholder for an item that has overtaken others
 )
 
 // Item is one message for a shard.
@@ -252,7 +252,8 @@ func (b *Batch) release() {
 	}
 	b.pooled = b.pooled[:0]
 	b.forFollower = false
-	b.notBefore = 0
+	clear(b.runs)
+	b.runs = b.runs[:0]
 	b.others = 0
 	b.posted = 0
 	b.counter = nil

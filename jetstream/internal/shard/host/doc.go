@@ -7,7 +7,9 @@
 //	item     one message of a client for a stream
 //	batch    the items of one turn of a loop for one shard
 //	task     a unit of work of one stream; it runs on a coroutine and can pause
-//	backlog  the tasks that wait for the end of a pause
+//	backlog  the tasks that wait for the end of a pause, or for a busy group
+//	slice    the time for which one stream works before the next one, about 50 µs
+//	round    one run of each consumer of a stream that is ready
 //
 // # Ownership
 //
@@ -20,7 +22,7 @@
 // In a cluster, package lifecycle decides when a stream has a leader. replica.go defines the interfaces through which a
 // turn calls lifecycle. access.go exposes the parts of a shard and a stream that lifecycle uses.
 //
-//	inbox ─▶ Turn: backlogs, functions, items, gets, timers, deliveries ─▶ journals, output queues
+//	inbox ─▶ Turn: functions, slices of streams (backlog, items, deliveries), gets, timers ─▶ journals, output queues
 //
 // # Invariants
 //
@@ -29,7 +31,8 @@
 //	I2 Every queue is bounded. Reading from clients pauses while the inbox, the queue of gets or their stream's backlog is
 //	   full; see verdict.go. Consumers and gets wait while the loops have too much undelivered output. Publishers also wait
 //	   while a republish target is full; see backpressure.go.
-//	I3 No request starves the other streams of a shard. A long task pauses, and later work for its stream queues in order; see pause.go.
+//	I3 A stream that was idle waits for at most one slice of the busy streams, and for the other streams that were idle; see
+//	   schedule.go. A long task pauses, and later work for its stream queues in order; see pause.go.
 //	   Finished reads of gets go first, because they hold memory of the whole shard.
 //	I4 A task of a replicated stream begins only while its group may propose. A full group or log never blocks a link for
 //	   long: it refuses the waiting messages, see refuse.go.

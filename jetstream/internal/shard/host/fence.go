@@ -37,4 +37,4 @@ func (st *Stream) fenceOf(in *port.Incoming) uint64 {
 }
 
 // CountBacklog adds messages that wait outside the backlog to its size, or removes them.
-func (st *Stream) CountBacklog(bytes int64) { st.shard.addBacklog(&st.backlog, bytes) }
+func (st *Stream) CountBacklog(bytes int64) { st.shard.addBacklog(&st.backlog.size, bytes) }

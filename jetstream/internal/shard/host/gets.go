@@ -73,7 +73,11 @@ func (s *Shard) get(i *Item) {
 // serveGets alternates between incomplete answers and queued requests. more means that the next turn has work to do.
 func (s *Shard) serveGets() (more bool) {
 	g := &s.gets
+	s.schedule.commonBegan = 0
 	for n := 0; n < TurnItems && len(g.waiting)+len(g.begun) > 0 && ((n == 0 && s.roomForGets()) || s.mayGet()); n++ {
+		if s.commonSliceEnds() {
+			break
+		}
 		if len(g.begun) > 0 {
 			next := g.begun[0]
 			g.begun[0] = nil

@@ -390,41 +390,6 @@ func TestBatchOfGetsEndsWithItsEpoch(t *testing.T) {
 	}
 }
 
-// A shard that is behind runs many consumers only every few turns, unless it is behind with publishes.
-func TestBusyShardPostponesManyConsumers(t *testing.T) {
-	f := func(consumers int, filler func(*host.Batch, *host.Stream, *port.Incoming) port.Verdict, wantTurns int) {
-		t.Helper()
-		s := shardtest.New(t)
-		var streams []*host.Stream
-		for i := range consumers {
-			st := s.Create(s.NewStream(fmt.Sprint("S", i), inMemory))
-			s.AddConsumer(st, "")
-			s.Publish(st, "", "v")
-			streams = append(streams, st)
-		}
-		s.Want()
-		for _, st := range streams {
-			s.Pull(st, "worker", "1")
-		}
-		b := s.Host.NewBatch()
-		for range 5 * host.TurnItems {
-			filler(b, streams[0], shardtest.Incoming("k", "", ""))
-		}
-		b.Post()
-		turns := 0
-		for s.Last["worker"].Reply == "" && s.Step() {
-			turns++
-		}
-		s.Take()
-		if turns != wantTurns {
-			t.Errorf("%d consumers have delivered in turn %d, want %d", consumers, turns, wantTurns)
-		}
-	}
-	f(7, (*host.Batch).AddAbsent, 1)
-	f(16, (*host.Batch).AddAbsent, 3)
-	f(16, (*host.Batch).AddPublish, 1)
-}
-
 func TestReferenceToADeletedStreamKeepsNoMessages(t *testing.T) {
 	for _, storage := range []func(*api.StreamConfig){nil, inMemory} {
 		s := shardtest.New(t)

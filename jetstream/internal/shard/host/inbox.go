@@ -1,6 +1,7 @@
 package host
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"peregrine/internal/base/memory"
@@ -10,8 +11,12 @@ import (
 
 // inbox holds the work that other goroutines send to a shard.
 type inbox struct {
-	list  postedList
-	funcs []func() // taken from the list, for the next turn; belongs to the shard
+	list    postedList
+	forIdle atomic.Bool // the list has work for a stream that had none
+
+	// These are taken from the list, for the next turn. They belong to the shard.
+	funcs    []func()
+	deferred *posted
 
 	// These count what is posted and not handled yet. A get on a loop may overtake only the gets of other loops.
 	getsOf []atomic.Int32 // by loop: batches that have only direct gets
@@ -47,12 +52,30 @@ func (b *Batch) Post() {
 		b.counter = &s.inbox.getsOf[b.items[0].Loop]
 	}
 	b.counter.Add(1)
+	forIdle := b.countArrivals()
 	s.inbox.list.add(&b.link)
+	if forIdle && !s.inbox.forIdle.Load() {
+		s.inbox.forIdle.Store(true)
+	}
 	if patient {
 		s.engine.RingForLog()
 	} else {
 		s.engine.Ring()
 	}
+}
+
+// countArrivals counts the items for their streams, and reports whether one of those was idle.
+func (b *Batch) countArrivals() (idle bool) {
+	for from, end := 0, 0; from < len(b.items); from = end {
+		st := b.items[from].stream
+		for end < len(b.items) && b.items[end].stream == st {
+			end++
+		}
+		n := int64(end - from)
+		total := st.arrivals.items.Add(n)
+		idle = idle || (total == n && !st.share.scheduled.Load())
+	}
+	return idle
 }
 
 // Post runs f on the shard in its next turn. Streams may be paused then.
@@ -95,11 +118,11 @@ func (s *Shard) Waiting() int {
 }
 
 // Backlog returns the size of the work that waits for the end of a pause, in bytes.
-func (st *Stream) Backlog() int64 { return st.backlog.bytes.Load() }
+func (st *Stream) Backlog() int64 { return st.backlog.size.bytes.Load() }
 
-// collect moves the batches of the inbox to s.work, and returns its functions.
+// collect passes the items of the inbox to their streams, and returns its functions.
 func (s *Shard) collect() (funcs []func()) {
-	s.takeBatches()
+	s.takeBatches(true)
 	funcs, s.inbox.funcs = s.inbox.funcs, nil
 	if len(funcs) > 0 {
 		s.inbox.others.Add(-int32(len(funcs)))
@@ -107,45 +130,79 @@ func (s *Shard) collect() (funcs []func()) {
 	return funcs
 }
 
-// takeBatches moves the batches of the inbox to s.work, and keeps its functions for collect.
-func (s *Shard) takeBatches() {
-	for p := s.inbox.list.take(); p != nil; {
-		b := p.batch
-		f := p.f
+// takeBatches passes the items of the inbox to their streams, and keeps its functions for collect.
+//
+// An entry may have arrived before a get for a follower, and after raft's part of this step. With mayDefer, the batch of such a get
+// and all later work therefore wait for the next turn.
+func (s *Shard) takeBatches(mayDefer bool) {
+	in := &s.inbox
+	if in.forIdle.Load() {
+		in.forIdle.Store(false)
+	}
+	s.takePosted(in.deferred, false)
+	in.deferred = s.takePosted(in.list.take(), mayDefer)
+}
+
+func (s *Shard) takePosted(p *posted, mayDefer bool) (deferred *posted) {
+	for p != nil {
+		switch b := p.batch; {
+		case b == nil:
+			s.inbox.funcs = append(s.inbox.funcs, p.f)
+		case mayDefer && b.forFollower && s.engine.Rung():
+			return p
+		default:
+			b.distribute()
+		}
 		next := p.next
 		p.next = nil // a batch in the pool must not keep others
 		p = next
-		if b == nil {
-			s.inbox.funcs = append(s.inbox.funcs, f)
-			continue
-		}
-		if b.forFollower && s.engine.Rung() { // an entry may have arrived before the get, and after raft's part of this step
-			b.notBefore = s.leaders.Turn() + 1
-		}
-		s.work = append(s.work, b)
 	}
+	return nil
 }
 
-// afterItems runs f when the streams have got the items that the shard has collected so far.
-func (s *Shard) afterItems(f func()) {
-	if len(s.work) == 0 {
+// distribute divides a batch into runs, and schedules their streams.
+func (b *Batch) distribute() {
+	b.runs = slices.Grow(b.runs, len(b.items)) // streams point to the elements
+	for from, end := 0, 0; from < len(b.items); from = end {
+		st := b.items[from].stream
+		p := inOrder
+		reorders := st.grouped && st.arrivals.long()
+		if reorders {
+			p = b.items[from].priority()
+		}
+		size, yields := int64(0), true
+		for ; end < len(b.items) && b.items[end].stream == st && (!reorders || b.items[end].priority() == p); end++ {
+			size += b.items[end].Size()
+			yields = yields && b.items[end].yields()
+		}
+		if yields {
+			p = yielding
+		}
+		b.runs = append(b.runs, run{batch: b, items: b.items[from:end]})
+		st.arrivals.add(&b.runs[len(b.runs)-1], p, size)
+		st.Schedule()
+	}
+	b.runsLeft = len(b.runs)
+}
+
+// afterItems runs f when the stream has taken the items that the shard has collected so far.
+func (st *Stream) afterItems(f func()) {
+	if st.arrivals.first == nil {
 		f()
 		return
 	}
-	last := s.work[len(s.work)-1]
-	last.after = append(last.after, f)
+	st.arrivals.add(&run{after: f}, inOrder, 0)
 }
 
-// handled frees a batch, and lets clients go on if the inbox has room.
-func (s *Shard) handled(b *Batch) {
+// endRun frees a batch after its last run, and lets clients go on if the inbox has room.
+func (s *Shard) endRun(b *Batch) {
+	if b.runsLeft--; b.runsLeft > 0 {
+		return
+	}
 	bytes := s.inbox.bytes.Add(-int64(b.bytes))
 	msgs := s.inbox.msgs.Add(-int64(len(b.items)))
 	from := bytes + int64(b.bytes)
 	b.counter.Add(-1)
-	for _, f := range b.after {
-		f()
-	}
-	b.after = nil
 	b.release()
 	s.inboxShrunk(from, bytes, msgs)
 }

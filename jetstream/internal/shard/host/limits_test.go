@@ -169,7 +169,7 @@ func TestConsumersOvertakeAFlood(t *testing.T) {
 			}
 		})
 	}
-	early := func(position int) bool { return position >= 0 && position <= host.BacklogItems }
+	early := func(position int) bool { return position >= 0 && position <= 2*host.TurnItems }
 	late := func(position int) bool { return position > floodItems }
 	f("inbox", false, false, early)
 	f("backlog", true, false, early)
@@ -207,7 +207,7 @@ func TestWorkOvertakesABacklog(t *testing.T) {
 			s.Want()
 			r.Busy = false
 			s.Host.Engine().Ring()
-			if position := slices.Index(s.Take(), effect); position < 0 || position > host.BacklogItems {
+			if position := slices.Index(s.Take(), effect); position < 0 || position > 2*host.TurnItems {
 				t.Errorf("%q is effect %d", effect, position)
 			}
 		})

@@ -50,7 +50,7 @@ func (i *Item) weight() int {
 
 // Published is called after the publishes of a numbered batch. It tells other servers about backpressure that credit does not cover.
 func Published(st *Stream, messages int, remote bool) {
-	st.shard.published += messages
+	st.share.published += messages
 	if !remote || messages == 0 {
 		return
 	}

@@ -19,7 +19,7 @@ import (
 // atRest reports whether the shard has no output and no work except for direct gets in its inbox, and all its
 // changes are safe. The caller holds the shard.
 func (s *Shard) atRest() bool {
-	return s.inbox.others.Load() == 0 && len(s.pauses.busy)+len(s.gets.waiting) == 0 && s.output.Empty() &&
+	return s.inbox.others.Load() == 0 && len(s.pauses.behind)+len(s.gets.waiting) == 0 && s.output.Empty() &&
 		s.engine.Err() == nil && s.engine.Mark() == s.engine.Durable()
 }
 
@@ -59,7 +59,7 @@ func (s *Shard) publishNow(b *Batch) {
 	s.scheduleWake()
 	s.engine.Changed(now)
 	s.storedByLoops += n
-	if s.leaders.HasReady() || s.storedByLoops >= TurnItems { // only a step of the shard balances its memory
+	if s.schedule.waiting() > 0 || s.storedByLoops >= TurnItems { // only a step of the shard balances its memory
 		s.storedByLoops = 0
 		s.engine.Ring()
 	}

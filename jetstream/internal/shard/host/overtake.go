@@ -1,9 +1,6 @@
 package host
 
-import (
-	"bytes"
-	"slices"
-)
+import "slices"
 
 // A consumer makes one round trip for each batch of messages. If its pull requests and acknowledgements waited behind a
 // flood of publishes, it would get one batch while the publishers store everything that they have in flight. So in a
@@ -33,7 +30,26 @@ func (i *Item) overtakes() bool {
 
 // yields reports whether the work of consumers may overtake the item.
 func (i *Item) yields() bool {
-	return i.Kind == ItemPublish || i.Kind == ItemNumbered || i.Kind == ItemSource || i.Kind == itemMoved
+	return i.Kind == ItemPublish || i.Kind == ItemNumbered || i.Kind == ItemSource
+}
+
+// priority says how an item may change places with others of its stream in a long queue.
+type priority uint8
+
+const (
+	inOrder    priority = iota // it neither yields nor overtakes
+	yielding                   // a publish
+	overtaking                 // it passes the publishes directly before it
+)
+
+func (i *Item) priority() priority {
+	switch {
+	case i.yields():
+		return yielding
+	case i.overtakes():
+		return overtaking
+	}
+	return inOrder
 }
 
 // onlyYields reports whether a task has items, all of which yield.
@@ -62,61 +78,4 @@ func holdsPublishes(st *Stream) bool {
 // queueIsLong reports whether tasks may overtake in the stream's backlog.
 func queueIsLong(st *Stream) bool {
 	return (st.grouped && st.Backlog() > 0 && st.Backlog() >= min(overtakeBytes, st.shard.backlogMax()/2)) || paced(st)
-}
-
-// overtake serves the items for consumers that wait in a long inbox, as many as one turn takes.
-func (s *Shard) overtake() {
-	if !s.hasReplicas || (s.inbox.msgs.Load() < overtakeItems && s.inbox.bytes.Load() < overtakeBytes) {
-		return
-	}
-	for items := s.takeOvertakers(); len(items) > 0; {
-		n := 1
-		for n < len(items) && items[n].stream == items[0].stream {
-			n++
-		}
-		items[0].stream.submit(task{items: items[:n]})
-		items = items[n:]
-	}
-}
-
-// takeOvertakers moves items out of the batches.
-func (s *Shard) takeOvertakers() (items []Item) {
-	from := s.next
-	for _, b := range s.work {
-		for k := from; k < len(b.items) && b.others > 0; k++ {
-			switch i := &b.items[k]; {
-			case i.yields():
-			case !i.overtakes() || len(items) == TurnItems:
-				return items
-			case i.stream.grouped:
-				items = append(items, *i)
-				items[len(items)-1].Data = bytes.Clone(i.Data) // the task may outlive the batch
-				items[len(items)-1].After = nil
-				*i = Item{Kind: itemMoved, stream: i.stream}
-				b.others--
-			}
-		}
-		from = 0
-	}
-	return items
-}
-
-// placeInBacklog returns the index for a new task in the stream's backlog.
-func (st *Stream) placeInBacklog(t *task) int {
-	backlog := st.pause.backlog
-	if t.first {
-		n := 0
-		for n < len(backlog) && backlog[n].first {
-			n++
-		}
-		return n
-	}
-	n := len(backlog)
-	if !queueIsLong(st) || !t.overtakes() {
-		return n
-	}
-	for n > 0 && backlog[n-1].yields {
-		n--
-	}
-	return n
 }

@@ -1,7 +1,6 @@
 package host
 
 import (
-	"bytes"
 	"iter"
 	"slices"
 	"sync/atomic"
@@ -13,31 +12,30 @@ import (
 
 // One request can cost a walk of millions of subjects. So that other streams of the shard do not
 // wait for it, all work of a stream runs as a task on a coroutine. The store counts its steps,
-// and suspends the coroutine when the stream has had its time slice. The stream is then paused:
+// and suspends the coroutine when the task has had its time. The stream is then paused:
 // nothing else touches it, so the request sees and leaves the same state as without a pause.
 //
 //	task ─▶ stream paused? ─ yes ─▶ backlog ─▶ in order, in a turn after the pause
 //	            │ no
 //	            ▼
-//	        coroutine ─▶ slice used up: paused ─▶ Proceed: one more slice in each step ─▶ done
+//	        coroutine ─▶ time used up: paused ─▶ Proceed: as much time again in each step ─▶ done
 //
 // Only one of the shard and its coroutines runs at any time, so they need no lock.
 type pauses struct {
 	current  *coroutine // the running coroutine; nil if the shard itself is running
 	idle     *coroutine // has no task; may be nil
-	busy     []*Stream  // paused or with a backlog; the first one proceeds next
+	behind   []*Stream  // paused or with a backlog; the first one proceeds next
 	runToEnd bool       // tasks run to their end
 	step     uint64     // number of this step of the engine
-	spent    int        // periods of all streams in this step, see store.Messages.Pace
+	spent    int        // periods since the running coroutine was started or resumed, see store.Messages.Pace
+	skipped  bool       // the last step has resumed no task, for the sake of a quiet stream
 }
 
 // pauseState is a stream's part of pauses.
 type pauseState struct {
 	suspended *coroutine // has the paused task; nil if the stream is not paused
-	backlog   []task
-	listed    bool   // in pauses.busy
-	step      uint64 // the step to which spent refers
-	spent     int
+	step      uint64     // in which the task has paused
+	listed    bool       // in pauses.behind
 }
 
 // A task is a unit of work of one stream. Exactly one of items, work and do is set.
@@ -54,12 +52,11 @@ type task struct {
 }
 
 const (
-	// A stream pauses after StreamPeriods in one step, about a millisecond. When all streams
-	// together have had shardPeriods, they pause after sharedPeriods.
-	StreamPeriods, shardPeriods, sharedPeriods = 4, 8, 2
-	// BacklogItems is the number of items from backlogs that one turn handles. It is more than TurnItems, so that a backlog
-	// shrinks while publishers continue.
-	BacklogItems = 2 * TurnItems
+	// A task pauses after TaskPeriods, about the time of a turn. While other work waits, it pauses after slicePeriods. The first period
+	// may have begun in an earlier task.
+	TaskPeriods, slicePeriods = 6, 2
+	// periodItems is the cost of a period, in the unit of TurnItems.
+	periodItems = 16
 	// BacklogMax is the size of a stream's backlog in bytes at which reading from its clients pauses, if memory is plentiful.
 	BacklogMax = 8 << 20
 )
@@ -113,7 +110,7 @@ func (st *Stream) execute(t *task) (more bool) {
 			st.byInterestAt = st.shard.Now()
 		}
 		if i.yields() {
-			st.shard.published++
+			st.share.published++
 		} else if i.Kind == ItemDirect {
 			i.Loop = int32(requestLoop(st, int(i.Loop)))
 		} else if i.Kind == ItemCall {
@@ -136,7 +133,7 @@ func (st *Stream) execute(t *task) (more bool) {
 func (st *Stream) Paused() bool { return st.pause.suspended != nil }
 
 // behind reports whether a new request has to wait for earlier work of the stream.
-func (st *Stream) behind() bool { return st.Paused() || len(st.pause.backlog) > 0 }
+func (st *Stream) behind() bool { return st.Paused() || len(st.backlog.tasks) > 0 }
 
 // Run implements leader.Host.
 func (st *Stream) Run(w leader.Work) (more bool) { return st.perform(task{work: w}) }
@@ -150,15 +147,18 @@ func (st *Stream) RunLast(w leader.Work) (more bool) {
 	return st.Run(w)
 }
 
-// submit runs a task after all earlier requests of the stream. It returns true if the task has begun and is paused; then
-// the task still uses its items. Otherwise they are borrowed.
-func (st *Stream) submit(t task) (paused bool) {
-	if st.behind() || (holdsPublishes(st) && t.onlyYields()) {
+// submit runs a task after all earlier requests of the stream.
+func (st *Stream) submit(t task) {
+	if st.mustWait(&t) {
 		st.postpone(t)
-		return false
+	} else {
+		st.perform(t)
 	}
-	st.perform(t)
-	return st.Paused()
+}
+
+// mustWait reports whether a new request belongs in the backlog.
+func (st *Stream) mustWait(t *task) bool {
+	return st.behind() || (holdsPublishes(st) && t.onlyYields())
 }
 
 // mayBegin reports whether a task of the stream may begin now.
@@ -191,13 +191,16 @@ func (st *Stream) perform(t task) (more bool) {
 // proceed runs the stream's coroutine until its task is done or paused.
 func (st *Stream) proceed(c *coroutine) (more bool) {
 	p := &st.shard.pauses
-	p.current, st.pause.suspended = c, nil
+	p.current = c
+	p.spent = 0
+	st.pause.suspended = nil
 	c.next()
 	p.current = nil
 	if c.stream != nil {
 		st.shard.leaders.SwapEffects(&c.effects)
 		st.pause.suspended = c
-		st.enlist()
+		st.pause.step = p.step
+		p.enlist(st)
 		return false
 	}
 	more = c.more
@@ -232,18 +235,15 @@ func (st *Stream) resume() {
 
 // pace is the stream's function for store.Messages.Pace.
 func (st *Stream) pace(periods int) {
-	p := &st.shard.pauses
-	own := &st.pause
+	s := st.shard
+	p := &s.pauses
 	if p.current == nil || p.current.stream != st || p.runToEnd {
 		return
 	}
-	if own.step != p.step {
-		own.step = p.step
-		own.spent = 0
-	}
-	own.spent += periods
+	q := &s.schedule
 	p.spent += periods
-	if own.spent >= StreamPeriods || (own.spent >= sharedPeriods && p.spent >= shardPeriods) {
+	q.cost += periods * periodItems
+	if p.spent >= TaskPeriods || (p.spent >= slicePeriods && (q.usedUp() || q.fresh.Len() > 0 || s.quietWaits())) {
 		p.current.yield(struct{}{})
 	}
 }
@@ -252,8 +252,8 @@ func (st *Stream) pace(periods int) {
 // pauses afterwards, once for each time slice that it has used.
 func (st *Stream) chargeEncoding(size int) {
 	const (
-		elementBytes = 16       // take as long as one element of Spend
-		periodBytes  = 32 << 10 // take about one period
+		elementBytes = 16      // take as long as one element of Spend
+		periodBytes  = 8 << 10 // take about one period
 	)
 	for ; size > 0; size -= periodBytes {
 		st.asset.Messages.Spend(min(size, periodBytes) / elementBytes)
@@ -306,98 +306,17 @@ func (c *coroutine) blocked() bool {
 	}
 }
 
-func (st *Stream) enlist() {
-	p := &st.shard.pauses
+func (p *pauses) enlist(st *Stream) {
 	if !st.pause.listed {
-		st.pause.listed, p.busy = true, append(p.busy, st)
+		st.pause.listed = true
+		p.behind = append(p.behind, st)
 	}
 }
 
-// postpone adds a task to the backlog. It copies the items.
-func (st *Stream) postpone(t task) {
-	t.items, t.bytes, t.yields = slices.Clone(t.items), ItemBytes, t.onlyYields() || (t.due != 0 && !t.work.ForConsumer())
-	for k := range t.items {
-		i := &t.items[k]
-		i.Data = bytes.Clone(i.Data)
-		t.bytes += i.Size()
-	}
-	st.shard.addBacklog(&st.backlog, t.bytes)
-	st.pause.backlog = slices.Insert(st.pause.backlog, st.placeInBacklog(&t), t)
-	if !t.yields && paced(st) {
-		st.shard.engine.Ring() // it may have overtaken publishes that wait for a commit
-	}
-	st.enlist()
-}
-
-// ServeFirst puts items at the front of the backlog.
-func (st *Stream) ServeFirst(items []Item) {
-	later := st.pause.backlog
-	st.pause.backlog = nil
-	for part := range slices.Chunk(items, TurnItems) {
-		st.postpone(task{items: part})
-	}
-	st.pause.backlog = append(st.pause.backlog, later...)
-	st.shard.engine.Ring()
-}
-
-// catchUp begins the first task of the backlog, and returns its cost in items.
-func (st *Stream) catchUp() int {
-	s := st.shard
-	own := &st.pause
-	t := own.backlog[0]
-	own.backlog[0] = task{}
-	own.backlog = own.backlog[1:]
-	s.addBacklog(&st.backlog, -t.bytes)
-	switch {
-	case t.work.Cancel():
-	case t.due != 0:
-		now := s.leaders.Now()
-		s.leaders.SetNow(t.due)
-		st.perform(t)
-		s.leaders.SetNow(now)
-	default:
-		st.perform(t)
-	}
-	items := 0
-	for k := range t.items {
-		items += t.items[k].weight()
-	}
-	return max(items, int(t.bytes/(TurnBytes/TurnItems)), t.work.Cost(), 1)
-}
-
-// serveBacklogs runs tasks that have waited for the end of a pause. more means that some are left.
-func (s *Shard) serveBacklogs() (more bool) {
-	p := &s.pauses
-	if len(p.busy) == 0 {
-		return false
-	}
-	share := max(BacklogItems/len(p.busy), 1)
-	for _, st := range p.busy {
-		for n := 0; n < share && st.mayCatchUp() && !st.expiring(); {
-			n += st.catchUp()
-		}
-		more = more || st.mayCatchUp()
-	}
-	p.prune()
-	return more
-}
-
-// mayCatchUp reports whether the backlog has a task that may begin now.
-func (st *Stream) mayCatchUp() bool {
-	backlog := st.pause.backlog
-	return len(backlog) > 0 && st.mayBegin() && !(backlog[0].yields && holdsPublishes(st))
-}
-
-// expiring reports whether overdue messages are being removed. A backlog waits for that, because
-// long requests would leave too little time for it.
-func (st *Stream) expiring() bool { return st.Led() && st.asset.Expiring(st.shard.leaders.Now()) }
-
-// prune removes the streams that have caught up from busy.
+// prune removes the streams that have caught up from behind.
 func (p *pauses) prune() {
-	p.busy = slices.DeleteFunc(p.busy, func(st *Stream) bool {
-		if !st.behind() {
-			st.pause = pauseState{}
-		}
+	p.behind = slices.DeleteFunc(p.behind, func(st *Stream) bool {
+		st.pause.listed = st.behind()
 		return !st.pause.listed
 	})
 }
@@ -406,9 +325,15 @@ func (p *pauses) prune() {
 // gets to its own work between two long tasks.
 func (s *Shard) Proceed(now int64, closing bool) (more bool) {
 	p := &s.pauses
-	if slices.ContainsFunc(p.busy, (*Stream).Paused) {
+	paused := slices.ContainsFunc(p.behind, (*Stream).Paused)
+	p.skipped = paused && s.schedule.servedQuiet && !p.skipped && !closing
+	s.schedule.servedQuiet = false
+	if p.skipped {
+		more = true
+	} else if paused {
 		p.runToEnd = closing
 		s.leaders.BeginTurn(now)
+		s.schedule.beginTurn(now)
 		more = s.resumeSome()
 		s.endTurn()
 		s.config.Env.Yield() // goroutines that this turn has woken may wait for this processor
@@ -422,7 +347,6 @@ func (s *Shard) Proceed(now int64, closing bool) (more bool) {
 		p.idle = nil
 	}
 	p.step++
-	p.spent = 0
 	return more
 }
 
@@ -430,26 +354,26 @@ func (s *Shard) Proceed(now int64, closing bool) (more bool) {
 func (s *Shard) resumeSome() (more bool) {
 	p := &s.pauses
 	served := 0
-	for k, st := range p.busy {
+	for k, st := range p.behind {
 		c := st.pause.suspended
 		if c == nil || (c.blocked() && !p.runToEnd) {
 			continue
 		}
 		more = true
-		if p.runToEnd || (st.pause.step != p.step && (served == 0 || p.spent < shardPeriods)) {
+		if p.runToEnd || (st.pause.step != p.step && (served == 0 || (s.schedule.cost < sliceItems && !s.quietWaits()))) {
 			st.resume()
 			served = k + 1
 		}
 	}
-	slices.Reverse(p.busy[:served]) // three reversals move the served streams to the end
-	slices.Reverse(p.busy[served:])
-	slices.Reverse(p.busy)
+	slices.Reverse(p.behind[:served]) // three reversals move the served streams to the end
+	slices.Reverse(p.behind[served:])
+	slices.Reverse(p.behind)
 	return more
 }
 
 // endPauses runs the paused tasks to completion, however long that takes. Backlogs stay.
 func (s *Shard) endPauses() {
-	for _, st := range s.pauses.busy {
+	for _, st := range s.pauses.behind {
 		st.EndPause()
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/base/fifo"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/state/output"
 )
@@ -51,7 +52,7 @@ func refuse(items []Item, out *output.Queue) (staying []Item) {
 			st.numbered.Decline(i.takeRecord())
 			continue
 		}
-		shared := i.Kind != ItemDirect && i.Kind != ItemCall && i.Kind != itemMoved && st.grouped && st.overlap.Shares(i)
+		shared := i.Kind != ItemDirect && i.Kind != ItemCall && st.grouped && st.overlap.Shares(i)
 		if shared && !st.shard.engine.DiskFull() {
 			staying = append(staying, *i)
 			continue
@@ -95,7 +96,7 @@ func pullEnd(request []byte) []byte {
 // RefuseBacklog refuses the messages of clients in the stream's backlog.
 func (st *Stream) RefuseBacklog() {
 	out := st.shard.output.Queue(nil)
-	backlog, left := st.pause.backlog, st.pause.backlog[:0]
+	backlog, left := st.backlog.tasks, st.backlog.tasks[:0]
 	for _, t := range backlog {
 		if staying := refuse(t.items, &out); len(staying) < len(t.items) {
 			before := t.bytes
@@ -104,7 +105,7 @@ func (st *Stream) RefuseBacklog() {
 			for k := range staying {
 				t.bytes += staying[k].Size()
 			}
-			st.shard.addBacklog(&st.backlog, t.bytes-before)
+			st.shard.addBacklog(&st.backlog.size, t.bytes-before)
 			if len(staying) == 0 {
 				continue
 			}
@@ -112,7 +113,7 @@ func (st *Stream) RefuseBacklog() {
 		left = append(left, t)
 	}
 	clear(backlog[len(left):])
-	st.pause.backlog = left
+	st.backlog.tasks = left
 }
 
 // watchFullLog refuses the messages that block clients while the local log is full, because no turn runs then.
@@ -126,8 +127,8 @@ func (s *Shard) watchFullLog(now int64) {
 		return
 	}
 	out := s.output.Queue(nil)
-	for _, st := range s.pauses.busy {
-		if st.backlog.full.Load() {
+	for _, st := range s.pauses.behind {
+		if st.backlog.size.full.Load() {
 			st.RefuseBacklog()
 		}
 	}
@@ -137,16 +138,33 @@ func (s *Shard) watchFullLog(now int64) {
 		s.addBacklog(&g.size, -g.size.bytes.Load())
 	}
 	if s.inbox.full.Load() {
-		s.takeBatches()
-		for _, b := range s.work {
-			staying := refuse(b.items[s.next:], &out)
-			for k := range staying {
-				staying[k].stream.postpone(task{items: staying[k : k+1]})
+		s.takeBatches(false)
+		for _, streams := range []*fifo.Queue[*Stream]{&s.schedule.busy, &s.schedule.fresh} {
+			for range streams.Len() {
+				st := streams.Pop()
+				streams.Push(st)
+				refuseArrivals(st, &out)
 			}
-			s.next = 0
-			s.handled(b)
 		}
-		s.work = nil
 	}
 	s.output.Seal()
+}
+
+// refuseArrivals empties a stream's part of the inbox.
+func refuseArrivals(st *Stream, out *output.Queue) {
+	for r := st.arrivals.first; r != nil; r = st.arrivals.first {
+		if r.after != nil {
+			st.takeArrivals()
+			continue
+		}
+		items, _, size := cutTask(r.items, TurnItems, false)
+		ended := st.arrivals.take(len(items), size)
+		staying := refuse(items, out)
+		for k := range staying {
+			st.postpone(task{items: staying[k : k+1]})
+		}
+		if ended {
+			st.shard.endRun(r.batch)
+		}
+	}
 }

@@ -138,7 +138,7 @@ func (st *Stream) AfterFlush(far bool, f func()) {
 
 // flushRoutes is AfterFlush for a function that is not a task.
 func (st *Stream) flushRoutes(far bool, f func()) {
-	afterItems := func() { st.shard.afterItems(f) }
+	afterItems := func() { st.afterItems(f) }
 	flushed := func() { st.shard.Post(afterItems) }
 	if namespace, ok := st.handle.Account.Namespace.(port.GatewayNamespace); ok && far {
 		namespace.FlushAway(flushed)

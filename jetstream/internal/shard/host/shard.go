@@ -52,19 +52,17 @@ type Shard struct {
 	checkOwner func() // see SetOwnerCheck
 
 	// Owned by the shard.
-	output  *output.Set
-	queue   output.Queue // for work that belongs to no served stream
-	leaders *leader.Set
-	streams map[engine.ID]*Stream // with a leader
-	work    []*Batch              // from the inbox
-	next    int                   // index of the next item in work[0]
-	gets    gets
-	pauses  pauses
-	reads   readQueue
-	scratch output.Scratch
-	timing  timing
+	output   *output.Set
+	queue    output.Queue // for work that belongs to no served stream
+	leaders  *leader.Set
+	streams  map[engine.ID]*Stream // with a leader
+	schedule schedule
+	gets     gets
+	pauses   pauses
+	reads    readQueue
+	scratch  output.Scratch
+	timing   timing
 
-	published     int // messages for streams since the consumers have last run
 	storedByLoops int // messages since publishNow has last woken the shard
 
 	// In a cluster.
@@ -72,15 +70,6 @@ type Shard struct {
 	timers      timers.Heap // of replicas
 	fullLog     fullLog
 }
-
-// These limit the items of one turn. The log writes their records while the next turn works.
-const (
-	TurnItems = 256
-	TurnBytes = 1 << 20
-)
-
-// taskBytes limits the items of one task. A group can end its entry only between tasks.
-const taskBytes = 128 << 10
 
 // New returns the application for a shard of the engine.
 func New(config *Config, e *engine.Shard) *Shard {
@@ -117,24 +106,38 @@ func (s *Shard) Turn(now int64) (more bool) {
 	}
 	s.sampleBusy(now)
 	funcs := s.collect()
-	if len(s.work) > 0 { // no message gets a time before its arrival
-		s.leaders.SetNow(max(now, s.config.Env.Now()))
+	s.scheduleWaiting()
+	q := &s.schedule
+	q.beginTurn(now)
+	if q.waiting() > 0 { // no message gets a time before its arrival
+		q.beginTurn(max(now, s.config.Env.Now()))
+		s.leaders.SetNow(q.now)
 	}
-	more = s.timers.Fire(now)
-	more = s.serveBacklogs() || more
+	more = s.timers.Fire(now, nil)
 	for _, f := range funcs {
 		f()
 	}
-	s.overtake()
-	behind := s.serveItems()
-	more = behind || more
-	more = s.serveGets() || more
-	more = s.leaders.FireTimers() || more
-	if !s.leaders.Postpones(behind && s.published < TurnItems/2) { // consumers must keep up with a flood
-		s.published = 0
-		more = s.leaders.Deliver() || more
+	if len(funcs) > 0 && q.waiting() > 0 { // the streams get their time in any case
+		q.beginTurn(s.config.Env.Now())
 	}
+	s.serveStreams()
+	more = s.serveGets() || more
+	waiting := q.fresh.Len()
+	q.commonBegan = 0
+	more = s.leaders.FireTimers(s.commonSliceEnds) || more
+	if q.fresh.Len() > waiting {
+		s.serveStreams()
+	}
+	s.pauses.prune()
+	s.scheduleWaiting()
+	q.busyFirst = q.busy.Len() > 0 && !q.servedBusy
+	q.servedBusy = false
+	more = more || q.waiting() > 0 || s.inbox.deferred != nil
 	s.endTurn()
+	if more && (s.quietWaits() || q.now-q.began >= turnTime) {
+		s.engine.Ring() // after a result of true, the engine might run the next turn within this step
+		return false
+	}
 	return more
 }
 
@@ -155,45 +158,10 @@ func (s *Shard) scheduleWake() {
 	}
 }
 
-// serveItems handles messages from loops. Neighbours for one stream are one task. more means that
-// some are left.
-func (s *Shard) serveItems() (more bool) {
-	items, bytes := 0, 0
-	for len(s.work) > 0 && items < TurnItems && bytes < TurnBytes && s.work[0].notBefore <= s.leaders.Turn() {
-		b := s.work[0]
-		from := s.next
-		st := b.items[s.next].stream
-		end := min(bytes+taskBytes, TurnBytes)
-		apart, yields := queueIsLong(st), b.items[from].yields() // a task overtakes as a whole
-		for ; s.next < len(b.items) && items < TurnItems && bytes < end && b.items[s.next].stream == st; s.next++ {
-			if apart && b.items[s.next].yields() != yields {
-				break
-			}
-			items += b.items[s.next].weight()
-			bytes += int(b.items[s.next].Size())
-			if b.items[s.next].Kind == ItemCall { // it may take long, and nothing overtakes a part of a task
-				end = bytes
-			}
-		}
-		if st.submit(task{items: b.items[from:s.next], arrived: b.posted}) {
-			b.kept = true
-		}
-		if s.next < len(b.items) {
-			continue
-		}
-		s.next = 0
-		s.work[0] = nil
-		s.work = s.work[1:]
-		s.handled(b)
-	}
-	return len(s.work) > 0
-}
-
 // serve passes an item to the leader of its stream.
 func (st *Stream) serve(i *Item) {
 	subject, reply, header, payload := i.Parts()
 	switch {
-	case i.Kind == itemMoved:
 	case i.Kind == ItemNumbered:
 		st.numbered.Serve(i.takeRecord())
 	case st.overlap != nil && st.overlap.Intercept(i):

@@ -31,8 +31,11 @@ type Stream struct {
 	replicated atomic.Bool   // a copy of grouped for loops
 	leads      atomic.Bool   // the leader takes requests; the shard writes it
 	standsBy   atomic.Bool   // the replica takes part in a hand-over as the successor; the shard writes it
-	backlog    backlogSize   // of pause.backlog
 	fence      atomic.Uint64 // the last result of Fence; the shard writes it
+
+	arrivals arrivals
+	backlog  backlog
+	share    share
 
 	targets backpressure.Watch // releases the publishers that wait for handle.Republisher
 
@@ -61,6 +64,7 @@ type Stream struct {
 // NewStream returns a stream that has neither a store nor a leader yet. Any goroutine may call it.
 func (s *Shard) NewStream(account *directory.Account, cfg *api.StreamConfig) *Stream {
 	st := &Stream{shard: s, inMemory: cfg.Storage == api.StorageMemory, out: new(s.output.Queue(s.output.Local()))}
+	st.share.taskItems = firstTaskItems
 	st.handle = &directory.Stream{Account: account, Name: cfg.Name, Host: st}
 	st.handle.SetConfig(cfg)
 	st.meter = directory.NewMeter(st.handle, s.Index())

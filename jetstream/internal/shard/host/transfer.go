@@ -28,7 +28,7 @@ func (st *Stream) AfterOutput(f func()) {
 // QueuedPulls returns the pull requests that have not reached their consumers.
 func (st *Stream) QueuedPulls() (pulls []leader.Pull) {
 	st.numbered.ReleaseWaiting()
-	for _, t := range st.pause.backlog {
+	for _, t := range st.backlog.tasks {
 		for k := range t.items {
 			i := &t.items[k]
 			if subject, reply, _, _ := i.Parts(); i.isPull() && len(reply) > 0 {

@@ -17,6 +17,8 @@ import (
 //	consumers    2 ×                  2 ×
 //	routes       2 to 8 ×             2 ×
 //
+// The publishers of a stream that has nothing in the inbox count as gets, so another stream's flood does not stop them.
+//
 // A route gets more room, because the remote server throttles the publishers instead; see package admission. Acknowledgements and pull
 // requests need the same room in the backlogs. Otherwise publishes in flight on the routes would block local consumers.
 //
@@ -113,13 +115,16 @@ func (st *Stream) getVerdict(in *port.Incoming) port.Verdict {
 
 func (st *Stream) exceeds(a allowance) bool {
 	s := st.shard
+	if a == forWriters && st.arrivals.items.Load() == 0 {
+		a = forReaders
+	}
 	bytes := s.inbox.bytes.Load() - s.inbox.credited.Load()
 	if bytes>>a.inbox >= s.inboxBytes() || (a == forWriters && bytes >= busyInboxBytes && s.busy()) ||
 		s.inbox.msgs.Load()>>a.inbox >= s.config.BufferedMsgs {
 		s.inbox.full.Store(true)
 		return true
 	}
-	return s.pausesFor(&st.backlog, a)
+	return s.pausesFor(&st.backlog.size, a)
 }
 
 // hold returns the verdict for a sender that has to wait.

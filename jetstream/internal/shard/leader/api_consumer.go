@@ -100,6 +100,9 @@ func ConsumerNames(s *Stream, c *call.Call) {
 	c.Answer(answer)
 }
 
+// consumersInSlice is the number of consumers whose JSON takes about as long as a shard lets a stream work.
+const consumersInSlice = 16
+
 // ListConsumers answers CONSUMER.LIST.
 func ListConsumers(s *Stream, c *call.Call) {
 	list := s.listed()
@@ -107,9 +110,14 @@ func ListConsumers(s *Stream, c *call.Call) {
 	answer := &api.ConsumerListResponse{Response: c.Response(), Paged: paged, Consumers: []*api.ConsumerInfo{}}
 	for _, consumer := range list[from:to] {
 		answer.Consumers = append(answer.Consumers, consumer.info(formList))
+		s.rules.Messages().Spend(infoElements)
 	}
 	s.followDeliveries(c, list[from:to]...)
-	c.Answer(answer)
+	if to-from > consumersInSlice {
+		c.AnswerLarge(answer, s.host.Offload)
+	} else {
+		c.Answer(answer)
+	}
 }
 
 // withConsumer calls serve with the consumer that the second argument of a call names.

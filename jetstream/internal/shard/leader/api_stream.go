@@ -40,8 +40,8 @@ func StreamUpdated(s *Stream, c *call.Call) {
 	c.Answer(&api.StreamUpdateResponse{Response: c.Response(), StreamInfo: info})
 }
 
-// bytesInTurn is the size of the details whose JSON takes about a millisecond.
-const bytesInTurn = 64 << 10
+// bytesInTurn is the size of the details whose JSON takes about one turn.
+const bytesInTurn = 16 << 10
 
 // deletedBytes counts towards a response for each deleted message.
 const deletedBytes = 8

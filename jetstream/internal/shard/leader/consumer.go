@@ -46,7 +46,7 @@ type Consumer struct {
 	scoped   bool // the result of scopesAcks when the rules got their settings
 	paced    bool // a mirror or source has reset the consumer, see progress.PaceHeader
 	inactive bool // the consumer was unused for too long and must be deleted
-	ready    bool // in Set.ready, or in the backlog of its stream
+	ready    bool // in Stream.ready, or in the backlog of its stream
 	warm     bool // in Set.warm
 	dirty    bool // in Set.dirty
 
@@ -156,7 +156,7 @@ func (c *Consumer) cannotSettle() bool {
 func (c *Consumer) wake() {
 	if !c.ready {
 		c.ready = true
-		c.set.ready = append(c.set.ready, c)
+		c.stream.enqueue(c)
 	}
 }
 
@@ -222,9 +222,6 @@ func (c *Consumer) run(budget int) (more bool) {
 	c.collect()
 	c.followFeatureFlags()
 	c.rules.Throttle(c.stream.tooManyPending())
-	if c.strict() {
-		budget = min(budget, turnDeliveries/2) // the log syncs one part while the next one is made
-	}
 	before := c.asset.State.Delivered().Stream
 	if more = !(c.strict() && c.cannotStore()) && !throttled(c) && c.rules.Run(c.set.now, budget); more {
 		c.wake()
@@ -273,7 +270,12 @@ func (c *Consumer) Stored(seq store.Seq, now int64) {
 	if mayStartLater && c.stream.rules.Config().Retention == api.RetentionInterest && !c.rules.Needs(seq) {
 		c.Settled(seq) // the stream has stored the message for this consumer
 	}
-	if len(c.settled) > 0 || c.queue != nil || !c.rules.AwaitsPull() {
+	c.wakeIfUsed()
+}
+
+// wakeIfUsed is wake after a change of the stream. A consumer that waits for a pull request has nothing to do.
+func (c *Consumer) wakeIfUsed() {
+	if !c.ready && (len(c.settled) > 0 || c.queue != nil || !c.rules.AwaitsPull()) {
 		c.wake()
 	}
 }
@@ -285,7 +287,7 @@ func (c *Consumer) Removed(seq store.Seq, now int64) { c.RemovedOn("", seq, now)
 func (c *Consumer) RemovedOn(subject string, seq store.Seq, now int64) {
 	c.rules.RemovedOn(subject, seq, now)
 	c.markDirty()
-	c.wake()
+	c.wakeIfUsed()
 }
 
 // Purged implements stream.Consumer.

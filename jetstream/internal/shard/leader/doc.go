@@ -14,8 +14,7 @@
 //	Cluster       in a cluster: describes the replicas, and transfers leadership
 //
 // The rules themselves are in the packages stream, consumer and origin. This package executes their
-// decisions. A Set has the state that all leaders of a shard share, such as timers and the list of
-// consumers with work.
+// decisions. A Set has the state that all leaders of a shard share, such as timers.
 //
 // # Invariants
 //

@@ -70,6 +70,9 @@ func (s *Stream) RestoredInfo() (*api.StreamInfo, *api.Error) {
 	return info, err
 }
 
+// infoElements is the cost of Consumer.info, in the unit of the store's Spend.
+const infoElements = 8
+
 // info describes the consumer for clients.
 func (c *Consumer) info(form infoForm) *api.ConsumerInfo {
 	now := c.set.now
@@ -169,6 +172,7 @@ func (q ReportQuery) Report(s *Stream) Report {
 	}
 	for _, c := range s.byName() {
 		one := c.info(formFull)
+		s.rules.Messages().Spend(infoElements)
 		one.Config = nil
 		if q.Config {
 			one.Config = c.config

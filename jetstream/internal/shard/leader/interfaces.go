@@ -56,6 +56,8 @@ type Host interface {
 	Run(w Work) (more bool)
 	// RunLast is like Run, but w also waits for the requests that a pause has left behind.
 	RunLast(w Work) (more bool)
+	// Schedule reports that a consumer has become ready. The host then calls Stream.DeliverNext.
+	Schedule()
 	// Paused reports whether the stream is in the middle of a task that is not running now.
 	Paused() bool
 	// Offload runs f on another goroutine, and pauses the stream until f has returned.

@@ -24,28 +24,16 @@ type Set struct {
 	scratch output.Scratch
 	window  consumer.Window
 
-	ready     []*Consumer // may have messages to deliver
-	dirty     []*Consumer // have changes to store
-	moved     []*Source   // have a position to store
-	warm      []*Consumer // may hold memory for deliveries
-	coolAt    int64       // time of the next look at warm
-	postponed int         // turns since the last Deliver, see Postpones
-	fetches   fetches
+	dirty   []*Consumer // have changes to store
+	moved   []*Source   // have a position to store
+	warm    []*Consumer // may hold memory for deliveries
+	coolAt  int64       // time of the next look at warm
+	fetches fetches
 
 	heldCopies memory.Counter // messages of sources that wait for room in their streams
 	interest   interestCache
 	advised    advisorySubject
 }
-
-const (
-	turnDeliveries     = 1024 // messages that a turn delivers, if few consumers are ready
-	consumerDeliveries = 256  // messages that a consumer may deliver in any turn
-	// While more than scarceEighths/8 of the memory for outbound data is in use, a consumer delivers only scarceDeliveries messages
-	// in a turn, because it learns of a slow reader only after a run.
-	scarceEighths, scarceDeliveries = 5, 4
-	// A busy shard postpones deliveries by one turn per postponeEach ready consumers, up to postponeMax turns.
-	postponeEach, postponeMax = 8, 16
-)
 
 // NewSet returns the set of a shard with that output.
 func NewSet(shared Shared, out *output.Set) *Set {
@@ -73,8 +61,8 @@ func (s *Set) SetNow(now int64) { s.now = now + s.offset }
 // SwapEffects exchanges the effects of the running operation. A task saves its effects when it pauses, and restores them when it resumes.
 func (s *Set) SwapEffects(other *stream.Effects) { s.effects, *other = *other, s.effects }
 
-// FireTimers runs the timers that are due. more means that some have work for the next turn.
-func (s *Set) FireTimers() (more bool) { return s.timers.Fire(s.now) }
+// FireTimers runs the timers that are due, until stop returns true. more means that some have work for the next turn.
+func (s *Set) FireTimers(stop func() bool) (more bool) { return s.timers.Fire(s.now, stop) }
 
 // NextWake returns the steady time at which the leaders need a turn. ok is false if they need none.
 func (s *Set) NextWake() (at int64, ok bool) {
@@ -83,49 +71,6 @@ func (s *Set) NextWake() (at int64, ok bool) {
 		return s.coolAt - s.offset, true
 	}
 	return nanos.Add(at, -s.offset), ok
-}
-
-// HasReady reports whether a consumer waits for Deliver.
-func (s *Set) HasReady() bool { return len(s.ready) > 0 }
-
-// Postpones reports whether this turn leaves Deliver to the next one. behind means that messages wait for that turn. Each
-// run of a consumer has a high fixed cost, so many consumers on a busy shard run less often, and deliver more each time.
-func (s *Set) Postpones(behind bool) bool {
-	if behind && s.postponed < min(len(s.ready)/postponeEach, postponeMax) {
-		s.postponed++
-		return true
-	}
-	s.postponed = 0
-	return false
-}
-
-// Deliver runs the consumers that are ready. more means that some have more to deliver.
-func (s *Set) Deliver() (more bool) {
-	if len(s.ready) == 0 {
-		return false
-	}
-	room := s.output.Room()
-	if room < 0 {
-		return false
-	}
-	ready := s.ready
-	s.ready = nil
-	budget := max(consumerDeliveries, turnDeliveries/len(ready))
-	if b := s.shared.Budget.Tree(); b.Hard() && b.Pool(memory.Outbound).Used() > b.Pool(memory.Outbound).Limit()/8*scarceEighths {
-		budget = scarceDeliveries
-	}
-	for i, c := range ready {
-		if i > 0 && s.output.TurnBytes() > room {
-			s.ready = append(ready[i:], s.ready...) // the others come first in the next turn
-			return true
-		}
-		more = c.stream.host.Run(Work{consumer: c, budget: budget}) || more
-	}
-	if s.ready == nil {
-		clear(ready)
-		s.ready = ready[:0]
-	}
-	return more
 }
 
 // EndTurn stores the changes of the turn, and frees memory of idle consumers.
@@ -184,7 +129,7 @@ func (s *Set) cool() {
 		return true
 	})
 	if len(s.warm) == 0 {
-		s.warm, s.ready = nil, slices.Clip(s.ready)
+		s.warm = nil
 	}
 }
 

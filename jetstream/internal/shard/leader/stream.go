@@ -11,6 +11,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/internal/base/directory"
+	"peregrine/jetstream/internal/base/fifo"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/base/timers"
 	"peregrine/jetstream/internal/state/health"
@@ -48,6 +49,8 @@ type Stream struct {
 	recovering       bool        // it may have expired messages, so its consumers do not deliver
 	awaitingRecovery []*Consumer // these have work meanwhile
 	overdue          bool        // finishExpiry needs further batches, which the engine may remove instead
+
+	ready fifo.Queue[*Consumer] // may have messages to deliver
 
 	consumers     map[string]*Consumer
 	pushConsumers int // those among them with a deliver subject

@@ -1,5 +1,44 @@
 package leader
 
+import "peregrine/internal/base/memory"
+
+const (
+	runDeliveries = 256 // messages that a consumer may deliver in one run
+	// While more than scarceEighths/8 of the memory for outbound data is in use, a run has only scarceDeliveries messages, because
+	// a consumer learns of a slow reader only after a run.
+	scarceEighths, scarceDeliveries = 5, 4
+)
+
+// Ready returns the number of consumers that wait for DeliverNext.
+func (s *Stream) Ready() int { return s.ready.Len() }
+
+// enqueue adds a consumer to those that wait for DeliverNext.
+func (s *Stream) enqueue(c *Consumer) {
+	s.ready.Push(c)
+	s.host.Schedule()
+}
+
+// DeliverNext runs the consumer that has been ready for the longest time. It returns the cost, in the unit of Work.Cost.
+func (s *Stream) DeliverNext() (cost int) {
+	w := Work{consumer: s.ready.Pop(), budget: runDeliveries}
+	if b := s.set.shared.Budget.Tree(); b.Hard() && b.Pool(memory.Outbound).Used() > b.Pool(memory.Outbound).Limit()/8*scarceEighths {
+		w.budget = scarceDeliveries
+	}
+	if w.consumer.gone {
+		return 1
+	}
+	state := w.consumer.asset.State
+	before := state.Delivered().Delivery
+	more := s.host.Run(w)
+	if !more {
+		w.budget = int(min(state.Delivered().Delivery-before, runDeliveries))
+	}
+	if more && w.consumer.strict() { // the log syncs one part while the next turn makes another
+		return 2 * w.Cost()
+	}
+	return max(w.Cost(), 1)
+}
+
 // Work is a task that a leader gives to its Host: the deliveries of a consumer, or the tick of a
 // timer. It is a value, so that a task needs no allocation.
 type Work struct {
@@ -30,7 +69,7 @@ func (w *Work) Run() (more bool) {
 // not run any more: its owner has ended, or its deliveries have to wait for the loops.
 func (w *Work) Cancel() bool {
 	if c := w.consumer; c != nil && c.set.output.Congested() {
-		c.set.ready = append(c.set.ready, c) // c.ready is still set
+		c.stream.enqueue(c) // c.ready is still set
 		return true
 	}
 	return w.ticker != nil && w.ticker.ended()

@@ -92,12 +92,19 @@ func (s *Shard) Ack(st *host.Stream, inbox, reply string) port.Verdict {
 	return s.Post(func(b *host.Batch) port.Verdict { return b.AddAck(st, st.Handle().Consumer(ack.Consumer), &ack, in) })
 }
 
+type parser = func(*call.Call) (any, *api.Error)
+
 // Call sends a request to the API that a leader answers. The answer goes to the subject api. The arguments of the request are the
 // stream and the consumer C. parse may be nil.
-func (s *Shard) Call(st *host.Stream, h leader.Handler, parse func(*call.Call) (any, *api.Error), body string) port.Verdict {
+func (s *Shard) Call(st *host.Stream, h leader.Handler, parse parser, body string) port.Verdict {
+	return s.CallFor(st, "C", h, parse, body)
+}
+
+// CallFor is Call with another consumer.
+func (s *Shard) CallFor(st *host.Stream, consumer string, h leader.Handler, parse parser, body string) port.Verdict {
 	kind := &call.Kind{Parse: parse, Empty: func(r api.Response) any { return &r }}
 	name := st.Handle().Name
-	c := call.New(s.Env, kind, s.Account, Incoming("$JS.API.CONSUMER.CREATE."+name+".C", "api", body), []string{name, "C"})
+	c := call.New(s.Env, kind, s.Account, Incoming("$JS.API.CONSUMER.CREATE."+name+"."+consumer, "api", body), []string{name, consumer})
 	return s.Post(func(b *host.Batch) port.Verdict { return b.AddCall(st, c, h) })
 }
 

@@ -136,6 +136,9 @@ func (s *Shard) check(err error) {
 // Record adds an effect.
 func (s *Shard) Record(format string, args ...any) { s.script.Record(format, args...) }
 
+// Effects returns the effects since the last call, and runs no work.
+func (s *Shard) Effects() []string { return s.script.Take() }
+
 // Take runs all work that is due, and returns the effects since the last call.
 func (s *Shard) Take() []string {
 	s.Run()

@@ -221,6 +221,26 @@ func (c *Call) AnswerPage(body []byte, offload func(func())) {
 	c.send(0, audit)
 }
 
+// AnswerLarge is Answer for a response whose encoding takes long. offload is that of AnswerPage.
+func (c *Call) AnswerLarge(response any, offload func(func())) {
+	var body []byte
+	var err error
+	fits := false
+	offload(func() {
+		if fits = c.responseFits(response); fits {
+			body, err = c.Encode(response)
+		}
+	})
+	switch {
+	case !fits:
+		c.FailForMemory()
+	case err != nil:
+		c.Fail(api.ErrStreamGeneral.WithError(err))
+	default:
+		c.AnswerPage(body, offload)
+	}
+}
+
 // Fail answers with an error.
 func (c *Call) Fail(err *api.Error) {
 	if c.relay != nil && err.Code == api.ErrClusterNotLeader {

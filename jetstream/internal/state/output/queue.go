@@ -80,6 +80,9 @@ func (q *Queue) Idle() bool {
 	return q.set.ready == nil && (l == nil || q.last <= l.left) && q.Safe()
 }
 
+// Holds reports whether output of the queue waits for its log.
+func (q *Queue) Holds() bool { return q.barrier != nil && q.last > q.barrier.left && !q.barrier.closed }
+
 // Safe reports whether all records of the queue's log are safe. Output may still wait for a confirmation.
 func (q *Queue) Safe() bool {
 	l := q.barrier
